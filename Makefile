@@ -11,7 +11,7 @@ PREFIX   ?= /usr/local
 export CGO_ENABLED := 0
 
 .DEFAULT_GOAL := help
-.PHONY: help apidiff build cross install uninstall packages image test check static race race-others race-storage sim sim-planted sim-figures sim-verdicts soak crash bench bench-engine bench-null bench-planner bench-peers bench-gate compat plan-bytes manifests e2e e2e-kubernetes demo fmt lint clean
+.PHONY: help accuracy apidiff build cross install uninstall packages image test check static race race-others race-storage sim sim-planted sim-figures sim-verdicts soak crash bench bench-engine bench-null bench-planner bench-peers bench-gate compat plan-bytes manifests e2e e2e-kubernetes demo fmt lint clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -142,6 +142,10 @@ bench-engine: ## compare the storage engine with its targets and fio (4 minutes,
 
 e2e: build ## run the end-to-end tests: real processes under audited load, with node and device failures
 	$(GO) test ./hack/e2e -count 1 -e2e -timeout 60m -run '$(RUN)' -skip '$(SKIP)'
+
+accuracy: build ## check measured times and rates, repeatability and the planner's predictions (an hour, needs a quiet machine)
+	@code=0; $(GO) test ./hack/e2e -count 1 -accuracy -v -timeout 3h -run '^TestAccuracy.*$(RUN)' || code=1; \
+	test -n '$(RUN)' || $(GO) run ./hack/benchplanner || code=1; exit $$code
 
 e2e-kubernetes: image ## the Helm chart and --kubernetes on a real kubelet in a QEMU guest (see hack/kubernetes/lab.sh)
 	hack/kubernetes/lab.sh out/headroom-image.tar $(GO) test ./hack/e2e -v -count 1 -timeout 120m -run 'TestKubernetes' -programs node,loadgen,reports -kubernetes-image '$(or $(IMAGE),default)'

@@ -128,7 +128,7 @@ func poll(t *testing.T, what string, f func() error) {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	var err error
-	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); <-tick.C {
+	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); <-tick.C {
 		if err = f(); err == nil {
 			return
 		}

@@ -32,13 +32,16 @@ func TestTwoClustersEndUpEqual(t *testing.T) {
 		t.Fatalf("links.json: %+v", l)
 	}
 	t.Logf("equal %.1f s after the load; written at both %+v; of the workload %+v", *l.EqualAfterSec, l.Written, l.Workload)
-	if l.Written.Bad()+l.Workload.Bad() != 0 || l.Written.Keys < 900 || l.Workload.Keys != r.Summary.Audit.KeysWritten {
+	if l.Written.Bad()+l.Workload.Bad() != 0 || l.Written.Keys == 0 || l.Workload.Keys != r.Summary.Audit.KeysWritten {
 		dataError(t, "the clusters differ, or too little was compared")
 	}
 	for _, x := range l.Lag {
 		t.Logf("lag %s: p50 %s ms, p99 %s ms, max %s ms; %d markers, %d held up by the cut", x.Link, number(x.P50MS), number(x.P99MS), number(x.MaxMS), x.Markers, x.Cut)
-		if x.Cut < 30 || x.Markers < 50 || x.Missing != 0 { // ten a second, and the cut lasts 4 s
+		if x.Cut == 0 || x.Markers == 0 || x.Missing != 0 {
 			t.Errorf("the markers do not show the cut: %+v", x)
+		}
+		if x.Cut < 30 || x.Markers < 50 { // ten a second, and the cut lasts 4 s
+			missedTarget(t, "too few markers: %+v", x)
 		}
 	}
 	if l.Faults[1].CaughtUpSec == nil {

@@ -1,8 +1,8 @@
 // Package e2e tests Headroom from outside: real node processes on this
 // machine, real load with an audit, real faults. `go test ./hack/e2e` runs one
 // short scenario by the commands a user has; with -e2e (make e2e) the long
-// ones too. Figures are logged, never asserted: only what must hold on a slow
-// machine as well fails a test.
+// ones too. These tests wait for conditions and must pass on a slow machine.
+// Only the tests of make accuracy assert a measured time or rate.
 //
 // The invariant to know: every process is ended by the test that started it, by
 // its id, and what a failed scenario leaves (logs, data, run folder) is kept
@@ -44,6 +44,7 @@ func TestMain(m *testing.M) {
 		os.Exit(1)
 	}
 	flag.Parse()
+	*long = *long || *quiet
 	code, err := build(m)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "e2e:", err)
@@ -149,8 +150,7 @@ func smallDisk(t *testing.T, size string) (dir string) {
 	return dir
 }
 
-// dataError fails the test for lost, stale or corrupt data. .ci/run looks for the prefix, and
-// never gives such a failure a second attempt.
+// dataError fails the test for lost, stale or corrupt data, with a prefix that stands out in a log.
 func dataError(t *testing.T, format string, args ...any) {
 	t.Helper()
 	t.Errorf("DATA ERROR: "+format, args...)

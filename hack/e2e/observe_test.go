@@ -3,6 +3,7 @@ package e2e
 import (
 	"math"
 	"net"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -71,13 +72,17 @@ func TestObserveFindsWhatIsThere(t *testing.T) {
 func observed(t *testing.T, dir, target string, login ...string) {
 	t.Helper()
 	const records, bytes, rate, writes = 30_000, 500.0, 2000.0, 0.3
-	load := exec.Command(program("loadgen"), append([]string{"run", "ycsb-a", "--target", target, "--rate", "2k/s", "--arrivals", "constant", "--duration", "20s", "--warmup", "1s",
+	load := exec.Command(program("loadgen"), append([]string{"run", "ycsb-a", "--target", target, "--rate", "2k/s", "--arrivals", "constant", "--duration", "10m", "--warmup", "1s", "--deadline", "30s",
 		"--set", "records=30k", "--set", "value-size=log-normal(median=441B,sigma=0.5,min=20B,max=20KiB)", "--set", "ttl=1h", "--set", "mix.get=70", "--set", "mix.update=30", "--out", filepath.Join(dir, "run")}, login...)...)
 	if err := load.Start(); err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = load.Process.Kill(); _ = load.Wait() }()
-	wait(t, 6*time.Second) // until all records are there and the load is steady
+	poll(t, "all records are loaded and the measurement has begun", func() error {
+		_, err := os.Stat(filepath.Join(dir, "run", "events.csv"))
+		return err
+	})
+	wait(t, 2*time.Second) // the warm-up
 	file := filepath.Join(dir, "needs.yaml")
 	if out, code := command(t, time.Minute, program("planner"), append([]string{"observe", target, "--watch", "8s", "-o", file}, login...)...); code != 0 {
 		t.Fatalf("exit code %d:\n%s", code, out)
@@ -93,12 +98,15 @@ func observed(t *testing.T, dir, target string, login ...string) {
 	if n.Records.P50 != records+1 { // with the manifest
 		t.Errorf("%v records, want %d", n.Records, records+1)
 	}
+	if math.Abs(mean/bytes-1) > 0.1 || n.Reads.P50 == 0 || n.Writes.P50 == 0 {
+		t.Errorf("values of %.0f bytes, %v reads and %v writes; want %v bytes within 10 %%, reads and writes", mean, n.Reads, n.Writes, bytes)
+	}
 	for _, c := range []struct {
 		what      string
 		got, want float64
 	}{{"bytes of a value", mean, bytes}, {"reads a second", n.Reads.P50, rate * (1 - writes)}, {"writes a second", n.Writes.P50, rate * writes}} {
 		if math.Abs(c.got/c.want-1) > 0.05 {
-			t.Errorf("%s: %.4g, want %.4g within 5 %%", c.what, c.got, c.want)
+			missedTarget(t, "%s: %.4g, want %.4g within 5 %%", c.what, c.got, c.want)
 		}
 	}
 	if out, code := command(t, time.Minute, program("planner"), "plan", file, "--set", "today.type=i4i.xlarge", "--set", "catalog.types=i4i.*"); code != 0 || !strings.Contains(out, "Today: ") {

@@ -3,7 +3,6 @@ package e2e
 import (
 	"fmt"
 	"io"
-	"math"
 	"net"
 	"net/http"
 	"os/exec"
@@ -81,8 +80,10 @@ func checkCPU(t *testing.T, samples []result.NodeSample, pid int) {
 		reported = max(reported, s.CPUSec)
 	}
 	// The last sample may be a second older than the kernel's count, which has ticks of 10 ms.
-	if kernel := stat.CPUTime(); reported == 0 || math.Abs(reported-kernel) > 0.05+0.3*kernel {
+	if kernel := stat.CPUTime(); reported == 0 || reported > kernel+0.05 {
 		t.Errorf("the samples end at %.3f s of CPU time, the kernel counts %.3f s", reported, kernel)
+	} else if reported < 0.7*kernel-0.05 {
+		missedTarget(t, "the samples end at %.3f s of CPU time, the kernel counts %.3f s", reported, kernel)
 	}
 }
 
@@ -97,7 +98,7 @@ func TestAPausedServerIsAnOutage(t *testing.T) {
 			}()
 			run := loadWithFault(t, scheme+"://"+addr, fmt.Sprintf("kill -STOP %d; sleep 3; kill -CONT %d", pid, pid), "--metrics", metrics)
 			if o := outage.Longest(run.Summary.Outages.List); o.StartSec > 5 || o.DurationSec < 2.5 || o.Failed == 0 {
-				t.Errorf("outage %+v, want 3 s from 3 s on, with failed operations", o)
+				missedTarget(t, "outage %+v, want 3 s from 3 s on, with failed operations", o)
 			}
 			s := run.Summary.Servers
 			if len(s) != 1 || s[0].Product != scheme || s[0].Version == "" || run.Summary.Driver["put"] == "" {

@@ -51,7 +51,7 @@ func cutASite(t *testing.T, consistency string) {
 	}
 	for _, x := range s.Cuts[0].Cost {
 		if x.Client != 2 && (x.OK < 800 || x.SlowestMS > 1900) { // of 200 a second for 5 s; a lost node costs 600 ms
-			t.Errorf("clients at site %d were answered %d times while site 2 was cut off, after %.0f ms at most", x.Client, x.OK, x.SlowestMS)
+			missedTarget(t, "clients at site %d were answered %d times while site 2 was cut off, after %.0f ms at most", x.Client, x.OK, x.SlowestMS)
 		}
 	}
 	seconds, err := r.SiteSeconds()
@@ -59,8 +59,12 @@ func cutASite(t *testing.T, consistency string) {
 		t.Fatal(err)
 	}
 	for _, x := range seconds { // two that ended before the heal, deadlines included
-		if x.Site == 2 && (x.TSec == 7 || x.TSec == 8) && (x.OK == 0) != (consistency == "strong") {
-			dataError(t, "second %d: the lone site of a namespace that is %s answered %d times", x.TSec, consistency, x.OK)
+		switch {
+		case x.Site != 2 || x.TSec != 7 && x.TSec != 8:
+		case consistency == "strong" && x.OK > 0 && r.Summary.Faults[0].AtSec < 7:
+			dataError(t, "second %d: the site without a quorum served %d requests", x.TSec, x.OK)
+		case consistency != "strong" && x.OK == 0:
+			missedTarget(t, "second %d: the isolated site of an AP namespace served no request", x.TSec)
 		}
 	}
 	if consistency == "strong" {
@@ -120,7 +124,10 @@ func TestClientsReadAtTheirOwnSite(t *testing.T) {
 			remote += x.Response.Samples
 		}
 	}
-	if local == 0 || remote > local/4 { // half without the flag; some fall back on a busy machine
-		t.Errorf("%d gets were served at their own site and %d at the other:\n%s", local, remote, out)
+	if local == 0 {
+		t.Errorf("no get was served at its own site:\n%s", out)
+	}
+	if remote > local/4 { // half without the flag; some fall back on a busy machine
+		missedTarget(t, "%d gets were served at their own site and %d at the other:\n%s", local, remote, out)
 	}
 }

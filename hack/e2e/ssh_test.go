@@ -109,7 +109,7 @@ func (l *sshLab) faults(t *testing.T) {
 	}
 	s := &r.Summary
 	clean(t, s.Audit)
-	if len(s.Merged) != 2 || s.OfferedOpsPerSec < 250 || s.OfferedOpsPerSec > 350 || len(s.Faults) != 4 {
+	if len(s.Merged) != 2 || s.OfferedOpsPerSec < 250 || s.OfferedOpsPerSec > 350 || len(s.Faults) != 4 { // offered, not achieved
 		t.Fatalf("%d shards offered %.0f/s with %d faults, want 2, about 300 and 4", len(s.Merged), s.OfferedOpsPerSec, len(s.Faults))
 	}
 	if f := s.Faults[0]; f.Node != "node3" || f.GapMS == nil || f.RedundancyRestoredSec == nil || strings.Contains(out, "dropped 0 packets") {

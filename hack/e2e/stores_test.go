@@ -195,7 +195,8 @@ func TestVerifyConfirmsAMemoryBoundValkeyPlan(t *testing.T) {
 	}
 }
 
-func TestVerifyRefutesAValkeyPlanWithTooFewShardsForItsLoad(t *testing.T) {
+func TestAccuracyVerifyRefutesAValkeyPlanWithTooFewShards(t *testing.T) {
+	accuracy(t)
 	r := newShardRig(t)
 	r.kind.NetBase = 1e12
 	r.model.ReadCPU = r.model.ReadCPU.Times(100) // 10 ns, so that one shard seems to suffice

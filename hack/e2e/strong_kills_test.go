@@ -17,7 +17,8 @@ import (
 const killsSlack = 250 * time.Millisecond
 
 // After a kill a strong namespace answers reads again nearly as soon as an available one.
-func TestAStrongNamespaceIsBackSoonAfterAKill(t *testing.T) {
+func TestAccuracyOfStrongFailoverTime(t *testing.T) {
+	accuracy(t)
 	longest := map[string]time.Duration{} // read around a kill, in the median
 	for _, consistency := range []string{"available", "strong"} {
 		t.Run(consistency, func(t *testing.T) {

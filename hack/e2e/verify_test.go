@@ -151,7 +151,8 @@ func cpuLoad(key string, us float64) string { return fmt.Sprintf("a.%s=%.0f/s", 
 
 var singleCopy = []string{"redundancy.replication-factor=1", "redundancy.fail-nodes=0"}
 
-func TestVerifyRefutesAFalseReadCost(t *testing.T) {
+func TestAccuracyVerifyRefutesAFalseReadCost(t *testing.T) {
+	accuracy(t)
 	r := newVerifyRig(t)
 	us := r.measure(r.plan(append(singleCopy, "a.reads=50M/s")...), "cpu", cpuPerOperation)
 	r.model.ReadCPU = model.Point(us)
@@ -162,7 +163,8 @@ func TestVerifyRefutesAFalseReadCost(t *testing.T) {
 	third(&r.model.Transfer, func() { r.refutes(r.plan(needs...), "cpu") })
 }
 
-func TestVerifyRefutesFalseWriteAndReplicaCosts(t *testing.T) {
+func TestAccuracyVerifyRefutesFalseWriteAndReplicaCosts(t *testing.T) {
+	accuracy(t)
 	r := newVerifyRig(t)
 	const flood, threeCopies = "a.writes=50M/s", "redundancy.replication-factor=3"
 	alone := r.measure(r.plan(append(singleCopy, flood)...), "cpu", cpuPerOperation)
@@ -172,7 +174,8 @@ func TestVerifyRefutesFalseWriteAndReplicaCosts(t *testing.T) {
 	third(&r.model.ReplicaCPU, func() { r.refutes(r.plan(threeCopies, cpuLoad("writes", replicated/3)), "cpu") })
 }
 
-func TestVerifyRefutesAFalseCostPerKiB(t *testing.T) {
+func TestAccuracyVerifyRefutesAFalseCostPerKiB(t *testing.T) {
+	accuracy(t)
 	r := newVerifyRig(t)
 	large := append(singleCopy, "a.value-size=64KiB", "a.records=100k")
 	us := r.measure(r.plan(append(large, "a.reads=500k/s")...), "cpu", cpuPerOperation)
@@ -180,7 +183,8 @@ func TestVerifyRefutesAFalseCostPerKiB(t *testing.T) {
 	third(&r.model.PerKiBCPU, func() { r.refutes(r.plan(append(large, cpuLoad("reads", us))...), "cpu") })
 }
 
-func TestVerifyRefutesFalseRequestBytes(t *testing.T) {
+func TestAccuracyVerifyRefutesFalseRequestBytes(t *testing.T) {
+	accuracy(t)
 	r := newVerifyRig(t)
 	needs := append(singleCopy, "a.value-size=40B", "a.reads=20k/s")
 	r.kind.NetBase = 300e3
@@ -189,7 +193,8 @@ func TestVerifyRefutesFalseRequestBytes(t *testing.T) {
 	third(&r.model.RequestBytes, func() { r.refutes(r.plan(needs...), "network") })
 }
 
-func TestVerifyRefutesAFalseEmptyNodeSize(t *testing.T) {
+func TestAccuracyVerifyRefutesAFalseEmptyNodeSize(t *testing.T) {
+	accuracy(t)
 	r := newVerifyRig(t)
 	needs := []string{"limits.memory-reserve=0"}
 	r.model.EmptyBytes = 1e6 * r.measure(r.plan(), "memory", "the resident size of an empty node")
@@ -199,7 +204,8 @@ func TestVerifyRefutesAFalseEmptyNodeSize(t *testing.T) {
 	r.refutes(r.plan(needs...), "memory")
 }
 
-func TestVerifyRefutesAFalseRebuildRate(t *testing.T) {
+func TestAccuracyVerifyRefutesAFalseRebuildRate(t *testing.T) {
+	accuracy(t)
 	r := newVerifyRig(t)
 	records := r.measure(r.plan(), "rebuild", "the rebuild rate per node")
 	needs := []string{fmt.Sprintf("a.records=%.0f", 1000*records), "targets.rebuild=30s"}
@@ -212,7 +218,8 @@ func TestVerifyRefutesAFalseRebuildRate(t *testing.T) {
 	r.refutes(r.plan(needs...), "rebuild")
 }
 
-func TestVerifyRefutesAFalseMigrationCost(t *testing.T) {
+func TestAccuracyVerifyRefutesAFalseMigrationCost(t *testing.T) {
+	accuracy(t)
 	r := newVerifyRig(t)
 	r.model.MigrateRecords = model.Point(1e7)
 	needs := []string{"a.records=1G", "targets.rebuild=30s"}
@@ -221,7 +228,8 @@ func TestVerifyRefutesAFalseMigrationCost(t *testing.T) {
 	third(&r.model.MigrateCPU, func() { r.refutes(r.plan(needs...), "cpu") })
 }
 
-func TestVerifyRefutesAFalseFailoverTime(t *testing.T) {
+func TestAccuracyVerifyRefutesAFalseFailoverTime(t *testing.T) {
+	accuracy(t)
 	r := newVerifyRig(t)
 	// Failovers take 100 to 200 ms. A third of a slow one could be within the tolerance of a fast one.
 	r.model.Failover = model.Point(min(r.measure(r.plan(), "failover", "failover time"), 100) / 1e3)
@@ -232,7 +240,8 @@ func TestVerifyRefutesAFalseFailoverTime(t *testing.T) {
 	})
 }
 
-func TestVerifyRefutesAFalseLatency(t *testing.T) {
+func TestAccuracyVerifyRefutesAFalseLatency(t *testing.T) {
+	accuracy(t)
 	r := newVerifyRig(t)
 	for op, load := range map[string]string{"read": "a.reads=3k/s", "write": "a.writes=3k/s"} {
 		// No latency meets this target, so the result is that of the best second.
@@ -257,7 +266,8 @@ func (r *verifyRig) withDevice(name string, change func(*model.Device)) {
 	r.model.Devices = map[string]model.Device{name: d}
 }
 
-func TestVerifyRefutesFalseDeviceReadLimits(t *testing.T) {
+func TestAccuracyVerifyRefutesFalseDeviceReadLimits(t *testing.T) {
+	accuracy(t)
 	r := newVerifyRig(t)
 	small, large := []string{"a.storage=flash", "a.reads=500k/s"}, []string{"a.storage=flash", "a.value-size=64KiB", "a.reads=60k/s"}
 	r.withDevice("sata-ssd", func(*model.Device) {})
@@ -268,7 +278,8 @@ func TestVerifyRefutesFalseDeviceReadLimits(t *testing.T) {
 	r.refutes(r.plan(large...), "device_io")
 }
 
-func TestVerifyRefutesFalseDeviceWriteLimits(t *testing.T) {
+func TestAccuracyVerifyRefutesFalseDeviceWriteLimits(t *testing.T) {
+	accuracy(t)
 	r := newVerifyRig(t)
 	needs := []string{"a.storage=flash", "a.value-size=16KiB", "a.reads=0/s", "a.writes=60k/s"}
 	r.withDevice("sata-ssd", func(d *model.Device) { d.WriteBytes *= 3 })

@@ -60,23 +60,23 @@ for m in $machines; do
 	END
 done
 for m in 1 2 3; do run_on "$m" "systemctl start headroom-node"; done
-wait_for "three machines do not find each other" 30 settled 1 2 3
+wait_for "three machines do not find each other" settled 1 2 3
 
 ip -n "$tag-sw" addr add "$net.100/24" dev sw
 ip netns exec "$tag-sw" "$bin/headroom-loadgen" run ycsb-a --target "quic://$net.1:4300,$net.3:4300" --credentials ca/client --rate 300/s --deadline 30s \
 	--warmup 1s --duration 75s --set records=2000 --out run --json >load.json 2>load.txt &
 load_pid=$!
 pid[load]=$load_pid
-wait_for "the load did not begin" 30 test -s run/events.csv
+wait_for "the load did not begin" test -s run/events.csv
 
 while read -r line; do
 	run_on "${line##*# on machine }" "${line%%#*}"
-	[[ $line != *start* ]] || wait_for "the new machine does not join" 30 settled 1 2 3 4
+	[[ $line != *start* ]] || wait_for "the new machine does not join" settled 1 2 3 4
 done < <(block 1)
-wait_for "the cluster does not settle without machine 2" 30 settled 1 3 4
+wait_for "the cluster does not settle without machine 2" settled 1 3 4
 for m in 1 3 4; do
 	run_on "$m" "$(block 2)"
-	wait_for "machine $m does not come back" 40 settled 1 3 4
+	wait_for "machine $m does not come back" settled 1 3 4
 done
 
 on 1 "$bin/headroom-node" status --credentials ca/client >status.txt

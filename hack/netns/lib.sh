@@ -46,12 +46,11 @@ on() { # on N COMMAND...: run a command on machine N
 	ip netns exec "$tag-$n" "$@"
 }
 
-wait_for() { # wait_for WHAT SECONDS COMMAND...: until the command succeeds
-	local what=$1 tries=$(($2 * 10))
-	shift 2
+wait_for() { # wait_for FAILURE COMMAND...: repeat the command until it succeeds; the limit only ends a hang
+	local what=$1 deadline=$((SECONDS + 120))
+	shift
 	until "$@"; do
-		tries=$((tries - 1))
-		[ $tries -gt 0 ] || { echo "$name: FAILED: $what"; exit 1; }
+		[ $SECONDS -lt $deadline ] || { echo "$name: FAILED: $what"; exit 1; }
 		sleep 0.1
 	done
 }

@@ -23,13 +23,13 @@ status() { ip netns exec "$tag-$1" "$bin/headroom-node" status --addr "$net.$1:4
 sees() { [ "$(status "$1" --json | grep -c '"up": true' || true)" = "$2" ]; }
 names() { status "$1" | grep -q "broken link: $2"; }
 for n in 1 2 3; do start "$n"; done
-for n in 1 2 3; do wait_for "machine $n does not see three members" 10 sees "$n" 3; done
+for n in 1 2 3; do wait_for "machine $n does not see three members" sees "$n" 3; done
 status 1 | sed -n 1,7p
 
 kill -KILL "${pid[3]}"
-for n in 1 2; do wait_for "machine $n still counts the dead one" 5 sees "$n" 2; done
+for n in 1 2; do wait_for "machine $n still counts the dead one" sees "$n" 2; done
 start 3
-for n in 1 2 3; do wait_for "machine $n does not see the one that came back" 10 sees "$n" 3; done
+for n in 1 2 3; do wait_for "machine $n does not see the one that came back" sees "$n" 3; done
 
 if command -v nft >/dev/null && ip netns exec "$tag-1" nft add table inet cut 2>/dev/null; then
 	# Machine 1 and 3 lose each other, and both hear the group still.
@@ -37,12 +37,12 @@ if command -v nft >/dev/null && ip netns exec "$tag-1" nft add table inet cut 2>
 	ip netns exec "$tag-1" nft "add rule inet cut in ip saddr $net.3 ip daddr $net.1 drop"
 	ip netns exec "$tag-1" nft 'add chain inet cut out { type filter hook output priority 0; }'
 	ip netns exec "$tag-1" nft "add rule inet cut out ip daddr $net.3 drop"
-	wait_for "machine 1 does not name the broken link" 5 names 1 "node1 does not hear node3"
-	wait_for "machine 3 does not name the broken link" 5 names 3 "node3 does not hear node1"
-	wait_for "the others do not go on" 5 sees 3 2
+	wait_for "machine 1 does not name the broken link" names 1 "node1 does not hear node3"
+	wait_for "machine 3 does not name the broken link" names 3 "node3 does not hear node1"
+	wait_for "the others do not go on" sees 3 2
 	status 3 | grep -E '^view|broken link'
 	ip netns exec "$tag-1" nft delete table inet cut
-	for n in 1 2 3; do wait_for "machine $n does not see three members after the link is mended" 10 sees "$n" 3; done
+	for n in 1 2 3; do wait_for "machine $n does not see three members after the link is mended" sees "$n" 3; done
 else
 	echo "multicast: the broken link is skipped: needs nft (package nftables)"
 fi

@@ -53,7 +53,7 @@ settled() {
 }
 back() {
 	start "$1"
-	wait_for "pod $1 does not come back at $net.${at[$1]}" 40 settled
+	wait_for "pod $1 does not come back at $net.${at[$1]}" settled
 	echo "pod $1 came back at $net.${at[$1]}"
 }
 
@@ -64,7 +64,7 @@ for n in 1 2 3; do
 done
 names
 for n in 1 2 3; do start "$n"; done
-wait_for "three pods do not find each other" 30 settled
+wait_for "three pods do not find each other" settled
 
 # The load runs on the switch's machine, which has an address of its own.
 ip -n "$tag-sw" addr add "$net.100/24" dev sw
@@ -72,11 +72,11 @@ become sw "$bin/headroom-loadgen" run ycsb-a --target quic://headroom:4300 --cre
 	--set records=2000 --out run --json >load.json 2>load.txt &
 load_pid=$!
 pid[load]=$load_pid
-wait_for "the load did not begin" 20 test -s run/events.csv
+wait_for "the load did not begin" test -s run/events.csv
 
 stop() { # stop N SIGNAL
 	kill "-$2" "${pid[$1]}"
-	wait_for "pod $1 does not end" 40 bash -c "! kill -0 ${pid[$1]} 2>/dev/null"
+	wait_for "pod $1 does not end" bash -c "! kill -0 ${pid[$1]} 2>/dev/null"
 }
 stop 1 TERM
 move 1 11
@@ -100,7 +100,7 @@ done
 for n in 1 2 3; do stop "$n" TERM; done
 for n in 1 2 3; do move "$n" $((20 + n)); done
 for n in 1 2 3; do start "$n"; done
-wait_for "three pods do not find each other after all were restarted" 40 settled
+wait_for "three pods do not find each other after all were restarted" settled
 records=$(ask 1 status --json | sed -n 's/.*"records": \([0-9]*\).*/\1/p')
 [ "$records" -gt 1000 ] || { echo "pods: DATA ERROR: $records records after all were restarted"; exit 1; }
 echo

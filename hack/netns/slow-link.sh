@@ -16,7 +16,7 @@ mkdir machine1
 pid[1]=$!
 disown $!
 serves() { on 2 "$bin/headroom-node" status --addr "$net.1:4300" --credentials ada >/dev/null 2>&1; }
-wait_for "the node does not answer" 10 serves
+wait_for "the node does not answer" serves
 
 # The interface says 10 Gbit/s, as those of virtual machines say anything or nothing.
 load=(headroom-loadgen knee ycsb-c --slo p50=50ms --target "quic://$net.1:4300" --credentials ada --link-speed 10Mbit/s

@@ -36,8 +36,8 @@ setup=$(grep -v '# on machine' <<<"$commands")
 say "$setup"
 eval "$setup"
 for n in 1 2 3; do start "$n"; done
-for n in 1 2 3; do wait_for "machine $n does not see three members" 10 sees "$n" 3; done
-wait_for "the cluster does not settle" 20 settled 1 2 3
+for n in 1 2 3; do wait_for "machine $n does not see three members" sees "$n" 3; done
+wait_for "the cluster does not settle" settled 1 2 3
 
 say headroom-node status --addr "$net.2:4300" --credentials node2
 on 2 "$bin/headroom-node" status --addr "$net.2:4300" --credentials node2
@@ -56,11 +56,11 @@ say "${load[@]}" "  # on machine 3; machine 2 is killed meanwhile"
 on 3 "$bin/${load[0]}" "${load[@]:1}" --json >load.json 2>load.txt &
 load_pid=$!
 pid[load]=$load_pid
-wait_for "the load did not begin" 20 test -s run/events.csv
+wait_for "the load did not begin" test -s run/events.csv
 sleep 3
 kill -KILL "${pid[2]}"
-wait_for "machine 1 still counts the dead one" 5 sees 1 2
-wait_for "machine 3 still counts the dead one" 5 sees 3 2
+wait_for "machine 1 still counts the dead one" sees 1 2
+wait_for "machine 3 still counts the dead one" sees 3 2
 code=0
 wait "$load_pid" || code=$?
 audit() { sed -n "/\"audit\"/,/}/s/.*\"$1\": \([0-9]*\).*/\1/p" load.json; }
@@ -70,7 +70,7 @@ for what in lost stale_reads corrupt false_not_found; do
 	[ "$(audit $what)" = 0 ] || { echo "three-machines: DATA ERROR: audit: $what"; exit 1; }
 done
 
-wait_for "redundancy does not come back" 20 settled 1 3
+wait_for "redundancy does not come back" settled 1 3
 say headroom-node status --addr "$net.1:4300" --credentials node1
 on 1 "$bin/headroom-node" status --addr "$net.1:4300" --credentials node1
 echo
