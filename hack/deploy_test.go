@@ -1,6 +1,7 @@
 package hack
 
 import (
+	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -20,5 +21,14 @@ func TestRulesAndDashboardNameMetricsThatExist(t *testing.T) {
 				t.Errorf("%s: the node has no metric %s", name, m)
 			}
 		}
+	}
+}
+
+func TestAlertsFireOnlyWhenTheyShould(t *testing.T) {
+	if _, err := exec.LookPath("promtool"); err != nil {
+		t.Skip(err)
+	}
+	if out, err := exec.Command("promtool", "test", "rules", "deploy/alerts_test.yaml").CombinedOutput(); err != nil {
+		t.Errorf("promtool: %v\n%s", err, out)
 	}
 }

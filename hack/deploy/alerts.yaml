@@ -1,15 +1,43 @@
-# Prometheus alert rules for the nodes of a Headroom cluster. Scrape /metrics of every
-# node's http address as job "headroom". node/docs/monitoring.md describes the metrics.
+# Prometheus alert rules for Headroom clusters. Scrape /metrics of every node's http address,
+# under any job name. node/docs/monitoring.md describes the metrics and how the rules tell
+# clusters apart. After a change, run: promtool test rules alerts_test.yaml
 groups:
   - name: headroom
     rules:
       - alert: HeadroomNodeDown
-        expr: up{job="headroom"} == 0
+        expr: >-
+          up{job=~".*headroom.*", job!~".*loadgen.*"} == 0
+          or (up == 0 and on (job, instance) last_over_time(headroom_serving[1d]))
         for: 1m
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} does not respond"
           do: "Check the machine and the node's log. The other nodes re-replicate its data automatically."
+      - alert: HeadroomNodeMissing
+        expr: >-
+          max_over_time((count by (job, cluster, namespace) (headroom_serving))[1h:1m])
+          - count by (job, cluster, namespace) (headroom_serving) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.job }} has {{ $value }} fewer nodes than within the last hour"
+          do: "Look for a pod that is Pending or a target that left service discovery. After a planned removal, the alert ends within an hour."
+      - alert: HeadroomClusterMissing
+        expr: >-
+          group by (job, cluster, namespace) (last_over_time(headroom_serving[1h]))
+          unless group by (job, cluster, namespace) (headroom_serving)
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "no node of {{ $labels.job }} reports metrics"
+          do: "Check the pods or machines, and the scrape configuration. After a planned removal, the alert ends within an hour."
+      - alert: HeadroomUnderReplicated
+        expr: sum by (job, cluster, namespace) (headroom_partitions_under_replicated) > 0
+        for: 15m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $value }} partitions of {{ $labels.namespace }} have too few replicas and are not being copied"
+          do: "Start the missing node or add one. If migrate-fill-delay is longer than 15 minutes, lengthen this rule's wait to match."
       - alert: HeadroomNotServing
         expr: headroom_serving == 0 unless headroom_quiesced == 1
         for: 1m
@@ -18,7 +46,7 @@ groups:
           summary: "{{ $labels.instance }} is running but not serving requests"
           do: "Run `headroom-node status` on that node, or open its /readyz, to see the reason."
       - alert: HeadroomUnavailable
-        expr: max by (namespace) (headroom_partitions_unavailable) > 0
+        expr: max by (job, cluster, namespace) (headroom_partitions_unavailable) > 0
         for: 30s
         labels: {severity: page}
         annotations:
@@ -31,7 +59,7 @@ groups:
           summary: "{{ $labels.instance }} is full: writes to {{ $labels.namespace }} are rejected"
           do: "Add a node, raise memory-limit or device-size, or delete records. Reads and deletes continue."
       - alert: HeadroomNoRoomForReplicas
-        expr: sum by (namespace) (headroom_migrate_partitions_waiting{reason="no_room"}) > 0
+        expr: sum by (job, cluster, namespace) (headroom_migrate_partitions_waiting{reason="no_room"}) > 0
         for: 5m
         labels: {severity: page}
         annotations:
@@ -44,35 +72,37 @@ groups:
           summary: "device {{ $labels.path }} of {{ $labels.instance }} has failed"
           do: "Replace the device and restart the node. Its records are re-replicated automatically."
       - alert: HeadroomViewsDiffer
-        expr: max(headroom_view_counter) != min(headroom_view_counter)
+        expr: >-
+          max by (job, cluster, namespace, cluster_id) (headroom_view_counter)
+          != min by (job, cluster, namespace, cluster_id) (headroom_view_counter)
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "the nodes disagree about the cluster's membership"
+          summary: "the nodes of {{ $labels.job }} disagree about the cluster's membership"
           do: "This may be a network partition. Compare `headroom-node status` on all nodes, and check the network between them."
       - alert: HeadroomLinkFault
-        expr: max(headroom_link_faults) > 0
+        expr: max by (job, cluster, namespace) (headroom_link_faults) > 0
         for: 1m
         labels: {severity: page}
         annotations:
           summary: "heartbeats between two live nodes are not arriving"
           do: "`headroom-node status` shows which nodes. Check the firewalls, routes and network cards."
       - alert: HeadroomLinkDown
-        expr: min by (link) (headroom_link_up) == 0
+        expr: min by (job, cluster, link) (headroom_link_up) == 0
         for: 5m
         labels: {severity: page}
         annotations:
           summary: "XDR link {{ $labels.link }} is not shipping"
           do: "`headroom-node links` shows the reason. The link catches up automatically, but deleted records can reappear if it is down for longer than keep-deletes."
       - alert: HeadroomLinkBehind
-        expr: max by (link, namespace) (headroom_link_lag_seconds) > 60
+        expr: max by (job, cluster, link, namespace) (headroom_link_lag_seconds) > 60
         for: 10m
         labels: {severity: ticket}
         annotations:
           summary: "XDR link {{ $labels.link }} lags by {{ $value }} s in {{ $labels.namespace }}"
           do: "Check headroom_link_refused_total, the link's rate limit, and the load on the remote cluster."
       - alert: HeadroomLinkClocks
-        expr: max by (link) (abs(headroom_link_clock_seconds)) > 0.5
+        expr: max by (job, cluster, link) (abs(headroom_link_clock_seconds)) > 0.5
         for: 10m
         labels: {severity: ticket}
         annotations:

@@ -129,7 +129,7 @@ func check(t *testing.T, where, query string, known map[string]map[string]bool) 
 			t.Errorf("%s: the node has no metric %s", where, s.Name)
 		}
 		for _, m := range s.LabelMatchers {
-			if m.Name != "__name__" && m.Name != "job" && m.Name != "instance" && !labels[m.Name] {
+			if m.Name != "__name__" && m.Name != "job" && m.Name != "cluster" && m.Name != "instance" && !labels[m.Name] {
 				t.Errorf("%s: %s has no label %s", where, s.Name, m.Name)
 			}
 		}

@@ -1,6 +1,10 @@
 package server
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"headroom/node/member"
@@ -17,7 +21,7 @@ func (m collector) Collect(ch chan<- prometheus.Metric) {
 	n, s := m.n, m.n.Status()
 	gauge(ch, "headroom_view_members", "Number of members in the current view.", len(s.Members))
 	if v := n.View(); v != nil {
-		gauge(ch, "headroom_view_counter", "Counter of the current view; increases with each view change.", v.Key.Counter)
+		gauge(ch, "headroom_view_counter", "Counter of the current view; increases with each view change.", v.Key.Counter, "cluster_id", n.clusterID())
 	}
 	gauge(ch, "headroom_serving", "1 if this node serves requests.", flag(s.State == "serving"))
 	gauge(ch, "headroom_link_faults", "One-way connectivity failures between live nodes, as known to this node.", len(s.LinkFaults))
@@ -50,6 +54,17 @@ func (m collector) Collect(ch chan<- prometheus.Metric) {
 		dropped["client_protocol_slow"], dropped["client_protocol_login"] = c.Slow, c.BadLogins
 	}
 	counts(ch, "headroom_dropped_total", "Messages, requests and connections that were dropped or rejected, by reason.", "reason", dropped)
+}
+
+// clusterID returns a short hash that the nodes of a cluster share. It keeps alerting rules from
+// comparing the views of different clusters, even if both have the default name.
+func (n *Node) clusterID() string {
+	var ca []byte
+	if leaf := n.creds.Present().Leaf; leaf != nil && !n.cfg.Insecure {
+		ca = leaf.AuthorityKeyId
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %x", n.cfg.ClusterName, n.cfg.Number, ca))
+	return hex.EncodeToString(sum[:4])
 }
 
 func (d *StatusDevice) collect(ch chan<- prometheus.Metric) {

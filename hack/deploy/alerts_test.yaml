@@ -1,0 +1,91 @@
+# Each test lists all alerts that fire. Run: promtool test rules alerts_test.yaml
+rule_files: [alerts.yaml]
+tests:
+  - name: healthy clusters have different views
+    input_series:
+      - {series: 'headroom_view_counter{job="a", instance="1"}', values: 7x40}
+      - {series: 'headroom_view_counter{job="b", instance="2"}', values: 8x40}
+      - {series: 'headroom_view_counter{job="a", cluster="west", instance="3"}', values: 9x40}
+      - {series: 'headroom_view_counter{job="a", namespace="staging", instance="4"}', values: 10x40}
+      - {series: 'headroom_view_counter{job="c", cluster_id="01", instance="5"}', values: 11x40}
+      - {series: 'headroom_view_counter{job="c", cluster_id="02", instance="6"}', values: 12x40}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+  - name: the nodes of one cluster disagree
+    input_series:
+      - {series: 'headroom_view_counter{job="a", cluster_id="01", zone="x", instance="1"}', values: 7x40}
+      - {series: 'headroom_view_counter{job="a", cluster_id="01", zone="y", instance="2"}', values: 8x40}
+      - {series: 'headroom_view_counter{job="b", instance="3"}', values: 7x40}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="HeadroomViewsDiffer", job="a"}', value: 1}
+  - name: a node of a Helm release never started
+    input_series:
+      - {series: 'up{job="db-headroom", instance="1"}', values: 0x40}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="HeadroomNodeDown", job="db-headroom"}', value: 1}
+  - name: a node of a job with any name is down
+    input_series:
+      - {series: 'up{job="kv", instance="1"}', values: 1x40}
+      - {series: 'headroom_serving{job="kv", instance="1"}', values: 1x40}
+      - {series: 'up{job="kv", instance="2"}', values: 1x5 0x35}
+      - {series: 'headroom_serving{job="kv", instance="2"}', values: 1x5 stale}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="HeadroomNodeDown", job="kv"}', value: 1}
+          - {labels: '{alertname="HeadroomNodeMissing", job="kv"}', value: 1}
+  - name: other targets are down
+    input_series:
+      - {series: 'up{job="postgres", instance="1"}', values: 0x40}
+      - {series: 'up{job="headroom-loadgen", instance="2"}', values: 1x5 0x35}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+  - name: a pod vanishes
+    input_series:
+      - {series: 'headroom_serving{job="kv", instance="1"}', values: 1x40}
+      - {series: 'headroom_serving{job="kv", instance="2"}', values: 1x5 stale}
+      - {series: 'headroom_partitions_under_replicated{job="kv", instance="1", namespace="default"}', values: 0x5 4096x35}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="HeadroomNodeMissing", job="kv"}', value: 1}
+          - {labels: '{alertname="HeadroomUnderReplicated", job="kv"}', value: 1}
+  - name: a pod is replaced at another address
+    input_series:
+      - {series: 'headroom_serving{job="kv", instance="1"}', values: 1x40}
+      - {series: 'headroom_serving{job="kv", instance="2"}', values: 1x5 stale}
+      - {series: 'headroom_serving{job="kv", instance="3"}', values: _x8 1x32}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+  - name: all pods of one cluster vanish
+    input_series:
+      - {series: 'headroom_serving{job="a", instance="1"}', values: 1x5 stale}
+      - {series: 'headroom_serving{job="b", instance="2"}', values: 1x40}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="HeadroomClusterMissing", job="a"}', value: 1}
+  - name: two clusters have links of the same name
+    input_series:
+      - {series: 'headroom_link_up{job="a", link="dr", instance="1"}', values: 0x40}
+      - {series: 'headroom_link_up{job="b", link="dr", instance="2"}', values: 1x40}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="HeadroomLinkDown", job="a"}', value: 1}
