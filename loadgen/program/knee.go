@@ -90,6 +90,9 @@ func noAnswer(d *result.Knee) string {
 	if d.HeldOnce() {
 		return "No rate was confirmed to hold "
 	}
+	if d.Undecided() != nil {
+		return "No rate was shown to hold "
+	}
 	low, high := math.Inf(1), 0.0
 	for _, p := range d.Probes {
 		low, high = min(low, p.RateOpsPerSec), max(high, p.RateOpsPerSec)
@@ -127,6 +130,9 @@ func kneeAnswer(d *result.Knee) string {
 	}
 	text := fmt.Sprintf("%v hold %s (%s; %s, %s).\nLimit: %s: %s.", units.Rate(math.Round(*d.AnswerOpsPerSec)), what, confirmed, low, high,
 		d.Limiting.Resource, d.Limiting.Text)
+	if passed, failed := d.Contradiction(); passed != nil {
+		text += fmt.Sprintf("\nThe probes contradict each other: %v passed, but %v failed.", units.Rate(passed.RateOpsPerSec), units.Rate(failed.RateOpsPerSec))
+	}
 	if d.AchievedOverOffered != nil && d.CouldOverOffered != nil {
 		text += fmt.Sprintf("\nAchieved %.2f %% of what was offered; this generator could have sent %.1f times as much.", 100**d.AchievedOverOffered, *d.CouldOverOffered)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"slices"
 	"time"
 )
 
@@ -15,8 +14,3 @@ func NewID(name string, at time.Time) string {
 
 // OpName names the operations that the limit applies to.
 func (l Limit) OpName() string { return cmp.Or(l.Op, "all operations") }
-
-// HeldOnce reports whether any probe met the limits.
-func (k *Knee) HeldOnce() bool {
-	return slices.ContainsFunc(k.Probes, func(p Probe) bool { return p.Outcome == Holds })
-}

@@ -2,13 +2,14 @@
 // each probe, and derives the result from their outcomes. It is a pure state machine that
 // generates no load and uses no clock or randomness.
 //
-// The resulting rate passed the last probe at that rate. Both bounds of the interval come from
-// statistically decided probes.
+// The resulting rate is the one that passed the confirmation, or else the highest that passed a
+// statistically decided probe. An undecided probe steers the search, but is never its result.
 //
 // Start reading at Search.Next.
 package seek
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -66,10 +67,10 @@ type Search struct {
 	cfg      Config
 	phase    string
 	rate     float64
-	lo, hi   float64 // held and failed, leaning included; 0: none
-	low      float64 // highest decided to hold
-	high     float64 // lowest decided to fail
-	held     []float64
+	lo, hi   float64       // the bounds that steer the search, from undecided probes too; 0 means none
+	high     float64       // the lowest rate that was decided to fail
+	held     []float64     // the rates that passed or leaned towards passing
+	passed   []float64     // the rates that were decided to pass
 	longest  time.Duration // so far, before the first the guess
 	took     bool          // longest was measured
 	steps    int
@@ -153,28 +154,20 @@ func (s *Search) Done(outcome, lean result.Outcome) {
 	held := outcome == result.Holds || outcome == result.Undecided && lean == result.Holds
 	rate := s.rate
 	if s.phase == result.PhaseUp || s.phase == result.PhaseDown {
-		s.after(held)
+		s.after()
 		return
 	}
 	switch {
 	case outcome == result.Holds:
-		s.low = max(s.low, rate)
+		s.passed = append(s.passed, rate)
 	case outcome == result.Fails && (s.high == 0 || rate < s.high):
 		s.high = rate
 	}
 	if held {
 		s.held = append(s.held, rate)
 		s.lo = max(s.lo, rate)
-		if s.hi > 0 && s.hi <= s.lo { // an earlier failure lower down was an accident
-			s.hi = 0
-		}
 	} else {
-		s.hi, s.lo = rate, 0
-		for _, r := range s.held {
-			if r < rate {
-				s.lo = max(s.lo, r)
-			}
-		}
+		s.hi, s.lo = rate, highestBelow(s.held, rate)
 	}
 	if s.phase == result.PhaseConfirm {
 		s.confirmed(held)
@@ -218,8 +211,7 @@ func (s *Search) confirmNext() {
 // confirmed follows a confirmation.
 func (s *Search) confirmed(held bool) {
 	if held {
-		s.Confirmed = true
-		s.low = max(s.low, s.rate)
+		s.Confirmed, s.lo = true, s.rate // a higher rate may have passed a short probe
 		s.overload()
 		return
 	}
@@ -233,33 +225,40 @@ func (s *Search) confirmed(held bool) {
 // overload goes on with the hysteresis check where there is a rate to exceed.
 func (s *Search) overload() {
 	s.phase = ""
-	if s.cfg.Hysteresis && s.hi > 0 && s.lo > 0 && !s.ceiling {
+	if s.cfg.Hysteresis && s.hi > 0 && s.Answer() > 0 && !s.ceiling {
 		s.phase, s.rate = result.PhaseUp, s.hi*upShare
 	}
 }
 
-func (s *Search) after(bool) {
+func (s *Search) after() {
 	if s.phase == result.PhaseUp {
-		s.phase, s.rate = result.PhaseDown, s.lo*downShare
+		s.phase, s.rate = result.PhaseDown, s.Answer()*downShare
 		return
 	}
 	s.phase = ""
 }
 
-// Answer is the highest rate that held in its last try, 0 when none did.
-func (s *Search) Answer() float64 { return s.lo }
+// Answer returns the rate that passed the confirmation. Without one, it returns the highest rate
+// that was decided to pass and is below every rate that failed, or 0.
+func (s *Search) Answer() float64 {
+	if s.Confirmed {
+		return s.lo
+	}
+	return highestBelow(s.passed, cmp.Or(s.hi, math.Inf(1)))
+}
 
-// Interval is the highest rate decided to hold and the lowest above it decided
-// to fail; 0 where there is none.
-func (s *Search) Interval() (low, high float64) {
-	high = s.high
-	if low = min(s.low, s.lo); low == 0 {
-		low = 0
+// Interval returns the answer and the lowest rate that was decided to fail. Each is 0 if there
+// is none.
+func (s *Search) Interval() (low, high float64) { return s.Answer(), s.high }
+
+// highestBelow returns the highest rate that is less than limit, or 0.
+func highestBelow(rates []float64, limit float64) (highest float64) {
+	for _, r := range rates {
+		if r < limit {
+			highest = max(highest, r)
+		}
 	}
-	if high > 0 && high <= low {
-		high = 0
-	}
-	return low, high
+	return highest
 }
 
 // Ceiling reports that the way up ended without the target failing.

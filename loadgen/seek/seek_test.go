@@ -142,6 +142,38 @@ func TestAKneeThatMovedDownIsFollowed(t *testing.T) {
 			t.Errorf("a knee of 40,000 that becomes %.0f: answer %.0f, confirmed %v, want %.0f or more", moved, a, s.Confirmed, least)
 		}
 	}
-	f(36_000, 32_000)
+	f(36_000, 30_000)
 	f(20_000, 15_000)
+}
+
+// TestTheAnswerIsARateThatPassed gives searches random outcomes and budgets.
+func TestTheAnswerIsARateThatPassed(t *testing.T) {
+	for seed := range uint64(3000) {
+		r, cfg := rand.New(rand.NewPCG(seed, 2)), plain
+		cfg.Budget, cfg.Confirm = time.Duration(12+r.IntN(600))*time.Second, time.Duration(r.IntN(3))*30*time.Second
+		s, spent := New(cfg), time.Duration(0)
+		passed, confirmed, lowestFailed := map[float64]bool{}, 0.0, math.Inf(1)
+		for step, ok := s.Next(0); ok && step.Phase != result.PhaseUp; step, ok = s.Next(spent) {
+			lean := []result.Outcome{result.Holds, result.Fails}[r.IntN(2)]
+			outcome := lean
+			if step.Phase != result.PhaseConfirm && r.IntN(3) == 0 {
+				outcome = result.Undecided
+			}
+			switch outcome {
+			case result.Holds:
+				if passed[step.Rate] = true; step.Phase == result.PhaseConfirm {
+					confirmed = step.Rate
+				}
+			case result.Fails:
+				lowestFailed = min(lowestFailed, step.Rate)
+			}
+			spent += step.Length + cfg.Overhead
+			s.Done(outcome, lean)
+		}
+		a := s.Answer()
+		if a > 0 && !passed[a] || a >= lowestFailed || s.Confirmed != (confirmed > 0) || s.Confirmed && a != confirmed {
+			t.Fatalf("seed %d: answer %.0f (confirmed: %v), but the confirmation passed at %.0f, %.0f failed and these passed: %v",
+				seed, a, s.Confirmed, confirmed, lowestFailed, passed)
+		}
+	}
 }

@@ -51,10 +51,10 @@ func (n *knee) conclude() {
 	n.judge()
 }
 
-// probeAt is the last probe at the answer that held.
+// probeAt returns the last probe that passed at a rate.
 func (n *knee) probeAt(rate float64) *result.Probe {
 	for i := len(n.doc.Probes) - 1; i >= 0; i-- {
-		if p := &n.doc.Probes[i]; p.RateOpsPerSec-rate < 1 && rate-p.RateOpsPerSec < 1 && p.Phase != result.PhaseDown {
+		if p := &n.doc.Probes[i]; p.RateOpsPerSec-rate < 1 && rate-p.RateOpsPerSec < 1 && p.Phase != result.PhaseDown && p.Outcome == result.Holds {
 			return p
 		}
 	}
@@ -125,23 +125,7 @@ func (n *knee) judge() {
 	if d.Interrupted {
 		add("INTERRUPTED", result.Warn, "stopped after %.0f s of %v: the search was not at its end", d.SpentSec, n.k.Budget)
 	}
-	switch {
-	case len(d.Probes) == 0:
-		add("BUDGET", result.Fail, "the budget of %v left no time for a probe", n.k.Budget)
-	case d.AnswerOpsPerSec == nil:
-		text := "no rate held the SLO"
-		if d.HeldOnce() {
-			text = "no rate was confirmed to hold the SLO: one that held in a probe did not when it was run again"
-		}
-		add("SLO", result.Fail, "%s", text)
-	case n.search.Ceiling() && d.Limiting.Resource == "generator":
-		add("GENERATOR-LIMITED", result.Fail, "the knee is above %v: shard the load (--shard)", units.Rate(*d.AnswerOpsPerSec))
-	case n.search.Ceiling():
-		add("MAX", result.Info, "the SLO held up to --max")
-	}
-	if d.AnswerOpsPerSec != nil && !d.Confirmed && n.k.Confirm > 0 {
-		add("R8", result.Warn, "not confirmed by a further run")
-	}
+	d.Verdicts = append(d.Verdicts, n.answerVerdicts()...)
 	if n.search.Short {
 		add("BUDGET", result.Warn, "the budget of %v did not allow all that was left to do", n.k.Budget)
 	}
@@ -157,6 +141,42 @@ func (n *knee) judge() {
 	if c := d.CouldOverOffered; c != nil && *c < drive.CouldShare {
 		add("GENERATOR-LIMITED", result.Warn, "this generator sends only %.2g times the answer to a null target", *c)
 	}
+}
+
+// answerVerdicts says how well the probes support the answer.
+func (n *knee) answerVerdicts() (list []result.Verdict) {
+	d := &n.doc
+	add := func(rule string, level result.Level, format string, args ...any) {
+		list = append(list, result.Verdict{Rule: rule, Level: level, Text: fmt.Sprintf(format, args...)})
+	}
+	undecided := d.Undecided()
+	switch {
+	case len(d.Probes) == 0:
+		add("BUDGET", result.Fail, "the budget of %v left no time for a probe", n.k.Budget)
+	case d.AnswerOpsPerSec == nil && d.HeldOnce():
+		add("SLO", result.Fail, "no rate was confirmed to hold the SLO: a rate passed a probe, but failed a later run")
+	case d.AnswerOpsPerSec == nil && undecided != nil:
+		add("SLO", result.Fail, "no rate was shown to hold the SLO")
+	case d.AnswerOpsPerSec == nil:
+		add("SLO", result.Fail, "no rate held the SLO")
+	case n.search.Ceiling() && d.Limiting.Resource == "generator":
+		add("GENERATOR-LIMITED", result.Fail, "the knee is above %v: shard the load (--shard)", units.Rate(*d.AnswerOpsPerSec))
+	case n.search.Ceiling() && *d.AnswerOpsPerSec == float64(n.k.Max):
+		add("MAX", result.Info, "the SLO held up to --max")
+	}
+	if d.AnswerOpsPerSec != nil && !d.Confirmed && n.k.Confirm > 0 {
+		add("R8", result.Warn, "not confirmed by a further run")
+	}
+	if undecided != nil && !d.Confirmed {
+		add("UNDECIDED", result.Warn, "probe %d at %v was undecided after %.0f s, so its rate is not a result; raise --probe or --budget",
+			undecided.N, units.Rate(undecided.RateOpsPerSec), undecided.DurationSec)
+	}
+	if passed, failed := d.Contradiction(); passed != nil {
+		add("CONTRADICTION", result.Warn, "the probes contradict each other: %v passed for %.0f s in probe %d, but %v failed in probe %d. "+
+			"Latency varies over time, so another search may find another rate; use an idle machine or raise --probe",
+			units.Rate(passed.RateOpsPerSec), passed.DurationSec, passed.N, units.Rate(failed.RateOpsPerSec), failed.N)
+	}
+	return list
 }
 
 // replayVerdicts also warns if the probe at the answer replayed an unusually quiet part of the trace.

@@ -1,6 +1,7 @@
 package study
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -92,5 +93,44 @@ func TestAKneeRepeatsTheLoadWarningsOfItsResult(t *testing.T) {
 	}
 	if len(got) != 1 || got[0] != "in probe 2, hit ratio differs" {
 		t.Errorf("DELIVERED verdicts %q, want that of probe 2", got)
+	}
+}
+
+// searched returns the document of a search whose probes have the outcomes that try returns.
+func searched(budget time.Duration, try func(seek.Step) result.Outcome) *result.Knee {
+	n := &knee{k: &KneeSpec{Confirm: time.Minute}, Session: &experiment.Session{Spec: experiment.NewSpec(&workloads.Workload{})},
+		search: seek.New(seek.Config{Start: 1000, Resolution: 0.05, Budget: budget, Probe: 10 * time.Second, Confirm: time.Minute})}
+	var spent time.Duration
+	for step, ok := n.search.Next(0); ok; step, ok = n.search.Next(spent) {
+		p := result.Probe{N: len(n.doc.Probes) + 1, Phase: step.Phase, RateOpsPerSec: step.Rate, Outcome: try(step)}
+		n.doc.Probes, spent = append(n.doc.Probes, p), spent+step.Length
+		n.search.Done(p.Outcome, result.Holds)
+	}
+	n.conclude()
+	return &n.doc
+}
+
+func hasRule(k *result.Knee, rule string) bool {
+	return slices.ContainsFunc(k.Verdicts, func(v result.Verdict) bool { return v.Rule == rule })
+}
+
+func TestAKneeReportsTheConfirmedRateAndContradictions(t *testing.T) {
+	for _, lasting := range []float64{40_000, 26_000} {
+		k := searched(time.Hour, func(s seek.Step) result.Outcome {
+			if s.Rate > 40_000 || s.Phase == result.PhaseConfirm && s.Rate > lasting {
+				return result.Fails
+			}
+			return result.Holds
+		})
+		if !k.Confirmed || *k.AnswerOpsPerSec != k.Confirmation().RateOpsPerSec || hasRule(k, "CONTRADICTION") != (lasting < 40_000) {
+			t.Errorf("a target that sustains %.0f: answer %.0f, verdicts %v", lasting, *k.AnswerOpsPerSec, k.Verdicts)
+		}
+	}
+}
+
+func TestAnUndecidedProbeIsNoAnswer(t *testing.T) {
+	k := searched(15*time.Second, func(seek.Step) result.Outcome { return result.Undecided })
+	if len(k.Probes) != 1 || k.AnswerOpsPerSec != nil || !hasRule(k, "UNDECIDED") {
+		t.Errorf("answer %v after %v, verdicts %v", k.AnswerOpsPerSec, k.Probes, k.Verdicts)
 	}
 }

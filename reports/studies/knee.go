@@ -13,6 +13,10 @@ import (
 )
 
 func kneeDocument(dir string, k *result.Knee) *page.Document {
+	// Older documents may name a rate that passed only a short probe as the confirmed one.
+	if p := k.Confirmation(); p != nil && k.Confirmed {
+		k.AnswerOpsPerSec, k.LowOpsPerSec, k.Response = &p.RateOpsPerSec, &p.RateOpsPerSec, p.Response
+	}
 	d := begin("Maximum throughput", kneeTitle(k), k.Study)
 	d.Place(page.Bare, "figures", "Key numbers", kneeValues(k))
 	if f := kneeFigure(k); f != nil {
@@ -46,6 +50,8 @@ func kneeTitle(k *result.Knee) string {
 		word := "No rate met the SLO of"
 		if heldOnce(k) > 0 {
 			word = "No rate was confirmed to meet the SLO of"
+		} else if k.Undecided() != nil {
+			word = "No rate was shown to meet the SLO of"
 		}
 		return fmt.Sprintf("%s %s%s", word, sloText(k.SLO), duringText(k.During))
 	}
@@ -94,6 +100,8 @@ func kneeValues(k *result.Knee) page.Values {
 	case k.AnswerOpsPerSec == nil:
 		if rate.Text, rate.Bad = "none", true; once > 0 {
 			rate.Note = rateText(once) + " passed one probe but failed the confirmation"
+		} else if p := k.Undecided(); p != nil {
+			rate.Note = "the probe at " + rateText(p.RateOpsPerSec) + " was undecided"
 		}
 	case k.Confirmed:
 		rate.Note = "confirmed by a run of " + stats.Seconds(k.ConfirmSec)
@@ -103,16 +111,21 @@ func kneeValues(k *result.Knee) page.Values {
 	if k.AnswerOpsPerSec != nil {
 		rate.Note += doubts(k)
 	}
+	if passed, _ := k.Contradiction(); passed != nil {
+		rate.Note, rate.Caution = rate.Note+"; the probes contradict each other", !rate.Bad
+	}
 	between := page.Value{Label: "The knee lies between", Text: page.Missing}
 	switch {
 	case k.LowOpsPerSec != nil && k.HighOpsPerSec != nil:
 		between.Text = stats.Rate(*k.LowOpsPerSec) + " and " + rateText(*k.HighOpsPerSec)
-		between.Note = "the highest passing and the lowest failing rate"
+		between.Note = "the resulting rate and the lowest failing rate"
 	case k.LowOpsPerSec != nil:
 		between.Text, between.Note = "above "+rateText(*k.LowOpsPerSec), "no rate failed within the limits of the search"
 	case k.HighOpsPerSec != nil:
 		if between.Text, between.Note = "below "+rateText(*k.HighOpsPerSec), "every rate tried failed"; once > 0 {
 			between.Note = "no rate passed twice"
+		} else if k.Undecided() != nil {
+			between.Note = "the lowest failing rate"
 		}
 	}
 	if k.AnswerOpsPerSec == nil { // of no rate is there anything to say

@@ -230,3 +230,13 @@ func TestADeviceIsQualifiedWithItsDilation(t *testing.T) {
 		"The emulated device nvme-x passes at 3.00k ops/s (1x of ACT), time-dilated 20 times", "driven at 150 ops/s: latencies and limits here are 20 times", "| 0 to 5 s (the worst) | passed | 1.3% | 700 µs |", "Limits: 5% over 1 ms.",
 		"| 6.00k ops/s | **failed** | too slow |")
 }
+
+func TestAKneeReportsTheConfirmedRateAndContradictions(t *testing.T) {
+	k := knee() // its answer of 20,000 passed only a short probe
+	k.Probes[0].Phase, k.Probes[2].Phase, k.Probes[2].RateOpsPerSec = result.PhaseConfirm, result.PhaseConfirm, 15_000
+	says(t, document(t, t.TempDir(), result.KneeFile, k), "10.0k ops/s meets the SLO", "a probe at 20.0k ops/s also passed", "the probes contradict each other")
+	k = knee()
+	k.AnswerOpsPerSec, k.LowOpsPerSec, k.HighOpsPerSec, k.Confirmed, k.Probes = nil, nil, nil, false, k.Probes[:1]
+	k.Probes[0].Outcome = result.Undecided
+	says(t, document(t, t.TempDir(), result.KneeFile, k), "No rate was shown to meet", "the probe at 10.0k ops/s was undecided")
+}

@@ -1,0 +1,48 @@
+package result
+
+import "slices"
+
+// HeldOnce reports whether any probe met the limits.
+func (k *Knee) HeldOnce() bool {
+	return slices.ContainsFunc(k.Probes, func(p Probe) bool { return p.Outcome == Holds })
+}
+
+// Confirmation returns the confirmation run that passed, or nil.
+func (k *Knee) Confirmation() *Probe {
+	i := slices.IndexFunc(k.Probes, func(p Probe) bool { return p.Phase == PhaseConfirm && p.Outcome == Holds })
+	if i < 0 {
+		return nil
+	}
+	return &k.Probes[i]
+}
+
+// Undecided returns the highest undecided probe above the answer and below every failed rate, or
+// nil. The knee may be higher than the answer in that case.
+func (k *Knee) Undecided() (highest *Probe) {
+	for i := range k.Probes {
+		p := &k.Probes[i]
+		between := (k.AnswerOpsPerSec == nil || p.RateOpsPerSec > *k.AnswerOpsPerSec+1) && (k.HighOpsPerSec == nil || p.RateOpsPerSec < *k.HighOpsPerSec-1)
+		if p.Outcome == Undecided && p.Phase != PhaseUp && between && (highest == nil || p.RateOpsPerSec > highest.RateOpsPerSec) {
+			highest = p
+		}
+	}
+	return highest
+}
+
+// Contradiction returns the highest probe that passed and the lowest that failed, if the failed
+// rate is not the higher one. Otherwise both are nil. A failure after the deliberate overload does
+// not count, because Hysteresis reports it.
+func (k *Knee) Contradiction() (passed, failed *Probe) {
+	for i := range k.Probes {
+		switch p := &k.Probes[i]; {
+		case p.Outcome == Holds && (passed == nil || p.RateOpsPerSec > passed.RateOpsPerSec):
+			passed = p
+		case p.Outcome == Fails && p.Phase != PhaseDown && (failed == nil || p.RateOpsPerSec < failed.RateOpsPerSec):
+			failed = p
+		}
+	}
+	if passed == nil || failed == nil || passed.RateOpsPerSec < failed.RateOpsPerSec {
+		return nil, nil
+	}
+	return passed, failed
+}
