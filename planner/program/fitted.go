@@ -23,6 +23,9 @@ func runFit(_ context.Context, o *options, out io.Writer) error {
 	if err := cfg.Check(); err != nil {
 		return command.Usage(err)
 	}
+	if len(o.args) == 0 {
+		o.unused("it selects among run folders, and none is given", "store")
+	}
 	m, r, err := fit.Make(cfg)
 	if err != nil {
 		return err

@@ -66,6 +66,17 @@ func runObserve(ctx context.Context, o *options, out io.Writer) error {
 	if err != nil {
 		return command.Usage(err)
 	}
+	if cfg.Prometheus.URL != "" || cfg.Target.Other() {
+		o.unused("it applies to quic:// targets", "credentials")
+		if cfg.Prometheus.TLS == nil && cfg.Target.TLS == nil {
+			o.unused("the connection does not use TLS", "insecure")
+		}
+	}
+	if o.output != text.Stdin {
+		if err := checkWritable(o.output); err != nil {
+			return err
+		}
+	}
 	seen, err := observe.Run(ctx, cfg)
 	if err != nil {
 		return fmt.Errorf("observe %s: %w", address.New(o.args[0]), err)

@@ -23,6 +23,7 @@ import (
 type options struct {
 	hosts   string
 	args    []string
+	flags   *pflag.FlagSet
 	stderr  io.Writer
 	warned  map[string]bool // warnings that were printed
 	model   string
@@ -69,15 +70,20 @@ type options struct {
 // verb makes a command of run and of the flags that it reads.
 func verb(run func(context.Context, *options, io.Writer) error, flags ...func(*options, *pflag.FlagSet)) func(*pflag.FlagSet) command.Run {
 	return func(f *pflag.FlagSet) command.Run {
-		o := &options{}
+		o := &options{flags: f}
 		for _, add := range flags {
 			add(o, f)
 		}
 		return func(ctx context.Context, c *command.Call) error {
-			o.args, o.stderr, o.warned = c.Args, c.Err, map[string]bool{}
+			o.begin(c)
 			return run(ctx, o, c.Out)
 		}
 	}
+}
+
+// begin gives the options the arguments and the error output of a call.
+func (o *options) begin(c *command.Call) {
+	o.args, o.stderr, o.warned = c.Args, c.Err, map[string]bool{}
 }
 
 func jsonFlag(o *options, f *pflag.FlagSet) {
@@ -175,6 +181,9 @@ func (o *options) requirements(set bool) (*requirements.Requirements, error) {
 	types, _ := catalog.Load(r.Catalogs) // planning reports an error
 	for i := range types {
 		o.warn(types[i].Warning)
+	}
+	if set {
+		o.warnUnusedCatalogs(r)
 	}
 	return r, err
 }

@@ -16,6 +16,9 @@ func runPlan(ctx context.Context, o *options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	if o.json {
+		o.unused("--json prints the whole plan", "verbose", "all", "explain")
+	}
 	if len(o.stores) > 1 {
 		return o.compareStores(ctx, r, out)
 	}
@@ -45,7 +48,7 @@ func runPlan(ctx context.Context, o *options, out io.Writer) error {
 
 // plans answers each of the requirements.
 func (o *options) plans(ctx context.Context, list ...*requirements.Requirements) ([]*plan.Plan, error) {
-	in, err := o.input(nil)
+	in, err := o.input(list...)
 	if err != nil {
 		return nil, err
 	}

@@ -21,7 +21,7 @@ import (
 )
 
 func sizeVerb(f *pflag.FlagSet) command.Run {
-	o, cfg := &options{}, size.Config{}
+	o, cfg := &options{flags: f}, size.Config{}
 	f.StringSliceVar(&cfg.Devices, "device", nil, "device types to compare, as `STORAGE,…`: dram, file:DIR or emulated:PROFILE (default dram, or file if a namespace is on flash)")
 	f.StringSliceVar(&o.stores, "store", nil, "measure and compare these stores, as `STORE,…`; aerospike is only calculated (default: size Headroom alone)")
 	f.StringVar(&o.model, "model", "", "model `FILE` that fit wrote from runs against Aerospike, for --store aerospike")
@@ -37,7 +37,8 @@ func sizeVerb(f *pflag.FlagSet) command.Run {
 	catalogFlag(o, f)
 	jsonFlag(o, f)
 	return func(ctx context.Context, c *command.Call) (err error) {
-		o.args, cfg.Command = c.Args, c.Line
+		o.begin(c)
+		o.kind, cfg.Command = cfg.Type, c.Line
 		if cfg.Requirements, err = o.requirements(true); err != nil {
 			return err
 		}
@@ -55,6 +56,7 @@ func sizeVerb(f *pflag.FlagSet) command.Run {
 		if len(o.stores) > 0 || o.model != "" {
 			return o.sizeStores(ctx, cfg, c.Out)
 		}
+		o.warnUnusedSettings(nil)
 		return runSize(ctx, cfg, o.json, c.Out)
 	}
 }

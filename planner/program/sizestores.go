@@ -33,6 +33,10 @@ func (o *options) sizeStores(ctx context.Context, cfg size.Config, out io.Writer
 	if err != nil {
 		return err
 	}
+	o.warnUnusedSettings(stores)
+	if len(stores) == 1 && stores[0].Name == store.Aerospike {
+		o.unused("Aerospike is calculated, not measured", "quick", "replace", "type", "price", "link-speed", "clients", "hosts", "kubernetes")
+	}
 	c, err := size.Compare(ctx, cfg, stores, aerospike)
 	if err != nil {
 		return err

@@ -24,7 +24,8 @@ func storeFlag(o *options, f *pflag.FlagSet) {
 }
 
 // inputs returns an input without requirements for each store, with the model that describes it.
-func (o *options) inputs() ([]plan.Input, error) {
+// It warns of flags that have no effect on any of the requirements.
+func (o *options) inputs(needs ...*requirements.Requirements) ([]plan.Input, error) {
 	var list []plan.Input
 	shapes := plan.NewShapes()
 	for _, text := range o.stores {
@@ -48,6 +49,9 @@ func (o *options) inputs() ([]plan.Input, error) {
 		name, used := store.Of(m).Name, false
 		for i := range list {
 			if in := &list[i]; in.Store.Name == name || in.Store.Name == "" {
+				if in.Model != nil {
+					return nil, command.Usagef("--model: %s and an earlier file both describe the store to plan; give one model for each store", path)
+				}
 				in.Model, used = m, true
 			}
 		}
@@ -55,28 +59,36 @@ func (o *options) inputs() ([]plan.Input, error) {
 			return nil, command.Usagef("the model %s describes %s, which --store does not list", path, name)
 		}
 	}
+	var stores []store.Store
 	for i := range list {
-		if in := &list[i]; o.profile != "" {
-			m, err := cmp.Or(in.Model, in.Store.Priors()).WithDevice(o.profile)
-			if err != nil {
+		in := &list[i]
+		m := cmp.Or(in.Model, in.Store.Priors())
+		if stores = append(stores, store.Of(m)); o.profile != "" && !stores[i].Sharded() {
+			var err error
+			if in.Model, err = m.WithDevice(o.profile); err != nil {
 				return nil, command.Usage(err)
 			}
-			in.Model = m
 		}
+	}
+	o.warnUnusedSettings(stores)
+	if !slices.ContainsFunc(stores, func(s store.Store) bool { return !s.Sharded() }) {
+		o.unused("Valkey and Redis keep all data in memory", "device")
+	} else if !slices.ContainsFunc(needs, (*requirements.Requirements).OnFlash) {
+		o.unused("all records are in memory; add --set storage=flash to put them on the device", "device")
 	}
 	return list, nil
 }
 
-// input returns the input of a command that plans a single store.
-func (o *options) input(r *requirements.Requirements) (plan.Input, error) {
-	list, err := o.inputs()
+// input returns the input of a command that plans a single store, with the first requirements.
+func (o *options) input(needs ...*requirements.Requirements) (plan.Input, error) {
+	list, err := o.inputs(needs...)
 	if err != nil {
 		return plan.Input{}, err
 	}
 	if len(list) > 1 {
 		return plan.Input{}, command.Usagef("--store: this command takes one store; plan compares several")
 	}
-	list[0].Requirements = r
+	list[0].Requirements = needs[0]
 	return list[0], nil
 }
 
@@ -92,7 +104,7 @@ func (o *options) headroomInput(r *requirements.Requirements) (plan.Input, error
 // compareStores plans each store and prints the comparison. With --out, each store's plan is
 // written beside the comparison.
 func (o *options) compareStores(ctx context.Context, r *requirements.Requirements, out io.Writer) error {
-	inputs, err := o.inputs()
+	inputs, err := o.inputs(r)
 	if err != nil {
 		return err
 	}

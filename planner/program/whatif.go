@@ -26,6 +26,9 @@ func runWhatIf(ctx context.Context, o *options, out io.Writer) error {
 	if err := o.apply(after); err != nil {
 		return err
 	}
+	if len(before.Types) > 0 {
+		o.warnUnusedCatalogs(after, before.Types...)
+	}
 	list, err := o.plans(ctx, before, after)
 	if err != nil {
 		return err

@@ -1,0 +1,43 @@
+package program
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"headroom/workloads/command"
+)
+
+func TestAFlagWithoutEffectIsReported(t *testing.T) {
+	dir := t.TempDir()
+	modelFile, needs := filepath.Join(dir, "model.json"), filepath.Join(dir, "needs.yaml")
+	if err := os.WriteFile(needs, []byte("version: 1\nnamespaces: [{name: a, records: 1M, reads: 1k/s}]\ncatalog: {types: [i4i.xlarge]}\ndraws: 100\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	f := exits(t)
+	f(command.Done, "--store has no effect", "fit", "--device", "nvme", "--store", "valkey", "-o", modelFile)
+	f(command.Done, "", "fit", "--device", "nvme", "-o", modelFile)
+	device := []string{needs, "--model", modelFile, "--device", "nvme"}
+	for _, args := range [][]string{{"plan"}, {"plan", "--store", "headroom,valkey"}, {"whatif", "--set", "a.reads=2k/s"}, {"reverse", "--nodes", "3", "--type", "i4i.xlarge"},
+		{"fleet", "--nodes", "3", "--type", "i4i.xlarge"}, {"replace", "--from", "3xi4i.xlarge", "--to", "3xi4i.xlarge"}, {"sites", "--rtt", "a-b=1ms"}} {
+		f(command.Done, "--device has no effect", append(args, device...)...)
+	}
+	for _, verb := range []string{"plan", "whatif"} {
+		if _, _, warnings := run(t, append([]string{verb, "--set", "a.storage=flash"}, device...)...); strings.Contains(warnings, "no effect") {
+			t.Errorf("%s with records on flash: %s", verb, warnings)
+		}
+	}
+	f(command.Done, "--explain has no effect", "plan", needs, "--json", "--explain")
+	f(command.Done, "--set store.shards has no effect", "plan", needs, "--set", "store.shards=3")
+	f(command.Done, "--catalog hetzner has no effect", "plan", needs, "--catalog", "hetzner")
+	f(command.Done, "--quick has no effect", "size", needs, "--store", "aerospike", "--quick", "--out", filepath.Join(dir, "out"))
+	f(command.Wrong, "both describe", "plan", needs, "--model", modelFile, "--model", modelFile)
+}
+
+func TestObserveChecksItsFlagsBeforeItConnects(t *testing.T) {
+	f, target, missing := exits(t), "redis://127.0.0.1:1", filepath.Join(t.TempDir(), "missing", "needs.yaml")
+	f(command.Failed, "cannot write", "observe", target, "-o", missing)
+	f(command.Failed, "--credentials has no effect", "observe", target, "-o", missing, "--credentials", t.TempDir())
+	f(command.Failed, "--insecure has no effect", "observe", target, "-o", missing, "--insecure")
+}
