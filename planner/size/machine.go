@@ -78,7 +78,10 @@ func (j *job) restrictToMeasured(r *requirements.Requirements, s *storage) error
 		burst = base
 	}
 	path := filepath.Join(j.Dir, plansDir, s.slug()+"-machine.csv")
-	r.Catalogs, r.Types, r.Price = []string{path}, nil, catalog.OnDemand
+	if len(r.Catalogs) == 0 { // the other catalogs describe today.type
+		r.Catalogs = catalog.Default()
+	}
+	r.Catalogs, r.Types, r.Price = append(r.Catalogs, path), []string{thisMachine}, catalog.OnDemand
 	return os.WriteFile(path, fmt.Appendf(nil, "type,vcpu,ram_gib,nvme_n,nvme_gb,read_iops,write_iops,net_base_gbps,net_burst_gbps,od_usd_h,confidence,source,date\n"+
 		"%s,%d,%.6g,%d,%s,,,%s,%s,%s,measured,headroom-planner size,%s\n",
 		thisMachine, j.host.Cores, float64(j.host.MemBytes)/(1<<30), devices, gb, base, burst, price, time.Now().UTC().Format(time.DateOnly)), 0o644)

@@ -147,6 +147,9 @@ func resumable(ctx context.Context, err error) error {
 // prepare checks the job and claims its folder.
 func prepare(ctx context.Context, cfg Config) (*job, error) {
 	j, err := check(ctx, cfg)
+	if err == nil {
+		err = checkFeasible(ctx, j)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -176,7 +179,7 @@ func check(ctx context.Context, cfg Config) (*job, error) {
 	if err := errors.Join(j.checkCatalog(), j.checkDevices(ctx), checkDir(j.Dir)); err != nil {
 		return nil, exit.Usage(err)
 	}
-	return j, nil
+	return j, exit.Usage(j.checkPlanning())
 }
 
 // claim marks a folder as a job's and removes the results of an earlier job.

@@ -84,7 +84,7 @@ func checkStores(ctx context.Context, cfg Config, stores []store.Store) (jobs []
 		case slices.ContainsFunc(jobs, func(j *job) bool { return j.Store == s.Name }):
 			err = exit.Usagef("--store: %s is listed twice", s.Name)
 		case s.Name == store.Aerospike:
-			err = exit.Usage(errors.Join(cfg.Requirements.Validate(), checkDir(own.Dir)))
+			err = exit.Usage(errors.Join(plan.CheckInput(plan.Input{Requirements: cfg.Requirements, Store: s}), checkDir(own.Dir)))
 		case s.Version != "":
 			err = exit.Usagef("--store %s: size measures the version that is installed; leave out @%s", s, s.Version)
 		default:
@@ -95,7 +95,7 @@ func checkStores(ctx context.Context, cfg Config, stores []store.Store) (jobs []
 		}
 		jobs = append(jobs, j)
 	}
-	return jobs, nil
+	return jobs, checkFeasible(ctx, jobs...)
 }
 
 // planOnly plans a store that is not run.

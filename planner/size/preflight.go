@@ -1,0 +1,88 @@
+package size
+
+import (
+	"cmp"
+	"context"
+	"math"
+
+	"headroom/planner/catalog"
+	"headroom/planner/model"
+	"headroom/planner/plan"
+	"headroom/planner/requirements"
+	"headroom/planner/store"
+	"headroom/workloads/exit"
+)
+
+// checkPlanning returns the errors that planning would otherwise report after the measurements.
+func (j *job) checkPlanning() error {
+	for _, s := range j.devices {
+		r := j.requirementsOn(s, j.Requirements.Redundancy.Copies[0])
+		if err := plan.CheckInput(plan.Input{Requirements: r, Store: store.Store{Name: j.Store}}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkFeasible returns an error with exit code 3 if no measurement can make a cluster of any of
+// the jobs feasible.
+func checkFeasible(ctx context.Context, jobs ...*job) error {
+	first := ""
+	for _, j := range jobs {
+		if len(j.devices) == 0 {
+			return nil // a store that is only calculated explains its own result
+		}
+		for _, s := range j.devices {
+			why, err := j.whyInfeasible(ctx, s)
+			if why == "" || err != nil {
+				return resumable(ctx, err)
+			}
+			first = cmp.Or(first, why)
+		}
+	}
+	return exit.Missedf("no cluster meets the requirements even without load, so nothing was measured (%s); headroom-planner plan suggests changes", first)
+}
+
+// whyInfeasible says why neither the measured machine nor a catalog type can hold the data on s
+// with the required redundancy. It returns "" if one can.
+func (j *job) whyInfeasible(ctx context.Context, s *storage) (string, error) {
+	in := plan.Input{Requirements: withoutLoad(j.requirementsOn(s, 1)), Store: store.Store{Name: j.Store}}
+	in.Requirements.Redundancy.Copies = j.Requirements.Redundancy.Copies
+	if in.Requirements.OnFlash() && !s.onDevice() && !j.sharded() {
+		return "commit-to-device needs a --device", nil
+	}
+	own := in
+	own.Requirements = in.Requirements.Clone()
+	if own.Requirements.Types = []string{j.Type}; j.Type == "" {
+		own.Requirements.Types, own.Types = nil, []catalog.Type{j.idealMachine(s)}
+	}
+	if why, err := plan.WhyInfeasible(ctx, own); why == "" || err != nil {
+		return "", err
+	}
+	return plan.WhyInfeasible(ctx, in)
+}
+
+// idealMachine returns the measured machine with no limit on the rates that are not measured yet.
+func (j *job) idealMachine(s *storage) catalog.Type {
+	const unlimited = 1e15
+	usd := cmp.Or(j.USDPerHour, math.SmallestNonzeroFloat32)
+	t := catalog.Type{Name: thisMachine, VCPU: float64(j.host.Cores), RAMBytes: float64(j.host.MemBytes), NetBase: unlimited, DWPD: math.NaN(),
+		USDPerHour: usd, USDPerHour1Yr: usd, USDPerHour3Yr: usd, USDPerHourSpot: usd, Confidence: catalog.Measured}
+	if s.onDevice() {
+		t.Devices, t.DeviceBytes, t.ReadIOPS, t.WriteIOPS, t.ReadBytes, t.WriteBytes = 1, s.capacity, unlimited, unlimited, unlimited, unlimited
+	}
+	return t
+}
+
+// withoutLoad removes everything from r that depends on a measured cost, and returns r.
+func withoutLoad(r *requirements.Requirements) *requirements.Requirements {
+	r.Targets, r.Today = requirements.Targets{}, requirements.Today{}
+	for i := range r.Namespaces {
+		n, none := &r.Namespaces[i], model.Triple{}
+		if n.InsertRate.P50 > 0 {
+			n.Records = model.Point(max(n.InsertRate.P10*n.TTL.P10, 1))
+		}
+		n.Reads, n.Writes, n.Updates, n.Deletes, n.InsertRate = none, none, none, none, none
+	}
+	return r
+}
