@@ -147,6 +147,9 @@ func TestAWrongCommandIsNoticed(t *testing.T) {
 func checkMarks(t *testing.T, p *pages.Page, b *pages.Block) {
 	t.Helper()
 	if by := b.Value("by"); by != "" {
+		if strings.HasSuffix(by, "_test.go") && strings.Contains(page(t, by), `"`+p.Path+`"`) {
+			return // the test reads its commands from the page
+		}
 		if !strings.HasSuffix(by, ".sh") || !scriptRuns(page(t, by), p.Path, b) {
 			t.Errorf("%s:%d: %s does not run these exact commands; mark the block run, e2e or example (hack/README.md)", p.Path, b.Line, by)
 		}

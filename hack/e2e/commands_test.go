@@ -84,6 +84,11 @@ func runPage(t *testing.T, p *pages.Page, script string) {
 			}
 		}
 	}
+	runScript(t, dir, p, script)
+}
+
+// runScript runs the script of a page in dir, in a network of its own.
+func runScript(t *testing.T, dir string, p *pages.Page, script string) {
 	file := filepath.Join(dir, ".page.sh")
 	if err := os.WriteFile(file, []byte(script), 0o600); err != nil {
 		t.Fatal(err)
