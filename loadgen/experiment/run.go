@@ -38,8 +38,10 @@ const (
 type Result struct {
 	Dir     string
 	Summary result.Summary
-	Sites   *result.Sites // nil with one site
-	Links   *result.Links // nil with one cluster
+	// Interference is the part of the test rig that limited the run, if any.
+	Interference result.Interference
+	Sites        *result.Sites // nil with one site
+	Links        *result.Links // nil with one cluster
 }
 
 // Run carries out one load test and writes its run folder, also when it fails or ctx
@@ -62,7 +64,7 @@ func Run(ctx context.Context, spec *Spec, obs Observer) (*Result, error) {
 		b.LogData()
 		return nil, err
 	}
-	r := &Result{Dir: t.Dir, Summary: t.Summary, Sites: t.sites}
+	r := &Result{Dir: t.Dir, Summary: t.Summary, Interference: t.Interference(), Sites: t.sites}
 	if t.links != nil {
 		r.Links = t.links.out
 	}

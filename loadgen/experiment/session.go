@@ -41,6 +41,8 @@ type Session struct {
 	pair    *testbed.Pair        // with two clusters; Cluster is the first
 	asker   *target.StatusAsker  // polls a remote cluster
 	monitor *serverstats.Monitor // polls the servers of another product
+	cpus    testbed.CPUSplit     // zero unless the session is pinned
+	unpin   func()               // nil unless the session is pinned
 	tap     tap
 	device  *result.Device // describes a device target; nil for other targets
 	meters  []result.Meter // counters of the steps before the trials
@@ -145,6 +147,9 @@ func (b *Session) Close() {
 	} else if b.Cluster != nil {
 		b.Cluster.Close() // a directory that cannot be removed is only litter
 	}
+	if b.unpin != nil {
+		b.unpin()
+	}
 }
 
 // Connect starts or reaches the target and makes the driver. Open calls it.
@@ -214,6 +219,9 @@ func (b *Session) StartNodes(ctx context.Context) error {
 	where := "local nodes"
 	if b.fleet != nil {
 		cfg.Fleet, cfg.LinkSpeed, where = b.fleet.Fleet, o.LinkSpeed, "the nodes"
+	}
+	if err := b.pin(&cfg); err != nil {
+		return err
 	}
 	if o.Configure != nil {
 		o.Configure(&cfg)

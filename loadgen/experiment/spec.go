@@ -56,6 +56,9 @@ type Spec struct {
 	Binary    string         // path of the store's server
 	NodeFlags map[string]string
 	Storage   Storage
+	// Pin gives local nodes and this process disjoint CPUs while the session is open; see
+	// testbed.SplitCPUs. It has no effect on hosts or with two clusters.
+	Pin bool
 	// Configure, if not nil, adjusts the cluster's configuration before the nodes start.
 	Configure func(*testbed.Config)
 

@@ -28,6 +28,8 @@ type Trial struct {
 	Summary result.Summary // complete after Finish
 	// EndedEarly, if set before Finish, is the reason why the run was stopped on purpose.
 	EndedEarly string
+	// CPUUse is set by Measure if the session is pinned.
+	CPUUse *result.CPUUse
 
 	rec     *recorder
 	failure error // of Measure, on a generator host
@@ -129,14 +131,15 @@ func (t *Trial) Measure(ctx context.Context, faults FaultFunc, watch func(*drive
 			faults(ctx, t, start)
 		}
 	}()
-	sampler := testbed.NewSampler(t.Spec.LinkSpeed)
+	sampler, cpus := testbed.NewSampler(t.Spec.LinkSpeed), t.newCPUMeter()
 	measured := false
 	report, err := t.Driver.Run(ctx, t.rec, func(p drive.Progress) {
 		g := sampler.Sample()
 		if p.Second < 0 && p.Second >= -1 {
-			sampler = testbed.NewSampler(t.Spec.LinkSpeed) // what the warm-up did is not the run's
+			sampler, cpus = testbed.NewSampler(t.Spec.LinkSpeed), t.newCPUMeter() // without the warm-up
 		}
 		if p.Second >= 0 {
+			cpus.read()
 			if !measured {
 				measured, t.from = true, t.lookAtDevice()
 				t.rec.event(t.Driver.Clock().Wall(start), result.EventPhase, "", "measured phase")
@@ -156,7 +159,7 @@ func (t *Trial) Measure(ctx context.Context, faults FaultFunc, watch func(*drive
 			stop()
 		}
 	})
-	t.to = t.lookAtDevice()
+	t.to, t.CPUUse = t.lookAtDevice(), cpus.use()
 	if t.Cluster != nil {
 		t.between = t.Cluster.Between()
 	}
@@ -221,7 +224,7 @@ func (t *Trial) Finish(report *drive.Report) error {
 		m.Verdicts = append(m.Verdicts, t.deviceReads(zero)...)
 		m.Verdicts = append(m.Verdicts, t.writeLinks(zero)...)
 		t.noteShard()
-		m.Verdicts = slices.Concat(m.Verdicts, t.Spec.stageVerdicts(), t.Spec.ReplayVerdicts())
+		m.Verdicts = slices.Concat(m.Verdicts, t.Spec.stageVerdicts(), t.Spec.ReplayVerdicts(), t.interferenceVerdicts())
 		if t.EndedEarly != "" {
 			m.Verdicts = append(m.Verdicts, result.Verdict{Rule: "EARLY", Level: result.Info, Text: t.EndedEarly})
 		}

@@ -70,6 +70,9 @@ type Config struct {
 	// than with a node's own default, all processors (measured on two). A node
 	// with one of them answers nobody while anything else runs in it.
 	Schedulers int
+	// CPUs, if not empty, restricts local nodes to these CPUs. Each node gets an equal share,
+	// which is also the default of Schedulers. More nodes than CPUs share all of them.
+	CPUs []int
 	// Racks is the number of racks; see RackOf. With 0 or 1, the nodes name no rack.
 	Racks int
 	// Placement, if not nil, lists the nodes of each Valkey or Redis shard, counted from 0, with
@@ -106,6 +109,7 @@ type node struct {
 	args       []string
 	devices    []string // files of its records
 	log        string   // path
+	cpus       []int    // its affinity; empty means that of this process
 	on         *hosted  // nil on this machine
 
 	mu      sync.Mutex    // guards all below
@@ -113,6 +117,8 @@ type node struct {
 	exited  chan struct{} // closed when all of them have exited
 	stopped bool          // by SIGSTOP
 	told    bool          // its end was asked for
+	// exitedCPU is the CPU time of its local processes that have exited.
+	exitedCPU time.Duration
 }
 
 // RackOf returns the rack of a node when nodes are distributed round-robin across racks, as
@@ -162,6 +168,9 @@ func prepare(cfg Config) (*Cluster, error) {
 	if cfg.Name == "" {
 		cfg.Name = "local"
 	}
+	if len(cfg.CPUs) > 0 {
+		cfg.Schedulers = cmp.Or(cfg.Schedulers, len(nodeCPUs(cfg.CPUs, 0, cfg.Nodes)))
+	}
 	var err error
 	if cfg.Binary == "" {
 		if cfg.Binary, err = FindStore(cfg.Store); err != nil {
@@ -184,6 +193,12 @@ func prepare(cfg Config) (*Cluster, error) {
 	if err := c.store.lay(context.Background(), c); err != nil {
 		c.Close()
 		return nil, err
+	}
+	for i, n := range c.nodes {
+		n.cpus = nodeCPUs(cfg.CPUs, i, len(c.nodes))
+	}
+	if c.sentinel != nil {
+		c.sentinel.cpus = cfg.CPUs
 	}
 	return c, nil
 }

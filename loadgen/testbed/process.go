@@ -82,10 +82,15 @@ func (n *node) startLocal(c host.Command) (*running, error) {
 	go func() {
 		runtime.LockOSThread() // the parent-death signal follows the thread that forked
 		defer runtime.UnlockOSThread()
-		err := cmd.Start()
+		err := startOn(n.cpus, cmd.Start)
 		if started <- err; err == nil {
 			_ = cmd.Wait()                                      // the exit status does not matter
 			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // a child that writes a snapshot, if any
+		}
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if s := cmd.ProcessState; s != nil {
+			n.exitedCPU += s.UserTime() + s.SystemTime()
 		}
 		close(exited)
 	}()

@@ -110,3 +110,36 @@ func clock(id int32) time.Duration {
 	}
 	return time.Duration(t.Nano())
 }
+
+// Affinity returns the CPUs on which the calling thread may run, or nil if they are unknown.
+func Affinity() (cpus []int) {
+	var set unix.CPUSet
+	if unix.SchedGetaffinity(0, &set) != nil {
+		return nil
+	}
+	for cpu := 0; len(cpus) < set.Count(); cpu++ {
+		if set.IsSet(cpu) {
+			cpus = append(cpus, cpu)
+		}
+	}
+	return cpus
+}
+
+// SetAffinity restricts a thread, and the threads and processes that it starts, to the given
+// CPUs. Thread 0 is the calling one.
+func SetAffinity(thread int, cpus []int) error {
+	var set unix.CPUSet
+	for _, cpu := range cpus {
+		set.Set(cpu)
+	}
+	return unix.SchedSetaffinity(thread, &set)
+}
+
+// ProcessCPU returns the CPU time of all threads of a process, or 0 if it does not exist.
+func ProcessCPU(pid int) time.Duration {
+	var ts unix.Timespec
+	if unix.ClockGettime(int32(^pid<<3|2), &ts) != nil { // the clock of clock_getcpuclockid(3)
+		return 0
+	}
+	return time.Duration(ts.Nano())
+}

@@ -65,3 +65,12 @@ func Monotonic() time.Duration { return 0 }
 
 // Boottime returns zero.
 func Boottime() time.Duration { return 0 }
+
+// Affinity returns nil: the CPUs are unknown.
+func Affinity() []int { return nil }
+
+// SetAffinity is not supported.
+func SetAffinity(int, []int) error { return Require("CPU affinity") }
+
+// ProcessCPU returns zero.
+func ProcessCPU(int) time.Duration { return 0 }

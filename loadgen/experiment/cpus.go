@@ -1,0 +1,88 @@
+package experiment
+
+import (
+	"fmt"
+
+	"headroom/loadgen/result"
+	"headroom/loadgen/testbed"
+	"headroom/node/linux"
+)
+
+// RuleInterference is the rule of the verdict on a pinned run that the test rig limited.
+const RuleInterference = "LOWER-BOUND"
+
+// pinned reports whether the session divides this machine's CPUs.
+func (o *Spec) pinned() bool { return o.Pin && o.Hosts == nil && o.Nodes > 0 && o.Clusters < 2 }
+
+// pin moves this process to the generator's CPUs until Close, and assigns the others to the nodes.
+func (b *Session) pin(cfg *testbed.Config) (err error) {
+	if !b.Spec.pinned() || b.unpin != nil {
+		return nil
+	}
+	if b.cpus = testbed.SplitCPUs(); b.cpus.Disjoint() {
+		cfg.CPUs = b.cpus.Nodes
+		b.unpin, err = testbed.PinProcess(b.cpus.Generator)
+	}
+	return err
+}
+
+// cpuMeter measures the use of the CPUs of a pinned session. A nil meter measures nothing.
+type cpuMeter struct {
+	session     *Session
+	first, last [2]testbed.CPUReading // of the nodes and of the generator
+}
+
+// newCPUMeter starts a meter, or returns nil if the session is not pinned.
+func (b *Session) newCPUMeter() *cpuMeter {
+	if !b.Spec.pinned() {
+		return nil
+	}
+	m := &cpuMeter{session: b}
+	m.read()
+	m.first = m.last
+	return m
+}
+
+// read extends the measurement to now.
+func (m *cpuMeter) read() {
+	if m == nil {
+		return
+	}
+	cpus := m.session.cpus
+	if !cpus.Disjoint() {
+		all := linux.Affinity()
+		cpus = testbed.CPUSplit{Nodes: all, Generator: all}
+	}
+	m.last = [2]testbed.CPUReading{testbed.ReadCPUs(cpus.Nodes, m.session.Cluster.CPUTime()), testbed.ReadCPUs(cpus.Generator, testbed.ProcessCPU())}
+}
+
+func (m *cpuMeter) use() *result.CPUUse {
+	if m == nil {
+		return nil
+	}
+	u := &result.CPUUse{Shared: !m.session.cpus.Disjoint(), Nodes: m.last[0].Since(m.first[0]), Generator: m.last[1].Since(m.first[1])}
+	if u.Shared { // each side counted the other one as another process
+		others := max(u.Nodes.Others-u.Generator.Own, 0)
+		u.Nodes.Others, u.Generator.Others = others, others
+	}
+	return u
+}
+
+// Interference returns the part of the test rig that limited the trial. It is valid after Finish.
+func (t *Trial) Interference() result.Interference {
+	return result.InterferenceOf(&t.Summary, t.CPUUse)
+}
+
+// interferenceVerdicts warns if the test rig limited a pinned run.
+func (t *Trial) interferenceVerdicts() []result.Verdict {
+	u, by := t.CPUUse, t.Interference()
+	if u == nil || by == "" {
+		return nil
+	}
+	describe := func(s result.CPUShares) string {
+		return fmt.Sprintf("%.0f %% own use, %.0f %% other processes, %.0f %% steal time", 100*s.Own, 100*s.Others, 100*s.Steal)
+	}
+	return []result.Verdict{{Rule: RuleInterference, Level: result.Warn, Text: fmt.Sprintf(
+		"the run was limited by %s, so its throughput is a lower bound and its latency an upper bound (CPUs of the nodes: %s; of the generator: %s)",
+		by.Cause(), describe(u.Nodes), describe(u.Generator))}}
+}

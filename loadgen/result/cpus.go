@@ -1,0 +1,94 @@
+package result
+
+// CPUShares divides the time of a set of CPUs into shares from 0 to 1. The rest was idle.
+type CPUShares struct {
+	CPUs   int     `json:"cpus"`
+	Own    float64 `json:"own"`    // used by the processes that the CPUs were assigned to
+	Others float64 `json:"others"` // used by other processes
+	Steal  float64 `json:"steal"`  // taken by the hypervisor
+}
+
+// CPUUse is the use of the CPUs of local nodes and of the generator in a measured phase.
+type CPUUse struct {
+	// Shared reports that both ran on the same CPUs, because the machine has only one to offer.
+	Shared    bool      `json:"shared,omitempty"`
+	Nodes     CPUShares `json:"nodes"`
+	Generator CPUShares `json:"generator"`
+}
+
+// Interference is the part of the test rig that limited a measurement. A rate that it limited is
+// a lower bound, and a latency an upper bound. The empty value means none.
+type Interference string
+
+// The kinds of interference.
+const (
+	ByOtherProcess Interference = "other-process"
+	BySteal        Interference = "steal"
+	ByGenerator    Interference = "generator"
+	BySharedCPU    Interference = "shared-cpu"
+)
+
+// Disturbance reports whether the cause lies outside the test, so that it may pass.
+func (i Interference) Disturbance() bool { return i == ByOtherProcess || i == BySteal }
+
+// Cause names the cause as a noun phrase.
+func (i Interference) Cause() string {
+	switch i {
+	case ByOtherProcess:
+		return "other processes"
+	case BySteal:
+		return "CPU steal time"
+	case ByGenerator:
+		return "the load generator"
+	case BySharedCPU:
+		return "sharing one core with the load generator"
+	}
+	return string(i)
+}
+
+const (
+	// maxOthers and maxSteal are the shares of a side's CPUs beyond which a run is disturbed.
+	// Interrupts, kernel threads and reads from a virtual disk take up to half of that.
+	maxOthers = 0.15
+	maxSteal  = 0.10
+	// saturatedCPU is the share of its CPUs at which a side has no time to spare.
+	saturatedCPU = 0.9
+	// maxLagFactor is the factor by which the generator's scheduling lag may raise the p99.
+	maxLagFactor = 2
+)
+
+// Disturbance returns ByOtherProcess or BySteal if either took too much of the CPUs.
+func (s CPUShares) Disturbance() Interference {
+	switch {
+	case s.Others > maxOthers:
+		return ByOtherProcess
+	case s.Steal > maxSteal:
+		return BySteal
+	}
+	return ""
+}
+
+func (s CPUShares) saturated() bool { return s.Own+s.Others+s.Steal >= saturatedCPU }
+
+// InterferenceOf returns the interference with a run. use is nil if the nodes were not local.
+func InterferenceOf(s *Summary, use *CPUUse) Interference {
+	g := &s.Generator
+	if use == nil {
+		use = &CPUUse{Generator: CPUShares{Own: g.CPUPct / 100 / float64(max(g.GOMAXPROCS, 1)), Steal: g.StealPct / 100}}
+	}
+	for _, side := range []CPUShares{use.Nodes, use.Generator} {
+		if d := side.Disturbance(); d != "" {
+			return d
+		}
+	}
+	service, response := s.All.Service.P99OrMax(), s.All.Response.P99OrMax()
+	switch {
+	case use.Shared:
+		return BySharedCPU
+	case use.Generator.saturated() && !use.Nodes.saturated():
+		return ByGenerator
+	case s.Loop == "open" && service != nil && response != nil && *response > maxLagFactor**service && g.Queued == 0:
+		return ByGenerator
+	}
+	return ""
+}

@@ -1,0 +1,146 @@
+package testbed
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+
+	"headroom/node/cgroup"
+	"headroom/node/linux"
+)
+
+// CPUSplit assigns disjoint CPUs to local nodes and to the load generator. The zero value means
+// that they share all CPUs.
+type CPUSplit struct{ Nodes, Generator []int }
+
+// SplitCPUs divides the CPUs that this process may use: half for the nodes, rounded down, and the
+// rest for the generator. Together they stay within the affinity mask and the cgroup's quota. It
+// returns the zero value if that leaves fewer than two CPUs, or if the system has no CPU affinity.
+func SplitCPUs() CPUSplit {
+	pinning.mu.Lock()
+	defer pinning.mu.Unlock()
+	allowed := pinning.before
+	if pinning.users == 0 {
+		allowed = linux.Affinity()
+	}
+	return splitCPUs(allowed, cgroup.Limits().Cores, physicalCore)
+}
+
+// splitCPUs is SplitCPUs for a quota in cores, of which zero means none. It keeps the hardware
+// threads of a physical core on one side where it can.
+func splitCPUs(allowed []int, quota float64, coreOf func(cpu int) int) CPUSplit {
+	n := len(allowed)
+	if quota > 0 {
+		n = min(n, int(quota))
+	}
+	if n < 2 {
+		return CPUSplit{}
+	}
+	cpus := slices.SortedStableFunc(slices.Values(allowed), func(a, b int) int { return cmp.Compare(coreOf(a), coreOf(b)) })
+	nodes := n / 2
+	if n == len(cpus) && nodes > 1 && coreOf(cpus[nodes-1]) == coreOf(cpus[nodes]) {
+		nodes--
+	}
+	return CPUSplit{Nodes: cpus[:nodes:nodes], Generator: cpus[len(cpus)-(n-nodes):]}
+}
+
+// physicalCore returns the lowest CPU that shares a physical core with cpu.
+func physicalCore(cpu int) int {
+	list := firstLine(fmt.Sprintf("/sys/devices/system/cpu/cpu%d/topology/thread_siblings_list", cpu))
+	first, _, _ := strings.Cut(strings.ReplaceAll(list, "-", ","), ",")
+	if n, err := strconv.Atoi(first); err == nil {
+		return n
+	}
+	return cpu
+}
+
+// Disjoint reports whether the nodes and the generator have CPUs of their own.
+func (s CPUSplit) Disjoint() bool { return len(s.Nodes) > 0 }
+
+// nodeCPUs returns the CPUs of node i of n, counted from 0. Each node gets an equal share. If
+// there are more nodes than CPUs, the nodes share all of them.
+func nodeCPUs(cpus []int, i, n int) []int {
+	each := len(cpus) / n
+	if each == 0 {
+		return cpus
+	}
+	return cpus[i*each : (i+1)*each]
+}
+
+// pinning is the state of PinProcess. It is global because the affinity is the whole process's.
+var pinning struct {
+	mu     sync.Mutex // guards all below
+	users  int
+	before []int // the affinity before the first user
+	procs  int   // GOMAXPROCS before the first user
+}
+
+// PinProcess restricts this process to the given CPUs and sets GOMAXPROCS to their number. Calls
+// may overlap if they name the same CPUs. The last call of release restores both settings.
+func PinProcess(cpus []int) (release func(), err error) {
+	pinning.mu.Lock()
+	defer pinning.mu.Unlock()
+	if pinning.users == 0 {
+		pinning.before = linux.Affinity()
+		if err := setProcessAffinity(cpus); err != nil {
+			return nil, errors.Join(fmt.Errorf("pin the generator to CPUs %v: %w", cpus, err), setProcessAffinity(pinning.before))
+		}
+		pinning.procs = runtime.GOMAXPROCS(len(cpus))
+	}
+	pinning.users++
+	return sync.OnceFunc(func() {
+		pinning.mu.Lock()
+		defer pinning.mu.Unlock()
+		if pinning.users--; pinning.users == 0 {
+			_ = setProcessAffinity(pinning.before) // it fails only if those CPUs were taken away
+			runtime.GOMAXPROCS(pinning.procs)
+		}
+	}), nil
+}
+
+// setProcessAffinity sets the affinity of every thread. A new thread inherits the mask of its
+// creator, which may still be the old one, so it repeats until it finds no new thread.
+func setProcessAffinity(cpus []int) error {
+	done := map[int]bool{}
+	for found := true; found; {
+		threads, err := os.ReadDir("/proc/self/task")
+		if err != nil {
+			return err
+		}
+		found = false
+		for _, t := range threads {
+			id, err := strconv.Atoi(t.Name())
+			if err != nil || done[id] {
+				continue
+			}
+			done[id], found = true, true
+			if err := linux.SetAffinity(id, cpus); err != nil && !errors.Is(err, syscall.ESRCH) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// startOn calls start, which forks, with the calling thread restricted to cpus unless that is
+// empty. The caller must have locked the thread.
+func startOn(cpus []int, start func() error) error {
+	if len(cpus) == 0 {
+		return start()
+	}
+	pinning.mu.Lock()
+	defer pinning.mu.Unlock()
+	before := linux.Affinity()
+	if err := linux.SetAffinity(0, cpus); err != nil {
+		return fmt.Errorf("pin to CPUs %v: %w", cpus, err)
+	}
+	defer linux.SetAffinity(0, before) // the thread had this mask a moment ago
+	return start()
+}

@@ -1,0 +1,76 @@
+package testbed
+
+import (
+	"os"
+	"time"
+
+	"github.com/prometheus/procfs"
+
+	"headroom/loadgen/result"
+	"headroom/node/linux"
+)
+
+// CPUReading is a reading of the counters of a set of CPUs.
+type CPUReading struct {
+	at                time.Time
+	cpus              int
+	counted           bool    // the kernel's counters could be read
+	idleSec, stealSec float64 // summed over the CPUs
+	own               time.Duration
+}
+
+// ReadCPUs reads the counters of the given CPUs. own is the CPU time so far of the processes that
+// are meant to run on them.
+func ReadCPUs(cpus []int, own time.Duration) CPUReading {
+	r := CPUReading{at: time.Now(), cpus: len(cpus), own: own}
+	fs, err := procfs.NewDefaultFS()
+	if err != nil {
+		return r
+	}
+	stat, err := fs.Stat()
+	if err != nil {
+		return r
+	}
+	for _, cpu := range cpus {
+		c, ok := stat.CPU[int64(cpu)]
+		if !ok { // some containers number their CPUs from zero
+			return r
+		}
+		r.idleSec, r.stealSec = r.idleSec+c.Idle+c.Iowait, r.stealSec+c.Steal
+	}
+	r.counted = true
+	return r
+}
+
+// Since returns the use of the CPUs since an earlier reading. The time of other processes is the
+// remainder, because the kernel measures idle time exactly but only samples busy time.
+func (r CPUReading) Since(earlier CPUReading) result.CPUShares {
+	total := r.at.Sub(earlier.at).Seconds() * float64(r.cpus)
+	if total <= 0 {
+		return result.CPUShares{}
+	}
+	s := result.CPUShares{CPUs: r.cpus, Own: max((r.own-earlier.own).Seconds(), 0) / total}
+	if r.counted && earlier.counted {
+		s.Steal = max(r.stealSec-earlier.stealSec, 0) / total
+		s.Others = max(1-s.Own-s.Steal-(r.idleSec-earlier.idleSec)/total, 0)
+	}
+	return s
+}
+
+// ProcessCPU returns the CPU time of this process so far.
+func ProcessCPU() time.Duration { return linux.ProcessCPU(os.Getpid()) }
+
+// CPUTime returns the CPU time so far of the local nodes, including processes that have exited.
+func (c *Cluster) CPUTime() (sum time.Duration) {
+	for _, n := range c.nodes {
+		n.mu.Lock()
+		sum += n.exitedCPU
+		for _, p := range n.procs {
+			if p.local != nil && !closed(p.exited) {
+				sum += linux.ProcessCPU(p.local.Pid)
+			}
+		}
+		n.mu.Unlock()
+	}
+	return sum
+}
