@@ -2,6 +2,7 @@
 rule_files: [alerts.yaml]
 tests:
   - name: healthy clusters have different views
+    interval: 1m
     input_series:
       - {series: 'headroom_view_counter{job="a", instance="1"}', values: 7x40}
       - {series: 'headroom_view_counter{job="b", instance="2"}', values: 8x40}
@@ -14,6 +15,7 @@ tests:
         eval_time: 30m
         exp_samples: []
   - name: the nodes of one cluster disagree
+    interval: 1m
     input_series:
       - {series: 'headroom_view_counter{job="a", cluster_id="01", zone="x", instance="1"}', values: 7x40}
       - {series: 'headroom_view_counter{job="a", cluster_id="01", zone="y", instance="2"}', values: 8x40}
@@ -24,6 +26,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="HeadroomViewsDiffer", job="a"}', value: 1}
   - name: a node of a Helm release never started
+    interval: 1m
     input_series:
       - {series: 'up{job="db-headroom", instance="1"}', values: 0x40}
     promql_expr_test:
@@ -32,6 +35,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="HeadroomNodeDown", job="db-headroom"}', value: 1}
   - name: a node of a job with any name is down
+    interval: 1m
     input_series:
       - {series: 'up{job="kv", instance="1"}', values: 1x40}
       - {series: 'headroom_serving{job="kv", instance="1"}', values: 1x40}
@@ -44,6 +48,7 @@ tests:
           - {labels: '{alertname="HeadroomNodeDown", job="kv"}', value: 1}
           - {labels: '{alertname="HeadroomNodeMissing", job="kv"}', value: 1}
   - name: other targets are down
+    interval: 1m
     input_series:
       - {series: 'up{job="postgres", instance="1"}', values: 0x40}
       - {series: 'up{job="headroom-loadgen", instance="2"}', values: 1x5 0x35}
@@ -52,6 +57,7 @@ tests:
         eval_time: 30m
         exp_samples: []
   - name: a pod vanishes
+    interval: 1m
     input_series:
       - {series: 'headroom_serving{job="kv", instance="1"}', values: 1x40}
       - {series: 'headroom_serving{job="kv", instance="2"}', values: 1x5 stale}
@@ -63,6 +69,7 @@ tests:
           - {labels: '{alertname="HeadroomNodeMissing", job="kv"}', value: 1}
           - {labels: '{alertname="HeadroomUnderReplicated", job="kv"}', value: 1}
   - name: a pod is replaced at another address
+    interval: 1m
     input_series:
       - {series: 'headroom_serving{job="kv", instance="1"}', values: 1x40}
       - {series: 'headroom_serving{job="kv", instance="2"}', values: 1x5 stale}
@@ -72,6 +79,7 @@ tests:
         eval_time: 30m
         exp_samples: []
   - name: all pods of one cluster vanish
+    interval: 1m
     input_series:
       - {series: 'headroom_serving{job="a", instance="1"}', values: 1x5 stale}
       - {series: 'headroom_serving{job="b", instance="2"}', values: 1x40}
@@ -81,6 +89,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="HeadroomClusterMissing", job="a"}', value: 1}
   - name: two clusters have links of the same name
+    interval: 1m
     input_series:
       - {series: 'headroom_link_up{job="a", link="dr", instance="1"}', values: 0x40}
       - {series: 'headroom_link_up{job="b", link="dr", instance="2"}', values: 1x40}
