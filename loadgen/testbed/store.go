@@ -147,7 +147,7 @@ func (headroom) ports() []int { return nil }
 func (c *Cluster) oneView(ctx context.Context) error {
 	key := ""
 	for _, n := range c.nodes {
-		if _, err := n.get(ctx, "/readyz"); err != nil {
+		if _, err := n.get(ctx, "/readyz?check=serving"); err != nil {
 			return fmt.Errorf("%s: %w", n.name, err)
 		}
 		s, err := n.status(ctx)

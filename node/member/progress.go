@@ -89,7 +89,9 @@ func (n *Node) GatewayOf(id cluster.NodeID) uint64 {
 func (n *Node) OwnProgress() Progress {
 	var p Progress
 	for i, s := range n.spaces {
-		m, com := s.Progress(), s.Committed()
+		// The View is read first, so that an older View's progress is never reported under it.
+		com := s.Committed()
+		m := s.Progress()
 		if com == nil || i > 0 && com.View.Key != p.View {
 			return Progress{}
 		}
@@ -218,24 +220,11 @@ func (n *Node) ClusterProgress(v *cluster.View) (sum Progress, who cluster.NodeI
 // the node is back, or others have made them.
 func (n *Node) SafeToStop() (bool, string) {
 	v := n.view.Load()
-	switch {
-	case v == nil:
+	if v == nil {
 		return true, "this node is not a member of a cluster"
-	case n.frozen.Load():
-		return false, "a view change is in progress; try again in a second"
 	}
-	sum, silent := n.ClusterProgress(v)
-	switch {
-	case silent != 0:
-		return false, silent.String() + " has not reported its migration progress yet; try again in a second"
-	case sum.Unavailable > 0:
-		return false, "some partitions are already unavailable"
-	case sum.Moving:
-		return false, "the cluster is still copying partitions"
-	case sum.Partitions > 0 && sum.Declined:
-		return false, "some partitions are under-replicated because nodes have no space for them; start the missing node, or add capacity"
-	case sum.Partitions > 0:
-		return false, "some partitions are under-replicated until the missing node returns or migrate-fill-delay ends"
+	if why := n.whyDegraded(v); why != "" {
+		return false, why
 	}
 	if why := n.quiescing(v); why != "" {
 		return false, why

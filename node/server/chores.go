@@ -94,6 +94,7 @@ func (n *Node) choresLocked() {
 	if now >= c.lookAt {
 		c.lookAt = now.Add(throttleLook - member.SweepEvery/2) // the timer is never early
 		n.core.TellOthers()
+		n.updateReadiness()
 		if n.govern(&c.rates, c.late) {
 			c.idle = 0 // delays tell how busy the processors are
 		}

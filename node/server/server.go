@@ -68,6 +68,7 @@ type Node struct {
 	link       link
 	web        *web
 	startup    startup
+	ready      readiness
 	gateway    *gateway.Gateway // nil: none
 	dialedUs   dialedUs
 	opened     atomic.Uint32 // connections so far
@@ -290,6 +291,7 @@ func hasNode(dir string) bool {
 
 func (n *Node) startLoops() {
 	m := &n.meta
+	n.ready.hadPeers = len(m.View.Members) > 1
 	n.migrateRate.Store(n.cfg.MigrateRate)
 	n.core.SetFillDelay(n.cfg.MigrateFillDelay)
 	n.core.Join(member.Joining{Addr: n.addr, Seeds: n.cfg.Seeds, Announce: n.multicast != nil, Interval: n.cfg.HeartbeatInterval,

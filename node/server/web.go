@@ -104,26 +104,3 @@ func (n *Node) HTTPAddr() string {
 	}
 	return n.web.ln.Addr().String()
 }
-
-// readyz answers 200 when this node serves: it is in a View, not frozen, not
-// leaving, and holds a lease. Otherwise the body says why it does not. A node with
-// a failed device still serves, and the body names the device.
-func (n *Node) readyz(w http.ResponseWriter, _ *http.Request) {
-	s := n.state()
-	if s == "serving" {
-		fmt.Fprintln(w, "ready")
-		for _, d := range n.Status().Devices {
-			if d.Error != "" {
-				fmt.Fprintf(w, "device %s failed: %s\n", d.Path, d.Error)
-			}
-		}
-		return
-	}
-	if p := n.unstored.Load(); p != nil {
-		s = *p
-	}
-	if s == "waiting" {
-		s = "waiting for the other members to confirm this node (no lease); see status for broken links"
-	}
-	http.Error(w, s, http.StatusServiceUnavailable)
-}

@@ -3,7 +3,7 @@ replicas: 3
 
 image:
   repository: headroom
-  # Empty means the chart's appVersion.
+  # Empty means the chart's appVersion. Quote a tag such as 1.0 or 0123, which YAML would change.
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
@@ -18,7 +18,8 @@ namespaces:
 # Further top-level keys of the node's configuration file, such as migrate-fill-delay.
 config: {}
 
-# Each node's volume. It must hold the devices of all namespaces.
+# Each node's volume. It must hold the devices of all namespaces. To change it after the
+# installation, follow the steps that `helm upgrade` prints.
 persistence:
   size: 10Gi
   # Empty means the default storage class.

@@ -25,9 +25,21 @@ labels:
 {{ .Values.existingCASecret | default (printf "%s-ca" (include "headroom.name" .)) }}
 {{- end }}
 
+{{/*
+A scalar as text. Helm reads every number in a values file as a float, and would print 20261226 as
+2.0261226e+07. From 2^53 on, a float has lost digits.
+*/}}
+{{- define "headroom.string" -}}
+{{- if kindIs "float64" . }}
+{{- if or (ge . 9007199254740992.0) (le . -9007199254740992.0) }}{{ fail (printf "the number %v has too many digits: put it in quotes" .) }}{{ end }}
+{{- toJson . }}
+{{- else if not (kindIs "invalid" .) }}{{ . }}
+{{- end }}
+{{- end }}
+
 {{/* The fields that the init container and the node's container share. */}}
 {{- define "headroom.container" -}}
-image: {{ printf "%s:%v" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+image: {{ printf "%s:%s" .Values.image.repository (include "headroom.string" .Values.image.tag | default .Chart.AppVersion) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 workingDir: /pod
 terminationMessagePolicy: FallbackToLogsOnError
@@ -59,7 +71,6 @@ securityContext:
 {{- if hasKey $.Values.config . }}{{ fail (printf "config.%s: the chart sets this key" .) }}{{ end }}
 {{- end }}
 {{- $namespaces := list }}
-{{- $deviceBytes := 0 }}
 {{- range $name, $keys := .Values.namespaces }}
 {{- if not (kindIs "invalid" $keys) }}
 {{- $n := dict "name" $name }}
@@ -68,13 +79,9 @@ securityContext:
 {{- end }}
 {{- if and (hasKey $n "device-size") (not (hasKey $n "device")) }}
 {{- $_ := set $n "device" (printf "/data/%s.dev" $name) }}
-{{- $deviceBytes = add $deviceBytes (include "headroom.bytes" (get $n "device-size")) }}
 {{- end }}
 {{- $namespaces = append $namespaces $n }}
 {{- end }}
-{{- end }}
-{{- if ge (int64 $deviceBytes) (include "headroom.bytes" .Values.persistence.size | int64) }}
-{{- fail (printf "persistence.size %s must be larger than the device-size of all namespaces together" .Values.persistence.size) }}
 {{- end }}
 {{- toYaml (merge (dict "namespaces" $namespaces) .Values.config) }}
 {{- end }}

@@ -5,7 +5,7 @@ metadata:
   name: {{ include "headroom.name" . }}
   {{- include "headroom.metadata" . | nindent 2 }}
 spec:
-  maxUnavailable: {{ .Values.podDisruptionBudget.maxUnavailable }}
+  maxUnavailable: {{ include "headroom.string" .Values.podDisruptionBudget.maxUnavailable }}
   selector:
     matchLabels:
       {{- include "headroom.selector" . | nindent 6 }}

@@ -5,7 +5,7 @@ metadata:
   {{- include "headroom.metadata" . | nindent 2 }}
 spec:
   clusterIP: None
-  # Nodes must find each other before they are ready.
+  # Nodes must find each other before they are ready, and they serve clients while they rebalance.
   publishNotReadyAddresses: true
   selector:
     {{- include "headroom.selector" . | nindent 4 }}

@@ -5,7 +5,7 @@ metadata:
   name: {{ include "headroom.name" . }}
   {{- include "headroom.metadata" . | nindent 2 }}
     {{- range $key, $value := .Values.serviceMonitor.labels }}
-    {{ quote $key }}: {{ quote $value }}
+    {{ quote $key }}: {{ include "headroom.string" $value | quote }}
     {{- end }}
 spec:
   selector:

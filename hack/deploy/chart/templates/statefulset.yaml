@@ -1,5 +1,6 @@
 {{- $name := include "headroom.name" . }}
 {{- $service := printf "%s.%s.svc" $name .Release.Namespace }}
+{{- include "headroom.checkVolumes" . }}
 {{- if gt (len (printf "%s-999.%s:4300" $name $service)) 120 }}{{ fail "a node's address would exceed 120 characters: shorten the release name" }}{{ end -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -8,7 +9,7 @@ metadata:
   {{- include "headroom.metadata" . | nindent 2 }}
 spec:
   serviceName: {{ $name }}
-  replicas: {{ .Values.replicas }}
+  replicas: {{ int64 .Values.replicas }}
   # After a restart of all pods, a node may need the others to become ready.
   podManagementPolicy: Parallel
   selector:
@@ -22,7 +23,7 @@ spec:
         checksum/config: {{ include "headroom.config" . | sha256sum | quote }}
         kubectl.kubernetes.io/default-container: node
         {{- range $key, $value := mergeOverwrite (dict "prometheus.io/scrape" "true" "prometheus.io/port" "9300") .Values.podAnnotations }}
-        {{ quote $key }}: {{ quote $value }}
+        {{ quote $key }}: {{ include "headroom.string" $value | quote }}
         {{- end }}
     spec:
       # The preStop hook, and then the node's drain-timeout and the closing of its devices.
@@ -34,8 +35,18 @@ spec:
       {{- end }}
       securityContext: {{ toJson .Values.podSecurityContext }}
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
-      nodeSelector: {{ toJson .Values.nodeSelector }}
-      tolerations: {{ toJson .Values.tolerations }}
+      {{- with .Values.nodeSelector }}
+      nodeSelector:
+        {{- range $key, $value := . }}
+        {{ quote $key }}: {{ include "headroom.string" $value | quote }}
+        {{- end }}
+      {{- end }}
+      {{- with .Values.tolerations }}
+      tolerations:
+        {{- range . }}
+        - {{ set (deepCopy .) "value" (include "headroom.string" .value) | toJson }}
+        {{- end }}
+      {{- end }}
       {{- $pods := dict "matchLabels" (include "headroom.selector" . | fromYaml) }}
       {{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $pods }}
       affinity:
@@ -103,10 +114,13 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # Rolling updates and evictions wait for ready pods, so no pod is ready while a partition
+          # lacks a replica. Clients are not affected: the Service also lists pods that are not ready.
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
-            periodSeconds: 5
+            httpGet: {path: "/readyz?check=redundant", port: http}
+            periodSeconds: 2
             timeoutSeconds: 5
+            failureThreshold: 1
           lifecycle:
             preStop:
               exec:
@@ -116,7 +130,7 @@ spec:
                   - --credentials=/pod/headroom-data/certs
                   - --timeout=15s
                   - --unless-alone
-                  - --wait={{ .Values.handoverSeconds }}s
+                  - --wait={{ int64 .Values.handoverSeconds }}s
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: pod, mountPath: /pod, readOnly: true}

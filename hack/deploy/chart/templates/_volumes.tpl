@@ -1,0 +1,58 @@
+{{/* The bytes of all device files on a node's volume. */}}
+{{- define "headroom.deviceBytes" -}}
+{{- $sum := 0 }}
+{{- range .Values.namespaces }}
+{{- if and . (index . "device-size") (not .device) }}
+{{- $sum = add $sum (include "headroom.bytes" (index . "device-size")) }}
+{{- end }}
+{{- end }}
+{{- $sum }}
+{{- end }}
+
+{{/*
+Fails unless the volumes can hold the devices. Helm renders all templates before it changes
+anything, so a failure here leaves the ConfigMap as it is. `helm template` cannot look up objects,
+and checks only the values.
+*/}}
+{{- define "headroom.checkVolumes" -}}
+{{- $name := include "headroom.name" . }}
+{{- $kubectl := printf "kubectl -n %s" .Release.Namespace }}
+{{- $size := .Values.persistence.size }}
+{{- $bytes := include "headroom.bytes" $size | int64 }}
+{{- $devices := include "headroom.deviceBytes" . | int64 }}
+{{- if ge $devices $bytes }}
+{{- fail (printf "persistence.size %s must be larger than the device-size of all namespaces together" $size) }}
+{{- end }}
+
+{{- $steps := list }}
+{{- range until (int .Values.replicas) }}
+{{- $claim := printf "data-%s-%d" $name . }}
+{{- with lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim }}
+{{- $requested := .spec.resources.requests.storage }}
+{{- $capacity := dig "status" "capacity" "storage" $requested . }}
+{{- /* Some drivers grow the file system only when the pod restarts, which the upgrade causes. */}}
+{{- range dig "status" "conditions" list . }}
+{{- if and (eq .type "FileSystemResizePending") (eq .status "True") }}{{ $capacity = $requested }}{{ end }}
+{{- end }}
+{{- if ge $devices (include "headroom.bytes" $capacity | int64) }}
+{{- if ge $devices (include "headroom.bytes" $requested | int64) }}
+{{- $steps = append $steps (printf `%s patch pvc %s -p '{"spec":{"resources":{"requests":{"storage":"%s"}}}}'` $kubectl $claim $size) }}
+{{- else }}
+{{- $steps = append $steps (printf "# wait until %s has grown from %s to %s" $claim $capacity $requested) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* Kubernetes rejects any change of a StatefulSet's volumeClaimTemplates. */}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $spec := (first .spec.volumeClaimTemplates).spec }}
+{{- $resized := ne $bytes (include "headroom.bytes" $spec.resources.requests.storage | int64) }}
+{{- if or $resized (ne ($spec.storageClassName | default "") ($.Values.persistence.storageClass | default "")) }}
+{{- $steps = append $steps (printf "%s delete statefulset %s --cascade=orphan # the pods keep running" $kubectl $name) }}
+{{- end }}
+{{- end }}
+{{- if $steps }}
+{{- fail (printf "Helm cannot change existing volumes, and has changed nothing. Do the following, then repeat this command:\n  %s" (join "\n  " $steps)) }}
+{{- end }}
+{{- end }}
