@@ -204,21 +204,26 @@ func (a *Aerospike) key(k uint64) (*as.Key, as.Error) {
 func (l *aerospikeLane) execute(op *Op, key *as.Key, r *Result) as.Error {
 	s := l.a.store
 	switch op.Kind {
-	case Read:
+	case Read, ReadCounter, ReadHash:
 		rec, err := s.Get(readPolicy(op), key)
 		if err == nil {
 			r.setAerospikeBins(rec)
+			r.findCounter(op.Kind)
 		}
 		return err
 	case Write:
 		return s.PutBins(putPolicy(op), key, as.NewBin(valueBin, op.Value))
-	case Delete:
+	case WriteCounter:
+		return s.PutBins(putPolicy(op), key, as.NewBin(counterBin, 1))
+	case WriteHash, ReadFields, WriteFields, DeleteFields, IncrementField:
+		return l.executeHash(op, key, r)
+	case Delete, DeleteCounter:
 		found, err := s.Delete(writePolicy(op, 0), key)
 		if !found {
 			r.Outcome = NotFound
 		}
 		return err
-	case Touch:
+	case Touch, TouchCounter:
 		return s.Touch(writePolicy(op, op.TTL), key)
 	case Operate:
 		p := writePolicy(op, 0)
@@ -294,7 +299,7 @@ func someDone(list []as.BatchRecordIfc) bool {
 func (l *aerospikeLane) scan(op *Op, key *as.Key, r *Result) as.Error {
 	first := key.PartitionId()
 	set, err := l.a.store.ScanPartitions(scanPolicy(op), as.NewPartitionFilterByRange(first, min(scanPartitionsMax, aerospikePartitions-first)),
-		l.a.namespace, l.a.set.String(), valueBin)
+		l.a.namespace, l.a.set.String())
 	if err != nil {
 		return err
 	}

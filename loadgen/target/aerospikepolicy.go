@@ -62,6 +62,9 @@ func readPolicy(op *Op) *as.BasePolicy {
 
 func writePolicy(op *Op, ttl time.Duration) *as.WritePolicy {
 	p := as.NewWritePolicy(0, expiration(ttl))
+	if op.KeepTTL {
+		p.Expiration = as.TTLDontUpdate
+	}
 	p.TotalTimeout, p.SocketTimeout, p.MaxRetries = op.Budget, op.Budget, 0
 	return p
 }

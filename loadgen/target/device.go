@@ -128,6 +128,9 @@ func (d *Device) Refuse(k Kind) error {
 	if k == Operate || k == Touch {
 		return errors.New("a device target supports neither counters nor TTLs")
 	}
+	if k.OnHash() {
+		return fmt.Errorf("a device target has %w", errNoHashes)
+	}
 	return nil
 }
 

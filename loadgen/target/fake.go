@@ -2,6 +2,7 @@ package target
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -38,8 +39,10 @@ type Fake struct {
 	now      map[uint64][]byte
 	previous map[uint64][]byte
 	counters map[uint64]int64 // part of the record: a write or delete resets it
-	stalled  bool
-	lanes    []*fakeLane
+	// hashes holds the current and the previous value of each field.
+	hashes  map[uint64]map[uint16][2][]byte
+	stalled bool
+	lanes   []*fakeLane
 }
 
 type fakeLane struct {
@@ -50,7 +53,7 @@ type fakeLane struct {
 
 // NewFake returns an empty store.
 func NewFake() *Fake {
-	return &Fake{now: map[uint64][]byte{}, previous: map[uint64][]byte{}, counters: map[uint64]int64{}}
+	return &Fake{now: map[uint64][]byte{}, previous: map[uint64][]byte{}, counters: map[uint64]int64{}, hashes: map[uint64]map[uint16][2][]byte{}}
 }
 
 // NewLane implements Target.
@@ -99,6 +102,7 @@ func (f *Fake) Drop(key uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.now, key)
+	delete(f.hashes, key)
 	delete(f.counters, key)
 }
 
@@ -110,13 +114,8 @@ func (l *fakeLane) Submit(op *Op) error {
 		if len(l.waiting) == fakeQueue {
 			return ErrFull
 		}
-		held := *op
-		held.Value = append([]byte(nil), op.Value...)
-		held.Keys = slices.Clone(op.Keys)
-		held.Values = make([][]byte, len(op.Values))
-		for i, v := range op.Values {
-			held.Values[i] = slices.Clone(v)
-		}
+		var held Op
+		held.set(op)
 		l.waiting = append(l.waiting, held)
 		return nil
 	}
@@ -176,11 +175,17 @@ func (f *Fake) execute(op *Op, r *Result) {
 	switch op.Kind {
 	case Read:
 		f.read(op.Key, fate, r)
+	case ReadHash, ReadFields:
+		f.readFields(op, fate, r)
+	case WriteHash, WriteFields:
+		if fate != LoseWrite {
+			f.writeFields(op)
+		}
 	case Write:
 		if fate != LoseWrite {
 			delete(f.counters, op.Key)
 			f.previous[op.Key] = f.now[op.Key]
-			f.now[op.Key] = append([]byte(nil), op.Value...)
+			f.now[op.Key] = append([]byte{}, op.Value...)
 		}
 	case Operate:
 		if r.Count = f.counters[op.Key] + 1; fate != LoseWrite {
@@ -189,35 +194,68 @@ func (f *Fake) execute(op *Op, r *Result) {
 	case Scan:
 		r.Count = int64(min(op.ScanLen, len(f.now)))
 	case Touch:
-		if f.now[op.Key] == nil && r.Outcome == OK {
+		if f.now[op.Key] == nil && f.hashes[op.Key] == nil && r.Outcome == OK {
 			r.Outcome = NotFound
 		}
 	case Delete:
-		if _, ok := f.now[op.Key]; !ok && r.Outcome == OK {
+		if _, ok := f.now[op.Key]; !ok && f.hashes[op.Key] == nil && r.Outcome == OK {
 			r.Outcome = NotFound
 		}
 		if fate != LoseWrite {
 			delete(f.now, op.Key)
+			delete(f.hashes, op.Key)
 			delete(f.counters, op.Key)
 		}
 	}
 }
 
 func (f *Fake) read(key uint64, fate Fate, r *Result) {
-	v, ok := f.now[key]
 	r.Count = f.counters[key]
-	if fate == StaleRead && f.previous[key] != nil {
-		v = f.previous[key]
-	}
-	if !ok || fate == HideRecord {
+	if r.Value = fate.apply(f.now[key], f.previous[key]); r.Value == nil {
 		r.Outcome = NotFound
-		return
 	}
-	if fate == FlipByte {
-		v = append([]byte(nil), v...)
-		v[len(v)/2] ^= 0x40
+}
+
+func (f *Fake) writeFields(op *Op) {
+	if op.Kind == WriteHash {
+		delete(f.counters, op.Key)
 	}
-	r.Value = v
+	if f.hashes[op.Key] == nil {
+		f.hashes[op.Key] = map[uint16][2][]byte{}
+	}
+	for _, field := range op.Fields {
+		f.hashes[op.Key][field.Number] = [2][]byte{slices.Clone(field.Value), f.hashes[op.Key][field.Number][0]}
+	}
+}
+
+// readFields applies the fate only to the first field that it reads.
+func (f *Fake) readFields(op *Op, fate Fate, r *Result) {
+	r.Outcome, r.Count = NotFound, f.counters[op.Key]
+	for _, n := range slices.Sorted(maps.Keys(f.hashes[op.Key])) {
+		if op.Kind == ReadFields && n != op.Fields[0].Number {
+			continue
+		}
+		if v := fate.apply(f.hashes[op.Key][n][0], f.hashes[op.Key][n][1]); v != nil && op.Kind == ReadFields {
+			r.Outcome, r.Value = OK, v
+		} else if v != nil {
+			r.Outcome, r.Fields = OK, append(r.Fields, Field{Number: n, Value: v})
+		}
+		fate = Good
+	}
+}
+
+// apply returns the value that a read with this fate finds, or nil for none.
+func (fate Fate) apply(value, previous []byte) []byte {
+	switch {
+	case value == nil || fate == HideRecord:
+		return nil
+	case fate == StaleRead && previous != nil:
+		return previous
+	case fate == FlipByte:
+		value = slices.Clone(value)
+		value[len(value)/2] ^= 0x40
+	}
+	return value
 }
 
 // Flush implements Lane.

@@ -181,7 +181,9 @@ type headroomCall struct {
 	client.Call
 	lane    *headroomLane
 	token   uint64
-	bins    [1]record.Bin
+	kind    Kind
+	bins    []record.Bin
+	ops     []record.Op
 	sampled client.Stages // of a sampled operation
 }
 
@@ -256,27 +258,58 @@ func (l *headroomLane) Submit(op *Op) error {
 
 // fill makes c the request of op.
 func (c *headroomCall) fill(op *Op, digest record.Digest) (err error) {
-	c.token, c.Digest, c.Deadline = op.Token, digest, op.Budget
+	c.token, c.kind, c.Digest, c.Deadline = op.Token, op.Kind, digest, op.Budget
 	c.TTL, c.Body, c.Stages = wire.TTLDefault, c.Body[:0], nil
 	if op.Sample {
 		c.Stages = &c.sampled
 	}
 	switch op.Kind {
-	case Read:
+	case Read, ReadCounter, ReadHash:
 		c.Kind = wire.KindGet
-	case Delete:
+	case Delete, DeleteCounter:
 		c.Kind = wire.KindDelete
-	case Touch:
-		c.Kind, c.TTL = wire.KindTouch, ttlSeconds(op.TTL)
+	case Touch, TouchCounter:
+		c.Kind, c.TTL = wire.KindTouch, op.wireTTL()
 	case Operate:
 		c.Kind, c.TTL = wire.KindOperate, wire.TTLKeep
 		c.Body = append(c.Body, c.lane.h.count...)
 	case Write:
-		c.Kind, c.TTL = wire.KindPut, ttlSeconds(op.TTL)
-		c.bins[0] = record.Bin{Name: valueBin, Value: record.Bytes(op.Value)}
-		c.Body, err = record.AppendBody(c.Body, c.lane.h.set, record.Value{}, c.bins[:])
+		return c.put(op, append(c.bins[:0], record.Bin{Name: valueBin, Value: record.Bytes(op.Value)}))
+	case WriteCounter:
+		return c.put(op, append(c.bins[:0], record.Bin{Name: counterBin, Value: record.Int(1)}))
+	case WriteHash:
+		c.bins = c.bins[:0]
+		for i := range op.Fields {
+			c.bins = append(c.bins, op.Fields[i].bin())
+		}
+		return c.put(op, c.bins)
+	default:
+		if op.Kind == ReadFields && len(op.Fields) > record.MaxOps { // more than one request may name
+			c.Kind = wire.KindGet
+			break
+		}
+		if c.Kind, c.TTL = wire.KindOperate, wire.TTLKeep; op.Kind == WriteFields {
+			c.TTL = op.wireTTL()
+		}
+		c.ops = appendFieldOps(c.ops[:0], op)
+		c.Body, err = wire.AppendOps(c.Body, c.lane.h.set, record.Value{}, c.ops)
 	}
 	return err
+}
+
+// put makes c the request that replaces a record with bins.
+func (c *headroomCall) put(op *Op, bins []record.Bin) (err error) {
+	c.Kind, c.TTL, c.bins = wire.KindPut, op.wireTTL(), bins
+	c.Body, err = record.AppendBody(c.Body, c.lane.h.set, record.Value{}, bins)
+	return err
+}
+
+// wireTTL returns the TTL of a write or touch in Headroom's protocol.
+func (op *Op) wireTTL() uint32 {
+	if op.KeepTTL {
+		return wire.TTLKeep
+	}
+	return ttlSeconds(op.TTL)
 }
 
 // ttlSeconds is a time to live as the wire has it; zero is the namespace's.
@@ -293,9 +326,10 @@ func ttlSeconds(ttl time.Duration) uint32 {
 // done is the client's callback.
 func (c *headroomCall) done(*client.Call) {
 	r := Result{Token: c.token, Outcome: outcome(c.Err), Err: c.Err}
-	if r.Outcome == OK && c.Kind == wire.KindGet {
-		r.setBins(c.Bins)
-	} else if r.Outcome == OK && c.Kind == wire.KindOperate {
+	bins, gotRecord := c.Bins, r.Outcome == OK && c.Kind == wire.KindGet
+	if r.Outcome == OK && c.Kind == wire.KindOperate && c.kind == ReadFields {
+		r.setReadBins(c.Bins)
+	} else if r.Outcome == OK && c.kind == Operate {
 		if bin, _, err := record.ReadBin(c.Bins); err == nil {
 			r.Count, _ = bin.Value.Int()
 		}
@@ -316,10 +350,16 @@ func (c *headroomCall) done(*client.Call) {
 			r.Site = l.h.sites.Of(uint64(c.Node))
 		}
 	}
+	kind := c.kind
 	told := l.give(c)
-	*told = r
+	r.Fields = told.Fields
+	if *told = r; gotRecord {
+		told.setBins(bins)
+		told.findCounter(kind)
+	}
 	l.complete(told)
-	*told = Result{}
+	clear(told.Fields)
+	*told = Result{Fields: told.Fields[:0]}
 	l.ended(told)
 }
 

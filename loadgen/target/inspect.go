@@ -51,15 +51,20 @@ const (
 type Demand struct {
 	Records  float64
 	Sizes    []int // equally likely sizes of their values
+	Fields   int   // of each record, which share its value; zero for a plain value
 	Counters float64
 	Expires  bool // the records have a TTL
 }
+
+// fieldOverhead bounds the name and the framing of a bin. redisField bounds what a field costs in
+// the hash table of a Redis hash, beside the allocation of its value.
+const fieldOverhead, redisField = 16, 80
 
 // bytes sums the cost of each record, given the cost of a record by the size of its value.
 func (d Demand) bytes(cost func(value int) int) float64 {
 	sum := 0.0
 	for _, size := range d.Sizes {
-		sum += float64(cost(size))
+		sum += float64(cost(size + d.Fields*fieldOverhead))
 	}
 	return d.Records * sum / float64(max(1, len(d.Sizes)))
 }
@@ -175,7 +180,8 @@ func inspectRedis(c *Console, keyLen int, share float64) (in Inspection, err err
 		if d.Expires {
 			key += redisExpiry
 		}
-		return int64(share * (counters + d.bytes(func(value int) int { return key + sizeClass(value+redisString, 4) })))
+		parts := max(1, d.Fields)
+		return int64(share * (counters + d.bytes(func(value int) int { return key + d.Fields*redisField + parts*sizeClass(value/parts+redisString, 4) })))
 	}
 	in.Limits = []Limit{l}
 	return in, nil

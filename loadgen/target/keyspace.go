@@ -36,8 +36,12 @@ const (
 	NoExpiry time.Duration = -1
 )
 
-// errWrongType is the response of Redis for a key that holds a list, hash or other structure.
-var errWrongType = errors.New("redis: WRONGTYPE: the key does not hold a string")
+// errWrongType is the response of Redis for a key that holds another type than the command needs.
+var errWrongType = errors.New("redis: WRONGTYPE: the key holds another type of value")
+
+// WrongType reports whether a Read found a hash, a ReadHash found a string, or either found a
+// key of another type. Only Redis has types; other targets return any record to both kinds.
+func (r *Result) WrongType() bool { return r.Err == errWrongType }
 
 // String returns the name.
 func (k KeySpace) String() string { return string(cmp.Or(k, DefaultKeySpace)) }
@@ -89,7 +93,7 @@ func (s *Spec) DescribeKey(key uint64, kind Kind) string {
 }
 
 // onCounter reports whether an operation addresses the counter key of a record.
-func (k Kind) onCounter() bool { return k == Operate || k == ReadCounter || k == DeleteCounter }
+func (k Kind) onCounter() bool { return k == Operate || k >= ReadCounter && k <= TouchCounter }
 
 // appendName appends the key that an operation addresses: "headroom:17" or "headroom:17:n".
 func (k KeySpace) appendName(b []byte, key uint64, kind Kind) []byte {
@@ -112,7 +116,7 @@ func (k KeySpace) nameLen(key uint64, kind Kind) int {
 }
 
 // CounterKeys is a Target that stores the counter of a record under a separate key. Writing or
-// deleting the record leaves the counter alone, and ReadCounter and DeleteCounter address it.
+// deleting the record leaves the counter alone.
 // Other targets store the counter in the record and report it with every Read.
 type CounterKeys interface {
 	CounterKeys()
@@ -126,8 +130,8 @@ func (c *redisCluster) CounterKeys() {}
 
 // finishStream completes a decoded reply of Redis or memcached with Count and Foreign.
 func (r *Result) finishStream(kind Kind) {
-	r.Foreign = r.Err == errWrongType
-	if !kind.onCounter() || r.Outcome != OK || r.Count > 0 || kind == DeleteCounter {
+	r.Foreign = r.Foreign || r.WrongType()
+	if kind != Operate && kind != ReadCounter || r.Outcome != OK || r.Count > 0 {
 		return
 	}
 	n, ok := parseUint(bytes.TrimRight(r.Value, " ")) // memcached pads a number that became shorter
@@ -135,8 +139,8 @@ func (r *Result) finishStream(kind Kind) {
 }
 
 // setBins fills in the result of a read from the bins of a Headroom record. A record without
-// a value is not found: an increment created it after a delete. Bins that do not parse give
-// an empty value, which the audit reports as corrupt.
+// a value or fields is not found: an increment created it after a delete. Bins that do not parse
+// give an empty value, which the audit reports as corrupt.
 func (r *Result) setBins(bins record.Bins) {
 	if bins.Validate() != nil {
 		return
@@ -150,8 +154,19 @@ func (r *Result) setBins(bins record.Bins) {
 			r.Value, ok = bin.Value.Bytes()
 		case counterBin:
 			r.Count, ok = bin.Value.Int()
+		default:
+			value, isBytes := bin.Value.Bytes()
+			_, isInt := bin.Value.Int()
+			ok = r.addBin(bin.Name, value, isBytes, isInt)
 		}
 		r.Foreign = r.Foreign || !ok
+	}
+}
+
+// findCounter makes a record that holds only a counter the result of ReadCounter.
+func (r *Result) findCounter(kind Kind) {
+	if kind == ReadCounter && r.Count != 0 {
+		r.Outcome = OK
 	}
 }
 
@@ -168,6 +183,10 @@ func (r *Result) setAerospikeBins(rec *as.Record) {
 			var n int
 			n, ok = v.(int)
 			r.Count = int64(n)
+		default:
+			value, isBytes := v.([]byte)
+			_, isInt := v.(int)
+			ok = r.addBin(name, value, isBytes, isInt)
 		}
 		r.Foreign = r.Foreign || !ok
 	}

@@ -118,6 +118,8 @@ func refuseMemcached(touch bool) func(Kind) error {
 		switch {
 		case k == Scan:
 			return errors.New("memcached does not support scans")
+		case k.OnHash():
+			return fmt.Errorf("memcached has %w", errNoHashes)
 		case k == Touch && !touch:
 			return errors.New("touch requires memcached 1.4.8 or later")
 		}
@@ -241,12 +243,14 @@ func (c memcached) encode(b []byte, op *Op) []byte {
 	case Read, ReadCounter:
 		b = append(names.appendName(append(b, "mg "...), op.Key, op.Kind), " v\r\n"...)
 	case Write:
-		b = appendMetaSet(b, names, op.Key, op.Value, op.TTL)
+		b = appendMetaSet(b, names, op, op.Key, op.Value)
+	case WriteCounter:
+		b = appendMetaSet(b, names, op, op.Key, counterStart)
 	case Delete, DeleteCounter:
 		b = append(names.appendName(append(b, "md "...), op.Key, op.Kind), '\r', '\n')
 	case Operate:
 		b = append(names.appendName(append(b, "ma "...), op.Key, op.Kind), " N0 J1 v\r\n"...)
-	case Touch:
+	case Touch, TouchCounter:
 		b = appendExpiry(append(names.appendName(append(b, "mg "...), op.Key, op.Kind), " T"...), op.TTL)
 		b = append(b, '\r', '\n')
 	case BatchRead:
@@ -255,7 +259,7 @@ func (c memcached) encode(b []byte, op *Op) []byte {
 		}
 	case BatchWrite:
 		for i, k := range op.Keys {
-			b = appendMetaSet(b, names, k, op.Values[i], op.TTL)
+			b = appendMetaSet(b, names, op, k, op.Values[i])
 		}
 	}
 	return b
@@ -284,9 +288,9 @@ func firstLine(buf []byte, word string, at int) int {
 	return end + size + 2
 }
 
-func appendMetaSet(b []byte, names KeySpace, key uint64, value []byte, ttl time.Duration) []byte {
-	b = append(names.appendName(append(b, "ms "...), key, Write), ' ')
-	b = appendExpiry(append(appendUint(b, uint64(len(value))), " T"...), ttl)
+func appendMetaSet(b []byte, names KeySpace, op *Op, key uint64, value []byte) []byte {
+	b = append(names.appendName(append(b, "ms "...), key, op.Kind), ' ')
+	b = appendExpiry(append(appendUint(b, uint64(len(value))), " T"...), op.TTL)
 	return append(append(append(b, '\r', '\n'), value...), '\r', '\n')
 }
 

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
-	"time"
 )
 
 // Numbers of memcached's binary protocol.
@@ -64,7 +63,9 @@ func (c *memcachedBinary) encode(b []byte, op *Op) []byte {
 	case Read, ReadCounter:
 		b = names.appendName(appendBinaryHead(b, binaryGet, n, 0, 0), op.Key, op.Kind)
 	case Write:
-		b = appendBinarySet(b, names, op.Key, op.Value, op.TTL)
+		b = appendBinarySet(b, names, op, op.Key, op.Value)
+	case WriteCounter:
+		b = appendBinarySet(b, names, op, op.Key, counterStart)
 	case Delete, DeleteCounter:
 		b = names.appendName(appendBinaryHead(b, binaryDelete, n, 0, 0), op.Key, op.Kind)
 	case Operate: // add 1; without a counter make it 1, for ever
@@ -72,7 +73,7 @@ func (c *memcachedBinary) encode(b []byte, op *Op) []byte {
 		b = binary.BigEndian.AppendUint64(b, 1)
 		b = binary.BigEndian.AppendUint64(b, 1)
 		b = names.appendName(binary.BigEndian.AppendUint32(b, 0), op.Key, op.Kind)
-	case Touch:
+	case Touch, TouchCounter:
 		b = appendBinaryHead(b, binaryTouch, n, 4, 0)
 		b = names.appendName(binary.BigEndian.AppendUint32(b, expiry(op.TTL)), op.Key, op.Kind)
 	case BatchRead:
@@ -81,7 +82,7 @@ func (c *memcachedBinary) encode(b []byte, op *Op) []byte {
 		}
 	case BatchWrite:
 		for i, k := range op.Keys {
-			b = appendBinarySet(b, names, k, op.Values[i], op.TTL)
+			b = appendBinarySet(b, names, op, k, op.Values[i])
 		}
 	}
 	return b
@@ -95,11 +96,11 @@ func (c *memcachedBinary) first(buf []byte) int {
 	return binaryHead + int(binary.BigEndian.Uint32(buf[8:]))
 }
 
-func appendBinarySet(b []byte, names KeySpace, key uint64, value []byte, ttl time.Duration) []byte {
-	b = appendBinaryHead(b, binarySet, names.nameLen(key, Write), 8, len(value))
+func appendBinarySet(b []byte, names KeySpace, op *Op, key uint64, value []byte) []byte {
+	b = appendBinaryHead(b, binarySet, names.nameLen(key, op.Kind), 8, len(value))
 	b = binary.BigEndian.AppendUint32(b, 0) // flags
-	b = binary.BigEndian.AppendUint32(b, expiry(ttl))
-	return append(names.appendName(b, key, Write), value...)
+	b = binary.BigEndian.AppendUint32(b, expiry(op.TTL))
+	return append(names.appendName(b, key, op.Kind), value...)
 }
 
 // decode implements codec.

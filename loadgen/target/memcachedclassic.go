@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 )
 
 // memcachedClassic is the codec of one connection that speaks the classic text
@@ -34,13 +33,15 @@ func (c memcachedClassic) encode(b []byte, op *Op) []byte {
 	case Read, ReadCounter:
 		b = append(names.appendName(append(b, "get "...), op.Key, op.Kind), '\r', '\n')
 	case Write:
-		b = appendClassicSet(b, names, op.Key, op.Value, op.TTL)
+		b = appendClassicSet(b, names, op, op.Key, op.Value)
+	case WriteCounter:
+		b = appendClassicSet(b, names, op, op.Key, counterStart)
 	case Delete, DeleteCounter:
 		b = append(names.appendName(append(b, "delete "...), op.Key, op.Kind), '\r', '\n')
 	case Operate:
 		b = append(names.appendName(append(b, "add "...), op.Key, op.Kind), " 0 0 1\r\n0\r\n"...)
 		b = append(names.appendName(append(b, "incr "...), op.Key, op.Kind), " 1\r\n"...)
-	case Touch:
+	case Touch, TouchCounter:
 		b = appendExpiry(append(names.appendName(append(b, "touch "...), op.Key, op.Kind), ' '), op.TTL)
 		b = append(b, '\r', '\n')
 	case BatchRead:
@@ -49,7 +50,7 @@ func (c memcachedClassic) encode(b []byte, op *Op) []byte {
 		}
 	case BatchWrite:
 		for i, k := range op.Keys {
-			b = appendClassicSet(b, names, k, op.Values[i], op.TTL)
+			b = appendClassicSet(b, names, op, k, op.Values[i])
 		}
 	}
 	return b
@@ -64,8 +65,8 @@ func (memcachedClassic) first(buf []byte) int {
 	return firstLine(buf, "set ", 4)
 }
 
-func appendClassicSet(b []byte, names KeySpace, key uint64, value []byte, ttl time.Duration) []byte {
-	b = appendExpiry(append(names.appendName(append(b, "set "...), key, Write), " 0 "...), ttl)
+func appendClassicSet(b []byte, names KeySpace, op *Op, key uint64, value []byte) []byte {
+	b = appendExpiry(append(names.appendName(append(b, "set "...), key, op.Kind), " 0 "...), op.TTL)
 	b = appendUint(append(b, ' '), uint64(len(value)))
 	return append(append(append(b, '\r', '\n'), value...), '\r', '\n')
 }

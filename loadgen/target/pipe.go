@@ -42,9 +42,10 @@ type codec interface {
 
 // Kinds that only codecs see: a BatchWrite with a time to live is decoded
 // otherwise than one without, and asking precedes a request that another node
-// sent here.
+// sent here. hashExpiring is a write to a hash that a second command gives its TTL.
 const (
 	batchExpiring Kind = 200 + iota
+	hashExpiring
 	asking
 )
 
@@ -132,6 +133,8 @@ func (p *pipe) queueLocked(op *Op, now time.Duration) {
 	kind := op.Kind
 	if kind == BatchWrite && op.TTL > 0 {
 		kind = batchExpiring
+	} else if op.renewsHashTTL() {
+		kind = hashExpiring
 	}
 	p.ring[(p.head+p.count)%len(p.ring)] = pending{token: op.Token, kind: kind, n: len(op.Keys), deadline: now + op.Budget,
 		start: p.queued, size: size}
@@ -267,7 +270,7 @@ func (p *pipe) lose(err error) {
 // fail completes a request that has no reply.
 func (p *pipe) fail(e pending, written bool, err error) {
 	r := Result{Token: e.token, Outcome: Failed, Err: err}
-	if written && e.kind != Read && e.kind != ReadCounter && e.kind != BatchRead && e.kind != Scan {
+	if written && !e.kind.readOnly() {
 		r.Outcome = InDoubt
 	}
 	p.complete(&r)

@@ -56,7 +56,11 @@ type redis struct {
 	// singly sends a batch as single commands in one write: the records of a
 	// cluster's node are in many slots, which MGET and MSET may not mix.
 	singly bool
+	asked  bool    // the last request that was encoded is ASKING; only encode uses it
+	fields []Field // of the last reply; only decode uses it
 }
+
+const askingCommand = "*1\r\n$6\r\nASKING\r\n"
 
 // hello logs in, selects the database and asks for a sign of life.
 func (c *redis) hello(rw *bufio.ReadWriter) error {
@@ -105,24 +109,25 @@ func appendBulk(b []byte, v []byte) []byte {
 
 // encode implements codec.
 func (c *redis) encode(b []byte, op *Op) []byte {
+	asked := c.asked
+	c.asked = op.Kind == asking
 	switch op.Kind {
 	case Read, ReadCounter:
 		b = c.appendKey(append(b, "*2\r\n$3\r\nGET\r\n"...), op.Key, op.Kind)
 	case Write:
-		b = c.appendSet(b, op.Key, op.Value, op.TTL)
+		b = c.appendSet(b, op, op.Key, op.Value)
+	case WriteCounter:
+		b = c.appendSet(b, op, op.Key, counterStart)
+	case ReadHash, WriteHash, ReadFields, WriteFields, DeleteFields, IncrementField:
+		b = c.encodeHash(b, op, asked)
 	case Delete, DeleteCounter:
 		b = c.appendKey(append(b, "*2\r\n$3\r\nDEL\r\n"...), op.Key, op.Kind)
 	case Operate:
 		b = c.appendKey(append(b, "*2\r\n$4\r\nINCR\r\n"...), op.Key, op.Kind)
-	case Touch:
-		if op.TTL == 0 {
-			b = c.appendKey(append(b, "*2\r\n$5\r\nTOUCH\r\n"...), op.Key, op.Kind)
-			break
-		}
-		b = c.appendKey(append(b, "*3\r\n$7\r\nPEXPIRE\r\n"...), op.Key, op.Kind)
-		b = appendMillis(b, op.TTL)
+	case Touch, TouchCounter:
+		b = c.appendTouch(b, op)
 	case asking:
-		b = append(b, "*1\r\n$6\r\nASKING\r\n"...)
+		b = append(b, askingCommand...)
 	case BatchRead:
 		if c.singly {
 			for _, k := range op.Keys {
@@ -137,7 +142,7 @@ func (c *redis) encode(b []byte, op *Op) []byte {
 	case BatchWrite:
 		if op.TTL > 0 || c.singly { // MSET cannot give a time to live
 			for i, k := range op.Keys {
-				b = c.appendSet(b, k, op.Values[i], op.TTL)
+				b = c.appendSet(b, op, k, op.Values[i])
 			}
 			break
 		}
@@ -149,15 +154,21 @@ func (c *redis) encode(b []byte, op *Op) []byte {
 	return b
 }
 
-func (c *redis) appendSet(b []byte, key uint64, value []byte, ttl time.Duration) []byte {
+// appendSet appends a SET with the TTL of op.
+func (c *redis) appendSet(b []byte, op *Op, key uint64, value []byte) []byte {
 	words := 3
-	if ttl > 0 {
+	if op.KeepTTL {
+		words = 4
+	} else if op.TTL > 0 {
 		words = 5
 	}
 	b = append(appendArray(b, words), "$3\r\nSET\r\n"...)
-	b = appendBulk(c.appendKey(b, key, Write), value)
-	if ttl > 0 {
-		b = appendMillis(append(b, "$2\r\nPX\r\n"...), ttl)
+	b = appendBulk(c.appendKey(b, key, op.Kind), value)
+	switch words {
+	case 4:
+		b = append(b, "$7\r\nKEEPTTL\r\n"...)
+	case 5:
+		b = appendMillis(append(b, "$2\r\nPX\r\n"...), op.TTL)
 	}
 	return b
 }
@@ -172,6 +183,10 @@ func appendMillis(b []byte, d time.Duration) []byte {
 func (c *redis) decode(in *bufio.Reader, kind Kind, n int, buf []byte, r *Result, item func(*Result)) ([]byte, error) {
 	r.Outcome = OK
 	switch {
+	case kind == ReadHash || kind == ReadFields:
+		return c.decodeFields(in, kind, buf, r)
+	case kind == hashExpiring:
+		return c.decodeHashExpiring(in, buf, r)
 	case kind == BatchRead && !c.singly:
 		return c.decodeArray(in, n, buf, r, item)
 	case kind == batchExpiring, c.singly && (kind == BatchRead || kind == BatchWrite):
@@ -209,7 +224,7 @@ func (c *redis) one(in *bufio.Reader, kind Kind, buf []byte, r *Result) ([]byte,
 		if kind == Operate {
 			n, _ := parseUint(line[1:])
 			r.Count = int64(n)
-		} else if string(line) == ":0" && (kind == Delete || kind == DeleteCounter || kind == Touch) {
+		} else if string(line) == ":0" && (kind == Delete || kind == DeleteCounter || kind == DeleteFields || kind == Touch || kind == TouchCounter) {
 			r.Outcome = NotFound
 		}
 	case '$':

@@ -101,8 +101,13 @@ func (s *slowLane) copy(op *Op) *Op {
 
 // set makes o a deep copy of op, in the memory that o has.
 func (o *Op) set(op *Op) {
-	value, keys, values := o.Value, o.Keys, o.Values
+	value, keys, values, fields := o.Value, o.Keys, o.Values, o.Fields
 	*o = *op
+	o.Fields = slices.Grow(fields[:0], len(op.Fields))[:len(op.Fields)]
+	for i, f := range op.Fields {
+		f.Value = append(o.Fields[i].Value[:0], f.Value...)
+		o.Fields[i] = f
+	}
 	o.Value, o.Keys, o.Values = append(value[:0], op.Value...), append(keys[:0], op.Keys...), values[:0]
 	for _, v := range op.Values {
 		o.addValue(v)

@@ -30,8 +30,21 @@ const (
 	Touch
 	BatchRead
 	BatchWrite
-	ReadCounter   // only for a target with CounterKeys
-	DeleteCounter // only for a target with CounterKeys
+
+	// The following kinds address the counter that Operate increments. On a target without
+	// CounterKeys, they address the whole record that holds the counter.
+	ReadCounter
+	DeleteCounter
+	WriteCounter // sets the counter to 1
+	TouchCounter
+
+	// The following kinds address a hash, whose fields are bins in Headroom and Aerospike.
+	ReadHash       // reads all fields into Result.Fields
+	WriteHash      // writes Op.Fields, which are all fields of the record
+	ReadFields     // reads Op.Fields; Result.Value is the first one that exists, and NotFound means none
+	WriteFields    // writes Op.Fields and keeps the others
+	DeleteFields   // removes Op.Fields, and the record with its last field
+	IncrementField // adds one to the only field in Op.Fields, which is a counter
 )
 
 // Outcome is how an operation ended. Every error is one of the last two: the
@@ -55,11 +68,15 @@ type Op struct {
 	// Keys are those of a batch, Values (one each) of a BatchWrite.
 	Keys    []uint64
 	Values  [][]byte
-	TTL     time.Duration // of Write, BatchWrite and Touch; zero is the server's default
+	Fields  []Field       // of an operation on a hash
+	TTL     time.Duration // of a write or touch; zero is the server's default
 	ScanLen int           // Scan only: how many records from Key on, in the target's order
 	Token   uint64        // given back in the Result
 	Budget  time.Duration // time left for this operation; then it ends as Failed or InDoubt
 	Sample  bool          // ask for the stages; it may cost an allocation
+	// KeepTTL leaves the expiry of a single record as it is. Memcached cannot do that and uses
+	// TTL, which should therefore be the remaining time.
+	KeepTTL bool
 }
 
 // Result is the end of one operation, or with More that of one record of a
@@ -68,11 +85,12 @@ type Op struct {
 type Result struct {
 	Token   uint64
 	Outcome Outcome
-	More    bool   // Item of Keys ended; the operation's own end is still to come
-	Item    int    // with More
-	Value   []byte // of Read and of an item of BatchRead, valid during the callback
-	Err     error  // why, for Failed and InDoubt
-	Site    int    // of the node that answered, where the Lane is Sited; 0: unknown
+	More    bool    // Item of Keys ended; the operation's own end is still to come
+	Item    int     // with More
+	Value   []byte  // of Read and of an item of BatchRead, valid during the callback
+	Fields  []Field // of ReadHash, in any order; valid during the callback
+	Err     error   // why, for Failed and InDoubt
+	Site    int     // of the node that answered, where the Lane is Sited; 0: unknown
 	// Count is the counter after an Operate or ReadCounter, the counter in the record of a
 	// Read, or the number of records that a Scan returned.
 	Count int64
@@ -210,7 +228,7 @@ func (Null) Close() error { return nil }
 
 func (l *nullLane) Submit(op *Op) error {
 	l.result.Token, l.result.Outcome = op.Token, OK
-	if op.Kind == Read {
+	if op.Kind == Read || op.Kind == ReadHash || op.Kind == ReadFields {
 		l.result.Outcome = NotFound
 	}
 	l.complete(&l.result)
