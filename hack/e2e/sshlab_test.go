@@ -18,7 +18,7 @@ var labHosts = []string{"db1", "db2", "db3", "load1", "load2", "jump"}
 
 // sshLab is a set of network namespaces, each with an sshd that runs as the user nobody. The
 // controller has a namespace of its own, from which it reaches only the jump host. The node
-// hosts have CAP_NET_ADMIN.
+// hosts have CAP_NET_ADMIN. The path to db3 has the smallest supported MTU.
 type sshLab struct {
 	dir, tag string
 }
@@ -56,7 +56,14 @@ func newSSHLab(t *testing.T) *sshLab {
 		l.ip(t, "switch", fmt.Sprintf("link set p%d master sw up", i))
 		l.startSSHD(t, name)
 	}
+	l.setMTU(t, "db3", 1280)
 	return l
+}
+
+// setMTU limits the packets to and from a host. The switch drops larger ones silently.
+func (l *sshLab) setMTU(t *testing.T, name string, mtu int) {
+	l.ip(t, name, fmt.Sprint("link set eth0 mtu ", mtu))
+	l.ip(t, "switch", fmt.Sprintf("link set p%d mtu %d", slices.Index(labHosts, name), mtu))
 }
 
 func (l *sshLab) ip(t *testing.T, name string, lines ...string) {

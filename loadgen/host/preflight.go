@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -29,8 +28,6 @@ const (
 	minFreeBytes = 64 << 20
 	// udpBufferBytes is the socket buffer that quic-go requests.
 	udpBufferBytes = 7 << 20
-	probeTimeout   = 4 * time.Second
-	probeToken     = "headroom-preflight"
 )
 
 // Needs is what a run requires of the node hosts.
@@ -186,49 +183,6 @@ func (s *service) EndCheck(_ struct{}, _ *struct{}) (err error) {
 	}
 	s.listeners = nil
 	return err
-}
-
-// Endpoint is a port to probe.
-type Endpoint struct{ Network, Addr string }
-
-// Probe returns a problem for each endpoint that the host does not reach.
-func (s *service) Probe(endpoints []Endpoint, problems *[]string) error {
-	list, remedy := make([]string, len(endpoints)), "open the port in the firewall or security group, or set the node's address"
-	if s.pod {
-		remedy = "allow the port between the pods in the namespace's network policies"
-	}
-	var wg sync.WaitGroup
-	for i := range list {
-		wg.Go(func() {
-			network, addr := endpoints[i].Network, endpoints[i].Addr
-			if !reaches(network, addr) {
-				list[i] = fmt.Sprintf("cannot reach %s over %s; %s", addr, strings.ToUpper(network), remedy)
-			}
-		})
-	}
-	wg.Wait()
-	*problems = slices.DeleteFunc(list, func(p string) bool { return p == "" })
-	return nil
-}
-
-func reaches(network, addr string) bool {
-	const attempts, quicDatagram = 4, 1280
-	conn, err := net.DialTimeout(network, addr, probeTimeout)
-	if err != nil {
-		return false
-	}
-	defer conn.Close()
-	buf := make([]byte, quicDatagram)
-	for range attempts {
-		if copy(buf, probeToken); network == "udp" {
-			_, _ = conn.Write(buf) // without it, the read fails too
-		}
-		_ = conn.SetReadDeadline(time.Now().Add(probeTimeout / attempts)) // the connection is open
-		if n, _ := conn.Read(buf); string(buf[:n]) == probeToken {
-			return true
-		}
-	}
-	return false
 }
 
 // Addr returns the host:port of a node.

@@ -92,7 +92,7 @@ func (n *Node) lookForConnections(now cluster.Instant) {
 			continue
 		}
 		if missed[id] = r.missed[id] + 1; missed[id] == mostMissed && !planted.Is(planted.UnreachedIsMember) {
-			n.log.Error("a node sends heartbeats but no connection succeeds, so the link counts as broken; check whether a firewall blocks connections or datagrams of 1280 bytes", "node", id.String())
+			n.log.Error("a node sends heartbeats but no connection succeeds, so the link counts as broken; check whether a firewall blocks connections, or the path MTU is below 1280 bytes", "node", id.String())
 			hb.SetCut(now, id, true)
 		}
 	}

@@ -114,12 +114,16 @@ func derive(secret []byte, purpose string, id cluster.NodeID) (key [sha256.Size]
 	return key
 }
 
-// quicConfig is the QUIC configuration of one side of a class. The dialing side
-// decides on keep-alives and the idle timeout. For the accepting side sets no
-// keep-alive and the longest timeout, and the smaller timeout of both ends counts
-// (RFC 9000 §10.1).
+// initialPacketSize fits a path MTU of 1280 bytes, as VPNs and overlay networks have, with the
+// headers of IPv6 and UDP. Path MTU discovery then raises the size of each connection's packets.
+const initialPacketSize = 1280 - 48
+
+// quicConfig returns the QUIC configuration of one side of a connection. The dialing side
+// decides on keep-alives and the idle timeout: the accepting side sets no keep-alive and
+// the longest timeout, and the smaller timeout of the two applies (RFC 9000 §10.1).
 func quicConfig(class Class, dialing bool) *quic.Config {
 	c := &quic.Config{
+		InitialPacketSize:              initialPacketSize,
 		HandshakeIdleTimeout:           handshakeIdle,
 		MaxIdleTimeout:                 clientIdle,
 		InitialStreamReceiveWindow:     1 << 20,
