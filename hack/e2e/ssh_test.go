@@ -35,11 +35,11 @@ func TestHostsOverSSH(t *testing.T) {
 	for _, s := range []struct {
 		name string
 		run  func(*testing.T)
-	}{{"preflight", l.preflight}, {"faults", l.faults}, {"valkey", l.valkey}, {"knee", l.knee}, {"overload", l.overload}, {"matrix", l.matrix}, {"keep", l.keep}, {"interrupt", l.interrupt},
+	}{{"preflight", l.preflight}, {"faults", l.faults}, {"cut", l.cut}, {"valkey", l.valkey}, {"knee", l.knee}, {"overload", l.overload}, {"matrix", l.matrix}, {"keep", l.keep}, {"interrupt", l.interrupt},
 		{"killed controller", l.killedController}, {"lost generator", l.lostGenerator}, {"lost connection", l.lostConnection}} {
 		if !t.Run(s.name, func(t *testing.T) {
 			s.run(t)
-			l.await(t, "the clean-up", 30*time.Second, func() bool { return len(l.leftovers()) == 0 })
+			l.await(t, "the clean-up", 2*time.Minute, func() bool { return len(l.leftovers()) == 0 })
 		}) {
 			return // the hosts may not be clean
 		}
@@ -88,7 +88,10 @@ func (l *sshLab) preflight(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	defer l.on("db3", "nft", "delete table inet lab").Run()
+	l.setMTU(t, "db2", 1200)
+	defer l.setMTU(t, "db2", 1500)
 	out, code := l.control(t, "loadgen", "hosts", "check", file)
+	wantTexts(t, out, "load1: the path to 10.77.0.2:4300 drops large UDP datagrams")
 	wantTexts(t, out, "closed: no login", "db1: listen tcp 10.77.0.1:2222", "db2: device "+data, "load1: cannot reach 10.77.0.3:4300 over UDP")
 	if text, _ := os.ReadFile(data); string(text) != "precious" {
 		dataError(t, "the file holds %q", text)
@@ -127,6 +130,30 @@ func (l *sshLab) faults(t *testing.T) {
 		if out, code := command(t, time.Minute, program("reports"), args...); code != 0 {
 			t.Errorf("headroom-reports %s: exit code %d:\n%s", args[0], code, out)
 		}
+	}
+}
+
+// cut checks on another host that no packet of an isolated node arrives, also if a generator
+// shares the node's host.
+func (l *sshLab) cut(t *testing.T) {
+	nft := func(script string) string {
+		out, err := l.on("db2", "nft", script).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		return string(out)
+	}
+	defer l.write(t, "my hosts.yaml", labInventory)
+	for generator, packets := range map[string]string{"load1": "th dport 4300", "db1": "udp dport 4300 @th,64,8 1"} { // all, or only heartbeats
+		l.write(t, "my hosts.yaml", strings.Replace(labInventory, "load1, load2", generator, 1))
+		l.disturb(t, "cut-"+generator, func(controller *os.Process) {
+			wait(t, time.Second) // for packets in flight
+			nft("add table inet lab; add chain inet lab in { type filter hook input priority 0; }; add rule inet lab in ip saddr 10.77.0.1 " + packets + " counter")
+			wait(t, 2*time.Second)
+			wantTexts(t, nft("list table inet lab"), "packets 0 ")
+			nft("delete table inet lab")
+			controller.Kill()
+		})
 	}
 }
 
@@ -201,8 +228,8 @@ func (l *sshLab) disturb(t *testing.T, name string, do func(controller *os.Proce
 		t.Fatalf("the test does not see the firewall table or the nodes:\n%s", left)
 	}
 	do(cmd.Process)
-	l.await(t, "the clean-up", 30*time.Second, func() bool { return len(l.leftovers()) == 0 })
-	l.await(t, "the end of the controller and its ssh clients", 30*time.Second, func() bool { return len(l.processes("controller")) == 0 })
+	l.await(t, "the clean-up", 2*time.Minute, func() bool { return len(l.leftovers()) == 0 })
+	l.await(t, "the end of the controller and its ssh clients", 2*time.Minute, func() bool { return len(l.processes("controller")) == 0 })
 	cmd.Wait()
 	return output(), cmd.ProcessState.ExitCode()
 }

@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-// firewall isolates one port with an nftables table of its own. The port is a set element with
+// firewall isolates a node with an nftables table of its own. The ports are set elements with
 // a timeout, so the partition heals even if the agent is killed.
 type firewall struct {
 	table string
@@ -30,11 +30,14 @@ type firewall struct {
 // Isolation describes a network partition as one host applies it.
 type Isolation struct {
 	Nft  []string // the command that runs nft
-	Port int      // TCP and UDP
-	// Both lists TCP ports of the cluster that are blocked in both directions, for servers that
-	// also open connections to their peers.
-	Both   []int
-	Except []netip.Addr
+	Port int      // the node's own TCP and UDP port
+	// Peers lists the ports of all servers of the cluster. They are blocked as destinations and as
+	// sources, because servers send heartbeats and open connections from ephemeral ports.
+	Peers []int
+	// HeartbeatsOnly limits Peers to datagrams that are not QUIC packets, so that a load generator
+	// on the same host still reaches the other nodes.
+	HeartbeatsOnly bool
+	Except         []netip.Addr // the hosts on the same side of the partition
 }
 
 // tableOf returns the name of the table of the session in dir.
@@ -59,7 +62,7 @@ func nft(command []string, script string, args ...string) ([]byte, error) {
 
 func (f *firewall) elements(r *Isolation) string {
 	var list []string
-	for _, port := range slices.Compact(slices.Sorted(slices.Values(append([]int{r.Port}, r.Both...)))) {
+	for _, port := range slices.Compact(slices.Sorted(slices.Values(append([]int{r.Port}, r.Peers...)))) {
 		list = append(list, fmt.Sprintf("%d timeout %ds", port, Lease/time.Second))
 	}
 	return fmt.Sprintf("flush set inet %s ports\nadd element inet %[1]s ports { %s }\n", f.table, strings.Join(list, ", "))
@@ -77,10 +80,11 @@ func (f *firewall) rules(r *Isolation) string {
 			}
 			fmt.Fprintf(&b, "%s %s %s accept\n", family, c.peer, a.WithZone(""))
 		}
-		if len(r.Both) > 0 {
-			b.WriteString("tcp sport @ports counter drop\ntcp dport @ports counter drop\n")
+		if r.HeartbeatsOnly { // every QUIC packet has the second bit of its first byte set (RFC 9000 §17)
+			fmt.Fprintf(&b, "tcp %s @ports counter drop\nudp %[1]s @ports counter drop\nudp dport @ports @th,64,8 & 0x40 == 0 counter drop\n}\n", c.port)
+		} else {
+			b.WriteString("tcp sport @ports counter drop\ntcp dport @ports counter drop\nudp sport @ports counter drop\nudp dport @ports counter drop\n}\n")
 		}
-		fmt.Fprintf(&b, "tcp %s @ports counter drop\nudp %[1]s @ports counter drop\n}\n", c.port)
 	}
 	return b.String() + "}\n" + f.elements(r)
 }

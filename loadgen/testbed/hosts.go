@@ -275,8 +275,12 @@ func (c *Cluster) partition(ctx context.Context, a Action, n *node, side []*node
 	if a == Heal {
 		h, err = n.on.Heal(ctx)
 	} else {
-		r := host.Isolation{Nft: c.cfg.Fleet.Inventory.Nft, Port: n.on.Port, Both: c.store.ports()}
+		r := host.Isolation{Nft: c.cfg.Fleet.Inventory.Nft, Port: n.on.Port, Peers: c.store.ports()}
+		// Connections that a server opens over TCP cannot be told from those of a generator.
+		r.HeartbeatsOnly = len(r.Peers) == 0 && c.cfg.Flags["node-transport"] != "tcp" &&
+			slices.ContainsFunc(c.cfg.Fleet.Generators, func(g *host.Agent) bool { return g.Name == n.on.Name || g.Address == n.on.Address })
 		for _, peer := range c.nodes {
+			r.Peers = append(r.Peers, peer.on.Port)
 			same := func(m *node) bool { return m.on.Address == peer.on.Address }
 			if slices.Contains(side, peer) {
 				r.Except = append(r.Except, netip.MustParseAddr(peer.on.Address)) // the preflight check resolved it
