@@ -41,5 +41,6 @@ func TestAccuracyOfScenarios(t *testing.T) {
 	t.Run("killed node", TestAKilledNodeOfARemoteClusterIsAnOutage)
 	t.Run("site cut off", TestASiteIsCutOff)
 	t.Run("zone reads", TestClientsReadAtTheirOwnSite)
+	t.Run("replication over TCP", TestStatusShowsTheReplicationProtocol)
 	t.Run("linked clusters", TestTwoClustersEndUpEqual)
 }
