@@ -14,3 +14,4 @@ done
 mkdir -p out
 go -C hack/image run . -programs "$programs" -arch "$arch" -tag "$image" -out "$PWD/out/headroom-image.tar"
 echo "wrote $image for linux/$arch to out/headroom-image.tar"
+[ -n "${ARCH:-}" ] || [ "$arch" = amd64 ] || echo "This image runs only on $arch machines. For a cluster of x86 machines, run: make image ARCH=amd64"

@@ -29,7 +29,8 @@ func TestMain(m *testing.M) {
 
 // fakeCluster is a directory. Each created object is a file named after its kind. These files
 // change the behavior: "status" replaces the status of all pods ("none": there are no pods),
-// "events" is the list of warnings, and "refuse" is the error of create.
+// "events" is the list of warnings, "refuse" is the error of create, and "undeletable" makes delete
+// do nothing.
 type fakeCluster string
 
 func newFakeCluster(t *testing.T, files map[string]string) fakeCluster {
@@ -100,6 +101,7 @@ func (c fakeCluster) kubectl(args []string) error {
 		if words[1] == "pod" {
 			return c.append("deleted", words[2])
 		}
+		return c.append("removed", words[1])
 	case "exec":
 		return c.exec(words[1])
 	}
@@ -114,7 +116,7 @@ func (c fakeCluster) get(kind string) {
 	_, _ = json.Unmarshal([]byte(c.read("Job")), &job), json.Unmarshal([]byte(c.read("StatefulSet")), &set) // either may be absent
 	var items []string
 	add := func(name, role, annotations string) {
-		status := fmt.Sprintf(`{"podIP":"127.0.%d.%d","containerStatuses":[{"state":{"running":{}}}]}`, c.generation(name), len(items)+1)
+		status := fmt.Sprintf(`{"podIP":"127.0.%d.%d","containerStatuses":[{"name":"a-sidecar","state":{"waiting":{}}},{"name":"agent","state":{"running":{}}}]}`, c.generation(name), len(items)+1)
 		machine := "m1"
 		if text := c.read("status"); text != "" {
 			status, machine = text, ""
@@ -124,7 +126,7 @@ func (c fakeCluster) get(kind string) {
 	}
 	if kind == "events" {
 		items = append(items, strings.ReplaceAll(c.read("events"), "JOB", job.Metadata.Name))
-	} else if c.read("status") != "none" {
+	} else if c.read("status") != "none" && (c.read("removed") == "" || c.read("undeletable") != "") {
 		for i := range set.Spec.Replicas {
 			add(set.Metadata.Name+"-"+strconv.Itoa(i), nodeRole, "")
 		}

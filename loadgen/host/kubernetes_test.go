@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -59,7 +60,8 @@ func TestPodsAreCreatedReplacedAndRemoved(t *testing.T) {
 	if f.unreachable != nil || len(f.Nodes) != 2 || len(f.Generators) != 2 {
 		t.Fatalf("%d nodes and %d generators: %v", len(f.Nodes), len(f.Generators), f.unreachable)
 	}
-	wantAll(t, c.read("Job"), `"completionMode":"Indexed"`, `"completions":2`, `"activeDeadlineSeconds":45`, `"ttlSecondsAfterFinished":5`)
+	wantAll(t, c.read("Job"), `"completionMode":"Indexed"`, `"completions":2`, `"activeDeadlineSeconds":45`, `"ttlSecondsAfterFinished":5`,
+		`"karpenter.sh/do-not-disrupt":"true"`)
 	wantAll(t, c.read("StatefulSet"), `"uid":"uid-of-Job"`, `"limits":{"memory":"1Gi"}`, `"storageClassName":"fast"`, `"storage":"11776Mi"`, `"nodeSelector":{"a":"\"b\""}`)
 	wantAll(t, c.read("calls"), `{"activeDeadlineSeconds":null}`)
 	wantAll(t, strings.Join(f.sharedMachines(), ""), "share the machine m1")
@@ -99,8 +101,11 @@ const unschedulable = `{"phase":"Pending","conditions":[{"type":"PodScheduled","
 func TestPodsThatCannotStartEndTheRunWithTheCause(t *testing.T) {
 	for want, files := range map[string]map[string]string{
 		"is Pending after 1ms: 0/3 nodes are available: 3 Insufficient cpu": {"status": unschedulable},
-		"ImagePullBackOff: not found; push the image":                       {"status": `{"containerStatuses":[{"state":{"waiting":{"reason":"ImagePullBackOff","message":"not found"}}}]}`},
-		"exited (Error): unknown flag --listen":                             {"status": `{"containerStatuses":[{"state":{"terminated":{"reason":"Error","message":"unknown flag --listen\n"}}}]}`},
+		"ImagePullBackOff: not found; push the image":                       {"status": `{"containerStatuses":[{"name":"agent","state":{"waiting":{"reason":"ImagePullBackOff","message":"not found"}}}]}`},
+		"exited (Error): unknown flag --listen":                             {"status": `{"containerStatuses":[{"name":"agent","state":{"terminated":{"reason":"Error","message":"unknown flag --listen\n"}}}]}`},
+		"make image ARCH=amd64":                                             {"status": `{"containerStatuses":[{"name":"agent","state":{"terminated":{"reason":"Error","message":"exec format error"}}}]}`},
+		"injected container vault: CrashLoopBackOff": {"status": `{"initContainerStatuses":[{"name":"vault","state":{"waiting":{"reason":"CrashLoopBackOff"}}}],
+			"containerStatuses":[{"name":"agent","state":{"waiting":{"reason":"PodInitializing"}}}]}`},
 		"cannot create the node pods: exceeded quota: q": {"status": "none",
 			"events": `{"involvedObject":{"name":"JOB-node"},"message":"exceeded quota: q"},{"involvedObject":{"name":"other"},"message":"unrelated"}`},
 		"create it with: kubectl create namespace bench": {"refuse": `namespaces "bench" not found`},
@@ -114,6 +119,26 @@ func TestPodsThatCannotStartEndTheRunWithTheCause(t *testing.T) {
 		if err := f.Close(); err != nil || strings.Contains(c.read("calls"), "delete jobs") != (files["refuse"] == "") {
 			t.Errorf("%s: Close: %v, after the calls:\n%s", want, err, c.read("calls"))
 		}
+	}
+}
+
+func TestAPodWithAnInjectedInitContainerGetsTimeToStart(t *testing.T) {
+	var p pod
+	if err := json.Unmarshal([]byte(`{"spec":{"nodeName":"m1"},"status":{"phase":"Pending",
+		"initContainerStatuses":[{"name":"istio-init","state":{"terminated":{"reason":"Completed"}}},{"name":"vault","state":{"running":{}}}],
+		"containerStatuses":[{"name":"agent","state":{"waiting":{"reason":"PodInitializing"}}}]}}`), &p); err != nil {
+		t.Fatal(err)
+	}
+	if o := newPodSet(podInventory(t)).whyNotRunning(&p, nil); p.running() || o.patience != pullTimeout {
+		t.Errorf("obstacle %+v, want a wait of %v", o, pullTimeout)
+	}
+}
+
+func TestObjectsThatRemainAreReported(t *testing.T) {
+	newFakeCluster(t, map[string]string{"status": unschedulable, "undeletable": "yes"})
+	err := Connect(t.Context(), podInventory(t, "pending-timeout=1ms"), nil).Close()
+	if err == nil || !strings.Contains(err.Error(), "may remain in namespace bench") {
+		t.Errorf("Close: %v, want an error about the remaining objects", err)
 	}
 }
 

@@ -9,6 +9,8 @@ const (
 	indexAnnotation = "batch.kubernetes.io/job-completion-index"
 	nodeRole        = "node"
 	generatorRole   = "generator"
+	// agentContainer names our container. Admission webhooks may add others.
+	agentContainer = "agent"
 	// podSocket connects kubectl exec to the agent.
 	podSocket = "/tmp/agent.sock"
 	// podUser is the user of the image.
@@ -72,11 +74,12 @@ func (s *podSet) template(role string, o PodOptions) object {
 	}
 	apart := object{"topologyKey": "kubernetes.io/hostname", "labelSelector": object{"matchExpressions": []object{
 		{"key": "app.kubernetes.io/name", "operator": "In", "values": []string{"headroom", "headroom-benchmark"}}}}}
-	container := object{"name": "agent", "image": s.Image, "command": []string{Loadgen, "agent", "--listen", podSocket}, "workingDir": "/data",
+	noEviction := object{"cluster-autoscaler.kubernetes.io/safe-to-evict": "false", "karpenter.sh/do-not-disrupt": "true"}
+	container := object{"name": agentContainer, "image": s.Image, "command": []string{Loadgen, "agent", "--listen", podSocket}, "workingDir": "/data",
 		"terminationMessagePolicy": "FallbackToLogsOnError", "resources": object{"requests": requests, "limits": limits},
 		"volumeMounts":    []object{{"name": "data", "mountPath": "/data"}, {"name": "tmp", "mountPath": "/tmp"}},
 		"securityContext": object{"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": object{"drop": []string{"ALL"}}}}
-	return object{"metadata": object{"labels": s.labels(role), "annotations": object{"cluster-autoscaler.kubernetes.io/safe-to-evict": "false"}},
+	return object{"metadata": object{"labels": s.labels(role), "annotations": noEviction},
 		"spec": object{"containers": []object{container}, "volumes": volumes, "nodeSelector": o.Selector, "tolerations": tolerations, "imagePullSecrets": secrets,
 			"automountServiceAccountToken": false, "enableServiceLinks": false, "terminationGracePeriodSeconds": 2,
 			"affinity": object{"podAntiAffinity": object{"preferredDuringSchedulingIgnoredDuringExecution": []object{{"weight": 100, "podAffinityTerm": apart}}}},

@@ -65,7 +65,7 @@ type podHost struct {
 
 // Launch implements Host. The image provides the programs.
 func (h podHost) Launch(context.Context, *Programs) (*Stream, error) {
-	s, err := startStream(exec.Command("kubectl", h.set.args("exec", "--stdin", h.pod.Metadata.Name, "--container=agent", "--", Loadgen, "agent", "--connect", podSocket)...))
+	s, err := startStream(exec.Command("kubectl", h.set.args("exec", "--stdin", "--tty=false", h.pod.Metadata.Name, "--container="+agentContainer, "--", Loadgen, "agent", "--connect", podSocket)...))
 	if err == nil {
 		s.Paths, s.pod, s.startup = map[string]string{Loadgen: Loadgen, Node: Node}, h.pod, loginTimeout
 		s.remedy = "kubectl exec must work in the namespace"
@@ -154,7 +154,7 @@ func (f *Fleet) DeletePod(a *Agent) {
 		var err error
 		d.files, err = fetch[map[string][]byte](context.Background(), a, "Agent.Snapshot", struct{}{})
 		if a.close(exitGrace); err == nil {
-			_, err = f.pods.kubectl(context.Background(), nil, "delete", "pod", a.Name, "--wait=false")
+			err = f.pods.delete("pod", a.Name, "--wait=false")
 		}
 		if err != nil {
 			f.lose(fmt.Errorf("delete pod %s: %w", a.Name, err))

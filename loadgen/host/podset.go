@@ -46,20 +46,14 @@ func (s *podSet) args(more ...string) []string {
 	return append(args, more...)
 }
 
-// kubectl runs kubectl with the JSON of input, if any, and returns its output.
-func (s *podSet) kubectl(ctx context.Context, input object, args ...string) ([]byte, error) {
+// kubectl runs kubectl with the given standard input and returns its output.
+func (s *podSet) kubectl(ctx context.Context, input []byte, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, kubectlTimeout)
 	defer cancel()
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, "kubectl", s.args(args...)...)
 	cmd.Stderr, cmd.WaitDelay, cmd.SysProcAttr = &stderr, time.Second, &syscall.SysProcAttr{Setpgid: true} // Ctrl-C must not end a clean-up
-	if input != nil {
-		text, err := json.Marshal(input)
-		if err != nil {
-			return nil, err
-		}
-		cmd.Stdin = bytes.NewReader(text)
-	}
+	cmd.Stdin = bytes.NewReader(input)
 	out, err := cmd.Output()
 	switch {
 	case errors.Is(err, exec.ErrNotFound):
@@ -84,7 +78,11 @@ func (s *podSet) create(ctx context.Context) ([]*pod, error) {
 		s.Context = strings.TrimSpace(string(current))
 	}
 	create := func(o object) ([]byte, error) { // not interruptible, so that remove finds what was created
-		return s.kubectl(context.WithoutCancel(ctx), o, "create", "--filename=-", "--validate=false", "--output=jsonpath={.metadata.uid}")
+		text, err := json.Marshal(o)
+		if err != nil {
+			return nil, err
+		}
+		return s.kubectl(context.WithoutCancel(ctx), text, "create", "--filename=-", "--dry-run=none", "--validate=false", "--output=jsonpath={.metadata.uid}")
 	}
 	began := time.Now()
 	uid, err := create(s.job())
@@ -119,11 +117,19 @@ func (s *podSet) setDeadline(ctx context.Context, after *time.Duration) error {
 	if s.renewed = (time.Time{}); after != nil {
 		s.renewed, seconds = time.Now(), fmt.Sprint(int((time.Since(s.created) + *after).Seconds()))
 	}
-	_, err := s.kubectl(ctx, nil, "patch", "job", s.name, "--type=merge", `--patch={"spec":{"activeDeadlineSeconds":`+seconds+`}}`)
+	_, err := s.kubectl(ctx, nil, "patch", "job", s.name, "--type=merge", "--dry-run=none", `--patch={"spec":{"activeDeadlineSeconds":`+seconds+`}}`)
 	return err
 }
 
-// remove deletes all objects and waits until they are gone.
+// delete runs kubectl delete. The user's kuberc may change the default of any flag, so the flags
+// that matter are explicit. A prompt is confirmed on standard input, because older versions of
+// kubectl have no flag that turns it off.
+func (s *podSet) delete(args ...string) error {
+	_, err := s.kubectl(context.Background(), []byte("y\n"), append([]string{"delete"}, append(args, "--dry-run=none", "--cascade=background")...)...)
+	return err
+}
+
+// remove deletes all objects, waits until they are gone and checks that none remains.
 func (s *podSet) remove() error {
 	if s.created.IsZero() {
 		return nil
@@ -133,7 +139,14 @@ func (s *podSet) remove() error {
 		rest += ",persistentvolumeclaims"
 	}
 	for _, kinds := range []string{"jobs,statefulsets", rest} { // the owners first, or they create new pods
-		_, err := s.kubectl(context.Background(), nil, "delete", kinds, "--selector="+runLabel+"="+s.name, "--ignore-not-found", "--timeout="+removeTimeout.String())
+		selector := "--selector=" + runLabel + "=" + s.name
+		err := s.delete(kinds, selector, "--ignore-not-found", "--wait=true", "--timeout="+removeTimeout.String())
+		if err == nil {
+			var left []struct{}
+			if left, err = list[struct{}](context.Background(), s, kinds, selector); len(left) > 0 {
+				err = fmt.Errorf("kubectl delete left %d %s", len(left), kinds)
+			}
+		}
 		if err != nil {
 			return fmt.Errorf("objects with the label %s=%s may remain in namespace %s: %w", runLabel, s.name, s.Namespace, err)
 		}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,8 +31,14 @@ type pod struct {
 	Status struct {
 		Phase, PodIP, Reason, Message string
 		Conditions                    []struct{ Type, Status, Message string }
-		ContainerStatuses             []struct{ State, LastState containerState }
+
+		InitContainerStatuses, ContainerStatuses []containerStatus
 	}
+}
+
+type containerStatus struct {
+	Name             string
+	State, LastState containerState
 }
 
 type containerState struct {
@@ -143,7 +150,9 @@ func (s *podSet) fills(p *pod, at slot) bool {
 }
 
 func (p *pod) running() bool {
-	return p.Status.PodIP != "" && len(p.Status.ContainerStatuses) > 0 && p.Status.ContainerStatuses[0].State.Running != nil
+	return p.Status.PodIP != "" && slices.ContainsFunc(p.Status.ContainerStatuses, func(c containerStatus) bool {
+		return c.Name == agentContainer && c.State.Running != nil
+	})
 }
 
 // lastWarning returns the message of the last warning about an object, or "".
@@ -173,22 +182,42 @@ func (s *podSet) whyMissing(at slot, warnings []warning) obstacle {
 	return obstacle{fmt.Sprintf("cannot create the %s pods: %s", at.role, text), min(errorPatience, s.PendingTimeout)}
 }
 
+// wrongArchitecture matches the errors for an image that was built for another processor.
+var wrongArchitecture = regexp.MustCompile(`exec format error|no match for platform|no matching manifest`)
+
+// whyContainerFailed explains a container that has failed, and reports false for one that is
+// starting or running. Containers that a webhook injected may exit, and their images are not ours.
+func (s *podSet) whyContainerFailed(pod string, c containerStatus) (obstacle, bool) {
+	var o obstacle
+	var remedy string
+	w, t := c.State.Waiting, cmp.Or(c.State.Terminated, c.LastState.Terminated)
+	switch {
+	case t != nil && c.Name == agentContainer:
+		o.text = fmt.Sprintf("pod %s exited (%s): %s", pod, t.Reason, strings.Join(strings.Fields(t.Message), " "))
+		remedy = "; --image must name an image of this version of Headroom"
+	case w == nil || w.Reason == "ContainerCreating" || w.Reason == "PodInitializing":
+		return o, false
+	case c.Name != agentContainer:
+		return obstacle{fmt.Sprintf("pod %s: injected container %s: %s: %s", pod, c.Name, w.Reason, w.Message), s.PendingTimeout}, true
+	default:
+		o = obstacle{fmt.Sprintf("pod %s: %s: %s", pod, w.Reason, w.Message), min(errorPatience, s.PendingTimeout)}
+		if strings.Contains(w.Reason, "Image") {
+			remedy = "; push the image to a registry that the cluster can read and name it with --image, or set --pods pull-secret=NAME"
+		}
+	}
+	if wrongArchitecture.MatchString(o.text) {
+		remedy = "; the image is for another processor than the cluster's machines: build it with make image ARCH=amd64 or ARCH=arm64"
+	}
+	o.text += remedy
+	return o, true
+}
+
 func (s *podSet) whyNotRunning(p *pod, warnings []warning) obstacle {
 	name := p.Metadata.Name
-	for _, c := range p.Status.ContainerStatuses {
-		if t := cmp.Or(c.State.Terminated, c.LastState.Terminated); t != nil {
-			return obstacle{text: fmt.Sprintf("pod %s exited (%s): %s; --image must name an image of this version of Headroom",
-				name, t.Reason, strings.Join(strings.Fields(t.Message), " "))}
+	for _, c := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
+		if o, ok := s.whyContainerFailed(name, c); ok {
+			return o
 		}
-		w := c.State.Waiting
-		if w == nil || w.Reason == "ContainerCreating" {
-			continue
-		}
-		text := fmt.Sprintf("pod %s: %s: %s", name, w.Reason, w.Message)
-		if strings.Contains(w.Reason, "Image") {
-			text += "; push the image to a registry that the cluster can read and name it with --image, or set --pods pull-secret=NAME"
-		}
-		return obstacle{text, min(errorPatience, s.PendingTimeout)}
 	}
 	if p.Status.Phase == "Failed" {
 		return obstacle{text: fmt.Sprintf("pod %s failed: %s: %s", name, p.Status.Reason, p.Status.Message)}
