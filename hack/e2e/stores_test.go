@@ -174,15 +174,15 @@ func newShardRig(t *testing.T) *verifyRig {
 	return r
 }
 
-func TestVerifyConfirmsAMemoryBoundValkeyPlan(t *testing.T) {
+func TestVerifyConfirmsTheMemoryOfAValkeyPlan(t *testing.T) {
 	r := newShardRig(t)
 	p := r.plan("a.records=40M", "a.key-bytes=24", "a.value-size=300B", "a.ttl=1d", "store.node-timeout=2s")
 	if best := p.Best(); best.WhyNotFewer.Resource != "memory" || best.Sharding.Shards < 3 {
 		t.Fatalf("the plan is not a memory-bound cluster: %+v, %+v", best.WhyNotFewer, best.Sharding)
 	}
 	card, check := r.verify(p, "memory", "--only", "redundancy")
-	if check.Verdict != plan.Confirmed || card.Outcome != plan.Confirmed || len(card.Trials) != 1 || card.Trials[0].Killed != 1 {
-		t.Errorf("memory is %s and the plan is %s, want both confirmed after a kill: %+v", check.Verdict, card.Outcome, card)
+	if check.Verdict != plan.Confirmed || card.Outcome == plan.Confirmed || len(card.Extrapolated) == 0 || len(card.Trials) != 1 || card.Trials[0].Killed != 1 {
+		t.Errorf("memory is %s and the plan is %s, want confirmed memory, a kill and an extrapolated capacity: %+v", check.Verdict, card.Outcome, card)
 	}
 	if e := card.Compared[0].Error; e == nil || *e < -0.05 || *e > 0.05 {
 		t.Errorf("the predicted memory per key is off by %s, want at most 5 %%", number(e))

@@ -291,7 +291,7 @@ func TestVerifyKillsAWholeRack(t *testing.T) {
 	r.model.ReadCPU = model.Point(10)
 	needs := []string{"a.reads=200k/s", "redundancy.racks=3", "redundancy.fail-racks=1"}
 	for _, mode := range []string{"ap", "sc"} {
-		card, c := r.verify(r.plan(append(needs, "redundancy.mode="+mode)...), "redundancy")
+		card, c := r.verify(r.plan(append(needs, "redundancy.mode="+mode)...), "redundancy", "--rate", "1k/s")
 		if trial := card.Trials[len(card.Trials)-1]; c.Verdict != plan.Confirmed || trial.Nodes != 6 || trial.Killed != 2 || trial.Racks != 1 {
 			t.Errorf("%s: %s, %+v", mode, c.Verdict, trial)
 		}

@@ -2,6 +2,8 @@ package plan
 
 import (
 	"cmp"
+	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -15,8 +17,8 @@ type Verdict string
 const (
 	// Confirmed means that measurements on real nodes support the plan.
 	Confirmed Verdict = "confirmed"
-	// Consistent means that measurements support the plan, but an emulated device, loopback or a
-	// smaller cluster stood in for the real thing.
+	// Consistent means that measurements support the plan, but an emulated device, loopback, a
+	// smaller cluster, another machine type or another load stood in for the planned one.
 	Consistent Verdict = "consistent under emulation"
 	// Refuted means that a measurement contradicts the plan.
 	Refuted Verdict = "refuted"
@@ -41,12 +43,18 @@ type Verification struct {
 	When   string `json:"when"` // RFC 3339
 	Host   string `json:"host"`
 	// Outcome is Refuted if any check is, and otherwise the verdict on the bottleneck.
-	// It is empty in files that have no Checks.
+	// It is Confirmed only if Extrapolated is empty. It is empty in files that have no Checks.
 	Outcome Verdict `json:"outcome,omitempty"`
 	// Verdict is Outcome, with NotDistinguishable in place of Consistent and NotChecked.
 	Verdict Verdict `json:"verdict"`
 	Text    string  `json:"text"` // the reason for the outcome
 	Checks  []Check `json:"checks,omitempty"`
+	// Confirmed names the measured costs and failures that agree with the plan.
+	Confirmed []string `json:"confirmed,omitempty"`
+	// Extrapolated lists the reasons why the tests did not show that the cluster carries its load.
+	Extrapolated []string `json:"capacity_extrapolated,omitempty"`
+	// ReplannedWith lists the measurements of earlier plans' verifications that this plan includes.
+	ReplannedWith []Compared `json:"replanned_with,omitempty"`
 	// Fewer says whether fewer nodes would suffice with the measured costs.
 	Fewer string `json:"fewer,omitempty"`
 	// ByArithmetic reports that the claim about fewer nodes was calculated, not run.
@@ -63,6 +71,11 @@ func (v *Verification) Headline() string {
 		return strings.ToUpper(string(v.Verdict))
 	}
 	return strings.ToUpper(v.Outcome.Label())
+}
+
+// Higher returns the measurements whose cost is higher than planned.
+func (v *Verification) Higher() []Compared {
+	return slices.DeleteFunc(slices.Clone(v.Compared), func(c Compared) bool { return !c.Higher })
 }
 
 // Check is the verdict on one resource.
@@ -130,6 +143,10 @@ type Trial struct {
 	Holds  bool   `json:"holds"`
 	Why    string `json:"why"`
 	Run    string `json:"run"` // its run folder
+	// OpsPerSec is the load during the failure. LoadShare is its load per core divided by the
+	// planned one; it is null if the plan has no load.
+	OpsPerSec float64  `json:"ops_per_s,omitempty"`
+	LoadShare *float64 `json:"share_of_planned_load,omitempty"`
 }
 
 // Compared is a figure predicted and measured.
@@ -139,4 +156,47 @@ type Compared struct {
 	Predicted *float64 `json:"predicted"`
 	Measured  *float64 `json:"measured"`
 	Error     *float64 `json:"error"` // of the prediction, relative to what was measured
+	// OpsPerSec is the load of the test cluster, or zero if the value does not depend on it.
+	OpsPerSec float64 `json:"ops_per_s,omitempty"`
+	// Higher reports a cost that exceeds the planned one by more than the measurement error, in a
+	// run that nothing disturbed. For a rate, that is a lower value.
+	Higher bool `json:"higher_cost,omitempty"`
+}
+
+// CostsText lists measurements with their loads and their planned values.
+func CostsText(rows []Compared) string {
+	var list []string
+	for _, c := range rows {
+		if c.Measured == nil || c.Predicted == nil {
+			continue
+		}
+		text := c.Name + " of " + Quantity(*c.Measured, c.Unit)
+		if c.OpsPerSec > 0 {
+			text += fmt.Sprintf(" at %.0f operations/s", c.OpsPerSec)
+		}
+		list = append(list, text+" (planned: "+Quantity(*c.Predicted, c.Unit)+")")
+	}
+	return strings.Join(list, ", ")
+}
+
+// Quantity formats a measured value with its unit.
+func Quantity(v float64, unit string) string {
+	text := fmt.Sprintf("%.3g", v)
+	if v >= 100 {
+		text = fmt.Sprintf("%.0f", v)
+	}
+	return strings.TrimSpace(text + " " + unit)
+}
+
+// LoadText states a share of the planned load per core.
+func LoadText(share float64) string {
+	switch {
+	case share >= 1.1:
+		return "more than the planned load per core"
+	case share >= 0.95:
+		return "the planned load per core"
+	case share < 0.01:
+		return "less than 1% of the planned load per core"
+	}
+	return fmt.Sprintf("%.0f%% of the planned load per core", 100*share)
 }

@@ -50,6 +50,8 @@ type StoreResult struct {
 	// Outcome and OutcomeText are those of the plan's verification.
 	Outcome     Verdict `json:"outcome"`
 	OutcomeText string  `json:"outcome_text"`
+	// Extrapolated lists the reasons why the verification did not confirm the capacity.
+	Extrapolated []string `json:"capacity_extrapolated,omitempty"`
 	// Kill is null if the store was not run.
 	Kill *KillTest `json:"kill_test"`
 

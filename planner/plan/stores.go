@@ -82,7 +82,7 @@ func NewStoreResult(p *Plan) StoreResult {
 		r.Origin = model.Default
 	}
 	if v := p.Verification; v != nil {
-		r.Outcome, r.OutcomeText = v.Outcome, v.Text
+		r.Outcome, r.OutcomeText, r.Extrapolated = v.Outcome, v.Text, v.Extrapolated
 	}
 	best := p.Best()
 	if best == nil {

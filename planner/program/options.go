@@ -111,9 +111,10 @@ func verifyFlags(o *options, f *pflag.FlagSet) {
 	hostsFlag(o, f)
 	f.StringVar(&o.dir, "out", "", "`DIR` for the run folders and the result (default runs/verify-PLAN)")
 	f.StringVar(&o.profile, "device", "", "`DEVICE` to test for records on flash: file:DIR for a real one, or [emulated:]PROFILE (default the plan's profile, if it is a shipped one)")
+	f.StringVar(&o.kind, "type", "", "catalog `TYPE` of this machine or of the hosts; rates are confirmed only on the planned type")
 	f.BoolVar(&o.quickVerify, "quick", false, "use shorter tests, about 40 s in total")
 	f.StringSliceVar(&o.only, "only", nil, "check only these `RESOURCES`: "+strings.Join(verify.Resources(), ", "))
-	command.Var(f, &o.rate, "rate", "", "load during failures (default 1k/s)", units.ParseRate)
+	command.Var(f, &o.rate, "rate", "", "load during failures (default the planned load per core, up to 2k/s per core of this machine)", units.ParseRate)
 	command.Var(f, &o.phase, "phase", "", "length of each measurement (default 10s, or 3s with --quick)", command.Between(units.ParseDuration, 3*time.Second, time.Hour))
 	f.StringVar(&o.model, "model", "", "model `FILE` whose errors are raised to the measured ones")
 }

@@ -87,7 +87,7 @@ func runSize(ctx context.Context, cfg size.Config, asJSON bool, out io.Writer) e
 		return err
 	case r.Plan.Sizing.Missed():
 		return errMissed
-	case r.Plan.Verification.Verdict == plan.Refuted:
+	case r.Plan.Verification != nil && r.Plan.Verification.Verdict == plan.Refuted:
 		return errRefuted
 	}
 	return nil

@@ -101,6 +101,9 @@ func printStoreSizing(out io.Writer, c *size.Comparison, dir string) {
 			}
 			printItem(out, c.Plans[i].Store.Title()+": not checked: "+why+".")
 		}
+		if v := c.Plans[i].Verification; v != nil && s.Servers > 0 && s.Outcome != plan.Refuted {
+			printScope(out, c.Plans[i].Store.Title(), v)
+		}
 	}
 	for _, s := range c.Stores {
 		if i := slices.IndexFunc(s.Notes, func(n string) bool { return strings.HasPrefix(n, size.BusyNote) }); i >= 0 {
@@ -112,6 +115,16 @@ func printStoreSizing(out io.Writer, c *size.Comparison, dir string) {
 		fmt.Fprintf(out, "\n%s\n", wrap(c.Today[0], pageWidth))
 	}
 	fmt.Fprintf(out, "\nReport, with settings and notes: %s\nPlan, configuration and runs of each store: %s\n", filepath.Join(dir, size.ReportFile), filepath.Join(dir, "STORE"))
+}
+
+// printScope prints what the verification of a store's plan showed, and what it did not.
+func printScope(out io.Writer, title string, v *plan.Verification) {
+	for _, item := range [][2]string{{"the capacity is extrapolated", strings.Join(v.Extrapolated, "; ")}, {"confirmed", strings.Join(v.Confirmed, ", ")},
+		{"planned again with", plan.CostsText(v.ReplannedWith)}, {"worse than planned", plan.CostsText(v.Higher())}} {
+		if item[1] != "" {
+			printItem(out, title+": "+item[0]+": "+item[1]+".")
+		}
+	}
 }
 
 func storeColumns(c *size.Comparison) string {

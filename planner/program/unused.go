@@ -16,10 +16,11 @@ import (
 	"headroom/planner/store"
 )
 
-// unused warns that those of the named flags that the command line sets have no effect.
+// unused warns that those of the named flags that the command line sets have no effect. It
+// does nothing if why is empty.
 func (o *options) unused(why string, names ...string) {
 	for _, name := range names {
-		if o.flags.Changed(name) {
+		if why != "" && o.flags.Changed(name) {
 			o.warn(fmt.Sprintf("--%s has no effect: %s", name, why))
 		}
 	}

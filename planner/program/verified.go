@@ -12,6 +12,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 
 	"headroom/planner/plan"
+	"headroom/planner/store"
 	"headroom/planner/verify"
 	"headroom/workloads/command"
 )
@@ -56,7 +57,7 @@ func runVerify(ctx context.Context, o *options, out io.Writer) error {
 
 // verification turns the flags into a checked configuration.
 func (o *options) verification(p *plan.Plan) (cfg verify.Config, err error) {
-	cfg = verify.Config{Plan: p, Dir: o.dir, Phase: o.phase, OpsPerSec: float64(o.rate), Device: o.profile, Quick: o.quickVerify, Only: o.only}
+	cfg = verify.Config{Plan: p, Dir: o.dir, Phase: o.phase, OpsPerSec: float64(o.rate), Device: o.profile, Quick: o.quickVerify, Only: o.only, Type: o.kind}
 	if cfg.Dir == "" {
 		cfg.Dir = filepath.Join("runs", "verify-"+strings.TrimSuffix(filepath.Base(o.args[0]), ".json"))
 	}
@@ -67,8 +68,24 @@ func (o *options) verification(p *plan.Plan) (cfg verify.Config, err error) {
 		if cfg.Model, err = readModel(o.model); err != nil {
 			return cfg, err
 		}
+		if s := store.Of(cfg.Model); s.Name != p.Store.WithDefaults().Name {
+			return cfg, command.Usagef("--model %s describes %s, but the plan is for %s", o.model, s.Title(), p.Store.Title())
+		}
+		if err := checkWritable(o.model); err != nil {
+			return cfg, err
+		}
 	}
-	return cfg, command.Usage(verify.Check(cfg))
+	if err := verify.Check(cfg); err != nil {
+		return cfg, command.Usage(err)
+	}
+	unused := verify.FindUnused(cfg)
+	o.unused(unused.Device, "device")
+	o.unused(unused.OpsPerSec, "rate")
+	o.unused(unused.Phase, "phase")
+	for _, name := range unused.Only {
+		o.warn(fmt.Sprintf("--only %s has no effect: no test of this plan measures it", name))
+	}
+	return cfg, checkWritable(o.args[0])
 }
 
 // keep writes the card, the plan with it, and the model's wider errors.

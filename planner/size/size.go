@@ -113,18 +113,10 @@ func (j *job) run(ctx context.Context) (*Result, error) {
 		return nil, err
 	}
 	j.progress.begin("planning each device type and replication factor")
-	best, err := j.compare(ctx, m)
-	if err == nil {
-		m.Device, j.best = best.device.modelName(), best
-		err = j.write(best.plan, m)
-	}
-	if err == nil && best.plan.Answer != nil {
-		err = j.verify(ctx, best)
-	}
-	if err != nil {
+	if m, err = j.recommend(ctx, m, new(verify.Series)); err != nil {
 		return nil, resumable(ctx, err)
 	}
-	return &Result{Plan: best.plan, Model: m}, j.write(best.plan, m)
+	return &Result{Plan: j.best.plan, Model: m}, j.write(j.best.plan, m)
 }
 
 // Measure is Run without planning and verification.
@@ -244,16 +236,13 @@ func (j *job) verifyConfig(best *option) verify.Config {
 	return cfg
 }
 
-// verify tests the recommended plan on real nodes and adds the result to it.
-func (j *job) verify(ctx context.Context, best *option) (err error) {
-	cfg := j.verifyConfig(best)
-	if j.Hosts != nil {
-		if err := verify.Check(cfg); err != nil { // too few hosts: the plan stays valid, but unverified
-			best.plan.Sizing.Notes = append(best.plan.Sizing.Notes, "The plan was not verified: "+err.Error()+".")
-			return nil
-		}
+// verify tests the recommended plan on real nodes and adds the result to it. If the tests cannot
+// run, for example for lack of hosts, the plan stays valid and gets a note.
+func (j *job) verify(ctx context.Context, best *option, v verifier) (err error) {
+	if best.plan.Verification, err = v.Run(ctx, j.verifyConfig(best)); err != nil && ctx.Err() == nil {
+		best.plan.Sizing.Notes = append(best.plan.Sizing.Notes, "The plan was not verified: "+err.Error()+".")
+		return nil
 	}
-	best.plan.Verification, err = verify.Run(ctx, cfg)
 	return err
 }
 

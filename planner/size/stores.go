@@ -127,7 +127,8 @@ func (j *job) runAndKill(ctx context.Context) (*plan.Plan, *plan.KillTest, error
 	cfg.Dir = filepath.Join(j.Dir, killDir)
 	kill, err := verify.Kill(ctx, cfg, *j.workload)
 	if err != nil {
-		return nil, nil, fmt.Errorf("kill test: %w", err)
+		r.Plan.Sizing.Notes = append(r.Plan.Sizing.Notes, "The kill test did not run: "+err.Error()+".")
+		return r.Plan, nil, ctx.Err()
 	}
 	kill.Run = filepath.Join(j.Store, killDir)
 	return r.Plan, kill, nil

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"math"
 	"math/bits"
-	"path/filepath"
 	"strconv"
 	"sync"
 	"time"
 
 	"headroom/loadgen/experiment"
+	"headroom/loadgen/pace"
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
 	"headroom/node/record"
@@ -80,7 +80,7 @@ func (v *verifier) spec(s setup) (*experiment.Spec, error) {
 	w.Mix[workloads.Get], w.Mix[workloads.Put] = 100*s.readShare, 100-100*s.readShare
 	spec := experiment.NewSpec(w)
 	spec.Command, spec.Store, spec.Binary = []string{"headroom-planner", "verify"}, v.Plan.Store.Name, v.NodeBinary
-	spec.Warmup, spec.Audit, spec.ReadBack = warmup, false, 0
+	spec.Warmup, spec.Audit, spec.ReadBack, spec.Pin = warmup, false, 0, true
 	if err := spec.UseNodes(v.Hosts, s.nodes); err != nil {
 		return nil, err
 	}
@@ -127,13 +127,14 @@ func (v *verifier) blockBytes(d dataset) int64 {
 	return min(max(block, 2<<bits.Len(uint(model.FlashBytes(d.body)))), 8<<20)
 }
 
-func (v *verifier) folder(name string) string { return filepath.Join(v.Dir, name+v.suffix) }
-
-// session is a cluster that is measured several times on the same records.
+// session is a cluster that is measured several times on the same records. It starts with the first
+// measurement, and the caller must close it.
 type session struct {
-	*experiment.Session
-	v      *verifier
-	queues *queueWatcher
+	*experiment.Session // nil until it starts
+	v                   *verifier
+	spec                *experiment.Spec
+	setup               string // the conditions of its runs, apart from the rate
+	queues              *queueWatcher
 }
 
 // queueWatcher remembers when each node last reported blocks that wait for its device.
@@ -163,19 +164,26 @@ func (w *queueWatcher) emptySince(t time.Time) (nodes int) {
 	return nodes
 }
 
-// open starts the nodes and loads the records. The caller must close the session if open succeeds.
-func (v *verifier) open(ctx context.Context, spec *experiment.Spec) (*session, error) {
-	s := &session{v: v, queues: &queueWatcher{empty: map[string]time.Time{}}}
-	s.Session = experiment.NewSession(spec, s.queues)
-	err := s.Open(ctx)
-	if err == nil && spec.Storage.Prefix != nil {
-		err = s.awaitFlush(ctx)
+func (v *verifier) newSession(spec *experiment.Spec) *session {
+	return &session{v: v, spec: spec, setup: conditions(spec), queues: &queueWatcher{empty: map[string]time.Time{}}}
+}
+
+// start starts the nodes and loads the records, unless the session has done so.
+func (s *session) start(ctx context.Context) error {
+	if s.Session != nil {
+		return nil
 	}
-	if err != nil {
+	s.Session = experiment.NewSession(s.spec, s.queues)
+	if err := s.Open(ctx); err != nil || s.spec.Storage.Prefix == nil {
+		return err
+	}
+	return s.awaitFlush(ctx)
+}
+
+func (s *session) close() {
+	if s.Session != nil {
 		s.Close()
-		return nil, err
 	}
-	return s, nil
 }
 
 // awaitFlush waits until the records are on the devices. Until then they are read from memory.
@@ -197,39 +205,54 @@ func (s *session) awaitFlush(ctx context.Context) error {
 
 // saturate measures the closed loop that the session was opened with.
 func (s *session) saturate(ctx context.Context, name string) (*measurement, error) {
-	return s.measure(ctx, name, s.v.saturationPhase())
+	return s.measure(ctx, name, 0, s.v.saturationPhase())
 }
 
 func (v *verifier) saturationPhase() time.Duration { return min(v.Phase, 5*time.Second) }
 
 // offer measures an open loop. The session cannot saturate afterwards.
 func (s *session) offer(ctx context.Context, name string, rate float64) (*measurement, error) {
-	s.Driver.SetRate(units.Rate(rate))
-	return s.measure(ctx, name, s.v.Phase)
+	return s.measure(ctx, name, rate, s.v.Phase)
 }
 
-func (s *session) measure(ctx context.Context, name string, length time.Duration) (*measurement, error) {
-	s.Driver.SetPhases(warmup, length, nil)
-	t, err := s.NewTrial(s.v.folder(name))
-	if err != nil {
-		return nil, err
-	}
-	report, err := t.Measure(ctx, nil, nil)
-	if err := errors.Join(err, t.Finish(report), ctx.Err()); err != nil {
-		return nil, err
-	}
-	return openMeasurement(t.Dir)
+// measure runs at a rate, or in the session's closed loop if the rate is zero.
+func (s *session) measure(ctx context.Context, name string, rate float64, length time.Duration) (*measurement, error) {
+	return s.v.measured(name, fmt.Sprint(s.setup, rate), func(dir string) (*measurement, error) {
+		if err := s.start(ctx); err != nil {
+			return nil, err
+		}
+		if s.Driver.SetPhases(warmup, length, nil); rate > 0 {
+			s.Driver.SetRate(units.Rate(rate))
+		}
+		t, err := s.NewTrial(dir)
+		if err != nil {
+			return nil, err
+		}
+		report, err := t.Measure(ctx, nil, nil)
+		if err := errors.Join(err, t.Finish(report), ctx.Err()); err != nil {
+			return nil, err
+		}
+		return s.v.openMeasurement(t.Dir, s.spec, t.Interference())
+	})
 }
 
-// runOnce carries out an experiment that has its own cluster.
-func runOnce(ctx context.Context, spec *experiment.Spec) (*measurement, error) {
-	if _, err := experiment.Run(ctx, spec, experiment.Quiet{}); err != nil || ctx.Err() != nil {
-		return nil, errors.Join(err, ctx.Err())
-	}
-	return openMeasurement(spec.Dir)
+// runOnce carries out an experiment that has its own cluster, at a constant rate.
+func (v *verifier) runOnce(ctx context.Context, name string, spec *experiment.Spec, rate float64) (*measurement, error) {
+	return v.measured(name, fmt.Sprint(conditions(spec), rate), func(dir string) (*measurement, error) {
+		spec.Dir, spec.Profile = dir, pace.Steady(units.Rate(rate))
+		r, err := experiment.Run(ctx, spec, experiment.Quiet{})
+		if err != nil || ctx.Err() != nil {
+			return nil, errors.Join(err, ctx.Err())
+		}
+		return v.openMeasurement(dir, spec, r.Interference)
+	})
 }
 
-func openMeasurement(dir string) (*measurement, error) {
+func (v *verifier) openMeasurement(dir string, spec *experiment.Spec, by result.Interference) (*measurement, error) {
 	r, err := result.Open(dir)
-	return &measurement{r}, err
+	m := &measurement{Run: r, interference: by}
+	if spec.Pin {
+		m.pinnedCores = v.pinnedCores
+	}
+	return m, err
 }

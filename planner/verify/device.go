@@ -143,7 +143,7 @@ func (v *verifier) emulatedReadTarget() *latencyTarget {
 	return nil
 }
 
-func (v *verifier) openDevice(ctx context.Context, readShare float64) (*session, dataset, error) {
+func (v *verifier) deviceSession(readShare float64) (*session, dataset, error) {
 	records, bytes := scaled[int64](v, 400_000, 100_000), v.maxDeviceData()
 	if v.storage.Profile != "" {
 		bytes = 12 << 20 // a slow device writes this much in about a second
@@ -158,16 +158,15 @@ func (v *verifier) openDevice(ctx context.Context, readShare float64) (*session,
 		return nil, data, err
 	}
 	spec.Clients, spec.Closed, spec.Deadline = v.clients(), deviceClients, deviceDeadline
-	s, err := v.open(ctx, spec)
-	return s, data, err
+	return v.newSession(spec), data, nil
 }
 
 func (v *verifier) runDeviceReads(ctx context.Context) ([]finding, error) {
-	s, data, err := v.openDevice(ctx, 1)
+	s, data, err := v.deviceSession(1)
 	if err != nil {
 		return nil, err
 	}
-	defer s.Close()
+	defer s.close()
 	m, err := s.saturate(ctx, "device-reads")
 	if err != nil {
 		return nil, err
@@ -198,19 +197,15 @@ func (v *verifier) runDeviceReads(ctx context.Context) ([]finding, error) {
 	if err != nil {
 		return nil, err
 	}
-	planned := timed
-	if rate > reachable*m.opsPerSec() {
-		planned = nil
-	}
-	return append(list, latencyFinding(*t, planned, timed, v.storage.Dilation)), nil
+	return append(list, latencyFinding(*t, latencyRuns{timed, timed, rate <= reachable*m.opsPerSec(), v.storage.Dilation})), nil
 }
 
 func (v *verifier) runDeviceWrites(ctx context.Context) ([]finding, error) {
-	s, data, err := v.openDevice(ctx, 0)
+	s, data, err := v.deviceSession(0)
 	if err != nil {
 		return nil, err
 	}
-	defer s.Close()
+	defer s.close()
 	m, err := s.saturate(ctx, "device-writes")
 	if err != nil {
 		return nil, err
@@ -278,12 +273,12 @@ func (v *verifier) throughputFinding(m *measurement, c cost, plannedUse float64)
 	if v.storage.Profile != "" {
 		// The emulator accounts for its time exactly, even if this machine cannot saturate it.
 		c.measured *= v.storage.Dilation / busy
-		c.pass, c.how = plan.Consistent, fmt.Sprintf(" on %s, converted to real time", v.storage.Spec)
+		c.gap, c.how = "the device was emulated", fmt.Sprintf(" on %s, converted to real time", v.storage.Spec)
 		return v.evaluate(c)
 	}
 	c.how, c.doubt = " on "+v.storage.Spec, m.disturbance(0, m.Summary.DurationSec)
 	// On the planned machine type the node must reach the rate, whatever limits it.
-	if c.doubt == "" && busy < deviceSaturated && v.best.Transferred {
+	if c.doubt == "" && busy < deviceSaturated && v.otherMachine != "" {
 		c.doubt = "this machine could not saturate the device"
 	}
 	return v.evaluate(c)

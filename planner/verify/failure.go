@@ -8,12 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"headroom/loadgen/pace"
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
 	"headroom/planner/plan"
 	"headroom/planner/store"
-	"headroom/workloads/units"
 )
 
 const (
@@ -25,6 +23,11 @@ const (
 	readBackTimeout = 15 * time.Second
 	// minServed is the share of the later operations that must succeed.
 	minServed = 0.999
+	// minFailureRate gives the audit enough writes. maxFailureRate, per core, leaves a machine
+	// that runs all nodes and the generator enough CPU time for the recovery.
+	minFailureRate      = 1000
+	maxFailureRate      = 2000
+	maxFailureRateQuick = 1000
 )
 
 // failure is a set of nodes that are killed at the same instant.
@@ -97,6 +100,36 @@ func (v *verifier) failureTests() (list []test) {
 	return list
 }
 
+// plannedPerCore returns the mean planned operations per second of a core that serves clients. A
+// shard of Valkey or Redis uses one core.
+func (v *verifier) plannedPerCore() float64 {
+	d := &v.eval.Demand
+	if v.sharded() {
+		return (d.Reads + d.Writes) / float64(v.best.Sharding.Shards)
+	}
+	return (d.Reads + d.Writes) / (float64(v.best.Nodes) * d.VCPU)
+}
+
+// failureCores returns the cores that the nodes of the failure test can use, if each test machine
+// has the given number.
+func (v *verifier) failureCores(perMachine int) float64 {
+	nodes, _ := v.testLayout()
+	cores, usable := float64(perMachine), float64(nodes)*v.eval.Demand.VCPU
+	if v.Hosts != nil {
+		cores *= float64(nodes)
+	}
+	if v.sharded() {
+		usable = float64(v.testShards(nodes))
+	}
+	return min(cores, usable)
+}
+
+// localFailureRate returns the planned load per core for a test on one machine, as far as that is safe.
+func (v *verifier) localFailureRate(machineCores int) float64 {
+	limit := min(scaled[float64](v, maxFailureRate, maxFailureRateQuick), killByteRate/2/max(v.eval.Demand.RecordBytes, 1))
+	return math.Round(max(min(v.plannedPerCore(), limit)*v.failureCores(machineCores), minFailureRate))
+}
+
 func (v *verifier) failureDuration() time.Duration { return killAfter + v.recovery() + v.Phase }
 
 // recovery returns the time after a kill in which operations may fail.
@@ -117,8 +150,9 @@ func (v *verifier) runFailureTest(ctx context.Context, f failure) ([]finding, er
 	if err != nil {
 		return nil, err
 	}
-	spec.Dir, spec.Profile, spec.Duration = v.folder(f.name), pace.Steady(units.Rate(v.failureRate)), v.failureDuration()
+	spec.Duration = v.failureDuration()
 	spec.Audit, spec.ReadBack, spec.Settle = true, readBackTimeout, settleTimeout
+	spec.Pin = false // the test measures no rate, and its many nodes need every core
 	spec.Configure = func(c *testbed.Config) {
 		if c.Racks = racks; v.sharded() {
 			c.Placement = store.Place(nodes, racks, set.shards, set.copies).Shards
@@ -127,7 +161,7 @@ func (v *verifier) runFailureTest(ctx context.Context, f failure) ([]finding, er
 	for _, n := range f.nodes {
 		spec.Faults = append(spec.Faults, testbed.Fault{Action: testbed.Kill, Node: fmt.Sprintf("node%d", n), At: killAfter})
 	}
-	m, err := runOnce(ctx, spec)
+	m, err := v.runOnce(ctx, f.name, spec, v.failureRate)
 	if err != nil {
 		return nil, err
 	}
@@ -164,7 +198,13 @@ func (v *verifier) survivalFinding(m *measurement, f failure, nodes int) finding
 	if !v.sharded() && enoughNodes && slices.ContainsFunc(m.Summary.Faults, func(f result.Fault) bool { return f.RedundancyRestoredSec == nil }) {
 		wrong = append(wrong, "redundancy was not restored")
 	}
-	switch out.text = "after the loss of " + f.text + ", "; {
+	trial := plan.Trial{Nodes: nodes, Killed: len(f.nodes), Racks: f.racks, Holds: len(wrong) == 0, Run: m.Dir, OpsPerSec: v.failureRate,
+		LoadShare: finite(v.failureRate / v.failureCores(m.machine().cores) / v.plannedPerCore())}
+	load := fmt.Sprintf(" at %.0f operations/s", trial.OpsPerSec)
+	if trial.LoadShare != nil {
+		load += " (" + plan.LoadText(*trial.LoadShare) + ")"
+	}
+	switch out.text = "after the loss of " + f.text + load + ", "; {
 	case len(m.Summary.Faults) < len(f.nodes):
 		out.verdict, out.text = plan.NotChecked, "the loss of "+f.text+" could not be injected"
 	case len(wrong) > 0 && doubt != "":
@@ -179,13 +219,14 @@ func (v *verifier) survivalFinding(m *measurement, f failure, nodes int) finding
 			recovered = "the cluster served requests with fewer replicas than the replication factor"
 		}
 		out.text += fmt.Sprintf("%s, and %d of %d acknowledged writes were lost", recovered, audit.Lost, audit.AcknowledgedWrites)
-		if nodes < v.best.Nodes {
+		if out.confirms = "recovery from the loss of " + f.text + load; nodes < v.best.Nodes {
 			out.verdict, out.text = plan.Consistent, out.text+fmt.Sprintf(" (the plan has %d nodes)", v.best.Nodes)
 		} else if shards := v.testShards(nodes); v.sharded() && shards < v.best.Sharding.Shards {
 			out.verdict, out.text = plan.Consistent, out.text+fmt.Sprintf(" (with %d of the planned %d shards)", shards, v.best.Sharding.Shards)
 		}
 	}
-	v.card.Trials = append(v.card.Trials, plan.Trial{Nodes: nodes, Killed: len(f.nodes), Racks: f.racks, Holds: len(wrong) == 0, Why: out.text, Run: m.Dir})
+	trial.Why = out.text
+	v.card.Trials = append(v.card.Trials, trial)
 	return out
 }
 

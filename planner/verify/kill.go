@@ -4,12 +4,10 @@ import (
 	"context"
 	"time"
 
-	"headroom/loadgen/pace"
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
 	"headroom/planner/plan"
 	"headroom/workloads"
-	"headroom/workloads/units"
 )
 
 const (
@@ -46,12 +44,12 @@ func Kill(ctx context.Context, cfg Config, w workloads.Workload) (*plan.KillTest
 	if w.Records = set.data.records; w.Mix[workloads.Get] > maxKillReads {
 		w.Mix = [workloads.Ops]float64{workloads.Get: maxKillReads, workloads.Put: 100 - maxKillReads}
 	}
-	spec.Workload, spec.Dir, spec.Profile, spec.Duration = &w, v.Dir, pace.Steady(units.Rate(rate)), healthy
+	spec.Workload, spec.Duration = &w, healthy
 	spec.Audit, spec.ReadBack, spec.Settle = true, readBackTimeout, settleTimeout
 	if set.copies > 1 {
 		spec.Faults, spec.Duration = []testbed.Fault{{Action: testbed.Kill, Node: "node1", At: healthy}}, healthy+v.recovery()+time.Second
 	}
-	m, err := runOnce(ctx, spec)
+	m, err := v.runOnce(ctx, "", spec, rate)
 	if err != nil {
 		return nil, err
 	}

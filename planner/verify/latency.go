@@ -44,11 +44,25 @@ func (v *verifier) latencyTargets() (list []latencyTarget) {
 	return list
 }
 
-// latencyFindings checks the targets against the load test. planned is nil if the planned load
-// was not reached.
-func (v *verifier) latencyFindings(planned, light *measurement, onDevice bool) (list []finding) {
+// latencyRuns are the runs that a latency target is checked on.
+type latencyRuns struct {
+	nearest   *measurement // whose load is nearest to the planned one
+	light     *measurement // without queueing; it may be the same run
+	atPlanned bool         // nearest served the planned load
+	dilation  float64      // times are divided by it
+}
+
+func (r latencyRuns) millis(us float64) float64 { return us / 1e3 / r.dilation }
+
+// p99 returns the p99 of the whole nearest run in milliseconds.
+func (r latencyRuns) p99(t latencyTarget) float64 {
+	return r.millis(r.nearest.quantile(t.op, result.Response, 99))
+}
+
+// latencyFindings checks the targets against the load test.
+func (v *verifier) latencyFindings(runs latencyRuns, onDevice bool) (list []finding) {
 	for _, t := range v.latencyTargets() {
-		f := latencyFinding(t, planned, light, 1)
+		f := latencyFinding(t, runs)
 		// The device test adds the latency of reads from an emulated device.
 		covered := onDevice || !t.onDevice || t.op == workloads.Get.String() && v.Device != ""
 		if !covered && f.verdict == plan.Consistent {
@@ -59,40 +73,35 @@ func (v *verifier) latencyFindings(planned, light *measurement, onDevice bool) (
 	return list
 }
 
-// latencyFinding checks one target. The plan holds if the p99 at the planned load meets it. It is
-// refuted if even the best second at a light load misses it by far. Times are divided by dilation.
-// The test has no real network, so it never confirms a target.
-func latencyFinding(t latencyTarget, planned, light *measurement, dilation float64) finding {
-	f := finding{resource: latency, name: t.name, verdict: plan.NotChecked, run: light.Dir}
-	target := 1e3 * t.seconds
-	ms := func(us float64) float64 { return us / 1e3 / dilation }
-	describe := func(p99 float64, how string) {
-		f.text = fmt.Sprintf("%s is %s %s (target: %s)", t.name, quantity(p99, "ms"), how, quantity(target, "ms"))
-		f.rows = []plan.Compared{compared(t.name, "ms", t.planned, p99)}
+// latencyFinding checks one target, and quotes the p99 of the run nearest to the planned load. The
+// plan holds if the p99 at the planned load meets the target. It is refuted if even the best second
+// at a light load misses it by far. The test does not have the planned network, so it never confirms
+// a target.
+func latencyFinding(t latencyTarget, r latencyRuns) finding {
+	target, p99, load := 1e3*t.seconds, r.p99(t), r.nearest.opsPerSec()*r.dilation
+	f := finding{resource: latency, name: t.name, verdict: plan.NotChecked, run: r.nearest.Dir, gap: "latency was measured without the planned network",
+		rows: []plan.Compared{compared(t.name, "ms", t.planned, p99)}}
+	f.rows[0].OpsPerSec = load
+	f.text = fmt.Sprintf("%s is %s at %.0f operations/s (target: %s)", t.name, quantity(p99, "ms"), load, quantity(target, "ms"))
+	if math.IsInf(p99, 0) {
+		f.text = fmt.Sprintf("%s could not be measured at %.0f operations/s, because too few operations succeeded", t.name, load)
 	}
-	if planned != nil {
-		if p99 := ms(planned.quantile(t.op, result.Response, 99)); p99 <= target {
-			describe(p99, "at the planned load, over loopback")
-			f.verdict, f.run = plan.Consistent, planned.Dir
-			return f
-		}
-	}
-	best := ms(light.bestSecond(t.op))
-	if math.IsInf(best, 0) {
-		f.text = t.name + " could not be measured"
+	if p99 <= target && r.atPlanned {
+		f.verdict, f.text = plan.Consistent, f.text+", at the planned load per core"
 		return f
 	}
-	describe(best, fmt.Sprintf("in the best second at %.0f operations/s", light.opsPerSec()*dilation))
-	doubt := light.contention(0, light.Summary.DurationSec)
-	switch fastest := ms(light.quantile(t.op, result.Service, 1)); {
+	best, doubt := r.millis(r.light.bestSecond(t.op)), r.light.contention(0, r.light.Summary.DurationSec)
+	switch fastest := r.millis(r.light.quantile(t.op, result.Service, 1)); {
+	case p99 <= target:
+		f.text += "; this machine cannot generate the planned load"
+	case math.IsInf(best, 0):
 	case best > latencyTolerance*target && (doubt == "" || fastest > target && !math.IsInf(fastest, 0)):
-		f.verdict = plan.Refuted
+		f.verdict, f.run = plan.Refuted, r.light.Dir
+		f.text += fmt.Sprintf(", and even the best second at %.0f operations/s has %s", r.light.opsPerSec()*r.dilation, quantity(best, "ms"))
 	case best > target:
 		f.text += "; inconclusive, because " + cmp.Or(doubt, "measurement error could explain the difference")
-	case planned == nil:
-		f.text += "; this machine cannot generate the planned load"
 	default:
-		f.text += "; the whole test at the planned load missed the target, but the load generator shared the machine"
+		f.text += "; inconclusive, because single seconds met the target and the test machine may have caused the delays"
 	}
 	return f
 }

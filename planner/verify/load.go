@@ -5,16 +5,20 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
 	"headroom/planner/fit"
+	"headroom/planner/model"
 	"headroom/planner/plan"
 )
 
 const (
 	// reachable is the share of the highest throughput up to which an open loop is attempted.
 	reachable = 0.9
+	// minAchieved is the share of the offered operations that a run must complete to have served its load.
+	minAchieved = 0.97
 	// minRate gives a measurement enough operations when the plan has almost none.
 	minRate = 200
 	// lightRate is a load at which requests hardly ever wait for each other.
@@ -31,12 +35,13 @@ const (
 	countTolerance = 1.25
 
 	cpuPerOperation = "CPU time per operation"
+	withoutDevices  = "the records were in memory instead of on devices"
 )
 
 // loadTest measures CPU time, network bytes and latency. It starts one unthrottled node per
 // replica, each on one core, and offers each the load that the plan puts on one core of its
-// busiest node. If this machine cannot generate that load, the costs are taken at saturation,
-// where batching makes them lowest.
+// busiest node. If this machine cannot generate that load, the costs are taken from the run whose
+// load is nearest to it.
 func (v *verifier) loadTest() test {
 	t := test{text: "measuring CPU time and network bytes at the planned load per core", resources: []string{cpu, network},
 		length: startup + v.saturationPhase() + v.Phase + 2*warmup, run: v.runLoadTest}
@@ -66,86 +71,112 @@ func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 	if v.sharded() { // the test has one primary
 		serving, perCore = 1, (d.Reads+d.Writes)/float64(v.best.Sharding.Shards)
 	}
+	if v.pinnedCores > 0 { // nodes that share a core share its load
+		serving = min(serving, v.pinnedCores)
+	}
 	spec.Closed, spec.Configure = max(fit.InFlightPerCore*serving, spec.Clients), func(c *testbed.Config) { c.Schedulers = 1 }
-	s, err := v.open(ctx, spec)
-	if err != nil {
+	s := v.newSession(spec)
+	defer s.close()
+	runs := loadRuns{setup: set, serving: float64(serving), perCore: perCore}
+	if runs.saturated, err = s.saturate(ctx, "load-saturated"); err != nil {
 		return nil, err
 	}
-	defer s.Close()
-	saturated, err := s.saturate(ctx, "load-saturated")
-	if err != nil {
-		return nil, err
-	}
-	rate := max(perCore*float64(serving), minRate)
-	var planned *measurement
-	if rate <= reachable*saturated.opsPerSec() {
-		if planned, err = s.offer(ctx, "load-planned", rate); err != nil {
+	highest, withLatency := runs.saturated.opsPerSec(), v.Plan.Requirements.Targets.Percentiles() && v.selected(latency)
+	rate := max(min(runs.plannedRate(), reachable*highest), minRate)
+	if runs.plannedRate() <= highest || withLatency {
+		if runs.offered, err = s.offer(ctx, "load-planned", rate); err != nil {
 			return nil, err
 		}
-		if planned.opsPerSec() < reachable*rate {
-			planned = nil
-		}
 	}
-	list := []finding{v.cpuFinding(planned, saturated, set, perCore), v.networkFinding(cmp.Or(planned, saturated), set)}
-	if !v.Plan.Requirements.Targets.Percentiles() || !v.selected(latency) {
+	list := []finding{v.cpuFinding(&runs), v.networkFinding(runs.nearest(), set)}
+	if !withLatency {
 		return list, nil
 	}
-	light := planned
-	if planned == nil || rate > lightRate {
-		if light, err = s.offer(ctx, "load-light", max(min(lightRate, saturated.opsPerSec()/10), 1)); err != nil {
+	timed := latencyRuns{runs.offered, runs.offered, runs.reached(runs.offered), 1}
+	if rate > lightRate && slices.ContainsFunc(v.latencyTargets(), func(t latencyTarget) bool { return timed.p99(t) > 1e3*t.seconds }) {
+		if timed.light, err = s.offer(ctx, "load-light", max(min(lightRate, highest/10), 1)); err != nil {
 			return nil, err
 		}
 	}
-	return append(list, v.latencyFindings(planned, light, set.onDevice)...), nil
+	return append(list, v.latencyFindings(timed, set.onDevice)...), nil
 }
 
-// cpuFinding evaluates the CPU time at the planned load, or at saturation if planned is nil.
-// A node that is woken for every request spends more per operation than a busy one, so the cost
-// at the planned load refutes a plan only if the cost at saturation does too.
-func (v *verifier) cpuFinding(planned, saturated *measurement, set setup, perCore float64) finding {
-	limit := v.cpuCost(saturated, set)
-	limit.how = fmt.Sprintf(" at saturation, where this machine reached %.0f operations/s per node against the planned %.0f per core",
-		saturated.opsPerSec()/float64(set.nodes), perCore) + limit.how
-	if v.sharded() {
-		limit.how = fmt.Sprintf(" at saturation, where one primary reached %.0f operations/s against the planned %.0f per shard", saturated.opsPerSec(), perCore)
+// loadRuns are the runs of the load test.
+type loadRuns struct {
+	setup
+	serving   float64 // the cores that serve clients
+	perCore   float64 // the planned operations per second of each
+	saturated *measurement
+	offered   *measurement // an open loop at the planned rate or the highest reachable; may be nil
+}
+
+func (r *loadRuns) plannedRate() float64 { return r.perCore * r.serving }
+
+// reached reports whether an open loop served the planned load.
+func (r *loadRuns) reached(m *measurement) bool {
+	return m != r.saturated && m.Summary.OfferedOpsPerSec >= reachable*r.plannedRate() && m.opsPerSec() >= minAchieved*m.Summary.OfferedOpsPerSec
+}
+
+// nearest returns the run whose load is nearest to the planned one.
+func (r *loadRuns) nearest() *measurement {
+	distance := func(m *measurement) float64 { return math.Abs(math.Log(m.opsPerSec() / r.plannedRate())) }
+	if r.offered != nil && (r.reached(r.offered) || distance(r.offered) <= distance(r.saturated)) {
+		return r.offered
 	}
-	if set.onDevice && saturated.deviceRates().busy > deviceSaturated && saturated.contention(0, saturated.Summary.DurationSec) == "" {
+	return r.saturated
+}
+
+// cpuFinding evaluates the CPU time of the run that is nearest to the planned load. A node that is
+// woken for every request spends more per operation than a busy one, so the cost at a moderate
+// load refutes a plan only if the cost at saturation does too.
+func (v *verifier) cpuFinding(r *loadRuns) finding {
+	m, limit := r.nearest(), v.cpuCost(r, r.saturated)
+	if r.onDevice && r.saturated.deviceRates().busy > deviceSaturated && r.saturated.contention(0, r.saturated.Summary.DurationSec) == "" {
 		limit.doubt = "the nodes shared one device, which kept them from saturating their cores"
 	}
-	// Heartbeats and status requests cost the same at any load, and the model leaves them out.
-	limit.measured -= min(1e6*idleCores*float64(set.nodes)/saturated.opsPerSec(), limit.measured/4)
-	if limit.ratio() <= disturbedTolerance {
-		limit.doubt = cmp.Or(limit.doubt, saturated.disturbance(0, saturated.Summary.DurationSec))
-	}
 	atLimit := v.evaluate(limit)
-	if planned == nil {
+	if m == r.saturated {
 		return atLimit
 	}
-	c := v.cpuCost(planned, set)
-	c.how = fmt.Sprintf(" at the planned %.0f operations/s per core", perCore) + c.how
+	c := v.cpuCost(r, m)
 	if atLimit.verdict != plan.Refuted {
-		c.doubt = fmt.Sprintf("the cost at saturation, %s, does not refute the plan", quantity(limit.measured, "us"))
+		c.excuse = fmt.Sprintf("the cost at saturation, %s, does not refute the plan", quantity(limit.measured, "us"))
 	}
 	return v.evaluate(c)
 }
 
-func (v *verifier) cpuCost(m *measurement, set setup) cost {
+func (v *verifier) cpuCost(r *loadRuns, m *measurement) cost {
+	set, rate := r.setup, m.opsPerSec()
 	k, reads, copies := &v.eval.Costs, m.readShare(), float64(set.copies)
 	bytes := float64(set.data.body) * k.PerByteCPU
 	planned := reads*(k.ReadCPU+bytes) + (1-reads)*(k.WriteCPU+(copies-1)*(k.ReplicaCPU+float64(set.data.body)*k.ReplicaByteCPU)+copies*bytes)
-	c := cost{resource: cpu, name: cpuPerOperation, unit: "us", tolerance: cpuTolerance, run: m.Dir,
+	c := cost{resource: cpu, name: cpuPerOperation, unit: "us", tolerance: cpuTolerance, run: m.Dir, perCore: true, load: rate,
 		measured: 1e6 * m.perOperation(func(s *result.NodeSample) float64 { return s.CPUSec }),
 		set:      func(c *plan.Correction, ratio float64) { c.CPU = ratio }}
+	// Heartbeats and status requests cost the same at any load, and the model leaves them out.
+	c.measured -= min(1e6*idleCores*float64(set.nodes)/rate, c.measured/4)
+	c.how = fmt.Sprintf(" at %.0f operations/s per core, for the planned %.0f", rate/r.serving, r.perCore)
+	if m == r.saturated {
+		c.how = fmt.Sprintf(" at saturation with %.0f operations/s per core, for the planned %.0f", rate/r.serving, r.perCore)
+	}
+	if share := rate / r.plannedRate(); !r.reached(m) && share < reachable {
+		c.gap = "the CPU test reached " + plan.LoadText(share)
+	} else if !r.reached(m) {
+		c.gap = "the CPU test reached the planned load per core only at saturation"
+	}
 	if set.onDevice {
 		planned += reads*k.DeviceReadCPU + (1-reads)*copies*k.DeviceWriteCPU
 	} else if v.onFlash() {
-		c.pass, c.how = plan.Consistent, ", with memory in place of the devices"
+		c.gap, c.how = cmp.Or(c.gap, withoutDevices), c.how+", with memory in place of the devices"
 	}
-	c.planned = 1e6 * planned
+	if c.planned = 1e6 * planned; c.ratio() <= disturbedTolerance {
+		c.doubt = m.disturbance(0, m.Summary.DurationSec)
+	}
 	return c
 }
 
 // networkFinding compares the bytes in the busier direction, which is the one that plans limit.
+// No test fills a link, so the bytes can be confirmed but the link's capacity cannot.
 func (v *verifier) networkFinding(m *measurement, set setup) finding {
 	reads, copies := m.readShare(), float64(set.copies)
 	header := v.eval.Costs.RequestBytes
@@ -154,12 +185,23 @@ func (v *verifier) networkFinding(m *measurement, set setup) finding {
 	plannedIn := header + (1-reads)*copies*record
 	out := m.perOperation(func(s *result.NodeSample) float64 { return float64(s.NetSentBytes) })
 	in := m.perOperation(func(s *result.NodeSample) float64 { return float64(s.NetReceivedBytes) })
-	c := cost{resource: network, name: "network traffic per operation", unit: "B", tolerance: countTolerance, run: m.Dir,
+	c := cost{resource: network, name: "network traffic per operation", unit: "B", tolerance: countTolerance, run: m.Dir, load: m.opsPerSec(),
 		planned: math.Max(plannedIn, plannedOut), measured: math.Max(in, out),
 		set: func(c *plan.Correction, ratio float64) { c.Network = ratio }}
 	if v.sharded() {
 		const packetHeaders = 66 // Ethernet, IPv4 and TCP, which the servers do not count
 		c.measured, c.how = c.measured+packetHeaders, " with the headers of one packet added"
+	}
+	if c.gap = "the traffic went over loopback, which confirms no link"; v.Hosts != nil {
+		c.gap = "no test filled the link"
+	}
+	c.how = fmt.Sprintf(" at %.0f operations/s", c.load) + c.how
+	messages := 1 + (1-reads)*(copies-1)
+	if plannedIn > plannedOut {
+		messages = 1 + (1-reads)*copies
+	}
+	c.raise = func(m *model.Model) {
+		m.RequestBytes = m.RequestBytes.Times(1 + (c.measured-c.planned)/messages/max(header, 1))
 	}
 	return v.evaluate(c)
 }

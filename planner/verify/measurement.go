@@ -9,7 +9,11 @@ import (
 )
 
 // measurement is a run folder, with the quantities that the checks need.
-type measurement struct{ *result.Run }
+type measurement struct {
+	*result.Run
+	interference result.Interference
+	pinnedCores  int // that the nodes had to themselves together; zero if they were not pinned
+}
 
 // completed returns the successful operations of one kind between two times. An empty op means
 // all kinds. A part of a second counts proportionally.
@@ -74,12 +78,17 @@ func (m *measurement) cpuShares(from, to float64) (host, others float64) {
 		return 1, 1 // unknown, so no result may rely on a quiet machine
 	}
 	host, own = host/n, own/n
+	return host, max(host-(own+m.nodeCores(from, to))/float64(max(m.Environment.Cores, 1)), 0)
+}
+
+// nodeCores returns the cores that all nodes together used between two times.
+func (m *measurement) nodeCores(from, to float64) (cores float64) {
 	for _, samples := range m.Nodes {
 		if first, last, ok := window(samples, math.Floor(from), math.Ceil(to)); ok {
-			own += (last.CPUSec - first.CPUSec) / (last.TSec - first.TSec)
+			cores += (last.CPUSec - first.CPUSec) / (last.TSec - first.TSec)
 		}
 	}
-	return host, max(host-own/float64(max(m.Environment.Cores, 1)), 0)
+	return cores
 }
 
 const (
@@ -94,6 +103,9 @@ func (m *measurement) disturbance(from, to float64) string {
 	if _, others := m.cpuShares(from, to); others > maxOthersBusy {
 		return fmt.Sprintf("other programs used %s of this machine's CPU", percent(others))
 	}
+	if m.interference.Disturbance() {
+		return m.interference.Cause() + " disturbed the run"
+	}
 	return ""
 }
 
@@ -101,6 +113,10 @@ func (m *measurement) disturbance(from, to float64) string {
 func (m *measurement) contention(from, to float64) string {
 	if host, others := m.cpuShares(from, to); host > maxHostBusy && others <= maxOthersBusy {
 		return fmt.Sprintf("the nodes and the load generator shared a machine that was %s busy", percent(host))
+	}
+	// A rebuild is shorter than the samples around it, so half of the cores count as busy.
+	if cores := float64(m.pinnedCores); cores > 0 && float64(len(m.Nodes)) > cores && m.nodeCores(from, to) > cores/2 {
+		return "several busy nodes shared a core"
 	}
 	return m.disturbance(from, to)
 }

@@ -5,7 +5,6 @@ import (
 	"math"
 	"time"
 
-	"headroom/loadgen/pace"
 	"headroom/planner/model"
 	"headroom/planner/plan"
 )
@@ -26,8 +25,8 @@ func (v *verifier) memoryTest() test {
 		if err != nil {
 			return nil, err
 		}
-		spec.Dir, spec.Profile, spec.Warmup, spec.Duration = v.folder("memory"), pace.Steady(minRate), 0, memoryDuration
-		m, err := runOnce(ctx, spec)
+		spec.Warmup, spec.Duration = 0, memoryDuration
+		m, err := v.runOnce(ctx, "memory", spec, minRate)
 		if err != nil {
 			return nil, err
 		}

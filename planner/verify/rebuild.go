@@ -6,12 +6,10 @@ import (
 	"math"
 	"time"
 
-	"headroom/loadgen/pace"
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
 	"headroom/planner/model"
 	"headroom/planner/plan"
-	"headroom/workloads/units"
 )
 
 const (
@@ -51,9 +49,9 @@ func (v *verifier) runRebuildTest(ctx context.Context) ([]finding, error) {
 	}
 	// The default throttle needs 12 s to grow tenfold, so a short test would measure nothing else.
 	spec.NodeFlags["migrate-rate"] = "1GiB"
-	spec.Dir, spec.Profile, spec.Duration = v.folder("rebuild"), pace.Steady(units.Rate(v.OpsPerSec)), killAfter+3*time.Second
+	spec.Duration = killAfter + 3*time.Second
 	spec.Faults = []testbed.Fault{{Action: testbed.Kill, Node: "node1", At: killAfter}}
-	m, err := runOnce(ctx, spec)
+	m, err := v.runOnce(ctx, "rebuild", spec, v.OpsPerSec)
 	if err != nil {
 		return nil, err
 	}
@@ -63,9 +61,11 @@ func (v *verifier) runRebuildTest(ctx context.Context) ([]finding, error) {
 // transfer is the part of a rebuild that one node sent.
 type transfer struct{ bytes, from, to, cpuSec float64 }
 
-// fastestTransfer returns the transfer of the node that sent fastest. A transfer lasts from the
-// last sample with the whole backlog to the first without any, or to the end of the run.
-func (m *measurement) fastestTransfer() (best transfer) {
+// largestTransfer returns the transfer of the node that had the most to send, which sets the time of
+// the rebuild. A transfer lasts from the last sample with the whole backlog to the first without
+// any, or to the end of the run.
+func (m *measurement) largestTransfer() (largest transfer) {
+	var backlog int64
 	for _, samples := range m.Nodes {
 		var first, last result.NodeSample
 		for _, s := range samples {
@@ -78,37 +78,40 @@ func (m *measurement) fastestTransfer() (best transfer) {
 			}
 		}
 		t := transfer{float64(first.BytesLeft - last.BytesLeft), first.TSec, last.TSec, last.CPUSec - first.CPUSec}
-		if t.to > t.from && (best.bytes == 0 || t.bytes/(t.to-t.from) > best.bytes/(best.to-best.from)) {
-			best = t
+		if t.to > t.from && (first.BytesLeft > backlog || first.BytesLeft == backlog && t.to > largest.to) {
+			largest, backlog = t, first.BytesLeft
 		}
 	}
-	return best
+	return largest
 }
 
 func (v *verifier) rebuildFindings(m *measurement, set setup) []finding {
-	k, t, body := &v.eval.Costs, m.fastestTransfer(), float64(set.data.body)
+	k, t, body := &v.eval.Costs, m.largestTransfer(), float64(set.data.body)
 	records := t.bytes / (body + model.MigratedBytes)
-	c := cost{resource: rebuild, name: rebuildRate, unit: "records/s", rate: true, tolerance: rebuildTolerance, run: m.Dir,
+	c := cost{resource: rebuild, name: rebuildRate, unit: "records/s", rate: true, tolerance: rebuildTolerance, run: m.Dir, load: m.Summary.OfferedOpsPerSec,
 		planned: min(k.MigrateBytes/body, k.MigrateRecords), measured: records / (t.to - t.from),
 		set: func(c *plan.Correction, ratio float64) { c.Rebuild = ratio }}
 	if v.onFlash() && !set.onDevice {
-		c.pass, c.how = plan.Consistent, " with memory in place of the devices"
+		c.gap, c.how = withoutDevices, " with memory in place of the devices"
 	}
 	// On a busy machine the result counts only if a whole core would have been too slow as well.
 	if c.planned <= rebuildTolerance*records/t.cpuSec || v.eval.Use(plan.Correction{Rebuild: c.planned * t.cpuSec / records}, limitsOf(rebuild)...) <= 1 {
 		c.doubt = m.contention(t.from, t.to)
 	}
 	list := []finding{v.evaluate(c)}
+	if m.disturbance(t.from, t.to) != "" {
+		list[0].raise = nil
+	}
 	if v.Plan.Requirements.Targets.Rebuild > 0 {
 		list = append(list, v.evaluate(cost{resource: cpu, name: "CPU time per migrated record", unit: "us", tolerance: eventTolerance,
-			run: m.Dir, pass: c.pass, planned: 1e6 * (k.MigrateCPU + body*k.PerByteCPU), measured: 1e6 * t.cpuSec / records,
+			run: m.Dir, gap: c.gap, perCore: true, planned: 1e6 * (k.MigrateCPU + body*k.PerByteCPU), measured: 1e6 * t.cpuSec / records,
 			set: func(c *plan.Correction, ratio float64) { c.MigrateCPU = ratio }}))
 	}
 	return list
 }
 
 func (v *verifier) failoverFinding(m *measurement) finding {
-	c := cost{resource: failover, name: "failover time", unit: "ms", how: " after a process is killed", tolerance: eventTolerance, run: m.Dir,
+	c := cost{resource: failover, name: "failover time", unit: "ms", how: " after a process is killed", tolerance: eventTolerance, run: m.Dir, load: m.Summary.OfferedOpsPerSec,
 		planned: 1e3 * v.eval.Costs.Failover, measured: math.NaN(), set: func(c *plan.Correction, ratio float64) { c.Failover = ratio }}
 	if faults := m.Summary.Faults; len(faults) > 0 && faults[0].GapMS != nil {
 		c.measured, c.doubt = *faults[0].GapMS, m.disturbance(faults[0].AtSec-1, faults[0].AtSec+1)

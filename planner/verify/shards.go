@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"headroom/loadgen/pace"
 	"headroom/loadgen/target"
 	"headroom/loadgen/testbed"
 	"headroom/planner/fit"
@@ -136,8 +135,8 @@ func (v *verifier) keyMemoryTest() test {
 		if key.TTL {
 			spec.Workload.TTL = time.Hour
 		}
-		spec.Dir, spec.Profile, spec.Warmup, spec.Duration = v.folder("memory"), pace.Steady(minRate), 0, memoryDuration+time.Second
-		m, err := runOnce(ctx, spec)
+		spec.Warmup, spec.Duration = 0, memoryDuration+time.Second
+		m, err := v.runOnce(ctx, "memory", spec, minRate)
 		if err != nil {
 			return nil, err
 		}

@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -67,6 +68,12 @@ type finding struct {
 	rows     []plan.Compared
 	// correct enters the measured cost into the plan's arithmetic. It is nil for no cost.
 	correct func(*plan.Correction)
+	// raise enters the measured cost into a model. It is nil unless the cost is higher than planned,
+	// by more than the measurement error and in an undisturbed run.
+	raise func(*model.Model)
+	// confirms names what was measured and agrees with the plan. gap says why the measurement does
+	// not show the planned capacity. Either may be empty.
+	confirms, gap string
 }
 
 // cost is a measured unit cost that replaces the planned one.
@@ -78,11 +85,20 @@ type cost struct {
 	// tolerance is the ratio of measured to planned cost that measurement error can explain.
 	tolerance float64
 	set       func(c *plan.Correction, ratio float64)
-	pass      plan.Verdict // if the plan holds; the default is Confirmed
+	// raise enters the cost into a model. The default applies the correction of set.
+	raise func(*model.Model)
+	// gap, if not empty, names the substitute that keeps the measurement from confirming the plan.
+	gap string
+	// perCore marks a cost that depends on the processor. Like a rate, it confirms a plan only on
+	// the planned machine type.
+	perCore bool
+	load    float64 // operations per second of the test, if the cost depends on them
 	// doubt, if not empty, is why a bad result may be the test machine's fault.
 	doubt string
-	exact bool
-	run   string
+	// excuse, if not empty, is why a bad result that is correct may still not refute the plan.
+	excuse string
+	exact  bool
+	run    string
 }
 
 func (c *cost) ratio() float64 {
@@ -105,26 +121,28 @@ func (v *verifier) evaluate(c cost) finding {
 		f.verdict, f.text = plan.NotChecked, c.name+" could not be measured"
 		return f
 	}
+	f.rows[0].OpsPerSec = c.load
 	c.planned = max(c.planned, math.SmallestNonzeroFloat32)
 	ratio := c.ratio()
 	f.correct = func(into *plan.Correction) { c.set(into, ratio) }
 	var correction plan.Correction
 	f.correct(&correction)
 	use := v.eval.Use(correction, limitsOf(c.resource)...)
+	v.scope(&f, &c, correction)
 	f.text = fmt.Sprintf("%s is %s%s (planned: %s)", c.name, quantity(c.measured, c.unit), c.how, quantity(c.planned, c.unit))
 	over := fmt.Sprintf(", which needs %s of the limit", percent(use))
 	// An edited plan can exceed the limit even with its own costs. No measurement error excuses that.
 	planned := v.eval.Use(plan.Correction{}, limitsOf(c.resource)...)
 	excess := ratio * max(planned, 1)
 	if planned > c.tolerance && use > disturbedTolerance {
-		c.doubt = ""
+		c.doubt, c.excuse = "", ""
 	}
 	switch {
 	case use == 0 && ratio > c.tolerance:
 		f.verdict, f.text = plan.NotChecked, f.text+"; this is worse than planned, but no target depends on it"
 	case use <= 1 || excess <= math.Sqrt(c.tolerance) || use <= minEffect*min(planned, 1):
-		if f.verdict = plan.Confirmed; c.pass != "" {
-			f.verdict = c.pass
+		if f.verdict = plan.Confirmed; f.gap != "" {
+			f.verdict = plan.Consistent
 		}
 		if use > 1 {
 			f.text += over + ", within the measurement error"
@@ -133,8 +151,8 @@ func (v *verifier) evaluate(c cost) finding {
 		}
 	case excess <= c.tolerance:
 		f.verdict, f.text = plan.NotChecked, f.text+over+"; inconclusive, because measurement error could explain the difference"
-	case c.doubt != "":
-		f.verdict, f.text = plan.NotChecked, f.text+over+"; inconclusive, because "+c.doubt
+	case c.doubt != "" || c.excuse != "":
+		f.verdict, f.text = plan.NotChecked, f.text+over+"; inconclusive, because "+cmp.Or(c.doubt, c.excuse)
 	default:
 		f.verdict, f.text = plan.Refuted, f.text+over
 	}
@@ -151,7 +169,10 @@ func weakest(a, b plan.Verdict) plan.Verdict {
 func (v *verifier) conclude(findings []finding) {
 	var correction plan.Correction
 	for _, f := range findings {
-		v.card.Compared = append(v.card.Compared, f.rows...)
+		for _, row := range f.rows {
+			row.Higher = f.raise != nil
+			v.card.Compared = append(v.card.Compared, row)
+		}
 		if f.correct != nil {
 			f.correct(&correction)
 		}
@@ -163,6 +184,7 @@ func (v *verifier) conclude(findings []finding) {
 		}
 	}
 	v.card.Outcome, v.card.Text = headline(v.card.Checks)
+	v.describeScope(findings)
 	if v.card.Verdict = v.card.Outcome; v.card.Outcome == plan.Consistent || v.card.Outcome == plan.NotChecked {
 		v.card.Verdict = plan.NotDistinguishable
 	}
@@ -281,12 +303,12 @@ func (v *verifier) caveat(key string) string {
 	switch {
 	case v.hasCollections() && (key == cpu || key == memory):
 		return "the test used strings, so the figures for hashes and other collections are not verified"
-	case key == cpu && v.best.Transferred:
-		return "measured on this machine's processor, which may differ from that of " + v.best.Type
+	case key == cpu || key == deviceIO:
+		return v.otherMachine
 	case key == memory && v.sharded():
 		return "the fork reserve, replication buffers and fragmentation are calculated, not measured"
 	case key == network:
-		return "the bandwidth of the link is the catalog's figure"
+		return "the bandwidth of the link is the catalog's figure, not measured"
 	case key == rebuild:
 		return "measured without the default migration throttle, which starts slowly and yields to client requests (see migrate-rate)"
 	}
@@ -364,34 +386,4 @@ func finite(v float64) *float64 {
 // percent rounds a utilization as the plan does, so that a report shows one value for it.
 func percent(v float64) string { return plan.Percent(v) }
 
-func quantity(v float64, unit string) string {
-	text := fmt.Sprintf("%.3g", v)
-	if v >= 100 {
-		text = fmt.Sprintf("%.0f", v)
-	}
-	return strings.TrimSpace(text + " " + unit)
-}
-
-// Widen raises a model's errors to those that a verification found, so that later plans have wider
-// intervals. CPU time and latency depend on the load, so they count only if they refuted the plan.
-func Widen(m *model.Model, c *plan.Verification) {
-	refuted := func(key string) bool {
-		return slices.ContainsFunc(c.Checks, func(k plan.Check) bool { return k.Resource == key && k.Verdict == plan.Refuted })
-	}
-	for _, row := range c.Compared {
-		if row.Error == nil {
-			continue
-		}
-		raise := func(e *float64) { *e = max(*e, min(math.Abs(*row.Error), 1)) }
-		switch {
-		case row.Name == memoryPerRecord || row.Name == devicePerRecord:
-			raise(&m.Errors.Bytes)
-		case row.Name == rebuildRate:
-			raise(&m.Errors.Rebuild)
-		case row.Name == cpuPerOperation && refuted(cpu):
-			raise(&m.Errors.Throughput)
-		case strings.HasSuffix(row.Name, "p99") && refuted(latency):
-			raise(&m.Errors.P99)
-		}
-	}
-}
+func quantity(v float64, unit string) string { return plan.Quantity(v, unit) }

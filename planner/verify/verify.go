@@ -4,6 +4,8 @@
 //
 // The invariant to know: no test is throttled or configured with the value that it checks.
 //
+// A rate is confirmed only on the planned machine type at the planned load per core (scope.go).
+//
 // Start reading at Run, then verdict.go. The tests are in load.go, latency.go, memory.go,
 // device.go, rebuild.go and failure.go. shards.go adapts them to Valkey and Redis.
 package verify
@@ -35,18 +37,22 @@ type Config struct {
 	// a real device, "emulated:PROFILE[@DILATION]" or a profile for an emulated one. The default is
 	// the plan's profile if that is a shipped one. Otherwise device limits are not checked.
 	Device string
+	// Type states that the test machines are of this catalog type, which must be the planned one.
+	// Without it, they count as that type if the hosts say so or the plan's model was measured on them.
+	Type string
 	// Only restricts the verification to some of Resources.
 	Only []string
 	// Quick shortens the tests to about 40 s in total.
 	Quick bool
 	// Phase is the length of a measurement at a fixed rate. The default is 10 s, or 3 s if Quick.
 	Phase time.Duration
-	// OpsPerSec is the load during failures. The default is 1,000.
+	// OpsPerSec is the load during failures. The default is the planned load per core, as far as
+	// this machine can serve and generate it.
 	OpsPerSec float64
 	// NodeBinary is the path of the store's server. The default is testbed.FindStore.
 	NodeBinary string
 	// Hosts, if not nil, run the nodes and generators instead of this machine. The default of
-	// OpsPerSec during the planned failures is then the planned load per node.
+	// OpsPerSec is then the planned load per node.
 	Hosts *experiment.Hosts
 	// Progress, if not nil, is called before each test.
 	Progress func(Progress)
@@ -68,6 +74,12 @@ type verifier struct {
 	card        *plan.Verification
 	failureRate float64 // operations per second during the planned failures
 	suffix      string  // of the run folders' names, while a test is repeated
+	// pinnedCores is the number of cores that local nodes get, or zero if they cannot be pinned.
+	pinnedCores int
+	// otherMachine says how the machine of the runs differs from the planned type, if it does.
+	otherMachine string
+	// obtain returns an existing run, or else calls run.
+	obtain func(key runKey, run func() (*measurement, error)) (*measurement, error)
 }
 
 // test is one cluster that is started and measured.
@@ -89,12 +101,16 @@ func newVerifier(cfg Config) (*verifier, error) {
 		}
 	}
 	v := &verifier{Config: cfg, best: cfg.Plan.Best(), eval: eval}
-	if err := v.checkStore(); err != nil {
+	v.obtain = func(_ runKey, run func() (*measurement, error)) (*measurement, error) { return run() }
+	if err := cmp.Or(v.checkType(), v.checkStore()); err != nil {
 		return nil, err
 	}
+	if cfg.Hosts == nil {
+		v.pinnedCores = len(testbed.SplitCPUs().Nodes)
+	}
 	v.Phase = cmp.Or(cfg.Phase, scaled(v, 10*time.Second, 3*time.Second))
-	v.OpsPerSec = cmp.Or(cfg.OpsPerSec, 1000)
-	if v.failureRate = v.OpsPerSec; cfg.Hosts != nil {
+	v.OpsPerSec = cmp.Or(cfg.OpsPerSec, minFailureRate)
+	if v.failureRate = cmp.Or(cfg.OpsPerSec, v.localFailureRate(runtime.NumCPU())); cfg.Hosts != nil {
 		if err := v.useHosts(cfg.OpsPerSec == 0); err != nil {
 			return nil, err
 		}
@@ -103,6 +119,18 @@ func newVerifier(cfg Config) (*verifier, error) {
 		return nil, err
 	}
 	return v, v.checkDirectory()
+}
+
+// checkType rejects a Config.Type that cannot be true or would change nothing.
+func (v *verifier) checkType() error {
+	switch cores := testbed.Machine().Cores; {
+	case v.Type == "":
+	case v.Type != v.plannedType():
+		return fmt.Errorf("--type %s: the plan is for %s; leave out --type on other machines", v.Type, v.plannedType())
+	case v.Hosts == nil && float64(cores) != v.eval.Demand.VCPU:
+		return fmt.Errorf("--type %s: that type has %g vCPUs, but this machine has %d", v.Type, v.eval.Demand.VCPU, cores)
+	}
+	return nil
 }
 
 // scaled returns the value for a full or a quick verification.
@@ -120,6 +148,43 @@ func Check(cfg Config) error {
 	return err
 }
 
+// Unused says which settings would have no effect on a verification. Each text is empty if the
+// setting would have one.
+type Unused struct {
+	Device, OpsPerSec, Phase string
+	Only                     []string // the selected resources that no test of this plan measures
+}
+
+// FindUnused returns the unused settings of a configuration that passes Check.
+func FindUnused(cfg Config) (u Unused) {
+	v, err := newVerifier(cfg)
+	if err != nil {
+		return u
+	}
+	tests := v.tests()
+	tested := func(keys ...string) bool {
+		return slices.ContainsFunc(tests, func(t test) bool {
+			return slices.ContainsFunc(keys, func(key string) bool { return slices.Contains(t.resources, key) })
+		})
+	}
+	u.Only = slices.DeleteFunc(slices.Clone(cfg.Only), func(key string) bool { return tested(key) })
+	switch {
+	case !v.onFlash():
+		u.Device = "the plan keeps all records in memory"
+	case cfg.Device == "dram":
+		u.Device = "the plan keeps records on flash, so they are tested in a temporary file"
+	case !tested(deviceIO) && !(v.onRealDevice() && tested(cpu, rebuild)):
+		u.Device = "none of the selected tests uses the device"
+	}
+	if !tested(redundancy, rebuild) {
+		u.OpsPerSec = "no test injects a failure"
+	}
+	if !tested(network, deviceIO, redundancy) {
+		u.Phase = "the selected tests have a fixed length"
+	}
+	return u
+}
+
 func totalLength(tests []test) (sum time.Duration) {
 	for _, t := range tests {
 		sum += t.length
@@ -130,14 +195,14 @@ func totalLength(tests []test) (sum time.Duration) {
 // Run verifies the answer of a plan. A refuted plan is a result, not an error. When ctx ends, Run
 // stops its nodes and returns the context's error.
 func Run(ctx context.Context, cfg Config) (*plan.Verification, error) {
-	v, err := newVerifier(cfg)
-	if err != nil {
-		return nil, err
-	}
+	return new(Series).Run(ctx, cfg)
+}
+
+// run carries out the tests and fills in v.card.
+func (v *verifier) run(ctx context.Context) (findings []finding, err error) {
 	if err := v.prepare(); err != nil {
 		return nil, err
 	}
-	var findings []finding
 	tests := v.tests()
 	for i, t := range tests {
 		progress := Progress{Step: i + 1, Steps: len(tests), Text: t.text, Remaining: totalLength(tests[i:])}
@@ -154,7 +219,7 @@ func Run(ctx context.Context, cfg Config) (*plan.Verification, error) {
 	if v.Hosts != nil {
 		v.describeHosts()
 	}
-	return v.card, nil
+	return findings, nil
 }
 
 func (v *verifier) prepare() (err error) {
@@ -189,6 +254,7 @@ func (v *verifier) selected(resource string) bool {
 }
 
 // runTest runs a test. A refutation that depends on timing counts only if a second run repeats it.
+// If the two runs disagree, the result is inconclusive and has the worse measurement.
 func (v *verifier) runTest(ctx context.Context, t test, p Progress) ([]finding, error) {
 	run := func(suffix string) ([]finding, error) {
 		if v.suffix = suffix; v.Progress != nil {
@@ -206,8 +272,15 @@ func (v *verifier) runTest(ctx context.Context, t test, p Progress) ([]finding, 
 	second, err := run("-repeat")
 	for i, f := range first {
 		j := slices.IndexFunc(second, func(g finding) bool { return g.name == f.name })
-		if j >= 0 && (needsRepeat(f) || second[j].exact && second[j].verdict == plan.Refuted) {
+		switch {
+		case j < 0:
+		case second[j].verdict == plan.Refuted && (needsRepeat(f) || second[j].exact):
 			first[i] = second[j]
+		case needsRepeat(f):
+			first[i].verdict, first[i].text = plan.NotChecked, f.text+"; in a second run, "+second[j].text+"; inconclusive, because the two runs disagree"
+			if second[j].raise == nil {
+				first[i].raise = nil
+			}
 		}
 	}
 	return first, err

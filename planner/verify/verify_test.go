@@ -83,7 +83,7 @@ func TestACostRefutesOnlyBeyondItsToleranceAndItsLimit(t *testing.T) {
 	f(newTestVerifier(t, Config{Plan: full.Plan}), cost{resource: memory, planned: 18, measured: 65, tolerance: eventTolerance,
 		set: func(c *plan.Correction, ratio float64) { c.EmptyBytes = ratio }}, plan.Confirmed)
 	doubted, emulated := cpuTimes(3), cpuTimes(1)
-	doubted.doubt, emulated.pass = "the machine was busy", plan.Consistent
+	doubted.doubt, emulated.gap = "the machine was busy", withoutDevices
 	f(tight, doubted, plan.NotChecked)
 	f(tight, emulated, plan.Consistent)
 	// The plan has no rebuild target, so a slow rebuild neither refutes nor confirms it.
@@ -143,7 +143,7 @@ func TestARefutationByTimingMustRepeat(t *testing.T) {
 		}
 	}
 	f(false, []plan.Verdict{plan.Confirmed}, plan.Confirmed)
-	f(false, []plan.Verdict{plan.Refuted, plan.Confirmed}, plan.Confirmed)
+	f(false, []plan.Verdict{plan.Refuted, plan.Confirmed}, plan.NotChecked)
 	f(false, []plan.Verdict{plan.Refuted, plan.Refuted}, plan.Refuted)
 	f(true, []plan.Verdict{plan.Refuted}, plan.Refuted)
 }
@@ -181,7 +181,7 @@ func TestAFailureTestRefutesLossAndUnavailability(t *testing.T) {
 		r.Summary.Faults = []result.Fault{{RedundancyRestoredSec: new(float64)}}
 		r.Summary.DurationSec, r.Generator = 6, []result.GeneratorSample{{TSec: 4, HostCPUPct: 10}}
 		change(r)
-		if got := v.survivalFinding(&measurement{r}, failure{nodes: []int{1}}, v.best.Nodes); got.verdict != want {
+		if got := v.survivalFinding(&measurement{Run: r}, failure{nodes: []int{1}}, v.best.Nodes); got.verdict != want {
 			t.Errorf("%s, want %s: %s", got.verdict, want, got.text)
 		}
 	}
@@ -200,9 +200,9 @@ func TestATransferLastsFromTheWholeBacklogToNone(t *testing.T) {
 	for i, left := range []int64{0, 900, 900, 600, 300, 0, 0} {
 		samples = append(samples, result.NodeSample{Up: true, TSec: 2 + float64(i), BytesLeft: left, CPUSec: float64(i) / 2})
 	}
-	m := &measurement{&result.Run{Nodes: map[string][]result.NodeSample{"node2": samples}}}
-	if got, want := m.fastestTransfer(), (transfer{900, 4, 7, 1.5}); got != want {
-		t.Errorf("fastestTransfer() = %v, want %v", got, want)
+	m := &measurement{Run: &result.Run{Nodes: map[string][]result.NodeSample{"node2": samples}}}
+	if got, want := m.largestTransfer(), (transfer{900, 4, 7, 1.5}); got != want {
+		t.Errorf("largestTransfer() = %v, want %v", got, want)
 	}
 }
 
@@ -261,7 +261,7 @@ func timedRun(set setup, recordsPerSec, gapMS, others float64) *measurement {
 		r.Nodes["node2"] = append(r.Nodes["node2"], result.NodeSample{Up: true, TSec: at, BytesLeft: left, CPUSec: 0.2 * at})
 		r.Generator = append(r.Generator, result.GeneratorSample{TSec: at + 1, HostCPUPct: 10 + 100*others})
 	}
-	return &measurement{r}
+	return &measurement{Run: r}
 }
 
 func TestASlowRebuildOrFailoverRefutesUnlessTheMachineWasBusy(t *testing.T) {

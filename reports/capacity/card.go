@@ -20,6 +20,9 @@ func verification(p *Plan) []page.Block {
 		return miniature(c)
 	}
 	blocks := []page.Block{page.Text(c.Headline() + ": " + c.Text + ".")}
+	if text := plan.CostsText(c.ReplannedWith); text != "" {
+		blocks = append(blocks, page.Text("The plan includes these measurements from the verification of an earlier plan: "+text+"."))
+	}
 	if c.Fewer != "" {
 		blocks = append(blocks, page.Text(c.Fewer))
 	}
@@ -64,9 +67,13 @@ func measurements(c *plan.Verification) (blocks []page.Block) {
 	for _, t := range c.Trials {
 		trials.Rows = append(trials.Rows, page.Plain(fmt.Sprint(t.Nodes), fmt.Sprint(t.Killed), t.Why, t.Run))
 	}
-	compared := &page.Table{Name: "verification", Label: "Predicted and measured", Head: []string{"Metric", "Predicted", "Measured", "Error"}, Words: map[int]bool{0: true}}
+	compared := &page.Table{Name: "verification", Label: "Predicted and measured", Head: []string{"Metric", "Predicted", "Measured", "Error", "Test load"}, Words: map[int]bool{0: true}}
 	for _, r := range c.Compared {
-		compared.Rows = append(compared.Rows, page.Plain(capitalize(strings.TrimPrefix(r.Name, "the ")), measure(r.Predicted, r.Unit), measure(r.Measured, r.Unit), off(r.Error)))
+		load := "–"
+		if r.OpsPerSec > 0 {
+			load = thousands(r.OpsPerSec) + " ops/s"
+		}
+		compared.Rows = append(compared.Rows, page.Plain(capitalize(strings.TrimPrefix(r.Name, "the ")), measure(r.Predicted, r.Unit), measure(r.Measured, r.Unit), off(r.Error), load))
 	}
 	for _, t := range []*page.Table{trials, compared} {
 		if len(t.Rows) > 0 {

@@ -73,6 +73,8 @@ func testedStore(s *plan.StoreResult, recommended bool) storeRow {
 	}
 	if s.Outcome == plan.NotChecked {
 		r.whyNotChecked = s.OutcomeText
+	} else if s.Outcome == plan.Consistent && len(s.Extrapolated) > 0 {
+		r.whyNotChecked = "the capacity is extrapolated"
 	}
 	k := s.Kill
 	if k == nil {

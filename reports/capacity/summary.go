@@ -102,9 +102,14 @@ func tolerated(p *Plan) string {
 }
 
 func toleranceValue(p *Plan) page.Value {
-	v := page.Value{Label: "Survives the loss of", Text: strings.ReplaceAll(tolerated(p), "node", "server"), Note: "at full load"}
+	v := page.Value{Label: "Survives the loss of", Text: strings.ReplaceAll(tolerated(p), "node", "server"), Note: "calculated for full load"}
 	if v.Text == "" {
 		return page.Value{Label: "Survives", Text: "no failure", Note: "the cluster is not sized for the loss of a server", Caution: true}
+	}
+	if c := p.Card; c != nil && len(c.Trials) > 0 {
+		if t := c.Trials[len(c.Trials)-1]; t.LoadShare != nil {
+			v.Note += ", tested at " + plan.LoadText(*t.LoadShare)
+		}
 	}
 	if s := p.best().RebuildSec; s != nil && *s > 0 {
 		v.Note += "; predicted rebuild time " + duration(s)
@@ -154,6 +159,10 @@ func checked(c *plan.Verification, verdict plan.Verdict) (names []string) {
 	return names
 }
 
+// minGap is the share of a limit by which a measured utilization must exceed the predicted one to
+// appear on the first screen.
+const minGap = 0.15
+
 func verificationValue(p *Plan) page.Value {
 	c := p.Card
 	v := page.Value{Label: "Verification", Text: "Not verified", Note: "not tested on a running cluster", Caution: true}
@@ -166,11 +175,21 @@ func verificationValue(p *Plan) page.Value {
 		return page.Value{Label: v.Label, Text: "Refuted", Bad: true, Note: "contradicted by measurement: " + cmp.Or(strings.Join(checked(c, plan.Refuted), ", "), "failure test")}
 	case plan.Confirmed:
 		v.Text, v.Note, v.Caution, v.Good = "Confirmed", "on a scaled-down test cluster", false, true
-		if p.best().Transferred {
-			v.Note += " of another machine type"
+		if p.best().Transferred && len(c.Confirmed) == 0 { // older verifications ignored the machine type
+			v.Text, v.Note, v.Caution, v.Good = "Consistent", "on another machine type; the capacity is extrapolated", true, false
 		}
 	case plan.Consistent:
-		v.Text, v.Note = "Consistent", "under emulation only"
+		if v.Text, v.Note = "Consistent", "under emulation only"; len(c.Extrapolated) > 0 {
+			v.Note = "the capacity is extrapolated"
+			if list := checked(c, plan.Confirmed); len(list) > 0 {
+				v.Note += "; confirmed: " + strings.Join(list, ", ")
+			}
+		}
+	}
+	for _, k := range c.Checks {
+		if k.Planned != nil && k.Measured != nil && *k.Measured > *k.Planned+minGap {
+			v.Note += fmt.Sprintf("; %s measured at %s, planned at %s", k.Name, percent(*k.Measured), percent(*k.Planned))
+		}
 	}
 	if list := checked(c, plan.NotChecked); len(list) > 0 {
 		v.Note += "; not checked: " + strings.Join(list, ", ")

@@ -1,0 +1,52 @@
+package size
+
+import (
+	"context"
+	"slices"
+
+	"headroom/planner/model"
+	"headroom/planner/plan"
+	"headroom/planner/verify"
+)
+
+// maxReplans bounds how often a job plans again. Another cluster has another load per core, at
+// which a cost may be higher again.
+const maxReplans = 2
+
+// verifier is the part of verify.Series that a job uses.
+type verifier interface {
+	Run(context.Context, verify.Config) (*plan.Verification, error)
+	Raise(*model.Model) (*model.Model, []plan.Compared)
+}
+
+// recommend plans every option and verifies the recommended one. If the verification measures a
+// higher cost than planned, it starts again with that cost. It sets j.best, and returns the model
+// of the last plan.
+func (j *job) recommend(ctx context.Context, m *model.Model, v verifier) (*model.Model, error) {
+	notes := slices.Clone(j.notes)
+	var raised []plan.Compared
+	for replans := 0; ; replans++ {
+		j.notes = slices.Clone(notes)
+		if len(raised) > 0 {
+			j.note("Planned again, because the verification measured worse values than the fitted ones: %s.", plan.CostsText(raised))
+		}
+		best, err := j.compare(ctx, m)
+		if err != nil {
+			return nil, err
+		}
+		m.Device, j.best = best.device.modelName(), best
+		if err := j.write(best.plan, m); err != nil || best.plan.Answer == nil {
+			return m, err
+		}
+		if err := j.verify(ctx, best, v); err != nil || best.plan.Verification == nil {
+			return m, err
+		}
+		best.plan.Verification.ReplannedWith = raised
+		next, rows := v.Raise(m)
+		if next == nil || replans == maxReplans || next.Validate() != nil {
+			return m, nil // the verification names the costs that remain higher
+		}
+		j.progress.last("planning again with "+plan.CostsText(rows), j.effort.planning+j.verifyingTime())
+		m, raised = next, append(raised, rows...)
+	}
+}

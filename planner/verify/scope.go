@@ -1,0 +1,116 @@
+package verify
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"headroom/loadgen/result"
+	"headroom/planner/catalog"
+	"headroom/planner/model"
+	"headroom/planner/plan"
+)
+
+// machine describes the machines that ran the nodes of a test.
+type machine struct {
+	kind  string // the catalog type, if the hosts state one
+	cpu   string
+	cores int
+	mixed bool // the hosts differ from each other
+}
+
+func (m *measurement) machine() machine {
+	var doc result.Hosts
+	if result.ReadStudy(m.Dir, result.HostsFile, result.HostsFormat, &doc) != nil {
+		return machine{cpu: m.Environment.CPUModel, cores: m.Environment.Cores}
+	}
+	var first machine
+	for _, h := range doc.Hosts {
+		own := machine{kind: h.Type, cpu: h.Hardware.CPUModel, cores: h.Hardware.Cores}
+		if _, isNode := m.Nodes[h.Role]; isNode {
+			if first = cmp.Or(first, own); first != own {
+				first.mixed = true
+			}
+		}
+	}
+	return first
+}
+
+// plannedType returns the planned machine type without its network disk.
+func (v *verifier) plannedType() string {
+	return (&catalog.Type{Name: v.best.Type, Volume: v.best.Volume}).Machine()
+}
+
+// differs says how the test machine differs from the planned type. It returns "" if the machine is
+// of that type: it has as many cores, and either is stated to be, or is the one of the model.
+func (v *verifier) differs(m machine) string {
+	host, stated := v.eval.Model.Host, cmp.Or(v.Type, m.kind)
+	same := stated == v.plannedType() || stated == "" && host.Type == v.plannedType() && host.CPU != "" && host.CPU == m.cpu
+	if same && !m.mixed && float64(m.cores) == v.eval.Demand.VCPU {
+		return ""
+	}
+	text := fmt.Sprintf("the tests ran on %d cores of %s, not on ", m.cores, cmp.Or(m.cpu, "an unknown processor"))
+	if m.mixed {
+		text = "the tests ran on hosts of several kinds, not on "
+	}
+	if host.Type == v.plannedType() && host.CPU != "" {
+		return text + fmt.Sprintf("the planned %s with %g cores of %s", v.plannedType(), v.eval.Demand.VCPU, host.CPU)
+	}
+	return text + v.plannedType()
+}
+
+// scope records in f what a measured cost shows, and whether plans must use it from now on.
+func (v *verifier) scope(f *finding, c *cost, correction plan.Correction) {
+	if f.gap = c.gap; c.rate || c.perCore {
+		f.gap = cmp.Or(c.gap, v.otherMachine)
+	}
+	switch agrees := c.ratio() <= math.Sqrt(c.tolerance); {
+	case agrees && c.perCore && f.gap != "":
+		f.confirms = c.name + " under the test's conditions"
+	case agrees && (f.gap == "" || !c.rate):
+		f.confirms = c.name
+	case !agrees && c.doubt == "":
+		if f.raise = c.raise; f.raise == nil {
+			f.raise = func(m *model.Model) { raiseCosts(m, correction) }
+		}
+	}
+}
+
+// describeScope lists the measurements that were confirmed and the reasons why the capacity was
+// not. The outcome is confirmed only if there is no such reason.
+func (v *verifier) describeScope(findings []finding) {
+	c := v.card
+	add := func(list *[]string, text string) {
+		if text != "" && !slices.Contains(*list, text) {
+			*list = append(*list, text)
+		}
+	}
+	add(&c.Extrapolated, v.otherMachine)
+	for _, k := range c.Checks {
+		for _, f := range findings {
+			if f.resource != k.Resource || k.Verdict == plan.Refuted {
+				continue
+			}
+			if add(&c.Confirmed, f.confirms); k.Bottleneck && k.Resource != redundancy || k.Resource == cpu {
+				add(&c.Extrapolated, f.gap)
+			}
+		}
+		if k.Resource == cpu && k.Verdict == plan.NotChecked {
+			add(&c.Extrapolated, "the CPU was not checked")
+		}
+	}
+	if c.Outcome == plan.Refuted {
+		return
+	}
+	if len(c.Extrapolated) > 0 {
+		c.Outcome, c.Text = weakest(c.Outcome, plan.Consistent), c.Text+". The capacity is extrapolated: "+strings.Join(c.Extrapolated, "; ")
+	}
+	if len(c.Confirmed) > 0 {
+		c.Text += ". Confirmed: " + strings.Join(c.Confirmed, ", ")
+	}
+	if text := plan.CostsText(c.Higher()); text != "" {
+		c.Text += ". Worse than planned: " + text
+	}
+}

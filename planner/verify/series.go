@@ -1,0 +1,113 @@
+package verify
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"headroom/loadgen/experiment"
+	"headroom/planner/model"
+	"headroom/planner/plan"
+)
+
+// Series verifies successive plans for the same requirements. It does not repeat a run whose
+// conditions are the same for the next plan. The zero value is ready to use.
+type Series struct {
+	runs   map[runKey]*measurement
+	plans  int       // verified so far
+	higher []finding // of the last plan
+}
+
+// runKey identifies a run by the name of its folder and by everything that its result depends on.
+type runKey struct{ name, conditions string }
+
+// Run is like the function Run. The run folders of each later plan are in a subfolder of cfg.Dir.
+func (s *Series) Run(ctx context.Context, cfg Config) (*plan.Verification, error) {
+	if s.plans++; s.plans > 1 {
+		cfg.Dir = filepath.Join(cfg.Dir, fmt.Sprint("plan", s.plans))
+	} else {
+		s.runs = map[runKey]*measurement{}
+	}
+	v, err := newVerifier(cfg)
+	if err != nil {
+		return nil, err
+	}
+	v.obtain = func(key runKey, run func() (*measurement, error)) (m *measurement, err error) {
+		if m = s.runs[key]; m == nil {
+			if m, err = run(); err == nil {
+				s.runs[key] = m
+			}
+		}
+		return m, err
+	}
+	findings, err := v.run(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s.higher = slices.DeleteFunc(findings, func(f finding) bool { return f.raise == nil })
+	return v.card, nil
+}
+
+// Raise returns a copy of m with the costs that the last verification found to be higher than
+// planned, and those measurements. It returns nil if there is none.
+func (s *Series) Raise(m *model.Model) (*model.Model, []plan.Compared) {
+	return raised(m, s.higher)
+}
+
+func raised(m *model.Model, findings []finding) (_ *model.Model, rows []plan.Compared) {
+	c := *m
+	c.Devices = maps.Clone(m.Devices)
+	for _, f := range findings {
+		if f.raise != nil {
+			f.raise(&c)
+			rows = append(rows, f.rows...)
+		}
+	}
+	if rows == nil {
+		return nil, nil
+	}
+	return &c, rows
+}
+
+// raiseCosts multiplies the costs of m by the factors of c. It leaves out c.Network, which also
+// applies to the bytes of the records.
+func raiseCosts(m *model.Model, c plan.Correction) {
+	times := func(factor float64, list ...*model.Triple) {
+		for _, t := range list {
+			*t = t.Times(factor)
+		}
+	}
+	or1 := func(factor float64) float64 { return compound(factor, 1) }
+	cpu, rebuild := or1(c.CPU), or1(c.Rebuild)
+	times(cpu, &m.ReadCPU, &m.WriteCPU, &m.ReplicaCPU, &m.PerKiBCPU, &m.ReplicaKiBCPU)
+	times(or1(c.MigrateCPU), &m.MigrateCPU)
+	times(1/rebuild, &m.MigrateBytes, &m.MigrateRecords)
+	times(or1(c.Failover), &m.Failover)
+	m.EmptyBytes *= or1(c.EmptyBytes)
+	tested, _ := m.PlanDevice()
+	for name, d := range m.Devices {
+		if name == tested {
+			d.ReadCPU, d.WriteCPU, d.MigrateRecords = d.ReadCPU*cpu, d.WriteCPU*cpu, d.MigrateRecords/rebuild
+			d.ReadIOPS, d.ReadBytes = d.ReadIOPS/or1(c.DeviceRead), d.ReadBytes/or1(c.DeviceRead)
+			d.WriteIOPS, d.WriteBytes = d.WriteIOPS/or1(c.DeviceWrite), d.WriteBytes/or1(c.DeviceWrite)
+			m.Devices[name] = d
+		}
+	}
+}
+
+// conditions describes the parts of spec that depend on the plan.
+func conditions(spec *experiment.Spec) string {
+	w := spec.Workload
+	return fmt.Sprintln(spec.Nodes, spec.NodeFlags, spec.Storage.Spec, spec.Faults, spec.Clients, spec.Closed, w.Records, w.ValueSize, w.Mix)
+}
+
+// measured returns the run with the given name and conditions. It calls run unless the run exists.
+func (v *verifier) measured(name, conditions string, run func(dir string) (*measurement, error)) (*measurement, error) {
+	m, err := v.obtain(runKey{name + v.suffix, conditions}, func() (*measurement, error) { return run(filepath.Join(v.Dir, name+v.suffix)) })
+	if err == nil {
+		v.otherMachine = v.differs(m.machine())
+	}
+	return m, err
+}

@@ -1,0 +1,34 @@
+package verify
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"headroom/planner/model"
+	"headroom/planner/plan"
+)
+
+// Widen raises a model's errors to those that a verification found, so that later plans have wider
+// intervals. CPU time and latency depend on the load, so they count only if they refuted the plan.
+func Widen(m *model.Model, c *plan.Verification) {
+	refuted := func(key string) bool {
+		return slices.ContainsFunc(c.Checks, func(k plan.Check) bool { return k.Resource == key && k.Verdict == plan.Refuted })
+	}
+	for _, row := range c.Compared {
+		if row.Error == nil {
+			continue
+		}
+		raise := func(e *float64) { *e = max(*e, min(math.Abs(*row.Error), 1)) }
+		switch {
+		case row.Name == memoryPerRecord || row.Name == devicePerRecord:
+			raise(&m.Errors.Bytes)
+		case row.Name == rebuildRate:
+			raise(&m.Errors.Rebuild)
+		case row.Name == cpuPerOperation && refuted(cpu):
+			raise(&m.Errors.Throughput)
+		case strings.HasSuffix(row.Name, "p99") && refuted(latency):
+			raise(&m.Errors.P99)
+		}
+	}
+}
