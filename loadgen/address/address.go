@@ -8,9 +8,7 @@ package address
 import (
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"strconv"
-	"strings"
 )
 
 // Hidden stands where a password was.
@@ -61,7 +59,9 @@ type Address struct {
 }
 
 // New takes the text of a target.
-func New(text string) Address { return Address{shown: Mask(text), whole: NewSecret(text)} }
+func New(text string) Address {
+	return Address{shown: mask(text, addressSecrets(text)), whole: NewSecret(text)}
+}
 
 // Reveal returns the text as it was given.
 func (a Address) Reveal() string { return a.whole.Reveal() }
@@ -80,73 +80,6 @@ func (a Address) Format(f fmt.State, verb rune) {
 
 // MarshalText implements encoding.TextMarshaler.
 func (a Address) MarshalText() ([]byte, error) { return []byte(a.shown), nil }
-
-// secretSetting is a setting of a URL whose name says that it is a secret.
-var secretSetting = regexp.MustCompile(`(?i)([?&][^=&]*(?:pass|pwd|secret|token|auth)[^=&]*=)[^&]+`)
-
-// Mask returns a word of a command line, or an address alone, without the
-// passwords in it. The user's name stays: it helps, and is no secret. What
-// precedes the last @ is taken for a login, since a password that was not
-// escaped may hold any character.
-func Mask(word string) string {
-	head, rest, isURL := strings.Cut(word, "://")
-	if !isURL {
-		head, rest = "", word
-		if strings.HasPrefix(word, "-") { // --target=user:password@host
-			head, rest, _ = strings.Cut(word, "=")
-			head += "="
-		}
-		if !bare.MatchString(rest) {
-			return word
-		}
-	} else {
-		head += "://"
-	}
-	if at := strings.LastIndexByte(rest, '@'); at >= 0 {
-		user, _, login := strings.Cut(rest[:at], ":")
-		if login {
-			rest = user + ":" + Hidden + rest[at:]
-		}
-	}
-	return head + secretSetting.ReplaceAllString(rest, "${1}"+Hidden)
-}
-
-// bare is an address without a scheme that has a login: user:password@host:port.
-var bare = regexp.MustCompile(`^[^:/@=\s]*:[^@]*@[^@/\s]+:[0-9]+(/[^@]*)?$`)
-
-// MaskAll masks each word of a command line.
-func MaskAll(words []string) []string {
-	out := make([]string, len(words))
-	for i, w := range words {
-		out[i] = Mask(w)
-	}
-	return out
-}
-
-// Hide masks in a text, such as an error's, the words of a command line that
-// hold a password.
-func Hide(text string, words []string) string {
-	for _, w := range words {
-		masked := Mask(w)
-		if masked == w {
-			continue
-		}
-		if strings.HasPrefix(w, "-") { // the flag may be told without its name
-			if _, value, ok := strings.Cut(w, "="); ok {
-				w, masked = value, Mask(value)
-			}
-		}
-		text = strings.ReplaceAll(text, w, masked)
-		text = strings.ReplaceAll(text, inner(w), inner(masked))
-	}
-	return text
-}
-
-// inner is a text as %q prints it, without the quotes.
-func inner(s string) string {
-	q := strconv.Quote(s)
-	return q[1 : len(q)-1]
-}
 
 // Words are a command line in a document. Whatever they held, what is written
 // and what is read of it is masked.
@@ -174,10 +107,10 @@ func (w *Words) UnmarshalJSON(text []byte) error {
 type Text string
 
 // MarshalText implements encoding.TextMarshaler.
-func (t Text) MarshalText() ([]byte, error) { return []byte(Mask(string(t))), nil }
+func (t Text) MarshalText() ([]byte, error) { return []byte(New(string(t)).shown), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (t *Text) UnmarshalText(text []byte) error {
-	*t = Text(Mask(string(text)))
+	*t = Text(New(string(text)).shown)
 	return nil
 }

@@ -1,0 +1,146 @@
+package address
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+var (
+	// scheme matches the start of a URL.
+	scheme = regexp.MustCompile(`[A-Za-z][A-Za-z0-9+.-]*://`)
+	// flagName matches "--flag=" before a value.
+	flagName = regexp.MustCompile(`^-[-\w]+=`)
+	// secretSetting matches the key of a secret in a URL's query, in a connection string such as
+	// "host:6380,password=…", or in "--set requirepass=…".
+	secretSetting = regexp.MustCompile(`(?i)[?&][^=&?]*(?:pass|pwd|secret|token|auth|key|sig|credential)[^=&?]*=|` +
+		`(?:^|[,;/#\s])[\w.-]*(?:pass|passwd|password|pwd|secret|token|auth)=`)
+	// nextSetting matches the start of another setting, which ends a secret one.
+	nextSetting = regexp.MustCompile(`&[A-Za-z_-]+=`)
+	// bareLogin matches an address without a scheme that has a login: "password@host:port" or
+	// "user:password@host". A device such as "emulated:nvme@4" and an image digest are not.
+	bareLogin = regexp.MustCompile(`^\S+@[^@/\s]+:[0-9]+([/?,][^@]*)?$|^[^:/@=\s]*:.*@[A-Za-z\[][^@/:\s]*([/?][^@]*)?$|^[^:/@=\s]*:.*@[0-9]+(\.[0-9]+){3}([/?][^@]*)?$`)
+	// badPort matches "user:password" in a URL that lacks the "@host".
+	badPort = regexp.MustCompile(`^[^:/?\[,]*:[0-9]*[^0-9,/?:][^,]*$`)
+	// execFault matches a fault that runs a shell command. Its groups are the program and the time.
+	execFault = regexp.MustCompile(`(?s)^\s*exec\s+([\w./-]+(?:\s+|$))?.*?(\s*@[0-9][0-9a-zµ.]*%?\s*)?$`)
+)
+
+// span is the position of a secret in a text.
+type span struct{ from, to int }
+
+// addressSecrets finds the secrets in text, which is known to be an address.
+//
+// A password that is not escaped may contain any character, so everything before the last @ is
+// the login. A user's name is shown only if a password follows it: redis-cli reads a login without
+// a colon as the password.
+func addressSecrets(text string) (spans []span) {
+	if strings.HasPrefix(text, "device:") {
+		return nil
+	}
+	start := 0
+	if m := scheme.FindStringIndex(text); m != nil && !strings.ContainsAny(text[:m[0]], ":@") {
+		start = m[1]
+	}
+	rest := text[start:]
+	settings := settingSecrets(text, start)
+	switch at := strings.LastIndexByte(rest, '@'); {
+	case at >= 0 && len(settings) > 0 && settings[0].from <= start+at: // the @ may be part of either
+		return []span{{start, len(text)}}
+	case at >= 0:
+		spans = []span{{start + strings.IndexByte(rest[:at], ':') + 1, start + at}}
+	case start > 0 && len(settings) == 0 && badPort.MatchString(rest):
+		spans = []span{{start + strings.IndexByte(rest, ':') + 1, len(text)}}
+	}
+	return append(spans, settings...)
+}
+
+// settingSecrets finds the values of secret settings in text, from start on.
+func settingSecrets(text string, start int) (spans []span) {
+	for {
+		key := secretSetting.FindStringIndex(text[start:])
+		if key == nil {
+			return spans
+		}
+		s := span{start + key[1], len(text)}
+		if next := nextSetting.FindStringIndex(text[s.from:]); next != nil {
+			s.to = s.from + next[0]
+		}
+		spans, start = append(spans, s), s.to
+	}
+}
+
+// HasSecretSetting reports whether an address has a setting such as "?password=…".
+func HasSecretSetting(text string) bool { return secretSetting.MatchString(text) }
+
+// wordSecrets finds the secrets in a word of a command line, given the word before it. The
+// arguments of an exec fault count as a secret, because any of them may be a password.
+func wordSecrets(previous, word string) (spans []span) {
+	name := flagName.FindString(word)
+	value := word[len(name):]
+	switch exec := execFault.FindStringSubmatchIndex(value); {
+	case exec != nil:
+		s := span{max(exec[3], strings.Index(value, "exec")+len("exec ")), len(value)}
+		if exec[4] >= 0 {
+			s.to = exec[4]
+		}
+		if s.from < s.to {
+			spans = []span{s}
+		}
+	case cmp.Or(name, previous+"=") == "--target=" || scheme.MatchString(value) || bareLogin.MatchString(value):
+		spans = addressSecrets(value)
+	default:
+		spans = settingSecrets(value, 0)
+	}
+	for i := range spans {
+		spans[i].from, spans[i].to = spans[i].from+len(name), spans[i].to+len(name)
+	}
+	return spans
+}
+
+// mask replaces the spans, which are in ascending order.
+func mask(text string, spans []span) string {
+	for _, s := range slices.Backward(spans) {
+		if s.from < s.to {
+			text = text[:s.from] + Hidden + text[s.to:]
+		}
+	}
+	return text
+}
+
+// Mask returns a word of a command line without the secrets in it.
+func Mask(word string) string { return mask(word, wordSecrets("", word)) }
+
+// MaskAll masks each word of a command line.
+func MaskAll(words []string) []string {
+	out, previous := make([]string, len(words)), ""
+	for i, w := range words {
+		out[i], previous = mask(w, wordSecrets(previous, w)), w
+	}
+	return out
+}
+
+// Hide masks the secrets of a command line in a text, such as an error message. The text may have
+// quoted a word or changed its beginning, so a secret is recognized by the character next to it.
+func Hide(text string, words []string) string {
+	previous := ""
+	for _, w := range words {
+		for _, s := range wordSecrets(previous, w) {
+			if s.from == s.to {
+				continue
+			}
+			secret, masked := w[s.from:s.to], Hidden
+			if s.to < len(w) {
+				secret, masked = secret+w[s.to:s.to+1], masked+w[s.to:s.to+1]
+			} else if s.from > 0 {
+				secret, masked = w[s.from-1:s.from]+secret, w[s.from-1:s.from]+masked
+			}
+			quoted := strconv.Quote(secret)
+			text = strings.NewReplacer(secret, masked, quoted[1:len(quoted)-1], masked).Replace(text)
+		}
+		previous = w
+	}
+	return text
+}
