@@ -69,6 +69,8 @@ type generator struct {
 
 // GeneratorSpec is the part of a Spec that a generator needs. It describes the whole load.
 type GeneratorSpec struct {
+	SentinelUser, SentinelPassword string
+
 	Index, Of                                   int
 	Dir                                         string
 	Workload                                    []byte
@@ -111,6 +113,7 @@ func (g *generator) Open(r GeneratorSpec, out *Opened) error {
 		return err
 	}
 	o.Target.KeySpace, o.Target.User, o.Target.Password = target.KeySpace(r.KeySpace), r.User, address.NewSecret(r.Password)
+	o.Target.SentinelLogin = target.Login{User: r.SentinelUser, Password: address.NewSecret(r.SentinelPassword)}
 	if o.Precise && o.Lanes == 0 {
 		o.Lanes = min(drive.MaxLanes, max(1, runtime.GOMAXPROCS(0)/2))
 	}

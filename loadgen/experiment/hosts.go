@@ -205,6 +205,7 @@ func (b *Session) openGenerators(ctx context.Context) error {
 	w := *o.Workload
 	w.Faults = nil // the controller injects them
 	spec := GeneratorSpec{Of: len(f.Generators), Workload: w.YAML(), Target: o.Address.Reveal(), KeySpace: string(o.Target.KeySpace), Namespace: o.Namespace,
+		SentinelUser: o.Target.SentinelLogin.User, SentinelPassword: o.Target.SentinelLogin.Password.Reveal(),
 		User: o.Target.User, Password: o.Target.Password.Reveal(), Insecure: o.Insecure, Overwrite: o.Overwrite, IgnoreCapacity: o.IgnoreCapacity, NoLoad: o.NoLoad,
 		Audit: o.Audit, Precise: o.Precise, Closed: o.Closed, Lanes: o.Lanes, InFlight: o.InFlight, Waterfall: o.Waterfall, TargetCores: o.TargetCores,
 		LinkSpeed: o.LinkSpeed, Profile: o.Profile, Trace: o.Trace, Arrivals: o.Arrivals, Think: o.Think, Warmup: o.Warmup, Duration: o.Duration,

@@ -22,8 +22,9 @@ import (
 
 // Variables that hold the login at a target where no flag and no address does.
 const (
-	UserVariable     = "HEADROOM_TARGET_USER"
-	PasswordVariable = "HEADROOM_TARGET_PASSWORD"
+	UserVariable             = "HEADROOM_TARGET_USER"
+	PasswordVariable         = "HEADROOM_TARGET_PASSWORD"
+	SentinelPasswordVariable = "HEADROOM_TARGET_SENTINEL_PASSWORD"
 )
 
 // passwordMax bounds a password in bytes: the longest tokens of clouds have two
@@ -33,20 +34,24 @@ const passwordMax = 8 << 10
 // Flags are what the command line says of who logs in at a target of another
 // make, and of TLS.
 type Flags struct {
-	user, passwordFile string
-	tls                bool
-	files              target.TLSFiles
-	flags              *pflag.FlagSet
+	user, passwordFile                 string
+	sentinelUser, sentinelPasswordFile string
+	tls                                bool
+	files                              target.TLSFiles
+	flags                              *pflag.FlagSet
 }
 
 // names are those of Flags.
-var names = []string{"target-user", "target-password-file", "target-tls", "target-ca", "target-server-name", "target-cert", "target-key"}
+var names = []string{"target-user", "target-password-file", "target-sentinel-user", "target-sentinel-password-file",
+	"target-tls", "target-ca", "target-server-name", "target-cert", "target-key"}
 
 // Add registers the flags.
 func (l *Flags) Add(f *pflag.FlagSet) {
 	l.flags = f
 	f.StringVar(&l.user, "target-user", "", "`USER` name for Redis, memcached or Aerospike (or "+UserVariable+")")
 	f.StringVar(&l.passwordFile, "target-password-file", "", "`FILE` with the user's password, - for standard input (or "+PasswordVariable+"): a password in --target is visible in the process list")
+	f.StringVar(&l.sentinelUser, "target-sentinel-user", "", "`USER` name for the Sentinels, if they have users of their own")
+	f.StringVar(&l.sentinelPasswordFile, "target-sentinel-password-file", "", "`FILE` with the Sentinels' password, if it differs from the primary's (or "+SentinelPasswordVariable+")")
 	f.BoolVar(&l.tls, "target-tls", false, "connect to Redis, memcached or Aerospike over TLS")
 	f.StringVar(&l.files.CA, "target-ca", "", "`FILE` (PEM) of the authority that signed the server's certificate (default the system's)")
 	f.StringVar(&l.files.ServerName, "target-server-name", "", "`NAME` in the server's certificate, if it differs from the host name")
@@ -77,6 +82,9 @@ func (l *Flags) Fill(spec *target.Spec, insecure bool) error {
 	if err := l.who(spec); err != nil {
 		return err
 	}
+	if err := l.sentinel(spec); err != nil {
+		return err
+	}
 	if l.tls || spec.TLS != nil || l.files != (target.TLSFiles{}) {
 		l.files.Insecure = insecure
 		var err error
@@ -91,7 +99,7 @@ func (l *Flags) Fill(spec *target.Spec, insecure bool) error {
 func (l *Flags) who(spec *target.Spec) error {
 	switch {
 	case l.user != "" && spec.User != "" && l.user != spec.User:
-		return fmt.Errorf("--target-user %s, but the target's address has the user %s: give one", l.user, spec.User)
+		return errors.New("--target-user, but the target's address has another user: give one")
 	case l.user != "":
 		spec.User = l.user
 	case spec.User == "" && spec.Password.Empty():
@@ -111,6 +119,24 @@ func (l *Flags) who(spec *target.Spec) error {
 		return fmt.Errorf("--target-password-file: %w", err)
 	}
 	spec.Password = address.NewSecret(password)
+	return nil
+}
+
+// sentinel sets the Sentinels' own credentials.
+func (l *Flags) sentinel(spec *target.Spec) (err error) {
+	if spec.Sentinel == "" {
+		if l.sentinelUser+l.sentinelPasswordFile != "" {
+			return errors.New("--target-sentinel-user and --target-sentinel-password-file need a target with ?sentinel=NAME")
+		}
+		return nil
+	}
+	password := os.Getenv(SentinelPasswordVariable)
+	if l.sentinelPasswordFile != "" {
+		if password, err = readPassword(l.sentinelPasswordFile); err != nil {
+			return fmt.Errorf("--target-sentinel-password-file: %w", err)
+		}
+	}
+	spec.SentinelLogin = target.Login{User: l.sentinelUser, Password: address.NewSecret(password)}
 	return nil
 }
 

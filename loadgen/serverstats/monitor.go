@@ -137,7 +137,7 @@ func (m *Monitor) recordError(addr string, sent time.Time, err error) bool {
 		m.cfg.Sample(sent, Name(addr), result.NodeSample{})
 		return true
 	}
-	return !errors.Is(err, errInfoRejected)
+	return !errors.Is(err, errInfoRejected) && !errors.Is(err, target.ErrProxy)
 }
 
 // record reports whether to keep polling, which is false for an alias of another address.

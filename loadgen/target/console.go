@@ -3,7 +3,6 @@ package target
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -53,8 +52,8 @@ func sizes(all []int, list []respReply) []int {
 // answerTimeout is how long a server may take for the answers to a question.
 const answerTimeout = 10 * time.Second
 
-// Consoles connects to the server of another make that s names, or to each master
-// of a Redis Cluster. Close them all. ctx holds for the connecting alone.
+// Consoles connects to each Redis or memcached server that s names, or to each primary of a
+// cluster. The caller must close them all. ctx applies only to connecting.
 func (s *Spec) Consoles(ctx context.Context) ([]*Console, error) {
 	t, err := s.Open(ctx, HeadroomConfig{})
 	if err != nil {
@@ -87,6 +86,9 @@ func (s *Spec) Consoles(ctx context.Context) ([]*Console, error) {
 }
 
 func (s *Stream) console(ctx context.Context) (*Console, error) {
+	if s.proxy {
+		return nil, ErrProxy
+	}
 	conn, err := s.dial(ctx)
 	if err != nil {
 		return nil, err
@@ -156,8 +158,8 @@ func (c *Console) Monitor() (io.ReadCloser, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := replies[0].Err; err == redisRefusals["NOPERM"] {
-		return nil, errors.New("the user may not run MONITOR; permit it with ACL SETUSER NAME +monitor")
+	if err := replies[0].Err; errorClass(err) == classNoPerm {
+		return nil, fmt.Errorf("the user may not run MONITOR; permit it with ACL SETUSER NAME +monitor: %w", err)
 	} else if err != nil {
 		return nil, fmt.Errorf("the server rejects MONITOR: %w", err)
 	}
@@ -192,4 +194,25 @@ func (c *Console) Dump(class string, n int) (items []string, err error) {
 	}
 	err = textLines(c.rw, fmt.Sprintf("stats cachedump %s %d", class, n), func(line string) { items = append(items, line) })
 	return items, err
+}
+
+// RedisCommands sends commands to one Redis server over a new connection. Unlike a Console,
+// it also works while the server is loading its data set.
+func RedisCommands(ctx context.Context, addr, password string, commands ...[]string) ([]Reply, error) {
+	s := &Stream{cfg: StreamConfig{Addrs: []string{addr}}}
+	conn, err := s.dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	c := &Console{Addr: addr, conn: conn, rw: bufio.NewReadWriter(bufio.NewReader(conn), bufio.NewWriter(conn))}
+	replies, err := c.Redis([]string{"AUTH", password}) // a server limits the size of requests before the login
+	if err != nil {
+		return nil, err
+	}
+	if replies[0].Err != nil {
+		return nil, replies[0].Err
+	}
+	return c.Redis(commands...)
 }

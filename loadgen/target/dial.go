@@ -135,11 +135,11 @@ func tlsError(err error) error {
 	var verify *tls.CertificateVerificationError
 	switch {
 	case errors.As(err, &record):
-		return errors.New("the server does not speak TLS on this port")
+		return &Refusal{"the server does not speak TLS on this port"}
 	case errors.Is(err, context.DeadlineExceeded):
 		return errors.New("the TLS handshake timed out; check that this port uses TLS")
 	case errors.As(err, &verify):
-		return fmt.Errorf("%w: give the authority's certificate with --target-ca, or the name in the server's with --target-server-name", err)
+		return &Refusal{err.Error() + ": give the authority's certificate with --target-ca, or the name in the server's with --target-server-name"}
 	}
 	return fmt.Errorf("TLS: %w", err)
 }

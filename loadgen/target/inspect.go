@@ -104,7 +104,7 @@ func (s *Stream) inspect(ctx context.Context, share float64) (Inspection, error)
 	if _, ok := s.codec().(*redis); ok {
 		return inspectRedis(c, keyLen, share)
 	}
-	return inspectMemcached(c, keyLen)
+	return inspectMemcached(c, keyLen, share)
 }
 
 // Inspect implements Inspector.
@@ -196,7 +196,7 @@ const (
 	maxSlabClasses = 63
 )
 
-func inspectMemcached(c *Console, keyLen int) (in Inspection, err error) {
+func inspectMemcached(c *Console, keyLen int, share float64) (in Inspection, err error) {
 	var general, settings, slabs statistics
 	for table, to := range map[string]*statistics{"": &general, "settings": &settings, "slabs": &slabs} {
 		if *to, err = c.Stats(table); err != nil {
@@ -220,7 +220,7 @@ func inspectMemcached(c *Console, keyLen int) (in Inspection, err error) {
 			for class < len(chunks)-1 && chunks[class] < size {
 				class++
 			}
-			counts[class] += items * math.Ceil(float64(size)/float64(chunks[class]))
+			counts[class] += share * items * math.Ceil(float64(size)/float64(chunks[class]))
 		}
 		add(len(counterSuffix)+4, d.Counters)
 		for _, value := range d.Sizes {

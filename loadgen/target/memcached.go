@@ -43,16 +43,17 @@ func (v version) atLeast(w version) bool {
 	return true
 }
 
-// DialMemcached connects to one memcached server, 1.4 or later. The server
-// decides the dialect: the meta commands from 1.6.10 on, else the classic ones,
-// and the binary protocol where it wants a SASL login.
-func DialMemcached(ctx context.Context, cfg StreamConfig) (*Stream, error) {
+// DialMemcached connects to memcached 1.4 or later, and shards the keys if there are several
+// addresses. Each server decides the dialect: the meta commands from 1.6.10 on, the classic ones
+// before that or behind a proxy, and the binary protocol if it requires SASL.
+func DialMemcached(ctx context.Context, cfg StreamConfig) (Target, error) {
 	cfg.Connections = max(cfg.Connections, 1)
-	s := &Stream{cfg: cfg, refuse: refuseMemcached(true)}
-	if err := s.choose(ctx); err != nil {
-		return nil, err
-	}
-	return s, nil
+	servers := make([]*Stream, len(cfg.Addrs))
+	errs := eachAddr(ctx, cfg.Addrs, func(ctx context.Context, i int) error {
+		servers[i] = &Stream{cfg: cfg.at(cfg.Addrs[i]), refuse: refuseMemcached(true)}
+		return servers[i].choose(ctx)
+	})
+	return shardOver(cfg, servers, errs)
 }
 
 // probe is three questions in one: a server that wants SASL waits for 24 bytes
@@ -74,6 +75,9 @@ func (s *Stream) choose(ctx context.Context) error {
 		return &Refusal{"memcached: authentication is not enabled (no -S or -Y): omit the user and password"}
 	case wants:
 		s.speak(parseVersion(text), login)
+		return s.detectProxy(ctx)
+	case hungUp(err) && !login.given() && s.ask(ctx, s.classicGet) == nil: // a proxy without "version"
+		s.useProxy()
 		return nil
 	case hungUp(err):
 		if !login.given() {
@@ -101,6 +105,39 @@ func (s *Stream) choose(ctx context.Context) error {
 	})
 }
 
+// detectProxy falls back to the classic commands if the connection is closed at "stats" or at a
+// meta command. A proxy reports the version of the server behind it, or its own.
+func (s *Stream) detectProxy(ctx context.Context) error {
+	err := s.ask(ctx, func(rw *bufio.ReadWriter) error {
+		if err := s.codec().hello(rw); err != nil {
+			return err
+		}
+		_, err := memcachedAsk(rw, "stats\r\n")
+		return err
+	})
+	if err != nil && s.ask(ctx, s.classicGet) == nil && (hungUp(err) || errors.Is(err, errNoMeta)) {
+		s.useProxy()
+		return nil
+	}
+	return err
+}
+
+// useProxy selects the classic commands, and no statistics.
+func (s *Stream) useProxy() {
+	s.proxy, s.refuse = true, refuseMemcached(true)
+	s.codec = func() codec { return memcachedClassic{login: memcachedLogin{s.cfg}, proxy: true} }
+}
+
+// classicGet checks that the server responds to a get. The request is longer than the 24 bytes
+// for which a server with SASL waits.
+func (s *Stream) classicGet(rw *bufio.ReadWriter) error {
+	line, err := memcachedAsk(rw, "get "+s.cfg.KeySpace.String()+":probe-for-a-proxy\r\n")
+	if err == nil && line != "END" && !strings.HasPrefix(line, "SERVER_ERROR") {
+		err = fmt.Errorf("not a memcached server: its response to get is %.40q", line)
+	}
+	return err
+}
+
 // speak sets the dialect of a server of version v.
 func (s *Stream) speak(v version, login memcachedLogin) {
 	s.evicted, s.refuse = memcachedEvicted(textStats), refuseMemcached(v.atLeast(memcachedTouch))
@@ -108,7 +145,7 @@ func (s *Stream) speak(v version, login memcachedLogin) {
 		s.codec = func() codec { return memcached{login} }
 		return
 	}
-	s.codec = func() codec { return memcachedClassic{login} }
+	s.codec = func() codec { return memcachedClassic{login: login} }
 }
 
 func hungUp(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) }
@@ -221,6 +258,8 @@ const statsMax = 10_000
 // J of a key beside the record.
 type memcached struct{ login memcachedLogin }
 
+var errNoMeta = errors.New("not memcached 1.6 or later")
+
 // hello asks for a sign of life in the meta protocol.
 func (c memcached) hello(rw *bufio.ReadWriter) error {
 	if err := c.login.token(rw); err != nil {
@@ -231,7 +270,7 @@ func (c memcached) hello(rw *bufio.ReadWriter) error {
 		return err
 	}
 	if line != "MN" {
-		return fmt.Errorf("not memcached 1.6 or later: its response to mn is %.40q", line)
+		return fmt.Errorf("%w: its response to mn is %.40q", errNoMeta, line)
 	}
 	return nil
 }
@@ -370,19 +409,19 @@ func readSized(in *bufio.Reader, digits, buf []byte, r *Result) ([]byte, error) 
 	return buf, nil
 }
 
-// Errors of memcached that no further try mends.
-var (
-	errMemcachedFull  = &Refusal{"memcached: out of memory, and eviction is disabled (-M): raise the memory limit (-m), or load fewer records"}
-	errMemcachedLarge = &Refusal{"memcached: the value is larger than the server's limit (-I, by default 1 MiB): raise it, or load smaller ones"}
+// Advice for the permanent errors of memcached.
+const (
+	memcachedFull  = " (eviction is disabled with -M: raise the memory limit with -m, or load fewer records)"
+	memcachedLarge = " (the value is larger than the limit of -I, by default 1 MiB: raise it, or load smaller values)"
 )
 
 // memcachedError explains an error line.
 func memcachedError(line []byte) error {
 	switch text := string(line); {
 	case strings.Contains(text, "out of memory"):
-		return errMemcachedFull
+		return &Refusal{"memcached: " + text + memcachedFull}
 	case strings.Contains(text, "too large"):
-		return errMemcachedLarge
+		return &Refusal{"memcached: " + text + memcachedLarge}
 	default:
 		return errors.New("memcached: " + text)
 	}

@@ -124,11 +124,11 @@ func (c *memcachedBinary) one(in *bufio.Reader, buf []byte, r *Result) ([]byte, 
 	case binaryMissing:
 		r.Outcome = NotFound
 	case binaryLarge:
-		r.Err = errMemcachedLarge
+		r.Err = &Refusal{"memcached: value too large" + memcachedLarge}
 	case binaryUnauthenticated:
 		r.Err = errMemcachedLogin
 	case binaryFull:
-		r.Err = errMemcachedFull
+		r.Err = &Refusal{"memcached: out of memory" + memcachedFull}
 	default:
 		r.Err = fmt.Errorf("memcached: status %#x", status)
 	}

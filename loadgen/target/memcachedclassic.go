@@ -12,11 +12,14 @@ import (
 // commands, which every memcached since 1.4 has. A batch is as many single
 // commands in one write; operate makes a counter beside the record unless there
 // is one, and adds to it.
-type memcachedClassic struct{ login memcachedLogin }
+type memcachedClassic struct {
+	login memcachedLogin
+	proxy bool // see Stream
+}
 
 // hello asks for a sign of life.
 func (c memcachedClassic) hello(rw *bufio.ReadWriter) error {
-	if err := c.login.token(rw); err != nil {
+	if err := c.login.token(rw); err != nil || c.proxy {
 		return err
 	}
 	line, err := memcachedAsk(rw, "version\r\n")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"net/url"
@@ -17,7 +18,7 @@ import (
 )
 
 // Schemes lists the kinds of targets that ParseSpec knows, with their forms.
-var Schemes = []string{"[quic://]HOST:PORT,… (Headroom)", "redis://[USER@]HOST:PORT[/DB]", "rediss://… (Redis over TLS)", "memcached://[USER@]HOST:PORT",
+var Schemes = []string{"[quic://]HOST:PORT,… (Headroom)", "redis://[USER@]HOST:PORT[/DB]", "valkey://…", "rediss://… or valkeys://… (over TLS)", "memcached://[USER@]HOST:PORT",
 	"aerospike://[USER@]HOST:PORT/NAMESPACE", "device:PATH[?size=SIZE]", "null"}
 
 const (
@@ -30,24 +31,26 @@ const (
 // Spec is a target as the command line names it.
 type Spec struct {
 	Scheme string   // quic, redis, memcached, aerospike, device or null
-	Addrs  []string // host:port; memcached has one
+	Addrs  []string // host:port
 	// Namespace of aerospike; for quic it is a flag of its own.
-	Namespace   string
-	User        string
-	Password    address.Secret
-	TLS         *tls.Config // of redis, memcached and aerospike; nil: none
-	DB          int
-	Sentinel    string // see StreamConfig
-	KeySpace    KeySpace
-	Connections int                // per lane, of quic to each node; zero is the driver's default
-	Transport   transport.Protocol // of quic
+	Namespace string
+	// User may be a password if Password is empty, as in redis://PASSWORD@host. Never print it.
+	User          string
+	Password      address.Secret
+	TLS           *tls.Config // of redis, memcached and aerospike; nil: none
+	DB            int
+	Sentinel      string // see StreamConfig
+	SentinelLogin Login  // see StreamConfig
+	KeySpace      KeySpace
+	Connections   int                // per lane, of quic to each node; zero is the driver's default
+	Transport     transport.Protocol // of quic
 	// Device is a device's path and size; the rest of it is for the caller to
 	// fill in before Open.
 	Device DeviceConfig
 }
 
-// ParseSpec reads "quic://a:1,b:2", "a:1", "redis://h:p?connections=32", "null"
-// and so on. Its errors say what is accepted, and no password.
+// ParseSpec reads "quic://a:1,b:2", "a:1", "redis://h:p?connections=32", "null" and so on. Its
+// errors say what is accepted, and include no password.
 func ParseSpec(s string) (Spec, error) {
 	if s == "null" || s == "null:" {
 		return Spec{Scheme: "null"}, nil
@@ -55,32 +58,42 @@ func ParseSpec(s string) (Spec, error) {
 	if rest, ok := strings.CutPrefix(s, devicePrefix); ok {
 		return parseDevice(rest)
 	}
+	spec, err := parseAddress(s)
+	if err != nil {
+		return Spec{}, fmt.Errorf("%q: %w", address.New(s), err)
+	}
+	return spec, nil
+}
+
+// parseAddress is ParseSpec for a server. A malformed address may have a password in any place,
+// so an error repeats neither host, port nor path.
+func parseAddress(s string) (Spec, error) {
+	if address.HasSecretSetting(s) {
+		return Spec{}, errors.New("a password cannot be a setting of the address: give --target-password-file, or for a Sentinel --target-sentinel-password-file")
+	}
 	scheme, rest, ok := strings.Cut(s, "://")
 	if !ok {
 		if strings.Contains(s, "@") || checkAddrs(strings.Split(s, ",")) != nil {
-			return Spec{}, fmt.Errorf("%q: want %s", address.New(s), strings.Join(Schemes, ", "))
+			return Spec{}, fmt.Errorf("want %s", strings.Join(Schemes, ", "))
 		}
 		scheme, rest = "quic", s
 	}
 	switch scheme = strings.ToLower(scheme); scheme {
 	case "quic":
+		if strings.Contains(rest, "@") {
+			return Spec{}, errors.New("a Headroom cluster takes no user or password: give --credentials")
+		}
 		spec := Spec{Scheme: scheme}
 		rest, query, _ := strings.Cut(rest, "?")
 		for a := range strings.SplitSeq(rest, ",") {
 			spec.Addrs = append(spec.Addrs, strings.TrimSuffix(strings.TrimPrefix(a, "quic://"), "/"))
 		}
-		if err := spec.parseSettings(query); err != nil {
-			return spec, fmt.Errorf("%q: %w", s, err)
-		}
-		return spec, checkAddrs(spec.Addrs)
-	case "redis", "rediss", "memcached", "aerospike":
-		spec, err := parseURL(scheme, rest)
-		if err != nil {
-			return spec, fmt.Errorf("%q: %w", address.New(s), err)
-		}
-		return spec, nil
+		err := cmp.Or(checkAddrs(spec.Addrs), spec.parseSettings(query))
+		return spec, err
+	case "redis", "rediss", "valkey", "valkeys", "memcached", "aerospike":
+		return parseURL(scheme, rest)
 	}
-	return Spec{}, fmt.Errorf("%q: unknown kind of target %q, want %s", address.New(s), scheme, strings.Join(Schemes, ", "))
+	return Spec{}, fmt.Errorf("unknown kind of target, want %s", strings.Join(Schemes, ", "))
 }
 
 // devicePrefix begins a device as a target.
@@ -114,7 +127,10 @@ var defaultPorts = map[string]string{"redis": "6379", "memcached": "11211", "aer
 // escaped, and repeats the password in its error.
 func parseURL(scheme, rest string) (Spec, error) {
 	spec := Spec{Scheme: scheme}
-	if scheme == "rediss" {
+	switch scheme {
+	case "valkey":
+		spec.Scheme = "redis"
+	case "rediss", "valkeys":
 		spec.Scheme, spec.TLS = "redis", &tls.Config{MinVersion: tls.VersionTLS12}
 	}
 	if at := strings.LastIndexByte(rest, '@'); at >= 0 {
@@ -128,16 +144,8 @@ func parseURL(scheme, rest string) (Spec, error) {
 	for host := range strings.SplitSeq(hosts, ",") {
 		spec.Addrs = append(spec.Addrs, withPort(host, defaultPorts[spec.Scheme]))
 	}
-	if err := spec.parsePath(strings.Trim(path, "/")); err != nil {
-		return spec, err
-	}
-	if err := spec.parseSettings(query); err != nil {
-		return spec, err
-	}
-	if spec.Scheme == "memcached" && len(spec.Addrs) > 1 {
-		return spec, fmt.Errorf("memcached servers do not form a cluster: load one at a time")
-	}
-	return spec, checkAddrs(spec.Addrs)
+	err := cmp.Or(checkAddrs(spec.Addrs), spec.parsePath(strings.Trim(path, "/")), spec.parseSettings(query))
+	return spec, err
 }
 
 // parseSettings reads what follows the ? of an address.
@@ -193,7 +201,7 @@ func (s *Spec) parsePath(path string) (err error) {
 		}
 	case s.Scheme == "redis" && path != "":
 		if s.DB, err = strconv.Atoi(path); err != nil || s.DB < 0 {
-			return fmt.Errorf("database %q is not a number", path)
+			return errors.New("the database is not a number")
 		}
 	case path != "":
 		return fmt.Errorf("nothing may follow the port but ?connections=N")
@@ -219,14 +227,14 @@ func checkAddrs(addrs []string) error {
 	if len(addrs) > addrsMax {
 		return fmt.Errorf("%d addresses, want at most %d: a few seed nodes are enough to discover the others", len(addrs), addrsMax)
 	}
-	for _, a := range addrs {
+	for i, a := range addrs {
 		host, port, err := net.SplitHostPort(a)
 		n, nerr := strconv.Atoi(port)
 		if err != nil && strings.Count(a, ":") > 1 && !strings.Contains(a, "[") {
-			return fmt.Errorf("%q is not HOST:PORT: put an IPv6 address in brackets, such as [::1]:4300", a)
+			return fmt.Errorf("address %d is not HOST:PORT: put an IPv6 address in brackets, such as [::1]:4300", i+1)
 		}
 		if err != nil || host == "" || nerr != nil || n < 1 || n > 65535 || strings.ContainsAny(host, " /\\") {
-			return fmt.Errorf("%q is not HOST:PORT", a)
+			return fmt.Errorf("address %d is not HOST:PORT", i+1)
 		}
 	}
 	return nil
@@ -241,7 +249,8 @@ func (s *Spec) Other() bool {
 // Open connects to the target; it waits as long as ctx lets it. h is used for
 // quic, with the spec's addresses and key space unless it has seeds of its own.
 func (s *Spec) Open(ctx context.Context, h HeadroomConfig) (Target, error) {
-	cfg := StreamConfig{Addrs: s.Addrs, User: s.User, Password: s.Password, TLS: s.TLS, DB: s.DB, Sentinel: s.Sentinel, KeySpace: s.KeySpace, Connections: s.Connections}
+	cfg := StreamConfig{Addrs: s.Addrs, User: s.User, Password: s.Password, TLS: s.TLS, DB: s.DB, Sentinel: s.Sentinel, SentinelLogin: s.SentinelLogin,
+		KeySpace: s.KeySpace, Connections: s.Connections}
 	var t Target
 	var err error
 	switch s.Scheme {

@@ -73,6 +73,7 @@ type pending struct {
 type pipe struct {
 	codec    codec
 	dial     func(context.Context) (net.Conn, error)
+	proxy    bool // see Stream
 	complete func(*Result)
 	base     time.Time
 	done     chan struct{} // closed when run has returned
@@ -91,6 +92,7 @@ type pipe struct {
 	conn    outlet // nil while there is none
 	lastErr error
 	closing bool
+	silent  bool // requests were pending at the last call of stalled, and no reply came since
 }
 
 // outlet is the sending side of one life of the connection.
@@ -101,8 +103,8 @@ type outlet interface {
 	write([]byte) int
 }
 
-func newPipe(c codec, dial func(context.Context) (net.Conn, error), limit int, complete func(*Result)) *pipe {
-	p := &pipe{codec: c, dial: dial, complete: complete, base: time.Now(), ring: make([]pending, limit),
+func newPipe(s *Stream, limit int, complete func(*Result)) *pipe {
+	p := &pipe{codec: s.codec(), dial: s.dial, proxy: s.proxy, complete: complete, base: time.Now(), ring: make([]pending, limit),
 		done: make(chan struct{}), kick: make(chan struct{}, 1)}
 	go p.run()
 	return p
@@ -331,6 +333,15 @@ func (p *pipe) waiting() bool {
 	return p.conn == nil && p.count > 0
 }
 
+// stalled reports whether requests have been pending without any reply since the previous call.
+func (p *pipe) stalled() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	stalled := p.silent && p.count > 0
+	p.silent = p.count > 0
+	return stalled
+}
+
 // recall ends what waits for a connection: it was never sent.
 func (p *pipe) recall(err error) {
 	for {
@@ -361,7 +372,18 @@ func (p *pipe) popLocked() {
 // read completes requests as their replies come, until the connection ends.
 func (p *pipe) read(in *bufio.Reader) {
 	var buf []byte
+	var e pending
 	item := p.complete
+	if p.proxy {
+		item = func(r *Result) {
+			// The proxy's own errors, such as a timeout, do not say whether the server got the write.
+			if r.Outcome == Failed && !e.kind.readOnly() && !isRefusal(r.Err) && r.Err != errWrongType {
+				r.Outcome = InDoubt
+			}
+			p.complete(r)
+		}
+	}
+	began, demoted := time.Now(), false
 	for {
 		if in.Buffered() == 0 {
 			p.flush() // what the kernel did not take before
@@ -376,7 +398,7 @@ func (p *pipe) read(in *bufio.Reader) {
 			p.note(errors.New("a reply without a request"))
 			return
 		}
-		e := p.ring[p.head]
+		e = p.ring[p.head]
 		p.mu.Unlock()
 		r := Result{Token: e.token}
 		var err error
@@ -384,17 +406,28 @@ func (p *pipe) read(in *bufio.Reader) {
 			p.note(err)
 			return
 		}
+		// A primary that was demoted keeps its connections, but its DNS name or its load balancer
+		// leads to the new primary. Reconnecting while nothing is in flight leaves nothing in doubt.
+		demoted = demoted || r.Err != nil && errorClass(r.Err) == classReadOnly && time.Since(began) > redialMax
 		p.mu.Lock()
 		given := p.ring[p.head].given
 		p.popLocked()
+		p.silent = false
+		reconnect := demoted && p.count == 0
+		if reconnect {
+			p.conn = nil
+		}
 		empty := p.count == 0 && p.closing
 		p.mu.Unlock()
 		if !given {
 			r.finishStream(e.kind)
-			p.complete(&r)
+			item(&r)
 		}
 		if empty {
 			p.wakeUp()
+		}
+		if reconnect {
+			return
 		}
 	}
 }

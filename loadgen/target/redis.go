@@ -2,46 +2,10 @@ package target
 
 import (
 	"bufio"
-	"context"
 	"errors"
 	"fmt"
-	"io"
-	"strconv"
-	"syscall"
 	"time"
 )
-
-// DialRedis connects to a Redis server, or to the Redis Cluster that it is a
-// node of (RESP 2). Records are strings; a batch is one MGET or MSET (SETs in
-// one write when records expire), operate an INCR of a key beside the record.
-func DialRedis(ctx context.Context, cfg StreamConfig) (Target, error) {
-	cfg.Connections = max(cfg.Connections, 1)
-	s := &Stream{cfg: cfg, refuse: refuseRedis, codec: func() codec { return &redis{cfg: cfg} }, evicted: redisEvicted}
-	if cfg.Sentinel != "" {
-		return dialSentinel(ctx, cfg)
-	}
-	var slots *slotMap
-	err := s.ask(ctx, func(rw *bufio.ReadWriter) error {
-		if err := s.codec().hello(rw); err != nil {
-			return err
-		}
-		reply, err := redisAsk(rw, "CLUSTER", "SLOTS")
-		if err != nil || reply.err != nil { // no cluster, or a server that keeps it to itself
-			return err
-		}
-		slots, err = parseSlots(reply, cfg.Addrs[0])
-		return err
-	})
-	switch {
-	case err != nil:
-		return nil, err
-	case slots == nil:
-		return s, nil
-	case cfg.DB != 0:
-		return nil, errors.New("a Redis Cluster has database 0 only")
-	}
-	return newRedisCluster(cfg, slots), nil
-}
 
 func refuseRedis(k Kind) error {
 	if k == Scan {
@@ -61,34 +25,6 @@ type redis struct {
 }
 
 const askingCommand = "*1\r\n$6\r\nASKING\r\n"
-
-// hello logs in, selects the database and asks for a sign of life.
-func (c *redis) hello(rw *bufio.ReadWriter) error {
-	var lines [][]string
-	switch {
-	case c.cfg.User != "":
-		lines = append(lines, []string{"AUTH", c.cfg.User, c.cfg.Password.Reveal()})
-	case !c.cfg.Password.Empty():
-		lines = append(lines, []string{"AUTH", c.cfg.Password.Reveal()})
-	}
-	if c.cfg.DB != 0 {
-		lines = append(lines, []string{"SELECT", strconv.Itoa(c.cfg.DB)})
-	}
-	for _, words := range append(lines, []string{"PING"}) {
-		r, err := redisAsk(rw, words...)
-		switch {
-		case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
-			return errHungUp
-		case err != nil:
-			return err
-		case r.err != nil:
-			return r.err
-		case r.text != "OK" && r.text != "PONG":
-			return fmt.Errorf("not a Redis server: it responds with %.40q to %s", r.text, words[0])
-		}
-	}
-	return nil
-}
 
 func appendArray(b []byte, n int) []byte {
 	return append(appendUint(append(b, '*'), uint64(n)), '\r', '\n')

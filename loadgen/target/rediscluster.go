@@ -1,9 +1,7 @@
 package target
 
 import (
-	"bufio"
 	"context"
-	"crypto/tls"
 	"errors"
 	"net"
 	"slices"
@@ -12,38 +10,46 @@ import (
 	"time"
 )
 
-const (
-	// hopsMax bounds how often one operation is sent on: a slot that is being
-	// moved costs two.
-	hopsMax = 5
-	// slotsEvery spaces the questions for the map of slots.
-	slotsEvery = 100 * time.Millisecond
-)
+// hopsMax bounds how often one operation is redirected: a slot that is being moved costs two.
+const hopsMax = 5
 
-// redisCluster is a Redis Cluster. Each lane has connections to all masters; an
-// operation goes to who has its slot, and on to whom that one names.
+// redisCluster is a set of servers that own hash slots: a Redis Cluster, a primary behind
+// Sentinels, or independent Redis or memcached servers. Each lane has connections to all of them.
+// An operation goes to the owner of its slot, and follows redirects from there.
 type redisCluster struct {
-	cfg   StreamConfig
-	slots atomic.Pointer[slotMap]
+	cfg    StreamConfig
+	slots  atomic.Pointer[slotMap]
+	shards map[string]*Stream // independent servers by address; nil if slots can move
 	// source is the node that sent the latest map. It is asked before the others, because a
 	// node that does not respond delays a failover by a timeout. Only refresh uses it.
 	source string
+	life   context.Context // ends the goroutines in wg
+	end    context.CancelFunc
 
-	mu     sync.Mutex // guards all below
-	asking bool
-	closed bool
-	lanes  []*clusterLane
-	wg     sync.WaitGroup
+	mu      sync.Mutex // guards all below
+	asking  bool       // refresh is running
+	wanted  bool       // refresh was called while it was running
+	stalled []string   // nodes that leave requests unanswered
+	lanes   []*clusterLane
+	wg      sync.WaitGroup
 }
 
 func newRedisCluster(cfg StreamConfig, m *slotMap) *redisCluster {
 	c := &redisCluster{cfg: cfg}
+	c.life, c.end = context.WithCancel(context.Background())
 	c.slots.Store(m)
 	return c
 }
 
 // Refuse implements Refuser.
-func (c *redisCluster) Refuse(k Kind) error { return refuseRedis(k) }
+func (c *redisCluster) Refuse(k Kind) error {
+	for _, addr := range c.slots.Load().nodes {
+		if err := c.node(addr).Refuse(k); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // Connections implements Connector.
 func (c *redisCluster) Connections(int) int { return c.cfg.Connections * len(c.slots.Load().nodes) }
@@ -51,27 +57,24 @@ func (c *redisCluster) Connections(int) int { return c.cfg.Connections * len(c.s
 // Close implements Target.
 func (c *redisCluster) Close() error {
 	c.mu.Lock()
-	c.closed = true
+	c.end()
 	c.mu.Unlock()
 	c.wg.Wait()
 	return nil
 }
 
-// node is how one node of the cluster is reached.
+// node returns the server at addr.
 func (c *redisCluster) node(addr string) *Stream {
-	cfg := c.cfg
-	cfg.Addrs = []string{addr}
-	if host, _, _ := net.SplitHostPort(addr); cfg.TLS != nil && cfg.TLS.ServerName == "" && net.ParseIP(host) != nil {
-		// Clusters tell addresses, certificates names: that of the seed is the best guess.
-		cfg.TLS = withServerName(cfg.TLS, c.cfg.Addrs[0])
+	if s := c.shards[addr]; s != nil {
+		return s
 	}
-	return &Stream{cfg: cfg, codec: func() codec { return &redis{cfg: cfg, singly: true} }, evicted: redisEvicted}
-}
-
-func withServerName(t *tls.Config, addr string) *tls.Config {
-	t = t.Clone()
-	t.ServerName, _, _ = net.SplitHostPort(addr)
-	return t
+	cfg := c.cfg.at(addr)
+	if cfg.TLS != nil && !slices.Contains(c.cfg.Addrs, addr) {
+		host, _, _ := net.SplitHostPort(addr)
+		seed, _, _ := net.SplitHostPort(c.cfg.Addrs[0])
+		cfg.TLS = discoveredTLS(cfg.TLS, host, c.slots.Load().hostnames[addr], seed)
+	}
+	return newRedisStream(cfg, true)
 }
 
 // Evicted implements Evicter: the sum of all masters.
@@ -84,76 +87,6 @@ func (c *redisCluster) Evicted(ctx context.Context) (sum int64, err error) {
 		sum += n
 	}
 	return sum, nil
-}
-
-// refresh asks for the map of slots in the background, first of all the node at
-// addr, which has shown that it knows better. It asks again for as long as
-// requests wait for a node that does not answer: another one may take over.
-func (c *redisCluster) refresh(addr string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.closed || c.asking {
-		return
-	}
-	c.asking = true
-	c.wg.Go(func() {
-		for again := true; again; {
-			sources := slices.Concat([]string{addr, c.source}, c.slots.Load().nodes, c.cfg.Addrs)
-			if c.cfg.Sentinel != "" {
-				sources = c.cfg.Addrs
-			}
-			for _, a := range sources {
-				if a != "" && c.learn(a) == nil {
-					c.source = a
-					break
-				}
-			}
-			c.recall()
-			<-time.After(slotsEvery)
-			waiting := c.recall()
-			c.mu.Lock()
-			c.asking = waiting && !c.closed
-			again = c.asking
-			c.mu.Unlock()
-		}
-	})
-}
-
-// recall has all lanes send on what waits for nodes that are not in the map. It
-// reports whether anything waits for others.
-func (c *redisCluster) recall() bool {
-	c.mu.Lock()
-	lanes := slices.Clone(c.lanes)
-	c.mu.Unlock()
-	waiting := false
-	for _, l := range lanes {
-		waiting = l.recall(c.slots.Load()) || waiting
-	}
-	return waiting
-}
-
-// learn asks one node for the map.
-func (c *redisCluster) learn(addr string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
-	defer cancel()
-	if c.cfg.Sentinel != "" {
-		return c.askSentinel(ctx, addr)
-	}
-	s := c.node(addr)
-	return s.ask(ctx, func(rw *bufio.ReadWriter) error {
-		if err := s.codec().hello(rw); err != nil {
-			return err
-		}
-		r, err := redisAsk(rw, "CLUSTER", "SLOTS")
-		if err = errors.Join(err, r.err); err != nil {
-			return err
-		}
-		m, err := parseSlots(r, addr)
-		if err == nil {
-			c.slots.Store(m)
-		}
-		return err
-	})
 }
 
 // NewLane implements Target.
@@ -171,11 +104,14 @@ type clusterLane struct {
 	c        *redisCluster
 	complete func(*Result)
 	limit    int
+	// recalling is held by recall, so that Close can wait for its completions.
+	recalling sync.Mutex
 
 	mu     sync.Mutex // guards all below; taken before a pipe's own lock, and not held while complete is called
 	doors  map[string]*streamLane
 	trips  []*trip
 	free   []uint32
+	held   []heldTrip
 	busy   int // operations in flight, a batch is one
 	closed bool
 }
@@ -251,6 +187,9 @@ var errRecalled = errors.New("redis: the slot's node is gone")
 // recall sends on what waits for nodes that are not in the map, and reports
 // whether anything waits for a connection to one that is.
 func (l *clusterLane) recall(m *slotMap) (waiting bool) {
+	l.recalling.Lock()
+	defer l.recalling.Unlock()
+	waiting = l.releaseHeld()
 	l.mu.Lock()
 	var gone []*pipe
 	for addr, d := range l.doors {
@@ -387,9 +326,11 @@ func (l *clusterLane) ended(r *Result) {
 	}
 	switch {
 	case to != nil && l.followLocked(t, r, to):
-		door := l.doors[besides(to.addr, t.addr)]
 		l.mu.Unlock()
-		door.Flush()
+		l.Flush()
+		return
+	case l.c.holds(r.Err) && l.holdLocked(t, r):
+		l.mu.Unlock()
 		return
 	case to == nil && r.Outcome > NotFound && !r.More:
 		l.c.refresh("") // perhaps a replica has taken over
@@ -412,7 +353,7 @@ func (l *clusterLane) partLocked(t *trip, out *Result) {
 	b, whole := t.batch, !out.More
 	out.Token = b.token
 	single := t.op.Kind == Read || t.op.Kind == Write // a record that was sent on
-	if _, sentOn := out.Err.(*redirect); sentOn && whole && !single {
+	if _, sentOn := out.Err.(*redirect); (sentOn || l.c.holds(out.Err)) && whole && !single {
 		out.Outcome, out.Err = OK, nil // each of its records has ended, or will, by itself
 	}
 	if out.More || single {
@@ -439,13 +380,28 @@ func (l *clusterLane) partLocked(t *trip, out *Result) {
 	}
 }
 
-// followLocked sends a request on to whom a node named. A record of a batch
-// becomes a request of its own. False: it ends here.
+// followLocked sends a request to the node that a redirect names. It reports false if the
+// request ends here.
 func (l *clusterLane) followLocked(t *trip, r *Result, to *redirect) bool {
 	addr := besides(to.addr, t.addr)
 	if !to.ask {
 		l.c.refresh(addr)
 	}
+	return l.retryLocked(t, r, func(t *trip) error { return l.sendLocked(t, addr, to.ask) })
+}
+
+// holdLocked keeps a request for releaseHeld. It reports false if the request ends here.
+func (l *clusterLane) holdLocked(t *trip, r *Result) bool {
+	l.c.refresh("")
+	return l.retryLocked(t, r, func(one *trip) error {
+		one.addr, l.held = t.addr, append(l.held, heldTrip{one, r.Err})
+		return nil
+	})
+}
+
+// retryLocked passes a request that was not executed to send, and reports whether that succeeded.
+// A record of a batch becomes a request of its own.
+func (l *clusterLane) retryLocked(t *trip, r *Result, send func(*trip) error) bool {
 	if t.hops >= hopsMax || l.closed {
 		return false
 	}
@@ -454,7 +410,7 @@ func (l *clusterLane) followLocked(t *trip, r *Result, to *redirect) bool {
 			return false // its records were sent on one by one
 		}
 		t.hops++
-		return l.sendLocked(t, addr, to.ask) == nil
+		return send(t) == nil
 	}
 	one := l.newTripLocked()
 	op := Op{Kind: Read, Key: t.op.Keys[r.Item], TTL: t.op.TTL, Budget: time.Until(t.until)}
@@ -463,7 +419,7 @@ func (l *clusterLane) followLocked(t *trip, r *Result, to *redirect) bool {
 	}
 	l.setLocked(one, &op)
 	one.hops, one.batch, one.items = t.hops+1, t.batch, append(one.items, t.items[r.Item])
-	if l.sendLocked(one, addr, to.ask) != nil {
+	if send(one) != nil {
 		l.freeLocked(one)
 		return false
 	}
@@ -497,5 +453,6 @@ func (l *clusterLane) Close() error {
 	for _, d := range doors {
 		_ = d.Close()
 	}
+	l.recall(l.c.slots.Load()) // fails the held requests
 	return nil
 }

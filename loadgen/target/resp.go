@@ -2,7 +2,6 @@ package target
 
 import (
 	"bufio"
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -28,6 +27,16 @@ type respReply struct {
 	size int    // of a bulk string, even if its text was discarded; -1 for other replies
 	list []respReply
 	err  error // what the server refused
+}
+
+// field returns the value of a key in a reply that lists keys and values alternately.
+func (r *respReply) field(key string) string {
+	for i := 0; i+1 < len(r.list); i += 2 {
+		if r.list[i].text == key {
+			return r.list[i+1].text
+		}
+	}
+	return ""
 }
 
 // redisAsk sends a command and reads its reply.
@@ -115,63 +124,4 @@ func redisEvicted(rw *bufio.ReadWriter) (int64, error) {
 		}
 	}
 	return 0, errors.New("redis: INFO does not report evicted_keys")
-}
-
-// Refusal is the answer of a server that will say the same again: the target,
-// the login or its memory is wrong, not the moment.
-type Refusal struct{ Text string }
-
-// Error implements error.
-func (r *Refusal) Error() string { return r.Text }
-
-// redisRefusals explain the classes of errors that no further try mends.
-var redisRefusals = map[string]*Refusal{
-	"NOAUTH":    {"redis: NOAUTH: the server requires authentication: give --target-password-file, and --target-user if it has users"},
-	"WRONGPASS": {"redis: WRONGPASS: invalid user name or password"},
-	"NOPERM":    {"redis: NOPERM: permission denied: grant the user the commands and the keys of --key-space, by default headroom:* (ACL SETUSER)"},
-	"READONLY":  {"redis: READONLY: this server is a read-only replica: load its primary"},
-	"LOADING":   {"redis: LOADING: the server is still loading its data set from disk: try again when it is done"},
-	"OOM":       {"redis: OOM: the server's memory is full and nothing can be evicted: change maxmemory or maxmemory-policy, or load fewer records"},
-	"MISCONF":   {"redis: MISCONF: the server cannot save its data set and therefore rejects writes; see its log"},
-	"DENIED":    {"redis: DENIED: the server is in protected mode and accepts only local connections"},
-}
-
-// redisError keeps the class of an error, which says enough and is the same
-// for all keys, but for the details of the general class.
-func redisError(text []byte) error {
-	class, rest, _ := cutByte(text, ' ')
-	if r := redisRefusals[string(class)]; r != nil {
-		return r
-	}
-	switch string(class) {
-	case "MOVED", "ASK":
-		if _, addr, ok := cutByte(rest, ' '); ok {
-			return &redirect{ask: class[0] == 'A', addr: string(addr)}
-		}
-	case "WRONGTYPE":
-		return errWrongType
-	case "ERR":
-		if name, ok := bytes.CutPrefix(rest, []byte("unknown command ")); ok {
-			name, _, _ = cutByte(name, ',')
-			return &Refusal{fmt.Sprintf("redis: ERR unknown command %s: is this a sentinel or a proxy, or a server too old for it?", name)}
-		}
-		for _, login := range []string{"invalid password", "AUTH ", "Client sent AUTH", "invalid username"} {
-			if strings.HasPrefix(string(rest), login) {
-				return &Refusal{"redis: " + string(text)}
-			}
-		}
-		return errors.New("redis: " + string(text))
-	}
-	return errors.New("redis: " + string(class))
-}
-
-// redirect is a cluster node's answer that another node has the slot, for good
-// or, with ask, for this one request.
-type redirect struct {
-	ask  bool
-	addr string // host:port; without a host, that of who answers
-}
-
-func (r *redirect) Error() string {
-	return "redis: MOVED: this is a node of a Redis Cluster, and CLUSTER SLOTS does not name the node that has the key"
 }

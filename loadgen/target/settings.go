@@ -48,6 +48,9 @@ func (s *Stream) Settings() map[string]string {
 	case *memcachedBinary:
 		protocol = "memcached binary protocol"
 	}
+	if s.proxy {
+		protocol += ", through a proxy"
+	}
 	return map[string]string{
 		"client":            "built in, " + protocol,
 		"connections":       strconv.Itoa(s.cfg.Connections) + " per lane and server, pipelined",
@@ -64,8 +67,16 @@ func (s *Stream) Settings() map[string]string {
 // Settings implements Configured.
 func (c *redisCluster) Settings() map[string]string {
 	settings := c.node(c.cfg.Addrs[0]).Settings()
+	if c.shards != nil {
+		settings["sharding"] = fmt.Sprintf("by the client, CRC16 of the key over %d independent servers", len(c.shards))
+		return settings
+	}
+	if c.cfg.Sentinel != "" {
+		settings["failover"] = fmt.Sprintf("polls each Sentinel every %v; a write rejected with READONLY waits for the new primary", sentinelEvery)
+		return settings
+	}
 	settings["redirects"] = fmt.Sprintf("MOVED and ASK, at most %d", hopsMax)
-	settings["slot_refresh"] = fmt.Sprintf("after a redirect or an error, at most every %v", slotsEvery)
+	settings["slot_refresh"] = fmt.Sprintf("after a redirect, an error or a stall, at most every %v", slotsEvery)
 	settings["read_from"] = "masters"
 	return settings
 }

@@ -14,6 +14,24 @@ const redisSlots = 16384
 type slotMap struct {
 	nodes []string // host:port of the masters
 	owner [redisSlots]int16
+	// The remaining fields are empty unless the map comes from CLUSTER SLOTS.
+	replicas  []string          // host:port
+	ids       []string          // of the masters
+	hostnames map[string]string // announced host names, by host:port
+}
+
+// sameCluster reports whether two maps have a master in common.
+func (m *slotMap) sameCluster(other *slotMap) bool {
+	return slices.ContainsFunc(m.ids, func(id string) bool { return slices.Contains(other.ids, id) })
+}
+
+// addNode parses one node of a range: host, port, ID and metadata. It returns the address.
+func (m *slotMap) addNode(node []respReply, from string) string {
+	addr := besides(net.JoinHostPort(node[0].text, node[1].text), from)
+	if len(node) > 3 && node[3].field("hostname") != "" {
+		m.hostnames[addr] = node[3].field("hostname")
+	}
+	return addr
 }
 
 // node is the address of who has a slot, "" when nobody has.
@@ -28,7 +46,7 @@ func (m *slotMap) node(slot uint16) string {
 // first, its last, the master and its replicas. A node without a host is at the
 // one of from, which was asked.
 func parseSlots(r respReply, from string) (*slotMap, error) {
-	m := &slotMap{}
+	m := &slotMap{hostnames: map[string]string{}}
 	for i := range m.owner {
 		m.owner[i] = -1
 	}
@@ -41,10 +59,17 @@ func parseSlots(r respReply, from string) (*slotMap, error) {
 		if !ok1 || !ok2 || first > last || last >= redisSlots {
 			return nil, fmt.Errorf("redis: CLUSTER SLOTS has the range %.20q to %.20q", x.list[0].text, x.list[1].text)
 		}
-		addr := besides(net.JoinHostPort(x.list[2].list[0].text, x.list[2].list[1].text), from)
+		master := x.list[2].list
+		addr := m.addNode(master, from)
 		at := slices.Index(m.nodes, addr)
 		if at < 0 {
 			at, m.nodes = len(m.nodes), append(m.nodes, addr)
+			m.ids = append(m.ids, master[min(2, len(master)-1)].text) // servers before 4.0 send no ID
+			for _, replica := range x.list[3:] {
+				if len(replica.list) >= 2 {
+					m.replicas = append(m.replicas, m.addNode(replica.list, from))
+				}
+			}
 		}
 		for s := first; s <= last; s++ {
 			m.owner[s] = int16(at)

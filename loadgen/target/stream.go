@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"time"
@@ -13,7 +14,7 @@ import (
 
 // StreamConfig says which server of a pipelined protocol to load.
 type StreamConfig struct {
-	// Addrs are host:port, tried until one answers.
+	// Addrs are host:port. A Stream has one.
 	Addrs    []string
 	User     string // empty: none
 	Password address.Secret
@@ -22,10 +23,21 @@ type StreamConfig struct {
 	KeySpace KeySpace
 	// Sentinel, if not empty, names the primary that the Redis Sentinels at Addrs monitor.
 	Sentinel string
+	// SentinelLogin is set if the Sentinels have other credentials than the primary.
+	SentinelLogin Login
 	// Connections per lane, default 1. With as many as there are operations in
 	// flight, nothing is pipelined.
 	Connections int
 }
+
+// Login is a user, which may be empty, and a password.
+type Login struct {
+	User     string
+	Password address.Secret
+}
+
+// ErrProxy is returned for requests that a proxy does not forward.
+var ErrProxy = errors.New("the target is a proxy that forwards only data commands, not statistics or MONITOR")
 
 // Stream is a server behind pipelined connections: Redis or memcached.
 type Stream struct {
@@ -34,6 +46,8 @@ type Stream struct {
 	codec  func() codec // one for each connection
 	// evicted asks the server how many records it has evicted since its start.
 	evicted func(*bufio.ReadWriter) (int64, error)
+	// proxy is set if the server closes the connection at commands without a key, as twemproxy does.
+	proxy bool
 }
 
 // openTimeout is how long a server may take to answer at first where the
@@ -47,6 +61,7 @@ func (s *Stream) ask(ctx context.Context, questions func(*bufio.ReadWriter) erro
 		return err
 	}
 	defer c.Close()
+	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })()
 	deadline, ok := ctx.Deadline()
 	if !ok {
 		deadline = time.Now().Add(openTimeout)
@@ -63,6 +78,9 @@ func (s *Stream) dial(ctx context.Context) (net.Conn, error) {
 
 // Evicted implements Evicter.
 func (s *Stream) Evicted(ctx context.Context) (n int64, err error) {
+	if s.proxy {
+		return 0, ErrProxy
+	}
 	err = s.ask(ctx, func(rw *bufio.ReadWriter) error {
 		if err := s.codec().hello(rw); err != nil {
 			return err
@@ -76,11 +94,12 @@ func (s *Stream) Evicted(ctx context.Context) (n int64, err error) {
 // Refuse implements Refuser.
 func (s *Stream) Refuse(k Kind) error { return s.refuse(k) }
 
-// Linearizable implements the interface: it is one server.
-func (s *Stream) Linearizable() bool { return true }
+// Linearizable implements the interface: one server is, but a proxy may move keys.
+func (s *Stream) Linearizable() bool { return !s.proxy }
 
 // Ordered implements the interface: a server executes the requests of one connection in order.
-func (s *Stream) Ordered() bool { return s.cfg.Connections == 1 }
+// A proxy may spread them over several connections.
+func (s *Stream) Ordered() bool { return s.cfg.Connections == 1 && !s.proxy }
 
 // Close implements Target.
 func (s *Stream) Close() error { return nil }
@@ -97,7 +116,7 @@ func (s *Stream) newLane(inFlight int, complete func(*Result)) *streamLane {
 	n := s.Connections(inFlight)
 	l := &streamLane{}
 	for range n {
-		l.pipes = append(l.pipes, newPipe(s.codec(), s.dial, (inFlight+n-1)/n, complete))
+		l.pipes = append(l.pipes, newPipe(s, (inFlight+n-1)/n, complete))
 	}
 	return l
 }

@@ -1,11 +1,14 @@
 package target
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"net"
 	"os"
+	"slices"
 )
 
 // TLSFiles says how a connection to a server of another make is proven.
@@ -56,4 +59,32 @@ func (f TLSFiles) Load() (*tls.Config, error) {
 	}
 	cfg.Certificates = []tls.Certificate{pair}
 	return cfg, nil
+}
+
+// discoveredTLS returns the configuration for a server that a cluster or a Sentinel has named.
+// Its certificate may be for its own host, for the host name that it announces, if any, or for the
+// whole deployment: for base.ServerName or else the seed.
+func discoveredTLS(base *tls.Config, host, announced, seed string) *tls.Config {
+	cfg, shared := base.Clone(), cmp.Or(base.ServerName, seed)
+	names := []string{host, cmp.Or(announced, host), shared}
+	if cfg.ServerName == "" { // it is sent as SNI, which cannot be an IP address
+		cfg.ServerName = names[max(0, slices.IndexFunc(names, func(name string) bool { return net.ParseIP(name) == nil }))]
+	}
+	if base.InsecureSkipVerify {
+		return cfg
+	}
+	cfg.InsecureSkipVerify = true // crypto/tls checks a single name; VerifyConnection replaces it
+	cfg.VerifyConnection = func(state tls.ConnectionState) error {
+		chain := state.PeerCertificates // never empty at a client
+		options := x509.VerifyOptions{Roots: base.RootCAs, Intermediates: x509.NewCertPool(),
+			DNSName: names[max(0, slices.IndexFunc(names, func(name string) bool { return chain[0].VerifyHostname(name) == nil }))]}
+		for _, c := range chain[1:] {
+			options.Intermediates.AddCert(c)
+		}
+		if _, err := chain[0].Verify(options); err != nil {
+			return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
+		}
+		return nil
+	}
+	return cfg
 }

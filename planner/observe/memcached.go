@@ -28,8 +28,13 @@ func memcached(ctx context.Context, cfg *Config) (*Seen, error) {
 	if err != nil {
 		return nil, err
 	}
+	for _, c := range list {
+		defer c.Close()
+	}
+	if len(list) > 1 {
+		return nil, errors.New("memcached servers are independent of each other: observe one at a time")
+	}
 	c := list[0]
-	defer c.Close()
 	stats, err := c.Stats("")
 	if err != nil {
 		return nil, err
