@@ -21,6 +21,8 @@ const (
 	mixTolerance, skewTolerance, sizeTolerance, hitTolerance = 0.05, 0.10, 0.05, 0.01
 	// readSizeTolerance is wider because a skewed load reads a few records most of the time.
 	readSizeTolerance = 0.25
+	// Below lowHitRatio, a run mostly measures misses.
+	lowHitRatio = 0.5
 )
 
 // tally sums observed values beside their expected values.
@@ -170,7 +172,7 @@ func (d *Driver) delivered(lanes []*lane) (list []result.Delivered) {
 	if _, null := d.cfg.Target.(target.Null); !null {
 		add("size", "mean value read", result.UnitBytes, sum.readSize, readSizeTolerance)
 		add("size", "mean scan length", result.UnitRecords, sum.scanLength, sizeTolerance)
-		add("hit ratio", "reads that found a record", result.UnitShare, sum.hits, hitTolerance)
+		add(result.AspectHitRatio, "reads that found a record", result.UnitShare, sum.hits, hitTolerance)
 	}
 	return list
 }
@@ -190,16 +192,28 @@ func (l *lane) tallyMix(sum *[workloads.Ops]tally) {
 	}
 }
 
+// missesOnly warns if most reads found nothing although the hit ratio does not differ from the
+// workload, which happens when the workload's own TTL or deletes have emptied the data set.
+func (v *verdicts) missesOnly() bool {
+	ratio, reads := v.s.Hits()
+	if reads == 0 || ratio >= lowHitRatio || v.s.Replay != nil ||
+		slices.ContainsFunc(v.s.Delivered, func(d result.Delivered) bool { return d.Aspect == result.AspectHitRatio && d.Differs }) {
+		return false
+	}
+	v.add("DELIVERED", result.Warn, "the hit ratio is low: %s; misses cost less than hits, so check the workload's ttl and deletes", v.s.DescribeHits())
+	return true
+}
+
 // delivered warns about each difference between the delivered load and the workload.
 func (v *verdicts) delivered() {
 	var aspects []string
-	differs := false
+	differs := v.missesOnly()
 	for _, x := range v.s.Delivered {
 		if aspects = append(aspects, x.Aspect); !x.Differs {
 			continue
 		}
 		hint := ""
-		if differs = true; x.Aspect == "hit ratio" {
+		if differs = true; x.Aspect == result.AspectHitRatio {
 			hint = "; records have expired, were evicted or are lost, and misses cost less than hits"
 		}
 		v.add("DELIVERED", result.Warn, "%s differs from the workload: %v%s", x.Aspect, x, hint)

@@ -30,8 +30,6 @@ type Spec struct {
 	Dir          string   // the run folder to create
 	AllowPartial bool     // merge although shards are missing
 	AllowSkew    bool     // merge although the shards' measured phases are not aligned
-	// BeforeWrite, if not nil, is called once the shards have passed all checks.
-	BeforeWrite func() error
 }
 
 // merging is a merge in progress.
@@ -81,11 +79,6 @@ func Runs(o *Spec) (*result.Summary, error) {
 	aligned := align(m.runs)
 	if err := aligned.check(o.AllowSkew); err != nil {
 		return nil, err
-	}
-	if o.BeforeWrite != nil {
-		if err := o.BeforeWrite(); err != nil {
-			return nil, err
-		}
 	}
 	if m.w, err = result.Create(o.Dir); err != nil {
 		return nil, err

@@ -33,11 +33,11 @@ func calibrateVerb(f *pflag.FlagSet) command.Run {
 		if err := o.readCalibration(append(c.Args, "ycsb-b")[0], *sets); err != nil {
 			return command.Usage(err)
 		}
-		out := newProgress(c.Err)
-		if err := o.folder.clear(o.Dir, out.Logf); err != nil {
+		var doc *result.Calibration
+		err := o.folder.write(o.Dir, c.Err, func() (err error) {
+			doc, err = study.CalibrateGenerator(ctx, o.Spec, newProgress(c.Err))
 			return err
-		}
-		doc, err := study.CalibrateGenerator(ctx, o.Spec, out)
+		})
 		switch {
 		case err != nil:
 			return err

@@ -51,7 +51,7 @@ type qualification struct {
 type deviceDocument struct {
 	Format    string           `json:"format"` // headroom-device/1
 	ID        string           `json:"id"`
-	Command   []string         `json:"command"`
+	Command   address.Words    `json:"command"`
 	Started   time.Time        `json:"started"`
 	Path      string           `json:"path"`
 	Class     class.Class      `json:"class"`
@@ -102,7 +102,7 @@ func deviceCommandLine(ctx context.Context, o *deviceOptions, c *command.Call) e
 	case o.importACT != "":
 		return q.importACT()
 	}
-	return q.run(ctx)
+	return o.folder.write(o.out, c.Err, func() error { return q.run(ctx) })
 }
 
 func (q *qualification) run(ctx context.Context) (err error) {
@@ -122,9 +122,6 @@ func (q *qualification) run(ctx context.Context) (err error) {
 	o.load.Align = q.dev.BlockSize()
 	if err := q.check(); err != nil {
 		return command.Usage(err)
-	}
-	if err := o.folder.clear(o.out, q.out.Logf); err != nil {
-		return err
 	}
 	if q.w, err = result.Create(o.out); err != nil {
 		return err

@@ -1,6 +1,10 @@
 package program
 
 import (
+	"errors"
+	"fmt"
+	"io"
+
 	"github.com/spf13/pflag"
 
 	"headroom/loadgen/result"
@@ -15,16 +19,21 @@ func (f *outFolder) add(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.replace, "replace", false, "remove an earlier result in --out instead of keeping it as DIR.1, DIR.2 …")
 }
 
-// clear makes way for a result in dir. An earlier one is set aside rather than
-// the command refused: a script that gives the same --out each time goes on
-// working, finds the new figures where it looks for them, and loses none.
-func (f *outFolder) clear(dir string, say func(string, ...any)) error {
-	if f.replace || dir == "" {
-		return nil
+// write calls produce to write a result to dir. An earlier result is renamed rather than the
+// command rejected, so a script may give the same --out each time. If produce measures nothing,
+// the earlier result stays in dir.
+func (f *outFolder) write(dir string, stderr io.Writer, produce func() error) error {
+	if dir == "" {
+		return produce()
 	}
-	kept, err := result.SetAside(dir)
-	if kept != "" {
-		say("the earlier result in %s is kept as %s (--replace removes it)", dir, kept)
+	earlier, err := result.SetAside(dir, f.replace)
+	if err != nil {
+		return err
 	}
-	return err
+	err = produce()
+	note, settleErr := earlier.Settle()
+	if note != "" {
+		fmt.Fprintln(stderr, note)
+	}
+	return errors.Join(err, settleErr)
 }

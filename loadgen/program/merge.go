@@ -9,6 +9,7 @@ import (
 
 	"headroom/loadgen/experiment"
 	"headroom/loadgen/merge"
+	"headroom/loadgen/result"
 	"headroom/workloads/command"
 )
 
@@ -28,8 +29,11 @@ func mergeVerb(f *pflag.FlagSet) command.Run {
 		case slices.Contains(o.Shards, o.Dir):
 			return command.Usagef("--out %s is one of the shards", o.Dir)
 		}
-		o.BeforeWrite = func() error { return folder.clear(o.Dir, newProgress(c.Err).Logf) }
-		summary, err := merge.Runs(o)
+		var summary *result.Summary
+		err := folder.write(o.Dir, c.Err, func() (err error) {
+			summary, err = merge.Runs(o)
+			return err
+		})
 		if err != nil {
 			return err
 		}

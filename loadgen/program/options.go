@@ -170,10 +170,7 @@ func (l load) verb(f *pflag.FlagSet) command.Run {
 			}
 			defer o.Metrics.Close()
 		}
-		if err := o.folder.clear(o.Dir, newProgress(c.Err).Logf); err != nil {
-			return err
-		}
-		return l.run(ctx, o, c)
+		return o.folder.write(o.Dir, c.Err, func() error { return l.run(ctx, o, c) })
 	}
 }
 

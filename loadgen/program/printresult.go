@@ -3,7 +3,6 @@ package program
 import (
 	"fmt"
 	"math"
-	"slices"
 
 	"headroom/loadgen/outage"
 	"headroom/loadgen/result"
@@ -14,9 +13,8 @@ import (
 func (s *runPrinter) printResult() {
 	m := &s.Summary
 	fmt.Fprintln(s.stdout)
-	// A missed SLO is a valid result about the target.
-	if i := slices.IndexFunc(m.Verdicts, func(v result.Verdict) bool { return v.Level == result.Fail && v.Rule != "SLO" }); i >= 0 {
-		fmt.Fprintf(s.stdout, "INVALID RUN (%s): do not use these results\n", result.RuleName(m.Verdicts[i].Rule))
+	if v := m.Invalid(); v != nil {
+		fmt.Fprintf(s.stdout, "INVALID RUN (%s): do not use these results\n", result.RuleName(v.Rule))
 	}
 	line := func(label, format string, args ...any) {
 		fmt.Fprintf(s.stdout, "%-12s %s\n", label, fmt.Sprintf(format, args...))
@@ -30,6 +28,9 @@ func (s *runPrinter) printResult() {
 	r := &m.All.Response
 	line("Latency", "p50 %s, p99 %s, max %s", cell(r, "p50", r.P50), cell(r, "p99", r.P99), cell(r, "max", r.Max))
 	line("Errors", "%d failed and %d in doubt, of %d operations", m.All.Failed, m.All.InDoubt, m.All.Count)
+	if hits := m.DescribeHits(); hits != "" {
+		line("Hit ratio", "%s", hits)
+	}
 	line("Lost writes", "%s", lostWrites(m.Audit))
 	if m.Outages != nil && len(m.Outages.List) > 0 {
 		line("Outages", "%d, the longest %s", len(m.Outages.List), outage.Duration(outage.Longest(m.Outages.List)))

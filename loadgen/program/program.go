@@ -37,18 +37,18 @@ headroom-loadgen knee ycsb-b --slo p99=2ms --local-nodes 4   # find the highest 
 		Hide:  address.Hide,
 		Verbs: []command.Verb{
 			{Name: "run", Args: "[WORKLOAD]", Text: replayText, Needs: loadOn, About: "run a load test and write a run folder",
-				Example: "headroom-loadgen run ycsb-b --local-nodes 4 --rate 20k/s --duration 1m --fault 'kill node3 @20s'", Make: runLoad.verb},
+				Example: "headroom-loadgen run ycsb-b --local-nodes 4 --rate 20k/s --duration 1m --fault 'kill node3 @20s'", Saves: true, Make: runLoad.verb},
 			{Name: "load", Args: loadArgs, Needs: "--target TARGET", About: "load a workload's records once, for runs with --no-load", Text: loadText,
-				Example: "headroom-loadgen load ycsb-b --target redis://10.0.0.1:6379 --set records=10M", Make: loadVerb},
+				Example: "headroom-loadgen load ycsb-b --target redis://10.0.0.1:6379 --set records=10M", Saves: true, Make: loadVerb},
 			{Name: "clean", Args: "[WORKLOAD]", Needs: "--target TARGET", About: "remove the generator's records from a target, and nothing else", Text: cleanText,
 				Example: "headroom-loadgen clean --target redis://10.0.0.1:6379", Make: cleanVerb},
 			{Name: "knee", Args: "[WORKLOAD]", Text: replayText + " The search then varies the speed.", Needs: "--slo p99=2ms " + loadOn, About: "find the highest rate that meets an SLO, with or without a fault",
-				Example: "headroom-loadgen knee ycsb-b --slo p99=2ms --local-nodes 4 --during kill", Make: kneeVerb},
+				Example: "headroom-loadgen knee ycsb-b --slo p99=2ms --local-nodes 4 --during kill", Saves: true, Make: kneeVerb},
 			{Name: "overload", Args: loadArgs, Needs: loadOn, About: "overload the target temporarily and measure whether it recovers",
-				Example: "headroom-loadgen overload ycsb-b --rate 20k/s --local-nodes 4", Make: overloadVerb},
+				Example: "headroom-loadgen overload ycsb-b --rate 20k/s --local-nodes 4", Saves: true, Make: overloadVerb},
 			{Name: "matrix", Args: "-- [FLAG…]", About: "run or search every combination of workload, device, nodes, replication factor and value size",
 				Text:    "Flags after -- go to the run of each cell, or with --slo to its knee.",
-				Example: "headroom-loadgen matrix --nodes 2,4 --replication-factor 1,2 --value-size 1KiB -- --duration 20s", Make: matrixVerb},
+				Example: "headroom-loadgen matrix --nodes 2,4 --replication-factor 1,2 --value-size 1KiB -- --duration 20s", Saves: true, Make: matrixVerb},
 			{Name: "merge", Args: "RUN…", Needs: "--out DIR", About: "combine the run folders of the shards of one load",
 				Example: "headroom-loadgen merge runs/shard0 runs/shard1 --out runs/all", Make: mergeVerb},
 			{Name: "hosts check", Args: "FILE", About: "check the machines of a hosts file and the network between them",
@@ -57,28 +57,30 @@ headroom-loadgen knee ycsb-b --slo p99=2ms --local-nodes 4   # find the highest 
 				Example: "headroom-loadgen hosts clean hosts.yaml", Make: hostsCleanVerb},
 			{Name: "agent", About: "serve a controller on standard input and output; --hosts and --kubernetes start it on each machine",
 				Example: "headroom-loadgen agent", Make: agentVerb},
-			{Name: "calibrate", Args: "[WORKLOAD]", About: "measure the generator's own maximum rate and timing accuracy", Example: "headroom-loadgen calibrate", Make: calibrateVerb},
+			{Name: "calibrate", Args: "[WORKLOAD]", About: "measure the generator's own maximum rate and timing accuracy", Example: "headroom-loadgen calibrate", Saves: true, Make: calibrateVerb},
 			{Name: "workloads", Args: "[WORKLOAD]", About: "list the shipped workloads, or print one with the skew of its keys",
 				Example: "headroom-loadgen workloads ycsb-b > mine.yaml", Make: workloadsVerb},
 			{Name: "capture", Args: "SERVER", About: "record the traffic of Redis or Valkey as a trace for --replay", Text: captureText,
-				Example: "headroom-loadgen capture redis://10.0.0.1:6379 --duration 30s -o cache.csv.zst", Make: captureVerb},
+				Example: "headroom-loadgen capture redis://10.0.0.1:6379 --duration 30s -o cache.csv.zst", Saves: true, Make: captureVerb},
 			{Name: "convert", Args: "FILE", About: "convert a YCSB or asbench file, or a trace, to a workload", Text: convertText,
 				Example: "headroom-loadgen convert workloada.properties -o mine.yaml", Make: convertVerb},
 			{Name: "device", Args: "[DEVICE]", About: "test a storage device, or import results of fio or ACT", Text: deviceText,
 				Example: `headroom-loadgen device /data/trial --size 8GiB
-headroom-loadgen device --import-fio fio.json --profile ours.yaml`, Make: deviceVerb},
+headroom-loadgen device --import-fio fio.json --profile ours.yaml`, Saves: true, Make: deviceVerb},
 		},
 	}
 }
 
 func kinds() map[string]command.Kind {
 	return map[string]command.Kind{
-		"WORKLOAD":  {Text: "a workload file, a requirements file of the planner, or one of ", Words: workloads.Names, Path: command.Files},
-		"RUN":       {Text: "the run folder of a shard", Path: command.Dirs},
-		"DEVICE":    {Text: "a file to create, a block device, or emulated:PROFILE:PATH", Path: command.Files},
-		"SERVER":    {Text: "redis://HOST:PORT, or rediss://HOST:PORT for TLS"},
-		"STORAGE":   {Words: experiment.StorageNames},
-		"TARGET":    {Words: func() []string { return strings.Fields("quic:// redis:// memcached:// aerospike:// device: null") }},
+		"WORKLOAD": {Text: "a workload file, a requirements file of the planner, or one of ", Words: workloads.Names, Path: command.Files},
+		"RUN":      {Text: "the run folder of a shard", Path: command.Dirs},
+		"DEVICE":   {Text: "a file to create, a block device, or emulated:PROFILE:PATH", Path: command.Files},
+		"SERVER":   {Text: "redis://HOST:PORT or valkey://HOST:PORT; rediss:// or valkeys:// for TLS"},
+		"STORAGE":  {Words: experiment.StorageNames},
+		"TARGET": {Words: func() []string {
+			return strings.Fields("quic:// redis:// valkey:// memcached:// aerospike:// device: null")
+		}},
 		"KEY=VALUE": {Words: setKeys},
 		"FAULT":     {Words: func() []string { return study.Drills }},
 	}

@@ -3,39 +3,121 @@ package result
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
 // asideMax bounds the earlier results that are kept beside one folder.
 const asideMax = 10_000
 
-// SetAside makes way for a new result in dir: a folder with what an earlier
-// command measured is renamed to the first free of dir.1, dir.2 and so on, which
-// is returned. Empty: there was nothing to keep.
-func SetAside(dir string) (kept string, err error) {
+// Earlier is a result that SetAside has moved out of the way. The zero value means that there was none.
+type Earlier struct {
+	dir, kept string
+	replace   bool
+}
+
+// SetAside makes way for a new result in dir. If dir holds measurements, it is renamed to the first
+// free name of dir.1, dir.2 and so on. The caller must call Settle after the attempt at a new result.
+// With replace, the earlier result is needed only until the new one exists.
+func SetAside(dir string, replace bool) (Earlier, error) {
 	dir = filepath.Clean(dir)
 	if !measured(dir) {
-		return "", nil
+		return Earlier{}, nil
 	}
+	if target, err := filepath.EvalSymlinks(dir); err == nil && replace {
+		dir = target // the link stays
+	}
+	kept, err := freeName(dir)
+	if err != nil {
+		return Earlier{}, err
+	}
+	if err := os.Rename(dir, kept); err != nil {
+		if replace { // a mount point or the working directory is overwritten in place
+			return Earlier{}, nil
+		}
+		return Earlier{}, fmt.Errorf("keep the earlier result in %s: %w", dir, err)
+	}
+	return Earlier{dir: dir, kept: kept, replace: replace}, nil
+}
+
+func freeName(dir string) (string, error) {
 	for n := 1; n <= asideMax; n++ {
-		kept = fmt.Sprintf("%s.%d", dir, n)
-		if _, err := os.Lstat(kept); !errors.Is(err, os.ErrNotExist) {
-			continue
+		name := fmt.Sprintf("%s.%d", dir, n)
+		if _, err := os.Lstat(name); errors.Is(err, os.ErrNotExist) {
+			return name, nil
 		}
-		if err := os.Rename(dir, kept); err != nil {
-			return "", fmt.Errorf("keep the earlier result in %s: %w", dir, err)
-		}
-		return kept, nil
 	}
 	return "", fmt.Errorf("%s has %d earlier results beside it: remove some", dir, asideMax)
 }
 
+// Settle moves the earlier result back if nothing was measured since SetAside. Otherwise it keeps
+// or removes it. The note, which may be empty, tells the user where the results are.
+func (e Earlier) Settle() (note string, err error) {
+	switch {
+	case e.kept == "":
+		return "", nil
+	case !measured(e.dir):
+		return e.restore()
+	case e.replace:
+		return "", replaceResult(e.kept, e.dir)
+	}
+	return fmt.Sprintf("the earlier result in %s is kept as %s (--replace removes it)", e.dir, e.kept), nil
+}
+
+// restore discards the attempt, unless it has logs of nodes, and moves the earlier result back.
+func (e Earlier) restore() (note string, err error) {
+	note = fmt.Sprintf("nothing was measured, so the earlier result stays in %s", e.dir)
+	if logs, _ := fs.Glob(os.DirFS(e.dir), nodesDir+"/*.log"); len(logs) == 0 {
+		err = os.RemoveAll(e.dir)
+	} else if name, nameErr := freeName(e.dir + ".failed"); nameErr != nil {
+		err = nameErr
+	} else {
+		note, err = fmt.Sprintf("%s; the nodes' logs are in %s", note, filepath.Join(name, nodesDir)), os.Rename(e.dir, name)
+	}
+	if err == nil {
+		err = os.Rename(e.kept, e.dir)
+	}
+	if err != nil {
+		return "", fmt.Errorf("the earlier result is in %s: %w", e.kept, err)
+	}
+	return note, nil
+}
+
+// replaceResult removes the result in old. Files that the user has added move to the same place in dir.
+func replaceResult(old, dir string) error {
+	if _, err := os.Stat(filepath.Join(old, seriesFile)); err == nil {
+		if err := clear(old); err != nil {
+			return err
+		}
+	}
+	entries, err := os.ReadDir(old)
+	for _, entry := range entries {
+		from, to := filepath.Join(old, entry.Name()), filepath.Join(dir, entry.Name())
+		switch _, missing := os.Lstat(to); {
+		case entry.IsDir():
+			err = errors.Join(err, replaceResult(from, to))
+		case missing == nil || slices.Contains(resultFiles, entry.Name()):
+			err = errors.Join(err, os.Remove(from))
+		default:
+			err = errors.Join(err, os.MkdirAll(dir, 0o755), os.Rename(from, to))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return os.Remove(old)
+}
+
+// resultFiles are the documents of which each run or study has one.
+var resultFiles = []string{runFile, KneeFile, OverloadFile, CalibrateFile, MatrixFile, "device.json"}
+
 // measured reports whether dir holds figures: a run with operations, or a study
 // with steps, finished or not. What failed before it measured is no result.
 func measured(dir string) bool {
-	for _, name := range []string{runFile, KneeFile, OverloadFile, CalibrateFile, MatrixFile, "device.json"} {
+	for _, name := range resultFiles {
 		var doc struct {
 			Operations                  map[string]any
 			Probes, Rows, Slices, Cells []any

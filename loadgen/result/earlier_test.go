@@ -19,7 +19,8 @@ func TestAnEarlierResultIsSetAside(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		kept, err := SetAside(dir + "/")
+		e, err := SetAside(dir+"/", false)
+		kept := e.kept
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -53,7 +54,8 @@ func TestAnEarlierResultIsSetAside(t *testing.T) {
 func TestEachEarlierResultHasItsNumber(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "out")
 	for _, want := range []string{"", ".1", ".2"} {
-		kept, err := SetAside(dir)
+		e, err := SetAside(dir, false)
+		kept := e.kept
 		if want != "" {
 			want = dir + want
 		}

@@ -1,6 +1,7 @@
 package program
 
 import (
+	"headroom/loadgen/address"
 	"headroom/loadgen/experiment"
 	"headroom/node/disk/profile"
 	"headroom/planner/catalog"
@@ -17,6 +18,7 @@ func program() *command.Program {
 		Start: `headroom-planner example local > needs.yaml   # example requirements to edit
 headroom-planner plan needs.yaml              # an estimate in seconds, from default costs
 headroom-planner size needs.yaml              # measure this machine, size the cluster and verify it`,
+		Hide: address.Hide,
 		Kinds: map[string]command.Kind{
 			"REQUIREMENTS": {Text: "a file, or one of ", Words: examples.Names, Path: command.Files},
 			"EXAMPLE":      {Words: examples.Names},
@@ -31,7 +33,7 @@ headroom-planner size needs.yaml              # measure this machine, size the c
 		Verbs: []command.Verb{
 			{Name: "size", Args: "REQUIREMENTS", About: "measure each device type on this machine, size the cluster, verify it and write a report",
 				Text:    "Exit code 3: no option meets the requirements, or the recommendation is refuted.",
-				Example: "headroom-planner size needs.yaml --device dram,file:/mnt/nvme,emulated:sata-ssd --out out/sizing", Make: sizeVerb},
+				Example: "headroom-planner size needs.yaml --device dram,file:/mnt/nvme,emulated:sata-ssd --out out/sizing", Saves: true, Make: sizeVerb},
 			{Name: "plan", Args: "REQUIREMENTS", About: "compute the cheapest cluster of Headroom, Valkey, Redis or Aerospike that meets the requirements", Text: "Exit code 3: no cluster meets the requirements.",
 				Example: "headroom-planner plan fraud --set redundancy.fail-nodes=2 -o plan.json", Make: verb(runPlan, jsonFlag, catalogFlag, inputFlags, storeFlag, planFlags)},
 			{Name: "observe", Args: "TARGET", About: "measure a running system, without changing it, and write its requirements",
@@ -41,7 +43,7 @@ headroom-planner size needs.yaml              # measure this machine, size the c
 				Example: "headroom-planner fit runs/* --type i4i.xlarge -o model.json", Make: verb(runFit, jsonFlag, fitFlags)},
 			{Name: "verify", Args: "PLAN", About: "check a plan against measurements on real nodes, and inject the failures it must survive",
 				Text:    "Each resource is confirmed by measurement, consistent under emulation, refuted or not checked. XDR is not run. Exit code 3: the plan is refuted.",
-				Example: "headroom-planner verify plan.json", Make: verb(runVerify, jsonFlag, verifyFlags)},
+				Example: "headroom-planner verify plan.json", Saves: true, Make: verb(runVerify, jsonFlag, verifyFlags)},
 			{Name: "whatif", Args: "REQUIREMENTS", Needs: "--set KEY=VALUE", About: "compare the plans before and after a change to the requirements",
 				Example: "headroom-planner whatif local --set records=90M", Make: verb(runWhatIf, jsonFlag, catalogFlag, inputFlags, storeFlag)},
 			{Name: "reverse", Args: "REQUIREMENTS", Needs: "--nodes N --type TYPE", About: "compute the capacity of a given cluster, as a multiple of the requirements",

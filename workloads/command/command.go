@@ -12,11 +12,8 @@ import (
 	"context"
 	"errors"
 	"io"
-	"os"
-	"os/signal"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/pflag"
 )
@@ -41,6 +38,9 @@ type Verb struct {
 	About   string // one line
 	Text    string // what else help and the manual page say; may be empty
 	Example string // a whole command line, or several
+	// Saves is set if the verb keeps its results when its context ends. No signal that can be caught
+	// then ends the process first, and neither does a closed pipe.
+	Saves bool
 	// Make adds the verb's flags to f and returns what runs with their values.
 	Make func(f *pflag.FlagSet) Run
 }
@@ -54,14 +54,6 @@ type Call struct {
 	Args     []string // the arguments without the flags
 	Flags    *pflag.FlagSet
 	Out, Err io.Writer
-}
-
-// Interrupted returns a context that the first Ctrl-C or SIGTERM ends. The
-// second one ends the process.
-func Interrupted() context.Context {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop)
-	return ctx
 }
 
 // Do carries out a command line, the program's name first. Code gives the exit
@@ -90,6 +82,11 @@ func (p *Program) Do(ctx context.Context, line []string, out, errOut io.Writer) 
 	c, run, err := p.read(v, rest)
 	if err == nil {
 		c.Line, c.Out, c.Err = slices.Concat([]string{line[0]}, strings.Fields(v.Name), rest), out, errOut
+		if v.Saves {
+			var release func()
+			ctx, release = protect(ctx, errOut)
+			defer release()
+		}
 		err = run(ctx, c)
 	}
 	if errors.Is(err, pflag.ErrHelp) {

@@ -43,11 +43,11 @@ func (p *Program) Main(ctx context.Context, line []string, out, errOut io.Writer
 	_ = os.Setenv("QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING", "true") // the name is valid
 	err := p.Do(ctx, line, out, errOut)
 	if err != nil && err.Error() != "" {
-		message := text.Brief(err.Error())
+		message := err.Error()
 		if p.Hide != nil {
 			message = p.Hide(message, line)
 		}
-		fmt.Fprintf(errOut, "%s: %s\n", p.Name, message)
+		fmt.Fprintf(errOut, "%s: %s\n", p.Name, text.Brief(message)) // after Hide, which needs whole words
 	}
 	return Code(err)
 }
@@ -61,6 +61,8 @@ func (p *Program) flagFault(v *Verb, f *pflag.FlagSet, err error) error {
 		var names []string
 		f.VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 		return p.unknown(v, "flag", "--", strange.GetSpecifiedName(), names)
+	case strange != nil: // pflag would repeat the rest of the word, as in -aPASSWORD
+		return p.see(v, fmt.Errorf("unknown flag %q", "-"+strange.GetSpecifiedName()))
 	case errors.As(err, &invalid):
 		why := invalid.Unwrap().Error()
 		if strings.HasPrefix(why, "must be ") { // pflag's own kinds do not repeat the value

@@ -1,0 +1,43 @@
+package result
+
+import "fmt"
+
+// AspectHitRatio is the Delivered.Aspect of the share of reads that found a record.
+const AspectHitRatio = "hit ratio"
+
+// Invalid returns the first verdict that makes the run's results unusable, or nil. A missed SLO
+// is a valid result about the target.
+func (s *Summary) Invalid() *Verdict {
+	for i, v := range s.Verdicts {
+		if v.Level == Fail && v.Rule != "SLO" {
+			return &s.Verdicts[i]
+		}
+	}
+	return nil
+}
+
+// Hits returns the share of reads that found a record, and the number of reads. It counts the get
+// operations, or the records of batches if there were none. A null target has no hit ratio.
+func (s *Summary) Hits() (ratio float64, reads int64) {
+	if get := s.Operations["get"]; get.OK > 0 && s.Target != "null" {
+		return *get.HitRatio(), get.OK
+	}
+	for _, d := range s.Delivered {
+		if d.Aspect == AspectHitRatio {
+			return d.Delivered, d.Samples
+		}
+	}
+	return 0, 0
+}
+
+// DescribeHits states the hit ratio, or returns "" if no read succeeded.
+func (s *Summary) DescribeHits() string {
+	ratio, reads := s.Hits()
+	if reads == 0 {
+		return ""
+	}
+	if ratio < 1 {
+		ratio = min(ratio, 0.999) // a miss must not be rounded away
+	}
+	return fmt.Sprintf("%.1f %% of %d reads found a record", 100*ratio, reads)
+}
