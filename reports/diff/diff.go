@@ -104,6 +104,10 @@ type Result struct {
 	Options Options
 	Forced  string // why the comparison had to be forced, or empty
 	Shifts  []Shift
+	// given are all runs, including those of repeated pairs.
+	given []*Run
+	// Repeated counts the pairs that were left out because they repeat a run.
+	Repeated int
 }
 
 // Compare compares runs that Read returned.
@@ -114,7 +118,7 @@ func Compare(runs []*Run, o Options) (*Result, error) {
 	if o.Pairs && len(runs)%2 != 0 {
 		return nil, fmt.Errorf("pairs need an even number of runs, not %d: A B A B …", len(runs))
 	}
-	r := &Result{Runs: runs, Options: o}
+	r := &Result{Runs: runs, given: runs, Options: o}
 	if why := incomparable(runs); why != "" {
 		if !o.Force {
 			return nil, fmt.Errorf("%w: %s; a comparison would be misleading (--force compares them anyway and labels the result)", ErrWorkloads, why)
@@ -122,7 +126,8 @@ func Compare(runs []*Run, o Options) (*Result, error) {
 		r.Forced = why
 	}
 	if o.Pairs {
-		r.Shifts = []Shift{pairedShift(runs)}
+		r.Runs, r.Repeated = independentPairs(runs)
+		r.Shifts = []Shift{pairedShift(r.Runs)}
 		return r, nil
 	}
 	for _, b := range runs[1:] {

@@ -38,12 +38,7 @@ func Document(r *Result, gate bool) *page.Document {
 			v = append(v, page.Verdict{Level: level, Rule: "GATE", Text: text})
 		}
 	}
-	for _, s := range r.Shifts {
-		v = append(v, page.Verdict{Level: "info", Rule: "VERDICT", Text: sentence(s)})
-		if s.Pairs == 0 {
-			v = append(v, page.Verdict{Level: "warn", Rule: result.RuleName("R8"), Text: fmt.Sprintf("%s and %s are single runs: the interval omits run-to-run variation; use --pairs to include it", s.A, s.B)})
-		}
-	}
+	v = append(v, shiftVerdicts(r, gate)...)
 	for _, x := range r.Runs {
 		v = append(v, concerns(x)...)
 	}
@@ -70,6 +65,26 @@ func Document(r *Result, gate bool) *page.Document {
 	return d
 }
 
+// shiftVerdicts states each difference, and what limits its meaning. The gate has its own verdicts.
+func shiftVerdicts(r *Result, gate bool) (v page.Verdicts) {
+	warn := func(rule, text string) {
+		v = append(v, page.Verdict{Level: "warn", Rule: result.RuleName(rule), Text: text})
+	}
+	for _, s := range r.Shifts {
+		v = append(v, page.Verdict{Level: "info", Rule: "VERDICT", Text: sentence(s)})
+		if s.Confounded != "" && !gate {
+			warn("R11", s.Confounded)
+		}
+		if s.Pairs == 0 {
+			warn("R8", fmt.Sprintf("%s and %s are single runs: the interval omits run-to-run variation; use --pairs to include it", s.A, s.B))
+		}
+	}
+	if r.Repeated > 0 {
+		warn("R8", fmt.Sprintf("left out %s in which a run is repeated: each pair needs two runs of its own", stats.Plural(int64(r.Repeated), "pair")))
+	}
+	return v
+}
+
 // differing lists the properties in a table of differences.
 func differing(t *page.Table) string {
 	var names []string
@@ -89,6 +104,11 @@ func keyChanges(s Shift) page.Values {
 		if d.Supported && (d.P == 0.5 || d.P == 0.99) {
 			values = append(values, page.Value{Label: "Latency " + stats.PercentileName(d.P), Text: signed(d.Change), Note: latency(d.A) + " to " + latency(d.B),
 				Bad: d.Known() && d.ChangeLo > 0, Good: d.Known() && d.ChangeHi < 0})
+		}
+	}
+	if s.Confounded != "" {
+		for i := range values {
+			values[i].Bad, values[i].Good = false, false
 		}
 	}
 	return values
@@ -152,6 +172,12 @@ func howToRead(s Shift) string {
 }
 
 func title(r *Result) string {
+	if i := slices.IndexFunc(r.given, func(x *Run) bool { return x.Folder.Summary.Invalid() != nil }); i >= 0 {
+		return fmt.Sprintf("Do not use this comparison: %s is an invalid run (%s)", r.given[i].Name, result.RuleName(r.given[i].Folder.Summary.Invalid().Rule))
+	}
+	if i := slices.IndexFunc(r.Shifts, func(s Shift) bool { return s.Confounded != "" }); i >= 0 {
+		return "Not comparable: " + r.Shifts[i].Confounded
+	}
 	if len(r.Shifts) == 1 {
 		return headline(r.Shifts[0])
 	}

@@ -20,17 +20,21 @@ const (
 
 // Judgement is the gate's decision on one metric.
 type Judgement struct {
-	Of       string // p99, throughput
+	Of       string // p99, throughput, validity, load
 	Run      string // the run judged
 	Decision Decision
 	Text     string
 }
 
-// Gate evaluates the gated percentiles and the throughput of each candidate. The overall decision
-// is the worst of these, or Undecided if there is none.
+// Gate evaluates the validity of each run, and the gated percentiles and the throughput of each
+// candidate. The overall decision is the worst of these, or Undecided if there is none.
 func (r *Result) Gate() (Decision, []Judgement) {
-	var list []Judgement
+	list := r.validity()
 	for _, s := range r.Shifts {
+		if s.Confounded != "" {
+			list = append(list, Judgement{Of: "load", Run: s.B, Decision: Undecided, Text: s.Confounded})
+			continue
+		}
 		few := true
 		for _, d := range s.Points {
 			if !isGated(d.P) || !d.Supported {

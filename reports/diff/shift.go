@@ -1,6 +1,7 @@
 package diff
 
 import (
+	"cmp"
 	"math"
 	"math/rand/v2"
 	"sort"
@@ -18,6 +19,8 @@ type Shift struct {
 	Pairs  int        // 0: two single runs
 	// Why says why there are no intervals, or is empty.
 	Why string
+	// Confounded says why the differences are no evidence for or against a regression, or is empty.
+	Confounded string
 }
 
 // Difference is B against A at one percentile. Change is B/A - 1 with the ends
@@ -66,7 +69,7 @@ func quantiles(c *hlog.Counts) (v []float64, ok []bool) {
 // replacement, so that an interval counts how one second depends on the next
 // within a block. It says nothing about what differs from run to run.
 func blockShift(a, b *Run) Shift {
-	s := Shift{A: a.Name, B: b.Name, Points: bare(a.All, b.All)}
+	s := Shift{A: a.Name, B: b.Name, Points: bare(a.All, b.All), Confounded: confounded(a, b)}
 	s.Rate = rateDifference(median(a.Rates), median(b.Rates))
 	if len(a.Blocks) < minBlocks || len(b.Blocks) < minBlocks {
 		s.Why = "an interval needs ten seconds of each run"
@@ -229,6 +232,9 @@ func pairedShift(runs []*Run) Shift {
 		}
 	}
 	s := Shift{A: sideName(runs, 0), B: sideName(runs, 1), Points: bare(a, b), Rate: rateDifference(median(ra), median(rb)), Pairs: n}
+	for i := range n {
+		s.Confounded = cmp.Or(s.Confounded, confounded(runs[2*i], runs[2*i+1]))
+	}
 	for j := range s.Points {
 		s.Points[j].Supported = supported[j]
 	}

@@ -117,11 +117,12 @@ func part(d *page.Document, o options, out io.Writer) error {
 
 // compared is a comparison for machines.
 type compared struct {
-	Format string    `json:"format"`
-	Forced string    `json:"forced,omitempty"`
-	Gate   string    `json:"gate"`
-	Judged []judged  `json:"judged"`
-	Shifts []shifted `json:"shifts"`
+	Format   string    `json:"format"`
+	Forced   string    `json:"forced,omitempty"`
+	Repeated int       `json:"repeated_pairs,omitempty"`
+	Gate     string    `json:"gate"`
+	Judged   []judged  `json:"judged"`
+	Shifts   []shifted `json:"shifts"`
 }
 
 type judged struct {
@@ -151,7 +152,7 @@ type point struct {
 // compareJSON prints a comparison in format headroom-compare/1.
 func compareJSON(r *diff.Result, out io.Writer) error {
 	whole, list := r.Gate()
-	doc := compared{Format: "headroom-compare/1", Forced: r.Forced, Gate: string(whole), Judged: []judged{}}
+	doc := compared{Format: "headroom-compare/1", Forced: r.Forced, Repeated: r.Repeated, Gate: string(whole), Judged: []judged{}}
 	for _, j := range list {
 		doc.Judged = append(doc.Judged, judged{j.Run, j.Of, string(j.Decision), j.Text})
 	}

@@ -1,0 +1,84 @@
+package diff
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"headroom/loadgen/result"
+	"headroom/reports/stats"
+)
+
+const (
+	// rateTolerance is the share by which two offered rates may differ and count as equal.
+	rateTolerance = 0.01
+	// rateSigmas standard errors of the number of Poisson arrivals are allowed on top of it.
+	rateSigmas = 5
+)
+
+// validity evaluates the runs themselves. An invalid run on either side fails the gate, and a run
+// that was cut short, before its audit was complete, cannot pass it.
+func (r *Result) validity() (list []Judgement) {
+	for i, x := range r.given {
+		if slices.ContainsFunc(r.given[:i], func(y *Run) bool { return sameRun(x, y) }) {
+			continue
+		}
+		s := &x.Folder.Summary
+		if v := s.Invalid(); v != nil {
+			list = append(list, Judgement{Of: "validity", Run: x.Name, Decision: Fail, Text: fmt.Sprintf("%s is an invalid run (%s): %s", x.Name, result.RuleName(v.Rule), v.Text)})
+		} else if s.Interrupted {
+			list = append(list, Judgement{Of: "validity", Run: x.Name, Decision: Undecided, Text: x.Name + " was interrupted: repeat the run"})
+		}
+	}
+	return list
+}
+
+// sameRun reports whether a and b are one measurement, under whatever path or as a copy.
+func sameRun(a, b *Run) bool {
+	x, y := &a.Folder.Summary, &b.Folder.Summary
+	if x.ID != y.ID || !x.Started.Equal(y.Started) {
+		return false
+	}
+	qa, _ := quantiles(a.All)
+	qb, _ := quantiles(b.All)
+	return slices.Equal(qa, qb)
+}
+
+// independentPairs returns the runs of those pairs that repeat no run of an earlier pair, and the
+// number of the other pairs.
+func independentPairs(runs []*Run) (kept []*Run, repeated int) {
+	for pair := range slices.Chunk(runs, 2) {
+		if slices.ContainsFunc(kept, func(x *Run) bool { return sameRun(x, pair[0]) || sameRun(x, pair[1]) }) {
+			repeated++
+			continue
+		}
+		kept = append(kept, pair...)
+	}
+	return kept, repeated
+}
+
+// confounded says why a difference between a and b, or its absence, says nothing about a
+// regression. It returns "" if the comparison is meaningful.
+func confounded(a, b *Run) string {
+	x, y := &a.Folder.Summary, &b.Folder.Summary
+	switch {
+	case sameRun(a, b):
+		return fmt.Sprintf("%s and %s are the same run", a.Name, b.Name)
+	case x.Loop == "closed" && x.Schedule != y.Schedule:
+		return fmt.Sprintf("%s and %s ran different loads (%s; %s): repeat them with the same --closed and --think", a.Name, b.Name, x.Schedule, y.Schedule)
+	case x.Loop != "closed" && !sameRate(x, y):
+		return fmt.Sprintf("%s and %s were offered different rates (%s and %s ops/s): repeat them with the same --rate", a.Name, b.Name,
+			stats.Rate(x.OfferedOpsPerSec), stats.Rate(y.OfferedOpsPerSec))
+	}
+	return ""
+}
+
+// sameRate reports whether two open loops offered the same mean rate. Runs of one schedule differ
+// by chance, the more the shorter they are.
+func sameRate(a, b *result.Summary) bool {
+	allowed := rateTolerance * a.OfferedOpsPerSec
+	if a.Schedule == b.Schedule {
+		allowed += rateSigmas * math.Sqrt(a.OfferedOpsPerSec/a.DurationSec+b.OfferedOpsPerSec/b.DurationSec)
+	}
+	return math.Abs(a.OfferedOpsPerSec-b.OfferedOpsPerSec) <= allowed
+}
