@@ -38,7 +38,9 @@ func newVerifyRig(t *testing.T) *verifyRig {
 	}
 	tiny := model.Point(1e-4)
 	m.Prior, m.Name, m.Host.Type = false, "test", "small"
-	m.ReadCPU, m.WriteCPU, m.ReplicaCPU, m.PerKiBCPU, m.ReplicaKiBCPU, m.MigrateCPU = tiny, tiny, tiny, tiny, tiny, tiny
+	for _, cost := range append(m.CPUCosts(), &m.MigrateCPU) {
+		*cost = tiny
+	}
 	types, err := catalog.Load([]string{"aws"})
 	if err != nil {
 		t.Fatal(err)

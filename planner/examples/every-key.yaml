@@ -34,6 +34,9 @@ namespaces:
     observed-read-size: 0B     # of a response; used if there are collections
     observed-write-size: 0B    # of a request
 
+connections: 500               # * client connections that send requests to each server process
+pipeline: 1                    # * requests that a client sends together on one connection
+
 redundancy:
   replication-factor: 2        # or [2, 3], or choose: 1 to 4
   mode: ap                     # or sc: strong consistency

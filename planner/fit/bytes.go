@@ -58,19 +58,26 @@ func (o *observation) bytes(r *result.Run, w *workloads.Workload, from, to float
 	}
 }
 
-// network fits the bytes of a message beyond its record. Runs with large values are left
-// out if there are others, because a small error in their rate outweighs the overhead.
+// network fits the bytes of a message beyond its record. It prefers busy runs without pipelining,
+// where each request has its own packet, and small values, because a small error in the rate of
+// large ones outweighs the overhead.
 func (f *fitter) network() {
-	var small, all []float64
+	var all []float64
+	best := 0
 	for _, o := range f.loaded {
-		if o.requestBytes > 0 {
-			if all = append(all, o.requestBytes); o.value <= 1024 {
-				small = append(small, o.requestBytes)
+		rank := 0
+		for _, preferred := range []bool{o.value <= 1024, o.clients.Pipeline < 2, o.saturated} {
+			if rank *= 2; preferred {
+				rank++
 			}
 		}
-	}
-	if len(small) > 0 {
-		all = small
+		if !(o.requestBytes > 0) || rank < best {
+			continue
+		}
+		if rank > best {
+			all, best = nil, rank
+		}
+		all = append(all, o.requestBytes)
 	}
 	if len(all) == 0 {
 		f.unmeasured("no run under load has the nodes' network counters: request_bytes is the default", "request_bytes")

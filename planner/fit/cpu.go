@@ -18,14 +18,20 @@ const (
 	replicaTerm
 	kibTerm
 	replicaKiBTerm
+	batchTerm
+	replicaBatchTerm
+	wakeTerm
+	replicaWakeTerm
 	deviceReadTerm
 	deviceWriteTerm
-	idleTerm // per second of a node; it is not part of the model file
+	idleTerm // per second of a node
 	terms
 )
 
-// termFields are the model's names of the terms that all storage types share.
-var termFields = []string{"read_cpu_us", "write_cpu_us", "replica_cpu_us", "per_kib_cpu_us", "replica_per_kib_cpu_us"}
+// termFields are the model's names of the terms that all storage types share, in the order of
+// Model.CPUCosts.
+var termFields = []string{"read_cpu_us", "write_cpu_us", "replica_cpu_us", "per_kib_cpu_us", "replica_per_kib_cpu_us",
+	"batch_cpu_us", "replica_batch_cpu_us", "wake_cpu_us", "replica_wake_cpu_us"}
 
 const (
 	// defaultNoise is the relative error of one run's CPU time, until there are enough runs
@@ -39,12 +45,9 @@ const (
 	// minShare keeps a cost above zero, as a share of its prior's p10.
 	minShare = 0.1
 
-	// A busy node handles requests in batches, so the CPU time per operation falls tenfold
-	// between an idle and a saturated node. Capacity depends on the cost under load. A
-	// closed loop gives it with minInFlight requests per node, an open loop at minBusy CPU
-	// utilization.
-	minInFlight = 8
-	minBusy     = 0.5
+	// minCores is the CPU use per node below which idle work and the status requests of the
+	// run itself outweigh the requests.
+	minCores = 0.02
 	// minDeviceRate is the rate per node below which a device, not the CPU, limits a run.
 	minDeviceRate = 2500
 )
@@ -56,9 +59,12 @@ func cpuPriors(runs []*observation) [terms]model.Triple {
 		s = runs[0].store
 	}
 	p := s.Priors()
-	priors := [terms]model.Triple{readTerm: p.ReadCPU, writeTerm: p.WriteCPU, replicaTerm: p.ReplicaCPU, kibTerm: p.PerKiBCPU,
-		replicaKiBTerm: {P10: 1, P50: 6, P90: 20}, deviceReadTerm: {P10: 2, P50: 12, P90: 50}, deviceWriteTerm: {P10: 0.5, P50: 3, P90: 30},
-		idleTerm: {P10: 2e3, P50: 6e3, P90: 12e3}}
+	priors := [terms]model.Triple{deviceReadTerm: {P10: 2, P50: 12, P90: 50}, deviceWriteTerm: {P10: 0.5, P50: 3, P90: 30},
+		idleTerm: model.Point(p.IdleCPU).Widen(0.5)}
+	for i, cost := range p.CPUCosts() {
+		priors[i] = *cost
+	}
+	priors[replicaKiBTerm] = model.Triple{P10: 1, P50: 6, P90: 20}
 	if s.Sharded() { // the replication stream is not encrypted
 		priors[replicaKiBTerm] = model.Triple{P10: 0.2, P50: 1.5, P90: 6}
 	}
@@ -75,28 +81,27 @@ func (o *observation) features() [terms]float64 {
 	if o.device != nil {
 		x[deviceReadTerm], x[deviceWriteTerm] = o.readRate*min(o.readsPerGet, 1), o.writeRate+replicas
 	}
+	masters, threads := float64(o.masters()), max(o.each, 1)
+	t := model.Traffic{Clients: o.clients, Reads: o.readRate / masters, Writes: o.writeRate / masters, DeviceReads: x[deviceReadTerm] / masters,
+		Replicas: float64(o.copies - 1), Peers: float64(o.nodes - 1), Threads: threads}
+	// This is model.Busy solved for the costs: a wake-up is paid while the core is idle.
+	idle := max(1-o.cores/float64(o.nodes)/threads, 0)
+	masterIdle := idle
+	if o.store.Sharded() {
+		t.Peers, t.Threads, masterIdle = t.Replicas, 1, max(1-o.busiest, 0)
+	}
+	b := t.Batches()
+	x[batchTerm], x[replicaBatchTerm] = masters*b.Client, masters*b.Replica
+	x[wakeTerm], x[replicaWakeTerm] = masters*b.Wakes*masterIdle, masters*b.ReplicaWakes*idle
 	return x
 }
 
-// loadedRuns returns the runs that show the CPU costs under load: the saturating closed
-// loops, or without any the open loops that kept the nodes busy. Runs on emulated devices
-// are left out, because their CPU time includes the emulator's.
-func loadedRuns(seen []*observation) []*observation {
-	var closed, open []*observation
-	for _, o := range seen {
-		switch {
-		case !(o.cores > 0):
-		case o.device != nil && (o.device.Profile != "" || o.ops/float64(o.nodes) < minDeviceRate):
-		case o.saturated && o.inFlight >= minInFlight*o.nodes:
-			closed = append(closed, o)
-		case o.cores/float64(o.nodes)/max(o.each, 1) >= minBusy:
-			open = append(open, o)
-		}
-	}
-	if len(closed) > 0 {
-		return closed
-	}
-	return open
+// cpuRuns returns the runs that show the CPU costs. Runs on emulated devices are left out,
+// because their CPU time includes the emulator's.
+func cpuRuns(seen []*observation) []*observation {
+	return slices.DeleteFunc(slices.Clone(seen), func(o *observation) bool {
+		return !(o.cores/float64(o.nodes) >= minCores) || o.device != nil && (o.device.Profile != "" || o.ops/float64(o.nodes) < minDeviceRate)
+	})
 }
 
 // regression is a linear model with normal priors, solved in closed form (Bishop, Pattern
@@ -165,31 +170,46 @@ func solve(runs []*observation, noise float64) *regression {
 	return g
 }
 
+// batchTerms are the terms that only runs with different clients and loads tell from the others.
+var batchTerms = []int{batchTerm, replicaBatchTerm, wakeTerm, replicaWakeTerm}
+
 // identified reports for each term whether the runs determine it. That depends on how their
-// mixes, value sizes and replication factors differ, and not on their noise.
+// mixes, value sizes, replication factors and clients differ, and not on their noise. The costs
+// per operation count as determined if they follow from the runs and the costs per batch.
 func identified(runs []*observation) (known [terms]bool) {
-	g := regress(runs, cpuPriors(runs), minNoise)
-	for i, p := range cpuPriors(runs) {
-		known[i] = g.sd[i] < identifiedShare*priorSD(p)
+	priors := cpuPriors(runs)
+	given := priors
+	for _, i := range batchTerms {
+		given[i] = model.Point(priors[i].P50).Widen(1e-3)
+	}
+	free, fixed := regress(runs, priors, minNoise), regress(runs, given, minNoise)
+	for i, p := range priors {
+		known[i] = fixed.sd[i] < identifiedShare*priorSD(p)
+	}
+	for _, i := range batchTerms {
+		known[i] = free.sd[i] < identifiedShare*priorSD(priors[i])
 	}
 	return known
 }
 
-// cpu fits the CPU costs of operations.
+// cpu fits the CPU costs of operations and batches.
 func (f *fitter) cpu() {
-	f.loaded = loadedRuns(f.seen)
+	f.loaded = cpuRuns(f.seen)
 	known := identified(f.loaded)
 	if len(f.loaded) > 0 {
 		f.cpus = solve(f.loaded, noiseOf(f.loaded, known))
 	}
 	var missing []string
-	for i, cost := range []*model.Triple{&f.m.ReadCPU, &f.m.WriteCPU, &f.m.ReplicaCPU, &f.m.PerKiBCPU, &f.m.ReplicaKiBCPU} {
+	for i, cost := range f.m.CPUCosts() {
 		if !known[i] {
 			missing = append(missing, termFields[i])
-			continue
 		}
-		mean, spread := f.cpus.mean[i], z90*f.cpus.sd[i]
-		*cost = model.Triple{P10: max(mean-spread, minShare*mean), P50: mean, P90: mean + spread}
+		// The costs that are known add up to the measured CPU time only with the others' estimates.
+		if slices.Contains(known[:], true) && (known[i] || f.cpus.sd[i] < 0.99*priorSD(cpuPriors(f.loaded)[i])) {
+			mean, spread := f.cpus.mean[i], z90*f.cpus.sd[i]
+			*cost = model.Triple{P10: max(mean-spread, minShare*mean), P50: mean, P90: mean + spread}
+			f.m.IdleCPU = f.cpus.mean[idleTerm]
+		}
 	}
 	for term, cost := range map[int]*float64{deviceReadTerm: &f.deviceReadCPU, deviceWriteTerm: &f.deviceWriteCPU} {
 		if known[term] {
@@ -199,11 +219,11 @@ func (f *fitter) cpu() {
 	if len(missing) == 0 {
 		return
 	}
-	why := "the runs do not differ enough in mix, value size and replication factor"
+	why := "the runs do not differ enough in mix, value size, replication factor, pipelining and load"
 	if len(f.loaded) == 0 {
 		why = "no run loaded real nodes enough to show their CPU costs"
 	}
-	f.unmeasured("not identified, so left at the default: "+strings.Join(missing, ", ")+"; "+why, missing...)
+	f.unmeasured("not identified, so based on the default: "+strings.Join(missing, ", ")+"; "+why, missing...)
 }
 
 // noiseOf estimates the relative error of the runs about the fit.
@@ -225,22 +245,32 @@ func noiseOf(runs []*observation, known [terms]bool) float64 {
 	return max(math.Sqrt(sum/float64(free)), minNoise)
 }
 
-// leaveOut predicts the runs of each cluster size from the other runs, where those identify
-// the same terms. It returns the relative errors by run.
+// leaveOut predicts runs from the other runs, where those identify the same terms. It leaves out
+// each cluster size as a whole if it can, and otherwise single runs. It returns the relative
+// errors by run.
 func leaveOut(runs []*observation) map[string]float64 {
+	const maxSingles = 64
 	errs, all := map[string]float64{}, identified(runs)
-	bySize := map[int][]*observation{}
-	for _, o := range runs {
-		bySize[o.nodes] = append(bySize[o.nodes], o)
-	}
-	for n, left := range bySize {
-		rest := slices.DeleteFunc(slices.Clone(runs), func(o *observation) bool { return o.nodes == n })
+	predict := func(left func(*observation) bool) {
+		rest := slices.DeleteFunc(slices.Clone(runs), left)
 		if !all[readTerm] && !all[writeTerm] || identified(rest) != all {
-			continue
+			return
 		}
 		g := solve(rest, defaultNoise)
-		for _, o := range left {
-			errs[o.id] = g.predict(o)/o.cores - 1
+		for _, o := range runs {
+			if left(o) {
+				errs[o.id] = g.predict(o)/o.cores - 1
+			}
+		}
+	}
+	tried := map[int]bool{}
+	for i, run := range runs {
+		if !tried[run.nodes] {
+			tried[run.nodes] = true
+			predict(func(o *observation) bool { return o.nodes == run.nodes })
+		}
+		if _, done := errs[run.id]; !done && i%(len(runs)/maxSingles+1) == 0 {
+			predict(func(o *observation) bool { return o == run })
 		}
 	}
 	return errs

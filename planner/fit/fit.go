@@ -78,8 +78,8 @@ type Report struct {
 	// R2 is the share of the variance of CPU use that the model explains; 1 is
 	// all. Null below three runs.
 	R2 *float64 `json:"r2"`
-	// LeftOut is the median relative error of the CPU use of runs whose node
-	// count was left out of the fit. Null with one node count.
+	// LeftOut is the median relative error of the CPU use of runs that were left out of the fit.
+	// It is null if the fit needs every run.
 	LeftOut *float64 `json:"left_out_error"`
 }
 
@@ -265,7 +265,7 @@ func (f *fitter) ranges() {
 	}
 	f.r.OthersCPU = median(others)
 	for _, o := range f.loaded {
-		m.Clients = max(m.Clients, o.clients)
+		m.Clients = max(m.Clients, int(o.clients.Connections))
 	}
 }
 

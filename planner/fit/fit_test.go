@@ -1,6 +1,7 @@
 package fit_test
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -15,7 +16,7 @@ import (
 )
 
 // truth is what the synthetic nodes cost, in microseconds.
-var truth = struct{ read, write, replica, kib, replicaKiB, idle, wake float64 }{6, 18, 9, 1.5, 5, 9000, 60}
+var truth = struct{ read, write, replica, kib, replicaKiB, idle, batch, replicaBatch, wake, replicaWake float64 }{2, 4, 9, 1.5, 5, 7000, 22, 30, 60, 90}
 
 // synthetic is a run of nodes that cost what truth says.
 type synthetic struct {
@@ -24,6 +25,7 @@ type synthetic struct {
 	reads, write float64 // per second
 	value        int
 	closed       bool
+	pipeline     int // of a closed loop; zero means 32
 	noise        float64
 	kill         bool
 	deviceReads  float64 // per second, of each node
@@ -35,17 +37,27 @@ type synthetic struct {
 
 const seconds = 12
 
-// cores solves for the CPU use, on which the share of woken requests depends.
+// lanes is the number of clients of every synthetic run.
+const lanes = 64
+
+func (s *synthetic) inFlight() int {
+	if s.pipeline == 1 {
+		return lanes
+	}
+	return lanes * s.nodes * cmp.Or(s.pipeline, 32)
+}
+
+// cores returns the CPU use of all nodes together.
 func (s *synthetic) cores() float64 {
 	extra, n := math.Min(1, float64(s.nodes-1)), float64(s.nodes)
-	work := s.reads*truth.read + s.write*truth.write + s.write*extra*truth.replica + (s.reads+s.write*(1+extra))*float64(s.value)/1024*truth.kib + n*truth.idle +
-		s.write*extra*float64(s.value)/1024*truth.replicaKiB
-	if s.closed { // a saturated node is never woken
-		return work * 1e-6
+	t := model.Traffic{Clients: model.Clients{Connections: lanes, Pipeline: 1}, Reads: s.reads / n, Writes: s.write / n, Replicas: extra, Peers: n - 1, Threads: 1}
+	if s.closed {
+		t.Clients = model.ClosedLoop(lanes, s.inFlight(), s.nodes)
 	}
-	wake := (s.reads + s.write + s.write*extra) * truth.wake * 1e-6
-	// y = work + wake (1 - y/n)
-	return (work*1e-6 + wake) / (1 + wake/n)
+	b, kib := t.Batches(), float64(s.value)/1024
+	work := t.Reads*truth.read + t.Writes*(truth.write+extra*(truth.replica+kib*truth.replicaKiB)) + (t.Reads+t.Writes*(1+extra))*kib*truth.kib +
+		truth.idle + b.Client*truth.batch + b.Replica*truth.replicaBatch
+	return n * model.Busy(work*1e-6, (b.Wakes*truth.wake+b.ReplicaWakes*truth.replicaWake)*1e-6, 1)
 }
 
 func (s *synthetic) save(t *testing.T, root string) string {
@@ -65,8 +77,8 @@ func (s *synthetic) save(t *testing.T, root string) string {
 	w.Environment(&result.Environment{CPUModel: host, Cores: 1, Flags: s.flags})
 	sum := &result.Summary{Format: result.Format, ID: s.id, Loop: "open", DurationSec: seconds, MeasuredFrom: began,
 		Operations: map[string]result.Operation{"get": {}, "update": {}}}
-	if s.closed {
-		sum.Loop, sum.Generator.InFlightMax = "closed", 64*s.nodes
+	if sum.Generator.Lanes = lanes; s.closed {
+		sum.Loop, sum.Generator.InFlightMax = "closed", s.inFlight()
 	}
 	if s.kill {
 		gap, back := 140.0, 5.0
@@ -113,7 +125,7 @@ func campaign(t *testing.T, noise float64) string {
 		for j, mix := range []float64{0.05, 0.7} {
 			for k, rate := range []float64{2e3, 20e3, 50e3} {
 				s := synthetic{id: fmt.Sprintf("n%d-%d-%d", i, j, k), nodes: n, reads: rate * float64(n) * (1 - mix) * 0.6, write: rate * float64(n) * mix * 0.6,
-					value: []int{100, 1000, 4000}[(i+j+k)%3], noise: noise, closed: k > 0}
+					value: []int{100, 1000, 4000}[(i+j+k)%3], noise: noise, closed: k > 0, pipeline: []int{0, 1, 32}[k]}
 				s.save(t, root)
 			}
 		}
@@ -138,7 +150,7 @@ func TestKnownCostsAreRecovered(t *testing.T) {
 		got  model.Triple
 		want float64
 	}{{"read", m.ReadCPU, truth.read}, {"write", m.WriteCPU, truth.write}, {"replica", m.ReplicaCPU, truth.replica}, {"KiB", m.PerKiBCPU, truth.kib},
-		{"replicated KiB", m.ReplicaKiBCPU, truth.replicaKiB}} {
+		{"replicated KiB", m.ReplicaKiBCPU, truth.replicaKiB}, {"batch", m.BatchCPU, truth.batch}, {"replica batch", m.ReplicaBatchCPU, truth.replicaBatch}, {"wake-up", m.WakeCPU, truth.wake}} {
 		spread := c.got.P90 - c.got.P10
 		if c.want < c.got.P10-spread || c.want > c.got.P90+spread || math.Abs(c.got.P50/c.want-1) > 0.35 {
 			t.Errorf("%s costs %v us by the fit, %g in truth", c.name, c.got, c.want)
@@ -293,33 +305,37 @@ func TestARebuildThatFollowsTheThrottleIsNotAMeasurement(t *testing.T) {
 	}
 }
 
-func TestLightRunsIdentifyNoCPUCostAndFitNamesTheRunsThatWould(t *testing.T) {
+func TestFitNamesTheRunsThatIdentifyEveryCPUCost(t *testing.T) {
 	root := t.TempDir()
-	for i, rate := range []float64{2000, 4000} {
-		s := synthetic{id: fmt.Sprint("light", i), nodes: 3, reads: rate, write: rate / 20, value: 100}
-		s.save(t, root)
-	}
+	idle := synthetic{id: "idle", nodes: 3, reads: 100, write: 10, value: 100}
+	idle.save(t, root)
 	m, r := made(t, fit.Config{Runs: []string{root}})
 	if m.ReadCPU != model.Priors().ReadCPU || !m.Rests("read_cpu_us") || len(r.Next) != len(fit.Probes())+1 {
 		t.Fatalf("read CPU %v, unmeasured %v, next %q", m.ReadCPU, m.Unmeasured, r.Next)
 	}
-	// Each probe is needed, and together they are enough.
 	for _, p := range fit.Probes() {
-		if m, r := made(t, fit.Config{Runs: []string{root}}); !m.Rests("replica_per_kib_cpu_us") || !strings.Contains(r.Next[0], "runs/"+p.Name) {
+		if m, r := made(t, fit.Config{Runs: []string{root}}); !strings.Contains(r.Next[0], "runs/"+p.Name) {
 			t.Errorf("before probe %s: unmeasured %v, next %q", p.Name, m.Unmeasured, r.Next)
 		}
-		s := synthetic{id: p.Name, nodes: p.Nodes, reads: 20e3, value: fit.SmallValue, closed: true}
+		rate := map[fit.Style]float64{fit.Pipelined: 200e3, fit.Unpipelined: 30e3, fit.Light: 2e3}[p.Style]
+		s := synthetic{id: p.Name, nodes: p.Nodes, reads: rate, value: fit.SmallValue, closed: p.Style != fit.Light}
 		if p.Writes {
-			s.reads, s.write = 0, 20e3
+			s.reads, s.write = 0, rate/2
 		}
 		if p.Large {
 			s.value = fit.LargeValue
 		}
+		if p.Style == fit.Unpipelined {
+			s.pipeline = 1
+		}
 		s.save(t, root)
 	}
 	m, _ = made(t, fit.Config{Runs: []string{root}})
-	if m.RestsCPU() || math.Abs(m.ReadCPU.P50/truth.read-1) > 0.1 || math.Abs(m.ReplicaKiBCPU.P50/truth.replicaKiB-1) > 0.15 {
-		t.Errorf("after all probes: read %v, replicated KiB %v, unmeasured %v", m.ReadCPU, m.ReplicaKiBCPU, m.Unmeasured)
+	want := []float64{truth.read, truth.write, truth.replica, truth.kib, truth.replicaKiB, truth.batch, truth.replicaBatch, truth.wake, truth.replicaWake}
+	for i, cost := range m.CPUCosts() {
+		if m.RestsCPU() || math.Abs(cost.P50/want[i]-1) > 0.15 {
+			t.Errorf("after all probes, cost %d is %v, want %g; unmeasured %v", i, *cost, want[i], m.Unmeasured)
+		}
 	}
 }
 

@@ -227,7 +227,7 @@ func (r *Report) Summary() string {
 		text += fmt.Sprintf(", %.1f %% of the variance of their CPU use explained", *r.R2*100)
 	}
 	if r.LeftOut != nil {
-		text += fmt.Sprintf(", %.0f %% off on cluster sizes left out of the fit (median)", *r.LeftOut*100)
+		text += fmt.Sprintf(", %.0f %% off on runs left out of the fit (median)", *r.LeftOut*100)
 	}
 	return text
 }

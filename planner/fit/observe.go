@@ -43,7 +43,7 @@ type observation struct {
 	ops                 float64 // per second, as the clients saw them
 	saturated           bool    // a closed loop: as fast as the target answers
 	shared              bool    // nodes and generator share one host
-	inFlight, clients   int     // of a closed loop
+	clients             model.Clients
 
 	device      *result.Device // nil if the records are in memory
 	readsPerGet float64        // device reads
@@ -54,10 +54,11 @@ type observation struct {
 	recordBytes         float64 // memory of one replica of a record
 	records, modelBytes float64 // the records of one replica, and recordBytes by the planner's formula
 
-	cores float64 // of all nodes together; NaN: unknown
-	each  float64 // cores that one node may use
-	use   float64 // of the busiest resource seen, 0 to 1
-	host  float64 // of the machine that nodes and generator share, 0: unknown
+	cores   float64 // of all nodes together; NaN: unknown
+	busiest float64 // cores of the busiest node
+	each    float64 // cores that one node may use
+	use     float64 // of the busiest resource seen, 0 to 1
+	host    float64 // of the machine that nodes and generator share, 0: unknown
 
 	service   [opKinds]*hdr.Histogram
 	response  [opKinds]*hdr.Histogram
@@ -174,8 +175,7 @@ func observe(dir string) (*observation, error) {
 		return nil, err
 	}
 	o := &observation{id: s.ID, env: &r.Environment, value: w.ValueSize.Mean(), shared: s.Generator.LocalNodes > 0,
-		saturated: s.Loop == "closed" && s.Generator.ThinkMS == 0, generator: s.Generator.CPUPct / 100,
-		inFlight: s.Generator.InFlightMax, clients: s.Generator.Lanes}
+		saturated: s.Loop == "closed" && s.Generator.ThinkMS == 0, generator: s.Generator.CPUPct / 100}
 	if s.Device != nil && s.Device.Spec != "dram" {
 		o.device = s.Device
 	}
@@ -188,6 +188,7 @@ func observe(dir string) (*observation, error) {
 	if err := o.cluster(r, from, to); err != nil {
 		return nil, err
 	}
+	o.clients = ClientsOf(s, o.masters())
 	if err := o.operations(r, w, from, to); err != nil {
 		return nil, err
 	}
@@ -225,6 +226,14 @@ func (o *observation) cluster(r *result.Run, from, to float64) error {
 		o.copies = min(n, o.nodes)
 	}
 	return nil
+}
+
+// masters returns the number of processes that serve clients.
+func (o *observation) masters() int {
+	if o.store.Sharded() {
+		return max(o.nodes/max(o.copies, 1), 1)
+	}
+	return o.nodes
 }
 
 // share is how many reads and writes of records one operation is.
@@ -328,7 +337,7 @@ func (o *observation) usage(r *result.Run, from, to float64) {
 		}
 		if len(list) > 0 {
 			known++
-			sum += mean(list)
+			sum, o.busiest = sum+mean(list), max(o.busiest, mean(list))
 		}
 	}
 	if exact := counterRate(r, from, to, func(n *result.NodeSample) float64 { return n.CPUSec }); exact > 0 {

@@ -5,10 +5,11 @@ import (
 	"slices"
 
 	"headroom/planner/store"
+	"headroom/workloads/units"
 )
 
-// The operating point at which CPU costs are measured, for each core of a node. With four
-// requests in flight per client, a node is about 80 % busy.
+// The closed loop that measures throughput, for each core of a node. With four requests in flight
+// per client, a node is about 80 % busy.
 const (
 	ClientsPerCore  = 16
 	InFlightPerCore = 64
@@ -18,13 +19,40 @@ const (
 // larger batches than a node of a real cluster, so two nodes understate the cost by half.
 const ClusterNodes = 4
 
-// Probe is a closed-loop run that separates some CPU costs from the others.
+// Probe is a run that separates some CPU costs from the others. It need not saturate the nodes,
+// because the fit uses their CPU time per operation.
 type Probe struct {
 	Name, About string
 	Writes      bool // only writes; otherwise only reads
 	Nodes       int  // with more than one, the replication factor is 2
 	Large       bool // LargeValue; otherwise SmallValue
+	Style       Style
 	identifies  []string
+}
+
+// Style is the way in which the clients of a Probe send requests.
+type Style int
+
+// The styles.
+const (
+	Pipelined   Style = iota // few connections with many requests in flight
+	Unpipelined              // many connections with one request in flight each
+	Light                    // an open loop that leaves the nodes mostly idle
+)
+
+// Load returns the generator's settings for the probe: the number of clients, and either the
+// operations in flight of a closed loop or the rate of an open loop. Each master has the given
+// number of cores.
+func (p Probe) Load(masters, cores int) (clients, closed int, rate units.Rate) {
+	const pipelinedClients, lightRate, maxClients = 2, 2000, 256
+	clients = min(InFlightPerCore*cores, maxClients)
+	switch p.Style {
+	case Unpipelined:
+		return clients, clients, 0
+	case Light:
+		return clients, 0, units.Rate(lightRate * cores)
+	}
+	return min(pipelinedClients*cores, maxClients), InFlightPerCore * cores * masters, 0
 }
 
 // The value sizes of the probes, in bytes.
@@ -41,12 +69,23 @@ func Probes() []Probe {
 		{Name: "replica", About: "CPU per replica write", Writes: true, Nodes: ClusterNodes, identifies: []string{"replica_cpu_us", "replica_per_kib_cpu_us"}},
 		{Name: "read-large", About: "CPU per KiB", Nodes: 1, Large: true, identifies: []string{"per_kib_cpu_us", "replica_per_kib_cpu_us"}},
 		{Name: "replica-large", About: "CPU per replicated KiB", Writes: true, Nodes: ClusterNodes, Large: true, identifies: []string{"replica_per_kib_cpu_us"}},
+		{Name: "batch", About: "CPU per batch", Nodes: 1, Style: Unpipelined, identifies: []string{"batch_cpu_us", "wake_cpu_us"}},
+		{Name: "replica-batch", About: "CPU per batch of replica writes", Writes: true, Nodes: ClusterNodes, Style: Unpipelined,
+			identifies: []string{"replica_batch_cpu_us", "replica_wake_cpu_us"}},
+		{Name: "light", About: "CPU at light load", Nodes: 1, Style: Light, identifies: []string{"wake_cpu_us"}},
+		{Name: "replica-light", About: "CPU of replica writes at light load", Writes: true, Nodes: ClusterNodes, Style: Light, identifies: []string{"replica_wake_cpu_us"}},
 	}
 }
 
 // covers reports whether o is a run like p.
 func (p Probe) covers(o *observation) bool {
-	return o.device == nil && o.copies == min(p.Nodes, 2) && (o.value >= LargeValue/2) == p.Large && (p.Writes && o.readRate == 0 || !p.Writes && o.writeRate == 0)
+	style := Light
+	if o.saturated && o.clients.Pipeline < 2 {
+		style = Unpipelined
+	} else if o.saturated {
+		style = Pipelined
+	}
+	return o.device == nil && style == p.Style && o.copies == min(p.Nodes, 2) && (o.value >= LargeValue/2) == p.Large && (p.Writes && o.readRate == 0 || !p.Writes && o.writeRate == 0)
 }
 
 // suggest lists the commands of the runs that would measure what is still a default.
@@ -70,8 +109,13 @@ func (f *fitter) suggest() {
 		if s.Sharded() {
 			workload, p.Nodes, primaries = workload+" --store "+s.Name, min(p.Nodes, 2), 1
 		}
-		f.r.Next = append(f.r.Next, fmt.Sprintf("headroom-loadgen run %s --local-nodes %d --clients %d --closed %d --duration 10s --set value-size=%d --set records=20k --set keys.distribution=uniform --out runs/%s",
-			workload, p.Nodes, ClientsPerCore, InFlightPerCore*primaries, size, p.Name))
+		clients, closed, rate := p.Load(primaries, 1)
+		load := fmt.Sprintf("--closed %d", closed)
+		if closed == 0 {
+			load = fmt.Sprintf("--rate %.0f/s", float64(rate))
+		}
+		f.r.Next = append(f.r.Next, fmt.Sprintf("headroom-loadgen run %s --local-nodes %d --clients %d %s --duration 10s --set value-size=%d --set records=20k --set keys.distribution=uniform --out runs/%s",
+			workload, p.Nodes, clients, load, size, p.Name))
 	}
 	if s.Sharded() && f.m.Rests("read_us", "write_us") {
 		f.r.Next = append(f.r.Next, "headroom-loadgen run ycsb-a --store "+s.Name+" --local-nodes 2 --rate 2k/s --duration 10s --out runs/idle")

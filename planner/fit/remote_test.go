@@ -7,6 +7,7 @@ import (
 
 	"headroom/loadgen/result"
 	"headroom/planner/fit"
+	"headroom/planner/model"
 )
 
 func TestATargetGivesTheSameCPUCostsAsLocalNodes(t *testing.T) {
@@ -42,6 +43,9 @@ func TestRunsAgainstMemcachedAreNotFitted(t *testing.T) {
 	}
 }
 
+// pipelinedRead returns the CPU time of a read in a synthetic closed loop.
+func pipelinedRead(m *model.Model) float64 { return m.ReadCPU.P50 + m.BatchCPU.P50/32 }
+
 func TestEachStoreGetsAModelOfItsOwn(t *testing.T) {
 	root := t.TempDir()
 	servers := map[string]result.Server{
@@ -50,7 +54,7 @@ func TestEachStoreGetsAModelOfItsOwn(t *testing.T) {
 		"headroom":  {Product: "headroom", Cores: 1, Settings: map[string]string{"replication-factor": "3", "device": "dram"}},
 	}
 	for name, server := range servers {
-		for i, load := range [][2]float64{{20_000, 100}, {100, 10_000}, {5000, 5000}} {
+		for i, load := range [][2]float64{{400_000, 100}, {100, 50_000}, {50_000, 50_000}} {
 			s := synthetic{id: fmt.Sprint(name, i), nodes: 3, reads: load[0], write: load[1], value: 100, closed: true,
 				change: func(s *result.Summary) { s.Servers, s.Generator.SharedHost = []result.Server{server}, true }}
 			s.save(t, root)
@@ -66,8 +70,8 @@ func TestEachStoreGetsAModelOfItsOwn(t *testing.T) {
 			t.Errorf("--store %q: a model of %q %q from the runs %v, skipped %v", c.flag, m.Store, m.StoreVersion, m.Runs, r.Skipped)
 		}
 		if c.flag == "" {
-			headroomRead = m.ReadCPU.P50
-		} else if ratio := m.ReadCPU.P50 / headroomRead; m.Rests("read_cpu_us") || ratio < 0.85 || ratio > 1.15 {
+			headroomRead = pipelinedRead(m)
+		} else if ratio := pipelinedRead(m) / headroomRead; m.Rests("read_cpu_us") || ratio < 0.85 || ratio > 1.15 {
 			t.Errorf("%s: a read costs %v us, but %v us in the same runs of Headroom", c.flag, m.ReadCPU, headroomRead)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math"
 	"os"
 	"slices"
@@ -43,6 +44,16 @@ type Model struct {
 	MigrateCPU Triple `json:"migrate_cpu_us"`
 	// ReplicaKiBCPU is what each KiB sent to a replica costs both nodes beyond PerKiBCPU.
 	ReplicaKiBCPU Triple `json:"replica_per_kib_cpu_us,omitzero"`
+	// The CPU time of a batch of client requests, and of a batch of replica writes on both nodes
+	// together; see Batches. Both are zero in a model of an earlier release, whose costs per
+	// operation include the batches of its runs.
+	BatchCPU        Triple `json:"batch_cpu_us,omitzero"`
+	ReplicaBatchCPU Triple `json:"replica_batch_cpu_us,omitzero"`
+	// The additional CPU time of such a batch if it wakes an idle thread.
+	WakeCPU        Triple `json:"wake_cpu_us,omitzero"`
+	ReplicaWakeCPU Triple `json:"replica_wake_cpu_us,omitzero"`
+	// IdleCPU is the CPU time per second of a process without requests.
+	IdleCPU float64 `json:"idle_cpu_us,omitempty"`
 	// Transfer multiplies CPU times on a type that was not measured.
 	Transfer Triple `json:"transfer"`
 
@@ -104,7 +115,7 @@ type Range struct {
 	ValueMost  float64 `json:"value_bytes_most"`
 	// UtilisationMost is the highest utilisation of the busiest resource.
 	UtilisationMost float64 `json:"utilisation_most"`
-	// Clients is the number of clients with which the CPU costs were measured.
+	// Clients is the highest number of connections to a node in the runs behind the CPU costs.
 	Clients int `json:"clients,omitempty"`
 }
 
@@ -115,7 +126,30 @@ func (m *Model) Rests(fields ...string) bool {
 
 // RestsCPU reports whether any CPU cost of an operation is a default estimate.
 func (m *Model) RestsCPU() bool {
-	return m.Rests("read_cpu_us", "write_cpu_us", "replica_cpu_us", "per_kib_cpu_us")
+	return m.Rests("read_cpu_us", "write_cpu_us", "replica_cpu_us", "per_kib_cpu_us", "batch_cpu_us", "replica_batch_cpu_us")
+}
+
+// Batching reports whether the model has a cost per batch, so that the clients' behavior matters.
+func (m *Model) Batching() bool { return m.BatchCPU.P50 > 0 }
+
+// CPUCosts returns the uncertain CPU costs of serving requests. The pointers point into m.
+func (m *Model) CPUCosts() []*Triple {
+	return []*Triple{&m.ReadCPU, &m.WriteCPU, &m.ReplicaCPU, &m.PerKiBCPU, &m.ReplicaKiBCPU, &m.BatchCPU, &m.ReplicaBatchCPU, &m.WakeCPU, &m.ReplicaWakeCPU}
+}
+
+// ScaleCPU returns a copy of the model in which serving requests takes k times the CPU time.
+func (m *Model) ScaleCPU(k float64) *Model {
+	c := *m
+	for _, t := range c.CPUCosts() {
+		*t = t.Times(k)
+	}
+	c.IdleCPU *= k
+	c.Devices = maps.Clone(m.Devices)
+	for name, d := range c.Devices {
+		d.ReadCPU, d.WriteCPU = d.ReadCPU*k, d.WriteCPU*k
+		c.Devices[name] = d
+	}
+	return &c
 }
 
 // RestsPace reports whether the rebuild rate is a default estimate.
@@ -130,12 +164,16 @@ func (m *Model) Latency() bool { return !m.Prior && !m.Read.IsZero() && !m.Write
 func Priors() *Model {
 	return &Model{
 		Format: Format, Name: "shipped priors", Prior: true,
-		// make bench-planner fits 4.7 us per read and 20 us per write with its replica, at
-		// saturation. At lower rates fewer requests share a packet, and each costs more.
-		ReadCPU:    Triple{3.2, 8, 25},
-		WriteCPU:   Triple{8, 15, 40},
-		ReplicaCPU: Triple{6, 10, 25},
-		// The same fit gives 0.6 us per KiB, and 4.1 us more per KiB replicated over QUIC.
+		// A get takes 1.3 to 2.3 us in a batch of 32, and 18 to 31 us alone.
+		ReadCPU:         Triple{0.6, 1.2, 3},
+		WriteCPU:        Triple{1, 2, 5},
+		ReplicaCPU:      Triple{3, 6, 14},
+		BatchCPU:        Triple{8, 16, 30},
+		ReplicaBatchCPU: Triple{20, 40, 75},
+		WakeCPU:         Triple{15, 40, 80},
+		ReplicaWakeCPU:  Triple{30, 80, 200},
+		IdleCPU:         6000,
+		// A fit gives 0.6 us per KiB, and 4.1 us more per KiB replicated over QUIC.
 		PerKiBCPU:     Triple{0.5, 1, 3},
 		ReplicaKiBCPU: Triple{1.6, 4, 10},
 		MigrateCPU:    Triple{4, 10, 25},
@@ -199,6 +237,9 @@ func (m *Model) Validate() error {
 			return fmt.Errorf("%s: %v, want more than 0", name, t)
 		}
 	}
+	if !(m.IdleCPU >= 0) || math.IsInf(m.IdleCPU, 0) {
+		return fmt.Errorf("idle_cpu_us: %g, want at least 0", m.IdleCPU)
+	}
 	if s := m.Scale; !(s.Alpha >= 0) || !(s.Beta >= 0) || math.IsInf(s.Alpha+s.Beta, 0) {
 		return fmt.Errorf("scale: alpha %g and beta %g, want at least 0", s.Alpha, s.Beta)
 	}
@@ -237,6 +278,7 @@ func (m *Model) triples() map[string]*Triple {
 		"read_cpu_us": &m.ReadCPU, "write_cpu_us": &m.WriteCPU, "replica_cpu_us": &m.ReplicaCPU, "per_kib_cpu_us": &m.PerKiBCPU,
 		"replica_per_kib_cpu_us": &m.ReplicaKiBCPU, "migrate_cpu_us": &m.MigrateCPU, "transfer": &m.Transfer, "request_bytes": &m.RequestBytes,
 		"migrate_bytes_per_s": &m.MigrateBytes, "migrate_records_per_s": &m.MigrateRecords, "failover_s": &m.Failover,
+		"batch_cpu_us": &m.BatchCPU, "replica_batch_cpu_us": &m.ReplicaBatchCPU, "wake_cpu_us": &m.WakeCPU, "replica_wake_cpu_us": &m.ReplicaWakeCPU,
 	}
 }
 

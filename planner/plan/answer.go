@@ -69,7 +69,8 @@ func (m *maker) tooLate(s *Shape, c *choice) bool {
 	return false
 }
 
-// drawn is the utilisation of each resource in its worst state, draw by draw.
+// drawn is the utilisation of each resource in its worst state, draw by draw. For an
+// overloaded CPU it is the multiple of the vCPUs that would be enough.
 type drawn [][numResources]float64
 
 func (m *maker) worstUses(s *Shape, kinds []machine) drawn {
@@ -82,8 +83,29 @@ func (m *maker) worstUses(s *Shape, kinds []machine) drawn {
 				list[i][r] = max(list[i][r], v)
 			}
 		}
+		if use := list[i][CPU]; use > 1+tolerance && !math.IsInf(use, 0) && !s.sharded() {
+			list[i][CPU] = coresNeeded(s, &m.draws.demands[i], kinds[i], use)
+		}
 	}
 	return list
+}
+
+// coresNeeded returns the multiple of its vCPUs that a machine needs if its CPU use exceeds the
+// limit by the factor use. It is more than that factor, because idle cores spend time on wake-ups.
+func coresNeeded(s *Shape, d *demand, k machine, use float64) float64 {
+	const rounds = 8
+	var l loads
+	vcpu, low, high := k.vcpu, use, use*use*use*use
+	for range rounds {
+		mid := math.Sqrt(low * high)
+		k.vcpu = vcpu * mid
+		if judgeStates(s, d, &k, &l); l.highest(CPU) > 1 {
+			low = mid
+		} else {
+			high = mid
+		}
+	}
+	return high
 }
 
 // short lists the resources that are over their limit in some draw.

@@ -35,6 +35,9 @@ func (m *maker) warnings() []string {
 	if r := m.in.req; r.Redundancy.Strong && linked(r) && m.in.store.IsHeadroom() {
 		list = append(list, "redundancy.mode=sc: a strong-consistency namespace takes no part in XDR, so xdr.targets and redundancy.sites cannot be configured as planned")
 	}
+	if !m.in.model.Batching() {
+		list = append(list, "the model has no cost per batch, so connections and pipeline have no effect; clients without pipelining may need several times the planned CPU; run size or fit again")
+	}
 	if m.today.Evicting {
 		list = append(list, "today's cache is full and evicts keys: the plan is sized for the keys that were present, not for all that clients request; raise records to evict less")
 	}

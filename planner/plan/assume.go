@@ -23,6 +23,7 @@ func (m *maker) assumptions(choices []choice, kinds []machine) []Assumption {
 		list = append(list, Assumption{Text: fmt.Sprintf(format, args...), Prior: prior})
 	}
 	add(mo.RestsCPU(), "CPU time: %v us per read, %v us per write on the master, %v us per write on a replica, plus %v us per KiB", mo.ReadCPU, mo.WriteCPU, mo.ReplicaCPU, mo.PerKiBCPU)
+	m.assumeClients(add)
 	if mo.ReplicaKiBCPU.P50 > 0 {
 		add(mo.Rests("replica_per_kib_cpu_us"), "each KiB sent to a replica takes a further %v us of CPU time", mo.ReplicaKiBCPU)
 	}
@@ -57,6 +58,18 @@ func (m *maker) assumptions(choices []choice, kinds []machine) []Assumption {
 	}
 	slices.SortStableFunc(list, func(a, b Assumption) int { return b.Saves - a.Saves })
 	return list
+}
+
+// assumeClients lists the costs of batches, and the clients that determine their number.
+func (m *maker) assumeClients(add func(bool, string, ...any)) {
+	mo, r := m.in.model, m.in.req
+	if !mo.Batching() {
+		add(true, "clients batch their requests as in the model's runs")
+		return
+	}
+	add(mo.Rests("batch_cpu_us", "replica_batch_cpu_us"), "each batch of requests takes a further %v us of CPU time, and each batch of replica writes %v us", mo.BatchCPU, mo.ReplicaBatchCPU)
+	add(mo.Rests("wake_cpu_us", "replica_wake_cpu_us"), "a batch that wakes an idle thread takes a further %v us, or %v us with replica writes", mo.WakeCPU, mo.ReplicaWakeCPU)
+	add(false, "each server process has %v client connections with a pipeline depth of %v", r.Connections, r.Pipeline)
 }
 
 // leftText describes the replicas of a partition that remain after the loss of the rack with the
@@ -172,7 +185,8 @@ func (m *maker) limitLevers() []lever {
 func (m *maker) priorLevers(t *catalog.Type) []lever {
 	list := []lever{
 		{input: "model.cpu", prior: m.in.model.RestsCPU(), eases: []int{CPU}, text: "the CPU cost of operations is uncertain, and fit can narrow its range",
-			known: []string{"model.read_cpu_us", "model.write_cpu_us", "model.replica_cpu_us", "model.per_kib_cpu_us", "model.replica_per_kib_cpu_us", "model.transfer"}},
+			known: []string{"model.read_cpu_us", "model.write_cpu_us", "model.replica_cpu_us", "model.per_kib_cpu_us", "model.replica_per_kib_cpu_us",
+				"model.batch_cpu_us", "model.replica_batch_cpu_us", "model.wake_cpu_us", "model.replica_wake_cpu_us", "model.transfer"}},
 		{input: "model.migration", prior: m.in.model.RestsPace(), eases: []int{Migration, Durability, Availability}, text: "the rebuild rate is uncertain, and fit can narrow its range",
 			known: []string{"model.migrate_bytes_per_s", "model.migrate_records_per_s", "model.migrate_cpu_us", "model.failover_s"}},
 		{input: "catalog.device_iops", prior: t.Confidence == catalog.Uncertain, eases: []int{DeviceIOPS, DeviceBandwidth}, text: "the devices may be slower than the catalog states, and headroom-loadgen device can measure them",

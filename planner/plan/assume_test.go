@@ -14,6 +14,7 @@ import (
 // twoBillion is a load that wears out small devices: 2,000 million records of
 // 1 KiB, 200,000 reads and 100,000 writes a second, two copies.
 const twoBillion = `version: 1
+pipeline: 16
 namespaces:
   - {name: records, storage: flash, records: 2G, value-size: 1KiB, reads: 200k/s, writes: 100k/s}
 redundancy: {replication-factor: 2}

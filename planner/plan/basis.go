@@ -43,7 +43,7 @@ type Evaluator struct {
 
 // Costs are the unit costs that a plan assumes for its machine type. Times are in seconds.
 type Costs struct {
-	ReadCPU, WriteCPU, ReplicaCPU float64 // per operation
+	ReadCPU, WriteCPU, ReplicaCPU float64 // per operation, without its batch; see Evaluator.Cores
 	DeviceReadCPU                 float64 // added by a read from a device
 	PerByteCPU                    float64
 	DeviceWriteCPU                float64 // added by each replica that writes to a device
@@ -61,17 +61,18 @@ type Costs struct {
 
 // Demand is the planned peak load at the planning horizon.
 type Demand struct {
-	Records          float64 // of one replica
-	RecordBytes      float64 // mean encoded size of a stored record
-	OpBytes          float64 // mean encoded size of the record in an operation
-	Reads, Writes    float64 // per second, of the whole cluster
-	FlashReads       float64 // the reads that go to a device
-	FlashWrites      float64 // bytes per second that one replica writes to devices
-	FlashRecordBytes float64 // mean size of a record on a device; zero without flash
-	SyncWrites       bool    // some writes wait for the device
-	Serve            float64 // share of all operations that the busiest node serves in the worst state
-	VCPU             float64 // of one node
-	Devices          float64 // of one node
+	Records          float64       // of one replica
+	RecordBytes      float64       // mean encoded size of a stored record
+	OpBytes          float64       // mean encoded size of the record in an operation
+	Reads, Writes    float64       // per second, of the whole cluster
+	FlashReads       float64       // the reads that go to a device
+	FlashWrites      float64       // bytes per second that one replica writes to devices
+	FlashRecordBytes float64       // mean size of a record on a device; zero without flash
+	SyncWrites       bool          // some writes wait for the device
+	Serve            float64       // share of all operations that the busiest node serves in the worst state
+	VCPU             float64       // of one node
+	Devices          float64       // of one node
+	Clients          model.Clients // of one server process
 }
 
 // Evaluator returns the evaluator of the plan's answer. Plans without a Basis take their
@@ -152,7 +153,7 @@ func (e *Evaluator) describe(t *catalog.Type) {
 		MigrateCPU: k.migrateCPU, RequestBytes: k.requestBytes, MigrateBytes: k.migrateBytes, MigrateRecords: k.migrateRate(d), Failover: k.failover, EmptyBytes: k.empty,
 		BlockBytes: k.blockBytes}
 	e.Demand = Demand{Records: d.records, RecordBytes: d.body / d.records, Reads: d.reads, Writes: d.writes, FlashReads: d.flashReads,
-		FlashWrites: d.flashBytes, SyncWrites: d.syncWrites > 0, VCPU: k.vcpu, Devices: t.Devices}
+		FlashWrites: d.flashBytes, SyncWrites: d.syncWrites > 0, VCPU: k.vcpu, Devices: t.Devices, Clients: d.clients}
 	e.Demand.OpBytes = e.Demand.RecordBytes
 	if ops := d.reads + d.writes; ops > 0 {
 		e.Demand.OpBytes = (d.readBytes + d.writeBytes) / ops
@@ -194,7 +195,8 @@ func (c Correction) apply(d *demand, k *machine) {
 	// Operations and migration share the cost per byte. Each factor must change only its own total.
 	body := d.body / max(d.records, 1)
 	migrated := k.migrateCPU + k.perByteCPU*body
-	scale(c.CPU, &k.readCPU, &k.writeCPU, &k.replicaCPU, &k.perByteCPU, &k.deviceCPU, &k.deviceWriteCPU, &k.replicaByteCPU, &d.commandReads, &d.commandWrites)
+	scale(c.CPU, &k.readCPU, &k.writeCPU, &k.replicaCPU, &k.perByteCPU, &k.deviceCPU, &k.deviceWriteCPU, &k.replicaByteCPU, &d.commandReads, &d.commandWrites,
+		&k.batch.client, &k.batch.replica, &k.batch.wake, &k.batch.replicaWake, &k.batch.idle, &k.batch.corrected)
 	scale(c.MigrateCPU, &migrated)
 	k.migrateCPU = migrated - k.perByteCPU*body
 	scale(1/c.Network, &k.network)

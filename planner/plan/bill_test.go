@@ -17,6 +17,7 @@ const threeZones = `version: 1
 namespaces:
   - {name: a, storage: flash, records: 2G, value-size: 2kB, reads: 200k/s, writes: 100k/s}
 redundancy: {replication-factor: 2, zones: 3, fail-zones: 1}
+pipeline: 16
 draws: 200
 `
 

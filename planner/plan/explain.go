@@ -69,7 +69,7 @@ func work(s *Shape, state, resource int, d *demand, k *machine, l *loads) workin
 	case DeviceIOPS, DeviceBandwidth:
 		w.device(resource, serve, take, l.moves[state], d, k, l.mark)
 	case CPU:
-		w.cpu(sp, l.moves[state], d, k)
+		w.cpu(s, sp, l.moves[state], d, k)
 	case Network:
 		w.network(s, sp, l.moves[state], d, k)
 	case Endurance:
@@ -106,23 +106,24 @@ func (w *working) device(resource int, serve, take, moves float64, d *demand, k 
 	w.divide((quiet[r]+moves*perByte[r])*limit, limit, percent)
 }
 
-func (w *working) cpu(sp *Spread, moves float64, d *demand, k *machine) {
+func (w *working) cpu(s *Shape, sp *Spread, moves float64, d *demand, k *machine) {
 	serve, take := sp.work(d)
 	replica := max(take-serve, 0)
-	read, write, copies := serve*(d.reads*k.readCPU+d.flashReads*k.deviceCPU), d.writes*serve*k.writeCPU, d.writes*replica*k.replicaCPU
-	data, moved := (d.readBytes*serve+d.writeBytes*take)*k.perByteCPU, moves*perMigratedByte(d, k)
-	data += take*d.flashWrites*k.deviceWriteCPU + replica*d.writeBytes*k.replicaByteCPU
+	c, moved := d.nodeCPU(s.Layout, serve, take, k), moves*perMigratedByte(d, k)
 	cores := func(v float64) string { return fmt.Sprintf("%.3g cores", v) }
 	w.say("the busiest of %d nodes serves %.4g of all operations", sp.Alive, serve)
-	w.say("%s reads a second at %.3g us = %s", big(d.reads*serve), (k.readCPU+d.flashReads/max(d.reads, 1e-9)*k.deviceCPU)*1e6, cores(read))
-	w.say("%s writes at %.3g us = %s, and %s replica writes at %.3g us = %s", big(d.writes*serve), k.writeCPU*1e6, cores(write), big(d.writes*replica), k.replicaCPU*1e6, cores(copies))
-	w.say("%s of record data a second = %s; the rebuild = %s", bytes(d.readBytes*serve+d.writeBytes*take), cores(data), cores(moved))
-	ship := serve * d.shipping(k)
-	if ship > 0 {
-		w.say("%s a second shipped to %s = %s", bytes(serve*d.ships*d.linked.Bytes), plural(int(d.ships), "other cluster"), cores(ship))
+	w.say("%s reads a second at %.3g us = %s", big(d.reads*serve), (k.readCPU+d.flashReads/max(d.reads, 1e-9)*k.deviceCPU)*1e6, cores(c.reads))
+	w.say("%s writes at %.3g us = %s, and %s replica writes at %.3g us = %s", big(d.writes*serve), k.writeCPU*1e6, cores(c.writes), big(d.writes*replica), k.replicaCPU*1e6, cores(c.replicas))
+	if b := &k.batch; b.client > 0 {
+		w.say("%s client batches at %.3g us and %s replica batches at %.3g us = %s; wake-ups and idle work = %s",
+			big(c.count.Client), b.client*1e6, big(c.count.Replica), b.replica*1e6, cores(c.batches), cores(c.waking))
+	}
+	w.say("%s of record data a second = %s; the rebuild = %s", bytes(d.readBytes*serve+d.writeBytes*take), cores(c.data), cores(moved))
+	if c.shipping > 0 {
+		w.say("%s a second shipped to %s = %s", bytes(serve*d.ships*d.linked.Bytes), plural(int(d.ships), "other cluster"), cores(c.shipping))
 	}
 	w.say("limit: %.3g vCPU x %.3g x a scaling efficiency of %.3g", k.vcpu, d.limits.cpu, k.scale.Efficiency(float64(sp.Alive)))
-	w.divide(read+write+copies+data+moved+ship, k.vcpu*d.limits.cpu*k.scale.Efficiency(float64(sp.Alive)), cores)
+	w.divide(c.total()+moved, k.vcpu*d.limits.cpu*k.scale.Efficiency(float64(sp.Alive)), cores)
 }
 
 func (w *working) network(s *Shape, sp *Spread, moves float64, d *demand, k *machine) {

@@ -209,7 +209,7 @@ func (c *current) calibrateCPU() bool {
 	cores := l.use[Healthy][CPU] * d.limits.cpu * c.k.vcpu
 	if c.shape.sharded() {
 		p := d.shardLoad(c.shape, &c.k)
-		cores = p.busiest * p.primaryCPU
+		cores = p.busiestCPU
 	}
 	if c.today.CPUUsed == 0 || !(cores > 0) {
 		return false
@@ -222,7 +222,7 @@ func (c *current) calibrateCPU() bool {
 			*cpu = simpleCommand + max(*cpu-simpleCommand, 0)*factor
 		}
 	}
-	c.notes = append(c.notes, "The measured CPU time is assumed to grow in proportion to the load. Servers batch more under load, so this is conservative.")
+	c.notes = append(c.notes, "The model's CPU costs are scaled to reproduce the measured use. The cost of an operation falls as the load rises, because fewer requests wake an idle thread.")
 	return true
 }
 

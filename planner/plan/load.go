@@ -23,6 +23,7 @@ type demand struct {
 	readBytes  float64 // per second
 	writeBytes float64
 	hottest    float64 // share of all operations on one record
+	clients    model.Clients
 
 	flashRecords float64 // of one copy, on devices
 	flashPages   float64 // that reading all of them once would touch
@@ -92,6 +93,7 @@ func resolve(r *requirements.Requirements, s store.Store, at pick, months float6
 	d := demand{targets: r, store: s, waitScale: 1, tableScale: 1, mttf: at(&r.Redundancy.NodeMTTF), rackMTTF: at(&r.Redundancy.RackMTTF), downtime: at(&r.Redundancy.Downtime), budget: at(&r.Budget)}
 	d.zoneReads = r.Traffic.ZoneReads && !r.Redundancy.Strong
 	d.ships, d.sites = float64(xdrTargets(r)), float64(r.Redundancy.Sites)
+	d.clients = model.Clients{Connections: max(at(&r.Connections), 1), Pipeline: max(at(&r.Pipeline), 1)}
 	l := &r.Limits
 	d.limits = limits{at(&l.Memory), at(&l.MemoryReserve), at(&l.Device), at(&l.IOPS), at(&l.Bandwidth), at(&l.CPU), at(&l.Network), at(&l.DWPD)}
 	hot, total := 0.0, 0.0
@@ -229,6 +231,7 @@ type machine struct {
 	readCPU, writeCPU              float64 // seconds per operation
 	replicaCPU, perByteCPU         float64
 	migrateCPU                     float64
+	batch                          batchCosts
 	deviceCPU                      float64 // seconds that a device read adds
 	deviceWriteCPU, replicaByteCPU float64 // seconds that a device write and a replicated byte add
 	blockBytes                     float64 // bytes of a large transfer that count as one device request
@@ -281,6 +284,8 @@ func resolveMachine(t *catalog.Type, m *model.Model, at pick, z deviates) machin
 		k.blockBytes, k.deviceCPU = deviceBlock, d.ReadCPU*cpu
 		k.deviceWriteCPU, k.deviceMigrateHz = d.WriteCPU*cpu, d.MigrateRecords
 	}
+	k.batch = batchCosts{client: at(&m.BatchCPU) * cpu, replica: at(&m.ReplicaBatchCPU) * cpu, wake: at(&m.WakeCPU) * cpu,
+		replicaWake: at(&m.ReplicaWakeCPU) * cpu, idle: m.IdleCPU * cpu, corrected: 1}
 	k.replicaByteCPU = at(&m.ReplicaKiBCPU) * cpu / 1024
 	if t.Volume != nil {
 		k.blockBytes, k.diskDollars, k.unsized = catalog.MaxRequestBytes, diskPrice(t), t.Volume.Unsized

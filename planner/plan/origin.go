@@ -37,6 +37,10 @@ func (m *maker) origins(c *choice) []InputOrigin {
 		{Input: "migrate_cpu_us", Name: "CPU per migrated record"}, {Input: "request_bytes", Name: "network bytes per request"},
 		{Input: "migrate_bytes_per_s", Name: "rebuild rate"}, {Input: "failover_s", Name: "failover time"},
 	}
+	if mo.Batching() {
+		list = slices.Insert(list, len(cpuInputs), InputOrigin{Input: "batch_cpu_us", Name: "CPU per batch"},
+			InputOrigin{Input: "replica_batch_cpu_us", Name: "CPU per replica batch"}, InputOrigin{Input: "wake_cpu_us", Name: "CPU per wake-up"})
+	}
 	if mo.Latency() {
 		list = append(list, InputOrigin{Input: "read_us", Name: "read latency"}, InputOrigin{Input: "write_us", Name: "write latency"})
 	}

@@ -375,7 +375,7 @@ func TestHottestRecordBoundsTheCluster(t *testing.T) {
 func measured() *model.Model {
 	m := model.Priors()
 	m.Prior, m.Name, m.Host.Type = false, "test", "even"
-	for _, t := range []*model.Triple{&m.ReadCPU, &m.WriteCPU, &m.ReplicaCPU, &m.PerKiBCPU, &m.ReplicaKiBCPU, &m.MigrateCPU} {
+	for _, t := range append(m.CPUCosts(), &m.MigrateCPU) {
 		*t = model.Point(t.P50)
 	}
 	m.Read, m.Write = model.Lognormal(150, 0.5), model.Lognormal(400, 0.5)
@@ -511,7 +511,9 @@ func TestShippingCostsWhatWasMeasured(t *testing.T) {
 	if err := r.Set("reads=50k/s", "writes=10k/s", "value-size=1KiB", "xdr.targets=2"); err != nil {
 		t.Fatal(err)
 	}
-	in := newInputs(r, model.Priors())
+	mo := model.Priors()
+	mo.WakeCPU, mo.ReplicaWakeCPU = model.Triple{}, model.Triple{} // more work leaves fewer wake-ups
+	in := newInputs(r, mo)
 	d, k := in.demand(in.median()), in.machine(&types(t)[0], in.median())
 	f := func(what string, got, want float64) {
 		t.Helper()

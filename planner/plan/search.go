@@ -131,7 +131,7 @@ func newMaker(input *Input) (*maker, []catalog.Type, error) {
 // verification found.
 func widened(m *model.Model) *model.Model {
 	c := *m
-	for _, t := range []*model.Triple{&c.ReadCPU, &c.WriteCPU, &c.ReplicaCPU, &c.PerKiBCPU, &c.ReplicaKiBCPU} {
+	for _, t := range c.CPUCosts() {
 		*t = t.Widen(m.Errors.Throughput)
 	}
 	for _, t := range []*model.Triple{&c.MigrateBytes, &c.MigrateRecords} {

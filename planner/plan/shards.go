@@ -97,9 +97,10 @@ type shardLoad struct {
 	backlog, buffer float64 // for replication
 	forkShare       float64
 	syncTime        float64 // seconds of a full synchronization
-	primaryCPU      float64 // cores that a primary of the whole cluster would use
-	replicaCPU      float64 // the same for a replica
+	primaryCPU      float64 // cores that the primaries of all shards use together
+	replicaCPU      float64 // the same for one replica of each shard
 	busiest         float64 // the share of operations on the shard with the hottest key
+	busiestCPU      float64 // cores that the primary of that shard uses
 }
 
 // syncDelay is the default repl-diskless-sync-delay in seconds.
@@ -118,8 +119,11 @@ func (d *demand) shardLoad(s *Shape, k *machine) shardLoad {
 		stream := (d.writeBytes + d.writes*commandBytes) * p.busiest
 		p.backlog, p.buffer = max(d.store.MinBacklog(), stream*d.targets.Store.NodeTimeout), stream*2*p.syncTime
 	}
-	p.primaryCPU = d.reads*k.readCPU + d.writes*k.writeCPU + (d.readBytes+d.writeBytes)*k.perByteCPU + d.commandReads + d.commandWrites + d.shipping(k)
-	p.replicaCPU = d.writes*k.replicaCPU + d.writeBytes*(k.perByteCPU+k.replicaByteCPU) + d.commandWrites
+	primary, replica := d.shardCPU(s.Copies, share, k)
+	p.primaryCPU, p.replicaCPU, p.busiestCPU = primary/share, replica/share, primary
+	if d.hottest > 0 {
+		p.busiestCPU, _ = d.shardCPU(s.Copies, p.busiest, k)
+	}
 	return p
 }
 
@@ -159,7 +163,7 @@ func judgeShards(s *Shape, d *demand, k *machine, l *loads) {
 		resident, fork, buffers := p.machineMemory(s, sp, d, k)
 		use[Memory] = over(resident+fork+buffers, max(k.ram-d.limits.reserve, 0)*d.limits.memory)
 		serve, take := sp.work(d)
-		use[CPU] = max(p.busiest*p.primaryCPU, (serve*p.primaryCPU+max(take-serve, 0)*p.replicaCPU)/k.vcpu) / d.limits.cpu
+		use[CPU] = max(p.busiestCPU, (serve*p.primaryCPU+max(take-serve, 0)*p.replicaCPU)/k.vcpu) / d.limits.cpu
 		in, out := d.networkLoad(s, sp, k)
 		use[Network] = over(max(in, out), k.network*d.limits.network)
 		if sp.Unavailable > 0 {

@@ -131,10 +131,7 @@ func judgeState(s *Shape, state int, d *demand, k *machine, l *loads) {
 	}
 
 	serve, take := sp.work(d)
-	replica := max(take-serve, 0)
-	cpu := serve*(d.reads*k.readCPU+d.flashReads*k.deviceCPU) + d.writes*(serve*k.writeCPU+replica*k.replicaCPU) +
-		(d.readBytes*serve+d.writeBytes*take)*k.perByteCPU + serve*d.shipping(k) +
-		take*d.flashWrites*k.deviceWriteCPU + replica*d.writeBytes*k.replicaByteCPU
+	cpu := d.nodeCPU(s.Layout, serve, take, k).total()
 	in, out := d.networkLoad(s, sp, k)
 	cores := k.vcpu * d.limits.cpu * k.scale.Efficiency(float64(sp.Alive))
 	pipe := k.network * d.limits.network

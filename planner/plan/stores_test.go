@@ -164,7 +164,11 @@ func TestTodaysHeadroom(t *testing.T) {
 	h, r := f(redis...)
 	within(t, "maxmemory headroom", *r["data_limit"].Spare, 1, 1e-4)
 	within(t, "months to double at 10 %", *h.Months, math.Ln2/math.Log(1.1), 1e-4)
-	within(t, "CPU at the peak against a limit of 60 %", *r["cpu"].AfterFailure, 0.2/0.6, 1e-6)
+	if cores := *r["cpu"].AfterFailure * 0.6; cores < 0.15 || cores >= 0.2 {
+		t.Errorf("0.1 cores at the average rate become %.3g at twice the rate, want somewhat less than 0.2", cores)
+	}
+	_, flat := f(append(redis, "peak-factor=1")...)
+	within(t, "CPU at the measured rate against a limit of 60 %", *flat["cpu"].AfterFailure, 0.1/0.6, 1e-6)
 	if !h.Survives || h.Bottleneck != "maxmemory" || !strings.Contains(h.Text, "in 7 months") || !strings.Contains(strings.Join(h.Notes, ""), "Not evaluated: memory, network") {
 		t.Errorf("%+v", h)
 	}

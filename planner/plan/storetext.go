@@ -232,7 +232,7 @@ func shardWork(s *Shape, state, resource int, d *demand, k *machine) working {
 		mean := (serve*p.primaryCPU + max(take-serve, 0)*p.replicaCPU) / k.vcpu
 		w.say("all primaries together use %.3g cores, and the busiest of %s serves %.4g of the operations", p.primaryCPU, plural(len(s.placement.Shards), "shard"), p.busiest)
 		w.say("the processes of the busiest node use %.3g cores per vCPU; the higher of the two counts", mean)
-		w.divide(max(p.busiest*p.primaryCPU, mean), d.limits.cpu, func(v float64) string { return fmt.Sprintf("%.3g cores", v) })
+		w.divide(max(p.busiestCPU, mean), d.limits.cpu, func(v float64) string { return fmt.Sprintf("%.3g cores", v) })
 	case Network:
 		w.network(s, sp, 0, d, k)
 	case ShardSize:

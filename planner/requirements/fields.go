@@ -128,6 +128,8 @@ var topFields = append([]field[Requirements]{
 		r.Name = s
 		return nil
 	}},
+	{name: "connections", number: number{count, 1, 1e7}, num: func(r *Requirements) *model.Triple { return &r.Connections }},
+	{name: "pipeline", number: number{plain, 1, 1e5}, num: func(r *Requirements) *model.Triple { return &r.Pipeline }},
 	{name: "redundancy.replication-factor", get: func(r *Requirements) string { return printInts(r.Redundancy.Copies) }, set: func(r *Requirements, s string) (err error) {
 		if s == "choose" {
 			s = "1,2,3,4"

@@ -36,6 +36,11 @@ type Requirements struct {
 	Today      Today
 	Traffic    Traffic
 
+	// Connections is the number of client connections that send requests to each server process.
+	Connections model.Triple
+	// Pipeline is the mean number of requests that a client sends together on one connection.
+	Pipeline model.Triple
+
 	Catalogs []string // files or shipped names; empty: catalog.Default
 	Types    []string // patterns of type names; empty: all
 	Price    catalog.Price
@@ -168,6 +173,8 @@ func Defaults() Requirements {
 			Memory: model.Point(0.7), MemoryReserve: model.Point(4 << 30), IOPS: model.Point(0.6), Bandwidth: model.Point(0.6),
 			CPU: model.Point(0.6), Network: model.Point(0.6),
 		},
+		// An ordinary application: 50 processes with 10 connections each, one request at a time.
+		Connections: model.Point(500), Pipeline: model.Point(1),
 		Store:       Store{MaxShardSize: 25e9, NodeTimeout: store.DefaultNodeTimeout},
 		Price:       catalog.OnDemand,
 		Probability: 0.9, Draws: 2000, Seed: 1, MaxNodes: cluster.MaxMembers,

@@ -16,16 +16,19 @@ func (s Store) Priors() *model.Model {
 	m.Store, m.StoreVersion, m.ReplicaKiBCPU = s.Name, s.Version, model.Triple{}
 	if !s.Sharded() {
 		// This project has not measured Aerospike's CPU costs or migration rate.
-		m.ReadCPU, m.WriteCPU, m.ReplicaCPU = triple(5, 12, 25), triple(8, 18, 40), triple(5, 10, 25)
+		m.ReadCPU, m.WriteCPU, m.ReplicaCPU = triple(1.5, 3, 7), triple(4, 9, 22), triple(2.5, 5, 12)
+		m.BatchCPU, m.ReplicaBatchCPU = triple(3.5, 9, 18), triple(4, 10, 25)
+		m.WakeCPU, m.ReplicaWakeCPU = triple(8, 25, 60), triple(16, 50, 120)
 		m.PerKiBCPU, m.MigrateCPU, m.RequestBytes = triple(0.2, 0.5, 1.5), triple(4, 10, 25), triple(100, 130, 180)
 		m.MigrateBytes, m.MigrateRecords = triple(50e6, 100e6, 200e6), triple(20e3, 40e3, 100e3)
 		// Detection takes 10 heartbeats of 150 ms, and membership changes are batched every 1.8 s.
 		m.Failover, m.EmptyBytes = triple(1.5, 2.4, 3.3), 1<<30 // the first index stage
 		return m
 	}
-	// hack/bench-peers.sh measured about 11.5 us per GET without pipelining. Pipelining costs less.
-	m.ReadCPU, m.WriteCPU = triple(4, 11.5, 18), triple(5, 13, 20)
-	m.ReplicaCPU = triple(1, 2.5, 6) // the replication stream is pipelined
+	// hack/bench-peers.sh measured about 11.5 us per GET without pipelining.
+	m.ReadCPU, m.WriteCPU, m.ReplicaCPU = triple(0.6, 1.3, 2.5), triple(1, 2.2, 4), triple(0.8, 1.6, 3.5)
+	m.BatchCPU, m.ReplicaBatchCPU = triple(3.5, 10, 18), triple(4, 12, 25)
+	m.WakeCPU, m.ReplicaWakeCPU, m.IdleCPU = triple(8, 25, 60), triple(8, 25, 60), 3000
 	m.PerKiBCPU, m.MigrateCPU, m.RequestBytes = triple(0.2, 0.5, 1.5), triple(1, 2, 5), triple(70, 100, 150)
 	m.MigrateBytes, m.MigrateRecords = triple(50e6, 100e6, 250e6), triple(200e3, 500e3, 1e6)
 	m.Failover, m.EmptyBytes = Failover(DefaultNodeTimeout), 12e6

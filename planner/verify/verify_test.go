@@ -22,6 +22,7 @@ const cpuBound = `version: 1
 namespaces:
   - {name: a, records: 1M, value-size: 100B, reads: 1M/s, writes: 10k/s}
 catalog: {files: [aws], types: [i4i.xlarge]}
+pipeline: 4
 `
 
 func makePlan(t *testing.T, sets ...string) *plan.Plan {
@@ -64,7 +65,7 @@ func cpuTimes(ratio float64) cost {
 }
 
 func TestACostRefutesOnlyBeyondItsToleranceAndItsLimit(t *testing.T) {
-	tight, roomy := newTestVerifier(t, Config{Plan: makePlan(t)}), newTestVerifier(t, Config{Plan: makePlan(t, "a.reads=1k/s")})
+	tight, roomy := newTestVerifier(t, Config{Plan: makePlan(t)}), newTestVerifier(t, Config{Plan: makePlan(t, "a.reads=1k/s", "a.writes=100/s")})
 	f := func(v *verifier, c cost, want plan.Verdict) {
 		t.Helper()
 		if got := v.evaluate(c); got.verdict != want {

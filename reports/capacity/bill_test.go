@@ -14,6 +14,7 @@ func TestTheReportShowsTheWholeBill(t *testing.T) {
 namespaces: [{name: a, storage: flash, records: 2G, value-size: 2kB, reads: 200k/s, writes: 100k/s, growth-per-month: 2}]
 redundancy: {zones: 3, fail-zones: 1}
 catalog: {types: [i4i.2xlarge]}
+pipeline: 16
 draws: 200
 `))
 	if err != nil {

@@ -1,0 +1,91 @@
+package model
+
+import "math"
+
+// Clients describes how requests reach one server process.
+type Clients struct {
+	Connections float64 // that send requests to the process; zero means that no two requests share one
+	Pipeline    float64 // requests that a client sends together on a connection; at least 1
+	// Queued reports a closed loop with so many requests in flight that no thread goes to sleep.
+	Queued bool
+}
+
+// ClosedLoop returns the Clients of a closed loop. The clients keep inFlight requests in flight
+// together, and each has one connection to each of the servers.
+func ClosedLoop(clients, inFlight, servers int) Clients {
+	each := max(float64(inFlight)/float64(clients), 1)
+	const longQueue = 8 // requests in flight for each server
+	n := float64(servers)
+	return Clients{Connections: float64(clients), Pipeline: each / (n * anyOf(1/n, each)), Queued: inFlight >= longQueue*servers}
+}
+
+// anyOf returns the probability that at least one of n trials succeeds.
+func anyOf(p, n float64) float64 {
+	if n == 1 {
+		return p
+	}
+	return 1 - math.Pow(1-p, n)
+}
+
+// Traffic is the load on one server process. Rates are per second.
+type Traffic struct {
+	Clients
+	Reads, Writes float64 // that the process serves as the master
+	DeviceReads   float64 // the reads that wait for a device
+	Replicas      float64 // other processes that each write is sent to
+	Peers         float64 // processes that the replica writes are spread over
+	Threads       float64 // that serve requests
+}
+
+// Batches counts the events per second that cost CPU time regardless of the number of operations
+// in them. A batch is read, decrypted and answered together.
+type Batches struct {
+	Client, Replica float64 // batches from clients, and to replicas
+	// Wakes and ReplicaWakes count the batches that wake a thread if the process is otherwise idle.
+	Wakes, ReplicaWakes float64
+}
+
+// Events that follow another within these times, in seconds, are handled with it. They are
+// estimates; hack/benchplanner measures the error of the predictions that follow from them.
+const (
+	connectionWindow = 100e-6 // on one client connection
+	peerWindow       = 200e-6 // on the connection to one peer
+	wakeWindow       = 200e-6 // on one thread, which has not gone to sleep yet
+)
+
+// Batches returns the batches of the traffic. No count falls when a rate rises.
+func (t *Traffic) Batches() Batches {
+	ops := t.Reads + t.Writes
+	if ops <= 0 {
+		return Batches{}
+	}
+	b := Batches{Client: merged(ops/max(t.Pipeline, 1), connectionWindow, t.Connections)}
+	if t.Writes > 0 && t.Replicas > 0 {
+		// A client's batch causes one message to each peer that has a replica of one of its writes.
+		messages := b.Client * t.Peers * anyOf(t.Writes/ops*min(t.Replicas/t.Peers, 1), ops/b.Client)
+		b.Replica = merged(messages, peerWindow, t.Peers)
+	}
+	if !t.Queued {
+		b.Wakes, b.ReplicaWakes = merged(b.Client+t.DeviceReads, wakeWindow, t.Threads), merged(b.Replica, wakeWindow, t.Threads)
+	}
+	return b
+}
+
+// merged returns the rate of groups, if random events are spread over the channels and each group
+// takes in the events of the window after its first.
+func merged(rate, window, channels float64) float64 {
+	if channels <= 0 {
+		return rate
+	}
+	return rate / (1 + rate*window/channels)
+}
+
+// Busy returns the cores that a process uses. work is the cores that its operations and batches
+// need, and wake the cores that its wake-ups would need on an idle process. Only a batch that finds
+// its core idle pays for a wake-up, so that cost disappears at saturation.
+func Busy(work, wake, cores float64) float64 {
+	if work >= cores {
+		return work
+	}
+	return (work + wake) / (1 + wake/cores)
+}
