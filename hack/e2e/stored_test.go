@@ -22,7 +22,7 @@ import (
 // remake replaces the files in testdata by what programs of the earlier commit
 // write:
 //
-//	go test ./hack/e2e -run 'Earlier|DataOfTheSecond' -remake && go test ./node/storage -run Earlier -remake
+//	go test ./hack/e2e -run 'Earlier|OfThe.*Release' -remake && go test ./node/storage -run Earlier -remake
 var remake = flag.Bool("remake", false, "make the data of an earlier version anew, with its programs")
 
 // storedNodes are the ways in which a node of the earlier commit ended, with

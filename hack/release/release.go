@@ -23,10 +23,11 @@ type Commit string
 const (
 	First  Commit = "5cde709880fe8a19c3d9f27f2759e4fec5d453df"
 	Second Commit = "3fdec42009c276a73164316d15390f1d9af71ce4" // adds strong namespaces, XDR and backups
+	Third  Commit = "fb3de29c38e77639274a33fb662edc48b704f053" // adds captures, manifests, truncation marks and sizing folders
 )
 
 // All lists the releases, oldest first.
-func All() []Commit { return []Commit{First, Second} }
+func All() []Commit { return []Commit{First, Second, Third} }
 
 // String returns the abbreviated hash.
 func (c Commit) String() string { return string(c[:7]) }

@@ -1,0 +1,178 @@
+package e2e
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"headroom/hack/release"
+	"headroom/hack/stored"
+	"headroom/loadgen/result"
+	"headroom/node/client"
+	"headroom/node/record"
+)
+
+const (
+	// thirdReleaseNode is the data directory and the device of a node of the third release. It holds
+	// storedRecords and a data set of the load generator, and was killed right after a truncate.
+	thirdReleaseNode = "testdata/third-release-node.tar.zst"
+	// thirdReleaseFiles holds a capture of capturedRequests and a sizing folder.
+	thirdReleaseFiles = "testdata/third-release-files.tar.zst"
+	capturedRequests  = 300
+)
+
+// thirdNode is a single node on the data in a directory.
+type thirdNode struct {
+	*client.Client
+	process       *exec.Cmd
+	addr, gateway string
+}
+
+func startThirdNode(t *testing.T, program, dir string) *thirdNode {
+	t.Helper()
+	n := &thirdNode{addr: freeAddr(t), gateway: freeAddr(t)}
+	n.process = exec.Command(program, "run", "--node-id", "1", "--insecure", "--listen", n.addr, "--client-protocol", n.gateway, "--http", "off",
+		"--replication-factor", "1", "--data-dir", "data", "--device", "device1", "--device-size", "8MiB", "--write-block-size", "128KiB", "--commit-to-device=true")
+	n.process.Dir = dir
+	err := n.process.Start()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { n.end(syscall.SIGKILL) })
+	if n.Client, err = client.Dial(t.Context(), client.Config{Seeds: []string{n.addr}, Insecure: true, Timeout: settleLimit}); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { n.Close() })
+	return n
+}
+
+func (n *thirdNode) end(s syscall.Signal) {
+	_ = n.process.Process.Signal(s) // it may have ended
+	_ = n.process.Wait()
+}
+
+// dataSet returns the arguments of headroom-loadgen that select the node's data set.
+func (n *thirdNode) dataSet(subcommand string) []string {
+	return []string{subcommand, "ycsb-c", "--target", "quic://" + n.addr, "--insecure", "--set", "records=100", "--set", "value-size=50B"}
+}
+
+func succeeds(t *testing.T, says, path string, args ...string) {
+	t.Helper()
+	if out, code := command(t, 5*time.Minute, path, args...); code != 0 || !strings.Contains(out, says) {
+		t.Errorf("%s %v: exit code %d, want 0 and %q:\n%s", filepath.Base(path), args, code, says, out)
+	}
+}
+
+func unpacked(t *testing.T, archive string) (dir string) {
+	t.Helper()
+	dir = scratch(t)
+	if err := stored.Unpack(archive, dir); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+func TestANodeOfTheThirdReleaseOpensWhole(t *testing.T) {
+	if *remake {
+		makeThirdReleaseNode(t)
+	}
+	dir := unpacked(t, thirdReleaseNode)
+	for _, end := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM, syscall.SIGKILL} { // later starts open what the current version wrote
+		n := startThirdNode(t, program("node"), dir)
+		for _, r := range storedRecords() {
+			if err := r.check(t.Context(), n.Client); err != nil {
+				dataError(t, "%v", err)
+			}
+		}
+		if err := n.Scan(t.Context(), "counters", func(client.Record) error { return errors.New("a truncated record is back") }); err != nil {
+			dataError(t, "%v", err)
+		}
+		succeeds(t, "; 0 were written", program("loadgen"), n.dataSet("load")...)
+		n.end(end)
+	}
+}
+
+func makeThirdReleaseNode(t *testing.T) {
+	dir := scratch(t)
+	n := startThirdNode(t, releasedProgram(t, release.Third, "node"), dir)
+	for i, r := range storedRecords() {
+		counter := client.Key{Set: "counters", Value: record.Int(int64(i))}
+		if err := errors.Join(r.write(t.Context(), n.Client), n.Put(t.Context(), counter, r.bins[:1])); err != nil {
+			t.Fatal(err)
+		}
+	}
+	succeeds(t, "100 were written", releasedProgram(t, release.Third, "loadgen"), n.dataSet("load")...)
+	truncateCounters(t, n.gateway)
+	n.end(syscall.SIGKILL)
+	probes, _ := filepath.Glob(filepath.Join(dir, ".headroom-probe-*")) // of a node that was timing its device
+	for _, path := range probes {
+		os.Remove(path)
+	}
+	if err := stored.Pack(thirdReleaseNode, dir); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestFilesOfTheThirdReleaseAreRead(t *testing.T) {
+	if *remake {
+		t.Run("remake", makeThirdReleaseFiles)
+	}
+	dir := unpacked(t, thirdReleaseFiles)
+	file := func(name string) string { return filepath.Join(dir, name) }
+	succeeds(t, fmt.Sprint(capturedRequests, " requests"), program("loadgen"), "convert", file("capture.csv"), "-o", file("workload.yaml"))
+	succeeds(t, "", program("reports"), "html", file("sizing/plan.json"), "-o", file("report.html"))
+	selfContained(t, file("report.html"))
+	succeeds(t, "Recommended", program("planner"), "plan", "local", "--model", file("sizing/model.json"), "-o", file("plan.json"))
+	succeeds(t, "", program("planner"), "diff", file("sizing/plan.json"), file("plan.json"))
+	runs, _ := filepath.Glob(file("sizing/*/*/run.json"))
+	if len(runs) < 5 {
+		t.Fatalf("the sizing folder has only the runs %v", runs)
+	}
+	for _, path := range runs {
+		if _, err := result.Open(filepath.Dir(path)); err != nil {
+			t.Error(err)
+		}
+	}
+	succeeds(t, "", program("planner"), "fit", file("sizing/runs"), "-o", file("model.json"))
+}
+
+func makeThirdReleaseFiles(t *testing.T) {
+	dir, bin := scratch(t), t.TempDir()
+	for _, name := range []string{"node", "loadgen", "planner"} {
+		if err := os.Symlink(releasedProgram(t, release.Third, name), filepath.Join(bin, "headroom-"+name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	archive, err := filepath.Abs(thirdReleaseFiles)
+	if err != nil {
+		t.Fatal(err)
+	}
+	redis := startRedisConsole(t)
+	t.Setenv("PATH", bin)
+	t.Chdir(dir) // so that the files name no directory of this machine
+	capture := exec.Command("headroom-loadgen", "capture", "redis://"+redis.Addr, "--duration", "5s", "-o", "capture.csv")
+	messages, err := capture.StderrPipe()
+	if err != nil || capture.Start() != nil {
+		t.Fatal("start the capture: ", err)
+	}
+	for lines := bufio.NewScanner(messages); lines.Scan() && !strings.HasPrefix(lines.Text(), "recording"); {
+	}
+	knownLoad(redis, capturedRequests)
+	if rest, _ := io.ReadAll(messages); capture.Wait() != nil {
+		t.Fatalf("capture: %s", rest)
+	}
+	if out, code := command(t, 20*time.Minute, "headroom-planner", "size", "local", "--device", "dram", "--quick", "--out", "sizing"); code != 0 && code != 3 {
+		t.Fatal(out)
+	}
+	if err := errors.Join(os.Remove("sizing/report.html"), stored.Pack(archive, dir)); err != nil {
+		t.Fatal(err)
+	}
+}
