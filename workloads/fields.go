@@ -31,6 +31,7 @@ func makeFields() []field {
 			w.ValueSize, err = ParseSize(s)
 			return err
 		}},
+		{"fields", count(func(w *Workload) *int { return &w.Fields })},
 		{"compression-ratio", quantity(units.ParseNumber, func(w *Workload) *float64 { return &w.CompressionRatio })},
 		{"scan-length", count(func(w *Workload) *int { return &w.ScanLength })},
 		{"batch-size", count(func(w *Workload) *int { return &w.BatchSize })},

@@ -28,11 +28,11 @@ import (
 // Op is a kind of operation of a workload.
 type Op uint8
 
-// The operations. Put writes a whole record without reading; update is the
-// same under YCSB's name; read-modify-write reads, then writes, and is timed
-// as one; insert writes a record that did not exist; operate adds one to a
-// counter of the record and reads it, in one request; touch renews the time to
-// live; the batches get or put batch-size records in one request.
+// The operations. Put writes a whole record without reading it. Update is the same under YCSB's
+// name, except that it writes only one field of a record with Fields. Read-modify-write is a get
+// and an update, timed as one. Insert writes a record that did not exist. Operate adds one to a
+// counter of the record and reads it, in one request. Touch renews the TTL. The batches get or
+// put batch-size records in one request. Get-field reads one field.
 const (
 	Get Op = iota
 	Put
@@ -45,11 +45,18 @@ const (
 	Touch
 	BatchGet
 	BatchPut
+	GetField
 	Ops // the number of operations
 )
 
 var opNames = [Ops]string{"get", "put", "update", "read-modify-write", "insert", "scan", "delete", "operate", "touch",
-	"batch-get", "batch-put"}
+	"batch-get", "batch-put", "get-field"}
+
+// ReadsOne reports whether the operation only reads one record, or a part of it.
+func (o Op) ReadsOne() bool { return o == Get || o == GetField }
+
+// ReadOnly reports whether the operation changes nothing.
+func (o Op) ReadOnly() bool { return o.ReadsOne() || o == Scan || o == BatchGet }
 
 // String gives the name used in files, flags and run folders.
 func (o Op) String() string {
@@ -65,6 +72,10 @@ const (
 	MaxRecords = 4_000_000_000
 	// MaxValueSize is the node's limit on a record, less its own header.
 	MaxValueSize = 1<<20 - 1024
+	// MaxFields bounds the fields of a record, within the node's limit on bins.
+	MaxFields = 1000
+	// FieldOverhead is what the name and the framing of a field may add to a record.
+	FieldOverhead = 16
 	// MaxScanLength bounds the answer to one scan.
 	MaxScanLength = 10_000
 	// MaxBatchSize is what a node takes in one request.
@@ -80,6 +91,9 @@ type Workload struct {
 	Name      string
 	Records   int64 // loaded before the measurement
 	ValueSize Size  // of every value, the audit header included
+	// Fields, unless it is zero, makes each record a hash with so many fields, which share
+	// ValueSize evenly.
+	Fields int
 	// CompressionRatio is the size of a value over what a good general
 	// compressor makes of it; 1 does not compress.
 	CompressionRatio float64
@@ -144,7 +158,7 @@ func (w *Workload) HasHottestKey() bool {
 // Writes reports whether the workload changes any record after the load.
 func (w *Workload) Writes() bool {
 	for op := range Ops {
-		if op != Get && op != Scan && op != BatchGet && w.Issues(op) {
+		if !op.ReadOnly() && w.Issues(op) {
 			return true
 		}
 	}
@@ -196,12 +210,30 @@ func (w *Workload) Validate() error {
 	if err := w.validateStages(); err != nil {
 		return err
 	}
+	if err := w.validateFields(); err != nil {
+		return err
+	}
 	if w.Keys.Distribution == keys.HotPartition && w.Keys.HotPartitions < 1 || w.Keys.Distribution == keys.HotNode && w.Keys.HotNode < 1 {
 		return fmt.Errorf("keys.%ss: want 1 or more", w.Keys.Distribution)
 	}
 	spec := w.keySpec(Place{})
 	if err := spec.Validate(); err != nil {
 		return fmt.Errorf("keys: %w", err)
+	}
+	return nil
+}
+
+func (w *Workload) validateFields() error {
+	switch largest := int(w.ValueSize.Max); {
+	case w.Fields < 0 || w.Fields > MaxFields:
+		return fmt.Errorf("fields: %d, want 1 to %d, or 0 for plain values", w.Fields, MaxFields)
+	case w.Fields == 0 && w.Issues(GetField):
+		return errors.New("mix: get-field needs records with fields; add a line such as 'fields: 10'")
+	case w.Fields == 0:
+	case w.Issues(BatchGet) || w.Issues(BatchPut):
+		return errors.New("mix: batch-get and batch-put cannot be combined with fields")
+	case largest < w.Fields || largest > MaxValueSize-FieldOverhead*w.Fields:
+		return fmt.Errorf("value-size: %v is the total of the %d fields, want %d to %d bytes", w.ValueSize, w.Fields, w.Fields, MaxValueSize-FieldOverhead*w.Fields)
 	}
 	return nil
 }
@@ -236,6 +268,7 @@ func (w *Workload) YAML() []byte {
 	differs("  hot-partitions", float64(w.Keys.HotPartitions), 1)
 	differs("  hot-node", float64(w.Keys.HotNode), 1)
 	fmt.Fprintf(&b, "scan-length: %d\nttl: %v\n", w.ScanLength, w.TTL)
+	differs("fields", float64(w.Fields), 0)
 	differs("compression-ratio", w.CompressionRatio, 1)
 	differs("batch-size", float64(w.BatchSize), float64(d.BatchSize))
 	if len(w.Stages) > 0 {

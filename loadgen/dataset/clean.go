@@ -77,7 +77,7 @@ func (s *Set) cleanRange(ctx context.Context, first, n uint64, c *census, r *Rem
 			}
 		}})
 	}
-	err, kind := read(target.Read), target.Delete
+	err, kind := read(s.readKind()), target.Delete
 	if _, separate := s.cfg.Target.(target.CounterKeys); err == nil && separate && s.counterEnd(c) > first {
 		err, kind = read(target.ReadCounter), target.DeleteCounter
 	}

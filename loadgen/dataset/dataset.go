@@ -67,6 +67,7 @@ type shape struct {
 	ValueSize        string  `json:"value_size"`
 	CompressionRatio float64 `json:"compression_ratio"`
 	TTLSec           float64 `json:"ttl_s"`
+	Fields           int     `json:"fields,omitempty"`
 }
 
 // Set is the generator's data in one key space. Its methods must not be called concurrently.
@@ -89,7 +90,7 @@ type Set struct {
 func Open(ctx context.Context, cfg Config) (*Set, error) {
 	// Only the value size matters to this driver, and any target can do reads.
 	w := *cfg.Workload
-	w.Mix, w.Stages, w.Keys.Distribution = [workloads.Ops]float64{workloads.Get: 100}, nil, keys.Uniform
+	w.Mix, w.Stages, w.Fields, w.Keys.Distribution = [workloads.Ops]float64{workloads.Get: 100}, nil, 0, keys.Uniform
 	ioConfig := drive.Config{Workload: &w, Target: cfg.Target, Closed: drive.MaxLanes, NoAudit: true}
 	io, err := drive.New(ioConfig)
 	if err != nil {
@@ -119,6 +120,14 @@ func (s *Set) each(ctx context.Context, p drive.Pass) error {
 	return s.io.Each(ctx, p)
 }
 
+// readKind returns the read that most records of the key space need. A pass finds the others too.
+func (s *Set) readKind() target.Kind {
+	if s.stored.Fields > 0 {
+		return target.ReadHash
+	}
+	return target.Read
+}
+
 // from returns the keys of a pass that starts at first.
 func from(first uint64) func(uint64) uint64 { return func(i uint64) uint64 { return first + i } }
 
@@ -127,7 +136,7 @@ func exists(r *target.Result) bool { return r.Outcome == target.OK || r.Foreign 
 
 func (s *Set) shape() shape {
 	w := s.cfg.Workload
-	return shape{Records: w.Records, ValueSize: w.ValueSize.String(), CompressionRatio: w.CompressionRatio, TTLSec: w.TTL.Seconds()}
+	return shape{Records: w.Records, ValueSize: w.ValueSize.String(), CompressionRatio: w.CompressionRatio, TTLSec: w.TTL.Seconds(), Fields: w.Fields}
 }
 
 // save stores m as the manifest unless it is stored already.
@@ -186,6 +195,9 @@ func (s *Set) Load(ctx context.Context, d *drive.Driver, resume bool) (int64, er
 	if err := s.claim(ctx, loaded); err != nil {
 		return 0, err
 	}
+	if err := s.clearForHashes(ctx, loaded); err != nil {
+		return 0, err
+	}
 	// The watcher and the checkpoints do not both write the manifest: a load inserts nothing.
 	watched, stop := s.watch(ctx, d, true)
 	defer func(began time.Time) { s.writing = time.Since(began) }(time.Now())
@@ -200,15 +212,45 @@ func (s *Set) Load(ctx context.Context, d *drive.Driver, resume bool) (int64, er
 	return s.cfg.Workload.Records - int64(loaded), err
 }
 
+// clearForHashes deletes the records of an earlier run from first on, where keys have types. A write
+// to a Redis hash replaces neither a string nor other fields and their TTL.
+func (s *Set) clearForHashes(ctx context.Context, first uint64) error {
+	w := s.cfg.Workload
+	if _, typed := s.cfg.Target.(target.CounterKeys); !typed || w.Fields == 0 || s.earlier.records+s.earlier.foreign <= int64(first) {
+		return nil
+	}
+	end := uint64(w.Records)
+	if w.Issues(workloads.Insert) {
+		end = s.stored.Extent
+	}
+	return s.clear(ctx, target.Delete, first, end)
+}
+
+// clear deletes the records or counters under claimed keys from first up to end.
+func (s *Set) clear(ctx context.Context, kind target.Kind, first, end uint64) error {
+	err := s.each(ctx, drive.Pass{Op: target.Op{Kind: kind}, Count: end - first, Key: from(first), Progress: s.cfg.Progress("clear")})
+	if err != nil {
+		return fmt.Errorf("delete the records of an earlier run: %w", err)
+	}
+	return nil
+}
+
 // Preload is Load for a driver that replays a trace. It claims all keys of the trace and writes
 // those that must exist at its start. The result is not a data set that Reuse accepts.
 func (s *Set) Preload(ctx context.Context, d *drive.Driver) error {
 	if err := s.claim(ctx, 0); err != nil {
 		return err
 	}
-	if s.earlier.records+s.earlier.foreign > 0 {
-		if err := d.ClearUnloaded(ctx, s.cfg.Progress("clear")); err != nil {
-			return fmt.Errorf("delete the records of an earlier run: %w", err)
+	// Records of an earlier run would turn the trace's misses into hits.
+	e, end := &s.earlier, uint64(s.cfg.Workload.Records)
+	if e.records+e.counters+e.foreign > 0 {
+		if err := s.clear(ctx, target.Delete, 0, end); err != nil {
+			return err
+		}
+	}
+	if _, separate := s.cfg.Target.(target.CounterKeys); separate && e.counters+e.foreign > 0 && s.cfg.Workload.Issues(workloads.Operate) {
+		if err := s.clear(ctx, target.DeleteCounter, 0, end); err != nil {
+			return err
 		}
 	}
 	watched, stop := s.watch(ctx, d, true)
@@ -252,7 +294,8 @@ func (s *Set) Reuse(ctx context.Context, d *drive.Driver) error {
 func (have shape) differences(want shape) string {
 	var list []string
 	for _, p := range [][3]any{{"records", have.Records, want.Records}, {"value-size", have.ValueSize, want.ValueSize},
-		{"compression-ratio", have.CompressionRatio, want.CompressionRatio}, {"ttl in seconds", have.TTLSec, want.TTLSec}} {
+		{"compression-ratio", have.CompressionRatio, want.CompressionRatio}, {"ttl in seconds", have.TTLSec, want.TTLSec},
+		{"fields", have.Fields, want.Fields}} {
 		if p[1] != p[2] {
 			list = append(list, fmt.Sprintf("%v is %v, the workload has %v", p[:]...))
 		}
@@ -264,11 +307,14 @@ func (have shape) differences(want shape) string {
 // the workload. Other data among them is an error.
 func (s *Set) sample(ctx context.Context, end uint64) (missing, n uint64, err error) {
 	s.limitPipeline(ctx)
-	mix, size := keys.NewScramble(end, end), &s.cfg.Workload.ValueSize
+	mix, w := keys.NewScramble(end, end), s.cfg.Workload
 	var c census
 	n = min(end, sampleSize)
-	err = s.each(ctx, drive.Pass{Op: target.Op{Kind: target.Read}, Count: n, Key: mix.Map, Visit: func(key uint64, r *target.Result) {
-		if c.add(key, target.Read, r) != generated || len(r.Value) < int(size.Min) || len(r.Value) > int(size.Max) {
+	err = s.each(ctx, drive.Pass{Op: target.Op{Kind: s.readKind()}, Count: n, Key: mix.Map, Visit: func(key uint64, r *target.Result) {
+		before := c.bytes
+		own := c.add(key, target.Read, r) == generated && len(r.Fields) == w.Fields
+		// The size of each field is rounded.
+		if size := int(c.bytes - before); !own || size < int(w.ValueSize.Min)-w.Fields || size > int(w.ValueSize.Max)+w.Fields {
 			missing++
 		}
 	}})

@@ -61,8 +61,9 @@ func (c *census) add(key uint64, kind target.Kind, r *target.Result) ownership {
 	case !r.Foreign && (kind == target.ReadCounter || r.Outcome == target.NotFound):
 		c.counters, c.lastCounter = c.counters+1, max(c.lastCounter, key)
 		return counterOnly
-	case !r.Foreign && drive.Generated(key, r.Value):
-		c.records, c.bytes, c.recordEnd = c.records+1, c.bytes+int64(len(r.Value)), max(c.recordEnd, key+1)
+	}
+	if size, ok := drive.GeneratedRecord(key, r); ok {
+		c.records, c.bytes, c.recordEnd = c.records+1, c.bytes+int64(size), max(c.recordEnd, key+1)
 		return generated
 	}
 	if c.foreign++; c.foreign == 1 {
@@ -130,7 +131,7 @@ func (s *Set) claim(ctx context.Context, loaded uint64) error {
 		}
 	}
 	if unknown != nil || in.Records > 0 {
-		err := s.count(ctx, c, target.Read, loaded, m.Extent)
+		err := s.count(ctx, c, s.readKind(), loaded, m.Extent)
 		if _, separate := s.cfg.Target.(target.CounterKeys); err == nil && separate && m.Counters {
 			err = s.count(ctx, c, target.ReadCounter, 0, m.Extent)
 		}
@@ -206,7 +207,7 @@ func (s *Set) inspect(ctx context.Context) (target.Inspection, error) {
 
 // demand returns the demand of so many new records and counters.
 func (s *Set) demand(records, counters float64) target.Demand {
-	return target.Demand{Records: capacityMargin * records, Sizes: s.sizes, Counters: capacityMargin * counters, Expires: s.cfg.Workload.TTL > 0}
+	return target.Demand{Records: capacityMargin * records, Sizes: s.sizes, Fields: s.cfg.Workload.Fields, Counters: capacityMargin * counters, Expires: s.cfg.Workload.TTL > 0}
 }
 
 // checkCapacity refuses a load that would exceed a limit to which other data is subject, or

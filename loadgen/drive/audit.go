@@ -109,13 +109,13 @@ func (a *audit) count(f finding, key uint64, before entry, beforeMS uint32, r *t
 			old = a.staleAgeMaxMS.Load()
 		}
 		h, _ := parse(r.Value)
-		a.list(now, fmt.Sprintf("stale read: key %d has write %d, intended %d ms before; write %d was acknowledged %d ms before", key,
+		a.list(now, fmt.Sprintf("stale read: %s has write %d, intended %d ms before; write %d was acknowledged %d ms before", a.table.describe(key),
 			h.seq, time.Since(time.Unix(0, h.intended)).Milliseconds(), before.acked(), age))
 	case corrupt:
 		a.corrupt.Add(1)
-		a.list(now, fmt.Sprintf("corrupt value: key %d, %d bytes", key, len(r.Value)))
+		a.list(now, fmt.Sprintf("corrupt value: %s, %d bytes", a.table.describe(key), len(r.Value)))
 	case falseNotFound:
-		text := fmt.Sprintf("false not found: key %d, write %d was acknowledged %d ms before", key, before.acked(), now.Milliseconds()-int64(beforeMS))
+		text := fmt.Sprintf("false not found: %s, write %d was acknowledged %d ms before", a.table.describe(key), before.acked(), now.Milliseconds()-int64(beforeMS))
 		if !a.evicted.hold(false, Finding{now, text}) {
 			a.falseNotFound.Add(1)
 			a.list(now, text)
@@ -128,24 +128,24 @@ func (a *audit) count(f finding, key uint64, before entry, beforeMS uint32, r *t
 func (a *audit) countBack(f finding, key uint64, before entry, now time.Duration) {
 	switch f {
 	case stale, falseNotFound:
-		text := fmt.Sprintf("lost write: key %d, acknowledged write %d is gone", key, before.acked())
+		text := fmt.Sprintf("lost write: %s, acknowledged write %d is gone", a.table.describe(key), before.acked())
 		if f == stale || !a.evicted.hold(true, Finding{now, text}) {
 			a.lost.Add(1)
 			a.list(now, text)
 		}
 	case corrupt:
 		a.corrupt.Add(1)
-		a.list(now, fmt.Sprintf("corrupt value: key %d at the final read-back", key))
+		a.list(now, fmt.Sprintf("corrupt value: %s at the final read-back", a.table.describe(key)))
 	}
 }
 
 // findingNotLinear names a key whose history has no possible order, and operations that
 // contradict each other, if they are known.
-func findingNotLinear(key uint64, ops string) string {
+func findingNotLinear(key, ops string) string {
 	if ops != "" {
 		ops = ": " + ops
 	}
-	return fmt.Sprintf("not linearizable: the answers about key %d fit no order of its operations%s", key, ops)
+	return fmt.Sprintf("not linearizable: the answers about %s fit no order of its operations%s", key, ops)
 }
 
 func (a *audit) list(now time.Duration, text string) {
@@ -219,11 +219,15 @@ func (a *audit) notChecked() string {
 			list = append(list, fmt.Sprintf(format, args...))
 		}
 	}
-	whose, limit := "TTL", maxTracked*a.table.stride
+	whose, limit := "TTL", maxTracked*a.table.stride/a.table.fields
+	unit := "key"
+	if a.table.fields > 1 {
+		unit = "field"
+	}
 	if a.defaultTTL {
 		whose = "server's default TTL"
 	}
-	note(a.table.stride > 1, "loss or staleness outside a sample of 1 key in %d (a full audit covers up to %d records)", a.table.stride, MaxAuditedRecords)
+	note(a.table.stride > 1, "loss or staleness outside a sample of 1 %s in %d (a full audit covers up to %d records)", unit, a.table.stride, MaxAuditedRecords/a.table.fields)
 	note(a.records.next.Load() > limit, "loss or staleness of keys inserted from number %d on", limit)
 	note(a.preloaded, "loss of records that this run did not write")
 	note(a.expired.Load() > 0, "%d reads of records that may have expired (%s of %v)", a.expired.Load(), whose, a.ttl)

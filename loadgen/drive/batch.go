@@ -11,12 +11,14 @@ import (
 	"headroom/workloads/keys"
 )
 
-// item is one record of a batch in flight.
+// item is one record of a batch, or one field of a hash, in flight.
 type item struct {
 	key      uint64
 	before   entry // see slot
 	beforeMS uint32
-	write    // zero for a read
+	write           // zero for a read
+	size     uint32 // of a field that is written
+	counter  bool   // the field is a counter, which only a replay has
 	ended    bool
 }
 
@@ -25,6 +27,7 @@ type batchScratch struct {
 	keys   []uint64
 	values [][]byte
 	bufs   []byte
+	fields []target.Field
 }
 
 // chooseBatch picks the keys of a batch from n records. A hot key may occur more than once.
@@ -89,7 +92,7 @@ func (a *audit) endBatch(batch []item, out target.Outcome, sent, now time.Durati
 		if it := &batch[i]; it.seq > 0 && !it.ended {
 			it.ended = true
 			a.wrote(it.key, it.write, out, now)
-			a.sawWrite(it.key, linear.Op{Call: sent, Return: now, Sequence: it.seq}, out)
+			a.sawWrite(it.key, linear.Op{Call: sent, Return: now, Deleted: it.del, Sequence: it.seq}, out)
 		}
 	}
 }
@@ -98,13 +101,16 @@ func (a *audit) endBatch(batch []item, out target.Outcome, sent, now time.Durati
 var kindsOf = [workloads.Ops][]target.Kind{workloads.Get: {target.Read}, workloads.Put: {target.Write}, workloads.Update: {target.Write},
 	workloads.ReadModifyWrite: {target.Read, target.Write}, workloads.Insert: {target.Write}, workloads.Scan: {target.Scan},
 	workloads.Delete: {target.Delete}, workloads.Operate: {target.Operate}, workloads.Touch: {target.Touch},
-	workloads.BatchGet: {target.BatchRead}, workloads.BatchPut: {target.BatchWrite}}
+	workloads.BatchGet: {target.BatchRead}, workloads.BatchPut: {target.BatchWrite}, workloads.GetField: {target.ReadFields}}
 
 // suits reports the first operation of w that t cannot do.
 func suits(w *workloads.Workload, t target.Target) error {
 	r, limited := t.(target.Refuser)
 	if !limited {
 		return nil
+	}
+	if err := r.Refuse(target.WriteHash); err != nil && w.Fields > 0 {
+		return fmt.Errorf("the workload has fields, but %w; --set fields=0 stores each record as one value", err)
 	}
 	for op := range workloads.Ops {
 		if !w.Issues(op) {

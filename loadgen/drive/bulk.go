@@ -52,6 +52,7 @@ type bulkItem struct {
 	write
 	before  entry
 	ackedMS uint32
+	fields  []item // of a hash that is written
 	ended   bool
 }
 
@@ -221,7 +222,7 @@ func (l *bulkLane) run(ctx context.Context) {
 func (l *bulkLane) prepare(slot uint32) *target.Op {
 	s, size := l.slots[slot], int(l.b.d.cfg.Workload.ValueSize.Max)
 	op := &l.op
-	*op = target.Op{Token: uint64(slot), Key: s[0].key, Budget: l.b.d.cfg.Deadline}
+	*op = target.Op{Token: uint64(slot), Key: s[0].key, Budget: l.b.d.cfg.Deadline, Fields: op.Fields[:0]}
 	if len(s) == 1 {
 		l.b.job.prepare(op, &s[0], l.buf)
 		return op

@@ -23,7 +23,7 @@ func (l *lane) complete(r *target.Result) {
 	if r.More {
 		it := &s.batch[r.Item]
 		if !it.ended && it.seq == 0 {
-			l.deliveredReadLocked(s, it.key, it.before, it.beforeMS, r, now)
+			l.deliveredReadLocked(s, it, r.Outcome, len(r.Value), now)
 		}
 		l.d.audit.item(it, r, s.sent, now)
 		l.mu.Unlock()
@@ -57,23 +57,25 @@ func (l *lane) endLocked(i uint32, s *slot, r *target.Result, now time.Duration)
 	if s.sample != nil {
 		s.sample.add(r.Stages)
 	}
-	if s.kind == workloads.Get || s.stage == reading {
+	if reads := s.kind.ReadsOne() || s.stage == reading; reads && l.found != nil {
+		l.endFieldReadsLocked(s, r, now)
+	} else if reads {
 		a.sawRead(s.key, s.sent, now, r)
-		l.deliveredReadLocked(s, s.key, s.before, s.beforeMS, r, now)
+		l.deliveredReadLocked(s, &item{key: s.key, before: s.before, beforeMS: s.beforeMS}, out, len(r.Value), now)
 		if f := a.check(s.key, s.before, s.beforeMS, r); f != fine {
 			a.count(f, s.key, s.before, s.beforeMS, r, now)
 		}
 	}
-	if out == target.InDoubt && (s.stage == reading || s.kind == workloads.Get || s.kind == workloads.BatchGet) {
+	if out == target.InDoubt && (s.stage == reading || s.kind.ReadsOne() || s.kind == workloads.BatchGet) {
 		out = target.Failed // a read changes nothing: nothing is in doubt
 	}
-	a.endBatch(s.batch, out, s.sent, now)
 	answered := out == target.OK || out == target.NotFound
 	if s.stage == reading && answered {
 		s.stage, s.notFound = read, out == target.NotFound
 		l.again = append(l.again, i)
 		return l.wakeOn != awake
 	}
+	a.endBatch(s.batch, out, s.sent, now)
 	if s.seq > 0 {
 		a.wrote(s.key, s.write, out, now)
 		a.sawWrite(s.key, linear.Op{Call: s.sent, Return: now, Deleted: s.kind == workloads.Delete, Sequence: s.seq, Site: r.Site}, out)
@@ -144,7 +146,7 @@ func (l *lane) sweep(now time.Duration) {
 			continue
 		}
 		out := target.InDoubt
-		if s.seq == 0 && s.kind != workloads.Operate && s.kind != workloads.BatchPut || s.stage == reading {
+		if s.kind.ReadOnly() || s.kind == workloads.Touch || s.stage == reading {
 			out = target.Failed
 		}
 		l.d.errs.note(errAbandoned)

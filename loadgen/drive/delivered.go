@@ -104,7 +104,7 @@ func (l *lane) deliveredLocked(s *slot, r *target.Result) {
 		longest := float64(l.d.cfg.Workload.ScanLength)
 		t.scanLength.value(int(r.Count), moments{(1 + longest) / 2, (longest*longest - 1) / 12})
 		fallthrough
-	case workloads.Get, workloads.BatchGet:
+	case workloads.Get, workloads.GetField, workloads.BatchGet:
 		skew = &t.readSkew
 	}
 	if s.skew.taken {
@@ -117,19 +117,19 @@ func (l *lane) deliveredLocked(s *slot, r *target.Result) {
 
 // deliveredReadLocked counts one record that a read found or did not find. A miss that the
 // workload's own deletes or TTL explain is intended.
-func (l *lane) deliveredReadLocked(s *slot, key uint64, before entry, beforeMS uint32, r *target.Result, now time.Duration) {
-	if !l.measures(s) || r.Outcome != target.OK && r.Outcome != target.NotFound {
+func (l *lane) deliveredReadLocked(s *slot, it *item, out target.Outcome, size int, now time.Duration) {
+	if !l.measures(s) || out != target.OK && out != target.NotFound {
 		return
 	}
-	a, found, want := l.d.audit, r.Outcome == target.OK, 1.0
+	a, found, want := l.d.audit, out == target.OK, 1.0
 	if found {
-		l.delivery.readSize.value(len(r.Value), l.d.size)
+		l.delivery.readSize.value(size, l.d.size)
 	}
 	if expires := l.d.cfg.Workload.TTL > 0; a.deletes || expires {
-		if !a.table.audits(key) {
+		if !a.table.audits(it.key) {
 			return
 		}
-		if after, _ := a.table.load(key); !found && (mayBeDeleted(before, after, a.deletes) || expires && a.mayBeGone(beforeMS, now)) {
+		if after, _ := a.table.load(it.key); !found && (mayBeDeleted(it.before, after, a.deletes) || expires && a.mayBeGone(it.beforeMS, now)) {
 			want = 0
 		}
 	}

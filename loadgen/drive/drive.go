@@ -232,18 +232,22 @@ func New(cfg Config) (*Driver, error) {
 	}
 	lanes := cfg.Lanes
 	cfg = cfg.withDefaults()
-	d := &Driver{waterfall: &waterfall{}, lanes: lanes, stream: cfg.Seed, cfg: cfg, clock: pace.NewClock(), table: newTable(cfg.Workload.Records),
+	d := &Driver{waterfall: &waterfall{}, lanes: lanes, stream: cfg.Seed, cfg: cfg, clock: pace.NewClock(), table: newHashTable(cfg.Workload.Records, max(1, cfg.Workload.Fields)),
 		filler: newFiller(cfg.Workload, cfg.Seed), size: sizeMoments(&cfg.Workload.ValueSize)}
 	d.records.reset(0)
 	d.audit = &audit{clock: d.clock, enabled: !cfg.NoAudit, writer: cfg.Writer, table: d.table, deletes: cfg.Workload.Issues(workloads.Delete),
 		ttl: cfg.Workload.TTL, workload: cfg.Workload, records: &d.records}
 	_, d.audit.counterKeys = cfg.Target.(target.CounterKeys)
 	d.audit.evicted.of, _ = cfg.Target.(target.Evicter)
+	d.audit.evicted.extraFields = int64(d.table.fields) - 1
 	switch w := cfg.Workload; {
 	case cfg.Replay != nil:
 		d.audit.enabled, d.audit.why = false, "not available for a replay, whose values have the sizes and TTLs of the trace"
 	case cfg.NoAudit:
 		d.audit.why = "switched off"
+	case w.Fields > 0 && int(w.ValueSize.Min) < w.Fields*headerSize:
+		d.audit.enabled, d.audit.why = false, fmt.Sprintf("value-size %v leaves each of the %d fields less than the %d bytes of the audit's header",
+			w.ValueSize, w.Fields, headerSize)
 	case w.ValueSize.Min < headerSize:
 		d.audit.enabled, d.audit.why = false, fmt.Sprintf("value-size %v goes below the %d bytes of the audit's header",
 			w.ValueSize, headerSize)
@@ -273,6 +277,9 @@ func (d *Driver) newLane(i, n int, w window) (*lane, error) {
 		slots: make([]slot, capacity), free: make([]uint32, 0, capacity), again: make([]uint32, 0, capacity),
 		now: newInterval(d.cfg.Workload), spare: newInterval(d.cfg.Workload),
 		late1: result.NewHistogram(), pick: rand.New(rand.NewPCG(d.stream, uint64(2*i))), wake: make(chan struct{}, 1), tick: time.NewTicker(wakeMax)}
+	if n := d.cfg.Workload.Fields; n > 0 && d.cfg.Replay == nil {
+		l.found = make([]target.Result, n)
+	}
 	for s := range l.slots {
 		l.free = append(l.free, uint32(s))
 	}

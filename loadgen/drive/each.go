@@ -2,6 +2,7 @@ package drive
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 
@@ -20,18 +21,22 @@ type Pass struct {
 	Depth int
 }
 
-// Each executes a pass with the pipelining and retries of Load.
+// Each executes a pass with the pipelining and retries of Load. A Read or ReadHash that finds
+// a key of the other type is repeated for that type.
 func (d *Driver) Each(ctx context.Context, p Pass) error {
 	if p.Count == 0 {
 		return nil
 	}
-	return d.bulk(ctx, &passJob{Pass: p}, 1, int64(p.Count), p.Progress)
+	return d.bulk(ctx, &passJob{Pass: p, mistyped: map[uint64]bool{}}, 1, int64(p.Count), p.Progress)
 }
 
 type passJob struct {
 	Pass
 	at atomic.Uint64
-	mu sync.Mutex // held during Visit
+
+	mu sync.Mutex // held during Visit; guards mistyped
+	// mistyped holds the keys that are read again, because they have the other type.
+	mistyped map[uint64]bool
 }
 
 func (j *passJob) next(int) (uint64, bool) {
@@ -41,17 +46,32 @@ func (j *passJob) next(int) (uint64, bool) {
 	return 0, false
 }
 
-func (j *passJob) prepare(op *target.Op, _ *bulkItem, _ []byte) {
+// otherType maps the read of a string to that of a hash, and back.
+var otherType = map[target.Kind]target.Kind{target.Read: target.ReadHash, target.ReadHash: target.Read}
+
+func (j *passJob) prepare(op *target.Op, it *bulkItem, _ []byte) {
 	op.Kind, op.Value, op.TTL = j.Op.Kind, j.Op.Value, j.Op.TTL
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.mistyped[it.key] {
+		op.Kind = otherType[op.Kind]
+	}
 }
 
 func (j *passJob) done(it *bulkItem, r *target.Result) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if r.WrongType() && !j.mistyped[it.key] && otherType[j.Op.Kind] != 0 {
+		j.mistyped[it.key] = true
+		return false
+	}
+	if _, refused := errors.AsType[*target.Refusal](r.Err); refused && j.mistyped[it.key] {
+		r = &target.Result{Outcome: target.Failed, Foreign: true} // the generator's user may not write this type either
+	}
 	if r.Outcome != target.OK && r.Outcome != target.NotFound && !r.Foreign {
 		return false
 	}
-	if j.Visit != nil {
-		j.mu.Lock()
-		defer j.mu.Unlock()
+	if delete(j.mistyped, it.key); j.Visit != nil {
 		j.Visit(it.key, r)
 	}
 	return true

@@ -24,7 +24,7 @@ func (d *Driver) ReadBackAt(ctx context.Context, there target.Target, budget tim
 	for _, key := range slices.Sorted(maps.Keys(a.unsure)) {
 		if seq, both := here.unsure[key]; both && seq != a.unsure[key] {
 			differ++
-			a.list(a.clock.Now(), fmt.Sprintf("clusters differ: key %d has write %d and write %d", key, seq, a.unsure[key]))
+			a.list(a.clock.Now(), fmt.Sprintf("clusters differ: %s has write %d and write %d", a.table.describe(key), seq, a.unsure[key]))
 		}
 	}
 	s := a.summary()

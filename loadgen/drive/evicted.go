@@ -17,6 +17,8 @@ const evictedWithin = 250 * time.Millisecond
 // concurrent use.
 type evictions struct {
 	of target.Evicter // nil: the target never evicts
+	// extraFields is how many fields of an evicted record the audit misses beyond the first.
+	extraFields int64
 
 	mu         sync.Mutex // guards all below
 	reads      int64      // that found no record in the run, since the last settle
@@ -115,7 +117,7 @@ func (e *evictions) settle() (s settled) {
 		n, e.why = 0, err.Error()
 	}
 	s.why = e.why
-	s.gone = min(back, max(0, n-e.gone))
+	s.gone = min(back, max(0, n*(1+e.extraFields)-e.gone))
 	s.lost = back - s.gone
 	e.gone += s.gone
 	if n > 0 {

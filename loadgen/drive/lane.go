@@ -59,7 +59,7 @@ type slot struct {
 	stage          stage
 	notFound       bool
 	held           bool    // it could not start when it was due, because too many operations were in flight
-	batch          []item  // of a batch; its memory goes with the slot
+	batch          []item  // of a batch or the fields of a hash; its memory goes with the slot
 	sample         *sample // nil unless its stages are asked for
 }
 
@@ -87,13 +87,14 @@ type lane struct {
 	op      target.Op // scratch of the issuing goroutine
 	buf     []byte
 	batch   batchScratch
-	next    time.Duration // intended start of the next arrival
-	held    int           // kind of an operation that could not start yet, or -1
-	heldKey uint64        // 1 + the key of an operation that could not start, or 0
-	sample  *sample       // of the held operation
-	stopped bool          // a stop was noticed and the window's end moved
-	wake    chan struct{} // capacity 1: wakes a lane that sleeps without the timer
-	tick    *time.Ticker  // of wakeMax: bounds such a sleep
+	found   []target.Result // one for each field of the workload's records, guarded by mu; nil without fields
+	next    time.Duration   // intended start of the next arrival
+	held    int             // kind of an operation that could not start yet, or -1
+	heldKey uint64          // 1 + the key of an operation that could not start, or 0
+	sample  *sample         // of the held operation
+	stopped bool            // a stop was noticed and the window's end moved
+	wake    chan struct{}   // capacity 1: wakes a lane that sleeps without the timer
+	tick    *time.Ticker    // of wakeMax: bounds such a sleep
 	offered [workloads.Ops][]uint32
 
 	sinceSample [workloads.Ops]int
@@ -384,6 +385,10 @@ func (l *lane) choose(s *slot) {
 	if s.kind != workloads.Insert && l.replay == nil {
 		s.skew = l.classify(s.key, n, s.intended)
 	}
+	if l.found != nil {
+		l.chooseFields(s)
+		return
+	}
 	switch s.kind {
 	case workloads.Put, workloads.Update, workloads.ReadModifyWrite, workloads.Insert, workloads.Delete:
 		s.write = l.beginWrite(s.key, s.kind == workloads.Delete)
@@ -433,6 +438,8 @@ func (l *lane) prepare(i uint32, s *slot) {
 	o := &l.op
 	*o = target.Op{Key: s.key, Token: uint64(s.gen)<<32 | uint64(i), Budget: l.d.cfg.Deadline, Sample: s.sample != nil}
 	switch {
+	case l.found != nil && len(s.batch) > 0:
+		l.prepareFields(s)
 	case s.stage == reading || s.kind == workloads.Get:
 		o.Kind = target.Read
 		l.look(s.key)

@@ -125,7 +125,7 @@ func (d *Driver) loadRange(ctx context.Context, from, to uint64, ttl time.Durati
 // loadBatch is how many records Load writes with one operation.
 func (d *Driver) loadBatch() int {
 	b, ok := d.cfg.Target.(target.Batcher)
-	if !ok {
+	if !ok || d.cfg.Workload.Fields > 0 {
 		return 1
 	}
 	return max(1, min(b.LoadBatch(), loadBytes/int(max(1, d.cfg.Workload.ValueSize.Max))))
@@ -148,13 +148,23 @@ func (j *loadJob) next(lane int) (uint64, bool) {
 }
 
 func (j *loadJob) prepare(op *target.Op, it *bulkItem, buf []byte) {
+	if j.d.cfg.Workload.Fields > 0 {
+		j.prepareHash(op, it, buf)
+		return
+	}
 	it.write = j.d.table.begin(it.key, false)
 	op.Kind, op.TTL = target.Write, j.ttl
 	op.Value = j.d.filler.put(buf, header{writer: j.d.audit.writer, seq: it.seq, key: it.key, intended: time.Now().UnixNano()})
 }
 
 func (j *loadJob) done(it *bulkItem, r *target.Result) bool {
-	j.d.audit.wrote(it.key, it.write, r.Outcome, j.d.clock.Now())
+	now := j.d.clock.Now()
+	for i := range it.fields {
+		j.d.audit.wrote(it.fields[i].key, it.fields[i].write, r.Outcome, now)
+	}
+	if len(it.fields) == 0 {
+		j.d.audit.wrote(it.key, it.write, r.Outcome, now)
+	}
 	if r.Err != nil {
 		j.d.errs.note(r.Err)
 	}

@@ -18,19 +18,26 @@ func (d *Driver) ReadBack(ctx context.Context, budget time.Duration, progress fu
 		return nil
 	}
 	kinds := []target.Kind{target.Read}
+	if d.cfg.Workload.Fields > 0 {
+		kinds[0] = target.ReadHash
+	}
 	if d.audit.increments && d.audit.counterKeys {
-		kinds = []target.Kind{target.ReadCounter, target.Read}
+		kinds = []target.Kind{target.ReadCounter, kinds[0]}
 	}
 	var jobs []*backJob
 	total := int64(0)
 	for _, kind := range kinds {
 		j := &backJob{d: d, kind: kind, n: n, mix: keys.NewScramble(n, d.cfg.Seed)}
 		for i := range n {
-			if written, _ := j.written(i * d.table.stride); written {
+			id := d.table.id(i)
+			if written, _ := j.written(id); written {
+				total++
+			}
+			if leads, _ := j.leads(id); leads {
 				j.total++
 			}
 		}
-		if total += j.total; j.total > 0 {
+		if j.total > 0 {
 			jobs = append(jobs, j)
 		}
 	}
@@ -71,17 +78,35 @@ func (j *backJob) written(key uint64) (written, changed bool) {
 		return true, true
 	}
 	e, _ := j.d.table.load(key)
-	return j.kind == target.Read && e.acked() > 0, e.submitted() > 1
+	return j.kind != target.ReadCounter && e.acked() > 0, e.submitted() > 1
+}
+
+// leads reports whether id is the first of its record's fields that the job has to check, so
+// that each record is read once, and whether any of the fields changed after the load.
+func (j *backJob) leads(id uint64) (leads, changed bool) {
+	if leads, changed = j.written(id); !leads {
+		return false, false
+	}
+	key, field := id&keyMask, int(id>>fieldShift)
+	for i := field - 1; i >= 0; i-- {
+		if written, _ := j.written(fieldID(key, i)); written {
+			return false, false
+		}
+	}
+	for i := field + 1; i < int(j.d.table.fields) && !changed; i++ {
+		_, changed = j.written(fieldID(key, i))
+	}
+	return true, changed
 }
 
 func (j *backJob) next(int) (uint64, bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for j.at < 2*j.n && j.d.clock.Now() < j.deadline {
-		key, first := j.mix.Map(j.at%j.n)*j.d.table.stride, j.at < j.n
+		id, first := j.d.table.id(j.mix.Map(j.at%j.n)), j.at < j.n
 		j.at++
-		if written, changed := j.written(key); written && changed == first {
-			return key, true
+		if leads, changed := j.leads(id); leads && changed == first {
+			return id & keyMask, true
 		}
 	}
 	return 0, false
@@ -101,15 +126,33 @@ func (j *backJob) done(it *bulkItem, r *target.Result) bool {
 		a.readBackFailed.Add(1)
 		return true
 	}
-	a.readBack.Add(1)
 	if j.readsCounters() {
 		if inc := a.beginIncrement(it.key); inc.before.epoch > 0 { // no increment is in flight
 			a.checkCounter(it.key, inc, r.Count, 0, now)
 		}
 	}
-	if j.kind == target.Read {
-		a.saw(it.key, it.before, r)
-		a.countBack(a.check(it.key, it.before, it.ackedMS, r), it.key, it.before, now)
+	switch j.kind {
+	case target.ReadCounter:
+		a.readBack.Add(1)
+	case target.Read:
+		a.checkBack(it.key, it.before, it.ackedMS, r, now)
+	default:
+		found := make([]target.Result, j.d.table.fields)
+		splitFields(found, r)
+		for i := range found {
+			id := fieldID(it.key, i)
+			if written, _ := j.written(id); written {
+				before, ackedMS := j.d.table.load(id) // no write is in flight
+				a.checkBack(id, before, ackedMS, &found[i], now)
+			}
+		}
 	}
 	return true
+}
+
+// checkBack audits the final read of a value or field.
+func (a *audit) checkBack(id uint64, before entry, ackedMS uint32, r *target.Result, now time.Duration) {
+	a.readBack.Add(1)
+	a.saw(id, before, r)
+	a.countBack(a.check(id, before, ackedMS, r), id, before, now)
 }

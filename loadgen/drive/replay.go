@@ -166,14 +166,6 @@ func (d *Driver) Preload(ctx context.Context, progress func(BulkProgress)) error
 	return nil
 }
 
-// ClearUnloaded deletes the keys of the trace that Preload does not write. Records of an
-// earlier run would turn the trace's misses into hits.
-func (d *Driver) ClearUnloaded(ctx context.Context, progress func(BulkProgress)) error {
-	info := &d.cfg.Replay.Trace.Info
-	return d.Each(ctx, Pass{Op: target.Op{Kind: target.Delete}, Count: uint64(info.Keys - info.Preloaded),
-		Key: func(i uint64) uint64 { return uint64(info.Preloaded) + i }, Progress: progress})
-}
-
 type preloadJob struct {
 	passJob
 	d   *Driver

@@ -38,7 +38,11 @@ func (d *Driver) sampler() (*linear.Sampler, error) {
 	seen := map[uint64]bool{}
 	var keys []uint64
 	for range 16 * linearKeys {
-		if k := c.Next(r, max(1, d.records.size.Load())); !seen[k] && d.table.audits(k) && len(keys) < linearKeys {
+		k := c.Next(r, max(1, d.records.size.Load()))
+		if n := d.cfg.Workload.Fields; n > 0 {
+			k = fieldID(k, r.IntN(n))
+		}
+		if !seen[k] && d.table.audits(k) && len(keys) < linearKeys {
 			seen[k] = true
 			keys = append(keys, k)
 		}
@@ -97,16 +101,17 @@ func (d *Driver) judge(r *Report) *result.Linearity {
 	v := d.audit.linear.Check(linearBudget)
 	d.audit.linear = nil
 	for _, j := range v.Judged {
-		r.Histories = append(r.Histories, result.History{TSec: (j.From - r.MeasuredFrom).Seconds(), Key: j.Key, Operations: j.Operations,
+		r.Histories = append(r.Histories, result.History{TSec: (j.From - r.MeasuredFrom).Seconds(), Key: j.Key & keyMask, Operations: j.Operations,
 			Verdict: historyWords[j.Outcome]})
 	}
 	p, ok := d.cfg.Target.(target.Linearizable)
 	first := ""
-	for i, key := range v.Violated {
+	for i, id := range v.Violated {
+		key := d.table.describe(id)
 		if i == 0 {
 			first = linear.Tell(v.First, r.MeasuredFrom)
 			d.audit.list(d.clock.Now(), findingNotLinear(key, first))
-			first = fmt.Sprintf("key %d: %s", key, first)
+			first = fmt.Sprintf("%s: %s", key, first)
 			continue
 		}
 		d.audit.list(d.clock.Now(), findingNotLinear(key, ""))
@@ -129,7 +134,7 @@ func (d *Driver) auditCost() (read, write time.Duration) {
 		return 0, 0
 	}
 	w := d.cfg.Workload
-	buf := make([]byte, max(headerSize, int(w.ValueSize.Mean())))
+	buf := make([]byte, max(headerSize, int(w.ValueSize.Mean())/int(d.table.fields)))
 	scratch := audit{enabled: true, writer: d.audit.writer, table: newTable(1)}
 	const key = 7
 	h := header{writer: d.audit.writer, key: key}
@@ -172,18 +177,22 @@ func (d *Driver) costs(r *Report, s *result.Summary) {
 	read, write := d.auditCost()
 	var reads, writes int64
 	for op := range workloads.Ops {
-		n := s.Operations[op.String()].Count
+		n, fields := s.Operations[op.String()].Count, int64(d.table.fields)
 		switch op {
 		case workloads.BatchGet:
 			reads += n * int64(d.cfg.Workload.BatchSize)
 		case workloads.BatchPut:
 			writes += n * int64(d.cfg.Workload.BatchSize)
 		case workloads.Get:
+			reads += n * fields
+		case workloads.GetField:
 			reads += n
 		case workloads.ReadModifyWrite:
-			reads, writes = reads+n, writes+n
-		case workloads.Put, workloads.Update, workloads.Insert, workloads.Delete:
+			reads, writes = reads+n*fields, writes+n
+		case workloads.Update:
 			writes += n
+		case workloads.Put, workloads.Insert, workloads.Delete:
+			writes += n * fields
 		}
 	}
 	a := &s.Audit

@@ -64,6 +64,7 @@ type chunk struct {
 // one key may overlap; either of two overlapping writes may then be the one that remains.
 type table struct {
 	stride   uint64 // every stride-th key is audited; zero: none
+	fields   uint64 // of a record, each of which counts as a key; 1 for plain values
 	chunks   [maxTracked / chunkLen]atomic.Pointer[chunk]
 	counters [maxTracked / chunkLen]atomic.Pointer[[chunkLen]counter]
 	stripes  [numStripes]stripe
@@ -103,12 +104,28 @@ type write struct {
 }
 
 // newTable returns the table for a data set of the given size.
-func newTable(records int64) *table {
-	return &table{stride: uint64((records + MaxAuditedRecords - 1) / MaxAuditedRecords)}
+func newTable(records int64) *table { return newHashTable(records, 1) }
+
+// newHashTable is newTable for records with so many fields.
+func newHashTable(records int64, fields int) *table {
+	t := &table{fields: uint64(fields), stride: uint64((records*int64(fields) + MaxAuditedRecords - 1) / MaxAuditedRecords)}
+	for divisor := uint64(2); divisor <= t.fields; divisor++ {
+		if t.stride%divisor == 0 && t.fields%divisor == 0 { // the sample would miss some fields of every record
+			t.stride, divisor = t.stride+1, 1
+		}
+	}
+	return t
+}
+
+// id returns the key or field at a position of the table.
+func (t *table) id(position uint64) uint64 {
+	i := position * t.stride
+	return fieldID(i/t.fields, int(i%t.fields))
 }
 
 // index returns the position of key in the table, or false if the key is not audited.
 func (t *table) index(key uint64) (uint64, bool) {
+	key = key&keyMask*t.fields + key>>fieldShift
 	switch t.stride {
 	case 0:
 		return 0, false
@@ -124,12 +141,12 @@ func (t *table) audits(key uint64) bool {
 	return ok
 }
 
-// positions returns how many of the keys below n are audited.
+// positions returns how many of the keys below n, or of their fields, are audited.
 func (t *table) positions(n uint64) uint64 {
 	if t.stride == 0 {
 		return 0
 	}
-	return min(maxTracked, (n+t.stride-1)/t.stride)
+	return min(maxTracked, (n*t.fields+t.stride-1)/t.stride)
 }
 
 // lazily returns the value at p, allocating it on first use.

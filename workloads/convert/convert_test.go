@@ -61,7 +61,7 @@ requestdistribution=zipfian
 		w.ValueSize.Max != 1000 || w.Name != "workloada" {
 		t.Errorf("%s", w.YAML())
 	}
-	if !strings.Contains(notes, "the 10 fields of 100 bytes are one value of 1000B") {
+	if !strings.Contains(notes, "the 10 fields are a hash") || w.Fields != 10 {
 		t.Errorf("notes:\n%s", notes)
 	}
 }
@@ -98,7 +98,7 @@ whatever=1
 `, "recordcount", "minfieldlength", "readproportion", "updateproportion", "requestdistribution", "exponential.percentile", "exponential.frac",
 		"fieldlength", "fieldcount", "minscanlength", "scanlengthdistribution", "maxscanlength", "fieldlengthdistribution")
 	want := "get:70,"
-	if got := string(w.YAML()); w.Mix[workloads.Get] != 70 || w.Mix[workloads.ReadModifyWrite] != 20 || w.Mix[workloads.Scan] != 10 ||
+	if got := string(w.YAML()); w.Mix[workloads.GetField] != 70 || w.Mix[workloads.ReadModifyWrite] != 20 || w.Mix[workloads.Scan] != 10 ||
 		w.ValueSize.String() != "uniform(100B..400B)" || w.Keys.Percentile != 90 || w.Keys.Fraction != 0.5 || w.ScanLength != 50 {
 		t.Errorf("want %s\n%s", want, got)
 	}
@@ -158,6 +158,18 @@ func TestObjectSpecificationsHaveSizes(t *testing.T) {
 			t.Errorf("%.40s: %v, %v, want %d bytes", spec, size, err, want)
 		}
 	}
+}
+
+func TestYCSBFieldsBecomeAHash(t *testing.T) {
+	f := func(properties string, fields int, mix string) {
+		t.Helper()
+		if w, _, err := File("w.properties", []byte("recordcount=10\n"+properties)); err != nil || w.Fields != fields || w.MixText() != mix {
+			t.Errorf("%q: %v, want %d fields and %s in %+v", properties, err, fields, mix, w)
+		}
+	}
+	f("", 10, "get:95,update:5")
+	f("fieldcount=3\nreadallfields=false\nwriteallfields=true", 3, "put:5,get-field:95")
+	f("fieldcount=2000\nreadallfields=false", 0, "get:95,update:5")
 }
 
 func TestFieldLengthDistributionsKeepTheirMean(t *testing.T) {
@@ -256,7 +268,7 @@ func TestYCSBsInsertStartAndCountSayWhichRecords(t *testing.T) {
 	f("recordcount=5000\noperationcount=1000000\ntarget=2000\n", 5000, "operationcount: use: --duration 500s")
 	f("recordcount=5000\nrecordcuont=1\n", 5000, `recordcuont: not converted: not a YCSB property: did you mean "recordcount"?`)
 	f("recordcount=5000\nreadallfields=TRUE\nwriteallfields=True\n", 5000)
-	f("recordcount=5000\nreadallfields=yes\n", 5000, `YCSB takes "yes" for false`, "YCSB reads one field")
+	f("recordcount=5000\nreadallfields=yes\n", 5000, `YCSB takes "yes" for false`)
 }
 
 func TestYCSBsFalseFiguresAreErrors(t *testing.T) {

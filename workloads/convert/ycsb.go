@@ -56,6 +56,7 @@ func Properties(name string, text []byte) (*workloads.Workload, []Note, error) {
 	y.mix(w)
 	y.keys(w)
 	y.sizes(w)
+	y.fields(w)
 	if w.Mix[workloads.Scan] > 0 {
 		y.scans(w)
 	}
@@ -186,12 +187,6 @@ func (y *ycsb) mix(w *workloads.Workload) {
 	for op := range w.Mix {
 		w.Mix[op] = math.Round(w.Mix[op]/max(sum, 1e-9)*1e10) / 1e8
 	}
-	if all := y.truth("writeallfields", false); w.Mix[workloads.Update]+w.Mix[workloads.ReadModifyWrite] > 0 && !all {
-		y.note("writeallfields", Close, "YCSB writes one field of the record; here the whole record is written")
-	}
-	if !y.truth("readallfields", true) {
-		y.note("readallfields", Close, "YCSB reads one field; here the whole record is read")
-	}
 	if w.Mix[workloads.ReadModifyWrite] > 0 {
 		y.note("readmodifywriteproportion", Close, "timed as one operation; YCSB also counts its two parts under READ and UPDATE")
 	}
@@ -230,7 +225,6 @@ func (y *ycsb) sizes(w *workloads.Workload) {
 	d := strings.ToLower(y.value("fieldlengthdistribution", "constant"))
 	switch {
 	case d == "constant":
-		y.note("fieldcount", Close, "the %d fields of %d bytes are one value of %v", fields, length, units.Bytes(fields*length))
 	case d != "uniform" && d != "zipfian":
 		y.fail("fieldlengthdistribution", "%.40q cannot be converted: use constant, uniform or zipfian, and then set value-size to histogram(SIZE:WEIGHT,…)", d)
 	case least > length:
@@ -240,8 +234,31 @@ func (y *ycsb) sizes(w *workloads.Workload) {
 		w.ValueSize = workloads.Size{Kind: d, Min: units.Bytes(max(least, 1)), Max: units.Bytes(length)}
 	default:
 		w.ValueSize = sumOfFields(int(fields), least, length, d == "zipfian")
-		y.note("fieldlengthdistribution", Close, "the %d fields are one value; the distribution of their total length is a histogram with a mean of %.0f bytes",
+		y.note("fieldlengthdistribution", Close, "the %d fields of a record have equal lengths; the distribution of their total is a histogram with a mean of %.0f bytes",
 			fields, w.ValueSize.Mean())
+	}
+}
+
+// fields makes the records hashes, and selects the operations on one field or on all of them.
+func (y *ycsb) fields(w *workloads.Workload) {
+	n, readAll, writeAll := y.count("fieldcount", 10, 1), y.truth("readallfields", true), y.truth("writeallfields", false)
+	if n > workloads.MaxFields || int64(w.ValueSize.Max) < n || int64(w.ValueSize.Max)+n*workloads.FieldOverhead > workloads.MaxValueSize {
+		y.note("fieldcount", Close, "a hash cannot hold these %d fields, so they are one value of %v that is read and written whole", n, w.ValueSize)
+		return
+	}
+	w.Fields = int(n)
+	y.note("fieldcount", Flag, "--set fields=0 for plain values, which memcached needs; the %d fields are a hash in Redis and bins in Headroom and Aerospike", n)
+	if !readAll {
+		w.Mix[workloads.Get], w.Mix[workloads.GetField] = 0, w.Mix[workloads.Get]
+	}
+	if writeAll {
+		w.Mix[workloads.Update], w.Mix[workloads.Put] = 0, w.Mix[workloads.Update]
+	}
+	if !readAll && w.Mix[workloads.ReadModifyWrite]+w.Mix[workloads.Scan] > 0 {
+		y.note("readallfields", Close, "scans and read-modify-writes read all fields")
+	}
+	if writeAll && n > 1 && w.Mix[workloads.ReadModifyWrite] > 0 {
+		y.note("writeallfields", Close, "a read-modify-write writes one field")
 	}
 }
 
@@ -338,7 +355,7 @@ func reasonOf(key string) string {
 	case key == "insertorder" || key == "zeropadding" || key == "keyprefix":
 		return "keys are numbers; the cluster spreads them by digest"
 	case key == "table" || key == "fieldnameprefix":
-		return "records have one bin; --key-space names their set or key prefix"
+		return "fields are named field0, field1 and so on; --key-space names the set or key prefix"
 	case strings.HasPrefix(key, "insert") || strings.HasPrefix(key, "core_workload_insertion"):
 		return "all records are loaded, with retries until they succeed"
 	case key == "dotransactions":

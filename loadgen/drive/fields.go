@@ -1,0 +1,163 @@
+package drive
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"headroom/loadgen/target"
+	"headroom/workloads"
+)
+
+// The audit treats each field of a hash as a key of its own. The ID of a field is the record's
+// key with the field's number in the high bits; the ID of a plain value is its key.
+const (
+	fieldShift = 52
+	keyMask    = 1<<fieldShift - 1
+)
+
+func fieldID(key uint64, field int) uint64 { return key | uint64(field)<<fieldShift }
+
+// describe names the value or field with the given ID.
+func (t *table) describe(id uint64) string {
+	if t.fields > 1 {
+		return fmt.Sprintf("%s%d of key %d", target.FieldPrefix, id>>fieldShift, id&keyMask)
+	}
+	return fmt.Sprintf("key %d", id)
+}
+
+// GeneratedRecord reports whether a load generator wrote everything that a read of key found, and
+// returns the total size of the values.
+func GeneratedRecord(key uint64, r *target.Result) (size int, generated bool) {
+	generated = !r.Foreign && (len(r.Fields) > 0 && r.Value == nil || Generated(key, r.Value))
+	for _, f := range r.Fields {
+		size += len(f.Value)
+		generated = generated && (f.Counter || Generated(fieldID(key, int(f.Number)), f.Value))
+	}
+	return size + len(r.Value), generated
+}
+
+// fieldSize returns the share of a field in a record of the given size.
+func fieldSize(size, field, fields int) int {
+	size = max(size, fields)
+	return size*(field+1)/fields - size*field/fields
+}
+
+// chooseFields lists the fields that the slot's operation reads or writes, and registers the
+// writes with the audit. A read-modify-write lists all fields for its read, then the one to write.
+func (l *lane) chooseFields(s *slot) {
+	n := len(l.found)
+	switch s.kind {
+	case workloads.Get, workloads.ReadModifyWrite:
+		for i := range n {
+			s.batch = append(s.batch, item{key: fieldID(s.key, i)})
+		}
+	case workloads.Put, workloads.Insert, workloads.Delete:
+		for i := range n {
+			id := fieldID(s.key, i)
+			s.batch = append(s.batch, item{key: id, write: l.beginWrite(id, s.kind == workloads.Delete)})
+		}
+	case workloads.Operate:
+		s.increment = l.d.audit.beginIncrement(s.key)
+	}
+	switch s.kind {
+	case workloads.GetField:
+		s.batch = append(s.batch, item{key: fieldID(s.key, l.pick.IntN(n))})
+	case workloads.Update, workloads.ReadModifyWrite:
+		id := fieldID(s.key, l.pick.IntN(n))
+		s.batch = append(s.batch, item{key: id, write: l.beginWrite(id, false)})
+	}
+}
+
+// prepareFields makes l.op the next request for the fields that chooseFields listed.
+func (l *lane) prepareFields(s *slot) {
+	o, n := &l.op, len(l.found)
+	switch {
+	case s.kind == workloads.Delete:
+		o.Kind = target.Delete
+	case s.stage == reading || s.kind.ReadsOne():
+		for i := range s.batch[:min(n, len(s.batch))] {
+			it := &s.batch[i]
+			l.look(it.key)
+			it.before, it.beforeMS = l.d.table.load(it.key)
+		}
+		if o.Kind = target.ReadHash; s.kind == workloads.GetField {
+			l.batch.fields = append(l.batch.fields[:0], target.Field{Number: uint16(s.batch[0].key >> fieldShift)})
+			o.Kind, o.Fields = target.ReadFields, l.batch.fields
+		}
+	default:
+		written := s.batch
+		if o.Kind = target.WriteHash; s.kind == workloads.Update || s.kind == workloads.ReadModifyWrite {
+			o.Kind, written = target.WriteFields, s.batch[len(s.batch)-1:]
+		}
+		h := header{writer: l.d.audit.writer, intended: l.d.clock.Wall(s.intended).UnixNano()}
+		s.size = l.d.filler.sizeFields(written, n)
+		l.batch.fields = l.d.filler.putFields(l.batch.fields[:0], l.buf, h, written)
+		o.TTL, o.Fields = s.ttl, l.batch.fields
+	}
+}
+
+// sizeFields draws the size of a record with so many fields, and gives each item its share.
+func (f *filler) sizeFields(items []item, fields int) (size int) {
+	size = f.sizeOf(header{key: items[0].key, seq: items[0].seq})
+	for i := range items {
+		items[i].size = uint32(fieldSize(size, int(items[i].key>>fieldShift), fields))
+	}
+	return size
+}
+
+// putFields appends a field for each item to list. The values are written to buf.
+func (f *filler) putFields(list []target.Field, buf []byte, h header, items []item) []target.Field {
+	for i := range items {
+		it := &items[i]
+		h.key, h.seq = it.key, it.seq
+		list = append(list, target.Field{Number: uint16(it.key >> fieldShift), Counter: it.counter, Value: f.putSized(buf[:it.size], h)})
+		buf = buf[it.size:]
+	}
+	return list
+}
+
+// splitFields sets found[i] to the result that a read of only field i would have had.
+func splitFields(found []target.Result, r *target.Result) {
+	each := target.Result{Outcome: r.Outcome, Site: r.Site}
+	if r.Outcome == target.OK && len(r.Fields) > 0 { // a record without any field is corrupt
+		each.Outcome = target.NotFound
+	}
+	for i := range found {
+		found[i] = each
+	}
+	for _, f := range r.Fields {
+		if int(f.Number) < len(found) && !f.Counter {
+			found[f.Number].Outcome, found[f.Number].Value = target.OK, f.Value
+		}
+	}
+}
+
+// endFieldReadsLocked audits each field that the slot's read has requested.
+func (l *lane) endFieldReadsLocked(s *slot, r *target.Result, now time.Duration) {
+	first, size := &s.batch[0], len(r.Value)*len(l.found)
+	if s.kind == workloads.GetField {
+		l.d.audit.item(first, r, s.sent, now)
+	} else {
+		splitFields(l.found, r)
+		for i := range l.found {
+			l.d.audit.item(&s.batch[i], &l.found[i], s.sent, now)
+			size += len(l.found[i].Value)
+		}
+		size = size * len(l.found) / max(1, len(r.Fields)) // an update of a deleted record leaves one field
+	}
+	l.deliveredReadLocked(s, first, r.Outcome, size, now)
+}
+
+// prepareHash makes op the write that loads a whole hash.
+func (j *loadJob) prepareHash(op *target.Op, it *bulkItem, buf []byte) {
+	n := j.d.cfg.Workload.Fields
+	it.fields = slices.Grow(it.fields[:0], n)
+	for i := range n {
+		id := fieldID(it.key, i)
+		it.fields = append(it.fields, item{key: id, write: j.d.table.begin(id, false)})
+	}
+	j.d.filler.sizeFields(it.fields, n)
+	op.Kind, op.TTL = target.WriteHash, j.ttl
+	op.Fields = j.d.filler.putFields(op.Fields, buf, header{writer: j.d.audit.writer, intended: time.Now().UnixNano()}, it.fields)
+}

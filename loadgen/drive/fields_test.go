@@ -1,0 +1,99 @@
+package drive
+
+import (
+	"strings"
+	"testing"
+
+	"headroom/loadgen/target"
+	"headroom/workloads"
+)
+
+// hashes returns a driver that has loaded 50 records of 4 fields.
+func hashes(t *testing.T, to target.Target, mix string) *Driver {
+	t.Helper()
+	w := mixOf(t, mix)
+	w.Records, w.Fields, w.ValueSize = 50, 4, workloads.FixedSize(203)
+	return start(t, Config{Workload: w, Target: to, Closed: 16, Lanes: 1, Seed: 1})
+}
+
+// issueAll executes n operations on a target that responds at once, then reads the records back.
+func issueAll(t *testing.T, d *Driver, n int) {
+	t.Helper()
+	l, err := d.newLane(0, 1, window{end: MaxPhase / 1000})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer (&Report{lanes: []*lane{l}}).closeLanes()
+	for range n {
+		l.issue(d.clock.Now())
+		l.resume()
+	}
+	if err := d.ReadBack(t.Context(), MaxPhase, nil); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestHealthyHashesHaveAnEmptyAudit(t *testing.T) {
+	fake, n := target.NewFake(), 0
+	d := hashes(t, fake, "get:25,get-field:20,update:20,put:10,read-modify-write:10,delete:5,insert:4,operate:3,touch:3")
+	fake.Judge = func(op *target.Op) target.Fate {
+		if op.Kind == target.WriteFields && len(op.Fields) != 1 || op.Kind == target.WriteHash && len(op.Fields) != 4 {
+			t.Errorf("kind %d writes %d fields", op.Kind, len(op.Fields))
+		}
+		n++
+		return []target.Fate{17: target.FailIt, 18: target.DoubtIt, 19: target.DoubtLost}[n%20]
+	}
+	issueAll(t, d, 20_000)
+	if a := d.Audit(); !a.Enabled || a.Lost+a.StaleReads+a.Corrupt+a.FalseNotFound > 0 || a.ReadBack != a.KeysWritten || a.ReadBack < 200 {
+		t.Errorf("%+v\n%v", a, d.Findings())
+	}
+}
+
+func TestOneBadFieldIsFound(t *testing.T) {
+	f := func(mix string, kind target.Kind, fate target.Fate, want string) {
+		t.Helper()
+		fake := target.NewFake()
+		d := hashes(t, fake, mix)
+		fake.Judge = once(kind, 1000, fate)
+		issueAll(t, d, 3000)
+		if list := d.Findings(); len(list) != 1 || !strings.HasPrefix(list[0].Text, want+": field") {
+			t.Errorf("%s: got %v, want one %s", mix, list, want)
+		}
+	}
+	for mix, kind := range map[string]target.Kind{"get:50,put:50": target.ReadHash, "get-field:50,put:50": target.ReadFields} {
+		f(mix, kind, target.FlipByte, "corrupt value")
+		f(mix, kind, target.StaleRead, "stale read")
+		f(mix, kind, target.HideRecord, "false not found")
+	}
+	f("read-modify-write:100", target.ReadHash, target.StaleRead, "stale read")
+}
+
+func TestLostFieldsAreFoundAtTheEnd(t *testing.T) {
+	fake := target.NewFake()
+	d := hashes(t, fake, "update:100")
+	fake.Judge = func(op *target.Op) target.Fate {
+		if op.Kind == target.WriteFields && op.Key == 7 && op.Fields[0].Number == 2 {
+			return target.LoseWrite
+		}
+		return target.Good
+	}
+	issueAll(t, d, 5000)
+	if list := d.Findings(); len(list) != 1 || !strings.HasPrefix(list[0].Text, "lost write: field2 of key 7") || d.Audit().ReadBack != 200 {
+		t.Errorf("%v, %+v", list, d.Audit())
+	}
+}
+
+func TestASampledAuditCoversEveryField(t *testing.T) {
+	for _, fields := range []int{1, 2, 6, 10, 30, 1000} {
+		tab, seen := newHashTable(6*MaxAuditedRecords, fields), map[uint64]bool{}
+		for i := range uint64(fields) {
+			if at, ok := tab.index(tab.id(i)); !ok || at != i {
+				t.Fatalf("%d fields: position %d maps to %d, %v", fields, i, at, ok)
+			}
+			seen[tab.id(i)>>fieldShift] = true
+		}
+		if len(seen) != fields || tab.positions(6*MaxAuditedRecords) > MaxAuditedRecords {
+			t.Errorf("the sample has %d of %d fields and %d positions", len(seen), fields, tab.positions(6*MaxAuditedRecords))
+		}
+	}
+}
