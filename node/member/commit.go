@@ -30,6 +30,7 @@ type Committed struct {
 	Voting []roster.Member
 
 	truncation truncOutcome
+	eviction   reportedCutoffs
 	members    []uint16 // for each member of View, its index in the cluster's View
 	ids        []uint8  // for each member of View, the Space.ID that the namespace has there
 }

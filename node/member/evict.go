@@ -1,12 +1,13 @@
 package member
 
 import (
-	"math/bits"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/hlc"
+	"headroom/node/planted"
 	"headroom/node/record"
 	"headroom/node/storage"
 	"headroom/node/txn"
@@ -14,187 +15,287 @@ import (
 )
 
 const (
-	// evictVisit is how many records one step looks at: some 50 us.
-	evictVisit = 1024
-	// evictMost bounds the deletes that wait for their replicas: eviction is one
-	// client of many.
-	evictMost = 256
-	// evictDeadline of a delete; one that fails is chosen again in a later lap.
-	evictDeadline = 2 * time.Second
-	// A bucket of the histogram is a sixteenth of a power of two of seconds, so
-	// that records whose times are 6 % apart are told apart, from a second to
-	// the 136 years of a TTL.
-	evictFine    = 4
-	evictBuckets = 33 << evictFine
+	// evictTarget is the share of the threshold down to which records are evicted, so that the
+	// next cutoff is not needed at once.
+	evictTarget = 0.98
+
+	// Step asks to be called again after one of these delays.
+	evictBusy = time.Millisecond      // during a sweep, of which a step takes about 0.4 ms
+	evictWait = 5 * time.Millisecond  // while a cutoff waits for the other members
+	evictPoll = 20 * time.Millisecond // while the usage or the other members may call for eviction
+	evictRest = time.Second           // in a namespace that does not evict
+
+	// sweepEntries is about how many index entries one Step visits.
+	sweepEntries = 8192
+	// replanAfter is the least time between two samples, and replanStalled is that time while
+	// eviction is stalled.
+	replanAfter   = 20 * time.Millisecond
+	replanStalled = 250 * time.Millisecond
+	// stallAfter is how long usage may exceed the threshold without anything being freed before
+	// eviction counts as stalled. activeFor is how long it counts as active after freeing something.
+	stallAfter = 5 * time.Second
+	activeFor  = time.Minute
+
+	// maxEvictDeletes bounds the deletes that wait for their replicas, and evictDeadline is the
+	// deadline of each. Only a cluster with members of an older release evicts by deleting.
+	maxEvictDeletes = 256
+	evictDeadline   = 2 * time.Second
 )
 
-// Eviction removes records before their time to make room: those nearest to
-// their expiry first, never one without a TTL. Each node decides about the
-// partitions that it masters; a record is removed by an ordinary delete of the
-// version that was chosen, so all its copies agree and none comes back. A lap
-// first measures how much expires when, then removes. Its methods are called by
-// one goroutine, but for Evicted.
+// Eviction frees space in a namespace by removing records before they expire. It never removes a
+// record without a TTL.
+//
+// A node whose usage exceeds the threshold chooses a cutoff from a sample of its index
+// (evictplan.go), and spreads it to the other members (cutoffs.go). The cutoff makes records expire
+// early on all nodes, and each node then sweeps its own replicas. An evicted record
+// leaves a tombstone only where an expired one would.
+//
+// Calls of Step must not overlap. The other methods may be called from any goroutine.
 type Eviction struct {
-	s       *Space
-	evicted atomic.Uint64
-	pending atomic.Int64
+	s        *Space
+	exchange cutoffExchange
 
-	phase  int // 0 none under way, 1 measuring, 2 removing
-	share  float64
-	pid    int
-	cursor storage.Cursor
-	hist   [evictBuckets]int64 // bytes by what is left to live
-	total  int64               // bytes mastered, without TTL too
-	last   int                 // bucket up to which records go
-	left   int64               // bytes of the last bucket that go
-	chosen []victim
+	threshold atomic.Int32  // see SetThreshold
+	evicted   atomic.Uint64 // see Evicted
+	// reclaimed counts the index entries that eviction has removed or reduced to a tombstone.
+	reclaimed atomic.Uint64
+	deletes   atomic.Int64 // deletes that wait for their reply
+	active    atomic.Bool  // see Active
+	stalled   atomic.Bool  // see Stalled
+
+	// The fields below belong to the caller of Step.
+
+	// swept is the cutoffs that were in force when the latest sweep began. The sweep visits the
+	// partitions in a cycle: next is the next one, and left counts those still to visit.
+	swept      storage.Cutoffs
+	next, left int
+	// deleting is the cutoffs whose records the sweep deletes one by one, because a member does
+	// not know cutoffs. It is nil otherwise.
+	deleting storage.Cutoffs
+	// planAt is the earliest time for the next sample.
+	planAt cluster.Instant
+	// refusals is storage.Usage.Refusals at the latest sample.
+	refusals uint64
+	// progress is the value of reclaimed at progressAt, which is the last time at which that
+	// value had changed or the usage was below the threshold.
+	progress   uint64
+	progressAt cluster.Instant
+	// activeUntil is when active is cleared, unless more is evicted.
+	activeUntil cluster.Instant
+	// unreachable is set if, at the latest sample, no cutoff could bring the usage below the threshold.
+	unreachable bool
 }
 
-// victim is a record to remove.
-type victim struct {
-	digest     record.Digest
-	generation uint16
-}
+// SetThreshold sets the usage above which this node evicts, in percent of the memory limit or of
+// a device. With zero, the node only follows the evictions of other members.
+func (e *Eviction) SetThreshold(pct int) { e.threshold.Store(int32(pct)) }
 
-// Begin starts a lap that removes share (0 to 1) of the bytes this node
-// masters, as far as records have a TTL. A lap under way goes on instead.
-func (e *Eviction) Begin(share float64) {
-	if e.phase != 0 {
-		return
-	}
-	e.phase, e.share, e.pid, e.cursor, e.total = 1, share, 0, 0, 0
-	e.hist = [evictBuckets]int64{}
-	e.pending.Store(0) // what an earlier lap still waits for may never be answered
-}
-
-// Evicted counts the records that were removed.
+// Evicted returns the number of records that were evicted while this node was their master.
 func (e *Eviction) Evicted() uint64 { return e.evicted.Load() }
 
-// replied takes the outcome of one of its deletes.
-func (e *Eviction) replied(s wire.Status) {
-	e.pending.Add(-1)
-	if s == wire.StatusOK {
-		e.evicted.Add(1)
+// Active reports whether records were evicted within the last minute.
+func (e *Eviction) Active() bool { return e.active.Load() }
+
+// Stalled reports whether the usage exceeds the threshold and eviction cannot bring it back.
+func (e *Eviction) Stalled() bool { return e.stalled.Load() }
+
+// Floor implements txn.Evictions.
+func (e *Eviction) Floor(expiry uint32) hlc.Stamp { return e.s.store.Cutoffs().Floor(expiry) }
+
+// EvictsTombstones implements txn.Evictions. A linked cluster needs tombstones for all of
+// keep-deletes, because it does not learn this cluster's cutoffs.
+func (e *Eviction) EvictsTombstones() bool {
+	c := e.s.Committed()
+	return e.threshold.Load() > 0 && c != nil && !c.eviction.unsupported && !c.Policy.Shipped && !e.s.linked()
+}
+
+// Step does a bounded amount of work, and returns the delay until the next call. It must be called
+// on every member, even on one without a threshold, because a cutoff needs all members' replies.
+func (e *Eviction) Step() time.Duration {
+	s, now := e.s, e.s.n.Now()
+	c := s.Committed()
+	if s.votes != nil {
+		return evictRest
+	}
+	if c == nil || s.n.frozen.Load() {
+		e.progressAt = now.Mono
+		return evictPoll
+	}
+	// If a member ships the namespace, it would ship evictions as deletes.
+	urgent := false
+	if e.threshold.Load() > 0 && !c.Policy.Shipped {
+		urgent = e.watchUsage(now, c)
+	} else {
+		e.progressAt = now.Mono
+		e.stalled.Store(false)
+	}
+	waiting := e.spread(now.Mono)
+	if inForce := s.store.Cutoffs(); !slices.Equal(inForce, e.swept) {
+		e.swept, e.left = inForce, cluster.Partitions
+	}
+	e.sweep(now)
+	e.active.Store(now.Mono < e.activeUntil)
+	switch {
+	case e.left > 0 && urgent && e.deleting == nil:
+		return evictBusy / 10
+	case e.left > 0:
+		return evictBusy
+	case waiting:
+		return evictWait
+	case e.threshold.Load() > 0 || len(e.swept) > 0:
+		return evictPoll
+	}
+	return evictRest
+}
+
+// limits returns the bytes in use at which eviction starts, and the point halfway from there to
+// stop-writes.
+func (e *Eviction) limits(u *storage.Usage) (threshold, halfway float64) {
+	threshold = float64(u.Capacity) * float64(e.threshold.Load()) / float64(u.StopPct)
+	halfway = (threshold + float64(u.Capacity)) / 2
+	if u.Refusals > e.refusals { // memory is fragmented, so writes fail at the present usage
+		below := float64(u.Used) * (1 + evictTarget) / 2
+		return min(threshold, below), min(halfway, below)
+	}
+	return threshold, halfway
+}
+
+// watchUsage evicts if a resource is above the threshold, and updates stalled. It reports whether
+// writes are about to stop.
+func (e *Eviction) watchUsage(now txn.Now, c *Committed) (urgent bool) {
+	short := slices.DeleteFunc(e.s.store.Usages(), func(u storage.Usage) bool {
+		threshold, halfway := e.limits(&u)
+		urgent = urgent || float64(u.Used) > halfway
+		return float64(u.Used) <= threshold
+	})
+	if n := e.reclaimed.Load(); len(short) == 0 || n != e.progress {
+		e.progress, e.progressAt = n, now.Mono
+	}
+	if len(short) > 0 && now.Mono >= e.planAt && e.deleting == nil && e.deletes.Load() == 0 {
+		e.evict(now, c, short)
+	}
+	e.unreachable = e.unreachable && len(short) > 0
+	e.stalled.Store(e.unreachable || now.Mono.Sub(e.progressAt) > stallAfter)
+	return urgent
+}
+
+// evict proposes a cutoff that brings each of the resources below its threshold.
+//
+// If too little is evictable for that, evicting would only empty the cache. It then evicts just
+// enough to keep writes from stopping, or nothing if even that is impossible.
+func (e *Eviction) evict(now txn.Now, c *Committed, short []storage.Usage) {
+	byDeleting := c.eviction.unsupported || planted.Is(planted.EvictionLeavesTombstones)
+	known := e.knownCutoffs()
+	p := evictionPlanner{sample: e.sample(c.eviction.unsupported), known: known, now: hlc.Stamp(now.WallMS) << 16}
+	e.unreachable = false
+	for i := range short {
+		u := &short[i]
+		threshold, halfway := e.limits(u)
+		p.cost = u.Cost
+		if !p.reach(u.Used, threshold) {
+			e.unreachable = true
+			p.reach(u.Used, halfway)
+		}
+		e.refusals = max(e.refusals, u.Refusals)
+	}
+	e.planAt = now.Mono.Add(replanAfter)
+	if e.unreachable || e.stalled.Load() {
+		e.planAt = now.Mono.Add(replanStalled)
+	}
+	freed, _ := p.effect(p.known)
+	switch {
+	case byDeleting && !known.Includes(p.known):
+		e.deleting, e.left = p.known, cluster.Partitions
+	case freed > 0 && e.left == 0: // evicted records may also have arrived after the last sweep
+		e.left = cluster.Partitions
+	}
+	if !byDeleting {
+		e.propose(p.known)
 	}
 }
 
-// Step does a bounded piece of the lap. It reports whether the lap goes on, and
-// how many bytes are to go in it, 0 while that is not known.
-func (e *Eviction) Step() (more bool, bytes int64) {
-	switch e.phase {
-	case 1:
-		if e.visit(e.measure) {
-			e.choose()
-		}
-	case 2:
-		if e.pending.Load() > evictMost {
-			return true, 0 // replicas are behind
-		}
-		done := e.visit(e.pick)
-		e.remove()
-		if done {
-			e.phase = 0
+// reach extends p.known so that a resource with used bytes in use falls to limit or a little
+// below, and reports whether that is possible.
+func (p *evictionPlanner) reach(used int64, limit float64) bool {
+	if freed, _ := p.effect(p.known); float64(used)*(1-freed) <= limit {
+		return true
+	}
+	for _, target := range [...]float64{evictTarget * limit, limit} {
+		if c, ok := p.plan(1 - target/float64(used)); ok {
+			p.known = c
+			return true
 		}
 	}
-	if e.phase == 2 {
-		for _, n := range e.hist[:e.last] {
-			bytes += n
-		}
-		bytes += e.left
-	}
-	return e.phase != 0, bytes
+	return false
 }
 
-// visit shows fn about evictVisit records of the partitions that this node
-// serves, and reports whether these were the last.
-func (e *Eviction) visit(fn func(d *record.Digest, left uint32, size int, m *record.Meta)) (last bool) {
-	sec := uint32(e.s.n.Now().WallMS / 1000)
-	seen := 0
-	for e.pid < cluster.Partitions && seen < evictVisit {
-		done := true
-		if e.s.Serves(e.pid) {
-			e.cursor, done = e.s.store.Sizes(e.pid, e.cursor, evictVisit-seen, func(d *record.Digest, m *record.Meta, size int) {
-				seen++
-				if m.Live(sec) {
-					fn(d, lifeLeft(m, sec), size, m)
-				}
-			})
-		}
-		if done {
-			e.pid, e.cursor = e.pid+1, 0
-		}
-		seen++ // an empty partition costs something, too
-	}
-	return e.pid == cluster.Partitions
+// sample returns a uniform sample of the index. With byDeleting, every record leaves a tombstone.
+func (e *Eviction) sample(byDeleting bool) []sampledRecord {
+	links := e.s.expiryLinks()
+	list := make([]sampledRecord, 0, evictSample)
+	e.s.store.Sample(evictSample, func(m *record.Meta, size int) {
+		list = append(list, sampledRecord{meta: *m, size: size, keepsEntry: byDeleting || links.needsTombstone(m)})
+	})
+	return list
 }
 
-// lifeLeft is the seconds until a record expires, 0 for never.
-func lifeLeft(m *record.Meta, sec uint32) uint32 {
-	if m.Expiry == 0 {
+// sweep frees the evicted records of the next partitions.
+func (e *Eviction) sweep(now txn.Now) {
+	if e.left == 0 {
+		return
+	}
+	s, links := e.s, e.s.expiryLinks()
+	for work := int64(0); e.left > 0 && work < sweepEntries && e.deletes.Load() < maxEvictDeletes; e.left-- {
+		pid := e.next
+		e.next = (pid + 1) % cluster.Partitions
+		st := s.store.Partition(pid)
+		if work += 1 + st.Records + st.Tombstones; st.Empty() {
+			continue
+		}
+		removed, buried := s.reapEvicted(pid, uint32(now.WallMS/1000), links)
+		if removed+buried+e.deleteEvicted(now, pid) > 0 {
+			e.activeUntil = now.Mono.Add(activeFor)
+		}
+	}
+	if e.left == 0 {
+		e.deleting = nil
+	}
+}
+
+// deleteEvicted deletes the records of a partition that e.deleting evicts, if this node is their
+// master. It returns the number of deletes that it has started.
+func (e *Eviction) deleteEvicted(now txn.Now, pid int) int {
+	s := e.s
+	if e.deleting == nil || !s.Serves(pid) {
 		return 0
 	}
-	return m.Expiry - sec
-}
-
-func (e *Eviction) measure(_ *record.Digest, left uint32, size int, _ *record.Meta) {
-	e.total += int64(size)
-	if left != 0 {
-		e.hist[evictBucket(left)] += int64(size)
+	var victims []record.DigestVersion
+	var cursor storage.Cursor
+	for done := false; !done; {
+		cursor, done = s.store.Each(pid, cursor, reapVisit, func(d *record.Digest, m *record.Meta) {
+			if e.deleting.Evicts(m) && m.Live(uint32(now.WallMS/1000)) {
+				victims = append(victims, record.DigestVersion{Digest: *d, Version: m.Version})
+			}
+		})
 	}
-}
-
-// choose finds the bucket in which the share is reached, and what of it goes.
-func (e *Eviction) choose() {
-	want := int64(e.share * float64(e.total))
-	e.phase, e.pid, e.cursor = 2, 0, 0
-	for e.last = 0; e.last < evictBuckets; e.last++ {
-		if want <= e.hist[e.last] {
-			e.left = want
-			return
-		}
-		want -= e.hist[e.last]
-	}
-	e.last, e.left = evictBuckets, 0 // all that can go does not suffice
-}
-
-func (e *Eviction) pick(d *record.Digest, left uint32, size int, m *record.Meta) {
-	if left == 0 {
-		return
-	}
-	switch b := evictBucket(left); {
-	case b > e.last:
-		return
-	case b == e.last:
-		if e.left <= 0 {
-			return
-		}
-		e.left -= int64(size)
-	}
-	e.chosen = append(e.chosen, victim{*d, m.Generation})
-}
-
-// remove deletes what was picked, if it still is what it was.
-func (e *Eviction) remove() {
-	now := e.s.n.Now()
 	var backdate hlc.Stamp
-	if e.s.linked() { // the tombstone must not win against a later version that is still to be shipped here
-		backdate = e.s.backdate(0)
+	if s.linked() { // the tombstone must not win against a later version that is still to be shipped here
+		backdate = s.backdate(0)
 	}
-	for i := range e.chosen {
-		v := &e.chosen[i]
-		e.pending.Add(1)
-		// Forwarded: a node that is not the master any more leaves it to the new one.
-		e.s.request(&txn.Request{Request: wire.Request{Namespace: e.s.id, Digest: v.digest, CheckGen: true, Generation: v.generation},
-			Backdate: backdate, Kind: wire.KindDelete, From: txn.Origin{Conn: e}, Forwarded: true, Deadline: now.Mono.Add(evictDeadline)})
+	for _, v := range victims {
+		e.deletes.Add(1)
+		// With Forwarded, a node that has stopped being the master does not pass the delete on.
+		s.request(&txn.Request{Request: wire.Request{Namespace: s.id, Digest: v.Digest}, Only: v.Version, Backdate: backdate,
+			Kind: wire.KindDelete, From: txn.Origin{Conn: e}, Forwarded: true, Deadline: now.Mono.Add(evictDeadline)})
 	}
-	e.chosen = e.chosen[:0]
+	return len(victims)
 }
 
-// evictBucket sorts times to live by sixteenths of powers of two.
-func evictBucket(sec uint32) int {
-	n := bits.Len32(sec)
-	if n <= evictFine {
-		return int(sec)
+// Replied implements Caller for the deletes of deleteEvicted.
+func (e *Eviction) Replied(_ uint64, r *wire.Reply) {
+	e.deletes.Add(-1)
+	if r.Status == wire.StatusOK {
+		e.evicted.Add(1)
+		e.reclaimed.Add(1)
 	}
-	return (n-evictFine)<<evictFine | int(sec>>(n-1-evictFine))&(1<<evictFine-1)
 }

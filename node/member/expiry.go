@@ -80,8 +80,12 @@ type deliveries struct {
 	others  []uint8 // the clusters that ship here, and to which it does not ship
 }
 
-func (s *Space) deliveries() deliveries {
-	d := deliveries{untilMS: s.n.progress.deliveredMS.Load()}
+// expiryLinks returns what the namespace's links have delivered, or nil if it has no links.
+func (s *Space) expiryLinks() *deliveries {
+	if !s.linked() || planted.Is(planted.LinkExpiryForgotten) {
+		return nil
+	}
+	d := &deliveries{untilMS: s.n.progress.deliveredMS.Load()}
 	if len(s.ships) == 0 {
 		d.untilMS = s.n.Now().WallMS
 	}
@@ -105,7 +109,13 @@ func (s *Space) deliveries() deliveries {
 
 // reached reports whether every directly linked cluster has received, or sent, an expired version.
 func (d *deliveries) reached(m *record.Meta) bool {
-	return int64(m.Expiry)*1000 <= d.untilMS && !slices.ContainsFunc(d.others, func(c uint8) bool { return c != m.Version.Origin() })
+	return int64(m.Expiry)*1000 <= d.untilMS && !d.needsTombstone(m)
+}
+
+// needsTombstone reports whether a cluster that ships here, and receives nothing from here, may
+// hold an older version than m. It is false if d is nil.
+func (d *deliveries) needsTombstone(m *record.Meta) bool {
+	return d != nil && slices.ContainsFunc(d.others, func(c uint8) bool { return c != m.Version.Origin() })
 }
 
 // markLate makes a version leave a tombstone if it arrives in a namespace with links after it

@@ -141,6 +141,8 @@ func (n *Node) fromMember(c Conn, s *Session, h wire.Header, payload []byte) boo
 	switch {
 	case h.Kind == wire.KindProgress:
 		n.heardProgress(c, s.Peer, h, payload)
+	case h.Kind == wire.KindCutoffs:
+		n.heardCutoffs(c, s.Peer, payload)
 	case h.Kind == wire.KindSeal:
 		n.heardSeal(c, s.Peer, payload)
 	case h.Kind == wire.KindLosses || h.Kind == wire.KindLossesKnown: // of an older release: this node counts what it discards itself

@@ -79,6 +79,7 @@ func (n *Node) planNamespace(m *Meaning, all []*partition.MemberReport, name str
 		c.Plan.Revive = c.Policy.Revive
 	}
 	c.truncation = truncOutcomeOf(c.View, members, name, c.Ruling != nil && !c.Ruling.Open)
+	c.eviction = reportedCutoffsOf(members, name)
 	return c
 }
 

@@ -32,6 +32,7 @@ func (s *Space) reapStrong(pid int, wallMS int64, horizon time.Duration) (remove
 	limit, newest := seen.version, record.Version{}
 	serves := s.Serves(pid)
 	var dead, overdue []record.DigestVersion
+	var reaped storage.Watermark // an expired record stays until it is deleted, so Expiry remains zero
 	var cursor storage.Cursor
 	for done := false; !done; {
 		dead, overdue = dead[:0], overdue[:0]
@@ -47,6 +48,7 @@ func (s *Space) reapStrong(pid int, wallMS int64, horizon time.Duration) (remove
 			}
 		})
 		for i := range dead {
+			reaped.Tombstones = max(reaped.Tombstones, dead[i].Version.Written()+1)
 			if s.remove(&dead[i]) {
 				removed++
 			}
@@ -57,6 +59,7 @@ func (s *Space) reapStrong(pid int, wallMS int64, horizon time.Duration) (remove
 		}
 		buried += len(overdue)
 	}
+	s.store.MarkReaped(pid, reaped)
 	if ripe || seen.at == 0 {
 		*seen = seenBy{now, newest}
 	}

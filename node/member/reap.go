@@ -1,6 +1,7 @@
 package member
 
 import (
+	"math"
 	"time"
 
 	"headroom/node/hlc"
@@ -12,21 +13,20 @@ import (
 )
 
 const (
-	// TombstoneHorizon is how long a delete is remembered: longer than two
-	// nodes may be apart and still merge what they hold, by an hour for clocks
-	// that differ.
+	// TombstoneHorizon is how long a tombstone is kept. It exceeds the longest absence after
+	// which replicas are still merged, by a margin for clock skew.
 	TombstoneHorizon = partition.MaxAbsence + retention.ClockMargin
-	reapVisit        = 256 // records looked at under one lock of the engine
+	reapVisit        = 256 // index entries visited under one lock of the engine
 )
 
-// Reap removes the expired records of a partition, and tombstones older than horizon,
-// which is TombstoneHorizon in production. It returns how many records it removed, and
-// of how many it left a tombstone.
+// Reap removes the expired and evicted records of a partition, and the tombstones that are older
+// than horizon. It returns the number of entries that it removed, and the number of records that
+// it replaced with a tombstone.
 //
-// A tombstone stays of a version that shortened the record's life: a copy that missed
-// this version may have an older one that lives longer. No View can tell earlier that a
-// tombstone is not needed, as a node that was cut off with an older version is no member.
-// A tombstone also stays of a version that a linked cluster may not have received: see expiry.go.
+// A version that shortened its record's life leaves a tombstone, because a replica that missed it
+// may hold an older version that lives longer. No View can rule that out, as such a replica may be
+// on a node that is not a member. A version that a linked cluster may not have received also
+// leaves a tombstone: see expiry.go.
 func (s *Space) Reap(pid int, wallMS int64, horizon time.Duration) (removed, buried int) {
 	if s.votes != nil {
 		return s.reapStrong(pid, wallMS, horizon)
@@ -35,10 +35,12 @@ func (s *Space) Reap(pid int, wallMS int64, horizon time.Duration) (removed, bur
 		horizon /= 8
 	}
 	sec, oldest := uint32(wallMS/1000), wallMS-horizon.Milliseconds()
-	linked := s.linked() && !planted.Is(planted.LinkExpiryForgotten)
-	var links deliveries
-	if linked {
-		links = s.deliveries()
+	links := s.expiryLinks()
+	removed, buried = s.reapEvicted(pid, sec, links)
+	// Every record within the watermark is dealt with below, unless a device rejects its tombstone.
+	reaped := storage.Watermark{Expiry: sec, Tombstones: hlc.Stamp(max(oldest, 0)) << 16}
+	if links != nil {
+		reaped.Expiry -= min(sec, uint32(deliveryWait/time.Second))
 	}
 	var dead, ended []record.DigestVersion // to remove, and to bury
 	var cursor storage.Cursor
@@ -46,7 +48,7 @@ func (s *Space) Reap(pid int, wallMS int64, horizon time.Duration) (removed, bur
 		dead, ended = dead[:0], ended[:0]
 		cursor, done = s.store.Each(pid, cursor, reapVisit, func(d *record.Digest, m *record.Meta) {
 			old := m.Version.Stamp.Millis() < oldest
-			undelivered := linked && !old && m.Expired(sec) && !m.Shortens && !links.reached(m)
+			undelivered := links != nil && !old && m.Expired(sec) && !m.Shortens && !links.reached(m)
 			switch {
 			case undelivered && sec-m.Expiry < uint32(deliveryWait/time.Second): // a later lap decides
 			case m.Expired(sec) && (m.Shortens || undelivered) && !old && !planted.Is(planted.ExpiredForgotten):
@@ -58,6 +60,8 @@ func (s *Space) Reap(pid int, wallMS int64, horizon time.Duration) (removed, bur
 		for i := range ended {
 			if s.store.Bury(&ended[i].Digest, ended[i].Version) {
 				buried++
+			} else {
+				reaped.Expiry = 0
 			}
 		}
 		for i := range dead {
@@ -66,15 +70,77 @@ func (s *Space) Reap(pid int, wallMS int64, horizon time.Duration) (removed, bur
 			}
 		}
 	}
+	s.store.MarkReaped(pid, reaped)
 	return removed, buried
 }
 
-// remove takes an expired record or a tombstone out of the store, and reports whether it did.
+// reapEvicted is Reap for the records and tombstones that the cutoffs in force cover. The Unix
+// time sec only decides which records count as evicted rather than expired.
+func (s *Space) reapEvicted(pid int, sec uint32, links *deliveries) (removed, buried int) {
+	type victim struct {
+		record.DigestVersion
+		erase, live bool
+	}
+	cutoffs := s.store.Cutoffs()
+	var victims []victim
+	var cursor storage.Cursor
+	for done := len(cutoffs) == 0; !done; victims = victims[:0] {
+		cursor, done = s.store.EachStored(pid, cursor, reapVisit, func(d *record.Digest, m *record.Meta) {
+			if erase := cutoffs.Erases(m) && !links.needsTombstone(m); erase || cutoffs.Evicts(m) {
+				victims = append(victims, victim{record.DigestVersion{Digest: *d, Version: m.Version}, erase, m.Live(sec)})
+			}
+		})
+		for i := range victims {
+			v := &victims[i]
+			switch {
+			case v.erase && s.remove(&v.DigestVersion):
+				removed++
+			case !v.erase && s.store.Bury(&v.Digest, v.Version):
+				buried++
+			default:
+				continue
+			}
+			s.Eviction.reclaimed.Add(1)
+			if v.live && s.Serves(pid) {
+				s.Eviction.evicted.Add(1)
+			}
+		}
+	}
+	return removed, buried
+}
+
+// deadSample is the number of index entries that CountRecords examines.
+const deadSample = 16384
+
+// CountRecords splits the stored records, without tombstones, into live ones and dead ones. Dead
+// records have expired or are evicted, and wait to be removed. The split is exact for up to
+// deadSample index entries, and is estimated from a sample of that size otherwise.
+func (s *Space) CountRecords() (live, dead int64) {
+	var sampled, sampledDead float64
+	if s.Mortal() {
+		sec, cutoffs := uint32(s.judgedAt(s.n.Now().WallMS)/1000), s.store.Cutoffs()
+		s.store.Sample(deadSample, func(m *record.Meta, _ int) {
+			if !m.Tombstone {
+				sampled++
+			}
+			if m.Expired(sec) || cutoffs.Evicts(m) {
+				sampledDead++
+			}
+		})
+	}
+	all := max(s.store.Stats().Records, 0)
+	dead = int64(math.Round(float64(all) * sampledDead / max(sampled, 1)))
+	return all - dead, dead
+}
+
+// remove removes a dead record or a tombstone from the store, and reports whether it did.
 func (s *Space) remove(r *record.DigestVersion) bool {
 	// A version of an earlier View loses against any new write, whatever their stamps.
 	if v := s.n.View(); v != nil && r.Version.Regime >= uint32(v.Key.Counter) {
 		last := &s.reaped[r.Digest.Partition()]
-		last.Store(max(last.Load(), uint64(r.Version.Written())))
+		for old := last.Load(); !last.CompareAndSwap(old, max(old, uint64(r.Version.Written()))); {
+			old = last.Load()
+		}
 	}
 	return s.store.Remove(&r.Digest, r.Version)
 }

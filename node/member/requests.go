@@ -117,15 +117,13 @@ func (n *Node) single(id uint64, m *txn.Marks, s wire.Status, r Message) (wire.H
 }
 
 // reply sends a reply to the origin of its request: a connection, an item of a
-// batch, the eviction of this node, or a Caller.
+// batch, or a Caller.
 func (n *Node) reply(to txn.Origin, r *wire.Reply) {
 	switch o := to.Conn.(type) {
 	case Conn:
 		o.Reply(n.single(to.ID, to.Marks, r.Status, r))
 	case *join:
 		o.set(int(to.ID), r, to.Marks)
-	case *Eviction:
-		o.replied(r.Status)
 	case Caller:
 		o.Replied(to.ID, r)
 	}

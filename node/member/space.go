@@ -25,6 +25,7 @@ type SpaceConfig struct {
 	CommitMaster bool
 	KeepDeletes  time.Duration // how long deletes are remembered; zero: partition.MaxAbsence
 	DefaultTTL   uint32        // seconds; zero: records never expire
+	EvictUsed    int           // the initial argument of Eviction.SetThreshold
 	// Fresh starts a partition from the fullest copy that is left when no member
 	// has a full one.
 	Fresh bool
@@ -146,13 +147,14 @@ func (n *Node) Open(c SpaceConfig) (*Space, error) {
 	c.Shards = cmp.Or(c.Shards, usualShards)
 	s := &Space{n: n, id: uint8(len(n.spaces)), nameTag: nameTag(c.Name), cfg: c, store: c.Store, waits: c.Store.Waits(), shards: make([]shard, c.Shards)}
 	s.Eviction, s.reads, s.writes = &Eviction{s: s}, newLatency(), newLatency()
+	s.Eviction.SetThreshold(c.EvictUsed)
 	s.mig.core = migrate.New(migrate.Config{Self: n.id, Namespace: s.id, Store: copies{records{s.store, s}}, Rand: n.cfg.Rand(), Rate: c.Rate,
 		MaxActive: c.MaxActive, Window: c.Window, Reads: c.Reads, Keeps: c.Dir != nil, Strong: c.Votes != nil, Discarded: s.discards(lineage.Merge),
 		Fullness: c.Store.Fullness})
 	for i := range s.shards {
 		s.shards[i].core = txn.New(txn.Config{Self: n.id, Namespace: s.id, Shards: c.Shards, Store: records{s.store, s},
 			CommitMaster: c.CommitMaster, DefaultTTL: c.DefaultTTL, Deadline: n.cfg.Deadline, Strong: c.Votes != nil, Discarded: s.discards(lineage.Access),
-			Number: n.cfg.Number, Unsettled: s.unsettle, Truncations: records{s.store, s}, Reaped: s.lastReaped, RoundTrip: n.cfg.RoundTrip})
+			Number: n.cfg.Number, Unsettled: s.unsettle, Truncations: records{s.store, s}, Evictions: s.Eviction, Reaped: s.lastReaped, RoundTrip: n.cfg.RoundTrip})
 	}
 	for pid := range s.masters {
 		s.masters[pid].Store(wire.NoMaster)

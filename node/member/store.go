@@ -18,13 +18,18 @@ type Store interface {
 	Fetch(digests []record.Digest)
 	Each(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next storage.Cursor, done bool)
 	Scan(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta, body []byte)) (next storage.Cursor, done bool)
-	Sizes(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta, size int)) (next storage.Cursor, done bool)
+	EachStored(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next storage.Cursor, done bool)
+	Sample(n int, fn func(m *record.Meta, size int))
 	Summary(p int, sums *[wire.SubBuckets]uint64)
 	ListBucket(p, bucket int, dst []wire.DigestVersion) []wire.DigestVersion
 	Partition(p int) storage.PartitionStats
 	Remove(d *record.Digest, v record.Version) bool
 	Bury(d *record.Digest, v record.Version) bool
+	MarkReaped(p int, w storage.Watermark)
 	Drop(p int)
+	Cutoffs() storage.Cutoffs
+	Evict(c storage.Cutoffs)
+	Usages() []storage.Usage
 
 	Mark() uint64
 	DurableMark() uint64

@@ -20,7 +20,7 @@ func (n *Node) report(members []cluster.Member) []byte {
 		x := partition.NamespaceReport{Name: s.cfg.Name, RF: s.cfg.RF, Fresh: s.cfg.Fresh,
 			Revive: s.reviveTold, Report: s.freeze(members), MaxRecord: uint32(s.cfg.MaxRecord), Shipped: len(s.ships) > 0}
 		s.votes.report(&x)
-		x.Truncation = s.reportTruncation()
+		x.Truncation, x.Cutoffs = s.reportTruncation(), s.Eviction.report()
 		r.Namespaces = append(r.Namespaces, x)
 	}
 	return r.Append(nil)
@@ -52,6 +52,7 @@ func (n *Node) commitSpaces(m *Meaning) {
 			s.migrate((*migrate.Core).Distrust)
 		}
 		s.commitTruncation(&c.truncation)
+		s.Eviction.commit(c)
 		s.commit(n.host.Now(), c)
 		s.committedStrong(c)
 		s.keepView(n.numbering.Load() == nil)

@@ -50,6 +50,9 @@ type NamespaceReport struct {
 	// The fields below are sent with MemberReport.Settings only.
 	MaxRecord uint32 // bytes of the largest record that the member can store; zero: not known
 	Shipped   bool   // the member ships the namespace to another cluster
+	// Cutoffs is the member's eviction cutoffs, encoded by package storage. It is empty if the
+	// member's release evicts by deleting.
+	Cutoffs []byte
 }
 
 // Append appends the encoding of r to b and returns the extended slice. A nil Report is

@@ -56,11 +56,14 @@ func (r *MemberReport) readSettings(in *wire.Reader) {
 }
 
 func appendNamespaceSettings(b []byte, n *NamespaceReport) []byte {
-	return wire.AppendBool(wire.AppendU32(b, n.MaxRecord), n.Shipped)
+	return wire.AppendBytes(wire.AppendBool(wire.AppendU32(b, n.MaxRecord), n.Shipped), n.Cutoffs)
 }
 
 func readNamespaceSettings(in *wire.Reader, n *NamespaceReport) {
 	n.MaxRecord, n.Shipped = in.U32(), in.Bool()
+	if in.Len() > 0 {
+		n.Cutoffs = append([]byte(nil), in.Bytes(in.Len())...)
+	}
 }
 
 // Append appends the encoding of s to b.

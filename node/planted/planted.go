@@ -101,6 +101,8 @@ const (
 	SuccessorsForgotten
 	IncompleteReplicaServes
 	LinkLagIgnored
+	EvictionLeavesTombstones
+	CutoffsNotReported
 	End // one more than the last
 )
 
@@ -195,5 +197,7 @@ var Rules = [End]string{
 	NamespaceByPosition:      "a frame identifies a namespace by the receiver's number for it",
 	OwnLeaseAssumed:          "a commit waits for the lease duration that the lease holder is configured with",
 	SuccessorsForgotten:      "a node that left does not serve before the nodes that stayed are back",
+	EvictionLeavesTombstones: "eviction frees the index entry, so a full cache keeps its size",
+	CutoffsNotReported:       "a returning replica learns what was evicted before it serves",
 	IncompleteReplicaServes:  "a replica serves reads only when it is complete",
 }

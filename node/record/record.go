@@ -148,6 +148,9 @@ type Meta struct {
 	// Shortens is set if an older version of the record may expire later than this one. This
 	// version then leaves a tombstone when it expires. See Follow.
 	Shortens bool
+	// AlwaysHadTTL is set on a tombstone, or together with Shortens, if every older version of
+	// the record is known to have had a TTL. Eviction can then remove the tombstone early.
+	AlwaysHadTTL bool
 	// Unreadable is set if the record exists but its contents could not be read, because its
 	// device failed or Version.IsDamaged. It is never stored or sent.
 	Unreadable bool
@@ -180,10 +183,20 @@ func (m *Meta) Renewed(now uint32, percent uint8) (expiry uint32, due bool) {
 
 // Follow sets Shortens on a new version if old, or any version before it, may expire later.
 // Otherwise a replica that missed the new version could restore the old one after the expiry.
-// Rewriting a record with the same TTL does not cause this.
+// Rewriting a record with the same TTL does not cause this. Follow also clears AlwaysHadTTL
+// where it does not apply; it never sets it.
 func (m *Meta) Follow(old *Meta) {
 	longer := old.Tombstone || old.Shortens || old.Expiry == 0 || old.Expiry > m.Expiry
 	m.Shortens = m.mayExpire() && (m.Shortens || longer)
+	m.AlwaysHadTTL = m.AlwaysHadTTL && (m.Tombstone || m.Shortens) && old.OnlyTTLs()
+}
+
+// OnlyTTLs reports whether this version and all older ones are known to be tombstones or to have a TTL.
+func (m *Meta) OnlyTTLs() bool {
+	if m.Tombstone || m.Shortens {
+		return m.AlwaysHadTTL
+	}
+	return m.Expiry != 0
 }
 
 // Raise gives the version a higher regime, so that it wins a conflict on every replica. If
@@ -191,7 +204,7 @@ func (m *Meta) Follow(old *Meta) {
 func (m *Meta) Raise(regime uint32) {
 	if regime > m.Version.Regime {
 		m.Version.Regime = regime
-		m.Shortens = m.mayExpire()
+		m.Shortens, m.AlwaysHadTTL = m.mayExpire(), false
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"headroom/node/disk"
 	"headroom/node/disk/class"
 	"headroom/node/disk/emulate"
+	"headroom/node/hlc"
 	"headroom/node/record"
 	"headroom/node/storage"
 )
@@ -29,9 +30,10 @@ func (n *Node) openStore(ns *namespace) error {
 	c := &ns.cfg
 	cfg := storage.Config{MemoryLimit: c.MemoryLimit}
 	if len(c.Devices) > 0 {
+		cfg.MemoryLimit = cmp.Or(c.MemoryLimit, recordMemory(n.usable.Memory)) // bounds the scan; deriveLimits follows
 		ns.dir = disk.OSDir(n.cfg.DataDir)
 		l := &storage.LogConfig{Name: c.Name, Node: uint64(n.id), Dir: ns.dir, WriteBlock: c.WriteBlock, LowWater: c.LowWater, StopUsed: c.StopWritesUsed,
-			Replicated: c.ReplicationFactor > 1, Scanned: n.startup.advance,
+			Replicated: c.ReplicationFactor > 1, Scanned: n.startup.advance, Reapable: func(newest hlc.Stamp) storage.Watermark { return n.reapable(c, newest) },
 			InMemory: c.InMemory, NewID: rand.Uint64, MadeDurable: func() { signal(ns.durable) },
 			Failed:  func(slot int, err error) { n.deviceFailed(ns, slot, err) },
 			Damaged: func(d record.Digest) { n.recordDamaged(ns, d) }}

@@ -8,29 +8,21 @@ import (
 	"headroom/node/storage"
 )
 
-const (
-	// A lap of eviction goes on down to evictBack of evict-used, so that the next
-	// lap does not follow at once.
-	evictBack = 0.98
-	// evictPause is the pause between two steps of a lap. A step takes some 50 us,
-	// so eviction takes at most a twentieth of a core.
-	evictPause = time.Millisecond
-	// evictSay is how often a namespace that has nothing to evict says so.
-	evictSay = time.Minute
-)
-
-// evicting is how close a namespace is to evicting records.
-type evicting uint32
+// evictionState is how close a namespace is to evicting records.
+type evictionState uint8
 
 const (
-	evictOff evicting = iota
+	evictOff evictionState = iota
 	evictIdle
 	evictSoon
 	evictNow
+	evictStalled
 )
 
-// String is the name in status and logs.
-func (e evicting) String() string { return [...]string{"off", "idle", "soon", "evicting"}[e] }
+// String returns the name of the state in status and logs.
+func (e evictionState) String() string {
+	return [...]string{"off", "idle", "soon", "evicting", "stalled"}[e]
+}
 
 // usedPct is the percentage in use of the fullest of a namespace's limits: its
 // memory, and each device that works.
@@ -39,7 +31,7 @@ func usedPct(cfg *NamespaceConfig, st storage.Stats, devices []storage.DeviceSta
 }
 
 // evictionOf returns the eviction state of a namespace at the given usage.
-func evictionOf(cfg *NamespaceConfig, pct float64) evicting {
+func evictionOf(cfg *NamespaceConfig, pct float64) evictionState {
 	switch mark := float64(cfg.EvictUsed); {
 	case mark == 0:
 		return evictOff
@@ -51,63 +43,46 @@ func evictionOf(cfg *NamespaceConfig, pct float64) evicting {
 	return evictIdle
 }
 
-// evict frees space while a namespace's usage exceeds evict-used. It runs until ctx ends.
+// evictionState returns the namespace's eviction state at the given usage. A full cache hovers
+// just below the threshold, so recent evictions count as well.
+func (ns *namespace) evictionState(pct float64) evictionState {
+	switch {
+	case ns.Eviction.Stalled():
+		return evictStalled
+	case ns.Eviction.Active():
+		return evictNow
+	}
+	return evictionOf(ns.live(), pct)
+}
+
+// evict runs the namespace's eviction and logs changes of its state, until ctx ends.
 func (n *Node) evict(ctx context.Context, ns *namespace) {
-	var said time.Time
-	every(ctx, capacityEvery, func() {
-		cfg := ns.live()
-		if c := ns.Committed(); cfg.EvictUsed == 0 || c != nil && c.Policy.Shipped {
-			return // another member ships the namespace, and would ship evictions as deletes
+	var state evictionState
+	var logged time.Time
+	for rest(ctx, ns.Eviction.Step()) {
+		if time.Since(logged) < capacityEvery {
+			continue
 		}
-		pct := usedPct(cfg, ns.store.Stats(), ns.store.Devices())
-		n.sayEviction(ns, evictionOf(cfg, pct), pct)
-		if pct <= float64(cfg.EvictUsed) {
-			return
-		}
-		before := ns.Eviction.Evicted()
-		found := ns.evictLap(ctx, (pct-evictBack*float64(cfg.EvictUsed))/pct)
-		switch {
-		case found:
-			n.log.Info("evicted", "namespace", ns.cfg.Name, "records", ns.Eviction.Evicted()-before, "used_pct", fmt.Sprintf("%.1f", pct))
-		case time.Since(said) > evictSay:
-			said = time.Now()
-			n.log.Warn("usage exceeds evict-used, but nothing can be evicted because no record has a TTL", "namespace", ns.cfg.Name, "used_pct", fmt.Sprintf("%.1f", pct))
-		}
-	})
-}
-
-// evictLap evicts approximately the given share of the records that this node masters. It
-// reports whether it found any to evict.
-func (ns *namespace) evictLap(ctx context.Context, share float64) (found bool) {
-	rest := time.NewTicker(evictPause)
-	defer rest.Stop()
-	ns.Eviction.Begin(share)
-	for more := true; more; {
-		var bytes int64
-		more, bytes = ns.Eviction.Step()
-		found = found || bytes > 0
-		select {
-		case <-ctx.Done():
-			return found
-		case <-rest.C:
+		pct := usedPct(ns.live(), ns.store.Stats(), ns.store.Devices())
+		was := state
+		state, logged = ns.evictionState(pct), time.Now()
+		if state != was {
+			n.logEviction(ns, was, state, pct)
 		}
 	}
-	return found
 }
 
-// sayEviction logs changes of the eviction state.
-func (n *Node) sayEviction(ns *namespace, is evicting, pct float64) {
-	was := evicting(ns.evictState.Swap(uint32(is)))
-	if was == is {
-		return
-	}
+// logEviction logs a change of the eviction state.
+func (n *Node) logEviction(ns *namespace, was, is evictionState, pct float64) {
 	log := n.log.With("namespace", ns.cfg.Name, "used_pct", fmt.Sprintf("%.1f", pct), "evict_used", ns.live().EvictUsed)
 	switch {
+	case is == evictStalled:
+		log.Error("eviction is stalled: records without a TTL and tombstones keep the usage above evict-used; raise the limit, or add nodes")
 	case is == evictSoon && was < is:
 		log.Warn("eviction will start soon: delete records, raise the limit, or add nodes")
 	case is == evictNow:
 		log.Warn("evicting the records closest to expiry")
-	case is < was && was > evictIdle:
+	case was > evictIdle:
 		log.Info("usage is below the eviction threshold again", "level", is.String())
 	}
 }

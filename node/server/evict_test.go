@@ -10,7 +10,7 @@ import (
 
 func TestEvictionIsAnnouncedBeforeItBites(t *testing.T) {
 	cfg := &NamespaceConfig{MemoryLimit: 1000, EvictUsed: 50}
-	f := func(name string, st storage.Stats, used int64, failed error, want evicting) {
+	f := func(name string, st storage.Stats, used int64, failed error, want evictionState) {
 		t.Helper()
 		pct := usedPct(cfg, st, []storage.DeviceStats{{UsedBytes: used, SizeBytes: 1000, Err: failed}})
 		if got := evictionOf(cfg, pct); got != want {

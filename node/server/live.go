@@ -29,6 +29,7 @@ func (n *Node) Apply(cfg Config, set map[string]string) error {
 		c, to := ns.cfg, next[ns.cfg.Name]
 		c.MemoryLimit, c.EvictUsed = to.MemoryLimit, to.EvictUsed
 		ns.store.SetLimit(c.MemoryLimit)
+		ns.Eviction.SetThreshold(c.EvictUsed)
 		ns.memoryLimit.Store(c.MemoryLimit)
 		ns.changed.Store(&c)
 	}

@@ -89,8 +89,8 @@ func (s *StatusNamespace) collect(ch chan<- prometheus.Metric, node string, ns *
 	s.ReadHistogram.collect(ch, s.Name, "read")
 	s.WriteHistogram.collect(ch, s.Name, "write")
 	gauge(ch, "headroom_damaged_records", "Corrupt records on this node that have not yet been repaired or overwritten.", s.Damaged, "namespace", s.Name)
-	for kind, v := range map[string]uint64{"live": s.Records, "tombstone": s.Tombstones} {
-		gauge(ch, "headroom_records", "Records stored on this node, by kind: live or tombstone.", v, "namespace", s.Name, "kind", kind)
+	for kind, v := range map[string]uint64{"live": s.Records, "dead": s.DeadRecords, "tombstone": s.Tombstones} {
+		gauge(ch, "headroom_records", "Records stored on this node, by kind: live, dead (expired or evicted, and not yet removed) or tombstone.", v, "namespace", s.Name, "kind", kind)
 	}
 	gauge(ch, "headroom_migrate_partitions_left", "Partitions that this node has yet to migrate.", s.Migrations.PartitionsLeft, of...)
 	gauge(ch, "headroom_partitions_under_replicated", "Partitions mastered by this node that have too few complete replicas and are not being copied.", s.Migrations.UnderReplicated, of...)
@@ -106,7 +106,7 @@ func (s *StatusNamespace) collect(ch chan<- prometheus.Metric, node string, ns *
 		map[string]uint64{"merge": 0, "access": 0}, of...)
 	gauge(ch, "headroom_partitions_mastered", "Partitions that this node serves as acting master.", s.Masters[node], of...)
 	count(ch, "headroom_evicted_total", "Records evicted before their expiry to free space.", s.Evicted, of...)
-	gauge(ch, "headroom_eviction", "0: no eviction; 1: eviction starts soon; 2: records are being evicted.", max(evictionOf(ns.live(), s.UsedPct), evictIdle)-evictIdle, of...)
+	gauge(ch, "headroom_eviction", "0: no eviction; 1: eviction starts soon; 2: records are being evicted; 3: eviction is stalled.", max(ns.evictionState(s.UsedPct), evictIdle)-evictIdle, of...)
 	st := ns.store.Stats()
 	gauge(ch, "headroom_memory_used_bytes", "Memory used by the index and data of a namespace.", st.IndexBytes+st.DataBytes, of...)
 	gauge(ch, "headroom_capacity", "0: enough free space; 1: nearly full; 2: writes are rejected.", fullnessOf(ns.live(), st, ns.store.Devices()), of...)

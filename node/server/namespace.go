@@ -31,7 +31,6 @@ type namespace struct {
 	memoryLimit atomic.Int64                    // as configured; zero: derived, see deriveLimits
 	overloads   atomic.Uint64
 	full        atomic.Uint32 // fullness
-	evictState  atomic.Uint32 // evicting
 }
 
 // openNamespace opens a namespace's engine and adds the namespace to the node.
@@ -53,6 +52,6 @@ func (n *Node) openNamespace(c NamespaceConfig) error {
 	var err error
 	ns.Space, err = n.core.Open(member.SpaceConfig{Shards: member.ShardsFor(runtime.GOMAXPROCS(0)), Name: c.Name, RF: c.ReplicationFactor, CommitMaster: c.CommitMaster, DefaultTTL: c.DefaultTTL,
 		Fresh: c.MissingFresh, Store: ns.store, MaxRecord: maxRecord, Dir: ns.dir, Votes: votes, Leased: c.Leased, CommitToDevice: c.CommitToDevice, Reads: len(c.Devices) * bulkReads,
-		Rate: float64(n.cfg.MigrateRate), KeepDeletes: c.KeepDeletes})
+		Rate: float64(n.cfg.MigrateRate), KeepDeletes: c.KeepDeletes, EvictUsed: c.EvictUsed})
 	return err
 }

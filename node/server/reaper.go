@@ -5,8 +5,10 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/hlc"
 	"headroom/node/member"
 	"headroom/node/retention"
+	"headroom/node/storage"
 )
 
 // reap removes expired records and old tombstones, a few partitions at a time,
@@ -28,6 +30,21 @@ func (n *Node) reap(ctx context.Context) {
 			next = (next + 1) % cluster.Partitions
 		}
 	})
+}
+
+// reapable is storage.LogConfig.Reapable for a namespace. It takes the earlier of the newest write
+// time and the machine's clock, so both would have to be wrong for a live record to be left out.
+func (n *Node) reapable(c *NamespaceConfig, newest hlc.Stamp) storage.Watermark {
+	at := time.UnixMilli(min(newest.Millis(), time.Now().UnixMilli()))
+	stampAt := func(t time.Time) hlc.Stamp { return hlc.Stamp(max(t.UnixMilli(), 0)) << 16 }
+	if c.Strong { // an expired record stays until its master deletes it
+		return storage.Watermark{Tombstones: stampAt(at.Add(-retention.StrongTombstones))}
+	}
+	horizon := at.Add(-max(c.KeepDeletes, retention.KeepDeletes) - retention.ClockMargin)
+	if len(n.cfg.Links)+len(n.cfg.Accepts) > 0 { // an expired record may have to leave a tombstone
+		at = horizon
+	}
+	return storage.Watermark{Expiry: uint32(max(at.Unix(), 0)), Tombstones: stampAt(horizon)}
 }
 
 // aloneAfter is how long a node with seeds waits before it warns that no peer responds.

@@ -33,5 +33,9 @@ func (s *startup) String() string {
 	case total == 0:
 		return "starting: opening namespace " + *name
 	}
-	return fmt.Sprintf("starting: scanning the devices of namespace %s: %d %% (%s of %s)", *name, 100*scanned/total, units.Bytes(scanned).Human(), units.Bytes(total).Human())
+	pass := ""
+	if earlier := (scanned - 1) / total; earlier > 0 {
+		scanned, pass = scanned-earlier*total, fmt.Sprintf(", pass %d", earlier+1)
+	}
+	return fmt.Sprintf("starting: scanning the devices of namespace %s%s: %d %% (%s of %s)", *name, pass, 100*scanned/total, units.Bytes(scanned).Human(), units.Bytes(total).Human())
 }

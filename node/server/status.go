@@ -98,10 +98,11 @@ type StatusNamespace struct {
 	Capacity           string           `json:"capacity"`   // roomy, nearly full (writes will stop soon), stopped
 	UsedPct            float64          `json:"used_pct"`   // usage in percent of the fullest device or of the memory limit
 	FilledPct          float64          `json:"filled_pct"` // usage in percent of the stop-writes threshold
-	Eviction           string           `json:"eviction"`   // off, idle, soon, evicting
+	Eviction           string           `json:"eviction"`   // off, idle, soon, evicting, stalled
 	Evicted            uint64           `json:"evicted"`    // records evicted since the process started
 	Limits             StatusLimits     `json:"limits"`
-	Records            uint64           `json:"records"`
+	Records            uint64           `json:"records"`      // live records
+	DeadRecords        uint64           `json:"dead_records"` // expired or evicted records that still take space
 	Tombstones         uint64           `json:"tombstones"`
 	MemoryBytes        int64            `json:"memory_used_bytes"` // memory used by the index and by in-memory records
 	Damaged            uint64           `json:"damaged_records"`   // corrupt records that have not yet been repaired or overwritten
@@ -349,8 +350,9 @@ func (n *Node) statusMembers(s *Status, v *cluster.View) {
 
 func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 	st := ns.store.Stats()
+	live, dead := ns.CountRecords()
 	s := StatusNamespace{Name: ns.cfg.Name, RF: ns.cfg.ReplicationFactor, Mode: "ap", Commit: "all",
-		Masters: map[string]int{}, Copies: map[string]int{}, Records: uint64(st.Records), Tombstones: uint64(st.Tombstones), Damaged: uint64(st.Damaged), StopWrites: st.StopWrites,
+		Masters: map[string]int{}, Copies: map[string]int{}, Records: uint64(live), DeadRecords: uint64(dead), Tombstones: uint64(st.Tombstones), Damaged: uint64(st.Damaged), StopWrites: st.StopWrites,
 		Evicted: ns.Eviction.Evicted(), MemoryBytes: st.IndexBytes + st.DataBytes}
 	devices := ns.store.Devices()
 	s.Capacity, s.UsedPct = fullnessOf(ns.live(), st, devices).String(), usedPct(ns.live(), st, devices)
@@ -358,7 +360,7 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 	s.FilledPct = 100 * filled(ns.live(), st, devices)
 	s.Limits = StatusLimits{MemoryUsedBytes: st.IndexBytes + st.DataBytes, MemoryLimitBytes: ns.live().MemoryLimit, DataInMemory: len(devices) == 0 || ns.cfg.InMemory,
 		StopWritesUsedPct: cmp.Or(ns.live().StopWritesUsed, storage.DefaultStopUsed), EvictUsedPct: ns.live().EvictUsed}
-	s.Eviction = evictionOf(ns.live(), s.UsedPct).String()
+	s.Eviction = ns.evictionState(s.UsedPct).String()
 	if ns.cfg.CommitMaster {
 		s.Commit = "master"
 	}

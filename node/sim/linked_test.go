@@ -399,10 +399,10 @@ func TestLinkedEvictionSparesAVersionThatIsStillToBeShipped(t *testing.T) {
 	s.Write(0, s.keys[0], false)
 	do(s.Run(time.Second))
 	e := s.all[1].W.Nodes[0].proc.spaces[0].Eviction
-	e.Begin(1)
-	for more := true; more; {
-		more, _ = e.Step()
-	}
+	s.all[1].W.Nodes[0].proc.spaces[0].store.SetLimit(1000)
+	e.SetThreshold(1)
+	e.Step()
+	s.all[1].W.Nodes[0].proc.spaces[0].store.SetLimit(0)
 	if e.Evicted() != 1 {
 		t.Fatalf("%d records were evicted, want 1", e.Evicted())
 	}

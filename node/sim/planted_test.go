@@ -164,6 +164,10 @@ func testFor(b planted.Bug) string {
 		return "TestNothingDeletedComesBack"
 	case planted.ExpiredForgotten, planted.ShorteningNotInherited:
 		return "TestWhatExpiredDoesNotComeBack"
+	case planted.EvictionLeavesTombstones:
+		return "TestAFullCacheKeepsItsSize"
+	case planted.CutoffsNotReported:
+		return "TestEvictedRecordsDoNotReturnWithAnAbsentNode"
 	case planted.StoppedReplicaIgnored:
 		return "TestWritesStopWhereAReplicaHasNoRoom"
 	case planted.DeclinedBeforeAbsorbed:

@@ -33,6 +33,7 @@ const (
 	flagDoomed    = 4  // to be removed once no older version lies on a device
 	flagRaided    = 8  // the present raid has found no older version so far
 	flagShortens  = 32 // record.Meta's; 16 is in index files of older releases, and means nothing
+	flagHadTTL    = 64 // record.Meta.AlwaysHadTTL
 )
 
 var _ [fileEntrySize]byte = [unsafe.Sizeof(entry{})]byte{}
@@ -44,7 +45,8 @@ func (en *entry) version() record.Version {
 func (en *entry) meta() record.Meta {
 	return record.Meta{
 		Version: en.version(), Generation: en.generation, Expiry: en.expiry,
-		Tombstone: en.flags&flagTombstone != 0, Shortens: en.flags&flagShortens != 0, Unreadable: en.damaged(),
+		Tombstone: en.flags&flagTombstone != 0, Shortens: en.flags&flagShortens != 0, AlwaysHadTTL: en.flags&flagHadTTL != 0,
+		Unreadable: en.damaged(),
 	}
 }
 
@@ -59,6 +61,9 @@ func (en *entry) setMeta(m *record.Meta) {
 	} else if m.Shortens {
 		en.flags = flagShortens
 	}
+	if m.AlwaysHadTTL {
+		en.flags |= flagHadTTL
+	}
 }
 
 func (en *entry) setVersion(v record.Version) {
@@ -72,16 +77,16 @@ type packed struct {
 	next   uint32        // handle of the next entry in the bucket's chain
 	expiry uint32
 	clock  [8]byte // low 48 bits of the stamp | generation 16
-	extent [8]byte // low 38 bits of the location | size 21 | flags 5
+	extent [8]byte // low 37 bits of the location | size 21 | flags 6
 }
 
 const (
 	entrySize = 44
 
 	stampBits = 48 // the remaining 16 bits change every 49 days
-	locBits   = 38 // covers all slots in memory, or 4 TiB of a device
+	locBits   = 37 // covers all slots in memory, or 2 TiB of a device
 	sizeBits  = 21
-	flagBits  = 5
+	flagBits  = 6
 	rowMask   = cluster.Partitions - 1
 )
 
@@ -112,7 +117,7 @@ func (e *Engine) unpackLocked(p int, h uint32, en *entry) {
 	en.stamp, en.generation = uint64(s.stampHigh)<<stampBits|clock>>(64-stampBits), uint16(clock)
 	en.loc = e.expandLoc(uint64(s.locHigh)<<locBits | extent>>(64-locBits))
 	en.size = uint32(extent>>flagBits) & (1<<sizeBits - 1)
-	en.flags = uint8(extent&15 | extent&16<<1)
+	en.flags = uint8(extent&15 | extent&48<<1)
 }
 
 // packLocked stores en at its handle, which must not refer to a row. It keeps the chain intact.
@@ -132,7 +137,7 @@ func (e *Engine) writePacked(en *entry, row int) {
 	pk := e.entries.at(en.handle)
 	pk.key, pk.expiry = en.digest, en.expiry
 	setPartition(&pk.key, row)
-	flags := en.flags&15 | en.flags&flagShortens>>1
+	flags := en.flags&15 | en.flags&(flagShortens|flagHadTTL)>>1
 	binary.LittleEndian.PutUint64(pk.clock[:], en.stamp<<(64-stampBits)|uint64(en.generation))
 	binary.LittleEndian.PutUint64(pk.extent[:], e.compactLoc(en.loc)<<(64-locBits)|uint64(en.size)<<flagBits|uint64(flags))
 }

@@ -79,7 +79,7 @@ func (e *Engine) locate(d *record.Digest, dst []byte, reads bool) (l located, fo
 	if link == nil {
 		return located{body: dst}, false
 	}
-	l = located{meta: en.meta(), loc: en.loc, size: en.size, body: dst}
+	l = located{meta: e.visibleMeta(&en), loc: en.loc, size: en.size, body: dst}
 	if en.size == 0 || l.meta.Unreadable {
 		l.ready = true
 		return l, true
@@ -111,7 +111,7 @@ func (e *Engine) damaged(d *record.Digest, l located) record.Meta {
 		e.countLocked(d.Partition(), &en, 1)
 	}
 	if here {
-		l.meta = en.meta()
+		l.meta = e.visibleMeta(&en)
 	}
 	sh.mu.Unlock()
 	if first {
@@ -175,9 +175,12 @@ func (e *Engine) Each(p int, c Cursor, max int, fn func(d *record.Digest, m *rec
 	return e.visit(p, c, max, func(en *entry, m *record.Meta) { fn(&en.digest, m) })
 }
 
-// Sizes is Each with the bytes of each record's body.
-func (e *Engine) Sizes(p int, c Cursor, max int, fn func(d *record.Digest, m *record.Meta, size int)) (next Cursor, done bool) {
-	return e.visit(p, c, max, func(en *entry, m *record.Meta) { fn(&en.digest, m, int(en.size)) })
+// EachStored is like Each, but an evicted version has the expiry with which it was written.
+func (e *Engine) EachStored(p int, c Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next Cursor, done bool) {
+	return e.visit(p, c, max, func(en *entry, m *record.Meta) {
+		m.Expiry = en.expiry
+		fn(&en.digest, m)
+	})
 }
 
 // stopWrites reports whether the device of a partition takes no more writes of

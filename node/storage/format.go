@@ -126,6 +126,9 @@ func (r *stored) put(block []byte, at int, seed uint32) {
 	binary.LittleEndian.PutUint32(b[56:], r.drops)
 	binary.LittleEndian.PutUint16(b[60:], r.meta.Generation)
 	b[62], b[63] = 0, 0
+	if r.meta.AlwaysHadTTL {
+		b[62] = 1
+	}
 	n := copy(b[recordHeader:], r.body)
 	clear(b[recordHeader+n:])
 	binary.LittleEndian.PutUint32(b[4:], sum(seed, b, n, at))
@@ -151,7 +154,7 @@ func (r *stored) parse(block []byte, base, at int, seed uint32) bool {
 			Node: cluster.NodeID(binary.LittleEndian.Uint64(b[24:])),
 		},
 		Expiry: binary.LittleEndian.Uint32(b[52:]), Generation: binary.LittleEndian.Uint16(b[60:]),
-		Tombstone: b[2] == flagTombstone, Shortens: b[2] == storedShortens,
+		Tombstone: b[2] == flagTombstone, Shortens: b[2] == storedShortens, AlwaysHadTTL: b[62] == 1,
 	}
 	r.digest = record.Digest(b[32:52])
 	r.drops = binary.LittleEndian.Uint32(b[56:])

@@ -25,12 +25,17 @@ func (e *Engine) Fullness(p, extra int) (f float64) {
 	return max(f, float64(v.live+int64(extra))/v.capacityLocked())
 }
 
-// capacityLocked is the number of live bytes at which clients' writes stop. On a small
-// device, or with a high StopUsed, the reserved blocks are reached first.
+// capacityLocked is the number of live bytes at which clients' writes stop.
 func (v *volume) capacityLocked() float64 {
 	if v.full { // the file system has no space
 		return float64(max(v.live, 1))
 	}
+	return v.nominalCapacity()
+}
+
+// nominalCapacity is capacityLocked as long as the file system has space. On a small device, or
+// with a high StopUsed, the reserved blocks are reached first.
+func (v *volume) nominalCapacity() float64 {
 	pct := min(len(v.blocks)*v.log.cfg.StopUsed, max(len(v.blocks)-defragReserve-deleteReserve, 1)*sparseMost)
 	return float64(pct) * float64(v.room()) / 100
 }

@@ -173,18 +173,15 @@ func (e *Engine) freeEntryLocked(p int, h uint32) {
 	e.indexBytes.Add(-entrySize)
 }
 
-// clearLocked frees the entries and the table of a partition. It calls freeBody, unless that is
-// nil, for every entry.
+// clearLocked frees the entries and the table of a partition. It calls freeBody for every entry.
 func (e *Engine) clearLocked(p int, freeBody func(loc uint64, size uint32)) {
 	sh := &e.shards[p]
 	var en entry
 	for _, h := range e.buckets(sh) {
 		for h != 0 {
 			next := e.entries.at(h).next
-			if freeBody != nil {
-				e.unpackLocked(p, h, &en)
-				freeBody(en.loc, en.size)
-			}
+			e.unpackLocked(p, h, &en)
+			freeBody(en.loc, en.size)
 			e.freeEntryLocked(p, h)
 			h = next
 		}

@@ -12,6 +12,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/disk"
+	"headroom/node/hlc"
 	"headroom/node/record"
 )
 
@@ -28,7 +29,7 @@ type LogConfig struct {
 	Name    string // of the namespace; at most 31 bytes
 	Node    uint64
 	Devices []disk.Device // nil where one could not be opened: its partitions are lost
-	Dir     disk.Dir      // keeps NAME.volume and NAME.index
+	Dir     disk.Dir      // keeps NAME.volume, NAME.index and NAME.dead
 
 	WriteBlock int  // bytes; a multiple of every device's block size up to 8 MiB; zero: 1 MiB
 	LowWater   int  // percent of live bytes below which a block is defragmented; zero: 50
@@ -37,6 +38,9 @@ type LogConfig struct {
 	Serial     bool // restart reads one block after the other, for simulations
 	// Replicated says that other nodes can repair records, so a scan passes over unreadable sectors.
 	Replicated bool
+	// Reapable returns a Watermark that was certainly reached when the version with the given
+	// stamp was written. A scan uses it only if the records do not fit otherwise. It may be nil.
+	Reapable func(newest hlc.Stamp) Watermark
 	// Scanned is called concurrently by the scan at Open: bytes more of total are done. It may be nil.
 	Scanned     func(bytes, total int64)
 	NewID       func() uint64
@@ -103,6 +107,7 @@ type log struct {
 	buffers  *sync.Pool // of smallBuffer bytes
 	blocks   *sync.Pool // of WriteBlock bytes
 	recovery Recovery
+	dead     deadRecords
 	doubted  []int // slots whose newer superblock is unreadable
 }
 
@@ -184,6 +189,7 @@ func (l *log) append(d *record.Digest, m *record.Meta, body []byte, why purpose)
 	if v == nil {
 		return 0, &DeviceError{Path: "of " + l.cfg.Name, Err: errors.New("all devices failed")}
 	}
+	l.dead.admitLocked(d.Partition(), m)
 	r := stored{digest: *d, meta: *m, drops: drops, body: body}
 	return v.append(&r, why)
 }
@@ -297,8 +303,12 @@ func (l *log) loadState() (*state, error) {
 func (l *log) stateName() string { return StateName(l.cfg.Name) }
 func (l *log) indexName() string { return l.cfg.Name + ".index" }
 
-// saveState stores the state file if partitions were dropped since it was stored last.
+// saveState stores NAME.dead if that is due, and the state file if partitions were dropped since
+// it was stored last.
 func (l *log) saveState() error {
+	if err := l.saveDead(); err != nil {
+		return err
+	}
 	if l.changed.Load() == atomic.LoadUint64(&l.saved) {
 		return nil
 	}

@@ -32,7 +32,7 @@ func (e *Engine) GetMany(digests []record.Digest, f func(i int, m record.Meta, b
 			if en := &found[i]; en.handle == 0 {
 				f(at+i, record.Meta{}, nil, false)
 			} else {
-				f(at+i, en.meta(), e.body(en), true)
+				f(at+i, e.visibleMeta(en), e.body(en), true)
 			}
 		}
 		e.unlock(some)

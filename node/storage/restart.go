@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math/bits"
-	"runtime"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"headroom/node/disk"
 	"headroom/node/planted"
@@ -48,7 +46,7 @@ func (e *Engine) Recovery() Recovery {
 func (e *Engine) openLog(cfg LogConfig) error {
 	cfg = cfg.withDefaults()
 	l := &log{cfg: cfg, volumes: make([]*volume, len(cfg.Devices)), buffers: new(sync.Pool), blocks: new(sync.Pool)}
-	e.log = l
+	e.log, l.dead.cutoffs = l, e.Cutoffs
 	if err := l.check(); err != nil {
 		return err
 	}
@@ -65,6 +63,9 @@ func (e *Engine) openLog(cfg LogConfig) error {
 	}
 	fresh, err := l.settle(st, supers)
 	if err != nil {
+		return err
+	}
+	if err := e.loadDead(); err != nil {
 		return err
 	}
 	for i, d := range cfg.Devices {
@@ -267,224 +268,10 @@ func (l *log) begin() error {
 	return l.putStateLocked(phaseOpen)
 }
 
-// scanner reads all blocks of all devices and enters the newest version of
-// each record.
-type scanner struct {
-	e       *Engine
-	volumes []*volume
-	next    atomic.Int64 // block to read, counted over all volumes
-	last    int64
-	bytes   int64 // of all blocks
-	records atomic.Int64
-	mu      sync.Mutex            // guards all below
-	found   []map[uint32]findings // by slot and block
-	err     error
-}
-
-// scanMost bounds the goroutines of a scan. Each holds a block in memory.
-const scanMost = 32
-
-// scanAll rebuilds the index from the devices' blocks. It reads all devices at once. It
-// uses more goroutines than processors, as some wait for a device while others compute.
-func (e *Engine) scanAll(fresh []bool) error {
-	s := &scanner{e: e, found: make([]map[uint32]findings, len(e.log.volumes))}
-	most := 0
-	for _, v := range e.log.there {
-		s.found[v.slot] = map[uint32]findings{}
-		if !fresh[v.slot] {
-			s.volumes = append(s.volumes, v)
-			most = max(most, len(v.blocks))
-			s.bytes += int64(len(v.blocks)) * int64(v.size)
-		}
-	}
-	s.last = int64(most * len(s.volumes))
-	workers := min(max(2*runtime.GOMAXPROCS(0), len(s.volumes)), scanMost)
-	if e.log.cfg.Serial {
-		workers = 1
-	}
-	var wg sync.WaitGroup
-	for range workers {
-		wg.Go(s.work)
-	}
-	wg.Wait()
-	if s.err != nil {
-		return s.err
-	}
-	for _, v := range e.log.there {
-		for n := range v.blocks {
-			v.live += int64(v.blocks[n].live)
-		}
-		e.judge(v, s.found[v.slot])
-		e.log.noteUnreadable(v)
-	}
-	e.log.recovery.Records = s.records.Load()
-	return nil
-}
-
-// work reads one block after the other, from each device in turn.
-func (s *scanner) work() {
-	w := scanWorker{s: s, loader: loader{e: s.e}}
-	defer w.end()
-	var data []byte
-	for {
-		job := s.next.Add(1) - 1
-		if job >= s.last {
-			return
-		}
-		v, n := s.volumes[job%int64(len(s.volumes))], job/int64(len(s.volumes))
-		if n >= int64(len(v.blocks)) {
-			continue
-		}
-		if len(data) < v.size {
-			data = disk.Aligned(v.size)
-		}
-		f, err := w.block(v, uint32(n), data[:v.size])
-		if tell := s.e.log.cfg.Scanned; tell != nil {
-			tell(int64(v.size), s.bytes)
-		}
-		if !s.note(v, uint32(n), f, err) {
-			return
-		}
-	}
-}
-
-// note keeps the findings of a block. It reports whether to go on.
-func (s *scanner) note(v *volume, n uint32, f findings, err error) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if err != nil && s.err == nil {
-		s.err = fmt.Errorf("device %s: %w", v.dev.Info().Path, err)
-	}
-	if f.used {
-		s.found[v.slot][n] = f
-	}
-	return s.err == nil
-}
-
-// scanWorker is one of a scan's goroutines.
-type scanWorker struct {
-	s *scanner
-	loader
-	seen  int64
-	dense bool // the last block was in use, so the next one is read as a whole
-	err   error
-}
-
-func (w *scanWorker) end() {
-	w.loader.end()
-	w.s.records.Add(w.seen)
-}
-
-// block reads one block, if its first or last device block is not empty.
-func (w *scanWorker) block(v *volume, n uint32, data []byte) (findings, error) {
-	there, err := w.read(v, n, data)
-	if w.dense = there; err != nil || !there {
-		return findings{}, err
-	}
-	var h blockHead
-	if h.parse(data, blockMagic) || h.parse(data[v.size-headerSize:], endMagic) {
-		v.blocks[n].seq = h.seq // without a lock, as only this goroutine uses the block
-	}
-	f := walk(data, w.e.log.set, v.slot, n, v.align, func(r *stored, at int) { w.enter(v, n, h.seq, r, at) })
-	if !f.used {
-		v.blocks[n].seq = 0
-	}
-	return f, w.err
-}
-
-// read fills data with a block, or reports that it was never filled.
-func (w *scanWorker) read(v *volume, n uint32, data []byte) (there bool, err error) {
-	if w.dense {
-		if err := v.scanRead(data, v.base(n)); err != nil {
-			return false, err
-		}
-		return !zero(data[:v.align]) || !zero(data[v.size-v.align:]), nil
-	}
-	a := v.align
-	if err := v.scanRead(data[:a], v.base(n)); err != nil {
-		return false, err
-	}
-	if zero(data[:a]) {
-		if err := v.scanRead(data[v.size-a:], v.base(n)+int64(v.size-a)); err != nil {
-			return false, err
-		}
-		if zero(data[v.size-a:]) {
-			return false, nil
-		}
-	}
-	return true, v.scanRead(data[a:], v.base(n)+int64(a))
-}
-
-// enter takes a record into the index if it is the newest version of its digest. If the
-// same version lies at two places, the one in the later filling counts.
-func (w *scanWorker) enter(v *volume, n uint32, seq uint64, r *stored, at int) {
-	w.seen++
-	e := w.e
-	p := r.digest.Partition()
-	for seen := &e.log.seen[p]; ; {
-		if old := seen.Load(); r.drops <= old || seen.CompareAndSwap(old, r.drops) {
-			break
-		}
-	}
-	if h := e.log.homes[p].Load(); uint32(h>>8) != r.drops || uint16(uint8(h)) != v.slot {
-		return
-	}
-	var en entry
-	sh, link := e.lookup(&r.digest, &en)
-	defer sh.mu.Unlock()
-	if link != nil {
-		old := en.version()
-		newer := r.meta.Version.Newer(old)
-		if r.meta.Version == old {
-			_, b, _ := splitLoc(e.device(en.loc))
-			newer = seq > v.blocks[b].seq
-		}
-		if !newer {
-			en.flags |= flagPast
-			e.saveLocked(&en)
-			return
-		}
-	}
-	if err := w.pointLocked(p, &en, r, makeLoc(v.slot, n, at)); err != nil && w.err == nil {
-		w.err = err
-	}
-}
-
-// pointLocked makes the index point to a record at the location at. en is its entry, or zero.
-// It changes blocks without their volume's lock, as only scan workers use them yet.
-func (w *scanWorker) pointLocked(p int, en *entry, r *stored, at uint64) (err error) {
-	e, loc := w.e, at
-	if e.log.cfg.InMemory {
-		if loc, err = e.newSlot(r.body, at, true); err != nil {
-			return err
-		}
-	}
-	e.log.countLive(at, recordSpan(len(r.body)))
-	if en.handle == 0 {
-		return w.enterLocked(p, r, loc)
-	}
-	e.countLocked(p, en, -1)
-	e.log.countLive(e.device(en.loc), -recordSpan(int(en.size)))
-	e.freeSlot(en.loc, en.size)
-	en.setMeta(&r.meta)
-	en.loc, en.size = loc, uint32(len(r.body))
-	en.flags |= flagPast
-	e.saveLocked(en)
-	e.countLocked(p, en, 1)
-	return nil
-}
-
-// countLive adds to the live bytes of the block at a location. Several goroutines
-// may do so at a time.
-func (l *log) countLive(at uint64, bytes int) {
-	slot, n, _ := splitLoc(at)
-	atomic.AddUint32(&l.volumes[slot].blocks[n].live, uint32(bytes))
-}
-
 // judge tells damage from blocks that a crash left half written. It is damage if
 //   - a gap is in a block that was whole on the medium: a later header says so;
 //   - a block that was whole has disappeared: the next one names it.
-func (e *Engine) judge(v *volume, found map[uint32]findings) {
+func (e *Engine) judge(v *volume, found map[uint32]scannedBlock) {
 	// wholes says, by epoch, below which seq blocks were whole. Each epoch has its
 	// own, as blocks torn by an older crash stay torn. The last epoch may have left
 	// parts of blocks without any header.
@@ -505,7 +292,7 @@ func (e *Engine) judge(v *volume, found map[uint32]findings) {
 		if f.head.seq < whole && !f.closed {
 			bad = max(bad, 1)
 		}
-		if bad > 0 && f.head.seq < whole && (f.over || e.inFlight(v, n, f, wholes[newest>>epochShift], newest)) {
+		if bad > 0 && f.head.seq < whole && (f.over || e.inFlight(v, n, f.findings, wholes[newest>>epochShift], newest)) {
 			torn++ // the block was empty, as it was being overwritten
 			continue
 		}
@@ -603,6 +390,9 @@ func (e *Engine) shutdown() error {
 			}
 		}
 		v.mu.Unlock()
+	}
+	if l.dead.unsaved.Load() > 0 {
+		l.dead.changed.Add(1)
 	}
 	if err := e.Flush(); err != nil {
 		return err

@@ -63,7 +63,7 @@ func (e *Engine) visit(p int, c Cursor, max int, fn func(en *entry, m *record.Me
 			if Place(&en.digest) < c {
 				continue // c is within the chain
 			}
-			m = en.meta()
+			m = e.visibleMeta(&en)
 			fn(&en, &m)
 		}
 	}

@@ -219,7 +219,7 @@ func (e *Engine) forget() {
 	for p := range e.shards {
 		sh := &e.shards[p]
 		sh.mu.Lock()
-		e.clearLocked(p, nil)
+		e.clearLocked(p, e.freeSlot)
 		sh.mu.Unlock()
 	}
 	for _, v := range e.log.there {

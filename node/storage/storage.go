@@ -1,7 +1,7 @@
 // Package storage stores the records of one namespace on one node. The primary index is in
 // memory, and the record bodies are in memory or on devices. The memory is mapped outside the Go
 // heap, so the garbage collector never scans it. The caller decides when a record has expired
-// and when a tombstone may be removed.
+// and when a tombstone may be removed. An evicted record reads as expired: see cutoffs.go.
 //
 // Invariant: under a partition's lock, its index entries, counters and bucket hashes are
 // consistent. An entry never points to the bytes of another record.
@@ -11,12 +11,13 @@
 //
 // Start reading at Engine, then index.go (hash tables), entries.go and dictionary.go (index
 // entries), slab.go and pages.go (memory allocation), scan.go and summary.go. For devices, read
-// volume.go (the log of one device), work.go (background work), restart.go (recovery) and
-// format.go (the layout).
+// volume.go (the log of one device), work.go (background work), restart.go, rescan.go and
+// dead.go (recovery) and format.go (the layout).
 package storage
 
 import (
 	"errors"
+	"sync"
 	"sync/atomic"
 
 	"headroom/node/cluster"
@@ -56,6 +57,10 @@ type Engine struct {
 	entryCount  atomic.Int64 // sum of the shards' entries
 	tombCount   atomic.Int64 // sum of the shards' tombstones
 	damageCount atomic.Int64 // of their damaged records
+
+	refusals atomic.Uint64           // see Usage.Refusals
+	cutoffs  atomic.Pointer[Cutoffs] // the cutoffs in force; nil if there are none
+	evictMu  sync.Mutex              // serializes changes of cutoffs
 
 	shards [cluster.Partitions]shard
 	// sums is mapped outside the Go heap, where it would raise the garbage allowed. A partition's
@@ -158,7 +163,7 @@ func (e *Engine) Get(d *record.Digest, dst []byte) (m record.Meta, body []byte, 
 	if link == nil {
 		return m, dst, false
 	}
-	return en.meta(), append(dst, e.body(&en)...), true
+	return e.visibleMeta(&en), append(dst, e.body(&en)...), true
 }
 
 // Meta is Get without the body.
@@ -169,7 +174,7 @@ func (e *Engine) Meta(d *record.Digest) (record.Meta, bool) {
 	if link == nil {
 		return record.Meta{}, false
 	}
-	return en.meta(), true
+	return e.visibleMeta(&en), true
 }
 
 // Put stores the record in place of the one that is there, and copies body. For a
@@ -201,10 +206,12 @@ func (e *Engine) store(d *record.Digest, m *record.Meta, body []byte, onlyNewer 
 	sh, link := e.lookup(d, &en)
 	defer sh.mu.Unlock()
 	if link != nil {
-		old = en.meta()
+		old = e.visibleMeta(&en)
 		if onlyNewer && !m.Version.Newer(old.Version) {
 			return false, old, true, nil
 		}
+		// The master that wrote m may never have seen the version that m replaces here.
+		m.AlwaysHadTTL = m.AlwaysHadTTL && old.OnlyTTLs()
 	}
 	switch {
 	case sh.closed:
@@ -220,11 +227,14 @@ func (e *Engine) store(d *record.Digest, m *record.Meta, body []byte, onlyNewer 
 	default:
 		err = e.insertLocked(p, d, m, body)
 	}
+	if errors.Is(err, ErrStopWrites) && !e.stopWrites() {
+		e.refusals.Add(1)
+	}
 	return err == nil, old, link != nil, err
 }
 
-// Remove takes the record out without leaving a tombstone, if its version still is
-// v. It returns whether it did.
+// Remove removes the record without leaving a tombstone if its version is still v, and reports
+// whether it did. If the entry may hide an older version on a device, Raid removes it later.
 func (e *Engine) Remove(d *record.Digest, v record.Version) bool {
 	var en entry
 	sh, link := e.lookup(d, &en)
@@ -232,10 +242,13 @@ func (e *Engine) Remove(d *record.Digest, v record.Version) bool {
 	if link == nil || en.version() != v {
 		return false
 	}
-	if e.log != nil && en.flags&flagPast != 0 {
-		en.flags |= flagDoomed // an older version may still be on a device: see Raid
+	if m := en.meta(); e.log != nil && en.flags&flagPast != 0 && !e.Cutoffs().Erases(&m) {
+		en.flags |= flagDoomed
 		e.saveLocked(&en)
 		return false
+	}
+	if e.log != nil {
+		e.log.dead.unsaved.Add(entrySize + e.bodyMemory(en.size))
 	}
 	e.removeLocked(d.Partition(), link, &en)
 	return true
@@ -253,7 +266,7 @@ func (e *Engine) Bury(d *record.Digest, v record.Version) bool {
 	if link == nil || en.version() != v || en.flags&flagTombstone != 0 {
 		return false
 	}
-	m := record.Meta{Version: v, Generation: en.generation, Tombstone: true}
+	m := record.Meta{Version: v, Generation: en.generation, Tombstone: true, AlwaysHadTTL: en.flags&flagHadTTL != 0}
 	return e.replaceLocked(p, &en, &m, nil) == nil
 }
 

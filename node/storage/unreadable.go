@@ -27,7 +27,7 @@ func (v *volume) scanRead(p []byte, off int64) error {
 		}
 		return v.scanRead(p[half:], off+int64(half))
 	}
-	if n := v.unreadable.Add(1); n > maxUnreadable || !v.answers() {
+	if _, known := v.badSectors.LoadOrStore(off, true); !known && (v.unreadable.Add(1) > maxUnreadable || !v.answers()) {
 		return fmt.Errorf("%w; too much of the device is unreadable: replace it with an empty one, which the other nodes fill", err)
 	}
 	clear(p)

@@ -113,6 +113,7 @@ type volume struct {
 
 	errors     atomic.Int32 // failed reads in a row
 	unreadable atomic.Int32 // sectors that Open passed over
+	badSectors sync.Map     // their offsets, so that each pass of a scan does not count them again
 
 	mu       sync.Mutex // guards all below; taken after shard.mu, never while reading or writing the device
 	blocks   []block

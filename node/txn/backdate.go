@@ -24,11 +24,36 @@ func (q *Request) keepsStamp() bool { return q.IsShipped() || q.Kind == wire.Kin
 // isBackground reports whether the request is maintenance work that no application waits for.
 func (q *Request) isBackground() bool { return q.isRestored() || q.Only != (record.Version{}) }
 
-// version returns the version of the write q that replaces old. old is zero if there is no record.
-func (c *Core) version(now Now, q *Request, old record.Version) record.Version {
-	v := c.stamp(now, old)
+// Evictions is what a Core needs to know about eviction.
+type Evictions interface {
+	// Floor returns the lowest stamp that a version with the given expiry can have without being evicted.
+	Floor(expiry uint32) hlc.Stamp
+	// EvictsTombstones reports whether new versions should carry record.Meta.AlwaysHadTTL.
+	EvictsTombstones() bool
+}
+
+func (c *Core) evictionFloor(expiry uint32) hlc.Stamp {
+	if c.cfg.Evictions == nil || expiry == 0 {
+		return 0
+	}
+	return c.cfg.Evictions.Floor(expiry)
+}
+
+func (c *Core) evictsTombstones() bool {
+	return c.cfg.Evictions != nil && c.cfg.Evictions.EvictsTombstones()
+}
+
+// version returns the version of the write q, which has the given expiry and replaces old. old is
+// zero if there is no record. An earlier eviction never covers the result, even if the write is a
+// restore or this node's clock is behind that of the node that evicted.
+func (c *Core) version(now Now, q *Request, old record.Version, expiry uint32) record.Version {
+	v, evicted := c.stamp(now, old), c.evictionFloor(expiry)
 	if q.Backdate != 0 && !c.cfg.Strong {
 		v.Stamp = min(v.Stamp, max(q.Backdate, old.Written().Next()))
+	}
+	if v.Stamp < evicted {
+		v.Stamp = evicted.Next()
+		c.last = max(c.last, v.Stamp)
 	}
 	written, _, restored := wire.CutRestored(q.Body)
 	if !restored || q.Kind != wire.KindPut || written > v.Stamp && written.Millis() > now.WallMS+hlc.MaxAheadMS {
@@ -38,6 +63,7 @@ func (c *Core) version(now Now, q *Request, old record.Version) record.Version {
 	if old == (record.Version{}) && c.cfg.Reaped != nil {
 		floor = c.cfg.Reaped(q.Digest.Partition())
 	}
+	floor = max(floor, evicted)
 	if v.Stamp = written; written <= floor {
 		v.Stamp = written.Reissue(floor)
 	}

@@ -379,8 +379,9 @@ func (c *Core) change(now Now, q *Request, r Record) (m record.Meta, body []byte
 	default:
 		return m, nil, nil, false, wire.StatusBadRequest
 	}
-	m.Version = c.version(now, q, old.Version)
+	m.Version = c.version(now, q, old.Version, m.Expiry)
 	if r.Found {
+		m.AlwaysHadTTL = c.evictsTombstones()
 		follow(&m, old)
 	}
 	return m, body, bins, true, wire.StatusOK
@@ -393,7 +394,7 @@ func (c *Core) readTouch(now Now, r Record, percent uint8) (m record.Meta, body,
 	if !due {
 		return r.Meta, nil, nil, false, wire.StatusOK
 	}
-	m = record.Meta{Version: c.stamp(now, r.Meta.Version), Generation: r.Meta.Generation, Expiry: expiry}
+	m = record.Meta{Version: c.stamp(now, r.Meta.Version), Generation: r.Meta.Generation, Expiry: expiry, AlwaysHadTTL: r.Meta.AlwaysHadTTL}
 	follow(&m, r.Meta)
 	return m, r.Body, nil, true, wire.StatusOK
 }

@@ -16,8 +16,8 @@ import (
 func (q *Request) IsShipped() bool { return q.Shipped != nil }
 
 // ship executes a request that carries a shipped version. It is answered StatusOK if the
-// version is stored, StatusExists if the same or a later one is here, and StatusStaleView
-// if its stamp is so far ahead that it would drag this cluster's clocks along.
+// version is stored, StatusExists if it is evicted or the same or a later one is here, and
+// StatusStaleView if its stamp is so far ahead that it would drag this cluster's clocks along.
 func (c *Core) ship(now Now, p *part, o *op) {
 	in, s := c.judge(now, &o.req)
 	if s != wire.StatusOK {
@@ -35,7 +35,8 @@ func (c *Core) judge(now Now, q *Request) (in record.Meta, s wire.Status) {
 		return in, wire.StatusStaleView
 	}
 	old, found := c.cfg.Store.Meta(&q.Digest)
-	if found && !c.laterThan(&in, &old) {
+	evicted := !found && !in.Tombstone && !in.Shortens && in.Version.Written() < c.evictionFloor(in.Expiry)
+	if evicted || found && !c.laterThan(&in, &old) {
 		return in, wire.StatusExists
 	}
 	regime := uint32(c.view.Key.Counter)

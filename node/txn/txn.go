@@ -83,6 +83,8 @@ type Config struct {
 	Unsettled func(d *record.Digest, by int32, origin uint8)
 	// Truncations hides truncated records; nil: there are none.
 	Truncations Truncations
+	// Evictions describes the namespace's eviction; nil: nothing is ever evicted.
+	Evictions Evictions
 	// Reaped returns the greatest stamp of the versions that this node has removed from a
 	// partition and that a replica may still hold; nil: nothing is ever removed.
 	Reaped func(pid int) hlc.Stamp

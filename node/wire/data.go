@@ -10,6 +10,9 @@ import (
 // an unused u8, generation u16, expiry u32, flags u8: 28 bytes.
 func AppendMeta(b []byte, m *record.Meta) []byte {
 	b = appendVersion(b, m.Version)
+	if m.AlwaysHadTTL {
+		b[len(b)-1] = metaAlwaysHadTTL
+	}
 	b = AppendU16(b, m.Generation)
 	b = AppendU32(b, m.Expiry)
 	return append(b, metaFlags(m))
@@ -20,6 +23,10 @@ const (
 	metaTombstone = 1
 	metaShortens  = 2
 )
+
+// metaAlwaysHadTTL, in the last byte of the version, stands for record.Meta.AlwaysHadTTL. Older
+// releases reject unknown flags, but all of them accept this value in that byte.
+const metaAlwaysHadTTL = 255
 
 func metaFlags(m *record.Meta) uint8 {
 	switch {
@@ -42,8 +49,10 @@ func (r *Reader) metaFlags(m *record.Meta) {
 
 // Meta reads what AppendMeta wrote.
 func (r *Reader) Meta() record.Meta {
-	m := record.Meta{Version: r.version(), Generation: r.U16(), Expiry: r.U32()}
+	v, extra := r.versionAndExtra()
+	m := record.Meta{Version: v, Generation: r.U16(), Expiry: r.U32()}
 	r.metaFlags(&m)
+	m.AlwaysHadTTL = extra == metaAlwaysHadTTL && (m.Tombstone || m.Shortens)
 	m.Unreadable = m.Version.IsDamaged() && !m.Tombstone
 	return m
 }
@@ -56,9 +65,14 @@ func appendVersion(b []byte, v record.Version) []byte {
 }
 
 func (r *Reader) version() record.Version {
-	v := record.Version{Regime: r.U32(), Stamp: hlc.Stamp(r.U64()), Node: cluster.NodeID(r.U64())}
-	r.U8() // of older nodes: by how much a merge raised the regime
+	v, _ := r.versionAndExtra()
 	return v
+}
+
+// versionAndExtra reads a version and its last byte, in which the first release sent the amount
+// by which a merge had raised the regime.
+func (r *Reader) versionAndExtra() (record.Version, uint8) {
+	return record.Version{Regime: r.U32(), Stamp: hlc.Stamp(r.U64()), Node: cluster.NodeID(r.U64())}, r.U8()
 }
 
 // Replicate carries one record from a master to a member of the write set,

@@ -26,6 +26,7 @@ const (
 	KindLosses      Kind = 42 // of older releases, as the next; not answered
 	KindLossesKnown Kind = 43
 	KindSeal        Kind = 44 // Seal
+	KindCutoffs     Kind = 47 // Cutoffs; sent only to members whose reports have cutoffs
 
 	// Client to node.
 	KindHello      Kind = 64 // Hello; the node answers with KindMap and pushes it on change

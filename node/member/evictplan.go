@@ -1,0 +1,102 @@
+package member
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+
+	"headroom/node/hlc"
+	"headroom/node/record"
+	"headroom/node/storage"
+)
+
+const (
+	// evictSample is the number of index entries from which a cutoff is chosen. The bytes that
+	// a cutoff for 2 % of them frees are then predicted with a standard error of 8 %.
+	evictSample = 8192
+	// maxTombstoneShare is the share of a resource that evictable tombstones may use. Beyond it,
+	// eviction goes by write time, because only that removes them.
+	maxTombstoneShare = 0.05
+)
+
+// sampledRecord is an index entry in the sample.
+type sampledRecord struct {
+	meta record.Meta
+	size int // of the body, in bytes
+	// keepsEntry is set if the record leaves a tombstone whatever the cutoffs are.
+	keepsEntry bool
+}
+
+// evictionPlanner chooses cutoffs that free a given share of one resource.
+type evictionPlanner struct {
+	sample []sampledRecord
+	cost   func(size int) int64 // see storage.Usage.Cost
+	known  storage.Cutoffs      // what they evict counts as freed already
+	now    hlc.Stamp            // later versions are not evicted
+}
+
+// effect returns the shares of the resource that the cutoffs free, and that they leave to
+// tombstones which eviction by write time could free.
+func (p *evictionPlanner) effect(c storage.Cutoffs) (freed, tombstones float64) {
+	var total, gone, left int64
+	entry := p.cost(0)
+	for i := range p.sample {
+		r := &p.sample[i]
+		cost := p.cost(r.size)
+		total += cost
+		switch {
+		case !r.keepsEntry && c.Erases(&r.meta):
+			gone += cost
+		case r.meta.Tombstone || c.Evicts(&r.meta):
+			gone += cost - entry
+			if r.meta.AlwaysHadTTL {
+				left += entry
+			}
+		}
+	}
+	return float64(gone) / float64(max(total, 1)), float64(left) / float64(max(total, 1))
+}
+
+// plan returns the known cutoffs, extended so that they free the given share of the resource. It
+// evicts the records closest to expiry, unless their tombstones would crowd out live records. It
+// returns false if no cutoff frees that much.
+func (p *evictionPlanner) plan(share float64) (storage.Cutoffs, bool) {
+	byExpiry, ok := p.search(share, func(m *record.Meta) uint32 { return m.Expiry })
+	if _, tombstones := p.effect(byExpiry); ok && tombstones <= maxTombstoneShare {
+		return byExpiry, true
+	}
+	if byAge, ok := p.search(share, func(*record.Meta) uint32 { return storage.AnyExpiry }); ok {
+		return byAge, true
+	}
+	return byExpiry, ok
+}
+
+// search orders the sample by expiry and then by write time, and returns the cutoffs for the
+// shortest prefix that frees share. expiry returns the expiry by which a version is ordered.
+func (p *evictionPlanner) search(share float64, expiry func(m *record.Meta) uint32) (storage.Cutoffs, bool) {
+	var ends []storage.Cutoff
+	for i := range p.sample {
+		if m := &p.sample[i].meta; (m.Expiry != 0 || m.AlwaysHadTTL) && expiry(m) != 0 && m.Version.Written() < p.now {
+			ends = append(ends, storage.Cutoff{Expiry: expiry(m), Before: m.Version.Written() + 1})
+		}
+	}
+	slices.SortFunc(ends, func(a, b storage.Cutoff) int {
+		return cmp.Or(cmp.Compare(a.Expiry, b.Expiry), cmp.Compare(a.Before, b.Before))
+	})
+	upTo := func(i int) storage.Cutoffs {
+		if i == 0 || ends[0].Expiry == ends[i].Expiry {
+			return p.known.Union(ends[i])
+		}
+		// The latest sampled expiry before this one: after it, the write time decides.
+		first := sort.Search(i, func(j int) bool { return ends[j].Expiry == ends[i].Expiry })
+		return p.known.Union(ends[i], storage.Cutoff{Expiry: ends[first-1].Expiry, Before: p.now})
+	}
+	i := sort.Search(len(ends), func(i int) bool {
+		freed, _ := p.effect(upTo(i))
+		return freed >= share
+	})
+	if i == len(ends) {
+		return nil, false
+	}
+	return upTo(i), true
+}

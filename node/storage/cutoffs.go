@@ -1,0 +1,164 @@
+package storage
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"math"
+	"slices"
+
+	"headroom/node/hlc"
+	"headroom/node/record"
+)
+
+// A Cutoff evicts every version that has a TTL, expires no later than Expiry, and was written
+// before Before. Such a version counts as expired from then on.
+//
+// A cutoff takes the place of one tombstone per evicted record. Unless a version has
+// record.Meta.Shortens, all earlier versions of its record expire no later and were written
+// before it. The cutoff that evicts it therefore evicts them too, on whichever replica or device
+// they turn up.
+type Cutoff struct {
+	Expiry uint32 // seconds since the Unix epoch, or AnyExpiry
+	Before hlc.Stamp
+}
+
+// AnyExpiry is the Expiry of a Cutoff that evicts by write time alone.
+const AnyExpiry = math.MaxUint32
+
+// evictedExpiry is the expiry with which the engine returns an evicted version.
+const evictedExpiry = 1
+
+// Cutoffs is a set of cutoffs, which evicts a version if any of them does. It is ordered by
+// descending Expiry and ascending Before, so no element includes another. A namespace's set only
+// grows. A Cutoffs is never modified after it has been built, so it may be shared.
+type Cutoffs []Cutoff
+
+const (
+	// maxCutoffs limits the length of a Cutoffs. A cache has about one for each TTL in use,
+	// because a new cutoff usually includes the previous one.
+	maxCutoffs = 32
+	cutoffSize = 4 + 8
+)
+
+// Union returns the set that evicts what c or others evict. If that needs more than maxCutoffs
+// elements, the two that are closest in time are replaced by one that includes both.
+func (c Cutoffs) Union(others ...Cutoff) Cutoffs {
+	all := slices.Concat(c, others)
+	slices.SortFunc(all, func(a, b Cutoff) int {
+		return cmp.Or(cmp.Compare(b.Expiry, a.Expiry), cmp.Compare(b.Before, a.Before))
+	})
+	var out Cutoffs
+	var latest hlc.Stamp
+	for _, x := range all {
+		if x.Expiry != 0 && x.Before > latest {
+			out, latest = append(out, x), x.Before
+		}
+	}
+	for len(out) > maxCutoffs {
+		closest := 0
+		for i := range len(out) - 1 {
+			if out[i+1].Before-out[i].Before < out[closest+1].Before-out[closest].Before {
+				closest = i
+			}
+		}
+		out[closest].Before = out[closest+1].Before
+		out = slices.Delete(out, closest+1, closest+2)
+	}
+	return out
+}
+
+// Intersect returns the set that evicts what both c and other evict.
+func (c Cutoffs) Intersect(other Cutoffs) Cutoffs {
+	var both []Cutoff
+	for _, a := range c {
+		for _, b := range other {
+			both = append(both, Cutoff{min(a.Expiry, b.Expiry), min(a.Before, b.Before)})
+		}
+	}
+	return Cutoffs(nil).Union(both...)
+}
+
+// Includes reports whether c evicts everything that other evicts.
+func (c Cutoffs) Includes(other Cutoffs) bool {
+	return !slices.ContainsFunc(other, func(x Cutoff) bool { return c.Floor(x.Expiry) < x.Before })
+}
+
+// Floor returns the lowest stamp that a version with the given expiry can have without being evicted.
+func (c Cutoffs) Floor(expiry uint32) (floor hlc.Stamp) {
+	for i := 0; expiry != 0 && i < len(c) && c[i].Expiry >= expiry; i++ {
+		floor = c[i].Before
+	}
+	return floor
+}
+
+// Evicts reports whether m is an evicted version. It is false for a tombstone.
+func (c Cutoffs) Evicts(m *record.Meta) bool {
+	return !m.Tombstone && m.Version.Written() < c.Floor(m.Expiry)
+}
+
+// Erases reports whether m is deleted or evicted, and all earlier versions of its record are
+// evicted. Such a version hides nothing, so it can be removed without a trace.
+func (c Cutoffs) Erases(m *record.Meta) bool {
+	if m.Tombstone || m.Shortens {
+		return m.AlwaysHadTTL && m.Version.Written() < c.Floor(AnyExpiry)
+	}
+	return c.Evicts(m)
+}
+
+// Append appends the encoding of c to b: count u8, then expiry u32 and stamp u64 for each cutoff.
+func (c Cutoffs) Append(b []byte) []byte {
+	b = append(b, uint8(len(c)))
+	for _, x := range c {
+		b = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint32(b, x.Expiry), uint64(x.Before))
+	}
+	return b
+}
+
+var errCutoffs = errors.New("storage: eviction cutoffs are truncated or too many")
+
+// ParseCutoffs decodes what Append wrote. It ignores trailing bytes, which a later release may add.
+func ParseCutoffs(b []byte) (Cutoffs, error) {
+	if len(b) == 0 || b[0] > maxCutoffs || len(b) < 1+int(b[0])*cutoffSize {
+		return nil, errCutoffs
+	}
+	list := make([]Cutoff, b[0])
+	for i := range list {
+		x := b[1+i*cutoffSize:]
+		list[i] = Cutoff{binary.LittleEndian.Uint32(x), hlc.Stamp(binary.LittleEndian.Uint64(x[4:]))}
+	}
+	return Cutoffs(nil).Union(list...), nil
+}
+
+// Cutoffs returns the cutoffs in force.
+func (e *Engine) Cutoffs() Cutoffs {
+	if c := e.cutoffs.Load(); c != nil {
+		return *c
+	}
+	return nil
+}
+
+// Evict adds to the cutoffs in force. The versions that they evict read as expired at once, and
+// take space until the caller removes them. With devices, the cutoffs are stored before anything
+// else is written, so a block is never reused on the strength of a cutoff that a crash could undo.
+func (e *Engine) Evict(c Cutoffs) {
+	e.evictMu.Lock()
+	defer e.evictMu.Unlock()
+	if e.Cutoffs().Includes(c) {
+		return
+	}
+	all := e.Cutoffs().Union(c...)
+	e.cutoffs.Store(&all)
+	if e.log != nil {
+		e.log.dead.changed.Add(1)
+	}
+}
+
+// visibleMeta returns an entry's metadata as callers see it: an evicted version has expired.
+func (e *Engine) visibleMeta(en *entry) record.Meta {
+	m := en.meta()
+	if m.Expiry != 0 && e.Cutoffs().Evicts(&m) {
+		m.Expiry = evictedExpiry
+	}
+	return m
+}

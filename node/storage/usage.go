@@ -1,0 +1,77 @@
+package storage
+
+import (
+	"headroom/node/cluster"
+	"headroom/node/record"
+)
+
+// Usage describes a resource that records fill: the memory limit, or a device.
+type Usage struct {
+	Used     int64 // bytes in use
+	Capacity int64 // bytes in use at which writes stop
+	// StopPct is the configured percentage at which writes stop. Capacity corresponds to it,
+	// even on a device so small that its reserved blocks stop writes earlier.
+	StopPct int
+	// Refusals counts the writes that were rejected below Capacity, because the free memory
+	// was in slots of other sizes.
+	Refusals uint64
+	// Cost returns the bytes that a record with a body of the given size uses. Cost(0) is the
+	// cost of a tombstone. Each record bears an equal part of the index's hash tables.
+	Cost func(size int) int64
+}
+
+// Usages returns the usage of the memory limit, if there is one, and of the fullest working device.
+func (e *Engine) Usages() (list []Usage) {
+	if limit := e.limit.Load(); limit > 0 {
+		index := e.indexBytes.Load()
+		perEntry := index / max(e.entryCount.Load(), 1)
+		list = append(list, Usage{Used: index + e.dataBytes.Load(), Capacity: limit / 100 * stopWritesPct, StopPct: stopWritesPct,
+			Refusals: e.refusals.Load(), Cost: func(size int) int64 { return perEntry + e.bodyMemory(uint32(size)) }})
+	}
+	fullest := Usage{Cost: func(size int) int64 { return int64(recordSpan(size)) }}
+	for _, v := range e.volumes() {
+		v.mu.Lock()
+		used, capacity, works := v.live, v.nominalCapacity(), v.failed == nil
+		v.mu.Unlock()
+		if works && float64(used)/capacity >= float64(fullest.Used)/float64(max(fullest.Capacity, 1)) {
+			fullest.Used, fullest.Capacity, fullest.StopPct = used, int64(capacity), e.log.cfg.StopUsed
+		}
+	}
+	if fullest.Capacity > 0 {
+		list = append(list, fullest)
+	}
+	return list
+}
+
+// bodyMemory returns the memory that a body of the given size uses.
+func (e *Engine) bodyMemory(size uint32) int64 {
+	switch {
+	case e.log == nil:
+		return int64(slotSize(size))
+	case e.log.cfg.InMemory:
+		return int64(slotSize(size + slotPrefix))
+	}
+	return 0
+}
+
+// Sample calls fn for about n entries, tombstones included, or for all if there are no more than
+// n. It selects them by digest and equally from all partitions, so the sample is uniform. fn gets
+// the metadata as EachStored does, and the size of the body. It must not call the engine.
+func (e *Engine) Sample(n int, fn func(m *record.Meta, size int)) {
+	entries := e.entryCount.Load()
+	if entries == 0 {
+		return
+	}
+	end := Cursor(float64(scanEnd) * min(float64(n)/float64(entries), 1))
+	visit := func(en *entry, m *record.Meta) {
+		if Place(&en.digest) < end {
+			m.Expiry = en.expiry
+			fn(m, int(en.size))
+		}
+	}
+	for p := range cluster.Partitions {
+		for c := Cursor(0); c < end; {
+			c, _ = e.visit(p, c, 1+n/cluster.Partitions, visit)
+		}
+	}
+}

@@ -1,0 +1,22 @@
+package wire
+
+import "headroom/node/record"
+
+// Cutoffs tells another member all eviction cutoffs of a namespace that the sender knows.
+type Cutoffs struct {
+	Namespace string
+	WantReply bool   // the sender has not heard that the receiver knows all of them
+	Cutoffs   []byte // encoded by package storage
+}
+
+// Append appends the encoding of m to b.
+func (m *Cutoffs) Append(b []byte) []byte {
+	return AppendBytes(AppendBool(AppendString(b, m.Namespace), m.WantReply), m.Cutoffs)
+}
+
+// Parse decodes b. m.Cutoffs aliases b.
+func (m *Cutoffs) Parse(b []byte) error {
+	r := NewReader(b)
+	m.Namespace, m.WantReply, m.Cutoffs = r.String(record.MaxNamespace), r.Bool(), r.Bytes(len(b))
+	return r.Done()
+}
