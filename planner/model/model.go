@@ -68,6 +68,10 @@ type Model struct {
 	Failover Triple `json:"failover_s"`
 	// EmptyBytes is the memory of a node without records.
 	EmptyBytes float64 `json:"empty_bytes"`
+	// MemoryFactor and DeviceFactor multiply the calculated bytes of a record in memory and on a
+	// device, after a verification measured more. Zero means 1.
+	MemoryFactor float64 `json:"memory_factor,omitempty"`
+	DeviceFactor float64 `json:"device_factor,omitempty"`
 
 	// Scale is the scalability law with Gamma 1; it was measured up to
 	// ScaleNodes nodes, 0: assumed.
@@ -236,6 +240,9 @@ func (m *Model) Validate() error {
 		if t.P10 <= 0 {
 			return fmt.Errorf("%s: %v, want more than 0", name, t)
 		}
+	}
+	if m.MemoryFactor < 0 || m.DeviceFactor < 0 {
+		return fmt.Errorf("memory_factor %g, device_factor %g: want at least 0", m.MemoryFactor, m.DeviceFactor)
 	}
 	if !(m.IdleCPU >= 0) || math.IsInf(m.IdleCPU, 0) {
 		return fmt.Errorf("idle_cpu_us: %g, want at least 0", m.IdleCPU)

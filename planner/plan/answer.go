@@ -356,7 +356,7 @@ func (m *maker) monthsUntilFull(s *Shape, draw int, k *machine) float64 {
 	at := m.in.pick(m.draws.points[draw])
 	var l loads
 	fits := func(months float64) bool {
-		d := resolve(m.in.req, m.in.store, at, months)
+		d := m.in.resolve(at, months)
 		judge(s, 1, &d, k, &l)
 		return l.feasible()
 	}

@@ -58,7 +58,7 @@ func (in *inputs) pick(z point) pick {
 }
 
 func (in *inputs) demand(z point) demand {
-	return resolve(in.req, in.store, in.pick(z), in.req.Horizon)
+	return in.resolve(in.pick(z), in.req.Horizon)
 }
 
 // strongRead is the additional CPU time of a strongly consistent read, in seconds, summed over all

@@ -50,7 +50,7 @@ func (m *maker) growth(ctx context.Context, choices []choice) []Quarter {
 		return nil
 	}
 	list := m.rivals(choices)
-	at, today := list[0], resolve(m.in.req, m.in.store, m.in.pick(m.in.median()), 0)
+	at, today := list[0], m.in.resolve(m.in.pick(m.in.median()), 0)
 	var all []Quarter
 	for i := 1; i <= quarters && ctx.Err() == nil; i++ {
 		months := m.in.req.Horizon + float64(i*quarterMonths)

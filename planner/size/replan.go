@@ -24,6 +24,7 @@ type verifier interface {
 // of the last plan.
 func (j *job) recommend(ctx context.Context, m *model.Model, v verifier) (*model.Model, error) {
 	notes := slices.Clone(j.notes)
+	m.Host.CPU, m.Host.Cores = j.host.CPUModel, j.host.Cores // a run on hosts records the generator's
 	var raised []plan.Compared
 	for replans := 0; ; replans++ {
 		j.notes = slices.Clone(notes)

@@ -17,6 +17,7 @@ import (
 	"headroom/loadgen/result"
 	"headroom/node/disk/emulate"
 	"headroom/node/disk/profile"
+	"headroom/planner/fit"
 	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/workloads"
@@ -157,7 +158,7 @@ func (v *verifier) deviceSession(readShare float64) (*session, dataset, error) {
 	if err != nil {
 		return nil, data, err
 	}
-	spec.Clients, spec.Closed, spec.Deadline = v.clients(), deviceClients, deviceDeadline
+	spec.Clients, spec.Closed, spec.Deadline = fit.ClientsPerCore, deviceClients, deviceDeadline
 	return v.newSession(spec), data, nil
 }
 
@@ -172,7 +173,7 @@ func (v *verifier) runDeviceReads(ctx context.Context) ([]finding, error) {
 		return nil, err
 	}
 	list := []finding{v.evaluate(cost{resource: deviceSpace, name: devicePerRecord, unit: "B", tolerance: bytesTolerance, exact: true, run: m.Dir,
-		planned: float64(model.FlashBytes(data.body)), measured: m.usedBytes(m.Summary.DurationSec) / float64(data.records),
+		planned: compound(v.eval.Model.DeviceFactor, float64(model.FlashBytes(data.body))), measured: m.usedBytes(m.Summary.DurationSec) / float64(data.records),
 		set: func(c *plan.Correction, ratio float64) { c.DeviceBytes = ratio }})}
 	d, k, r := &v.eval.Demand, &v.eval.Costs, m.deviceRates()
 	if d.FlashReads == 0 {

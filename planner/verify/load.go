@@ -29,8 +29,9 @@ const (
 	// disturbedTolerance applies while other programs compete for the machine. Nodes that got a
 	// twentieth of a core each used 1.7 times as much CPU time per operation.
 	disturbedTolerance = 2
-	// idleCores is the CPU utilization of a node without requests.
-	idleCores = 0.006
+	// maxClients and maxPipeline bound the generator's connections and requests in flight. More of
+	// either hardly change the size of a batch. minInFlight keeps a core busy.
+	maxClients, maxPipeline, minInFlight = 64, 64, 32
 	// countTolerance applies to counted bytes and requests, which vary with batching.
 	countTolerance = 1.25
 
@@ -51,11 +52,19 @@ func (v *verifier) loadTest() test {
 	return t
 }
 
-// clients returns the number of clients per core. CPU time per operation depends on it, because
-// a node batches the requests of one connection. It is at most the number that the model was
-// measured with.
+// clients returns the planned number of connections per core of a server process, up to maxClients.
 func (v *verifier) clients() int {
-	return min(cmp.Or(v.eval.Model.Measured.Clients, fit.ClientsPerCore), fit.ClientsPerCore)
+	d := &v.eval.Demand
+	connections := d.Clients.Connections
+	if !v.sharded() {
+		connections /= d.VCPU
+	}
+	return int(min(max(math.Round(connections), 1), maxClients))
+}
+
+// pipeline returns the planned number of requests that a client sends together.
+func (v *verifier) pipeline() int {
+	return int(min(max(math.Round(v.eval.Demand.Clients.Pipeline), 1), maxPipeline))
 }
 
 func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
@@ -74,7 +83,7 @@ func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 	if v.pinnedCores > 0 { // nodes that share a core share its load
 		serving = min(serving, v.pinnedCores)
 	}
-	spec.Closed, spec.Configure = max(fit.InFlightPerCore*serving, spec.Clients), func(c *testbed.Config) { c.Schedulers = 1 }
+	spec.Closed, spec.Configure = max(spec.Clients*v.pipeline(), minInFlight*serving), func(c *testbed.Config) { c.Schedulers = 1 }
 	s := v.newSession(spec)
 	defer s.close()
 	runs := loadRuns{setup: set, serving: float64(serving), perCore: perCore}
@@ -147,14 +156,19 @@ func (v *verifier) cpuFinding(r *loadRuns) finding {
 
 func (v *verifier) cpuCost(r *loadRuns, m *measurement) cost {
 	set, rate := r.setup, m.opsPerSec()
-	k, reads, copies := &v.eval.Costs, m.readShare(), float64(set.copies)
-	bytes := float64(set.data.body) * k.PerByteCPU
-	planned := reads*(k.ReadCPU+bytes) + (1-reads)*(k.WriteCPU+(copies-1)*(k.ReplicaCPU+float64(set.data.body)*k.ReplicaByteCPU)+copies*bytes)
+	masters := set.nodes
+	if v.sharded() {
+		masters = 1
+	}
+	clients := fit.ClientsOf(&m.Summary, masters)
+	if m != r.saturated { // the run folder does not record the bursts of an open loop
+		clients.Pipeline = float64(v.pipeline())
+	}
+	cores := v.eval.Cores(plan.TestLoad{Nodes: set.nodes, Copies: set.copies, Reads: rate * m.readShare(), Writes: rate * (1 - m.readShare()),
+		RecordBytes: float64(set.data.body), OnDevice: set.onDevice, Clients: clients})
 	c := cost{resource: cpu, name: cpuPerOperation, unit: "us", tolerance: cpuTolerance, run: m.Dir, perCore: true, load: rate,
 		measured: 1e6 * m.perOperation(func(s *result.NodeSample) float64 { return s.CPUSec }),
 		set:      func(c *plan.Correction, ratio float64) { c.CPU = ratio }}
-	// Heartbeats and status requests cost the same at any load, and the model leaves them out.
-	c.measured -= min(1e6*idleCores*float64(set.nodes)/rate, c.measured/4)
 	c.how = fmt.Sprintf(" at %.0f operations/s per core, for the planned %.0f", rate/r.serving, r.perCore)
 	if m == r.saturated {
 		c.how = fmt.Sprintf(" at saturation with %.0f operations/s per core, for the planned %.0f", rate/r.serving, r.perCore)
@@ -164,12 +178,10 @@ func (v *verifier) cpuCost(r *loadRuns, m *measurement) cost {
 	} else if !r.reached(m) {
 		c.gap = "the CPU test reached the planned load per core only at saturation"
 	}
-	if set.onDevice {
-		planned += reads*k.DeviceReadCPU + (1-reads)*copies*k.DeviceWriteCPU
-	} else if v.onFlash() {
+	if v.onFlash() && !set.onDevice {
 		c.gap, c.how = cmp.Or(c.gap, withoutDevices), c.how+", with memory in place of the devices"
 	}
-	if c.planned = 1e6 * planned; c.ratio() <= disturbedTolerance {
+	if c.planned = 1e6 * cores / rate; c.ratio() <= disturbedTolerance {
 		c.doubt = m.disturbance(0, m.Summary.DurationSec)
 	}
 	return c

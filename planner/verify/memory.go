@@ -39,8 +39,9 @@ func (v *verifier) memoryTest() test {
 func (v *verifier) memoryFindings(m *measurement, set setup) []finding {
 	records := float64(set.data.records)
 	list := []finding{v.evaluate(cost{resource: memory, name: memoryPerRecord, unit: "B", tolerance: bytesTolerance, exact: true, run: m.Dir,
-		planned: model.ClusterIndexBytes(records)/records + float64(model.SlotBytes(set.data.body)), measured: m.usedBytes(m.Summary.DurationSec) / records,
-		set: func(c *plan.Correction, ratio float64) { c.Memory = ratio }})}
+		planned:  compound(v.eval.Model.MemoryFactor, model.ClusterIndexBytes(records)/records+float64(model.SlotBytes(set.data.body))),
+		measured: m.usedBytes(m.Summary.DurationSec) / records,
+		set:      func(c *plan.Correction, ratio float64) { c.Memory = ratio }})}
 	empty := math.Inf(1)
 	for _, samples := range m.Nodes {
 		if len(samples) > 0 && samples[0].RSSBytes > 0 && samples[0].UsedBytes == 0 {

@@ -3,7 +3,6 @@ package verify
 import (
 	"context"
 	"fmt"
-	"maps"
 	"path/filepath"
 	"slices"
 
@@ -58,7 +57,6 @@ func (s *Series) Raise(m *model.Model) (*model.Model, []plan.Compared) {
 
 func raised(m *model.Model, findings []finding) (_ *model.Model, rows []plan.Compared) {
 	c := *m
-	c.Devices = maps.Clone(m.Devices)
 	for _, f := range findings {
 		if f.raise != nil {
 			f.raise(&c)
@@ -80,20 +78,23 @@ func raiseCosts(m *model.Model, c plan.Correction) {
 		}
 	}
 	or1 := func(factor float64) float64 { return compound(factor, 1) }
-	cpu, rebuild := or1(c.CPU), or1(c.Rebuild)
-	times(cpu, &m.ReadCPU, &m.WriteCPU, &m.ReplicaCPU, &m.PerKiBCPU, &m.ReplicaKiBCPU)
+	*m = *m.ScaleCPU(or1(c.CPU))
+	rebuild := or1(c.Rebuild)
 	times(or1(c.MigrateCPU), &m.MigrateCPU)
 	times(1/rebuild, &m.MigrateBytes, &m.MigrateRecords)
 	times(or1(c.Failover), &m.Failover)
 	m.EmptyBytes *= or1(c.EmptyBytes)
-	tested, _ := m.PlanDevice()
-	for name, d := range m.Devices {
-		if name == tested {
-			d.ReadCPU, d.WriteCPU, d.MigrateRecords = d.ReadCPU*cpu, d.WriteCPU*cpu, d.MigrateRecords/rebuild
-			d.ReadIOPS, d.ReadBytes = d.ReadIOPS/or1(c.DeviceRead), d.ReadBytes/or1(c.DeviceRead)
-			d.WriteIOPS, d.WriteBytes = d.WriteIOPS/or1(c.DeviceWrite), d.WriteBytes/or1(c.DeviceWrite)
-			m.Devices[name] = d
-		}
+	if c.Memory > 0 {
+		m.MemoryFactor = compound(m.MemoryFactor, c.Memory)
+	}
+	if c.DeviceBytes > 0 {
+		m.DeviceFactor = compound(m.DeviceFactor, c.DeviceBytes)
+	}
+	if name, d := m.PlanDevice(); name != "" {
+		d.ReadIOPS, d.ReadBytes = d.ReadIOPS/or1(c.DeviceRead), d.ReadBytes/or1(c.DeviceRead)
+		d.WriteIOPS, d.WriteBytes = d.WriteIOPS/or1(c.DeviceWrite), d.WriteBytes/or1(c.DeviceWrite)
+		d.MigrateRecords /= rebuild
+		m.Devices[name] = d // ScaleCPU has copied the map
 	}
 }
 

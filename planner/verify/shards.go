@@ -146,6 +146,7 @@ func (v *verifier) keyMemoryTest() test {
 			c.how += fmt.Sprintf(" on %s %s", servers[0].Product, servers[0].Version)
 		}
 		c.measured, c.planned = fit.KeyMemory(m.Run, v.Plan.Store, key)
+		c.planned = compound(v.eval.Model.MemoryFactor, c.planned)
 		return []finding{v.evaluate(c)}, nil
 	}}
 }

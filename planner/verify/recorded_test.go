@@ -1,0 +1,207 @@
+package verify
+
+import (
+	"encoding/json"
+	"errors"
+	"flag"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"headroom/loadgen/result"
+	"headroom/planner/catalog"
+	"headroom/planner/model"
+	"headroom/planner/plan"
+	"headroom/planner/requirements"
+)
+
+var recordRuns = flag.Bool("record", false, "record the run folders that testdata lacks; needs headroom-node and valkey-server on PATH")
+
+// fakeNode only lists the flag that verify looks for.
+const fakeNode = "testdata/node.sh"
+
+// rig verifies plans for one small machine type against the run folders in testdata/scenario. The
+// tests take the true costs from the same folders, so they do not depend on the recorded speed.
+type rig struct {
+	*testing.T
+	scenario string
+	model    *model.Model
+	kind     catalog.Type
+	cfg      Config
+	// others is the share of the machine that other programs appear to use. It replaces the
+	// recorded share.
+	others float64
+	change func(name string, m *measurement) // edits a run after it was read; may be nil
+	raised *model.Model                      // after the last verification; nil if no cost was higher
+}
+
+// The machine that all runs appear to have used.
+const (
+	recordedCPU   = "test processor"
+	recordedCores = 2
+)
+
+// newRig returns a rig whose model has exact costs, and was measured on the planned type. The costs
+// are so low that only an input which a test sets can limit a plan.
+func newRig(t *testing.T, scenario string) *rig {
+	t.Parallel()
+	m := model.Priors()
+	for _, n := range m.Uncertain() {
+		*n.Value = model.Point(n.Value.P50)
+	}
+	for _, cost := range append(m.CPUCosts(), &m.MigrateCPU) {
+		*cost = model.Point(1e-4)
+	}
+	m.Prior, m.Name, m.IdleCPU, m.Host = false, "test", 0, model.Host{Type: "small", CPU: recordedCPU, Cores: recordedCores}
+	types, err := catalog.Load([]string{"aws"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	kind := types[slices.IndexFunc(types, func(t catalog.Type) bool { return t.Name == "i4i.xlarge" })]
+	kind.Name, kind.VCPU, kind.Cores, kind.RAMBytes, kind.NetBase = "small", recordedCores, recordedCores, 64<<30, 1e11
+	return &rig{T: t, scenario: scenario, model: m, kind: kind}
+}
+
+// plan plans a million records of 100 bytes in memory, with changes as --set takes them.
+func (r *rig) plan(sets ...string) *plan.Plan {
+	r.Helper()
+	needs, err := requirements.Parse("needs.yaml", []byte("version: 1\ndraws: 100\nmax-nodes: 64\nnamespaces:\n  - {name: a, records: 1M, value-size: 100B, reads: 100/s}\n"))
+	if err == nil {
+		err = needs.Set(sets...)
+	}
+	if err != nil {
+		r.Fatal(err)
+	}
+	p, err := plan.Make(r.Context(), plan.Input{Requirements: needs, Model: r.model, Types: []catalog.Type{r.kind}, Shapes: shapes})
+	if err != nil || p.Best() == nil {
+		r.Fatalf("%v: no plan: %v %+v", sets, err, p)
+	}
+	return p
+}
+
+var shapes = plan.NewShapes()
+
+// verify verifies the resources, and returns the result and its check of the first resource.
+func (r *rig) verify(p *plan.Plan, resources ...string) (*plan.Verification, plan.Check) {
+	r.Helper()
+	cfg := r.cfg
+	cfg.Plan, cfg.Only, cfg.Quick, cfg.Dir = p, resources, true, r.TempDir()
+	if !*recordRuns {
+		cfg.NodeBinary = fakeNode
+	}
+	v, err := newVerifier(cfg)
+	if err != nil {
+		r.Fatal(err)
+	}
+	v.obtain, v.pinnedCores = r.open, 1
+	findings, err := v.run(r.Context())
+	if err != nil {
+		r.Fatal(err)
+	}
+	r.raised, _ = raised(r.model, findings)
+	return v.card, v.card.Checks[slices.IndexFunc(v.card.Checks, func(c plan.Check) bool { return c.Resource == resources[0] })]
+}
+
+// open reads a recorded run. A repeated test gets the same one.
+func (r *rig) open(key runKey, run func() (*measurement, error)) (*measurement, error) {
+	name := strings.TrimSuffix(key.name, "-repeat")
+	dir := filepath.Join("testdata", r.scenario, name)
+	if _, err := os.Stat(dir); err != nil && *recordRuns {
+		m, err := run()
+		if err == nil {
+			err = keepEssentials(m, dir)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	recorded, err := result.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	m := &measurement{Run: recorded}
+	m.Environment.CPUModel, m.Environment.Cores = recordedCPU, recordedCores
+	for i := range m.Generator {
+		m.Generator[i].CPUPct, m.Generator[i].HostCPUPct = 0, 100*(r.others+m.nodeCores(0, m.Summary.DurationSec)/recordedCores)
+	}
+	if r.change != nil {
+		r.change(name, m)
+	}
+	return m, nil
+}
+
+var tempDir = regexp.MustCompile(`/[\w/.-]*headroom-\d+/`)
+
+// keepEssentials copies the parts of a run folder that verify reads.
+func keepEssentials(m *measurement, dir string) error {
+	s, err := m.Summary, os.MkdirAll(filepath.Join(dir, "nodes"), 0o755)
+	s.Verdicts, s.Command, s.Use, s.Files = nil, nil, nil, nil
+	for i := range s.Servers {
+		s.Servers[i].Settings = nil
+	}
+	text, err2 := json.Marshal(s)
+	err = errors.Join(err, err2, os.WriteFile(filepath.Join(dir, "run.json"), text, 0o644))
+	patterns := []string{"series.csv", "generator.csv", "nodes/*.csv", "devices/*.csv"}
+	if strings.Contains(dir, "latency") && s.Loop == "open" {
+		patterns = append(patterns, "*-response.hlog", "*-service.hlog")
+	} else if strings.Contains(dir, "device-writes") {
+		patterns = append(patterns, "nodes/node1.json")
+	}
+	for _, pattern := range patterns {
+		names, _ := fs.Glob(os.DirFS(m.Dir), pattern) // the patterns are valid
+		for _, name := range names {
+			text, err2 := os.ReadFile(filepath.Join(m.Dir, name))
+			text = tempDir.ReplaceAll(text, nil)
+			err = errors.Join(err, err2, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755), os.WriteFile(filepath.Join(dir, name), text, 0o644))
+		}
+	}
+	return err
+}
+
+// measure returns a value that a verification measures, as a stand-in for fitting it.
+func (r *rig) measure(p *plan.Plan, resource, name string) float64 {
+	r.Helper()
+	card, _ := r.verify(p, resource)
+	i := slices.IndexFunc(card.Compared, func(c plan.Compared) bool { return c.Name == name && c.Measured != nil })
+	if i < 0 {
+		r.Fatalf("%s was not measured: %+v", name, card.Checks)
+	}
+	return *card.Compared[i].Measured
+}
+
+// want checks the verdict on a resource, and that the outcome agrees with a refutation.
+func (r *rig) want(verdict plan.Verdict, p *plan.Plan, resource string) *plan.Verification {
+	r.Helper()
+	card, c := r.verify(p, resource)
+	if c.Verdict != verdict || (card.Verdict == plan.Refuted) != (verdict == plan.Refuted) {
+		r.Errorf("%s on %d nodes is %s and the plan is %s, want %s: %s", resource, p.Best().Nodes, c.Verdict, card.Verdict, verdict, c.Text)
+	}
+	return card
+}
+
+// refutes checks that a plan of a false model is refuted, and that the plan with the raised costs
+// is not and has no higher cost left.
+func (r *rig) refutes(resource string, needs ...string) {
+	r.Helper()
+	if r.want(plan.Refuted, r.plan(needs...), resource); r.raised == nil {
+		r.Fatalf("%v: no cost was raised", needs)
+	}
+	was := r.model
+	defer func() { r.model = was }()
+	r.model = r.raised
+	if card, c := r.verify(r.plan(needs...), resource); c.Verdict == plan.Refuted || r.raised != nil {
+		r.Errorf("%v with the raised costs is %s: %s; higher: %s", needs, c.Verdict, c.Text, plan.CostsText(card.Higher()))
+	}
+}
+
+// third makes an input three times too favourable while f runs.
+func third(input *model.Triple, f func()) {
+	was := *input
+	*input = was.Times(1.0 / 3)
+	defer func() { *input = was }()
+	f()
+}

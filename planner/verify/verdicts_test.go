@@ -1,0 +1,319 @@
+package verify
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+
+	"headroom/loadgen/result"
+	"headroom/planner/fit"
+	"headroom/planner/model"
+	"headroom/planner/plan"
+	"headroom/planner/store"
+	"headroom/workloads"
+)
+
+// single returns the settings of a cluster without replicas, and more.
+func single(more ...string) []string {
+	return append([]string{"redundancy.replication-factor=1", "redundancy.fail-nodes=0"}, more...)
+}
+
+// cpuLoad returns a rate that keeps about 24 cores at their limit, given the CPU time in us.
+func cpuLoad(key string, us float64) string { return fmt.Sprintf("a.%s=%.0f/s", key, 24*0.6/us*1e6) }
+
+func wantText(t *testing.T, text string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(text, part) {
+			t.Errorf("%q is missing from: %s", part, text)
+		}
+	}
+}
+
+// sameCostAtAnyLoad makes the run at the planned load as cheap as the one at saturation, like the
+// rig's model.
+func sameCostAtAnyLoad(us float64) func(string, *measurement) {
+	return func(name string, m *measurement) {
+		by := us / 1e6 / m.perOperation(func(s *result.NodeSample) float64 { return s.CPUSec })
+		for _, samples := range m.Nodes {
+			for i := range samples {
+				samples[i].CPUSec *= by
+			}
+		}
+	}
+}
+
+func TestAFalseReadCostIsRefuted(t *testing.T) {
+	r := newRig(t, "reads")
+	us := r.measure(r.plan(single("a.reads=50M/s")...), cpu, cpuPerOperation)
+	r.model.ReadCPU, r.change = model.Point(us), sameCostAtAnyLoad(us)
+	needs := single(cpuLoad("reads", us))
+	if _, c := r.verify(r.plan(needs...), cpu); c.Verdict == plan.Refuted || c.Verdict == plan.NotChecked || r.raised != nil {
+		t.Errorf("the true model is %s: %s", c.Verdict, c.Text)
+	}
+	third(&r.model.ReadCPU, func() { r.refutes(cpu, needs...) })
+	r.model.Host.Type = "another"
+	third(&r.model.Transfer, func() { r.refutes(cpu, needs...) })
+
+	r.model.ReadCPU, r.others = model.Point(us/1.8), 0.5
+	if r.want(plan.NotChecked, r.plan(needs...), cpu); r.raised != nil {
+		t.Error("a disturbed run raised a cost")
+	}
+}
+
+func TestFalseWriteAndReplicaCostsAreRefuted(t *testing.T) {
+	r := newRig(t, "writes")
+	const flood, threeCopies, noReads = "a.writes=50M/s", "redundancy.replication-factor=3", "a.reads=0/s"
+	alone := r.measure(r.plan(single(flood, noReads)...), cpu, cpuPerOperation)
+	r.model.WriteCPU, r.change = model.Point(alone), sameCostAtAnyLoad(alone)
+	third(&r.model.WriteCPU, func() { r.refutes(cpu, single(cpuLoad("writes", alone), noReads)...) })
+
+	r.scenario, r.change, r.model.WriteCPU = "replicas", nil, model.Point(1e-4)
+	replicated := r.measure(r.plan(threeCopies, flood, noReads), cpu, cpuPerOperation)
+	r.model.ReplicaCPU, r.change = model.Point(replicated/2), sameCostAtAnyLoad(replicated)
+	third(&r.model.ReplicaCPU, func() { r.refutes(cpu, threeCopies, cpuLoad("writes", replicated), noReads) })
+}
+
+func TestAFalseCostPerKiBIsRefuted(t *testing.T) {
+	r := newRig(t, "large")
+	const size, records = "a.value-size=64KiB", "a.records=100k"
+	us := r.measure(r.plan(single(size, records, "a.reads=500k/s")...), cpu, cpuPerOperation)
+	r.model.PerKiBCPU, r.change = model.Point(us/64), sameCostAtAnyLoad(us)
+	third(&r.model.PerKiBCPU, func() { r.refutes(cpu, single(size, records, cpuLoad("reads", us))...) })
+}
+
+func TestARateIsConfirmedOnlyOnThePlannedMachineAtThePlannedLoad(t *testing.T) {
+	r := newRig(t, "light")
+	light := single("a.reads=2k/s")
+	r.model.ReadCPU = model.Point(r.measure(r.plan(light...), cpu, cpuPerOperation))
+	f := func(p *plan.Plan, outcome plan.Verdict, says ...string) {
+		t.Helper()
+		p.Best().WhyNotFewer.State, p.Best().WhyNotFewer.Resource = "healthy", "cpu"
+		card, c := r.verify(p, cpu)
+		if card.Outcome != outcome || c.Verdict != outcome || (len(card.Extrapolated) == 0) != (outcome == plan.Confirmed) {
+			t.Errorf("CPU is %s and the plan is %s, want %s: %s", c.Verdict, card.Outcome, outcome, card.Text)
+		}
+		wantText(t, card.Text+c.Text, says...)
+	}
+	f(r.plan(light...), plan.Confirmed, "Confirmed: CPU time per operation", "for the planned 1000")
+	f(r.plan(single("a.reads=3k/s")...), plan.Consistent, "extrapolated: the CPU test reached 6", "% of the planned load per core")
+	r.model.Host.CPU = "another processor"
+	f(r.plan(light...), plan.Consistent, "extrapolated: the tests ran on 2 cores of test processor", "Confirmed: CPU time per operation under")
+	r.model.Host.CPU, r.kind.VCPU, r.kind.Cores = recordedCPU, 4, 4
+	f(r.plan(single("a.reads=4k/s")...), plan.Consistent, "not on the planned small with 4 cores")
+	r.model.Host.Type, r.kind.VCPU, r.kind.Cores = "another", 2, 2
+	p := r.plan(light...)
+	f(p, plan.Consistent, "not on small")
+
+	v := newTestVerifier(t, Config{Plan: p})
+	if got := v.differs(machine{kind: "small", cores: 2}); got != "" {
+		t.Errorf("hosts of the planned type differ from it: %s", got)
+	}
+}
+
+func TestAHigherCostWithinTheLimitIsReportedAndRaised(t *testing.T) {
+	r := newRig(t, "light")
+	us := r.measure(r.plan(single("a.reads=2k/s")...), cpu, cpuPerOperation)
+	r.model.ReadCPU = model.Point(us / 7)
+	card, _ := r.verify(r.plan(single("a.reads=2k/s")...), cpu)
+	if wantText(t, card.Text, "Worse than planned: CPU time per operation of", "operations/s (planned:"); len(card.Confirmed) > 0 {
+		t.Errorf("confirmed: %v", card.Confirmed)
+	}
+	if r.raised == nil || math.Abs(r.raised.ReadCPU.P50/us-1) > 0.01 {
+		t.Errorf("the raised model does not have the measured %.3g us: %+v", us, r.raised)
+	}
+}
+
+func TestFalseRequestBytesAreRefutedAndLoopbackConfirmsNoLink(t *testing.T) {
+	r := newRig(t, "small")
+	needs := single("a.value-size=40B", "a.reads=20k/s")
+	r.kind.NetBase = 300e3
+	r.model.RequestBytes = model.Point(r.measure(r.plan(needs...), network, "network traffic per operation") - 45)
+	card := r.want(plan.Consistent, r.plan(needs...), network)
+	if wantText(t, card.Text, "loopback, which confirms no link", "Confirmed: network traffic per operation"); card.Outcome != plan.Consistent {
+		t.Errorf("the plan is %s", card.Outcome)
+	}
+	third(&r.model.RequestBytes, func() { r.refutes(network, needs...) })
+}
+
+func TestFalseMemorySizesAreRefuted(t *testing.T) {
+	r := newRig(t, "memory")
+	const noReserve = "limits.memory-reserve=0"
+	empty := 1e6 * r.measure(r.plan(), memory, "the resident size of an empty node")
+	r.model.EmptyBytes, r.kind.RAMBytes = empty, 3*empty
+	card := r.want(plan.Confirmed, r.plan(noReserve), memory)
+	if wantText(t, card.Text, "Confirmed: memory per record", "extrapolated: the CPU was not checked"); card.Outcome != plan.Consistent {
+		t.Errorf("without a CPU test the plan is %s", card.Outcome)
+	}
+	r.model.EmptyBytes = empty / 3
+	r.refutes(memory, noReserve)
+
+	r.model.EmptyBytes, r.kind.RAMBytes, r.change = empty, 8<<30, usedBytesTimes(1.5)
+	r.refutes(memory, "a.records=100M")
+}
+
+func usedBytesTimes(factor float64) func(string, *measurement) {
+	return func(_ string, m *measurement) {
+		for _, samples := range m.Nodes {
+			for i := range samples {
+				samples[i].UsedBytes = int64(factor * float64(samples[i].UsedBytes))
+			}
+		}
+	}
+}
+
+func TestAFalseRebuildRateIsRefuted(t *testing.T) {
+	r := newRig(t, "rebuild")
+	records := r.measure(r.plan(), rebuild, rebuildRate)
+	needs := []string{fmt.Sprintf("a.records=%.0f", 150*records), "targets.rebuild=30s"}
+	fast, bytes := model.Point(1e12), 105*records
+	r.model.MigrateRecords, r.model.MigrateBytes = model.Point(records), fast
+	r.want(plan.Confirmed, r.plan(needs...), rebuild)
+	r.model.MigrateRecords = model.Point(3 * records)
+	r.refutes(rebuild, needs...)
+	r.model.MigrateRecords, r.model.MigrateBytes = fast, model.Point(3*bytes)
+	r.refutes(rebuild, needs...)
+	r.model.MigrateBytes, r.model.Host.Type = model.Point(bytes), "another"
+	r.want(plan.Consistent, r.plan(needs...), rebuild)
+}
+
+func TestAFalseMigrationCostIsRefuted(t *testing.T) {
+	r := newRig(t, "rebuild")
+	r.model.MigrateRecords, r.model.MigrateBytes = model.Point(1e7), model.Point(1e12)
+	const name = "CPU time per migrated record"
+	us := r.measure(r.plan("targets.rebuild=1h"), cpu, name)
+	r.model.MigrateCPU = model.Point(us / 3)
+	card := r.want(plan.Refuted, r.plan(fmt.Sprintf("a.records=%.0f", 600e6/us), "targets.rebuild=30s"), cpu)
+	wantText(t, card.Text, name)
+	if math.Abs(r.raised.MigrateCPU.P50/us-1) > 0.01 {
+		t.Errorf("the raised cost is %v, want %.3g us", r.raised.MigrateCPU, us)
+	}
+}
+
+func TestAFalseFailoverTimeIsRefuted(t *testing.T) {
+	r := newRig(t, "rebuild")
+	seconds := r.measure(r.plan(), failover, "failover time") / 1e3
+	r.model.Failover = model.Point(seconds / 3)
+	const down = "redundancy.node-downtime=1s"
+	allowed := 1.05 * *r.plan(down).Best().Unavailable
+	p := r.plan(down, fmt.Sprintf("targets.unavailable-per-year=%.0fus", allowed*1e6))
+	if r.want(plan.Refuted, p, failover); math.Abs(r.raised.Failover.P50/seconds-1) > 0.01 {
+		t.Errorf("the raised failover time is %v, want %.3g s", r.raised.Failover, seconds)
+	}
+	r.others = 0.5
+	r.want(plan.NotChecked, p, failover)
+}
+
+func TestAFalseLatencyIsRefutedAndTheWholeRunIsQuoted(t *testing.T) {
+	r := newRig(t, "latency")
+	for name, op := range map[string]workloads.Op{"read": workloads.Get, "write": workloads.Put} {
+		f := func(verdict plan.Verdict, targetUS float64) *plan.Verification {
+			t.Helper()
+			return r.want(verdict, r.plan(single("a.reads=1k/s", "a.writes=1k/s", fmt.Sprintf("targets.%s-p99=%.0fus", name, targetUS))...), latency)
+		}
+		f(plan.Consistent, 10e6)
+		m, err := r.open(runKey{name: "load-planned"}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		whole, best := m.quantile(op.String(), result.Response, 99), m.bestSecond(op.String())
+		f(plan.Refuted, best/3)
+		if row := f(plan.NotChecked, (best+whole)/2).Compared[0]; *row.Measured != whole/1e3 || row.OpsPerSec != m.opsPerSec() {
+			t.Errorf("%s: quoted %.3g ms at %.0f/s, want %.3g ms at %.0f/s", name, *row.Measured, row.OpsPerSec, whole/1e3, m.opsPerSec())
+		}
+	}
+}
+
+// withDevice gives the model a shipped device profile, as fit --device does, after a change.
+func (r *rig) withDevice(change func(*model.Device)) {
+	r.Helper()
+	const name = "sata-ssd"
+	m, _, err := fit.Make(fit.Config{Devices: []string{name}})
+	if err != nil {
+		r.Fatal(err)
+	}
+	d := m.Devices[name]
+	change(&d)
+	d.Channels *= 3 // a model must not contradict itself
+	r.model.Devices = map[string]model.Device{name: d}
+}
+
+func TestFalseDeviceReadLimitsAreRefuted(t *testing.T) {
+	r := newRig(t, "device")
+	small := []string{"a.storage=flash", "a.reads=500k/s"}
+	r.withDevice(func(*model.Device) {})
+	wantText(t, r.want(plan.Consistent, r.plan(small...), deviceIO).Text, "the device was emulated")
+	r.want(plan.Confirmed, r.plan(small...), deviceSpace)
+	r.withDevice(func(d *model.Device) { d.ReadIOPS, d.ReadBytes = 3*d.ReadIOPS, 3*d.ReadBytes })
+	r.refutes(deviceIO, small...)
+	r.change, r.kind.DeviceBytes = usedBytesTimes(1.5), 10e9
+	r.refutes(deviceSpace, "a.storage=flash", "a.records=200M")
+
+	r.scenario, r.change, r.kind.DeviceBytes = "device-large", nil, 1e12
+	r.withDevice(func(d *model.Device) { d.ReadBytes *= 3 })
+	r.refutes(deviceIO, "a.storage=flash", "a.value-size=64KiB", "a.reads=30k/s")
+}
+
+func TestAFalseDeviceWriteLimitIsRefuted(t *testing.T) {
+	r := newRig(t, "device-16k")
+	needs := []string{"a.storage=flash", "a.value-size=16KiB", "a.reads=0/s", "a.writes=60k/s"}
+	r.withDevice(func(*model.Device) {})
+	r.want(plan.Consistent, r.plan(needs...), deviceIO)
+	r.withDevice(func(d *model.Device) { d.WriteBytes *= 3 })
+	r.refutes(deviceIO, needs...)
+}
+
+func TestAFailureTestStatesItsShareOfThePlannedLoad(t *testing.T) {
+	r := newRig(t, "failure")
+	r.cfg.OpsPerSec = 1000
+	for reads, want := range map[string]string{"3k": "(the planned load per core)", "30k": "(10% of the planned load per core)", "600k": "(less than 1% of"} {
+		card := r.want(plan.Confirmed, r.plan("a.reads="+reads+"/s"), redundancy)
+		wantText(t, card.Trials[0].Why, "at 1000 operations/s "+want)
+		wantText(t, card.Text, "recovery from the loss of 1 of 3 nodes at 1000 operations/s "+want)
+	}
+	r.change = func(_ string, m *measurement) { m.Summary.Audit.Lost = 1 }
+	r.want(plan.Refuted, r.plan(), redundancy)
+
+	for reads, want := range map[string]float64{"100": minFailureRate, "4500": 1500, "1M": 2 * maxFailureRate} {
+		if got := newTestVerifier(t, Config{Plan: r.plan("a.reads=" + reads + "/s")}).localFailureRate(2); got != want {
+			t.Errorf("%s reads/s on 6 cores are tested at %.0f/s on 2 cores, want %.0f", reads, got, want)
+		}
+	}
+}
+
+func TestAValkeyPlanWithTooFewShardsIsRefuted(t *testing.T) {
+	r := newRig(t, "valkey")
+	r.model.Store, r.model.StoreVersion, r.model.Unmeasured = store.Valkey, "9.1.0", []string{"failover_s"}
+	r.model.EmptyBytes, r.kind.RAMBytes, r.kind.NetBase = 12e6, 16<<30, 1e12
+	p := r.plan("a.reads=30M/s")
+	if shards := p.Best().Sharding.Shards; shards != 1 {
+		t.Fatalf("the plan has %d shards, want 1", shards)
+	}
+	r.want(plan.Refuted, p, cpu)
+}
+
+func TestSettingsWithoutEffectAreFound(t *testing.T) {
+	inMemory, onFlash := makePlan(t), makePlan(t, "a.storage=flash")
+	f := func(cfg Config, want string) {
+		t.Helper()
+		u := FindUnused(cfg)
+		got := u.Only
+		for name, why := range map[string]string{"device": u.Device, "rate": u.OpsPerSec, "phase": u.Phase} {
+			if why != "" {
+				got = append(got, name)
+			}
+		}
+		if slices.Sort(got); strings.Join(got, " ") != want {
+			t.Errorf("--only %v: %v have no effect, want %q", cfg.Only, got, want)
+		}
+	}
+	f(Config{Plan: onFlash, Device: "nvme"}, "")
+	f(Config{Plan: onFlash, Device: "nvme", Only: []string{cpu}}, "device rate")
+	f(Config{Plan: inMemory, Device: "nvme"}, "device")
+	f(Config{Plan: inMemory, Only: []string{memory, latency, deviceIO}}, "device device_io latency phase rate")
+	if err := Check(Config{Plan: inMemory, Type: "r6g.large"}); err == nil {
+		t.Error("a type other than the planned one was accepted")
+	}
+}
