@@ -68,8 +68,9 @@ check: fmt-check lint test ## run the format check, lint and tests; every commit
 race: race-storage race-others ## run the concurrent packages under the race detector (needs a C compiler)
 
 # Packages that start goroutines, in their code or their tests. No other package can race.
-# make test RACE=1 runs these only under the race detector.
-RACED = $$(grep -rlE '^\s+go \w|\.Go\(|t\.Parallel|synctest' --include=*.go node/transport node/disk node/client node/gateway node/server loadgen | xargs -n1 dirname | sort -u | sed 's,^,headroom/,')
+# make test RACE=1 runs these only under the race detector. The simulator uses goroutines only to
+# run independent seeds, and race-storage covers the storage engine.
+RACED = $$(grep -rlE '^\s+go \w|\.Go\(|t\.Parallel|synctest|time\.AfterFunc' --include=*.go node loadgen planner reports workloads | xargs -n1 dirname | sort -u | grep -vxE 'node/(sim|storage)' | sed 's,^,headroom/,')
 
 # Two single-threaded packages are not instrumented. Computing partition tables under the
 # race detector would take a third of the CPU time of the nodes that these tests start.

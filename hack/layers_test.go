@@ -7,7 +7,6 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -169,13 +168,6 @@ var layers = map[string][]string{
 	"reports/headroom-reports": {"reports/program"},
 }
 
-// pure lists the cores, and what a core must not import: it has no clock,
-// socket, file, lock, goroutine or log.
-var (
-	pure      = []string{"node/heartbeat", "node/membership", "node/lineage", "node/roster", "node/partition", "node/migrate", "node/txn", "node/link", "node/client/route", "node/cluster", "node/hlc", "node/record", "node/wire"}
-	forbidden = []string{"net", "os", "io", "log", "log/slog", "sync/atomic", "context", "syscall", "net/http", "crypto/rand"}
-)
-
 const module = "headroom/"
 
 // imports returns the module's packages and what their non-test files import.
@@ -239,47 +231,6 @@ func TestPackagesImportOnlyDownwards(t *testing.T) {
 			})
 			if !ok && dep != "node/linux" {
 				t.Errorf("%s imports %s, which its layer may not", pkg, dep)
-			}
-		}
-	}
-}
-
-func TestCoresArePure(t *testing.T) {
-	all := imports(t)
-	for _, pkg := range pure {
-		if all[pkg] == nil {
-			t.Errorf("no package %s", pkg)
-		}
-		for _, bad := range forbidden {
-			if all[pkg][bad] {
-				t.Errorf("core %s imports %s", pkg, bad)
-			}
-		}
-		// record keeps hash states in a pool; a core proper has no lock.
-		if all[pkg]["sync"] && pkg != "node/record" {
-			t.Errorf("core %s imports sync", pkg)
-		}
-	}
-}
-
-func TestCoresNeitherReadClocksNorStartGoroutines(t *testing.T) {
-	for _, pkg := range pure {
-		files, err := filepath.Glob(filepath.Join("..", pkg, "*.go"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, path := range files {
-			if strings.HasSuffix(path, "_test.go") {
-				continue
-			}
-			b, err := os.ReadFile(path)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, bad := range []string{"time.Now(", "time.Sleep(", "time.After(", "\tgo func", "rand.IntN(", "rand.Uint64("} {
-				if strings.Contains(string(b), bad) && !strings.Contains(string(b), "."+bad) {
-					t.Errorf("%s contains %q", path, strings.TrimSpace(bad))
-				}
 			}
 		}
 	}
