@@ -23,6 +23,15 @@ func (s *Space) TickMigration(now cluster.Instant) (busy bool, deadline cluster.
 	return s.mig.core.Busy(), s.mig.core.Deadline()
 }
 
+// SetPace is SetRate that also limits the bytes which one step of a fill sends. Zero means no
+// limit.
+func (s *Space) SetPace(rate float64, sliceBytes int) {
+	s.mig.mu.Lock()
+	defer s.mig.mu.Unlock()
+	s.mig.core.SetRate(rate)
+	s.mig.core.SetSliceBytes(sliceBytes)
+}
+
 func (m *migrator) takeDrained() []int {
 	m.drainMu.Lock()
 	defer m.drainMu.Unlock()

@@ -28,7 +28,22 @@ func (c *Core) scanMost(j *job) int {
 		return sliceRecords
 	}
 	mean := size.Bytes/int64(max(size.Records, 1)) + recordOverhead
-	return int(min(max(wire.MaxRecordBytes/mean, 1), int64(sliceRecords)))
+	return c.fitSlice(j, int(min(max(wire.MaxRecordBytes/mean, 1), int64(sliceRecords))))
+}
+
+// SetSliceBytes limits the bytes that one step of a fill reads and sends, and so the time for
+// which a request can wait behind it. A step takes at least one record. Zero means no limit.
+func (c *Core) SetSliceBytes(bytes int) { c.sliceBytes = int64(bytes) }
+
+// fitSlice reduces a number of j's records to those that fit the limit of SetSliceBytes, going by
+// the partition's mean record size.
+func (c *Core) fitSlice(j *job, records int) int {
+	if c.sliceBytes == 0 {
+		return records
+	}
+	size := c.store.Partition(int(j.pid))
+	mean := size.Bytes/int64(max(size.Records, 1)) + recordOverhead
+	return int(min(int64(records), max(c.sliceBytes/mean, 1)))
 }
 
 // batch collects records; their bodies share growing arrays that are never

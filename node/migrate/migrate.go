@@ -155,11 +155,13 @@ type Core struct {
 	intake     [cluster.Partitions]intake // of this node's incomplete copies
 	committed  uint64                     // changes, as of the commit
 
-	limit    limiter
-	meter    meter
-	left     int64
-	progress Progress
-	mine     []wire.DigestVersion // reused by comparisons
+	limit limiter
+	meter meter
+	left  int64
+	// sliceBytes is the limit of SetSliceBytes.
+	sliceBytes int64
+	progress   Progress
+	mine       []wire.DigestVersion // reused by comparisons
 
 	reads    map[uint64]*errand // under way, by id
 	nextRead uint64

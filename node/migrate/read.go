@@ -86,7 +86,7 @@ func (c *Core) listScan(l *leg, pid int) int {
 
 // readQueue has the next records that the receiver lacks read.
 func (c *Core) readQueue(j *job) int {
-	n := min(len(j.leg.queue), sliceRecords)
+	n := c.fitSlice(j, min(len(j.leg.queue), sliceRecords))
 	return c.readLeg(j, j.leg.queue[:n:n])
 }
 

@@ -105,6 +105,28 @@ func TestMostEndangeredPartitionsGoFirst(t *testing.T) {
 }
 
 // TestOneCallDoesBoundedWork counts what each Tick sends.
+func TestSmallSlicesLimitEachMessageAndStillFinish(t *testing.T) {
+	w := newWorld(t, 23, 3)
+	w.commit(1, 2)
+	w.load([]int{1, 2}, 16, 50, 100)
+	c, largest := w.nodes[0].core, 0
+	c.SetSliceBytes(1000)
+	w.commit(1, 2, 3)
+	for range 2000 {
+		c.Tick(w.now)
+		for _, s := range c.Take().Sends {
+			largest = max(largest, len(s.Msg.Records))
+			w.send(w.nodes[0], s)
+		}
+		w.run(200 * time.Microsecond)
+	}
+	if largest == 0 || largest > 1000/recordOverhead {
+		t.Errorf("the largest message has %d records, want those of 1,000 bytes", largest)
+	}
+	w.settle(time.Minute)
+	w.check(1, 2, 3)
+}
+
 func TestOneCallDoesBoundedWork(t *testing.T) {
 	w := newWorld(t, 23, 3)
 	w.commit(1, 2)

@@ -29,9 +29,7 @@ type chores struct {
 	resting bool
 	idle    int             // sweeps in a row that found nothing
 	done    cluster.Instant // when they were done last
-	due     cluster.Instant // when the timer was to fire
 	lookAt  cluster.Instant // when the others are told of news and the rate is set next
-	late    time.Duration   // worst delay since the last look
 	rates   governor
 }
 
@@ -46,9 +44,6 @@ func (n *Node) doChores(ctx context.Context) {
 		case <-c.timer.C:
 		}
 		c.mu.Lock()
-		if !c.resting {
-			c.late = max(c.late, n.mono().Sub(c.due))
-		}
 		n.choresLocked()
 		n.againLocked()
 		c.mu.Unlock()
@@ -77,7 +72,6 @@ func (n *Node) againLocked() {
 	if c.resting {
 		period = restLimit
 	}
-	c.due = n.mono().Add(period)
 	c.timer.Reset(period)
 }
 
@@ -95,10 +89,9 @@ func (n *Node) choresLocked() {
 		c.lookAt = now.Add(throttleLook - member.SweepEvery/2) // the timer is never early
 		n.core.TellOthers()
 		n.updateReadiness()
-		if n.govern(&c.rates, c.late) {
-			c.idle = 0 // delays tell how busy the processors are
+		if n.govern(&c.rates) {
+			c.idle = 0 // the rate needs regular adjustments
 		}
-		c.late = 0
 	}
 	c.resting = c.idle > restAfter
 }

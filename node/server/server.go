@@ -298,13 +298,16 @@ func (n *Node) startLoops() {
 		State: membership.State{Promised: m.Promised, Accepted: m.Accepted, View: m.View, History: m.History}})
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel, n.done = cancel, ctx.Done()
-	n.chores.timer, n.chores.rates.rate = time.NewTimer(member.SweepEvery), floorRate
+	n.chores.timer = time.NewTimer(member.SweepEvery)
+	wake := &n.chores.rates.wake
+	wake.timer, wake.now = newAlarm(n.cfg.PacketConn != nil), n.mono
 	n.control.alarm = newAlarm(n.cfg.PacketConn != nil)
 	_ = n.control.alarm.Arm(0) // for the first turn
 	n.wg.Go(func() { n.runAlarms(ctx) })
 	n.wg.Go(func() { n.runEvents(ctx) })
 	n.wg.Go(func() { n.pushMaps(ctx) })
 	n.wg.Go(func() { n.doChores(ctx) })
+	n.wg.Go(func() { wake.run(ctx) })
 	n.wg.Go(func() { n.reap(ctx) })
 	n.wg.Go(func() { n.watchCapacity(ctx) })
 	n.wg.Go(func() { n.renew(ctx) })

@@ -1,111 +1,164 @@
 package server
 
 import (
+	"math"
 	"time"
-
-	"headroom/node/txn"
 )
 
-// The migration rate adapts to client latency. It increases while clients are served as fast as
-// without migration, and decreases otherwise. It never falls below floorRate, so that migrations
-// always finish.
 const (
+	// throttleLook is the interval at which the migration rate is adjusted.
 	throttleLook = 100 * time.Millisecond
-	// With floorRate, the copies of 1 million records of 100 bytes are made again
-	// within 10 s after the loss of one of four nodes (three masters send 25 MB
-	// each).
-	floorRate   = 5 << 19
-	ceilingRate = 1 << 30
-	// rateUp is the growth per look: tenfold in 12 s. The 99th percentile of
-	// requests beside a migration was 1.4 times that of quiet times. With 1.05,
-	// tenfold in 4.7 s, it was 1.6 times (medians of 5 kills, four nodes on two
-	// processors).
-	rateUp   = 1.02
+	// floorRate is the lowest adaptive rate in bytes per second, so that migrations always
+	// finish. It restores 1 million records of 100 bytes within 10 s after the loss of one of
+	// four nodes (three masters send 25 MB each).
+	floorRate = 5 << 19
+	// A node has clients if it handles activeRequests within activeWindow. Health checks stay
+	// below that.
+	activeRequests = 10
+	activeWindow   = time.Second
+
+	// rateUp is the growth per adjustment while clients are unaffected: tenfold in 2.4 s.
+	// rateDown is the reduction when they suffer.
+	rateUp   = 1.1
 	rateDown = 0.7
-	// A delay of slackLate in the node's own loop of 10 ms shows that the
-	// processors are busy.
-	slackLate = 1500 * time.Microsecond
-	// A write may take half as long again as in quiet times, and slackWrite more.
-	slackWrite = 300 * time.Microsecond
-	minWrites  = 5 // in one look, to say anything
+	// maxLead limits the rate to a multiple of what the node really sent. A higher rate would
+	// have to be reduced many times before it had any effect.
+	maxLead = 2
+
+	// A mean latency may exceed its baseline by toleratedShare of it plus toleratedDelay. The
+	// tolerance is small because migration delays few requests by much, so the 99th percentile
+	// rises faster than the mean.
+	toleratedShare = 0.25
+	toleratedDelay = 40 * time.Microsecond
+	// The rate grows only while less than growBelow of the tolerance is used.
+	growBelow = 0.5
+	// minSamples is the number of samples in one mean. Fewer would mostly measure noise.
+	minSamples = 8
+	// staleAfter is how long a mean stays relevant.
+	staleAfter = 2 * time.Second
+	// baselineMeans is the number of recent means that dominate a baseline.
+	baselineMeans = 16
 )
 
-// throttle decides the rate. It is a value without clock or lock; one
-// goroutine owns it.
+// The latencies that the throttle watches.
+const (
+	// writeLatency lasts until the replicas have acknowledged, so it also shows their load.
+	writeLatency = iota
+	// readLatency includes the wait for a device.
+	readLatency
+	// wakeLatency is the time that an arriving request waits for a CPU before the node reads it.
+	// The other two latencies begin after that wait.
+	wakeLatency
+	numLatencies
+)
+
+// loadSample describes a node's work during one interval.
+type loadSample struct {
+	elapsed   time.Duration       // the length of the interval
+	migrating bool                // whether the node has partitions to send
+	sentBytes uint64              // the bytes that its migrations moved
+	requests  uint64              // the client requests that it handled, as master or as replica
+	latencies [numLatencies]Timed // the latencies that were measured
+}
+
+// throttle is the controller of the adaptive migration rate. It has no clock and no lock, and the
+// zero value is ready to use.
+//
+// Invariants: without clients, the rate is unlimited. With clients, it is at least floorRate, and
+// it is reduced only when a latency exceeds its baseline by more than the tolerance.
 type throttle struct {
-	rate  float64
-	quiet time.Duration // mean time of a write while nothing migrates; zero: unknown
+	// rate is the limit in bytes per second, or +Inf for none.
+	rate float64
+	// hasClients reports whether the last complete window reached activeRequests.
+	hasClients bool
+	// requests and window are the count and the age of the incomplete window.
+	requests uint64
+	window   time.Duration
+	// latencies compare each latency with its baseline.
+	latencies [numLatencies]latencyTracker
 }
 
-// sample is one measurement of the node's load.
-type sample struct {
-	migrating bool
-	late      time.Duration // worst delay of the beat
-	writes    uint64        // finished
-	writeTime time.Duration // of all of them
-}
-
-// look processes a sample and returns the rate in bytes per second.
-func (t *throttle) look(s sample) float64 {
-	mean := time.Duration(0)
-	if s.writes >= minWrites {
-		mean = s.writeTime / time.Duration(s.writes)
-	}
-	if !s.migrating {
-		t.rate = floorRate
-		if mean > 0 && t.quiet > 0 {
-			t.quiet += (mean - t.quiet) / 16
-		} else if mean > 0 {
-			t.quiet = mean
+// adjust processes the sample of one interval, and returns the rate for the next interval.
+func (t *throttle) adjust(s loadSample) float64 {
+	t.detectClients(s)
+	// At floorRate, migration costs little. A latency that stays high then has another cause, such
+	// as the clients of a lost node, and becomes the new baseline.
+	undisturbed := !s.migrating || t.rate <= floorRate
+	suffering, unaffected := false, true
+	for i := range t.latencies {
+		l := &t.latencies[i]
+		if l.add(s.latencies[i], s.elapsed, undisturbed) && l.excess > 1 {
+			suffering = true
 		}
-		return t.rate
+		unaffected = unaffected && l.excess < growBelow
 	}
-	slow := t.quiet > 0 && mean > t.quiet+t.quiet/2+slackWrite
-	if slow || s.late > slackLate {
-		t.rate = max(t.rate*rateDown, floorRate)
-	} else {
-		t.rate = min(t.rate*rateUp, ceilingRate)
+	sent := float64(s.sentBytes) / max(s.elapsed, time.Millisecond).Seconds()
+	switch {
+	case !t.hasClients:
+		t.rate = math.Inf(1)
+	case !s.migrating:
+		t.rate = floorRate
+	case suffering:
+		t.rate = min(t.rate, sent) * rateDown
+	case unaffected:
+		t.rate = min(t.rate*rateUp, sent*maxLead)
+	default:
+		t.rate = min(t.rate, sent*maxLead)
 	}
+	t.rate = max(t.rate, floorRate)
 	return t.rate
 }
 
-// governor holds the state of govern.
-type governor struct {
-	throttle
-	writes uint64
-	spent  time.Duration
+// detectClients updates hasClients. Arriving clients are noticed at once, and their absence
+// after activeWindow.
+func (t *throttle) detectClients(s loadSample) {
+	t.requests, t.window = t.requests+s.requests, t.window+s.elapsed
+	if t.requests >= activeRequests || t.window >= activeWindow {
+		t.hasClients, t.requests, t.window = t.requests >= activeRequests, 0, 0
+	}
 }
 
-// govern sets this node's migration rate, which the migrating namespaces share. It is the
-// configured rate, or else adapts to client latency. late is the worst delay of the chores since
-// the last call. govern reports whether any migration is running.
-func (n *Node) govern(g *governor, late time.Duration) bool {
-	migrating := 0
-	for _, ns := range n.namespaces {
-		if ns.Progress().Partitions > 0 {
-			migrating++
-		}
-	}
-	rate := float64(n.migrateRate.Load())
-	if rate == 0 {
-		w, d := n.writeTimes()
-		rate = g.look(sample{migrating: migrating > 0, late: late, writes: w - g.writes, writeTime: d - g.spent})
-		g.writes, g.spent = w, d
-	}
-	for _, ns := range n.namespaces {
-		ns.SetRate(rate / float64(max(migrating, 1)))
-	}
-	return migrating > 0
+// latencyTracker compares the recent mean of one latency with its mean without migration.
+type latencyTracker struct {
+	// pending holds the samples that are too few for a mean so far, and age is the time since the
+	// last mean.
+	pending Timed
+	age     time.Duration
+	// baseline is a moving average of the undisturbed means, and means is their number, up to
+	// baselineMeans. The baseline is zero until one is known, which makes the throttle fall to
+	// floorRate and measure it.
+	baseline time.Duration
+	means    int
+	// excess is the last mean's distance above the baseline, as a fraction of the tolerance. It
+	// is zero when that mean is older than staleAfter.
+	excess float64
 }
 
-// writeTimes sums up the writes that this node has finished as master, and the time
-// from their first step to their last acknowledgement.
-func (n *Node) writeTimes() (writes uint64, spent time.Duration) {
-	for _, ns := range n.namespaces {
-		ns.EachShard(func(st txn.Stats) {
-			writes += st.Finished
-			spent += st.WriteTime
-		})
+// add takes the samples of an interval, and reports whether they complete a new mean. If
+// undisturbed is set, that mean also updates the baseline.
+func (l *latencyTracker) add(samples Timed, elapsed time.Duration, undisturbed bool) bool {
+	l.pending.Count += samples.Count
+	l.pending.SumNS += samples.SumNS
+	if l.age += elapsed; l.age > staleAfter {
+		l.excess = 0
 	}
-	return writes, spent
+	if l.pending.Count < minSamples {
+		return false
+	}
+	mean := time.Duration(l.pending.SumNS / int64(l.pending.Count))
+	l.pending, l.age = Timed{}, 0
+	if undisturbed {
+		l.learn(mean)
+	}
+	l.excess = float64(mean-l.baseline) / (toleratedShare*float64(l.baseline) + float64(toleratedDelay))
+	return true
+}
+
+// learn moves the baseline towards mean. It caps an outlier, such as the stall of a failover.
+func (l *latencyTracker) learn(mean time.Duration) {
+	if l.means > 0 {
+		mean = min(mean, 2*l.baseline+toleratedDelay)
+	}
+	l.means = min(l.means+1, baselineMeans)
+	l.baseline += (mean - l.baseline) / time.Duration(l.means)
 }
