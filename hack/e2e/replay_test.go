@@ -157,7 +157,7 @@ func knownLoad(c redisConsole, requests int) (hitRatio float64) {
 			time.Sleep(2 * time.Millisecond)
 		}
 	}
-	c.do("HSET", "private:hash", "private", "private")
+	c.do("LPUSH", "private:list", "private")
 	return hits / gets
 }
 
@@ -183,7 +183,7 @@ func TestACaptureReplaysTheOriginalLoad(t *testing.T) {
 		var out string
 		replayed := monitorRedis(t, dest, func() { out, _ = replay() })
 		r, err := result.Open(run)
-		if err != nil || len(replayed) < requests || r.Summary.All.OK != requests || !strings.Contains(out, "HSET 1") {
+		if err != nil || len(replayed) < requests || r.Summary.All.OK != requests || !strings.Contains(out, "LPUSH 1") {
 			t.Fatalf("%d requests at the server: %v\n%s", len(replayed), err, out)
 		}
 		want, got := trafficMeasures(original), trafficMeasures(replayed[len(replayed)-requests:]) // without the checks and the preload
@@ -197,7 +197,7 @@ func TestACaptureReplaysTheOriginalLoad(t *testing.T) {
 	}
 	recomputed(t, run)
 
-	source.do("DEL", "private:hash")
+	source.do("DEL", "private:list")
 	touched := map[string]bool{}
 	for _, args := range original {
 		touched[args[1]] = true

@@ -216,6 +216,8 @@ type Driver struct {
 	filler   *filler
 	hot      []uint64 // keys of the hot partitions or node
 
+	preloadTook time.Duration // zero unless ExpirePreloaded is due
+
 	waterfall *waterfall // of the Run under way
 
 	errs   errorCounts

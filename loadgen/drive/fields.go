@@ -110,7 +110,9 @@ func (f *filler) sizeFields(items []item, fields int) (size int) {
 func (f *filler) putFields(list []target.Field, buf []byte, h header, items []item) []target.Field {
 	for i := range items {
 		it := &items[i]
-		h.key, h.seq = it.key, it.seq
+		if h.key = it.key; it.seq > 0 { // a replay has one sequence for the whole request
+			h.seq = it.seq
+		}
 		list = append(list, target.Field{Number: uint16(it.key >> fieldShift), Counter: it.counter, Value: f.putSized(buf[:it.size], h)})
 		buf = buf[it.size:]
 	}

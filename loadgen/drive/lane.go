@@ -56,6 +56,8 @@ type slot struct {
 	behind         uint32        // the slot that is queued after this one; see keyQueue
 	gen            uint32        // counts the uses, so that a late result is known as such
 	kind           workloads.Op
+	request        target.Kind // of a replay
+	keepTTL        bool        // of a replay
 	stage          stage
 	notFound       bool
 	held           bool    // it could not start when it was due, because too many operations were in flight
@@ -438,6 +440,8 @@ func (l *lane) prepare(i uint32, s *slot) {
 	o := &l.op
 	*o = target.Op{Key: s.key, Token: uint64(s.gen)<<32 | uint64(i), Budget: l.d.cfg.Deadline, Sample: s.sample != nil}
 	switch {
+	case l.replay != nil:
+		l.prepareReplay(s)
 	case l.found != nil && len(s.batch) > 0:
 		l.prepareFields(s)
 	case s.stage == reading || s.kind == workloads.Get:
@@ -456,9 +460,7 @@ func (l *lane) prepare(i uint32, s *slot) {
 		l.prepareBatch(s)
 	default:
 		h := header{writer: l.d.audit.writer, seq: s.seq, key: s.key, intended: l.d.clock.Wall(s.intended).UnixNano()}
-		if s.size == 0 { // a replay has set it
-			s.size = l.d.filler.sizeOf(h)
-		}
+		s.size = l.d.filler.sizeOf(h)
 		o.Kind, o.TTL, o.Value = target.Write, s.ttl, l.d.filler.putSized(l.buf[:s.size], h)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -60,11 +61,11 @@ type keyQueue struct {
 }
 
 func (q *keyQueue) admits(kind workloads.Op) bool {
-	return q.inFlight == 0 || !q.writing && kind == workloads.Get
+	return q.inFlight == 0 || !q.writing && kind.ReadsOne()
 }
 
 func (q *keyQueue) start(kind workloads.Op) {
-	q.inFlight, q.writing = q.inFlight+1, kind != workloads.Get
+	q.inFlight, q.writing = q.inFlight+1, !kind.ReadsOne()
 }
 
 func (d *Driver) newReplayer(lane, lanes int) *replayer {
@@ -84,15 +85,58 @@ func (r *replayer) Next() time.Duration {
 	return r.Scale(r.request.At)
 }
 
-// fill gives a slot the key, size and TTL of the next request.
+// scaleTTL converts a TTL of the trace to one of the replay.
+func (r *Replay) scaleTTL(ttl time.Duration) time.Duration {
+	if ttl == 0 {
+		return 0
+	}
+	return max(r.Scale(ttl), time.Millisecond)
+}
+
+// requestKinds maps the shape and the operation of a request to the target's operation.
+var requestKinds = [...][workloads.Ops]target.Kind{
+	trace.Value: {workloads.Get: target.Read, workloads.Put: target.Write, workloads.Delete: target.Delete, workloads.Operate: target.Operate,
+		workloads.Touch: target.Touch},
+	trace.Counter: {workloads.Get: target.ReadCounter, workloads.Put: target.WriteCounter, workloads.Delete: target.DeleteCounter,
+		workloads.Operate: target.Operate, workloads.Touch: target.TouchCounter},
+	trace.Hash: {workloads.Get: target.ReadHash, workloads.GetField: target.ReadFields, workloads.Put: target.WriteFields,
+		workloads.Update: target.WriteFields, workloads.Operate: target.IncrementField},
+}
+
+// fill gives a slot the key, size, TTL and fields of the next request.
 func (r *replayer) fill(s *slot) {
-	s.key, s.size = uint64(r.request.Key), int(r.request.Size)
-	if s.kind != workloads.Put {
-		s.size = 0
+	q := &r.request
+	s.key, s.size, s.ttl, s.keepTTL = uint64(q.Key), int(q.Size), r.scaleTTL(q.TTL), q.KeepTTL
+	if s.request = requestKinds[q.Shape][q.Op]; q.Remove {
+		s.request = target.DeleteFields
 	}
-	if s.ttl = 0; r.request.TTL > 0 {
-		s.ttl = max(r.Scale(r.request.TTL), time.Millisecond)
+	if q.Op == workloads.Touch && s.ttl == 0 && !q.KeepTTL {
+		s.ttl = target.NoExpiry
 	}
+	s.batch = appendFields(s.batch, q)
+}
+
+func appendFields(items []item, q *trace.Request) []item {
+	for _, f := range q.Fields {
+		items = append(items, item{key: fieldID(uint64(q.Key), int(f.Number)), size: f.Size, counter: f.Counter})
+	}
+	return items
+}
+
+// prepareReplay makes l.op the request that fill has put into the slot.
+func (l *lane) prepareReplay(s *slot) {
+	o := &l.op
+	o.Kind, o.TTL, o.KeepTTL = s.request, s.ttl, s.keepTTL
+	if o.Kind != target.Write && len(s.batch) == 0 {
+		return
+	}
+	h := header{writer: l.d.audit.writer, seq: s.seq, key: s.key, intended: l.d.clock.Wall(s.intended).UnixNano()}
+	if o.Kind == target.Write {
+		o.Value = l.d.filler.putSized(l.buf[:s.size], h)
+		return
+	}
+	l.batch.fields = l.d.filler.putFields(l.batch.fields[:0], l.buf, h, s.batch)
+	o.Fields = l.batch.fields
 }
 
 // enterLocked reports whether slot i may be submitted now. If not, the slot waits for the
@@ -151,32 +195,104 @@ func (l *lane) dequeueLocked(i uint32, s *slot) bool {
 	return false
 }
 
-// Preload writes the keys that the trace reads before it writes them.
+// Preload writes the keys that existed when the trace began. They have no TTL until ExpirePreloaded.
 func (d *Driver) Preload(ctx context.Context, progress func(BulkProgress)) error {
 	d.Assume()
-	n := d.cfg.Replay.Trace.Info.Preloaded
-	j := &preloadJob{passJob: passJob{Pass: Pass{Count: uint64(n), Key: func(i uint64) uint64 { return i }}}, d: d}
-	err := d.bulk(ctx, j, d.loadBatch(), n, progress)
-	if failed := j.err.Load(); failed != nil {
-		err = *failed
-	}
-	if err != nil {
+	n, began := d.cfg.Replay.Trace.Info.Preloaded, d.clock.Now()
+	if err := d.runPreload(ctx, &preloadJob{}, d.loadBatch(), n, progress); err != nil {
 		return fmt.Errorf("preload %d records: %w", n, err)
+	}
+	d.preloadTook = d.clock.Now() - began
+	return nil
+}
+
+// ExpirePreloaded gives the preloaded keys the TTLs that they had when the trace began, so it must
+// come right before Run. It does nothing without a Preload before it, or for a trace that is
+// repeated, in which such keys would be missing from all later passes.
+func (d *Driver) ExpirePreloaded(ctx context.Context) error {
+	took := d.preloadTook
+	if d.preloadTook = 0; took == 0 || d.cfg.Replay.Loop || d.cfg.Replay.Trace.Info.Expiring == 0 {
+		return nil
+	}
+	info := &d.cfg.Replay.Trace.Info
+	j := &preloadJob{start: d.clock.Now() + time.Duration(float64(took)*float64(info.Expiring)/float64(info.Preloaded))}
+	if err := d.runPreload(ctx, j, 1, info.Expiring, nil); err != nil {
+		return fmt.Errorf("set the TTLs of %d preloaded records: %w", info.Expiring, err)
 	}
 	return nil
 }
 
-type preloadJob struct {
-	passJob
-	d   *Driver
-	err atomic.Pointer[error]
+func (d *Driver) runPreload(ctx context.Context, j *preloadJob, batch int, total int64, progress func(BulkProgress)) error {
+	if j.d = d; d.cfg.Workload.Issues(workloads.Operate) { // a batch cannot write counters
+		batch = 1
+	}
+	err := d.bulk(ctx, j, batch, total, progress)
+	if failed := j.err.Load(); failed != nil {
+		return *failed
+	}
+	return err
 }
 
-func (j *preloadJob) prepare(op *target.Op, it *bulkItem, buf []byte) {
-	size, err := j.d.cfg.Replay.Trace.PreloadSize(it.key)
+// preloadJob writes the preloaded keys, or sets their TTLs.
+type preloadJob struct {
+	d *Driver
+	// start is zero for the writes. For the TTLs, it is when the replay is expected to start.
+	start time.Duration
+	at    atomic.Uint64
+	err   atomic.Pointer[error]
+}
+
+func (j *preloadJob) request(key uint64) trace.Request {
+	q, err := j.d.cfg.Replay.Trace.Preload(key)
 	if err != nil {
 		j.err.Store(new(err))
 	}
-	op.Kind = target.Write
-	op.Value = j.d.filler.putSized(buf[:max(size, 1)], header{writer: j.d.audit.writer, seq: 1, key: it.key, intended: time.Now().UnixNano()})
+	return q
+}
+
+func (j *preloadJob) next(int) (uint64, bool) {
+	for j.err.Load() == nil {
+		key := j.at.Add(1) - 1
+		if key >= uint64(j.d.cfg.Replay.Trace.Info.Preloaded) {
+			break
+		}
+		if j.start == 0 || j.request(key).TTL > 0 {
+			return key, true
+		}
+	}
+	return 0, false
+}
+
+func (j *preloadJob) prepare(op *target.Op, it *bulkItem, buf []byte) {
+	q, h := j.request(it.key), header{writer: j.d.audit.writer, seq: 1, key: it.key, intended: time.Now().UnixNano()}
+	switch {
+	case j.start > 0:
+		if op.Kind = target.Touch; q.Shape == trace.Counter {
+			op.Kind = target.TouchCounter
+		}
+		op.TTL = j.d.cfg.Replay.scaleTTL(q.TTL) + max(0, j.start-j.d.clock.Now())
+	case q.Shape == trace.Hash:
+		op.Kind, op.Fields = target.WriteHash, j.d.filler.putFields(op.Fields, buf, h, appendFields(nil, &q))
+	case q.Shape == trace.Counter:
+		op.Kind = target.WriteCounter
+	default:
+		op.Kind, op.Value = target.Write, j.d.filler.putSized(buf[:max(q.Size, 1)], h)
+	}
+}
+
+func (j *preloadJob) done(_ *bulkItem, r *target.Result) bool {
+	return r.Outcome == target.OK || r.Outcome == target.NotFound
+}
+
+// maxHitRatioGap is by how much the hit ratio of a replay may differ from that of its trace.
+const maxHitRatioGap = 0.02
+
+// replayed warns if a replay has not reproduced the hit ratio of the traced system.
+func (v *verdicts) replayed() {
+	r := v.s.Replay
+	if r == nil || r.HitRatio == nil || r.Trace.HitRatio == nil || math.Abs(*r.HitRatio-*r.Trace.HitRatio) <= maxHitRatioGap {
+		return
+	}
+	v.add("REPLAY", result.Warn, "the hit ratio is %.1f %% in the replay and %.1f %% in the whole trace, so the load is not the original one; "+
+		"usual causes are evictions at the source or the target, and a replay that covers a part of the trace or repeats it", 100**r.HitRatio, 100**r.Trace.HitRatio)
 }

@@ -8,7 +8,6 @@ import (
 
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"
-	"headroom/workloads"
 )
 
 // Shares at which a verdict is spoken.
@@ -42,7 +41,7 @@ func (d *Driver) Summarize(r *Report, s *result.Summary) {
 	if replay := d.cfg.Replay; replay != nil { // the workload only summarizes the trace
 		s.Delivered, s.Replay = nil, replay.Describe()
 		if _, null := d.cfg.Target.(target.Null); !null {
-			s.Replay.HitRatio = r.Operations[workloads.Get.String()].HitRatio()
+			s.Replay.HitRatio = result.ReplayHitRatio(r.Operations)
 		}
 	}
 	for i, x := range s.Delivered {
@@ -156,6 +155,7 @@ func Verdicts(s *result.Summary, errors map[string]int64) []result.Verdict {
 	v.empty()
 	v.audit()
 	v.delivered()
+	v.replayed()
 	v.slo()
 	v.generator(max(1, s.Generator.GOMAXPROCS))
 	v.self()

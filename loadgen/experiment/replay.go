@@ -4,13 +4,15 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"headroom/loadgen/result"
+	"headroom/workloads"
 )
 
 const (
 	ruleReplay = "REPLAY"
-	// maxSkippedShare of a trace's commands may be skipped without a warning.
+	// maxSkippedShare of a trace's requests may be skipped, moved or guessed without a warning.
 	maxSkippedShare = 0.01
 )
 
@@ -18,6 +20,9 @@ const (
 // of a script or transaction appear in a trace by themselves.
 var controlCommands = []string{"AUTH", "CLIENT", "CLUSTER", "COMMAND", "CONFIG", "DISCARD", "ECHO", "EXEC", "HELLO", "INFO", "MULTI", "PING",
 	"QUIT", "READONLY", "REPLCONF", "SELECT", "UNWATCH", "WATCH"}
+
+// wipingCommands change all keys at once, so skipping even one of them matters.
+var wipingCommands = []string{"FLUSHALL", "FLUSHDB", "SWAPDB"}
 
 // preload prepares the target for a replay and returns the number of records written.
 func (b *Session) preload(ctx context.Context) (int64, error) {
@@ -28,25 +33,94 @@ func (b *Session) preload(ctx context.Context) (int64, error) {
 	return records, b.Driver.Preload(ctx, b.obs.Bulk("preload"))
 }
 
+// replayVerdicts collects the verdicts about a replay.
+type replayVerdicts []result.Verdict
+
+func (list *replayVerdicts) add(applies bool, level result.Level, format string, args ...any) {
+	if applies {
+		*list = append(*list, result.Verdict{Rule: ruleReplay, Level: level, Text: fmt.Sprintf(format, args...)})
+	}
+}
+
+// levelOf returns a warning if n is a noticeable part of all.
+func levelOf(n, all int64) result.Level {
+	if float64(n) > maxSkippedShare*float64(all) {
+		return result.Warn
+	}
+	return result.Info
+}
+
 // ReplayVerdicts lists how a replay differs from the traffic that its trace recorded.
-func (o *Spec) ReplayVerdicts() (list []result.Verdict) {
+func (o *Spec) ReplayVerdicts() []result.Verdict {
 	if o.Replay == nil {
 		return nil
 	}
-	add := func(applies bool, level result.Level, format string, args ...any) {
-		if applies {
-			list = append(list, result.Verdict{Rule: ruleReplay, Level: level, Text: fmt.Sprintf(format, args...)})
+	var list replayVerdicts
+	t := &o.Replay.Trace.Info
+	list.omitted(t)
+	list.guessed(t)
+	list.changed(t)
+	list.add(o.Replay.Loop, result.Info, "the trace is repeated as needed; keys keep their values between repetitions, which can raise the hit ratio")
+	list.add(o.Replay.Loop && t.Expiring > 0, result.Info, "%d preloaded keys had a TTL, but do not expire, because the trace is repeated", t.Expiring)
+	length := o.Replay.Scale(o.Replay.Trace.Length())
+	list.add(!o.Replay.Loop && o.Warmup+o.Duration < length, result.Info, "the run covers only the first %.3g %% of the trace",
+		100*float64(o.Warmup+o.Duration)/float64(length))
+	if n := o.Replay.Trace.RoundedTTLs(o.Replay.Speed); o.roundsTTLs() {
+		list.add(n > 0, levelOf(n, t.Requests), "the TTLs of %d requests become over 10 %% longer, because the target rounds them up to whole seconds", n)
+	}
+	return list
+}
+
+// roundsTTLs reports whether the target expires records and takes their TTLs in whole seconds.
+func (o *Spec) roundsTTLs() bool {
+	return !o.otherStore() && !o.isNull() && o.Target.Scheme != "redis" && o.Target.Scheme != "device"
+}
+
+// omitted reports the traffic that is not replayed.
+func (list *replayVerdicts) omitted(t *result.Trace) {
+	skipped := slices.DeleteFunc(slices.Clone(t.Skipped), func(c result.Command) bool { return slices.Contains(controlCommands, c.Name) })
+	n, all := skipped.Total(), skipped.Total()+t.Commands.Total()
+	list.add(levelOf(n, all) == result.Warn, result.Warn, "%.1f %% of the trace's data commands are not replayed, so the load is lighter than the original: %v",
+		100*float64(n)/float64(all), skipped)
+	wiping := slices.DeleteFunc(skipped, func(c result.Command) bool { return !slices.Contains(wipingCommands, c.Name) })
+	list.add(len(wiping) > 0, result.Warn, "commands on whole databases are not replayed, so later misses can become hits: %v", wiping)
+	list.add(t.Incomplete, result.Warn, "the capture ended early because of an error, so its last requests may be missing")
+}
+
+// guessed reports what the trace does not show.
+func (list *replayVerdicts) guessed(t *result.Trace) {
+	d := &t.Deviations
+	level, basis := levelOf(d.GuessedReads, t.Requests), "so the hit ratio is uncertain"
+	if t.ServerCounted && t.HitRatio != nil {
+		level, basis = result.Info, "to match the misses that the server counted"
+	}
+	list.add(d.GuessedReads > 0, level, "the trace does not show whether %d reads found their key; %d of them are replayed as misses, %s", d.GuessedReads, d.GuessedMisses, basis)
+	list.add(d.GuessedConditions > 0, result.Info, "the trace does not show whether the conditions of %d conditional writes held", d.GuessedConditions)
+	list.add(t.AssumedSizes > 0, result.Info, "the trace does not state the value size of %d of the %d preloaded keys; each got the size of its first write, or else the mean size",
+		t.AssumedSizes, t.Preloaded)
+	list.add(d.UnknownTTLs > 0, result.Info, "the trace does not state the TTL of %d of the %d preloaded keys, so they never expire", d.UnknownTTLs, t.Preloaded)
+	list.add(d.PartialHashes > 0, levelOf(d.PartialHashes, t.Keys), "%d hashes have more than %d fields and are preloaded with that many", d.PartialHashes, workloads.MaxFields)
+}
+
+// changed reports the requests that are replayed at another time or in another form.
+func (list *replayVerdicts) changed(t *result.Trace) {
+	d := &t.Deviations
+	list.add(t.Truncated > 0, result.Warn, "%d requests have values above the generator's limit of 1023 KiB per record and are replayed with that size", t.Truncated)
+	list.add(d.Moved > 0, levelOf(d.Moved, t.Requests), "%d requests have an earlier timestamp than a request before them, and are moved to that request's time", d.Moved)
+	list.add(d.MergedFields > 0, levelOf(d.MergedFields, t.Requests), "%d requests name fields beyond the %d of a hash, and use other fields instead", d.MergedFields, workloads.MaxFields)
+	var changes []string
+	for _, c := range []struct {
+		n    int64
+		text string
+	}{{d.Spread, "are spread over the second of their timestamp"}, {d.Split, "are split off commands with several keys or steps"},
+		{d.Similar, "are sent as a similar operation"}, {d.FailedConditions, "are conditional writes without effect and are sent as touches"},
+		{d.EmptyValues, "write one byte instead of an empty value"}} {
+		if c.n > 0 {
+			changes = append(changes, fmt.Sprint(c.n, " ", c.text))
 		}
 	}
-	t := &o.Replay.Trace.Info
-	skipped := slices.DeleteFunc(slices.Clone(t.Skipped), func(c result.Command) bool { return slices.Contains(controlCommands, c.Name) })
-	share := float64(skipped.Total()) / float64(skipped.Total()+t.Commands.Total())
-	add(share > maxSkippedShare, result.Warn, "%.1f %% of the trace's data commands are not replayed, so the load is lighter than the original: %v", 100*share, skipped)
-	add(t.Truncated > 0, result.Warn, "%d requests have values above the generator's limit of 1023 KiB and are replayed with that size", t.Truncated)
-	add(t.AssumedSizes > 0, result.Info, "the trace does not state the value size of %d of the %d preloaded keys; each got the size of its first write, or else the mean size",
-		t.AssumedSizes, t.Preloaded)
-	add(o.Replay.Loop, result.Info, "the trace is repeated as needed; keys keep their values between repetitions, which can raise the hit ratio")
-	return list
+	list.add(len(changes) > 0, result.Info, "of the %d requests, %s", t.Requests, strings.Join(changes, "; "))
+	list.add(t.MeanKeyBytes > 0, result.Info, "the trace's keys have a mean of %d bytes; the replay uses the generator's own keys", t.MeanKeyBytes)
 }
 
 // DescribeLoad names the workload or the replay, and the size of its data set.

@@ -113,6 +113,9 @@ func (t *Trial) Measure(ctx context.Context, faults FaultFunc, watch func(*drive
 	if t.fleet != nil {
 		return t.measureHosts(ctx, faults, watch)
 	}
+	if err := t.Driver.ExpirePreloaded(ctx); err != nil && ctx.Err() == nil {
+		return nil, err
+	}
 	ticks := testbed.ReadCPUTicks()
 	ctx, unwatch := t.watchData(ctx)
 	ctx, stop := context.WithCancel(ctx)

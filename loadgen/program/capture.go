@@ -8,7 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strconv"
+	"slices"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -24,7 +24,7 @@ import (
 
 const (
 	captureText = `Runs MONITOR on a Redis or Valkey server, or on every primary of a cluster, and records all databases.
-The file holds times, operations, sizes, TTLs and keyed hashes of the keys; never keys, values or passwords.
+The file holds times, operations, sizes, TTLs and keyed hashes of the keys; never keys, field names, values or passwords.
 MONITOR can halve a server's throughput while it runs.`
 	connectTimeout = 10 * time.Second
 )
@@ -41,7 +41,7 @@ func captureVerb(f *pflag.FlagSet) command.Run {
 	o := &captureOptions{}
 	f.StringVarP(&o.out, "out", "o", "", "`FILE` to create, compressed if its name ends in .gz or .zst; - is standard output (default capture-TIME.csv.zst)")
 	command.Var(f, &o.duration, "duration", "10s", "how long to record, at most 1h", command.Between(units.ParseDuration, time.Second, trace.MaxCapture))
-	f.BoolVar(&o.lookUp, "look-up-sizes", true, "send one STRLEN for each key that is read before it is written, because MONITOR does not show responses")
+	f.BoolVar(&o.lookUp, "look-up-sizes", true, "look up the size, TTL and fields of each key that is used before it is written, because MONITOR does not show responses")
 	f.BoolVar(&o.insecure, "insecure", false, "do not verify the server's certificate")
 	o.login.Add(f)
 	return func(ctx context.Context, c *command.Call) error {
@@ -97,28 +97,23 @@ func (o *captureOptions) record(ctx context.Context, spec *target.Spec, out, std
 	}
 	defer closeConsoles(monitors)
 	sources := make([]trace.Source, len(monitors))
-	if o.lookUp { // before MONITOR starts, so that these logins are not recorded
-		lookups, err := spec.Consoles(connect)
-		if err != nil {
-			return trace.Captured{}, err
-		}
-		defer closeConsoles(lookups)
-		for i, m := range monitors {
-			for _, l := range lookups {
-				if l.Addr == m.Addr {
-					sources[i].Lookup = integerReplies(l)
-				}
-			}
-		}
+	queries, err := spec.Consoles(connect) // before MONITOR starts, so that these logins are not recorded
+	if err != nil {
+		return trace.Captured{}, err
 	}
+	defer closeConsoles(queries)
 	for i, m := range monitors {
-		sources[i].Name = m.Addr
+		at := slices.IndexFunc(queries, func(q *target.Console) bool { return q.Addr == m.Addr })
+		if at < 0 {
+			return trace.Captured{}, fmt.Errorf("%s stopped being a primary; try again", m.Addr)
+		}
+		sources[i].Name, sources[i].Query = m.Addr, queryOf(queries[at])
 		if sources[i].Monitor, err = m.Monitor(); err != nil {
 			return trace.Captured{}, fmt.Errorf("%s: %w", m.Addr, err)
 		}
 	}
-	fmt.Fprintf(stderr, "recording; primaries: %d\n", len(sources))
-	return trace.Capture(ctx, sources, o.duration, out)
+	started := func() { fmt.Fprintf(stderr, "recording; primaries: %d\n", len(sources)) }
+	return trace.Capture(ctx, sources, trace.CaptureOptions{Duration: o.duration, LookUp: o.lookUp, Started: started}, out)
 }
 
 func closeConsoles(list []*target.Console) {
@@ -127,20 +122,16 @@ func closeConsoles(list []*target.Console) {
 	}
 }
 
-// integerReplies adapts a console to trace.Source.Lookup.
-func integerReplies(c *target.Console) func(...[]string) ([]int64, error) {
-	return func(commands ...[]string) ([]int64, error) {
+// queryOf adapts a console to trace.Source.Query.
+func queryOf(c *target.Console) func(...[]string) ([]trace.Reply, error) {
+	return func(commands ...[]string) ([]trace.Reply, error) {
 		replies, err := c.Redis(commands...)
-		numbers := make([]int64, len(replies))
+		list := make([]trace.Reply, len(replies))
 		for i, r := range replies {
-			if numbers[i], _ = strconv.ParseInt(r.Text, 10, 64); r.Err != nil {
-				numbers[i] = -1
-			}
-			if _, refused := errors.AsType[*target.Refusal](r.Err); refused {
-				err = errors.New("the server rejects the command; permit it, or give --look-up-sizes=false")
-			}
+			_, refused := errors.AsType[*target.Refusal](r.Err)
+			list[i] = trace.Reply{Text: r.Text, Words: r.Words(), Failed: r.Err != nil, Refused: refused, WrongType: r.WrongType()}
 		}
-		return numbers, err
+		return list, err
 	}
 }
 

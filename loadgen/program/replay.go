@@ -59,15 +59,16 @@ func (r *raw) checkSource(workload string) error {
 }
 
 // openTrace indexes a trace and shows the progress.
-func openTrace(ctx context.Context, path string, skip []workloads.Op, stderr io.Writer) (*trace.Trace, error) {
+func openTrace(ctx context.Context, path string, opts trace.Options, stderr io.Writer) (*trace.Trace, error) {
 	out, shown := newProgress(stderr), time.Now()
 	defer out.stop()
-	return trace.Open(ctx, path, trace.Options{Skip: skip, Progress: func(rows int64) {
+	opts.Progress = func(rows int64) {
 		if time.Since(shown) > 2*time.Second {
 			shown = time.Now()
 			out.Logf("reading the trace: %d rows", rows)
 		}
-	}})
+	}
+	return trace.Open(ctx, path, opts)
 }
 
 // traceName returns the workload name for a trace file.
@@ -77,12 +78,12 @@ func traceName(path string) string {
 
 // openReplay reads the trace of --replay, and derives the workload from it.
 func (o *options) openReplay(ctx context.Context, r *raw, stderr io.Writer) error {
-	var skip []workloads.Op
 	device := strings.HasPrefix(r.target, "device:")
+	opts := trace.Options{SkipHashes: device || strings.HasPrefix(strings.ToLower(r.target), "memcache")}
 	if device {
-		skip = []workloads.Op{workloads.Operate, workloads.Touch}
+		opts.Skip = []workloads.Op{workloads.Operate, workloads.Touch}
 	}
-	t, err := openTrace(ctx, r.replay, skip, stderr)
+	t, err := openTrace(ctx, r.replay, opts, stderr)
 	if err != nil {
 		return err
 	}
@@ -153,6 +154,8 @@ func summarizeTrace(ctx context.Context, name string, in io.Reader) (*workloads.
 	note(info.AssumedSizes > 0, "value-size", convert.Close, "the trace does not state the size of %d keys", info.AssumedSizes)
 	note(info.Truncated > 0, "value-size", convert.Close, "%d requests have values above the limit of %v", info.Truncated, units.Bytes(workloads.MaxValueSize))
 	note(w.TTL > 0, "ttl", convert.Close, "the most frequent TTL of the writes")
+	note(w.Fields > 0, "fields", convert.Close, "%.3g %% of the keys are hashes; all records get their mean number of fields, and each update or get-field uses one", 100*t.HashShare())
+	note(w.Fields == 0 && t.HashShare() > 0, "fields", convert.Close, "%.3g %% of the keys are hashes; they become plain values", 100*t.HashShare())
 	note(len(info.Skipped) > 0, "commands", convert.Dropped, "%v", info.Skipped)
 	return w, notes, nil
 }

@@ -10,7 +10,7 @@ type Replay struct {
 	// Speed is how many times faster than recorded the trace was replayed. It is zero for a
 	// trace without timestamps, and for a knee search without an answer.
 	Speed float64 `json:"speed"`
-	// HitRatio is the share of the measured gets that found a record; see Operation.HitRatio.
+	// HitRatio is the share of the measured gets and get-fields that found their data.
 	HitRatio *float64 `json:"hit_ratio"`
 	Trace    Trace    `json:"trace"`
 }
@@ -27,12 +27,42 @@ type Trace struct {
 	// them, the trace does not state the size of the value.
 	Preloaded    int64 `json:"preloaded_keys"`
 	AssumedSizes int64 `json:"assumed_sizes"`
+	// Expiring counts the preloaded keys whose remaining TTL the trace states.
+	Expiring int64 `json:"expiring_keys"`
 	// Truncated counts the requests whose value is larger than the generator can write.
 	Truncated int64 `json:"truncated_values"`
 	// HitRatio is that of the traced system; nil if the trace does not record responses.
 	HitRatio *float64 `json:"hit_ratio"`
 	Commands Commands `json:"commands"` // that are replayed
 	Skipped  Commands `json:"skipped"`
+	// MeanKeyBytes is zero if the trace does not state the sizes of its keys.
+	MeanKeyBytes int64 `json:"mean_key_bytes"`
+	// ServerCounted reports that a capture has the server's own count of hits and misses.
+	ServerCounted bool `json:"server_counted"`
+	// Incomplete reports that a capture ended early because of an error.
+	Incomplete bool       `json:"incomplete"`
+	Deviations Deviations `json:"deviations"`
+}
+
+// Deviations counts what a replay moves, changes or guesses. The counts are of requests unless
+// they say otherwise.
+type Deviations struct {
+	Moved   int64 `json:"moved"`   // forward in time, because their timestamps were out of order
+	Spread  int64 `json:"spread"`  // over a second, because their timestamps are whole seconds
+	Split   int64 `json:"split"`   // off a command with several keys or steps
+	Similar int64 `json:"similar"` // replayed as an operation that only resembles the command
+	// FailedConditions counts the conditional writes that change nothing and are replayed as a
+	// touch. GuessedConditions counts those whose condition the trace cannot decide.
+	FailedConditions  int64 `json:"failed_conditions"`
+	GuessedConditions int64 `json:"guessed_conditions"`
+	// GuessedReads counts the reads of which the trace does not show whether their key existed.
+	// GuessedMisses of them are replayed as misses.
+	GuessedReads  int64 `json:"guessed_reads"`
+	GuessedMisses int64 `json:"guessed_misses"`
+	UnknownTTLs   int64 `json:"unknown_ttls"`   // preloaded keys that never expire, because the trace has no TTL for them
+	EmptyValues   int64 `json:"empty_values"`   // written with one byte
+	MergedFields  int64 `json:"merged_fields"`  // that name a field beyond the limit of a hash
+	PartialHashes int64 `json:"partial_hashes"` // keys of which a capture has listed only some fields
 }
 
 // Command counts one command of a trace, under the name that the trace uses.
@@ -90,6 +120,13 @@ func (r *Replay) String() string {
 		return text + "; no commands skipped"
 	}
 	return fmt.Sprintf("%s; %d commands skipped (%v)", text, r.Trace.Skipped.Total(), r.Trace.Skipped)
+}
+
+// ReplayHitRatio returns Replay.HitRatio for the operations of a run.
+func ReplayHitRatio(ops map[string]Operation) *float64 {
+	get, field := ops["get"], ops["get-field"]
+	get.OK, get.NotFound = get.OK+field.OK, get.NotFound+field.NotFound
+	return get.HitRatio()
 }
 
 // HitRatio returns the share of the successful operations that found their record, or nil if

@@ -43,6 +43,9 @@ var errWrongType = errors.New("redis: WRONGTYPE: the key holds another type of v
 // key of another type. Only Redis has types; other targets return any record to both kinds.
 func (r *Result) WrongType() bool { return r.Err == errWrongType }
 
+// WrongType reports whether the command's key holds another type than the command needs.
+func (r *Reply) WrongType() bool { return r.Err == errWrongType }
+
 // String returns the name.
 func (k KeySpace) String() string { return string(cmp.Or(k, DefaultKeySpace)) }
 

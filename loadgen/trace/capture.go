@@ -16,25 +16,22 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"headroom/workloads"
 )
 
 const (
-	captureHeader = "# headroom-capture/1\ntime,op,key_hash,key_size,size,ttl\n"
-	// skipOp marks a row for a command that is not replayed. Its name takes the place of the hash.
-	skipOp = "skip"
+	captureHeader = "# headroom-capture/2\ntime,op,key_hash,key_size,size,ttl,command,options,fields\n"
+	// skipOp marks a row for a command that is not replayed, and totalOp a figure about the whole
+	// capture. The name of either takes the place of the hash.
+	skipOp, totalOp = "skip", "total"
+	// The totals: the reads that the servers counted, and whether the capture ended early.
+	totalHits, totalMisses, totalIncomplete = "hits", "misses", "incomplete"
 	// MaxCapture bounds the duration of a capture.
 	MaxCapture = time.Hour
 	// maxLag is how far a capture may fall behind a server. The server buffers the backlog
 	// without limit, so the capture must end before that exhausts the server's memory.
 	maxLag = 5 * time.Second
-	// lookupBatch bounds the keys whose sizes are requested at once.
-	lookupBatch = 1000
-	// seenKeys is the size of the cache of keys whose size is known: 32 MiB.
-	seenKeys = 1 << 22
-	// maxPending bounds the lookups that MONITOR has not shown yet.
-	maxPending = 1 << 20
+	// drainTimeout bounds the wait for the backlog at the end of a capture.
+	drainTimeout = 2 * maxLag
 )
 
 // Source is one server to capture.
@@ -42,9 +39,25 @@ type Source struct {
 	Name string
 	// Monitor delivers the output of MONITOR. Closing it must interrupt a read.
 	Monitor io.ReadCloser
-	// Lookup sends commands to the server and returns the integer response to each, or -1
-	// where the server rejects the command. If it is nil, no value sizes are looked up.
-	Lookup func(commands ...[]string) ([]int64, error)
+	// Query sends commands over a second connection, in database 0 at first, and returns the
+	// reply to each.
+	Query func(commands ...[]string) ([]Reply, error)
+}
+
+// Reply is a server's reply to one command.
+type Reply struct {
+	Text  string   // of a string or a number
+	Words []string // of a list, in which a nested list is an empty word followed by its own words
+	// Failed is set for any error. Refused adds that the command is not permitted or not known,
+	// and WrongType that the key has another type.
+	Failed, Refused, WrongType bool
+}
+
+// CaptureOptions control a capture.
+type CaptureOptions struct {
+	Duration time.Duration
+	LookUp   bool   // request the size, TTL and fields of the keys that existed before
+	Started  func() // called when all servers are being recorded
 }
 
 // Captured describes a finished capture.
@@ -57,71 +70,159 @@ type Captured struct {
 }
 
 // Capture records the sources until the duration has passed or ctx ends, closes them, and
-// writes the requests to out in the order of time. Keys are replaced by their HMAC under a
-// random secret that is not stored, so a guessed key cannot be checked against the file.
-func Capture(ctx context.Context, sources []Source, duration time.Duration, out io.Writer) (c Captured, err error) {
-	ctx, cancel := context.WithTimeout(ctx, duration)
-	defer cancel()
+// writes the requests to out in the order of time. Keys and field names are replaced by their HMAC
+// under a random secret that is not stored, so a guessed key cannot be checked against the file.
+func Capture(ctx context.Context, sources []Source, opts CaptureOptions, out io.Writer) (c Captured, err error) {
 	secret, seen, start := []byte(rand.Text()), make([]atomic.Uint64, seenKeys), time.Now()
 	var recorders []*recorder
 	for _, s := range sources {
-		context.AfterFunc(ctx, func() { s.Monitor.Close() })
+		defer s.Monitor.Close()
 	}
 	for _, s := range sources {
-		r := &recorder{Source: s, start: start, mac: hmac.New(sha256.New, secret), seen: seen, pending: map[uint64]int64{}}
+		r := &recorder{Source: s, opts: opts, start: start, mac: hmac.New(sha256.New, secret), seen: seen, token: rand.Text(),
+			pending: map[pendingKey]event{}, refused: map[string]bool{}}
 		if r.rows, err = newSpool(); err != nil {
 			return c, err
 		}
 		defer r.rows.close()
+		if r.before, err = r.mark(recording); err != nil {
+			return c, fmt.Errorf("%s: %w", r.Name, err)
+		}
 		recorders = append(recorders, r)
 	}
+	opts.Started()
+	ctx, cancel := context.WithTimeout(ctx, opts.Duration)
+	defer cancel()
 	var wg sync.WaitGroup
 	for _, r := range recorders {
-		wg.Go(func() {
-			if err := r.record(ctx); ctx.Err() == nil {
-				r.err = fmt.Errorf("%s: %w", r.Name, err)
-				cancel() // a trace without one of the servers would be misleading
-			}
-		})
+		wg.Go(func() { r.run(ctx, cancel) })
 	}
+	<-ctx.Done()
+	c.Duration = min(opts.Duration, time.Since(start))
 	wg.Wait()
-	c.Duration = min(duration, time.Since(start))
+	reads := readCounts{counted: true}
 	for _, r := range recorders {
 		c.Requests, c.Skipped, c.Incomplete = c.Requests+r.requests, c.Skipped+r.skipped, cmp.Or(c.Incomplete, r.err)
 		c.Warnings = append(c.Warnings, r.warnings...)
+		hits, misses := r.after.hits-r.before.hits, r.after.misses-r.before.misses // negative after CONFIG RESETSTAT
+		reads = readCounts{reads.hits + hits, reads.misses + misses, reads.counted && r.before.counted && r.after.counted && min(hits, misses) >= 0}
 	}
-	return c, merge(recorders, out)
+	totals := [][2]any{{totalHits, reads.hits}, {totalMisses, reads.misses}}
+	if c.Incomplete != nil {
+		totals = [][2]any{{totalIncomplete, 1}}
+	} else if !reads.counted {
+		totals, c.Warnings = nil, append(c.Warnings, "INFO stats gave no count of the hits and misses, so a replay cannot check its hit ratio")
+	}
+	err = merge(recorders, out)
+	for i := 0; err == nil && i < len(totals); i++ {
+		_, err = fmt.Fprintf(out, "%.6f,%s,%s,,%d,,,,\n", c.Duration.Seconds(), totalOp, totals[i][0], totals[i][1])
+	}
+	return c, err
 }
+
+// phase is how far a recorder has read the output of MONITOR. The recorder marks the start of
+// each phase by a PING, which the server shows in order with all other commands.
+type phase int
+
+const (
+	starting  phase = iota
+	recording       // the requests of other clients are recorded
+	closing         // only the last lookups are awaited
+	closed
+)
 
 // recorder captures one server.
 type recorder struct {
 	Source
+	opts   CaptureOptions
 	start  time.Time
 	mac    hash.Hash
 	seen   []atomic.Uint64 // shared by all recorders, indexed by the key's hash
 	rows   *spool          // the time in 8 bytes, then the rest of the row as a line
 	parser monitorParser
+	token  string // starts the argument of each PING
+	self   string // the address of the Query connection, as the server sees it
+	phase  phase
 
 	zero time.Duration // the server's time at the start; the clocks of servers differ
 	last time.Duration
 
-	lookups  [][]string       // the next batch of commands
-	hashes   []uint64         // of the key of each of them; zero for SELECT
-	lookupDB int64            // selected on the lookup connection, which starts in database 0
-	pending  map[uint64]int64 // responses to lookups that MONITOR has not shown yet
-	selects  int              // SELECT commands of the lookups that MONITOR has not shown yet
+	queued      []lookup
+	queuedCost  int
+	lookupDB    int64                // selected on the Query connection
+	pending     map[pendingKey]event // results of lookups that MONITOR has not shown yet
+	pendingSize int
+	refused     map[string]bool // commands that the server does not permit
 
 	requests, skipped int64
+	before, after     readCounts // of the other clients
 	warnings          []string
 	err               error
+
+	mu       sync.Mutex // guards all below, and calls of Query
+	own      readCounts // of the lookups
+	queryErr error
 }
 
-// record runs until an error occurs, such as that of the closed connection.
-func (r *recorder) record(ctx context.Context) error {
+// run records until ctx ends and the backlog is read. After an error it calls stopAll, because a
+// trace without one of the servers would be misleading.
+func (r *recorder) run(ctx context.Context, stopAll func()) {
+	done := make(chan struct{})
+	var wg sync.WaitGroup
+	var stopErr error
+	wg.Go(func() {
+		defer r.Monitor.Close()
+		<-ctx.Done()
+		if r.after, stopErr = r.mark(closing); stopErr != nil {
+			return
+		}
+		select {
+		case <-done:
+		case <-time.After(drainTimeout):
+			stopErr = fmt.Errorf("the server did not deliver the last commands within %v", drainTimeout)
+		}
+	})
+	err := r.record()
+	stopped := ctx.Err() != nil
+	r.Monitor.Close()
+	close(done)
+	stopAll()
+	if wg.Wait(); stopped && err != nil {
+		err = cmp.Or(stopErr, err)
+	}
+	if err != nil && r.phase < closing { // later, only some lookups are lost
+		r.err = fmt.Errorf("%s: %w", r.Name, err)
+	}
+}
+
+// mark starts a phase, and returns the server's counts of the other clients' reads up to then.
+func (r *recorder) mark(p phase) (readCounts, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	replies, err := r.queryLocked([]string{"PING", r.token + strconv.Itoa(int(p))}, []string{"INFO", "stats"})
+	if err != nil {
+		return readCounts{}, err
+	} else if replies[0].Failed {
+		return readCounts{}, errors.New("the server rejects PING, which marks the start and the end of a capture; permit it")
+	}
+	c := parseReadCounts(replies[1])
+	return readCounts{c.hits - r.own.hits, c.misses - r.own.misses, c.counted}, nil
+}
+
+// queryLocked is Query on a connection that is of no use after its first error.
+func (r *recorder) queryLocked(commands ...[]string) (replies []Reply, _ error) {
+	if r.queryErr == nil {
+		replies, r.queryErr = r.Query(commands...)
+	}
+	return replies, r.queryErr
+}
+
+// record runs until the capture is closed or an error occurs.
+func (r *recorder) record() error {
 	in := bufio.NewReaderSize(r.Monitor, 256<<10)
 	var line []byte
 	var row row
-	for ctx.Err() == nil {
+	for r.phase < closed {
 		var err error
 		if line, err = readLine(in, line[:0]); err == io.EOF {
 			return errors.New("the server closed the connection")
@@ -130,7 +231,7 @@ func (r *recorder) record(ctx context.Context) error {
 		}
 		row.events = row.events[:0]
 		if len(line) > maxLine {
-			row.command = otherCommand
+			row.command, r.parser.client = otherCommand, nil
 		} else if err := r.parser.parse(bytes.TrimSpace(line), &row); err != nil {
 			return fmt.Errorf("unexpected output of MONITOR: %w", err)
 		}
@@ -141,12 +242,38 @@ func (r *recorder) record(ctx context.Context) error {
 		if r.last = max(r.last, row.at-r.zero); now-r.last > maxLag {
 			return fmt.Errorf("the capture fell %v behind and stopped, because the server buffers the backlog in memory; capture from a machine closer to the server", maxLag)
 		}
-		r.add(&row)
-		if len(r.lookups) >= lookupBatch || len(r.lookups) > 0 && in.Buffered() == 0 {
+		if err := r.handle(&row); err != nil {
+			return err
+		}
+		if r.queuedCost >= lookupBatch || len(r.queued) > 0 && in.Buffered() == 0 {
 			r.lookUp()
 		}
 	}
 	return nil
+}
+
+// handle takes in one command that the server has executed.
+func (r *recorder) handle(row *row) (err error) {
+	switch args := r.parser.args; {
+	case row.command == "PING" && len(args) == 2 && bytes.HasPrefix(args[1], []byte(r.token)):
+		if r.self, r.phase = string(r.parser.client), r.phase+1; r.phase == closing {
+			r.lookUp()
+			_, err = r.mark(closed)
+		}
+	case r.phase == starting:
+	case string(r.parser.client) == r.self:
+		r.showLookup(row)
+	case r.phase == recording:
+		r.add(row)
+	default: // the trace does not have this change, so the lookup would misstate the key
+		for _, e := range row.events {
+			if h := r.hash(row.db, e.key); !e.op.reads() {
+				r.dropPending(pendingKey{h, opSize})
+				r.dropPending(pendingKey{h, opFields})
+			}
+		}
+	}
+	return err
 }
 
 // readLine appends the next line to b. Of a line longer than maxLine it keeps only a little more.
@@ -162,45 +289,48 @@ func readLine(in *bufio.Reader, b []byte) ([]byte, error) {
 	}
 }
 
-// add writes the rows for one command.
+// add writes the rows for a command of another client.
 func (r *recorder) add(row *row) {
-	if row.command == "SELECT" && r.selects > 0 {
-		r.selects--
-		return
-	}
-	// The response to a lookup is written where MONITOR shows the lookup, so that it is in order
-	// with the writes to its key.
-	if args := r.parser.args; row.command == "STRLEN" && len(args) == 2 {
-		h := r.hash(row.db, args[1])
-		if size, ours := r.pending[h]; ours {
-			if delete(r.pending, h); size >= 0 {
-				r.write("size,%016x,%d,%d,\n", h, len(args[1]), size)
-			}
-			return
-		}
-	}
 	if len(row.events) == 0 {
 		r.skipped++
-		r.write("%s,%s,,,\n", skipOp, row.command)
+		r.rows.write(fmt.Appendf(r.startRow(), "%s,%s,,,,,,\n", skipOp, row.command))
 	}
-	for _, e := range row.events {
-		h, size, ttl := r.hash(row.db, e.key), "", ""
-		if e.op == workloads.Put {
-			size = strconv.FormatInt(e.size, 10)
-		}
-		if e.ttl > 0 {
-			ttl = strconv.FormatFloat(e.ttl.Seconds(), 'f', -1, 64)
+	for i := range row.events {
+		e := &row.events[i]
+		h := r.hash(row.db, e.key)
+		for j := range e.fields {
+			e.fields[j].id = r.fieldID(h, e.fields[j].name)
 		}
 		r.requests++
-		r.write("%v,%016x,%d,%s,%s\n", e.op, h, len(e.key), size, ttl)
-		if e.op != workloads.Operate && r.seen[h%seenKeys].Swap(h) != h && (e.op == workloads.Get || e.op == workloads.Touch) {
-			r.queueLookup(row.db, e.key, h)
-		}
+		r.writeEvent(e, h, row.command)
+		r.considerLookup(row.db, e, h)
 	}
 }
 
-func (r *recorder) write(format string, args ...any) {
-	r.rows.write(fmt.Appendf(le.AppendUint64(r.rows.buffer(), uint64(r.last)), format, args...))
+func (r *recorder) startRow() []byte { return le.AppendUint64(r.rows.scratch(), uint64(r.last)) }
+
+func (r *recorder) writeEvent(e *event, hash uint64, command string) {
+	b := fmt.Appendf(r.startRow(), "%s,%016x,%d,", eventNames[e.op], hash, e.keySize)
+	if e.op == opPut || e.op.isLookup() && e.size != unknownSize {
+		b = strconv.AppendInt(b, e.size, 10)
+	}
+	if b = append(b, ','); e.ttl > 0 {
+		b = strconv.AppendFloat(b, e.ttl.Seconds(), 'f', -1, 64)
+	}
+	b = append(append(append(b, ','), command...), ',')
+	for i, name := range optionNames {
+		if e.options.has(1 << i) {
+			b = append(append(b, name...), ' ')
+		}
+	}
+	b = append(bytes.TrimSuffix(b, []byte(" ")), ',')
+	for _, f := range e.fields {
+		if b = strconv.AppendUint(b, uint64(f.id), 16); e.op == opPutFields || e.op == opFields {
+			b = strconv.AppendInt(append(b, ':'), int64(f.size), 10)
+		}
+		b = append(b, ' ')
+	}
+	r.rows.write(append(bytes.TrimSuffix(b, []byte(" ")), '\n'))
 }
 
 func (r *recorder) hash(db int64, key []byte) uint64 {
@@ -208,36 +338,11 @@ func (r *recorder) hash(db int64, key []byte) uint64 {
 	r.mac.Reset()
 	r.mac.Write(le.AppendUint64(b[:0], uint64(db)))
 	r.mac.Write(key)
-	return le.Uint64(r.mac.Sum(b[:0])) | 1<<63 // never zero
+	return le.Uint64(r.mac.Sum(b[:0])) | 1<<63 // never zero, and no database number
 }
 
-func (r *recorder) queueLookup(db int64, key []byte, hash uint64) {
-	if r.Lookup == nil || len(r.pending) >= maxPending {
-		return
-	}
-	if db != r.lookupDB {
-		r.lookups, r.hashes = append(r.lookups, []string{"SELECT", strconv.FormatInt(db, 10)}), append(r.hashes, 0)
-	}
-	r.lookupDB = db
-	r.lookups, r.hashes = append(r.lookups, []string{"STRLEN", string(key)}), append(r.hashes, hash)
-}
-
-// lookUp sends the queued lookups. After an error, the capture continues without lookups.
-func (r *recorder) lookUp() {
-	sizes, err := r.Lookup(r.lookups...)
-	if err != nil {
-		r.Lookup = nil
-		r.warnings = append(r.warnings, fmt.Sprintf("%s: the sizes of values that are only read are not recorded: STRLEN: %v", r.Name, err))
-	}
-	for i, size := range sizes {
-		if h := r.hashes[i]; h != 0 {
-			r.pending[h] = size
-		} else {
-			r.selects++
-		}
-	}
-	r.lookups, r.hashes = r.lookups[:0], r.hashes[:0]
-}
+// fieldID returns the hash of a field's name. The same name has another hash in each key.
+func (r *recorder) fieldID(key uint64, name []byte) uint32 { return uint32(r.hash(int64(key), name)) }
 
 // merge writes the rows of all recorders in the order of time.
 func merge(recorders []*recorder, to io.Writer) error {
@@ -266,7 +371,7 @@ func merge(recorders []*recorder, to io.Writer) error {
 			return out.Flush()
 		}
 		_, _ = earliest.Discard(8) // they are buffered
-		rest, err := earliest.ReadSlice('\n')
+		rest, err := earliest.ReadBytes('\n')
 		if err != nil {
 			return spoolError(err)
 		}

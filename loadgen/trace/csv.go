@@ -22,17 +22,22 @@ var errEmptyKey = errors.New("the key is empty")
 
 // The operations of each CSV format, and how they are replayed.
 var (
-	twitterOps = map[string]workloads.Op{"get": workloads.Get, "gets": workloads.Get, "set": workloads.Put, "add": workloads.Put,
-		"replace": workloads.Put, "cas": workloads.Put, "append": workloads.Put, "prepend": workloads.Put, "delete": workloads.Delete,
-		"incr": workloads.Operate, "decr": workloads.Operate}
-	metaOps = map[string]workloads.Op{"GET": workloads.Get, "GET_LEASE": workloads.Get, "SET": workloads.Put, "SET_LEASE": workloads.Put,
-		"DELETE": workloads.Delete}
-	captureOps = map[string]workloads.Op{"get": workloads.Get, "put": workloads.Put, "delete": workloads.Delete, "operate": workloads.Operate,
-		"touch": workloads.Touch, "size": opSize}
+	twitterOps = map[string]eventKind{"get": opGet, "gets": opGet, "set": opPut, "add": opPut, "replace": opPut, "cas": opPut, "append": opPut,
+		"prepend": opPut, "delete": opDelete, "incr": opOperate, "decr": opOperate}
+	// The conditions of memcached's writes are not evaluated, because its traces do not show evictions.
+	twitterOptions = map[string]options{"add": similar, "replace": similar, "cas": similar, "append": similar | keepTTL, "prepend": similar | keepTTL}
+	metaOps        = map[string]eventKind{"GET": opGet, "GET_LEASE": opGet, "SET": opPut, "SET_LEASE": opPut, "DELETE": opDelete}
+	captureOps     = func() map[string]eventKind {
+		ops := map[string]eventKind{}
+		for op, name := range eventNames {
+			ops[name] = eventKind(op)
+		}
+		return ops
+	}()
 )
 
 // lookUpOp finds an operation in any case, and returns its usual spelling.
-func lookUpOp(ops map[string]workloads.Op, field []byte) (string, workloads.Op, error) {
+func lookUpOp(ops map[string]eventKind, field []byte) (string, eventKind, error) {
 	if op, ok := ops[string(field)]; ok {
 		return string(field), op, nil
 	}
@@ -115,10 +120,11 @@ func (s *splitter) parseTwitter(line []byte, r *row) error {
 	}
 	var errs [5]error
 	r.at, errs[0] = parseSeconds("time", fields[0])
-	_, errs[1] = parseCount("key size", tail[0], math.MaxInt32)
+	e.keySize, errs[1] = parseCount("key size", tail[0], math.MaxInt32)
 	e.size, errs[2] = parseCount("value size", tail[1], math.MaxInt32)
 	r.command, e.op, errs[3] = lookUpOp(twitterOps, tail[3])
 	e.ttl, errs[4] = parseSeconds("TTL", tail[4])
+	e.options = twitterOptions[r.command]
 	r.events = append(r.events, e)
 	return cmp.Or(errs[:]...)
 }
@@ -126,11 +132,12 @@ func (s *splitter) parseTwitter(line []byte, r *row) error {
 // table parses the formats that have a header. A column that is absent has the index -1.
 type table struct {
 	splitter
-	header                               []byte
-	columns                              int
-	ops                                  map[string]workloads.Op
-	capture                              bool
-	time, key, op, size, ttl, hits, many int
+	header                                []byte
+	columns                               int
+	ops                                   map[string]eventKind
+	capture                               bool
+	time, key, op, size, ttl, hits, many  int
+	keySize, command, options, hashFields int
 }
 
 // detectHeader returns a parser if line is the header of a capture or of a Meta trace.
@@ -145,6 +152,7 @@ func detectHeader(line []byte) (format string, p parser, timed bool) {
 		column := func(name string) int { return slices.Index(names, name) }
 		t.columns, t.time, t.key, t.op, t.size = len(names), max(column("op_time"), column("time")), column("key"), column("op"), column("size")
 		t.ttl, t.hits, t.many, format = column("ttl"), column("cache_hits"), column("op_count"), FormatMeta
+		t.keySize, t.command, t.options, t.hashFields = column("key_size"), column("command"), column("options"), column("fields")
 		if t.key < 0 {
 			t.key, t.ops, t.capture, format = column("key_hash"), captureOps, true, FormatCapture
 		}
@@ -178,33 +186,80 @@ func (t *table) parse(line []byte, r *row) error {
 		r.command = commandName(fields[t.key])
 		return nil
 	}
+	if t.capture && string(fields[t.op]) == totalOp {
+		if r.total = string(fields[t.key]); r.total == "" {
+			return errEmptyKey
+		}
+		r.count, err = parseCount("size", fields[t.size], math.MaxInt64>>16)
+		return err
+	}
 	e := event{key: fields[t.key], size: unknownSize}
 	if r.command, e.op, err = lookUpOp(t.ops, fields[t.op]); err != nil {
 		return err
 	}
-	if e.op == opSize {
-		r.command = ""
+	if err = t.parseNumbers(fields, &e); err == nil && t.capture {
+		err = t.parseCaptured(fields, r, &e)
 	}
-	err = t.parseNumbers(fields, &e)
 	r.events = append(r.events, e)
 	return err
+}
+
+// parseCaptured reads the columns that only a capture has. Those of format 1 lack them.
+func (t *table) parseCaptured(cells [][]byte, r *row, e *event) error {
+	cell := func(column int) []byte {
+		if column < 0 {
+			return nil
+		}
+		return cells[column]
+	}
+	if name := cell(t.command); len(name) > 0 {
+		r.command = commandName(name)
+	}
+	for name := range bytes.FieldsSeq(cell(t.options)) {
+		i := slices.Index(optionNames[:], string(name))
+		if i < 0 {
+			return fmt.Errorf("unknown option %s: want any of %s", text.Quote(string(name)), strings.Join(optionNames[:], ", "))
+		}
+		e.options |= 1 << i
+	}
+	for field := range bytes.FieldsSeq(cell(t.hashFields)) {
+		name, digits, sized := bytes.Cut(field, []byte(":"))
+		f := eventField{id: uint32(hashKey(0, name))}
+		if sized {
+			size, err := parseCount("field size", digits, math.MaxInt32)
+			if f.size = int32(size); err != nil {
+				return err
+			}
+		}
+		e.fields = append(e.fields, f)
+	}
+	switch n := len(e.fields); {
+	case n > workloads.MaxFields:
+		return fmt.Errorf("%d fields of a hash, want at most %d", n, workloads.MaxFields)
+	case e.op != opFields && (n > 0) != e.op.needsFields(), e.op == opOperateField && n > 1:
+		return fmt.Errorf("%s cannot have %d fields of a hash", eventNames[e.op], n)
+	}
+	return nil
 }
 
 func (t *table) parseNumbers(fields [][]byte, e *event) (err error) {
 	if len(e.key) == 0 {
 		return errEmptyKey
 	}
-	if size := fields[t.size]; len(size) > 0 || e.op == workloads.Put || e.op == opSize {
+	if size := fields[t.size]; len(size) > 0 || e.op == opPut {
 		if e.size, err = parseCount("size", size, math.MaxInt32); err != nil {
 			return err
 		}
+	}
+	if t.keySize >= 0 {
+		e.keySize, _ = parseCount("key_size", fields[t.keySize], math.MaxInt32) // it is only reported
 	}
 	if t.ttl >= 0 && len(fields[t.ttl]) > 0 {
 		if e.ttl, err = parseSeconds("ttl", fields[t.ttl]); err != nil {
 			return err
 		}
 	}
-	if t.hits >= 0 && e.op == workloads.Get && e.size == 0 {
+	if t.hits >= 0 && e.op == opGet && e.size == 0 {
 		hits, err := parseCount("cache_hits", fields[t.hits], math.MaxInt32)
 		if err != nil {
 			return err

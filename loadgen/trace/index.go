@@ -22,14 +22,14 @@ const (
 	// Keys are numbered one hash partition at a time, so memory holds only that share of them.
 	partitions = 256
 	// MaxKeys bounds the distinct keys of a trace, and thus the memory for one partition to
-	// about 400 MB.
+	// about 500 MB.
 	MaxKeys = 1_000_000_000
 	// maxBackwards is how far a timestamp may lie before its predecessors. Traces that were
 	// merged from several servers are slightly out of order.
 	maxBackwards = 10 * time.Minute
 	// maxCommands bounds the command names that are counted separately.
 	maxCommands = 500
-	// maxTTLs bounds the distinct TTLs that are counted.
+	// maxTTLs bounds the distinct TTLs that are counted exactly. As many more are counted in seconds.
 	maxTTLs = 1 << 16
 	// defaultSize is the size of preloaded values in a trace that states no size at all.
 	defaultSize = 100
@@ -37,31 +37,48 @@ const (
 	untimedGap = time.Millisecond
 	// checkEvery rows, indexing reports progress and checks for cancellation.
 	checkEvery = 1 << 16
-	// accessBytes is the size of a partition's record: key hash, operation and size.
-	accessBytes = 13
-	// preloadedBit marks the number of a key to preload, until the final numbers are known.
-	preloadedBit = 1 << 31
+	// orderBytes is the size of a request in indexer.order: its time and its key's partition.
+	orderBytes = 9
 )
 
 // Options control how a trace is read.
 type Options struct {
-	Skip     []workloads.Op   // operations that the target does not support
-	Progress func(rows int64) // may be nil
+	Skip       []workloads.Op   // operations that the target does not support
+	SkipHashes bool             // the target has no hashes
+	Progress   func(rows int64) // may be nil
 }
 
-// indexer builds a Trace in three passes: scan spools the requests and distributes the keys
-// over partitions, number assigns the keys of each partition, and finish merges both.
+func (o *Options) skips(k eventKind) bool {
+	return o.SkipHashes && k.onHash() || !k.isLookup() && slices.Contains(o.Skip, replayedAs[k])
+}
+
+// indexer builds a Trace in three passes: scan distributes the accesses over partitions by their
+// keys, number turns those of each partition into requests, and finish puts these back in order.
 type indexer struct {
 	*Trace
-	opts              Options
-	parts             [partitions]*spool
-	first, last       time.Duration
-	fractional        bool // a timestamp is not a whole second
-	commands, skipped map[string]int64
-	sizeSum, sizes    int64 // of all known value sizes
-	hits, knownReads  int64
-	others            uint32 // keys that are not preloaded
+	opts                          Options
+	parts                         [partitions]*spool
+	order                         *spool // of orderBytes for each request
+	first, last                   time.Duration
+	fractional                    bool // a timestamp is not a whole second
+	hashes                        bool // a request addresses a hash
+	commands, skipped             map[string]int64
+	valueSize, fieldSize, keySize average
+	reads, hits, knownReads       int64
+	server                        readCounts // during a capture
+	others                        uint32     // keys that are not preloaded
 }
+
+// average is the mean of the sizes that a trace states.
+type average struct{ sum, n int64 }
+
+func (a *average) add(size int64) {
+	if size > 0 {
+		a.sum, a.n = a.sum+size, a.n+1
+	}
+}
+
+func (a *average) mean() int32 { return int32(a.sum / max(a.n, 1)) }
 
 // Open reads and indexes the trace at path, or standard input for "-". It validates every line
 // before it returns; an error about a line is a *text.Error. The caller must Close the Trace.
@@ -92,16 +109,17 @@ func Read(ctx context.Context, name string, in io.Reader, opts Options) (_ *Trac
 		for _, p := range x.parts {
 			p.close()
 		}
+		x.order.close()
 		if err != nil {
 			t.Close()
 		}
 	}()
-	if t.requests, err = newSpool(); err != nil {
-		return nil, err
+	for _, s := range []**spool{&t.requests, &t.preloads, &t.preloadEnds, &x.order} {
+		if *s, err = newSpool(); err != nil {
+			return nil, err
+		}
 	}
-	if t.preloads, err = newSpool(); err != nil {
-		return nil, err
-	}
+	t.preloadEnds.write(make([]byte, 8))
 	if err := x.scan(ctx, r); err != nil {
 		return nil, err
 	}
@@ -109,24 +127,26 @@ func Read(ctx context.Context, name string, in io.Reader, opts Options) (_ *Trac
 	if t.Info.Requests == 0 {
 		return nil, fmt.Errorf("%s has no request that can be replayed (skipped commands: %s)", name, cmp.Or(t.Info.Skipped.String(), "none"))
 	}
-	var numbers [partitions]*bufio.Reader
-	for i, p := range x.parts {
-		if numbers[i], err = x.number(ctx, p); err != nil {
-			return nil, err
-		}
+	requests, err := x.number(ctx)
+	if err != nil {
+		return nil, err
 	}
-	return t, errors.Join(t.preloads.flush(), x.finish(ctx, &numbers))
+	return t, x.finish(ctx, requests)
 }
 
 func (x *indexer) scan(ctx context.Context, r *reader) error {
 	var row row
-	for n := int64(0); ; n++ {
+	for {
 		if err := r.next(&row); err == io.EOF {
-			return x.requests.flush()
+			return x.order.flush()
 		} else if err != nil {
 			return err
 		}
-		if n == 0 {
+		if row.total != "" {
+			x.addTotal(&row)
+			continue
+		}
+		if x.Info.Rows == 0 {
 			x.first, x.last = row.at, row.at
 		}
 		if row.at < x.last-maxBackwards {
@@ -137,7 +157,7 @@ func (x *indexer) scan(ctx context.Context, r *reader) error {
 			return err
 		}
 		if x.Info.Rows++; x.Info.Rows%checkEvery == 0 || len(row.events) > 0 && row.events[0].repeats > checkEvery {
-			if err := cmp.Or(context.Cause(ctx), x.requests.flush()); err != nil {
+			if err := cmp.Or(context.Cause(ctx), x.order.flush()); err != nil {
 				return err
 			}
 			if x.opts.Progress != nil {
@@ -147,65 +167,103 @@ func (x *indexer) scan(ctx context.Context, r *reader) error {
 	}
 }
 
-// add counts a row and spools its requests.
+// addTotal takes in a figure about a whole capture. It ignores those that it does not know.
+func (x *indexer) addTotal(r *row) {
+	switch r.total {
+	case totalHits:
+		x.server.hits, x.server.counted = x.server.hits+r.count, true
+	case totalMisses:
+		x.server.misses += r.count
+	case totalIncomplete:
+		x.Info.Incomplete = true
+	}
+}
+
+// add counts a row and spools its accesses.
 func (x *indexer) add(r *row) (err error) {
 	if len(r.events) == 0 {
 		countCommand(x.skipped, r.command, 1)
 	}
 	for i := range r.events {
-		e := &r.events[i]
-		n := 1 + e.repeats
-		if slices.Contains(x.opts.Skip, e.op) {
-			countCommand(x.skipped, r.command, n)
+		a := access{event: r.events[i], at: x.last - x.first, hash: hashKey(r.db, r.events[i].key)}
+		n := 1 + a.repeats
+		if x.opts.skips(a.op) {
+			if !a.op.isLookup() {
+				countCommand(x.skipped, r.command, n)
+			}
 			continue
 		}
-		if i == 0 && e.op != opSize {
-			countCommand(x.commands, r.command, n)
+		if x.measure(&a.event, n); !a.op.isLookup() {
+			x.count(r, &a.event, n)
 		}
-		x.measure(e, n)
-		hash := hashKey(r.db, e.key)
-		p := &x.parts[hash%partitions]
+		p := &x.parts[a.hash%partitions]
 		if *p == nil {
 			if *p, err = newSpool(); err != nil {
 				return err
 			}
 		}
-		request := Request{At: x.last - x.first, TTL: e.ttl, Key: uint32(hash % partitions), Size: uint32(max(e.size, 0)), Op: e.op}
 		for range n {
-			(*p).write(append(le.AppendUint32(le.AppendUint64((*p).buffer(), hash), uint32(e.size)), byte(e.op)))
-			if e.op != opSize {
-				x.requests.write(request.append(x.requests.buffer()))
+			if (*p).writeRecord(a.append((*p).scratch())); !a.op.isLookup() {
+				x.order.write(append(le.AppendUint64(x.order.scratch(), uint64(a.at)), byte(a.hash%partitions)))
 			}
 		}
 	}
 	return nil
 }
 
-// measure brings the size of an event into the generator's range, and counts it n times.
+// measure brings the sizes of an event that occurs n times into the generator's range.
 func (x *indexer) measure(e *event, n int64) {
 	if e.size > workloads.MaxValueSize {
-		e.size, x.Info.Truncated = workloads.MaxValueSize, x.Info.Truncated+n
+		if e.size = workloads.MaxValueSize + 1; e.op != opPut { // the simulator counts the puts
+			x.Info.Truncated += n
+		}
 	}
+	empty := e.op == opPut && e.size == 0 // an empty value could not identify itself to the clean command
 	switch e.op {
-	case workloads.Put:
-		e.size = max(e.size, 1) // an empty value could not identify itself to the clean command
-		if ttl := (e.ttl + time.Second - 1).Truncate(time.Second); len(x.ttls) < maxTTLs || x.ttls[ttl] > 0 {
-			x.ttls[ttl] += n
+	case opPut:
+		e.size = max(e.size, 1)
+		x.valueSize.add(e.size)
+	case opGet, opSize:
+		x.valueSize.add(e.size)
+	case opPutFields, opFields:
+		for i := range e.fields {
+			f := &e.fields[i]
+			empty, f.size = empty || f.size == 0 && e.op == opPutFields, max(f.size, 1)
+			x.fieldSize.add(int64(f.size))
 		}
-	case workloads.Get:
-		if e.size != unknownSize {
-			x.knownReads, x.hits = x.knownReads+n, x.hits+n*min(e.size, 1)
-		}
-	case opSize:
+	case opGetAll, opGetFields:
+		e.size = unknownSize
 	default:
 		e.size = 0
 	}
-	if e.size > 0 {
-		x.sizeSum, x.sizes = x.sizeSum+e.size, x.sizes+1
+	x.Info.Deviations.EmptyValues += n * bit(empty)
+	x.Info.Deviations.PartialHashes += bit(e.op == opFields && e.options.has(partial))
+	x.hashes = x.hashes || e.op.onHash()
+}
+
+// count counts a request that occurs n times.
+func (x *indexer) count(r *row, e *event, n int64) {
+	d := &x.Info.Deviations
+	if e.options.has(continued) {
+		d.Split += n
+	} else {
+		countCommand(x.commands, r.command, n)
 	}
-	if e.op != opSize {
-		x.ops[e.op] += n
-		x.Info.Requests += n
+	d.Similar += n * bit(e.options.has(similar))
+	d.Moved += n * bit(r.at < x.last)
+	x.Info.Requests += n
+	x.reads += n * bit(e.op.reads())
+	x.keySize.add(e.keySize)
+	if e.op == opGet && e.size != unknownSize {
+		x.knownReads, x.hits = x.knownReads+n, x.hits+n*min(e.size, 1)
+	}
+	if ttl := e.ttl.Truncate(time.Millisecond); e.op == opPut && !e.options.has(keepTTL) || e.op == opTouch {
+		if len(x.ttls) >= maxTTLs && x.ttls[ttl] == 0 {
+			ttl = wholeSeconds(ttl)
+		}
+		if len(x.ttls) < 2*maxTTLs || x.ttls[ttl] > 0 {
+			x.ttls[ttl] += n
+		}
 	}
 }
 
@@ -226,6 +284,7 @@ func (x *indexer) describe() {
 		return list
 	}
 	x.Info.Commands, x.Info.Skipped = sorted(x.commands), sorted(x.skipped)
+	x.Info.MeanKeyBytes, x.Info.ServerCounted = int64(x.keySize.mean()), x.server.counted
 	if x.knownReads > 0 {
 		x.Info.HitRatio = new(float64(x.hits) / float64(x.knownReads))
 	}
@@ -242,132 +301,37 @@ func (x *indexer) describe() {
 	}
 }
 
-// keyState is what the trace reveals about one key.
-type keyState struct {
-	requests int64
-	number   uint32
-	initial  int32 // value size before the first write; 0 means absent, unknownSize not known
-	written  int32 // size of the first value written
-	largest  int32
-	changed  bool // it was written or deleted
-	needed   bool // it was read before that
-}
-
-func (k *keyState) access(op workloads.Op, size int32) {
-	if op != opSize {
-		k.requests++
-	}
-	k.largest = max(k.largest, size)
-	switch op {
-	case workloads.Put:
-		k.changed, k.written = true, cmp.Or(k.written, size)
-	case workloads.Delete:
-		k.changed = true
-	case workloads.Get, workloads.Touch, opSize:
-		if k.needed = k.needed || !k.changed; !k.changed && op != workloads.Touch && k.initial <= 0 {
-			k.initial = max(k.initial, size)
-		}
-	}
-}
-
-// number assigns a number to each key of a partition. It returns a reader of the key number of
-// each of the partition's requests.
-func (x *indexer) number(ctx context.Context, p *spool) (*bufio.Reader, error) {
-	if p == nil {
-		return nil, nil
-	}
-	end, index := p.size, map[uint64]int32{}
-	var keys []keyState
-	each := func(visit func(hash uint64, op workloads.Op, size int32)) error {
-		in := p.reader(0, end)
-		for range end / accessBytes {
-			b, err := take(in, accessBytes)
-			if err != nil {
-				return err
-			}
-			if visit(le.Uint64(b), workloads.Op(b[12]), int32(le.Uint32(b[8:]))); len(keys) > MaxKeys/partitions {
-				return fmt.Errorf("%s has more than %d distinct keys; replay a part of it", x.Info.File, MaxKeys)
-			}
-		}
-		return cmp.Or(p.flush(), context.Cause(ctx))
-	}
-	if err := p.flush(); err != nil {
-		return nil, err
-	}
-	if err := each(func(hash uint64, op workloads.Op, size int32) {
-		i, ok := index[hash]
-		if !ok {
-			i, keys = int32(len(keys)), append(keys, keyState{initial: unknownSize})
-			index[hash] = i
-		}
-		keys[i].access(op, size)
-	}); err != nil {
-		return nil, err
-	}
-	for i := range keys {
-		x.assign(&keys[i])
-	}
-	err := each(func(hash uint64, op workloads.Op, _ int32) {
-		if op != opSize {
-			p.write(le.AppendUint32(p.buffer(), keys[index[hash]].number))
-		}
-	})
-	return p.reader(end, p.size), err
-}
-
-// assign numbers a key and decides whether to preload it.
-func (x *indexer) assign(k *keyState) {
-	if k.requests == 0 {
-		return
-	}
-	if !k.needed {
-		k.initial = 0
-	} else if k.initial == unknownSize {
-		x.Info.AssumedSizes++
-		k.initial = cmp.Or(k.written, int32(x.sizeSum/max(x.sizes, 1)), defaultSize)
-	}
-	if k.initial > 0 {
-		k.number = uint32(x.Info.Preloaded) | preloadedBit
-		x.Info.Preloaded++
-		x.preloads.write(le.AppendUint32(x.preloads.buffer(), uint32(k.initial)))
-	} else {
-		k.number = x.others
-		x.others++
-	}
-	x.Info.Keys++
-	x.keys.add(k.requests, cmp.Or(k.initial, k.written), max(k.initial, k.largest))
-}
-
-// finish rewrites the spooled requests in place, with their final key numbers and times.
-func (x *indexer) finish(ctx context.Context, numbers *[partitions]*bufio.Reader) error {
-	in := x.requests.reader(0, x.requests.size)
-	out := bufio.NewWriterSize(io.NewOffsetWriter(x.requests.file, 0), spoolBuffer)
-	seconds := spreader{ahead: x.requests.reader(0, x.requests.size)}
+// finish writes the requests of all partitions in order, with their final key numbers and times.
+func (x *indexer) finish(ctx context.Context, requests *[partitions]*bufio.Reader) error {
+	order := x.order.reader(0, x.order.size)
+	seconds := spreader{ahead: x.order.reader(0, x.order.size)}
+	var r Request
 	for i := range x.Info.Requests {
-		b, err := take(in, requestBytes)
+		b, err := take(order, orderBytes)
 		if err != nil {
 			return err
 		}
-		r := decodeRequest(b)
-		if b, err = take(numbers[r.Key], 4); err != nil {
+		at := time.Duration(le.Uint64(b))
+		if b, err = nextRecord(requests[b[8]]); err != nil {
 			return err
 		}
-		if r.Key = le.Uint32(b); r.Key&preloadedBit != 0 {
+		if r.decode(b); r.Key&preloadedBit != 0 {
 			r.Key &^= preloadedBit
 		} else {
 			r.Key += uint32(x.Info.Preloaded)
 		}
-		if !x.Timed {
+		if r.At = at; !x.Timed {
 			r.At = time.Duration(i) * untimedGap
 		} else if !x.fractional {
-			r.At += seconds.offset(r.At)
+			r.At += seconds.offset(at)
+			x.Info.Deviations.Spread += bit(r.At != at)
 		}
-		_, _ = out.Write(r.append(out.AvailableBuffer())) // Flush reports the error
+		x.requests.writeRecord(r.append(x.requests.scratch()))
 		if i%checkEvery == 0 && ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 	}
-	return spoolError(out.Flush())
+	return x.requests.flush()
 }
 
 // spreader spaces the requests that share a whole-second timestamp evenly over that second.
@@ -381,10 +345,10 @@ type spreader struct {
 func (s *spreader) offset(second time.Duration) time.Duration {
 	if s.done == s.count {
 		for s.done, s.count = 0, 0; ; s.count++ {
-			if b, err := s.ahead.Peek(requestBytes); err != nil || decodeRequest(b).At != second {
+			if b, err := s.ahead.Peek(orderBytes); err != nil || time.Duration(le.Uint64(b)) != second {
 				break
 			}
-			_, _ = s.ahead.Discard(requestBytes) // they are buffered
+			_, _ = s.ahead.Discard(orderBytes) // they are buffered
 		}
 	}
 	s.done++

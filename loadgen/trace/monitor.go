@@ -6,9 +6,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"time"
-
-	"headroom/workloads"
 )
 
 // monitorStart matches the start of a line of MONITOR output.
@@ -19,7 +16,8 @@ var errMonitorLine = errors.New(`want a line of MONITOR output: SECONDS [DB CLIE
 
 // monitorParser parses the output of MONITOR. It decodes the arguments in place.
 type monitorParser struct {
-	args [][]byte // of the last line, starting with the command
+	args   [][]byte // of the last line, starting with the command
+	client []byte   // the address that sent the last line's command
 }
 
 func (p *monitorParser) parse(line []byte, r *row) (err error) {
@@ -29,7 +27,8 @@ func (p *monitorParser) parse(line []byte, r *row) (err error) {
 	}
 	stamp, rest, ok1 := bytes.Cut(line, []byte(" ["))
 	source, rest, ok2 := bytes.Cut(rest, []byte(`] "`))
-	db, _, ok3 := bytes.Cut(source, []byte(" "))
+	db, client, ok3 := bytes.Cut(source, []byte(" "))
+	p.client = client
 	if !ok1 || !ok2 || !ok3 {
 		return errMonitorLine
 	}
@@ -101,84 +100,4 @@ func commandName(b []byte) string {
 		return otherCommand
 	}
 	return strings.ToUpper(string(b))
-}
-
-// translate adds the requests that a command on strings stands for. It adds none for other
-// commands, or for arguments that the server rejects.
-func (r *row) translate(args [][]byte) {
-	add := func(op workloads.Op, key []byte, size int, ttl time.Duration) {
-		r.events = append(r.events, event{op: op, key: key, size: int64(size), ttl: ttl})
-	}
-	n := len(args)
-	if n == 0 {
-		return
-	}
-	switch name := r.command; name {
-	case "GET", "MGET":
-		for _, key := range args {
-			add(workloads.Get, key, unknownSize, 0)
-		}
-	case "DEL", "UNLINK":
-		for _, key := range args {
-			add(workloads.Delete, key, 0, 0)
-		}
-	case "MSET", "MSETNX", "SETNX":
-		for i := 0; i < n && n%2 == 0; i += 2 {
-			add(workloads.Put, args[i], len(args[i+1]), 0)
-		}
-	case "SET", "GETSET":
-		if ttl, ok := r.optionalTTL(args[min(2, n):]); ok && n >= 2 {
-			if name == "GETSET" {
-				add(workloads.Get, args[0], unknownSize, 0)
-			}
-			add(workloads.Put, args[0], len(args[1]), ttl)
-		}
-	case "SETEX", "PSETEX":
-		if ttl, ok := r.ttl(name, args[min(1, n-1)]); ok && n == 3 && ttl > 0 {
-			add(workloads.Put, args[0], len(args[2]), ttl)
-		}
-	case "GETDEL":
-		add(workloads.Get, args[0], unknownSize, 0)
-		add(workloads.Delete, args[0], 0, 0)
-	case "GETEX":
-		add(workloads.Get, args[0], unknownSize, 0)
-		if ttl, _ := r.optionalTTL(args[1:]); ttl > 0 {
-			add(workloads.Touch, args[0], 0, ttl)
-		}
-	case "INCR", "DECR", "INCRBY", "DECRBY", "INCRBYFLOAT":
-		add(workloads.Operate, args[0], 0, 0)
-	case "EXPIRE", "PEXPIRE", "EXPIREAT", "PEXPIREAT":
-		if ttl, ok := r.ttl(name, args[min(1, n-1)]); ok && n >= 2 && ttl > 0 {
-			add(workloads.Touch, args[0], 0, ttl)
-		} else if ok && n >= 2 {
-			add(workloads.Delete, args[0], 0, 0)
-		}
-	}
-}
-
-// optionalTTL finds EX, PX, EXAT or PXAT among the options of a command. A time in the past
-// gives the shortest TTL.
-func (r *row) optionalTTL(options [][]byte) (ttl time.Duration, ok bool) {
-	for i := 0; i+1 < len(options); i++ {
-		if name := commandName(options[i]); name == "EX" || name == "PX" || name == "EXAT" || name == "PXAT" {
-			ttl, ok = r.ttl(name, options[i+1])
-			return max(ttl, time.Millisecond), ok
-		}
-	}
-	return 0, true
-}
-
-// ttl reads the argument of a command or option whose name starts with P for milliseconds, and
-// ends with AT for a Unix time.
-func (r *row) ttl(name string, arg []byte) (ttl time.Duration, ok bool) {
-	n, err := strconv.ParseInt(string(arg), 10, 64)
-	unit := time.Second
-	if name[0] == 'P' {
-		unit = time.Millisecond
-	}
-	ttl = time.Duration(min(max(n, 0), int64(maxSeconds*time.Second/unit))) * unit
-	if strings.HasSuffix(name, "AT") {
-		ttl -= r.at
-	}
-	return ttl, err == nil
 }

@@ -23,7 +23,6 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"headroom/workloads"
 	"headroom/workloads/text"
 )
 
@@ -46,29 +45,21 @@ const (
 	maxZstdWindow = 128 << 20
 	// unknownSize is the size of a read whose response the trace does not record.
 	unknownSize = -1
-	// opSize is the pseudo-operation of a capture that states the size of a key's value.
-	opSize = workloads.Ops
 )
 
 // ErrUnknownFormat is returned for a file that is in none of the formats.
 var ErrUnknownFormat = errors.New("not a trace: want a file of 'headroom-loadgen capture', the output of Redis MONITOR, " +
 	"a Twitter cache trace, or a Meta trace with the columns key, op and size; plain, or compressed with gzip or zstd")
 
-// event is a request as the source states it.
-type event struct {
-	op      workloads.Op
-	key     []byte // valid until the next line is parsed
-	size    int64  // of the value; for a read, 0 is a miss and unknownSize is possible
-	ttl     time.Duration
-	repeats int64 // further identical requests
-}
-
 // row is one parsed line. A command without events is not replayed.
 type row struct {
 	at      time.Duration // on the source's clock
-	command string        // as the source names it; empty for a row that only states a size
+	command string        // as the source names it; empty for a lookup
 	db      int64
 	events  []event
+	// total, unless it is empty, names a figure about the whole capture, which the row states in count.
+	total string
+	count int64
 }
 
 // parser reads one line into a row whose events are empty.

@@ -7,7 +7,8 @@ import (
 	"os"
 )
 
-// spoolBuffer is small because an index has a spool for each partition.
+// spoolBuffer is small because an index has a spool for each partition. It holds a record
+// with workloads.MaxFields fields.
 const spoolBuffer = 16 << 10
 
 // spool is a temporary file that is appended to and read back. It has no name, so it
@@ -16,6 +17,7 @@ type spool struct {
 	file *os.File
 	out  *bufio.Writer
 	size int64
+	buf  []byte
 }
 
 func newSpool() (*spool, error) {
@@ -34,12 +36,33 @@ func spoolError(err error) error {
 	return fmt.Errorf("temporary file (set TMPDIR to use another directory): %w", err)
 }
 
-// buffer returns an empty slice to append a record to and pass to write.
-func (s *spool) buffer() []byte { return s.out.AvailableBuffer() }
+// scratch returns an empty slice to append to and pass to write or writeRecord.
+func (s *spool) scratch() []byte { return s.buf[:0] }
 
 func (s *spool) write(b []byte) {
 	_, _ = s.out.Write(b)
-	s.size += int64(len(b))
+	s.size, s.buf = s.size+int64(len(b)), b
+}
+
+// writeRecord writes b for nextRecord. It must be shorter than spoolBuffer.
+func (s *spool) writeRecord(b []byte) {
+	_, _ = s.out.Write(le.AppendUint16(s.out.AvailableBuffer(), uint16(len(b))))
+	s.size += 2
+	s.write(b)
+}
+
+// nextRecord returns the next record, which is valid until the next read, or io.EOF at the end.
+func nextRecord(in *bufio.Reader) ([]byte, error) {
+	b, err := in.Peek(2)
+	if len(b) == 0 && err == io.EOF {
+		return nil, err
+	} else if err != nil {
+		return nil, spoolError(err)
+	}
+	if b, err = take(in, 2+int(le.Uint16(b))); err != nil {
+		return nil, err
+	}
+	return b[2:], nil
 }
 
 func (s *spool) flush() error { return spoolError(s.out.Flush()) }

@@ -28,26 +28,41 @@ type keyStats struct {
 	largest map[int32]int64 // keys by the size of their largest value, at least 1
 	pairs   float64         // ordered pairs of requests for the same key
 	hottest int64           // requests for the most popular key
+	hashes  int64           // keys that are hashes
+	fields  int64           // of all hashes
 }
 
 func newKeyStats() keyStats { return keyStats{first: map[int32]int64{}, largest: map[int32]int64{}} }
 
-func (s *keyStats) add(requests int64, first, largest int32) {
-	if first > 0 {
+func (s *keyStats) add(k *keyState) {
+	if first := cmp.Or(k.initial, k.written); first > 0 {
 		s.first[first]++
 	}
-	s.largest[max(largest, 1)]++
-	s.pairs += float64(requests) * float64(requests-1)
-	s.hottest = max(s.hottest, requests)
+	s.largest[max(k.largest, 1)]++
+	s.pairs += float64(k.requests) * float64(k.requests-1)
+	s.hottest = max(s.hottest, k.requests)
+	s.hashes, s.fields = s.hashes+bit(k.hash != nil), s.fields+int64(k.fields())
 }
+
+// HashShare returns the share of the keys that are hashes.
+func (t *Trace) HashShare() float64 { return float64(t.keys.hashes) / float64(t.Info.Keys) }
 
 // HottestShare returns the share of the requests that go to the most popular key.
 func (t *Trace) HottestShare() float64 { return float64(t.keys.hottest) / float64(t.Info.Requests) }
 
 // Summary returns a workload with the trace's mix, number of keys, value sizes, skew and most
-// frequent TTL.
+// frequent TTL. Its records are hashes if at least half of the trace's keys are.
 func (t *Trace) Summary(name string) (*workloads.Workload, error) {
-	return t.workload(name, t.keys.first)
+	w, err := t.workload(name, t.keys.first)
+	if err != nil {
+		return nil, err
+	}
+	if t.HashShare() >= 0.5 {
+		w.Fields = min(max(1, int(math.Round(float64(t.keys.fields)/float64(t.keys.hashes)))), int(w.ValueSize.Max))
+	} else {
+		w.Mix[workloads.Get], w.Mix[workloads.GetField] = math.Round(1000*(w.Mix[workloads.Get]+w.Mix[workloads.GetField]))/1000, 0
+	}
+	return w, w.Validate()
 }
 
 // Footprint returns a workload that covers the space of a replay: it has the largest value of
@@ -59,7 +74,10 @@ func (t *Trace) Footprint(name string) (*workloads.Workload, error) {
 	}
 	// The last bar is only the mean of its class.
 	w.ValueSize.Max = units.Bytes(slices.Max(slices.Collect(maps.Keys(t.keys.largest))))
-	return w, nil
+	if t.keys.hashes > 0 {
+		w.Fields = max(1, int((t.keys.fields+t.Info.Keys-1)/t.Info.Keys))
+	}
+	return w, w.Validate()
 }
 
 func (t *Trace) workload(name string, sizes map[int32]int64) (*workloads.Workload, error) {
@@ -75,7 +93,7 @@ func (t *Trace) workload(name string, sizes map[int32]int64) (*workloads.Workloa
 	if s := t.exponent(); s >= minExponent {
 		w.Keys.Distribution, w.Keys.Exponent = keys.Zipfian, math.Round(1000*s)/1000
 	}
-	return w, w.Validate()
+	return w, nil
 }
 
 // mix returns the shares of the operations in percent. No operation is rounded away.
@@ -97,12 +115,29 @@ func (t *Trace) mix() (mix [workloads.Ops]float64) {
 }
 
 func (t *Trace) commonTTL() (common time.Duration) {
-	for _, ttl := range slices.Sorted(maps.Keys(t.ttls)) {
-		if t.ttls[ttl] > t.ttls[common] {
+	counts := map[time.Duration]int64{}
+	for ttl, n := range t.ttls {
+		counts[wholeSeconds(ttl)] += n
+	}
+	for _, ttl := range slices.Sorted(maps.Keys(counts)) {
+		if counts[ttl] > counts[common] {
 			common = ttl
 		}
 	}
 	return common
+}
+
+func wholeSeconds(d time.Duration) time.Duration { return (d + time.Second - 1).Truncate(time.Second) }
+
+// RoundedTTLs counts the requests whose TTL, at the given speed, becomes over a tenth longer on a
+// target that rounds TTLs up to whole seconds.
+func (t *Trace) RoundedTTLs(speed float64) (n int64) {
+	for ttl, count := range t.ttls {
+		if seconds := ttl.Seconds() / speed; math.Ceil(seconds) > 1.1*seconds {
+			n += count
+		}
+	}
+	return n
 }
 
 // histogram formats counts by size as a workloads.Size. If there are too many sizes, it merges

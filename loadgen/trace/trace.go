@@ -19,39 +19,80 @@ type Trace struct {
 
 	length   time.Duration
 	ops      [workloads.Ops]int64
-	requests *spool // of requestBytes each
-	preloads *spool // the value size of each key to preload, in 4 bytes
-	keys     keyStats
-	ttls     map[time.Duration]int64 // of the puts
+	requests *spool // of records
+	// preloads holds a request for each key to preload, and preloadEnds the offset of its end.
+	preloads, preloadEnds *spool
+	keys                  keyStats
+	ttls                  map[time.Duration]int64 // of the puts and touches
 }
+
+// Shape is the kind of data that a request addresses.
+type Shape uint8
+
+// The shapes. All requests for a key that the trace increments address its Counter. A delete or
+// touch of a hash has the shape Value.
+const (
+	Value Shape = iota
+	Counter
+	Hash
+)
 
 // Request is one operation on one key.
 type Request struct {
-	At   time.Duration // since the start of the trace
-	TTL  time.Duration // of a put or touch; zero means none
-	Key  uint32
-	Size uint32 // of the value of a put, from 1 to workloads.MaxValueSize
-	Op   workloads.Op
+	At time.Duration // since the start of the trace
+	// TTL is that of a put or touch; zero means none. With KeepTTL, it is the time that the key has left.
+	TTL     time.Duration
+	Fields  []Field // of a Hash; none for a get of all fields
+	Key     uint32
+	Size    uint32 // of the value of a put, from 1 to workloads.MaxValueSize
+	Op      workloads.Op
+	Shape   Shape
+	KeepTTL bool // the request leaves the key's expiry as it is
+	Remove  bool // the update deletes its fields
 }
 
-const requestBytes = 24
+// Field is a field of a hash that a request names. The fields of each key are numbered from 0.
+type Field struct {
+	Size    uint32 // of the value that is written
+	Number  uint16
+	Counter bool // the trace increments the field
+}
 
 var le = binary.LittleEndian
 
-func (r *Request) append(b []byte) []byte {
-	b = le.AppendUint64(le.AppendUint64(b, uint64(r.At)), uint64(r.TTL))
-	return le.AppendUint32(le.AppendUint32(b, r.Key), r.Size<<8|uint32(r.Op))
+func bit(set bool) int64 {
+	if set {
+		return 1
+	}
+	return 0
 }
 
-func decodeRequest(b []byte) Request {
-	last := le.Uint32(b[20:])
-	return Request{At: time.Duration(le.Uint64(b)), TTL: time.Duration(le.Uint64(b[8:])), Key: le.Uint32(b[16:]), Size: last >> 8, Op: workloads.Op(last)}
+func (r *Request) append(b []byte) []byte {
+	b = appendNumbers(le.AppendUint32(b, r.Key), int64(r.At), r.TTL.Microseconds(), int64(r.Size),
+		int64(r.Op)<<4|int64(r.Shape)<<2|bit(r.KeepTTL)<<1|bit(r.Remove))
+	for _, f := range r.Fields {
+		b = appendNumbers(b, int64(f.Number)<<1|bit(f.Counter), int64(f.Size))
+	}
+	return b
+}
+
+// decode reuses the memory of r.Fields.
+func (r *Request) decode(b []byte) {
+	n := numbers(b[4:])
+	r.Key, r.At, r.TTL, r.Size = le.Uint32(b), time.Duration(n.next()), time.Duration(n.next())*time.Microsecond, uint32(n.next())
+	bits := n.next()
+	r.Op, r.Shape, r.KeepTTL, r.Remove = workloads.Op(bits>>4), Shape(bits>>2&3), bits&2 != 0, bits&1 != 0
+	for r.Fields = r.Fields[:0]; len(n) > 0; {
+		number := n.next()
+		r.Fields = append(r.Fields, Field{Number: uint16(number >> 1), Counter: number&1 != 0, Size: uint32(n.next())})
+	}
 }
 
 // Close removes the temporary files.
 func (t *Trace) Close() {
 	t.requests.close()
 	t.preloads.close()
+	t.preloadEnds.close()
 }
 
 // Length returns the time from the first request until the trace would repeat.
@@ -60,11 +101,20 @@ func (t *Trace) Length() time.Duration { return t.length }
 // Rate returns the mean request rate.
 func (t *Trace) Rate() units.Rate { return units.Rate(float64(t.Info.Requests) / t.length.Seconds()) }
 
-// PreloadSize returns the value size of a key below Info.Preloaded.
-func (t *Trace) PreloadSize(key uint64) (int, error) {
-	var b [4]byte
-	_, err := t.preloads.file.ReadAt(b[:], 4*int64(key))
-	return int(le.Uint32(b[:])), spoolError(err)
+// Preload returns the put that loads a key below Info.Preloaded. Its TTL is the time in the trace
+// at which the key expires.
+func (t *Trace) Preload(key uint64) (r Request, err error) {
+	var ends [16]byte // of the previous request and of this one
+	if _, err := t.preloadEnds.file.ReadAt(ends[:], 8*int64(key)); err != nil {
+		return r, spoolError(err)
+	}
+	b := make([]byte, le.Uint64(ends[8:])-le.Uint64(ends[:]))
+	if _, err := t.preloads.file.ReadAt(b, int64(le.Uint64(ends[:]))); err != nil {
+		return r, spoolError(err)
+	}
+	r.decode(b)
+	r.Key = uint32(key)
+	return r, nil
 }
 
 // Cursor reads the requests for a subset of the keys, in order.
@@ -75,6 +125,7 @@ type Cursor struct {
 	in          *bufio.Reader
 	left        int64         // requests in this pass
 	offset      time.Duration // of this pass
+	request     Request
 	err         error
 }
 
@@ -83,7 +134,8 @@ func (t *Trace) Cursor(part, parts int, loop bool) *Cursor {
 	return &Cursor{t: t, part: uint32(part), parts: uint32(parts), loop: loop, in: t.requests.reader(0, t.requests.size), left: t.Info.Requests}
 }
 
-// Next returns the next request, or false at the end and after an error.
+// Next returns the next request, or false at the end and after an error. Its fields are valid
+// until the next call.
 func (c *Cursor) Next() (Request, bool) {
 	for c.err == nil {
 		if c.left == 0 {
@@ -93,13 +145,14 @@ func (c *Cursor) Next() (Request, bool) {
 			c.in, c.left, c.offset = c.t.requests.reader(0, c.t.requests.size), c.t.Info.Requests, c.offset+c.t.length
 		}
 		var b []byte
-		if b, c.err = take(c.in, requestBytes); c.err != nil {
+		if b, c.err = nextRecord(c.in); c.err != nil {
 			break
 		}
 		c.left--
-		if r := decodeRequest(b); r.Key%c.parts == c.part {
+		if r := &c.request; le.Uint32(b)%c.parts == c.part {
+			r.decode(b)
 			c.found, r.At = true, r.At+c.offset
-			return r, true
+			return *r, true
 		}
 	}
 	return Request{}, false

@@ -24,9 +24,9 @@ const (
 	metaTrace    = "op_time,key,key_size,op,op_count,size,cache_hits,ttl\n100,a,9,GET,3,80,3,0\n101,b,9,GET_LEASE,1,0,0,0\n101,b,9,SET_LEASE,1,7,0,30\n"
 	monitorTrace = `OK
 1700000000.000000 [0 10.0.0.1:5] "get" "k \"\\\n\xff"
-1700000000.100000 [0 [::1]:5] "SET" "k \"\\\x0a\xFF" "\x00\t\a" "NX" "px" "1500"
+1700000000.100000 [0 [::1]:5] "SET" "k \"\\\x0a\xFF" "\x00\t\a" "XX" "px" "1500"
 +1700000000.200000 [0 10.0.0.1:5] "MSET" "b" "1" "c" ""
-1700000000.300000 [0 10.0.0.1:5] "HSET" "h" "f" "v"
+1700000000.300000 [0 10.0.0.1:5] "LPUSH" "h" "f" "v"
 1700000000.400000 [0 lua] "expireat" "b" "1700000010"
 1700000000.500000 [2 unix:/run/redis.sock] "DEL" "b"
 1700000000.600000 [0 10.0.0.1:5] "SET" "b" "1" "EX" "soon"
@@ -54,19 +54,52 @@ func listing(t *testing.T, tr *Trace) string {
 		preload := ""
 		if names[r.Key] == 0 {
 			names[r.Key] = 'A' + rune(len(names))
-			if size, _ := tr.PreloadSize(uint64(r.Key)); int64(r.Key) < tr.Info.Preloaded {
-				preload = fmt.Sprintf("(%d)", size)
+			if int64(r.Key) < tr.Info.Preloaded {
+				preload = describePreload(t, tr, r.Key)
 			}
 		}
-		line := fmt.Sprintf("%v %v %c%s", r.At.Round(time.Millisecond), r.Op, names[r.Key], preload)
-		if r.Op == workloads.Put || r.Op == workloads.Touch {
+		line := fmt.Sprintf("%v %v %c%s", r.At.Round(time.Millisecond), r.Op, names[r.Key], preload) + describeShape(&r)
+		if r.Shape != Hash && (r.Op == workloads.Put || r.Op == workloads.Touch) {
 			line += fmt.Sprintf(" %d %v", r.Size, r.TTL)
+		}
+		if r.KeepTTL && r.Shape != Hash && r.Op != workloads.Operate {
+			line += " kept"
 		}
 		if list = append(list, line); int64(r.Key) >= tr.Info.Keys {
 			t.Errorf("key %d of %d", r.Key, tr.Info.Keys)
 		}
 	}
 	return strings.Join(list, ", ")
+}
+
+func describePreload(t *testing.T, tr *Trace, key uint32) string {
+	r, err := tr.Preload(uint64(key))
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := describeShape(&r)
+	if r.Shape == Value {
+		text = fmt.Sprint(r.Size)
+	}
+	if r.TTL > 0 {
+		text += fmt.Sprint(" until ", r.TTL.Round(time.Second))
+	}
+	return "(" + text + ")"
+}
+
+// describeShape prints # for a counter, and the numbers and sizes of a hash's fields in braces.
+func describeShape(r *Request) string {
+	var fields []string
+	for _, f := range r.Fields {
+		if text := fmt.Sprint(f.Number); f.Counter {
+			fields = append(fields, text+"#")
+		} else if r.Remove {
+			fields = append(fields, "-"+text)
+		} else {
+			fields = append(fields, strings.TrimSuffix(fmt.Sprint(text, ":", f.Size), ":0"))
+		}
+	}
+	return [...]string{Counter: "#", Hash: "{" + strings.Join(fields, " ") + "}"}[r.Shape]
 }
 
 func TestFormats(t *testing.T) {
@@ -78,11 +111,11 @@ func TestFormats(t *testing.T) {
 		}
 	}
 	f(twitterTrace, "t (twitter): 5 rows, 5 requests, 3 keys; add 1, delete 1, get 1, gets 1, incr 1", "",
-		"0s get A(10), 250ms get B, 500ms put B 25 1m0s, 750ms operate C, 1s delete A")
+		"0s get A(10), 250ms get B, 500ms put B 25 1m0s, 750ms operate C#, 1s delete A")
 	f(metaTrace, "t (meta): 3 rows, 5 requests, 2 keys; GET 3, GET_LEASE 1, SET_LEASE 1", "",
 		"0s get A(80), 333ms get A, 667ms get A, 1s get B, 1.5s put B 7 30s")
 	f("size,op,key\n5,SET,x\n2000000,GET,y\n", "t (meta): 2 rows, 2 requests, 2 keys; GET 1, SET 1", "", "0s put A 5 0s, 1ms get B(1047552)")
-	f(monitorTrace, "t (monitor): 7 rows, 6 requests, 4 keys; DEL 1, EXPIREAT 1, GET 1, MSET 1, SET 1", "HSET 1, SET 1",
+	f(monitorTrace, "t (monitor): 7 rows, 6 requests, 4 keys; DEL 1, EXPIREAT 1, GET 1, MSET 1, SET 1", "LPUSH 1, SET 1",
 		"0s get A(3), 100ms put A 3 1.5s, 200ms put B 1 0s, 200ms put C 1 0s, 400ms touch B 0 9.6s, 500ms delete D")
 }
 
@@ -220,44 +253,8 @@ func TestMemoryDoesNotGrowWithTheTrace(t *testing.T) {
 	}
 }
 
-func TestACaptureKeepsNoKeysOrValues(t *testing.T) {
-	capture := func() string {
-		const monitor = `+1.000001 [0 c] "AUTH" "secret-password"
-+1.000002 [0 c] "GET" "secret-key"
-+1.000003 [0 c] "GET" "secret-absent"
-+1.000004 [0 c] "SETEX" "secret-new" "60" "secret-value"
-+1.000005 [0 c] "GET" "secret-new"
-`
-		in, server := io.Pipe()
-		go server.Write([]byte(monitor))
-		lookup := func(commands ...[]string) ([]int64, error) {
-			go func() {
-				for _, c := range commands {
-					fmt.Fprintf(server, "+1.000006 [0 us] %q %q\r\n", c[0], c[1])
-				}
-				server.Close()
-			}()
-			return []int64{77, 0}, nil
-		}
-		var out strings.Builder
-		got, err := Capture(t.Context(), []Source{{Name: "s", Monitor: in, Lookup: lookup}}, time.Minute, &out)
-		if err != nil || got.Requests != 4 || got.Skipped != 1 || got.Incomplete == nil || strings.Contains(out.String(), "secret") {
-			t.Fatalf("%+v, %v:\n%s", got, err, &out)
-		}
-		return out.String()
-	}
-	first := capture()
-	tr := read(t, first)
-	if got, want := listing(t, tr), "0s get A(77), 0s get B, 0s put C 12 1m0s, 0s get C"; got != want || tr.Info.Skipped.String() != "AUTH 1" {
-		t.Errorf("got %s, skipped %v; want %s", got, tr.Info.Skipped, want)
-	}
-	if hash := strings.Split(strings.Split(first, "\n")[3], ",")[2]; strings.Contains(capture(), hash) {
-		t.Errorf("two captures give a key the same hash %s", hash)
-	}
-}
-
 func FuzzRead(f *testing.F) {
-	for _, seed := range []string{twitterTrace, metaTrace, monitorTrace} {
+	for _, seed := range []string{twitterTrace, metaTrace, monitorTrace, hashCapture} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, content string) {

@@ -1,0 +1,174 @@
+package trace
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"headroom/workloads"
+)
+
+// translate adds the requests that a Redis command on strings or hashes stands for. It adds none
+// for other commands, or for arguments that the server rejects.
+func (r *row) translate(args [][]byte) {
+	if len(args) == 0 {
+		return
+	}
+	switch key, n := args[0], len(args); r.command {
+	case "GET", "MGET":
+		for _, key := range args {
+			r.add(event{op: opGet, key: key, size: unknownSize})
+		}
+	case "DEL", "UNLINK":
+		for _, key := range args {
+			r.add(event{op: opDelete, key: key})
+		}
+	case "MSET", "MSETNX", "SETNX":
+		o := map[string]options{"MSETNX": ifAbsent | similar, "SETNX": ifAbsent}[r.command]
+		for i := 0; i < n && n%2 == 0; i += 2 {
+			r.add(event{op: opPut, key: args[i], size: int64(len(args[i+1])), options: o})
+		}
+	case "SET", "GETSET":
+		if o, ok := r.parseOptions(args[min(2, n):]); ok && n >= 2 {
+			if o.get || r.command == "GETSET" {
+				r.add(event{op: opGet, key: key, size: unknownSize})
+			}
+			r.add(event{op: opPut, key: key, size: int64(len(args[1])), ttl: o.ttl, options: o.options})
+		}
+	case "SETEX", "PSETEX":
+		if ttl, ok := r.ttl(r.command, args[min(1, n-1)]); ok && n == 3 && ttl > 0 {
+			r.add(event{op: opPut, key: key, size: int64(len(args[2])), ttl: ttl})
+		}
+	case "GETDEL":
+		r.add(event{op: opGet, key: key, size: unknownSize})
+		r.add(event{op: opDelete, key: key})
+	case "GETEX":
+		if o, ok := r.parseOptions(args[1:]); ok {
+			if r.add(event{op: opGet, key: key, size: unknownSize}); o.ttl > 0 || o.persist {
+				r.add(event{op: opTouch, key: key, ttl: o.ttl})
+			}
+		}
+	case "INCR", "DECR", "INCRBY", "DECRBY", "INCRBYFLOAT":
+		r.add(event{op: opOperate, key: key})
+	case "PERSIST":
+		r.add(event{op: opTouch, key: key})
+	case "EXPIRE", "PEXPIRE", "EXPIREAT", "PEXPIREAT":
+		r.translateExpire(key, args[1:])
+	default:
+		r.translateHash(key, args[1:])
+	}
+}
+
+func (r *row) add(e event) {
+	if e.keySize = int64(len(e.key)); len(r.events) > 0 {
+		e.options |= continued
+	}
+	r.events = append(r.events, e)
+}
+
+var expireConditions = map[string]options{"NX": ifNoTTL, "XX": ifTTL, "GT": ifLonger, "LT": ifShorter}
+
+func (r *row) translateExpire(key []byte, args [][]byte) {
+	if len(args) == 0 {
+		return
+	}
+	ttl, ok := r.ttl(r.command, args[0])
+	e := event{op: opTouch, key: key, ttl: ttl}
+	if ttl <= 0 {
+		e.op, e.ttl = opDelete, 0
+	}
+	for _, arg := range args[1:] {
+		condition, known := expireConditions[commandName(arg)]
+		e.options, ok = e.options|condition, ok && known
+	}
+	if ok {
+		r.add(e)
+	}
+}
+
+// hashCommands describes the commands on hashes that are replayed.
+var hashCommands = map[string]struct {
+	op      eventKind
+	words   int // arguments per field
+	options options
+}{
+	"HGETALL": {opGetAll, 0, 0}, "HVALS": {opGetAll, 0, similar}, "HKEYS": {opGetAll, 0, similar},
+	"HGET": {opGetFields, 1, 0}, "HMGET": {opGetFields, 1, 0}, "HEXISTS": {opGetFields, 1, similar},
+	"HSET": {opPutFields, 2, 0}, "HMSET": {opPutFields, 2, 0}, "HSETNX": {opPutFields, 2, ifAbsent},
+	"HDEL": {opDeleteFields, 1, 0}, "HINCRBY": {opOperateField, 2, 0}, "HINCRBYFLOAT": {opOperateField, 2, 0},
+}
+
+func (r *row) translateHash(key []byte, args [][]byte) {
+	c, ok := hashCommands[r.command]
+	if !ok || (c.words == 0) != (len(args) == 0) || len(args)%max(c.words, 1) != 0 || c.op == opOperateField && len(args) != 2 {
+		return
+	}
+	e := event{op: c.op, key: key, size: unknownSize, options: c.options}
+	for i := 0; i < len(args); i += c.words {
+		if len(e.fields) == workloads.MaxFields {
+			e.options |= partial
+			break
+		}
+		f := eventField{name: args[i], id: uint32(hashKey(0, args[i]))}
+		if c.op == opPutFields {
+			f.size = int32(len(args[i+1]))
+		}
+		e.fields = append(e.fields, f)
+	}
+	r.add(e)
+}
+
+// setOptions are the options of SET or GETEX.
+type setOptions struct {
+	options      options
+	ttl          time.Duration
+	get, persist bool
+}
+
+// parseOptions returns false if the server rejects the options. A time in the past gives the
+// shortest TTL.
+func (r *row) parseOptions(args [][]byte) (o setOptions, ok bool) {
+	for i := 0; i < len(args); i++ {
+		switch name := commandName(args[i]); name {
+		case "NX":
+			o.options |= ifAbsent
+		case "XX":
+			o.options |= ifPresent
+		case "IFEQ", "IFNE", "IFDEQ", "IFDNE": // the comparison is taken to succeed
+			o.options, i = o.options|similar, i+1
+		case "KEEPTTL":
+			o.options |= keepTTL
+		case "GET":
+			o.get = true
+		case "PERSIST":
+			o.persist = true
+		case "EX", "PX", "EXAT", "PXAT":
+			if i++; i == len(args) {
+				return o, false
+			}
+			ttl, ok := r.ttl(name, args[i])
+			if !ok || ttl <= 0 && !strings.HasSuffix(name, "AT") {
+				return o, false
+			}
+			o.ttl = max(ttl, time.Millisecond)
+		default:
+			return o, false
+		}
+	}
+	return o, true
+}
+
+// ttl reads the argument of a command or option whose name starts with P for milliseconds, and
+// ends with AT for a Unix time.
+func (r *row) ttl(name string, arg []byte) (ttl time.Duration, ok bool) {
+	n, err := strconv.ParseInt(string(arg), 10, 64)
+	unit := time.Second
+	if name[0] == 'P' {
+		unit = time.Millisecond
+	}
+	ttl = time.Duration(min(max(n, 0), int64(maxSeconds*time.Second/unit))) * unit
+	if strings.HasSuffix(name, "AT") {
+		ttl -= r.at
+	}
+	return ttl, err == nil
+}

@@ -1,0 +1,122 @@
+package trace
+
+import (
+	"encoding/binary"
+	"time"
+)
+
+// eventKind is the operation of an event, as the source states it.
+type eventKind uint8
+
+const (
+	opGet eventKind = iota
+	opPut
+	opDelete
+	opOperate
+	opTouch // without a TTL, it removes the key's TTL
+	opGetAll
+	opGetFields
+	opPutFields
+	opDeleteFields
+	opOperateField
+	// The last kinds are not requests. They are a capture's lookups of a string and of a hash.
+	opSize
+	opFields
+)
+
+// eventNames are the names of the kinds in a capture.
+var eventNames = [...]string{"get", "put", "delete", "operate", "touch", "get-all", "get-fields", "put-fields", "delete-fields",
+	"operate-field", "size", "fields"}
+
+func (k eventKind) isLookup() bool { return k >= opSize }
+func (k eventKind) onHash() bool   { return k >= opGetAll && k != opSize }
+func (k eventKind) reads() bool    { return k == opGet || k == opGetAll || k == opGetFields }
+
+// needsFields reports whether an event of this kind names at least one field.
+func (k eventKind) needsFields() bool { return k >= opGetFields && k <= opOperateField }
+
+// options is a set of conditions and other properties of an event.
+type options uint16
+
+const (
+	ifAbsent  options = 1 << iota // of the key, or of the field of a hash
+	ifPresent                     // of the key
+	ifNoTTL
+	ifTTL
+	ifLonger
+	ifShorter
+	keepTTL
+	noTTL     // a lookup found that the key does not expire
+	partial   // the event has more fields than it lists
+	similar   // the operation only resembles the source's command
+	continued // the event belongs to the command of the previous one
+
+	conditions = ifAbsent | ifPresent | ifNoTTL | ifTTL | ifLonger | ifShorter
+)
+
+// optionNames are the names of the options in a capture, in the order of their bits.
+var optionNames = [...]string{"if-absent", "if-present", "if-no-ttl", "if-ttl", "if-longer", "if-shorter", "keep-ttl", "no-ttl", "partial",
+	"similar", "continued"}
+
+func (o options) has(any options) bool { return o&any != 0 }
+
+// event is a request or a lookup as the source states it.
+type event struct {
+	op      eventKind
+	options options
+	key     []byte // valid until the next line is parsed
+	keySize int64  // zero if the source does not state it
+	size    int64  // of the value; for a read or lookup, 0 is a miss and unknownSize is possible
+	ttl     time.Duration
+	fields  []eventField
+	repeats int64 // further identical requests
+}
+
+// eventField is a field of a hash that an event names.
+type eventField struct {
+	name []byte // valid until the next line is parsed
+	id   uint32 // the hash of the name
+	size int32  // of the value, for a write or lookup
+}
+
+// access is an event in the temporary file of a partition.
+type access struct {
+	event
+	hash uint64 // of the key
+	at   time.Duration
+}
+
+func (a *access) append(b []byte) []byte {
+	b = appendNumbers(le.AppendUint64(b, a.hash), int64(a.op), int64(a.options), a.at.Microseconds(), a.ttl.Microseconds(), a.size-unknownSize)
+	for _, f := range a.fields {
+		b = appendNumbers(b, int64(f.id), int64(f.size))
+	}
+	return b
+}
+
+// decode reuses the memory of a.fields.
+func (a *access) decode(b []byte) {
+	n := numbers(b[8:])
+	a.hash, a.op, a.options = le.Uint64(b), eventKind(n.next()), options(n.next())
+	a.at, a.ttl, a.size = time.Duration(n.next())*time.Microsecond, time.Duration(n.next())*time.Microsecond, n.next()+unknownSize
+	for a.fields = a.fields[:0]; len(n) > 0; {
+		a.fields = append(a.fields, eventField{id: uint32(n.next()), size: int32(n.next())})
+	}
+}
+
+// appendNumbers appends numbers that are not negative as varints.
+func appendNumbers(b []byte, list ...int64) []byte {
+	for _, n := range list {
+		b = binary.AppendUvarint(b, uint64(n))
+	}
+	return b
+}
+
+// numbers reads what appendNumbers wrote.
+type numbers []byte
+
+func (n *numbers) next() int64 {
+	v, width := binary.Uvarint(*n)
+	*n = (*n)[max(width, min(1, len(*n))):]
+	return int64(v)
+}

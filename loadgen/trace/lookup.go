@@ -1,0 +1,188 @@
+package trace
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"headroom/workloads"
+)
+
+const (
+	// lookupBatch bounds the keys that are looked up at once. A hash counts as hashLookupCost
+	// keys, because the response holds its values.
+	lookupBatch, hashLookupCost = 1000, 20
+	// seenKeys is the size of the cache of keys that need no lookup: 32 MiB.
+	seenKeys = 1 << 22
+	// maxPending bounds the lookups and their fields that MONITOR has not shown yet.
+	maxPending = 1 << 20
+)
+
+// lookup asks the server for the state of a key, because MONITOR does not show responses.
+type lookup struct {
+	db   int64
+	key  string
+	hash uint64
+	op   eventKind // opSize or opFields
+}
+
+// pendingKey identifies a lookup in the output of MONITOR.
+type pendingKey struct {
+	hash uint64
+	op   eventKind
+}
+
+// lookupCommands are the last command of each kind of lookup.
+var lookupCommands = map[eventKind]string{opSize: "STRLEN", opFields: "HSCAN"}
+
+// considerLookup queues a lookup if e is the first request for its key and depends on the key's state.
+func (r *recorder) considerLookup(db int64, e *event, hash uint64) {
+	// A touch does not reveal the key's type, so a second lookup may follow for a hash.
+	seen, touched := &r.seen[hash%seenKeys], hash^1
+	old, l := seen.Load(), lookup{db: db, hash: hash, op: opSize}
+	switch {
+	case old == hash:
+		return
+	case e.op == opTouch:
+		seen.Store(touched)
+	default:
+		seen.Store(hash)
+	}
+	if e.op.onHash() {
+		l.op, r.queuedCost = opFields, r.queuedCost+hashLookupCost
+	} else if old == touched || e.op == opDelete || e.op == opPut && !e.options.has(keepTTL) {
+		return
+	}
+	if r.opts.LookUp && !r.refused[lookupCommands[l.op]] && !r.refused["SELECT"] && r.pendingSize < maxPending {
+		l.key = string(e.key)
+		r.queued, r.queuedCost = append(r.queued, l), r.queuedCost+1
+	}
+}
+
+// lookUp sends the queued lookups. After an error, the capture continues without them.
+func (r *recorder) lookUp() {
+	if len(r.queued) == 0 {
+		r.queuedCost = 0
+		return
+	}
+	list, withTTL := r.queued, !r.refused["PTTL"]
+	r.queued, r.queuedCost = r.queued[:0], 0
+	var commands [][]string
+	ends := make([]int, len(list)) // of each lookup's commands
+	for i, l := range list {
+		if l.db != r.lookupDB {
+			commands, r.lookupDB = append(commands, []string{"SELECT", strconv.FormatInt(l.db, 10)}), l.db
+		}
+		if withTTL {
+			commands = append(commands, []string{"PTTL", l.key})
+		}
+		if l.op == opSize {
+			commands = append(commands, []string{"STRLEN", l.key})
+		} else {
+			commands = append(commands, []string{"HSCAN", l.key, "0", "COUNT", strconv.Itoa(workloads.MaxFields)})
+		}
+		ends[i] = len(commands)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	replies, err := r.queryLocked(commands...)
+	if err != nil {
+		r.opts.LookUp = false
+		r.warnings = append(r.warnings, fmt.Sprintf("%s: the sizes and TTLs of further keys are not recorded: %v", r.Name, err))
+		return
+	}
+	for i, reply := range replies {
+		if name := commands[i][0]; reply.Refused && !r.refused[name] {
+			r.refused[name] = true
+			r.warnings = append(r.warnings, fmt.Sprintf("%s: the server rejects %s, so the capture knows less about existing keys; "+
+				"permit it, or give --look-up-sizes=false", r.Name, name))
+		}
+	}
+	for i, l := range list {
+		ttl := Reply{Failed: true}
+		if withTTL {
+			ttl = replies[ends[i]-2]
+		}
+		if e, ok := r.lookupResultLocked(l, ttl, replies[ends[i]-1]); ok && !r.refused["SELECT"] {
+			r.pending[pendingKey{l.hash, l.op}], r.pendingSize = e, r.pendingSize+1+len(e.fields)
+		}
+	}
+}
+
+// lookupResultLocked converts the replies to a lookup into an event, and counts the lookup's own
+// hits and misses. It returns false if the server did not execute the lookup.
+func (r *recorder) lookupResultLocked(l lookup, ttl, content Reply) (e event, ok bool) {
+	e = event{op: l.op, keySize: int64(len(l.key)), size: unknownSize}
+	switch words := content.Words; {
+	case content.Failed:
+	case l.op == opSize:
+		e.size, _ = strconv.ParseInt(content.Text, 10, 64)
+	case len(words) >= 2: // the cursor, the list, and the names and values in the list
+		if words[0] != "0" || len(words) > 2+2*workloads.MaxFields {
+			e.options |= partial
+		}
+		for i := 2; i+1 < len(words) && len(e.fields) < workloads.MaxFields; i += 2 {
+			e.fields = append(e.fields, eventField{id: r.fieldID(l.hash, []byte(words[i])), size: int32(len(words[i+1]))})
+		}
+		e.size = int64(len(e.fields))
+	}
+	if ms, err := strconv.ParseInt(ttl.Text, 10, 64); err == nil && !ttl.Failed && ms >= -1 {
+		if e.ttl = time.Duration(min(max(ms, 1), maxSeconds*1000)) * time.Millisecond; ms == -1 {
+			e.ttl, e.options = 0, e.options|noTTL
+		}
+		if e.size == 0 { // an empty string
+			e.size = 1
+		}
+	}
+	for _, reply := range []Reply{ttl, content} {
+		if executed := !reply.Failed || reply.WrongType; executed && e.size == 0 {
+			r.own.misses++
+		} else if executed {
+			r.own.hits++
+		}
+	}
+	return e, !content.Failed || content.WrongType
+}
+
+// showLookup writes the result of a lookup where MONITOR shows it, so that it is in order with
+// the writes to its key.
+func (r *recorder) showLookup(row *row) {
+	for op, command := range lookupCommands {
+		if args := r.parser.args; row.command == command && len(args) > 1 {
+			key := pendingKey{r.hash(row.db, args[1]), op}
+			if e, ok := r.pending[key]; ok {
+				r.dropPending(key)
+				r.writeEvent(&e, key.hash, "")
+			}
+		}
+	}
+}
+
+func (r *recorder) dropPending(key pendingKey) {
+	if e, ok := r.pending[key]; ok {
+		delete(r.pending, key)
+		r.pendingSize -= 1 + len(e.fields)
+	}
+}
+
+// readCounts holds a server's counts of the reads that found a key and of those that did not.
+type readCounts struct {
+	hits, misses int64
+	counted      bool
+}
+
+// parseReadCounts reads the reply to INFO stats.
+func parseReadCounts(info Reply) (c readCounts) {
+	found := 0
+	for line := range strings.Lines(info.Text) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
+		if to := map[string]*int64{"keyspace_hits": &c.hits, "keyspace_misses": &c.misses}[name]; to != nil {
+			if n, err := strconv.ParseInt(value, 10, 64); err == nil {
+				*to, found = n, found+1
+			}
+		}
+	}
+	c.counted = found == 2
+	return c
+}
