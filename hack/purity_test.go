@@ -89,7 +89,7 @@ func TestCoresArePure(t *testing.T) {
 func TestImpureCodeIsNoticed(t *testing.T) {
 	f := func(imports, body, want string) {
 		t.Helper()
-		got := impurities(t, "x.go", "package x\nimport ("+imports+")\nfunc f() {"+body+"}")
+		got := impurities(t, "x.go", "package x\nimport ("+imports+")\nfunc f() {"+body+"\n}")
 		if want == "" && len(got) > 0 || want != "" && (len(got) != 1 || !strings.HasSuffix(got[0], want)) {
 			t.Errorf("%s %s: found %q, want %q", imports, body, got, want)
 		}
