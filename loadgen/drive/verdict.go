@@ -41,7 +41,7 @@ func (d *Driver) Summarize(r *Report, s *result.Summary) {
 	if replay := d.cfg.Replay; replay != nil { // the workload only summarizes the trace
 		s.Delivered, s.Replay = nil, replay.Describe()
 		if _, null := d.cfg.Target.(target.Null); !null {
-			s.Replay.HitRatio = result.ReplayHitRatio(r.Operations)
+			s.Replay.HitRatio = result.ReadHitRatio(r.Operations)
 		}
 	}
 	for i, x := range s.Delivered {

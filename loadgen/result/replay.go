@@ -122,8 +122,8 @@ func (r *Replay) String() string {
 	return fmt.Sprintf("%s; %d commands skipped (%v)", text, r.Trace.Skipped.Total(), r.Trace.Skipped)
 }
 
-// ReplayHitRatio returns Replay.HitRatio for the operations of a run.
-func ReplayHitRatio(ops map[string]Operation) *float64 {
+// ReadHitRatio is Operation.HitRatio for the gets and get-fields of a run together.
+func ReadHitRatio(ops map[string]Operation) *float64 {
 	get, field := ops["get"], ops["get-field"]
 	get.OK, get.NotFound = get.OK+field.OK, get.NotFound+field.NotFound
 	return get.HitRatio()

@@ -19,8 +19,8 @@ func (s *Summary) Invalid() *Verdict {
 // Hits returns the share of reads that found a record, and the number of reads. It counts the get
 // operations, or the records of batches if there were none. A null target has no hit ratio.
 func (s *Summary) Hits() (ratio float64, reads int64) {
-	if get := s.Operations["get"]; get.OK > 0 && s.Target != "null" {
-		return *get.HitRatio(), get.OK
+	if reads := s.Operations["get"].OK + s.Operations["get-field"].OK; reads > 0 && s.Target != "null" {
+		return *ReadHitRatio(s.Operations), reads
 	}
 	for _, d := range s.Delivered {
 		if d.Aspect == AspectHitRatio {

@@ -8,7 +8,7 @@ import (
 
 // delivered divides the sums that the generator kept of the delivered load.
 func (c *checker) delivered() {
-	if r, want := c.run.Summary.Replay, result.ReplayHitRatio(c.run.Summary.Operations); r != nil && r.HitRatio != nil && want != nil {
+	if r, want := c.run.Summary.Replay, result.ReadHitRatio(c.run.Summary.Operations); r != nil && r.HitRatio != nil && want != nil {
 		c.close("replay.hit_ratio", *r.HitRatio, *want, 1e-9, "series.csv")
 	}
 	if c.meters == nil {
