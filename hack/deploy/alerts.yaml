@@ -129,6 +129,13 @@ groups:
         annotations:
           summary: "records of {{ $labels.namespace }} are being evicted on {{ $labels.instance }}"
           do: "Add memory or a node, unless this is a cache."
+      - alert: HeadroomEvictionStalled
+        expr: headroom_eviction == 3
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "eviction cannot bring {{ $labels.namespace }} below evict-used on {{ $labels.instance }}"
+          do: "Records without a TTL and tombstones fill the namespace. Add memory, device space or a node before writes stop."
       - alert: HeadroomMigrationStuck
         expr: headroom_migrate_partitions_left > 0 and rate(headroom_migrate_bytes_total[15m]) == 0 unless headroom_partitions_under_replicated > 0
         for: 15m

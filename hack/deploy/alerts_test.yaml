@@ -98,3 +98,13 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="HeadroomLinkDown", job="a"}', value: 1}
+  - name: eviction stalls on one node
+    interval: 1m
+    input_series:
+      - {series: 'headroom_eviction{job="a", namespace="cache", instance="1"}', values: 2x9 3x30}
+      - {series: 'headroom_eviction{job="b", namespace="cache", instance="2"}', values: 1x40}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="HeadroomEvictionStalled", job="a"}', value: 1}

@@ -317,7 +317,7 @@ func expiration(ttl time.Duration) uint32 {
 	if ttl == NoExpiry {
 		return as.TTLDontExpire
 	}
-	return uint32((ttl + time.Second - 1) / time.Second)
+	return wholeSeconds(ttl)
 }
 
 // aerospikeOutcome maps the client's errors.

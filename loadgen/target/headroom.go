@@ -320,7 +320,7 @@ func ttlSeconds(ttl time.Duration) uint32 {
 	case NoExpiry:
 		return wire.TTLNever
 	}
-	return uint32(min((ttl+time.Second-1)/time.Second, time.Duration(wire.TTLKeep)-1))
+	return wholeSeconds(ttl)
 }
 
 // done is the client's callback.

@@ -50,7 +50,7 @@ func DialMemcached(ctx context.Context, cfg StreamConfig) (Target, error) {
 	cfg.Connections = max(cfg.Connections, 1)
 	servers := make([]*Stream, len(cfg.Addrs))
 	errs := eachAddr(ctx, cfg.Addrs, func(ctx context.Context, i int) error {
-		servers[i] = &Stream{cfg: cfg.at(cfg.Addrs[i]), refuse: refuseMemcached(true)}
+		servers[i] = &Stream{cfg: cfg.at(cfg.Addrs[i]), refuse: refuseMemcached(true), checkTTL: checkMemcachedTTL}
 		return servers[i].choose(ctx)
 	})
 	return shardOver(cfg, servers, errs)
@@ -335,15 +335,12 @@ func appendMetaSet(b []byte, names KeySpace, op *Op, key uint64, value []byte) [
 
 func appendExpiry(b []byte, ttl time.Duration) []byte { return appendUint(b, uint64(expiry(ttl))) }
 
-// expiry is a time to live in seconds. Beyond 30 days memcached takes the number
-// for an instant.
+// expiry returns the number that memcached expects for a TTL which checkMemcachedTTL has accepted.
 func expiry(ttl time.Duration) uint32 {
-	const relativeMax = 30 * 24 * 3600
-	s := int64((ttl + time.Second - 1) / time.Second)
-	if s > relativeMax {
-		s += time.Now().Unix()
+	if ttl > memcachedRelativeTTL {
+		return uint32(time.Now().Unix()) + wholeSeconds(ttl)
 	}
-	return uint32(s)
+	return wholeSeconds(ttl)
 }
 
 // decode implements codec.

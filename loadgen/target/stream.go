@@ -43,7 +43,9 @@ var ErrProxy = errors.New("the target is a proxy that forwards only data command
 type Stream struct {
 	cfg    StreamConfig
 	refuse func(Kind) error
-	codec  func() codec // one for each connection
+	// checkTTL rejects a TTL that the protocol cannot express. It may be nil.
+	checkTTL func(time.Duration) error
+	codec    func() codec // one for each connection
 	// evicted asks the server how many records it has evicted since its start.
 	evicted func(*bufio.ReadWriter) (int64, error)
 	// proxy is set if the server closes the connection at commands without a key, as twemproxy does.
@@ -114,7 +116,7 @@ func (s *Stream) NewLane(inFlight int, complete func(*Result)) (Lane, error) {
 
 func (s *Stream) newLane(inFlight int, complete func(*Result)) *streamLane {
 	n := s.Connections(inFlight)
-	l := &streamLane{}
+	l := &streamLane{checkTTL: s.checkTTL}
 	for range n {
 		l.pipes = append(l.pipes, newPipe(s, (inFlight+n-1)/n, complete))
 	}
@@ -123,8 +125,9 @@ func (s *Stream) newLane(inFlight int, complete func(*Result)) *streamLane {
 
 // streamLane spreads its operations over its connections in turn.
 type streamLane struct {
-	pipes []*pipe
-	next  int
+	pipes    []*pipe
+	next     int
+	checkTTL func(time.Duration) error // see Stream
 }
 
 // Submit implements Lane.
@@ -132,6 +135,11 @@ func (l *streamLane) Submit(op *Op) error { return l.submitAfter(nil, op) }
 
 // submitAfter is pipe's submit, on the next connection that has room.
 func (l *streamLane) submitAfter(first, op *Op) error {
+	if l.checkTTL != nil {
+		if err := l.checkTTL(op.TTL); err != nil {
+			return err
+		}
+	}
 	for range l.pipes {
 		p := l.pipes[l.next]
 		if l.next++; l.next == len(l.pipes) {

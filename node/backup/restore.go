@@ -12,6 +12,7 @@ import (
 	"headroom/node/ask"
 	"headroom/node/client"
 	"headroom/node/hlc"
+	"headroom/node/record"
 	"headroom/node/wire"
 )
 
@@ -194,7 +195,9 @@ func (r *restorer) write(ctx context.Context, c *change, expect *held) (applied 
 	if c.kind == changePut {
 		call.Kind, call.Body, count = wire.KindPut, append(call.Body, c.Body...), &r.tally.written
 		if c.Expiry != 0 {
-			call.TTL = uint32(max(int64(c.Expiry)-time.Now().Unix(), 1))
+			// The margin keeps a node whose clock is ahead from rejecting the latest possible expiry.
+			const latest = record.MaxExpiry - 60
+			call.TTL = uint32(max(int64(min(c.Expiry, latest))-time.Now().Unix(), 1))
 		}
 	}
 	err = r.submit(ctx, call)

@@ -112,6 +112,9 @@ func (c *Client) newBatch(ctx context.Context, kind wire.Kind, n int, opts []Opt
 	if b.options.checkGen {
 		return nil, ErrOption
 	}
+	if err := checkTTL(kind, b.options.ttl); err != nil {
+		return nil, err
+	}
 	patience, err := c.patience(ctx)
 	if err != nil {
 		return nil, err

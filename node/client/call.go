@@ -61,14 +61,17 @@ var (
 )
 
 // Submit sends call, or queues it while its partition has no reachable master. It does not
-// block. If it returns an error (ErrClosed, ErrBusy, ErrNoNamespace or ErrBadRequest), the call
-// was not accepted and Done is not called.
+// block. If it returns an error (ErrClosed, ErrBusy, ErrNoNamespace, ErrTTL or ErrBadRequest),
+// the call was not accepted and Done is not called.
 func (c *Client) Submit(call *Call) error {
 	if call.Done == nil || call.Kind < wire.KindGet || call.Kind > wire.KindOperate {
 		return ErrBadRequest
 	}
 	if _, body, _ := wire.CutRestored(call.Body); len(body) > record.MaxSize {
 		return ErrTooBig
+	}
+	if err := checkTTL(call.Kind, call.TTL); err != nil {
+		return err
 	}
 	call.raw, call.flags = nil, 0
 	c.begin(call)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/record"
 	"headroom/node/wire"
 )
 
@@ -27,6 +28,15 @@ var (
 	ErrNotAllowed  = errors.New("client: not allowed, the credentials are read-only or restricted to other namespaces")
 	ErrClosed      = errors.New("client: closed")
 )
+
+// ErrTTL is returned for a TTL that ends after record.MaxExpiry, early in 2106. The write is not
+// sent. The error also matches ErrBadRequest and record.ErrTTL.
+var ErrTTL error = ttlError{}
+
+type ttlError struct{}
+
+func (ttlError) Error() string   { return record.ErrTTL.Error() }
+func (ttlError) Unwrap() []error { return []error{ErrBadRequest, record.ErrTTL} }
 
 // errs maps final statuses to errors. A status without an entry means ErrBadRequest.
 var errs = [256]error{

@@ -116,7 +116,7 @@ type callOptions struct {
 
 // WithTTL makes the record expire d after the write, rounded up to seconds. If d is zero or
 // negative, the record never expires. Without this option, a write uses the namespace's default
-// TTL.
+// TTL. If the expiry would be later than record.MaxExpiry, the write fails with ErrTTL.
 func WithTTL(d time.Duration) Option {
 	return func(o *callOptions) { o.ttl = ttlSeconds(d) }
 }
@@ -178,8 +178,22 @@ func ttlSeconds(d time.Duration) uint32 {
 	if d <= 0 {
 		return wire.TTLNever
 	}
-	// At most the largest number below the special values, 136 years.
-	return uint32(min((d+time.Second-1)/time.Second, time.Duration(wire.TTLKeep-1)))
+	// The result saturates below the special values, at 136 years, which checkTTL rejects.
+	return uint32(min((d-1)/time.Second+1, time.Duration(wire.TTLKeep-1)))
+}
+
+// uncheckedTTL is the TTL, in seconds, up to which a client leaves the check to the node and saves
+// reading the clock. It is 17 years.
+const uncheckedTTL = 1 << 29
+
+// checkTTL returns ErrTTL if a request would set an expiry that a record cannot hold. A node of
+// an older release would accept such a write and lose the record.
+func checkTTL(kind wire.Kind, ttl uint32) error {
+	writes := kind == wire.KindPut || kind == wire.KindTouch || kind == wire.KindOperate || kind == wire.KindBatchPut
+	if writes && ttl > uncheckedTTL && ttl < wire.TTLKeep && record.CheckTTL(time.Now().Unix(), ttl) != nil {
+		return ErrTTL
+	}
+	return nil
 }
 
 func (c *Client) options(opts []Option) callOptions {

@@ -155,6 +155,9 @@ func full(before, now *Round) []Finding {
 			switch {
 			case ns.StopWrites || ns.Capacity == "stopped":
 				f.weight, f.Cause, f.Text = 94, "full", fmt.Sprintf("namespace %s is full on %s: writes are rejected", ns.Name, l.Node)
+			case ns.Eviction == "stalled":
+				f.weight, f.Cause = 60, "eviction-stalled"
+				f.Text = fmt.Sprintf("eviction cannot free enough of namespace %s on %s: records without a TTL and tombstones fill it", ns.Name, l.Node)
 			case ns.Capacity != "nearly full":
 				continue
 			}

@@ -26,7 +26,7 @@ const rebase = 60_000
 // nowMS is this node's clock.
 func (c *queueClock) queued(sentMS uint32, nowMS int64) uint32 {
 	passage := int32(uint32(nowMS) - sentMS)
-	if !c.known || passage < c.base {
+	if !c.known || passage-c.base < 0 { // a difference, because both may wrap around
 		c.base, c.known, c.since = passage, true, nowMS
 	}
 	d := uint32(passage - c.base)

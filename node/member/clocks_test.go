@@ -39,4 +39,9 @@ func TestQueueClockSeesQueuesAndNotTheOtherClock(t *testing.T) {
 	f(other+3200, 4199, 0)   // a shorter passage stands for none from now on
 	wraps := uint32(1<<32 - 1 - other + 500)
 	f(uint32(other+uint64(wraps)), 1000+int64(wraps)-1, 0) // wrapped
+	// The clocks differ by 24.8 days, so the passage is on either side of the greatest int32.
+	c = queueClock{}
+	f(1<<31+1001, 1000, 0)
+	f(1<<31+1101, 1105, 5)
+	f(1<<31+1201, 1200, 0)
 }

@@ -223,7 +223,13 @@ func latencyText(what string, l *server.StatusLatency) string {
 }
 
 func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
-	fmt.Fprintf(w, "\nnamespace %s: replication factor %d, commit %s, %d records and %d tombstones on this node\n", n.Name, n.RF, n.Commit, n.Records, n.Tombstones)
+	fmt.Fprintf(w, "\nnamespace %s: replication factor %d, commit %s, %d records and %d tombstones on this node\n", n.Name, n.RF, n.Commit, n.Records-n.DeadRecords, n.Tombstones)
+	if n.DeadRecords > 0 {
+		fmt.Fprintf(w, "  %d more records have expired or are evicted, and still take space\n", n.DeadRecords)
+	}
+	if n.Eviction == "stalled" {
+		fmt.Fprintln(w, "  eviction is stalled: records without a TTL and tombstones keep the usage above evict-used")
+	}
 	if len(n.Lacking) > 0 {
 		fmt.Fprintln(w, "  not configured on", strings.Join(n.Lacking, ", "))
 	}

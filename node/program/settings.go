@@ -226,9 +226,11 @@ func small[N ~uint8](v string) (N, error) {
 	return N(n), nil
 }
 
+// seconds parses a TTL and rounds it up. It saturates at a value that the configuration's
+// validation rejects, instead of wrapping around.
 func seconds(v string) (uint32, error) {
 	d, err := units.ParseDuration(v)
-	return uint32(d.Seconds()), err
+	return uint32(min(math.Ceil(d.Seconds()), math.MaxUint32)), err
 }
 
 func percentage(v string) (int, error) {

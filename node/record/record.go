@@ -13,7 +13,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
-	"math"
 
 	"headroom/node/cluster"
 	"headroom/node/hlc"
@@ -178,7 +177,7 @@ func (m *Meta) Renewed(now uint32, percent uint8) (expiry uint32, due bool) {
 		return m.Expiry, false
 	}
 	ttl := uint64(m.Expiry - written)
-	return uint32(min(uint64(now)+ttl, math.MaxUint32)), uint64(m.Expiry-now)*100 <= ttl*uint64(percent)
+	return uint32(min(uint64(now)+ttl, MaxExpiry)), uint64(m.Expiry-now)*100 <= ttl*uint64(percent)
 }
 
 // Follow sets Shortens on a new version if old, or any version before it, may expire later.

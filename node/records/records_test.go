@@ -121,6 +121,19 @@ func TestScannedRecordsAreWrittenAgain(t *testing.T) {
 	f(2, "cannot be combined", "put 7 --from "+path)
 }
 
+func TestATTLOfACenturyIsRejectedAndKeepsTheRecord(t *testing.T) {
+	f := caller(t)
+	f(0, "written", "put 7 name=Ada")
+	f(1, "ends after 2106", "put 7 name=Grace --ttl 36500d")
+	f(1, "ends after 2106", "put 7 name=Grace --merge --ttl 100000d")
+	path := filepath.Join(t.TempDir(), "far.jsonl")
+	if err := os.WriteFile(path, []byte(`{"key":7,"expires":"9999-12-31T23:59:59Z","bins":{"v":1}}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	f(1, "ends after 2106", "put --from "+path)
+	f(0, "Ada", "get 7")
+}
+
 func TestValuesKeepTheirTypeInJSON(t *testing.T) {
 	for _, v := range []record.Value{{}, record.Int(math.MinInt64), record.Int(12), record.Float(12), record.Float(-0.5), record.Float(1e300), record.Float(math.Inf(-1)),
 		record.String("a<b\"\n"), record.String("\xff"), record.String(""), record.Bytes(nil), record.Bytes([]byte{0, 255}), record.Bool(true), record.Bool(false)} {

@@ -315,6 +315,9 @@ func (n *NamespaceConfig) validate() error {
 	case n.MemoryLimit < 0 || n.MemoryLimit > 0 && n.MemoryLimit < minMemoryLimit:
 		return fmt.Errorf("namespace %q: memory-limit %v is too small for the largest record: must be at least %v", n.Name, units.Bytes(n.MemoryLimit), units.Bytes(minMemoryLimit))
 	}
+	if err := record.CheckTTL(time.Now().Unix(), n.DefaultTTL); err != nil {
+		return fmt.Errorf("namespace %q: default-ttl: %w", n.Name, err)
+	}
 	if err := n.validateStrong(); err != nil {
 		return err
 	}

@@ -89,7 +89,7 @@ func (s *StatusNamespace) collect(ch chan<- prometheus.Metric, node string, ns *
 	s.ReadHistogram.collect(ch, s.Name, "read")
 	s.WriteHistogram.collect(ch, s.Name, "write")
 	gauge(ch, "headroom_damaged_records", "Corrupt records on this node that have not yet been repaired or overwritten.", s.Damaged, "namespace", s.Name)
-	for kind, v := range map[string]uint64{"live": s.Records, "dead": s.DeadRecords, "tombstone": s.Tombstones} {
+	for kind, v := range map[string]uint64{"live": s.LiveRecords, "dead": s.DeadRecords, "tombstone": s.Tombstones} {
 		gauge(ch, "headroom_records", "Records stored on this node, by kind: live, dead (expired or evicted, and not yet removed) or tombstone.", v, "namespace", s.Name, "kind", kind)
 	}
 	gauge(ch, "headroom_migrate_partitions_left", "Partitions that this node has yet to migrate.", s.Migrations.PartitionsLeft, of...)

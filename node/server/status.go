@@ -101,7 +101,8 @@ type StatusNamespace struct {
 	Eviction           string           `json:"eviction"`   // off, idle, soon, evicting, stalled
 	Evicted            uint64           `json:"evicted"`    // records evicted since the process started
 	Limits             StatusLimits     `json:"limits"`
-	Records            uint64           `json:"records"`      // live records
+	Records            uint64           `json:"records"`      // LiveRecords plus DeadRecords
+	LiveRecords        uint64           `json:"live_records"` // records that clients can read
 	DeadRecords        uint64           `json:"dead_records"` // expired or evicted records that still take space
 	Tombstones         uint64           `json:"tombstones"`
 	MemoryBytes        int64            `json:"memory_used_bytes"` // memory used by the index and by in-memory records
@@ -352,7 +353,7 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 	st := ns.store.Stats()
 	live, dead := ns.CountRecords()
 	s := StatusNamespace{Name: ns.cfg.Name, RF: ns.cfg.ReplicationFactor, Mode: "ap", Commit: "all",
-		Masters: map[string]int{}, Copies: map[string]int{}, Records: uint64(live), DeadRecords: uint64(dead), Tombstones: uint64(st.Tombstones), Damaged: uint64(st.Damaged), StopWrites: st.StopWrites,
+		Masters: map[string]int{}, Copies: map[string]int{}, Records: uint64(live + dead), LiveRecords: uint64(live), DeadRecords: uint64(dead), Tombstones: uint64(st.Tombstones), Damaged: uint64(st.Damaged), StopWrites: st.StopWrites,
 		Evicted: ns.Eviction.Evicted(), MemoryBytes: st.IndexBytes + st.DataBytes}
 	devices := ns.store.Devices()
 	s.Capacity, s.UsedPct = fullnessOf(ns.live(), st, devices).String(), usedPct(ns.live(), st, devices)

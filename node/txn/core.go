@@ -139,6 +139,8 @@ func (c *Core) Request(now Now, q *Request) {
 	}
 	p := c.part(q.Digest.Partition())
 	switch {
+	case !c.ttlFits(now, q): // checked before forwarding, because a master of an older release does not check
+		c.reply(q.From, wire.StatusBadRequest)
 	case c.frozen || p == nil || p.draining:
 		c.park(q)
 	case p.Master == 0:
@@ -336,11 +338,7 @@ func (c *Core) change(now Now, q *Request, r Record) (m record.Meta, body []byte
 	}
 	m = record.Meta{Generation: 1, Expiry: c.expiry(now, q.TTL, 0)}
 	if live {
-		m.Generation = old.Generation + 1
-		m.Expiry = c.expiry(now, q.TTL, old.Expiry)
-		if m.Generation == 0 {
-			m.Generation = 1
-		}
+		m.Generation, m.Expiry = generationAfter(old.Generation, 1), c.expiry(now, q.TTL, old.Expiry)
 	} else {
 		oldBody = nil
 	}
@@ -429,21 +427,6 @@ func (c *Core) stamp(now Now, old record.Version) record.Version {
 	}
 	c.last = max(c.last, v.Stamp)
 	return v
-}
-
-func (c *Core) expiry(now Now, ttl, old uint32) uint32 {
-	switch ttl {
-	case wire.TTLNever:
-		return 0
-	case wire.TTLKeep:
-		return old
-	case wire.TTLDefault:
-		if c.cfg.DefaultTTL == 0 {
-			return 0
-		}
-		return now.sec() + c.cfg.DefaultTTL
-	}
-	return now.sec() + ttl
 }
 
 // operate applies the encoded ops of an operate request to a stored body; m is

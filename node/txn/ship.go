@@ -41,7 +41,9 @@ func (c *Core) judge(now Now, q *Request) (in record.Meta, s wire.Status) {
 	}
 	regime := uint32(c.view.Key.Counter)
 	if found {
-		in.Generation = max(in.Generation, old.Generation+1) // a check of generations must not miss the change
+		if in.Generation <= old.Generation { // a generation check must not miss the change
+			in.Generation = generationAfter(old.Generation, 1)
+		}
 		regime = max(regime, old.Version.Regime)
 		follow(&in, old)
 	}

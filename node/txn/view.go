@@ -266,13 +266,13 @@ func (c *Core) tickOp(now Now, o *op) {
 		return
 	}
 	c.tellSilent(now, o)
-	wait := ackRetry << min(o.silent, maxSilent)
+	wait := ackRetry << o.silent
 	if o.inTransit && len(o.body) >= largeRecord {
 		wait = largeRetry
 	}
 	if waited := now.Mono.Sub(o.sent); waited >= wait && !c.mayBeInTransit(o, waited) {
 		o.sent = now.Mono
-		o.silent++
+		o.silent = min(o.silent+1, maxSilent)
 		c.ask(o)
 	}
 }

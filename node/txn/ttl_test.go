@@ -1,0 +1,58 @@
+package txn
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+func TestEveryTTLIsHonouredOrRejected(t *testing.T) {
+	w, rnd := newWorld(t, 2), rand.New(rand.NewPCG(1, 2))
+	w.commit(1, 1, 1, 2)
+	now := w.now.WallMS / 1000
+	longest := uint32(record.MaxExpiry - now)
+	ttls := []uint32{1, longest - 1, longest, longest + 1, wire.TTLKeep - 1}
+	for range 100 {
+		ttls = append(ttls, 1+rnd.Uint32N(wire.TTLKeep-1))
+	}
+	for key, ttl := range ttls {
+		w.request(1, wire.KindPut, key, body(1))
+		w.deliver()
+		w.nextID++
+		q := &Request{Kind: wire.KindPut, From: Origin{ID: w.nextID}, Request: wire.Request{Digest: digest(key), TTL: ttl, Body: body(2)}}
+		switch key % 3 {
+		case 1:
+			q.Kind, q.Body = wire.KindTouch, nil
+		case 2:
+			q.TTL, w.nodes[1].core.cfg.DefaultTTL = wire.TTLDefault, ttl
+		}
+		w.nodes[1].core.Request(w.now, q)
+		w.collect(w.nodes[1])
+		w.deliver()
+		w.nodes[1].core.cfg.DefaultTTL = 0
+		status, expiry := wire.StatusOK, now+int64(ttl)
+		if ttl > longest {
+			status, expiry = wire.StatusBadRequest, 0
+		}
+		if m, ok := w.nodes[2].store.Meta(&q.Digest); w.status(w.nextID) != status || !ok || int64(m.Expiry) != expiry {
+			t.Errorf("key %d with a TTL of %d s: %v, and the replica's expiry is %d; want %v and %d", key, ttl, w.status(w.nextID), m.Expiry, status, expiry)
+		}
+	}
+}
+
+func TestAShippedVersionChangesTheGenerationWhereItWraps(t *testing.T) {
+	w := newWorld(t, 1)
+	w.commit(1, 1, 1)
+	n, d := w.nodes[1], digest(1)
+	old := record.Meta{Version: record.Version{Regime: 1, Stamp: 1, Node: 1}, Generation: 0xFFFF}
+	if err := n.store.Put(&d, old, body(1)); err != nil {
+		t.Fatal(err)
+	}
+	in := record.Meta{Version: record.Version{Stamp: 2, Node: 1}.Global(2), Generation: 0xFFFF}
+	n.core.Request(w.now, &Request{Kind: wire.KindPut, Shipped: &in, Request: wire.Request{Digest: d, Body: body(2)}})
+	if m, _ := n.store.Meta(&d); w.stored(1, 1) != 2 || m.Generation != 1 {
+		t.Errorf("value %d has generation %d, want value 2 and generation 1", w.stored(1, 1), m.Generation)
+	}
+}
