@@ -1,0 +1,119 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+const chartDir = "../deploy/chart"
+
+func needsHelm(t *testing.T) {
+	t.Helper()
+	if _, err := exec.LookPath("helm"); err != nil {
+		t.Skip("needs helm")
+	}
+}
+
+// renderChart runs helm template with a values file, in which Helm reads all numbers as floats.
+func renderChart(t *testing.T, values string) (string, int) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "values.yaml")
+	if err := os.WriteFile(path, []byte(values), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return command(t, time.Minute, "helm", "template", "db", chartDir, "--values", path)
+}
+
+func TestTheChartPrintsNumbersExactly(t *testing.T) {
+	needsHelm(t)
+	out, code := renderChart(t, `
+image: {tag: 20261226}
+handoverSeconds: 2000000
+podAnnotations: {build: 20261227, canary: true}
+nodeSelector: {generation: 20261228}
+tolerations: [{key: batch, value: 20261229}]
+serviceMonitor: {enabled: true, labels: {release: 20261230}}
+config: {migrate-rate: 50000000}
+namespaces: {default: {device-size: 8589934592}}
+resources: {limits: {memory: 2147483648}}
+`)
+	for _, want := range []string{`image: "headroom:20261226"`, "--wait=2000000s", `"build": "20261227"`, `"canary": "true"`, `"generation": "20261228"`,
+		`"value":"20261229"`, `"release": "20261230"`, "migrate-rate: 50000000\n", "device-size: 8589934592\n", "memory: 2147483648\n",
+		`path: "/readyz?check=redundant"`} {
+		if code != 0 || !strings.Contains(out, want) {
+			t.Fatalf("exit %d, and the output lacks %s:\n%s", code, want, out)
+		}
+	}
+	if out, _ := renderChart(t, "image: {tag: 0}"); !strings.Contains(out, `image: "headroom:0"`) {
+		t.Errorf("the tag 0 is not used:\n%s", out)
+	}
+	// YAML has already changed these tags when the chart sees them.
+	for _, tag := range []string{"1.10", "1234e56", "12345678901234567890"} {
+		if _, code := renderChart(t, "image: {tag: "+tag+"}"); code == 0 {
+			t.Errorf("the unquoted tag %s is accepted", tag)
+		}
+	}
+}
+
+// The test runs the commands that the chart prints. It plays the parts of the controllers and of
+// the storage driver itself.
+func TestTheChartGuidesThroughGrowingTheVolumes(t *testing.T) {
+	needsHelm(t)
+	a := startAPIServer(t)
+	helm := func(args ...string) (string, int) {
+		return command(t, 2*time.Minute, "helm", append([]string{"--namespace=lab", "upgrade", "--install", "headroom", chartDir}, args...)...)
+	}
+	if out, code := helm("--set=replicas=2"); code != 0 {
+		t.Fatal(out)
+	}
+	setCapacity := func(claim int, size string) {
+		a.kubectl("", "patch", "pvc", fmt.Sprint("data-headroom-", claim), "--subresource=status", "--type=merge",
+			"-p", `{"status": {"phase": "Bound", "capacity": {"storage": "`+size+`"}}}`)
+	}
+	a.kubectl(`{"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "fast"}, "provisioner": "lab.invalid/disk", "allowVolumeExpansion": true}`, "create", "-f-")
+	for i := range 2 {
+		a.kubectl(fmt.Sprintf(`{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data-headroom-%d"},
+			"spec": {"storageClassName": "fast", "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}}}`, i), "create", "-f-")
+		setCapacity(i, "10Gi")
+	}
+	config := func() string {
+		return a.kubectl("", "get", "configmap", "headroom", `-o=jsonpath={.data.node\.yaml}`)
+	}
+	grow := []string{"--reuse-values", "--set=persistence.size=20Gi,namespaces.default.device-size=16GiB"}
+	rejected := func(want string) string {
+		t.Helper()
+		out, code := helm(grow...)
+		if code == 0 || !strings.Contains(out, want) || !strings.Contains(config(), "device-size: 8GiB") {
+			t.Fatalf("exit %d, want a failure with %q and an unchanged configuration:\n%s\n%s", code, want, out, config())
+		}
+		return out
+	}
+	for _, step := range regexp.MustCompile(`(?m)^ +kubectl [^#\n]*`).FindAllString(rejected("patch pvc data-headroom-1"), -1) {
+		if strings.Contains(step, " delete ") {
+			step += " --wait=false"
+		}
+		if out, code := command(t, time.Minute, "sh", "-c", step); code != 0 {
+			t.Fatalf("%s: %s", step, out)
+		}
+	}
+	a.kubectl("", "patch", "statefulset", "headroom", "--type=json", "-p", `[{"op": "test", "path": "/metadata/finalizers", "value": ["orphan"]}, {"op": "remove", "path": "/metadata/finalizers"}]`)
+	setCapacity(0, "20Gi")
+	rejected("wait until data-headroom-1 has grown from 10Gi to 20Gi")
+	setCapacity(1, "20Gi")
+	if out, code := helm(grow...); code != 0 {
+		t.Fatal(out)
+	}
+	template := a.kubectl("", "get", "statefulset", "headroom", "-o=jsonpath={.spec.volumeClaimTemplates[0].spec.resources.requests.storage}")
+	if template != "20Gi" || !strings.Contains(config(), "device-size: 16GiB") {
+		t.Errorf("new volumes have %s, with the configuration\n%s", template, config())
+	}
+	if out, code := helm("--reuse-values", "--set=persistence.storageClass=other"); code == 0 || !strings.Contains(out, "--cascade=orphan") {
+		t.Errorf("another storage class: exit %d, %s", code, out)
+	}
+}
