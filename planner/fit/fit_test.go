@@ -285,22 +285,21 @@ func TestRunsOnDevicesGiveNoQuietTimes(t *testing.T) {
 }
 
 func TestABriefMigrationSaysNothingOfItsPace(t *testing.T) {
-	s := synthetic{id: "brief", nodes: 5, reads: 2000, write: 100, value: 100, kill: true, change: func(s *result.Summary) {
-		back := 1.3
+	s := synthetic{id: "brief", nodes: 5, reads: 2000, write: 100, value: 100, kill: true, flags: unthrottled, change: func(s *result.Summary) {
+		back := 0.4
 		s.Faults[0].RedundancyRestoredSec = &back
 	}}
 	m, r := made(t, fit.Config{Runs: []string{s.save(t, t.TempDir())}})
 	if !m.Rests("migrate_bytes_per_s") || m.MigrateBytes != model.Priors().MigrateBytes {
-		t.Errorf("%v of 1.3 s counts as measured; notes %q", m.MigrateBytes, r.Notes)
+		t.Errorf("%v of 0.4 s counts as measured; notes %q", m.MigrateBytes, r.Notes)
 	}
 }
 
-// The adaptive throttle allows 22 MB in the first 5 s, and 51 MB in the first 8 s.
-func TestARebuildThatFollowsTheThrottleIsNotAMeasurement(t *testing.T) {
-	for back, measured := range map[float64]bool{5: false, 8: true} {
-		s := synthetic{id: "ramp", nodes: 5, reads: 2000, write: 100, value: 100, kill: true, change: func(s *result.Summary) { s.Faults[0].RedundancyRestoredSec = &back }}
+func TestOnlyARebuildThatNothingLimitedIsAMeasurement(t *testing.T) {
+	for rate, measured := range map[string]bool{"": false, "3MB": false, "1GiB": true} {
+		s := synthetic{id: "rate", nodes: 5, reads: 2000, write: 100, value: 100, kill: true, flags: map[string]string{"migrate-rate": rate}}
 		if m, r := made(t, fit.Config{Runs: []string{s.save(t, t.TempDir())}}); m.Rests("migrate_bytes_per_s") == measured {
-			t.Errorf("12 MB in %v s: measured is %v, want %v; notes %q", back, !measured, measured, r.Notes)
+			t.Errorf("12 MB in 5 s with migrate-rate %q: measured is %v, want %v; notes %q", rate, !measured, measured, r.Notes)
 		}
 	}
 }

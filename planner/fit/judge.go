@@ -37,10 +37,10 @@ func (f *fitter) migration() {
 	case len(bytes) > 0:
 		f.m.MigrateBytes, f.m.MigrateRecords = tripleOf(bytes), tripleOf(records)
 	case brief > 0:
-		f.unmeasured("the rebuild rate is the default: the rebuild ended before the nodes reached full speed; use more records and --set migrate-rate=1GiB",
+		f.unmeasured("the rebuild rate is the default: the rebuild was too short; use more records and --set migrate-rate=1GiB",
 			"migrate_bytes_per_s", "migrate_records_per_s")
 	case held > 0:
-		f.unmeasured("the rebuild rate is the default: migrate-rate or a time-dilated device limited every rebuild",
+		f.unmeasured("the rebuild rate is the default: the adaptive throttle, migrate-rate or a time-dilated device limited every rebuild; use --set migrate-rate=1GiB",
 			"migrate_bytes_per_s", "migrate_records_per_s")
 	default:
 		f.unmeasured("the rebuild rate is the default: no run has a kill followed by full redundancy",

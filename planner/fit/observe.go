@@ -71,19 +71,8 @@ type observation struct {
 	generator float64   // cores of the generator itself
 }
 
-// moveLeast is the shortest rebuild, in seconds, that can show how fast nodes migrate at their
-// own pace.
-const moveLeast = 5.0
-
-// rampBytes returns the most that a node sends in the first seconds of a rebuild at its own pace.
-// The rate starts at 2.6 MB/s and grows by 2 % every 100 ms (node/server, throttle.go).
-func rampBytes(seconds float64) float64 {
-	growth := math.Log(1.02) / 0.1 // per second
-	return 2.62e6 * math.Expm1(growth*seconds) / growth
-}
-
-// fixedMoveLeast is the same with a migrate-rate, at which nodes start at once.
-const fixedMoveLeast = 0.5
+// minRebuildSec is the duration of the shortest rebuild that shows how fast a node migrates.
+const minRebuildSec = 0.5
 
 // move describes a rebuild, from the fault to full redundancy: the amount that the busiest sender
 // sent, and the time that it took.
@@ -374,15 +363,11 @@ func mean(list []float64) float64 {
 	return sum / float64(len(list))
 }
 
-// faults takes migrations and times without service from the kills of a run.
-// How fast nodes migrate at most shows only where neither a rate that they were
-// given nor a slowed down device holds them back.
+// faults records the failover times and the rebuilds of a run's kills. Plans derive migrate-rate
+// from a node's capacity, so a rebuild counts only if nothing else limited it: neither the adaptive
+// throttle, which yields to the run's clients, nor migrate-rate, nor a time-dilated device.
 func (o *observation) faults(r *result.Run) {
-	limit, _ := units.ParseByteRateOrZero(r.Environment.Flags["migrate-rate"]) // zero if the node chose its pace
-	shortest := moveLeast
-	if limit > 0 {
-		shortest = fixedMoveLeast
-	}
+	limit, _ := units.ParseByteRateOrZero(r.Environment.Flags["migrate-rate"]) // zero: the adaptive throttle
 	for _, f := range r.Summary.Faults {
 		if f.What != "kill" {
 			continue
@@ -403,9 +388,9 @@ func (o *observation) faults(r *result.Run) {
 			moving -= *v / 1e3
 		}
 		switch left := mostLeft(r, f.AtSec, f.AtSec+*f.RedundancyRestoredSec); {
-		case moving < shortest || limit == 0 && left > rampBytes(moving)/2:
+		case moving < minRebuildSec:
 			o.brief++
-		case limit > 0 && left/moving > float64(limit)/2:
+		case limit == 0 || left/moving > float64(limit)/2:
 			o.held++
 		case left > 0:
 			o.moves = append(o.moves, move{bytes: left, seconds: moving})

@@ -479,17 +479,28 @@ func TestTheConfiguredRateRebuildsARackInTime(t *testing.T) {
 	rate := func(sets ...string) float64 {
 		t.Helper()
 		p := answer(t, flashy, append([]string{"a.records=1200M", "redundancy.racks=3", "targets.rebuild=1h"}, sets...)...)
-		_, rest, ok := strings.Cut(p.NodeConfig, "within 60 min needs ")
-		var v float64
-		var unit string
-		if _, err := fmt.Sscan(rest, &v, &unit); err != nil || !ok || unit != "MiB/s" {
-			t.Fatalf("%q: %v", p.NodeConfig, err)
+		rebuild := *p.Best().RebuildSec
+		// All nodes together restore at least one node's records, which take 1 KiB or more each.
+		if lost := 1200e6 * float64(p.Best().Copies) / float64(p.Best().Nodes) * 1000; p.MigrateRate()*float64(p.Best().Nodes)*rebuild < lost {
+			t.Errorf("%v: %.0f B/s cannot move %.0f bytes in %.0f s", sets, p.MigrateRate(), lost, rebuild)
 		}
-		return v * float64(p.Best().Nodes)
+		return p.MigrateRate() * float64(p.Best().Nodes)
 	}
-	if node, rack := rate(), rate("redundancy.fail-racks=1"); rack < 2*node {
-		t.Errorf("all nodes together: %g MiB/s for a node, %g for a rack", node, rack)
+	if node, rack := rate(), rate("redundancy.fail-racks=1"); rack < node {
+		t.Errorf("all nodes together: %g B/s for a node, %g for a rack", node, rack)
 	}
+}
+
+func TestThePlanFixesTheMigrationRateUnlessOnlyLatencyHasATarget(t *testing.T) {
+	f := func(fixed bool, sets ...string) {
+		t.Helper()
+		if p := answer(t, small, sets...); (p.MigrateRate() > 0) != fixed || !strings.Contains(p.NodeConfig, "migrate-rate: ") {
+			t.Errorf("%v: want a fixed rate %v in\n%s", sets, fixed, p.NodeConfig)
+		}
+	}
+	f(true)
+	f(false, "targets.read-p99=50ms")
+	f(true, "targets.read-p99=50ms", "targets.rebuild=1h")
 }
 
 func TestShippingTakesNetworkAndALinkThatCarriesIt(t *testing.T) {

@@ -319,14 +319,7 @@ func (m *maker) nodeConfig(c *choice) string {
 	if delay := m.in.req.Redundancy.FillDelay; delay > 0 {
 		fmt.Fprintf(&b, "migrate-fill-delay: %s\n", time.Duration(delay*1e9))
 	}
-	if t := m.in.req.Targets.Rebuild; t > 0 {
-		s, sends := m.shapes.Of(c.layout), 0.0
-		for i := range s.States {
-			sends = max(sends, s.States[i].Send)
-		}
-		fmt.Fprintf(&b, "# the rebuild within %s needs %s/s from each node: set migrate-rate above that to guarantee it, as the default throttle yields to client requests\n", span(t),
-			units.Bytes(sends*(m.base.body+m.base.records*model.MigratedBytes)/max(t-at(&m.in.model.Failover)-m.base.fillWait(c.layout.Copies), 1e-3)).Human())
-	}
+	b.WriteString(m.migrateRateConfig(c))
 	if linked(m.in.req) {
 		b.WriteString("cluster-number: 1             # another number in each cluster; also add xdr and xdr-accept\n")
 	}

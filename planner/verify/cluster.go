@@ -93,6 +93,9 @@ func (v *verifier) spec(s setup) (*experiment.Spec, error) {
 	} else if !v.commitsAll() {
 		flags["commit"] = "master"
 	}
+	if rate := v.Plan.MigrateRate(); rate > 0 {
+		flags["migrate-rate"] = fmt.Sprintf("%.0fB", rate)
+	}
 	if s.onDevice {
 		block := v.blockBytes(s.data)
 		size := deviceSize(s.data.records*int64(model.FlashBytes(s.data.body)), block)

@@ -47,8 +47,6 @@ func (v *verifier) runRebuildTest(ctx context.Context) ([]finding, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The default throttle needs 12 s to grow tenfold, so a short test would measure nothing else.
-	spec.NodeFlags["migrate-rate"] = "1GiB"
 	spec.Duration = killAfter + 3*time.Second
 	spec.Faults = []testbed.Fault{{Action: testbed.Kill, Node: "node1", At: killAfter}}
 	m, err := v.runOnce(ctx, "rebuild", spec, v.OpsPerSec)
@@ -88,9 +86,22 @@ func (m *measurement) largestTransfer() (largest transfer) {
 func (v *verifier) rebuildFindings(m *measurement, set setup) []finding {
 	k, t, body := &v.eval.Costs, m.largestTransfer(), float64(set.data.body)
 	records := t.bytes / (body + model.MigratedBytes)
+	capacity := min(k.MigrateBytes/body, k.MigrateRecords)
+	planned, limit := capacity, v.Plan.MigrateRate()
+	if limit > 0 { // the plan may rely on less than the capacity, and the test cannot show more
+		planned = min(capacity, limit/plan.MigrateRateMargin/(body+model.MigratedBytes))
+	}
 	c := cost{resource: rebuild, name: rebuildRate, unit: "records/s", rate: true, tolerance: rebuildTolerance, run: m.Dir, load: m.Summary.OfferedOpsPerSec,
-		planned: min(k.MigrateBytes/body, k.MigrateRecords), measured: records / (t.to - t.from),
-		set: func(c *plan.Correction, ratio float64) { c.Rebuild = ratio }}
+		planned: planned, measured: records / (t.to - t.from),
+		set: func(c *plan.Correction, ratio float64) {
+			if c.Rebuild = ratio; ratio > 1 { // the node did not reach the limit, so this is its capacity
+				c.Rebuild *= capacity / planned
+			}
+		}}
+	adaptive := limit == 0 && !v.sharded()
+	if adaptive {
+		c.name += " with the adaptive throttle"
+	}
 	if v.onFlash() && !set.onDevice {
 		c.gap, c.how = withoutDevices, " with memory in place of the devices"
 	}
@@ -99,7 +110,7 @@ func (v *verifier) rebuildFindings(m *measurement, set setup) []finding {
 		c.doubt = m.contention(t.from, t.to)
 	}
 	list := []finding{v.evaluate(c)}
-	if m.disturbance(t.from, t.to) != "" {
+	if m.disturbance(t.from, t.to) != "" || adaptive { // not a measurement of the capacity
 		list[0].raise = nil
 	}
 	if v.Plan.Requirements.Targets.Rebuild > 0 {

@@ -309,8 +309,8 @@ func (v *verifier) caveat(key string) string {
 		return "the fork reserve, replication buffers and fragmentation are calculated, not measured"
 	case key == network:
 		return "the bandwidth of the link is the catalog's figure, not measured"
-	case key == rebuild:
-		return "measured without the default migration throttle, which starts slowly and yields to client requests (see migrate-rate)"
+	case key == rebuild && !v.sharded() && v.Plan.MigrateRate() == 0:
+		return "the plan's configuration has no migrate-rate, so the rate depends on the load; set targets.rebuild to fix it"
 	}
 	return ""
 }

@@ -2,7 +2,8 @@
 // the unit costs behind the plan, repeats the plan's arithmetic with them, and injects the
 // failures that the plan promises to survive. It leaves run folders as evidence.
 //
-// The invariant to know: no test is throttled or configured with the value that it checks.
+// The invariant to know: no test is throttled or configured with the value that it checks, except
+// by the node configuration that the plan emits.
 //
 // A rate is confirmed only on the planned machine type at the planned load per core (scope.go).
 //
