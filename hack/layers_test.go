@@ -91,6 +91,7 @@ var layers = map[string][]string{
 	"loadgen/metrics":     {"loadgen/result"},
 	"loadgen/serverstats": {"loadgen/result", "loadgen/target"},
 	"loadgen/proof":       {"loadgen/result"},
+	"loadgen/rounds":      {"loadgen/result", "workloads/units"},
 	"loadgen/seek":        {"loadgen/result"},
 	"loadgen/trace":       {"loadgen/result", "workloads", "workloads/..."},
 	"loadgen/drive":       {"loadgen/trace", "loadgen/linear", "loadgen/pace", "loadgen/result", "loadgen/proof", "loadgen/target", "node/timer", "workloads", "workloads/..."},
@@ -102,7 +103,7 @@ var layers = map[string][]string{
 	"loadgen/device/fio":  {"workloads/units"}, // fio's output
 	"loadgen/device":      {"loadgen/device/fio", "loadgen/pace", "loadgen/result", "node/disk", "node/disk/profile", "node/timer", "workloads/units"},
 	"loadgen/experiment":  {"loadgen/host", "loadgen/merge", "workloads/keys", "loadgen/address", "loadgen/dataset", "loadgen/device", "loadgen/drive", "loadgen/linked", "loadgen/pace", "loadgen/proof", "loadgen/result", "loadgen/target", "loadgen/testbed", "node/disk", "node/disk/...", "workloads", "workloads/exit", "workloads/strict", "workloads/units", "loadgen/outage", "loadgen/metrics", "loadgen/serverstats"},
-	"loadgen/study":       {"loadgen/address", "loadgen/drive", "loadgen/experiment", "loadgen/pace", "loadgen/proof", "loadgen/result", "loadgen/seek", "loadgen/target", "loadgen/testbed", "workloads/exit", "workloads/units", "workloads/text", "workloads", "loadgen/outage"},
+	"loadgen/study":       {"loadgen/address", "loadgen/drive", "loadgen/experiment", "loadgen/pace", "loadgen/proof", "loadgen/result", "loadgen/rounds", "loadgen/seek", "loadgen/target", "loadgen/testbed", "workloads/exit", "workloads/units", "workloads/text", "workloads", "loadgen/outage"},
 	"loadgen/merge":       {"loadgen/drive", "loadgen/proof", "loadgen/result", "workloads/exit", "loadgen/outage"},
 	"loadgen/program":     {"loadgen/...", "planner/requirements", "workloads", "workloads/...", "node/cgroup", "node/transport/certs", "node/disk", "node/disk/..."},
 

@@ -64,6 +64,10 @@ func TestSizeTakesAnObservedRedisAndResumes(t *testing.T) {
 	if v := p.Verification; v == nil || len(v.Trials) == 0 || v.Trials[0].Killed == 0 || !v.Trials[0].Holds {
 		t.Errorf("the verification has no kill that the cluster survived: %+v", v)
 	}
+	if s := p.Sizing.Curves[0].Summary; s == nil || s.OpsPerSecPerCore.Rounds < 3 || s.OpsPerSecPerCore.Low >= s.OpsPerSecPerCore.High || s.CPUUS == nil {
+		t.Errorf("the measurements lack rounds or intervals: %+v", s)
+	}
+	wantTexts(t, string(report), "What was measured", "What to buy")
 	if !bytes.Contains(report, []byte("this-machine")) || !bytes.Contains(report, []byte("p99 latency against throughput")) {
 		t.Error("the report lacks the comparison or its chart")
 	}

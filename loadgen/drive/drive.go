@@ -413,6 +413,13 @@ func (d *Driver) SetProfile(p *pace.Profile) {
 	d.cfg = d.cfg.withDefaults()
 }
 
+// SetClosed changes the driver to a closed loop of n operations in flight for the runs to come.
+func (d *Driver) SetClosed(n int) {
+	d.cfg.Rate, d.cfg.Profile, d.cfg.Trace, d.cfg.Replay = 0, nil, nil, nil
+	d.cfg.Closed, d.cfg.Lanes = n, d.lanes
+	d.cfg = d.cfg.withDefaults()
+}
+
 // SetPhases changes the lengths of warm-up and measured phase and the planned
 // faults for the runs to come.
 func (d *Driver) SetPhases(warmup, duration time.Duration, faults []time.Duration) {

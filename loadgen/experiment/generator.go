@@ -156,6 +156,7 @@ func (g *generator) Calibrate(clients int, out *units.Rate) error {
 // TrialPlan describes one trial of the whole load.
 type TrialPlan struct {
 	Profile          *pace.Profile // nil keeps the load
+	Closed           bool          // return to the closed loop of the GeneratorSpec
 	Warmup, Duration time.Duration
 	Faults           []time.Duration
 	Seed             uint64
@@ -166,6 +167,8 @@ func (g *generator) Prepare(p TrialPlan, _ *struct{}) (err error) {
 	d, shard := g.session.Driver, g.session.Spec.Shard
 	if p.Profile != nil {
 		d.SetProfile(p.Profile.Part(shard.Of))
+	} else if p.Closed {
+		d.SetClosed(g.session.Spec.Closed)
 	}
 	d.SetPhases(p.Warmup, p.Duration, p.Faults)
 	d.SetSeed(p.Seed + uint64(shard.Index+1)<<32)

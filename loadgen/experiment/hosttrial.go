@@ -38,7 +38,7 @@ func (t *Trial) measureHosts(ctx context.Context, faults FaultFunc, watch func(*
 	f, cfg, clock := t.fleet, t.Driver.Config(), t.Driver.Clock()
 	plan := TrialPlan{Warmup: cfg.Warmup, Duration: cfg.Duration, Faults: cfg.Faults, Seed: t.Driver.Seed()}
 	if cfg.Profile != f.profile {
-		plan.Profile, f.profile = cfg.Profile, cfg.Profile
+		plan.Profile, plan.Closed, f.profile = cfg.Profile, cfg.Profile == nil, cfg.Profile
 	}
 	if err := host.Each(f.Generators, func(_ int, a *host.Agent) error { return a.Call(ctx, "Generator.Prepare", plan, nil) }); err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package result
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 )
@@ -11,12 +12,39 @@ type Curve struct {
 	Device *Device      `json:"device"` // nil for a remote target
 	Nodes  int          `json:"nodes"`
 	Points []CurvePoint `json:"points"`
+	// Cores and Summary are set if the curve was measured in rounds. Cores are those of all nodes.
+	Cores   int           `json:"node_cores,omitempty"`
+	Summary *CurveSummary `json:"summary,omitempty"`
 }
 
-// CurvePoint is one run of a Curve. Rates and times are in real time, also if the run's
+// CurveSummary holds the main results of a Curve. A nil latency is infinite, and a nil CPU time
+// was not measured. CPU times are those of all replicas together, for one client operation.
+type CurveSummary struct {
+	OpsPerSecPerCore Estimate  `json:"max_ops_per_s_per_core"`
+	CPUUS            *Estimate `json:"cpu_us_per_op"` // at that throughput
+	// LoadPerCore is the load of the following results, in operations per second and node core.
+	LoadPerCore float64   `json:"load_ops_per_s_per_core"`
+	P50US       *Estimate `json:"p50_us"`
+	P99US       *Estimate `json:"p99_us"`
+	LoadCPUUS   *Estimate `json:"cpu_us_per_op_at_load"`
+}
+
+// Estimate is a result of several rounds. A repetition of all rounds is expected to fall between
+// Low and High with a probability of 95 %.
+type Estimate struct {
+	Value  float64 `json:"value"`
+	Low    float64 `json:"low"`
+	High   float64 `json:"high"`
+	Rounds int     `json:"rounds"`
+	// LimitedBy is set if the test rig limited the rounds. A rate is then a lower bound, and a
+	// latency an upper bound.
+	LimitedBy Interference `json:"limited_by,omitempty"`
+}
+
+// CurvePoint is one load of a Curve. Rates and times are in real time, also if the run's
 // device was time-dilated. A nil percentile is infinite, because operations failed.
 type CurvePoint struct {
-	Dir string `json:"dir,omitempty"` // the run folder, relative to the study
+	Dir string `json:"dir,omitempty"` // the run folder, relative to the study; of rounds, the last one
 	// Closed marks a closed loop. Its rate is the maximum throughput, but its latency omits
 	// the time that independent clients would have queued.
 	Closed    bool     `json:"closed"`
@@ -26,6 +54,11 @@ type CurvePoint struct {
 	// Holds reports that the run met the latency limits of the study.
 	Holds             bool     `json:"holds"`
 	DeviceReadsPerGet *float64 `json:"device_reads_per_get,omitempty"`
+
+	// The following are set if the point was measured in rounds.
+	P50       *Estimate    `json:"p50_estimate_us,omitempty"`
+	P99       *Estimate    `json:"p99_estimate_us,omitempty"`
+	LimitedBy Interference `json:"limited_by,omitempty"`
 }
 
 // Best returns the point with the highest throughput that met the limits, or nil.
@@ -37,6 +70,18 @@ func (c *Curve) Best() *CurvePoint {
 		}
 	}
 	return best
+}
+
+// PerUnit divides a rate of all nodes by their cores, or by their number if the cores are unknown.
+func (c *Curve) PerUnit(opsPerSec float64) float64 {
+	return opsPerSec / float64(max(cmp.Or(c.Cores, c.Nodes), 1))
+}
+
+// Inconclusive reports that the test rig limited the lightest load. If that load missed the
+// limits, the nodes may still meet them.
+func (c *Curve) Inconclusive() bool {
+	i := slices.IndexFunc(c.Points, func(p CurvePoint) bool { return !p.Closed })
+	return i >= 0 && c.Points[i].LimitedBy != ""
 }
 
 // Timescale converts the results of a run on a time-dilated device to real time.

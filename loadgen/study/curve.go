@@ -7,28 +7,30 @@ import (
 	"fmt"
 	"math"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"headroom/loadgen/experiment"
 	"headroom/loadgen/pace"
 	"headroom/loadgen/result"
+	"headroom/loadgen/rounds"
 	"headroom/workloads"
 	"headroom/workloads/units"
 )
 
+// Contender is one of the configurations that Curves compares.
+type Contender struct {
+	Name string
+	// Spec is a closed loop. Its Dir receives a run folder for each step.
+	Spec  *experiment.Spec
+	Cores int // of all nodes together
+}
+
 // CurveSpec configures the measurement of latency against throughput.
 type CurveSpec struct {
-	Name string
-	// Shares are the rates of the open-loop steps, ascending, as shares of the maximum
-	// throughput.
-	Shares []float64
-	// Refine is the number of further steps that bisect the interval between the highest
-	// rate that met the limits and the next one.
-	Refine int
-	// ReadP99 and WriteP99 are the latency limits, in real time. Zero means no limit.
-	ReadP99, WriteP99 time.Duration
-	FloorUS           float64 // see result.Timescale
+	rounds.Config
+	OpenLoop time.Duration // the measured phase of an open-loop step
+	// OnStep is called before each step, unless it is nil.
+	OnStep func(contender string, step rounds.Step)
 }
 
 const (
@@ -36,109 +38,140 @@ const (
 	// lengthened, to at most maxStretch times its duration.
 	stepSamples = 500
 	maxStretch  = 2
-	// keptUp is the share of the offered rate that a step must achieve to meet any limit.
-	keptUp = 0.95
+	// minStepRate keeps a step on a slow or time-dilated device from having no operations.
+	minStepRate = 10
 )
 
-// curve is a Curve in progress.
-type curve struct {
-	*experiment.Session
-	spec  *CurveSpec
-	obs   experiment.Observer
-	scale result.Timescale
-	out   result.Curve
+// curves is the state of Curves.
+type curves struct {
+	spec       *CurveSpec
+	contenders []Contender
+	sessions   []*experiment.Session // nil while a contender's nodes are down
+	obs        experiment.Observer
+	runs       uint64
 }
 
-// Curve measures the maximum throughput with the closed loop of o, then latency in open
-// loops below it. Each step is a run folder in o.Dir.
-func Curve(ctx context.Context, o *experiment.Spec, spec *CurveSpec, obs experiment.Observer) (*result.Curve, error) {
-	c := &curve{Session: experiment.NewSession(o, obs), spec: spec, obs: obs, scale: result.Timescale{Dilation: o.Storage.Dilation, FloorUS: spec.FloorUS},
-		out: result.Curve{Name: spec.Name, Device: &o.Storage.Device, Nodes: o.Nodes}}
-	defer c.Close()
-	if err := c.Open(ctx); err != nil {
-		return nil, err
+// Curves measures the maximum throughput of each contender, and its latency in open loops below
+// that, in interleaved rounds. The nodes of all contenders stay up, except on hosts.
+func Curves(ctx context.Context, contenders []Contender, spec *CurveSpec, obs experiment.Observer) ([]rounds.Series, error) {
+	c := &curves{spec: spec, contenders: contenders, sessions: make([]*experiment.Session, len(contenders)), obs: obs}
+	defer c.closeAll()
+	var series []rounds.Series
+	for _, k := range contenders {
+		series = append(series, rounds.Series{Name: k.Name, Device: &k.Spec.Storage.Device, Memory: k.Spec.Storage.Prefix == nil, Nodes: k.Spec.Nodes, Cores: k.Cores})
 	}
-	top, err := c.step(ctx, "saturation")
-	if err != nil {
-		return nil, err
-	}
-	if top.OpsPerSec <= 0 {
-		return nil, fmt.Errorf("no operation succeeded; see %s", filepath.Join(o.Dir, top.Dir))
-	}
-	if err := c.openLoops(ctx, top.OpsPerSec/c.scale.Rate(1)); err != nil {
-		return nil, err
-	}
-	slices.SortFunc(c.out.Points, func(a, b result.CurvePoint) int { return cmp.Compare(a.OpsPerSec, b.OpsPerSec) })
-	return &c.out, nil
+	return series, rounds.Run(spec.Config, series, func(i int, step rounds.Step) (rounds.Sample, error) {
+		if spec.OnStep != nil {
+			spec.OnStep(contenders[i].Name, step)
+		}
+		sample, err := c.measure(ctx, i, step)
+		if err != nil {
+			err = fmt.Errorf("%s: %w", contenders[i].Name, err)
+		}
+		return sample, err
+	})
 }
 
-// openLoops runs the steps below the maximum rate.
-func (c *curve) openLoops(ctx context.Context, maxRate float64) error {
-	held, failed := 0.0, 0.0 // the highest share that met the limits, and the next one tried
-	try := func(share float64) error {
-		rate := max(math.Round(share*maxRate), 1)
+func (c *curves) closeAll() {
+	for i, s := range c.sessions {
+		if s != nil {
+			s.Close()
+		}
+		c.sessions[i] = nil
+	}
+}
+
+// open starts and loads a contender's nodes, unless they are up. A host runs one node at a time.
+func (c *curves) open(ctx context.Context, i int) error {
+	if c.sessions[i] != nil {
+		return nil
+	}
+	o := c.contenders[i].Spec
+	if o.Hosts != nil {
+		c.closeAll()
+	}
+	c.sessions[i] = experiment.NewSession(o, c.obs)
+	return c.sessions[i].Open(ctx)
+}
+
+// measure runs one step. A repeated step replaces its run folder.
+func (c *curves) measure(ctx context.Context, i int, step rounds.Step) (rounds.Sample, error) {
+	if err := c.open(ctx, i); err != nil {
+		return rounds.Sample{}, err
+	}
+	s, began := c.sessions[i], time.Now()
+	o, dir := s.Spec, fmt.Sprintf("round%02d-saturation", step.Round)
+	if step.Load == 0 {
+		s.Driver.SetClosed(o.Closed)
+		s.Driver.SetPhases(o.Warmup, o.Duration, nil)
+	} else {
+		dir = fmt.Sprintf("round%02d-%.0f", step.Round, step.Load)
+		rate := max(step.Load*float64(c.contenders[i].Cores)/max(o.Storage.Dilation, 1), minStepRate)
 		length := time.Duration(math.Ceil(stepSamples/rate)) * time.Second
-		c.Driver.SetProfile(pace.Steady(units.Rate(rate)))
-		c.Driver.SetPhases(c.Spec.Warmup, min(max(length, c.Spec.Duration), maxStretch*c.Spec.Duration), nil)
-		p, err := c.step(ctx, fmt.Sprintf("%.0fpct", 100*share))
-		if p.Holds {
-			held = share
-		} else if failed <= held || share < failed {
-			failed = share
-		}
-		return err
+		s.Driver.SetProfile(pace.Steady(units.Rate(rate)))
+		s.Driver.SetPhases(o.Warmup, min(max(length, c.spec.OpenLoop), maxStretch*c.spec.OpenLoop), nil)
 	}
-	for _, share := range c.spec.Shares {
-		if err := try(share); err != nil {
-			return err
-		}
-	}
-	for i := 0; i < c.spec.Refine && failed > held && c.limited(); i++ {
-		if err := try((held + failed) / 2); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (c *curve) limited() bool { return c.spec.ReadP99 > 0 || c.spec.WriteP99 > 0 }
-
-// step measures once with the driver's current load and adds the point.
-func (c *curve) step(ctx context.Context, name string) (result.CurvePoint, error) {
-	dir := fmt.Sprintf("%02d-%s", len(c.out.Points)+1, name)
-	c.DrainDevices(ctx)
-	c.Driver.SetSeed(c.Spec.Seed + uint64(len(c.out.Points)))
-	t, err := c.NewTrial(filepath.Join(c.Spec.Dir, dir))
+	c.runs++
+	s.Driver.SetSeed(o.Seed + c.runs)
+	t, err := s.NewTrial(filepath.Join(o.Dir, dir))
 	if err != nil {
-		return result.CurvePoint{}, err
+		return rounds.Sample{}, err
 	}
 	report, err := t.Measure(ctx, nil, nil)
 	if err := errors.Join(err, t.Finish(report), ctx.Err()); err != nil {
-		return result.CurvePoint{}, err
+		return rounds.Sample{}, err
 	}
 	if a := &t.Summary.Audit; a.Lost+a.StaleReads+a.Corrupt+a.FalseNotFound > 0 {
-		return result.CurvePoint{}, fmt.Errorf("the audit found wrong data; see %s", t.Dir)
+		return rounds.Sample{}, fmt.Errorf("the audit found wrong data; see %s", t.Dir)
 	}
-	p := c.scale.Point(&t.Summary)
-	p.Dir, p.Holds = dir, c.spec.holds(&t.Summary, c.scale)
-	c.out.Points = append(c.out.Points, p)
-	return p, nil
+	if step.Load == 0 && t.Summary.AchievedOpsPerSec <= 0 {
+		return rounds.Sample{}, fmt.Errorf("no operation succeeded; see %s", t.Dir)
+	}
+	s.DrainDevices(ctx) // queued writes would compete with the next step
+	sample := sampleOf(&t.Summary)
+	sample.Dir, sample.CPUUse, sample.LimitedBy, sample.Took = t.Dir, t.CPUUse, t.Interference(), time.Since(began)
+	if sample.OpsPerSec > 0 {
+		sample.CPUUS = 1e6 * nodeCores(t) / sample.OpsPerSec
+	}
+	return sample, nil
 }
 
-// holds reports whether a run met the limits. A closed loop cannot show that it did.
-func (spec *CurveSpec) holds(s *result.Summary, scale result.Timescale) bool {
-	if s.Loop == "closed" {
-		return spec.ReadP99 == 0 && spec.WriteP99 == 0
-	}
+// sampleOf returns the rate and the latencies of a run.
+func sampleOf(s *result.Summary) rounds.Sample {
+	out := rounds.Sample{OpsPerSec: s.AchievedOpsPerSec, P50US: cmp.Or(s.All.Response.P50, s.All.Response.P99OrMax()), P99US: s.All.Response.P99OrMax(),
+		ReadP99US: new(0.0), WriteP99US: new(0.0), DeviceReadsPerGet: s.DeviceReadsPerGet}
 	for name, op := range s.Operations {
-		limit := spec.WriteP99
+		worst := &out.WriteP99US
 		if name == workloads.Get.String() {
-			limit = spec.ReadP99
+			worst = &out.ReadP99US
 		}
-		p99 := scale.Latency(op.Response.P99OrMax())
-		if op.Count > 0 && (p99 == nil || limit > 0 && *p99 > float64(limit.Microseconds())) {
-			return false
+		if p99 := op.Response.P99OrMax(); op.Count > 0 && *worst != nil && (p99 == nil || *p99 > **worst) {
+			*worst = p99
 		}
 	}
-	return s.AchievedOpsPerSec >= keptUp*s.OfferedOpsPerSec
+	return out
+}
+
+// nodeCores returns the cores that all nodes of a trial kept busy, or 0 if that is unknown.
+func nodeCores(t *experiment.Trial) (cores float64) {
+	if u := t.CPUUse; u != nil {
+		return u.Nodes.Own * float64(u.Nodes.CPUs)
+	}
+	r, err := result.Open(t.Dir)
+	if err != nil {
+		return 0
+	}
+	for _, samples := range r.Nodes {
+		var first, last *result.NodeSample
+		for i, n := range samples {
+			if n.CPUSec > 0 && n.TSec >= 0 && n.TSec <= r.Summary.DurationSec {
+				first, last = cmp.Or(first, &samples[i]), &samples[i]
+			}
+		}
+		if first == last {
+			return 0
+		}
+		cores += (last.CPUSec - first.CPUSec) / (last.TSec - first.TSec)
+	}
+	return cores
 }

@@ -2,30 +2,24 @@ package study
 
 import (
 	"testing"
-	"time"
 
 	"headroom/loadgen/experiment"
 	"headroom/loadgen/result"
 	"headroom/workloads"
 )
 
-func TestAStepHoldsOnlyWithinEveryLimit(t *testing.T) {
-	spec := &CurveSpec{ReadP99: time.Millisecond, WriteP99: 5 * time.Millisecond}
-	f := func(loop string, achieved float64, get, put *float64, dilation float64, want bool) {
-		t.Helper()
-		s := &result.Summary{Loop: loop, OfferedOpsPerSec: 1000, AchievedOpsPerSec: achieved, Operations: map[string]result.Operation{
-			"get": {Count: 1, Response: result.Percentiles{P99: get}}, "put": {Count: 1, Response: result.Percentiles{P99: put}}}}
-		if got := spec.holds(s, result.Timescale{Dilation: dilation}); got != want {
-			t.Errorf("holds = %v, want %v", got, want)
-		}
+func TestASampleHasTheWorstLatencyOfReadsAndOfWrites(t *testing.T) {
+	op := func(p99 *float64) result.Operation {
+		return result.Operation{Count: 1, Response: result.Percentiles{P99: p99}}
 	}
-	f("open", 1000, new(900.0), new(4000.0), 1, true)
-	f("open", 1000, new(1100.0), new(4000.0), 1, false)
-	f("open", 1000, new(900.0), new(6000.0), 1, false)
-	f("open", 1000, new(18_000.0), new(4000.0), 20, true)
-	f("open", 1000, nil, new(4000.0), 1, false) // operations failed
-	f("open", 800, new(900.0), new(4000.0), 1, false)
-	f("closed", 1000, new(900.0), new(4000.0), 1, false)
+	s := &result.Summary{Operations: map[string]result.Operation{"get": op(new(900.0)), "put": op(new(4000.0)), "update": op(new(5000.0)), "insert": {}}}
+	if got := sampleOf(s); *got.ReadP99US != 900 || *got.WriteP99US != 5000 {
+		t.Errorf("p99 of reads %v and of writes %v, want 900 and 5000", *got.ReadP99US, *got.WriteP99US)
+	}
+	s.Operations["put"] = op(nil) // operations failed
+	if got := sampleOf(s); got.WriteP99US != nil {
+		t.Errorf("p99 of writes %v, want infinite", *got.WriteP99US)
+	}
 }
 
 func TestADeviceRunHoldsMoreDataThanTheNodeCaches(t *testing.T) {

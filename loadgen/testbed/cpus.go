@@ -20,9 +20,10 @@ import (
 // that they share all CPUs.
 type CPUSplit struct{ Nodes, Generator []int }
 
-// SplitCPUs divides the CPUs that this process may use: half for the nodes, rounded down, and the
-// rest for the generator. Together they stay within the affinity mask and the cgroup's quota. It
-// returns the zero value if that leaves fewer than two CPUs, or if the system has no CPU affinity.
+// SplitCPUs divides the CPUs that this process may use: a third for the nodes, and the rest for
+// the generator, which needs about as much CPU per operation and must not be the bottleneck.
+// Together they stay within the affinity mask and the cgroup's quota. It returns the zero value if
+// that leaves fewer than two CPUs, or if the system has no CPU affinity.
 func SplitCPUs() CPUSplit {
 	pinning.mu.Lock()
 	defer pinning.mu.Unlock()
@@ -44,7 +45,7 @@ func splitCPUs(allowed []int, quota float64, coreOf func(cpu int) int) CPUSplit 
 		return CPUSplit{}
 	}
 	cpus := slices.SortedStableFunc(slices.Values(allowed), func(a, b int) int { return cmp.Compare(coreOf(a), coreOf(b)) })
-	nodes := n / 2
+	nodes := (n + 1) / 3
 	if n == len(cpus) && nodes > 1 && coreOf(cpus[nodes-1]) == coreOf(cpus[nodes]) {
 		nodes--
 	}

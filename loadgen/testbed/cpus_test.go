@@ -30,7 +30,7 @@ func TestCPUsAreSplitWithinAffinityAndQuota(t *testing.T) {
 	f([]int{2, 5}, 0, 8, []int{2}, []int{5})
 	f([]int{1, 2, 3}, 16, 8, []int{1}, []int{2, 3})
 	f(eight, 2.5, 8, []int{0}, []int{7})
-	f(eight, 0, 4, []int{0, 4, 1, 5}, []int{2, 6, 3, 7})
+	f(eight, 0, 4, []int{0, 4}, []int{1, 5, 2, 6, 3, 7})
 	f(eight[:6], 0, 3, []int{0, 3}, []int{1, 4, 2, 5})
 }
 

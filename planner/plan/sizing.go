@@ -5,9 +5,11 @@ import (
 	"context"
 	"math"
 	"slices"
+	"strings"
 
 	"headroom/loadgen/result"
 	"headroom/planner/model"
+	"headroom/workloads/units"
 )
 
 // Sizing compares the device types and machines that `headroom-planner size` considered.
@@ -27,8 +29,60 @@ type Sizing struct {
 	Cheapest    *int `json:"cheapest"`
 	Fewest      *int `json:"fewest"`
 
+	// Clusters lists the feasible options by ascending cost, as indexes into Options. A catalog
+	// machine that several device types lead to appears once.
+	Clusters []int `json:"clusters"`
+
+	// Disturbed reports that some measurements were still disturbed when they were repeated.
+	Disturbed    bool          `json:"disturbed"`
+	Disturbances []Disturbance `json:"disturbances,omitempty"`
+
+	Rig    *Rig           `json:"rig,omitempty"`
 	Curves []result.Curve `json:"curves"` // one for each device type
 	Notes  []string       `json:"notes,omitempty"`
+}
+
+// Rig describes the test cluster on which the curves were measured.
+type Rig struct {
+	Nodes     int `json:"nodes"`      // each holds one replica of every record
+	NodeCores int `json:"node_cores"` // of all nodes together
+	// The CPUs of each side. Both are empty on hosts, and if they had to share one core.
+	NodeCPUs      []int `json:"node_cpus,omitempty"`
+	GeneratorCPUs []int `json:"generator_cpus,omitempty"`
+	Clients       int   `json:"clients"`
+	InFlight      int   `json:"in_flight"` // of all clients together, at the maximum throughput
+}
+
+// Disturbance names a measurement that was disturbed, and the cause.
+type Disturbance struct {
+	Step  string              `json:"step"`
+	Cause result.Interference `json:"cause"`
+}
+
+// Inconsistent is the cause of a Disturbance that shows only in runs that contradict each other.
+const Inconsistent result.Interference = "inconsistent-runs"
+
+// DisturbanceText says which measurements were disturbed, or returns "" if none was.
+func (s *Sizing) DisturbanceText() string {
+	if !s.Disturbed {
+		return ""
+	}
+	var causes []string
+	for _, d := range s.Disturbances {
+		cause := d.Cause.Cause()
+		if d.Cause == Inconsistent {
+			cause = "a change in the machine's speed"
+		}
+		if !slices.Contains(causes, cause) {
+			causes = append(causes, cause)
+		}
+	}
+	which := plural(len(s.Disturbances), "measurement") + " were"
+	if len(s.Disturbances) == 1 {
+		which = "one measurement (" + s.Disturbances[0].Step + ") was"
+	}
+	return which + " disturbed by " + strings.Join(causes, " and ") + ", so the server counts may be wrong. " +
+		"Run size again with --replace on an idle machine before you buy."
 }
 
 // Option is the smallest cluster of one machine type, device type and replication factor.
@@ -41,9 +95,16 @@ type Option struct {
 
 	// Measured is the device type's highest measured rate within the latency targets, for one
 	// node. It is null if no rate met them.
-	Measured    *result.CurvePoint `json:"measured_per_node"`
-	Bottleneck  string             `json:"bottleneck"` // the resource that sets the number of nodes
-	USDPerMonth *float64           `json:"usd_per_month"`
+	Measured *result.CurvePoint `json:"measured_per_node"`
+	// Inconclusive reports that Measured is null only in runs that the test rig limited.
+	Inconclusive bool `json:"inconclusive,omitempty"`
+	// Flash reports that the servers keep records on devices.
+	Flash bool `json:"flash,omitempty"`
+	// Coverage is nil if the option is not feasible or has no load.
+	Coverage *Coverage `json:"coverage,omitempty"`
+
+	Bottleneck  string   `json:"bottleneck"` // the resource that sets the number of nodes
+	USDPerMonth *float64 `json:"usd_per_month"`
 	// Origin is the weakest origin among the CPU costs and the device limits. Extrapolated
 	// reports that they were measured on another machine type.
 	Origin       model.Origin `json:"origin"`
@@ -51,10 +112,53 @@ type Option struct {
 	Plan         string       `json:"plan"` // its plan file, relative to the job's folder
 }
 
+// Coverage shows that a cluster carries its load after a failure: Servers times
+// OpsPerSecPerServer is at least LoadOpsPerSec.
+type Coverage struct {
+	Servers int `json:"servers"` // that are up in the worst failure scenario
+	// OpsPerSecPerServer is the predicted load that each of them can serve while all limits and
+	// targets hold with the required probability.
+	OpsPerSecPerServer float64 `json:"ops_per_s_per_server"`
+	LoadOpsPerSec      float64 `json:"load_ops_per_s"` // at the peak, at the planning horizon
+}
+
+// SetCapacity sets the Coverage of the option from its plan p, which was made for in.
+func (o *Option) SetCapacity(ctx context.Context, in Input, p *Plan) error {
+	best := p.Best()
+	if best == nil {
+		return nil
+	}
+	e, err := p.Evaluator(nil)
+	if err != nil {
+		return err
+	}
+	c := &Coverage{Servers: best.Nodes, LoadOpsPerSec: math.Round(e.Demand.Reads + e.Demand.Writes)}
+	for _, s := range best.States {
+		c.Servers = max(min(c.Servers, s.Nodes), 1)
+	}
+	factor := new(1.0) // a network disk is provisioned for exactly the planned load
+	if best.Volume == nil {
+		list, err := Reverse(ctx, in, best.Type, best.Copies, best.Racks, []int{best.Nodes})
+		if err != nil {
+			return err
+		}
+		factor = list[0].Rates
+	}
+	if factor == nil || c.LoadOpsPerSec == 0 {
+		return nil
+	}
+	// The plan has shown that the planned load fits, so rounding down must not go below that.
+	needed := c.LoadOpsPerSec / float64(c.Servers)
+	c.OpsPerSecPerServer = max(float64(units.TwoDigits(*factor*needed)), math.Ceil(needed))
+	o.Coverage = c
+	return nil
+}
+
 // NewOption describes the answer of p, whose device type has the curve c. The caller sets
 // Measured and Plan.
 func NewOption(p *Plan, c *result.Curve) Option {
 	o := Option{Device: c.Name, Copies: p.Requirements.Redundancy.Copies[0], Origin: model.Measured}
+	o.Inconclusive, o.Flash = c.Best() == nil && c.Inconclusive(), p.Requirements.OnFlash()
 	if c.Device != nil && c.Device.Profile != "" {
 		o.Origin = model.Emulated
 	}
@@ -81,13 +185,17 @@ func NewOption(p *Plan, c *result.Curve) Option {
 	return o
 }
 
-// Rank sets Recommended, Cheapest and Fewest. An option whose device type missed the latency
-// targets at every measured rate qualifies only if all feasible options did.
+// TooSlow reports that the option's device type missed the latency targets at every measured rate,
+// through no fault of the test rig.
+func (o *Option) TooSlow() bool { return o.Measured == nil && !o.Inconclusive }
+
+// Rank sets Recommended, Cheapest, Fewest and Clusters. An option that is too slow is recommended
+// only if all feasible options are.
 func (s *Sizing) Rank() {
 	var feasible, met []int
 	for i, o := range s.Options {
 		if o.Nodes > 0 {
-			if feasible = append(feasible, i); o.Measured != nil {
+			if feasible = append(feasible, i); !o.TooSlow() {
 				met = append(met, i)
 			}
 		}
@@ -104,6 +212,40 @@ func (s *Sizing) Rank() {
 	if s.Options[*s.Recommended].USDPerMonth != nil {
 		s.Cheapest = s.Recommended
 	}
+	s.Clusters = s.Distinct()
+}
+
+// MeasuredType is the machine type of the measured machine, unless the user names one.
+const MeasuredType = "this-machine"
+
+// Distinct returns the value of Clusters, also for a Sizing that was stored without it. A catalog
+// machine comes with its own devices, so its options differ only in the evidence for their size.
+func (s *Sizing) Distinct() (list []int) {
+	for i, o := range s.Options {
+		if o.Nodes > 0 {
+			list = append(list, i)
+		}
+	}
+	slices.SortStableFunc(list, func(a, b int) int { return slices.Compare(s.Options[a].rank(), s.Options[b].rank()) })
+	type purchase struct {
+		machine, device string
+		copies          int
+		flash           bool
+	}
+	kept := map[purchase]int{}
+	purchaseOf := func(o *Option) purchase {
+		if o.Type == MeasuredType || s.Rig == nil { // without a Rig, Flash was not stored either
+			return purchase{machine: o.Type, device: o.Device, copies: o.Copies}
+		}
+		return purchase{machine: o.Type, copies: o.Copies, flash: o.Flash}
+	}
+	for _, i := range list {
+		o := &s.Options[i]
+		if k, ok := kept[purchaseOf(o)]; !ok || s.Options[k].TooSlow() && !o.TooSlow() {
+			kept[purchaseOf(o)] = i
+		}
+	}
+	return slices.DeleteFunc(list, func(i int) bool { return kept[purchaseOf(&s.Options[i])] != i })
 }
 
 // rank orders options by cost, then by nodes, then by the strength of the evidence, then by speed.
@@ -117,7 +259,7 @@ func (o *Option) rank() []float64 {
 
 // Missed reports that no option is feasible and met the latency targets when it was measured.
 func (s *Sizing) Missed() bool {
-	return s.Recommended == nil || s.Options[*s.Recommended].Measured == nil
+	return s.Recommended == nil || s.Options[*s.Recommended].TooSlow()
 }
 
 // FewestNodes returns the machine type that needs the fewest nodes, and of several the

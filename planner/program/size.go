@@ -26,12 +26,12 @@ func sizeVerb(f *pflag.FlagSet) command.Run {
 	f.StringSliceVar(&o.stores, "store", nil, "measure and compare these stores, as `STORE,…`; aerospike is only calculated (default: size Headroom alone)")
 	f.StringVar(&o.model, "model", "", "model `FILE` that fit wrote from runs against Aerospike, for --store aerospike")
 	f.StringVar(&cfg.Dir, "out", "", "`DIR` for the report, the plan, the model and the run folders; an interrupted job in it is resumed (default runs/size-NAME)")
-	f.BoolVar(&cfg.Quick, "quick", false, "measure for about 3 minutes instead of 10, with wider intervals")
+	f.BoolVar(&cfg.Quick, "quick", false, "measure for about 5 minutes instead of 15, with wider intervals")
 	f.BoolVar(&cfg.Replace, "replace", false, "measure again instead of reusing the measurements in --out")
 	f.StringVar(&cfg.Type, "type", "", "catalog `TYPE` of this machine (default: it becomes the type this-machine)")
 	command.Var(f, &cfg.USDPerHour, "price", "", "`USD` per hour of a machine like this one (default unknown)", parsePrice)
 	command.Var(f, &cfg.LinkSpeed, "link-speed", "", "network bandwidth of this machine, such as `10Gb/s` (default what its interfaces report)", units.ParseBits)
-	command.Count(f, &cfg.Clients, "clients", "`N` client processes for each core of a node; more clients cost more CPU per operation (default 16)")
+	command.Count(f, &cfg.Clients, "clients", "`N` client processes for each core of a test node (default: the connections of the requirements, up to 64)")
 	f.StringArrayVar(&o.set, "set", nil, "`KEY=VALUE` overrides a key of the requirements; repeatable")
 	hostsFlag(o, f)
 	catalogFlag(o, f)
@@ -108,10 +108,7 @@ func writeReport(file string) error {
 
 // printSizing prints the comparison, the recommendation and the result of its verification.
 func printSizing(out io.Writer, p *plan.Plan, dir string) {
-	fmt.Fprintf(out, "\n%s\n\n", strings.TrimRight(capacity.Comparison(p.Sizing).String(), "\n"))
-	for _, line := range capacity.Choices(p.Sizing) {
-		fmt.Fprintln(out, page.Printable(line))
-	}
+	printSizingTables(out, p.Sizing)
 	if v := p.Verification; v != nil {
 		fmt.Fprintln(out, wrap("Verification: "+v.Headline()+": "+v.Text+".", pageWidth))
 		for _, t := range v.Trials {

@@ -105,10 +105,9 @@ func printStoreSizing(out io.Writer, c *size.Comparison, dir string) {
 			printScope(out, c.Plans[i].Store.Title(), v)
 		}
 	}
-	for _, s := range c.Stores {
-		if i := slices.IndexFunc(s.Notes, func(n string) bool { return strings.HasPrefix(n, size.BusyNote) }); i >= 0 {
-			printItem(out, s.Notes[i])
-			break
+	for _, p := range c.Plans {
+		if p.Sizing != nil && p.Sizing.Disturbed {
+			printItem(out, p.Store.Title()+": "+p.Sizing.DisturbanceText())
 		}
 	}
 	if len(c.Today) > 0 {

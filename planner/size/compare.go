@@ -12,7 +12,6 @@ import (
 	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/requirements"
-	"headroom/workloads"
 	"headroom/workloads/units"
 )
 
@@ -35,7 +34,6 @@ func (j *job) compare(ctx context.Context, m *model.Model) (*option, error) {
 		if err != nil {
 			return nil, err
 		}
-		s.perNode = j.perNode(s, onDevice)
 		for _, rf := range j.Requirements.Redundancy.Copies {
 			list, err := j.options(ctx, s, plan.Input{Requirements: j.requirementsOn(s, rf), Model: onDevice, Shapes: shapes})
 			if err != nil {
@@ -46,6 +44,7 @@ func (j *job) compare(ctx context.Context, m *model.Model) (*option, error) {
 	}
 	sizing := &plan.Sizing{Host: fmt.Sprintf("%d cores (%s), %s of memory", j.host.Cores, j.host.CPUModel, units.Bytes(j.host.MemBytes).Human()),
 		Quick: j.Quick, OverSSH: j.Hosts != nil, ReadP99US: 1e6 * j.Requirements.Targets.ReadP99, WriteP99US: 1e6 * j.Requirements.Targets.WriteP99}
+	sizing.Disturbed, sizing.Disturbances, sizing.Rig = len(j.disturbed) > 0, j.disturbed, j.rig()
 	for _, o := range all {
 		sizing.Options = append(sizing.Options, o.row)
 	}
@@ -61,43 +60,22 @@ func (j *job) compare(ctx context.Context, m *model.Model) (*option, error) {
 	return best, nil
 }
 
-// perNode returns the highest rate of one test node within the latency targets, or nil. A
-// time-dilated device leaves the node more CPU than it has in real time, so its rate is
-// capped at what the test nodes' CPU allows on a real device.
-func (j *job) perNode(s *storage, m *model.Model) *result.CurvePoint {
+// rig describes the conditions of the curves.
+func (j *job) rig() *plan.Rig {
+	t := j.curveTrial(nil)
+	clients, closed, _ := j.load(&t)
+	return &plan.Rig{Nodes: t.nodes, NodeCores: j.nodeCores(t.nodes), NodeCPUs: j.cpus.Nodes, GeneratorCPUs: j.cpus.Generator, Clients: clients, InFlight: closed}
+}
+
+// perNode returns the highest rate of one test node within the latency targets, or nil.
+func (s *storage) perNode() *result.CurvePoint {
 	best := s.curve.Best()
 	if best == nil {
 		return nil
 	}
 	p := *best
-	if f := s.curve.Device.Dilation; f > 1 {
-		j.note("%s ran %g times slower than real time; its rates and latencies are converted back.", s.label, f)
-		limit := j.cpuLimit(m)
-		if !p.Closed {
-			limit *= slices.Max(j.effort.shares) // like the other device types' highest step
-		}
-		if limit > 0 && limit < p.OpsPerSec {
-			j.note("%s allows %v per node, but the test nodes' CPU allows less. The table has the lower rate.", s.label, units.TwoDigits(p.OpsPerSec/float64(s.curve.Nodes)))
-			p = s.curve.Points[slices.IndexFunc(s.curve.Points, func(q result.CurvePoint) bool { return q.Holds && q.OpsPerSec >= limit })]
-			p.OpsPerSec = limit
-		}
-	}
 	p.OpsPerSec /= float64(s.curve.Nodes)
 	return &p
-}
-
-// cpuLimit returns the throughput of the planned workload in memory, reduced by the CPU time
-// that a device adds. It returns 0 if that run cannot be read.
-func (j *job) cpuLimit(m *model.Model) float64 {
-	r, err := result.Open(filepath.Join(j.dirOf(workloadStep(1)), "run"))
-	if err != nil {
-		return 0
-	}
-	reads, copies, kib := j.workload.Mix[workloads.Get]/100, float64(j.copies()), j.workload.ValueSize.Mean()/1024
-	memory := reads*(m.ReadCPU.P50+kib*m.PerKiBCPU.P50) +
-		(1-reads)*(m.WriteCPU.P50+copies*kib*m.PerKiBCPU.P50+(copies-1)*(m.ReplicaCPU.P50+kib*m.ReplicaKiBCPU.P50))
-	_, d := m.PlanDevice()
-	return r.Summary.AchievedOpsPerSec * memory / (memory + reads*d.ReadCPU + (1-reads)*copies*d.WriteCPU)
 }
 
 // requirementsOn returns the requirements with the records on s and one replication factor.
@@ -156,7 +134,10 @@ func (j *job) plan(ctx context.Context, s *storage, in plan.Input) (*option, err
 		return nil, err
 	}
 	o := &option{device: s, plan: p, row: plan.NewOption(p, s.curve)}
-	o.row.Measured = s.perNode
+	o.row.Measured = s.perNode()
+	if err := o.row.SetCapacity(ctx, in, p); err != nil {
+		return nil, err
+	}
 	o.row.Plan = filepath.Join(plansDir, fmt.Sprintf("%s-rf%d-%s.json", s.slug(), o.row.Copies, unsafeInName.ReplaceAllString(o.row.Type, "-")))
 	return o, p.Write(filepath.Join(j.Dir, o.row.Plan))
 }

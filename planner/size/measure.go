@@ -3,11 +3,8 @@ package size
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
-	"maps"
 	"math"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -18,10 +15,13 @@ import (
 	"headroom/loadgen/experiment"
 	"headroom/loadgen/pace"
 	"headroom/loadgen/result"
+	"headroom/loadgen/rounds"
 	"headroom/loadgen/study"
 	"headroom/loadgen/testbed"
 	"headroom/planner/fit"
 	"headroom/planner/model"
+	"headroom/planner/plan"
+	"headroom/planner/store"
 	"headroom/workloads"
 	"headroom/workloads/units"
 )
@@ -30,17 +30,25 @@ import (
 type effort struct {
 	phase  time.Duration // measured phase of each run
 	rounds int           // repetitions of the CPU runs
-	shares []float64     // of the maximum throughput, for the curves
-	refine int
-	data   units.Bytes // on each node
+	data   units.Bytes   // on each node
+	// A run that the test rig limited is repeated up to repeats times. Outside the interleaved
+	// rounds, all repeats together take at most repeatTime.
+	repeats    int
+	repeatTime time.Duration
+	// The interleaved rounds: their budget for each device type, the measured phase of an open
+	// loop, and its loads as shares of the maximum throughput.
+	roundsTime, openLoop time.Duration
+	shares               []float64
 	// Nominal lengths of the steps that are not measurements.
 	planning, verifying time.Duration
 }
 
 var (
-	full = effort{phase: 5 * time.Second, rounds: 2, shares: []float64{0.1, 0.3, 0.5, 0.7, 0.9}, refine: 2, data: 256 << 20,
+	full = effort{phase: 5 * time.Second, rounds: 2, data: 256 << 20, repeats: 2, repeatTime: 2 * time.Minute,
+		roundsTime: 2 * time.Minute, openLoop: 3 * time.Second, shares: []float64{0.3, 0.5, 0.7, 0.9},
 		planning: 5 * time.Second, verifying: 100 * time.Second}
-	quick = effort{phase: 3 * time.Second, rounds: 1, shares: []float64{0.1, 0.4, 0.8}, refine: 1, data: minData,
+	quick = effort{phase: 3 * time.Second, rounds: 1, data: minData, repeats: 1, repeatTime: 20 * time.Second,
+		roundsTime: 36 * time.Second, openLoop: time.Second, shares: []float64{0.45, 0.8},
 		planning: 5 * time.Second, verifying: 40 * time.Second}
 )
 
@@ -59,11 +67,14 @@ const (
 	// The failover run measures latency at lightRate until killAt.
 	lightRate = 2000
 	killAt    = 4500 * time.Millisecond
+	// maxPipeline bounds the requests in flight of a client. Larger batches cost no less.
+	maxPipeline = 64
 	// slowDeadline lets a closed loop queue on a hard disk without timeouts.
 	slowDeadline = 10 * time.Second
 
 	failoverStep = "failover"
-	curveFile    = "curve.json"
+	// profilePrefix begins the names of the steps that write a device profile.
+	profilePrefix = "profile-"
 )
 
 // copies returns the replication factor of the measurements: the lowest allowed one that
@@ -92,29 +103,64 @@ func (j *job) measure(ctx context.Context, later ...time.Duration) (*model.Model
 	if err := j.runSteps(ctx, steps, later); err != nil {
 		return nil, err
 	}
-	cfg := fit.Config{Type: cmp.Or(j.Type, thisMachine), Name: "size", Now: time.Now()}
+	series, err := j.readRounds()
+	if err != nil {
+		return nil, err
+	}
+	m, err := j.fit(steps, series)
+	if err != nil {
+		return nil, fmt.Errorf("%w\nThe runs are in %s. Stop other work on this machine and use --replace to measure again", err, filepath.Join(j.Dir, runsDir))
+	}
+	j.summarize(series, m)
+	j.noteFit(m)
+	return m, nil
+}
+
+// fit fits the model to the runs. If they contradict each other, it leaves out the disturbed ones,
+// and then all of them, so that a noisy machine still gets a report that says so.
+func (j *job) fit(steps []step, series []rounds.Series) (*model.Model, error) {
+	cfg := fit.Config{Type: cmp.Or(j.Type, thisMachine), Name: "size", Store: j.Store, Now: time.Now()}
+	var undisturbed []string
 	for _, s := range steps {
-		if strings.HasPrefix(s.name, "profile-") {
-			cfg.Devices = append(cfg.Devices, j.dirOf(s.name))
-		} else {
-			cfg.Runs = append(cfg.Runs, j.dirOf(s.name))
+		switch dir := j.dirOf(s.name); {
+		case strings.HasPrefix(s.name, profilePrefix):
+			cfg.Devices = append(cfg.Devices, dir)
+		case s.name == curvesStep:
+		case j.disturbanceOf(&s) == "":
+			undisturbed = append(undisturbed, dir)
+			fallthrough
+		default:
+			cfg.Runs = append(cfg.Runs, dir)
+		}
+	}
+	for _, c := range series {
+		for _, dir := range c.UsableRuns() {
+			cfg.Runs = append(cfg.Runs, filepath.Join(j.Dir, dir))
 		}
 	}
 	for _, s := range j.devices {
 		if s.emulated() {
 			cfg.Devices = append(cfg.Devices, s.ProfileRef())
 		}
-		text, err := os.ReadFile(filepath.Join(j.dirOf("curve-"+s.slug()), curveFile))
-		if err := cmp.Or(err, json.Unmarshal(text, &s.curve)); err != nil {
-			return nil, fmt.Errorf("the curve of %s: %w; use --replace to measure again", s.label, err)
+	}
+	m, _, err := fit.Make(cfg)
+	if err == nil {
+		return m, nil
+	}
+	why, _, _ := strings.Cut(err.Error(), "\n")
+	j.disturbed = append(j.disturbed, plan.Disturbance{Step: "the fit of the model", Cause: plan.Inconsistent})
+	if cfg.Runs = undisturbed; len(undisturbed) > 0 {
+		if m, _, err := fit.Make(cfg); err == nil {
+			j.note("The model rests on only %d runs, because a fit of all runs failed: %s.", len(undisturbed), why)
+			return m, nil
 		}
 	}
-	m, report, err := fit.Make(cfg)
-	if err != nil {
-		return nil, fmt.Errorf("%w\nThe runs are in %s. Stop other work on this machine and use --replace to measure again", err, filepath.Join(j.Dir, runsDir))
+	j.note("The plans use default CPU costs, because the fit failed: %s.", why)
+	if cfg.Runs = nil; len(cfg.Devices) == 0 {
+		return store.Store{Name: j.Store}.Priors(), nil
 	}
-	j.noteFit(m, report)
-	return m, nil
+	m, _, err = fit.Make(cfg)
+	return m, err
 }
 
 // steps lists the measurements. The rounds of CPU runs are spread over the job, so that a
@@ -137,11 +183,10 @@ func (j *job) steps(ctx context.Context) ([]step, error) {
 	}
 	for _, s := range j.devices {
 		if s.onDevice() && !s.emulated() {
-			list = append(list, step{name: "profile-" + s.slug(), text: "the raw limits of " + s.label, length: 12*time.Second + loading(j.dataPerNode())/2,
-				inputs: s.label, run: func(ctx context.Context, dir string) error { return j.measureProfile(ctx, s, dir) }}, j.deviceRebuild(s))
+			list = append(list, j.profile(s), j.deviceRebuild(s))
 		}
-		list = append(list, j.curve(s))
 	}
+	list = append(list, j.curves())
 	for round := 2; round <= j.effort.rounds; round++ {
 		list = append(list, j.cpuRound(round)...)
 	}
@@ -156,10 +201,11 @@ type trial struct {
 	nodes, copies int      // zero copies means one on each node
 	on            *storage // nil means memory
 	data          units.Bytes
+	probe         *fit.Probe // sets the clients; nil means those of the requirements
 }
 
-// inputs returns the trial as part of a step's inputs.
-func (t *trial) inputs() string {
+// inputs returns a trial as part of a step's inputs.
+func (j *job) inputs(t *trial) string {
 	label := ""
 	if t.on != nil {
 		label = t.on.label
@@ -167,53 +213,107 @@ func (t *trial) inputs() string {
 	if t.copies > 0 {
 		label += fmt.Sprint(" rf ", t.copies)
 	}
-	return fmt.Sprint(t.workload.SHA256(), t.nodes, label, t.data)
+	clients, closed, rate := j.load(t)
+	return fmt.Sprint(t.workload.SHA256(), t.nodes, label, t.data, clients, closed, rate)
 }
 
-// spec returns the closed-loop experiment of a trial. The nodes get half of the cores, and the
-// load generator the other half.
+// coresPerNode returns the cores that each of n test nodes may use.
+func (j *job) coresPerNode(n int) int {
+	switch {
+	case j.sharded():
+		return 1
+	case j.Hosts != nil:
+		return j.host.Cores
+	}
+	return max(len(j.cpus.Nodes)/n, 1)
+}
+
+// nodeCores returns the cores of n test nodes together. Local nodes may have to share theirs.
+func (j *job) nodeCores(n int) int {
+	if j.Hosts != nil {
+		return n * j.coresPerNode(n)
+	}
+	return min(n*j.coresPerNode(n), max(len(j.cpus.Nodes), 1))
+}
+
+// load returns the clients of a trial, and either the operations in flight of its closed loop or
+// the rate of its open loop.
+func (j *job) load(t *trial) (clients, closed int, rate units.Rate) {
+	masters, cores := t.nodes, j.coresPerNode(t.nodes)
+	if j.sharded() {
+		masters = 1
+	}
+	if t.probe != nil {
+		return t.probe.Load(masters, cores)
+	}
+	clients = min(int(math.Round(j.Requirements.Connections.P50)), fit.InFlightPerCore*cores)
+	clients = min(max(cmp.Or(j.Clients*cores, clients), 1), drive.MaxLanes)
+	if pipeline := min(int(math.Round(j.Requirements.Pipeline.P50)), maxPipeline); pipeline > 1 {
+		return clients, clients * pipeline * masters, 0
+	}
+	return clients, clients, 0
+}
+
+// spec returns the experiment of a trial. Local nodes and the load generator get disjoint cores.
 func (j *job) spec(t trial, dir string) (*experiment.Spec, error) {
 	o := experiment.NewSpec(&t.workload)
-	o.Command, o.Dir, o.Store, o.Binary = j.Command, dir, j.Store, j.NodeBinary
+	o.Command, o.Dir, o.Store, o.Binary, o.Pin = j.Command, dir, j.Store, j.NodeBinary, true
 	if err := o.UseNodes(j.Hosts, t.nodes); err != nil {
 		return nil, err
 	}
 	if t.on != nil {
 		o.Storage = t.on.Storage
 	}
-	cores := max(j.host.Cores/2/t.nodes, 1)
-	if j.Hosts != nil {
-		cores = j.host.Cores
-	}
-	o.Configure = func(c *testbed.Config) { c.Schedulers = cores }
+	o.Configure = func(c *testbed.Config) { c.Schedulers = j.coresPerNode(t.nodes) }
 	o.NodeFlags["replication-factor"] = strconv.Itoa(cmp.Or(t.copies, t.nodes))
-	o.Clients = min(j.Clients*cores, drive.MaxLanes)
-	o.Closed = max(fit.InFlightPerCore*cores*t.nodes, o.Clients)
 	if j.sharded() { // one primary, which uses one core
-		o.NodeFlags["shards"], o.NodeFlags["save"], o.Clients = "1", "", min(j.Clients, drive.MaxLanes)
-		o.Closed = max(fit.InFlightPerCore, o.Clients)
+		o.NodeFlags["shards"], o.NodeFlags["save"] = "1", ""
+	}
+	var rate units.Rate
+	if o.Clients, o.Closed, rate = j.load(&t); rate > 0 {
+		o.Profile = pace.Steady(rate)
 	}
 	o.Warmup, o.Duration, o.Deadline, o.ReadBack = warmup, j.effort.phase, slowDeadline, 0
 	study.SizeForDevice(o, t.data)
 	return o, nil
 }
 
-// single returns the step that runs one experiment. adjust may be nil.
+// single returns the step that runs one experiment. adjust may be nil. These steps measure costs
+// rather than rates, so a generator at its limit does not disturb them.
 func (j *job) single(name, text string, t trial, adjust func(*experiment.Spec) error) step {
-	return step{name: name, text: text, length: startup + loading(t.data) + warmup + j.effort.phase, inputs: t.inputs(),
-		run: func(ctx context.Context, dir string) error {
+	return step{name: name, text: text, length: startup + loading(t.data) + warmup + j.effort.phase, inputs: j.inputs(&t),
+		run: func(ctx context.Context, dir string) (result.Interference, error) {
 			o, err := j.spec(t, filepath.Join(dir, "run"))
 			if err == nil && adjust != nil {
 				err = adjust(o)
 			}
 			if err != nil {
-				return err
+				return "", err
 			}
 			r, err := experiment.Run(ctx, o, experiment.Quiet{})
-			if err == nil && r.Summary.Audit.Lost+r.Summary.Audit.Corrupt > 0 {
-				err = fmt.Errorf("the audit found lost or corrupt records; see %s", r.Dir)
+			switch {
+			case err != nil:
+				return "", err
+			case r.Summary.Audit.Lost+r.Summary.Audit.Corrupt > 0:
+				return "", fmt.Errorf("the audit found lost or corrupt records; see %s", r.Dir)
+			case t.on.disturbedBy(r.Interference):
+				return r.Interference, nil
 			}
-			return err
+			return "", nil
+		}}
+}
+
+// profile returns the step that measures a real device without a node.
+func (j *job) profile(s *storage) step {
+	return step{name: profilePrefix + s.slug(), text: "the raw limits of " + s.label, length: 12*time.Second + loading(j.dataPerNode())/2, inputs: s.label,
+		run: func(ctx context.Context, dir string) (result.Interference, error) {
+			cpus := slices.Concat(j.cpus.Nodes, j.cpus.Generator)
+			before := testbed.ReadCPUs(cpus, testbed.ProcessCPU())
+			err := j.measureProfile(ctx, s, dir)
+			if by := testbed.ReadCPUs(cpus, testbed.ProcessCPU()).Since(before).Disturbance(); s.disturbedBy(by) {
+				return by, err
+			}
+			return "", err
 		}}
 }
 
@@ -231,12 +331,18 @@ func (j *job) meanValue() units.Bytes { return units.Bytes(math.Round(j.workload
 // cpuData is larger than the processors' caches and quick to load.
 const cpuData = 16 << 20
 
+// cpuDataOf returns the data of each of n nodes. Nodes that share cores divide cpuData between them.
+func (j *job) cpuDataOf(n int) units.Bytes {
+	return cpuData * units.Bytes(min(j.nodeCores(n), n)) / units.Bytes(n)
+}
+
 // cpuRound returns the runs that identify the CPU costs in memory. The planned workload is one
 // of them, so that the model is most accurate near it.
 func (j *job) cpuRound(round int) []step {
 	var list []step
 	for _, p := range fit.Probes() {
-		t := trial{workload: j.plain(1, fit.SmallValue), nodes: min(p.Nodes, j.clusterNodes()), copies: min(p.Nodes, 2), data: cpuData}
+		t := trial{workload: j.plain(1, fit.SmallValue), nodes: min(p.Nodes, j.clusterNodes()), copies: min(p.Nodes, 2), probe: &p}
+		t.data = j.cpuDataOf(t.nodes)
 		if p.Writes {
 			t.workload.SetReadShare(0)
 		}
@@ -245,21 +351,19 @@ func (j *job) cpuRound(round int) []step {
 		}
 		list = append(list, j.single(fmt.Sprintf("cpu%d-%s", round, p.Name), p.About, t, nil))
 	}
-	t := trial{workload: *j.workload, nodes: j.clusterNodes(), copies: j.copies(), data: cpuData}
+	t := trial{workload: *j.workload, nodes: j.clusterNodes(), copies: j.copies(), data: j.cpuDataOf(j.clusterNodes())}
 	if j.sharded() {
 		t.nodes = t.copies
 	}
-	return append(list, j.single(workloadStep(round), "CPU under the planned workload", t, nil))
+	return append(list, j.single(fmt.Sprintf("cpu%d-workload", round), "CPU under the planned workload", t, nil))
 }
-
-func workloadStep(round int) string { return fmt.Sprintf("cpu%d-workload", round) }
 
 // deviceCPU returns the runs that identify the CPU time that a real device adds.
 func (j *job) deviceCPU(s *storage) []step {
 	value := max(j.meanValue(), 512) // small records take long to load
 	return []step{
 		j.single("cpu-device-read", "CPU per device read", trial{workload: j.plain(1, value), nodes: j.clusterNodes(), copies: 1, on: s, data: minData / 2}, nil),
-		j.single("cpu-device-write", "CPU per device write", trial{workload: j.plain(0, value), nodes: j.clusterNodes(), copies: 2, on: s, data: cpuData}, nil),
+		j.single("cpu-device-write", "CPU per device write", trial{workload: j.plain(0, value), nodes: j.clusterNodes(), copies: 2, on: s, data: j.cpuDataOf(j.clusterNodes())}, nil),
 	}
 }
 
@@ -269,6 +373,9 @@ func (j *job) deviceCPU(s *storage) []step {
 func (j *job) failover() step {
 	// The rebuild must last about a second, whatever the size of a record.
 	data := min(max(units.Bytes(400_000*(j.meanValue()+48)), j.dataPerNode()), 256<<20, units.Bytes(j.host.MemBytes/16))
+	if j.nodeCores(3) == 1 { // the two survivors share it
+		data /= 2
+	}
 	s := j.single(failoverStep, "idle latency, bytes per record, failover and rebuild", trial{workload: j.plain(0.5, j.meanValue()), nodes: 3, data: data},
 		j.killOne)
 	s.length = startup + min(loading(data), 6*time.Second) + warmup + killAt + j.effort.phase
@@ -291,59 +398,6 @@ func (j *job) killOne(o *experiment.Spec) error {
 	o.Closed, o.Clients, o.Profile = 0, 0, pace.Steady(units.Rate(rate))
 	o.Duration, o.ReadBack = (killAt + j.effort.phase).Truncate(time.Second), 2*time.Second
 	return o.AddFaults([]string{fmt.Sprintf("kill node3 @%v", killAt)})
-}
-
-// curve returns the step that measures latency against throughput on one device type.
-func (j *job) curve(s *storage) step {
-	t := trial{workload: *j.workload, nodes: j.copies(), on: s, data: j.dataPerNode()}
-	targets := &j.Requirements.Targets
-	spec := study.CurveSpec{Name: s.label, Shares: j.effort.shares, Refine: j.effort.refine,
-		ReadP99: time.Duration(targets.ReadP99 * 1e9), WriteP99: time.Duration(targets.WriteP99 * 1e9)}
-	flags := j.commitFlags(s)
-	return step{name: "curve-" + s.slug(), text: "latency against throughput on " + s.label, inputs: fmt.Sprint(t.inputs(), spec, flags),
-		length: startup + loading(t.data) + time.Duration(1+len(spec.Shares)+spec.Refine/2)*(warmup+j.effort.phase),
-		run: func(ctx context.Context, dir string) error {
-			o, err := j.spec(t, dir)
-			if err != nil {
-				return err
-			}
-			maps.Copy(o.NodeFlags, flags)
-			spec.FloorUS = j.idleLatencyUS()
-			c, err := study.Curve(ctx, o, &spec, experiment.Quiet{})
-			if err != nil {
-				return err
-			}
-			for i := range c.Points {
-				c.Points[i].Dir = filepath.Join(runsDir, filepath.Base(dir), c.Points[i].Dir)
-			}
-			return result.WriteStudy(dir, curveFile, c)
-		}}
-}
-
-// commitFlags returns the node flags for the strictest commit setting of the requirements.
-func (j *job) commitFlags(s *storage) map[string]string {
-	if j.sharded() {
-		return nil
-	}
-	flags := map[string]string{"commit": "master"}
-	for _, n := range j.Requirements.Namespaces {
-		if n.CommitAll {
-			delete(flags, "commit")
-		}
-		if n.SyncWrite && s.onDevice() {
-			flags["commit-to-device"] = "true"
-		}
-	}
-	return flags
-}
-
-// idleLatencyUS returns the median latency of a get from memory, or 0 if it is not known.
-func (j *job) idleLatencyUS() float64 {
-	r, err := result.Open(filepath.Join(j.dirOf(failoverStep), "run"))
-	if err != nil {
-		return 0
-	}
-	return *cmp.Or(r.Summary.Operations[workloads.Get.String()].Service.P50, new(0.0))
 }
 
 // clusterNodes returns the number of nodes of the runs that measure replication and devices.

@@ -18,18 +18,8 @@ func (j *job) note(format string, args ...any) {
 	j.notes = append(j.notes, fmt.Sprintf(format, args...))
 }
 
-// busyCores is the CPU that other processes may use before the measurements count as disturbed.
-const busyCores = 0.25
-
-// BusyNote begins the note on measurements that other processes disturbed.
-const BusyNote = "Other processes used"
-
 // noteFit records what the measurements left open.
-func (j *job) noteFit(m *model.Model, r *fit.Report) {
-	if share := r.OthersCPU; share > busyCores {
-		j.note(BusyNote+" %.0f %% of this machine's CPU during the measurements, so throughput is understated and latency overstated. "+
-			"Stop them and run again with --replace.", 100*share)
-	}
+func (j *job) noteFit(m *model.Model) {
 	defaults := slices.DeleteFunc(slices.Clone(m.Unmeasured), func(f string) bool { return f == "migrate_cpu_us" || f == "transfer" || f == "scale" })
 	if j.sharded() { // no run of size measures these
 		defaults = slices.DeleteFunc(defaults, func(f string) bool { return slices.Contains(fit.NotFittedForOtherStores, f) })
@@ -53,6 +43,9 @@ func (j *job) noteFit(m *model.Model, r *fit.Report) {
 func (j *job) noteDevices(options []plan.Option) {
 	for _, s := range j.devices {
 		c := s.curve
+		if s.Dilation > 1 {
+			j.note("%s ran %g times slower than real time. Its results combine the device's part, converted back, with the node's part from the runs in memory.", s.label, s.Dilation)
+		}
 		if s.onDevice() && !s.emulated() && s.Class == string(class.Tmpfs) {
 			j.note("%s is a file system in memory, so its results are not those of a device.", s.label)
 		}
@@ -73,13 +66,14 @@ func (j *job) beyondMeasured(best *option) []string {
 	if err != nil || best.row.Measured == nil || !j.Requirements.Targets.Percentiles() {
 		return nil
 	}
-	planned := (e.Demand.Reads + e.Demand.Writes) * e.Demand.Serve
+	curve := best.device.curve
+	planned, measured := (e.Demand.Reads+e.Demand.Writes)*e.Demand.Serve/e.Demand.VCPU, curve.PerUnit(curve.Best().OpsPerSec)
 	if s := best.plan.Best().Sharding; s != nil { // the test nodes had one primary between them
-		planned = (e.Demand.Reads + e.Demand.Writes) / float64(s.Shards*best.device.curve.Nodes)
+		planned, measured = (e.Demand.Reads+e.Demand.Writes)/float64(s.Shards), curve.Best().OpsPerSec
 	}
-	if planned <= best.row.Measured.OpsPerSec {
+	if planned <= measured {
 		return nil
 	}
-	return []string{fmt.Sprintf("The plan needs up to %v per node, but no test node reached that rate within the latency target. "+
-		"Their latency is predicted, not measured: confirm it on dedicated machines with verify --hosts.", units.TwoDigits(planned))}
+	return []string{fmt.Sprintf("The plan needs up to %v per core, but latency was measured within the target only up to %v. "+
+		"The latency at the planned load is predicted, not measured: confirm it on dedicated machines with verify --hosts.", units.TwoDigits(planned), units.TwoDigits(measured))}
 }

@@ -17,6 +17,10 @@ type tracker struct {
 	lengths []time.Duration // nominal, of all steps; zero for a step that is reused
 	step    int             // the steps begun so far
 	began   time.Time
+	// ends is the estimated end of the job when the current step began, and later the part of that
+	// time that follows the step.
+	ends  time.Time
+	later time.Duration
 }
 
 // begin reports the next step.
@@ -32,9 +36,16 @@ func (t *tracker) begin(text string) {
 	// The first steps say little about the pace, so half a minute at the nominal pace is added.
 	const prior = 30 * time.Second
 	pace := float64(time.Since(t.began)+prior) / float64(done+prior)
+	t.ends, t.later = time.Now().Add(time.Duration(pace*float64(left))), 0
+	if t.step < len(t.lengths) {
+		t.later = time.Duration(pace * float64(left-t.lengths[t.step]))
+	}
 	t.step++
-	t.send(t.step, text, time.Duration(pace*float64(left)))
+	t.within(text)
 }
+
+// within reports a part of the current step.
+func (t *tracker) within(text string) { t.send(t.step, text, max(time.Until(t.ends), t.later)) }
 
 // last reports a part of the last step, which estimates its own time.
 func (t *tracker) last(text string, left time.Duration) { t.send(len(t.lengths), text, left) }

@@ -9,7 +9,6 @@
 package size
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -21,7 +20,6 @@ import (
 	"headroom/loadgen/experiment"
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
-	"headroom/planner/fit"
 	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/requirements"
@@ -57,8 +55,8 @@ type Config struct {
 	Dir     string
 	Quick   bool // shorter and fewer runs, which widens the intervals
 	Replace bool // repeat measurements that Dir already holds
-	// Clients is the number of client processes for each core of a node. Zero means
-	// fit.ClientsPerCore.
+	// Clients is the number of client processes for each core of a test node. Zero means the
+	// connections of the requirements, up to fit.InFlightPerCore.
 	Clients int
 
 	// Type is the catalog row that describes this machine. If it is empty, the machine
@@ -87,7 +85,9 @@ type Result struct {
 type job struct {
 	Config
 	host          result.Environment
-	hostLinkSpeed int64 // of the node hosts, in bits per second
+	hostLinkSpeed int64            // of the node hosts, in bits per second
+	cpus          testbed.CPUSplit // zero on hosts
+	disturbed     []plan.Disturbance
 	effort        effort
 	devices       []*storage
 	workload      *workloads.Workload
@@ -154,7 +154,9 @@ func check(ctx context.Context, cfg Config) (*job, error) {
 	if cfg.Quick {
 		j.effort = quick
 	}
-	j.Clients = cmp.Or(j.Clients, fit.ClientsPerCore)
+	if cfg.Hosts == nil {
+		j.cpus = testbed.SplitCPUs()
+	}
 	err := j.Requirements.Validate()
 	if err == nil {
 		j.workload, err = j.Requirements.Workload()

@@ -1,13 +1,17 @@
 package size
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"headroom/loadgen/result"
 	"headroom/planner/fit"
@@ -105,11 +109,11 @@ func TestOnlyCompletedStepsWithTheSameInputsAreReused(t *testing.T) {
 		defer cancel()
 		var steps []step
 		for _, s := range [][2]string{{"a", ""}, {"b", inputOfB}, {"c", ""}} {
-			steps = append(steps, step{name: s[0], inputs: s[1], run: func(context.Context, string) error {
+			steps = append(steps, step{name: s[0], inputs: s[1], run: func(context.Context, string) (result.Interference, error) {
 				if ran += s[0]; s[0] == interruptAt {
 					cancel() // an interrupted run still writes its folder and returns no error
 				}
-				return nil
+				return "", nil
 			}})
 		}
 		if err := j.runSteps(ctx, steps, nil); (err != nil) != (interruptAt != "") {
@@ -123,6 +127,49 @@ func TestOnlyCompletedStepsWithTheSameInputsAreReused(t *testing.T) {
 	cfg.Replace = true
 	if got, want := append(got, run("2", "")), []string{"ab", "bc", "", "b", "abc", "abc"}; !slices.Equal(got, want) {
 		t.Errorf("steps that ran: %q, want %q", got, want)
+	}
+}
+
+func TestADisturbedStepIsRepeatedAndThenReported(t *testing.T) {
+	cfg := config(t)
+	cfg.Quick = true
+	runs := map[string]int{}
+	disturbed := func(name string, length time.Duration, times int) step {
+		return step{name: name, text: name, length: length, run: func(context.Context, string) (result.Interference, error) {
+			if runs[name]++; runs[name] <= times {
+				return result.BySteal, nil
+			}
+			return "", nil
+		}}
+	}
+	steps := []step{disturbed("never", time.Second, 0), disturbed("once", time.Second, 1), disturbed("always", time.Second, 9), disturbed("long", quick.repeatTime, 1)}
+	for range 2 { // the second job reuses the steps, and must report the same
+		j, err := prepare(t.Context(), cfg)
+		if err := cmp.Or(err, j.runSteps(t.Context(), steps, nil)); err != nil {
+			t.Fatal(err)
+		}
+		if want := []plan.Disturbance{{Step: "always", Cause: result.BySteal}, {Step: "long", Cause: result.BySteal}}; !slices.Equal(j.disturbed, want) {
+			t.Errorf("disturbed steps: %v, want %v", j.disturbed, want)
+		}
+		if want := map[string]int{"never": 1, "once": 2, "always": 2, "long": 1}; !maps.Equal(runs, want) {
+			t.Errorf("runs: %v, want %v", runs, want)
+		}
+	}
+}
+
+func TestUnusableRunsGiveADisturbedResultInsteadOfNone(t *testing.T) {
+	for _, device := range []string{"dram", "emulated:nvme@1"} {
+		j, err := prepare(t.Context(), config(t, device))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(os.MkdirAll(j.dirOf("a"), 0o755), os.WriteFile(filepath.Join(j.dirOf("a"), "run.json"), nil, 0o644)); err != nil {
+			t.Fatal(err)
+		}
+		m, err := j.fit([]step{{name: "a"}}, nil)
+		if err != nil || !m.Prior && !m.RestsCPU() || len(j.disturbed) != 1 || !strings.Contains(j.notes[len(j.notes)-1], "default CPU costs") {
+			t.Errorf("%s: error %v, disturbances %v, notes %q", device, err, j.disturbed, j.notes)
+		}
 	}
 }
 
@@ -160,6 +207,9 @@ func TestMeasurementsDecideTheComparison(t *testing.T) {
 		for _, o := range best.plan.Sizing.Options {
 			if o.Extrapolated == (o.Type == thisMachine) && o.Nodes > 0 {
 				t.Errorf("%s: extrapolated = %v", o.Type, o.Extrapolated)
+			}
+			if c := o.Coverage; o.Nodes > 0 && (c.Servers != o.Nodes-1 || c.LoadOpsPerSec != 21_000 || float64(c.Servers)*c.OpsPerSecPerServer < 21_000) {
+				t.Errorf("%d x %s covers %+v", o.Nodes, o.Type, c)
 			}
 			if o.Type == thisMachine {
 				nodes[fmt.Sprint(o.Device, " ", o.Copies)] = o.Nodes

@@ -10,10 +10,17 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"headroom/loadgen/result"
+	"headroom/planner/plan"
 )
 
-// doneFile marks a completed step. It holds the hash of the step's inputs.
-const doneFile = "done"
+const (
+	// doneFile marks a completed step. It holds the hash of the step's inputs.
+	doneFile = "done"
+	// disturbedFile holds the cause of a disturbance that outlasted the step's repeats.
+	disturbedFile = "disturbed"
+)
 
 // step is one measurement.
 type step struct {
@@ -21,7 +28,8 @@ type step struct {
 	text   string
 	length time.Duration // nominal
 	inputs any           // everything that the result depends on, apart from the machine
-	run    func(ctx context.Context, dir string) error
+	// run measures once. It returns the cause if the measurement was disturbed.
+	run func(ctx context.Context, dir string) (result.Interference, error)
 }
 
 func (j *job) dirOf(name string) string { return filepath.Join(j.Dir, runsDir, name) }
@@ -35,7 +43,7 @@ func (j *job) stamp(s *step) []byte {
 			machine += fmt.Sprint(k.Image, k.Node, k.Generator, k.StorageClass, k.VolumeBytes)
 		}
 	}
-	return fmt.Appendf(nil, "%x\n", sha256.Sum256(fmt.Appendln(nil, machine, j.host.Cores, j.binaryID, j.effort, j.Clients, s.inputs)))
+	return fmt.Appendf(nil, "%x\n", sha256.Sum256(fmt.Appendln(nil, machine, j.host.Cores, len(j.cpus.Nodes), j.binaryID, j.effort, s.inputs)))
 }
 
 func (j *job) isDone(s *step) bool {
@@ -57,27 +65,53 @@ func (j *job) runSteps(ctx context.Context, steps []step, later []time.Duration)
 			j.progress.lengths[i] = steps[i].length
 		}
 	}
+	repeatTime := j.effort.repeatTime
 	for i := range steps {
 		s := &steps[i]
 		if j.isDone(s) {
 			j.progress.begin(s.text + ": reusing the earlier measurement")
-			continue
+		} else {
+			j.progress.begin("measuring " + s.text)
+			if err := j.runStep(ctx, s, &repeatTime); err != nil {
+				return resumable(ctx, fmt.Errorf("measure %s: %w", s.text, err))
+			}
 		}
-		j.progress.begin("measuring " + s.text)
-		if err := j.runStep(ctx, s); err != nil {
-			return resumable(ctx, fmt.Errorf("measure %s: %w", s.text, err))
+		if by := j.disturbanceOf(s); by != "" {
+			j.disturbed = append(j.disturbed, plan.Disturbance{Step: s.text, Cause: by})
 		}
 	}
 	return nil
 }
 
-func (j *job) runStep(ctx context.Context, s *step) error {
+// runStep runs a step, and repeats it while it is disturbed. It subtracts the nominal length of
+// each repeat from repeatTime.
+func (j *job) runStep(ctx context.Context, s *step, repeatTime *time.Duration) error {
 	dir := j.dirOf(s.name)
-	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755)); err != nil {
-		return err
+	for repeats := 0; ; repeats++ {
+		if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755)); err != nil {
+			return err
+		}
+		by, err := s.run(ctx, dir)
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+		if by != "" && repeats < j.effort.repeats && s.length <= *repeatTime {
+			*repeatTime -= s.length
+			j.progress.within("repeating the run, which was disturbed by " + by.Cause())
+			continue
+		}
+		if by != "" {
+			err = os.WriteFile(filepath.Join(dir, disturbedFile), []byte(by), 0o644)
+		}
+		if err != nil {
+			return err
+		}
+		return os.WriteFile(filepath.Join(dir, doneFile), j.stamp(s), 0o644)
 	}
-	if err := cmp.Or(s.run(ctx, dir), ctx.Err()); err != nil {
-		return err
-	}
-	return os.WriteFile(filepath.Join(dir, doneFile), j.stamp(s), 0o644)
+}
+
+// disturbanceOf returns the cause of the disturbance of a completed step, if there was one.
+func (j *job) disturbanceOf(s *step) result.Interference {
+	cause, _ := os.ReadFile(filepath.Join(j.dirOf(s.name), disturbedFile)) // an undisturbed step has none
+	return result.Interference(cause)
 }

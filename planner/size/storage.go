@@ -34,7 +34,6 @@ type storage struct {
 	experiment.Storage
 	capacity float64 // bytes of one such device
 	curve    *result.Curve
-	perNode  *result.CurvePoint // nil if no rate met the latency targets
 }
 
 func (s *storage) onDevice() bool { return s.Prefix != nil }
@@ -97,7 +96,8 @@ func (j *job) checkDevice(ctx context.Context, label string) (s *storage, err er
 		return s, err
 	}
 	if fileBytes := study.DeviceSize(j.dataPerNode()); j.Hosts == nil {
-		s.capacity, err = checkSpace(s.dir(), fit.ClusterNodes*fileBytes)
+		files := max(fit.ClusterNodes, j.copies()*len(j.Devices)) // the nodes of all device types run at once
+		s.capacity, err = checkSpace(s.dir(), units.Bytes(files)*fileBytes)
 	} else {
 		var capacity int64
 		capacity, err = j.Hosts.SurveyStorage(ctx, &s.Storage, int64(fileBytes))

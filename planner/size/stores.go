@@ -147,6 +147,9 @@ func (c *Comparison) add(j *job, p *plan.Plan, kill *plan.KillTest) {
 		if c.Host = s.Host; r.Servers > 0 && s.Missed() {
 			r.Servers, r.Reason = 0, "no measured rate met the latency targets"
 		}
+		if text := s.DisturbanceText(); text != "" {
+			r.Notes = append(r.Notes, "Disturbed: "+text)
+		}
 		for _, note := range s.Notes {
 			if strings.HasPrefix(note, "This machine") || strings.HasPrefix(note, "Measured over SSH") { // the same for every store
 				if !slices.Contains(c.Notes, note) {
@@ -206,7 +209,7 @@ func (j *job) shardSteps() []step {
 		o.Closed, o.Clients, o.Profile = 0, 0, pace.Steady(units.Rate(min(lightRate, float64(loadRate/o.Workload.ValueSize.Max))))
 		return nil
 	})
-	list := append(j.cpuRound(1), idle, j.curve(j.devices[0]))
+	list := append(j.cpuRound(1), idle, j.curves())
 	for round := 2; round <= j.effort.rounds; round++ {
 		list = append(list, j.cpuRound(round)...)
 	}

@@ -33,10 +33,14 @@ func Document(p *Plan) *page.Document {
 	} else {
 		addSummary(d, p, needs)
 	}
+	if p.Sizing != nil && p.Sizing.Disturbed && d.Stamp == "" {
+		d.Stamp = "Disturbed measurements"
+	}
 	d.Add("verdicts", "Warnings and notes", page.Checks(verdicts(p))...)
 	d.Add("today", "Headroom of the current cluster", today(p)...)
 	d.Add("guarantees", "Guarantees and settings", storeDetails(p)...)
-	d.Add("devices", "Device types", devices(p.Sizing)...)
+	d.Add("devices", "What to buy", clusters(p.Sizing)...)
+	d.Add("measured", "What was measured", deviceResults(p.Sizing)...)
 	if t := tradeOffTable(p); t != nil {
 		d.Add("options", "Servers and cost by redundancy", tradeOffFigure(p), t, page.Note(plan.TradeOffNote))
 	}
@@ -136,6 +140,9 @@ func verdicts(p *Plan) page.Verdicts {
 	}
 	if s := p.Sizing; s != nil && b != nil && s.Missed() {
 		add("fail", "Latency target", missedText)
+	}
+	if s := p.Sizing; s != nil && s.Disturbed {
+		add("fail", "Disturbed", s.DisturbanceText())
 	}
 	add("warn", "Input", p.Warnings...)
 	for _, r := range p.stores() {

@@ -1,78 +1,58 @@
 package capacity
 
 import (
-	"cmp"
 	"fmt"
-	"math"
-	"slices"
 	"strconv"
 	"strings"
 
-	"headroom/loadgen/result"
 	"headroom/planner/plan"
-	"headroom/reports/curves"
 	"headroom/reports/page"
-	"headroom/workloads/units"
 )
 
-// Comparison returns the table of the options that `headroom-planner size` considered.
-func Comparison(s *plan.Sizing) *page.Table {
-	t := &page.Table{Name: "devices", Label: "Device types and machines compared", Words: map[int]bool{4: true, 5: true, 9: true},
-		Head: []string{"device type", "ops/s per node", "p50", "p99", "machine", "bottleneck", "RF", "nodes", "per month", "origin"}}
-	for _, o := range s.Options {
-		rate, p50, p99 := "target missed", "", ""
-		if at := o.Measured; at != nil {
-			rate, p50, p99 = units.TwoDigits(at.OpsPerSec).String(), latency(at.P50US), latency(at.P99US)
-			rate = strings.TrimSuffix(rate, "/s")
+// Clusters returns the table of the distinct clusters that `headroom-planner size` found, the
+// cheapest first. It returns nil if none is feasible.
+func Clusters(s *plan.Sizing) *page.Table {
+	t := &page.Table{Name: "devices", Label: "What to buy", Words: map[int]bool{1: true, 6: true, 7: true}, Units: map[int]string{3: "USD", 4: "ops/s"},
+		Head: []string{"Servers", "Records on", "RF", "Per month", "Ops/s after a failure", "Load", "Bottleneck", "Origin"}}
+	for _, i := range s.Distinct() {
+		o := &s.Options[i]
+		row := page.Plain(cluster(o.Nodes, o.Type), storageOf(s, o), strconv.Itoa(o.Copies), "no price", page.Missing, page.Missing, o.Bottleneck, string(o.Origin))
+		if s.Recommended != nil && i == *s.Recommended {
+			row[0].Note = "recommended"
 		}
-		origin, count, usd := string(o.Origin), strconv.Itoa(o.Nodes), "no price"
-		if o.Extrapolated {
-			origin += ", extrapolated"
+		if o.TooSlow() {
+			row[1].Note, row[1].Bad = "too slow", true
+		} else if row[1].Text != o.Device && o.Flash {
+			row[1].Note = "as " + o.Device
 		}
 		if o.USDPerMonth != nil {
-			usd = "$" + thousands(math.Round(*o.USDPerMonth))
+			row[3] = page.Cell{Text: dollars(o.USDPerMonth), Raw: raw(o.USDPerMonth)}
 		}
-		if o.Nodes == 0 {
-			count, usd = "none", ""
+		if c := o.Coverage; c != nil {
+			total := float64(c.Servers) * c.OpsPerSecPerServer
+			row[4] = page.Cell{Text: fmt.Sprintf("%d × %s = %s", c.Servers, thousands(c.OpsPerSecPerServer), thousands(total)), Raw: raw(&total)}
+			row[5] = page.Cell{Text: thousands(c.LoadOpsPerSec), Raw: raw(&c.LoadOpsPerSec)}
 		}
-		t.Rows = append(t.Rows, page.Plain(o.Device, rate, p50, p99, o.Type, o.Bottleneck, strconv.Itoa(o.Copies), count, usd, origin))
+		if o.Extrapolated {
+			row[7].Note = "extrapolated"
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	if len(t.Rows) == 0 {
+		return nil
 	}
 	return t
 }
 
-// rankedOptions is the Comparison by ascending cost, with full column headings.
-func rankedOptions(s *plan.Sizing) *page.Table {
-	t := Comparison(s)
-	headings := map[string]string{"ops/s per node": "Throughput per node (ops/s)", "p50": "Latency p50", "p99": "Latency p99", "nodes": "Servers", "per month": "Cost per month"}
-	for i, h := range t.Head {
-		t.Head[i] = cmp.Or(headings[h], capitalize(h))
+// storageOf says where the servers of an option keep their records.
+func storageOf(s *plan.Sizing, o *plan.Option) string {
+	switch {
+	case s.Rig == nil || o.Flash && o.Type == plan.MeasuredType:
+		return o.Device
+	case o.Flash:
+		return "flash"
 	}
-	order := make([]int, len(s.Options))
-	rate := slices.Index(t.Head, headings["ops/s per node"])
-	for i, o := range s.Options {
-		if order[i] = i; o.Measured != nil && rate >= 0 {
-			t.Rows[i][rate] = page.Cell{Text: thousands(o.Measured.OpsPerSec), Raw: raw(&o.Measured.OpsPerSec)}
-		}
-	}
-	key := func(i int) option {
-		return option{nodes: cmp.Or(s.Options[i].Nodes, math.MaxInt), usd: s.Options[i].USDPerMonth}
-	}
-	slices.SortStableFunc(order, func(a, b int) int { return byCost(key(a), key(b)) })
-	if s.Recommended != nil {
-		t.Rows[*s.Recommended][0].Note = "recommended"
-	}
-	rows := slices.Clone(t.Rows)
-	for rank, i := range order {
-		t.Rows[rank] = rows[i]
-	}
-	return t
-}
-
-func latency(us *float64) string {
-	if us == nil {
-		return "infinite"
-	}
-	return units.Micros(*us)
+	return "memory"
 }
 
 const missedText = "No device type met the latency target at any measured rate, so this cluster may miss it too."
@@ -84,9 +64,9 @@ func Choices(s *plan.Sizing) []string {
 	}
 	describe := func(i int) string {
 		o := &s.Options[i]
-		text := fmt.Sprintf("%d x %s on %s, replication factor %d", o.Nodes, o.Type, o.Device, o.Copies)
+		text := fmt.Sprintf("%d x %s, records on %s, replication factor %d", o.Nodes, o.Type, storageOf(s, o), o.Copies)
 		if o.USDPerMonth != nil {
-			text += ", $" + thousands(math.Round(*o.USDPerMonth)) + " a month"
+			text += ", " + dollars(o.USDPerMonth) + " a month"
 		}
 		if i == *s.Recommended {
 			text += " (recommended)"
@@ -103,17 +83,12 @@ func Choices(s *plan.Sizing) []string {
 	return lines
 }
 
-// Remarks explains the Comparison: how it was measured, and why options are not feasible.
+// Remarks explains the table of Clusters, and why other options are not feasible.
 func Remarks(s *plan.Sizing) []string {
-	within := "the maximum throughput, as the requirements have no latency target"
-	if s.ReadP99US > 0 || s.WriteP99US > 0 {
-		within = "the highest measured rate within the latency target"
-	}
 	var lines []string
-	if len(s.Curves) > 0 && s.OverSSH {
-		lines = append(lines, fmt.Sprintf("ops/s per node is %s. Each test node ran on a host with %s.", within, s.Host))
-	} else if len(s.Curves) > 0 {
-		lines = append(lines, fmt.Sprintf("ops/s per node is %s. Test nodes and load generator shared %s. Plans scale the measured costs to a whole machine.", within, s.Host))
+	if s.Recommended != nil && s.Rig != nil {
+		lines = append(lines, "Ops/s after a failure is the servers that remain, times the predicted load that each can serve within the utilization limits "+
+			"and targets while it rebuilds replicas. It comes from the measured CPU costs and device limits, scaled to the machine type.")
 	}
 	for _, o := range s.Options {
 		if o.Nodes == 0 {
@@ -123,32 +98,17 @@ func Remarks(s *plan.Sizing) []string {
 	return append(lines, s.Notes...)
 }
 
-// devices returns the section that compares device types; it is empty for a plan without one.
-func devices(s *plan.Sizing) []page.Block {
+// clusters returns the section on what to buy; it is empty for a plan without a sizing.
+func clusters(s *plan.Sizing) (list []page.Block) {
 	if s == nil {
 		return nil
 	}
-	list := []page.Block{curves.Figure(s.Curves, "operations per second per node", cmp.Or(s.ReadP99US, s.WriteP99US)), rankedOptions(s), page.Text(strings.Join(Choices(s), " "))}
+	if t := Clusters(s); t != nil {
+		list = append(list, t)
+	}
+	list = append(list, page.Text(strings.Join(Choices(s), " ")))
 	for _, line := range Remarks(s) {
 		list = append(list, page.Note(line))
 	}
-	return append(list, page.Details{Summary: "Every measured point", Blocks: []page.Block{pointTable(s.Curves)}})
-}
-
-func pointTable(list []result.Curve) *page.Table {
-	t := &page.Table{Name: "points", Label: "Measured points", Words: map[int]bool{1: true, 6: true},
-		Head: []string{"Device type", "Loop", "Throughput per node (ops/s)", "Latency p50", "Latency p99", "Device reads per get", "Run folder"}}
-	for _, c := range list {
-		for _, p := range c.Points {
-			loop, reads := "open", ""
-			if p.Closed {
-				loop = "closed"
-			}
-			if p.DeviceReadsPerGet != nil {
-				reads = fmt.Sprintf("%.2f", *p.DeviceReadsPerGet)
-			}
-			t.Rows = append(t.Rows, page.Plain(c.Name, loop, thousands(p.OpsPerSec/float64(max(c.Nodes, 1))), latency(p.P50US), latency(p.P99US), reads, p.Dir))
-		}
-	}
-	return t
+	return list
 }

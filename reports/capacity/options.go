@@ -104,15 +104,13 @@ func deviceOptions(s *plan.Sizing) (list []option) {
 	if s == nil {
 		return nil
 	}
-	for i, o := range s.Options {
-		if o.Nodes == 0 {
-			continue
-		}
-		label := fmt.Sprintf("%s on %s, RF %d", o.Device, o.Type, o.Copies)
-		if o.Measured == nil {
+	for _, i := range s.Distinct() {
+		o := &s.Options[i]
+		label := fmt.Sprintf("%s, %s, RF %d", o.Type, storageOf(s, o), o.Copies)
+		if o.TooSlow() {
 			label += " (too slow)"
 		}
-		list = append(list, option{o.Device, label, o.Nodes, o.USDPerMonth, s.Recommended != nil && *s.Recommended == i})
+		list = append(list, option{storageOf(s, o), label, o.Nodes, o.USDPerMonth, s.Recommended != nil && *s.Recommended == i})
 	}
 	return list
 }

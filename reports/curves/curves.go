@@ -11,29 +11,43 @@ import (
 	"headroom/reports/page"
 )
 
-// Figure draws the p99 of each curve against its throughput per node, with the latency
-// target in microseconds if it is not zero. It draws as many curves as there are colors,
-// and returns nil if there is none.
+// Figure draws the p99 of each curve against its throughput per node or node core, with the
+// latency target in microseconds if it is not zero. It draws as many curves as there are colors,
+// and returns nil if there is none. A curve that the test rig limited is dashed.
 func Figure(list []result.Curve, xUnit string, targetUS float64) *page.Figure {
 	omitted := max(len(list)-len(chart.Lines), 0)
 	list = list[:len(list)-omitted]
 	p := chart.Panel{Unit: "p99 latency, log scale", XUnit: xUnit, X: chart.Amounts, Log: true, Height: 200,
 		Alt: "p99 latency against throughput. Each dot is one open-loop run."}
+	inRounds, limited := false, false
 	for i, c := range list {
 		s := chart.Series{Name: c.Name, Ink: chart.Lines[i], Dots: true}
 		for _, at := range c.Points {
-			x, y := at.OpsPerSec/float64(max(c.Nodes, 1)), math.Inf(1)
+			x, y := c.PerUnit(at.OpsPerSec), math.Inf(1)
 			if at.P99US != nil {
 				y = *at.P99US
 			}
-			if p.To = max(p.To, x); !at.Closed { // a closed loop understates latency
-				s.Points = append(s.Points, chart.Point{X: x, Y: y})
+			if p.To = max(p.To, x); at.Closed { // a closed loop understates latency
+				continue
+			}
+			s.Points = append(s.Points, chart.Point{X: x, Y: y})
+			if e := at.P99; e != nil {
+				s.Bars, inRounds = append(s.Bars, chart.Extent{X: x, Low: e.Low, High: e.High}), true
+			}
+			if at.LimitedBy != "" {
+				s.Name, s.Dashed, limited = c.Name+" (bound)", true, true
 			}
 		}
 		p.Series = append(p.Series, s)
 	}
 	if p.To == 0 {
 		return nil
+	}
+	if inRounds {
+		p.Alt = "p99 latency against throughput. Each dot is the mean of the open-loop runs at one load, with its 95 % interval."
+	}
+	if limited {
+		p.Alt += " The test rig limited runs of the dashed curves, so their latency is an upper bound."
 	}
 	spreadOut(&p)
 	if targetUS > 0 {
@@ -68,6 +82,9 @@ func spreadOut(p *chart.Panel) {
 	for _, s := range p.Series {
 		for i := range s.Points {
 			s.Points[i].X = log(s.Points[i].X)
+		}
+		for i := range s.Bars {
+			s.Bars[i].X = log(s.Bars[i].X)
 		}
 	}
 }

@@ -1,0 +1,175 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"text/tabwriter"
+	"time"
+
+	"headroom/loadgen/result"
+	"headroom/loadgen/testbed"
+	"headroom/node/linux"
+	"headroom/planner/plan"
+	"headroom/planner/size"
+)
+
+// demoRun is the outcome of one demo.
+type demoRun struct {
+	name         string
+	took         time.Duration
+	text, report string
+	sizing       *plan.Sizing
+	answer       plan.Option // zero if no option is feasible
+}
+
+func runDemo(t *testing.T, dir, name string) *demoRun {
+	t.Helper()
+	root := filepath.Join(dir, name) // a tree with only the script and the programs
+	script, out := filepath.Join(root, "hack", "demo.sh"), filepath.Join(root, "out", "demo")
+	source, err := os.ReadFile("../demo.sh")
+	bin, err2 := filepath.Abs(filepath.Dir(program("planner")))
+	if err := errors.Join(err, err2, os.MkdirAll(filepath.Dir(script), 0o755), os.WriteFile(script, source, 0o644), os.Symlink(bin, filepath.Join(root, "bin"))); err != nil {
+		t.Fatal(err)
+	}
+	began := time.Now()
+	text, code := command(t, 30*time.Minute, "bash", script)
+	p, err := plan.Read(filepath.Join(out, size.PlanFile))
+	report, err2 := os.ReadFile(filepath.Join(out, size.ReportFile))
+	if code != 0 || err != nil || err2 != nil {
+		t.Fatalf("demo %s: exit code %d, %v, %v\n%s", name, code, err, err2, text)
+	}
+	r := &demoRun{name: name, took: time.Since(began).Round(time.Second), text: text, report: string(report), sizing: p.Sizing}
+	if i := p.Sizing.Recommended; i != nil {
+		r.answer = p.Sizing.Options[*i]
+	}
+	t.Logf("demo %s took %v:\n%s", name, r.took, text[max(strings.Index(text, "What was measured"), 0):])
+	return r
+}
+
+// agrees reports whether two runs recommend the same machine type, with counts within one.
+func (r *demoRun) agrees(other *demoRun) bool {
+	a, b := &r.answer, &other.answer
+	return a.Nodes > 0 && a.Type == b.Type && a.Nodes <= b.Nodes+1 && b.Nodes <= a.Nodes+1
+}
+
+// estimates returns the measured results by name. The name of a latency includes its load.
+func (r *demoRun) estimates() map[string]*result.Estimate {
+	all := map[string]*result.Estimate{}
+	for _, c := range r.sizing.Curves {
+		s := c.Summary
+		all[c.Name+" ops/s per core"], all[c.Name+" CPU us per op"] = &s.OpsPerSecPerCore, s.CPUUS
+		all[fmt.Sprintf("%s p50 us at %g/s", c.Name, s.LoadPerCore)] = s.P50US
+		all[fmt.Sprintf("%s p99 us at %g/s", c.Name, s.LoadPerCore)] = s.P99US
+	}
+	return all
+}
+
+// insideShare returns how often a result of one run lies inside the interval of another run.
+func insideShare(runs []*demoRun, name string) float64 {
+	inside, pairs := 0.0, 0.0
+	for _, a := range runs {
+		for _, b := range runs {
+			if a == b {
+				continue
+			}
+			pairs++
+			if value, e := a.estimates()[name], b.estimates()[name]; value != nil && e != nil && e.Low <= value.Value && value.Value <= e.High {
+				inside++
+			}
+		}
+	}
+	return inside / pairs
+}
+
+// demoTable lists the results of all runs. The last column compares the undisturbed runs.
+func demoTable(calm []*demoRun, busy *demoRun, names []string) string {
+	var text strings.Builder
+	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	row := func(label, last string, cell func(r *demoRun) any) {
+		fmt.Fprint(w, label)
+		for _, r := range append(slices.Clone(calm), busy) {
+			fmt.Fprint(w, "\t", cell(r))
+		}
+		fmt.Fprintln(w, "\t"+last)
+	}
+	row("run", "inside", func(r *demoRun) any { return r.name })
+	row("time", "", func(r *demoRun) any { return r.took })
+	row("answer", "", func(r *demoRun) any { return fmt.Sprint(r.answer.Nodes, " x ", r.answer.Type) })
+	row("disturbed", "", func(r *demoRun) any { return r.sizing.Disturbed })
+	for _, name := range names {
+		row(name, fmt.Sprintf("%.0f %%", 100*insideShare(calm, name)), func(r *demoRun) any {
+			e := r.estimates()[name]
+			if e == nil {
+				return "-"
+			}
+			return strings.TrimSpace(fmt.Sprintf("%.0f [%.0f, %.0f] %s", e.Value, e.Low, e.High, e.LimitedBy))
+		})
+	}
+	w.Flush()
+	return text.String()
+}
+
+// busyLoop keeps the first CPU of the test nodes busy until stop is called.
+func busyLoop(t *testing.T) (stop func()) {
+	var done atomic.Bool
+	var wg sync.WaitGroup
+	cpus := testbed.SplitCPUs().Nodes
+	wg.Go(func() {
+		runtime.LockOSThread() // the thread ends with the goroutine, and its affinity with it
+		if len(cpus) > 0 {
+			if err := linux.SetAffinity(0, cpus[:1]); err != nil {
+				t.Error(err)
+			}
+		}
+		for !done.Load() {
+		}
+	})
+	return func() { done.Store(true); wg.Wait() }
+}
+
+// TestAccuracyOfTheDemo checks that the demo gives the same answer five times, and that it keeps
+// the answer or says that it was disturbed when a busy loop takes one core.
+func TestAccuracyOfTheDemo(t *testing.T) {
+	accuracy(t)
+	const maxTime, minInside = 6 * time.Minute, 0.8
+	dir := scratch(t)
+	var calm []*demoRun
+	var names []string
+	for i := range 5 {
+		calm = append(calm, runDemo(t, dir, fmt.Sprint(i+1)))
+		for name := range calm[i].estimates() {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	names = slices.Compact(names)
+	defer busyLoop(t)()
+	busy := runDemo(t, dir, "busy")
+	t.Log("\n" + demoTable(calm, busy, names))
+
+	for _, r := range calm {
+		if slices.ContainsFunc(calm, func(other *demoRun) bool { return !r.agrees(other) }) {
+			t.Errorf("run %s recommends %d x %s, unlike another run", r.name, r.answer.Nodes, r.answer.Type)
+		}
+		if r.took > maxTime {
+			t.Errorf("run %s took %v, want about five minutes", r.name, r.took)
+		}
+	}
+	for _, name := range names {
+		if share := insideShare(calm, name); share < minInside {
+			t.Errorf("%s lies inside another run's interval in %.0f %% of the pairs, want %.0f %%", name, 100*share, 100*minInside)
+		}
+	}
+	said := busy.sizing.Disturbed && strings.Contains(busy.text, "DISTURBED") && strings.Contains(busy.report, "Disturbed")
+	if !said && !busy.agrees(calm[0]) {
+		t.Errorf("a busy loop changed the answer to %d x %s, and the result does not say that it was disturbed", busy.answer.Nodes, busy.answer.Type)
+	}
+}

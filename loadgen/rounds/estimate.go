@@ -1,0 +1,136 @@
+package rounds
+
+import (
+	"math"
+	"slices"
+
+	"gonum.org/v1/gonum/stat"
+	"gonum.org/v1/gonum/stat/distuv"
+
+	"headroom/loadgen/result"
+)
+
+// estimate returns the geometric mean of one positive value for each round. Its interval is the
+// 95 % prediction interval for the mean of as many further rounds: it allows for the error of both
+// means, so it is √2 times as wide as the confidence interval. The machine's speed scales times and
+// rates, so the statistics are those of the logarithms.
+func estimate(values []float64) result.Estimate {
+	logs := make([]float64, len(values))
+	for i, v := range values {
+		logs[i] = math.Log(v)
+	}
+	mean, sd := stat.MeanStdDev(logs, nil)
+	n, margin := float64(len(values)), 0.0
+	if n > 1 {
+		margin = distuv.StudentsT{Sigma: 1, Nu: n - 1}.Quantile(0.975) * sd * math.Sqrt(2/n)
+	}
+	return result.Estimate{Value: math.Exp(mean), Low: math.Exp(mean - margin), High: math.Exp(mean + margin), Rounds: len(values)}
+}
+
+// usable returns the samples of one step on which its results rest. These are the samples that the
+// test rig did not limit. If there are too few, they are all samples, and limitedBy is the most
+// frequent cause.
+func usable(samples []Sample) (list []Sample, limitedBy result.Interference) {
+	count := map[result.Interference]int{}
+	for _, s := range samples {
+		if count[s.LimitedBy]++; s.LimitedBy == "" {
+			list = append(list, s)
+		} else if limitedBy == "" || count[s.LimitedBy] > count[limitedBy] {
+			limitedBy = s.LimitedBy
+		}
+	}
+	if len(list) >= MinRounds {
+		return list, ""
+	}
+	return samples, limitedBy
+}
+
+// loads returns the loads of the steps in ascending order. The first is the closed loop.
+func (c *Series) loads() (list []float64) {
+	for _, s := range c.Samples {
+		list = append(list, s.Load)
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
+}
+
+// UsableRuns returns the run folders on which the results rest.
+func (c *Series) UsableRuns() (dirs []string) {
+	for _, load := range c.loads() {
+		samples, _ := usable(c.at(load))
+		for _, s := range samples {
+			dirs = append(dirs, s.Dir)
+		}
+	}
+	return dirs
+}
+
+// point holds the results of one step over all rounds. A nil latency is infinite, and a nil CPU
+// time is unknown.
+type point struct {
+	load                        float64
+	ops, cpu                    *result.Estimate // ops is for each node core
+	p50, p99, readP99, writeP99 *result.Estimate
+	limitedBy                   result.Interference
+	last                        Sample
+}
+
+// point summarizes the samples of one load, in the time of the run.
+func (c *Series) point(load float64) point {
+	samples, by := usable(c.at(load))
+	of := func(value func(s *Sample) *float64) *result.Estimate {
+		var values []float64
+		for i := range samples {
+			v := value(&samples[i])
+			if v == nil {
+				return nil
+			} else if *v > 0 {
+				values = append(values, *v)
+			}
+		}
+		var e result.Estimate
+		if len(values) > 0 {
+			e = estimate(values)
+		}
+		e.LimitedBy = by
+		return &e
+	}
+	p := point{load: load, limitedBy: by, last: samples[len(samples)-1],
+		ops: of(func(s *Sample) *float64 { return new(s.OpsPerSec / float64(c.Cores)) }), cpu: of(func(s *Sample) *float64 { return &s.CPUUS }),
+		p50: of(func(s *Sample) *float64 { return s.P50US }), p99: of(func(s *Sample) *float64 { return s.P99US }),
+		readP99: of(func(s *Sample) *float64 { return s.ReadP99US }), writeP99: of(func(s *Sample) *float64 { return s.WriteP99US })}
+	if p.cpu.Value == 0 {
+		p.cpu = nil
+	}
+	return p
+}
+
+// latencies returns the point's latencies, for code that treats them alike.
+func (p *point) latencies() [4]**result.Estimate {
+	return [...]**result.Estimate{&p.p50, &p.p99, &p.readP99, &p.writeP99}
+}
+
+// transform applies a non-decreasing function to an estimate. Nil stays nil.
+func transform(e *result.Estimate, f func(float64) float64) *result.Estimate {
+	return combine(e, e, func(v, _ float64) float64 { return f(v) })
+}
+
+// combine applies a function that decreases in neither argument to two estimates. The result is a
+// bound if either of them is, and nil if either is nil.
+func combine(a, b *result.Estimate, f func(a, b float64) float64) *result.Estimate {
+	if a == nil || b == nil {
+		return nil
+	}
+	e := &result.Estimate{Value: f(a.Value, b.Value), Low: f(a.Low, b.Low), High: f(a.High, b.High), Rounds: min(a.Rounds, b.Rounds), LimitedBy: a.LimitedBy}
+	if e.LimitedBy == "" {
+		e.LimitedBy = b.LimitedBy
+	}
+	return e
+}
+
+func valueOf(e *result.Estimate) *float64 {
+	if e == nil {
+		return nil
+	}
+	return new(e.Value)
+}

@@ -1,0 +1,143 @@
+package rounds
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"headroom/loadgen/result"
+)
+
+// Summarize returns the curve of each configuration that Run measured, in real time and on one
+// basis: every result includes the node's own CPU time and latency, and none is better than that
+// of the first configuration if its records are in memory.
+//
+// deviceCPUUS is the CPU time that a real device adds to an operation. It is needed for
+// time-dilated devices, whose runs leave the node almost idle.
+func Summarize(series []Series, limits Limits, deviceCPUUS float64) []result.Curve {
+	var curves []result.Curve
+	var memory points
+	for i := range series {
+		c := &series[i]
+		var list points
+		for _, load := range c.loads() {
+			list = append(list, c.point(load))
+		}
+		if i == 0 && c.Memory {
+			memory = list
+		} else if memory != nil {
+			if c.dilation() > 1 {
+				list = list.inRealTime(c, memory, deviceCPUUS)
+			}
+			list.capAt(memory)
+		}
+		curves = append(curves, c.curve(list, limits))
+	}
+	return curves
+}
+
+// points are the steps of one configuration: the closed loop, then the open loops by ascending load.
+type points []point
+
+// inRealTime converts the points of a time-dilated device. The runs show only the device's part of
+// each result. The node's part is that of memory at the same CPU utilization. Loads that the node
+// could not sustain are dropped.
+func (list points) inRealTime(c *Series, memory points, deviceCPUUS float64) (out points) {
+	slowdown := 1.0 // of the node's CPU with a real device
+	if cpu := memory[0].cpu; cpu != nil {
+		slowdown += deviceCPUUS / cpu.Value
+	}
+	floor := 0.0 // the node's part of a dilated run's latency
+	if idle := memory[1].p50; idle != nil {
+		floor = idle.Value
+	}
+	for _, p := range list {
+		node := memory[0]
+		if p.load == 0 {
+			device := transform(p.ops, func(v float64) float64 { return v * c.dilation() })
+			p.ops = worse(device, transform(node.ops, func(v float64) float64 { return v / slowdown }), math.Min)
+			p.cpu = transform(node.cpu, func(v float64) float64 { return v * slowdown })
+		} else if p.load > c.StatedLoad && p.load*slowdown > memory[len(memory)-1].load {
+			continue
+		} else {
+			node = memory.interpolate(p.load * slowdown)
+			p.cpu = nil
+		}
+		for i, latency := range p.latencies() {
+			device := transform(*latency, func(v float64) float64 { return max(v-floor, 0) / c.dilation() })
+			*latency = combine(device, *node.latencies()[i], func(a, b float64) float64 { return a + b })
+		}
+		out = append(out, p)
+	}
+	return out
+}
+
+// around returns the open loops next below and next above a load. They are the same point if one
+// was measured at that load, or if the load lies outside the measured ones.
+func (list points) around(load float64) (below, above point) {
+	open := list[1:]
+	i, found := slices.BinarySearchFunc(open, load, func(p point, load float64) int { return cmp.Compare(p.load, load) })
+	if found || i == 0 {
+		return open[i], open[i]
+	}
+	return open[i-1], open[min(i, len(open)-1)]
+}
+
+// interpolate returns the latencies at a load.
+func (list points) interpolate(load float64) point {
+	p, above := list.around(load)
+	if above.load == p.load {
+		return p
+	}
+	share := (load - p.load) / (above.load - p.load)
+	for i, latency := range p.latencies() {
+		*latency = combine(*latency, *above.latencies()[i], func(a, b float64) float64 { return a + share*(b-a) })
+	}
+	return p
+}
+
+// capAt replaces every result that is better than memory's, which only noise can cause.
+func (list points) capAt(memory points) {
+	list[0].ops = worse(list[0].ops, memory[0].ops, math.Min)
+	list[0].cpu = worse(list[0].cpu, memory[0].cpu, math.Max)
+	for k := 1; k < len(list); k++ {
+		below, above := memory.around(list[k].load)
+		if below.load == list[k].load {
+			list[k].cpu = worse(list[k].cpu, below.cpu, math.Max)
+		}
+		for i, latency := range list[k].latencies() {
+			*latency = worse(*latency, combine(*below.latencies()[i], *above.latencies()[i], math.Min), math.Max)
+		}
+	}
+}
+
+// worse returns own, or limit if pick prefers that value. A nil argument leaves own as it is.
+func worse(own, limit *result.Estimate, pick func(a, b float64) float64) *result.Estimate {
+	if own == nil || limit == nil || pick(own.Value, limit.Value) == own.Value {
+		return own
+	}
+	return limit
+}
+
+// curve converts the points to their stored form.
+func (c *Series) curve(list points, limits Limits) result.Curve {
+	out := result.Curve{Name: c.Name, Device: c.Device, Nodes: c.Nodes, Cores: c.Cores,
+		Summary: &result.CurveSummary{OpsPerSecPerCore: *list[0].ops, CPUUS: list[0].cpu, LoadPerCore: c.StatedLoad}}
+	for _, p := range list {
+		at := result.CurvePoint{Dir: p.last.Dir, OpsPerSec: p.load * float64(c.Cores), P50US: valueOf(p.p50), P99US: valueOf(p.p99), P50: p.p50, P99: p.p99,
+			Holds: limits.hold(valueOf(p.readP99), valueOf(p.writeP99)), DeviceReadsPerGet: p.last.DeviceReadsPerGet, LimitedBy: p.limitedBy}
+		if p.load == 0 { // a closed loop cannot show that it met a latency limit
+			at.Closed, at.OpsPerSec, at.Holds, at.LimitedBy = true, p.ops.Value*float64(c.Cores), limits == Limits{}, p.ops.LimitedBy
+		} else if p.p99 != nil {
+			at.LimitedBy = p.p99.LimitedBy
+		}
+		if s := out.Summary; p.load == c.StatedLoad {
+			s.P50US, s.P99US, s.LoadCPUUS = p.p50, p.p99, p.cpu
+		}
+		if p.load <= max(list[0].ops.Value, c.StatedLoad) {
+			out.Points = append(out.Points, at)
+		}
+	}
+	slices.SortStableFunc(out.Points, func(a, b result.CurvePoint) int { return cmp.Compare(a.OpsPerSec, b.OpsPerSec) })
+	return out
+}

@@ -1,0 +1,49 @@
+package program
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"headroom/planner/plan"
+	"headroom/reports/capacity"
+	"headroom/reports/page"
+)
+
+// printSizingTables prints what was measured, and then what to buy.
+func printSizingTables(out io.Writer, s *plan.Sizing) {
+	if t := capacity.Measured(s); t != nil {
+		fmt.Fprintf(out, "\nWhat was measured\n\n%s\n\n", withNotes(t))
+		for _, line := range capacity.MeasuredNotes(s) {
+			fmt.Fprintln(out, wrap(page.Printable(line), pageWidth))
+		}
+	}
+	fmt.Fprint(out, "\nWhat to buy\n\n")
+	if t := capacity.Clusters(s); t != nil {
+		fmt.Fprintf(out, "%s\n\n", withNotes(t))
+	}
+	for _, line := range capacity.Choices(s) {
+		fmt.Fprintln(out, page.Printable(line))
+	}
+	if s.Disturbed {
+		fmt.Fprintln(out, wrap(page.Printable("DISTURBED: "+s.DisturbanceText()), pageWidth))
+	}
+}
+
+// withNotes renders a table with the notes of its cells on a second line.
+func withNotes(t *page.Table) string {
+	flat := *t
+	flat.Rows = nil
+	for _, row := range t.Rows {
+		flat.Rows = append(flat.Rows, row)
+		if slices.ContainsFunc(row, func(c page.Cell) bool { return c.Note != "" }) {
+			notes := make([]page.Cell, len(row))
+			for i, c := range row {
+				notes[i].Text = c.Note
+			}
+			flat.Rows = append(flat.Rows, notes)
+		}
+	}
+	return strings.TrimRight(flat.String(), "\n")
+}

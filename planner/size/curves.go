@@ -1,0 +1,165 @@
+package size
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"headroom/loadgen/experiment"
+	"headroom/loadgen/result"
+	"headroom/loadgen/rounds"
+	"headroom/loadgen/study"
+	"headroom/planner/model"
+	"headroom/planner/plan"
+	"headroom/workloads"
+)
+
+const (
+	curvesStep = "curves"
+	roundsFile = "rounds.json"
+	// roundWarmup is short because the nodes of the rounds stay up.
+	roundWarmup = 400 * time.Millisecond
+	// precision ends the rounds early. It is about half of the model's own error.
+	precision = 0.07
+)
+
+// compared returns the device types of the rounds, with memory first. Memory is added if the
+// results of a time-dilated device need it.
+func (j *job) compared() []*storage {
+	list := slices.Clone(j.devices)
+	if i := slices.IndexFunc(list, func(s *storage) bool { return !s.onDevice() }); i >= 0 {
+		return slices.Concat(j.devices[i:i+1], slices.Delete(list, i, i+1))
+	}
+	if slices.ContainsFunc(list, func(s *storage) bool { return s.Dilation > 1 }) {
+		memory := &storage{label: "dram"}
+		memory.Storage, _ = experiment.ParseStorage(memory.label, j.NodeBinary) // a valid constant
+		return slices.Insert(list, 0, memory)
+	}
+	return list
+}
+
+func (j *job) limits() rounds.Limits {
+	t := &j.Requirements.Targets
+	return rounds.Limits{ReadP99US: 1e6 * t.ReadP99, WriteP99US: 1e6 * t.WriteP99}
+}
+
+func (j *job) curveTrial(s *storage) trial {
+	return trial{workload: *j.workload, nodes: j.copies(), on: s, data: j.dataPerNode()}
+}
+
+// curves returns the step that measures throughput and latency on all device types.
+func (j *job) curves() step {
+	devices := j.compared()
+	budget := time.Duration(len(devices)) * j.effort.roundsTime
+	inputs := fmt.Sprint(j.limits())
+	for _, s := range devices {
+		t := j.curveTrial(s)
+		inputs += fmt.Sprint(j.inputs(&t), j.commitFlags(s))
+	}
+	return step{name: curvesStep, text: "throughput and latency in interleaved rounds", inputs: inputs,
+		length: budget + time.Duration(len(devices))*(startup+loading(j.dataPerNode())),
+		run: func(ctx context.Context, dir string) (result.Interference, error) {
+			return "", j.runRounds(ctx, dir, budget) // the rounds repeat their own steps
+		}}
+}
+
+// runRounds measures the rounds and writes their samples to dir.
+func (j *job) runRounds(ctx context.Context, dir string, budget time.Duration) error {
+	var contenders []study.Contender
+	for _, s := range j.compared() {
+		o, err := j.spec(j.curveTrial(s), filepath.Join(dir, s.slug()))
+		if err != nil {
+			return err
+		}
+		maps.Copy(o.NodeFlags, j.commitFlags(s))
+		o.Warmup = roundWarmup
+		contenders = append(contenders, study.Contender{Name: s.label, Spec: o, Cores: j.nodeCores(o.Nodes)})
+	}
+	shown := 1
+	series, err := study.Curves(ctx, contenders, &study.CurveSpec{OpenLoop: j.effort.openLoop,
+		Config: rounds.Config{Shares: j.effort.shares, Limits: j.limits(), Budget: budget, Repeats: j.effort.repeats, Precision: precision},
+		OnStep: func(_ string, s rounds.Step) {
+			if s.Round > shown {
+				shown = s.Round
+				j.progress.within(fmt.Sprint("round ", s.Round))
+			}
+		}}, experiment.Quiet{})
+	if err != nil {
+		return err
+	}
+	for _, c := range series {
+		for i := range c.Samples {
+			if c.Samples[i].Dir, err = filepath.Rel(j.Dir, c.Samples[i].Dir); err != nil {
+				return err
+			}
+		}
+	}
+	return result.WriteStudy(dir, roundsFile, series)
+}
+
+// readRounds reads the samples that runRounds wrote.
+func (j *job) readRounds() (series []rounds.Series, err error) {
+	text, err := os.ReadFile(filepath.Join(j.dirOf(curvesStep), roundsFile))
+	if err = cmp.Or(err, json.Unmarshal(text, &series)); err == nil && len(series) != len(j.compared()) {
+		err = fmt.Errorf("%d device types instead of %d", len(series), len(j.compared()))
+	}
+	for i := range series {
+		err = cmp.Or(err, series[i].Validate())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w; use --replace to measure again", roundsFile, err)
+	}
+	return series, nil
+}
+
+// summarize sets the curve of each device type, and records the disturbed ones.
+func (j *job) summarize(series []rounds.Series, m *model.Model) {
+	added := 0.0
+	for _, d := range m.Devices { // all devices have the same CPU costs
+		reads := j.workload.Mix[workloads.Get] / 100
+		added = max(added, reads*d.ReadCPU+(1-reads)*float64(j.copies())*d.WriteCPU)
+	}
+	curves := rounds.Summarize(series, j.limits(), added)
+	for i, s := range j.compared() {
+		s.curve = &curves[i]
+		if s.Dilation > 1 && added == 0 {
+			j.note("The CPU time that a device adds was not measured, so the results of %s omit it.", s.label)
+		}
+		for _, e := range []*result.Estimate{&s.curve.Summary.OpsPerSecPerCore, s.curve.Summary.P99US} {
+			if e != nil && s.disturbedBy(e.LimitedBy) {
+				j.disturbed = append(j.disturbed, plan.Disturbance{Step: "throughput and latency on " + s.label, Cause: e.LimitedBy})
+				break
+			}
+		}
+	}
+}
+
+// disturbedBy reports whether the interference with a run on s comes from outside the job. A
+// virtual disk causes steal time itself. s may be nil, which means memory.
+func (s *storage) disturbedBy(by result.Interference) bool {
+	onDisk := s != nil && s.onDevice() && !s.emulated()
+	return by.Disturbance() && (by != result.BySteal || !onDisk)
+}
+
+// commitFlags returns the node flags for the strictest commit setting of the requirements.
+func (j *job) commitFlags(s *storage) map[string]string {
+	if j.sharded() {
+		return nil
+	}
+	flags := map[string]string{"commit": "master"}
+	for _, n := range j.Requirements.Namespaces {
+		if n.CommitAll {
+			delete(flags, "commit")
+		}
+		if n.SyncWrite && s.onDevice() {
+			flags["commit-to-device"] = "true"
+		}
+	}
+	return flags
+}

@@ -1,0 +1,183 @@
+package capacity
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"headroom/loadgen/result"
+	"headroom/planner/plan"
+	"headroom/reports/chart"
+	"headroom/reports/curves"
+	"headroom/reports/page"
+	"headroom/workloads/units"
+)
+
+// Measured returns the table of what `headroom-planner size` measured on each device type, with
+// the intervals as the notes of its cells. It returns nil if the sizing has no intervals.
+func Measured(s *plan.Sizing) *page.Table {
+	t := &page.Table{Name: "measured", Label: "What was measured", Words: map[int]bool{6: true}, Units: map[int]string{2: "us", 4: "us", 5: "us"},
+		Head: []string{"Device type", "Max ops/s per core", "CPU per op", "At ops/s per core", "p50", "p99", "Origin"}}
+	for _, c := range s.Curves {
+		m := c.Summary
+		if m == nil {
+			return nil
+		}
+		cpu := page.Cell{Text: "not measured", Faint: true}
+		if m.CPUUS != nil {
+			cpu = estimateCell(m.CPUUS, "≈ ", units.Micros)
+		}
+		t.Rows = append(t.Rows, []page.Cell{{Text: c.Name}, estimateCell(&m.OpsPerSecPerCore, "≥ ", rate), cpu, {Text: rate(m.LoadPerCore), Raw: raw(&m.LoadPerCore)},
+			estimateCell(m.P50US, "≤ ", units.Micros), estimateCell(m.P99US, "≤ ", units.Micros), originCell(&c)})
+	}
+	if len(t.Rows) == 0 {
+		return nil
+	}
+	return t
+}
+
+// estimateCell shows an estimate and its interval. sign precedes a value that the test rig limited.
+func estimateCell(e *result.Estimate, sign string, format func(float64) string) page.Cell {
+	if e == nil {
+		return page.Cell{Text: "infinite", Bad: true}
+	}
+	if e.LimitedBy == "" {
+		sign = ""
+	}
+	return page.Cell{Text: sign + format(e.Value), Note: format(e.Low) + " to " + format(e.High), Raw: raw(&e.Value)}
+}
+
+func originCell(c *result.Curve) page.Cell {
+	cell := page.Cell{Text: "measured", Note: plural(c.Summary.OpsPerSecPerCore.Rounds, "round")}
+	if c.Device != nil && c.Device.Profile != "" {
+		cell.Text = "emulated"
+	}
+	if c.Summary.OpsPerSecPerCore.LimitedBy != "" {
+		cell.Text += ", lower bound"
+	}
+	return cell
+}
+
+// rate formats a rate with three significant digits.
+func rate(v float64) string {
+	unit := math.Pow(10, max(math.Floor(math.Log10(max(v, 1)))-2, 0))
+	return thousands(math.Round(v/unit) * unit)
+}
+
+// MeasuredNotes explains the table of Measured: the test conditions, the intervals and the bounds.
+func MeasuredNotes(s *plan.Sizing) []string {
+	r := s.Rig
+	if r == nil {
+		return []string{"The test nodes ran on " + s.Host + ". Each point is a single run without an interval."}
+	}
+	where := fmt.Sprintf("shared one core with the load generator, on a machine with %s", s.Host)
+	if s.OverSSH {
+		where = fmt.Sprintf("used %s of hosts with %s", plural(r.NodeCores, "core"), s.Host)
+	} else if len(r.GeneratorCPUs) > 0 {
+		where = fmt.Sprintf("had %s and the load generator %d more, on a machine with %s", plural(r.NodeCores, "core"), len(r.GeneratorCPUs), s.Host)
+	}
+	lines := []string{fmt.Sprintf("%s %s. %s kept up to %d requests in flight. Results are per node core and include the work of all replicas. "+
+		"CPU per op is measured at the maximum throughput. Each range is the 95 %% interval for a repetition of the interleaved rounds.",
+		plural(r.Nodes, "test node"), where, plural(r.Clients, "client"), r.InFlight)}
+	var causes []string
+	devices := map[string][]string{}
+	for _, c := range s.Curves {
+		m := cmp.Or(c.Summary, &result.CurveSummary{})
+		for _, e := range []*result.Estimate{&m.OpsPerSecPerCore, m.P50US, m.P99US} {
+			if e == nil || e.LimitedBy == "" {
+				continue
+			}
+			cause := e.LimitedBy.Cause()
+			if devices[cause] == nil {
+				causes = append(causes, cause)
+			}
+			devices[cause] = slices.Compact(append(devices[cause], c.Name))
+		}
+	}
+	for _, cause := range causes {
+		lines = append(lines, fmt.Sprintf("Runs on %s were limited by %s. Values marked ≥ or ≤ are bounds: the nodes may do better.", strings.Join(devices[cause], ", "), cause))
+	}
+	return lines
+}
+
+// deviceResults returns the section on what was measured; it is empty for a plan without a sizing.
+func deviceResults(s *plan.Sizing) []page.Block {
+	if s == nil || len(s.Curves) == 0 {
+		return nil
+	}
+	var list []page.Block
+	unit := "operations per second per node"
+	if t := Measured(s); t != nil {
+		list, unit = append(list, t), unit+" core"
+	}
+	for _, line := range MeasuredNotes(s) {
+		list = append(list, page.Note(line))
+	}
+	if f := throughputFigure(s.Curves); f != nil {
+		list = append(list, f)
+	}
+	return append(list, curves.Figure(s.Curves, unit, cmp.Or(s.ReadP99US, s.WriteP99US)),
+		page.Details{Summary: "Every measured point", Blocks: []page.Block{pointTable(s.Curves)}})
+}
+
+// throughputFigure draws the maximum throughput of each device type, or returns nil if there is
+// nothing to compare.
+func throughputFigure(list []result.Curve) *page.Figure {
+	r := chart.Rows{Unit: "maximum operations per second per node core", Alt: "Maximum throughput of each device type, with its 95 % interval."}
+	exact, bound := chart.Swatch{Name: "throughput", Ink: chart.Heats[2]}, chart.Swatch{Name: "lower bound", Ink: chart.Gold}
+	for _, c := range list {
+		if c.Summary == nil {
+			return nil
+		}
+		e, kind := &c.Summary.OpsPerSecPerCore, exact
+		if e.LimitedBy != "" {
+			kind = bound
+		}
+		if !slices.Contains(r.Legend, kind) {
+			r.Legend = append(r.Legend, kind)
+		}
+		r.Rows = append(r.Rows, chart.Row{Label: c.Name, Text: estimateCell(e, "≥ ", rate).Text, Bars: []chart.Bar{{To: e.Value, Ink: kind.Ink}},
+			Spans: []chart.Span{{From: e.Low, To: e.High, Ink: chart.Slate}}})
+	}
+	if len(r.Rows) < 2 {
+		return nil
+	}
+	return page.Draw("throughput", r.Alt, r, chart.Wide)
+}
+
+func pointTable(list []result.Curve) *page.Table {
+	t := &page.Table{Name: "points", Label: "Measured points", Words: map[int]bool{1: true, 6: true, 7: true},
+		Head: []string{"Device type", "Loop", "Throughput per node (ops/s)", "Latency p50", "Latency p99", "Device reads per get", "Run folder", "Limited by"}}
+	for _, c := range list {
+		if c.Cores > 0 {
+			t.Head[2] = "Throughput per core (ops/s)"
+		}
+		for _, p := range c.Points {
+			loop, reads, ops, slower := "open", "", rate(c.PerUnit(p.OpsPerSec)), "≤ "
+			if p.Closed { // its latency follows from its clients, so it is no bound
+				loop, slower = "closed", ""
+			}
+			if p.Closed && p.LimitedBy != "" {
+				ops = "≥ " + ops
+			}
+			if p.DeviceReadsPerGet != nil {
+				reads = fmt.Sprintf("%.2f", *p.DeviceReadsPerGet)
+			}
+			row := page.Plain(c.Name, loop, ops, latency(p.P50US), latency(p.P99US), reads, p.Dir, p.LimitedBy.Cause())
+			if c.Summary != nil {
+				row[3], row[4] = estimateCell(p.P50, slower, units.Micros), estimateCell(p.P99, slower, units.Micros)
+			}
+			t.Rows = append(t.Rows, row)
+		}
+	}
+	return t
+}
+
+func latency(us *float64) string {
+	if us == nil {
+		return "infinite"
+	}
+	return units.Micros(*us)
+}

@@ -1,0 +1,55 @@
+package capacity
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"headroom/loadgen/result"
+	"headroom/planner/plan"
+)
+
+func curveOf(name string, ops float64, by result.Interference) result.Curve {
+	around := func(v float64) *result.Estimate {
+		return &result.Estimate{Value: v, Low: 0.9 * v, High: 1.1 * v, Rounds: 4, LimitedBy: by}
+	}
+	return result.Curve{Name: name, Nodes: 2, Cores: 1,
+		Summary: &result.CurveSummary{OpsPerSecPerCore: *around(ops), CPUUS: around(40), LoadPerCore: 2000, P50US: around(300), P99US: around(900)},
+		Points: []result.CurvePoint{{OpsPerSec: 2000, P99US: new(900.0), P50: around(300), P99: around(900), LimitedBy: by, Holds: true},
+			{OpsPerSec: ops, Closed: true, P99US: new(9000.0), P50: around(3000), P99: around(9000), LimitedBy: by}}}
+}
+
+func TestMeasurementsAndPurchasesAreShownSeparately(t *testing.T) {
+	buy := func(device, machine string, nodes int, usd float64) plan.Option {
+		return plan.Option{Device: device, Type: machine, Copies: 2, Nodes: nodes, USDPerMonth: &usd, Flash: device != "dram", Measured: &result.CurvePoint{},
+			Coverage: &plan.Coverage{Servers: nodes - 1, OpsPerSecPerServer: 21_000, LoadOpsPerSec: 100_000}}
+	}
+	p := load(t)
+	p.Sizing = &plan.Sizing{Rig: &plan.Rig{Nodes: 2, NodeCores: 1, GeneratorCPUs: []int{1}, Clients: 64, InFlight: 64},
+		Curves:  []result.Curve{curveOf("dram", 30_000, ""), curveOf("file", 12_000, result.BySteal)},
+		Options: []plan.Option{buy("dram", "r7g.large", 9, 900), buy("file", "c6gd.large", 7, 700), buy("emulated:nvme", "c6gd.large", 6, 600)}}
+	p.Sizing.Options[2].Measured = nil
+	p.Sizing.Rank()
+	html, md := render(t, p)
+	wantAll(t, md, "What was measured", "30,000", "27,000 to 33,000", "≥ 12,000", "≤ 900", "Runs on file were limited by CPU steal time",
+		"What to buy", "7 × c6gd.large", "6 × 21,000 = 126,000")
+	wantAll(t, html, "lower bound", "file (bound)")
+	if strings.Contains(md, "≥ 30,000") || strings.Contains(md, "6 × c6gd.large") || strings.Contains(html, "Disturbed") {
+		t.Errorf("the report has a false bound, a second row for one machine, or a false disturbance:\n%s", md)
+	}
+	p.Sizing.Disturbed, p.Sizing.Disturbances = true, []plan.Disturbance{{Step: "CPU per read", Cause: result.ByOtherProcess}}
+	html, _ = render(t, p)
+	wantAll(t, html, "Disturbed measurements", "(CPU per read) was disturbed by other processes")
+}
+
+func TestASizingWithoutRoundsOpens(t *testing.T) {
+	const stored = `{"host": "2 cores", "options": [{"device": "file", "type": "c6gd.large", "rf": 2, "nodes": 7, "usd_per_month": 700,
+		"measured_per_node": {"ops_per_s": 2823, "holds": true}, "origin": "measured"}], "recommended": 0, "cheapest": 0, "fewest": 0,
+		"curves": [{"name": "file", "nodes": 2, "points": [{"ops_per_s": 5640, "p50_us": 500, "p99_us": 4000, "holds": true}]}]}`
+	p := load(t)
+	if err := json.Unmarshal([]byte(stored), &p.Sizing); err != nil {
+		t.Fatal(err)
+	}
+	_, md := render(t, p)
+	wantAll(t, md, "7 × c6gd.large", "Throughput per node", "2,820", "a single run without an interval")
+}
