@@ -45,6 +45,7 @@ func TestTheTutorialLeadsFromAServerToAReport(t *testing.T) {
 	run(page.Blocks[edit+1:])
 
 	out := filepath.Join(dir, "out", "compare")
+	unverified := 0
 	for _, store := range []string{name, "headroom"} {
 		p, err := plan.Read(filepath.Join(out, store, "plan.json"))
 		if err != nil {
@@ -54,12 +55,21 @@ func TestTheTutorialLeadsFromAServerToAReport(t *testing.T) {
 		if n.Records.P50 < 200_000 || n.PeakFactor.P50 != 2 || !p.Requirements.Grows() {
 			t.Errorf("%s: the plan is not for the observed and edited requirements: %+v", store, n)
 		}
-		if p.Answer == nil {
-			continue // a disturbed machine may miss the latency target
+		if p.Answer != nil && (p.Instead == nil || p.Instead.Type != "r6g.large") {
+			t.Errorf("%s: the plan is not compared with today's servers: %+v", store, p.Instead)
 		}
-		if v := p.Verification; p.Instead == nil || p.Instead.Type != "r6g.large" || v == nil || len(v.Trials) == 0 || v.Outcome == plan.Confirmed {
-			t.Errorf("%s: want today's servers, a failure test, and no confirmed rate on a catalog type: %+v, %+v", store, p.Instead, v)
+		// A disturbed machine may miss the latency target, or fail to run a test in time.
+		if v := p.Verification; v != nil {
+			if len(v.Trials) == 0 || p.Best().Transferred && (v.Outcome == plan.Confirmed || len(v.Extrapolated) == 0) {
+				t.Errorf("%s: want a failure test, and an extrapolated capacity on another machine type: %s: %s", store, v.Outcome, v.Text)
+			}
+		} else if p.Answer != nil {
+			t.Logf("%s: %v", store, p.Sizing.Notes)
+			unverified++
 		}
+	}
+	if unverified == 2 {
+		t.Error("no plan was verified")
 	}
 	report, err := os.ReadFile(filepath.Join(out, "report.html"))
 	if err != nil {

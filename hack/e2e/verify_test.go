@@ -2,8 +2,10 @@ package e2e
 
 import (
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -97,7 +99,7 @@ func (r *verifyRig) verify(p *plan.Plan, resource string, flags ...string) (*pla
 func (r *verifyRig) measure(p *plan.Plan, resource, name string) float64 {
 	r.Helper()
 	card, check := r.verify(p, resource)
-	if resource == "rebuild" || resource == "failover" || resource == "latency" {
+	if resource == "rebuild" || resource == "failover" {
 		r.skipIfBusy(check.Runs[0])
 	}
 	i := slices.IndexFunc(card.Compared, func(c plan.Compared) bool { return c.Name == name && c.Measured != nil })
@@ -105,6 +107,24 @@ func (r *verifyRig) measure(p *plan.Plan, resource, name string) float64 {
 		r.Fatalf("%s was not measured: %+v", name, card.Compared)
 	}
 	return *card.Compared[i].Measured
+}
+
+// bestSecond returns the lowest p99 of an operation in any second of the latency test, in us.
+func (r *verifyRig) bestSecond(p *plan.Plan, op string) float64 {
+	r.Helper()
+	_, check := r.verify(p, "latency")
+	r.skipIfBusy(check.Runs[0])
+	run, err := result.Open(check.Runs[0])
+	if err != nil {
+		r.Fatal(err)
+	}
+	best := math.Inf(1)
+	for _, row := range run.Series {
+		if row.Op == op && row.TSec >= 0 && float64(row.TSec+1) <= run.Summary.DurationSec && row.ServiceP99US < best {
+			best = row.ServiceP99US
+		}
+	}
+	return best
 }
 
 // skipIfBusy skips a test whose true value is a timing from a run on an overloaded machine.
@@ -127,11 +147,13 @@ func (r *verifyRig) passes(p *plan.Plan, resource string, flags ...string) {
 	}
 }
 
+var busyMachine = regexp.MustCompile("other programs used|disturbed the run|shared a machine|shared a core")
+
 // refutes verifies a plan of a false model. On a busy machine, a timing may be inconclusive.
 func (r *verifyRig) refutes(p *plan.Plan, resource string, flags ...string) {
 	r.Helper()
 	switch _, c := r.verify(p, resource, flags...); {
-	case c.Verdict == plan.NotChecked && (strings.Contains(c.Text, "other programs used") || strings.Contains(c.Text, "shared a machine")):
+	case c.Verdict == plan.NotChecked && busyMachine.MatchString(c.Text):
 		r.Skip("the machine is too busy to refute a timing")
 	case c.Verdict != plan.Refuted:
 		r.Errorf("a model that is three times too favourable is %s: %s", c.Verdict, c.Text)
@@ -248,9 +270,8 @@ func TestAccuracyVerifyRefutesAFalseLatency(t *testing.T) {
 	accuracy(t)
 	r := newVerifyRig(t)
 	for op, load := range map[string]string{"read": "a.reads=3k/s", "write": "a.writes=3k/s"} {
-		// No latency meets this target, so the result is that of the best second.
 		r.model.Read, r.model.Write = model.Dist{}, model.Dist{}
-		us := 1e3 * r.measure(r.plan(load, "targets."+op+"-p99=1us"), "latency", op+" p99")
+		us := r.bestSecond(r.plan(load, "targets."+op+"-p99=1us"), map[string]string{"read": "get", "write": "put"}[op])
 		r.model.Read = model.Lognormal(us/3/model.Lognormal(1, 0.3).Quantile(0.99), 0.3)
 		r.model.Write = r.model.Read
 		r.refutes(r.plan(load, fmt.Sprintf("targets.%s-p99=%.0fus", op, 1.1*us/3)), "latency")

@@ -55,3 +55,28 @@ func TestTheReportGivesAVerdictOnEachResource(t *testing.T) {
 		t.Error("a refuted plan is not flagged at the top of the report")
 	}
 }
+
+func TestTheReportSaysWhatWasConfirmedAndAtWhichLoad(t *testing.T) {
+	const card = `{"outcome":"consistent under emulation","verdict":"not distinguishable","text":"no check refutes the plan",
+ "confirmed":["memory per record"],"capacity_extrapolated":["the tests ran on another machine"],"checks":[
+ {"resource":"cpu","name":"CPU","verdict":"consistent under emulation","planned_utilisation":0.07,"measured_utilisation":0.5},
+ {"resource":"memory","name":"memory","verdict":"confirmed","bottleneck":true}],
+ "trials":[{"nodes":3,"killed":1,"holds":true,"ops_per_s":1000,"share_of_planned_load":0.02}],
+ "compared":[{"name":"CPU time per operation","unit":"us","predicted":8.5,"measured":57,"ops_per_s":2400,"higher_cost":true}],
+ "replanned_with":[{"name":"failover time","unit":"ms","predicted":100,"measured":300}]}`
+	p := load(t)
+	if err := json.Unmarshal([]byte(card), &p.Card); err != nil {
+		t.Fatal(err)
+	}
+	_, text := render(t, p)
+	for _, want := range []string{"the capacity is extrapolated; confirmed: memory", "CPU measured at 50%, planned at 7%", "tested at 2% of the planned load per core",
+		"2,400 ops/s", "failover time of 300 ms (planned: 100 ms)"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("the report does not say %q", want)
+		}
+	}
+	p.Card.Outcome, p.Card.Confirmed, p.Card.Extrapolated, p.best().Transferred = "confirmed", nil, nil, true // as an earlier release wrote it
+	if _, md := render(t, p); !strings.Contains(md, "Verification: **Consistent**") {
+		t.Error("an old verification on another machine type is shown as confirmed")
+	}
+}
