@@ -76,6 +76,9 @@ type Config struct {
 	Rate     units.Rate
 	Closed   int
 	Arrivals Arrivals // default ArrivePoisson
+	// Burst is the number of operations that a lane starts together at each Poisson arrival. The
+	// rate counts operations. Zero means one.
+	Burst int
 	// Profile is a rate that changes over time, instead of Rate; its time zero
 	// is the start of the measured phase, and its first rate holds in the warm-up.
 	Profile *pace.Profile
@@ -332,7 +335,11 @@ func (d *Driver) schedule(i, n int, lead time.Duration) pace.Schedule {
 		return pace.NewConstant(d.cfg.Profile.After(lead), i, n)
 	}
 	// Its own stream, so that the same seed gives the same arrivals for every workload.
-	return pace.NewPoisson(d.cfg.Profile.After(lead), n, rand.New(rand.NewPCG(d.stream, uint64(2*i+1))))
+	r := rand.New(rand.NewPCG(d.stream, uint64(2*i+1)))
+	if size := d.cfg.Burst; size > 1 {
+		return pace.NewBursts(pace.NewPoisson(d.cfg.Profile.After(lead), n*size, r), size)
+	}
+	return pace.NewPoisson(d.cfg.Profile.After(lead), n, r)
 }
 
 // place is lane i of n to a chooser of keys.

@@ -86,6 +86,7 @@ type GeneratorSpec struct {
 	Profile                                     *pace.Profile
 	Trace                                       []time.Duration
 	Arrivals                                    drive.Arrivals
+	Burst                                       int
 	Think, Warmup, Duration, Deadline           time.Duration
 	SLO                                         []result.Limit
 	Seed                                        uint64
@@ -106,7 +107,7 @@ func (g *generator) Open(r GeneratorSpec, out *Opened) error {
 	}
 	o := &Spec{Workload: w, Address: address.New(r.Target), Credentials: r.Credentials, Insecure: r.Insecure, Namespace: r.Namespace, Clients: r.Clients, ReadFrom: r.ReadFrom,
 		LinkSpeed: r.LinkSpeed, TargetCores: r.TargetCores, Overwrite: r.Overwrite, IgnoreCapacity: r.IgnoreCapacity, NoLoad: r.NoLoad, Clusters: 1,
-		Profile: r.Profile, Trace: r.Trace, Closed: r.Closed, Think: r.Think, Arrivals: r.Arrivals, Warmup: r.Warmup, Duration: r.Duration, SLO: r.SLO,
+		Profile: r.Profile, Trace: r.Trace, Closed: r.Closed, Think: r.Think, Arrivals: r.Arrivals, Burst: r.Burst, Warmup: r.Warmup, Duration: r.Duration, SLO: r.SLO,
 		Audit: r.Audit, Deadline: r.Deadline, Seed: r.Seed, Lanes: r.Lanes, InFlight: r.InFlight, Precise: r.Precise, Waterfall: r.Waterfall,
 		Shard: &result.Shard{Index: r.Index, Of: r.Of, ClockSource: clockController, ClockReference: "the controller"}, ownCluster: r.OwnCluster, sharedMachine: r.SharedMachine}
 	if o.Target, err = target.ParseSpec(r.Target); err != nil {

@@ -208,7 +208,7 @@ func (b *Session) openGenerators(ctx context.Context) error {
 		SentinelUser: o.Target.SentinelLogin.User, SentinelPassword: o.Target.SentinelLogin.Password.Reveal(),
 		User: o.Target.User, Password: o.Target.Password.Reveal(), Insecure: o.Insecure, Overwrite: o.Overwrite, IgnoreCapacity: o.IgnoreCapacity, NoLoad: o.NoLoad,
 		Audit: o.Audit, Precise: o.Precise, Closed: o.Closed, Lanes: o.Lanes, InFlight: o.InFlight, Waterfall: o.Waterfall, TargetCores: o.TargetCores,
-		LinkSpeed: o.LinkSpeed, Profile: o.Profile, Trace: o.Trace, Arrivals: o.Arrivals, Think: o.Think, Warmup: o.Warmup, Duration: o.Duration,
+		LinkSpeed: o.LinkSpeed, Profile: o.Profile, Trace: o.Trace, Arrivals: o.Arrivals, Burst: o.Burst, Think: o.Think, Warmup: o.Warmup, Duration: o.Duration,
 		Deadline: o.Deadline, SLO: o.SLO, Seed: o.Seed, SharedMachine: o.sharedMachine, Clients: share(o.Clients, len(f.Generators)), ReadFrom: o.ReadFrom}
 	if b.Cluster != nil {
 		spec.Target, spec.Password = b.Cluster.Target()

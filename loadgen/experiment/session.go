@@ -261,7 +261,7 @@ func (b *Session) config() drive.Config {
 		planned = append(planned, f.At)
 	}
 	cfg := drive.Config{Workload: o.Workload, Target: b.Target, Profile: o.Profile, Trace: o.Trace, Replay: o.Replay, Closed: o.Closed, Think: o.Think,
-		Arrivals: o.Arrivals, Lanes: cmp.Or(o.Lanes, o.Clients), InFlight: o.InFlight, Deadline: o.Deadline, Warmup: o.Warmup, Duration: o.Duration,
+		Arrivals: o.Arrivals, Burst: o.Burst, Lanes: cmp.Or(o.Lanes, o.Clients), InFlight: o.InFlight, Deadline: o.Deadline, Warmup: o.Warmup, Duration: o.Duration,
 		Seed: o.Seed, NoAudit: !o.Audit || o.isNull(), Faults: planned, SLO: o.SLO, Precise: o.Precise, Waterfall: o.Waterfall,
 		Awake: !o.sharesHost() && o.Target.Scheme != "device"}
 	if o.autoRate() {

@@ -70,6 +70,7 @@ type Spec struct {
 	Closed   int
 	Think    time.Duration
 	Arrivals drive.Arrivals
+	Burst    int           // operations that a client sends together in an open loop; zero means one
 	Shard    *result.Shard // nil if this process generates the whole load
 
 	Warmup   time.Duration
