@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"strings"
 	"testing"
 )
@@ -84,5 +85,26 @@ func TestAnErrorDoesNotRepeatTheCommandLinesPassword(t *testing.T) {
 	}
 	if got := Hide("a plain error", args); got != "a plain error" {
 		t.Errorf("Hide changed a plain error to %q", got)
+	}
+}
+
+func TestNoSpellingShowsARandomPassword(t *testing.T) {
+	const marker, alphabet = "Zq", `@:/?#&%=,;"' \[]+`
+	rnd := rand.New(rand.NewPCG(1, 2))
+	for range 2000 {
+		secret := marker
+		for range rnd.IntN(8) {
+			secret += string(alphabet[rnd.IntN(len(alphabet))]) + marker
+		}
+		for _, form := range []string{"redis://u:%s@h:1/2", "REDISS://:%s@[::1]:1", "u:%s@h", "http://u:%s@h/prom?x=1", "redis://h:1?a=b&password=%s", "h:1,password=%s"} {
+			text := fmt.Sprintf(form, secret)
+			line := []string{"run", "--target", text, "--target=" + text}
+			for _, got := range []string{New(text).String(), fmt.Sprint(MaskAll(line)), Hide(fmt.Sprintf("%s, %q", text, text), line)} {
+				// "&KEY=" starts the next setting.
+				if strings.Contains(got, marker) && !(strings.Contains(form, "password=") && strings.Contains(secret, "&"+marker+"=")) {
+					t.Fatalf("%s is shown as %s", text, got)
+				}
+			}
+		}
 	}
 }

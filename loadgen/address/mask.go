@@ -123,7 +123,7 @@ func MaskAll(words []string) []string {
 }
 
 // Hide masks the secrets of a command line in a text, such as an error message. The text may have
-// quoted a word or changed its beginning, so a secret is recognized by the character next to it.
+// quoted, shortened or otherwise changed a word, so a secret is recognized by the character next to it.
 func Hide(text string, words []string) string {
 	previous := ""
 	for _, w := range words {
@@ -138,9 +138,36 @@ func Hide(text string, words []string) string {
 				secret, masked = w[s.from-1:s.from]+secret, w[s.from-1:s.from]+masked
 			}
 			quoted := strconv.Quote(secret)
-			text = strings.NewReplacer(secret, masked, quoted[1:len(quoted)-1], masked).Replace(text)
+			text = replaceStart(text, masked, secret, quoted[1:len(quoted)-1])
 		}
 		previous = w
 	}
 	return text
+}
+
+// recognizedLen is how much of the start of a longer secret identifies it.
+const recognizedLen = 12
+
+// replaceStart replaces each spelling of a secret in text, also where its end has been cut off.
+func replaceStart(text, masked string, spellings ...string) string {
+	var out strings.Builder
+	for text != "" {
+		longest := 0
+		for _, s := range spellings {
+			n := 0
+			for n < min(len(s), len(text)) && text[n] == s[n] {
+				n++
+			}
+			if n >= min(len(s), recognizedLen) {
+				longest = max(longest, n)
+			}
+		}
+		if longest > 0 {
+			out.WriteString(masked)
+		} else {
+			out.WriteByte(text[0])
+		}
+		text = text[max(longest, 1):]
+	}
+	return out.String()
 }

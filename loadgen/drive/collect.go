@@ -195,7 +195,7 @@ func (c *collector) tick(k int) {
 	at, all := c.d.clock.Now(), &c.all
 	c.progress(Progress{Second: k, Elapsed: at - c.w.measured, Left: max(0, c.w.end-at), OK: all.ok, Failed: all.failed,
 		InDoubt: all.inDoubt, P50US: all.micros(response, .5), P99US: all.micros(response, .99), InFlight: c.busy(),
-		Audit: c.d.audit.summary(), Findings: c.d.audit.takeFindings(), SLO: c.slo, Lanes: second, Series: c.r.Series[firstRow:]})
+		Audit: c.d.audit.summary(), Findings: c.d.audit.takeFindings(), Errors: c.d.Errors(), SLO: c.slo, Lanes: second, Series: c.r.Series[firstRow:]})
 }
 
 // keep writes one operation's second to the sink, the series and the blocks.

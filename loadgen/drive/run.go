@@ -34,7 +34,8 @@ type Progress struct {
 	P50US, P99US        float64
 	InFlight            int
 	Audit               result.Audit
-	Findings            []Finding // new ones
+	Findings            []Finding        // new ones
+	Errors              map[string]int64 // how often each error has occurred so far
 	// SLO counts, per Config.SLO, the operations of the measured phase so far.
 	SLO []SLOCount
 	// Lanes is what the lanes counted in the second.

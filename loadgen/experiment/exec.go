@@ -102,7 +102,7 @@ func (t *Trial) awaitCommands(ctx context.Context) {
 			t.obs.Statusf("waiting for exec command%d", c.number)
 		}
 		if err := c.wait(ctx); err != nil {
-			t.commandFailed(c, strings.TrimSuffix(err.Error()+": "+c.tail(), ": "))
+			t.commandFailed(c, strings.TrimSuffix(err.Error()+": "+t.Spec.Target.HideSecrets(c.tail()), ": "))
 		}
 		c.output.Close()
 	}

@@ -1,7 +1,10 @@
 package program
 
 import (
+	"bytes"
 	"context"
+	"errors"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -49,5 +52,36 @@ func TestARunWithoutOperationsFails(t *testing.T) {
 		"--warmup", "1s", "--set", "records=100", "--out", filepath.Join(t.TempDir(), "run"))
 	if code == command.Done || !strings.Contains(stdout+stderr, "EMPTY") {
 		t.Errorf("exit %d\n%s%s", code, stdout, stderr)
+	}
+}
+
+func TestARejectedRunLeavesTheEarlierResultInPlace(t *testing.T) {
+	root := t.TempDir()
+	dir, dead := filepath.Join(root, "run"), "redis://127.0.0.1:"+freePort(t)
+	runProgram(t.Context(), runArgs(dir, "null")...)
+	want, err := os.ReadFile(filepath.Join(dir, "run.json"))
+	if err = errors.Join(err, os.WriteFile(filepath.Join(dir, "notes.txt"), nil, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	for _, args := range [][]string{
+		{"run", "ycsb-a", "--target", dead},
+		{"knee", "ycsb-a", "--target", dead, "--slo", "p99=1ms"},
+		{"overload", "ycsb-a", "--target", dead},
+		{"device", tempFile(t, "data that must not be overwritten")},
+		{"merge", filepath.Join(root, "none")},
+	} {
+		for _, replace := range []string{"--replace=false", "--replace"} {
+			code, _, stderr := runProgram(t.Context(), append(args, replace, "--out", dir)...)
+			got, _ := os.ReadFile(filepath.Join(dir, "run.json"))
+			if folders, _ := os.ReadDir(root); code == command.Done || !bytes.Equal(got, want) || len(folders) != 1 {
+				t.Errorf("%s %s: exit %d, %d folders, same run.json: %t\n%s", args, replace, code, len(folders), bytes.Equal(got, want), stderr)
+			}
+		}
+	}
+	runProgram(t.Context(), runArgs(dir, "null", "--replace")...)
+	got, _ := os.ReadFile(filepath.Join(dir, "run.json"))
+	_, err = os.Stat(filepath.Join(dir, "notes.txt"))
+	if folders, _ := os.ReadDir(root); err != nil || bytes.Equal(got, want) || len(folders) != 1 {
+		t.Errorf("--replace: %d folders, same run.json: %t; the user's file: %v", len(folders), bytes.Equal(got, want), err)
 	}
 }

@@ -28,6 +28,19 @@ func TestThePasswordOfATargetIsNowhere(t *testing.T) {
 		{"run", "ycsb-a", "--target", "redis://u:" + password + "@" + addr},
 		{"run", "ycsb-a", "--target=redis://:" + password + "@" + addr},
 		{"knee", "ycsb-a", "--slo", "p99=1ms", "--target=redis://:" + password + "@" + addr},
+		{"run", "ycsb-a", "--target", "redis://" + password + "@" + addr},
+		{"run", "ycsb-a", "--target", "valkey://" + password + "@" + addr, "--target-user", "u"},
+		{"run", "ycsb-a", "--target", "memcached://" + password + "@" + addr},
+		{"run", "ycsb-a", "--target", "quic://u:" + password + "@" + addr},
+		{"run", "ycsb-a", "--target", password + "@" + addr},
+		{"run", "ycsb-a", "--target", "redis://u:" + password},
+		{"run", "ycsb-a", "--target", "redis://" + addr + "?password=a@" + password},
+		{"run", "ycsb-a", "--target", addr + ",password=" + password + ",ssl=True"},
+		{"run", "ycsb-a", "--target", "redis://u:" + password + strings.Repeat("x", 2000) + "@" + addr + "/x"},
+		{"run", "ycsb-a", "--target", "null", "--rate", "redis://u:" + password + strings.Repeat("x", 2000) + "@" + addr},
+		{"run", "ycsb-a", "--target", "redis://" + addr, "-a" + password},
+		{"run", "ycsb-a", "--target", "redis://" + addr, "--fault", "exec redis-cli -a " + password + " shutdown @0s"},
+		{"matrix", "--nodes", "1", "--target=redis://" + password + "@" + addr},
 		{"run", "redis://u:" + password + "@" + addr},
 		{"run", "ycsb-a", "--target", "null", "--rate", "redis://u:" + password + "@" + addr},
 		{"run", "ycsb-a", "--target", "null", "--closed=redis://u:" + password + "@" + addr},
@@ -38,15 +51,34 @@ func TestThePasswordOfATargetIsNowhere(t *testing.T) {
 		if code == command.Done || stderr == "" || strings.Contains(stdout+stderr, password) {
 			t.Errorf("%s: exit %d\n%s%s", args, code, stdout, stderr)
 		}
-		_ = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-			if err == nil && !d.IsDir() {
-				if text, _ := os.ReadFile(path); bytes.Contains(text, []byte(password)) {
-					t.Errorf("%s: the password is in %s", args, path)
-				}
-			}
-			return nil
-		})
+		lacks(t, dir, password)
 	}
+}
+
+// lacks checks that no file below dir contains the password.
+func lacks(t *testing.T, dir, password string) {
+	_ = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() {
+			if text, _ := os.ReadFile(path); bytes.Contains(text, []byte(password)) {
+				t.Errorf("the password is in %s:\n%s", path, text)
+			}
+		}
+		return nil
+	})
+}
+
+func TestAPasswordWithoutAColonIsUsedAndHidden(t *testing.T) {
+	eachProduct(t, func(t *testing.T, product string) {
+		const password = "PlumTree77"
+		s, dir := startRedis(t, product, localhost, "requirepass "+password), filepath.Join(t.TempDir(), "run")
+		s.cliFlags = []string{"-a", password}
+		_, stdout, stderr := runProgram(t.Context(), runArgs(dir, "redis://"+password+"@"+s.addr(), "--fault", "exec echo "+password+"; false @0s")...)
+		if strings.Contains(stdout+stderr, password) {
+			t.Errorf("the password is in the output:\n%s%s", stdout, stderr)
+		}
+		holdAll(t, s)
+		lacks(t, dir, password)
+	})
 }
 
 func TestALoginComesFromFlagsFilesAndTheEnvironment(t *testing.T) {

@@ -1,6 +1,7 @@
 package program
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -38,4 +39,18 @@ func TestARunPrintsItsResultFirstAndRoutineNotesOnRequest(t *testing.T) {
 	if got := text(output{}); !strings.HasPrefix(got, "INVALID RUN (AUDIT)") || !strings.Contains(got, "Lost writes  3 of 10 acknowledged") {
 		t.Errorf("want the invalid run and its lost writes on top:\n%s", got)
 	}
+}
+
+func TestARunThatFindsNothingSaysSo(t *testing.T) {
+	t.Parallel()
+	s := startRedis(t, "redis", localhost)
+	f := func(want string, warned bool, more ...string) {
+		t.Helper()
+		_, stdout, stderr := runProgram(t.Context(), runArgs(filepath.Join(t.TempDir(), "run"), "redis://"+s.addr(), append(more, "--set", "mix.get=100", "--set", "mix.update=0")...)...)
+		if !strings.Contains(stdout, "Hit ratio    "+want) || strings.Contains(stdout, "warn  DELIVERED: the hit ratio is low") != warned {
+			t.Errorf("want a hit ratio of %s, and a warning: %t\n%s%s", want, warned, stdout, stderr)
+		}
+	}
+	f("100.0 %", false)
+	f("0.0 %", true, "--set", "ttl=1s", "--warmup", "2s")
 }

@@ -3,6 +3,8 @@ package program
 import (
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -26,6 +28,7 @@ type progress struct {
 	last   time.Time // of the last plain bulk line
 	screen *live.Screen
 	nodes  nodeTable
+	errors []string // that have been printed; only Second uses it
 }
 
 func newProgress(w io.Writer) *progress { return &progress{w: w, tty: live.IsTerminal(w)} }
@@ -117,6 +120,7 @@ func (p *progress) Bulk(verb string) func(drive.BulkProgress) {
 
 // Second shows a second of the run.
 func (p *progress) Second(r drive.Progress) {
+	p.printNewErrors(r.Errors)
 	findings := ""
 	if a := r.Audit; a.StaleReads+a.Corrupt+a.FalseNotFound > 0 {
 		findings = fmt.Sprintf("%d stale, %d corrupt, %d falsely not found", a.StaleReads, a.Corrupt, a.FalseNotFound)
@@ -142,6 +146,19 @@ func (p *progress) Second(r drive.Progress) {
 	}
 	p.Statusf("%4ds %9v  p50 %s  p99 %s%s  in flight %d, %s left", r.Second+1, units.Rate(r.OK), units.Micros(r.P50US),
 		units.Micros(r.P99US), extra, r.InFlight, round(r.Left))
+}
+
+// maxErrorsPrinted bounds the different errors that are printed while a command runs.
+const maxErrorsPrinted = 8
+
+// printNewErrors prints each error when it first occurs.
+func (p *progress) printNewErrors(counts map[string]int64) {
+	for _, text := range slices.Sorted(maps.Keys(counts)) {
+		if len(p.errors) < maxErrorsPrinted && !slices.Contains(p.errors, text) {
+			p.errors = append(p.errors, text)
+			p.Logf("operations fail: %s", text)
+		}
+	}
 }
 
 // Event shows what the watcher saw.

@@ -240,6 +240,16 @@ func checkAddrs(addrs []string) error {
 	return nil
 }
 
+// HideSecrets masks the target's passwords, and any URL with a password, in the output of another program.
+func (s *Spec) HideSecrets(text string) string {
+	for _, secret := range []string{cmp.Or(s.Password.Reveal(), s.User), s.SentinelLogin.Password.Reveal()} {
+		if secret != "" {
+			text = strings.ReplaceAll(text, secret, address.Hidden)
+		}
+	}
+	return address.Hide(text, strings.Fields(text))
+}
+
 // Other reports that the target is of another make, where a user, a password
 // and TLS of the usual kind may be asked for.
 func (s *Spec) Other() bool {

@@ -296,6 +296,9 @@ func join(parts []string) string {
 // headline returns the figures at the top of a report, in a fixed order.
 func headline(f *stats.Facts) page.Values {
 	list := page.Values{steadyRate(f), steadyP99(f), gap(f), lost(f), restored(f)}
+	if ratio, reads := f.Run.Summary.Hits(); reads > 0 && ratio < 1 {
+		list = append(list, page.Value{Label: "Hit ratio", Text: stats.Percent(min(ratio, 0.999)), Note: "of " + stats.Plural(reads, "read") + " found a record"})
+	}
 	if why := discardReason(f); why != "" {
 		for i := range list {
 			list[i].Text, list[i].Note = "discarded", why
