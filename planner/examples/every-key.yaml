@@ -43,6 +43,7 @@ redundancy:
   fail-nodes: 1                # simultaneous failures to tolerate, with all targets met
   fail-racks: 0                # or fail-zones, the same setting
   racks: 1                     # or zones, the same setting; also [1, 3]; 1: no rack awareness
+  zone-round-trip: 0s          # * between racks or zones, for latency; 0: not known, and 1ms is assumed
   sites: 1                     # clusters linked by XDR, each with all data; the budget covers all
   node-mttf: 4y                # * mean time to failure
   rack-mttf: 0s                # * 0: racks do not fail
@@ -113,5 +114,5 @@ budget-usd-per-hour: 0         # * for the whole bill; 0: none
 horizon-months: 0              # months of growth to plan for
 probability: 90%               # required probability of meeting the requirements
 draws: 2000                    # Monte Carlo samples
-seed: 1
+seed: 1                        # deprecated: every plan uses the same samples
 max-nodes: 256                 # largest cluster to consider, up to 1000

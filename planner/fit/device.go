@@ -132,6 +132,8 @@ func fromRuns(runs []*observation, d model.Device) (model.Device, error) {
 		return d, errors.New("its runs were served from memory; use more records")
 	case d.Channels == 0 && !top.saturated && top.use < saturatedUse:
 		return d, errors.New("no run saturated it, so its limits are unknown; run with --closed 128, or a matrix with --slo")
+	case d.Channels == 0 && top.lowerBound:
+		return d, errors.New("the test rig limited its fastest run, so its limits are unknown; measure it with headroom-loadgen device")
 	case d.Channels == 0:
 		if err := quiet.describeDevice(&d); err != nil {
 			return d, err

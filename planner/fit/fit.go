@@ -229,7 +229,7 @@ func firstDist(quiet []*observation, kind opKind) model.Dist {
 func (f *fitter) scale() {
 	best := map[int]float64{}
 	for _, o := range f.seen {
-		if o.saturated && !o.shared {
+		if o.saturated && !o.shared && !o.lowerBound {
 			best[o.nodes] = max(best[o.nodes], o.ops)
 		}
 	}

@@ -3,7 +3,6 @@ package fit
 import (
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"strings"
 
@@ -159,12 +158,9 @@ func r2(g *regression, known []*observation) *float64 {
 	return ptr(1 - rest/all)
 }
 
-const (
-	judgeSamples = 50_000
-	// judgedUse is the highest utilisation at which percentiles are predicted:
-	// beyond it a run is too short to be in its steady state.
-	judgedUse = 0.8
-)
+// judgedUse is the highest utilization at which percentiles are compared. Beyond it, a run is too
+// short to reach its steady state.
+const judgedUse = 0.8
 
 // othersMost is the highest share of a machine that other programs may use in a run whose
 // percentiles are compared.
@@ -176,7 +172,7 @@ const othersMost = 0.25
 // that the distribution came from.
 func (f *fitter) latency(o *observation, fit *RunFit) *[2]float64 {
 	h := o.response[reads]
-	if o.device != nil || h == nil || h.TotalCount() < distLeast || f.m.Read.IsZero() || !(o.cores > 0) || o.use > judgedUse || o.ops <= 0 {
+	if o.device != nil || o.saturated || o.lowerBound || h == nil || h.TotalCount() < distLeast || f.m.Read.IsZero() || !(o.cores > 0) || o.use > judgedUse || o.ops <= 0 {
 		return nil
 	}
 	servers, busy := int(max(o.each, 1)), o.cores/float64(o.nodes)
@@ -187,22 +183,18 @@ func (f *fitter) latency(o *observation, fit *RunFit) *[2]float64 {
 			return nil
 		}
 	}
-	st := model.Station{Servers: servers, Service: f.m.Read.Shape(), Mean: busy / rate * 1e6, Rate: rate * 1e-6}
-	rng := rand.New(rand.NewPCG(1, 1))
-	waits, err := st.Waits(judgeSamples, rng)
-	if err != nil {
+	use := busy / float64(servers)
+	wait := model.NewQueue(float64(servers), use).Behind(use, busy/rate*1e6*f.m.Read.Variability())
+	if math.IsInf(wait.Mean, 0) {
 		return nil
 	}
-	for i, own := range f.m.Read.Draw(judgeSamples, rng) {
-		waits[i] += own
-	}
-	p := model.Summarise(waits)
+	mean, p99 := f.m.Read.Mean()+wait.Chance*wait.Mean, model.NewPercentile(f.m.Read, 0.99).With(wait)
 	gotMean, gotP99 := h.Mean()/1e3, us(h, 99)
-	fit.Mean, fit.MeanModel, fit.P99, fit.P99Model = &gotMean, &p.Mean, &gotP99, &p.P99
+	fit.Mean, fit.MeanModel, fit.P99, fit.P99Model = &gotMean, &mean, &gotP99, &p99
 	if f.isQuiet(o) {
 		return nil // it is what the distribution was made of
 	}
-	return &[2]float64{min(math.Abs(p.Mean/gotMean-1), 1), min(math.Abs(p.P99/gotP99-1), 1)}
+	return &[2]float64{min(math.Abs(mean/gotMean-1), 1), min(math.Abs(p99/gotP99-1), 1)}
 }
 
 // isQuiet reports that the distribution of reads came from this run.

@@ -43,6 +43,7 @@ type observation struct {
 	ops                 float64 // per second, as the clients saw them
 	saturated           bool    // a closed loop: as fast as the target answers
 	shared              bool    // nodes and generator share one host
+	lowerBound          bool    // the test rig limited or disturbed the run, so its rate is no limit of the nodes
 	clients             model.Clients
 
 	device      *result.Device // nil if the records are in memory
@@ -165,6 +166,7 @@ func observe(dir string) (*observation, error) {
 	}
 	o := &observation{id: s.ID, env: &r.Environment, value: w.ValueSize.Mean(), shared: s.Generator.LocalNodes > 0,
 		saturated: s.Loop == "closed" && s.Generator.ThinkMS == 0, generator: s.Generator.CPUPct / 100}
+	o.lowerBound = slices.ContainsFunc(s.Verdicts, func(v result.Verdict) bool { return v.Rule == "LOWER-BOUND" })
 	if s.Device != nil && s.Device.Spec != "dram" {
 		o.device = s.Device
 	}

@@ -1,96 +1,194 @@
 package model
 
 import (
-	"fmt"
+	"cmp"
 	"math"
+	"slices"
 )
 
-// MMC is a station with c servers, Poisson arrivals and exponential service
-// (M/M/c). Times are in units of the mean service time.
-type MMC struct {
-	Servers     int     // at least 1
-	Utilisation float64 // of each server, 0 to below 1
+// Wait is a time in a queue. It is zero for most requests, and exponential for the others.
+type Wait struct {
+	Chance float64 // that a request waits
+	Mean   float64 // of the requests that wait; infinite if the queue is overloaded
 }
 
-// ErlangB is the probability that all c servers are busy when none may wait;
-// offered is arrivals times mean service. By recursion: exact, no overflow.
-func ErlangB(servers int, offered float64) float64 {
-	b := 1.0
-	for k := 1; k <= servers; k++ {
-		b = offered * b / (float64(k) + offered*b)
+// Queue is a group of servers with one queue and Poisson arrivals (M/G/c).
+type Queue struct{ chancePerUse, drain float64 }
+
+// NewQueue returns the queue of servers that are each busy for the share use of the time. It uses
+// Sakasegawa's approximation (1977), which for one server is the Pollaczek-Khinchine formula.
+func NewQueue(servers, use float64) Queue {
+	servers = max(servers, 1)
+	return Queue{math.Pow(min(use, 1), math.Sqrt(2*(servers+1))-2), servers * max(1-use, 0)}
+}
+
+// Behind returns the wait that one kind of job causes. use is its part of the queue's utilization,
+// and residual its mean remaining time; see Residual.
+func (q Queue) Behind(use, residual float64) Wait {
+	if use <= 0 || residual <= 0 {
+		return Wait{}
 	}
-	return b
+	return Wait{min(use*q.chancePerUse, 1), residual / q.drain}
 }
 
-// Wait is the probability that an arrival has to wait (Erlang C).
-func (q MMC) Wait() float64 {
-	b := ErlangB(q.Servers, float64(q.Servers)*q.Utilisation)
-	return b / (1 - q.Utilisation*(1-b))
+// Percentile is one percentile of a response time, as a function of the waits that are added to
+// it. It is computed numerically, so it has no sampling noise, and it never falls when a wait
+// becomes likelier or longer.
+type Percentile struct {
+	idle  float64                         // the percentile without waits
+	delay [chanceSteps][meanSteps]float64 // the increase that one wait causes
 }
 
-// MeanWait is the mean time in the queue, in service times.
-func (q MMC) MeanWait() float64 {
-	return q.Wait() / (float64(q.Servers) * (1 - q.Utilisation))
-}
+// The table of a Percentile has two steps for each doubling. Chances end at 1, and means begin at
+// leastMean times the idle percentile.
+const (
+	chanceSteps = 29
+	meanSteps   = 37
+	leastMean   = 1.0 / 512
+)
 
-// WaitQuantile is the time in the queue that a share p of the arrivals does
-// not exceed, in service times.
-func (q MMC) WaitQuantile(p float64) float64 {
-	c := q.Wait()
-	if 1-p >= c {
-		return 0
+var leastChance = stepValue(1 - chanceSteps)
+
+func stepValue(step int) float64 { return math.Exp2(float64(step) / 2) }
+
+// NewPercentile prepares the quantile q of the times d, which must not be the zero Dist.
+func NewPercentile(d Dist, q float64) *Percentile {
+	p := &Percentile{idle: d.Quantile(q)}
+	times := make([]float64, len(cellEdges))
+	for i, edge := range cellEdges {
+		times[i] = d.Quantile(edge)
 	}
-	return math.Log(c/(1-p)) / (float64(q.Servers) * (1 - q.Utilisation))
-}
-
-// ResponseTail is the probability that queue and service together take longer
-// than t service times.
-func (q MMC) ResponseTail(t float64) float64 {
-	c, theta := q.Wait(), float64(q.Servers)*(1-q.Utilisation)
-	if math.Abs(theta-1) < 1e-9 {
-		return math.Exp(-t) * (1 + c*t)
-	}
-	return (1-c)*math.Exp(-t) + c*(theta*math.Exp(-t)-math.Exp(-theta*t))/(theta-1)
-}
-
-// ResponseQuantile is the response time that a share p of the arrivals does
-// not exceed, in service times.
-func (q MMC) ResponseQuantile(p float64) float64 {
-	low, high := 0.0, 1.0
-	for q.ResponseTail(high) > 1-p {
-		high *= 2
-	}
-	for range 100 {
-		mid := (low + high) / 2
-		if q.ResponseTail(mid) > 1-p {
-			low = mid
-		} else {
-			high = mid
+	base := quantileWith(times, q, Wait{0, 1})
+	for i := range p.delay {
+		for j := range p.delay[i] {
+			p.delay[i][j] = quantileWith(times, q, Wait{leastChance * stepValue(i), p.idle * leastMean * stepValue(j)}) - base
 		}
 	}
-	return high
+	return p
 }
 
-// AllenCunneen is the mean wait in service times when arrivals and service
-// have the squared coefficients of variation ca2 and cs2. For one server and
-// ca2 = 1 it is the exact formula of Pollaczek and Khinchine.
-func (q MMC) AllenCunneen(ca2, cs2 float64) float64 { return q.MeanWait() * (ca2 + cs2) / 2 }
-
-// KingmanTail is the wait in service times that a share p does not exceed at
-// one server of utilisation rho, by the exponential approximation. It is off
-// by some percent for cs2 = 1 and too low by a quarter to a third for cs2 = 4
-// (measured against simulation): a filter, not an answer.
-func KingmanTail(rho, ca2, cs2, p float64) float64 {
-	if rho <= 1-p {
-		return 0
+// With returns the percentile with the waits. The increases that they cause are added, which is
+// exact for one wait or short ones, and too high if several are long.
+func (p *Percentile) With(waits ...Wait) float64 {
+	sum := p.idle
+	for _, w := range waits {
+		if w.Chance <= 0 {
+			continue
+		}
+		if math.IsInf(w.Mean, 1) {
+			return w.Mean
+		}
+		i, i0, i1 := locate(w.Chance/leastChance, chanceSteps)
+		j, j0, j1 := locate(w.Mean/(p.idle*leastMean), meanSteps)
+		sum += i0*(j0*p.delay[i][j]+j1*p.delay[i][j+1]) + i1*(j0*p.delay[i+1][j]+j1*p.delay[i+1][j+1])
 	}
-	return (ca2 + cs2) / (2 * (1 - rho)) * math.Log(rho/(1-p))
+	return sum
 }
 
-// checkLoad refuses what a queue cannot carry.
-func checkLoad(servers int, rho float64) error {
-	if servers < 1 || !(rho >= 0) || rho >= 1 {
-		return fmt.Errorf("model: %d servers at utilisation %.3g: want at least one server and a utilisation of 0 to below 1", servers, rho)
+// locate returns the step at or below x, and the weights of that step and the next. Outside the
+// table, values are proportional to x.
+func locate(x float64, steps int) (step int, own, next float64) {
+	if !(x > 1) {
+		return 0, x, 0
 	}
-	return nil
+	if step = int(2 * math.Log2(x)); step >= steps-1 {
+		return steps - 2, 0, x / stepValue(steps-1)
+	}
+	next = (x/stepValue(step) - 1) / (math.Sqrt2 - 1)
+	return step, 1 - next, next
 }
+
+// cellEdges cut the probabilities from 0 to 1 into cells that become smaller towards both ends.
+var cellEdges = func() []float64 {
+	edges := []float64{0}
+	for logit := -5.0; logit < 12; logit += 0.125 {
+		edges = append(edges, 1/(1+math.Exp(-logit)))
+	}
+	return append(edges, 1)
+}()
+
+// quantileWith returns the quantile q of a time plus a wait. times holds the time's quantiles at
+// cellEdges, and the time is uniform within each cell.
+func quantileWith(times []float64, q float64, w Wait) float64 {
+	// waiting is the probability that the time is over but the wait, if there is one, is not.
+	waiting, tail := 0.0, 1.0
+	for i := 1; i < len(times); i++ {
+		width, share := (times[i]-times[i-1])/w.Mean, cellEdges[i]-cellEdges[i-1]
+		if waiting += share; width > 0 {
+			ended := -math.Expm1(-width)
+			waiting = (waiting-share)*(1-ended) + share*ended/width
+		}
+		next := 1 - cellEdges[i] + w.Chance*waiting
+		if next <= 1-q {
+			return times[i-1] + (times[i]-times[i-1])*(tail-(1-q))/(tail-next)
+		}
+		tail = next
+	}
+	return times[len(times)-1] + w.Mean*math.Log(tail/(1-q))
+}
+
+// cell is a part of a distribution, represented by the time in its middle.
+type cell struct{ time, share float64 }
+
+func (d Dist) cells() []cell {
+	list := make([]cell, len(cellEdges)-1)
+	for i := range list {
+		list[i] = cell{d.Quantile((cellEdges[i] + cellEdges[i+1]) / 2), cellEdges[i+1] - cellEdges[i]}
+	}
+	return list
+}
+
+// Plus returns the distribution of the sum of two independent times.
+func (d Dist) Plus(other Dist) Dist {
+	var sums []cell
+	second := other.cells()
+	for _, a := range d.cells() {
+		for _, b := range second {
+			sums = append(sums, cell{a.time + b.time, a.share * b.share})
+		}
+	}
+	slices.SortFunc(sums, func(a, b cell) int { return cmp.Compare(a.time, b.time) })
+	sum, below, i := Dist{q: cellEdges}, 0.0, 0
+	for _, edge := range cellEdges {
+		for ; i < len(sums)-1 && below+sums[i].share < edge; i++ {
+			below += sums[i].share
+		}
+		sum.v = append(sum.v, sums[i].time)
+	}
+	return sum
+}
+
+// stallFactor is how many times its own p99 a service time must exceed to count as a stall.
+const stallFactor = 10
+
+// Residual describes how long a server remains busy with a job that an arrival finds in service.
+// Stalls are kept apart, because a short measurement has too few of them to tell their rate.
+type Residual struct {
+	Regular float64 // the mean remaining time, with the stalls cut off
+	Stall   float64 // the same for the parts that were cut off; zero without stalls
+	// StallUse is the time in stalls for each unit of regular busy time.
+	StallUse float64
+}
+
+// Residual returns the remaining times of a service time distribution.
+func (d Dist) Residual() Residual {
+	limit := stallFactor * d.Quantile(0.99)
+	var regular, regularSquare, stall, stallSquare float64
+	for _, c := range d.cells() {
+		kept, cut := min(c.time, limit), max(c.time-limit, 0)
+		regular, regularSquare = regular+c.share*kept, regularSquare+c.share*kept*kept
+		stall, stallSquare = stall+c.share*cut, stallSquare+c.share*cut*cut
+	}
+	var r Residual
+	if regular > 0 {
+		r.Regular = regularSquare / (2 * regular)
+	}
+	if stall > 0 {
+		r.Stall, r.StallUse = stallSquare/(2*stall), stall/regular
+	}
+	return r
+}
+
+// Variability returns the regular remaining time in units of the mean. It is 1 for exponential
+// times, and never less.
+func (d Dist) Variability() float64 { return max(d.Residual().Regular/d.Mean(), 1) }

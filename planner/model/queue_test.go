@@ -14,86 +14,74 @@ func near(t *testing.T, what string, got, want, tolerance float64) {
 	}
 }
 
-func TestMMCReproducesTheTable(t *testing.T) {
-	f := func(c int, rho, wait, meanWait, w99, r50, r99, r999 float64) {
-		t.Helper()
-		q := MMC{c, rho}
-		near(t, "C", q.Wait(), wait, 1e-3)
-		near(t, "Wq", q.MeanWait(), meanWait, 1e-3)
-		near(t, "W99", q.WaitQuantile(.99), w99, 1e-3)
-		near(t, "R50", q.ResponseQuantile(.5), r50, 1e-3)
-		near(t, "R99", q.ResponseQuantile(.99), r99, 1e-3)
-		near(t, "R99.9", q.ResponseQuantile(.999), r999, 1e-3)
-	}
-	f(2, .5, .333333, .33333, 3.5066, .9744, 5.6660, 8.2275)
-	f(4, .8, .596432, .74554, 5.1105, 1.3462, 6.8932, 9.8797)
-	f(8, .8, .457645, .28603, 2.3897, .9863, 5.1522, 7.4697)
-	f(16, .8, .304884, .09528, 1.0679, .8019, 4.7350, 7.0375)
-	f(16, .9, .591343, .36959, 2.5499, 1.0780, 5.2698, 7.5884)
-}
-
-func TestGeneralServiceFollowsTheApproximations(t *testing.T) {
-	near(t, "Allen-Cunneen, cs2 .25", MMC{8, .8}.AllenCunneen(1, .25), .17877, 1e-3)
-	near(t, "Allen-Cunneen, cs2 4", MMC{8, .8}.AllenCunneen(1, 4), .71507, 1e-3)
-	near(t, "Pollaczek-Khinchine, cs2 0", MMC{1, .7}.AllenCunneen(1, 0), 1.1667, 1e-3)
-	near(t, "Pollaczek-Khinchine, cs2 4", MMC{1, .7}.AllenCunneen(1, 4), 5.8333, 1e-3)
-	near(t, "Kingman tail, M/M/1", KingmanTail(.8, 1, 1, .99), math.Log(80)/.2, 1e-9)
-}
-
-func TestOverloadIsRefused(t *testing.T) {
-	for _, s := range []Station{{Servers: 1, Service: Exponential(1), Rate: 1.01}, {Servers: 0, Service: Exponential(1), Rate: .1}} {
-		if _, err := s.Waits(10, rand.New(rand.NewPCG(1, 1))); err == nil {
-			t.Errorf("%d servers at rate %g: no error", s.Servers, s.Rate)
-		}
-	}
-}
-
-// responses simulates a station and returns its response times.
-func responses(t *testing.T, s Station, n int) (waits []float64, r Percentiles) {
-	t.Helper()
+// simulate returns the quantile q of the response times of a first-come-first-served queue.
+func simulate(servers int, use float64, service Dist, q float64) float64 {
+	const n = 400_000
 	rng := rand.New(rand.NewPCG(7, 9))
-	waits, err := s.Waits(n, rng)
-	if err != nil {
-		t.Fatal(err)
+	free, times := make([]float64, servers), make([]float64, n)
+	now, gap := 0.0, service.Mean()/(use*float64(servers))
+	for i := range times {
+		now += rng.ExpFloat64() * gap
+		first := slices.Index(free, slices.Min(free))
+		free[first] = max(now, free[first]) + service.Quantile(rng.Float64())
+		times[i] = free[first] - now
 	}
-	all := s.Service.Draw(n, rng)
-	for i, w := range waits {
-		all[i] += w
-	}
-	return waits, Summarise(all)
+	slices.Sort(times)
+	return times[int(q*n)]
 }
 
-func TestSimulatorMeetsTheory(t *testing.T) {
-	const n = 300_000
-	_, r := responses(t, Station{Servers: 1, Service: Exponential(1), Rate: .7}, n)
-	near(t, "M/M/1 mean", r.Mean, 1/.3, .05)
-	near(t, "M/M/1 p99", r.P99, math.Log(100)/.3, .05)
-	_, r = responses(t, Station{Servers: 8, Mean: 1, Service: Exponential(1), Rate: 6.4}, n)
-	near(t, "M/M/8 p99", r.P99, 5.1522, .05)
-	waits, _ := responses(t, Station{Servers: 1, Service: Dist{q: []float64{0, 1}, v: []float64{1, 1}}, Rate: .7}, n)
-	near(t, "M/D/1 mean wait", Summarise(waits).Mean, 1.1667, .05)
-	waits, _ = responses(t, Station{Servers: 1, Service: Lognormal(1, 4), Rate: .5}, 6*n)
-	near(t, "M/G/1 log-normal cs2 4 mean wait", Summarise(waits).Mean, 2.5, .05) // rho/(1-rho) * (1+cs2)/2
+func predict(servers int, use float64, service Dist, q float64) float64 {
+	return NewPercentile(service, q).With(NewQueue(float64(servers), use).Behind(use, service.Residual().Regular))
 }
 
-func TestPercentilesAreThoseOfTheSortedList(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 2))
-	for _, n := range []int{1, 2, 3, 10, 999, 1000, 1001, 10_000} {
-		for _, distinct := range []int{1, 2, 30, 1 << 40} {
-			list := make([]float64, n)
-			for i := range list {
-				list[i] = float64(rng.IntN(distinct))
-			}
-			if n > 3 {
-				list[0] = math.Inf(1)
-			}
-			sorted := slices.Sorted(slices.Values(list))
-			at := func(p float64) float64 { return sorted[min(int(p*float64(n)), n-1)] }
-			got := Summarise(list)
-			if got.P50 != at(0.5) || got.P99 != at(0.99) || got.P999 != at(0.999) {
-				t.Errorf("%d of %d distinct: %+v, want %g, %g, %g", n, distinct, got, at(0.5), at(0.99), at(0.999))
-			}
+func TestPercentilesMatchQueueingTheory(t *testing.T) {
+	for _, use := range []float64{0, 0.1, 0.5, 0.9, 0.99} {
+		for _, q := range []float64{0.5, 0.99, 0.999} {
+			near(t, "M/M/1", predict(1, use, Exponential(1), q), -math.Log(1-q)/(1-use), 0.03)
 		}
+	}
+	near(t, "M/M/2 p99", predict(2, 0.5, Exponential(1), 0.99), 5.6660, 0.03)
+	near(t, "M/M/8 p99", predict(8, 0.8, Exponential(1), 0.99), 5.1522, 0.03)
+	near(t, "M/M/16 p99.9", predict(16, 0.9, Exponential(1), 0.999), 7.5884, 0.03)
+	if got := predict(4, 1, Exponential(1), 0.5); !math.IsInf(got, 1) {
+		t.Errorf("an overloaded queue has a median of %g", got)
+	}
+}
+
+func TestPercentilesMatchASimulation(t *testing.T) {
+	for _, servers := range []int{1, 4} {
+		for _, cs2 := range []float64{0.3, 2} {
+			service := Lognormal(1, cs2)
+			near(t, "M/G/c p99", predict(servers, 0.6, service, 0.99), simulate(servers, 0.6, service, 0.99), 0.25) // heavy tails come out low
+		}
+	}
+}
+
+func TestLongerAndLikelierWaitsNeverLowerAPercentile(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	p := NewPercentile(Lognormal(1, 3), 0.99)
+	for range 20_000 {
+		w := Wait{math.Exp(-12 * rng.Float64()), math.Exp(24*rng.Float64() - 12)}
+		more := Wait{min(w.Chance*(1+rng.Float64()/4), 1), w.Mean * (1 + rng.Float64()/4)}
+		if a, b := p.With(w), p.With(more); !(a >= p.With() && b >= a*(1-1e-12)) {
+			t.Fatalf("%+v gives %g, and %+v gives %g", w, a, more, b)
+		}
+	}
+}
+
+func TestTheSumOfTwoExponentialsIsErlang(t *testing.T) {
+	sum := Exponential(1).Plus(Exponential(1))
+	near(t, "median", sum.Quantile(0.5), 1.6783, 0.02)
+	near(t, "p99", sum.Quantile(0.99), 6.6384, 0.02)
+}
+
+func TestRareStallsAreKeptApart(t *testing.T) {
+	calm, _ := NewDist([]float64{0, 0.99, 0.9999, 1}, []float64{50, 100, 200, 300})
+	stalled, _ := NewDist([]float64{0, 0.99, 0.9999, 1}, []float64{50, 100, 200, 65_000})
+	a, b := calm.Residual(), stalled.Residual()
+	near(t, "the regular part", b.Regular, a.Regular, 0.03)
+	if a.Stall != 0 || b.Stall < 5000 || b.StallUse <= 0 {
+		t.Errorf("without a stall %+v, with one %+v", a, b)
 	}
 }
 

@@ -20,9 +20,6 @@ func (m *maker) shadow(c *choice, kinds []machine) []Shadow {
 	l := c.layout
 	l.Nodes = c.fewer.nodes
 	s := m.shapes.Of(l)
-	if m.tooLate(s, c) {
-		return nil
-	}
 	d := m.worstUses(s, kinds)
 	var list []Shadow
 	add := func(r int, more float64, together bool) {
@@ -30,7 +27,7 @@ func (m *maker) shadow(c *choice, kinds []machine) []Shadow {
 		list = append(list, Shadow{Resource: resourceNames[r], More: more - 1, Amount: m.amount(c, r, more-1), Saves: saves,
 			USD: zeroNaN(float64(saves) * (c.kind.USDPerHour + diskPrice(c.kind))), Together: together})
 	}
-	short := d.short()
+	short := slices.DeleteFunc(d.short(), isLatency)
 	for _, r := range short {
 		if more, ok := d.enough(m.in.req.Probability, r); ok {
 			add(r, more, false)
@@ -54,21 +51,6 @@ func zeroNaN(v float64) float64 {
 	return v
 }
 
-// tooLate reports that a percentile is beyond its target in the shape: none of
-// the resources that are drawn changes that for certain.
-func (m *maker) tooLate(s *Shape, c *choice) bool {
-	k := m.in.machine(c.kind, m.in.median())
-	var at loads
-	judge(s, 1, &m.base, &k, &at)
-	m.judgeLatency(s, c.kind, &k, &at)
-	for i := range at.use {
-		if at.use[i][ReadLatency] > 1+tolerance || at.use[i][WriteLatency] > 1+tolerance {
-			return true
-		}
-	}
-	return false
-}
-
 // drawn is the utilisation of each resource in its worst state, draw by draw. For an
 // overloaded CPU it is the multiple of the vCPUs that would be enough.
 type drawn [][numResources]float64
@@ -78,6 +60,7 @@ func (m *maker) worstUses(s *Shape, kinds []machine) drawn {
 	var l loads
 	for i := range kinds {
 		judge(s, 1, &m.draws.demands[i], &kinds[i], &l)
+		judgeLatency(s, &m.draws.demands[i], &kinds[i], &l) // also where a resource is short
 		for st := range l.use {
 			for r, v := range l.use[st] {
 				list[i][r] = max(list[i][r], v)
@@ -353,10 +336,9 @@ func (m *maker) timeToFull(c *choice, kinds []machine) *TimeUntil {
 }
 
 func (m *maker) monthsUntilFull(s *Shape, draw int, k *machine) float64 {
-	at := m.in.pick(m.draws.points[draw])
 	var l loads
 	fits := func(months float64) bool {
-		d := m.in.resolve(at, months)
+		d := m.in.demandAfter(m.draws.points[draw], months)
 		judge(s, 1, &d, k, &l)
 		return l.feasible()
 	}

@@ -8,13 +8,14 @@ import (
 	"sync"
 
 	"headroom/node/cluster"
+	"headroom/planner/requirements"
 )
 
 // plan builds the plan from the evaluated choices, which are sorted best first.
 func (m *maker) plan(ctx context.Context, choices []choice) *Plan {
 	p := &Plan{Format: Format, Requirements: m.in.req, Store: m.in.store, Guarantees: m.guarantees(),
 		Model: ModelRef{m.in.model.Name, m.in.model.Prior, m.in.model.Runs, m.in.model.RestsCPU(), m.in.model.RestsPace()}}
-	p.Unevaluated, p.Warnings = m.unevaluated(), m.warnings()
+	p.Unevaluated, p.Warnings, p.Conditions = m.unevaluated(choices), m.warnings(), m.conditions()
 	for i := range choices {
 		p.Candidates = append(p.Candidates, m.candidate(&choices[i]))
 	}
@@ -38,6 +39,9 @@ func (m *maker) warnings() []string {
 	if !m.in.model.Batching() {
 		list = append(list, "the model has no cost per batch, so connections and pipeline have no effect; clients without pipelining may need several times the planned CPU; run size or fit again")
 	}
+	if m.in.req.Seed != requirements.Defaults().Seed {
+		list = append(list, "seed has no effect: every plan uses the same Monte Carlo samples; raise draws for a more precise probability")
+	}
 	if m.today.Evicting {
 		list = append(list, "today's cache is full and evicts keys: the plan is sized for the keys that were present, not for all that clients request; raise records to evict less")
 	}
@@ -53,12 +57,6 @@ func (m *maker) warnings() []string {
 func (m *maker) aboutAnswer(ctx context.Context, p *Plan, choices []choice, kinds []machine) {
 	c := &choices[0]
 	c.p, _ = probability(m.shapes.Of(c.layout), 1, m.draws, kinds, 0)
-	if c.latency != nil && c.latency.samples < answerSamples {
-		k := m.in.machine(c.kind, m.in.median())
-		s := m.shapes.Of(c.layout)
-		l := c.loads
-		c.latency = m.latency(s, c.kind, &m.base, &k, &l, answerSamples)
-	}
 	c.fewer.level = m.decisive(c, kinds)
 	p.Candidates[0] = m.candidate(c)
 	var later sync.WaitGroup // growth takes as long as all the rest, which only reads the choices, too
@@ -79,7 +77,7 @@ func (m *maker) aboutAnswer(ctx context.Context, p *Plan, choices []choice, kind
 	default:
 		p.NodeConfig = m.aerospikeConfig(c)
 	}
-	p.Warnings = append(p.Warnings, m.storeWarnings(c)...)
+	p.Warnings = slices.Concat(p.Warnings, m.storeWarnings(c), m.stallWarning(c))
 	p.Origins, p.Basis = m.origins(c), m.basis(c.kind)
 	p.Instead = m.instead(&p.Candidates[0])
 	p.Page = m.page(p, choices)
@@ -139,24 +137,7 @@ func (m *maker) state(c *choice, s *Shape, i int) State {
 	if v := c.loads.rebuild[i]; v > 0 {
 		out.RebuildSec = finite(v)
 	}
-	if c.latency == nil {
-		out.Unsupported = []string{"p50_ms", "p99_ms", "p99_9_ms", "write_p50_ms", "write_p99_ms", "write_p99_9_ms"}
-		return out
-	}
-	ms := func(v float64) *float64 { return finite(v * 1000) }
-	read, write := c.latency.read[i], c.latency.write[i]
-	out.P50, out.P99, out.WriteP50, out.WriteP99 = ms(read.P50), ms(read.P99), ms(write.P50), ms(write.P99)
-	if e := 1 + m.in.model.Errors.P99; out.P99 != nil {
-		out.P99Range = &[2]float64{*out.P99 / e, *out.P99 * e}
-	}
-	if c.latency.samples >= answerSamples {
-		out.P999, out.WriteP999 = ms(read.P999), ms(write.P999)
-	} else {
-		out.Unsupported = []string{"p99_9_ms", "write_p99_9_ms"}
-	}
-	if math.IsInf(read.P99, 1) {
-		out.Infinite = append(out.Infinite, "p50_ms", "p99_ms", "p99_9_ms", "write_p50_ms", "write_p99_ms", "write_p99_9_ms")
-	}
+	m.setLatency(&out, s, i, m.in.machine(c.kind, m.in.median()), &c.loads)
 	return out
 }
 

@@ -49,6 +49,9 @@ func (m *maker) assumptions(choices []choice, kinds []machine) []Assumption {
 	}
 	m.assumeSizes(add)
 	if len(choices) > 0 {
+		if choices[0].layout.Racks > 1 && mo.Latency() {
+			add(m.in.req.Redundancy.ZoneRoundTrip.P90 == 0, "each round trip between %ss adds %v ms to the latency (redundancy.zone-round-trip)", rackWord(choices[0].kind), zoneRoundTrip(m.in.req).Times(1e3))
+		}
 		if l := choices[0].layout; l.Racks > 1 && l.Racks < l.Copies {
 			add(false, "with %d replicas in %d racks, some racks hold several replicas of a partition, so the loss of a rack may leave %s", l.Copies, l.Racks, leftText(l))
 		}
@@ -186,7 +189,7 @@ func (m *maker) priorLevers(t *catalog.Type) []lever {
 	list := []lever{
 		{input: "model.cpu", prior: m.in.model.RestsCPU(), eases: []int{CPU}, text: "the CPU cost of operations is uncertain, and fit can narrow its range",
 			known: []string{"model.read_cpu_us", "model.write_cpu_us", "model.replica_cpu_us", "model.per_kib_cpu_us", "model.replica_per_kib_cpu_us",
-				"model.batch_cpu_us", "model.replica_batch_cpu_us", "model.wake_cpu_us", "model.replica_wake_cpu_us", "model.transfer"}},
+				"model.batch_cpu_us", "model.replica_batch_cpu_us", "model.wake_cpu_us", "model.replica_wake_cpu_us", "model.cpu_error", "model.transfer"}},
 		{input: "model.migration", prior: m.in.model.RestsPace(), eases: []int{Migration, Durability, Availability}, text: "the rebuild rate is uncertain, and fit can narrow its range",
 			known: []string{"model.migrate_bytes_per_s", "model.migrate_records_per_s", "model.migrate_cpu_us", "model.failover_s"}},
 		{input: "catalog.device_iops", prior: t.Confidence == catalog.Uncertain, eases: []int{DeviceIOPS, DeviceBandwidth}, text: "the devices may be slower than the catalog states, and headroom-loadgen device can measure them",

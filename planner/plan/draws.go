@@ -1,8 +1,10 @@
 package plan
 
 import (
+	"hash/crc32"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"sync"
 
 	"headroom/planner/catalog"
@@ -16,16 +18,19 @@ var catalogUncertain = []string{"catalog.device_iops", "catalog.network_baseline
 
 // inputs holds the requirements and the model, with a list of all their uncertain numbers.
 type inputs struct {
-	req   *requirements.Requirements
-	model *model.Model
-	store store.Store
-	vars  []model.Named // the catalog's last, without a Value
-	slot  map[*model.Triple]int
+	req     *requirements.Requirements
+	model   *model.Model
+	store   store.Store
+	latency *latencyModel // nil if the model predicts no percentile
+	errors  modelErrors
+	vars    []model.Named // the catalog's last, without a Value
+	slot    map[*model.Triple]int
 }
 
 func newInputs(r *requirements.Requirements, m *model.Model) *inputs {
-	in := &inputs{req: r, model: m, store: store.Of(m), slot: map[*model.Triple]int{}}
-	for _, v := range append(r.Uncertain(), m.Uncertain()...) {
+	in := &inputs{req: r, model: m, store: store.Of(m), latency: newLatencyModel(r, m), slot: map[*model.Triple]int{}}
+	in.errors = newModelErrors(m, in.latency)
+	for _, v := range slices.Concat(r.Uncertain(), m.Uncertain(), in.errors.uncertain()) {
 		if v.Value == &m.Transfer {
 			continue
 		}
@@ -57,8 +62,14 @@ func (in *inputs) pick(z point) pick {
 	}
 }
 
-func (in *inputs) demand(z point) demand {
-	return in.resolve(in.pick(z), in.req.Horizon)
+func (in *inputs) demand(z point) demand { return in.demandAfter(z, in.req.Horizon) }
+
+// demandAfter returns the demand at a point after the given months of growth.
+func (in *inputs) demandAfter(z point, months float64) demand {
+	at := in.pick(z)
+	d, factor := in.resolve(at, months), at(&in.errors.memory)
+	d.index, d.memory, d.tableScale = d.index*factor, d.memory*factor, d.tableScale*factor
+	return d
 }
 
 // strongRead is the additional CPU time of a strongly consistent read, in seconds, summed over all
@@ -90,7 +101,9 @@ func (in *inputs) machineAt(t *catalog.Type, d *draws, i int) machine {
 
 func (in *inputs) resolveType(t *catalog.Type, z point, at pick) machine {
 	n := len(z)
-	k := resolveMachine(t, in.model, at, deviates{iops: z[n-3], network: z[n-2], transfer: z[n-1]})
+	k := resolveMachine(t, in.model, at, deviates{iops: z[n-3], network: z[n-2], transfer: z[n-1]}, at(&in.errors.cpu))
+	stalls, sampled := in.slot[&in.errors.stalls]
+	k.latency = latencySample{in.latency, at(&in.errors.latency), sampled && z[stalls] > stallDeviate}
 	k.zonePrice, k.xdrPrice = trafficPrices(t, &in.req.Traffic)
 	if in.req.Redundancy.Strong {
 		k.readCPU += strongRead * k.slower
@@ -110,17 +123,18 @@ type draws struct {
 	values [][]float64 // of the uncertain inputs at each point
 }
 
+// draw returns the samples. Those of an input depend only on its name, so the same question always
+// has the same answer, and two plans differ only by their inputs.
 func (in *inputs) draw() *draws {
 	n := in.req.Draws
-	rng := rand.New(rand.NewPCG(in.req.Seed, 0x9a11))
 	d := &draws{points: make([]point, n), demands: make([]demand, n)}
 	for i := range d.points {
 		d.points[i] = in.median()
 	}
 	for v := range in.vars {
+		rng := rand.New(rand.NewPCG(uint64(crc32.ChecksumIEEE([]byte(in.vars[v].Name))), 0x9a11))
 		for i, slice := range rng.Perm(n) {
-			u := (float64(slice) + rng.Float64()) / float64(n)
-			d.points[i][v] = math.Sqrt2 * math.Erfinv(2*u-1)
+			d.points[i][v] = deviate((float64(slice) + 0.5) / float64(n))
 		}
 	}
 	for i, z := range d.points {
@@ -128,6 +142,9 @@ func (in *inputs) draw() *draws {
 	}
 	return d
 }
+
+// deviate returns the quantile p of the standard normal distribution.
+func deviate(p float64) float64 { return math.Sqrt2 * math.Erfinv(2*p-1) }
 
 // machines resolves a type for every draw.
 func (in *inputs) machines(t *catalog.Type, d *draws) []machine {
@@ -155,8 +172,8 @@ func decided(share float64, n int, target float64) bool {
 }
 
 // probability returns the share of samples in which the shape is feasible, and counts the samples
-// in which each resource exceeds its limit in each state. Durability and availability are evaluated
-// only for samples that pass all states. It stops early if target is positive and the result is far
+// in which each resource exceeds its limit in each state. Durability, availability and latency are
+// evaluated only for samples that pass all states. It stops early if target is positive and the result is far
 // from it.
 func probability(s *Shape, losses float64, d *draws, k []machine, target float64) (p float64, over [numStates][numResources]int) {
 	good, look := 0, fewDraws
@@ -166,6 +183,7 @@ func probability(s *Shape, losses float64, d *draws, k []machine, target float64
 		ok := l.feasible()
 		if ok {
 			judgeYears(s, losses, &d.demands[i], &k[i], &l)
+			judgeLatency(s, &d.demands[i], &k[i], &l)
 			ok = l.feasible()
 		}
 		if ok {

@@ -73,7 +73,18 @@ func (m *maker) boundDrawn(c *candidate) {
 	}
 	c.drawn = true
 	k := m.in.machine(c.kind, m.in.median())
-	m.leastWith(c, c.least, func() attempt { return m.inFluidDraws(&c.choice, &k, c.kinds, firstMiss) })
+	judged := func() attempt { return m.inFluidDraws(&c.choice, &k, c.kinds, firstMiss) }
+	if t := &m.in.req.Targets; m.in.latency != nil && t.Percentiles() && m.base.budget+t.Durability+t.Unavailable == 0 {
+		// No target favors fewer nodes, so if the largest cluster is too slow, all are.
+		step := max(c.layout.Racks, 1)
+		c.layout.Nodes = c.least + (m.most(&c.choice, c.least)-c.least)/step*step
+		if a := judged(); a.improbable && isLatency(a.resource) {
+			c.least = 0
+			m.give(&c.choice, &a)
+			return
+		}
+	}
+	m.leastWith(c, c.least, judged)
 	c.leastDisk = m.leastDiskPrice(c, &k)
 }
 
@@ -201,9 +212,6 @@ func (m *maker) attempt(c *choice, k *machine, kinds func() []machine, missed *f
 	var over [numStates][numResources]int
 	if c.p, over = probability(s, 1, m.draws, kinds(), m.in.req.Probability); c.p < m.in.req.Probability {
 		return m.improbable(c, &over)
-	}
-	if c.latency = m.judgeLatency(s, c.kind, k, &c.loads); c.latency != nil && !c.loads.feasible() {
-		return m.overLimit(c)
 	}
 	return attempt{nodes: c.layout.Nodes}
 }

@@ -30,6 +30,8 @@ type Plan struct {
 	// Answer is the index of the feasible candidate with the lowest total cost, null for none.
 	Answer     *int        `json:"answer"`
 	Candidates []Candidate `json:"candidates"`
+	// Conditions says what the probabilities assume, and which errors of the model they include.
+	Conditions string `json:"probability_conditions,omitempty"`
 	// Warnings describe inputs that were accepted but may not be meant.
 	Warnings []string `json:"warnings,omitempty"`
 
@@ -51,7 +53,7 @@ type Plan struct {
 	NodeConfig   string     `json:"node_config,omitempty"`
 	// Origins lists the inputs behind the answer and where each comes from.
 	Origins []InputOrigin `json:"origins,omitempty"`
-	// Unevaluated lists the targets that had no part in the choice of the answer.
+	// Unevaluated lists the targets that the answer may miss, because a measurement is missing.
 	Unevaluated []Unevaluated `json:"unevaluated_targets,omitempty"`
 	// Basis holds the inputs that verify compares with its measurements.
 	Basis *Basis `json:"basis,omitempty"`
@@ -158,7 +160,7 @@ type State struct {
 	WriteP50    *float64            `json:"write_p50_ms"`
 	WriteP99    *float64            `json:"write_p99_ms"`
 	WriteP999   *float64            `json:"write_p99_9_ms"`
-	// P99Range is P99 widened by the error that verification found.
+	// P99Range is P99 widened by the model's known error. Its upper end includes device stalls.
 	P99Range    *[2]float64 `json:"p99_ms_range,omitempty"`
 	Unsupported []string    `json:"unsupported,omitempty"`
 	Infinite    []string    `json:"infinite,omitempty"`

@@ -1,81 +1,229 @@
 package plan
 
 import (
+	"cmp"
+	"fmt"
 	"math"
-	"math/rand/v2"
+	"slices"
+	"sync"
 
-	"headroom/planner/catalog"
 	"headroom/planner/model"
+	"headroom/planner/requirements"
 )
 
-// latencies are simulated response times per state, in seconds.
-type latencies struct {
-	read, write [numStates]model.Percentiles
-	samples     int
-}
-
-// Arrivals simulated per state: while searching 100 of them are beyond p99,
-// which is then known to about 10 %; closeCall is that of a target, and then
-// as many are simulated as for the answer: 200 beyond p99.9.
-const (
-	searchSamples = 10_000
-	answerSamples = 200_000
-	closeCall     = 0.15
-)
-
-// judgeLatency is latency for the search: quick where the target is far.
-func (m *maker) judgeLatency(s *Shape, t *catalog.Type, k *machine, l *loads) *latencies {
-	out := m.latency(s, t, &m.base, k, l, searchSamples)
-	if out == nil {
-		return nil
-	}
-	worst := 0.0
-	for i := range l.use {
-		worst = max(worst, l.use[i][ReadLatency], l.use[i][WriteLatency])
-	}
-	if math.Abs(worst-1) < closeCall {
-		out = m.latency(s, t, &m.base, k, l, answerSamples)
-	}
-	return out
-}
-
-// deviceBlock is the size of the engine's large writes and of the reads of
-// defragmentation.
+// deviceBlock is the size of the engine's large writes and of the reads of defragmentation.
 const deviceBlock = 128 << 10
 
-// latency simulates every state of a shape and adds the p99 against their
-// targets to the loads; nil if the model predicts no percentile. A state
-// whose stations are overloaded has infinite times.
-func (m *maker) latency(s *Shape, t *catalog.Type, d *demand, k *machine, l *loads, samples int) *latencies {
-	if !m.in.model.Latency() {
+// The percentiles that plans predict.
+const (
+	p50 = iota
+	p99
+	p999
+	numPercentiles
+)
+
+var quantiles = [numPercentiles]float64{0.5, 0.99, 0.999}
+
+// latencyModel holds the parts of the latency prediction that are the same for all machines and
+// samples. Times are in seconds.
+type latencyModel struct {
+	// read and write are the percentiles on an idle node, including its device if any request of
+	// that kind needs one. Each is computed on first use.
+	read, write [numPercentiles]func() *model.Percentile
+	variability float64 // of the CPU time of requests
+
+	deviceRead, deviceWrite model.Residual // zero if no device is used or described
+	channelsPerIOPS         float64
+	awaitsReplicas          bool // a write of some namespace waits for its replicas
+}
+
+// newLatencyModel returns nil if the model predicts no percentile.
+func newLatencyModel(r *requirements.Requirements, m *model.Model) *latencyModel {
+	if !m.Latency() {
 		return nil
 	}
-	out := &latencies{samples: samples}
-	for i := range s.States {
-		if !s.States[i].Used {
-			continue
+	some := func(f func(n requirements.Namespace) bool) bool { return slices.ContainsFunc(r.Namespaces, f) }
+	name, dev := m.PlanDevice()
+	onDevice, deviceTime := name != "" && r.OnFlash(), dev.Read.Scale(1e-6)
+	prepare := func(idle model.Dist, needsDevice bool) (list [numPercentiles]func() *model.Percentile) {
+		times := sync.OnceValue(func() model.Dist {
+			if onDevice && needsDevice {
+				return idle.Scale(1e-6).Plus(deviceTime)
+			}
+			return idle.Scale(1e-6)
+		})
+		for i, q := range quantiles {
+			list[i] = sync.OnceValue(func() *model.Percentile { return model.NewPercentile(times(), q) })
 		}
-		out.read[i], out.write[i] = m.simulate(s, i, t, d, k, l, samples)
-		read, write := d.targets.Targets.ReadP99, d.targets.Targets.WriteP99
-		if i != Healthy {
-			read, write = pickTarget(d.targets.Targets.DegradedReadP99, read), pickTarget(d.targets.Targets.DegradedWriteP99, write)
-		}
-		if d.reads > 0 {
-			l.use[i][ReadLatency] = against(out.read[i].P99, read)
-		}
-		if d.writes > 0 {
-			l.use[i][WriteLatency] = against(out.write[i].P99, write)
-		}
+		return list
+	}
+	t := &latencyModel{variability: m.Read.Variability(), awaitsReplicas: some(func(n requirements.Namespace) bool { return n.CommitAll }),
+		read:  prepare(m.Read, some(func(n requirements.Namespace) bool { return n.Flash && n.Reads.P90+n.Updates.P90 > 0 })),
+		write: prepare(m.Write, some(func(n requirements.Namespace) bool { return n.SyncWrite }))}
+	if onDevice {
+		t.deviceRead, t.deviceWrite, t.channelsPerIOPS = deviceTime.Residual(), dev.Write.Scale(1e-6).Residual(), float64(dev.Channels)/dev.ReadIOPS
+	}
+	return t
+}
+
+// hasStalls reports whether the device profile contains stalls.
+func (t *latencyModel) hasStalls() bool {
+	return t != nil && t.deviceRead.Stall+t.deviceWrite.Stall > 0
+}
+
+// latencySample is the latencyModel with one sample of its uncertain inputs.
+type latencySample struct {
+	*latencyModel         // nil if the model predicts no percentile
+	factor        float64 // the model's error
+	stalls        bool    // the device stalls as often as in its profile
+}
+
+// delays are the times that a loaded cluster adds to the latency of an idle node.
+type delays struct {
+	cpu, replicas model.Wait
+	device        [4]model.Wait // behind reads, writes and the stalls of each
+	read, write   float64       // fixed times: round trips between zones, and the rest of a pipeline
+}
+
+// delays returns the delays at the busiest node in one state, whose utilization is in l.
+func (d *demand) delays(s *Shape, state int, k *machine, l *loads) delays {
+	// The longest kind of batch stands for all, so that adding cheap requests never shortens a wait.
+	var read, write, batch float64
+	if d.reads > 0 {
+		read = k.readCPU + d.largestOp*k.perByteCPU + d.commandReads/d.reads
+		batch = d.clients.Pipeline * read
+	}
+	if d.writes > 0 {
+		write = k.writeCPU + d.largestOp*(k.perByteCPU+k.replicaByteCPU) + d.commandWrites/d.writes
+		batch = max(batch, d.clients.Pipeline*write)
+	}
+	if d.flashReads > 0 {
+		batch = max(batch, d.clients.Pipeline*(read+k.deviceCPU))
+	}
+	use, threads, replicas := l.use[state][CPU]*d.limits.cpu, k.vcpu, float64(s.Copies-1)
+	if s.sharded() {
+		threads = 1
+	}
+	if s.sharded() || !k.latency.awaitsReplicas {
+		replicas = 0
+	}
+	out := delays{cpu: model.NewQueue(threads, use).Behind(use, (k.batch.client+batch)*k.latency.variability)}
+	out.replicas = model.Wait{Chance: min(replicas*out.cpu.Chance, 1), Mean: out.cpu.Mean}
+	out.read, out.write = d.zoneDelays(s.Layout, state, replicas > 0)
+	out.read, out.write = out.read+(d.clients.Pipeline-1)*read, out.write+(d.clients.Pipeline-1)*write
+	if k.latency.channelsPerIOPS > 0 && d.flashReads+d.syncWrites > 0 {
+		out.device = d.deviceWaits(&s.States[state], state, k, l)
 	}
 	return out
 }
 
-func pickTarget(own, healthy float64) float64 {
-	if own > 0 {
-		return own
+// A round trip between zones that the requirements do not state is taken as usualRoundTrip. Cloud
+// providers design for at most about longRoundTrip.
+var usualRoundTrip = model.Point(1e-3)
+
+const longRoundTrip = 2e-3
+
+func zoneRoundTrip(r *requirements.Requirements) *model.Triple {
+	if r.Redundancy.ZoneRoundTrip.P90 > 0 {
+		return &r.Redundancy.ZoneRoundTrip
 	}
-	return healthy
+	return &usualRoundTrip
 }
+
+// dependsOnZones reports whether an idle cluster meets a p99 target only if the round trip between
+// zones, which is not known, is short enough.
+func (m *maker) dependsOnZones(l Layout, write bool, target float64) bool {
+	t, d := m.in.latency, m.base
+	if t == nil || m.in.req.Redundancy.ZoneRoundTrip.P90 > 0 {
+		return false
+	}
+	d.zoneRoundTrip = longRoundTrip
+	added, addedToWrite := d.zoneDelays(l, NodesLost, t.awaitsReplicas && l.Copies > 1 && !l.sharded())
+	idle := t.read[p99]
+	if write {
+		added, idle = addedToWrite, t.write[p99]
+	}
+	return added > 0 && idle().With() <= target && target < idle().With()+added
+}
+
+// zoneDelays returns the round trips between zones of a read and a write. The client is taken to
+// be in another zone than the master, as most clients are.
+func (d *demand) zoneDelays(l Layout, state int, awaitsReplicas bool) (read, write float64) {
+	if l.Racks < 2 {
+		return 0, 0
+	}
+	read, write = d.zoneRoundTrip, d.zoneRoundTrip
+	if awaitsReplicas {
+		write += d.zoneRoundTrip
+	}
+	switch {
+	case d.zoneReads && l.Copies >= l.Racks && state == Healthy: // every zone has a replica
+		read = 0
+	case d.targets.Redundancy.Strong && !l.sharded(): // the master confirms its view with a quorum
+		read += d.zoneRoundTrip
+	}
+	return read, write
+}
+
+// deviceWaits treats the devices of a node as one queue, which serves small reads and large blocks.
+func (d *demand) deviceWaits(sp *Spread, state int, k *machine, l *loads) (waits [4]model.Wait) {
+	busy := func(iops, bandwidth float64) float64 { return max(iops*d.limits.iops, bandwidth*d.limits.bandwidth) }
+	serve, _ := sp.work(d)
+	use, t := &l.use[state], k.latency
+	reads, _ := deviceUse(serve, 0, d, k, l.mark)
+	readUse, otherUse := busy(reads[0], reads[1]), busy(use[DeviceIOPS]-reads[0], use[DeviceBandwidth]-reads[1])
+	q := model.NewQueue(t.channelsPerIOPS*k.rIOPS, busy(use[DeviceIOPS], use[DeviceBandwidth]))
+	waits[0], waits[1] = q.Behind(readUse, t.deviceRead.Regular), q.Behind(otherUse, t.deviceWrite.Regular)
+	if t.stalls {
+		waits[2], waits[3] = q.Behind(readUse*t.deviceRead.StallUse, t.deviceRead.Stall), q.Behind(otherUse*t.deviceWrite.StallUse, t.deviceWrite.Stall)
+	}
+	return waits
+}
+
+// latency returns a percentile of reads and of writes in seconds. It is the only evaluation of
+// latency: the search, the Monte Carlo samples and the tables all use it.
+func (d *demand) latency(s *Shape, state, percentile int, k *machine, l *loads) (read, write float64) {
+	w := d.delays(s, state, k, l)
+	reads, writes := [5]model.Wait{w.cpu}, [6]model.Wait{w.cpu, w.replicas}
+	if d.flashReads > 0 {
+		copy(reads[1:], w.device[:])
+	}
+	if d.syncWrites > 0 {
+		copy(writes[2:], w.device[:])
+	}
+	t := &k.latency
+	return t.factor*t.read[percentile]().With(reads[:]...) + w.read, t.factor*t.write[percentile]().With(writes[:]...) + w.write
+}
+
+// p99Targets returns the targets of a state; zero means none.
+func (d *demand) p99Targets(state int) (read, write float64) {
+	t := &d.targets.Targets
+	if read, write = t.ReadP99, t.WriteP99; state != Healthy {
+		read, write = cmp.Or(t.DegradedReadP99, read), cmp.Or(t.DegradedWriteP99, write)
+	}
+	if d.reads == 0 {
+		read = 0
+	}
+	if d.writes == 0 {
+		write = 0
+	}
+	return read, write
+}
+
+// judgeLatency adds the p99 of every state, as a share of its target, to the utilization in l.
+func judgeLatency(s *Shape, d *demand, k *machine, l *loads) {
+	if k.latency.latencyModel == nil {
+		return
+	}
+	for i := range s.States {
+		if readTarget, writeTarget := d.p99Targets(i); s.States[i].Used && readTarget+writeTarget > 0 {
+			read, write := d.latency(s, i, p99, k, l)
+			l.use[i][ReadLatency], l.use[i][WriteLatency] = against(read, readTarget), against(write, writeTarget)
+		}
+	}
+}
+
+func isLatency(resource int) bool { return resource == ReadLatency || resource == WriteLatency }
 
 func against(v, target float64) float64 {
 	if target <= 0 {
@@ -84,154 +232,82 @@ func against(v, target float64) float64 {
 	return v / target
 }
 
-// cpuShape is how the CPU times of a node's operations lie around their mean:
-// as the measured service times do.
-func (m *maker) cpuShape() model.Dist {
-	m.shapeOnce.Do(func() {
-		mo, reads := m.in.model, 0.0
-		if all := m.base.reads + m.base.writes; all > 0 {
-			reads = m.base.reads / all
-		}
-		m.shape = mixture(mo.Read.Shape(), mo.Write.Shape(), reads).Shape()
-	})
-	return m.shape
+// tooSlow returns an error if even an idle cluster misses a latency target, at the median or at
+// the required probability of the model's error.
+func (m *maker) tooSlow(l Layout) error {
+	t, d := m.in.latency, &m.base
+	if t == nil {
+		return nil
+	}
+	factor, margin := m.in.errors.latency.At(max(deviate(m.in.req.Probability), 0)), ""
+	if factor > 1 {
+		margin = " with the model's error"
+	}
+	read, write := d.zoneDelays(l, Healthy, t.awaitsReplicas && l.Copies > 1 && !l.sharded())
+	if write > 0 {
+		margin = " across zones" + margin
+	}
+	read, write = read+factor*t.read[p99]().With(), write+factor*t.write[p99]().With()
+	readTarget, writeTarget := d.p99Targets(Healthy)
+	const text = "the %s p99 of an idle node is %s%s, above the target of %s, so more nodes do not help"
+	switch {
+	case against(read, readTarget) > 1+tolerance:
+		return fmt.Errorf(text, "read", Millis(read*1e3), margin, Millis(readTarget*1e3))
+	case against(write, writeTarget) > 1+tolerance:
+		return fmt.Errorf(text, "write", Millis(write*1e3), margin, Millis(writeTarget*1e3))
+	}
+	return nil
 }
 
-// simulate runs the stations of the busiest node in one state: its CPUs, then
-// its devices. What an operation takes on a quiet node is drawn from the
-// measured distribution, and the waits are added to it; a write waits at its
-// master and at the slowest of its replicas.
-func (m *maker) simulate(s *Shape, state int, t *catalog.Type, d *demand, k *machine, l *loads, samples int) (read, write model.Percentiles) {
-	mo, sp := m.in.model, &s.States[state]
-	rng := rand.New(rand.NewPCG(m.in.req.Seed, uint64(state)))
-	cpuUse := l.use[state][CPU] * d.limits.cpu
-	ops := sp.Masters*(d.reads+d.writes) + max(sp.Writes-sp.Masters, 0)*d.writes
-	servers, replicas := k.vcpu, min(s.Copies, sp.Alive)-1
-	if s.sharded() { // one thread serves the busiest shard, and a write waits for no replica
-		servers, replicas, ops = 1, 0, d.shardLoad(s, k).busiest*(d.reads+d.writes)
+// setLatency fills in the percentiles of a state, with every input at its median.
+func (m *maker) setLatency(out *State, s *Shape, state int, k machine, l *loads) {
+	fields := []string{"p50_ms", "p99_ms", "p99_9_ms", "write_p50_ms", "write_p99_ms", "write_p99_9_ms"}
+	if m.in.latency == nil {
+		out.Unsupported = fields
+		return
 	}
-	never := model.Percentiles{Mean: math.Inf(1), P50: math.Inf(1), P99: math.Inf(1), P999: math.Inf(1)}
-	waits := func() ([]float64, bool) {
-		if ops <= 0 || cpuUse <= 0 {
-			return make([]float64, samples), true
-		}
-		mean := cpuUse * servers / ops // seconds of CPU per operation
-		st := model.Station{Servers: int(max(servers, 1)), Service: m.cpuShape(), Mean: mean, Rate: ops}
-		w, err := st.Waits(samples, rng)
-		return w, err == nil
+	ms := func(percentile int) (read, write *float64) {
+		r, w := m.base.latency(s, state, percentile, &k, l)
+		return finite(r * 1e3), finite(w * 1e3)
 	}
-	times, ok := waits()
-	if !ok {
-		return never, never
-	}
-	reads, writes := mo.Read.Draw(samples, rng), mo.Write.Draw(samples, rng)
-	slowest := make([]float64, samples)
-	for range replicas {
-		other, ok := waits()
-		if !ok {
-			return never, never
-		}
-		for i, w := range other {
-			slowest[i] = max(slowest[i], w)
+	out.P50, out.WriteP50 = ms(p50)
+	out.P99, out.WriteP99 = ms(p99)
+	out.P999, out.WriteP999 = ms(p999)
+	for i, v := range []*float64{out.P50, out.P99, out.P999, out.WriteP50, out.WriteP99, out.WriteP999} {
+		if v == nil {
+			out.Infinite = append(out.Infinite, fields[i])
 		}
 	}
-	disk, ok := m.deviceTimes(sp, t, d, k, l, samples, rng)
-	if !ok {
-		return never, never
+	k.latency.factor = m.in.errors.latency.P10
+	low, _ := ms(p99)
+	k.latency.factor, k.latency.stalls = m.in.errors.latency.P90, true
+	if high, _ := ms(p99); low != nil && high != nil {
+		out.P99Range = &[2]float64{*low, *high}
 	}
-	for i := range reads {
-		reads[i] = reads[i]*1e-6 + times[i]
-		writes[i] = writes[i]*1e-6 + times[i] + slowest[i]
-	}
-	for i := range disk {
-		reads[i] += disk[i]
-		if d.syncWrites > 0 {
-			writes[i] += disk[len(disk)-1-i]
-		}
-	}
-	return model.Summarise(reads), model.Summarise(writes)
 }
 
-// deviceTimes simulates the devices of a node as one station: small reads
-// among large blocks. It returns nothing where no record is on flash.
-func (m *maker) deviceTimes(sp *Spread, t *catalog.Type, d *demand, k *machine, l *loads, samples int, rng *rand.Rand) ([]float64, bool) {
-	name, dev := m.in.model.PlanDevice()
-	if d.flash == 0 || name == "" {
-		return nil, true
+// stallWarning returns a warning if the stalls of the device profile would break a p99 target.
+func (m *maker) stallWarning(c *choice) []string {
+	if !m.in.latency.hasStalls() {
+		return nil
 	}
-	written := sp.Writes * d.flashBytes * model.WriteAmplification(l.mark)
-	small := sp.Masters*d.flashReads + sp.Writes*d.syncWrites
-	blocks := 2 * written / deviceBlock // each written and, sooner or later, read
-	if small+blocks <= 0 {
-		return nil, true
+	k, l := m.in.machine(c.kind, m.in.median()), c.loads
+	k.latency.stalls = true
+	judgeLatency(m.shapes.Of(c.layout), &m.base, &k, &l)
+	use := max(l.highest(ReadLatency), l.highest(WriteLatency))
+	if use <= 1+tolerance || math.IsInf(use, 0) {
+		return nil
 	}
-	channels := max(math.Round(float64(dev.Channels)*t.ReadIOPS/dev.ReadIOPS), 1)
-	st := model.Station{Servers: int(min(channels, 1<<16)), Service: m.deviceService(&dev, small/(small+blocks)), Rate: (small + blocks) * 1e-6}
-	waits, err := st.Waits(samples, rng)
-	if err != nil {
-		return nil, false
-	}
-	for i, own := range dev.Read.Draw(samples, rng) {
-		waits[i] = (waits[i] + own) * 1e-6
-	}
-	return waits, true
+	return []string{fmt.Sprintf("the device profile contains rare stalls; if they recur at that rate, a p99 reaches %s of its target; measure the device for longer", percent(use))}
 }
 
-// deviceService is the mixture of a device's reads and writes; it is cut once
-// for all states of all candidates.
-func (m *maker) deviceService(dev *model.Device, reads float64) model.Dist {
-	if reads >= 1 || reads <= 0 {
-		return mixture(dev.Read, dev.Write, reads)
+// Millis formats a latency in milliseconds with three digits.
+func Millis(ms float64) string {
+	switch {
+	case ms < 0.9995:
+		return fmt.Sprintf("%.0f µs", ms*1000)
+	case ms < 999.5:
+		return fmt.Sprintf("%.3g ms", ms)
 	}
-	m.cutOnce.Do(func() { m.readCuts, m.writeCuts = cut(dev.Read), cut(dev.Write) })
-	return mix(m.readCuts, m.writeCuts, reads)
-}
-
-// mixture is the distribution that draws from a with that share, else from b:
-// both cut into equal slices of probability and merged.
-func mixture(a, b model.Dist, share float64) model.Dist {
-	if share >= 1 {
-		return a
-	}
-	if share <= 0 {
-		return b
-	}
-	return mix(cut(a), cut(b), share)
-}
-
-// equalCuts are a distribution cut into as many of equal probability, ascending,
-// with an infinite one at the end.
-type equalCuts [cuts + 1]float64
-
-const cuts = 2000
-
-func cut(d model.Dist) *equalCuts {
-	var s equalCuts
-	for i := range cuts {
-		s[i] = d.Quantile((float64(i) + 0.5) / cuts)
-	}
-	s[cuts] = math.Inf(1)
-	return &s
-}
-
-// mix is mixture of what was cut before.
-func mix(a, b *equalCuts, share float64) model.Dist {
-	q, v := make([]float64, 0, 2*cuts), make([]float64, 0, 2*cuts)
-	sum := 0.0
-	for i, j := 0, 0; i < cuts || j < cuts; {
-		weight, t := share/cuts, a[i]
-		if a[i] <= b[j] {
-			i++
-		} else {
-			weight, t = (1-share)/cuts, b[j]
-			j++
-		}
-		q, v = append(q, sum+weight/2), append(v, t)
-		sum += weight
-	}
-	d, err := model.NewDist(q, v)
-	if err != nil {
-		panic("plan: merged quantiles are not ascending: " + err.Error())
-	}
-	return d
+	return Duration(ms / 1000)
 }

@@ -24,25 +24,27 @@ type demand struct {
 	writeBytes float64
 	hottest    float64 // share of all operations on one record
 	clients    model.Clients
+	largestOp  float64 // the mean bytes of an operation, in the namespace with the largest
 
-	flashRecords float64 // of one copy, on devices
-	flashPages   float64 // that reading all of them once would touch
-	flashReads   float64 // device reads per second
-	flashWrites  float64 // records written to a device per second, by one replica
-	flashTouched float64 // pages that these touch, per second
-	flashBytes   float64 // bytes per second of records written to a device
-	flashAverage float64 // the same without the peak: what wears
-	syncWrites   float64 // flushes per second
-	limits       limits
-	targets      *requirements.Requirements
-	mttf         float64
-	rackMTTF     float64
-	downtime     float64
-	budget       float64
-	zoneReads    bool           // clients read from a replica in their own zone
-	ships        float64        // other clusters that each write is sent to
-	linked       model.LinkCost // of all writes that one of these gets, per second
-	sites        float64        // that the bill is for
+	flashRecords  float64 // of one copy, on devices
+	flashPages    float64 // that reading all of them once would touch
+	flashReads    float64 // device reads per second
+	flashWrites   float64 // records written to a device per second, by one replica
+	flashTouched  float64 // pages that these touch, per second
+	flashBytes    float64 // bytes per second of records written to a device
+	flashAverage  float64 // the same without the peak: what wears
+	syncWrites    float64 // flushes per second
+	limits        limits
+	targets       *requirements.Requirements
+	mttf          float64
+	rackMTTF      float64
+	downtime      float64
+	budget        float64
+	zoneReads     bool           // clients read from a replica in their own zone
+	zoneRoundTrip float64        // seconds
+	ships         float64        // other clusters that each write is sent to
+	linked        model.LinkCost // of all writes that one of these gets, per second
+	sites         float64        // that the bill is for
 
 	stated, grown flow // the average load at the stated rates, and after growth
 
@@ -91,7 +93,7 @@ const ioUnit = model.PageBytes
 // uncertain numbers. Growth is that of months.
 func resolve(r *requirements.Requirements, s store.Store, at pick, months float64) demand {
 	d := demand{targets: r, store: s, waitScale: 1, tableScale: 1, mttf: at(&r.Redundancy.NodeMTTF), rackMTTF: at(&r.Redundancy.RackMTTF), downtime: at(&r.Redundancy.Downtime), budget: at(&r.Budget)}
-	d.zoneReads = r.Traffic.ZoneReads && !r.Redundancy.Strong
+	d.zoneReads, d.zoneRoundTrip = r.Traffic.ZoneReads && !r.Redundancy.Strong, at(zoneRoundTrip(r))
 	d.ships, d.sites = float64(xdrTargets(r)), float64(r.Redundancy.Sites)
 	d.clients = model.Clients{Connections: max(at(&r.Connections), 1), Pipeline: max(at(&r.Pipeline), 1)}
 	l := &r.Limits
@@ -158,6 +160,7 @@ func (d *demand) add(n *requirements.Namespace, at pick, months float64) (ops, t
 	d.writes += (puts + deletes) * peak
 	d.readBytes += reads * peak * readSize
 	d.writeBytes += puts * peak * writeSize
+	d.largestOp = max(d.largestOp, readSize, writeSize)
 	if n.Flash {
 		d.addFlash(n, recordSize{flash: flash, pages: pages}, dead, flashLoad{stored, reads, puts, deletes, peak, growth})
 	} else {
@@ -232,6 +235,7 @@ type machine struct {
 	replicaCPU, perByteCPU         float64
 	migrateCPU                     float64
 	batch                          batchCosts
+	latency                        latencySample
 	deviceCPU                      float64 // seconds that a device read adds
 	deviceWriteCPU, replicaByteCPU float64 // seconds that a device write and a replicated byte add
 	blockBytes                     float64 // bytes of a large transfer that count as one device request
@@ -260,10 +264,10 @@ var burstShare = model.Triple{P10: 0.17, P50: 0.4, P90: 1}
 // types alike.
 type deviates struct{ iops, network, transfer float64 }
 
-// resolveMachine returns one sample of a machine type. CPU costs are scaled unless the model was
-// measured on this type.
-func resolveMachine(t *catalog.Type, m *model.Model, at pick, z deviates) machine {
-	cpu, slower := 1e-6, m.Transfer.At(z.transfer)/t.VCPUShare()
+// resolveMachine returns one sample of a machine type. CPU costs are multiplied by cpuError, and
+// scaled further unless the model was measured on this type.
+func resolveMachine(t *catalog.Type, m *model.Model, at pick, z deviates, cpuError float64) machine {
+	cpu, slower := 1e-6*cpuError, m.Transfer.At(z.transfer)/t.VCPUShare()
 	if t.Machine() != m.Host.Type {
 		cpu *= slower
 	}

@@ -65,9 +65,9 @@ func (m *maker) origins(c *choice) []InputOrigin {
 	return append(list, InputOrigin{"machine", "cores, memory and network bandwidth of " + c.kind.Name, catalogOrigin(c.kind)})
 }
 
-// unevaluated lists the latency targets for which the model has no prediction. Every other
-// target is always evaluated.
-func (m *maker) unevaluated() []Unevaluated {
+// unevaluated lists the latency targets whose result rests on a time that was not measured. Every
+// other target is always evaluated. The best choice comes first.
+func (m *maker) unevaluated(choices []choice) []Unevaluated {
 	const noLatency = "the model has no latency measurements"
 	const noDevice = "the model has no device profile, so device latency is unknown"
 	var read, write string // reasons
@@ -88,16 +88,23 @@ func (m *maker) unevaluated() []Unevaluated {
 		}
 	}
 	var list []Unevaluated
-	add := func(key string, seconds float64, reason string) {
+	add := func(key string, seconds float64, isWrite bool) {
+		reason := read
+		if isWrite {
+			reason = write
+		}
+		if reason == "" && len(choices) > 0 && m.dependsOnZones(choices[0].layout, isWrite, seconds) {
+			reason = "the result depends on the round trip between zones, which is assumed to be 1 ms (set redundancy.zone-round-trip)"
+		}
 		if seconds > 0 && reason != "" {
 			list = append(list, Unevaluated{"targets." + key, shortTime(seconds), reason})
 		}
 	}
 	t := &m.in.req.Targets
-	add("read-p99", t.ReadP99, read)
-	add("degraded-read-p99", t.DegradedReadP99, read)
-	add("write-p99", t.WriteP99, write)
-	add("degraded-write-p99", t.DegradedWriteP99, write)
+	add("read-p99", t.ReadP99, false)
+	add("degraded-read-p99", t.DegradedReadP99, false)
+	add("write-p99", t.WriteP99, true)
+	add("degraded-write-p99", t.DegradedWriteP99, true)
 	return list
 }
 

@@ -70,6 +70,7 @@ func (m *maker) sayRecommendation(say func(string, ...any), p *Plan, c *choice) 
 	}
 	say("Recommended: %d x %s%s, replication factor %d. This is the cheapest option that meets %s (%s probability).",
 		best.Nodes, best.Type, c.placement(), best.Copies, meets, Odds(best.PFeasible))
+	say("%s", p.Conditions)
 	if s := best.Sharding; s != nil {
 		say("Store: %s, %s.", p.Store.Title(), s.Text())
 	} else if !p.Store.IsHeadroom() {

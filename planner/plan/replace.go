@@ -158,7 +158,7 @@ func (m *maker) mix(x *Mixture, l Layout, sides *[2]side) {
 		t := sides[i].kind
 		k := m.in.machine(t, m.in.median())
 		usd += float64(n) * t.USDPerHour
-		if v := m.largest(s, t, &k, sides[i].kinds(), 1, 1); v < least || x.Binds == "" {
+		if v := m.largest(s, &k, sides[i].kinds(), 1, 1); v < least || x.Binds == "" {
 			least, x.Binds = v, t.Name
 		}
 	}

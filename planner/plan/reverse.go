@@ -156,9 +156,9 @@ func (m *maker) reverseLayouts(t *catalog.Type, copies, racks int) ([]Layout, er
 func (m *maker) capacity(t *catalog.Type, l Layout, kinds []machine) Capacity {
 	s := m.shapes.Of(l)
 	k := m.in.machine(t, m.in.median())
-	both := m.largest(s, t, &k, kinds, 1, 1)
+	both := m.largest(s, &k, kinds, 1, 1)
 	out := Capacity{Type: t.Name, Nodes: l.Nodes, Copies: l.Copies, Racks: l.Racks, USDPerHour: finite(float64(l.Nodes) * t.USDPerHour),
-		Rates: finite(m.largest(s, t, &k, kinds, 0, 1)), Data: finite(m.largest(s, t, &k, kinds, 1, 0)), Both: finite(both),
+		Rates: finite(m.largest(s, &k, kinds, 0, 1)), Data: finite(m.largest(s, &k, kinds, 1, 0)), Both: finite(both),
 		CopiesSpread: s.States[Healthy].Stored * float64(l.Nodes) / float64(l.Copies)}
 	if l.sharded() {
 		out.OneMore, out.Note = s.placement.After(store.Failure{Count: l.Copies}).Lost, plural(len(s.placement.Shards), "shard")
@@ -171,7 +171,6 @@ func (m *maker) capacity(t *catalog.Type, l Layout, kinds []machine) Capacity {
 	d := m.base.scaled(both, both)
 	var at loads
 	judge(s, 1, &d, &k, &at)
-	m.latency(s, t, &d, &k, &at, searchSamples)
 	state, resource, use := at.worst()
 	out.Binding = &Binding{stateNames[state], resourceNames[resource], finite(use)}
 	out.Records, out.ReadsPerSec, out.WritesPerS = d.records, d.reads, d.writes
@@ -187,15 +186,12 @@ func (m *maker) capacity(t *catalog.Type, l Layout, kinds []machine) Capacity {
 
 // largest bisects the greatest multiple that holds: of data, of rates, or of
 // both, each taking part (1) or staying (0). +Inf beyond mostScale.
-func (m *maker) largest(s *Shape, t *catalog.Type, k *machine, kinds []machine, data, rates float64) float64 {
+func (m *maker) largest(s *Shape, k *machine, kinds []machine, data, rates float64) float64 {
 	holds := func(x float64) bool {
 		grow := func(takesPart float64) float64 { return 1 + (x-1)*takesPart }
 		var l loads
 		base := m.base.scaled(grow(data), grow(rates))
 		if judge(s, 1, &base, k, &l); !l.feasible() {
-			return false
-		}
-		if m.latency(s, t, &base, k, &l, searchSamples); !l.feasible() {
 			return false
 		}
 		good, need := 0, m.in.req.Probability*float64(len(kinds))

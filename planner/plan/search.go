@@ -31,7 +31,6 @@ type choice struct {
 	reason   string // why there is no feasible number of nodes
 	tooDear  bool   // nobody looked: on paper it costs far more than the answer
 	fewer    fewer
-	latency  *latencies // nil without a measured model
 }
 
 // fewer explains why the next smaller cluster is not feasible.
@@ -54,12 +53,6 @@ type maker struct {
 	listed  []catalog.Type     // as in the catalogs, without the model's device profile
 	offered []catalog.Type     // before the requirements chose among them
 	today   requirements.Today // with its price
-
-	shapeOnce sync.Once // guards the making of shape
-	shape     model.Dist
-
-	cutOnce             sync.Once // guards the making of both
-	readCuts, writeCuts *equalCuts
 }
 
 // Input holds the inputs of a plan.
@@ -127,13 +120,10 @@ func newMaker(input *Input) (*maker, []catalog.Type, error) {
 	return m, types, nil
 }
 
-// widened returns the model with its intervals widened by the errors that
-// verification found.
+// widened returns a copy of the model whose rebuild rates include their known error. The other
+// errors are inputs of their own; see modelErrors.
 func widened(m *model.Model) *model.Model {
 	c := *m
-	for _, t := range c.CPUCosts() {
-		*t = t.Widen(m.Errors.Throughput)
-	}
 	for _, t := range []*model.Triple{&c.MigrateBytes, &c.MigrateRecords} {
 		*t = t.Widen(m.Errors.Rebuild)
 	}
@@ -312,7 +302,7 @@ func (m *maker) unfit(t *catalog.Type, l Layout) error {
 	if need, link := m.shipped(); link > 0 && link <= need {
 		return fmt.Errorf("XDR to %s ships %.3g MB/s at the peak, and the link carries %.3g: raise xdr.link", plural(xdrTargets(m.in.req), "cluster"), need/1e6, link/1e6)
 	}
-	if err := m.tooSlow(); err != nil || m.base.flash == 0 {
+	if err := m.tooSlow(l); err != nil || m.base.flash == 0 {
 		return err
 	}
 	switch {
@@ -322,21 +312,6 @@ func (m *maker) unfit(t *catalog.Type, l Layout) error {
 		return errors.New("its device performance is unknown: measure it with headroom-loadgen device, or add read_iops and write_iops to the catalog")
 	}
 	return m.unfitVolume(t)
-}
-
-// tooSlow returns an error if even an idle node misses a latency target.
-func (m *maker) tooSlow() error {
-	if !m.in.model.Latency() {
-		return nil
-	}
-	g, mo := &m.in.req.Targets, m.in.model
-	if q := mo.Read.Quantile(0.99) * 1e-6; g.ReadP99 > 0 && q > g.ReadP99 && m.base.reads > 0 {
-		return fmt.Errorf("the read p99 of an idle node is %s, above the target of %s, so more nodes do not help", span(q), span(g.ReadP99))
-	}
-	if q := mo.Write.Quantile(0.99) * 1e-6; g.WriteP99 > 0 && q > g.WriteP99 && m.base.writes > 0 {
-		return fmt.Errorf("the write p99 of an idle node is %s, above the target of %s, so more nodes do not help", span(q), span(g.WriteP99))
-	}
-	return nil
 }
 
 // least is the smallest number of nodes that the rules allow.
@@ -381,9 +356,6 @@ func (m *maker) explainFewer(c *choice, kinds []machine, n, first int, rule stri
 	k := m.in.machine(c.kind, m.in.median())
 	var at loads
 	judge(s, 1, &m.base, &k, &at)
-	if at.feasible() {
-		m.judgeLatency(s, c.kind, &k, &at)
-	}
 	state, resource, use := at.worst()
 	if use > 1+tolerance {
 		p, _ := probability(s, 1, m.draws, kinds, 0)

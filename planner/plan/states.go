@@ -73,13 +73,16 @@ func (l *loads) feasible() bool {
 }
 
 // judge computes the utilization of the busiest node in every state of a shape. losses multiplies
-// the probability of data loss. It is 1 except for fluid shapes; see missFactor.
+// the probability of data loss. It is 1 except for fluid shapes; see missFactor. Latency is
+// evaluated only if the rest is feasible, because it would hide the overloaded resource.
 func judge(s *Shape, losses float64, d *demand, k *machine, l *loads) {
 	judgeStates(s, d, k, l)
-	judgeYears(s, losses, d, k, l)
+	if judgeYears(s, losses, d, k, l); k.latency.latencyModel != nil && l.feasible() {
+		judgeLatency(s, d, k, l)
+	}
 }
 
-// judgeStates is judge without durability and availability.
+// judgeStates is judge without durability, availability and latency.
 func judgeStates(s *Shape, d *demand, k *machine, l *loads) {
 	*l, d = loads{}, d.on(s, k)
 	if d.budget > 0 {

@@ -222,7 +222,7 @@ func millis(v *float64) string {
 	if v == nil {
 		return "-"
 	}
-	return fmt.Sprintf("%.3g ms", *v)
+	return plan.Millis(*v)
 }
 
 func seconds(v *float64) string {

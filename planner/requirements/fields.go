@@ -150,6 +150,7 @@ var topFields = append([]field[Requirements]{
 	{name: "redundancy.node-mttf", number: number{seconds, 3600, 1e6 * secondsPerYear}, num: func(r *Requirements) *model.Triple { return &r.Redundancy.NodeMTTF }},
 	{name: "redundancy.rack-mttf", number: number{seconds, 0, 1e6 * secondsPerYear}, num: func(r *Requirements) *model.Triple { return &r.Redundancy.RackMTTF }},
 	{name: "redundancy.node-downtime", number: number{seconds, 0, secondsPerYear}, num: func(r *Requirements) *model.Triple { return &r.Redundancy.Downtime }},
+	{name: "redundancy.zone-round-trip", number: number{seconds, 0, 10}, num: func(r *Requirements) *model.Triple { return &r.Redundancy.ZoneRoundTrip }},
 	single("redundancy.migrate-fill-delay", seconds, 24*3600, func(r *Requirements) *float64 { return &r.Redundancy.FillDelay }),
 
 	single("targets.read-p99", seconds, 3600, func(r *Requirements) *float64 { return &r.Targets.ReadP99 }),

@@ -49,7 +49,7 @@ type Requirements struct {
 	Horizon     float64      // months of growth that the plan must carry
 	Probability float64      // that the plan must be feasible with
 	Draws       int          // of the Monte-Carlo
-	Seed        uint64
+	Seed        uint64       // accepted for files of earlier releases; plans do not depend on it
 	MaxNodes    int
 
 	// Warnings describe values that were accepted but have a second plausible reading.
@@ -106,6 +106,9 @@ type Redundancy struct {
 	RackMTTF  model.Triple // seconds, 0: racks do not fail
 	Downtime  model.Triple // seconds that a failed node is away
 	FillDelay float64      // the nodes' migrate-fill-delay, in seconds
+	// ZoneRoundTrip is the time, in seconds, that a round trip between two racks or zones adds.
+	// Zero means that it is not known.
+	ZoneRoundTrip model.Triple
 }
 
 // Targets are the service levels to meet. Zero means no target. Times are in seconds.

@@ -65,12 +65,7 @@ func amount(v float64) string {
 }
 
 // chance formats a probability from Monte Carlo samples. It rounds down and never claims certainty.
-func chance(p float64) string {
-	if p > 0.99 {
-		return "over " + percent(0.99)
-	}
-	return percent(math.Floor(p*100+1e-9) / 100)
-}
+func chance(p float64) string { return plan.Odds(p) }
 
 func percent(v float64) string { return plan.Percent(v) }
 
@@ -93,13 +88,10 @@ func years(v *float64) string {
 }
 
 func millis(v *float64) string {
-	switch {
-	case v == nil:
+	if v == nil {
 		return page.Missing
-	case *v < 1:
-		return fmt.Sprintf("%.0f µs", *v*1000)
 	}
-	return plan.Duration(*v / 1000)
+	return plan.Millis(*v)
 }
 
 func size(v float64) string {

@@ -133,7 +133,7 @@ func confidenceValue(p *Plan) page.Value {
 	default:
 		v.Note = "from measurements"
 	}
-	v.Note = "probability that it is enough, " + v.Note
+	v.Note = "probability that it is enough under the stated conditions, " + v.Note
 	if n := len(p.Unevaluated); n > 0 {
 		v.Note += "; " + plural(n, "target") + " not evaluated"
 	}

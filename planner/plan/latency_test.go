@@ -1,0 +1,107 @@
+package plan
+
+import (
+	"strings"
+	"testing"
+
+	"headroom/planner/model"
+	"headroom/planner/store"
+)
+
+// oneNamespace returns the plan for a measured model and one namespace in memory.
+func oneNamespace(t *testing.T, m *model.Model, sets ...string) *Plan {
+	t.Helper()
+	q := trial{question{sets: sets, text: "version: 1\nnamespaces: [{name: n, records: 1M, value-size: 500B, reads: 20k/s, writes: 5k/s}]\ndraws: 400\nmax-nodes: 40\n"}, m}
+	w, choices := q.search(t)
+	return w.plan(t.Context(), choices)
+}
+
+func TestZonesAddRoundTrips(t *testing.T) {
+	f := func(read, write float64, sets ...string) {
+		t.Helper()
+		a := oneNamespace(t, measured(), sets...).Best().States[0]
+		b := oneNamespace(t, measured(), append(sets, "redundancy.zones=3")...).Best().States[0]
+		within(t, "read p50 in three zones", *b.P50, *a.P50+read, 0.02)
+		within(t, "write p50 in three zones", *b.WriteP50, *a.WriteP50+write, 0.02)
+	}
+	f(1, 2)
+	f(0.3, 0.6, "redundancy.zone-round-trip=300us")
+	f(1, 1, "commit=master")
+	f(2, 2, "redundancy.mode=sc")
+	f(0, 2, "traffic.read-from=zone", "redundancy.replication-factor=3")
+	if p := oneNamespace(t, measured(), "redundancy.zones=3", "targets.write-p99=3ms"); p.Answer != nil || !strings.Contains(p.Summary, "across zones") {
+		t.Errorf("two round trips of 1 ms fit into a write p99 of 3 ms: %s", p.Summary)
+	}
+	for set, want := range map[string]int{"targets.write-p99=4ms": 1, "targets.write-p99=10ms": 0, "redundancy.zone-round-trip=1ms": 0} {
+		if p := oneNamespace(t, measured(), "redundancy.zones=3", "targets.write-p99=4ms", set); p.Answer == nil || len(p.Unevaluated) != want {
+			t.Errorf("%s: want an answer and %d targets that depend on the unknown round trip: %s", set, want, p.Summary)
+		}
+	}
+}
+
+func TestARareStallWidensTheRangeButDoesNotSetTheCount(t *testing.T) {
+	f := func(longest float64) *Plan {
+		m := measured()
+		d := m.Devices["nvme"]
+		d.Channels, d.ReadIOPS = 2, 30e3
+		d.Read, _ = model.NewDist([]float64{0, 0.5, 0.99, 0.999, 1}, []float64{30, 60, 120, 300, longest})
+		m.Devices["nvme"] = d
+		return oneNamespace(t, m, "storage=flash", "reads=80k/s", "writes=100/s", "targets.read-p99=5ms")
+	}
+	calm, stalled := f(500), f(300e3)
+	a, b := calm.Best(), stalled.Best()
+	if b.Nodes != a.Nodes || b.PFeasible >= a.PFeasible || b.States[0].P99Range[1] < 3*a.States[0].P99Range[1] {
+		t.Errorf("%d nodes, probability %g, p99 in %v; with a stall %d, %g, %v", a.Nodes, a.PFeasible, *a.States[0].P99Range, b.Nodes, b.PFeasible, *b.States[0].P99Range)
+	}
+	if len(calm.Warnings) > 0 || !strings.Contains(strings.Join(stalled.Warnings, ""), "rare stalls") {
+		t.Errorf("warnings %q, and with a stall %q", calm.Warnings, stalled.Warnings)
+	}
+}
+
+func TestTheProbabilityIncludesTheModelsError(t *testing.T) {
+	f := func(e model.Errors, says string, sets ...string) int {
+		t.Helper()
+		m := measured()
+		m.Errors = e
+		p := oneNamespace(t, m, sets...)
+		if !strings.Contains(p.Conditions, says) || p.Answer != nil && !strings.Contains(p.Summary, p.Conditions) {
+			t.Errorf("want %q in the conditions and the summary: %s", says, p.Summary)
+		}
+		return fewestOf(p, "even")
+	}
+	// With an error of 30 % at its p90, a probability of 90 % needs 30 % more CPU.
+	exact, rough := f(model.Errors{}, "was not measured", "reads=3M/s"), f(model.Errors{Throughput: 0.3}, "30% in CPU time", "reads=3M/s")
+	within(t, "nodes with an error of 30 %", float64(rough), 1.3*float64(exact), 0.12)
+	if exact, rough = f(model.Errors{}, "500 connections", "targets.read-p99=750us"), f(model.Errors{P99: 0.5}, "50% in p99", "targets.read-p99=750us"); rough <= exact {
+		t.Errorf("%d nodes with an error of 50 %% in the p99, and %d without", rough, exact)
+	}
+}
+
+func TestCPUDependsOnClientsAndLoad(t *testing.T) {
+	for _, name := range store.Names() {
+		m := store.Store{Name: name}.WithDefaults().Priors()
+		e, err := oneNamespace(t, m).Evaluator(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		cost := func(rate, connections, pipeline float64) float64 {
+			return e.Cores(TestLoad{Nodes: 1, Copies: 1, Reads: rate, RecordBytes: 100, Clients: model.Clients{Connections: connections, Pipeline: pipeline}}) / rate
+		}
+		light, busy, shared, pipelined := cost(2e3, 200, 1), cost(40e3, 200, 1), cost(40e3, 2, 1), cost(400e3, 200, 32)
+		if light < 2*busy || busy < 1.5*shared || busy < 3*pipelined {
+			t.Errorf("%s: a get takes %.3g s at light load, %.3g under load, %.3g on two connections and %.3g pipelined", name, light, busy, shared, pipelined)
+		}
+		if a, b := fewestOf(oneNamespace(t, m, "reads=2M/s"), "even"), fewestOf(oneNamespace(t, m, "reads=2M/s", "pipeline=16"), "even"); b >= a {
+			t.Errorf("%s: %d nodes without pipelining, and %d with it", name, a, b)
+		}
+	}
+}
+
+func TestAModelWithoutBatchCostsIgnoresTheClientsAndSaysSo(t *testing.T) {
+	m := measured()
+	m.BatchCPU, m.ReplicaBatchCPU, m.WakeCPU, m.ReplicaWakeCPU, m.IdleCPU = model.Triple{}, model.Triple{}, model.Triple{}, model.Triple{}, 0
+	a, b := oneNamespace(t, m), oneNamespace(t, m, "pipeline=16")
+	if *a.Best().States[0].Resources["cpu"] != *b.Best().States[0].Resources["cpu"] || !strings.Contains(strings.Join(b.Warnings, ""), "no cost per batch") {
+		t.Errorf("warnings %q\n%s", b.Warnings, b.Summary)
+	}
+}
