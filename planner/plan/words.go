@@ -343,7 +343,7 @@ func (m *maker) nodeConfig(c *choice) string {
 		} else if linked(m.in.req) || n.KeepDeletes.P50 > 0 {
 			fmt.Fprintf(&b, "    keep-deletes: %s\n", duration(keepDeletes(m.in.req, n)))
 		}
-		if n.TTL.P50 > 0 {
+		if n.TTL.P50 > 0 && n.TTL.P50 <= 50*secondsPerYear { // a node rejects a TTL that ends after 2106
 			fmt.Fprintf(&b, "    default-ttl: %s\n", time.Duration(n.TTL.P50*1e9))
 		}
 		if n.Flash {
