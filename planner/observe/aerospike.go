@@ -100,6 +100,9 @@ func (a *aerospikeNamespace) readStatistics(ctx context.Context, seen *Seen) err
 		}
 		a.nodes, a.headroom = append(a.nodes, stats), responses["edition"] == "Headroom"
 		a.describeNode(&seen.Today, stats, responses)
+		if n := sum(serverstats.ParseAerospikeInfo(responses["statistics"]), "client_connections"); n > seen.Clients.Connections.Value {
+			seen.Clients.Connections = Number{n, "client_connections of the node with the most"}
+		}
 		for text := range strings.SplitSeq(responses["sets"], ";") {
 			if set := serverstats.ParseTable(text, ":", "="); set["ns"] == a.name {
 				a.sets = append(a.sets, set)

@@ -49,6 +49,7 @@ func memcached(ctx context.Context, cfg *Config) (*Seen, error) {
 	s.standFor(space.Records.Value)
 	s.reconcile(total{bytes: sum(stats, "bytes"), name: "bytes of its stats"}, true, &space.Remarks).describe(&space, "the items and bytes of each slab class")
 	seen := &Seen{Name: "memcached " + cfg.Target.Addrs[0], Spaces: []Space{space}, Servers: Number{1, "the server that was observed"}, Copies: Number{1, "memcached does not replicate"}}
+	seen.Clients.Connections = Number{max(sum(stats, "curr_connections")-1, 0), "curr_connections of its stats"}
 	seen.note("memcached servers are independent. If there are several, multiply records, rates and servers by their number.")
 	if evicted := sum(stats, "evictions"); evicted > 0 {
 		seen.warn("The server has evicted %.0f items to free memory. Without eviction there would be more records.", evicted)

@@ -35,6 +35,7 @@ type Seen struct {
 	Copies  Number // replication factor; zero: unknown
 	Strong  bool   // a namespace has strong consistency
 	Today   Today
+	Clients Clients
 	Spaces  []Space
 	Remarks
 }

@@ -29,6 +29,7 @@ type exporter struct {
 	records, bytes, server string // a series for each server, or for each of its databases
 	expiring               string // the same, optional
 	standalone             string // a series for each master that is not part of a cluster, optional
+	connections            string // a series for each server
 	overhead               float64
 	reads                  string // one series, optional
 	calls, commandLabel    string // the rates of commands; %s is for a further matcher
@@ -42,11 +43,13 @@ const mastersOnly = ` unless on (job, instance) redis_master_link_up`
 var exporters = []exporter{
 	{system: "redis", records: `redis_db_keys{$sel}` + mastersOnly, bytes: `redis_memory_used_bytes{$sel}` + mastersOnly, server: `redis_memory_used_bytes{$sel}`,
 		expiring: `redis_db_keys_expiring{$sel}` + mastersOnly, standalone: `(redis_cluster_enabled{$sel} == 0)` + mastersOnly,
-		reads: `sum(rate(redis_keyspace_hits_total{$sel}[$step])) + sum(rate(redis_keyspace_misses_total{$sel}[$step]))`,
-		calls: `rate(redis_commands_total{%s$sel}[$step])` + mastersOnly, commandLabel: "cmd",
+		connections: `redis_connected_clients{$sel}` + mastersOnly,
+		reads:       `sum(rate(redis_keyspace_hits_total{$sel}[$step])) + sum(rate(redis_keyspace_misses_total{$sel}[$step]))`,
+		calls:       `rate(redis_commands_total{%s$sel}[$step])` + mastersOnly, commandLabel: "cmd",
 		classify: func(name string) usage { c, _ := classifyRedis(name); return c }},
 	{system: "memcached", records: `memcached_current_items{$sel}`, bytes: `memcached_current_bytes{$sel}`, server: `memcached_current_items{$sel}`,
-		overhead: itemHeader, calls: `rate(memcached_commands_total{%s$sel}[$step])`, commandLabel: "command",
+		connections: `memcached_current_connections{$sel}`,
+		overhead:    itemHeader, calls: `rate(memcached_commands_total{%s$sel}[$step])`, commandLabel: "command",
 		classify: func(name string) usage {
 			c, ok := map[string]class{"get": read, "set": write, "cas": write, "incr": update, "decr": update, "touch": update, "delete": remove}[name]
 			if !ok {
@@ -128,6 +131,7 @@ func (p *promClient) describe(ctx context.Context, s *system) *Seen {
 	if s.system == "redis" {
 		seen.Copies = Number{float64(int(seen.Servers.Value) / len(instances)), "servers per master"}
 	}
+	seen.Clients.Connections = Number{p.value(ctx, overHistory("max", "avg("+s.connections+")")), "of one server, at the peak"}
 	space := Space{Name: s.system, Records: Number{s.records, "as last scraped"}}
 	bytes := p.value(ctx, "sum("+s.bytes+")")
 	sample{{weight: s.records, value: max(bytes/s.records-s.overhead, 1), ttl: unknownTTL, unsized: bytes == 0}}.describe(&space, "memory / records")

@@ -91,9 +91,10 @@ func startPrometheus(t *testing.T, series map[string][2]float64) string {
 func TestQueriesOnARealPrometheus(t *testing.T) {
 	series := map[string][2]float64{`redis_master_link_up{job="sessions",instance="replica"}`: {1},
 		`memcached_current_items{job="pages",instance="m"}`: {1e6}, `memcached_current_bytes{job="pages",instance="m"}`: {559e6},
+		`memcached_current_connections{job="pages",instance="m"}`:                       {80},
 		`memcached_commands_total{job="pages",instance="m",command="get",status="hit"}`: {0, 2000}, `memcached_commands_total{job="pages",instance="m",command="get",status="miss"}`: {0, 500}}
 	for _, server := range []string{`job="sessions",instance="master"`, `job="sessions",instance="replica"`, `job="shared",instance="a"`, `job="shared",instance="b"`} {
-		for name, v := range map[string][2]float64{`redis_db_keys{db="db0",`: {600}, `redis_db_keys{db="db1",`: {400}, "redis_memory_used_bytes{": {1e6}, "redis_cluster_enabled{": {},
+		for name, v := range map[string][2]float64{`redis_db_keys{db="db0",`: {600}, `redis_db_keys{db="db1",`: {400}, "redis_memory_used_bytes{": {1e6}, "redis_cluster_enabled{": {}, "redis_connected_clients{": {80},
 			"redis_keyspace_hits_total{": {0, 90}, "redis_keyspace_misses_total{": {0, 10}, `redis_commands_total{cmd="psetex",`: {0, 30}, `redis_commands_total{cmd="zadd",`: {0, 5}} {
 			series[name+server+"}"] = v
 		}
@@ -115,6 +116,7 @@ func TestQueriesOnARealPrometheus(t *testing.T) {
 		n := &r.Namespaces[0]
 		near(t, selector+": servers", float64(r.Today.Servers), float64(servers), 0)
 		near(t, selector+": records", n.Records.P50, records, 0)
+		near(t, selector+": connections", r.Connections.P50, 80, 0)
 		near(t, selector+": bytes", bytesOf(n), bytes, 0)
 		near(t, selector+": reads", n.Reads.P50, reads, 0.1) // the first step is incomplete
 		near(t, selector+": writes", n.Writes.P50, writes, 0.1)

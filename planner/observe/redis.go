@@ -68,6 +68,7 @@ func redis(ctx context.Context, cfg *Config) (*Seen, error) {
 		w := watcher{servers: func() []string { return addrs }, read: func(addr string) (counts, error) { return servers[addr].counts(known) }}
 		if err = w.watch(ctx, cfg.Watch, seen); err == nil {
 			seen.setRedisCosts(w.rates(), addrs)
+			seen.setRedisClients(primaries, w.rates())
 		}
 	}
 	denied := map[string]error{}

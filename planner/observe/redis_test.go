@@ -2,6 +2,7 @@ package observe
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -172,6 +173,39 @@ func TestRedisStoreAndLimitsAreRecorded(t *testing.T) {
 			r.Fatalf("today's store: %+v, %v", needs, err)
 		}
 		near(r.T, "memory of all keys", n.Observed.MemoryPerKey*40_000, needs.Today.DataUsed, 0.08)
+	})
+}
+
+// The test applies the load between two readings itself, so no measured time enters the result.
+func TestRedisConnectionsAndPipelineAreMeasured(t *testing.T) {
+	onRedisAndValkey(t, func(r *realRedis) {
+		spec, known := specOf(r.T, "redis://"+r.addr), map[string]usage{}
+		var clients []*target.Console
+		for range 5 {
+			list, err := spec.Consoles(r.Context())
+			if err != nil {
+				r.Fatal(err)
+			}
+			defer list[0].Close()
+			clients = append(clients, list[0])
+		}
+		for _, depth := range []int{1, 8} {
+			s := &redisServer{Console: r.admin, denied: map[string]error{}, works: map[string]bool{}}
+			before, _ := s.counts(known)
+			for i := range 500 {
+				if _, err := clients[i%len(clients)].Redis(slices.Repeat([][]string{{"GET", "key"}}, depth)...); err != nil {
+					r.Fatal(err)
+				}
+			}
+			rates, _ := s.counts(known)
+			rates.add(before, -1)
+			s.info, _, _ = s.readInfo()
+			seen := &Seen{Name: "test", Spaces: []Space{{Name: "redis", Records: Number{1, "the test"}}}}
+			seen.setRedisClients([]*redisServer{s}, rates)
+			got := needs(r.T, seen)
+			near(r.T, "pipeline", got.Pipeline.P50, float64(depth), 0.05)
+			near(r.T, "connections", got.Connections.P50, 5, 0.4) // the probe for the server's start may still be open
+		}
 	})
 }
 

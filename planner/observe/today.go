@@ -109,6 +109,7 @@ func costCounter(name string) counter { return counter{"redis", cost, name} }
 func (s *redisServer) addCosts(c counts, info serverstats.Table, known map[string]usage) {
 	c[costCounter("cpu "+s.Addr)] = cmp.Or(sum(info, "used_cpu_sys_main_thread", "used_cpu_user_main_thread"), sum(info, "used_cpu_sys", "used_cpu_user"))
 	c[costCounter("in")], c[costCounter("out")] = sum(info, "total_net_input_bytes"), sum(info, "total_net_output_bytes")
+	c[costCounter("reads")] = sum(info, "total_reads_processed")
 	c[costCounter("other out")] = sum(info, "total_net_repl_output_bytes") + s.infoBytes
 	for name, u := range known {
 		command, _, _ := strings.Cut(name, "|")

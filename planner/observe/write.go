@@ -30,6 +30,7 @@ func (s *Seen) write(at time.Time, parsed *requirements.Requirements) []byte {
 	w.remarks("", s.Remarks)
 	w.line("version: 1", "")
 	w.line(fmt.Sprintf("name: %q", s.Name), "")
+	w.clients(s.Clients)
 	w.line("today:", "")
 	w.number("  servers", s.Servers, "")
 	w.line(`  type: ""`, "of the catalog, such as r6gd.2xlarge")
