@@ -2,7 +2,10 @@ package fit
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
 
 	"headroom/loadgen/result"
 	"headroom/planner/model"
@@ -30,4 +33,18 @@ func ClientsOf(s *result.Summary, masters int) model.Clients {
 		return model.ClosedLoop(connections, s.Generator.InFlightMax, masters)
 	}
 	return model.Clients{Connections: float64(connections), Pipeline: 1}
+}
+
+// reportedThreads returns the threads with which a Headroom node of the run could serve requests,
+// or zero if no node reported them. A pinned node has fewer than its share of the machine.
+func reportedThreads(r *result.Run) (threads float64) {
+	for name := range r.Nodes {
+		var status struct {
+			Process struct{ GOMAXPROCS, Cores float64 }
+		}
+		if text, err := os.ReadFile(filepath.Join(r.Dir, "nodes", name+".json")); err == nil && json.Unmarshal(text, &status) == nil {
+			threads = max(threads, min(status.Process.GOMAXPROCS, status.Process.Cores))
+		}
+	}
+	return threads
 }

@@ -48,6 +48,8 @@ const (
 	// minCores is the CPU use per node below which idle work and the status requests of the
 	// run itself outweigh the requests.
 	minCores = 0.02
+	// maxBunching is the highest observation.bunching of a run that is used.
+	maxBunching = 10
 	// minDeviceRate is the rate per node below which a device, not the CPU, limits a run.
 	minDeviceRate = 2500
 )
@@ -97,10 +99,10 @@ func (o *observation) features() [terms]float64 {
 }
 
 // cpuRuns returns the runs that show the CPU costs. Runs on emulated devices are left out,
-// because their CPU time includes the emulator's.
+// because their CPU time includes the emulator's, and so are those that sent their requests in bunches.
 func cpuRuns(seen []*observation) []*observation {
 	return slices.DeleteFunc(slices.Clone(seen), func(o *observation) bool {
-		return !(o.cores/float64(o.nodes) >= minCores) || o.device != nil && (o.device.Profile != "" || o.ops/float64(o.nodes) < minDeviceRate)
+		return !(o.cores/float64(o.nodes) >= minCores) || o.bunching > maxBunching || o.device != nil && (o.device.Profile != "" || o.ops/float64(o.nodes) < minDeviceRate)
 	})
 }
 
@@ -120,8 +122,9 @@ func (g *regression) predict(o *observation) float64 {
 	return sum / 1e6
 }
 
-// regress solves for the given runs. The positive definite priors guarantee a solution.
-func regress(runs []*observation, priors [terms]model.Triple, noise float64) *regression {
+// regress solves for the given runs, whose errors have the standard deviation sd, in cores. The
+// positive definite priors guarantee a solution.
+func regress(runs []*observation, priors [terms]model.Triple, sd func(*observation) float64) *regression {
 	// Unknowns are in units of their prior's deviation, which keeps the matrix well conditioned.
 	a, b := mat.NewSymDense(terms, nil), mat.NewVecDense(terms, nil)
 	for i, p := range priors {
@@ -129,12 +132,12 @@ func regress(runs []*observation, priors [terms]model.Triple, noise float64) *re
 		b.SetVec(i, p.P50/priorSD(p))
 	}
 	for _, o := range runs {
-		x := o.features()
+		x, sd := o.features(), sd(o)
 		for i := range x {
-			x[i] *= priorSD(priors[i]) / (noise * o.cores * 1e6)
+			x[i] *= priorSD(priors[i]) / (sd * 1e6)
 		}
 		a.SymRankOne(a, 1, mat.NewVecDense(terms, x[:]))
-		b.AddScaledVec(b, 1/noise, mat.NewVecDense(terms, x[:]))
+		b.AddScaledVec(b, o.cores/sd, mat.NewVecDense(terms, x[:]))
 	}
 	var c mat.Cholesky
 	var mean mat.VecDense
@@ -149,11 +152,32 @@ func regress(runs []*observation, priors [terms]model.Triple, noise float64) *re
 	return g
 }
 
-// solve is regress without negative costs: it fixes such a term at its minimum and solves
-// again.
+// relative returns the standard deviation of runs that all have the same relative error.
+func relative(noise float64) func(*observation) float64 {
+	return func(o *observation) float64 { return noise * o.cores }
+}
+
+// solve is a robust regress, by iteratively reweighted least squares with Huber's weights. Errors
+// are relative to the prediction, because errors relative to the measurement favor low costs.
 func solve(runs []*observation, noise float64) *regression {
+	const rounds, outlier = 4, 1.5
+	g := solvePositive(runs, relative(noise))
+	for range rounds {
+		last := g
+		g = solvePositive(runs, func(o *observation) float64 {
+			predicted := max(last.predict(o), o.cores/farOff)
+			sd := noise * predicted * (1 + o.bunching)
+			return sd * math.Sqrt(max(math.Abs(predicted-o.cores)/(outlier*sd), 1))
+		})
+	}
+	return g
+}
+
+// solvePositive is regress without negative costs: it fixes such a term at its minimum and solves
+// again.
+func solvePositive(runs []*observation, sd func(*observation) float64) *regression {
 	priors := cpuPriors(runs)
-	g := regress(runs, priors, noise)
+	g := regress(runs, priors, sd)
 	for range terms {
 		worst, least := -1, 0.99*minShare
 		for i, p := range cpuPriors(runs) {
@@ -165,7 +189,7 @@ func solve(runs []*observation, noise float64) *regression {
 			break
 		}
 		priors[worst] = model.Point(minShare * cpuPriors(runs)[worst].P10).Widen(1e-3)
-		g = regress(runs, priors, noise)
+		g = regress(runs, priors, sd)
 	}
 	return g
 }
@@ -182,7 +206,7 @@ func identified(runs []*observation) (known [terms]bool) {
 	for _, i := range batchTerms {
 		given[i] = model.Point(priors[i].P50).Widen(1e-3)
 	}
-	free, fixed := regress(runs, priors, minNoise), regress(runs, given, minNoise)
+	free, fixed := regress(runs, priors, relative(minNoise)), regress(runs, given, relative(minNoise))
 	for i, p := range priors {
 		known[i] = fixed.sd[i] < identifiedShare*priorSD(p)
 	}
@@ -237,12 +261,13 @@ func noiseOf(runs []*observation, known [terms]bool) float64 {
 	if free < 2 {
 		return defaultNoise
 	}
-	g, sum := solve(runs, defaultNoise), 0.0
+	// The median is not moved by an outlier. For normal errors it is 0.6745 standard deviations.
+	g := solve(runs, defaultNoise)
+	var errs []float64
 	for _, o := range runs {
-		e := g.predict(o)/o.cores - 1
-		sum += e * e
+		errs = append(errs, math.Abs(g.predict(o)/o.cores-1))
 	}
-	return max(math.Sqrt(sum/float64(free)), minNoise)
+	return max(median(errs)/0.6745*math.Sqrt(float64(len(runs))/float64(free)), minNoise)
 }
 
 // leaveOut predicts runs from the other runs, where those identify the same terms. It leaves out

@@ -46,6 +46,10 @@ type observation struct {
 	lowerBound          bool    // the test rig limited or disturbed the run, so its rate is no limit of the nodes
 	clients             model.Clients
 
+	// bunching is the p90 of an open loop's scheduling lag in milliseconds. Late requests leave
+	// together, so they cost the nodes less than the independent ones that the model assumes.
+	bunching float64
+
 	device      *result.Device // nil if the records are in memory
 	readsPerGet float64        // device reads
 	io          deviceIO
@@ -166,6 +170,9 @@ func observe(dir string) (*observation, error) {
 	}
 	o := &observation{id: s.ID, env: &r.Environment, value: w.ValueSize.Mean(), shared: s.Generator.LocalNodes > 0,
 		saturated: s.Loop == "closed" && s.Generator.ThinkMS == 0, generator: s.Generator.CPUPct / 100}
+	if lag := s.Generator.Lateness.P90; lag != nil && !o.saturated {
+		o.bunching = *lag / 1e3
+	}
 	o.lowerBound = slices.ContainsFunc(s.Verdicts, func(v result.Verdict) bool { return v.Rule == "LOWER-BOUND" })
 	if s.Device != nil && s.Device.Spec != "dram" {
 		o.device = s.Device
@@ -336,7 +343,7 @@ func (o *observation) usage(r *result.Run, from, to float64) {
 	}
 	o.each = float64(r.Environment.Cores)
 	if o.shared {
-		o.each = max(1, math.Floor(o.each/float64(o.nodes)))
+		o.each = cmp.Or(reportedThreads(r), max(1, math.Floor(o.each/float64(o.nodes))))
 	}
 	if servers := r.Summary.Servers; len(servers) > 0 && servers[0].Cores > 0 {
 		o.each = servers[0].Cores
