@@ -78,11 +78,8 @@ func duration(sec *float64) string {
 
 // years formats a mean time to data loss.
 func years(v *float64) string {
-	switch {
-	case v == nil:
+	if v == nil {
 		return page.Missing
-	case *v >= 1e6:
-		return "over 1 million years"
 	}
 	return strings.TrimPrefix(plan.Years(*v), "once in ")
 }

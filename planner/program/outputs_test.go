@@ -1,0 +1,100 @@
+package program
+
+import (
+	"bytes"
+	"fmt"
+	"html"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"headroom/planner/model"
+	"headroom/planner/plan"
+	"headroom/planner/store"
+	"headroom/reports/capacity"
+	"headroom/reports/page"
+	"headroom/workloads/units"
+)
+
+var (
+	markup    = regexp.MustCompile(`<[^>]*>|[│|]`)
+	separated = strings.NewReplacer("\u00a0", " ", "\u202f", " ")
+)
+
+// plainText removes markup, table borders and line breaks, so that outputs can be compared.
+func plainText(s string) string {
+	words := strings.Fields(separated.Replace(html.UnescapeString(markup.ReplaceAllString(s, " "))))
+	return " " + strings.ReplaceAll(strings.Join(words, " "), " %", "%") + " "
+}
+
+// planOutputs plans random requirements with a measured model of the store. It returns the plan
+// file, the terminal output and the HTML report.
+func planOutputs(t *testing.T, rng *rand.Rand, name string) (p *plan.Plan, terminal, report string) {
+	t.Helper()
+	dir := t.TempDir()
+	needs, modelFile, planFile := filepath.Join(dir, "needs.yaml"), filepath.Join(dir, "model.json"), filepath.Join(dir, "plan.json")
+	m := store.Store{Name: name}.WithDefaults().Priors()
+	m.Prior, m.Errors = false, model.Errors{Throughput: 0.1, P99: 0.2}
+	m.Read, m.Write = model.Lognormal(50+400*rng.Float64(), 0.5), model.Lognormal(400+400*rng.Float64(), 0.5)
+	text := fmt.Sprintf(`version: 1
+namespaces: [{name: n, records: %dM, value-size: %dB, reads: %dk/s, writes: %dk/s}]
+pipeline: %d
+redundancy: {zones: %d}
+targets: {read-p99: 8ms, write-p99: 15ms}
+catalog: {files: [aws], types: [r7g.2xlarge]}
+draws: 200
+`, 1+rng.IntN(50), 100+rng.IntN(2000), 1+rng.IntN(300), 1+rng.IntN(30), 1+rng.IntN(4), 1+2*rng.IntN(2))
+	if err := os.WriteFile(needs, []byte(text), 0o644); err != nil || m.Save(modelFile) != nil {
+		t.Fatal("cannot write the inputs: ", err)
+	}
+	code, terminal, errOut := run(t, "plan", needs, "--model", modelFile, "--store", name, "--verbose", "-o", planFile)
+	p, err := plan.Read(planFile)
+	if code != 0 || err != nil {
+		t.Fatalf("exit code %d, %v\n%s%s", code, err, errOut, text)
+	}
+	file, err := capacity.Read(planFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var b bytes.Buffer
+	if err := page.HTML(&b, capacity.Document(file)); err != nil {
+		t.Fatal(err)
+	}
+	return p, plainText(terminal), plainText(b.String())
+}
+
+func TestAQuantityHasOneValueInTerminalJSONAndHTML(t *testing.T) {
+	for i, name := range store.Names() {
+		for seed := range uint64(3) {
+			p, terminal, report := planOutputs(t, rand.New(rand.NewPCG(seed, uint64(i))), name)
+			best := p.Best()
+			f := func(what, value string) {
+				t.Helper()
+				whole := regexp.MustCompile(`[ (]` + regexp.QuoteMeta(strings.TrimSpace(plainText(value))) + `[,.;:)]? `)
+				if a, b := whole.MatchString(terminal), whole.MatchString(report); !a || !b {
+					t.Errorf("%s, seed %d: the %s is %q in JSON; in the terminal: %v, in the report: %v", name, seed, what, value, a, b)
+				}
+			}
+			f("cluster", fmt.Sprintf("%d x %s", best.Nodes, best.Type))
+			f("cost", "$"+plan.Thousands(best.Cost.USDPerMonth))
+			f("conditions", p.Conditions)
+			f("data per node", units.Bytes(best.BytesPerNode).Human())
+			f("rebuild time", plan.Duration(*best.RebuildSec))
+			f("time to data loss", strings.TrimPrefix(plan.Years(*best.MTTDLYears), "once in "))
+			f("probability", plan.Odds(best.PFeasible))
+			for _, c := range p.Curve {
+				f(fmt.Sprintf("probability of %d nodes", c.Nodes), plan.Odds(c.PFeasible))
+			}
+			for _, s := range best.States {
+				f("read latency in "+s.State, plan.Millis(*s.P50)+" "+plan.Millis(*s.P99))
+				f("write p99 in "+s.State, plan.Millis(*s.WriteP99))
+				for resource, use := range s.Resources {
+					f(resource+" in "+s.State, plan.Percent(*use))
+				}
+			}
+		}
+	}
+}
