@@ -2,6 +2,8 @@ package size
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"headroom/planner/model"
@@ -49,5 +51,8 @@ func (j *job) recommend(ctx context.Context, m *model.Model, v verifier) (*model
 		}
 		j.progress.last("planning again with "+plan.CostsText(rows), j.effort.planning+j.verifyingTime())
 		m, raised = next, append(raised, rows...)
+		if err := os.RemoveAll(filepath.Join(j.Dir, plansDir)); err != nil { // the options may change
+			return nil, err
+		}
 	}
 }

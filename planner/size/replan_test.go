@@ -1,0 +1,72 @@
+package size
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"headroom/loadgen/result"
+	"headroom/planner/model"
+	"headroom/planner/plan"
+	"headroom/planner/verify"
+)
+
+// fakeVerifier measures twice the planned CPU cost in its first verifications.
+type fakeVerifier struct {
+	higher int // the number of those verifications
+	err    error
+	nodes  []int // of each verified plan
+}
+
+func (v *fakeVerifier) Run(_ context.Context, cfg verify.Config) (*plan.Verification, error) {
+	if v.nodes = append(v.nodes, cfg.Plan.Best().Nodes); v.err != nil {
+		return nil, v.err
+	}
+	return &plan.Verification{Outcome: plan.Consistent}, nil
+}
+
+func (v *fakeVerifier) Raise(m *model.Model) (*model.Model, []plan.Compared) {
+	if len(v.nodes) > v.higher {
+		return nil, nil
+	}
+	return m.ScaleCPU(2), []plan.Compared{{Name: "CPU time", Unit: "us", Predicted: new(10.0), Measured: new(20.0), OpsPerSec: 5000}}
+}
+
+func TestAHigherCostIsPlannedWith(t *testing.T) {
+	f := func(v *fakeVerifier, plans int, note string) {
+		t.Helper()
+		cfg := config(t)
+		cfg.Requirements = parse(t, "- {name: a, records: 1M, reads: 200k/s}\ncatalog: {types: [i4i.xlarge]}\ndraws: 100")
+		cfg.Type = "i4i.xlarge"
+		j, err := prepare(t.Context(), cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, first := j.devices[0], fitted(t)
+		j.progress, s.curve = &tracker{}, &result.Curve{Name: s.label, Device: &s.Device, Nodes: 2, Points: []result.CurvePoint{{OpsPerSec: 5000, Holds: true}}}
+		last, err := j.recommend(t.Context(), first, v)
+		saved, err2 := model.Load(filepath.Join(j.Dir, ModelFile))
+		if err := errors.Join(err, err2); err != nil {
+			t.Fatal(err)
+		}
+		p, factor := j.best.plan, float64(int(1)<<(plans-1))
+		if len(v.nodes) != plans || p.Best().Nodes != v.nodes[plans-1] || plans > 1 && v.nodes[1] <= v.nodes[0] {
+			t.Fatalf("verified plans of %v nodes and recommended %d, want %d growing plans and the last", v.nodes, p.Best().Nodes, plans)
+		}
+		if last.ReadCPU.P50 != factor*first.ReadCPU.P50 || saved.ReadCPU.P50 < 0.99*last.ReadCPU.P50 {
+			t.Errorf("a read costs %v and %v in the file, want %g times %v", last.ReadCPU, saved.ReadCPU, factor, first.ReadCPU)
+		}
+		if c := p.Verification; (c == nil) != (v.err != nil) || c != nil && len(c.ReplannedWith) != plans-1 {
+			t.Errorf("verification: %+v", c)
+		}
+		if notes := strings.Join(p.Sizing.Notes, "\n"); !strings.Contains(notes, note) || strings.Count(notes, "Planned again") != min(plans-1, 1) {
+			t.Errorf("want %q in the notes: %s", note, notes)
+		}
+	}
+	f(&fakeVerifier{}, 1, "")
+	f(&fakeVerifier{higher: 1}, 2, "CPU time of 20 us at 5000 operations/s (planned: 10 us)")
+	f(&fakeVerifier{higher: 99}, 1+maxReplans, "Planned again")
+	f(&fakeVerifier{err: errors.New("too few hosts")}, 1, "The plan was not verified: too few hosts.")
+}
