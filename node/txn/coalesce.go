@@ -13,8 +13,8 @@ import (
 // alwaysFits is a record size that every store accepts.
 const alwaysFits = 512
 
-// overwritten is a put that was coalesced into a later one, and waits for that one's outcome.
-type overwritten struct {
+// coalescedPut is a put that was coalesced into a later one, and waits for that one's outcome.
+type coalescedPut struct {
 	from       Origin
 	generation uint16
 	expiry     uint32
@@ -72,27 +72,27 @@ func (c *Core) coalesce(now Now, o *op, first uint16) {
 	for i, q := range c.coalescing {
 		c.countWrite(q)
 		c.executed(now, q)
-		o.overwritten = append(o.overwritten, overwritten{q.From, generationAfter(first, i), c.expiry(now, q.TTL, 0)})
+		o.coalesced = append(o.coalesced, coalescedPut{q.From, generationAfter(first, i), c.expiry(now, q.TTL, 0)})
 	}
 	c.coalescing = nil
 }
 
-// answerOverwritten gives the puts that were coalesced into o its outcome.
-func (c *Core) answerOverwritten(o *op) {
-	for _, w := range o.overwritten {
+// respondCoalesced gives the puts that were coalesced into o its outcome.
+func (c *Core) respondCoalesced(o *op) {
+	for _, w := range o.coalesced {
 		r := wire.Reply{Status: o.reply.Status}
 		if r.Status == wire.StatusOK {
 			r.Generation, r.Expiry = w.generation, w.expiry
 		}
 		c.out.Replies = append(c.out.Replies, Reply{To: w.from, Reply: r})
 	}
-	o.overwritten = nil
+	o.coalesced = nil
 }
 
 // finished marks the sampled requests of an op whose outcome is known.
 func (o *op) finished(now Now) {
 	o.req.finished(now)
-	for _, w := range o.overwritten {
+	for _, w := range o.coalesced {
 		if m := w.from.Marks; m != nil {
 			m.Finished = now.Mono
 		}

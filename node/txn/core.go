@@ -12,38 +12,65 @@ import (
 	"headroom/node/wire"
 )
 
-// Core executes the requests of one shard. See the package comment.
+// Core executes the requests of one shard of a namespace's partitions. See the package comment.
 type Core struct {
-	cfg                    Config
-	clock                  hlc.Clock
-	view                   *cluster.View
-	tag                    uint64 // of view's key
-	frozen                 bool
-	parts                  []part                // see part
-	busy                   map[record.Digest]*op // the write in flight per key
-	ops                    map[uint64]*op        // by id
-	order                  []*op                 // ops, oldest first, and some that have ended
-	nextID                 uint64
-	readers                int                                // reads that wait for a write in flight
-	stopped                []cluster.NodeID                   // see SetStopped
-	noRoom                 map[cluster.NodeID]cluster.Instant // until when a replica that refused a write for want of room counts as stopped
+	cfg   Config
+	clock hlc.Clock
+	// last is the greatest stamp of any write that this Core has stored.
+	last hlc.Stamp
+
+	// view is the committed View, or nil before the first Commit. tag is the tag of its key.
+	view *cluster.View
+	tag  uint64
+	// frozen is true from Freeze until the next Commit, and before the first. A frozen Core
+	// acknowledges no write and serves no read.
+	frozen bool
+	// parts holds this node's role in each partition of the shard. Use the method part to index it.
+	parts []part
+
+	// ops holds the ops that have not ended, by id. nextID is the last id that was assigned.
+	ops    map[uint64]*op
+	nextID uint64
+	// order holds all of ops, oldest first, so that they are visited deterministically. It also
+	// holds ended ops until forgetEnded moves them to free.
+	order []*op
+	free  []*op
+	// busy maps a record to its write in flight.
+	busy map[record.Digest]*op
+	// readers is the total length of the ops' readers. It is at most MaxReaders.
+	readers int
+	// coalescing holds the puts that the request being executed replaces. It is nil outside runQueue.
+	coalescing []*Request
+
+	// stopped lists the members that have announced stop-writes. See SetStopped.
+	stopped []cluster.NodeID
+	// noRoom maps a replica that has rejected a write for lack of space to the time until which
+	// it counts as stopped.
+	noRoom map[cluster.NodeID]cluster.Instant
+
+	// parked holds the requests that wait for a View, a lease or a handover. held holds the messages
+	// that wait for a View. parkedBytes and heldBytes are the sizes of their bodies.
 	parked                 []*Request
-	parkedBytes, heldBytes int // of bodies
-	opBytes, queuedBytes   int // see Bytes
-	replyBytes             int // of records read since Reset
 	held                   []held
-	asked                  map[uint64]asker // questions that wait for a device, by load
-	asking                 map[Origin]bool  // who asks them
-	coalescing             []*Request       // puts that the request being executed replaces: see runQueue
-	free                   []*op
-	out                    Effects
-	last                   hlc.Stamp // the greatest stamp of any write stored here
-	body                   []byte    // scratch: a stored body
-	bins                   []byte    // scratch: bins of replies
-	stats                  Stats
+	parkedBytes, heldBytes int
+	// opBytes is the sum of the ops' sizes, and queuedBytes is the size of their queues. See Bytes.
+	opBytes, queuedBytes int
+
+	// asked holds the queries of other nodes that wait for a device, by the id of their Load.
+	// asking is the set of their origins, so that a repeated query starts no second Load.
+	asked  map[uint64]asker
+	asking map[Origin]bool
+
+	// out collects the effects until Reset. bins holds the bins of its replies, and replyBytes is their size.
+	out        Effects
+	bins       []byte
+	replyBytes int
+	// body is a scratch buffer for a record that is read from the store.
+	body  []byte
+	stats Stats
 }
 
-// held is a message of a View that is not committed here yet.
+// held is a message of a View that this node has not committed yet.
 type held struct {
 	from Origin
 	kind wire.Kind
@@ -218,7 +245,7 @@ func (c *Core) enqueue(first *op, q *Request) {
 // now, a member without it could serve, and the answer would be taken back.
 func (c *Core) readLater(q *Request) bool {
 	first := c.busy[q.Digest]
-	if first == nil || !first.unsettled {
+	if first == nil || !first.blocksReads {
 		return false
 	}
 	if c.readers >= MaxReaders {
@@ -321,9 +348,8 @@ func (c *Core) before(now Now, o *op) (r Record, ready bool) {
 	return c.get(now, o)
 }
 
-// change computes the record that a write leaves behind in place of r. It
-// reports the status to answer at once, or StatusOK with changed true when the
-// record must be stored.
+// change computes the record with which the write q replaces r. If changed is true, the status is
+// StatusOK and the caller must store m and body. Otherwise s is the final status of the request.
 func (c *Core) change(now Now, q *Request, r Record) (m record.Meta, body []byte, bins []byte, changed bool, s wire.Status) {
 	old, oldBody := r.Meta, r.Body
 	if q.Only == (record.Version{}) { // a cleanup delete has to see the record that it replaces
@@ -385,7 +411,7 @@ func (c *Core) change(now Now, q *Request, r Record) (m record.Meta, body []byte
 	return m, body, bins, true, wire.StatusOK
 }
 
-// readTouch is change for a read-touch of a live record. The generation stays, so that a
+// readTouch is change for a read-touch of a live record. It keeps the generation, so that a
 // client can still write the record on the condition of the generation that it has read.
 func (c *Core) readTouch(now Now, r Record, percent uint8) (m record.Meta, body, bins []byte, changed bool, s wire.Status) {
 	expiry, due := r.Meta.Renewed(now.sec(), percent)

@@ -40,7 +40,7 @@ func (c *Core) get(now Now, o *op) (r Record, ready bool) {
 	case o.loaded != nil && (o.loaded.Meta.Version == m.Version || planted.Is(planted.LoadedNotLookedAtAgain)):
 		m.Unreadable = o.loaded.Meta.Unreadable
 		return Record{m, o.loaded.Body, true}, true
-	case o.loads == maxLoads:
+	case o.loadCount == maxLoads:
 		m.Unreadable = true
 		return Record{m, nil, true}, true
 	}
@@ -54,7 +54,7 @@ func (c *Core) load(o *op) {
 		return
 	}
 	o.loading = true
-	o.loads++
+	o.loadCount++
 	c.out.Loads = append(c.out.Loads, Load{ID: o.id, Digest: o.req.Digest})
 }
 
@@ -84,9 +84,9 @@ func (c *Core) Loaded(now Now, id uint64, r *Record) {
 	}
 	o.loading, o.loaded = false, &Record{r.Meta, slices.Clone(r.Body), r.Found}
 	c.account(o)
-	if len(o.await) > 0 { // a merge waits for it: what the duplicates hold was not kept
-		o.sent = now.Mono
-		c.ask(o)
+	if len(o.pending) > 0 { // a merge waits for it: what the duplicates hold was not kept
+		o.sentAt = now.Mono
+		c.sendPending(o)
 		return
 	}
 	c.execute(now, c.part(o.req.Digest.Partition()), o)
@@ -111,9 +111,9 @@ func (c *Core) answerLoaded(id uint64, q asker, r *Record) {
 	c.body = body[:0]
 	switch {
 	case ready:
-		c.tell(q.from, Record{m, body, ok})
+		c.replyResolved(q.from, Record{m, body, ok})
 	case r.Found && r.Meta.Version == m.Version:
-		c.tell(q.from, *r)
+		c.replyResolved(q.from, *r)
 	}
 }
 
@@ -129,11 +129,11 @@ func (c *Core) Overloaded(now Now, id uint64) {
 		return
 	}
 	o.loading = false
-	o.loads--
-	if len(o.await) > 0 || o.applied {
+	o.loadCount--
+	if len(o.pending) > 0 || o.applied {
 		return // asked again by Tick
 	}
-	if o.settling {
+	if o.reconciling {
 		c.spreadLater(now, c.part(o.req.Digest.Partition()), o)
 		return
 	}

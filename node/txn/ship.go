@@ -15,11 +15,11 @@ import (
 // IsShipped says that the request carries a version that another cluster ships.
 func (q *Request) IsShipped() bool { return q.Shipped != nil }
 
-// ship executes a request that carries a shipped version. It is answered StatusOK if the
-// version is stored, StatusExists if it is evicted or the same or a later one is here, and
-// StatusStaleView if its stamp is so far ahead that it would drag this cluster's clocks along.
+// ship executes a request that carries a version from another cluster. The response is StatusOK if
+// the version is stored, and StatusExists if it is evicted or this cluster has the same or a later
+// one. It is StatusStaleView if the stamp is so far ahead that it would drag the local clocks along.
 func (c *Core) ship(now Now, p *part, o *op) {
-	in, s := c.judge(now, &o.req)
+	in, s := c.checkShipped(now, &o.req)
 	if s != wire.StatusOK {
 		o.reply = wire.Reply{Status: s}
 		c.finish(now, o)
@@ -28,9 +28,9 @@ func (c *Core) ship(now Now, p *part, o *op) {
 	c.storeShipped(now, p, o, in, o.req.Body)
 }
 
-// judge compares a shipped version with the one that is here. It returns the status for
-// the request, and with StatusOK the version as it is to be stored.
-func (c *Core) judge(now Now, q *Request) (in record.Meta, s wire.Status) {
+// checkShipped compares a shipped version with the local one, and returns the status for the
+// request. With StatusOK, it also returns the metadata to store.
+func (c *Core) checkShipped(now Now, q *Request) (in record.Meta, s wire.Status) {
 	if in = *q.Shipped; in.Version.Stamp.Millis() > now.WallMS+hlc.MaxAheadMS {
 		return in, wire.StatusStaleView
 	}
@@ -58,7 +58,7 @@ func (c *Core) judge(now Now, q *Request) (in record.Meta, s wire.Status) {
 // shipAlone is ship for a record that no other member keeps: it waits for nobody, and so
 // needs no op.
 func (c *Core) shipAlone(now Now, p *part, q *Request) {
-	in, s := c.judge(now, q)
+	in, s := c.checkShipped(now, q)
 	switch {
 	case s == wire.StatusOK && !in.Tombstone && c.stops(now, p):
 		c.stats.Stopped++
@@ -66,9 +66,9 @@ func (c *Core) shipAlone(now Now, p *part, q *Request) {
 	case s == wire.StatusOK:
 		c.stats.Writes++
 		if err := c.cfg.Store.Put(&q.Digest, in, q.Body); err != nil {
-			s = refused(err)
+			s = storeErrorStatus(err)
 		}
-		c.tellUnsettled(&q.Digest, 0, in.Version.Origin())
+		c.notifyUnsettled(&q.Digest, 0, in.Version.Origin())
 	}
 	c.stats.Finished++
 	c.reply(q.From, s)
@@ -92,9 +92,9 @@ func (c *Core) storeShipped(now Now, p *part, o *op, m record.Meta, body []byte)
 		return
 	}
 	c.stats.Writes++
-	c.unsettle(o)
+	c.blockReads(o)
 	if err := c.cfg.Store.Put(&o.req.Digest, m, body); err != nil {
-		o.reply = wire.Reply{Status: refused(err)}
+		o.reply = wire.Reply{Status: storeErrorStatus(err)}
 		c.finish(now, o)
 		return
 	}

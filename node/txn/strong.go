@@ -40,11 +40,11 @@ func (c *Core) settleFirst(now Now, p *part, q *Request) {
 		return
 	}
 	o := c.newOp(&Request{Request: wire.Request{Namespace: q.Namespace, Digest: q.Digest}, Kind: wire.KindTouch, Deadline: cluster.Never})
-	o.settling, o.replied, o.phase, o.began = true, true, resolving, now.Mono
+	o.reconciling, o.replied, o.phase, o.startedAt = true, true, resolving, now.Mono
 	c.busy[q.Digest] = o
 	c.enqueue(o, q)
-	o.await, o.sent = append(o.await[:0], p.Compare...), now.Mono
-	c.ask(o)
+	o.pending, o.sentAt = append(o.pending[:0], p.Compare...), now.Mono
+	c.sendPending(o)
 }
 
 // Rewrite writes a record again as it is, or that there is none, with a version of this
@@ -56,7 +56,7 @@ func (c *Core) Rewrite(now Now, d *record.Digest) {
 		return
 	}
 	o := c.newOp(&Request{Request: wire.Request{Namespace: c.cfg.Namespace, Digest: *d}, Kind: wire.KindTouch, Deadline: cluster.Never})
-	o.settling, o.rewrites, o.replied, o.phase, o.began = true, true, true, resolving, now.Mono
+	o.reconciling, o.forceRewrite, o.replied, o.phase, o.startedAt = true, true, true, resolving, now.Mono
 	c.busy[*d] = o
 	c.spread(now, p, o)
 }
@@ -66,19 +66,19 @@ func (c *Core) compared(now Now, p *part, o *op, from cluster.NodeID, m *wire.Re
 	ours, ok := c.cfg.Store.Meta(&o.req.Digest)
 	theirs := m.Status == wire.StatusOK
 	if ok != theirs || ok && ours.Version != m.Meta.Version {
-		o.differs = true
+		o.replicasDiffer = true
 	}
 	if theirs && (!ok || m.Meta.Version.Newer(ours.Version)) {
-		c.unsettle(o)
+		c.blockReads(o)
 		if _, _, _, err := c.cfg.Store.PutNewer(&o.req.Digest, m.Meta, m.Body); err != nil {
 			return // asked again
 		}
 	}
-	i := slices.Index(o.await, from)
-	if o.await = slices.Delete(o.await, i, i+1); len(o.await) > 0 {
+	i := slices.Index(o.pending, from)
+	if o.pending = slices.Delete(o.pending, i, i+1); len(o.pending) > 0 {
 		return
 	}
-	if o.differs && !planted.Is(planted.ToldBeforeWritten) {
+	if o.replicasDiffer && !planted.Is(planted.ToldBeforeWritten) {
 		c.spread(now, p, o)
 	} else {
 		c.finish(now, o)
@@ -98,14 +98,14 @@ func (c *Core) spread(now Now, p *part, o *op) {
 	case r.Found && r.Meta.Unreadable: // another copy in sync may have it
 		c.spreadLater(now, p, o)
 		return
-	case !r.Found && !o.rewrites: // a tombstone that all have had
+	case !r.Found && !o.forceRewrite: // a tombstone that all have had
 		c.finish(now, o)
 		return
 	case !r.Found:
 		r.Meta = record.Meta{Generation: 1, Tombstone: true}
 	}
 	r.Meta.Version = c.stamp(now, r.Meta.Version)
-	c.unsettle(o)
+	c.blockReads(o)
 	if err := c.cfg.Store.Put(&o.req.Digest, r.Meta, r.Body); err != nil {
 		c.spreadLater(now, p, o) // when there is room
 		return
@@ -119,20 +119,20 @@ func (c *Core) spread(now Now, p *part, o *op) {
 // migration repeats a Rewrite.
 func (c *Core) spreadLater(now Now, p *part, o *op) {
 	ask := p.Compare
-	if o.rewrites {
+	if o.forceRewrite {
 		ask = p.WriteSet
 	}
-	if len(ask) == 0 || o.rewrites && o.differs {
+	if len(ask) == 0 || o.forceRewrite && o.replicasDiffer {
 		c.finish(now, o)
 		return
 	}
-	o.differs = o.differs || o.rewrites
-	o.await, o.sent = append(o.await[:0], ask...), now.Mono
+	o.replicasDiffer = o.replicasDiffer || o.forceRewrite
+	o.pending, o.sentAt = append(o.pending[:0], ask...), now.Mono
 }
 
 // endSettling lets the requests that waited for a record begin.
 func (c *Core) endSettling(now Now, o *op) {
-	if p := c.part(o.req.Digest.Partition()); p != nil && p.asks() && !o.rewrites {
+	if p := c.part(o.req.Digest.Partition()); p != nil && p.asks() && !o.forceRewrite {
 		if p.settled == nil || len(p.settled) >= maxSettled {
 			p.settled = map[record.Digest]bool{}
 		}
@@ -147,7 +147,7 @@ func (c *Core) endSettling(now Now, o *op) {
 func (c *Core) rerunStrong(now Now, o *op) bool {
 	p := c.part(o.req.Digest.Partition())
 	switch {
-	case o.settling:
+	case o.reconciling:
 		c.end(now, o) // those that wait begin again
 	case !o.applied:
 		return false

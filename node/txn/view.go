@@ -54,8 +54,8 @@ func (c *Core) Commit(now Now, v *cluster.View, list []Assignment) {
 	c.replay(now)
 }
 
-// rerun takes an op into a new View, or to a new master, under a new id: an
-// answer that was given before, and is late, must not count.
+// rerun takes an op into a new View, or to a new master, under a new id, because an
+// earlier response that arrives late must not count.
 func (c *Core) rerun(now Now, o *op) {
 	if c.cfg.Strong && c.rerunStrong(now, o) {
 		return
@@ -64,42 +64,42 @@ func (c *Core) rerun(now Now, o *op) {
 		c.finish(now, o)
 		return
 	}
-	o.silent, o.asked = 0, 0
+	o.resends, o.waitingSince = 0, 0
 	delete(c.ops, o.id)
 	c.nextID++
 	o.id = c.nextID
 	c.ops[o.id] = o
 	p := c.part(o.req.Digest.Partition())
 	switch {
-	case o.phase == resolving && o.adopt:
+	case o.phase == resolving && o.adopted:
 		c.runOrRefuse(now, p, o)
 	case o.phase == resolving && !o.applied: // begin again
 		q := o.req.clone()
 		c.end(now, o)
 		c.Request(now, q) // which may be fenced
 	case p == nil || p.Master == 0: // nobody to give it to before the next View
-		o.await = o.await[:0]
-		c.doubt(o)
+		o.pending = o.pending[:0]
+		c.respondInDoubt(o)
 	case p.Master != c.cfg.Self && o.req.keepsStamp(): // its sender repeats it at the new master
 		o.reply = wire.Reply{Status: wire.StatusNotMaster}
 		c.finish(now, o)
 	case p.Master != c.cfg.Self:
-		o.phase, o.await, o.sent = handing, append(o.await[:0], p.Master), now.Mono
-		c.ask(o)
-	case p.asks() && !o.adopt:
+		o.phase, o.pending, o.sentAt = handingOver, append(o.pending[:0], p.Master), now.Mono
+		c.sendPending(o)
+	case p.asks() && !o.adopted:
 		c.run(now, p, o) // the other side may have newer, acknowledged ones: they win
 	default:
 		c.replicateAgain(now, p, o)
 	}
 }
 
-// doubt answers an applied write whose fate is not known. It goes on, so that
-// the copies that count as equal become so.
-func (c *Core) doubt(o *op) {
+// respondInDoubt tells the client that the outcome of an applied write is unknown. The op goes on,
+// so that the replicas that count as equal become equal.
+func (c *Core) respondInDoubt(o *op) {
 	if !o.replied {
 		o.reply = wire.Reply{Status: wire.StatusInDoubt}
 		c.stats.InDoubt++
-		c.answer(o)
+		c.respond(o)
 	}
 }
 
@@ -131,7 +131,7 @@ func (c *Core) replicateAgain(now Now, p *part, o *op) {
 		follow(&o.meta, cur)
 	}
 	if err := c.cfg.Store.Put(&o.req.Digest, o.meta, o.body); err != nil {
-		o.await = append(o.await[:0], c.cfg.Self)
+		o.pending = append(o.pending[:0], c.cfg.Self)
 		c.giveUp(o)
 		o.reply = wire.Reply{Status: wire.StatusInDoubt}
 		c.finish(now, o)
@@ -179,14 +179,14 @@ func (c *Core) Become(now Now, pid int, writeSet []cluster.NodeID) {
 		if o.req.Digest.Partition() != pid {
 			continue
 		}
-		if o.phase == handing && !c.frozen { // to the master of a moment ago, which takes it no more
+		if o.phase == handingOver && !c.frozen { // to the master of a moment ago, which takes it no more
 			c.rerun(now, o)
 		}
 		if o.phase != replicating {
 			continue
 		}
-		o.await = slices.DeleteFunc(o.await, func(n cluster.NodeID) bool { return !slices.Contains(writeSet, n) })
-		if len(o.await) == 0 && !c.frozen {
+		o.pending = slices.DeleteFunc(o.pending, func(n cluster.NodeID) bool { return !slices.Contains(writeSet, n) })
+		if len(o.pending) == 0 && !c.frozen {
 			c.finish(now, o)
 		}
 	}
@@ -218,7 +218,7 @@ func (c *Core) SetMaster(now Now, pid int, n cluster.NodeID) {
 	}
 	p.Master, p.Compare, p.Duplicates, p.draining = n, nil, nil, false
 	for _, o := range slices.Clone(c.order) {
-		if o.phase == handing && o.req.Digest.Partition() == pid && !c.frozen {
+		if o.phase == handingOver && o.req.Digest.Partition() == pid && !c.frozen {
 			c.rerun(now, o)
 		}
 	}
@@ -254,6 +254,8 @@ func (c *Core) Tick(now Now) {
 	}
 }
 
+// tickOp enforces the deadlines of an op and of the requests that wait for it. It resends the op's
+// message, with exponential backoff, to the nodes that have not responded.
 func (c *Core) tickOp(now Now, o *op) {
 	if o.phase == ended || c.view == nil {
 		return
@@ -262,36 +264,36 @@ func (c *Core) tickOp(now Now, o *op) {
 	if now.Mono >= o.req.Deadline && (c.busy[o.req.Digest] == o || o.req.isRead()) && c.expireOp(now, o) {
 		return
 	}
-	if c.frozen || len(o.await) == 0 {
+	if c.frozen || len(o.pending) == 0 {
 		return
 	}
-	c.tellSilent(now, o)
-	wait := ackRetry << o.silent
+	c.reportSilent(now, o)
+	wait := ackRetry << o.resends
 	if o.inTransit && len(o.body) >= largeRecord {
 		wait = largeRetry
 	}
-	if waited := now.Mono.Sub(o.sent); waited >= wait && !c.mayBeInTransit(o, waited) {
-		o.sent = now.Mono
-		o.silent = min(o.silent+1, maxSilent)
-		c.ask(o)
+	if waited := now.Mono.Sub(o.sentAt); waited >= wait && !c.mayBeInTransit(o, waited) {
+		o.sentAt = now.Mono
+		o.resends = min(o.resends+1, maxSilent)
+		c.sendPending(o)
 	}
 }
 
 // mayBeInTransit reports whether the acknowledgement of a distant node cannot be expected yet.
 func (c *Core) mayBeInTransit(o *op, waited time.Duration) bool {
 	return o.inTransit && c.cfg.RoundTrip != nil &&
-		slices.ContainsFunc(o.await, func(n cluster.NodeID) bool { return waited < 2*c.cfg.RoundTrip(n) })
+		slices.ContainsFunc(o.pending, func(n cluster.NodeID) bool { return waited < 2*c.cfg.RoundTrip(n) })
 }
 
-// tellSilent tells who has not answered an op for long.
-func (c *Core) tellSilent(now Now, o *op) {
-	if o.asked == 0 {
-		o.asked = now.Mono
+// reportSilent adds the nodes that have left the op without a response for quietFor to Effects.Silent.
+func (c *Core) reportSilent(now Now, o *op) {
+	if o.waitingSince == 0 {
+		o.waitingSince = now.Mono
 	}
-	if now.Mono.Sub(o.asked) < quietFor {
+	if now.Mono.Sub(o.waitingSince) < quietFor {
 		return
 	}
-	for _, n := range o.await {
+	for _, n := range o.pending {
 		if n != c.cfg.Self && !slices.Contains(c.out.Silent, n) {
 			c.out.Silent = append(c.out.Silent, n)
 		}
@@ -302,7 +304,7 @@ func (c *Core) tellSilent(now Now, o *op) {
 // it goes again after ackRetry.
 func (c *Core) Unsent(id uint64) {
 	if o := c.ops[id]; o != nil {
-		o.silent, o.inTransit = 0, false
+		o.resends, o.inTransit = 0, false
 	}
 }
 
@@ -310,8 +312,8 @@ func (c *Core) Unsent(id uint64) {
 // next Tick repeats what that node has not answered.
 func (c *Core) Lost(now cluster.Instant, n cluster.NodeID) {
 	for _, o := range c.order {
-		if slices.Contains(o.await, n) {
-			o.sent, o.silent, o.asked, o.inTransit = now.Add(-ackRetry), 0, 0, false
+		if slices.Contains(o.pending, n) {
+			o.sentAt, o.resends, o.waitingSince, o.inTransit = now.Add(-ackRetry), 0, 0, false
 		}
 	}
 }
@@ -321,7 +323,7 @@ func (c *Core) Lost(now cluster.Instant, n cluster.NodeID) {
 func (c *Core) expireOp(now Now, o *op) (ends bool) {
 	switch {
 	case o.req.isRead():
-		c.overdue(now, &o.req)
+		c.rejectIfOverdue(now, &o.req)
 		c.end(now, o)
 		return true
 	case !o.applied:
@@ -329,7 +331,7 @@ func (c *Core) expireOp(now Now, o *op) (ends bool) {
 		c.finish(now, o)
 		return true
 	}
-	c.doubt(o)
+	c.respondInDoubt(o)
 	if c.cfg.Strong {
 		return false // until the View changes: see settleFirst
 	}
@@ -350,11 +352,11 @@ func (c *Core) giveUp(o *op) {
 	if planted.Is(planted.RefusedWriteForgotten) {
 		return
 	}
-	if len(o.await) == 0 {
-		o.await = append(o.await, c.cfg.Self)
+	if len(o.pending) == 0 {
+		o.pending = append(o.pending, c.cfg.Self)
 	}
 	c.stats.GivenUp++
-	for _, n := range o.await {
+	for _, n := range o.pending {
 		c.out.Lacking = append(c.out.Lacking, Lacking{o.req.Digest.Partition(), n})
 	}
 }
