@@ -39,6 +39,9 @@ type Estimate struct {
 	// LimitedBy is set if the test rig limited the rounds. A rate is then a lower bound, and a
 	// latency an upper bound.
 	LimitedBy Interference `json:"limited_by,omitempty"`
+	// FromMemory reports that this is the result with records in memory, in place of a device's
+	// better one.
+	FromMemory bool `json:"from_memory,omitempty"`
 }
 
 // CurvePoint is one load of a Curve. Rates and times are in real time, also if the run's

@@ -98,15 +98,21 @@ func (list points) interpolate(load float64) point {
 
 // capAt replaces every result that is better than memory's, which only noise can cause.
 func (list points) capAt(memory points) {
-	list[0].ops = worse(list[0].ops, memory[0].ops, math.Min)
-	list[0].cpu = worse(list[0].cpu, memory[0].cpu, math.Max)
+	limit := func(own **result.Estimate, best *result.Estimate, pick func(a, b float64) float64) {
+		if worse(*own, best, pick) != *own {
+			*own = new(*best)
+			(*own).FromMemory = true
+		}
+	}
+	limit(&list[0].ops, memory[0].ops, math.Min)
+	limit(&list[0].cpu, memory[0].cpu, math.Max)
 	for k := 1; k < len(list); k++ {
 		below, above := memory.around(list[k].load)
 		if below.load == list[k].load {
-			list[k].cpu = worse(list[k].cpu, below.cpu, math.Max)
+			limit(&list[k].cpu, below.cpu, math.Max)
 		}
 		for i, latency := range list[k].latencies() {
-			*latency = worse(*latency, combine(*below.latencies()[i], *above.latencies()[i], math.Min), math.Max)
+			limit(latency, combine(*below.latencies()[i], *above.latencies()[i], math.Min), math.Max)
 		}
 	}
 }

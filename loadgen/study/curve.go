@@ -49,6 +49,7 @@ type curves struct {
 	sessions   []*experiment.Session // nil while a contender's nodes are down
 	obs        experiment.Observer
 	runs       uint64
+	starved    bool // a step has been disturbed
 }
 
 // Curves measures the maximum throughput of each contender, and its latency in open loops below
@@ -121,11 +122,9 @@ func (c *curves) measure(ctx context.Context, i int, step rounds.Step) (rounds.S
 	if err := errors.Join(err, t.Finish(report), ctx.Err()); err != nil {
 		return rounds.Sample{}, err
 	}
-	if a := &t.Summary.Audit; a.Lost+a.StaleReads+a.Corrupt+a.FalseNotFound > 0 {
-		return rounds.Sample{}, fmt.Errorf("the audit found wrong data; see %s", t.Dir)
-	}
-	if step.Load == 0 && t.Summary.AchievedOpsPerSec <= 0 {
-		return rounds.Sample{}, fmt.Errorf("no operation succeeded; see %s", t.Dir)
+	c.starved = c.starved || t.Interference().Disturbance()
+	if err := checkStep(&t.Summary, c.starved); err != nil {
+		return rounds.Sample{}, fmt.Errorf("%w; see %s", err, t.Dir)
 	}
 	s.DrainDevices(ctx) // queued writes would compete with the next step
 	sample := sampleOf(&t.Summary)
@@ -134,6 +133,18 @@ func (c *curves) measure(ctx context.Context, i int, step rounds.Step) (rounds.S
 		sample.CPUUS = 1e6 * nodeCores(t) / sample.OpsPerSec
 	}
 	return sample, nil
+}
+
+// checkStep returns an error if the nodes misbehaved in a run. Nodes that were starved of CPU time
+// may have stalled, or split and lost writes, which says nothing about the configuration.
+func checkStep(s *result.Summary, starved bool) error {
+	switch a := &s.Audit; {
+	case a.Corrupt > 0 || !starved && a.Lost+a.StaleReads+a.FalseNotFound > 0:
+		return errors.New("the audit found wrong data")
+	case !starved && s.Loop == "closed" && s.AchievedOpsPerSec <= 0:
+		return errors.New("no operation succeeded")
+	}
+	return nil
 }
 
 // sampleOf returns the rate and the latencies of a run.

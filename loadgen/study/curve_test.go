@@ -22,6 +22,19 @@ func TestASampleHasTheWorstLatencyOfReadsAndOfWrites(t *testing.T) {
 	}
 }
 
+func TestOnlyStarvedNodesMayServeStaleReads(t *testing.T) {
+	f := func(a result.Audit, starved, wantError bool) {
+		t.Helper()
+		if err := checkStep(&result.Summary{Audit: a}, starved); (err != nil) != wantError {
+			t.Errorf("%+v, starved %v: error %v", a, starved, err)
+		}
+	}
+	f(result.Audit{}, false, false)
+	f(result.Audit{StaleReads: 1}, false, true)
+	f(result.Audit{StaleReads: 1}, true, false)
+	f(result.Audit{Corrupt: 1}, true, true)
+}
+
 func TestADeviceRunHoldsMoreDataThanTheNodeCaches(t *testing.T) {
 	o := experiment.NewSpec(&workloads.Workload{Records: 10_000, ValueSize: workloads.FixedSize(976)})
 	o.Nodes, o.Storage.Prefix = 4, new("")

@@ -119,6 +119,7 @@ type Coverage struct {
 	// OpsPerSecPerServer is the predicted load that each of them can serve while all limits and
 	// targets hold with the required probability.
 	OpsPerSecPerServer float64 `json:"ops_per_s_per_server"`
+	VCPU               float64 `json:"vcpu_per_server"`
 	LoadOpsPerSec      float64 `json:"load_ops_per_s"` // at the peak, at the planning horizon
 }
 
@@ -132,7 +133,7 @@ func (o *Option) SetCapacity(ctx context.Context, in Input, p *Plan) error {
 	if err != nil {
 		return err
 	}
-	c := &Coverage{Servers: best.Nodes, LoadOpsPerSec: math.Round(e.Demand.Reads + e.Demand.Writes)}
+	c := &Coverage{Servers: best.Nodes, VCPU: e.Demand.VCPU, LoadOpsPerSec: math.Round(e.Demand.Reads + e.Demand.Writes)}
 	for _, s := range best.States {
 		c.Servers = max(min(c.Servers, s.Nodes), 1)
 	}

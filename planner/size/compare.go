@@ -51,7 +51,7 @@ func (j *job) compare(ctx context.Context, m *model.Model) (*option, error) {
 	for _, s := range j.devices {
 		sizing.Curves = append(sizing.Curves, *s.curve)
 	}
-	j.noteDevices(sizing.Options)
+	j.noteDevices()
 	sizing.Notes = j.notes
 	sizing.Rank()
 	best := all[*cmp.Or(sizing.Recommended, new(0))]

@@ -23,8 +23,6 @@ import (
 const (
 	curvesStep = "curves"
 	roundsFile = "rounds.json"
-	// roundWarmup is short because the nodes of the rounds stay up.
-	roundWarmup = 400 * time.Millisecond
 	// precision ends the rounds early. It is about half of the model's own error.
 	precision = 0.07
 )
@@ -78,7 +76,6 @@ func (j *job) runRounds(ctx context.Context, dir string, budget time.Duration) e
 			return err
 		}
 		maps.Copy(o.NodeFlags, j.commitFlags(s))
-		o.Warmup = roundWarmup
 		contenders = append(contenders, study.Contender{Name: s.label, Spec: o, Cores: j.nodeCores(o.Nodes)})
 	}
 	shown := 1

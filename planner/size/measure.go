@@ -53,7 +53,8 @@ var (
 )
 
 const (
-	warmup = time.Second
+	// warmup is short because loading the records has warmed up the nodes and the connections.
+	warmup = 500 * time.Millisecond
 	// startup is the nominal time to start nodes and load a small data set, loadRate the
 	// nominal bytes per second of loading a large one.
 	startup  = 1500 * time.Millisecond
@@ -291,15 +292,18 @@ func (j *job) single(name, text string, t trial, adjust func(*experiment.Spec) e
 				return "", err
 			}
 			r, err := experiment.Run(ctx, o, experiment.Quiet{})
-			switch {
-			case err != nil:
+			if err != nil {
 				return "", err
-			case r.Summary.Audit.Lost+r.Summary.Audit.Corrupt > 0:
-				return "", fmt.Errorf("the audit found lost or corrupt records; see %s", r.Dir)
-			case t.on.disturbedBy(r.Interference):
-				return r.Interference, nil
 			}
-			return "", nil
+			var by result.Interference
+			if t.on.disturbedBy(r.Interference) {
+				by = r.Interference
+			}
+			// Starved nodes can fall out of the cluster and lose writes. The fit skips such a run.
+			if a := &r.Summary.Audit; a.Corrupt > 0 || a.Lost > 0 && by == "" {
+				return "", fmt.Errorf("the audit found lost or corrupt records; see %s", r.Dir)
+			}
+			return by, nil
 		}}
 }
 
@@ -358,12 +362,13 @@ func (j *job) cpuRound(round int) []step {
 	return append(list, j.single(fmt.Sprintf("cpu%d-workload", round), "CPU under the planned workload", t, nil))
 }
 
-// deviceCPU returns the runs that identify the CPU time that a real device adds.
+// deviceCPU returns the runs that identify the CPU time that a real device adds. They have one node,
+// because the fit skips a run in which each node does little.
 func (j *job) deviceCPU(s *storage) []step {
 	value := max(j.meanValue(), 512) // small records take long to load
 	return []step{
-		j.single("cpu-device-read", "CPU per device read", trial{workload: j.plain(1, value), nodes: j.clusterNodes(), copies: 1, on: s, data: minData / 2}, nil),
-		j.single("cpu-device-write", "CPU per device write", trial{workload: j.plain(0, value), nodes: j.clusterNodes(), copies: 2, on: s, data: j.cpuDataOf(j.clusterNodes())}, nil),
+		j.single("cpu-device-read", "CPU per device read", trial{workload: j.plain(1, value), nodes: 1, on: s, data: minData / 2}, nil),
+		j.single("cpu-device-write", "CPU per device write", trial{workload: j.plain(0, value), nodes: 1, on: s, data: cpuData}, nil),
 	}
 }
 
@@ -400,7 +405,7 @@ func (j *job) killOne(o *experiment.Spec) error {
 	return o.AddFaults([]string{fmt.Sprintf("kill node3 @%v", killAt)})
 }
 
-// clusterNodes returns the number of nodes of the runs that measure replication and devices.
+// clusterNodes returns the number of nodes of the runs that measure replication.
 func (j *job) clusterNodes() int {
 	if j.sharded() {
 		return 2

@@ -10,7 +10,6 @@ import (
 	"headroom/node/disk/class"
 	"headroom/planner/fit"
 	"headroom/planner/model"
-	"headroom/planner/plan"
 	"headroom/workloads/units"
 )
 
@@ -40,18 +39,14 @@ func (j *job) noteFit(m *model.Model) {
 }
 
 // noteDevices records how each device type's results must be read.
-func (j *job) noteDevices(options []plan.Option) {
+func (j *job) noteDevices() {
 	for _, s := range j.devices {
 		c := s.curve
-		if s.Dilation > 1 {
-			j.note("%s ran %g times slower than real time. Its results combine the device's part, converted back, with the node's part from the runs in memory.", s.label, s.Dilation)
-		}
 		if s.onDevice() && !s.emulated() && s.Class == string(class.Tmpfs) {
 			j.note("%s is a file system in memory, so its results are not those of a device.", s.label)
 		}
-		if s.onDevice() && slices.ContainsFunc(options, func(o plan.Option) bool { return o.Device == c.Name && o.Extrapolated && o.Nodes > 0 }) {
-			j.note("Catalog machines in the rows of %s are planned as if each of their devices were no faster than %[1]s. "+
-				"Their prices include the provider's own devices.", s.label)
+		if j.disturbanceOf(&step{name: profilePrefix + s.slug()}) != "" {
+			j.note("The benchmark of %s was disturbed, so its limits are lower bounds. Where they are the bottleneck, fewer servers may be enough.", s.label)
 		}
 		if v := c.Points[len(c.Points)-1].DeviceReadsPerGet; v != nil && *v < experiment.MinDeviceReads {
 			j.note("%s served only %.2f device reads per get, so its curve mostly measures memory.", s.label, *v)

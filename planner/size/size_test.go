@@ -225,9 +225,6 @@ func TestMeasurementsDecideTheComparison(t *testing.T) {
 	if o := s.Options[*s.Cheapest]; o.Type != thisMachine || o.Device != "emulated:nvme@1" || o.Origin != model.Emulated || o.Measured.OpsPerSec != 2500 {
 		t.Errorf("cheapest: %+v", o)
 	}
-	if notes := strings.Join(s.Notes, "\n"); !strings.Contains(notes, "no faster than emulated:cloud-network@1") || strings.Contains(notes, "no faster than dram") {
-		t.Errorf("notes on the devices of catalog machines: %s", notes)
-	}
 	s, _ = compare(false)
 	if cheapest, fewest := s.Options[*s.Cheapest], s.Options[*s.Fewest]; cheapest.Device == "emulated:nvme@1" || fewest.Nodes != 3 || fewest.Device != "dram" || cheapest.Nodes <= 3 {
 		t.Errorf("after nvme missed the latency target: cheapest %+v, fewest %+v", cheapest, fewest)

@@ -10,15 +10,12 @@ import (
 	"strings"
 	"time"
 
-	"headroom/loadgen/experiment"
-	"headroom/loadgen/pace"
 	"headroom/loadgen/testbed"
 	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/store"
 	"headroom/planner/verify"
 	"headroom/workloads/exit"
-	"headroom/workloads/units"
 )
 
 // ComparisonFile is the document that Compare writes to Config.Dir, beside a folder for each store.
@@ -205,11 +202,7 @@ func (j *job) verifyingTime() time.Duration {
 // shardSteps is steps for Valkey and Redis. Each run has one primary, because a plan gives every
 // shard a core of its own.
 func (j *job) shardSteps() []step {
-	idle := j.single("idle", "idle latency", trial{workload: j.plain(0.5, j.meanValue()), nodes: j.copies(), data: cpuData / 4}, func(o *experiment.Spec) error {
-		o.Closed, o.Clients, o.Profile = 0, 0, pace.Steady(units.Rate(min(lightRate, float64(loadRate/o.Workload.ValueSize.Max))))
-		return nil
-	})
-	list := append(j.cpuRound(1), idle, j.curves())
+	list := append(j.cpuRound(1), j.curves())
 	for round := 2; round <= j.effort.rounds; round++ {
 		list = append(list, j.cpuRound(round)...)
 	}

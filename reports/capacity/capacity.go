@@ -37,10 +37,10 @@ func Document(p *Plan) *page.Document {
 		d.Stamp = "Disturbed measurements"
 	}
 	d.Add("verdicts", "Warnings and notes", page.Checks(verdicts(p))...)
-	d.Add("today", "Headroom of the current cluster", today(p)...)
-	d.Add("guarantees", "Guarantees and settings", storeDetails(p)...)
 	d.Add("devices", "What to buy", clusters(p.Sizing)...)
 	d.Add("measured", "What was measured", deviceResults(p.Sizing)...)
+	d.Add("today", "Headroom of the current cluster", today(p)...)
+	d.Add("guarantees", "Guarantees and settings", storeDetails(p)...)
 	if t := tradeOffTable(p); t != nil {
 		d.Add("options", "Servers and cost by redundancy", tradeOffFigure(p), t, page.Note(plan.TradeOffNote))
 	}

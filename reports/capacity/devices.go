@@ -2,6 +2,7 @@ package capacity
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -22,8 +23,8 @@ func Clusters(s *plan.Sizing) *page.Table {
 		}
 		if o.TooSlow() {
 			row[1].Note, row[1].Bad = "too slow", true
-		} else if row[1].Text != o.Device && o.Flash {
-			row[1].Note = "as " + o.Device
+		} else if row[1].Text == onFlash {
+			row[1].Note = "≤ " + o.Device
 		}
 		if o.USDPerMonth != nil {
 			row[3] = page.Cell{Text: dollars(o.USDPerMonth), Raw: raw(o.USDPerMonth)}
@@ -31,6 +32,9 @@ func Clusters(s *plan.Sizing) *page.Table {
 		if c := o.Coverage; c != nil {
 			total := float64(c.Servers) * c.OpsPerSecPerServer
 			row[4] = page.Cell{Text: fmt.Sprintf("%d × %s = %s", c.Servers, thousands(c.OpsPerSecPerServer), thousands(total)), Raw: raw(&total)}
+			if c.VCPU > 0 {
+				row[4].Note = rate(c.OpsPerSecPerServer/c.VCPU) + " per vCPU"
+			}
 			row[5] = page.Cell{Text: thousands(c.LoadOpsPerSec), Raw: raw(&c.LoadOpsPerSec)}
 		}
 		if o.Extrapolated {
@@ -44,13 +48,16 @@ func Clusters(s *plan.Sizing) *page.Table {
 	return t
 }
 
+// onFlash is the storage of a catalog machine that uses its own devices.
+const onFlash = "flash"
+
 // storageOf says where the servers of an option keep their records.
 func storageOf(s *plan.Sizing, o *plan.Option) string {
 	switch {
 	case s.Rig == nil || o.Flash && o.Type == plan.MeasuredType:
 		return o.Device
 	case o.Flash:
-		return "flash"
+		return onFlash
 	}
 	return "memory"
 }
@@ -88,7 +95,10 @@ func Remarks(s *plan.Sizing) []string {
 	var lines []string
 	if s.Recommended != nil && s.Rig != nil {
 		lines = append(lines, "Ops/s after a failure is the servers that remain, times the predicted load that each can serve within the utilization limits "+
-			"and targets while it rebuilds replicas. It comes from the measured CPU costs and device limits, scaled to the machine type.")
+			"and targets, with the required probability. It comes from the measured CPU costs and device limits, scaled to the machine type.")
+	}
+	if slices.ContainsFunc(s.Distinct(), func(i int) bool { return storageOf(s, &s.Options[i]) == onFlash }) {
+		lines = append(lines, "A catalog machine comes with the provider's devices, which its price includes. They are planned as no faster than the device type after ≤.")
 	}
 	for _, o := range s.Options {
 		if o.Nodes == 0 {

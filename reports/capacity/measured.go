@@ -46,7 +46,11 @@ func estimateCell(e *result.Estimate, sign string, format func(float64) string) 
 	if e.LimitedBy == "" {
 		sign = ""
 	}
-	return page.Cell{Text: sign + format(e.Value), Note: format(e.Low) + " to " + format(e.High), Raw: raw(&e.Value)}
+	text := sign + format(e.Value)
+	if e.FromMemory {
+		text += "*"
+	}
+	return page.Cell{Text: text, Note: format(e.Low) + " to " + format(e.High), Raw: raw(&e.Value)}
 }
 
 func originCell(c *result.Curve) page.Cell {
@@ -81,9 +85,25 @@ func MeasuredNotes(s *plan.Sizing) []string {
 	lines := []string{fmt.Sprintf("%s %s. %s kept up to %d requests in flight. Results are per node core and include the work of all replicas. "+
 		"CPU per op is measured at the maximum throughput. Each range is the 95 %% interval for a repetition of the interleaved rounds.",
 		plural(r.Nodes, "test node"), where, plural(r.Clients, "client"), r.InFlight)}
+	for _, c := range s.Curves {
+		if c.Device != nil && c.Device.Dilation > 1 {
+			lines = append(lines, fmt.Sprintf("%s ran %g times slower than real time. Its results combine the device's part, converted back, "+
+				"with the node's part from the runs in memory.", c.Name, c.Device.Dilation))
+		}
+		if m := c.Summary; m != nil && slices.ContainsFunc([]*result.Estimate{&m.OpsPerSecPerCore, m.CPUUS, m.P50US, m.P99US}, fromMemory) {
+			lines = append(lines, fmt.Sprintf("Noise made %s look better than memory. The values marked * are those of memory.", c.Name))
+		}
+	}
+	return append(lines, boundNotes(s.Curves)...)
+}
+
+func fromMemory(e *result.Estimate) bool { return e != nil && e.FromMemory }
+
+// boundNotes names the device types that each part of the test rig limited.
+func boundNotes(list []result.Curve) (lines []string) {
 	var causes []string
 	devices := map[string][]string{}
-	for _, c := range s.Curves {
+	for _, c := range list {
 		m := cmp.Or(c.Summary, &result.CurveSummary{})
 		for _, e := range []*result.Estimate{&m.OpsPerSecPerCore, m.P50US, m.P99US} {
 			if e == nil || e.LimitedBy == "" {

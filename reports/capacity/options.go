@@ -110,7 +110,7 @@ func deviceOptions(s *plan.Sizing) (list []option) {
 		if o.TooSlow() {
 			label += " (too slow)"
 		}
-		list = append(list, option{storageOf(s, o), label, o.Nodes, o.USDPerMonth, s.Recommended != nil && *s.Recommended == i})
+		list = append(list, option{o.Device, label, o.Nodes, o.USDPerMonth, s.Recommended != nil && *s.Recommended == i})
 	}
 	return list
 }
