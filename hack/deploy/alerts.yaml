@@ -160,8 +160,8 @@ groups:
         expr: headroom_certificate_ends_seconds - time() < 30 * 86400
         labels: {severity: ticket}
         annotations:
-          summary: "the certificate of {{ $labels.instance }} expires within 30 days"
-          do: "Create a new one with `headroom-node certs node`, and copy its files over the old ones. No restart is needed."
+          summary: "a certificate or certificate authority of {{ $labels.instance }} expires within 30 days"
+          do: "Run `headroom-node status` on that node to see which one expires and how to replace it."
       - alert: HeadroomWritesDiscarded
         expr: increase(headroom_conflicts_discarded_total[10m]) > 0
         labels: {severity: ticket}

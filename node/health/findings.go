@@ -293,15 +293,15 @@ func hotKeys(before, now *Round) []Finding {
 	})
 }
 
-// certificates finds those that end soon.
+// certificates finds certificates and certificate authorities that expire soon.
 func certificates(before, now *Round) []Finding {
 	return each(before, now, func(_, l *Look) []Finding {
 		left := time.Unix(l.Status.CertEndsS, 0).Sub(now.At)
 		if l.Status.CertEndsS == 0 || left > server.CertificateWarning {
 			return nil
 		}
-		return []Finding{{weight: 54, Cause: "certificate", Node: l.Node, Text: fmt.Sprintf("the certificate of %s expires in %.0f days", l.Node, left.Hours()/24),
-			Next: "create a new one with headroom-node certs node, and copy its files into the node's credentials directory; the node loads them within a minute"}}
+		what, remedy := l.Status.CertificateAdvice()
+		return []Finding{{weight: 54, Cause: "certificate", Node: l.Node, Text: fmt.Sprintf("%s of %s expires in %.0f days", what, l.Node, left.Hours()/24), Next: remedy}}
 	})
 }
 
@@ -443,7 +443,7 @@ func revoked(_, now *Round) []Finding {
 		return nil
 	}
 	return []Finding{{weight: 57, Cause: "revocations", Text: "the nodes have different lists of revoked credentials", Evidence: sides(lists, ", ", "; "),
-		Next: "repeat the most recent headroom-node certs revoke --name NAME, which notifies all running nodes"}}
+		Next: "upgrade all nodes, which then exchange their lists; until then, repeat headroom-node certs revoke"}}
 }
 
 // excluded finds nodes that keep another one out because of its configuration.

@@ -91,7 +91,8 @@ func printStatus(w io.Writer, s *server.Status) {
 		fmt.Fprintf(w, "runtime override, not in the configuration file: %s=%s\n", key, s.Set[key])
 	}
 	if left := time.Until(time.Unix(s.CertEndsS, 0)); s.CertEndsS != 0 && left < server.CertificateWarning {
-		fmt.Fprintf(w, "the node's certificate expires in %.0f days: put a new one in its credentials directory; it is loaded within a minute\n", left.Hours()/24)
+		what, remedy := s.CertificateAdvice()
+		fmt.Fprintf(w, "%s expires in %.0f days: %s\n", what, left.Hours()/24, remedy)
 	}
 	if s.State == "waiting" {
 		fmt.Fprintln(w, "waiting: this node serves no requests until the other members confirm it; check for broken links below, and whether the others still list it as a member")

@@ -3,8 +3,9 @@ package program
 import (
 	"context"
 	"fmt"
-	"io"
+	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -40,7 +41,7 @@ func certsNode(f *pflag.FlagSet) command.Run {
 			return command.Usagef("certs node needs --node-id and --out")
 		}
 		err = certs.IssueNode(*ca, *out, n, strings.FieldsFunc(*hosts, func(r rune) bool { return r == ',' }))
-		return issued(*out, c.Out, err)
+		return issued(*out, c, err)
 	}
 }
 
@@ -61,7 +62,7 @@ func certsClient(f *pflag.FlagSet) command.Run {
 		if err != nil {
 			return command.Usage(err)
 		}
-		return issued(*out, c.Out, certs.IssueLimited(*ca, *out, *name, limits))
+		return issued(*out, c, certs.IssueLimited(*ca, *out, *name, limits))
 	}
 }
 
@@ -74,7 +75,7 @@ func certsLink(f *pflag.FlagSet) command.Run {
 		if *number == 0 || *out == "" {
 			return command.Usagef("certs link needs --cluster-number and --out")
 		}
-		return issued(*out, c.Out, certs.IssueLimited(*ca, *out, fmt.Sprintf("cluster%d", *number), certs.Limits{Link: *number}))
+		return issued(*out, c, certs.IssueLimited(*ca, *out, fmt.Sprintf("cluster%d", *number), certs.Limits{Link: *number}))
 	}
 }
 
@@ -106,7 +107,7 @@ func certsRevoke(f *pflag.FlagSet) command.Run {
 			if err := certs.Revoke(dir, r); err != nil {
 				return err
 			}
-			if _, err := fmt.Fprintf(c.Out, "%s revoked in %s: the node that uses this directory rejects it within seconds\n", r, dir); err != nil {
+			if _, err := fmt.Fprintf(c.Out, "%s revoked in %s: the node that uses this directory and its cluster reject it within seconds\n", r, dir); err != nil {
 				return err
 			}
 		}
@@ -114,9 +115,50 @@ func certsRevoke(f *pflag.FlagSet) command.Run {
 	}
 }
 
-func issued(dir string, stdout io.Writer, err error) error {
-	if err == nil {
-		_, err = fmt.Fprintf(stdout, "credentials written to %s: copy the directory to the machine that needs it, and keep it private\n", dir)
+// issued reports the result of issuing credentials to dir. It warns if the authority has shortened
+// their lifetime.
+func issued(dir string, c *command.Call, err error) error {
+	if err != nil {
+		return err
 	}
+	creds, err := certs.Load(dir)
+	if err != nil {
+		return err
+	}
+	if e := creds.Expiry(); e.ByCA {
+		fmt.Fprintf(c.Err, "warning: the certificate expires with its certificate authority on %s; replace the authority with `headroom-node certs rotate` before then\n", e.At.Format(time.DateOnly))
+	}
+	_, err = fmt.Fprintf(c.Out, "credentials written to %s: copy the directory to the machine that needs it, and keep it private\n", dir)
 	return err
+}
+
+func certsRotate(f *pflag.FlagSet) command.Run {
+	ca := caFlag(f)
+	out := f.String("out", "", "`DIR` to create for the new certificate authority")
+	return func(_ context.Context, c *command.Call) error {
+		if *out == "" {
+			return command.Usagef("certs rotate needs --out")
+		}
+		if err := certs.RotateCA(*ca, *out); err != nil {
+			return err
+		}
+		_, err := fmt.Fprintf(c.Out, `created a new certificate authority in %[1]s. Finish each step everywhere before the next:
+  1. Copy its ca.crt, which lists both authorities, to every node, client and XDR link. Nodes load it within a minute; restart clients.
+  2. Issue all credentials again with --ca %[1]s, and install them in the same way.
+  3. Run headroom-node certs retire --ca %[1]s, and distribute its ca.crt again.
+`, *out)
+		return err
+	}
+}
+
+func certsRetire(f *pflag.FlagSet) command.Run {
+	ca := caFlag(f)
+	return func(_ context.Context, c *command.Call) error {
+		removed, err := certs.RetireCAs(*ca)
+		if err != nil {
+			return err
+		}
+		_, err = fmt.Fprintf(c.Out, "earlier authorities removed from %s: %d; copy that file to every node, client and XDR link\n", filepath.Join(*ca, "ca.crt"), removed)
+		return err
+	}
 }

@@ -69,9 +69,14 @@ headroom-node check --config node.yaml         # validate a configuration file`,
 			{Name: "certs link", Needs: "--cluster-number NUMBER --out DIR", About: "create the credentials that let another cluster ship its changes to this one (XDR)",
 				Text:    "The credentials permit only shipping. Copy DIR to each node of the other cluster, and set it as the credentials of its xdr link.",
 				Example: "headroom-node certs link --ca headroom-ca --cluster-number 2 --out from-london", Make: certsLink},
+			{Name: "certs rotate", Needs: "--out DIR", About: "create the successor of a certificate authority",
+				Text:    "The new ca.crt lists both authorities, so that the cluster keeps serving while you replace the certificates.",
+				Example: "headroom-node certs rotate --ca headroom-ca --out new-ca", Make: certsRotate},
+			{Name: "certs retire", About: "end a rotation: remove the earlier certificate authorities from ca.crt",
+				Example: "headroom-node certs retire --ca new-ca", Make: certsRetire},
 			{Name: "certs revoke", Args: "[DIR…]", About: "revoke a client's credentials on all nodes",
-				Text: `Only running nodes are notified. If a node was down, run the command again; diagnose reports such nodes.
-With DIR, a node's credentials directory, the revocation is written there and applies only to that node.`,
+				Text: `The nodes pass the revocation on to nodes that are down or join later.
+With DIR, a node's credentials directory, the revocation is written there, and that node passes it on.`,
 				Example: `headroom-node certs revoke --name ada --addr 10.0.0.2:4300 --credentials admin
 headroom-node certs revoke --name ada --undo --addr 10.0.0.2:4300 --credentials admin`, Make: certsRevoke},
 		}, console.Verbs(), records.Verbs(), backup.Verbs()),

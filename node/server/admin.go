@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"headroom/node/member"
+	"headroom/node/transport/certs"
 	"headroom/node/wire"
 )
 
@@ -69,6 +70,8 @@ func (n *Node) admin(c *conn, h wire.Header, payload []byte) {
 	answer := n.look(command, argument)
 	if changes := answer == nil; !n.core.MayCommand(&c.session, changes) {
 		answer = Outcome{Node: n.id.String(), Error: "these credentials are restricted, and this command requires unrestricted ones"}
+	} else if command == adminMergeRevocations && c.Peer().Role == certs.RoleNode {
+		answer = n.mergeRevocations(argument)
 	} else if changes {
 		answer = n.change(command, argument)
 	}

@@ -2,22 +2,17 @@ package server
 
 import (
 	"context"
-	"fmt"
 	"time"
-
-	"headroom/node/transport/certs"
 )
 
 const (
-	// renewEvery is how often the directory of the certificates is read, and revokeEvery
-	// how often the list of the revoked ones.
-	renewEvery  = time.Minute
-	revokeEvery = 5 * time.Second
+	// renewEvery is the interval at which the credentials directory is reread.
+	renewEvery = time.Minute
 	// CertificateWarning is how long before its certificate expires a node starts to warn.
 	CertificateWarning = 30 * 24 * time.Hour
 )
 
-// renew loads a replaced certificate for new connections, and logs peers that still present
+// renew loads replaced certificates and authorities for new connections, and logs peers that present
 // revoked credentials. It runs until ctx ends. Open connections are not affected by a renewal.
 func (n *Node) renew(ctx context.Context) {
 	said := ""
@@ -32,7 +27,7 @@ func (n *Node) renew(ctx context.Context) {
 			n.log.Warn("cannot load the new certificate from the credentials directory; keeping the old one", "err", err)
 		case changed:
 			said = ""
-			n.log.Info("certificate renewed", "ends", n.certificateEnds())
+			n.log.Info("certificate renewed", "ends", n.creds.Expiry().At)
 		}
 		for _, l := range n.links {
 			if _, err := l.creds.Renew(); err != nil {
@@ -42,49 +37,28 @@ func (n *Node) renew(ctx context.Context) {
 	})
 }
 
-// certificateEnds returns the expiry of this node's certificate, or zero if it has none.
-func (n *Node) certificateEnds() time.Time {
-	if c := n.creds.Present(); c.Leaf != nil {
-		return c.Leaf.NotAfter
-	}
-	return time.Time{}
-}
-
-// revoke polls the revocation list until ctx ends.
-func (n *Node) revoke(ctx context.Context) {
-	said := ""
-	every(ctx, revokeEvery, func() {
-		err := n.dropRevoked()
-		if err == nil {
-			said = ""
-		} else if err.Error() != said {
-			said = err.Error()
-			n.log.Error("cannot load the revocation list; keeping the old one", "err", err)
+// statusCertificate reports the earliest expiry in the chains of this node and of its XDR links.
+func (n *Node) statusCertificate(s *Status) {
+	first := n.creds.Expiry()
+	for _, l := range n.links {
+		if e := l.creds.Expiry(); !e.At.IsZero() && (first.At.IsZero() || e.At.Before(first.At)) {
+			first, s.CertOfLink = e, l.cfg.Name
 		}
-	})
+	}
+	if !first.At.IsZero() {
+		s.CertEndsS, s.CertEndsByCA = first.At.Unix(), first.ByCA
+	}
 }
 
-// dropRevoked reads the list of revoked credentials and closes their connections.
-func (n *Node) dropRevoked() error {
-	_, err := n.creds.RereadRevoked()
-	for _, p := range n.ep.DropRevoked() {
-		n.log.Info("connection closed: its credentials are revoked", "peer", p.String(), "addr", p.Addr.String())
+// CertificateAdvice names the certificate that expires at CertEndsS, and says how to replace it.
+func (s *Status) CertificateAdvice() (what, remedy string) {
+	switch {
+	case s.CertOfLink != "" && s.CertEndsByCA:
+		return "the certificate authority of XDR link " + s.CertOfLink, "rotate the other cluster's authority with headroom-node certs rotate, and issue the link's credentials again"
+	case s.CertOfLink != "":
+		return "the certificate of XDR link " + s.CertOfLink, "create a new one with headroom-node certs link, and copy its files over the old ones; the node loads them within a minute"
+	case s.CertEndsByCA:
+		return "the certificate authority", "replace it with headroom-node certs rotate; new certificates from the same authority would expire with it"
 	}
-	return err
-}
-
-// revocation adds an entry to this node's revocation list, or removes one.
-func (n *Node) revocation(command, line string) Outcome {
-	r, err := certs.ParseRevocation(line)
-	if err != nil {
-		return n.outcome("", err)
-	}
-	change, done := n.creds.Revoke, fmt.Sprintf("refuses %s", r)
-	if command == AdminAllow {
-		change, done = n.creds.Allow, fmt.Sprintf("no longer rejects %s", r)
-	}
-	if err = change(r); err == nil {
-		err = n.dropRevoked()
-	}
-	return n.outcome(done, err)
+	return "the certificate", "create a new one with headroom-node certs node, and copy its files into the node's credentials directory; the node loads them within a minute"
 }

@@ -79,6 +79,9 @@ func (h handler) Closed(c *transport.Conn, err error) {
 
 func (h handler) Frames(c *transport.Conn, f wire.Header, payload []byte) {
 	own := c.State.(*conn)
+	if !h.n.revocations.admitting.Load() && !h.n.awaitRevocations(c) {
+		return
+	}
 	if f.Kind == wire.KindAdmin && own.session.Class == member.Client {
 		h.n.admin(own, f, payload)
 		return

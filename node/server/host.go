@@ -41,7 +41,10 @@ func (h host) Announce(p *wire.Pulse) {
 	_ = h.n.multicast.Send(p.Append(h.n.pulseBuf[:0])) // errors are counted, and the next announcement follows soon
 }
 
-func (h host) Connect(peers map[cluster.NodeID]string) { h.n.mesh.SetPeers(peers) }
+func (h host) Connect(peers map[cluster.NodeID]string) {
+	h.n.mesh.SetPeers(peers)
+	signal(h.n.revocations.wake)
+}
 
 func (h host) Send(to cluster.NodeID, c member.Class, head wire.Header, m member.Message) bool {
 	if c == member.Note && h.n.sendNote(to, head, m) == nil {

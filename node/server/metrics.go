@@ -27,7 +27,7 @@ func (m collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(ch, "headroom_link_faults", "One-way connectivity failures between live nodes, as known to this node.", len(s.LinkFaults))
 	gauge(ch, "headroom_quiesced", "1 if an operator quiesced this node.", flag(s.Quiesced))
 	if s.CertEndsS != 0 {
-		gauge(ch, "headroom_certificate_ends_seconds", "Expiry time of this node's certificate, in seconds since the Unix epoch.", s.CertEndsS)
+		gauge(ch, "headroom_certificate_ends_seconds", "Earliest expiry in the certificate chains of this node and its XDR links, in seconds since the Unix epoch.", s.CertEndsS)
 	}
 	gauge(ch, "headroom_inflight_bytes", "Memory of the requests and responses in flight.", s.InFlight.Bytes)
 	gauge(ch, "headroom_inflight_limit_bytes", "Limit on the bytes in flight, above which clients are throttled.", s.InFlight.LimitBytes)

@@ -57,21 +57,22 @@ type Node struct {
 	start time.Time
 	lock  *os.File // on DataDir; nil: none
 
-	usable     cgroup.Resources
-	budget     *inflight.Budget
-	limitsMu   sync.Mutex // held while the memory limits of namespaces change
-	core       *member.Node
-	namespaces []*namespace
-	ep         *transport.Endpoint
-	mesh       *transport.Mesh
-	multicast  *transport.Multicast // nil: none
-	link       link
-	web        *web
-	startup    startup
-	ready      readiness
-	gateway    *gateway.Gateway // nil: none
-	dialedUs   dialedUs
-	opened     atomic.Uint32 // connections so far
+	usable      cgroup.Resources
+	budget      *inflight.Budget
+	limitsMu    sync.Mutex // held while the memory limits of namespaces change
+	core        *member.Node
+	namespaces  []*namespace
+	ep          *transport.Endpoint
+	mesh        *transport.Mesh
+	multicast   *transport.Multicast // nil: none
+	link        link
+	web         *web
+	startup     startup
+	ready       readiness
+	revocations *revocationSync
+	gateway     *gateway.Gateway // nil: none
+	dialedUs    dialedUs
+	opened      atomic.Uint32 // connections so far
 
 	events   chan func(now cluster.Instant) // of the control goroutine
 	mapSoon  chan struct{}                  // capacity 1: clients need a new map
@@ -113,7 +114,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	}
 	cfg = cfg.withDefaults()
 	n := &Node{cfg: cfg, pid: os.Getpid(), start: time.Now(), failed: make(chan error, 1), events: make(chan func(cluster.Instant), maxEvents),
-		mapSoon: make(chan struct{}, 1), mapNow: make(chan struct{}, 1), usable: cgroup.Usable()}
+		mapSoon: make(chan struct{}, 1), mapNow: make(chan struct{}, 1), usable: cgroup.Usable(), revocations: newRevocationSync()}
 	n.budget = inflight.New(cfg.inFlightLimit(n.usable.Memory))
 	for _, step := range []func() error{n.identity, n.startWeb, n.openNamespaces, n.listen, n.openLinks, n.startGateway} {
 		if err := step(); err != nil {
@@ -311,7 +312,7 @@ func (n *Node) startLoops() {
 	n.wg.Go(func() { n.reap(ctx) })
 	n.wg.Go(func() { n.watchCapacity(ctx) })
 	n.wg.Go(func() { n.renew(ctx) })
-	n.wg.Go(func() { n.revoke(ctx) })
+	n.wg.Go(func() { n.syncRevocations(ctx) })
 	for _, l := range n.links {
 		n.wg.Go(func() { l.run(ctx) })
 		n.wg.Go(func() { l.dial(ctx) })

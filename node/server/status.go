@@ -31,7 +31,7 @@ type Status struct {
 	CommittedMS int64             `json:"view_committed_unix_ms"` // when the view took effect; 0: no view yet
 	Principal   string            `json:"principal"`
 	Insecure    bool              `json:"insecure"`
-	CertEndsS   int64             `json:"certificate_ends_unix_s"` // expiry of the node's certificate; 0: no certificate
+	CertEndsS   int64             `json:"certificate_ends_unix_s"` // earliest expiry in the certificate chains; 0: no certificate
 	State       string            `json:"state"`                   // joining, serving, waiting, frozen, leaving, unstored (data-dir is full), duplicate or rejected
 	Problem     string            `json:"problem,omitempty"`
 	Excluded    []string          `json:"excluded,omitempty"` // reasons why nodes with a conflicting configuration are excluded
@@ -52,6 +52,10 @@ type Status struct {
 	// ClientProtocol describes the listener for Aerospike clients; nil if there is none.
 	ClientProtocol *StatusGateway `json:"client_protocol,omitempty"`
 	Process        StatusProcess  `json:"process"`
+	// CertEndsByCA is set if a certificate authority expires at CertEndsS. CertOfLink names the XDR
+	// link whose chain expires then, and is empty for the node's own chain.
+	CertEndsByCA bool   `json:"certificate_ends_by_ca,omitempty"`
+	CertOfLink   string `json:"certificate_of_link,omitempty"`
 	// LatencyBoundsUS are the inclusive upper bounds of the buckets of each StatusHistogram.
 	LatencyBoundsUS []int64 `json:"latency_bounds_us"`
 }
@@ -296,9 +300,7 @@ func (n *Node) Status() *Status {
 	s := &Status{Format: "headroom-status/1", Node: n.id.String(), Incarnation: uint64(n.inc), Addr: n.addr,
 		ClusterName: n.cfg.ClusterName, Insecure: n.cfg.Insecure, State: n.state(), Quiesced: n.core.IsQuiesced(), BrokenLinks: []string{}, LinkFaults: []StatusLink{},
 		Members: []StatusMember{}, Namespaces: []StatusNamespace{}, Devices: []StatusDevice{}}
-	if ends := n.certificateEnds(); !ends.IsZero() {
-		s.CertEndsS = ends.Unix()
-	}
+	n.statusCertificate(s)
 	if set := n.changes.Load(); set != nil {
 		s.Set = *set
 	}

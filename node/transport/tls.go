@@ -81,7 +81,7 @@ func identify(cr *certs.Credentials, cs tls.ConnectionState, usage x509.ExtKeyUs
 	}
 	leaf := cs.PeerCertificates[0]
 	if !cr.Insecure {
-		if err := certs.Verify(leaf, cs.PeerCertificates[1:], cr.Roots, usage); err != nil {
+		if err := certs.Verify(leaf, cs.PeerCertificates[1:], cr.Trusted(), usage); err != nil {
 			return certs.Identity{}, errors.Join(ErrPeer, err)
 		}
 	}

@@ -160,6 +160,11 @@ func issue(dir, out string, id Identity, hosts []string) error {
 	if err != nil {
 		return err
 	}
+	if ends := a.cert.NotAfter; !time.Now().Before(ends) {
+		return fmt.Errorf("the certificate authority in %s expired on %s: replace it with `headroom-node certs rotate`", dir, ends.Format(time.DateOnly))
+	} else if tmpl.NotAfter.After(ends) {
+		tmpl.NotAfter = ends // a certificate never outlives its authority
+	}
 	return publish(out, func(tmp string) error {
 		if err := writePair(tmp, crt, key, tmpl, a.cert, a.key); err != nil {
 			return err
@@ -194,19 +199,12 @@ func loadCA(dir string) (authority, error) {
 	if err != nil {
 		return authority{}, err
 	}
-	pair, err := loadPair(dir, fileCA, fileCAKey, caPEM)
-	if err != nil {
-		return authority{}, err
-	}
-	key, ok := pair.PrivateKey.(crypto.Signer)
-	if !ok || !pair.Leaf.IsCA {
-		return authority{}, fmt.Errorf("%s is not a certificate authority", filepath.Join(dir, fileCA))
-	}
-	return authority{cert: pair.Leaf, key: key, pem: caPEM, secret: secret}, nil
+	cert, key, err := loadSigner(dir, caPEM)
+	return authority{cert: cert, key: key, pem: caPEM, secret: secret}, err
 }
 
-func writeCA(tmp string) error {
-	tmpl := &x509.Certificate{
+func caTemplate() *x509.Certificate {
+	return &x509.Certificate{
 		SerialNumber:          serial(),
 		Subject:               pkix.Name{CommonName: "headroom cluster CA"},
 		NotBefore:             time.Now().Add(-clockSlack),
@@ -216,7 +214,10 @@ func writeCA(tmp string) error {
 		MaxPathLenZero:        true,
 		KeyUsage:              x509.KeyUsageCertSign,
 	}
-	if err := writePair(tmp, fileCA, fileCAKey, tmpl, nil, nil); err != nil {
+}
+
+func writeCA(tmp string) error {
+	if err := writePair(tmp, fileCA, fileCAKey, caTemplate(), nil, nil); err != nil {
 		return err
 	}
 	secret := make([]byte, SecretSize)

@@ -14,7 +14,8 @@
 //	client   ca.crt client.crt client.key
 //
 // Start reading at Credentials, then Load. ca.go issues certificates; limits.go and revoke.go
-// restrict and revoke them.
+// restrict and revoke them. shared.go is the revocation list that nodes replicate, and rotate.go
+// replaces the CA.
 package certs
 
 import (
@@ -183,25 +184,50 @@ type Credentials struct {
 	// is public.
 	Insecure bool
 
-	dir     string                           // that they were read from
-	renewed *atomic.Pointer[tls.Certificate] // shared by all copies; nil unless read from dir
-	revoked []*source                        // likewise; none unless a node's
+	dir    string                 // the directory that they were loaded from, if any
+	loaded *atomic.Pointer[files] // the latest contents of dir, shared by all copies; nil without dir
+	local  *localList             // the revocations in dir; nil unless these are a node's credentials
+	shared *sharedList            // the cluster's revocations; nil unless these are a node's credentials
 }
 
-// Present is the certificate to show to others: the one that Renew read last.
+// files holds the parts of a credentials directory that Renew can replace. Until the first
+// renewal only expiry is set, and the exported fields of Credentials apply.
+type files struct {
+	certificate tls.Certificate
+	roots       *x509.CertPool
+	expiry      Expiry
+}
+
+func (c *Credentials) isRenewed() bool { return c.loaded != nil && c.loaded.Load().roots != nil }
+
+// Present returns the certificate to show to peers: the one that Load or Renew read last.
 func (c *Credentials) Present() *tls.Certificate {
-	if c.renewed != nil {
-		if p := c.renewed.Load(); p != nil {
-			return p
-		}
+	if !c.isRenewed() {
+		return &c.Certificate
 	}
-	return &c.Certificate
+	return &c.loaded.Load().certificate
 }
 
-// Renew reads the directory again. If it holds a newer certificate of the same holder,
-// all new connections show that one. On an error the present one stays.
+// Trusted returns the authorities to accept: Roots, unless Renew has read others.
+func (c *Credentials) Trusted() *x509.CertPool {
+	if !c.isRenewed() {
+		return c.Roots
+	}
+	return c.loaded.Load().roots
+}
+
+// Expiry returns when the certificate of Present stops being accepted.
+func (c *Credentials) Expiry() Expiry {
+	if c.loaded == nil {
+		return Expiry{}
+	}
+	return c.loaded.Load().expiry
+}
+
+// Renew rereads the certificate and the trusted authorities, for use by all new connections. The
+// identity must not change. After an error, the present ones stay in use.
 func (c *Credentials) Renew() (changed bool, err error) {
-	if c.renewed == nil {
+	if c.loaded == nil {
 		return false, nil
 	}
 	n, err := Load(c.dir)
@@ -211,10 +237,10 @@ func (c *Credentials) Renew() (changed bool, err error) {
 	if n.Identity != c.Identity {
 		return false, fmt.Errorf("the certificate in %s belongs to %v, but this process runs as %v: restart it to change its identity", c.dir, n.Identity, c.Identity)
 	}
-	if bytes.Equal(n.Certificate.Certificate[0], c.Present().Certificate[0]) {
+	if bytes.Equal(n.Certificate.Certificate[0], c.Present().Certificate[0]) && n.Roots.Equal(c.Trusted()) {
 		return false, nil
 	}
-	c.renewed.Store(&n.Certificate)
+	c.loaded.Store(&files{n.Certificate, n.Roots, n.Expiry()})
 	return true, nil
 }
 
@@ -279,10 +305,12 @@ func complete(dir string, pair tls.Certificate) (Credentials, error) {
 	if !roots.AppendCertsFromPEM(caPEM) {
 		return Credentials{}, fmt.Errorf("%s holds no certificate", filepath.Join(dir, fileCA))
 	}
-	c := Credentials{Identity: id, Certificate: pair, Roots: roots, dir: dir, renewed: new(atomic.Pointer[tls.Certificate])}
-	if err := Verify(pair.Leaf, nil, roots, x509.ExtKeyUsageClientAuth); err != nil {
+	c := Credentials{Identity: id, Certificate: pair, Roots: roots, dir: dir, loaded: new(atomic.Pointer[files])}
+	chains, err := verifiedChains(pair.Leaf, nil, roots, x509.ExtKeyUsageClientAuth)
+	if err != nil {
 		return Credentials{}, fmt.Errorf("credentials of %v in %s: %w; issue them again with `headroom-node certs`", id, dir, err)
 	}
+	c.loaded.Store(&files{expiry: chainExpiry(chains)})
 	if id.Role != RoleNode {
 		return c, nil
 	}
@@ -293,20 +321,24 @@ func complete(dir string, pair tls.Certificate) (Credentials, error) {
 	if err != nil {
 		return Credentials{}, err
 	}
-	c.revoked = []*source{{dir: dir}}
-	c.revoked[0].list.Store(&list)
+	c.local, c.shared = &localList{dir: dir}, newSharedList()
+	c.local.list.Store(&list)
 	return c, nil
 }
 
 // Verify checks that leaf was signed by one of roots, is valid now and may be
 // used as usage says. A node's certificate serves both as server and client.
 func Verify(leaf *x509.Certificate, rest []*x509.Certificate, roots *x509.CertPool, usage x509.ExtKeyUsage) error {
+	_, err := verifiedChains(leaf, rest, roots, usage)
+	return err
+}
+
+func verifiedChains(leaf *x509.Certificate, rest []*x509.Certificate, roots *x509.CertPool, usage x509.ExtKeyUsage) ([][]*x509.Certificate, error) {
 	inter := x509.NewCertPool()
 	for _, c := range rest {
 		inter.AddCert(c)
 	}
-	_, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: inter, CurrentTime: time.Now(), KeyUsages: []x509.ExtKeyUsage{usage}})
-	return err
+	return leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: inter, CurrentTime: time.Now(), KeyUsages: []x509.ExtKeyUsage{usage}})
 }
 
 func readSecret(dir string) ([]byte, error) {

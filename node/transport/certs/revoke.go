@@ -1,7 +1,6 @@
 package certs
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"crypto/x509"
 	"errors"
@@ -13,7 +12,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 )
 
@@ -25,14 +23,22 @@ const fileRevoked = "revoked"
 // one certificate by its serial number.
 type Revocation string
 
-// revocations are the lines of a file.
+// revocations is a set of revocations.
 type revocations map[Revocation]struct{}
 
-// source is a file of revocations, as it was read last.
-type source struct {
-	mu   sync.Mutex // held while the file is changed
+// localList caches the file of revocations in a node's credentials directory. Operators edit that
+// file, and the node only reads it.
+type localList struct {
 	dir  string
-	list atomic.Pointer[revocations]
+	list atomic.Pointer[revocations] // points to nil if there is no file
+}
+
+// current returns the file's revocations as they were last read, or nil if there is no file.
+func (l *localList) current() revocations {
+	if l == nil {
+		return nil
+	}
+	return *l.list.Load()
 }
 
 // RevokeClient revokes every certificate of the client called name, also those that are
@@ -88,15 +94,23 @@ func readRevoked(dir string) (revocations, error) {
 	if err != nil {
 		return nil, err
 	}
+	list, err := parseRevocations(string(b))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, fileRevoked), err)
+	}
+	return list, nil
+}
+
+// parseRevocations returns the revocations in the lines of text, and skips comments.
+func parseRevocations(text string) (revocations, error) {
 	list := revocations{}
-	for line := range bytes.Lines(b) {
-		text := strings.TrimSpace(string(line))
-		if text == "" || text[0] == '#' {
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}
-		r, err := ParseRevocation(text)
+		r, err := ParseRevocation(line)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", filepath.Join(dir, fileRevoked), err)
+			return nil, err
 		}
 		list[r] = struct{}{}
 	}
@@ -115,132 +129,72 @@ func ParseRevocation(line string) (Revocation, error) {
 	return "", fmt.Errorf("line %q: expected `client NAME` or `serial HEX`", line)
 }
 
-// KeepRevoked names a further directory with such a list, which Revoke and Allow change.
-// It must be called before c is copied.
-func (c *Credentials) KeepRevoked(dir string) error {
-	list, err := readRevoked(dir)
-	if err != nil || len(c.revoked) == 0 {
-		return err
-	}
-	s := &source{dir: dir}
-	s.list.Store(&list)
-	c.revoked = append(c.revoked, s)
-	return nil
-}
-
-// ErrNoList is returned where no directory was named with KeepRevoked.
-var ErrNoList = errors.New("this node cannot store revocations, because it has no certificates or no data-dir")
-
-// Revoke adds r to the list that this process keeps. RereadRevoked makes it hold.
-func (c *Credentials) Revoke(r Revocation) error {
-	if len(c.revoked) < 2 {
-		return ErrNoList
-	}
-	return c.revoked[1].change(func(list revocations) { list[r] = struct{}{} })
-}
-
-// Allow takes r off the list that this process keeps.
-func (c *Credentials) Allow(r Revocation) error {
-	if len(c.revoked) < 2 {
-		return ErrNoList
-	}
-	if _, there := (*c.revoked[0].list.Load())[r]; there {
-		return fmt.Errorf("%s is revoked in %s: delete that line", r, filepath.Join(c.revoked[0].dir, fileRevoked))
-	}
-	return c.revoked[1].change(func(list revocations) { delete(list, r) })
-}
-
-// change replaces a file that only this process writes. A crash or a full disk leaves the
-// old one: half a line would revoke another client, or keep the node from starting.
-func (s *source) change(f func(list revocations)) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	before, err := readRevoked(s.dir)
-	if err != nil {
-		return err
-	}
-	if before == nil { // what was in a file that is gone still holds
-		before = *s.list.Load()
-	}
-	list := revocations{}
-	maps.Copy(list, before)
-	if f(list); maps.Equal(list, before) {
-		return nil
-	}
-	var b strings.Builder
-	for _, r := range slices.Sorted(maps.Keys(list)) {
-		fmt.Fprintln(&b, r)
-	}
-	tmp := fileRevoked + ".tmp"
-	if err := os.Remove(filepath.Join(s.dir, tmp)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if err := writeFile(s.dir, tmp, 0o644, []byte(b.String())); err != nil {
-		return err
-	}
-	if err := os.Rename(filepath.Join(s.dir, tmp), filepath.Join(s.dir, fileRevoked)); err != nil {
-		return err
-	}
-	d, err := os.Open(s.dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
-
-// RereadRevoked reads the lists of revoked credentials again. On an error the present
-// ones stay.
+// RereadRevoked rereads the file of revocations in the credentials directory, and enters its
+// changes into the cluster's list. It reports whether the file changed. After an error, the
+// present revocations stay in effect.
 func (c *Credentials) RereadRevoked() (changed bool, err error) {
-	for _, s := range c.revoked {
-		news, fails := s.reread()
-		changed, err = changed || news, errors.Join(err, fails)
+	if c.shared == nil {
+		return false, nil
 	}
-	return changed, err
+	if c.local != nil {
+		changed, err = c.local.reread()
+	}
+	return changed, errors.Join(err, c.publishLocal())
 }
 
-func (s *source) reread() (changed bool, err error) {
-	list, err := readRevoked(s.dir)
-	present := *s.list.Load()
+func (l *localList) reread() (changed bool, err error) {
+	list, err := readRevoked(l.dir)
+	present := l.current()
 	switch {
 	case err != nil:
 		return false, err
 	case list == nil && len(present) > 0:
-		return false, fmt.Errorf("%s is missing, so its %d revocations stay in effect: restore it, or create an empty file to clear them", filepath.Join(s.dir, fileRevoked), len(present))
-	case maps.Equal(list, present):
-		return false, nil
+		return false, fmt.Errorf("%s is missing, so its %d revocations stay in effect: restore it, or create an empty file to clear them", filepath.Join(l.dir, fileRevoked), len(present))
 	}
-	s.list.Store(&list)
-	return true, nil
+	l.list.Store(&list)
+	return !maps.Equal(list, present), nil
 }
 
-// Revoked reports whether the certificate leaf of id is on a list.
+// lists returns the sets of revocations that are in effect. They must not be changed.
+func (c *Credentials) lists() [2]revocations {
+	if c.shared == nil {
+		return [2]revocations{}
+	}
+	return [2]revocations{c.local.current(), *c.shared.inEffect.Load()}
+}
+
+// Revoked reports whether leaf, the certificate of id, is revoked.
 func (c *Credentials) Revoked(id Identity, leaf *x509.Certificate) bool {
-	for _, s := range c.revoked {
-		list := *s.list.Load()
+	for _, list := range c.lists() {
 		if len(list) == 0 {
 			continue
 		}
-		_, one := list[ofSerial(leaf.SerialNumber)]
-		_, all := list[Revocation("client "+id.Name)]
-		if one || all && id.Role == RoleClient {
+		_, bySerial := list[ofSerial(leaf.SerialNumber)]
+		_, byName := list[Revocation("client "+id.Name)]
+		if bySerial || byName && id.Role == RoleClient {
 			return true
 		}
 	}
 	return false
 }
 
-// RevokedSum stands for what all lists say together: nodes with the same lines have the
-// same one, "0" if they say nothing.
-func (c *Credentials) RevokedSum() string {
+// Revocations returns the revocations that are in effect, in sorted order.
+func (c *Credentials) Revocations() []Revocation {
 	all := revocations{}
-	for _, s := range c.revoked {
-		maps.Copy(all, *s.list.Load())
+	for _, list := range c.lists() {
+		maps.Copy(all, list)
 	}
+	return slices.Sorted(maps.Keys(all))
+}
+
+// RevokedSum returns a fingerprint of Revocations, or "0" if there are none.
+func (c *Credentials) RevokedSum() string {
+	all := c.Revocations()
 	if len(all) == 0 {
 		return "0"
 	}
 	h := sha256.New()
-	for _, r := range slices.Sorted(maps.Keys(all)) {
+	for _, r := range all {
 		fmt.Fprintln(h, r)
 	}
 	return fmt.Sprintf("%d:%x", len(all), h.Sum(nil)[:8])

@@ -1,0 +1,301 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/transport"
+	"headroom/node/transport/certs"
+	"headroom/node/wire"
+)
+
+// Every node holds a replica of the cluster's revocation list. Two nodes exchange and merge their
+// lists when they meet, and whenever one list changes. They use an admin command for that, because
+// a node of an older release responds to an unknown command with an error, whereas an unknown frame would
+// make it close a connection that the cluster needs.
+const (
+	// adminMergeRevocations takes the sender's list and returns mergedRevocations. Only nodes may
+	// send it.
+	adminMergeRevocations = "merge-revocations"
+	// revokeEvery is the interval at which the file of revocations is reread, and at which failed
+	// exchanges are repeated.
+	revokeEvery = 5 * time.Second
+	// exchangeTimeout limits one exchange, and maxExchanges the number that run at once.
+	exchangeTimeout = 5 * time.Second
+	maxExchanges    = 16
+	// maxAdmissionWait limits how long a joining node delays its clients for the first exchanges.
+	// It is shorter than the deadline of an operation.
+	maxAdmissionWait = time.Second
+)
+
+// mergedRevocations is the response to adminMergeRevocations.
+type mergedRevocations struct {
+	Outcome
+	// List is the receiver's list after the merge. It is nil if the receiver runs an older release.
+	List *string `json:"list"`
+}
+
+// revocationSync is the state of the exchange of revocation lists.
+//
+// Invariant: a node that has joined other nodes handles no frame of a client until it has tried
+// to get the list of each member, or maxAdmissionWait has passed.
+type revocationSync struct {
+	// wake has capacity 1, and requests a round of exchanges.
+	wake chan struct{}
+	// admitting is set, and admitted is closed, when clients no longer have to wait.
+	admitting atomic.Bool
+	admitted  chan struct{}
+	// peers holds the result of the last exchange with each node. Only the goroutine of
+	// syncRevocations uses it.
+	peers map[cluster.NodeID]exchangeResult
+}
+
+// exchangeResult describes the last exchange with one process of another node.
+type exchangeResult struct {
+	inc  cluster.Incarnation // the process
+	ok   bool                // whether the exchange succeeded
+	list string              // a list that the process is known to have merged, if ok
+}
+
+func newRevocationSync() *revocationSync {
+	return &revocationSync{wake: make(chan struct{}, 1), admitted: make(chan struct{}), peers: map[cluster.NodeID]exchangeResult{}}
+}
+
+func (s *revocationSync) admit() {
+	if !s.admitting.Swap(true) {
+		close(s.admitted)
+	}
+}
+
+// awaitRevocations delays a client's frame as the invariant of revocationSync requires. It reports
+// whether the connection is still open.
+func (n *Node) awaitRevocations(c *transport.Conn) bool {
+	if v := n.View(); v == nil || len(v.Members) == 1 || c.Peer().Role != certs.RoleClient {
+		return true
+	}
+	signal(n.revocations.wake)
+	select {
+	case <-n.revocations.admitted:
+	case <-c.Done():
+	case <-time.After(maxAdmissionWait):
+		n.revocations.admit()
+	}
+	return c.Err() == nil
+}
+
+// syncRevocations keeps this node's revocations up to date, and enforces them, until ctx ends.
+func (n *Node) syncRevocations(ctx context.Context) {
+	if n.cfg.Insecure || n.cfg.PacketConn != nil { // a dialer cannot reach a simulated network
+		n.revocations.admit()
+	}
+	tick := time.NewTicker(revokeEvery)
+	defer tick.Stop()
+	for logged := ""; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		case <-n.revocations.wake:
+		}
+		err := n.dropRevoked()
+		if err == nil {
+			logged = ""
+		} else if err.Error() != logged {
+			logged = err.Error()
+			n.log.Error("cannot update the revocation list; the present revocations stay in effect", "err", err)
+		}
+		if !n.cfg.Insecure && n.cfg.PacketConn == nil {
+			n.exchangeRevocations(ctx)
+		}
+	}
+}
+
+// dropRevoked rereads the file of revocations, and closes the connections of revoked credentials.
+func (n *Node) dropRevoked() error {
+	_, err := n.creds.RereadRevoked()
+	for _, p := range n.ep.DropRevoked() {
+		n.log.Info("connection closed: its credentials are revoked", "peer", p.String(), "addr", p.Addr.String())
+	}
+	return err
+}
+
+// exchangeRevocations runs one exchange with each reachable node that may lack this node's list.
+func (n *Node) exchangeRevocations(ctx context.Context) {
+	s, heard, own := n.revocations, n.core.Heard(), n.creds.ExportRevocations()
+	if heard == nil {
+		return
+	}
+	var due []cluster.Member
+	known := map[cluster.NodeID]exchangeResult{}
+	for _, p := range heard.Peers {
+		last := s.peers[p.Member.Node]
+		if last.inc == p.Member.Inc && last.ok && last.list == own {
+			known[p.Member.Node] = last
+		} else {
+			due = append(due, p.Member)
+		}
+	}
+	for i, result := range n.exchangeWithAll(ctx, due, own) {
+		known[due[i].Node] = result
+	}
+	s.peers = known
+	if n.creds.ExportRevocations() != own {
+		_ = n.dropRevoked() // the next round logs an error
+		signal(s.wake)
+	}
+	if v := n.View(); v != nil && len(v.Members) > 1 {
+		for _, m := range v.Members {
+			if _, tried := known[m.Node]; !tried && m.Node != n.id {
+				return
+			}
+		}
+		s.admit()
+	}
+}
+
+// exchangeWithAll returns the result of an exchange with each of the peers.
+func (n *Node) exchangeWithAll(ctx context.Context, peers []cluster.Member, own string) []exchangeResult {
+	results := make([]exchangeResult, len(peers))
+	if len(peers) == 0 {
+		return results
+	}
+	d, err := n.Dialer()
+	if err != nil {
+		n.log.Warn("cannot exchange revocation lists", "err", err)
+		return results
+	}
+	defer d.Close()
+	var wg sync.WaitGroup
+	slots := make(chan struct{}, maxExchanges)
+	for i, p := range peers {
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			list, err := n.exchangeWith(ctx, d, p, own)
+			if results[i] = (exchangeResult{inc: p.Inc, ok: err == nil, list: list}); err != nil {
+				n.log.Debug("exchange of revocation lists failed", "peer", p.Node.String(), "err", err)
+			}
+		})
+	}
+	wg.Wait()
+	return results
+}
+
+// exchangeWith sends this node's list to a peer and merges the peer's. It returns the list that
+// the peer has afterwards.
+func (n *Node) exchangeWith(ctx context.Context, d *transport.Dialer, peer cluster.Member, own string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
+	defer cancel()
+	c := &adminConn{replies: make(chan []byte, 1)}
+	var err error
+	if c.conn, err = d.Dial(ctx, peer.Addr, c); err != nil {
+		return "", err
+	}
+	if found := c.conn.Peer().Node; found != peer.Node {
+		return "", fmt.Errorf("%s is the address of %v", peer.Addr, found)
+	}
+	var merged mergedRevocations
+	if err := c.call(ctx, adminMergeRevocations+" "+own, &merged); err != nil {
+		return "", err
+	}
+	if merged.List == nil {
+		return own, n.revokeOnOlderNode(ctx, c)
+	}
+	if err := n.creds.MergeRevocations(*merged.List); err != nil || merged.Error == "" {
+		return *merged.List, err
+	}
+	return "", errors.New(merged.Error)
+}
+
+// revokeOnOlderNode sends each revocation in effect to a node of an older release. Such a node
+// cannot send its own list, so this function warns if that list has further entries.
+func (n *Node) revokeOnOlderNode(ctx context.Context, c *adminConn) error {
+	peer := c.conn.Peer().Node.String()
+	for _, r := range n.creds.Revocations() {
+		var o Outcome
+		if err := c.call(ctx, AdminRevoke+" "+string(r), &o); err != nil {
+			return err
+		}
+		if o.Error != "" { // a repetition would fail too
+			n.log.Warn("a node of an older release does not accept revocations; upgrade it", "peer", peer, "err", o.Error)
+			return nil
+		}
+	}
+	var v Vitals
+	if err := c.call(ctx, AdminVitals, &v); err != nil {
+		return err
+	}
+	if v.Revoked != "" && v.Revoked != n.creds.RevokedSum() {
+		n.log.Warn("a node of an older release has revocations that it cannot send to this node; upgrade it, or repeat headroom-node certs revoke", "peer", peer)
+	}
+	return nil
+}
+
+// mergeRevocations handles adminMergeRevocations.
+func (n *Node) mergeRevocations(list string) mergedRevocations {
+	before := n.creds.ExportRevocations()
+	err := n.creds.MergeRevocations(list)
+	after := n.creds.ExportRevocations()
+	if after != before {
+		_ = n.dropRevoked() // syncRevocations logs an error
+		signal(n.revocations.wake)
+	}
+	return mergedRevocations{n.outcome("", err), &after}
+}
+
+// revocation handles AdminRevoke and AdminAllow.
+func (n *Node) revocation(command, line string) Outcome {
+	r, err := certs.ParseRevocation(line)
+	if err != nil {
+		return n.outcome("", err)
+	}
+	change, done := n.creds.Revoke, fmt.Sprintf("refuses %s", r)
+	if command == AdminAllow {
+		change, done = n.creds.Allow, fmt.Sprintf("no longer rejects %s", r)
+	}
+	if n.cfg.DataDir == "" {
+		done += "; it has no data-dir, so after a restart it depends on the other nodes to remember that"
+	}
+	err = errors.Join(change(r), n.dropRevoked())
+	signal(n.revocations.wake)
+	return n.outcome(done, err)
+}
+
+// adminConn is a client connection that sends one admin command at a time. It implements
+// transport.Handler.
+type adminConn struct {
+	conn    *transport.Conn
+	replies chan []byte // capacity 1
+}
+
+func (*adminConn) Opened(*transport.Conn)        {}
+func (*adminConn) Drained(*transport.Conn)       {}
+func (*adminConn) Closed(*transport.Conn, error) {}
+
+func (c *adminConn) Frames(_ *transport.Conn, h wire.Header, payload []byte) {
+	if h.Kind == wire.KindAdminReply {
+		offer(c.replies, append([]byte(nil), payload...))
+	}
+}
+
+// call sends a command and decodes the response. After an error, c must not be used again.
+func (c *adminConn) call(ctx context.Context, command string, response any) error {
+	frame := wire.AppendHeader(nil, wire.Header{Kind: wire.KindAdmin, Length: uint32(len(command)), ID: 1})
+	if err := c.conn.Send(append(frame, command...)); err != nil {
+		return err
+	}
+	select {
+	case b := <-c.replies:
+		return json.Unmarshal(b, response)
+	case <-c.conn.Done():
+		return c.conn.Err()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

@@ -1,0 +1,299 @@
+package certs
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"headroom/node/cluster"
+)
+
+// versionPrefix begins a line with the version of an entry: `#v VERSION ORIGIN STATE REVOCATION`.
+// Older releases read it as a comment.
+const versionPrefix = "#v "
+
+// maxVersion keeps versions, which are Unix milliseconds, far from overflowing.
+const maxVersion = 1 << 62
+
+// entryKey identifies an entry of the cluster's revocation list.
+type entryKey struct {
+	revocation Revocation
+	// origin is the node whose credentials directory lists the revocation, or zero for one made
+	// by a command. Separate entries let a node withdraw its own line without undoing others.
+	origin cluster.NodeID
+}
+
+// entry is the latest known decision about an entryKey.
+type entry struct {
+	// version orders the decisions. It is zero for a revocation stored by an older release.
+	version uint64
+	// undone marks a revocation that was undone. Such an entry is kept forever, so that a node
+	// which missed the decision cannot bring the revocation back.
+	undone bool
+}
+
+// supersedes reports whether e wins over other. If the versions are equal, a revocation wins.
+func (e entry) supersedes(other entry) bool {
+	return e.version > other.version || e.version == other.version && !e.undone && other.undone
+}
+
+// entries is the cluster's revocation list, a map with last-write-wins per key. Its merge is
+// commutative, associative and idempotent, so nodes converge in whatever order they exchange it.
+type entries map[entryKey]entry
+
+// merge adds the newer decisions of other.
+func (es entries) merge(other entries) {
+	for k, e := range other {
+		if own, ok := es[k]; !ok || e.supersedes(own) {
+			es[k] = e
+		}
+	}
+}
+
+// decide records a decision that supersedes the present one, even if the clock is behind.
+func (es entries) decide(k entryKey, undone bool, now time.Time) {
+	es[k] = entry{version: max(es[k].version+1, uint64(max(now.UnixMilli(), 0))), undone: undone}
+}
+
+// revoked returns the revocations that are in effect.
+func (es entries) revoked() revocations {
+	list := revocations{}
+	for k, e := range es {
+		if !e.undone {
+			list[k.revocation] = struct{}{}
+		}
+	}
+	return list
+}
+
+// encode returns the list as it is stored and exchanged. Equal lists have equal text. A plain
+// line for each revocation in effect keeps the file valid for older releases.
+func (es entries) encode() string {
+	var lines []string
+	for k, e := range es {
+		state := "revoked"
+		if e.undone {
+			state = "undone"
+		}
+		lines = append(lines, fmt.Sprintf("%s%d %d %s %s\n", versionPrefix, e.version, uint64(k.origin), state, k.revocation))
+	}
+	for r := range es.revoked() {
+		lines = append(lines, string(r)+"\n")
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, "")
+}
+
+// decodeEntries reverses encode. A plain line that no entry accounts for comes from an older
+// release, and becomes an entry in effect.
+func decodeEntries(text string) (entries, error) {
+	plain, err := parseRevocations(text)
+	if err != nil {
+		return nil, err
+	}
+	es := entries{}
+	for line := range strings.Lines(text) {
+		if rest, ok := strings.CutPrefix(strings.TrimSpace(line), versionPrefix); ok {
+			k, e, err := parseEntry(rest)
+			if err != nil {
+				return nil, fmt.Errorf("line %q: %w", strings.TrimSpace(line), err)
+			}
+			es[k] = e
+		}
+	}
+	accounted := es.revoked()
+	for r := range plain {
+		if _, ok := accounted[r]; !ok {
+			k := entryKey{revocation: r}
+			es[k] = entry{version: es[k].version}
+		}
+	}
+	return es, nil
+}
+
+func parseEntry(text string) (entryKey, entry, error) {
+	f := strings.SplitN(text, " ", 4)
+	if len(f) < 4 || f[2] != "revoked" && f[2] != "undone" {
+		return entryKey{}, entry{}, errors.New("expected a version, a node, a state and a revocation")
+	}
+	version, badVersion := strconv.ParseUint(f[0], 10, 64)
+	if version > maxVersion {
+		badVersion = errors.New("the version is too large")
+	}
+	origin, badOrigin := strconv.ParseUint(f[1], 10, 64)
+	r, err := ParseRevocation(f[3])
+	return entryKey{r, cluster.NodeID(origin)}, entry{version, f[2] == "undone"}, errors.Join(badVersion, badOrigin, err)
+}
+
+// sharedList is a node's replica of the cluster's revocation list.
+type sharedList struct {
+	// inEffect caches entries.revoked, so that a TLS handshake never waits for the disk.
+	inEffect atomic.Pointer[revocations]
+
+	mu      sync.Mutex // guards all below; held while the file is written
+	entries entries
+	text    string // entries, encoded
+	dir     string // the directory of the file; empty if the list is only in memory
+	stored  string // the text that the file is known to have
+}
+
+func newSharedList() *sharedList {
+	s := &sharedList{entries: entries{}}
+	s.inEffect.Store(&revocations{})
+	return s
+}
+
+// update applies change to a copy of the entries, puts the result into effect and stores it. If
+// only storing fails, the result stays in effect, and the next update tries again.
+func (s *sharedList) update(change func(entries)) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next := maps.Clone(s.entries)
+	if change(next); !maps.Equal(next, s.entries) {
+		text := next.encode()
+		if len(text) > maxFile {
+			return fmt.Errorf("the revocation list would exceed %d bytes: revoke by name instead of by serial number", maxFile)
+		}
+		revoked := next.revoked()
+		s.entries, s.text = next, text
+		s.inEffect.Store(&revoked)
+	}
+	if s.dir == "" || s.stored == s.text {
+		return nil
+	}
+	if err := replaceFile(s.dir, fileRevoked, []byte(s.text)); err != nil {
+		return fmt.Errorf("store the revocation list: %w", err)
+	}
+	s.stored = s.text
+	return nil
+}
+
+// replaceFile replaces a file durably. A crash or a full disk leaves the old contents.
+func replaceFile(dir, name string, b []byte) error {
+	tmp := name + ".tmp"
+	if err := os.Remove(filepath.Join(dir, tmp)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := writeFile(dir, tmp, 0o644, b); err != nil {
+		return err
+	}
+	if err := os.Rename(filepath.Join(dir, tmp), filepath.Join(dir, name)); err != nil {
+		return err
+	}
+	d, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.Sync(), d.Close())
+}
+
+// ErrNoList is returned for credentials that are not those of a node with a certificate.
+var ErrNoList = errors.New("this node cannot keep revocations, because it has no certificates")
+
+// KeepRevoked loads the cluster's revocation list from dir, a node's data directory, and stores
+// all later changes there. Without it, the list is only in memory.
+func (c *Credentials) KeepRevoked(dir string) error {
+	if c.shared == nil {
+		return nil
+	}
+	b, err := readFile(dir, fileRevoked)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	stored, err := decodeEntries(string(b))
+	if err != nil {
+		return fmt.Errorf("%s: %w", filepath.Join(dir, fileRevoked), err)
+	}
+	if isSameDir(dir, c.dir) {
+		c.local = nil // there is only one file, and this process writes it
+	}
+	return c.shared.update(func(es entries) {
+		c.shared.dir, c.shared.stored = dir, string(b)
+		es.merge(stored)
+	})
+}
+
+func isSameDir(a, b string) bool {
+	x, errX := os.Stat(a)
+	y, errY := os.Stat(b)
+	return errX == nil && errY == nil && os.SameFile(x, y)
+}
+
+// Revoke adds r to the cluster's revocation list, with immediate effect on this node.
+func (c *Credentials) Revoke(r Revocation) error {
+	if c.shared == nil {
+		return ErrNoList
+	}
+	return c.shared.update(func(es entries) { es.decide(entryKey{revocation: r}, false, time.Now()) })
+}
+
+// Allow undoes r in the cluster's revocation list. It fails if this node's credentials directory
+// lists r. Any other running node whose directory lists r revokes it again.
+func (c *Credentials) Allow(r Revocation) error {
+	if c.shared == nil {
+		return ErrNoList
+	}
+	if _, listed := c.local.current()[r]; listed {
+		return fmt.Errorf("%s is revoked in %s: delete that line", r, filepath.Join(c.dir, fileRevoked))
+	}
+	return c.shared.update(func(es entries) {
+		now := time.Now()
+		es.decide(entryKey{revocation: r}, true, now)
+		for k := range es {
+			if k.revocation == r && k.origin != 0 {
+				es.decide(k, true, now)
+			}
+		}
+	})
+}
+
+// publishLocal makes this node's entries in the cluster's list agree with the file in its
+// credentials directory. A missing file withdraws nothing, because the directory may be new.
+func (c *Credentials) publishLocal() error {
+	listed, now := c.local.current(), time.Now()
+	return c.shared.update(func(es entries) {
+		for r := range listed {
+			k := entryKey{r, c.Identity.Node}
+			if e, ok := es[k]; !ok || e.undone {
+				es.decide(k, false, now)
+			}
+		}
+		for k, e := range es {
+			if _, ok := listed[k.revocation]; !ok && listed != nil && k.origin == c.Identity.Node && !e.undone {
+				es.decide(k, true, now)
+			}
+		}
+	})
+}
+
+// ExportRevocations returns the cluster's revocation list for MergeRevocations on another node.
+// The text is equal on nodes whose lists are equal, and empty if nothing was ever revoked.
+func (c *Credentials) ExportRevocations() string {
+	if c.shared == nil {
+		return ""
+	}
+	c.shared.mu.Lock()
+	defer c.shared.mu.Unlock()
+	return c.shared.text
+}
+
+// MergeRevocations merges the result of ExportRevocations on another node into this node's list.
+func (c *Credentials) MergeRevocations(text string) error {
+	if c.shared == nil {
+		return ErrNoList
+	}
+	other, err := decodeEntries(text)
+	if err != nil {
+		return err
+	}
+	return c.shared.update(func(es entries) { es.merge(other) })
+}
