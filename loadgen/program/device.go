@@ -1,6 +1,7 @@
 package program
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -126,12 +127,14 @@ func (q *qualification) run(ctx context.Context) (err error) {
 	if q.w, err = result.Create(o.out); err != nil {
 		return err
 	}
-	if err := q.prepare(ctx); err != nil {
-		return errors.Join(err, q.w.Close())
+	var report *device.Report
+	if err = q.prepare(ctx); err == nil {
+		report, err = q.qualify(ctx)
 	}
-	report, err := q.qualify(ctx)
 	if report != nil {
 		err = errors.Join(err, q.finish(report))
+	} else {
+		err = q.abandon(ctx, err)
 	}
 	if err = errors.Join(err, q.w.Close()); err != nil {
 		return err
@@ -303,12 +306,12 @@ func (q *qualification) search(ctx context.Context) (float64, error) {
 	lateSelf := false // at the last rate tried
 	holds := func(rate float64) (bool, error) {
 		report, err := q.drive(ctx, rate, q.o.step, false)
-		if err != nil {
+		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return false, err
 		}
 		q.step(rate, report)
 		lateSelf = report.LateSelf
-		return report.Passed, ctx.Err()
+		return report.Passed, nil
 	}
 	lo, hi := 0.0, 0.0
 	for i, rate := 0, device.ACTRate/8; hi == 0; i, rate = i+1, rate*2 {
@@ -406,6 +409,20 @@ func (q *qualification) second(s device.Second) {
 			q.out.Statusf("%4ds  reads p50 %s  p99 %s  max %s", s.T+1, units.Micros(row.ResponseP50US), units.Micros(row.ResponseP99US), units.Micros(row.ResponseMaxUS))
 		}
 	}
+}
+
+// abandon saves the steps of the search after cause has prevented the final run.
+func (q *qualification) abandon(ctx context.Context, cause error) error {
+	if ctx.Err() != nil {
+		cause = errors.New("interrupted before the final run")
+	}
+	if len(q.doc.Searched) == 0 && q.doc.Profile == "" {
+		return cause
+	}
+	q.doc.Why = cause.Error()
+	q.doc.Verdicts = append(q.doc.Verdicts, result.Verdict{Rule: "INTERRUPTED", Level: result.Fail, Text: q.doc.Why})
+	q.out.Logf("the measurements so far are in %s", filepath.Join(q.w.Dir(), deviceFile))
+	return errors.Join(cause, result.WriteStudy(q.w.Dir(), deviceFile, &q.doc))
 }
 
 // finish completes the document and the folder.

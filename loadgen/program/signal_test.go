@@ -101,3 +101,12 @@ func TestACaptureIsSavedWhenItIsInterrupted(t *testing.T) {
 		t.Errorf("the process ended with %v, and left no trace with requests:\n%s", cmd.ProcessState, stderr)
 	}
 }
+
+func TestAnInterruptedDeviceSearchKeepsItsSteps(t *testing.T) {
+	dir := t.TempDir()
+	_, _, stderr := runUntil(t, "holds", "device", "emulated:nvme:memory:64MiB", "--step", "1s", "--warmup", "0s", "--limit", "50%>10s", "--fit=false", "--out", dir)
+	var doc deviceDocument
+	if err := result.ReadStudy(dir, deviceFile, "headroom-device/1", &doc); err != nil || len(doc.Searched) == 0 || doc.Passed {
+		t.Errorf("%d steps, passed: %t, %v\n%s", len(doc.Searched), doc.Passed, err, stderr)
+	}
+}

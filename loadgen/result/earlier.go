@@ -119,15 +119,21 @@ var resultFiles = []string{runFile, KneeFile, OverloadFile, CalibrateFile, Matri
 func measured(dir string) bool {
 	for _, name := range resultFiles {
 		var doc struct {
-			Operations                  map[string]any
-			Probes, Rows, Slices, Cells []any
+			Operations                            map[string]any
+			Probes, Rows, Slices, Cells, Searched []any
+			Profile                               any // of a device
 		}
-		if readJSON(filepath.Join(dir, name), &doc) == nil && len(doc.Operations)+len(doc.Probes)+len(doc.Rows)+len(doc.Slices)+len(doc.Cells) > 0 {
+		if readJSON(filepath.Join(dir, name), &doc) == nil && len(doc.Operations)+len(doc.Probes)+len(doc.Rows)+len(doc.Slices)+len(doc.Cells)+len(doc.Searched) > 0 ||
+			doc.Profile == ProfileFile {
 			return true
 		}
 	}
 	if _, err := os.Stat(filepath.Join(dir, OverloadFile)); err == nil && measured(filepath.Join(dir, "run")) {
 		return true
+	}
+	if _, err := os.Stat(filepath.Join(dir, KneeFile)); err == nil { // the first probe may have been interrupted
+		probes, _ := os.ReadDir(filepath.Join(dir, "runs"))
+		return slices.ContainsFunc(probes, func(p fs.DirEntry) bool { return measured(filepath.Join(dir, "runs", p.Name())) })
 	}
 	if _, err := os.Stat(filepath.Join(dir, runFile)); err == nil {
 		return false

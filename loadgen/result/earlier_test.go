@@ -45,6 +45,7 @@ func TestAnEarlierResultIsSetAside(t *testing.T) {
 	f("a run that measured nothing", map[string]string{runFile: `{"operations":{}}`, seriesFile: "t_s,op\n"}, "")
 	f("a search", map[string]string{KneeFile: `{"probes":[{}]}`}, ".1")
 	f("a search that began nothing", map[string]string{KneeFile: `{"probes":[]}`}, "")
+	f("a search that was interrupted in its first probe", map[string]string{KneeFile: `{}`, "runs/001/" + runFile: `{"operations":{"get":{}}}`}, ".1")
 	f("a trial of a device", map[string]string{"device.json": `{"slices":[{}]}`}, ".1")
 	f("an overload", map[string]string{OverloadFile: `{}`, "run/" + runFile: `{"operations":{"get":{}}}`}, ".1")
 	f("a run that was killed", map[string]string{seriesFile: "t_s,operation,ok,failed,in_doubt,response_p50_us,response_p90_us,response_p99_us,response_p99_9_us,response_max_us,service_p50_us,service_p99_us,lateness_p99_us,goodput,x\n1,get,5\n2,get,5\n3,get,5\n4,get,5\n"}, ".1")

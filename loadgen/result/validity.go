@@ -6,10 +6,10 @@ import "fmt"
 const AspectHitRatio = "hit ratio"
 
 // Invalid returns the first verdict that makes the run's results unusable, or nil. A missed SLO
-// is a valid result about the target.
+// or device limit is a valid result about the target.
 func (s *Summary) Invalid() *Verdict {
 	for i, v := range s.Verdicts {
-		if v.Level == Fail && v.Rule != "SLO" {
+		if v.Level == Fail && v.Rule != "SLO" && v.Rule != "LIMITS" {
 			return &s.Verdicts[i]
 		}
 	}

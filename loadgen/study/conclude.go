@@ -151,6 +151,8 @@ func (n *knee) answerVerdicts() (list []result.Verdict) {
 	}
 	undecided := d.Undecided()
 	switch {
+	case len(d.Probes) == 0 && d.Interrupted:
+		add("INTERRUPTED", result.Fail, "the search was stopped before its first probe ended")
 	case len(d.Probes) == 0:
 		add("BUDGET", result.Fail, "the budget of %v left no time for a probe", n.k.Budget)
 	case d.AnswerOpsPerSec == nil && d.HeldOnce():

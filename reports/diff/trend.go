@@ -83,7 +83,33 @@ func Trend(dirs []string) (*page.Document, error) {
 		x.run.Series, x.run.Nodes = nil, nil // a trend holds hundreds of runs
 		kept = append(kept, x)
 	}
-	return trendDocument(kept, v), nil
+	kept, notes := validRuns(kept)
+	return trendDocument(kept, append(v, notes...)), nil
+}
+
+// validRuns leaves out the invalid runs, unless all are invalid, and warns where the load changes.
+func validRuns(list []trendRun) (kept []trendRun, v page.Verdicts) {
+	anyValid := slices.ContainsFunc(list, func(x trendRun) bool { return x.run.Summary.Invalid() == nil })
+	warned := false
+	for _, x := range list {
+		s := &x.run.Summary
+		if invalid := s.Invalid(); invalid != nil {
+			text := x.dir + " is an invalid run"
+			if anyValid {
+				text += " and is left out"
+			}
+			if v = append(v, page.Verdict{Level: "warn", Rule: result.RuleName(invalid.Rule), Text: text + ": " + invalid.Text}); anyValid {
+				continue
+			}
+		}
+		if !warned && len(kept) > 0 && s.Loop == "open" && !sameRate(&kept[0].run.Summary, s) {
+			warned = true
+			v = append(v, page.Verdict{Level: "warn", Rule: result.RuleName("R11"),
+				Text: fmt.Sprintf("%s was offered another rate than %s, so a change may come from the load: give all runs the same --rate", x.dir, kept[0].dir)})
+		}
+		kept = append(kept, x)
+	}
+	return kept, v
 }
 
 func trendDocument(list []trendRun, v page.Verdicts) *page.Document {
