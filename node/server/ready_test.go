@@ -88,8 +88,8 @@ func TestAllNodesBecomeReadyAfterAColdStart(t *testing.T) {
 			for _, n := range b.nodes {
 				n.Close()
 			}
+			b.with = withSeed(b.with, b.net.addr(11).String())
 			for id := byte(1); int(id) <= size; id++ {
-				b.with = withSeed(b.with, b.net.addr(11).String())
 				b.start(id, 10+id, size)
 				time.Sleep(12 * time.Second) // long enough to found a cluster without the others
 			}
@@ -98,6 +98,24 @@ func TestAllNodesBecomeReadyAfterAColdStart(t *testing.T) {
 			b.await("readiness by default", b.allReady(""))
 		})
 	}
+}
+
+// Each node returns without its data directory, and so without its vote.
+func TestReplacingVotersAsTheyBecomeReadyKeepsTheQuorum(t *testing.T) {
+	inBubbleWith(t, 3, strongly(t), func(b *bubble) {
+		b.vote(0)
+		b.fill(50)
+		b.with = strongly(t)
+		for id := byte(3); id > 1; id-- {
+			b.nodes[id].Close()
+			b.start(id, 10+id, 3)
+			b.await("readiness", func() bool { return b.agreed(3) && isReady(b.nodes[id], "?check=redundant") })
+		}
+		b.nodes[1].Close()
+		delete(b.nodes, 1)
+		b.await("a quorum of the two new nodes", func() bool { return b.agreed(2) && b.open("default") })
+		b.check(50, same)
+	})
 }
 
 func withSeed(with func(id byte, c *Config), seed string) func(id byte, c *Config) {

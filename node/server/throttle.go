@@ -155,10 +155,12 @@ func (l *latencyTracker) add(samples Timed, elapsed time.Duration, undisturbed b
 }
 
 // learn moves the baseline towards mean. It caps an outlier, such as the stall of a failover.
+// It leaves a baseline that is far too high quickly, because that would hide the clients' delays.
 func (l *latencyTracker) learn(mean time.Duration) {
 	if l.means > 0 {
 		mean = min(mean, 2*l.baseline+toleratedDelay)
 	}
 	l.means = min(l.means+1, baselineMeans)
 	l.baseline += (mean - l.baseline) / time.Duration(l.means)
+	l.baseline = min(l.baseline, 2*mean+toleratedDelay)
 }

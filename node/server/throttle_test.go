@@ -135,6 +135,18 @@ func TestAFailoverStallDoesNotRaiseTheBaseline(t *testing.T) {
 	}
 }
 
+func TestTheBaselineOfABulkLoadIsSoonForgotten(t *testing.T) {
+	m := modelNode{capacity: 100e6, requests: 100, latency: constantLatency(50 * time.Millisecond)}
+	m.run(10, false)
+	m.latency = func(_ int, sent float64) time.Duration {
+		return time.Duration(float64(300*time.Microsecond) * max(1, sent/10e6))
+	}
+	m.run(2, false)
+	if got := m.run(10, true); got > 15e6 {
+		t.Errorf("%.0f B/s with clients that suffer above 10 MB/s", got)
+	}
+}
+
 // governed returns the throttle's rate, and the number of wake latency samples so far.
 func governed(n *Node) (rate float64, wakes uint64) {
 	n.chores.mu.Lock()
