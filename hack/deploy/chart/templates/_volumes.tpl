@@ -9,6 +9,11 @@
 {{- $sum }}
 {{- end }}
 
+{{/* The bytes of a size that the API server returned. It writes 10.1Gi in thousandths, with an m. */}}
+{{- define "headroom.quantityBytes" -}}
+{{- if hasSuffix "m" . }}{{ div (trimSuffix "m" . | int64) 1000 }}{{ else }}{{ include "headroom.bytes" . }}{{ end }}
+{{- end }}
+
 {{/*
 Fails unless the volumes can hold the devices. Helm renders all templates before it changes
 anything, so a failure here leaves the ConfigMap as it is. `helm template` cannot look up objects,
@@ -34,8 +39,8 @@ and checks only the values.
 {{- range dig "status" "conditions" list . }}
 {{- if and (eq .type "FileSystemResizePending") (eq .status "True") }}{{ $capacity = $requested }}{{ end }}
 {{- end }}
-{{- if ge $devices (include "headroom.bytes" $capacity | int64) }}
-{{- if ge $devices (include "headroom.bytes" $requested | int64) }}
+{{- if ge $devices (include "headroom.quantityBytes" $capacity | int64) }}
+{{- if ge $devices (include "headroom.quantityBytes" $requested | int64) }}
 {{- $steps = append $steps (printf `%s patch pvc %s -p '{"spec":{"resources":{"requests":{"storage":"%s"}}}}'` $kubectl $claim $size) }}
 {{- else }}
 {{- $steps = append $steps (printf "# wait until %s has grown from %s to %s" $claim $capacity $requested) }}
@@ -47,7 +52,7 @@ and checks only the values.
 {{- /* Kubernetes rejects any change of a StatefulSet's volumeClaimTemplates. */}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- $spec := (first .spec.volumeClaimTemplates).spec }}
-{{- $resized := ne $bytes (include "headroom.bytes" $spec.resources.requests.storage | int64) }}
+{{- $resized := ne $bytes (include "headroom.quantityBytes" $spec.resources.requests.storage | int64) }}
 {{- if or $resized (ne ($spec.storageClassName | default "") ($.Values.persistence.storageClass | default "")) }}
 {{- $steps = append $steps (printf "%s delete statefulset %s --cascade=orphan # the pods keep running" $kubectl $name) }}
 {{- end }}
