@@ -28,6 +28,7 @@ namespaces:
     expiring-share: 0%         # of the records that have a TTL; 0: all if ttl is set, otherwise none
     # observe measures the following keys on Valkey or Redis; 0: not measured
     collection-share: 0%       # of the keys that are not strings
+    hash-share: 0%             # of the keys that are hashes; verify tests them if they are the only collections
     observed-memory-per-key: 0B   # replaces the memory formula; remove it if you change the sizes
     observed-read-cpu: 0s      # execution time of a command; used if there are collections
     observed-write-cpu: 0s

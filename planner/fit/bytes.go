@@ -52,7 +52,7 @@ func (o *observation) bytes(r *result.Run, w *workloads.Workload, from, to float
 			used += float64(samples[i].UsedBytes)
 		}
 	}
-	if o.records = float64(w.Records); used > 0 && w.ValueSize.Min == w.ValueSize.Max {
+	if o.records = float64(w.Records); used > 0 && w.ValueSize.Min == w.ValueSize.Max && w.Fields == 0 {
 		o.recordBytes = used / (o.records * float64(o.copies))
 		o.modelBytes = model.ClusterIndexBytes(o.records)/o.records + float64(model.SlotBytes(body))
 	}

@@ -64,8 +64,8 @@ func (o *observation) otherStore(r *result.Run, w *workloads.Workload) {
 		return
 	}
 	if o.copies > 1 || r.Summary.Generator.LocalNodes == 0 || w.ValueSize.Min != w.ValueSize.Max || w.TTL > 0 && w.TTL < time.Hour ||
-		w.Issues(workloads.Insert) || w.Issues(workloads.Delete) || w.Issues(workloads.Operate) {
-		return // buffers or other keys would count as data
+		w.Issues(workloads.Insert) || w.Issues(workloads.Delete) || w.Issues(workloads.Operate) || w.Fields > 0 {
+		return // buffers, other keys or the fields of hashes would count as data
 	}
 	const prefix = len("headroom:")
 	key := store.Key{Name: prefix + len(strconv.FormatInt(w.Records-1, 10)), Value: int(o.value), TTL: w.TTL > 0}

@@ -154,6 +154,15 @@ func TestRedisOperationsOfEachKind(t *testing.T) {
 	})
 }
 
+func TestTheShareOfHashesIsRecorded(t *testing.T) {
+	onRedisAndValkey(t, func(r *realRedis) {
+		r.fill(500, 50, `'hset','user:'..i,'a',v,'b',v,'c',v`)
+		if n, text := observed(r.T, "redis://"+r.addr); n.Observed.Hashes != 1 || n.Observed.Collections != 1 || n.Bins.P50 != 3 {
+			r.Errorf("want only hashes with 3 fields:\n%s", text)
+		}
+	})
+}
+
 func TestRedisStoreAndLimitsAreRecorded(t *testing.T) {
 	onRedisAndValkey(t, func(r *realRedis) {
 		r.fill(30_000, 700, `'set','key:'..(100000+i),v`)

@@ -31,6 +31,7 @@ type Today struct {
 // Costs holds the measurements of a Valkey or Redis namespace that replace formulas in a plan.
 type Costs struct {
 	Collections           float64 // the share of keys that are not strings
+	Hashes                float64 // the share of keys that are hashes and become a bin per field
 	MemoryPerKey          Number
 	ReadCPU, WriteCPU     float64 // microseconds per operation
 	ReadBytes, WriteBytes Number
@@ -136,6 +137,7 @@ func (s *Seen) setRedisCosts(rates counts, addrs []string) {
 		if v > 0 && k.class == unsupported && slices.Contains([]string{"sorted sets", "list and set commands", "streams"}, k.name) {
 			// The sample may have missed a few busy collections.
 			c.Collections = max(c.Collections, 1/space.Records.Value)
+			c.Hashes = min(c.Hashes, 0.99*c.Collections) // so they are not the only ones
 		}
 	}
 	if l.Reads > 0 {
@@ -155,6 +157,7 @@ func (k *keyspace) setMemoryPerKey(all sample, space *Space, t *Today) {
 		return it.kind != "" && it.kind != "unknown" && !strings.HasPrefix(it.kind, "string")
 	})
 	c.Collections = min(collections.records()/all.records(), 1)
+	c.Hashes = min(collections.where(func(it *item) bool { return it.kind == "hash" && it.names > 0 }).records()/all.records(), 1)
 	total := Number{k.memory.bytes / space.Records.Value, k.memory.name + ", per key; remove it if you change the sizes"}
 	if k.memory.bytes < smallDataSet { // the server's own overhead would distort the total
 		if c.Collections > 0 {
@@ -224,6 +227,9 @@ func (w *writer) costs(s *Space) {
 		return
 	}
 	w.line("    collection-share: "+significant(100*c.Collections, 3)+"%", "of the keys are not strings")
+	if c.Hashes > 0 {
+		w.line("    hash-share: "+significant(100*c.Hashes, 3)+"%", "of the keys are hashes")
+	}
 	for _, cpu := range []struct {
 		key string
 		us  float64

@@ -71,6 +71,7 @@ type TestLoad struct {
 	Reads, Writes float64 // per second, of the whole cluster
 	RecordBytes   float64 // encoded size of a record
 	OnDevice      bool
+	Hashes        bool // the commands cost what the requirements have observed for collections
 	Clients       model.Clients
 }
 
@@ -78,6 +79,9 @@ type TestLoad struct {
 // They include batches, wake-ups and idle work, so they are comparable with measured CPU time.
 func (e *Evaluator) Cores(t TestLoad) float64 {
 	d := demand{clients: t.Clients, reads: t.Reads, writes: t.Writes, readBytes: t.Reads * t.RecordBytes, writeBytes: t.Writes * t.RecordBytes}
+	if t.Hashes {
+		d.commandReads, d.commandWrites = t.Reads*e.d.commandReads/max(e.d.reads, 1), t.Writes*e.d.commandWrites/max(e.d.writes, 1)
+	}
 	if t.OnDevice {
 		d.flashReads, d.flashWrites = t.Reads, t.Writes
 	}

@@ -75,8 +75,11 @@ func (d *demand) recordSize(n *requirements.Namespace, value float64, at pick) r
 	}
 	switch {
 	case d.store.Sharded():
-		key := n.KeyBytes(at)
-		return recordSize{body: key + r.Value, memory: mean(func(ttl bool) int {
+		key, fields := n.KeyBytes(at), 0
+		if r.Bins > 1 {
+			fields = r.Bins * (r.BinName + store.FieldFraming)
+		}
+		return recordSize{body: key + r.Value + fields, memory: mean(func(ttl bool) int {
 			k := store.Key{Name: key, Value: r.Value, TTL: ttl}
 			if r.Bins > 1 {
 				return d.store.HashBytes(k, r.Bins, r.BinName)

@@ -68,6 +68,7 @@ func (r *Requirements) Volume() (data, rate float64) {
 // Observed holds measurements of a namespace on today's Valkey or Redis. Zero means not measured.
 type Observed struct {
 	Collections           float64 // the share of keys that are not strings
+	Hashes                float64 // the share of keys that are hashes, whose fields Bins describes
 	MemoryPerKey          float64 // bytes, including the hash tables
 	ReadCPU, WriteCPU     float64 // mean execution time of a command in seconds, without network I/O
 	ReadBytes, WriteBytes float64 // mean size of the response to a read, and of a write request
@@ -103,6 +104,7 @@ func (n *Namespace) forgetObservedSizes(key string) bool {
 var observedFields = []field[Namespace]{
 	single("expiring-share", fraction, 1, func(n *Namespace) *float64 { return &n.Expiring }),
 	single("collection-share", fraction, 1, func(n *Namespace) *float64 { return &n.Observed.Collections }),
+	single("hash-share", fraction, 1, func(n *Namespace) *float64 { return &n.Observed.Hashes }),
 	single("observed-memory-per-key", size, 1e12, func(n *Namespace) *float64 { return &n.Observed.MemoryPerKey }),
 	single("observed-read-cpu", seconds, 3600, func(n *Namespace) *float64 { return &n.Observed.ReadCPU }),
 	single("observed-write-cpu", seconds, 3600, func(n *Namespace) *float64 { return &n.Observed.WriteCPU }),

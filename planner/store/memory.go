@@ -93,6 +93,9 @@ func (s Store) KeyBytes(k Key) int {
 	return bytes + objectBytes + s.allocate(sds(k.Value))
 }
 
+// FieldFraming is about what the protocol adds to the name and the value of each field of a hash.
+const FieldFraming = 13
+
 // HashBytes estimates KeyBytes for a hash whose fields share k.Value evenly, with the default
 // limits for the compact encoding.
 func (s Store) HashBytes(k Key, fields, fieldName int) int {

@@ -34,10 +34,12 @@ const (
 	flushTimeout = 2 * time.Minute
 )
 
-// dataset is the records of a test. They have one bin and the plan's mean encoded size.
+// dataset is the records of a test. They have the plan's mean encoded size, and one bin unless
+// they have fields.
 type dataset struct {
 	records     int64
 	value, body int // bytes of the value, and of the encoded record
+	hashShape
 }
 
 // newDataset returns as many records as both limits allow.
@@ -77,7 +79,7 @@ func (v *verifier) spec(s setup) (*experiment.Spec, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.Mix[workloads.Get], w.Mix[workloads.Put] = 100*s.readShare, 100-100*s.readShare
+	w.Fields, w.Mix = s.data.fields, s.data.mix(s.readShare)
 	spec := experiment.NewSpec(w)
 	spec.Command, spec.Store, spec.Binary = []string{"headroom-planner", "verify"}, v.Plan.Store.Name, v.NodeBinary
 	spec.Warmup, spec.Audit, spec.ReadBack, spec.Pin = warmup, false, 0, true

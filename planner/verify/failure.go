@@ -145,7 +145,7 @@ func (v *verifier) runFailureTest(ctx context.Context, f failure) ([]finding, er
 	nodes, racks := v.testLayout()
 	// A tenth of the operations are writes at least, so that the audit can find lost ones.
 	set := setup{nodes: nodes, copies: v.best.Copies, readShare: min(v.readShare(), 0.9), data: newDataset(d.RecordBytes, scaled[int64](v, 100_000, 20_000), 16<<20)}
-	set.shards = v.testShards(nodes)
+	set.shards, set.data = v.testShards(nodes), v.withFields(set.data, v.auditedShape(set.data), minValue)
 	spec, err := v.spec(set)
 	if err != nil {
 		return nil, err

@@ -28,8 +28,9 @@ type latencyTarget struct {
 // load of the worst state, so a target for the healthy cluster is checked on the safe side.
 func (v *verifier) latencyTargets() (list []latencyTarget) {
 	t, d := &v.Plan.Requirements.Targets, &v.eval.Demand
-	read := latencyTarget{"read p99", workloads.Get.String(), cmp.Or(t.ReadP99, t.DegradedReadP99), math.NaN(), d.FlashReads > 0}
-	write := latencyTarget{"write p99", workloads.Put.String(), cmp.Or(t.WriteP99, t.DegradedWriteP99), math.NaN(), d.SyncWrites}
+	readOp, writeOp := v.loadShape().mainOps()
+	read := latencyTarget{"read p99", readOp.String(), cmp.Or(t.ReadP99, t.DegradedReadP99), math.NaN(), d.FlashReads > 0}
+	write := latencyTarget{"write p99", writeOp.String(), cmp.Or(t.WriteP99, t.DegradedWriteP99), math.NaN(), d.SyncWrites}
 	for _, s := range v.best.States {
 		if s.P99 != nil && s.WriteP99 != nil && plan.StateIndex(s.State) == plan.Healthy {
 			read.planned, write.planned = *s.P99, *s.WriteP99

@@ -70,7 +70,7 @@ func (v *verifier) pipeline() int {
 func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 	d := &v.eval.Demand
 	set := setup{nodes: v.best.Copies, copies: v.best.Copies, readShare: v.readShare(), onDevice: v.onRealDevice() && d.FlashReads >= d.Reads,
-		data: newDataset(d.OpBytes, 100_000, 64<<20)}
+		data: v.withFields(newDataset(d.OpBytes, 100_000, 64<<20), v.loadShape(), 1)}
 	spec, err := v.spec(set)
 	if err != nil {
 		return nil, err
@@ -164,8 +164,9 @@ func (v *verifier) cpuCost(r *loadRuns, m *measurement) cost {
 	if m != r.saturated { // the run folder does not record the bursts of an open loop
 		clients.Pipeline = float64(v.pipeline())
 	}
+	bytes := m.readShare()*set.data.bytesPer(set.data.fieldReads) + (1-m.readShare())*set.data.bytesPer(set.data.fieldWrites)
 	cores := v.eval.Cores(plan.TestLoad{Nodes: set.nodes, Copies: set.copies, Reads: rate * m.readShare(), Writes: rate * (1 - m.readShare()),
-		RecordBytes: float64(set.data.body), OnDevice: set.onDevice, Clients: clients})
+		RecordBytes: bytes, OnDevice: set.onDevice, Hashes: set.data.fields > 0, Clients: clients})
 	c := cost{resource: cpu, name: cpuPerOperation, unit: "us", tolerance: cpuTolerance, run: m.Dir, perCore: true, load: rate,
 		measured: 1e6 * m.perOperation(func(s *result.NodeSample) float64 { return s.CPUSec }),
 		set:      func(c *plan.Correction, ratio float64) { c.CPU = ratio }}
@@ -173,6 +174,7 @@ func (v *verifier) cpuCost(r *loadRuns, m *measurement) cost {
 	if m == r.saturated {
 		c.how = fmt.Sprintf(" at saturation with %.0f operations/s per core, for the planned %.0f", rate/r.serving, r.perCore)
 	}
+	c.how += set.data.describe()
 	if share := rate / r.plannedRate(); !r.reached(m) && share < reachable {
 		c.gap = "the CPU test reached " + plan.LoadText(share)
 	} else if !r.reached(m) {
@@ -192,9 +194,9 @@ func (v *verifier) cpuCost(r *loadRuns, m *measurement) cost {
 func (v *verifier) networkFinding(m *measurement, set setup) finding {
 	reads, copies := m.readShare(), float64(set.copies)
 	header := v.eval.Costs.RequestBytes
-	record := float64(set.data.body) + header
-	plannedOut := reads*record + (1-reads)*(header+(copies-1)*record)
-	plannedIn := header + (1-reads)*copies*record
+	read, written := set.data.bytesPer(set.data.fieldReads)+header, set.data.bytesPer(set.data.fieldWrites)+header
+	plannedOut := reads*read + (1-reads)*(header+(copies-1)*written)
+	plannedIn := header + (1-reads)*copies*written
 	out := m.perOperation(func(s *result.NodeSample) float64 { return float64(s.NetSentBytes) })
 	in := m.perOperation(func(s *result.NodeSample) float64 { return float64(s.NetReceivedBytes) })
 	c := cost{resource: network, name: "network traffic per operation", unit: "B", tolerance: countTolerance, run: m.Dir, load: m.opsPerSec(),

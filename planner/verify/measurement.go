@@ -54,7 +54,7 @@ func (m *measurement) perOperation(counter func(*result.NodeSample) float64) (su
 // readShare returns the share of reads among the successful operations.
 func (m *measurement) readShare() float64 {
 	end := m.Summary.DurationSec
-	return m.completed(workloads.Get.String(), 0, end) / m.completed("", 0, end)
+	return (m.completed(workloads.Get.String(), 0, end) + m.completed(workloads.GetField.String(), 0, end)) / m.completed("", 0, end)
 }
 
 // opsPerSec returns the rate of successful operations.

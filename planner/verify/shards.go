@@ -13,7 +13,6 @@ import (
 	"headroom/loadgen/target"
 	"headroom/loadgen/testbed"
 	"headroom/planner/fit"
-	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/requirements"
 	"headroom/planner/store"
@@ -35,13 +34,6 @@ func (v *verifier) checkStore() (err error) {
 		v.NodeBinary, err = testbed.FindStore(v.Plan.Store.Name)
 	}
 	return err
-}
-
-// hasCollections reports whether a Valkey or Redis plan has keys that are not strings.
-func (v *verifier) hasCollections() bool {
-	return v.sharded() && slices.ContainsFunc(v.Plan.Requirements.Namespaces, func(n requirements.Namespace) bool {
-		return n.Observed.Collections > 0 || n.Bins.P90 > 1
-	})
 }
 
 // testedSettings are the plan's settings that the test servers get. The others depend on the size
@@ -96,19 +88,19 @@ func (v *verifier) placementFindings(f failure) []finding {
 		text: fmt.Sprintf("with %d shards, the loss of %s can leave a shard without a replica or the primaries without a majority", shards, f.text)}}
 }
 
-// dominantKey returns the shape of the keys that hold most of the planned data.
-func (v *verifier) dominantKey() (k store.Key) {
-	median, most := func(t *model.Triple) float64 { return t.P50 }, -1.0
+// dominantKey returns the namespace and the shape of the keys that hold most of the planned data.
+func (v *verifier) dominantKey() (of *requirements.Namespace, k store.Key) {
+	most := -1.0
 	for i := range v.Plan.Requirements.Namespaces {
 		n := &v.Plan.Requirements.Namespaces[i]
 		for _, s := range n.Sizes(median) {
 			own := store.Key{Name: n.KeyBytes(median), Value: int(s.Bytes + 0.5), TTL: n.ExpiringShare() >= 0.5}
 			if bytes := max(n.Records.P50, n.InsertRate.P50*n.TTL.P50) * s.Share * float64(v.Plan.Store.KeyBytes(own)); bytes > most {
-				k, most = own, bytes
+				of, k, most = n, own, bytes
 			}
 		}
 	}
-	return k
+	return of, k
 }
 
 // keyMemoryTest is memoryTest for Valkey and Redis. It loads servers without replicas, so that no
@@ -116,11 +108,12 @@ func (v *verifier) dominantKey() (k store.Key) {
 func (v *verifier) keyMemoryTest() test {
 	return test{"measuring memory per key", []string{memory}, 2*startup + memoryDuration, func(ctx context.Context) ([]finding, error) {
 		const maxKeys, maxBytes, maxPrefix = 100_000, 128 << 20, 48
-		key := v.dominantKey()
-		key.Value = min(max(key.Value, minValue), workloads.MaxValueSize)
+		n, key := v.dominantKey()
+		shape := hashShape{fields: v.fieldsOf(n)}
+		key.Value = min(max(key.Value, minValue, shape.fields), workloads.MaxValueSize-shape.fields*workloads.FieldOverhead)
 		shards := min(v.best.Sharding.Shards, 2)
 		set := setup{nodes: shards, shards: shards, copies: 1, readShare: 1,
-			data: dataset{value: key.Value, records: int64(min(maxKeys, maxBytes/key.Value))}}
+			data: dataset{value: key.Value, hashShape: shape, records: int64(min(maxKeys, maxBytes/key.Value, maxTestFields/max(shape.fields, 1)))}}
 		spec, err := v.spec(set)
 		if err != nil {
 			return nil, err
@@ -141,11 +134,17 @@ func (v *verifier) keyMemoryTest() test {
 			return nil, err
 		}
 		c := cost{resource: memory, name: memoryPerRecord, unit: "B", tolerance: keyTolerance, exact: true, run: m.Dir,
-			how: fmt.Sprintf(" for %d-byte keys with %d-byte values", key.Name, key.Value), set: func(c *plan.Correction, ratio float64) { c.Memory = ratio }}
+			how: fmt.Sprintf(" for %d-byte keys with %d-byte values", key.Name, key.Value) + shape.describe(), set: func(c *plan.Correction, ratio float64) { c.Memory = ratio }}
 		if servers := m.Summary.Servers; len(servers) > 0 {
 			c.how += fmt.Sprintf(" on %s %s", servers[0].Product, servers[0].Version)
 		}
 		c.measured, c.planned = fit.KeyMemory(m.Run, v.Plan.Store, key)
+		if shape.fields > 0 {
+			c.planned += float64(v.Plan.Store.HashBytes(key, shape.fields, shape.fieldNameBytes()) - v.Plan.Store.KeyBytes(key))
+		}
+		if shape.fields > 0 && n.Observed.Collections > 0 && n.Observed.MemoryPerKey > 0 {
+			return []finding{v.observedHashMemory(c, n.Observed.MemoryPerKey)}, nil
+		}
 		c.planned = compound(v.eval.Model.MemoryFactor, c.planned)
 		return []finding{v.evaluate(c)}, nil
 	}}

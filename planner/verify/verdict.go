@@ -243,7 +243,7 @@ func (v *verifier) check(r resource, findings []finding, correction plan.Correct
 	}
 	var texts []string
 	for _, f := range findings {
-		if c.Verdict = weakest(c.Verdict, f.verdict); v.hasCollections() && (r.key == cpu || r.key == memory) {
+		if c.Verdict = weakest(c.Verdict, f.verdict); v.untestedCollections(r.key) {
 			c.Verdict = weakest(c.Verdict, plan.NotChecked)
 		}
 		if f.run != "" && !slices.Contains(c.Runs, f.run) {
@@ -281,7 +281,7 @@ func reasonNotChecked(findings []finding) string {
 			return clauses[len(clauses)-1]
 		}
 	}
-	return "strings passed, but hashes and other collections were not tested"
+	return "the test passed, but left out some of the collections"
 }
 
 func (v *verifier) whyNotChecked(key string) string {
@@ -301,8 +301,8 @@ func (v *verifier) whyNotChecked(key string) string {
 // caveat names the part of a resource that the tests do not cover.
 func (v *verifier) caveat(key string) string {
 	switch {
-	case v.hasCollections() && (key == cpu || key == memory):
-		return "the test used strings, so the figures for hashes and other collections are not verified"
+	case v.untestedCollections(key):
+		return "the test left out some of the collections, so their figures are not verified"
 	case key == cpu || key == deviceIO:
 		return v.otherMachine
 	case key == memory && v.sharded():

@@ -1,0 +1,206 @@
+package verify
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+
+	"headroom/loadgen/target"
+	"headroom/planner/model"
+	"headroom/planner/plan"
+	"headroom/planner/requirements"
+	"headroom/planner/store"
+	"headroom/workloads"
+)
+
+const (
+	// maxTestFields bounds the fields of all records of a test, and so the time to load them.
+	maxTestFields = 1_000_000
+	// maxHashBytes bounds the data of a test with hashes in Valkey or Redis.
+	maxHashBytes = 64 << 20
+	// minHashShare of a namespace's keys must be hashes for a test with hashes to stand for it.
+	minHashShare = 0.9
+)
+
+func median(t *model.Triple) float64 { return t.P50 }
+
+// hashShape describes the records of a test that are hashes, or have several bins.
+type hashShape struct {
+	fields int // zero for plain values
+	// fieldReads and fieldWrites are the shares of the reads and of the writes that use one field.
+	fieldReads, fieldWrites float64
+}
+
+// fieldNameBytes returns the length of most of the generator's field names.
+func (h hashShape) fieldNameBytes() int { return len(target.FieldPrefix + strconv.Itoa(h.fields/2)) }
+
+// describe returns the words that follow a measurement with such records.
+func (h hashShape) describe() string {
+	if h.fields == 0 {
+		return ""
+	}
+	return fmt.Sprintf(", with %d fields per record", h.fields)
+}
+
+// fieldsOf returns the fields of a namespace's records, or zero if the tests use plain values for it.
+func (v *verifier) fieldsOf(n *requirements.Namespace) int {
+	fields, o := int(math.Round(n.Bins.P50)), &n.Observed
+	switch {
+	case fields > workloads.MaxFields:
+		return 0
+	case v.sharded() && o.Collections > 0:
+		if o.Hashes < max(minHashShare, o.Collections) {
+			return 0
+		}
+	case fields < 2:
+		return 0
+	}
+	return fields
+}
+
+// isCollection reports whether a namespace of Valkey or Redis has keys that are not strings.
+func isCollection(n *requirements.Namespace) bool {
+	return n.Observed.Collections > 0 || n.Bins.P50 >= 1.5
+}
+
+// untestedCollections reports whether the test of a resource left out keys of a Valkey or Redis
+// plan that are not strings. A test has the records of one namespace.
+func (v *verifier) untestedCollections(resource string) bool {
+	tested := v.busiestNamespace()
+	if resource == memory {
+		tested, _ = v.dominantKey()
+	} else if resource != cpu {
+		return false
+	}
+	return v.sharded() && slices.ContainsFunc(v.Plan.Requirements.Namespaces, func(n requirements.Namespace) bool {
+		return isCollection(&n) && (v.fieldsOf(&n) == 0 || v.fieldsOf(tested) == 0)
+	})
+}
+
+// writeRate returns the median writes per second of a namespace, including partial updates.
+func writeRate(n *requirements.Namespace) float64 {
+	return n.Writes.P50 + n.Updates.P50 + n.InsertRate.P50 + n.Deletes.P50
+}
+
+func (v *verifier) busiestNamespace() (busiest *requirements.Namespace) {
+	most := -1.0
+	for i := range v.Plan.Requirements.Namespaces {
+		n := &v.Plan.Requirements.Namespaces[i]
+		if rate := n.PeakFactor.P50 * (n.Reads.P50 + writeRate(n)); rate > most {
+			busiest, most = n, rate
+		}
+	}
+	return busiest
+}
+
+func meanValue(n *requirements.Namespace) (mean float64) {
+	for _, s := range n.Sizes(median) {
+		mean += s.Share * s.Bytes
+	}
+	return mean
+}
+
+// busiestShape returns the shape of the records and operations of the busiest namespace. Where
+// observe has measured the bytes per command, they tell how many commands use a single field.
+func (v *verifier) busiestShape() hashShape {
+	n := v.busiestNamespace()
+	h := hashShape{fields: v.fieldsOf(n)}
+	if h.fields == 0 {
+		return h
+	}
+	if writes := writeRate(n); writes > 0 {
+		h.fieldWrites = n.Updates.P50 / writes
+	}
+	whole := meanValue(n) + float64(h.fields)*(n.BinName.P50+store.FieldFraming)
+	singleShare := func(bytes float64) float64 { return min(max((whole-bytes)/(whole-whole/float64(h.fields)), 0), 1) }
+	if o := &n.Observed; v.sharded() && h.fields > 1 {
+		if o.ReadBytes > 0 {
+			h.fieldReads = singleShare(o.ReadBytes)
+		}
+		if o.WriteBytes > 0 {
+			h.fieldWrites = singleShare(o.WriteBytes - float64(n.KeyBytes(median)))
+		}
+	}
+	return h
+}
+
+// loadShape is busiestShape for the load test. A plan for Headroom counts a partial update as a
+// read and a write, so the test sends those.
+func (v *verifier) loadShape() hashShape {
+	h := v.busiestShape()
+	if !v.sharded() {
+		h.fieldWrites = 0
+	}
+	return h
+}
+
+// auditedShape is busiestShape for the failure test. It has fewer fields, down to two, if they
+// would be too small for the audit, and at least half of its writes are to one field.
+func (v *verifier) auditedShape(d dataset) hashShape {
+	h := v.busiestShape()
+	h.fields, h.fieldWrites = min(h.fields, max(d.value/(minValue+workloads.FieldOverhead), 2)), max(h.fieldWrites, 0.5)
+	return h
+}
+
+// withFields returns d with its records divided into fields. In Headroom, they keep their encoded
+// size. In Valkey and Redis, they get the mean size of the busiest namespace's values.
+func (v *verifier) withFields(d dataset, h hashShape, minField int) dataset {
+	if h.fields == 0 {
+		return d
+	}
+	d.hashShape, d.records = h, max(min(d.records, int64(maxTestFields/h.fields)), minRecords)
+	limit := func(value int) int {
+		return min(max(value, h.fields*minField), workloads.MaxValueSize-h.fields*workloads.FieldOverhead)
+	}
+	if n := v.busiestNamespace(); v.sharded() {
+		d.value = limit(int(meanValue(n)))
+		d.body = d.value + h.fields*(h.fieldNameBytes()+store.FieldFraming)
+		d.records = max(min(d.records, maxHashBytes/int64(d.body)), minRecords)
+		return d
+	}
+	body := func(value int) int {
+		n, _ := model.Record{Value: value, Bins: h.fields, BinName: h.fieldNameBytes()}.BodyBytes() // limit keeps it valid
+		return n
+	}
+	d.value = limit(d.body - (body(limit(d.value)) - limit(d.value)))
+	d.body = body(d.value)
+	return d
+}
+
+// observedHashMemory evaluates the memory of the test's hashes for a plan that uses the memory
+// observed with real ones. If the two differ, the test is the less accurate.
+func (v *verifier) observedHashMemory(c cost, observed float64) finding {
+	c.planned = compound(v.eval.Model.MemoryFactor, observed)
+	if ratio := c.ratio(); max(ratio, 1/ratio) > c.tolerance {
+		return finding{resource: c.resource, name: c.name, verdict: plan.NotChecked, run: c.run, exact: true,
+			text: fmt.Sprintf("%s is %s%s (planned: %s); the test's hashes do not reproduce the observed ones, whose memory the plan uses",
+				c.name, quantity(c.measured, c.unit), c.how, quantity(c.planned, c.unit))}
+	}
+	return v.evaluate(c)
+}
+
+// bytesPer returns the mean bytes of a record that an operation carries, if the given share of
+// the operations uses one field.
+func (d dataset) bytesPer(singleShare float64) float64 {
+	return float64(d.body) * (1 - singleShare + singleShare/float64(max(d.fields, 1)))
+}
+
+// mix returns the shares of the operations in percent.
+func (h hashShape) mix(readShare float64) (mix [workloads.Ops]float64) {
+	reads, writes := 100*readShare, 100-100*readShare
+	mix[workloads.Get], mix[workloads.GetField] = reads*(1-h.fieldReads), reads*h.fieldReads
+	mix[workloads.Put], mix[workloads.Update] = writes*(1-h.fieldWrites), writes*h.fieldWrites
+	return mix
+}
+
+// mainOps returns the most frequent read and write.
+func (h hashShape) mainOps() (read, write workloads.Op) {
+	if read = workloads.Get; h.fieldReads > 0.5 {
+		read = workloads.GetField
+	}
+	if write = workloads.Put; h.fieldWrites > 0.5 {
+		write = workloads.Update
+	}
+	return read, write
+}

@@ -1,0 +1,41 @@
+package verify
+
+import (
+	"testing"
+
+	"headroom/planner/plan"
+	"headroom/planner/store"
+	"headroom/workloads"
+)
+
+// valkeyPlan plans records of 500 bytes for Valkey.
+func (r *rig) valkeyPlan(sets ...string) *plan.Plan {
+	r.Helper()
+	r.model.Store, r.model.StoreVersion = store.Valkey, "9.1.0"
+	return r.plan(append([]string{"a.value-size=500B"}, sets...)...)
+}
+
+func TestTheTestsUseThePlannedFieldsAndOperations(t *testing.T) {
+	r := newRig(t, "")
+	f := func(p *plan.Plan, fields int, mix string, untested bool) {
+		t.Helper()
+		v := newTestVerifier(t, Config{Plan: p, NodeBinary: fakeNode})
+		spec, err := v.spec(setup{nodes: 1, copies: 1, readShare: 0.5, data: v.withFields(newDataset(v.eval.Demand.OpBytes, 1000, 1<<20), v.loadShape(), 1)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if w := spec.Workload; w.Validate() != nil || w.Fields != fields || w.MixText() != mix || v.untestedCollections(cpu) != untested || v.untestedCollections(memory) != untested {
+			t.Errorf("want %d fields, %s and untested %v:\n%s", fields, mix, untested, w.YAML())
+		}
+		d := newDataset(v.eval.Demand.RecordBytes, 1000, 1<<20)
+		if d = v.withFields(d, v.auditedShape(d), minValue); (d.fields > 0) != (fields > 0) || d.value < d.fields*minValue || fields > 0 && d.mix(0.9)[workloads.Update] < 4.9 {
+			t.Errorf("the failure test cannot audit writes to single fields: %+v", d)
+		}
+	}
+	f(r.plan(), 0, "get:50,put:50", false)
+	f(r.plan("a.bins=5", "a.updates=100/s"), 5, "get:50,put:50", false)
+	f(r.valkeyPlan("a.bins=100", "a.updates=100/s", "a.writes=100/s"), 100, "get:50,put:25,update:25", false)
+	f(r.valkeyPlan("a.bins=10", "a.collection-share=100%", "a.hash-share=100%", "a.observed-read-size=20B"), 10, "put:50,get-field:50", false)
+	f(r.valkeyPlan("a.bins=10", "a.collection-share=100%", "a.hash-share=95%"), 0, "get:50,put:50", true)
+	f(r.valkeyPlan("a.bins=10", "a.collection-share=50%", "a.hash-share=50%"), 0, "get:50,put:50", true)
+}
