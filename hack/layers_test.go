@@ -25,7 +25,8 @@ var layers = map[string][]string{
 	"node/record":    {"node/cluster", "node/hlc"},
 	"node/wire":      {"node/cluster", "node/hlc", "node/record"},
 	// cores
-	"node/heartbeat":  {"node/cluster", "node/wire", "node/planted"},
+	"node/wallclock":  {"node/cluster", "node/wire", "node/planted"},
+	"node/heartbeat":  {"node/cluster", "node/wallclock", "node/wire", "node/planted"},
 	"node/membership": {"node/cluster", "node/wire", "node/planted"},
 	"node/lineage":    {"node/cluster", "node/record", "node/wire", "node/planted"},
 	"node/roster":     {"node/cluster", "node/wire", "node/planted"},
@@ -53,7 +54,7 @@ var layers = map[string][]string{
 	"node/gateway/message": {},
 	"node/gateway":         {"node/cluster", "node/inflight", "node/record", "node/wire", "node/gateway/message"},
 	// the whole node, without I/O
-	"node/member": {"node/retention", "node/cluster", "node/inflight", "node/hlc", "node/record", "node/wire", "node/heartbeat", "node/membership", "node/lineage", "node/partition", "node/migrate", "node/txn", "node/link", "node/client/route", "node/roster", "node/storage", "node/disk", "node/planted"},
+	"node/member": {"node/retention", "node/cluster", "node/inflight", "node/hlc", "node/record", "node/wire", "node/wallclock", "node/heartbeat", "node/membership", "node/lineage", "node/partition", "node/migrate", "node/txn", "node/link", "node/client/route", "node/roster", "node/storage", "node/disk", "node/planted"},
 	// who gives it a machine, and a virtual one: see rules_test.go
 	"node/server": {"node/...", "workloads/loopback", "workloads/units"},
 	"node/sim":    {"node/..."},

@@ -101,6 +101,20 @@ groups:
         annotations:
           summary: "XDR link {{ $labels.link }} lags by {{ $value }} s in {{ $labels.namespace }}"
           do: "Check headroom_link_refused_total, the link's rate limit, and the load on the remote cluster."
+      - alert: HeadroomWrongClock
+        expr: headroom_clock_wrong == 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} is out of service because its clock is wrong"
+          do: "Correct the machine's clock and check its NTP client. The node then rejoins by itself. `headroom-node status` shows the difference."
+      - alert: HeadroomClockSkew
+        expr: abs(headroom_clock_offset_seconds) > 2 or abs(headroom_clock_ignored_step_seconds) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "the clock of {{ $labels.instance }} is off by {{ $value }} s"
+          do: "Check the machine's NTP client. A node whose clock is more than 10 s off does not serve after its next restart."
       - alert: HeadroomLinkClocks
         expr: max by (job, cluster, link) (abs(headroom_link_clock_seconds)) > 0.5
         for: 10m

@@ -108,3 +108,20 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="HeadroomEvictionStalled", job="a"}', value: 1}
+  - name: clocks are wrong
+    interval: 1m
+    input_series:
+      - {series: 'headroom_clock_wrong{job="a", instance="1"}', values: 1x40}
+      - {series: 'headroom_clock_offset_seconds{job="b", instance="2"}', values: -5x40}
+      - {series: 'headroom_clock_offset_seconds{job="c", instance="3"}', values: 0x40}
+      - {series: 'headroom_clock_ignored_step_seconds{job="c", instance="3"}', values: 3600x40}
+      - {series: 'headroom_clock_wrong{job="d", instance="4"}', values: 0x40}
+      - {series: 'headroom_clock_offset_seconds{job="d", instance="4"}', values: 0.1x40}
+      - {series: 'headroom_clock_ignored_step_seconds{job="d", instance="4"}', values: 0x40}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="HeadroomWrongClock", job="a"}', value: 1}
+          - {labels: '{alertname="HeadroomClockSkew", job="b"}', value: 1}
+          - {labels: '{alertname="HeadroomClockSkew", job="c"}', value: 1}

@@ -228,7 +228,7 @@ func notServing(before, now *Round) []Finding {
 			return nil
 		}
 		why := map[string]string{"waiting": "the other members have not confirmed it", "joining": "it is looking for other nodes", "frozen": "the nodes have not agreed on a view",
-			"unstored": "its data-dir is full", "duplicate": "another process has its node ID"}[s.State]
+			"unstored": "its data-dir is full", "duplicate": "another process has its node ID", "wrong-clock": "its clock is wrong"}[s.State]
 		return []Finding{{weight: 90, Cause: "not-serving", Node: l.Node, Text: fmt.Sprintf("%s is running but not serving: %s", l.Node, why), Evidence: cmp.Or(s.Problem, "its state is "+s.State),
 			Next: "headroom-node status --addr " + l.Addr}}
 	})

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/wallclock"
 	"headroom/node/wire"
 )
 
@@ -63,6 +64,10 @@ const (
 	// A node that was silent for forgetAfter and is no member of the View is
 	// forgotten.
 	forgetAfter = time.Hour
+	// lateAfter is how long a node must be silent before a smaller incarnation counts as a new
+	// process and not as a late packet. A node without a data directory derives its incarnation
+	// from its clock, which may have been set back.
+	lateAfter = 5 * time.Second
 )
 
 // Config is what a Core needs to know. The zero value of a duration means its
@@ -79,12 +84,16 @@ type Config struct {
 	Former   []cluster.Member
 	Announce bool       // make an announcement with each regular pulse, for a multicast group
 	Rand     *rand.Rand // required; spreads the pulses of nodes that started together
+	// ClockTolerance is the largest difference between clocks that agree; zero:
+	// wallclock.DefaultTolerance.
+	ClockTolerance time.Duration
 }
 
 func (c Config) withDefaults() Config {
 	c.Interval = cmp.Or(c.Interval, DefaultInterval)
 	c.Timeout = cmp.Or(c.Timeout, timeoutIntervals*c.Interval)
 	c.Lease = cmp.Or(c.Lease, c.Timeout*leaseIntervals/timeoutIntervals)
+	c.ClockTolerance = cmp.Or(c.ClockTolerance, wallclock.DefaultTolerance)
 	return c
 }
 
@@ -108,7 +117,9 @@ type Core struct {
 	strain    int             // how often this node was late recently, at most maxStrain
 	easeAt    uint64          // value of beats at which strain goes down by one
 	trustFrom cluster.Instant // echoes of pulses sent earlier grant no lease
+	resumedAt cluster.Instant // when the machine last resumed from a suspension
 	selfTwin  twin
+	clock     wire.Clock // this node's time at the monotonic clock's zero; see SetClock
 
 	out Effects
 }
@@ -128,6 +139,11 @@ type peer struct {
 	quietFrom cluster.Instant // silence counts from here: heardAt, or the end of a later pause of this node
 	grantFrom cluster.Instant // heardAt when this node last sent it an echo, which may grant a lease
 	timing    timing
+
+	// clock is the peer's time at this node's monotonic zero. Its standing is that of the newest
+	// heartbeat. Its times are valid only if clockRead is set.
+	clock     wire.Clock
+	clockRead bool
 
 	announceSent cluster.Instant // Sent of its newest announcement
 	announcedAt  cluster.Instant // when that announcement came; zero: never
@@ -315,11 +331,11 @@ type Peer struct {
 // Peers returns every node that this node hears, in ascending order of id. Their
 // Hears tell whether they hear this node and each other. A member of the View that
 // has only just begun to report that it does not hear this node counts as hearing
-// it: see excused.
+// it: see excused. Nodes whose clocks keep them out of service are left out.
 func (c *Core) Peers() []Peer {
 	ps := make([]Peer, 0, len(c.peers))
 	for _, p := range c.peers {
-		if !p.heard {
+		if !p.heard || !p.eligible() {
 			continue
 		}
 		hears := p.hears
@@ -378,7 +394,7 @@ func (c *Core) heardByOthers(p *peer) bool {
 // of another process with its id holds no lease, not even alone. Compare the result
 // with the clock after the record is read.
 func (c *Core) LeaseUntil(v *cluster.View) cluster.Instant {
-	if v == nil || c.view == nil || v.Key != c.view.Key || c.frozen || !v.Has(c.self.Node, c.self.Inc) || c.rivalled() {
+	if v == nil || c.view == nil || v.Key != c.view.Key || c.frozen || !v.Has(c.self.Node, c.self.Inc) || c.rivalled() || c.clock.Withdrawn() {
 		return 0
 	}
 	until := cluster.Never
@@ -418,7 +434,9 @@ type Effects struct {
 	// Announce, if not nil, goes to the multicast group.
 	Announce *wire.Pulse
 	Changed  bool // Peers differs from the last Take in more than arrival times
-	Events   []Event
+	// ClocksChanged means that Clocks differs from the last Take by more than the passing of time.
+	ClocksChanged bool
+	Events        []Event
 	// DuplicateSelf is not empty when an older process uses this node's id:
 	// the address of that process. This process must refuse to serve.
 	DuplicateSelf string
@@ -469,7 +487,7 @@ type Event struct {
 // HasEffects reports whether Take has anything to return.
 func (c *Core) HasEffects() bool {
 	e := &c.out
-	return e.Changed || len(e.Pulses) > 0 || len(e.Events) > 0 || e.Announce != nil || e.DuplicateSelf != ""
+	return e.Changed || e.ClocksChanged || len(e.Pulses) > 0 || len(e.Events) > 0 || e.Announce != nil || e.DuplicateSelf != ""
 }
 
 // Take returns the effects since the last Take and forgets them.

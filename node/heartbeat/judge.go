@@ -267,7 +267,7 @@ func (c *Core) header(now cluster.Instant) *wire.Pulse {
 	c.stamp = max(now, c.stamp+1)
 	return &wire.Pulse{Cluster: c.cfg.Cluster, Node: c.self.Node, Inc: c.self.Inc, Rack: c.self.Rack,
 		Quiesced: c.self.Quiesced, Leaving: c.leaving, Frozen: c.frozen, Addr: c.self.Addr,
-		Sent: c.stamp, View: keyOf(c.view)}
+		Sent: c.stamp, View: keyOf(c.view), Clock: shift(c.clock, time.Duration(now))}
 }
 
 func (c *Core) callSeed(now cluster.Instant, s *seed) {
@@ -283,12 +283,15 @@ func (c *Core) pulseTo(now cluster.Instant, p *peer) *wire.Pulse {
 	m.To, m.Seq = p.member.Node, p.sendSeq
 	if c.hearsMe(p) {
 		m.EchoInc, m.EchoSent = p.member.Inc, p.sent
-		if !c.frozen {
+		if !c.frozen && !p.clock.Withdrawn() {
 			p.grantFrom = p.heardAt
 		}
 	}
 	m.Ask, p.ask = p.ask, false
 	m.Called, p.called = p.called, ""
+	if c.clock.Withdrawn() && p.heard && p.clock.Standing == wire.ClockUnknown {
+		return m // an older release excludes a node that reports no peers
+	}
 	// Shared refers to the members of a View that both nodes have committed.
 	m.Shared = c.view != nil && p.heard && p.view == c.view.Key
 	c.reportAll(m)
@@ -342,9 +345,9 @@ func (p *peer) inDoubt() bool { return p.doubted || p.refusals > 0 }
 // addKnown tells p the addresses of nodes that this node hears and p does not, as
 // many as fit. The next report of p shows which are still missing.
 func (c *Core) addKnown(m *wire.Pulse, p *peer) {
-	room := wire.MaxPulse - fixedSize - len(m.Addr) - len(m.Called) - 8*(len(m.Hears)+len(m.Doubts)) - 2*len(m.HearsBits)
+	room := wire.MaxPulse - fixedSize - wire.MaxClock - len(m.Addr) - len(m.Called) - 8*(len(m.Hears)+len(m.Doubts)) - 2*len(m.HearsBits)
 	tell := func(n cluster.NodeID, addr string) {
-		if size := endpointSize + len(addr); size <= room && len(m.Known) < wire.MaxEndpoints {
+		if size := endpointSize + len(addr); size <= room && len(m.Known) < wire.MaxEndpoints-1 {
 			room -= size
 			m.Known = append(m.Known, wire.Endpoint{Node: n, Addr: addr})
 		}

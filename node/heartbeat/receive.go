@@ -38,6 +38,7 @@ func (c *Core) Receive(now cluster.Instant, m *wire.Pulse, from string) {
 		return
 	}
 	c.learn(now, p, m)
+	c.readClock(now, p, m)
 	c.listen(now, p)
 	c.renew(now, p, m)
 	c.gossip(now, m)
@@ -66,7 +67,7 @@ func (c *Core) accept(now cluster.Instant, p *peer, m *wire.Pulse) bool {
 		// with the same id. The answer tells it where p is.
 		c.introduce(now, p, m)
 		return false
-	case m.Inc == p.member.Inc && !moved && (m.Sent <= p.sent || p.gone), m.Inc < p.member.Inc && !moved:
+	case m.Inc == p.member.Inc && !moved && (m.Sent <= p.sent || p.gone), m.Inc < p.member.Inc && !moved && (p.heard || now.Sub(p.heardAt) < lateAfter):
 		return false
 	case m.Inc != p.member.Inc && !planted.Is(planted.RestartUnnoticed) || moved:
 		c.takeOver(now, p, m)
@@ -358,7 +359,7 @@ func (c *Core) checkPause(now cluster.Instant) {
 // still.
 func (c *Core) Resumed(now cluster.Instant) {
 	c.stoodStill(now, 0, true)
-	c.trustFrom = now
+	c.trustFrom, c.resumedAt = now, now
 }
 
 // stoodStill begins to count the silence of others anew. After a long pause no lease is

@@ -59,3 +59,12 @@ func TestAClockIssuesOnlyOrdinaryStamps(t *testing.T) {
 		}
 	}
 }
+
+func TestAClockFollowsACorrectionOfTheWallClock(t *testing.T) {
+	const now, day = 1_800_000_000_000, 86_400_000
+	var c Clock
+	c.Now(now + 2*day)
+	if s := c.Now(now); s.Millis() != now {
+		t.Errorf("after the correction the stamp is %d ms ahead, want 0", s.Millis()-now)
+	}
+}

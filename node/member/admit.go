@@ -24,12 +24,16 @@ type memberConfig struct {
 	names   []string // its namespaces, by Space.ID
 	strong  []bool   // of each of them
 	counter uint64   // of the last View that it committed
+	stampMS int64    // the earliest time at which its namespaces would stamp a write; zero: not reported
 }
 
 func configOf(r *partition.MemberReport) memberConfig {
 	c := memberConfig{older: r.Settings == nil}
 	for i := range r.Namespaces {
 		c.names, c.strong = append(c.names, r.Namespaces[i].Name), append(c.strong, r.Namespaces[i].Standing != nil)
+		if t, ok := parseTruncReport(r.Namespaces[i].Truncation); ok {
+			c.stampMS = min(cmp.Or(c.stampMS, t.clock.Millis()), t.clock.Millis())
+		}
 	}
 	for _, k := range r.History {
 		c.counter = max(c.counter, k.Counter)
@@ -50,8 +54,12 @@ func (n *Node) settings() *partition.Settings {
 		return nil
 	}
 	return &partition.Settings{Cluster: n.cfg.Number, Lease: n.ctl.hb.Lease(), Running: n.view.Load() != nil,
-		Empty:   !slices.ContainsFunc(n.spaces, func(s *Space) bool { st := s.store.Stats(); return st.Records+st.Tombstones > 0 }),
-		Numbers: n.ctl.known.numbers, Removed: n.removed()}
+		Empty: n.empty(), Numbers: n.ctl.known.numbers, Removed: n.removed()}
+}
+
+// empty reports whether this node holds neither records nor tombstones.
+func (n *Node) empty() bool {
+	return !slices.ContainsFunc(n.spaces, func(s *Space) bool { st := s.store.Stats(); return st.Records+st.Tombstones > 0 })
 }
 
 // conflict says why member i cannot share a View with member j, in i's words. It is empty
@@ -141,7 +149,7 @@ func (n *Node) admit(c *wire.Commit) bool {
 		}
 		ok = false
 	}
-	return ok
+	return ok && n.admitClock(m)
 }
 
 // CannotJoin begins the Problem of a node whose configuration conflicts with the cluster's.

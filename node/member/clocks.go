@@ -1,7 +1,6 @@
 package member
 
 import (
-	"sync/atomic"
 	"time"
 
 	"headroom/node/cluster"
@@ -53,49 +52,4 @@ func (n *Node) due(s *Session, now cluster.Instant, sentMS, patienceMS uint32) (
 		n.overdue.Add(1)
 	}
 	return now.Add(patience - queued), queued < patience
-}
-
-const (
-	// jumpLimit separates drift from a jump: 2 s is far beyond what NTP slews
-	// between two looks.
-	jumpLimit = 2 * time.Second
-	// JumpTrust is how long a jumped wall clock must stay where it jumped to
-	// before the node believes it: an operator's mistake is undone sooner.
-	JumpTrust = 10 * time.Minute
-	// LookEvery is how often Node.LookAtWall is to be called.
-	LookEvery = time.Second
-)
-
-// wallClock is the time that stamps records and expires them. It runs on the
-// monotonic clock from where the wall clock stood at the start, follows drift,
-// and ignores a jump until it has lasted: a clock that is set forward for a
-// moment must not expire the data. Any goroutine may call at.
-type wallClock struct {
-	startMS int64        // wall time at the start, in milliseconds since the epoch
-	offset  atomic.Int64 // milliseconds added to startMS + elapsed
-
-	jumped time.Duration // monotonic time since when the clock stands elsewhere; zero: it does not
-}
-
-// at is the wall time, in milliseconds, when elapsed has passed since the start.
-func (c *wallClock) at(elapsed time.Duration) int64 {
-	return c.startMS + elapsed.Milliseconds() + c.offset.Load()
-}
-
-// look compares with the machine's wall clock; one goroutine calls it each
-// LookEvery. It reports a jump once, when it is seen.
-func (c *wallClock) look(elapsed time.Duration, machineMS int64) (jump time.Duration) {
-	behind := time.Duration(machineMS-c.at(elapsed)) * time.Millisecond
-	switch {
-	case behind.Abs() <= jumpLimit:
-		c.offset.Add(behind.Milliseconds())
-		c.jumped = 0
-	case c.jumped == 0:
-		c.jumped = elapsed
-		return behind
-	case elapsed-c.jumped >= JumpTrust:
-		c.offset.Add(behind.Milliseconds())
-		c.jumped = 0
-	}
-	return 0
 }

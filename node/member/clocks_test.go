@@ -2,27 +2,7 @@ package member
 
 import (
 	"testing"
-	"time"
 )
-
-func TestWallClockFollowsDriftAndIgnoresAJumpUntilItLasts(t *testing.T) {
-	c := wallClock{startMS: 1_000_000}
-	at := func(elapsed time.Duration, machine int64, wantJump time.Duration, want int64) {
-		t.Helper()
-		if got := c.look(elapsed, machine); got != wantJump {
-			t.Errorf("after %v: jump %v, want %v", elapsed, got, wantJump)
-		}
-		if got := c.at(elapsed); got != want {
-			t.Errorf("after %v: %d, want %d", elapsed, got, want)
-		}
-	}
-	at(time.Second, 1_001_100, 0, 1_001_100)                          // drift
-	at(2*time.Second, 4_602_000, 3599900*time.Millisecond, 1_002_100) // an hour ahead
-	at(3*time.Second, 4_603_000, 0, 1_003_100)                        // reported once
-	at(4*time.Second, 1_004_100, 0, 1_004_100)                        // set back: forgotten
-	at(5*time.Second, 4_605_000, 3599900*time.Millisecond, 1_005_100)
-	at(5*time.Second+JumpTrust, 4_605_000+JumpTrust.Milliseconds(), 0, 4_605_000+JumpTrust.Milliseconds())
-}
 
 func TestQueueClockSeesQueuesAndNotTheOtherClock(t *testing.T) {
 	var c queueClock

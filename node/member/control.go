@@ -9,6 +9,7 @@ import (
 	"headroom/node/heartbeat"
 	"headroom/node/membership"
 	"headroom/node/planted"
+	"headroom/node/wallclock"
 	"headroom/node/wire"
 )
 
@@ -18,7 +19,8 @@ type control struct {
 	hb       *heartbeat.Core
 	ms       *membership.Core
 	self     cluster.Member
-	left     absences
+	absences absences
+	times    timesWriter
 	sealing  sealing
 	meaning  *Meaning         // of the last commit that arrived
 	departed []cluster.NodeID // members that said goodbye in the current View
@@ -55,9 +57,12 @@ func (n *Node) Join(j Joining) {
 	}
 	n.ctl.self = cluster.Member{Node: n.id, Inc: n.cfg.Inc, Rack: rack, Addr: j.Addr}
 	n.absent.present = activeMembers(j.State.View.Members)
-	n.ctl.hb = heartbeat.New(now, heartbeat.Config{Self: n.self(), Cluster: clusterKey(n.cfg.Cluster), Interval: j.Interval, Seeds: j.Seeds, Former: j.State.View.Members, Announce: j.Announce, Rand: n.cfg.Rand()})
+	n.ctl.hb = heartbeat.New(now, heartbeat.Config{Self: n.self(), Cluster: clusterKey(n.cfg.Cluster), Interval: j.Interval, Seeds: j.Seeds, Former: j.State.View.Members, Announce: j.Announce, Rand: n.cfg.Rand(),
+		ClockTolerance: n.cfg.ClockTolerance})
 	n.ctl.ms = membership.New(now, membership.Config{Self: n.self(), State: j.State, Host: n, Rand: n.cfg.Rand(), Admit: n.admit})
 	n.recall()
+	n.loadTimes(&j.State)
+	n.checkClock(now)
 }
 
 // clusterKey is the hash of the cluster's name, which every pulse bears.
@@ -118,6 +123,12 @@ func (n *Node) Turn(now cluster.Instant) (next cluster.Instant) {
 	if n.ctl.hb.Deadline() <= now {
 		n.ctl.hb.Tick(now)
 	}
+	if now >= n.clock.checkAt {
+		n.clock.checkAt = now.Add(wallclock.CheckEvery)
+		n.checkClock(now)
+		n.noteMerged()
+		n.storeTimes(now)
+	}
 	n.wantRepairs(now)
 	n.settle(now)
 	if n.ctl.ms.Deadline() <= now {
@@ -137,13 +148,16 @@ func (n *Node) Turn(now cluster.Instant) (next cluster.Instant) {
 func (n *Node) settle(now cluster.Instant) {
 	for {
 		hb := n.ctl.hb.Take()
+		if hb.Changed || hb.ClocksChanged {
+			n.checkClock(now)
+		}
 		if hb.Changed {
 			n.observe(now)
 		}
 		ms := n.ctl.ms.Take()
 		n.carryOutMembership(now, &ms)
 		n.carryOutHeartbeat(&hb)
-		if len(hb.Pulses) == 0 && len(hb.Events) == 0 && !hb.Changed && ms.Persist == nil && ms.Commit == nil && len(ms.Send) == 0 {
+		if len(hb.Pulses) == 0 && len(hb.Events) == 0 && !hb.Changed && !hb.ClocksChanged && ms.Persist == nil && ms.Commit == nil && len(ms.Send) == 0 {
 			return
 		}
 	}

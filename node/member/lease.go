@@ -42,10 +42,3 @@ func (n *Node) leaseAt(now cluster.Instant, wall int64) cluster.Instant {
 // Awake takes the present distance between the clocks as normal. Read the clocks first,
 // then look whether the machine has slept. Call Awake if it has not, or after Resumed.
 func (n *Node) Awake(now cluster.Instant, wall int64) { n.ahead.Store(wall - int64(now)) }
-
-// LookAtWall follows the machine's wall clock. Call it each LookEvery, from one
-// goroutine. It returns each jump of the clock once.
-func (n *Node) LookAtWall() (jump time.Duration) {
-	now, wall := n.host.Clocks()
-	return n.wall.look(time.Duration(now), wall/1e6)
-}

@@ -34,6 +34,7 @@ import (
 	"headroom/node/membership"
 	"headroom/node/partition"
 	"headroom/node/txn"
+	"headroom/node/wallclock"
 	"headroom/node/wire"
 )
 
@@ -92,9 +93,6 @@ type Host interface {
 	// Clocks reads Now's clock and the machine's wall clock at the same moment. The
 	// wall clock is in nanoseconds since the Unix epoch.
 	Clocks() (now cluster.Instant, wall int64)
-	// Uptime is the time since some fixed moment. It also counts while the machine
-	// sleeps.
-	Uptime() time.Duration
 
 	// SendPulse sends a heartbeat datagram, Announce one to the multicast group.
 	SendPulse(o *heartbeat.Outgoing)
@@ -166,6 +164,9 @@ type Config struct {
 	// MaxAbsence is how long nodes may be apart and still merge; zero:
 	// partition.MaxAbsence.
 	MaxAbsence time.Duration
+	// ClockTolerance is the largest difference between clocks that agree; zero:
+	// wallclock.DefaultTolerance.
+	ClockTolerance time.Duration
 	// Share, if not nil, lets several nodes in one process share the plan for a
 	// View. It returns the result of compute for the same commit.
 	Share func(c *wire.Commit, compute func() *Meaning) *Meaning
@@ -183,7 +184,7 @@ type Node struct {
 	ctl    control
 	spaces []*Space
 
-	wall     wallClock
+	clock    clockState
 	forwards forwards
 	progress progress
 	clients  clients
@@ -209,12 +210,13 @@ type Node struct {
 // New returns a Node without namespaces that is in no cluster.
 func New(cfg Config) *Node {
 	cfg.MaxAbsence = cmp.Or(cfg.MaxAbsence, partition.MaxAbsence)
+	cfg.ClockTolerance = cmp.Or(cfg.ClockTolerance, wallclock.DefaultTolerance)
 	if cfg.Table == nil {
 		cfg.Table = partition.NewTable
 	}
 	n := &Node{cfg: cfg, id: cfg.Node, host: cfg.Host, log: cfg.Log}
 	now, wall := n.host.Clocks()
-	n.wall.startMS = wall/1e6 - time.Duration(now).Milliseconds()
+	n.clock.core = wallclock.New(now, wall/1e6)
 	return n
 }
 
@@ -252,7 +254,7 @@ func (n *Node) Forwarded() int { return n.forwards.len() }
 // Now reads the node's clocks once.
 func (n *Node) Now() txn.Now {
 	now, wall := n.host.Clocks()
-	return txn.Now{Mono: now, WallMS: n.wall.at(time.Duration(now)), Lease: n.leaseAt(now, wall)}
+	return txn.Now{Mono: now, WallMS: n.clock.core.NowMS(now), Lease: n.leaseAt(now, wall)}
 }
 
 // inView reports whether this node, in this incarnation, is a member.

@@ -28,7 +28,6 @@ type alone struct {
 
 func (h *alone) Now() cluster.Instant             { return h.now }
 func (h *alone) Clocks() (cluster.Instant, int64) { return h.now, int64(h.now) + 1e18 }
-func (h *alone) Uptime() time.Duration            { return time.Duration(h.now) }
 func (h *alone) SendPulse(o *heartbeat.Outgoing)  { h.pulses = append(h.pulses, o.Pulse) }
 func (h *alone) Post(f func(cluster.Instant)) bool {
 	h.posted = append(h.posted, f)

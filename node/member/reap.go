@@ -35,6 +35,9 @@ func (s *Space) Reap(pid int, wallMS int64, horizon time.Duration) (removed, bur
 		horizon /= 8
 	}
 	sec, oldest := uint32(wallMS/1000), wallMS-horizon.Milliseconds()
+	if s.keepsTombstones(pid) {
+		oldest = 0
+	}
 	links := s.expiryLinks()
 	removed, buried = s.reapEvicted(pid, sec, links)
 	// Every record within the watermark is dealt with below, unless a device rejects its tombstone.

@@ -70,6 +70,9 @@ func (r records) Put(d *record.Digest, m record.Meta, body []byte) error {
 // PutNewer implements txn.Store and migrate.Store.
 func (r records) PutNewer(d *record.Digest, m record.Meta, body []byte) (bool, record.Meta, bool, error) {
 	r.note(&m)
+	if n := r.space.n; m.Version.Node != n.id {
+		n.clock.core.Vouch(n.host, m.Version.Stamp.Millis())
+	}
 	applied, old, existed, err := r.Store.PutNewer(d, m, body)
 	if applied && !m.Tombstone && r.space.truncated(m.Version, body) {
 		r.space.truncation.sweep.restarts[d.Partition()].Add(1)

@@ -55,6 +55,13 @@ func (s *Space) hideOutdatedLocked(r *partition.Report, members []cluster.Member
 			r.Copies[pid].State, s.hidden = lineage.Subset, append(s.hidden, pid)
 		}
 	}
+	if a := &s.n.ctl.absences; s.votes == nil && a.lacksAwaited(members) {
+		for pid, k := range r.Copies {
+			if k.State == lineage.Full && k.Key.Counter <= a.asleep {
+				r.Copies[pid].State, s.hidden = lineage.Subset, append(s.hidden, pid)
+			}
+		}
+	}
 }
 
 // settleOutdatedLocked makes the copies what the last report said, where another member
@@ -70,7 +77,7 @@ func (s *Space) settleOutdatedLocked(c *Committed) {
 }
 
 // Awaited lists the absent nodes that took over partitions from this node before it
-// restarted. Those partitions are unavailable until these nodes return or an operator revives
+// restarted, or may have during its long downtime. Those partitions are unavailable until these nodes return or an operator revives
 // them.
 func (s *Space) Awaited() (list []cluster.NodeID) {
 	c := s.Committed()
@@ -79,6 +86,9 @@ func (s *Space) Awaited() (list []cluster.NodeID) {
 	}
 	s.mig.mu.Lock()
 	defer s.mig.mu.Unlock()
+	if missing := s.n.ctl.absences.missing.Load(); missing != nil && len(s.hidden) > 0 {
+		list = slices.Clone(*missing)
+	}
 	for _, x := range s.successors {
 		for _, id := range x.nodes {
 			if c.View.Index(id) < 0 && !slices.Contains(list, id) {

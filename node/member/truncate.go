@@ -98,10 +98,10 @@ func (s *Space) admitTruncation(set string) error {
 // as a tombstone, and beyond that while this node holds or misses records that it may cover.
 func (s *Space) neededMarks() []truncMark {
 	list := slices.Clone(s.truncation.marks.Load().marks())
-	if len(list) == 0 || s.Truncating() || s.Progress().Unavailable > 0 {
+	if len(list) == 0 || s.Truncating() || s.Progress().Unavailable > 0 || s.n.ctl.absences.awaitsMerges() {
 		return list
 	}
-	oldest := s.n.Now().WallMS - s.Horizon().Milliseconds()
+	oldest := s.n.SafeWallMS() - s.Horizon().Milliseconds()
 	return slices.DeleteFunc(list, func(m truncMark) bool { return m.atMS < oldest })
 }
 

@@ -13,7 +13,7 @@ import (
 // report is this node's report of its copies, for a proposed View of members.
 func (n *Node) report(members []cluster.Member) []byte {
 	r := partition.MemberReport{History: n.ctl.ms.History(), Settings: n.settings()}
-	r.Ages = n.ctl.left.ages(r.History, n.host.Uptime())
+	n.reportAbsences(&r, members)
 	for _, s := range n.spaces {
 		s.noteLost()
 		s.reviveTold = s.revives()
@@ -33,11 +33,14 @@ func (n *Node) commit(c *wire.Commit) {
 	n.host.Commit(c)
 	n.committedMS.Store(0)
 	n.ctl.departed = nil
-	n.ctl.left.leave(n.view.Swap(&v), n.ctl.ms.History(), n.host.Uptime())
+	n.view.Store(&v)
 	n.absent.commit(began, &v)
 	if len(n.spaces) > 0 {
-		n.commitSpaces(n.meaningOf(c))
+		m := n.meaningOf(c)
+		n.commitAbsences(m)
+		n.commitSpaces(m)
 	}
+	n.clock.checkAt, n.ctl.times.dueAt = began, began
 	now, wall := n.host.Clocks()
 	n.committedMS.Store(wall / 1e6)
 	n.noteHeard()

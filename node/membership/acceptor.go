@@ -17,6 +17,7 @@ const maxCounter = 1 << 62
 //   - a higher ballot was promised;
 //   - the proposer is not among the members that this node desires;
 //   - another process uses this node's id;
+//   - this node is withdrawn;
 //   - this node still waits for the members of its last View (Awaits).
 func (c *Core) onPrepare(now cluster.Instant, from cluster.NodeID, m *wire.Prepare) {
 	if !c.wellFormed(from, m.Ballot, m.Members) {
@@ -28,7 +29,7 @@ func (c *Core) onPrepare(now cluster.Instant, from cluster.NodeID, m *wire.Prepa
 	// to View. A ballot that was accepted may still be committed.
 	lower := m.Ballot.Compare(c.promised) <= 0
 	used := m.Ballot.Counter <= max(c.viewKey().Counter, c.accepted.Counter) && !planted.Is(planted.CounterReused)
-	if lower || used || outside || c.rivalled() || len(c.Awaits(now)) > 0 {
+	if lower || used || outside || c.rivalled() || c.withdrawn || len(c.Awaits(now)) > 0 {
 		c.send(from, &wire.Nack{Ballot: m.Ballot, Promised: c.promised, Outside: outside})
 		return
 	}

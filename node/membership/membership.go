@@ -160,6 +160,8 @@ type Core struct {
 	stale   []staleMember
 	mutes   map[cluster.NodeID]mute
 	frozeAt cluster.Instant
+	// withdrawn keeps this node from proposing and promising; see SetWithdrawn.
+	withdrawn bool
 
 	out    Effects
 	rounds uint64
@@ -231,6 +233,14 @@ func (c *Core) SetSelf(now cluster.Instant, m cluster.Member) {
 		c.reconsider(now)
 		c.act(now)
 	}
+}
+
+// SetWithdrawn sets whether this node stays out of all new Views.
+func (c *Core) SetWithdrawn(now cluster.Instant, withdrawn bool) {
+	if c.withdrawn && !withdrawn {
+		c.retryAt = max(c.retryAt, now.Add(grace)) // the peers must learn of it first
+	}
+	c.withdrawn = withdrawn
 }
 
 // Recluster makes the principal propose a new View with the same members, for
@@ -350,7 +360,7 @@ func (c *Core) act(now cluster.Instant) {
 
 // proposeAt is when this node proposes the desired members, if nothing changes.
 func (c *Core) proposeAt() cluster.Instant {
-	if c.round != nil || !c.wish.active || !c.isPrincipal() || c.rivalled() {
+	if c.round != nil || !c.wish.active || !c.isPrincipal() || c.rivalled() || c.withdrawn {
 		return cluster.Never
 	}
 	at := max(c.wish.fireAt(), c.retryAt)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/lineage"
 	"headroom/node/retention"
 )
 
@@ -18,16 +19,20 @@ const MaxAbsence = retention.KeepDeletes
 // forgotten older ones.
 const historyFull = 32
 
-// Absence says which members have been apart for too long. Nil: none.
+// Absence says which members of a view have been apart for too long. Nil means that none have.
 type Absence struct {
 	n     int
-	apart []bool
+	apart []bool // by pair of member indexes
+
+	// The fields below are by member index, and zero unless all members report Absences.
+	service  []uint64 // Absences.Service
+	unmerged []uint64 // Absences.Returned, if the absence began too long ago
 }
 
-// AbsenceOf compares the histories of all pairs of members. Two have been apart since
-// one of them left the newest View that both were in. If a full history has no such View
-// any more, they parted before the oldest View in it. Otherwise they have never met. A
-// member without a report holds nothing.
+// AbsenceOf compares the histories of all pairs of members. Two members have been apart since one
+// of them left the newest view that both were in. If a full history has no such view any more,
+// they parted before the oldest view in it. Otherwise they have never met. A member without a
+// report holds nothing.
 func AbsenceOf(members []*MemberReport, limit time.Duration) *Absence {
 	seconds := uint32(limit / time.Second)
 	long := func(m *MemberReport) bool {
@@ -36,7 +41,7 @@ func AbsenceOf(members []*MemberReport, limit time.Duration) *Absence {
 	if !slices.ContainsFunc(members, long) {
 		return nil // the common case
 	}
-	a := &Absence{n: len(members), apart: make([]bool, len(members)*len(members))}
+	a := newAbsence(len(members))
 	for i, m := range members {
 		for j := range i {
 			if o := members[j]; m != nil && o != nil {
@@ -48,6 +53,45 @@ func AbsenceOf(members []*MemberReport, limit time.Duration) *Absence {
 				far := apart > seconds
 				a.apart[i*a.n+j], a.apart[j*a.n+i] = far, far
 			}
+		}
+	}
+	return a
+}
+
+func newAbsence(n int) *Absence {
+	return &Absence{n: n, apart: make([]bool, n*n), service: make([]uint64, n), unmerged: make([]uint64, n)}
+}
+
+// AbsenceIn is AbsenceOf with the members' Absences: a member that the cluster has missed for too
+// long is also apart from all members that it has not missed. Every member must compute the same
+// plan, so Absences count only if all members report them.
+func AbsenceIn(v *cluster.View, members []*MemberReport, limit time.Duration) *Absence {
+	a, seconds := AbsenceOf(members, limit), uint32(limit/time.Second)
+	all := make([]*Absences, len(members))
+	for i, m := range members {
+		if m == nil || m.Settings == nil || m.Settings.Absences == nil {
+			return a
+		}
+		all[i] = m.Settings.Absences
+	}
+	shared := LongestServing(all)
+	missed := make([]bool, len(members))
+	for i := range missed {
+		missed[i] = shared.absentFor(v.Members[i].Node) > seconds
+	}
+	overdue := func(x *Absences) bool { return x.Unmerged.Counted() > seconds }
+	if a == nil {
+		if !slices.Contains(missed, true) && !slices.ContainsFunc(all, overdue) {
+			return nil
+		}
+		a = newAbsence(len(members))
+	}
+	for i, x := range all {
+		if a.service[i] = x.Service; overdue(x) {
+			a.unmerged[i] = x.Returned
+		}
+		for j := range all {
+			a.apart[i*a.n+j] = a.apart[i*a.n+j] || missed[i] != missed[j]
 		}
 	}
 	return a
@@ -72,3 +116,32 @@ func (r *MemberReport) remembers() uint32 {
 
 // of reports whether two members, by index, have been apart for too long.
 func (a *Absence) of(i, j uint16) bool { return a != nil && a.apart[int(i)*a.n+int(j)] }
+
+// tooOld reports whether the replica c of a member must not be merged into that of master.
+func (a *Absence) tooOld(master, member uint16, c lineage.Copy) bool {
+	returned := a.unmerged[member]
+	return a.of(master, member) || returned != 0 && (c.State == lineage.Subset || c.Key.Counter < returned)
+}
+
+// preferLongerService chooses between sides that have been apart for too long, of which only one
+// keeps its replicas. The survey prefers the side with the newer view, but a single node that
+// restarts often has newer views than a cluster that runs for days. So the side that has served
+// more wins, if it has a complete replica with records.
+func (b *planner) preferLongerService(pid int, row []uint16, s survey) survey {
+	a, best := b.absence, s.master
+	if best == Nobody {
+		return s
+	}
+	for _, m := range row {
+		if c := b.copies[m]; c.State == lineage.Full && !c.Empty && a.of(s.master, m) && a.service[m] > a.service[best] {
+			best = m
+		}
+	}
+	if best == s.master {
+		return s
+	}
+	if side := b.survey(pid, row, func(m uint16) bool { return a.of(best, m) }); side.master != Nobody {
+		return side
+	}
+	return s
+}

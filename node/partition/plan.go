@@ -148,15 +148,15 @@ func (b *planner) pick(row []uint16, wanted func(m uint16, c lineage.Copy) bool)
 }
 
 // load fetches what the members reported about pid and returns the newest
-// View in which it was established.
-func (b *planner) load(pid int) cluster.ViewKey {
+// View in which it was established, by the members that are not ignored.
+func (b *planner) load(pid int, ignored func(m uint16) bool) cluster.ViewKey {
 	var newest cluster.ViewKey
 	for m, r := range b.reports[:min(len(b.reports), len(b.copies))] {
 		if r == nil {
 			continue
 		}
 		b.copies[m] = r.Copies[pid]
-		if e := r.Established[pid]; e != newest && newest.Less(e) {
+		if e := r.Established[pid]; e != newest && newest.Less(e) && (ignored == nil || !ignored(uint16(m))) {
 			newest = e
 		}
 	}
@@ -171,7 +171,10 @@ func (b *planner) plan(pid int, part *Part) {
 		return
 	}
 	part.Final = row[0]
-	s := b.survey(pid, row)
+	s := b.survey(pid, row, nil)
+	if b.absence != nil {
+		s = b.preferLongerService(pid, row, s)
+	}
 	part.Proven = s.established
 	switch {
 	case s.master == Nobody && (!s.established.IsZero() && !planted.Is(planted.MissingStartsFresh) || s.records):
@@ -216,7 +219,7 @@ func (b *planner) lineages(pid int, part *Part) []lineage.Views {
 // forget leaves out the copies of those who were away for too long.
 func (b *planner) forget(row []uint16, part *Part, s *survey) {
 	part.Forget = b.pick(row, func(m uint16, c lineage.Copy) bool {
-		return c.State != lineage.None && !part.InSync(c) && b.absence.of(part.Master, m)
+		return c.State != lineage.None && !part.InSync(c) && b.absence.tooOld(part.Master, m, c)
 	})
 	for _, m := range part.Forget {
 		if k := b.copies[m].State; k == lineage.Full || k == lineage.Subset {
@@ -236,15 +239,17 @@ type survey struct {
 	inSync      int  // copies equal to best
 }
 
-func (b *planner) survey(pid int, row []uint16) survey {
-	s := survey{master: Nobody, established: b.load(pid)}
+// survey finds the best replica of a partition. If ignored is not nil, it names the members that
+// cannot be chosen and whose knowledge of newer views does not count.
+func (b *planner) survey(pid int, row []uint16, ignored func(m uint16) bool) survey {
+	s := survey{master: Nobody, established: b.load(pid, ignored)}
 	for _, m := range row {
 		c := b.copies[m]
 		s.records = s.records || c.HoldsRecords()
 		if c.State == lineage.Full || c.State == lineage.Subset {
 			s.copies++
 		}
-		if c.State != lineage.Full || c.Key.Less(s.established) && !planted.Is(planted.OlderCopyServes) {
+		if c.State != lineage.Full || ignored != nil && ignored(m) || c.Key.Less(s.established) && !planted.Is(planted.OlderCopyServes) {
 			continue
 		}
 		switch {

@@ -19,6 +19,8 @@ type Settings struct {
 	// Removed lists the namespaces that were removed from the member's configuration and
 	// that other members may still have.
 	Removed []string
+	// Absences is nil if the member's release does not report them.
+	Absences *Absences
 }
 
 // maxLease bounds Settings.Lease, like the fences that are derived from it.
@@ -70,7 +72,11 @@ func readNamespaceSettings(in *wire.Reader, n *NamespaceReport) {
 func (s *Settings) Append(b []byte) []byte {
 	b = wire.AppendUvarint(append(b, s.Cluster), uint64(min(s.Lease, maxLease).Milliseconds()))
 	b = wire.AppendBool(wire.AppendBool(b, s.Running), s.Empty)
-	return appendNames(appendNames(b, s.Numbers), s.Removed)
+	b = appendNames(appendNames(b, s.Numbers), s.Removed)
+	if s.Absences != nil {
+		b = s.Absences.append(b)
+	}
+	return b
 }
 
 // ParseSettings reads what Append wrote, and ignores fields that a later release added.
@@ -80,6 +86,9 @@ func ParseSettings(b []byte) (*Settings, error) {
 	s.Lease = time.Duration(min(in.Uvarint(), uint64(maxLease.Milliseconds()))) * time.Millisecond
 	s.Running, s.Empty = in.Bool(), in.Bool()
 	s.Numbers, s.Removed = readNames(&in), readNames(&in)
+	if in.Len() > 0 {
+		s.Absences = readAbsences(&in)
+	}
 	return s, in.Err()
 }
 

@@ -103,6 +103,8 @@ const (
 	LinkLagIgnored
 	EvictionLeavesTombstones
 	CutoffsNotReported
+	ClockNotCompared
+	AbsenceNotStored
 	End // one more than the last
 )
 
@@ -188,6 +190,8 @@ var Rules = [End]string{
 	LinkDeletesNotCompared:   "an XDR comparison also finds deletes",
 	OldVotesCount:            "a client counts only confirmations from after its read began",
 	DamagedLeftOut:           "no replica serves an older version because the newest is corrupt",
+	ClockNotCompared:         "a node compares its clock with its peers' before it serves or removes records",
+	AbsenceNotStored:         "the length of an absence survives restarts of all nodes",
 	LinkLagIgnored:           "an expired record counts as delivered only if no link lags",
 	TruncationNotPassedOn:    "reports carry truncations to later views",
 	TruncationMissesInFlight: "a write in flight does not carry truncated contents into the next view",

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"headroom/node/cluster"
@@ -75,6 +76,9 @@ type Config struct {
 	// PacketConn replaces the UDP socket, for simulated networks. The node closes it. With a
 	// PacketConn, the node cannot detect closed ports.
 	PacketConn net.PacketConn
+
+	// clockError, if not nil, is added to the wall clock, in nanoseconds. Tests set it.
+	clockError *atomic.Int64
 }
 
 // NamespaceConfig configures one namespace. It should be the same on all nodes;

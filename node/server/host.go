@@ -7,7 +7,6 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/heartbeat"
-	"headroom/node/linux"
 	"headroom/node/member"
 	"headroom/node/membership"
 	"headroom/node/storage"
@@ -26,12 +25,12 @@ func (h host) Now() cluster.Instant { return cluster.Instant(time.Since(h.n.star
 // before any process runs.
 func (h host) Clocks() (cluster.Instant, int64) {
 	t := time.Now()
-	return cluster.Instant(t.Sub(h.n.start)), t.UnixNano()
+	wall := t.UnixNano()
+	if e := h.n.cfg.clockError; e != nil {
+		wall += e.Load()
+	}
+	return cluster.Instant(t.Sub(h.n.start)), wall
 }
-
-// Uptime implements member.Host. Without such a clock it is always zero, and no
-// absence counts as long.
-func (h host) Uptime() time.Duration { return linux.Boottime() }
 
 func (h host) SendPulse(o *heartbeat.Outgoing) {
 	_ = h.n.ep.SendPulse(o.Node, o.Addr, o.Pulse.Append(h.n.pulseBuf[:0])) // a refused port is reported by the endpoint

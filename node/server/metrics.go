@@ -33,6 +33,7 @@ func (m collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(ch, "headroom_inflight_limit_bytes", "Limit on the bytes in flight, above which clients are throttled.", s.InFlight.LimitBytes)
 	counts(ch, "headroom_throttled_total", "Requests that were delayed or rejected because of the in-flight limit.", "action",
 		map[string]uint64{"delayed": s.InFlight.Delayed, "rejected": s.InFlight.Rejected})
+	s.Clock.collect(ch, s.State)
 	for i := range s.Devices {
 		s.Devices[i].collect(ch)
 	}

@@ -53,6 +53,8 @@ func (n *Node) whyNotReady(check string) string {
 	switch s := n.state(); {
 	case s == "waiting":
 		return "waiting for the other members to confirm this node (no lease); see status for broken links"
+	case s == "wrong-clock":
+		return s + ": " + n.clockProblem()
 	case s != "serving":
 		return s
 	}

@@ -6,25 +6,24 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/hlc"
-	"headroom/node/member"
 	"headroom/node/retention"
 	"headroom/node/storage"
 )
 
+// reapEvery is the pause between two steps of the reaper.
+const reapEvery = time.Second
+
 // reap removes expired records and old tombstones, a few partitions at a time,
-// until ctx ends. It also follows the wall clock.
+// until ctx ends.
 func (n *Node) reap(ctx context.Context) {
 	next := 0
-	every(ctx, member.LookEvery, func() {
-		if jump := n.core.LookAtWall(); jump != 0 {
-			n.log.Warn("the wall clock jumped; expiry ignores the jump until it has persisted", "jump", jump, "for", member.JumpTrust)
-		}
+	every(ctx, reapEvery, func() {
 		n.warnAlone()
 		n.warnAwaited()
-		for range int(cluster.Partitions * member.LookEvery / retention.ReapLap) {
+		for range int(cluster.Partitions * reapEvery / retention.ReapLap) {
 			for _, ns := range n.namespaces {
 				if ns.Mortal() {
-					ns.Reap(next, n.core.Now().WallMS, ns.Horizon())
+					ns.Reap(next, n.core.SafeWallMS(), ns.Horizon())
 				}
 			}
 			next = (next + 1) % cluster.Partitions

@@ -32,7 +32,7 @@ type Status struct {
 	Principal   string            `json:"principal"`
 	Insecure    bool              `json:"insecure"`
 	CertEndsS   int64             `json:"certificate_ends_unix_s"` // earliest expiry in the certificate chains; 0: no certificate
-	State       string            `json:"state"`                   // joining, serving, waiting, frozen, leaving, unstored (data-dir is full), duplicate or rejected
+	State       string            `json:"state"`                   // joining, serving, waiting, frozen, leaving, unstored (data-dir is full), wrong-clock, duplicate or rejected
 	Problem     string            `json:"problem,omitempty"`
 	Excluded    []string          `json:"excluded,omitempty"` // reasons why nodes with a conflicting configuration are excluded
 	Set         map[string]string `json:"set,omitempty"`      // runtime overrides that are not in the configuration file
@@ -48,6 +48,7 @@ type Status struct {
 	Links       []StatusShipping  `json:"links"` // XDR links
 	Devices     []StatusDevice    `json:"devices"`
 	Network     StatusNetwork     `json:"network"`
+	Clock       StatusClock       `json:"clock"`
 	InFlight    StatusInFlight    `json:"in_flight"`
 	// ClientProtocol describes the listener for Aerospike clients; nil if there is none.
 	ClientProtocol *StatusGateway `json:"client_protocol,omitempty"`
@@ -307,7 +308,8 @@ func (n *Node) Status() *Status {
 	if p := n.unstored.Load(); p != nil {
 		s.Problem = *p
 	}
-	s.Problem = cmp.Or(n.core.Problem(), s.Problem)
+	s.Clock = n.statusClock()
+	s.Problem = cmp.Or(n.core.Problem(), n.clockProblem(), s.Problem)
 	s.Excluded = n.core.Conflicts()
 	v := n.View()
 	if v != nil {
@@ -454,6 +456,8 @@ func (n *Node) state() string {
 		return "duplicate"
 	case n.core.IsLeaving():
 		return "leaving"
+	case n.clockProblem() != "":
+		return "wrong-clock"
 	case n.unstored.Load() != nil:
 		return "unstored"
 	case n.View() == nil:

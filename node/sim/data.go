@@ -12,6 +12,7 @@ import (
 	"headroom/node/member"
 	"headroom/node/partition"
 	"headroom/node/record"
+	"headroom/node/wallclock"
 	"headroom/node/wire"
 )
 
@@ -36,6 +37,8 @@ type DataConfig struct {
 	Active int           // migrate.Config.MaxActive
 	Window int           // migrate.Config.Window
 	Skew   time.Duration // wall clocks of the nodes differ by up to this [0]
+	// AnyClock lets nodes serve however far their clocks are apart, as nodes of older releases do.
+	AnyClock bool
 	// Torn is the probability that a read is torn apart: the record is read,
 	// and some time passes before lease and route are looked at.
 	Torn  float64
@@ -145,6 +148,15 @@ func NewData(cfg Config, dc DataConfig) *Data {
 		d.keys = append(d.keys, k)
 	}
 	return d
+}
+
+// clockTolerance is the difference between clocks at which a node is withdrawn. Skew and the
+// suspensions of Config.Suspends stay within it, so that the data plane has to cope with them.
+func (d *Data) clockTolerance() time.Duration {
+	if d.cfg.AnyClock || d.W.cfg.Suspends {
+		return 365 * 24 * time.Hour
+	}
+	return wallclock.DefaultTolerance + 2*d.cfg.Skew
 }
 
 // Start starts all nodes and waits until they serve.

@@ -652,7 +652,7 @@ func oldCopyReturns(seed uint64) error {
 // clockBehind writes a record on a node whose clock is far ahead, and then on
 // one whose clock is right.
 func clockBehind(seed uint64) error {
-	d := NewData(Config{Nodes: 3, Seed: seed}, DataConfig{})
+	d := NewData(Config{Nodes: 3, Seed: seed}, DataConfig{AnyClock: true})
 	defer d.Close()
 	m := d.W.Node(1)
 	m.Wall = 24 * time.Hour
@@ -680,7 +680,7 @@ func clockBehind(seed uint64) error {
 // and the loss of the other is counted.
 func meetingWithoutACopy(seed uint64) error {
 	slow := 1.0 // so that z gets no copy
-	d := NewData(Config{Nodes: 3, Seed: seed}, DataConfig{Rate: slow})
+	d := NewData(Config{Nodes: 3, Seed: seed}, DataConfig{Rate: slow, AnyClock: true})
 	defer d.Close()
 	x := d.W.Node(1) // the greater id makes the newer View of two with one counter
 	x.Wall = time.Hour

@@ -271,9 +271,13 @@ func (w *World) jumpClock(n *Node, back bool) {
 		by = -by
 	}
 	w.logf("node%d: the wall clock jumps by %v", n.ID, by)
-	n.Wall += by
-	if back {
-		w.After(time.Duration(w.rand.Int64N(int64(5*time.Second))), func() { n.Wall -= by })
+	n.jumped += by
+	if inc := n.Inc; back {
+		w.After(time.Duration(w.rand.Int64N(int64(5*time.Second))), func() {
+			if n.Inc == inc && !w.calm {
+				n.jumped -= by
+			}
+		})
 	}
 }
 
@@ -368,7 +372,7 @@ func (w *World) Recover() {
 	w.Net.HealAll()
 	w.Net.Quiet()
 	for _, n := range w.Nodes {
-		n.slowBy = 0
+		n.slowBy, n.jumped = 0, 0
 		n.Resume()
 		if n.leaving {
 			n.Crash(false)

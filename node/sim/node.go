@@ -37,6 +37,7 @@ type Node struct {
 	Drift    int64
 	Interval time.Duration // of its heartbeats from the next Start on; zero: Config.Interval
 	Wall     time.Duration // how far the host's wall clock is ahead of the true time
+	jumped   time.Duration // what jumpClock has added to Wall; the next Start corrects it
 
 	pausedAt  cluster.Instant
 	suspended bool            // paused with all its clocks
@@ -93,6 +94,7 @@ func (n *Node) Start() {
 	n.Inc++
 	n.Up, n.Paused, n.HostDown, n.leaving = true, false, false, false
 	n.Started, n.inbox, n.Commits, n.frozen = n.w.now, nil, nil, cluster.ViewKey{}
+	n.jumped = 0
 	n.Lost = map[heartbeat.EventKind]int{}
 	n.proc = newProcess(n)
 	n.proc.core.Join(member.Joining{Addr: n.addr(), Seeds: n.seeds(), Announce: n.w.cfg.Multicast, Interval: cmp.Or(n.Interval, n.w.cfg.Interval), State: n.Disk})

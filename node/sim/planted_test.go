@@ -160,6 +160,8 @@ func testFor(b planted.Bug) string {
 		return "TestLinked.*"
 	case planted.OwnLeaseAssumed:
 		return "TestALongerHeartbeatIntervalIsWaitedFor"
+	case planted.ClockNotCompared, planted.AbsenceNotStored:
+		return "TestWeeksOfVirtualTime"
 	case planted.TombstoneReapedEarly:
 		return "TestNothingDeletedComesBack"
 	case planted.ExpiredForgotten, planted.ShorteningNotInherited:

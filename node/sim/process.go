@@ -32,7 +32,6 @@ type process struct {
 	sweepAt cluster.Instant // Never while nothing is in flight
 	pushAt  cluster.Instant // the map goes to the clients
 	tellAt  cluster.Instant // the others are told of this node
-	wallAt  cluster.Instant // the next look at the wall clock
 	reapAt  cluster.Instant // the reaper's next lap
 
 	posted    []func(now cluster.Instant)
@@ -55,7 +54,7 @@ func newProcess(n *Node) *process {
 		d.retire(n.proc)
 	}
 	p := &process{n: n, d: d, inc: n.Inc, conns: map[connOf]*nodeConn{}, reads: map[any]func(){}, budget: inflight.New(1 << 40)}
-	p.migAt, p.sweepAt, p.pushAt, p.tellAt, p.wallAt, p.reapAt = cluster.Never, cluster.Never, cluster.Never, cluster.Never, cluster.Never, cluster.Never
+	p.migAt, p.sweepAt, p.pushAt, p.tellAt, p.reapAt = cluster.Never, cluster.Never, cluster.Never, cluster.Never, cluster.Never
 	cfg := member.Config{Node: n.ID, Inc: n.Inc, Cluster: "sim", Deadline: opTimeout, Host: p, Rand: n.newRand, Log: slog.New(logHandler{n: n})}
 	if i := int(n.ID) - 1; i < len(n.w.cfg.Racks) {
 		cfg.Rack = n.w.cfg.Racks[i]
@@ -63,8 +62,9 @@ func newProcess(n *Node) *process {
 	cfg.InFlight = p.budget
 	cfg.Witness = n.w.cfg.Witness == n.ID
 	if d != nil {
-		p.tellAt, p.wallAt = 0, 0
+		p.tellAt = 0
 		cfg.MaxAbsence, cfg.Share, cfg.Table = d.cfg.MaxAbsence, d.share, d.table
+		cfg.ClockTolerance = d.clockTolerance()
 		cfg.Number, cfg.Accepts = d.linked.identity()
 		cfg.Dir = d.votesDir(n, nodeFiles)
 	}
@@ -92,10 +92,8 @@ func (p *process) view() *cluster.View { return p.core.View() }
 func (p *process) Now() cluster.Instant { return p.n.Now() }
 
 func (p *process) Clocks() (cluster.Instant, int64) {
-	return p.n.Now(), wallStart + int64(p.n.w.now) + int64(p.n.Wall)
+	return p.n.Now(), wallStart + int64(p.n.w.now) + int64(p.n.Wall+p.n.jumped)
 }
-
-func (p *process) Uptime() time.Duration { return time.Duration(p.n.Now()) }
 
 func (p *process) SendPulse(o *heartbeat.Outgoing) {
 	if p.alive() {
@@ -231,7 +229,7 @@ func (p *process) turn() {
 
 // deadline is when tick is to be called next.
 func (p *process) deadline() cluster.Instant {
-	at := min(p.turnAt, p.migAt, p.sweepAt, p.pushAt, p.tellAt, p.wallAt, p.reapAt)
+	at := min(p.turnAt, p.migAt, p.sweepAt, p.pushAt, p.tellAt, p.reapAt)
 	for _, s := range p.spaces {
 		if s.vol != nil {
 			at = min(at, s.vol.flushAt, s.vol.storeAt)
@@ -271,10 +269,6 @@ func (p *process) tick(now cluster.Instant) {
 		p.tellAt = now.Add(member.TellEvery)
 		p.core.TellOthers()
 	}
-	if now >= p.wallAt {
-		p.wallAt = now.Add(member.LookEvery)
-		p.core.LookAtWall()
-	}
 	if now >= p.reapAt {
 		p.reapAt = now.Add(p.d.cfg.ReapEvery)
 		p.reap()
@@ -296,7 +290,7 @@ func (p *process) settled() {
 func (p *process) reap() {
 	for _, s := range p.spaces {
 		for _, pid := range p.d.pids {
-			removed, buried := s.Reap(pid, p.core.Now().WallMS, p.d.cfg.Horizon)
+			removed, buried := s.Reap(pid, p.core.SafeWallMS(), p.d.cfg.Horizon)
 			p.d.Stats.Reaped += removed
 			p.d.Stats.Buried += buried
 		}

@@ -69,6 +69,7 @@ var scenarios = slices.Concat([]scenario{
 	{"full", onData(fullNodes)},
 	strong,
 	truncation,
+	weeks,
 }, linkedOnes, crowdedOnes, operatorScenarios, replicaScenarios)
 
 // strong and linkedOnes are not in rounds: seeds run in them beside those.

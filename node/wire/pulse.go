@@ -62,6 +62,9 @@ type Pulse struct {
 	Hears     []cluster.NodeID // nodes the sender hears
 	Doubts    []cluster.NodeID // nodes it hears no more, or whose port refused a pulse
 	Known     []Endpoint       // where nodes are that the destination does not hear
+
+	// Clock is the sender's time. If it is set, Known holds at most MaxEndpoints-1 endpoints.
+	Clock Clock
 }
 
 // Endpoint tells where a node can be called.
@@ -105,10 +108,18 @@ func (p *Pulse) Append(b []byte) []byte {
 	}
 	b = appendNodes(b, p.Hears)
 	b = appendNodes(b, p.Doubts)
-	b = AppendUvarint(b, uint64(len(p.Known)))
+	endpoints := len(p.Known)
+	if p.Clock.Standing != ClockUnknown {
+		endpoints++
+	}
+	b = AppendUvarint(b, uint64(endpoints))
 	for _, e := range p.Known {
 		b = AppendU64(b, uint64(e.Node))
 		b = AppendString(b, e.Addr)
+	}
+	if p.Clock.Standing != ClockUnknown {
+		var buf [MaxClock]byte
+		b = AppendBytes(AppendU64(b, uint64(p.Node)), p.Clock.append(buf[:0]))
 	}
 	return b
 }
@@ -136,8 +147,15 @@ func ParsePulse(b []byte) (*Pulse, error) {
 		p.DoubtBits = append([]byte(nil), r.Bytes(maxBitmap)...)
 	}
 	p.Hears, p.Doubts = readNodes(&r, MaxListed), readNodes(&r, MaxDoubted)
-	for range r.Count(MaxEndpoints, 9) {
-		p.Known = append(p.Known, Endpoint{Node: cluster.NodeID(r.U64()), Addr: r.String(MaxAddr)})
+	for left := r.Count(MaxEndpoints, 9); left > 0; left-- {
+		node, addr := cluster.NodeID(r.U64()), r.Bytes(MaxAddr)
+		if left == 1 && node == p.Node {
+			if clock, ok := parseClock(addr); ok {
+				p.Clock = clock
+				break
+			}
+		}
+		p.Known = append(p.Known, Endpoint{Node: node, Addr: string(addr)})
 	}
 	if p.Node == 0 || p.Inc == 0 {
 		r.Fail("heartbeat without a sender")

@@ -1,0 +1,102 @@
+package partition
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/wire"
+)
+
+// maxDepartures bounds Absences.Departed, which every member sends in every view change.
+const maxDepartures = 64
+
+// Absences is what a member remembers about separations, beyond its history of views. The history
+// is not enough: it forgets old views, and a node that joins does not inherit it.
+type Absences struct {
+	// Service is the time in milliseconds for which the member's cluster has served, summed over
+	// its nodes. Of two sides that have been apart, the one with the larger value has served more.
+	Service uint64
+	// Departed lists former members of the member's cluster, each at most once.
+	Departed []Departure
+	// Returned is the counter of the view in which the member returned from an absence, while it
+	// has replicas that are not merged yet; else it is zero. Unmerged is the start of that absence.
+	Returned uint64
+	Unmerged Parting
+}
+
+// Departure says since when a node has been absent.
+type Departure struct {
+	Node cluster.NodeID
+	Parting
+}
+
+// Parting is the moment from which a replica has missed deletes.
+type Parting struct {
+	// Age is the number of seconds since that moment.
+	Age uint32
+	// Grace is the number of seconds for which the cluster still keeps the tombstones of those
+	// deletes, whatever their age.
+	Grace uint32
+}
+
+// Counted returns the age that is compared with MaxAbsence: zero during the grace period.
+func (p Parting) Counted() uint32 {
+	if p.Grace > 0 {
+		return 0
+	}
+	return p.Age
+}
+
+// Trim keeps the most recent departures that fit into a report.
+func (a *Absences) Trim() {
+	slices.SortStableFunc(a.Departed, func(x, y Departure) int { return cmp.Compare(x.Age, y.Age) })
+	a.Departed = a.Departed[:min(len(a.Departed), maxDepartures)]
+}
+
+// absentFor returns the seconds for which a node counts as absent.
+func (a *Absences) absentFor(id cluster.NodeID) uint32 {
+	if i := slices.IndexFunc(a.Departed, func(d Departure) bool { return d.Node == id }); i >= 0 {
+		return a.Departed[i].Counted()
+	}
+	return 0
+}
+
+// LongestServing returns the element with the largest Service, or an empty value if all are nil.
+// The members of a view continue with its departures. Those of other members are not reliable,
+// because a node that was away takes the others for absent.
+func LongestServing(all []*Absences) *Absences {
+	var best *Absences
+	for _, a := range all {
+		if a != nil && (best == nil || a.Service > best.Service) {
+			best = a
+		}
+	}
+	return cmp.Or(best, &Absences{})
+}
+
+func (a *Absences) append(b []byte) []byte {
+	b = a.Unmerged.append(wire.AppendUvarint(wire.AppendUvarint(b, a.Service), a.Returned))
+	b = wire.AppendUvarint(b, uint64(len(a.Departed)))
+	for _, d := range a.Departed {
+		b = d.Parting.append(wire.AppendUvarint(b, uint64(d.Node)))
+	}
+	return b
+}
+
+func readAbsences(in *wire.Reader) *Absences {
+	a := &Absences{Service: in.Uvarint(), Returned: in.Uvarint(), Unmerged: readParting(in)}
+	for range in.Count(maxDepartures, 3) {
+		a.Departed = append(a.Departed, Departure{cluster.NodeID(in.Uvarint()), readParting(in)})
+	}
+	return a
+}
+
+func (p Parting) append(b []byte) []byte {
+	return wire.AppendUvarint(wire.AppendUvarint(b, uint64(p.Age)), uint64(p.Grace))
+}
+
+func readParting(in *wire.Reader) Parting {
+	return Parting{Age: uint32(min(in.Uvarint(), math.MaxUint32)), Grace: uint32(min(in.Uvarint(), math.MaxUint32))}
+}

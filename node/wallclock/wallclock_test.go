@@ -1,0 +1,130 @@
+package wallclock
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/wire"
+)
+
+const (
+	epochMS = 1_800_000_000_000
+	day     = 24 * time.Hour
+)
+
+// machine is a Core with a machine clock that is off by a given time.
+type machine struct {
+	*Core
+	off time.Duration
+}
+
+func trueMS(now cluster.Instant) int64 { return epochMS + millis(now) }
+
+func boot(now cluster.Instant, off time.Duration, cfg Config) *machine {
+	m := &machine{New(now, trueMS(now)+off.Milliseconds()), off}
+	m.Start(cfg)
+	return m
+}
+
+func (m *machine) check(now cluster.Instant, peers ...Peer) {
+	m.Check(now, Input{MachineMS: trueMS(now) + m.off.Milliseconds(), Member: true, Peers: peers})
+}
+
+// offBy is the node time minus the true time.
+func (m *machine) offBy(now cluster.Instant) time.Duration {
+	return duration(m.NowMS(now) - trueMS(now))
+}
+
+func TestASingleNodeFollowsDriftAndIgnoresAStepUntilItLasts(t *testing.T) {
+	m, now := boot(0, 0, Config{Empty: true}), cluster.Instant(0)
+	f := func(after, off, want time.Duration) {
+		t.Helper()
+		now, m.off = now.Add(after), off
+		if m.check(now); m.offBy(now) != want {
+			t.Errorf("at %v the node time is off by %v, want %v", now, m.offBy(now), want)
+		}
+	}
+	f(time.Second, time.Second, time.Second)
+	f(time.Second, time.Hour, time.Second)
+	f(time.Second, 0, 0)
+	f(time.Second, time.Hour, 0)
+	f(Probation-time.Second, day, 0) // another step starts the wait again
+	f(Probation-time.Second, day, 0)
+	f(time.Second, day, day)
+}
+
+func TestAStoredTimeThatWasWrongIsGivenUp(t *testing.T) {
+	m := boot(0, 0, Config{StoredMS: epochMS + day.Milliseconds()})
+	if m.check(0); m.State().Verdict != Rewound {
+		t.Errorf("verdict %v, want rewound", m.State().Verdict)
+	}
+	now := cluster.Instant(Probation)
+	if m.check(now); m.State().Verdict != Unconfirmed || m.FloorMS(now) != trueMS(now) {
+		t.Errorf("after the probation: %+v, want an unconfirmed clock that replaces the stored time", m.State())
+	}
+}
+
+type fixedClock cluster.Instant
+
+func (c fixedClock) Now() cluster.Instant { return cluster.Instant(c) }
+
+func TestAmongOlderReleasesOnlyAStampMakesTheTimeTrusted(t *testing.T) {
+	for _, off := range []time.Duration{0, 2 * day} {
+		m, older := boot(0, off, Config{Nodes: 3, Empty: true}), Peer{Member: true}
+		now := cluster.Instant(time.Hour)
+		if m.check(now, older, older); !m.State().Verdict.Serves() || m.SafeMS(now) >= epochMS {
+			t.Errorf("off by %v: %+v, want a node that serves and removes nothing", off, m.State())
+		}
+		m.Vouch(fixedClock(now), trueMS(now))
+		if m.check(now, older, older); (m.SafeMS(now) >= epochMS) != (off == 0) {
+			t.Errorf("off by %v: after a peer's stamp %+v", off, m.State())
+		}
+	}
+}
+
+// A minority of the machines has wrong clocks, which step at random, and nodes restart at random.
+func TestAMinorityOfWrongClocksNeverAdvancesTheSafeTime(t *testing.T) {
+	errors := []time.Duration{0, 2 * day, 2 * day, -2 * day, time.Minute, -time.Minute}
+	for seed := range uint64(200) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		all := make([]*machine, 3+r.IntN(5))
+		wrong := (len(all) - 1) / 2
+		for i := range all {
+			all[i] = boot(0, 0, Config{StoredMS: epochMS, Nodes: len(all)})
+		}
+		for now := cluster.Instant(0); now < cluster.Instant(day); now = now.Add(time.Duration(r.Int64N(int64(2 * Probation)))) {
+			for i, m := range all {
+				if i < wrong && r.IntN(3) == 0 {
+					m.off = errors[r.IntN(len(errors))]
+				}
+				if r.IntN(4) == 0 {
+					all[i] = boot(now, m.off, Config{StoredMS: m.FloorMS(now) - millis(now), Nodes: len(all)})
+				}
+			}
+			for range 4 {
+				exchange(now, all, r)
+			}
+			for i, m := range all {
+				serves, right := m.State().Verdict.Serves(), m.offBy(now) == 0
+				if m.SafeMS(now) > trueMS(now) || serves != right || i >= wrong && !serves {
+					t.Fatalf("seed %d at %v: node %d of %d is off by %v: %+v", seed, now, i, len(all), m.offBy(now), m.State())
+				}
+			}
+		}
+	}
+}
+
+// exchange lets every node check its clock against all others, in random order.
+func exchange(now cluster.Instant, all []*machine, r *rand.Rand) {
+	for _, i := range r.Perm(len(all)) {
+		var peers []Peer
+		for j, o := range all {
+			if c := o.Report(now); j != i {
+				peers = append(peers, Peer{Clock: c, Member: c.Standing == wire.ClockConfirmed})
+			}
+		}
+		all[i].check(now, peers...)
+	}
+}

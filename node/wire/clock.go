@@ -1,0 +1,49 @@
+package wire
+
+import "encoding/binary"
+
+// Clock is the time of a heartbeat's sender, in milliseconds since the Unix epoch. Package
+// wallclock defines the two times.
+//
+// Earlier releases reject a heartbeat with unknown fields, but ignore an Endpoint that names the
+// sender. So a Clock travels as the address of a last Endpoint with the sender's ID: the standing
+// as one byte, NodeMS as a varint, and MachineMS minus NodeMS as a varint.
+type Clock struct {
+	Standing  ClockStanding
+	NodeMS    int64
+	MachineMS int64
+}
+
+// ClockStanding is what a node has concluded about its own clock.
+type ClockStanding uint8
+
+// The standings.
+const (
+	ClockUnknown     ClockStanding = iota // the heartbeat has no Clock
+	ClockUnconfirmed                      // the node may serve, but no majority has agreed with its clock
+	ClockConfirmed                        // a majority has agreed with the clock
+	ClockWithdrawn                        // the node joins no view because of its clock
+	ClockAbstains                         // the node is withdrawn, and knows that its clock is wrong
+)
+
+// MaxClock is the most that a Clock adds to an encoded heartbeat.
+const MaxClock = 8 + 1 + 1 + 2*binary.MaxVarintLen64
+
+// Withdrawn reports whether the node must not be a member of a view.
+func (c Clock) Withdrawn() bool { return c.Standing >= ClockWithdrawn }
+
+func (c Clock) append(b []byte) []byte {
+	return binary.AppendVarint(binary.AppendVarint(append(b, byte(c.Standing)), c.NodeMS), c.MachineMS-c.NodeMS)
+}
+
+// parseClock reports false unless b is exactly what append writes.
+func parseClock(b []byte) (c Clock, ok bool) {
+	if len(b) == 0 || b[0] == byte(ClockUnknown) || b[0] > byte(ClockAbstains) {
+		return Clock{}, false
+	}
+	node, n := binary.Varint(b[1:])
+	step, _ := binary.Varint(b[1+max(n, 0):])
+	c = Clock{ClockStanding(b[0]), node, node + step}
+	var buf [MaxClock]byte
+	return c, string(c.append(buf[:0])) == string(b)
+}
