@@ -158,8 +158,8 @@ type Compared struct {
 	Error     *float64 `json:"error"` // of the prediction, relative to what was measured
 	// OpsPerSec is the load of the test cluster, or zero if the value does not depend on it.
 	OpsPerSec float64 `json:"ops_per_s,omitempty"`
-	// Higher reports a cost that exceeds the planned one by more than the measurement error, in a
-	// run that nothing disturbed. For a rate, that is a lower value.
+	// Higher reports a cost that exceeds the planned one by more than the measurement error and
+	// any disturbance explain. For a rate, that is a lower value.
 	Higher bool `json:"higher_cost,omitempty"`
 }
 

@@ -27,8 +27,8 @@ const (
 	// cpuTolerance covers the effects of batching, caches and hyperthreads on a shared machine.
 	cpuTolerance = 1.4
 	// disturbedTolerance applies while other programs compete for the machine. Nodes that got a
-	// twentieth of a core each used 1.7 times as much CPU time per operation.
-	disturbedTolerance = 2
+	// twentieth of a core each used 1.7 to 2.2 times as much CPU time per operation.
+	disturbedTolerance = 2.5
 	// maxClients and maxPipeline bound the generator's connections and requests in flight. More of
 	// either hardly change the size of a batch. minInFlight keeps a core busy.
 	maxClients, maxPipeline, minInFlight = 64, 64, 32
@@ -75,7 +75,7 @@ func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 	if err != nil {
 		return nil, err
 	}
-	spec.Clients = v.clients()
+	spec.Clients, spec.Burst = v.clients(), v.pipeline()
 	serving, perCore := set.nodes, (d.Reads+d.Writes)*d.Serve/d.VCPU
 	if v.sharded() { // the test has one primary
 		serving, perCore = 1, (d.Reads+d.Writes)/float64(v.best.Sharding.Shards)
@@ -183,8 +183,8 @@ func (v *verifier) cpuCost(r *loadRuns, m *measurement) cost {
 	if v.onFlash() && !set.onDevice {
 		c.gap, c.how = cmp.Or(c.gap, withoutDevices), c.how+", with memory in place of the devices"
 	}
-	if c.planned = 1e6 * cores / rate; c.ratio() <= disturbedTolerance {
-		c.doubt = m.disturbance(0, m.Summary.DurationSec)
+	if c.planned, c.disturbance = 1e6*cores/rate, m.disturbance(0, m.Summary.DurationSec); c.ratio() <= disturbedTolerance {
+		c.doubt = c.disturbance
 	}
 	return c
 }

@@ -3,6 +3,7 @@ package verify
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"time"
 
@@ -109,13 +110,14 @@ func (v *verifier) rebuildFindings(m *measurement, set setup) []finding {
 	if c.planned <= rebuildTolerance*records/t.cpuSec || v.eval.Use(plan.Correction{Rebuild: c.planned * t.cpuSec / records}, limitsOf(rebuild)...) <= 1 {
 		c.doubt = m.contention(t.from, t.to)
 	}
+	c.how, c.disturbance = c.how+fmt.Sprintf(" under %.0f operations/s", c.load), m.disturbance(t.from, t.to)
 	list := []finding{v.evaluate(c)}
-	if m.disturbance(t.from, t.to) != "" || adaptive { // not a measurement of the capacity
+	if adaptive { // not a measurement of the capacity
 		list[0].raise = nil
 	}
 	if v.Plan.Requirements.Targets.Rebuild > 0 {
 		list = append(list, v.evaluate(cost{resource: cpu, name: "CPU time per migrated record", unit: "us", tolerance: eventTolerance,
-			run: m.Dir, gap: c.gap, perCore: true, planned: 1e6 * (k.MigrateCPU + body*k.PerByteCPU), measured: 1e6 * t.cpuSec / records,
+			run: m.Dir, gap: c.gap, perCore: true, disturbance: c.disturbance, planned: 1e6 * (k.MigrateCPU + body*k.PerByteCPU), measured: 1e6 * t.cpuSec / records,
 			set: func(c *plan.Correction, ratio float64) { c.MigrateCPU = ratio }}))
 	}
 	return list
@@ -124,6 +126,7 @@ func (v *verifier) rebuildFindings(m *measurement, set setup) []finding {
 func (v *verifier) failoverFinding(m *measurement) finding {
 	c := cost{resource: failover, name: "failover time", unit: "ms", how: " after a process is killed", tolerance: eventTolerance, run: m.Dir, load: m.Summary.OfferedOpsPerSec,
 		planned: 1e3 * v.eval.Costs.Failover, measured: math.NaN(), set: func(c *plan.Correction, ratio float64) { c.Failover = ratio }}
+	c.how += fmt.Sprintf(" under %.0f operations/s", c.load)
 	if faults := m.Summary.Faults; len(faults) > 0 && faults[0].GapMS != nil {
 		c.measured, c.doubt = *faults[0].GapMS, m.disturbance(faults[0].AtSec-1, faults[0].AtSec+1)
 	}

@@ -66,12 +66,15 @@ func (v *verifier) scope(f *finding, c *cost, correction plan.Correction) {
 	if f.gap = c.gap; c.rate || c.perCore {
 		f.gap = cmp.Or(c.gap, v.otherMachine)
 	}
+	if f.verdict == plan.Confirmed && f.gap != "" {
+		f.verdict = plan.Consistent
+	}
 	switch agrees := c.ratio() <= math.Sqrt(c.tolerance); {
 	case agrees && c.perCore && f.gap != "":
 		f.confirms = c.name + " under the test's conditions"
 	case agrees && (f.gap == "" || !c.rate):
 		f.confirms = c.name
-	case !agrees && c.doubt == "":
+	case !agrees && (c.doubt == "" && c.disturbance == "" || f.verdict == plan.Refuted):
 		if f.raise = c.raise; f.raise == nil {
 			f.raise = func(m *model.Model) { raiseCosts(m, correction) }
 		}

@@ -69,7 +69,7 @@ type finding struct {
 	// correct enters the measured cost into the plan's arithmetic. It is nil for no cost.
 	correct func(*plan.Correction)
 	// raise enters the measured cost into a model. It is nil unless the cost is higher than planned,
-	// by more than the measurement error and in an undisturbed run.
+	// by more than the measurement error and any disturbance explain.
 	raise func(*model.Model)
 	// confirms names what was measured and agrees with the plan. gap says why the measurement does
 	// not show the planned capacity. Either may be empty.
@@ -95,6 +95,8 @@ type cost struct {
 	load    float64 // operations per second of the test, if the cost depends on them
 	// doubt, if not empty, is why a bad result may be the test machine's fault.
 	doubt string
+	// disturbance, if not empty, names outside interference, even if that cannot explain the result.
+	disturbance string
 	// excuse, if not empty, is why a bad result that is correct may still not refute the plan.
 	excuse string
 	exact  bool
@@ -128,8 +130,10 @@ func (v *verifier) evaluate(c cost) finding {
 	var correction plan.Correction
 	f.correct(&correction)
 	use := v.eval.Use(correction, limitsOf(c.resource)...)
-	v.scope(&f, &c, correction)
 	f.text = fmt.Sprintf("%s is %s%s (planned: %s)", c.name, quantity(c.measured, c.unit), c.how, quantity(c.planned, c.unit))
+	if cause := cmp.Or(c.disturbance, c.doubt); cause != "" && ratio > math.Sqrt(c.tolerance) && (use <= 1 || c.doubt == "") {
+		f.text += " while " + cause
+	}
 	over := fmt.Sprintf(", which needs %s of the limit", percent(use))
 	// An edited plan can exceed the limit even with its own costs. No measurement error excuses that.
 	planned := v.eval.Use(plan.Correction{}, limitsOf(c.resource)...)
@@ -141,10 +145,7 @@ func (v *verifier) evaluate(c cost) finding {
 	case use == 0 && ratio > c.tolerance:
 		f.verdict, f.text = plan.NotChecked, f.text+"; this is worse than planned, but no target depends on it"
 	case use <= 1 || excess <= math.Sqrt(c.tolerance) || use <= minEffect*min(planned, 1):
-		if f.verdict = plan.Confirmed; f.gap != "" {
-			f.verdict = plan.Consistent
-		}
-		if use > 1 {
+		if f.verdict = plan.Confirmed; use > 1 {
 			f.text += over + ", within the measurement error"
 		} else if ratio > c.tolerance {
 			f.text += fmt.Sprintf(", which is worse than planned but needs only %s of the limit", percent(use))
@@ -156,6 +157,7 @@ func (v *verifier) evaluate(c cost) finding {
 	default:
 		f.verdict, f.text = plan.Refuted, f.text+over
 	}
+	v.scope(&f, &c, correction)
 	return f
 }
 

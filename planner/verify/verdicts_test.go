@@ -124,6 +124,10 @@ func TestAHigherCostWithinTheLimitIsReportedAndRaised(t *testing.T) {
 	if r.raised == nil || math.Abs(r.raised.ReadCPU.P50/us-1) > 0.01 {
 		t.Errorf("the raised model does not have the measured %.3g us: %+v", us, r.raised)
 	}
+	r.others = 0.5
+	if _, c := r.verify(r.plan(single("a.reads=2k/s")...), cpu); r.raised != nil || !strings.Contains(c.Text, "while other programs used") {
+		t.Errorf("a disturbed run raised the cost, or does not say that it was disturbed: %s", c.Text)
+	}
 }
 
 func TestFalseRequestBytesAreRefutedAndLoopbackConfirmsNoLink(t *testing.T) {
