@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -235,5 +236,53 @@ func TestANodeWhoseIncarnationWentBackIsHeardAgain(t *testing.T) {
 	w.Node(1).Start()
 	if !w.RunUntil(w.now.Add(15*time.Second), w.OneView) {
 		t.Errorf("no common view: %v; %s", w.Err, w.describe())
+	}
+}
+
+// wrongClocks sets the clock of one node at a time wrong under load, at a restart or by fast
+// drift, and corrects it a few seconds later.
+func wrongClocks(seed uint64, strong bool) (d *Data, withdrawn int, err error) {
+	r := rand.New(rand.NewPCG(seed, 0xc10c))
+	space := SpaceConfig{RF: 2, Strong: strong, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10, CommitToDevice: true, Latency: 200 * time.Microsecond}}
+	d = NewData(Config{Nodes: 3 + r.IntN(2), Seed: seed, Net: NetConfig{Refuse: true}}, DataConfig{Spaces: []SpaceConfig{space}, Keys: 64, Parts: 8, Mortal: 20})
+	if err := beginLoad(d, r); err != nil {
+		return d, 0, err
+	}
+	for range 4 {
+		n := d.W.Nodes[r.IntN(len(d.W.Nodes))]
+		off := clockErrors[r.IntN(len(clockErrors))]
+		if r.IntN(2) == 0 {
+			n.Crash(false)
+			n.Wall = off
+			n.Start()
+		} else {
+			for range 20 { // steps that pass for drift
+				n.Wall += off / off.Abs() * time.Second
+				_ = d.W.Run(1100 * time.Millisecond)
+				if !n.verdict().Serves() {
+					break
+				}
+			}
+		}
+		if _ = d.W.Run(2 * time.Second); !n.verdict().Serves() && !n.Serves() {
+			withdrawn++
+		}
+		n.Wall = 0
+		if err := d.Await("redundancy after the correction", 20*time.Second, d.Settled); err != nil {
+			return d, withdrawn, err
+		}
+	}
+	if err := d.conclude(); err != nil {
+		return d, withdrawn, err
+	}
+	return d, withdrawn, d.checkLinear()
+}
+
+func TestOperationsStayLinearizableWhileNodesAreWithdrawn(t *testing.T) {
+	for seed := range uint64(4) {
+		d, withdrawn, err := wrongClocks(seed, seed%2 == 0)
+		if d.Close(); err != nil || withdrawn != 4 {
+			t.Errorf("seed %d: %v; %d of 4 nodes were withdrawn", seed, err, withdrawn)
+		}
 	}
 }

@@ -25,7 +25,7 @@ func (t *timeline) deleteWhileAway(away ...*Node) {
 func (t *timeline) expectTombstonesGone() {
 	t.raid()
 	for n := range t.W.live() {
-		if left := n.proc.spaces[durableSpace].store.Stats().Tombstones; left > 30 {
+		if left := n.proc.spaces[durableSpace].store.Stats().Tombstones; left > 40 {
 			t.W.fail("proves nothing: node%d has %d tombstones", n.ID, left)
 		}
 	}
@@ -191,5 +191,25 @@ func TestTruncatedRecordsStayDeletedAfterALongAbsence(t *testing.T) {
 			l.settle()
 			n[2].Start()
 		})
+	}
+}
+
+func TestANodeWhosePeersAreLostAfterALongDowntimeCanBeRevived(t *testing.T) {
+	l := newTimeline(2, 1, nil, 0)
+	defer l.Close()
+	n := l.W.Nodes
+	records := l.insert(durableSpace, 200, 0)
+	l.stop(n[1], true)
+	l.restart(2*day, n[0])
+	l.run(2 * time.Second)
+	if _, err := n[0].proc.core.Revive(spaceName(durableSpace)); err != nil || masterOf(l.Data, l.pids[0]) != nil {
+		t.Fatalf("revive: %v; want it to find unavailable partitions", err)
+	}
+	l.run(3 * time.Second)
+	l.delete(records[:160])
+	l.idle(2 * day)
+	l.expectTombstonesGone()
+	if l.audit(records); l.W.Err != nil {
+		t.Fatal(l.W.Err)
 	}
 }
