@@ -59,10 +59,10 @@ func TestSizeTakesAnObservedRedisAndResumes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if m.RestsCPU() || m.Rests("request_bytes", "failover_s") {
-		t.Errorf("not measured: %v", m.Unmeasured)
+		missedTarget(t, "not measured: %v", m.Unmeasured)
 	}
 	if v := p.Verification; v == nil || len(v.Trials) == 0 || v.Trials[0].Killed == 0 || !v.Trials[0].Holds {
-		t.Errorf("the verification has no kill that the cluster survived: %+v", v)
+		missedTarget(t, "the verification has no kill that the cluster survived: %+v", v)
 	}
 	if s := p.Sizing.Curves[0].Summary; s == nil || s.OpsPerSecPerCore.Rounds < 3 || s.OpsPerSecPerCore.Low >= s.OpsPerSecPerCore.High || s.CPUUS == nil {
 		t.Errorf("the measurements lack rounds or intervals: %+v", s)
@@ -76,6 +76,12 @@ func TestSizeTakesAnObservedRedisAndResumes(t *testing.T) {
 	}
 }
 
+// TestAccuracyOfSize also asserts the results that a busy machine can prevent.
+func TestAccuracyOfSize(t *testing.T) {
+	accuracy(t)
+	TestSizeTakesAnObservedRedisAndResumes(t)
+}
+
 // checkComparison checks the results for the stores other, Headroom and Aerospike.
 func checkComparison(t *testing.T, dir, other string) {
 	t.Helper()
@@ -85,22 +91,29 @@ func checkComparison(t *testing.T, dir, other string) {
 	if err := errors.Join(err, err2, err3); err != nil {
 		t.Fatal(err)
 	}
-	if len(c.Stores) != 3 || c.Recommended == nil || m.Store != other || m.Rests("read_cpu_us", "write_cpu_us") {
-		t.Fatalf("comparison: %+v; the model of %s has not measured %v", c, m.Store, m.Unmeasured)
+	if len(c.Stores) != 3 || c.Recommended == nil || m.Store != other {
+		t.Fatalf("comparison: %+v; model of %s", c, m.Store)
 	}
+	if m.Rests("read_cpu_us", "write_cpu_us") {
+		missedTarget(t, "the model of %s has not measured %v", other, m.Unmeasured)
+	}
+	wantTexts(t, string(report), "Aerospike")
 	for i, s := range c.Stores {
-		if s.Servers == 0 || s.USDPerMonth == nil || len(s.Guarantees) == 0 || len(s.Settings) == 0 || (s.Kill == nil) != (i == 2) {
+		if s.Servers == 0 || s.USDPerMonth == nil || len(s.Guarantees) == 0 || len(s.Settings) == 0 || i == 2 && s.Kill != nil {
 			t.Errorf("%s: %+v", s.Store, s)
 		}
-		if k := s.Kill; k != nil && (k.FailoverMS == nil || k.LostWrites == nil || k.ReadP99US == nil || k.AcknowledgedWrites == 0) {
-			t.Fatalf("%s: the kill test lacks a result: %+v", s.Store, k)
+	}
+	for _, s := range c.Stores[:2] {
+		if k := s.Kill; k == nil || k.FailoverMS == nil || k.LostWrites == nil || k.ReadP99US == nil || k.AcknowledgedWrites == 0 {
+			missedTarget(t, "%s: the kill test lacks a result: %+v", s.Store, k)
+			return
 		}
 	}
 	// No replica is promoted before the timeout.
 	if failover, lost := *c.Stores[0].Kill.FailoverMS, *c.Stores[1].Kill.LostWrites; failover < 1000 || lost != 0 {
 		t.Errorf("%s failed over in %.0f ms with a timeout of 2 s, and Headroom lost %d writes", other, failover, lost)
 	}
-	wantTexts(t, string(report), "Aerospike", "Acknowledged writes lost", "maxmemory")
+	wantTexts(t, string(report), "Acknowledged writes lost", "maxmemory")
 }
 
 // observeLoadedRedis writes the requirements of a Redis that redis-benchmark loads.

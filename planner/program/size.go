@@ -26,7 +26,7 @@ func sizeVerb(f *pflag.FlagSet) command.Run {
 	f.StringSliceVar(&o.stores, "store", nil, "measure and compare these stores, as `STORE,…`; aerospike is only calculated (default: size Headroom alone)")
 	f.StringVar(&o.model, "model", "", "model `FILE` that fit wrote from runs against Aerospike, for --store aerospike")
 	f.StringVar(&cfg.Dir, "out", "", "`DIR` for the report, the plan, the model and the run folders; an interrupted job in it is resumed (default runs/size-NAME)")
-	f.BoolVar(&cfg.Quick, "quick", false, "measure for about 5 minutes instead of 15, with wider intervals")
+	f.BoolVar(&cfg.Quick, "quick", false, "measure for about 5 minutes instead of 12, with wider intervals")
 	f.BoolVar(&cfg.Replace, "replace", false, "measure again instead of reusing the measurements in --out")
 	f.StringVar(&cfg.Type, "type", "", "catalog `TYPE` of this machine (default: it becomes the type this-machine)")
 	command.Var(f, &cfg.USDPerHour, "price", "", "`USD` per hour of a machine like this one (default unknown)", parsePrice)
