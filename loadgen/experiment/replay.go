@@ -98,7 +98,8 @@ func (list *replayVerdicts) guessed(t *result.Trace) {
 	list.add(d.GuessedConditions > 0, result.Info, "the trace does not show whether the conditions of %d conditional writes held", d.GuessedConditions)
 	list.add(t.AssumedSizes > 0, result.Info, "the trace does not state the value size of %d of the %d preloaded keys; each got the size of its first write, or else the mean size",
 		t.AssumedSizes, t.Preloaded)
-	list.add(d.UnknownTTLs > 0, result.Info, "the trace does not state the TTL of %d of the %d preloaded keys, so they never expire", d.UnknownTTLs, t.Preloaded)
+	list.add(d.UnknownTTLs > 0, levelOf(d.UnknownTTLs, t.Keys), "the trace does not show whether %d of its %d keys had a TTL when it began; in the replay, they never expire",
+		d.UnknownTTLs, t.Keys)
 	list.add(d.PartialHashes > 0, levelOf(d.PartialHashes, t.Keys), "%d hashes have more than %d fields and are preloaded with that many", d.PartialHashes, workloads.MaxFields)
 }
 

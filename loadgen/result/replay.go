@@ -59,7 +59,7 @@ type Deviations struct {
 	// GuessedMisses of them are replayed as misses.
 	GuessedReads  int64 `json:"guessed_reads"`
 	GuessedMisses int64 `json:"guessed_misses"`
-	UnknownTTLs   int64 `json:"unknown_ttls"`   // preloaded keys that never expire, because the trace has no TTL for them
+	UnknownTTLs   int64 `json:"unknown_ttls"`   // keys that never expire, because the trace does not show the TTL that they had
 	EmptyValues   int64 `json:"empty_values"`   // written with one byte
 	MergedFields  int64 `json:"merged_fields"`  // that name a field beyond the limit of a hash
 	PartialHashes int64 `json:"partial_hashes"` // keys of which a capture has listed only some fields

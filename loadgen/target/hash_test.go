@@ -1,6 +1,7 @@
 package target
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"fmt"
@@ -146,6 +147,21 @@ func TestHashesAndExpiryOnRedis(t *testing.T) {
 	}
 	if r := d.do(t, Op{Kind: Read, Key: 20, Token: 1, Budget: time.Minute}); !r.WrongType() {
 		t.Errorf("a hash read as a string: %v", r.Err)
+	}
+}
+
+// A cluster node that imports a slot needs ASKING before each of the two commands.
+func TestARedirectedWriteToAHashStillSetsItsTTL(t *testing.T) {
+	c, write := &redis{}, &Op{Kind: WriteFields, Fields: fields(0, "v"), TTL: time.Hour}
+	if request := string(c.encode(c.encode(c.encode(nil, &Op{Kind: asking}), write), write)); strings.Count(request, "ASKING") != 2 {
+		t.Errorf("want ASKING before the HSET and the PEXPIRE of the first write only: %q", request)
+	}
+	in := bufio.NewReader(strings.NewReader(":1\r\n+OK\r\n:1\r\n" + ":0\r\n:1\r\n" + ":0\r\n-ERR no\r\n" + "-ERR no\r\n:0\r\n"))
+	for _, want := range []Outcome{OK, OK, InDoubt, Failed} {
+		var r Result
+		if _, err := c.decode(in, hashExpiring, 0, nil, &r, nil); err != nil || r.Outcome != want {
+			t.Errorf("outcome %d, %v, want %d", r.Outcome, err, want)
+		}
 	}
 }
 

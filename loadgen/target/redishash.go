@@ -78,8 +78,8 @@ func (c *redis) decodeHashExpiring(in *bufio.Reader, buf []byte, r *Result) ([]b
 	}
 	var expire Result
 	buf, err = c.one(in, Write, buf, &expire)
-	if r.Outcome == OK && expire.Outcome != OK { // the fields were written without their TTL
-		r.Outcome, r.Err = InDoubt, expire.Err
+	if r.Outcome == OK && expire.Outcome != OK { // the error is not wrapped, so that no redirection repeats the write
+		r.Outcome, r.Err = InDoubt, fmt.Errorf("the fields were written without their TTL: %v", expire.Err)
 	}
 	return buf, err
 }

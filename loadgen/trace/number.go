@@ -13,8 +13,8 @@ import (
 const (
 	// preloadedBit marks the number of a key to preload, until the final numbers are known.
 	preloadedBit = 1 << 31
-	// maxUnexplained is the share of the server's reads that a capture may lack, and of its own
-	// reads that may miss only a field, for the server's hit ratio to be that of the trace.
+	// maxUnexplained is the share of the server's reads that a capture may lack, for the
+	// server's hit ratio to be that of the trace.
 	maxUnexplained = 0.02
 )
 
@@ -116,11 +116,12 @@ func (x *indexer) calibrate(ctx context.Context) (guesser, error) {
 			return g, err
 		}
 	}
-	// The server also counts the reads of commands that are skipped.
+	// The server also counts the reads of commands that are skipped. It counts a hit where the key
+	// exists, even if the field does not.
 	all := x.server.hits + x.server.misses
 	others := max(0, all-x.reads)
-	if tolerated := int64(maxUnexplained * float64(x.reads)); all > 0 && max(all-x.reads, x.reads-all, s.fieldMisses) <= tolerated {
-		x.Info.HitRatio = new(float64(x.server.hits) / float64(all))
+	if tolerated := int64(maxUnexplained * float64(x.reads)); all > 0 && max(all-x.reads, x.reads-all) <= tolerated {
+		x.Info.HitRatio = new(float64(max(0, x.server.hits-s.fieldMisses)) / float64(all))
 	}
 	return g.calibrated(x.server.misses-others-s.misses, x.server.misses-s.misses), nil
 }
@@ -169,6 +170,9 @@ func (x *indexer) assign(k *keyState, g *guesser, s *simulator) {
 	}
 	x.Info.Keys++
 	x.keys.add(k)
+	if !k.expiryKnown && !k.retimed && (k.live || k.start == unknown && k.refilled) {
+		s.deviations.UnknownTTLs++
+	}
 	if !k.live {
 		if k.guessed() {
 			s.deviations.GuessedMisses += k.earlyReads
@@ -179,11 +183,7 @@ func (x *indexer) assign(k *keyState, g *guesser, s *simulator) {
 	}
 	k.number = uint32(x.Info.Preloaded) | preloadedBit
 	x.Info.Preloaded++
-	if k.expiry > 0 {
-		x.Info.Expiring++
-	} else if !k.expiryKnown && !k.retimed {
-		s.deviations.UnknownTTLs++
-	}
+	x.Info.Expiring += bit(k.expiry > 0)
 	r := k.preload()
 	x.preloads.write(r.append(x.preloads.scratch()))
 	x.preloadEnds.write(le.AppendUint64(x.preloadEnds.scratch(), uint64(x.preloads.size)))

@@ -135,6 +135,7 @@ func TestDeviationsAreCounted(t *testing.T) {
 	}
 	f("9,a,1,0,1,set,0\n8,a,1,5,1,cas,0\n9,b,1,5,1,get,0", result.Deviations{Moved: 1, Spread: 2, Similar: 1, EmptyValues: 1, UnknownTTLs: 1})
 	f(monitorOf("mget a b; setnx c 1; setnx c 1"), result.Deviations{Split: 1, GuessedReads: 2, UnknownTTLs: 2, GuessedConditions: 1, FailedConditions: 1})
+	f(monitorOf("incr a; set b 1 keepttl; incr c; expire c 9"), result.Deviations{UnknownTTLs: 2})
 	if tr := read(t, monitorOf("psetex a 200 x; setex a 60 x")); tr.RoundedTTLs(1) != 1 || tr.RoundedTTLs(100) != 2 {
 		t.Errorf("%d and %d rounded TTLs, want 1 and 2", tr.RoundedTTLs(1), tr.RoundedTTLs(100))
 	}
