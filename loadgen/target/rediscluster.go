@@ -23,7 +23,7 @@ type redisCluster struct {
 	// source is the node that sent the latest map. It is asked before the others, because a
 	// node that does not respond delays a failover by a timeout. Only refresh uses it.
 	source string
-	life   context.Context // ends the goroutines in wg
+	life   context.Context // ends the goroutines in wg, which outlive any call
 	end    context.CancelFunc
 
 	mu      sync.Mutex // guards all below
