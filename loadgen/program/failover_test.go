@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -170,7 +171,8 @@ func TestAClusterFailoverIsFollowedWhileThePrimaryHangs(t *testing.T) {
 		defer primary.process.Kill() // ends the requests that it holds
 		c.submit(target.Op{Kind: target.Read, Budget: time.Hour})
 		replica.cli("cluster", "failover", "takeover")
-		await(t, "a request for the slots", func() bool { return strings.Contains(replica.cli("info", "commandstats"), "cluster|slots") })
+		polled := regexp.MustCompile(`cluster\|slots:calls=([4-9]|\d\d)`) // more often than the first connection explains
+		await(t, "requests for the slots", func() bool { return polled.MatchString(replica.cli("info", "commandstats")) })
 		key := uint64(1)
 		await(t, "a write to the new primary", func() bool {
 			key++
