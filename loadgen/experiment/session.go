@@ -167,7 +167,11 @@ func (b *Session) Connect(ctx context.Context) error {
 		cfg.Seeds, cfg.Set = o.Target.Addrs, strings.TrimPrefix(strconv.FormatInt(int64(o.Shard.Index), 36), "0")
 	}
 	b.openDevice()
-	dial, cancel := context.WithTimeout(ctx, dialTimeout)
+	limit := dialTimeout
+	if o.Nodes > 0 || o.ownCluster { // the nodes are known to be up, and the clients connect one at a time
+		limit += time.Duration(o.Clients) * time.Second
+	}
+	dial, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	where, err := b.targetSpec()
 	if err != nil {

@@ -293,7 +293,7 @@ func (j *job) single(name, text string, t trial, adjust func(*experiment.Spec) e
 			}
 			r, err := experiment.Run(ctx, o, experiment.Quiet{})
 			if err != nil {
-				return "", err
+				return j.excuse(ctx, err)
 			}
 			var by result.Interference
 			if t.on.disturbedBy(r.Interference) {

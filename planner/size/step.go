@@ -9,9 +9,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
+	"headroom/loadgen/experiment"
 	"headroom/loadgen/result"
+	"headroom/loadgen/testbed"
 	"headroom/planner/plan"
 )
 
@@ -108,6 +111,23 @@ func (j *job) runStep(ctx context.Context, s *step, repeatTime *time.Duration) e
 		}
 		return os.WriteFile(filepath.Join(dir, doneFile), j.stamp(s), 0o644)
 	}
+}
+
+// excuse returns a disturbance instead of the error of a failed run if other work keeps this
+// machine busy. The fit skips such a run. An error with another cause also ends the rounds.
+func (j *job) excuse(ctx context.Context, err error) (result.Interference, error) {
+	for _, cpus := range [][]int{j.cpus.Nodes, j.cpus.Generator} {
+		before := testbed.ReadCPUs(cpus, 0)
+		if len(cpus) == 0 || !experiment.Sleep(ctx, time.Second) {
+			break
+		}
+		if by := testbed.ReadCPUs(cpus, 0).Since(before).Disturbance(); by != "" {
+			why, _, _ := strings.Cut(err.Error(), "\n") // node logs may follow
+			j.note("A run failed while the machine was busy: %s.", why)
+			return by, nil
+		}
+	}
+	return "", err
 }
 
 // disturbanceOf returns the cause of the disturbance of a completed step, if there was one.
