@@ -7,6 +7,9 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/hlc"
+	"headroom/node/lineage"
+	"headroom/node/migrate"
+	"headroom/node/partition"
 	"headroom/node/planted"
 	"headroom/node/record"
 	"headroom/node/storage"
@@ -18,6 +21,9 @@ const (
 	// evictTarget is the share of the threshold down to which records are evicted, so that the
 	// next cutoff is not needed at once.
 	evictTarget = 0.98
+
+	// minFillShare limits how much a node evicts at a time to make room for declined replicas.
+	minFillShare = 0.5
 
 	// Step asks to be called again after one of these delays.
 	evictBusy = time.Millisecond      // during a sweep, of which a step takes about 0.4 ms
@@ -82,6 +88,10 @@ type Eviction struct {
 	progressAt cluster.Instant
 	// activeUntil is when active is cleared, unless more is evicted.
 	activeUntil cluster.Instant
+	// fillLimit is the share of the capacity above which this node evicts to make room for
+	// replicas. It is zero, except from when the node declines a replica for lack of space until
+	// all its replicas are complete.
+	fillLimit float64
 	// unreachable is set if, at the latest sample, no cutoff could bring the usage below the threshold.
 	unreachable bool
 }
@@ -153,6 +163,9 @@ func (e *Eviction) Step() time.Duration {
 func (e *Eviction) limits(u *storage.Usage) (threshold, halfway float64) {
 	threshold = float64(u.Capacity) * float64(e.threshold.Load()) / float64(u.StopPct)
 	halfway = (threshold + float64(u.Capacity)) / 2
+	if e.fillLimit > 0 {
+		threshold = min(threshold, float64(u.Capacity)*e.fillLimit)
+	}
 	if u.Refusals > e.refusals { // memory is fragmented, so writes fail at the present usage
 		below := float64(u.Used) * (1 + evictTarget) / 2
 		return min(threshold, below), min(halfway, below)
@@ -163,6 +176,7 @@ func (e *Eviction) limits(u *storage.Usage) (threshold, halfway float64) {
 // watchUsage evicts if a resource is above the threshold, and updates stalled. It reports whether
 // writes are about to stop.
 func (e *Eviction) watchUsage(now txn.Now, c *Committed) (urgent bool) {
+	e.updateFillLimit(c)
 	short := slices.DeleteFunc(e.s.store.Usages(), func(u storage.Usage) bool {
 		threshold, halfway := e.limits(&u)
 		urgent = urgent || float64(u.Used) > halfway
@@ -177,6 +191,30 @@ func (e *Eviction) watchUsage(now txn.Now, c *Committed) (urgent bool) {
 	e.unreachable = e.unreachable && len(short) > 0
 	e.stalled.Store(e.unreachable || now.Mono.Sub(e.progressAt) > stallAfter)
 	return urgent
+}
+
+// updateFillLimit sets fillLimit so that the replicas that this node has declined would fit too.
+func (e *Eviction) updateFillLimit(c *Committed) {
+	declined := e.s.declined.Load()
+	if !declined && e.fillLimit == 0 {
+		return
+	}
+	self := uint16(c.View.Index(e.s.n.id))
+	var held, missing float64 // replicas with records, and replicas that are assigned here and absent
+	filling := false
+	e.s.Copies(func(r *partition.Report) {
+		for pid, k := range &r.Copies {
+			filling = filling || k.State == lineage.Subset
+			if k.State == lineage.None && slices.Contains(c.Plan.Parts[pid].Replicas, self) {
+				missing++
+			} else if !e.s.store.Partition(pid).Empty() {
+				held++
+			}
+		}
+	})
+	if e.fillLimit = 0; declined || filling {
+		e.fillLimit = migrate.RefillBelow * max(held/max(held+missing, 1), minFillShare)
+	}
 }
 
 // evict proposes a cutoff that brings each of the resources below its threshold.

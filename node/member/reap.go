@@ -1,7 +1,6 @@
 package member
 
 import (
-	"math"
 	"time"
 
 	"headroom/node/hlc"
@@ -110,30 +109,6 @@ func (s *Space) reapEvicted(pid int, sec uint32, links *deliveries) (removed, bu
 		}
 	}
 	return removed, buried
-}
-
-// deadSample is the number of index entries that CountRecords examines.
-const deadSample = 16384
-
-// CountRecords splits the stored records, without tombstones, into live ones and dead ones. Dead
-// records have expired or are evicted, and wait to be removed. The split is exact for up to
-// deadSample index entries, and is estimated from a sample of that size otherwise.
-func (s *Space) CountRecords() (live, dead int64) {
-	var sampled, sampledDead float64
-	if s.Mortal() {
-		sec, cutoffs := uint32(s.judgedAt(s.n.Now().WallMS)/1000), s.store.Cutoffs()
-		s.store.Sample(deadSample, func(m *record.Meta, _ int) {
-			if !m.Tombstone {
-				sampled++
-			}
-			if m.Expired(sec) || cutoffs.Evicts(m) {
-				sampledDead++
-			}
-		})
-	}
-	all := max(s.store.Stats().Records, 0)
-	dead = int64(math.Round(float64(all) * sampledDead / max(sampled, 1)))
-	return all - dead, dead
 }
 
 // remove removes a dead record or a tombstone from the store, and reports whether it did.

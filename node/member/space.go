@@ -125,6 +125,7 @@ type Space struct {
 	hidden     []int              // partitions whose Full copy the last report called a Subset
 
 	Eviction    *Eviction
+	census      atomic.Pointer[census] // the latest result of takeCensus, or nil
 	fastReads   atomic.Uint64
 	reads       *Latency
 	writes      *Latency

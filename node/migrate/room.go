@@ -28,6 +28,8 @@ const (
 	// retryMargin is how far usage must fall below the limit before a declined copy is
 	// requested again.
 	retryMargin = 0.05
+	// RefillBelow is the usage below which every declined copy is requested again.
+	RefillBelow = StandInLimit - retryMargin
 )
 
 // intake is the state of an incomplete copy on its receiver, in the current View.

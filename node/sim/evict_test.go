@@ -53,7 +53,7 @@ type cacheRun struct {
 
 func newCacheRun(t *testing.T, nodes int, c SpaceConfig, threshold, pad int) *cacheRun {
 	t.Helper()
-	d := NewData(Config{Nodes: nodes, Seed: 1}, DataConfig{Spaces: []SpaceConfig{c}})
+	d := NewData(Config{Nodes: nodes, Seed: 1}, DataConfig{Spaces: []SpaceConfig{c}, Parts: 32})
 	t.Cleanup(d.Close)
 	if err := d.Start(); err != nil {
 		t.Fatal(err)
@@ -279,6 +279,26 @@ func TestEvictedRecordsDoNotReturnWithAnAbsentNode(t *testing.T) {
 			r.settle()
 			r.live()
 		})
+	}
+}
+
+// At this threshold, a node is too full to accept the replicas of another.
+func TestAFullCacheMakesRoomForReReplication(t *testing.T) {
+	r := newCacheRun(t, 3, SpaceConfig{RF: 2, MemoryLimit: 8 * cacheMemory}, 85, 400)
+	r.insert(0, 7000, func(key int) { r.put(key, cacheDay) })
+	r.d.W.Node(3).Crash(false)
+	complete := func() bool {
+		p, silent := r.d.W.Node(1).proc.core.ClusterProgress(r.d.W.Node(1).View())
+		return silent == 0 && p.Done() && len(r.d.W.Node(1).View().Members) == 2
+	}
+	for i := 0; !complete(); i++ {
+		if i == 60 {
+			t.Fatal("the partitions of the lost node are not replicated again within a minute")
+		}
+		r.run(time.Second)
+	}
+	if n := len(r.live()); n < 2500 {
+		t.Errorf("%d records are left, of about 3,500 that fit on two nodes", n)
 	}
 }
 

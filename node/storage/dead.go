@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"sync/atomic"
+	"syscall"
 
 	"headroom/node/cluster"
 	"headroom/node/disk"
@@ -125,6 +126,22 @@ func (l *log) saveDead() error {
 	}
 	d.saved.Store(changed)
 	return nil
+}
+
+// reserveDead creates NAME.dead and its spare file, so that they can be written later even if the
+// file system is full by then. If it is full already, the file is created when it is first due.
+func (l *log) reserveDead() error {
+	d := &l.dead
+	if _, hasSpares := l.cfg.Dir.(disk.OSDir); !hasSpares || d.found || d.changed.Load() != d.saved.Load() {
+		return nil
+	}
+	d.changed.Add(1)
+	err := l.saveDead()
+	if errors.Is(err, syscall.ENOSPC) {
+		d.saved.Store(d.changed.Load())
+		return nil
+	}
+	return err
 }
 
 // loadDead reads NAME.dead. It ignores a file that belongs to an earlier set of devices.

@@ -206,6 +206,24 @@ func TestDevicesWithMoreDeadRecordsThanMemoryOpen(t *testing.T) {
 	})
 }
 
+// The records that were removed since NAME.dead was written must not push the node into stop-writes.
+func TestANearlyFullEngineTakesWritesAfterACrash(t *testing.T) {
+	a := newAging(t, false)
+	for key := range 300 {
+		a.write(key, record.Meta{Expiry: a.sec + 10}, 8)
+	}
+	a.e.log.dead.changed.Add(1)
+	work(t, a.e)
+	a.sec += 20
+	a.reap()
+	for key := 300; a.memory() < deadLimit*stopWritesPct/100-2000; key++ {
+		a.write(key, record.Meta{}, 8)
+	}
+	a.crash()
+	a.check(nil)
+	a.write(0, record.Meta{}, 8)
+}
+
 func TestAWatermarkFromAWrongClockHidesNoLaterWrite(t *testing.T) {
 	a := newAging(t, false)
 	a.write(1, record.Meta{Expiry: a.sec + 10}, 8)

@@ -69,27 +69,32 @@ type scanTotals struct {
 	pending int64     // versions that passIndex has excluded and passRemoved has not read again
 	bodies  int64     // bodies that passBodies has loaded
 	newest  hlc.Stamp // the greatest stamp of any version
+	// firstExpiry is the earliest expiry of the versions that passIndex has not excluded, or zero.
+	firstExpiry uint32
 }
 
 // scanAll rebuilds the index from the devices that are not fresh.
 //
-// The first attempt stays within the memory limit. It can run out of memory if bodies are kept in
-// memory and many are superseded, or if NAME.dead is missing, as it is after an older release. The
-// second attempt avoids both, and ignores the limit, so that stored data always opens.
+// The first attempt stays within the memory limit. It can run out of memory, or end in stop-writes,
+// if bodies are kept in memory and many are superseded, or if NAME.dead lags behind. An older
+// release does not write that file at all. The second attempt avoids both, and ignores the limit,
+// so that stored data always opens.
 func (e *Engine) scanAll(fresh []bool) error {
 	l := e.log
 	s := e.newScanner(fresh)
 	err := s.run()
-	if err == nil && (s.overflow.Load() || e.stopWrites() && !l.dead.found && l.cfg.Reapable != nil) {
+	var w Watermark
+	if l.cfg.Reapable != nil {
+		w = l.cfg.Reapable(s.totals.newest)
+	}
+	hasExpired := s.totals.firstExpiry != 0 && s.totals.firstExpiry <= w.Expiry
+	if err == nil && (s.overflow.Load() || e.stopWrites() && (hasExpired || !l.dead.found && w != Watermark{})) {
 		defer e.limit.Store(e.limit.Swap(0))
 		e.forget()
-		if l.cfg.Reapable != nil {
-			w := l.cfg.Reapable(s.totals.newest)
-			for p := range cluster.Partitions {
-				e.MarkReaped(p, w)
-			}
-			l.dead.changed.Add(1)
+		for p := range cluster.Partitions {
+			e.MarkReaped(p, w)
 		}
+		l.dead.changed.Add(1)
 		s = e.newScanner(fresh)
 		s.deferBodies = l.cfg.InMemory
 		err = s.run()
@@ -214,6 +219,13 @@ func (w *scanWorker) end() {
 	t := &w.s.totals
 	t.records, t.pending, t.bodies = t.records+w.totals.records, t.pending+w.totals.pending, t.bodies+w.totals.bodies
 	t.newest = max(t.newest, w.totals.newest)
+	t.noteExpiry(w.totals.firstExpiry)
+}
+
+func (t *scanTotals) noteExpiry(expiry uint32) {
+	if expiry != 0 && (t.firstExpiry == 0 || expiry < t.firstExpiry) {
+		t.firstExpiry = expiry
+	}
 }
 
 // indexBlock does passIndex for one block.
@@ -237,6 +249,7 @@ func (w *scanWorker) indexBlock(v *volume, n uint32, data []byte) (b scannedBloc
 			b.hasRemoved = true
 			w.totals.pending++
 		default:
+			w.totals.noteExpiry(r.meta.Expiry)
 			w.enter(v, n, r, at)
 		}
 	})

@@ -95,6 +95,9 @@ func (e *Engine) openLog(cfg LogConfig) error {
 	if err := l.begin(); err != nil {
 		return err
 	}
+	if err := l.reserveDead(); err != nil {
+		return err
+	}
 	return e.spread()
 }
 
