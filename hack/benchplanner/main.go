@@ -66,8 +66,8 @@ func (c configuration) load() string {
 func configurations(devices []string) (list []configuration) {
 	if slices.Contains(devices, "dram") {
 		list = []configuration{
-			{"dram", 50, 300, 3, 100, 0}, {"dram", 80, 2048, 5, 48, 0},
-			{"dram", 95, 300, 3, 100, 1000}, {"dram", 50, 2048, 2, 32, 2500}, {"dram", 80, 100, 3, 48, 5000},
+			{"dram", 50, 300, 3, 40, 0}, {"dram", 80, 2048, 5, 24, 0},
+			{"dram", 95, 300, 3, 40, 1000}, {"dram", 50, 2048, 2, 32, 2500}, {"dram", 80, 100, 3, 48, 5000},
 		}
 	}
 	for _, d := range devices {
@@ -108,8 +108,12 @@ func run(ctx context.Context, cfg size.Config) error {
 	fmt.Println("| device | reads | value | nodes | load per core | quantity | predicted | measured | error | limited by |\n|---|--:|--:|--:|---|---|--:|--:|--:|---|")
 	for i, c := range configurations(cfg.Devices) {
 		r, err := b.compare(ctx, c, fmt.Sprint(i+1))
-		if err != nil {
-			return fmt.Errorf("%+v: %w", c, err)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		} else if err != nil { // counts as a miss
+			fmt.Fprintf(os.Stderr, "not measured: %+v: %v\n", c, err)
+			errs = append(errs, math.Inf(1))
+			continue
 		}
 		e, rig := r.predicted/r.measured-1, ""
 		if r.disturbed != "" {
