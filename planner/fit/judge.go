@@ -101,13 +101,12 @@ func (f *fitter) contradiction() error {
 func (f *fitter) judge() {
 	known := f.loaded
 	left := leaveOut(known)
-	var cpuErrs, leftErrs, means, tails []float64
+	var leftErrs, means, tails []float64
 	for _, o := range f.seen {
 		fit := RunFit{ID: o.id, Nodes: o.nodes, OpsPerSec: o.ops, Utilisation: o.use}
 		if slices.Contains(known, o) {
 			predicted := f.cpus.predict(o)
 			fit.CPUPredicted, fit.CPUError = &predicted, ptr(predicted/o.cores-1)
-			cpuErrs = append(cpuErrs, math.Abs(*fit.CPUError))
 		}
 		if o.cores > 0 {
 			fit.CPU = &o.cores
@@ -122,13 +121,10 @@ func (f *fitter) judge() {
 		f.r.Runs = append(f.r.Runs, fit)
 	}
 	f.r.R2 = r2(f.cpus, known)
-	if len(leftErrs) > 0 {
-		f.r.LeftOut = ptr(median(leftErrs))
-		cpuErrs = leftErrs // what the fit has not seen says more
-	}
 	e := &f.m.Errors
-	if len(cpuErrs) > 0 {
-		e.Throughput = median(cpuErrs)
+	if len(leftErrs) > 0 { // the error on runs that the fit has seen would flatter it
+		f.r.LeftOut = ptr(median(leftErrs))
+		e.Throughput = min(*f.r.LeftOut, 1)
 	}
 	if len(means) > 0 {
 		e.Mean, e.P99 = median(means), median(tails)

@@ -61,9 +61,12 @@ func (m *maker) conditions() string {
 			known = append(known, percent(e.factor.P90-1)+" in "+e.name)
 		}
 	}
-	included := "; the model's own error was not measured"
+	included := ""
 	if len(known) > 0 {
 		included = " and the model's measured error (" + strings.Join(known, ", ") + ")"
+	}
+	if !m.in.errors.cpu.Uncertain() {
+		included += "; the model's error in CPU time was not measured"
 	}
 	return fmt.Sprintf("The probability is conditional on the stated load, %s and %s. It covers the ranges of the inputs%s.", clients, scaling, included)
 }
