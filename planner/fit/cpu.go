@@ -102,7 +102,11 @@ func (o *observation) features() [terms]float64 {
 // because their CPU time includes the emulator's, and so are those that sent their requests in bunches.
 func cpuRuns(seen []*observation) []*observation {
 	return slices.DeleteFunc(slices.Clone(seen), func(o *observation) bool {
-		return !(o.cores/float64(o.nodes) >= minCores) || o.bunching > maxBunching || o.device != nil && (o.device.Profile != "" || o.ops/float64(o.nodes) < minDeviceRate)
+		rate := o.ops / float64(o.nodes)
+		if o.saturated && o.shared { // the nodes may share one core and one device
+			rate = o.ops
+		}
+		return !(o.cores/float64(o.nodes) >= minCores) || o.bunching > maxBunching || o.device != nil && (o.device.Profile != "" || rate < minDeviceRate)
 	})
 }
 
