@@ -85,6 +85,9 @@ func MeasuredNotes(s *plan.Sizing) []string {
 	lines := []string{fmt.Sprintf("%s %s. %s kept up to %d requests in flight. Results are per node core and include the work of all replicas. "+
 		"CPU per op is measured at the maximum throughput. Each range is the 95 %% interval for a repetition of the interleaved rounds.",
 		plural(r.Nodes, "test node"), where, plural(r.Clients, "client"), r.InFlight)}
+	if s.OverSSH {
+		lines = append(lines, "Other processes on the hosts were not measured, so the results assume that the hosts were idle.")
+	}
 	for _, c := range s.Curves {
 		if c.Device != nil && c.Device.Dilation > 1 {
 			lines = append(lines, fmt.Sprintf("%s ran %g times slower than real time. Its results combine the device's part, converted back, "+
