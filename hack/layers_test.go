@@ -113,7 +113,7 @@ var layers = map[string][]string{
 	"planner/model":    {"node/storage", "node/cluster", "node/record", "workloads/text"},
 	"planner/store":    {"planner/model"},
 	"planner/fit":      {"planner/store", "planner/store", "loadgen/result", "node/disk/profile", "planner/model", "workloads", "workloads/units"},
-	"planner/verify":   {"loadgen/target", "planner/requirements", "planner/store", "planner/store", "loadgen/experiment", "loadgen/pace", "loadgen/result", "loadgen/testbed", "node/disk/emulate", "node/disk/profile", "node/record", "planner/fit", "planner/model", "planner/plan", "workloads", "workloads/units"},
+	"planner/verify":   {"planner/catalog", "loadgen/target", "planner/requirements", "planner/store", "planner/store", "loadgen/experiment", "loadgen/pace", "loadgen/result", "loadgen/testbed", "node/disk/emulate", "node/disk/profile", "node/record", "planner/fit", "planner/model", "planner/plan", "workloads", "workloads/units"},
 	"planner/plan":     {"planner/store", "node/retention", "node/storage", "loadgen/result", "node/cluster", "node/partition", "node/record", "planner/catalog", "planner/model", "planner/requirements", "workloads/strict", "workloads/text", "workloads/units"},
 	"planner/observe":  {"planner/requirements", "planner/store", "loadgen/address", "loadgen/serverstats", "loadgen/target", "node/client", "node/cluster", "node/record", "planner/model", "workloads/units"},
 
