@@ -101,7 +101,7 @@ func (d *Driver) judge(r *Report) *result.Linearity {
 	v := d.audit.linear.Check(linearBudget)
 	d.audit.linear = nil
 	for _, j := range v.Judged {
-		r.Histories = append(r.Histories, result.History{TSec: (j.From - r.MeasuredFrom).Seconds(), Key: j.Key & keyMask, Operations: j.Operations,
+		r.Histories = append(r.Histories, result.History{TSec: (j.From - r.MeasuredFrom).Seconds(), Key: j.Key, Operations: j.Operations,
 			Verdict: historyWords[j.Outcome]})
 	}
 	p, ok := d.cfg.Target.(target.Linearizable)

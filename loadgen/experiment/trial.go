@@ -169,16 +169,21 @@ func (t *Trial) Measure(ctx context.Context, faults FaultFunc, watch func(*drive
 	stop()
 	<-done
 	t.filler.Close()
-	now := testbed.ReadCPUTicks()
-	t.Summary.Generator.StealPct = now.StealPct(ticks)
-	t.meters = append(t.meters, result.Meter{Name: result.MeterTicks, From: int64(ticks.Total), To: int64(now.Total)},
-		result.Meter{Name: result.MeterSteal, From: int64(ticks.Steal), To: int64(now.Steal)})
+	t.recordSteal(ticks)
 	if !measured {
 		sampler = testbed.NewSampler(t.Spec.LinkSpeed) // what the warm-up did is not the run's
 	}
 	t.self(sampler)
 	t.phase("measured phase ended")
 	return report, errors.Join(err, unwatch())
+}
+
+// recordSteal records the steal time since the given reading.
+func (t *Trial) recordSteal(since testbed.CPUTicks) {
+	now := testbed.ReadCPUTicks()
+	t.Summary.Generator.StealPct = now.StealPct(since)
+	t.meters = append(t.meters, result.Meter{Name: result.MeterTicks, From: int64(since.Total), To: int64(now.Total)},
+		result.Meter{Name: result.MeterSteal, From: int64(since.Steal), To: int64(now.Steal)})
 }
 
 // self notes what the sampler saw of the whole run.

@@ -31,6 +31,7 @@ var given = compile(
 	"replay.speed",
 	"replay.trace.*", // properties of the input file
 	"replay.trace.*[*].count",
+	"replay.trace.deviations.*",
 	"shard.index",
 	"shard.of",
 )
