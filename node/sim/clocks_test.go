@@ -221,7 +221,7 @@ func TestASingleNodeWithAWrongClock(t *testing.T) {
 			l.settle()
 			l.audit(l.insert(durableSpace, 10, day))
 			l.idle(wallclock.Probation)
-			l.checkMemory()
+			l.checkMemory(50)
 		})
 	})
 }

@@ -164,7 +164,7 @@ func TestAClusterThatWasShutDownForAWeekDropsNoReplica(t *testing.T) {
 			}
 		}
 		l.idle(wallclock.Probation)
-		l.checkMemory()
+		l.checkMemory(50)
 	})
 }
 

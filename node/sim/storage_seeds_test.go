@@ -3,6 +3,7 @@ package sim
 import (
 	"math/rand/v2"
 	"slices"
+	"testing"
 	"time"
 
 	"headroom/node/cluster"
@@ -187,7 +188,7 @@ func fullNodes(seed uint64, log func(string)) (*Data, int, error) {
 		return d, 0, err
 	}
 	w, faults := d.W, 0
-	d.staysFull(r, pad)
+	d.staysFull(r, pad, 62*time.Second)
 	for ; faults < 2 || w.now < cluster.Instant(atLeast); faults++ {
 		for _, c := range d.Clients {
 			c.Load.Pad, c.Load.Mix.Put, c.Load.Mix.Delete = pad, 0.6, 0.02
@@ -213,7 +214,7 @@ func fullNodes(seed uint64, log func(string)) (*Data, int, error) {
 // staysFull lets a node that nobody hears of its want of room have none for more
 // than a minute. When there is room again, and before all records are written
 // again, the copies must be equal.
-func (d *Data) staysFull(r *rand.Rand, pad int) {
+func (d *Data) staysFull(r *rand.Rand, pad int, least time.Duration) {
 	w, mute := d.W, d.W.Nodes[r.IntN(len(d.W.Nodes))].ID
 	w.Net.Drop = func(from, _ cluster.NodeID, k wire.Kind, _ []byte) bool {
 		return from == mute && k == wire.KindProgress
@@ -225,7 +226,7 @@ func (d *Data) staysFull(r *rand.Rand, pad int) {
 		mix.Put, mix.Delete = 0.6, 0.02
 		c.Load.Pause, c.Load.Pad, c.Load.Mix = 4*c.Load.Pause, pad, &mix
 	}
-	_ = w.Run(62*time.Second + time.Duration(r.Int64N(int64(10*time.Second)))) // an error is in W.Err
+	_ = w.Run(least + time.Duration(r.Int64N(int64(10*time.Second)))) // an error is in W.Err
 	w.Net.Drop = nil
 	for _, c := range d.Clients {
 		c.Load = Load{}
@@ -243,6 +244,19 @@ func (d *Data) staysFull(r *rand.Rand, pad int) {
 	}
 	for i, c := range d.Clients {
 		c.Load = loads[i]
+	}
+}
+
+// The scenario full rarely keeps a node full for long enough that a write is given up.
+func TestAWriteThatAReplicaHadNoSpaceForIsComparedLater(t *testing.T) {
+	for seed := range uint64(3) {
+		d, r, pad := fullWorld(seed+1, nil)
+		if beginActs(d, r) == nil {
+			d.staysFull(r, pad, 2*time.Minute)
+		}
+		if d.Close(); d.W.Err != nil {
+			t.Fatal(d.W.Err)
+		}
 	}
 }
 

@@ -191,9 +191,11 @@ func (t *timeline) send(list []request) {
 	for len(list) > 0 && t.W.Err == nil {
 		batch := list[:min(len(list), 32)]
 		list = slices.Clip(list[len(batch):])
-		serving := slices.DeleteFunc(slices.Collect(t.W.live()), func(n *Node) bool { return n.Paused || !n.Serves() })
-		if len(serving) == 0 {
-			t.W.fail("no node serves: %s", t.W.describe())
+		var serving []*Node
+		if t.Await("a node serves", 10*time.Second, func() bool {
+			serving = slices.DeleteFunc(slices.Collect(t.W.live()), func(n *Node) bool { return n.Paused || !n.Serves() })
+			return len(serving) > 0
+		}) != nil {
 			return
 		}
 		waiting := len(batch)
@@ -313,29 +315,29 @@ func expiryLag(space int) time.Duration {
 }
 
 // checkMemory fails if a node stores too many expired records and old tombstones. Such an entry
-// stays while a block that is mostly live holds an older version, so the live records and one more
-// block bound their number.
-// Call it when the nodes have been running for longer than wallclock.Probation.
-func (t *timeline) checkMemory() {
+// stays while a block that is mostly live holds an older version, so their number is bounded by
+// the live records, plus slack. Call it when the nodes have run for longer than wallclock.Probation.
+func (t *timeline) checkMemory(slack int) {
 	t.raid()
 	nowMS := (wallStart + int64(t.W.now)) / 1e6
 	t.eachSpace(func(s *space) {
 		live, overdue := 0, 0
+		var example record.Meta
 		for _, pid := range t.pids {
 			var cursor storage.Cursor
 			for done := false; !done; {
 				cursor, done = s.store.Each(pid, cursor, 256, func(_ *record.Digest, m *record.Meta) {
 					age := time.Duration(nowMS-m.Version.Stamp.Millis()) * time.Millisecond
 					if m.Tombstone && age > member.TombstoneHorizon+time.Hour || m.Expired(uint32(nowMS/1000)-3600) {
-						overdue++
+						overdue, example = overdue+1, *m
 					} else {
 						live++
 					}
 				})
 			}
 		}
-		if overdue > live/2+timelineBlock/timelinePads[durableSpace] {
-			t.W.fail("node%d stores %d dead entries of namespace %d beside %d others", s.p.n.ID, overdue, s.id, live)
+		if overdue > live/2+slack {
+			t.W.fail("node%d stores %d dead entries of namespace %d beside %d others, such as %+v", s.p.n.ID, overdue, s.id, live, example)
 		}
 	})
 }

@@ -187,7 +187,7 @@ func (w *weeksRun) coldStart() {
 // quietDays lets two days pass without faults. Then little but live records may be left.
 func (w *weeksRun) quietDays() {
 	w.idle(2*day + wallclock.Probation)
-	w.checkMemory()
+	w.checkMemory(timelineBlock / 64) // a block of tombstones
 }
 
 func TestWeeksOfVirtualTime(t *testing.T) {
