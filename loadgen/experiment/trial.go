@@ -134,8 +134,7 @@ func (t *Trial) Measure(ctx context.Context, faults FaultFunc, watch func(*drive
 			faults(ctx, t, start)
 		}
 	}()
-	sampler, cpus := testbed.NewSampler(t.Spec.LinkSpeed), t.newCPUMeter()
-	measured := false
+	sampler, cpus, measured := testbed.NewSampler(t.Spec.LinkSpeed), t.newCPUMeter(), false
 	report, err := t.Driver.Run(ctx, t.rec, func(p drive.Progress) {
 		g := sampler.Sample()
 		if p.Second < 0 && p.Second >= -1 {
