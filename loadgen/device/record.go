@@ -271,6 +271,8 @@ func (r *recorder) report(cause error) *Report {
 		rep.Passed, rep.Why = false, "requests failed: "+r.first.Error()
 	case r.seconds == 0:
 		rep.Why = "nothing was measured"
+	case rep.Stopped:
+		rep.Passed, rep.Why = false, "the test was interrupted before the end of its duration"
 	}
 	return rep
 }

@@ -52,6 +52,9 @@ const (
 	// MaxPhase bounds warm-up and measured phase: what is kept of each second is
 	// in memory, of 30 days 1 GB.
 	MaxPhase = 30 * 24 * time.Hour
+	// maxAudited bounds the time from New to the end of an audited Run. The audit stores times
+	// as 32-bit milliseconds, which wrap after 49.7 days; the rest is left for the read-back.
+	maxAudited = 45 * 24 * time.Hour
 )
 
 // Arrivals names an arrival process.
@@ -201,6 +204,15 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("drive: phases of %v and %v, want at most %v", c.Warmup, c.Duration, MaxPhase)
 	}
 	return c.Workload.Validate()
+}
+
+// CheckAuditedLength returns an error if a test of this length is too long for the audit.
+func CheckAuditedLength(length time.Duration) error {
+	const day = 24 * time.Hour
+	if length > maxAudited {
+		return fmt.Errorf("the test would last %.1f days, and the audit covers at most %d; shorten it, or give --audit=false", float64(length)/float64(day), maxAudited/day)
+	}
+	return nil
 }
 
 // Driver runs the phases of one load test, in the order Load, Run (several

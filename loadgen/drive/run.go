@@ -131,6 +131,9 @@ func (d *Driver) Run(ctx context.Context, sink Sink, progress func(Progress)) (*
 	d.audit.evicted.begin()
 	start := d.clock.Now()
 	w := window{start: start, measured: start + d.cfg.Warmup, end: start + d.cfg.Warmup + d.cfg.Duration}
+	if err := CheckAuditedLength(w.end); err != nil && d.audit.enabled {
+		return nil, err
+	}
 	r := &Report{MeasuredFrom: w.measured, Wall: d.clock.Wall(w.measured), Blocks: map[string]*proof.Blocks{}}
 	defer r.closeLanes()
 	d.waterfall = d.newWaterfall(w.measured, d.cfg.Duration)

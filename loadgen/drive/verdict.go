@@ -202,7 +202,9 @@ func (v *verdicts) slo() {
 		case result.Fails:
 			level, word = result.Fail, "missed"
 		case result.Undecided:
-			level, word = result.Fail, "not tested"
+			if level, word = result.Fail, "not tested"; v.s.Interrupted {
+				word = "not tested over the whole duration"
+			}
 		}
 		v.add("SLO", level, "%s <= %.4g ms %s: %d of %d operations were slower, %.4g allowed", name, t.Limit.LatencyUS/1000, word, t.Beyond,
 			t.Samples, (1-t.Limit.P)*float64(t.Samples))

@@ -211,6 +211,7 @@ func (t *Trial) finishHosts(report *drive.Report) error {
 	t.rec.w.Workload(t.Spec.Workload.YAML())
 	failures := t.takeShards(load, shards, report)
 	m.SLO = drive.Tests(t.Spec.SLO, report.SLO)
+	t.withholdSLO()
 	m.Servers, m.Faults = t.Servers(), t.faultResults(report)
 	t.writeWaits(shards)
 	m.Outages = t.detectOutages(zero, report.Timeline, report.Series)

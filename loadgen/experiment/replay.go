@@ -84,7 +84,7 @@ func (list *replayVerdicts) omitted(t *result.Trace) {
 		100*float64(n)/float64(all), skipped)
 	wiping := slices.DeleteFunc(skipped, func(c result.Command) bool { return !slices.Contains(wipingCommands, c.Name) })
 	list.add(len(wiping) > 0, result.Warn, "commands on whole databases are not replayed, so later misses can become hits: %v", wiping)
-	list.add(t.Incomplete, result.Warn, "the capture ended early because of an error, so its last requests may be missing")
+	list.add(t.Incomplete, result.Warn, "the capture ended early because of an error or a failover, so its last requests may be missing")
 }
 
 // guessed reports what the trace does not show.
@@ -109,6 +109,8 @@ func (list *replayVerdicts) changed(t *result.Trace) {
 	list.add(t.Truncated > 0, result.Warn, "%d requests have values above the generator's limit of 1023 KiB per record and are replayed with that size", t.Truncated)
 	list.add(d.Moved > 0, levelOf(d.Moved, t.Requests), "%d requests have an earlier timestamp than a request before them, and are moved to that request's time", d.Moved)
 	list.add(d.MergedFields > 0, levelOf(d.MergedFields, t.Requests), "%d requests name fields beyond the %d of a hash, and use other fields instead", d.MergedFields, workloads.MaxFields)
+	list.add(d.RetypedKeys > 0, levelOf(d.RetypedKeys, t.Keys), "%d keys are used both as a hash and as a plain value; the replay adds deletes and writes that give them the right type",
+		d.RetypedKeys)
 	var changes []string
 	for _, c := range []struct {
 		n    int64

@@ -211,6 +211,7 @@ func (t *Trial) Finish(report *drive.Report) error {
 	t.describeTarget()
 	if report != nil {
 		t.Driver.Summarize(report, m)
+		t.withholdSLO()
 		g.LoadedRecs = t.loaded
 		g.GCCPUPct = gcCPUPct(t.meters, report.Duration)
 		t.audited((t.Driver.Clock().Now() - report.MeasuredFrom).Seconds(), m.Audit)
@@ -245,6 +246,15 @@ func (t *Trial) Finish(report *drive.Report) error {
 		m.Verdicts = append(m.Verdicts, result.Verdict{Rule: ruleHost, Level: result.Fail, Text: "INVALID: " + t.fleet.Err().Error()})
 	}
 	return t.closeFolder(zero, report == nil)
+}
+
+// withholdSLO keeps an interrupted run from passing its SLO, which applies to the whole duration.
+func (t *Trial) withholdSLO() {
+	for i := range t.Summary.SLO {
+		if test := &t.Summary.SLO[i]; t.Summary.Interrupted && t.EndedEarly == "" && test.Outcome == result.Holds {
+			test.Outcome = result.Undecided
+		}
+	}
 }
 
 // closeFolder writes the nodes' last status, the events, the samples and the summary.

@@ -82,7 +82,7 @@ func (o *captureOptions) run(ctx context.Context, spec *target.Spec, c *command.
 		fmt.Fprintf(c.Out, "%s: %d requests in %.1f s, and %d commands that a replay skips\n", o.out, got.Requests, got.Duration.Seconds(), got.Skipped)
 	}
 	if got.Incomplete != nil {
-		return fmt.Errorf("the capture ended early: %w", got.Incomplete)
+		return fmt.Errorf("the capture is incomplete: %w", got.Incomplete)
 	}
 	return nil
 }
@@ -91,6 +91,10 @@ func (o *captureOptions) run(ctx context.Context, spec *target.Spec, c *command.
 func (o *captureOptions) record(ctx context.Context, spec *target.Spec, out, stderr io.Writer) (trace.Captured, error) {
 	connect, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
+	watch, err := spec.WatchPrimaries(connect)
+	if err != nil {
+		return trace.Captured{}, err
+	}
 	monitors, err := spec.Consoles(connect)
 	if err != nil {
 		return trace.Captured{}, err
@@ -102,6 +106,10 @@ func (o *captureOptions) record(ctx context.Context, spec *target.Spec, out, std
 		return trace.Captured{}, err
 	}
 	defer closeConsoles(queries)
+	check := func() error { return watch.Check(context.WithoutCancel(ctx), queries) } // also runs after Ctrl-C
+	if err := check(); err != nil {
+		return trace.Captured{}, fmt.Errorf("%w; try again", err)
+	}
 	for i, m := range monitors {
 		at := slices.IndexFunc(queries, func(q *target.Console) bool { return q.Addr == m.Addr })
 		if at < 0 {
@@ -113,7 +121,7 @@ func (o *captureOptions) record(ctx context.Context, spec *target.Spec, out, std
 		}
 	}
 	started := func() { fmt.Fprintf(stderr, "recording; primaries: %d\n", len(sources)) }
-	return trace.Capture(ctx, sources, trace.CaptureOptions{Duration: o.duration, LookUp: o.lookUp, Started: started}, out)
+	return trace.Capture(ctx, sources, trace.CaptureOptions{Duration: o.duration, LookUp: o.lookUp, Started: started, Check: check}, out)
 }
 
 func closeConsoles(list []*target.Console) {

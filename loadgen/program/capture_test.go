@@ -222,3 +222,16 @@ func TestAWorkloadWithFieldsUsesHashes(t *testing.T) {
 		}
 	})
 }
+
+func TestARepeatedTraceMayChangeTheTypeOfAKey(t *testing.T) {
+	onEachServer(t, func(t *testing.T, start func() dataServer) {
+		var rows strings.Builder
+		for i, command := range []string{"HSET a f v", "HGET a f", "SET a v", "GET a", "GET b", "DEL b", "HSET b f v", "HGET c f", "SET c v"} {
+			fmt.Fprintf(&rows, "1.0%d [0 c] \"%s\"\n", i, strings.ReplaceAll(command, " ", `" "`))
+		}
+		s, out := start().run("--replay", tempFile(t, rows.String()), "--duration", "1s")
+		if s.Replay.Trace.Deviations.RetypedKeys != 3 || *s.Replay.HitRatio != 1 {
+			t.Errorf("%+v\n%s", s.Replay, out)
+		}
+	})
+}

@@ -85,3 +85,20 @@ func TestARejectedRunLeavesTheEarlierResultInPlace(t *testing.T) {
 		t.Errorf("--replace: %d folders, same run.json: %t; the user's file: %v", len(folders), bytes.Equal(got, want), err)
 	}
 }
+
+func TestARunThatEndsInItsWarmUpLeavesTheEarlierResultInPlace(t *testing.T) {
+	root := t.TempDir()
+	dir := filepath.Join(root, "run")
+	runProgram(t.Context(), runArgs(dir, "null")...)
+	want, err := os.ReadFile(filepath.Join(dir, "run.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, replace := range []string{"--replace=false", "--replace"} {
+		code, _, stderr := runUntil(t, "to go", runArgs(dir, "null", "--warmup", "1h", replace)...)
+		got, _ := os.ReadFile(filepath.Join(dir, "run.json"))
+		if folders, _ := os.ReadDir(root); code == command.Done || !bytes.Equal(got, want) || len(folders) != 1 {
+			t.Errorf("%s: exit %d, %d folders, same run.json: %t\n%s", replace, code, len(folders), bytes.Equal(got, want), stderr)
+		}
+	}
+}

@@ -1,10 +1,13 @@
 package program
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -226,4 +229,55 @@ func TestAWriteThatAProxyTimesOutIsInDoubt(t *testing.T) {
 	if r := c.write(1); r.Outcome != target.InDoubt || !strings.Contains(r.Err.Error(), "timed out") {
 		t.Errorf("outcome %d, %v; want in doubt, with the proxy's words", r.Outcome, r.Err)
 	}
+}
+
+// failCapture calls failover while a capture records address, and requires an incomplete trace with
+// the read that came before. With stop set, it ends the capture right after the failover.
+func failCapture(t *testing.T, address string, primary *server, stop bool, failover func()) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "capture.csv")
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	started, done := make(chan struct{}), make(chan int, 1)
+	stderr := &watched{text: "recording", stop: sync.OnceFunc(func() { close(started) })}
+	go func() {
+		done <- program().Main(ctx, []string{"headroom-loadgen", "capture", address, "--duration", "1h", "-o", file}, io.Discard, stderr)
+	}()
+	select {
+	case <-started:
+	case <-done:
+		t.Fatal(stderr)
+	}
+	primary.cli("get", "a")
+	if failover(); stop {
+		cancel()
+	}
+	code := <-done
+	rows, _ := os.ReadFile(file)
+	if code != 1 || errors.Is(ctx.Err(), context.DeadlineExceeded) ||
+		!strings.Contains(string(rows), ",get,") || !strings.Contains(string(rows), ",total,incomplete,") {
+		t.Errorf("exit %d, %v\n%s%s", code, ctx.Err(), stderr, rows)
+	}
+}
+
+// No connection is closed in any of these cases.
+func TestACaptureReportsAChangeOfThePrimaries(t *testing.T) {
+	eachProduct(t, func(t *testing.T, product string) {
+		first, second := startRedis(t, product, localhost), startRedis(t, product, localhost)
+		sentinel := startSentinel(t, first)
+		for _, stop := range []bool{false, true} {
+			sentinel.point(first)
+			failCapture(t, "redis://"+sentinel.addr()+"?sentinel=main", first, stop, func() { sentinel.point(second) })
+		}
+		failCapture(t, "redis://"+first.addr(), first, true, func() { first.cli("replicaof", localhost, second.port) })
+
+		old, added := clusterNode(t, product, localhost), clusterNode(t, product, localhost)
+		joinCluster(t, old)
+		added.meet(old)
+		id := added.cli("cluster", "myid")
+		await(t, "the new node", func() bool { return strings.Contains(old.cli("cluster", "nodes"), id) })
+		failCapture(t, "redis://"+old.addr(), old, true, func() {
+			await(t, "the slot to move", func() bool { return old.cli("cluster", "setslot", "0", "node", id) == "OK" })
+		})
+	})
 }

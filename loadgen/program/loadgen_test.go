@@ -186,3 +186,12 @@ func parseRun(line []string) (*options, error) {
 	}
 	return o, runLoad.read(o, r, f.Arg(0))
 }
+
+func TestARunThatOutlastsTheAuditIsRejected(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	code, _, stderr := runProgram(ctx, runArgs(t.TempDir(), "redis://127.0.0.1:"+freePort(t), "--warmup", "600h", "--duration", "600h")...)
+	if code != 2 || !strings.Contains(stderr, "the audit covers at most 45") {
+		t.Errorf("exit %d\n%s", code, stderr)
+	}
+}

@@ -361,6 +361,9 @@ func (o *options) span() error {
 	if o.Duration < time.Second || o.Duration > drive.MaxPhase {
 		return fmt.Errorf("the load would last %v: give a --duration of %v to %v", o.Duration, time.Second, drive.MaxPhase)
 	}
+	if o.Audit && o.Replay == nil {
+		return drive.CheckAuditedLength(o.Warmup + o.Duration)
+	}
 	return nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"headroom/loadgen/result"
+	"headroom/workloads/command"
 )
 
 const asProgramVariable = "HEADROOM_TEST_AS_PROGRAM"
@@ -108,5 +109,14 @@ func TestAnInterruptedDeviceSearchKeepsItsSteps(t *testing.T) {
 	var doc deviceDocument
 	if err := result.ReadStudy(dir, deviceFile, "headroom-device/1", &doc); err != nil || len(doc.Searched) == 0 || doc.Passed {
 		t.Errorf("%d steps, passed: %t, %v\n%s", len(doc.Searched), doc.Passed, err, stderr)
+	}
+}
+
+func TestAnInterruptedRunDoesNotPassItsSLO(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "run")
+	code, stdout, stderr := runUntil(t, "p99 ", runArgs(dir, "null", "--duration", "10m", "--slo", "p50=20s")...)
+	r, err := result.Open(dir)
+	if err != nil || code != command.Missed || r.Summary.SLO[0].Outcome != result.Undecided || !strings.Contains(stdout, "not tested over the whole duration") {
+		t.Errorf("exit %d, %v\n%s%s", code, err, stdout, stderr)
 	}
 }

@@ -119,11 +119,17 @@ var resultFiles = []string{runFile, KneeFile, OverloadFile, CalibrateFile, Matri
 func measured(dir string) bool {
 	for _, name := range resultFiles {
 		var doc struct {
-			Operations                            map[string]any
+			Operations                            map[string]struct{ Count int64 }
 			Probes, Rows, Slices, Cells, Searched []any
 			Profile                               any // of a device
 		}
-		if readJSON(filepath.Join(dir, name), &doc) == nil && len(doc.Operations)+len(doc.Probes)+len(doc.Rows)+len(doc.Slices)+len(doc.Cells)+len(doc.Searched) > 0 ||
+		err := readJSON(filepath.Join(dir, name), &doc)
+		for _, op := range doc.Operations { // a run that ends in its warm-up lists them with a count of zero
+			if op.Count > 0 {
+				return true
+			}
+		}
+		if err == nil && len(doc.Probes)+len(doc.Rows)+len(doc.Slices)+len(doc.Cells)+len(doc.Searched) > 0 ||
 			doc.Profile == ProfileFile {
 			return true
 		}

@@ -41,13 +41,14 @@ func TestAnEarlierResultIsSetAside(t *testing.T) {
 		}
 	}
 	f("nothing there", nil, "")
-	f("a run", map[string]string{runFile: `{"operations":{"get":{}}}`}, ".1")
+	f("a run", map[string]string{runFile: `{"operations":{"get":{"count":1}}}`}, ".1")
 	f("a run that measured nothing", map[string]string{runFile: `{"operations":{}}`, seriesFile: "t_s,op\n"}, "")
+	f("a run that ended in its warm-up", map[string]string{runFile: `{"operations":{"get":{"count":0}}}`}, "")
 	f("a search", map[string]string{KneeFile: `{"probes":[{}]}`}, ".1")
 	f("a search that began nothing", map[string]string{KneeFile: `{"probes":[]}`}, "")
-	f("a search that was interrupted in its first probe", map[string]string{KneeFile: `{}`, "runs/001/" + runFile: `{"operations":{"get":{}}}`}, ".1")
+	f("a search that was interrupted in its first probe", map[string]string{KneeFile: `{}`, "runs/001/" + runFile: `{"operations":{"get":{"count":1}}}`}, ".1")
 	f("a trial of a device", map[string]string{"device.json": `{"slices":[{}]}`}, ".1")
-	f("an overload", map[string]string{OverloadFile: `{}`, "run/" + runFile: `{"operations":{"get":{}}}`}, ".1")
+	f("an overload", map[string]string{OverloadFile: `{}`, "run/" + runFile: `{"operations":{"get":{"count":1}}}`}, ".1")
 	f("a run that was killed", map[string]string{seriesFile: "t_s,operation,ok,failed,in_doubt,response_p50_us,response_p90_us,response_p99_us,response_p99_9_us,response_max_us,service_p50_us,service_p99_us,lateness_p99_us,goodput,x\n1,get,5\n2,get,5\n3,get,5\n4,get,5\n"}, ".1")
 	f("another folder", map[string]string{"notes.txt": "mine"}, "")
 }
@@ -66,7 +67,7 @@ func TestEachEarlierResultHasItsNumber(t *testing.T) {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(filepath.Join(dir, runFile), []byte(`{"operations":{"get":{}}}`), 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, runFile), []byte(`{"operations":{"get":{"count":1}}}`), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}

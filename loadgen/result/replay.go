@@ -63,6 +63,7 @@ type Deviations struct {
 	EmptyValues   int64 `json:"empty_values"`   // written with one byte
 	MergedFields  int64 `json:"merged_fields"`  // that name a field beyond the limit of a hash
 	PartialHashes int64 `json:"partial_hashes"` // keys of which a capture has listed only some fields
+	RetypedKeys   int64 `json:"retyped_keys"`   // keys that are used both as a hash and as a plain value
 }
 
 // Command counts one command of a trace, under the name that the trace uses.

@@ -161,6 +161,8 @@ func (n *knee) answerVerdicts() (list []result.Verdict) {
 		add("SLO", result.Fail, "no rate was shown to hold the SLO")
 	case d.AnswerOpsPerSec == nil:
 		add("SLO", result.Fail, "no rate held the SLO")
+	case d.Interrupted && !d.Confirmed:
+		add("SLO", result.Fail, "the search was stopped before a rate was confirmed to hold the SLO")
 	case n.search.Ceiling() && d.Limiting.Resource == "generator":
 		add("GENERATOR-LIMITED", result.Fail, "the knee is above %v: shard the load (--shard)", units.Rate(*d.AnswerOpsPerSec))
 	case n.search.Ceiling() && *d.AnswerOpsPerSec == float64(n.k.Max):

@@ -179,6 +179,8 @@ func overloadVerdicts(doc *result.Overload, complete bool) []result.Verdict {
 	switch {
 	case doc.BaselineP99US == nil || *doc.BaselineP99US > doc.ThresholdUS:
 		add("BASELINE", result.Fail, "p99 was above %s even before the overload: choose a lower --rate", threshold)
+	case !complete && len(doc.SLO) > 0:
+		add("SLO", result.Fail, "stopped before a recovery to %s could be seen", threshold)
 	case !complete:
 		add("INTERRUPTED", result.Warn, "stopped before a recovery could be seen")
 	case !doc.OverloadReached:

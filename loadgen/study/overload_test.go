@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"headroom/loadgen/drive"
+	"headroom/loadgen/experiment"
 	"headroom/loadgen/proof"
 	"headroom/loadgen/result"
+	"headroom/loadgen/seek"
 )
 
 // overloaded makes the seconds of an overload run: 10 s before, 10 s over, then
@@ -63,5 +65,20 @@ func TestAnOverloadReportsLostWritesButNotMissedRates(t *testing.T) {
 	run := append([]result.Verdict{{Rule: "R4", Level: result.Warn}, {Rule: "GENERATOR-LIMITED", Level: result.Fail}, {Rule: "DELIVERED", Level: result.Info}}, want...)
 	if got := runFindings(run); !slices.Equal(got, want) {
 		t.Errorf("runFindings = %v, want %v", got, want)
+	}
+}
+
+func TestAnInterruptedStudyDoesNotPassItsSLO(t *testing.T) {
+	doc := &result.Overload{SLO: []result.Limit{{LatencyUS: 5000}}}
+	recovery(overloaded(1e6, 1, 0), &OverloadSpec{Before: 10 * time.Second, OverFor: 10 * time.Second}, doc)
+	if doc.Verdicts[0].Rule != "SLO" || doc.Verdicts[0].Level != result.Fail {
+		t.Errorf("overload: %+v", doc.Verdicts)
+	}
+	for _, confirmed := range []bool{false, true} {
+		n := &knee{k: &KneeSpec{}, search: seek.New(seek.Config{})}
+		n.doc.Interrupted, n.doc.Confirmed, n.doc.Probes, n.doc.AnswerOpsPerSec = true, confirmed, []result.Probe{{}}, new(100.0)
+		if list := n.answerVerdicts(); (experiment.Failure(list) == nil) != confirmed {
+			t.Errorf("knee, confirmed %t: %+v", confirmed, list)
+		}
 	}
 }

@@ -7,16 +7,18 @@ import (
 	"io"
 	"net"
 	"strings"
+	"sync"
 	"time"
 )
 
-// Console is a logged-in connection to one server for questions, one after the
-// other. It is not safe for concurrent use.
+// Console is a logged-in connection to one server for queries. Only Redis and RedisSizes are
+// safe for concurrent use.
 type Console struct {
 	Addr   string // host:port
 	conn   net.Conn
 	rw     *bufio.ReadWriter
-	binary bool // memcached that wants a SASL login speaks no text
+	mu     sync.Mutex // held during a Redis query
+	binary bool       // memcached that wants a SASL login speaks no text
 }
 
 // Reply is what a Redis server answers to one command.
@@ -126,6 +128,8 @@ func (c *Console) Redis(commands ...[]string) ([]Reply, error) { return c.redis(
 func (c *Console) RedisSizes(commands ...[]string) ([]Reply, error) { return c.redis(commands, false) }
 
 func (c *Console) redis(commands [][]string, keep bool) ([]Reply, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if err := c.begin(); err != nil {
 		return nil, err
 	}

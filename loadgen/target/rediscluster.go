@@ -20,6 +20,8 @@ type redisCluster struct {
 	cfg    StreamConfig
 	slots  atomic.Pointer[slotMap]
 	shards map[string]*Stream // independent servers by address; nil if slots can move
+	// sentinels are the Sentinels that are polled, starting with the one that named the primary.
+	sentinels []string
 	// source is the node that sent the latest map. It is asked before the others, because a
 	// node that does not respond delays a failover by a timeout. Only refresh uses it.
 	source string

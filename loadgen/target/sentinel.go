@@ -41,10 +41,9 @@ func dialSentinel(ctx context.Context, cfg StreamConfig) (Target, error) {
 		return nil, errs[max(0, slices.IndexFunc(errs, isRefusal))]
 	}
 	c.slots.Store(&slotMap{nodes: primaries[at : at+1]})
-	var polled []string
 	for _, addr := range slices.Concat(cfg.Addrs[at:at+1], cfg.Addrs, peers[at]) {
-		if len(polled) < maxSentinels && !slices.Contains(polled, addr) {
-			polled = append(polled, addr)
+		if len(c.sentinels) < maxSentinels && !slices.Contains(c.sentinels, addr) {
+			c.sentinels = append(c.sentinels, addr)
 			c.wg.Go(func() { c.followSentinel(addr, primaries[at]) })
 		}
 	}

@@ -32,6 +32,8 @@ const (
 	maxLag = 5 * time.Second
 	// drainTimeout bounds the wait for the backlog at the end of a capture.
 	drainTimeout = 2 * maxLag
+	// checkInterval separates the calls of CaptureOptions.Check.
+	checkInterval = 500 * time.Millisecond
 )
 
 // Source is one server to capture.
@@ -58,13 +60,16 @@ type CaptureOptions struct {
 	Duration time.Duration
 	LookUp   bool   // request the size, TTL and fields of the keys that existed before
 	Started  func() // called when all servers are being recorded
+	// Check returns an error if the sources may have stopped receiving all traffic, as after a
+	// failover. It is called periodically, and once more after the last request is recorded.
+	Check func() error
 }
 
 // Captured describes a finished capture.
 type Captured struct {
 	Requests, Skipped int64
 	Duration          time.Duration
-	// Incomplete, unless it is nil, is the reason why the capture ended early.
+	// Incomplete, unless it is nil, is the reason why the capture ended early or may lack requests.
 	Incomplete error
 	Warnings   []string
 }
@@ -97,9 +102,16 @@ func Capture(ctx context.Context, sources []Source, opts CaptureOptions, out io.
 	for _, r := range recorders {
 		wg.Go(func() { r.run(ctx, cancel) })
 	}
+	var changed error
+	wg.Go(func() {
+		defer cancel()
+		changed = checkUntilDone(ctx, opts.Check)
+	})
 	<-ctx.Done()
 	c.Duration = min(opts.Duration, time.Since(start))
-	wg.Wait()
+	if wg.Wait(); changed == nil {
+		changed = opts.Check()
+	}
 	reads := readCounts{counted: true}
 	for _, r := range recorders {
 		c.Requests, c.Skipped, c.Incomplete = c.Requests+r.requests, c.Skipped+r.skipped, cmp.Or(c.Incomplete, r.err)
@@ -108,7 +120,7 @@ func Capture(ctx context.Context, sources []Source, opts CaptureOptions, out io.
 		reads = readCounts{reads.hits + hits, reads.misses + misses, reads.counted && r.before.counted && r.after.counted && min(hits, misses) >= 0}
 	}
 	totals := [][2]any{{totalHits, reads.hits}, {totalMisses, reads.misses}}
-	if c.Incomplete != nil {
+	if c.Incomplete = cmp.Or(c.Incomplete, changed); c.Incomplete != nil {
 		totals = [][2]any{{totalIncomplete, 1}}
 	} else if !reads.counted {
 		totals, c.Warnings = nil, append(c.Warnings, "INFO stats gave no count of the hits and misses, so a replay cannot check its hit ratio")
@@ -118,6 +130,20 @@ func Capture(ctx context.Context, sources []Source, opts CaptureOptions, out io.
 		_, err = fmt.Fprintf(out, "%.6f,%s,%s,,%d,,,,\n", c.Duration.Seconds(), totalOp, totals[i][0], totals[i][1])
 	}
 	return c, err
+}
+
+// checkUntilDone calls check periodically until it fails or ctx ends.
+func checkUntilDone(ctx context.Context, check func() error) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(checkInterval):
+			if err := check(); err != nil {
+				return err
+			}
+		}
+	}
 }
 
 // phase is how far a recorder has read the output of MONITOR. The recorder marks the start of

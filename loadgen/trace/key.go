@@ -16,6 +16,26 @@ const (
 	present
 )
 
+// keyType is the type of a record. Redis rejects a command for one type on a key of the other.
+type keyType uint8
+
+const (
+	noType keyType = iota
+	plainType
+	hashType
+)
+
+// keyType returns the type that an event reads or writes, or noType if it applies to any key.
+func (op eventKind) keyType() keyType {
+	switch {
+	case op.onHash():
+		return hashType
+	case op == opGet || op == opPut || op == opOperate:
+		return plainType
+	}
+	return noType
+}
+
 // keyState is what the trace reveals about one key. learn fills it in from all accesses to the
 // key; a simulator then follows the key through the same accesses.
 type keyState struct {
@@ -29,16 +49,19 @@ type keyState struct {
 	largest    int32
 	start      presence
 
-	needed      bool // an access before the first change depends on whether the key exists
-	changed     bool // it was written, incremented or deleted
-	replaced    bool // it was written or deleted as a whole
-	retimed     bool // its TTL may have been changed
-	expiryKnown bool // a lookup found the TTL that it had at the start
-	refilled    bool // the first change was a write, as after a miss in a cache
-	late        bool // its lookup came after a change
-	counter     bool // it is incremented
-	startsHash  bool // it is used as a hash before it is replaced
-	live        bool // it exists at the simulator's time
+	needed      bool    // an access before the first change depends on whether the key exists
+	changed     bool    // it was written, incremented or deleted
+	replaced    bool    // it was written or deleted as a whole
+	retimed     bool    // its TTL may have been changed
+	expiryKnown bool    // a lookup found the TTL that it had at the start
+	refilled    bool    // the first change was a write, as after a miss in a cache
+	late        bool    // its lookup came after a change
+	counter     bool    // it is incremented
+	startsHash  bool    // it is used as a hash before it is replaced
+	plain       bool    // it is used as a plain value or a counter
+	live        bool    // it exists at the simulator's time
+	reset       bool    // its next request is the first one, and its type changes during the trace
+	stored      keyType // of the record that the target may hold at the simulator's time
 }
 
 // hashState holds the fields of a key.
@@ -95,7 +118,7 @@ func (k *keyState) learn(a *access) {
 		k.learnLookup(a)
 		return
 	}
-	k.requests++
+	k.requests, k.plain = k.requests+1, k.plain || a.op.keyType() == plainType
 	k.learnFields(a)
 	switch {
 	case a.op.reads() && !k.changed:
@@ -186,6 +209,12 @@ func (k *keyState) settle(exists bool, sizes sizeRules) (assumed bool) {
 	if k.largest = min(max(k.largest, k.initial), sizes.limit); k.hash == nil {
 		return assumed
 	}
+	if exists && k.startsHash {
+		k.stored = hashType
+	} else if exists {
+		k.stored = plainType
+	}
+	k.reset = k.plain || k.stored == plainType
 	assumed = k.hash.settle(exists && k.startsHash, sizes) || assumed
 	var first, largest int32
 	for _, f := range k.hash.fields {

@@ -170,6 +170,7 @@ func (x *indexer) assign(k *keyState, g *guesser, s *simulator) {
 	}
 	x.Info.Keys++
 	x.keys.add(k)
+	s.deviations.RetypedKeys += bit(k.reset)
 	if !k.expiryKnown && !k.retimed && (k.live || k.start == unknown && k.refilled) {
 		s.deviations.UnknownTTLs++
 	}

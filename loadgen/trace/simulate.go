@@ -31,6 +31,12 @@ func (s *simulator) apply(k *keyState, a *access, r *Request) {
 		k.remove()
 	}
 	*r = Request{Key: k.number, Op: replayedAs[a.op], Shape: k.shape(a.op.onHash()), TTL: a.ttl, Fields: r.Fields[:0]}
+	r.reset, k.reset = k.reset, false
+	// The source's key of the other type has expired or was evicted. The target may still have it.
+	if t := a.op.keyType(); t != noType && k.stored != noType && t != k.stored && a.op != opPut {
+		k.remove()
+		r.clear, k.stored = true, noType
+	}
 	if a.options.has(conditions) && !s.takesEffect(k, a) {
 		r.Op, r.Shape, r.KeepTTL, r.TTL = workloads.Touch, k.shape(false), true, k.remaining(a.at)
 		return
@@ -68,6 +74,11 @@ func (s *simulator) apply(k *keyState, a *access, r *Request) {
 		k.live, r.KeepTTL, r.TTL = true, true, 0
 	}
 	k.changed = k.changed || a.op != opTouch
+	if a.op == opDelete {
+		k.stored = noType
+	} else if k.live && a.op != opTouch {
+		k.stored = a.op.keyType()
+	}
 }
 
 // takesEffect evaluates the conditions of an access.

@@ -2,6 +2,7 @@ package trace
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"regexp"
 	"strings"
 	"testing"
@@ -138,5 +139,45 @@ func TestDeviationsAreCounted(t *testing.T) {
 	f(monitorOf("incr a; set b 1 keepttl; incr c; expire c 9"), result.Deviations{UnknownTTLs: 2})
 	if tr := read(t, monitorOf("psetex a 200 x; setex a 60 x")); tr.RoundedTTLs(1) != 1 || tr.RoundedTTLs(100) != 2 {
 		t.Errorf("%d and %d rounded TTLs, want 1 and 2", tr.RoundedTTLs(1), tr.RoundedTTLs(100))
+	}
+}
+
+// The model server never expires a key, and each run stops at a random request, as a probe does.
+func TestNoRequestFindsAKeyOfTheOtherType(t *testing.T) {
+	commands := []string{"hset k f v", "hget k f", "hgetall k", "hdel k f", "hincrby k n 1", "set k v", "set k v nx", "set k v ex 1", "get k", "del k", "expire k 1"}
+	for seed := range uint64(150) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		var script []string
+		for range 2 + random.IntN(6) {
+			script = append(script, commands[random.IntN(len(commands))])
+		}
+		tr := read(t, monitorOf(strings.Join(script, ";")))
+		w, err := tr.Footprint("t")
+		if err != nil {
+			t.Fatal(script, err)
+		}
+		exists, shape := tr.Info.Preloaded > 0, Value
+		if exists {
+			r, _ := tr.Preload(0)
+			shape = r.Shape
+		}
+		for run := range 4 {
+			c := tr.Cursor(0, 1, run > 0)
+			for range random.IntN(30) {
+				r, ok := c.Next()
+				switch {
+				case !ok, r.Op == workloads.Touch:
+				case w.Mix[r.Op] == 0:
+					t.Fatalf("%q: the footprint has no %v", script, r.Op)
+				case r.Op == workloads.Delete:
+					exists = false
+				case exists && r.Shape != shape && (r.Op != workloads.Put || r.Shape == Hash):
+					t.Fatalf("%q: run %d: %+v finds the other type", script, run, r)
+				case !r.Op.ReadsOne() && !r.Remove:
+					exists, shape = true, r.Shape
+				}
+			}
+		}
+		tr.Close()
 	}
 }

@@ -53,7 +53,7 @@ func (t *Trace) HottestShare() float64 { return float64(t.keys.hottest) / float6
 // Summary returns a workload with the trace's mix, number of keys, value sizes, skew and most
 // frequent TTL. Its records are hashes if at least half of the trace's keys are.
 func (t *Trace) Summary(name string) (*workloads.Workload, error) {
-	w, err := t.workload(name, t.keys.first)
+	w, err := t.workload(name, t.keys.first, t.ops)
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +68,11 @@ func (t *Trace) Summary(name string) (*workloads.Workload, error) {
 // Footprint returns a workload that covers the space of a replay: it has the largest value of
 // each key. The capacity checks and the generator's buffers are sized by it.
 func (t *Trace) Footprint(name string) (*workloads.Workload, error) {
-	w, err := t.workload(name, t.keys.largest)
+	ops := t.ops
+	if t.Info.Deviations.RetypedKeys > 0 { // a Cursor adds these
+		ops[workloads.Delete], ops[workloads.Put] = max(ops[workloads.Delete], 1), max(ops[workloads.Put], 1)
+	}
+	w, err := t.workload(name, t.keys.largest, ops)
 	if err != nil {
 		return nil, err
 	}
@@ -80,12 +84,12 @@ func (t *Trace) Footprint(name string) (*workloads.Workload, error) {
 	return w, w.Validate()
 }
 
-func (t *Trace) workload(name string, sizes map[int32]int64) (*workloads.Workload, error) {
+func (t *Trace) workload(name string, sizes map[int32]int64, ops [workloads.Ops]int64) (*workloads.Workload, error) {
 	w, err := workloads.Load("ycsb-c")
 	if err != nil {
 		return nil, err
 	}
-	w.Name, w.Records, w.TTL, w.Mix = name, t.Info.Keys, t.commonTTL(), t.mix()
+	w.Name, w.Records, w.TTL, w.Mix = name, t.Info.Keys, t.commonTTL(), mixOf(ops)
 	if err := w.Set("value-size", histogram(sizes)); err != nil {
 		return nil, err
 	}
@@ -96,18 +100,21 @@ func (t *Trace) workload(name string, sizes map[int32]int64) (*workloads.Workloa
 	return w, nil
 }
 
-// mix returns the shares of the operations in percent. No operation is rounded away.
-func (t *Trace) mix() (mix [workloads.Ops]float64) {
+// mixOf returns the shares of the operations in percent. No operation is rounded away.
+func mixOf(ops [workloads.Ops]int64) (mix [workloads.Ops]float64) {
 	const whole = 100_000
 	var parts [workloads.Ops]float64
-	sum := 0.0
-	for op, n := range t.ops {
+	sum, all := 0.0, int64(0)
+	for _, n := range ops {
+		all += n
+	}
+	for op, n := range ops {
 		if n > 0 {
-			parts[op] = max(1, math.Round(whole*float64(n)/float64(t.Info.Requests)))
+			parts[op] = max(1, math.Round(whole*float64(n)/float64(all)))
 			sum += parts[op]
 		}
 	}
-	parts[slices.Index(t.ops[:], slices.Max(t.ops[:]))] += whole - sum
+	parts[slices.Index(ops[:], slices.Max(ops[:]))] += whole - sum
 	for op := range parts {
 		mix[op] = parts[op] / (whole / 100)
 	}

@@ -49,6 +49,10 @@ type Request struct {
 	Shape   Shape
 	KeepTTL bool // the request leaves the key's expiry as it is
 	Remove  bool // the update deletes its fields
+
+	// These flags make a Cursor insert requests before this one.
+	reset bool // in a repeated trace, the key must first get back its initial state
+	clear bool // the key must first be deleted, because it may have the other type
 }
 
 // Field is a field of a hash that a request names. The fields of each key are numbered from 0.
@@ -69,7 +73,7 @@ func bit(set bool) int64 {
 
 func (r *Request) append(b []byte) []byte {
 	b = appendNumbers(le.AppendUint32(b, r.Key), int64(r.At), r.TTL.Microseconds(), int64(r.Size),
-		int64(r.Op)<<4|int64(r.Shape)<<2|bit(r.KeepTTL)<<1|bit(r.Remove))
+		int64(r.Op)<<6|bit(r.reset)<<5|bit(r.clear)<<4|int64(r.Shape)<<2|bit(r.KeepTTL)<<1|bit(r.Remove))
 	for _, f := range r.Fields {
 		b = appendNumbers(b, int64(f.Number)<<1|bit(f.Counter), int64(f.Size))
 	}
@@ -81,7 +85,8 @@ func (r *Request) decode(b []byte) {
 	n := numbers(b[4:])
 	r.Key, r.At, r.TTL, r.Size = le.Uint32(b), time.Duration(n.next()), time.Duration(n.next())*time.Microsecond, uint32(n.next())
 	bits := n.next()
-	r.Op, r.Shape, r.KeepTTL, r.Remove = workloads.Op(bits>>4), Shape(bits>>2&3), bits&2 != 0, bits&1 != 0
+	r.Op, r.Shape, r.KeepTTL, r.Remove = workloads.Op(bits>>6), Shape(bits>>2&3), bits&2 != 0, bits&1 != 0
+	r.reset, r.clear = bits&32 != 0, bits&16 != 0
 	for r.Fields = r.Fields[:0]; len(n) > 0; {
 		number := n.next()
 		r.Fields = append(r.Fields, Field{Number: uint16(number >> 1), Counter: number&1 != 0, Size: uint32(n.next())})
@@ -126,6 +131,7 @@ type Cursor struct {
 	left        int64         // requests in this pass
 	offset      time.Duration // of this pass
 	request     Request
+	pending     []Request // to return before the next one is read
 	err         error
 }
 
@@ -138,6 +144,11 @@ func (t *Trace) Cursor(part, parts int, loop bool) *Cursor {
 // until the next call.
 func (c *Cursor) Next() (Request, bool) {
 	for c.err == nil {
+		if len(c.pending) > 0 {
+			r := c.pending[0]
+			c.pending = c.pending[1:]
+			return r, true
+		}
 		if c.left == 0 {
 			if !c.loop || !c.found {
 				break
@@ -151,11 +162,25 @@ func (c *Cursor) Next() (Request, bool) {
 		c.left--
 		if r := &c.request; le.Uint32(b)%c.parts == c.part {
 			r.decode(b)
-			c.found, r.At = true, r.At+c.offset
-			return *r, true
+			if c.found, r.At = true, r.At+c.offset; !r.clear && !(r.reset && c.loop) {
+				return *r, true
+			}
+			c.pending, c.err = c.t.withRightType(*r)
 		}
 	}
 	return Request{}, false
+}
+
+// withRightType returns r after the requests that give its key the type that r expects, whatever
+// an earlier pass or run has left there.
+func (t *Trace) withRightType(r Request) ([]Request, error) {
+	remove := Request{At: r.At, Key: r.Key, Op: workloads.Delete}
+	if r.clear || int64(r.Key) >= t.Info.Preloaded {
+		return []Request{remove, r}, nil
+	}
+	put, err := t.Preload(uint64(r.Key))
+	put.At, put.TTL = r.At, 0 // preloaded keys do not expire in a repeated trace
+	return []Request{remove, put, r}, err
 }
 
 // Err returns the error that ended the cursor early, if any.
