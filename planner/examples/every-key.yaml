@@ -6,7 +6,7 @@ name: every key
 namespaces:
   - name: store                # as in the node's configuration; up to 32 namespaces
     storage: flash             # or dram, the default: records in memory
-    commit: all                # or master: a write does not wait for the replicas
+    commit: all                # or master: a write does not wait for the replicas; not with mode sc
     commit-to-device: false    # flash: a write waits for its device
     records: 100M              # * required, unless insert-rate and ttl are set
     # insert-rate: 20k/s       # * new records
@@ -113,7 +113,7 @@ catalog:
 
 budget-usd-per-hour: 0         # * for the whole bill; 0: none
 horizon-months: 0              # months of growth to plan for
-probability: 90%               # required probability of meeting the requirements
+probability: 90%               # of meeting the requirements; the median case must always pass
 draws: 2000                    # Monte Carlo samples
 seed: 1                        # deprecated: every plan uses the same samples
 max-nodes: 256                 # largest cluster to consider, up to 1000

@@ -40,6 +40,8 @@ type Device struct {
 	// Dilation is how many times slower than real time the device ran when it was measured.
 	// Both 0 and 1 mean real time.
 	Dilation float64 `json:"dilation,omitempty"`
+	// LowerBound reports that the benchmark was disturbed, so the device may reach higher rates.
+	LowerBound bool `json:"lower_bound,omitempty"`
 	// Origin is the origin of the rates. Empty means Default.
 	Origin Origin `json:"origin,omitempty"`
 	// Source names the evidence for readers, such as "file:/mnt/nvme" or "fio job randread".

@@ -15,15 +15,15 @@ import (
 func (m *maker) plan(ctx context.Context, choices []choice) *Plan {
 	p := &Plan{Format: Format, Requirements: m.in.req, Store: m.in.store, Guarantees: m.guarantees(),
 		Model: ModelRef{m.in.model.Name, m.in.model.Prior, m.in.model.Runs, m.in.model.RestsCPU(), m.in.model.RestsPace()}}
-	p.Unevaluated, p.Warnings, p.Conditions = m.unevaluated(choices), m.warnings(), m.conditions()
+	p.Warnings, p.Conditions = m.warnings(), m.conditions()
 	for i := range choices {
 		p.Candidates = append(p.Candidates, m.candidate(&choices[i]))
 	}
 	if len(choices) > 0 && choices[0].feasible {
-		p.Answer = new(int)
+		p.Answer, p.Unevaluated = new(int), m.unevaluated()
 		m.aboutAnswer(ctx, p, choices, m.in.machines(choices[0].kind, m.draws))
 	} else {
-		p.Page, p.Assumptions = []Section{{titleRecommendation, append([]string{noAnswer(choices)}, UnevaluatedText(p.Unevaluated)...)}}, m.assumptions(choices, nil)
+		p.Page, p.Assumptions = []Section{{titleRecommendation, []string{noAnswer(choices)}}}, m.assumptions(choices, nil)
 		p.Summary = summary(p.Page)
 	}
 	p.OnPaper = m.onPaper(choices)
@@ -33,8 +33,8 @@ func (m *maker) plan(ctx context.Context, choices []choice) *Plan {
 // warnings collects the warnings about the requirements and the catalogs.
 func (m *maker) warnings() []string {
 	list := slices.Clone(m.in.req.Warnings)
-	if r := m.in.req; r.Redundancy.Strong && linked(r) && m.in.store.IsHeadroom() {
-		list = append(list, "redundancy.mode=sc: a strong-consistency namespace takes no part in XDR, so xdr.targets and redundancy.sites cannot be configured as planned")
+	if p := m.in.req.Probability; p < 0.5 {
+		list = append(list, fmt.Sprintf("probability is %s, but a cluster must also meet the requirements with every input at its median, so a smaller one that reaches this probability may be rejected", Odds(p)))
 	}
 	if !m.in.model.Batching() {
 		list = append(list, "the model has no cost per batch, so connections and pipeline have no effect; clients without pipelining may need several times the planned CPU; run size or fit again")

@@ -24,3 +24,23 @@ func WhyInfeasible(ctx context.Context, input Input) (string, error) {
 	}
 	return choices[0].kind.Name + ": " + choices[0].reason, nil
 }
+
+// WhyTooDistant returns why the stated round trips between zones rule out every cluster, whatever
+// its model, or "" if they do not.
+func WhyTooDistant(input Input) (string, error) {
+	m, _, err := newMaker(&input)
+	if err != nil {
+		return "", err
+	}
+	red, why := &m.in.req.Redundancy, ""
+	for _, copies := range red.Copies {
+		for _, racks := range red.Racks {
+			err := m.roundTripsTooLong(Layout{Copies: copies, Racks: racks, FailNodes: red.FailNodes, FailRacks: red.FailRacks})
+			if err == nil {
+				return "", nil
+			}
+			why = err.Error()
+		}
+	}
+	return why, nil
+}

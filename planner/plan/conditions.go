@@ -68,5 +68,9 @@ func (m *maker) conditions() string {
 	if !m.in.errors.cpu.Uncertain() {
 		included += "; the model's error in CPU time was not measured"
 	}
-	return fmt.Sprintf("The probability is conditional on the stated load, %s and %s. It covers the ranges of the inputs%s.", clients, scaling, included)
+	text := fmt.Sprintf("The probability is conditional on the stated load, %s and %s. It covers the ranges of the inputs%s.", clients, scaling, included)
+	if m.assumesRoundTrip() {
+		text += " Between zones, the p99 targets were evaluated with " + assumedRoundTrip + "."
+	}
+	return text
 }

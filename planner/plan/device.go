@@ -16,6 +16,8 @@ type DeviceLimits struct {
 	Profile string       `json:"profile,omitempty"`
 	Origin  model.Origin `json:"origin"`
 	Source  string       `json:"source,omitempty"`
+	// LowerBound reports that the rates come from a disturbed benchmark.
+	LowerBound bool `json:"lower_bound,omitempty"`
 	// Extrapolated reports that the profile was not measured on this machine type.
 	Extrapolated bool    `json:"extrapolated,omitempty"`
 	Devices      float64 `json:"devices"`
@@ -28,7 +30,8 @@ type DeviceLimits struct {
 // withProfile returns the types with the rates of the model's device profile in place of the
 // catalog's, once for each device of a machine. If the model names the type that it was
 // measured on, every other type keeps the catalog's rate where that is lower, because
-// providers throttle the devices of small instances.
+// providers throttle the devices of small instances. A profile that is only a lower bound
+// does not replace the IOPS that the catalog lists for another type.
 func withProfile(types []catalog.Type, m *model.Model) []catalog.Type {
 	name, d := m.PlanDevice()
 	if name == "" {
@@ -41,6 +44,9 @@ func withProfile(types []catalog.Type, m *model.Model) []catalog.Type {
 			continue
 		}
 		other := m.Host.Type != "" && m.Host.Type != t.Name
+		if other && d.LowerBound && !math.IsNaN(t.ReadIOPS+t.WriteIOPS) {
+			continue
+		}
 		rate := func(profile, listed float64) float64 {
 			if other && listed < profile*t.Devices { // false for an unknown figure
 				return listed
@@ -66,7 +72,7 @@ func (m *maker) deviceLimits(t *catalog.Type) *DeviceLimits {
 		ReadIOPS: k.rIOPS, WriteIOPS: k.wIOPS, ReadBytes: k.readBytes, WriteBytes: k.writeBytes}
 	if name, d := m.in.model.PlanDevice(); name != "" && t.ReadIOPS == d.ReadIOPS*t.Devices {
 		l.Profile, l.Origin, l.Source = name, cmp.Or(d.Origin, model.Default), d.Source
-		l.Extrapolated = t.Name != m.in.model.Host.Type
+		l.Extrapolated, l.LowerBound = t.Name != m.in.model.Host.Type, d.LowerBound
 	}
 	return l
 }

@@ -34,7 +34,7 @@ type latencyModel struct {
 
 	deviceRead, deviceWrite model.Residual // zero if no device is used or described
 	channelsPerIOPS         float64
-	awaitsReplicas          bool // a write of some namespace waits for its replicas
+	awaitsReplicas          bool
 }
 
 // newLatencyModel returns nil if the model predicts no percentile.
@@ -57,7 +57,7 @@ func newLatencyModel(r *requirements.Requirements, m *model.Model) *latencyModel
 		}
 		return list
 	}
-	t := &latencyModel{variability: m.Read.Variability(), awaitsReplicas: some(func(n requirements.Namespace) bool { return n.CommitAll }),
+	t := &latencyModel{variability: m.Read.Variability(), awaitsReplicas: awaitsReplicas(r),
 		read:  prepare(m.Read, some(func(n requirements.Namespace) bool { return n.Flash && n.Reads.P90+n.Updates.P90 > 0 })),
 		write: prepare(m.Write, some(func(n requirements.Namespace) bool { return n.SyncWrite }))}
 	if onDevice {
@@ -115,54 +115,6 @@ func (d *demand) delays(s *Shape, state int, k *machine, l *loads) delays {
 		out.device = d.deviceWaits(&s.States[state], state, k, l)
 	}
 	return out
-}
-
-// A round trip between zones that the requirements do not state is taken as usualRoundTrip. Cloud
-// providers design for at most about longRoundTrip.
-var usualRoundTrip = model.Point(1e-3)
-
-const longRoundTrip = 2e-3
-
-func zoneRoundTrip(r *requirements.Requirements) *model.Triple {
-	if r.Redundancy.ZoneRoundTrip.P90 > 0 {
-		return &r.Redundancy.ZoneRoundTrip
-	}
-	return &usualRoundTrip
-}
-
-// dependsOnZones reports whether an idle cluster meets a p99 target only if the round trip between
-// zones, which is not known, is short enough.
-func (m *maker) dependsOnZones(l Layout, write bool, target float64) bool {
-	t, d := m.in.latency, m.base
-	if t == nil || m.in.req.Redundancy.ZoneRoundTrip.P90 > 0 {
-		return false
-	}
-	d.zoneRoundTrip = longRoundTrip
-	added, addedToWrite := d.zoneDelays(l, NodesLost, t.awaitsReplicas && l.Copies > 1 && !l.sharded())
-	idle := t.read[p99]
-	if write {
-		added, idle = addedToWrite, t.write[p99]
-	}
-	return added > 0 && idle().With() <= target && target < idle().With()+added
-}
-
-// zoneDelays returns the round trips between zones of a read and a write. The client is taken to
-// be in another zone than the master, as most clients are.
-func (d *demand) zoneDelays(l Layout, state int, awaitsReplicas bool) (read, write float64) {
-	if l.Racks < 2 {
-		return 0, 0
-	}
-	read, write = d.zoneRoundTrip, d.zoneRoundTrip
-	if awaitsReplicas {
-		write += d.zoneRoundTrip
-	}
-	switch {
-	case d.zoneReads && l.Copies >= l.Racks && state == Healthy: // every zone has a replica
-		read = 0
-	case d.targets.Redundancy.Strong && !l.sharded(): // the master confirms its view with a quorum
-		read += d.zoneRoundTrip
-	}
-	return read, write
 }
 
 // deviceWaits treats the devices of a node as one queue, which serves small reads and large blocks.
@@ -236,16 +188,19 @@ func against(v, target float64) float64 {
 // the required probability of the model's error.
 func (m *maker) tooSlow(l Layout) error {
 	t, d := m.in.latency, &m.base
-	if t == nil {
-		return nil
+	if err := m.roundTripsTooLong(l); err != nil || t == nil {
+		return err
 	}
 	factor, margin := m.in.errors.latency.At(max(deviate(m.in.req.Probability), 0)), ""
 	if factor > 1 {
 		margin = " with the model's error"
 	}
-	read, write := d.zoneDelays(l, Healthy, t.awaitsReplicas && l.Copies > 1 && !l.sharded())
+	read, write := d.zoneDelays(l, Healthy, m.writesAwaitReplicas(l))
 	if write > 0 {
-		margin = " across zones" + margin
+		margin += " across zones"
+		if m.assumesRoundTrip() {
+			margin += " (evaluated with " + assumedRoundTrip + ")"
+		}
 	}
 	read, write = read+factor*t.read[p99]().With(), write+factor*t.write[p99]().With()
 	readTarget, writeTarget := d.p99Targets(Healthy)

@@ -29,14 +29,41 @@ func TestZonesAddRoundTrips(t *testing.T) {
 	f(1, 1, "commit=master")
 	f(2, 2, "redundancy.mode=sc")
 	f(0, 2, "traffic.read-from=zone", "redundancy.replication-factor=3")
-	if p := oneNamespace(t, measured(), "redundancy.zones=3", "targets.write-p99=3ms"); p.Answer != nil || !strings.Contains(p.Summary, "across zones") {
-		t.Errorf("two round trips of 1 ms fit into a write p99 of 3 ms: %s", p.Summary)
-	}
-	for set, want := range map[string]int{"targets.write-p99=4ms": 1, "targets.write-p99=10ms": 0, "redundancy.zone-round-trip=1ms": 0} {
-		if p := oneNamespace(t, measured(), "redundancy.zones=3", "targets.write-p99=4ms", set); p.Answer == nil || len(p.Unevaluated) != want {
-			t.Errorf("%s: want an answer and %d targets that depend on the unknown round trip: %s", set, want, p.Summary)
+}
+
+func TestATargetIsEvaluatedWithTheAssumedRoundTrip(t *testing.T) {
+	f := func(feasible, assumed bool, sets ...string) {
+		t.Helper()
+		p := oneNamespace(t, measured(), append([]string{"redundancy.zones=3"}, sets...)...)
+		if (p.Answer != nil) != feasible || strings.Contains(p.Summary, assumedRoundTrip) != assumed || len(p.Unevaluated) > 0 {
+			t.Errorf("%v: %s", sets, p.Summary)
 		}
 	}
+	f(false, true, "targets.write-p99=3ms")
+	f(true, true, "targets.write-p99=4ms")
+	f(true, false, "targets.write-p99=4ms", "redundancy.zone-round-trip=1ms")
+	f(true, false)
+}
+
+func TestStatedRoundTripsRuleOutATargetWithoutAModel(t *testing.T) {
+	f := func(feasible bool, sets ...string) {
+		t.Helper()
+		p := oneNamespace(t, model.Priors(), append([]string{"redundancy.zones=3", "redundancy.zone-round-trip=5ms"}, sets...)...)
+		why, err := WhyTooDistant(Input{Requirements: p.Requirements, Types: types(t)})
+		if (p.Answer != nil) != feasible || strings.Contains(p.Summary, "Not evaluated") != feasible || (why == "") != feasible || err != nil {
+			t.Errorf("%v: %q, %v: %s", sets, why, err, p.Summary)
+		}
+	}
+	f(false, "targets.read-p99=5ms")
+	f(true, "targets.read-p99=6ms")
+	f(false, "targets.read-p99=6ms", "redundancy.mode=sc")
+	f(false, "targets.read-p99=6ms", "redundancy.zone-round-trip=4ms,5ms,8ms")
+	f(false, "targets.degraded-write-p99=9ms")
+	f(true, "targets.write-p99=9ms", "commit=master")
+	f(true, "targets.read-p99=1ms", "redundancy.zones=1,3")
+	f(true, "targets.read-p99=500us", "redundancy.zone-round-trip=0s")
+	f(false, "targets.read-p99=1ms", "traffic.read-from=zone", "redundancy.replication-factor=3")
+	f(true, "targets.read-p99=1ms", "traffic.read-from=zone", "redundancy.replication-factor=3", "targets.degraded-read-p99=6ms")
 }
 
 func TestARareStallWidensTheRangeButDoesNotSetTheCount(t *testing.T) {

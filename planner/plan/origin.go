@@ -54,6 +54,8 @@ func (m *maker) origins(c *choice) []InputOrigin {
 		name := fmt.Sprintf("device limits (%s read IOPS per node, from the catalog)", thousands(d.ReadIOPS))
 		if v := c.kind.Volume; v != nil {
 			name = "device limits (" + volumeText(v) + " per node)"
+		} else if d.LowerBound {
+			name = fmt.Sprintf("device limits (at least %s read IOPS per node, from a disturbed benchmark of %s)", thousands(d.ReadIOPS), d.Profile)
 		} else if d.Profile != "" {
 			name = fmt.Sprintf("device limits (%s read IOPS per node, from profile %s)", thousands(d.ReadIOPS), d.Profile)
 		}
@@ -66,10 +68,10 @@ func (m *maker) origins(c *choice) []InputOrigin {
 }
 
 // unevaluated lists the latency targets whose result rests on a time that was not measured. Every
-// other target is always evaluated. The best choice comes first.
-func (m *maker) unevaluated(choices []choice) []Unevaluated {
+// other target is always evaluated.
+func (m *maker) unevaluated() []Unevaluated {
 	const noLatency = "the model has no latency measurements"
-	const noDevice = "the model has no device profile, so device latency is unknown"
+	const noDevice = "the model has no device profile, so only the latency without the device was checked"
 	var read, write string // reasons
 	device, _ := m.in.model.PlanDevice()
 	switch mo := m.in.model; {
@@ -88,23 +90,16 @@ func (m *maker) unevaluated(choices []choice) []Unevaluated {
 		}
 	}
 	var list []Unevaluated
-	add := func(key string, seconds float64, isWrite bool) {
-		reason := read
-		if isWrite {
-			reason = write
-		}
-		if reason == "" && len(choices) > 0 && m.dependsOnZones(choices[0].layout, isWrite, seconds) {
-			reason = "the result depends on the round trip between zones, which is assumed to be 1 ms (set redundancy.zone-round-trip)"
-		}
+	add := func(key string, seconds float64, reason string) {
 		if seconds > 0 && reason != "" {
 			list = append(list, Unevaluated{"targets." + key, shortTime(seconds), reason})
 		}
 	}
 	t := &m.in.req.Targets
-	add("read-p99", t.ReadP99, false)
-	add("degraded-read-p99", t.DegradedReadP99, false)
-	add("write-p99", t.WriteP99, true)
-	add("degraded-write-p99", t.DegradedWriteP99, true)
+	add("read-p99", t.ReadP99, read)
+	add("degraded-read-p99", t.DegradedReadP99, read)
+	add("write-p99", t.WriteP99, write)
+	add("degraded-write-p99", t.DegradedWriteP99, write)
 	return list
 }
 

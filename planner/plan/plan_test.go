@@ -447,7 +447,10 @@ func TestTighterSLONeverNeedsFewer(t *testing.T) {
 }
 
 func TestPapersAreMarked(t *testing.T) {
-	p := answer(t, flashy, "redundancy.mode=sc", "redundancy.sites=2", "xdr.targets=1", "xdr.link=10Gbps", "xdr.outage=1h")
+	p := answer(t, flashy, "redundancy.sites=2", "xdr.targets=1", "xdr.link=10Gbps", "xdr.outage=1h")
+	if strong := answer(t, flashy, "redundancy.mode=sc", "redundancy.sites=2"); strong.Answer != nil || !strings.Contains(strong.Summary, "XDR cannot ship") {
+		t.Errorf("strong consistency with XDR: %s", strong.Summary)
+	}
 	if len(p.OnPaper) != 2 {
 		t.Fatalf("on paper: %q", p.OnPaper)
 	}

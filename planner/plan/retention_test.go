@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"fmt"
 	"math"
 	"strings"
 	"testing"
@@ -50,5 +51,14 @@ func TestRecordsBeyondTheDefaultWriteBlockGetALargerOne(t *testing.T) {
 	p := ofCatalog(t, churn, "storage=flash", "value-size=1048500B", "records=100k", "writes=1/s", "deletes=0/s", "catalog.types=i4i.2xlarge")
 	if !strings.Contains(p.NodeConfig, "write-block-size: 8MiB") {
 		t.Error(p.NodeConfig)
+	}
+}
+
+func TestTheConfigurationKeepsAnyNamespaceName(t *testing.T) {
+	for _, name := range []string{"a: b", "a #b", "[a]", "*a", "null", "a\nb"} {
+		p := answer(t, fmt.Sprintf("version: 1\nnamespaces: [{name: %q, records: 1M}]\ndraws: 100\ncatalog: {types: [even]}\n", name))
+		if want := fmt.Sprintf("- name: %q\n", name); !strings.Contains(p.NodeConfig, want) {
+			t.Errorf("want %s in\n%s", want, p.NodeConfig)
+		}
 	}
 }

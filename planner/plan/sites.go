@@ -210,6 +210,9 @@ func spanOne(ctx context.Context, input Input, s *Sites) (Spanning, error) {
 	}
 	input.Requirements = input.Requirements.Clone()
 	input.Requirements.Traffic.RacksAreRegions = true
+	for i := range input.Requirements.Namespaces {
+		input.Requirements.Namespaces[i].CommitAll = true // strong consistency requires it
+	}
 	err := answerWith(ctx, input, &out, 1, "redundancy.mode=sc", "redundancy.sites=1", "xdr.targets=0", fmt.Sprintf("redundancy.racks=%d", n), "redundancy.fail-racks=1",
 		"redundancy.replication-factor="+strings.Join(copies, ","))
 	if err != nil || out.Nodes == 0 {
@@ -275,7 +278,7 @@ func spanLinked(ctx context.Context, input Input, s *Sites) (Spanning, error) {
 	out, n := Spanning{Name: "a cluster at each site, linked", Text: []string{
 		"Each site reads and writes its own cluster, so the distance adds no latency.",
 		"Other sites see a write after at least " + s.halves() + ". Concurrent writes to a record are resolved by last-write-wins."}}, len(s.Names)
-	err := answerWith(ctx, input, &out, n, fmt.Sprintf("redundancy.sites=%d", n), fmt.Sprintf("xdr.targets=%d", n-1))
+	err := answerWith(ctx, input, &out, n, "redundancy.mode=ap", fmt.Sprintf("redundancy.sites=%d", n), fmt.Sprintf("xdr.targets=%d", n-1))
 	if err != nil || out.Nodes == 0 {
 		return out, err
 	}

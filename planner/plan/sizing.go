@@ -100,6 +100,11 @@ type Option struct {
 	Inconclusive bool `json:"inconclusive,omitempty"`
 	// Flash reports that the servers keep records on devices.
 	Flash bool `json:"flash,omitempty"`
+	// If the device's benchmark was disturbed, a feasible option has one of these. LowerBound
+	// reports that it rests on those rates, so fewer servers may be enough. CatalogLimits reports
+	// that it uses the catalog's rates instead.
+	LowerBound    bool `json:"device_lower_bound,omitempty"`
+	CatalogLimits bool `json:"catalog_device_limits,omitempty"`
 	// Coverage is nil if the option is not feasible or has no load.
 	Coverage *Coverage `json:"coverage,omitempty"`
 
@@ -179,6 +184,10 @@ func NewOption(p *Plan, c *result.Curve) Option {
 	}
 	if d := best.Device; d != nil && o.Origin == model.Measured {
 		o.Origin = d.Origin // the catalog's, where that lists less than the profile
+	}
+	if d := best.Device; d != nil && p.Basis != nil {
+		_, profile := p.Basis.Model.PlanDevice()
+		o.LowerBound, o.CatalogLimits = d.LowerBound, profile.LowerBound && !d.LowerBound
 	}
 	if best.Cost != nil {
 		o.USDPerMonth = &best.Cost.USDPerMonth

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"strings"
@@ -29,6 +30,8 @@ func (m *maker) guarantees() []string {
 // unfitStore reports requirements that the store cannot meet with any number of nodes.
 func (m *maker) unfitStore(l Layout) error {
 	switch s := m.in.store; {
+	case s.IsHeadroom() && m.in.req.Redundancy.Strong && linked(m.in.req):
+		return errors.New("XDR cannot ship a strong-consistency namespace: set redundancy.mode=ap, or remove xdr.targets and redundancy.sites")
 	case !s.Sharded():
 	case m.in.req.Redundancy.Strong:
 		return fmt.Errorf("%s replicates asynchronously and cannot provide redundancy.mode=sc", s.Title())

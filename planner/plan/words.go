@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -334,7 +336,7 @@ func (m *maker) nodeConfig(c *choice) string {
 			own.flash = m.base.flash
 			own = own.on(s, &k)
 		}
-		fmt.Fprintf(&b, "  - name: %s\n    replication-factor: %d\n", n.Name, c.layout.Copies)
+		fmt.Fprintf(&b, "  - name: %s\n    replication-factor: %d\n", yamlText(n.Name), c.layout.Copies)
 		if !n.CommitAll {
 			b.WriteString("    commit: master\n")
 		}
@@ -353,6 +355,16 @@ func (m *maker) nodeConfig(c *choice) string {
 		fmt.Fprintf(&b, "    memory-limit: %v\n", max(limit, 1<<20))
 	}
 	return b.String()
+}
+
+var plainText = regexp.MustCompile(`^[A-Za-z_][\w.-]*$`)
+
+// yamlText quotes s unless YAML reads it unchanged.
+func yamlText(s string) string {
+	if plainText.MatchString(s) && !strings.EqualFold(s, "null") {
+		return s
+	}
+	return strconv.Quote(s)
 }
 
 // refillShare is the share of stop-writes-used that the fullest state may take. A node declines the

@@ -56,7 +56,7 @@ func sizeVerb(f *pflag.FlagSet) command.Run {
 		if len(o.stores) > 0 || o.model != "" {
 			return o.sizeStores(ctx, cfg, c.Out)
 		}
-		o.warnUnusedSettings(nil)
+		o.warnUnusedSettings(nil, cfg.Requirements)
 		return runSize(ctx, cfg, o.json, c.Out)
 	}
 }

@@ -33,7 +33,7 @@ func (o *options) sizeStores(ctx context.Context, cfg size.Config, out io.Writer
 	if err != nil {
 		return err
 	}
-	o.warnUnusedSettings(stores)
+	o.warnUnusedSettings(stores, cfg.Requirements)
 	if len(stores) == 1 && stores[0].Name == store.Aerospike {
 		o.unused("Aerospike is calculated, not measured", "quick", "replace", "type", "price", "link-speed", "clients", "hosts", "kubernetes")
 	}

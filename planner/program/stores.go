@@ -70,7 +70,7 @@ func (o *options) inputs(needs ...*requirements.Requirements) ([]plan.Input, err
 			}
 		}
 	}
-	o.warnUnusedSettings(stores)
+	o.warnUnusedSettings(stores, needs...)
 	if !slices.ContainsFunc(stores, func(s store.Store) bool { return !s.Sharded() }) {
 		o.unused("Valkey and Redis keep all data in memory", "device")
 	} else if !slices.ContainsFunc(needs, (*requirements.Requirements).OnFlash) {

@@ -26,14 +26,38 @@ func (o *options) unused(why string, names ...string) {
 	}
 }
 
-// warnUnusedSettings warns of --set keys that none of the stores reads.
-func (o *options) warnUnusedSettings(stores []store.Store) {
-	if slices.ContainsFunc(stores, store.Store.Sharded) {
+// warnUnusedSettings warns of keys that have no effect with any of the stores and requirements.
+func (o *options) warnUnusedSettings(stores []store.Store, needs ...*requirements.Requirements) {
+	var warned []string
+	warn := func(key, text string) {
+		if !slices.Contains(warned, key) {
+			warned = append(warned, key)
+			o.warn(text)
+		}
+	}
+	// Files from observe describe today's store, so its keys are reported only in --set.
+	for _, setting := range o.set {
+		key, _, _ := strings.Cut(setting, "=")
+		last := key[strings.LastIndex(key, ".")+1:]
+		sharded := strings.HasPrefix(last, "observed-") || last == "collection-share" || last == "hash-share" || requirements.IsStoreKey(key)
+		if sharded && !slices.ContainsFunc(stores, store.Store.Sharded) {
+			warn(last, fmt.Sprintf("--set %s has no effect on the recommendation: it applies to --store valkey and --store redis", key))
+		}
+	}
+	if o.flags.Lookup("rtt") != nil { // sites chooses the zones and links itself
 		return
 	}
-	for _, setting := range o.set {
-		if key, _, _ := strings.Cut(setting, "="); strings.HasPrefix(key, "store.") {
-			o.warn(fmt.Sprintf("--set %s has no effect on the recommendation: it applies to --store valkey and --store redis", key))
+	for _, s := range dependentSettings {
+		var given, applies bool
+		for _, r := range needs {
+			if o.racks > 0 {
+				r = r.Clone()
+				r.Redundancy.Racks = []int{o.racks}
+			}
+			given, applies = given || s.given(r), applies || s.given(r) && s.applies(r)
+		}
+		if given && !applies {
+			warn(s.key, fmt.Sprintf("%s has no effect on the recommendation: it needs %s", s.key, s.needs))
 		}
 	}
 }

@@ -41,3 +41,28 @@ func TestObserveChecksItsFlagsBeforeItConnects(t *testing.T) {
 	f(command.Failed, "--credentials has no effect", "observe", target, "-o", missing, "--credentials", t.TempDir())
 	f(command.Failed, "--insecure has no effect", "observe", target, "-o", missing, "--insecure")
 }
+
+func TestASettingWithoutEffectIsReported(t *testing.T) {
+	needs := filepath.Join(t.TempDir(), "needs.yaml")
+	if err := os.WriteFile(needs, []byte("version: 1\nnamespaces: [{name: store, records: 1M, reads: 1k/s}]\ncatalog: {types: [i4i.xlarge]}\ndraws: 100\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	// f checks that the setting causes one warning, and none with the further arguments.
+	f := func(setting string, more ...string) {
+		t.Helper()
+		key, _, _ := strings.Cut(setting, "=")
+		args := []string{"plan", needs, "--set", setting}
+		if _, _, warnings := run(t, args...); strings.Count(warnings, key+" has no effect") != 1 {
+			t.Errorf("%s: %s", setting, warnings)
+		}
+		if _, _, warnings := run(t, append(args, more...)...); strings.Contains(warnings, "no effect") {
+			t.Errorf("%s with %v: %s", setting, more, warnings)
+		}
+	}
+	f("traffic.read-from=zone", "--set", "redundancy.zones=3")
+	f("redundancy.zone-round-trip=2ms", "--set", "redundancy.zones=3", "--set", "store.reads=2k/s")
+	f("xdr.link=1Gbps", "--set", "redundancy.sites=2")
+	f("observed-memory-per-key=300B", "--store", "valkey", "--set", "today.store=valkey")
+	exits(t)(command.Done, "it needs today.store", "plan", needs, "--store", "valkey", "--set", "observed-memory-per-key=300B")
+	exits(t)(command.Done, "every input at its median, so a smaller one", "plan", needs, "--set", "probability=10%")
+}

@@ -40,6 +40,10 @@ func Load(name string) (*Requirements, error) {
 // Parse reads a requirements file, name is for errors, and validates it.
 // Errors of a key are *Error.
 func Parse(name string, b []byte) (*Requirements, error) {
+	return parseAndCheck(name, b, (*Requirements).Validate)
+}
+
+func parseAndCheck(name string, b []byte, check func(*Requirements) error) (*Requirements, error) {
 	f, err := strict.Read(name, b, fileKind)
 	if err != nil {
 		return nil, err
@@ -49,7 +53,7 @@ func Parse(name string, b []byte) (*Requirements, error) {
 	if err := f.Versioned("requirements", w.top); err != nil {
 		return nil, err
 	}
-	if err := r.Validate(); err != nil {
+	if err := check(&r); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return &r, nil
@@ -199,6 +203,21 @@ func nodeText(n ast.Node) (string, error) {
 	return mapText(keys, values)
 }
 
+// flowText turns a YAML list or mapping, such as [1, 2, 3], into the text of a field. It returns
+// any other value unchanged, including a pattern such as [rc]7g.*.
+func flowText(value string) string {
+	s := strings.TrimSpace(value)
+	if len(s) < 2 || !slices.Contains([]string{"[]", "{}"}, s[:1]+s[len(s)-1:]) {
+		return value
+	}
+	if f, err := strict.Read("--set", []byte(s), fileKind); err == nil {
+		if text, err := nodeText(f.Body); err == nil {
+			return text
+		}
+	}
+	return value
+}
+
 func mapText(keys, values []string) (string, error) {
 	if !slices.ContainsFunc(keys, func(k string) bool { return strings.HasPrefix(k, "p") }) {
 		for i := range keys {
@@ -248,7 +267,7 @@ func (r *Requirements) MarshalJSON() ([]byte, error) {
 
 // UnmarshalJSON reads what MarshalJSON wrote.
 func (r *Requirements) UnmarshalJSON(b []byte) error {
-	got, err := Parse("requirements", b)
+	got, err := parseAndCheck("requirements", b, (*Requirements).validateStored)
 	if err != nil {
 		return err
 	}

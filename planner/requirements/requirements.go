@@ -194,6 +194,17 @@ const MaxCopies = 16
 // Validate reports the first thing that makes the requirements unusable,
 // beginning with its key.
 func (r *Requirements) Validate() error {
+	if err := r.validateStored(); err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(r.Namespaces, func(n Namespace) bool { return !n.CommitAll }); i >= 0 && r.Redundancy.Strong {
+		return fmt.Errorf("namespace %q: commit: master is incompatible with redundancy.mode: sc, in which a write waits for all replicas; set commit: all", r.Namespaces[i].Name)
+	}
+	return nil
+}
+
+// validateStored is the part of Validate that the requirements in every stored plan pass.
+func (r *Requirements) validateStored() error {
 	if len(r.Namespaces) == 0 {
 		return errors.New("namespaces: missing, want at least one entry that begins with \"- name: …\"")
 	}
@@ -367,8 +378,8 @@ func (r *Requirements) Clone() *Requirements {
 
 // Set changes keys, each KEY=VALUE as --set gives them: a top-level key in its
 // dotted form (redundancy.fail-nodes), NAMESPACE.KEY, or a namespace's key alone
-// where there is one namespace. Then it validates the whole: racks and how many
-// may fail may come in any order.
+// where there is one namespace. A value may be a list or a mapping as in the file.
+// The result is validated once, so the order of the keys does not matter.
 func (r *Requirements) Set(list ...string) error {
 	measured := r.Today.DataUsed+r.Today.CPUUsed > 0
 	data, rate := r.Volume()
@@ -376,6 +387,9 @@ func (r *Requirements) Set(list ...string) error {
 		key, value, ok := strings.Cut(s, "=")
 		if !ok {
 			return fmt.Errorf("--set %q: want KEY=VALUE", s)
+		}
+		if key != "name" {
+			value = flowText(value)
 		}
 		if err := r.set(key, value); err != nil {
 			return fmt.Errorf("--set %s: %w", s, err)

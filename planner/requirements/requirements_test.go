@@ -279,3 +279,42 @@ func TestAShareWithTwoReadingsWarns(t *testing.T) {
 		t.Errorf("--set: error %v, warnings %q", err, r.Warnings)
 	}
 }
+
+func TestSetAcceptsTheListsAndMappingsOfTheFile(t *testing.T) {
+	for flow, plain := range map[string]string{
+		"reads=[80k/s, 100k/s, 150k/s]":            "reads=80k/s,100k/s,150k/s",
+		"a.records=[100,200,300]":                  "records=100, 200, 300",
+		"records={p90: 3M, p10: 1M, p50: 2M}":      "records=1M,2M,3M",
+		"value-sizes={300B: 50, 1KiB: 50}":         "value-sizes=300B:50,1KiB:50",
+		"redundancy.replication-factor=[2, 3]":     "redundancy.replication-factor=2,3",
+		"catalog.types=[i4i.*, \"[rc]7g.xlarge\"]": "catalog.types=i4i.*,[rc]7g.xlarge",
+		"catalog.types=[]":                         "catalog.types=",
+		"catalog.types=[rc]7[gi]":                  "catalog.types=[rc]7[gi],",
+	} {
+		got, want := parse(t, small), parse(t, small)
+		if err := errors.Join(got.Set(flow), want.Set(plain)); err != nil {
+			t.Error(err)
+		} else if d := cmp.Diff(want, got); d != "" {
+			t.Errorf("%s:\n%s", flow, d)
+		}
+	}
+	for _, bad := range []string{"reads=[1/s, 2/s]", "reads=[1/s, 2/s, 3/s", "reads=[[1/s]]", "reads=[]", "reads={}"} {
+		if parse(t, small).Set(bad) == nil {
+			t.Errorf("%s was accepted", bad)
+		}
+	}
+}
+
+func TestStrongConsistencyRejectsCommitMasterExceptInAStoredPlan(t *testing.T) {
+	r := parse(t, small)
+	_, inFile := Parse("r.yaml", []byte(small+"    commit: master\nredundancy: {mode: sc}\n"))
+	for _, err := range []error{inFile, r.Set("redundancy.mode=sc", "commit=master")} {
+		if err == nil || !strings.Contains(err.Error(), "set commit: all") {
+			t.Errorf("error %v", err)
+		}
+	}
+	stored, err := json.Marshal(r)
+	if err := errors.Join(err, json.Unmarshal(stored, r)); err != nil || !r.Redundancy.Strong || r.Namespaces[0].CommitAll {
+		t.Errorf("%v: %s", err, stored)
+	}
+}

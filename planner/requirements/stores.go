@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"headroom/planner/model"
 	"headroom/planner/store"
@@ -144,6 +145,11 @@ var storeFields = []field[Requirements]{
 	single("today.measured-data", size, 1e30, func(r *Requirements) *float64 { return &r.Today.MeasuredData }),
 	single("today.measured-rate", rate, 1e30, func(r *Requirements) *float64 { return &r.Today.MeasuredRate }),
 	boolean("today.evicting", func(r *Requirements) *bool { return &r.Today.Evicting }),
+}
+
+// IsStoreKey reports whether key is in the store section, rather than in a namespace of that name.
+func IsStoreKey(key string) bool {
+	return strings.HasPrefix(key, "store.") && slices.ContainsFunc(storeFields, func(f field[Requirements]) bool { return f.name == key })
 }
 
 func boolean(name string, at func(*Requirements) *bool) field[Requirements] {

@@ -112,6 +112,7 @@ func (j *job) measure(ctx context.Context, later ...time.Duration) (*model.Model
 	if err != nil {
 		return nil, fmt.Errorf("%w\nThe runs are in %s. Stop other work on this machine and use --replace to measure again", err, filepath.Join(j.Dir, runsDir))
 	}
+	j.markLowerBounds(m)
 	j.summarize(series, m)
 	j.noteFit(m)
 	return m, nil

@@ -45,8 +45,9 @@ func (j *job) noteDevices() {
 		if s.onDevice() && !s.emulated() && s.Class == string(class.Tmpfs) {
 			j.note("%s is a file system in memory, so its results are not those of a device.", s.label)
 		}
-		if j.disturbanceOf(&step{name: profilePrefix + s.slug()}) != "" {
-			j.note("The benchmark of %s was disturbed, so its limits are lower bounds. Where they are the bottleneck, fewer servers may be enough.", s.label)
+		if j.profileDisturbed(s) {
+			j.note("The benchmark of %s was disturbed, so its rates are lower bounds. Other machine types use the catalog's device limits. "+
+				"A cluster that is marked \"lower bound\" rests on those rates, and may need fewer servers.", s.label)
 		}
 		if v := c.Points[len(c.Points)-1].DeviceReadsPerGet; v != nil && *v < experiment.MinDeviceReads {
 			j.note("%s served only %.2f device reads per get, so its curve mostly measures memory.", s.label, *v)

@@ -44,10 +44,14 @@ func checkFeasible(ctx context.Context, jobs ...*job) error {
 }
 
 // whyInfeasible says why neither the measured machine nor a catalog type can hold the data on s
-// with the required redundancy. It returns "" if one can.
+// with the required redundancy and round trips. It returns "" if one can.
 func (j *job) whyInfeasible(ctx context.Context, s *storage) (string, error) {
-	in := plan.Input{Requirements: withoutLoad(j.requirementsOn(s, 1)), Store: store.Store{Name: j.Store}}
+	in := plan.Input{Requirements: j.requirementsOn(s, 1), Store: store.Store{Name: j.Store}}
 	in.Requirements.Redundancy.Copies = j.Requirements.Redundancy.Copies
+	if why, err := plan.WhyTooDistant(in); why != "" || err != nil {
+		return why, err
+	}
+	in.Requirements = withoutLoad(in.Requirements)
 	if in.Requirements.OnFlash() && !s.onDevice() && !j.sharded() {
 		return "commit-to-device needs a --device", nil
 	}

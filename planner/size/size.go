@@ -232,7 +232,7 @@ func checkDir(dir string) error {
 func (j *job) verifyConfig(best *option) verify.Config {
 	cfg := verify.Config{Plan: best.plan, Dir: filepath.Join(j.Dir, verifyDir), Quick: j.Quick, NodeBinary: j.NodeBinary, Hosts: j.Hosts,
 		Progress: func(p verify.Progress) { j.progress.last("verifying: "+p.Text, p.Remaining) }}
-	if best.device.onDevice() {
+	if best.device.onDevice() && !best.row.CatalogLimits { // the measured device cannot refute those
 		cfg.Device = best.device.label
 	}
 	return cfg

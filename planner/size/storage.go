@@ -167,3 +167,18 @@ func (j *job) measureProfile(ctx context.Context, s *storage, dir string) error 
 	}
 	return os.WriteFile(filepath.Join(dir, result.ProfileFile), text, 0o644)
 }
+
+// profileDisturbed reports whether the benchmark of a real device stayed disturbed.
+func (j *job) profileDisturbed(s *storage) bool {
+	return s.onDevice() && !s.emulated() && j.disturbanceOf(&step{name: profilePrefix + s.slug()}) != ""
+}
+
+// markLowerBounds marks the devices of m whose benchmark stayed disturbed.
+func (j *job) markLowerBounds(m *model.Model) {
+	for _, s := range j.devices {
+		if d, ok := m.Devices[s.modelName()]; ok && j.profileDisturbed(s) {
+			d.LowerBound = true
+			m.Devices[s.modelName()] = d
+		}
+	}
+}

@@ -23,6 +23,10 @@ func Clusters(s *plan.Sizing) *page.Table {
 		}
 		if o.TooSlow() {
 			row[1].Note, row[1].Bad = "too slow", true
+		} else if o.LowerBound {
+			row[1].Note = "lower bound"
+		} else if o.CatalogLimits {
+			row[1].Note = "catalog limits"
 		} else if row[1].Text == onFlash {
 			row[1].Note = "≤ " + o.Device
 		}

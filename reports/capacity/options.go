@@ -109,6 +109,8 @@ func deviceOptions(s *plan.Sizing) (list []option) {
 		label := fmt.Sprintf("%s, %s, RF %d", o.Type, storageOf(s, o), o.Copies)
 		if o.TooSlow() {
 			label += " (too slow)"
+		} else if o.LowerBound {
+			label += " (device rates are a lower bound)"
 		}
 		list = append(list, option{o.Device, label, o.Nodes, o.USDPerMonth, s.Recommended != nil && *s.Recommended == i})
 	}

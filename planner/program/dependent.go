@@ -1,0 +1,41 @@
+package program
+
+import (
+	"slices"
+
+	"headroom/planner/requirements"
+)
+
+// dependentSettings are the keys that have an effect only together with others.
+var dependentSettings = []struct {
+	key, needs     string
+	given, applies func(*requirements.Requirements) bool
+}{
+	{"traffic.read-from", needsZones, readsFromZone, hasZones},
+	{"traffic.read-from", "redundancy.mode=ap", readsFromZone, func(r *requirements.Requirements) bool { return !r.Redundancy.Strong }},
+	{"traffic.cross-zone-usd-per-gb", needsZones, func(r *requirements.Requirements) bool { return r.Traffic.CrossZone != nil }, hasZones},
+	{"redundancy.zone-round-trip", needsZones, func(r *requirements.Requirements) bool { return r.Redundancy.ZoneRoundTrip.P90 > 0 }, hasZones},
+	{"redundancy.rack-mttf", needsZones, func(r *requirements.Requirements) bool { return r.Redundancy.RackMTTF.P90 > 0 }, hasZones},
+	{"xdr.link", needsXDR, hasLink, hasXDR},
+	{"xdr.outage", needsXDR, hasOutage, hasXDR},
+	{"xdr.outage", "xdr.link", hasOutage, hasLink},
+	{"traffic.xdr-usd-per-gb", needsXDR, func(r *requirements.Requirements) bool { return r.Traffic.XDR != nil }, hasXDR},
+	{"observed-memory-per-key", "today.store, the store on which it was observed", hasObservedStrings,
+		func(r *requirements.Requirements) bool { return r.Today.Store.Name != "" }},
+}
+
+const (
+	needsZones = "redundancy.zones above 1"
+	needsXDR   = "xdr.targets, or redundancy.sites above 1"
+)
+
+func hasZones(r *requirements.Requirements) bool      { return slices.Max(r.Redundancy.Racks) > 1 }
+func hasXDR(r *requirements.Requirements) bool        { return r.XDR.Targets > 0 || r.Redundancy.Sites > 1 }
+func hasLink(r *requirements.Requirements) bool       { return r.XDR.Link.P90 > 0 }
+func hasOutage(r *requirements.Requirements) bool     { return r.XDR.Outage.P90 > 0 }
+func readsFromZone(r *requirements.Requirements) bool { return r.Traffic.ZoneReads }
+
+// hasObservedStrings reports whether a namespace without collections has a measured size.
+func hasObservedStrings(r *requirements.Requirements) bool {
+	return slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return n.Observed.MemoryPerKey > 0 && n.Observed.Collections == 0 })
+}

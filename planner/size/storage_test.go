@@ -1,0 +1,48 @@
+package size
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"headroom/loadgen/result"
+	"headroom/planner/model"
+	"headroom/planner/plan"
+)
+
+func TestADisturbedDeviceBenchmarkDoesNotLimitCatalogTypes(t *testing.T) {
+	cfg := config(t, "file")
+	cfg.Requirements = parse(t, "- {name: a, storage: flash, records: 10M, reads: 20k/s}\ncatalog: {types: [i4i.xlarge]}\ndraws: 100")
+	j, err := prepare(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	j.host.Cores, j.host.MemBytes = 4, 32<<30
+	s := j.devices[0]
+	s.capacity, s.curve = 1e12, &result.Curve{Name: s.label, Device: &s.Device, Nodes: 2, Points: []result.CurvePoint{{OpsPerSec: 5000, Holds: true}}}
+	compare := func() (own, listed plan.Option, best *option) {
+		m := fitted(t)
+		m.Devices = map[string]model.Device{s.modelName(): m.Devices["cloud-network"]}
+		j.markLowerBounds(m)
+		if best, err = j.compare(t.Context(), m); err != nil {
+			t.Fatal(err)
+		}
+		return best.plan.Sizing.Options[0], best.plan.Sizing.Options[1], best
+	}
+	if own, listed, best := compare(); own.LowerBound || listed.CatalogLimits || listed.Nodes < 12 || j.verifyConfig(best).Device != "file" {
+		t.Errorf("undisturbed: %+v and %+v", own, listed)
+	}
+	dir := j.dirOf(profilePrefix + s.slug())
+	if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, disturbedFile), []byte(result.BySteal), 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	own, listed, best := compare()
+	if !own.LowerBound || own.Nodes < 12 || listed.LowerBound || !listed.CatalogLimits || listed.Nodes != 3 || j.verifyConfig(best).Device != "" {
+		t.Errorf("disturbed: %+v and %+v", own, listed)
+	}
+	if !strings.Contains(best.plan.Summary, "from the catalog") {
+		t.Error(best.plan.Summary)
+	}
+}
