@@ -6,6 +6,7 @@ package ask
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"os"
@@ -27,6 +28,9 @@ import (
 // DataDir is where a node that is not told otherwise keeps itself, below the
 // folder in which it was started.
 const DataDir = "headroom-data"
+
+// ErrRejected is wrapped by the error for a node that rejects the credentials.
+var ErrRejected = errors.New("does not accept the certificates")
 
 // Flags are what every command needs that talks to a running node.
 type Flags struct {
@@ -104,16 +108,29 @@ func (a *Flags) Ask(question string, v any) error {
 // unreached says what to do about a node that could not be asked.
 func (a *Flags) unreached(ctx context.Context, err error) error {
 	var idle *quic.IdleTimeoutError
+	var invalid x509.CertificateInvalidError
 	switch {
+	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && time.Now().After(invalid.Cert.NotAfter):
+		remedy := "create a new one with `headroom-node certs node`, and copy its files into the node's credentials directory"
+		if invalid.Cert.IsCA {
+			remedy = "replace its authority with `headroom-node certs rotate`"
+		}
+		return fmt.Errorf("the certificate of the node at %s expired on %s: %s", a.Addr, invalid.Cert.NotAfter.Format(time.DateOnly), remedy)
 	case ctx.Err() != nil || errors.As(err, &idle):
 		return fmt.Errorf("%s did not respond within %v: is a node running there?", a.Addr, a.Timeout)
 	case errors.Is(err, transport.ErrPeer) && a.Insecure:
 		return fmt.Errorf("the node at %s requires certificates: replace --insecure with --credentials DIR", a.Addr)
 	case errors.Is(err, transport.ErrPeer):
-		return fmt.Errorf("the node at %s does not accept the certificates in %s: pass those of its cluster with --credentials "+
-			"(a loopback node keeps them in data-dir/certs), or --insecure if the node runs that way; if they worked before, they are revoked or expired", a.Addr, a.Credentials)
+		return fmt.Errorf("the node at %s %w in %s: pass those of its cluster with --credentials "+
+			"(a loopback node keeps them in data-dir/certs), or --insecure if the node runs that way; if they worked before, they are revoked or expired", a.Addr, ErrRejected, a.Credentials)
 	}
 	return fmt.Errorf("ask %s: %w", a.Addr, err)
+}
+
+// RevokedBy reports whether r revokes the credentials in use.
+func (a *Flags) RevokedBy(r certs.Revocation) bool {
+	creds, err := a.load()
+	return err == nil && creds.RevokedBy(string(r))
 }
 
 // load finds a client's credentials in the directory itself or, for a

@@ -26,7 +26,7 @@ type Finding struct {
 
 // causes are looked for one by one. Each gives its findings a weight.
 var causes = []func(before, now *Round) []Finding{
-	unavailable, voteless, storageFailed, full, silent, apart, notServing, links, lossy, slowDevices, starved, clocks, hotKeys, revoked, certificates, udp, uneven, differing, excluded, copying,
+	unavailable, voteless, storageFailed, full, silent, apart, notServing, links, lossy, slowDevices, starved, clocks, hotKeys, revoked, revocationErrors, certificates, udp, uneven, differing, excluded, copying,
 	waitingFills, cannotAbsorb,
 }
 
@@ -211,7 +211,7 @@ func ago(d time.Duration) string {
 func apart(before, now *Round) []Finding {
 	views := map[string][]string{}
 	for l := range now.answers() {
-		if was := before.of(l.Node); was != nil && was.Status.ClusterKey == l.Status.ClusterKey { // not just being changed
+		if was := before.of(l.Node); was != nil && was.Status.ClusterKey == l.Status.ClusterKey && l.Status.State != "revoked" { // not just being changed
 			views[l.Status.ClusterKey] = append(views[l.Status.ClusterKey], l.Node)
 		}
 	}
@@ -228,7 +228,7 @@ func notServing(before, now *Round) []Finding {
 			return nil
 		}
 		why := map[string]string{"waiting": "the other members have not confirmed it", "joining": "it is looking for other nodes", "frozen": "the nodes have not agreed on a view",
-			"unstored": "its data-dir is full", "duplicate": "another process has its node ID", "wrong-clock": "its clock is wrong"}[s.State]
+			"unstored": "its data-dir is full", "duplicate": "another process has its node ID", "wrong-clock": "its clock is wrong", "revoked": "its certificate is revoked"}[s.State]
 		return []Finding{{weight: 90, Cause: "not-serving", Node: l.Node, Text: fmt.Sprintf("%s is running but not serving: %s", l.Node, why), Evidence: cmp.Or(s.Problem, "its state is "+s.State),
 			Next: "headroom-node status --addr " + l.Addr}}
 	})
@@ -236,9 +236,13 @@ func notServing(before, now *Round) []Finding {
 
 func links(_, now *Round) (list []Finding) {
 	seen := map[server.StatusLink]bool{}
+	isRevoked := map[string]bool{} // the links of such a node are broken on purpose
+	for l := range now.answers() {
+		isRevoked[l.Node] = l.Status.State == "revoked"
+	}
 	for l := range now.answers() {
 		for _, f := range l.Status.LinkFaults {
-			if !seen[f] {
+			if !seen[f] && !isRevoked[f.From] && !isRevoked[f.To] {
 				seen[f] = true
 				list = append(list, Finding{weight: 91, Cause: "broken-link", Node: f.From, Text: fmt.Sprintf("%s receives no heartbeats from %s, although both are running", f.From, f.To),
 					Next: "check the firewalls, routes and network cards between the two: UDP must pass in both directions"})
@@ -293,15 +297,30 @@ func hotKeys(before, now *Round) []Finding {
 	})
 }
 
-// certificates finds certificates and certificate authorities that expire soon.
+// certificates finds certificates and certificate authorities that have expired or expire soon.
 func certificates(before, now *Round) []Finding {
 	return each(before, now, func(_, l *Look) []Finding {
-		left := time.Unix(l.Status.CertEndsS, 0).Sub(now.At)
-		if l.Status.CertEndsS == 0 || left > server.CertificateWarning {
+		when, expired := l.Status.CertificateExpiry(now.At)
+		if when == "" {
 			return nil
 		}
 		what, remedy := l.Status.CertificateAdvice()
-		return []Finding{{weight: 54, Cause: "certificate", Node: l.Node, Text: fmt.Sprintf("%s of %s expires in %.0f days", what, l.Node, left.Hours()/24), Next: remedy}}
+		f := Finding{weight: 54, Cause: "certificate", Node: l.Node, Text: fmt.Sprintf("%s of %s %s", what, l.Node, when), Next: remedy}
+		if expired {
+			f.weight, f.Evidence = 96, "new connections fail"
+		}
+		return []Finding{f}
+	})
+}
+
+// revocationErrors finds nodes that cannot read or store all revocations.
+func revocationErrors(before, now *Round) []Finding {
+	return each(before, now, func(_, l *Look) []Finding {
+		if l.Status.RevocationError == "" {
+			return nil
+		}
+		return []Finding{{weight: 61, Cause: "revocation-file", Node: l.Node, Text: l.Node + " cannot read or store all revocations", Evidence: l.Status.RevocationError,
+			Next: "correct the file: an invalid line revokes nothing, and keeps the node from starting again"}}
 	})
 }
 

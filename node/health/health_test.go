@@ -70,6 +70,7 @@ func TestPlantedTroubleIsNamedFirst(t *testing.T) {
 		"hot-key":          func(_, l *Look) { l.Vitals.Hottest[0].Requests = 300 },
 		"revocations":      func(_, l *Look) { l.Vitals.Revoked = "1:ab" },
 		"certificate":      func(_, l *Look) { l.Status.CertEndsS = noon.Unix() + 20*86400 },
+		"revocation-file":  func(_, l *Look) { l.Status.RevocationError = "line 1" },
 		"uneven":           func(_, l *Look) { l.Status.Namespaces[0].UsedPct = 70 },
 		"nearly-full":      func(_, l *Look) { l.Status.Namespaces[0].Capacity, l.Status.Namespaces[0].UsedPct = "nearly full", 60 },
 		"full":             func(_, l *Look) { l.Status.Namespaces[0].StopWrites = true },
@@ -104,5 +105,23 @@ func TestTheDateWhenANodeIsFullIsTold(t *testing.T) {
 	f := Examine(before, now).Findings[0]
 	if want := "writes stop on 8 January 2026, 06:53 UTC"; !strings.Contains(f.Evidence, want) { // 10 points at 0.0001 in 5 s
 		t.Errorf("%q, want %q in it", f.Evidence, want)
+	}
+}
+
+func TestAnExpiredCertificateIsUrgent(t *testing.T) {
+	before, now := rounds()
+	now.Looks[1].Status.CertEndsS = now.At.Unix() - 1
+	if f := Examine(before, now).Findings[0]; f.Urgency != "now" || !strings.Contains(f.Text, "expired on") {
+		t.Errorf("%+v", f)
+	}
+}
+
+func TestARevokedNodeIsNotBlamedOnTheNetwork(t *testing.T) {
+	before, now := rounds()
+	for _, s := range []*server.Status{before.Looks[1].Status, now.Looks[1].Status} {
+		s.State, s.ClusterKey, s.LinkFaults = "revoked", "1.node2.1", []server.StatusLink{{From: "node2", To: "node1"}}
+	}
+	if list := Examine(before, now).Findings; len(list) != 1 || !strings.Contains(list[0].Text, "its certificate is revoked") {
+		t.Errorf("%+v", list)
 	}
 }

@@ -117,13 +117,27 @@ func (n *Node) Resumed() {
 // from any goroutine.
 func (n *Node) Suspend() { n.lease.Store(0) }
 
+// Withdraw(true) takes the node out of service as a wrong clock does: it holds no lease and joins no
+// View, and its heartbeats make the other nodes go on without it. Withdraw(false) lets it rejoin.
+// It reports whether that is a change, and may be called from any goroutine.
+func (n *Node) Withdraw(on bool) (changed bool) {
+	changed = n.withdrawn.Swap(on) != on
+	if on {
+		n.lease.Store(0)
+	}
+	return changed
+}
+
+// IsWithdrawn returns the argument of the last call of Withdraw.
+func (n *Node) IsWithdrawn() bool { return n.withdrawn.Load() }
+
 // Turn does what is due, carries out all effects, and returns when to call it
 // again at the latest.
 func (n *Node) Turn(now cluster.Instant) (next cluster.Instant) {
 	if n.ctl.hb.Deadline() <= now {
 		n.ctl.hb.Tick(now)
 	}
-	if now >= n.clock.checkAt {
+	if now >= n.clock.checkAt || n.clock.withdrawn != n.withdrawn.Load() {
 		n.clock.checkAt = now.Add(wallclock.CheckEvery)
 		n.checkClock(now)
 		n.noteMerged()

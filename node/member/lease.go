@@ -16,7 +16,7 @@ const SleepLimit = 50 * time.Millisecond
 func (n *Node) renewLease() {
 	until := n.ctl.hb.LeaseUntil(n.ctl.ms.View())
 	now := n.host.Now()
-	if n.ctl.ms.Frozen() || n.ctl.ended || n.problem.Load() != nil {
+	if n.ctl.ms.Frozen() || n.ctl.ended || n.problem.Load() != nil || n.withdrawn.Load() {
 		until = 0
 	}
 	had := cluster.Instant(n.lease.Swap(int64(until)))

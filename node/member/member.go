@@ -201,6 +201,7 @@ type Node struct {
 	frozen        atomic.Bool
 	leaving       atomic.Bool
 	quiesced      atomic.Bool            // by an operator, or because no device works; a restart ends it
+	withdrawn     atomic.Bool            // see Withdraw
 	problem       atomic.Pointer[string] // why this node refuses to serve for good; nil: it serves
 	forwardsSince atomic.Int64           // cluster.Instant; see forwardsEnded
 	overdue       atomic.Uint64

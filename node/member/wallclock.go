@@ -17,8 +17,9 @@ type clockState struct {
 	shown atomic.Pointer[wallclock.State]
 
 	// These belong to the control plane.
-	checkAt cluster.Instant  // when the next regular check is due
-	peers   []wallclock.Peer // scratch space for a check
+	checkAt   cluster.Instant  // when the next regular check is due
+	peers     []wallclock.Peer // scratch space for a check
+	withdrawn bool             // Node.withdrawn as of the last check
 	// reported has the clocks of members of older releases at the monotonic clock's zero, as far
 	// as their reports reveal them: see admitClock.
 	reported map[process]int64
@@ -51,8 +52,12 @@ func (n *Node) checkClock(now cluster.Instant) {
 	}
 	n.countAbsences(now)
 	k.shown.Store(&state)
-	n.ctl.hb.SetClock(now, k.core.Report(now))
-	n.ctl.ms.SetWithdrawn(now, !state.Verdict.Serves())
+	report := k.core.Report(now)
+	if k.withdrawn = n.withdrawn.Load(); k.withdrawn {
+		report.Standing = max(report.Standing, wire.ClockWithdrawn)
+	}
+	n.ctl.hb.SetClock(now, report)
+	n.ctl.ms.SetWithdrawn(now, k.withdrawn || !state.Verdict.Serves())
 	n.logClock(&before, &state)
 }
 

@@ -90,9 +90,12 @@ func printStatus(w io.Writer, s *server.Status) {
 	for _, key := range slices.Sorted(maps.Keys(s.Set)) {
 		fmt.Fprintf(w, "runtime override, not in the configuration file: %s=%s\n", key, s.Set[key])
 	}
-	if left := time.Until(time.Unix(s.CertEndsS, 0)); s.CertEndsS != 0 && left < server.CertificateWarning {
+	if when, _ := s.CertificateExpiry(time.Now()); when != "" {
 		what, remedy := s.CertificateAdvice()
-		fmt.Fprintf(w, "%s expires in %.0f days: %s\n", what, left.Hours()/24, remedy)
+		fmt.Fprintf(w, "%s %s: %s\n", what, when, remedy)
+	}
+	if s.RevocationError != "" {
+		fmt.Fprintln(w, "revocation list:", s.RevocationError)
 	}
 	if s.State == "waiting" {
 		fmt.Fprintln(w, "waiting: this node serves no requests until the other members confirm it; check for broken links below, and whether the others still list it as a member")

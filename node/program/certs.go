@@ -2,6 +2,7 @@ package program
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"headroom/node/ask"
 	"headroom/node/cluster"
 	"headroom/node/server"
 	"headroom/node/transport/certs"
@@ -100,6 +102,8 @@ func certsRevoke(f *pflag.FlagSet) command.Run {
 			return command.Usagef("to undo, delete the line %q from the file \"revoked\" in %s", r, c.Args[0])
 		case *undo:
 			return a.tellAll(server.AdminAllow+" "+string(r), c.Out)
+		case len(c.Args) == 0 && a.RevokedBy(r):
+			return a.revokeOwn(r, c)
 		case len(c.Args) == 0:
 			return a.tellAll(server.AdminRevoke+" "+string(r), c.Out)
 		}
@@ -113,6 +117,22 @@ func certsRevoke(f *pflag.FlagSet) command.Run {
 		}
 		return nil
 	}
+}
+
+// revokeOwn revokes the credentials that the command itself uses. A node then closes the connection
+// instead of responding, so success means that the node rejects a new connection.
+func (a *askFlags) revokeOwn(r certs.Revocation, c *command.Call) error {
+	err := a.forEachMember(func(node string) error {
+		err := a.tell(server.AdminRevoke+" "+string(r), c.Out)
+		if err == nil || !errors.Is(a.Ask(server.AdminClock, new(server.Clock)), ask.ErrRejected) {
+			return err
+		}
+		return a.printOutcome(&server.Outcome{Node: node, Done: "refuses " + string(r)}, c.Out)
+	})
+	if err == nil {
+		fmt.Fprintf(c.Err, "warning: the credentials in %s are now revoked; --undo needs other unrestricted credentials\n", a.Credentials)
+	}
+	return err
 }
 
 // issued reports the result of issuing credentials to dir. It warns if the authority has shortened

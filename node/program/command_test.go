@@ -120,6 +120,13 @@ func TestLimitedAndRevokedCredentials(t *testing.T) {
 	f(0, `"v"`, "get", "7", "--addr", addr, "--credentials", report)
 	f(1, "delete that line", "certs", "revoke", "--name", "clerk", "--undo", "--addr", addr, "--credentials", credentials)
 	f(2, "delete the line", "certs", "revoke", "--name", "clerk", "--undo", credentials+"/node3")
+
+	f(0, "refuses serial abc", "certs", "revoke", "--serial", "ABC", "--addr", addr, "--credentials", credentials)
+	f(0, "covers the certificate: serial abc", "certs", "revoke", "--name", "report", "--undo", "--addr", addr, "--credentials", credentials)
+	f(1, "credentials are restricted", "certs", "revoke", "--name", "report", "--addr", addr, "--credentials", report)
+	f(0, "", "certs", "client", "--ca", ca, "--name", "boss", "--out", dir+"/boss")
+	f(0, "node3 refuses client boss", "certs", "revoke", "--name", "boss", "--addr", addr, "--credentials", dir+"/boss")
+	f(1, "revoked", "status", "--addr", addr, "--credentials", dir+"/boss")
 }
 
 // A command that comes while the cluster changes its View is given again.

@@ -162,17 +162,22 @@ func everywhere(f *pflag.FlagSet, a *askFlags) func(question string, out io.Writ
 
 // tellAll tells a command to every member. The error names those that did not hear it.
 func (a *askFlags) tellAll(question string, out io.Writer) error {
+	return a.forEachMember(func(string) error { return a.tell(question, out) })
+}
+
+// forEachMember points a at each member of the cluster in turn, and calls f with the member's name.
+func (a *askFlags) forEachMember(f func(node string) error) error {
 	var s server.Status
 	if err := a.Ask(server.AdminStatus, &s); err != nil {
 		return err
 	}
 	if len(s.Members) == 0 { // it has not found others yet
-		return a.tell(question, out)
+		return f(s.Node)
 	}
 	var errs []error
 	for _, m := range s.Members {
 		a.Addr = m.Addr
-		if err := a.tell(question, out); err != nil {
+		if err := f(m.Node); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", m.Node, err))
 		}
 	}

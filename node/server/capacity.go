@@ -5,7 +5,6 @@ import (
 	"context"
 	"time"
 
-	"headroom/node/retention"
 	"headroom/node/storage"
 )
 
@@ -88,12 +87,5 @@ func (n *Node) sayFull(ns *namespace, was, is fullness) {
 		log.Warn("nearly full: usage is above nine tenths of the stop-writes threshold; delete records, raise the limit, or add nodes")
 	default:
 		log.Info("space is available again", "level", is.String())
-	}
-}
-
-// raid periodically frees obsolete index entries: see storage.Engine.Raid.
-func (n *Node) raid(ctx context.Context, ns *namespace) {
-	for rest(ctx, retention.RaidEvery) {
-		ns.store.Raid(func() bool { return rest(ctx, retention.RaidStep) })
 	}
 }

@@ -2,6 +2,9 @@ package server
 
 import (
 	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
 	"time"
 )
 
@@ -12,29 +15,83 @@ const (
 	CertificateWarning = 30 * 24 * time.Hour
 )
 
-// renew loads replaced certificates and authorities for new connections, and logs peers that present
-// revoked credentials. It runs until ctx ends. Open connections are not affected by a renewal.
+// renew loads replaced certificates and authorities for new connections, and logs expiries and peers
+// that present revoked credentials. It runs until ctx ends. Open connections are not affected by a
+// renewal. While the certificate is expired or revoked, it looks for a new one more often.
 func (n *Node) renew(ctx context.Context) {
-	said := ""
-	every(ctx, renewEvery, func() {
-		if who := n.ep.Stats().Revoked.Swap(nil); who != nil {
-			n.log.Warn("rejecting connections that use revoked credentials", "peer", who.String())
+	var loggedErr, loggedExpiry string
+	ticks := 0
+	every(ctx, revokeEvery, func() {
+		ticks++
+		if ticks%int(renewEvery/revokeEvery) == 0 || n.core.IsWithdrawn() || n.expiryProblem(time.Now()) != "" {
+			n.reloadCertificates(&loggedErr)
 		}
-		changed, err := n.creds.Renew()
-		switch {
-		case err != nil && err.Error() != said: // half copied files are whole at the next look
-			said = err.Error()
-			n.log.Warn("cannot load the new certificate from the credentials directory; keeping the old one", "err", err)
-		case changed:
-			said = ""
-			n.log.Info("certificate renewed", "ends", n.creds.Expiry().At)
+		var s Status
+		n.statusCertificate(&s)
+		what, remedy := s.CertificateAdvice()
+		when, expired := s.CertificateExpiry(time.Now())
+		if when == "" || what+when == loggedExpiry {
+			return
 		}
-		for _, l := range n.links {
-			if _, err := l.creds.Renew(); err != nil {
-				l.failed(err) // said when the old one does not do any more
-			}
+		if loggedExpiry = what + when; expired {
+			n.log.Error("certificate expired: new connections fail", "problem", what+" "+when, "next", remedy)
+		} else {
+			n.log.Warn("certificate expires soon", "problem", what+" "+when, "next", remedy)
 		}
 	})
+}
+
+// reloadCertificates rereads the credentials of the node and its links. It does not repeat the error
+// in logged, which it updates.
+func (n *Node) reloadCertificates(logged *string) {
+	if who := n.ep.Stats().Revoked.Swap(nil); who != nil {
+		n.log.Warn("rejecting connections that use revoked credentials", "peer", who.String())
+	}
+	changed, err := n.creds.Renew()
+	var invalid x509.CertificateInvalidError
+	switch {
+	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && n.expiryProblem(time.Now()) != "": // renew logs it once
+	case err != nil && err.Error() != *logged: // partly copied files are complete at the next attempt
+		*logged = err.Error()
+		n.log.Warn("cannot load the new certificate from the credentials directory; keeping the old one", "err", err)
+	case changed:
+		*logged = ""
+		n.log.Info("certificate renewed", "ends", n.creds.Expiry().At)
+		signal(n.revocations.wake)
+	}
+	for _, l := range n.links {
+		if _, err := l.creds.Renew(); err != nil {
+			l.failed(err) // reported when the old certificate stops working
+		}
+	}
+}
+
+// expiryProblem explains that the node's own certificate chain has expired by now, or is empty.
+func (n *Node) expiryProblem(now time.Time) string {
+	e := n.creds.Expiry()
+	if e.At.IsZero() || !now.After(e.At) {
+		return ""
+	}
+	s := Status{CertEndsS: e.At.Unix(), CertEndsByCA: e.ByCA}
+	what, remedy := s.CertificateAdvice()
+	when, _ := s.CertificateExpiry(now)
+	return fmt.Sprintf("%s %s, so new connections fail: %s", what, when, remedy)
+}
+
+// CertificateExpiry describes CertEndsS as seen from now, for example as "expires in 3 days". The
+// text is empty if there is no certificate, or if more than CertificateWarning is left.
+func (s *Status) CertificateExpiry(now time.Time) (text string, expired bool) {
+	ends := time.Unix(s.CertEndsS, 0).UTC()
+	switch left := ends.Sub(now); {
+	case s.CertEndsS == 0 || left > CertificateWarning:
+		return "", false
+	case left < 0:
+		return "expired on " + ends.Format("2006-01-02 15:04 MST"), true
+	case left < 48*time.Hour:
+		return "expires on " + ends.Format("2006-01-02 15:04 MST"), false
+	default:
+		return fmt.Sprintf("expires in %.0f days", left.Hours()/24), false
+	}
 }
 
 // statusCertificate reports the earliest expiry in the chains of this node and of its XDR links.

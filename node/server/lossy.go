@@ -20,6 +20,8 @@ type VitalsLink struct {
 	Heard   uint64  `json:"heard"`    // heartbeats that arrived
 	SilentS float64 `json:"silent_s"` // seconds since the last heartbeat
 	Left    bool    `json:"left"`     // the node announced its shutdown
+	// Withdrawn is set if the node keeps out of all views, because of its clock or its certificate.
+	Withdrawn bool `json:"withdrawn,omitempty"`
 }
 
 // pulses counts the heartbeats of each node, by the numbers that they carry.
@@ -36,6 +38,7 @@ type pulsesFrom struct {
 	rack        cluster.RackID
 	at          time.Time
 	left        bool
+	withdrawn   bool
 }
 
 // linkKept is how long a silent node stays in the list. It matches package heartbeat.
@@ -72,6 +75,7 @@ func (c *pulses) note(p *wire.Pulse) {
 	}
 	f.heard++
 	f.addr, f.rack, f.at, f.left = p.Addr, p.Rack, time.Now(), p.Goodbye || p.Leaving
+	f.withdrawn = p.Clock.Withdrawn()
 }
 
 func (c *pulses) list() []VitalsLink {
@@ -80,7 +84,7 @@ func (c *pulses) list() []VitalsLink {
 	c.forgetLocked()
 	list := []VitalsLink{}
 	for id, f := range c.from {
-		list = append(list, VitalsLink{From: id.String(), Addr: f.addr, Rack: f.rack.Number(), Sent: f.sent, Heard: f.heard, SilentS: time.Since(f.at).Seconds(), Left: f.left})
+		list = append(list, VitalsLink{From: id.String(), Addr: f.addr, Rack: f.rack.Number(), Sent: f.sent, Heard: f.heard, SilentS: time.Since(f.at).Seconds(), Left: f.left, Withdrawn: f.withdrawn})
 	}
 	slices.SortFunc(list, func(a, b VitalsLink) int { return cmp.Compare(a.From, b.From) })
 	return list

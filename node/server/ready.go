@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"sync/atomic"
+	"time"
 )
 
 // The values of the parameter check of /readyz. Each check requires that the node serves requests.
@@ -55,8 +56,13 @@ func (n *Node) whyNotReady(check string) string {
 		return "waiting for the other members to confirm this node (no lease); see status for broken links"
 	case s == "wrong-clock":
 		return s + ": " + n.clockProblem()
+	case s == "revoked":
+		return s + ": " + n.revokedProblem()
 	case s != "serving":
 		return s
+	}
+	if why := n.expiryProblem(time.Now()); why != "" {
+		return why
 	}
 	n.updateReadiness()
 	switch {

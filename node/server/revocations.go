@@ -5,11 +5,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/heartbeat"
+	"headroom/node/member"
 	"headroom/node/transport"
 	"headroom/node/transport/certs"
 	"headroom/node/wire"
@@ -45,12 +49,18 @@ type mergedRevocations struct {
 //
 // Invariant: a node that has joined other nodes handles no frame of a client until it has tried
 // to get the list of each member, or maxAdmissionWait has passed.
+//
+// Invariant: a node that has seen a list which revokes its own certificate is withdrawn, until its
+// own list does not and every node that it hears has accepted it. Otherwise it would form a cluster
+// of its own.
 type revocationSync struct {
 	// wake has capacity 1, and requests a round of exchanges.
 	wake chan struct{}
 	// admitting is set, and admitted is closed, when clients no longer have to wait.
 	admitting atomic.Bool
 	admitted  chan struct{}
+	// failure is why the list could not be updated at the last attempt, or nil.
+	failure atomic.Pointer[string]
 	// peers holds the result of the last exchange with each node. Only the goroutine of
 	// syncRevocations uses it.
 	peers map[cluster.NodeID]exchangeResult
@@ -96,52 +106,78 @@ func (n *Node) syncRevocations(ctx context.Context) {
 	}
 	tick := time.NewTicker(revokeEvery)
 	defer tick.Stop()
-	for logged := ""; ; {
+	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		case <-n.revocations.wake:
 		}
-		err := n.dropRevoked()
-		if err == nil {
-			logged = ""
-		} else if err.Error() != logged {
-			logged = err.Error()
-			n.log.Error("cannot update the revocation list; the present revocations stay in effect", "err", err)
+		if err := n.dropRevoked(); err == nil {
+			n.revocations.failure.Store(nil)
+		} else if last := n.revocations.failure.Swap(new(err.Error())); last == nil || *last != err.Error() {
+			n.log.Error("cannot update the revocation list completely; the present revocations and all valid lines are in effect", "err", err)
 		}
-		if !n.cfg.Insecure && n.cfg.PacketConn == nil {
-			n.exchangeRevocations(ctx)
+		accepted := n.cfg.Insecure || n.cfg.PacketConn != nil || n.exchangeRevocations(ctx)
+		if accepted && !n.creds.SelfRevoked() && n.core.Withdraw(false) {
+			n.log.Info("this node's certificate is accepted again; rejoining the cluster")
 		}
 	}
+}
+
+// withdrawIf takes the node out of service if its certificate is revoked.
+func (n *Node) withdrawIf(revoked bool) {
+	if revoked && n.core.Withdraw(true) {
+		n.log.Error("out of service because of a revocation", "why", n.revokedProblem())
+		signal(n.revocations.wake)
+	}
+}
+
+// revokedProblem explains why a revocation keeps the node out of service, or is empty.
+func (n *Node) revokedProblem() string {
+	if !n.core.IsWithdrawn() {
+		return ""
+	}
+	serial := n.creds.Present().Leaf.SerialNumber.Text(16)
+	undo := "run headroom-node certs revoke --undo --serial " + serial
+	if !n.creds.SelfRevoked() {
+		return "this node's certificate was revoked, and not all other nodes accept it yet: if that lasts, " + undo + " on one of them"
+	}
+	return "this node's certificate is revoked: install a new one from headroom-node certs node, or " + undo
 }
 
 // dropRevoked rereads the file of revocations, and closes the connections of revoked credentials.
 func (n *Node) dropRevoked() error {
 	_, err := n.creds.RereadRevoked()
+	n.withdrawIf(n.creds.SelfRevoked())
 	for _, p := range n.ep.DropRevoked() {
 		n.log.Info("connection closed: its credentials are revoked", "peer", p.String(), "addr", p.Addr.String())
 	}
 	return err
 }
 
-// exchangeRevocations runs one exchange with each reachable node that may lack this node's list.
-func (n *Node) exchangeRevocations(ctx context.Context) {
+// exchangeRevocations runs one exchange with each reachable node that may lack this node's list,
+// or with all of them while this node is withdrawn. It reports whether this node was withdrawn
+// before the exchanges, and all live nodes have accepted it.
+func (n *Node) exchangeRevocations(ctx context.Context) (accepted bool) {
 	s, heard, own := n.revocations, n.core.Heard(), n.creds.ExportRevocations()
+	withdrawn := n.core.IsWithdrawn()
 	if heard == nil {
-		return
+		return withdrawn
 	}
 	var due []cluster.Member
 	known := map[cluster.NodeID]exchangeResult{}
 	for _, p := range heard.Peers {
 		last := s.peers[p.Member.Node]
-		if last.inc == p.Member.Inc && last.ok && last.list == own {
+		if last.inc == p.Member.Inc && last.ok && last.list == own && !withdrawn {
 			known[p.Member.Node] = last
 		} else {
 			due = append(due, p.Member)
 		}
 	}
+	accepted = withdrawn && n.hearsAllLiveNodes(heard)
 	for i, result := range n.exchangeWithAll(ctx, due, own) {
+		accepted = accepted && result.ok
 		known[due[i].Node] = result
 	}
 	s.peers = known
@@ -152,11 +188,21 @@ func (n *Node) exchangeRevocations(ctx context.Context) {
 	if v := n.View(); v != nil && len(v.Members) > 1 {
 		for _, m := range v.Members {
 			if _, tried := known[m.Node]; !tried && m.Node != n.id {
-				return
+				return accepted
 			}
 		}
 		s.admit()
 	}
+	return accepted
+}
+
+// hearsAllLiveNodes reports whether heard has every node in service whose heartbeats arrive. It lacks
+// those to which no connection succeeds, such as nodes that reject this node's certificate.
+func (n *Node) hearsAllLiveNodes(heard *member.Heard) bool {
+	return !slices.ContainsFunc(n.pulses.list(), func(l VitalsLink) bool {
+		live := l.From != n.id.String() && !l.Left && !l.Withdrawn && l.SilentS < revokeEvery.Seconds()
+		return live && !slices.ContainsFunc(heard.Peers, func(p heartbeat.Peer) bool { return p.Member.Node.String() == l.From })
+	})
 }
 
 // exchangeWithAll returns the result of an exchange with each of the peers.
@@ -165,7 +211,8 @@ func (n *Node) exchangeWithAll(ctx context.Context, peers []cluster.Member, own 
 	if len(peers) == 0 {
 		return results
 	}
-	d, err := n.Dialer()
+	// A revoked node gets the list too, so that it stops serving.
+	d, err := transport.NewDialer(transport.DialerConfig{Credentials: n.creds.IgnoringRevocations(), Log: n.log})
 	if err != nil {
 		n.log.Warn("cannot exchange revocation lists", "err", err)
 		return results
@@ -187,8 +234,8 @@ func (n *Node) exchangeWithAll(ctx context.Context, peers []cluster.Member, own 
 	return results
 }
 
-// exchangeWith sends this node's list to a peer and merges the peer's. It returns the list that
-// the peer has afterwards.
+// exchangeWith sends this node's list to a peer and merges the peer's, unless the peer is revoked.
+// It returns the list that the peer has afterwards.
 func (n *Node) exchangeWith(ctx context.Context, d *transport.Dialer, peer cluster.Member, own string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
@@ -203,6 +250,9 @@ func (n *Node) exchangeWith(ctx context.Context, d *transport.Dialer, peer clust
 	var merged mergedRevocations
 	if err := c.call(ctx, adminMergeRevocations+" "+own, &merged); err != nil {
 		return "", err
+	}
+	if n.ep.IsRevoked(c.conn) {
+		return "", errors.New("the node's certificate is revoked")
 	}
 	if merged.List == nil {
 		return own, n.revokeOnOlderNode(ctx, c)
@@ -240,6 +290,7 @@ func (n *Node) revokeOnOlderNode(ctx context.Context, c *adminConn) error {
 // mergeRevocations handles adminMergeRevocations.
 func (n *Node) mergeRevocations(list string) mergedRevocations {
 	before := n.creds.ExportRevocations()
+	defer n.withdrawIf(n.creds.RevokedBy(list)) // the sender rejects this node, whatever the merge yields
 	err := n.creds.MergeRevocations(list)
 	after := n.creds.ExportRevocations()
 	if after != before {
@@ -257,14 +308,36 @@ func (n *Node) revocation(command, line string) Outcome {
 	}
 	change, done := n.creds.Revoke, fmt.Sprintf("refuses %s", r)
 	if command == AdminAllow {
-		change, done = n.creds.Allow, fmt.Sprintf("no longer rejects %s", r)
+		change, done = n.creds.Allow, fmt.Sprintf("no longer rejects %s%s", r, n.otherRevocations(r))
+	} else if n.creds.RevokedBy(string(r)) {
+		done += ", its own certificate, and stops serving until it has a new one or the revocation is undone"
 	}
 	if n.cfg.DataDir == "" {
 		done += "; it has no data-dir, so after a restart it depends on the other nodes to remember that"
 	}
-	err = errors.Join(change(r), n.dropRevoked())
+	err = change(r)
+	_ = n.dropRevoked() // syncRevocations logs an error
 	signal(n.revocations.wake)
 	return n.outcome(done, err)
+}
+
+// otherRevocations describes the revocations that may still cover a certificate after r is undone.
+// A node does not know which serial numbers belong to which name.
+func (n *Node) otherRevocations(r certs.Revocation) string {
+	const maxListed = 5
+	var others []string
+	for _, o := range n.creds.Revocations() {
+		if o.BySerial() != r.BySerial() {
+			others = append(others, string(o))
+		}
+	}
+	if len(others) == 0 {
+		return ""
+	}
+	if len(others) > maxListed {
+		others = append(others[:maxListed], fmt.Sprintf("and %d more", len(others)-maxListed))
+	}
+	return ", unless one of these remaining revocations covers the certificate: " + strings.Join(others, ", ")
 }
 
 // adminConn is a client connection that sends one admin command at a time. It implements

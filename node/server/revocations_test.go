@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -143,5 +144,80 @@ func TestNewConnectionsUseTheAuthoritiesOfARotation(t *testing.T) {
 	accepts("afterwards", old, false)
 	if s := n.Status(); s.CertEndsS != n.creds.Present().Leaf.NotAfter.Unix() || s.CertEndsByCA {
 		t.Errorf("status reports the expiry %d, by the authority %v", s.CertEndsS, s.CertEndsByCA)
+	}
+}
+
+func TestARevokedNodeStaysOutOfService(t *testing.T) {
+	dir := t.TempDir()
+	n1 := securedNode(t, dir, 1)
+	n2 := securedNode(t, dir, 2, n1.Addr())
+	serial := "serial " + n2.creds.Present().Leaf.SerialNumber.Text(16)
+	order := func(n *Node, command string) {
+		t.Helper()
+		if o := n.revocation(command, serial); o.Error != "" {
+			t.Fatal(o.Error)
+		}
+	}
+	serves := func(n *Node, members int) bool { return n.state() == "serving" && len(n.View().Members) == members }
+	together := func(when string) {
+		t.Helper()
+		waitUntil(t, when+", both nodes serve together", func() bool { return serves(n1, 2) && serves(n2, 2) })
+	}
+	apart := func(when string) {
+		t.Helper()
+		waitUntil(t, when+", only node1 serves", func() bool {
+			now := n2.core.Now()
+			return serves(n1, 1) && now.Lease <= now.Mono && n2.Status().State == "revoked" && strings.Contains(n2.whyNotReady(checkServing), serial)
+		})
+	}
+	together("at first")
+	order(n1, AdminRevoke)
+	apart("after the revocation")
+	waitUntil(t, "node1 reports node2 to diagnose", func() bool {
+		return slices.ContainsFunc(n1.vitals().Links, func(l VitalsLink) bool { return l.From == "node2" && l.Withdrawn })
+	})
+	waitUntil(t, "node2 counts the link to node1 as broken, and node1 as live", func() bool {
+		heard := n2.core.Heard()
+		return heard != nil && len(heard.Peers) == 0 && !n2.hearsAllLiveNodes(heard)
+	})
+	order(n1, AdminAllow)
+	together("after the undoing")
+
+	n2.Close()
+	order(n1, AdminRevoke)
+	n2 = securedNode(t, dir, 2, n1.Addr())
+	apart("after a revocation that node2 missed")
+	order(n2, AdminAllow)
+	apart("after node2 alone has undone it")
+	if !slices.Contains(n1.creds.Revocations(), certs.Revocation(serial)) {
+		t.Error("a revoked node has undone its own revocation")
+	}
+
+	fresh := filepath.Join(t.TempDir(), "node2")
+	if err := certs.IssueNode(filepath.Join(dir, "ca"), fresh, 2, nil); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"node.crt", "node.key"} {
+		if err := os.Rename(filepath.Join(fresh, name), filepath.Join(dir, "node2", name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	together("with a new certificate")
+}
+
+func TestANodeReportsAnInvalidRevocationAndItsOwnExpiry(t *testing.T) {
+	dir := t.TempDir()
+	n := securedNode(t, dir, 1)
+	if err := os.WriteFile(filepath.Join(dir, "node1", "revoked"), []byte("clinet bob\nclient eve\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	signal(n.revocations.wake)
+	waitUntil(t, "status names the line", func() bool { return strings.Contains(n.Status().RevocationError, "clinet bob") })
+	if o := n.revocation(AdminRevoke, "client ada"); o.Error != "" || !slices.Equal(n.creds.Revocations(), []certs.Revocation{"client ada", "client eve"}) {
+		t.Errorf("%+v, and the revocations %v", o, n.creds.Revocations())
+	}
+	ends := n.creds.Expiry().At
+	if before, after := n.expiryProblem(ends), n.expiryProblem(ends.Add(time.Second)); before != "" || !strings.Contains(after, "expired on") {
+		t.Errorf("the problem is %q before the expiry, and %q after it", before, after)
 	}
 }

@@ -232,6 +232,7 @@ func (n *Node) listen() error {
 		return err
 	}
 	n.creds = creds
+	n.withdrawIf(creds.SelfRevoked())
 	n.ep, err = transport.Listen(transport.Config{Node: n.id, Credentials: creds, Insecure: n.cfg.Insecure, Addr: n.cfg.Listen, PacketConn: n.cfg.PacketConn,
 		Protocol: n.cfg.clients(), Replication: n.cfg.NodeTransport, Handler: handler{n}, Budget: n.budget, Log: n.log,
 		Pulse: n.pulse, Note: n.note,
@@ -349,8 +350,8 @@ func (n *Node) fail(text string) {
 
 // Leave shuts the node down gracefully. It hands over the node's partitions, notifies the other
 // members and closes the node. It waits until every partition is replicated elsewhere, the drain
-// timeout passes or ctx ends. It does not wait if all other nodes are also leaving or quiesced.
-// It reports whether the handover was complete.
+// timeout passes or ctx ends. It does not wait if all other nodes are also leaving or quiesced,
+// or if the node's certificate is revoked. It reports whether the handover was complete.
 func (n *Node) Leave(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.DrainTimeout)
 	defer cancel()
@@ -358,7 +359,7 @@ func (n *Node) Leave(ctx context.Context) bool {
 	t := time.NewTicker(member.LeavePoll)
 	defer t.Stop()
 	drained := n.core.HandedOver()
-	for !drained && !n.core.AllQuiesced() && ctx.Err() == nil {
+	for !drained && !n.core.AllQuiesced() && !n.core.IsWithdrawn() && ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
 		case <-t.C:

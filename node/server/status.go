@@ -32,7 +32,7 @@ type Status struct {
 	Principal   string            `json:"principal"`
 	Insecure    bool              `json:"insecure"`
 	CertEndsS   int64             `json:"certificate_ends_unix_s"` // earliest expiry in the certificate chains; 0: no certificate
-	State       string            `json:"state"`                   // joining, serving, waiting, frozen, leaving, unstored (data-dir is full), wrong-clock, duplicate or rejected
+	State       string            `json:"state"`                   // joining, serving, waiting, frozen, leaving, unstored (data-dir is full), wrong-clock, revoked, duplicate or rejected
 	Problem     string            `json:"problem,omitempty"`
 	Excluded    []string          `json:"excluded,omitempty"` // reasons why nodes with a conflicting configuration are excluded
 	Set         map[string]string `json:"set,omitempty"`      // runtime overrides that are not in the configuration file
@@ -57,6 +57,8 @@ type Status struct {
 	// link whose chain expires then, and is empty for the node's own chain.
 	CertEndsByCA bool   `json:"certificate_ends_by_ca,omitempty"`
 	CertOfLink   string `json:"certificate_of_link,omitempty"`
+	// RevocationError says why the revocation list could not be read or stored completely.
+	RevocationError string `json:"revocation_error,omitempty"`
 	// LatencyBoundsUS are the inclusive upper bounds of the buckets of each StatusHistogram.
 	LatencyBoundsUS []int64 `json:"latency_bounds_us"`
 }
@@ -309,7 +311,10 @@ func (n *Node) Status() *Status {
 		s.Problem = *p
 	}
 	s.Clock = n.statusClock()
-	s.Problem = cmp.Or(n.core.Problem(), n.clockProblem(), s.Problem)
+	s.Problem = cmp.Or(n.core.Problem(), n.revokedProblem(), n.clockProblem(), s.Problem, n.expiryProblem(time.Now()))
+	if p := n.revocations.failure.Load(); p != nil {
+		s.RevocationError = *p
+	}
 	s.Excluded = n.core.Conflicts()
 	v := n.View()
 	if v != nil {
@@ -456,6 +461,8 @@ func (n *Node) state() string {
 		return "duplicate"
 	case n.core.IsLeaving():
 		return "leaving"
+	case n.core.IsWithdrawn():
+		return "revoked"
 	case n.clockProblem() != "":
 		return "wrong-clock"
 	case n.unstored.Load() != nil:

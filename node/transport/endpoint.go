@@ -123,12 +123,17 @@ func (e *Endpoint) DropPeer(node cluster.NodeID) int {
 func (e *Endpoint) DropRevoked() []Peer {
 	var dropped []Peer
 	for _, c := range e.pick(func(*Conn) bool { return true }) {
-		if leaf := c.carrier.State().PeerCertificates[0]; e.creds.Revoked(c.peer.Identity, leaf) { // identify has found one
+		if e.IsRevoked(c) {
 			c.Close(revoked{c.peer.Identity})
 			dropped = append(dropped, c.peer)
 		}
 	}
 	return dropped
+}
+
+// IsRevoked reports whether this node's list revokes the peer of c, which may come from a Dialer.
+func (e *Endpoint) IsRevoked(c *Conn) bool {
+	return e.creds.Revoked(c.peer.Identity, c.carrier.State().PeerCertificates[0]) // identify has found one
 }
 
 // Close closes all connections and the port, and returns when no goroutine of

@@ -230,7 +230,7 @@ func (c *Credentials) Renew() (changed bool, err error) {
 	if c.loaded == nil {
 		return false, nil
 	}
-	n, err := Load(c.dir)
+	n, err := loadKeys(c.dir) // a mistake in the file of revocations must not prevent a renewal
 	if err != nil {
 		return false, err
 	}
@@ -247,6 +247,21 @@ func (c *Credentials) Renew() (changed bool, err error) {
 // Load reads the credentials of a node (node.crt) or a client (client.crt)
 // from dir. The error wraps ErrNoCredentials if there are neither.
 func Load(dir string) (Credentials, error) {
+	c, err := loadKeys(dir)
+	if err != nil || c.Identity.Role != RoleNode {
+		return c, err
+	}
+	list, err := readRevoked(dir)
+	if err != nil {
+		return Credentials{}, err
+	}
+	c.local, c.shared = &localList{dir: dir}, newSharedList()
+	c.local.list.Store(&list)
+	return c, nil
+}
+
+// loadKeys is Load without the revocations.
+func loadKeys(dir string) (Credentials, error) {
 	crt, key := fileNode, fileNodeKey
 	if _, err := os.Stat(filepath.Join(dir, fileNode)); errors.Is(err, fs.ErrNotExist) {
 		crt, key = fileClient, fileClientKey
@@ -308,6 +323,9 @@ func complete(dir string, pair tls.Certificate) (Credentials, error) {
 	c := Credentials{Identity: id, Certificate: pair, Roots: roots, dir: dir, loaded: new(atomic.Pointer[files])}
 	chains, err := verifiedChains(pair.Leaf, nil, roots, x509.ExtKeyUsageClientAuth)
 	if err != nil {
+		if ends := issuerExpiry(pair.Leaf, caPEM); !ends.IsZero() && time.Now().After(ends) {
+			return Credentials{}, fmt.Errorf("credentials of %v in %s: their certificate authority expired on %s; replace it with `headroom-node certs rotate`, and issue all credentials from the new one", id, dir, ends.Format(time.DateOnly))
+		}
 		return Credentials{}, fmt.Errorf("credentials of %v in %s: %w; issue them again with `headroom-node certs`", id, dir, err)
 	}
 	c.loaded.Store(&files{expiry: chainExpiry(chains)})
@@ -317,12 +335,6 @@ func complete(dir string, pair tls.Certificate) (Credentials, error) {
 	if c.Secret, err = readSecret(dir); err != nil {
 		return Credentials{}, err
 	}
-	list, err := readRevoked(dir)
-	if err != nil {
-		return Credentials{}, err
-	}
-	c.local, c.shared = &localList{dir: dir}, newSharedList()
-	c.local.list.Store(&list)
 	return c, nil
 }
 

@@ -85,7 +85,8 @@ func Revoke(dir string, r Revocation) error {
 	return errors.Join(err, f.Close())
 }
 
-// readRevoked reads the list in dir; it is nil if there is no file.
+// readRevoked reads the list in dir; it is nil if there is no file. If some lines are invalid, it
+// returns the others together with an error.
 func readRevoked(dir string) (revocations, error) {
 	b, err := readFile(dir, fileRevoked)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -96,25 +97,26 @@ func readRevoked(dir string) (revocations, error) {
 	}
 	list, err := parseRevocations(string(b))
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, fileRevoked), err)
+		return list, fmt.Errorf("%s: %w", filepath.Join(dir, fileRevoked), err)
 	}
 	return list, nil
 }
 
-// parseRevocations returns the revocations in the lines of text, and skips comments.
-func parseRevocations(text string) (revocations, error) {
-	list := revocations{}
+// parseRevocations returns the revocations in the valid lines of text, and the error of the first
+// invalid line. It skips comments.
+func parseRevocations(text string) (list revocations, first error) {
+	list = revocations{}
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}
-		r, err := ParseRevocation(line)
-		if err != nil {
-			return nil, err
+		if r, err := ParseRevocation(line); err == nil {
+			list[r] = struct{}{}
+		} else if first == nil {
+			first = err
 		}
-		list[r] = struct{}{}
 	}
-	return list, nil
+	return list, first
 }
 
 // ParseRevocation reads a line of the file: `client NAME` or `serial HEX`.
@@ -131,7 +133,7 @@ func ParseRevocation(line string) (Revocation, error) {
 
 // RereadRevoked rereads the file of revocations in the credentials directory, and enters its
 // changes into the cluster's list. It reports whether the file changed. After an error, the
-// present revocations stay in effect.
+// present revocations stay in effect, and the file's valid lines are added to them.
 func (c *Credentials) RereadRevoked() (changed bool, err error) {
 	if c.shared == nil {
 		return false, nil
@@ -146,13 +148,15 @@ func (l *localList) reread() (changed bool, err error) {
 	list, err := readRevoked(l.dir)
 	present := l.current()
 	switch {
-	case err != nil:
+	case err != nil && list == nil:
 		return false, err
+	case err != nil: // an invalid line may be a mistyped one that was in effect
+		maps.Copy(list, present)
 	case list == nil && len(present) > 0:
 		return false, fmt.Errorf("%s is missing, so its %d revocations stay in effect: restore it, or create an empty file to clear them", filepath.Join(l.dir, fileRevoked), len(present))
 	}
 	l.list.Store(&list)
-	return !maps.Equal(list, present), nil
+	return !maps.Equal(list, present), err
 }
 
 // lists returns the sets of revocations that are in effect. They must not be changed.
@@ -166,16 +170,42 @@ func (c *Credentials) lists() [2]revocations {
 // Revoked reports whether leaf, the certificate of id, is revoked.
 func (c *Credentials) Revoked(id Identity, leaf *x509.Certificate) bool {
 	for _, list := range c.lists() {
-		if len(list) == 0 {
-			continue
-		}
-		_, bySerial := list[ofSerial(leaf.SerialNumber)]
-		_, byName := list[Revocation("client "+id.Name)]
-		if bySerial || byName && id.Role == RoleClient {
+		if len(list) > 0 && list.covers(id, leaf) {
 			return true
 		}
 	}
 	return false
+}
+
+// covers reports whether the set revokes leaf, the certificate of id.
+func (list revocations) covers(id Identity, leaf *x509.Certificate) bool {
+	_, bySerial := list[ofSerial(leaf.SerialNumber)]
+	_, byName := list[Revocation("client "+id.Name)]
+	return bySerial || byName && id.Role == RoleClient
+}
+
+// BySerial reports whether r names a serial number rather than a client.
+func (r Revocation) BySerial() bool { return strings.HasPrefix(string(r), "serial ") }
+
+// SelfRevoked reports whether the certificate that these credentials present is revoked.
+func (c *Credentials) SelfRevoked() bool {
+	return c.shared != nil && c.Revoked(c.Identity, c.Present().Leaf)
+}
+
+// RevokedBy reports whether list revokes the certificate that these credentials present. The list
+// is a single Revocation or a result of ExportRevocations.
+func (c *Credentials) RevokedBy(list string) bool {
+	valid, _ := parseRevocations(list)
+	leaf := c.Present().Leaf
+	return leaf != nil && valid.covers(c.Identity, leaf)
+}
+
+// IgnoringRevocations returns a copy of the credentials that accepts revoked peers. The caller
+// must check Revoked before it trusts anything that a peer sends.
+func (c *Credentials) IgnoringRevocations() Credentials {
+	lenient := *c
+	lenient.local, lenient.shared = nil, nil
+	return lenient
 }
 
 // Revocations returns the revocations that are in effect, in sorted order.

@@ -59,6 +59,13 @@ func TestTheListOfRevokedCredentials(t *testing.T) {
 	if _, err := Load(node); err == nil {
 		t.Error("a node starts with a list that it cannot read")
 	}
+	if _, err := c.Renew(); err != nil {
+		t.Errorf("an invalid line prevents a renewal: %v", err)
+	}
+	write("")
+	look("corrected", true, false, false)
+	write("clinet bob\nclient ada\n")
+	look("a valid line after an invalid one", true, true, true)
 	os.Remove(file)
 	look("gone", false, true, true)
 	write("")

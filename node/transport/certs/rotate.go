@@ -103,3 +103,14 @@ func chainExpiry(chains [][]*x509.Certificate) (latest Expiry) {
 	}
 	return latest
 }
+
+// issuerExpiry returns the latest expiry among the authorities in bundle that have signed leaf, or
+// the zero time if there is none.
+func issuerExpiry(leaf *x509.Certificate, bundle []byte) (latest time.Time) {
+	for _, ca := range parseBundle(bundle) {
+		if leaf.CheckSignatureFrom(ca) == nil && ca.NotAfter.After(latest) {
+			latest = ca.NotAfter
+		}
+	}
+	return latest
+}

@@ -51,6 +51,11 @@ func TestNoCertificateOutlivesItsAuthority(t *testing.T) {
 		if err := IssueClient("ca", "late", "ada"); err == nil || !strings.Contains(err.Error(), "certs rotate") {
 			t.Errorf("an expired authority: %v", err)
 		}
+		for _, dir := range []string{"young", "node", "client"} {
+			if _, err := Load(dir); err == nil || !strings.Contains(err.Error(), "certs rotate") {
+				t.Errorf("loading %s after its authority has expired: %v", dir, err)
+			}
+		}
 		check(t, RotateCA("ca", "next"))
 		check(t, IssueClient("next", "late", "ada"))
 		load(t, "late")

@@ -1,0 +1,26 @@
+package server
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+
+	"headroom/node/disk"
+	"headroom/node/retention"
+)
+
+func TestRestartsDoNotPostponeRaids(t *testing.T) {
+	dir := disk.OSDir(t.TempDir())
+	synctest.Test(t, func(t *testing.T) {
+		const processes, life = 10, retention.RaidEvery * 35 / 100
+		raids := 0
+		for range processes {
+			ctx, cancel := context.WithTimeout(t.Context(), life)
+			scheduleRaids(ctx, dir, "default.raid", func() { raids++ })
+			cancel()
+		}
+		if raids != 3 {
+			t.Errorf("%d raids in %v with a restart every %v, want 3", raids, processes*life, life)
+		}
+	})
+}
