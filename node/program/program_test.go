@@ -134,7 +134,7 @@ func TestExitCodes(t *testing.T) {
 		{"run --commit some", 2, "must be all or master"},
 		{"run --missing-copies some", 2, "must be unavailable or fresh"},
 		{"run --config /nonexistent.yaml", 2, "does not exist"},
-		{"certs fly", 2, "want init, node, client, link or revoke"},
+		{"certs fly", 2, "want init, node, client, link, rotate, retire or revoke"},
 		{"certs node --node-id x", 2, "needs --node-id and --out"},
 		{"certs init --out somewhere", 2, `unknown flag "--out"`},
 		{"status --credentials /nonexistent", 1, "certs"},
