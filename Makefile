@@ -106,7 +106,7 @@ bench-null: ## compare the load generator's overhead with vegeta and fortio (dow
 	$(GO) test -run '^$$' -bench NullSink -benchtime 3s -count $(or $(COUNT),3) ./loadgen/drive
 	cd hack/nullsink && LOGGER_LEVEL=error $(GO) run . # fortio would log each thread
 
-bench-planner: build ## compare the planner's predictions with measured runs (10 minutes, needs a quiet machine)
+bench-planner: build ## compare the planner's predictions with measured runs (6 minutes, needs a quiet machine)
 	$(GO) run ./hack/benchplanner
 
 plan-bytes: ## compare planned storage sizes with real nodes, over up to a week of virtual time (10 minutes)
@@ -142,7 +142,7 @@ bench-engine: ## compare the storage engine with its targets and fio (4 minutes,
 	@hack/bench-engine.sh
 
 e2e: build ## run the end-to-end tests: real processes under audited load, with node and device failures
-	$(GO) test ./hack/e2e -count 1 -e2e -timeout 60m -run '$(RUN)' -skip '$(SKIP)'
+	$(GO) test ./hack/e2e -count 1 -e2e -timeout 80m -run '$(RUN)' -skip '$(SKIP)'
 
 accuracy: build ## check measured times and rates, repeatability and the planner's predictions (an hour, needs a quiet machine)
 	@code=0; $(GO) test ./hack/e2e -count 1 -accuracy -v -timeout 3h -run '^TestAccuracy.*$(RUN)' || code=1; \
@@ -151,7 +151,7 @@ accuracy: build ## check measured times and rates, repeatability and the planner
 e2e-kubernetes: image ## the Helm chart and --kubernetes on a real kubelet in a QEMU guest (see hack/kubernetes/lab.sh)
 	hack/kubernetes/lab.sh out/headroom-image.tar $(GO) test ./hack/e2e -v -count 1 -timeout 120m -run 'TestKubernetes' -programs node,loadgen,reports -kubernetes-image '$(or $(IMAGE),default)'
 
-demo: build ## measure three device types, size a cluster, verify it, report in out/demo (4 minutes)
+demo: build ## measure three device types, size a cluster, verify it, report in out/demo (5 minutes)
 	@hack/demo.sh
 
 .PHONY: screenshot

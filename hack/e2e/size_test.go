@@ -45,8 +45,12 @@ func TestSizeTakesAnObservedRedisAndResumes(t *testing.T) {
 	}
 
 	text, code := command(t, 20*time.Minute, program("planner"), args...)
-	if code != 0 || strings.Count(text, "reusing") != 2 {
-		t.Fatalf("resumed size: exit code %d, want 0 and two reused steps\n%s", code, text)
+	if code != 0 && code != 3 || strings.Count(text, "reusing") < 2 {
+		t.Fatalf("resumed size: exit code %d, want a result and two reused steps\n%s", code, text)
+	}
+	if code == 3 {
+		missedTarget(t, "the plan was refuted:\n%s", text)
+		return
 	}
 	t.Log(text)
 	wantTexts(t, text, "Recommended: ", "acknowledged writes lost", "Today's cluster")

@@ -194,7 +194,7 @@ func TestWeeksOfVirtualTime(t *testing.T) {
 	for seed := range uint64(2) {
 		t.Run(fmt.Sprint("seed=", seed+1), func(t *testing.T) {
 			d, _, err := runWeeks(seed+1, nil)
-			defer d.Close()
+			t.Cleanup(func() { d.Close() })
 			if err != nil {
 				t.Fatal(err)
 			}
