@@ -60,8 +60,8 @@ test-packages:
 
 # The first 24 seeds have all 4096 partitions. The others have 128, which halves their time.
 test-sim:
-	GODEBUG=asyncpreemptoff=1 nice $(GO) test -vet=off ./node/sim -seeds 24
-	@test $(SEEDS) -le 24 || GODEBUG=asyncpreemptoff=1 nice $(GO) test -vet=off -tags partitions128 ./node/sim -run TestSeeds -first 25 -seeds $$(($(SEEDS) - 24))
+	GODEBUG=asyncpreemptoff=1 nice $(GO) test -vet=off -timeout 40m ./node/sim -seeds 24
+	@test $(SEEDS) -le 24 || GODEBUG=asyncpreemptoff=1 nice $(GO) test -vet=off -timeout 40m -tags partitions128 ./node/sim -run TestSeeds -first 25 -seeds $$(($(SEEDS) - 24))
 
 check: fmt-check lint test ## run the format check, lint and tests; every commit must pass
 

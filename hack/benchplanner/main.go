@@ -3,7 +3,7 @@
 // compares the maximum throughput in memory, on a real file and on emulated devices, and the CPU
 // use at light load.
 //
-// The nodes are pinned to one half of the cores and the load generator to the other, so that
+// The nodes are pinned to some of the cores and the load generator to the others, so that
 // the CPU available to the nodes is known before a run. The prediction is the planner's own
 // arithmetic and uses nothing from the run that it predicts.
 //
