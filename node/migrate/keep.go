@@ -99,9 +99,13 @@ func (c *Core) dropLater(from uint16, m *wire.Migrate) {
 	c.keeps = append(c.keeps, keep{from: from, pid: m.Partition, seq: m.Seq, changes: c.changes, drop: true})
 }
 
-// EachLeaving calls f with each partition whose copy is dropped as soon as it is
-// kept that there is none.
+// EachLeaving calls f with each partition whose replica will be dropped as soon as its absence
+// is stored. A frozen core drops nothing: it has reported those replicas, and the next view may
+// rely on them.
 func (c *Core) EachLeaving(f func(pid int)) {
+	if c.frozen {
+		return
+	}
 	for i := range c.keeps {
 		if c.keeps[i].drop {
 			f(int(c.keeps[i].pid))

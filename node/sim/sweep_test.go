@@ -347,6 +347,10 @@ func TestSeedsThatOnceFailed(t *testing.T) {
 			t.Errorf("seed %d (%s): %v", seed, scenarioOf(seed).name, err)
 		}
 	}
+	// With 128 partitions, a node ends after it has reported a replica that it was about to drop.
+	if _, _, err := restartOrder(790, nil); err != nil {
+		t.Errorf("seed 790 (restart-order): %v", err)
+	}
 }
 
 func describeFired(fired map[string]int) string {
