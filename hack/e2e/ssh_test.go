@@ -268,7 +268,7 @@ func (l *sshLab) lostConnection(t *testing.T) {
 
 func TestVerifyOverSSH(t *testing.T) {
 	l := newSSHLab(t)
-	needs := l.write(t, "needs.yaml", strings.NewReplacer("dram", "flash", "600/s", "3M/s").Replace(labRequirements))
+	needs := l.write(t, "needs.yaml", strings.NewReplacer("dram", "flash", "600/s", "300k/s").Replace(labRequirements))
 	if out, code := command(t, time.Minute, program("planner"), "plan", needs, "--set", "catalog.types=i4i.large", "--out", l.path("plan.json")); code != 0 {
 		t.Fatal(out)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/spf13/pflag"
@@ -131,10 +132,10 @@ func TestLimitedAndRevokedCredentials(t *testing.T) {
 
 // A command that comes while the cluster changes its View is given again.
 func TestACommandOutlastsAChangeOfTheView(t *testing.T) {
-	dir, asked := t.TempDir(), 0
+	dir, requests := t.TempDir(), new(atomic.Int32)
 	n, err := server.Start(context.Background(), server.Config{Node: 3, Listen: "127.0.0.1:0", HTTP: "off", DataDir: dir,
 		Admin: func(_ *server.Node, verb, _ string) any {
-			if asked++; verb == "later" && asked < 3 {
+			if n := requests.Add(1); verb == "later" && n < 3 {
 				return server.Outcome{Error: "changing", Again: true}
 			} else if verb == "never" {
 				return server.Outcome{Error: "refused"}
@@ -147,10 +148,10 @@ func TestACommandOutlastsAChangeOfTheView(t *testing.T) {
 	t.Cleanup(func() { n.Close() })
 	a := newAskFlags(pflag.NewFlagSet("x", pflag.ContinueOnError))
 	a.Addr, a.Credentials = n.Addr(), dir+"/certs"
-	if o, err := a.order("later"); err != nil || o.Done != "is done" || asked != 3 {
-		t.Errorf("%+v, %v after %d times; want it done the third time", o, err, asked)
+	if o, err := a.order("later"); err != nil || o.Done != "is done" || requests.Load() != 3 {
+		t.Errorf("%+v, %v after %d times; want it done the third time", o, err, requests.Load())
 	}
-	if _, err := a.order("never"); err == nil || asked != 4 {
-		t.Errorf("%v after %d times; want a refusal the fourth time", err, asked)
+	if _, err := a.order("never"); err == nil || requests.Load() != 4 {
+		t.Errorf("%v after %d times; want a refusal the fourth time", err, requests.Load())
 	}
 }
