@@ -108,9 +108,9 @@ func tradeOffTable(p *Plan) *page.Table {
 		return nil
 	}
 	t := &page.Table{Name: "redundancy-options", Label: "The fewest servers of type " + b.Type + " for each level of redundancy",
-		Head:  []string{"Survives the loss of", "RF", "Servers", "Per month", "Mean time to data loss", "Mean downtime per record and year", "Requirements not met"},
-		Units: map[int]string{3: "USD", 4: "years", 5: "s"},
-		Words: map[int]bool{6: true}}
+		Head:    []string{"Survives the loss of", "RF", "Servers", "Per month", "Mean time to data loss", "Mean downtime per record and year", "Requirements not met"},
+		CSVHead: map[int]string{5: "Downtime per year"},
+		Words:   map[int]bool{6: true}}
 	for _, o := range p.TradeOffs {
 		level, misses := page.Cell{Text: o.Tolerates}, page.Cell{}
 		switch {

@@ -69,6 +69,9 @@ func Document(p *Plan) *page.Document {
 		d.Add("signature", "Approval", page.Text("The undersigned have read the assumptions and approve this capacity plan."),
 			page.Sign{"Capacity engineer, date", "Service owner, date", "Budget owner, date"})
 	}
+	if p.Sizing != nil {
+		d.Exports = append(d.Exports, optionTable(p.Sizing))
+	}
 	d.Add("downloads", "Downloads", downloads(p, d)...)
 	d.OmitInPrint("what-if", "summary", "requirements", "downloads")
 	return d

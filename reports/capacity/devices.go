@@ -1,7 +1,9 @@
 package capacity
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,7 +16,7 @@ import (
 // Clusters returns the table of the distinct clusters that `headroom-planner size` found, the
 // cheapest first. It returns nil if none is feasible.
 func Clusters(s *planfile.Sizing) *page.Table {
-	t := &page.Table{Name: "devices", Label: "What to buy", Words: map[int]bool{1: true, 6: true, 7: true}, Units: map[int]string{3: "USD", 4: "ops/s"},
+	t := &page.Table{Name: "clusters", Label: "What to buy", Words: map[int]bool{1: true, 6: true, 7: true}, Units: map[int]string{3: "USD"},
 		Head: []string{"Servers", "Records on", "RF", "Per month", "Ops/s after a failure", "Load", "Bottleneck", "Origin"}}
 	for _, i := range s.Distinct() {
 		o := &s.Options[i]
@@ -70,6 +72,34 @@ func NarrowClusters(s *planfile.Sizing) (t *page.Table, load float64) {
 		t.Rows[row] = slices.Delete(t.Rows[row], loadColumn, loadColumn+1)
 	}
 	return t, load
+}
+
+// optionTable lists all options of a sizing by ascending cost, with the measured throughput and
+// latency of their device types. The infeasible ones come last.
+func optionTable(s *planfile.Sizing) *page.Table {
+	t := &page.Table{Name: "devices", Label: "Every combination of device type, machine and replication factor", Words: map[int]bool{4: true, 5: true, 9: true},
+		Head: []string{"Device type", "Throughput per node (ops/s)", "Latency p50", "Latency p99", "Machine", "Bottleneck", "RF", "Servers", "Cost per month", "Origin"}}
+	key := func(o planfile.Option) option { return option{nodes: cmp.Or(o.Nodes, math.MaxInt), usd: o.USDPerMonth} }
+	for _, o := range slices.SortedStableFunc(slices.Values(s.Options), func(a, b planfile.Option) int { return byCost(key(a), key(b)) }) {
+		row := page.Plain(o.Device, "target missed", "", "", o.Type, o.Bottleneck, strconv.Itoa(o.Copies), "none", "", string(o.Origin))
+		if at := o.Measured; at != nil {
+			row[1] = page.Cell{Text: display.Thousands(at.OpsPerSec), Raw: raw(&at.OpsPerSec)}
+			row[2].Text, row[3].Text = latency(at.P50US), latency(at.P99US)
+		} else if o.Inconclusive {
+			row[1].Text = "inconclusive"
+		}
+		if o.Nodes > 0 {
+			row[7].Text, row[8].Text = strconv.Itoa(o.Nodes), "no price"
+		}
+		if o.Nodes > 0 && o.USDPerMonth != nil {
+			row[8].Text = dollars(o.USDPerMonth)
+		}
+		if o.Extrapolated {
+			row[9].Text += ", extrapolated"
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t
 }
 
 // ownDevices reports whether an option keeps its records on the devices of a catalog machine.

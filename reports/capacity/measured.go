@@ -182,6 +182,7 @@ func throughputFigure(list []result.Curve) *page.Figure {
 func pointTable(list []result.Curve) *page.Table {
 	t := &page.Table{Name: "points", Label: "Measured points", Words: map[int]bool{1: true, 6: true, 7: true},
 		Head: []string{"Device type", "Loop", "Throughput per node (ops/s)", "Latency p50", "Latency p99", "Device reads per get", "Run folder", "Limited by"}, ScreenOnly: map[int]bool{6: true}}
+	t.CSVHead = map[int]string{2: t.Head[2]} // CSV gives the throughput per node, even if the page shows it per core
 	for _, c := range list {
 		if c.Cores > 0 {
 			t.Head[2] = "Throughput per core (ops/s)"
@@ -201,6 +202,7 @@ func pointTable(list []result.Curve) *page.Table {
 			if c.Summary != nil {
 				row[3], row[4] = estimateCell(p.P50, slower, units.Micros), estimateCell(p.P99, slower, units.Micros)
 			}
+			row[2].Raw, row[3].Raw, row[4].Raw = fmt.Sprintf("%.0f", p.OpsPerSec/float64(max(c.Nodes, 1))), latency(p.P50US), latency(p.P99US)
 			t.Rows = append(t.Rows, row)
 		}
 	}

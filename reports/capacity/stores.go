@@ -15,7 +15,7 @@ import (
 	"headroom/workloads/display"
 )
 
-// storeRow is one store in a comparison.
+// storeRow is one store in a comparison. Its raw latencies are in µs, and its failover time in ms.
 type storeRow struct {
 	option                                    // label is the store's title
 	machine, reason, bottleneck               string
@@ -83,7 +83,7 @@ func testedStore(s *planfile.StoreResult, recommended bool) storeRow {
 	if k == nil {
 		return r
 	}
-	r.readP99, r.writeP99 = measured(scaled(k.ReadP99US, 1e-3), latency(k.ReadP99US), ""), measured(scaled(k.WriteP99US, 1e-3), latency(k.WriteP99US), "")
+	r.readP99, r.writeP99 = measured(k.ReadP99US, latency(k.ReadP99US), ""), measured(k.WriteP99US, latency(k.WriteP99US), "")
 	r.failover, r.lost = measured(k.FailoverMS, millis(k.FailoverMS), ""), lostCell(k.LostWrites, "of "+display.Thousands(float64(k.AcknowledgedWrites)))
 	r.failed, r.testLoad = page.Cell{Text: display.Thousands(float64(k.Failed)), Raw: fmt.Sprint(k.Failed)}, k.OpsPerSec
 	r.notes = append(r.notes, fmt.Sprintf("Failure test: 1 of %d nodes was killed at %s operations per second, and %s operations failed or are in doubt. Run folder: %s.",
@@ -102,7 +102,8 @@ func (r *storeRow) addPlan(p *Plan, predict bool) {
 		return
 	}
 	healthy := b.States[0]
-	r.readP99, r.writeP99 = measured(healthy.P99, millis(healthy.P99), "predicted"), measured(healthy.WriteP99, millis(healthy.WriteP99), "predicted")
+	r.readP99 = measured(scaled(healthy.P99, 1e3), millis(healthy.P99), "predicted")
+	r.writeP99 = measured(scaled(healthy.WriteP99, 1e3), millis(healthy.WriteP99), "predicted")
 	if p.Basis != nil {
 		seconds := &p.Basis.Model.Failover.P50
 		r.failover = measured(scaled(seconds, 1e3), duration(seconds), "estimated")
@@ -124,7 +125,7 @@ func storeTable(rows []storeRow) *page.Table {
 	if len(rows) == 0 {
 		return nil
 	}
-	t := &page.Table{Name: "stores", Label: "Stores compared on the same workload", Words: map[int]bool{8: true}, Units: map[int]string{2: "USD", 3: "ms", 4: "ms", 5: "ms"},
+	t := &page.Table{Name: "stores", Label: "Stores compared on the same workload", Words: map[int]bool{8: true},
 		Head: []string{"Store", "Servers", "Per month", "Read p99", "Write p99", "Failover time", "Failed operations", "Acknowledged writes lost", "Verification"}}
 	for _, r := range rows {
 		name, count, cost := page.Cell{Text: r.label}, page.Cell{Text: cluster(r.nodes, r.machine), Raw: fmt.Sprint(r.nodes)}, money(r.usd)
@@ -225,7 +226,7 @@ func today(p *Plan) (blocks []page.Block) {
 		}
 		return blocks
 	}
-	t := &page.Table{Name: "headroom", Label: "Headroom of the current cluster", Words: map[int]bool{5: true}, Units: map[int]string{4: "months"},
+	t := &page.Table{Name: "headroom", Label: "Headroom of the current cluster", Words: map[int]bool{5: true}, CSVHead: map[int]string{4: "Full in"},
 		Head: []string{"Resource", "Utilization when healthy", "Utilization after a failure", "Room for growth", "Runs out", "Origin"}}
 	r := utilizationChart("Utilization of " + h.Cluster + " at the peak rate, healthy and after the loss of " + cmp.Or(h.Failure, "a server") + ".")
 	for _, x := range h.Resources {

@@ -100,8 +100,7 @@ func stateTable(b *planfile.Candidate) *page.Table {
 }
 
 func latencyTable(b *planfile.Candidate) *page.Table {
-	t := &page.Table{Name: "latency", Label: "Predicted latency by scenario", Head: []string{"Scenario", "Read p50", "Read p99", "Write p50", "Write p99"},
-		Units: map[int]string{1: "ms", 2: "ms", 3: "ms", 4: "ms"}}
+	t := &page.Table{Name: "latency", Label: "Predicted latency by scenario", Head: []string{"Scenario", "Read p50", "Read p99", "Write p50", "Write p99"}}
 	known := false
 	for _, s := range b.States {
 		row := []page.Cell{{Text: planfile.StateName(s.State)}}

@@ -29,6 +29,8 @@ type Document struct {
 	Stamp    string // a prominent label for a failed or invalid result, or empty
 	Sections []Section
 	Footer   string
+	// Exports are tables that no section shows. They can be exported by name.
+	Exports []*Table
 	// Windows holds the histograms for selecting a time range. It may be nil.
 	Windows *Windows
 }
@@ -207,6 +209,9 @@ type Table struct {
 	ScreenOnly map[int]bool
 	// Units holds the unit of the Raw values by column, for the CSV header.
 	Units map[int]string
+	// CSVHead replaces headers in CSV, by column. Scripts select columns by name, so a released
+	// header keeps its spelling there.
+	CSVHead map[int]string
 }
 
 // Cell is a value with an optional note in small print.
@@ -314,14 +319,14 @@ func (d *Document) Figures() (out []*Figure) {
 	return out
 }
 
-// Tables returns the document's tables in order.
+// Tables returns the tables of the sections in order, and then the Exports.
 func (d *Document) Tables() (out []*Table) {
 	d.each(func(b Block) {
 		if t, ok := b.(*Table); ok {
 			out = append(out, t)
 		}
 	})
-	return out
+	return append(out, d.Exports...)
 }
 
 // Figure returns a figure by name; the error lists the available names.

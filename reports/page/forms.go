@@ -125,6 +125,9 @@ func (t *Table) CSV(w io.Writer) error {
 	for i, unit := range t.Units {
 		head[i] += " [" + unit + "]"
 	}
+	for i, name := range t.CSVHead {
+		head[i] = name
+	}
 	if err := c.Write(head); err != nil {
 		return err
 	}
