@@ -32,7 +32,7 @@ func Derive(run *result.Run, problems []string) *Facts {
 	f.Down = down(run)
 	f.NodeRows = nodeRows(run)
 	f.Extras = extras(run)
-	f.StopWrites = stops(run, f.Extras)
+	f.StopWrites = stops(f.Extras)
 	f.Nodes = max(run.Summary.Generator.LocalNodes, len(run.Nodes))
 	f.readHosts()
 	f.latencies()

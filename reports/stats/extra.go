@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"sort"
 	"strconv"
-	"strings"
 
 	"headroom/loadgen/result"
 )
@@ -28,7 +27,7 @@ type Extra struct {
 // Sample is a value at a time, NaN where the cell was empty.
 type Sample struct{ T, Value float64 }
 
-// stopWrites is the column that says whether a node refuses writes.
+// stopWrites is the column that says whether a node rejects writes.
 const stopWrites = "stop_writes"
 
 // extras reads the further columns of all nodes, in the order of their names.
@@ -85,9 +84,8 @@ func readExtras(in io.Reader, node string, byName map[string]*Extra) {
 	}
 }
 
-// stops returns when any node refused writes, from that column and from
-// events of that kind ("began", "ended").
-func stops(run *result.Run, list []Extra) []Span {
+// stops returns the periods in which a node rejected writes, from the stopWrites column.
+func stops(list []Extra) []Span {
 	var out []Span
 	for _, e := range list {
 		if e.Column != stopWrites {
@@ -103,21 +101,6 @@ func stops(run *result.Run, list []Extra) []Span {
 					out[len(out)-1].To, open = s.T, false
 				}
 			}
-		}
-	}
-	began := map[string]int{}
-	for _, x := range run.Events {
-		if x.Kind != "stop-writes" {
-			continue
-		}
-		i, open := began[x.Node]
-		switch ended := strings.HasPrefix(x.What, "ended"); {
-		case ended && open:
-			out[i].To = max(x.TSec, out[i].From)
-			delete(began, x.Node)
-		case !ended && !open:
-			began[x.Node] = len(out)
-			out = append(out, Span{From: x.TSec, To: math.Inf(1), Node: x.Node})
 		}
 	}
 	sort.Slice(out, func(i, j int) bool { return out[i].From < out[j].From })
