@@ -190,7 +190,7 @@ func Terminal(w io.Writer, d *Document, verbose bool) error {
 	if d.Stamp != "" {
 		fmt.Fprintf(&head, "*** %s ***\n", strings.ToUpper(Printable(d.Stamp)))
 	}
-	fmt.Fprintln(&head, Printable(cmp.Or(d.Lead, d.Title)))
+	fmt.Fprintln(&head, display.Wrap(Printable(cmp.Or(d.Lead, d.Title)), display.Width))
 	omitted, seen := false, map[Verdict]bool{}
 	d.each(func(block Block) {
 		switch x := block.(type) {
@@ -206,7 +206,7 @@ func Terminal(w io.Writer, d *Document, verbose bool) error {
 		case Values:
 			head.WriteString("\n")
 			for _, v := range x {
-				fmt.Fprintln(&head, v.Line())
+				fmt.Fprintln(&head, v.Wrapped())
 			}
 		case *Table:
 			if verbose || tables.Len() == 0 {
@@ -231,13 +231,28 @@ func Terminal(w io.Writer, d *Document, verbose bool) error {
 // VerboseHint ends terminal output from which details were omitted.
 const VerboseHint = "Use --verbose for all tables and notes."
 
+// labelWidth is the column in which a terminal shows the text of a Value.
+const labelWidth = 26
+
 // Line formats the value as one line for a terminal.
-func (v Value) Line() string {
-	line := fmt.Sprintf("%-25s %s", Printable(v.Label), Printable(v.Text))
-	if v.Note != "" {
-		line += " (" + Printable(v.Note) + ")"
+func (v Value) Line() string { return v.after(v.textAndNote()) }
+
+// Wrapped is like Line, but stays within display.Width and indents the further lines.
+func (v Value) Wrapped() string {
+	text := display.Wrap(v.textAndNote(), display.Width-labelWidth)
+	return v.after(strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", labelWidth)))
+}
+
+// after returns text after the padded label.
+func (v Value) after(text string) string {
+	return fmt.Sprintf("%-*s %s", labelWidth-1, Printable(v.Label), text)
+}
+
+func (v Value) textAndNote() string {
+	if v.Note == "" {
+		return Printable(v.Text)
 	}
-	return line
+	return Printable(v.Text + " (" + v.Note + ")")
 }
 
 // maxCommandLine is the longest command that is printed on one line.

@@ -117,3 +117,21 @@ func TestViolationsStandBeforeNotes(t *testing.T) {
 	f(Verdicts{note, warn, note, note, note}, "1 shown", "4 notes")
 	f(Verdicts{note, note, note, note}, "No warnings.", "4 notes")
 }
+
+func TestTheTerminalWrapsLongKeyNumbers(t *testing.T) {
+	long := strings.Repeat("several words ", 20)
+	d := &Document{Lead: long}
+	d.Add("answer", "Key numbers", Values{{Label: "Servers", Text: "7", Note: long}})
+	var out strings.Builder
+	if err := Terminal(&out, d, false); err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(out.String()) {
+		if len(line) > 101 {
+			t.Errorf("a line has %d columns: %s", len(line)-1, line)
+		}
+	}
+	if n := strings.Count(out.String(), "several"); n != 40 {
+		t.Errorf("the output has %d of 40 repetitions:\n%s", n, &out)
+	}
+}

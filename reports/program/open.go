@@ -41,6 +41,9 @@ func facts(dir string) (*stats.Facts, error) {
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s does not exist; headroom-loadgen run --out creates a run folder", dir)
 	}
+	if isPlan(dir) {
+		return nil, fmt.Errorf("%s is not a run folder; headroom-reports terminal prints the summary of a plan", dir)
+	}
 	run, problems, err := stats.Load(dir)
 	if err != nil {
 		return nil, err

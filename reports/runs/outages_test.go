@@ -35,11 +35,12 @@ func TestTheFirstScreenShowsTheLongestOutage(t *testing.T) {
 		found := &result.Outages{List: []result.Outage{{StartSec: 5.02, DurationSec: 0.31, Stalled: 8}, {StartSec: 10.84, DurationSec: 0.569, Stalled: 78}}}
 		facts := stats.Derive(&result.Run{Dir: t.TempDir(), Summary: result.Summary{Faults: []result.Fault{first, second}, Outages: found}}, nil)
 		text := Title(facts) + "\n" + gap(facts).Line()
-		contains(t, text, append(want, "Failover time             569 ms")...)
+		contains(t, text, want...)
 		omits(t, text, "other sites")
 	}
 	kill := result.Fault{What: "kill", Node: "node3"}
-	f(kill, result.Fault{What: "start", Node: "node3", AtSec: 10}, "killing node3 had a failover time of 310 ms; starting node3 had a failover time of 569 ms")
-	f(kill, result.Fault{What: "start", Node: "node3", AtSec: 20}, "an outage lasted 569 ms")
-	f(result.Fault{What: "cut", Node: "node2 node3"}, result.Fault{What: "heal", Node: "node2 node3", AtSec: 10}, "after reconnecting node2 and node3")
+	f(kill, result.Fault{What: "start", Node: "node3", AtSec: 10}, "killing node3 had a failover time of 310 ms; starting node3 had a failover time of 569 ms",
+		"Failover time             569 ms")
+	f(kill, result.Fault{What: "start", Node: "node3", AtSec: 20}, "an outage lasted 569 ms", "Longest outage            569 ms")
+	f(result.Fault{What: "cut", Node: "node2 node3"}, result.Fault{What: "heal", Node: "node2 node3", AtSec: 10}, "after reconnecting node2 and node3", "Failover time             569 ms")
 }

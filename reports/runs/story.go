@@ -384,6 +384,9 @@ func gap(f *stats.Facts) page.Value {
 	switch list := headlineOutages(f); {
 	case len(list) > 0:
 		v.Text, v.Note, v.Bad = outageGap(list)
+		if len(hit) > 0 { // the title gives the faults a shorter failover time
+			v.Label = "Longest outage"
+		}
 	case len(hit) == 0:
 		v.Text, v.Note = noOutage(f)
 	case gone(f, hit[len(hit)-1]):

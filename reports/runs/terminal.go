@@ -9,11 +9,19 @@ import (
 	"headroom/loadgen/result"
 	"headroom/reports/page"
 	"headroom/reports/stats"
+	"headroom/workloads/display"
 )
 
 // Lines summarizes a run in five lines: throughput and p99, failover time, lost
 // acknowledged writes, time to full redundancy, and the path of the report, if there is one.
-func Lines(f *stats.Facts, report string) []string {
+func Lines(f *stats.Facts, report string) (lines []string) {
+	for _, v := range keyNumbers(f, report) {
+		lines = append(lines, v.Line())
+	}
+	return lines
+}
+
+func keyNumbers(f *stats.Facts, report string) page.Values {
 	h := headline(f)
 	rate := page.Value{Label: "Steady rate and p99", Text: h[0].Text + ", p99 " + h[1].Text, Note: h[0].Note}
 	switch {
@@ -28,11 +36,7 @@ func Lines(f *stats.Facts, report string) []string {
 	if report == "" {
 		report = "none written; headroom-reports html " + f.Run.Dir + " creates one"
 	}
-	var out []string
-	for _, v := range []page.Value{rate, h[2], h[3], h[4], {Label: "Report", Text: report}} {
-		out = append(out, v.Line())
-	}
-	return out
+	return page.Values{rate, h[2], h[3], h[4], {Label: "Report", Text: report}}
 }
 
 // Terminal writes the result of a run as text: the summary, the key numbers, the operations and
@@ -42,7 +46,10 @@ func Terminal(w io.Writer, f *stats.Facts, report string, verbose bool) error {
 	if s := stamp(f); s != "" {
 		fmt.Fprintf(&b, "*** %s ***\n", strings.ToUpper(s))
 	}
-	fmt.Fprintf(&b, "%s.\n\n%s\n", page.Printable(Title(f)), strings.Join(Lines(f, report), "\n"))
+	fmt.Fprintf(&b, "%s\n\n", display.Wrap(page.Printable(Title(f))+".", display.Width))
+	for _, v := range keyNumbers(f, report) {
+		fmt.Fprintln(&b, v.Wrapped())
+	}
 	tables, verdicts := []*page.Table{operationTable(f), faultTable(f)}, Verdicts(f)
 	if verbose {
 		tables = append(tables, outageTable(f), nodeTable(f), hostTable(f))
