@@ -3,6 +3,7 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -94,5 +95,53 @@ func TestTheSelectorsOfTheCapacityReportShowWhatPlanComputes(t *testing.T) {
 	if key := regexp.MustCompile(`\b[a-z]+(_[a-z]+|\.[a-z]+-[a-z]+|\.zones)\b`).FindString(summary); key != "" || !strings.Contains(summary, "Monthly cost") {
 		t.Errorf("the printed summary has the key %q:\n%s", key, summary)
 	}
+	wantWholeWords(t, b)
 	wantOnePrintedPage(t, b)
+}
+
+// wantWholeWords lays the open report out at the width of a printed page. No line may break inside
+// an ordinary word, and nothing may be wider than the page.
+func wantWholeWords(t *testing.T, b *tab) {
+	t.Helper()
+	const printedWidth = 703 // A4 without its margins, in CSS pixels
+	b.resize(t, printedWidth)
+	broken := eval[[]string](t, b, `(() => {
+		document.querySelectorAll("details").forEach(d => d.open = true);
+		const broken = [], range = document.createRange(), texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
+		for (let text; text = texts.nextNode();) for (const word of text.data.matchAll(/(?<!\S)\p{L}+(?!\S)/gu)) {
+			if (text.parentElement.closest("svg, script")) break;
+			range.setStart(text, word.index); range.setEnd(text, word.index + word[0].length);
+			if (range.getClientRects().length > 1) broken.push(word[0]);
+		}
+		return broken;
+	})()`)
+	if len(broken) > 0 {
+		t.Errorf("print breaks the words %q", broken)
+	}
+	if extra := eval[float64](t, b, `document.documentElement.scrollWidth - document.documentElement.clientWidth`); extra > 0 {
+		t.Errorf("the report is %g pixels wider than a printed page", extra)
+	}
+}
+
+func TestAVerifiedPlanPrintsWithWholeWords(t *testing.T) {
+	needsLong(t)
+	stored, err := os.ReadFile(filepath.Join("..", "..", "reports", "capacity", "testdata", "plan.json"))
+	var plan map[string]any
+	if err != nil || json.Unmarshal(stored, &plan) != nil {
+		t.Fatalf("cannot read the plan: %v", err)
+	}
+	evidence := strings.Repeat("the cluster served requests and restored redundancy; ", 8)
+	plan["verification"] = map[string]any{"outcome": "confirmed", "checks": []map[string]any{
+		{"name": "memory", "verdict": "confirmed", "text": evidence},
+		{"name": "network", "verdict": "consistent under emulation", "text": "see " + strings.Repeat("folder/", 30)}}}
+	file := filepath.Join(t.TempDir(), "plan.json")
+	if stored, err = json.Marshal(plan); err != nil || os.WriteFile(file, stored, 0o644) != nil {
+		t.Fatalf("cannot write the plan: %v", err)
+	}
+	b := openTab(t, 1280)
+	if _, err := chromedp.Call(b.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Media: "print"}); err != nil {
+		t.Fatal(err)
+	}
+	b.navigate(t, report(t, "html", file))
+	wantWholeWords(t, b)
 }

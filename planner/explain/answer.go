@@ -32,7 +32,10 @@ func Facts(a *planfile.Answer) [4]Fact {
 	if cost.Text, cost.Detail = "no price", Where(a.Provider, a.Region); a.USDPerMonth != nil {
 		cost.Text = display.Dollars(*a.USDPerMonth)
 	}
-	bottleneck.Text = planfile.ResourceName(a.Bottleneck)
+	bottleneck.Text = planfile.BottleneckLabel(planfile.ResourceName(a.Bottleneck))
+	if a.Bottleneck == planfile.Redundant.Key() {
+		bottleneck.Detail = "set by the failures to survive"
+	}
 	if b := a.Binding; b != nil && b.Utilisation != nil {
 		name := planfile.ResourceName(b.Resource)
 		use.Text, use.Detail = display.Percent(*b.Utilisation)+" of the limit", name+", "+planfile.StateName(b.State)

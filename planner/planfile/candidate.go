@@ -60,6 +60,15 @@ func (c *Candidate) Bottleneck() string {
 	return ResourceName(c.WhyNotFewer.Resource)
 }
 
+// BottleneckLabel returns the name of a bottleneck as it is shown to users. Redundancy is no
+// resource that runs out: it means that no smaller cluster tolerates the required failures.
+func BottleneckLabel(name string) string {
+	if name == Redundant.Name() {
+		return "minimum cluster size"
+	}
+	return name
+}
+
 // Binding is the bottleneck: the state and resource with the highest utilization.
 type Binding struct {
 	State       string   `json:"state"`

@@ -65,7 +65,7 @@ var resourceTerms = [NumResources]term{
 	ReadLatency:     {"read_p99", "read p99"},
 	WriteLatency:    {"write_p99", "write p99"},
 	ShardSize:       {"shard_size", "shard size"},
-	Serial:          {"serial_section", "serial capacity"},
+	Serial:          {"serial_section", "single-thread capacity"},
 	Packets:         {"network_packets", "packet rate"},
 }
 

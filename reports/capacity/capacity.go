@@ -42,7 +42,7 @@ func Document(p *Plan) *page.Document {
 	if b != nil {
 		d.Add("scenarios", "Other loads, failures and prices", scenarioBlocks(p)...)
 	}
-	d.Add("devices", "What to buy", clusters(p.Sizing)...)
+	d.Add("devices", "What to buy", clusters(p)...)
 	d.Add("measured", "What was measured", deviceResults(p.Sizing)...)
 	d.Add("today", "Headroom of the current cluster", today(p)...)
 	d.Add("memory", "Memory for the current servers", memoryBudget(p.Memory)...)
@@ -80,12 +80,22 @@ func Document(p *Plan) *page.Document {
 // addAnalysis adds the sections that explain the size of the recommended cluster.
 func addAnalysis(d *page.Document, p *Plan, b *planfile.Candidate) {
 	d.Add("states", "Utilization in each failure scenario", page.Text(bottleneckText(b)+" "+fewerText(b)),
-		or(stateFigure(b), "The plan lists no failure scenario."), details("Table", stateTable(b)), shadowTable(p))
+		or(stateFigure(b), "The plan lists no failure scenario."), serialNote(b), details("Table", stateTable(b)), shadowTable(p))
 	d.Add("latency", "Predicted latency", or(latencyFigure(b), noLatency(p)), details("Table", latencyTable(b)))
 	d.Add("redundancy", "Recovery and durability", redundancyTable(b))
 	d.Place(page.Half, "uncertainty", "Probability by cluster size", or(chanceFigure(p), "The plan has no probabilities by cluster size."), details("Table", chanceTable(p)))
 	d.Place(page.Half, "sensitivity", "Sensitivity", or(tornadoFigure(p), "No single input changes the number of servers between its p10 and its p90."),
 		details("Table", tornadoTable(p)))
+}
+
+// serialText defines the one resource that is not a part of the hardware.
+const serialText = "Single-thread capacity limits the work that more cores do not speed up."
+
+func serialNote(b *planfile.Candidate) page.Block {
+	if !slices.Contains(resources(b), planfile.Serial.Key()) {
+		return nil
+	}
+	return page.Note(serialText)
 }
 
 func or(f *page.Figure, why string) page.Block {
@@ -194,13 +204,15 @@ func runsText(list []string) string {
 	}
 }
 
+const minimumSizeText = "The failures to survive set the number of servers."
+
 func bottleneckText(b *planfile.Candidate) string {
 	x := b.Binding
 	switch {
 	case x == nil || x.Utilisation == nil:
-		return "Redundancy sets the number of servers."
+		return minimumSizeText
 	case b.WhyNotFewer != nil && b.WhyNotFewer.Structural():
-		return fmt.Sprintf("Redundancy sets the number of servers. The busiest resource is %s, at %s of its limit (%s).", planfile.ResourceName(x.Resource), display.Percent(*x.Utilisation), planfile.StateName(x.State))
+		return minimumSizeText + fmt.Sprintf(" The busiest resource is %s, at %s of its limit (%s).", planfile.ResourceName(x.Resource), display.Percent(*x.Utilisation), planfile.StateName(x.State))
 	}
 	return fmt.Sprintf("The bottleneck is %s, at %s of its limit (%s).", planfile.ResourceName(x.Resource), display.Percent(*x.Utilisation), planfile.StateName(x.State))
 }

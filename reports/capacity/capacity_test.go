@@ -29,7 +29,8 @@ func render(t *testing.T, p *Plan) (html, md string) {
 	if err := page.Markdown(&b, d); err != nil {
 		t.Fatal(err)
 	}
-	if m := regexp.MustCompile(`NaN|[+-]?\bInf\b|%!|<nil>`).FindString(a.String() + b.String()); m != "" {
+	visible := regexp.MustCompile(`(?s)base64,[^"]*|<script>.*`).ReplaceAllString(a.String(), "") // without downloads and code
+	if m := regexp.MustCompile(`NaN|[+-]?\bInf\b|%!|<nil>`).FindString(visible + b.String()); m != "" {
 		t.Errorf("the report holds %q", m)
 	}
 	return a.String(), strings.ReplaceAll(b.String(), " %", "%")

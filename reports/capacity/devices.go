@@ -20,7 +20,8 @@ func Clusters(s *planfile.Sizing) *page.Table {
 		Head: []string{"Servers", "Records on", "RF", "Per month", "Ops/s after a failure", "Load", "Bottleneck", "Origin"}}
 	for _, i := range s.Distinct() {
 		o := &s.Options[i]
-		row := page.Plain(cluster(o.Nodes, o.Type), storageOf(s, o), strconv.Itoa(o.Copies), "no price", page.Missing, page.Missing, o.Bottleneck, string(o.Origin))
+		row := page.Plain(cluster(o.Nodes, o.Type), storageOf(s, o), strconv.Itoa(o.Copies), "no price", page.Missing, page.Missing,
+			planfile.BottleneckLabel(o.Bottleneck), string(o.Origin))
 		if s.Recommended != nil && i == *s.Recommended {
 			row[0].Note = "recommended"
 		}
@@ -127,7 +128,11 @@ func Choices(s *planfile.Sizing) []string {
 	}
 	describe := func(i int) string {
 		o := &s.Options[i]
-		text := fmt.Sprintf("%d x %s, records on %s, replication factor %d", o.Nodes, o.Type, storageOf(s, o), o.Copies)
+		where := "on " + storageOf(s, o)
+		if s.Rig != nil && !o.Flash {
+			where = "in memory"
+		}
+		text := fmt.Sprintf("%d x %s, records %s, replication factor %d", o.Nodes, o.Type, where, o.Copies)
 		if o.USDPerMonth != nil {
 			text += ", " + dollars(o.USDPerMonth) + " a month"
 		}
@@ -154,7 +159,7 @@ func Remarks(s *planfile.Sizing) []string {
 			"and targets, with the required probability. It comes from the measured CPU costs and device limits, scaled to the machine type.")
 	}
 	if slices.ContainsFunc(s.Distinct(), func(i int) bool { return ownDevices(s, &s.Options[i]) }) {
-		lines = append(lines, "A catalog machine comes with the provider's devices, which its price includes. They are planned as no faster than the device type after ≤.")
+		lines = append(lines, "A catalog machine comes with the provider's devices, which its price includes. They are planned as no faster than the device type marked ≤.")
 	}
 	for _, o := range s.Options {
 		if o.Nodes == 0 {
@@ -165,11 +170,16 @@ func Remarks(s *planfile.Sizing) []string {
 }
 
 // clusters returns the section on what to buy; it is empty for a plan without a sizing.
-func clusters(s *planfile.Sizing) (list []page.Block) {
+func clusters(p *Plan) (list []page.Block) {
+	s := p.Sizing
 	if s == nil {
 		return nil
 	}
 	if t := Clusters(s); t != nil {
+		for row, i := range s.Distinct() {
+			servers := &t.Rows[row][0]
+			servers.Note = joinNonEmpty(", ", p.provider(s.Options[i].Type), servers.Note)
+		}
 		list = append(list, t)
 	}
 	list = append(list, page.Text(strings.Join(Choices(s), " ")))

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 
+	"headroom/planner/catalog"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/reports/page"
@@ -133,6 +135,14 @@ func Read(path string) (*Plan, error) {
 		return nil, fmt.Errorf("%s: corrupt plan: the comparison refers to an option that does not exist", path)
 	}
 	return p, nil
+}
+
+// provider returns the title of the provider of a machine type, or "" if the plan does not name one.
+func (p *Plan) provider(machine string) string {
+	if i := slices.IndexFunc(p.Candidates, func(c planfile.Candidate) bool { return c.Type == machine }); i >= 0 {
+		return catalog.ProviderTitle(p.Candidates[i].Provider)
+	}
+	return ""
 }
 
 // best returns the recommended candidate, or nil.

@@ -6,18 +6,19 @@ import (
 	"math"
 	"slices"
 
-	"headroom/planner/planfile"
+	"headroom/planner/catalog"
 	"headroom/reports/chart"
 	"headroom/reports/page"
 )
 
 // option is a cluster in a chart of servers and cost.
 type option struct {
-	group  string // the device type, store or machine type; each group gets a row if possible
-	label  string
-	nodes  int
-	usd    *float64 // per month, or nil if unknown
-	chosen bool
+	group    string // the device type, store or machine type; each group gets a row if possible
+	label    string
+	provider string // its title, or empty
+	nodes    int
+	usd      *float64 // per month, or nil if unknown
+	chosen   bool
 }
 
 // byCost orders options by cost, then by size. Options without a price come last.
@@ -50,18 +51,22 @@ func shortlist(list []option, n int) []option {
 }
 
 // optionChart draws a bar for the monthly cost of each option, or for its number of servers if
-// no option has a price. It returns nil without options.
+// no option has a price. It names the providers if they differ. It returns nil without options.
 func optionChart(name, caption string, list []option, width float64) *page.Figure {
 	if len(list) == 0 {
 		return nil
 	}
 	priced := slices.ContainsFunc(list, func(o option) bool { return o.usd != nil })
+	mixed := slices.ContainsFunc(list, func(o option) bool { return o.provider != list[0].provider })
 	r := chart.Rows{Unit: "servers", X: chart.Wholes, Alt: caption, Pitch: pitch(len(list), width), Legend: []chart.Swatch{{Name: "recommended", Ink: chart.Blue}, {Name: "alternative", Ink: chart.Heats[2]}}}
 	if priced {
 		r.Unit, r.X = "cost per month", chart.Dollars
 	}
 	for _, o := range list {
 		row, ink := chart.Row{Label: o.label, Text: servers(o.nodes)}, chart.Heats[2]
+		if mixed {
+			row.Label = joinNonEmpty(": ", o.provider, o.label)
+		}
 		if o.chosen {
 			ink = chart.Blue
 		}
@@ -91,7 +96,7 @@ func pitch(n int, width float64) float64 {
 func optionFigure(p *Plan) (title string, f *page.Figure) {
 	list, title := storeOptions(p.stores()), "Servers and cost by store"
 	if len(list) < 2 {
-		list, title = deviceOptions(p.Sizing), "Servers and cost by device type"
+		list, title = deviceOptions(p), "Servers and cost by device type"
 	}
 	if len(list) == 0 {
 		list, title = machineOptions(p), "Servers and cost by machine type"
@@ -100,7 +105,8 @@ func optionFigure(p *Plan) (title string, f *page.Figure) {
 	return title, optionChart("options", caption, shortlist(list, maxSummaryRows), chart.Half)
 }
 
-func deviceOptions(s *planfile.Sizing) (list []option) {
+func deviceOptions(p *Plan) (list []option) {
+	s := p.Sizing
 	if s == nil {
 		return nil
 	}
@@ -112,7 +118,7 @@ func deviceOptions(s *planfile.Sizing) (list []option) {
 		} else if o.LowerBound {
 			label += " (device rates are a lower bound)"
 		}
-		list = append(list, option{o.Device, label, o.Nodes, o.USDPerMonth, s.Recommended != nil && *s.Recommended == i})
+		list = append(list, option{o.Device, label, p.provider(o.Type), o.Nodes, o.USDPerMonth, s.Recommended != nil && *s.Recommended == i})
 	}
 	return list
 }
@@ -134,7 +140,7 @@ func machineOptions(p *Plan) (list []option) {
 		if c.Racks > 1 {
 			label += fmt.Sprintf(", %d zones", c.Racks)
 		}
-		list = append(list, option{c.Type, label, c.Nodes * sites, total(&c), chosen})
+		list = append(list, option{c.Type, label, catalog.ProviderTitle(c.Provider), c.Nodes * sites, total(&c), chosen})
 	}
 	return list
 }

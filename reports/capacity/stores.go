@@ -65,7 +65,7 @@ func (p *Plan) stores() (rows []storeRow) {
 
 func testedStore(s *planfile.StoreResult, recommended bool) storeRow {
 	title := model.StoreID{Name: s.Store, Version: s.Version}.Title()
-	r := storeRow{option: option{title, title, s.Servers, s.USDPerMonth, recommended},
+	r := storeRow{option: option{group: title, label: title, nodes: s.Servers, usd: s.USDPerMonth, chosen: recommended},
 		machine: s.Type, reason: s.Reason, bottleneck: s.Bottleneck, copies: s.Copies, shards: s.Shards, verdict: s.Outcome, guarantees: strings.Join(s.Guarantees, " "),
 		readP99: notMeasured, writeP99: notMeasured, failover: notMeasured, lost: notMeasured, failed: notMeasured, notes: slices.Clone(s.Notes)}
 	for _, name := range slices.Sorted(maps.Keys(s.Settings)) {
@@ -97,6 +97,7 @@ func (r *storeRow) addPlan(p *Plan, predict bool) {
 	if r.verdict == planfile.NotChecked && p.Card != nil {
 		r.whyNotChecked = explain.WhyNotChecked(p.Card)
 	}
+	r.provider = p.provider(r.machine)
 	b := p.best()
 	if !predict || b == nil || len(b.States) == 0 {
 		return
@@ -174,7 +175,7 @@ func storeDetails(p *Plan) (blocks []page.Block) {
 			text = fmt.Sprintf("%s, replication factor %d%s.", cluster(r.nodes, r.machine), r.copies, shardText(r.shards))
 		}
 		if r.bottleneck != "" {
-			text += " Bottleneck: " + r.bottleneck + "."
+			text += " Bottleneck: " + planfile.BottleneckLabel(r.bottleneck) + "."
 		}
 		blocks = append(blocks, page.Heading(r.label), page.Text(text+" "+r.guarantees))
 		more := page.Details{Summary: "Settings and notes"}

@@ -260,6 +260,10 @@ func evidenceTable(p *Plan) *page.Table {
 // goals are the resources of a plan that are targets rather than hardware.
 var goals = []planfile.Resource{planfile.Redundant, planfile.Durability, planfile.Availability, planfile.Cost, planfile.ReadLatency, planfile.WriteLatency}
 
+// minSerialUse is the utilization from which the summary shows single-thread capacity. It needs an
+// explanation, and is far from its limit on most machines.
+const minSerialUse = 0.5
+
 // maxSummaryRows is the number of bars that fit on the first screen.
 const maxSummaryRows = 6
 
@@ -279,7 +283,8 @@ func utilizationFigure(b *planfile.Candidate) *page.Figure {
 				u.failed = max(u.failed, *v)
 			}
 		}
-		if u.healthy+u.failed > 0 && (!slices.Contains(goals, planfile.ParseResource(name)) || b.Binding != nil && b.Binding.Resource == name) {
+		minor := slices.Contains(goals, planfile.ParseResource(name)) || name == planfile.Serial.Key() && max(u.healthy, u.failed) < minSerialUse
+		if u.healthy+u.failed > 0 && (!minor || b.Binding != nil && b.Binding.Resource == name) {
 			list = append(list, u)
 		}
 	}
@@ -288,7 +293,10 @@ func utilizationFigure(b *planfile.Candidate) *page.Figure {
 	}
 	slices.SortStableFunc(list, func(a, b use) int { return cmp.Compare(max(b.healthy, b.failed), max(a.healthy, a.failed)) })
 	list = list[:min(len(list), maxSummaryRows)]
-	r := utilizationChart(strings.TrimSpace(bottleneckText(b) + " " + fewerText(b)))
+	r := utilizationChart(joinNonEmpty(" ", bottleneckText(b), fewerText(b)))
+	if slices.ContainsFunc(list, func(u use) bool { return u.name == planfile.Serial.Key() }) {
+		r.Alt += " " + serialText
+	}
 	r.Pitch = pitch(len(list), chart.Half)
 	for _, u := range list {
 		r.Rows = append(r.Rows, utilizationRow(planfile.ResourceName(u.name), u.healthy, u.failed))

@@ -7,6 +7,7 @@ import (
 	"sort"
 	"strings"
 
+	"headroom/planner/catalog"
 	"headroom/planner/planfile"
 	"headroom/reports/page"
 	"headroom/workloads/display"
@@ -25,12 +26,13 @@ func costTable(p *Plan) *page.Table {
 	var others [][]page.Cell
 	for i, c := range p.Candidates {
 		row := page.Plain(c.Type, fmt.Sprint(c.Copies), fmt.Sprint(c.Racks))
+		row[0].Note = catalog.ProviderTitle(c.Provider)
 		if !c.Feasible {
 			others = append(others, append(row, page.Cell{Text: "none", Faint: true}, page.Cell{}, page.Cell{}, page.Cell{}, page.Cell{Text: c.Reason}))
 			continue
 		}
 		if p.Answer != nil && *p.Answer == i {
-			row[0].Note = "recommended"
+			row[0].Note = joinNonEmpty(", ", row[0].Note, "recommended")
 		}
 		bottleneck := ""
 		if b := c.Binding; b != nil {

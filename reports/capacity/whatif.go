@@ -16,7 +16,23 @@ import (
 const maxScenarios = 256
 
 // scenarioNote states what the scenarios change, and what they do not.
-const scenarioNote = "Planner results for the same provider, without a budget. Load multiplies the request rates. Charts, bill and downloads still describe the planned case."
+func scenarioNote(p *Plan) string {
+	own := p.planned()
+	text := "Planner results for the same provider, without a budget."
+	if slices.ContainsFunc(p.Scenarios, p.atOtherProvider) {
+		text = "Planner results without a budget; other providers fill in for prices that the catalog lacks for " + catalog.ProviderTitle(own.Provider) + "."
+	}
+	text += " Load multiplies the request rates. Charts, bill and downloads still describe the planned case."
+	if own.USDPerMonth != nil && !slices.ContainsFunc(p.Scenarios, func(s planfile.Scenario) bool { return s.Price != own.Price }) {
+		text += fmt.Sprintf(" All prices are %s, the only type that the catalog has for these machines.", priceName(own.Price))
+	}
+	return text
+}
+
+// atOtherProvider reports whether the cluster of a scenario has another provider than the planned one.
+func (p *Plan) atOtherProvider(s planfile.Scenario) bool {
+	return s.Nodes > 0 && s.Provider != p.planned().Provider
+}
 
 var priceNames = map[catalog.Price]string{catalog.OnDemand: "on demand", catalog.Reserved1Yr: "reserved 1 year", catalog.Reserved3Yr: "reserved 3 years", catalog.Spot: "spot"}
 
@@ -56,7 +72,8 @@ func control[T comparable](p *Plan, name, label string, value func(*planfile.Sce
 	return c, values
 }
 
-// selector returns the controls of the scenarios. It returns nil unless every combination has one.
+// selector returns the controls that offer a choice of scenarios. It returns nil unless every
+// combination has a scenario.
 func selector(p *Plan) page.Block {
 	if p.planned() == nil {
 		return nil
@@ -65,7 +82,8 @@ func selector(p *Plan) page.Block {
 	failure, tolerances := control(p, "failure", "Survives", func(s *planfile.Scenario) planfile.Tolerance { return s.Tolerance },
 		func(t planfile.Tolerance) string { return explain.Survives(t, p.best().Provider) })
 	price, prices := control(p, "price", "Price", func(s *planfile.Scenario) catalog.Price { return s.Price }, priceName)
-	sel := &page.Selector{Controls: []page.Control{load, failure, price}, Note: scenarioNote}
+	sel := &page.Selector{Controls: []page.Control{load, failure, price}, Note: scenarioNote(p)}
+	sel.Controls = slices.DeleteFunc(sel.Controls, func(c page.Control) bool { return len(c.Options) < 2 })
 	for _, l := range loads {
 		for _, t := range tolerances {
 			for _, price := range prices {
@@ -128,6 +146,9 @@ func scenarioBlocks(p *Plan) []page.Block {
 		if row[0].Raw, row[4].Raw = fmt.Sprint(s.Load), raw(s.USDPerMonth); s.Planned {
 			row[0].Note = "planned"
 		}
+		if p.atOtherProvider(s) {
+			row[3].Text += " (" + catalog.ProviderTitle(s.Provider) + ")"
+		}
 		if s.OverBudget {
 			row[4].Note = "over budget"
 		}
@@ -139,7 +160,7 @@ func scenarioBlocks(p *Plan) []page.Block {
 		}
 		t.Rows = append(t.Rows, row)
 	}
-	return []page.Block{page.Note(scenarioNote), page.Details{Summary: fmt.Sprintf("All %d combinations", len(list)), Blocks: []page.Block{t}, Fallback: true}}
+	return []page.Block{page.Note(scenarioNote(p)), page.Details{Summary: fmt.Sprintf("All %d combinations", len(list)), Blocks: []page.Block{t}, Fallback: true}}
 }
 
 // zoneValue returns the cost of surviving the loss of a zone, if the recommended cluster does not.

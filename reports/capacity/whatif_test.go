@@ -24,3 +24,54 @@ func TestAScenarioHasItsBottlenecksAndConfidenceInSelectorsAndCSV(t *testing.T) 
 	}
 	wantAll(t, csv.String(), "Per month [USD]", ",1208.88,memory and CPU,0.74,", ",0.9\n")
 }
+
+// scenarios returns the plan's own answer for two loads at each price type.
+func scenarios(p *Plan, prices ...catalog.Price) (list []planfile.Scenario) {
+	for _, factor := range []float64{1, 2} {
+		for _, price := range prices {
+			list = append(list, planfile.Scenario{Load: factor, Price: price, Planned: len(list) == 0, Answer: p.Summarize()})
+		}
+	}
+	return list
+}
+
+func TestASelectorNeedsAChoice(t *testing.T) {
+	p := load(t)
+	p.Scenarios = scenarios(p, catalog.OnDemand)
+	sel := selector(p).(*page.Selector)
+	if len(sel.Controls) != 1 || sel.Controls[0].Name != "load" || len(sel.Results) != 2 {
+		t.Errorf("controls = %+v with %d results, want the load with 2", sel.Controls, len(sel.Results))
+	}
+	wantAll(t, sel.Note, "All prices are on demand")
+
+	p.Scenarios = scenarios(p, catalog.OnDemand, catalog.Spot)
+	if sel = selector(p).(*page.Selector); len(sel.Controls) != 2 || strings.Contains(sel.Note, "All prices") {
+		t.Errorf("two price types: controls = %+v, note %q", sel.Controls, sel.Note)
+	}
+}
+
+func TestMixedProvidersAreNamed(t *testing.T) {
+	p := load(t)
+	for i := range p.Candidates {
+		p.Candidates[i].Provider = "azure"
+	}
+	if html, _ := render(t, p); strings.Contains(html, "Azure: big.2x") {
+		t.Error("a chart of one provider repeats its name")
+	}
+	other := *p.best()
+	other.Type, other.Provider = "r7g.large", "aws"
+	p.Candidates = append(p.Candidates, other)
+	p.Scenarios = scenarios(p, catalog.OnDemand, catalog.Spot)
+	p.Scenarios[1].Answer = planfile.NewAnswer(&other, 1)
+	html, md := render(t, p)
+	wantAll(t, html, "Azure: big.2x", "AWS: r7g.large")
+	wantAll(t, md, "| spot | 7 × r7g.large (AWS) |", "other providers fill in")
+}
+
+func TestRedundancyIsNotCalledABottleneck(t *testing.T) {
+	p := load(t)
+	p.best().WhyNotFewer.State = planfile.Structure
+	p.Scenarios = scenarios(p, catalog.OnDemand)
+	_, md := render(t, p)
+	wantAll(t, md, "| minimum cluster size |", minimumSizeText)
+}

@@ -9,6 +9,7 @@ import (
 	"html/template"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -56,7 +57,7 @@ type view struct {
 // HTML writes a document as one file.
 func HTML(w io.Writer, d *Document) error {
 	t := template.New("page")
-	t.Funcs(template.FuncMap{"nb": unbroken, "level": level, "check": CheckTitle, "dataURL": dataURL,
+	t.Funcs(template.FuncMap{"nb": unbroken, "level": level, "check": CheckTitle, "dataURL": dataURL, "crowded": crowded, "hasLongWord": hasLongWord,
 		"half": func(f chart.Figure) bool { return f.Width <= chart.Half },
 		"svg":  func(f chart.Figure) template.HTML { return template.HTML(f.SVG) }, //nolint:gosec // escaped by chart
 		"block_": func(b Block) (template.HTML, error) {
@@ -105,6 +106,23 @@ func (d *Document) interactive() bool {
 		}
 	})
 	return needed
+}
+
+const (
+	// maxHalfRow is the number of characters of a header and a value that fit in half a phone screen.
+	maxHalfRow = 21
+	// maxUnbrokenWord is the longest word that a printed table does not break. Longer ones are paths or addresses.
+	maxUnbrokenWord = 20
+)
+
+// crowded reports whether a cell and its header need the full width of a phone screen.
+func crowded(header string, c Cell) bool {
+	return max(utf8.RuneCountInString(header+c.Text), utf8.RuneCountInString(c.Note)) > maxHalfRow
+}
+
+// hasLongWord reports whether a cell has a word that may not fit its column.
+func hasLongWord(c Cell) bool {
+	return slices.ContainsFunc(strings.Fields(c.Text+" "+c.Note), func(w string) bool { return utf8.RuneCountInString(w) > maxUnbrokenWord })
 }
 
 // dataURL embeds a file in a link. Its media type keeps a browser from displaying it.
