@@ -74,7 +74,6 @@ func newConn(h *host, hd Handler, by carrier, p Peer, accepted bool) *Conn {
 	if s, ok := by.(secure); ok {
 		c.sock = s.sock
 		c.sock.cork()
-		c.sock.idle = c.drained
 	}
 	return c
 }

@@ -92,29 +92,43 @@ func (c *Conn) readLoop() {
 	if c.throttled {
 		defer c.enroll()()
 	}
-	previewer, _ := c.handler.(Previewer)
-	for err == nil {
-		var frames int
-		c.handling.Store(true)
-		if previewer != nil && c.peer.Class == ClassClient {
-			previewer.Preview(c, buf.b[buf.start:buf.end])
-		}
-		frames, err = c.handle(&buf)
-		c.host.count(&c.host.stats.FramesIn, frames)
-		if err == nil && c.throttled {
-			err = c.admitLarge(&buf)
-		}
-		if err != nil {
-			break
-		}
-		if c.sock == nil { // a socket does so when it has to wait
-			c.drained()
-		}
-		err = c.fill(&buf)
+	if c.sock != nil && canTry {
+		err = c.sock.poll(func() error { return c.readFrames(&buf, true) })
+	} else {
+		err = c.readFrames(&buf, false)
 	}
 	c.releaseLarge(&buf)
 	c.fail(err)
 	c.handler.Closed(c, c.Err())
+}
+
+// readFrames reads and handles frames until a read fails. If polled is true, reads do not wait, and
+// it returns errEmpty when the input is drained.
+func (c *Conn) readFrames(buf *readBuffer, polled bool) error {
+	previewer, _ := c.handler.(Previewer)
+	for {
+		if !polled {
+			c.drained()
+		}
+		if err := c.fill(buf); err != nil {
+			if polled && err == errEmpty {
+				c.drained()
+			}
+			return err
+		}
+		c.handling.Store(true)
+		if previewer != nil && c.peer.Class == ClassClient {
+			previewer.Preview(c, buf.b[buf.start:buf.end])
+		}
+		frames, err := c.handle(buf)
+		c.host.count(&c.host.stats.FramesIn, frames)
+		if err == nil && c.throttled {
+			err = c.admitLarge(buf)
+		}
+		if err != nil {
+			return err
+		}
+	}
 }
 
 // drained follows the last frame that has arrived.
@@ -127,13 +141,13 @@ func (c *Conn) drained() {
 // fill reads once.
 func (c *Conn) fill(buf *readBuffer) error {
 	n, err := c.carrier.Read(buf.room())
-	c.readAt = c.host.now()
-	buf.filled(n)
-	c.host.count(&c.host.stats.BytesIn, n)
 	switch {
 	case n > 0:
+		c.readAt = c.host.now()
+		buf.filled(n)
+		c.host.count(&c.host.stats.BytesIn, n)
 		return nil // the next read returns the error again
-	case (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)) && buf.end > buf.start:
+	case buf.end > buf.start && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)):
 		return fmt.Errorf("%w: stream ended within a frame", wire.ErrFrame)
 	}
 	return err

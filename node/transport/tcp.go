@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/netip"
 	"sync"
@@ -27,10 +26,14 @@ type secure struct {
 
 func (s secure) State() tls.ConnectionState { return s.ConnectionState() }
 
-// End closes the socket alone: a TLS farewell could wait for a peer that reads
-// nothing. Closing waits for the reader, and that may be the caller: Handler.Drained
-// runs within its read.
-func (s secure) End(quic.ApplicationErrorCode, string) { go s.sock.Close() }
+// End closes the socket without a TLS alert, which could block on a peer that does not read.
+// Close waits for the reader, which may be the caller or busy, so the peer gets the FIN first.
+func (s secure) End(quic.ApplicationErrorCode, string) {
+	go func() {
+		_ = s.sock.CloseWrite() // fails only if the connection has ended already
+		s.sock.Close()
+	}()
+}
 
 // socket is a TCP connection that reads all that has arrived, and gathers what is
 // written once it is corked.
@@ -40,11 +43,7 @@ type socket struct {
 	closing sync.Once
 	closed  func() // called by the first Close; nil: nobody counts this connection
 
-	in         []byte // has arrived; only the reader uses this and the next four
-	start, end int    // of what package tls has not taken
-	inErr      error
-	look       func(fd uintptr) bool // lookOnce; a field, as a closure would be allocated each time
-	idle       func()                // called before the reader waits; nil: nobody wants to know
+	in input
 
 	mu     sync.Mutex // guards all below; held while the socket is written to
 	corked bool
@@ -73,7 +72,7 @@ func newSocket(c *net.TCPConn, unanswered time.Duration) (*socket, error) {
 		return nil, err
 	}
 	s := &socket{TCPConn: c, raw: raw}
-	s.once, s.look = s.attempt, s.lookOnce
+	s.once = s.attempt
 	_ = raw.Control(func(fd uintptr) { limitUnanswered(fd, unanswered) })
 	_ = c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: keepAlive, Interval: keepAlive / 2, Count: 3})
 	return s, nil
@@ -87,54 +86,6 @@ func (s *socket) Close() error {
 		}
 	})
 	return err
-}
-
-// Read implements net.Conn for package tls, which asks for one record after the other.
-func (s *socket) Read(b []byte) (int, error) {
-	if s.start == s.end {
-		if err := s.fill(); err != nil {
-			return 0, err
-		}
-	}
-	n := copy(b, s.in[s.start:s.end])
-	s.start += n
-	return n, nil
-}
-
-// fill reads what has arrived, at least a byte. The buffer doubles when it was full.
-func (s *socket) fill() error {
-	if s.end == len(s.in) && s.end < readMax {
-		s.in = make([]byte, max(readMin, 2*s.end))
-	}
-	s.start, s.end = 0, 0
-	if !canTry {
-		if s.idle != nil {
-			s.idle()
-		}
-		n, err := s.TCPConn.Read(s.in)
-		s.end = n
-		return err
-	}
-	if err := s.raw.Read(s.look); err != nil {
-		return err
-	}
-	return s.inErr
-}
-
-// lookOnce reads once. It returns false when the caller has to wait.
-func (s *socket) lookOnce(fd uintptr) bool {
-	n, ok, err := tryRead(fd, s.in)
-	if !ok {
-		if s.idle != nil {
-			s.idle()
-		}
-		return false
-	}
-	s.end, s.inErr = n, err
-	if n == 0 && err == nil {
-		s.inErr = io.EOF
-	}
-	return true
 }
 
 // Write implements net.Conn for package tls.

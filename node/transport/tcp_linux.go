@@ -7,14 +7,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// canTry says that tryWrite works.
+// canTry reports that tryWrite and receiver work on this system.
 const canTry = true
 
-// tryWrite writes what the kernel takes at once. Neither this nor tryRead ever waits, so
-// Go's scheduler is not told of the call. It would take the processor away from a thread
-// that the system has stopped within the call, and wake up another one.
+// tryWrite writes as much as the kernel accepts at once. Like receive, it never blocks, so it does
+// not notify Go's scheduler, which would hand the processor of a preempted thread to another one.
+// Socket calls also skip the checks of the file layer that write(2) and read(2) make.
 func tryWrite(fd uintptr, b []byte) (int, error) {
-	n, _, errno := unix.RawSyscall(unix.SYS_WRITE, fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)))
+	n, _, errno := unix.RawSyscall6(unix.SYS_SENDTO, fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), unix.MSG_NOSIGNAL, 0, 0)
 	switch errno {
 	case 0:
 		return int(n), nil
@@ -24,18 +24,40 @@ func tryWrite(fd uintptr, b []byte) (int, error) {
 	return 0, errno
 }
 
-// tryRead reads what is there; false: nothing.
-func tryRead(fd uintptr, b []byte) (n int, ok bool, err error) {
+// receiver holds the arguments of recvmsg(2) for a TCP socket.
+type receiver struct {
+	head    unix.Msghdr
+	iov     unix.Iovec
+	control struct { // the message of TCP_INQ
+		unix.Cmsghdr
+		queued int32
+	}
+}
+
+// init makes the kernel report the remaining input with each read. That needs Linux 4.18.
+func (r *receiver) init(fd uintptr) {
+	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_INQ, 1) // without it, receive never reports empty
+	r.head.Iov, r.head.Control = &r.iov, (*byte)(unsafe.Pointer(&r.control))
+	r.head.SetIovlen(1)
+}
+
+// receive reads without blocking, and returns errEmpty if there is no input. empty reports that
+// neither data nor the end of the stream is left. A short read alone would not exclude the latter.
+func (r *receiver) receive(fd uintptr, b []byte) (n int, empty bool, err error) {
+	r.iov.Base = unsafe.SliceData(b)
+	r.iov.SetLen(len(b))
 	for {
-		n, _, errno := unix.RawSyscall(unix.SYS_READ, fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)))
+		r.head.SetControllen(int(unsafe.Sizeof(r.control)))
+		r.control.queued = 1
+		n, _, errno := unix.RawSyscall(unix.SYS_RECVMSG, fd, uintptr(unsafe.Pointer(&r.head)), 0)
 		switch errno {
 		case 0:
-			return int(n), true, nil
+			return int(n), r.control.queued == 0 && n > 0, nil
 		case unix.EAGAIN:
-			return 0, false, nil
+			return 0, true, errEmpty
 		case unix.EINTR:
 		default:
-			return 0, true, errno
+			return 0, false, errno
 		}
 	}
 }

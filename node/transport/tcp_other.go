@@ -9,6 +9,10 @@ const canTry = false
 
 func tryWrite(uintptr, []byte) (int, error) { return 0, nil }
 
-func tryRead(uintptr, []byte) (int, bool, error) { return 0, false, nil }
+type receiver struct{}
+
+func (*receiver) init(uintptr) {}
+
+func (*receiver) receive(uintptr, []byte) (int, bool, error) { return 0, false, nil }
 
 func limitUnanswered(uintptr, time.Duration) {}

@@ -1,0 +1,77 @@
+package transport
+
+import (
+	"io"
+	"os"
+)
+
+// errEmpty is the result of reading a polled socket that has no input. It is a timeout, after which
+// package tls can resume reading.
+var errEmpty = os.ErrDeadlineExceeded
+
+// input is the receiving side of a socket. Only the connection's reader uses it.
+type input struct {
+	buf        []byte
+	start, end int // of the bytes in buf that package tls has not taken
+
+	polled   bool // poll is running, and fd is valid
+	fd       uintptr
+	empty    bool // the kernel has no further input, and has not reported any since
+	receiver receiver
+}
+
+// Read implements net.Conn for package tls, which reads one record at a time.
+func (s *socket) Read(b []byte) (int, error) {
+	in := &s.in
+	if in.start == in.end {
+		if err := s.fill(); err != nil {
+			return 0, err
+		}
+	}
+	n := copy(b, in.buf[in.start:in.end])
+	in.start += n
+	return n, nil
+}
+
+// fill reads at least one byte. The buffer doubles if the previous read filled it.
+func (s *socket) fill() (err error) {
+	in := &s.in
+	if in.end == len(in.buf) && in.end < readMax {
+		in.buf = make([]byte, max(readMin, 2*in.end))
+	}
+	in.start, in.end = 0, 0
+	switch {
+	case !in.polled:
+		in.end, err = s.TCPConn.Read(in.buf)
+	case in.empty:
+		err = errEmpty
+	default:
+		in.end, in.empty, err = in.receiver.receive(in.fd, in.buf)
+		if in.end == 0 && err == nil {
+			err = io.EOF
+		}
+	}
+	return err
+}
+
+// poll calls read now and whenever input arrives, until read returns an error other than errEmpty.
+// Within read, Read never waits.
+//
+// Go's poller forgets earlier events at the start of each net.Conn.Read, so a plain reader must
+// fail with EAGAIN before every wait. poll stays in one call, and needs one system call per request.
+func (s *socket) poll(read func() error) (err error) {
+	in := &s.in
+	waitErr := s.raw.Read(func(fd uintptr) bool {
+		if !in.polled {
+			in.polled, in.fd = true, fd
+			in.receiver.init(fd)
+		}
+		in.empty = false
+		err = read()
+		return err != errEmpty
+	})
+	if in.polled = false; waitErr != nil {
+		return waitErr
+	}
+	return err
+}
