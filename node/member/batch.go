@@ -3,10 +3,8 @@ package member
 import (
 	"slices"
 	"sync"
-	"unsafe"
 
 	"headroom/node/record"
-	"headroom/node/storage"
 	"headroom/node/txn"
 	"headroom/node/wire"
 )
@@ -93,7 +91,6 @@ func (n *Node) receiveBatch(c Conn, s *Session, h wire.Header, payload []byte) {
 		n.refuseBatch(c, h.ID, len(q.Items), wire.StatusTimeout)
 		return
 	}
-	space.fetch(s.digests)
 	j := newJoin(n, c, h.ID, len(q.Items))
 	kind := wire.KindGet
 	if h.Kind == wire.KindBatchPut {
@@ -103,13 +100,16 @@ func (n *Node) receiveBatch(c Conn, s *Session, h wire.Header, payload []byte) {
 		n.reserve(c, j.reserved)
 	}
 	var now txn.Now
+	item := txn.Request{Kind: kind, From: txn.Origin{Conn: j}, Deadline: deadline,
+		Request: wire.Request{Namespace: q.Namespace, View: q.View, SentMS: q.SentMS, DeadlineMS: q.DeadlineMS, TTL: q.TTL}}
 	for i := range q.Items {
 		if i%clockEvery == 0 {
+			space.prefetchAll(kind, s.digests[i:min(i+clockEvery, len(s.digests))])
 			now = n.Now()
 		}
 		it := &q.Items[i]
-		s.req = txn.Request{Kind: kind, From: txn.Origin{Conn: j, ID: uint64(i), Marks: n.itemMarks(m)}, Deadline: deadline,
-			Request: wire.Request{Namespace: q.Namespace, Digest: it.Digest, View: q.View, SentMS: q.SentMS, DeadlineMS: q.DeadlineMS, TTL: q.TTL, Body: it.Body}}
+		s.req = item
+		s.req.Digest, s.req.Body, s.req.From.ID, s.req.From.Marks = it.Digest, it.Body, uint64(i), n.itemMarks(m)
 		if kind == wire.KindGet && h.Flags&wire.FlagReplica != 0 && space.votes == nil {
 			allowReplica(&s.req)
 			if r, ok := n.readNow(s, space, &s.req); ok {
@@ -125,19 +125,8 @@ func (n *Node) receiveBatch(c Conn, s *Session, h wire.Header, payload []byte) {
 	}
 }
 
-// fetch brings what a write needs of some records into the processor's caches.
-func (s *Space) fetch(digests []record.Digest) {
-	for i := range digests {
-		pid := digests[i].Partition()
-		p := unsafe.Pointer(s.shards[pid%len(s.shards)].core.First(pid))
-		storage.Prefetch(p)
-		storage.Prefetch(unsafe.Add(p, 64)) // it takes two lines
-	}
-	s.store.Fetch(digests)
-}
-
-// clockEvery records of a batch share a reading of the clocks, which costs as much as a
-// twentieth of a write. They take some 20 us.
+// clockEvery records of a batch share one reading of the clocks, which costs a twentieth of a write.
+// They are also prefetched together, because more would not stay in the first-level cache.
 const clockEvery = 16
 
 func (n *Node) refuseBatch(c Conn, id uint64, items int, st wire.Status) {

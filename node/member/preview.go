@@ -1,7 +1,10 @@
 package member
 
 import (
+	"unsafe"
+
 	"headroom/node/record"
+	"headroom/node/storage"
 	"headroom/node/wire"
 )
 
@@ -19,16 +22,44 @@ func (n *Node) Preview(s *Session, frames []byte) {
 		return
 	}
 	number := frames[wire.HeaderSize]
+	if int(number) >= len(x.spaces) || x.spaces[number] == nil {
+		return
+	}
+	space := x.spaces[number]
 	s.digests = s.digests[:0]
 	for len(frames) >= digestEnd && frames[wire.HeaderSize] == number {
 		h, err := wire.ParseHeader(frames)
 		if err != nil || h.Kind < wire.KindGet || h.Kind > wire.KindOperate {
 			break
 		}
-		s.digests = append(s.digests, record.Digest(frames[digestAt:digestEnd]))
+		d := (*record.Digest)(frames[digestAt:digestEnd])
+		space.prefetch(h.Kind, d)
+		s.digests = append(s.digests, *d)
 		frames = frames[min(len(frames), wire.HeaderSize+int(h.Length)):]
 	}
-	if len(s.digests) >= minPreview && int(number) < len(x.spaces) && x.spaces[number] != nil {
-		x.spaces[number].store.Fetch(s.digests)
+	if len(s.digests) >= minPreview {
+		space.store.Fetch(s.digests)
 	}
+}
+
+// prefetch prefetches the state that a request for a record uses, apart from the record itself.
+func (s *Space) prefetch(kind wire.Kind, d *record.Digest) {
+	pid := d.Partition()
+	if kind == wire.KindGet || kind == wire.KindGetHeader {
+		storage.Prefetch(unsafe.Pointer(&s.routes[pid]))
+		storage.Prefetch(unsafe.Pointer(&s.unsettled[slotOf(d)]))
+		return
+	}
+	part := unsafe.Pointer(s.shards[pid%len(s.shards)].core.First(pid))
+	storage.Prefetch(part)
+	storage.Prefetch(unsafe.Add(part, 64)) // it takes two cache lines
+	s.store.PrefetchSummary(d)
+}
+
+// prefetchAll prefetches the records of a batch, and the state that their requests use.
+func (s *Space) prefetchAll(kind wire.Kind, digests []record.Digest) {
+	for i := range digests {
+		s.prefetch(kind, &digests[i])
+	}
+	s.store.Fetch(digests)
 }

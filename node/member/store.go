@@ -16,6 +16,7 @@ type Store interface {
 	Get(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok bool)
 	GetMany(digests []record.Digest, f func(i int, m record.Meta, body []byte, ok bool))
 	Fetch(digests []record.Digest)
+	PrefetchSummary(d *record.Digest)
 	Each(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next storage.Cursor, done bool)
 	Scan(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta, body []byte)) (next storage.Cursor, done bool)
 	EachStored(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next storage.Cursor, done bool)

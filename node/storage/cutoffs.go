@@ -154,11 +154,10 @@ func (e *Engine) Evict(c Cutoffs) {
 	}
 }
 
-// visibleMeta returns an entry's metadata as callers see it: an evicted version has expired.
-func (e *Engine) visibleMeta(en *entry) record.Meta {
-	m := en.meta()
-	if m.Expiry != 0 && e.Cutoffs().Evicts(&m) {
+// readMeta sets m to an entry's metadata as callers see it: an evicted version has expired.
+func (e *Engine) readMeta(en *entry, m *record.Meta) {
+	en.copyMeta(m)
+	if m.Expiry != 0 && e.Cutoffs().Evicts(m) {
 		m.Expiry = evictedExpiry
 	}
-	return m
 }

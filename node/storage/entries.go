@@ -42,12 +42,16 @@ func (en *entry) version() record.Version {
 	return record.Version{Regime: en.regime, Stamp: hlc.Stamp(en.stamp), Node: cluster.NodeID(en.node)}
 }
 
-func (en *entry) meta() record.Meta {
-	return record.Meta{
-		Version: en.version(), Generation: en.generation, Expiry: en.expiry,
-		Tombstone: en.flags&flagTombstone != 0, Shortens: en.flags&flagShortens != 0, AlwaysHadTTL: en.flags&flagHadTTL != 0,
-		Unreadable: en.damaged(),
-	}
+func (en *entry) meta() (m record.Meta) {
+	en.copyMeta(&m)
+	return m
+}
+
+// copyMeta sets m field by field. Copying a Meta whose fields were just written stalls the processor.
+func (en *entry) copyMeta(m *record.Meta) {
+	m.Version = en.version()
+	m.Generation, m.Expiry, m.Unreadable = en.generation, en.expiry, en.damaged()
+	m.Tombstone, m.Shortens, m.AlwaysHadTTL = en.flags&flagTombstone != 0, en.flags&flagShortens != 0, en.flags&flagHadTTL != 0
 }
 
 // damaged reports whether the record cannot be read, here or where it came from.

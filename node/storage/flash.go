@@ -79,7 +79,8 @@ func (e *Engine) locate(d *record.Digest, dst []byte, reads bool) (l located, fo
 	if link == nil {
 		return located{body: dst}, false
 	}
-	l = located{meta: e.visibleMeta(&en), loc: en.loc, size: en.size, body: dst}
+	e.readMeta(&en, &l.meta)
+	l.loc, l.size, l.body = en.loc, en.size, dst
 	if en.size == 0 || l.meta.Unreadable {
 		l.ready = true
 		return l, true
@@ -111,7 +112,7 @@ func (e *Engine) damaged(d *record.Digest, l located) record.Meta {
 		e.countLocked(d.Partition(), &en, 1)
 	}
 	if here {
-		l.meta = e.visibleMeta(&en)
+		e.readMeta(&en, &l.meta)
 	}
 	sh.mu.Unlock()
 	if first {

@@ -32,7 +32,9 @@ func (e *Engine) GetMany(digests []record.Digest, f func(i int, m record.Meta, b
 			if en := &found[i]; en.handle == 0 {
 				f(at+i, record.Meta{}, nil, false)
 			} else {
-				f(at+i, e.visibleMeta(en), e.body(en), true)
+				var m record.Meta
+				e.readMeta(en, &m)
+				f(at+i, m, e.body(en), true)
 			}
 		}
 		e.unlock(some)
@@ -43,27 +45,31 @@ func (e *Engine) GetMany(digests []record.Digest, f func(i int, m record.Meta, b
 // Prefetch asks for the cache line at p and does not wait for it. Nobody has to hold a lock.
 func Prefetch(p unsafe.Pointer) { prefetch(p) }
 
-// Fetch brings what the engine has in memory of some records into the processor's
-// caches, for writes that follow soon.
+// Fetch loads the index entries of some records, and their bodies if those are in memory, into the
+// processor's caches.
 func (e *Engine) Fetch(digests []record.Digest) {
 	var found [together]entry
 	for len(digests) > 0 {
 		some := e.lockSome(digests)
-		for i := range some {
-			if p := some[i].Partition(); !e.shards[p].closed {
-				prefetch(unsafe.Pointer(&e.sums[p][subBucket(&some[i])]))
-			}
-		}
 		e.findLocked(some, &found)
 		e.unlock(some)
 		digests = digests[len(some):]
 	}
 }
 
+// PrefetchSummary prefetches the bucket hash that a write of the record updates.
+func (e *Engine) PrefetchSummary(d *record.Digest) {
+	// Indexing would read the table, which Close unmaps. A prefetch never faults.
+	prefetch(unsafe.Add(unsafe.Pointer(e.sums), (d.Partition()*SubBuckets+subBucket(d))*8))
+}
+
 // lockSome locks the partitions of the first records, and returns these. It waits for
 // the first lock alone, so that two callers never wait for each other.
 func (e *Engine) lockSome(digests []record.Digest) []record.Digest {
 	digests = digests[:min(together, len(digests))]
+	for i := range digests { // a lock instruction would wait for one cache miss at a time
+		prefetch(unsafe.Pointer(&e.shards[digests[i].Partition()]))
+	}
 	e.shards[digests[0].Partition()].mu.Lock()
 	for i := range digests[1:] {
 		if !e.shards[digests[i+1].Partition()].mu.TryLock() {

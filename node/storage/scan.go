@@ -63,7 +63,7 @@ func (e *Engine) visit(p int, c Cursor, max int, fn func(en *entry, m *record.Me
 			if Place(&en.digest) < c {
 				continue // c is within the chain
 			}
-			m = e.visibleMeta(&en)
+			e.readMeta(&en, &m)
 			fn(&en, &m)
 		}
 	}

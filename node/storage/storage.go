@@ -48,6 +48,8 @@ type Config struct {
 // from any goroutine; each locks one partition for as long as it copies. A
 // digest passed by pointer is neither kept nor changed.
 type Engine struct {
+	shards [cluster.Partitions]shard // first, so that each has one cache line of its own
+
 	limit  atomic.Int64 // Config.MemoryLimit, or what SetLimit said since
 	held   atomic.Int64 // bytes of pages in spans
 	mapped atomic.Int64 // bytes of address space
@@ -62,7 +64,6 @@ type Engine struct {
 	cutoffs  atomic.Pointer[Cutoffs] // the cutoffs in force; nil if there are none
 	evictMu  sync.Mutex              // serializes changes of cutoffs
 
-	shards [cluster.Partitions]shard
 	// sums is mapped outside the Go heap, where it would raise the garbage allowed. A partition's
 	// part is guarded by the shard's mu, and may be used only while the shard is not closed.
 	sums      *summaries
@@ -163,18 +164,20 @@ func (e *Engine) Get(d *record.Digest, dst []byte) (m record.Meta, body []byte, 
 	if link == nil {
 		return m, dst, false
 	}
-	return e.visibleMeta(&en), append(dst, e.body(&en)...), true
+	e.readMeta(&en, &m)
+	return m, append(dst, e.body(&en)...), true
 }
 
 // Meta is Get without the body.
-func (e *Engine) Meta(d *record.Digest) (record.Meta, bool) {
+func (e *Engine) Meta(d *record.Digest) (m record.Meta, ok bool) {
 	var en entry
 	sh, link := e.lookup(d, &en)
 	defer sh.mu.Unlock()
 	if link == nil {
-		return record.Meta{}, false
+		return m, false
 	}
-	return e.visibleMeta(&en), true
+	e.readMeta(&en, &m)
+	return m, true
 }
 
 // Put stores the record in place of the one that is there, and copies body. For a
@@ -206,7 +209,7 @@ func (e *Engine) store(d *record.Digest, m *record.Meta, body []byte, onlyNewer 
 	sh, link := e.lookup(d, &en)
 	defer sh.mu.Unlock()
 	if link != nil {
-		old = e.visibleMeta(&en)
+		e.readMeta(&en, &old)
 		if onlyNewer && !m.Version.Newer(old.Version) {
 			return false, old, true, nil
 		}

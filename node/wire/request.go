@@ -84,17 +84,18 @@ func (q *Request) Append(b []byte) []byte {
 
 // Parse reads the payload; Body aliases it.
 func (q *Request) Parse(p []byte) error {
-	r := NewReader(p)
-	q.Namespace = r.U8()
-	r.Fixed(q.Digest[:])
-	q.View = r.U64()
-	q.SentMS = r.U32()
-	q.DeadlineMS = r.U32()
-	q.TTL = r.U32()
-	q.CheckGen = r.Bool()
-	q.Generation = r.U16()
-	q.Body = r.Rest()
-	return r.Done()
+	const head = 44 // the fields before the body, read at fixed offsets because every request has them
+	if len(p) < head {
+		return fmt.Errorf("%w: truncated", ErrFrame)
+	}
+	if p[41] > 1 {
+		return fmt.Errorf("%w: boolean is neither 0 nor 1", ErrFrame)
+	}
+	le := binary.LittleEndian
+	q.Namespace, q.Digest, q.View = p[0], record.Digest(p[1:21]), le.Uint64(p[21:])
+	q.SentMS, q.DeadlineMS, q.TTL = le.Uint32(p[29:]), le.Uint32(p[33:]), le.Uint32(p[37:])
+	q.CheckGen, q.Generation, q.Body = p[41] == 1, le.Uint16(p[42:]), p[head:len(p):len(p)]
+	return nil
 }
 
 // Reply answers a Request. Bins are record.Body.RawBins of a get, or the results of an
