@@ -161,6 +161,17 @@ func enter(fd int, n uint32) (uint32, syscall.Errno) {
 	return uint32(taken), 0
 }
 
+// enterQuickly is enter for reads of a responsive device, which the kernel submits without blocking.
+// It does not notify Go's scheduler, which would move the goroutine to another thread whenever the
+// submission of a batch takes more than 20 µs.
+func enterQuickly(fd int, n uint32) (uint32, syscall.Errno) {
+	taken, _, errno := unix.RawSyscall6(linux.SysRingEnter, uintptr(fd), uintptr(n), 0, 0, 0, 0)
+	if errno != 0 {
+		return 0, errno
+	}
+	return uint32(taken), 0
+}
+
 // enterAndWait is enter, and then waits in this thread until there is an answer or
 // the limit has passed. It returns no error if the kernel took an entry.
 func enterAndWait(fd int, n uint32, l *limits) (uint32, syscall.Errno) {

@@ -188,6 +188,8 @@ func (s *Stream) Wait(stay func() bool, ended func(number int, p []byte, err err
 		if s.under > 0 && time.Since(began) > slowWait {
 			s.ring.slow.Store(slowReads)
 		}
+	case s.pending > 0 && s.ring.slow.Load() <= 0:
+		taken, errno = enterQuickly(s.fd, s.pending)
 	case s.pending > 0:
 		taken, errno = enter(s.fd, s.pending)
 	}
@@ -225,7 +227,8 @@ func (s *Stream) Ring() {
 	defer s.mu.Unlock()
 	if s.bell >= 0 {
 		one := [8]byte{1}
-		_, _ = unix.Write(s.bell, one[:]) // fails only when the counter reaches 2^64
+		// The write never blocks, and fails only when the counter reaches 2^64.
+		_, _, _ = unix.RawSyscall(unix.SYS_WRITE, uintptr(s.bell), uintptr(unsafe.Pointer(&one)), uintptr(len(one)))
 	}
 }
 
