@@ -21,6 +21,7 @@ var layers = map[string][]string{
 	"node/cluster":   {},
 	"node/planted":   {}, // bugs, in builds with that tag only
 	"node/retention": {},
+	"node/sizing":    {},
 	"node/hlc":       {},
 	"node/record":    {"node/cluster", "node/hlc"},
 	"node/wire":      {"node/cluster", "node/hlc", "node/record"},
@@ -47,7 +48,7 @@ var layers = map[string][]string{
 	"node/disk/emulate":    {"node/disk", "node/disk/profile", "node/timer", "workloads/units"},
 	"node/disk/faulty":     {"node/disk"}, // for tests
 	"node/storage":         {"node/cluster", "node/hlc", "node/record", "node/disk", "node/disk/ring", "node/planted", "node/serial"},
-	"node/transport":       {"node/cluster", "node/inflight", "node/serial", "node/wire", "node/transport/certs"},
+	"node/transport":       {"node/cluster", "node/inflight", "node/serial", "node/sizing", "node/wire", "node/transport/certs"},
 	"node/transport/certs": {"node/cluster"},
 	"node/client/route":    {"node/cluster", "node/record", "node/wire", "node/planted"}, // what a client decides, without I/O
 	"node/client":          {"node/client/route", "node/cluster", "node/hlc", "node/record", "node/wire", "node/transport", "node/transport/certs"},
@@ -135,7 +136,7 @@ var layers = map[string][]string{
 	"planner/observe":           {"planner/requirements", "planner/store", "loadgen/address", "loadgen/serverstats", "loadgen/target...", "node/client", "node/cluster", "node/record", "planner/model", "workloads/display", "workloads/units", "loadgen/target", "planner/store/..."},
 	"planner/requirements":      {"workloads", "node/cluster", "node/retention", "planner/catalog", "planner/examples", "planner/model", "workloads/strict", "workloads/text", "workloads/units"},
 	// the stores: see stores_test.go
-	"planner/store/headroom":  {"planner/store", "planner/model", "planner/planfile", "planner/requirements", "node/cluster", "node/record", "node/retention", "node/storage", "workloads/display", "workloads/units"},
+	"planner/store/headroom":  {"planner/store", "planner/model", "planner/planfile", "planner/requirements", "node/cluster", "node/record", "node/retention", "node/sizing", "node/storage", "workloads/display", "workloads/units"},
 	"planner/store/valkey":    {"planner/store", "planner/model", "planner/planfile", "planner/requirements", "workloads/display"},
 	"planner/store/aerospike": {"planner/store", "planner/model", "planner/planfile", "planner/requirements", "workloads/display"},
 	"planner/store/registry":  {"planner/store", "planner/store/...", "planner/model"},

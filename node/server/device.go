@@ -17,6 +17,7 @@ import (
 	"headroom/node/disk/emulate"
 	"headroom/node/hlc"
 	"headroom/node/record"
+	"headroom/node/sizing"
 	"headroom/node/storage"
 )
 
@@ -55,7 +56,7 @@ func (n *Node) openStore(ns *namespace) error {
 	}
 	if store.Waits() {
 		for range c.Devices {
-			ns.readers = append(ns.readers, newReaders(streamsPerDevice(n.cfg.Cores, len(c.Devices))))
+			ns.readers = append(ns.readers, newReaders(sizing.DeviceReaders(n.cfg.Cores, len(c.Devices))))
 		}
 	}
 	return nil

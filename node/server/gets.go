@@ -10,18 +10,9 @@ import (
 	"headroom/node/storage"
 )
 
-const (
-	// maxStreams bounds the streams of one device. Each can have 128 reads in flight.
-	maxStreams = 8
-	// maxBuffered is how many responses a stream collects before it sends them although further
-	// reads have completed. The client then works on these while the stream handles the rest.
-	maxBuffered = 16
-)
-
-// streamsPerDevice divides half of the processors among the devices. The other half receives requests.
-func streamsPerDevice(cores, devices int) int {
-	return min(max(cores/2/devices, 1), maxStreams)
-}
+// maxBuffered is how many responses a stream collects before it sends them although further reads
+// have completed. The client then works on these while the stream handles the rest.
+const maxBuffered = 16
 
 // fetch hands f to the readers of its partition's device. It reports false if too
 // many wait for that device.

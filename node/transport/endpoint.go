@@ -14,6 +14,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/serial"
+	"headroom/node/sizing"
 	"headroom/node/transport/certs"
 )
 
@@ -62,7 +63,7 @@ func Listen(cfg Config) (*Endpoint, error) {
 
 // socketsOf returns the sockets of the port that first is bound to.
 func socketsOf(first net.PacketConn, cfg *Config) []net.PacketConn {
-	if count := socketsFor(cfg.Cores); count > 1 && cfg.PacketConn == nil {
+	if count := sizing.Sockets(cfg.Cores); count > 1 && cfg.PacketConn == nil {
 		pcs, err := shareUDP(first, count)
 		if err == nil {
 			return pcs

@@ -13,11 +13,6 @@ import (
 // two nodes have the same addresses, so the kernel cannot tell them apart by those. Instead, the
 // first byte of a connection ID selects the socket, and each transport issues only its own IDs.
 const (
-	// manySocketsFrom is the number of cores from which an endpoint has several sockets.
-	manySocketsFrom = 16
-	coresPerSocket  = 4
-	maxSockets      = 32
-
 	// connIDLen is quic-go's default. A restarted node can reset old connections only if it reads
 	// their IDs with the same length, whatever its release and its number of sockets.
 	connIDLen = 4
@@ -27,14 +22,6 @@ const (
 	longHeaderBit, fixedBit     = 0x80, 0x40
 	longHeaderID, shortHeaderID = 6, 1
 )
-
-// socketsFor returns the number of UDP sockets for a machine with that many cores.
-func socketsFor(cores int) int {
-	if cores < manySocketsFrom {
-		return 1
-	}
-	return min(cores/coresPerSocket, maxSockets)
-}
 
 // udpSocket is one socket of a host, with the QUIC connections whose packets it receives.
 type udpSocket struct {

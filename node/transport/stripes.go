@@ -10,32 +10,24 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"headroom/node/cluster"
+	"headroom/node/sizing"
 )
 
 // One goroutine encrypts and decrypts all packets of a QUIC connection, which is enough for about
 // four cores. Large machines therefore spread replication and migration over several connections,
 // called stripes. Stripe 0 is the connection that every pair of nodes has. The others are optional:
 // while one is missing, its frames take stripe 0.
-const (
-	coresPerStripe = 4
-	maxStripes     = 32
-	// maxBulkStripes is lower, because one goroutine schedules the migrations of a namespace.
-	maxBulkStripes = 8
 
-	// errNoProtocol is the QUIC error for the TLS alert no_application_protocol (RFC 9001 §8.1).
-	errNoProtocol quic.TransportErrorCode = 0x178
-)
+// errNoProtocol is the QUIC error for the TLS alert no_application_protocol (RFC 9001 §8.1).
+const errNoProtocol quic.TransportErrorCode = 0x178
 
-// stripesFor returns the number of connections of a class that a node wants with each peer. They
-// are sized for one peer fewer, so that a failover needs no new connections to carry the load.
+// stripesFor returns the number of connections of a class that a node wants with each peer.
 func stripesFor(class Class, cores, peers int) int {
-	each := coresPerStripe * max(peers-1, 1)
-	n := max((cores+each-1)/each, 1)
 	switch class {
 	case ClassReplication:
-		return min(n, maxStripes)
+		return sizing.ReplicationConnections(cores, peers)
 	case ClassBulk:
-		return min(n, maxBulkStripes)
+		return sizing.MigrationConnections(cores, peers)
 	}
 	return 1
 }
@@ -43,7 +35,7 @@ func stripesFor(class Class, cores, peers int) int {
 // ExtraFiles returns the most file descriptors that a node with that many cores needs beyond those
 // of a small node, for its sockets and its further connections to peers.
 func ExtraFiles(cores int, replication Protocol) int {
-	files := socketsFor(cores) - 1
+	files := sizing.Sockets(cores) - 1
 	if replication == TCP {
 		const peers, ends = 2, 2 // two peers have the most connections, and both ends may dial at once
 		files += peers * ends * (stripesFor(ClassReplication, cores, peers) - 1)
@@ -109,7 +101,7 @@ func (h *host) trackStripeLocked(c *Conn, open bool) {
 	}
 	table, group := stripeTable{}, stripeGroup{c.peer.Node, c.peer.Class}
 	maps.Copy(table, *h.stripes.Load())
-	conns := make([]*Conn, maxStripes)
+	conns := make([]*Conn, sizing.MaxConnections)
 	copy(conns, table[group])
 	if open {
 		conns[c.peer.Stripe] = c

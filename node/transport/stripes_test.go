@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/sizing"
 	"headroom/node/wire"
 )
 
@@ -33,7 +34,21 @@ func TestStripesFollowCoresAndPeers(t *testing.T) {
 	f(64, 2, 16)
 	f(64, 5, 4)
 	f(64, 100, 1)
-	f(1024, 1, maxStripes)
+	f(1024, 1, 32)
+}
+
+func TestExtraFilesCoverSocketsAndTCPConnections(t *testing.T) {
+	for cores := 1; cores <= 256; cores++ {
+		sockets := sizing.Sockets(cores) - 1
+		if got := ExtraFiles(cores, QUIC); got != sockets {
+			t.Errorf("%d cores over QUIC: %d files, want %d", cores, got, sockets)
+		}
+		for peers := 1; peers < 128; peers++ {
+			if got, need := ExtraFiles(cores, TCP), sockets+peers*(stripesFor(ClassReplication, cores, peers)-1); got < need {
+				t.Fatalf("%d cores and %d peers over TCP: %d files, but the node needs %d", cores, peers, got, need)
+			}
+		}
+	}
 }
 
 // stripedPair is two nodes with a mesh each. Both echo frames, and k gets the replies.

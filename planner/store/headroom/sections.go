@@ -3,24 +3,19 @@ package headroom
 import (
 	"math"
 
+	"headroom/node/sizing"
 	"headroom/planner/store"
 )
 
 // sections returns the node's serial sections. Their costs are derived from profiles on two cores,
 // and node/docs/scaling.md gives the numbers of instances.
 func sections() []store.Section {
-	const maxStripes, coresPerStripe, manySocketsFrom, coresPerSocket, maxSockets, maxReaders = 32, 4, 16, 4, 32, 8
 	stripes := func(n store.Node) float64 {
-		return n.Peers * min(math.Ceil(n.VCPUs/(coresPerStripe*max(n.Peers-1, 1))), maxStripes)
+		return n.Peers * float64(sizing.ReplicationConnections(int(math.Ceil(n.VCPUs)), int(n.Peers)))
 	}
-	sockets := func(n store.Node) float64 {
-		if n.VCPUs < manySocketsFrom {
-			return 1
-		}
-		return min(math.Floor(n.VCPUs/coresPerSocket), maxSockets)
-	}
+	sockets := func(n store.Node) float64 { return float64(sizing.Sockets(int(n.VCPUs))) }
 	readers := func(n store.Node) float64 {
-		return n.Devices * min(max(math.Floor(n.VCPUs/max(2*n.Devices, 1)), 1), maxReaders)
+		return n.Devices * float64(sizing.DeviceReaders(int(n.VCPUs), int(math.Ceil(n.Devices))))
 	}
 	return []store.Section{
 		{Name: "the busiest transport goroutine", Path: store.ReplicatedWrites, Cost: 0.032, Instances: func(store.Node) float64 { return 1 }},
