@@ -87,6 +87,7 @@ func (o *options) start(ctx context.Context, w work, cpus []int) (*trial, error)
 	if err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
+	_ = poll(ctx, "the device probes", func() bool { return t.hasClassified(ctx) }) // a failed probe leaves the class unknown
 	return t, nil
 }
 
@@ -100,6 +101,20 @@ func (t *trial) isSettled(ctx context.Context) bool {
 	for _, name := range t.serving {
 		s, err := testbed.FetchStatus(ctx, t.cluster.HTTP(name))
 		if err != nil || len(s.Members) != len(t.serving) || s.Namespaces[0].Migrations.PartitionsLeft > 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// hasClassified reports whether the first node has probed its devices, which it does once after its start.
+func (t *trial) hasClassified(ctx context.Context) bool {
+	s, err := testbed.FetchStatus(ctx, t.cluster.HTTP(t.serving[0]))
+	if err != nil {
+		return false
+	}
+	for _, d := range s.Devices {
+		if d.Class == "unknown" {
 			return false
 		}
 	}

@@ -34,8 +34,8 @@ type setup struct {
 
 const (
 	uniformGets = "ycsb-c keys.distribution=uniform records=100k value-size=100B"
-	// deviceGets has a data set that is larger than a node's write cache.
-	deviceGets = "ycsb-c keys.distribution=uniform records=200k value-size=1KiB"
+	// deviceGets has a data set of which a node's write cache holds 3 %.
+	deviceGets = "ycsb-c keys.distribution=uniform records=1M value-size=1KiB"
 	ycsbA      = "ycsb-a records=20k value-size=1KiB"
 	puts       = "ycsb-a keys.distribution=uniform mix.get=0 mix.update=100 "
 	sdkRecords = "ycsb-c records=100k value-size=100B"

@@ -13,6 +13,7 @@ const useEvery = 500 * time.Millisecond
 
 // DeviceStatus is what a node says of one of its devices.
 type DeviceStatus struct {
+	Class     string      `json:"class"`
 	Path      string      `json:"path"`
 	State     string      `json:"state"`
 	UsedBytes int64       `json:"used_bytes"`
