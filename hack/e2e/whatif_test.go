@@ -96,6 +96,9 @@ func TestTheSelectorsOfTheCapacityReportShowWhatPlanComputes(t *testing.T) {
 		t.Errorf("the printed summary has the key %q:\n%s", key, summary)
 	}
 	wantWholeWords(t, b)
+	if region := eval[string](t, b, `document.querySelector(".lead .whole").textContent`); region != "us-east-1" {
+		t.Errorf("the first sentence keeps %q on one line, want the region", region)
+	}
 	wantOnePrintedPage(t, b)
 }
 

@@ -98,10 +98,13 @@ func optionFigure(p *Plan) (title string, f *page.Figure) {
 	if len(list) < 2 {
 		list, title = deviceOptions(p), "Servers and cost by device type"
 	}
+	caption := "The smallest clusters that meet the requirements. RF is the replication factor."
 	if len(list) == 0 {
 		list, title = machineOptions(p), "Servers and cost by machine type"
+		if len(list) > 0 && !slices.MinFunc(list, byCost).chosen {
+			caption += " At nearly equal cost, the plan prefers fewer servers, a measured type and a newer processor."
+		}
 	}
-	caption := "The smallest clusters that meet the requirements. RF is the replication factor."
 	return title, optionChart("options", caption, shortlist(list, maxSummaryRows), chart.Half)
 }
 

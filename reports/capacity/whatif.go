@@ -107,6 +107,7 @@ func scenarioValues(p *Plan, s *planfile.Scenario) (list page.Values) {
 	if change := explain.CostChange(&own.Answer, &s.Answer); !s.Planned {
 		cost.Note = joinNonEmpty(", ", change, cost.Note)
 	}
+	cost.Note = joinNonEmpty("; ", cost.Note, machinePart(&s.Answer))
 	if s.OverBudget {
 		cost.Note, cost.Caution = joinNonEmpty(", ", "over budget", cost.Note), true
 	}
@@ -160,7 +161,8 @@ func scenarioBlocks(p *Plan) []page.Block {
 		}
 		t.Rows = append(t.Rows, row)
 	}
-	return []page.Block{page.Note(scenarioNote(p)), page.Details{Summary: fmt.Sprintf("All %d combinations", len(list)), Blocks: []page.Block{t}, Fallback: true}}
+	note := page.Note(scenarioNote(p) + " Each cost is the whole bill, including traffic between zones.")
+	return []page.Block{note, page.Details{Summary: fmt.Sprintf("All %d combinations", len(list)), Blocks: []page.Block{t}, Fallback: true}}
 }
 
 // zoneValue returns the cost of surviving the loss of a zone, if the recommended cluster does not.
@@ -182,6 +184,20 @@ func zoneValue(p *Plan, n *needs) (v page.Value, ok bool) {
 	v = page.Value{Label: "To survive a " + word, Text: servers(a.Servers), Note: "in " + display.Plural(a.Racks, word)}
 	if a.USDPerMonth != nil {
 		v.Text, v.Note = dollars(a.USDPerMonth), joinNonEmpty(", ", "per month for "+v.Text+" "+v.Note, explain.CostChange(&own, &a))
+		v.Note = joinNonEmpty("; ", v.Note, machinePart(&a))
 	}
 	return v, true
+}
+
+// machinePart states the cost of an answer's machines if they are not its whole bill. Traffic
+// between zones can cost several times as much as they do.
+func machinePart(a *planfile.Answer) string {
+	if a.USDPerMonth == nil || a.USDPerHour == nil || a.Nodes == 0 {
+		return ""
+	}
+	usd := *perMonth(a.USDPerHour) * float64(a.Servers) / float64(a.Nodes)
+	if *a.USDPerMonth-usd < 1 {
+		return ""
+	}
+	return dollars(&usd) + " of it for machines"
 }

@@ -75,3 +75,30 @@ func TestRedundancyIsNotCalledABottleneck(t *testing.T) {
 	_, md := render(t, p)
 	wantAll(t, md, "| minimum cluster size |", minimumSizeText)
 }
+
+func TestACostWithTrafficNamesThePartOfTheMachines(t *testing.T) {
+	p := load(t)
+	p.Scenarios = scenarios(p, catalog.OnDemand)
+	zone := planfile.Scenario{Load: 1, Price: catalog.OnDemand, Tolerance: planfile.Tolerance{FailNodes: 1, FailRacks: 1}, Answer: p.Summarize()}
+	zone.USDPerHour, zone.USDPerMonth = new(2.0), new(6000.0)
+	p.Scenarios = append(p.Scenarios, zone)
+	tile, _ := zoneValue(p, p.needs())
+	wantAll(t, tile.Note, "$1,460 of it for machines")
+	wantAll(t, scenarioValues(p, &zone)[1].Note, "$1,460 of it for machines")
+	if note := scenarioValues(p, p.planned())[1].Note; strings.Contains(note, "of it") {
+		t.Errorf("a bill of machines only has the note %q", note)
+	}
+}
+
+func TestACheaperAlternativeIsExplained(t *testing.T) {
+	p := load(t)
+	const reason = "the plan prefers fewer servers"
+	if _, f := optionFigure(p); strings.Contains(f.Caption, reason) {
+		t.Errorf("the cheapest is recommended, but the caption is %q", f.Caption)
+	}
+	cheaper := *p.best()
+	cheaper.Type, cheaper.USDPerHour = "small.1x", new(*cheaper.USDPerHour*0.98)
+	p.Candidates = append(p.Candidates, cheaper)
+	_, f := optionFigure(p)
+	wantAll(t, f.Caption, reason)
+}

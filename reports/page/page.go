@@ -57,7 +57,7 @@ type view struct {
 // HTML writes a document as one file.
 func HTML(w io.Writer, d *Document) error {
 	t := template.New("page")
-	t.Funcs(template.FuncMap{"nb": unbroken, "level": level, "check": CheckTitle, "dataURL": dataURL, "crowded": crowded, "hasLongWord": hasLongWord,
+	t.Funcs(template.FuncMap{"nb": unbroken, "level": level, "check": CheckTitle, "dataURL": dataURL, "whole": whole, "crowded": crowded, "hasLongWord": hasLongWord,
 		"half": func(f chart.Figure) bool { return f.Width <= chart.Half },
 		"svg":  func(f chart.Figure) template.HTML { return template.HTML(f.SVG) }, //nolint:gosec // escaped by chart
 		"block_": func(b Block) (template.HTML, error) {
@@ -111,7 +111,7 @@ func (d *Document) interactive() bool {
 const (
 	// maxHalfRow is the number of characters of a header and a value that fit in half a phone screen.
 	maxHalfRow = 21
-	// maxUnbrokenWord is the longest word that a printed table does not break. Longer ones are paths or addresses.
+	// maxUnbrokenWord is the longest word that is never broken. Longer ones are paths or addresses.
 	maxUnbrokenWord = 20
 )
 
@@ -166,6 +166,20 @@ var unit = regexp.MustCompile(`([0-9∞]) (%|µs|ms|s|min|h|B|[KMGTP]iB|ops/s)([
 // unbroken keeps numbers and their units on one line.
 func unbroken(v any) string {
 	return unit.ReplaceAllString(fmt.Sprint(v), "$1\u00a0$2$3")
+}
+
+// hyphenated matches a name with hyphens, such as a region or a machine type.
+var hyphenated = regexp.MustCompile(`\w+(-\w+)+`)
+
+// whole is like unbroken, and also keeps a line from breaking inside a short hyphenated name.
+func whole(text string) template.HTML {
+	escaped := hyphenated.ReplaceAllStringFunc(template.HTMLEscapeString(unbroken(text)), func(name string) string {
+		if len(name) > maxUnbrokenWord {
+			return name
+		}
+		return `<span class="whole">` + name + "</span>"
+	})
+	return template.HTML(escaped) //nolint:gosec // escaped above
 }
 
 // Style returns the style sheet of every page.
