@@ -74,13 +74,24 @@ func (c *collector) collect(done <-chan struct{}) {
 			c.notePause(now, c.d.clock.Now())
 		case <-done:
 			stopSampling() // else the last samples were of no second
-			if c.d.clock.Now() >= c.w.measured {
-				k = max(k, 0)
-			}
-			c.tick(k)
+			c.closeSeconds(k, now)
 			return
 		}
 	}
+}
+
+// closeSeconds ends the run in second k. If the collector has not run since the instant slept, it
+// also closes the later seconds of the measured phase that have begun.
+func (c *collector) closeSeconds(k int, slept time.Duration) {
+	now := c.d.clock.Now()
+	c.notePause(slept, now)
+	for ; c.w.measured+time.Duration(k+1)*time.Second < min(now, c.w.end); k++ {
+		c.tick(k)
+	}
+	if now >= c.w.measured {
+		k = max(k, 0)
+	}
+	c.tick(k)
 }
 
 // sampleInFlight looks at random instants until the function that it returns is

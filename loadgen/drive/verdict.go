@@ -79,25 +79,6 @@ func (d *Driver) Summarize(r *Report, s *result.Summary) {
 	}
 }
 
-// goneSeconds at the end without any success are a target that went away.
-const goneSeconds = 3
-
-// nothingFrom is the second from which on to the end nothing succeeded, nil
-// unless that lasted.
-func (r *Report) nothingFrom() *float64 {
-	first := 0
-	for _, row := range r.Series {
-		if row.OK > 0 {
-			first = max(first, row.TSec+1)
-		}
-	}
-	if r.Offered == 0 || int(r.Duration.Seconds()) < first+goneSeconds {
-		return nil
-	}
-	v := float64(first)
-	return &v
-}
-
 // Tests evaluates each limit with its counts.
 func Tests(limits []result.Limit, counts []SLOCount) (list []result.LimitTest) {
 	for i, limit := range limits {

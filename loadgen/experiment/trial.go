@@ -164,7 +164,7 @@ func (t *Trial) evaluate(report *drive.Report, c collected) {
 	m.Outages = t.detectOutages(zero, report.Timeline, report.Series)
 	t.findSteadyState(report)
 	m.Use = t.rec.use(zero, report.Duration, m, c.use)
-	load := drive.Verdicts(m, c.errors)
+	load := append(drive.Verdicts(m, c.errors), drive.PauseVerdicts(m, report.Timeline)...)
 	t.excuseSplit(load)
 	var evictions []result.Verdict
 	if t.Watcher != nil {

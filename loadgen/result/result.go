@@ -156,8 +156,8 @@ type Summary struct {
 	// SLO are the limits given with the run, and SLOTests what became of them.
 	SLO    []LimitTest `json:"slo,omitempty"`
 	Steady Steady      `json:"steady"`
-	// NothingFromSec is the t_s from which on to the end nothing succeeded, when
-	// that was three seconds or more.
+	// NothingFromSec is the t_s from which operations only failed, if that lasted until the end
+	// and for at least three seconds in which the generator was running.
 	NothingFromSec *float64 `json:"nothing_from_s,omitempty"`
 	// Outages is nil if outages were not measured.
 	Outages *Outages `json:"outages,omitempty"`

@@ -1,0 +1,67 @@
+package drive
+
+import (
+	"time"
+
+	"headroom/loadgen/result"
+)
+
+const (
+	// longSilence is the shortest period without a success that is reported, whether the target or
+	// the generator caused it. A shorter one may be a failover.
+	longSilence = 3 * time.Second
+	// pausedShare is the share of the measured phase from which the generator's pauses distort the
+	// results of the whole run.
+	pausedShare = 0.10
+)
+
+// nothingFrom returns the second from which the target answered nothing until the end, or nil.
+// Seconds without a success count against the target only if the generator was running, and if an
+// operation that it sent has failed.
+func (r *Report) nothingFrom() *float64 {
+	first := 0
+	for _, row := range r.Series {
+		if row.OK > 0 {
+			first = max(first, row.TSec+1)
+		}
+	}
+	var failed int64
+	if r.Queued == 0 { // the target held no arrival back, so it is not the reason for shedding
+		failed = -r.Shed
+	}
+	for _, row := range r.Series {
+		if row.TSec >= first {
+			failed += row.Failed + row.InDoubt
+		}
+	}
+	from := time.Duration(first) * time.Second
+	if failed <= 0 || r.Duration-from-paused(r.Timeline, from, r.Duration) < longSilence {
+		return nil
+	}
+	return new(float64(first))
+}
+
+// paused returns how long the generator did not run between two instants of the measured phase.
+// Pauses that are too short to stall an operation do not count.
+func paused(timeline []result.TimelineRow, from, to time.Duration) (sum time.Duration) {
+	for _, row := range timeline {
+		if row.Pause.Length >= result.StallAfter {
+			sum += max(0, min(row.Pause.End(), to)-max(row.Pause.At, from))
+		}
+	}
+	return sum
+}
+
+// PauseVerdicts reports that the generator was stopped or starved of CPU for a long time.
+func PauseVerdicts(s *result.Summary, timeline []result.TimelineRow) []result.Verdict {
+	sum := paused(timeline, 0, time.Duration(s.DurationSec*float64(time.Second)))
+	if sum < longSilence {
+		return nil
+	}
+	v, level := &verdicts{s: s}, result.Warn
+	if sum.Seconds() > pausedShare*s.DurationSec {
+		level = v.level()
+	}
+	v.add("GENERATOR-LIMITED", level, "the generator was stopped or starved of CPU for %.1f of %.1f s", sum.Seconds(), s.DurationSec)
+	return v.list
+}
