@@ -91,6 +91,7 @@ func (c *Client) Strong(namespace string) bool {
 
 // Flush sends the requests of Queued calls.
 func (c *Client) Flush() {
+	c.unflushed.Store(false)
 	for _, n := range c.routes.Load().nodes {
 		if cn := n.conn.Load(); cn != nil {
 			cn.link.Flush()
@@ -208,7 +209,11 @@ func (c *Client) replied(call *Call, r *wire.Reply, now cluster.Instant) {
 	if r.Status == wire.StatusStrong {
 		c.strong[call.Namespace].Store(true)
 	}
-	switch call.op.Replied(r.Status, c.routes.Load().masterID(call)) {
+	var master cluster.NodeID // only a retry needs it, and the lookup is a likely cache miss
+	if r.Status != wire.StatusOK {
+		master = c.routes.Load().masterID(call)
+	}
+	switch call.op.Replied(r.Status, master) {
 	case route.Resend:
 		call.node.stats.retries.Add(1)
 		c.resend(call, now)

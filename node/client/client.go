@@ -32,7 +32,10 @@ type Client struct {
 	nearby    atomic.Pointer[nearby] // nil without Config.ReadZone
 	changed   atomic.Bool            // map or connections changed since the last pass of runTimer
 	wake      chan struct{}          // capacity 1: wakes runTimer
-	resting   atomic.Bool            // runTimer wants to be woken for the next call
+	resting   atomic.Bool            // runTimer sleeps for longer than a tick
+	ticking   atomic.Bool            // needTicks was called since the last pass of runTimer
+	draining  atomic.Int32           // readers that are in Config.AfterDone
+	unflushed atomic.Bool            // a call may have been queued since the last Flush
 	up        atomic.Int32           // connected members
 	upChanged chan struct{}          // capacity 1: up became zero or one
 	late      atomic.Uint64          // replies that found no call

@@ -136,10 +136,11 @@ func (cn *conn) put(call *Call, now cluster.Instant, queued bool) (lone bool, er
 	call.Attempts++
 	cn.live++
 	cn.sent++
-	if cn.c.resting.Load() {
-		cn.c.nudge()
+	cn.c.noteSent(queued && call.op.Number == 0)
+	if call.op.Deadline < cn.nextExpiry {
+		cn.nextExpiry = call.op.Deadline
+		cn.c.endRest()
 	}
-	cn.nextExpiry = min(cn.nextExpiry, call.op.Deadline)
 	if call.Stages != nil {
 		cn.sentLocked(call)
 	}

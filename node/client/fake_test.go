@@ -53,6 +53,9 @@ type fakeLink struct {
 	back chan []byte // node to client
 	done chan struct{}
 	once sync.Once
+
+	mu   sync.Mutex
+	held [][]byte // frames that wait for Flush
 }
 
 func newWorld(n int) *world {
@@ -102,8 +105,27 @@ func (w *world) close() error {
 	return nil
 }
 
-func (l *fakeLink) Put(add func([]byte) []byte) error { return l.Append(add) }
-func (l *fakeLink) Flush()                            {}
+func (l *fakeLink) Put(add func([]byte) []byte) error {
+	select {
+	case <-l.done:
+		return errors.New("closed")
+	default:
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.held = append(l.held, add(nil))
+	return nil
+}
+
+func (l *fakeLink) Flush() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, f := range l.held {
+		_ = l.Append(func([]byte) []byte { return f })
+	}
+	l.held = nil
+}
+
 func (l *fakeLink) Append(add func([]byte) []byte) error {
 	select {
 	case <-l.done:

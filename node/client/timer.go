@@ -15,8 +15,8 @@ const (
 	// tickMin is the least time between two passes, so that many retries do not take a
 	// whole core.
 	tickMin = time.Millisecond
-	// After restAfter passes in a row without a call, which take 0.1 s, runTimer rests
-	// until the next call, restTick at most. A program with an idle client does not wake
+	// After restAfter passes in a row without needTicks, which take 0.1 s, runTimer rests
+	// until the next deadline, restTick at most. A program with an idle client does not wake
 	// up 200 times a second for it.
 	restAfter = 20
 	restTick  = time.Second
@@ -47,6 +47,33 @@ func (c *Client) park(call *Call, now cluster.Instant) error {
 // nudge wakes runTimer.
 func (c *Client) nudge() { poke(c.wake) }
 
+// endRest wakes runTimer if it sleeps for longer than a tick.
+func (c *Client) endRest() {
+	if c.resting.Load() {
+		c.nudge()
+	}
+}
+
+// needTicks makes runTimer run every tick, for the next restAfter passes.
+func (c *Client) needTicks() {
+	if !c.ticking.Load() {
+		c.ticking.Store(true)
+		c.endRest()
+	}
+}
+
+// noteSent runs after a call was put into a send buffer. plain marks a queued call that needs no
+// votes. If AfterDone submits and flushes all such calls, runTimer has only their deadlines to keep.
+// That saves a load generator with 200 clients a tenth of its CPU time.
+func (c *Client) noteSent(plain bool) {
+	if plain && !c.unflushed.Load() {
+		c.unflushed.Store(true) // before draining is read: a reader that leaves AfterDone sees it
+	}
+	if !plain || c.draining.Load() == 0 {
+		c.needTicks()
+	}
+}
+
 // runTimer is the client's only timer goroutine. It expires calls, retries parked ones, and
 // reroutes calls from nodes that are no longer members.
 func (c *Client) runTimer() {
@@ -61,6 +88,7 @@ func (c *Client) runTimer() {
 			return
 		}
 		c.resting.Store(false)
+		c.unflushed.Store(false) // tend flushes
 		moved := c.changed.Swap(false)
 		now := c.Now()
 		c.mu.Lock()
@@ -81,8 +109,7 @@ type sweep struct {
 	nodes  []*node
 	calls  []*Call
 	parked []*Call
-	sent   uint64 // calls, up to the last pass
-	idle   int    // passes in a row without a call
+	idle   int // passes in a row without needTicks
 }
 
 // tend ends the calls in flight to n whose deadline has passed. If the map or the
@@ -91,6 +118,8 @@ func (c *Client) tend(s *sweep, n *node, now cluster.Instant, moved bool) {
 	left := cluster.Instant(n.left.Load())
 	if left != 0 && now.Sub(left) > route.Linger {
 		c.drop(n)
+	} else if left != 0 {
+		c.needTicks()
 	}
 	cn := n.conn.Load()
 	if cn == nil {
@@ -160,27 +189,26 @@ func (c *Client) moved(r *routes, call *Call) bool {
 	return n != nil && call.op.Moved(n.id, n.conn.Load() != nil)
 }
 
-// atRest reports whether no call is in flight, and none was sent since the last pass.
-func (s *sweep) atRest() bool {
-	live, sent := 0, uint64(0)
+// inFlight reports whether a call is in flight, and an instant before which none expires.
+func (s *sweep) inFlight() (live bool, expiry cluster.Instant) {
+	expiry = cluster.Never
 	for _, n := range s.nodes {
 		if cn := n.conn.Load(); cn != nil {
 			cn.mu.Lock()
-			live, sent = live+cn.live, sent+cn.sent
+			live, expiry = live || cn.live > 0, min(expiry, cn.nextExpiry)
 			cn.mu.Unlock()
 		}
 	}
-	same := sent == s.sent
-	s.sent = sent
-	return same && live == 0
+	return live, expiry
 }
 
 // rest returns how long runTimer may sleep.
 func (c *Client) rest(s *sweep) time.Duration {
 	if s.idle++; s.idle > restAfter {
-		c.resting.Store(true) // before the look: who sends a call afterwards wakes runTimer
+		c.resting.Store(true) // before the checks: a call that they miss wakes runTimer
 	}
-	if !s.atRest() {
+	live, expiry := s.inFlight()
+	if mayAwaitVotes := live && c.votes.number.Load() != 0; c.ticking.Swap(false) || mayAwaitVotes {
 		c.resting.Store(false)
 		s.idle = 0
 	}
@@ -189,7 +217,7 @@ func (c *Client) rest(s *sweep) time.Duration {
 	defer c.parkMu.Unlock()
 	at := now.Add(tick)
 	if c.resting.Load() && len(c.parked) == 0 {
-		at = now.Add(restTick)
+		at = max(at, min(expiry, now.Add(restTick)))
 	}
 	for _, call := range c.parked {
 		at = min(at, call.op.RetryAt)

@@ -96,7 +96,13 @@ func (cn *conn) asked(id uint64) (space uint8, number uint64, ok bool) {
 // drained runs after the last frame that has arrived.
 func (cn *conn) drained() {
 	cn.countKept()
-	cn.c.cfg.AfterDone()
+	c := cn.c
+	c.draining.Add(1)
+	c.cfg.AfterDone()
+	c.draining.Add(-1)
+	if c.unflushed.Load() {
+		c.needTicks()
+	}
 }
 
 // countKept counts the unconfirmed responses as votes, and completes those that are confirmed.

@@ -1,0 +1,90 @@
+package client
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"headroom/node/wire"
+)
+
+// A restingClient has one node, and a timer that rests.
+type restingClient struct {
+	*Client
+	t    *testing.T
+	w    *world
+	next atomic.Pointer[func()] // runs in the next AfterDone
+	done chan error
+}
+
+func withRestingClient(t *testing.T, f func(*testing.T, *restingClient)) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &restingClient{t: t, w: newWorld(1), done: make(chan error, 1)}
+		var err error
+		r.Client, err = dialWith(t.Context(), Config{Seeds: []string{addrOf(1)}, AfterDone: func() {
+			if f := r.next.Swap(nil); f != nil {
+				(*f)()
+			}
+		}}, r.w)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Close()
+		time.Sleep(restTick / 2)
+		f(t, r)
+	})
+}
+
+// queue submits a queued get.
+func (r *restingClient) queue(deadline time.Duration) {
+	if err := r.Submit(&Call{Kind: wire.KindGet, Queued: true, Deadline: deadline, Done: func(call *Call) { r.done <- call.Err }}); err != nil {
+		r.t.Error(err)
+	}
+}
+
+// afterFrame runs f in AfterDone, on the connection's reader goroutine.
+func (r *restingClient) afterFrame(f func()) {
+	synctest.Wait()
+	r.next.Store(&f)
+	r.nodes[1].conn.Load().link.(*fakeLink).reply(1<<40, wire.Reply{}) // belongs to no call
+}
+
+// await checks the result of the call, and that it takes at most limit from now.
+func (r *restingClient) await(want error, limit time.Duration) {
+	r.t.Helper()
+	begin := time.Now()
+	if err := <-r.done; err != want || time.Since(begin) > limit {
+		r.t.Errorf("got %v after %v, want %v within %v", err, time.Since(begin), want, limit)
+	}
+}
+
+func TestAQueuedCallIsSentSoonWithoutFlush(t *testing.T) {
+	withRestingClient(t, func(t *testing.T, r *restingClient) {
+		for range 3 { // the first call also wakes the timer by its deadline
+			r.queue(time.Hour)
+			r.await(ErrNotFound, tick)
+			time.Sleep(restTick / 2)
+			r.afterFrame(func() { r.queue(time.Hour) })
+			r.await(ErrNotFound, tick)
+			time.Sleep(restTick / 2)
+		}
+	})
+}
+
+func TestCallsThatAfterDoneFlushesLetTheTimerRestUntilTheirDeadline(t *testing.T) {
+	withRestingClient(t, func(t *testing.T, r *restingClient) {
+		for range 2 * restAfter {
+			r.afterFrame(func() { r.queue(time.Hour); r.Flush() })
+			r.await(ErrNotFound, 0)
+			if time.Sleep(tick); !r.resting.Load() {
+				t.Fatal("the timer does not rest")
+			}
+		}
+		r.w.kill(1, true)
+		for _, deadline := range []time.Duration{30 * time.Millisecond, 2500 * time.Millisecond} {
+			r.afterFrame(func() { r.queue(deadline); r.Flush() })
+			r.await(ErrTimeout, deadline+tick)
+		}
+	})
+}
