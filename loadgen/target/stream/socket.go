@@ -38,7 +38,7 @@ func newSocket(c net.Conn) (*socket, error) {
 	s.tryRead = func(fd uintptr) bool {
 		r := &s.reading
 		for r.err = unix.EINTR; r.err == unix.EINTR; {
-			r.n, r.err = unix.Read(int(fd), r.buf)
+			r.n, r.err = rawRead(fd, r.buf)
 		}
 		if r.err == unix.EAGAIN {
 			s.idle()
@@ -48,7 +48,7 @@ func newSocket(c net.Conn) (*socket, error) {
 	s.tryWrite = func(fd uintptr) bool {
 		for w := &s.writing; w.n < len(w.buf) && (w.err == nil || w.err == unix.EINTR); {
 			var n int
-			n, w.err = unix.Write(int(fd), w.buf[w.n:])
+			n, w.err = rawWrite(fd, w.buf[w.n:])
 			w.n += max(n, 0)
 		}
 		return true
