@@ -73,7 +73,6 @@ func (a *audit) check(key uint64, before entry, beforeMS uint32, r *target.Resul
 	if !a.enabled || r.Outcome != target.OK && r.Outcome != target.NotFound {
 		return fine
 	}
-	after, _ := a.table.load(key)
 	found := r.Outcome == target.OK
 	if !found && a.ttl > 0 && a.mayBeGone(beforeMS, a.clock.Now()) {
 		if before.acked() > 0 && !before.is(goneBits) {
@@ -90,7 +89,11 @@ func (a *audit) check(key uint64, before entry, beforeMS uint32, r *target.Resul
 		if h.writer != a.writer || !a.table.audits(key) { // an earlier run's value is older than all of ours
 			h.seq = 0
 		}
+		if judge(before, before, true, h.seq, a.deletes) == fine {
+			return fine // later writes only allow more, so the key's entry need not be fetched again
+		}
 	}
+	after, _ := a.table.load(key)
 	f := judge(before, after, found, h.seq, a.deletes)
 	if (f == falseNotFound || f == stale && h.seq > 0) && a.table.late(key, after, h.seq) {
 		a.lateWrites.Add(1)

@@ -12,7 +12,7 @@ import (
 	"headroom/workloads/units"
 )
 
-// couldRecords bounds the keys of a Could, whose audit table costs 12 bytes
+// couldRecords bounds the keys of a Could, whose audit table costs 13 bytes
 // each.
 const couldRecords = 1 << 20
 

@@ -27,9 +27,7 @@ func (l *lane) nextKey(n uint64) uint64 {
 		for i := range b.left {
 			b.left[i] = l.chooser.Next(l.pick, n)
 		}
-		for _, key := range b.left {
-			l.d.table.load(key)
-		}
+		l.d.table.prefetch(&b.keys)
 		if p, ok := l.door.(target.Prefetcher); ok {
 			p.Prefetch(b.left)
 		}

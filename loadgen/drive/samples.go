@@ -13,6 +13,10 @@ import (
 // maxListed is the number of latencies that cost about as much to record as one histogram to merge.
 const maxListed = 4096
 
+// recordBatch is the number of latencies beyond maxListed that are added to a histogram together,
+// so that they share their cache misses.
+const recordBatch = 256
+
 // samples are latencies in nanoseconds. Merging and resetting a histogram visits 200 KB however
 // few values it holds. For 64 lightly loaded lanes on one core, that would stall the generator for
 // 20 ms every second, so the first maxListed values are kept in a list.
@@ -23,12 +27,15 @@ type samples struct {
 
 // record adds a latency. It reports false, and adds nothing, if no histogram can hold it.
 func (s *samples) record(d time.Duration) bool {
-	if len(s.list) < maxListed && d >= 0 && d <= result.MaxLatency {
+	if len(s.list) < maxListed+recordBatch && d >= 0 && d <= result.MaxLatency {
 		s.list = append(s.list, int64(d))
 		return true
 	}
 	if s.rest == nil {
 		s.rest = result.NewHistogram()
+	}
+	for ; len(s.list) > maxListed; s.list = s.list[:len(s.list)-1] {
+		_ = s.rest.RecordValue(s.list[len(s.list)-1]) // in range, as checked above
 	}
 	return s.rest.RecordValue(int64(d)) == nil
 }

@@ -43,10 +43,11 @@ const (
 	// MaxAuditedRecords is the largest data set that is audited in full. Of a larger one,
 	// every n-th key is audited, at most this many.
 	MaxAuditedRecords = 10_000_000
-	// maxTracked bounds the audited keys including inserted ones: 192 MiB, and another
+	// maxTracked bounds the audited keys including inserted ones: 205 MiB, and another
 	// 256 MiB if all of them have counters.
 	maxTracked = 1 << 24
 	chunkLen   = 1 << 16
+	lineLen    = 5 // keys in a cache line of 64 bytes
 	// numStripes keeps lanes from waiting for each other unless they write the same key.
 	numStripes = 256
 	// maxDoubts bounds the writes in doubt that a stripe remembers: a million in all, 40 MiB.
@@ -54,10 +55,16 @@ const (
 )
 
 // chunk holds the entries of chunkLen audited keys and the time of each key's last
-// acknowledgement, in milliseconds on the driver's clock.
-type chunk struct {
-	entries [chunkLen]atomic.Uint64
-	ackedMS [chunkLen]atomic.Uint32
+// acknowledgement, in milliseconds on the driver's clock. A key has both in one cache line.
+type chunk [chunkLen/lineLen + 1]struct {
+	entries [lineLen]atomic.Uint64
+	ackedMS [lineLen]atomic.Uint32
+}
+
+// at returns the entry and the acknowledgement time at position i of the table.
+func (c *chunk) at(i uint64) (*atomic.Uint64, *atomic.Uint32) {
+	line, j := &c[i%chunkLen/lineLen], i%chunkLen%lineLen
+	return &line.entries[j], &line.ackedMS[j]
 }
 
 // table holds the audit state of the audited keys. It is safe for concurrent use. Writes to
@@ -169,7 +176,26 @@ func (t *table) load(key uint64) (e entry, ackedMS uint32) {
 	if c == nil {
 		return 0, 0
 	}
-	return entry(c.entries[i%chunkLen].Load()), c.ackedMS[i%chunkLen].Load()
+	state, acked := c.at(i)
+	return entry(state.Load()), acked.Load()
+}
+
+// prefetch loads the entries of keys into the processor's cache. The loads have a loop of their
+// own, so that all their cache misses overlap.
+func (t *table) prefetch(keys *[lookahead]uint64) {
+	var entries [lookahead]*atomic.Uint64
+	for n, key := range keys {
+		if i, ok := t.index(key); ok {
+			if c := t.chunks[i/chunkLen].Load(); c != nil {
+				entries[n], _ = c.at(i)
+			}
+		}
+	}
+	for _, e := range &entries {
+		if e != nil {
+			e.Load()
+		}
+	}
 }
 
 // begin registers a write or delete of key. It never waits for other writes.
@@ -178,7 +204,8 @@ func (t *table) begin(key uint64, del bool) write {
 	if !ok {
 		return write{seq: 1, del: del}
 	}
-	e, s := &lazily(&t.chunks[i/chunkLen]).entries[i%chunkLen], &t.stripes[i%numStripes]
+	e, _ := lazily(&t.chunks[i/chunkLen]).at(i)
+	s := &t.stripes[i%numStripes]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := entry(e.Load())
@@ -225,10 +252,11 @@ func (t *table) end(key uint64, w write, out target.Outcome, nowMS uint32) {
 	if !ok {
 		return
 	}
-	c, s := lazily(&t.chunks[i/chunkLen]), &t.stripes[i%numStripes]
+	state, acked := lazily(&t.chunks[i/chunkLen]).at(i)
+	s := &t.stripes[i%numStripes]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e := entry(c.entries[i%chunkLen].Load())
+	e := entry(state.Load())
 	o, overlapped := s.overlaps[key]
 	switch out {
 	case target.OK, target.NotFound:
@@ -242,7 +270,7 @@ func (t *table) end(key uint64, w write, out target.Outcome, nowMS uint32) {
 		if w.del {
 			e |= deletedBit
 		}
-		c.ackedMS[i%chunkLen].Store(nowMS)
+		acked.Store(nowMS)
 	case target.InDoubt:
 		e, o.lastDoubt = e|doubtBit|lateBit, max(o.lastDoubt, w.seq)
 		d := doubt{key, w.seq}
@@ -264,7 +292,7 @@ func (t *table) end(key uint64, w write, out target.Outcome, nowMS uint32) {
 		delete(s.overlaps, key)
 		e &^= busyBit | busyDeleteBit
 	}
-	c.entries[i%chunkLen].Store(uint64(e))
+	state.Store(uint64(e))
 }
 
 // late reports whether a write in doubt explains that a read of key found the given sequence,

@@ -2,6 +2,7 @@ package drive
 
 import (
 	"bytes"
+	"crypto/subtle"
 	"encoding/binary"
 	"hash/crc32"
 	"math/rand/v2"
@@ -29,8 +30,11 @@ const (
 	headerSize = 40
 	crcAt      = 36
 	valueMagic = 0x31765248
-	poolSize   = 4 << 20 // filler is cut from a pool: drawing it would cost 1 ns per 2 bytes
 	fillBlock  = 4 << 10
+	// Filler is cut from a pool, because drawing it would cost 1 ns per 2 bytes. The pool exceeds the
+	// largest value by poolSpare, so that no value repeats itself, and is otherwise small enough to
+	// stay in the processor's cache.
+	poolSpare, maxPool = 16 << 10, 4 << 20
 	// What zstd makes of the header among its like (measured: checksum, low
 	// bytes of time, key and sequence), and of the seam of a block's two parts.
 	headerDense = 14
@@ -55,7 +59,7 @@ type filler struct {
 }
 
 func newFiller(w *workloads.Workload, seed uint64) *filler {
-	f := &filler{pool: make([]byte, poolSize), size: w.ValueSize, ratio: w.CompressionRatio}
+	f := &filler{pool: make([]byte, min(maxPool, w.ValueSize.Max&^7+poolSpare)), size: w.ValueSize, ratio: w.CompressionRatio}
 	rng := rand.NewPCG(seed, 0x6a09e667f3bcc908)
 	for i := 0; i+8 <= len(f.pool); i += 8 {
 		binary.LittleEndian.PutUint64(f.pool[i:], rng.Uint64())
@@ -132,30 +136,20 @@ func (f *filler) fill(buf []byte, word uint64, dense float64) {
 		if share < 1 {
 			random = max(0, int(share*float64(len(block)))-seamDense)
 		}
-		xor(block[:random], f.pool[from:], word)
-		repeat(block[random:], word)
+		repeat(block, word)
+		subtle.XORBytes(block, block[:random], f.pool[from:])
 		from = (from + fillBlock) % uint64(len(f.pool)-fillBlock) &^ 7
-	}
-}
-
-// xor fills dst with src, word by word combined with word.
-func xor(dst, src []byte, word uint64) {
-	le := binary.LittleEndian
-	for ; len(dst) >= 8; dst, src = dst[8:], src[8:] {
-		le.PutUint64(dst, le.Uint64(src)^word)
-	}
-	for i := range dst {
-		dst[i] = src[i] ^ byte(word>>(8*i))
 	}
 }
 
 // repeat fills dst with word again and again.
 func repeat(dst []byte, word uint64) {
-	for ; len(dst) >= 8; dst = dst[8:] {
-		binary.LittleEndian.PutUint64(dst, word)
+	var first [32]byte
+	for i := 0; i < len(first); i += 8 {
+		binary.LittleEndian.PutUint64(first[i:], word)
 	}
-	for i := range dst {
-		dst[i] = byte(word >> (8 * i))
+	for n := copy(dst, first[:]); n < len(dst); {
+		n += copy(dst[n:], dst[:n])
 	}
 }
 

@@ -29,7 +29,7 @@ func TestValuesCompressToTheAskedRatio(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer enc.Close()
-	for _, size := range []string{"300B", "1KiB", "uniform(200B..2KiB)", "20KiB"} {
+	for _, size := range []string{"300B", "1KiB", "uniform(200B..2KiB)", "20KiB", "200KiB"} {
 		for _, ratio := range []float64{1, 1.5, 2, 4} {
 			w := mixOf(t, "put:100")
 			if w.ValueSize, err = workloads.ParseSize(size); err != nil {
@@ -38,9 +38,6 @@ func TestValuesCompressToTheAskedRatio(t *testing.T) {
 			w.CompressionRatio = ratio
 			f := newFiller(w, 1)
 			total := 1 << 19
-			if size == "1KiB" {
-				total = poolSize + poolSize/2
-			}
 			all := values(f, total/int(f.size.Mean()))
 			// In blocks, as a storage engine compresses, and all at once, where
 			// the pool behind the values would show.

@@ -38,6 +38,10 @@ func appendFieldOps(ops []record.Op, op *target.Op) []record.Op {
 // a value or fields is not found: an increment created it after a delete. Bins that do not parse
 // give an empty value, which the audit reports as corrupt.
 func setBins(r *target.Result, bins record.Bins) {
+	if value, ok := onlyValue(bins); ok {
+		r.Value = value
+		return
+	}
 	if bins.Validate() != nil {
 		return
 	}
@@ -57,6 +61,19 @@ func setBins(r *target.Result, bins record.Bins) {
 		}
 		r.Foreign = r.Foreign || !ok
 	}
+}
+
+// onlyValue returns the value of a record that has no other bin. It parses this common record
+// once, whereas validating and iterating do so twice.
+func onlyValue(bins record.Bins) ([]byte, bool) {
+	if len(bins) == 0 || bins[0] != 1 { // the number of bins
+		return nil, false
+	}
+	bin, rest, err := record.ReadBin(bins[1:])
+	if err != nil || len(rest) > 0 || bin.Name != target.ValueBin {
+		return nil, false
+	}
+	return bin.Value.Bytes()
 }
 
 // setReadBins fills in the result of ReadFields from the results of a Headroom operate, in which
