@@ -1,16 +1,14 @@
 package partition
 
 import (
-	"cmp"
+	"math/bits"
 	"slices"
 
 	"headroom/node/cluster"
 )
 
-// placement levels the ranked rows of one Table in place: it chooses the
-// replicas of each partition among the active members, then the masters among
-// the replicas, and reorders the rows: master, other replicas by rank, the
-// rest by rank.
+// placement chooses the replicas of each partition among the active members, and
+// then the master among the replicas. The other replicas follow it by rank.
 //
 // Replicas are chosen by deferred acceptance: each partition takes the best
 // members of its row; a member with more than its share refuses those that
@@ -19,7 +17,7 @@ import (
 // ripples little: see TestMovementStaysNearTheLeast for the measured overhead.
 type placement struct {
 	rank   *ranking
-	rows   []uint16
+	order  candidates
 	n, rf  int // rf counts active members only
 	active int
 	racks  []int // dense number of the rack per member, or of the site if all members name one
@@ -28,18 +26,37 @@ type placement struct {
 	need   []int // need[l]: replicas that racks with up to l+1 copies each can take, at most rf
 	share  []int // per member: copies it may hold before it refuses
 
-	copies  []int    // per member
 	chosen  []uint16 // rf per partition
-	refused []bool   // n per partition: members that refused it
+	copies  []int    // per member
+	holds   []bitset // per member: the partitions for which it is chosen
+	refused []bitset // per member: the partitions that it refused
 }
 
-func newPlacement(rank *ranking, rows []uint16, rf int) *placement {
+// bitset is a set of partitions.
+type bitset [cluster.Partitions / 64]uint64
+
+func (b *bitset) has(p int) bool { return b[uint(p)/64]&(1<<(uint(p)%64)) != 0 }
+func (b *bitset) add(p int)      { b[uint(p)/64] |= 1 << (uint(p) % 64) }
+func (b *bitset) remove(p int)   { b[uint(p)/64] &^= 1 << (uint(p) % 64) }
+
+// all yields the partitions in ascending order.
+func (b *bitset) all(yield func(p int) bool) {
+	for i, word := range b {
+		for ; word != 0; word &= word - 1 {
+			if !yield(i*64 + bits.TrailingZeros64(word)) {
+				return
+			}
+		}
+	}
+}
+
+func newPlacement(rank *ranking, order candidates, rf int) *placement {
 	n := len(rank.members)
 	pl := &placement{
-		rank: rank, rows: rows, n: n, rf: rf, active: rank.active,
+		rank: rank, order: order, n: n, rf: rf, active: rank.active,
 		share: make([]int, n), copies: make([]int, n),
-		chosen:  make([]uint16, cluster.Partitions*rf),
-		refused: make([]bool, cluster.Partitions*n),
+		chosen: make([]uint16, cluster.Partitions*rf),
+		holds:  make([]bitset, n), refused: make([]bitset, n),
 	}
 	pl.numberRacks()
 	for level := 1; len(pl.need) == 0 || pl.need[len(pl.need)-1] < rf; level++ {
@@ -158,7 +175,6 @@ func (pl *placement) run() {
 	pl.refuse()
 	pl.level()
 	newMasters(pl).run()
-	pl.arrange()
 }
 
 func (pl *placement) replicas(p int) []uint16 { return pl.chosen[p*pl.rf : (p+1)*pl.rf] }
@@ -167,15 +183,12 @@ func (pl *placement) replicas(p int) []uint16 { return pl.chosen[p*pl.rf : (p+1)
 // at most one per rack, then at most two, and so on; where refusals leave a
 // rack level short, refusing members are taken after all: racks come first.
 func (pl *placement) choose(p int) {
-	set := pl.replicas(p)[:0]
-	row := pl.rows[p*pl.n : p*pl.n+pl.active]
+	set, row := pl.replicas(p)[:0], pl.order.row(p)
 	for level, need := range pl.need {
 		for _, pass := range passes {
-			for _, m := range row {
-				if len(set) == need {
-					break
-				}
-				if !pass.forced && pl.refused[p*pl.n+int(m)] || slices.Contains(set, m) || pl.inRack(set, m) > level || pass.apart && pl.besides(set, m) {
+			for i := 0; i < len(row) && len(set) < need; i++ {
+				m := pl.order.member[row[i]]
+				if m == Nobody || !pass.forced && pl.refused[m].has(p) || slices.Contains(set, m) || pl.inRack(set, m) > level || pass.apart && pl.besides(set, m) {
 					continue
 				}
 				set = append(set, m)
@@ -183,8 +196,19 @@ func (pl *placement) choose(p int) {
 		}
 	}
 	for _, m := range set {
-		pl.copies[m]++
+		pl.hold(p, m)
 	}
+}
+
+// hold and release count a copy of p on member m.
+func (pl *placement) hold(p int, m uint16) {
+	pl.copies[m]++
+	pl.holds[m].add(p)
+}
+
+func (pl *placement) release(p int, m uint16) {
+	pl.copies[m]--
+	pl.holds[m].remove(p)
 }
 
 // pass is one way to go through the members that may take a copy.
@@ -226,37 +250,35 @@ type holding struct {
 // refuse lets every member with more than its share refuse the partitions
 // that rank it lowest, until few are too many or the rounds are over.
 func (pl *placement) refuse() {
-	excess := make([]int, pl.n)
-	lists := make([][]holding, pl.n)
-	again := make([]int, 0, pl.n)
+	var list []holding
 	for range refuseRounds {
 		total := 0
-		for m := range lists {
-			excess[m] = max(pl.copies[m]-pl.share[m], 0)
-			total += excess[m]
-			lists[m] = lists[m][:0]
+		for m, c := range pl.copies {
+			total += max(c-pl.share[m], 0)
 		}
 		if total*2 < pl.active {
 			return
 		}
-		for p := range cluster.Partitions {
-			for _, m := range pl.replicas(p) {
-				if excess[m] > 0 && !pl.refused[p*pl.n+int(m)] {
-					lists[m] = keepLeast(lists[m], excess[m], holding{int64(pl.rank.score(p, m) &^ activeBit), p})
+		var again bitset
+		for m, c := range pl.copies {
+			excess, scorer := c-pl.share[m], pl.rank.scorers[m]
+			if excess <= 0 {
+				continue
+			}
+			list = list[:0]
+			for p := range pl.holds[m].all {
+				if !pl.refused[m].has(p) {
+					list = keepLeast(list, excess, holding{int64(scorer.score(p) &^ activeBit), p})
 				}
 			}
-		}
-		again = again[:0]
-		for m, list := range lists {
 			for _, h := range list {
-				pl.refused[h.pid*pl.n+m] = true
-				again = append(again, h.pid)
+				pl.refused[m].add(h.pid)
+				again.add(h.pid)
 			}
 		}
-		slices.Sort(again)
-		for _, p := range slices.Compact(again) {
+		for p := range again.all {
 			for _, m := range pl.replicas(p) {
-				pl.copies[m]--
+				pl.release(p, m)
 			}
 			pl.choose(p)
 		}
@@ -271,8 +293,12 @@ func keepLeast(list []holding, k int, h holding) []holding {
 		}
 		list = list[:k-1]
 	}
-	at, _ := slices.BinarySearchFunc(list, h, func(a, b holding) int { return cmp.Compare(a.loss, b.loss) })
-	return slices.Insert(list, at, h)
+	at := len(list)
+	for list = append(list, h); at > 0 && list[at-1].loss >= h.loss; at-- {
+		list[at] = list[at-1]
+	}
+	list[at] = h
+	return list
 }
 
 // level moves the single copies that deferred acceptance left over: members
@@ -307,16 +333,14 @@ func (pl *placement) level() {
 // its share. It reports whether there was one.
 func (pl *placement) shed(from uint16) bool {
 	best, least := move{pid: -1}, uint64(0)
-	for p := range cluster.Partitions {
-		if !slices.Contains(pl.replicas(p), from) {
-			continue
-		}
+	for p := range pl.holds[from].all {
 		score := pl.rank.score(p, from)
 		if best.pid >= 0 && score >= least {
 			continue
 		}
-		for _, to := range pl.rows[p*pl.n : p*pl.n+pl.active] {
-			if mv := (move{p, from, to}); pl.copies[to] < pl.share[to] && pl.allowed(mv) {
+		for _, entry := range pl.order.row(p) {
+			to := pl.order.member[entry]
+			if mv := (move{p, from, to}); to != Nobody && pl.copies[to] < pl.share[to] && pl.allowed(mv) {
 				best, least = mv, score
 				break
 			}
@@ -328,23 +352,41 @@ func (pl *placement) shed(from uint16) bool {
 // feed moves a copy to the member to from one with at least two more: of the
 // partition that ranks to highest. It reports whether there was one.
 func (pl *placement) feed(to uint16) bool {
+	if !pl.hasDonor(to) {
+		return false
+	}
 	best, most := move{pid: -1}, uint64(0)
-	richer := func(from uint16) bool { return pl.copies[from]-pl.copies[to] >= 2 }
+	scorer := pl.rank.scorers[to]
 	for p := range cluster.Partitions {
-		if !slices.ContainsFunc(pl.replicas(p), richer) {
-			continue
-		}
-		score := pl.rank.score(p, to)
+		score := scorer.score(p)
 		if score <= most {
 			continue
 		}
 		for _, from := range pl.replicas(p) {
-			if mv := (move{p, from, to}); richer(from) && pl.allowed(mv) {
+			if mv := (move{p, from, to}); pl.copies[from]-pl.copies[to] >= 2 && pl.allowed(mv) {
 				best, most = mv, score
 			}
 		}
 	}
 	return pl.apply(best)
+}
+
+// hasDonor reports whether some member may be able to feed to. A rack that holds as many
+// copies as the rack rule allows can only move copies within itself.
+func (pl *placement) hasDonor(to uint16) bool {
+	rack, held, outside := pl.racks[to], 0, false
+	for m, c := range pl.copies {
+		richer := c-pl.copies[to] >= 2
+		switch {
+		case pl.racks[m] != rack:
+			outside = outside || richer
+		case richer:
+			return true
+		default:
+			held += c
+		}
+	}
+	return outside && held < pl.rackMost(pl.sizes[rack], len(pl.need))
 }
 
 // move replaces one replica of a partition by another member.
@@ -367,30 +409,12 @@ func (pl *placement) apply(mv move) bool {
 	}
 	set := pl.replicas(mv.pid)
 	set[slices.Index(set, mv.from)] = mv.to
-	pl.copies[mv.from]--
-	pl.copies[mv.to]++
+	pl.release(mv.pid, mv.from)
+	pl.hold(mv.pid, mv.to)
 	return true
 }
 
 // loss is how much lower p ranks to than from.
 func (pl *placement) loss(p int, from, to uint16) int64 {
 	return int64(pl.rank.score(p, from)&^activeBit) - int64(pl.rank.score(p, to)&^activeBit)
-}
-
-// arrange writes the chosen order back into the rows.
-func (pl *placement) arrange() {
-	rest := make([]uint16, 0, pl.n)
-	for p := range cluster.Partitions {
-		row, set := pl.rows[p*pl.n:(p+1)*pl.n], pl.replicas(p)
-		if slices.Equal(row[:pl.rf], set) {
-			continue
-		}
-		rest = rest[:0]
-		for _, m := range row {
-			if !slices.Contains(set, m) {
-				rest = append(rest, m)
-			}
-		}
-		copy(row[copy(row, set):], rest)
-	}
 }

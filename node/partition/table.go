@@ -41,8 +41,30 @@ func NewTable(v *cluster.View, rf int) *Table {
 	}
 	r := newRanking(t.members)
 	r.fill(t.rows)
-	newPlacement(r, t.rows, min(t.rf, r.active)).run()
+	order := candidates{rows: t.rows, stride: n, width: r.active, member: make([]uint16, n)}
+	for m := range order.member {
+		order.member[m] = uint16(m)
+	}
+	t.arrange(assign(r, order, t.rf))
 	return t
+}
+
+// arrange moves the replicas to the front of each row.
+func (t *Table) arrange(a *Assignment) {
+	rest := make([]uint16, 0, t.n)
+	for p := range cluster.Partitions {
+		row, set := t.Row(p), a.Replicas(p)
+		if slices.Equal(row[:len(set)], set) {
+			continue
+		}
+		rest = rest[:0]
+		for _, m := range row {
+			if !slices.Contains(set, m) {
+				rest = append(rest, m)
+			}
+		}
+		copy(row[copy(row, set):], rest)
+	}
 }
 
 // placed returns the members as placement sees them.
@@ -87,105 +109,6 @@ func (t *Table) Row(p int) []uint16 { return t.rows[p*t.n : (p+1)*t.n : (p+1)*t.
 // Replicas is Row cut to the replicas. The slice is read-only.
 func (t *Table) Replicas(p int) []uint16 { return t.rows[p*t.n : p*t.n+t.rf : p*t.n+t.rf] }
 
-// ranking scores members for partitions: a rendezvous hash, so that a member
-// that comes or goes changes nothing in the order of the others.
-type ranking struct {
-	members []cluster.Member
-	hashes  []uint64
-	active  int // members that are not quiesced
-}
-
-func newRanking(members []cluster.Member) *ranking {
-	r := &ranking{members: members, hashes: make([]uint64, len(members))}
-	for i, m := range members {
-		r.hashes[i] = mix(uint64(m.Node))
-		if !m.Quiesced {
-			r.active++
-		}
-	}
-	return r
-}
-
-// mix is a bijection of 64 bits in which each input bit changes each output
-// bit with probability 1/2 (the finaliser of SplitMix64).
-func mix(x uint64) uint64 {
-	x += 0x9e3779b97f4a7c15
-	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
-	x = (x ^ x>>27) * 0x94d049bb133111eb
-	return x ^ x>>31
-}
-
-const (
-	indexBits = 10      // MaxRanked members fit
-	activeBit = 1 << 63 // of a score: above every quiesced member
-	indexMask = 1<<indexBits - 1
-	// bucketBits of a score choose its bucket. All active members share the top bit.
-	bucketBits = 7
-)
-
-// score ranks member m for partition p: greater is better, never equal for two
-// members.
-func (r *ranking) score(p int, m uint16) uint64 {
-	if r.members[m].Rack.Witness() {
-		return uint64(m) // the last
-	}
-	s := mix(r.hashes[m]^uint64(p))>>1&^indexMask | uint64(m)
-	if !r.members[m].Quiesced {
-		s |= activeBit
-	}
-	return s
-}
-
-// fill writes every row in descending order of score.
-func (r *ranking) fill(rows []uint16) {
-	n := len(r.members)
-	scores, sorted := make([]uint64, n), make([]uint64, n)
-	for p := range cluster.Partitions {
-		for m := range n {
-			scores[m] = r.score(p, uint16(m))
-		}
-		sortDescending(scores, sorted)
-		for i, s := range sorted {
-			rows[p*n+i] = uint16(s & indexMask)
-		}
-	}
-}
-
-// sortDescending sorts src into dst. Scores are uniform, so dealing them into buckets by
-// their top bits leaves next to nothing to the insertion sort. A comparison sort takes
-// twice as long for the table of 128 members, and all nodes wait for that.
-func sortDescending(src, dst []uint64) {
-	if len(src) <= 16 {
-		copy(dst, src)
-	} else {
-		deal(src, dst)
-	}
-	for i := 1; i < len(dst); i++ {
-		s, j := dst[i], i
-		for ; j > 0 && dst[j-1] < s; j-- {
-			dst[j] = dst[j-1]
-		}
-		dst[j] = s
-	}
-}
-
-// deal writes src to dst in buckets of equal top bits, in descending order.
-func deal(src, dst []uint64) {
-	const last = 1<<bucketBits - 1
-	var at [last + 2]uint16 // where each bucket begins
-	for _, s := range src {
-		at[last-s>>(64-bucketBits)+1]++
-	}
-	for i := range last {
-		at[i+1] += at[i]
-	}
-	for _, s := range src {
-		b := last - s>>(64-bucketBits)
-		dst[at[b]] = s
-		at[b]++
-	}
-}
-
 // Balance says how evenly a Table spreads over the members.
 type Balance struct {
 	Masters, Copies          []int // per member index
@@ -193,24 +116,26 @@ type Balance struct {
 }
 
 // Balance counts masters and copies.
-func (t *Table) Balance() Balance {
-	b := Balance{Masters: make([]int, t.n), Copies: make([]int, t.n)}
+func (t *Table) Balance() Balance { return balance(t.members, t.Replicas) }
+
+func balance(members []cluster.Member, replicas func(p int) []uint16) Balance {
+	b := Balance{Masters: make([]int, len(members)), Copies: make([]int, len(members))}
 	for p := range cluster.Partitions {
-		for i, m := range t.Replicas(p) {
+		for i, m := range replicas(p) {
 			b.Copies[m]++
 			if i == 0 {
 				b.Masters[m]++
 			}
 		}
 	}
-	b.MasterSpread, b.CopySpread = t.spread(b.Masters), t.spread(b.Copies)
+	b.MasterSpread, b.CopySpread = spread(members, b.Masters), spread(members, b.Copies)
 	return b
 }
 
-func (t *Table) spread(counts []int) int {
+func spread(members []cluster.Member, counts []int) int {
 	least, most := math.MaxInt, -1
 	for m, c := range counts {
-		if !t.members[m].Quiesced {
+		if !members[m].Quiesced {
 			least, most = min(least, c), max(most, c)
 		}
 	}

@@ -1,0 +1,84 @@
+package partition
+
+import (
+	"slices"
+
+	"headroom/node/cluster"
+)
+
+// Pool ranks a set of nodes once, so that the placements of many clusters of those nodes can be
+// computed quickly. It is immutable.
+type Pool struct {
+	nodes []cluster.Member
+	rows  []uint16 // cluster.Partitions rows of node indexes, best first
+}
+
+// NewPool ranks the members of v, which are at most MaxRanked. None may be quiesced or a witness.
+func NewPool(v *cluster.View) *Pool {
+	p := &Pool{nodes: v.Members, rows: make([]uint16, cluster.Partitions*len(v.Members))}
+	newRanking(v.Members).fill(p.rows)
+	return p
+}
+
+// Assign returns the replicas of NewTable(v, rf). v must have at least one member. All must be in
+// the pool, and none may be quiesced or a witness.
+func (p *Pool) Assign(v *cluster.View, rf int) *Assignment {
+	order := candidates{rows: p.rows, stride: len(p.nodes), width: len(p.nodes), member: make([]uint16, len(p.nodes))}
+	found := 0
+	for i, node := range p.nodes { // both lists are sorted
+		order.member[i] = Nobody
+		if found < len(v.Members) && v.Members[found].Node == node.Node {
+			order.member[i] = uint16(found)
+			found++
+		}
+	}
+	if found != len(v.Members) {
+		panic("partition: a member of the view is not in the pool")
+	}
+	return assign(newRanking(v.Members), order, max(rf, 1))
+}
+
+// candidates lists the active members for each partition, best first.
+type candidates struct {
+	rows          []uint16 // a row for each partition, stride apart, of which width entries count
+	stride, width int
+	member        []uint16 // the member index of each entry of a row, or Nobody
+}
+
+func (c *candidates) row(p int) []uint16 { return c.rows[p*c.stride : p*c.stride+c.width] }
+
+// Assignment holds the replicas of a Table, without the rest of its rows. It is immutable.
+type Assignment struct {
+	rank   *ranking
+	rf     int
+	chosen []uint16 // rf member indexes for each partition
+}
+
+// assign places up to rf replicas of each partition on the active members.
+func assign(r *ranking, order candidates, rf int) *Assignment {
+	pl := newPlacement(r, order, min(rf, r.active))
+	pl.run()
+	return &Assignment{rank: r, rf: pl.rf, chosen: pl.chosen}
+}
+
+// Replicas returns the replicas of partition p, the final master first. The slice is read-only.
+func (a *Assignment) Replicas(p int) []uint16 { return a.chosen[p*a.rf : (p+1)*a.rf : (p+1)*a.rf] }
+
+// First returns the one of the members that comes first in the Table's Row(p), or Nobody if there is none.
+func (a *Assignment) First(p int, members []uint16) uint16 {
+	for _, m := range a.Replicas(p) {
+		if slices.Contains(members, m) {
+			return m
+		}
+	}
+	first := Nobody
+	for _, m := range members {
+		if first == Nobody || a.rank.score(p, m) > a.rank.score(p, first) {
+			first = m
+		}
+	}
+	return first
+}
+
+// Balance counts masters and copies.
+func (a *Assignment) Balance() Balance { return balance(a.rank.members, a.Replicas) }

@@ -1,0 +1,112 @@
+package partition
+
+import "headroom/node/cluster"
+
+// ranking scores members for partitions by a rendezvous hash, so that a member that joins or leaves
+// does not change the order of the others.
+type ranking struct {
+	members []cluster.Member
+	active  int // members that are not quiesced
+	scorers []scorer
+}
+
+// scorer computes the scores of one member.
+type scorer struct {
+	hash uint64 // of the node ID
+	mask uint64 // the bits of a score that come from the hash
+	tag  uint64 // the other bits: the member index, and activeBit
+}
+
+func newRanking(members []cluster.Member) *ranking {
+	r := &ranking{members: members, scorers: make([]scorer, len(members))}
+	for i, m := range members {
+		s := scorer{hash: mix(uint64(m.Node)), mask: ^uint64(indexMask), tag: uint64(i)}
+		if !m.Quiesced {
+			r.active++
+			s.tag |= activeBit
+		}
+		if m.Rack.Witness() {
+			s = scorer{tag: uint64(i)} // it ranks last
+		}
+		r.scorers[i] = s
+	}
+	return r
+}
+
+// mix is a bijection of 64 bits in which each input bit changes each output
+// bit with probability 1/2 (the finaliser of SplitMix64).
+func mix(x uint64) uint64 {
+	x += 0x9e3779b97f4a7c15
+	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
+	x = (x ^ x>>27) * 0x94d049bb133111eb
+	return x ^ x>>31
+}
+
+const (
+	indexBits = 10      // MaxRanked members fit
+	activeBit = 1 << 63 // of a score: above every quiesced member
+	indexMask = 1<<indexBits - 1
+	// bucketBits of a score choose its bucket. All active members share the top bit.
+	bucketBits = 7
+)
+
+// score ranks the member for partition p. Greater is better, and no two members have the same.
+func (s *scorer) score(p int) uint64 { return mix(s.hash^uint64(p))>>1&s.mask | s.tag }
+
+// score ranks member m for partition p.
+func (r *ranking) score(p int, m uint16) uint64 { return r.scorers[m].score(p) }
+
+// fill writes every row in descending order of score.
+func (r *ranking) fill(rows []uint16) {
+	n := len(r.members)
+	scores, sorted := make([]uint64, n), make([]uint64, n)
+	for p := range cluster.Partitions {
+		for m := range scores {
+			scores[m] = r.scorers[m].score(p)
+		}
+		sortDescending(scores, sorted)
+		for i, s := range sorted {
+			rows[p*n+i] = uint16(s & indexMask)
+		}
+	}
+}
+
+// sortDescending sorts src into dst. Scores are uniform, so dealing them into buckets by
+// their top bits leaves next to nothing to the insertion sort. A comparison sort takes
+// twice as long for the table of 128 members, and all nodes wait for that.
+func sortDescending(src, dst []uint64) {
+	if len(src) <= 24 { // an insertion sort without unpredictable branches
+		for i, s := range src {
+			for j, o := range dst[:i] {
+				dst[j], s = max(o, s), min(o, s)
+			}
+			dst[i] = s
+		}
+		return
+	}
+	deal(src, dst)
+	for i := 1; i < len(dst); i++ {
+		s, j := dst[i], i
+		for ; j > 0 && dst[j-1] < s; j-- {
+			dst[j] = dst[j-1]
+		}
+		dst[j] = s
+	}
+}
+
+// deal writes src to dst in buckets of equal top bits, in descending order.
+func deal(src, dst []uint64) {
+	const last = 1<<bucketBits - 1
+	var at [last + 2]uint16 // where each bucket begins
+	for _, s := range src {
+		at[last-s>>(64-bucketBits)+1]++
+	}
+	for i := range last {
+		at[i+1] += at[i]
+	}
+	for _, s := range src {
+		b := last - s>>(64-bucketBits)
+		dst[at[b]] = s
+		at[b]++
+	}
+}
