@@ -37,6 +37,7 @@ func AddScenarios(ctx context.Context, input plan.Input, p *planfile.Plan) error
 	if err != nil {
 		return err
 	}
+	pl.ShareMachines()
 	own := planfile.Tolerance{FailNodes: pl.Req.Redundancy.FailNodes, FailRacks: pl.Req.Redundancy.FailRacks}
 	tolerances := scenarioTolerances
 	if !slices.Contains(tolerances, own) {

@@ -61,17 +61,17 @@ func (t *Traffic) Batches() Batches {
 	if ops <= 0 {
 		return Batches{}
 	}
-	b := Batches{Client: merged(ops/max(t.Pipeline, 1), connectionWindow, t.Connections)}
+	client, replica := merged(ops/max(t.Pipeline, 1), connectionWindow, t.Connections), 0.0
 	if t.Writes > 0 && t.Replicas > 0 {
 		// A client's batch causes one message to each peer that has a replica of one of its writes.
-		messages := b.Client * t.Peers * anyOf(t.Writes/ops*min(t.Replicas/t.Peers, 1), ops/b.Client)
-		b.Replica = merged(messages, peerWindow, t.Peers)
+		messages := client * t.Peers * anyOf(t.Writes/ops*min(t.Replicas/t.Peers, 1), ops/client)
+		replica = merged(messages, peerWindow, t.Peers)
 	}
-	if !t.Queued {
-		b.Wakes, b.ReplicaWakes = merged(b.Client+t.DeviceReads, wakeWindow, t.Threads), merged(b.Replica, wakeWindow, t.Threads)
-		b.DeviceWakes = merged(t.DeviceReads, wakeWindow, t.Threads)
+	if t.Queued {
+		return Batches{Client: client, Replica: replica}
 	}
-	return b
+	return Batches{Client: client, Replica: replica, Wakes: merged(client+t.DeviceReads, wakeWindow, t.Threads),
+		ReplicaWakes: merged(replica, wakeWindow, t.Threads), DeviceWakes: merged(t.DeviceReads, wakeWindow, t.Threads)}
 }
 
 // merged returns the rate of groups, if random events are spread over the channels and each group

@@ -99,10 +99,15 @@ func ClusterIndexBytes(records float64) float64 {
 	per := records / cluster.Partitions
 	table := 0.0
 	last := 0.0 // probability that the table has more than 2^b buckets
-	for b := tableMaxBits; b >= tableMinBits; b-- {
+	// No partition is 40 standard deviations above the mean: that probability underflows to zero.
+	most := per + 40*math.Sqrt(per)
+	for b := tableMaxBits; b >= tableMinBits && last < 1; b-- {
 		more := 1.0
-		if b > tableMinBits {
-			more = beyond(per, float64(int(tableLoad)<<(b-1)))
+		if n := float64(int(tableLoad) << (b - 1)); b > tableMinBits {
+			if n > most {
+				continue
+			}
+			more = beyond(per, n)
 		}
 		table += (more - last) * float64(SlotBytes(4<<b))
 		last = more

@@ -35,20 +35,40 @@ const (
 // live fill keeps up, within FillReserve; ok is false if none does, and then
 // the mark is MarkMost.
 func LowWaterMark(fill float64) (mark float64, ok bool) {
-	if fill <= FillReserve*MaxFill(MarkLeast) {
+	if fill <= leastFill {
 		return MarkLeast, true
 	}
-	if fill > FillReserve*MaxFill(MarkMost) {
+	if fill > mostFill {
 		return MarkMost, false
 	}
-	low, high := MarkLeast, MarkMost
+	// The result is that of a bisection. An estimate of the root decides its steps without a
+	// logarithm, unless it is too close to tell.
+	const tooClose = 1e-12
+	root, low, high := markAt(fill/FillReserve), MarkLeast, MarkMost
 	for range 30 {
 		mid := (low + high) / 2
-		if FillReserve*MaxFill(mid) < fill {
+		if mid < root-tooClose || mid < root+tooClose && FillReserve*MaxFill(mid) < fill {
 			low = mid
 		} else {
 			high = mid
 		}
 	}
 	return high, true
+}
+
+// The fills that a plan allows at MarkLeast and at MarkMost.
+var leastFill, mostFill = FillReserve * MaxFill(MarkLeast), FillReserve * MaxFill(MarkMost)
+
+// MostFill returns the largest live share of a device that a plan allows.
+func MostFill() float64 { return mostFill }
+
+// markAt inverts MaxFill between MarkLeast and MarkMost, by Newton's method. MaxFill is the
+// logarithmic mean of m and 1, which is close to (2*sqrt(m) + (1+m)/2) / 3.
+func markAt(fill float64) float64 {
+	m := math.Sqrt(3+6*fill) - 2
+	m *= m
+	for range 3 {
+		m -= m * (1 - m + fill*math.Log(m)) / (fill - m)
+	}
+	return m
 }

@@ -3,6 +3,7 @@ package model
 import (
 	"encoding/json"
 	"math"
+	"math/rand/v2"
 	"testing"
 )
 
@@ -67,6 +68,28 @@ func TestDefragmentationMeetsTheTable(t *testing.T) {
 	near(t, "mark", mark, .5, .01)
 	if _, full := LowWaterMark(.9 * .85); !ok || full {
 		t.Error("a fill beyond the greatest mark must be refused, one below it not")
+	}
+}
+
+// The estimate that speeds up LowWaterMark must not change any step of its bisection.
+func TestLowWaterMarkIsThatOfABisection(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	for i := range 20_000 {
+		mark := MarkLeast + rng.Float64()*(MarkMost-MarkLeast)
+		if i%2 == 0 { // a point that the bisection visits
+			mark, _ = LowWaterMark(FillReserve * MaxFill(mark))
+		}
+		fill, low, high := FillReserve*MaxFill(mark), MarkLeast, MarkMost
+		for range 30 {
+			if mid := (low + high) / 2; FillReserve*MaxFill(mid) < fill {
+				low = mid
+			} else {
+				high = mid
+			}
+		}
+		if got, _ := LowWaterMark(fill); got != high {
+			t.Fatalf("LowWaterMark(%v) = %v, want %v", fill, got, high)
+		}
 	}
 }
 

@@ -32,24 +32,30 @@ type CPUUse struct {
 }
 
 // Total returns the sum of all purposes.
-func (c CPUUse) Total() float64 {
+func (c *CPUUse) Total() float64 {
 	return c.Reads + c.Writes + c.Replicas + c.Data + c.Shipping + c.Batches + c.Waking
 }
 
 // NodeCPU returns the CPU use of a node of a partitioned store that serves one share of the
 // operations and applies another share of the writes. The batches to replicas are those of the
 // healthy cluster, which has the most peers and therefore the smallest batches.
-func (d *Demand) NodeCPU(l Layout, serve, take float64, k *Machine) CPUUse {
+func (d *Demand) NodeCPU(l Layout, serve, take float64, k *Machine) (c CPUUse) {
+	c.set(d, &l, serve, take, k)
+	return c
+}
+
+// set is NodeCPU without the copies of large values, which dominate the Monte Carlo samples.
+func (c *CPUUse) set(d *Demand, l *Layout, serve, take float64, k *Machine) {
+	var t model.Traffic
+	t.Clients, t.Reads, t.Writes, t.DeviceReads = d.clients, serve*d.Reads, serve*d.Writes, serve*d.FlashReads
+	t.Replicas, t.Peers, t.Threads = float64(min(l.Copies, l.Nodes)-1), float64(l.Nodes-1), k.VCPU
+	c.Count = t.Batches()
 	replica := max(take-serve, 0)
-	t := model.Traffic{Clients: d.clients, Reads: serve * d.Reads, Writes: serve * d.Writes, DeviceReads: serve * d.FlashReads,
-		Replicas: float64(min(l.Copies, l.Nodes) - 1), Peers: float64(l.Nodes - 1), Threads: k.VCPU}
-	c := CPUUse{Reads: t.Reads*k.ReadCPU + t.DeviceReads*k.DeviceCPU, Writes: t.Writes * k.WriteCPU, Replicas: replica * d.Writes * k.ReplicaCPU,
-		Data:     (d.ReadBytes*serve+d.WriteBytes*take)*k.perByteCPU + take*d.flashWrites*k.deviceWriteCPU + replica*d.WriteBytes*k.replicaByteCPU,
-		Shipping: serve * d.shipping(k), Count: t.Batches()}
-	c.Batches = c.Count.Client*k.Batch.Client + c.Count.Replica*k.Batch.Replica
+	c.Reads, c.Writes, c.Replicas = t.Reads*k.ReadCPU+t.DeviceReads*k.DeviceCPU, t.Writes*k.WriteCPU, replica*d.Writes*k.ReplicaCPU
+	c.Data = (d.ReadBytes*serve+d.WriteBytes*take)*k.perByteCPU + take*d.flashWrites*k.deviceWriteCPU + replica*d.WriteBytes*k.replicaByteCPU
+	c.Shipping, c.Batches, c.Waking = serve*d.shipping(k), c.Count.Client*k.Batch.Client+c.Count.Replica*k.Batch.Replica, 0
 	work := c.Total()
 	c.Waking = k.Batch.busy(work, c.Count.Wakes*k.Batch.wake+c.Count.ReplicaWakes*k.Batch.replicaWake+c.Count.DeviceWakes*k.Batch.deviceWake, k.VCPU) - work
-	return c
 }
 
 // shardCPU holds the cores that the processes of one shard use.
@@ -131,5 +137,6 @@ func (e *Evaluator) Cores(t TestLoad) float64 {
 		return (c.primary + (copies-1)*c.replica) * nodes / copies
 	}
 	k.VCPU = max(t.Threads, 1)
-	return nodes * d.NodeCPU(Layout{Nodes: t.Nodes, Copies: t.Copies}, 1/nodes, copies/nodes, &k).Total()
+	use := d.NodeCPU(Layout{Nodes: t.Nodes, Copies: t.Copies}, 1/nodes, copies/nodes, &k)
+	return nodes * use.Total()
 }

@@ -9,8 +9,8 @@ import (
 
 const (
 	// ExactUpTo is the node count up to which the search tries every number. Feasibility is not
-	// monotonic, because each partition table is skewed differently. Larger tables take tens of
-	// milliseconds each; see exactLimit.
+	// monotonic, because each partition table is skewed differently. Larger tables take
+	// several milliseconds each; see exactLimit.
 	ExactUpTo = 64
 	// strides is the node count divided by the first stride beyond ExactUpTo.
 	strides = 32
@@ -62,8 +62,8 @@ func (pl *Planner) Bound(c *Candidate) {
 		return
 	}
 	k := pl.MedianMachine(c.Kind)
-	pl.raiseBound(c, first, func() attempt { return pl.attemptEven(&c.Choice, &k, firstMiss) })
-	c.leastDisk = pl.leastDiskPrice(c, &k)
+	pl.raiseBound(c, first, func(*trial) attempt { return pl.attemptEven(&c.Choice, &k, firstMiss) })
+	c.leastDisk = pl.leastDiskPrice(c, c.Least, &k)
 }
 
 // BoundSampled raises the lower bound of c with the Monte Carlo samples.
@@ -73,41 +73,79 @@ func (pl *Planner) BoundSampled(c *Candidate) {
 	}
 	c.sampled = true
 	k := pl.MedianMachine(c.Kind)
-	check := func() attempt { return pl.attemptEvenSampled(&c.Choice, &k, c.Machines, firstMiss) }
+	check := func(t *trial) attempt { return pl.attemptEvenSampled(&c.Choice, &k, c.Machines, t) }
 	if t := &pl.Req.Targets; pl.latency != nil && t.Percentiles() && pl.Base.Budget+t.Durability+t.Unavailable == 0 {
 		// No target favors fewer nodes, so if the largest cluster is too slow, all are.
 		step := max(c.Layout.Racks, 1)
 		c.Layout.Nodes = c.Least + (pl.maxNodes(&c.Choice, c.Least)-c.Least)/step*step
-		if a := check(); a.improbable && a.resource.IsLatency() {
-			c.Least = 0
+		if a := check(newTrial()); a.improbable && a.resource.IsLatency() {
+			c.Least, c.failedAt = 0, 0
 			pl.fail(&c.Choice, &a)
 			return
 		}
 	}
 	pl.raiseBound(c, c.Least, check)
-	c.leastDisk = pl.sampledDiskPrice(c)
+	if c.sampled = !c.gaveUp(); c.sampled {
+		c.leastDisk = pl.sampledDiskPrice(c)
+	}
 }
 
 // raiseBound finds the fewest nodes from first on that pass a check that is a lower bound for every
 // real placement. If none pass, c is infeasible.
-func (pl *Planner) raiseBound(c *Candidate, first int, check func() attempt) {
-	best := attempt{short: math.Inf(1)}
-	c.Least, _ = smallest(first, pl.maxNodes(&c.Choice, first), max(c.Layout.Racks, 1), func(n int) bool {
-		c.Layout.Nodes = n
-		return pl.better(&best, check())
-	})
-	if c.Least == 0 {
-		pl.fail(&c.Choice, &best)
+func (pl *Planner) raiseBound(c *Candidate, first int, check func(*trial) attempt) {
+	if n, _ := pl.searchNodes(c, first, max(c.Layout.Racks, 1), check); !c.gaveUp() {
+		c.Least = n
 	}
 }
 
-// better stores a in best if it is closer to being feasible, and reports whether a is feasible.
-func (pl *Planner) better(best *attempt, a attempt) bool {
-	if a.short < best.short {
-		*best = a
-	}
-	return a.short <= 0
+// trial holds what the attempts of one search learn from each other.
+type trial struct {
+	sampler
+	missed float64 // multiplies the loss probability of an even shape; see missFactor
 }
+
+func newTrial() *trial { return &trial{missed: firstMiss} }
+
+// screeningTrial is newTrial for a search that does not report its failed attempts.
+func screeningTrial() *trial { return &trial{missed: firstMiss, sampler: sampler{screens: true}} }
+
+// searchNodes returns the fewest nodes from first on that pass the check, and the trial that found
+// them. If none pass, it records the closest attempt in c and returns 0. It also returns 0 if it
+// gives up.
+func (pl *Planner) searchNodes(c *Candidate, first, step int, check func(*trial) attempt) (int, *trial) {
+	for t := screeningTrial(); ; t = newTrial() {
+		best := attempt{short: math.Inf(1)}
+		c.failedAt = 0
+		n, found := smallest(first, pl.maxNodes(&c.Choice, first), step, func(n int) bool {
+			if c.gaveUp() {
+				return false
+			}
+			c.Layout.Nodes = n
+			a := check(t)
+			if a.short < best.short {
+				best = a
+			}
+			if a.short <= 0 {
+				t.screens = false // c keeps the results of the last attempt
+			} else if c.giveUpAt > 0 && n >= c.giveUpAt {
+				c.failedAt = n
+			}
+			return a.short <= 0
+		})
+		switch {
+		case c.gaveUp():
+			return 0, t
+		case found:
+			return n, t
+		case !t.bounded: // upper bounds do not tell which attempt was the closest
+			pl.fail(&c.Choice, &best)
+			return 0, t
+		}
+	}
+}
+
+// gaveUp reports whether the last search was abandoned.
+func (c *Candidate) gaveUp() bool { return c.failedAt > 0 }
 
 // fail records the closest failed attempt as the result of a choice.
 func (pl *Planner) fail(c *Choice, best *attempt) {
@@ -137,10 +175,24 @@ func (pl *Planner) Decide(c *Candidate, limits costLimits) {
 	if pl.BoundSampled(c); c.Least == 0 || pl.tooExpensive(c, limits) {
 		return
 	}
+	pl.findCluster(c)
+	c.explainFewer()
+}
+
+// findCluster finds the nodes, the volume and the shards of a bounded candidate.
+func (pl *Planner) findCluster(c *Candidate) {
 	if pl.FindFewest(c, max(c.Layout.Racks, 1)); c.Feasible {
-		c.Fewer = pl.evaluateFewer(&c.Choice, c.Machines())
+		unsized, kinds := c.Choice, c.Machines()
+		c.fewer = func() fewer { return pl.evaluateFewer(&unsized, kinds) }
 		pl.Provision(c)
 		pl.reduceShards(c)
+	}
+}
+
+// explainFewer sets c.Fewer if findCluster has found a cluster.
+func (c *Candidate) explainFewer() {
+	if c.Feasible && c.fewer != nil {
+		c.Fewer, c.fewer = c.fewer(), nil
 	}
 }
 
@@ -150,20 +202,17 @@ func (pl *Planner) FindFewest(c *Candidate, step int) {
 	if c.Least == 0 {
 		return
 	}
-	c.done, c.Reason = true, Reason{}
+	c.Reason = Reason{}
 	k := pl.MedianMachine(c.Kind)
-	missed := firstMiss
-	best := attempt{short: math.Inf(1)}
-	try := func(n int) bool {
-		c.Layout.Nodes = n
-		return pl.better(&best, pl.attempt(&c.Choice, &k, c.Machines, &missed))
-	}
-	n, found := smallest(c.Least, pl.maxNodes(&c.Choice, c.Least), step, try)
-	if !found {
-		pl.fail(&c.Choice, &best)
+	check := func(t *trial) attempt { return pl.attempt(&c.Choice, &k, c.Machines, t) }
+	n, t := pl.searchNodes(c, c.Least, step, check)
+	if c.done = !c.gaveUp(); n == 0 {
 		return
 	}
-	c.Feasible = c.Layout.Nodes == n || try(n) // the last attempt may have had another count
+	if c.Feasible = c.Layout.Nodes == n; !c.Feasible { // the last attempt had another count
+		c.Layout.Nodes = n
+		c.Feasible = check(t).short <= 0
+	}
 }
 
 // attempt is the evaluation of one node count. short is its distance from feasibility: the highest
@@ -189,11 +238,11 @@ func (pl *Planner) attemptEven(c *Choice, k *Machine, losses float64) attempt {
 }
 
 // attemptEvenSampled is attemptEven, followed by the Monte Carlo samples.
-func (pl *Planner) attemptEvenSampled(c *Choice, k *Machine, kinds func() []Machine, losses float64) attempt {
-	if a := pl.attemptEven(c, k, losses); a.short > 0 {
+func (pl *Planner) attemptEvenSampled(c *Choice, k *Machine, kinds func() []Machine, t *trial) attempt {
+	if a := pl.attemptEven(c, k, firstMiss); a.short > 0 {
 		return a
 	}
-	p, over := probability(pl.Shapes.even(c.Layout), losses, pl.Samples, kinds(), pl.Req.Probability)
+	p, over := t.probability(pl, pl.Shapes.even(c.Layout), firstMiss, kinds())
 	if c.Probability = p; p < pl.Req.Probability {
 		return pl.improbable(c, &over)
 	}
@@ -201,19 +250,19 @@ func (pl *Planner) attemptEvenSampled(c *Choice, k *Machine, kinds func() []Mach
 }
 
 // attempt evaluates c's layout, first with an even placement and then with the real one, and stores
-// the results in c. missed carries over from one node count to the next; see missFactor.
-func (pl *Planner) attempt(c *Choice, k *Machine, kinds func() []Machine, missed *float64) attempt {
-	if a := pl.attemptEven(c, k, *missed); a.short > 0 { // the samples are evaluated with the real tables only
+// the results in c.
+func (pl *Planner) attempt(c *Choice, k *Machine, kinds func() []Machine, t *trial) attempt {
+	if a := pl.attemptEven(c, k, t.missed); a.short > 0 { // the samples are evaluated with the real tables only
 		return a
 	}
 	s := pl.Shapes.Of(c.Layout)
 	Evaluate(s, 1, &pl.Base, k, &c.Loads)
-	*missed = missFactor(pl.Shapes.even(c.Layout), &pl.Base, k, &c.Loads)
+	t.missed = missFactor(pl.Shapes.even(c.Layout), &pl.Base, k, &c.Loads)
 	if !c.Loads.Feasible() {
 		return pl.overLimit(c)
 	}
-	var over [planfile.NumStates][planfile.NumResources]int
-	if c.Probability, over = probability(s, 1, pl.Samples, kinds(), pl.Req.Probability); c.Probability < pl.Req.Probability {
+	var over overCounts
+	if c.Probability, over = t.probability(pl, s, 1, kinds()); c.Probability < pl.Req.Probability {
 		return pl.improbable(c, &over)
 	}
 	return attempt{nodes: c.Layout.Nodes}
@@ -226,14 +275,14 @@ func (pl *Planner) overLimit(c *Choice) attempt {
 }
 
 // improbable returns the result of an attempt that fails in too many samples.
-func (pl *Planner) improbable(c *Choice, over *[planfile.NumStates][planfile.NumResources]int) attempt {
+func (pl *Planner) improbable(c *Choice, over *overCounts) attempt {
 	a := attempt{nodes: c.Layout.Nodes, short: 1 - c.Probability, p: c.Probability, loads: c.Loads, improbable: true}
 	a.state, a.resource = mostOver(over)
 	return a
 }
 
 // mostOver returns the state and resource that exceed their limit in the most samples.
-func mostOver(over *[planfile.NumStates][planfile.NumResources]int) (state planfile.State, resource planfile.Resource) {
+func mostOver(over *overCounts) (state planfile.State, resource planfile.Resource) {
 	most := -1
 	for s := range planfile.NumStates {
 		for r, n := range over[s] {

@@ -282,6 +282,7 @@ type Machine struct {
 	// alone is the CPU time of a thread that has a core to itself, relative to the costs above.
 	alone   float64
 	devices float64 // their number
+	iops    float64 // the factor on the rates of the devices in this sample
 	flow    float64 // bytes per second of one network flow
 
 	DiskDollars         float64 // per hour, of its network disk
@@ -306,11 +307,8 @@ func resolveMachine(t *catalog.Type, m *model.Model, at pick, z deviates, cpuErr
 	cpu, kernel := 1e-6*cpuError*op, 1e-6*cpuError*batch
 	slower := op / cmp.Or(m.Host.Speed.VCPU, 1)
 	spread := confidenceSpread[t.Confidence]
-	iops := model.Triple{P10: 1 / spread, P50: 1, P90: spread}.At(z.iops)
-	readBytes, writeBytes := t.Bandwidth()
 	k := Machine{
-		VCPU: t.VCPU, RAM: t.RAMBytes, ReadIOPS: t.ReadIOPS * iops, WriteIOPS: t.WriteIOPS * iops,
-		ReadBytes: readBytes * iops, WriteBytes: writeBytes * iops, Interference: t.Interference,
+		VCPU: t.VCPU, RAM: t.RAMBytes, iops: model.Triple{P10: 1 / spread, P50: 1, P90: spread}.At(z.iops), Interference: t.Interference,
 		Network: model.Triple(t.Baseline()).At(z.network), Packets: model.Triple(t.Packets()).At(z.packets),
 		Managed: t.Managed(), Reserved: t.RAMBytes - t.MaxMemory(), dwpd: t.DWPD, Dollars: t.USDPerHour,
 		ReadCPU: at(&m.ReadCPU) * cpu, WriteCPU: at(&m.WriteCPU) * cpu, ReplicaCPU: at(&m.ReplicaCPU) * cpu,
@@ -321,29 +319,33 @@ func resolveMachine(t *catalog.Type, m *model.Model, at pick, z deviates, cpuErr
 	if t.Interference > 0 && !t.Rated() {
 		k.Interference *= unratedSpread.At(-z.iops)
 	}
+	k.Batch = batchCosts{Client: at(&m.BatchCPU) * kernel, Replica: at(&m.ReplicaBatchCPU) * kernel, wake: at(&m.WakeCPU) * kernel,
+		replicaWake: at(&m.ReplicaWakeCPU) * kernel, idle: m.IdleCPU * kernel, corrected: 1}
+	if name, d := m.PlanDevice(); name != "" {
+		k.DeviceCPU, k.Batch.deviceWake = d.ReadCPU*kernel, d.WakeCPU*kernel
+		k.deviceWriteCPU, k.deviceMigrateHz = d.WriteCPU*cpu, d.MigrateRecords
+	}
+	k.replicaByteCPU = at(&m.ReplicaKiBCPU) * cpu / 1024
+	if k.alone, k.flow = 1, t.FlowBytes(); t.Machine() != m.Host.Type {
+		k.alone = t.VCPUShare()
+	}
+	k.setDevices(t)
+	return k
+}
+
+// setDevices gives the machine the devices or the volume of a type.
+func (k *Machine) setDevices(t *catalog.Type) {
+	readBytes, writeBytes := t.Bandwidth()
+	k.ReadIOPS, k.WriteIOPS, k.ReadBytes, k.WriteBytes = t.ReadIOPS*k.iops, t.WriteIOPS*k.iops, readBytes*k.iops, writeBytes*k.iops
 	// IOPS are in units of 4 KiB. If the bandwidth is known too, it limits the write blocks, and
 	// each counts as the single request that it is.
 	if k.BlockBytes = deviceBlock; math.IsNaN(t.WriteBytes) {
 		k.BlockBytes = IOUnit
 	}
-	if name, d := m.PlanDevice(); name != "" {
-		k.DeviceCPU = d.ReadCPU * kernel
-		k.deviceWriteCPU, k.deviceMigrateHz = d.WriteCPU*cpu, d.MigrateRecords
-	}
-	k.Batch = batchCosts{Client: at(&m.BatchCPU) * kernel, Replica: at(&m.ReplicaBatchCPU) * kernel, wake: at(&m.WakeCPU) * kernel,
-		replicaWake: at(&m.ReplicaWakeCPU) * kernel, idle: m.IdleCPU * kernel, corrected: 1}
-	if name, d := m.PlanDevice(); name != "" {
-		k.Batch.deviceWake = d.WakeCPU * kernel
-	}
-	k.replicaByteCPU = at(&m.ReplicaKiBCPU) * cpu / 1024
 	if t.Volume != nil {
 		k.BlockBytes, k.DiskDollars, k.unsized = catalog.MaxRequestBytes, DiskPrice(t), t.Volume.Unsized
-	}
-	if k.alone, k.flow = 1, t.FlowBytes(); t.Machine() != m.Host.Type {
-		k.alone = t.VCPUShare()
 	}
 	if t.Devices > 0 {
 		k.Device, k.devices = t.Bytes(), t.Devices
 	}
-	return k
 }

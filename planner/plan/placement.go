@@ -1,20 +1,19 @@
 package plan
 
 import (
-	"encoding/binary"
 	"slices"
 	"sync"
 
 	"headroom/node/cluster"
 	"headroom/node/partition"
 	"headroom/planner/model"
-	"headroom/planner/requirements"
 )
 
 // tables caches the partition tables of layouts that differ only in their tolerated failures. A
-// table takes 2 ms (3 nodes) to 100 ms (1000 nodes), so each is computed once, on demand.
+// table takes milliseconds, so each is computed once, on demand.
 type tables struct {
-	Layout   // without failures
+	Layout                          // without failures
+	pool     func() *partition.Pool // has all nodes of the layout
 	whole    func() healthyPlacement
 	survives func() []float64
 
@@ -25,7 +24,7 @@ type tables struct {
 // healthyPlacement is the placement with all nodes up.
 type healthyPlacement struct {
 	Spread
-	replicas [][]uint16 // of each partition
+	replicas *partition.Assignment
 }
 
 // failure are count nodes or racks, starting at first, that leave together. Nodes that leave in
@@ -38,27 +37,17 @@ type failure struct {
 // aftermath holds the spreads of the remaining nodes before, during and after the rebuild.
 type aftermath struct{ at, migrating, restored Spread }
 
-func newTables(l Layout) *tables {
-	g := &tables{Layout: l, lost: map[failure]func() aftermath{}}
+func newTables(l Layout, pool func() *partition.Pool) *tables {
+	g := &tables{Layout: l, pool: pool, lost: map[failure]func() aftermath{}}
 	g.whole = sync.OnceValue(func() healthyPlacement {
-		t := l.Table()
+		t := pool().Assign(l.view(nil), l.Copies)
 		b := t.Balance()
-		return healthyPlacement{Spread{Used: true, Alive: l.Nodes, Masters: share(b.Masters), Writes: share(b.Copies), Stored: share(b.Copies)}, replicasOf(t)}
+		return healthyPlacement{Spread{Used: true, Alive: l.Nodes, Masters: share(b.Masters), Writes: share(b.Copies), Stored: share(b.Copies)}, t}
 	})
 	g.survives = sync.OnceValue(func() []float64 {
 		return model.Survival(l.Nodes, distinct(g.whole().replicas), min(l.Nodes, l.Copies+moreLosses), 1)
 	})
 	return g
-}
-
-// replicasOf copies the replica lists from a table, so that the large table can be freed.
-func replicasOf(t *partition.Table) [][]uint16 {
-	list, flat := make([][]uint16, cluster.Partitions), make([]uint16, 0, cluster.Partitions*t.RF())
-	for p := range list {
-		flat = append(flat, t.Replicas(p)...)
-		list[p] = flat[len(flat)-t.RF():]
-	}
-	return list
 }
 
 // lose returns the spreads after a loss.
@@ -82,7 +71,7 @@ func (g *tables) after(w failure) aftermath {
 	for _, d := range list {
 		dead[cluster.NodeID(d)] = true
 	}
-	l := g.compare(g.whole().replicas, partition.NewTable(g.view(dead), g.Copies), dead, w.inOrder)
+	l := g.compare(g.whole().replicas, g.pool().Assign(g.view(dead), g.Copies), dead, w.inOrder)
 	return aftermath{
 		at:        Spread{Alive: l.alive, Masters: l.masters, Writes: l.after, Stored: l.before, Unavailable: l.unavailable},
 		migrating: Spread{Alive: l.alive, Masters: l.masters, Writes: l.after, Stored: l.both, Fill: l.fill, Send: l.send, Unavailable: l.unavailable},
@@ -101,7 +90,7 @@ type loss struct {
 
 // compare counts for each surviving node the partitions that it serves, stores, sends and receives.
 // The acting master is the first node of the new row that has a replica, as in node/partition.
-func (l Layout) compare(old [][]uint16, now *partition.Table, gone map[cluster.NodeID]bool, inOrder bool) loss {
+func (l Layout) compare(old, now *partition.Assignment, gone map[cluster.NodeID]bool, inOrder bool) loss {
 	n := l.Nodes - len(gone)
 	index := make([]int, l.Nodes) // of an old member in the new table, -1 if it is gone
 	for i, at := 0, 0; i < l.Nodes; i++ {
@@ -113,35 +102,34 @@ func (l Layout) compare(old [][]uint16, now *partition.Table, gone map[cluster.N
 	masters, before, both := make([]int, n), make([]int, n), make([]int, n)
 	fill, send := make([]int, n), make([]int, n)
 	out := loss{alive: n}
-	held := make([]bool, n)
-	leaving := 0 // partitions that the leaving nodes send
+	var held []uint16 // the surviving replicas of a partition
+	leaving := 0      // partitions that the leaving nodes send
 	for p := range cluster.Partitions {
-		clear(held)
-		for _, m := range old[p] {
+		held = held[:0]
+		for _, m := range old.Replicas(p) {
 			if i := index[m]; i >= 0 {
-				held[i] = true
+				held = append(held, uint16(i))
 				before[i]++
 				both[i]++
 			}
 		}
-		at := slices.IndexFunc(now.Row(p), func(m uint16) bool { return held[m] })
-		if at < 0 && inOrder {
+		if len(held) == 0 && inOrder {
 			for _, m := range now.Replicas(p) {
 				both[m]++
 				fill[m]++
 			}
-			masters[now.Row(p)[0]]++
+			masters[now.Replicas(p)[0]]++
 			leaving++
 			continue
 		}
-		if at < 0 {
+		if len(held) == 0 {
 			out.unavailable++
 			continue
 		}
-		working := now.Row(p)[at]
+		working := now.First(p, held)
 		masters[working]++
 		for _, m := range now.Replicas(p) {
-			if !held[m] {
+			if !slices.Contains(held, m) {
 				both[m]++
 				fill[m]++
 				send[working]++
@@ -154,23 +142,17 @@ func (l Layout) compare(old [][]uint16, now *partition.Table, gone map[cluster.N
 	return out
 }
 
-// distinct returns the sets of nodes that share a partition.
-func distinct(replicas [][]uint16) [][]uint16 {
-	seen := map[string]bool{}
-	var sets [][]uint16
-	key := make([]byte, 2*requirements.MaxCopies)
-	for _, r := range replicas {
-		set := slices.Clone(r)
-		slices.Sort(set)
-		for i, m := range set {
-			binary.LittleEndian.PutUint16(key[2*i:], m)
-		}
-		if k := string(key[:2*len(set)]); !seen[k] {
-			seen[k] = true
-			sets = append(sets, set)
-		}
+// distinct returns the sets of nodes that share a partition, each sorted.
+func distinct(a *partition.Assignment) [][]uint16 {
+	sets, flat := make([][]uint16, cluster.Partitions), make([]uint16, 0, cluster.Partitions*len(a.Replicas(0)))
+	for p := range sets {
+		first := len(flat)
+		flat = append(flat, a.Replicas(p)...)
+		sets[p] = flat[first:]
+		slices.Sort(sets[p])
 	}
-	return sets
+	slices.SortFunc(sets, slices.Compare)
+	return slices.CompactFunc(sets, slices.Equal)
 }
 
 // moreLosses is the number of failures beyond the replication factor that the durability chain

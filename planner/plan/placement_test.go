@@ -9,9 +9,10 @@ import (
 // TestNoLossIsMuchWorseThanTheOnesJudged loses each node, and each rack, in turn.
 func TestNoLossIsMuchWorseThanTheOnesJudged(t *testing.T) {
 	t.Parallel()
+	shapes := NewShapes()
 	f := func(what string, l Layout, judged Spread, all int, lose func(first int) failure) {
 		t.Helper()
-		g, worst := newTables(Layout{Nodes: l.Nodes, Copies: l.Copies, Racks: l.Racks}), judged
+		g, worst := shapes.tables[Layout{Nodes: l.Nodes, Copies: l.Copies, Racks: l.Racks}], judged
 		for i := range all {
 			worst.worsen(g.lose(lose(i)).migrating)
 		}
@@ -21,7 +22,7 @@ func TestNoLossIsMuchWorseThanTheOnesJudged(t *testing.T) {
 	}
 	for _, n := range [][5]int{{6, 2, 1, 1, 0}, {12, 2, 1, 1, 0}, {24, 3, 3, 1, 1}, {30, 3, 3, 1, 1}, {40, 2, 1, 1, 0}, {60, 3, 5, 1, 1}} {
 		l := Layout{Nodes: n[0], Copies: n[1], Racks: n[2], FailNodes: n[3], FailRacks: n[4]}
-		s := newShape(l, newTables(Layout{Nodes: l.Nodes, Copies: l.Copies, Racks: l.Racks}))
+		s := shapes.Of(l)
 		f("one node lost", l, s.States[planfile.NodesLostMigrating], l.Nodes, func(i int) failure { return failure{first: i + 1, count: 1} })
 		if l.FailRacks > 0 {
 			f("one rack lost", l, s.States[planfile.RackLost], l.Racks, func(i int) failure { return failure{racks: true, first: i, count: 1} })

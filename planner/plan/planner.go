@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"sync"
 	"time"
 
 	"headroom/planner/catalog"
@@ -40,7 +41,8 @@ type Planner struct {
 	TodayType *catalog.Type
 	Provider  string // the only provider that Types has; empty if it is not restricted
 	Now       time.Time
-	managed   []catalog.Type // the nodes of managed services that are compared with Types
+	machines  map[string]func() []Machine // by type name; see ShareMachines
+	managed   []catalog.Type              // the nodes of managed services that are compared with Types
 	// TodayStore is the store of today's cluster, or nil if that is unknown.
 	TodayStore store.Store
 	// CPUGap is today's measured CPU time outside commands, as a multiple of the model's. It is zero
@@ -103,6 +105,7 @@ func (pl *Planner) Variant(change func(*requirements.Requirements), known ...str
 		change(r)
 	}
 	w := *pl
+	w.machines = nil
 	if w.Inputs = NewInputs(r, pl.Store, pl.Model); len(w.Vars) != len(pl.Vars) { // a range became a single value
 		w.Samples = w.sample()
 	} else {
@@ -124,6 +127,17 @@ func (pl *Planner) With(r *requirements.Requirements) (*Planner, error) {
 	}
 	w.Samples, w.Base = w.sample(), w.demand(w.Median())
 	return &w, nil
+}
+
+// ShareMachines makes the planners that With returns compute the sampled machines of each type only
+// once. Their requirements may differ from pl's only in rates, tolerated failures, provider and budget.
+// It must be called before pl is used concurrently.
+func (pl *Planner) ShareMachines() {
+	pl.machines = map[string]func() []Machine{}
+	for i := range pl.Types {
+		t := &pl.Types[i]
+		pl.machines[t.Name] = sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })
+	}
 }
 
 // widened returns a copy of the model whose rebuild rates include their known error. The other

@@ -2,15 +2,16 @@ package plan
 
 import (
 	"context"
+	"math"
 	"slices"
 
 	"headroom/planner/catalog"
 )
 
 // BestByPrice returns, for each price type, the choice that Search would recommend, or else the
-// nearest miss. It is much faster than one Search for each: it skips the runners-up, and it
-// evaluates a candidate only once. The requirements must have no budget, because node counts would
-// then depend on the price.
+// nearest miss. It is much faster than one Search for each: it skips the runners-up, and the
+// price types share their evaluations. The requirements must have no budget, because node
+// counts would then depend on the price.
 func (pl *Planner) BestByPrice(ctx context.Context, prices []catalog.Price) []Choice {
 	list := pl.Candidates()
 	if len(list) == 0 {
@@ -22,20 +23,32 @@ func (pl *Planner) BestByPrice(ctx context.Context, prices []catalog.Price) []Ch
 		providers[c.Kind.Provider] = append(providers[c.Kind.Provider], c)
 	}
 	var best []Choice
+	probabilities := map[*Candidate]float64{}
 	for _, price := range prices {
 		pl.reprice(list, price)
 		for _, group := range providers {
 			pl.decideWinner(ctx, group)
 		}
-		all := pl.ranked(list)
-		c := all[0]
-		if c.Feasible { // the search stops sampling early
-			c.Probability = pl.Probability(c.Layout, pl.Machines(c.Kind, pl.Samples))
-		} else if i := NearestMiss(all); i >= 0 {
-			c = all[i]
-		}
-		best = append(best, c)
+		best = append(best, pl.winner(list, probabilities))
 	}
+	return best
+}
+
+// winner returns the recommended choice, or else the nearest miss. probabilities caches those of
+// the earlier winners.
+func (pl *Planner) winner(list []*Candidate, probabilities map[*Candidate]float64) Choice {
+	feasible := slices.DeleteFunc(slices.Clone(list), func(c *Candidate) bool { return !c.Feasible })
+	if len(feasible) == 0 {
+		all := pl.ranked(list)
+		return all[max(NearestMiss(all), 0)]
+	}
+	best := pl.ranked(feasible)[0]
+	c := feasible[slices.IndexFunc(feasible, func(c *Candidate) bool { return c.Kind == best.Kind })] // reprice gave each its own
+	if _, known := probabilities[c]; !known {
+		c.explainFewer()
+		probabilities[c] = pl.Probability(c.Layout, c.Machines()) // the search stops sampling early
+	}
+	best.Fewer, best.Probability = c.Fewer, probabilities[c]
 	return best
 }
 
@@ -53,18 +66,68 @@ func (pl *Planner) reprice(list []*Candidate, price catalog.Price) {
 }
 
 // decideWinner evaluates the bounded candidates of one provider, lowest bound first, until no other
-// one can be recommended.
+// one can be recommended. It abandons a candidate as soon as that needs too many nodes to win.
 func (pl *Planner) decideWinner(ctx context.Context, list []*Candidate) {
-	open := func(c *Candidate) bool { return !c.done && c.Least > 0 }
+	var open, rivals []*Candidate
 	for _, c := range list {
-		if open(c) && !pl.tooExpensive(c, costLimits{}) {
-			pl.Decide(c, NoLimits(0)) // it has no price, and therefore no bound
+		if c.priced() {
+			rivals = append(rivals, c)
+		} else if !c.done && c.Least > 0 {
+			open = append(open, c)
 		}
 	}
-	for { // one call of decideProvider evaluates only a few candidates
-		pending := slices.DeleteFunc(slices.Clone(list), func(c *Candidate) bool { return !open(c) })
-		if pl.decideProvider(ctx, list); !slices.ContainsFunc(pending, func(c *Candidate) bool { return !open(c) }) {
-			return
+	for len(open) > 0 && ctx.Err() == nil {
+		i := slices.Index(open, slices.MinFunc(open, byLeastCost))
+		c := open[i]
+		open = slices.Delete(open, i, i+1)
+		if c.giveUpAt = pl.mostUseful(c, rivals); c.giveUpAt < c.Least || c.giveUpAt <= c.failedAt {
+			continue
+		}
+		if !c.sampled { // the higher bound may let others go first
+			if pl.BoundSampled(c); !c.sampled || c.Least == 0 {
+				continue
+			}
+			if len(rivals) > 0 { // the first rival is urgent, because it limits all other searches
+				open = append(open, c)
+				continue
+			}
+		}
+		if pl.findCluster(c); c.priced() {
+			rivals = append(rivals, c)
 		}
 	}
+}
+
+// mostUseful returns the most nodes with which a candidate may still be preferred to the rivals, or
+// 0 if it cannot be.
+func (pl *Planner) mostUseful(c *Candidate, rivals []*Candidate) int {
+	least, list := c.LeastCost()
+	switch {
+	case least == 0 || len(rivals) == 0: // a candidate without a price has no bound
+		return math.MaxInt
+	case beaten(c.Least, least, list, rivals):
+		return 0
+	}
+	k, step, most := pl.MedianMachine(c.Kind), max(c.Layout.Racks, 1), c.Least
+	for n := c.Least + step; n <= pl.Req.MaxNodes; n += step {
+		if machines, _ := c.costWith(n, 0); beaten(n, machines, list, rivals) {
+			break
+		}
+		if usd, _ := c.costWith(n, pl.leastDiskPrice(c, n, &k)); !beaten(n, usd, list, rivals) {
+			most = n // more nodes can cost less, because they need less spare space on their disks
+		}
+	}
+	return most
+}
+
+// beaten reports whether one of the rivals is preferred to a cluster of so many nodes that costs usd
+// in a price list, whichever other clusters are found.
+func beaten(nodes int, usd float64, list int, rivals []*Candidate) bool {
+	return slices.ContainsFunc(rivals, func(r *Candidate) bool {
+		cost, prices := r.RankedCost()
+		if prices != list {
+			return prices < list
+		}
+		return usd > cost*(1+CloseCost) || usd > cost && nodes > r.Layout.Nodes && r.Kind.Confidence != catalog.Uncertain
+	})
 }

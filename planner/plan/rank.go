@@ -33,12 +33,15 @@ const (
 
 // LeastCost is a lower bound of the candidate's bill in dollars per hour, and the price list
 // that it uses. It is zero if the price is unknown, so that the candidate is evaluated.
-func (c *Candidate) LeastCost() (usd float64, list int) {
+func (c *Candidate) LeastCost() (usd float64, list int) { return c.costWith(c.Least, c.leastDisk) }
+
+// costWith is LeastCost for a number of nodes and the dollars per hour of each node's disk.
+func (c *Candidate) costWith(nodes int, disk float64) (usd float64, list int) {
 	price, list := c.Kind.USDPerHour, AskedFor
 	if math.IsNaN(price) {
 		price, list = c.onDemand, onDemand
 	}
-	return ZeroNaN(float64(c.Least)*(price+c.leastDisk+c.license)*c.Sites + c.Traffic), list
+	return ZeroNaN(float64(nodes)*(price+disk+c.license)*c.Sites + c.Traffic), list
 }
 
 func byLeastCost(a, b *Candidate) int {

@@ -25,20 +25,22 @@ func XDRTargets(r *requirements.Requirements) int {
 // On returns the demand with the dead records that wait for a scan of this machine's devices.
 // It returns d itself if there are none.
 func (d *Demand) On(s *Shape, k *Machine) *Demand {
-	if len(d.waits) == 0 || k.Device == 0 {
+	if !d.waitsOn(k) {
 		return d
 	}
+	c := *d
+	c.addWaiting(s, k)
+	return &c
+}
+
+// waitsOn reports whether dead records wait for a scan of the machine's devices.
+func (d *Demand) waitsOn(k *Machine) bool { return len(d.waits) > 0 && k.Device != 0 }
+
+// addWaiting adds the waiting records to the demand.
+func (d *Demand) addWaiting(s *Shape, k *Machine) {
 	size := k.Device
 	if k.unsized {
 		size = d.volumeBytes(s, model.MarkLeast)
-	}
-	return d.withDevice(s, size)
-}
-
-// withDevice is On for nodes with devices of the given total size.
-func (d *Demand) withDevice(s *Shape, size float64) *Demand {
-	if len(d.waits) == 0 {
-		return d
 	}
 	// Dead records fill the device, which raises the low-water mark that they depend on.
 	share := s.MostStored(d) / size
@@ -46,11 +48,9 @@ func (d *Demand) withDevice(s *Shape, size float64) *Demand {
 	_, _, onDevice := d.countWaiting(s, size, mark)
 	mark, _ = model.LowWaterMark(share * (d.Flash + onDevice))
 	all, expired, onDevice := d.countWaiting(s, size, mark)
-	c := *d
-	c.waits, c.Waiting = nil, all
-	c.Records, c.Flash, c.Body = d.Records+all, d.Flash+onDevice, d.Body*(1+expired/d.Records)
-	c.Index += d.Store.IndexBytes(c.Records) - d.Store.IndexBytes(d.Records)
-	return &c
+	d.waits, d.Waiting = nil, all
+	d.Index += d.Store.IndexBytes(d.Records+all) - d.Store.IndexBytes(d.Records)
+	d.Records, d.Flash, d.Body = d.Records+all, d.Flash+onDevice, d.Body*(1+expired/d.Records)
 }
 
 // countWaiting returns the waiting records of one replica, the expired ones among them, and

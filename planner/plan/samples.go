@@ -9,7 +9,6 @@ import (
 
 	"headroom/planner/catalog"
 	"headroom/planner/model"
-	"headroom/planner/planfile"
 	"headroom/planner/requirements"
 	"headroom/planner/store"
 )
@@ -164,62 +163,6 @@ func (in *Inputs) Machines(t *catalog.Type, d *Samples) []Machine {
 	return list
 }
 
-// The probability is compared with its target after minSamples samples, and again whenever their
-// number doubles. Sampling stops if it is this many standard deviations away. Accepting needs a
-// larger distance, because no other check follows.
-const (
-	minSamples = 200
-	farBelow   = 3
-	farAbove   = 4
-)
-
-// decided reports whether a share of the first n samples is far enough from target to stop.
-func decided(share float64, n int, target float64) bool {
-	off := (share - target) / math.Sqrt(target*(1-target)/float64(n))
-	return off < -farBelow || off > farAbove
-}
-
-// probability returns the share of samples in which the shape is feasible, and counts the samples
-// in which each resource exceeds its limit in each state. Durability, availability and latency are
-// evaluated only for samples that pass all states. It stops early if target is positive and the result is far
-// from it.
-func probability(s *Shape, losses float64, d *Samples, k []Machine, target float64) (p float64, over [planfile.NumStates][planfile.NumResources]int) {
-	good, look := 0, minSamples
-	var l Loads
-	for i := range d.Demands {
-		EvaluateStates(s, &d.Demands[i], &k[i], &l)
-		ok := l.Feasible()
-		if ok {
-			evaluateReliability(s, losses, &d.Demands[i], &k[i], &l)
-			EvaluateLatency(s, &d.Demands[i], &k[i], &l)
-			ok = l.Feasible()
-		}
-		if ok {
-			good++
-		} else {
-			l.count(&over)
-		}
-		if n := i + 1; n == look && target > 0 {
-			if p = float64(good) / float64(n); decided(p, n, target) {
-				return p, over
-			}
-			look *= 2
-		}
-	}
-	return float64(good) / float64(len(d.Demands)), over
-}
-
-// count adds one for each resource of each state that is over its limit.
-func (l *Loads) count(over *[planfile.NumStates][planfile.NumResources]int) {
-	for s := range planfile.NumStates {
-		for r, v := range l.Use[s] {
-			if v > 1+Tolerance {
-				over[s][r]++
-			}
-		}
-	}
-}
-
 // fix returns the points with the named inputs at their medians.
 func (in *Inputs) fix(points []Point, names []string) []Point {
 	if len(names) == 0 {
@@ -277,11 +220,4 @@ func (e *modelErrors) uncertain() []model.Named {
 	return slices.DeleteFunc([]model.Named{{Name: "model.cpu_error", Value: &e.CPU}, {Name: "model.p99_error", Value: &e.Latency},
 		{Name: "model.bytes_error", Value: &e.Memory}, {Name: "model.device_stalls", Value: &e.stalls}},
 		func(v model.Named) bool { return !v.Value.Uncertain() })
-}
-
-// Probability returns the share of all samples in which a layout is feasible. kinds holds the
-// machine of each sample.
-func (pl *Planner) Probability(l Layout, kinds []Machine) float64 {
-	p, _ := probability(pl.Shapes.Of(l), 1, pl.Samples, kinds, 0)
-	return p
 }

@@ -84,8 +84,8 @@ func (pl *Planner) FewestAt(c *Choice, z Point) int {
 // Enough reports whether c is feasible with the given node count, which it stores in c.
 func (pl *Planner) Enough(c *Candidate, nodes int) bool {
 	c.Layout.Nodes = nodes
-	k, missed := pl.MedianMachine(c.Kind), firstMiss
-	return pl.attempt(&c.Choice, &k, c.Machines, &missed).short <= 0
+	k := pl.MedianMachine(c.Kind)
+	return pl.attempt(&c.Choice, &k, c.Machines, newTrial()).short <= 0
 }
 
 // Extend finds the fewest nodes with which c is feasible within the given dollars per hour. It
@@ -97,13 +97,16 @@ func (pl *Planner) Extend(c *Candidate, dollars float64) {
 	if most := max(dollars-c.Traffic, 0) / c.nodePrice(); most < float64(last) {
 		last = int(most)
 	}
-	k, step := pl.MedianMachine(c.Kind), max(c.Layout.Racks, 1)
+	k, step, t := pl.MedianMachine(c.Kind), max(c.Layout.Racks, 1), screeningTrial()
 	n, found := smallest(before, last, step, func(n int) bool {
 		c.Layout.Nodes = n
-		return pl.attemptEvenSampled(&c.Choice, &k, c.Machines, firstMiss).short <= 0
+		return pl.attemptEvenSampled(&c.Choice, &k, c.Machines, t).short <= 0
 	})
 	if found {
-		n, found = smallest(n, last, step, func(n int) bool { return pl.Enough(c, n) })
+		n, found = smallest(n, last, step, func(n int) bool {
+			c.Layout.Nodes, t.missed = n, firstMiss
+			return pl.attempt(&c.Choice, &k, c.Machines, t).short <= 0
+		})
 	}
 	if c.Feasible = found; !found {
 		n = before
@@ -113,12 +116,12 @@ func (pl *Planner) Extend(c *Candidate, dollars float64) {
 
 // FewestBelow returns the fewest nodes of a type that are feasible, if that is fewer than l.Nodes.
 func (pl *Planner) FewestBelow(t *catalog.Type, l Layout) (n int, found bool) {
-	c, k, missed := Choice{Kind: t, Layout: l}, pl.MedianMachine(t), firstMiss
+	c, k, trial := Choice{Kind: t, Layout: l}, pl.MedianMachine(t), screeningTrial()
 	kinds := sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })
 	first, _ := pl.MinNodes(l)
 	step := max(l.Racks, 1)
 	return smallest(first, l.Nodes-step, step, func(n int) bool {
 		c.Layout.Nodes = n
-		return pl.attempt(&c, &k, kinds, &missed).short <= 0
+		return pl.attempt(&c, &k, kinds, trial).short <= 0
 	})
 }

@@ -118,6 +118,11 @@ type Candidate struct {
 	sampled   bool             // the bound includes the samples, not only the medians
 	done      bool             // real placements were evaluated
 	leastDisk float64          // a lower bound of the dollars per hour for a node's network disk
+	fewer     func() fewer     // computes Fewer; nil if that is done
+
+	// A search is abandoned when it fails with giveUpAt nodes or more, unless that is zero. It then
+	// sets failedAt to that count, and can be repeated with a higher giveUpAt.
+	giveUpAt, failedAt int
 }
 
 // Candidates returns one unevaluated candidate for each machine type, replication factor and number
@@ -127,7 +132,10 @@ func (pl *Planner) Candidates() []*Candidate {
 	red := &pl.Req.Redundancy
 	for i := range pl.Types {
 		t := &pl.Types[i]
-		kinds := sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })
+		kinds := pl.machines[t.Name]
+		if kinds == nil {
+			kinds = sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })
+		}
 		for _, copies := range red.Copies {
 			for _, racks := range red.Racks {
 				c := pl.NewCandidate(t, Layout{Copies: copies, Racks: racks, FailNodes: red.FailNodes, FailRacks: red.FailRacks})
@@ -165,21 +173,25 @@ func (pl *Planner) evaluateFewer(c *Choice, kinds []Machine) fewer {
 	s, k := pl.Shapes.Of(l), pl.MedianMachine(c.Kind)
 	var at Loads
 	Evaluate(s, 1, &pl.Base, &k, &at)
-	p, over := probability(s, 1, pl.Samples, kinds, 0)
+	passed := make([]bool, len(kinds))
+	p, over := probability(s, 1, pl.Samples, kinds, 0, passed)
 	f := fewer{Nodes: l.Nodes, Rule: planfile.RuleOverLimit, P: p}
 	if f.State, f.Resource, f.Use = at.Worst(); f.Use <= 1+Tolerance {
 		f.State, f.Resource = mostOver(&over)
-		f.Rule, f.Use = planfile.RuleImprobable, pl.medianOver(s, kinds, f.State, f.Resource)
+		f.Rule, f.Use = planfile.RuleImprobable, pl.medianOver(s, kinds, passed, f.State, f.Resource)
 	}
 	return f
 }
 
 // medianOver returns the median utilization of a resource among the samples in which it exceeds its
-// limit.
-func (pl *Planner) medianOver(s *Shape, kinds []Machine, state planfile.State, resource planfile.Resource) float64 {
+// limit. passed marks the feasible samples.
+func (pl *Planner) medianOver(s *Shape, kinds []Machine, passed []bool, state planfile.State, resource planfile.Resource) float64 {
 	var list []float64
 	var l Loads
 	for i := range pl.Samples.Demands {
+		if passed[i] {
+			continue
+		}
 		Evaluate(s, 1, &pl.Samples.Demands[i], &kinds[i], &l)
 		if v := l.Use[state][resource]; v > 1+Tolerance {
 			list = append(list, v)

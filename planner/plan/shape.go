@@ -198,18 +198,20 @@ func evenShape(l Layout) *Shape {
 	return s
 }
 
-// Shapes caches the shapes of layouts, which many machine types share. It is safe for concurrent
-// use.
+// Shapes caches the shapes of layouts, which many machine types share. It holds at most one for
+// each node count up to MaxNodes and each kind of redundancy. It is safe for concurrent use.
 type Shapes struct {
 	mu         sync.Mutex // guards all, never held while a table is computed
 	of         map[Layout]func() *Shape
 	tables     map[Layout]*tables // by their layouts without failures
 	evenShapes map[Layout]*Shape
+	pools      map[int]func() *partition.Pool // by their number of nodes
 }
 
 // NewShapes returns an empty cache.
 func NewShapes() *Shapes {
-	return &Shapes{of: map[Layout]func() *Shape{}, tables: map[Layout]*tables{}, evenShapes: map[Layout]*Shape{}}
+	return &Shapes{of: map[Layout]func() *Shape{}, tables: map[Layout]*tables{}, evenShapes: map[Layout]*Shape{},
+		pools: map[int]func() *partition.Pool{}}
 }
 
 // Of returns the shape of a layout.
@@ -223,7 +225,7 @@ func (c *Shapes) Of(l Layout) *Shape {
 		bare := Layout{Nodes: l.Nodes, Copies: l.Copies, Racks: l.Racks}
 		g := c.tables[bare]
 		if g == nil {
-			g = newTables(bare)
+			g = newTables(bare, c.poolLocked(l.Nodes))
 			c.tables[bare] = g
 		}
 		shape = sync.OnceValue(func() *Shape { return newShape(l, g) })
@@ -231,6 +233,19 @@ func (c *Shapes) Of(l Layout) *Shape {
 	}
 	c.mu.Unlock()
 	return shape()
+}
+
+// poolLocked returns a pool of at least the given nodes. The sizes of the pools grow by half, so that
+// there are few, and a cluster has most of the nodes of its pool.
+func (c *Shapes) poolLocked(nodes int) func() *partition.Pool {
+	size := 4
+	for size < nodes {
+		size = min(size+size/2, max(nodes, MaxNodes))
+	}
+	if c.pools[size] == nil {
+		c.pools[size] = sync.OnceValue(func() *partition.Pool { return partition.NewPool(Layout{Nodes: size}.view(nil)) })
+	}
+	return c.pools[size]
 }
 
 // even returns the shape of a layout with a perfectly even placement.

@@ -52,12 +52,12 @@ func TestLossesAreWhatTheNodesPlan(t *testing.T) {
 			for _, m := range v.Members {
 				list = append(list, reports[m.Node])
 			}
-			checkLoss(t, l, dead, gone, now, partition.NewPlan(nil, v, now, list))
+			checkLoss(t, l, dead, gone, partition.NewPlan(nil, v, now, list))
 		}
 	}
 }
 
-func checkLoss(t *testing.T, l Layout, dead []int, gone map[cluster.NodeID]bool, now *partition.Table, real *partition.Plan) {
+func checkLoss(t *testing.T, l Layout, dead []int, gone map[cluster.NodeID]bool, real *partition.Plan) {
 	t.Helper()
 	n := l.Nodes - len(dead)
 	unavailable, masters, fill := 0, make([]int, n), make([]int, n)
@@ -76,7 +76,8 @@ func checkLoss(t *testing.T, l Layout, dead []int, gone map[cluster.NodeID]bool,
 	if got := l.Unavailable(whole, dead); got != unavailable {
 		t.Errorf("%+v without %v: %d unavailable partitions, the nodes find %d", l, dead, got, unavailable)
 	}
-	got := l.compare(replicasOf(whole), now, gone, false)
+	pool := partition.NewPool(l.view(nil))
+	got := l.compare(pool.Assign(l.view(nil), l.Copies), pool.Assign(l.view(gone), l.Copies), gone, false)
 	if got.unavailable != unavailable || got.masters != share(masters) || got.fill != share(fill) {
 		t.Errorf("%+v without %v: %+v, the nodes plan %d unavailable, %g masters, %g fills", l, dead, got, unavailable, share(masters), share(fill))
 	}
@@ -114,7 +115,8 @@ func TestRackAwarePlacementSurvivesARack(t *testing.T) {
 }
 
 func TestReplicaSetsAreDistinct(t *testing.T) {
-	sets := distinct(replicasOf(Layout{Nodes: 5, Copies: 2, Racks: 1}.Table()))
+	v := Layout{Nodes: 5}.view(nil)
+	sets := distinct(partition.NewPool(v).Assign(v, 2))
 	if len(sets) != 10 {
 		t.Errorf("%d pairs of 5 nodes share a partition, want all 10", len(sets))
 	}

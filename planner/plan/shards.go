@@ -225,9 +225,9 @@ func (pl *Planner) reduceShards(c *Candidate) {
 		if shards == 2 {
 			continue
 		}
-		fewer, missed := c.Choice, firstMiss
+		fewer := c.Choice
 		fewer.Layout.Shards.Count, fewer.Layout.Shards.forNodes = shards, n
-		if pl.attempt(&fewer, &k, c.Machines, &missed).short <= 0 && fewer.Probability >= c.Probability-negligible {
+		if pl.attempt(&fewer, &k, c.Machines, newTrial()).short <= 0 && fewer.Probability >= c.Probability-negligible {
 			c.Choice = fewer
 			return
 		}

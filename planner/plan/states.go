@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"math"
 
 	"headroom/planner/catalog"
@@ -42,10 +43,17 @@ const Tolerance = 1e-9
 // Feasible reports whether every utilization is within its limit.
 func (l *Loads) Feasible() bool {
 	for s := range planfile.NumStates {
-		for _, v := range l.Use[s] {
-			if v > 1+Tolerance {
-				return false
-			}
+		if !l.feasibleIn(s) {
+			return false
+		}
+	}
+	return true
+}
+
+func (l *Loads) feasibleIn(s planfile.State) bool {
+	for _, v := range &l.Use[s] {
+		if v > 1+Tolerance {
+			return false
 		}
 	}
 	return true
@@ -63,7 +71,11 @@ func Evaluate(s *Shape, losses float64, d *Demand, k *Machine, l *Loads) {
 
 // EvaluateStates is Evaluate without durability, availability and latency.
 func EvaluateStates(s *Shape, d *Demand, k *Machine, l *Loads) {
-	*l, d = Loads{}, d.On(s, k)
+	if *l = (Loads{}); d.waitsOn(k) { // this is On without its allocation
+		on := *d
+		on.addWaiting(s, k)
+		d = &on
+	}
 	if d.Budget > 0 {
 		l.Use[planfile.Healthy][planfile.Cost] = d.Bill(&d.Stated, s.Layout, k).USDPerMonth / planfile.HoursPerMonth / d.Budget
 	}
@@ -72,9 +84,14 @@ func EvaluateStates(s *Shape, d *Demand, k *Machine, l *Loads) {
 		return
 	}
 	l.Mark = deviceMark(d, k, s.MostStored(d)*d.Flash)
+	var clients clientLoad
+	if d.usesDevices(k) {
+		clients.perByte[0], clients.perByte[1] = d.migrationDeviceUse(k, l.Mark)
+	}
 	for i := range planfile.NumStates {
-		if s.States[i].Used {
-			evaluateState(s, i, d, k, l)
+		if sp := &s.States[i]; sp.Used {
+			clients.update(s, sp, d, k, l.Mark)
+			evaluateState(s, i, d, k, &clients, l)
 		}
 	}
 	h := s.States[planfile.Healthy]
@@ -90,53 +107,73 @@ func EvaluateStates(s *Shape, d *Demand, k *Machine, l *Loads) {
 // deviceMark returns the lowest low-water mark at which defragmentation keeps up in the fullest
 // state.
 func deviceMark(d *Demand, k *Machine, bytes float64) float64 {
-	if d.Flash == 0 || k.Device == 0 {
+	if !d.usesDevices(k) {
 		return model.MarkLeast
 	}
 	mark, _ := model.LowWaterMark(bytes / k.Device)
 	return max(mark, d.traits.Device.MinMark)
 }
 
-func evaluateState(s *Shape, state planfile.State, d *Demand, k *Machine, l *Loads) {
-	spread := s.States[state]
-	spread.Stored = d.Stored(s, state)
-	sp, use := &spread, &l.Use[state]
+// clientLoad is the load that client requests put on the busiest node. It does not depend on a
+// rebuild, so the states before and during one share it.
+type clientLoad struct {
+	alive           int     // of the spread that it describes, or zero
+	masters, writes float64 // the same
+
+	cpu, cores      float64    // used and allowed
+	network         float64    // bytes per second in the busier direction
+	packets, serial float64    // utilizations
+	quiet, perByte  [2]float64 // see DeviceUse
+}
+
+// update makes c describe a spread.
+func (c *clientLoad) update(s *Shape, sp *Spread, d *Demand, k *Machine, mark float64) {
+	if c.alive > 0 && c.alive == sp.Alive && c.masters == sp.Masters && c.writes == sp.Writes {
+		return
+	}
+	c.alive, c.masters, c.writes = sp.Alive, sp.Masters, sp.Writes
+	serve, take := sp.Work(d)
+	var work CPUUse
+	work.set(d, &s.Layout, serve, take, k)
+	c.cpu, c.cores = work.Total(), k.VCPU*d.Limits.CPU*k.Scale.Efficiency(float64(sp.Alive))
+	in, out := d.networkLoad(s, sp, k)
+	c.network = max(in, out)
+	// A node acknowledges as many batches of replica writes as it sends.
+	c.packets = utilization(work.Count.Client+2*work.Count.Replica, k.Packets*d.Limits.Network)
+	c.serial = d.BusiestSection(s, sp, &work, k).Use
+	if d.usesDevices(k) {
+		c.quiet[0], c.quiet[1] = d.clientDeviceUse(serve, take, k, mark)
+	}
+}
+
+func evaluateState(s *Shape, state planfile.State, d *Demand, k *Machine, c *clientLoad, l *Loads) {
+	sp, stored, use := &s.States[state], d.Stored(s, state), &l.Use[state]
 	memory := d.Usable(k) * d.Limits.Memory
-	index := sp.Stored*d.Index + k.Empty
+	index := stored*d.Index + k.Empty
 	use[planfile.IndexMemory] = utilization(index, memory)
 	if d.Memory > 0 {
-		use[planfile.Memory] = utilization(index+sp.Stored*d.Memory, memory)
+		use[planfile.Memory] = utilization(index+stored*d.Memory, memory)
 	}
-	l.hold = max(l.hold, sp.Stored*(d.Index+d.Memory+d.Flash))
+	l.hold = max(l.hold, stored*(d.Index+d.Memory+d.Flash))
 	if sp.Unavailable > 0 {
 		use[planfile.Redundant] = 1 + float64(sp.Unavailable)
 	}
 
-	serve, take := sp.Work(d)
-	work := d.NodeCPU(s.Layout, serve, take, k)
-	cpu := work.Total()
-	// A node acknowledges as many batches of replica writes as it sends.
-	use[planfile.Packets] = utilization(work.Count.Client+2*work.Count.Replica, k.Packets*d.Limits.Network)
-	in, out := d.networkLoad(s, sp, k)
-	cores := k.VCPU * d.Limits.CPU * k.Scale.Efficiency(float64(sp.Alive))
 	pipe := k.Network * d.Limits.Network
-
-	left := spare{cpu: cores - cpu, network: pipe - max(in, out), device: math.Inf(1)}
-	quiet, perByte := DeviceUse(serve, take, d, k, l.Mark)
-	for i := range quiet {
-		if perByte[i] > 0 {
-			left.device = min(left.device, (1-quiet[i])/perByte[i])
+	left := spare{cpu: c.cores - c.cpu, network: pipe - c.network, device: math.Inf(1)}
+	for i := range c.quiet {
+		if c.perByte[i] > 0 {
+			left.device = min(left.device, (1-c.quiet[i])/c.perByte[i])
 		}
 	}
 	rate := migrate(sp, d, k, left, d.FillWait(s.Copies), &l.Rebuild[state], &use[planfile.Migration])
 	l.Moves[state] = rate
-	cpu += rate * PerMigratedByte(d, k)
-	use[planfile.CPU] = utilization(cpu, cores)
-	use[planfile.Serial] = d.BusiestSection(s, sp, &work, k).Use
-	use[planfile.Network] = utilization(max(in, out)+rate, pipe)
+	use[planfile.CPU] = utilization(c.cpu+rate*PerMigratedByte(d, k), c.cores)
+	use[planfile.Packets], use[planfile.Serial] = c.packets, c.serial
+	use[planfile.Network] = utilization(c.network+rate, pipe)
 	if d.Flash > 0 {
-		use[planfile.DeviceBytes] = deviceFill(sp, d, k)
-		use[planfile.DeviceIOPS], use[planfile.DeviceBandwidth] = quiet[0]+rate*perByte[0], quiet[1]+rate*perByte[1]
+		use[planfile.DeviceBytes] = deviceFill(stored, d, k)
+		use[planfile.DeviceIOPS], use[planfile.DeviceBandwidth] = c.quiet[0]+rate*c.perByte[0], c.quiet[1]+rate*c.perByte[1]
 	}
 }
 
@@ -217,34 +254,43 @@ func (k *Machine) migrateRate(d *Demand) float64 {
 	return k.migrateHz
 }
 
-// deviceFill returns the utilization of the device capacity.
-func deviceFill(sp *Spread, d *Demand, k *Machine) float64 {
-	limit := d.Limits.Device
-	if limit == 0 {
-		limit = model.FillReserve * model.MaxFill(model.MarkMost)
-	}
-	return utilization(sp.Stored*d.Flash, k.Device*limit)
+// deviceFill returns the utilization of the device capacity by a share of the data.
+func deviceFill(stored float64, d *Demand, k *Machine) float64 {
+	return utilization(stored*d.Flash, k.Device*cmp.Or(d.Limits.Device, model.MostFill()))
 }
 
 // DeviceUse returns the utilization of a node's device IOPS and bandwidth, by client requests and
 // by each migrated byte per second. Reading a record is one request for the pages that it touches.
 // Writes go in large blocks, and defragmentation reads one whole block for each that is written.
 func DeviceUse(serve, take float64, d *Demand, k *Machine, mark float64) (quiet, perByte [2]float64) {
-	if d.Flash == 0 || k.Device == 0 {
+	if !d.usesDevices(k) {
 		return quiet, perByte // without a device its bytes are over their limit
 	}
-	of := func(reads, pages, bytes, syncs float64) [2]float64 {
-		written := bytes * model.WriteAmplification(mark)
-		return [2]float64{
-			catalog.MixedUse((reads+written/k.BlockBytes)/k.ReadIOPS, (written/k.BlockBytes+syncs)/k.WriteIOPS, k.Interference) / d.Limits.IOPS,
-			catalog.MixedUse((pages*IOUnit+written)/k.ReadBytes, (written+syncs*IOUnit)/k.WriteBytes, k.Interference) / d.Limits.Bandwidth,
-		}
-	}
-	quiet = of(serve*d.FlashReads, serve*d.FlashTouched, take*d.FlashBytes, take*d.SyncWrites)
-	if d.Body > 0 {
-		perByte = of(d.flashRecords/d.Body, d.flashPages/d.Body, d.Flash/d.Body, 0)
-	}
+	quiet[0], quiet[1] = d.clientDeviceUse(serve, take, k, mark)
+	perByte[0], perByte[1] = d.migrationDeviceUse(k, mark)
 	return quiet, perByte
+}
+
+func (d *Demand) usesDevices(k *Machine) bool { return d.Flash != 0 && k.Device != 0 }
+
+func (d *Demand) clientDeviceUse(serve, take float64, k *Machine, mark float64) (iops, bandwidth float64) {
+	return d.deviceUse(deviceWork{serve * d.FlashReads, serve * d.FlashTouched, take * d.FlashBytes, take * d.SyncWrites}, k, mark)
+}
+
+func (d *Demand) migrationDeviceUse(k *Machine, mark float64) (iops, bandwidth float64) {
+	if d.Body > 0 {
+		return d.deviceUse(deviceWork{d.flashRecords / d.Body, d.flashPages / d.Body, d.Flash / d.Body, 0}, k, mark)
+	}
+	return 0, 0
+}
+
+// deviceWork counts record reads, the pages that they touch, written bytes and flushes, per second.
+type deviceWork struct{ reads, pages, bytes, syncs float64 }
+
+func (d *Demand) deviceUse(w deviceWork, k *Machine, mark float64) (iops, bandwidth float64) {
+	written := w.bytes * model.WriteAmplification(mark)
+	return catalog.MixedUse((w.reads+written/k.BlockBytes)/k.ReadIOPS, (written/k.BlockBytes+w.syncs)/k.WriteIOPS, k.Interference) / d.Limits.IOPS,
+		catalog.MixedUse((w.pages*IOUnit+written)/k.ReadBytes, (written+w.syncs*IOUnit)/k.WriteBytes, k.Interference) / d.Limits.Bandwidth
 }
 
 // utilization returns use divided by capacity, or +Inf if there is no capacity.

@@ -32,13 +32,19 @@ func (pl *Planner) Provision(c *Candidate) {
 		return
 	}
 	var last attempt
-	usual := pl.volumeShare()
-	for _, try := range []struct{ share, margin float64 }{{usual, rebuildMargin}, {1, rebuildMargin}, {1, 4}, {1, math.Inf(1)}} {
-		for _, t := range pl.volumes(c.Kind, pl.Shapes.Of(c.Layout), try.share, try.margin) {
-			sized, missed := *c, firstMiss
-			sized.Kind, sized.Machines = &t, sync.OnceValue(func() []Machine { return pl.Machines(&t, pl.Samples) })
+	s, unsized := pl.Shapes.Of(c.Layout), c.Machines()
+	kinds := make([]Machine, len(unsized)) // shared by the attempts
+	usual := func() []volumeNeed { return pl.volumeNeeds(c, s, pl.volumeShare()) }
+	most := sync.OnceValue(func() []volumeNeed { return pl.volumeNeeds(c, s, 1) })
+	for _, try := range []struct {
+		needs  func() []volumeNeed
+		margin float64
+	}{{usual, rebuildMargin}, {most, rebuildMargin}, {most, 4}, {most, math.Inf(1)}} {
+		for _, t := range volumes(c.Kind, try.needs(), try.margin) {
+			sized := *c
+			sized.Kind, sized.Machines = &t, sync.OnceValue(func() []Machine { return withVolume(kinds, unsized, &t) })
 			k := pl.MedianMachine(&t)
-			a := pl.attempt(&sized.Choice, &k, sized.Machines, &missed)
+			a := pl.attempt(&sized.Choice, &k, sized.Machines, newTrial())
 			if a.short <= 0 {
 				*c = sized
 				return
@@ -64,29 +70,54 @@ func (pl *Planner) sampledDiskPrice(c *Candidate) float64 {
 	}
 	layout := c.Layout
 	layout.Nodes = c.Least
-	return DiskPrice(&pl.volumes(c.Kind, pl.Shapes.even(layout), pl.volumeShare(), rebuildMargin)[0])
+	return DiskPrice(&volumes(c.Kind, pl.volumeNeeds(c, pl.Shapes.even(layout), pl.volumeShare()), rebuildMargin)[0])
 }
 
-// volumes returns the type with volumes that are enough in a share of the samples,
-// cheapest first. A fuller volume is smaller, but defragmentation writes more to it.
-func (pl *Planner) volumes(kind *catalog.Type, s *Shape, share, margin float64) []catalog.Type {
-	var list []catalog.Type
+// volumeNeed is the size of a volume, and the IOPS and bytes per second of its foreground load.
+type volumeNeed struct{ bytes, iops, bandwidth float64 }
+
+// volumeNeeds returns the volumes that are enough in a share of the samples, one for each low-water
+// mark. A fuller volume is smaller, but defragmentation writes more to it.
+func (pl *Planner) volumeNeeds(c *Candidate, s *Shape, share float64) []volumeNeed {
+	var list []volumeNeed
+	demands, kinds := pl.Samples.Demands, c.Machines()
+	sizes := make([]float64, len(demands))
 	for _, mark := range []float64{usualMark, model.MarkLeast} {
-		var sizes, iops, bandwidth []float64
-		for i := range pl.Samples.Demands {
-			sizes = append(sizes, pl.Samples.Demands[i].volumeBytes(s, mark))
+		for i := range demands {
+			sizes[i] = demands[i].volumeBytes(s, mark)
 		}
-		t := kind.Provision(quantile(sizes, share), math.Inf(1), math.Inf(1))
+		size := quantile(sizes, share)
+		t := c.Kind.Provision(size, math.Inf(1), math.Inf(1))
+		var iops, bandwidth []float64
 		var l Loads
-		for i := range min(sizingSamples, len(sizes)) {
-			k := pl.machineAt(&t, pl.Samples, i)
-			EvaluateStates(s, &pl.Samples.Demands[i], &k, &l)
+		for i := range min(sizingSamples, len(demands)) {
+			k := kinds[i]
+			k.setDevices(&t)
+			EvaluateStates(s, &demands[i], &k, &l)
 			iops, bandwidth = append(iops, l.Highest(planfile.DeviceIOPS)*t.ReadIOPS), append(bandwidth, l.Highest(planfile.DeviceBandwidth)*t.ReadBytes)
 		}
-		list = append(list, t.Provision(quantile(sizes, share), max(quantile(iops, share), 1)*margin, max(quantile(bandwidth, share), 1)*margin))
+		list = append(list, volumeNeed{size, max(quantile(iops, share), 1), max(quantile(bandwidth, share), 1)})
+	}
+	return list
+}
+
+// volumes returns the type with a volume for each need, cheapest first. margin multiplies the load.
+func volumes(kind *catalog.Type, needs []volumeNeed, margin float64) []catalog.Type {
+	var list []catalog.Type
+	for _, n := range needs {
+		list = append(list, kind.Provision(n.bytes, n.iops*margin, n.bandwidth*margin))
 	}
 	slices.SortFunc(list, func(a, b catalog.Type) int { return cmp.Compare(DiskPrice(&a), DiskPrice(&b)) })
 	return list
+}
+
+// withVolume fills dst with the machines of src, which get the volume of t. It returns dst.
+func withVolume(dst, src []Machine, t *catalog.Type) []Machine {
+	copy(dst, src)
+	for i := range dst {
+		dst[i].setDevices(t)
+	}
+	return dst
 }
 
 // volumeBytes is the size of the volume that the fullest node needs at a low-water mark. A
@@ -108,13 +139,13 @@ func volumeFill(d *Demand, mark float64) float64 {
 }
 
 // leastDiskPrice estimates the dollars per hour of one node's volume from below, for a
-// candidate with its least number of nodes.
-func (pl *Planner) leastDiskPrice(c *Candidate, k *Machine) float64 {
-	if c.Kind.Volume == nil || c.Least == 0 {
+// candidate with the given number of nodes.
+func (pl *Planner) leastDiskPrice(c *Candidate, nodes int, k *Machine) float64 {
+	if c.Kind.Volume == nil || nodes == 0 {
 		return 0
 	}
 	layout := c.Layout
-	layout.Nodes = c.Least
+	layout.Nodes = nodes
 	s := pl.Shapes.even(layout)
 	var l Loads
 	EvaluateStates(s, &pl.Base, k, &l)
@@ -125,11 +156,13 @@ func (pl *Planner) leastDiskPrice(c *Candidate, k *Machine) float64 {
 
 // MostStored is the largest share of one replica that a node holds in any state.
 func (s *Shape) MostStored(d *Demand) float64 {
-	most := 0.0
+	fullest := planfile.Healthy
 	for i := range planfile.NumStates {
-		most = max(most, d.Stored(s, i))
+		if s.States[i].Stored > s.States[fullest].Stored {
+			fullest = i
+		}
 	}
-	return most
+	return d.Stored(s, fullest)
 }
 
 // Highest is the utilization of a resource in its worst state.

@@ -1,0 +1,114 @@
+package plan
+
+import (
+	"math"
+	"slices"
+
+	"headroom/planner/planfile"
+)
+
+// The probability is compared with its target after minSamples samples, and again whenever their
+// number doubles. Sampling stops if it is this many standard deviations away. Accepting needs a
+// larger distance, because no other check follows.
+const (
+	minSamples = 200
+	farBelow   = 3
+	farAbove   = 4
+)
+
+// decided reports whether a share of the first n samples is far enough from target to stop.
+func decided(share float64, n int, target float64) bool {
+	off := (share - target) / math.Sqrt(target*(1-target)/float64(n))
+	return off < -farBelow || off > farAbove
+}
+
+// overCounts holds the number of samples in which each resource exceeds its limit in each state.
+type overCounts [planfile.NumStates][planfile.NumResources]int
+
+// probability returns the share of samples in which the shape is feasible, and counts the causes in
+// the others. Durability, availability and latency are evaluated only for samples that pass all
+// states. It stops early if target is positive and the result is far from it. A sample that is
+// marked in passed counts as feasible without an evaluation, and the feasible ones become marked.
+func probability(s *Shape, losses float64, d *Samples, k []Machine, target float64, passed []bool) (p float64, over overCounts) {
+	good, look := 0, minSamples
+	var l Loads
+	for i := range d.Demands {
+		if !passed[i] {
+			passed[i] = evaluateSample(s, losses, &d.Demands[i], &k[i], &l)
+		}
+		if passed[i] {
+			good++
+		} else {
+			l.count(&over)
+		}
+		if n := i + 1; n == look && target > 0 {
+			if p = float64(good) / float64(n); decided(p, n, target) {
+				return p, over
+			}
+			look *= 2
+		}
+	}
+	return float64(good) / float64(len(d.Demands)), over
+}
+
+// evaluateSample reports whether a shape is feasible in one sample.
+func evaluateSample(s *Shape, losses float64, d *Demand, k *Machine, l *Loads) bool {
+	if EvaluateStates(s, d, k, l); !l.Feasible() {
+		return false
+	}
+	if t := &d.Req.Targets; t.Durability > 0 || t.Unavailable > 0 {
+		evaluateReliability(s, losses, d, k, l)
+	}
+	if k.latency.latencyModel == nil { // only the healthy state has changed
+		return l.feasibleIn(planfile.Healthy)
+	}
+	EvaluateLatency(s, d, k, l)
+	return l.Feasible()
+}
+
+// sampler estimates probabilities for the successive node counts of one search. Most counts fail in
+// the samples in which the previous count failed. It therefore evaluates those first, and takes the
+// others to pass. That gives an upper bound, which decides the count if it is below the target.
+// The zero sampler always evaluates all samples.
+type sampler struct {
+	screens bool   // an upper bound may be returned
+	bounded bool   // an upper bound has been returned
+	passed  []bool // the samples that were feasible when they were last evaluated
+}
+
+// probability returns the probability that a shape meets the requirements, or an upper bound of it
+// that is too low.
+func (m *sampler) probability(pl *Planner, s *Shape, losses float64, kinds []Machine) (p float64, over overCounts) {
+	target := pl.Req.Probability
+	if !m.screens || m.passed == nil {
+		m.passed = make([]bool, len(kinds))
+		return probability(s, losses, pl.Samples, kinds, target, m.passed)
+	}
+	assumed := slices.Clone(m.passed)
+	if p, over = probability(s, losses, pl.Samples, kinds, target, m.passed); p < target {
+		m.bounded = true
+		return p, over
+	}
+	for i := range m.passed {
+		m.passed[i] = m.passed[i] && !assumed[i]
+	}
+	return probability(s, losses, pl.Samples, kinds, target, m.passed)
+}
+
+// count adds one for each resource of each state that is over its limit.
+func (l *Loads) count(over *overCounts) {
+	for s := range planfile.NumStates {
+		for r, v := range l.Use[s] {
+			if v > 1+Tolerance {
+				over[s][r]++
+			}
+		}
+	}
+}
+
+// Probability returns the share of all samples in which a layout is feasible. kinds holds the
+// machine of each sample.
+func (pl *Planner) Probability(l Layout, kinds []Machine) float64 {
+	p, _ := probability(pl.Shapes.Of(l), 1, pl.Samples, kinds, 0, make([]bool, len(kinds)))
+	return p
+}
