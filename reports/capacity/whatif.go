@@ -18,20 +18,11 @@ const maxScenarios = 256
 // scenarioNote states what the scenarios change, and what they do not.
 func scenarioNote(p *Plan) string {
 	own := p.planned()
-	text := "Planner results for the same provider, without a budget."
-	if slices.ContainsFunc(p.Scenarios, p.atOtherProvider) {
-		text = "Planner results without a budget; other providers fill in for prices that the catalog lacks for " + catalog.ProviderTitle(own.Provider) + "."
-	}
-	text += " Load multiplies the request rates. Charts, bill and downloads still describe the planned case."
+	text := "Planner results for the same provider, without a budget. Load multiplies the request rates. Charts, bill and downloads still describe the planned case."
 	if own.USDPerMonth != nil && !slices.ContainsFunc(p.Scenarios, func(s planfile.Scenario) bool { return s.Price != own.Price }) {
-		text += fmt.Sprintf(" All prices are %s, the only type that the catalog has for these machines.", priceName(own.Price))
+		text += fmt.Sprintf(" All prices are %s, the only type that the catalog has for these machines. For other types, plan with another --provider or an imported price list.", priceName(own.Price))
 	}
 	return text
-}
-
-// atOtherProvider reports whether the cluster of a scenario has another provider than the planned one.
-func (p *Plan) atOtherProvider(s planfile.Scenario) bool {
-	return s.Nodes > 0 && s.Provider != p.planned().Provider
 }
 
 var priceNames = map[catalog.Price]string{catalog.OnDemand: "on demand", catalog.Reserved1Yr: "reserved 1 year", catalog.Reserved3Yr: "reserved 3 years", catalog.Spot: "spot"}
@@ -146,9 +137,6 @@ func scenarioBlocks(p *Plan) []page.Block {
 		row := page.Plain(loadName(s.Load), explain.Survives(s.Tolerance, p.best().Provider), priceName(s.Price), v[0].Text, v[1].Text, v[2].Text, v[3].Text, v[4].Text, "")
 		if row[0].Raw, row[4].Raw = fmt.Sprint(s.Load), raw(s.USDPerMonth); s.Planned {
 			row[0].Note = "planned"
-		}
-		if p.atOtherProvider(s) {
-			row[3].Text += " (" + catalog.ProviderTitle(s.Provider) + ")"
 		}
 		if s.OverBudget {
 			row[4].Note = "over budget"

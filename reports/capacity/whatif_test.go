@@ -61,11 +61,9 @@ func TestMixedProvidersAreNamed(t *testing.T) {
 	other := *p.best()
 	other.Type, other.Provider = "r7g.large", "aws"
 	p.Candidates = append(p.Candidates, other)
-	p.Scenarios = scenarios(p, catalog.OnDemand, catalog.Spot)
-	p.Scenarios[1].Answer = planfile.NewAnswer(&other, 1)
 	html, md := render(t, p)
 	wantAll(t, html, "Azure: big.2x", "AWS: r7g.large")
-	wantAll(t, md, "| spot | 7 × r7g.large (AWS) |", "other providers fill in")
+	wantAll(t, md, "| r7g.large (AWS) |")
 }
 
 func TestRedundancyIsNotCalledABottleneck(t *testing.T) {
