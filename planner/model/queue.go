@@ -58,10 +58,11 @@ func NewPercentile(d Dist, q float64) *Percentile {
 	for i, edge := range cellEdges {
 		times[i] = d.Quantile(edge)
 	}
-	base := quantileWith(times, q, Wait{0, 1})
-	for i := range p.delay {
-		for j := range p.delay[i] {
-			p.delay[i][j] = quantileWith(times, q, Wait{leastChance * stepValue(i), p.idle * leastMean * stepValue(j)}) - base
+	base := newWaited(times, 1).quantile(q, 0)
+	for j := range p.delay[0] {
+		w := newWaited(times, p.idle*leastMean*stepValue(j))
+		for i := range p.delay {
+			p.delay[i][j] = w.quantile(q, leastChance*stepValue(i)) - base
 		}
 	}
 	return p
@@ -107,24 +108,38 @@ var cellEdges = func() []float64 {
 	return append(edges, 1)
 }()
 
-// quantileWith returns the quantile q of a time plus a wait. times holds the time's quantiles at
-// cellEdges, and the time is uniform within each cell.
-func quantileWith(times []float64, q float64, w Wait) float64 {
-	// waiting is the probability that the time is over but the wait, if there is one, is not.
-	waiting, tail := 0.0, 1.0
+// waited is the distribution of a time plus an exponential wait that may or may not happen.
+type waited struct {
+	times []float64 // the time's quantiles at cellEdges; the time is uniform within each cell
+	mean  float64   // of the wait
+	// waiting holds, for each of times, the probability that the time is over but the wait is not.
+	waiting []float64
+}
+
+func newWaited(times []float64, mean float64) waited {
+	w, waiting := waited{times, mean, make([]float64, len(times))}, 0.0
 	for i := 1; i < len(times); i++ {
-		width, share := (times[i]-times[i-1])/w.Mean, cellEdges[i]-cellEdges[i-1]
+		width, share := (times[i]-times[i-1])/mean, cellEdges[i]-cellEdges[i-1]
 		if waiting += share; width > 0 {
 			ended := -math.Expm1(-width)
 			waiting = (waiting-share)*(1-ended) + share*ended/width
 		}
-		next := 1 - cellEdges[i] + w.Chance*waiting
+		w.waiting[i] = waiting
+	}
+	return w
+}
+
+// quantile returns the quantile q, if the wait happens with the given chance.
+func (w waited) quantile(q, chance float64) float64 {
+	times, tail := w.times, 1.0
+	for i := 1; i < len(times); i++ {
+		next := 1 - cellEdges[i] + chance*w.waiting[i]
 		if next <= 1-q {
 			return times[i-1] + (times[i]-times[i-1])*(tail-(1-q))/(tail-next)
 		}
 		tail = next
 	}
-	return times[len(times)-1] + w.Mean*math.Log(tail/(1-q))
+	return times[len(times)-1] + w.mean*math.Log(tail/(1-q))
 }
 
 // cell is a part of a distribution, represented by the time in its middle.
