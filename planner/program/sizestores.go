@@ -154,7 +154,7 @@ func storeColumns(c *size.Comparison) string {
 			} else if s.Shards > 1 {
 				layout += fmt.Sprintf(", %d shards", s.Shards)
 			}
-			cells = append(cells[:1], fmt.Sprintf("%d x %s", s.Servers, s.Type), layout, dollars(s.USDPerMonth), s.Bottleneck, s.Outcome.Label())
+			cells = append(cells[:1], fmt.Sprintf("%d x %s", s.Servers, s.Type), layout, dollars(s.USDPerMonth), planfile.BottleneckLabel(s.Bottleneck), s.Outcome.Label())
 		}
 		k, load, failed, lost := cmp.Or(s.Kill, &planfile.KillTest{}), "not run", "not measured", "not measured"
 		if s.Kill != nil {

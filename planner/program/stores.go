@@ -210,7 +210,7 @@ func printStorePlans(out io.Writer, c *planfile.StoreComparison, plans []*planfi
 		if s.Shards > 0 {
 			shards = fmt.Sprint(s.Shards)
 		}
-		t.AppendRow(table.Row{p.Store.Title(), s.Servers, s.Type, s.Copies, shards, dollars(s.USDPerMonth), s.Bottleneck,
+		t.AppendRow(table.Row{p.Store.Title(), s.Servers, s.Type, s.Copies, shards, dollars(s.USDPerMonth), planfile.BottleneckLabel(s.Bottleneck),
 			millis(best.States[0].P99), display.Seconds(p.Basis.Model.Failover.P50), s.Origin})
 	}
 	fmt.Fprintf(out, "%s\n\n", t.Render())
