@@ -7,8 +7,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"headroom/planner/catalog"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
+	"headroom/planner/requirements"
 )
 
 const scenarioBase = `version: 1
@@ -54,6 +56,32 @@ func TestEveryScenarioIsTheAnswerOfItsOwnPlan(t *testing.T) {
 	}
 	if len(p.Scenarios) < 24 || len(costs) < 12 || planned != 1 || over == 0 || over == len(p.Scenarios) {
 		t.Errorf("%d scenarios with %d different costs, %d planned, %d over budget", len(p.Scenarios), len(costs), planned, over)
+	}
+}
+
+// BestByPrice abandons candidates that Search evaluates.
+func TestBestByPriceIsTheRecommendationOfSearch(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"fraud", "sessions", "carts"} {
+		planner := func(price catalog.Price) *plan.Planner {
+			r, err := requirements.Load(name)
+			if err == nil {
+				err = r.Set("draws=100", "max-nodes=24", "catalog.types=r6gd.*,r7g.*,i4i.*,c4a-highmem-*,E*ps_v6*", "catalog.price="+string(price))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			return mustPlanner(t, plan.Input{Requirements: r, Shapes: pool})
+		}
+		for i, got := range planner(catalog.Prices[0]).BestByPrice(t.Context(), catalog.Prices) {
+			want, err := planner(catalog.Prices[i]).Search(t.Context())
+			if err != nil || !want[0].Feasible {
+				t.Fatalf("%s, %s: no recommendation: %v", name, catalog.Prices[i], err)
+			}
+			if d := cmp.Diff([]any{want[0].Cluster(), want[0].Fewer}, []any{got.Cluster(), got.Fewer}); d != "" {
+				t.Errorf("%s, %s (-Search +BestByPrice):\n%s", name, catalog.Prices[i], d)
+			}
+		}
 	}
 }
 

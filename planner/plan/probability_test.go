@@ -3,9 +3,6 @@ package plan
 import (
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
-	"headroom/planner/catalog"
 	"headroom/planner/requirements"
 )
 
@@ -55,26 +52,5 @@ func TestAFailedSearchReportsAnExactProbability(t *testing.T) {
 	pl.FindFewest(c, 1)
 	if want := pl.Probability(c.Layout, c.Machines()); c.Feasible || want == 0 || c.Probability != want {
 		t.Errorf("%d nodes, feasible: %v, with a probability of %g; want a near miss with %g", c.Layout.Nodes, c.Feasible, c.Probability, want)
-	}
-}
-
-// BestByPrice abandons candidates that Search evaluates.
-func TestBestByPriceIsTheRecommendationOfSearch(t *testing.T) {
-	t.Parallel()
-	prices := []catalog.Price{catalog.Prices[0], catalog.Prices[len(catalog.Prices)-1], catalog.Prices[1]}
-	for _, name := range []string{"fraud", "sessions", "carts"} {
-		sets := []string{"draws=100", "max-nodes=24", "catalog.types=r6gd.*,r7g.*,i4i.*,c4a-highmem-*,E*ps_v6*"}
-		pl := examplePlanner(t, name, sets...)
-		for i, got := range pl.BestByPrice(t.Context(), prices) {
-			own := examplePlanner(t, name, append(sets, "catalog.price="+string(prices[i]))...)
-			own.Shapes = pl.Shapes
-			choices, err := own.Search(t.Context())
-			if err != nil || !choices[0].Feasible {
-				t.Fatalf("%s, %s: no recommendation: %v", name, prices[i], err)
-			}
-			if d := cmp.Diff([]any{choices[0].Cluster(), choices[0].Fewer}, []any{got.Cluster(), got.Fewer}); d != "" {
-				t.Errorf("%s, %s (-Search +BestByPrice):\n%s", name, prices[i], d)
-			}
-		}
 	}
 }

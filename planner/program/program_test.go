@@ -143,8 +143,8 @@ func TestPlanComparesStores(t *testing.T) {
 
 func TestReplace(t *testing.T) {
 	f := exits(t)
-	f(command.Done, "one at a time", "replace", "local", "--from", "12xi4i.xlarge", "--to", "8 x i4i.2xlarge")
-	f(command.Missed, "too few", "replace", "sessions", "--from", "12xi4i.xlarge", "--to", "3xr6gd.2xlarge")
+	f(command.Done, "one at a time", "replace", "local", "--from", "12xi4i.xlarge", "--to", "8 x i4i.2xlarge", "--set", "draws=100")
+	f(command.Missed, "too few", "replace", "sessions", "--from", "12xi4i.xlarge", "--to", "3xr6gd.2xlarge", "--set", "draws=100")
 	f(command.Wrong, "today.servers", "replace", "local")
 	f(command.Wrong, "want a number and a type", "replace", "local", "--from", "i4i.xlarge")
 }
@@ -164,7 +164,7 @@ func TestExitCodes(t *testing.T) {
 	if err := os.WriteFile(bad, []byte("version: 1\nnamespaces:\n  - name: a\n    recrods: 5\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	only := []string{"--set", "catalog.types=i4i.xlarge"}
+	only := []string{"--set", "catalog.types=i4i.xlarge", "--set", "draws=200"}
 	f(command.Wrong, "give a command")
 	f(command.Wrong, "unknown command", "plam")
 	f(command.Wrong, "plan takes REQUIREMENTS (a file, or one of carts, every-key", "plan")
@@ -198,7 +198,7 @@ func TestExitCodes(t *testing.T) {
 	f(command.Wrong, "--help'", "plan", "local", "--type", "z9")
 	f(command.Wrong, "want 3 to", "reverse", "local", "--nodes", "2", "--type", "i4i.xlarge")
 	f(command.Done, "no limit", "reverse", "local", "--nodes", "4", "--type", "i4i.xlarge", "--set", "reads=0/s", "--set", "writes=0/s")
-	f(command.Done, "theoretical", "fleet", "local", "--type", "i4i.xlarge", "--nodes", "3,300")
+	f(command.Done, "theoretical", "fleet", "local", "--type", "i4i.xlarge", "--nodes", "3,300", "--set", "draws=100")
 	f(command.Done, "i4i.xlarge", "catalog")
 	f(command.Done, `"spot_usd_h": null`, "catalog", "--json")
 	f(command.Wrong, "unknown flag", "example", "--json")

@@ -49,9 +49,9 @@ const (
 )
 
 // newRig returns a rig whose model has exact costs, and was measured on the planned type. The costs
-// are so low that only an input which a test sets can limit a plan.
+// are so low that only an input which a test sets can limit a plan. The tests are sequential,
+// because the package starts no goroutines and then needs no race detector.
 func newRig(t *testing.T, scenario string) *rig {
-	t.Parallel()
 	m := model.Priors()
 	for _, n := range m.Uncertain() {
 		*n.Value = model.Point(n.Value.P50)
