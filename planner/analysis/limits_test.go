@@ -124,3 +124,10 @@ func TestAerospikeIsConfiguredAsPlanned(t *testing.T) {
 	f(0.5, []string{"max-record-size 8M", "write-commit-level-override master", "migrate-fill-delay 600", "default-ttl 3600"},
 		"value-sizes=100B:9999,2MiB:1", "commit=master", "redundancy.migrate-fill-delay=10m", "ttl=1h")
 }
+
+func TestAMachineWithoutUsableMemoryIsExplained(t *testing.T) {
+	c := planOn(t, "headroom", "c6g.large").Candidates[0]
+	if c.Feasible || c.Nodes == 0 || !strings.Contains(c.Reason, "memory is needed, but the machine has none available") {
+		t.Errorf("%d nodes, feasible: %v, reason: %q", c.Nodes, c.Feasible, c.Reason)
+	}
+}

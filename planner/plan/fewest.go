@@ -1,8 +1,6 @@
 package plan
 
 import (
-	"math"
-
 	"headroom/node/cluster"
 	"headroom/planner/planfile"
 )
@@ -114,7 +112,7 @@ func screeningTrial() *trial { return &trial{missed: firstMiss, sampler: sampler
 // gives up.
 func (pl *Planner) searchNodes(c *Candidate, first, step int, check func(*trial) attempt) (int, *trial) {
 	for t := screeningTrial(); ; t = newTrial() {
-		best := attempt{short: math.Inf(1)}
+		var best attempt
 		c.failedAt = 0
 		n, found := smallest(first, pl.maxNodes(&c.Choice, first), step, func(n int) bool {
 			if c.gaveUp() {
@@ -122,7 +120,7 @@ func (pl *Planner) searchNodes(c *Candidate, first, step int, check func(*trial)
 			}
 			c.Layout.Nodes = n
 			a := check(t)
-			if a.short < best.short {
+			if best.nodes == 0 || a.short < best.short { // short is +Inf if the machine lacks a resource
 				best = a
 			}
 			if a.short <= 0 {
