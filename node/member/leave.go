@@ -105,7 +105,7 @@ func (n *Node) Quiesce(on bool) (string, error) {
 		return "was not quiesced", nil
 	}
 	if !n.host.Post(func(now cluster.Instant) {
-		n.ctl.hb.SetQuiesced(now, on)
+		n.ctl.hb.SetQuiesced(now, on || n.cfg.Witness) // a witness is always quiesced
 		n.ctl.ms.SetSelf(now, n.self())
 	}) {
 		n.quiesced.Store(!on)

@@ -3,6 +3,7 @@ package server
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/partition"
@@ -68,6 +69,21 @@ func TestUnquiesceGivesAShareBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.await("share", func() bool { return n.Status().Namespaces[0].Masters["node2"] > 1000 && b.settled() })
+	})
+}
+
+func TestUnquiesceGivesAWitnessNoShare(t *testing.T) {
+	sites := func(id byte, c *Config) { c.Site, c.Witness = cluster.SiteID(id), id == 2 }
+	inBubbleWith(t, 3, sites, func(b *bubble) {
+		for _, on := range []bool{true, false} {
+			if _, err := b.nodes[2].Quiesce(on); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(5 * time.Second)
+			if v := b.nodes[1].core.View(); !v.Members[v.Index(2)].Quiesced {
+				t.Errorf("after Quiesce(%v), the view has the witness as a member that holds replicas", on)
+			}
+		}
 	})
 }
 
