@@ -25,6 +25,8 @@ type masters struct {
 
 	seen  []bool
 	via   []uint16 // the member before on the path
+	what  []int    // the partition that the member before hands over
+	loss  []int64
 	queue []uint16
 }
 
@@ -32,18 +34,16 @@ func newMasters(pl *placement) *masters {
 	ms := &masters{
 		pl: pl, of: make([]uint16, cluster.Partitions),
 		held: make([][]int, pl.n), count: make([]int, pl.n),
-		seen: make([]bool, pl.n), via: make([]uint16, pl.n),
-	}
-	for m := range ms.held {
-		ms.held[m] = make([]int, 0, pl.copies[m])
+		seen: make([]bool, pl.n), via: make([]uint16, pl.n), what: make([]int, pl.n), loss: make([]int64, pl.n),
 	}
 	for p := range cluster.Partitions {
 		set := pl.replicas(p)
-		for i := 1; i < len(set); i++ { // insertion sort, best rank first
-			for j := i; j > 0 && pl.loss(p, set[j], set[j-1]) > 0; j-- {
-				set[j], set[j-1] = set[j-1], set[j]
+		slices.SortFunc(set, func(a, b uint16) int {
+			if pl.loss(p, a, b) > 0 {
+				return -1
 			}
-		}
+			return 1
+		})
 		ms.give(p, set[0])
 	}
 	return ms
@@ -93,7 +93,7 @@ func (ms *masters) sweep() bool {
 		if from < 0 || ms.count[from]-least < 2 {
 			return moved
 		}
-		if ms.relieve(uint16(from), least) {
+		if ms.relieve(uint16(from)) {
 			moved = true
 		} else {
 			done[from] = true
@@ -102,19 +102,20 @@ func (ms *masters) sweep() bool {
 }
 
 // relieve hands on one master of from. It takes the shortest path that ends at a member
-// with at least two fewer, and of such members the first with the fewest. No member has
-// fewer than least.
-func (ms *masters) relieve(from uint16, least int) bool {
+// with at least two fewer, and of such members the one with the fewest.
+func (ms *masters) relieve(from uint16) bool {
 	clear(ms.seen)
 	ms.seen[from] = true
 	ms.queue = append(ms.queue[:0], from)
 	for begin := 0; begin < len(ms.queue); {
-		end, to := len(ms.queue), from
-		for i := begin; i < end && ms.count[to] > least; i++ {
-			for _, m := range ms.expand(ms.queue[i]) {
-				if ms.count[m] <= ms.count[from]-2 && ms.count[m] < ms.count[to] {
-					to = m
-				}
+		end := len(ms.queue)
+		for _, m := range ms.queue[begin:end] {
+			ms.expand(m)
+		}
+		to := from
+		for _, m := range ms.queue[end:] {
+			if ms.count[m] <= ms.count[from]-2 && ms.count[m] < ms.count[to] {
+				to = m
 			}
 		}
 		if to != from {
@@ -126,37 +127,33 @@ func (ms *masters) relieve(from uint16, least int) bool {
 	return false
 }
 
-// expand queues the unseen members that m can hand a partition to, and returns them.
-func (ms *masters) expand(m uint16) []uint16 {
+// expand adds the members that m can hand a partition to and remembers the
+// cheapest for each.
+func (ms *masters) expand(m uint16) {
 	first := len(ms.queue)
 	for _, p := range ms.held[m] {
-		if len(ms.queue) == ms.pl.n {
-			break
-		}
 		for _, to := range ms.pl.replicas(p) {
-			if !ms.seen[to] {
-				ms.seen[to], ms.via[to] = true, m
-				ms.queue = append(ms.queue, to)
-			}
-		}
-	}
-	return ms.queue[first:]
-}
-
-// hand shifts one partition along every step of the path: the one that loses least rank.
-func (ms *masters) hand(from, to uint16) {
-	for to != from {
-		m, best, least := ms.via[to], -1, int64(0)
-		for _, p := range ms.held[m] {
-			if !slices.Contains(ms.pl.replicas(p), to) {
+			if ms.seen[to] && !slices.Contains(ms.queue[first:], to) {
 				continue
 			}
-			if loss := ms.pl.loss(p, m, to); best < 0 || loss < least {
-				best, least = p, loss
+			loss := ms.pl.loss(p, m, to)
+			if !ms.seen[to] {
+				ms.seen[to] = true
+				ms.queue = append(ms.queue, to)
+			} else if loss >= ms.loss[to] {
+				continue
 			}
+			ms.via[to], ms.what[to], ms.loss[to] = m, p, loss
 		}
-		ms.take(best, m)
-		ms.give(best, to)
+	}
+}
+
+// hand shifts one partition along every step of the path.
+func (ms *masters) hand(from, to uint16) {
+	for to != from {
+		p, m := ms.what[to], ms.via[to]
+		ms.take(p, m)
+		ms.give(p, to)
 		to = m
 	}
 }

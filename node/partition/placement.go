@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"iter"
 	"math/bits"
 	"slices"
 
@@ -25,6 +26,10 @@ type placement struct {
 	inner  []int // dense number of the rack per member, if sites count; else nil
 	need   []int // need[l]: replicas that racks with up to l+1 copies each can take, at most rf
 	share  []int // per member: copies it may hold before it refuses
+
+	// activeWitness is set if a witness is not quiesced, which an older release can announce. A
+	// partition may then get too few members, and the shortcuts would change the table.
+	activeWitness bool
 
 	chosen  []uint16 // rf per partition
 	copies  []int    // per member
@@ -58,6 +63,7 @@ func newPlacement(rank *ranking, order candidates, rf int) *placement {
 		chosen: make([]uint16, cluster.Partitions*rf),
 		holds:  make([]bitset, n), refused: make([]bitset, n),
 	}
+	pl.activeWitness = slices.ContainsFunc(rank.members, func(m cluster.Member) bool { return m.Rack.Witness() && !m.Quiesced })
 	pl.numberRacks()
 	for level := 1; len(pl.need) == 0 || pl.need[len(pl.need)-1] < rf; level++ {
 		sum := 0
@@ -211,6 +217,21 @@ func (pl *placement) release(p int, m uint16) {
 	pl.holds[m].remove(p)
 }
 
+// heldBy yields the partitions for which member m is chosen, in ascending order.
+func (pl *placement) heldBy(m uint16) iter.Seq[int] {
+	return func(yield func(p int) bool) {
+		if !pl.activeWitness {
+			pl.holds[m].all(yield)
+			return
+		}
+		for i, chosen := range pl.chosen {
+			if chosen == m && !yield(i/pl.rf) {
+				return
+			}
+		}
+	}
+}
+
 // pass is one way to go through the members that may take a copy.
 type pass struct {
 	apart  bool // only those in other racks of a site than the copies so far
@@ -266,7 +287,7 @@ func (pl *placement) refuse() {
 				continue
 			}
 			list = list[:0]
-			for p := range pl.holds[m].all {
+			for p := range pl.heldBy(uint16(m)) {
 				if !pl.refused[m].has(p) {
 					list = keepLeast(list, excess, holding{int64(scorer.score(p) &^ activeBit), p})
 				}
@@ -333,7 +354,7 @@ func (pl *placement) level() {
 // its share. It reports whether there was one.
 func (pl *placement) shed(from uint16) bool {
 	best, least := move{pid: -1}, uint64(0)
-	for p := range pl.holds[from].all {
+	for p := range pl.heldBy(from) {
 		score := pl.rank.score(p, from)
 		if best.pid >= 0 && score >= least {
 			continue
@@ -352,7 +373,7 @@ func (pl *placement) shed(from uint16) bool {
 // feed moves a copy to the member to from one with at least two more: of the
 // partition that ranks to highest. It reports whether there was one.
 func (pl *placement) feed(to uint16) bool {
-	if !pl.hasDonor(to) {
+	if !pl.activeWitness && !pl.hasDonor(to) {
 		return false
 	}
 	best, most := move{pid: -1}, uint64(0)
