@@ -3,6 +3,7 @@ package analysis
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 
 	"headroom/planner/catalog"
@@ -19,16 +20,18 @@ var (
 	scenarioTolerances = []planfile.Tolerance{{FailNodes: 1}, {FailNodes: 2}, {FailNodes: 1, FailRacks: 1}}
 )
 
-// scenarioSearch is the search for one load and tolerance, which answers every price type.
+// scenarioSearch is the search for one load and tolerance, which answers several price types.
 type scenarioSearch struct {
 	planfile.Scenario
 	req     *requirements.Requirements
-	answers []planfile.Answer // in the order of catalog.Prices
+	prices  []catalog.Price
+	answers []planfile.Answer // in the order of prices
 }
 
 // AddScenarios sets the Scenarios of p, which Make returned for input. Each is the answer that Make
-// gives for the changed requirements, with the recommended provider and without a budget. A price
-// type is omitted if no scenario has such a price. A plan without an answer gets no scenarios.
+// gives for the changed requirements, with the provider that pricesByProvider selects and without a
+// budget. A price type is omitted if no scenario has such a price. A plan without an answer gets
+// no scenarios.
 func AddScenarios(ctx context.Context, input plan.Input, p *planfile.Plan) error {
 	if p.Answer == nil {
 		return nil
@@ -39,28 +42,14 @@ func AddScenarios(ctx context.Context, input plan.Input, p *planfile.Plan) error
 	}
 	pl.ShareMachines()
 	own := planfile.Tolerance{FailNodes: pl.Req.Redundancy.FailNodes, FailRacks: pl.Req.Redundancy.FailRacks}
-	tolerances := scenarioTolerances
-	if !slices.Contains(tolerances, own) {
-		tolerances = append([]planfile.Tolerance{own}, tolerances...)
-	}
-	var searches []*scenarioSearch
-	for _, tolerance := range tolerances {
-		for _, load := range scenarioLoads {
-			r := pl.Req.Clone()
-			r.Budget, r.Provider = model.Point(0), cmp.Or(p.Best().Provider, r.Provider)
-			if scaleRates(r, load); tolerance != own {
-				tolerate(&r.Redundancy, tolerance)
-			}
-			searches = append(searches, &scenarioSearch{Scenario: planfile.Scenario{Load: load, Tolerance: tolerance}, req: r})
-		}
-	}
-	plan.Each(ctx, searches, func(s *scenarioSearch) { s.answers = answersByPrice(ctx, pl, s.req) })
+	searches := scenarioSearches(pl, own, pricesByProvider(pl, p))
+	plan.Each(ctx, searches, func(s *scenarioSearch) { s.answers = answersByPrice(ctx, pl, s) })
 	var list []planfile.Scenario
 	budget := pl.Req.Budget.P50 * planfile.HoursPerMonth
 	for _, search := range searches {
 		for i, a := range search.answers {
 			s := search.Scenario
-			s.Price, s.Answer = catalog.Prices[i], a
+			s.Price, s.Answer = search.prices[i], a
 			if s.Planned = s.Load == 1 && s.Tolerance == own && s.Price == pl.Req.Price; s.Planned {
 				s.Answer = p.Summarize()
 			}
@@ -76,20 +65,71 @@ func AddScenarios(ctx context.Context, input plan.Input, p *planfile.Plan) error
 	return ctx.Err()
 }
 
-// answersByPrice returns the answer to the requirements for each of catalog.Prices.
-func answersByPrice(ctx context.Context, pl *plan.Planner, r *requirements.Requirements) []planfile.Answer {
-	list := make([]planfile.Answer, len(catalog.Prices))
-	err := r.Validate()
+// providerPrices lists the price types that the scenarios take from one provider.
+type providerPrices struct {
+	provider string
+	prices   []catalog.Price
+}
+
+// pricesByProvider assigns each price type to the recommended provider if that has such prices, and
+// otherwise to the cheapest other provider of the plan that has them.
+func pricesByProvider(pl *plan.Planner, p *planfile.Plan) []providerPrices {
+	offers := slices.Clone(p.Providers)
+	slices.SortStableFunc(offers, func(a, b planfile.Offer) int {
+		return cmp.Compare(planfile.OrInf(a.USDPerMonth), planfile.OrInf(b.USDPerMonth))
+	})
+	list := []providerPrices{{provider: cmp.Or(p.Best().Provider, pl.Req.Provider)}}
+	for _, o := range offers {
+		if list[0].provider != "" && o.Provider != "" {
+			list = append(list, providerPrices{provider: o.Provider})
+		}
+	}
+	for _, price := range catalog.Prices {
+		i := slices.IndexFunc(list, func(x providerPrices) bool {
+			return price == pl.Req.Price || slices.ContainsFunc(pl.Offered, func(t catalog.Type) bool {
+				return t.Provider == x.provider && t.Service == "" && !math.IsNaN(t.Price(price))
+			})
+		})
+		list[max(i, 0)].prices = append(list[max(i, 0)].prices, price)
+	}
+	return slices.DeleteFunc(list, func(x providerPrices) bool { return len(x.prices) == 0 })
+}
+
+// scenarioSearches returns a search for each tolerance, load and provider.
+func scenarioSearches(pl *plan.Planner, own planfile.Tolerance, providers []providerPrices) (list []*scenarioSearch) {
+	tolerances := scenarioTolerances
+	if !slices.Contains(tolerances, own) {
+		tolerances = append([]planfile.Tolerance{own}, tolerances...)
+	}
+	for _, tolerance := range tolerances {
+		for _, load := range scenarioLoads {
+			for _, x := range providers {
+				r := pl.Req.Clone()
+				r.Budget, r.Provider = model.Point(0), x.provider
+				if scaleRates(r, load); tolerance != own {
+					tolerate(&r.Redundancy, tolerance)
+				}
+				list = append(list, &scenarioSearch{Scenario: planfile.Scenario{Load: load, Tolerance: tolerance}, req: r, prices: x.prices})
+			}
+		}
+	}
+	return list
+}
+
+// answersByPrice returns the answer to the requirements of s for each of its price types.
+func answersByPrice(ctx context.Context, pl *plan.Planner, s *scenarioSearch) []planfile.Answer {
+	list := make([]planfile.Answer, len(s.prices))
+	err := s.req.Validate()
 	if err == nil {
-		pl, err = pl.With(r)
+		pl, err = pl.With(s.req)
 	}
 	if err != nil {
 		return slices.Repeat([]planfile.Answer{{Reason: err.Error()}}, len(list))
 	}
-	for i, c := range pl.BestByPrice(ctx, catalog.Prices) {
+	for i, c := range pl.BestByPrice(ctx, s.prices) {
 		result := pl.Result(&c)
 		result.Reason = c.Kind.Name + ": " + explain.Reason(pl, &c)
-		list[i] = planfile.NewAnswer(&result, r.Redundancy.Sites)
+		list[i] = planfile.NewAnswer(&result, s.req.Redundancy.Sites)
 	}
 	return list
 }

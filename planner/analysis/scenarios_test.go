@@ -59,6 +59,39 @@ func TestEveryScenarioIsTheAnswerOfItsOwnPlan(t *testing.T) {
 	}
 }
 
+func TestPriceTypesThatTheRecommendedProviderLacksComeFromTheNextCheapest(t *testing.T) {
+	t.Parallel()
+	scenarios := func(sets ...string) *planfile.Plan {
+		t.Helper()
+		in := plan.Input{Requirements: parse(t, scenarioBase), Shapes: pool}
+		if err := in.Requirements.Set(append(sets, "catalog.types=E4ps_v6,r7g.4xlarge")...); err != nil {
+			t.Fatal(err)
+		}
+		p, err := Make(t.Context(), in)
+		if err == nil {
+			err = AddScenarios(t.Context(), in, p)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return p
+	}
+	azure, aws := scenarios("catalog.provider=azure"), scenarios("catalog.provider=aws")
+	var want []planfile.Scenario
+	for _, s := range aws.Scenarios {
+		if s.Price == catalog.OnDemand {
+			s, azure.Scenarios = azure.Scenarios[0], azure.Scenarios[1:]
+		}
+		want = append(want, s)
+	}
+	if len(azure.Scenarios) > 0 || len(want) < 24 {
+		t.Fatalf("%d scenarios on AWS; Azure has %d that are not on demand", len(want), len(azure.Scenarios))
+	}
+	if d := cmp.Diff(want, scenarios().Scenarios); d != "" {
+		t.Errorf("without a provider (-want +got):\n%s", d)
+	}
+}
+
 // BestByPrice abandons candidates that Search evaluates.
 func TestBestByPriceIsTheRecommendationOfSearch(t *testing.T) {
 	t.Parallel()

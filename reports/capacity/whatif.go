@@ -18,11 +18,22 @@ const maxScenarios = 256
 // scenarioNote states what the scenarios change, and what they do not.
 func scenarioNote(p *Plan) string {
 	own := p.planned()
-	text := "Planner results for the same provider, without a budget. Load multiplies the request rates. Charts, bill and downloads still describe the planned case."
+	text := "Planner results without a budget. Load multiplies the request rates. Charts, bill and downloads still describe the planned case."
+	if slices.ContainsFunc(p.Scenarios, func(s planfile.Scenario) bool { return otherProvider(p, &s) != "" }) {
+		text += fmt.Sprintf(" Price types that the catalog lacks for %s are planned with the next cheapest provider.", catalog.ProviderTitle(own.Provider))
+	}
 	if own.USDPerMonth != nil && !slices.ContainsFunc(p.Scenarios, func(s planfile.Scenario) bool { return s.Price != own.Price }) {
 		text += fmt.Sprintf(" All prices are %s, the only type that the catalog has for these machines. For other types, plan with another --provider or an imported price list.", priceName(own.Price))
 	}
 	return text
+}
+
+// otherProvider returns the name of a scenario's provider, or "" if that is the recommended one.
+func otherProvider(p *Plan, s *planfile.Scenario) string {
+	if s.Provider == "" || s.Provider == p.best().Provider {
+		return ""
+	}
+	return catalog.ProviderTitle(s.Provider)
 }
 
 var priceNames = map[catalog.Price]string{catalog.OnDemand: "on demand", catalog.Reserved1Yr: "reserved 1 year", catalog.Reserved3Yr: "reserved 3 years", catalog.Spot: "spot"}
@@ -106,6 +117,9 @@ func scenarioValues(p *Plan, s *planfile.Scenario) (list page.Values) {
 		list[0].Bad, list[0].Note = true, s.Reason
 	} else {
 		list[0].Note += ", " + display.Odds(s.PFeasible) + " confidence"
+	}
+	if name := otherProvider(p, s); name != "" {
+		list[0].Text += " (" + name + ")"
 	}
 	// A verification covers the planned cluster at the planned load, whatever its price.
 	v := page.Value{Label: "Verification", Text: "Not verified", Note: "calculated only", Caution: true}

@@ -50,6 +50,17 @@ func TestASelectorNeedsAChoice(t *testing.T) {
 	}
 }
 
+func TestAScenarioAtAnotherProviderSaysSo(t *testing.T) {
+	p := load(t)
+	p.best().Provider = "azure"
+	p.Scenarios = scenarios(p, catalog.OnDemand, catalog.Spot)
+	p.Scenarios[1].Provider = "aws"
+	if own, other := scenarioValues(p, &p.Scenarios[0])[0].Text, scenarioValues(p, &p.Scenarios[1])[0].Text; other != own+" (AWS)" {
+		t.Errorf("servers at Azure: %q, at AWS: %q", own, other)
+	}
+	wantAll(t, scenarioNote(p), "lacks for Azure")
+}
+
 func TestMixedProvidersAreNamed(t *testing.T) {
 	p := load(t)
 	for i := range p.Candidates {
