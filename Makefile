@@ -81,10 +81,10 @@ RACED = $$(grep -rlE '^\s+go \w|\.Go\(|t\.Parallel|synctest|time\.AfterFunc' --i
 race-others:
 	CGO_ENABLED=1 $(GO) test -race -gcflags=headroom/node/partition=-race=false -gcflags=headroom/workloads/keys=-race=false -vet=off -timeout 30m -skip '$(UNRACED)' $(RACED)
 	CGO_ENABLED=1 $(GO) test -race -gcflags=headroom/node/partition=-race=false -gcflags=headroom/workloads/keys=-race=false -vet=off -timeout 30m -run 'EveryScenario|EachProviderGets|FewerLarger' ./planner/analysis
-	$(GO) test -vet=off -run '$(UNRACED)' ./node/server ./node/program ./loadgen/drive
+	$(GO) test -vet=off -run '$(UNRACED)' ./node/server ./node/program ./loadgen/drive ./planner/observe
 
 # These tests would take half of the detector's time, and start no goroutine that others do not.
-UNRACED = WhatIsAvailableAfterWhichLoss|ValuesCompressToTheAskedRatio|ANodeStoresWhatItsPlanSays
+UNRACED = WhatIsAvailableAfterWhichLoss|ValuesCompressToTheAskedRatio|ANodeStoresWhatItsPlanSays|HeadroomWithSkewedContents
 
 # Use fewer partitions, because each of thousands of crashes reopens them all. Skip the
 # single-threaded tests that only count bytes.
