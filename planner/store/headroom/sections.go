@@ -18,7 +18,7 @@ func sections() []store.Section {
 		return n.Devices * float64(sizing.DeviceReaders(int(n.VCPUs), int(math.Ceil(n.Devices))))
 	}
 	return []store.Section{
-		{Name: "the busiest transport goroutine", Path: store.ReplicatedWrites, Cost: 0.032, Instances: func(store.Node) float64 { return 1 }},
+		{Name: "the busiest goroutine", Path: store.ReplicatedWrites, Cost: 0.02, Instances: func(store.Node) float64 { return 1 }},
 		{Name: "the replication connections", Path: store.ReplicatedWrites, Cost: 0.26, Instances: stripes},
 		{Name: "the network flows to the peers", Path: store.ReplicaBytes, Cost: 1, Instances: func(n store.Node) float64 { return n.Peers }},
 		{Name: "the readers of the UDP port", Path: store.AllRequests, Cost: 0.08, Instances: sockets},
