@@ -30,12 +30,6 @@ func TestFilesOfEarlierProgramsAreRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	file := func(name string) string { return filepath.Join(dir, name) }
-	does := func(says, name string, args ...string) {
-		t.Helper()
-		if out, code := command(t, time.Minute, program(name), args...); code != 0 || !strings.Contains(out, says) {
-			t.Errorf("headroom-%s %v: exit code %d, want 0 and %q:\n%s", name, args, code, says, out)
-		}
-	}
 	run, err := result.Open(file("run"))
 	if err != nil {
 		t.Fatal(err)
@@ -47,15 +41,15 @@ func TestFilesOfEarlierProgramsAreRead(t *testing.T) {
 	recomputed(t, file("run"))
 	recomputed(t, file("device"))
 	for _, folder := range []string{"run", "device"} {
-		does("", "reports", "html", file(folder), "-o", file(folder+".html"))
+		succeeds(t, "", program("reports"), "html", file(folder), "-o", file(folder+".html"))
 		selfContained(t, file(folder+".html"))
 	}
-	does("", "planner", "fit", file("run"), "--device", file("profile.yaml"), "-o", file("new-model.json"))
-	does("", "planner", "plan", "profiles", "--model", file("model.json"), "--set", "catalog.types=i4i.4xlarge", "--set", "draws=200", "-o", file("new-plan.json"))
-	does("", "planner", "whatif", "profiles", "--model", file("model.json"), "--provider", "aws", "--set", "draws=200", "--set", "redundancy.fail-nodes=2")
-	does("", "planner", "diff", file("plan.json"), file("new-plan.json"))
-	does("", "reports", "html", file("plan.json"), "-o", file("plan.html"))
-	does("class", "loadgen", "device", "emulated:"+file("profile.yaml")+"@1:memory:64MiB", "--rate", "100/s", "--duration", "1s", "--slice", "1s", "--warmup", "0s",
+	succeeds(t, "", program("planner"), "fit", file("run"), "--device", file("profile.yaml"), "-o", file("new-model.json"))
+	succeeds(t, "", program("planner"), "plan", "profiles", "--model", file("model.json"), "--set", "catalog.types=i4i.4xlarge", "--set", "draws=200", "-o", file("new-plan.json"))
+	succeeds(t, "", program("planner"), "whatif", "profiles", "--model", file("model.json"), "--provider", "aws", "--set", "draws=200", "--set", "redundancy.fail-nodes=2")
+	succeeds(t, "", program("planner"), "diff", file("plan.json"), file("new-plan.json"))
+	succeeds(t, "", program("reports"), "html", file("plan.json"), "-o", file("plan.html"))
+	succeeds(t, "class", program("loadgen"), "device", "emulated:"+file("profile.yaml")+"@1:memory:64MiB", "--rate", "100/s", "--duration", "1s", "--slice", "1s", "--warmup", "0s",
 		"--limit", "99%>30s", "--fit=false", "--out", file("again"))
 
 	metrics, err := os.ReadFile(file("metrics.txt"))
