@@ -29,11 +29,11 @@ func randomView(rng *rand.Rand) (v *cluster.View, rf int) {
 	return v, 1 + rng.IntN(5)
 }
 
-// Stored data and rolling upgrades depend on every release computing the same tables.
-func TestTablesAreThoseOfEarlierReleases(t *testing.T) {
-	rng, h := rand.New(rand.NewPCG(5, 6)), fnv.New64a()
-	for range 80 {
-		table := NewTable(randomView(rng))
+// hashRows returns a hash of the tables of n views.
+func hashRows(n int, next func() (v *cluster.View, rf int)) uint64 {
+	h := fnv.New64a()
+	for range n {
+		table := NewTable(next())
 		var row []byte
 		for p := range cluster.Partitions {
 			row = row[:0]
@@ -43,8 +43,39 @@ func TestTablesAreThoseOfEarlierReleases(t *testing.T) {
 			h.Write(row)
 		}
 	}
-	if got, want := h.Sum64(), uint64(0xe85aba0589fbd12f); got != want {
+	return h.Sum64()
+}
+
+// Stored data and rolling upgrades depend on every release computing the same tables.
+func TestTablesAreThoseOfEarlierReleases(t *testing.T) {
+	rng := rand.New(rand.NewPCG(5, 6))
+	got := hashRows(80, func() (*cluster.View, int) { return randomView(rng) })
+	if want := uint64(0xe85aba0589fbd12f); got != want {
 		t.Errorf("hash of the rows = %#x, want %#x: placement changed", got, want)
+	}
+}
+
+// activeWitnessView returns a small view in which witnesses need not be quiesced.
+func activeWitnessView(seed uint64) (v *cluster.View, rf int) {
+	rng, v := rand.New(rand.NewPCG(seed, 9)), &cluster.View{}
+	for range 2 + rng.IntN(9) {
+		rack := cluster.Place(cluster.SiteID(1+rng.IntN(3)), cluster.RackID(rng.IntN(3)))
+		if rng.IntN(3) == 0 {
+			rack = rack.OfWitness()
+		}
+		v.Members = append(v.Members, cluster.Member{Node: cluster.NodeID(rng.Uint64()), Rack: rack, Quiesced: rng.IntN(4) == 0})
+	}
+	cluster.SortMembers(v.Members)
+	return v, 1 + rng.IntN(5)
+}
+
+// Release 0.3 can announce a witness that is not quiesced. The hashes are those of its tables, for
+// views in which the shortcuts of placement would give other rows.
+func TestTablesWithActiveWitnessesAreThoseOfEarlierReleases(t *testing.T) {
+	for seed, want := range map[uint64]uint64{7: 0x2bfa2251652468e, 103: 0xf0c723a16b14aa76} {
+		if got := hashRows(1, func() (*cluster.View, int) { return activeWitnessView(seed) }); got != want {
+			t.Errorf("seed %d: hash of the rows = %#x, want %#x: placement changed", seed, got, want)
+		}
 	}
 }
 
