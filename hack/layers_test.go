@@ -37,6 +37,7 @@ var layers = map[string][]string{
 	"node/link":       {"node/cluster", "node/record", "node/wire", "node/planted"},
 	// I/O
 	"node/linux":           {}, // any package may import it, like golang.org/x/sys/unix
+	"node/fdlimit":         {},
 	"node/inflight":        {},
 	"node/serial":          {},
 	"node/cgroup":          {},
@@ -48,13 +49,13 @@ var layers = map[string][]string{
 	"node/disk/emulate":    {"node/disk", "node/disk/profile", "node/timer", "workloads/units"},
 	"node/disk/faulty":     {"node/disk"}, // for tests
 	"node/storage":         {"node/cluster", "node/hlc", "node/record", "node/disk", "node/disk/ring", "node/planted", "node/serial"},
-	"node/transport":       {"node/cluster", "node/inflight", "node/serial", "node/sizing", "node/wire", "node/transport/certs"},
+	"node/transport":       {"node/cluster", "node/fdlimit", "node/inflight", "node/serial", "node/sizing", "node/wire", "node/transport/certs"},
 	"node/transport/certs": {"node/cluster"},
 	"node/client/route":    {"node/cluster", "node/record", "node/wire", "node/planted"}, // what a client decides, without I/O
 	"node/client":          {"node/client/route", "node/cluster", "node/hlc", "node/record", "node/wire", "node/transport", "node/transport/certs"},
 	// clients of another protocol
 	"node/gateway/message": {},
-	"node/gateway":         {"node/cluster", "node/inflight", "node/record", "node/wire", "node/gateway/message"},
+	"node/gateway":         {"node/cluster", "node/fdlimit", "node/inflight", "node/record", "node/wire", "node/gateway/message"},
 	// the whole node, without I/O
 	"node/member": {"node/retention", "node/cluster", "node/inflight", "node/hlc", "node/record", "node/wire", "node/wallclock", "node/heartbeat", "node/membership", "node/lineage", "node/partition", "node/migrate", "node/txn", "node/link", "node/client/route", "node/roster", "node/storage", "node/disk", "node/planted", "node/serial"},
 	// who gives it a machine, and a virtual one: see rules_test.go

@@ -23,6 +23,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"headroom/node/fdlimit"
 	"headroom/node/inflight"
 )
 
@@ -35,6 +36,8 @@ type Config struct {
 	Log    *slog.Logger
 	// MaxConns bounds the connections; zero: defaultConns. A further one is closed.
 	MaxConns int
+	// Files rejects connections when file descriptors are short. It may be nil.
+	Files *fdlimit.Guard
 	// Budget is the node's limit of bytes in flight; nil: there is none.
 	Budget *inflight.Budget
 	// Version is told to clients that ask for it.
@@ -113,6 +116,7 @@ func Start(cfg Config) (*Gateway, error) {
 	if err != nil {
 		return nil, err
 	}
+	ln = fdlimit.Listener{TCPListener: ln.(*net.TCPListener), Guard: cfg.Files}
 	g := &Gateway{cfg: cfg, node: cfg.Node, log: cfg.Log, ln: ln, began: time.Now(), conns: map[*conn]struct{}{}, done: make(chan struct{})}
 	g.workers.New = func() any { return newWorker(g) }
 	g.pauses.Store(1)

@@ -127,6 +127,10 @@ func (p *poller) adopt(c *conn, nc net.Conn) error {
 	if cerr := raw.Control(func(from uintptr) { fd, err = unix.FcntlInt(from, unix.F_DUPFD_CLOEXEC, 0) }); cerr != nil || err != nil {
 		return errors.Join(cerr, err)
 	}
+	if !c.g.cfg.Files.AdmitsFD(uintptr(fd)) { // the duplicate may be above the ceiling
+		unix.Close(fd)
+		return unix.EMFILE
+	}
 	l := p.loops[int(p.next.Add(1))%len(p.loops)]
 	c.sock.loop, c.sock.fd, c.sock.ready = l, fd, make(chan struct{}, 1)
 	l.mu.Lock()

@@ -26,7 +26,7 @@ type Finding struct {
 
 // causes are looked for one by one. Each gives its findings a weight.
 var causes = []func(before, now *Round) []Finding{
-	unavailable, voteless, storageFailed, full, silent, apart, notServing, links, lossy, slowDevices, starved, clocks, hotKeys, revoked, revocationErrors, certificates, udp, uneven, differing, excluded, copying,
+	unavailable, voteless, storageFailed, full, silent, apart, notServing, links, lossy, slowDevices, starved, clocks, hotKeys, revoked, revocationErrors, certificates, udp, rejecting, uneven, differing, excluded, copying,
 	waitingFills, cannotAbsorb,
 }
 
@@ -409,6 +409,25 @@ func clocks(_, now *Round) []Finding {
 	}
 	return []Finding{{weight: 60, Cause: "clocks", Node: last.Node, Text: fmt.Sprintf("the clocks of %s and %s are %v apart", last.Node, first.Node, (last.Ahead - first.Ahead).Round(time.Millisecond)),
 		Next: "run an NTP client on every machine, because last-write-wins depends on these clocks"}}
+}
+
+// rejecting finds the nodes that reject connections.
+func rejecting(before, now *Round) []Finding {
+	return each(before, now, func(was, l *Look) []Finding {
+		n := l.Status.Network
+		f := Finding{weight: 68, Node: l.Node, Evidence: fmt.Sprintf("%d rejected since the node started", n.RejectedConns)}
+		switch {
+		case n.ExhaustedFileLimit > 0:
+			f.Cause, f.Text = "open-files", fmt.Sprintf("%s rejects TCP connections: its limit on open files is %d", l.Node, n.ExhaustedFileLimit)
+			f.Next = "raise the limit of the running process with prlimit --nofile, and LimitNOFILE= in its systemd unit"
+		case spent(was, l) > 0 && n.RejectedConns > was.Status.Network.RejectedConns:
+			f.Cause, f.Text = "connection-limit", fmt.Sprintf("%s rejects connections: it has the maximum number of clients", l.Node)
+			f.Next = "use one SDK client for each application process"
+		default:
+			return nil
+		}
+		return []Finding{f}
+	})
 }
 
 func udp(before, now *Round) []Finding {

@@ -74,6 +74,8 @@ func TestPlantedTroubleIsNamedFirst(t *testing.T) {
 		"uneven":           func(_, l *Look) { l.Status.Namespaces[0].UsedPct = 70 },
 		"nearly-full":      func(_, l *Look) { l.Status.Namespaces[0].Capacity, l.Status.Namespaces[0].UsedPct = "nearly full", 60 },
 		"full":             func(_, l *Look) { l.Status.Namespaces[0].StopWrites = true },
+		"open-files":       func(_, l *Look) { l.Status.Network.ExhaustedFileLimit = 1024 },
+		"connection-limit": func(_, l *Look) { l.Status.Network.RejectedConns++ },
 		"udp-buffers":      func(_, l *Look) { l.Status.Network.Dropped += 100 },
 		"excluded":         func(_, l *Look) { l.Status.Excluded = []string{"cluster-number is 1 here and 2 on node4"} },
 		"versions":         func(_, l *Look) { l.Vitals.Version = "v2" },

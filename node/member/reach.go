@@ -68,7 +68,7 @@ func (n *Node) unanswered(peer cluster.NodeID, shard int) {
 		return
 	}
 	if n.host.Post(func(cluster.Instant) {
-		n.log.Warn("a node sends heartbeats but does not respond to requests; reconnecting", "node", peer.String())
+		n.log.Warn("a node sends heartbeats but does not respond to requests; reconnecting", "peer", peer.String())
 		n.host.Reconnect(peer)
 	}) {
 		if r.connected == nil {
@@ -99,7 +99,7 @@ func (n *Node) lookForConnections(now cluster.Instant) {
 			continue
 		}
 		if missed[id] = r.missed[id] + 1; missed[id] == mostMissed && !planted.Is(planted.UnreachedIsMember) {
-			n.log.Error("a node sends heartbeats but no connection succeeds, so the link counts as broken; check whether a firewall blocks connections, or the path MTU is below 1280 bytes", "node", id.String())
+			n.log.Error("a node sends heartbeats but no connection succeeds, so the link counts as broken; check whether a firewall blocks connections, or the path MTU is below 1280 bytes", "peer", id.String())
 			hb.SetCut(now, id, true)
 		}
 	}

@@ -15,7 +15,6 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/disk/emulate"
 	"headroom/node/storage"
-	"headroom/node/transport"
 	"headroom/node/transport/certs"
 	"headroom/workloads/loopback"
 	"headroom/workloads/units"
@@ -31,26 +30,6 @@ func Check(cfg Config) error {
 		}
 	}
 	return nil
-}
-
-// The number of file descriptors that a node needs. filesOfNode covers its port, HTTP, the log
-// and temporary files. filesOfDevice covers a device's file, its ring and their pollers.
-const (
-	filesOfNode   = 48
-	filesOfDevice = 8
-)
-
-// checkFiles returns an error if the limit on open files is too low for this node.
-func (c *Config) checkFiles() error {
-	need := uint64(filesOfNode + transport.ExtraFiles(c.Cores, c.NodeTransport))
-	for i := range c.Namespaces {
-		need += filesOfDevice * uint64(len(c.Namespaces[i].Devices))
-	}
-	var limit syscall.Rlimit
-	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil || limit.Max >= need {
-		return nil // the runtime raises the soft limit to the hard one
-	}
-	return fmt.Errorf("the limit on open files is %d, and this node needs %d: raise it with `ulimit -n`, or LimitNOFILE= of a systemd unit", limit.Max, need)
 }
 
 // checkIdentity compares node-id, credentials and data-dir, and loads the

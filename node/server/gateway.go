@@ -31,7 +31,7 @@ func (n *Node) startGateway() error {
 	if err != nil {
 		return err
 	}
-	cfg := gateway.Config{Budget: n.budget, Listen: n.cfg.ClientProtocol, Node: (*behindGateway)(n), Users: users, Log: n.log, Version: version.String(), Timed: n.recordLatency}
+	cfg := gateway.Config{Budget: n.budget, Files: n.clientGuard(), Listen: n.cfg.ClientProtocol, Node: (*behindGateway)(n), Users: users, Log: n.log, Version: version.String(), Timed: n.recordLatency}
 	if n.cfg.ClientProtocolTLS == "true" {
 		cfg.TLS = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			return n.creds.Present(), nil // it is renewed while the node runs

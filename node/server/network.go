@@ -25,6 +25,10 @@ type StatusNetwork struct {
 	// The traffic of this node's own connections to clients and peers, with packet headers.
 	OwnSentBytes     uint64 `json:"own_sent_bytes"`
 	OwnReceivedBytes uint64 `json:"own_received_bytes"`
+	// RejectedConns counts the connections beyond the limit on clients or on open files.
+	RejectedConns uint64 `json:"connections_rejected"`
+	// ExhaustedFileLimit is the limit on open files if it has caused a rejection in the last minute.
+	ExhaustedFileLimit uint64 `json:"exhausted_file_limit,omitempty"`
 }
 
 // link is the interface of the node's port, found once at the start.
@@ -107,6 +111,9 @@ func (n *Node) statusNetwork() StatusNetwork {
 	if s.Interface != "" {
 		s.SentBytes = uint64(figure(netDir, s.Interface, "statistics/tx_bytes"))
 		s.ReceivedBytes = uint64(figure(netDir, s.Interface, "statistics/rx_bytes"))
+	}
+	if s.RejectedConns = n.shortage.rejected.Load() + n.ep.Stats().OverLimit.Load(); n.shortage.isRecent() {
+		s.ExhaustedFileLimit = fileLimit()
 	}
 	own := n.ep.Traffic()
 	s.OwnSentBytes, s.OwnReceivedBytes = own.Sent, own.Received

@@ -7,17 +7,17 @@ import (
 )
 
 const (
-	// storeRetry is how often a node without room in its data-dir tries again.
+	// storeRetry is the interval at which a node retries to store its metadata.
 	storeRetry = 250 * time.Millisecond
-	// storeSay is how often it says so.
+	// storeSay is the interval at which it logs the failure.
 	storeSay = time.Minute
 )
 
-// untilStored retries do until the file system has space for it. do persists state that this
-// node is about to promise to others.
+// untilStored retries do until it gets the space and the file descriptors that it needs. do persists
+// state that this node is about to promise to others.
 //
 // The control plane is blocked meanwhile, so the node sends no heartbeats or messages and has no
-// lease. The other nodes continue without it, and it rejoins when space is available.
+// lease. The other nodes continue without it, and it rejoins when do succeeds.
 // untilStored returns false if the node stops or fails first. The caller must then make no
 // promise.
 func (n *Node) untilStored(do func() error) bool {
@@ -29,15 +29,16 @@ func (n *Node) untilStored(do func() error) bool {
 	defer t.Stop()
 	said := time.Time{}
 	for err != nil {
-		if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
+		lack, remedy := shortageOf(err)
+		if lack == "" {
 			n.log.Error("cannot store metadata; the node is exiting", "err", err)
 			n.fail(err.Error())
 			return false
 		}
 		if time.Since(said) > storeSay {
 			said = time.Now()
-			n.log.Error("no space for metadata: this node serves nothing until you free space in data-dir", "dir", n.cfg.DataDir, "err", err)
-			text := "no space for metadata in data-dir " + n.cfg.DataDir + ": free some space (" + err.Error() + ")"
+			n.log.Error("no "+lack+" for metadata: this node serves nothing meanwhile", "dir", n.cfg.DataDir, "err", err, "next", remedy)
+			text := "no " + lack + " for metadata in data-dir " + n.cfg.DataDir + ": " + remedy + " (" + err.Error() + ")"
 			n.unstored.Store(&text)
 			n.core.Suspend()
 		}
@@ -50,6 +51,18 @@ func (n *Node) untilStored(do func() error) bool {
 	}
 	n.unstored.Store(nil)
 	n.starved = true
-	n.log.Info("space for metadata is available again")
+	n.log.Info("metadata can be stored again")
 	return true
+}
+
+// shortageOf names the resource whose temporary lack err reports, and how to provide it. Both are
+// empty for other errors.
+func shortageOf(err error) (lack, remedy string) {
+	switch {
+	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+		return "space", "free some space"
+	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
+		return "file descriptor", "raise the limit on open files"
+	}
+	return "", ""
 }

@@ -84,6 +84,7 @@ type Node struct {
 	pulseBuf [wire.MaxPulse]byte
 
 	chores    chores
+	shortage  fileShortage
 	unstored  atomic.Pointer[string] // why metadata cannot be stored at the moment; nil: it can
 	saidAlone bool                   // only the reaper uses this and the next
 	askedFor  bool                   // it has looked for whom this node waits
@@ -234,7 +235,7 @@ func (n *Node) listen() error {
 	n.creds = creds
 	n.withdrawIf(creds.SelfRevoked())
 	n.ep, err = transport.Listen(transport.Config{Node: n.id, Credentials: creds, Insecure: n.cfg.Insecure, Addr: n.cfg.Listen, PacketConn: n.cfg.PacketConn,
-		Protocol: n.cfg.clients(), Replication: n.cfg.NodeTransport, Cores: n.cfg.Cores, Handler: handler{n}, Budget: n.budget, Log: n.log,
+		Protocol: n.cfg.clients(), Replication: n.cfg.NodeTransport, Cores: n.cfg.Cores, Handler: handler{n}, Budget: n.budget, Files: n.clientGuard(), Log: n.log,
 		Pulse: n.pulse, Note: n.note,
 		Refused: func(node cluster.NodeID, _ string) {
 			n.post(func(now cluster.Instant) { n.core.Refused(now, node) })

@@ -33,7 +33,7 @@ type Status struct {
 	Principal   string            `json:"principal"`
 	Insecure    bool              `json:"insecure"`
 	CertEndsS   int64             `json:"certificate_ends_unix_s"` // earliest expiry in the certificate chains; 0: no certificate
-	State       string            `json:"state"`                   // joining, serving, waiting, frozen, leaving, unstored (data-dir is full), wrong-clock, revoked, duplicate or rejected
+	State       string            `json:"state"`                   // joining, serving, waiting, frozen, leaving, unstored (metadata cannot be written), wrong-clock, revoked, duplicate or rejected
 	Problem     string            `json:"problem,omitempty"`
 	Excluded    []string          `json:"excluded,omitempty"` // reasons why nodes with a conflicting configuration are excluded
 	Set         map[string]string `json:"set,omitempty"`      // runtime overrides that are not in the configuration file

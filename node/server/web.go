@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"headroom/node/fdlimit"
 	"headroom/node/serial"
 	"headroom/workloads/loopback"
 )
@@ -44,9 +45,9 @@ func (n *Node) startWeb() error {
 	})
 	n.web = &web{ln: ln}
 	n.web.routes.Store(mux)
-	n.web.srv = &http.Server{Handler: n.web, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: 30 * time.Second, MaxHeaderBytes: 16 << 10}
+	n.web.srv = &http.Server{Handler: n.web, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: 10 * time.Minute, MaxHeaderBytes: 16 << 10}
 	n.wg.Go(func() {
-		if err := n.web.srv.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
+		if err := n.web.srv.Serve(fdlimit.Listener{TCPListener: ln.(*net.TCPListener), Guard: n.httpGuard()}); !errors.Is(err, http.ErrServerClosed) {
 			n.cfg.Log.Error("HTTP server stopped", "err", err)
 		}
 	})

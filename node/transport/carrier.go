@@ -23,7 +23,7 @@ const (
 	// QUIC runs over UDP.
 	QUIC Protocol = "quic"
 	// TCP carries twice as many requests as QUIC on the same cores: the kernel cuts
-	// and acknowledges the packets (hack/README.md).
+	// and acknowledges the packets (hack/docs/benchmarks.md).
 	TCP Protocol = "tcp"
 )
 

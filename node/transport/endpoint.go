@@ -26,7 +26,8 @@ type Endpoint struct {
 	listeners []*quic.Listener // one for each socket
 	tcp       *net.TCPListener // nil: clients come by QUIC only
 	limit     handshakeLimit
-	accepted  atomic.Int64 // accepted connections, also those that still open
+	clients   atomic.Int64 // accepted connections of clients, including those that are opening
+	peers     atomic.Int64 // the same for nodes
 	pulses    pulses
 }
 
@@ -186,20 +187,33 @@ func (e *Endpoint) acceptLoop(via *udpSocket, ln *quic.Listener) {
 			}
 			return
 		}
-		if e.accepted.Add(1) > int64(e.cfg.MaxConns) {
-			e.accepted.Add(-1)
-			e.stats.OverLimit.Add(1)
+		release, ok := e.reserve(qc.ConnectionState().TLS.NegotiatedProtocol)
+		if !ok {
 			e.wg.Go(func() { qc.CloseWithError(codeLimit, "too many connections") })
 			continue
 		}
+		context.AfterFunc(qc.Context(), release)
 		e.wg.Go(func() { e.serve(via, qc) })
 	}
 }
 
-// serve turns an accepted QUIC connection into a Conn. The connection counts
-// against Config.MaxConns until it ends.
+// reserve counts an accepted connection against the limit of its class, until the caller calls
+// release. It returns false if the limit is reached.
+func (e *Endpoint) reserve(protocol string) (release func(), ok bool) {
+	open, limit := &e.peers, maxPeerConns
+	if p, _ := purposeOf(protocol); p.class == ClassClient {
+		open, limit = &e.clients, e.cfg.MaxConns
+	}
+	if open.Add(1) > int64(limit) {
+		open.Add(-1)
+		e.stats.OverLimit.Add(1)
+		return nil, false
+	}
+	return func() { open.Add(-1) }, true
+}
+
+// serve turns an accepted QUIC connection into a Conn.
 func (e *Endpoint) serve(via *udpSocket, qc *quic.Conn) {
-	context.AfterFunc(qc.Context(), func() { e.accepted.Add(-1) })
 	if err := e.acceptQUIC(via, qc); err != nil {
 		e.stats.BadOpenings.Add(1)
 		e.log.Debug("handshake failed", "addr", qc.RemoteAddr(), "err", err)

@@ -14,6 +14,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"headroom/node/cluster"
+	"headroom/node/fdlimit"
 )
 
 // secure is TLS 1.3 over TCP. What is written to it is encrypted into out; push sends
@@ -185,14 +186,14 @@ func (e *Endpoint) acceptTCP() {
 	}
 	conf := serverTLS(&e.creds, &e.stats, protocols)
 	conf.DynamicRecordSizingDisabled = true // records as large as the batch: a client waits for whole batches
-	opening := make(chan struct{}, maxOpening)
+	ln, opening := fdlimit.Listener{TCPListener: e.tcp, Guard: e.cfg.Files}, make(chan struct{}, maxOpening)
 	for {
 		select {
 		case opening <- struct{}{}:
 		case <-e.ctx.Done():
 			return
 		}
-		c, err := e.tcp.AcceptTCP()
+		c, err := ln.Accept()
 		if e.ctx.Err() != nil {
 			if err == nil {
 				c.Close()
@@ -205,7 +206,7 @@ func (e *Endpoint) acceptTCP() {
 			continue
 		}
 		e.wg.Go(func() {
-			e.serveTCP(c, conf)
+			e.serveTCP(c.(*net.TCPConn), conf)
 			<-opening
 		})
 	}
@@ -217,7 +218,7 @@ func (e *Endpoint) serveTCP(c *net.TCPConn, conf *tls.Config) {
 		c.Close()
 		return
 	}
-	if err := e.welcomeTCP(secure{tls.Server(sock, conf), sock}); err != nil {
+	if err := e.acceptTLS(secure{tls.Server(sock, conf), sock}); err != nil {
 		e.stats.BadOpenings.Add(1)
 		e.log.Debug("handshake failed", "addr", c.RemoteAddr(), "err", err)
 		sock.Close()
@@ -226,15 +227,14 @@ func (e *Endpoint) serveTCP(c *net.TCPConn, conf *tls.Config) {
 	e.stats.Accepted.Add(1)
 }
 
-func (e *Endpoint) welcomeTCP(s secure) error {
+func (e *Endpoint) acceptTLS(s secure) error {
 	ctx, cancel := context.WithTimeout(e.ctx, openTimeout)
 	defer cancel()
 	if err := s.HandshakeContext(ctx); err != nil {
 		return err
 	}
-	s.sock.closed = func() { e.accepted.Add(-1) }
-	if e.accepted.Add(1) > int64(e.cfg.MaxConns) {
-		e.stats.OverLimit.Add(1)
+	var ok bool
+	if s.sock.closed, ok = e.reserve(s.State().NegotiatedProtocol); !ok {
 		return errors.New("too many connections")
 	}
 	if err := greet(ctx, s); err != nil {

@@ -169,7 +169,7 @@ func (e *Endpoint) acceptConfig() *quic.Config {
 	listener.GetConfigForClient = func(*quic.ClientInfo) (*quic.Config, error) {
 		serial.Label() // the caller goes on to start the goroutines of the connection
 		c := base.Clone()
-		if clients := e.accepted.Load(); clients > idleBuffers>>20 {
+		if clients := e.clients.Load(); clients > idleBuffers>>20 {
 			c.InitialConnectionReceiveWindow = uint64(max(idleBuffers/clients, minWindow))
 			c.InitialStreamReceiveWindow = c.InitialConnectionReceiveWindow * 2 / 3 // growth starts with the stream's window
 		}

@@ -25,6 +25,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/fdlimit"
 	"headroom/node/inflight"
 	"headroom/node/transport/certs"
 	"headroom/node/wire"
@@ -167,8 +168,11 @@ type Config struct {
 	MaxPending int
 	// Budget counts the bytes in buffers, and throttles clients. Nil means no limit.
 	Budget *inflight.Budget
-	// MaxConns bounds accepted connections. Zero means DefaultMaxConns.
+	// MaxConns bounds the accepted connections of clients. Those of nodes have a limit of their own,
+	// so that clients cannot keep a node from joining. Zero means DefaultMaxConns.
 	MaxConns int
+	// Files rejects TCP connections when file descriptors are short. It may be nil.
+	Files *fdlimit.Guard
 	// Log receives state changes. Nil discards.
 	Log *slog.Logger
 }
@@ -179,6 +183,8 @@ const (
 	DefaultMaxPending = 8 << 20
 	// DefaultMaxConns is 4096: about 50 KB each (measured), 200 MB at most.
 	DefaultMaxConns = 4096
+	// maxPeerConns is several times what the largest cluster opens to one node.
+	maxPeerConns = 4096
 )
 
 func (c Config) withDefaults() (Config, error) {

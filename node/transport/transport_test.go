@@ -576,7 +576,7 @@ func testCloseTellsBothSidesAndEndsGoroutines(t *testing.T, p Protocol) {
 func TestConnectionLimitHolds(t *testing.T) { overBoth(t, testConnectionLimitHolds) }
 
 func testConnectionLimitHolds(t *testing.T, p Protocol) {
-	dir := devDir(t, 1)
+	dir := devDir(t, 1, 2)
 	cfg := nodeConfig(t, dir, 1, echo())
 	cfg.MaxConns = 1
 	e := listen(t, cfg)
@@ -587,6 +587,9 @@ func testConnectionLimitHolds(t *testing.T, p Protocol) {
 	}
 	if _, err := d.Dial(testContext(t), e.Addr().String(), handler{}); err == nil {
 		t.Error("a second connection was accepted, limit 1")
+	}
+	if _, err := listen(t, nodeConfig(t, dir, 2, handler{})).Dial(testContext(t), e.Addr().String(), ClassControl, 1); err != nil {
+		t.Errorf("the clients keep a node from connecting: %v", err)
 	}
 	c.Close(nil)
 	if got := e.Stats().OverLimit.Load(); got != 1 {

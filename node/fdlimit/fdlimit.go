@@ -1,0 +1,60 @@
+// Package fdlimit keeps accepted connections from using up a node's file descriptors. Without a free
+// descriptor, the node cannot store a new view, open a device or connect to a peer.
+//
+// The system gives each new file the lowest free descriptor. A listener that closes every connection
+// above a ceiling therefore leaves the descriptors above that ceiling free, however many other
+// listeners and files the process has.
+//
+// Start reading at Guard.
+package fdlimit
+
+import "net"
+
+// maxReserve is more than a node with 256 peers opens after it has started.
+const maxReserve = 512
+
+// Reserve returns the number of descriptors that clients must leave free under a limit.
+func Reserve(limit uint64) uint64 { return min(limit/4, maxReserve) }
+
+// A Guard decides whether an accepted connection may stay open. A nil Guard admits all connections.
+type Guard struct {
+	// Ceiling returns the lowest descriptor that a connection must not have.
+	Ceiling func() uint64
+	// Rejected is called for each connection that is not admitted. It must not block.
+	Rejected func()
+}
+
+// AdmitsFD reports whether a connection may keep the descriptor fd.
+func (g *Guard) AdmitsFD(fd uintptr) bool {
+	if g == nil || uint64(fd) < g.Ceiling() {
+		return true
+	}
+	g.Rejected()
+	return false
+}
+
+// Admits reports whether c may stay open. The caller closes c if it may not.
+func (g *Guard) Admits(c *net.TCPConn) (ok bool) {
+	raw, err := c.SyscallConn()
+	return err == nil && raw.Control(func(fd uintptr) { ok = g.AdmitsFD(fd) }) == nil && ok
+}
+
+// Listener is a TCP listener that closes the connections that its Guard does not admit.
+type Listener struct {
+	*net.TCPListener
+	Guard *Guard
+}
+
+// Accept implements net.Listener.
+func (l Listener) Accept() (net.Conn, error) {
+	for {
+		c, err := l.AcceptTCP()
+		if err != nil {
+			return nil, err
+		}
+		if l.Guard.Admits(c) {
+			return c, nil
+		}
+		c.Close()
+	}
+}

@@ -1,0 +1,83 @@
+package server
+
+import (
+	"fmt"
+	"math"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"headroom/node/fdlimit"
+	"headroom/node/transport"
+)
+
+// The number of file descriptors that a node needs. filesOfNode covers its port, HTTP, the log
+// and temporary files. filesOfDevice covers a device's file, its ring and their pollers.
+const (
+	filesOfNode   = 48
+	filesOfDevice = 8
+)
+
+// checkFiles returns an error if the limit on open files is too low for this node.
+func (c *Config) checkFiles() error {
+	need := uint64(filesOfNode + transport.ExtraFiles(c.Cores, c.NodeTransport))
+	for i := range c.Namespaces {
+		need += filesOfDevice * uint64(len(c.Namespaces[i].Devices))
+	}
+	var limit syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil || limit.Max >= need {
+		return nil // the runtime raises the soft limit to the hard one
+	}
+	return fmt.Errorf("the limit on open files is %d, and this node needs %d: raise it with `ulimit -n`, or LimitNOFILE= of a systemd unit", limit.Max, need)
+}
+
+// fileLimit returns the current limit on open files, which prlimit(1) can raise while the node runs.
+func fileLimit() uint64 {
+	var limit syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
+		return math.MaxUint64
+	}
+	return limit.Cur
+}
+
+// shortageLasts is how long the status reports a shortage of descriptors after a rejected connection.
+// It is also the interval of the warnings in the log.
+const shortageLasts = time.Minute
+
+// fileShortage records the connections that were rejected to keep descriptors free.
+type fileShortage struct {
+	rejected     atomic.Uint64
+	last, warned atomic.Int64 // Unix nanoseconds
+}
+
+// isRecent reports whether a connection was rejected within shortageLasts.
+func (s *fileShortage) isRecent() bool {
+	return time.Since(time.Unix(0, s.last.Load())) < shortageLasts
+}
+
+// clientGuard admits the TCP connections of clients and peers.
+func (n *Node) clientGuard() *fdlimit.Guard {
+	return &fdlimit.Guard{Rejected: n.noteFileShortage, Ceiling: func() uint64 {
+		limit := fileLimit()
+		return limit - fdlimit.Reserve(limit)
+	}}
+}
+
+// httpGuard admits HTTP connections. They may use half of the reserve, so that probes and metrics
+// work while clients are rejected.
+func (n *Node) httpGuard() *fdlimit.Guard {
+	return &fdlimit.Guard{Rejected: n.noteFileShortage, Ceiling: func() uint64 {
+		limit := fileLimit()
+		return limit - fdlimit.Reserve(limit)/2
+	}}
+}
+
+func (n *Node) noteFileShortage() {
+	s, now := &n.shortage, time.Now().UnixNano()
+	s.rejected.Add(1)
+	s.last.Store(now)
+	if at := s.warned.Load(); now-at >= int64(shortageLasts) && s.warned.CompareAndSwap(at, now) {
+		n.cfg.Log.Warn("rejecting TCP connections to keep file descriptors free", "limit", fileLimit(),
+			"next", "raise the limit on open files with prlimit, and in LimitNOFILE= of the systemd unit")
+	}
+}
