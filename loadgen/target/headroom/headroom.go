@@ -87,6 +87,9 @@ func (s *ClientSites) dial(i int) (net.PacketConn, error) {
 	return net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(s.From[i], 0)))
 }
 
+// maxClients is the most lanes that a driver has. Further clients would stay idle.
+const maxClients = 256
+
 // maxDialing limits the clients that connect at a time, so that a node's handshakes do not time out.
 const maxDialing = 8
 
@@ -134,7 +137,7 @@ func Dial(ctx context.Context, cfg Config) (*Target, error) {
 // dialClients connects the first client, which shows that the cluster is reachable, and then the
 // others concurrently.
 func (h *Target) dialClients(ctx context.Context) error {
-	n := cmp.Or(h.cfg.Connections, runtime.GOMAXPROCS(0))
+	n := min(cmp.Or(h.cfg.Connections, runtime.GOMAXPROCS(0)), maxClients)
 	if h.sites != nil {
 		n = len(h.sites.From)
 	}
