@@ -43,9 +43,30 @@ func TestOneFlowPerPeerLimitsTheWritesOfLargeNodes(t *testing.T) {
 	if best == nil || best.Nodes != 4 || best.WhyNotFewer.Resource != planfile.Serial.Key() {
 		t.Fatalf("want 4 nodes because of a serial section: %s", p.Summary)
 	}
-	if !strings.Contains(fmt.Sprint(p.OnPaper), "the network flows to the peers, whose capacity is derived") {
+	if !strings.Contains(fmt.Sprint(p.OnPaper), "the network flow to the busiest peer, whose capacity is derived") {
 		t.Errorf("the plan does not name the section: %v", p.OnPaper)
 	}
+}
+
+// The expected rates follow from EC2's 5 Gbit/s for a flow alone.
+func TestTheBusiestPairOfNodesLimitsLargeWrites(t *testing.T) {
+	t.Parallel()
+	f := func(nodes int, share float64, settings string) {
+		t.Helper()
+		const rate, size, flow = 1e5, 10 << 10, 5e9 / 8
+		b := benchmark{store: "headroom", nodes: nodes, machine: "c6gn.16xlarge", ops: rate, writes: 1,
+			settings: "records=1M value-size=10KiB pipeline=64 redundancy.replication-factor=2 " + settings}
+		ratio, bottleneck := b.replay(t, noMargins)
+		if want := flow / size / share; bottleneck != planfile.Serial.Name() || ratio*rate > want || ratio*rate < 0.8*want {
+			t.Errorf("%d nodes, %s: %s allows %.0f writes per second, want a little less than %.0f", nodes, settings, bottleneck, ratio*rate, want)
+		}
+	}
+	f(8, 1, "hot-key-share=100%")
+	// The node that is alone in its rack has a replica of everything. It gets two thirds of the writes
+	// from the two masters in the other rack.
+	f(4, 1.0/3, "redundancy.racks=2 redundancy.fail-nodes=1")
+	// Two zones of two nodes remain, so a node replicates its quarter of the writes to two peers.
+	f(6, 1.0/8, "redundancy.racks=3 redundancy.fail-racks=1")
 }
 
 func TestReplicatedWritesCannotUseAllCoresOfALargeNode(t *testing.T) {

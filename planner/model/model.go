@@ -175,7 +175,7 @@ func (m *Model) RestsPace() bool { return m.Rests("migrate_bytes_per_s", "migrat
 func (m *Model) Latency() bool { return !m.Prior && !m.Read.IsZero() && !m.Write.IsZero() }
 
 // Priors returns the default model of Headroom. Its values were measured on a virtual machine with
-// two cores (hack/README.md, Figures), and its ranges are wide enough for other machines. It
+// two cores (hack/docs/benchmarks.md), and its ranges are wide enough for other machines. It
 // predicts no latency.
 func Priors() *Model {
 	return &Model{

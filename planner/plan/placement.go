@@ -42,7 +42,7 @@ func newTables(l Layout, pool func() *partition.Pool) *tables {
 	g.whole = sync.OnceValue(func() healthyPlacement {
 		t := pool().Assign(l.view(nil), l.Copies)
 		b := t.Balance()
-		return healthyPlacement{Spread{Used: true, Alive: l.Nodes, Masters: share(b.Masters), Writes: share(b.Copies), Stored: share(b.Copies)}, t}
+		return healthyPlacement{Spread{Used: true, Alive: l.Nodes, Masters: share(b.Masters), Writes: share(b.Copies), Pair: busiestPair(t, l.Nodes, nil), Stored: share(b.Copies)}, t}
 	})
 	g.survives = sync.OnceValue(func() []float64 {
 		return model.Survival(l.Nodes, distinct(g.whole().replicas), min(l.Nodes, l.Copies+moreLosses), 1)
@@ -73,19 +73,40 @@ func (g *tables) after(w failure) aftermath {
 	}
 	l := g.compare(g.whole().replicas, g.pool().Assign(g.view(dead), g.Copies), dead, w.inOrder)
 	return aftermath{
-		at:        Spread{Alive: l.alive, Masters: l.masters, Writes: l.after, Stored: l.before, Unavailable: l.unavailable},
-		migrating: Spread{Alive: l.alive, Masters: l.masters, Writes: l.after, Stored: l.both, Fill: l.fill, Send: l.send, Unavailable: l.unavailable},
-		restored:  Spread{Alive: l.alive, Masters: l.final, Writes: l.after, Stored: l.after, Unavailable: l.unavailable},
+		at:        Spread{Alive: l.alive, Masters: l.masters, Writes: l.after, Pair: l.pair, Stored: l.before, Unavailable: l.unavailable},
+		migrating: Spread{Alive: l.alive, Masters: l.masters, Writes: l.after, Pair: l.pair, Stored: l.both, Fill: l.fill, Send: l.send, Unavailable: l.unavailable},
+		restored:  Spread{Alive: l.alive, Masters: l.final, Writes: l.after, Pair: l.finalPair, Stored: l.after, Unavailable: l.unavailable},
 	}
 }
 
 func share(counts []int) float64 { return float64(slices.Max(counts)) / cluster.Partitions }
+
+// busiestPair returns the largest share of the partitions that one of n nodes replicates to one
+// other node. acting holds the acting master of each partition, or is nil if the final masters serve.
+func busiestPair(a *partition.Assignment, n int, acting []uint16) float64 {
+	counts, most := make([]uint16, n*n), uint16(0)
+	for p := range cluster.Partitions {
+		replicas := a.Replicas(p)
+		master := replicas[0]
+		if acting != nil {
+			master = acting[p]
+		}
+		for _, m := range replicas {
+			if pair := &counts[int(master)*n+int(m)]; m != master {
+				*pair++
+				most = max(most, *pair)
+			}
+		}
+	}
+	return float64(most) / cluster.Partitions
+}
 
 // loss compares the tables before and after a failure. Its shares are those of the most loaded
 // surviving node.
 type loss struct {
 	alive, unavailable                              int
 	masters, final, before, after, both, fill, send float64
+	pair, finalPair                                 float64
 }
 
 // compare counts for each surviving node the partitions that it serves, stores, sends and receives.
@@ -101,11 +122,11 @@ func (l Layout) compare(old, now *partition.Assignment, gone map[cluster.NodeID]
 	}
 	masters, before, both := make([]int, n), make([]int, n), make([]int, n)
 	fill, send := make([]int, n), make([]int, n)
-	out := loss{alive: n}
+	out, acting := loss{alive: n}, make([]uint16, cluster.Partitions)
 	var held []uint16 // the surviving replicas of a partition
 	leaving := 0      // partitions that the leaving nodes send
 	for p := range cluster.Partitions {
-		held = held[:0]
+		held, acting[p] = held[:0], now.Replicas(p)[0]
 		for _, m := range old.Replicas(p) {
 			if i := index[m]; i >= 0 {
 				held = append(held, uint16(i))
@@ -127,6 +148,7 @@ func (l Layout) compare(old, now *partition.Assignment, gone map[cluster.NodeID]
 			continue
 		}
 		working := now.First(p, held)
+		acting[p] = working
 		masters[working]++
 		for _, m := range now.Replicas(p) {
 			if !slices.Contains(held, m) {
@@ -139,6 +161,7 @@ func (l Layout) compare(old, now *partition.Assignment, gone map[cluster.NodeID]
 	b := now.Balance()
 	out.masters, out.final, out.before, out.after = share(masters), share(b.Masters), share(before), share(b.Copies)
 	out.both, out.fill, out.send = share(both), share(fill), share(append(send, leaving/max(len(gone), 1)))
+	out.pair, out.finalPair = busiestPair(now, n, acting), busiestPair(now, n, nil)
 	return out
 }
 

@@ -19,6 +19,8 @@ func (d *Demand) BusiestSection(s *Shape, sp *Spread, cpu *CPUUse, k *Machine) S
 	node := store.Node{VCPUs: k.VCPU, Peers: float64(sp.Alive - 1), Devices: k.devices}
 	serve, take := sp.Work(d)
 	replicas, perMicrosecond := float64(min(s.Copies, sp.Alive)-1), 1e-6*k.slower*k.alone
+	// Racks and small numbers of partitions make some peers get more than the mean.
+	pair := max(sp.Pair, sp.Masters*replicas/max(node.Peers, 1))
 	for i := range sections {
 		section, need, limit := &sections[i], 0.0, d.Limits.CPU
 		switch section.Path {
@@ -28,12 +30,17 @@ func (d *Demand) BusiestSection(s *Shape, sp *Spread, cpu *CPUUse, k *Machine) S
 			if replicas > 0 {
 				need = cpu.Writes + cpu.Replicas + d.WriteBytes*(take*k.perByteCPU+max(take-serve, 0)*k.replicaByteCPU)
 			}
+			if replicas > 0 && section.PerPeer {
+				need *= pair / (sp.Masters * replicas)
+			}
 		case store.DeviceReads:
 			need = serve * d.FlashReads * perMicrosecond
 		case store.DeviceWrites:
 			need = take * d.flashWrites * perMicrosecond
 		case store.ReplicaBytes:
-			need, limit = serve*replicas*(d.WriteBytes+d.Writes*k.RequestBytes), k.flow*d.Limits.Network
+			if replicas > 0 { // each replica of the hottest record gets all of its writes
+				need, limit = (pair*(1-d.hottest)+d.hottest)*(d.WriteBytes+d.Writes*k.RequestBytes), k.flow*d.Limits.Network
+			}
 		}
 		need, count := need*section.Cost, section.Instances(node)
 		if use := against(need, count*limit); use > busiest.Use {

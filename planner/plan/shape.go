@@ -30,6 +30,7 @@ type Spread struct {
 	Alive       int
 	Masters     float64 // the share that the node serves
 	Writes      float64 // the share of the writes that it applies, as master or replica
+	Pair        float64 // the share of the writes that it sends to one peer; zero for an even placement
 	Stored      float64 // the share that it stores
 	Fill        float64 // the share that it receives in a rebuild
 	Send        float64 // the share that it sends in a rebuild
@@ -157,7 +158,7 @@ func (s *Spread) worsen(o Spread) {
 		s.Used = true
 		return
 	}
-	s.Alive = min(s.Alive, o.Alive)
+	s.Alive, s.Pair = min(s.Alive, o.Alive), max(s.Pair, o.Pair)
 	s.Masters, s.Writes, s.Stored = max(s.Masters, o.Masters), max(s.Writes, o.Writes), max(s.Stored, o.Stored)
 	s.Fill, s.Send, s.Unavailable = max(s.Fill, o.Fill), max(s.Send, o.Send), max(s.Unavailable, o.Unavailable)
 }

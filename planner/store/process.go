@@ -23,6 +23,8 @@ type Section struct {
 	Path Path
 	// Cost is the section's part of the path, in the unit that the path states.
 	Cost float64
+	// PerPeer limits a section of ReplicatedWrites to the writes for the busiest peer.
+	PerPeer bool
 	// Instances returns how many threads, locks or flows share the section on a node.
 	Instances func(Node) float64
 }
@@ -42,7 +44,7 @@ const (
 	// reference processor.
 	DeviceReads
 	DeviceWrites
-	// ReplicaBytes costs a share of the bytes sent to replicas. Each instance is one network flow,
-	// which a provider may limit.
+	// ReplicaBytes costs a share of the bytes that are replicated to the busiest peer. Each instance
+	// is one network flow, which a provider may limit.
 	ReplicaBytes
 )

@@ -11,16 +11,17 @@ import (
 // and node/docs/scaling.md gives the numbers of instances.
 func sections() []store.Section {
 	stripes := func(n store.Node) float64 {
-		return n.Peers * float64(sizing.ReplicationConnections(int(math.Ceil(n.VCPUs)), int(n.Peers)))
+		return float64(sizing.ReplicationConnections(int(math.Ceil(n.VCPUs)), int(n.Peers)))
 	}
+	one := func(store.Node) float64 { return 1 }
 	sockets := func(n store.Node) float64 { return float64(sizing.Sockets(int(n.VCPUs))) }
 	readers := func(n store.Node) float64 {
 		return n.Devices * float64(sizing.DeviceReaders(int(n.VCPUs), int(math.Ceil(n.Devices))))
 	}
 	return []store.Section{
-		{Name: "the busiest goroutine", Path: store.ReplicatedWrites, Cost: 0.02, Instances: func(store.Node) float64 { return 1 }},
-		{Name: "the replication connections", Path: store.ReplicatedWrites, Cost: 0.26, Instances: stripes},
-		{Name: "the network flows to the peers", Path: store.ReplicaBytes, Cost: 1, Instances: func(n store.Node) float64 { return n.Peers }},
+		{Name: "the busiest goroutine", Path: store.ReplicatedWrites, Cost: 0.02, Instances: one},
+		{Name: "the replication connections to the busiest peer", Path: store.ReplicatedWrites, Cost: 0.26, PerPeer: true, Instances: stripes},
+		{Name: "the network flow to the busiest peer", Path: store.ReplicaBytes, Cost: 1, Instances: one},
 		{Name: "the readers of the UDP port", Path: store.AllRequests, Cost: 0.08, Instances: sockets},
 		{Name: "the readers of the devices", Path: store.DeviceReads, Cost: 12.5, Instances: readers},
 		{Name: "the write locks of the devices", Path: store.DeviceWrites, Cost: 1.45, Instances: func(n store.Node) float64 { return n.Devices }},
