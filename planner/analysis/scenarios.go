@@ -1,9 +1,7 @@
 package analysis
 
 import (
-	"cmp"
 	"context"
-	"math"
 	"slices"
 
 	"headroom/planner/catalog"
@@ -20,18 +18,16 @@ var (
 	scenarioTolerances = []planfile.Tolerance{{FailNodes: 1}, {FailNodes: 2}, {FailNodes: 1, FailRacks: 1}}
 )
 
-// scenarioSearch is the search for one load and tolerance, which answers several price types.
+// scenarioSearch is the search for one load and tolerance, which answers all price types.
 type scenarioSearch struct {
 	planfile.Scenario
 	req     *requirements.Requirements
-	prices  []catalog.Price
-	answers []planfile.Answer // in the order of prices
+	results []planfile.Scenario // one for each price type
 }
 
 // AddScenarios sets the Scenarios of p, which Make returned for input. Each is the answer that Make
-// gives for the changed requirements, with the provider that pricesByProvider selects and without a
-// budget. A price type is omitted if no scenario has such a price. A plan without an answer gets
-// no scenarios.
+// gives for the changed requirements, without a budget. A price type is omitted if no scenario has
+// such a price. A plan without an answer gets no scenarios.
 func AddScenarios(ctx context.Context, input plan.Input, p *planfile.Plan) error {
 	if p.Answer == nil {
 		return nil
@@ -42,14 +38,12 @@ func AddScenarios(ctx context.Context, input plan.Input, p *planfile.Plan) error
 	}
 	pl.ShareMachines()
 	own := planfile.Tolerance{FailNodes: pl.Req.Redundancy.FailNodes, FailRacks: pl.Req.Redundancy.FailRacks}
-	searches := scenarioSearches(pl, own, pricesByProvider(pl, p))
-	plan.Each(ctx, searches, func(s *scenarioSearch) { s.answers = answersByPrice(ctx, pl, s) })
+	searches := scenarioSearches(pl, own)
+	plan.Each(ctx, searches, func(s *scenarioSearch) { s.run(ctx, pl) })
 	var list []planfile.Scenario
 	budget := pl.Req.Budget.P50 * planfile.HoursPerMonth
 	for _, search := range searches {
-		for i, a := range search.answers {
-			s := search.Scenario
-			s.Price, s.Answer = search.prices[i], a
+		for _, s := range search.results {
 			if s.Planned = s.Load == 1 && s.Tolerance == own && s.Price == pl.Req.Price; s.Planned {
 				s.Answer = p.Summarize()
 			}
@@ -65,73 +59,47 @@ func AddScenarios(ctx context.Context, input plan.Input, p *planfile.Plan) error
 	return ctx.Err()
 }
 
-// providerPrices lists the price types that the scenarios take from one provider.
-type providerPrices struct {
-	provider string
-	prices   []catalog.Price
-}
-
-// pricesByProvider assigns each price type to the recommended provider if that has such prices, and
-// otherwise to the cheapest other provider of the plan that has them.
-func pricesByProvider(pl *plan.Planner, p *planfile.Plan) []providerPrices {
-	offers := slices.Clone(p.Providers)
-	slices.SortStableFunc(offers, func(a, b planfile.Offer) int {
-		return cmp.Compare(planfile.OrInf(a.USDPerMonth), planfile.OrInf(b.USDPerMonth))
-	})
-	list := []providerPrices{{provider: cmp.Or(p.Best().Provider, pl.Req.Provider)}}
-	for _, o := range offers {
-		if list[0].provider != "" && o.Provider != "" {
-			list = append(list, providerPrices{provider: o.Provider})
-		}
-	}
-	for _, price := range catalog.Prices {
-		i := slices.IndexFunc(list, func(x providerPrices) bool {
-			return price == pl.Req.Price || slices.ContainsFunc(pl.Offered, func(t catalog.Type) bool {
-				return t.Provider == x.provider && t.Service == "" && !math.IsNaN(t.Price(price))
-			})
-		})
-		list[max(i, 0)].prices = append(list[max(i, 0)].prices, price)
-	}
-	return slices.DeleteFunc(list, func(x providerPrices) bool { return len(x.prices) == 0 })
-}
-
-// scenarioSearches returns a search for each tolerance, load and provider.
-func scenarioSearches(pl *plan.Planner, own planfile.Tolerance, providers []providerPrices) (list []*scenarioSearch) {
+// scenarioSearches returns a search for each tolerance and load.
+func scenarioSearches(pl *plan.Planner, own planfile.Tolerance) (list []*scenarioSearch) {
 	tolerances := scenarioTolerances
 	if !slices.Contains(tolerances, own) {
 		tolerances = append([]planfile.Tolerance{own}, tolerances...)
 	}
 	for _, tolerance := range tolerances {
 		for _, load := range scenarioLoads {
-			for _, x := range providers {
-				r := pl.Req.Clone()
-				r.Budget, r.Provider = model.Point(0), x.provider
-				if scaleRates(r, load); tolerance != own {
-					tolerate(&r.Redundancy, tolerance)
-				}
-				list = append(list, &scenarioSearch{Scenario: planfile.Scenario{Load: load, Tolerance: tolerance}, req: r, prices: x.prices})
+			r := pl.Req.Clone()
+			r.Budget = model.Point(0)
+			if scaleRates(r, load); tolerance != own {
+				tolerate(&r.Redundancy, tolerance)
 			}
+			list = append(list, &scenarioSearch{Scenario: planfile.Scenario{Load: load, Tolerance: tolerance}, req: r})
 		}
 	}
 	return list
 }
 
-// answersByPrice returns the answer to the requirements of s for each of its price types.
-func answersByPrice(ctx context.Context, pl *plan.Planner, s *scenarioSearch) []planfile.Answer {
-	list := make([]planfile.Answer, len(s.prices))
+// run sets the results of s.
+func (s *scenarioSearch) run(ctx context.Context, pl *plan.Planner) {
 	err := s.req.Validate()
 	if err == nil {
 		pl, err = pl.With(s.req)
 	}
+	for _, s.Price = range catalog.Prices {
+		if err != nil {
+			s.Reason = err.Error()
+		}
+		s.results = append(s.results, s.Scenario)
+	}
 	if err != nil {
-		return slices.Repeat([]planfile.Answer{{Reason: err.Error()}}, len(list))
+		return
 	}
-	for i, c := range pl.BestByPrice(ctx, s.prices) {
-		result := pl.Result(&c)
+	for i, c := range pl.BestByPrice(ctx, catalog.Prices) {
+		result, r := pl.Result(&c), &s.results[i]
 		result.Reason = c.Kind.Name + ": " + explain.Reason(pl, &c)
-		list[i] = planfile.NewAnswer(&result, s.req.Redundancy.Sites)
+		if r.Answer = planfile.NewAnswer(&result, s.req.Redundancy.Sites); r.USDPerMonth != nil && c.Kind.StalePrice(r.Price, pl.Now) {
+			r.StalePrice = c.Kind.PriceDate(r.Price)
+		}
 	}
-	return list
 }
 
 // scaleRates multiplies all request rates. The number of records stays the same, unless it

@@ -3,7 +3,9 @@ package analysis
 import (
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -59,36 +61,40 @@ func TestEveryScenarioIsTheAnswerOfItsOwnPlan(t *testing.T) {
 	}
 }
 
-func TestPriceTypesThatTheRecommendedProviderLacksComeFromTheNextCheapest(t *testing.T) {
+func TestScenariosSearchTheProvidersOfThePlan(t *testing.T) {
 	t.Parallel()
-	scenarios := func(sets ...string) *planfile.Plan {
+	answerTo := func(sets ...string) (plan.Input, *planfile.Plan) {
 		t.Helper()
-		in := plan.Input{Requirements: parse(t, scenarioBase), Shapes: pool}
-		if err := in.Requirements.Set(append(sets, "catalog.types=E4ps_v6,r7g.4xlarge")...); err != nil {
+		in := plan.Input{Requirements: parse(t, scenarioBase), Shapes: pool, Now: time.Date(2040, 1, 1, 0, 0, 0, 0, time.UTC)}
+		if err := in.Requirements.Set(append(sets, "catalog.types=E4ps_v6,r7g.xlarge,c4a-highmem-4")...); err != nil {
 			t.Fatal(err)
 		}
 		p, err := Make(t.Context(), in)
-		if err == nil {
-			err = AddScenarios(t.Context(), in, p)
-		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		return p
+		return in, p
 	}
-	azure, aws := scenarios("catalog.provider=azure"), scenarios("catalog.provider=aws")
-	var want []planfile.Scenario
-	for _, s := range aws.Scenarios {
-		if s.Price == catalog.OnDemand {
-			s, azure.Scenarios = azure.Scenarios[0], azure.Scenarios[1:]
+	in, p := answerTo()
+	if err := AddScenarios(t.Context(), in, p); err != nil {
+		t.Fatal(err)
+	}
+	providers := map[string]bool{}
+	for _, s := range p.Scenarios {
+		if s.Load != 1 || s.FailNodes != 1 {
+			continue
 		}
-		want = append(want, s)
+		_, own := answerTo("catalog.price="+string(s.Price), fmt.Sprint("redundancy.fail-zones=", s.FailRacks), fmt.Sprint("redundancy.zones=", 1+2*s.FailRacks))
+		if d := cmp.Diff(own.Summarize(), s.Answer); d != "" {
+			t.Errorf("%+v, %s (-plan +scenario):\n%s", s.Tolerance, s.Price, d)
+		}
+		if warnings := fmt.Sprint(own.Warnings); s.StalePrice == "" || !strings.Contains(warnings, "dates from "+s.StalePrice) {
+			t.Errorf("%+v, %s: the price dates from %q, but the plan warns %s", s.Tolerance, s.Price, s.StalePrice, warnings)
+		}
+		providers[s.Provider] = true
 	}
-	if len(azure.Scenarios) > 0 || len(want) < 24 {
-		t.Fatalf("%d scenarios on AWS; Azure has %d that are not on demand", len(want), len(azure.Scenarios))
-	}
-	if d := cmp.Diff(want, scenarios().Scenarios); d != "" {
-		t.Errorf("without a provider (-want +got):\n%s", d)
+	if len(providers) < 2 {
+		t.Errorf("all scenarios are at %v", providers)
 	}
 }
 

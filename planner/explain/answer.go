@@ -23,6 +23,9 @@ func Facts(a *planfile.Answer) [4]Fact {
 		return [4]Fact{servers, cost, bottleneck, use}
 	}
 	servers.Text, servers.Detail = fmt.Sprintf("%d × %s", a.Servers, a.Type), fmt.Sprintf("replication factor %d", a.Copies)
+	if a.Shards > 0 {
+		servers.Detail += ", " + ShardCount(a)
+	}
 	if a.Racks > 1 {
 		servers.Detail += ", " + display.Plural(a.Racks, ZoneWord(a.Provider))
 	}
@@ -45,6 +48,17 @@ func Facts(a *planfile.Answer) [4]Fact {
 		}
 	}
 	return [4]Fact{servers, cost, bottleneck, use}
+}
+
+// ShardCount names the shards of an answer and their threads. It is empty for a store without shards.
+func ShardCount(a *planfile.Answer) string {
+	switch {
+	case a.Shards == 0:
+		return ""
+	case a.Threads > 1:
+		return fmt.Sprintf("%s with %d threads", display.Plural(a.Shards, "shard"), a.Threads)
+	}
+	return display.Plural(a.Shards, "shard")
 }
 
 // ZoneWord returns "zone" for a cloud provider, and otherwise "rack".
@@ -122,8 +136,10 @@ func Change(from, to *planfile.Answer) string {
 		return strings.TrimSpace("No cluster meets the changed requirements. " + to.Reason)
 	case from.Nodes == 0:
 		text = "The changed requirements are feasible, with " + after + "."
-	case from.Servers == to.Servers && from.Type == to.Type && from.Copies == to.Copies && from.Racks == to.Racks:
+	case from.SameCluster(to):
 		text = "The cluster is unchanged: " + after + "."
+	case from.Servers == to.Servers && from.Type == to.Type && from.Shards*to.Shards > 0 && ShardCount(from) != ShardCount(to):
+		text = "The cluster keeps its " + after + ", but changes from " + ShardCount(from) + " to " + ShardCount(to) + "."
 	case from.Servers == to.Servers && from.Type == to.Type:
 		text = "The cluster keeps its " + after + " in another layout."
 	}

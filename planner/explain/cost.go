@@ -160,6 +160,15 @@ func billItem(item, name string, usd float64, basis string) planfile.BillItem {
 	return planfile.BillItem{Item: item, Name: name, USDPerMonth: usd, Basis: basis}
 }
 
+// UnpricedLicense says that the cost of a plan lacks the license of its store. It is empty if the
+// store has none, or if the cost includes it.
+func UnpricedLicense(p *planfile.Plan) string {
+	if !slices.ContainsFunc(p.CostExcluded, func(item string) bool { return strings.Contains(item, " licenses") }) {
+		return ""
+	}
+	return "The cost of " + p.Store.Title() + " excludes licenses; the license keys of the requirements add them."
+}
+
 // Volume describes a network disk.
 func Volume(v *catalog.Volume) string {
 	return fmt.Sprintf("%s of %s GiB, %s IOPS, %s MB/s", v.Disk.Name, display.Thousands(v.Bytes/plan.GiB), display.Thousands(v.IOPS), display.Thousands(v.BytesPerSec/1e6))

@@ -6,6 +6,9 @@ import "headroom/planner/catalog"
 type Answer struct {
 	Offer
 	Servers int `json:"servers"` // at all sites
+	// Shards and Threads are those of Sharding, and zero for a store without shards.
+	Shards  int `json:"shards,omitempty"`
+	Threads int `json:"threads_per_process,omitempty"`
 	// Bottleneck is the key of the resource that rules out fewer nodes, and Binding is the busiest one.
 	Bottleneck string   `json:"bottleneck,omitempty"`
 	Binding    *Binding `json:"binding"`
@@ -20,6 +23,9 @@ func NewAnswer(c *Candidate, sites int) Answer {
 	}
 	a := Answer{Offer: Offer{Provider: c.Provider, Region: c.Region}, Servers: c.Nodes * sites, Binding: c.Binding, PFeasible: c.PFeasible}
 	a.Cluster = Cluster{Type: c.Type, Nodes: c.Nodes, Copies: c.Copies, Racks: c.Racks, USDPerHour: c.USDPerHour}
+	if s := c.Sharding; s != nil {
+		a.Shards, a.Threads = s.Shards, s.Threads
+	}
 	if c.Cost != nil {
 		a.USDPerMonth = &c.Cost.USDPerMonth
 	} else if c.USDPerHour != nil { // older files have no bill
@@ -31,6 +37,11 @@ func NewAnswer(c *Candidate, sites int) Answer {
 		a.Bottleneck = f.Resource
 	}
 	return a
+}
+
+// SameCluster reports whether both answers describe the same deployment, whatever it costs.
+func (a *Answer) SameCluster(b *Answer) bool {
+	return a.Type == b.Type && a.Servers == b.Servers && a.Copies == b.Copies && a.Racks == b.Racks && a.Shards == b.Shards && a.Threads == b.Threads
 }
 
 // Summarize returns the recommendation of the plan in brief.
@@ -59,5 +70,7 @@ type Scenario struct {
 	// Planned marks the scenario that equals the plan's own requirements.
 	Planned    bool `json:"planned,omitempty"`
 	OverBudget bool `json:"over_budget,omitempty"`
+	// StalePrice is the date of the machines' price, if that is more than a year old.
+	StalePrice string `json:"stale_price,omitempty"`
 	Answer
 }

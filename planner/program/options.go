@@ -47,8 +47,9 @@ type options struct {
 	from     planfile.Machines
 	to       planfile.Machines
 
-	stored    *plan.Input // of the plan that the argument names, or nil
-	storedErr error       // why stored lacks the model of the plan
+	stored       *plan.Input      // of the plan that the argument names, or nil
+	storedErr    error            // why stored lacks the model of the plan
+	storedAnswer *planfile.Answer // the recommendation of that plan
 
 	kubernetes host.KubernetesFlags
 
@@ -214,6 +215,9 @@ func (o *options) selectCatalogs(r *requirements.Requirements) error {
 
 // apply applies --set to r, and then reads the trace that r names.
 func (o *options) apply(ctx context.Context, r *requirements.Requirements) error {
+	if o.racks > r.Redundancy.Racks[0] { // so that --set may let some of them fail
+		r.Redundancy.Racks = []int{o.racks}
+	}
 	if len(o.set) > 0 {
 		if err := r.Set(o.set...); err != nil {
 			return command.Usage(err)

@@ -222,3 +222,10 @@ func TestExitCodes(t *testing.T) {
 	f(command.Done, "commands", "--help")
 	f(command.Done, "Exit codes", "help")
 }
+
+func TestReverseLetsTheRacksOfItsFlagFail(t *testing.T) {
+	code, out, errOut := run(t, "reverse", "local", "--type", "r6g.xlarge", "--nodes", "6", "--racks", "3", "--set", "redundancy.fail-racks=1", "--set", "draws=100")
+	if code != command.Done {
+		t.Errorf("exit code %d:\n%s%s", code, out, errOut)
+	}
+}

@@ -220,8 +220,10 @@ func printStorePlans(out io.Writer, c *planfile.StoreComparison, plans []*planfi
 		}
 	}
 	for _, p := range plans {
-		if text := explain.Managed(p); text != "" {
-			printBullet(out, text)
+		for _, text := range []string{explain.UnpricedLicense(p), explain.Managed(p)} {
+			if text != "" {
+				printBullet(out, text)
+			}
 		}
 	}
 	var notes []string

@@ -40,6 +40,7 @@ func runWhatIf(ctx context.Context, o *options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	o.warnIfReplanned(list[0])
 	if err := printDifferences(o, out, list[0], list[1]); err != nil {
 		return err
 	}
@@ -75,6 +76,16 @@ func (o *options) plansBeforeAndAfter(ctx context.Context, before, after *requir
 	return []*planfile.Plan{first, second}, err
 }
 
+// warnIfReplanned warns if the baseline of a comparison differs from the plan in the argument.
+func (o *options) warnIfReplanned(baseline *planfile.Plan) {
+	saved, now := o.storedAnswer, baseline.Summarize()
+	if saved == nil || saved.SameCluster(&now) && explain.Facts(saved)[1].Text == explain.Facts(&now)[1].Text {
+		return
+	}
+	facts := explain.Facts(saved)
+	o.warn(fmt.Sprintf(`"before" was planned again with the current catalogs and flags, and differs from the saved plan (servers: %s; cost per month: %s)`, facts[0].Text, facts[1].Text))
+}
+
 // namesPlan reports whether the argument is a plan file or a folder of size.
 func (o *options) namesPlan() bool {
 	return !slices.Contains(examples.Names(), o.args[0]) && planfile.IsPlan(o.args[0])
@@ -94,7 +105,7 @@ func (o *options) requirementsOrPlan(ctx context.Context) (*requirements.Require
 	if err != nil && (in.Requirements == nil || len(o.models) == 0) {
 		return nil, command.Usagef("%s: %v", path, err)
 	}
-	o.stored, o.storedErr = &in, err
+	o.stored, o.storedErr, o.storedAnswer = &in, err, new(p.Summarize())
 	return in.Requirements, cmp.Or(o.selectCatalogs(in.Requirements), o.loadCurve(ctx, in.Requirements))
 }
 
@@ -158,6 +169,9 @@ func printDifferences(o *options, out io.Writer, a, b *planfile.Plan) error {
 	}
 	if before.Nodes > 0 && after.Nodes > 0 {
 		t.AppendRow(table.Row{"Confidence", display.Odds(before.PFeasible), display.Odds(after.PFeasible)})
+	}
+	if a.Store.Title() != b.Store.Title() {
+		headline = strings.Join(slices.DeleteFunc([]string{headline, explain.UnpricedLicense(a), explain.UnpricedLicense(b)}, func(s string) bool { return s == "" }), " ")
 	}
 	if len(list) == 0 {
 		headline = "There is no difference."

@@ -60,6 +60,12 @@ func TestWhatIfTakesThePlanOfAMovedFolderWithItsModel(t *testing.T) {
 	if want := fmt.Sprintf("The cluster is unchanged: %d × ours. Cost per month: unchanged.", before.Nodes); !strings.Contains(out, want) {
 		t.Errorf("want %q in:\n%s", want, out)
 	}
+	if err := os.WriteFile(filepath.Join(dir+"2", "ours.csv"), []byte(strings.Replace(row, ",1,measured", ",3,measured", 1)), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, errOut := run(t, "whatif", dir+"2", "--set", "reads=8001/s"); !strings.Contains(strings.Join(strings.Fields(errOut), " "), "differs from the saved plan") {
+		t.Errorf("a changed price gives no warning:\n%s", errOut)
+	}
 }
 
 func TestWhatIfNamesTheStoresAndThePartsOfTheBillThatChange(t *testing.T) {
@@ -79,4 +85,14 @@ func TestWhatIfNamesTheStoresAndThePartsOfTheBillThatChange(t *testing.T) {
 	f("The store changes from Headroom to Valkey", "--store", "valkey")
 	f("The store changes from Headroom to Valkey", "--store", "valkey", "--set", "reads=8001/s")
 	f("There is no difference", "--store", "headroom")
+	f("excludes licenses", "--store", "aerospike")
+}
+
+func TestWhatIfReportsResharding(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "plan.json")
+	run(t, "plan", "local", "--store", "valkey", "-o", file, "--set", "catalog.types=r6g.4xlarge", "--set", "draws=100", "--set", "max-nodes=6", "--set", "store.shards=3")
+	_, out, errOut := run(t, "whatif", file, "--set", "store.shards=6")
+	if want := "but changes from 3 shards"; !strings.Contains(strings.Join(strings.Fields(out), " "), want) || strings.Contains(errOut, "saved plan") {
+		t.Errorf("want %q in:\n%s%s", want, out, errOut)
+	}
 }
