@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"headroom/planner/catalog"
 	"headroom/planner/explain"
 	"headroom/planner/planfile"
 	"headroom/reports/page"
@@ -48,15 +49,18 @@ func dollars(v *float64) string {
 
 func money(v *float64) page.Cell { return page.Cell{Text: dollars(v), Raw: raw(v), Faint: v == nil} }
 
-// costNote says what a candidate's total consists of.
-func costNote(c *planfile.Candidate) string {
+// costNote says what a candidate's total consists of, and names its price type.
+func costNote(c *planfile.Candidate, price catalog.Price) string {
 	b := c.Cost
 	where := ""
+	if price != "" {
+		where = ", " + priceName(price)
+	}
 	if w := explain.Where(c.Provider, c.Region); w != "" {
-		where = ", on " + w
+		where += ", on " + w
 	}
 	if b == nil || b.USDPerMonth == b.Machines {
-		return "machines only, at list price" + where
+		return "machines only" + where
 	}
 	note := dollars(&b.Machines) + " machines"
 	if b.Disks > 0 {

@@ -29,7 +29,11 @@ func Compare(names []string, plans []*Plan) *page.Document {
 		a := p.Summarize()
 		facts, where := explain.Facts(&a), explain.Where(a.Provider, a.Region)
 		facts[1].Detail = "" // the provider has its own row
-		d.Lead = joinNonEmpty(" ", d.Lead, names[i]+": "+joinNonEmpty(", ", p.Store.Title(), facts[0].Text, where, facts[1].Text)+" a month.")
+		cost := ""
+		if a.USDPerMonth != nil {
+			cost = facts[1].Text + " a month"
+		}
+		d.Lead = joinNonEmpty(" ", d.Lead, names[i]+": "+joinNonEmpty(", ", p.Store.Title(), facts[0].Text, where, cost)+".")
 		change, survives, confidence := "baseline", "", ""
 		if i > 0 {
 			change = explain.CostChange(&base, &a)

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"headroom/planner/catalog"
 	"headroom/planner/planfile"
 	"headroom/workloads/display"
 )
@@ -24,6 +25,7 @@ type needs struct {
 	Redundancy struct {
 		Sites number `json:"sites"`
 	} `json:"redundancy"`
+	Catalog struct{ Price catalog.Price } `json:"catalog"`
 }
 
 // number is a value in the requirements, or the median of a range. It is zero if unreadable.

@@ -152,7 +152,7 @@ func machineOptions(p *Plan) (list []option) {
 const maxChartRows = 12
 
 func machineFigure(p *Plan) *page.Figure {
-	return optionChart("cost", "The cheapest cluster of each machine type that meets the requirements, at list prices.", shortlist(machineOptions(p), maxChartRows), chart.Wide)
+	return optionChart("cost", "The cheapest cluster of each machine type that meets the requirements.", shortlist(machineOptions(p), maxChartRows), chart.Wide)
 }
 
 func tradeOffFigure(p *Plan) *page.Figure {

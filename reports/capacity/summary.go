@@ -58,7 +58,7 @@ func addSummary(d *page.Document, p *Plan, n *needs) {
 		d.Stamp = "Refuted by measurement"
 	}
 	d.Place(page.Bare, "alerts", "Failures", verdicts(p).Failures())
-	values := page.Values{serversValue(b, n), costValue(b)}
+	values := page.Values{serversValue(b, n), costValue(b, n)}
 	if v, ok := savingValue(p.Instead); ok {
 		values = append(values, v)
 	}
@@ -94,11 +94,12 @@ func serversValue(b *planfile.Candidate, n *needs) page.Value {
 	return v
 }
 
-func costValue(b *planfile.Candidate) page.Value {
+func costValue(b *planfile.Candidate, n *needs) page.Value {
 	if total(b) == nil {
 		return page.Value{Label: "Cost per month", Text: "no price", Note: "the catalog has no price for this machine"}
 	}
-	return page.Value{Label: "Cost per month", Text: dollars(total(b)), Note: costNote(b)}
+	caveat := priceCaveat(n.Catalog.Price, "")
+	return page.Value{Label: "Cost per month", Text: dollars(total(b)), Note: joinNonEmpty("; ", costNote(b, n.Catalog.Price), caveat), Caution: caveat != ""}
 }
 
 // savingValue compares the recommendation with today's servers, if their price is known.
@@ -248,7 +249,11 @@ func evidenceTable(p *Plan) *page.Table {
 		add("Measured inputs", []string{"a model fitted to " + display.Plural(len(p.Model.Runs), "run")})
 	}
 	if p.Card == nil || len(p.Card.Checks) == 0 {
-		add("Not verified", []string{"the whole plan; headroom-planner verify tests it on a running cluster"})
+		text := "the whole plan; headroom-planner verify tests it on a running cluster"
+		if p.Store.Name == "aerospike" {
+			text = "the whole plan; headroom-planner verify does not start Aerospike"
+		}
+		add("Not verified", []string{text})
 		return t
 	}
 	for _, verdict := range []planfile.Verdict{planfile.Refuted, planfile.Confirmed, planfile.Consistent, planfile.NotChecked} {

@@ -179,7 +179,9 @@ func catalogTable(p *Plan) *page.Table {
 			continue
 		}
 		seen[c.Type] = true
-		t.Rows = append(t.Rows, page.Plain(c.Type, c.Confidence, c.Source, strings.ReplaceAll(c.Date, "-", "\u2011"), c.Note))
+		row := page.Plain(c.Type, c.Confidence, c.Source, strings.ReplaceAll(c.Date, "-", "\u2011"), c.Note) // a date stays on one line
+		row[3].Raw = c.Date
+		t.Rows = append(t.Rows, row)
 	}
 	if len(t.Rows) == 0 {
 		return nil

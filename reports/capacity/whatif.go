@@ -20,7 +20,7 @@ func scenarioNote(p *Plan) string {
 	own := p.planned()
 	text := "Planner results without a budget. Load multiplies the request rates. Charts, bill and downloads still describe the planned case."
 	if slices.ContainsFunc(p.Scenarios, func(s planfile.Scenario) bool { return otherProvider(p, &s) != "" }) {
-		text += fmt.Sprintf(" Price types that the catalog lacks for %s are planned with the next cheapest provider.", catalog.ProviderTitle(own.Provider))
+		text += fmt.Sprintf(" Results are on %s unless they name another provider; --provider keeps to one.", catalog.ProviderTitle(own.Provider))
 	}
 	if own.USDPerMonth != nil && !slices.ContainsFunc(p.Scenarios, func(s planfile.Scenario) bool { return s.Price != own.Price }) {
 		text += fmt.Sprintf(" All prices are %s, the only type that the catalog has for these machines. For other types, plan with another --provider or an imported price list.", priceName(own.Price))
@@ -39,6 +39,17 @@ func otherProvider(p *Plan, s *planfile.Scenario) string {
 var priceNames = map[catalog.Price]string{catalog.OnDemand: "on demand", catalog.Reserved1Yr: "reserved 1 year", catalog.Reserved3Yr: "reserved 3 years", catalog.Spot: "spot"}
 
 func priceName(p catalog.Price) string { return cmp.Or(priceNames[p], string(p)) }
+
+// priceCaveat states the risks of a price. staleDate is empty for a recent price.
+func priceCaveat(p catalog.Price, staleDate string) (text string) {
+	if staleDate != "" {
+		text = "price from " + staleDate
+	}
+	if p == catalog.Spot {
+		text = joinNonEmpty("; ", text, "several servers may be reclaimed at once")
+	}
+	return text
+}
 
 func loadName(factor float64) string { return fmt.Sprintf("%g×", factor) }
 
@@ -110,6 +121,9 @@ func scenarioValues(p *Plan, s *planfile.Scenario) (list page.Values) {
 		cost.Note = joinNonEmpty(", ", change, cost.Note)
 	}
 	cost.Note = joinNonEmpty("; ", cost.Note, machinePart(&s.Answer))
+	if caveat := priceCaveat(s.Price, s.StalePrice); caveat != "" && s.USDPerMonth != nil {
+		cost.Note, cost.Caution = joinNonEmpty("; ", cost.Note, caveat), true
+	}
 	if s.OverBudget {
 		cost.Note, cost.Caution = joinNonEmpty(", ", "over budget", cost.Note), true
 	}
@@ -123,7 +137,7 @@ func scenarioValues(p *Plan, s *planfile.Scenario) (list page.Values) {
 	}
 	// A verification covers the planned cluster at the planned load, whatever its price.
 	v := page.Value{Label: "Verification", Text: "Not verified", Note: "calculated only", Caution: true}
-	if s.Load == own.Load && s.Tolerance == own.Tolerance && s.Type == own.Type && s.Nodes == own.Nodes && s.Copies == own.Copies && s.Racks == own.Racks {
+	if s.Load == own.Load && s.Tolerance == own.Tolerance && s.SameCluster(&own.Answer) {
 		v = verificationValue(p)
 		v.Note = "the recommended cluster"
 	}
@@ -138,6 +152,9 @@ func scenarioBlocks(p *Plan) []page.Block {
 	}
 	t := &page.Table{Name: "what-if", Label: "Servers and cost by load, tolerated failure and price type", Words: map[int]bool{1: true, 2: true, 3: true, 5: true, 7: true},
 		Head: []string{"Load", "Survives", "Price", "Servers", "Per month", "Bottleneck", "Utilization", "Verification", "Confidence"}, Units: map[int]string{4: "USD"}}
+	if own.Shards > 0 {
+		t.Head = append(t.Head, "Shards")
+	}
 	list := slices.Clone(p.Scenarios)
 	order := func(s planfile.Scenario) int { // the planned price type comes first
 		if s.Price == own.Price {
@@ -152,8 +169,11 @@ func scenarioBlocks(p *Plan) []page.Block {
 		if row[0].Raw, row[4].Raw = fmt.Sprint(s.Load), raw(s.USDPerMonth); s.Planned {
 			row[0].Note = "planned"
 		}
-		if s.OverBudget {
-			row[4].Note = "over budget"
+		if row[4].Note = priceCaveat("", s.StalePrice); s.OverBudget {
+			row[4].Note = joinNonEmpty(", ", "over budget", row[4].Note)
+		}
+		if own.Shards > 0 {
+			row = append(row, page.Cell{Text: explain.ShardCount(&s.Answer)})
 		}
 		if s.Nodes > 0 {
 			row[8] = page.Cell{Text: display.Odds(s.PFeasible), Raw: raw(&s.PFeasible)}
@@ -164,6 +184,9 @@ func scenarioBlocks(p *Plan) []page.Block {
 		t.Rows = append(t.Rows, row)
 	}
 	note := page.Note(scenarioNote(p) + " Each cost is the whole bill, including traffic between zones.")
+	if p.scenario(1, own.Tolerance, catalog.Spot) != nil {
+		note += " The provider may reclaim several spot servers at once, which can exceed the tolerated failures."
+	}
 	return []page.Block{note, page.Details{Summary: fmt.Sprintf("All %d combinations", len(list)), Blocks: []page.Block{t}, Fallback: true}}
 }
 
@@ -184,6 +207,9 @@ func zoneValue(p *Plan, n *needs) (v page.Value, ok bool) {
 	}
 	word, own := explain.ZoneWord(b.Provider), planfile.NewAnswer(b, n.sites())
 	v = page.Value{Label: "To survive a " + word, Text: servers(a.Servers), Note: "in " + display.Plural(a.Racks, word)}
+	if a.Provider != "" && a.Provider != b.Provider {
+		v.Note += " on " + catalog.ProviderTitle(a.Provider)
+	}
 	if a.USDPerMonth != nil {
 		v.Text, v.Note = dollars(a.USDPerMonth), joinNonEmpty(", ", "per month for "+v.Text+" "+v.Note, explain.CostChange(&own, &a))
 		v.Note = joinNonEmpty("; ", v.Note, machinePart(&a))

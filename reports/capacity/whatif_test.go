@@ -58,7 +58,33 @@ func TestAScenarioAtAnotherProviderSaysSo(t *testing.T) {
 	if own, other := scenarioValues(p, &p.Scenarios[0])[0].Text, scenarioValues(p, &p.Scenarios[1])[0].Text; other != own+" (AWS)" {
 		t.Errorf("servers at Azure: %q, at AWS: %q", own, other)
 	}
-	wantAll(t, scenarioNote(p), "lacks for Azure")
+	wantAll(t, scenarioNote(p), "on Azure unless")
+	zone := planfile.Scenario{Load: 1, Price: catalog.OnDemand, Tolerance: planfile.Tolerance{FailNodes: 1, FailRacks: 1}, Answer: p.Scenarios[1].Answer}
+	p.Scenarios = append(p.Scenarios, zone)
+	tile, _ := zoneValue(p, p.needs())
+	wantAll(t, tile.Note, "on AWS")
+}
+
+func TestACostNamesItsPriceTypeAndRisks(t *testing.T) {
+	p := load(t)
+	p.Requirements = []byte(`{"catalog": {"price": "spot"}}`)
+	p.Scenarios = scenarios(p, catalog.Spot, catalog.Reserved1Yr)
+	p.Scenarios[1].StalePrice = "2023-08-30"
+	wantAll(t, costValue(p.best(), p.needs()).Note, "spot", "reclaimed")
+	wantAll(t, scenarioValues(p, &p.Scenarios[0])[1].Note, "reclaimed")
+	wantAll(t, scenarioValues(p, &p.Scenarios[1])[1].Note, "price from 2023-08-30")
+	_, md := render(t, p)
+	wantAll(t, md, "price from 2023-08-30", "may reclaim several spot servers")
+}
+
+func TestScenariosShowTheirShards(t *testing.T) {
+	p := load(t)
+	p.Scenarios = scenarios(p, catalog.OnDemand)
+	p.Scenarios[0].Shards, p.Scenarios[1].Shards = 4, 8
+	wantAll(t, scenarioValues(p, &p.Scenarios[1])[0].Note, "8 shards")
+	if got := readCSV(t, p, "what-if")["Shards"]; got != "4 shards" {
+		t.Errorf("the table has the shards %q, want 4", got)
+	}
 }
 
 func TestMixedProvidersAreNamed(t *testing.T) {
