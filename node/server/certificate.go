@@ -60,8 +60,12 @@ func (n *Node) reloadCertificates(logged *string) {
 		signal(n.revocations.wake)
 	}
 	for _, l := range n.links {
-		if _, err := l.creds.Renew(); err != nil {
-			l.failed(err) // reported when the old certificate stops working
+		switch changed, err := l.creds.Renew(); {
+		case err != nil:
+			l.log.Warn("cannot load the new certificate of an XDR link; keeping the old one", "err", err)
+			l.failed(err) // the status shows it when the old certificate stops working
+		case changed:
+			l.log.Info("certificate renewed", "ends", l.creds.Expiry().At)
 		}
 	}
 }
