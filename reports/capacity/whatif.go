@@ -20,7 +20,7 @@ func scenarioNote(p *Plan) string {
 	own := p.planned()
 	text := "Planner results without a budget. Load multiplies the request rates. Charts, bill and downloads still describe the planned case."
 	if slices.ContainsFunc(p.Scenarios, func(s planfile.Scenario) bool { return otherProvider(p, &s) != "" }) {
-		text += fmt.Sprintf(" Results are on %s unless they name another provider; --provider keeps to one.", catalog.ProviderTitle(own.Provider))
+		text += fmt.Sprintf(" Results are on %s unless they name another provider. Providers without the selected price type in the catalog are left out.", catalog.ProviderTitle(own.Provider))
 	}
 	if own.USDPerMonth != nil && !slices.ContainsFunc(p.Scenarios, func(s planfile.Scenario) bool { return s.Price != own.Price }) {
 		text += fmt.Sprintf(" All prices are %s, the only type that the catalog has for these machines. For other types, plan with another --provider or an imported price list.", priceName(own.Price))
