@@ -9,6 +9,7 @@ import (
 	"headroom/planner/catalog"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
+	"headroom/planner/store/registry"
 	"headroom/workloads/display"
 )
 
@@ -163,7 +164,8 @@ func billItem(item, name string, usd float64, basis string) planfile.BillItem {
 // UnpricedLicense says that the cost of a plan lacks the license of its store. It is empty if the
 // store has none, or if the cost includes it.
 func UnpricedLicense(p *planfile.Plan) string {
-	if !slices.ContainsFunc(p.CostExcluded, func(item string) bool { return strings.Contains(item, " licenses") }) {
+	s, err := registry.Open(p.Store)
+	if err != nil || !s.Traits().Licensed || p.Best() == nil || p.Requirements == nil || p.Requirements.License.For(s.ID().Name).Priced() {
 		return ""
 	}
 	return "The cost of " + p.Store.Title() + " excludes licenses; the license keys of the requirements add them."

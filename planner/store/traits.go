@@ -15,6 +15,8 @@ type Traits struct {
 	// NewestManaged is the newest version that each managed service offers, for the services that
 	// do not follow the store's releases.
 	NewestManaged map[string]string
+	// Licensed reports that the store has an edition with a paid license.
+	Licensed bool
 
 	Topology Topology
 	Features Features

@@ -10,6 +10,7 @@ import (
 	"headroom/planner/explain"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
+	"headroom/planner/store/registry"
 	"headroom/reports/chart"
 	"headroom/reports/page"
 	"headroom/workloads/display"
@@ -250,8 +251,8 @@ func evidenceTable(p *Plan) *page.Table {
 	}
 	if p.Card == nil || len(p.Card.Checks) == 0 {
 		text := "the whole plan; headroom-planner verify tests it on a running cluster"
-		if p.Store.Name == "aerospike" {
-			text = "the whole plan; headroom-planner verify does not start Aerospike"
+		if s, err := registry.Open(p.Store); err == nil && !s.Traits().Test.Testbed {
+			text = "the whole plan; headroom-planner verify does not start " + p.Store.Title()
 		}
 		add("Not verified", []string{text})
 		return t

@@ -43,6 +43,7 @@ func New(version string) store.Store {
 	s := &server{model.StoreID{Name: Name, Version: cmp.Or(version, defaultVersion)}, store.Traits{
 		DefaultVersion: defaultVersion,
 		ConfigFile:     Name + ".conf",
+		Licensed:       true,
 		Topology:       store.Partitioned,
 		Features: store.Features{Flash: true, SyncReplication: true, Strong: true, StrongXDR: true, FillDelay: true, ExclusiveConnections: true,
 			Serves:    []requirements.Feature{requirements.Hashes, requirements.Queries, requirements.UDFs, requirements.Expressions},
