@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 )
@@ -24,10 +25,17 @@ const (
 	First  Commit = "5cde709880fe8a19c3d9f27f2759e4fec5d453df"
 	Second Commit = "3fdec42009c276a73164316d15390f1d9af71ce4" // adds strong namespaces, XDR and backups
 	Third  Commit = "fb3de29c38e77639274a33fb662edc48b704f053" // adds captures, manifests, truncation marks and sizing folders
+	Fourth Commit = "f27fa786d2b0e0374e75647a97af5eb70e133293" // adds eviction cutoffs, absences and imported catalogs
 )
 
 // All lists the releases, oldest first.
-func All() []Commit { return []Commit{First, Second, Third} }
+func All() []Commit { return []Commit{First, Second, Third, Fourth} }
+
+// Newest returns the most recent release.
+func Newest() Commit { return All()[len(All())-1] }
+
+// Number returns the release's number, such as "0.2". The commit must be one of All.
+func (c Commit) Number() string { return fmt.Sprintf("0.%d", slices.Index(All(), c)+1) }
 
 // String returns the abbreviated hash.
 func (c Commit) String() string { return string(c[:7]) }
