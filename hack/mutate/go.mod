@@ -1,0 +1,3 @@
+module headroom/hack/mutate
+
+go 1.26.0

@@ -1,0 +1,184 @@
+// Mutate measures how many small bugs the tests catch. It draws a seeded random sample of mutants,
+// each a single change to the source, and runs the tests against one mutant at a time. Mutants
+// reach the compiler through an overlay, so the checkout is never changed.
+//
+// Usage:
+//
+//	go -C hack/mutate run . [--seed N] [--count N] [--neighbours=false] [PACKAGE...]
+//
+// A PACKAGE is a directory relative to the repository's root, such as loadgen/seek. The exit code is
+// 0 whatever the score, unless the tests could not be run. See hack/docs/mutation.md.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"os"
+	"os/signal"
+	"slices"
+	"syscall"
+	"text/tabwriter"
+	"time"
+)
+
+// defaultPackages maps each package that computes numbers or verdicts to its neighbours: the other
+// packages whose tests check its results.
+var defaultPackages = map[string][]string{
+	"planner/analysis":        nil,
+	"planner/drift":           nil,
+	"planner/fit":             nil,
+	"planner/hitratio":        nil,
+	"planner/model":           {"planner/plan", "planner/fit", "planner/analysis"},
+	"planner/plan":            {"planner/analysis"},
+	"planner/store":           {"planner/plan", "planner/analysis"},
+	"planner/store/aerospike": {"planner/plan", "planner/analysis"},
+	"planner/store/headroom":  {"planner/plan", "planner/analysis"},
+	"planner/store/valkey":    {"planner/plan", "planner/analysis"},
+	"planner/verify":          nil,
+
+	"loadgen/linear": nil,
+	"loadgen/merge":  nil,
+	"loadgen/outage": {"reports/recompute"},
+	"loadgen/pace":   nil,
+	"loadgen/proof":  {"reports/recompute"},
+	"loadgen/result": {"loadgen/merge", "reports/stats", "reports/recompute"},
+	"loadgen/rounds": nil,
+	"loadgen/seek":   nil,
+
+	"reports/curves":    {"reports/studies"},
+	"reports/diff":      nil,
+	"reports/hlog":      {"reports/stats"},
+	"reports/recompute": nil,
+	"reports/runs":      nil,
+	"reports/stats":     {"reports/runs", "reports/diff"},
+}
+
+type config struct {
+	root       string              // root directory of the module under test
+	packages   []string            // packages to mutate, relative to root
+	neighbours map[string][]string // further packages to test if a package's own tests pass
+	seed       uint64
+	count      int           // number of mutants to test
+	grace      time.Duration // added to the timeout of each test run
+}
+
+func main() {
+	cfg := config{grace: 20 * time.Second}
+	flag.StringVar(&cfg.root, "root", "../..", "root directory of the repository")
+	flag.Uint64Var(&cfg.seed, "seed", 1, "seed of the sample")
+	flag.IntVar(&cfg.count, "count", 100, "number of mutants to test")
+	neighbours := flag.Bool("neighbours", true, "test a survivor with the tests of neighbouring packages too")
+	flag.Parse()
+	if *neighbours {
+		cfg.neighbours = defaultPackages
+	}
+	cfg.packages = flag.Args()
+	if len(cfg.packages) == 0 {
+		cfg.packages = slices.Sorted(maps.Keys(defaultPackages))
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	err := run(ctx, cfg, os.Stdout)
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "mutate:", err)
+		os.Exit(1)
+	}
+}
+
+// run tests a sample of mutants and writes the results to w.
+func run(ctx context.Context, cfg config, w io.Writer) error {
+	if cfg.count < 1 {
+		return errors.New("--count must be at least 1")
+	}
+	all, err := loadMutants(ctx, cfg.root, cfg.packages)
+	if err != nil {
+		return err
+	}
+	tmp, err := os.MkdirTemp("", "mutate")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(tmp)
+	t := &tester{root: cfg.root, tmp: tmp, grace: cfg.grace, timeouts: map[string]time.Duration{}}
+
+	fmt.Fprintf(w, "seed %d: sampling %d of %d candidates\n", cfg.seed, min(cfg.count, len(all)), len(all))
+	shuffle(all, cfg.seed)
+	var results []result
+	for _, m := range all {
+		if len(results) == cfg.count {
+			break
+		}
+		if !m.typeChecks() {
+			continue
+		}
+		caughtBy, err := t.testMutant(ctx, m, append([]string{m.pkg.name}, cfg.neighbours[m.pkg.name]...))
+		if errors.Is(err, errNotViable) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		r := result{m, caughtBy}
+		results = append(results, r)
+		fmt.Fprintln(w, r)
+	}
+	if len(results) == 0 {
+		return errors.New("the packages have no mutant that compiles")
+	}
+	return writeSummary(w, results)
+}
+
+type result struct {
+	mutant   mutant
+	caughtBy string // the package and test that failed; empty if the mutant survived
+}
+
+func (r result) String() string {
+	if r.caughtBy == "" {
+		return fmt.Sprintf("survived  %v", r.mutant)
+	}
+	return fmt.Sprintf("caught    %v  (%s)", r.mutant, r.caughtBy)
+}
+
+// writeSummary lists the survivors, then the share of caught mutants per package and in total.
+func writeSummary(w io.Writer, results []result) error {
+	tested, caught := map[string]int{}, map[string]int{}
+	survivors := 0
+	for _, r := range results {
+		tested[r.mutant.pkg.name]++
+		if r.caughtBy != "" {
+			caught[r.mutant.pkg.name]++
+			continue
+		}
+		if survivors == 0 {
+			fmt.Fprintln(w, "\nSurvivors:")
+		}
+		survivors++
+		fmt.Fprintf(w, "%v\n    %s\n", r.mutant, r.mutant.sourceLine())
+	}
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	writeRow := func(name string, k, n int) {
+		low, high := wilsonInterval(k, n)
+		fmt.Fprintf(table, "%s\t%d of %d\t%.1f %%\t%.0f to %.0f %%\n", name, k, n, 100*float64(k)/float64(n), 100*low, 100*high)
+	}
+	fmt.Fprintln(table, "\npackage\tcaught\tshare\t95 % interval")
+	for _, name := range slices.Sorted(maps.Keys(tested)) {
+		writeRow(name, caught[name], tested[name])
+	}
+	writeRow("total", len(results)-survivors, len(results))
+	return table.Flush()
+}
+
+// wilsonInterval returns the 95 % Wilson score interval for k successes in n trials.
+func wilsonInterval(k, n int) (low, high float64) {
+	const z = 1.96
+	successes, trials := float64(k), float64(n)
+	centre := (successes + z*z/2) / (trials + z*z)
+	radius := z * math.Sqrt(successes*(trials-successes)/trials+z*z/4) / (trials + z*z)
+	return max(0, centre-radius), min(1, centre+radius)
+}
