@@ -136,10 +136,13 @@ func TestACacheOnFlashKeepsItsSizeAcrossACrash(t *testing.T) {
 }
 
 func TestAFullCacheTakesWritesDuringAnUpgrade(t *testing.T) {
+	needsLong(t)
+	forEachRelease(t, releasesSince(release.Third), upgradeFullCache)
+}
+
+func upgradeFullCache(t *testing.T, from release.Commit) {
 	u := &upgrade{link: filepath.Join(scratch(t), "headroom-node")}
-	if *long {
-		u.install(t, releasedProgram(t, release.Third, "node"))
-	}
+	u.install(t, releasedProgram(t, from, "node"))
 	c := startCache(t, u.link, nil)
 	c.insert(4000)
 	u.install(t, program("node"))

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/release"
 	"headroom/hack/stored"
 	"headroom/loadgen/result"
 )
@@ -74,7 +75,7 @@ func makeFiles(t *testing.T) {
 	earlier := func(line string, more ...string) {
 		t.Helper()
 		args := append(strings.Fields(line), more...)
-		cmd := exec.Command(earlierProgram(t, args[0]))
+		cmd := exec.Command(releasedProgram(t, release.First, args[0]))
 		cmd.Args, cmd.Dir = append([]string{"headroom-" + args[0]}, args[1:]...), out // the files name no place of this machine
 		if text, err := cmd.CombinedOutput(); err != nil && cmd.ProcessState.ExitCode() != 3 {
 			t.Fatalf("%s: %v\n%s", line, err, text)
@@ -99,7 +100,7 @@ func earlierMetrics(t *testing.T, dir string) []byte {
 	addr := freeAddr(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, earlierProgram(t, "node"), "run", "--node-id", "1", "--insecure", "--listen", freeAddr(t), "--http", addr, "--data-dir", filepath.Join(dir, "data"))
+	cmd := exec.CommandContext(ctx, releasedProgram(t, release.First, "node"), "run", "--node-id", "1", "--insecure", "--listen", freeAddr(t), "--http", addr, "--data-dir", filepath.Join(dir, "data"))
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -9,15 +9,15 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"headroom/hack/release"
 )
 
 // TestLinksDuringARollingUpgrade lets one node of each cluster run a version that knows no
 // links. What such a node masters, here or there, waits until it is upgraded.
 func TestLinksDuringARollingUpgrade(t *testing.T) {
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
-	m, clusters := newLinked(t, earlierProgram(t, "node"))
+	needsLong(t)
+	m, clusters := newLinked(t, releasedProgram(t, release.First, "node"))
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("logs in %s", m.dir)

@@ -43,13 +43,15 @@ const (
 )
 
 // TestNamespacesChangeByRollingRestart adds two namespaces and removes one, under load, in two
-// clusters with XDR in both directions. Clients of this release, of the second release and of
+// clusters with XDR in both directions. Clients of the current version, of a release and of
 // Aerospike stay connected.
 func TestNamespacesChangeByRollingRestart(t *testing.T) {
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
-	old, current := releasedProgram(t, release.Second, "node"), program("node")
+	needsLong(t)
+	forEachRelease(t, releasesSince(release.Second), changeNamespaces)
+}
+
+func changeNamespaces(t *testing.T, clients release.Commit) {
+	old, current := releasedProgram(t, clients, "node"), program("node")
 	regions := newRegions(t, current, scratch(t), [2]int{3, 2})
 	a, b := regions[0], regions[1]
 	var gateway string

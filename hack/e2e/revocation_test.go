@@ -13,7 +13,11 @@ import (
 
 func TestRevocationsCrossAnUpgrade(t *testing.T) {
 	needsLong(t)
-	old, current := releasedProgram(t, release.Third, "node"), program("node")
+	forEachRelease(t, releasesSince(release.Third), revokeAcrossUpgrade)
+}
+
+func revokeAcrossUpgrade(t *testing.T, from release.Commit) {
+	old, current := releasedProgram(t, from, "node"), program("node")
 	t.Chdir(scratch(t))
 	run := func(name string, args ...string) {
 		t.Helper()

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/hack/release"
 	"headroom/hack/stored"
 	"headroom/node/client"
 	"headroom/node/record"
@@ -203,7 +204,7 @@ func TestDataOfAnEarlierNodeOpensWhole(t *testing.T) {
 func makeStored(t *testing.T, kind, archive string) {
 	t.Helper()
 	dir := scratch(t)
-	c, end := storedNode(t, earlierProgram(t, "node"), dir, kind)
+	c, end := storedNode(t, releasedProgram(t, release.First, "node"), dir, kind)
 	for _, r := range storedRecords() {
 		if err := r.write(t.Context(), c); err != nil {
 			t.Fatal(err)

@@ -17,18 +17,16 @@ import (
 	"headroom/node/record"
 )
 
-func TestUpgradeFromSecondRelease(t *testing.T) { upgradeRegions(t, release.Second) }
-
-func TestUpgradeFromThirdRelease(t *testing.T) { upgradeRegions(t, release.Third) }
+func TestARollingUpgradeOfTwoRegionsLosesNoWrite(t *testing.T) {
+	needsLong(t)
+	forEachRelease(t, releasesSince(release.Second), upgradeRegions)
+}
 
 // upgradeRegions replaces the nodes of two clusters one at a time under load.
 // The clusters have a strong namespace, one in memory, and one on devices with XDR in both
 // directions. Clients of both versions stay connected throughout, and a chain of backups is
 // taken before, during and after the upgrade.
 func upgradeRegions(t *testing.T, from release.Commit) {
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
 	old, current, dir := releasedProgram(t, from, "node"), program("node"), scratch(t)
 	regions := newRegions(t, old, dir, [2]int{3, 2})
 	a, b := regions[0], regions[1]

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -16,25 +15,6 @@ import (
 	"headroom/hack/release"
 	"headroom/loadgen/testbed"
 )
-
-// releasedProgram returns the path of a program of a release. It skips the test in a clone
-// that lacks the commit.
-func releasedProgram(t *testing.T, c release.Commit, name string) string {
-	t.Helper()
-	path, err := c.Program(name)
-	if errors.Is(err, release.ErrNoHistory) {
-		t.Skip(err)
-	} else if err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
-// earlierProgram returns the path of a program of the first release.
-func earlierProgram(t *testing.T, name string) string {
-	t.Helper()
-	return releasedProgram(t, release.First, name)
-}
 
 // patience is the deadline of an operation during an upgrade. Where four nodes
 // share a busy machine, even nodes of one version leave some waiting for more
@@ -50,13 +30,10 @@ type upgrade struct {
 	faults   []rig.Fault
 }
 
-// beforeUpgrade is a loaded cluster of four earlier nodes.
-func beforeUpgrade(t *testing.T, device *string) *upgrade {
+// beforeUpgrade starts four nodes of a release under load.
+func beforeUpgrade(t *testing.T, from release.Commit, device *string) *upgrade {
 	t.Helper()
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
-	u := &upgrade{link: filepath.Join(scratch(t), "headroom-node"), old: earlierProgram(t, "node"), new: program("node")}
+	u := &upgrade{link: filepath.Join(scratch(t), "headroom-node"), old: releasedProgram(t, from, "node"), new: program("node")}
 	u.install(t, u.old)
 	flags := map[string]string{"replication-factor": "2"}
 	if device != nil {
@@ -150,28 +127,37 @@ func (u *upgrade) nothingFailed(t *testing.T) {
 	}
 }
 
-func TestARollingUpgradeFailsNoOperation(t *testing.T) {
-	for name, device := range map[string]*string{"memory": nil, "device": new(string)} {
-		t.Run(name, func(t *testing.T) {
-			if device == nil { // the new nodes offer connections that the old ones do not know
-				asLargeMachines(t)
-			}
-			u := beforeUpgrade(t, device)
-			for i, node := range u.Cluster.Names() {
-				u.replace(t, node, u.new)
-				if i == 1 { // a node that is not upgraded yet may restart among new ones
-					u.replace(t, "node4", u.old)
-				}
-			}
-			u.oneView(t, 4)
-			wait(t, 2*time.Second)
-			u.nothingFailed(t)
-		})
+func TestARollingUpgradeInMemoryFailsNoOperation(t *testing.T) {
+	needsLong(t)
+	asLargeMachines(t) // the new nodes offer connections that releases before 0.4 decline
+	forEachRelease(t, release.All(), func(t *testing.T, from release.Commit) { beforeUpgrade(t, from, nil).upgradeAll(t) })
+}
+
+func TestARollingUpgradeOnDevicesFailsNoOperation(t *testing.T) {
+	needsLong(t)
+	forEachRelease(t, release.All(), func(t *testing.T, from release.Commit) { beforeUpgrade(t, from, new(string)).upgradeAll(t) })
+}
+
+// upgradeAll replaces the nodes one at a time, and checks that no operation failed.
+func (u *upgrade) upgradeAll(t *testing.T) {
+	for i, node := range u.Cluster.Names() {
+		u.replace(t, node, u.new)
+		if i == 1 { // an old node may restart among new ones
+			u.replace(t, "node4", u.old)
+		}
 	}
+	u.oneView(t, 4)
+	wait(t, 2*time.Second)
+	u.nothingFailed(t)
 }
 
 func TestANewNodeJoinsAnOldClusterAndLeavesAgain(t *testing.T) {
-	u := beforeUpgrade(t, nil)
+	needsLong(t)
+	forEachRelease(t, release.All(), joinAndLeave)
+}
+
+func joinAndLeave(t *testing.T, from release.Commit) {
+	u := beforeUpgrade(t, from, nil)
 	log, err := os.Create(filepath.Join(u.Dir(), "node5.log"))
 	if err != nil {
 		t.Fatal(err)
