@@ -176,7 +176,10 @@ var layers = map[string][]string{
 	"hack/image":        {}, // a module of its own
 	"hack/delay":        {"loadgen/relay", "node/timer"},
 	"hack/lint":         {},
+	"hack/mutate":       {}, // a module of its own
 	"hack/manifests":    {}, // a module of its own: tests only
+	"hack/isolate":      {},
+	"hack/programs":     {},
 	"hack/parts":        {},
 	"hack/release":      {}, // source and programs of released commits
 	"hack/apicheck":     {"hack/release"},

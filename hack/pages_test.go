@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"headroom/hack/pages"
+	"headroom/hack/programs"
 	"headroom/workloads"
 )
 
@@ -72,41 +73,33 @@ func TestEveryPageIsInAnIndex(t *testing.T) {
 	}
 }
 
-// programs builds the four programs once.
-var programs = sync.OnceValues(func() (string, error) {
-	dir, err := os.MkdirTemp("", "headroom-pages-")
+// programDir returns the directory of the four programs, and builds them if necessary.
+var programDir = sync.OnceValues(func() (string, error) {
+	dir, remove, err := programs.Dir("..")
 	if err != nil {
 		return "", err
 	}
-	cmd := exec.Command("go", "build", "-ldflags=-s -w", "-o", dir+"/", "./node", "./loadgen", "./planner", "./reports")
-	cmd.Dir = ".."
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return dir, fmt.Errorf("%w: %s", err, out)
-	}
-	return dir, nil
+	removePrograms = remove
+	return dir, programs.Depend("..")
 })
+
+var removePrograms = func() {}
 
 func TestMain(m *testing.M) {
 	os.Setenv("SOURCE_DATE_EPOCH", "1798243200") // 2026-12-26: the planner warns of prices by their age
 	code := m.Run()
-	if built {
-		dir, _ := programs()
-		os.RemoveAll(dir)
-	}
+	removePrograms()
 	os.Exit(code)
 }
-
-var built bool // programs has been called
 
 // call runs a program of the project and returns what it prints.
 func call(t *testing.T, program string, args ...string) (string, error) {
 	t.Helper()
-	built = true
-	dir, err := programs()
+	dir, err := programDir()
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(filepath.Join(dir, program), args...)
+	cmd := exec.Command(filepath.Join(dir, "headroom-"+program), args...)
 	cmd.Dir = t.TempDir()
 	out, err := cmd.CombinedOutput()
 	return string(out), err

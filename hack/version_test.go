@@ -15,8 +15,8 @@ import (
 // none in a linked worktree or with -buildvcs=false.
 func builtVersion(t *testing.T, program string) string {
 	t.Helper()
-	dir, _ := programs() // call reports the error
-	info, err := buildinfo.ReadFile(filepath.Join(dir, program))
+	dir, _ := programDir() // call reports the error
+	info, err := buildinfo.ReadFile(filepath.Join(dir, "headroom-"+program))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"headroom/hack/isolate"
 	"headroom/hack/pages"
 )
 
@@ -24,17 +25,12 @@ const networkShell = "HEADROOM_NETWORK_SHELL"
 // beShell brings the loopback device of a new network up, gives it the addresses
 // 10.0.0.0/8 that pages use, and becomes the shell that runs a script.
 func beShell(script string) error {
+	if err := isolate.LoopbackUp(); err != nil {
+		return err
+	}
 	s, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0)
 	if err != nil {
 		return err
-	}
-	lo, err := unix.NewIfreq("lo")
-	if err != nil {
-		return err
-	}
-	lo.SetUint16(unix.IFF_UP)
-	if err := unix.IoctlIfreq(s, unix.SIOCSIFFLAGS, lo); err != nil {
-		return fmt.Errorf("bring up the loopback device: %w", err)
 	}
 	more, err := unix.NewIfreq("lo:1")
 	if err != nil {
@@ -102,12 +98,8 @@ func runScript(t *testing.T, dir string, p *pages.Page, script string) {
 	cmd := exec.CommandContext(ctx, os.Args[0])
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), networkShell+"="+file, "PATH="+bin+":"+os.Getenv("PATH"))
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Cloneflags: syscall.CLONE_NEWNET}
-	if os.Getuid() != 0 {
-		cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER
-		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}}
-		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}}
-	}
+	cmd.SysProcAttr = isolate.NewNetwork()
+	cmd.SysProcAttr.Setpgid = true
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }

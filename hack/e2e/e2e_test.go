@@ -1,12 +1,10 @@
-// Package e2e tests Headroom from outside: real node processes on this
-// machine, real load with an audit, real faults. `go test ./hack/e2e` runs one
-// short scenario by the commands a user has; with -e2e (make e2e) the long
-// ones too. These tests wait for conditions and must pass on a slow machine.
-// Only the tests of make accuracy assert a measured time or rate.
+// Package e2e tests Headroom from outside, with real processes, audited load and faults. A plain
+// go test runs the short tests. With -e2e (make e2e) it runs all of them, several at a time, each in
+// a process and a network namespace of its own. The tests wait for conditions and must pass on a
+// slow machine. Only the tests of make accuracy assert a measured time or rate.
 //
-// The invariant to know: every process is ended by the test that started it, by
-// its id, and what a failed scenario leaves (logs, data, run folder) is kept
-// and named in the test's output.
+// Invariant: a test ends every process that it started, by its ID. The logs, data and run folder of
+// a failed test are kept and named in its output.
 //
 // Start reading at TestARunSurvivesAKill.
 package e2e
@@ -14,9 +12,7 @@ package e2e
 import (
 	"context"
 	"encoding/json"
-	"flag"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -31,69 +27,6 @@ import (
 	"headroom/loadgen/testbed"
 	"headroom/node/client"
 )
-
-var (
-	long     = flag.Bool("e2e", false, "run the long scenarios too")
-	programs = flag.String("programs", "node,loadgen,reports,planner", "the programs to build; fewer save time when only some tests run")
-	bin      string // directory of the programs, built by TestMain
-)
-
-func TestMain(m *testing.M) {
-	if script := os.Getenv(networkShell); script != "" {
-		fmt.Fprintln(os.Stderr, "e2e:", beShell(script)) // it returns with an error only
-		os.Exit(1)
-	}
-	os.Setenv("SOURCE_DATE_EPOCH", "1798243200") // 2026-12-26: the planner warns of prices by their age
-	flag.Parse()
-	*long = *long || *quiet
-	code, err := build(m)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "e2e:", err)
-		code = 1
-	}
-	os.Exit(code)
-}
-
-// build makes the programs from this tree, so that what is tested is what is
-// there, and runs the tests.
-func build(m *testing.M) (int, error) {
-	dir, err := os.MkdirTemp("", "headroom-e2e-bin-")
-	if err != nil {
-		return 1, err
-	}
-	defer os.RemoveAll(dir)
-	if err := depend("../.."); err != nil {
-		return 1, err
-	}
-	for p := range strings.SplitSeq(*programs, ",") {
-		cmd := exec.Command("go", "build", "-ldflags=-s -w", "-o", filepath.Join(dir, "headroom-"+p), "./"+p)
-		cmd.Dir, cmd.Env = filepath.Join("..", ".."), append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return 1, fmt.Errorf("build %s: %w\n%s", p, err, out)
-		}
-	}
-	bin = dir
-	return m.Run(), nil
-}
-
-// depend makes the cached result of these tests depend on every source file:
-// go test watches the files that a test looks at, not those of a build that it
-// starts.
-func depend(root string) error {
-	return filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case d.IsDir() && path != root && (strings.HasPrefix(d.Name(), ".") || d.Name() == "bin" || d.Name() == "out" || d.Name() == "runs"):
-			return filepath.SkipDir
-		case !d.IsDir():
-			_, err = os.Stat(path)
-		}
-		return err
-	})
-}
-
-func program(name string) string { return filepath.Join(bin, "headroom-"+name) }
 
 // scratch is a directory that is kept when the test fails.
 func scratch(t *testing.T) string {
@@ -242,9 +175,7 @@ func number(v *float64) string {
 // scenario is a rig with a load that runs, for a long test.
 func scenario(t *testing.T, set ...string) *rig.Rig {
 	t.Helper()
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
+	needsLong(t)
 	return underLoad(t, rig.Config{Binary: program("node"), Nodes: 4, Flags: map[string]string{"replication-factor": "2"},
 		Rate: 2000, Seed: 1, Set: append([]string{"records", "20k", "value-size", "500B"}, set...)})
 }

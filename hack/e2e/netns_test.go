@@ -20,7 +20,6 @@ func TestAccuracyOfAKneeOnASlowLink(t *testing.T) {
 
 // runNetnsScript runs a script of hack/netns, which prints the reason if it skips itself.
 func runNetnsScript(t *testing.T, name string) {
-	t.Setenv("HEADROOM_BIN", bin)
 	out, code := command(t, 10*time.Minute, "../netns/"+name+".sh")
 	switch {
 	case code != 0:

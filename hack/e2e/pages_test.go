@@ -29,13 +29,6 @@ func sampleRun(t *testing.T) string {
 }
 
 // needsLong skips where only the short scenario is wanted.
-func needsLong(t *testing.T) {
-	t.Helper()
-	if !*long {
-		t.Skip("opens a browser: run make e2e, or go test ./hack/e2e -e2e")
-	}
-}
-
 // report makes a page by the command a user has.
 func report(t *testing.T, args ...string) string {
 	t.Helper()

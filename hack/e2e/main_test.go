@@ -1,0 +1,119 @@
+package e2e
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"sync"
+	"testing"
+
+	"headroom/hack/isolate"
+	"headroom/hack/programs"
+	"headroom/hack/release"
+)
+
+var (
+	long     = flag.Bool("e2e", false, "run the long tests too")
+	parallel = flag.Int("at-once", 2*runtime.NumCPU(), "with -e2e, the number of tests that run at once")
+
+	// TestMain sets the directories of the repository and of the programs.
+	sourceRoot, bin string
+)
+
+// longest are the tests that take minutes, longest first. make e2e prints the time of each test.
+var longest = []string{
+	"TestTheTutorialLeadsFromAServerToAReport",
+	"TestMachinesInNetworkNamespaces",
+	"TestHostsOverSSH",
+	"TestCommandsOfPagesRun",
+}
+
+func TestMain(m *testing.M) {
+	if script := os.Getenv(networkShell); script != "" {
+		fmt.Fprintln(os.Stderr, "e2e:", beShell(script)) // it returns only with an error
+		os.Exit(1)
+	}
+	os.Setenv("SOURCE_DATE_EPOCH", "1798243200") // 2026-12-26: the planner warns of prices by their age
+	flag.Parse()
+	*long = *long || *quiet
+	code, err := runTests(m)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "e2e:", err)
+		code = 1
+	}
+	os.Exit(code)
+}
+
+// runTests runs the selected tests and returns the exit code.
+func runTests(m *testing.M) (int, error) {
+	if flag.Lookup("test.list").Value.String() != "" {
+		return m.Run(), nil
+	}
+	child, err := isolate.Child()
+	if err != nil {
+		return 1, err
+	}
+	if sourceRoot, err = filepath.Abs("../.."); err != nil {
+		return 1, err
+	}
+	dir, remove, err := programs.Dir(sourceRoot)
+	if err != nil {
+		return 1, err
+	}
+	defer remove()
+	bin = dir
+	os.Setenv(programs.Env, bin) // for the isolated tests and the scripts of hack/netns
+
+	// Measurements need the machine to themselves, and the Kubernetes tests need its network.
+	if child || !*long || *quiet || *kubernetesImage != "" {
+		return m.Run(), nil
+	}
+	if err := downloadReleaseModules(); err != nil {
+		return 1, err
+	}
+	totals, err := isolate.Run(os.Stdout, isolate.Config{Parallel: *parallel, First: longest, Verbose: testing.Verbose()})
+	return min(totals.Failed, 1), err
+}
+
+// downloadReleaseModules fetches the dependencies of the releases. The isolated tests that build a
+// release have no network.
+func downloadReleaseModules() error {
+	for _, r := range release.All() {
+		source, err := r.Source()
+		if errors.Is(err, release.ErrNoHistory) {
+			continue // its tests skip themselves
+		}
+		if err != nil {
+			return err
+		}
+		if out, err := exec.Command("go", "-C", source, "mod", "download").CombinedOutput(); err != nil {
+			return fmt.Errorf("download the modules of release %v: %w\n%s", r, err, out)
+		}
+	}
+	return nil
+}
+
+// dependOnSources keeps go test from reusing a result after the programs have changed.
+var dependOnSources = sync.OnceFunc(func() {
+	if err := programs.Depend(sourceRoot); err != nil {
+		fmt.Fprintln(os.Stderr, "e2e:", err)
+	}
+})
+
+// program returns the path of node, loadgen, planner or reports.
+func program(name string) string {
+	dependOnSources()
+	return filepath.Join(bin, "headroom-"+name)
+}
+
+// needsLong skips a long test unless -e2e is set.
+func needsLong(t *testing.T) {
+	t.Helper()
+	if !*long {
+		t.Skip("a long test: run make e2e, or go test ./hack/e2e -e2e")
+	}
+}

@@ -1,0 +1,171 @@
+// Package isolate runs the tests of a test binary several at a time, each in a process and a
+// network namespace of its own. Such tests can change the environment and the working directory,
+// and can restart a server on its port without another test taking that port.
+//
+// Invariant: a test counts as passed only if its process reported a pass and exited with code 0.
+//
+// Start reading at Run.
+package isolate
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// childEnv is set in the processes that Run starts. Its value is ownNetwork if they have one.
+const (
+	childEnv      = "HEADROOM_ISOLATED_TEST"
+	ownNetwork    = "network"
+	sharedNetwork = "process"
+)
+
+// Config says how Run schedules the tests.
+type Config struct {
+	// Parallel is the number of tests that run at once. Without network namespaces, it is 1.
+	Parallel int
+	// First names long tests. They start before the others, so that they do not run on alone at the end.
+	First []string
+	// Verbose prints the output of every test, not only of those that fail.
+	Verbose bool
+}
+
+// Totals counts the top-level tests by their result.
+type Totals struct{ Passed, Failed, Skipped int }
+
+// Child reports whether Run started this process. If so, Child has prepared the network, and the
+// caller must run its tests with testing.M.Run.
+func Child() (bool, error) {
+	mode := os.Getenv(childEnv)
+	if mode == ownNetwork {
+		return true, LoopbackUp()
+	}
+	return mode != "", nil
+}
+
+// Run runs the tests of this binary that -test.run and -test.skip select. It prints a line for
+// each test, and the totals. TestMain calls it after flag.Parse, unless Child returns true.
+func Run(out io.Writer, cfg Config) (Totals, error) {
+	top, subtests, _ := strings.Cut(flag.Lookup("test.run").Value.String(), "/")
+	names, err := listTests(top, cfg.First)
+	if err != nil {
+		return Totals{}, err
+	}
+	mode := ownNetwork
+	if err := childCommand(mode, "-test.list=^$").Run(); err != nil {
+		fmt.Fprintf(out, "running one test at a time, because a network namespace cannot be created: %v\n", err)
+		mode, cfg.Parallel = sharedNetwork, 1
+	}
+
+	var (
+		mu     sync.Mutex // guards totals and out
+		totals Totals
+		wg     sync.WaitGroup
+	)
+	slots := make(chan struct{}, max(cfg.Parallel, 1))
+	for _, name := range names {
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			r := runTest(mode, name, subtests)
+			mu.Lock()
+			defer mu.Unlock()
+			r.report(out, &totals, cfg.Verbose)
+		})
+	}
+	wg.Wait()
+	fmt.Fprintf(out, "%d passed, %d failed, %d skipped\n", totals.Passed, totals.Failed, totals.Skipped)
+	return totals, nil
+}
+
+// listTests returns the tests that match pattern, beginning with those in first.
+func listTests(pattern string, first []string) ([]string, error) {
+	match, err := regexp.Compile(pattern)
+	if err != nil {
+		return nil, err
+	}
+	out, err := childCommand(sharedNetwork, "-test.list=^Test").Output()
+	if err != nil {
+		return nil, fmt.Errorf("list the tests: %w", err)
+	}
+	rest := strings.Fields(string(out))
+	for _, name := range first {
+		i := slices.Index(rest, name)
+		if i < 0 {
+			return nil, fmt.Errorf("%s is listed as a long test, but does not exist", name)
+		}
+		rest = slices.Delete(rest, i, i+1)
+	}
+	return slices.DeleteFunc(slices.Concat(first, rest), func(name string) bool { return !match.MatchString(name) }), nil
+}
+
+// childCommand runs this binary with its own flags, followed by flags that override them.
+func childCommand(mode string, flags ...string) *exec.Cmd {
+	cmd := exec.Command(os.Args[0], slices.Concat(os.Args[1:], []string{"-test.testlogfile="}, flags)...)
+	cmd.Env = append(os.Environ(), childEnv+"="+mode)
+	cmd.WaitDelay = 5 * time.Second // a process that the test left behind may hold the output open
+	if mode == ownNetwork {
+		cmd.SysProcAttr = NewNetwork()
+	}
+	return cmd
+}
+
+// result is the outcome of one top-level test.
+type result struct {
+	name      string
+	status    string // PASS, FAIL or SKIP; empty if -test.skip excluded the test
+	output    string
+	wall, cpu time.Duration // cpu includes the processes that the test waited for
+}
+
+func runTest(mode, name, subtests string) result {
+	cmd := childCommand(mode, "-test.v=true", strings.TrimSuffix("-test.run=^"+name+"$/"+subtests, "/"))
+	began := time.Now()
+	out, err := cmd.CombinedOutput()
+	r := result{name: name, output: string(out), wall: time.Since(began)}
+	if state := cmd.ProcessState; state != nil {
+		r.cpu = state.UserTime() + state.SystemTime()
+	}
+	verdict := regexp.MustCompile(`(?m)^--- (PASS|SKIP): ` + name + ` `).FindStringSubmatch(r.output)
+	switch {
+	case err == nil && verdict != nil:
+		r.status = verdict[1]
+	case err != nil || strings.Contains(r.output, "=== RUN"):
+		r.status = "FAIL"
+		r.output += fmt.Sprintln(cmp.Or(err, io.ErrUnexpectedEOF))
+	}
+	return r
+}
+
+// logLine matches a message of testing.T.Log.
+var logLine = regexp.MustCompile(`(?m)^\s+\S+\.go:\d+: (.*)$`)
+
+// report prints the result and adds it to the totals.
+func (r result) report(out io.Writer, totals *Totals, verbose bool) {
+	detail := fmt.Sprintf("%.0f s, %.0f s of CPU time", r.wall.Seconds(), r.cpu.Seconds())
+	switch r.status {
+	case "":
+		return
+	case "PASS":
+		totals.Passed++
+	case "FAIL":
+		totals.Failed++
+	case "SKIP":
+		totals.Skipped++
+		if messages := logLine.FindAllStringSubmatch(r.output, -1); len(messages) > 0 {
+			detail = messages[len(messages)-1][1]
+		}
+	}
+	if verbose || r.status == "FAIL" {
+		fmt.Fprint(out, r.output)
+	}
+	fmt.Fprintf(out, "%s %s (%s)\n", r.status, r.name, detail)
+}
