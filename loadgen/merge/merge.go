@@ -219,6 +219,7 @@ func (m *merging) audit(t *result.Audit) {
 	a.FalseNotFound += t.FalseNotFound
 	a.Evicted += t.Evicted
 	a.EvictedReads += t.EvictedReads
+	a.EvictedWhy = cmp.Or(a.EvictedWhy, t.EvictedWhy)
 	a.InDoubtWrites += t.InDoubtWrites
 	a.KeysWritten += t.KeysWritten
 	a.ReadBack += t.ReadBack
@@ -286,7 +287,9 @@ func (m *merging) operation(op string) error {
 	infinite -= sums[0].TotalCount()
 	m.infin += infinite
 	out.Response, out.Service, out.Lateness = result.Summarize(sums[0], infinite), result.Summarize(sums[1], out.Failed+out.InDoubt), result.Summarize(sums[2], 0)
-	out.Response.Boot95 = m.all[op].Percentiles(0, int(math.Ceil(m.sum.DurationSec))+1).Boot95
+	if blocks := m.all[op]; blocks != nil { // nil if no shard logged the operation
+		out.Response.Boot95 = blocks.Percentiles(0, int(math.Ceil(m.sum.DurationSec))+1).Boot95
+	}
 	m.sum.Operations[op] = out
 	return nil
 }
