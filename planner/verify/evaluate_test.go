@@ -1,0 +1,335 @@
+package verify
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"headroom/planner/model"
+	"headroom/planner/plan"
+	"headroom/planner/planfile"
+)
+
+// linkEvaluators caches the evaluators of linkVerifier by utilization.
+var linkEvaluators = map[float64]*plan.Evaluator{}
+
+// linkVerifier returns a verifier whose plan uses the given share of the network's limit. That
+// utilization is proportional to the bytes per operation.
+func linkVerifier(t *testing.T, use float64) *verifier {
+	t.Helper()
+	v := roundVerifier(t)
+	if linkEvaluators[use] == nil {
+		p := *roundOriginal.Plan
+		p.Basis = new(*p.Basis)
+		p.Basis.NetworkBytes *= v.eval.Use(plan.Correction{}, planfile.Network) / use
+		linkEvaluators[use] = newTestVerifier(t, Config{Plan: &p}).eval
+	}
+	v.eval = linkEvaluators[use]
+	return v
+}
+
+// linkCost returns a cost with a tolerance of 2.25, which agrees with the plan up to a ratio of 1.5.
+func linkCost(ratio float64) cost {
+	return cost{resource: network, name: "traffic", unit: "B", planned: 200, measured: 200 * ratio, tolerance: 2.25, run: "run",
+		set: func(c *plan.Correction, ratio float64) { c.Network = ratio }}
+}
+
+func TestVerdictOfACostAtEachThreshold(t *testing.T) {
+	const measurementError = "; inconclusive, because measurement error could explain the difference"
+	for _, c := range []struct {
+		use, ratio    float64
+		doubt, excuse string
+		want          planfile.Verdict
+		suffix        string
+	}{
+		{0.8, 1.2, "", "", planfile.Confirmed, ""},
+		{0.8, 1.5, "", "", planfile.Confirmed, ", which needs 120% of the limit, within the measurement error"},
+		{0.8, 1.51, "", "", planfile.NotChecked, ", which needs 121% of the limit" + measurementError},
+		{0.8, 2.25, "", "", planfile.NotChecked, ", which needs 180% of the limit" + measurementError},
+		{0.8, 2.26, "", "", planfile.Refuted, ", which needs 181% of the limit"},
+		{0.25, 2.25, "", "", planfile.Confirmed, ""},
+		{0.25, 3.92, "", "", planfile.Confirmed, ", which is worse than planned but needs only 98% of the limit"},
+		{0.25, 4.04, "", "", planfile.Refuted, ", which needs 101% of the limit"},
+		{0.8, 4, "busy", "", planfile.NotChecked, ", which needs 320% of the limit; inconclusive, because busy"},
+		{0.8, 4, "", "batching", planfile.NotChecked, ", which needs 320% of the limit; inconclusive, because batching"},
+		{0.25, 1.5, "busy", "", planfile.Confirmed, ""},
+		{0.25, 1.6, "busy", "", planfile.Confirmed, " while busy"},
+		// An edited plan exceeds its limit with its own costs, and that excess counts as well.
+		{2, 0.7, "", "", planfile.Confirmed, ", which needs 140% of the limit, within the measurement error"},
+		{2, 1, "", "", planfile.NotChecked, ", which needs 200% of the limit" + measurementError},
+		{2, 1.2, "", "", planfile.Refuted, ", which needs 240% of the limit"},
+		// No doubt excuses a plan beyond the tolerance whose measured use is above 2.5.
+		{2.2, 1.2, "busy", "", planfile.NotChecked, ", which needs 264% of the limit; inconclusive, because busy"},
+		{2.4, 1, "busy", "", planfile.NotChecked, ", which needs 240% of the limit; inconclusive, because busy"},
+		{2.4, 1.05, "busy", "batching", planfile.Refuted, ", which needs 252% of the limit"},
+	} {
+		measured := linkCost(c.ratio)
+		measured.doubt, measured.excuse = c.doubt, c.excuse
+		f := linkVerifier(t, c.use).evaluate(measured)
+		text := fmt.Sprintf("traffic is %.0f B (planned: 200 B)", 200*c.ratio) + c.suffix
+		if got := strings.Replace(f.text, "101.0%", "101%", 1); f.verdict != c.want || got != text {
+			t.Errorf("use %g, ratio %g: %s: %s\nwant %s: %s", c.use, c.ratio, f.verdict, f.text, c.want, text)
+		}
+	}
+}
+
+func TestAMinorCostDoesNotRefuteAPlanAtItsLimit(t *testing.T) {
+	v := linkVerifier(t, 0.99)
+	for effect, want := range map[float64]planfile.Verdict{1.019: planfile.Confirmed, 1.021: planfile.Refuted} {
+		c := linkCost(10)
+		c.set = func(c *plan.Correction, _ float64) { c.Network = effect }
+		wantEqual(t, fmt.Sprint("verdict with an effect of ", effect), v.evaluate(c).verdict, want)
+	}
+}
+
+func TestEvaluateRecordsTheComparison(t *testing.T) {
+	v, c := linkVerifier(t, 0.1), linkCost(1.25)
+	c.load, c.exact = 700, true
+	f := v.evaluate(c)
+	wantRow(t, f, "B", 200, 250)
+	wantNear(t, "error", *f.rows[0].Error, -0.2)
+	wantCorrection(t, plan.Correction{Network: 1.25}, f)
+	wantEqual(t, "load, exact and run", fmt.Sprint(f.rows[0].OpsPerSec, f.exact, " ", f.run), "700 true run")
+	c.rate = true
+	wantCorrection(t, plan.Correction{Network: 0.8}, v.evaluate(c))
+	for _, measured := range []float64{0, -1, math.NaN(), math.Inf(1)} {
+		c.measured = measured
+		if f := v.evaluate(c); f.verdict != planfile.NotChecked || f.correct != nil || f.text != "traffic could not be measured" {
+			t.Errorf("a measurement of %g is %s: %s", measured, f.verdict, f.text)
+		}
+	}
+	unused := linkCost(2.25)
+	unused.resource = failover // the plan has no availability target
+	wantEqual(t, "verdict at the tolerance without a target", v.evaluate(unused).verdict, planfile.Confirmed)
+	unused.measured++
+	wantEqual(t, "verdict beyond it", v.evaluate(unused).verdict, planfile.NotChecked)
+}
+
+func TestWhatACostConfirmsAndWhenItIsRaised(t *testing.T) {
+	f := func(use, ratio float64, change func(*cost), want string) {
+		t.Helper()
+		v, c := linkVerifier(t, use), linkCost(ratio)
+		v.otherMachine = "other"
+		change(&c)
+		got := v.evaluate(c)
+		wantEqual(t, "verdict|confirms|gap|raised", fmt.Sprintf("%s|%s|%s|%v", got.verdict, got.confirms, got.gap,
+			got.raise != nil), want)
+	}
+	confirmed, consistent := string(planfile.Confirmed), string(planfile.Consistent)
+	f(0.1, 1.5, func(*cost) {}, confirmed+"|traffic||false")
+	f(0.1, 1.51, func(*cost) {}, confirmed+"|||true")
+	f(0.1, 1.5, func(c *cost) { c.gap = "loopback" }, consistent+"|traffic|loopback|false")
+	f(0.1, 1.5, func(c *cost) { c.perCore = true }, consistent+"|traffic under the test's conditions|other|false")
+	f(0.1, 1.5, func(c *cost) { c.rate = true }, consistent+"||other|false")
+	f(0.1, 1.5, func(c *cost) { c.rate, c.gap = true, "emulated" }, consistent+"||emulated|false")
+	f(0.1, 3, func(c *cost) { c.doubt = "busy" }, confirmed+"|||false")
+	f(0.1, 3, func(c *cost) { c.disturbance = "steal" }, confirmed+"|||false")
+	f(0.8, 3, func(c *cost) { c.disturbance, c.gap = "steal", "loopback" }, string(planfile.Refuted)+"||loopback|true")
+
+	c := linkCost(3)
+	c.disturbance = "steal"
+	wantText(t, linkVerifier(t, 0.8).evaluate(c).text, "B) while steal, which needs 240%")
+}
+
+func TestRaisedCostsAreThePlannedOnesTimesTheirFactors(t *testing.T) {
+	base := &model.Model{ReadCPU: model.Point(2), MigrateCPU: model.Point(7), MigrateBytes: model.Point(600),
+		MigrateRecords: model.Point(60),
+		Failover:       model.Point(3), EmptyBytes: 9, MemoryFactor: 1.5, RequestBytes: model.Point(90),
+		Devices: map[string]model.Device{"d": {ReadIOPS: 80, ReadBytes: 800, WriteIOPS: 50, WriteBytes: 500, MigrateRecords: 36}}}
+	describe := func(m *model.Model) string {
+		d := m.Devices["d"]
+		return fmt.Sprintf("%.6g", []float64{m.ReadCPU.P50, m.MigrateCPU.P50, m.MigrateBytes.P50, m.MigrateRecords.P50,
+			m.Failover.P50, m.EmptyBytes,
+			m.MemoryFactor, m.DeviceFactor, m.RequestBytes.P50, d.ReadIOPS, d.ReadBytes, d.WriteIOPS, d.WriteBytes, d.MigrateRecords})
+	}
+	raise := func(c plan.Correction) finding {
+		return finding{raise: func(m *model.Model) { raiseCosts(m, c) }, rows: []planfile.Compared{{}}}
+	}
+	s := Series{higher: []finding{raise(plan.Correction{CPU: 2, MigrateCPU: 3, Rebuild: 4, Failover: 5, EmptyBytes: 6,
+		Network: 11}), {},
+		raise(plan.Correction{Memory: 7, DeviceBytes: 9, DeviceRead: 8, DeviceWrite: 10})}}
+	m, rows := s.Raise(base)
+	wantEqual(t, "raised model", describe(m), "[4 21 150 15 15 54 10.5 9 90 10 100 5 50 9]")
+	wantEqual(t, "original model", describe(base), "[2 7 600 60 3 9 1.5 0 90 80 800 50 500 36]")
+	wantEqual(t, "rows", len(rows), 2)
+	if m, _ := new(Series).Raise(base); m != nil {
+		t.Error("a model was raised without a higher cost")
+	}
+}
+
+func TestWidenMapsEachMeasurementToItsError(t *testing.T) {
+	f := func(name, refuted string, predicted float64, want model.Errors) {
+		t.Helper()
+		m := &model.Model{Errors: model.Errors{Bytes: 0.125}}
+		Widen(m, &planfile.Verification{Compared: []planfile.Compared{compared(name, "", 1, 0), compared(name, "", predicted, 8)},
+			Checks: []planfile.Check{{Resource: cpu}, {Resource: latency}, {Resource: refuted, Verdict: planfile.Refuted}}})
+		wantEqual(t, name, m.Errors, want)
+	}
+	f(memoryPerRecord, "", 6, model.Errors{Bytes: 0.25})
+	f(memoryPerRecord, "", 8.5, model.Errors{Bytes: 0.125})
+	f(devicePerRecord, "", 40, model.Errors{Bytes: 1})
+	f(rebuildRate, "", 12, model.Errors{Bytes: 0.125, Rebuild: 0.5})
+	f(cpuPerOperation, cpu, 2, model.Errors{Bytes: 0.125, Throughput: 0.75})
+	f(cpuPerOperation, latency, 2, model.Errors{Bytes: 0.125})
+	f(planfile.ReadLatency.Name(), latency, 4, model.Errors{Bytes: 0.125, P99: 0.5})
+	f(planfile.WriteLatency.Name(), latency, 2, model.Errors{Bytes: 0.125, P99: 0.75})
+	f(planfile.ReadLatency.Name(), cpu, 4, model.Errors{Bytes: 0.125})
+}
+
+func TestARowHasThePlannedAndTheMeasuredUtilization(t *testing.T) {
+	v := linkVerifier(t, 0.4)
+	v.best.States = []planfile.StateLoad{{Resources: map[string]*float64{"network": new(0.4), "cpu": new(0.9)}},
+		{Resources: map[string]*float64{"network": new(0.3), "memory": nil}}}
+	v.best.WhyNotFewer.Resource, v.best.Binding.Resource, v.Only = "network", "cpu", []string{network, memory}
+	v.conclude([]finding{v.evaluate(linkCost(2)), {resource: network, verdict: planfile.Consistent, run: "run", text: "second"}})
+	var got []string
+	for _, c := range v.card.Checks {
+		got = append(got, fmt.Sprint(c.Resource, " ", c.Bottleneck, c.Busiest, c.Planned != nil, c.Measured != nil, c.Runs,
+			" ", c.Reason))
+	}
+	wantEqual(t, "rows", strings.Join(got, "\n"), `cpu true true true false [] not selected
+memory false false false false [] the planned load has no operation to measure
+network true false true true [run] 
+rebuild false false false false [] not selected
+failover false false false false [] not selected
+redundancy false false false false [] not selected`)
+	link := v.card.Checks[2]
+	wantNear(t, "planned", *link.Planned, 0.4)
+	wantNear(t, "measured", *link.Measured, 0.8)
+	wantEqual(t, "verdict", link.Verdict, planfile.Consistent)
+	wantText(t, link.Text, "(planned: 200 B); second; the bandwidth of the link")
+	wantEqual(t, "higher", v.card.Compared[0].Higher, true)
+	wantText(t, v.card.Text, "Worse than planned: traffic of 400 B (planned: 200 B)")
+}
+
+func TestOnlyAnOverloadMakesAnInconclusiveRowTheBottleneck(t *testing.T) {
+	for ratio, want := range map[float64]bool{1.9: false, 2.1: true} {
+		v := linkVerifier(t, 0.5)
+		v.best.States = []planfile.StateLoad{{Resources: map[string]*float64{"network": new(0.5)}}}
+		v.conclude([]finding{v.evaluate(linkCost(ratio)), {resource: network, verdict: planfile.NotChecked, text: "no data"}})
+		wantEqual(t, fmt.Sprint("bottleneck at a ratio of ", ratio), v.card.Checks[2].Bottleneck, want)
+		wantEqual(t, "outcome", v.card.Outcome, planfile.NotChecked)
+	}
+}
+
+func TestARefutedRowQuotesOnlyItsRefutations(t *testing.T) {
+	v := roundVerifier(t)
+	v.conclude([]finding{{resource: memory, verdict: planfile.Confirmed, text: "fine", confirms: "memory"},
+		{resource: memory, verdict: planfile.Refuted, text: "too much"}})
+	wantEqual(t, "text|fewer|confirmed", fmt.Sprint(v.card.Text, "|", v.card.Fewer, "|", v.card.Confirmed), "memory: too much||[]")
+}
+
+func TestOnlyTheGapsOfTheCPUAndTheBottleneckMakeTheCapacityExtrapolated(t *testing.T) {
+	for gapIn, want := range map[string]planfile.Verdict{cpu: planfile.Consistent, memory: planfile.Consistent,
+		network:    planfile.Confirmed,
+		redundancy: planfile.Confirmed} {
+		v := roundVerifier(t)
+		v.best.WhyNotFewer.State, v.best.Binding.Resource = planfile.Structure, planfile.Memory.Key()
+		list := []finding{{resource: gapIn, verdict: planfile.Confirmed, gap: "a substitute"}}
+		for _, r := range []string{cpu, memory, network, redundancy} {
+			list = append(list, finding{resource: r, verdict: planfile.Confirmed, confirms: "all"})
+		}
+		v.conclude(list)
+		wantEqual(t, "outcome with a gap in "+gapIn, v.card.Outcome, want)
+		wantEqual(t, "confirmed", fmt.Sprint(v.card.Confirmed), "[all]")
+	}
+}
+
+func TestRowsAppearOnlyForTheClaimsOfThePlan(t *testing.T) {
+	f := func(want string, change func(*verifier)) {
+		t.Helper()
+		v := roundVerifier(t)
+		v.best.Copies, v.Plan.Requirements.Redundancy.FailNodes = 1, 0
+		change(v)
+		v.conclude(nil)
+		got := ""
+		for _, c := range v.card.Checks[3:] {
+			got += c.Resource + " "
+		}
+		wantEqual(t, "rows after cpu, memory and network", strings.TrimSpace(got), want)
+	}
+	uses := func(r planfile.Resource) func(*verifier) {
+		return func(v *verifier) {
+			v.best.States = []planfile.StateLoad{{Resources: map[string]*float64{r.Key(): new(0.1)}}}
+		}
+	}
+	f("", func(*verifier) {})
+	f("rebuild failover", func(v *verifier) { v.best.Copies = 2 })
+	f("redundancy", func(v *verifier) { v.Plan.Requirements.Redundancy.FailRacks = 1 })
+	f("latency", func(v *verifier) { v.Plan.Requirements.Targets.ReadP99 = 1 })
+	f("device_bytes device_io", func(v *verifier) { v.eval.Demand.FlashRecordBytes = 1 })
+	f("endurance", uses(planfile.Endurance))
+	f("failover", uses(planfile.Availability))
+}
+
+func TestTheSmallerClusterIsEvaluatedWithTheMeasuredCosts(t *testing.T) {
+	v := linkVerifier(t, 0.5)
+	v.best.WhyNotFewer.Nodes, v.best.WhyNotFewer.Text = roundOriginal.best.Nodes, "of a reason" // at which the link is half used
+	const text = " nodes and the measured costs, network would be at "
+	wantText(t, v.fewerText(plan.Correction{Network: 1.8}),
+		text+"90% of its limit (calculated, not run). The plan rules them out because of a reason.")
+	if got := v.fewerText(plan.Correction{Network: 2.2}); !strings.HasSuffix(got, text+"110% of its limit (calculated, not run).") {
+		t.Errorf("beyond the limit: %s", got)
+	}
+	for nodes, calculated := range map[int]bool{1: false, 2: true, 5: true, 6: false} {
+		v.best.WhyNotFewer.Nodes = nodes
+		wantEqual(t, fmt.Sprint("calculated for ", nodes), v.fewerText(plan.Correction{}) != "Why not fewer: of a reason.",
+			calculated)
+	}
+}
+
+func TestASecondRunDecidesEachFindingByName(t *testing.T) {
+	raise := func(*model.Model) {}
+	refuted := func(name string) finding {
+		return finding{name: name, verdict: planfile.Refuted, text: "first", raise: raise}
+	}
+	runs := [][]finding{
+		{refuted("repeats"), refuted("passes"), refuted("is higher"), refuted("is missing"),
+			{name: "turns bad", verdict: planfile.Confirmed}, {name: "turns corrupt", verdict: planfile.Confirmed}},
+		{{name: "turns corrupt", verdict: planfile.Refuted, exact: true}, refuted("turns bad"), {name: "is higher", raise: raise},
+			{name: "passes", text: "fine"}, {name: "repeats", verdict: planfile.Refuted, text: "second"}},
+	}
+	got, err := roundVerifier(t).runTest(t.Context(), test{run: func(context.Context) ([]finding, error) {
+		list := runs[0]
+		runs = runs[1:]
+		return list, nil
+	}}, Progress{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []planfile.Verdict{planfile.Refuted, planfile.NotChecked, planfile.NotChecked, planfile.Refuted,
+		planfile.Confirmed, planfile.Refuted} {
+		wantEqual(t, got[i].name, got[i].verdict, want)
+	}
+	wantEqual(t, "repeated text", got[0].text, "second")
+	wantText(t, got[1].text, "first; in a second run, fine; inconclusive")
+	wantEqual(t, "raised after a pass and after a higher cost", fmt.Sprint(got[1].raise != nil, got[2].raise != nil), "false true")
+}
+
+func TestEstimatedLengthsOfTheTests(t *testing.T) {
+	f := func(v *verifier, want string) {
+		t.Helper()
+		var got []string
+		var sum time.Duration
+		for _, test := range v.tests() {
+			got, sum = append(got, fmt.Sprint(test.resources, test.length)), sum+test.length
+		}
+		wantEqual(t, "tests", strings.Join(got, ", "), want)
+		wantEqual(t, "total", totalLength(v.tests()), sum)
+	}
+	// A start takes 2 s, a warm-up 1 s, saturation 5 s and a phase 10 s. A failure adds 2 s before and 2 s after the kill.
+	v := roundVerifier(t)
+	f(v, "[cpu network] 19s, [memory] 3s, [rebuild failover] 14s, [redundancy] 17s")
+	v.Device, v.eval.Demand.FlashRecordBytes, v.eval.Demand.FlashReads, v.eval.Demand.FlashWrites = "emulated:nvme", 1, 1, 1
+	v.Plan.Requirements.Targets.ReadP99, v.Plan.Requirements.Targets.Rebuild = 1, 1
+	f(v, "[cpu network latency] 30s, [memory] 3s, [device_io device_bytes latency] 19s, [device_io] 8s, "+
+		"[rebuild failover cpu] 14s, [redundancy] 17s")
+	v.Only = []string{rebuild}
+	for _, c := range [][2]int{{2, 2}, {6, 1}} { // no spare node, no second replica
+		v.best.Nodes, v.best.Copies = c[0], c[1]
+		f(v, "")
+	}
+}

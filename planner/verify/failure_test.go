@@ -1,0 +1,254 @@
+package verify
+
+import (
+	"fmt"
+	"math"
+	"testing"
+	"time"
+
+	"headroom/loadgen/result"
+	"headroom/planner/plan"
+	"headroom/planner/planfile"
+	"headroom/workloads"
+)
+
+func TestLayoutOfTheFailureTest(t *testing.T) {
+	for _, c := range []struct {
+		nodes, racks, copies, failNodes, failRacks int
+		quick                                      bool
+		want                                       string
+	}{
+		{16, 3, 2, 1, 0, false, "16 3 [[16]]"},
+		{17, 1, 3, 2, 0, false, "16 1 [[16 15]]"},
+		{17, 3, 2, 1, 1, false, "15 3 [[3 6 9 12 15]]"},
+		{30, 20, 2, 0, 0, true, "9 9 []"},
+		{30, 4, 3, 3, 2, true, "8 4 [[3 4 7 8] [8 7 6]]"},
+		{30, 5, 2, 2, 0, true, "5 5 [[5 4]]"},          // just a majority after two failures
+		{30, 5, 4, 2, 0, true, "10 5 [[10 9]]"},        // four replicas must remain
+		{30, 5, 2, 3, 0, true, "10 5 [[10 9 8]]"},      // a majority must remain
+		{30, 1, 2, 5, 0, true, "11 1 [[11 10 9 8 7]]"}, // which takes more than nine nodes
+		{30, 1, 9, 1, 0, true, "10 1 [[10]]"},
+		{30, 15, 6, 0, 5, true, "11 11 [[7 8 9 10 11]]"},
+	} {
+		v := roundVerifier(t)
+		v.best.Nodes, v.best.Racks, v.best.Copies, v.Quick = c.nodes, c.racks, c.copies, c.quick
+		v.Plan.Requirements.Redundancy.FailNodes, v.Plan.Requirements.Redundancy.FailRacks = c.failNodes, c.failRacks
+		victims := [][]int{}
+		for _, f := range v.failures() {
+			victims = append(victims, f.nodes)
+		}
+		nodes, racks := v.testLayout()
+		wantEqual(t, fmt.Sprintf("%+v", c), fmt.Sprint(nodes, racks, victims), c.want)
+	}
+}
+
+func TestLayoutOfAShardedFailureTest(t *testing.T) {
+	f := func(planned, shards int, want string) {
+		t.Helper()
+		v := valkeyVerifier(t, shards)
+		v.best.Nodes, v.best.Racks, v.Plan.Requirements.Redundancy.FailNodes = planned, 3, 2
+		nodes, racks := v.testLayout()
+		wantEqual(t, "nodes, racks, shards, victims and cores",
+			fmt.Sprint(nodes, racks, v.testShards(nodes), v.failures()[0].nodes, v.failureCores(64)), want)
+	}
+	f(6, 1, "2 2 1 [1 2] 1")
+	f(6, 16, "6 3 16 [1 2] 16") // 32 processes
+	f(6, 17, "6 3 6 [1 2] 6")
+	f(20, 16, "15 3 15 [1 2] 15")
+	wantNear(t, "planned load of a shard", valkeyVerifier(t, 8).plannedPerCore(), 120e3/8)
+
+	v := valkeyVerifier(t, 3)
+	v.best.Racks = 3
+	for _, c := range []struct {
+		lost    failure
+		refuted int
+	}{{failure{nodes: []int{1}}, 0}, {failure{nodes: []int{1, 2}}, 1}, {failure{nodes: []int{1, 4}, racks: 1}, 0},
+		{failure{racks: 2}, 1}} {
+		wantEqual(t, fmt.Sprintf("refutations of two replicas by %+v", c.lost), len(v.placementFindings(c.lost)), c.refuted)
+	}
+}
+
+func TestLoadOfTheFailureTest(t *testing.T) {
+	v := roundVerifier(t) // 5,000 operations/s per core
+	wantNear(t, "rate", v.localFailureRate(3), 3*2000)
+	wantNear(t, "rate on more cores than the plan has", v.localFailureRate(64), 24*2000)
+	v.Quick = true
+	wantNear(t, "quick rate", v.localFailureRate(3), 3*1000)
+	v.eval.Demand.RecordBytes = 24 << 10 // 12 MiB/s are 512 records
+	wantNear(t, "rate of large records", v.localFailureRate(3), 3*512)
+	wantNear(t, "lowest rate", v.localFailureRate(1), 1000)
+}
+
+// survivedRun returns a run in which a node was killed at 2 s, and nothing went wrong.
+func survivedRun() *measurement {
+	m := steadyRun(0, 0, nodeUse{})
+	m.Series = []result.SeriesRow{{TSec: 3, Failed: 900}, {TSec: 4, OK: 3000}, {TSec: 9, OK: 996}}
+	m.Summary.Faults = []result.Fault{{AtSec: 2, GapMS: new(150.0), RedundancyRestoredSec: new(1.0)}}
+	m.Summary.Audit.AcknowledgedWrites = 70
+	return m
+}
+
+func TestSurvivalVerdictAtEachThreshold(t *testing.T) {
+	f := func(want planfile.Verdict, says string, change func(*verifier, *measurement)) finding {
+		t.Helper()
+		v, m := roundVerifier(t), survivedRun()
+		change(v, m)
+		got := v.survivalFinding(m, failure{nodes: []int{6}}, 6)
+		wantEqual(t, got.text, got.verdict, want)
+		wantEqual(t, "holds", v.card.Trials[0].Holds, want == planfile.Confirmed || want == planfile.Consistent)
+		wantText(t, got.text, says)
+		return got
+	}
+	commitMaster := func(v *verifier) { v.Plan.Requirements.Namespaces[0].CommitAll = false }
+	f(planfile.Confirmed, "0 of 70 acknowledged", func(_ *verifier, m *measurement) {
+		m.Series[1].Failed,
+			m.Series[2].InDoubt = 3, 1
+	})
+	f(planfile.Refuted, "only 99.9%", func(_ *verifier, m *measurement) { m.Series[1].Failed, m.Series[2].InDoubt = 3, 2 })
+	f(planfile.Refuted, "only 0.0%", func(_ *verifier, m *measurement) { m.Series = m.Series[:1] })
+	f(planfile.NotChecked, "other programs", func(_ *verifier, m *measurement) { withHostCPU(m, 50).Series = nil })
+	f(planfile.Refuted, "0 acknowledged writes were lost, 3 reads",
+		func(_ *verifier, m *measurement) { m.Summary.Audit.FalseNotFound = 3 })
+	f(planfile.Confirmed, "5 of 70 acknowledged writes were lost", func(v *verifier, m *measurement) {
+		commitMaster(v)
+		m.Summary.Audit.Lost = 5
+	})
+	corrupt := f(planfile.Refuted, "1 values were corrupt", func(v *verifier, m *measurement) {
+		commitMaster(v)
+		m.Summary.Audit.Corrupt = 1
+	})
+	wantEqual(t, "corruption needs no second run", corrupt.exact, true)
+	f(planfile.Refuted, ", 1 partitions stayed", func(_ *verifier, m *measurement) {
+		m.Nodes["a"] = []result.NodeSample{{Up: true, Unavailable: 9}, {Up: true, Unavailable: 1}}
+		m.Nodes["b"], m.Nodes["dead"], m.Nodes["silent"] = m.Nodes["a"][1:], []result.NodeSample{{Unavailable: 7}}, nil
+	})
+	f(planfile.Refuted, "not restored", func(v *verifier, m *measurement) {
+		v.best.Copies,
+			m.Summary.Faults[0].RedundancyRestoredSec = 5, nil
+	})
+	f(planfile.Confirmed, "fewer replicas", func(v *verifier, m *measurement) {
+		v.best.Copies,
+			m.Summary.Faults[0].RedundancyRestoredSec = 6, nil
+	})
+	f(planfile.Consistent, "(the plan has 7 nodes)", func(v *verifier, _ *measurement) { v.best.Nodes = 7 })
+	for shards, want := range map[int]planfile.Verdict{16: planfile.Confirmed, 17: planfile.Consistent} {
+		f(want, "replicas were promoted", func(v *verifier, m *measurement) {
+			*v = *valkeyVerifier(t, shards)
+			m.Summary.Audit.Lost, m.Summary.Faults[0].RedundancyRestoredSec = 5, nil // replication is asynchronous
+		})
+	}
+}
+
+func TestFailureTestRecordsItsScale(t *testing.T) {
+	v := roundVerifier(t)
+	v.failureRate, v.eval.Demand.Reads, v.eval.Demand.Writes = 4000, 114e3, 6e3
+	requests := supply(t, v, map[string]*measurement{"node-failure": survivedRun()})
+	runFindings(t, v.failureTests()[0])
+	// 16 MiB hold 15,650 records. A tenth of the operations are writes, although the plan has fewer.
+	wantText(t, requests["node-failure"].setup, "node6", " 15650 ", "[90 10 ")
+	wantNear(t, "rate", requests["node-failure"].rate, 4000)
+	mini, trial := v.card.Miniature, v.card.Trials[0]
+	wantEqual(t, "miniature", fmt.Sprint(mini.Nodes, mini.OpsPerSec, mini.Records, " ", mini.ValueSize, " ", mini.Rates),
+		"6 4000 15650 1000B 30")
+	wantNear(t, "scale of the data", mini.Bytes, 8e6/15650)
+	wantEqual(t, "trial", fmt.Sprint(trial.Nodes, trial.Killed, trial.OpsPerSec), "6 1 4000")
+	wantNear(t, "share of the planned load", *trial.LoadShare, 4000.0/4/5000)
+}
+
+// rebuildRun returns a run in which a node sends records from second 3 to second 5, on the given cores.
+// A migrated record has 1,006 + 51 bytes.
+func rebuildRun(recordsPerSec, cores float64) *measurement {
+	m := steadyRun(700, 300, nodeUse{cores: cores})
+	m.Nodes["node1"][2].BytesLeft, m.Nodes["node1"][3].BytesLeft = int64(math.Round(2*1057*recordsPerSec)), 1
+	return m
+}
+
+func TestRebuildRateAndCPUTimePerMigratedRecord(t *testing.T) {
+	v := roundVerifier(t)
+	v.Plan.Requirements.Targets.Rebuild = 60
+	find := func(m *measurement) []finding { return v.rebuildFindings(m, setup{data: dataset{body: 1006}}) }
+	limit := func(recordsPerSec float64) { // the setting is a tenth above the planned rate
+		v.Plan.NodeConfig = fmt.Sprintf("%s %.0fB\n", planfile.MigrateRateKey, 1.1*1057*recordsPerSec)
+	}
+	list := find(rebuildRun(20e3, 0.3))
+	wantRow(t, list[0], "records/s", 40e3, 20e3)
+	wantRow(t, list[1], "us", 8+1006*0.002, 15)
+	wantCorrection(t, plan.Correction{Rebuild: 2, MigrateCPU: 15 / 10.012}, list...)
+	wantText(t, list[0].text, "with the adaptive throttle is 20000 records/s under 1000 operations/s")
+	wantEqual(t, "raised with the adaptive throttle", list[0].raise != nil, false)
+	wantTolerance(t, 2, func(ratio float64) finding { return find(rebuildRun(20e3, ratio*20e3*10.012e-6))[1] })
+
+	limit(10e3)
+	wantRow(t, find(rebuildRun(12.5e3, 0.3))[0], "records/s", 10e3, 12.5e3)
+	wantCorrection(t, plan.Correction{Rebuild: 0.8}, find(rebuildRun(12.5e3, 0.3))[0])
+	wantCorrection(t, plan.Correction{Rebuild: 40.0 / 8}, find(rebuildRun(8e3, 0.3))[0]) // below the limit, the rate is the capacity
+	wantTolerance(t, 1.5, func(ratio float64) finding { return find(rebuildRun(10e3/ratio, 0.3))[0] })
+	wantEqual(t, "raised on a busy machine", find(withHostCPU(rebuildRun(1e3, 0.3), 60))[0].raise != nil, false)
+
+	limit(90e3)
+	v.eval.Costs.MigrateRecords, v.eval.Demand.FlashRecordBytes = 70e3, 1072
+	list = find(rebuildRun(20e3, 0.3))
+	wantRow(t, list[0], "records/s", 50.3e6/1006, 20e3)
+	wantEqual(t, "gaps", [2]string{list[0].gap, list[1].gap}, [2]string{withoutDevices, withoutDevices})
+
+	for quick, records := range map[bool]string{false: " 375609 ", true: " 250406 "} { // 384 and 256 MiB
+		v.Quick = quick
+		requests := supply(t, v, map[string]*measurement{"rebuild": rebuildRun(20e3, 0.3)})
+		runFindings(t, v.rebuildTests()[0])
+		wantText(t, requests["rebuild"].setup, "3 map[", records)
+		wantNear(t, "load", requests["rebuild"].rate, 1000)
+	}
+}
+
+func TestTheNodeWithTheLargestBacklogSetsTheRebuildTime(t *testing.T) {
+	f := func(want transfer, backlogs ...[]int64) {
+		t.Helper()
+		m := steadyRun(0, 0)
+		for node, list := range backlogs {
+			for i, left := range list {
+				s := result.NodeSample{Up: left != 9999, TSec: float64(i + 1), BytesLeft: left, CPUSec: float64(i) / 4}
+				m.Nodes[fmt.Sprint(node)] = append(m.Nodes[fmt.Sprint(node)], s)
+			}
+		}
+		for range 8 { // the order of a map varies
+			wantEqual(t, "transfer", m.largestTransfer(), want)
+		}
+	}
+	f(transfer{500, 2, 3, 0.25}, []int64{7000, 500, 0, 0}, []int64{0, 400, 300, 0}) // the kill is at 2 s
+	f(transfer{500, 2, 4, 0.5}, []int64{0, 500, 0, 0}, []int64{0, 500, 300, 0})
+	f(transfer{300, 2, 4, 0.5}, []int64{0, 500, 9999, 200}, []int64{0, 400, 0, 0}, []int64{0, 0, 0, 800})
+}
+
+func TestFailoverTime(t *testing.T) {
+	v := roundVerifier(t)
+	find := func(gapMS float64, busySecond int) finding {
+		m := survivedRun()
+		m.Summary.Faults[0].AtSec, m.Summary.Faults[0].GapMS, m.Generator[busySecond].HostCPUPct = 5, &gapMS, 60
+		m.Summary.Outages = &result.Outages{List: []result.Outage{{StartSec: 5, DurationSec: 3, Failed: 1}}}
+		return v.failoverFinding(m)
+	}
+	wantRow(t, find(450, 0), "ms", 150, 450)
+	wantCorrection(t, plan.Correction{Failover: 3}, find(450, 0))
+	wantTolerance(t, 2, func(ratio float64) finding { return find(150*ratio, 0) })
+	for second, raised := range map[int]bool{3: true, 4: false, 5: false, 6: true} {
+		wantEqual(t, fmt.Sprint("raised with other programs in second ", second), find(450, second).raise != nil, raised)
+	}
+	wantEqual(t, "verdict without a kill", v.failoverFinding(steadyRun(1, 1)).verdict, planfile.NotChecked)
+	v = valkeyVerifier(t, 3)
+	wantRow(t, find(450, 0), "ms", 150, 3000)
+}
+
+func TestP99BeforeTheKill(t *testing.T) {
+	const ms = time.Millisecond
+	m := withFiles(t, steadyRun(1, 1), nil, samples{"get", result.Response, -1, 500, 90 * ms},
+		samples{"get", result.Response, 0, 985, ms},
+		samples{"get", result.Response, 1, 10, 3 * ms}, samples{"get", result.Response, 2, 5, 9 * ms},
+		samples{"get", result.Response, 3, 500, 90 * ms},
+		samples{"put", result.Response, 0, 999, ms})
+	if got := m.p99Until(workloads.Get, 3*time.Second); got == nil || math.Abs(*got-3000) > 5 {
+		t.Errorf("p99 of the gets = %v, want 3000 us", got)
+	}
+	if got := m.p99Until(workloads.Put, 3*time.Second); got != nil {
+		t.Errorf("999 puts have a p99 of %v", *got)
+	}
+}

@@ -1,0 +1,248 @@
+package verify
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"headroom/loadgen/result"
+	"headroom/planner/model"
+	"headroom/planner/plan"
+	"headroom/planner/planfile"
+)
+
+// plannedUS is the CPU time of roundVerifier's mean operation. Three quarters are reads of 10 us,
+// and a quarter are writes of 20 us with a replica write of 30 us. Each moves 1,006 bytes at 1 ns.
+const plannedUS = 0.75*(10+1.006) + 0.25*(20+30+2*1.006)
+
+// loadRun returns a run of two nodes with the planned mix and a multiple of the planned CPU time.
+func loadRun(opsPerSec int64, cpuRatio float64) *measurement {
+	cores := float64(opsPerSec) * plannedUS * cpuRatio / 1e6
+	return steadyRun(opsPerSec*3/4, opsPerSec/4, nodeUse{cores: 0.6 * cores}, nodeUse{cores: 0.4 * cores})
+}
+
+// roundRuns returns the runs of roundVerifier's load test. Each of the two test nodes gets the load
+// of a core of the busiest node: 120,000/s * 0.2 / 4 = 6,000/s.
+func roundRuns(saturated, offered *measurement) *loadRuns {
+	return &loadRuns{setup: setup{nodes: 2, copies: 2, data: dataset{body: 1006}}, serving: 2, perCore: 6000,
+		saturated: saturated, offered: offered}
+}
+
+func TestLoadTestOffersThePlannedLoadPerCore(t *testing.T) {
+	f := func(v *verifier, highest int64, wantRate float64) request {
+		t.Helper()
+		requests := supply(t, v, map[string]*measurement{"load-saturated": loadRun(highest, 1), "load-planned": loadRun(12000, 1.1)})
+		runFindings(t, v.loadTest())
+		wantNear(t, fmt.Sprint("offered rate below a maximum of ", highest), requests["load-planned"].rate, wantRate)
+		return requests["load-saturated"]
+	}
+	v := roundVerifier(t)
+	// There are 40/4 clients and 32 requests in flight for each node. 64 MiB hold 62,601 records of 1,072 bytes.
+	wantText(t, f(v, 40000, 12000).setup, "2 map[replication-factor:2]", " 10 64 3 62601 ", "[75 25 ")
+	f(v, 12000, 0.9*12000)
+	f(v, 11996, 0) // the planned load is out of reach, so no open loop runs
+	v.pinnedCores, v.eval.Demand.Clients = 1, model.Clients{Connections: 1000, Pipeline: 100}
+	wantText(t, f(v, 40000, 6000).setup, " 64 4096 64 ")
+	v.eval.Demand.Reads, v.eval.Demand.Writes, v.eval.Demand.Clients = 30, 10, model.Clients{}
+	wantText(t, f(v, 40000, 200).setup, " 1 32 1 ")
+	wantText(t, f(valkeyVerifier(t, 8), 40000, 120e3/8).setup, "cluster-node-timeout:2000", "shards:1", " 40 120 3 ")
+}
+
+func TestCPUTimePerOperationIsComparedWithThePlan(t *testing.T) {
+	v := roundVerifier(t)
+	f := v.cpuFinding(roundRuns(loadRun(40000, 0.5), loadRun(12000, 1.1)))
+	wantRow(t, f, "us", plannedUS, 1.1*plannedUS)
+	wantCorrection(t, plan.Correction{CPU: 1.1}, f)
+	wantEqual(t, "verdict", f.verdict, planfile.Confirmed)
+	wantEqual(t, "load", f.rows[0].OpsPerSec, 12000)
+	wantText(t, f.text, " us at 6000 operations/s per core, for the planned 6000")
+	wantTolerance(t, 1.4, func(ratio float64) finding { return v.cpuFinding(roundRuns(loadRun(40000, 1), loadRun(12000, ratio))) })
+
+	// Half of the reads and a quarter of the writes move one of four fields.
+	runs := roundRuns(loadRun(8000, 1), nil)
+	runs.data = dataset{body: 1000, hashShape: hashShape{4, 0.5, 0.25}}
+	wantNear(t, "planned time with fields", v.cpuCost(runs, runs.saturated).planned, 0.75*10+0.25*50+1.25*(0.75*0.625+0.25*0.8125))
+}
+
+func TestCPUTestSaysWhyItDidNotShowThePlannedLoad(t *testing.T) {
+	v := roundVerifier(t)
+	f := func(saturated, offered *measurement, load float64, gap string) {
+		t.Helper()
+		got := v.cpuFinding(roundRuns(saturated, offered))
+		wantEqual(t, "quoted load", got.rows[0].OpsPerSec, load)
+		wantEqual(t, "gap", got.gap, gap)
+	}
+	offering := func(offered float64, served int64) *measurement {
+		m := loadRun(served, 1)
+		m.Summary.OfferedOpsPerSec = offered
+		return m
+	}
+	const atSaturation = "the CPU test reached the planned load per core only at saturation"
+	f(loadRun(12000, 1), loadRun(10800, 1), 10800, "") // 90% of the planned load
+	f(loadRun(12000, 1), loadRun(10796, 1), 12000, atSaturation)
+	f(loadRun(12000, 1), offering(12000, 11644), 11644, "") // over 97% of the offered load
+	f(loadRun(12000, 1), offering(12000, 11636), 12000, atSaturation)
+	f(loadRun(10800, 1), nil, 10800, atSaturation)
+	f(loadRun(10680, 1), nil, 10680, "the CPU test reached 89% of the planned load per core")
+	f(loadRun(24400, 1), loadRun(6000, 1), 6000, "the CPU test reached 50% of the planned load per core") // nearer by ratio
+	f(loadRun(23600, 1), loadRun(6000, 1), 23600, atSaturation)
+	v.eval.Demand.FlashRecordBytes = 1072
+	f(loadRun(40000, 1), loadRun(12000, 1), 12000, withoutDevices)
+}
+
+func TestAHighCPUTimeRefutesOnlyIfNothingExplainsIt(t *testing.T) {
+	v := roundVerifier(t)
+	f := func(r *loadRuns, want planfile.Verdict, says string) {
+		t.Helper()
+		got := v.cpuFinding(r)
+		wantEqual(t, got.text, got.verdict, want)
+		wantText(t, got.text, says)
+	}
+	f(roundRuns(loadRun(40000, 50), loadRun(12000, 60)), planfile.Refuted, "")
+	f(roundRuns(loadRun(40000, 1), loadRun(12000, 60)), planfile.NotChecked, "the cost at saturation, 21.3 us, does not refute")
+	for busyPct, want := range map[float64]planfile.Verdict{75: planfile.Refuted, 76: planfile.NotChecked} {
+		r := roundRuns(loadRun(4000, 60), nil)
+		r.onDevice, r.saturated.Devices = true, map[string][]result.DeviceSample{"node1": {{TSec: 4, OverSec: 2, BusyPct: busyPct}}}
+		f(r, want, "")
+	}
+	for ratio, doubted := range map[float64]bool{2.49: true, 2.51: false} {
+		r := roundRuns(withHostCPU(loadRun(12000, ratio), 80), nil)
+		c := v.cpuCost(r, r.saturated)
+		wantEqual(t, fmt.Sprint("disturbed and doubted at ", ratio), [2]bool{c.disturbance != "", c.doubt != ""},
+			[2]bool{true, doubted})
+	}
+}
+
+func TestNetworkBytesOfTheBusierDirection(t *testing.T) {
+	v, set := roundVerifier(t), setup{copies: 3, data: dataset{body: 1006}}
+	// A message with a record has 1,100 bytes, and one without has 94.
+	f := func(gets, puts int64, sent, received, planned, measured, messages float64) {
+		t.Helper()
+		half := nodeUse{sent: 500 * sent, received: 500 * received}
+		got := v.networkFinding(steadyRun(gets, puts, half, half), set)
+		wantRow(t, got, "B", planned, measured)
+		wantCorrection(t, plan.Correction{Network: measured / planned}, got)
+		m := &model.Model{RequestBytes: model.Point(94)}
+		got.raise(m)
+		wantNear(t, "raised bytes per message", m.RequestBytes.P50, 94+(measured-planned)/messages)
+	}
+	f(750, 250, 2000, 900, 0.75*1100+0.25*(94+2*1100), 2000, 1+0.25*2)
+	f(250, 750, 900, 4000, 94+0.75*3*1100, 4000, 1+0.75*3)
+	wantTolerance(t, 1.25, func(ratio float64) finding {
+		return v.networkFinding(steadyRun(1000, 0, nodeUse{sent: 1100e3 * ratio}), set)
+	})
+
+	v, set.data = valkeyVerifier(t, 3), dataset{body: 1000, hashShape: hashShape{4, 0.5, 1}}
+	f(750, 250, 2000, 900, 0.75*(625+94)+0.25*(94+2*(250+94)), 2000+66, 1+0.25*2)
+}
+
+// timedGets returns a run at 1,000 operations/s. All its gets have one response time and one service
+// time, and its best second has the given p99.
+func timedGets(t *testing.T, response, service, bestSecond time.Duration) *measurement {
+	m := withFiles(t, steadyRun(1000, 0), nil, samples{"get", result.Response, 0, 1000, response},
+		samples{"get", result.Service, 0, 1000, service})
+	for i := range m.Series {
+		m.Series[i].ServiceP99US = 1e6
+	}
+	m.Series[4].ServiceP99US = float64(bestSecond.Microseconds())
+	return m
+}
+
+func TestLatencyVerdictAtEachThreshold(t *testing.T) {
+	const us = time.Microsecond
+	target := latencyTarget{name: "read p99", op: "get", seconds: 0.002, planned: 1.5}
+	for _, c := range []struct {
+		p99, fastest, best time.Duration
+		hostPct            float64
+		atPlanned          bool
+		want               planfile.Verdict
+		says               string
+	}{
+		{1990 * us, us, us, 0, true, planfile.Consistent, "is 1.99 ms at 1000 operations/s (target: 2 ms), at the planned load"},
+		{1990 * us, us, us, 0, false, planfile.NotChecked, "cannot generate the planned load"},
+		{2010 * us, us, 2000 * us, 0, true, planfile.NotChecked, "single seconds met the target"},
+		{9000 * us, us, 2001 * us, 0, true, planfile.NotChecked, "measurement error"},
+		{9000 * us, us, 3500 * us, 0, true, planfile.NotChecked, "measurement error"},
+		{9000 * us, us, 3501 * us, 0, false, planfile.Refuted, "even the best second at 1000 operations/s has 3.5 ms"},
+		{9000 * us, 1990 * us, 5000 * us, 60, true, planfile.NotChecked, "other programs used 60%"},
+		{9000 * us, 2010 * us, 5000 * us, 60, true, planfile.Refuted, "has 5 ms"}, // even the fastest get is too slow
+	} {
+		m := withHostCPU(timedGets(t, c.p99, c.fastest, c.best), c.hostPct)
+		f := latencyFinding(target, latencyRuns{m, m, c.atPlanned, 1})
+		wantEqual(t, f.text, f.verdict, c.want)
+		wantText(t, f.text, c.says)
+	}
+	slow, light := timedGets(t, 90*time.Millisecond, us, us), timedGets(t, us, us, 40*time.Millisecond)
+	f := latencyFinding(target, latencyRuns{slow, light, true, 10})
+	wantText(t, f.text, " ms at 10000 operations/s (target: 2 ms), and even the best second at 10000 operations/s has 4 ms")
+	if row := f.rows[0]; f.run != light.Dir || *row.Predicted != 1.5 || math.Abs(*row.Measured-9) > 0.01 || row.OpsPerSec != 10000 {
+		t.Errorf("slowed tenfold: %v ms at %v/s, from %s", *row.Measured, row.OpsPerSec, f.run)
+	}
+}
+
+func TestPercentilesCountFailuresAndWholeSeconds(t *testing.T) {
+	m := withFiles(t, steadyRun(1, 1), nil, samples{"get", result.Response, 0, 985, time.Millisecond},
+		samples{"get", result.Response, 1, 10, 3 * time.Millisecond}, samples{"get", result.Response, 2, 5, 9 * time.Millisecond})
+	runs, gets := latencyRuns{nearest: m, light: m, dilation: 1}, latencyTarget{op: "get"}
+	for ok, want := range map[int64]float64{990: 3, 989: math.Inf(1)} {
+		m.Summary.Operations["get"] = result.Operation{Count: 1000, OK: ok}
+		wantEqual(t, fmt.Sprint("p99 in ms with successes: ", ok), math.Round(100*runs.p99(gets))/100, want)
+	}
+	m.Series = nil
+	f := latencyFinding(gets, runs)
+	wantEqual(t, "verdict without a result", f.verdict, planfile.NotChecked)
+	wantText(t, f.text, "too few operations succeeded")
+	for sec, want := range map[int]float64{-1: 50, 0: 7, 9: 7, 10: 50} {
+		m.Series = []result.SeriesRow{{TSec: sec, Op: "get", ServiceP99US: 7}, {TSec: 3, Op: "get", ServiceP99US: 50},
+			{TSec: 3, Op: "put"}}
+		wantEqual(t, fmt.Sprint("best second with a fast second ", sec), m.bestSecond("get"), want)
+	}
+}
+
+func TestLatencyTargetsFollowTheRequirementsAndTheLoad(t *testing.T) {
+	v := roundVerifier(t)
+	f := func(want string) {
+		t.Helper()
+		var got []string
+		for _, t := range v.latencyTargets() {
+			got = append(got, fmt.Sprint(t.op, " ", t.seconds, t.planned, t.onDevice))
+		}
+		wantEqual(t, "targets", strings.Join(got, ", "), want)
+	}
+	f("")
+	targets, d := &v.Plan.Requirements.Targets, &v.eval.Demand
+	targets.DegradedReadP99, targets.DegradedWriteP99, d.SyncWrites = 7, 9, true
+	f("get 7 NaN false, put 9 NaN true")
+	targets.ReadP99, targets.WriteP99, d.SyncWrites, d.FlashReads = 2, 3, false, 1
+	v.best.States = []planfile.StateLoad{{State: planfile.Healthy.Key(), P99: new(4.0), WriteP99: new(5.0)},
+		{P99: new(8.0), WriteP99: new(8.0)}}
+	f("get 2 4 true, put 3 5 false")
+
+	m := timedGets(t, time.Millisecond, time.Millisecond, time.Millisecond)
+	read := func(onDevice bool) planfile.Verdict {
+		return v.latencyFindings(latencyRuns{m, m, true, 1}, onDevice)[0].verdict
+	}
+	wantEqual(t, "flash reads served from memory", read(false), planfile.NotChecked)
+	wantEqual(t, "flash reads served from a device", read(true), planfile.Consistent)
+	v.Device = "emulated:nvme"
+	wantEqual(t, "flash reads with a device test", read(false), planfile.Consistent)
+	d.Reads = 0
+	f("put 3 5 false")
+	d.Writes = 0
+	f("")
+}
+
+func TestAMissedLatencyTargetIsRetriedAtALightLoad(t *testing.T) {
+	for _, c := range []struct {
+		highest       int64
+		target, light float64
+	}{{40000, 0.004, 2000}, {8000, 0.004, 800}, {40000, 0.006, 0}, {2220, 0.004, 0}} { // 90% of 2,220/s is a light load
+		v, m := roundVerifier(t), timedGets(t, 5*time.Millisecond, time.Millisecond, time.Millisecond)
+		v.Plan.Requirements.Targets.ReadP99 = c.target
+		requests := supply(t, v, map[string]*measurement{"load-saturated": loadRun(c.highest, 1), "load-planned": m, "load-light": m})
+		wantEqual(t, "findings", len(runFindings(t, v.loadTest())), 3)
+		wantEqual(t, fmt.Sprintf("light load for %+v", c), requests["load-light"].rate, c.light)
+	}
+}

@@ -1,0 +1,301 @@
+package verify
+
+import (
+	"fmt"
+	"math"
+	"testing"
+	"time"
+
+	"headroom/loadgen/result"
+	"headroom/planner/model"
+	"headroom/planner/plan"
+	"headroom/planner/planfile"
+	"headroom/workloads"
+)
+
+func TestDatasetHasThePlannedEncodedSize(t *testing.T) {
+	// The encoding adds 4 bytes and the length of the value. A device adds 64 and rounds up to 16.
+	wantEqual(t, "limited by count", newDataset(1005.6, 500, 1<<30), dataset{records: 500, value: 1000, body: 1006})
+	wantEqual(t, "limited by bytes", newDataset(105, 500, 17600), dataset{records: 100, value: 100, body: 105})
+	wantEqual(t, "smallest", newDataset(3, 500, 1), dataset{records: 64, value: 40, body: 45})
+	wantEqual(t, "largest body", newDataset(5e6, 500, 1).body, 1<<20-64)
+}
+
+func TestMemoryPerRecordAndOfAnEmptyNode(t *testing.T) {
+	// 32 MiB hold 31,300 records of 1,072 bytes. Each has a slot of 1,008 bytes and an index entry of 44.
+	// A partition that is not empty adds a table of 256 bytes and a row of 24.
+	const records = 31300
+	planned := 1008 + 44 + 4096*(1-math.Exp(-records/4096.0))*(256+24)/records
+	v := roundVerifier(t)
+	find := func(perRecord, emptyBytes float64) []finding {
+		m := steadyRun(200, 0, nodeUse{usedBytes: int64(math.Round(perRecord * records))})
+		m.Nodes["node1"][0].RSSBytes, m.Nodes["node1"][0].UsedBytes = int64(emptyBytes), 0
+		m.Nodes["loaded"] = []result.NodeSample{{RSSBytes: 1, UsedBytes: 1}}
+		supply(t, v, map[string]*measurement{"memory": m})
+		return runFindings(t, v.memoryTest())
+	}
+	list := find(1200, 30e6)
+	wantRow(t, list[0], "B", planned, 1200)
+	wantRow(t, list[1], "MB", 20, 30)
+	wantCorrection(t, plan.Correction{Memory: 1200 / planned, EmptyBytes: 1.5}, list...)
+	wantEqual(t, "exact", list[0].exact && list[1].exact, true)
+	wantTolerance(t, 1.05, func(ratio float64) finding { return find(ratio*planned, 1)[0] })
+	wantTolerance(t, 2, func(ratio float64) finding { return find(planned, ratio*20e6)[1] })
+	wantEqual(t, "findings without a resident size", len(find(1200, 0)), 1)
+	v.eval.Model.MemoryFactor = 1.5
+	wantRow(t, find(1200, 1)[0], "B", 1.5*planned, 1200)
+}
+
+// flashVerifier is roundVerifier with its records on a real device.
+func flashVerifier(t *testing.T) *verifier {
+	v := roundVerifier(t)
+	v.Device, v.storage.Spec, v.storage.Dilation = "file", "file", 1
+	d := &v.eval.Demand
+	d.FlashRecordBytes, d.FlashReads, d.FlashWrites = 64+1006, 90e3, 1
+	return v
+}
+
+// withDeviceUse gives a run the same device sample for every two seconds.
+func withDeviceUse(m *measurement, s result.DeviceSample) *measurement {
+	m.Devices = map[string][]result.DeviceSample{}
+	for s.TSec, s.OverSec = 2, 2; s.TSec <= 10; s.TSec += 2 {
+		m.Devices["node1"] = append(m.Devices["node1"], s)
+	}
+	return m
+}
+
+func TestDeviceRatesAreWeightedByTheirDuration(t *testing.T) {
+	m := steadyRun(300, 100)
+	m.Devices = map[string][]result.DeviceSample{"node1": {{TSec: 0.5, OverSec: 1, ReadsPerS: 1e6},
+		{TSec: 2, OverSec: 2, ReadsPerS: 10, ReadBPerS: 200, WriteBPerS: 3000, SyncsPerS: 4, BusyPct: 100},
+		{TSec: 10, OverSec: 6, ReadsPerS: 50, ReadBPerS: 600, WriteBPerS: 7000, SyncsPerS: 8, BusyPct: 50},
+		{TSec: 11, OverSec: 1, ReadsPerS: 1e6}}}
+	wantEqual(t, "rates", m.deviceRates(), deviceRates{reads: 40, readBytes: 500, writeBytes: 6000, syncs: 7, busy: 0.625,
+		operations: 400})
+}
+
+// bytesPerRead is the mean traffic of a record of 1,072 bytes that begins at any multiple of 16.
+const bytesPerRead = 4096 + 1072 - 16
+
+// deviceReads returns the findings of 10,000 gets/s on the 125,203 records that 128 MiB hold.
+func deviceReads(t *testing.T, v *verifier, perRecord float64, s result.DeviceSample) []finding {
+	supply(t, v, map[string]*measurement{"device-reads": withDeviceUse(steadyRun(10e3, 0,
+		nodeUse{usedBytes: int64(perRecord * 125203)}), s)})
+	return runFindings(t, v.deviceTests()[0])
+}
+
+func TestDeviceCostsOfARead(t *testing.T) {
+	v := flashVerifier(t)
+	v.eval.Model.DeviceFactor = 1.25
+	list := deviceReads(t, v, 1608, result.DeviceSample{ReadsPerS: 20e3, ReadBPerS: 40e6, BusyPct: 90})
+	wantRow(t, list[0], "B", 1.25*1072, 1608)
+	wantRow(t, list[1], "", 1, 2)
+	wantRow(t, list[2], "B", bytesPerRead, 4000)
+	wantRow(t, list[3], "IOPS", 50e3, 20e3)
+	wantCorrection(t, plan.Correction{DeviceBytes: 1.2, DeviceRead: 2 * 2.5}, list...) // less traffic than planned lowers no cost
+	// At 20,000 bytes per request, 500 MB/s allow 25,000 requests/s.
+	wantRow(t, deviceReads(t, v, 1, result.DeviceSample{ReadsPerS: 10e3, ReadBPerS: 200e6})[3], "IOPS", 25e3, 10e3)
+
+	v = flashVerifier(t)
+	wantTolerance(t, 1.05, func(r float64) finding { return deviceReads(t, v, r*1072, result.DeviceSample{})[0] })
+	wantTolerance(t, 1.25, func(r float64) finding { return deviceReads(t, v, 1, result.DeviceSample{ReadsPerS: r * 10e3})[1] })
+	wantTolerance(t, 1.25, func(r float64) finding {
+		return deviceReads(t, v, 1, result.DeviceSample{ReadBPerS: r * 10e3 * bytesPerRead})[2]
+	})
+	wantTolerance(t, 1.5, func(r float64) finding { return deviceReads(t, v, 1, result.DeviceSample{ReadsPerS: 50e3 / r})[3] })
+	v.eval.Demand.FlashReads = 0
+	wantEqual(t, "findings without reads", len(deviceReads(t, v, 1, result.DeviceSample{})), 1)
+}
+
+func TestDeviceThroughputCountsOnlyIfTheDeviceWasTheLimit(t *testing.T) {
+	f := func(v *verifier, busyPct, hostPct float64) finding {
+		m := withHostCPU(withDeviceUse(steadyRun(1, 0), result.DeviceSample{BusyPct: busyPct}), hostPct)
+		return v.throughputFinding(m, cost{unit: "IOPS", measured: 400, set: func(*plan.Correction, float64) {}}, 0.01)
+	}
+	v := flashVerifier(t)
+	wantEqual(t, "raised on the planned machine", f(v, 10, 0).raise != nil, true)
+	wantEqual(t, "raised on a busy machine", f(v, 100, 50).raise != nil, false)
+	v.otherMachine = "other"
+	wantEqual(t, "raised at 74% on another machine", f(v, 74, 0).raise != nil, false)
+	wantEqual(t, "raised at 75% on another machine", f(v, 75, 0).raise != nil, true)
+	v.storage.Profile, v.storage.Dilation = "nvme", 20
+	wantRow(t, f(v, 40, 0), "IOPS", 400/0.01, 400*20/0.4)
+	v.Device = ""
+	wantEqual(t, "verdict without a device", f(v, 100, 0).verdict, planfile.NotChecked)
+}
+
+func TestEmulatedDeviceIsOfferedThePlannedReadsOfOneDevice(t *testing.T) {
+	// The busiest node serves 90,000/s * 0.2 from two devices.
+	for dilation, want := range map[float64]float64{20: 450, 5: 0.9 * 1000, 1000: 10} {
+		v := flashVerifier(t)
+		v.Device, v.storage.Profile, v.storage.Dilation, v.Plan.Requirements.Targets.ReadP99 = "emulated:nvme", "nvme", dilation, 1
+		m := timedGets(t, time.Millisecond, time.Millisecond, time.Millisecond)
+		requests := supply(t, v, map[string]*measurement{"device-reads": m, "device-latency": m})
+		list := runFindings(t, v.deviceTests()[0])
+		wantNear(t, "offered rate", requests["device-latency"].rate, want)
+		wantEqual(t, fmt.Sprint("consistent at a dilation of ", dilation), list[4].verdict == planfile.Consistent, dilation > 5)
+		wantText(t, requests["device-reads"].setup, "write-block-size:131072", " 16 64 0 11737 ") // 12 MiB of records
+	}
+}
+
+func TestDeviceCostsOfAWrite(t *testing.T) {
+	v := flashVerifier(t)
+	v.best.LowWaterMark = new(0.5)
+	find := func(written float64, s result.DeviceSample) []finding {
+		m := withFiles(t, withDeviceUse(steadyRun(0, 1000), s), func(w *result.Writer) {
+			w.Status("node1", fmt.Appendf(nil, `{"devices":[{"written_bytes":%f,"user_bytes":%d,"queued_blocks":4}]}`,
+				written*(8<<20)-4<<20, 8<<20))
+		})
+		supply(t, v, map[string]*measurement{"device-writes": m})
+		return runFindings(t, v.deviceTests()[1])
+	}
+	// A block of 1 MiB holds 978 records, and a low-water mark of a half doubles the writes.
+	const planned = 2 * float64(1<<20) / 978
+	use := result.DeviceSample{ReadBPerS: 50e6, WriteBPerS: 80e6, SyncsPerS: 7100}
+	list := find(3, use)
+	wantRow(t, list[0], "B", planned, 3*1072)
+	wantRow(t, list[1], "MB/s", 80/(50.0/500+80.0/200), 80)
+	wantCorrection(t, plan.Correction{DeviceWrite: 3 * 1072 / planned * 2}, list...)
+	wantCorrection(t, plan.Correction{DeviceWrite: 1}, find(1, use)[0])
+	wantTolerance(t, 1.5, func(ratio float64) finding { return find(ratio*planned/1072, use)[0] })
+
+	// Each write adds a page. 500 block reads, 800 block writes and the syncs make the requests the limit.
+	v.eval.Demand.SyncWrites = true
+	list = find(3, use)
+	wantRow(t, list[0], "B", planned+4096, 3*1072)
+	wantRow(t, list[1], "MB/s", 80/(500/50e3+(800+7100)/10e3), 80)
+}
+
+func TestCountsNeedEnoughSuccessfulOperations(t *testing.T) {
+	for all, doubted := range map[[2]int64]bool{{128, 128}: false, {127, 127}: true, {900, 1000}: false, {899, 1000}: true} {
+		m := steadyRun(0, 0)
+		m.Summary.All = result.Operation{OK: all[0], Count: all[1]}
+		wantEqual(t, fmt.Sprint("doubt about ", all), m.countDoubt() != "", doubted)
+	}
+}
+
+func TestNodesGetThePlannedSettings(t *testing.T) {
+	f := func(v *verifier, s setup, want string) {
+		t.Helper()
+		s.nodes, s.data = 3, dataset{records: 1 << 15, value: 1000, body: 960} // 32 MiB on a device
+		spec, err := v.spec(s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantEqual(t, "flags", fmt.Sprint(spec.NodeFlags), "map["+want+"]")
+	}
+	v := flashVerifier(t)
+	f(v, setup{copies: 2, onDevice: true}, fmt.Sprint("commit-to-device:false defrag-lwm:20 device-size:", (4*32+96)<<20,
+		" replication-factor:2 write-block-size:1048576"))
+	v.Plan.Requirements.Namespaces[0].CommitAll, v.Plan.NodeConfig = false, planfile.MigrateRateKey+" 5MB\n"
+	f(v, setup{copies: 2}, "commit:master migrate-rate:5000000B replication-factor:2")
+	v.Plan.Requirements.Redundancy.Strong, v.Plan.NodeConfig = true, ""
+	f(v, setup{copies: 2}, "consistency:strong replication-factor:2")
+	f(v, setup{copies: 1}, "replication-factor:1")
+
+	for mark, want := range map[float64]float64{0.1: 0.2, 0.45: 0.45, 0.9: 0.7} {
+		v.best.LowWaterMark = &mark
+		wantEqual(t, "low-water mark", v.lowWaterMark(), want)
+	}
+	wantEqual(t, "block for two records of 600 kB", v.blockBytes(dataset{body: 600e3}), 2<<20)
+	wantEqual(t, "device in whole blocks, with 64 for the queue", deviceSize(11<<20, 8<<20), (5+64)*8<<20)
+}
+
+func TestKeyMemoryOfValkey(t *testing.T) {
+	v := valkeyVerifier(t, 1)
+	setNamespaces(t, v, "records: 1M, value-size: 100B, key-bytes: 20, reads: 1/s", "records: 1k, value-size: 10KiB, reads: 9/s")
+	find := func(perKey float64) finding {
+		m := withFiles(t, steadyRun(1, 0, nodeUse{}), func(w *result.Writer) {
+			w.Status("node1", fmt.Appendf(nil, `{"servers":[{"db0":"keys=1000,expires=0,","used_memory":"%f"}]}`, 1000*perKey))
+		})
+		requests := supply(t, v, map[string]*measurement{"memory": m})
+		list := runFindings(t, v.keyMemoryTest())
+		wantText(t, requests["memory"].setup, "replication-factor:1", " 100000 ")
+		return list[0]
+	}
+	f := find(250)
+	wantText(t, f.text, "memory per record is 250 B for 20-byte keys with 100-byte values")
+	planned := *f.rows[0].Predicted // package store has the tests of its formula
+	wantCorrection(t, plan.Correction{Memory: 250 / planned}, f)
+	wantTolerance(t, 1.1, func(ratio float64) finding { return find(ratio * planned) })
+	v.eval.Model.MemoryFactor = 1.5
+	wantRow(t, find(250), "B", 1.5*planned, 250)
+
+	for measured, reproduced := range map[float64]bool{270: false, 275: true, 328: true, 332: false} { // 300 B within a tenth
+		c := cost{resource: memory, measured: measured, tolerance: 1.1, set: func(*plan.Correction, float64) {}}
+		wantEqual(t, fmt.Sprint("checked at ", measured), v.observedHashMemory(c, 200).verdict != planfile.NotChecked, reproduced)
+	}
+}
+
+func TestBusiestAndLargestNamespace(t *testing.T) {
+	v := valkeyVerifier(t, 3)
+	const small = "records: 1k, value-size: 100B, reads: 1/s"
+	setNamespaces(t, v, small, small, small)
+	n := v.Plan.Requirements.Namespaces
+	n[1].Reads, n[1].Writes, n[1].Updates, n[1].InsertRate, n[1].Deletes = model.Point(1), model.Point(2), model.Point(4),
+		model.Point(8), model.Point(16)
+	n[1].PeakFactor, n[2].PeakFactor = model.Point(3), model.Point(1)
+	for reads, want := range map[float64]string{92: "n1", 93: "n1", 94: "n2"} { // n1 peaks at 3 * 31/s
+		n[2].Reads = model.Point(reads)
+		wantEqual(t, "busiest", v.busiestNamespace().Name, want)
+	}
+	n[2].Records = model.Point(8000)
+	for ttl, want := range map[float64]string{990: "n2", 1100: "n1"} { // n1 inserts 8 keys/s
+		n[1].TTL, n[2].TTL = model.Point(ttl), model.Point(ttl)
+		got, _ := v.dominantKey()
+		wantEqual(t, "largest", got.Name, want)
+	}
+}
+
+func TestFieldsOfTheTestRecords(t *testing.T) {
+	for _, c := range []struct {
+		bins, collections, hashes float64
+		headroom, valkey          int
+		untested                  bool
+	}{
+		{1.4, 0, 0, 0, 0, false}, {1.5, 0, 0, 2, 2, false}, {1000, 0, 0, 1000, 1000, false}, {1001, 0, 0, 0, 0, true},
+		{5, 0.9, 0.9, 5, 5, false}, {5, 0.89, 0.89, 5, 0, true}, {5, 1, 0.95, 5, 0, true}, {1, 1, 1, 0, 1, false},
+		{1, 0.5, 0, 0, 0, true},
+	} {
+		v := valkeyVerifier(t, 3)
+		n := &v.Plan.Requirements.Namespaces[0]
+		n.Bins, n.Observed.Collections, n.Observed.Hashes = model.Point(c.bins), c.collections, c.hashes
+		got := fmt.Sprint(roundVerifier(t).fieldsOf(n), v.fieldsOf(n), v.untestedCollections(cpu),
+			v.untestedCollections(memory), v.untestedCollections(network))
+		wantEqual(t, fmt.Sprintf("%+v", c), got, fmt.Sprint(c.headroom, c.valkey, c.untested, c.untested, false))
+		row := v.check(resources[0], []finding{{verdict: planfile.Confirmed}}, plan.Correction{})
+		wantEqual(t, "CPU is not checked", row.Verdict == planfile.NotChecked, c.untested)
+	}
+}
+
+func TestSharesOfSingleFieldOperations(t *testing.T) {
+	const hashes = "records: 1k, value-size: 1000B, key-bytes: 20, bins: 10, reads: 9/s, writes: 3/s, updates: 1/s"
+	own, v := roundVerifier(t), valkeyVerifier(t, 3)
+	setNamespaces(t, own, hashes)
+	setNamespaces(t, v, hashes)
+	wantEqual(t, "load of Headroom", own.loadShape(), hashShape{10, 0, 0})
+	wantEqual(t, "load of Valkey", v.loadShape(), hashShape{10, 0, 0.25})
+	wantEqual(t, "audit of 279 bytes", v.auditedShape(dataset{value: 279}), hashShape{4, 0, 0.5}) // 56 bytes for each field
+	wantEqual(t, "audit of 40 bytes", v.auditedShape(dataset{value: 40}).fields, 2)
+
+	n := &v.Plan.Requirements.Namespaces[0]
+	whole := 1000 + float64(v.framing(10, int(n.BinName.P50)))
+	n.Observed.ReadBytes, n.Observed.WriteBytes = 0.4*whole+0.6*whole/10, 20+0.2*whole+0.8*whole/10
+	wantNear(t, "observed field reads", v.busiestShape().fieldReads, 0.6)
+	wantNear(t, "observed field writes", v.busiestShape().fieldWrites, 0.8)
+	n.Observed.ReadBytes, n.Observed.WriteBytes = 2*whole, 21
+	wantEqual(t, "clamped shares", v.busiestShape(), hashShape{10, 0, 1})
+
+	wantEqual(t, "mix", hashShape{10, 0.25, 0.125}.mix(0.75),
+		[workloads.Ops]float64{workloads.Get: 56.25, workloads.GetField: 18.75, workloads.Put: 21.875, workloads.Update: 3.125})
+	wantEqual(t, "main operations", fmt.Sprint(hashShape{10, 0.5, 0.51}.mainOps()), "get update")
+	wantEqual(t, "main operations", fmt.Sprint(hashShape{10, 0.51, 0.5}.mainOps()), "get-field put")
+
+	// Each of ten bins adds a name of 6 bytes and two lengths, and the record adds 2 bytes.
+	ten, plain := hashShape{fields: 10}, dataset{records: 500e3, value: 1000, body: 1006}
+	wantEqual(t, "bins", own.withFields(plain, ten, 1), dataset{records: 100e3, value: 1006 - 82, body: 1006, hashShape: ten})
+	wantEqual(t, "bins of at least 120 bytes", own.withFields(plain, ten, 120).body, 1200+82)
+	body := 1000 + v.framing(10, 6)
+	wantEqual(t, "hashes", v.withFields(plain, ten, 1),
+		dataset{records: 64 << 20 / int64(body), value: 1000, body: body, hashShape: ten})
+}
