@@ -1,24 +1,16 @@
 package e2e
 
 import (
-	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 
 	"headroom/hack/release"
-	"headroom/hack/stored"
 	"headroom/node/client"
 	"headroom/node/record"
 )
 
-// secondReleaseFiles holds what the second release left on disk: the data directories and
-// devices of two single-node regions, with a roster and XDR state, and a full and an
-// incremental backup. Region 1 made its last changes while region 2 was down.
-const secondReleaseFiles = "testdata/second-release.tar.zst"
-
-// secondReleaseRecords are storedRecords with a list, a map, GeoJSON and a HyperLogLog sketch.
-func secondReleaseRecords() []storedRecord {
+// regionRecords are storedRecords with a list, a map, GeoJSON and a HyperLogLog sketch.
+func regionRecords() []storedRecord {
 	list := storedRecords()
 	for i := range list {
 		list[i].bins = append(list[i].bins,
@@ -33,7 +25,7 @@ func secondReleaseRecords() []storedRecord {
 // checkRecords compares a namespace with the list. Restored records have new generations.
 func checkRecords(t *testing.T, where string, c *client.Client, generations bool) {
 	t.Helper()
-	for _, r := range secondReleaseRecords() {
+	for _, r := range regionRecords() {
 		if got, err := c.Get(t.Context(), r.key); err == nil && !generations {
 			r.writes = int(got.Generation)
 		}
@@ -43,14 +35,16 @@ func checkRecords(t *testing.T, where string, c *client.Client, generations bool
 	}
 }
 
-func TestDataOfTheSecondReleaseOpensWhole(t *testing.T) {
-	if *remake {
-		makeSecondReleaseFiles(t)
-	}
-	dir := scratch(t)
-	if err := stored.Unpack(secondReleaseFiles, dir); err != nil {
-		t.Fatal(err)
-	}
+// TestStoredRegionsAndBackupsOpen reads the archives of kind "regions". They hold the data
+// directories and devices of two single-node regions, with a roster and XDR state, and a full and
+// an incremental backup. Region 1 made its last changes while region 2 was down.
+func TestStoredRegionsAndBackupsOpen(t *testing.T) {
+	needsLong(t)
+	forEachRelease(t, archivedReleases(release.Second), checkStoredRegions)
+}
+
+func checkStoredRegions(t *testing.T, c release.Commit) {
+	dir := unpacked(t, archiveOf(c, "regions"), func(dir string) { writeRegions(t, releasedProgram(t, c, "node"), dir) })
 	regions := newRegions(t, program("node"), dir, [2]int{1, 1})
 	a, b := regions[0], regions[1]
 	for range 2 { // the second start opens what the current version has written
@@ -68,11 +62,10 @@ func TestDataOfTheSecondReleaseOpensWhole(t *testing.T) {
 	checkRecords(t, "the restored cluster", restoreAlone(t, filepath.Join(dir, "full"), filepath.Join(dir, "incremental")), false)
 }
 
-// makeSecondReleaseFiles has the second release write the files, and packs them. All deletes
+// writeRegions makes a released node write an archive of kind "regions" to dir. All deletes
 // are shipped before the link is cut, because tombstones expire as the archive ages.
-func makeSecondReleaseFiles(t *testing.T) {
+func writeRegions(t *testing.T, old, dir string) {
 	t.Helper()
-	old, dir := releasedProgram(t, release.Second, "node"), scratch(t)
 	regions := newRegions(t, old, dir, [2]int{1, 1})
 	a, b := regions[0], regions[1]
 	for _, r := range regions {
@@ -89,7 +82,7 @@ func makeSecondReleaseFiles(t *testing.T) {
 			}
 		}
 	}
-	list, bank, orders := secondReleaseRecords(), a.dial(t, "bank"), a.dial(t, "orders")
+	list, bank, orders := regionRecords(), a.dial(t, "bank"), a.dial(t, "orders")
 	write(bank, list, false)
 	write(bank, list, true)
 	write(orders, list[:150], false)
@@ -106,18 +99,5 @@ func makeSecondReleaseFiles(t *testing.T) {
 	write(orders, list[150:], false)
 	a.must(t, old, "backup", "--namespace", "orders", "--rate", "0", "--out", filepath.Join(dir, "incremental"), "--since", filepath.Join(dir, "full"))
 	a.stop(t, 0)
-	files, err := filepath.Glob(filepath.Join(dir, "region?", "*"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, path := range files { // certificates expire, and configurations and logs name this machine
-		if !slices.Contains([]string{"data1", "bank1.dev", "orders1.dev"}, filepath.Base(path)) {
-			if err := os.RemoveAll(path); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	if err := stored.Pack(secondReleaseFiles, dir); err != nil {
-		t.Fatal(err)
-	}
+	keepOnly(t, dir, "data1", "bank1.dev", "orders1.dev")
 }

@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -15,16 +13,9 @@ import (
 	"time"
 
 	"headroom/hack/release"
-	"headroom/hack/stored"
 	"headroom/node/client"
 	"headroom/node/record"
 )
-
-// remake replaces the files in testdata by what programs of the earlier commit
-// write:
-//
-//	go test ./hack/e2e -run 'Earlier|OfThe.*Release' -remake && go test ./node/storage -run Earlier -remake
-var remake = flag.Bool("remake", false, "make the data of an earlier version anew, with its programs")
 
 // storedNodes are the ways in which a node of the earlier commit ended, with
 // its flags beside those of storedNode.
@@ -172,17 +163,12 @@ func checkStored(t *testing.T, c *client.Client) {
 	}
 }
 
-func TestDataOfAnEarlierNodeOpensWhole(t *testing.T) {
+func TestStoredDevicesOfTheFirstReleaseOpen(t *testing.T) {
+	needsLong(t)
 	for kind := range storedNodes {
 		t.Run(kind, func(t *testing.T) {
 			archive := filepath.Join(storedDir, "node-"+kind+".tar.zst")
-			if *remake {
-				makeStored(t, kind, archive)
-			}
-			dir := scratch(t)
-			if err := stored.Unpack(archive, dir); err != nil {
-				t.Fatal(err)
-			}
+			dir := unpacked(t, archive, func(dir string) { writeDevices(t, kind, dir) })
 			c, end := storedNode(t, program("node"), dir, kind)
 			checkStored(t, c)
 			extra := client.Key{Value: record.String("written by today's node")}
@@ -200,10 +186,9 @@ func TestDataOfAnEarlierNodeOpensWhole(t *testing.T) {
 	}
 }
 
-// makeStored has an earlier node write the records, and packs what it leaves.
-func makeStored(t *testing.T, kind, archive string) {
+// writeDevices makes a node of the first release write storedRecords to dir.
+func writeDevices(t *testing.T, kind, dir string) {
 	t.Helper()
-	dir := scratch(t)
 	c, end := storedNode(t, releasedProgram(t, release.First, "node"), dir, kind)
 	for _, r := range storedRecords() {
 		if err := r.write(t.Context(), c); err != nil {
@@ -212,16 +197,4 @@ func makeStored(t *testing.T, kind, archive string) {
 	}
 	checkStored(t, c)
 	end(storedNodes[kind].end)
-	left, err := filepath.Glob(filepath.Join(dir, ".headroom-probe-*")) // 32 MiB by which a killed node was timing its device
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, path := range left {
-		if err := os.Remove(path); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := stored.Pack(archive, dir); err != nil {
-		t.Fatal(err)
-	}
 }

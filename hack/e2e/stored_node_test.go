@@ -14,31 +14,24 @@ import (
 	"time"
 
 	"headroom/hack/release"
-	"headroom/hack/stored"
 	"headroom/loadgen/result"
 	"headroom/node/client"
 	"headroom/node/record"
 )
 
-const (
-	// thirdReleaseNode is the data directory and the device of a node of the third release. It holds
-	// storedRecords and a data set of the load generator, and was killed right after a truncate.
-	thirdReleaseNode = "testdata/third-release-node.tar.zst"
-	// thirdReleaseFiles holds a capture of capturedRequests and a sizing folder.
-	thirdReleaseFiles = "testdata/third-release-files.tar.zst"
-	capturedRequests  = 300
-)
+// capturedRequests is the number of requests in an archived capture.
+const capturedRequests = 300
 
-// thirdNode is a single node on the data in a directory.
-type thirdNode struct {
+// singleNode is a single node on the data in a directory.
+type singleNode struct {
 	*client.Client
 	process       *exec.Cmd
 	addr, gateway string
 }
 
-func startThirdNode(t *testing.T, program, dir string) *thirdNode {
+func startSingleNode(t *testing.T, program, dir string) *singleNode {
 	t.Helper()
-	n := &thirdNode{addr: freeAddr(t), gateway: freeAddr(t)}
+	n := &singleNode{addr: freeAddr(t), gateway: freeAddr(t)}
 	n.process = exec.Command(program, "run", "--node-id", "1", "--insecure", "--listen", n.addr, "--client-protocol", n.gateway, "--http", "off",
 		"--replication-factor", "1", "--data-dir", "data", "--device", "device1", "--device-size", "8MiB", "--write-block-size", "128KiB", "--commit-to-device=true")
 	n.process.Dir = dir
@@ -54,13 +47,13 @@ func startThirdNode(t *testing.T, program, dir string) *thirdNode {
 	return n
 }
 
-func (n *thirdNode) end(s syscall.Signal) {
+func (n *singleNode) end(s syscall.Signal) {
 	_ = n.process.Process.Signal(s) // it may have ended
 	_ = n.process.Wait()
 }
 
 // dataSet returns the arguments of headroom-loadgen that select the node's data set.
-func (n *thirdNode) dataSet(subcommand string) []string {
+func (n *singleNode) dataSet(subcommand string) []string {
 	return []string{subcommand, "ycsb-c", "--target", "quic://" + n.addr, "--insecure", "--set", "records=100", "--set", "value-size=50B"}
 }
 
@@ -71,22 +64,18 @@ func succeeds(t *testing.T, says, path string, args ...string) {
 	}
 }
 
-func unpacked(t *testing.T, archive string) (dir string) {
-	t.Helper()
-	dir = scratch(t)
-	if err := stored.Unpack(archive, dir); err != nil {
-		t.Fatal(err)
-	}
-	return dir
+// TestStoredTruncationsAndDataSetsOpen reads the archives of kind "node". They hold the data
+// directory and the device of a node with storedRecords and a data set of the load generator. The
+// node was killed right after a truncate.
+func TestStoredTruncationsAndDataSetsOpen(t *testing.T) {
+	needsLong(t)
+	forEachRelease(t, archivedReleases(release.Third), checkStoredNode)
 }
 
-func TestANodeOfTheThirdReleaseOpensWhole(t *testing.T) {
-	if *remake {
-		makeThirdReleaseNode(t)
-	}
-	dir := unpacked(t, thirdReleaseNode)
+func checkStoredNode(t *testing.T, c release.Commit) {
+	dir := unpacked(t, archiveOf(c, "node"), func(dir string) { writeNode(t, c, dir) })
 	for _, end := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM, syscall.SIGKILL} { // later starts open what the current version wrote
-		n := startThirdNode(t, program("node"), dir)
+		n := startSingleNode(t, program("node"), dir)
 		for _, r := range storedRecords() {
 			if err := r.check(t.Context(), n.Client); err != nil {
 				dataError(t, "%v", err)
@@ -100,32 +89,32 @@ func TestANodeOfTheThirdReleaseOpensWhole(t *testing.T) {
 	}
 }
 
-func makeThirdReleaseNode(t *testing.T) {
-	dir := scratch(t)
-	n := startThirdNode(t, releasedProgram(t, release.Third, "node"), dir)
+// writeNode makes a release write an archive of kind "node" to dir.
+func writeNode(t *testing.T, c release.Commit, dir string) {
+	n := startSingleNode(t, releasedProgram(t, c, "node"), dir)
 	for i, r := range storedRecords() {
 		counter := client.Key{Set: "counters", Value: record.Int(int64(i))}
 		if err := errors.Join(r.write(t.Context(), n.Client), n.Put(t.Context(), counter, r.bins[:1])); err != nil {
 			t.Fatal(err)
 		}
 	}
-	succeeds(t, "100 were written", releasedProgram(t, release.Third, "loadgen"), n.dataSet("load")...)
+	succeeds(t, "100 were written", releasedProgram(t, c, "loadgen"), n.dataSet("load")...)
 	truncateCounters(t, n.gateway)
 	n.end(syscall.SIGKILL)
-	probes, _ := filepath.Glob(filepath.Join(dir, ".headroom-probe-*")) // of a node that was timing its device
-	for _, path := range probes {
-		os.Remove(path)
-	}
-	if err := stored.Pack(thirdReleaseNode, dir); err != nil {
-		t.Fatal(err)
-	}
 }
 
-func TestFilesOfTheThirdReleaseAreRead(t *testing.T) {
-	if *remake {
-		t.Run("remake", makeThirdReleaseFiles)
-	}
-	dir := unpacked(t, thirdReleaseFiles)
+// TestStoredCapturesAndSizingFoldersAreRead reads the archive of kind "sizing", which holds a
+// capture and a sizing folder. It takes nearly a megabyte, so only a release that changes their
+// formats adds another.
+func TestStoredCapturesAndSizingFoldersAreRead(t *testing.T) {
+	needsLong(t)
+	forEachRelease(t, []release.Commit{release.Third}, checkStoredSizing)
+}
+
+func checkStoredSizing(t *testing.T, c release.Commit) {
+	dir := unpacked(t, archiveOf(c, "sizing"), func(dir string) {
+		t.Run("remake", func(t *testing.T) { writeSizing(t, c, dir) }) // a subtest, to restore the PATH afterwards
+	})
 	file := func(name string) string { return filepath.Join(dir, name) }
 	succeeds(t, fmt.Sprint(capturedRequests, " requests"), program("loadgen"), "convert", file("capture.csv"), "-o", file("workload.yaml"))
 	succeeds(t, "", program("reports"), "html", file("sizing/plan.json"), "-o", file("report.html"))
@@ -144,16 +133,13 @@ func TestFilesOfTheThirdReleaseAreRead(t *testing.T) {
 	succeeds(t, "", program("planner"), "fit", file("sizing/runs"), "-o", file("model.json"))
 }
 
-func makeThirdReleaseFiles(t *testing.T) {
-	dir, bin := scratch(t), t.TempDir()
+// writeSizing makes a release write an archive of kind "sizing" to dir.
+func writeSizing(t *testing.T, c release.Commit, dir string) {
+	bin := t.TempDir()
 	for _, name := range []string{"node", "loadgen", "planner"} {
-		if err := os.Symlink(releasedProgram(t, release.Third, name), filepath.Join(bin, "headroom-"+name)); err != nil {
+		if err := os.Symlink(releasedProgram(t, c, name), filepath.Join(bin, "headroom-"+name)); err != nil {
 			t.Fatal(err)
 		}
-	}
-	archive, err := filepath.Abs(thirdReleaseFiles)
-	if err != nil {
-		t.Fatal(err)
 	}
 	redis := startRedisConsole(t)
 	t.Setenv("PATH", bin)
@@ -172,7 +158,7 @@ func makeThirdReleaseFiles(t *testing.T) {
 	if out, code := command(t, 20*time.Minute, "headroom-planner", "size", "local", "--device", "dram", "--quick", "--out", "sizing"); code != 0 && code != 3 {
 		t.Fatal(out)
 	}
-	if err := errors.Join(os.Remove("sizing/report.html"), stored.Pack(archive, dir)); err != nil {
+	if err := os.Remove("sizing/report.html"); err != nil {
 		t.Fatal(err)
 	}
 }

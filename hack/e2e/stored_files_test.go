@@ -1,0 +1,196 @@
+package e2e
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"headroom/hack/release"
+	"headroom/loadgen/result"
+	"headroom/planner/model"
+	"headroom/planner/planfile"
+)
+
+// TestStoredRunsModelsAndPlansAreRead reads the archives of kind "files". They hold the folders of
+// a run and of a device qualification, a device profile, a model, a plan and a node's metrics.
+func TestStoredRunsModelsAndPlansAreRead(t *testing.T) {
+	needsLong(t)
+	forEachRelease(t, archivedReleases(release.First), checkStoredFiles)
+}
+
+func checkStoredFiles(t *testing.T, c release.Commit) {
+	dir := unpacked(t, archiveOf(c, "files"), func(dir string) { writeFiles(t, c, dir) })
+	file := func(name string) string { return filepath.Join(dir, name) }
+	run, err := result.Open(file("run"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	keepsFields(t, file("run/run.json"), run.Summary)
+	clean(t, run.Summary.Audit)
+	if len(run.Summary.Faults) != 2 || run.Summary.Operations["get"].Count == 0 {
+		t.Errorf("the run has %d faults and operations %v", len(run.Summary.Faults), run.Summary.Operations)
+	}
+	recomputed(t, file("run"))
+	recomputed(t, file("device"))
+	for _, folder := range []string{"run", "device"} {
+		succeeds(t, "", program("reports"), "html", file(folder), "-o", file(folder+".html"))
+		selfContained(t, file(folder+".html"))
+	}
+	succeeds(t, "", program("planner"), "fit", file("run"), "--device", file("profile.yaml"), "-o", file("new-model.json"))
+	succeeds(t, "", program("planner"), "plan", "profiles", "--model", file("model.json"), "--set", "catalog.types=i4i.*", "--set", "draws=200", "-o", file("new-plan.json"))
+	succeeds(t, "", program("planner"), "whatif", "profiles", "--model", file("model.json"), "--provider", "aws", "--set", "draws=200", "--set", "redundancy.fail-nodes=2")
+	succeeds(t, "", program("planner"), "diff", file("plan.json"), file("new-plan.json"))
+	succeeds(t, "", program("reports"), "html", file("plan.json"), "-o", file("plan.html"))
+	checkModelAndPlan(t, dir, run.Summary.ID)
+	succeeds(t, "class", program("loadgen"), "device", "emulated:"+file("profile.yaml")+"@1:memory:64MiB", "--rate", "100/s", "--duration", "1s", "--slice", "1s", "--warmup", "0s",
+		"--limit", "99%>30s", "--fit=false", "--out", file("again"))
+
+	metrics, err := os.ReadFile(file("metrics.txt"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write(metrics) }))
+	defer node.Close()
+	if out, code := command(t, time.Minute, program("planner"), "drift", file("plan.json"), "--metrics", node.URL+"/metrics", "--interval", "1s"); code != 0 && code != 3 || !strings.Contains(out, "profiles") {
+		t.Errorf("drift: exit code %d:\n%s", code, out)
+	}
+}
+
+// checkModelAndPlan checks that the archived model and plan in dir are read completely, and that
+// the new plan and the report were made from them.
+func checkModelAndPlan(t *testing.T, dir, runID string) {
+	t.Helper()
+	file := func(name string) string { return filepath.Join(dir, name) }
+	m, err := model.Load(file("model.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	keepsFields(t, file("model.json"), m)
+	if runs := readStoredPlan(t, file("new-plan.json")).Model.Runs; !slices.Contains(runs, runID) {
+		t.Errorf("the new plan's model was fitted to %v, want the archived run %s", runs, runID)
+	}
+	p := readStoredPlan(t, file("plan.json"))
+	keepsFields(t, file("plan.json"), p)
+	if p.Best() == nil || !strings.Contains(string(readFile(t, file("plan.html"))), p.Best().Type) {
+		t.Errorf("the report does not show the recommendation %+v", p.Best())
+	}
+}
+
+func readStoredPlan(t *testing.T, path string) *planfile.Plan {
+	t.Helper()
+	p, err := planfile.Read(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+// keepsFields checks that decoded, which was read from a JSON file, has every value of the file.
+func keepsFields(t *testing.T, path string, decoded any) {
+	t.Helper()
+	var got, want any
+	text, err := json.Marshal(decoded)
+	if err = errors.Join(err, json.Unmarshal(text, &got), json.Unmarshal(readFile(t, path), &want)); err != nil {
+		t.Fatal(err)
+	}
+	if lost := lostValues("", got, want); len(lost) > 0 {
+		slices.Sort(lost)
+		t.Errorf("%s: %d values were lost:\n%s", filepath.Base(path), len(lost), strings.Join(lost[:min(len(lost), 20)], "\n"))
+	}
+}
+
+// lostValues describes each value in the JSON tree want that differs in got. got may have more fields.
+func lostValues(path string, got, want any) (lost []string) {
+	switch want := want.(type) {
+	case map[string]any:
+		fields, _ := got.(map[string]any)
+		for name, value := range want {
+			lost = append(lost, lostValues(path+"."+name, fields[name], value)...)
+		}
+	case []any:
+		elements, _ := got.([]any)
+		if len(elements) != len(want) {
+			return []string{fmt.Sprintf("%s has %d elements, want %d", path, len(elements), len(want))}
+		}
+		for i := range want {
+			lost = append(lost, lostValues(fmt.Sprintf("%s[%d]", path, i), elements[i], want[i])...)
+		}
+	default:
+		omitted := got == nil && slices.Contains([]any{0.0, "", false}, want)
+		if got != want && !omitted {
+			lost = append(lost, fmt.Sprintf("%s = %v, want %v", path, got, want))
+		}
+	}
+	return lost
+}
+
+// writeFiles makes a release write an archive of kind "files" to out.
+func writeFiles(t *testing.T, c release.Commit, out string) {
+	t.Helper()
+	releasedProgram(t, c, "node") // the load generator starts the node that is in its own directory
+	earlier := func(line string, more ...string) {
+		t.Helper()
+		args := append(strings.Fields(line), more...)
+		cmd := exec.Command(releasedProgram(t, c, args[0]))
+		cmd.Args, cmd.Dir = append([]string{"headroom-" + args[0]}, args[1:]...), out // the files name no place of this machine
+		if text, err := cmd.CombinedOutput(); err != nil && cmd.ProcessState.ExitCode() != 3 {
+			t.Fatalf("%s: %v\n%s", line, err, text)
+		}
+	}
+	earlier("loadgen run ycsb-b --local-nodes 3 --rate 300/s --warmup 1s --duration 14s --seed 1 --set replication-factor=2 --set records=1k"+
+		" --set mix.get=70 --set mix.update=30 --out run", "--fault", "kill node3 @8s", "--fault", "start node3 @10s")
+	earlier("loadgen device test.dev --size 64MiB --rate 300/s --duration 3s --slice 1s --warmup 1s --profile profile.yaml --out device")
+	earlier("planner fit run --device profile.yaml -o model.json")
+	earlier("planner plan profiles --model model.json --set catalog.types=i4i.* --set draws=200 -o plan.json")
+	if err := os.WriteFile(filepath.Join(out, "metrics.txt"), releasedMetrics(t, c), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// releasedMetrics returns the metrics of a node of a release.
+func releasedMetrics(t *testing.T, c release.Commit) []byte {
+	t.Helper()
+	addr := freeAddr(t)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, releasedProgram(t, c, "node"), "run", "--node-id", "1", "--insecure", "--listen", freeAddr(t), "--http", addr, "--data-dir", t.TempDir())
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer cmd.Wait()
+	defer cancel()
+	for {
+		text, err := get(ctx, "http://"+addr+"/metrics")
+		if strings.Contains(string(text), "headroom_serving 1") {
+			return text
+		}
+		if ctx.Err() != nil {
+			t.Fatalf("no metrics within a minute: %v", err)
+		}
+		wait(t, 100*time.Millisecond)
+	}
+}
+
+func get(ctx context.Context, url string) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	return io.ReadAll(io.LimitReader(resp.Body, 4<<20))
+}
