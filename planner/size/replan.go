@@ -35,6 +35,11 @@ func (j *job) recommend(ctx context.Context, m *model.Model, v verifier) (*model
 			j.note("Planned again, because the verification measured worse values than the fitted ones: %s.", explain.CostsText(raised))
 		}
 		best, err := j.compare(ctx, m)
+		if err == nil && best.plan.Answer == nil && j.latencyInDoubt(m) {
+			m, notes = withoutLatency(m), append(notes, ignoredLatency)
+			j.notes = append(j.notes, ignoredLatency)
+			best, err = j.compare(ctx, m)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -56,4 +61,28 @@ func (j *job) recommend(ctx context.Context, m *model.Model, v verifier) (*model
 			return nil, err
 		}
 	}
+}
+
+// ignoredLatency is the note of a plan whose model went through withoutLatency.
+var ignoredLatency = planfile.Notef("", "Node counts ignore latency targets. No cluster was feasible with the measured idle latency, "+
+	"but that is only an upper bound, because the measurements were disturbed.")
+
+// latencyInDoubt reports whether plans compare a target with an idle latency that may come from a
+// disturbed run. Such a latency can show that a target is met, but not that it is out of reach. A
+// device type that missed the target in undisturbed rounds is still reported as too slow.
+func (j *job) latencyInDoubt(m *model.Model) bool {
+	return len(j.disturbed) > 0 && m.Latency() && j.Requirements.Targets.Percentiles()
+}
+
+// withoutLatency returns a copy of m that predicts no latency.
+func withoutLatency(m *model.Model) *model.Model {
+	c := *m
+	c.Read, c.Write = model.Dist{}, model.Dist{}
+	c.Unmeasured = slices.Clone(m.Unmeasured)
+	for _, name := range []string{"read_us", "write_us"} {
+		if !slices.Contains(c.Unmeasured, name) {
+			c.Unmeasured = append(c.Unmeasured, name)
+		}
+	}
+	return &c
 }

@@ -1,0 +1,53 @@
+package size
+
+import (
+	"slices"
+	"testing"
+
+	"headroom/loadgen/result"
+	"headroom/planner/model"
+	"headroom/planner/planfile"
+)
+
+func TestADisturbedLatencyDoesNotRuleOutEveryCluster(t *testing.T) {
+	const by = result.ByOtherProcess
+	for _, c := range []struct {
+		name            string
+		idleUS          float64             // the median; the target for the p99 is 10,000 us
+		step, rounds    result.Interference // with another step, and with the rounds
+		ignored, missed bool
+	}{
+		{name: "slow on a quiet machine", idleUS: 20_000, missed: true},
+		{name: "slow and disturbed", idleUS: 20_000, step: by, rounds: by, ignored: true},
+		{name: "slow in undisturbed rounds too", idleUS: 20_000, step: by, ignored: true, missed: true},
+		{name: "fast although disturbed", idleUS: 100, step: by, rounds: by},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			cfg := config(t)
+			cfg.Requirements = parse(t, "- {name: a, records: 1M, reads: 1k/s}\ntargets: {read-p99: 10ms}\ncatalog: {types: [i4i.xlarge]}\ndraws: 100")
+			cfg.Type = "i4i.xlarge"
+			j, err := prepare(t.Context(), cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if c.step != "" {
+				j.disturbed = []planfile.Disturbance{{Step: "idle latency", Cause: c.step}}
+			}
+			s, m := j.devices[0], fitted(t)
+			point := result.CurvePoint{OpsPerSec: 2000, Holds: c.idleUS < 10_000, LimitedBy: c.rounds}
+			j.progress, s.curve = &tracker{}, &result.Curve{Name: s.label, Device: &s.Device, Nodes: 2, Points: []result.CurvePoint{point}}
+			m.Read, m.Write = model.Lognormal(c.idleUS, 0.3), model.Lognormal(c.idleUS, 0.3)
+			if m, err = j.recommend(t.Context(), m, &fakeVerifier{}); err != nil {
+				t.Fatal(err)
+			}
+			p := j.best.plan
+			if got := p.Sizing.Missed(); got != c.missed {
+				t.Errorf("Missed() = %v, want %v: %+v", got, c.missed, p.Sizing.Options)
+			}
+			noted := slices.Contains(planfile.Texts(p.Sizing.Notes), ignoredLatency.Text)
+			if noted != c.ignored || m.Latency() == c.ignored || (len(p.Unevaluated) > 0) != c.ignored {
+				t.Errorf("note %v, model predicts latency %v, unevaluated targets %+v; want latency ignored: %v", noted, m.Latency(), p.Unevaluated, c.ignored)
+			}
+		})
+	}
+}
