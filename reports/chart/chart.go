@@ -37,6 +37,8 @@ type Figure struct {
 	Dropped int
 	// Frame is where the data stand; zero for a figure without a time axis.
 	Frame Frame
+	// Data is the Panel, Rows, Nines, Matrix or HeatMap that the figure shows.
+	Data any
 
 	ops []func(vg.Canvas)
 }
@@ -72,7 +74,7 @@ type Extent struct{ X, Low, High float64 }
 
 // finish wraps what was drawn into an svg element. alt describes the figure to
 // readers who do not see it.
-func finish(c *canvas, alt string, dropped int, f Frame) Figure {
+func finish(c *canvas, data any, alt string, dropped int, f Frame) Figure {
 	var b strings.Builder
 	fmt.Fprintf(&b, `<svg class="chart" viewBox="0 0 %s %s" role="img" aria-label="%s"`, num(c.w), num(c.h), escape(alt))
 	if f.To > f.From {
@@ -81,7 +83,7 @@ func finish(c *canvas, alt string, dropped int, f Frame) Figure {
 	b.WriteString(">\n")
 	b.WriteString(c.body.String())
 	b.WriteString("</svg>\n")
-	return Figure{SVG: b.String(), Width: c.w, Height: c.h, Boxes: c.boxes, Dropped: dropped, Frame: f, ops: c.ops}
+	return Figure{SVG: b.String(), Width: c.w, Height: c.h, Boxes: c.boxes, Dropped: dropped, Frame: f, Data: data, ops: c.ops}
 }
 
 // runs cuts a series at its missing points into runs of drawable ones, with

@@ -100,7 +100,7 @@ func (h HeatMap) draw(width float64, m margins) Figure {
 	room := width - textWidth(legend, sizeTick) - float64(len(Heats))*11 - 16
 	dc.FillText(anchored(style(Muted, sizeTick, false), text.XLeft, text.YTop), vg.Point{X: 0, Y: vg.Length(c.h)}, fit(h.Unit, room, sizeTick))
 	h.legend(c, dc, legend, width)
-	return finish(c, h.Alt, 0, Frame{m.left, width - m.right, m.top, c.h - m.bottom, h.From, h.To})
+	return finish(c, h, h.Alt, 0, Frame{m.left, width - m.right, m.top, c.h - m.bottom, h.From, h.To})
 }
 
 // round3 keeps three significant digits.

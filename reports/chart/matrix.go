@@ -89,7 +89,7 @@ func (m Matrix) Draw(width float64) Figure {
 			m.cell(dc, put, i, j, cellPlace{p.x(j), p.top(j, i), p.cell, p.height})
 		}
 	}
-	return finish(c, m.Alt, 0, Frame{})
+	return finish(c, m, m.Alt, 0, Frame{})
 }
 
 // matrixPlace says where the blocks of a matrix stand.

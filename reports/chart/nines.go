@@ -99,7 +99,7 @@ func (n Nines) Draw(width float64) Figure {
 			vg.Point{X: vg.Length(width - 1), Y: vg.Length(c.h - 18)}, note)
 	}
 	endLabels(dc, frame, p.transformed(), y)
-	return finish(c, n.Alt, 0, Frame{})
+	return finish(c, n, n.Alt, 0, Frame{})
 }
 
 // strip marks the shares that are infinite in red along the upper edge.

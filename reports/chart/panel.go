@@ -146,7 +146,7 @@ func (p Panel) draw(width float64, m margins) Figure {
 	}
 	endLabels(dc, frame, p.transformed(), y)
 	f := Frame{m.left, width - m.right, m.top, c.h - m.bottom, p.From, p.To}
-	return finish(c, p.Alt, dropped, f)
+	return finish(c, p, p.Alt, dropped, f)
 }
 
 func (p Panel) xTicks(n int) []plot.Tick {

@@ -129,7 +129,7 @@ func (r Rows) Draw(width float64) Figure {
 	}
 	xLabels(dc, frame, ticks, lo, hi, width)
 	r.header(dc, width, height)
-	return finish(c, r.Alt, 0, Frame{})
+	return finish(c, r, r.Alt, 0, Frame{})
 }
 
 // stacked reports whether the labels go above the bars, because they do not fit beside them.
