@@ -245,8 +245,10 @@ func probeTable(k *result.Knee) *page.Table {
 		Words: map[int]bool{1: true, 7: true, 8: true, 9: true}}
 	for _, x := range k.Probes {
 		var beyond, samples int64
-		for _, l := range x.Tests {
-			beyond, samples = max(beyond, l.Beyond), max(samples, l.Samples)
+		for i, l := range x.Tests { // both counts come from the limit that the most operations exceeded
+			if i == 0 || l.Beyond > beyond {
+				beyond, samples = l.Beyond, l.Samples
+			}
 		}
 		t.Rows = append(t.Rows, []page.Cell{{Text: fmt.Sprint(x.N)}, {Text: x.Phase}, {Text: rateText(x.OfferedOpsPerSec), Raw: raw(x.OfferedOpsPerSec)},
 			{Text: rateText(x.AchievedOpsPerSec), Raw: raw(x.AchievedOpsPerSec)}, latencyCell(x.Response, "p50"), latencyCell(x.Response, "p99"),
