@@ -1,0 +1,146 @@
+package recompute
+
+import (
+	"fmt"
+	"testing"
+
+	"headroom/loadgen/result"
+	"headroom/reports/reporttest"
+	"headroom/reports/sample"
+)
+
+func TestAFaultCoversOneSecondBeforeAndFiveAfter(t *testing.T) {
+	c := checkerOf(&result.Run{Summary: result.Summary{Generator: result.Generator{WarmupSec: 3}}})
+	c.waited("", result.Fault{AtSec: 10}, []result.Wait{
+		{TSec: 8.999, WorstUS: 9e6, Failed: 100, InDoubt: 100},
+		{TSec: 9, WorstUS: 2500, Failed: 1, InDoubt: 10},
+		{TSec: 14.999, WorstUS: 700, Failed: 2, InDoubt: 20},
+		{TSec: 15, WorstUS: 9e6, Failed: 100, InDoubt: 100}})
+	recomputed(t, c, "", "failed=3 in_doubt=30 gap_ms=2.5")
+	c.waited("none.", result.Fault{AtSec: 10}, nil)
+	c.waited("zero.", result.Fault{AtSec: 10}, []result.Wait{{TSec: 10}})
+	recomputed(t, c, "", "none.gap_ms=null zero.gap_ms=0")
+}
+
+func TestSettlingTimesComeFromTheEventsOfTheirFault(t *testing.T) {
+	c := checkerOf(&result.Run{Events: []result.Event{
+		{TSec: 3, Kind: result.EventSettled, What: "one view after fault 1, kill a"},
+		{TSec: 4, Kind: result.EventPhase, What: "one view after fault 2, kill b"},
+		{TSec: 10.25, Kind: result.EventSettled, What: "one view after fault 2, kill b"},
+		{TSec: 12, Kind: result.EventSettled, What: "full redundancy after fault 2, kill b"}}})
+	c.settled("a.", 0, result.Fault{})
+	c.settled("b.", 1, result.Fault{AtSec: 10, OneViewMS: new(250.002), RedundancyRestoredSec: new(2.000003)})
+	c.settled("c.", 2, result.Fault{OneViewMS: new(1.0)})
+	recomputed(t, c, "b.", "one_view_ms=250 redundancy_restored_s=2")
+	var got []string
+	for _, f := range c.out.Findings {
+		got = append(got, fmt.Sprint(f.Field, " ", f.State))
+	}
+	reporttest.Lines(t, "findings", got, "a.one_view_ms differs", "b.one_view_ms same", "b.redundancy_restored_s differs",
+		"c.one_view_ms differs")
+}
+
+func TestAFaultNeedsAnEventOfItsKindNodeAndTime(t *testing.T) {
+	f := func(kind result.EventKind, node, what string, at float64, want State) {
+		t.Helper()
+		c := checkerOf(&result.Run{Events: []result.Event{{TSec: at, Kind: kind, Node: node, What: what}}})
+		c.faultAt("", result.Fault{AtSec: 3, What: "kill", Node: "a b"})
+		reporttest.Equal(t, fmt.Sprint(c.run.Events), c.finding("at_s").State, want)
+	}
+	f(result.EventFault, "a", "kill", 2.998, Same)
+	f(result.EventFault, "a", "kill", 2.9978, Differs)
+	f(result.EventFault, "c", "kill", 3, Differs)
+	f(result.EventFault, "a", "stop", 3, Differs)
+	f(result.EventView, "a", "kill", 3, Differs)
+}
+
+func TestTheSecondsAroundAnOldFaultBoundItsImpact(t *testing.T) {
+	// With a deadline of 2 s, operations around a fault at 10 s end from 9 s to 18 s. The upper
+	// bound of the gap adds a second on each side. The lower bound uses the seconds up to 12 s, in
+	// which a response must have begun after 9 s.
+	c := exact(t, result.Summary{Generator: result.Generator{DeadlineMS: 2000}},
+		sample.Second{T: 7, Op: "get", OK: sample.Latencies{9e6: 1}},
+		sample.Second{T: 8, Op: "get", OK: sample.Latencies{400: 1}, Failed: 100, InDoubt: 100},
+		sample.Second{T: 9, Op: "get", OK: sample.Latencies{1.9e6: 1}, Failed: 1, InDoubt: 10},
+		sample.Second{T: 11, Op: "get", OK: sample.Latencies{1.2e6: 1, 2.1e6: 1}},
+		sample.Second{T: 12, Op: "get", OK: sample.Latencies{1.5e6: 1}},
+		sample.Second{T: 13, Op: "get", OK: sample.Latencies{1.8e6: 1}},
+		sample.Second{T: 18, Op: "get", OK: sample.Latencies{400: 9, 2.5e6: 1}, Failed: 2, InDoubt: 20},
+		sample.Second{T: 19, Op: "get", OK: sample.Latencies{9e6: 1}, Failed: 100, InDoubt: 100},
+		sample.Second{T: 10, Op: "put", OK: sample.Latencies{400: 1}})
+	reporttest.Equal(t, "slowest response from second 8 on", c.slowest("get", 9, 8), 0.4)
+	reporttest.Equal(t, "certain response in second 11", c.surely("get", 9.8), 2100)
+	f := func(x result.Fault, least, most float64) {
+		t.Helper()
+		c = checkerOf(c.run)
+		x.AtSec, x.GapMS = 10, new(2000.0)
+		c.bounded("", x, true)
+		var got [2]float64
+		if _, err := fmt.Sscanf(c.finding("gap_ms").Recomputed, "%g to %g", &got[0], &got[1]); err != nil {
+			t.Fatal(err)
+		}
+		reporttest.Equal(t, "bounds of the gap", got, [2]float64{least, most})
+	}
+	f(result.Fault{}, 1500, 1.5*2000) // a failed operation may take half as long again as its deadline
+	reporttest.Lines(t, "failures", []string{c.finding("failed").Recomputed, c.finding("in_doubt").Recomputed}, "at most 3", "at most 30")
+	c.run.Series = nil
+	f(result.Fault{}, 1500, 2500)
+	f(result.Fault{Failed: 1}, 1500, 3000)
+	f(result.Fault{InDoubt: 1}, 1500, 3000)
+
+	c = checkerOf(c.run)
+	c.bounded("", result.Fault{AtSec: 10, InDoubt: 1}, false)
+	reporttest.Equal(t, "a new run reports only violations", c.out.Findings,
+		[]Finding{{"in_doubt", "1", "at most 0", "series.csv", Differs}})
+	c.bounded("", result.Fault{AtSec: 50, GapMS: new(1.0)}, true)
+	reporttest.Equal(t, "no operation near the fault", c.finding("gap_ms").State, Older)
+}
+
+func TestAViewIsAgreedWhenItsLastMemberCommitsIt(t *testing.T) {
+	run := &result.Run{Sites: &result.Sites{Sites: []result.SiteList{{Site: 1, Nodes: []string{"a"}},
+		{Site: 2, Nodes: []string{"c", "d"}}}}}
+	commit := func(at float64, view string, nodes ...string) {
+		for i, node := range nodes {
+			run.Events = append(run.Events, result.Event{TSec: at + float64(i)/10, Kind: result.EventView, Node: node, What: view})
+		}
+	}
+	commit(9, "view 1: a b", "a", "b")
+	commit(10, "view 2: a b d", "a", "b", "d")
+	commit(11, "view 3: a b", "a", "a", "b")
+	commit(12, "view 4: a b c d", "a", "b", "c", "d")
+	f := func(what, node string, ms float64, want State) {
+		t.Helper()
+		c := checkerOf(run)
+		c.oneView("", result.Fault{AtSec: 10, What: what, Node: node, OneViewMS: &ms})
+		if got := c.finding("one_view_ms"); got.State != want || want == Same && got.Recomputed != fmt.Sprint(ms/1000, " s") {
+			t.Errorf("%s %s: %+v, want %s at %v ms", what, node, got, want, ms)
+		}
+	}
+	f("kill", "c", 200, Same)
+	f("kill", "c", 100, Differs)
+	f("kill", "c d", 1200, Same)
+	f("cut", "site2", 1200, Same)
+	f("kill", "a", 200, Older)
+	for _, what := range []string{"start", "cont", "fail-device", "heal"} {
+		f(what, "c d", 2300, Same)
+	}
+}
+
+func TestRedundancyIsRestoredWhenTheLastMigrationEnds(t *testing.T) {
+	run := &result.Run{}
+	for i, e := range [][2]string{{"a", "ended"}, {"a", "began"}, {"b", "began"}, {"a", "ended"}, {"b", "ended"}} { // at 9.5 to 13.5 s
+		run.Events = append(run.Events, result.Event{TSec: 9.5 + float64(i), Kind: result.EventMigration, Node: e[0], What: e[1]})
+	}
+	f := func(what string, next, recorded float64, want State) {
+		t.Helper()
+		c := checkerOf(run)
+		run.Summary.Faults = []result.Fault{{AtSec: 10, What: what, Node: "b", RedundancyRestoredSec: &recorded}, {AtSec: next},
+			{AtSec: 99}}
+		c.restored("", run.Summary.Faults[0])
+		reporttest.Equal(t, fmt.Sprint(what, " with the next fault at ", next), c.finding("redundancy_restored_s").State, want)
+	}
+	f("kill", 10.5, 3.5, Same)
+	f("kill", 20, 2.5, Differs)
+	f("cut", 20, 2.5, Same)     // the migrations of a node that is cut off do not count
+	f("kill", 10.4, 3.5, Older) // the migrations belong to the next fault
+}

@@ -1,0 +1,314 @@
+package recompute
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"headroom/loadgen/result"
+	"headroom/reports/reporttest"
+	"headroom/reports/sample"
+
+	hdr "github.com/HdrHistogram/hdrhistogram-go"
+)
+
+func checkerOf(run *result.Run) *checker {
+	return &checker{dir: run.Dir, run: run, out: &Report{}, at: map[string]int{}}
+}
+
+// written returns a checker for a folder with the raw files that fill writes.
+func written(t *testing.T, s result.Summary, fill func(*result.Writer)) *checker {
+	t.Helper()
+	w, err := result.Create(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	fill(w)
+	s.Format = result.Format
+	w.Summary(&s)
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return opened(t, w.Dir())
+}
+
+// exact returns a checker for a folder with the given seconds.
+func exact(t *testing.T, s result.Summary, seconds ...sample.Second) *checker {
+	t.Helper()
+	dir := t.TempDir()
+	if err := sample.Exact(dir, s, seconds); err != nil {
+		t.Fatal(err)
+	}
+	return opened(t, dir)
+}
+
+func opened(t *testing.T, dir string) *checker {
+	t.Helper()
+	run, err := result.Open(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return checkerOf(run)
+}
+
+func (c *checker) finding(field string) Finding {
+	if i, ok := c.at[field]; ok {
+		return c.out.Findings[i]
+	}
+	return Finding{}
+}
+
+// recomputed checks a list of "field=value", separated by spaces. Each field begins with prefix.
+func recomputed(t *testing.T, c *checker, prefix, want string) {
+	t.Helper()
+	for pair := range strings.FieldsSeq(want) {
+		field, value, _ := strings.Cut(pair, "=")
+		if got := c.finding(prefix + field).Recomputed; got != value {
+			t.Errorf("%s%s is recomputed as %q, want %q", prefix, field, got, value)
+		}
+	}
+}
+
+func TestComparisonsHaveTheirStatedTolerances(t *testing.T) {
+	c := checkerOf(&result.Run{})
+	f := func(compare func(field string, recorded float64), want State, accepted, rejected float64) {
+		t.Helper()
+		for recorded, want := range map[float64]State{accepted: want, rejected: Differs} {
+			field := fmt.Sprint(len(c.at))
+			compare(field, recorded)
+			if c.finding(field).State != want {
+				t.Errorf("%v: %+v, want %s", recorded, c.finding(field), want)
+			}
+		}
+	}
+	f(func(field string, v float64) { c.number(field, v, 1e9, "") }, Same, 1e9+0.9, 1e9+1.1)
+	f(func(field string, v float64) { c.number(field, v, 0, "") }, Same, -1e-9, -1.1e-9)
+	f(func(field string, v float64) { c.close(field, v, 10, 0.5, "") }, Same, 9.5, 9.49)
+	f(func(field string, v float64) { c.near(field, v, 3) }, Same, 2.981, 2.979)
+	for _, edge := range [][2]float64{{1e9, 1}, {0, 1e-9}} { // a limit and its tolerance
+		limit, near, far := edge[0], 0.9*edge[1], 1.1*edge[1]
+		f(func(field string, v float64) { c.atMost(field, v, limit, "") }, Within, limit+near, limit+far)
+		f(func(field string, v float64) { c.between(field, v, -5, limit, "") }, Within, limit+near, limit+far)
+		f(func(field string, v float64) { c.between(field, v, limit, 2e9, "") }, Within, limit-near, limit-far)
+	}
+	c.words("words", []string{"b", "a", "c"}, []string{"c", "b", "a"}, "")
+	c.intervals("ci", nil, map[string][2]*float64{"p99": {nil, new(7.0)}}, "")
+	reporttest.Equal(t, "states", []State{c.finding("words").State, c.finding("ci.p99[0]").State, c.finding("ci.p99[1]").State},
+		[]State{Same, Same, Differs})
+}
+
+func TestTheMoreSevereOfTwoFindingsIsKept(t *testing.T) {
+	order := []State{Given, Same, Within, Older, Unknown, Differs}
+	for i, first := range order {
+		for k, second := range order {
+			c := checkerOf(&result.Run{})
+			c.add("x", "", "", "false", first)
+			c.add("x", "", "", "true", second)
+			reporttest.Equal(t, "findings", c.out.Findings, []Finding{{Field: "x", From: fmt.Sprint(k > i), State: order[max(i, k)]}})
+		}
+	}
+}
+
+func TestEachNumberOfRunJSONIsCountedOnce(t *testing.T) {
+	for want, files := range map[State][]result.File{Older: nil, Unknown: {{}}} {
+		c := checkerOf(&result.Run{Dir: t.TempDir(), Summary: result.Summary{Files: files}})
+		write(t, c.dir+"/run.json", []byte(`{"duration_s": 1, "id": "x", "generator": {"seed": 2, "lanes": 3}, "new": [4, {"x": 5}, 6]}`))
+		c.number("duration_s", 1, 1, "")
+		if err := c.cover(); err != nil {
+			t.Fatal(err)
+		}
+		reporttest.Equal(t, "numbers", c.out.Numbers, map[State]int{Same: 1, Given: 2, want: 3})
+		reporttest.Equal(t, "nested number", c.finding("new[1].x").Recorded, "5")
+	}
+}
+
+func TestRatesAndTargetsFollowFromTheSeconds(t *testing.T) {
+	limit := func(op string, us float64) result.LimitTest {
+		return result.LimitTest{Limit: result.Limit{Op: op, LatencyUS: us}}
+	}
+	c := exact(t, result.Summary{DurationSec: 4, NothingFromSec: new(0.0),
+		SLO: []result.LimitTest{limit("", 1600), limit("put", 800), limit("scan", 1)}},
+		sample.Second{T: 0, Op: "get", OK: sample.Ladder(1), Backlog: 100},
+		sample.Second{T: 2, Op: "get", OK: sample.Latencies{400: 80}, Failed: 1},
+		sample.Second{T: 2, Op: "put", OK: sample.Latencies{700: 10, 900: 30}, InDoubt: 1},
+		sample.Second{T: 3, Op: "put", Failed: 2})
+	c.run.Series = append(c.run.Series, result.SeriesRow{TSec: -1, Op: "get", Offered: 999, OK: 999})
+	c.logs()
+	c.slo()
+	c.run.Summary.SLO = c.run.Summary.SLO[:2]
+	c.totals()
+	// 1,120 operations succeeded and 4 did not. Ten gets took more than 1,600 µs, and 30 puts more than 800 µs.
+	recomputed(t, c, "", "offered_ops_per_s=306 achieved_ops_per_s=280 goodput_ops_per_s=277.5 nothing_from_s=3 "+
+		"slo[0].samples=1124 slo[0].beyond=14 slo[1].samples=43 slo[1].beyond=33")
+	reporttest.Equal(t, "target of an unknown operation", c.finding("slo[2].beyond").State, Unknown)
+	reporttest.Equal(t, "p99 by second", []float64{c.second[0].p99, c.second[1].p99, c.second[2].p99},
+		[]float64{1500, math.NaN(), math.Inf(1)})
+}
+
+func TestAnOldRunEndsSoonAfterItsLastArrival(t *testing.T) {
+	// The last arrival is in the tenth second. At about 7 a second, a pause of 14 / 7 s is plausible.
+	for duration, want := range map[float64]State{8.9: Differs, 9: Within, 12.9: Within, 13.1: Differs} {
+		c := checkerOf(&result.Run{Summary: result.Summary{DurationSec: duration},
+			Series: []result.SeriesRow{{TSec: 9, Offered: 1}, {TSec: 0, Offered: 90}, {TSec: 11}}})
+		c.logs()
+		c.totals()
+		reporttest.Equal(t, fmt.Sprint(duration, " s"), c.finding("duration_s").State, want)
+	}
+}
+
+func TestMergedRunsAddCountsAndKeepTheHighestTimes(t *testing.T) {
+	// The first shard has ten times the values of the second.
+	shard := func(n int64) *result.Summary {
+		x, i := float64(n), int(n)
+		return &result.Summary{Format: result.Format, OfferedOpsPerSec: 5 * x, AchievedOpsPerSec: 4 * x,
+			GoodputOpsPerSec: 3 * x, DurationSec: 2 * x,
+			Conflicts: []result.Conflict{{Discarded: 6 * n}},
+			Faults: []result.Fault{{AtSec: x, Failed: 2 * n, InDoubt: 3 * n, GapMS: new(4 * x), OneViewMS: new(5 * x),
+				RedundancyRestoredSec: new(6 * x)}},
+			Audit: result.Audit{AcknowledgedWrites: n, InDoubtWrites: 2 * n, StaleReads: 3 * n, Corrupt: 4 * n,
+				FalseNotFound: 5 * n, Lost: 6 * n, LostIncrements: 7 * n,
+				KeysWritten: 8 * n, ReadBack: 9 * n, ReadBackFailed: 10 * n, Evicted: 11 * n, EvictedReads: 12 * n,
+				StaleAgeMaxMS: 13 * x},
+			Generator: result.Generator{Lanes: i, GOMAXPROCS: 2 * i, InFlightMax: 3 * i, InFlightPeak: 4 * i,
+				InFlightMean: 5 * x, Queued: 6 * n, Shed: 7 * n,
+				LoadedRecs: 8 * n, CPUPct: 9 * x, CouldOpsPerSec: 10 * x, GCCPUPct: 11 * x,
+				LoadSec: x, StealPct: 2 * x, GCPauseMaxUS: 3 * x, SchedP99US: 4 * x, WallStepMS: 5 * x, WorstLaneLatenessUS: new(6 * x)}}
+	}
+	s := result.Summary{Merged: []result.Shard{{Index: 0}, {Index: 1}}, Faults: make([]result.Fault, 1),
+		Conflicts:        make([]result.Conflict, 1),
+		OfferedOpsPerSec: 55, Generator: result.Generator{CouldOverOffered: new(0.0)}}
+	c := written(t, s, func(w *result.Writer) {
+		w.Shard(0, shard(10))
+		w.Shard(1, shard(1))
+	})
+	c.conflicts()
+	c.shards()
+	recomputed(t, c, "",
+		"offered_ops_per_s=55 achieved_ops_per_s=44 goodput_ops_per_s=33 duration_s=20 conflicts_discarded[0].discarded=60")
+	recomputed(t, c, "faults[0].", "at_s=10 failed=20 in_doubt=30 gap_ms=40 one_view_ms=50 redundancy_restored_s=60")
+	recomputed(t, c, "audit.",
+		"acknowledged_writes=11 in_doubt_writes=22 stale_reads=33 corrupt=44 false_not_found=55 lost=66 lost_increments=77 "+
+			"keys_written=88 read_back=99 read_back_failed=110 evicted=121 evicted_reads=132 stale_age_max_ms=130")
+	recomputed(t, c, "generator.",
+		"lanes=11 gomaxprocs=22 in_flight_max=33 in_flight_peak=44 in_flight_mean=55 queued=66 shed=77 loaded_records=88 "+
+			"cpu_pct=99 could_ops_per_s=110 gc_cpu_pct=121 could_over_offered=2 "+
+			"load_s=10 steal_pct=20 gc_pause_max_us=30 sched_p99_us=40 wall_step_ms=50 worst_lane_lateness_p99_us=60")
+
+	c = checkerOf(c.run)
+	c.run.Summary.Merged[1].Index = 7
+	c.shards()
+	reporttest.Equal(t, "a missing shard", c.finding("merged[1].index").State, Differs)
+}
+
+func TestHistoriesAndDiscardedVersionsAreCounted(t *testing.T) {
+	c := written(t, result.Summary{Conflicts: []result.Conflict{{Namespace: "a", Cause: "merge"}}}, func(w *result.Writer) {
+		for i, verdict := range []string{"fits", "violates", "undecided", "fits", "undecided", "fits"} {
+			w.History(result.History{Key: uint64(i % 4), Operations: 10 * i, Verdict: verdict})
+		}
+		const format = "%d acknowledged versions of namespace %s discarded after a split (merge)"
+		w.Event(result.Event{Kind: result.EventPhase, What: fmt.Sprintf(format, 100, "a")})
+		w.Event(result.Event{Kind: result.EventAudit, What: fmt.Sprintf(format+"; "+format, 3, "a", 9, "b")})
+		w.Event(result.Event{Kind: result.EventAudit, What: fmt.Sprintf(format, 4, "a")})
+	})
+	c.histories(&result.Linearity{})
+	c.conflicts()
+	recomputed(t, c, "audit.linearizability.", "keys=4 windows=6 operations=150 violations=1 undecided=2")
+	recomputed(t, c, "", "conflicts_discarded[0].discarded=7")
+	reporttest.Equal(t, "a conflict that run.json omits", c.finding("conflicts_discarded"),
+		Finding{"conflicts_discarded", "nothing", "9 of b (merge)", "events.csv", Differs})
+}
+
+func TestGeneratorResultsFollowFromItsSamples(t *testing.T) {
+	c := written(t, result.Summary{DurationSec: 2, Generator: result.Generator{LittleResidual: new(0.0)}}, func(w *result.Writer) {
+		w.Generator(result.GeneratorSample{InFlightPeak: 9, Queued: 1, Shed: 20, InFlightSec: 1, LookedSec: 0.2, TargetSec: 12,
+			GCPauseMaxUS: 70, WallStepMS: 8})
+		w.Generator(result.GeneratorSample{InFlightPeak: 4, Queued: 2, Shed: 30, InFlightSec: 2, LookedSec: 0.3, Looks: 50,
+			TargetSec: 4, GCPauseMaxUS: 60, WallStepMS: 7})
+		var lanes []*hdr.Histogram
+		for _, ns := range []int64{1000, 12_700, 5000} { // 12,700 ns lie in the bucket that ends at 100 * 128 ns
+			lanes = append(lanes, result.NewHistogram())
+			if err := lanes[len(lanes)-1].RecordValues(ns, 1000); err != nil {
+				t.Fatal(err)
+			}
+		}
+		w.Lanes(lanes, time.Unix(1e9, 0), time.Unix(1e9+2, 0))
+	})
+	c.generator()
+	// On average 3 / 0.5 operations were in flight, and Little's law gives 16 / 2.
+	recomputed(t, c, "generator.",
+		"in_flight_peak=9 queued=3 shed=50 in_flight_samples=50 gc_pause_max_us=70 wall_step_ms=8 in_flight_mean=6 "+
+			"little_residual=-0.25 lanes=3 worst_lane_lateness_p99_us=12.8")
+
+	c = checkerOf(&result.Run{Summary: result.Summary{Files: make([]result.File, 1), Generator: result.Generator{Shed: 1}}})
+	c.generator()
+	reporttest.Equal(t, "without samples", []int{c.out.Count(Differs), c.out.Count(Same)}, []int{1, 6})
+	for slow, want := range map[int64]float64{2: 20, 3: 300} { // the 198th of 200
+		c.meters = map[string]result.Meter{"9": {To: 500}, result.MeterSched + "300": {To: slow},
+			result.MeterSched + "20": {To: 3 - slow}, result.MeterSched + "5": {To: 197}}
+		reporttest.Equal(t, "p99 of the scheduling delay", c.schedP99(), want)
+	}
+}
+
+func TestAnOldRunsCPUMustBeNearTheMeanOfItsSamples(t *testing.T) {
+	f := func(recorded, duration float64, want State) {
+		t.Helper()
+		c := checkerOf(&result.Run{Summary: result.Summary{DurationSec: duration, Generator: result.Generator{CPUPct: recorded}}})
+		for i, cpu := range []float64{999, 50, 70, -1, 20, 60, 999} { // the mean of seconds 1 to 5 is 40
+			c.run.Generator = append(c.run.Generator, result.GeneratorSample{TSec: float64(i), CPUPct: cpu})
+		}
+		c.sampledCPU()
+		if got := c.finding("generator.cpu_pct"); got.State != want || want != "" && got.Recomputed != "about 40" {
+			t.Errorf("%v %% in %v s: %+v, want %s", recorded, duration, got, want)
+		}
+	}
+	f(25, 4.6, Within) // a quarter of the larger value, plus 5
+	f(24.9, 5.5, Differs)
+	f(60, 5, Within)
+	f(60.1, 5, Differs)
+	f(40, 4.5, "") // four samples are too few
+}
+
+func TestUtilizationIsTheMeanOverTheMeasuredPhase(t *testing.T) {
+	outside := result.NodeSample{Up: true, CPUPct: 999, DevicePct: 999}
+	early, late := outside, outside
+	early.TSec, late.TSec = 0.9, 3.1
+	c := checkerOf(&result.Run{Environment: result.Environment{Cores: 12},
+		Summary: result.Summary{DurationSec: 2,
+			Generator: result.Generator{LocalNodes: 3, GOMAXPROCS: 4, CPUPct: 60, InFlightPeak: 7, InFlightMax: 20}},
+		Nodes: map[string][]result.NodeSample{"remote": {{TSec: 1, Up: true, CPUPct: 999, CPUBusyPct: new(55.0)}},
+			"a": {early, {TSec: 2, CPUPct: 999},
+				{TSec: 1, Up: true, CPUPct: 100, DevicePct: 0, NetBusyPct: -1},
+				{TSec: 3, Up: true, CPUPct: 260, DevicePct: 50, NetBusyPct: 8}, late}},
+		Generator: []result.GeneratorSample{{TSec: 0.9, HostCPUPct: 99}, {TSec: 1, HostCPUPct: 20, NetBusyPct: 3, NetDropped: 1}}})
+	c.meters = map[string]result.Meter{result.MeterDevice: {To: 30}, result.MeterDeviceOver: {To: 40}}
+	f := func(resource, node string, want float64) {
+		t.Helper()
+		got, _, ok := c.share(result.Use{Resource: resource, Node: node})
+		if ok != (want > 0) || math.Abs(got-want) > 1e-12 {
+			t.Errorf("%s of %q = %v, %v; want %v", resource, node, got, ok, want)
+		}
+	}
+	f("node-cpu", "a", 1.8/4) // each local node has 12 / 3 cores
+	f("node-cpu", "remote", 0.55)
+	f("device", "a", 0.25)
+	f("network", "a", 0.08)
+	f("network", "unknown", 0)
+	f("generator-cpu", "", 0.15)
+	f("in-flight", "", 0.35)
+	f("host-cpu", "", 0.2)
+	f("host-network", "", 0.03)
+	f("host-buffers", "", 1)
+	f("unknown", "", 0)
+	f("device", "", 0.75)
+	c.meters[result.MeterDevice] = result.Meter{To: 50}
+	f("device", "", 1)
+	c.meters, c.run.Summary.Servers = nil, make([]result.Server, 1)
+	f("device", "", 0)
+	f("node-cpu", "a", 0)
+	c.run.Summary.Use = []result.Use{{Resource: "in-flight", Utilisation: 0.3505}, {Resource: "unknown"},
+		{Resource: "in-flight", Utilisation: 0.3506}}
+	c.use()
+	reporttest.Equal(t, "one decimal of a percentage", []int{c.out.Count(Same), c.out.Count(Differs)}, []int{1, 1})
+}
