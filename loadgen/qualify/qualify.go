@@ -72,13 +72,21 @@ type qualification struct {
 	dilation float64 // 1 for a real device; rates are divided by it, and limits are multiplied
 	doc      Document
 	w        *result.Writer
+	runLoad  loadRunner
 }
+
+// A loadRunner is device.Run, or a substitute in tests.
+type loadRunner func(context.Context, device.Config) (*device.Report, error)
 
 // Run qualifies a device and writes the run folder. A device that misses the limits is not an
 // error; see Document.Passed. If ctx ends during the search, the folder has the steps so far.
-func Run(ctx context.Context, spec Spec, obs Observer) (_ *Result, err error) {
+func Run(ctx context.Context, spec Spec, obs Observer) (*Result, error) {
 	defer device.RaiseSchedulers()()
-	q, now := &qualification{spec: spec, obs: obs}, time.Now()
+	return runWith(ctx, spec, obs, device.Run)
+}
+
+func runWith(ctx context.Context, spec Spec, obs Observer, runLoad loadRunner) (_ *Result, err error) {
+	q, now := &qualification{spec: spec, obs: obs, runLoad: runLoad}, time.Now()
 	q.doc = Document{Format: Format, ID: fmt.Sprintf("device-%s-%d", now.UTC().Format("20060102T150405Z"), os.Getpid()), Command: spec.Command,
 		Started: now, Limits: []string{}, Searched: []Step{}, Slices: []device.Slice{}, Verdicts: []result.Verdict{}}
 	for _, l := range spec.Limits {

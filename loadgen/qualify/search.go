@@ -109,16 +109,16 @@ func (q *qualification) drive(ctx context.Context, rate float64, length time.Dur
 		cfg.Warmup = min(q.spec.Warmup, time.Second)
 	} else {
 		// The folder may hold a final run at a higher rate.
-		err := q.w.Close()
-		if err == nil {
-			q.w, err = result.Create(q.spec.Dir)
-		}
-		if err != nil {
+		if err := q.w.Close(); err != nil {
 			return nil, err
 		}
-		q.doc.Rate = rate
+		w, err := result.Create(q.spec.Dir)
+		if err != nil {
+			return nil, err // q.w must stay set, because abandon uses it
+		}
+		q.w, q.doc.Rate = w, rate
 		cfg.Second = q.recordSecond
 	}
 	q.obs.Statusf("driving %v for %v", units.Rate(rate), length)
-	return device.Run(ctx, cfg)
+	return q.runLoad(ctx, cfg)
 }
