@@ -94,11 +94,15 @@ func latencyFinding(t latencyTarget, r latencyRuns) finding {
 		return f
 	}
 	best, doubt := r.millis(r.light.bestSecond(t.op)), r.light.contention(0, r.light.Summary.DurationSec)
-	switch fastest := r.millis(r.light.quantile(t.op, result.Service, 1)); {
+	// Interference delays only some operations, so it cannot explain a miss by the fastest ones, unless
+	// the nodes were starved and all operations queued.
+	fastest := r.millis(r.light.quantile(t.op, result.Service, 1))
+	alwaysSlow := fastest > target && !math.IsInf(fastest, 0) && !r.light.starved()
+	switch {
 	case p99 <= target:
 		f.notChecked("this machine cannot generate the planned load")
 	case math.IsInf(best, 0):
-	case best > latencyTolerance*target && (doubt == "" || fastest > target && !math.IsInf(fastest, 0)):
+	case best > latencyTolerance*target && (doubt == "" || alwaysSlow):
 		f.verdict, f.run = planfile.Refuted, r.light.Dir
 		f.text += fmt.Sprintf(", and even the best second at %.0f operations/s has %s", r.light.opsPerSec()*r.dilation, display.Quantity(best, "ms"))
 	case best > target:

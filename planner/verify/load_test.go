@@ -168,6 +168,8 @@ func TestLatencyVerdictAtEachThreshold(t *testing.T) {
 		{9000 * us, us, 3501 * us, 0, false, planfile.Refuted, "even the best second at 1000 operations/s has 3.5 ms"},
 		{9000 * us, 1990 * us, 5000 * us, 60, true, planfile.NotChecked, "other programs used 60%"},
 		{9000 * us, 2010 * us, 5000 * us, 60, true, planfile.Refuted, "has 5 ms"}, // even the fastest get is too slow
+		{9000 * us, 2010 * us, 5000 * us, 84, true, planfile.Refuted, "has 5 ms"},
+		{9000 * us, 2010 * us, 5000 * us, 86, true, planfile.NotChecked, "other programs used 86%"}, // starved
 	} {
 		m := withHostCPU(timedGets(t, c.p99, c.fastest, c.best), c.hostPct)
 		f := latencyFinding(target, latencyRuns{m, m, c.atPlanned, 1})
@@ -190,7 +192,7 @@ func TestPercentilesCountFailuresAndWholeSeconds(t *testing.T) {
 		m.Summary.Operations["get"] = result.Operation{Count: 1000, OK: ok}
 		wantEqual(t, fmt.Sprint("p99 in ms with successes: ", ok), math.Round(100*runs.p99(gets))/100, want)
 	}
-	m.Series = nil
+	m.Series, m.Summary.Operations["get"] = nil, result.Operation{Count: 1000, OK: 989}
 	f := latencyFinding(gets, runs)
 	wantEqual(t, "verdict without a result", f.verdict, planfile.NotChecked)
 	wantText(t, f.text, "too few operations succeeded")

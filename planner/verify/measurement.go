@@ -110,6 +110,12 @@ func (m *measurement) disturbance(from, to float64) string {
 	return ""
 }
 
+// starved reports whether other programs disturbed the run and left the machine no idle time.
+func (m *measurement) starved() bool {
+	host, _ := m.cpuShares(0, m.Summary.DurationSec)
+	return host > maxHostBusy && m.disturbance(0, m.Summary.DurationSec) != ""
+}
+
 // contention is like disturbance, but also reports a machine that the test itself kept busy.
 func (m *measurement) contention(from, to float64) string {
 	if host, others := m.cpuShares(from, to); host > maxHostBusy && others <= maxOthersBusy {
