@@ -48,7 +48,7 @@ func checkStoredFiles(t *testing.T, c release.Commit) {
 		selfContained(t, file(folder+".html"))
 	}
 	succeeds(t, "", program("planner"), "fit", file("run"), "--device", file("profile.yaml"), "-o", file("new-model.json"))
-	succeeds(t, "", program("planner"), "plan", "profiles", "--model", file("model.json"), "--set", "catalog.types=i4i.*", "--set", "draws=200", "-o", file("new-plan.json"))
+	succeeds(t, "", program("planner"), "plan", "profiles", "--model", file("model.json"), "--set", "catalog.types=i4i.32xlarge", "--set", "draws=200", "-o", file("new-plan.json"))
 	succeeds(t, "", program("planner"), "whatif", "profiles", "--model", file("model.json"), "--provider", "aws", "--set", "draws=200", "--set", "redundancy.fail-nodes=2")
 	succeeds(t, "", program("planner"), "diff", file("plan.json"), file("new-plan.json"))
 	succeeds(t, "", program("reports"), "html", file("plan.json"), "-o", file("plan.html"))
@@ -152,7 +152,7 @@ func writeFiles(t *testing.T, c release.Commit, out string) {
 		" --set mix.get=70 --set mix.update=30 --out run", "--fault", "kill node3 @8s", "--fault", "start node3 @10s")
 	earlier("loadgen device test.dev --size 64MiB --rate 300/s --duration 3s --slice 1s --warmup 1s --profile profile.yaml --out device")
 	earlier("planner fit run --device profile.yaml -o model.json")
-	earlier("planner plan profiles --model model.json --set catalog.types=i4i.* --set draws=200 -o plan.json")
+	earlier("planner plan profiles --model model.json --set catalog.types=i4i.32xlarge --set draws=200 -o plan.json")
 	if err := os.WriteFile(filepath.Join(out, "metrics.txt"), releasedMetrics(t, c), 0o600); err != nil {
 		t.Fatal(err)
 	}
