@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"headroom/node/cluster"
+	"headroom/planner/model"
 	"headroom/planner/planfile"
 )
 
@@ -45,5 +46,73 @@ func TestZoneReadsArePricedByTheRealTable(t *testing.T) {
 		if got := d.Transfer(&flow{opBytes: one, readBytes: one}, l, &Machine{}).Clients; math.Abs(got-want) > 0.01 {
 			t.Errorf("%+v: %.3f of the reads leave their zone, the table has %.3f", l, got, want)
 		}
+	}
+}
+
+// gibPerMonth converts bytes per second to GiB in a month of 730 hours.
+const gibPerMonth = 730 * 3600.0 / (1 << 30)
+
+// checkBill checks each item of the bill of so many nodes, and the totals by which choices are ranked.
+func checkBill(t *testing.T, f *fixture, nodes int, want planfile.Bill) {
+	t.Helper()
+	pl, c := f.choice(nodes)
+	got := pl.Bill(c)
+	equal(t, "Machines", got.Machines, want.Machines)
+	equal(t, "Disks", got.Disks, want.Disks)
+	equal(t, "Replication", got.Replication, want.Replication)
+	equal(t, "Clients", got.Clients, want.Clients)
+	equal(t, "XDR", got.XDR, want.XDR)
+	equal(t, "Licenses", got.Licenses, want.Licenses)
+	total := want.Machines + want.Disks + want.Replication + want.Clients + want.XDR + want.Licenses
+	equal(t, "USDPerMonth", got.USDPerMonth, total)
+	equal(t, "Total", c.Total(), total/730)
+	equal(t, "TotalOnDemand", c.TotalOnDemand(), total/730)
+	equal(t, "Cluster().USDPerMonth", *c.Cluster().USDPerMonth, total)
+	least, _ := (&Candidate{Choice: *c, Least: nodes, leastDisk: want.Disks / 730 / float64(nodes)}).LeastCost()
+	equal(t, "LeastCost", least, total/730)
+}
+
+func TestBillItems(t *testing.T) {
+	// The bill is for the average rates without growth. A delete is a message without a record.
+	const (
+		write   = (40e3*2000 + 45e3*60) * gibPerMonth
+		read    = 160e3 * (2000 + 2*60) * gibPerMonth
+		clients = read + (40e3*2000+45e3*2*60)*gibPerMonth
+	)
+	shipped := (40e3*model.LinkCostOf(2000).Bytes + 5e3*model.LinkCostOf(0).Bytes) * gibPerMonth
+	on := func(provider string, sets ...string) *fixture {
+		f := aerospikeFixture(t, "deletes=5k/s", "peak-factor=3", "growth-per-month=0.1", "horizon-months=2").set(sets...)
+		f.machineType().Provider = provider
+		return f
+	}
+	const machines, zones = 6 * 730 * 0.5, "redundancy.racks=3"
+	checkBill(t, on("aws"), 6, planfile.Bill{Machines: machines})
+	checkBill(t, on("", zones), 6, planfile.Bill{Machines: machines})
+	checkBill(t, on("gcp", zones, "xdr.targets=3"), 6,
+		planfile.Bill{Machines: machines, Replication: 0.01 * write, Clients: 0.01 * clients * 2 / 3, XDR: 0.02 * 3 * shipped})
+	checkBill(t, on("aws", zones, "traffic.read-from=zone"), 6,
+		planfile.Bill{Machines: machines, Replication: 0.02 * write, Clients: 0.02 * (clients*2/3 - read/3)})
+	checkBill(t, on("aws", "redundancy.racks=2", "redundancy.replication-factor=4"), 6,
+		planfile.Bill{Machines: machines, Replication: 0.02 * 2 * write, Clients: 0.02 * clients / 2})
+
+	// Three sites in a chain. The license per TB is for one replica at the horizon: 0.121 TB.
+	f := on("aws", zones, "redundancy.replication-factor=3", "redundancy.sites=3", "xdr.targets=1",
+		"traffic.cross-zone-usd-per-gb=0.03",
+		"traffic.xdr-usd-per-gb=0.07", "license.usd-per-node-month=200", "license.usd-per-tb-month=1000")
+	want := planfile.Bill{Machines: 3 * machines, Replication: 0.03 * 3 * 2 * write, Clients: 0.03 * clients * 2 / 3,
+		XDR:      0.07 * 2 * shipped,
+		Licenses: 18*200 + 121}
+	checkBill(t, f, 6, want)
+	f.set("license.store=redis").Requirements.Traffic.RacksAreRegions = true
+	want.Licenses, want.Replication, want.Clients = 0, 0.07*3*2*write, 0.07*clients*2/3
+	checkBill(t, f, 6, want)
+}
+
+func TestBudgetLimitsTheWholeBill(t *testing.T) {
+	f := aerospikeFixture(t, "budget-usd-per-hour=8", "license.usd-per-node-month=730")
+	equal(t, "share of the budget", f.use(4, planfile.Healthy, planfile.Cost), 4*(0.5+1)/8)
+	f.machineType().USDPerHour = math.NaN()
+	if pl, c := f.choice(4); pl.Bill(c) != nil {
+		t.Error("a machine without a price has a bill")
 	}
 }

@@ -1,0 +1,435 @@
+package plan
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"testing"
+
+	"headroom/planner/catalog"
+	"headroom/planner/model"
+	"headroom/planner/planfile"
+)
+
+// memoryBound returns aerospikeFixture with a light load, on nodes that hold so many records of
+// 2,064 bytes. After a failure, n nodes must hold 100 million replicas on n - 1.
+func memoryBound(t *testing.T, records float64, sets ...string) *fixture {
+	t.Helper()
+	f := aerospikeFixture(t, "reads=16k/s", "writes=4k/s").set(sets...)
+	f.Types[0] = typeHolding("box", records, 0.5)
+	return f
+}
+
+func typeHolding(name string, records, usd float64) catalog.Type {
+	k := roundType(name)
+	k.RAMBytes, k.USDPerHour = 8e9+(30e6+records*2064)/0.7, usd
+	return k
+}
+
+func TestSearchFindsTheFewestNodes(t *testing.T) {
+	f := func(records float64, want, fewer int, rule planfile.Rule, use float64, sets ...string) {
+		t.Helper()
+		pl, choices := memoryBound(t, records, sets...).search()
+		c := pl.Result(&choices[0])
+		if why := c.WhyNotFewer; !c.Feasible || c.Nodes != want || why.Nodes != fewer || why.Rule != rule {
+			t.Fatalf("%g records a node, %v: %d nodes, %+v; want %d, and %d ruled out by %s", records, sets, c.Nodes, why,
+				want, fewer, rule)
+		}
+		within(t, "utilization of the smaller cluster", *c.WhyNotFewer.Utilisation, use, 0.03)
+		equal(t, "price", *c.USDPerHour, 0.5*float64(want))
+		equal(t, "probability", c.PFeasible, 1)
+	}
+	f(50.001e6, 3, 2, planfile.RuleReplicaNodes, 1.5)
+	f(49.999e6, 4, 3, planfile.RuleOverLimit, 1)
+	f(22e6, 6, 5, planfile.RuleOverLimit, 25.0/22)
+	f(30e6, 6, 3, planfile.RuleOverLimit, 50.0/30, "redundancy.racks=3")
+	f(22e6, 9, 6, planfile.RuleOverLimit, 25.0/22, "redundancy.racks=3", "redundancy.fail-racks=1")
+	f(40e6, 6, 5, planfile.RuleOverLimit, 50.0/40, "redundancy.replication-factor=3", "redundancy.fail-nodes=2")
+}
+
+func TestSearchMeetsTheRequiredProbability(t *testing.T) {
+	// Three nodes each hold all records after a failure, which fit up to the 90th percentile.
+	const records = "records=[40M, 50M, 62.5M]"
+	_, choices := memoryBound(t, 62.5e6, records, "probability=0.9").search()
+	if c := choices[0]; c.Layout.Nodes != 3 || c.Probability != 0.9 {
+		t.Errorf("%d nodes with a probability of %g, want 3 with 0.9", c.Layout.Nodes, c.Probability)
+	}
+	pl, choices := memoryBound(t, 62.5e6, records, "probability=0.91").search()
+	c := &choices[0]
+	why := pl.Result(c).WhyNotFewer
+	if c.Layout.Nodes != 4 || why.Rule != planfile.RuleImprobable || why.Resource != "memory" || why.State != "nodes_lost_migrating" {
+		t.Errorf("%d nodes, %+v; want 4, because the memory of 3 is too often short", c.Layout.Nodes, why)
+	}
+	equal(t, "share of failing samples", why.Failing, 0.1)
+	within(t, "median of the failing samples", *why.Utilisation, math.Pow(1.25, 1.6954/z90-1), 1e-4) // the 95.5th percentile
+
+	z := pl.Median()
+	if got := pl.FewestAt(c, z); got != 3 {
+		t.Errorf("FewestAt the median = %d, want 3", got)
+	}
+	z[0] = 2 // 71 million records
+	if got := pl.FewestAt(c, z); got != 4 {
+		t.Errorf("FewestAt two deviations = %d, want 4", got)
+	}
+
+	_, choices = memoryBound(t, 62.5e6, records, "probability=0.91", "max-nodes=3").search()
+	if c := choices[0]; c.Feasible || c.Probability != 0.9 || c.Reason.Rule != planfile.RuleImprobable ||
+		c.Reason.Resource != planfile.Memory {
+		t.Errorf("%+v with a probability of %g, want a near miss of memory with 0.9", c.Reason, c.Probability)
+	}
+}
+
+func TestSearchStaysWithinItsLimits(t *testing.T) {
+	f := func(nodes int, rule planfile.Rule, sets ...string) {
+		t.Helper()
+		_, choices := memoryBound(t, 22e6, sets...).search()
+		if c := choices[0]; c.Feasible != (rule == "") || c.Reason.Rule != rule || c.Reason.Nodes != nodes {
+			t.Errorf("%v: %+v, want %q at %d nodes", sets, c.Reason, rule, nodes)
+		}
+	}
+	f(0, "", "max-nodes=6")
+	f(5, planfile.RuleOverLimit, "max-nodes=5")
+	f(3, planfile.RuleOverLimit, "max-nodes=3")
+	f(3, planfile.RuleMaxNodes, "max-nodes=2")
+	f(0, "", "budget-usd-per-hour=3")
+	f(5, planfile.RuleOverLimit, "budget-usd-per-hour=2.99")
+	f(5, planfile.RuleOverLimit, "budget-usd-per-hour=3.99", "license.usd-per-tb-month=7300") // $1 an hour
+}
+
+func TestSearchPrefersFewerNodesWithinFivePercent(t *testing.T) {
+	// Six small machines cost $3 an hour, and three large ones are enough.
+	small := typeHolding("small", 22e6, 0.5)
+	large := func(name string, total float64, processor string) catalog.Type {
+		k := typeHolding(name, 60e6, total/3)
+		k.SetProcessor(processor)
+		return k
+	}
+	f := func(host string, want []string, types ...catalog.Type) {
+		t.Helper()
+		fx := memoryBound(t, 1)
+		fx.Types, fx.Model.Host.Type = types, host
+		pl, choices := fx.search()
+		var got []string
+		for _, c := range choices {
+			got = append(got, c.Kind.Name)
+		}
+		if !slices.Equal(got, want) || !choices[0].Preferred {
+			t.Errorf("order %v, want %v", got, want)
+		}
+		if best := pl.BestByPrice(t.Context(), []catalog.Price{catalog.OnDemand}); best[0].Kind.Name != want[0] ||
+			best[0].Probability != 1 {
+			t.Errorf("BestByPrice = %s with a probability of %g, want %s", best[0].Kind.Name, best[0].Probability, want[0])
+		}
+	}
+	f("", []string{"large", "small"}, small, large("large", 3.14, ""))
+	f("", []string{"small", "large"}, large("large", 3.16, ""), small)
+	f("", []string{"b", "a"}, large("a", 3.1, ""), large("b", 3, ""))
+	f("", []string{"new", "old"}, large("old", 3, "Rome"), large("new", 3.1, "Genoa"))
+	f("old", []string{"old", "new"}, large("old", 3.1, "Rome"), large("new", 3, "Genoa"))
+	f("", []string{"small", "unpriced", "tiny"}, typeHolding("tiny", 1e3, 1e-3), large("unpriced", math.NaN(), ""), small)
+	uncertain := large("uncertain", 3.1, "")
+	uncertain.Confidence = catalog.Uncertain
+	f("", []string{"small", "uncertain"}, small, uncertain)
+}
+
+func TestBestByPriceChangesWithThePrices(t *testing.T) {
+	f := memoryBound(t, 22e6)
+	f.Types = append(f.Types, typeHolding("large", 60e6, 2))
+	f.Types[0].USDPerHour1Yr, f.Types[1].USDPerHour1Yr = 0.4, 0.6
+	best := f.planner().BestByPrice(t.Context(), []catalog.Price{catalog.OnDemand, catalog.Reserved1Yr})
+	equal(t, "on demand", best[0].Total(), 6*0.5)
+	equal(t, "reserved", best[1].Total(), 3*0.6)
+}
+
+func TestCostLimitsSkipExpensiveCandidates(t *testing.T) {
+	pl := memoryBound(t, 22e6).planner()
+	priced := func(nodes int, machines float64) *Candidate {
+		kind := &catalog.Type{USDPerHour: machines / float64(nodes)}
+		return &Candidate{Least: nodes, Choice: Choice{Kind: kind, Layout: Layout{Nodes: nodes}, Feasible: true, Sites: 1, Traffic: 4}}
+	}
+	f := func(combinations, feasible, nodes int, machines float64, want bool) {
+		t.Helper()
+		limits := NoLimits(combinations)
+		for i := range feasible {
+			limits.tighten(priced(4, 8+float64(i)))
+		}
+		c := priced(nodes, machines)
+		if got := pl.tooExpensive(c, limits); got != want || got && math.Abs(c.Reason.Value-machines-4) > 1e-9 {
+			t.Errorf("%d nodes for $%g among %d with %d feasible: skipped %v, %+v", nodes, machines, combinations, feasible,
+				got, c.Reason)
+		}
+	}
+	// The cheapest machines cost $8, so the margin of 50% ends at $12.
+	f(200, 1, 64, 100, false)
+	f(200, 1, 65, 11.9, false)
+	f(200, 1, 65, 12.1, true)
+	f(201, 15, 64, 12, false)
+	f(201, 15, 64, 12.1, true)
+	f(201, 16, 64, 8, false)
+	f(201, 16, 64, 8.1, true)
+	f(201, 1, 65, 8.1, true)
+	f(201, 0, 65, 100, false)
+}
+
+func TestNearestMiss(t *testing.T) {
+	miss := func(use, probability float64) (c Choice) {
+		c.Loads.Use[planfile.Healthy][planfile.CPU], c.Probability = use, probability
+		return c
+	}
+	for want, list := range map[int][]Choice{
+		-1: {miss(0, 0)},
+		1:  {miss(1.5, 0), miss(1.2, 0), miss(0, 0), miss(1.3, 0)},
+		2:  {miss(1.1, 0), miss(0.7, 0.6), miss(0.9, 0.8)},
+	} {
+		if got := NearestMiss(list); got != want {
+			t.Errorf("NearestMiss = %d, want %d", got, want)
+		}
+	}
+}
+
+func TestScalingAFixedCluster(t *testing.T) {
+	pl, c := memoryBound(t, 80e6, "records=[40M, 50M, 62.5M]").choice(3)
+	s, k, kinds := pl.Shapes.Of(c.Layout), pl.MedianMachine(c.Kind), pl.Machines(c.Kind, pl.Samples)
+	// The 90th of 100 samples, at the percentile 89.5, must fit.
+	within(t, "factor on the data", pl.LargestFactor(s, &k, kinds, 1, 0), 80/(50*math.Pow(1.25, 1.25357/z90)), 1e-4)
+
+	// One node sends 16,000 records and 20,000 headers a second.
+	pl, c = memoryBound(t, 80e6, "redundancy.replication-factor=1", "redundancy.fail-nodes=0").choice(1)
+	s, kinds = pl.Shapes.Of(c.Layout), pl.Machines(c.Kind, pl.Samples)
+	within(t, "factor on the rates", pl.LargestFactor(s, &k, kinds, 0, 1), 400e6/(32e6+1.2e6), 1e-4)
+	within(t, "factor on both", pl.LargestFactor(s, &k, kinds, 1, 1), 1.6, 1e-4)
+	equal(t, "factor on nothing", pl.LargestFactor(s, &k, kinds, 0, 0), math.Inf(1))
+	k.RAM = 1e9
+	equal(t, "factor without memory", pl.LargestFactor(s, &k, kinds, 1, 1), 0)
+}
+
+func TestGrowingAndShrinkingACluster(t *testing.T) {
+	pl := memoryBound(t, 22e6, "license.usd-per-tb-month=7300").planner() // six nodes for $3, and $1 for the license
+	c := pl.Candidates()[0]
+	if pl.Enough(c, 5) || !pl.Enough(c, 6) {
+		t.Error("want six nodes to be enough, and not five")
+	}
+	for dollars, want := range map[float64]int{3.99: 3, 4.01: 6} {
+		c.Layout.Nodes = 3
+		if pl.Extend(c, dollars); c.Layout.Nodes != want || c.Feasible != (want == 6) {
+			t.Errorf("Extend within $%g: %d nodes, feasible: %v; want %d", dollars, c.Layout.Nodes, c.Feasible, want)
+		}
+	}
+	for nodes, want := range map[int]int{6: 0, 7: 6} {
+		c.Layout.Nodes = nodes
+		if got, _ := pl.FewestBelow(c.Kind, c.Layout); got != want {
+			t.Errorf("FewestBelow(%d) = %d, want %d", nodes, got, want)
+		}
+	}
+	for _, v := range [][3]int{{63, 1, 1}, {64, 1, 2}, {320, 1, 10}, {320, 3, 9}, {40, 3, 3}} {
+		if got := Stride(v[0], v[1]); got != v[2] {
+			t.Errorf("Stride(%d, %d) = %d, want %d", v[0], v[1], got, v[2])
+		}
+	}
+}
+
+func TestRulesRejectALayout(t *testing.T) {
+	f := func(fx *fixture, l Layout, want planfile.Rule) {
+		t.Helper()
+		pl := fx.planner()
+		if got := pl.Reject(&pl.Types[0], l).Rule; got != want {
+			t.Errorf("%s, %+v: rule %q, want %q", pl.Store.ID(), l, got, want)
+		}
+	}
+	with := func(fx *fixture, change func(*catalog.Type)) *fixture {
+		change(fx.machineType())
+		return fx
+	}
+	usual, nan := Layout{Copies: 2, Racks: 1, FailNodes: 1}, math.NaN()
+	f(aerospikeFixture(t), usual, "")
+	f(aerospikeFixture(t), Layout{Copies: 2, Racks: 1, FailNodes: 2}, planfile.RuleNodeReplicas)
+	f(aerospikeFixture(t), Layout{Copies: 2, Racks: 2, FailRacks: 1}, "")
+	f(aerospikeFixture(t), Layout{Copies: 3, Racks: 2, FailRacks: 2}, planfile.RuleRacks)
+	f(aerospikeFixture(t), Layout{Copies: 2, Racks: 3, FailRacks: 2}, planfile.RuleRackReplicas)
+	f(valkeyFixture(t), Layout{Copies: 2, Racks: 2, FailRacks: 1}, planfile.RuleZoneQuorum)
+	f(valkeyFixture(t), Layout{Copies: 2, Racks: 3, FailRacks: 1}, "")
+	f(valkeyFixture(t, "redundancy.mode=sc"), usual, planfile.RuleStore)
+	f(aerospikeFixture(t, "redundancy.mode=sc"), Layout{Copies: 6, Racks: 1, FailNodes: 4}, "")
+	f(aerospikeFixture(t, "redundancy.mode=sc"), Layout{Copies: 6, Racks: 1, FailNodes: 5}, planfile.RuleVoters)
+	f(with(valkeyFixture(t), func(k *catalog.Type) { k.Engines = "redis" }), usual, planfile.RuleEngine)
+	f(with(valkeyFixture(t), func(k *catalog.Type) { k.NetBase, k.NetBurst = nan, 1e9 }), usual, "")
+	f(with(valkeyFixture(t), func(k *catalog.Type) { k.NetBase, k.NetBurst = nan, nan }), usual, planfile.RuleUnknownNetwork)
+	f(with(valkeyFixture(t, "budget-usd-per-hour=9"), func(k *catalog.Type) { k.USDPerHour = nan }), usual, planfile.RuleUnknownPrice)
+	f(flashFixture(t), usual, "")
+	f(aerospikeFixture(t, "storage=flash"), usual, planfile.RuleNoDevice)
+	f(with(flashFixture(t), func(k *catalog.Type) { k.WriteIOPS = nan }), usual, planfile.RuleUnknownDevice)
+
+	for factor, want := range map[float64]planfile.Rule{0.99: planfile.RuleLink, 1.01: ""} {
+		fx := aerospikeFixture(t, "xdr.targets=3")
+		fx.Requirements.XDR.Link = model.Point(factor * 3 * 40e3 * model.LinkCostOf(2000).Bytes)
+		f(fx, usual, want)
+	}
+}
+
+func TestRulesRejectALatencyThatNoClusterReaches(t *testing.T) {
+	zones := Layout{Copies: 3, Racks: 3, FailNodes: 1}
+	f := func(fx *fixture, want Reason) {
+		t.Helper()
+		pl := fx.planner()
+		got := pl.Reject(&pl.Types[0], zones)
+		within(t, "latency", got.Value, want.Value, 1e-6)
+		equal(t, "target", got.Target, want.Target)
+		if got.Value, got.Target = want.Value, want.Target; got != want {
+			t.Errorf("%+v, want %+v", got, want)
+		}
+	}
+	const trip, read, write = "redundancy.zone-round-trip=[1ms, 2ms, 3ms]", planfile.ReadLatency, planfile.WriteLatency
+	f(aerospikeFixture(t, trip, "targets.read-p99=3.1ms", "targets.write-p99=6.1ms"), Reason{})
+	f(aerospikeFixture(t, trip, "targets.read-p99=3ms"),
+		Reason{Rule: planfile.RuleRoundTrips, Resource: read, Value: 3e-3, Target: 3e-3})
+	f(aerospikeFixture(t, trip, "targets.write-p99=5ms"),
+		Reason{Rule: planfile.RuleRoundTrips, Resource: write, Value: 6e-3, Target: 5e-3})
+	f(valkeyFixture(t, trip, "targets.write-p99=5ms"), Reason{})
+	f(aerospikeFixture(t, trip, "targets.read-p99=2ms", "traffic.read-from=zone"),
+		Reason{Rule: planfile.RuleRoundTrips, State: planfile.NodesLost, Resource: read, Value: 3e-3, Target: 2e-3})
+
+	// With the default round trip of 1 ms, and the 90th percentile of an error of 50%.
+	measured := func(sets ...string) *fixture {
+		fx := aerospikeFixture(t, sets...).withLatency()
+		fx.Model.Errors.P99 = 0.5
+		return fx
+	}
+	f(measured("targets.read-p99=1.15ms", "targets.write-p99=2.45ms"), Reason{})
+	idle := Reason{Rule: planfile.RuleIdleLatency, ModelError: true, AcrossZones: true, Resource: read, Value: 1.15e-3, Target: 1.1e-3}
+	f(measured("targets.read-p99=1.1ms"), idle)
+	idle.Resource, idle.Value, idle.Target = write, 2.45e-3, 2.4e-3
+	f(measured("targets.write-p99=2.4ms"), idle)
+}
+
+func TestMinNodes(t *testing.T) {
+	f := func(fx *fixture, copies, failures, racks, want int, rule planfile.Rule) {
+		t.Helper()
+		pl := fx.planner()
+		l := pl.LayoutOn(&pl.Types[0], Layout{Copies: copies, FailNodes: failures, Racks: racks})
+		if n, got := pl.MinNodes(l); n != want || got != rule {
+			t.Errorf("%s, %+v: %d nodes by %q, want %d by %q", pl.Store.ID(), l, n, got, want, rule)
+		}
+	}
+	f(aerospikeFixture(t), 1, 0, 1, 1, planfile.RuleOneNode)
+	f(aerospikeFixture(t), 3, 2, 1, 5, planfile.RuleReplicaNodes)
+	f(aerospikeFixture(t), 2, 1, 3, 3, planfile.RuleReplicaNodes)
+	f(aerospikeFixture(t), 3, 1, 3, 6, planfile.RuleEqualRacks)
+	f(aerospikeFixture(t), 3, 2, 2, 6, planfile.RuleEqualRacks)
+	f(aerospikeFixture(t, "redundancy.mode=sc"), 2, 3, 1, 7, planfile.RuleStrongQuorum)
+	f(aerospikeFixture(t, "redundancy.mode=sc"), 3, 2, 1, 5, planfile.RuleReplicaNodes)
+	f(valkeyFixture(t), 3, 2, 1, 3, planfile.RuleShardNodes)
+	f(valkeyFixture(t, "store.shards=1"), 3, 2, 1, 3, planfile.RuleShardNodes)
+	f(valkeyFixture(t, "store.shards=4"), 3, 2, 1, 5, planfile.RulePrimaryQuorum)
+	managed := valkeyFixture(t, "store.shards=4")
+	managed.machineType().Service = "Cache"
+	f(managed, 3, 2, 1, 12, planfile.RuleShardNodes)
+}
+
+func TestSamplesIncludeAvailabilityAndLatency(t *testing.T) {
+	probability := func(f *fixture) float64 {
+		pl, c := f.choice(3)
+		return pl.Probability(c.Layout, pl.Machines(c.Kind, pl.Samples))
+	}
+	// A node fails once a year, and is back at once. One failover in ten takes more than 6 s.
+	f := memoryBound(t, 80e6, "redundancy.node-mttf=8766h", "redundancy.node-downtime=1s", "targets.unavailable-per-year=6s")
+	f.Model.Failover = model.Between(3, 4, 6)
+	equal(t, "with an availability target", probability(f), 0.9)
+
+	f = memoryBound(t, 80e6, "targets.read-p99=150us", "probability=0.8").withLatency()
+	f.Model.Errors.P99 = 0.5
+	equal(t, "with a latency target", probability(f), 0.9)
+	if _, choices := f.search(); !choices[0].Feasible || choices[0].Layout.Nodes != 3 {
+		t.Errorf("%d nodes, %+v; want 3", choices[0].Layout.Nodes, choices[0].Reason)
+	}
+
+	// The rest of a pipeline takes 4 us for each read, however many nodes there are.
+	f = memoryBound(t, 80e6, "targets.read-p99=140us", "pipeline=[2, 5, 11]", "probability=0.95", "max-nodes=9").withLatency()
+	_, choices := f.search()
+	if c := choices[0]; c.Feasible || c.Layout.Nodes != 9 || c.Reason.Resource != planfile.ReadLatency || c.Probability != 0.9 {
+		t.Errorf("%d nodes, %+v with a probability of %g; want 9 that are too slow in a tenth of the samples", c.Layout.Nodes,
+			c.Reason, c.Probability)
+	}
+}
+
+func TestALargeSearchKeepsTheNotableCandidates(t *testing.T) {
+	f := valkeyFixture(t, "records=40M", "reads=10k/s", "writes=1k/s", "store.max-shard-size=0")
+	f.Types = nil
+	add := func(name, provider string, ram, usd float64) {
+		k := roundType(name)
+		k.Provider, k.VCPU, k.RAMBytes, k.USDPerHour = provider, 2, ram, usd
+		f.Types = append(f.Types, k)
+	}
+	for i := range 200 {
+		add(fmt.Sprint("a", i), "aws", 64e9, 1+float64(i)/100) // three of them
+	}
+	add("g1", "gcp", 64e9, 9)
+	add("g2", "gcp", 64e9, 8)
+	add("huge", "aws", 1e12, 50) // two of them, with one shard
+	_, choices := f.search()
+	var got []string
+	for _, c := range choices {
+		if c.Feasible {
+			got = append(got, fmt.Sprint(c.Layout.Nodes, " ", c.Kind.Name))
+		}
+	}
+	// The runners-up are evaluated in batches of four, after the first one.
+	if len(got) != 17+2 || got[0] != "3 a0" || got[16] != "3 a16" || got[17] != "3 g2" || got[18] != "2 huge" {
+		t.Errorf("evaluated %q, want 17 of the cheapest, the best of the other provider, and the one with the fewest nodes", got)
+	}
+}
+
+func TestManagedNodesAreSearchedApart(t *testing.T) {
+	f := valkeyFixture(t, "records=10M", "reads=400k/s") // 1.36 cores at 0.5 each need three shards
+	for i, usd := range []float64{0.9, 0.7} {
+		k := roundType(fmt.Sprint("cache.", i))
+		k.Service, k.USDPerHour = "Cache", usd
+		f.Types = append(f.Types, k)
+	}
+	pl, choices := f.search()
+	offer := pl.SearchManaged(t.Context()).Offer()
+	if len(choices) != 1 || choices[0].Offer().CPUBound || offer.Type != "cache.1" || offer.Nodes != 6 || !offer.CPUBound {
+		t.Errorf("%d choices and %+v, want one, and six nodes of cache.1 that are limited by CPU", len(choices), offer)
+	}
+	equal(t, "USDPerHour", *offer.USDPerHour, 6*0.7)
+	if c := valkeyFixture(t).planner().SearchManaged(t.Context()); c != nil {
+		t.Errorf("%+v without a managed type", c.Layout)
+	}
+}
+
+func TestEqualBillsAreOrderedByUtilizationAndRebuildTime(t *testing.T) {
+	choice := func(name string, use, rebuild float64, copies, racks int) Choice {
+		c := Choice{Kind: &catalog.Type{Name: name, USDPerHour: 1}, Layout: Layout{Nodes: 6, Copies: copies, Racks: racks},
+			Feasible: true, Sites: 1}
+		c.Loads.Use[planfile.Healthy][planfile.CPU], c.Loads.Rebuild[planfile.RollingRestart] = use, rebuild
+		return c
+	}
+	want := []Choice{choice("e", 0.5, 90, 3, 3), choice("d", 0.6, 70, 3, 3), choice("c", 0.6, 80, 2, 3), choice("a", 0.6, 80, 3, 3),
+		choice("b", 0.6, 80, 3, 1), choice("b", 0.6, 80, 3, 2), choice("z", 0.9, 0, 1, 1), choice("y", 0.8, 0, 1, 1),
+		choice("x", 0.1, 0, 1, 1)}
+	want[6].Kind.USDPerHour, want[6].onDemand, want[7].Kind.USDPerHour, want[7].onDemand = math.NaN(), 0.2, math.NaN(), 0.3
+	want[8].Feasible = false
+	got := slices.Clone(want)
+	slices.Reverse(got)
+	sortChoices(got)
+	for i := range got {
+		if got[i].Kind != want[i].Kind {
+			t.Errorf("place %d has %s in %d racks, want %s", i, got[i].Kind.Name, got[i].Layout.Racks, want[i].Kind.Name)
+		}
+	}
+}
+
+func TestWithPlansOtherRequirements(t *testing.T) {
+	f := memoryBound(t, 22e6)
+	pl := f.planner()
+	pl.ShareMachines()
+	other, err := pl.With(f.set("reads=7k/s").Requirements)
+	if err != nil {
+		t.Fatal(err)
+	}
+	equal(t, "reads", other.Base.Reads, 7e3)
+	equal(t, "reads of a sample", other.Samples.Demands[0].Reads, 7e3)
+	equal(t, "reads of the original", pl.Base.Reads, 16e3)
+	if _, err := pl.With(f.set("catalog.types=none").Requirements); err == nil || CheckInput(f.Input) == nil {
+		t.Error("an unknown machine type is accepted")
+	}
+}
