@@ -1,6 +1,7 @@
 package store
 
 import (
+	"math"
 	"math/bits"
 	"slices"
 	"testing"
@@ -74,4 +75,55 @@ func TestPlaceSeparatesCopiesAndBalancesServers(t *testing.T) {
 	if got := Place(5, 1, 20, 2).After(Failure{Count: 1}).Primaries; got != 5 {
 		t.Errorf("a failover leaves %d primaries on one server, want 5: the 4 lost ones spread over 4 servers", got)
 	}
+}
+
+func TestPlaceRotatesOverServersAndZones(t *testing.T) {
+	f := func(p Placement, groups int, want ...[]int) {
+		t.Helper()
+		if !slices.EqualFunc(p.Shards, want, slices.Equal) || p.Groups() != groups {
+			t.Errorf("%+v with %d groups, want %v with %d", p, p.Groups(), want, groups)
+		}
+	}
+	// Each round of shards has its replicas at the next distance.
+	f(Place(3, 1, 7, 2), 3, []int{0, 1}, []int{1, 2}, []int{2, 0}, []int{0, 2}, []int{1, 0}, []int{2, 1}, []int{0, 1})
+	// Servers without a process come first, and among them those of the next zone.
+	f(Place(6, 1, 2, 3), 2, []int{0, 2, 4}, []int{1, 3, 5})
+	f(Place(6, 3, 3, 2), 3, []int{0, 4}, []int{1, 5}, []int{2, 3})
+	f(Place(2, 5, 1, 3), 1, []int{0, 1, 0})
+}
+
+func TestAfterCountsSynchronizationsAndLostShards(t *testing.T) {
+	p := Placement{Servers: 6, Zones: 3, Shards: [][]int{{0, 1}, {1, 0}, {0, 2}, {3, 0}, {4, 5}, {5, 4}, {2, 4}}}
+	for f, want := range map[Failure]Outcome{
+		{}:         {Processes: 4, Primaries: 2},
+		{Count: 1}: {Processes: 4, Primaries: 3, Syncs: 2},                          // server 0 without server 1
+		{Count: 2}: {Processes: 4, Primaries: 4, Syncs: 3, Lost: 2},                 // three of seven primaries fail
+		{Count: 3}: {Processes: 4, Primaries: 4, Syncs: 4, Lost: 2, NoQuorum: true}, // Lost counts one set of servers
+		// Servers 0 and 3 share a zone and a shard. Server 4 has three shards with zone 2.
+		{Count: 1, Zones: true}: {Processes: 4, Primaries: 3, Syncs: 3, Lost: 1},
+	} {
+		if got := p.After(f); got != want {
+			t.Errorf("After(%+v) = %+v, want %+v", f, got, want)
+		}
+	}
+}
+
+func TestShardSlotsRoundsUp(t *testing.T) {
+	for shards, want := range map[int]int{1: 16384, 3: 5462, 4: 4096, 129: 128} {
+		if got := ShardSlots(16384, shards); got != want {
+			t.Errorf("ShardSlots(16384, %d) = %d, want %d", shards, got, want)
+		}
+	}
+}
+
+func TestForkShareIsThatOfTheTouchedPages(t *testing.T) {
+	f := func(memory, value, want float64) {
+		t.Helper()
+		if got := ForkShare(memory, 250, value); !(math.Abs(got-want) < 1e-12) {
+			t.Errorf("ForkShare(%g, 250, %g) = %g, want %g", memory, value, got, want)
+		}
+	}
+	f(1000*4096, 100, 1-math.Exp(-2*0.25))
+	f(1000*4096, 5*4096, 1-math.Exp(-6*0.25))
+	f(0, 100, 0)
 }

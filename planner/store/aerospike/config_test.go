@@ -1,0 +1,139 @@
+package aerospike
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"headroom/planner/catalog"
+	"headroom/planner/model"
+	"headroom/planner/requirements"
+	"headroom/planner/store"
+)
+
+// twoNamespaces returns a cluster with one namespace in memory and one on flash. The records of the
+// first need five eighths of the memory.
+func twoNamespaces() *store.Cluster {
+	r := requirements.Defaults()
+	r.Namespaces = []requirements.Namespace{{Name: "hot", CommitAll: true}, {Name: "cold", CommitAll: true, Flash: true}}
+	return &store.Cluster{Requirements: &r, Model: &model.Model{EmptyBytes: 1 << 30}, Type: &catalog.Type{DeviceBytes: 2 << 40},
+		Nodes: 8, Copies: 2, Racks: 1, Memory: 17<<30 + 1000, DeviceFill: 0.6, Mark: 0.512,
+		Namespaces: []store.Usage{{Index: 2e9, Memory: 5e9}, {Index: 1e9, Flash: 2495e9}},
+		Total:      store.Usage{Index: 3e9, Memory: 5e9, Flash: 2495e9}}
+}
+
+func TestConfigHasOnlyTheKeysThatThePlanNeeds(t *testing.T) {
+	c := twoNamespaces()
+	check := func(want string) {
+		t.Helper()
+		if got := New("").Deploy(c).Config; got != want {
+			t.Errorf("got\n%s\nwant\n%s", got, want)
+		}
+	}
+	check(`namespace hot {
+    replication-factor 2
+    storage-engine memory {
+        data-size 10240M
+    }
+}
+namespace cold {
+    replication-factor 2
+    storage-engine device {
+        device DEVICE    # one line for each of the node's devices
+        defrag-lwm-pct 52
+    }
+}
+`)
+	r := c.Requirements
+	c.Racks, c.Copies, c.DeviceFill = 2, 3, 0.623
+	r.Redundancy.FillDelay, r.Redundancy.Strong, r.Store.Policy = 89.2, true, "volatile-ttl"
+	r.Namespaces[0] = requirements.Namespace{Name: "hot", TTL: model.Point(44.2)}
+	r.Namespaces[1].SyncWrite, r.Namespaces[1].ValueBytes = true, model.Point(1<<20-50)
+	// Eviction starts 5 points above the planned fill, and writes stop 10 points above it.
+	check(`service {
+    migrate-fill-delay 90
+}
+namespace hot {
+    replication-factor 3
+    rack-id 1    # 1 to 2
+    strong-consistency true
+    write-commit-level-override master
+    default-ttl 45
+    nsup-period 120
+    storage-engine memory {
+        data-size 10240M
+        evict-used-pct 75
+        stop-writes-used-pct 80
+    }
+}
+namespace cold {
+    replication-factor 3
+    rack-id 1    # 1 to 2
+    strong-consistency true
+    max-record-size 8M
+    nsup-period 120
+    storage-engine device {
+        device DEVICE    # one line for each of the node's devices
+        defrag-lwm-pct 52
+        commit-to-device true
+        evict-used-pct 68
+        stop-writes-used-pct 73
+    }
+}
+`)
+}
+
+func TestConfigAtItsLimits(t *testing.T) {
+	f := func(version string, change func(*store.Cluster), want string) {
+		t.Helper()
+		c := twoNamespaces()
+		change(c)
+		if got := strings.Join(strings.Fields(New(version).Deploy(c).Config), " "); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	value := func(bytes float64) func(*store.Cluster) {
+		return func(c *store.Cluster) { c.Requirements.Namespaces[1].ValueBytes = model.Point(bytes) }
+	}
+	ttl := func(seconds, share float64) func(*store.Cluster) {
+		return func(c *store.Cluster) {
+			c.Requirements.Namespaces[0].TTL, c.Requirements.Namespaces[0].Expiring = model.Point(seconds), share
+		}
+	}
+	f("7.1", value(1<<20-51), "cold { replication-factor 2 storage-engine")
+	f("7.1", value(1<<20-50), "max-record-size 8M")
+	f("7.0", value(1<<20-51), "defrag-lwm-pct 52 }")
+	f("7.0", value(1<<20-50), "defrag-lwm-pct 52 write-block-size 8M")
+	f("", ttl(3650*86400, 0), "default-ttl 315360000 nsup-period")
+	f("", ttl(3650*86400+1, 0), "replication-factor 2 nsup-period")
+	f("", ttl(60, 0.5), "replication-factor 2 nsup-period")
+	f("", func(c *store.Cluster) { c.Memory = 1 << 30 }, "data-size 512M")
+	f("", func(c *store.Cluster) { c.DeviceFill = 0.9 }, "stop-writes-used-pct 95")
+	f("", func(c *store.Cluster) { c.DeviceFill, c.Requirements.Store.Policy = 0.1, "volatile-ttl" }, "evict-used-pct 55 }")
+	f("", func(c *store.Cluster) { c.Requirements.Namespaces[1].SyncWrite = true }, "defrag-lwm-pct 52 }")
+	f("", func(c *store.Cluster) { c.Type.DeviceBytes = 7 << 40 }, "4 partitions of 1.75 TiB")
+	f("", func(c *store.Cluster) { c.Type.DeviceBytes, c.Namespaces[0].Flash = 2<<40, 3*2495e9 }, "1 partition of 512 GiB")
+}
+
+// The Community Edition allows 8 nodes and 5 TB, which twoNamespaces has exactly.
+func TestWarningsNameTheNeedForALicense(t *testing.T) {
+	f := func(change func(*store.Cluster), want ...string) {
+		t.Helper()
+		c := twoNamespaces()
+		change(c)
+		d := New("").Deploy(c)
+		if !slices.EqualFunc(d.Warnings, want, strings.HasSuffix) || (len(d.Excluded) == 0) != c.Requirements.License.Priced() {
+			t.Errorf("warnings %q and excluded costs %q, want %q", d.Warnings, d.Excluded, want)
+		}
+	}
+	const enterprise = "limited to 8 nodes and 5 TB, without rack awareness, strong consistency, XDR or migrate-fill-delay"
+	f(func(*store.Cluster) {})
+	f(func(c *store.Cluster) { c.Nodes = 9 }, "max-nodes=8 for the best plan without a license")
+	f(func(c *store.Cluster) { c.Total.Memory++ }, enterprise)
+	f(func(c *store.Cluster) { c.Racks = 2 }, enterprise)
+	f(func(c *store.Cluster) { c.Requirements.Redundancy.Strong = true }, enterprise)
+	f(func(c *store.Cluster) { c.Requirements.XDR.Targets = 1 }, enterprise)
+	f(func(c *store.Cluster) { c.Requirements.Redundancy.FillDelay = 1 }, enterprise)
+	f(func(c *store.Cluster) { c.Racks, c.Requirements.License.PerNode = 2, 100 })
+	f(func(c *store.Cluster) { c.Requirements.Namespaces[1].SyncWrite = true }, "the configuration does not set it")
+}
