@@ -1,0 +1,181 @@
+package analysis_test
+
+import (
+	"math"
+	"slices"
+	"testing"
+
+	"headroom/planner/analysis"
+	"headroom/planner/catalog"
+	"headroom/planner/model"
+	"headroom/planner/plan"
+	"headroom/planner/planfile"
+	"headroom/planner/requirements"
+)
+
+// The external tests use round and certain inputs, so that their expected values can be
+// worked out from the documentation.
+
+var roundShapes = plan.NewShapes()
+
+// roundInput returns an input whose machines may use half of their CPU and 400 MB/s.
+func roundInput(t *testing.T, store string, types []catalog.Type, sets ...string) plan.Input {
+	t.Helper()
+	r, err := requirements.Parse("r.yaml", []byte("version: 1\nnamespaces: [{name: a, records: 1M}]\ndraws: 100\n"+
+		"limits: {memory: 0.7, memory-reserve: 8GB, cpu: 0.5, network: 0.4}\n"))
+	if err == nil {
+		err = r.Set(sets...)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := model.Point
+	return plan.Input{Requirements: r, Types: types, Shapes: roundShapes, Model: &model.Model{Format: model.Format, Store: store,
+		Transfer: p(1), ReadCPU: p(2), WriteCPU: p(3), ReplicaCPU: p(5), RequestBytes: p(60), MigrateBytes: p(50e6),
+		MigrateRecords: p(100e3), Failover: p(4)}}
+}
+
+// holding returns a machine type whose memory holds so many records of Aerospike with 2,000 bytes.
+func holding(name string, records, usd float64) catalog.Type {
+	return catalog.Type{Name: name, VCPU: 8, Speed: 1, RAMBytes: 8e9 + records*2064/0.7, NetBase: 1e9, DWPD: math.NaN(),
+		USDPerHour: usd, Confidence: catalog.Published}
+}
+
+// memoryBound returns 50 million such records with a light load, on machines for $0.50 an hour. After
+// a failure, three machines each hold all records, and n machines hold two replicas on n - 1.
+func memoryBound(t *testing.T, recordsPerNode float64, sets ...string) plan.Input {
+	t.Helper()
+	return roundInput(t, "aerospike", []catalog.Type{holding("box", recordsPerNode, 0.5)},
+		append([]string{"records=50M", "value-size=1952", "reads=16k/s", "writes=4k/s"}, sets...)...)
+}
+
+func planOf(t *testing.T, in plan.Input) *planfile.Plan {
+	t.Helper()
+	p, err := analysis.Make(t.Context(), in)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+// near checks a value up to an absolute error.
+func near(t *testing.T, what string, got, want, tolerance float64) {
+	t.Helper()
+	if got != want && !(math.Abs(got-want) <= tolerance) {
+		t.Errorf("%s = %.10g, want %.10g", what, got, want)
+	}
+}
+
+func TestGrowthAddsMachinesOrReplacesThem(t *testing.T) {
+	f := func(largeUSD float64, wantUSD []float64, steps ...int) {
+		t.Helper()
+		in := memoryBound(t, 60e6, "growth-per-month=0.03")
+		in.Types = append(in.Types, holding("large", 200e6, largeUSD))
+		p := planOf(t, in)
+		if len(p.Growth) != 8 {
+			t.Fatalf("%d quarters, want 8", len(p.Growth))
+		}
+		for i, q := range p.Growth {
+			near(t, "months", q.Months, float64(3*i+3), 0)
+			near(t, "records", q.Records, math.Pow(1.03, float64(3*i+3)), 1e-9)
+			near(t, "dollars per month", *q.USDPerMonth, 730*wantUSD[i], 1e-6)
+			if step := slices.Contains(steps, i+1); (q.Step != "") != step || (q.PBefore == 0) != step {
+				t.Errorf("quarter %d: %+v, want steps in the quarters %v", i+1, q, steps)
+			}
+		}
+		near(t, "months until full", *p.Full.P50, math.Log(60.0/50)/math.Log(1.03), 0.03)
+	}
+	// Three machines hold 60 million records and four hold 90. The data passes these in the third and
+	// the seventh quarter. Three large machines replace them if that saves 10%.
+	f(2, []float64{1.5, 1.5, 2, 2, 2, 2, 2.5, 2.5}, 3, 7)
+	f(0.61, []float64{1.5, 1.5, 2, 2, 2, 2, 1.83, 1.83}, 3, 7)
+	f(0.59, []float64{1.5, 1.5, 1.77, 1.77, 1.77, 1.77, 1.77, 1.77}, 3)
+
+	p := planOf(t, memoryBound(t, 60e6, "growth-per-month=0.03", "horizon-months=1", "max-nodes=3"))
+	if len(p.Growth) != 2 || p.Growth[1].Months != 7 || p.Growth[1].Nodes != 0 {
+		t.Errorf("%+v, want no cluster after seven months", p.Growth)
+	}
+}
+
+func TestUncertainRecordsGiveAChanceForEachSize(t *testing.T) {
+	p := planOf(t, memoryBound(t, 62.5e6, "records=[40M, 50M, 62.5M]", "growth-per-month=0.03"))
+	// Three machines are enough in 90% of the samples, and four in the rest.
+	if len(p.Curve) != 5 || *p.LeastRegret != 3 {
+		t.Fatalf("%+v with the least regret at %d, want 3 to 7 nodes and 3", p.Curve, *p.LeastRegret)
+	}
+	for i, want := range []planfile.Chance{{Nodes: 3, PFeasible: 0.9, Regret: 0.1 * math.Pow(1.25, 1.2)},
+		{Nodes: 4, PFeasible: 1, Regret: 0.9}, {Nodes: 5, PFeasible: 1, Regret: 0.9*math.Pow(2, 1.2) + 0.1}} {
+		near(t, "nodes", float64(p.Curve[i].Nodes), float64(want.Nodes), 0)
+		near(t, "probability", p.Curve[i].PFeasible, want.PFeasible, 0)
+		near(t, "regret", p.Curve[i].Regret, want.Regret, 1e-9)
+	}
+	// A factor of 1.25 lasts 7.5 months. Neighboring samples are 0.2 months apart.
+	months := math.Log(1.25) / math.Log(1.03)
+	near(t, "months until full, p10", *p.Full.P10, 0, 0.25)
+	near(t, "months until full, p50", *p.Full.P50, months, 0.15)
+	near(t, "months until full, p90", *p.Full.P90, 2*months, 0.25)
+
+	p = planOf(t, memoryBound(t, 55e6, "records=[40M, 50M, 62.5M]", "reads=[1k/s, 2k/s, 3k/s]", "value-size=[1000, 1952, 4000]"))
+	want := []planfile.Swing{{Input: "a.value-size", P10: 3, P90: 5}, {Input: "a.records", P10: 3, P90: 4}}
+	if !slices.Equal(p.Tornado, want) {
+		t.Errorf("%+v, want %+v", p.Tornado, want)
+	}
+}
+
+func TestMoreMemoryWouldSaveAMachine(t *testing.T) {
+	p := planOf(t, memoryBound(t, 40e6))
+	if len(p.Shadow) != 1 || p.Shadow[0].Resource != "memory" || p.Shadow[0].Saves != 1 || p.Shadow[0].Together {
+		t.Fatalf("%+v, want only memory, which saves one machine", p.Shadow)
+	}
+	near(t, "additional memory", p.Shadow[0].More, 50.0/40-1, 1e-9)
+	near(t, "saving", p.Shadow[0].USD, 0.5, 1e-9)
+	near(t, "utilization of three machines", *p.Best().WhyNotFewer.FewerAt, 50.0/40, 1e-9)
+	near(t, "utilization of four", *p.Best().WhyNotFewer.EnoughAt, 100.0/3/40, 0.02)
+
+	// Each of two machines sends half of 500,000 responses of 2,060 bytes.
+	p = planOf(t, memoryBound(t, 40e6, "reads=500k/s", "writes=0/s"))
+	if len(p.Shadow) != 2 || p.Shadow[1].Resource != "network" || !p.Shadow[1].Together {
+		t.Fatalf("%+v, want memory and network together", p.Shadow)
+	}
+	near(t, "additional memory", p.Shadow[0].More, 0.25, 1e-9)
+	near(t, "additional network", p.Shadow[1].More, 515.0/400-1, 0.03)
+}
+
+func TestEachLevelOfRedundancyHasItsBill(t *testing.T) {
+	p := planOf(t, memoryBound(t, 28e6, "budget-usd-per-hour=3.5", "today.servers=10", "today.usd-per-hour=7"))
+	// Two replicas need 4 live machines and three need 6.
+	for i, want := range [][3]int{{2, 1, 4 + 1}, {3, 1, 6 + 1}, {3, 1, 6 + 2}, {2, 3, 4 * 3 / 2}, {3, 3, 6 * 3 / 2}} {
+		row := p.TradeOffs[i]
+		if [3]int{row.Copies, row.Racks, row.Nodes} != want || row.Chosen != (i == 0) || (len(row.Misses) > 0) != (want[2] > 7) {
+			t.Errorf("%+v, want replicas, racks and nodes %v", row, want)
+		}
+		near(t, "dollars per month", row.Cost.USDPerMonth, 365*float64(want[2]), 1e-6)
+	}
+	near(t, "saved machines", float64(p.Instead.SavesNodes), 10-5, 0)
+	near(t, "saved dollars", *p.Instead.SavesUSD, 7-2.5, 1e-9)
+
+	p = planOf(t, memoryBound(t, 60e6, "redundancy.sites=2", "today.servers=10", "today.usd-per-hour=7"))
+	near(t, "saved machines at two sites", float64(p.Instead.SavesNodes), 10-6, 0)
+	near(t, "saved dollars at two sites", *p.Instead.SavesUSD, 7-3, 1e-9)
+}
+
+func TestReverseScalesUpToTheFirstLimit(t *testing.T) {
+	list, err := analysis.Reverse(t.Context(), memoryBound(t, 80e6, "redundancy.replication-factor=[3, 2]"), "box", 0, 0, []int{3, 4})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := list[0]
+	if c.Nodes != 3 || c.Copies != 2 || list[1].Copies != 2 || c.Binding.Resource != "memory" {
+		t.Errorf("%+v, want two replicas, limited by memory", list)
+	}
+	near(t, "price", *c.USDPerHour, 1.5, 0)
+	near(t, "factor on the data", *c.Data, 1.6, 1e-4)
+	near(t, "factor on both", *c.Both, 1.6, 1e-4)
+	near(t, "factor on the rates", *c.Rates, 400e6/((16e3*2060+4e3*2120)/2), 0.4)
+	near(t, "millions of records", c.Records/1e6, 80, 0.01)
+	near(t, "reads", c.ReadsPerSec, 1.6*16e3, 1)
+	near(t, "writes", c.WritesPerS, 1.6*4e3, 1)
+	near(t, "partitions on one pair of machines", float64(c.OneMore), 4096.0/3, 70)
+	near(t, "imbalance", c.CopiesSpread, 1.01, 0.01)
+	near(t, "factor on the data of four machines", *list[1].Data, 2.4, 0.05)
+}

@@ -1,0 +1,130 @@
+package analysis_test
+
+import (
+	"math"
+	"testing"
+
+	"headroom/planner/analysis"
+	"headroom/planner/catalog"
+	"headroom/planner/plan"
+	"headroom/planner/planfile"
+	"headroom/planner/store/valkey"
+)
+
+// runningValkey returns four shards on eight servers that may use 84 GB each. A shard has 25 GB of
+// keys, and serves 40,000 reads and 10,000 writes of 1,000 bytes a second.
+func runningValkey(t *testing.T, sets ...string) plan.Input {
+	t.Helper()
+	box := holding("box", 0, 0.5)
+	box.RAMBytes = 128e9
+	return roundInput(t, "valkey", []catalog.Type{box}, append([]string{"records=80M", "key-bytes=20", "value-size=980",
+		"observed-memory-per-key=1250", "reads=160k/s", "writes=40k/s", "today.store=valkey", "today.servers=8"}, sets...)...)
+}
+
+// checkResource checks the utilization of a resource that grows in proportion to the load, by 3% a month.
+func checkResource(t *testing.T, h *planfile.Headroom, key string, healthy, failed float64) {
+	t.Helper()
+	for _, r := range h.Resources {
+		if r.Resource == key {
+			near(t, key+" when healthy", *r.Healthy, healthy, 1e-9)
+			near(t, key+" after a failure", *r.AfterFailure, failed, 1e-9)
+			near(t, key+" spare", *r.Spare, 1/failed-1, 1e-5)
+			near(t, key+" months", *r.Months, max(math.Log(1/failed)/math.Log(1.03), 0), 1e-5)
+			return
+		}
+	}
+	t.Errorf("%s is missing from %+v", key, h.Resources)
+}
+
+func TestSpareCapacityOfARunningCluster(t *testing.T) {
+	today := func(sets ...string) *planfile.Headroom {
+		return planOf(t, runningValkey(t, append([]string{"today.type=box", "growth-per-month=0.03", "max-nodes=4"},
+			sets...)...)).Headroom
+	}
+	// A primary needs 40,000 x 2 + 10,000 x 3 us, and sends 50,000 records and 60,000 headers.
+	h := today("peak-factor=1.5")
+	checkResource(t, h, "cpu", 1.5*0.11/0.5, 1.5*0.11/0.5)
+	checkResource(t, h, "network", 1.5*53.6/400, 1.5*53.6/400)
+	if !h.Survives {
+		t.Error("four shards with replicas do not survive a failure")
+	}
+
+	measured := []string{"peak-factor=1.5", "today.data-limit=40GB", "today.data-used=26GB", "today.cores-used=0.2",
+		"today.network-bytes-per-second=100MB"}
+	h = today(measured...)
+	checkResource(t, h, planfile.DataLimit, 0.65, 0.65)
+	checkResource(t, h, "cpu", 1.5*0.2/0.5, 1.5*0.2/0.5)
+	checkResource(t, h, "network", 1.5*100/400, 1.5*100/400)
+
+	// The data has doubled since the measurement, and the load has grown by a quarter.
+	h = today(append(measured, "today.measured-data=40GB", "today.measured-rate=160k/s")...)
+	checkResource(t, h, planfile.DataLimit, 1.3, 1.3)
+	checkResource(t, h, "cpu", 1.25*0.6, 1.25*0.6)
+	checkResource(t, h, "network", 1.25*0.375, 1.25*0.375)
+	near(t, "spare capacity of the bottleneck", *h.Spare, 1/1.3-1, 1e-5)
+	near(t, "months of the bottleneck", *h.Months, 0, 0)
+
+	checkResource(t, today("today.resident=35GB", "today.processes=2"), "memory", 70.0/84, 70.0/84)
+	if today("redundancy.fail-nodes=2", "today.replication-factor=2").Survives {
+		t.Error("two replicas survive two failures")
+	}
+}
+
+func TestAFailureMovesDataToTheRemainingServers(t *testing.T) {
+	// Three servers each hold two thirds of the records, and two hold all of them.
+	h := planOf(t, memoryBound(t, 80e6, "today.store=aerospike", "today.type=box", "today.servers=3", "growth-per-month=0.03",
+		"today.data-limit=200GB", "today.data-used=80GB")).Headroom
+	limit, memory := h.Resources[0], h.Resources[1]
+	near(t, "data limit when healthy", *limit.Healthy, 0.4, 1e-9)
+	near(t, "data limit after a failure", *limit.AfterFailure, 0.4*3/2, 0.015)
+	near(t, "memory when healthy", *memory.Healthy, 50.0/80*2/3, 0.01)
+	near(t, "memory after a failure", *memory.AfterFailure, 50.0/80, 1e-9)
+	near(t, "spare capacity", *h.Spare, 0.6, 1e-5)
+	near(t, "months", *h.Months, math.Log(1.6)/math.Log(1.03), 1e-5)
+}
+
+// The expected values follow the table in planner/docs/memory.md.
+func TestItemsOfAMemoryBudget(t *testing.T) {
+	const gib = 1 << 30
+	f := func(data, fragmentation, seconds, writes, stream float64, sets ...string) *planfile.MemoryBudget {
+		t.Helper()
+		b := analysis.MemoryBudget(valkey.New(""), runningValkey(t, sets...).Requirements)
+		limit := data / 0.8
+		resident, fork := limit+fragmentation, 0.0
+		if stream > 0 {
+			fork = resident * min(1-math.Exp(-2*writes*seconds*4096/resident)+0.12, 1)
+		}
+		total := 0.0
+		for i, want := range []float64{data, limit - data, fragmentation, 2 * seconds * stream, fork, 12e6} {
+			near(t, string(b.Items[i].Use), b.Items[i].Bytes, want, 2<<20) // items are whole MiB
+			total += b.Items[i].Bytes
+		}
+		near(t, "maxmemory", b.Limit, limit, 1<<20)
+		near(t, "container", b.Container, total, 0)
+		near(t, "fork time", b.ForkSec, seconds, 0.03)
+		near(t, "writes", b.WritesPerSec, writes, 1e-6)
+		return b
+	}
+	const used, copying, stream = "today.data-used=8GiB", 10 * gib / 50e6, 10e3 * 1050
+	usual := f(8*gib, 1.5*gib, copying, 10e3, stream, used)
+	f(8*gib, 1.5*gib, copying, 10e3, stream, "today.data-used=2GiB", "today.data-peak=8GiB")
+	f(8*gib, 1.5*gib, copying, 10e3, stream, "today.data-used=2GiB", "today.data-ceiling=4GiB", "today.measured-data=40GB")
+	f(8*gib, 1.5*gib, copying, 10e3, 0, used, "today.replication-factor=1", "today.shards=4")
+	f(8*gib, 1.5*gib, 500, 10e3, stream, used, "today.fork-time=400s")
+	f(8*gib, 1.5*gib, 10*gib/125/200e3, 10e3, stream, used, "observed-memory-per-key=125")
+	f(8*gib, 2.5*gib, copying, 10e3, stream, used, "today.fragmentation=2159483648") // 2 GiB and the process
+	f(8*gib, 6*gib, copying, 10e3, stream, used, "today.fragmentation=6454450944")   // 6 GiB and the process
+	// Half of the written keys expire, which is no traffic but touches pages.
+	f(8*gib, 1.5*gib, copying, 2*(10e3+1500+5e3), 2*11500*1050, used, "peak-factor=2", "updates=4k/s", "deletes=2k/s",
+		"expiring-share=0.5")
+	f(10*gib, 1.875*gib, 1.25*copying, 12.5e3, 1.25*stream, used, "growth-per-month=0.25", "horizon-months=1")
+	stated := 25e9 + 1<<20
+	f(stated, 0.15*stated/0.8, stated/0.8/50e6, 10e3, stream)
+
+	// Two processes share a server that has exactly the memory for both.
+	r := runningValkey(t, used, "today.processes=2", "today.data-limit=10GiB").Requirements
+	r.Today.Memory = 2 * usual.Container
+	b := analysis.MemoryBudget(valkey.New(""), r)
+	near(t, "largest safe maxmemory", b.LargestLimit, 10*gib, 0)
+	near(t, "container for today's maxmemory", b.CurrentContainer, usual.Container, 0)
+}
