@@ -23,7 +23,8 @@ func accuracy(t *testing.T) {
 }
 
 // missedTarget reports a measured time or rate that is out of range. It fails the test only in
-// make accuracy, so a scenario that calls it must be listed in TestAccuracyOfScenarios.
+// make accuracy, so a scenario that calls it must also run under a name with accuracyPrefix. It never
+// replaces a check of behaviour: the scenario must assert that separately, by counting or by waiting.
 func missedTarget(t *testing.T, format string, args ...any) {
 	t.Helper()
 	if strings.HasPrefix(t.Name(), accuracyPrefix) {
@@ -41,6 +42,5 @@ func TestAccuracyOfScenarios(t *testing.T) {
 	t.Run("killed node", TestAKilledNodeOfARemoteClusterIsAnOutage)
 	t.Run("site cut off", TestASiteIsCutOff)
 	t.Run("zone reads", TestClientsReadAtTheirOwnSite)
-	t.Run("replication over TCP", TestStatusShowsTheReplicationProtocol)
 	t.Run("linked clusters", TestTwoClustersEndUpEqual)
 }

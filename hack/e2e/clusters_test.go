@@ -1,7 +1,10 @@
 package e2e
 
 import (
+	"fmt"
+	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,14 +14,12 @@ import (
 // TestTwoClustersEndUpEqual writes at both of two linked clusters while the link is
 // cut and a node of the second one killed.
 func TestTwoClustersEndUpEqual(t *testing.T) {
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
+	needsLong(t)
 	dir := scratch(t)
 	run := filepath.Join(dir, "run")
 	out, code := command(t, 3*time.Minute, program("loadgen"), "run", "ycsb-a", "--clusters", "2", "--local-nodes", "2", "--rate", "1k/s",
-		"--warmup", "1s", "--duration", "16s", "--set", "records=5k", "--fault", "cut link @4s", "--fault", "heal link @8s",
-		"--fault", "kill node3 @10s", "--fault", "start node3 @12s", "--out", run)
+		"--warmup", "1s", "--duration", "18s", "--set", "records=5k", "--fault", "cut link @4s", "--fault", "heal link @10s",
+		"--fault", "kill node3 @12s", "--fault", "start node3 @14s", "--out", run)
 	if code != 0 {
 		t.Fatalf("exit code %d:\n%s", code, out)
 	}
@@ -40,10 +41,11 @@ func TestTwoClustersEndUpEqual(t *testing.T) {
 		if x.Cut == 0 || x.Markers == 0 || x.Missing != 0 {
 			t.Errorf("the markers do not show the cut: %+v", x)
 		}
-		if x.Cut < 30 || x.Markers < 50 { // ten a second, and the cut lasts 4 s
+		if x.Cut < 45 || x.Markers < 50 { // ten a second, and the cut lasts 6 s
 			missedTarget(t, "too few markers: %+v", x)
 		}
 	}
+	checkMarkersWaited(t, run, l)
 	if l.Faults[1].CaughtUpSec == nil {
 		t.Error("the clusters did not catch up after the heal")
 	}
@@ -53,4 +55,35 @@ func TestTwoClustersEndUpEqual(t *testing.T) {
 	}
 	selfContained(t, page)
 	recomputed(t, run)
+}
+
+// checkMarkersWaited checks that the markers that were written during the cut arrived only after it.
+func checkMarkersWaited(t *testing.T, dir string, l *result.Links) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(dir, "markers.csv"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	cut, heal := l.Faults[0].AtSec, l.Faults[1].AtSec
+	waited, crossed := map[string]int{}, map[string]int{}
+	for _, line := range strings.Fields(string(text))[1:] {
+		var writtenSec, lagMS float64
+		var link string
+		if _, err := fmt.Sscan(strings.ReplaceAll(line, ",", " "), &writtenSec, &link, &lagMS); err != nil {
+			t.Fatalf("markers.csv: %q: %v", line, err)
+		}
+		switch {
+		case writtenSec < cut || writtenSec >= heal:
+		case writtenSec+lagMS/1e3 >= heal:
+			waited[link]++
+		default:
+			crossed[link]++
+		}
+	}
+	// A marker's time is that of its acknowledgment, so the first one may have crossed before the cut.
+	for _, x := range l.Lag {
+		if waited[x.Link] <= crossed[x.Link] {
+			t.Errorf("link %s: %d markers crossed the cut and %d waited for its end", x.Link, crossed[x.Link], waited[x.Link])
+		}
+	}
 }

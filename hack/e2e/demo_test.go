@@ -3,6 +3,8 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"html"
+	"math"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -17,6 +19,7 @@ import (
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
 	"headroom/node/linux"
+	"headroom/planner/catalog"
 	"headroom/planner/planfile"
 	"headroom/planner/size"
 )
@@ -24,12 +27,15 @@ import (
 // demoRun is the outcome of one demo.
 type demoRun struct {
 	name         string
+	root         string // the directory in which it ran
 	took         time.Duration
 	text, report string
+	plan         *planfile.Plan
 	sizing       *planfile.Sizing
 	answer       planfile.Option // zero if no option is feasible
 }
 
+// runDemo runs hack/demo.sh, which has the command of the README, and requires exit code 0.
 func runDemo(t *testing.T, dir, name string) *demoRun {
 	t.Helper()
 	root := filepath.Join(dir, name) // a tree with only the script and the programs
@@ -46,12 +52,93 @@ func runDemo(t *testing.T, dir, name string) *demoRun {
 	if code != 0 || err != nil || err2 != nil {
 		t.Fatalf("demo %s: exit code %d, %v, %v\n%s", name, code, err, err2, text)
 	}
-	r := &demoRun{name: name, took: time.Since(began).Round(time.Second), text: text, report: string(report), sizing: p.Sizing}
+	r := &demoRun{name: name, root: root, plan: p, took: time.Since(began).Round(time.Second), text: text, report: string(report), sizing: p.Sizing}
 	if i := p.Sizing.Recommended; i != nil {
 		r.answer = p.Sizing.Options[*i]
 	}
 	t.Logf("demo %s took %v:\n%s", name, r.took, text[max(strings.Index(text, "What was measured"), 0):])
 	return r
+}
+
+func TestTheDemoSizesACluster(t *testing.T) {
+	needsLong(t)
+	r := runDemo(t, scratch(t), "demo")
+	out, best := filepath.Join(r.root, "out", "demo"), r.plan.Best()
+	if best == nil || best.Nodes != r.answer.Nodes || best.Type != r.answer.Type || r.answer.USDPerMonth == nil {
+		t.Fatalf("the plan has %+v, but the comparison recommends %+v", best, r.answer)
+	}
+
+	var devices []string
+	for _, c := range r.sizing.Curves {
+		devices = append(devices, c.Name)
+		if reads := c.Points[len(c.Points)-1].DeviceReadsPerGet; (reads != nil && *reads > 0) != (c.Name != "dram") {
+			t.Errorf("%s: %s device reads per get", c.Name, number(reads))
+		}
+	}
+	if want := []string{"dram", "file", "emulated:sata-ssd"}; !slices.Equal(devices, want) {
+		t.Errorf("measured %v, want %v", devices, want)
+	}
+	checkMeasurements(t, r.plan, out)
+
+	for _, o := range r.sizing.Options {
+		if o.Nodes == 0 || o.Type == planfile.MeasuredType {
+			continue
+		}
+		checkCartsCluster(t, &o, filepath.Join(out, o.Plan))
+		if *o.USDPerMonth < *r.answer.USDPerMonth && !o.TooSlow() {
+			t.Errorf("%+v is cheaper than the recommended %+v", o, r.answer)
+		}
+	}
+
+	card := r.plan.Verification
+	trial := card.Trials[len(card.Trials)-1]
+	if trial.Killed != 1 {
+		t.Errorf("failure test %+v, want the loss of one node", trial)
+	}
+	checkSurvival(t, card, filepath.Join(r.root, trial.Run))
+
+	// The program prints x, and the report a multiplication sign.
+	wantTexts(t, strings.Join(strings.Fields(r.text), " "), fmt.Sprintf("%d x %s", best.Nodes, best.Type), card.Headline())
+	wantTexts(t, html.UnescapeString(r.report), fmt.Sprintf("Recommended: Headroom on %d × %s", best.Nodes, best.Type), "What was measured", "What to buy")
+	selfContained(t, filepath.Join(out, size.ReportFile))
+}
+
+// checkCartsCluster compares a cluster of catalog machines with the example carts: 50 million records
+// of 1 KiB with two replicas, and 100,000 operations a second, also after the loss of a node.
+func checkCartsCluster(t *testing.T, o *planfile.Option, planFile string) {
+	t.Helper()
+	const replicas, valueBytes, digestBytes, opsPerSec, hoursPerMonth = 2 * 50e6, 1024, 20, 100e3, 730
+	p, err := planfile.Read(planFile)
+	types, err2 := catalog.Load(catalog.Default())
+	if err := errors.Join(err, err2); err != nil {
+		t.Fatal(err)
+	}
+	volume := p.Best().Volume
+	name := (&catalog.Type{Name: o.Type, Volume: volume}).Machine()
+	i := slices.IndexFunc(types, func(k catalog.Type) bool { return k.Name == name })
+	if i < 0 || o.Copies != 2 || o.Nodes < 3 || o.USDPerMonth == nil || o.Coverage == nil {
+		t.Fatalf("%+v, want at least 3 priced machines of the catalog and replication factor 2", o)
+	}
+	machine, survivors := &types[i], float64(o.Nodes-1)
+	deviceBytes, usdPerMonth := machine.Devices*machine.DeviceBytes, machine.USDPerHour*hoursPerMonth
+	if volume != nil {
+		deviceBytes, usdPerMonth = volume.Bytes, usdPerMonth+volume.USDPerMonth()
+	}
+	// The index is in memory, and holds at least the digest of each key.
+	needMemory, needDevice := replicas*(digestBytes+valueBytes), 0.0
+	if o.Flash {
+		needMemory, needDevice = replicas*digestBytes, replicas*valueBytes
+	}
+	if survivors*machine.RAMBytes < needMemory || o.Flash && !(survivors*deviceBytes >= needDevice) {
+		t.Errorf("%d x %s: each node has %.3g B of memory and %.3g B on devices, but the survivors need %.3g B and %.3g B together",
+			o.Nodes, o.Type, machine.RAMBytes, deviceBytes, needMemory, needDevice)
+	}
+	if c := o.Coverage; c.Servers != o.Nodes-1 || c.LoadOpsPerSec != opsPerSec || survivors*c.OpsPerSecPerServer < opsPerSec-1 {
+		t.Errorf("%d x %s: %+v, want the survivors to serve %v operations a second", o.Nodes, o.Type, c, opsPerSec)
+	}
+	if want := float64(o.Nodes) * usdPerMonth; math.Abs(*o.USDPerMonth/want-1) > 0.001 {
+		t.Errorf("%d x %s cost $%.2f a month, want $%.2f", o.Nodes, o.Type, *o.USDPerMonth, want)
+	}
 }
 
 // agrees reports whether two runs recommend the same machine type, with counts within one.

@@ -1,11 +1,12 @@
 package e2e
 
 import (
+	"fmt"
 	"math"
 	"net"
-	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -18,9 +19,7 @@ import (
 // both of its protocols, with known records under a known load. What is not
 // installed is skipped.
 func TestObserveFindsWhatIsThere(t *testing.T) {
-	if !*long {
-		t.Skip("takes 20 s; run with -e2e")
-	}
+	needsLong(t)
 	f := func(scheme, name string, args func(port string) []string) {
 		t.Run(scheme, func(t *testing.T) {
 			path, err := exec.LookPath(name)
@@ -72,17 +71,22 @@ func TestObserveFindsWhatIsThere(t *testing.T) {
 func observed(t *testing.T, dir, target string, login ...string) {
 	t.Helper()
 	const records, bytes, rate, writes = 30_000, 500.0, 2000.0, 0.3
+	metrics := freeAddr(t)
 	load := exec.Command(program("loadgen"), append([]string{"run", "ycsb-a", "--target", target, "--rate", "2k/s", "--arrivals", "constant", "--duration", "10m", "--warmup", "1s", "--deadline", "30s",
-		"--set", "records=30k", "--set", "value-size=log-normal(median=441B,sigma=0.5,min=20B,max=20KiB)", "--set", "ttl=1h", "--set", "mix.get=70", "--set", "mix.update=30", "--out", filepath.Join(dir, "run")}, login...)...)
+		"--metrics", metrics, "--set", "records=30k",
+		"--set", "value-size=log-normal(median=441B,sigma=0.5,min=20B,max=20KiB)", "--set", "ttl=1h", "--set", "mix.get=70", "--set", "mix.update=30", "--out", filepath.Join(dir, "run")}, login...)...)
 	if err := load.Start(); err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = load.Process.Kill(); _ = load.Wait() }()
-	poll(t, "all records are loaded and the measurement has begun", func() error {
-		_, err := os.Stat(filepath.Join(dir, "run", "events.csv"))
-		return err
+	// The first get follows the last record of the load.
+	served := regexp.MustCompile(`(?m)^headroom_loadgen_operations_total\{op="get",outcome="ok"\} [1-9]`)
+	poll(t, "all records are loaded and the workload has begun", func() error {
+		if text := scrapeUntil(t, metrics, `op="get"`); !served.MatchString(text) {
+			return fmt.Errorf("no get has succeeded:\n%s", text)
+		}
+		return nil
 	})
-	wait(t, 2*time.Second) // the warm-up
 	file := filepath.Join(dir, "needs.yaml")
 	if out, code := command(t, time.Minute, program("planner"), append([]string{"observe", target, "--watch", "8s", "-o", file}, login...)...); code != 0 {
 		t.Fatalf("exit code %d:\n%s", code, out)
@@ -98,16 +102,16 @@ func observed(t *testing.T, dir, target string, login ...string) {
 	if n.Records.P50 != records+1 { // with the manifest
 		t.Errorf("%v records, want %d", n.Records, records+1)
 	}
-	if math.Abs(mean/bytes-1) > 0.1 || n.Reads.P50 == 0 || n.Writes.P50 == 0 {
-		t.Errorf("values of %.0f bytes, %v reads and %v writes; want %v bytes within 10 %%, reads and writes", mean, n.Reads, n.Writes, bytes)
+	// The mean of a log-normal distribution is its median times exp(sigma^2/2): 441 B * 1.133 = 500 B.
+	if math.Abs(mean/bytes-1) > 0.05 {
+		t.Errorf("values of %.0f bytes, want %v within 5 %%", mean, bytes)
 	}
-	for _, c := range []struct {
-		what      string
-		got, want float64
-	}{{"bytes of a value", mean, bytes}, {"reads a second", n.Reads.P50, rate * (1 - writes)}, {"writes a second", n.Writes.P50, rate * writes}} {
-		if math.Abs(c.got/c.want-1) > 0.05 {
-			missedTarget(t, "%s: %.4g, want %.4g within 5 %%", c.what, c.got, c.want)
-		}
+	// A slow machine changes both rates, but not the mix.
+	if share := n.Writes.P50 / (n.Reads.P50 + n.Writes.P50); !(math.Abs(share-writes) < 0.05) {
+		t.Errorf("%v reads and %v writes a second, want %v of them to be writes", n.Reads, n.Writes, writes)
+	}
+	if math.Abs(n.Reads.P50/(rate*(1-writes))-1) > 0.05 || math.Abs(n.Writes.P50/(rate*writes)-1) > 0.05 {
+		missedTarget(t, "%v reads and %v writes a second, want %v and %v within 5 %%", n.Reads, n.Writes, rate*(1-writes), rate*writes)
 	}
 	if out, code := command(t, time.Minute, program("planner"), "plan", file, "--set", "today.type=i4i.xlarge", "--set", "catalog.types=i4i.*"); code != 0 || !strings.Contains(out, "Today: ") {
 		t.Errorf("plan: exit code %d\n%s", code, out)

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -49,9 +50,10 @@ func startStore(t *testing.T, scheme, addr string, more ...string) int {
 func loadWithFault(t *testing.T, target, fault string, more ...string) *result.Run {
 	t.Helper()
 	dir := filepath.Join(scratch(t), "run")
-	out, _ := command(t, 3*time.Minute, program("loadgen"), append([]string{"run", "ycsb-a", "--target", target, "--set", "records=500", "--rate", "300/s",
+	out, code := command(t, 3*time.Minute, program("loadgen"), append([]string{"run", "ycsb-a", "--target", target, "--set", "records=500", "--rate", "300/s",
 		"--warmup", "1s", "--duration", "10s", "--read-back", "0s", "--fault", "exec " + fault + " @3s", "--out", dir}, more...)...)
 	t.Log(out)
+	checkExitCode(t, code, dir, generatorLimited)
 	run, err := result.Open(dir)
 	if err != nil || run.Summary.Outages == nil || len(run.Summary.Outages.List) == 0 || !strings.Contains(out, "outage at") {
 		t.Fatalf("no outage was detected: %v", err)
@@ -64,10 +66,25 @@ func loadWithFault(t *testing.T, target, fault string, more ...string) *result.R
 	return run
 }
 
-// checkCPU compares a server's own count of CPU time with the kernel's.
-func checkCPU(t *testing.T, samples []result.NodeSample, pid int) {
+// cpuCheck compares a server's own count of CPU time with the kernel's.
+type cpuCheck struct {
+	pid int
+	dir string // receives a copy of the process's entry in /proc
+}
+
+// save returns a shell command that saves the kernel's count. It must run before the server's last sample.
+func (c cpuCheck) save() string {
+	return fmt.Sprintf("mkdir %[1]s/%[2]d; cat /proc/%[2]d/stat >%[1]s/%[2]d/stat", c.dir, c.pid)
+}
+
+// kernelCount returns the CPU time in seconds from /proc or from its copy.
+func (c cpuCheck) kernelCount(t *testing.T, root string) float64 {
 	t.Helper()
-	p, err := procfs.NewProc(pid)
+	fs, err := procfs.NewFS(root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, err := fs.Proc(c.pid)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,15 +92,23 @@ func checkCPU(t *testing.T, samples []result.NodeSample, pid int) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return stat.CPUTime()
+}
+
+// check checks that the last sample lies between the saved count and the current one.
+func (c cpuCheck) check(t *testing.T, samples []result.NodeSample) {
+	t.Helper()
 	reported := 0.0
 	for _, s := range samples {
 		reported = max(reported, s.CPUSec)
 	}
-	// The last sample may be a second older than the kernel's count, which has ticks of 10 ms.
-	if kernel := stat.CPUTime(); reported == 0 || reported > kernel+0.05 {
-		t.Errorf("the samples end at %.3f s of CPU time, the kernel counts %.3f s", reported, kernel)
-	} else if reported < 0.7*kernel-0.05 {
-		missedTarget(t, "the samples end at %.3f s of CPU time, the kernel counts %.3f s", reported, kernel)
+	// The kernel rounds user and system time down to ticks of 10 ms.
+	before, after := c.kernelCount(t, c.dir), c.kernelCount(t, procfs.DefaultMountPoint)
+	if reported == 0 || reported < before-0.01 || reported > after+0.05 {
+		t.Errorf("the samples end at %.3f s of CPU time, want between the kernel's %.3f s at the fault and %.3f s now", reported, before, after)
+	}
+	if reported < 0.7*after-0.05 { // the last sample is at most a second older than the end of the load
+		missedTarget(t, "the samples end at %.3f s of CPU time, the kernel counts %.3f s", reported, after)
 	}
 }
 
@@ -96,15 +121,24 @@ func TestAPausedServerIsAnOutage(t *testing.T) {
 			go func() {
 				scraped <- scrapeUntil(t, metrics, `headroom_loadgen_operations_total{op="update",outcome="ok"}`)
 			}()
-			run := loadWithFault(t, scheme+"://"+addr, fmt.Sprintf("kill -STOP %d; sleep 3; kill -CONT %d", pid, pid), "--metrics", metrics)
-			if o := outage.Longest(run.Summary.Outages.List); o.StartSec > 5 || o.DurationSec < 2.5 || o.Failed == 0 {
-				missedTarget(t, "outage %+v, want 3 s from 3 s on, with failed operations", o)
+			cpu := cpuCheck{pid, t.TempDir()}
+			pause := fmt.Sprintf("%s; kill -STOP %d; sleep 5; kill -CONT %d", cpu.save(), pid, pid)
+			run := loadWithFault(t, scheme+"://"+addr, pause, "--metrics", metrics, "--duration", "15s")
+			// The operations of the first 3 s of the pause exceed their deadline of 2 s. A slow machine can
+			// delay and prolong the pause, but cannot shorten it.
+			if !slices.ContainsFunc(run.Summary.Outages.List, func(o result.Outage) bool {
+				return o.Failed > 0 && o.DurationSec >= 2.5 && o.EndSec() >= 3+2.5
+			}) {
+				t.Errorf("outages %+v, want one with failed operations during the pause", run.Summary.Outages.List)
+			}
+			if o := outage.Longest(run.Summary.Outages.List); o.StartSec > 5 || o.DurationSec < 4.5 {
+				missedTarget(t, "outage %+v, want 5 s from 3 s on", o)
 			}
 			s := run.Summary.Servers
 			if len(s) != 1 || s[0].Product != scheme || s[0].Version == "" || run.Summary.Driver["put"] == "" {
 				t.Fatalf("servers %+v, driver %v", s, run.Summary.Driver)
 			}
-			checkCPU(t, run.Nodes[s[0].Name], pid)
+			cpu.check(t, run.Nodes[s[0].Name])
 			if text := <-scraped; !strings.Contains(text, `response_seconds_bucket{op="get"`) {
 				t.Errorf("--metrics served:\n%s", text)
 			}
@@ -166,11 +200,12 @@ func TestAKilledNodeOfARemoteClusterIsAnOutage(t *testing.T) {
 		}
 		pids = append(pids, s.Process.PID)
 	}
-	run := loadWithFault(t, "quic://"+c.Addrs()[0], fmt.Sprint("kill -9 ", pids[2]), "--credentials", c.Credentials())
+	cpu := cpuCheck{pids[0], t.TempDir()}
+	run := loadWithFault(t, "quic://"+c.Addrs()[0], fmt.Sprint(cpu.save(), "; kill -9 ", pids[2]), "--credentials", c.Credentials())
 	if causes := fmt.Sprint(run.Summary.Outages.List); !strings.Contains(causes, "node3 stopped responding") || run.NodeSetting("replication-factor") != "2" {
 		t.Errorf("outages %s, servers %+v", causes, run.Summary.Servers)
 	}
-	checkCPU(t, run.Nodes["node1"], pids[0])
+	cpu.check(t, run.Nodes["node1"])
 	if text := scrapeUntil(t, c.HTTP("node1"), "headroom_operation_duration_seconds_count"); !strings.Contains(text, `le="0.001"`) ||
 		strings.Contains(text, `headroom_operation_duration_seconds_count{kind="read",namespace="default"} 0`) {
 		t.Errorf("the node has no read latencies:\n%s", text)

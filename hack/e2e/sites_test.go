@@ -15,9 +15,7 @@ import (
 // TestASiteIsCutOff loads three sites 5 ms apart and cuts one off: with a strong
 // namespace only the others go on, with an available one all do.
 func TestASiteIsCutOff(t *testing.T) {
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
+	needsLong(t)
 	for _, consistency := range []string{"strong", "available"} {
 		t.Run(consistency, func(t *testing.T) { cutASite(t, consistency) })
 	}
@@ -27,8 +25,8 @@ func cutASite(t *testing.T, consistency string) {
 	dir := scratch(t)
 	run := filepath.Join(dir, "run")
 	out, code := command(t, 3*time.Minute, program("loadgen"), "run", "ycsb-a", "--local-nodes", "3", "--sites", "3", "--site-latency", "5ms",
-		"--set", "consistency="+consistency, "--rate", "600/s", "--duration", "16s", "--set", "records=2k", "--fault", "cut site2 @6s",
-		"--fault", "heal site2 @11s", "--out", run)
+		"--set", "consistency="+consistency, "--rate", "600/s", "--duration", "21s", "--set", "records=2k", "--fault", "cut site2 @6s",
+		"--fault", "heal site2 @18s", "--out", run)
 	t.Logf("%s", out)
 	if code != 0 {
 		t.Fatalf("exit code %d", code)
@@ -50,23 +48,11 @@ func cutASite(t *testing.T, consistency string) {
 		}
 	}
 	for _, x := range s.Cuts[0].Cost {
-		if x.Client != 2 && (x.OK < 800 || x.SlowestMS > 1900) { // of 200 a second for 5 s; a lost node costs 600 ms
+		if x.Client != 2 && (x.OK < 2200 || x.SlowestMS > 1900) { // of 200 a second for 12 s; a lost node costs 600 ms
 			missedTarget(t, "clients at site %d were answered %d times while site 2 was cut off, after %.0f ms at most", x.Client, x.OK, x.SlowestMS)
 		}
 	}
-	seconds, err := r.SiteSeconds()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, x := range seconds { // two that ended before the heal, deadlines included
-		switch {
-		case x.Site != 2 || x.TSec != 7 && x.TSec != 8:
-		case consistency == "strong" && x.OK > 0 && r.Summary.Faults[0].AtSec < 7:
-			dataError(t, "second %d: the site without a quorum served %d requests", x.TSec, x.OK)
-		case consistency != "strong" && x.OK == 0:
-			missedTarget(t, "second %d: the isolated site of an AP namespace served no request", x.TSec)
-		}
-	}
+	checkServiceDuringCut(t, r, consistency == "strong")
 	if consistency == "strong" {
 		clean(t, a)
 		if a.Linear == nil || !a.Linear.Promised || a.Linear.Violations != 0 {
@@ -81,7 +67,47 @@ func cutASite(t *testing.T, consistency string) {
 	recomputed(t, run)
 }
 
+// checkServiceDuringCut checks the share of its requests that each site served in its best second while
+// site 2 was cut off. In a strong-consistency namespace, site 2 must serve no request.
+func checkServiceDuringCut(t *testing.T, r *result.Run, strong bool) {
+	t.Helper()
+	seconds, err := r.SiteSeconds()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cut := r.Sites.Cuts[0]
+	best, rejected := map[int]float64{}, int64(0)
+	for _, x := range seconds {
+		// Count only the seconds whose responses all arrived before the end of the cut.
+		if float64(x.TSec) < cut.AtSec+0.5 || float64(x.TSec+1)+float64(x.SlowestUS)/1e6 > cut.HealedSec {
+			continue
+		}
+		if x.OK > 0 {
+			best[x.Site] = max(best[x.Site], float64(x.OK)/float64(x.OK+x.Failed+x.InDoubt))
+		}
+		if x.Site != 2 {
+			continue
+		}
+		rejected += x.Failed + x.InDoubt
+		if strong && x.OK > 0 {
+			dataError(t, "second %d: the site without a quorum served %d requests", x.TSec, x.OK)
+		}
+		if !strong && x.OK == 0 {
+			missedTarget(t, "second %d: the isolated site of an AP namespace served no request", x.TSec)
+		}
+	}
+	// Each node is the master of a third of the partitions, and has a replica of another third. A failover
+	// therefore raises the share from 2/3 to 1 at sites 1 and 3, and from 1/3 to 2/3 at site 2.
+	if best[1] < 0.9 || best[3] < 0.9 || !strong && best[2] < 0.5 {
+		t.Errorf("the sites served these shares of their requests in their best second of the cut: %v\n%+v", best, seconds)
+	}
+	if strong && rejected == 0 {
+		t.Errorf("no request failed at the site without a quorum:\n%+v", seconds)
+	}
+}
+
 func TestZoneReadsOfAStrongNamespaceAreRejected(t *testing.T) {
+	needsLong(t)
 	c, _ := threeNodes(t, testbed.Config{Flags: map[string]string{"consistency": "strong", "rack": "1"}})
 	dir := t.TempDir() // with an ssh that always fails: the flag must be rejected before any login
 	hosts := filepath.Join(dir, "hosts.yaml")
@@ -105,29 +131,33 @@ func TestZoneReadsOfAStrongNamespaceAreRejected(t *testing.T) {
 
 // Two sites have a replica of every record each, so no read has to reach the other site.
 func TestClientsReadAtTheirOwnSite(t *testing.T) {
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
+	needsLong(t)
 	run := filepath.Join(scratch(t), "run")
 	out, code := command(t, 2*time.Minute, program("loadgen"), "run", "ycsb-a", "--local-nodes", "2", "--sites", "2", "--site-latency", "5ms",
-		"--read-from", "local", "--rate", "400/s", "--warmup", "1s", "--duration", "4s", "--set", "records=1k", "--out", run)
+		"--read-from", "local", "--rate", "400/s", "--warmup", "1s", "--duration", "12s", "--set", "records=4k",
+		"--set", "keys.distribution=uniform", "--out", run)
 	r, err := result.Open(run)
 	if code != 0 || err != nil {
 		t.Fatalf("exit code %d, %v:\n%s", code, err, out)
 	}
 	clean(t, r.Summary.Audit)
-	var local, remote int64
+	local, remote := map[int]int64{}, map[int]int64{} // by the site of the client
 	for _, x := range r.Sites.Latency {
 		if x.Op == "get" && x.Client == x.Node {
-			local += x.Response.Samples
+			local[x.Client] += x.Response.Samples
 		} else if x.Op == "get" {
-			remote += x.Response.Samples
+			remote[x.Client] += x.Response.Samples
 		}
 	}
-	if local == 0 {
-		t.Errorf("no get was served at its own site:\n%s", out)
-	}
-	if remote > local/4 { // half without the flag; some fall back on a busy machine
-		missedTarget(t, "%d gets were served at their own site and %d at the other:\n%s", local, remote, out)
+	for site := 1; site <= 2; site++ {
+		// Reads from masters would give 50 %, with a standard deviation of 1.7 % for 1,200 gets of 4,000
+		// records. While a replica is paused, its gets go to the master, but 60 % allows that for most of the run.
+		share := float64(local[site]) / float64(local[site]+remote[site])
+		if !(share > 0.6) {
+			t.Errorf("site %d: %d gets were served at their own site and %d at the other:\n%s", site, local[site], remote[site], out)
+		}
+		if share < 0.8 {
+			missedTarget(t, "site %d: replicas were too slow for %d of %d gets", site, remote[site], local[site]+remote[site])
+		}
 	}
 }

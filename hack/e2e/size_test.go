@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"headroom/loadgen/result"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/planner/size"
@@ -20,9 +22,7 @@ import (
 // TestSizeTakesAnObservedRedisAndResumes follows the whole journey: observe a Redis under load,
 // compare stores for it, interrupt that, and resume it.
 func TestSizeTakesAnObservedRedisAndResumes(t *testing.T) {
-	if !*long {
-		t.Skip("takes four minutes; run with -e2e")
-	}
+	needsLong(t)
 	dir := scratch(t)
 	needs, out := filepath.Join(dir, "needs.yaml"), filepath.Join(dir, "sizing")
 	observeLoadedRedis(t, dir, needs)
@@ -45,32 +45,19 @@ func TestSizeTakesAnObservedRedisAndResumes(t *testing.T) {
 	}
 
 	text, code := command(t, 20*time.Minute, program("planner"), args...)
-	if code != 0 && code != 3 || strings.Count(text, "reusing") < 2 {
+	if code != 0 || strings.Count(text, "reusing") < 2 {
 		t.Fatalf("resumed size: exit code %d, want a result and two reused steps\n%s", code, text)
-	}
-	if code == 3 {
-		missedTarget(t, "the plan was refuted:\n%s", text)
-		return
 	}
 	t.Log(text)
 	wantTexts(t, text, "Recommended: ", "acknowledged writes", "Today's cluster")
-	checkComparison(t, out, other)
+	checkComparison(t, out, other, "headroom", "aerospike")
 	out = filepath.Join(out, "headroom")
 	p, err := planfile.Read(filepath.Join(out, size.PlanFile))
-	m, err2 := model.Load(filepath.Join(out, size.ModelFile))
-	report, err3 := os.ReadFile(filepath.Join(out, size.ReportFile))
-	if err := errors.Join(err, err2, err3); err != nil {
+	report, err2 := os.ReadFile(filepath.Join(out, size.ReportFile))
+	if err := errors.Join(err, err2); err != nil {
 		t.Fatal(err)
 	}
-	if m.RestsCPU() || m.Rests("request_bytes", "failover_s") {
-		missedTarget(t, "not measured: %v", m.Unmeasured)
-	}
-	if v := p.Verification; v == nil || len(v.Trials) == 0 || v.Trials[0].Killed == 0 || !v.Trials[0].Holds {
-		missedTarget(t, "the verification has no kill that the cluster survived: %+v", v)
-	}
-	if s := p.Sizing.Curves[0].Summary; s == nil || s.OpsPerSecPerCore.Rounds < 3 || s.OpsPerSecPerCore.Low >= s.OpsPerSecPerCore.High || s.CPUUS == nil {
-		t.Errorf("the measurements lack rounds or intervals: %+v", s)
-	}
+	checkSurvival(t, p.Verification, p.Verification.Trials[len(p.Verification.Trials)-1].Run)
 	wantTexts(t, string(report), "What was measured", "What to buy")
 	if !bytes.Contains(report, []byte("this-machine")) || !bytes.Contains(report, []byte("p99 latency against throughput")) {
 		t.Error("the report lacks the comparison or its chart")
@@ -80,44 +67,97 @@ func TestSizeTakesAnObservedRedisAndResumes(t *testing.T) {
 	}
 }
 
-// TestAccuracyOfSize also asserts the results that a busy machine can prevent.
+// TestAccuracyOfSize also asserts the times that a busy machine can keep from being measured.
 func TestAccuracyOfSize(t *testing.T) {
 	accuracy(t)
 	TestSizeTakesAnObservedRedisAndResumes(t)
 }
 
-// checkComparison checks the results for the stores other, Headroom and Aerospike.
-func checkComparison(t *testing.T, dir, other string) {
+// checkComparison checks the folder that size --store wrote for the given stores.
+func checkComparison(t *testing.T, dir string, stores ...string) {
 	t.Helper()
 	c, err := planfile.ReadComparison(filepath.Join(dir, size.ComparisonFile))
-	m, err2 := model.Load(filepath.Join(dir, other, size.ModelFile))
-	report, err3 := os.ReadFile(filepath.Join(dir, size.ReportFile))
-	if err := errors.Join(err, err2, err3); err != nil {
+	report, err2 := os.ReadFile(filepath.Join(dir, size.ReportFile))
+	if err := errors.Join(err, err2); err != nil {
 		t.Fatal(err)
 	}
-	if len(c.Stores) != 3 || c.Recommended == nil || m.Store != other {
-		t.Fatalf("comparison: %+v; model of %s", c, m.Store)
-	}
-	if m.Rests("read_cpu_us", "write_cpu_us") {
-		missedTarget(t, "the model of %s has not measured %v", other, m.Unmeasured)
-	}
-	wantTexts(t, string(report), "Aerospike")
-	for i, s := range c.Stores {
-		if s.Servers == 0 || s.USDPerMonth == nil || len(s.Guarantees) == 0 || len(s.Settings) == 0 || i == 2 && s.Kill != nil {
-			t.Errorf("%s: %+v", s.Store, s)
-		}
-	}
-	for _, s := range c.Stores[:2] {
-		if k := s.Kill; k == nil || k.FailoverMS == nil || k.LostWrites == nil || k.ReadP99US == nil || k.AcknowledgedWrites == 0 {
-			missedTarget(t, "%s: the kill test lacks a result: %+v", s.Store, k)
-			return
-		}
-	}
-	// No replica is promoted before the timeout.
-	if failover, lost := *c.Stores[0].Kill.FailoverMS, *c.Stores[1].Kill.LostWrites; failover < 1000 || lost != 0 {
-		t.Errorf("%s failed over in %.0f ms with a timeout of 2 s, and Headroom lost %d writes", other, failover, lost)
+	if len(c.Stores) != len(stores) || c.Recommended == nil {
+		t.Fatalf("comparison: %+v, want %v and a recommendation", c, stores)
 	}
 	wantTexts(t, string(report), "Acknowledged writes lost", "maxmemory")
+	for i, s := range c.Stores {
+		p, err := planfile.Read(filepath.Join(dir, s.Plan))
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantTexts(t, string(report), p.Store.Title())
+		measured := stores[i] != "aerospike"
+		if s.Servers == 0 || s.USDPerMonth == nil || len(s.Guarantees) == 0 || len(s.Settings) == 0 || (s.Kill != nil) != measured {
+			t.Fatalf("%s: %+v", stores[i], s)
+		}
+		if measured {
+			checkMeasurements(t, p, filepath.Join(dir, stores[i]))
+			checkKillTest(t, p, s.Kill, filepath.Join(dir, s.Kill.Run))
+		}
+	}
+}
+
+// checkMeasurements checks that size measured every device type, fitted a model and ran a failure test.
+func checkMeasurements(t *testing.T, p *planfile.Plan, dir string) {
+	t.Helper()
+	for _, c := range p.Sizing.Curves {
+		if c.Summary == nil || c.Summary.CPUUS == nil {
+			t.Fatalf("%s: no summary with a CPU time: %+v", c.Name, c)
+		}
+		if e := c.Summary.OpsPerSecPerCore; e.Rounds < 3 || !(0 < e.Low && e.Low < e.Value && e.Value < e.High) {
+			t.Errorf("%s: throughput %+v, want three rounds and an interval", c.Name, e)
+		}
+	}
+	if v := p.Verification; v == nil || len(v.Trials) == 0 || v.Trials[0].Killed == 0 {
+		t.Fatalf("the verification killed no node: %+v; notes: %v", v, p.Sizing.Notes)
+	}
+	m, err := model.Load(filepath.Join(dir, size.ModelFile))
+	if err != nil || m.StoreID().Name != p.Store.OrDefault().Name {
+		t.Fatalf("the model of %s: %+v, %v", p.Store.Title(), m, err)
+	}
+	defaults := m.Rests("read_cpu_us", "write_cpu_us")
+	if p.Best().Sharding == nil {
+		defaults = m.RestsCPU() || m.Rests("request_bytes", "failover_s")
+	}
+	if !defaults {
+		return
+	}
+	// Only a disturbance excuses a default cost, and the result must state both.
+	notes := strings.Join(planfile.Texts(p.Sizing.Notes), "\n")
+	if !p.Sizing.Disturbed || !strings.Contains(notes, "left at the default") && !strings.Contains(notes, "default CPU costs") {
+		t.Errorf("%v were not measured; disturbed: %v; notes:\n%s", m.Unmeasured, p.Sizing.Disturbed, notes)
+	}
+	missedTarget(t, "the model of %s has not measured %v", p.Store.Title(), m.Unmeasured)
+}
+
+// checkKillTest compares the kill test of a store with its run folder.
+func checkKillTest(t *testing.T, p *planfile.Plan, k *planfile.KillTest, dir string) {
+	t.Helper()
+	run, err := result.Open(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	name, sharded := p.Store.Title(), p.Best().Sharding != nil
+	if len(run.Summary.Faults) != 1 || k.LostWrites == nil || k.ReadP99US == nil || k.AcknowledgedWrites == 0 {
+		t.Fatalf("%s: the kill test lacks a result: %+v; faults %+v", name, k, run.Summary.Faults)
+	}
+	if !sharded && *k.LostWrites != 0 {
+		dataError(t, "%s lost %d writes", name, *k.LostWrites)
+	}
+	ok, failed := countOperations(run, int(run.Summary.DurationSec)-2, math.MaxInt)
+	switch timeoutMS := 1e3 * p.Requirements.Store.NodeTimeout; {
+	case k.FailoverMS == nil && ok > 0 && failed == 0:
+		t.Errorf("%s served all %d operations at the end of the run, but has no failover time", name, ok)
+	case k.FailoverMS == nil:
+		missedTarget(t, "%s: the failover outlasted the run", name)
+	case sharded && *k.FailoverMS < timeoutMS/2: // no replica is promoted before the timeout
+		t.Errorf("%s failed over in %.0f ms with a timeout of %.0f ms", name, *k.FailoverMS, timeoutMS)
+	}
 }
 
 // observeLoadedRedis writes the requirements of a Redis that redis-benchmark loads.

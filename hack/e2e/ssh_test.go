@@ -30,6 +30,7 @@ generators: [load1, load2]
 `
 
 func TestHostsOverSSH(t *testing.T) {
+	needsLong(t)
 	l := newSSHLab(t)
 	l.write(t, "my hosts.yaml", labInventory)
 	for _, s := range []struct {
@@ -51,13 +52,12 @@ func (l *sshLab) args(verb, out string, more ...string) []string {
 	return append([]string{verb, "ycsb-a", "--hosts", l.path("my hosts.yaml"), "--out", l.path(out), "--set", "records=1000", "--deadline", "10s", "--lanes", "1"}, more...)
 }
 
-// measure runs a command that may miss a target on a busy machine, but must not fail.
+// measure runs a command that may be limited by its generators on a busy machine, but must not fail otherwise.
 func (l *sshLab) measure(t *testing.T, args ...string) string {
 	t.Helper()
 	out, code := l.control(t, "loadgen", args...)
-	if t.Log(out); code != 0 && code != 3 {
-		t.Fatalf("exit code %d", code)
-	}
+	t.Log(out)
+	checkExitCode(t, code, args[slices.Index(args, "--out")+1], generatorLimited)
 	return out
 }
 
@@ -267,6 +267,7 @@ func (l *sshLab) lostConnection(t *testing.T) {
 }
 
 func TestVerifyOverSSH(t *testing.T) {
+	needsLong(t)
 	l := newSSHLab(t)
 	needs := l.write(t, "needs.yaml", strings.NewReplacer("dram", "flash", "600/s", "300k/s").Replace(labRequirements))
 	if out, code := command(t, time.Minute, program("planner"), "plan", needs, "--set", "catalog.types=i4i.large", "--out", l.path("plan.json")); code != 0 {
@@ -274,20 +275,26 @@ func TestVerifyOverSSH(t *testing.T) {
 	}
 	text, code := l.control(t, "planner", "verify", l.path("plan.json"), "--quick", "--hosts", l.write(t, "hosts.yaml", labInventory), "--device", "file",
 		"--only", "device_bytes,redundancy", "--rate", "300/s", "--out", l.path("verify"))
-	if t.Log(text); code != 0 && code != 3 {
+	if t.Log(text); code != 0 {
 		t.Fatalf("exit code %d", code)
 	}
+	p, err := planfile.Read(l.path("plan.json"))
+	if err != nil || p.Verification == nil || len(p.Verification.Trials) == 0 {
+		t.Fatalf("the plan has no failure test: %v", err)
+	}
+	checkSurvival(t, p.Verification, p.Verification.Trials[len(p.Verification.Trials)-1].Run)
 	wantTexts(t, strings.Join(strings.Fields(text), " "), "only 3 of the", "for lack of hosts", "device bytes per record")
 }
 
 func TestSizeOverSSH(t *testing.T) {
+	needsLong(t)
 	l := newSSHLab(t)
 	needs, device := l.write(t, "needs.yaml", labRequirements), l.path("db1/my device") // all hosts share the file system
 	if err := errors.Join(os.Mkdir(device, 0o700), os.Chmod(device, 0o777)); err != nil {
 		t.Fatal(err)
 	}
 	text, code := l.control(t, "planner", "size", needs, "--quick", "--device", "dram,file:"+device, "--hosts", l.write(t, "hosts.yaml", labInventory), "--price", "0.1", "--out", l.path("size"))
-	if t.Log(text); code != 0 && code != 3 { // the hosts share their processors, which may refute the plan
+	if t.Log(text); code != 0 {
 		t.Fatalf("exit code %d", code)
 	}
 	p, err := planfile.Read(l.path("size/" + size.PlanFile))

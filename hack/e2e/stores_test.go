@@ -20,9 +20,6 @@ import (
 // neither is.
 func installedStores(t *testing.T) (list []string) {
 	t.Helper()
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
 	for _, name := range []string{"valkey", "redis"} {
 		if _, err := exec.LookPath(name + "-server"); err == nil {
 			list = append(list, name)
@@ -70,6 +67,7 @@ var quickFailover = []string{"--set", "cluster-node-timeout=2000", "--set", "dow
 	"--set", "maxmemory=100mb", "--rate", "300/s", "--warmup", "1s"}
 
 func TestStoresFailOver(t *testing.T) {
+	needsLong(t)
 	stores := installedStores(t)
 	for name, c := range map[string]struct {
 		store string
@@ -80,15 +78,15 @@ func TestStoresFailOver(t *testing.T) {
 			dir := filepath.Join(scratch(t), "run")
 			out, code := command(t, 5*time.Minute, program("loadgen"), append([]string{"run", "ycsb-a", "--store", c.store, "--local-nodes", strconv.Itoa(c.nodes),
 				"--set", "records=2000", "--duration", "14s", "--fault", "kill node1 @1s", "--fault", "start node1 @13s", "--out", dir}, quickFailover...)...)
-			if t.Log(out); code != 0 && code != 3 { // a failover may lose writes
-				t.Fatalf("exit code %d", code)
-			}
+			t.Log(out)
+			checkExitCode(t, code, dir, auditFailed) // a failover with asynchronous replication may lose writes
 			checkFailover(t, dir, c.store, c.nodes)
 		})
 	}
 }
 
 func TestStoreServersNeedAPasswordAndEndWithTheTestbed(t *testing.T) {
+	needsLong(t)
 	c, err := testbed.Start(t.Context(), testbed.Config{Store: installedStores(t)[0], Nodes: 2})
 	if err != nil {
 		t.Fatal(err)
@@ -120,6 +118,7 @@ func TestStoreServersNeedAPasswordAndEndWithTheTestbed(t *testing.T) {
 }
 
 func TestStoreErrorsSayWhatToDo(t *testing.T) {
+	needsLong(t)
 	name := installedStores(t)[0]
 	fails := func(want string, args ...string) {
 		t.Helper()
@@ -141,7 +140,10 @@ func TestStoreErrorsSayWhatToDo(t *testing.T) {
 // valkey partitions a cluster on the hosts. The controller cannot reach the servers itself.
 func (l *sshLab) valkey(t *testing.T) {
 	name := l.installedStore(t)
-	out := l.measure(t, append(l.args("run", "valkey", "--store", name, "--duration", "14s", "--fault", "cut node1 @1s", "--fault", "heal node1 @13s"), quickFailover...)...)
+	args := l.args("run", "valkey", "--store", name, "--duration", "14s", "--fault", "cut node1 @1s", "--fault", "heal node1 @13s")
+	out, code := l.control(t, "loadgen", append(args, quickFailover...)...)
+	t.Log(out)
+	checkExitCode(t, code, l.path("valkey"), auditFailed, generatorLimited) // the isolated primary loses its writes
 	wantTexts(t, out, "a cluster of 3 shards", "the partition dropped")
 	checkFailover(t, l.path("valkey"), name, 3)
 }
@@ -174,6 +176,7 @@ func newShardRig(t *testing.T) *verifyRig {
 }
 
 func TestVerifyConfirmsTheMemoryOfAValkeyPlan(t *testing.T) {
+	needsLong(t)
 	r := newShardRig(t)
 	p := r.plan("a.records=40M", "a.key-bytes=24", "a.value-size=300B", "a.ttl=1d", "store.node-timeout=2s")
 	if best := p.Best(); best.WhyNotFewer.Resource != "memory" || best.Sharding.Shards < 3 {

@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"net/netip"
 	"os/exec"
-	"regexp"
+	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -20,25 +21,28 @@ import (
 func TestStatusShowsTheReplicationProtocol(t *testing.T) {
 	needsLong(t)
 	addrs := []string{freeAddr(t), freeAddr(t), freeAddr(t)}
-	for i, addr := range addrs {
-		advertise := addr
-		if i == 1 {
-			advertise = udpRelay(t, addr)
-		}
-		node := exec.Command(program("node"), "run", "--node-id", strconv.Itoa(i+1), "--listen", addr, "--advertise", advertise, "--seed", addrs[0],
-			"--node-transport", "tcp", "--insecure", "--http", "off", "--data-dir", t.TempDir())
+	advertised, dir := []string{addrs[0], udpRelay(t, addrs[1]), addrs[2]}, t.TempDir()
+	start := func(i int) (stop func()) {
+		id := strconv.Itoa(i + 1)
+		node := exec.Command(program("node"), "run", "--node-id", id, "--listen", addrs[i], "--advertise", advertised[i], "--seed", addrs[0],
+			"--node-transport", "tcp", "--insecure", "--http", "off", "--data-dir", filepath.Join(dir, id))
 		if err := node.Start(); err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { _ = node.Process.Kill(); _ = node.Wait() })
+		stop = sync.OnceFunc(func() { _ = node.Process.Kill(); _ = node.Wait() })
+		t.Cleanup(stop)
+		return stop
 	}
+	start(0)
+	start(1)
+	stopNode3 := start(2)
 	status := func(i int, more ...string) string {
 		out, _ := command(t, time.Minute, program("node"), append([]string{"status", "--addr", addrs[i], "--insecure"}, more...)...)
 		return out
 	}
-	for i, want := range []string{"map[node1: node2:quic node3:tcp]", "map[node1:quic node2: node3:tcp]", "map[node1:tcp node2:tcp node3:]"} {
-		var got string
-		poll(t, "the node reports the protocols in use", func() error {
+	want := []string{"map[node1: node2:quic node3:tcp]", "map[node1:quic node2: node3:tcp]", "map[node1:tcp node2:tcp node3:]"}
+	poll(t, "the nodes report the protocols in use", func() error {
+		for _, i := range []int{2, 0, 1} {
 			var s server.Status
 			if out := status(i, "--json"); json.Unmarshal([]byte(out), &s) != nil {
 				return fmt.Errorf("status: %s", out)
@@ -47,19 +51,21 @@ func TestStatusShowsTheReplicationProtocol(t *testing.T) {
 			for _, m := range s.Members {
 				protocols[m.Node] = m.Replication
 			}
-			// QUIC also wins if the TCP handshake is slow.
-			if got = fmt.Sprint(protocols); !regexp.MustCompile(strings.ReplaceAll(regexp.QuoteMeta(want), "tcp", "(tcp|quic)")).MatchString(got) {
-				return fmt.Errorf("node%d has %v, want %s", i+1, got, want)
+			got := fmt.Sprint(protocols)
+			// QUIC wins if a pause delays the TCP handshake, and stays until the nodes connect again.
+			if i == 2 && strings.Contains(got, "quic") {
+				stopNode3()
+				stopNode3 = start(2)
+			}
+			if got != want[i] {
+				return fmt.Errorf("node%d has %v, want %s", i+1, got, want[i])
 			}
 			if out := status(i); strings.Count(out, "replication over TCP") != strings.Count(got, "tcp") {
 				return fmt.Errorf("the text does not match %s:\n%s", got, out)
 			}
-			return nil
-		})
-		if got != want {
-			missedTarget(t, "node%d has %v, want %s", i+1, got, want)
 		}
-	}
+		return nil
+	})
 }
 
 // udpRelay returns an address that forwards UDP, but not TCP, to addr.

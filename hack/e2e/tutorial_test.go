@@ -17,23 +17,36 @@ import (
 
 const tutorialPage = "planner/docs/tutorial.md"
 
-// TestTheTutorialLeadsFromAServerToAReport runs the tutorial's shell blocks, and applies its YAML
-// block to the observed file as a reader would. It asserts no time or rate.
+// TestTheTutorialLeadsFromAServerToAReport compares Valkey with a store that is only calculated.
+// Measuring Headroom would double its time, and repeat TestTheDemoSizesACluster.
 func TestTheTutorialLeadsFromAServerToAReport(t *testing.T) {
+	needsLong(t)
+	followTutorial(t, "aerospike")
+}
+
+// TestAccuracyOfTheTutorial follows the tutorial exactly as it is written.
+func TestAccuracyOfTheTutorial(t *testing.T) {
+	accuracy(t)
+	followTutorial(t, "headroom")
+}
+
+// followTutorial runs the tutorial's shell blocks, and applies its YAML block to the observed file as
+// a reader would. The store named second takes the place of Headroom in the comparison.
+func followTutorial(t *testing.T, second string) {
 	name := installedStores(t)[0]
-	t.Parallel()
 	text, err := os.ReadFile(filepath.Join("..", "..", tutorialPage))
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, dir := pages.Parse(tutorialPage, strings.ReplaceAll(string(text), "valkey", name)), scratch(t)
+	stores := strings.NewReplacer("valkey,headroom", name+","+second, "valkey", name)
+	page, dir := pages.Parse(tutorialPage, stores.Replace(string(text))), scratch(t)
 	edit := slices.IndexFunc(page.Blocks, func(b pages.Block) bool { return b.Lang == "yaml" })
 	run := func(blocks []pages.Block) {
 		// A failed step must not leave the practice server running.
 		script := prelude + "trap 'code=$?; kill $(jobs -p) 2>/dev/null; wait; exit $code' EXIT\n"
 		for _, b := range blocks {
 			for _, c := range b.Commands() {
-				script += fmt.Sprintf("step %d %s\n%s\nended $?\n", c.Line, quote(c.Text), c.Text)
+				script += fmt.Sprintf("step %d %s\n%s\ncode=$?; [ $code = 0 ] || exit $code\n", c.Line, quote(c.Text), c.Text)
 			}
 		}
 		if runScript(t, dir, &page, script); t.Failed() {
@@ -45,8 +58,8 @@ func TestTheTutorialLeadsFromAServerToAReport(t *testing.T) {
 	run(page.Blocks[edit+1:])
 
 	out := filepath.Join(dir, "out", "compare")
-	unverified := 0
-	for _, store := range []string{name, "headroom"} {
+	checkComparison(t, out, name, second)
+	for _, store := range []string{name, second} {
 		p, err := planfile.Read(filepath.Join(out, store, "plan.json"))
 		if err != nil {
 			t.Fatal(err)
@@ -55,27 +68,13 @@ func TestTheTutorialLeadsFromAServerToAReport(t *testing.T) {
 		if n.Records.P50 < 200_000 || n.PeakFactor.P50 != 2 || !p.Requirements.Grows() {
 			t.Errorf("%s: the plan is not for the observed and edited requirements: %+v", store, n)
 		}
-		if p.Answer != nil && (p.Instead == nil || p.Instead.Type != "r6g.large") {
+		if p.Instead == nil || p.Instead.Type != "r6g.large" {
 			t.Errorf("%s: the plan is not compared with today's servers: %+v", store, p.Instead)
 		}
-		// A disturbed machine may miss the latency target, or fail to run a test in time.
-		if v := p.Verification; v != nil {
-			if len(v.Trials) == 0 || p.Best().Transferred && (v.Outcome == planfile.Confirmed || len(v.Extrapolated) == 0) {
-				t.Errorf("%s: want a failure test, and an extrapolated capacity on another machine type: %s: %s", store, v.Outcome, v.Text)
-			}
-		} else if p.Answer != nil {
-			t.Logf("%s: %v", store, p.Sizing.Notes)
-			unverified++
+		if v := p.Verification; v != nil && p.Best().Transferred && (v.Outcome == planfile.Confirmed || len(v.Extrapolated) == 0) {
+			t.Errorf("%s: want an extrapolated capacity on another machine type: %s: %s", store, v.Outcome, v.Text)
 		}
 	}
-	if unverified == 2 {
-		t.Error("no plan was verified")
-	}
-	report, err := os.ReadFile(filepath.Join(out, "report.html"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	wantTexts(t, string(report), "Headroom", "Acknowledged writes lost")
 }
 
 // editYAML adds or replaces the values of patch in a file.

@@ -32,9 +32,6 @@ type verifyRig struct {
 // newVerifyRig returns a rig whose model has exact costs. They are so low that only an input which a
 // test sets can limit a plan.
 func newVerifyRig(t *testing.T) *verifyRig {
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
 	m := model.Priors()
 	for _, n := range m.Uncertain() {
 		*n.Value = model.Point(n.Value.P50)
@@ -313,18 +310,76 @@ func TestAccuracyVerifyRefutesFalseDeviceWriteLimits(t *testing.T) {
 }
 
 func TestVerifyKillsAWholeRack(t *testing.T) {
+	needsLong(t)
 	r := newVerifyRig(t)
 	r.model.ReadCPU = model.Point(10)
 	needs := []string{"a.reads=200k/s", "redundancy.racks=3", "redundancy.fail-racks=1"}
 	for _, mode := range []string{"ap", "sc"} {
-		card, c := r.verify(r.plan(append(needs, "redundancy.mode="+mode)...), "redundancy", "--rate", "1k/s")
-		held := c.Verdict == planfile.Confirmed || c.Verdict == planfile.NotChecked && busyMachine.MatchString(c.Text)
-		if trial := card.Trials[len(card.Trials)-1]; !held || trial.Nodes != 6 || trial.Killed != 2 || trial.Racks != 1 {
-			t.Errorf("%s: %s, %+v", mode, c.Verdict, trial)
+		// The long phase leaves some undisturbed seconds on a busy machine.
+		card, _ := r.verify(r.plan(append(needs, "redundancy.mode="+mode)...), "redundancy", "--rate", "1k/s", "--phase", "12s")
+		trial := card.Trials[len(card.Trials)-1]
+		if trial.Nodes != 6 || trial.Killed != 2 || trial.Racks != 1 {
+			t.Errorf("%s: %+v, want the loss of one rack with 2 of 6 nodes", mode, trial)
+		}
+		run := checkSurvival(t, card, trial.Run)
+		// Without a failover, a third of the requests would fail at their deadline, from 2 s after the kill on.
+		recovered := false
+		for second := int(run.Summary.Faults[0].AtSec) + 3; second < int(run.Summary.DurationSec); second++ {
+			ok, failed := countOperations(run, second, second+1)
+			recovered = recovered || ok >= 100 && failed <= ok/20
+		}
+		if !recovered {
+			t.Errorf("%s: no second after the failover had at least 95 %% successful operations: %s", mode, trial.Why)
 		}
 	}
-	// With one replica, the loss of a rack loses data, whatever the plan says.
+	// With one replica, the loss of a rack loses data, whatever the plan says and however busy the machine is.
 	p := r.plan(needs...)
 	p.Best().Copies = 1
-	r.refutes(p, "redundancy")
+	if _, c := r.verify(p, "redundancy", "--rate", "1k/s"); c.Verdict != planfile.Refuted {
+		t.Errorf("the loss of a rack with the only replica is %s: %s", c.Verdict, c.Text)
+	}
+}
+
+// checkSurvival checks the run folder of a verification's last failure test, and returns the run. The
+// nodes were killed, the others served requests and restored redundancy, and every write could be read
+// back. The verdict may be inconclusive only if requests failed on a busy machine.
+func checkSurvival(t *testing.T, card *planfile.Verification, dir string) *result.Run {
+	t.Helper()
+	run, err := result.Open(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	trial, faults := card.Trials[len(card.Trials)-1], run.Summary.Faults
+	if len(faults) == 0 || len(faults) != trial.Killed {
+		t.Fatalf("faults %+v, want the kills of %+v", faults, trial)
+	}
+	for _, f := range faults {
+		if f.What != "kill" || f.RedundancyRestoredSec == nil {
+			t.Errorf("fault %+v, want a kill and restored redundancy", f)
+		}
+	}
+	clean(t, run.Summary.Audit)
+	const failoverEndSec = 4 // verify kills at 2 s, and allows 2 s for the failover
+	ok, failed := countOperations(run, failoverEndSec, math.MaxInt)
+	if ok == 0 {
+		t.Errorf("no operation succeeded after the failover, and %d failed: %s", failed, trial.Why)
+	}
+	c := card.Checks[slices.IndexFunc(card.Checks, func(c planfile.Check) bool { return c.Resource == "redundancy" })]
+	held := trial.Holds && (c.Verdict == planfile.Confirmed || c.Verdict == planfile.Consistent)
+	excused := c.Verdict == planfile.NotChecked && busyMachine.MatchString(c.Text)
+	if served := 1000*failed <= ok+failed; served && !held || !served && !excused { // verify requires 99.9 %
+		t.Errorf("%d operations succeeded and %d failed after the failover, but redundancy is %s: %s", ok, failed, c.Verdict, c.Text)
+	}
+	return run
+}
+
+// countOperations counts the operations that ended in the seconds [from, to). An operation in doubt
+// counts as failed.
+func countOperations(run *result.Run, from, to int) (ok, failed int64) {
+	for _, row := range run.Series {
+		if from <= row.TSec && row.TSec < to {
+			ok, failed = ok+row.OK, failed+row.Failed+row.InDoubt
+		}
+	}
+	return ok, failed
 }
