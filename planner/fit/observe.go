@@ -238,7 +238,7 @@ func (o *observation) masters() int {
 // share is how many reads and writes of records one operation is.
 func share(w *workloads.Workload, op string) (read, write float64) {
 	switch op {
-	case workloads.Get.String():
+	case workloads.Get.String(), workloads.GetField.String():
 		return 1, 0
 	case workloads.Scan.String():
 		return float64(w.ScanLength+1) / 2, 0
@@ -269,7 +269,8 @@ func (o *observation) operations(r *result.Run, w *workloads.Workload, from, to 
 		return errors.New("no operation succeeded in its fault-free period")
 	}
 	o.readRate, o.writeRate, o.ops = o.readRate/span, o.writeRate/span, o.ops/span
-	for kind, op := range map[opKind][]workloads.Op{reads: {workloads.Get}, writes: {workloads.Put, workloads.Update, workloads.Insert}} {
+	timed := map[opKind][]workloads.Op{reads: {workloads.Get, workloads.GetField}, writes: {workloads.Put, workloads.Update, workloads.Insert}}
+	for kind, op := range timed {
 		for _, name := range op {
 			if err := o.times(r, kind, name.String(), from, to); err != nil {
 				return err
