@@ -225,13 +225,15 @@ func (f *fitter) ranges() {
 		m.ValueLeast, m.ValueMost = min(m.ValueLeast, o.value), max(m.ValueMost, o.value)
 		m.UtilisationMost = max(m.UtilisationMost, o.use)
 	}
-	others := []float64{0}
+	var others []float64
 	for _, o := range f.seen {
 		if o.shared && o.host > 0 && o.cores > 0 {
 			others = append(others, max(o.host-(o.cores+o.generator)/float64(o.env.Cores), 0))
 		}
 	}
-	f.r.OthersCPU = median(others)
+	if len(others) > 0 {
+		f.r.OthersCPU = median(others)
+	}
 	for _, o := range f.loaded {
 		m.Clients = max(m.Clients, int(o.clients.Connections))
 	}
