@@ -1,0 +1,346 @@
+package fit
+
+import (
+	"fmt"
+	"math"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"headroom/loadgen/result"
+	"headroom/planner/model"
+	"headroom/planner/store"
+	"headroom/planner/store/registry"
+	"headroom/workloads"
+)
+
+func wantNear(t *testing.T, name string, got, want, tolerance float64) {
+	t.Helper()
+	if !(math.Abs(got-want) <= tolerance*math.Abs(want)) {
+		t.Errorf("%s = %.9g, want %.9g", name, got, want)
+	}
+}
+
+// wantValues compares two values as they print with six significant digits.
+func wantValues(t *testing.T, name string, got, want any) {
+	t.Helper()
+	if g, w := fmt.Sprintf("%.6g", got), fmt.Sprintf("%.6g", want); g != w {
+		t.Errorf("%s = %s, want %s", name, g, w)
+	}
+}
+
+func wantEqual[T comparable](t *testing.T, name string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s = %+v, want %+v", name, got, want)
+	}
+}
+
+func openStore(t *testing.T, name string) store.Store {
+	t.Helper()
+	s, err := registry.Open(model.StoreID{Name: name})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// parseWorkload returns a workload of 4,096,000 records of 100 bytes, whose encoding has 105.
+func parseWorkload(t *testing.T, more string) *workloads.Workload {
+	t.Helper()
+	w, err := workloads.Parse("w", []byte("version: 1\nname: w\nrecords: 4096000\nvalue-size: 100B\n"+more))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return w
+}
+
+// writeRun returns a new run folder with the files that write adds.
+func writeRun(t *testing.T, write func(*result.Writer)) string {
+	t.Helper()
+	dir := filepath.Join(t.TempDir(), "run")
+	w, err := result.Create(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	write(w)
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// observeRun observes five seconds of a run with two nodes. Each second has 100 operations of every
+// kind in ops. The latency is 1 ms more in every second, and the response time is twice the service time.
+func observeRun(t *testing.T, change func(*result.Summary), ops ...string) (*observation, error) {
+	return observe(writeRun(t, func(w *result.Writer) {
+		s := &result.Summary{Format: result.Format, ID: "id", Loop: "open", DurationSec: 5, MeasuredFrom: time.Unix(1_800_000_000, 0),
+			Operations: map[string]result.Operation{}}
+		w.Workload([]byte("version: 1\nname: w\nrecords: 1000\nvalue-size: 200B\nmix: {get: 100}\nscan-length: 9\nbatch-size: 7\n"))
+		w.Environment(&result.Environment{Cores: 8})
+		for sec := range 5 {
+			from := s.MeasuredFrom.Add(time.Duration(sec) * time.Second)
+			for _, op := range ops {
+				s.Operations[op] = result.Operation{}
+				w.Series(result.SeriesRow{TSec: sec, Op: op, OK: 100, Failed: 3})
+				for kind, factor := range map[result.Kind]int64{result.Service: 1, result.Response: 2} {
+					h := result.NewHistogram()
+					_ = h.RecordValues(factor*int64(sec+1)*1e6, 250) // within its range
+					w.Interval(op, kind, h, from, from.Add(time.Second))
+				}
+			}
+			w.Node("node1", result.NodeSample{TSec: float64(sec), Up: true})
+			w.Node("node2", result.NodeSample{TSec: float64(sec), Up: true})
+			w.Node("node3", result.NodeSample{TSec: float64(sec + 6), Up: true})
+			w.Node("node4", result.NodeSample{TSec: float64(sec)})
+		}
+		change(s)
+		w.Summary(s)
+	}))
+}
+
+func TestOperationsCountAsTheRecordsThatTheyReadAndWrite(t *testing.T) {
+	for op, want := range map[string][2]float64{"get": {1, 0}, "get-field": {1, 0}, "put": {0, 1}, "delete": {0, 1},
+		"read-modify-write": {1, 1}, "scan": {5, 0}, "batch-get": {7, 0}, "batch-put": {0, 7}} { // a scan reads 1 to 9 records
+		o, err := observeRun(t, func(*result.Summary) {}, op)
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantValues(t, op, []float64{o.readRate, o.writeRate, o.ops}, []float64{100 * want[0], 100 * want[1], 100})
+		wantEqual(t, op+" gives the latency of reads", !o.dist[reads].IsZero(), op == "get" || op == "get-field")
+	}
+}
+
+func TestOnlyTheSteadyPartOfARunIsObserved(t *testing.T) {
+	f := func(from, to float64) *observation {
+		o, err := observeRun(t, func(s *result.Summary) {
+			s.Steady = result.Steady{Reached: true, FromSec: from, ToSec: to}
+			s.Generator.CPUPct, s.Generator.Lateness.P90 = 30, new(2500.0)
+		}, "get", "put", "update")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return o
+	}
+	o := f(1, 4)
+	wantValues(t, "nodes, copies, value, reads, writes, generator cores and lag",
+		[]float64{float64(o.nodes), float64(o.copies), o.value, o.readRate, o.writeRate, o.generator, o.bunching},
+		[]float64{2, 2, 200, 100, 200, 0.3, 2.5})
+	wantNear(t, "mean service time", o.service[reads].Mean(), 3e6, 0.002)
+	wantNear(t, "mean response time", o.response[reads].Mean(), 6e6, 0.002)
+	wantEqual(t, "750 reads give no distribution", o.dist[reads].IsZero(), true)
+	wantNear(t, "p10 of 1,500 writes", o.dist[writes].Quantile(0.1), 2000, 0.002)
+	wantNear(t, "their maximum", o.dist[writes].Quantile(1), 4000, 0.002)
+	wantNear(t, "p70 of 1,000 reads", f(0, 4).dist[reads].Quantile(0.7), 3000, 0.002)
+	wantNear(t, "rate of the whole seconds", f(0.5, 4.5).ops, 300, 1e-9)
+}
+
+func TestWhichRunsAreUsable(t *testing.T) {
+	kills := func(at ...float64) func(*result.Summary) {
+		return func(s *result.Summary) {
+			for _, sec := range at {
+				s.Faults = append(s.Faults, result.Fault{AtSec: sec})
+			}
+		}
+	}
+	verdict := func(rule string, level result.Level, shared bool) func(*result.Summary) {
+		return func(s *result.Summary) {
+			s.Verdicts, s.Generator.SharedHost = []result.Verdict{{Rule: rule, Level: level}}, shared
+		}
+	}
+	for i, c := range []struct {
+		change func(*result.Summary)
+		err    string
+	}{
+		{kills(4), ""}, {kills(3.9, 9), "only 2.9 s"}, {kills(0.5), "only 0.0 s"},
+		{verdict("GENERATOR-LIMITED", result.Fail, true), ""}, {verdict("GENERATOR-LIMITED", result.Fail, false), "its verdict"},
+		{verdict("AUDIT", result.Fail, true), "its verdict"}, {verdict("LOWER-BOUND", result.Info, false), ""},
+	} {
+		o, err := observeRun(t, c.change, "get")
+		if (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(),
+			c.err) || err == nil && o.lowerBound != (i == 6) {
+			t.Errorf("case %d: error %v, want %q", i, err, c.err)
+		}
+	}
+	for think, saturated := range map[float64]bool{0: true, 1: false} {
+		o, err := observeRun(t, func(s *result.Summary) {
+			s.Loop, s.Generator.ThinkMS, s.Generator.Lateness.P90, s.Generator.LocalNodes = "closed", think, new(1000.0), 1
+		}, "get")
+		if err != nil || o.saturated != saturated || o.bunching != think || !o.shared {
+			t.Errorf("a think time of %g ms: %+v, %v", think, o, err)
+		}
+	}
+}
+
+func TestCPUUseAndUtilizationOfARun(t *testing.T) {
+	run := func() *result.Run {
+		return &result.Run{Environment: result.Environment{Cores: 9}, Nodes: map[string][]result.NodeSample{
+			"a": {{Up: true, TSec: 2.5, CPUPct: 900}, {Up: true, TSec: 3, CPUPct: 100}, {Up: true, TSec: 4, CPUPct: -1},
+				{TSec: 5, CPUPct: 900}, {Up: true, TSec: 6, CPUPct: 140}, {Up: true, TSec: 7, CPUPct: 900}},
+			"b": {{Up: true, TSec: 3, CPUPct: 0}, {Up: true, TSec: 5, CPUPct: 120}}}}
+	}
+	f := func(name string, o observation, r *result.Run, want ...float64) {
+		t.Helper()
+		o.nodes = max(o.nodes, 2)
+		o.usage(r, 2, 6)
+		wantValues(t, name+": cores, busiest, each, use and host", []float64{o.cores, o.busiest, o.each, o.use, o.host}, want)
+	}
+	f("own hosts", observation{generator: 7}, run(), 1.8, 1.2, 9, 0.1, 0)
+	f("shared host", observation{shared: true}, run(), 1.8, 1.2, 4, 0.9/4, 0)
+	f("busy generator", observation{shared: true, generator: 2.7}, run(), 1.8, 1.2, 4, 0.5, 0)
+	f("a node without samples", observation{nodes: 3}, run(), math.NaN(), 1.2, 9, 0, 0)
+	r := run()
+	r.Summary.Servers = []result.Server{{Cores: 3}}
+	r.Nodes["a"][1].CPUSec, r.Nodes["a"][4].CPUSec, r.Nodes["b"][0].CPUSec, r.Nodes["b"][1].CPUSec = 10, 16, 20, 20.8
+	f("counters", observation{}, r, 6.0/3+0.8/2, 1.2, 3, 0.4, 0)
+	r.Summary.Use = []result.Use{{Resource: "host-cpu", Utilisation: 0.6}, {Resource: "device", Utilisation: 1.3}}
+	f("other resources", observation{}, r, 2.4, 1.2, 3, 1, 0.6)
+	r = run()
+	r.Dir = writeRun(t, func(w *result.Writer) {
+		w.Status("a", []byte(`{"process":{"gomaxprocs":2,"cores":8}}`))
+		w.Status("b", []byte(`{"process":{"gomaxprocs":8,"cores":3}}`))
+	})
+	f("reported threads", observation{shared: true}, r, 1.8, 1.2, 3, 0.3, 0)
+}
+
+func TestBytesPerMessageAndPerRecord(t *testing.T) {
+	observeBytes := func(sent, received int64, workload string, localNodes int) *observation {
+		node := []result.NodeSample{{Up: true, TSec: 1, NetSentBytes: 1, UsedBytes: 1},
+			{Up: true, TSec: 2, NetSentBytes: 5, NetReceivedBytes: 7, UsedBytes: 1024e6},
+			{Up: true, TSec: 4, NetSentBytes: 5 + sent, NetReceivedBytes: 7 + received}, {Up: true, TSec: 5, NetSentBytes: 1}}
+		r, o := &result.Run{Nodes: map[string][]result.NodeSample{"a": node, "b": node}},
+			&observation{value: 100, copies: 4, readRate: 600, writeRate: 100}
+		r.Summary.Generator.LocalNodes = localNodes
+		o.bytes(r, parseWorkload(t, workload), 2, 4)
+		return o
+	}
+	// The nodes send 600 records to clients, 100 acknowledgements and 300 records to replicas. They
+	// receive 700 requests, of which 100 have a record, and 300 records, and count one more message per write.
+	const gets = "mix: {get: 100}\n"
+	wantNear(t, "sent overhead", observeBytes(900*105+1000*80, 0, gets, 2).requestBytes, 80, 1e-9)
+	o := observeBytes(0, 400*105+1100*60, gets, 2)
+	wantNear(t, "received overhead", o.requestBytes, 60, 1e-9)
+	wantNear(t, "measured memory", o.recordBytes, 2*1024e6/(4096e3*4), 1e-9)
+	// A partition has 1,000 records, and 512 buckets of 4 bytes or, for 22% of them, 1,024.
+	wantNear(t, "calculated memory", o.modelBytes, 108+44+(2048*1.22+24)/1000, 1e-4)
+	for workload, known := range map[string]bool{"mix: {insert: 100}\n": false, "mix: {get: 50, delete: 50}\n": false,
+		gets + "ttl: 59m\n": false, gets + "ttl: 1h\n": true, gets + "fields: 2\n": false} {
+		wantEqual(t, "memory is known with "+workload, observeBytes(0, 0, workload, 2).recordBytes > 0, known)
+	}
+	wantEqual(t, "memory of a remote target is known", observeBytes(0, 0, gets, 0).recordBytes > 0, false)
+}
+
+func TestWhichRebuildsAreMeasurements(t *testing.T) {
+	f := func(restoredSec, oneViewMS float64, limit string, dilation float64, want string) {
+		t.Helper()
+		r := &result.Run{Nodes: map[string][]result.NodeSample{"a": {{Up: true, TSec: 9, BytesLeft: 9e9},
+			{Up: true, TSec: 10, BytesLeft: 3e6},
+			{TSec: 10.1, BytesLeft: 9e9}, {Up: true, TSec: 11 + restoredSec, BytesLeft: 6e6},
+			{Up: true, TSec: 11.1 + restoredSec, BytesLeft: 9e9}}}}
+		r.Environment.Flags = map[string]string{"migrate-rate": limit}
+		r.Summary.Faults = []result.Fault{{What: "stop", GapMS: new(9.0)}, {What: "kill", GapMS: new(125.0)},
+			{What: "kill", AtSec: 10, GapMS: new(250.0), OneViewMS: &oneViewMS, RedundancyRestoredSec: &restoredSec}}
+		o := &observation{device: &result.Device{Dilation: dilation}}
+		o.faults(r)
+		wantEqual(t, "moves, brief and held", fmt.Sprint(o.moves, o.brief, o.held), want)
+		wantValues(t, "gaps", o.gaps, []float64{0.125, 0.25})
+	}
+	f(4, 1000, "4MB", 1, "[{6e+06 3}] 0 0") // exactly half of the limit
+	f(4, 1000, "3999kB", 1, "[] 0 1")
+	f(4, 2000, "1GB", 1, "[{6e+06 4}] 0 0") // the view came too late to be subtracted
+	f(4, 0, "1GB", 2, "[] 0 1")
+	f(0.75, 250, "1GB", 1, "[{6e+06 0.5}] 0 0")
+	f(0.75, 260, "1GB", 1, "[] 1 0")
+	f(0, 0, "1GB", 1, "[] 0 0")
+}
+
+func TestClientsOfARun(t *testing.T) {
+	f := func(s result.Summary, want model.Clients) {
+		t.Helper()
+		wantEqual(t, fmt.Sprintf("clients of %v with %d lanes", s.Driver, s.Generator.Lanes), ClientsOf(&s, 1), want)
+	}
+	six, three, valkey := result.Generator{Lanes: 6, InFlightMax: 48}, map[string]string{"connections": "3"},
+		[]result.Server{{Product: "valkey"}}
+	f(result.Summary{}, model.Clients{Connections: 1, Pipeline: 1})
+	f(result.Summary{Generator: six}, model.Clients{Connections: 6, Pipeline: 1})
+	f(result.Summary{Generator: six, Loop: "closed"}, model.Clients{Connections: 6, Pipeline: 8, Queued: true})
+	f(result.Summary{Generator: result.Generator{Lanes: 6, ThinkMS: 1}, Loop: "closed"}, model.Clients{Connections: 6, Pipeline: 1})
+	f(result.Summary{Generator: six, Driver: three}, model.Clients{Connections: 3, Pipeline: 1}) // Headroom's lanes share them
+	f(result.Summary{Generator: six, Driver: three, Servers: valkey}, model.Clients{Connections: 18, Pipeline: 1})
+	f(result.Summary{Generator: six, Driver: three, Merged: make([]result.Shard, 4)},
+		model.Clients{Connections: 12, Pipeline: 1})
+	f(result.Summary{Generator: six, Driver: map[string]string{"connections": "one per operation"}}, model.Clients{Pipeline: 1})
+}
+
+func TestReplicasAndMastersOfARun(t *testing.T) {
+	f := func(name string, nodes, primaries int, factor string, copies, masters int) {
+		t.Helper()
+		r := &result.Run{Nodes: map[string][]result.NodeSample{}}
+		for i := range nodes {
+			r.Nodes[fmt.Sprint(i)] = []result.NodeSample{{Up: true, TSec: float64(i % 2 * 5)}}
+			role := map[bool]string{true: "master", false: "slave"}[i < primaries]
+			r.Summary.Servers = append(r.Summary.Servers,
+				result.Server{Settings: map[string]string{"role": role, "replication-factor": factor}})
+		}
+		o := &observation{store: openStore(t, name)}
+		if err := o.cluster(r, 0, 5); err != nil || o.copies != copies || o.masters() != masters {
+			t.Errorf("%d nodes of %s: %d copies and %d masters, want %d and %d; %v", nodes, name, o.copies, o.masters(),
+				copies, masters, err)
+		}
+	}
+	f("headroom", 1, 0, "", 1, 1)
+	f("headroom", 5, 0, "", 2, 5)
+	f("headroom", 5, 0, "1", 1, 5)
+	f("headroom", 3, 0, "4", 3, 3)
+	f("valkey", 6, 2, "", 3, 2)
+	f("valkey", 8, 3, "", 3, 2)
+}
+
+func TestATargetDescribesItsOwnMachine(t *testing.T) {
+	f := func(name string, shared bool, device, want string) {
+		t.Helper()
+		r := &result.Run{Environment: result.Environment{CPUModel: "generator", Cores: 16}}
+		r.Summary.Generator.SharedHost = shared
+		r.Summary.Servers = []result.Server{{CPUModel: "server", Cores: 2.5, Settings: map[string]string{"device": device}}}
+		o := &observation{store: openStore(t, name), env: &r.Environment}
+		o.remote(r)
+		wantEqual(t, "processor, cores, shared and on a device",
+			fmt.Sprint(o.env.CPUModel, " ", o.env.Cores, o.shared, o.device != nil), want)
+	}
+	f("headroom", false, "dram", "server 3 false false")
+	f("headroom", true, "nvme", "generator 16 true true")
+	f("valkey", false, "", " 0 false false")
+}
+
+// flatKeys is a store whose keys take their name and value, 7 bytes more in a cluster, and 10 for each table.
+type flatKeys struct{ store.Sharder }
+
+func (flatKeys) RecordSize(r model.Record, _ float64) store.Size {
+	return store.Size{Memory: float64(r.Key + r.Value)}
+}
+func (flatKeys) ClusterKeyBytes() float64               { return 7 }
+func (flatKeys) TableBytes(keys float64, _ int) float64 { return 10 * keys }
+
+func TestMemoryPerKeyLeavesOutBuffers(t *testing.T) {
+	r := &result.Run{Nodes: map[string][]result.NodeSample{"a": nil, "b": nil}, Dir: writeRun(t, func(w *result.Writer) {
+		w.Status("a", []byte(`{"servers":[{"db0":"keys=300,expires=150,avg_ttl=0","used_memory":"75000","used_memory_startup":"8000",
+			"mem_clients_normal":"4000","mem_cluster_links":"2000","mem_total_replication_buffers":"1000"}]}`))
+		w.Status("b", []byte(`{"servers":[{"db0":"keys=100,expires=0,avg_ttl=0","used_memory":"20000"}]}`))
+	})}
+	r.Summary.Generator.LocalNodes, r.Environment.Flags = 2, map[string]string{"shards": "2"}
+	keys := flatKeys{openStore(t, "valkey").(store.Sharder)}
+	o := &observation{store: keys, copies: 1, value: 100}
+	o.withoutNodeMetrics(r, parseWorkload(t, "mix: {get: 100}\n"))
+	// A key is "headroom:" and seven digits. 150 of the 400 keys are also in the table of expiry times.
+	wantValues(t, "measured and calculated", []float64{o.recordBytes, o.modelBytes, o.records},
+		[]float64{80000.0 / 400, 116 + 7 + 10 + 10*150.0/400, 4096e3})
+	for _, workload := range []string{"mix: {insert: 100}\n", "mix: {delete: 100}\n", "mix: {operate: 100}\n",
+		"mix: {get: 100}\nttl: 59m\n", "mix: {get: 100}\nfields: 2\n"} {
+		o.withoutNodeMetrics(r, parseWorkload(t, workload))
+		wantEqual(t, "memory is unknown with "+workload, math.IsNaN(o.recordBytes), true)
+	}
+	o.copies = 2
+	o.withoutNodeMetrics(r, parseWorkload(t, "mix: {get: 100}\n"))
+	wantEqual(t, "memory is unknown with replicas", math.IsNaN(o.recordBytes), true)
+}
