@@ -1,0 +1,271 @@
+package model
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"testing"
+
+	"headroom/node/record"
+)
+
+// wantValues compares two values as they print with six significant digits.
+func wantValues(t *testing.T, name string, got, want any) {
+	t.Helper()
+	if g, w := fmt.Sprintf("%.6g", got), fmt.Sprintf("%.6g", want); g != w {
+		t.Errorf("%s = %s, want %s", name, g, w)
+	}
+}
+
+func wantEqual[T comparable](t *testing.T, name string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s = %+v, want %+v", name, got, want)
+	}
+}
+
+func newDist(t *testing.T, q, v []float64) Dist {
+	t.Helper()
+	d, err := NewDist(q, v)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
+func TestPipelineDepthOfAClosedLoop(t *testing.T) {
+	// Three requests reach 4 * (1 - 0.75³) = 2.3125 of four servers.
+	wantEqual(t, "spread", ClosedLoop(10, 30, 4), Clients{Connections: 10, Pipeline: 3 / 2.3125})
+	wantEqual(t, "fewer requests than clients", ClosedLoop(64, 31, 4), Clients{Connections: 64, Pipeline: 1})
+	wantEqual(t, "eight requests for each server", ClosedLoop(32, 32, 4), Clients{Connections: 32, Pipeline: 1, Queued: true})
+	wantEqual(t, "one server", ClosedLoop(2, 6, 1), Clients{Connections: 2, Pipeline: 3})
+}
+
+func TestBatchesOfAProcess(t *testing.T) {
+	// 40,000 pipelines/s on four connections: each window of 100 us takes in one more, which leaves 20,000
+	// batches of four operations. An operation is a write for a given peer with a chance of 1/4 * 2/5.
+	load := Traffic{Clients: Clients{Connections: 4, Pipeline: 2}, Reads: 60e3, Writes: 20e3, DeviceReads: 10e3,
+		Replicas: 2, Peers: 5, Threads: 2}
+	const messages = 20e3 * 5 * (1 - 0.9*0.9*0.9*0.9)
+	const replica = messages / (1 + messages*200e-6/5)
+	wantValues(t, "batches", load.Batches(), Batches{Client: 20e3, Replica: replica, Wakes: 30e3 / (1 + 3),
+		ReplicaWakes: replica / (1 + replica*200e-6/2), DeviceWakes: 10e3 / (1 + 1)})
+	load.Queued = true
+	wantValues(t, "batches without sleeping", load.Batches(), Batches{Client: 20e3, Replica: replica})
+	wantValues(t, "a connection for each request", (&Traffic{Writes: 0.5, Peers: 1}).Batches(), Batches{Client: 0.5, Wakes: 0.5})
+	wantValues(t, "more replicas than peers", (&Traffic{Writes: 5000, Replicas: 2, Peers: 1}).Batches().Replica, 5000.0/2)
+	wantValues(t, "no load", (&Traffic{DeviceReads: 1}).Batches(), Batches{})
+}
+
+func TestWakeUpsCostOnlyWhileACoreIsIdle(t *testing.T) {
+	// b = 1 + 2 (1 - b/4) gives b = 2.
+	wantValues(t, "cores", []float64{Busy(1, 2, 4), Busy(1, 0, 4), Busy(4, 2, 4), Busy(5, 2, 4)}, []float64{2, 1, 4, 5})
+}
+
+func TestEncodedSizeAtItsLimits(t *testing.T) {
+	f := func(r Record, want int, wantErr error) {
+		t.Helper()
+		if got, err := r.BodyBytes(); got != want || !errors.Is(err, wantErr) {
+			t.Errorf("%+v has %d bytes, %v; want %d, %v", r, got, err, want, wantErr)
+		}
+	}
+	f(Record{}, 2+3, nil)
+	f(Record{Value: 255, Bins: 2, BinName: 15, Set: 63, Key: 128}, 1+63+1+(1+2+128)+2*16+(2+128)+(1+127), nil)
+	f(Record{Bins: 1024}, 1+2+1024*3, nil)
+	f(Record{Value: 1<<20 - 7}, 1<<20, nil)
+	f(Record{Value: 1<<20 - 6}, 0, record.ErrTooBig)
+	f(Record{Bins: 1025}, 0, record.ErrBins)
+	f(Record{BinName: 16}, 0, record.ErrBinName)
+	f(Record{Set: 64}, 0, record.ErrSet)
+	f(Record{Value: 9, Tomb: true}, 0, nil)
+}
+
+func TestSizesInMemory(t *testing.T) {
+	for body, want := range map[int]int{1: 4, 125: 128, 128: 128, 129: 144, 1008: 1008, 1009: 1024, 1025: 1152, 2048: 2048,
+		2049: 2304} {
+		wantEqual(t, fmt.Sprint("slot of ", body), SlotBytes(body), want)
+	}
+	// A table has 4 bytes for each bucket, at most two records for each, and 2^6 to 2^18 buckets.
+	for records, buckets := range map[int]int{1: 64, 128: 64, 129: 128, 1024: 512, 1025: 1024, 9e6: 1 << 18} {
+		wantEqual(t, fmt.Sprint("index of ", records), IndexBytes(records), 44*records+4*buckets+24)
+	}
+	wantEqual(t, "empty index", float64(IndexBytes(0))+ClusterIndexBytes(0), 0)
+	for mean, table := range map[float64]float64{
+		0.5:   256,
+		1500:  4096,
+		9e6:   4 << 18,
+		128.5: 256 + 256*0.5,      // half of the partitions have more than 128 records
+		1000:  2048 + 2048*.21924, // 1,024.5 is 0.7748 standard deviations above the mean
+	} {
+		overhead := ClusterIndexBytes(4096*mean)/4096 - 44*mean
+		near(t, fmt.Sprint("tables with a mean of ", mean), overhead, (1-math.Exp(-mean))*(table+24), 1e-5)
+	}
+}
+
+func TestFullestNodeByBlomsQuantile(t *testing.T) {
+	// The quantile 3.625/4.25 of the normal distribution is 1.04913, and 1.625/2.25 is 0.58946.
+	near(t, "four nodes", Fullest(400, 0.25, 4), 100+10*1.04913, 1e-5)
+	near(t, "two nodes", Fullest(200, 0.5, 2), 100+10*0.58946, 1e-5)
+	wantValues(t, "no spread", []float64{Fullest(400, 0.25, 1), Fullest(400, 1.5, 3), Fullest(0, 0.5, 3)}, []float64{100, 600, 0})
+}
+
+func TestSizesOnADevice(t *testing.T) {
+	wantEqual(t, "bytes", [3]int{FlashBytes(0), FlashBytes(16), FlashBytes(17)}, [3]int{64, 80, 96})
+	const largest = 1<<20 - 128 - 64
+	wantEqual(t, "fits", [2]bool{FitsWriteBlock(largest), FitsWriteBlock(largest + 1)}, [2]bool{true, false})
+	wantValues(t, "block share", []float64{BlockShare(400e3 - 64), BlockShare(1<<19 - 64), BlockShare(1<<20 - 64)},
+		[]float64{1048576 / 800e3, 2, 8.0 / 7})
+	wantValues(t, "pages", ReadPages(1040), 1+1088.0/4096)
+	const mib = 1 << 20
+	wantValues(t, "cache", []float64{CachedBytes(64*mib, mib), CachedBytes(1400*mib, 2*mib), CachedBytes(1<<40, mib)},
+		[]float64{1.5 * mib, 11 * mib, 32.5 * mib})
+}
+
+func TestLowWaterMarkAtItsEnds(t *testing.T) {
+	least, most := 0.9*0.8/math.Log(5), 0.9*0.3/math.Log(1/0.7)
+	near(t, "highest fill", MostFill(), most, 1e-12)
+	for fill, want := range map[float64]string{0.1: "0.200 true", least + 1e-9: "0.200 true", MostFill(): "0.700 true",
+		most + 1e-9: "0.700 false"} {
+		mark, ok := LowWaterMark(fill)
+		wantEqual(t, fmt.Sprint("mark at ", fill), fmt.Sprintf("%.3f %v", mark, ok), want)
+	}
+	wantEqual(t, "fill without defragmentation", MaxFill(0), 0)
+}
+
+func TestQuantilesAreInterpolatedGeometrically(t *testing.T) {
+	d := newDist(t, []float64{0.2, 0.6, 0.99}, []float64{10, 160, 160})
+	wantValues(t, "quantiles", []float64{d.Quantile(0), d.Quantile(0.3), d.Quantile(0.5), d.Quantile(1),
+		Dist{}.Quantile(0.5)}, []float64{10, 20, 80, 160, 0})
+	mean := 0.2*10 + 0.4*150/math.Log(16) + 0.4*160
+	near(t, "mean", d.Mean(), mean, 1e-6)
+	near(t, "shape", d.Shape().Quantile(0.3), 20/mean, 1e-6)
+	near(t, "scaled", d.Scale(3).Quantile(0.3), 60, 1e-12)
+	// A squared variation of 3 is a deviation of sqrt(ln 4) in the logarithm, and halves the median.
+	near(t, "log-normal median", Lognormal(10, 3).Quantile(0.5), 5, 1e-9)
+	near(t, "log-normal p90", Lognormal(10, 3).Quantile(0.9), 5*math.Exp(1.2815516*math.Sqrt(math.Log(4))), 1e-6)
+	for _, q := range []float64{1e-5, 0.001, 0.9999, 0.9999999} {
+		near(t, "exponential", Exponential(2).Quantile(q), -2*math.Log(1-q), 1e-6)
+	}
+	for _, q := range [][]float64{{0.5, 0.99}, {0.1, 0.989}, {-0.1, 1}, {0.1, 0.1, 1}} {
+		if _, err := NewDist(q, []float64{1, 2, 3}[:len(q)]); err == nil {
+			t.Errorf("the quantiles %v were accepted", q)
+		}
+	}
+}
+
+func TestWaitsOfAQueue(t *testing.T) {
+	wantValues(t, "one server", NewQueue(0.5, 0.75).Behind(0.25, 10), Wait{0.25, 10 / 0.25})
+	wantValues(t, "seven servers", NewQueue(7, 0.5).Behind(0.2, 70), Wait{0.2 * 0.5 * 0.5, 70 / 3.5}) // the exponent is sqrt(16) - 2
+	wantValues(t, "overload", NewQueue(7, 3).Behind(0.5, 1), Wait{0.5, math.Inf(1)})
+	wantValues(t, "certain wait", NewQueue(1, 2).Behind(2, 1).Chance, 1.0)
+	wantValues(t, "no work", []Wait{NewQueue(1, 0.5).Behind(0, 1), NewQueue(1, 0.5).Behind(0.5, 0)}, []Wait{{}, {}})
+}
+
+func TestPercentileOfAConstantTimeWithWaits(t *testing.T) {
+	p := NewPercentile(newDist(t, []float64{0, 1}, []float64{100, 100}), 0.99)
+	// The tail of a wait is chance * exp(-t/mean). The means lie below, within and above the table.
+	for _, w := range []Wait{{1, 0.01}, {0.5, 25}, {0.3, 70}, {0.8, 1e6}} {
+		near(t, fmt.Sprint("delay of ", w), p.With(w)-100, w.Mean*math.Log(w.Chance/0.01), 0.005)
+	}
+	near(t, "two waits and none", p.With(Wait{0, math.Inf(1)}, Wait{1, 50}, Wait{0.25, 200}),
+		100+50*math.Log(100)+200*math.Log(25), 1e-6)
+	near(t, "a wait that is rarer than the percentile", p.With(Wait{0.005, 50}), 100, 1e-9)
+	// A very short wait shifts any percentile by about its mean.
+	spread := NewPercentile(Exponential(100), 0.9)
+	near(t, "shift", spread.With(Wait{0.5, 2})-100*math.Log(10), 1, 0.05)
+	near(t, "shift by a very rare wait", spread.With(Wait{1e-6, 2})-spread.With(), 2e-6, 0.1)
+}
+
+func TestResidualTimes(t *testing.T) {
+	// One job in 200 takes 50 times as long as the others, and so stalls for 40 beyond the limit of 10.
+	r := newDist(t, []float64{0, 0.995, 0.99501, 1}, []float64{1, 1, 50, 50}).Residual()
+	near(t, "regular", r.Regular, (0.995+0.005*100)/(2*(0.995+0.005*10)), 0.02)
+	near(t, "stall", r.Stall, 40.0/2, 1e-6)
+	near(t, "use", r.StallUse, 0.005*40/(0.995+0.005*10), 0.06)
+	near(t, "variability", Lognormal(5, 2).Variability(), (1+2)/2.0, 0.03)
+	wantEqual(t, "variability of a constant", newDist(t, []float64{0, 1}, []float64{3, 3}).Variability(), 1)
+	wantEqual(t, "no times", Dist{}.Residual(), Residual{})
+}
+
+func TestTimeToDataLossOfSmallChains(t *testing.T) {
+	f := func(c Cluster, want float64) {
+		t.Helper()
+		c.MTTF, c.MTTR = 12, 2
+		near(t, fmt.Sprintf("%+v", c), c.MTTDL(), want, 1e-12)
+	}
+	f(Cluster{Nodes: 4, Copies: 1}, 3)
+	// T0 = 3 + T1, and T1 = 4/3 + 2/3 T0.
+	f(Cluster{Nodes: 4, Copies: 2}, 13)
+	// Half of the second failures are survived: T1 = 4/3 + 2/3 T0 + T2/6, and T2 = 6/7 + 6/7 T1.
+	f(Cluster{Nodes: 4, Copies: 2, Survives: []float64{1, 1, 0.5}}, 3+73.0/4)
+	// Half of the first failures are survived: T0 = 6 + T1/2, and T1 = 12/7 + 6/7 T0.
+	f(Cluster{Nodes: 2, Copies: 1, Survives: []float64{1, 0.5, 0.5}}, 12)
+}
+
+func TestProbabilitiesOfLoss(t *testing.T) {
+	wantValues(t, "binomials", []float64{Choose(6, 0), Choose(6, 2), Choose(6, 6), Choose(6, 7), Choose(6, -1)},
+		[]float64{1, 15, 1, 0, 0})
+	wantValues(t, "two random pairs of four nodes", RandomSurvival(4, 2, 2), []float64{1, 1, 25.0 / 36, 0.25})
+	// Two of three nodes hold one of two partitions with a chance of 1 - (2/3)².
+	near(t, "at once", LossAtOnce(3, 2, 2, 0.1), 3*0.01*0.9*5/9+0.001, 1e-12)
+
+	// Disjoint pairs survive f failures that hit f different pairs: 2^f C(n/2, f) of C(n, f) sets.
+	pairs := func(n uint16) (sets [][]uint16) {
+		for i := uint16(0); i < n; i += 2 {
+			sets = append(sets, []uint16{i + 1, i})
+		}
+		return sets
+	}
+	wantValues(t, "four pairs", Survival(8, pairs(8), 6, 1), []float64{1, 1, 24.0 / 28, 32.0 / 56, 16.0 / 70, 0, 0})
+	near(t, "sampled failures of twenty pairs", Survival(40, pairs(40), 6, 1)[6], 64*38760/3838380.0, 0.1)
+	wantValues(t, "no partitions", Survival(2, nil, 2, 1), []float64{1, 1, 1})
+}
+
+func TestHitCurveInterpolationAndInverse(t *testing.T) {
+	c := HitCurve{Reads: 1000, Points: []HitPoint{{100, 0.2, 0.4, 0.1}, {500, 0.6, 0.6, 0.3}, {900, 0.7, 0.9, 0.5}}}
+	for _, want := range []HitPoint{{Bytes: 99}, {100, 0.2, 0.4, 0.1}, {200, 0.3, 0.45, 0.15}, {800, 0.675, 0.825, 0.45},
+		{5000, 0.7, 0.9, 0.5}} {
+		wantValues(t, "point", c.At(want.Bytes), want)
+	}
+	wantEqual(t, "empty curve", new(HitCurve).At(7), HitPoint{Bytes: 7})
+	for ratio, want := range map[float64]string{0.2: "100 100", 0.4: "100 500", 0.7: "900 900", 0.9: "900 0", 0.91: "0 0"} {
+		wantEqual(t, fmt.Sprint("memory for ", ratio), fmt.Sprint(c.MemoryFor(ratio)), want)
+	}
+	c.Reads = 999
+	wantEqual(t, "memory after too few reads", fmt.Sprint(c.MemoryFor(0.7)), "100 0")
+	wantEqual(t, "decided", [3]bool{HitPoint{High: 0.02}.Decided(), HitPoint{High: 0.021}.Decided(),
+		HitPoint{Low: 0.5, High: 0.51}.Decided()}, [3]bool{true, false, true})
+}
+
+func TestTripleBetweenAndBeyondItsPercentiles(t *testing.T) {
+	const z = 1.28155157 // the normal distribution's p90
+	wide, fromZero := Between(25, 100, 900), Between(0, 4, 8)
+	wantValues(t, "log-normal", []float64{wide.At(-z / 2), wide.At(z / 2), wide.At(9), wide.At(-9)},
+		[]float64{50, 300, 100 * math.Pow(9, 2.5/z), 100 * math.Pow(4, -2.5/z)})
+	wantValues(t, "linear", []float64{fromZero.At(-z / 4), fromZero.At(-2), Between(0, 0, 6).At(z / 2),
+		Between(2, 2, 8).At(z / 2), Between(1, 4, 4).At(-z / 2)},
+		[]float64{3, 0, 3, 4, 2})
+	wantEqual(t, "widened", wide.Widen(0.25), Between(20, 100, 1125))
+	wantEqual(t, "not narrowed", wide.Widen(-0.5), wide)
+	wantEqual(t, "times", wide.Times(2), Between(50, 200, 1800))
+	wantEqual(t, "text", fmt.Sprint(wide, Point(1.23456)), "[25, 100, 900] 1.235")
+}
+
+func TestScalabilityLaw(t *testing.T) {
+	u := USL{Gamma: 100, Alpha: 0.19, Beta: 0.01}
+	wantValues(t, "throughput, efficiency and peak",
+		[]float64{u.At(5), u.Efficiency(5), u.Peak(), USL{}.Peak(), USL{Alpha: 2, Beta: 1}.Peak()},
+		[]float64{500 / 1.96, 1 / 1.96, 9, math.Inf(1), 0})
+	// The errors at each size cancel, so the least squares are those of the law itself.
+	got, err := FitUSL([]float64{1, 1, 2, 2, 5, 5}, []float64{90, 110, 200/1.21 - 30, 200/1.21 + 30, 500/1.96 - 5, 500/1.96 + 5})
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantValues(t, "fit", got, u)
+	for _, bad := range [][2][]float64{{{0.5, 2, 3}, {1, 2, 3}}, {{1, 2, 3}, {0, 2, 3}}, {{1, 2, 3}, {1, 2}},
+		{{1, 2, 2}, {1, 2, 3}}} {
+		if _, err := FitUSL(bad[0], bad[1]); err == nil {
+			t.Errorf("%v was fitted", bad)
+		}
+	}
+}
