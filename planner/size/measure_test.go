@@ -1,0 +1,301 @@
+package size
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"headroom/loadgen/experiment"
+	"headroom/loadgen/host"
+	"headroom/loadgen/pace"
+	"headroom/loadgen/result"
+	"headroom/loadgen/rounds"
+	"headroom/planner/analysis"
+	"headroom/planner/catalog"
+	"headroom/planner/model"
+	"headroom/planner/plan"
+	"headroom/planner/planfile"
+	"headroom/planner/store"
+	"headroom/planner/store/registry"
+	"headroom/workloads"
+	"headroom/workloads/units"
+)
+
+func wantEqual[T comparable](t *testing.T, name string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s = %+v, want %+v", name, got, want)
+	}
+}
+
+// roundJob returns a job on a machine with 16 cores and 32 GiB, whose nodes get so many CPUs. Three
+// quarters of its operations are reads, and its values have 1,000 bytes.
+func roundJob(t *testing.T, name string, nodeCPUs int) *job {
+	t.Helper()
+	j := &job{effort: full, host: result.Environment{Cores: 16, MemBytes: 32 << 30}}
+	j.Requirements, j.Dir = parse(t, "- {name: a, records: 1M, value-size: 1000B, reads: 3k/s, writes: 1k/s}"), t.TempDir()
+	j.cpus.Nodes = make([]int, nodeCPUs)
+	var err error
+	if j.store, err = registry.Open(model.StoreID{Name: name}); err == nil {
+		j.workload, err = j.Requirements.Workload()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return j
+}
+
+func onDevice(label, profile string) *storage {
+	return &storage{label: label, capacity: 500e9,
+		Storage: experiment.Storage{Prefix: new(""), Device: result.Device{Spec: label, Profile: profile, Dilation: 1}}}
+}
+
+func TestMeasurementsUseTheLowestSufficientReplicationFactor(t *testing.T) {
+	j := roundJob(t, "headroom", 4)
+	f := func(failNodes, failRacks, want int, copies ...int) {
+		t.Helper()
+		red := &j.Requirements.Redundancy
+		red.FailNodes, red.FailRacks, red.Copies = failNodes, failRacks, copies
+		wantEqual(t, fmt.Sprintf("replicas for %+v", red), j.copies(), want)
+	}
+	f(0, 0, 1, 1, 2, 3)
+	f(1, 0, 2, 1, 2, 3)
+	f(1, 2, 3, 1, 2, 3)
+	f(2, 0, 2, 1, 2)
+	f(1, 0, 3, 5)
+}
+
+func TestCoresAndClientsOfTheTestNodes(t *testing.T) {
+	f := func(j *job, connections, pipeline float64, want planfile.Rig) {
+		t.Helper()
+		j.Requirements.Connections, j.Requirements.Pipeline = model.Point(connections), model.Point(pipeline)
+		got := j.rig()
+		got.NodeCPUs = nil
+		wantEqual(t, "rig", fmt.Sprintf("%+v", *got), fmt.Sprintf("%+v", want))
+	}
+	j := roundJob(t, "headroom", 5) // two cores for each of two nodes
+	f(j, 9.6, 1.4, planfile.Rig{Nodes: 2, NodeCores: 4, Clients: 10, InFlight: 10})
+	f(j, 500, 1.5, planfile.Rig{Nodes: 2, NodeCores: 4, Clients: 128, InFlight: 128 * 2 * 2})
+	f(j, 0, 100, planfile.Rig{Nodes: 2, NodeCores: 4, Clients: 1, InFlight: 64 * 2})
+	j.Clients = 7
+	f(j, 500, 1, planfile.Rig{Nodes: 2, NodeCores: 4, Clients: 14, InFlight: 14})
+	f(roundJob(t, "headroom", 1), 500, 1, planfile.Rig{Nodes: 2, NodeCores: 1, Clients: 64, InFlight: 64})
+	f(roundJob(t, "valkey", 8), 500, 3, planfile.Rig{Nodes: 2, NodeCores: 2, Clients: 64, InFlight: 192})
+	j.Clients, j.Hosts = 0, &experiment.Hosts{Inventory: &host.Inventory{}}
+	f(j, 500, 1, planfile.Rig{Nodes: 2, NodeCores: 32, Clients: 256, InFlight: 256})
+}
+
+func TestSizeOfTheDataSets(t *testing.T) {
+	j := roundJob(t, "headroom", 2)
+	for value, want := range map[units.Bytes]units.Bytes{10: 64 << 20, 100: 200e6, 1000: 256 << 20} { // two million records
+		j.workload.ValueSize = workloads.FixedSize(value)
+		wantEqual(t, fmt.Sprint("data with values of ", value), j.dataPerNode(), want)
+	}
+	wantEqual(t, "data of one and of four nodes on two cores", [2]units.Bytes{j.cpuDataOf(1), j.cpuDataOf(4)},
+		[2]units.Bytes{16 << 20, 8 << 20})
+}
+
+func TestStepsAndTheirNominalLengths(t *testing.T) {
+	j := roundJob(t, "headroom", 4)
+	j.devices = []*storage{onDevice("file", ""), {label: "dram"}}
+	f := func(count int, want map[string]float64) {
+		t.Helper()
+		steps, err := j.steps(t.Context())
+		if err != nil || len(steps) != count {
+			t.Fatalf("%d steps, want %d; %v", len(steps), count, err)
+		}
+		for _, s := range steps {
+			if seconds, ok := want[s.name]; ok {
+				wantEqual(t, s.name, fmt.Sprintf("%.3f", s.length.Seconds()), fmt.Sprintf("%.3f", seconds))
+				delete(want, s.name)
+			}
+		}
+		wantEqual(t, "missing steps", fmt.Sprint(want), "map[]")
+	}
+	// A run starts in 1.5 s, loads 24 MiB/s, warms up for 0.5 s and measures for 5 s. A kill adds 4.5 s.
+	f(2*10+6, map[string]float64{"cpu2-read": 7 + 16.0/24, "cpu-device-read": 7 + 32.0/24, "cpu-device-write": 7 + 16.0/24,
+		"failover": 7 + 6 + 4.5, "rebuild-file": 7 + 32.0/24 + 4.5, "profile-file": 12 + 128.0/24,
+		"curves": 2 * (120 + 1.5 + 256.0/24)})
+	j.devices, j.effort, j.cpus.Nodes, j.host.MemBytes = j.devices[1:], quick, []int{0}, 16*96<<20
+	f(10+2, map[string]float64{"cpu1-replica": 5 + 4.0/24, "failover": 5 + 48.0/24 + 4.5, "curves": 36 + 1.5 + 64.0/24})
+	j.workload.ValueSize, j.host.MemBytes = workloads.FixedSize(352), 32<<30
+	f(10+2, map[string]float64{"failover": 5 + 400e3*(352+48)/2/(24<<20) + 4.5})
+	j = roundJob(t, "valkey", 4)
+	f(2*10+1, map[string]float64{"cpu2-workload": 7 + 16.0/24})
+	failover := j.store.(store.Sharder).Failover(j.Requirements.Store.NodeTimeout).P90
+	wantEqual(t, "verification", fmt.Sprintf("%.3f", j.verifyingTime().Seconds()), fmt.Sprintf("%.3f", 50+1.5+15+failover))
+}
+
+func TestSettingsOfTheFailoverRun(t *testing.T) {
+	j := roundJob(t, "headroom", 6)
+	j.NodeBinary = config(t).NodeBinary
+	for value, wantRate := range map[units.Bytes]float64{1000: 2000, 24 << 10: 1024} { // at most 24 MiB/s
+		o, err := j.spec(trial{workload: j.plain(0.5, value), nodes: 3}, "dir")
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantEqual(t, "replicas and times", fmt.Sprintln(o.NodeFlags, o.Warmup, o.Duration), "map[replication-factor:3] 500ms 5s\n")
+		o.Workload.Records = 1000
+		if err := j.killOne(o); err != nil {
+			t.Fatal(err)
+		}
+		wantEqual(t, "settings", fmt.Sprintln(o.NodeFlags, o.Workload.Records, o.Closed, o.Duration, o.Faults[0].Node,
+			o.Faults[0].At),
+			"map[migrate-rate:1GiB replication-factor:2] 1500 0 9s node3 4.5s\n")
+		wantEqual(t, "load", fmt.Sprint(o.Profile), fmt.Sprint(pace.Steady(units.Rate(wantRate))))
+	}
+}
+
+func TestADisturbedStepIsRepeatedWhileItsLengthFitsTheBudget(t *testing.T) {
+	for budget, want := range map[time.Duration]string{9: "1 9ns", 10: "2 0s", 19: "2 9ns", 50: "3 30ns"} {
+		runs := 0
+		j, s := roundJob(t, "headroom", 1), &step{name: "a", length: 10,
+			run: func(context.Context, string) (result.Interference, error) {
+				runs++
+				return result.BySteal, nil
+			}}
+		j.progress = &tracker{}
+		if err := j.runStep(t.Context(), s, &budget); err != nil {
+			t.Fatal(err)
+		}
+		wantEqual(t, "runs and remaining budget", fmt.Sprint(runs, budget), want)
+	}
+}
+
+func TestRemainingTimeFollowsThePace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var got []string
+		p := &tracker{began: time.Now(), lengths: []time.Duration{10 * time.Second, 20 * time.Second, 40 * time.Second},
+			report: func(p Progress) { got = append(got, fmt.Sprint(p.Step, "/", p.Steps, " ", p.Remaining.Seconds())) }}
+		p.begin("")
+		time.Sleep(50 * time.Second)
+		p.begin("") // the pace is (50 + 30) / (10 + 30)
+		time.Sleep(15 * time.Second)
+		p.within("")
+		time.Sleep(time.Hour)
+		p.within("") // the last step remains
+		p.last("", 7400*time.Millisecond)
+		wantEqual(t, "progress", strings.Join(got, ", "), "1/3 70, 2/3 120, 2/3 105, 2/3 80, 3/3 7")
+	})
+}
+
+// steadySeries returns three equal rounds on one core, in which an operation takes 10 us of CPU time.
+func steadySeries(s *storage, by result.Interference) rounds.Series {
+	c := rounds.Series{Name: s.label, Device: &s.Device, Memory: !s.onDevice(), Nodes: 1, Cores: 1, StatedLoad: 2000}
+	for round := 1; round <= 3; round++ {
+		for load, ops := range map[float64]float64{0: 100e3, 2000: 2000} {
+			c.Samples = append(c.Samples, rounds.Sample{Step: rounds.Step{Round: round, Load: load}, OpsPerSec: ops,
+				CPUUS: 10, LimitedBy: by,
+				P50US: new(100.0), P99US: new(300.0), ReadP99US: new(300.0), WriteP99US: new(700.0)})
+		}
+	}
+	return c
+}
+
+func TestAnEmulatedDeviceAddsItsCPUTimeForEachReplica(t *testing.T) {
+	j, emulated := roundJob(t, "headroom", 4), onDevice("emulated:nvme", "nvme")
+	emulated.Dilation, j.devices = 10, []*storage{emulated}
+	j.Requirements.Targets.ReadP99, j.Requirements.Targets.WriteP99 = 0.002, 0.005
+	wantEqual(t, "limits", j.limits(), rounds.Limits{ReadP99US: 2000, WriteP99US: 5000})
+	series := []rounds.Series{steadySeries(j.compared()[0], ""), steadySeries(emulated, "")}
+	j.summarize(series, &model.Model{Devices: map[string]model.Device{"nvme": {ReadCPU: 16, WriteCPU: 6}}})
+	wantEqual(t, "CPU time and notes", fmt.Sprintf("%.6g %d", emulated.curve.Summary.CPUUS.Value, len(j.notes)),
+		fmt.Sprint(10+0.75*16+0.25*2*6, 0))
+	j.summarize(series, &model.Model{})
+	wantEqual(t, "notes without that time", len(j.notes), 1)
+}
+
+func TestStealTimeDisturbsAllButRealDevices(t *testing.T) {
+	for by, want := range map[result.Interference]int{result.ByOtherProcess: 3, result.BySteal: 2, result.ByGenerator: 0} {
+		j := roundJob(t, "headroom", 4)
+		j.devices = []*storage{onDevice("file", ""), {label: "dram"}, onDevice("emulated:nvme", "nvme")}
+		var series []rounds.Series
+		for _, s := range j.compared() {
+			series = append(series, steadySeries(s, by))
+		}
+		j.summarize(series, &model.Model{})
+		wantEqual(t, "first series", series[0].Name, "dram")
+		wantEqual(t, "disturbances by "+string(by), len(j.disturbed), want)
+	}
+}
+
+func TestTheMeasuredMachineBecomesACatalogRow(t *testing.T) {
+	j, s := roundJob(t, "headroom", 4), onDevice("file", "")
+	j.USDPerHour, j.Hosts = 0.25, &experiment.Hosts{}
+	if err := os.Mkdir(filepath.Join(j.Dir, plansDir), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for bits, link := range map[int64]string{16e9: "2e+09 2e+09", 0: "NaN 1.25e+09"} {
+		r := j.Requirements.Clone()
+		j.hostLinkSpeed = bits
+		if err := j.restrictToMeasured(r, s); err != nil {
+			t.Fatal(err)
+		}
+		types, err := catalog.Load(r.Catalogs[len(r.Catalogs)-1:])
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, k := range []catalog.Type{types[0], j.idealMachine(s)} {
+			wantEqual(t, "machine", [4]float64{k.VCPU, k.RAMBytes, k.Bytes(), k.USDPerHour}, [4]float64{16, 32 << 30, 500e9, 0.25})
+		}
+		wantEqual(t, "link", fmt.Sprint(types[0].NetBase, types[0].NetBurst), link)
+	}
+}
+
+func TestWhichNamespacesMoveToADevice(t *testing.T) {
+	j := roundJob(t, "headroom", 4)
+	f := func(s *storage, second, want string) {
+		t.Helper()
+		j.Requirements = parse(t, "- {name: a, records: 1M}\n- {name: b, records: 1M, "+second+"}")
+		r := j.requirementsOn(s, 3)
+		wantEqual(t, "on flash with "+second, fmt.Sprint(r.Namespaces[0].Flash, r.Namespaces[1].Flash, r.Redundancy.Copies),
+			want+" [3]")
+	}
+	f(onDevice("file", ""), "storage: dram", "true true")
+	f(onDevice("file", ""), "storage: flash", "false true")
+	f(&storage{}, "storage: flash", "false false")
+	f(&storage{}, "storage: flash, commit-to-device: true", "false true")
+	j.Requirements.Namespaces[0].CommitAll, j.Requirements.Namespaces[1].CommitAll = false, false
+	wantEqual(t, "flags", fmt.Sprint(j.commitFlags(onDevice("file", ""))), "map[commit:master commit-to-device:true]")
+	j.Requirements.Namespaces[0].CommitAll = true
+	wantEqual(t, "flags in memory", len(j.commitFlags(&storage{})), 0)
+
+	n := &j.Requirements.Namespaces[1]
+	n.InsertRate, n.TTL, n.Reads = model.Between(20, 30, 40), model.Between(5, 6, 7), model.Point(9)
+	withoutLoad(j.Requirements)
+	wantEqual(t, "records, inserts and reads without load", [3]model.Triple{n.Records, n.InsertRate, n.Reads},
+		[3]model.Triple{model.Point(100)})
+}
+
+func TestALoadBeyondTheMeasuredOneIsNoted(t *testing.T) {
+	j := roundJob(t, "headroom", 4)
+	if err := j.Requirements.Set("catalog.types=i4i.xlarge", "draws=100", "redundancy.replication-factor=1",
+		"redundancy.fail-nodes=0"); err != nil {
+		t.Fatal(err)
+	}
+	p, err := analysis.Make(t.Context(), plan.Input{Requirements: j.Requirements})
+	if err != nil || p.Best().Nodes != 1 {
+		t.Fatalf("%v: %+v", err, p)
+	}
+	j.Requirements.Targets.ReadP99 = 1
+	for ops, notes := range map[float64]int{6000: 0, 5990: 1} { // the plan has 4,000/s on four vCPUs
+		s := &storage{curve: &result.Curve{Nodes: 2, Cores: 6, Points: []result.CurvePoint{{OpsPerSec: ops, Holds: true}}}}
+		best := &option{device: s, plan: p, row: planfile.Option{Measured: s.perNode()}}
+		wantEqual(t, "rate of a node", best.row.Measured.OpsPerSec, ops/2)
+		wantEqual(t, fmt.Sprint("notes at ", ops), len(j.beyondMeasured(best)), notes)
+	}
+}
+
+func TestFewDeviceReadsAreNoted(t *testing.T) {
+	for reads, notes := range map[float64]int{0.5: 0, 0.49: 1} {
+		j, s := roundJob(t, "headroom", 4), onDevice("file", "")
+		s.curve, j.devices = &result.Curve{Points: []result.CurvePoint{{}, {DeviceReadsPerGet: &reads}}}, []*storage{s}
+		j.noteDevices()
+		wantEqual(t, fmt.Sprint("notes at ", reads), len(j.notes), notes)
+	}
+}
