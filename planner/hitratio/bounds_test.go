@@ -171,7 +171,8 @@ func TestLoadDescribesTodaysCache(t *testing.T) {
 			t.Errorf("%s is empty at %g bytes and certain to hit at %g, want %g and %g", c.Store, c.EmptyBytes, certain,
 				emptyBytes, certainBytes)
 		}
-		if facts := c.Trace; facts.Requests != 4 || facts.Keys != 2 || facts.Seconds != seconds || facts.Skipped != 2 || *facts.HitRatio != 1 {
+		facts := c.Trace
+		if facts.Requests != 4 || facts.Keys != 2 || facts.Seconds != seconds || facts.Skipped != 2 || *facts.HitRatio != 1 {
 			t.Errorf("facts %+v", facts)
 		}
 	}

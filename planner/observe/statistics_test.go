@@ -75,7 +75,8 @@ func TestKeysOfMSETAndDELAreCountedFromTheChanges(t *testing.T) {
 	f := func(saved, changes, msets, dels, updates int, wantWrites, wantDeletes, uncounted float64) {
 		t.Helper()
 		c := counts{writes: float64(msets), deletes: float64(dels), {"redis", update, ""}: float64(updates)}
-		b.addExtraKeys(c, table(fmt.Sprintf("rdb_last_save_time:%d rdb_changes_since_last_save:%d cmdstat_mset:calls=%d cmdstat_unlink:calls=%d",
+		b.addExtraKeys(c, table(fmt.Sprintf(
+			"rdb_last_save_time:%d rdb_changes_since_last_save:%d cmdstat_mset:calls=%d cmdstat_unlink:calls=%d",
 			saved, changes, msets, dels)))
 		wantValues(t, "writes, deletes and uncounted calls", []float64{c[writes], c[deletes], b.uncounted},
 			[]float64{wantWrites, wantDeletes, uncounted})
