@@ -1,0 +1,299 @@
+package experiment
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"headroom/loadgen/drive"
+	"headroom/loadgen/pace"
+	"headroom/loadgen/proof"
+	"headroom/loadgen/result"
+	"headroom/loadgen/target"
+	"headroom/loadgen/testbed"
+	"headroom/workloads"
+	"headroom/workloads/units"
+)
+
+func check(t *testing.T, name string, got, want any) {
+	t.Helper()
+	if d := cmp.Diff(want, got, cmpopts.EquateApprox(1e-9, 1e-12), cmpopts.EquateEmpty()); d != "" {
+		t.Errorf("%s (-want +got):\n%s", name, d)
+	}
+}
+
+var zeroTime = time.Unix(2e9, 0)
+
+func must(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// levels returns the level and the rule of each verdict.
+func levels(list []result.Verdict) string {
+	var words []string
+	for _, v := range list {
+		words = append(words, string(v.Level), v.Rule)
+	}
+	return strings.Join(words, " ")
+}
+
+// nullSpec returns a closed loop against a null target, with 1,000 values of 100 bytes.
+func nullSpec(t *testing.T) *Spec {
+	t.Helper()
+	w, err := workloads.Load("ycsb-c")
+	must(t, err)
+	must(t, w.Set("records", "1000"), w.Set("value-size", "100B"))
+	o := NewSpec(w)
+	o.Dir, o.Target.Scheme, o.Closed, o.Lanes = t.TempDir(), "null", 1, 1
+	return o
+}
+
+// nullTrial returns a trial that is connected to a null target and has measured nothing.
+func nullTrial(t *testing.T) *Trial {
+	t.Helper()
+	s := NewSession(nullSpec(t), Quiet{})
+	t.Cleanup(s.Close)
+	must(t, s.Connect(t.Context()))
+	trial, err := s.NewTrial(s.Spec.Dir)
+	must(t, err)
+	return trial
+}
+
+// finishAndOpen closes the run folder with zeroTime as the start of the measured phase.
+func finishAndOpen(t *testing.T, trial *Trial) *result.Run {
+	t.Helper()
+	must(t, trial.closeFolder(zeroTime, false))
+	run, err := result.Open(trial.Dir)
+	must(t, err)
+	return run
+}
+
+// blocker puts a directory in the place of a file once the target is connected.
+type blocker struct {
+	Quiet
+	t    *testing.T
+	path string
+}
+
+func (b blocker) Connected(target.Target) { must(b.t, os.MkdirAll(b.path, 0o700)) }
+
+func TestWriteErrorsOfTheRunFolderFailARun(t *testing.T) {
+	o := nullSpec(t)
+	o.Lanes = drive.MaxLanes + 1 // the run ends before it sends any load
+	if _, err := Run(t.Context(), o, blocker{t: t, path: filepath.Join(o.Dir, "run.json.tmp")}); !errors.Is(err, syscall.EISDIR) {
+		t.Errorf("Run: got %v, want EISDIR", err)
+	}
+	o.Dir = filepath.Join(os.DevNull, "run")
+	if _, err := Run(t.Context(), o, Quiet{}); !errors.Is(err, syscall.ENOTDIR) {
+		t.Errorf("a folder below a file: got %v, want ENOTDIR", err)
+	}
+	for _, file := range []string{"run.json.tmp", "audit.csv", "meters.csv", "lanes.hlog", "timeline.csv", "histories.csv",
+		"stages.csv", "nodes/n.csv"} {
+		trial := nullTrial(t)
+		must(t, os.Mkdir(filepath.Join(trial.Dir, file), 0o700))
+		trial.rec.Sample(testbed.Sample{Node: "n"})
+		report := &drive.Report{Timeline: []result.TimelineRow{{}}, Histories: []result.History{{}}, Stages: &result.Stages{},
+			Meters: []result.Meter{{}}}
+		if err := trial.Finish(report); !errors.Is(err, syscall.EISDIR) || !strings.Contains(err.Error(), file) {
+			t.Errorf("Finish: got %v, want an error because %s is a directory", err, file)
+		}
+	}
+}
+
+func TestUtilizationIsTheMeanOfTheMeasuredSamples(t *testing.T) {
+	var r recorder
+	sample := func(at time.Duration, up bool, pct float64) {
+		r.Sample(testbed.Sample{At: zeroTime.Add(at), Node: "n",
+			NodeSample: result.NodeSample{Up: up, CPUBusyPct: &pct, DevicePct: 2 * pct, NetBusyPct: pct / 2, NetDropped: int64(pct / 10)}})
+	}
+	// A sample describes the second before it, so those from 1 s to 11 s count.
+	sample(999*time.Millisecond, true, 99)
+	sample(time.Second, true, 0)
+	sample(2*time.Second, true, -20) // unknown
+	sample(3*time.Second, false, 99)
+	sample(4*time.Second, true, 30)
+	sample(11*time.Second, true, 90)
+	sample(11001*time.Millisecond, true, 99)
+	r.generator = []result.GeneratorSample{{HostCPUPct: 99, NetDropped: 99}, {TSec: 1, HostCPUPct: 60, NetBusyPct: 4, NetDropped: 1},
+		{TSec: 2, HostCPUPct: 80, NetBusyPct: 8}, {TSec: 3, HostCPUPct: -1, NetBusyPct: -1, NetDropped: 5},
+		{TSec: 4, HostCPUPct: 70, NetBusyPct: 6}}
+	s := &result.Summary{Loop: "open", Servers: []result.Server{{Name: "n", Cores: 2}},
+		Generator: result.Generator{CPUPct: 120, GOMAXPROCS: 4, InFlightPeak: 20, InFlightMax: 200, LocalNodes: 1}}
+	use := func(resource, node string, share float64, text string) result.Use {
+		return result.Use{Resource: resource, Node: node, Utilisation: share, Text: text}
+	}
+	check(t, "use", r.use(zeroTime, 10*time.Second, s, nil), []result.Use{
+		use("device", "n", 0.8, "n's busiest device was 80 % utilized"),
+		use("host-cpu", "", 0.7, "the host of the generator and 1 node was 70 % busy"),
+		use("host-buffers", "", 0.5, "the UDP buffers of the generator's host dropped 6 datagrams, in 50 % of the seconds"),
+		use("node-cpu", "n", 0.4, "n used 40 % of the CPU that it can use for requests (cores: 2)"),
+		use("generator-cpu", "", 0.3, "the generator used 120 % of a core, of 4"),
+		use("network", "n", 0.2, "n's port dropped 12 datagrams, in 20 % of the samples"),
+		use("in-flight", "", 0.1, "at most 20 of 200 operations in flight"),
+		use("host-network", "", 0.06, "the generator's host used 6 % of its link")})
+
+	for share, want := range map[float64]string{0.849: "host-cpu", 0.85: "device"} {
+		check(t, "bottleneck", Bottleneck([]result.Use{use("host-cpu", "", 0.9, ""), use("device", "", share, "")}).Resource, want)
+	}
+	for share, want := range map[float64]string{0.899: "host-network", 0.901: "network"} {
+		check(t, "busier link", Bottleneck([]result.Use{use("host-network", "", 0.95, ""), use("network", "", share, "")}).Resource, want)
+	}
+}
+
+func TestEvictionsAreAddedAcrossRestarts(t *testing.T) {
+	var r recorder
+	for _, n := range []int64{100, 130, -1, 130, 0, 5, 12, 4} {
+		r.Sample(testbed.Sample{Node: "a", NodeSample: result.NodeSample{Up: true, Evicted: n}})
+		r.Sample(testbed.Sample{Node: "a"})
+		r.Sample(testbed.Sample{Node: "b", NodeSample: result.NodeSample{Up: true, Evicted: 1000}})
+	}
+	check(t, "evicted", []int64{r.evicted(false), r.evicted(true)}, []int64{30 + 12 + 4, 1100 + 46})
+}
+
+func TestATrialCountsOnlyItsOwnPartOfTheSession(t *testing.T) {
+	var before, now, want result.Audit
+	for i, field := range reflect.VisibleFields(reflect.TypeOf(now)) {
+		if n := int64(i); field.Type.Kind() == reflect.Int64 {
+			reflect.ValueOf(&before).Elem().Field(i).SetInt(n)
+			reflect.ValueOf(&now).Elem().Field(i).SetInt(100 * n)
+			reflect.ValueOf(&want).Elem().Field(i).SetInt(99 * n)
+		}
+	}
+	check(t, "audit", auditSince(now, before), want)
+	conflict := func(namespace, cause string, n int64) result.Conflict {
+		return result.Conflict{Namespace: namespace, Cause: cause, Discarded: n}
+	}
+	got := conflictsSince([]result.Conflict{conflict("a", "merge", 50)},
+		[]result.Conflict{conflict("a", "access", 1), conflict("a", "merge", 20), conflict("b", "merge", 4)})
+	check(t, "conflicts", got, []result.Conflict{conflict("a", "merge", 30)})
+}
+
+func TestTheSecondsOfAllGeneratorsAreAdded(t *testing.T) {
+	var list []NextSecond
+	for _, n := range []int64{1, 100, 10} {
+		list = append(list, NextSecond{Progress: drive.Progress{Second: 7, Elapsed: 8, Left: 9, OK: n, Failed: 2 * n,
+			InDoubt: 3 * n, InFlight: int(4 * n),
+			P50US: float64(5 * n), P99US: float64(6 * n), Audit: result.Audit{Lost: 7 * n},
+			SLO: []drive.SLOCount{{}, {Samples: 9 * n, Beyond: 8 * n, ByService: n}}}})
+	}
+	check(t, "sum", sumProgress(list, &list[0].Progress), drive.Progress{Second: 7, Elapsed: 8, Left: 9, OK: 111, Failed: 222, InDoubt: 333,
+		InFlight: 444, P50US: 500, P99US: 600, Audit: result.Audit{Lost: 777},
+		SLO: []drive.SLOCount{{}, {Samples: 999, Beyond: 888, ByService: 111}}})
+}
+
+func TestAFaultHasTheWaitsOfAllGenerators(t *testing.T) {
+	trial := nullTrial(t)
+	m := &fleetMeasurement{trial: trial}
+	// The window of a fault at 10 s is [9 s, 15 s).
+	m.writeWaits([]Finished{
+		{Waits: []result.Wait{{TSec: 8.999, WorstUS: 9e6}, {TSec: 9, WorstUS: 7500, Failed: 1, InDoubt: 2}}},
+		{Waits: []result.Wait{{TSec: 9, WorstUS: 300, Failed: 10, InDoubt: 20}, {TSec: 14.999, Failed: 100, InDoubt: 200},
+			{TSec: 15, WorstUS: 9e6}}}})
+	trial.measurement = m
+	trial.faults = []injected{{fault: testbed.Fault{Action: testbed.Kill}, nodes: []string{"a", "b"}, at: 13 * time.Second, i: -1},
+		{at: time.Minute, i: -1}}
+	report := &drive.Report{MeasuredFrom: 3 * time.Second}
+	check(t, "faults", trial.faultResults(report),
+		[]result.Fault{{AtSec: 10, What: "kill", Node: "a b", GapMS: new(7.5), Failed: 111, InDoubt: 222}, {AtSec: 57}})
+	check(t, "times", trial.faultTimes(report), []time.Duration{10 * time.Second, 57 * time.Second})
+	waits, err := finishAndOpen(t, trial).Waits()
+	must(t, err)
+	check(t, "waits.csv", []any{len(waits), waits[1]}, []any{4, result.Wait{TSec: 9, WorstUS: 7500, Failed: 11, InDoubt: 22}})
+}
+
+func TestSamplesAndEventsAreTimedFromTheMeasuredPhase(t *testing.T) {
+	for reads, want := range map[float64]string{49.9: "warn DEVICE-READS", 50: "info DEVICE-READS"} {
+		trial := nullTrial(t)
+		trial.Summary.DurationSec, trial.Summary.Operations["get"] = 2, result.Operation{OK: 200}
+		trial.rec.event(zeroTime.Add(1500*time.Millisecond), result.EventFault, "n", "second")
+		trial.rec.event(zeroTime.Add(-time.Second), result.EventPhase, "", "first")
+		trial.rec.Sample(testbed.Sample{At: zeroTime.Add(2 * time.Second), Node: "n",
+			Devices: []result.DeviceSample{{OverSec: 1.25, ReadsPerS: reads}}})
+		check(t, "verdict", levels(trial.deviceReads(zeroTime)), want)
+		run := finishAndOpen(t, trial)
+		check(t, "reads per get", run.Summary.DeviceReadsPerGet, new(reads/100))
+		check(t, "times", []float64{run.Events[0].TSec, run.Events[1].TSec, run.Nodes["n"][0].TSec, run.Devices["n"][0].TSec},
+			[]float64{-1, 1.5, 2, 2})
+	}
+}
+
+func TestTheSteadyStateEndsAtTheFirstFault(t *testing.T) {
+	trial, blocks := nullTrial(t), &proof.Blocks{}
+	report := &drive.Report{Blocks: map[string]*proof.Blocks{"get": blocks, drive.AllOps: blocks}}
+	for sec := range 20 {
+		report.Seconds = append(report.Seconds, proof.Second{Rate: float64(min(sec, 2)), P99US: 1})
+		blocks.AddCounts(sec, func(yield func(ns, n int64) bool) { yield(1000, 3) }, 0)
+	}
+	trial.Summary.Faults = []result.Fault{{AtSec: 15}, {AtSec: 12.9}, {AtSec: 17}}
+	trial.findSteadyState(report)
+	s := &trial.Summary.Steady
+	check(t, "steady state", []any{s.Reached, s.FromSec, s.ToSec, len(s.Response), s.Response["get"].Samples},
+		[]any{true, 2.0, 12.0, 1, int64(30)})
+	trial.Driver.SetProfile(pace.Lines("ramp", []pace.Piece{{Length: time.Second, From: 1, To: 2}}))
+	trial.findSteadyState(report)
+	check(t, "with a ramp", []any{s.Reached, s.Why}, []any{false, result.ScheduleChanges})
+	finishAndOpen(t, trial)
+}
+
+func TestAnInterruptedRunCannotMeetItsSLO(t *testing.T) {
+	f := func(interrupted bool, reason string, outcome, want result.Outcome) {
+		t.Helper()
+		trial := Trial{EndedEarly: reason, Summary: result.Summary{Interrupted: interrupted, SLO: []result.LimitTest{{Outcome: outcome}}}}
+		trial.withholdSLO()
+		check(t, fmt.Sprint(interrupted, reason, outcome), trial.Summary.SLO[0].Outcome, want)
+	}
+	f(true, "", result.Holds, result.Undecided)
+	f(true, "", result.Fails, result.Fails)
+	f(true, "decided", result.Holds, result.Holds)
+	f(false, "", result.Holds, result.Holds)
+	list := []result.Verdict{{Level: result.Warn}, {Level: result.Fail}}
+	check(t, "Failure", []bool{Failure(list[:1]) == nil, errors.Is(Failure(list), ErrFailedVerdict)}, []bool{true, true})
+}
+
+func TestTheSetupOfARunIsChecked(t *testing.T) {
+	f := func(scheme string, env result.Environment, want string) {
+		t.Helper()
+		o := nullSpec(t)
+		o.Target.Scheme = scheme
+		trial := Trial{Session: NewSession(o, Quiet{}), env: env}
+		check(t, fmt.Sprint(scheme, env), levels(trial.methodVerdicts()), want)
+	}
+	// The values take 100,000 bytes.
+	f("device", result.Environment{MemBytes: 200_000}, "info R6 info R7 info R8")
+	f("device", result.Environment{MemBytes: 200_002}, "warn R6 info R7 info R8")
+	f("redis", result.Environment{MemBytes: 200_002, Governor: "performance", Cores: 3, LoadAvg: "1.5 9 9"}, "info R6 info R7 info R8")
+	f("redis", result.Environment{Governor: "powersave", GitDirty: true, Cores: 3, LoadAvg: "1.51 0 0"},
+		"info R7 info R8 warn R9 info R9 warn R10")
+	f("null", result.Environment{Governor: "powersave"}, "")
+	s := Session{MaxSendRate: 500}
+	check(t, "rates that are accepted", []bool{s.CheckRate(1000) == nil, s.CheckRate(1001) == nil}, []bool{true, false})
+}
+
+func TestShardsDivideTheLoad(t *testing.T) {
+	for i, want := range [][]any{{4, []time.Duration{0, 3, 6}}, {4, []time.Duration{1, 4}}, {3, []time.Duration{2, 5}}} {
+		o := nullSpec(t)
+		o.Closed, o.Profile, o.Trace = 11, pace.Steady(600), []time.Duration{0, 1, 2, 3, 4, 5, 6}
+		must(t, o.UseShard(i, 3, zeroTime))
+		check(t, "shard", []any{o.Closed, o.Trace, o.Workload.Records, o.Profile.Peak(), o.Shard.Index, o.Shard.Of},
+			slices.Concat(want, []any{int64(334), units.Rate(200), i, 3}))
+	}
+	for closed, want := range map[int]bool{0: true, 3: true, 4: false} {
+		o := nullSpec(t)
+		o.Closed = closed
+		check(t, "four shards are rejected", o.UseShard(0, 4, zeroTime) != nil, want)
+		check(t, "records", o.Workload.Records, map[bool]int64{true: 1000, false: 250}[want])
+	}
+}

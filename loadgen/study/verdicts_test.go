@@ -1,0 +1,268 @@
+package study
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"headroom/loadgen/drive"
+	"headroom/loadgen/experiment"
+	"headroom/loadgen/proof"
+	"headroom/loadgen/result"
+	"headroom/loadgen/seek"
+	"headroom/workloads"
+)
+
+func check(t *testing.T, name string, got, want any) {
+	t.Helper()
+	if d := cmp.Diff(want, got, cmpopts.EquateApprox(1e-9, 1e-12), cmpopts.EquateEmpty()); d != "" {
+		t.Errorf("%s (-want +got):\n%s", name, d)
+	}
+}
+
+// levels returns the level and the rule of each verdict.
+func levels(list []result.Verdict) string {
+	var words []string
+	for _, v := range list {
+		words = append(words, string(v.Level), v.Rule)
+	}
+	return strings.Join(words, " ")
+}
+
+var p75 = result.Limit{Percentile: "p75", P: 0.75, LatencyUS: 2000}
+
+func TestAProbeEndsAfterThreeSecondsBelowFourFifthsOfItsRate(t *testing.T) {
+	j := newJudge([]result.Limit{p75}, result.PhaseProbe, false, 1000, nil)
+	var running []bool
+	for _, ok := range []int64{799, 799, 800, 799, 799, 799} {
+		running = append(running, j.second(&drive.Progress{OK: ok, SLO: make([]drive.SLOCount, 1)}))
+	}
+	check(t, "running", running, []bool{true, true, true, true, true, false})
+	var p result.Probe
+	outcome, lean := j.finish(&drive.Report{Interrupted: true, SLO: []drive.SLOCount{{Samples: 9}}}, &p)
+	check(t, "result", []any{outcome, lean, p.Outcome, p.Early, p.Why},
+		[]any{result.Fails, result.Fails, result.Fails, true, "less than 80 % of the rate achieved for 3 s"})
+}
+
+func TestAnUndecidedProbeLeansByItsShareOfSlowOperations(t *testing.T) {
+	f := func(phase string, samples, beyond int64, outcome, lean result.Outcome) (p result.Probe) {
+		t.Helper()
+		r := &drive.Report{SLO: []drive.SLOCount{{Samples: samples, Beyond: beyond}}}
+		gotOutcome, gotLean := newJudge([]result.Limit{p75}, phase, false, 1, nil).finish(r, &p)
+		check(t, fmt.Sprint(phase, beyond), []any{gotOutcome, gotLean}, []any{outcome, lean})
+		check(t, "tests", p.Tests, []result.LimitTest{{Limit: p75, Samples: samples, Beyond: beyond, Outcome: result.Undecided}})
+		return p
+	}
+	f(result.PhaseProbe, 200, 50, result.Undecided, result.Holds)
+	f(result.PhaseUp, 0, 0, result.Undecided, result.Fails)
+	f(result.PhaseDown, 200, 50, result.Holds, result.Holds)
+	why := f(result.PhaseConfirm, 200, 51, result.Fails, result.Fails).Why
+	if !strings.HasPrefix(why, "25.5 % slower than 2") || !strings.HasSuffix(why, "ms of all operations, 25 % allowed") {
+		t.Errorf("got the reason %q, want 25.5 %% against 25 %%", why)
+	}
+}
+
+func TestADrillPassesByItsOwnSecondsAndRestoredRedundancy(t *testing.T) {
+	f := func(slow int64, restored bool, want result.Outcome) {
+		t.Helper()
+		blocks := &proof.Blocks{}
+		for sec := range 5 {
+			blocks.AddCounts(sec, func(yield func(ns, n int64) bool) { _ = yield(2e6, 100-slow) && yield(2e6+1, slow) }, 0)
+		}
+		state := &drillState{from: 2 * time.Second, to: 4 * time.Second, restored: restored}
+		j := newJudge([]result.Limit{p75}, result.PhaseConfirm, true, 1000, state)
+		second := &drive.Progress{SLO: make([]drive.SLOCount, 1)}
+		check(t, "the probe runs during the drill", j.second(second), true)
+		state.ended.Store(true)
+		check(t, "the probe runs after the drill", j.second(second), false)
+		var p result.Probe
+		j.finish(&drive.Report{SLO: second.SLO, Blocks: map[string]*proof.Blocks{drive.AllOps: blocks}}, &p)
+		test := p.Tests[0]
+		check(t, "probe", []any{p.Outcome, test.Samples, test.Beyond, test.Outcome == result.Holds, p.Migrating.Samples},
+			[]any{want, int64(200), 2 * slow, slow <= 25, int64(200)})
+	}
+	f(25, true, result.Holds)
+	f(26, true, result.Fails)
+	f(25, false, result.Fails)
+
+	n := newKnee(KneeSpec{During: "kill", Down: 5 * time.Second})
+	n.Spec.Nodes = 3
+	check(t, "longest kill", n.drillLength(), (2+50+1)*time.Second)
+	n.k.During = "rolling-restart"
+	check(t, "longest rolling restart", n.drillLength(), (2+3*50+1)*time.Second)
+}
+
+// newKnee returns a search that starts at 1,000 operations a second and never bisects.
+func newKnee(k KneeSpec) *knee {
+	n := &knee{k: &k, obs: experiment.Quiet{},
+		Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
+		search: seek.New(seek.Config{Start: 1000, Max: float64(k.Max), Resolution: 9, Budget: time.Hour, Confirm: k.Confirm,
+			Hysteresis: k.Hysteresis})}
+	n.MaxSendRate = 1e6
+	return n
+}
+
+// concludeAfter adds probes with the given outcomes. Probe i has a p99 of 100*i us and a device that is
+// (90+i) % busy. It is offered 80 % of its rate, and achieves 60 %.
+func (n *knee) concludeAfter(outcomes ...result.Outcome) *result.Knee {
+	for i, outcome := range outcomes {
+		step, _ := n.search.Next(0)
+		p := result.Probe{N: i + 1, Phase: step.Phase, RateOpsPerSec: step.Rate, Outcome: outcome, DurationSec: float64(10 + i),
+			OfferedOpsPerSec: 0.8 * step.Rate, AchievedOpsPerSec: 0.6 * step.Rate,
+			Response: result.Percentiles{P99: new(100 * float64(i+1))},
+			Use:      []result.Use{{Resource: "device", Utilisation: float64(91+i) / 100, Text: "busy"}}}
+		n.doc.Probes = append(n.doc.Probes, p)
+		n.note(&p)
+		n.search.Done(outcome, result.Holds)
+	}
+	n.conclude()
+	return &n.doc
+}
+
+func TestAKneeQuotesTheProbeAtItsAnswer(t *testing.T) {
+	const holds, fails = result.Holds, result.Fails
+	// The rates are 1,000, 2,000, 4,000, the confirmation at 2,000, the overload at 4,800, and 1,600.
+	d := newKnee(KneeSpec{Confirm: time.Minute, Hysteresis: true, During: "kill"}).concludeAfter(holds, holds, fails, holds, fails, fails)
+	check(t, "rates", []*float64{d.AnswerOpsPerSec, d.LowOpsPerSec, d.HighOpsPerSec}, []*float64{new(2000.0), new(2000.0), new(4000.0)})
+	check(t, "at the answer", []*float64{d.Response.P99, d.AchievedOverOffered, d.CouldOverOffered, &d.ConfirmSec},
+		[]*float64{new(400.0), new(0.75), new(1e6 / 1600), new(13.0)})
+	check(t, "bottleneck", d.Limiting, result.Limiting{Resource: "device", Utilisation: new(0.93), Text: "at 4000/s busy"})
+	check(t, "hysteresis", d.Hysteresis, &result.Hysteresis{UpOpsPerSec: 4800, DownOpsPerSec: 1600, P99BeforeUS: 200, P99AfterUS: 600})
+	check(t, "verdicts", levels(d.Verdicts), "info AUDIT warn METASTABLE info R13")
+
+	d = newKnee(KneeSpec{Confirm: time.Minute}).concludeAfter(holds, fails, fails, holds)
+	check(t, "the bottleneck of the lowest failed rate", d.Limiting.Utilisation, new(0.93))
+	d = newKnee(KneeSpec{}).concludeAfter(holds)
+	check(t, "without a failure", []*float64{d.HighOpsPerSec, d.Limiting.Utilisation}, []*float64{nil, new(0.91)})
+}
+
+func TestAKneeSaysHowWellItsAnswerIsSupported(t *testing.T) {
+	const holds, fails = result.Holds, result.Fails
+	f := func(want string, change func(n *knee), outcomes ...result.Outcome) {
+		t.Helper()
+		n := newKnee(KneeSpec{Confirm: time.Minute, Max: 2000, Hysteresis: true})
+		n.doc.Audit.Enabled = true
+		change(n)
+		check(t, fmt.Sprint(outcomes), levels(n.concludeAfter(outcomes...).Verdicts), want)
+	}
+	same, interrupt := func(*knee) {}, func(n *knee) { n.doc.Interrupted = true }
+	f("fail BUDGET", same)
+	f("warn INTERRUPTED fail INTERRUPTED", interrupt)
+	f("fail SLO", same, fails)
+	f("fail SLO warn UNDECIDED", same, result.Undecided)
+	f("warn R8 info R13", same, holds)
+	f("warn INTERRUPTED fail SLO warn R8 info R13", interrupt, holds)
+	f("warn INTERRUPTED info R13", interrupt, holds, fails, holds, fails)
+	f("info R13", same, holds, fails, holds, fails, holds)
+	f("info MAX info R13", same, holds, holds, holds)
+	f("fail GENERATOR-LIMITED info R13", same, holds, result.GeneratorLimited, holds)
+	f("info R13", func(n *knee) { n.MaxSendRate = 1.5 * 800 }, holds, fails, holds)
+	f("info R13 warn GENERATOR-LIMITED", func(n *knee) { n.MaxSendRate = 1199 }, holds, fails, holds)
+	f("warn R10 info R13", func(n *knee) { n.Spec.Nodes = 1 }, holds, fails, holds)
+	f("warn BUDGET info R13", func(n *knee) { n.search.Short = true }, holds, fails, holds)
+	f("warn OUTAGE fail SLO", func(n *knee) {
+		n.noteTopology(&result.Summary{Outages: &result.Outages{List: []result.Outage{{Topology: []string{"node1 left"}}}}})
+	}, fails)
+	for _, a := range []result.Audit{{Lost: 1}, {StaleReads: 1}, {Corrupt: 1}, {FalseNotFound: 1}} {
+		f("fail AUDIT fail SLO", func(n *knee) { n.doc.Audit = a }, fails)
+	}
+	f("info AUDIT info NOT-AUDITED fail SLO", func(n *knee) {
+		n.doc.Audit = result.Audit{Enabled: true, KeysWritten: 1, ReadBack: 1, NotChecked: "scans"}
+	}, fails)
+}
+
+func TestTheGeneratorIsAtFaultIfServiceTimesWouldHavePassed(t *testing.T) {
+	f := func(nodes int, queued, slow int64, want bool) {
+		t.Helper()
+		n := newKnee(KneeSpec{})
+		n.Spec.Nodes, n.Spec.SLO = nodes, []result.Limit{p75}
+		r := &drive.Report{Queued: queued, SLO: []drive.SLOCount{{Samples: 200, Beyond: 150, ByService: slow}}}
+		check(t, fmt.Sprint(nodes, queued, slow), n.generatorAtFault(r, nil), want)
+	}
+	f(0, 0, 50, true)
+	f(0, 0, 51, false)
+	f(0, 1, 50, false)
+	f(1, 0, 50, false)
+}
+
+func TestAProbeHasTheResultsOfItsRun(t *testing.T) {
+	s := result.Summary{DurationSec: 7, OfferedOpsPerSec: 900, AchievedOpsPerSec: 800, Use: []result.Use{{Resource: "device"}},
+		Faults: []result.Fault{{GapMS: new(20.0)}, {GapMS: new(50.0)}, {}, {GapMS: new(30.0)}}}
+	s.Generator.Lateness.P99 = new(40.0)
+	var p result.Probe
+	newKnee(KneeSpec{}).fill(&p, &experiment.Trial{Summary: s},
+		&drive.Report{All: result.Operation{Response: result.Percentiles{Samples: 5}}})
+	check(t, "probe", p, result.Probe{DurationSec: 7, OfferedOpsPerSec: 900, AchievedOpsPerSec: 800, Use: s.Use, Faults: s.Faults,
+		Gap: new(50.0), LatenessP99US: new(40.0), Response: result.Percentiles{Samples: 5}})
+}
+
+// recoveryOf evaluates an overload of 1,200 operations a second in seconds 3 to 6.
+func recoveryOf(slo []result.Limit, achieved float64, p99 ...float64) *result.Overload {
+	r, doc := &drive.Report{InFlightPeak: 9}, &result.Overload{SLO: slo, RateOpsPerSec: 1000, OverShare: 1.2}
+	for _, us := range p99 {
+		r.Seconds = append(r.Seconds, proof.Second{Rate: achieved, P99US: us})
+	}
+	recovery(r, &OverloadSpec{Before: 3 * time.Second, OverFor: 4 * time.Second}, doc)
+	return doc
+}
+
+func TestTheRecoveryThresholdFollowsTheBaseline(t *testing.T) {
+	inf, nan := math.Inf(1), math.NaN()
+	for want, baseline := range map[float64][]float64{
+		2 * 3000: {4000, 3000, 2000}, 200 + 1000: {200, inf, 100}, 9000: {9000, 100, 200}, 2 * 5000: {nan, 5000, nan}, 0: {inf, inf, 1},
+	} {
+		check(t, fmt.Sprint(baseline), recoveryOf(nil, 1200, baseline...).ThresholdUS, want)
+	}
+	d := recoveryOf([]result.Limit{p75}, 1200, 700, 500, 600, 9000, 5000, 7000, nan, 2000, 2000, nan, 2001, 2000, 2000, 2000, 1)
+	check(t, "overload", []any{d.ThresholdUS, d.BaselineP99US, d.OverP99US, d.RecoverSec, d.InFlightPeak},
+		[]any{2000.0, new(600.0), new(7000.0), new(4.0), 9})
+}
+
+func TestAnOverloadNeedsThreeSlowSecondsOrTwoPercentLessThroughput(t *testing.T) {
+	f := func(want string, achieved float64, p99 ...float64) {
+		t.Helper()
+		check(t, fmt.Sprint(achieved, p99), levels(recoveryOf([]result.Limit{p75}, achieved, p99...).Verdicts), want)
+	}
+	f("info RECOVERY", 1200, 2000, 2000, 2000, 2001, 1, 2001, 2001, 1, 1, 1)
+	f("warn NO-OVERLOAD", 1177, 1, 1, 2001, 2001, 2000, 2001, 1, 2001, 1, 1, 1)
+	f("info RECOVERY", 1175, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1) // 98 % of 1,200 is 1,176
+	f("fail METASTABLE", 1175, 1, 1, 1, 1, 1, 1, 1, 2001, 1, 1)
+	f("fail SLO", 1175, 1, 1, 1, 1, 1, 1, 1, 1, 1)
+	f("fail BASELINE", 1175, 2001, 2001, 1, 1, 1, 1, 1, 1, 1, 1)
+	check(t, "stopped without an SLO", levels(recoveryOf(nil, 1200, 1, 1, 1).Verdicts), "warn INTERRUPTED")
+}
+
+func TestACalibrationWarnsOfTimerLagAbove200usAt200k(t *testing.T) {
+	row := func(waiter string, rate, lagUS float64) result.Pace {
+		return result.Pace{Waiter: waiter, RateOpsPerSec: rate, Lateness: result.Percentiles{P99: &lagUS}}
+	}
+	doc := result.Calibration{Rows: []result.Pace{row("timer", 200e3, 200), row("timer", 500e3, 900), row("precise", 200e3, 900),
+		row("timer", 200e3, 201)}}
+	check(t, "verdicts", levels(calibrationVerdicts(&doc)), "warn R10")
+}
+
+func TestStudiesRejectSettingsThatCannotWork(t *testing.T) {
+	p99 := result.Limit{Percentile: "p99"}
+	f := func(err error, wantRejected bool) {
+		t.Helper()
+		check(t, fmt.Sprint("rejected with ", err), err != nil, wantRejected)
+	}
+	spec := func(nodes int, slo ...result.Limit) *experiment.Spec {
+		return &experiment.Spec{Nodes: nodes, GeneratorOptions: experiment.GeneratorOptions{SLO: slo}}
+	}
+	f((&KneeSpec{Budget: 2, Confirm: 1}).Check(spec(0, p99)), false)
+	f((&KneeSpec{Budget: 2, Confirm: 2}).Check(spec(0, p99)), true)
+	f((&KneeSpec{Budget: 2}).Check(spec(0)), true)
+	f((&KneeSpec{Budget: 2, During: "kill"}).Check(spec(2, p99)), false)
+	f((&KneeSpec{Budget: 2, During: "kill"}).Check(spec(1, p99)), true)
+	f((&KneeSpec{Budget: 2, During: "fire"}).Check(spec(2, p99)), true)
+	f(new(OverloadSpec).Check(spec(0, p99)), false)
+	f(new(OverloadSpec).Check(spec(0, p99, p99)), true)
+	f(new(OverloadSpec).Check(spec(0, p75)), true)
+	f(new(OverloadSpec).Check(spec(0, result.Limit{Op: "get", Percentile: "p99"})), true)
+}
