@@ -1,0 +1,193 @@
+package drive
+
+import (
+	"fmt"
+	"math"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"headroom/loadgen/proof"
+	"headroom/loadgen/result"
+	"headroom/loadgen/target"
+	"headroom/workloads"
+)
+
+func check(t *testing.T, name string, got, want any) {
+	t.Helper()
+	if d := cmp.Diff(want, got, cmpopts.EquateApprox(1e-9, 1e-12), cmpopts.EquateEmpty()); d != "" {
+		t.Errorf("%s (-want +got):\n%s", name, d)
+	}
+}
+
+// checkLatencies is check for values that went through a histogram, which keeps three digits.
+func checkLatencies(t *testing.T, name string, got, want any) {
+	t.Helper()
+	if d := cmp.Diff(want, got, cmpopts.EquateApprox(0.002, 0), cmpopts.EquateNaNs()); d != "" {
+		t.Errorf("%s (-want +got):\n%s", name, d)
+	}
+}
+
+const msec = time.Millisecond
+
+// newLedger returns a collector of two idle lanes whose measured phase lasts 2.5 s. A test records
+// operations with times of its own choice, so no clock is involved.
+func newLedger(t *testing.T, cfg Config) *collector {
+	t.Helper()
+	cfg.Workload, cfg.Target, cfg.Lanes, cfg.Deadline = mixOf(t, "get:50,put:50"), target.Null{}, 2, time.Second
+	cfg.Warmup, cfg.Duration, cfg.Faults = 2*time.Second, 2500*msec, []time.Duration{time.Second}
+	d, err := New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, w := &Report{Blocks: map[string]*proof.Blocks{}}, window{start: 10 * time.Second, measured: 12 * time.Second, end: 14500 * msec}
+	t.Cleanup(r.closeLanes)
+	for i := range 2 {
+		l, err := d.newLane(i, 2, w)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.lanes = append(r.lanes, l)
+	}
+	return newCollector(d, r, w)
+}
+
+// finished describes n equal operations. They were due at the given time of the measured phase,
+// were sent after lag, and ended after a further service time.
+type finished struct {
+	n                 int
+	kind              workloads.Op
+	out               target.Outcome
+	due, lag, service time.Duration
+	held, unsent      bool
+}
+
+func recordFinished(l *lane, list ...finished) {
+	for _, f := range list {
+		due := l.window.measured + f.due
+		s := slot{kind: f.kind, intended: due, sent: due + f.lag, held: f.held}
+		if f.unsent {
+			s.sent = -1
+		}
+		for range f.n {
+			l.recordLocked(&s, f.out, due+f.lag+f.service, 0)
+		}
+	}
+}
+
+// twoSeconds records 100 gets in second 0 and 6 puts in second 1. The response times of the gets
+// are, with cumulative counts: 10 ms 50, 20 ms 90, 40 ms 98, 80 ms 99, infinite 100.
+func twoSeconds(t *testing.T) *collector {
+	const get, put = workloads.Get, workloads.Put
+	c := newLedger(t, Config{Rate: 100, SLO: []result.Limit{{P: 0.75, LatencyUS: 35e3}, {Op: "get", P: 0.75, LatencyUS: 19e3}}})
+	a, b := c.r.lanes[0], c.r.lanes[1]
+	a.offered[get], b.offered[get], b.offered[put] = []uint32{60}, []uint32{40}, []uint32{0, 6}
+	a.second, b.second = laneSecond{peak: 3, queued: 1, shed: 10}, laneSecond{peak: 4, queued: 2, shed: 20}
+	recordFinished(a, finished{n: 50, kind: get, out: target.OK, lag: 1 * msec, service: 9 * msec},
+		finished{n: 1, kind: get, out: target.OK, due: 100 * msec, lag: 50 * msec, service: 30 * msec, held: true},
+		finished{n: 1, kind: get, out: target.Failed, due: 100 * msec, lag: 3 * msec, service: 7 * msec},
+		finished{n: 7, kind: get, out: target.Failed, due: -1}) // in the warm-up
+	recordFinished(b, finished{n: 40, kind: get, out: target.NotFound, lag: 2 * msec, service: 18 * msec},
+		finished{n: 8, kind: get, out: target.OK, due: 100 * msec, lag: 4 * msec, service: 36 * msec})
+	c.tick(0)
+	a.second = laneSecond{peak: 5, queued: 100, shed: 1000}
+	recordFinished(a, finished{n: 3, kind: put, out: target.OK, due: 1200 * msec, lag: msec, service: 299 * msec},
+		finished{n: 1, kind: put, out: target.Failed, due: 1200 * msec, service: 100 * msec, unsent: true})
+	recordFinished(b, finished{n: 2, kind: put, out: target.InDoubt, due: 1200 * msec, lag: msec, service: 4 * msec},
+		finished{n: 7, kind: put, out: target.OK, due: 2500 * msec, service: 2 * msec}) // after the end
+	c.tick(1)
+	c.finish()
+	return c
+}
+
+func TestResponseTimeCountsFromTheScheduledStart(t *testing.T) {
+	r, inf := twoSeconds(t).r, math.Inf(1)
+	if len(r.Series) != 4 {
+		t.Fatalf("got %d rows, want one for each second and operation", len(r.Series))
+	}
+	checkLatencies(t, "series", []result.SeriesRow{r.Series[0], r.Series[3]}, []result.SeriesRow{
+		{Op: "get", Offered: 100, OK: 99, Failed: 1, NotFound: 40, ResponseP50US: 10e3, ResponseP90US: 20e3, ResponseP99US: 80e3,
+			ResponseMaxUS: inf, ServiceP99US: 36e3, LatenessP99US: 4e3},
+		{TSec: 1, Op: "put", Offered: 6, OK: 3, Failed: 1, InDoubt: 2, ResponseP50US: 300e3, ResponseP90US: inf, ResponseP99US: inf,
+			ResponseMaxUS: inf, ServiceP99US: inf, LatenessP99US: 1e3}})
+	checkLatencies(t, "an empty row", r.Series[1].ResponseP50US, math.NaN())
+	checkLatencies(t, "seconds", r.Seconds, []proof.Second{{Rate: 99, P99US: 80e3}, {Rate: 3, P99US: inf}})
+	all := r.All
+	check(t, "counts", []int64{all.Count, all.OK, all.Failed, all.InDoubt, all.NotFound}, []int64{106, 102, 2, 2, 40})
+	// Operations that were held back or never sent have no scheduling lag.
+	check(t, "samples", []int64{all.Response.Samples, all.Service.Samples, all.Lateness.Samples}, []int64{106, 106, 104})
+	checkLatencies(t, "ranks 53, 96, 53 and 52, and the highest lag of each lane",
+		[]*float64{all.Response.P50, all.Response.P90, all.Service.P50, all.Lateness.P50, r.LaneLateness[0].Max, r.LaneLateness[1].Max},
+		[]*float64{new(20e3), new(40e3), new(18e3), new(1e3), new(3e3), new(4e3)})
+	check(t, "time at the target", r.Busy, (50*9+30+7+40*18+8*36+3*299+2*4)*msec)
+	check(t, "SLO", r.SLO, []SLOCount{{Samples: 106, Beyond: 10 + 6, ByService: 9 + 6}, {Samples: 100, Beyond: 50, ByService: 10}})
+	check(t, "timeline", r.Timeline, []result.TimelineRow{
+		{Operations: 100, Failed: 1, First: 103 * msec, LastFailed: 103 * msec, Ended: 110 * msec,
+			Slowest: result.Span{At: 104 * msec, Length: 36 * msec}},
+		{TSec: 1, Operations: 6, Failed: 1, InDoubt: 2, Stalled: 3, First: 1200 * msec, LastFailed: 1201 * msec, LastStalled: 1500 * msec,
+			Ended: 1500 * msec, Slowest: result.Span{At: 1201 * msec, Length: 299 * msec}}})
+}
+
+func TestRatesAreCountsOverTheMeasuredPhase(t *testing.T) {
+	c := twoSeconds(t)
+	c.r.CPU = 500 * msec
+	c.r.LaneLateness = []result.Percentiles{{P99: new(20.0)}, {P99: new(70.0)}, {}, {P99: new(30.0)}}
+	s := result.Summary{Generator: result.Generator{CouldOpsPerSec: 212}}
+	c.d.Summarize(c.r, &s)
+	check(t, "rates", []float64{s.DurationSec, s.OfferedOpsPerSec, s.AchievedOpsPerSec, s.GoodputOpsPerSec},
+		[]float64{2.5, 106 / 2.5, 102 / 2.5, 90 / 2.5})
+	check(t, "outcomes", []any{s.Loop, s.SLO[0].Outcome, s.SLO[1].Outcome}, []any{"open", result.Holds, result.Fails})
+	g := s.Generator
+	check(t, "generator", []any{g.CPUPct, g.CouldOverOffered, g.WorstLaneLatenessUS, g.InFlightPeak, g.Queued, g.Shed,
+		g.DeadlineMS, g.WarmupSec},
+		[]any{20.0, new(5.0), new(70.0), 7, int64(103), int64(1030), 1000.0, 2.0})
+	check(t, "the audit's share of a core", s.Audit.CostCPUPct, 100*(100*s.Audit.CostReadNS+6*s.Audit.CostWriteNS)/2.5e9)
+	for n, want := range map[SLOCount]result.Outcome{{}: result.Undecided, {Samples: 200, Beyond: 50}: result.Holds,
+		{Samples: 200, Beyond: 51}: result.Fails} {
+		check(t, fmt.Sprint(n), Tests([]result.Limit{{P: 0.75}}, []SLOCount{n})[0].Outcome, want)
+	}
+}
+
+func TestAFailedOperationWaitsForItsDeadlineInAGap(t *testing.T) {
+	r := twoSeconds(t).r
+	check(t, "a fault at 1 s", r.GapAround(time.Second), Gap{Known: true, Worst: time.Second, Failed: 2, InDoubt: 2})
+	check(t, "a fault at 0.999 s includes the warm-up", r.GapAround(999*msec).Failed, int64(9))
+	check(t, "a fault at 3.5 s", r.GapAround(3500*msec), Gap{Known: true, Worst: 2 * msec})
+	check(t, "a fault at 3.501 s", r.GapAround(3501*msec), Gap{})
+	check(t, "a window that ends at 1.2 s", r.GapAround(-3800*msec).InDoubt, int64(0))
+	check(t, "waits", r.WaitsAround([]time.Duration{2 * time.Second, time.Second}), []result.Wait{{WorstUS: 20e3},
+		{TSec: 0.1, WorstUS: 1e6, Failed: 1}, {TSec: 1.2, WorstUS: 1e6, Failed: 1, InDoubt: 2}, {TSec: 2.5, WorstUS: 2e3}})
+	check(t, "InGapWindow", []bool{InGapWindow(-time.Second - 1), InGapWindow(-time.Second), InGapWindow(5*time.Second - 1),
+		InGapWindow(5 * time.Second)},
+		[]bool{false, true, true, false})
+}
+
+func TestAClosedLoopIsBlockedUntilAFailureEnds(t *testing.T) {
+	c := newLedger(t, Config{Closed: 2})
+	recordFinished(c.r.lanes[0], finished{n: 1, out: target.Failed, due: 100 * msec, service: 30 * msec},
+		finished{n: 1, out: target.OK, service: 250*msec - 1}, finished{n: 2, out: target.NotFound, service: 250 * msec},
+		finished{n: 4, out: target.OK, lag: time.Hour}) // too late for a histogram, but not a failure
+	c.tick(0)
+	c.r.lanes[1].window.end = c.w.measured + 700*msec
+	c.finish()
+	row, all := c.r.Timeline[0], c.r.All
+	check(t, "timeline", []any{row.LastFailed, row.Stalled}, []any{130 * msec, int64(2)})
+	check(t, "operations", []any{all.OK, all.Response.Samples, all.Response.Infinite}, []any{int64(7), int64(8), []string{"p50", "max"}})
+	check(t, "a stopped run", []any{c.r.Interrupted, c.r.Duration, len(c.r.Seconds)}, []any{true, 700 * msec, 0})
+}
+
+func TestLittlesLawIsTestedWithEnoughSamples(t *testing.T) {
+	f := func(seconds time.Duration, samples int64, inFlight float64, want *float64) {
+		t.Helper()
+		r := Report{Duration: seconds * time.Second, Busy: 4 * seconds * time.Second, InFlightSamples: samples, InFlightMean: inFlight}
+		check(t, fmt.Sprint(samples, inFlight), r.little(), want)
+	}
+	f(2, 1000, 5, new(0.2))
+	f(2, 1000, 1, new(-0.75))
+	f(2, 1000, 0.99, nil)
+	f(2, 999, 5, nil)
+	f(10, 1800, 5, new(0.2)) // 90 % of one sample every 5 ms
+	f(10, 1799, 5, nil)
+}

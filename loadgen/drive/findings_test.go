@@ -1,0 +1,239 @@
+package drive
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"headroom/loadgen/result"
+	"headroom/loadgen/target"
+)
+
+// newAudit returns an audit of 100 keys for writer 9.
+func newAudit() *audit { return &audit{enabled: true, writer: 9, table: newTable(100)} }
+
+// auditKey plays a history on a key and returns its entry. A lower-case letter begins a write (w) or
+// a delete (d). The oldest one in flight then succeeds (+), fails (-) or ends in doubt (?). Write n
+// ends at n*100 ms.
+func auditKey(a *audit, key uint64, history string) (entry, uint32) {
+	var inFlight []write
+	for _, step := range history {
+		if step == 'w' || step == 'd' {
+			inFlight = append(inFlight, a.table.begin(key, step == 'd'))
+			continue
+		}
+		w := inFlight[0]
+		inFlight = inFlight[1:]
+		a.wrote(key, w, map[rune]target.Outcome{'+': target.OK, '-': target.Failed, '?': target.InDoubt}[step],
+			100*msec*time.Duration(w.seq))
+	}
+	return a.table.load(key)
+}
+
+// responseWith returns a response with a write of writer 9, or without a record if seq is zero.
+func responseWith(key uint64, seq uint32) *target.Result {
+	if seq == 0 {
+		return &target.Result{Outcome: target.NotFound}
+	}
+	r := &target.Result{Outcome: target.OK, Value: make([]byte, 64)}
+	stamp(r.Value, header{writer: 9, key: key, seq: seq})
+	return r
+}
+
+func TestAReadIsCheckedAgainstTheHistoryOfItsKey(t *testing.T) {
+	// The findings are for no record and for writes 1, 2 and so on: . is fine, n a false not-found,
+	// s a stale read and c a corrupt value.
+	for history, want := range map[string]string{
+		"":       ".c",
+		"w":      "..c",
+		"w+":     "n.c",
+		"w+w+":   "ns.c",
+		"w+w":    "n..c",
+		"w+w?":   "n..c",
+		"w+w-":   "n.",
+		"w+d":    "..",
+		"w+d+":   ".s",
+		"w+d-":   "n.",
+		"w+d?":   "..",
+		"w+d+w+": "nss.c",
+		"w+ww++": "ns..c", // either of two overlapping writes may remain
+		"w+dw++": ".s",
+		"w+w?w+": "ns..c", // a write in doubt may be applied late
+		"w+d?w+": ".ss.c",
+	} {
+		a, got := newAudit(), ""
+		before, ms := auditKey(a, 5, history)
+		for seq := range uint32(len(want)) {
+			got += map[finding]string{fine: ".", falseNotFound: "n", stale: "s", corrupt: "c"}[a.check(5, before, ms, responseWith(5, seq))]
+		}
+		check(t, "findings after "+history, got, want)
+	}
+	a := newAudit()
+	before, _ := auditKey(a, 5, "w+")
+	check(t, "another key's value", a.check(5, before, 0, responseWith(6, 1)), corrupt)
+	check(t, "a failed read", a.check(5, before, 0, &target.Result{Outcome: target.Failed}), fine)
+	auditKey(a, 5, "w+")
+	check(t, "writes that overlap the read",
+		[]finding{a.check(5, before, 0, responseWith(5, 1)), a.check(5, before, 0, responseWith(5, 2))}, []finding{fine, fine})
+	a.writer++
+	check(t, "an earlier run's value", a.check(5, before, 0, responseWith(5, 1)), stale)
+}
+
+func TestEachFindingHasItsOwnCounter(t *testing.T) {
+	a := newAudit()
+	before, ms := auditKey(a, 5, "w+w+w?w-w+")
+	for f, n := range map[finding]int{stale: 2, corrupt: 4, falseNotFound: 5, fine: 1} {
+		for i := range n {
+			a.count(f, 5, before, ms, responseWith(5, 1), 1200*msec-time.Duration(i)*msec)
+			a.countBack(f, 5, before, 0)
+		}
+	}
+	a.checkBack(5, before, ms, responseWith(5, 2), 0)
+	check(t, "audit", a.summary(), result.Audit{Enabled: true, AcknowledgedWrites: 3, InDoubtWrites: 1, StaleReads: 2, Corrupt: 2 * 4,
+		FalseNotFound: 5, Lost: 2 + 5 + 1, ReadBack: 1, StaleAgeMaxMS: 1200 - 500})
+	check(t, "listed findings", []int{len(a.takeFindings()), len(a.takeFindings())}, []int{23, 0})
+
+	a.ttl = 10 * time.Second // less a margin of 2 s
+	check(t, "may have expired", []bool{a.mayBeGone(500, 8500*msec), a.mayBeGone(500, 8501*msec)}, []bool{false, true})
+}
+
+func TestACounterMustNotFallBelowItsAcknowledgedIncrements(t *testing.T) {
+	f := func(lost int64, values ...int64) {
+		t.Helper()
+		a := newAudit()
+		a.increments, a.counterKeys = true, true
+		for _, v := range values {
+			a.incremented(5, a.beginIncrement(5), &target.Result{Outcome: target.OK, Count: v}, 0)
+		}
+		a.incremented(5, a.beginIncrement(5), &target.Result{Outcome: target.InDoubt}, 0)
+		a.incremented(5, a.beginIncrement(5), &target.Result{Outcome: target.Failed, Count: 1}, 0)
+		check(t, fmt.Sprint(values), a.summary(),
+			result.Audit{Enabled: true, AcknowledgedWrites: int64(len(values)), InDoubtWrites: 1, Lost: lost, LostIncrements: lost})
+	}
+	f(0, 40, 41, 42)
+	f(1, 40, 41, 41)
+	f(0, 40, 50, 51) // other clients may increment too
+	f(8, 40, 50, 43, 44)
+	f(40+2, 40, 1, 2, 1)
+}
+
+// evictionCount is a target that reports a number of evictions.
+type evictionCount int64
+
+func (n *evictionCount) Evicted(context.Context) (int64, error) { return int64(*n), nil }
+
+func TestNoMoreRecordsAreExcusedThanWereEvicted(t *testing.T) {
+	a, evicted := newAudit(), evictionCount(100)
+	a.evicted.of = &evicted
+	a.evicted.begin()
+	f := func(total evictionCount, want ...int64) {
+		t.Helper()
+		evicted = total
+		for range 5 {
+			a.countBack(falseNotFound, 5, 0, 0)
+		}
+		a.count(falseNotFound, 5, 0, 0, nil, 0)
+		s := a.summary()
+		check(t, "evicted, lost, evicted reads and false not-founds", []int64{s.Evicted, s.Lost, s.EvictedReads, s.FalseNotFound}, want)
+	}
+	f(100, 0, 5, 0, 1)
+	f(101, 1, 9, 1, 1)
+	f(104, 4, 11, 2, 1)
+	f(200, 9, 11, 3, 1)
+	f(12, 12, 13, 4, 1) // the target has restarted and counts from zero
+}
+
+// goodRun returns the summary of an open loop without any finding, which is at the threshold of
+// each check.
+func goodRun() *result.Summary {
+	op := result.Operation{Count: 1000, OK: 1000, Response: result.Percentiles{P99: new(1000.0)},
+		Lateness: result.Percentiles{P99: new(100.0)}}
+	return &result.Summary{Loop: "open", OfferedOpsPerSec: 1000, AchievedOpsPerSec: 990, All: op,
+		Operations: map[string]result.Operation{"get": op},
+		Audit:      result.Audit{Enabled: true}, Steady: result.Steady{Rule: "MSER", Reached: true},
+		Generator: result.Generator{GOMAXPROCS: 2, CPUPct: 160, StealPct: 1, CouldOverOffered: new(1.5), LittleResidual: new(0.05),
+			WorstLaneLatenessUS: new(200.0), Lateness: result.Percentiles{P99: new(100.0)}}}
+}
+
+func TestVerdictsBeginBeyondTheirThresholds(t *testing.T) {
+	f := func(want string, change func(s *result.Summary)) {
+		t.Helper()
+		s := goodRun()
+		change(s)
+		var got []string
+		for _, v := range Verdicts(s, nil) {
+			if v.Level != result.Info {
+				got = append(got, string(v.Level), v.Rule)
+			}
+		}
+		check(t, "verdicts", strings.Join(got, " "), want)
+	}
+	const limited = "fail GENERATOR-LIMITED"
+	f("", func(*result.Summary) {})
+	f(limited, func(s *result.Summary) { *s.All.Lateness.P99 = 101 })
+	f("", func(s *result.Summary) { *s.All.Lateness.P99, *s.All.Response.P99 = 50, 60 })
+	f(limited, func(s *result.Summary) { *s.All.Lateness.P99, *s.All.Response.P99 = 51, 60 })
+	f(limited, func(s *result.Summary) { *s.Generator.WorstLaneLatenessUS = 201 })
+	f("", func(s *result.Summary) { *s.Generator.WorstLaneLatenessUS, *s.All.Response.P99 = 300, 3000 })
+	f(limited, func(s *result.Summary) { s.Generator.CPUPct = 161 })
+	f(limited, func(s *result.Summary) { *s.Generator.CouldOverOffered = 1.49 })
+	f("warn GENERATOR-LIMITED warn R10", func(s *result.Summary) { s.Generator.Shed, s.Generator.LocalNodes = 1, 1 })
+	f("", func(s *result.Summary) { s.Generator.Shed, s.Generator.Queued = 1, 1 })
+	for lagUS, want := range map[float64]string{1000: "", 1001: "warn GENERATOR-LIMITED", 10_000: "warn GENERATOR-LIMITED",
+		10_001: limited} {
+		f(want, func(s *result.Summary) { s.Target, *s.All.Lateness.P99 = "null", lagUS })
+	}
+	f(limited, func(s *result.Summary) { s.Target, s.AchievedOpsPerSec = "null", 989 })
+	f("warn R4", func(s *result.Summary) { s.AchievedOpsPerSec = 989 })
+	f("warn R4", func(s *result.Summary) { s.Operations["put"] = result.Operation{OK: 1000, Failed: 1, InDoubt: 1} })
+	f("warn R1", func(s *result.Summary) { s.Loop = "closed" })
+	f("warn R5", func(s *result.Summary) { s.Steady.FromSec = 1 })
+	f("warn R5", func(s *result.Summary) { s.Steady.Reached = false })
+	f("", func(s *result.Summary) { s.Steady.Reached, s.Steady.Why = false, result.ScheduleChanges })
+	f("warn R10", func(s *result.Summary) { s.Generator.StealPct = 1.01 })
+	f("warn R10", func(s *result.Summary) { s.Generator.SharedHost = true })
+	f("warn CLOCK", func(s *result.Summary) { s.Generator.WallStepMS = 1 })
+	f("warn LITTLE", func(s *result.Summary) { *s.Generator.LittleResidual = 0.051 })
+	f("warn LITTLE", func(s *result.Summary) { *s.Generator.LittleResidual, s.All.Failed = -0.051, 10 })
+	f("", func(s *result.Summary) { *s.Generator.LittleResidual, s.All.Failed, s.All.InDoubt = 0.5, 10, 1 })
+	f("warn INTERRUPTED", func(s *result.Summary) { *s.Generator.LittleResidual, s.Interrupted = 0.5, true })
+	f("fail EMPTY", func(s *result.Summary) { s.All.OK = 0 })
+	f("fail TARGET", func(s *result.Summary) { s.Audit.ReadBackFailed = 1 })
+	f("warn TARGET", func(s *result.Summary) { s.NothingFromSec, s.Faults = new(3.0), []result.Fault{{}} })
+	for outcome, want := range map[result.Outcome]string{result.Holds: "", result.Fails: "fail SLO", result.Undecided: "fail SLO"} {
+		f(want, func(s *result.Summary) { s.SLO = []result.LimitTest{{Outcome: outcome}} })
+	}
+	for a, want := range map[result.Audit]string{{Lost: 1}: "fail AUDIT", {StaleReads: 1}: "fail AUDIT", {Corrupt: 1}: "fail AUDIT",
+		{FalseNotFound: 1}: "fail AUDIT", {Evicted: 1}: "warn EVICTED", {EvictedReads: 1}: "warn EVICTED", {InDoubtWrites: 1}: "",
+		{Linear: &result.Linearity{Windows: 1, Violations: 1}}:                 "warn LINEARIZABLE",
+		{Linear: &result.Linearity{Windows: 1, Violations: 1, Promised: true}}: "fail LINEARIZABLE",
+		{Linear: &result.Linearity{Windows: 1, Undecided: 1, Promised: true}}:  "",
+	} {
+		a.Enabled = true
+		f(want, func(s *result.Summary) { s.Audit = a })
+	}
+}
+
+func TestVerdictsQuoteTheirNumbers(t *testing.T) {
+	s := goodRun()
+	*s.All.Lateness.P99, *s.All.Response.P99, s.AchievedOpsPerSec = 500, 2500, 750
+	s.Audit = result.Audit{Enabled: true, AcknowledgedWrites: 90, Lost: 7, StaleReads: 6, Corrupt: 5, FalseNotFound: 4,
+		ReadBack: 20, KeysWritten: 30}
+	s.SLO = []result.LimitTest{{Limit: result.Limit{Op: "get", Percentile: "p99", P: 0.99, LatencyUS: 1500}, Samples: 800,
+		Beyond: 9, Outcome: result.Fails}}
+	s.Operations["put"], s.Operations["scan"] = result.Operation{Failed: 1, InDoubt: 2}, result.Operation{Failed: 10, InDoubt: 20}
+	text := fmt.Sprint(Verdicts(s, map[string]int64{"a": 2, "b": 9, "c": 1, "d": 5}))
+	for _, want := range []string{
+		"of 90 acknowledged writes 7 were lost; 6 stale reads, 5 corrupt values, 4 false not-founds (20 of 30 written keys",
+		"get.p99 <= 1.5 ms missed: 9 of 800 operations were slower, 8 allowed",
+		"p99 of 500 us, which is 20 % of the response p99 of 2.5 ms",
+		"achieved 750 of 1000 offered operations/s (75.0 %)",
+		"11 operations failed and 22 are in doubt", "9 x b; 5 x d; 2 x a)",
+	} {
+		if !strings.Contains(text, want) {
+			t.Errorf("the verdicts lack %q: %s", want, text)
+		}
+	}
+}
