@@ -51,7 +51,8 @@ func TestAVerdictCountsTheWindowsOfAllKeys(t *testing.T) {
 	recordAll(s, 3, stale, readOf(2, 130), deleted, writeOf(2, 120))
 	recordAll(s, 9, writeOf(1, 20), writeOf(2, 30), readOf(1, 40))
 	recordAll(s, 1030, readOf(0, 20))
-	want := Verdict{Keys: 3, Windows: 4, Operations: 10, Violations: 2, Violated: []uint64{3, 9}, First: []Op{writeOf(2, 120), deleted, stale},
+	want := Verdict{Keys: 3, Windows: 4, Operations: 10, Violations: 2, Violated: []uint64{3, 9},
+		First:  []Op{writeOf(2, 120), deleted, stale},
 		Judged: []Judged{{3, 10, 2, Fits}, {3, 110, 4, Violates}, {9, 10, 3, Violates}, {1030, 10, 1, Fits}}}
 	check(t, "verdict", s.Check(time.Hour), want)
 	late := s.Check(0)

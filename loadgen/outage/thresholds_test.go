@@ -212,7 +212,8 @@ func TestTheWarningDescribesTheLongestUnexplainedOutage(t *testing.T) {
 	f("an outage started at 2.50 s and lasted 999 ms: no operation failed or stalled", short)
 	f("2 outages; the longest started at 20.00 s and lasted 1.00 s, until the end of the run: "+
 		"3 operations failed, 4 are in doubt and 7 stalled; n left; the generator itself was paused for 300 ms", short,
-		result.Outage{StartSec: 20, DurationSec: 1, Ongoing: true, Failed: 3, InDoubt: 4, Stalled: 7, GeneratorPauseMS: 300, Topology: []string{"n left"}},
+		result.Outage{StartSec: 20, DurationSec: 1, Ongoing: true, Failed: 3, InDoubt: 4, Stalled: 7, GeneratorPauseMS: 300,
+			Topology: []string{"n left"}},
 		result.Outage{StartSec: 51, DurationSec: 8})
 	check(t, "not measured", Verdicts(&result.Summary{}), []result.Verdict{})
 }

@@ -38,7 +38,8 @@ const (
 // newSpec returns a search with ACT's load on a device that exists only in memory.
 func newSpec(t *testing.T) Spec {
 	return Spec{Dir: t.TempDir(), Path: "emulated:nvme@1:memory:1MiB", Seed: 7,
-		Load:     device.Load{ReadShare: device.ACTReadShare, Record: device.ACTRecord, Block: device.ACTBlock, LowWater: device.ACTLowWater},
+		Load: device.Load{ReadShare: device.ACTReadShare, Record: device.ACTRecord, Block: device.ACTBlock,
+			LowWater: device.ACTLowWater},
 		Limits:   []device.Limit{{Over: time.Millisecond, Share: 0.05}},
 		Duration: finalLength, Warmup: 2 * time.Second, Slice: 10 * time.Second, Step: stepLength}
 }
@@ -63,7 +64,8 @@ func TestTheSearchDoublesBisectsAndBacksOffByATenth(t *testing.T) {
 	f := func(stepLimit, finalLimit, wantRate float64, wantPassed bool, wantSteps ...float64) {
 		t.Helper()
 		r := mustQualify(t, newSpec(t), func(cfg device.Config) device.Report {
-			return device.Report{Passed: cfg.Load.Rate <= map[time.Duration]float64{stepLength: stepLimit, finalLength: finalLimit}[cfg.Duration]}
+			return device.Report{Passed: cfg.Load.Rate <= map[time.Duration]float64{stepLength: stepLimit,
+				finalLength: finalLimit}[cfg.Duration]}
 		})
 		var steps []float64 // negative if the rate failed
 		for _, s := range r.Searched {
@@ -81,7 +83,8 @@ func TestTheSearchDoublesBisectsAndBacksOffByATenth(t *testing.T) {
 	f(0, 400, 375, true, -375)
 
 	r := mustQualify(t, newSpec(t), func(device.Config) device.Report { return device.Report{Passed: true} })
-	check(t, "the last doubling, and the bisection below it", []float64{r.Searched[12].Rate, r.Searched[13].Rate}, []float64{375 << 12, 375 * 3 << 10})
+	check(t, "the last doubling, and the bisection below it", []float64{r.Searched[12].Rate, r.Searched[13].Rate},
+		[]float64{375 << 12, 375 * 3 << 10})
 }
 
 func TestALateGeneratorIsNotBlamedOnTheDevice(t *testing.T) {
@@ -129,7 +132,8 @@ func TestTheFinalRunIsSummarized(t *testing.T) {
 			Stopped: true, LateSelf: true, Operations: map[string]result.Operation{kinds[0]: reads, kinds[1]: {OK: 20}, kinds[2]: {OK: 4}}}
 	})
 	// A block holds 85 records. 2,550 writes fill 30 blocks, and defragmentation doubles that.
-	check(t, "load", r.Load, Load{ReadShare: 2.0 / 3, RecordBytes: 1536, BlockBytes: 128 << 10, LowWater: 0.5, ReadsPerS: 5100, BlocksPerS: 60})
+	check(t, "load", r.Load, Load{ReadShare: 2.0 / 3, RecordBytes: 1536, BlockBytes: 128 << 10, LowWater: 0.5, ReadsPerS: 5100,
+		BlocksPerS: 60})
 	check(t, "result", []any{r.ACTX, r.Passed, r.Why, r.Worst}, []any{new(7650.0 / 3000), false, "slow", 1})
 	check(t, "verdicts", levels(r.Verdicts), "fail LIMITS warn GENERATOR-LIMITED info EMULATED warn INTERRUPTED")
 	check(t, "the share of the lag", strings.Contains(r.Verdicts[1].Text, " is 25 % of "), true)
@@ -139,7 +143,8 @@ func TestTheFinalRunIsSummarized(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := run.Summary
-	check(t, "summary", []any{s.DurationSec, s.OfferedOpsPerSec, s.AchievedOpsPerSec, s.GoodputOpsPerSec, s.All.Count, s.Interrupted, s.Verdicts},
+	check(t, "summary", []any{s.DurationSec, s.OfferedOpsPerSec, s.AchievedOpsPerSec, s.GoodputOpsPerSec, s.All.Count,
+		s.Interrupted, s.Verdicts},
 		[]any{4.0, 448.0 / 4, 324.0 / 4, 324.0 / 4, int64(448), true, r.Verdicts})
 	meters, err := run.Meters()
 	check(t, "measured time", []any{meters[result.MeterMeasured].Diff(), err}, []any{4e9, nil})
@@ -148,7 +153,8 @@ func TestTheFinalRunIsSummarized(t *testing.T) {
 		func(l *device.Load) { l.LowWater = 0.4 }, func(l *device.Load) { l.ReadShare = 0.5 }} {
 		other := spec
 		change(&other.Load)
-		check(t, "ACT's unit for another load", mustQualify(t, other, func(device.Config) device.Report { return device.Report{} }).ACTX, (*float64)(nil))
+		check(t, "ACT's unit for another load",
+			mustQualify(t, other, func(device.Config) device.Report { return device.Report{} }).ACTX, (*float64)(nil))
 	}
 }
 
@@ -156,9 +162,11 @@ func TestASecondIsRecordedWithItsFailures(t *testing.T) {
 	spec := newSpec(t)
 	spec.Load.Rate = 100
 	mustQualify(t, spec, func(cfg device.Config) device.Report {
-		c := device.SecondOf{Offered: 101, OK: 99, Failed: 1, Response: result.NewHistogram(), Service: result.NewHistogram(), Lateness: result.NewHistogram()}
+		c := device.SecondOf{Offered: 101, OK: 99, Failed: 1, Response: result.NewHistogram(), Service: result.NewHistogram(),
+			Lateness: result.NewHistogram()}
 		for rank := int64(1); rank <= 99; rank++ {
-			if err := errors.Join(c.Response.RecordValue(rank*4e6), c.Service.RecordValue(rank*3e6), c.Lateness.RecordValue(rank*1e6)); err != nil {
+			if err := errors.Join(c.Response.RecordValue(rank*4e6), c.Service.RecordValue(rank*3e6),
+				c.Lateness.RecordValue(rank*1e6)); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -62,9 +62,11 @@ func TestMeasurementsAreStoredInTheDocumentedColumns(t *testing.T) {
 }
 
 func TestResourceSamplesAreStoredInTheDocumentedColumns(t *testing.T) {
-	checkCSV(t, "generator.csv", "1.000,2.5,3.5,4.125,5.125,6.5,7.5,8,9,10.125,11.5,12.0,13,14,15,16.000000001,17.000000001,18,19.000000001\n"+
-		"2.000,,,,0.000,0.0,,0,0,,,,0,0,0,0.000000000,0.000000000,0,0.000000000",
-		[]GeneratorSample{{1, 2.5, 3.5, 4.125, 5.125, 6.5, 7.5, 8, 9, 10.125, 11.5, 12, 13, 14, 15, 16.000000001, 17.000000001, 18, 19.000000001},
+	checkCSV(t, "generator.csv",
+		"1.000,2.5,3.5,4.125,5.125,6.5,7.5,8,9,10.125,11.5,12.0,13,14,15,16.000000001,17.000000001,18,19.000000001\n"+
+			"2.000,,,,0.000,0.0,,0,0,,,,0,0,0,0.000000000,0.000000000,0,0.000000000",
+		[]GeneratorSample{{1, 2.5, 3.5, 4.125, 5.125, 6.5, 7.5, 8, 9, 10.125, 11.5, 12, 13, 14, 15, 16.000000001, 17.000000001, 18,
+			19.000000001},
 			{TSec: 2, CPUPct: -1, GCCPUPct: -1, GCPauseMaxUS: -1, StealPct: -1, WallStepMS: -1, NetBusyPct: -1, NetDropped: -1}},
 		(*Writer).Generator, func(r *Run) ([]GeneratorSample, error) { return r.Generator, nil })
 	idle := UnknownSample()
@@ -72,8 +74,10 @@ func TestResourceSamplesAreStoredInTheDocumentedColumns(t *testing.T) {
 	checkCSV(t, "nodes/n.csv", "1.000,1,v,2,3,4,5,6,7,8.5,9,10,11.5,12,1,13.5,14,15,16,17.125,18,19,20.5\n"+
 		"0.000,1,,,,,,,,,,,,,0,,,,,0.000,0,0,\n0.000,1,,0,,,,,,,,,,,0,,,,,0.000,0,0,0.0",
 		[]NodeSample{{TSec: 1, Up: true, ViewKey: "v", Members: 2, PartitionsLeft: 3, BytesLeft: 4, Masters: 5, Copies: 6, RSSBytes: 7,
-			CPUPct: 8.5, Unavailable: 9, UsedBytes: 10, NetBusyPct: 11.5, NetDropped: 12, StopWrites: true, DevicePct: 13.5, DeviceQueued: 14,
-			DevicesFailed: 15, Evicted: 16, CPUSec: 17.125, NetSentBytes: 18, NetReceivedBytes: 19, CPUBusyPct: new(20.5)}, UnknownSample(), idle},
+			CPUPct: 8.5, Unavailable: 9, UsedBytes: 10, NetBusyPct: 11.5, NetDropped: 12, StopWrites: true, DevicePct: 13.5,
+			DeviceQueued:  14,
+			DevicesFailed: 15, Evicted: 16, CPUSec: 17.125, NetSentBytes: 18, NetReceivedBytes: 19, CPUBusyPct: new(20.5)},
+			UnknownSample(), idle},
 		func(w *Writer, s NodeSample) { w.Node("n", s) }, func(r *Run) ([]NodeSample, error) { return r.Nodes["n"], nil })
 	checkCSV(t, "devices/n.csv", "1.000,d,2.000,3.5,4.5,5.5,6.5,7.5,8.5,9.5,,11.125,12.5",
 		[]DeviceSample{{1, "d", 2, 3.5, 4.5, 5.5, 6.5, 7.5, 8.5, 9.5, math.NaN(), 11.125, 12.5}},
@@ -133,7 +137,8 @@ func TestOpenReportsEveryCorruptFile(t *testing.T) {
 	}
 	const stages = ",0,0,0,0,0,0,0,0,0,0,0,"
 	r := Run{Dir: folderOf(t, map[string]string{stagesFile: headerOf(stagesHeader()) +
-		"0,get,n,0" + stages + "0\n0,get,n,-1" + stages + "0\n0,get,n,inf" + stages + "0\n0,get,n,1" + stages + "\n0,get,n,1" + stages + "inf\n"})}
+		"0,get,n,0" + stages + "0\n0,get,n,-1" + stages + "0\n0,get,n,inf" + stages + "0\n" +
+		"0,get,n,1" + stages + "\n0,get,n,1" + stages + "inf\n"})}
 	if got, err := r.Stages(); len(got["get"]) != 1 || err == nil || !strings.Contains(err.Error(), ": 4 lines without a time") {
 		t.Errorf("got %d stage samples and %v, want one, and an error about 4 lines", len(got["get"]), err)
 	}

@@ -80,7 +80,8 @@ func TestAnUndecidedProbeCountsBetweenTheAnswerAndTheFailure(t *testing.T) {
 func TestAPassAtOrAboveAFailedRateIsAContradiction(t *testing.T) {
 	for rate, want := range map[float64]bool{150: true, 200: true, 201: false} {
 		k := Knee{Probes: []Probe{probeAt(PhaseProbe, 100, Holds), probeAt(PhaseProbe, 200, Holds), probeAt(PhaseProbe, 400, Fails),
-			probeAt(PhaseConfirm, rate, Fails), probeAt(PhaseConfirm, 120, Holds), probeAt(PhaseUp, 500, Fails), probeAt(PhaseDown, 90, Fails)}}
+			probeAt(PhaseConfirm, rate, Fails), probeAt(PhaseConfirm, 120, Holds), probeAt(PhaseUp, 500, Fails),
+			probeAt(PhaseDown, 90, Fails)}}
 		var wantProbes [2]*Probe
 		if want {
 			wantProbes = [2]*Probe{&k.Probes[1], &k.Probes[3]}
@@ -93,7 +94,8 @@ func TestAPassAtOrAboveAFailedRateIsAContradiction(t *testing.T) {
 func TestAReplayStatesItsSpeedHitsAndSkippedCommands(t *testing.T) {
 	r := Replay{Speed: 0.5, HitRatio: new(0.875), Trace: Trace{File: "t", Format: "meta", Rows: 9, Requests: 8, Keys: 7,
 		HitRatio: new(0.9), Commands: Commands{{"GET", 8}}, Skipped: Commands{{"EVAL", 30}, {"PING", 4}}}}
-	check(t, "replay", r.String(), "replay of t at speed 0.5: hit ratio 87.5 % (90.0 % in the trace); 34 commands skipped (EVAL 30, PING 4)")
+	check(t, "replay", r.String(),
+		"replay of t at speed 0.5: hit ratio 87.5 % (90.0 % in the trace); 34 commands skipped (EVAL 30, PING 4)")
 	check(t, "trace", r.Trace.String(), "t (meta): 9 rows, 8 requests, 7 keys; GET 8")
 	check(t, "empty replay", (&Replay{Trace: Trace{File: "t"}}).String(), "replay of t: hit ratio not measured; no commands skipped")
 	var many Commands

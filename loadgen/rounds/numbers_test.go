@@ -131,7 +131,8 @@ func TestOneRoundWithFailuresMakesALatencyInfinite(t *testing.T) {
 	check(t, "point", got.Points[0],
 		result.CurvePoint{Dir: "last", OpsPerSec: 2000, P50US: new(100.0), P50: exactly(100), DeviceReadsPerGet: new(0.7)})
 	check(t, "unknown CPU time", got.Summary.CPUUS, (*result.Estimate)(nil))
-	check(t, "limits", []any{got.Points[1].LimitedBy, got.Points[2].LimitedBy, got.Points[2].Closed}, []any{result.BySteal, result.ByGenerator, true})
+	check(t, "limits", []any{got.Points[1].LimitedBy, got.Points[2].LimitedBy, got.Points[2].Closed},
+		[]any{result.BySteal, result.ByGenerator, true})
 	limits := Limits{ReadP99US: 10, WriteP99US: 20}
 	check(t, "hold", []bool{limits.hold(new(10.0), new(20.0)), limits.hold(new(11.0), new(5.0)), limits.hold(new(5.0), new(21.0))},
 		[]bool{true, false, false})
@@ -179,7 +180,8 @@ func TestRoundsRotateAndEndByPrecisionOrBudget(t *testing.T) {
 	check(t, "steps", fmt.Sprint(steps), "[0/1/0 1/1/0 0/1/2000 0/1/400 1/1/2000 "+ // only the first misses the limit
 		"1/2/0 1/2/2000 0/2/0 0/2/2000 0/2/400 0/3/0 0/3/2000 0/3/400 1/3/0 1/3/2000]")
 	check(t, "a complete series", series[0].Validate(), nil)
-	for _, c := range []Series{{StatedLoad: 1000}, {Cores: 1}, {Cores: 1, StatedLoad: 5}, {Cores: 1, StatedLoad: 1000, Samples: memorySeries().Samples[1:]}} {
+	for _, c := range []Series{{StatedLoad: 1000}, {Cores: 1}, {Cores: 1, StatedLoad: 5},
+		{Cores: 1, StatedLoad: 1000, Samples: memorySeries().Samples[1:]}} {
 		if c.Samples == nil {
 			c.Samples = memorySeries().Samples
 		}

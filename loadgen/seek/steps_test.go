@@ -36,7 +36,8 @@ func replay(t *testing.T, cfg Config, outcomes string, want ending) (steps []Ste
 		}
 		steps, spent = append(steps, step), spent+step.Length+cfg.Overhead
 		o := map[rune][2]result.Outcome{'h': {result.Holds, result.Holds}, 'f': {result.Fails, result.Fails},
-			'g': {result.GeneratorLimited, result.Holds}, '+': {result.Undecided, result.Holds}, '-': {result.Undecided, result.Fails}}[letter]
+			'g': {result.GeneratorLimited, result.Holds}, '+': {result.Undecided, result.Holds},
+			'-': {result.Undecided, result.Fails}}[letter]
 		s.Done(o[0], o[1])
 	}
 	if step, ok := s.Next(spent); ok {

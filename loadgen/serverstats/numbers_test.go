@@ -53,7 +53,8 @@ func TestMemcachedCountersBecomeRates(t *testing.T) {
 	check(t, "counters that fell", []float64{backwards.CPUPct, backwards.NetBusyPct}, []float64{-1, -1})
 	check(t, "a restart changes the view", read("time=104;uptime=1").Gauges.ViewKey != want.ViewKey, true)
 	check(t, "server", []any{r.Server.Version, r.Server.Settings, gaps(r.Server), gaps(before.Server)}, []any{"1.6",
-		map[string]string{"threads": "4", "maxconns": "50", "replication": "none"}, []string{"resident memory"}, []string{"resident memory"}})
+		map[string]string{"threads": "4", "maxconns": "50", "replication": "none"}, []string{"resident memory"},
+		[]string{"resident memory"}})
 	for limit, want := range map[float64]float64{0: 4, 0.5: 0.5, 8: 4} {
 		check(t, "cores", Memcached(Table{"threads": "4"}, nil, Limits{Cores: limit}).Server.Cores, want)
 	}
@@ -69,15 +70,18 @@ func TestRedisInfoIsInterpreted(t *testing.T) {
 	check(t, "server", r.Server, result.Server{Product: "valkey", Version: "8.1", Cores: 0.5,
 		Settings: map[string]string{"role": "master", "save": "60 1"}})
 	s := r.Sample(nil, 0, Limits{})
-	check(t, "sample", []int64{s.UsedBytes, s.RSSBytes, s.Evicted, s.NetReceivedBytes, s.NetSentBytes, int64(s.Members)}, []int64{600, 800, 0, 10, 20, 1})
+	check(t, "sample", []int64{s.UsedBytes, s.RSSBytes, s.Evicted, s.NetReceivedBytes, s.NetSentBytes, int64(s.Members)},
+		[]int64{600, 800, 0, 10, 20, 1})
 	check(t, "CPU time without that of the main thread", []float64{r.CPUSec, r.BusySec}, []float64{5, 5})
-	for text, want := range map[string]bool{"600 noeviction": true, "601 noeviction": false, "0 noeviction": false, "500 allkeys-lru": false} {
+	for text, want := range map[string]bool{"600 noeviction": true, "601 noeviction": false, "0 noeviction": false,
+		"500 allkeys-lru": false} {
 		info["maxmemory"], info["maxmemory_policy"], _ = strings.Cut(text, " ")
 		check(t, "writes stop at "+text, Redis(info, nil, "", Limits{}).Gauges.StopWrites, want)
 	}
 	info["role"], info["valkey_version"] = "slave", ""
 	replica := Redis(info, nil, "", Limits{})
-	check(t, "replica", []any{replica.Server.Product, replica.Server.Version, replica.Server.Cores, gaps(replica.Server), replica.Gauges.ViewKey != s.ViewKey},
+	check(t, "replica", []any{replica.Server.Product, replica.Server.Version, replica.Server.Cores, gaps(replica.Server),
+		replica.Gauges.ViewKey != s.ViewKey},
 		[]any{"redis", "7.2", 1.0, []string{"persistence settings", "network utilization"}, true})
 
 	cluster := func(nodes string) result.NodeSample { return Redis(info, nil, nodes, Limits{}).Gauges }
@@ -92,7 +96,8 @@ func TestAerospikeRatesAreIntegrated(t *testing.T) {
 		return Aerospike(map[string]string{"node": "A", "get-config:context=network": "heartbeat.timeout=10",
 			"namespace/n": "memory_used_bytes=70;evicted_objects=5;stop_writes=true;migrate_tx_partitions_remaining=6;" +
 				"unavailable_partitions=3;dead_partitions=4",
-			"statistics": "process_cpu_pct=30;fabric_bulk_recv_rate=1;fabric_ctrl_recv_rate=2;fabric_meta_recv_rate=4;fabric_rw_recv_rate=8;" +
+			"statistics": "process_cpu_pct=30;" +
+				"fabric_bulk_recv_rate=1;fabric_ctrl_recv_rate=2;fabric_meta_recv_rate=4;fabric_rw_recv_rate=8;" +
 				"fabric_bulk_send_rate=10;fabric_ctrl_send_rate=20;fabric_meta_send_rate=40;fabric_rw_send_rate=80"}, "n", Limits{Cores: 4})
 	}
 	first, second := read(), read()
@@ -102,7 +107,8 @@ func TestAerospikeRatesAreIntegrated(t *testing.T) {
 	want.CPUPct, want.CPUBusyPct, want.NetReceivedBytes, want.NetSentBytes = 30, new(7.5), 5*15, 5*150
 	check(t, "after 5 s", read().Sample(second, 3*time.Second, Limits{LinkBitsPerSec: 1000}), want)
 	check(t, "server", []any{first.Instance, first.Raw["namespace.dead_partitions"], first.Server.Settings, gaps(first.Server)},
-		[]any{"A", "4", map[string]string{"heartbeat.timeout": "10"}, []string{"resident memory", "client traffic and network utilization"}})
+		[]any{"A", "4", map[string]string{"heartbeat.timeout": "10"},
+			[]string{"resident memory", "client traffic and network utilization"}})
 }
 
 func TestAHeadroomStatusDescribesOneNamespace(t *testing.T) {
