@@ -6,15 +6,16 @@ SEEDS    ?= 200
 GO       ?= go
 PREFIX   ?= /usr/local
 
-# Match the shipped programs, so that tests, checks and builds share the build cache.
-# Only the race detector needs cgo.
+# Every target compiles with the flags of the shipped programs, so that all targets and all
+# clones share the build cache. Only the race detector needs cgo.
 export CGO_ENABLED := 0
+export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 
 # Record the commit whenever git can tell it, even if GOFLAGS turns that off.
-BUILD = $(GO) build -trimpath $(shell git status -s >/dev/null 2>&1 && echo -buildvcs=auto)
+BUILD = $(GO) build $(shell git status -s >/dev/null 2>&1 && echo -buildvcs=auto)
 
 .DEFAULT_GOAL := help
-.PHONY: help accuracy apidiff build cross install uninstall packages image test check static race race-others race-storage sim sim-planted sim-figures sim-verdicts soak crash bench bench-engine bench-null bench-planner bench-peers bench-cpu bench-gate bench-scaling compat plan-bytes manifests e2e e2e-kubernetes demo fmt lint deadcode clean
+.PHONY: help release-check mutate accuracy apidiff build cross install uninstall packages image test check static race race-others race-storage sim sim-planted sim-figures sim-verdicts soak crash bench bench-engine bench-null bench-planner bench-peers bench-cpu bench-gate bench-scaling compat plan-bytes manifests e2e e2e-kubernetes demo fmt lint deadcode clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -49,7 +50,13 @@ packages: ## write .deb, .rpm and .tar.gz for amd64 and arm64, and the Helm char
 image: ## write the container image to out/headroom-image.tar, without Docker: make image IMAGE=NAME:TAG ARCH=arm64
 	@IMAGE='$(IMAGE)' ARCH='$(ARCH)' hack/image/build.sh
 
-test: $(if $(RACE),race) ## run unit tests, simulations and a short test with real processes
+# These tests run the programs in bin/ instead of building their own.
+test e2e accuracy lint: export HEADROOM_BIN = $(abspath $(BIN))
+
+# FULL=1 adds the tests that testing.Short skips, more seeds and the race detector. RACE= omits the detector.
+RACE = $(FULL)
+
+test: build $(if $(RACE),race) ## run the quick tests, a few simulated seeds and one run of real programs; FULL=1 adds the slow tests and the race detector
 	@$(MAKE) --no-print-directory -j2 test-packages test-sim
 
 # Many tests wait for networks, files and timers. More packages than CPUs therefore run
@@ -57,21 +64,32 @@ test: $(if $(RACE),race) ## run unit tests, simulations and a short test with re
 # as in headroom-node.
 .PHONY: test-packages test-sim
 test-packages test-sim: export GOGC := 400
+TEST = $(GO) test -vet=off -timeout 30m $(if $(FULL),,-short)
+AT_ONCE = $$(($$(getconf _NPROCESSORS_ONLN) + 2))
 
 test-packages:
-	$(GO) test -vet=off -timeout 30m -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) $$($(GO) list ./... | grep -vxF "$$(printf '%s\n' headroom/node/sim $(if $(RACE),$(RACED)))")
+	$(TEST) -p $(AT_ONCE) $$($(GO) list ./... | grep -vxF "$$(printf '%s\n' headroom/node/sim headroom/hack/e2e $(if $(RACE),$(RACED)))")
 
-# The first 24 seeds have all 4096 partitions. The others have 128, which halves their time.
+# These seeds have all 4096 partitions, unlike those of make sim.
 test-sim:
-	GODEBUG=asyncpreemptoff=1 nice $(GO) test -vet=off -timeout 40m ./node/sim -seeds 24
-	@test $(SEEDS) -le 24 || GODEBUG=asyncpreemptoff=1 nice $(GO) test -vet=off -timeout 40m -tags partitions128 ./node/sim -run TestSeeds -first 25 -seeds $$(($(SEEDS) - 24))
+	$(TEST) ./hack/e2e -run TestARunSurvivesAKill
+	GODEBUG=asyncpreemptoff=1 nice $(TEST) ./node/sim -seeds $(if $(FULL),24,4)
+
+release-check: ## run everything that a release must pass (hours; needs root and a quiet machine)
+	SEEDS=2000 .ci/run
+	$(MAKE) sim-verdicts NODE_HOURS=1000
+	$(MAKE) e2e FLAGS=-all-releases
+	$(MAKE) accuracy
+
+mutate: ## test a seeded sample of mutants: make mutate SEED=1 COUNT=100 PACKAGES=planner/plan
+	$(GO) -C hack/mutate run . --seed $(or $(SEED),1) --count $(or $(COUNT),100) $(PACKAGES)
 
 check: fmt-check lint test ## run the format check, lint and tests; every commit must pass
 
 race: race-storage race-others ## run the concurrent packages under the race detector (needs a C compiler)
 
 # Packages that start goroutines, in their code or their tests. No other package can race.
-# make test RACE=1 runs these only under the race detector. The simulator uses goroutines only to
+# make test FULL=1 runs these only under the race detector. The simulator uses goroutines only to
 # run independent seeds, and race-storage covers the storage engine. The planner's searches are ten
 # times slower under the detector, so it sees only a few tests that reach all of their goroutines.
 RACED = $$(grep -rlE '^\s+go \w|\.Go\(|t\.Parallel|synctest|time\.AfterFunc' --include=*.go node loadgen planner reports workloads | xargs -n1 dirname | sort -u | grep -vxE 'node/(sim|storage)|planner/(analysis|program)' | sed 's,^,headroom/,')
@@ -79,7 +97,7 @@ RACED = $$(grep -rlE '^\s+go \w|\.Go\(|t\.Parallel|synctest|time\.AfterFunc' --i
 # Two single-threaded packages are not instrumented. Computing partition tables under the
 # race detector would take a third of the CPU time of the nodes that these tests start.
 race-others:
-	CGO_ENABLED=1 $(GO) test -race -gcflags=headroom/node/partition=-race=false -gcflags=headroom/workloads/keys=-race=false -vet=off -timeout 30m -skip '$(UNRACED)' $(RACED)
+	CGO_ENABLED=1 $(GO) test -race -gcflags=headroom/node/partition=-race=false -gcflags=headroom/workloads/keys=-race=false -vet=off -timeout 30m -p $(AT_ONCE) -skip '$(UNRACED)' $(RACED)
 	CGO_ENABLED=1 $(GO) test -race -gcflags=headroom/node/partition=-race=false -gcflags=headroom/workloads/keys=-race=false -vet=off -timeout 30m -run 'EveryScenario|EachProviderGets|FewerLarger' ./planner/analysis
 	$(GO) test -vet=off -run '$(UNRACED)' ./node/server ./node/program ./loadgen/drive ./planner/observe
 
@@ -138,30 +156,30 @@ bench: ## run the hot-path benchmarks, for benchstat
 	$(GO) test -run '^$$' -bench . -benchtime 1s -count $(or $(COUNT),3) ./node/storage ./node/disk ./node/transport ./node/partition ./node/record ./loadgen/...
 
 bench-peers: build ## compare with Valkey, Redis, memcached and fio (15 minutes, needs a quiet machine); CASES= and FLAGS= select others
-	@$(GO) run -trimpath ./hack/compare $(FLAGS) $(or $(CASES),peers)
+	@$(GO) run ./hack/compare $(FLAGS) $(or $(CASES),peers)
 
 bench-cpu: build ## compare CPU per operation with Valkey, valkey-benchmark and fio (5 minutes, needs a quiet machine)
-	@$(GO) run -trimpath ./hack/compare --peers valkey,valkey-tls --each 1200ms $(FLAGS) cpu
+	@$(GO) run ./hack/compare --peers valkey,valkey-tls --each 1200ms $(FLAGS) cpu
 
 bench-gate: build ## fail if slower than an earlier commit: make bench-gate BASE=COMMIT (10 minutes)
-	@$(GO) run -trimpath ./hack/compare --base '$(or $(BASE),$(error give BASE=COMMIT))' $(FLAGS) $(or $(CASES),gate)
+	@$(GO) run ./hack/compare --base '$(or $(BASE),$(error give BASE=COMMIT))' $(FLAGS) $(or $(CASES),gate)
 
 bench-scaling: build ## derive how many cores a node can use, from its serial sections (2 minutes)
-	$(GO) build -trimpath -tags scaling -o $(BIN)/scaling/headroom-node ./node
+	$(GO) build -tags scaling -o $(BIN)/scaling/headroom-node ./node
 	$(GO) run ./hack/benchscaling -node $(BIN)/scaling/headroom-node -loadgen $(BIN)/headroom-loadgen $(FLAGS)
 
 bench-engine: ## compare the storage engine with its targets and fio (4 minutes, 9 GB, needs fio and a quiet machine); CASES= selects parts
-	@$(GO) run -trimpath ./hack/benchengine $(FLAGS) $(or $(CASES),all)
+	@$(GO) run ./hack/benchengine $(FLAGS) $(or $(CASES),all)
 
 e2e: build ## run the end-to-end tests: real processes under audited load, with node and device failures
-	$(GO) test ./hack/e2e -count 1 -e2e -timeout 80m -run '$(RUN)' -skip '$(SKIP)'
+	cd hack/e2e && $(GO) test -vet=off -e2e -timeout 40m -run '$(RUN)' -skip '$(SKIP)' $(FLAGS)
 
 accuracy: build ## check measured times and rates, repeatability and the planner's predictions (an hour, needs a quiet machine)
 	@code=0; $(GO) test ./hack/e2e -count 1 -accuracy -v -timeout 3h -run '^TestAccuracy.*$(RUN)' || code=1; \
 	test -n '$(RUN)' || $(GO) run ./hack/benchplanner || code=1; exit $$code
 
 e2e-kubernetes: image ## the Helm chart and --kubernetes on a real kubelet in a QEMU guest (see hack/kubernetes/lab.sh)
-	hack/kubernetes/lab.sh out/headroom-image.tar $(GO) test ./hack/e2e -v -count 1 -timeout 120m -run 'TestKubernetes' -programs node,loadgen,reports -kubernetes-image '$(or $(IMAGE),default)'
+	hack/kubernetes/lab.sh out/headroom-image.tar $(GO) test ./hack/e2e -v -count 1 -timeout 120m -run 'TestKubernetes' -kubernetes-image '$(or $(IMAGE),default)'
 
 demo: build ## measure three device types, size a cluster, verify it, report in out/demo (5 minutes)
 	@hack/demo.sh
@@ -177,7 +195,7 @@ fmt: ## format the code
 fmt-check:
 	@out=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$out" || { echo "not formatted (make fmt):"; echo "$$out"; exit 1; }
 
-lint: static ## run vet, staticcheck and the repository checks in hack
+lint: build static ## run vet, staticcheck and the repository checks in hack
 	$(GO) test ./hack -count 1
 
 # The linter skips itself, because loading its imports takes twice as long as everything else.

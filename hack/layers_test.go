@@ -150,19 +150,20 @@ var layers = map[string][]string{
 	"planner/drift":    {"planner/analysis", "planner/observe", "planner/planfile", "planner/requirements", "planner/store", "planner/store/registry", "workloads/exit"},
 	"planner/analysis": {"planner/explain", "planner/plan", "planner/planfile", "planner/store", "loadgen/result", "node/cluster", "planner/catalog", "planner/model", "planner/requirements", "workloads/display", "workloads/units", "planner/store/registry"},
 
-	"reports/hlog":      {"loadgen/result"},
-	"reports/stats":     {"workloads/display", "loadgen/result", "reports/hlog"},
-	"reports/chart":     {},
-	"reports/page":      {"workloads/display", "reports/chart", "workloads/text"},
-	"reports/runs":      {"workloads/display", "loadgen/result", "reports/stats", "reports/chart", "reports/page", "loadgen/outage"},
-	"reports/studies":   {"workloads/display", "loadgen/result", "reports/stats", "reports/chart", "reports/page", "reports/runs", "reports/curves"},
-	"reports/curves":    {"loadgen/result", "reports/chart", "reports/page"},
-	"reports/diff":      {"workloads/display", "loadgen/result", "reports/hlog", "reports/stats", "reports/chart", "reports/page"},
-	"reports/recompute": {"loadgen/proof", "loadgen/result", "reports/hlog", "reports/stats", "loadgen/outage"}, // proof: the same statistics, else nothing is compared
-	"reports/serve":     {"workloads/display", "loadgen/address", "loadgen/result", "reports/stats", "reports/page", "workloads/loopback", "workloads/text"},
-	"reports/capacity":  {"planner/store/registry", "loadgen/result", "reports/curves", "planner/planfile", "planner/explain", "planner/catalog", "workloads/display", "planner/model", "reports/chart", "reports/page", "workloads/text", "workloads/units"}, // the plan file's types
-	"reports/sample":    {"loadgen/proof", "loadgen/result", "loadgen/outage"},
-	"reports/program":   {"loadgen/result", "planner/planfile", "reports/...", "workloads/..."},
+	"reports/hlog":       {"loadgen/result"},
+	"reports/stats":      {"workloads/display", "loadgen/result", "reports/hlog"},
+	"reports/chart":      {},
+	"reports/page":       {"workloads/display", "reports/chart", "workloads/text"},
+	"reports/runs":       {"workloads/display", "loadgen/result", "reports/stats", "reports/chart", "reports/page", "loadgen/outage"},
+	"reports/studies":    {"workloads/display", "loadgen/result", "reports/stats", "reports/chart", "reports/page", "reports/runs", "reports/curves"},
+	"reports/curves":     {"loadgen/result", "reports/chart", "reports/page"},
+	"reports/diff":       {"workloads/display", "loadgen/result", "reports/hlog", "reports/stats", "reports/chart", "reports/page"},
+	"reports/recompute":  {"loadgen/proof", "loadgen/result", "reports/hlog", "reports/stats", "loadgen/outage"}, // proof: the same statistics, else nothing is compared
+	"reports/serve":      {"workloads/display", "loadgen/address", "loadgen/result", "reports/stats", "reports/page", "workloads/loopback", "workloads/text"},
+	"reports/capacity":   {"planner/store/registry", "loadgen/result", "reports/curves", "planner/planfile", "planner/explain", "planner/catalog", "workloads/display", "planner/model", "reports/chart", "reports/page", "workloads/text", "workloads/units"}, // the plan file's types
+	"reports/reporttest": {"reports/chart", "reports/page"},
+	"reports/sample":     {"loadgen/proof", "loadgen/result", "loadgen/outage"},
+	"reports/program":    {"loadgen/result", "planner/planfile", "reports/...", "workloads/..."},
 
 	"hack":          {},
 	"hack/pages":    {},

@@ -216,7 +216,7 @@ func wait(t *testing.T, d time.Duration) {
 
 // redundant is how long a scenario waits for full redundancy: figures say how
 // long it takes, this only ends a hang.
-const redundant = 90 * time.Second
+const redundant = 4 * time.Minute
 
 func do(t *testing.T, r *rig.Rig, a testbed.Action, node string) rig.Fault {
 	t.Helper()

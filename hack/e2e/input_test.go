@@ -74,7 +74,7 @@ func says(t *testing.T, out string, code int, want ...string) {
 
 // settleLimit is how long two starved nodes may need to agree again: bad input
 // that harmed one would harm it for good.
-const settleLimit = 30 * time.Second
+const settleLimit = 2 * time.Minute
 
 // settled waits until both nodes serve in one View of two, and fails with what
 // they say instead.

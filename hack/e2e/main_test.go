@@ -26,10 +26,15 @@ var (
 
 // longest are the tests that take minutes, longest first. make e2e prints the time of each test.
 var longest = []string{
-	"TestTheTutorialLeadsFromAServerToAReport",
+	"TestTheDemoSizesACluster",
 	"TestMachinesInNetworkNamespaces",
 	"TestHostsOverSSH",
+	"TestTheTutorialLeadsFromAServerToAReport",
 	"TestCommandsOfPagesRun",
+	"TestVerifyKillsAWholeRack",
+	"TestARollingUpgradeOfTwoRegionsLosesNoWrite",
+	"TestNamespacesChangeByRollingRestart",
+	"TestARollingUpgradeInMemoryFailsNoOperation",
 }
 
 func TestMain(m *testing.M) {
