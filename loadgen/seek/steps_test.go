@@ -109,10 +109,10 @@ func TestASearchStopsAtItsMaximum(t *testing.T) {
 
 // With its overhead a probe takes 12 s, and a confirmation 62 s.
 func TestASearchReservesTimeForItsConfirmation(t *testing.T) {
-	f := func(budgetSec time.Duration, outcomes string, want ending) {
+	f := func(budget time.Duration, outcomes string, want ending) {
 		t.Helper()
 		cfg := coarse()
-		cfg.Budget = budgetSec * time.Second
+		cfg.Budget = budget * time.Second
 		replay(t, cfg, outcomes, want)
 	}
 	f(11, "", ending{Short: true})
