@@ -93,7 +93,7 @@ func testOf(limit result.Limit, n SLOCount) result.LimitTest {
 	switch {
 	case n.Samples == 0:
 		t.Outcome = result.Undecided
-	case float64(n.Beyond) > (1-limit.P)*float64(n.Samples):
+	case n.Beyond > limit.Allowed(n.Samples):
 		t.Outcome = result.Fails
 	}
 	return t
@@ -187,8 +187,8 @@ func (v *verdicts) slo() {
 				word = "not tested over the whole duration"
 			}
 		}
-		v.add("SLO", level, "%s <= %.4g ms %s: %d of %d operations were slower, %.4g allowed", name, t.Limit.LatencyUS/1000, word, t.Beyond,
-			t.Samples, (1-t.Limit.P)*float64(t.Samples))
+		v.add("SLO", level, "%s <= %.4g ms %s: %d of %d operations were slower, %d allowed", name, t.Limit.LatencyUS/1000, word, t.Beyond,
+			t.Samples, t.Limit.Allowed(t.Samples))
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"time"
@@ -54,6 +55,13 @@ type Limit struct {
 	Percentile string  `json:"percentile"` // p50, p90, p95, p99, p99_9, p99_99
 	P          float64 `json:"p"`          // the same as a share: 0.99
 	LatencyUS  float64 `json:"latency_us"`
+}
+
+// Allowed returns how many of the samples may exceed the limit.
+func (l Limit) Allowed(samples int64) int64 {
+	// The share is rounded first, because (1 - 0.9) * 1000 is just below 100 in floating point.
+	perMillion := int64(math.Round((1 - l.P) * 1e6))
+	return samples * perMillion / 1e6
 }
 
 // Knee is knee.json: the highest rate at which an SLO held.

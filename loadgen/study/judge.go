@@ -95,7 +95,7 @@ func (j *judge) finish(r *drive.Report, p *result.Probe) (outcome, lean result.O
 			migrating := r.Blocks[drive.AllOps].Percentiles(from, to)
 			p.Migrating = &migrating
 		}
-		if t.Samples == 0 || float64(t.Beyond) > (1-l.P)*float64(t.Samples) {
+		if t.Samples == 0 || t.Beyond > l.Allowed(t.Samples) {
 			lean = result.Fails
 			if j.drill != nil {
 				t.Outcome = result.Fails

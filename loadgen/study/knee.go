@@ -236,7 +236,7 @@ func (n *knee) generatorAtFault(r *drive.Report, j *judge) bool {
 		return false
 	}
 	for i, limit := range n.Spec.SLO {
-		if float64(r.SLO[i].ByService) > (1-limit.P)*float64(r.SLO[i].Samples) {
+		if r.SLO[i].ByService > limit.Allowed(r.SLO[i].Samples) {
 			return false
 		}
 	}

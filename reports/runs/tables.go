@@ -111,15 +111,9 @@ func sloTable(f *stats.Facts) *page.Table {
 	t := &page.Table{Name: "slo", Label: "Result for each latency target over " + wholePeriod(f), Head: []string{"Target", "slower", "allowed", "verdict"}, Words: map[int]bool{3: true}}
 	for _, x := range list {
 		t.Rows = append(t.Rows, []page.Cell{{Text: target(x.Limit)}, {Text: display.Count(x.Beyond), Note: "of " + display.Count(x.Samples), Raw: fmt.Sprint(x.Beyond)},
-			{Text: display.Count(allowedSlower(x))}, {Text: string(x.Outcome), Bad: x.Outcome == result.Fails}})
+			{Text: display.Count(x.Limit.Allowed(x.Samples))}, {Text: string(x.Outcome), Bad: x.Outcome == result.Fails}})
 	}
 	return t
-}
-
-// allowedSlower returns how many of the samples may exceed the limit.
-func allowedSlower(x result.LimitTest) int64 {
-	const roundingError = 1e-6 // in floating point, (1 - 0.9) * 1000 is just below 100
-	return int64((1-x.Limit.P)*float64(x.Samples) + roundingError)
 }
 
 // discarded counts the acknowledged versions that a split cost.
