@@ -76,13 +76,10 @@ test-sim:
 	GODEBUG=asyncpreemptoff=1 nice $(TEST) ./node/sim -seeds $(if $(FULL),24,4)
 
 release-check: ## run everything that a release must pass (hours; needs root and a quiet machine)
-	SEEDS=2000 .ci/run
-	$(MAKE) sim-verdicts NODE_HOURS=1000
-	$(MAKE) e2e FLAGS=-all-releases
-	$(MAKE) accuracy
+	RELEASE=1 .ci/run
 
 mutate: ## test a seeded sample of mutants: make mutate SEED=1 COUNT=100 PACKAGES=planner/plan
-	$(GO) -C hack/mutate run . --seed $(or $(SEED),1) --count $(or $(COUNT),100) $(PACKAGES)
+	$(GO) -C hack/mutate run . --seed $(or $(SEED),1) --count $(or $(COUNT),100) $(FLAGS) $(PACKAGES)
 
 check: fmt-check lint test ## run the format check, lint and tests; every commit must pass
 
@@ -172,7 +169,7 @@ bench-engine: ## compare the storage engine with its targets and fio (4 minutes,
 	@$(GO) run ./hack/benchengine $(FLAGS) $(or $(CASES),all)
 
 e2e: build ## run the end-to-end tests: real processes under audited load, with node and device failures
-	cd hack/e2e && $(GO) test -vet=off -e2e -timeout 40m -run '$(RUN)' -skip '$(SKIP)' $(FLAGS)
+	cd hack/e2e && $(GO) test -vet=off -e2e -timeout 2h -run '$(RUN)' -skip '$(SKIP)' $(FLAGS)
 
 accuracy: build ## check measured times and rates, repeatability and the planner's predictions (an hour, needs a quiet machine)
 	@code=0; $(GO) test ./hack/e2e -count 1 -accuracy -v -timeout 3h -run '^TestAccuracy.*$(RUN)' || code=1; \

@@ -28,9 +28,7 @@ const shopRecords = 500
 
 func openShop(t *testing.T) *shop {
 	t.Helper()
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
+	needsLong(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
 	c, err := testbed.Start(ctx, testbed.Config{Nodes: 3, Binary: program("node"), Dir: scratch(t), Device: new(string),

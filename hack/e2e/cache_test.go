@@ -24,9 +24,7 @@ type cache struct {
 
 func startCache(t *testing.T, binary string, device *string) *cache {
 	t.Helper()
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
+	needsLong(t)
 	flags := map[string]string{"replication-factor": "2", "memory-limit": "8MiB", "evict-used": "50"}
 	if device != nil {
 		flags["device-size"], flags["memory-limit"], flags["commit-to-device"] = "64MiB", "2560KiB", "true"

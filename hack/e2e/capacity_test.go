@@ -22,9 +22,7 @@ import (
 // headroom-node against node i.
 func threeNodes(t *testing.T, cfg testbed.Config) (*testbed.Cluster, func(i int, args ...string) (string, int)) {
 	t.Helper()
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
+	needsLong(t)
 	cfg.Nodes, cfg.Binary, cfg.Dir = 3, program("node"), scratch(t)
 	c, err := testbed.Start(t.Context(), cfg)
 	if err != nil {

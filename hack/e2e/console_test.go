@@ -61,7 +61,7 @@ func (b *tab) shot(t *testing.T, name string) {
 func TestTheConsoleSaysThatANodeDied(t *testing.T) {
 	const phone = 390
 	b := openTab(t, phone)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*settleLimit)
 	defer cancel()
 	c, err := testbed.Start(ctx, testbed.Config{Nodes: 4, Binary: program("node"), Dir: scratch(t)})
 	if err != nil {

@@ -20,9 +20,7 @@ import (
 // names single files that are another kind of device, by testbed.Config.DeviceAt.
 func onDevices(t *testing.T, odd map[string]string, flags map[string]string) *rig.Rig {
 	t.Helper()
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
+	needsLong(t)
 	all := map[string]string{"replication-factor": "2", "device-size": "96MiB"}
 	for k, v := range flags {
 		all[k] = v
@@ -44,7 +42,7 @@ func page(t *testing.T, r *rig.Rig, node, path string) string {
 // ask is page with whatever status there is.
 func ask(t *testing.T, r *rig.Rig, node, path string) (string, int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), settleLimit)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+r.Cluster.HTTP(node)+path, nil)
 	if err != nil {
@@ -156,15 +154,15 @@ func profileOf(t *testing.T, line string) string {
 }
 
 func TestADeviceThatHangsIsGivenUp(t *testing.T) {
-	prefix := profileOf(t, "hang-after: 12s")
-	r := onDevices(t, map[string]string{"node2.device2": prefix}, map[string]string{"device-timeout": "2s"})
-	failed(t, r, "node2", prefix+r.Cluster.Devices("node2")[1], "longer than 2s")
+	prefix := profileOf(t, "hang-after: 25s")
+	r := onDevices(t, map[string]string{"node2.device2": prefix}, map[string]string{"device-timeout": "6s"})
+	failed(t, r, "node2", prefix+r.Cluster.Devices("node2")[1], "longer than 6s")
 	wait(t, 5*time.Second)
 	finish(t, r, nil)
 }
 
 func TestADeviceThatDiesIsGivenUp(t *testing.T) {
-	prefix := profileOf(t, "die-after: 12s")
+	prefix := profileOf(t, "die-after: 25s")
 	r := onDevices(t, map[string]string{"node1.device": prefix}, nil)
 	failed(t, r, "node1", prefix+r.Cluster.Devices("node1")[0], "as its profile specifies")
 	wait(t, 5*time.Second)

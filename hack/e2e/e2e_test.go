@@ -175,9 +175,15 @@ func number(v *float64) string {
 // scenario is a rig with a load that runs, for a long test.
 func scenario(t *testing.T, set ...string) *rig.Rig {
 	t.Helper()
+	return scenarioWithDeadline(t, drive.DefaultDeadline, set...)
+}
+
+// scenarioWithDeadline is like scenario, but sets the deadline of each operation.
+func scenarioWithDeadline(t *testing.T, deadline time.Duration, set ...string) *rig.Rig {
+	t.Helper()
 	needsLong(t)
 	return underLoad(t, rig.Config{Binary: program("node"), Nodes: 4, Flags: map[string]string{"replication-factor": "2"},
-		Rate: 2000, Seed: 1, Set: append([]string{"records", "20k", "value-size", "500B"}, set...)})
+		Rate: 2000, Seed: 1, Deadline: deadline, Set: append([]string{"records", "20k", "value-size", "500B"}, set...)})
 }
 
 // underLoad is a rig with its records and a load that runs; what it wrote is

@@ -14,9 +14,7 @@ import (
 
 // fakePods puts a kubectl on PATH whose pods are network namespaces, and returns its directory.
 func fakePods(t *testing.T) string {
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
+	needsLong(t)
 	name := fmt.Sprint("hrpods", os.Getpid())
 	if out, err := exec.Command("ip", "netns", "add", name).CombinedOutput(); err != nil {
 		t.Skipf("needs network namespaces: %v: %s", err, out)
@@ -42,9 +40,8 @@ func TestPodsOfAFakeKubectl(t *testing.T) {
 		t.Helper()
 		out := filepath.Join(dir, verb)
 		text, code := command(t, 5*time.Minute, program("loadgen"), append([]string{verb, "--kubernetes", "bench", "--out", out}, args...)...)
-		if t.Log(text); code != 0 && code != 3 { // a busy machine may miss a target
-			t.Fatalf("exit code %d", code)
-		}
+		t.Log(text)
+		checkExitCode(t, code, out, generatorLimited)
 		return out
 	}
 	t.Run("a killed pod returns at another address", func(t *testing.T) {

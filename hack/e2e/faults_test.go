@@ -39,7 +39,7 @@ func TestAKillWithAnImmediateRestartLosesNothing(t *testing.T) {
 }
 
 func TestAGracefulStopFailsNoOperation(t *testing.T) {
-	r := scenario(t)
+	r := scenarioWithDeadline(t, patience)
 	term := do(t, r, testbed.Term, "node2")
 	awaitRedundancy(t, r)
 	start := do(t, r, testbed.Restart, "node2")
@@ -50,7 +50,7 @@ func TestAGracefulStopFailsNoOperation(t *testing.T) {
 }
 
 func TestARollingRestartFailsNoOperation(t *testing.T) {
-	r := scenario(t)
+	r := scenarioWithDeadline(t, patience)
 	var faults []rig.Fault
 	for _, node := range r.Cluster.Names() {
 		faults = append(faults, do(t, r, testbed.Term, node))

@@ -17,9 +17,7 @@ import (
 )
 
 func TestAFullFileSystemStopsWritesAndNothingElse(t *testing.T) {
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
+	needsLong(t)
 	dir := smallDisk(t, "72m") // room for one node and little else
 	c := startOne(t, dir)
 	defer c.Close()

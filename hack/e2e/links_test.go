@@ -299,9 +299,7 @@ func explained(v string, a, b linkWrite) bool {
 }
 
 func TestTwoClustersKeepEachOtherUpToDate(t *testing.T) {
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
+	needsLong(t)
 	m, clusters := newLinked(t, "")
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -347,6 +345,9 @@ func (x *linkCluster) lag(t *testing.T, there *linkCluster, last time.Duration) 
 		x.writeOne(key, value, false)
 		acked := time.Now()
 		for there.read(t, key) != value {
+			if time.Since(acked) > settleLimit {
+				t.Fatalf("%s did not reach the other cluster within %v", value, settleLimit)
+			}
 			wait(t, time.Millisecond)
 		}
 		all = append(all, time.Since(acked))

@@ -18,7 +18,7 @@ import (
 
 var (
 	long     = flag.Bool("e2e", false, "run the long tests too")
-	parallel = flag.Int("at-once", 2*runtime.NumCPU(), "with -e2e, the number of tests that run at once")
+	parallel = flag.Int("at-once", runtime.NumCPU()+1, "with -e2e, the number of tests that run at once")
 
 	// TestMain sets the directories of the repository and of the programs.
 	sourceRoot, bin string
@@ -81,6 +81,9 @@ func runTests(m *testing.M) (int, error) {
 		return 1, err
 	}
 	totals, err := isolate.Run(os.Stdout, isolate.Config{Parallel: *parallel, First: longest, Verbose: testing.Verbose()})
+	if err == nil && totals == (isolate.Totals{}) {
+		err = errors.New("no test matches the selection")
+	}
 	return min(totals.Failed, 1), err
 }
 

@@ -171,9 +171,7 @@ func occupiedNode(t *testing.T, aerospike bool) occupied {
 
 // onOccupiedServers runs test against each kind of server.
 func onOccupiedServers(t *testing.T, test func(*testing.T, occupied)) {
-	if !*long {
-		t.Skip("starts real servers; run with -e2e")
-	}
+	needsLong(t)
 	for name, start := range map[string]func(*testing.T) occupied{"redis": occupiedRedis, "memcached": occupiedMemcached,
 		"headroom":  func(t *testing.T) occupied { return occupiedNode(t, false) },
 		"aerospike": func(t *testing.T) occupied { return occupiedNode(t, true) }} {

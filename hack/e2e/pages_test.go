@@ -28,7 +28,6 @@ func sampleRun(t *testing.T) string {
 	return dir
 }
 
-// needsLong skips where only the short scenario is wanted.
 // report makes a page by the command a user has.
 func report(t *testing.T, args ...string) string {
 	t.Helper()

@@ -163,9 +163,7 @@ func (r *region) refusesToJoin(t *testing.T, n int, why string) {
 }
 
 func TestNamespacesDoNotChangeBesideAnOlderRelease(t *testing.T) {
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
+	needsLong(t)
 	old, current := releasedProgram(t, release.Second, "node"), program("node")
 	r := twoNodes(t, old)
 	r.stop(t, 0)

@@ -44,9 +44,7 @@ func roundOf(ctx context.Context, t *testing.T, cl *client.Client, i int) int64 
 // records are written, one node is killed and so is the backup, and restores into a
 // cluster of two.
 func TestABackupUnderWritesAndKillsIsRestored(t *testing.T) {
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
+	needsLong(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	c, cl := nodesInMemory(ctx, t, 3)
@@ -113,9 +111,7 @@ func TestABackupUnderWritesAndKillsIsRestored(t *testing.T) {
 }
 
 func TestABackupWithoutRoomIsNoBackup(t *testing.T) {
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
+	needsLong(t)
 	dir := smallDisk(t, "2m")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

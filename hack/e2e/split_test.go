@@ -309,9 +309,7 @@ func (m *machines) inSteps() bool {
 
 func split(t *testing.T, a *apart) {
 	t.Helper()
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
+	needsLong(t)
 	m := newMachines(t, nodesOfSplit)
 	m.startNodes(t)
 	m.await(t, time.Minute)

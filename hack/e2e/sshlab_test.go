@@ -26,9 +26,7 @@ type sshLab struct {
 const nobody = 65534
 
 func newSSHLab(t *testing.T) *sshLab {
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
+	needsLong(t)
 	for _, tool := range []string{"ip", "nft", "ssh", "ssh-keygen", "/usr/sbin/sshd", "unshare", "setpriv"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("needs %s", tool)

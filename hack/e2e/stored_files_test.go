@@ -143,7 +143,7 @@ func writeFiles(t *testing.T, c release.Commit, out string) {
 		t.Helper()
 		args := append(strings.Fields(line), more...)
 		cmd := exec.Command(releasedProgram(t, c, args[0]))
-		cmd.Args, cmd.Dir = append([]string{"headroom-" + args[0]}, args[1:]...), out // the files name no place of this machine
+		cmd.Args, cmd.Dir = append([]string{"headroom-" + args[0]}, args[1:]...), out // the files contain no local path
 		if text, err := cmd.CombinedOutput(); err != nil && cmd.ProcessState.ExitCode() != 3 {
 			t.Fatalf("%s: %v\n%s", line, err, text)
 		}

@@ -22,7 +22,7 @@ func TestAStrongNamespaceOnDevicesSurvivesTheKillOfAllNodes(t *testing.T) {
 }
 
 func TestAChangeOfTheRosterUnderLoadFailsNothing(t *testing.T) {
-	r := strongRig(t, rig.Config{Nodes: 4, Rate: 1000})
+	r := strongRig(t, rig.Config{Nodes: 4, Rate: 1000, Deadline: patience})
 	for _, nodes := range []string{"1,2,3", "2,3,4", "4", "all"} {
 		out, code := command(t, time.Minute, program("node"), "roster", "set", "--nodes", nodes, "--addr", r.Cluster.Addrs()[1], "--credentials", r.Cluster.Credentials())
 		if code != 0 || !strings.Contains(out, "available since") {

@@ -20,9 +20,7 @@ import (
 // strongRig is a cluster with a strong namespace of two copies under load.
 func strongRig(t *testing.T, cfg rig.Config) *rig.Rig {
 	t.Helper()
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
+	needsLong(t)
 	flags := map[string]string{"replication-factor": "2", "consistency": "strong"}
 	maps.Copy(flags, cfg.Flags)
 	cfg.Binary, cfg.Flags, cfg.Seed = program("node"), flags, 1
@@ -160,9 +158,7 @@ func (s *strongSide) look(ctx context.Context, key client.Key, k *register, apar
 // Five nodes are cut into two and three, with clients that write and read the same
 // records on both sides.
 func TestOneSideOfASplitAnswersForAStrongNamespace(t *testing.T) {
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
+	needsLong(t)
 	m := newMachines(t, 5, "--consistency", "strong")
 	m.startNodes(t)
 	m.await(t, time.Minute)
@@ -185,6 +181,10 @@ func TestOneSideOfASplitAnswersForAStrongNamespace(t *testing.T) {
 	wait(t, 3*time.Second)
 	apart.Store(true)
 	wait(t, 5*time.Second)
+	majorityServed := func() bool { return sides[1].apartWritten.Load() >= 100 && sides[1].apartRead.Load() >= 100 }
+	for deadline := time.Now().Add(settleLimit); !majorityServed() && time.Now().Before(deadline); {
+		wait(t, 100*time.Millisecond)
+	}
 	apart.Store(false)
 	m.side(t, "left")
 	m.await(t, time.Minute)
@@ -192,7 +192,7 @@ func TestOneSideOfASplitAnswersForAStrongNamespace(t *testing.T) {
 	cancel()
 	wg.Wait()
 	judgeRegisters(t, sides, keys)
-	if sides[0].apartWritten.Load()+sides[0].apartRead.Load() != 0 || sides[1].apartWritten.Load() < 100 || sides[1].apartRead.Load() < 100 {
+	if sides[0].apartWritten.Load()+sides[0].apartRead.Load() != 0 || !majorityServed() {
 		t.Error("while apart, the side of three should answer, and the side of two nothing")
 	}
 	if t.Failed() {

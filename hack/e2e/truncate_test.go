@@ -22,9 +22,7 @@ import (
 // TestATruncateIsAPointInTimeAndOutlivesItsNode fills a set with counters, truncates it with an
 // Aerospike client, kills the node that acknowledged that, and increments 200 counters at once.
 func TestATruncateIsAPointInTimeAndOutlivesItsNode(t *testing.T) {
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
+	needsLong(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	nodes, addrs, gateway := threeNodesOneGateway(t, program("node"))
@@ -85,9 +83,7 @@ func TestATruncateIsAPointInTimeAndOutlivesItsNode(t *testing.T) {
 }
 
 func TestATruncateWorksDuringARollingUpgrade(t *testing.T) {
-	if !*long {
-		t.Skip("a long scenario: run make e2e, or go test ./hack/e2e -e2e")
-	}
+	needsLong(t)
 	_, addrs, gateway := threeNodesOneGateway(t, releasedProgram(t, release.Second, "node"))
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

@@ -16,9 +16,8 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// patience is the deadline of an operation during an upgrade. Where four nodes
-// share a busy machine, even nodes of one version leave some waiting for more
-// than the default of 2 s.
+// patience is the deadline of an operation in tests that allow no operation to fail. On a busy
+// machine, even a healthy cluster takes longer than the default of 2 s for some.
 const patience = 30 * time.Second
 
 // upgrade is a cluster under load whose nodes start the program that a link

@@ -18,6 +18,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -112,9 +113,11 @@ func childCommand(mode string, flags ...string) *exec.Cmd {
 	cmd := exec.Command(os.Args[0], slices.Concat(os.Args[1:], []string{"-test.testlogfile="}, flags)...)
 	cmd.Env = append(os.Environ(), childEnv+"="+mode)
 	cmd.WaitDelay = 5 * time.Second // a process that the test left behind may hold the output open
+	cmd.SysProcAttr = &syscall.SysProcAttr{}
 	if mode == ownNetwork {
 		cmd.SysProcAttr = NewNetwork()
 	}
+	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
 	return cmd
 }
 
@@ -135,7 +138,10 @@ func runTest(mode, name, subtests string) result {
 		r.cpu = state.UserTime() + state.SystemTime()
 	}
 	verdict := regexp.MustCompile(`(?m)^--- (PASS|SKIP): ` + name + ` `).FindStringSubmatch(r.output)
+	onlySkippedSubtests := strings.Contains(r.output, "    --- SKIP") && !strings.Contains(r.output, "    --- PASS")
 	switch {
+	case err == nil && verdict != nil && onlySkippedSubtests:
+		r.status = "SKIP"
 	case err == nil && verdict != nil:
 		r.status = verdict[1]
 	case err != nil || strings.Contains(r.output, "=== RUN"):

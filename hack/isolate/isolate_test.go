@@ -51,7 +51,8 @@ func wantLines(t *testing.T, out string, patterns ...string) {
 func TestEveryOutcomeIsReported(t *testing.T) {
 	out := runSamples(t, t.TempDir(), "-test.run=^TestSample", "-test.skip=Listens")
 	wantLines(t, out, `^PASS TestSamplePasses `, `^FAIL TestSampleFails `, `the reason for the failure`, `^FAIL TestSampleExitsEarly `,
-		`^SKIP TestSampleSkips \(needs a server\)$`, `^1 passed, 2 failed, 1 skipped$`)
+		`^SKIP TestSampleSkips \(needs a server\)$`, `^SKIP TestSampleSkipsItsSubtests \(needs root\)$`,
+		`^1 passed, 2 failed, 2 skipped$`)
 	if strings.Contains(out, "a detail") {
 		t.Errorf("the output of a passed test was printed:\n%s", out)
 	}
@@ -97,6 +98,11 @@ func TestSampleExitsEarly(t *testing.T) {
 func TestSampleSkips(t *testing.T) {
 	sample(t)
 	t.Skip("needs a server")
+}
+
+func TestSampleSkipsItsSubtests(t *testing.T) {
+	sample(t)
+	t.Run("only", func(t *testing.T) { t.Skip("needs root") })
 }
 
 func TestSampleListensFirst(t *testing.T)  { listenAndMeet(t, os.O_RDONLY) }
