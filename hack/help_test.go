@@ -10,6 +10,9 @@ import (
 // TestEveryCommandHasAnExampleThatParses reads the help of each command of each
 // program as a page is read.
 func TestEveryCommandHasAnExampleThatParses(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for _, program := range []string{"node", "loadgen", "planner", "reports"} {
 		for _, v := range verbs(t, program) {
 			help, err := call(t, program, "help", v)

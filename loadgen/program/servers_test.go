@@ -85,6 +85,9 @@ func tempFile(t *testing.T, text string) string {
 // program or the loopback address is missing.
 func (s *server) start(name string, args ...string) *server {
 	s.t.Helper()
+	if testing.Short() {
+		s.t.Skip("starts a real server: run make test FULL=1")
+	}
 	path, err := exec.LookPath(name)
 	if err != nil {
 		if path, err = exec.LookPath("/usr/sbin/" + name); err != nil {

@@ -244,6 +244,9 @@ func (l *plannedLoad) run(t *testing.T, node *server.Node, c *client.Client) (me
 }
 
 func TestANodeStoresWhatItsPlanSays(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for _, s := range scenarios {
 		if s.long && *plannedSeeds == 0 {
 			continue

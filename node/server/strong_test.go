@@ -105,6 +105,9 @@ func (b *bubble) left(name string) string {
 
 // The rows of the table in node/docs/strong-consistency.md.
 func TestWhatIsAvailableAfterWhichLoss(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	page, err := os.ReadFile("../docs/strong-consistency.md")
 	if err != nil {
 		t.Fatal(err)

@@ -166,6 +166,9 @@ var cacheMedia = []struct {
 }
 
 func TestAFullCacheKeepsItsSize(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	loads := map[string]func(r *cacheRun, rnd *rand.Rand, key int){
 		"inserts": func(r *cacheRun, _ *rand.Rand, key int) { r.put(key, cacheDay) },
 		// Half of the overwrites shorten the TTL, so they leave tombstones, as the deletes do.

@@ -376,6 +376,9 @@ func processorTime() time.Duration {
 }
 
 func TestSameSeedGivesSameTrace(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for seed := uint64(1); seed <= uint64(*twiceFlag); seed++ {
 		for _, h := range historiesOf(seed, 0) {
 			a, _ := h.run(seed, nil)

@@ -191,6 +191,9 @@ func (w *weeksRun) quietDays() {
 }
 
 func TestWeeksOfVirtualTime(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for seed := range uint64(2) {
 		t.Run(fmt.Sprint("seed=", seed+1), func(t *testing.T) {
 			d, _, err := runWeeks(seed+1, nil)

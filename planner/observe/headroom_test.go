@@ -52,6 +52,9 @@ func startNode(t *testing.T, ns server.NamespaceConfig) (n *server.Node, c *clie
 }
 
 func TestHeadroomWithSkewedContents(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for name, ns := range map[string]server.NamespaceConfig{"memory": {Name: "default"}, "device": {Name: "default", Devices: []string{filepath.Join(t.TempDir(), "a.dev")}, DeviceSize: 128 << 20}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

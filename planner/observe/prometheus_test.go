@@ -68,6 +68,9 @@ func line(start, rise float64) func(float64) float64 {
 // series is a function of the seconds since its start.
 func startPrometheus(t *testing.T, long, every time.Duration, series map[string]func(float64) float64) string {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("starts a real server: run make test FULL=1")
+	}
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {
 		t.Skip("promtool is not installed")

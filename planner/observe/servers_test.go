@@ -22,6 +22,9 @@ import (
 // arguments. It skips the test if the program is missing.
 func startServer(t *testing.T, program string, args ...string) (addr string) {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("starts a real server: run make test FULL=1")
+	}
 	path, err := exec.LookPath(program)
 	if err != nil {
 		t.Skip(program + " is not installed")

@@ -28,6 +28,9 @@ type redisProcess struct {
 // startRedis runs a server with the given configuration in dir, and waits until it has loaded its data.
 func startRedis(t *testing.T, name, dir, config string) *redisProcess {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("starts a real server: run make test FULL=1")
+	}
 	path, err := exec.LookPath(name + "-server")
 	if err != nil {
 		t.Skip(name + "-server is not installed")

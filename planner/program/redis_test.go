@@ -42,6 +42,9 @@ type server struct {
 
 func startServer(t *testing.T, program string, args ...string) *server {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("starts a real server: run make test FULL=1")
+	}
 	path, err := exec.LookPath(program)
 	if err != nil {
 		t.Skip(program + " is not installed")

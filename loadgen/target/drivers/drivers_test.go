@@ -59,6 +59,9 @@ func TestEveryKindWorksOnRealServers(t *testing.T) {
 // realServer starts a server of Debian's package on a free port.
 func realServer(t *testing.T, proto string) string {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("starts a real server: run make test FULL=1")
+	}
 	program := map[string]string{"redis": "redis-server", "memcached": "memcached"}[proto]
 	if _, err := exec.LookPath(program); err != nil {
 		t.Skipf("%s is not installed: apt-get install %s", program, program)

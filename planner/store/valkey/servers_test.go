@@ -32,6 +32,9 @@ type process struct {
 
 func startServer(t *testing.T, program string, cluster bool) *process {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("starts a real server: run make test FULL=1")
+	}
 	path, err := exec.LookPath(program)
 	if err != nil {
 		t.Skip(program + " is not installed")
