@@ -8,6 +8,7 @@ import (
 	"net/rpc"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -84,6 +85,7 @@ func (a *Agent) open(ctx context.Context, stream *Stream, lost func(error)) (*co
 	leased := newLeasedConn(stream.out, stream.in)
 	leased.silent.Store(-int64(stream.startup / time.Second))
 	c := &connection{stream: stream, rpc: rpc.NewClient(leased), ended: make(chan struct{})}
+	var started atomic.Bool // until then, open returns the failure instead of calling lost
 	var alive context.Context
 	alive, c.cancel = context.WithCancel(context.Background())
 	c.wg.Go(func() {
@@ -92,7 +94,7 @@ func (a *Agent) open(ctx context.Context, stream *Stream, lost func(error)) (*co
 			stream.end(time.Second)
 		}
 		c.err = fmt.Errorf("lost the connection to %s (%s)", a.Name, stream.cause(err))
-		if alive.Err() == nil {
+		if alive.Err() == nil && started.Load() {
 			lost(c.err)
 		}
 		close(c.ended)
@@ -107,6 +109,7 @@ func (a *Agent) open(ctx context.Context, stream *Stream, lost func(error)) (*co
 		return nil, fmt.Errorf("the agent did not start: %w; %s", err, cmp.Or(stream.remedy, "dir must be on a file system that allows execution"))
 	}
 	c.info = *info
+	started.Store(true)
 	c.wg.Go(func() { a.monitor(alive, c) })
 	return c, nil
 }
