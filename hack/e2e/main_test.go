@@ -27,13 +27,15 @@ var (
 // longest are the tests that take minutes, longest first. make e2e prints the time of each test.
 var longest = []string{
 	"TestTheDemoSizesACluster",
-	"TestMachinesInNetworkNamespaces",
-	"TestHostsOverSSH",
-	"TestTheTutorialLeadsFromAServerToAReport",
 	"TestCommandsOfPagesRun",
+	"TestRandomKillsLoseNothing",
+	"TestKilledNodesKeepWhatTheyAcknowledged",
+	"TestTheTutorialLeadsFromAServerToAReport",
+	"TestHostsOverSSH",
+	"TestMachinesInNetworkNamespaces",
 	"TestVerifyKillsAWholeRack",
-	"TestARollingUpgradeOfTwoRegionsLosesNoWrite",
 	"TestNamespacesChangeByRollingRestart",
+	"TestARollingUpgradeOfTwoRegionsLosesNoWrite",
 	"TestARollingUpgradeInMemoryFailsNoOperation",
 }
 
