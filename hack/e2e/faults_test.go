@@ -8,7 +8,7 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// kills is how many kills TestRandomKills makes: the number.
+// kills is how many nodes TestRandomKillsLoseNothing kills, one at a time.
 const kills = 30
 
 func TestRandomKillsLoseNothing(t *testing.T) {
