@@ -44,6 +44,9 @@ func TestBlocksAreTheirHistogramsExactly(t *testing.T) {
 // have the true median in their interval; where the seconds differ from each
 // other the interval must be wider than that of independent samples.
 func TestBootstrapIntervalsCoverTheTruth(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	truth := 1000 * math.Ln2
 	hit := 0
 	const runs = 60

@@ -124,6 +124,9 @@ func TestRestoredIsWhatWasBackedUp(t *testing.T) {
 }
 
 func TestABackupOfChangesNeedsTheOneBefore(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	s, dir := open1(t), t.TempDir()
 	full, mon, tue := filepath.Join(dir, "full"), filepath.Join(dir, "mon"), filepath.Join(dir, "tue")
 	for i := range int64(100) {

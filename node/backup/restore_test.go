@@ -39,6 +39,9 @@ func twoBackups(s *site) (one, two string) {
 }
 
 func TestALaterBackupAppliesOnTopOfAnEarlierRestore(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	t.Parallel()
 	source, target := open1(t), open1(t)
 	one, two := twoBackups(source)
@@ -52,6 +55,9 @@ func TestALaterBackupAppliesOnTopOfAnEarlierRestore(t *testing.T) {
 }
 
 func TestALaterBackupKeepsWhatApplicationsWroteSince(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	t.Parallel()
 	source, target := open1(t), open1(t)
 	one, two := twoBackups(source)
@@ -90,6 +96,9 @@ func TestBackupsApplyInOrderAfterAllRecordsWereDeleted(t *testing.T) {
 }
 
 func TestARecordThatExpiredInALaterBackupRemovesItsOlderVersion(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	t.Parallel()
 	source, target, dir := open1(t), open1(t), t.TempDir()
 	one, two := filepath.Join(dir, "one"), filepath.Join(dir, "two")
@@ -107,6 +116,9 @@ func TestARecordThatExpiredInALaterBackupRemovesItsOlderVersion(t *testing.T) {
 }
 
 func TestARecordThatWasCorruptInALaterBackupIsNotDeleted(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	t.Parallel()
 	w, target, dir := newWorn(t), open1(t), t.TempDir()
 	one, two := filepath.Join(dir, "one"), filepath.Join(dir, "two")

@@ -53,6 +53,9 @@ func digestOf(t *testing.T, key int64) record.Digest {
 }
 
 func TestDamagedRecordsAreNamedAndAllOthersBackedUp(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	t.Parallel()
 	w, dir := newWorn(t), filepath.Join(t.TempDir(), "b")
 	for i := range int64(500) {
@@ -81,6 +84,9 @@ func TestDamagedRecordsAreNamedAndAllOthersBackedUp(t *testing.T) {
 }
 
 func TestAnEarlierBackupHasWhatIsDamagedSince(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	t.Parallel()
 	w, dir := newWorn(t), t.TempDir()
 	full, mon, tue := filepath.Join(dir, "full"), filepath.Join(dir, "mon"), filepath.Join(dir, "tue")

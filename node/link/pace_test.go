@@ -108,6 +108,9 @@ func TestALinkShipsHotRecordsRarelyWhileThereIsNoRoom(t *testing.T) {
 
 // TestALinkGivesWayWithinBounds writes more than can wait, for half a minute.
 func TestALinkGivesWayWithinBounds(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for _, room := range []int{20_000, MaxKeys} {
 		c := load(t, room, 50, never)
 		r, s := c.run(30*time.Second, true, quick), c.State(c.now)

@@ -147,6 +147,9 @@ func (w *world) split() (both uint64) {
 // TestInterruptedMergeLosesNothing changes the View while two sides merge, so
 // that members which count as equal have absorbed more or less.
 func TestInterruptedMergeLosesNothing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			w := newWorld(t, 700+seed, 4)
@@ -218,6 +221,9 @@ func converge(t *testing.T, seed uint64) (loads int) {
 // TestCrashAtFullRedundancyLosesNothing lets a node come back empty, at once
 // or after the others have begun to replace it, and interrupts the repair.
 func TestCrashAtFullRedundancyLosesNothing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			w := newWorld(t, 500+seed, 4)

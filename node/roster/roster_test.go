@@ -140,6 +140,9 @@ func (w *world) wish() *Wish {
 }
 
 func TestALaterViewKnowsWhatAnEarlierOneDid(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	changes, opens := 0, 0
 	for seed := range uint64(3000) {
 		w := &world{t: t, rand: rand.New(rand.NewPCG(seed, 1)), nodes: make([]Standing, 3+seed%5), known: make([]cluster.ViewKey, 3+seed%5)}

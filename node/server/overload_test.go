@@ -53,6 +53,9 @@ func padded(size int) []record.Bin {
 
 // Replication stalls for a moment, so writes pile up at their master, and reads behind them.
 func TestLargeRequestsAreThrottledAndAllSucceed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	inBubbleWith(t, 2, func(_ byte, c *Config) { c.InFlightLimit = minInFlight }, func(b *bubble) {
 		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Second)
 		defer cancel()

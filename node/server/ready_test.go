@@ -43,6 +43,9 @@ func slowHandover(t *testing.T) func(id byte, c *Config) {
 }
 
 func TestARollingRestartThatWaitsForReadinessLosesNothing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for _, query := range []string{"", "?check=redundant"} {
 		inBubbleWith(t, 3, slowHandover(t), func(b *bubble) {
 			b.fill(300)

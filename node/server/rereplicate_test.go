@@ -75,6 +75,9 @@ func onMemoryDevices(t *testing.T, size int64) func(id byte, c *Config) {
 }
 
 func TestReReplicationDoesNotStopWrites(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	const size = 7000
 	for name, with := range map[string]func(byte, *Config){
 		"memory":  func(_ byte, c *Config) { c.Namespaces = []NamespaceConfig{{Name: "default", MemoryLimit: 6 << 20}} },
@@ -134,6 +137,9 @@ func TestReReplicationResumesWhenThereIsSpace(t *testing.T) {
 
 // Copies also move when the replication factor rises, and when a node joins.
 func TestOtherFillsDoNotStopWrites(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for name, change := range map[string]func(c *NamespaceConfig){
 		"a higher replication factor": func(c *NamespaceConfig) { c.ReplicationFactor = 3 },
 		"a smaller node":              func(c *NamespaceConfig) { c.MemoryLimit = 3 << 20 },

@@ -127,6 +127,9 @@ func scannedDevices(t *testing.T, rf int, read *func(int64, int) error) func(byt
 }
 
 func TestReplicasRepairASectorThatTheScanCannotRead(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	const blocks = 128 << 10 // offset of the first write block
 	for name, at := range map[string]int64{"block header": blocks, "records": blocks + 8192, "free block": blocks + 4<<20, "superblock": 0} {
 		t.Run(name, func(t *testing.T) {

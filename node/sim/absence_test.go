@@ -115,6 +115,9 @@ func absences(seed uint64, log func(string)) (*Data, int, error) {
 }
 
 func TestNothingDeletedComesBack(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	reaped, forgotten := 0, uint64(0)
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {

@@ -279,6 +279,9 @@ func wrongClocks(seed uint64, strong bool) (d *Data, withdrawn int, err error) {
 }
 
 func TestOperationsStayLinearizableWhileNodesAreWithdrawn(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for seed := range uint64(4) {
 		d, withdrawn, err := wrongClocks(seed, seed%2 == 0)
 		if d.Close(); err != nil || withdrawn != 4 {

@@ -67,6 +67,9 @@ var directed = []struct {
 const directedSeeds = 3
 
 func TestDirectedFaultsBreakNoRule(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for _, s := range directed {
 		t.Run(s.name, func(t *testing.T) {
 			for seed := uint64(1); seed <= directedSeeds; seed++ {

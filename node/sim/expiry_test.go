@@ -144,6 +144,9 @@ func leftBehind(seed uint64, how string, first uint32, deeds []deed) error {
 }
 
 func TestWhatExpiredDoesNotComeBack(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for _, how := range []string{"paused", "cut off", "crashed", "stopped"} {
 		for i, c := range ended {
 			t.Run(how+"/"+c.name, func(t *testing.T) {
@@ -240,6 +243,9 @@ func outlived(seed uint64, taken, read bool) error {
 }
 
 func TestTheWinnerOfASplitBuriesTheLoser(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for _, taken := range []bool{false, true} {
 		for _, read := range []bool{false, true} {
 			for seed := range uint64(4) {

@@ -12,6 +12,9 @@ import (
 // A change of the roster that comes at any moment of a View change is refused, or
 // carried out.
 func TestAChangeOfTheRosterIsNeverForgotten(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	accepted, refused := 0, 0
 	for seed := range uint64(24) {
 		d, err := strongWorld(seed+1, 2, 8)

@@ -62,6 +62,9 @@ func twinRun(seed uint64) (served bool, err error) {
 }
 
 func TestASecondProcessOfOneIDServesNothingWhereAMemberCouldTellIt(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	alone := 0
 	for seed := range uint64(twinSeeds) {
 		served, err := twinRun(seed)
@@ -115,6 +118,9 @@ func twinStorm(seed uint64) error {
 }
 
 func TestOneOfTwoProcessesOfAnIDIsLeftAfterAnyStorm(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for seed := range uint64(twinSeeds) {
 		if err := twinStorm(seed); err != nil {
 			t.Errorf("seed %d: %v", seed, err)

@@ -308,6 +308,9 @@ func TestCrashAtEveryOperationLosesNothingFlushed(t *testing.T) {
 // TestFaultAtAnyOperationIsNeverAcknowledged lets the n-th operation fail or
 // tear, goes on with the script, and then crashes.
 func TestFaultAtAnyOperationIsNeverAcknowledged(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for n := uint64(20); n < 600; n += 7 {
 		for _, fault := range []faulty.Fault{faulty.Error, faulty.Torn} {
 			r, err := newRig(n, false, func(op faulty.Op) faulty.Fault {

@@ -119,6 +119,9 @@ func (a *aging) check(evicted Cutoffs) {
 func (a *aging) memory() int64 { st := a.e.Stats(); return st.IndexBytes + st.DataBytes }
 
 func TestACrashRevivesNothingAndNeedsNoMoreMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			a, rnd := newAging(t, seed%2 == 1), rand.New(rand.NewPCG(seed, 1))

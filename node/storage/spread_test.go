@@ -159,6 +159,9 @@ func TestAFurtherDeviceGetsItsShare(t *testing.T) {
 // The opening that adds a device may end at any of its operations, and again
 // while it is repeated: nothing is lost, and nothing comes back.
 func TestCrashesWhileADeviceIsAdded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	whole := faulty.New(nil)
 	first := loaded(t, 2, false)
 	first.add()

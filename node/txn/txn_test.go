@@ -591,6 +591,9 @@ func TestGenerationTTLDeleteAndOperate(t *testing.T) {
 // messages and changes Views at random; every acknowledged write must be on
 // every member at the end, unless a later one replaced it.
 func TestRandomHistoriesKeepAcknowledgedWrites(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) { randomHistory(t, seed) })
 	}

@@ -72,6 +72,9 @@ func TestWearOfRentedDevicesIsShownNotJudged(t *testing.T) {
 }
 
 func TestFewerLargerMachinesAreNamed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	f := func(want bool, sets ...string) {
 		t.Helper()
 		if p := ofCatalog(t, twoBillion, sets...); strings.Contains(p.Summary, "With fewer, larger machines: 5 x ") != want {

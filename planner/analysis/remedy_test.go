@@ -37,6 +37,9 @@ func TestWhatNothingMeetsNamesTheCheapestChange(t *testing.T) {
 
 // TestARemedyHelps makes the changes that plans name, and plans again.
 func TestARemedyHelps(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	t.Parallel()
 	tried := 0
 	for seed := range uint64(3 * questions) {

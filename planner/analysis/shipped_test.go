@@ -24,6 +24,9 @@ func alike(a, b float64) bool { return a >= b || math.IsNaN(a) && math.IsNaN(b) 
 // a bigger machine never needs more servers than a smaller one, and twice the
 // data never needs fewer of any.
 func TestTheShippedMachinesKeepTheirOrder(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	t.Parallel()
 	kinds, err := catalog.Load(catalog.Default())
 	if err != nil {

@@ -11,6 +11,9 @@ import (
 )
 
 func TestCoverageIsTheLoadAtWhichAClusterStopsBeingEnough(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	planFor := func(reads float64) (plan.Input, *planfile.Plan) {
 		t.Helper()
 		r, err := requirements.Parse("needs.yaml", fmt.Appendf(nil, `version: 1

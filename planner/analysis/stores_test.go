@@ -198,6 +198,9 @@ func TestTodaysHeadroom(t *testing.T) {
 // TestRandomRequirementsOfOtherStores checks that every plan can be written, and that every
 // recommended placement survives its failures.
 func TestRandomRequirementsOfOtherStores(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	rng, feasible := rand.New(rand.NewPCG(38, 1)), 0
 	oneOf := func(list ...string) string { return list[rng.IntN(len(list))] }
 	for range *storeCases {

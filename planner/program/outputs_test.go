@@ -73,6 +73,9 @@ draws: 200
 }
 
 func TestAQuantityHasOneValueInTerminalJSONAndHTML(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for i, name := range registry.Names() {
 		for seed := range uint64(3) {
 			p, terminal, report := planOutputs(t, rand.New(rand.NewPCG(seed, uint64(i))), name)

@@ -208,6 +208,9 @@ func checkHitRatios(t *testing.T, program string, keys []uint32, sizes ...int) {
 }
 
 func TestHitRatioOfARealServer(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	t.Parallel()
 	checkHitRatios(t, "redis-server", skewedKeys(100_000, 50_000), 6, 10, 16)
 }

@@ -10,6 +10,9 @@ import (
 )
 
 func TestAFlagWithoutEffectIsReported(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	dir := t.TempDir()
 	modelFile, needs := filepath.Join(dir, "model.json"), filepath.Join(dir, "needs.yaml")
 	if err := os.WriteFile(needs, []byte("version: 1\nnamespaces: [{name: a, records: 1M, reads: 1k/s}]\ncatalog: {types: [i4i.xlarge]}\ndraws: 100\n"), 0o644); err != nil {

@@ -35,6 +35,9 @@ func (v *fakeVerifier) Raise(m *model.Model) (*model.Model, []planfile.Compared)
 }
 
 func TestAHigherCostIsPlannedWith(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	f := func(v *fakeVerifier, plans int, note string) {
 		t.Helper()
 		cfg := config(t)

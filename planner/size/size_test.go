@@ -187,6 +187,9 @@ func fitted(t *testing.T) *model.Model {
 }
 
 func TestMeasurementsDecideTheComparison(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	cfg := config(t, "dram", "emulated:nvme@1", "emulated:cloud-network@1")
 	cfg.Requirements, cfg.USDPerHour, cfg.LinkSpeed = parse(t, "- {name: a, records: 100M, value-size: 1KiB, reads: 20k/s, writes: 1k/s}"), 0.01, 10e9
 	if err := cfg.Requirements.Set("catalog.types=i4i.*", "redundancy.replication-factor=2,3", "draws=200"); err != nil {

@@ -152,6 +152,9 @@ func TestARefutationByTimingMustRepeat(t *testing.T) {
 }
 
 func TestTheInjectedFailuresAreThePromisedOnes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	f := func(want string, sets ...string) {
 		t.Helper()
 		v := newTestVerifier(t, Config{Plan: makePlan(t, sets...), Quick: true})

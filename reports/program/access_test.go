@@ -105,6 +105,9 @@ func TestEveryPageIsAccessible(t *testing.T) {
 }
 
 func TestPlotsAndTablesComeByName(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	root := t.TempDir()
 	dir := filepath.Join(root, "run")
 	if err := sample.Write(dir); err != nil {

@@ -234,6 +234,9 @@ func write(t *testing.T, path string, text []byte) {
 // TestARawFigureTamperedWithTogetherWithItsSumIsFound: whoever changes a raw file
 // and the list of files is found by the numbers.
 func TestARawFigureTamperedWithTogetherWithItsSumIsFound(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	for file, change := range map[string][2]string{
 		"audit.csv":     {"24.000,200,", "24.000,201,"},
 		"histories.csv": {",103,undecided", ",103,fits"},

@@ -28,6 +28,9 @@ func stageFindings(t *testing.T, dir string) (differ string, same int) {
 }
 
 func TestStagesAreRecomputedFromTheirSamples(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
 	dir := filepath.Join(t.TempDir(), "run")
 	if err := sample.Write(dir); err != nil {
 		t.Fatal(err)
