@@ -36,12 +36,12 @@ var layers = map[string][]string{
 	"node/partition":  {"node/cluster", "node/record", "node/wire", "node/lineage", "node/roster", "node/planted", "node/retention"},
 	"node/migrate":    {"node/cluster", "node/hlc", "node/record", "node/wire", "node/lineage", "node/partition", "node/planted"},
 	"node/txn":        {"node/cluster", "node/hlc", "node/record", "node/wire", "node/lineage", "node/planted"},
-	"node/link":       {"node/cluster", "node/record", "node/wire", "node/planted"},
+	"node/xdr":        {"node/cluster", "node/record", "node/wire", "node/planted"},
 	// I/O
 	"node/linux":           {}, // any package may import it, like golang.org/x/sys/unix
 	"node/fdlimit":         {},
 	"node/inflight":        {},
-	"node/serial":          {},
+	"node/contention":      {},
 	"node/cgroup":          {},
 	"node/timer":           {},
 	"node/disk":            {"node/disk/ring"},
@@ -50,8 +50,8 @@ var layers = map[string][]string{
 	"node/disk/class":      {"node/disk"},
 	"node/disk/emulate":    {"node/disk", "node/disk/profile", "node/timer", "workloads/units"},
 	"node/disk/faulty":     {"node/disk"}, // for tests
-	"node/storage":         {"node/cluster", "node/hlc", "node/record", "node/disk", "node/disk/ring", "node/planted", "node/serial"},
-	"node/transport":       {"node/cluster", "node/fdlimit", "node/inflight", "node/serial", "node/sizing", "node/watchdog", "node/wire", "node/transport/certs"},
+	"node/storage":         {"node/cluster", "node/hlc", "node/record", "node/disk", "node/disk/ring", "node/planted", "node/contention"},
+	"node/transport":       {"node/cluster", "node/fdlimit", "node/inflight", "node/contention", "node/sizing", "node/watchdog", "node/wire", "node/transport/certs"},
 	"node/transport/certs": {"node/cluster"},
 	"node/client/route":    {"node/cluster", "node/record", "node/wire", "node/planted"}, // what a client decides, without I/O
 	"node/client":          {"node/client/route", "node/cluster", "node/hlc", "node/record", "node/wire", "node/transport", "node/transport/certs"},
@@ -59,18 +59,18 @@ var layers = map[string][]string{
 	"node/gateway/message": {},
 	"node/gateway":         {"node/cluster", "node/fdlimit", "node/inflight", "node/record", "node/wire", "node/gateway/message"},
 	// the whole node, without I/O
-	"node/member": {"node/retention", "node/origin", "node/cluster", "node/inflight", "node/hlc", "node/record", "node/wire", "node/wallclock", "node/heartbeat", "node/membership", "node/lineage", "node/partition", "node/migrate", "node/txn", "node/link", "node/client/route", "node/roster", "node/storage", "node/disk", "node/planted", "node/serial"},
+	"node/member": {"node/retention", "node/origin", "node/cluster", "node/inflight", "node/hlc", "node/record", "node/wire", "node/wallclock", "node/heartbeat", "node/membership", "node/lineage", "node/partition", "node/migrate", "node/txn", "node/xdr", "node/client/route", "node/roster", "node/storage", "node/disk", "node/planted", "node/contention"},
 	// who gives it a machine, and a virtual one: see rules_test.go
 	"node/server": {"node/...", "workloads/loopback", "workloads/units"},
 	"node/sim":    {"node/..."},
 	// the commands that talk to a running node
-	"node/ask":     {"node/health", "node/client", "node/record", "node/server", "node/transport", "node/transport/certs", "node/wire", "workloads/command", "workloads/units"},
-	"node/pod":     {"node/cluster", "node/transport/certs"}, // the init container of the Helm chart
-	"node/health":  {"node/server"},
-	"node/console": {"node/ask", "node/health", "node/server", "workloads/command", "workloads/units"},
-	"node/backup":  {"node/ask", "node/client", "node/cluster", "node/hlc", "node/record", "node/wire", "workloads/command", "workloads/units"},
-	"node/records": {"node/ask", "node/client", "node/cluster", "node/record", "workloads/command", "workloads/text", "workloads/units"},
-	"node/program": {"node/...", "workloads/..."},
+	"node/adminclient": {"node/health", "node/client", "node/record", "node/server", "node/transport", "node/transport/certs", "node/wire", "workloads/command", "workloads/units"},
+	"node/pod":         {"node/cluster", "node/transport/certs"}, // the init container of the Helm chart
+	"node/health":      {"node/server"},
+	"node/console":     {"node/adminclient", "node/health", "node/server", "workloads/command", "workloads/units"},
+	"node/backup":      {"node/adminclient", "node/client", "node/cluster", "node/hlc", "node/record", "node/wire", "workloads/command", "workloads/units"},
+	"node/recordcmd":   {"node/adminclient", "node/client", "node/cluster", "node/record", "workloads/command", "workloads/text", "workloads/units"},
+	"node/program":     {"node/...", "workloads/..."},
 
 	"workloads":        {"workloads/..."},
 	"workloads/text":   {}, // what people bring, decoded
@@ -103,31 +103,31 @@ var layers = map[string][]string{
 	"loadgen/target/headroom":   {"loadgen/target", "node/client", "node/cluster", "node/record", "node/wire", "node/transport", "node/transport/certs"},
 	"loadgen/target/drivers":    {"loadgen/address", "loadgen/target..."},
 
-	"loadgen/linear":      {},
-	"loadgen/live":        {"workloads/units"},
-	"loadgen/pace":        {"workloads/text", "workloads/units"},
-	"loadgen/result":      {"loadgen/address", "workloads/text"},
-	"loadgen/login":       {"loadgen/address", "loadgen/target", "workloads/text"},
-	"loadgen/outage":      {"loadgen/result"},
-	"loadgen/metrics":     {"loadgen/result"},
-	"loadgen/serverstats": {"loadgen/result", "loadgen/target..."},
-	"loadgen/proof":       {"loadgen/result"},
-	"loadgen/rounds":      {"loadgen/result", "workloads/units"},
-	"loadgen/seek":        {"loadgen/result"},
-	"loadgen/trace":       {"loadgen/result", "workloads", "workloads/..."},
-	"loadgen/drive":       {"loadgen/trace", "loadgen/linear", "loadgen/pace", "loadgen/result", "loadgen/proof", "loadgen/target", "node/timer", "workloads", "workloads/..."},
-	"loadgen/dataset":     {"loadgen/drive", "loadgen/result", "loadgen/target", "workloads", "workloads/..."},
-	"loadgen/linked":      {"loadgen/result", "loadgen/target...", "node/client", "node/record"},
-	"loadgen/relay":       {"loadgen/result", "node/timer"},
-	"loadgen/host":        {"loadgen/result", "node/disk/class", "workloads/strict", "workloads/text", "workloads/units"},
-	"loadgen/testbed":     {"loadgen/host", "loadgen/target...", "node/cluster", "loadgen/relay", "loadgen/result", "node/cgroup", "node/transport/certs", "workloads", "workloads/...", "loadgen/serverstats"},
-	"loadgen/device/fio":  {"workloads/units"}, // fio's output
-	"loadgen/device":      {"loadgen/device/fio", "loadgen/pace", "loadgen/result", "node/disk", "node/disk/profile", "node/timer", "workloads/units"},
-	"loadgen/experiment":  {"loadgen/host", "loadgen/merge", "workloads/keys", "loadgen/address", "loadgen/dataset", "loadgen/device", "loadgen/drive", "loadgen/linked", "loadgen/pace", "loadgen/proof", "loadgen/result", "loadgen/target...", "loadgen/testbed", "node/disk", "node/disk/...", "workloads", "workloads/exit", "workloads/strict", "workloads/units", "loadgen/outage", "loadgen/metrics", "loadgen/serverstats"},
-	"loadgen/qualify":     {"loadgen/address", "loadgen/device", "loadgen/result", "loadgen/seek", "loadgen/testbed", "node/disk", "node/disk/...", "workloads/exit", "workloads/units"},
-	"loadgen/study":       {"loadgen/address", "loadgen/drive", "loadgen/experiment", "loadgen/pace", "loadgen/proof", "loadgen/result", "loadgen/rounds", "loadgen/seek", "loadgen/target...", "loadgen/testbed", "workloads/exit", "workloads/units", "workloads/text", "workloads", "loadgen/outage"},
-	"loadgen/merge":       {"loadgen/drive", "loadgen/proof", "loadgen/result", "workloads/exit", "loadgen/outage"},
-	"loadgen/program":     {"loadgen/...", "planner/requirements", "workloads", "workloads/...", "node/cgroup", "node/transport/certs", "node/disk", "node/disk/..."},
+	"loadgen/linearizability": {},
+	"loadgen/live":            {"workloads/units"},
+	"loadgen/pace":            {"workloads/text", "workloads/units"},
+	"loadgen/result":          {"loadgen/address", "workloads/text"},
+	"loadgen/login":           {"loadgen/address", "loadgen/target", "workloads/text"},
+	"loadgen/outage":          {"loadgen/result"},
+	"loadgen/metrics":         {"loadgen/result"},
+	"loadgen/serverstats":     {"loadgen/result", "loadgen/target..."},
+	"loadgen/runstats":        {"loadgen/result"},
+	"loadgen/rounds":          {"loadgen/result", "workloads/units"},
+	"loadgen/ratesearch":      {"loadgen/result"},
+	"loadgen/trace":           {"loadgen/result", "workloads", "workloads/..."},
+	"loadgen/drive":           {"loadgen/trace", "loadgen/linearizability", "loadgen/pace", "loadgen/result", "loadgen/runstats", "loadgen/target", "node/timer", "workloads", "workloads/..."},
+	"loadgen/dataset":         {"loadgen/drive", "loadgen/result", "loadgen/target", "workloads", "workloads/..."},
+	"loadgen/xdraudit":        {"loadgen/result", "loadgen/target...", "node/client", "node/record"},
+	"loadgen/relay":           {"loadgen/result", "node/timer"},
+	"loadgen/host":            {"loadgen/result", "node/disk/class", "workloads/strict", "workloads/text", "workloads/units"},
+	"loadgen/testbed":         {"loadgen/host", "loadgen/target...", "node/cluster", "loadgen/relay", "loadgen/result", "node/cgroup", "node/transport/certs", "workloads", "workloads/...", "loadgen/serverstats"},
+	"loadgen/device/fio":      {"workloads/units"}, // fio's output
+	"loadgen/device":          {"loadgen/device/fio", "loadgen/pace", "loadgen/result", "node/disk", "node/disk/profile", "node/timer", "workloads/units"},
+	"loadgen/experiment":      {"loadgen/host", "loadgen/merge", "workloads/keys", "loadgen/address", "loadgen/dataset", "loadgen/device", "loadgen/drive", "loadgen/xdraudit", "loadgen/pace", "loadgen/runstats", "loadgen/result", "loadgen/target...", "loadgen/testbed", "node/disk", "node/disk/...", "workloads", "workloads/exit", "workloads/strict", "workloads/units", "loadgen/outage", "loadgen/metrics", "loadgen/serverstats"},
+	"loadgen/qualify":         {"loadgen/address", "loadgen/device", "loadgen/result", "loadgen/ratesearch", "loadgen/testbed", "node/disk", "node/disk/...", "workloads/exit", "workloads/units"},
+	"loadgen/study":           {"loadgen/address", "loadgen/drive", "loadgen/experiment", "loadgen/pace", "loadgen/runstats", "loadgen/result", "loadgen/rounds", "loadgen/ratesearch", "loadgen/target...", "loadgen/testbed", "workloads/exit", "workloads/units", "workloads/text", "workloads", "loadgen/outage"},
+	"loadgen/merge":           {"loadgen/drive", "loadgen/runstats", "loadgen/result", "workloads/exit", "loadgen/outage"},
+	"loadgen/program":         {"loadgen/...", "planner/requirements", "workloads", "workloads/...", "node/cgroup", "node/transport/certs", "node/disk", "node/disk/..."},
 
 	"planner/catalog":           {"workloads/strict", "workloads/text", "workloads/units"},
 	"planner/catalog/pricelist": {"planner/catalog", "workloads/text"},
@@ -172,11 +172,11 @@ var layers = map[string][]string{
 	"reports/studies":    {"workloads/display", "loadgen/result", "reports/stats", "reports/chart", "reports/page", "reports/runs", "reports/curves"},
 	"reports/curves":     {"loadgen/result", "reports/chart", "reports/page"},
 	"reports/diff":       {"workloads/display", "loadgen/result", "reports/hlog", "reports/stats", "reports/chart", "reports/page"},
-	"reports/recompute":  {"loadgen/proof", "loadgen/result", "reports/hlog", "reports/stats", "loadgen/outage"}, // proof: the same statistics, else nothing is compared
+	"reports/recompute":  {"loadgen/runstats", "loadgen/result", "reports/hlog", "reports/stats", "loadgen/outage"}, // proof: the same statistics, else nothing is compared
 	"reports/serve":      {"workloads/display", "loadgen/address", "loadgen/result", "reports/stats", "reports/page", "workloads/loopback", "workloads/text"},
 	"reports/capacity":   {"planner/store/registry", "loadgen/result", "reports/curves", "planner/planfile", "planner/explain", "planner/catalog", "workloads/display", "planner/model", "reports/chart", "reports/page", "workloads/text", "workloads/units", "planner/store"}, // the plan file's types
 	"reports/reporttest": {"reports/chart", "reports/page"},
-	"reports/sample":     {"loadgen/proof", "loadgen/result", "loadgen/outage"},
+	"reports/sample":     {"loadgen/runstats", "loadgen/result", "loadgen/outage"},
 	"reports/program":    {"loadgen/result", "planner/planfile", "reports/...", "workloads/..."},
 
 	"hack":          {},
@@ -200,7 +200,7 @@ var layers = map[string][]string{
 
 	"hack/bench/sdkbench": {"node/client", "node/record", "node/wire"},
 	"hack/bench": {"hack/rig", "hack/release", "loadgen/...", "planner/...", "workloads", "workloads/...",
-		"node/client", "node/disk", "node/hlc", "node/record", "node/serial", "node/storage", "node/timer"},
+		"node/client", "node/disk", "node/hlc", "node/record", "node/contention", "node/storage", "node/timer"},
 
 	// Main packages, each twice: `go build ./node` makes node, `go install` wants the full name.
 	"node":                     {"node/program"},

@@ -15,7 +15,7 @@ import (
 // pureCores lists the packages that must be deterministic: they have no clock, socket, file, lock,
 // goroutine, log or global source of randomness.
 var pureCores = []string{"node/heartbeat", "node/membership", "node/lineage", "node/roster", "node/partition", "node/migrate", "node/txn",
-	"node/link", "node/client/route", "node/cluster", "node/hlc", "node/record", "node/wire"}
+	"node/xdr", "node/client/route", "node/cluster", "node/hlc", "node/record", "node/wire"}
 
 // impureImports are the packages that a core must not import, each with the packages below it.
 var impureImports = []string{"context", "crypto/rand", "io", "log", "net", "os", "runtime", "sync", "syscall", "golang.org/x/sys"}

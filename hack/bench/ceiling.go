@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/pprof/profile"
 
-	"headroom/node/serial"
+	"headroom/node/contention"
 )
 
 // minSamples is the smallest profile that can tell a share of a few percent from noise.
@@ -34,7 +34,7 @@ func (n nodeSections) share() float64 { return max(n.goroutine.share, n.lock.sha
 // serialSeconds returns the time spent in the busiest section.
 func (n nodeSections) serialSeconds() float64 { return n.share() * n.cpu.Seconds() }
 
-func busiestSections(s *serial.Sample) (nodeSections, error) {
+func busiestSections(s *contention.Sample) (nodeSections, error) {
 	p, err := profile.ParseData(s.Profile)
 	if err != nil {
 		return nodeSections{}, err
@@ -47,7 +47,7 @@ func busiestSections(s *serial.Sample) (nodeSections, error) {
 		n.samples += sample.Value[0]
 		// The scheduler and the garbage collector run on all cores, so they count in the total only.
 		if entry := entryFunction(sample); entry != "" {
-			counts[goroutine{strings.Join(sample.Label[serial.LabelKey], ","), entry}] += sample.Value[0]
+			counts[goroutine{strings.Join(sample.Label[contention.LabelKey], ","), entry}] += sample.Value[0]
 		}
 	}
 	if n.samples < minSamples {
@@ -91,7 +91,7 @@ type ceiling struct {
 }
 
 // clusterCeiling combines the samples of the nodes.
-func clusterCeiling(samples []serial.Sample, operations func(serial.Work) uint64) (c ceiling, err error) {
+func clusterCeiling(samples []contention.Sample, operations func(contention.Work) uint64) (c ceiling, err error) {
 	for i := range samples {
 		n, err := busiestSections(&samples[i])
 		if err != nil {

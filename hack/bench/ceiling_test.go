@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/pprof/profile"
 
-	"headroom/node/serial"
+	"headroom/node/contention"
 )
 
 // stack is a sample of a made-up profile.
@@ -21,7 +21,7 @@ type stack struct {
 func encodeProfile(stacks ...stack) []byte {
 	p := &profile.Profile{SampleType: []*profile.ValueType{{Type: "samples", Unit: "count"}}}
 	for _, s := range stacks {
-		sample := &profile.Sample{Value: []int64{s.count}, Label: map[string][]string{serial.LabelKey: {s.label}}}
+		sample := &profile.Sample{Value: []int64{s.count}, Label: map[string][]string{contention.LabelKey: {s.label}}}
 		for _, name := range s.functions {
 			f := &profile.Function{ID: uint64(len(p.Function) + 1), Name: name}
 			l := &profile.Location{ID: f.ID, Line: []profile.Line{{Function: f}}}
@@ -46,9 +46,9 @@ func TestTheBusiestGoroutineOrLockLimitsTheCores(t *testing.T) {
 		stack{"", 730, []string{"runtime.gcDrain", "runtime.gcBgMarkWorker"}})
 	f := func(held time.Duration, wantCores, wantRate float64) {
 		t.Helper()
-		s := serial.Sample{Work: serial.Work{Requests: 1000}, CPU: time.Second, Profile: profile}
-		s.Locks = []serial.Hold{{Name: "lock", Time: held}}
-		c, err := clusterCeiling([]serial.Sample{s}, func(w serial.Work) uint64 { return w.Requests })
+		s := contention.Sample{Work: contention.Work{Requests: 1000}, CPU: time.Second, Profile: profile}
+		s.Locks = []contention.Hold{{Name: "lock", Time: held}}
+		c, err := clusterCeiling([]contention.Sample{s}, func(w contention.Work) uint64 { return w.Requests })
 		if err != nil || c.goroutine.name != "quic-go.(*Conn).run" {
 			t.Fatalf("lock held for %v: %+v, %v; want the connection's goroutine", held, c, err)
 		}
@@ -61,7 +61,7 @@ func TestTheBusiestGoroutineOrLockLimitsTheCores(t *testing.T) {
 }
 
 func TestAProfileWithFewSamplesIsRejected(t *testing.T) {
-	if n, err := busiestSections(&serial.Sample{Profile: encodeProfile(stack{"1", minSamples - 1, []string{"main.main"}})}); err == nil {
+	if n, err := busiestSections(&contention.Sample{Profile: encodeProfile(stack{"1", minSamples - 1, []string{"main.main"}})}); err == nil {
 		t.Errorf("busiestSections = %+v, want an error", n)
 	}
 }

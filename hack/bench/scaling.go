@@ -13,8 +13,8 @@ import (
 	"headroom/hack/rig"
 	"headroom/loadgen/target/headroom"
 	"headroom/loadgen/testbed"
+	"headroom/node/contention"
 	"headroom/node/linux"
-	"headroom/node/serial"
 )
 
 // scaling is a case that derives how many cores a node can use, from the share of its CPU time in the
@@ -112,12 +112,12 @@ func (s scaling) measure(b *bench, cpus []int) ceiling {
 	must(output(b.ctx, b.program("loadgen"), t.loadgenArgs("load")...))
 	b.poll(t.devicesProbed) // a timeout is no error: a failed probe leaves the class unknown
 	if s.op != "" {
-		return t.evaluate(t.sampleUnderLoad(), func(w serial.Work) uint64 { return w.Requests })
+		return t.evaluate(t.sampleUnderLoad(), func(w contention.Work) uint64 { return w.Requests })
 	}
 	t.running = t.rig.Cluster.Names()
 	must(t.rig.Cluster.Inject(b.ctx, testbed.Fault{Action: testbed.Restart, Node: last}, nil))
 	t.awaitStatus("the restart of "+last, func(*testbed.Status) bool { return true })
-	return t.evaluate(t.sampleNodes(b.scalingWindow()), func(w serial.Work) uint64 { return w.Migrated })
+	return t.evaluate(t.sampleNodes(b.scalingWindow()), func(w contention.Work) uint64 { return w.Migrated })
 }
 
 // awaitStatus waits until the status of every running node satisfies ok.
@@ -147,7 +147,7 @@ func (t *scalingTrial) loadgenArgs(subcommand string, flags ...string) []string 
 }
 
 // sampleUnderLoad samples the nodes while headroom-loadgen runs a closed loop.
-func (t *scalingTrial) sampleUnderLoad() []serial.Sample {
+func (t *scalingTrial) sampleUnderLoad() []contention.Sample {
 	args := t.loadgenArgs("run", "--no-load", "--out", filepath.Join(t.rig.Dir(), "run"),
 		"--closed", strconv.Itoa(t.clients*inFlightPerClient[t.op]), "--clients", strconv.Itoa(t.clients),
 		"--warmup", loadMargin.String(), "--duration", (t.scalingWindow() + loadMargin).String())
@@ -173,14 +173,16 @@ func (t *scalingTrial) sampleUnderLoad() []serial.Sample {
 }
 
 // sampleNodes measures all running nodes at the same time. They must be built with the tag scaling.
-func (t *scalingTrial) sampleNodes(d time.Duration) []serial.Sample {
-	samples := make([]serial.Sample, len(t.running))
-	parallel(len(samples), func(i int) error { return t.getJSON(t.rig, t.running[i], serial.Path+"?for="+d.String(), &samples[i]) })
+func (t *scalingTrial) sampleNodes(d time.Duration) []contention.Sample {
+	samples := make([]contention.Sample, len(t.running))
+	parallel(len(samples), func(i int) error {
+		return t.getJSON(t.rig, t.running[i], contention.Path+"?for="+d.String(), &samples[i])
+	})
 	return samples
 }
 
 // evaluate returns the ceiling, and stores the profiles if --profiles is set.
-func (t *scalingTrial) evaluate(samples []serial.Sample, operations func(serial.Work) uint64) ceiling {
+func (t *scalingTrial) evaluate(samples []contention.Sample, operations func(contention.Work) uint64) ceiling {
 	if t.profiles != "" {
 		for i, s := range samples {
 			check(os.WriteFile(filepath.Join(t.profiles, t.caseName+"-"+t.running[i]+".pprof"), s.Profile, 0o644))

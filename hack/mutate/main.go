@@ -6,7 +6,7 @@
 //
 //	go -C hack/mutate run . [--seed N] [--count N] [--neighbours=false] [PACKAGE...]
 //
-// A PACKAGE is a directory relative to the repository's root, such as loadgen/seek. The exit code is
+// A PACKAGE is a directory relative to the repository's root, such as loadgen/ratesearch. The exit code is
 // 0 whatever the score, unless the tests could not be run. See hack/docs/mutation.md.
 package main
 
@@ -41,14 +41,14 @@ var defaultPackages = map[string][]string{
 	"planner/store/valkey":    {"planner/plan", "planner/analysis"},
 	"planner/verify":          nil,
 
-	"loadgen/linear": nil,
-	"loadgen/merge":  nil,
-	"loadgen/outage": {"reports/recompute"},
-	"loadgen/pace":   nil,
-	"loadgen/proof":  {"reports/recompute"},
-	"loadgen/result": {"loadgen/merge", "reports/stats", "reports/recompute"},
-	"loadgen/rounds": nil,
-	"loadgen/seek":   nil,
+	"loadgen/linearizability": nil,
+	"loadgen/merge":           nil,
+	"loadgen/outage":          {"reports/recompute"},
+	"loadgen/pace":            nil,
+	"loadgen/runstats":        {"reports/recompute"},
+	"loadgen/result":          {"loadgen/merge", "reports/stats", "reports/recompute"},
+	"loadgen/rounds":          nil,
+	"loadgen/ratesearch":      nil,
 
 	"reports/curves":    {"reports/studies"},
 	"reports/diff":      nil,

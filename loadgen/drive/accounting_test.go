@@ -9,8 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"headroom/loadgen/proof"
 	"headroom/loadgen/result"
+	"headroom/loadgen/runstats"
 	"headroom/loadgen/target"
 	"headroom/workloads"
 	"headroom/workloads/expect"
@@ -36,7 +36,7 @@ func newLedger(t *testing.T, cfg Config) *collector {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, w := &Report{Blocks: map[string]*proof.Blocks{}}, window{start: 10 * time.Second, measured: 12 * time.Second, end: 14500 * msec}
+	r, w := &Report{Blocks: map[string]*runstats.Blocks{}}, window{start: 10 * time.Second, measured: 12 * time.Second, end: 14500 * msec}
 	t.Cleanup(r.closeLanes)
 	for i := range 2 {
 		l, err := d.newLane(i, 2, w)
@@ -107,7 +107,7 @@ func TestResponseTimeCountsFromTheScheduledStart(t *testing.T) {
 		{TSec: 1, Op: "put", Offered: 6, OK: 3, Failed: 1, InDoubt: 2, ResponseP50US: 300e3, ResponseP90US: inf, ResponseP99US: inf,
 			ResponseMaxUS: inf, ServiceP99US: inf, LatenessP99US: 1e3}})
 	checkLatencies(t, "an empty row", r.Series[1].ResponseP50US, math.NaN())
-	checkLatencies(t, "seconds", r.Seconds, []proof.Second{{Rate: 99, P99US: 80e3}, {Rate: 3, P99US: inf}})
+	checkLatencies(t, "seconds", r.Seconds, []runstats.Second{{Rate: 99, P99US: 80e3}, {Rate: 3, P99US: inf}})
 	all := r.All
 	expect.Deep(t, "counts", []int64{all.Count, all.OK, all.Failed, all.InDoubt, all.NotFound}, []int64{106, 102, 2, 2, 40})
 	// Operations that were held back or never sent have no scheduling lag.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"headroom/loadgen/linear"
+	"headroom/loadgen/linearizability"
 	"headroom/loadgen/pace"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"
@@ -26,8 +26,8 @@ type audit struct {
 	clock   pace.Clock
 	deletes bool
 	table   *table
-	ttl     time.Duration   // of records, zero: they do not expire
-	linear  *linear.Sampler // of the run under way, may be nil
+	ttl     time.Duration            // of records, zero: they do not expire
+	linear  *linearizability.Sampler // of the run under way, may be nil
 	evicted evictions
 
 	workload    *workloads.Workload

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"headroom/loadgen/linear"
+	"headroom/loadgen/linearizability"
 	"headroom/loadgen/target"
 	"headroom/workloads"
 	"headroom/workloads/keys"
@@ -77,7 +77,7 @@ func (a *audit) item(it *item, r *target.Result, sent, now time.Duration) {
 	it.ended = true
 	if it.seq > 0 {
 		a.wrote(it.key, it.write, r.Outcome, now)
-		a.sawWrite(it.key, linear.Op{Call: sent, Return: now, Sequence: it.seq}, r.Outcome)
+		a.sawWrite(it.key, linearizability.Op{Call: sent, Return: now, Sequence: it.seq}, r.Outcome)
 		return
 	}
 	a.sawRead(it.key, sent, now, r)
@@ -92,7 +92,7 @@ func (a *audit) endBatch(batch []item, out target.Outcome, sent, now time.Durati
 		if it := &batch[i]; it.seq > 0 && !it.ended {
 			it.ended = true
 			a.wrote(it.key, it.write, out, now)
-			a.sawWrite(it.key, linear.Op{Call: sent, Return: now, Deleted: it.del, Sequence: it.seq}, out)
+			a.sawWrite(it.key, linearizability.Op{Call: sent, Return: now, Deleted: it.del, Sequence: it.seq}, out)
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"headroom/loadgen/proof"
 	"headroom/loadgen/result"
+	"headroom/loadgen/runstats"
 	"headroom/node/timer"
 	"headroom/workloads"
 )
@@ -236,14 +236,14 @@ func (c *collector) keepAll(k int) {
 	c.block(AllOps).Add(k, c.all.hist[response], c.all.infinite())
 	c.count(AllOps, &c.all)
 	if c.w.measured+time.Duration(k+1)*time.Second <= c.w.end { // a full second
-		c.r.Seconds = append(c.r.Seconds, proof.Second{Rate: float64(c.all.ok),
+		c.r.Seconds = append(c.r.Seconds, runstats.Second{Rate: float64(c.all.ok),
 			P99US: c.all.micros(response, .99)})
 	}
 }
 
-func (c *collector) block(op string) *proof.Blocks {
+func (c *collector) block(op string) *runstats.Blocks {
 	if c.r.Blocks[op] == nil {
-		c.r.Blocks[op] = &proof.Blocks{}
+		c.r.Blocks[op] = &runstats.Blocks{}
 	}
 	return c.r.Blocks[op]
 }
@@ -253,8 +253,8 @@ func (c *collector) count(op string, cell *cell) {
 	for i, limit := range c.d.cfg.SLO {
 		if limit.Op == op {
 			c.slo[i].Samples += cell.hist[response].TotalCount() + cell.infinite()
-			c.slo[i].Beyond += proof.Above(cell.hist[response], 1000*limit.LatencyUS) + cell.infinite()
-			c.slo[i].ByService += proof.Above(cell.hist[service], 1000*limit.LatencyUS) + cell.failed + cell.inDoubt
+			c.slo[i].Beyond += runstats.Above(cell.hist[response], 1000*limit.LatencyUS) + cell.infinite()
+			c.slo[i].ByService += runstats.Above(cell.hist[service], 1000*limit.LatencyUS) + cell.failed + cell.inDoubt
 		}
 	}
 }

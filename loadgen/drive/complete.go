@@ -3,7 +3,7 @@ package drive
 import (
 	"time"
 
-	"headroom/loadgen/linear"
+	"headroom/loadgen/linearizability"
 	"headroom/loadgen/target"
 	"headroom/workloads"
 )
@@ -75,7 +75,7 @@ func (l *lane) endLocked(i uint32, s *slot, r *target.Result, now time.Duration)
 	a.endBatch(s.batch, out, s.sent, now)
 	if s.seq > 0 {
 		a.wrote(s.key, s.write, out, now)
-		a.sawWrite(s.key, linear.Op{Call: s.sent, Return: now, Deleted: s.kind == workloads.Delete, Sequence: s.seq, Site: r.Site}, out)
+		a.sawWrite(s.key, linearizability.Op{Call: s.sent, Return: now, Deleted: s.kind == workloads.Delete, Sequence: s.seq, Site: r.Site}, out)
 	}
 	switch s.kind {
 	case workloads.Insert:

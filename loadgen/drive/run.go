@@ -10,8 +10,8 @@ import (
 	hdr "github.com/HdrHistogram/hdrhistogram-go"
 
 	"headroom/loadgen/pace"
-	"headroom/loadgen/proof"
 	"headroom/loadgen/result"
+	"headroom/loadgen/runstats"
 )
 
 // Sink takes what a Run produces while it runs; *result.Writer is one. Its
@@ -89,8 +89,8 @@ type Report struct {
 	Busy            time.Duration
 	// Blocks are the seconds of the measured phase by operation, under AllOps all
 	// together; Seconds are those, too.
-	Blocks  map[string]*proof.Blocks
-	Seconds []proof.Second
+	Blocks  map[string]*runstats.Blocks
+	Seconds []runstats.Second
 	// Stages says where sampled operations, StageSamples, spent their time; nil
 	// when none was sampled.
 	Stages       *result.Stages
@@ -134,7 +134,7 @@ func (d *Driver) Run(ctx context.Context, sink Sink, progress func(Progress)) (*
 	if err := CheckAuditedLength(w.end); err != nil && d.audit.enabled {
 		return nil, err
 	}
-	r := &Report{MeasuredFrom: w.measured, Wall: d.clock.Wall(w.measured), Blocks: map[string]*proof.Blocks{}}
+	r := &Report{MeasuredFrom: w.measured, Wall: d.clock.Wall(w.measured), Blocks: map[string]*runstats.Blocks{}}
 	defer r.closeLanes()
 	d.waterfall = d.newWaterfall(w.measured, d.cfg.Duration)
 	if d.cfg.Awake {

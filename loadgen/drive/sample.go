@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"headroom/loadgen/linear"
+	"headroom/loadgen/linearizability"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"
 	"headroom/workloads"
@@ -26,7 +26,7 @@ const (
 
 // sampler picks the keys of a run whose histories are judged. Records that
 // expire are not a register; without an audit nothing is.
-func (d *Driver) sampler() (*linear.Sampler, error) {
+func (d *Driver) sampler() (*linearizability.Sampler, error) {
 	if !d.audit.enabled || d.audit.ttl > 0 {
 		return nil, nil
 	}
@@ -47,15 +47,15 @@ func (d *Driver) sampler() (*linear.Sampler, error) {
 			keys = append(keys, k)
 		}
 	}
-	return linear.New(keys, max(time.Second, d.cfg.Duration/linearWindows)), nil
+	return linearizability.New(keys, max(time.Second, d.cfg.Duration/linearWindows)), nil
 }
 
 // look lets the history of a key begin or end before a read is submitted.
 func (l *lane) look(key uint64) {
 	if s := l.d.audit.linear; s.Sampled(key) {
-		s.Look(key, l.d.clock.Now, func() linear.State {
+		s.Look(key, l.d.clock.Now, func() linearizability.State {
 			e, _ := l.d.table.load(key)
-			return linear.State{Submitted: e.submitted(), Certain: !e.is(busyBit|doubtBit) && e.submitted() < seqMax}
+			return linearizability.State{Submitted: e.submitted(), Certain: !e.is(busyBit|doubtBit) && e.submitted() < seqMax}
 		})
 	}
 }
@@ -69,22 +69,22 @@ func (a *audit) sawRead(key uint64, sent, now time.Duration, r *target.Result) {
 	switch r.Outcome {
 	case target.NotFound:
 		if !a.table.late(key, e, 0) {
-			a.linear.Record(key, linear.Op{Call: sent, Return: now, Site: r.Site})
+			a.linear.Record(key, linearizability.Op{Call: sent, Return: now, Site: r.Site})
 		}
 	case target.OK:
 		if h, ok := parse(r.Value); ok && h.writer == a.writer && h.key == key && !a.table.late(key, e, h.seq) {
-			a.linear.Record(key, linear.Op{Call: sent, Return: now, Sequence: h.seq, Site: r.Site})
+			a.linear.Record(key, linearizability.Op{Call: sent, Return: now, Sequence: h.seq, Site: r.Site})
 		}
 	}
 }
 
 // sawWrite adds a write that was or may have been applied.
-func (a *audit) sawWrite(key uint64, o linear.Op, out target.Outcome) {
+func (a *audit) sawWrite(key uint64, o linearizability.Op, out target.Outcome) {
 	if out == target.Failed || !a.linear.Sampled(key) {
 		return
 	}
 	if o.Write = true; out == target.InDoubt {
-		o.Return = linear.Never
+		o.Return = linearizability.Never
 	}
 	a.linear.Record(key, o)
 }
@@ -109,7 +109,7 @@ func (d *Driver) judge(r *Report) *result.Linearity {
 	for i, id := range v.Violated {
 		key := d.table.describe(id)
 		if i == 0 {
-			first = linear.Tell(v.First, r.MeasuredFrom)
+			first = linearizability.Tell(v.First, r.MeasuredFrom)
 			d.audit.list(d.clock.Now(), findingNotLinear(key, first))
 			first = fmt.Sprintf("%s: %s", key, first)
 			continue
@@ -121,8 +121,8 @@ func (d *Driver) judge(r *Report) *result.Linearity {
 }
 
 // historyWords are the outcomes of histories as histories.csv has them.
-var historyWords = map[linear.Outcome]string{linear.Fits: result.HistoryFits, linear.Violates: result.HistoryViolates,
-	linear.Undecided: result.HistoryUndecided}
+var historyWords = map[linearizability.Outcome]string{linearizability.Fits: result.HistoryFits, linearizability.Violates: result.HistoryViolates,
+	linearizability.Undecided: result.HistoryUndecided}
 
 // costRounds is how often the audit's work is repeated to be timed: 2 ms.
 const costRounds = 2000

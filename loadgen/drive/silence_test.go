@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"headroom/loadgen/proof"
 	"headroom/loadgen/result"
+	"headroom/loadgen/runstats"
 	"headroom/loadgen/target"
 )
 
@@ -57,7 +57,7 @@ func TestTheCollectorClosesTheSecondsThatItMissed(t *testing.T) {
 	d := start(t, Config{Workload: mixOf(t, "get:100"), Target: target.Null{}, Closed: 1})
 	now := d.clock.Now()
 	w := window{start: now - 10*time.Second, measured: now - 10*time.Second, end: now - 4*time.Second}
-	c := newCollector(d, &Report{Blocks: map[string]*proof.Blocks{}}, w)
+	c := newCollector(d, &Report{Blocks: map[string]*runstats.Blocks{}}, w)
 	c.closeSeconds(1, w.measured+1500*time.Millisecond)
 	if rows := c.r.Series; len(rows) != 5 || rows[4].TSec != 5 {
 		t.Errorf("series %+v, want seconds 1 to 5", rows)

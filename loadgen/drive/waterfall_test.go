@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"headroom/loadgen/proof"
 	"headroom/loadgen/result"
+	"headroom/loadgen/runstats"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/targettest"
 	"headroom/workloads"
@@ -95,7 +95,7 @@ func TestTheRateDecidesHowManyAreSampled(t *testing.T) {
 
 func TestALateTickOfTheWarmUpLosesNoOperation(t *testing.T) {
 	d := start(t, Config{Workload: mixOf(t, "get:100"), Target: targettest.NewFake(), Rate: 100, Duration: time.Second})
-	r := &Report{Blocks: map[string]*proof.Blocks{}}
+	r := &Report{Blocks: map[string]*runstats.Blocks{}}
 	w := window{measured: d.clock.Now(), end: d.clock.Now() + time.Second}
 	l, err := d.newLane(0, 1, w)
 	if err != nil {

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"headroom/loadgen/drive"
-	"headroom/loadgen/linked"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target/headroom"
 	"headroom/loadgen/testbed"
+	"headroom/loadgen/xdraudit"
 )
 
 const (
@@ -24,8 +24,8 @@ const (
 
 // links is what a run with two clusters does beside the load of the first one.
 type links struct {
-	load   *linked.Load
-	stores [2]*linked.Cluster
+	load   *xdraudit.Load
+	stores [2]*xdraudit.Cluster
 	end    func() // ends the load's writes, and waits for them
 	faults []linkFault
 	out    *result.Links // nil until the clusters were compared
@@ -80,17 +80,17 @@ func (t *Trial) beginLinks(ctx context.Context) error {
 	}
 	l := &links{}
 	t.links = l
-	var stores [2]linked.Store
+	var stores [2]xdraudit.Store
 	for i, c := range t.pair.Clusters {
 		dial, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
 		var err error
-		if l.stores[i], err = linked.Dial(dial, c.Addrs(), c.Credentials(), t.Spec.Namespace); err != nil {
+		if l.stores[i], err = xdraudit.Dial(dial, c.Addrs(), c.Credentials(), t.Spec.Namespace); err != nil {
 			return fmt.Errorf("connect to cluster %d: %w", i+1, err)
 		}
 		stores[i] = l.stores[i]
 	}
-	l.load = linked.New(stores, t.Spec.Seed)
+	l.load = xdraudit.New(stores, t.Spec.Seed)
 	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	done := make(chan struct{})
 	go func() {
@@ -196,7 +196,7 @@ func (t *Trial) writeLinks(zero time.Time) []result.Verdict {
 	if l == nil || l.out == nil {
 		return nil
 	}
-	all := [2][]linked.Marker{l.load.Markers(0, zero), l.load.Markers(1, zero)}
+	all := [2][]xdraudit.Marker{l.load.Markers(0, zero), l.load.Markers(1, zero)}
 	for i, list := range all {
 		lag, samples := l.lag(fmt.Sprintf("%d-%d", i+1, 2-i), list, zero)
 		l.out.Lag = append(l.out.Lag, lag)
@@ -216,7 +216,7 @@ func (t *Trial) writeLinks(zero time.Time) []result.Verdict {
 }
 
 // lag summarises the markers of one direction.
-func (l *links) lag(name string, list []linked.Marker, zero time.Time) (result.LinkLag, []result.MarkerSample) {
+func (l *links) lag(name string, list []xdraudit.Marker, zero time.Time) (result.LinkLag, []result.MarkerSample) {
 	out := result.LinkLag{Link: name}
 	var samples []result.MarkerSample
 	var lags []time.Duration
@@ -252,7 +252,7 @@ func rank(sorted []time.Duration, pct int) *float64 {
 }
 
 // wasCut reports whether the link was cut while a marker was on its way.
-func (l *links) wasCut(m linked.Marker) bool {
+func (l *links) wasCut(m xdraudit.Marker) bool {
 	var cut time.Time
 	for _, f := range l.faults {
 		switch {
@@ -270,7 +270,7 @@ func (l *links) wasCut(m linked.Marker) bool {
 
 // caughtUp is how long after a heal the last marker from before it had arrived; nil
 // if one never did.
-func caughtUp(list []linked.Marker, heal time.Time) *float64 {
+func caughtUp(list []xdraudit.Marker, heal time.Time) *float64 {
 	last := time.Duration(0)
 	for _, m := range list {
 		if m.At.After(heal) {

@@ -4,21 +4,21 @@ import (
 	"testing"
 	"time"
 
-	"headroom/loadgen/linked"
 	"headroom/loadgen/result"
+	"headroom/loadgen/xdraudit"
 )
 
 func TestLagLeavesOutWhatACutHeldUp(t *testing.T) {
 	zero := time.Now()
 	at := func(ms int) time.Time { return zero.Add(time.Duration(ms) * time.Millisecond) }
 	l := &links{faults: []linkFault{{at(1000), result.LinkFault{What: "cut", Node: "link"}}, {at(3000), result.LinkFault{What: "heal", Node: "link"}}}}
-	var list []linked.Marker
+	var list []xdraudit.Marker
 	for ms := 0; ms < 20_000; ms += 100 {
 		lag := 10 * time.Millisecond
 		if ms >= 1000 && ms < 3000 {
 			lag = at(3500).Sub(at(ms))
 		}
-		list = append(list, linked.Marker{At: at(ms), Lag: lag})
+		list = append(list, xdraudit.Marker{At: at(ms), Lag: lag})
 	}
 	list[9].Lag = at(3500).Sub(at(900)) // written before the cut, and caught by it
 	lag, samples := l.lag("1-2", list, zero)

@@ -13,8 +13,8 @@ import (
 
 	"headroom/loadgen/drive"
 	"headroom/loadgen/pace"
-	"headroom/loadgen/proof"
 	"headroom/loadgen/result"
+	"headroom/loadgen/runstats"
 	"headroom/loadgen/target"
 	"headroom/loadgen/testbed"
 	"headroom/workloads"
@@ -214,10 +214,10 @@ func TestSamplesAndEventsAreTimedFromTheMeasuredPhase(t *testing.T) {
 }
 
 func TestTheSteadyStateEndsAtTheFirstFault(t *testing.T) {
-	trial, blocks := nullTrial(t), &proof.Blocks{}
-	report := &drive.Report{Blocks: map[string]*proof.Blocks{"get": blocks, drive.AllOps: blocks}}
+	trial, blocks := nullTrial(t), &runstats.Blocks{}
+	report := &drive.Report{Blocks: map[string]*runstats.Blocks{"get": blocks, drive.AllOps: blocks}}
 	for sec := range 20 {
-		report.Seconds = append(report.Seconds, proof.Second{Rate: float64(min(sec, 2)), P99US: 1})
+		report.Seconds = append(report.Seconds, runstats.Second{Rate: float64(min(sec, 2)), P99US: 1})
 		blocks.AddCounts(sec, func(yield func(ns, n int64) bool) { yield(1000, 3) }, 0)
 	}
 	trial.Summary.Faults = []result.Fault{{AtSec: 15}, {AtSec: 12.9}, {AtSec: 17}}

@@ -12,8 +12,8 @@ import (
 	"headroom/loadgen/address"
 	"headroom/loadgen/drive"
 	"headroom/loadgen/outage"
-	"headroom/loadgen/proof"
 	"headroom/loadgen/result"
+	"headroom/loadgen/runstats"
 	"headroom/loadgen/target/headroom"
 	"headroom/loadgen/testbed"
 	"headroom/workloads/exit"
@@ -194,10 +194,10 @@ func (t *Trial) findSteadyState(report *drive.Report) {
 		to = min(to, max(0, int(f.AtSec)))
 	}
 	if p := t.Driver.Config().Profile; t.Driver.Config().Trace != nil || t.Spec.Replay != nil || p != nil && !p.Flat() {
-		m.Steady = result.Steady{Rule: proof.SteadyRule, ToSec: float64(to), Why: result.ScheduleChanges}
+		m.Steady = result.Steady{Rule: runstats.SteadyRule, ToSec: float64(to), Why: result.ScheduleChanges}
 		return
 	}
-	m.Steady = proof.Steady(report.Seconds, to)
+	m.Steady = runstats.Steady(report.Seconds, to)
 	if !m.Steady.Reached {
 		return
 	}

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"headroom/loadgen/drive"
-	"headroom/loadgen/proof"
 	"headroom/loadgen/result"
+	"headroom/loadgen/runstats"
 )
 
 // Load is the merged client side of a run.
@@ -19,8 +19,8 @@ type Load struct {
 	Shards   []*result.Run
 	Series   []result.SeriesRow
 	Timeline []result.TimelineRow
-	Blocks   map[string]*proof.Blocks // by operation; drive.AllOps has all together
-	Seconds  []proof.Second           // the complete seconds, of all operations together
+	Blocks   map[string]*runstats.Blocks // by operation; drive.AllOps has all together
+	Seconds  []runstats.Second           // the complete seconds, of all operations together
 }
 
 // Into merges the shards' measurements into a run folder that the caller completes. It leaves
@@ -50,7 +50,7 @@ func Into(w *result.Writer, shards []string) (*Load, error) {
 }
 
 // seconds returns the rate and the p99 of each second that all shards completed.
-func (m *merging) seconds() ([]proof.Second, error) {
+func (m *merging) seconds() ([]runstats.Second, error) {
 	length := m.sum.DurationSec
 	var cursors []*logCursor
 	for _, r := range m.runs {
@@ -66,7 +66,7 @@ func (m *merging) seconds() ([]proof.Second, error) {
 			}
 		}
 	}
-	list, infinite := make([]proof.Second, int(length)), make([]int64, int(length))
+	list, infinite := make([]runstats.Second, int(length)), make([]int64, int(length))
 	for k, row := range m.rows {
 		if k.sec >= 0 && k.sec < len(list) {
 			list[k.sec].Rate += float64(row.OK)

@@ -18,8 +18,8 @@ import (
 	hdr "github.com/HdrHistogram/hdrhistogram-go"
 
 	"headroom/loadgen/drive"
-	"headroom/loadgen/proof"
 	"headroom/loadgen/result"
+	"headroom/loadgen/runstats"
 	"headroom/workloads/exit"
 )
 
@@ -38,7 +38,7 @@ type merging struct {
 	w     *result.Writer
 	sum   result.Summary
 	rows  map[rowKey]*result.SeriesRow
-	all   map[string]*proof.Blocks // by operation, "" all together
+	all   map[string]*runstats.Blocks // by operation, "" all together
 	total [len(result.Kinds)]*hdr.Histogram
 	infin int64
 }
@@ -50,7 +50,7 @@ type rowKey struct {
 
 // open reads the run folders of the shards.
 func open(shards []string) (*merging, error) {
-	m := &merging{rows: map[rowKey]*result.SeriesRow{}, all: map[string]*proof.Blocks{}}
+	m := &merging{rows: map[rowKey]*result.SeriesRow{}, all: map[string]*runstats.Blocks{}}
 	for i := range m.total {
 		m.total[i] = result.NewHistogram()
 	}
@@ -270,7 +270,7 @@ func (m *merging) second(op string, kind result.Kind, sec int, h *hdr.Histogram)
 		row.ResponseP50US, row.ResponseP90US, row.ResponseP99US, row.ResponseMaxUS = at(infinite, .5), at(infinite, .9), at(infinite, .99), at(infinite, 1)
 		for _, name := range []string{op, drive.AllOps} {
 			if m.all[name] == nil {
-				m.all[name] = &proof.Blocks{}
+				m.all[name] = &runstats.Blocks{}
 			}
 			m.all[name].Add(sec, h, infinite)
 		}

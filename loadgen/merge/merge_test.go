@@ -14,8 +14,8 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"headroom/loadgen/drive"
-	"headroom/loadgen/proof"
 	"headroom/loadgen/result"
+	"headroom/loadgen/runstats"
 )
 
 type latencies = map[time.Duration]int64
@@ -124,7 +124,7 @@ func TestMergeIntoReturnsTheLoadAsADriverReportsIt(t *testing.T) {
 		Operations: load.Summary.Operations, All: load.Summary.All, Series: measuredSeries,
 		Timeline: []result.TimelineRow{{TSec: 1, Operations: 15}},
 		// All shards completed two seconds. The p99 has rank 1089 of 1100, and then 990 of 1000.
-		Seconds: []proof.Second{{Rate: 1100, P99US: 20e3}, {Rate: 990, P99US: 7000}}}
+		Seconds: []runstats.Second{{Rate: 1100, P99US: 20e3}, {Rate: 990, P99US: 7000}}}
 	got := load.Report()
 	check(t, "report", got, want, histogramPrecision, cmpopts.IgnoreFields(want, "Blocks"), cmpopts.IgnoreUnexported(want))
 	check(t, "count", got.All.Count, int64(2150))

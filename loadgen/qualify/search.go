@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"headroom/loadgen/device"
+	"headroom/loadgen/ratesearch"
 	"headroom/loadgen/result"
-	"headroom/loadgen/seek"
 	"headroom/workloads/units"
 )
 
@@ -45,7 +45,7 @@ func (q *qualification) qualify(ctx context.Context) (*device.Report, error) {
 // search returns the highest rate that meets the limits for the length of a step. If even the
 // lowest rate fails, it returns that rate, so that the final run reports the failure.
 func (q *qualification) search(ctx context.Context) (float64, error) {
-	b := seek.Bracket{Min: minSearchRate, Resolution: searchResolution, Linear: true}
+	b := ratesearch.Bracket{Min: minSearchRate, Resolution: searchResolution, Linear: true}
 	for rate, more := b.Min, true; more; rate, more = b.Next() {
 		report, err := q.drive(ctx, rate, q.spec.Step, false)
 		if err = cmp.Or(err, ctx.Err()); err != nil {

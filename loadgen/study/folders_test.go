@@ -13,9 +13,9 @@ import (
 
 	"headroom/loadgen/drive"
 	"headroom/loadgen/experiment"
+	"headroom/loadgen/ratesearch"
 	"headroom/loadgen/result"
 	"headroom/loadgen/rounds"
-	"headroom/loadgen/seek"
 	"headroom/loadgen/target"
 	"headroom/workloads"
 	"headroom/workloads/expect"
@@ -234,7 +234,7 @@ func TestStepsReportWriteErrorsOfTheirRunFolders(t *testing.T) {
 	}
 	s, path := connect("runs/001-probe-100")
 	n := &knee{Session: s, obs: experiment.Quiet{}, k: &KneeSpec{}, dir: s.Spec.Dir}
-	_, _, err := n.probe(stopped, seek.Step{Phase: result.PhaseProbe, Rate: 100, Length: time.Second})
+	_, _, err := n.probe(stopped, ratesearch.Step{Phase: result.PhaseProbe, Rate: 100, Length: time.Second})
 	checkWriteError(t, path, err)
 
 	s, path = connect("round01-saturation")

@@ -6,15 +6,15 @@ import (
 	"strings"
 
 	"headroom/loadgen/drive"
-	"headroom/loadgen/proof"
 	"headroom/loadgen/result"
+	"headroom/loadgen/runstats"
 	"headroom/workloads/units"
 )
 
 // judge decides a probe while it runs.
 type judge struct {
 	slo    []result.Limit
-	tests  []proof.Test
+	tests  []runstats.Test
 	before []drive.SLOCount
 	rate   float64
 	early  bool // a decision ends the probe
@@ -25,7 +25,7 @@ type judge struct {
 }
 
 func newJudge(slo []result.Limit, phase string, drill bool, rate float64, state *drillState) *judge {
-	j := &judge{slo: slo, tests: make([]proof.Test, len(slo)), before: make([]drive.SLOCount, len(slo)), rate: rate, drill: state}
+	j := &judge{slo: slo, tests: make([]runstats.Test, len(slo)), before: make([]drive.SLOCount, len(slo)), rate: rate, drill: state}
 	for i, l := range slo {
 		j.tests[i].Allowed = 1 - l.P
 	}

@@ -13,8 +13,8 @@ import (
 	"headroom/loadgen/drive"
 	"headroom/loadgen/experiment"
 	"headroom/loadgen/outage"
+	"headroom/loadgen/ratesearch"
 	"headroom/loadgen/result"
-	"headroom/loadgen/seek"
 	"headroom/workloads/units"
 )
 
@@ -68,7 +68,7 @@ type knee struct {
 	dir    string
 	began  time.Time
 	doc    result.Knee
-	search *seek.Search
+	search *ratesearch.Search
 	n      int
 	// over and at are what was busy at the lowest rate that failed and at the
 	// answer.
@@ -116,14 +116,14 @@ func (n *knee) run(ctx context.Context) error {
 	if err := n.CheckRate(units.Rate(start)); err != nil {
 		return err
 	}
-	cfg := seek.Config{Start: float64(units.TwoDigits(start)), Max: float64(n.k.Max), Resolution: n.k.Resolution, Budget: n.k.Budget - n.tail(),
+	cfg := ratesearch.Config{Start: float64(units.TwoDigits(start)), Max: float64(n.k.Max), Resolution: n.k.Resolution, Budget: n.k.Budget - n.tail(),
 		Probe: n.k.Probe, Confirm: n.k.Confirm, Overhead: kneeWarmup + time.Second, Hysteresis: n.k.Hysteresis && n.k.During == ""}
 	if n.k.During != "" {
 		cfg.Probe = max(cfg.Probe, n.drillLength())
 		cfg.Elastic, cfg.Confirm = true, cfg.Probe // a second fault at the answer confirms
 		cfg.Guess = drillLead + time.Duration(len(n.victims()))*(n.k.Down+drillGuess) + drillTail
 	}
-	n.search = seek.New(cfg)
+	n.search = ratesearch.New(cfg)
 	for {
 		step, ok := n.search.Next(time.Since(n.began))
 		if !ok {
@@ -170,7 +170,7 @@ func (n *knee) save() error {
 }
 
 // probe runs one step into a folder of its own.
-func (n *knee) probe(ctx context.Context, step seek.Step) (outcome, lean result.Outcome, err error) {
+func (n *knee) probe(ctx context.Context, step ratesearch.Step) (outcome, lean result.Outcome, err error) {
 	n.n++
 	rate := units.Rate(math.Round(step.Rate))
 	rel := filepath.Join("runs", fmt.Sprintf("%03d-%s-%.0f", n.n, step.Phase, float64(rate)))

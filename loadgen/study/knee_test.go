@@ -7,8 +7,8 @@ import (
 
 	"headroom/loadgen/drive"
 	"headroom/loadgen/experiment"
+	"headroom/loadgen/ratesearch"
 	"headroom/loadgen/result"
-	"headroom/loadgen/seek"
 	"headroom/workloads"
 )
 
@@ -63,7 +63,7 @@ func TestADrillIsJudgedByItsOwnSeconds(t *testing.T) {
 
 func TestASearchWithoutAnAnswerKeepsNothingOfAnEarlierOne(t *testing.T) {
 	v := 9.0
-	n := &knee{k: &KneeSpec{}, Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}), search: seek.New(seek.Config{})}
+	n := &knee{k: &KneeSpec{}, Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}), search: ratesearch.New(ratesearch.Config{})}
 	n.doc.Response.P99, n.doc.CouldOverOffered, n.doc.AchievedOverOffered = &v, &v, &v
 	n.doc.Probes = []result.Probe{{RateOpsPerSec: 2250, Outcome: result.Holds}, {RateOpsPerSec: 2250, Outcome: result.Fails}}
 	n.conclude()
@@ -78,7 +78,7 @@ func TestASearchWithoutAnAnswerKeepsNothingOfAnEarlierOne(t *testing.T) {
 }
 
 func TestAKneeRepeatsTheLoadWarningsOfItsResult(t *testing.T) {
-	n := &knee{k: &KneeSpec{}, Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}), search: seek.New(seek.Config{})}
+	n := &knee{k: &KneeSpec{}, Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}), search: ratesearch.New(ratesearch.Config{})}
 	for _, text := range []string{"skew differs", "hit ratio differs"} {
 		n.n++
 		n.noteLoad(&result.Summary{Verdicts: []result.Verdict{{Rule: "DELIVERED", Level: result.Warn, Text: text}}})
@@ -97,9 +97,9 @@ func TestAKneeRepeatsTheLoadWarningsOfItsResult(t *testing.T) {
 }
 
 // searched returns the document of a search whose probes have the outcomes that try returns.
-func searched(budget time.Duration, try func(seek.Step) result.Outcome) *result.Knee {
+func searched(budget time.Duration, try func(ratesearch.Step) result.Outcome) *result.Knee {
 	n := &knee{k: &KneeSpec{Confirm: time.Minute}, Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
-		search: seek.New(seek.Config{Start: 1000, Resolution: 0.05, Budget: budget, Probe: 10 * time.Second, Confirm: time.Minute})}
+		search: ratesearch.New(ratesearch.Config{Start: 1000, Resolution: 0.05, Budget: budget, Probe: 10 * time.Second, Confirm: time.Minute})}
 	var spent time.Duration
 	for step, ok := n.search.Next(0); ok; step, ok = n.search.Next(spent) {
 		p := result.Probe{N: len(n.doc.Probes) + 1, Phase: step.Phase, RateOpsPerSec: step.Rate, Outcome: try(step)}
@@ -116,7 +116,7 @@ func hasRule(k *result.Knee, rule result.Rule) bool {
 
 func TestAKneeReportsTheConfirmedRateAndContradictions(t *testing.T) {
 	for _, lasting := range []float64{40_000, 26_000} {
-		k := searched(time.Hour, func(s seek.Step) result.Outcome {
+		k := searched(time.Hour, func(s ratesearch.Step) result.Outcome {
 			if s.Rate > 40_000 || s.Phase == result.PhaseConfirm && s.Rate > lasting {
 				return result.Fails
 			}
@@ -129,7 +129,7 @@ func TestAKneeReportsTheConfirmedRateAndContradictions(t *testing.T) {
 }
 
 func TestAnUndecidedProbeIsNoAnswer(t *testing.T) {
-	k := searched(15*time.Second, func(seek.Step) result.Outcome { return result.Undecided })
+	k := searched(15*time.Second, func(ratesearch.Step) result.Outcome { return result.Undecided })
 	if len(k.Probes) != 1 || k.AnswerOpsPerSec != nil || !hasRule(k, "UNDECIDED") {
 		t.Errorf("answer %v after %v, verdicts %v", k.AnswerOpsPerSec, k.Probes, k.Verdicts)
 	}

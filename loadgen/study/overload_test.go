@@ -8,9 +8,9 @@ import (
 
 	"headroom/loadgen/drive"
 	"headroom/loadgen/experiment"
-	"headroom/loadgen/proof"
+	"headroom/loadgen/ratesearch"
 	"headroom/loadgen/result"
-	"headroom/loadgen/seek"
+	"headroom/loadgen/runstats"
 )
 
 // overloaded makes the seconds of an overload run: 10 s before, 10 s over, then
@@ -19,7 +19,7 @@ func overloaded(over float64, bad, good int) *drive.Report {
 	r := &drive.Report{}
 	add := func(n int, rate, p99 float64) {
 		for range n {
-			r.Seconds = append(r.Seconds, proof.Second{Rate: rate, P99US: p99})
+			r.Seconds = append(r.Seconds, runstats.Second{Rate: rate, P99US: p99})
 		}
 	}
 	add(10, 800, 2000)
@@ -53,7 +53,7 @@ func TestRecoveryIsWhenItStaysGood(t *testing.T) {
 	f("one slow second", spike, "NO-OVERLOAD", 0)
 	flapping := overloaded(1e6, 0, 0)
 	for i := range 20 {
-		flapping.Seconds = append(flapping.Seconds, proof.Second{Rate: 800, P99US: map[bool]float64{true: 1e6, false: 2000}[i%3 == 2]})
+		flapping.Seconds = append(flapping.Seconds, runstats.Second{Rate: 800, P99US: map[bool]float64{true: 1e6, false: 2000}[i%3 == 2]})
 	}
 	f("flapping", flapping, "METASTABLE", -1)
 	f("interrupted", overloaded(1e6, 1, 0), "INTERRUPTED", -1)
@@ -75,7 +75,7 @@ func TestAnInterruptedStudyDoesNotPassItsSLO(t *testing.T) {
 		t.Errorf("overload: %+v", doc.Verdicts)
 	}
 	for _, confirmed := range []bool{false, true} {
-		n := &knee{k: &KneeSpec{}, search: seek.New(seek.Config{})}
+		n := &knee{k: &KneeSpec{}, search: ratesearch.New(ratesearch.Config{})}
 		n.doc.Interrupted, n.doc.Confirmed, n.doc.Probes, n.doc.AnswerOpsPerSec = true, confirmed, []result.Probe{{}}, new(100.0)
 		if list := n.answerVerdicts(); (experiment.Failure(list) == nil) != confirmed {
 			t.Errorf("knee, confirmed %t: %+v", confirmed, list)

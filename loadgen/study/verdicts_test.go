@@ -9,9 +9,9 @@ import (
 
 	"headroom/loadgen/drive"
 	"headroom/loadgen/experiment"
-	"headroom/loadgen/proof"
+	"headroom/loadgen/ratesearch"
 	"headroom/loadgen/result"
-	"headroom/loadgen/seek"
+	"headroom/loadgen/runstats"
 	"headroom/workloads"
 	"headroom/workloads/expect"
 )
@@ -61,7 +61,7 @@ func TestAnUndecidedProbeLeansByItsShareOfSlowOperations(t *testing.T) {
 func TestADrillPassesByItsOwnSecondsAndRestoredRedundancy(t *testing.T) {
 	f := func(slow int64, restored bool, want result.Outcome) {
 		t.Helper()
-		blocks := &proof.Blocks{}
+		blocks := &runstats.Blocks{}
 		for sec := range 5 {
 			blocks.AddCounts(sec, func(yield func(ns, n int64) bool) { _ = yield(2e6, 100-slow) && yield(2e6+1, slow) }, 0)
 		}
@@ -72,7 +72,7 @@ func TestADrillPassesByItsOwnSecondsAndRestoredRedundancy(t *testing.T) {
 		state.ended.Store(true)
 		expect.Deep(t, "the probe runs after the drill", j.second(second), false)
 		var p result.Probe
-		j.finish(&drive.Report{SLO: second.SLO, Blocks: map[string]*proof.Blocks{drive.AllOps: blocks}}, &p)
+		j.finish(&drive.Report{SLO: second.SLO, Blocks: map[string]*runstats.Blocks{drive.AllOps: blocks}}, &p)
 		test := p.Tests[0]
 		expect.Deep(t, "probe", []any{p.Outcome, test.Samples, test.Beyond, test.Outcome == result.Holds, p.Migrating.Samples},
 			[]any{want, int64(200), 2 * slow, slow <= 25, int64(200)})
@@ -92,7 +92,7 @@ func TestADrillPassesByItsOwnSecondsAndRestoredRedundancy(t *testing.T) {
 func newKnee(k KneeSpec) *knee {
 	n := &knee{k: &k, obs: experiment.Quiet{},
 		Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
-		search: seek.New(seek.Config{Start: 1000, Max: float64(k.Max), Resolution: 9, Budget: time.Hour, Confirm: k.Confirm,
+		search: ratesearch.New(ratesearch.Config{Start: 1000, Max: float64(k.Max), Resolution: 9, Budget: time.Hour, Confirm: k.Confirm,
 			Hysteresis: k.Hysteresis})}
 	n.MaxSendRate = 1e6
 	return n
@@ -198,7 +198,7 @@ func TestAProbeHasTheResultsOfItsRun(t *testing.T) {
 func recoveryOf(slo []result.Limit, achieved float64, p99 ...float64) *result.Overload {
 	r, doc := &drive.Report{InFlightPeak: 9}, &result.Overload{SLO: slo, RateOpsPerSec: 1000, OverShare: 1.2}
 	for _, us := range p99 {
-		r.Seconds = append(r.Seconds, proof.Second{Rate: achieved, P99US: us})
+		r.Seconds = append(r.Seconds, runstats.Second{Rate: achieved, P99US: us})
 	}
 	recovery(r, &OverloadSpec{Before: 3 * time.Second, OverFor: 4 * time.Second}, doc)
 	return doc

@@ -22,7 +22,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
-	"headroom/node/ask"
+	"headroom/node/adminclient"
 	"headroom/node/client"
 	"headroom/workloads/command"
 	"headroom/workloads/units"
@@ -52,11 +52,11 @@ headroom-node restore sunday --check    # verify the backup without restoring it
 func workersFor(db *client.Client) int { return min(len(db.Members()), 32) }
 
 func backupVerb(f *pflag.FlagSet) command.Run {
-	a := ask.New(f)
+	a := adminclient.New(f)
 	namespace := f.String("namespace", client.DefaultNamespace, "`NAME` of the namespace")
 	out := f.StringP("out", "o", "", "`DIR` to create for the backup")
 	since := f.String("since", "", "make an incremental backup, based on the earlier backup in `DIR`")
-	rate := ask.RateFlag(f)
+	rate := adminclient.RateFlag(f)
 	return func(_ context.Context, c *command.Call) error {
 		if *out == "" {
 			return command.Usagef("backup needs --out DIR")
@@ -98,7 +98,7 @@ func backupVerb(f *pflag.FlagSet) command.Run {
 		if err != nil {
 			return err
 		}
-		return ask.Damaged(c.Err, j.m.Unreadable, list)
+		return adminclient.Damaged(c.Err, j.m.Unreadable, list)
 	}
 }
 
@@ -214,11 +214,11 @@ func (j *job) begin(namespace string) error {
 }
 
 func restoreVerb(f *pflag.FlagSet) command.Run {
-	a := ask.New(f)
+	a := adminclient.New(f)
 	namespace := f.String("namespace", "", "`NAME` of the namespace to write to (default: that of the backup)")
 	replace := f.Bool("replace", false, "also overwrite records that were written after the backup")
 	check := f.Bool("check", false, "verify the backup without restoring it")
-	rate := ask.RateFlag(f)
+	rate := adminclient.RateFlag(f)
 	return func(_ context.Context, c *command.Call) error {
 		ctx := command.Interrupted()
 		chain, err := openChain(c.Args)

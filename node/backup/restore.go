@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"headroom/node/ask"
+	"headroom/node/adminclient"
 	"headroom/node/client"
 	"headroom/node/hlc"
 	"headroom/node/record"
@@ -56,7 +56,7 @@ type restorer struct {
 	db        *client.Client
 	namespace uint8
 	replace   bool // newer records, too
-	pace      *ask.Pace
+	pace      *adminclient.Pace
 	tally     tally
 }
 
@@ -234,7 +234,7 @@ func (r *restorer) submit(ctx context.Context, call *client.Call) error {
 		if !passing(err) || time.Now().After(end) {
 			return err
 		}
-		if err := ask.Sleep(ctx, 50*time.Millisecond); err != nil {
+		if err := adminclient.Sleep(ctx, 50*time.Millisecond); err != nil {
 			return err
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 
-	"headroom/node/ask"
+	"headroom/node/adminclient"
 	"headroom/node/client"
 	"headroom/node/record"
 )
@@ -37,7 +37,7 @@ func (j *job) repaired(ctx context.Context) (slices map[int]bool, err error) {
 	}
 	damaged := map[record.Digest]bool{}
 	err = j.db.Scan(ctx, "", func(client.Record) error { return nil }, client.WithDigests(list),
-		client.WithUnreadable(ask.RepairWait, func(r client.Record) error { damaged[r.Digest] = true; return nil }))
+		client.WithUnreadable(adminclient.RepairWait, func(r client.Record) error { damaged[r.Digest] = true; return nil }))
 	slices = map[int]bool{}
 	for _, d := range list {
 		if !damaged[d] {

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"headroom/node/ask"
+	"headroom/node/adminclient"
 	"headroom/node/client"
 	"headroom/node/record"
 )
@@ -21,7 +21,7 @@ type job struct {
 	dir     string
 	since   string // directory of the earlier backup, or empty
 	earlier *manifest
-	pace    *ask.Pace
+	pace    *adminclient.Pace
 
 	mu     sync.Mutex // guards all below
 	m      *manifest
@@ -220,7 +220,7 @@ func binsOf(r *client.Record) (list []record.Bin) {
 // writer writes the file of one slice.
 type writer struct {
 	f     *os.File
-	pace  *ask.Pace
+	pace  *adminclient.Pace
 	of    file      // as far as it is written
 	b     []byte    // the present block, room for its header included
 	count uint32    // of its entries

@@ -1,6 +1,6 @@
 // Package console presents the state of a cluster in three forms: the web console, the terminal
 // dashboard (headroom-node top) and a list of problems (headroom-node diagnose). Package health
-// finds the problems, and package ask queries the nodes.
+// finds the problems, and package adminclient queries the nodes.
 //
 // The console is read-only, and polls the nodes only while it is being viewed.
 //
@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"headroom/node/ask"
+	"headroom/node/adminclient"
 	"headroom/node/health"
 	"headroom/node/server"
 )
@@ -38,7 +38,7 @@ type Pages struct {
 	mux  *http.ServeMux
 
 	mu     sync.Mutex // guards all below; held while the nodes are asked
-	poller *ask.Poller
+	poller *adminclient.Poller
 	rounds []health.Round // of the last window
 	answer []byte         // JSON of the last one
 	unused *time.Timer    // closes the poller
@@ -109,7 +109,7 @@ func (p *Pages) cluster(ctx context.Context) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		p.poller = ask.NewPoller(d, p.node.Addr())
+		p.poller = adminclient.NewPoller(d, p.node.Addr())
 		p.unused = time.AfterFunc(idle, p.rest)
 	}
 	if n := len(p.rounds); n > 0 && time.Since(p.rounds[n-1].At) < fresh {

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
-	"headroom/node/ask"
+	"headroom/node/adminclient"
 	"headroom/node/health"
 	"headroom/node/linux"
 	"headroom/workloads/command"
@@ -30,7 +30,7 @@ func Verbs() []command.Verb {
 }
 
 func diagnoseVerb(f *pflag.FlagSet) command.Run {
-	a := ask.New(f)
+	a := adminclient.New(f)
 	asJSON := f.Bool("json", false, "print the result as JSON")
 	var length time.Duration // between two questions: long enough for a slow device to show
 	command.Var(f, &length, "for", "5s", "how long to observe the cluster", command.Between(units.ParseDuration, time.Second, time.Hour))
@@ -92,7 +92,7 @@ func printFindings(w io.Writer, c *health.Cluster) error {
 }
 
 func topVerb(f *pflag.FlagSet) command.Run {
-	a := ask.New(f)
+	a := adminclient.New(f)
 	return func(_ context.Context, c *command.Call) error {
 		ctx := command.Interrupted()
 		p, err := a.Poller()

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/serial"
+	"headroom/node/contention"
 	"headroom/node/txn"
 	"headroom/node/wire"
 )
@@ -126,7 +126,7 @@ const maxForwards = 16 << 10
 
 // forwards tracks a node's forwarded requests in flight.
 type forwards struct {
-	mu     serial.Mutex // guards all below
+	mu     contention.Mutex // guards all below
 	nextID uint32
 	byID   map[uint32]forwarded
 }

@@ -3,7 +3,7 @@ package member
 import (
 	"slices"
 
-	"headroom/node/serial"
+	"headroom/node/contention"
 	"headroom/node/txn"
 	"headroom/node/wire"
 )
@@ -16,7 +16,7 @@ const maxGated = 1 << 16
 // engine's current mark, and all earlier writes are durable once that mark is. Responses are
 // therefore sent in order of arrival.
 type gate struct {
-	mu   serial.Mutex // guards list
+	mu   contention.Mutex // guards list
 	list []gated
 }
 

@@ -1,8 +1,8 @@
 package member
 
 import (
+	"headroom/node/contention"
 	"headroom/node/record"
-	"headroom/node/serial"
 )
 
 // hotSamples is the number of sampled requests that a namespace remembers. A key that gets 10% of
@@ -11,7 +11,7 @@ const hotSamples = 512
 
 // hot holds the digests of the latest sampled client requests, to detect hot keys.
 type hot struct {
-	mu   serial.Mutex // guards all below; taken for one request in latencyEvery
+	mu   contention.Mutex // guards all below; taken for one request in latencyEvery
 	last [hotSamples]record.Digest
 	n    int // total number of samples
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"headroom/node/cluster"
-	"headroom/node/serial"
+	"headroom/node/contention"
 	"headroom/node/txn"
 	"headroom/node/wire"
 )
@@ -28,7 +28,7 @@ const (
 // Latency tracks the recent latency of one kind of request on this node, from the arrival of its
 // bytes to its reply. Only a sample of the requests is timed.
 type Latency struct {
-	mu       serial.Mutex                    // guards all below
+	mu       contention.Mutex                // guards all below
 	windows  *hdrhistogram.WindowedHistogram // the current and the previous window, in microseconds
 	from     cluster.Instant                 // start of the current window
 	lastFrom cluster.Instant                 // start of the previous window

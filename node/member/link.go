@@ -9,9 +9,9 @@ import (
 
 	"headroom/node/client/route"
 	"headroom/node/cluster"
-	"headroom/node/link"
 	"headroom/node/record"
 	"headroom/node/wire"
+	"headroom/node/xdr"
 )
 
 // LinkHost provides a Link's I/O. Its methods must not block or call the Link.
@@ -33,7 +33,7 @@ type LinkConfig struct {
 	Host       LinkHost
 	Namespaces []string // the namespaces to ship; empty means all that both clusters have
 	Rate       int64    // bytes per second; zero means no limit
-	Room       int      // capacity of the queue of changes; zero means link.MaxKeys
+	Room       int      // capacity of the queue of changes; zero means xdr.MaxKeys
 }
 
 const (
@@ -108,11 +108,11 @@ type shipping struct {
 	mu       sync.Mutex // guards all below; only the core is called under it
 	accepted bool       // the remote cluster accepts the namespace
 	exists   bool       // the remote cluster has the namespace
-	core     *link.Core
+	core     *xdr.Core
 	number   uint8 // the remote cluster's number; zero if unknown
 }
 
-// marks is a lock-free implementation of link.Marks. A busy node mostly writes records that are
+// marks is a lock-free implementation of xdr.Marks. A busy node mostly writes records that are
 // already queued, and can check that without a lock. A mark is 63 bits of the digest, so a check
 // reads no memory outside this 512 KiB table. Two records with the same slot and mark are very
 // unlikely to change at the same time, and a comparison would find the missed change.
@@ -123,13 +123,13 @@ func (m *marks) of(d *record.Digest) (*atomic.Uint64, uint64) {
 	return &m[int(binary.LittleEndian.Uint16(d[:]))%len(m)], binary.LittleEndian.Uint64(d[8:]) | 1
 }
 
-// Set implements link.Marks.
+// Set implements xdr.Marks.
 func (m *marks) Set(d *record.Digest) {
 	at, mark := m.of(d)
 	at.Store(mark)
 }
 
-// Clear implements link.Marks.
+// Clear implements xdr.Marks.
 func (m *marks) Clear(d *record.Digest) {
 	at, mark := m.of(d)
 	at.CompareAndSwap(mark, 0)
@@ -147,8 +147,8 @@ func (n *Node) OpenLink(c LinkConfig) *Link {
 	for _, s := range n.spaces {
 		if s.votes == nil && (len(c.Namespaces) == 0 || slices.Contains(c.Namespaces, s.cfg.Name)) {
 			x := &shipping{l: l, space: s, index: uint8(len(l.spaces)),
-				bodies: make([]byte, 0, link.FrameBytes), ahead: make([]shipment, shipReads)}
-			x.core = link.New(c.Room, &x.marks)
+				bodies: make([]byte, 0, xdr.FrameBytes), ahead: make([]shipment, shipReads)}
+			x.core = xdr.New(c.Room, &x.marks)
 			s.ships = append(s.ships, x)
 			l.spaces = append(l.spaces, x)
 		}
@@ -511,7 +511,7 @@ type LinkState struct {
 type LinkSpace struct {
 	Name     string
 	Accepted bool // the remote cluster accepts the namespace
-	link.State
+	xdr.State
 }
 
 // State returns the Link's status.

@@ -5,13 +5,13 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/link"
 	"headroom/node/partition"
 	"headroom/node/planted"
 	"headroom/node/record"
 	"headroom/node/retention"
 	"headroom/node/storage"
 	"headroom/node/wire"
+	"headroom/node/xdr"
 )
 
 // pumped is the result of pump.
@@ -68,7 +68,7 @@ func (x *shipping) target() uint8 {
 }
 
 // ship reads the records of a batch and sends as many as fit in a frame.
-func (x *shipping) ship(now cluster.Instant, b *link.Batch) {
+func (x *shipping) ship(now cluster.Instant, b *xdr.Batch) {
 	number := x.target()
 	m := wire.Ship{Records: x.records[:0]}
 	sent, size := b.Items[:0], 0
@@ -76,7 +76,7 @@ func (x *shipping) ship(now cluster.Instant, b *link.Batch) {
 	var ahead []shipment
 	for i := range b.Items {
 		if len(ahead) == 0 {
-			ahead = x.readAhead(b.Items[i:], number, size/max(len(sent), 1), link.FrameBytes-size)
+			ahead = x.readAhead(b.Items[i:], number, size/max(len(sent), 1), xdr.FrameBytes-size)
 		}
 		s := ahead[0]
 		ahead = ahead[1:]
@@ -84,7 +84,7 @@ func (x *shipping) ship(now cluster.Instant, b *link.Batch) {
 			x.settle(now, b.Items[i:i+1], s.outcome)
 			continue
 		}
-		if size > 0 && size+len(s.Body)+wire.ShipmentSize > link.FrameBytes { // the record starts the next frame
+		if size > 0 && size+len(s.Body)+wire.ShipmentSize > xdr.FrameBytes { // the record starts the next frame
 			x.mu.Lock()
 			x.core.Back(b.Items[i:])
 			x.mu.Unlock()
@@ -95,7 +95,7 @@ func (x *shipping) ship(now cluster.Instant, b *link.Batch) {
 		sent = append(sent, b.Items[i])
 	}
 	if t := x.space.n.Now(); t.Mono >= t.Lease { // another node may have taken over before they were read
-		x.settle(now, sent, link.Blocked)
+		x.settle(now, sent, xdr.Blocked)
 		return
 	}
 	if len(sent) == 0 {
@@ -112,7 +112,7 @@ func (x *shipping) ship(now cluster.Instant, b *link.Batch) {
 }
 
 // settle reports to the core the outcome for records that are not sent.
-func (x *shipping) settle(now cluster.Instant, items []link.Item, o link.Outcome) {
+func (x *shipping) settle(now cluster.Instant, items []xdr.Item, o xdr.Outcome) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for i := range items {
@@ -123,7 +123,7 @@ func (x *shipping) settle(now cluster.Instant, items []link.Item, o link.Outcome
 // shipment is the result of reading a record for shipping.
 type shipment struct {
 	wire.Shipment
-	outcome link.Outcome
+	outcome xdr.Outcome
 }
 
 // shipReads is the number of records that a link reads from devices concurrently. At 0.1 ms per
@@ -132,7 +132,7 @@ const shipReads = 8
 
 // readAhead reads the first of items, or the first several if they may be on a device. usual is the
 // average size of the frame's records so far, and room is the space left in the frame.
-func (x *shipping) readAhead(items []link.Item, number uint8, usual, room int) []shipment {
+func (x *shipping) readAhead(items []xdr.Item, number uint8, usual, room int) []shipment {
 	list := x.ahead[:1]
 	if x.space.waits && usual > 0 {
 		list = x.ahead[:min(max(room/usual, 1), shipReads, len(items))]
@@ -172,16 +172,16 @@ func (x *shipping) ask(now cluster.Instant, to cluster.NodeID, k wire.Kind, id u
 }
 
 // readable is the outcome of read for a record that can be sent.
-const readable = link.Outcome(255)
+const readable = xdr.Outcome(255)
 
 // read reads a record for the remote cluster, and appends its body to dst. It does so only while
 // this node is the record's master and no write of it is in flight, because that write could still
 // be lost. The caller checks the lease afterwards.
-func (x *shipping) read(it *link.Item, number uint8, dst []byte) (s shipment) {
+func (x *shipping) read(it *xdr.Item, number uint8, dst []byte) (s shipment) {
 	d := &it.Digest
 	r, serves := x.space.begin(d)
 	if !serves {
-		s.outcome = link.Blocked
+		s.outcome = xdr.Blocked
 		return s
 	}
 	r.meta, r.body, r.found = x.space.store.Get(d, dst)
@@ -190,14 +190,14 @@ func (x *shipping) read(it *link.Item, number uint8, dst []byte) (s shipment) {
 		x.mu.Lock()
 		t, ok := x.core.Taken(d, r.route)
 		x.mu.Unlock()
-		s.outcome = link.Moving
+		s.outcome = xdr.Moving
 		if ok {
 			s.Shipment, s.outcome = t, readable
 		}
 	case x.space.routes[d.Partition()].Load() != r.route || r.meta.Failed():
-		s.outcome = link.Blocked
+		s.outcome = xdr.Blocked
 	case !r.found || r.meta.Unreadable || !it.Asked && r.meta.Version.Origin() == number:
-		s.outcome = link.Done
+		s.outcome = xdr.Done
 	default:
 		s.Shipment, s.outcome = x.shipment(d, r.meta, r.body), readable
 	}
@@ -205,7 +205,7 @@ func (x *shipping) read(it *link.Item, number uint8, dst []byte) (s shipment) {
 }
 
 // compare sends the next request of a comparison.
-func (x *shipping) compare(now cluster.Instant, c *link.Comparison) {
+func (x *shipping) compare(now cluster.Instant, c *xdr.Comparison) {
 	wallMS := x.space.n.Now().WallMS
 	if c.Buckets == 0 {
 		q := wire.Sums{
@@ -236,7 +236,7 @@ func (x *shipping) compare(now cluster.Instant, c *link.Comparison) {
 // page fills an offer with the next versions of a comparison. It also offers tombstones that are
 // too old to count in the bucket hashes, because they still block older versions from the remote
 // cluster.
-func (x *shipping) page(c *link.Comparison, o *wire.Offer) (digests []record.Digest) {
+func (x *shipping) page(c *xdr.Comparison, o *wire.Offer) (digests []record.Digest) {
 	const room = wire.MaxOffer / 2 // Each may visit more entries than requested
 	number := x.l.n.cfg.Number
 	for !c.Last && len(digests) < room {

@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/contention"
 	"headroom/node/disk"
 	"headroom/node/inflight"
 	"headroom/node/lineage"
 	"headroom/node/migrate"
 	"headroom/node/partition"
 	"headroom/node/record"
-	"headroom/node/serial"
 	"headroom/node/txn"
 	"headroom/node/wire"
 )
@@ -66,7 +66,7 @@ func ShardsFor(processors int) int { return min(max(usualShards, 2*processors), 
 
 // shard is one transaction core and its lock.
 type shard struct {
-	mu    serial.Mutex
+	mu    contention.Mutex
 	core  *txn.Core
 	share inflight.Share // the core's share of the in-flight budget
 	_     [40]byte       // keeps neighbours off one cache line
@@ -74,7 +74,7 @@ type shard struct {
 
 // migrator holds the migration core and the migration lock, mu, which guards it.
 type migrator struct {
-	mu      serial.Mutex
+	mu      contention.Mutex
 	core    *migrate.Core
 	outbox  outbox
 	storing sync.WaitGroup // calls of storeAhead; Add and Wait need mu

@@ -12,19 +12,19 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"headroom/node/ask"
+	"headroom/node/adminclient"
 	"headroom/node/server"
 	"headroom/workloads/command"
 )
 
 // askFlags are what every command needs that asks a running node.
 type askFlags struct {
-	*ask.Flags
+	*adminclient.Flags
 	json bool
 }
 
 func newAskFlags(f *pflag.FlagSet) *askFlags {
-	a := &askFlags{Flags: ask.New(f)}
+	a := &askFlags{Flags: adminclient.New(f)}
 	f.BoolVar(&a.json, "json", false, "print the result as JSON")
 	return a
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"headroom/node/ask"
+	"headroom/node/adminclient"
 	"headroom/node/cluster"
 	"headroom/node/server"
 	"headroom/node/transport/certs"
@@ -124,7 +124,7 @@ func certsRevoke(f *pflag.FlagSet) command.Run {
 func (a *askFlags) revokeOwn(r certs.Revocation, c *command.Call) error {
 	err := a.forEachMember(func(node string) error {
 		err := a.tell(server.AdminRevoke+" "+string(r), c.Out)
-		if err == nil || !errors.Is(a.Ask(server.AdminClock, new(server.Clock)), ask.ErrRejected) {
+		if err == nil || !errors.Is(a.Ask(server.AdminClock, new(server.Clock)), adminclient.ErrRejected) {
 			return err
 		}
 		return a.printOutcome(&server.Outcome{Node: node, Done: "refuses " + string(r)}, c.Out)

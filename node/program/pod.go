@@ -9,14 +9,14 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"headroom/node/ask"
+	"headroom/node/adminclient"
 	"headroom/node/pod"
 	"headroom/workloads/command"
 )
 
 func initPodVerb(f *pflag.FlagSet) command.Run {
 	// The default directory of credentials lets commands in the pod work without flags.
-	cfg := pod.Config{Credentials: filepath.Join(ask.DataDir, "certs"), Out: filepath.Join(ask.DataDir, "node.yaml"), ServiceAccount: pod.ServiceAccountDir,
+	cfg := pod.Config{Credentials: filepath.Join(adminclient.DataDir, "certs"), Out: filepath.Join(adminclient.DataDir, "node.yaml"), ServiceAccount: pod.ServiceAccountDir,
 		API: net.JoinHostPort(os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT"))}
 	ca := caFlag(f)
 	f.StringVar(&cfg.Name, "pod", "", "`NAME` of the pod; ordinal 0 becomes node1")

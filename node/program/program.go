@@ -14,7 +14,7 @@ import (
 	"headroom/node/backup"
 	"headroom/node/console"
 	"headroom/node/disk/profile"
-	"headroom/node/records"
+	"headroom/node/recordcmd"
 	"headroom/node/server"
 	"headroom/workloads/command"
 )
@@ -84,7 +84,7 @@ headroom-node check --config node.yaml         # validate a configuration file`,
 With DIR, a node's credentials directory, the revocation is written there, and that node passes it on.`,
 				Example: `headroom-node certs revoke --name ada --addr 10.0.0.2:4300 --credentials admin
 headroom-node certs revoke --name ada --undo --addr 10.0.0.2:4300 --credentials admin`, Make: certsRevoke},
-		}, console.Verbs(), records.Verbs(), backup.Verbs()),
+		}, console.Verbs(), recordcmd.Verbs(), backup.Verbs()),
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"headroom/node/ask"
+	"headroom/node/adminclient"
 	"headroom/node/console"
 	"headroom/node/health"
 	"headroom/node/server"
@@ -159,7 +159,7 @@ func (g *given) configure() (server.Config, slog.Level, error) {
 		return cfg, g.level, err
 	}
 	if cfg.DataDir == "" {
-		cfg.DataDir = ask.DataDir
+		cfg.DataDir = adminclient.DataDir
 	}
 	return cfg, g.level, nil
 }

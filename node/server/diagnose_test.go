@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"headroom/node/ask"
+	"headroom/node/adminclient"
 	"headroom/node/health"
 	"headroom/node/server"
 	"headroom/node/transport"
@@ -83,7 +83,7 @@ func TestDiagnoseNamesTheCauseFirst(t *testing.T) {
 			}
 			var findings []health.Finding
 			inject(t, func(d *transport.Dialer, addr string) {
-				p := ask.NewPoller(d, addr)
+				p := adminclient.NewPoller(d, addr)
 				defer p.Close()
 				before := p.Round(context.Background())
 				if !want.realTime {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"headroom/node/contention"
 	"headroom/node/member"
-	"headroom/node/serial"
 	"headroom/node/storage"
 )
 
@@ -82,7 +82,7 @@ type stream struct {
 
 // run serves gets until ctx ends. It returns at once if the device has no storage.Reader.
 func (s *stream) run(ctx context.Context, e *storage.Engine, slot int) {
-	serial.Label()
+	contention.Label()
 	if s.reader = e.Reader(slot); s.reader == nil {
 		return
 	}

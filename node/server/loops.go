@@ -6,15 +6,15 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/contention"
 	"headroom/node/member"
-	"headroom/node/serial"
 )
 
 // migration runs a namespace's migration core until ctx ends. Each call of
 // TickMigration holds the lock for less than 1 ms. Between calls the loop yields,
 // so that requests go first.
 func (n *Node) migration(ctx context.Context, ns *namespace) {
-	serial.Label()
+	contention.Label()
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for ctx.Err() == nil {
@@ -46,7 +46,7 @@ const (
 
 // copyRecords runs the reads of a parallel migration from memory until ctx ends.
 func (ns *namespace) copyRecords(ctx context.Context) {
-	serial.Label()
+	contention.Label()
 	for {
 		select {
 		case <-ctx.Done():

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"headroom/node/contention"
 	"headroom/node/member"
-	"headroom/node/serial"
 )
 
 const (
@@ -81,7 +81,7 @@ func (r *readers) start(ctx context.Context, wg *sync.WaitGroup) {
 
 // serve runs reads for requests until ctx ends.
 func (r *readers) serve(ctx context.Context) {
-	serial.Label()
+	contention.Label()
 	for {
 		select {
 		case <-ctx.Done():
@@ -94,7 +94,7 @@ func (r *readers) serve(ctx context.Context) {
 
 // serveBulk runs reads for migrations until ctx ends, one at a time, within the budget.
 func (r *readers) serveBulk(ctx context.Context) {
-	serial.Label()
+	contention.Label()
 	for ctx.Err() == nil {
 		r.budget.take()
 		select {

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"headroom/node/serial"
+	"headroom/node/contention"
 	"headroom/node/txn"
 )
 
@@ -19,8 +19,8 @@ func (n *Node) serveSerial(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "the parameter \"for\" must be a duration of at most "+maxMeasurement.String(), http.StatusBadRequest)
 		return
 	}
-	var before, after serial.Work
-	s, err := serial.Measure(func() {
+	var before, after contention.Work
+	s, err := contention.Measure(func() {
 		before = n.work()
 		rest(r.Context(), d)
 		after = n.work()
@@ -29,12 +29,12 @@ func (n *Node) serveSerial(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusConflict)
 		return
 	}
-	s.Work = serial.Work{Requests: after.Requests - before.Requests, Migrated: after.Migrated - before.Migrated}
+	s.Work = contention.Work{Requests: after.Requests - before.Requests, Migrated: after.Migrated - before.Migrated}
 	_ = json.NewEncoder(w).Encode(s) // fails when the client has gone
 }
 
 // work counts the operations since the node started.
-func (n *Node) work() (w serial.Work) {
+func (n *Node) work() (w contention.Work) {
 	for _, ns := range n.namespaces {
 		w.Requests += ns.FastReads()
 		ns.EachShard(func(s txn.Stats) { w.Requests += s.Reads + s.Writes })

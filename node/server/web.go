@@ -15,8 +15,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"headroom/node/contention"
 	"headroom/node/fdlimit"
-	"headroom/node/serial"
 	"headroom/workloads/loopback"
 )
 
@@ -78,8 +78,8 @@ func (n *Node) addRoutes() {
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(n.Status()) // fails when the client has gone
 	})))
-	if serial.Enabled {
-		mux.Handle("GET "+serial.Path, guard(http.HandlerFunc(n.serveSerial)))
+	if contention.Enabled {
+		mux.Handle("GET "+contention.Path, guard(http.HandlerFunc(n.serveSerial)))
 	}
 	if n.cfg.Pages != nil {
 		n.web.pages = n.cfg.Pages(n)

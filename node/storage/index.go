@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"unsafe"
 
+	"headroom/node/contention"
 	"headroom/node/record"
-	"headroom/node/serial"
 )
 
 const (
@@ -23,7 +23,7 @@ const (
 // digest's place choose the bucket, so a table of any size lists the places in order. A
 // scan's cursor therefore stays valid when the table grows.
 type shard struct {
-	mu         serial.Mutex // guards all below, the entries in the table and Engine.sums
+	mu         contention.Mutex // guards all below, the entries in the table and Engine.sums
 	closed     bool
 	bits       uint8  // log2 of the number of buckets; 0: no table
 	lastRow    uint16 // the row that the latest entry got

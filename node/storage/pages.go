@@ -7,7 +7,7 @@ import (
 	"time"
 	"unsafe"
 
-	"headroom/node/serial"
+	"headroom/node/contention"
 )
 
 const (
@@ -68,11 +68,11 @@ type pagePool struct {
 	chunks []unsafe.Pointer
 	infos  []*chunkInfo
 
-	mu      serial.Mutex // guards all below, and all in chunkInfo but spans
-	lowest  int          // no chunk below it has a free page
-	idle    int          // huge pages that are touched and all free
-	pagesIn int64        // pages in spans
-	ahead   bool         // a goroutine populates huge pages
+	mu      contention.Mutex // guards all below, and all in chunkInfo but spans
+	lowest  int              // no chunk below it has a free page
+	idle    int              // huge pages that are touched and all free
+	pagesIn int64            // pages in spans
+	ahead   bool             // a goroutine populates huge pages
 	closed  bool
 	helpers sync.WaitGroup
 	hurry   chan struct{} // capacity 1: ends the rest of the goroutine that populates

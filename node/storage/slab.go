@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"unsafe"
 
-	"headroom/node/serial"
+	"headroom/node/contention"
 )
 
 // Bodies and hash tables live in slots of fixed sizes: every 4 bytes up to 128, every 16
@@ -172,13 +172,13 @@ func (s *slab) classAt(loc uint64) int {
 type sizeClass struct {
 	pool *pagePool
 
-	mu    serial.Mutex // guards room and the spans of this class
-	room  uint32       // first of the spans that have a free slot, or noPage
-	slot  uint32       // bytes of a slot
-	slots uint32       // slots of a span
-	pages uint32       // pages of a span
-	class uint16       // as classOf
-	_     [30]byte     // fills a cache line
+	mu    contention.Mutex // guards room and the spans of this class
+	room  uint32           // first of the spans that have a free slot, or noPage
+	slot  uint32           // bytes of a slot
+	slots uint32           // slots of a span
+	pages uint32           // pages of a span
+	class uint16           // as classOf
+	_     [30]byte         // fills a cache line
 }
 
 func (k *sizeClass) init(pool *pagePool, class int) {

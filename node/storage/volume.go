@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
+	"headroom/node/contention"
 	"headroom/node/disk"
-	"headroom/node/serial"
 )
 
 // Limits of a volume.
@@ -124,7 +124,7 @@ type volume struct {
 	copying    sync.WaitGroup  // see buffers.go; Add and Wait need mu
 	badSectors sync.Map        // their offsets, so that each pass of a scan does not count them again
 
-	mu       serial.Mutex // guards all below; taken after shard.mu, never while reading or writing the device
+	mu       contention.Mutex // guards all below; taken after shard.mu, never while reading or writing the device
 	blocks   []block
 	free     []uint32 // first freed first
 	hand     uint32   // where the search for a sparse block goes on

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/contention"
 	"headroom/node/disk"
 	"headroom/node/record"
-	"headroom/node/serial"
 )
 
 // Background work consists of steps. Run calls them from goroutines of each device, a
@@ -32,7 +32,7 @@ func (e *Engine) Run(ctx context.Context, commit bool) {
 }
 
 func (e *Engine) runVolume(ctx context.Context, v *volume, commit bool) {
-	serial.Label()
+	contention.Label()
 	v.mu.Lock()
 	v.eager = commit
 	v.mu.Unlock()
@@ -81,7 +81,7 @@ const defragmenters = 3
 
 // runDefrag defragments beside the flushes.
 func (e *Engine) runDefrag(ctx context.Context, v *volume) {
-	serial.Label()
+	contention.Label()
 	var s *disk.Stream
 	if d, ok := v.dev.(disk.Streamer); ok {
 		s = d.Stream()

@@ -8,8 +8,8 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"headroom/node/contention"
 	"headroom/node/inflight"
-	"headroom/node/serial"
 	"headroom/node/watchdog"
 	"headroom/node/wire"
 )
@@ -52,7 +52,7 @@ type Conn struct {
 	wake           chan struct{} // capacity 1: one wake-up stands for all
 	readAt         time.Duration // when the last read ended, by host.now; only the reader uses it
 
-	mu        serial.Mutex // guards all below; no other lock is taken under it
+	mu        contention.Mutex // guards all below; no other lock is taken under it
 	isClosing bool
 	overdrawn bool           // a reply found no room: c is about to be closed
 	pending   []byte         // appended, not yet taken to be sent

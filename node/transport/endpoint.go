@@ -13,7 +13,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"headroom/node/cluster"
-	"headroom/node/serial"
+	"headroom/node/contention"
 	"headroom/node/sizing"
 	"headroom/node/transport/certs"
 )
@@ -79,7 +79,7 @@ func socketsOf(first net.PacketConn, cfg *Config) []net.PacketConn {
 func (e *Endpoint) listenOn(s *udpSocket) error {
 	e.configure(s.tr)
 	taken := takePulses(s.pc, &s.intake, func(b []byte, from net.Addr) { e.takePulse(b, from, &e.stats.PulsesIn) })
-	serial.Label() // for the goroutine that reads the socket
+	contention.Label() // for the goroutine that reads the socket
 	protocols := acceptedProtocols(e.cfg.Cores, ClassClient, ClassControl, ClassReplication, ClassBulk)
 	ln, err := s.tr.Listen(serverTLS(&e.creds, &e.stats, protocols), e.acceptConfig())
 	if err != nil {

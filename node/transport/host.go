@@ -16,8 +16,8 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"headroom/node/cluster"
+	"headroom/node/contention"
 	"headroom/node/inflight"
-	"headroom/node/serial"
 	"headroom/node/transport/certs"
 )
 
@@ -243,7 +243,7 @@ func (h *host) knock(ctx context.Context, at netip.AddrPort, p purpose, expect c
 }
 
 func (h *host) knockQUIC(ctx context.Context, at netip.AddrPort, p purpose, expect cluster.NodeID) (carrier, error) {
-	serial.Label() // for the goroutines of the connection
+	contention.Label() // for the goroutines of the connection
 	via := h.nextSocket()
 	qc, err := via.tr.Dial(ctx, udpAddr(at), clientTLS(&h.creds, &h.stats, p, expect), quicConfig(p.class, true))
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
-	"headroom/node/serial"
+	"headroom/node/contention"
 	"headroom/node/wire"
 )
 
@@ -87,7 +87,7 @@ func (r *readBuffer) grow() {
 
 // readLoop reads frames and calls the Handler until the connection ends.
 func (c *Conn) readLoop() {
-	serial.Label()
+	contention.Label()
 	var buf readBuffer
 	var err error
 	if c.throttled {

@@ -5,8 +5,8 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"headroom/node/contention"
 	"headroom/node/inflight"
-	"headroom/node/serial"
 	"headroom/node/wire"
 )
 
@@ -169,7 +169,7 @@ func (e *Endpoint) acceptConfig() *quic.Config {
 	}
 	listener := base.Clone()
 	listener.GetConfigForClient = func(*quic.ClientInfo) (*quic.Config, error) {
-		serial.Label() // the caller goes on to start the goroutines of the connection
+		contention.Label() // the caller goes on to start the goroutines of the connection
 		c := base.Clone()
 		if clients := e.clients.Load(); clients > idleBuffers>>20 {
 			c.InitialConnectionReceiveWindow = uint64(max(idleBuffers/clients, minWindow))

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"runtime"
 
-	"headroom/node/serial"
+	"headroom/node/contention"
 )
 
 const (
@@ -210,7 +210,7 @@ func (c *Conn) spaceLocked() <-chan struct{} {
 
 // flushLoop sends what is pending whenever it is woken. It alone may wait for the peer.
 func (c *Conn) flushLoop() {
-	serial.Label()
+	contention.Label()
 	crowd := false // the last batch had several frames, so the next may have, too
 	for {
 		select {

@@ -9,8 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"headroom/loadgen/proof"
 	"headroom/loadgen/result"
+	"headroom/loadgen/runstats"
 	"headroom/reports/hlog"
 	"headroom/reports/stats"
 )
@@ -19,7 +19,7 @@ import (
 type operationData struct {
 	err    error // the error from reading the response log
 	sum    *hlog.Counts
-	blocks *proof.Blocks
+	blocks *runstats.Blocks
 	totals result.SeriesRow // the sum of the rows of series.csv
 }
 
@@ -48,12 +48,12 @@ func (c *logCursor) advance(zero int64) (err error) {
 // readResponseLogs fills c.ops and c.perSecond. It reads all response logs in lockstep, one second
 // at a time.
 func (c *checker) readResponseLogs() {
-	c.ops = map[string]*operationData{"": {sum: hlog.NewCounts(), blocks: &proof.Blocks{}, totals: c.sumSeries("")}}
+	c.ops = map[string]*operationData{"": {sum: hlog.NewCounts(), blocks: &runstats.Blocks{}, totals: c.sumSeries("")}}
 	infinite := map[string]map[int]int64{}
 	var list []*logCursor
 	zero := c.run.Summary.MeasuredFrom.UnixMilli()
 	for _, op := range stats.Operations(c.run) {
-		o := &operationData{sum: hlog.NewCounts(), blocks: &proof.Blocks{}, totals: c.sumSeries(op)}
+		o := &operationData{sum: hlog.NewCounts(), blocks: &runstats.Blocks{}, totals: c.sumSeries(op)}
 		c.ops[op], infinite[op] = o, map[int]int64{}
 		for _, r := range c.run.Series {
 			if r.Op == op {
@@ -398,7 +398,7 @@ func (c *checker) checkSteadyState() {
 	if c.ops[""].err != nil || c.run.Summary.Interrupted && !c.hasFileList() {
 		return
 	}
-	list := make([]proof.Second, min(len(c.perSecond), int(c.run.Summary.DurationSec)))
+	list := make([]runstats.Second, min(len(c.perSecond), int(c.run.Summary.DurationSec)))
 	for i := range list {
 		list[i].P99US = c.perSecond[i].p99
 	}
@@ -413,7 +413,7 @@ func (c *checker) checkSteadyState() {
 	}
 	got := result.Steady{ToSec: float64(to)}
 	if s.Why != result.ScheduleChanges {
-		got = proof.Steady(list, to)
+		got = runstats.Steady(list, to)
 	}
 	const from = "series.csv, response logs"
 	c.compareFloat("steady.from_s", s.FromSec, got.FromSec, from)

@@ -174,7 +174,7 @@ func TestALimitWithinABucketCountsItAsSlower(t *testing.T) {
 	}
 	h := c.Histogram()
 	sum := int64(0)
-	for _, x := range h.Distribution() { // how loadgen/proof counts
+	for _, x := range h.Distribution() { // how loadgen/runstats counts
 		if x.Count > 0 && float64(x.To) > limit {
 			sum += x.Count
 		}

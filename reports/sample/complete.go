@@ -10,8 +10,8 @@ import (
 	hdr "github.com/HdrHistogram/hdrhistogram-go"
 
 	"headroom/loadgen/outage"
-	"headroom/loadgen/proof"
 	"headroom/loadgen/result"
+	"headroom/loadgen/runstats"
 )
 
 // The run that Complete makes.
@@ -29,8 +29,8 @@ type complete struct {
 	zero   time.Time
 	s      result.Summary
 	sums   map[string]map[result.Kind]*hdr.Histogram // "" is all operations
-	blocks map[string]*proof.Blocks
-	second []proof.Second
+	blocks map[string]*runstats.Blocks
+	second []runstats.Second
 	busy   float64
 }
 
@@ -74,7 +74,7 @@ func begin(dir string) (*complete, error) {
 		return nil, err
 	}
 	c := &complete{w: w, rnd: rand.New(rand.NewPCG(4, 2)), zero: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC),
-		sums: map[string]map[result.Kind]*hdr.Histogram{}, blocks: map[string]*proof.Blocks{}}
+		sums: map[string]map[result.Kind]*hdr.Histogram{}, blocks: map[string]*runstats.Blocks{}}
 	c.s = summary(c.zero)
 	workload := []byte("name: ycsb-a\n")
 	w.Workload(workload)
@@ -147,7 +147,7 @@ func stagesAnswered(op string) int64 { return 58 + int64(len(op)) }
 
 func (c *complete) hist(op string, kind result.Kind) *hdr.Histogram {
 	if c.sums[op] == nil {
-		c.sums[op], c.blocks[op] = map[result.Kind]*hdr.Histogram{}, &proof.Blocks{}
+		c.sums[op], c.blocks[op] = map[result.Kind]*hdr.Histogram{}, &runstats.Blocks{}
 		for _, k := range result.Kinds {
 			c.sums[op][k] = result.NewHistogram()
 		}
@@ -192,7 +192,7 @@ func (c *complete) tick(t int) {
 	}
 	c.blocks[""].Add(t, all, gone)
 	p99, _ := result.Quantile(all, gone, 0.99)
-	c.second = append(c.second, proof.Second{Rate: float64(ok), P99US: p99 / 1000})
+	c.second = append(c.second, runstats.Second{Rate: float64(ok), P99US: p99 / 1000})
 	g := &c.s.Generator
 	x := result.GeneratorSample{TSec: float64(t + 1), CPUPct: 30, GCPauseMaxUS: float64(10 + t%7), SchedP99US: 5, HostCPUPct: 40, NetBusyPct: 12, NetDropped: int64(t % 2),
 		InFlightPeak: 3 + t%5, Queued: int64(t % 3), Shed: int64(t / 23), InFlightSec: 0.2 + 0.01*float64(t%4), LookedSec: 0.1, Looks: 190, TargetSec: c.busy}
@@ -231,10 +231,10 @@ func (c *complete) operations() {
 // limits writes an SLO and the steady part.
 func (c *complete) limits() {
 	l := result.Limit{Percentile: "p90", P: 0.9, LatencyUS: 700}
-	beyond := proof.Above(c.hist("", result.Response), 1000*l.LatencyUS) + c.s.All.Failed + c.s.All.InDoubt
+	beyond := runstats.Above(c.hist("", result.Response), 1000*l.LatencyUS) + c.s.All.Failed + c.s.All.InDoubt
 	c.s.SLO = []result.LimitTest{{Limit: l, Samples: c.s.All.Count, Beyond: beyond, Outcome: result.Fails}}
 	c.s.GoodputOpsPerSec = min(c.s.AchievedOpsPerSec, float64(c.s.All.Count-beyond)/completeSeconds)
-	c.s.Steady = proof.Steady(c.second, 16)
+	c.s.Steady = runstats.Steady(c.second, 16)
 	c.s.Steady.Response = map[string]result.Percentiles{}
 	for _, op := range []string{"get", "put"} {
 		c.s.Steady.Response[op] = c.blocks[op].Percentiles(int(c.s.Steady.FromSec), 16)

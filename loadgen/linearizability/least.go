@@ -1,0 +1,81 @@
+package linearizability
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Op is an operation on a key.
+type Op struct {
+	Call, Return time.Duration // Return is Never for a write in doubt
+	Write        bool
+	Deleted      bool   // the write is a delete
+	Sequence     uint32 // zero: a read that found nothing
+	Site         int    // of the node that answered; zero: there are none
+}
+
+// Never is the Return of a write that may be applied at any time.
+const Never = time.Duration(math.MaxInt64)
+
+// least are operations of a window without any possible order of which none can be left
+// out, so that a reader sees at once what is wrong. It takes at most about left, and
+// then gives more of them than needed.
+func (w *window) least(left time.Duration) []Op {
+	end := time.Now().Add(left)
+	kept := slices.Clone(w.events)
+	slices.SortFunc(kept, func(a, b event) int { return int(a.call - b.call) })
+	for i := len(kept) - 1; i >= 0 && time.Now().Before(end); i-- {
+		if kept[i].write && slices.ContainsFunc(kept, func(e event) bool { return !e.write && e.value == kept[i].value }) {
+			continue // without it the reads of its value would be wrong alone
+		}
+		try := *w
+		try.events = slices.Delete(slices.Clone(kept), i, i+1)
+		if try.judge(time.Until(end)) == Violates {
+			kept = try.events
+		}
+	}
+	list := make([]Op, len(kept))
+	for i, e := range kept {
+		list[i] = Op{Call: e.call, Return: e.ret, Write: e.write, Deleted: e.write && e.value == absent, Sequence: e.seq, Site: e.site}
+	}
+	return list
+}
+
+// String names the operation with its times since zero of the clock.
+func (o *Op) String() string {
+	what := fmt.Sprintf("read of write %d", o.Sequence)
+	switch {
+	case o.Deleted:
+		what = fmt.Sprintf("delete %d", o.Sequence)
+	case o.Write:
+		what = fmt.Sprintf("write %d", o.Sequence)
+	case o.Sequence == 0:
+		what = "read of no record"
+	}
+	if o.Site > 0 {
+		what += fmt.Sprintf(" at site%d", o.Site)
+	}
+	if o.Return == Never {
+		return fmt.Sprintf("%s from %.4f s, in doubt", what, o.Call.Seconds())
+	}
+	return fmt.Sprintf("%s from %.4f to %.4f s", what, o.Call.Seconds(), o.Return.Seconds())
+}
+
+// Tell names operations, with times after since. Beyond ten it says how many more there
+// are.
+func Tell(ops []Op, since time.Duration) string {
+	var list []string
+	for _, o := range ops[:min(len(ops), 10)] {
+		if o.Call -= since; o.Return != Never {
+			o.Return -= since
+		}
+		list = append(list, o.String())
+	}
+	if more := len(ops) - len(list); more > 0 {
+		list = append(list, fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(list, "; ")
+}

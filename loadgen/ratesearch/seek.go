@@ -1,0 +1,253 @@
+// Package ratesearch implements the rate search. Bracket chooses the rates. Search adds what the search
+// for the knee needs: a time budget, undecided probes, a confirmation and a hysteresis check. Both
+// are pure state machines that generate no load and use no clock or randomness.
+//
+// The result of a Search is the rate that passed the confirmation, or else the highest that passed
+// a statistically decided probe. An undecided probe steers the search, but is never its result.
+//
+// Start reading at Bracket.Next, then Search.Next.
+package ratesearch
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"headroom/loadgen/result"
+)
+
+const (
+	// minRate is the lowest rate to try: a target that cannot serve one operation per second has
+	// no knee.
+	minRate = 1.0
+	// maxSteps bounds a search whose outcomes contradict each other.
+	maxSteps = 64
+	// The nth failed confirmation multiplies the rate by backoff^n. The steps grow because a rate
+	// that passes for seconds may be far above the rate that passes for a minute.
+	backoff          = 0.92
+	maxConfirmations = 6
+	// The hysteresis check overloads the target with overloadShare of the lowest rate that failed,
+	// and then returns to recoveryShare of the result.
+	overloadShare = 1.2
+	recoveryShare = 0.8
+
+	// phaseDone is the phase of a search that has ended.
+	phaseDone = ""
+)
+
+// Config configures a Search.
+type Config struct {
+	Start      float64       // the first rate, in operations per second
+	Max        float64       // the highest rate to try; 0 means no limit
+	Resolution float64       // the bisection ends when high/low - 1 is at most this value
+	Budget     time.Duration // the time for all steps together
+	Probe      time.Duration // the maximum length of a probe
+	Confirm    time.Duration // the length of the confirmation; 0 means none
+	Overhead   time.Duration // the time that each step needs for warm-up and draining
+	Hysteresis bool          // whether to end with a hysteresis check
+	// Elastic means that steps usually end long before their Length. The search then expects a
+	// step to take about as long as the longest so far, or Guess before the first.
+	Elastic bool
+	Guess   time.Duration
+}
+
+// Step is one run at a constant rate.
+type Step struct {
+	Phase  string // result.PhaseProbe, …
+	Rate   float64
+	Length time.Duration
+}
+
+// Search is the state of a search for the knee.
+type Search struct {
+	cfg     Config
+	phase   string
+	rate    float64 // the rate of the current step
+	bracket Bracket // includes undecided probes
+
+	held         []float64 // the rates that passed or leaned towards passing
+	passed       []float64 // the rates that were decided to pass
+	lowestFailed float64   // the lowest rate that was decided to fail; 0 means none
+
+	longestStep time.Duration // Config.Guess until stepTimed is set
+	stepTimed   bool
+
+	steps               int
+	failedConfirmations int
+	ceiling             bool // the generator or Config.Max kept the rate from rising
+
+	// Confirmed is set once a rate has passed the confirmation.
+	Confirmed bool
+	// Short is set if the search skipped a step to stay within the budget.
+	Short bool
+}
+
+// New starts a search.
+func New(cfg Config) *Search {
+	if cfg.Max > 0 {
+		cfg.Start = min(cfg.Start, cfg.Max)
+	}
+	return &Search{
+		cfg:         cfg,
+		phase:       result.PhaseProbe,
+		rate:        cfg.Start,
+		bracket:     Bracket{Min: minRate, Max: cfg.Max, Resolution: cfg.Resolution},
+		longestStep: cfg.Guess,
+	}
+}
+
+// Next returns the next step, or false if the search has ended. spent is the part of the budget
+// that has been used.
+func (s *Search) Next(spent time.Duration) (Step, bool) {
+	s.steps++
+	if s.steps > maxSteps || s.phase == phaseDone {
+		return Step{}, false
+	}
+	left := s.cfg.Budget - spent
+	needed := s.expectedTime(s.cfg.Probe)
+	if s.cfg.Confirm > 0 {
+		needed += s.expectedTime(s.cfg.Confirm)
+	}
+	probing := s.phase == result.PhaseProbe || s.phase == result.PhaseBisect
+	if probing && s.bracket.Low > 0 && left < needed {
+		s.Short = true
+		s.startConfirmation()
+	}
+	length := s.cfg.Probe
+	switch s.phase {
+	case phaseDone:
+		return Step{}, false
+	case result.PhaseConfirm:
+		length = s.cfg.Confirm // never shortened, because the result is stated for this length
+	}
+	if left < s.expectedTime(length) {
+		s.Short = true
+		return Step{}, false
+	}
+	return Step{s.phase, s.rate, length}, true
+}
+
+// Took records the duration of the last step.
+func (s *Search) Took(d time.Duration) {
+	if !s.stepTimed {
+		s.longestStep, s.stepTimed = 0, true
+	}
+	s.longestStep = max(s.longestStep, d)
+}
+
+// expectedTime estimates how much of the budget a step of the given maximum length uses.
+func (s *Search) expectedTime(length time.Duration) time.Duration {
+	if s.cfg.Elastic && s.longestStep > 0 {
+		length = min(length, s.longestStep+s.longestStep/4)
+	}
+	return length + s.cfg.Overhead
+}
+
+// Done records the outcome of the step that Next returned last. If the outcome is undecided, lean
+// is the more likely one.
+func (s *Search) Done(outcome, lean result.Outcome) {
+	if outcome == result.GeneratorLimited {
+		s.ceiling = true
+		outcome, lean = result.Undecided, result.Fails
+	}
+	switch s.phase {
+	case result.PhaseUp:
+		s.phase, s.rate = result.PhaseDown, s.Answer()*recoveryShare
+		return
+	case result.PhaseDown:
+		s.phase = phaseDone
+		return
+	}
+	switch {
+	case outcome == result.Holds:
+		s.passed = append(s.passed, s.rate)
+	case outcome == result.Fails && (s.lowestFailed == 0 || s.rate < s.lowestFailed):
+		s.lowestFailed = s.rate
+	}
+	held := outcome == result.Holds || outcome == result.Undecided && lean == result.Holds
+	if held {
+		s.held = append(s.held, s.rate)
+		s.bracket.Low = max(s.bracket.Low, s.rate)
+	} else {
+		s.bracket.Low, s.bracket.High = highestBelow(s.held, s.rate), s.rate
+	}
+	if s.phase == result.PhaseConfirm {
+		s.finishConfirmation(held)
+	} else {
+		s.chooseProbe()
+	}
+}
+
+// chooseProbe chooses the next step after a probe.
+func (s *Search) chooseProbe() {
+	b := &s.bracket
+	rate, ok := b.Next()
+	switch {
+	case ok && b.Low > 0 && b.High > 0:
+		s.phase, s.rate = result.PhaseBisect, rate
+	case ok:
+		s.phase, s.rate = result.PhaseProbe, rate
+	case b.Low == 0: // even the lowest rate failed
+		s.phase = phaseDone
+	default:
+		s.ceiling = s.ceiling || b.High == 0
+		s.startConfirmation()
+	}
+}
+
+func (s *Search) startConfirmation() {
+	s.phase, s.rate = result.PhaseConfirm, s.bracket.Low
+	if s.cfg.Confirm == 0 {
+		s.startHysteresis()
+	}
+}
+
+// finishConfirmation accepts the confirmed rate, or backs off and confirms again.
+func (s *Search) finishConfirmation(held bool) {
+	if held {
+		s.Confirmed = true
+		s.bracket.Low = s.rate // a higher rate may have passed a short probe
+		s.startHysteresis()
+		return
+	}
+	s.failedConfirmations++
+	s.rate *= math.Pow(backoff, float64(s.failedConfirmations))
+	if s.failedConfirmations == maxConfirmations || s.rate < minRate {
+		s.phase = phaseDone
+	}
+}
+
+// startHysteresis starts the hysteresis check if it is enabled and the target can be overloaded.
+// Otherwise it ends the search.
+func (s *Search) startHysteresis() {
+	s.phase = phaseDone
+	if s.cfg.Hysteresis && s.bracket.High > 0 && s.Answer() > 0 && !s.ceiling {
+		s.phase, s.rate = result.PhaseUp, s.bracket.High*overloadShare
+	}
+}
+
+// Answer returns the rate that passed the confirmation. Without one, it returns the highest rate
+// that was decided to pass and is below every rate that failed, or 0.
+func (s *Search) Answer() float64 {
+	if s.Confirmed {
+		return s.bracket.Low
+	}
+	return highestBelow(s.passed, cmp.Or(s.bracket.High, math.Inf(1)))
+}
+
+// Interval returns the answer and the lowest rate that was decided to fail. Each is 0 if there
+// is none.
+func (s *Search) Interval() (low, high float64) { return s.Answer(), s.lowestFailed }
+
+// Ceiling reports whether the generator or Config.Max, not the target, kept the rate from rising.
+func (s *Search) Ceiling() bool { return s.ceiling }
+
+// highestBelow returns the highest rate that is less than limit, or 0.
+func highestBelow(rates []float64, limit float64) (highest float64) {
+	for _, r := range rates {
+		if r < limit {
+			highest = max(highest, r)
+		}
+	}
+	return highest
+}

@@ -1,0 +1,146 @@
+package ratesearch
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"headroom/loadgen/result"
+	"headroom/workloads/expect"
+)
+
+// An ending is the state of a search after its last step.
+type ending struct {
+	Low, High                 float64
+	Confirmed, Short, Ceiling bool
+}
+
+// replay runs a search whose steps have the given outcomes: h holds, f fails, g is limited by the
+// generator, and + and - are undecided, leaning towards passing and failing. It returns the steps.
+func replay(t *testing.T, cfg Config, outcomes string, want ending) (steps []Step) {
+	t.Helper()
+	s, spent := New(cfg), time.Duration(0)
+	for _, letter := range outcomes {
+		step, ok := s.Next(spent)
+		if !ok {
+			t.Fatalf("%s: the search ended after %v", outcomes, steps)
+		}
+		steps, spent = append(steps, step), spent+step.Length+cfg.Overhead
+		o := map[rune][2]result.Outcome{'h': {result.Holds, result.Holds}, 'f': {result.Fails, result.Fails},
+			'g': {result.GeneratorLimited, result.Holds}, '+': {result.Undecided, result.Holds},
+			'-': {result.Undecided, result.Fails}}[letter]
+		s.Done(o[0], o[1])
+	}
+	if step, ok := s.Next(spent); ok {
+		t.Errorf("%s: the search continues with %v", outcomes, step)
+	}
+	low, high := s.Interval()
+	expect.Deep(t, outcomes, ending{low, high, s.Confirmed, s.Short, s.Ceiling()}, want)
+	return steps
+}
+
+func probe(rate float64) Step   { return Step{result.PhaseProbe, rate, 10 * time.Second} }
+func confirm(rate float64) Step { return Step{result.PhaseConfirm, rate, time.Minute} }
+
+// coarse returns a configuration that does not bisect between a rate and its double.
+func coarse() Config {
+	cfg := plain
+	cfg.Resolution, cfg.Budget = 1, time.Hour
+	return cfg
+}
+
+func TestASearchDoublesBisectsConfirmsAndOverloads(t *testing.T) {
+	cfg := coarse()
+	cfg.Resolution = 0.2 // the ratio of the bounds is 2, then 1.414, then 1.189
+	high, low := 2000*math.Sqrt2, 2000*math.Pow(2, 0.25)
+	steps := replay(t, cfg, "hhffhhff", ending{Low: low, High: high, Confirmed: true})
+	expect.Deep(t, "steps", steps, []Step{probe(1000), probe(2000), probe(4000),
+		{result.PhaseBisect, high, cfg.Probe}, {result.PhaseBisect, low, cfg.Probe}, confirm(low),
+		{result.PhaseUp, 1.2 * high, cfg.Probe}, {result.PhaseDown, 0.8 * low, cfg.Probe}})
+}
+
+func TestASearchQuartersTheRateDownToOneOperationASecond(t *testing.T) {
+	cfg := coarse()
+	cfg.Start = 16
+	expect.Deep(t, "steps", replay(t, cfg, "fff", ending{High: 1}), []Step{probe(16), probe(4), probe(1)})
+	cfg.Start = 3.9
+	replay(t, cfg, "f", ending{High: 3.9})
+}
+
+func TestAFailedConfirmationRetreatsFurtherEachTime(t *testing.T) {
+	at := func(power float64) float64 { return 1000 * math.Pow(0.92, power) }
+	steps := replay(t, coarse(), "hfffffff", ending{High: at(15)})
+	expect.Deep(t, "steps",
+		steps[2:], []Step{confirm(at(0)), confirm(at(1)), confirm(at(3)), confirm(at(6)), confirm(at(10)), confirm(at(15))})
+	steps = replay(t, coarse(), "hffhhh", ending{Low: 920, High: 1000, Confirmed: true})
+	expect.Deep(t, "overload and return", []float64{steps[4].Rate, steps[5].Rate}, []float64{1200, 736})
+	cfg := coarse()
+	cfg.Start = 1.05
+	replay(t, cfg, "hff", ending{High: 1.05}) // 0.966 operations a second are not tried
+}
+
+func TestUndecidedProbesSteerASearchButDoNotBoundIt(t *testing.T) {
+	cfg := coarse()
+	cfg.Confirm = 0
+	steps := replay(t, cfg, "h+-hh", ending{Low: 1000})
+	expect.Deep(t, "overload and return", []float64{steps[3].Rate, steps[4].Rate}, []float64{1.2 * 4000, 0.8 * 1000})
+	replay(t, cfg, "+f", ending{High: 2000})
+	replay(t, cfg, "hg", ending{Low: 1000, Ceiling: true})
+	cfg.Hysteresis = false
+	replay(t, cfg, "hf", ending{Low: 1000, High: 2000})
+}
+
+func TestASearchStopsAtItsMaximum(t *testing.T) {
+	cfg := coarse()
+	cfg.Max = 1500
+	steps := replay(t, cfg, "hhh", ending{Low: 1500, Confirmed: true, Ceiling: true})
+	expect.Deep(t, "steps", steps, []Step{probe(1000), probe(1500), confirm(1500)})
+	cfg.Max = 700
+	replay(t, cfg, "hh", ending{Low: 700, Confirmed: true, Ceiling: true})
+}
+
+// With its overhead a probe takes 12 s, and a confirmation 62 s.
+func TestASearchReservesTimeForItsConfirmation(t *testing.T) {
+	f := func(budget time.Duration, outcomes string, want ending) {
+		t.Helper()
+		cfg := coarse()
+		cfg.Budget = budget * time.Second
+		replay(t, cfg, outcomes, want)
+	}
+	f(11, "", ending{Short: true})
+	f(12, "h", ending{Low: 1000, Short: true})
+	f(24, "ff", ending{High: 250, Short: true}) // nothing is reserved before a rate has passed
+	f(73, "h", ending{Low: 1000, Short: true})
+	f(74, "hh", ending{Low: 1000, Confirmed: true, Short: true})
+	f(85, "hh", ending{Low: 1000, Confirmed: true, Short: true})
+	f(86, "hhh", ending{Low: 2000, Confirmed: true, Short: true})
+	f(109, "hfhf", ending{Low: 1000, High: 2000, Confirmed: true, Short: true})
+	f(110, "hfhfh", ending{Low: 1000, High: 2000, Confirmed: true})
+}
+
+func TestAnElasticProbeIsPlannedAQuarterLongerThanTheLongest(t *testing.T) {
+	f := func(elastic bool, took []time.Duration, want time.Duration) {
+		t.Helper()
+		s := New(Config{Start: 1, Budget: 1000, Probe: 100, Elastic: elastic, Guess: 60})
+		for _, d := range took {
+			s.Took(d)
+		}
+		_, fits := s.Next(1000 - want)
+		_, fitsInLess := s.Next(1001 - want)
+		expect.Deep(t, want.String(), []bool{fits, fitsInLess}, []bool{true, false})
+	}
+	f(true, nil, 75)
+	f(true, []time.Duration{20, 40, 8}, 50)
+	f(true, []time.Duration{96}, 100)
+	f(true, []time.Duration{0}, 100)
+	f(false, []time.Duration{20}, 100)
+}
+
+func TestASearchEndsAfter64Steps(t *testing.T) {
+	s, steps := New(coarse()), 0
+	for _, ok := s.Next(0); ok && steps < 100; _, ok = s.Next(0) {
+		s.Done(result.Holds, result.Holds)
+		steps++
+	}
+	expect.Deep(t, "steps", steps, 64)
+}

@@ -1,0 +1,64 @@
+package xdraudit
+
+import (
+	"context"
+	"errors"
+
+	"headroom/loadgen/target/headroom"
+	"headroom/node/client"
+	"headroom/node/record"
+)
+
+// Cluster is a Store of real nodes.
+type Cluster struct{ c *client.Client }
+
+// Dial connects to the cluster with nodes at seeds.
+func Dial(ctx context.Context, seeds []string, credentials, namespace string) (*Cluster, error) {
+	c, err := client.Dial(ctx, client.Config{Seeds: seeds, Credentials: headroom.ClientCredentials(credentials), Namespace: namespace, Name: "linked"})
+	if err != nil {
+		return nil, err
+	}
+	return &Cluster{c}, nil
+}
+
+// Close ends the connections.
+func (s *Cluster) Close() error { return s.c.Close() }
+
+func keyOf(set string, key int) client.Key {
+	return client.Key{Set: set, Value: record.Int(int64(key))}
+}
+
+// Get implements Store.
+func (s *Cluster) Get(ctx context.Context, set string, key int) (string, error) {
+	r, err := s.c.Get(ctx, keyOf(set, key))
+	if errors.Is(err, client.ErrNotFound) {
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	v, _ := r.Get("v")
+	text, _ := v.Str()
+	return text, nil
+}
+
+// Put implements Store.
+func (s *Cluster) Put(ctx context.Context, set string, key int, value string) error {
+	return doubt(s.c.Put(ctx, keyOf(set, key), []record.Bin{{Name: "v", Value: record.String(value)}}))
+}
+
+// Delete implements Store.
+func (s *Cluster) Delete(ctx context.Context, set string, key int) error {
+	err := s.c.Delete(ctx, keyOf(set, key))
+	if errors.Is(err, client.ErrNotFound) {
+		return ErrNothing
+	}
+	return doubt(err)
+}
+
+func doubt(err error) error {
+	if errors.Is(err, client.ErrInDoubt) {
+		return errors.Join(ErrInDoubt, err)
+	}
+	return err
+}

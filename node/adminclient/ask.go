@@ -1,0 +1,151 @@
+// Package adminclient is the admin client of the headroom-node subcommands. It defines the connection
+// flags, sends admin commands to a node, and dials SDK clients.
+//
+// When a node cannot be reached, the error says what to do. Start reading at Flags.
+package adminclient
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/quic-go/quic-go"
+	"github.com/spf13/pflag"
+
+	"headroom/node/client"
+	"headroom/node/server"
+	"headroom/node/transport"
+	"headroom/node/transport/certs"
+	"headroom/workloads/command"
+	"headroom/workloads/units"
+)
+
+// DataDir is where a node that is not told otherwise keeps itself, below the
+// folder in which it was started.
+const DataDir = "headroom-data"
+
+// ErrRejected is wrapped by the error for a node that rejects the credentials.
+var ErrRejected = errors.New("does not accept the certificates")
+
+// Flags are what every command needs that talks to a running node.
+type Flags struct {
+	Addr        string // host:port of the node
+	Credentials string // directory of certificates, unless Insecure
+	Insecure    bool
+	Timeout     time.Duration // of one question
+}
+
+// New adds the flags to f.
+func New(f *pflag.FlagSet) *Flags {
+	a := &Flags{}
+	f.StringVar(&a.Addr, "addr", server.DefaultListen, "`HOST:PORT` of the node")
+	f.StringVar(&a.Credentials, "credentials", filepath.Join(DataDir, "certs"), "`DIR` with a client's or a node's certificates")
+	f.BoolVar(&a.Insecure, "insecure", false, "connect without certificates, to a node that was started with --insecure")
+	command.Var(f, &a.Timeout, "timeout", "3s", "how long to wait for a response", units.ParseDuration)
+	return a
+}
+
+// Client connects to the cluster of the node, for calls on records of a
+// namespace.
+func (a *Flags) Client(ctx context.Context, namespace string) (*client.Client, error) {
+	var clock server.Clock
+	if err := a.Ask(server.AdminClock, &clock); err != nil { // tells more of what is wrong than a client that goes on trying
+		return nil, err
+	}
+	creds, err := a.load()
+	if err != nil {
+		return nil, err
+	}
+	c, err := client.Dial(ctx, client.Config{Seeds: []string{a.Addr}, Identity: creds, Insecure: a.Insecure, Name: "headroom-node", Namespace: namespace, Timeout: a.Timeout, DialTimeout: a.Timeout})
+	if err != nil {
+		return nil, err
+	}
+	if _, err := c.NamespaceIndex(namespace); err != nil {
+		var names []string
+		for _, n := range c.Map().Namespaces {
+			if n.Name != "" {
+				names = append(names, n.Name)
+			}
+		}
+		c.Close()
+		return nil, command.Usagef("the cluster has no namespace %q; it has %s", namespace, strings.Join(names, ", "))
+	}
+	return c, nil
+}
+
+// Ask sends one admin command and decodes the answer into v.
+func (a *Flags) Ask(question string, v any) error {
+	if err := server.CheckAddr("--addr", a.Addr); err != nil {
+		return command.Usage(err)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), a.Timeout)
+	defer cancel()
+	creds, err := a.load()
+	if err != nil {
+		return err
+	}
+	d, err := transport.NewDialer(transport.DialerConfig{Credentials: creds, Insecure: a.Insecure})
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	l, err := dial(ctx, d, a.Addr)
+	if err != nil {
+		return a.unreached(ctx, err)
+	}
+	err = l.ask(ctx, question, v)
+	if ctx.Err() != nil {
+		return fmt.Errorf("%s did not respond within %v", a.Addr, a.Timeout)
+	}
+	return err
+}
+
+// unreached says what to do about a node that could not be asked.
+func (a *Flags) unreached(ctx context.Context, err error) error {
+	var idle *quic.IdleTimeoutError
+	var invalid x509.CertificateInvalidError
+	switch {
+	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && time.Now().After(invalid.Cert.NotAfter):
+		remedy := "create a new one with `headroom-node certs node`, and copy its files into the node's credentials directory"
+		if invalid.Cert.IsCA {
+			remedy = "replace its authority with `headroom-node certs rotate`"
+		}
+		return fmt.Errorf("the certificate of the node at %s expired on %s: %s", a.Addr, invalid.Cert.NotAfter.Format(time.DateOnly), remedy)
+	case ctx.Err() != nil || errors.As(err, &idle):
+		return fmt.Errorf("%s did not respond within %v: is a node running there?", a.Addr, a.Timeout)
+	case errors.Is(err, transport.ErrPeer) && a.Insecure:
+		return fmt.Errorf("the node at %s requires certificates: replace --insecure with --credentials DIR", a.Addr)
+	case errors.Is(err, transport.ErrPeer):
+		return fmt.Errorf("the node at %s %w in %s: pass those of its cluster with --credentials "+
+			"(a loopback node keeps them in data-dir/certs), or --insecure if the node runs that way; if they worked before, they are revoked or expired", a.Addr, ErrRejected, a.Credentials)
+	}
+	return fmt.Errorf("ask %s: %w", a.Addr, err)
+}
+
+// RevokedBy reports whether r revokes the credentials in use.
+func (a *Flags) RevokedBy(r certs.Revocation) bool {
+	creds, err := a.load()
+	return err == nil && creds.RevokedBy(string(r))
+}
+
+// load finds a client's credentials in the directory itself or, for a
+// development cluster, in the client directory below it.
+func (a *Flags) load() (certs.Credentials, error) {
+	if a.Insecure {
+		return certs.Credentials{}, nil
+	}
+	if dev := certs.DevClient(a.Credentials); exists(dev) {
+		return certs.Load(dev)
+	}
+	return certs.Load(a.Credentials)
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return !errors.Is(err, os.ErrNotExist)
+}

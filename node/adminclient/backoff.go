@@ -1,0 +1,132 @@
+package adminclient
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"headroom/node/server"
+)
+
+// Bulk work runs for a share of the time. Like the rate of migration (node/server/throttle.go),
+// the share shrinks while foreground requests are slower than in quiet times, and grows otherwise.
+const (
+	probeEvery   = 100 * time.Millisecond
+	probeTimeout = time.Second
+	// baselineProbes are taken before the work begins, which waits for at most baselineWait.
+	baselineProbes = 5
+	baselineWait   = 250 * time.Millisecond
+
+	shareDown = 0.7
+	shareUp   = 1.1
+	// minShare lets the work finish on a cluster that is never idle.
+	minShare = 0.05
+	// A node with fewer foreground requests per second than idleRate counts as idle, so that
+	// health checks do not slow the work down.
+	idleRate = 10
+	// A latency is raised if it exceeds that of quiet times by half, plus latencySlack.
+	latencySlack = 300 * time.Microsecond
+)
+
+// reading is one answer of a node.
+type reading struct {
+	server.Foreground
+	counted   bool // false: the node's release does not count foreground requests
+	roundTrip time.Duration
+}
+
+// probe takes a reading of one node. Calls do not overlap.
+type probe func(context.Context) (reading, error)
+
+// backoff computes the share that one node allows.
+type backoff struct {
+	share float64
+	last  reading
+	rate  float64 // foreground requests per second, averaged over about a second
+	// quiet is the round trip, read latency and write latency without the work; zero: unknown.
+	quiet [3]time.Duration
+}
+
+// newBackoff starts from readings taken before the work began.
+func newBackoff(before []reading) *backoff {
+	b := &backoff{share: 1, last: before[len(before)-1]}
+	slices.SortFunc(before, func(x, y reading) int { return int(x.roundTrip - y.roundTrip) })
+	b.quiet = [...]time.Duration{before[len(before)/2].roundTrip, mean(server.Timed{}, b.last.Reads), mean(server.Timed{}, b.last.Writes)}
+	return b
+}
+
+// mean returns the mean latency of the requests between two readings, zero if there were none.
+func mean(from, to server.Timed) time.Duration {
+	if to.Count <= from.Count {
+		return 0
+	}
+	return time.Duration((to.SumNS - from.SumNS) / int64(to.Count-from.Count))
+}
+
+// observe takes the next reading and returns the new share.
+func (b *backoff) observe(r reading) float64 {
+	requests := r.Requests - min(b.last.Requests, r.Requests) // the node may have restarted
+	b.rate += (float64(requests)/(probeEvery+r.roundTrip).Seconds() - b.rate) / 10
+	raised := false
+	for i, now := range [...]time.Duration{r.roundTrip, mean(b.last.Reads, r.Reads), mean(b.last.Writes, r.Writes)} {
+		quiet := &b.quiet[i]
+		raised = raised || now > *quiet+*quiet/2+latencySlack
+		if b.share == minShare && now > 0 { // the work is nearly paused, so this is the node's own latency
+			*quiet += (now - *quiet) / 16
+		}
+	}
+	switch b.last = r; {
+	case r.counted && b.rate < idleRate:
+		b.share = 1
+	case raised:
+		b.share = max(b.share*shareDown, minShare)
+	default:
+		b.share = min(b.share*shareUp, 1)
+	}
+	return b.share
+}
+
+// follow polls the nodes until stop is called. It returns when it has their baselines.
+func (p *Pace) follow(probes []probe) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	p.shares = slices.Repeat([]float64{1}, len(probes))
+	ready := make(chan struct{}, len(probes))
+	var wg sync.WaitGroup
+	for i, read := range probes {
+		wg.Go(func() { p.poll(ctx, i, read, ready) })
+	}
+	stop = func() { cancel(); wg.Wait() }
+	timeout := time.After(baselineWait)
+	for range probes {
+		select {
+		case <-ready:
+		case <-timeout:
+			return stop
+		}
+	}
+	return stop
+}
+
+// poll keeps the share of node i up to date until ctx ends. A node that does not answer keeps
+// no share, so a lost node does not slow down the work on the others.
+func (p *Pace) poll(ctx context.Context, i int, read probe, ready chan<- struct{}) {
+	var before []reading
+	for len(before) < baselineProbes {
+		if r, err := read(ctx); err == nil {
+			before = append(before, r)
+		} else if Sleep(ctx, probeTimeout) != nil {
+			return
+		}
+	}
+	ready <- struct{}{}
+	for b := newBackoff(before); Sleep(ctx, probeEvery) == nil; {
+		share := 1.0
+		if r, err := read(ctx); err == nil {
+			share = b.observe(r)
+		}
+		p.mu.Lock()
+		p.shares[i] = share
+		p.mu.Unlock()
+	}
+}

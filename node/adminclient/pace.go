@@ -1,0 +1,135 @@
+package adminclient
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"headroom/node/client"
+	"headroom/node/server"
+	"headroom/node/transport"
+	"headroom/workloads/command"
+	"headroom/workloads/units"
+)
+
+// maxRest bounds one pause, after a step that took long for another reason.
+const maxRest = 5 * time.Second
+
+// Pace throttles bulk work. With a fixed rate it limits the bytes per second of all callers
+// together. Otherwise it pauses between steps while a node reports rising foreground latency.
+type Pace struct {
+	perByte float64 // nanoseconds; zero: no fixed rate
+	stop    func()  // ends the polling; nil: there is none
+
+	mu     sync.Mutex // guards all below
+	next   time.Time  // when all that was taken so far is due
+	shares []float64  // for each node, the share of the time that it lets the work run
+}
+
+// RateFlag adds the flag that Pace wants.
+func RateFlag(f *pflag.FlagSet) *units.Bytes {
+	rate := units.Bytes(-1)
+	command.Var(f, &rate, "rate", "", "limit in bytes per second, 0 for none (default: full speed, backing off when the latency of other clients rises)", units.ParseByteRateOrZero)
+	return &rate
+}
+
+// Pace returns a Pace for work on db's cluster. A rate of zero means no limit, and a negative
+// one follows the foreground latency. The caller must call Close.
+func (a *Flags) Pace(db *client.Client, bytesPerSecond int64) (*Pace, error) {
+	p := newPace(bytesPerSecond)
+	if bytesPerSecond >= 0 {
+		return p, nil
+	}
+	creds, err := a.load()
+	if err != nil {
+		return nil, err
+	}
+	d, err := transport.NewDialer(transport.DialerConfig{Credentials: creds, Insecure: a.Insecure})
+	if err != nil {
+		return nil, err
+	}
+	var probes []probe
+	for _, m := range db.Members() {
+		probes = append(probes, nodeProbe(d, m.Addr))
+	}
+	stop := p.follow(probes)
+	p.stop = func() { stop(); d.Close() }
+	return p, nil
+}
+
+func newPace(bytesPerSecond int64) *Pace {
+	p := &Pace{next: time.Now()}
+	if bytesPerSecond > 0 {
+		p.perByte = float64(time.Second) / float64(bytesPerSecond)
+	}
+	return p
+}
+
+// Close ends the polling of the nodes.
+func (p *Pace) Close() {
+	if p.stop != nil {
+		p.stop()
+	}
+}
+
+// nodeProbe polls the node at addr over a connection of its own, so that the round trip does
+// not include the bulk work's queue.
+func nodeProbe(d *transport.Dialer, addr string) probe {
+	var l *line
+	return func(ctx context.Context) (r reading, err error) {
+		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+		defer cancel()
+		if l == nil {
+			opened, err := dial(ctx, d, addr)
+			if err != nil {
+				return r, err
+			}
+			l = opened
+		}
+		asked := time.Now()
+		var answer struct {
+			server.Foreground
+			Error string `json:"error"`
+		}
+		if err = l.ask(ctx, server.AdminForeground, &answer); err != nil {
+			l.conn.Close(err)
+			l = nil
+		}
+		return reading{answer.Foreground, answer.Error == "", time.Since(asked)}, err
+	}
+}
+
+// Take waits until the next step is due, after one of n bytes that took the time worked.
+// Nothing is saved up for later.
+func (p *Pace) Take(ctx context.Context, n int, worked time.Duration) error {
+	p.mu.Lock()
+	share := 1.0
+	for _, s := range p.shares {
+		share = min(share, s)
+	}
+	now := time.Now()
+	if p.next.Before(now) {
+		p.next = now
+	}
+	wait := p.next.Sub(now) + min(time.Duration(float64(worked)*(1/share-1)), maxRest)
+	p.next = p.next.Add(time.Duration(float64(n) * p.perByte))
+	p.mu.Unlock()
+	return Sleep(ctx, wait)
+}
+
+// Sleep waits for d, or until ctx ends.
+func Sleep(ctx context.Context, d time.Duration) error {
+	if d <= 0 {
+		return context.Cause(ctx)
+	}
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

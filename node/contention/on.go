@@ -1,0 +1,152 @@
+//go:build scaling && linux
+
+package contention
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"runtime"
+	"runtime/pprof"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"headroom/node/linux"
+)
+
+// Enabled reports whether this build measures serial sections.
+const Enabled = true
+
+const (
+	// timeEvery is the number of holds of which one is timed.
+	timeEvery = 32
+	// A hold longer than longHold may have been preempted, so the thread's CPU time limits it.
+	longHold = 10 * time.Microsecond
+	// maxHold limits one timed hold. A longer one is a stall of the machine, such as steal time.
+	maxHold = time.Millisecond
+	// profileHz is the usual tick rate of Linux, which limits the rate of CPU timers.
+	profileHz = 250
+)
+
+var (
+	labels    atomic.Uint64
+	holds     sync.Map // *hold to nothing: the locks that have been timed
+	epoch     = time.Now()
+	clockCost = measureClock()
+)
+
+// Label gives the calling goroutine a unique profile label. The goroutines that it starts
+// afterwards inherit the label, and differ from it by their entry function.
+func Label() {
+	id := strconv.FormatUint(labels.Add(1), 10)
+	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels(LabelKey, id)))
+}
+
+// Mutex is a sync.Mutex that times a sample of its holds.
+type Mutex struct {
+	mu    sync.Mutex // guards all below
+	count uint32
+	timed bool
+	hold  *hold
+}
+
+// hold is the timing state of one Mutex.
+type hold struct {
+	name       string
+	began, cpu time.Duration // the clock and the thread's CPU time when the timed hold began
+	longest    time.Duration // of the timed holds so far
+	thread     int           // that began it
+	total      atomic.Int64  // estimated nanoseconds of all holds
+}
+
+// Lock locks m.
+func (m *Mutex) Lock() {
+	m.mu.Lock()
+	m.begin()
+}
+
+// TryLock tries to lock m and reports whether it succeeded.
+func (m *Mutex) TryLock() bool {
+	ok := m.mu.TryLock()
+	if ok {
+		m.begin()
+	}
+	return ok
+}
+
+func (m *Mutex) begin() {
+	m.count++
+	if m.timed = m.count*0x9E3779B9 < 1<<32/timeEvery; !m.timed { // the golden ratio avoids a period
+		return
+	}
+	if m.hold == nil {
+		pc, _, _, _ := runtime.Caller(2)
+		m.hold = &hold{name: runtime.FuncForPC(pc).Name()}
+		holds.Store(m.hold, nil)
+	}
+	m.hold.thread, m.hold.cpu = unix.Gettid(), threadCPU()
+	m.hold.began = time.Since(epoch)
+}
+
+// Unlock unlocks m.
+func (m *Mutex) Unlock() {
+	if h := m.hold; m.timed {
+		took := time.Since(epoch) - h.began - clockCost
+		if took > longHold {
+			if took = min(took, threadCPU()-h.cpu); unix.Gettid() != h.thread {
+				took = 0 // the goroutine was parked, and its CPU time is unknown
+			}
+		}
+		// The longest hold is left out: weighted by timeEvery, one page fault would decide the result.
+		if took = min(max(took, 0), maxHold); took > h.longest {
+			took, h.longest = h.longest, took
+		}
+		h.total.Add(int64(took) * timeEvery)
+	}
+	m.mu.Unlock()
+}
+
+func threadCPU() time.Duration {
+	var t unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t) // this clock always exists
+	return time.Duration(t.Nano())
+}
+
+// measureClock returns the shortest time between two readings of the clock.
+func measureClock() time.Duration {
+	least := time.Hour
+	for range 1000 {
+		began := time.Since(epoch)
+		least = min(least, time.Since(epoch)-began)
+	}
+	return least
+}
+
+// Measure profiles the process while wait runs. It leaves Sample.Work to the caller.
+func Measure(wait func()) (s Sample, err error) {
+	var profile bytes.Buffer
+	runtime.SetCPUProfileRate(profileHz) // StartCPUProfile keeps this rate, and prints a warning
+	if err := pprof.StartCPUProfile(&profile); err != nil {
+		return s, err
+	}
+	holds.Range(func(h, _ any) bool {
+		h.(*hold).total.Store(0)
+		return true
+	})
+	began := linux.ProcessCPU(os.Getpid())
+	wait()
+	s.CPU = linux.ProcessCPU(os.Getpid()) - began
+	holds.Range(func(key, _ any) bool {
+		if h := key.(*hold); h.total.Load() > 0 {
+			s.Locks = append(s.Locks, Hold{h.name, time.Duration(h.total.Load())})
+		}
+		return true
+	})
+	pprof.StopCPUProfile()
+	s.Profile = profile.Bytes()
+	return s, nil
+}

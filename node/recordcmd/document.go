@@ -1,0 +1,144 @@
+package recordcmd
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"headroom/node/client"
+	"headroom/node/record"
+)
+
+// Format names the document of one record.
+const Format = "headroom-record/1"
+
+// document is a record as get and scan print it, one a line, and put reads it.
+type document struct {
+	Format     string           `json:"format"`
+	Set        string           `json:"set"`
+	Key        *value           `json:"key,omitempty"` // if it is known: a scan finds only keys that were stored
+	Digest     string           `json:"digest"`
+	Generation uint16           `json:"generation"`
+	Expires    *time.Time       `json:"expires"` // null: never
+	Bins       map[string]value `json:"bins"`
+
+	// JSON strings hold only UTF-8, so other names are written in base64.
+	RawSet  []byte            `json:"set_base64,omitempty"`
+	RawBins map[rawName]value `json:"bins_base64,omitempty"`
+}
+
+// rawName is a bin name that is written in base64.
+type rawName struct{ name string }
+
+func (n rawName) MarshalText() ([]byte, error) {
+	return base64.StdEncoding.AppendEncode(nil, []byte(n.name)), nil
+}
+
+func (n *rawName) UnmarshalText(text []byte) error {
+	b, err := base64.StdEncoding.AppendDecode(nil, text)
+	n.name = string(b)
+	return err
+}
+
+func describe(r *client.Record) *document {
+	d := &document{Format: Format, Set: r.Set, Digest: hex.EncodeToString(r.Digest[:]), Generation: r.Generation, Bins: map[string]value{}, RawBins: map[rawName]value{}}
+	if !utf8.ValidString(r.Set) {
+		d.Set, d.RawSet = "", []byte(r.Set)
+	}
+	if !r.Key.IsNil() {
+		d.Key = &value{r.Key}
+	}
+	if r.Expiry != 0 {
+		at := time.Unix(int64(r.Expiry), 0).UTC()
+		d.Expires = &at
+	}
+	for b := range r.Bins.All() {
+		if utf8.ValidString(b.Name) {
+			d.Bins[b.Name] = value{b.Value}
+		} else {
+			d.RawBins[rawName{b.Name}] = value{b.Value}
+		}
+	}
+	return d
+}
+
+// line writes the document as one line of JSON.
+func (d *document) line() ([]byte, error) {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	err := e.Encode(d)
+	return b.Bytes(), err
+}
+
+// parseDocument reads one JSON object, strictly.
+func parseDocument(object []byte) (*document, error) {
+	d := &document{}
+	j := json.NewDecoder(bytes.NewReader(object))
+	j.DisallowUnknownFields()
+	if err := j.Decode(d); err != nil {
+		return nil, err
+	}
+	if d.Format != "" && d.Format != Format {
+		return nil, fmt.Errorf("format is %q, expected %q", d.Format, Format)
+	}
+	if d.Key == nil && d.Digest == "" {
+		return nil, errors.New("the record has neither a key nor a digest")
+	}
+	if d.RawSet != nil {
+		d.Set = string(d.RawSet)
+	}
+	return d, nil
+}
+
+// moveTo changes the set of the record.
+func (d *document) moveTo(set string) error {
+	if d.Key == nil && d.Set != set && (d.Set != "" || d.Format != "") {
+		return fmt.Errorf("--set %q: the record has no key, and its digest belongs to set %q", set, d.Set)
+	}
+	d.Set = set
+	return nil
+}
+
+func (d *document) key() (client.Key, error) {
+	if d.Key != nil {
+		return client.NewKey(d.Set, d.Key.Value)
+	}
+	return digestKey(d.Set, d.Digest)
+}
+
+func digestKey(set, digits string) (client.Key, error) {
+	b, err := hex.DecodeString(digits)
+	if err != nil || len(b) != len(record.Digest{}) {
+		return client.Key{}, fmt.Errorf("digest %q: expected 40 hex digits", digits)
+	}
+	return client.KeyOf(set, record.Digest(b)), nil
+}
+
+func (d *document) bins() []record.Bin {
+	var list []record.Bin
+	for name, v := range d.Bins {
+		list = append(list, record.Bin{Name: name, Value: v.Value})
+	}
+	for raw, v := range d.RawBins {
+		list = append(list, record.Bin{Name: raw.name, Value: v.Value})
+	}
+	slices.SortFunc(list, func(a, b record.Bin) int { return strings.Compare(a.Name, b.Name) })
+	return list
+}
+
+// ttl says how long the record still lives, and whether it does.
+func (d *document) ttl(now time.Time) (left time.Duration, lives bool) {
+	if d.Expires == nil {
+		return 0, true
+	}
+	left = d.Expires.Sub(now)
+	return left, left > 0
+}

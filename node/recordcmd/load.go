@@ -1,0 +1,144 @@
+package recordcmd
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"headroom/node/client"
+	"headroom/workloads/command"
+	"headroom/workloads/text"
+)
+
+// maxDocument bounds the JSON of one record. A list of 1 MiB takes up to 10 MiB, and more
+// when it is indented.
+const maxDocument = 64 << 20
+
+// fromFile writes the records of a file. It stops at the first one that fails.
+func (p *put) fromFile(ctx context.Context, c *command.Call) error {
+	in := os.Stdin
+	if p.from != text.Stdin {
+		file, err := os.Open(p.from)
+		if err != nil {
+			return command.Usage(err)
+		}
+		defer file.Close()
+		in = file
+	}
+	db, err := p.Client(ctx, p.namespace)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	var split splitter
+	objects := text.Lines(in) // for its detection of the encoding
+	objects.Buffer(nil, maxDocument)
+	objects.Split(split.next)
+	written, expired := 0, 0
+	for err == nil && objects.Scan() {
+		var wrote bool
+		if wrote, err = p.write(ctx, db, objects.Bytes()); wrote {
+			written++
+		} else if err == nil {
+			expired++
+		}
+	}
+	if err == nil {
+		if err = objects.Err(); errors.Is(err, bufio.ErrTooLong) {
+			err = fmt.Errorf("the record has more than %d MiB of JSON", maxDocument>>20)
+		} else if err == nil && split.inArray {
+			err = fmt.Errorf("the array is not closed: %w", io.ErrUnexpectedEOF)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%s:%d: %w (%d records were written)", text.Name(p.from), split.line+1, err, written)
+	}
+	_, err = fmt.Fprintf(c.Out, "%d records written, %d had expired\n", written, expired)
+	return err
+}
+
+// write writes the record of one JSON object, unless it has expired.
+func (p *put) write(ctx context.Context, db *client.Client, object []byte) (wrote bool, err error) {
+	d, err := parseDocument(object)
+	if err != nil {
+		return false, err
+	}
+	left, lives := d.ttl(time.Now())
+	if !lives {
+		return false, nil
+	}
+	if p.flags.Changed("set") {
+		if err := d.moveTo(p.set); err != nil {
+			return false, err
+		}
+	}
+	k, err := d.key()
+	if err != nil {
+		return false, err
+	}
+	err = db.Put(ctx, k, d.bins(), client.WithTTL(left), client.WithStoredKey())
+	return err == nil, err
+}
+
+// splitter cuts a stream into JSON objects, however they are laid out: one or several on a
+// line, indented over many lines, or as the items of arrays.
+type splitter struct {
+	line    int  // of the last object or error, counted from 0
+	pending int  // line breaks inside the last object
+	inArray bool // between the brackets of an array of objects
+}
+
+// next is a bufio.SplitFunc.
+func (s *splitter) next(b []byte, atEOF bool) (advance int, object []byte, err error) {
+	s.line, s.pending = s.line+s.pending, 0
+	for i, c := range b {
+		switch {
+		case c == '\n':
+			s.line++
+		case c == ' ' || c == '\t' || c == '\r' || c == ',':
+		case c == '[' && !s.inArray || c == ']' && s.inArray:
+			s.inArray = !s.inArray
+		case c != '{':
+			return 0, nil, fmt.Errorf(`expected a record such as {"key":7,"bins":{"name":"Ada"}}, found %q`, b[i:min(i+20, len(b))])
+		default:
+			n := objectLength(b[i:])
+			if n == 0 && atEOF {
+				return 0, nil, io.ErrUnexpectedEOF
+			} else if n == 0 {
+				return i, nil, nil
+			}
+			s.pending = bytes.Count(b[i:i+n], []byte{'\n'})
+			return i + n, b[i : i+n], nil
+		}
+	}
+	return len(b), nil, nil
+}
+
+// objectLength returns the length of the JSON object at the start of b, or 0 if it is
+// incomplete. A line break inside a string ends the object, which the parser then rejects.
+func objectLength(b []byte) int {
+	depth, quoted := 0, false
+	for i := 0; i < len(b); i++ {
+		switch c := b[i]; {
+		case c == '"':
+			quoted = !quoted
+		case quoted && c == '\\':
+			i++
+		case quoted && c == '\n':
+			return i + 1
+		case quoted:
+		case c == '{':
+			depth++
+		case c == '}':
+			if depth--; depth == 0 {
+				return i + 1
+			}
+		}
+	}
+	return 0
+}

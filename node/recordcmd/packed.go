@@ -1,0 +1,246 @@
+package recordcmd
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+
+	"headroom/node/record"
+)
+
+// maxDepth bounds the nesting of lists and maps that are converted to and from JSON. A stored
+// value that is nested deeper is printed in base64.
+const maxDepth = 100
+
+var (
+	errDepth  = fmt.Errorf("lists and maps are nested more than %d levels deep", maxDepth)
+	errPacked = errors.New("not valid Aerospike MessagePack")
+)
+
+// tree is a value whose lists and maps are decoded.
+type tree struct {
+	leaf  record.Value // if kind is KindNone
+	kind  record.Kind  // KindList, KindMap or KindNone
+	items []tree       // of a list; of a map, keys and values alternate
+}
+
+// Aerospike clients write strings, bytes and GeoJSON inside a list or map as MessagePack
+// strings whose first byte is one of these particle types.
+const (
+	particleString  = 3
+	particleBlob    = 4
+	particleSketch  = 18
+	particleGeoJSON = 23
+)
+
+// geoHead precedes the text of a GeoJSON bin: no flags and no index cells.
+const geoHead = "\x00\x00\x00"
+
+// value returns the tree as the value of a bin.
+func (t *tree) value() record.Value {
+	if t.kind == record.KindNone {
+		return t.leaf
+	}
+	return record.Packed(t.kind, t.pack(nil))
+}
+
+// pack appends the tree as MessagePack, in the shortest encoding.
+func (t *tree) pack(b []byte) []byte {
+	switch t.kind {
+	case record.KindList:
+		b = packLength(b, len(t.items), 0x90, 16, 0xdc)
+	case record.KindMap:
+		b = packLength(b, len(t.items)/2, 0x80, 16, 0xde)
+	default:
+		return packLeaf(b, t.leaf)
+	}
+	for i := range t.items {
+		b = t.items[i].pack(b)
+	}
+	return b
+}
+
+// packLength appends a header: fix plus n if n is below limit, else the code for 16 bits or the
+// following one for 32 bits.
+func packLength(b []byte, n int, fix byte, limit int, code16 byte) []byte {
+	switch {
+	case n < limit:
+		return append(b, fix|byte(n))
+	case n <= math.MaxUint16:
+		return binary.BigEndian.AppendUint16(append(b, code16), uint16(n))
+	}
+	return binary.BigEndian.AppendUint32(append(b, code16+1), uint32(n))
+}
+
+func packLeaf(b []byte, v record.Value) []byte {
+	raw, _ := v.Packed()
+	switch v.Kind() {
+	case record.KindNone:
+		return append(b, 0xc0)
+	case record.KindBool:
+		if on, _ := v.Bool(); on {
+			return append(b, 0xc3)
+		}
+		return append(b, 0xc2)
+	case record.KindInt:
+		i, _ := v.Int()
+		return packInt(b, i)
+	case record.KindFloat:
+		f, _ := v.Float()
+		return binary.BigEndian.AppendUint64(append(b, 0xcb), math.Float64bits(f))
+	case record.KindString:
+		s, _ := v.Str()
+		return packParticle(b, particleString, []byte(s))
+	case record.KindBytes:
+		raw, _ = v.Bytes()
+		return packParticle(b, particleBlob, raw)
+	case record.KindGeoJSON:
+		return packParticle(b, particleGeoJSON, raw[min(len(raw), len(geoHead)):])
+	case record.KindSketch:
+		return packParticle(b, particleSketch, raw)
+	}
+	return append(b, raw...) // a list or map that is encoded already
+}
+
+func packParticle(b []byte, particle byte, data []byte) []byte {
+	if n := len(data) + 1; n >= 32 && n <= math.MaxUint8 {
+		b = append(b, 0xd9, byte(n))
+	} else {
+		b = packLength(b, n, 0xa0, 32, 0xda)
+	}
+	return append(append(b, particle), data...)
+}
+
+func packInt(b []byte, i int64) []byte {
+	if i >= -32 && i < 128 {
+		return append(b, byte(i))
+	}
+	code, size := byte(0xcc), 1
+	if i < 0 {
+		code = 0xd0
+	}
+	for size < 8 && (i >= 1<<(8*size) || i < -1<<(8*size-1)) {
+		code, size = code+1, 2*size
+	}
+	if size == 8 {
+		code = 0xd3 // as the Go client writes it
+	}
+	return append(append(b, code), binary.BigEndian.AppendUint64(nil, uint64(i))[8-size:]...)
+}
+
+// unpack decodes a stored list or map. It drops the marker of an ordered list or map.
+func unpack(v record.Value) (tree, error) {
+	raw, _ := v.Packed()
+	u := unpacker{rest: raw}
+	t := u.tree(0)
+	if u.err == nil && (len(u.rest) > 0 || t.kind != v.Kind()) {
+		return t, errPacked
+	}
+	return t, u.err
+}
+
+// unpacker reads MessagePack. After an error its methods return zero values.
+type unpacker struct {
+	rest []byte
+	err  error
+}
+
+func (u *unpacker) take(n uint64) []byte {
+	if u.err != nil || n > uint64(len(u.rest)) {
+		u.err = errPacked
+		return nil
+	}
+	b := u.rest[:n]
+	u.rest = u.rest[n:]
+	return b
+}
+
+// uint reads a big-endian integer of size bytes.
+func (u *unpacker) uint(size uint64) (n uint64) {
+	for _, c := range u.take(size) {
+		n = n<<8 | uint64(c)
+	}
+	return n
+}
+
+func (u *unpacker) tree(depth int) tree {
+	switch c := u.uint(1); {
+	case c&0xf0 == 0x90:
+		return u.items(record.KindList, c&15, depth)
+	case c == 0xdc || c == 0xdd:
+		return u.items(record.KindList, u.uint(2<<(c-0xdc)), depth)
+	case c&0xf0 == 0x80:
+		return u.items(record.KindMap, 2*(c&15), depth)
+	case c == 0xde || c == 0xdf:
+		return u.items(record.KindMap, 2*u.uint(2<<(c-0xde)), depth)
+	default:
+		return tree{leaf: u.leaf(c)}
+	}
+}
+
+func (u *unpacker) items(kind record.Kind, n uint64, depth int) tree {
+	t := tree{kind: kind}
+	if depth >= maxDepth {
+		u.err = errDepth
+	}
+	if n > 0 && len(u.rest) > 0 && u.rest[0] == 0xc7 { // the order marker: an extension as the first item or key
+		u.take(1)
+		u.take(u.uint(1) + 1)
+		if n--; kind == record.KindMap {
+			u.take(1) // its value, nil
+			n--
+		}
+	}
+	for ; n > 0 && u.err == nil; n-- {
+		t.items = append(t.items, u.tree(depth+1))
+	}
+	return t
+}
+
+func (u *unpacker) leaf(c uint64) record.Value {
+	switch {
+	case c < 0x80 || c >= 0xe0:
+		return record.Int(int64(int8(c)))
+	case c == 0xc0:
+		return record.Value{}
+	case c == 0xc2 || c == 0xc3:
+		return record.Bool(c == 0xc3)
+	case c == 0xca:
+		return record.Float(float64(math.Float32frombits(uint32(u.uint(4)))))
+	case c == 0xcb:
+		return record.Float(math.Float64frombits(u.uint(8)))
+	case c >= 0xcc && c <= 0xcf:
+		if n := u.uint(1 << (c - 0xcc)); n <= math.MaxInt64 {
+			return record.Int(int64(n))
+		}
+	case c >= 0xd0 && c <= 0xd3:
+		unused := 64 - 8<<(c-0xd0)
+		return record.Int(int64(u.uint(1<<(c-0xd0))<<unused) >> unused)
+	case c&0xe0 == 0xa0:
+		return u.particle(c & 31)
+	case c >= 0xd9 && c <= 0xdb:
+		return u.particle(u.uint(1 << (c - 0xd9)))
+	case c >= 0xc4 && c <= 0xc6:
+		return u.particle(u.uint(1 << (c - 0xc4)))
+	}
+	u.err = errPacked
+	return record.Value{}
+}
+
+func (u *unpacker) particle(size uint64) record.Value {
+	if b := u.take(size); len(b) > 0 {
+		switch b[0] {
+		case particleString:
+			return record.String(string(b[1:]))
+		case particleBlob:
+			return record.Bytes(b[1:])
+		case particleSketch:
+			return record.Packed(record.KindSketch, b[1:])
+		case particleGeoJSON:
+			return record.Packed(record.KindGeoJSON, append([]byte(geoHead), b[1:]...))
+		}
+	}
+	u.err = errPacked
+	return record.Value{}
+}

@@ -1,0 +1,181 @@
+package recordcmd
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"headroom/node/record"
+)
+
+// parseValue reads a value from the command line: JSON, 0x and hex digits for bytes, or else
+// a string without quotes.
+func parseValue(text string) (record.Value, error) {
+	if digits, ok := strings.CutPrefix(text, "0x"); ok {
+		b, err := hex.DecodeString(digits)
+		if err != nil {
+			return record.Value{}, fmt.Errorf("%s: expected pairs of hex digits after 0x; quote a string like this: '%q'", text, text)
+		}
+		return record.Bytes(b), nil
+	}
+	if !json.Valid([]byte(text)) {
+		return record.String(text), nil
+	}
+	var v value
+	err := json.Unmarshal([]byte(text), &v)
+	return v.Value, err
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (v *value) UnmarshalJSON(b []byte) error {
+	d := json.NewDecoder(bytes.NewReader(b))
+	d.UseNumber()
+	t, err := parseTree(d, 0)
+	if err != nil {
+		return err
+	}
+	v.Value = t.value()
+	if _, err := unpack(v.Value); t.kind != record.KindNone && errors.Is(err, errDepth) {
+		return err
+	}
+	return nil
+}
+
+// parseTree reads one JSON value. depth counts JSON levels, of which a map can take three.
+func parseTree(d *json.Decoder, depth int) (t tree, err error) {
+	token, err := d.Token()
+	switch x := token.(type) {
+	case bool:
+		t.leaf = record.Bool(x)
+	case string:
+		t.leaf = record.String(x)
+	case json.Number:
+		t.leaf, err = parseNumber(string(x))
+	case json.Delim:
+		if depth > 3*maxDepth+1 {
+			return t, errDepth
+		}
+		if t.kind = record.KindList; x == '{' {
+			t.kind = record.KindMap
+		}
+		for d.More() {
+			item, err := parseTree(d, depth+1)
+			if err != nil {
+				return t, err
+			}
+			t.items = append(t.items, item)
+		}
+		if _, err = d.Token(); err == nil && t.kind == record.KindMap {
+			return t.untag()
+		}
+	}
+	return t, err
+}
+
+func parseNumber(text string) (record.Value, error) {
+	if strings.ContainsAny(text, ".eE") {
+		f, err := strconv.ParseFloat(text, 64)
+		return record.Float(f), err
+	}
+	i, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		return record.Value{}, fmt.Errorf("%s does not fit a 64-bit integer; for a float write %[1]s.0", text)
+	}
+	return record.Int(i), nil
+}
+
+// companions are the keys that may accompany a tag.
+var companions = map[string]string{"float": "bits", "$list": "value", "$map": "value"}
+
+// untag returns the typed value that a JSON object stands for. An object that is not just a
+// tag, perhaps with its companion, is a map.
+func (t *tree) untag() (tree, error) {
+	if len(t.items) != 2 && len(t.items) != 4 {
+		return *t, nil
+	}
+	for at := 0; at < len(t.items); at += 2 {
+		key, _ := t.items[at].leaf.Str()
+		if !isTag(key) {
+			continue
+		}
+		tag := strings.ToLower(key)
+		var companion *tree
+		if len(t.items) == 4 {
+			if other, _ := t.items[2-at].leaf.Str(); other == "" || other != companions[tag] {
+				continue
+			}
+			companion = &t.items[3-at]
+		}
+		typed, err := parseTagged(tag, &t.items[at+1], companion)
+		if err != nil {
+			return typed, fmt.Errorf(`{%q:…}: %w; write a map with this key as {"$entries":[[%[1]q,…]]}`, key, err)
+		}
+		return typed, nil
+	}
+	return *t, nil
+}
+
+func parseTagged(tag string, content, companion *tree) (t tree, err error) {
+	if tag == "$entries" {
+		return parseEntries(content)
+	}
+	s, ok := content.leaf.Str()
+	switch {
+	case !ok:
+		return t, errors.New("expected a string")
+	case tag == "float":
+		t.leaf, err = parseFloat(s, companion)
+		return t, err
+	case tag == "$geojson":
+		return tree{leaf: record.Packed(record.KindGeoJSON, []byte(geoHead+s))}, nil
+	}
+	b, err := base64.StdEncoding.DecodeString(s)
+	switch tag {
+	case "bytes":
+		t.leaf = record.Bytes(b)
+	case "string":
+		t.leaf = record.String(string(b))
+	case "$sketch":
+		t.leaf = record.Packed(record.KindSketch, b)
+	case "$geojson_bytes":
+		t.leaf = record.Packed(record.KindGeoJSON, b)
+	case "$list":
+		t.leaf = record.Packed(record.KindList, b)
+	case "$map":
+		t.leaf = record.Packed(record.KindMap, b)
+	}
+	if companion != nil {
+		if stored, bad := unpack(t.leaf); bad != nil || !stored.value().Equal(companion.value()) {
+			return *companion, err // the readable form was edited
+		}
+	}
+	return t, err
+}
+
+func parseFloat(text string, bits *tree) (record.Value, error) {
+	f, err := strconv.ParseFloat(text, 64)
+	if bits == nil || !math.IsNaN(f) {
+		return record.Float(f), err
+	}
+	digits, _ := bits.leaf.Str()
+	n, err := strconv.ParseUint(digits, 16, 64)
+	return record.Float(math.Float64frombits(n)), err
+}
+
+func parseEntries(list *tree) (tree, error) {
+	t, ok := tree{kind: record.KindMap}, list.kind == record.KindList
+	for _, pair := range list.items {
+		ok = ok && pair.kind == record.KindList && len(pair.items) == 2
+		t.items = append(t.items, pair.items...)
+	}
+	if !ok {
+		return tree{}, errors.New("expected an array of [key, value] pairs")
+	}
+	return t, nil
+}

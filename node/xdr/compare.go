@@ -1,0 +1,154 @@
+package xdr
+
+import (
+	"cmp"
+
+	"headroom/node/cluster"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// Comparison finds the records of a partition that the remote cluster lacks. This node first sends
+// 64 bucket hashes, and the remote node responds with the buckets that differ. This node then offers
+// the versions in those buckets, one page at a time, and the remote node responds with those that
+// it needs. These records are shipped like other changes.
+type Comparison struct {
+	Partition int
+	To        cluster.NodeID
+	Buckets   uint64 // one bit for each bucket that differs; zero until the hashes have been compared
+	From      uint64 // the caller's cursor for the next page
+	Last      bool   // set by the caller if the current page is the last
+
+	since   cluster.Instant // the partition's missingSince when the comparison started
+	differs bool            // the remote cluster has requested at least one record
+}
+
+// scheduleComparison schedules a comparison of a partition, if this node serves it. since is the time
+// of the oldest change that may be missing, or zero for a routine comparison.
+func (c *Core) scheduleComparison(pid int, since cluster.Instant) {
+	p := &c.parts[pid]
+	if !p.serves || c.declined {
+		return // Routes or Decline schedules the comparison when that changes
+	}
+	c.unscheduleComparison(pid)
+	c.due.add(pid)
+	c.dueCount++
+	if since != 0 && (p.missingSince == 0 || since < p.missingSince) {
+		p.missingSince = since
+	}
+}
+
+func (c *Core) unscheduleComparison(pid int) {
+	if c.due.has(pid) {
+		c.due.remove(pid)
+		c.dueCount--
+	}
+}
+
+// restartComparison aborts a comparison and schedules its partition again.
+func (c *Core) restartComparison(x *Comparison) {
+	c.comparisons--
+	c.parts[x.Partition].comparing = false
+	c.scheduleComparison(x.Partition, x.since)
+}
+
+// NextComparison returns a comparison that is ready for its next step, or nil. The caller sends the
+// bucket hashes if Buckets is zero, and otherwise the next page of versions.
+func (c *Core) NextComparison(now cluster.Instant) *Comparison {
+	if n := len(c.offers); n > 0 {
+		x := c.offers[n-1]
+		c.offers = c.offers[:n-1]
+		return x
+	}
+	if c.dueCount == 0 || c.comparisons >= maxComparisons || len(c.changes) > c.capacity/2 {
+		return nil
+	}
+	var x *Comparison
+	c.due.each(0, func(pid int) (more bool) {
+		p := &c.parts[pid]
+		if p.comparing || !c.canSend(now, p) {
+			return true
+		}
+		c.unscheduleComparison(pid)
+		c.comparisons++
+		p.comparing = true
+		x = &Comparison{Partition: pid, To: p.remoteMaster, since: p.missingSince}
+		return false
+	})
+	return x
+}
+
+// Asked records that the next request of a comparison is being sent: the bucket hashes, or the versions
+// of the offered records. It returns the request ID that the response must carry.
+func (c *Core) Asked(now cluster.Instant, x *Comparison, offered []record.Digest) (id uint64) {
+	return c.addRequest(&request{to: x.To, sentAt: now, offered: offered, comparison: x})
+}
+
+// Differ handles the response to the bucket hashes.
+func (c *Core) Differ(id uint64, buckets uint64) {
+	r := c.matchResponse(id, true)
+	if r == nil {
+		return
+	}
+	x := r.comparison
+	x.Buckets = buckets
+	if buckets == 0 {
+		c.finishComparison(x)
+		return
+	}
+	c.offers = append(c.offers, x)
+}
+
+// Later handles the response of a node that cannot compare the partition at the moment.
+func (c *Core) Later(now cluster.Instant, id uint64) {
+	if r := c.matchResponse(id, true); r != nil {
+		c.backOff(now, &c.parts[r.comparison.Partition])
+		c.restartComparison(r.comparison)
+	}
+}
+
+// Wanted handles the response to an offer. StatusOK means that the remote node needs that record.
+func (c *Core) Wanted(now cluster.Instant, id uint64, statuses []wire.Status) {
+	if r := c.requests[id]; r != nil && len(statuses) != len(r.offered) {
+		c.Later(now, id)
+		return
+	}
+	r := c.matchResponse(id, true)
+	if r == nil {
+		return
+	}
+	x := r.comparison
+	for i := range statuses {
+		if statuses[i] == wire.StatusOK {
+			x.differs = true
+			c.queueRequested(now, x, r.offered[i])
+		}
+	}
+	if x.Last {
+		c.finishComparison(x)
+		return
+	}
+	c.offers = append(c.offers, x)
+}
+
+func (c *Core) queueRequested(now cluster.Instant, x *Comparison, d record.Digest) {
+	if k := c.changes[d]; k != nil {
+		k.requested = true
+		return
+	}
+	c.addChange(&change{digest: d, requested: true, since: cmp.Or(x.since, now)})
+}
+
+// finishComparison ends a comparison. The records that it found are already queued as changes.
+func (c *Core) finishComparison(x *Comparison) {
+	c.comparisons--
+	p := &c.parts[x.Partition]
+	p.comparing = false
+	if !c.due.has(x.Partition) {
+		p.missingSince = 0
+	}
+	c.counts.Compared++
+	if x.differs {
+		c.counts.Differed++
+	}
+}

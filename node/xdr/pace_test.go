@@ -1,0 +1,141 @@
+package xdr
+
+import (
+	"testing"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/wire"
+)
+
+// loadedLink is a link under a constant load, which writes its keys in round-robin order.
+type loadedLink struct {
+	*Core
+	now    cluster.Instant
+	rate   int // writes per millisecond
+	keys   int // the number of distinct records
+	writes int
+}
+
+func newLoadedLink(t *testing.T, room, rate, keys int) *loadedLink {
+	return &loadedLink{Core: newSyncedCore(t, room), now: cluster.Instant(time.Second), rate: rate, keys: keys}
+}
+
+// runStats is the result of run.
+type runStats struct {
+	frames, records int
+	lag             time.Duration // the maximum
+}
+
+// run simulates the link for d. cpuShort means that the node is short of CPU. The remote cluster
+// responds after rtt.
+func (c *loadedLink) run(d time.Duration, cpuShort bool, rtt time.Duration) (r runStats) {
+	type frame struct {
+		id      uint64
+		records int
+		at      cluster.Instant
+	}
+	var inFlight []frame
+	turn := c.now
+	for end := c.now.Add(d); c.now < end; c.now = c.now.Add(time.Millisecond) {
+		for range c.rate {
+			c.writes++
+			if x := digest(c.writes % c.keys); !c.isMarked(&x) {
+				c.Noted(c.now, &x, false)
+			}
+		}
+		for len(inFlight) > 0 && c.now >= inFlight[0].at {
+			c.Shipped(c.now, inFlight[0].id, make([]wire.Status, inFlight[0].records))
+			inFlight = inFlight[1:]
+		}
+		if c.now < turn {
+			continue
+		}
+		r.lag = max(r.lag, c.State(c.now).Lag)
+		c.Look(c.now)
+		turn = c.now.Add(c.Pace(c.now, cpuShort))
+		for id, sent := c.ship(c.now); sent != nil; id, sent = c.ship(c.now) {
+			inFlight = append(inFlight, frame{id, len(sent), c.now.Add(rtt)})
+			r.frames++
+			r.records += len(sent)
+		}
+		if c.Full() {
+			turn = c.now
+		}
+	}
+	for _, f := range inFlight {
+		c.Shipped(c.now, f.id, make([]wire.Status, f.records))
+	}
+	return r
+}
+
+const (
+	quick     = 2 * time.Millisecond
+	slow      = 60 * time.Millisecond
+	noRepeats = 1 << 30 // so many keys that none is written twice
+)
+
+func TestALinkFillsItsFramesUnderCongestion(t *testing.T) {
+	for why, pressed := range map[string]struct {
+		cpuShort bool
+		rtt      time.Duration
+	}{"the processors are busy": {true, quick}, "the other cluster is slow": {false, slow}} {
+		c := newLoadedLink(t, 0, 5, noRepeats)
+		quiet := c.run(5*time.Second, false, quick)
+		busy := c.run(5*time.Second, pressed.cpuShort, pressed.rtt)
+		t.Logf("%s: %+v; in quiet times %+v", why, busy, quiet)
+		if quiet.lag > 20*time.Millisecond || busy.lag > 160*time.Millisecond || busy.frames > quiet.frames/5 {
+			t.Errorf("%s: %+v, in quiet times %+v; want a fifth of the frames, and a lag of at most 160 and 20 ms", why, busy, quiet)
+		}
+	}
+}
+
+// The load writes each of 20,000 records five times per second.
+func TestALinkShipsHotRecordsRarelyUnderCongestion(t *testing.T) {
+	c := newLoadedLink(t, 0, 100, 20_000)
+	quiet := c.run(5*time.Second, false, quick)
+	c.run(10*time.Second, true, quick)
+	busy := c.run(20*time.Second, true, quick)
+	t.Logf("%+v in 20 s, in 5 quiet ones %+v", busy, quiet)
+	if busy.records/20 > 8_000 || busy.lag > maxHold+200*time.Millisecond {
+		t.Errorf("%d records a second with a lag of %v, want 8,000 and %v", busy.records/20, busy.lag, maxHold)
+	}
+	c.run(5*time.Second, false, quick)
+	if after := c.run(time.Second, false, quick); after.lag > 200*time.Millisecond {
+		t.Errorf("lag %v when that has been over for 5 s", after.lag)
+	}
+}
+
+// For half a minute, the load writes more records than the queue can hold.
+func TestThrottlingIsBounded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	for _, room := range []int{20_000, MaxKeys} {
+		c := newLoadedLink(t, room, 50, noRepeats)
+		r, s := c.run(30*time.Second, true, quick), c.State(c.now)
+		t.Logf("room for %d changes: %+v, %d wait", room, r, s.Waiting)
+		if r.lag > maxHold+200*time.Millisecond || s.Overflowed > 0 || s.Waiting > room*2/3 {
+			t.Errorf("room for %d changes: lag %v, %d wait and %d had no room; want at most %v, half of them, and none",
+				room, r.lag, s.Waiting, s.Overflowed, maxHold)
+		}
+	}
+}
+
+func TestALinkThatShipsMuchGathersForLonger(t *testing.T) {
+	const many = MaxKeys / highRateDivisor
+	p, now := pacer{}, cluster.Instant(0)
+	looks := func(shipped, want int) {
+		t.Helper()
+		for range 10 {
+			p.shipped = shipped
+			p.update(now, false, MaxKeys)
+			now = now.Add(paceInterval)
+		}
+		if p.step != want {
+			t.Errorf("with %d records in each look the link is on step %d, want %d", shipped, p.step, want)
+		}
+	}
+	looks(2*many, lastGatherStep)
+	looks(many/2, 0)
+}
