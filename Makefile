@@ -68,12 +68,12 @@ TEST = $(GO) test -vet=off -timeout 30m $(if $(FULL),,-short)
 AT_ONCE = $$(($$(getconf _NPROCESSORS_ONLN) + 2))
 
 test-packages:
-	$(TEST) -p $(AT_ONCE) $$($(GO) list ./... | grep -vxF "$$(printf '%s\n' headroom/node/sim headroom/hack/e2e $(if $(RACE),$(RACED)))")
+	$(TEST) -p $(AT_ONCE) $$($(GO) list ./... | grep -vxF "$$(printf '%s\n' headroom/node/internal/sim headroom/hack/e2e $(if $(RACE),$(RACED)))")
 
 # These seeds have all 4096 partitions, unlike those of make sim.
 test-sim:
 	$(TEST) ./hack/e2e -run TestARunSurvivesAKill
-	GODEBUG=asyncpreemptoff=1 nice $(TEST) ./node/sim -seeds $(if $(FULL),24,2)
+	GODEBUG=asyncpreemptoff=1 nice $(TEST) ./node/internal/sim -seeds $(if $(FULL),24,2)
 
 release-check: ## run everything that a release must pass (hours; needs root and a quiet machine)
 	RELEASE=1 .ci/run
@@ -89,7 +89,7 @@ race: race-storage race-others ## run the concurrent packages under the race det
 # make test FULL=1 runs these only under the race detector. The simulator uses goroutines only to
 # run independent seeds, and race-storage covers the storage engine. The planner's searches are ten
 # times slower under the detector, so it sees only a few tests that reach all of their goroutines.
-RACED = $$(grep -rlE '^\s+go \w|\.Go\(|t\.Parallel|synctest|time\.AfterFunc' --include=*.go node loadgen planner reports workloads | xargs -n1 dirname | sort -u | grep -vxE 'node/(sim|storage)|planner/(analysis|program)' | sed 's,^,headroom/,')
+RACED = $$(grep -rlE '^\s+go \w|\.Go\(|t\.Parallel|synctest|time\.AfterFunc' --include=*.go node loadgen planner reports workloads | xargs -n1 dirname | sort -u | grep -vxE 'node/(internal/sim|storage)|planner/(analysis|internal/program)' | sed 's,^,headroom/,')
 
 # By default, a program sleeps for a second before it exits under the detector. Some tests run
 # their own binary a hundred times.
@@ -116,7 +116,7 @@ race-storage:
 
 # Long simulations have fewer partitions, which halves their time. A simulation runs on
 # one goroutine, so asynchronous preemption would only add signals.
-SIMULATE = GODEBUG=asyncpreemptoff=1 $(GO) test ./node/sim -count 1 -timeout $(or $(LIMIT),0) -v -tags partitions128
+SIMULATE = GODEBUG=asyncpreemptoff=1 $(GO) test ./node/internal/sim -count 1 -timeout $(or $(LIMIT),0) -v -tags partitions128
 
 sim: ## simulate each seed with AP, strong consistency and XDR: make sim SEEDS=2000
 	$(SIMULATE) -run 'TestSeeds|SameTrace' -first $(or $(FIRST),1) -seeds $(SEEDS) -strong $(SEEDS) -linked $(SEEDS) -twice $(or $(TWICE),2)
@@ -125,7 +125,7 @@ sim-planted: ## check that the simulator detects each injected protocol bug (a m
 	$(SIMULATE),planted -run TestPlantedBugsAreFound -bug-limit $(or $(BUG_LIMIT),2m)
 
 sim-figures: ## measure agreement, failure detection, traffic and balance in simulation (minutes)
-	nice $(GO) test ./node/sim -run 'Within300ms|GrowsGently|MovesLittle|KilledProcess|SilentNode|Merge' -figures -v
+	nice $(GO) test ./node/internal/sim -run 'Within300ms|GrowsGently|MovesLittle|KilledProcess|SilentNode|Merge' -figures -v
 
 sim-verdicts: ## check that no healthy node is declared dead on a bad network: make sim-verdicts NODE_HOURS=1000
 	$(SIMULATE) -run HealthyNode -node-hours $(or $(NODE_HOURS),1000)
@@ -138,7 +138,7 @@ bench-planner: build ## compare the planner's predictions with measured runs (6 
 	$(GO) run ./hack/bench $(FLAGS) planner
 
 plan-bytes: ## compare planned storage sizes with real nodes, over up to a week of virtual time (10 minutes)
-	$(GO) test ./node/program -run TestANodeStoresWhatItsPlanSays -v -timeout 1h -planned-seeds $(or $(SEEDS),3)
+	$(GO) test ./node/internal/program -run TestANodeStoresWhatItsPlanSays -v -timeout 1h -planned-seeds $(or $(SEEDS),3)
 
 manifests: ## validate hack/deploy with the Kubernetes and Prometheus libraries (downloads them)
 	cd hack/manifests && $(GO) test -count 1 .

@@ -129,7 +129,7 @@ func TestCommandsOfPagesParse(t *testing.T) {
 
 func TestAWrongCommandIsNoticed(t *testing.T) {
 	for _, line := range []string{"headroom-loadgen run ycsb-b --ratee 5", "headroom-node stauts", "headroom-loadgen matrix --nodes 1 -- --slow",
-		"make tset", "hack/no.sh", "go test ./node/sim -run TestNoSuchThing", "go test ./node/smi"} {
+		"make tset", "hack/no.sh", "go test ./node/internal/sim -run TestNoSuchThing", "go test ./node/smi"} {
 		if checkCommand(t, line) == nil {
 			t.Errorf("%s passes", line)
 		}

@@ -14,8 +14,8 @@ import (
 
 // pureCores lists the packages that must be deterministic: they have no clock, socket, file, lock,
 // goroutine, log or global source of randomness.
-var pureCores = []string{"node/heartbeat", "node/membership", "node/lineage", "node/roster", "node/partition", "node/migrate", "node/txn",
-	"node/xdr", "node/client/route", "node/cluster", "node/hlc", "node/record", "node/wire"}
+var pureCores = []string{"node/internal/protocol/heartbeat", "node/internal/protocol/membership", "node/lineage", "node/internal/protocol/roster", "node/partition", "node/internal/protocol/migrate", "node/internal/protocol/txn",
+	"node/internal/protocol/xdr", "node/client/route", "node/cluster", "node/hlc", "node/record", "node/wire"}
 
 // impureImports are the packages that a core must not import, each with the packages below it.
 var impureImports = []string{"context", "crypto/rand", "io", "log", "net", "os", "runtime", "sync", "syscall", "golang.org/x/sys"}

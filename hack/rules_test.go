@@ -10,18 +10,18 @@ import (
 	"testing"
 )
 
-// What a node does stands once, in node/member. node/server gives it a machine
-// and node/sim a virtual one; neither may have a rule of the protocol of its own,
+// What a node does stands once, in node/internal/member. node/server gives it a machine
+// and node/internal/sim a virtual one; neither may have a rule of the protocol of its own,
 // for then the simulator would prove another node than the one that runs.
 
 // cores are the packages of rules. Whoever makes one wires it, and only
-// node/member does.
+// node/internal/member does.
 var cores = []string{"heartbeat", "membership", "migrate", "txn"}
 
-// ruleFrames are the messages that only node/member reads and answers.
+// ruleFrames are the messages that only node/internal/member reads and answers.
 var ruleFrames = []string{"Replicate", "Resolve", "Resolved", "Migrate", "Progress", "Prepare", "Promise", "Accept", "Accepted"}
 
-// ownRules lists what a file of server or sim does that is node/member's alone.
+// ownRules lists what a file of server or sim does that is node/internal/member's alone.
 func ownRules(f *ast.File) (list []string) {
 	ast.Inspect(f, func(n ast.Node) bool {
 		s, ok := n.(*ast.SelectorExpr)
@@ -42,7 +42,7 @@ func ownRules(f *ast.File) (list []string) {
 }
 
 func TestRulesStandInMemberAlone(t *testing.T) {
-	for _, pkg := range []string{"server", "sim"} {
+	for _, pkg := range []string{"server", "internal/sim"} {
 		files, err := filepath.Glob(filepath.Join("..", "node", pkg, "*.go"))
 		if err != nil || len(files) == 0 {
 			t.Fatalf("no files of %s: %v", pkg, err)
@@ -59,7 +59,7 @@ func TestRulesStandInMemberAlone(t *testing.T) {
 				continue // thousands of hours of heartbeats alone: no node is wired
 			}
 			for _, what := range ownRules(f) {
-				t.Errorf("%s %s; that belongs to node/member", path, what)
+				t.Errorf("%s %s; that belongs to node/internal/member", path, what)
 			}
 		}
 	}

@@ -16,7 +16,7 @@ import (
 
 // knowsStores matches the files that may ask which store they have: the store packages with their
 // registry, and the code that speaks one store's protocol or starts its server.
-var knowsStores = regexp.MustCompile(`^(planner/store/\w+/|planner/observe/|loadgen/target/|loadgen/serverstats/|loadgen/testbed/(headroom|valkey)|hack/)`)
+var knowsStores = regexp.MustCompile(`^(planner/store/\w+/|planner/internal/observe/|loadgen/target/|loadgen/serverstats/|loadgen/testbed/(headroom|valkey)|hack/)`)
 
 // storeNames finds the expressions that stand for the name of a store.
 type storeNames struct {

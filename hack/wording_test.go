@@ -15,13 +15,13 @@ import (
 // foreignText lists the code that must match text, because it reads a format that this project
 // does not control or can no longer change.
 var foreignText = []string{
-	"planner/observe/",                 // the replies of other servers
-	"planner/catalog/",                 // the price lists of providers
+	"planner/internal/observe/",        // the replies of other servers
+	"planner/internal/pricelist/",      // the price lists of providers
 	"loadgen/result/markers.go",        // the texts of stored runs
 	"loadgen/target/memcached/",        // memcached's protocol
 	"loadgen/target/redis/sentinel.go", // the replies of Sentinel
 	"loadgen/testbed/machine.go",       // the files of /proc
-	"loadgen/device/",                  // the output of ACT and fio
+	"loadgen/internal/device/",         // the output of ACT and fio
 	"loadgen/host/pod",                 // the output of kubectl
 	"loadgen/host/ssh.go",              // the output of uname and of the bootstrap script
 	"loadgen/testbed/valkey",           // the output of Valkey

@@ -1,11 +1,11 @@
-// Command headroom-loadgen is the program of package headroom/loadgen/program, where
+// Command headroom-loadgen is the program of package headroom/loadgen/internal/program, where
 // reading starts: `go build ./loadgen` makes it.
 package main
 
 import (
 	"os"
 
-	"headroom/loadgen/program"
+	"headroom/loadgen/internal/program"
 )
 
 func main() { os.Exit(program.Main()) }

@@ -1,11 +1,11 @@
 // Command headroom-node runs and administers the nodes of a Headroom cluster. It is implemented
-// in package headroom/node/program; this directory lets `go build ./node` build it.
+// in package headroom/node/internal/program; this directory lets `go build ./node` build it.
 package main
 
 import (
 	"os"
 
-	"headroom/node/program"
+	"headroom/node/internal/program"
 )
 
 func main() { os.Exit(program.Main()) }

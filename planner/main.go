@@ -1,10 +1,10 @@
-// Command headroom-planner sizes clusters. Package headroom/planner/program implements it.
+// Command headroom-planner sizes clusters. Package headroom/planner/internal/program implements it.
 package main
 
 import (
 	"os"
 
-	"headroom/planner/program"
+	"headroom/planner/internal/program"
 )
 
 func main() { os.Exit(program.Main()) }

@@ -6,7 +6,7 @@
 //
 //	go -C hack/mutate run . [--seed N] [--count N] [--neighbours=false] [PACKAGE...]
 //
-// A PACKAGE is a directory relative to the repository's root, such as loadgen/ratesearch. The exit code is
+// A PACKAGE is a directory relative to the repository's root, such as loadgen/internal/ratesearch. The exit code is
 // 0 whatever the score, unless the tests could not be run. See hack/docs/mutation.md.
 package main
 
@@ -29,33 +29,33 @@ import (
 // defaultPackages maps each package that computes numbers or verdicts to its neighbours: the other
 // packages whose tests check its results.
 var defaultPackages = map[string][]string{
-	"planner/analysis":        nil,
-	"planner/drift":           nil,
-	"planner/fit":             nil,
-	"planner/hitratio":        nil,
-	"planner/model":           {"planner/plan", "planner/fit", "planner/analysis"},
-	"planner/plan":            {"planner/analysis"},
-	"planner/store":           {"planner/plan", "planner/analysis"},
-	"planner/store/aerospike": {"planner/plan", "planner/analysis"},
-	"planner/store/headroom":  {"planner/plan", "planner/analysis"},
-	"planner/store/valkey":    {"planner/plan", "planner/analysis"},
-	"planner/verify":          nil,
+	"planner/analysis":          nil,
+	"planner/internal/drift":    nil,
+	"planner/fit":               nil,
+	"planner/internal/hitratio": nil,
+	"planner/model":             {"planner/plan", "planner/fit", "planner/analysis"},
+	"planner/plan":              {"planner/analysis"},
+	"planner/store":             {"planner/plan", "planner/analysis"},
+	"planner/store/aerospike":   {"planner/plan", "planner/analysis"},
+	"planner/store/headroom":    {"planner/plan", "planner/analysis"},
+	"planner/store/valkey":      {"planner/plan", "planner/analysis"},
+	"planner/internal/verify":   nil,
 
-	"loadgen/linearizability": nil,
-	"loadgen/merge":           nil,
-	"loadgen/outage":          {"reports/recompute"},
-	"loadgen/pace":            nil,
-	"loadgen/runstats":        {"reports/recompute"},
-	"loadgen/result":          {"loadgen/merge", "reports/stats", "reports/recompute"},
-	"loadgen/rounds":          nil,
-	"loadgen/ratesearch":      nil,
+	"loadgen/internal/linearizability": nil,
+	"loadgen/internal/merge":           nil,
+	"loadgen/outage":                   {"reports/recompute"},
+	"loadgen/pace":                     nil,
+	"loadgen/runstats":                 {"reports/recompute"},
+	"loadgen/result":                   {"loadgen/internal/merge", "reports/internal/stats", "reports/recompute"},
+	"loadgen/rounds":                   nil,
+	"loadgen/internal/ratesearch":      nil,
 
-	"reports/curves":    {"reports/studies"},
-	"reports/diff":      nil,
-	"reports/hlog":      {"reports/stats"},
-	"reports/recompute": nil,
-	"reports/runs":      nil,
-	"reports/stats":     {"reports/runs", "reports/diff"},
+	"reports/internal/curves": {"reports/internal/studies"},
+	"reports/internal/diff":   nil,
+	"reports/internal/hlog":   {"reports/internal/stats"},
+	"reports/recompute":       nil,
+	"reports/internal/runs":   nil,
+	"reports/internal/stats":  {"reports/internal/runs", "reports/internal/diff"},
 }
 
 type config struct {

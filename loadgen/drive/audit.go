@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"headroom/loadgen/linearizability"
+	"headroom/loadgen/internal/linearizability"
 	"headroom/loadgen/pace"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"

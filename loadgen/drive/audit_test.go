@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/targettest"
 	"headroom/workloads"
 )
 

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"headroom/loadgen/linearizability"
+	"headroom/loadgen/internal/linearizability"
 	"headroom/loadgen/target"
 	"headroom/workloads"
 	"headroom/workloads/keys"

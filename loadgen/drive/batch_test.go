@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/targettest"
 	"headroom/workloads"
 )
 

@@ -3,7 +3,7 @@ package drive
 import (
 	"time"
 
-	"headroom/loadgen/linearizability"
+	"headroom/loadgen/internal/linearizability"
 	"headroom/loadgen/target"
 	"headroom/workloads"
 )

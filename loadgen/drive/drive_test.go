@@ -12,9 +12,9 @@ import (
 
 	hdr "github.com/HdrHistogram/hdrhistogram-go"
 
+	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/targettest"
 	"headroom/workloads"
 )
 

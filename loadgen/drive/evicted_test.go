@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/result"
-	"headroom/loadgen/target/targettest"
 )
 
 // cache is a store that says how many records it evicted.

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/targettest"
 	"headroom/workloads"
 )
 

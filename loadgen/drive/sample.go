@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"headroom/loadgen/linearizability"
+	"headroom/loadgen/internal/linearizability"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"
 	"headroom/workloads"

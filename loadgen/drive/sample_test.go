@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/targettest"
 )
 
 // summary runs cfg and summarises it.

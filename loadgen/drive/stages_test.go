@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"headroom/loadgen/target/targettest"
+	"headroom/loadgen/internal/targettest"
 	"headroom/workloads"
 )
 

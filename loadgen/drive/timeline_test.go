@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/outage"
 	"headroom/loadgen/result"
-	"headroom/loadgen/target/targettest"
 )
 
 func TestAStallIsAnOutageInOpenAndClosedLoops(t *testing.T) {

@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/result"
 	"headroom/loadgen/runstats"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/targettest"
 	"headroom/workloads"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"headroom/loadgen/address"
-	"headroom/loadgen/dataset"
 	"headroom/loadgen/drive"
+	"headroom/loadgen/internal/dataset"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/drivers"

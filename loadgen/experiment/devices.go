@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"headroom/loadgen/device"
 	"headroom/loadgen/host"
+	"headroom/loadgen/internal/device"
 	"headroom/loadgen/result"
 	"headroom/node/disk"
 	"headroom/node/disk/emulate"

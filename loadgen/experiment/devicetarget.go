@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"headroom/loadgen/device"
+	"headroom/loadgen/internal/device"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target/rawdevice"
 	"headroom/loadgen/testbed"

@@ -17,7 +17,7 @@ import (
 
 	"headroom/loadgen/drive"
 	"headroom/loadgen/host"
-	"headroom/loadgen/merge"
+	"headroom/loadgen/internal/merge"
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
 )

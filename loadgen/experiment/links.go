@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"headroom/loadgen/drive"
+	"headroom/loadgen/internal/xdraudit"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target/headroom"
 	"headroom/loadgen/testbed"
-	"headroom/loadgen/xdraudit"
 )
 
 const (

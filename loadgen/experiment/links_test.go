@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"headroom/loadgen/internal/xdraudit"
 	"headroom/loadgen/result"
-	"headroom/loadgen/xdraudit"
 )
 
 func TestLagLeavesOutWhatACutHeldUp(t *testing.T) {

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"headroom/loadgen/address"
-	"headroom/loadgen/dataset"
-	"headroom/loadgen/device"
 	"headroom/loadgen/drive"
+	"headroom/loadgen/internal/dataset"
+	"headroom/loadgen/internal/device"
 	"headroom/loadgen/result"
 	"headroom/loadgen/serverstats"
 	"headroom/loadgen/target/drivers"

@@ -7,7 +7,7 @@ import (
 
 	hdr "github.com/HdrHistogram/hdrhistogram-go"
 
-	"headroom/loadgen/metrics"
+	"headroom/loadgen/internal/metrics"
 	"headroom/loadgen/result"
 	"headroom/loadgen/testbed"
 )

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"headroom/loadgen/merge"
+	"headroom/loadgen/internal/merge"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target/headroom"
 	"headroom/node/linux"

@@ -9,7 +9,7 @@ import (
 
 	"headroom/loadgen/address"
 	"headroom/loadgen/drive"
-	"headroom/loadgen/metrics"
+	"headroom/loadgen/internal/metrics"
 	"headroom/loadgen/pace"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"

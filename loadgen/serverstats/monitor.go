@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
+	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/aerospike"
-	"headroom/loadgen/target/stream"
 )
 
 const (

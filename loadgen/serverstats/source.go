@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 
+	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/result"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/aerospike"
 	"headroom/loadgen/target/memcached"
 	"headroom/loadgen/target/redis"
-	"headroom/loadgen/target/stream"
 )
 
 // errInfoRejected ends the polling of a server, which would log each further attempt.

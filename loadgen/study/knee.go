@@ -12,8 +12,8 @@ import (
 
 	"headroom/loadgen/drive"
 	"headroom/loadgen/experiment"
+	"headroom/loadgen/internal/ratesearch"
 	"headroom/loadgen/outage"
-	"headroom/loadgen/ratesearch"
 	"headroom/loadgen/result"
 	"headroom/workloads/units"
 )

@@ -9,7 +9,7 @@ import (
 
 	"headroom/loadgen/drive"
 	"headroom/loadgen/experiment"
-	"headroom/loadgen/ratesearch"
+	"headroom/loadgen/internal/ratesearch"
 	"headroom/loadgen/result"
 	"headroom/loadgen/runstats"
 	"headroom/workloads"

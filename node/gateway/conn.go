@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"headroom/node/gateway/message"
-	"headroom/node/inflight"
+	"headroom/node/internal/inflight"
 )
 
 // conn is a client's connection. While it is served it belongs to one goroutine.

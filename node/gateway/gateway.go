@@ -23,8 +23,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"headroom/node/fdlimit"
-	"headroom/node/inflight"
+	"headroom/node/internal/fdlimit"
+	"headroom/node/internal/inflight"
 )
 
 // Config of a Gateway. Listen, Node and Log are needed.

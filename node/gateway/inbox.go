@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"headroom/node/inflight"
+	"headroom/node/internal/inflight"
 	"headroom/node/wire"
 )
 

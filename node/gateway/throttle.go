@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"headroom/node/gateway/message"
-	"headroom/node/inflight"
+	"headroom/node/internal/inflight"
 )
 
 // admit waits until the node's in-flight budget admits a request, and charges it. It gives up

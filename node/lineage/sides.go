@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"headroom/node/cluster"
-	"headroom/node/planted"
+	"headroom/node/internal/planted"
 	"headroom/node/record"
 )
 

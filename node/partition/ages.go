@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/planted"
 	"headroom/node/lineage"
-	"headroom/node/planted"
 	"headroom/node/wire"
 )
 

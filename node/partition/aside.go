@@ -3,8 +3,8 @@ package partition
 import (
 	"slices"
 
+	"headroom/node/internal/planted"
 	"headroom/node/lineage"
-	"headroom/node/planted"
 )
 
 // A replica that is too old to merge may hold records whose tombstones are gone, but it may also hold

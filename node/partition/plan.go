@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/planted"
 	"headroom/node/lineage"
-	"headroom/node/planted"
 )
 
 // Plan says for one namespace and one View who serves each partition and what

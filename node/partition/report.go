@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/protocol/roster"
 	"headroom/node/lineage"
-	"headroom/node/roster"
 	"headroom/node/wire"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/protocol/roster"
 	"headroom/node/lineage"
-	"headroom/node/roster"
 	"headroom/node/wire"
 )
 

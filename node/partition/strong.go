@@ -2,8 +2,8 @@ package partition
 
 import (
 	"headroom/node/cluster"
+	"headroom/node/internal/planted"
 	"headroom/node/lineage"
-	"headroom/node/planted"
 )
 
 // A strong namespace has no sides of a split: a partition is served in a View that

@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"headroom/node/cluster"
-	"headroom/node/roster"
+	"headroom/node/internal/protocol/roster"
 	"headroom/node/wire"
 )
 

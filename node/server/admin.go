@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"headroom/node/member"
+	"headroom/node/internal/member"
 	"headroom/node/transport/certs"
 	"headroom/node/wire"
 )

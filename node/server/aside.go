@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"headroom/node/member"
+	"headroom/node/internal/member"
 	"headroom/node/partition"
 )
 

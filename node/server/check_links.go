@@ -6,7 +6,7 @@ import (
 	"net"
 	"slices"
 
-	"headroom/node/member"
+	"headroom/node/internal/member"
 	"headroom/node/transport/certs"
 	"headroom/workloads/loopback"
 )

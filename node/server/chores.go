@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/member"
+	"headroom/node/internal/member"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/member"
+	"headroom/node/internal/member"
 	"headroom/node/transport"
 	"headroom/node/transport/certs"
 	"headroom/node/wire"

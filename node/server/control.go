@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member"
 	"headroom/node/linux"
-	"headroom/node/member"
 	"headroom/node/timer"
 	"headroom/node/wire"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"headroom/node/disk"
-	"headroom/node/member"
+	"headroom/node/internal/member"
 )
 
 // minDataDirTimeout allows for the several syncs of one file operation. The data-dir may also be on

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"headroom/node/adminclient"
-	"headroom/node/health"
+	"headroom/node/internal/admin/adminclient"
+	"headroom/node/internal/admin/health"
 	"headroom/node/server"
 	"headroom/node/transport"
 )

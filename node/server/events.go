@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/heartbeat"
+	"headroom/node/internal/protocol/heartbeat"
 )
 
 // sayEvent logs a heartbeat event. Events that repeat indefinitely are logged at debug level.

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"headroom/node/fdlimit"
+	"headroom/node/internal/fdlimit"
 	"headroom/node/transport"
 )
 

@@ -1,6 +1,6 @@
 package server
 
-import "headroom/node/txn"
+import "headroom/node/internal/protocol/txn"
 
 // Foreground counts application requests in all namespaces since the node started. It excludes
 // scans, restores and the node's own cleanup. Backup, restore and scan poll it to throttle

@@ -14,9 +14,9 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/gateway"
-	"headroom/node/member"
+	"headroom/node/internal/member"
+	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
-	"headroom/node/txn"
 	"headroom/node/wire"
 	"headroom/workloads/loopback"
 	"headroom/workloads/version"

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"headroom/node/contention"
-	"headroom/node/member"
+	"headroom/node/internal/member"
 	"headroom/node/storage"
 )
 

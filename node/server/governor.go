@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/protocol/txn"
 	"headroom/node/timer"
-	"headroom/node/txn"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/heartbeat"
-	"headroom/node/member"
-	"headroom/node/membership"
+	"headroom/node/internal/member"
+	"headroom/node/internal/protocol/heartbeat"
+	"headroom/node/internal/protocol/membership"
 	"headroom/node/storage"
 	"headroom/node/transport"
 	"headroom/node/wire"

@@ -7,7 +7,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/contention"
-	"headroom/node/member"
+	"headroom/node/internal/member"
 )
 
 // migration runs a namespace's migration core until ctx ends. Each call of

@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"headroom/node/member"
+	"headroom/node/internal/member"
 )
 
 // collector is the prometheus.Collector of Status and of the transport's counters.

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 
 	"headroom/node/disk"
-	"headroom/node/member"
+	"headroom/node/internal/member"
 	"headroom/node/storage"
 )
 

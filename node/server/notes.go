@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/member"
+	"headroom/node/internal/member"
 	"headroom/node/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"headroom/node/cluster"
-	"headroom/node/member"
+	"headroom/node/internal/member"
 	"headroom/node/wire"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"headroom/node/contention"
-	"headroom/node/member"
+	"headroom/node/internal/member"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/heartbeat"
-	"headroom/node/member"
+	"headroom/node/internal/member"
+	"headroom/node/internal/protocol/heartbeat"
 )
 
 // The values of the parameter check of /readyz. Each check requires that clients can read records

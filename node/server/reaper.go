@@ -6,7 +6,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/hlc"
-	"headroom/node/member"
+	"headroom/node/internal/member"
 	"headroom/node/retention"
 	"headroom/node/storage"
 )

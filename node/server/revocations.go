@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/heartbeat"
-	"headroom/node/member"
+	"headroom/node/internal/member"
+	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/transport"
 	"headroom/node/transport/certs"
 	"headroom/node/wire"

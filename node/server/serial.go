@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"headroom/node/contention"
-	"headroom/node/txn"
+	"headroom/node/internal/protocol/txn"
 )
 
 // maxMeasurement keeps a measurement of serial sections within the HTTP server's write timeout.

@@ -10,11 +10,11 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/disk/emulate"
-	"headroom/node/heartbeat"
+	"headroom/node/internal/member"
+	"headroom/node/internal/protocol/heartbeat"
+	"headroom/node/internal/protocol/txn"
 	"headroom/node/lineage"
-	"headroom/node/member"
 	"headroom/node/storage"
-	"headroom/node/txn"
 	"headroom/workloads/version"
 )
 

@@ -3,7 +3,7 @@ package server
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"headroom/node/member"
+	"headroom/node/internal/member"
 )
 
 // StatusClock describes how the node's clock compares with those of the other nodes.

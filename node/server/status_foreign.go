@@ -1,6 +1,6 @@
 package server
 
-import "headroom/node/member"
+import "headroom/node/internal/member"
 
 // StatusForeign is a node of another cluster that cannot be merged with the reporting node's.
 type StatusForeign struct {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"headroom/node/member"
+	"headroom/node/internal/member"
 )
 
 // StatusShipping describes an XDR link from this node to a remote cluster.

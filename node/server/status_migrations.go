@@ -1,8 +1,8 @@
 package server
 
 import (
-	"headroom/node/member"
-	"headroom/node/migrate"
+	"headroom/node/internal/member"
+	"headroom/node/internal/protocol/migrate"
 )
 
 // Values of Status.Waiting.

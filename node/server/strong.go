@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"headroom/node/cluster"
-	"headroom/node/member"
+	"headroom/node/internal/member"
 )
 
 // validateStrong rejects settings that would break the guarantees of strong consistency.

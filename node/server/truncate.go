@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"headroom/node/member"
+	"headroom/node/internal/member"
 )
 
 const (

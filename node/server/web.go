@@ -16,7 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"headroom/node/contention"
-	"headroom/node/fdlimit"
+	"headroom/node/internal/fdlimit"
 	"headroom/workloads/loopback"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"headroom/node/disk"
-	"headroom/node/planted"
+	"headroom/node/internal/planted"
 	"headroom/node/record"
 )
 

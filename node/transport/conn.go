@@ -9,8 +9,8 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"headroom/node/contention"
-	"headroom/node/inflight"
-	"headroom/node/watchdog"
+	"headroom/node/internal/inflight"
+	"headroom/node/internal/protocol/watchdog"
 	"headroom/node/wire"
 )
 

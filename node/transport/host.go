@@ -17,7 +17,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/contention"
-	"headroom/node/inflight"
+	"headroom/node/internal/inflight"
 	"headroom/node/transport/certs"
 )
 

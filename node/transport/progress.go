@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"headroom/node/watchdog"
+	"headroom/node/internal/protocol/watchdog"
 	"headroom/node/wire"
 )
 

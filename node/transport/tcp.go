@@ -14,7 +14,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"headroom/node/cluster"
-	"headroom/node/fdlimit"
+	"headroom/node/internal/fdlimit"
 )
 
 // secure is TLS 1.3 over TCP. What is written to it is encrypted into out; push sends

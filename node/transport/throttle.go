@@ -6,7 +6,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"headroom/node/contention"
-	"headroom/node/inflight"
+	"headroom/node/internal/inflight"
 	"headroom/node/wire"
 )
 

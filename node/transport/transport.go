@@ -26,8 +26,8 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/fdlimit"
-	"headroom/node/inflight"
+	"headroom/node/internal/fdlimit"
+	"headroom/node/internal/inflight"
 	"headroom/node/transport/certs"
 	"headroom/node/wire"
 )

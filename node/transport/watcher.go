@@ -15,7 +15,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"headroom/node/cluster"
-	"headroom/node/watchdog"
+	"headroom/node/internal/protocol/watchdog"
 )
 
 // The reasons for closing a connection that hangs. Each fits maxReason.

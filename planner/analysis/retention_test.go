@@ -9,7 +9,7 @@ import (
 	"headroom/planner/plan"
 )
 
-// node/program compares these counts with a real node. The tests here cover full-size plans.
+// node/internal/program compares these counts with a real node. The tests here cover full-size plans.
 
 const churn = "version: 1\nnamespaces: [{name: s, records: 10M, value-size: 200B, writes: 5k/s, deletes: 5k/s}]\ndraws: 100\n"
 

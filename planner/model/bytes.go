@@ -159,7 +159,7 @@ func FitsWriteBlock(n int) bool { return FlashBytes(n) <= WriteBlock-blockFrame 
 func FlashBytes(n int) int { return (flashHeader + n + flashUnit - 1) / flashUnit * flashUnit }
 
 // MigratedBytes is what a migrated record takes beside its body, and what its
-// rate counts: digest 20, metadata 27, length 4 (node/migrate).
+// rate counts: digest 20, metadata 27, length 4 (node/internal/protocol/migrate).
 const MigratedBytes = 51
 
 // PageBytes is the unit in which devices are read; a record begins at any

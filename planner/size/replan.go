@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"headroom/planner/explain"
+	"headroom/planner/internal/verify"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
-	"headroom/planner/verify"
 )
 
 // maxReplans bounds how often a job plans again. Another cluster has another load per core, at

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"headroom/loadgen/result"
+	"headroom/planner/internal/verify"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
-	"headroom/planner/verify"
 )
 
 // fakeVerifier measures twice the planned CPU cost in its first verifications.

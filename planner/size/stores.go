@@ -11,12 +11,12 @@ import (
 
 	"headroom/planner/analysis"
 	"headroom/planner/explain"
+	"headroom/planner/internal/verify"
 	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
 	"headroom/planner/store"
 	"headroom/planner/store/registry"
-	"headroom/planner/verify"
 	"headroom/workloads/exit"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"headroom/planner/planfile"
-	"headroom/reports/chart"
+	"headroom/reports/internal/chart"
 	"headroom/reports/page"
 	"headroom/workloads/display"
 )

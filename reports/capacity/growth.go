@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"headroom/planner/planfile"
-	"headroom/reports/chart"
+	"headroom/reports/internal/chart"
 	"headroom/reports/page"
 )
 

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"headroom/planner/planfile"
+	"headroom/reports/internal/reporttest"
 	"headroom/reports/page"
-	"headroom/reports/reporttest"
 )
 
 func TestGrowthShowsEachQuarterAndTheRangeOfTheEstimate(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 
 	"headroom/loadgen/result"
 	"headroom/planner/planfile"
-	"headroom/reports/chart"
-	"headroom/reports/curves"
+	"headroom/reports/internal/chart"
+	"headroom/reports/internal/curves"
 	"headroom/reports/page"
 	"headroom/workloads/display"
 	"headroom/workloads/units"

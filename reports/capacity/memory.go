@@ -6,7 +6,7 @@ import (
 	"headroom/planner/explain"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
-	"headroom/reports/chart"
+	"headroom/reports/internal/chart"
 	"headroom/reports/page"
 	"headroom/workloads/display"
 )

@@ -6,9 +6,9 @@ import (
 	"headroom/loadgen/result"
 	"headroom/planner/model"
 	"headroom/planner/planfile"
-	"headroom/reports/chart"
+	"headroom/reports/internal/chart"
+	"headroom/reports/internal/reporttest"
 	"headroom/reports/page"
-	"headroom/reports/reporttest"
 )
 
 // sixServers returns a plan in which every number is distinct.

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"headroom/planner/catalog"
-	"headroom/reports/chart"
+	"headroom/reports/internal/chart"
 	"headroom/reports/page"
 )
 

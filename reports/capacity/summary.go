@@ -12,7 +12,7 @@ import (
 	"headroom/planner/planfile"
 	"headroom/planner/store"
 	"headroom/planner/store/registry"
-	"headroom/reports/chart"
+	"headroom/reports/internal/chart"
 	"headroom/reports/page"
 	"headroom/workloads/display"
 )

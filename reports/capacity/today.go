@@ -5,7 +5,7 @@ import (
 
 	"headroom/planner/explain"
 	"headroom/planner/planfile"
-	"headroom/reports/chart"
+	"headroom/reports/internal/chart"
 	"headroom/reports/page"
 	"headroom/workloads/display"
 )

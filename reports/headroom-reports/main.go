@@ -1,11 +1,11 @@
 // Command headroom-reports turns load tests and capacity plans into reports. This package gives
-// the binary its name under "go install"; the implementation is in headroom/reports/program.
+// the binary its name under "go install"; the implementation is in headroom/reports/internal/program.
 package main
 
 import (
 	"os"
 
-	"headroom/reports/program"
+	"headroom/reports/internal/program"
 )
 
 func main() { os.Exit(program.Main()) }

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"headroom/reports/chart"
+	"headroom/reports/internal/chart"
 	"headroom/workloads/display"
 )
 

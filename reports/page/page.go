@@ -13,7 +13,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"headroom/reports/chart"
+	"headroom/reports/internal/chart"
 )
 
 //go:embed page.html

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"headroom/reports/chart"
+	"headroom/reports/internal/chart"
 )
 
 const evil = `</script><script>alert(1)</script>|*_[x](y)` + "\x1b[31m\n# h"

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"headroom/loadgen/result"
-	"headroom/reports/hlog"
-	"headroom/reports/stats"
+	"headroom/reports/internal/hlog"
+	"headroom/reports/internal/stats"
 )
 
 // The window of a fault extends this many seconds before and after it. The results of a fault cover

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"headroom/loadgen/result"
-	"headroom/reports/reporttest"
+	"headroom/reports/internal/reporttest"
 	"headroom/reports/sample"
 )
 

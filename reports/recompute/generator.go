@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"headroom/loadgen/result"
-	"headroom/reports/hlog"
+	"headroom/reports/internal/hlog"
 )
 
 // checkGenerator recomputes the generator's statistics about itself.

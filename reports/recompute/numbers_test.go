@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"headroom/loadgen/result"
-	"headroom/reports/reporttest"
+	"headroom/reports/internal/reporttest"
 	"headroom/reports/sample"
 
 	hdr "github.com/HdrHistogram/hdrhistogram-go"

@@ -11,8 +11,8 @@ import (
 
 	"headroom/loadgen/result"
 	"headroom/loadgen/runstats"
-	"headroom/reports/hlog"
-	"headroom/reports/stats"
+	"headroom/reports/internal/hlog"
+	"headroom/reports/internal/stats"
 )
 
 // operationData holds the raw data of one operation, or of all operations together.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"headroom/loadgen/result"
-	"headroom/reports/reporttest"
+	"headroom/reports/internal/reporttest"
 )
 
 func TestOutagesAreRecomputedFromTheTimeline(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 	"strings"
 
 	"headroom/loadgen/result"
-	"headroom/reports/stats"
+	"headroom/reports/internal/stats"
 )
 
 // State is the result of checking one number.

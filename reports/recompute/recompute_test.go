@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"headroom/loadgen/result"
-	"headroom/reports/hlog"
+	"headroom/reports/internal/hlog"
 	"headroom/reports/sample"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"headroom/loadgen/result"
-	"headroom/reports/hlog"
+	"headroom/reports/internal/hlog"
 )
 
 // checkSites recomputes sites.json: the latencies from sites.hlog, and the cost of each network

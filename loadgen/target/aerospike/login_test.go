@@ -14,8 +14,8 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"headroom/loadgen/address"
+	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/targettest"
 )
 
 // Numbers of the protocol's admin messages: a header of 16 bytes with the result,

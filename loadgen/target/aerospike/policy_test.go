@@ -7,8 +7,8 @@ import (
 
 	as "github.com/aerospike/aerospike-client-go/v8"
 
+	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/targettest"
 )
 
 func TestAerospikeRetriesReadsAndNeverWrites(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/targettest"
 )
 
 // aeroServer speaks as much of Aerospike's wire protocol as this driver needs

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"headroom/loadgen/internal/stream"
+	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/stream"
-	"headroom/loadgen/target/targettest"
 )
 
 // fakeCluster is a Redis Cluster of fake servers with even parts of the slots.

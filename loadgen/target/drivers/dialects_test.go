@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"headroom/loadgen/address"
+	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/headroom"
-	"headroom/loadgen/target/targettest"
 )
 
 func TestAnOldMemcachedHasNoTouch(t *testing.T) {

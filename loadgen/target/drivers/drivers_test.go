@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"headroom/loadgen/internal/stream"
+	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/target"
 	"headroom/loadgen/target/headroom"
 	"headroom/loadgen/target/redis"
-	"headroom/loadgen/target/stream"
-	"headroom/loadgen/target/targettest"
 	"headroom/loadgen/testbed"
 )
 

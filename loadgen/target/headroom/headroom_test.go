@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/targettest"
 	"headroom/node/client"
 	"headroom/node/cluster"
 	"headroom/node/record"

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 
+	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/stream"
 )
 
 // Numbers of memcached's binary protocol.

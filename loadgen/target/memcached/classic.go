@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/stream"
 )
 
 // classicCodec speaks the text commands of memcached 1.4 and later. A batch is a series of single

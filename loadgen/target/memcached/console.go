@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/stream"
 )
 
 // Console reads the statistics of one server. It is not safe for concurrent use.

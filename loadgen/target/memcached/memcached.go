@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
+	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/stream"
 )
 
 // Driver returns the driver for memcached://.

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"headroom/loadgen/internal/stream"
+	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/stream"
-	"headroom/loadgen/target/targettest"
 )
 
 func TestVersionsAreCompared(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"strconv"
 
+	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/stream"
 )
 
 // metaCodec speaks the meta commands mg, ms, md and ma. A batch is a series of single commands in one

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"headroom/loadgen/internal/targettest"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/targettest"
 )
 
 func openFile(t *testing.T, size int64, value int) *Target {

@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/stream"
 )
 
 // cluster is a router whose slots can move: a Redis Cluster, or a primary behind Sentinels.

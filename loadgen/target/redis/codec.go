@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
+	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/stream"
 )
 
 // codec implements stream.Codec for RESP 2.

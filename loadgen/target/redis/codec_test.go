@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/stream"
 )
 
 // A cluster node that imports a slot needs ASKING before each of the two commands.

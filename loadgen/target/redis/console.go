@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/stream"
 )
 
 // Console sends administrative commands to one server. Do and DoSizes are safe for concurrent use.

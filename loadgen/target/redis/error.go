@@ -6,8 +6,8 @@ import (
 	"net"
 	"strings"
 
+	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/stream"
 )
 
 // replyClass is the first word of an error reply.

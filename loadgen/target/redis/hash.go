@@ -7,8 +7,8 @@ import (
 	"slices"
 	"unsafe"
 
+	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/stream"
 )
 
 // maxHashReply bounds the bytes that are kept of a reply with the fields of a hash. Independent

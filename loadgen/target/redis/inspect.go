@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/stream"
 )
 
 const (

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"headroom/loadgen/address"
+	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/stream"
 )
 
 // Driver returns the driver for redis://, valkey:// and their TLS variants.

@@ -6,7 +6,7 @@ import (
 	"io"
 	"math"
 
-	"headroom/loadgen/target/stream"
+	"headroom/loadgen/internal/stream"
 )
 
 // These limit the reply to an administrative command. maxItems allows the slot map of 1,000 nodes with

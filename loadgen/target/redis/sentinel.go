@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/stream"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"slices"
 
+	"headroom/loadgen/internal/stream"
 	"headroom/loadgen/target"
-	"headroom/loadgen/target/stream"
 )
 
 // PrimaryWatch detects a change of the primaries of Redis or Valkey. A planned failover

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/planted"
+	"headroom/node/internal/planted"
 	"headroom/node/wire"
 )
 

@@ -1,0 +1,210 @@
+package device
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"headroom/loadgen/internal/device/fio"
+	"headroom/node/disk/profile"
+	"headroom/workloads/units"
+)
+
+// step is the share of the slower requests after which a profile takes the next
+// point of a fine distribution: 115 points down to one request in 100,000.
+const step = 0.1
+
+// fioFit collects a profile from the rows of a run.
+type fioFit struct {
+	p     *profile.Profile
+	run   *fio.Run
+	used  map[profile.Op][]*fio.Row // that the service times are of
+	notes []string
+}
+
+// fioOps are the requests of a profile, by fio's names.
+var fioOps = map[string]profile.Op{fio.Read: profile.Read, fio.Write: profile.Write, fio.Sync: profile.Sync}
+
+// FromFio fits a profile to what fio measured: service times from the jobs
+// with the fewest requests in flight, rates and bandwidths from the fastest,
+// channels = rate x service time. A rate is that of the smallest requests.
+func FromFio(run *fio.Run) (*profile.Profile, error) {
+	f := fioFit{p: &profile.Profile{Name: "fio-import", Channels: 1}, run: run, used: map[profile.Op][]*fio.Row{}}
+	for _, op := range []profile.Op{profile.Read, profile.Write, profile.Sync} {
+		if err := f.service(op); err != nil {
+			return nil, err
+		}
+	}
+	if len(f.used[profile.Read])+len(f.used[profile.Write]) == 0 {
+		return nil, errors.New("fio measured neither reads nor writes (--rw=randread or randwrite): a device profile needs one of them")
+	}
+	f.assume(profile.Read, profile.Write)
+	f.assume(profile.Write, profile.Read)
+	f.rates()
+	p := f.p
+	p.Source = cut(strings.Join(append([]string{run.Version}, append(f.notes, run.Notes...)...), "; "), profile.MaxText)
+	if err := p.Validate(); err != nil {
+		return nil, fmt.Errorf("cannot create a device profile from fio's results: %w", err)
+	}
+	return p, nil
+}
+
+func (f *fioFit) note(format string, args ...any) {
+	f.notes = append(f.notes, fmt.Sprintf(format, args...))
+}
+
+// service adds a row of service times for each size of one kind of request.
+func (f *fioFit) service(op profile.Op) error {
+	best := map[int64]*fio.Row{}
+	measured, count := false, 0.0
+	for i := range f.run.Rows {
+		row := &f.run.Rows[i]
+		if of, ok := fioOps[row.Op]; !ok || of != op {
+			continue
+		}
+		measured, count = true, max(count, row.Latency.Count)
+		if have := best[row.Size]; row.Latency.Count >= fio.Few && len(row.Latency.Quantiles) > 0 && (have == nil || row.Depth < have.Depth) {
+			best[row.Size] = row
+		}
+	}
+	switch {
+	case !measured || len(best) > 0:
+	case op == profile.Sync:
+		f.note("only %.0f syncs measured: too few for percentiles", count)
+	case count > 0 && count < fio.Few:
+		return fmt.Errorf("fio measured %.0f %vs, too few for percentiles: run it for longer (--runtime, --time_based)", count, op)
+	default:
+		return fmt.Errorf("fio recorded no percentiles of the latency of %vs, and a device profile needs them: "+
+			"run it with --output-format=json+, without gtod_reduce, disable_clat and clat_percentiles=0, and for longer than its ramp time", op)
+	}
+	for _, row := range best {
+		f.used[op] = append(f.used[op], row)
+	}
+	slices.SortFunc(f.used[op], func(a, b *fio.Row) int { return cmp.Compare(a.Size, b.Size) })
+	for _, row := range f.used[op] {
+		f.p.Service = append(f.p.Service, profile.Service{Op: op, Size: units.Bytes(row.Size), Points: fioPoints(&row.Latency)})
+		f.remark(op, row)
+	}
+	return nil
+}
+
+// remark notes what makes service times less than exact.
+func (f *fioFit) remark(op profile.Op, row *fio.Row) {
+	what := op.String()
+	if row.Size > 0 {
+		what += " of " + units.Bytes(row.Size).String()
+	}
+	if row.Mixed {
+		f.note("%s: the mean of several sizes", what)
+	}
+	if row.Latency.Of == fio.Total && op != profile.Sync {
+		f.note("%s: total latency, which includes the submission", what)
+	}
+	if slices.ContainsFunc(row.Latency.Quantiles, func(q fio.Quantile) bool { return !q.Exact() }) {
+		f.note("%s: percentiles of the slowest of %d jobs, because the combined percentiles need json+ output", what, row.Jobs)
+	}
+	if row.Depth > 1 {
+		f.note("%s only at queue depth %d: queueing time counts as service time", what, row.Depth)
+	}
+}
+
+// assume fills in a direction that was not measured, and says so.
+func (f *fioFit) assume(op, like profile.Op) {
+	if len(f.used[op]) > 0 {
+		return
+	}
+	f.note("no %vs measured: assumed to equal the %vs", op, like)
+	for _, s := range slices.Clone(f.p.Service) {
+		if s.Op == like {
+			s.Op = op
+			f.p.Service = append(f.p.Service, s)
+		}
+	}
+	slices.SortFunc(f.p.Service, func(a, b profile.Service) int {
+		return cmp.Or(cmp.Compare(a.Op, b.Op), cmp.Compare(a.Size, b.Size))
+	})
+}
+
+// rates finds the highest rate of the smallest requests, the highest bandwidth
+// of jobs that ran together, and the channels that the rates need.
+func (f *fioFit) rates() {
+	p := f.p
+	iops := map[profile.Op]*float64{profile.Read: &p.IOPS.Read, profile.Write: &p.IOPS.Write}
+	bandwidth := map[profile.Op]*float64{profile.Read: &p.Bandwidth.Read, profile.Write: &p.Bandwidth.Write}
+	for op, to := range iops {
+		together := map[int]float64{}
+		small := int64(0)
+		for i := range f.run.Rows {
+			row := &f.run.Rows[i]
+			if of, ok := fioOps[row.Op]; !ok || of != op {
+				continue
+			}
+			if small == 0 || row.Size < small {
+				small, *to = row.Size, 0
+			}
+			if row.Size == small {
+				*to = max(*to, math.Round(row.Rate))
+			}
+			together[row.Group] += row.Bandwidth
+			*bandwidth[op] = max(*bandwidth[op], math.Round(together[row.Group]))
+		}
+		if *to > 0 {
+			p.Channels = max(p.Channels, channels(*to, p.Mean(op, small).Seconds()))
+		}
+	}
+}
+
+// fioPoints are the quantiles of a profile. They ascend, and a quantile that is
+// known only as a range counts with its upper end.
+func fioPoints(l *fio.Latency) []profile.Point {
+	list := []profile.Point{{Q: 0, Time: l.Min}, {Q: 1, Time: l.Max}}
+	for _, q := range l.Quantiles {
+		list = append(list, profile.Point{Q: q.Q, Time: q.High})
+	}
+	total, sum := 0.0, 0.0
+	for _, b := range l.Bins {
+		total += b.Count
+	}
+	last := 0.0
+	for _, b := range l.Bins {
+		sum += b.Count
+		if q := sum / total; q-last >= step*(1-last) {
+			list = append(list, profile.Point{Q: q, Time: b.At})
+			last = q
+		}
+	}
+	slices.SortStableFunc(list, func(a, b profile.Point) int { return cmp.Or(cmp.Compare(a.Q, b.Q), cmp.Compare(b.Time, a.Time)) })
+	var out []profile.Point
+	for _, x := range list {
+		x.Time = min(x.Time, profile.MaxTime)
+		if k := len(out); k > 0 && (x.Q-out[k-1].Q < 1e-9 || x.Time < out[k-1].Time) {
+			continue
+		}
+		out = append(out, x)
+	}
+	return out
+}
+
+func cut(s string, most int) string {
+	if len(s) <= most {
+		return s
+	}
+	return strings.ToValidUTF8(s[:most-3], "") + "..."
+}
+
+// FioLatency writes a quantile of fio's rows for people: a time, a range, or a
+// gap.
+func FioLatency(l *fio.Latency, q float64) string {
+	i := slices.IndexFunc(l.Quantiles, func(x fio.Quantile) bool { return math.Abs(x.Q-q) < 1e-9 })
+	switch {
+	case i < 0:
+		return "-"
+	case l.Quantiles[i].Exact():
+		return l.Quantiles[i].Low.Round(time.Microsecond / 10).String()
+	}
+	return fmt.Sprintf("%v to %v", l.Quantiles[i].Low.Round(time.Microsecond), l.Quantiles[i].High.Round(time.Microsecond))
+}

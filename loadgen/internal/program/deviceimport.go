@@ -1,0 +1,251 @@
+package program
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+	"time"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+
+	"headroom/loadgen/internal/device"
+	"headroom/loadgen/internal/device/fio"
+	"headroom/workloads/command"
+	"headroom/workloads/display"
+	"headroom/workloads/text"
+	"headroom/workloads/units"
+)
+
+// Limits on what is read of another tool's output: fio writes up to 100 KB for
+// each job, and ACT 80 MB a day with a report a second.
+const (
+	fioMax = 1 << 26
+	actMax = 1 << 28
+)
+
+// readImport reads another tool's output.
+func readImport(path string, limit int64) ([]byte, error) {
+	output, err := text.Read(path, limit)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, command.Usagef("there is no file %s: give the output of fio (--output-format=json+) or ACT", path)
+	}
+	return output, err
+}
+
+// fioDocument is what --import-fio --json prints.
+type fioDocument struct {
+	Format  string   `json:"format"` // headroom-fio/1
+	Source  string   `json:"source"`
+	Version string   `json:"fio_version"`
+	Rows    []fioRow `json:"rows"`
+	Notes   []string `json:"notes"`
+	Profile string   `json:"profile"` // YAML
+}
+
+type fioRow struct {
+	Group     int           `json:"group"`
+	Op        string        `json:"op"`
+	SizeBytes int64         `json:"size_bytes"`
+	Mixed     bool          `json:"mixed_sizes,omitempty"`
+	Jobs      int           `json:"jobs"`
+	Depth     int64         `json:"depth"`
+	Rate      float64       `json:"rate_per_s"`
+	Bandwidth float64       `json:"bandwidth_bytes_per_s"`
+	Latency   string        `json:"latency"` // completion, total, or empty
+	Quantiles []fioQuantile `json:"quantiles"`
+}
+
+// fioQuantile is exact when both ends are the same.
+type fioQuantile struct {
+	Percent float64 `json:"percent"`
+	LowUS   float64 `json:"low_us"`
+	HighUS  float64 `json:"high_us"`
+}
+
+func (o *deviceOptions) readFio() error {
+	file := o.importFio
+	output, err := readImport(file, fioMax)
+	if err != nil {
+		return err
+	}
+	run, err := fio.Parse(output)
+	if err != nil {
+		return fmt.Errorf("%s: %w", file, err)
+	}
+	p, err := device.FromFio(run)
+	if err != nil {
+		return fmt.Errorf("%s: %w", file, err)
+	}
+	p.About = "imported from " + file
+	if err := o.saveProfile(p); err != nil {
+		return err
+	}
+	figures := fioTable(run)
+	switch {
+	case o.json:
+		return o.printJSON(&fioDocument{Format: "headroom-fio/1", Source: file, Version: run.Version, Rows: fioRows(run), Notes: append([]string{}, run.Notes...), Profile: string(p.YAML())})
+	case o.profile != "":
+		_, err = fmt.Fprintf(o.stdout, "%s\nprofile: %s\n", figures, o.profile)
+		return err
+	}
+	_, err = fmt.Fprintf(o.stdout, "# %s\n%s", strings.ReplaceAll(figures, "\n", "\n# "), p.YAML())
+	return err
+}
+
+// fioTable prints what fio measured.
+func fioTable(run *fio.Run) string {
+	var t display.Table
+	t.AppendHeader(table.Row{"group", "request", "size", "jobs", "depth", "rate", "bandwidth", "p50", "p99", "p99.9", "latency"})
+	for i := range run.Rows {
+		r := &run.Rows[i]
+		size, bandwidth := "-", "-"
+		if r.Size > 0 {
+			size, bandwidth = units.Bytes(r.Size).String(), units.Bytes(r.Bandwidth).Human()+"/s"
+		}
+		if r.Mixed {
+			size = "mean " + units.Bytes(r.Size).Human()
+		}
+		rate := "-"
+		if r.Rate > 0 {
+			rate = fmt.Sprintf("%.0f/s", r.Rate)
+		}
+		t.AppendRow(table.Row{r.Group + 1, r.Op, size, r.Jobs, r.Depth, rate, bandwidth, device.FioLatency(&r.Latency, 0.5), device.FioLatency(&r.Latency, 0.99),
+			device.FioLatency(&r.Latency, 0.999), r.Latency.Of})
+	}
+	lines := append(strings.Split(t.Render(), "\n"), run.Notes...)
+	for i := range lines {
+		lines[i] = strings.TrimRight(strings.TrimPrefix(lines[i], " "), " ")
+	}
+	return strings.Join(lines, "\n")
+}
+
+func fioRows(run *fio.Run) []fioRow {
+	var out []fioRow
+	for _, r := range run.Rows {
+		row := fioRow{r.Group, r.Op, r.Size, r.Mixed, r.Jobs, r.Depth, r.Rate, r.Bandwidth, r.Latency.Of, []fioQuantile{}}
+		for _, q := range r.Latency.Quantiles {
+			row.Quantiles = append(row.Quantiles, fioQuantile{100 * q.Q, micro(q.Low), micro(q.High)})
+		}
+		out = append(out, row)
+	}
+	return out
+}
+
+func micro(d time.Duration) float64 { return float64(d) / 1e3 }
+
+// actDocument is what --import-act --json prints.
+type actDocument struct {
+	Format  string        `json:"format"` // headroom-act/1
+	Source  string        `json:"source"`
+	Limits  []string      `json:"limits"`
+	Passed  bool          `json:"passed"`
+	Stopped string        `json:"stopped,omitempty"`
+	Slices  []actSliceRow `json:"slices"`
+	Notes   []string      `json:"notes"`
+}
+
+type actSliceRow struct {
+	FromSec int64     `json:"from_sec"`
+	ToSec   int64     `json:"to_sec"`
+	Reads   *int64    `json:"reads"` // null in a table of percentages
+	Over    []float64 `json:"over"`  // share of the reads beyond each limit
+	Partial bool      `json:"partial,omitempty"`
+	Passed  bool      `json:"passed"`
+}
+
+func (o *deviceOptions) readACT() error {
+	file, limits := o.importACT, o.Limits
+	output, err := readImport(file, actMax)
+	if err != nil {
+		return err
+	}
+	a, err := device.ImportACT(output, o.Slice, limits)
+	if err != nil {
+		return fmt.Errorf("%s: %w", file, err)
+	}
+	if o.json {
+		err = o.printJSON(actJSON(file, a, limits))
+	} else {
+		_, err = fmt.Fprint(o.stdout, actTable(a, limits))
+	}
+	worst := a.Worst(limits)
+	switch {
+	case err != nil:
+		return err
+	case a.Stopped != "":
+		return command.Missedf("%s: the run failed: ACT could not keep up (%s)%s", file, a.Stopped, actAdvice(a))
+	case worst < 0:
+		have := a.Slices[len(a.Slices)-1]
+		return fmt.Errorf("%s: the log holds %d s, less than one slice of %v, so there is no verdict: give a longer run, or --slice %ds",
+			file, have.ToSec-have.FromSec, o.Slice, have.ToSec-have.FromSec)
+	case !a.Passed():
+		return fmt.Errorf("%w: seconds %d to %d of %s", errLimits, a.Slices[worst].FromSec, a.Slices[worst].ToSec, file)
+	case o.profile == "":
+		return nil
+	}
+	p, err := a.Profile()
+	if err != nil {
+		return fmt.Errorf("%s: %w", file, err)
+	}
+	p.About = "imported from " + file
+	return o.saveProfile(p)
+}
+
+// actAdvice tells a device that was too slow from a generator that was.
+func actAdvice(a *device.ACT) string {
+	if a.TooFewThreads() {
+		return "; ACT had too few threads, so this says nothing about the device; raise service-threads and run it again"
+	}
+	return ""
+}
+
+func actTable(a *device.ACT, limits []device.Limit) string {
+	var t display.Table
+	header := table.Row{"seconds", "reads"}
+	for _, l := range limits {
+		header = append(header, "> "+l.Over.String())
+	}
+	t.AppendHeader(append(header, ""))
+	worst := a.Worst(limits)
+	for i, s := range a.Slices {
+		row := table.Row{fmt.Sprintf("%d to %d", s.FromSec, s.ToSec), s.Reads}
+		if s.Reads == 0 {
+			row[1] = "-"
+		}
+		for _, v := range s.Over {
+			row = append(row, share(v))
+		}
+		word := mark(s.Passed, i == worst)
+		if s.Partial {
+			word = "incomplete slice, not evaluated"
+		}
+		t.AppendRow(append(row, word))
+	}
+	return strings.Join(append([]string{t.Render()}, a.Notes...), "\n") + "\n"
+}
+
+func actJSON(file string, a *device.ACT, limits []device.Limit) *actDocument {
+	d := &actDocument{Format: "headroom-act/1", Source: file, Limits: []string{}, Passed: a.Passed(), Stopped: a.Stopped, Slices: []actSliceRow{}, Notes: append([]string{}, a.Notes...)}
+	for _, l := range limits {
+		d.Limits = append(d.Limits, l.String())
+	}
+	for i := range a.Slices {
+		s := &a.Slices[i]
+		row := actSliceRow{FromSec: s.FromSec, ToSec: s.ToSec, Over: s.Over, Partial: s.Partial, Passed: s.Passed}
+		if s.Reads > 0 {
+			row.Reads = &s.Reads
+		}
+		d.Slices = append(d.Slices, row)
+	}
+	return d
+}
+
+func (o *deviceOptions) printJSON(v any) error {
+	doc, err := json.MarshalIndent(v, "", "  ")
+	if err == nil {
+		_, err = fmt.Fprintln(o.stdout, string(doc))
+	}
+	return err
+}

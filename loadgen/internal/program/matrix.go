@@ -1,0 +1,168 @@
+package program
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"regexp"
+	"slices"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/spf13/pflag"
+
+	"headroom/loadgen/address"
+	"headroom/loadgen/experiment"
+	"headroom/loadgen/host"
+	"headroom/loadgen/internal/metrics"
+	"headroom/loadgen/result"
+	"headroom/loadgen/study"
+	"headroom/loadgen/testbed"
+	"headroom/workloads/command"
+	"headroom/workloads/display"
+	"headroom/workloads/units"
+)
+
+// axes are the flags of a matrix that name what is varied.
+var axes = []string{study.AxisWorkload, study.AxisDevice, study.AxisNodes, study.AxisRF, study.AxisSize}
+
+// matrixVerb runs the cells of a matrix. The flags after "--" apply to each cell's run,
+// or with --slo to its knee search.
+func matrixVerb(f *pflag.FlagSet) command.Run {
+	m := &study.MatrixSpec{}
+	f.StringSliceVar(&m.Workloads, "workload", []string{"ycsb-a", "ycsb-b"}, "workloads to compare, as `WORKLOAD,…` (names or files)")
+	f.StringSliceVar(&m.Devices, "device", []string{"dram"}, "storage types to compare, as `STORAGE,…` (see run --device)")
+	f.StringSliceVar(&m.Nodes, "nodes", []string{"1", "2"}, "`N,…` numbers of local nodes")
+	f.StringSliceVar(&m.ReplicationFactors, "replication-factor", []string{"1", "2"}, "`N,…` replication factors; those above the number of nodes are skipped")
+	f.StringSliceVar(&m.ValueSizes, "value-size", []string{"100B", "1KiB"}, "value sizes to compare, as `SIZE,…`")
+	slo := f.StringArray("slo", nil, "`p99=2ms`: search for the knee of each cell instead of running it once; repeatable")
+	f.StringVar(&m.Dir, "out", "", "`DIR` of the study (default runs/matrix-TIME); an existing study is resumed")
+	f.BoolVar(&m.Retry, "retry", false, "when resuming, also repeat the failed cells")
+	metricsAddr := f.String("metrics", "", "serve the live results of all cells to Prometheus at http://`HOST:PORT`/metrics")
+	hosts := f.String("hosts", "", "`FILE` that lists machines to reach over SSH; a cell of N nodes uses the first N node hosts")
+	var store string
+	command.Choice(f, &store, "store", testbed.Stores[0], "the database that the nodes run", testbed.Stores...)
+	var kubernetes host.KubernetesFlags
+	kubernetes.Add(f)
+	asJSON := f.Bool("json", false, "print matrix.json on stdout instead of the table")
+	return func(ctx context.Context, c *command.Call) error {
+		if dash := f.ArgsLenAtDash(); dash > 0 || dash < 0 && len(c.Args) > 0 {
+			return command.Usagef("matrix takes no argument %q: flags of the cells come after --", c.Args[0])
+		}
+		if !slices.ContainsFunc(axes, f.Changed) {
+			return command.Usagef("matrix needs at least one of --workload, --device, --nodes, --replication-factor and --value-size; the others have defaults ('headroom-loadgen matrix --help')")
+		}
+		for _, text := range *slo {
+			limit, err := experiment.ParseLimit(text)
+			if err != nil {
+				return command.Usage(err)
+			}
+			m.SLO = append(m.SLO, limit)
+		}
+		m.Command, m.Dir = address.MaskAll(c.Line), cmp.Or(m.Dir, defaultDir("run", "matrix"))
+		cells := cellFlags{command: m.Command, flags: c.Args, slo: *slo, hosts: *hosts, store: store, kubernetes: kubernetes}
+		if _, err := kubernetes.Inventory(); err != nil {
+			return command.Usage(err)
+		}
+		if *metricsAddr != "" {
+			var err error
+			if cells.metrics, err = serveMetrics(*metricsAddr, c.Err); err != nil {
+				return err
+			}
+			defer cells.metrics.Close()
+		}
+		m.Cell = cells.spec
+		m.KeepRecords = slices.ContainsFunc(c.Args, setsRecords.MatchString)
+		doc, err := study.Matrix(ctx, m, newProgress(c.Err))
+		switch {
+		case err != nil:
+			return err
+		case *asJSON:
+			err = printJSON(c.Out, doc)
+		default:
+			err = printMatrix(c.Out, m.Dir, doc)
+		}
+		if err == nil && doc.Interrupted {
+			err = errors.New("stopped before all cells were done: run the same command again to resume")
+		}
+		return err
+	}
+}
+
+// setsRecords matches an argument that sets the number of records.
+var setsRecords = regexp.MustCompile(`^(--set=)?\s*(workload\.)?records\s*=`)
+
+// cellFlags is the part of a matrix's command line that applies to every cell.
+type cellFlags struct {
+	command, flags, slo []string
+	hosts, store        string
+	kubernetes          host.KubernetesFlags
+	metrics             *metrics.Server
+}
+
+// spec returns the experiment of one cell.
+func (cf cellFlags) spec(c study.CellSpec) (*experiment.Spec, *study.KneeSpec, error) {
+	l, knee := runLoad, (*study.KneeSpec)(nil)
+	if len(cf.slo) > 0 {
+		knee = &study.KneeSpec{}
+		l = kneeLoad(knee)
+	}
+	f := command.Flags("matrix")
+	o, r := l.flags(f)
+	o.Nodes, o.Store, r.device, r.hosts, r.kubernetes = c.Nodes, cf.store, c.Device, cf.hosts, cf.kubernetes
+	if err := f.Parse(cf.flags); err != nil {
+		return nil, nil, err
+	}
+	if f.NArg() > 0 {
+		return nil, nil, fmt.Errorf("%q after -- is not a flag", f.Arg(0))
+	}
+	if r.keep {
+		return nil, nil, errors.New("--keep: each cell needs the hosts for its own cluster")
+	}
+	if o.metricsAddr != "" {
+		return nil, nil, errors.New("--metrics serves all cells: give it before --")
+	}
+	o.Command, o.Dir, o.Metrics = cf.command, c.Dir, cf.metrics
+	r.sets = append([]string{fmt.Sprint("node.replication-factor=", c.ReplicationFactor), "workload.value-size=" + c.ValueSize}, r.sets...)
+	r.slo = append(r.slo, cf.slo...)
+	return o.Spec, knee, l.read(o, r, c.Workload)
+}
+
+// printMatrix prints one row for each cell, the highest rate first, in real time.
+func printMatrix(w io.Writer, dir string, doc *result.Matrix) error {
+	rate := "ops/s"
+	if len(doc.SLO) > 0 {
+		rate = "ops/s within SLO"
+	}
+	cells := slices.Clone(doc.Cells)
+	slices.SortStableFunc(cells, func(a, b result.Cell) int { return cmp.Compare(b.RealTime().OpsPerSec, a.RealTime().OpsPerSec) })
+	var t display.Table
+	t.AppendHeader(table.Row{"cell", "workload", "device", "nodes", "rf", "value", rate, "p50", "p99", "device reads/get", "CPU", "memory", "bottleneck", ""})
+	for _, c := range cells {
+		v, p, note := c.Values, c.RealTime(), c.VerdictName()
+		if c.State != result.CellDone {
+			note = fmt.Sprintf("%s %s", c.State, c.Error)
+		}
+		device, ops, reads, cpu, mem := v[study.AxisDevice], "", "", "", ""
+		if f := c.Dilated(); f > 1 {
+			device += fmt.Sprintf(" (x%g)", f)
+		}
+		if p.OpsPerSec > 0 {
+			ops = units.Rate(math.Round(p.OpsPerSec)).String()
+		}
+		if p.DeviceReadsPerGet != nil {
+			reads = fmt.Sprintf("%.2f", *p.DeviceReadsPerGet)
+		}
+		if c.NodeCPUPct != nil {
+			cpu, mem = fmt.Sprintf("%.0f %%", *c.NodeCPUPct), units.Bytes(c.NodeRSSBytes).Human()
+		}
+		t.AppendRow(table.Row{c.N, v[study.AxisWorkload], device, v[study.AxisNodes], v[study.AxisRF], v[study.AxisSize], ops, microsOf(p.P50US), microsOf(p.P99US),
+			reads, cpu, mem, c.Limiting, note})
+	}
+	fmt.Fprintln(w, t.Render())
+	printVerdicts(w, doc.Verdicts)
+	_, err := fmt.Fprintf(w, "study folder: %s\n", dir)
+	return err
+}

@@ -1,0 +1,42 @@
+package program
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/spf13/pflag"
+
+	"headroom/loadgen/experiment"
+	"headroom/loadgen/internal/merge"
+	"headroom/loadgen/result"
+	"headroom/workloads/command"
+)
+
+func mergeVerb(f *pflag.FlagSet) command.Run {
+	o, folder := &merge.Spec{}, outFolder{}
+	f.StringVar(&o.Dir, "out", "", "`DIR` to create as the merged run folder (required)")
+	folder.add(f)
+	f.BoolVar(&o.AllowPartial, "allow-partial", false, "merge even if shards are missing, with a warning in the result")
+	f.BoolVar(&o.AllowSkew, "allow-skew", false, "merge even if the shards' clocks are skewed, with a warning in the result")
+	asJSON := f.Bool("json", false, "print run.json on stdout instead of the table")
+	verbose := f.Bool("verbose", false, verboseUsage)
+	return func(_ context.Context, c *command.Call) error {
+		o.Shards, o.Command = c.Args, c.Line
+		switch {
+		case o.Dir == "":
+			return command.Usagef("merge needs --out DIR, the run folder to create")
+		case slices.Contains(o.Shards, o.Dir):
+			return command.Usagef("--out %s is one of the shards", o.Dir)
+		}
+		var summary *result.Summary
+		err := folder.write(o.Dir, c.Err, func() (err error) {
+			summary, err = merge.Runs(o)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		return cmp.Or(printRun(c.Out, &experiment.Result{Dir: o.Dir, Summary: *summary}, output{json: *asJSON, verbose: *verbose}), experiment.Failure(summary.Verdicts))
+	}
+}

@@ -1,0 +1,384 @@
+package program
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"runtime"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"headroom/loadgen/address"
+	"headroom/loadgen/drive"
+	"headroom/loadgen/experiment"
+	"headroom/loadgen/host"
+	"headroom/loadgen/internal/metrics"
+	"headroom/loadgen/login"
+	"headroom/loadgen/pace"
+	"headroom/loadgen/target/drivers"
+	"headroom/loadgen/target/headroom"
+	"headroom/loadgen/testbed"
+	"headroom/workloads/command"
+	"headroom/workloads/text"
+	"headroom/workloads/units"
+)
+
+// rateAuto as --rate means: a quarter of what a short closed loop reaches.
+const rateAuto = "auto"
+
+// options is the parsed and checked command line of a command that generates load.
+type options struct {
+	*experiment.Spec
+	folder      outFolder
+	json        bool
+	verbose     bool
+	metricsAddr string
+	defaultRate units.Rate // of a requirements file; zero means calibration
+	notes       []string   // printed before the command starts
+}
+
+// raw is what the command line gives as text, to be read with the workload and
+// the target at hand.
+type raw struct {
+	target, rate, device, trace, precise, shard, startAt string
+	login                                                login.Flags
+	sets, faults, slo                                    []string
+	flags                                                *pflag.FlagSet
+	linkSpeed                                            units.Bits
+	sites                                                int
+	keySpace                                             string
+	hosts                                                string
+	kubernetes                                           host.KubernetesFlags
+	keep                                                 bool
+	replay                                               string
+	speed                                                float64
+	siteLatency                                          string
+}
+
+// addRun adds the flags that only `run` has: what is offered when.
+func addRun(f *pflag.FlagSet, o *options, r *raw) {
+	f.StringVar(&r.rate, "rate", "", "`LOAD` of an open loop: 20k/s, 'ramp 1k/s 20k/s 60s', 'steps 1k/s,5k/s 10s', 'sine 10k/s 5k/s 30s'; auto is a quarter of the throughput of a 3 s closed loop (default auto, or the peak rate of a requirements file)")
+	f.StringVar(&r.trace, "trace", "", "start the workload's operations at the times in `FILE`, in seconds, one per line")
+	addReplay(f, r, "replay the trace `N` times as fast, and shorten its TTLs accordingly")
+	command.Count(f, &o.Closed, "closed", "run a closed loop of `N` clients instead of --rate; each waits for its response")
+	f.BoolVar(&o.verbose, "verbose", false, verboseUsage)
+	command.Var(f, &o.Think, "think", "0s", "think time of a closed-loop client between a response and its next operation", upTo(0))
+	command.Var(f, &o.Duration, "duration", "", "length of the measured phase (default 30s, or as long as the trace or the workload's stages)", upTo(time.Second))
+	command.Var(f, &o.Warmup, "warmup", "5s", "duration of the warm-up, which is not measured; 0s by default with --replay", upTo(0))
+	f.StringArrayVar(&r.faults, "fault", nil, "inject a fault such as `'kill node3 @10s'` (or @40%). Local nodes support kill, term, stop, cont, start, fail-device, corrupt-device, fill and empty of node1…, all or random; 'cut link' and 'heal link' with --clusters 2; 'cut site2' and 'heal site2' with --sites; with --hosts, kill, term, stop, cont, start, cut or heal of node1… or rack1…; with --kubernetes the same without cut and heal, and kill deletes the pod; 'exec COMMAND @20s' runs a shell command, with any target; repeatable (default those of the workload)")
+	command.Var(f, &o.Clusters, "clusters", "1", "`2` starts two clusters of --local-nodes each, linked by XDR; the run writes to both and compares them at the end", parseClusters)
+	command.Count(f, &r.sites, "sites", "distribute local nodes and clients round-robin across `N` simulated sites")
+	f.StringVar(&r.siteLatency, "site-latency", "5ms", "one-way latency `TIME` between sites; 5ms,1-3=20ms sets another latency between sites 1 and 3")
+	command.Var(f, &o.Settle, "settle", "60s", "after a fault, how long to wait beyond the measured phase for full redundancy", upTo(0))
+	f.StringVar(&r.shard, "shard", "", "`I/N`: generate part I (0 to N-1) of the load, on separate records; merge combines the runs")
+	f.StringVar(&r.startAt, "start-at", "", "`TIME` at which all shards start measuring: 2026-11-22T22:00:00Z or seconds since 1970")
+	f.StringArrayVar(&r.slo, "slo", nil, "`p99=2ms` or get.p99_9=10ms: a latency limit; the exit code is 3 if the run misses it; repeatable")
+}
+
+// upTo reads a duration of at least that long.
+func upTo(least time.Duration) func(string) (time.Duration, error) {
+	return command.Between(units.ParseDuration, least, drive.MaxPhase)
+}
+
+// addCommon adds the flags of all commands that put load on something.
+func addCommon(f *pflag.FlagSet, o *options, r *raw) {
+	f.StringVar(&r.target, "target", "", "`TARGET` to load: quic://HOST:PORT,… (Headroom), redis://…, memcached://…, aerospike://HOST:PORT/NAMESPACE, device:PATH (a file to create, or a block device); null: measures the generator alone")
+	f.BoolVar(&o.NoLoad, "no-load", false, "reuse the data set of an earlier load or run on --target, after checking that it matches the workload")
+	addOverrides(f, o)
+	command.Count(f, &o.Nodes, "local-nodes", "start `N` node processes on this machine instead")
+	command.Choice(f, &o.Store, "store", testbed.Stores[0], "the database that --local-nodes or --hosts run", testbed.Stores...)
+	f.StringVar(&r.hosts, "hosts", "", "`FILE` that lists machines to reach over SSH: run the generators there and, without --target, the nodes")
+	r.kubernetes.Add(f)
+	f.BoolVar(&r.keep, "keep", false, "leave the nodes of --hosts or --kubernetes running, and print the command that removes them")
+	command.Choice(f, &o.Arrivals, "arrivals", drive.ArrivePoisson, "arrival process of an open loop", drive.ArrivePoisson, drive.ArriveConstant)
+	command.Var(f, &o.Deadline, "deadline", "2s", "timeout of each operation", upTo(time.Millisecond))
+	f.Uint64Var(&o.Seed, "seed", 1, "random seed `NUMBER` for arrival times, keys and values")
+	f.StringVar(&o.Dir, "out", "", "`DIR` to create as the run folder (default runs/WORKLOAD-TIME)")
+	o.folder.add(f)
+	f.BoolVar(&o.json, "json", false, "print run.json on stdout instead of the table")
+	f.StringVar(&r.device, "device", "dram", "`STORAGE` of local nodes: dram, file[:DIR], or emulated:PROFILE[@DILATION] (nvme, sata-ssd, hdd, cloud-network, FILE.yaml)")
+	f.StringArrayVar(&r.sets, "set", nil, "override `KEY=VALUE` of the workload (records, value-size, mix.get, …) or of the nodes (replication-factor, …; with --store, also shards and any setting of the server); repeatable")
+	f.BoolVar(&o.Audit, "audit", true, "count lost writes, stale reads, corrupt values and false not-founds")
+	command.Var(f, &o.ReadBack, "read-back", "30s", "time limit for reading back all written keys at the end", upTo(0))
+	command.Var(f, &o.Waterfall, "waterfall", "auto", "record the latency breakdown of one operation in `N`; off disables it; auto samples about 100 per second of each kind", parseWaterfall)
+	addConnection(f, o, r)
+	command.Var(f, &r.linkSpeed, "link-speed", "", "network speed of the target's machines, such as `10Gb/s`, if they do not report it (virtual machines); needed to detect a network bottleneck", units.ParseBits)
+	command.Count(f, &o.TargetCores, "target-cores", "`N` cores of each machine of --target, for servers that do not report them (Aerospike, memcached), so that their CPU can be named as the bottleneck")
+	f.StringVar(&o.metricsAddr, "metrics", "", "serve the live rate, errors and latency histograms to Prometheus at http://`HOST:PORT`/metrics")
+	command.Count(f, &o.Lanes, "lanes", "`N` workers that issue the load (default one per core)")
+	command.Count(f, &o.Clients, "clients", "`N` separate Headroom clients, as of N application processes: more clients batch less and cost the nodes more CPU (default one per core)")
+	f.Var(&o.ReadFrom, "read-from", "read an AP namespace of Headroom from replicas in `ZONE`: rackN, siteN, siteN/rackN, or local for each client's own site (run --sites)")
+	command.Count(f, &o.InFlight, "in-flight", "at most `N` operations in flight (default 1.5 x deadline x rate)")
+	command.Choice(f, &r.precise, "precise", "auto", "on: each worker busy-waits on its own core for exact start times; off: workers use a timer; auto: on with at least 8 cores and no local nodes", "auto", "on", "off")
+}
+
+// load is a command that puts a workload on a target.
+type load struct {
+	add    func(*pflag.FlagSet, *options, *raw)
+	finish func(*options) error // after everything else is read; may be nil
+	run    func(context.Context, *options, *command.Call) error
+	// workloadFaults injects the workload's own faults when --fault names none.
+	workloadFaults bool
+}
+
+var runLoad = load{add: addRun, workloadFaults: true, run: func(ctx context.Context, o *options, c *command.Call) error {
+	out := newProgress(c.Err).panel()
+	r, err := experiment.Run(ctx, o.Spec, out)
+	out.stop() // before anything goes to stdout, which may be the same terminal
+	if r == nil {
+		return err
+	}
+	if err := errors.Join(err, printRun(c.Out, r, output{json: o.json, verbose: o.verbose})); err != nil {
+		return err
+	}
+	return experiment.Failure(r.Summary.Verdicts)
+}}
+
+// verb adds the flags of l and returns the function that runs it.
+func (l load) verb(f *pflag.FlagSet) command.Run {
+	o, r := l.flags(f)
+	return func(ctx context.Context, c *command.Call) error {
+		o.Command = address.MaskAll(c.Line)
+		workload := strings.Join(c.Args, "")
+		if err := r.checkSource(workload); err != nil {
+			return command.Usage(err)
+		}
+		if r.replay != "" {
+			if err := o.openReplay(ctx, r, c.Err); err != nil {
+				return command.Usage(err)
+			}
+			defer o.Replay.Trace.Close()
+		}
+		if err := l.read(o, r, workload); err != nil {
+			return command.Usage(err)
+		}
+		for _, note := range o.notes {
+			fmt.Fprintln(c.Err, note)
+		}
+		if o.Dir == "" {
+			o.Dir = defaultDir(c.Line[1], o.Workload.Name)
+		}
+		if o.metricsAddr != "" {
+			var err error
+			if o.Metrics, err = serveMetrics(o.metricsAddr, c.Err); err != nil {
+				return err
+			}
+			defer o.Metrics.Close()
+		}
+		return o.folder.write(o.Dir, c.Err, func() error { return l.run(ctx, o, c) })
+	}
+}
+
+// serveMetrics starts the server of --metrics and prints its address.
+func serveMetrics(addr string, stderr io.Writer) (*metrics.Server, error) {
+	if _, _, err := net.SplitHostPort(addr); err != nil {
+		return nil, command.Usagef("--metrics %q: want HOST:PORT, such as 127.0.0.1:9400", addr)
+	}
+	s, err := metrics.Listen(addr)
+	if err == nil {
+		fmt.Fprintf(stderr, "metrics: http://%s/metrics\n", s.Addr())
+	}
+	return s, err
+}
+
+// defaultDir names the folder of a command without --out.
+func defaultDir(verb, workload string) string {
+	if verb != "run" {
+		workload = verb + "-" + workload
+	}
+	return fmt.Sprintf("runs/%s-%s", workload, time.Now().UTC().Format("20060102-150405"))
+}
+
+// flags adds the flags of l to f. After f is parsed, read completes the options.
+func (l load) flags(f *pflag.FlagSet) (*options, *raw) {
+	o, r := &options{Spec: experiment.NewSpec(nil)}, &raw{flags: f}
+	o.Duration = 0 // span chooses it
+	l.add(f, o, r)
+	addCommon(f, o, r)
+	return o, r
+}
+
+// read loads the workload and checks the flags that depend on it or on each other.
+func (l load) read(o *options, r *raw, workload string) (err error) {
+	if o.Replay == nil {
+		if err = r.checkSource(workload); err != nil {
+			return err
+		}
+		if err = o.loadWorkload(workload); err != nil {
+			return err
+		}
+	}
+	addFaults := func() error { return o.AddUserFaults(r.faults) }
+	if len(r.faults) == 0 && (o.Nodes > 0 || r.remote() && r.target == "") && l.workloadFaults {
+		addFaults = func() error { return o.AddFaults(o.Workload.Faults) }
+	}
+	for _, step := range []func() error{
+		func() error { return o.parseTarget(r) }, func() error { return o.parseLoad(r) }, func() error { return o.parseSites(r) },
+		func() error { return o.UseKeySpace(r.keySpace) }, func() error { return o.Set(r.sets) }, addFaults,
+		func() error { return o.AddLimits(r.slo) }, o.Workload.Validate,
+		func() error { return o.parseShard(r.shard, r.startAt) }, o.CheckHosts, o.CheckStore, o.PrepareDevice,
+	} {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	if l.finish == nil {
+		return nil
+	}
+	return l.finish(o)
+}
+
+func (o *options) parseTarget(r *raw) error {
+	if err := o.CheckClusters(); err != nil {
+		return err
+	}
+	if h, err := r.readHosts(o.Nodes); err != nil {
+		return err
+	} else if h != nil {
+		if err := o.useHosts(h, r); err != nil || r.target == "" {
+			return err
+		}
+	}
+	switch {
+	case r.keep:
+		return errors.New("--keep needs --hosts or --kubernetes")
+	case (r.target == "") == (o.Nodes == 0):
+		return fmt.Errorf("give either --target quic://HOST:PORT,… or --local-nodes N")
+	case o.Nodes > 0 && r.linkSpeed != 0:
+		return fmt.Errorf("--link-speed applies to the machines of a --target, not to local nodes")
+	case o.TargetCores < 0 || o.TargetCores > 0 && o.Nodes > 0:
+		return fmt.Errorf("--target-cores %d: want the number of cores of each machine of a --target", o.TargetCores)
+	case o.Nodes != 0:
+		if err := r.login.Refuse(); err != nil {
+			return err
+		}
+		return o.UseLocalNodes(o.Nodes, r.device)
+	case r.device != "dram":
+		return fmt.Errorf("--device %s selects the storage of local nodes: it needs --local-nodes", r.device)
+	}
+	o.LinkSpeed = int64(r.linkSpeed)
+	var err error
+	o.Address = address.New(r.target)
+	if o.Target, err = drivers.Parse(r.target); err != nil {
+		return fmt.Errorf("--target %w", err)
+	}
+	return r.login.Apply(&o.Target, o.Insecure)
+}
+
+func (o *options) parseLoad(r *raw) (err error) {
+	given := 0
+	for _, g := range []bool{r.rate != "", o.Closed != 0, r.trace != ""} {
+		if g {
+			given++
+		}
+	}
+	if given > 1 {
+		return fmt.Errorf("--rate, --trace and --closed are mutually exclusive: give one of them")
+	}
+	switch {
+	case o.Closed < 0 || o.Closed > drive.MaxClosed || o.Closed == 0 && r.flags.Changed("closed"):
+		return fmt.Errorf("--closed %d: want 1 to %d", o.Closed, drive.MaxClosed)
+	case o.Closed > 0:
+	case o.Replay != nil:
+		if err := o.paceReplay(r); err != nil {
+			return err
+		}
+	case r.trace != "":
+		if o.Trace, err = readTrace(r.trace); err != nil {
+			return err
+		}
+	case r.rate == "" && o.defaultRate > 0 && r.flags.Lookup("rate") != nil:
+		o.Profile = pace.Steady(o.defaultRate)
+	case r.rate == "" || r.rate == rateAuto:
+	default:
+		if o.Profile, err = pace.ParseProfile(r.rate); err != nil {
+			return fmt.Errorf("--rate: %w, or auto", err)
+		}
+	}
+	if err := o.span(); err != nil {
+		return err
+	}
+	if o.Think > 0 && o.Closed == 0 {
+		return fmt.Errorf("--think needs --closed")
+	}
+	if o.Lanes < 0 || o.Lanes > drive.MaxLanes || o.InFlight < 0 || o.InFlight > drive.MaxInFlight {
+		return fmt.Errorf("--lanes %d, --in-flight %d: want at most %d and %d, 0 for the default", o.Lanes, o.InFlight, drive.MaxLanes, drive.MaxInFlight)
+	}
+	if o.Clients > drive.MaxLanes || o.Clients > 0 && o.Nodes == 0 && o.Target.Scheme != "quic" {
+		return fmt.Errorf("--clients %d: want at most %d, and a Headroom target; other targets take ?connections=", o.Clients, drive.MaxLanes)
+	}
+	if o.ReadFrom != (headroom.ReadFrom{}) && o.Nodes == 0 && o.Target.Scheme != "quic" {
+		return fmt.Errorf("--read-from needs a Headroom target")
+	}
+	if p := o.Profile; p != nil && p.Flat() && len(o.Workload.Stages) > 0 {
+		o.Profile = drive.StagesProfile(o.Workload, p.Peak(), o.Duration)
+	}
+	o.chooseLanes(r.precise)
+	return nil
+}
+
+func readTrace(path string) ([]time.Duration, error) {
+	if path == text.Stdin {
+		return pace.ReadTrace(text.Name(path), os.Stdin)
+	}
+	f, err := os.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("--trace: there is no file %s: give one with an intended start in seconds on each line", path)
+	} else if err != nil {
+		return nil, fmt.Errorf("--trace: %w", err)
+	}
+	defer f.Close()
+	return pace.ReadTrace(path, f)
+}
+
+// preciseCores is how many cores a machine has on which lanes may hold theirs.
+const preciseCores = 8
+
+// chooseLanes decides whether lanes spin; then half of the cores are lanes.
+func (o *options) chooseLanes(precise string) {
+	o.Precise = precise == "on" || precise == "auto" && o.Hosts == nil && o.Nodes == 0 && o.Closed == 0 && testbed.Cores() >= preciseCores
+	if o.Precise && o.Lanes == 0 && o.Hosts == nil {
+		o.Lanes = min(drive.MaxLanes, max(1, runtime.GOMAXPROCS(0)/2))
+	}
+}
+
+// span finds the duration of a run that names none.
+func (o *options) span() error {
+	switch {
+	case o.Duration != 0:
+	case len(o.Trace) > 0:
+		o.Duration = max(time.Second, o.Trace[len(o.Trace)-1]+time.Second-o.Warmup)
+	case o.Workload.Span() > 0:
+		o.Duration = o.Workload.Span()
+	default:
+		o.Duration = experiment.DefaultDuration
+	}
+	if o.Duration < time.Second || o.Duration > drive.MaxPhase {
+		return fmt.Errorf("the load would last %v: give a --duration of %v to %v", o.Duration, time.Second, drive.MaxPhase)
+	}
+	if o.Audit && o.Replay == nil {
+		return drive.CheckAuditedLength(o.Warmup + o.Duration)
+	}
+	return nil
+}
+
+// parseWaterfall reads how often operations are sampled.
+func parseWaterfall(text string) (int, error) {
+	switch text {
+	case "auto", "":
+		return 0, nil
+	case "off":
+		return drive.NoWaterfall, nil
+	}
+	n, err := units.ParseCount(text)
+	if err != nil || n < 1 || n > 1e9 {
+		return 0, fmt.Errorf("%q: want auto, off or a number of operations, such as 1000", text)
+	}
+	return int(n), nil
+}

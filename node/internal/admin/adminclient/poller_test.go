@@ -1,0 +1,42 @@
+package adminclient
+
+import (
+	"testing"
+	"time"
+
+	"headroom/node/internal/admin/health"
+	"headroom/node/server"
+)
+
+func TestANodeThatIsGoneForLongIsForgotten(t *testing.T) {
+	n, err := server.Start(t.Context(), server.Config{Node: 3, Listen: "127.0.0.1:0", HTTP: "off", DataDir: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	d, err := n.Dialer()
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := NewPoller(d, n.Addr())
+	defer p.Close()
+	if r := p.Round(t.Context()); len(r.Looks) != 1 {
+		t.Fatalf("%+v", r)
+	}
+	// Another node has the address of the one that is gone, so that one is silent.
+	gone := func(name string, ago time.Duration) {
+		p.nodes[name] = &polled{Look: health.Look{Node: name, Addr: n.Addr()}, member: time.Now().Add(-ago)}
+	}
+	gone("node4", remembered/2)
+	gone("node5", 2*remembered)
+	ended := make(chan health.Round, 1)
+	go func() { ended <- p.Round(t.Context()) }()
+	select {
+	case r := <-ended:
+		if len(r.Looks) != 2 || r.Looks[1].Node != "node4" {
+			t.Errorf("%+v", r.Looks)
+		}
+	case <-time.After(time.Minute):
+		t.Fatal("the round does not end")
+	}
+}

@@ -1,0 +1,267 @@
+// Package backup implements the backup and restore subcommands of headroom-node, and owns the
+// file format that README.md describes. It accesses the cluster as an ordinary client.
+//
+// Invariant: backup.json exists only when every file is complete and synced. Until then, running
+// the same command again resumes the backup.
+//
+// Start reading at Verbs, then job in write.go and restorer in restore.go.
+package backup
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/spf13/pflag"
+	"golang.org/x/sys/unix"
+
+	"headroom/node/client"
+	"headroom/node/internal/admin/adminclient"
+	"headroom/workloads/command"
+	"headroom/workloads/units"
+)
+
+// Verbs are the commands of this package.
+func Verbs() []command.Verb {
+	return []command.Verb{
+		{Name: "backup", Needs: "--out DIR", About: "back up a namespace to files while the cluster serves requests",
+			Text: `The backup is not a snapshot: each record is saved as it was at some moment during the run. To resume
+an interrupted backup, run the command again with the same directory. Records that are corrupt on all
+nodes are skipped and listed; the exit code is then 3, and the backup is valid for all other records.`,
+			Example: `headroom-node backup --namespace users --out sunday
+headroom-node backup --namespace users --out monday --since sunday   # incremental`, Make: backupVerb},
+		{Name: "restore", Args: "DIR…", About: "restore a backup into a cluster of any size",
+			Text: `Records keep their original write time. A record that is newer in the cluster is kept, unless
+--replace is given; one that was deleted there comes back. An incremental backup applies on top of
+an earlier restore, deletes included. If a restore is interrupted, run it again.`,
+			Example: `headroom-node restore sunday
+headroom-node restore monday sunday     # an incremental backup and its base
+headroom-node restore sunday --check    # verify the backup without restoring it`, Make: restoreVerb},
+	}
+}
+
+// workersFor is how many slices are read or written at once: one for each node, as the
+// partitions of a slice lie on all of them.
+func workersFor(db *client.Client) int { return min(len(db.Members()), 32) }
+
+func backupVerb(f *pflag.FlagSet) command.Run {
+	a := adminclient.New(f)
+	namespace := f.String("namespace", client.DefaultNamespace, "`NAME` of the namespace")
+	out := f.StringP("out", "o", "", "`DIR` to create for the backup")
+	since := f.String("since", "", "make an incremental backup, based on the earlier backup in `DIR`")
+	rate := adminclient.RateFlag(f)
+	return func(_ context.Context, c *command.Call) error {
+		if *out == "" {
+			return command.Usagef("backup needs --out DIR")
+		}
+		ctx := command.Interrupted()
+		db, err := a.Client(ctx, *namespace)
+		if err != nil {
+			return err
+		}
+		defer db.Close()
+		j := &job{db: db, dir: *out, since: *since}
+		if j.pace, err = a.Pace(db, int64(*rate)); err != nil {
+			return err
+		}
+		defer j.pace.Close()
+		unlock, err := j.prepare(*namespace)
+		if err != nil {
+			return err
+		}
+		defer unlock()
+		stop := report(c.Err, func() progress {
+			j.mu.Lock()
+			defer j.mu.Unlock()
+			return progress{int64(len(j.m.Files)), sliceCount,
+				fmt.Sprintf("%d of %d files, %d records, %v", len(j.m.Files), sliceCount, j.m.Records, units.Bytes(j.m.Bytes).Human())}
+		})
+		err = j.run(ctx, workersFor(db))
+		stop()
+		if err == nil {
+			err = j.finish()
+		}
+		if err != nil {
+			return fmt.Errorf("the backup in %s is incomplete; run the same command again to resume: %w", *out, err)
+		}
+		if _, err = fmt.Fprintf(c.Out, "%s: %d records, %v\n", *out, j.m.Records, units.Bytes(j.m.Bytes).Human()); err != nil {
+			return err
+		}
+		list, err := j.m.digests()
+		if err != nil {
+			return err
+		}
+		return adminclient.Damaged(c.Err, j.m.Unreadable, list)
+	}
+}
+
+// progress is how far a long command is, as a part and in words.
+type progress struct {
+	done, all int64
+	text      string
+}
+
+// left says how long the rest will take, if it goes on as it did since it was at from.
+func (p progress) left(from progress, since time.Duration) string {
+	if p.done <= from.done {
+		return ""
+	}
+	s := since.Seconds() / float64(p.done-from.done) * float64(p.all-p.done)
+	switch {
+	case s < 120:
+		return fmt.Sprintf(", about %.0f s left", s)
+	case s < 120*60:
+		return fmt.Sprintf(", about %.0f min left", s/60)
+	}
+	return fmt.Sprintf(", about %.0f h left", s/3600)
+}
+
+// reportEvery is how often a long command says how far it is.
+const reportEvery = 10 * time.Second
+
+// settled is when a command has found its pace. The estimate of the time left starts there.
+const settled = 2 * time.Second
+
+// report prints a progress line each reportEvery, until stop is called.
+func report(w io.Writer, now func() progress) (stop func()) {
+	quit, ended := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(ended)
+		t := time.NewTicker(reportEvery)
+		defer t.Stop()
+		start := time.After(settled)
+		var began time.Time
+		var from progress
+		for {
+			select {
+			case <-start:
+				began, from = time.Now(), now()
+			case <-t.C:
+				p := now()
+				fmt.Fprintln(w, p.text+p.left(from, time.Since(began)))
+			case <-quit:
+				return
+			}
+		}
+	}()
+	return func() { close(quit); <-ended }
+}
+
+// prepare makes the directory, or goes on in one that an interrupted backup left. It
+// stays locked until unlock is called.
+func (j *job) prepare(namespace string) (unlock func(), err error) {
+	if j.since != "" {
+		if j.earlier, err = open(j.since); err != nil {
+			return nil, err
+		}
+		if j.earlier.Namespace != namespace {
+			return nil, command.Usagef("--since %s is a backup of namespace %s, not of %s", j.since, j.earlier.Namespace, namespace)
+		}
+	}
+	if err := os.MkdirAll(j.dir, 0o700); err != nil {
+		return nil, err
+	}
+	lock, err := os.Open(j.dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		lock.Close()
+		return nil, fmt.Errorf("another process is writing a backup to %s", j.dir)
+	}
+	if err := j.begin(namespace); err != nil {
+		lock.Close()
+		return nil, err
+	}
+	return func() { lock.Close() }, nil
+}
+
+// begin reads the manifest of an interrupted backup, or makes one.
+func (j *job) begin(namespace string) error {
+	list, err := os.ReadDir(j.dir)
+	if err != nil {
+		return err
+	}
+	j.m = &manifest{Format: Format, ID: rand.Text(), Cluster: j.db.Map().Cluster, Namespace: namespace, Began: time.Now().UTC(), Files: []file{}}
+	if j.earlier != nil {
+		j.m.Since = j.earlier.ID
+	}
+	if !slices.ContainsFunc(list, func(e fs.DirEntry) bool { return e.Name() != partName+".tmp" }) { // empty, or interrupted right here
+		return j.m.save(j.dir, partName)
+	}
+	if _, err := os.Stat(filepath.Join(j.dir, wholeName)); err == nil {
+		return command.Usagef("%s holds a finished backup: choose another directory", j.dir)
+	}
+	m, err := load(j.dir, partName)
+	if errors.Is(err, fs.ErrNotExist) {
+		return command.Usagef("%s is not empty and holds no backup: choose another directory", j.dir)
+	}
+	if err != nil {
+		return err
+	}
+	if m.Cluster != j.m.Cluster || m.Namespace != namespace || m.Since != j.m.Since {
+		return command.Usagef("%s holds a different, unfinished backup, of namespace %s in cluster %s: choose another directory, or use the same --namespace and --since", j.dir, m.Namespace, m.Cluster)
+	}
+	j.m = m
+	return nil
+}
+
+func restoreVerb(f *pflag.FlagSet) command.Run {
+	a := adminclient.New(f)
+	namespace := f.String("namespace", "", "`NAME` of the namespace to write to (default: that of the backup)")
+	replace := f.Bool("replace", false, "also overwrite records that were written after the backup")
+	check := f.Bool("check", false, "verify the backup without restoring it")
+	rate := adminclient.RateFlag(f)
+	return func(_ context.Context, c *command.Call) error {
+		ctx := command.Interrupted()
+		chain, err := openChain(c.Args)
+		if err != nil {
+			return err
+		}
+		all := slices.Collect(indexes(sliceCount))
+		if *check {
+			ignore := func(*entry) error { return nil }
+			err := each(ctx, all, 2, func(_ context.Context, i int) error {
+				return chain.slice(i, visitor{ignore, ignore, func() error { return nil }})
+			})
+			if err == nil {
+				_, err = fmt.Fprintf(c.Out, "%s is intact: %d records%s\n", chain.dirs[0], chain.list[0].Records, chain.list[0].without())
+			}
+			return err
+		}
+		if *namespace == "" {
+			*namespace = chain.list[0].Namespace
+		}
+		db, err := a.Client(ctx, *namespace)
+		if err != nil {
+			return err
+		}
+		defer db.Close()
+		r := &restorer{db: db, replace: *replace}
+		if r.pace, err = a.Pace(db, int64(*rate)); err != nil {
+			return err
+		}
+		defer r.pace.Close()
+		if r.namespace, err = db.NamespaceIndex(*namespace); err != nil {
+			return err
+		}
+		stop := report(c.Err, func() progress {
+			done, all := r.tally.sum(), chain.list[0].Records
+			return progress{done, all, fmt.Sprintf("%d of %d records", done, all)}
+		})
+		err = each(ctx, all, workersFor(db), func(ctx context.Context, i int) error { return r.slice(ctx, chain, i) })
+		stop()
+		if err != nil {
+			return fmt.Errorf("the restore is incomplete; run the same command again: %w (%v)", err, &r.tally)
+		}
+		_, err = fmt.Fprintf(c.Out, "%v%s\n", &r.tally, chain.list[0].without())
+		return err
+	}
+}

@@ -1,0 +1,288 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"headroom/node/client"
+	"headroom/node/internal/admin/adminclient"
+	"headroom/node/record"
+)
+
+// job is a backup under way.
+type job struct {
+	db      *client.Client
+	dir     string
+	since   string // directory of the earlier backup, or empty
+	earlier *manifest
+	pace    *adminclient.Pace
+
+	mu     sync.Mutex // guards all below
+	m      *manifest
+	listed time.Time // when m was saved last
+}
+
+// listEvery is how often the list of files that are whole is saved while a backup is under
+// way. An interrupted backup writes those that came since then once more.
+const listEvery = time.Second
+
+// maxRescans bounds how often a partition is read from its start, because its
+// master changed.
+const maxRescans = 100
+
+// errTwice ends a scan that came to a record again: another master gives the
+// partition from its start.
+var errTwice = errors.New("a record was visited twice")
+
+// write writes the files that are not there yet, some side by side.
+func (j *job) write(ctx context.Context, workers int) error {
+	var todo []int
+	for i := range sliceCount {
+		if !j.m.has(i) {
+			todo = append(todo, i)
+		}
+	}
+	err := each(ctx, todo, workers, j.slice)
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if listed := j.listLocked(); err == nil {
+		err = listed
+	}
+	return err
+}
+
+// listLocked saves the list of files that are whole.
+func (j *job) listLocked() error {
+	if err := syncDir(j.dir); err != nil { // files are there before the list says so
+		return err
+	}
+	j.listed = time.Now()
+	return j.m.save(j.dir, partName)
+}
+
+// each calls f for all of list, some side by side, until one fails.
+func each[T any](ctx context.Context, list []T, workers int, f func(context.Context, T) error) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	next := make(chan T)
+	var wg sync.WaitGroup
+	for range min(workers, len(list)) {
+		wg.Go(func() {
+			for x := range next {
+				if err := f(ctx, x); err != nil {
+					stop(err)
+				}
+			}
+		})
+	}
+	for _, x := range list {
+		if ctx.Err() != nil {
+			break
+		}
+		select {
+		case next <- x:
+		case <-ctx.Done():
+		}
+	}
+	close(next)
+	wg.Wait()
+	return context.Cause(ctx)
+}
+
+// slice writes the file of one slice and lists it.
+func (j *job) slice(ctx context.Context, i int) (err error) {
+	path := filepath.Join(j.dir, sliceName(i))
+	f, err := os.Create(path + ".tmp")
+	if err != nil {
+		return err
+	}
+	w := &writer{f: f, pace: j.pace, of: file{Name: sliceName(i), Slice: i}}
+	defer func() {
+		if err != nil {
+			f.Close()
+			os.Remove(path + ".tmp")
+		}
+	}()
+	if err := w.write([]byte(magic)); err != nil {
+		return err
+	}
+	var old *reader
+	if j.earlier != nil {
+		if old, err = openSlice(j.since, j.earlier.Files[i]); err != nil {
+			return err
+		}
+		defer old.close()
+	}
+	for p := i * perSlice; p < (i+1)*perSlice; p++ {
+		if err := j.partition(ctx, w, p, old); err != nil {
+			return err
+		}
+	}
+	if old != nil {
+		if err := old.end(); err != nil {
+			return err
+		}
+	}
+	if err := errors.Join(f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(path+".tmp", path); err != nil {
+		return err
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.m.add(w.of)
+	if time.Since(j.listed) < listEvery {
+		return nil
+	}
+	return j.listLocked()
+}
+
+// partition writes the records of partition p. old, unless nil, is at the same
+// partition of the earlier backup.
+func (j *job) partition(ctx context.Context, w *writer, p int, old *reader) error {
+	known := map[record.Digest]known{}
+	if old != nil {
+		err := old.partition(p, func(e *entry) error {
+			known[e.Digest] = knownOf(e)
+			return nil
+		}, nil)
+		if err != nil {
+			return err
+		}
+	}
+	start := w.of
+	for range maxRescans {
+		if err := j.scan(ctx, w, p, known); !errors.Is(err, errTwice) {
+			return err
+		}
+		if err := w.rewind(start); err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("partition %d: its master changed %d times", p, maxRescans)
+}
+
+// known is what tells one content of a record from another.
+type known struct {
+	stamp      uint64
+	expiry     uint32
+	generation uint16
+}
+
+func knownOf(e *entry) known { return known{e.Stamp, e.Expiry, e.Generation} }
+
+func (j *job) scan(ctx context.Context, w *writer, p int, earlier map[record.Digest]known) error {
+	w.asked = time.Now()
+	seen := map[record.Digest]struct{}{}
+	var e entry
+	visit := func(r client.Record, readable bool) error {
+		if _, twice := seen[r.Digest]; twice {
+			return errTwice
+		}
+		seen[r.Digest] = struct{}{}
+		e = entry{Digest: r.Digest, Stamp: r.Stamp, Expiry: r.Expiry, Generation: r.Generation, Body: e.Body[:0]}
+		if was, ok := earlier[r.Digest]; ok && was == knownOf(&e) {
+			e.Earlier = true // also if the cluster has lost it since
+			return w.add(ctx, p, &e)
+		}
+		if !readable {
+			w.miss(r.Digest)
+			return nil
+		}
+		var err error
+		if e.Body, err = record.AppendBody(e.Body, r.Set, r.Key, binsOf(&r)); err != nil {
+			return err
+		}
+		return w.add(ctx, p, &e)
+	}
+	err := j.db.Scan(ctx, "", func(r client.Record) error { return visit(r, true) }, client.WithPartitions(p, 1), client.WithStamps(),
+		client.WithUnreadable(0, func(r client.Record) error { return visit(r, false) }))
+	if err != nil {
+		return err
+	}
+	return w.flush(ctx, p, true)
+}
+
+func binsOf(r *client.Record) (list []record.Bin) {
+	for b := range r.Bins.All() {
+		list = append(list, b)
+	}
+	return list
+}
+
+// writer writes the file of one slice.
+type writer struct {
+	f     *os.File
+	pace  *adminclient.Pace
+	of    file      // as far as it is written
+	b     []byte    // the present block, room for its header included
+	count uint32    // of its entries
+	asked time.Time // since when nodes work for the block
+}
+
+// rewind takes back what was written since the file was as to says, between two
+// partitions.
+func (w *writer) rewind(to file) error {
+	w.b, w.count, w.of = w.b[:0], 0, to
+	if err := w.f.Truncate(to.Bytes); err != nil {
+		return err
+	}
+	_, err := w.f.Seek(to.Bytes, 0)
+	return err
+}
+
+func (w *writer) write(b []byte) error {
+	_, err := w.f.Write(b)
+	w.of.CRC32C = crc32.Update(w.of.CRC32C, castagnoli, b)
+	w.of.Bytes += int64(len(b))
+	return err
+}
+
+func (w *writer) add(ctx context.Context, p int, e *entry) error {
+	if len(w.b) == 0 {
+		w.b = append(w.b, make([]byte, headerSize)...)
+	}
+	w.b = appendEntry(w.b, e)
+	w.count++
+	w.of.Records++
+	if e.Earlier {
+		w.of.Unchanged++
+	}
+	if len(w.b) < blockSize {
+		return nil
+	}
+	return w.flush(ctx, p, false)
+}
+
+// flush writes the block, an empty one if it is the last of an empty partition.
+func (w *writer) flush(ctx context.Context, p int, last bool) error {
+	if len(w.b) == 0 {
+		w.b = append(w.b, make([]byte, headerSize)...)
+	}
+	finishBlock(w.b, header{Partition: uint16(p), Last: last, Count: w.count})
+	worked := time.Since(w.asked)
+	err := w.write(w.b)
+	if err == nil {
+		err = w.pace.Take(ctx, len(w.b), worked)
+	}
+	w.asked = time.Now()
+	w.b, w.count = w.b[:0], 0
+	return err
+}
+
+// finish gives the manifest its last name.
+func (j *job) finish() error {
+	now := time.Now().UTC()
+	j.m.Ended = &now
+	if err := j.m.save(j.dir, wholeName); err != nil {
+		return err
+	}
+	return errors.Join(os.Remove(filepath.Join(j.dir, partName)), syncDir(j.dir))
+}

@@ -1,0 +1,170 @@
+package console
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/spf13/pflag"
+	"golang.org/x/sys/unix"
+
+	"headroom/node/internal/admin/adminclient"
+	"headroom/node/internal/admin/health"
+	"headroom/node/linux"
+	"headroom/workloads/command"
+	"headroom/workloads/units"
+)
+
+// Verbs are the commands of this package.
+func Verbs() []command.Verb {
+	return []command.Verb{
+		{Name: "diagnose", About: "check all nodes and report problems with their remedies; exit 3 if there are any",
+			Example: "headroom-node diagnose --addr 10.0.0.2:4300 --credentials ada", Make: diagnoseVerb},
+		{Name: "top", About: "show a live dashboard of the cluster in the terminal, until Ctrl-C", Example: "headroom-node top", Make: topVerb},
+	}
+}
+
+func diagnoseVerb(f *pflag.FlagSet) command.Run {
+	a := adminclient.New(f)
+	asJSON := f.Bool("json", false, "print the result as JSON")
+	var length time.Duration // between two questions: long enough for a slow device to show
+	command.Var(f, &length, "for", "5s", "how long to observe the cluster", command.Between(units.ParseDuration, time.Second, time.Hour))
+	return func(_ context.Context, c *command.Call) error {
+		ctx := command.Interrupted()
+		p, err := a.Poller()
+		if err != nil {
+			return err
+		}
+		defer p.Close()
+		before := p.Round(ctx)
+		if !sleep(ctx, length) {
+			return context.Cause(ctx)
+		}
+		now := health.Examine(before, p.Round(ctx))
+		if *asJSON {
+			err = json.NewEncoder(c.Out).Encode(now)
+		} else {
+			err = printFindings(c.Out, now)
+		}
+		if err != nil {
+			return err
+		}
+		for _, x := range now.Findings {
+			if x.Urgency != "note" {
+				return command.Missedf("")
+			}
+		}
+		return nil
+	}
+}
+
+// sleep reports whether d has passed before ctx ended.
+func sleep(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func printFindings(w io.Writer, c *health.Cluster) error {
+	var b strings.Builder
+	if len(c.Findings) == 0 {
+		fmt.Fprintf(&b, "no problems found on the %d nodes of cluster %s\n", len(c.Nodes), c.Name)
+	}
+	for _, f := range c.Findings {
+		fmt.Fprintf(&b, "%-5s %s\n", f.Urgency, f.Text)
+		if f.Evidence != "" {
+			fmt.Fprintf(&b, "      %s\n", f.Evidence)
+		}
+		fmt.Fprintf(&b, "      → %s\n", f.Next)
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+func topVerb(f *pflag.FlagSet) command.Run {
+	a := adminclient.New(f)
+	return func(_ context.Context, c *command.Call) error {
+		ctx := command.Interrupted()
+		p, err := a.Poller()
+		if err != nil {
+			return err
+		}
+		defer p.Close()
+		before := p.Round(ctx)
+		screen := isTerminal(c.Out)
+		for sleep(ctx, time.Second) {
+			now := p.Round(ctx)
+			text := render(health.Examine(before, now))
+			if !screen { // once, for a pipe
+				_, err := io.WriteString(c.Out, text)
+				return err
+			}
+			// Home, each line cleared to its end, and all below.
+			fmt.Fprint(c.Out, "\x1b[H"+strings.ReplaceAll(text, "\n", "\x1b[K\n")+"\x1b[J")
+			before = now
+		}
+		return nil
+	}
+}
+
+func isTerminal(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	if !ok {
+		return false
+	}
+	_, err := unix.IoctlGetTermios(int(f.Fd()), linux.GetTermios)
+	return err == nil
+}
+
+// render writes the table of top.
+func render(c *health.Cluster) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s  %d members  %.0f reads/s  %.0f writes/s", c.Name, c.Members, c.ReadsS, c.WritesS)
+	if c.PartsLeft > 0 {
+		fmt.Fprintf(&b, "  %d partitions to migrate, %v", c.PartsLeft, units.Bytes(c.BytesLeft).Human())
+	}
+	b.WriteString("\n\n")
+	t := table.NewWriter()
+	t.SetStyle(table.StyleLight)
+	t.Style().Options = table.OptionsNoBordersAndSeparators
+	t.AppendHeader(table.Row{"node", "rack", "state", "reads/s", "writes/s", "p99 read", "p99 write", "cores", "records", "to migrate", "storage"})
+	for _, n := range c.Nodes {
+		if n.State == "silent" || n.State == "stopped" {
+			t.AppendRow(table.Row{n.Node, n.Rack, n.State + fmt.Sprintf(" %.0f s", n.SilentS)})
+			continue
+		}
+		var stores []string
+		for _, d := range n.Devices {
+			text := units.Bytes(d.UsedBytes).Human()
+			if d.SizeBytes > 0 {
+				text = fmt.Sprintf("%.0f %%", 100*float64(d.UsedBytes)/float64(d.SizeBytes))
+			}
+			if d.State != "ok" {
+				text += " " + d.State
+			}
+			stores = append(stores, text)
+		}
+		t.AppendRow(table.Row{n.Node, n.Rack, n.State, fmt.Sprintf("%.0f", n.ReadsS), fmt.Sprintf("%.0f", n.WritesS), micros(n.ReadP99US), micros(n.WriteP99US),
+			fmt.Sprintf("%.1f", n.CPU), n.Records, n.PartsLeft, strings.Join(stores, ", ")})
+	}
+	b.WriteString(t.Render() + "\n\n")
+	_ = printFindings(&b, c) // a Builder takes everything
+	return b.String()
+}
+
+func micros(us *float64) string {
+	if us == nil {
+		return "–"
+	}
+	return time.Duration(*us * 1000).Round(time.Microsecond).String()
+}

@@ -1,0 +1,307 @@
+// Package recordcmd implements the get, put, delete and scan subcommands of headroom-node, and the
+// text and JSON notation for typed values.
+//
+// Invariant: put accepts the output of get and scan, and reproduces the record exactly, except
+// for its generation.
+//
+// Start reading at Verbs, then document.
+package recordcmd
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"headroom/node/client"
+	"headroom/node/cluster"
+	"headroom/node/internal/admin/adminclient"
+	"headroom/node/record"
+	"headroom/workloads/command"
+	"headroom/workloads/units"
+)
+
+const keyText = `KEY is an integer (7), a string (ada, or '"7"' if it looks like a number), bytes (0x00ff), or digest:
+followed by 40 hex digits, as scan prints it. Put a negative number after the flags and "--".`
+
+// Verbs are the commands of this package.
+func Verbs() []command.Verb {
+	return []command.Verb{
+		{Name: "get", Args: "KEY", About: "print a record as JSON; exit 3 if it does not exist", Text: keyText,
+			Example: "headroom-node get 7 --set users", Make: getVerb},
+		{Name: "put", Args: "[KEY] [BIN=VALUE…]", About: "write a record", Text: keyText + `
+VALUE uses the same notation: 1 is an integer, 1.0 a float, true a boolean, 0x00ff bytes, '"1"' a string,
+'[1,2]' a list, '{"a":1}' a map. put replaces the whole record. With --merge it changes only the given
+bins, and null removes a bin. With --from, --set writes all records into that set.`,
+			Example: `headroom-node put 7 name=Ada age=36 --set users
+headroom-node put 7 age=37 --merge --set users
+headroom-node put --from users.jsonl`, Make: putVerb},
+		{Name: "delete", Args: "KEY", About: "delete a record; exit 3 if it does not exist", Text: keyText,
+			Example: "headroom-node delete 7 --set users", Make: deleteVerb},
+		{Name: "scan", About: "print all records as JSON, one per line", Text: `The key is printed if it was stored with the record, as put does. A scan runs at full speed and
+backs off when the latency of other clients rises. Records that are corrupt on all nodes are listed
+on standard error, and the exit code is then 3.`,
+			Example: `headroom-node scan --set users --limit 10
+headroom-node scan > all.jsonl`, Make: scanVerb},
+	}
+}
+
+// place says where records are.
+type place struct {
+	*adminclient.Flags
+	namespace, set string
+}
+
+func placeFlags(f *pflag.FlagSet) *place {
+	p := &place{}
+	f.StringVar(&p.namespace, "namespace", client.DefaultNamespace, "`NAME` of the namespace")
+	f.StringVar(&p.set, "set", "", "`NAME` of the set")
+	p.Flags = adminclient.New(f)
+	return p
+}
+
+// key reads KEY.
+func (p *place) key(arg string) (client.Key, error) {
+	if digits, ok := strings.CutPrefix(arg, "digest:"); ok {
+		k, err := digestKey(p.set, digits)
+		return k, command.Usage(err)
+	}
+	v, err := parseValue(arg)
+	if err != nil {
+		return client.Key{}, command.Usage(err)
+	}
+	k, err := client.NewKey(p.set, v)
+	return k, command.Usage(err)
+}
+
+// one carries out f on the record of the first argument.
+func (p *place) one(ctx context.Context, c *command.Call, f func(*client.Client, client.Key) error) error {
+	k, err := p.key(c.Args[0])
+	if err != nil {
+		return err
+	}
+	db, err := p.Client(ctx, p.namespace)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	err = f(db, k)
+	if errors.Is(err, client.ErrNotFound) {
+		return command.Missedf("there is no record %s in set %q of namespace %s", c.Args[0], p.set, p.namespace)
+	}
+	return err
+}
+
+func getVerb(f *pflag.FlagSet) command.Run {
+	p := placeFlags(f)
+	return func(ctx context.Context, c *command.Call) error {
+		return p.one(ctx, c, func(db *client.Client, k client.Key) error {
+			r, err := read(ctx, db, k)
+			if err != nil {
+				return err
+			}
+			return printRecord(c.Out, &r)
+		})
+	}
+}
+
+var errFound = errors.New("found")
+
+// read gets a record. A digest alone does not tell the record's set and key, and a scan
+// finds them.
+func read(ctx context.Context, db *client.Client, k client.Key) (r client.Record, err error) {
+	if !k.Value.IsNil() {
+		return db.Get(ctx, k)
+	}
+	d, err := k.Digest()
+	if err != nil {
+		return r, err
+	}
+	err = db.Scan(ctx, "", func(x client.Record) error {
+		r = x
+		return errFound
+	}, client.WithDigests([]record.Digest{d}), client.WithUnreadable(0, func(client.Record) error { return client.ErrUnavailable }))
+	switch {
+	case errors.Is(err, errFound):
+		return r, nil
+	case err == nil:
+		err = client.ErrNotFound
+	}
+	return r, err
+}
+
+func printRecord(w io.Writer, r *client.Record) error {
+	line, err := describe(r).line()
+	if err == nil {
+		_, err = w.Write(line)
+	}
+	return err
+}
+
+func deleteVerb(f *pflag.FlagSet) command.Run {
+	p := placeFlags(f)
+	return func(ctx context.Context, c *command.Call) error {
+		return p.one(ctx, c, func(db *client.Client, k client.Key) error {
+			err := db.Delete(ctx, k)
+			if err == nil {
+				_, err = fmt.Fprintln(c.Out, "deleted")
+			}
+			return err
+		})
+	}
+}
+
+// scanStep is how many partitions are read between two rests.
+const scanStep = 16
+
+func scanVerb(f *pflag.FlagSet) command.Run {
+	p := placeFlags(f)
+	limit := 0
+	command.Count(f, &limit, "limit", "maximum number of records (default: all)")
+	rate := adminclient.RateFlag(f)
+	return func(ctx context.Context, c *command.Call) error {
+		db, err := p.Client(ctx, p.namespace)
+		if err != nil {
+			return err
+		}
+		defer db.Close()
+		pace, err := p.Pace(db, int64(*rate))
+		if err != nil {
+			return err
+		}
+		defer pace.Close()
+		out := bufio.NewWriterSize(c.Out, 64<<10)
+		damaged, err := p.scan(ctx, db, out, limit, pace)
+		if err = errors.Join(err, out.Flush()); err != nil {
+			return err
+		}
+		return adminclient.Damaged(c.Err, int64(len(damaged)), damaged)
+	}
+}
+
+// scan prints the records of the set, at most limit unless that is zero. damaged are those
+// that it came by and no node can read.
+func (p *place) scan(ctx context.Context, db *client.Client, out io.Writer, limit int, pace *adminclient.Pace) (damaged []record.Digest, err error) {
+	seen := 0
+	note := func(r client.Record) error { damaged = append(damaged, r.Digest); return nil }
+	for first := 0; first < cluster.Partitions && (limit == 0 || seen < limit); first += scanStep {
+		asked, bytes := time.Now(), 0
+		err := db.Scan(ctx, p.set, func(r client.Record) error {
+			seen++
+			bytes += len(r.Bins)
+			return printRecord(out, &r)
+		}, client.WithPartitions(first, scanStep), client.WithLimit(max(limit-seen, 0)), client.WithUnreadable(0, note))
+		if err == nil {
+			err = pace.Take(ctx, bytes, time.Since(asked))
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if len(damaged) == 0 || limit > 0 && seen >= limit {
+		return nil, nil
+	}
+	again := damaged
+	damaged = nil
+	err = db.Scan(ctx, p.set, func(r client.Record) error { return printRecord(out, &r) },
+		client.WithDigests(again), client.WithLimit(max(limit-seen, 0)), client.WithUnreadable(adminclient.RepairWait, note))
+	return damaged, err
+}
+
+// put is what the command line of put says.
+type put struct {
+	*place
+	flags *pflag.FlagSet
+	ttl   string
+	from  string
+	merge bool
+	gen   int
+}
+
+func putVerb(f *pflag.FlagSet) command.Run {
+	p := &put{place: placeFlags(f), flags: f, gen: -1}
+	f.StringVar(&p.ttl, "ttl", "", "time to live: a `DURATION`, or never (default: the namespace's default-ttl; with --merge, unchanged)")
+	f.BoolVar(&p.merge, "merge", false, "change only the given bins and keep the others")
+	command.Count(f, &p.gen, "generation", "write only if the record has this generation; 0 writes only if the record does not exist")
+	f.StringVar(&p.from, "from", "", "`FILE` of records in the format of get and scan, or a JSON array of them; - reads standard input")
+	return p.run
+}
+
+func (p *put) run(ctx context.Context, c *command.Call) error {
+	if p.from != "" {
+		if len(c.Args) > 0 || p.merge || p.gen >= 0 || p.ttl != "" {
+			return command.Usagef("put --from cannot be combined with KEY, --merge, --generation or --ttl")
+		}
+		return p.fromFile(ctx, c)
+	}
+	if len(c.Args) < 2 {
+		return command.Usagef("put needs a KEY and at least one BIN=VALUE, or --from FILE")
+	}
+	opts, err := p.options()
+	if err != nil {
+		return command.Usage(err)
+	}
+	var bins []record.Bin
+	for _, arg := range c.Args[1:] {
+		name, value, ok := strings.Cut(arg, "=")
+		if !ok {
+			return command.Usagef("%q: expected BIN=VALUE", arg)
+		}
+		v, err := parseValue(value)
+		if err != nil {
+			return command.Usage(err)
+		}
+		bins = append(bins, record.Bin{Name: name, Value: v})
+	}
+	return p.one(ctx, c, func(db *client.Client, k client.Key) error {
+		if k.Value.IsNil() && !p.merge {
+			return command.Usagef("put digest:… needs --merge, because a new record needs its set and key")
+		}
+		if p.merge {
+			_, err = db.Operate(ctx, k, writes(bins), opts...)
+		} else {
+			err = db.Put(ctx, k, bins, opts...)
+		}
+		if err == nil {
+			_, err = fmt.Fprintln(c.Out, "written")
+		}
+		return err
+	})
+}
+
+// writes are the operations that set the bins and leave others.
+func writes(bins []record.Bin) []record.Op {
+	ops := make([]record.Op, len(bins))
+	for i, b := range bins {
+		ops[i] = record.Op{Kind: record.OpWrite, Bin: b.Name, Value: b.Value}
+	}
+	return ops
+}
+
+func (p *put) options() ([]client.Option, error) {
+	opts := []client.Option{client.WithStoredKey()}
+	switch {
+	case p.ttl == "never":
+		opts = append(opts, client.WithTTL(0))
+	case p.ttl != "":
+		d, err := units.ParseDuration(p.ttl)
+		if err != nil || d <= 0 {
+			return nil, fmt.Errorf("--ttl: %q: expected a duration such as 30m, or never", p.ttl)
+		}
+		opts = append(opts, client.WithTTL(d))
+	case p.merge:
+		opts = append(opts, client.WithKeptTTL())
+	}
+	if p.gen > 1<<16-1 {
+		return nil, fmt.Errorf("--generation: %d: must be 0 to 65535", p.gen)
+	}
+	if p.gen >= 0 {
+		opts = append(opts, client.WithGeneration(uint16(p.gen)))
+	}
+	return opts, nil
+}

@@ -1,0 +1,178 @@
+package member
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/migrate"
+	"headroom/node/partition"
+)
+
+// A replica that is set aside stays on its node's storage, but serves no requests and gets no
+// writes. Its state in NAME.copies says so, and therefore survives restarts. Package partition
+// decides which replicas are set aside, and an operator ends that with Node.Resolve.
+
+// setAside is the state of a namespace's replicas that are set aside.
+type setAside struct {
+	decision atomic.Pointer[partition.Disposal] // an operator's decision for the next report, or nil
+	logged   bool                               // this process has logged them; belongs to the control plane
+}
+
+// disposal is the decision on one replica.
+type disposal struct {
+	pid int
+	partition.Disposal
+}
+
+// reviewOldReplicas decides what happens to this node's replicas that a new view finds too old to
+// merge. Call it before the view is installed.
+func (s *Space) reviewOldReplicas(c *Committed) (list []disposal) {
+	if s.votes != nil {
+		return nil
+	}
+	s.provenance.commit(c)
+	self := uint16(c.View.Index(s.n.id))
+	s.Copies(func(r *partition.Report) {
+		for pid := range c.Plan.Parts {
+			if k := r.Copies[pid]; slices.Contains(c.Plan.Parts[pid].Aside, self) && !k.IsSetAside() {
+				old := partition.OldReplica{Partition: pid, Member: self, Copy: k, Regimes: s.store.Regimes(pid)}
+				list = append(list, disposal{pid, c.Plan.Dispose(s.cfg.Name, &old)})
+			}
+		}
+	})
+	return list
+}
+
+// settleOldReplicas carries out the result of reviewOldReplicas after the view is installed, and
+// requests the view in which it takes effect.
+func (s *Space) settleOldReplicas(c *Committed, list []disposal) {
+	n := s.n
+	counts := s.dispose(list)
+	if len(list) > 0 || s.aside.decision.Load() != nil { // a decision may have come after the report
+		n.ctl.ms.Want(n.host.Now())
+	}
+	if counts[partition.Merge] > 0 {
+		n.log.Info("old replicas are merged, because they have missed no delete", "namespace", s.cfg.Name,
+			"partitions", counts[partition.Merge])
+	}
+	reported := c.Plan.SetAside.Replicas != nil && c.Plan.SetAside.Replicas[c.View.Index(n.id)] > 0
+	if counts[partition.Keep] > 0 || reported && !s.aside.logged {
+		s.aside.logged = true
+		n.log.Error("replicas set aside: they are too old to merge, and may hold the only copy of some records", "namespace", s.cfg.Name,
+			"partitions", len(s.setAsidePartitions()), "records", s.SetAsideRecords(), "next", ResolveAdvice(s.cfg.Name, n.ctl.self.Addr))
+	}
+}
+
+// dispose carries out decisions, and counts them by kind. Only the control plane may call it.
+func (s *Space) dispose(list []disposal) (counts [partition.Merge + 1]int) {
+	if len(list) == 0 {
+		return counts
+	}
+	s.migrate(func(core *migrate.Core) {
+		for _, d := range list {
+			core.Dispose(d.pid, d.Disposal)
+			if d.Disposal == partition.Drop {
+				s.store.Drop(d.pid) // a leaving node would keep the records as a base for its return
+			}
+			counts[d.Disposal]++
+		}
+	})
+	if counts[partition.Merge] > 0 {
+		s.n.ctl.absences.returned = 0 // otherwise the next view would find the replicas too old again
+	}
+	return counts
+}
+
+// applyDecision carries out an operator's decision. Call it just before the replicas are reported.
+func (s *Space) applyDecision() {
+	d := s.aside.decision.Swap(nil)
+	if d == nil {
+		return
+	}
+	var list []disposal
+	for _, pid := range s.setAsidePartitions() {
+		list = append(list, disposal{pid, *d})
+	}
+	s.dispose(list)
+}
+
+// setAsidePartitions lists the partitions whose replica this node has set aside.
+func (s *Space) setAsidePartitions() (pids []int) {
+	s.Copies(func(r *partition.Report) {
+		for pid := range r.Copies {
+			if r.Copies[pid].IsSetAside() {
+				pids = append(pids, pid)
+			}
+		}
+	})
+	return pids
+}
+
+// SetAsideRecords counts the records in the replicas that this node has set aside.
+func (s *Space) SetAsideRecords() (records int64) {
+	for _, pid := range s.setAsidePartitions() {
+		records += s.store.Partition(pid).Records
+	}
+	return records
+}
+
+// ResolveAdvice tells an operator how to resolve the replicas that the node at addr has set aside.
+func ResolveAdvice(namespace, addr string) string {
+	return fmt.Sprintf("run `headroom-node resolve --namespace %s --addr %s` with --merge to keep their records, "+
+		"which can bring deleted records back, or with --drop to erase them", namespace, addr)
+}
+
+// Resolve merges or drops the replicas of a namespace that this node has set aside. It returns a
+// description of what was begun.
+func (n *Node) Resolve(name string, d partition.Disposal) (string, error) {
+	s, err := n.spaceOf(name)
+	if err != nil {
+		return "", err
+	}
+	count, records := len(s.setAsidePartitions()), s.SetAsideRecords()
+	if count == 0 {
+		return "has set aside no replicas of " + name, nil
+	}
+	if s.Committed() == nil {
+		return "", errors.New("this node has not joined a cluster yet")
+	}
+	if !n.host.Post(func(now cluster.Instant) {
+		s.aside.decision.Store(&d)
+		n.ctl.ms.Want(now)
+	}) {
+		return "", errors.New("this node is overloaded; try again")
+	}
+	action := "merging"
+	if d == partition.Drop {
+		action = "dropping"
+	}
+	n.log.Warn("an operator has resolved the replicas that were set aside",
+		"namespace", name, "action", action, "partitions", count, "records", records)
+	return fmt.Sprintf("is %s %d replicas of %s with %d records", action, count, name, records), nil
+}
+
+// UnderReplicatedBySetAside reports whether a partition lacks replicas because the only nodes that
+// could hold them have set theirs aside.
+func (n *Node) UnderReplicatedBySetAside() bool {
+	return slices.ContainsFunc(n.spaces, func(s *Space) bool {
+		c := s.Committed()
+		return c != nil && c.Plan.SetAside.UnderReplicated > 0
+	})
+}
+
+// whySetAside returns the reason why replicas that are set aside make it unsafe to stop this node, or "".
+func (n *Node) whySetAside() string {
+	for _, s := range n.spaces {
+		if len(s.setAsidePartitions()) > 0 {
+			return "namespace " + s.cfg.Name + ": this node has set aside replicas that may hold the only copy of some records; " +
+				"see headroom-node status"
+		}
+	}
+	if n.UnderReplicatedBySetAside() {
+		return "some partitions are under-replicated until the replicas that are set aside are merged or dropped; see headroom-node status"
+	}
+	return ""
+}

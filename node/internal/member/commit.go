@@ -1,0 +1,181 @@
+package member
+
+import (
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/migrate"
+	"headroom/node/internal/protocol/roster"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/lineage"
+	"headroom/node/partition"
+	"headroom/node/wire"
+)
+
+// Committed is the immutable state that a View determines for one namespace.
+type Committed struct {
+	// View lists the members that have the namespace. Member indexes in Table, Plan and
+	// Space.Master refer to it.
+	View   *cluster.View
+	Policy partition.Policy
+	Table  *partition.Table
+	Plan   *partition.Plan
+	// Lacking lists the cluster members that do not have the namespace. Removing is set if the
+	// namespace was removed from the configuration of one of them.
+	Lacking  []cluster.NodeID
+	Removing bool
+	// Ruling and Voting are set for a strong namespace. Voting holds the members' reports, and
+	// Ruling what the View may do given those reports.
+	Ruling *roster.Ruling
+	Voting []roster.Member
+
+	truncation truncOutcome
+	eviction   reportedCutoffs
+	provenance *partition.Provenance // nil for a strong namespace
+	rollbacks  rollbacks
+	members    []uint16 // for each member of View, its index in the cluster's View
+	ids        []uint8  // for each member of View, the Space.ID that the namespace has there
+	storing    []bool   // for each member of View, partition.NamespaceReport.Storing
+}
+
+// freeze stops everything that could change a replica or acknowledge a write. It returns the
+// replica states, which stay fixed until the commit. members are those of the proposed View.
+func (s *Space) freeze(members []cluster.Member) *partition.Report {
+	s.mig.mu.Lock()
+	defer s.mig.mu.Unlock()
+	s.mig.storing.Wait()
+	for pid := range s.replicaRoutes {
+		s.replicaRoutes[pid].Store(0)
+	}
+	var writing []int
+	for i := range s.shards {
+		sh := &s.shards[i]
+		sh.mu.Lock()
+		sh.core.Freeze()
+		sh.core.Writing(func(pid int) { writing = append(writing, pid) })
+		s.publishAllLocked(i)
+		sh.mu.Unlock()
+	}
+	r := s.mig.core.Freeze(members)
+	for _, pid := range writing {
+		r.MayDiffer[pid] |= lineage.Writing
+	}
+	s.differ.tell(r)
+	s.hideOutdatedLocked(r, members)
+	return r
+}
+
+// commit installs a View. The migration core commits first, because it determines which versions of
+// a record the shards treat as conflicting.
+func (s *Space) commit(now cluster.Instant, c *Committed) {
+	self := c.View.Index(s.n.id)
+	if self < 0 {
+		return
+	}
+	s.mig.mu.Lock()
+	s.mig.storing.Wait()
+	s.plan.Store(c)
+	for pid := range c.Plan.Parts {
+		m := uint32(wire.NoMaster)
+		if c.Plan.Parts[pid].Available {
+			m = uint32(c.Plan.Parts[pid].Master)
+		}
+		s.masters[pid].Store(m)
+	}
+	s.differ.committed()
+	s.declined.Store(false)
+	s.yielded.Store(false)
+	s.mig.core.SetStandIn(s.standIn(c))
+	s.mig.core.SetStoring(c.storing)
+	s.mig.core.DelayFills(s.n.absent.delayedUntil())
+	s.settleOutdatedLocked(c)
+	s.demoteRolledBackLocked(c)
+	s.mig.core.Commit(now, c.View, c.Plan)
+	if s.votes == nil { // a strong namespace does this later, in openSpace
+		s.takeOnLocked(c, uint16(self))
+	}
+	s.unlockMigration()
+	s.n.host.Wake(s)
+}
+
+// takeOnLocked installs a View in the shards. The caller holds the migration lock.
+func (s *Space) takeOnLocked(c *Committed, self uint16) {
+	for i := range s.shards {
+		sh := &s.shards[i]
+		list := s.assignments(c, i, self)
+		sh.mu.Lock()
+		sh.core.Commit(s.n.Now(), c.View, list)
+		s.publishAllLocked(i)
+		s.carryOutLocked(i)
+		sh.mu.Unlock()
+	}
+	for pid := range s.replicaRoutes {
+		s.publishReplicaLocked(pid)
+	}
+	s.mig.takeDrained() // discard drains of the previous View; this one has none yet
+	s.carryOutMigrationLocked()
+}
+
+// confirm tells migration that a member has committed the current View.
+func (s *Space) confirm(m cluster.NodeID) {
+	s.migrate(func(core *migrate.Core) {
+		if core.Confirm(m) {
+			s.n.host.Wake(s)
+		}
+	})
+}
+
+// assignments returns this node's roles in the partitions of one shard. The migration core must
+// already have committed the plan.
+func (s *Space) assignments(c *Committed, index int, self uint16) []txn.Assignment {
+	list := make([]txn.Assignment, 0, cluster.Partitions/len(s.shards)+1)
+	members := c.View.Members
+	for pid := index; pid < cluster.Partitions; pid += len(s.shards) {
+		part := &c.Plan.Parts[pid]
+		a := txn.Assignment{Partition: pid}
+		if part.Available {
+			a.Master, a.Replica = members[part.Master].Node, slices.Contains(part.WriteSet, self)
+		}
+		if part.Available && part.Master == self {
+			a.WriteSet = writeSetWithout(c, pid, s.n.id)
+			for i, m := range part.Duplicates {
+				a.Duplicates = append(a.Duplicates, txn.Duplicate{Node: members[m].Node, Sides: s.mig.core.Sides(pid, i)})
+			}
+			for _, m := range s.mig.core.Compare(pid) {
+				a.Compare = append(a.Compare, members[m].Node)
+			}
+		}
+		list = append(list, a)
+	}
+	return list
+}
+
+// writeSetWithout returns a partition's write set without self. The set is fixed for the whole
+// View, except that a node outside the replica set leaves it by reporting that it has dropped its
+// replica.
+func writeSetWithout(c *Committed, pid int, self cluster.NodeID) []cluster.NodeID {
+	var list []cluster.NodeID
+	for _, m := range c.Plan.Parts[pid].WriteSet {
+		if n := c.View.Members[m].Node; n != self {
+			list = append(list, n)
+		}
+	}
+	return list
+}
+
+// publishAllLocked publishes the routes of a shard's partitions to lock-free readers. The caller
+// holds the shard's lock.
+func (s *Space) publishAllLocked(index int) {
+	for pid := index; pid < cluster.Partitions; pid += len(s.shards) {
+		s.publishLocked(s.shards[index].core, pid)
+	}
+}
+
+func (s *Space) publishLocked(core *txn.Core, pid int) {
+	next := (s.routes[pid].Load()>>1 + 1) << 1
+	if core.Serves(pid) {
+		next |= 1
+	}
+	s.routes[pid].Store(next)
+	s.moved.Add(1)
+}

@@ -1,0 +1,326 @@
+package member
+
+import (
+	"hash/fnv"
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+	"headroom/node/internal/protocol/heartbeat"
+	"headroom/node/internal/protocol/membership"
+	"headroom/node/internal/protocol/wallclock"
+	"headroom/node/wire"
+)
+
+// control is the state of the control plane. Only one goroutine at a time uses it, through the
+// methods in this file and in view.go and the functions given to Host.Post.
+type control struct {
+	hb       *heartbeat.Core
+	ms       *membership.Core
+	self     cluster.Member
+	absences absences
+	times    timesWriter
+	sealing  sealing
+	meaning  *Meaning         // derived from the last commit received
+	departed []cluster.NodeID // members that said goodbye in the current View
+	ended    bool             // this node has said goodbye
+	known    knownNamespaces
+	linksAt  cluster.Instant // when noteLinks is next due
+}
+
+// linksEvery is the interval at which the broken links are recomputed for status. They can change
+// without an event, when an announcement expires.
+const linksEvery = 250 * time.Millisecond
+
+// Heard is a snapshot of the peers and broken links that the heartbeat core knows.
+type Heard struct {
+	Peers  []heartbeat.Peer
+	Broken []heartbeat.Link
+}
+
+// Joining configures how a node finds its cluster.
+type Joining struct {
+	Addr     string // host:port at which the others reach this node
+	Seeds    []string
+	Announce bool          // also announce the node to the multicast group
+	Interval time.Duration // heartbeat interval; zero means the default
+	State    membership.State
+}
+
+// Join makes the node look for its cluster from the first Turn on.
+func (n *Node) Join(j Joining) {
+	now := n.host.Now()
+	rack := n.cfg.Rack
+	if n.cfg.Witness {
+		rack = rack.OfWitness()
+	}
+	n.ctl.self = cluster.Member{Node: n.id, Inc: n.cfg.Inc, Rack: rack, Addr: j.Addr}
+	n.absent.present = activeMembers(j.State.View.Members)
+	n.ctl.hb = heartbeat.New(now, heartbeat.Config{
+		Self:           n.self(),
+		Cluster:        clusterKey(n.cfg.Cluster),
+		Interval:       j.Interval,
+		Seeds:          j.Seeds,
+		Former:         j.State.View.Members,
+		Announce:       j.Announce,
+		Rand:           n.cfg.Rand(),
+		ClockTolerance: n.cfg.ClockTolerance,
+	})
+	n.ctl.ms = membership.New(now, membership.Config{Self: n.self(), State: j.State, Host: n, Rand: n.cfg.Rand(), Admit: n.admit})
+	n.recall()
+	for _, s := range n.spaces {
+		s.awaitComparison(&j.State.View)
+	}
+	n.startOrigin(!j.State.View.Key.IsZero())
+	n.loadTimes(&j.State)
+	n.checkClock(now)
+}
+
+// clusterKey returns the hash of the cluster's name, which every heartbeat carries.
+func clusterKey(name string) uint64 {
+	h := fnv.New64a()
+	h.Write([]byte(name))
+	return h.Sum64()
+}
+
+// self is how this node describes itself to the others.
+func (n *Node) self() cluster.Member {
+	m := n.ctl.self
+	m.Quiesced = n.quiesced.Load() || n.leaving.Load() || n.cfg.Witness
+	return m
+}
+
+// Heartbeat is the heartbeat core. Callers only read from it.
+func (n *Node) Heartbeat() *heartbeat.Core { return n.ctl.hb }
+
+// Membership is the membership core. Callers only read from it.
+func (n *Node) Membership() *membership.Core { return n.ctl.ms }
+
+// Heard returns the latest snapshot, or nil before the first heartbeat. It may be called from any
+// goroutine.
+func (n *Node) Heard() *Heard { return n.heard.Load() }
+
+// Pulse handles a heartbeat datagram and returns the deadline for the next Turn. The deadline is
+// now if the heartbeat changed anything. Most heartbeats only show that their sender is alive,
+// which renews the lease.
+func (n *Node) Pulse(now cluster.Instant, p *wire.Pulse, from string) (next cluster.Instant) {
+	if !n.rejectsForeign(now, p) {
+		n.ctl.hb.Receive(now, p, from)
+	}
+	if n.ctl.hb.HasEffects() {
+		return now
+	}
+	n.renewLease()
+	return n.ctl.hb.Deadline()
+}
+
+// Refused records that a peer's host reported the peer's port as closed. Call Turn after one or
+// more calls of Refused.
+func (n *Node) Refused(now cluster.Instant, peer cluster.NodeID) { n.ctl.hb.Refused(now, peer) }
+
+// Resumed releases the lease and discards the evidence of earlier heartbeats. Call it after the
+// machine slept or the control plane stalled, because the other nodes saw this node as silent
+// during that time.
+func (n *Node) Resumed() {
+	n.lease.Store(0)
+	n.ctl.hb.Resumed(n.host.Now())
+}
+
+// Suspend releases the lease while the control plane is stalled. It may be called from any
+// goroutine.
+func (n *Node) Suspend() { n.lease.Store(0) }
+
+// Withdraw(true) takes the node out of service as a wrong clock does: it holds no lease and joins no
+// View, and its heartbeats make the other nodes go on without it. Withdraw(false) lets it rejoin.
+// It reports whether that is a change, and may be called from any goroutine.
+func (n *Node) Withdraw(on bool) (changed bool) {
+	changed = n.withdrawn.Swap(on) != on
+	if on {
+		n.lease.Store(0)
+	}
+	return changed
+}
+
+// IsWithdrawn returns the argument of the last call of Withdraw.
+func (n *Node) IsWithdrawn() bool { return n.withdrawn.Load() }
+
+// Turn runs the control plane's due timers, applies all effects, and returns the deadline for the
+// next call.
+func (n *Node) Turn(now cluster.Instant) (next cluster.Instant) {
+	if n.ctl.hb.Deadline() <= now {
+		n.ctl.hb.Tick(now)
+	}
+	if now >= n.clock.checkAt || n.clock.withdrawn != n.withdrawn.Load() {
+		n.clock.checkAt = now.Add(wallclock.CheckEvery)
+		n.checkOrigin(now)
+		n.checkClock(now)
+		n.noteMerged()
+		n.storeTimes(now)
+	}
+	n.wantRepairs(now)
+	n.settle(now)
+	if n.ctl.ms.Deadline() <= now {
+		n.ctl.ms.Tick(now)
+		n.settle(now)
+	}
+	n.renewLease()
+	n.noteLinks(now)
+	n.checkReach(now)
+	n.votesStored()
+	n.answerTruncations(now)
+	return min(n.ctl.hb.Deadline(), n.ctl.ms.Deadline(), n.repeatSeal(now))
+}
+
+// settle applies the effects of both cores until none remain. The loop ends because each core
+// reacts to a change of the other at most once.
+func (n *Node) settle(now cluster.Instant) {
+	for {
+		hb := n.ctl.hb.Take()
+		if hb.Changed || hb.ClocksChanged {
+			n.checkClock(now)
+		}
+		if hb.Changed {
+			n.observe(now)
+		}
+		ms := n.ctl.ms.Take()
+		n.carryOutMembership(now, &ms)
+		n.carryOutHeartbeat(&hb)
+		if len(hb.Pulses) == 0 && len(hb.Events) == 0 && !hb.Changed && !hb.ClocksChanged &&
+			ms.Persist == nil && ms.Commit == nil && len(ms.Send) == 0 {
+			return
+		}
+	}
+}
+
+// observe passes the live peers to the membership core, and updates the Host's connections.
+func (n *Node) observe(now cluster.Instant) {
+	hp := n.ctl.hb.Peers()
+	peers := make([]membership.Peer, len(hp))
+	connect := make(map[cluster.NodeID]string, len(hp))
+	for i, p := range hp {
+		peers[i] = membership.Peer(p)
+		connect[p.Member.Node] = p.Member.Addr
+	}
+	for _, m := range n.ctl.hb.Cut() {
+		connect[m.Node] = m.Addr
+	}
+	if v := n.ctl.ms.View(); v != nil {
+		for _, m := range v.Members {
+			if _, ok := connect[m.Node]; !ok && m.Node != n.id {
+				connect[m.Node] = m.Addr
+			}
+		}
+	}
+	n.noteHeard()
+	n.host.Connect(connect)
+	n.ctl.ms.Observe(now, peers)
+}
+
+// noteHeard publishes the live peers for status and migration.
+func (n *Node) noteHeard() {
+	hp := n.ctl.hb.Peers()
+	n.heard.Store(&Heard{Peers: hp, Broken: n.ctl.hb.BrokenLinks(n.host.Now())})
+	n.confirm(hp)
+}
+
+// noteLinks publishes the broken links every linksEvery.
+func (n *Node) noteLinks(now cluster.Instant) {
+	if now < n.ctl.linksAt {
+		return
+	}
+	n.ctl.linksAt = now.Add(linksEvery)
+	broken := n.ctl.hb.BrokenLinks(now)
+	if h := n.heard.Load(); h != nil && !slices.Equal(h.Broken, broken) {
+		n.heard.Store(&Heard{Peers: h.Peers, Broken: broken})
+	}
+}
+
+// confirm tells migration which members have committed the current View.
+func (n *Node) confirm(peers []heartbeat.Peer) {
+	v := n.ctl.ms.View()
+	if v == nil || n.ctl.ms.Frozen() {
+		return
+	}
+	for i := range peers {
+		if peers[i].View != v.Key {
+			continue
+		}
+		for _, s := range n.spaces {
+			s.confirm(peers[i].Member.Node)
+		}
+	}
+}
+
+func (n *Node) carryOutHeartbeat(e *heartbeat.Effects) {
+	for i := range e.Pulses {
+		n.host.SendPulse(&e.Pulses[i])
+	}
+	if e.Announce != nil {
+		n.host.Announce(e.Announce)
+	}
+	for i := range e.Events {
+		ev := &e.Events[i]
+		n.host.Event(ev)
+		if v := n.view.Load(); ev.Kind == heartbeat.Left && v != nil && ev.View == v.Key {
+			n.ctl.departed = append(n.ctl.departed, ev.Node)
+		}
+		switch ev.Kind {
+		case heartbeat.Silent, heartbeat.Refused, heartbeat.Left, heartbeat.Restarted:
+			n.Gone(ev.Node)
+		}
+	}
+	if e.DuplicateSelf != "" && n.problem.Load() == nil {
+		text := "another node at " + e.DuplicateSelf + " already uses the ID " + n.id.String() + ": give this node a different --node-id"
+		n.problem.Store(&text)
+		n.log.Error("duplicate node id", "other", e.DuplicateSelf)
+		n.host.Stop(text)
+	}
+}
+
+// carryOutMembership applies effects in the order that membership.Effects requires: persist, update
+// heartbeat, publish, send.
+func (n *Node) carryOutMembership(now cluster.Instant, e *membership.Effects) {
+	if e.Persist != nil && !n.host.Persist(e.Persist, e.Durable) {
+		return // a promise that is not stored must not be sent
+	}
+	frozen := n.ctl.ms.Frozen()
+	n.frozen.Store(frozen)
+	n.ctl.hb.SetView(now, n.ctl.ms.View(), frozen)
+	if frozen {
+		n.lease.Store(0)
+	}
+	if e.Commit != nil {
+		n.commit(e.Commit)
+	}
+	for i := range e.Send {
+		s := &e.Send[i]
+		if !n.host.Send(s.To, Control, wire.Header{Kind: s.Msg.Kind()}, s.Msg) {
+			n.log.Debug("membership message not sent", "to", s.To.String(), "kind", s.Msg.Kind())
+		}
+	}
+}
+
+// Freeze implements membership.Host. It stops everything that could change a replica or acknowledge
+// a write, and returns this node's report.
+func (n *Node) Freeze(ballot cluster.ViewKey, members []cluster.Member) []byte {
+	n.frozen.Store(true)
+	n.lease.Store(0)
+	n.ctl.hb.Freeze() // stop granting leases: the fences sent with the report rely on that
+	n.host.Frozen(ballot)
+	n.closeStrong()
+	return n.report(members)
+}
+
+// GrantedUntil implements membership.Host. A member with a longer heartbeat interval than
+// this node's keeps its lease for longer.
+func (n *Node) GrantedUntil(node cluster.NodeID, inc cluster.Incarnation) cluster.Instant {
+	until := n.ctl.hb.GrantedUntil(node, inc)
+	if x := n.numbering.Load(); until != 0 && x != nil && x.View.Has(node, inc) && !planted.Is(planted.OwnLeaseAssumed) {
+		return until.Add(max(0, x.configs[x.View.Index(node)].Lease-n.ctl.hb.Lease()))
+	}
+	return until
+}
+
+// Closed implements membership.Host.
+func (n *Node) Closed(node cluster.NodeID) bool { return n.ctl.hb.Closed(node) }

@@ -1,0 +1,219 @@
+package member
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"sync"
+
+	"headroom/node/cluster"
+	"headroom/node/disk"
+	"headroom/node/internal/protocol/migrate"
+	"headroom/node/lineage"
+	"headroom/node/partition"
+	"headroom/node/storage"
+)
+
+// The replica state file NAME.copies records the states of the replicas on the devices for the next
+// process:
+//
+//	0          8        12      16
+//	| HDRMCOP2 | crc32c | state | member report of the one namespace (node/partition)
+//	| 8        | u32    | u32   |
+const (
+	copiesMagic = "HDRMCOP2"
+	copiesMost  = 4 << 20 // maximum file size in bytes
+)
+
+// Values of the state field. Older releases treat every value except stateClean as stateRunning.
+const (
+	stateRunning = iota
+	stateClean   // the node stopped properly, and everything it had acknowledged is on its devices
+	// stateUnsynced is stateRunning for a strong namespace without commit-to-device. If the next
+	// process enables that setting, it must still not trust the replicas.
+	stateUnsynced
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// keeping tracks the contents of the replica state file.
+type keeping struct {
+	loaded    bool  // an earlier process left the file; set before the node joins
+	maybeTorn []int // partitions for awaitComparison; set before the node joins
+
+	mu         sync.Mutex // guards all below; taken before the locks of the cores
+	stored     string     // contents of the file
+	mark       uint64     // migrate.Core.Changes when stored was encoded
+	successors string     // contents of the successors file
+}
+
+func (s *Space) copiesName() string { return s.cfg.Name + ".copies" }
+
+// StoreCopies persists the replica states if they have changed. It first flushes the replicas'
+// records to the devices.
+func (s *Space) StoreCopies() error {
+	k := &s.keeping
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	var mark uint64
+	s.Copies(func(*partition.Report) { mark = s.mig.core.Changes() })
+	if k.stored != "" && mark == k.mark {
+		return s.storeProvenance()
+	}
+	b, mark := s.encodeCopies(false)
+	if err := errors.Join(s.storeSuccessorsLocked(false), s.storeProvenance()); err != nil {
+		return err
+	}
+	if err := s.store.Flush(); err != nil {
+		return err
+	}
+	if string(b) != k.stored {
+		if err := disk.Rewrite(s.cfg.Dir, s.copiesName(), b); err != nil {
+			return err
+		}
+		k.stored = string(b)
+	}
+	k.mark = mark
+	announced := s.Progress().Stored
+	s.migrate(func(core *migrate.Core) { core.Kept(mark) })
+	s.n.host.Wake(s)
+	if !announced && !s.n.OwnProgress().View.IsZero() {
+		s.n.TellOthers()
+	}
+	return nil
+}
+
+// Shut persists the records and replica states for a clean restart, and closes the engine. The node
+// must not be used afterwards.
+func (s *Space) Shut() error {
+	if s.cfg.Dir == nil {
+		return s.store.Shutdown()
+	}
+	s.keeping.mu.Lock()
+	defer s.keeping.mu.Unlock()
+	file, _ := s.encodeCopies(true)
+	if err := errors.Join(s.storeSuccessorsLocked(true), s.storeProvenance(), s.store.Shutdown()); err != nil {
+		return err
+	}
+	return disk.Rewrite(s.cfg.Dir, s.copiesName(), file)
+}
+
+// encodeCopies returns the current contents of the replica state file, and the value of
+// migrate.Core.Changes that they reflect.
+func (s *Space) encodeCopies(clean bool) (file []byte, mark uint64) {
+	b := append([]byte(copiesMagic), make([]byte, 8)...)
+	if clean {
+		b[12] = stateClean
+	} else if s.votes != nil && !s.cfg.CommitToDevice {
+		b[12] = stateUnsynced
+	}
+	r := partition.MemberReport{Namespaces: []partition.NamespaceReport{{Name: s.cfg.Name, RF: s.cfg.RF}}}
+	s.Copies(func(*partition.Report) {
+		c := s.mig.core.Durable()
+		s.mig.core.EachLeaving(func(pid int) { c.Copies[pid] = lineage.Copy{} })
+		if clean {
+			s.keepBases(c)
+		}
+		r.Namespaces[0].Report = c
+		mark = s.mig.core.Changes()
+	})
+	b = r.Append(b)
+	binary.LittleEndian.PutUint32(b[8:], crc32.Checksum(b[12:], castagnoli))
+	return b, mark
+}
+
+// keepBases marks as spare the replicas that this node handed over while leaving but still has on
+// its devices. When the node returns, migration then sends only the differences.
+func (s *Space) keepBases(r *partition.Report) {
+	c := s.Committed()
+	for pid := range r.Copies {
+		if c != nil && r.Copies[pid].State == lineage.None && !s.store.Partition(pid).Empty() {
+			r.Copies[pid] = lineage.Copy{State: lineage.Spare, Key: c.View.Key}
+		}
+	}
+}
+
+// loadCopies restores the replica states that the previous process stored, for the partitions whose
+// records are still on the devices.
+func (s *Space) loadCopies() error {
+	if s.cfg.Dir == nil {
+		return nil
+	}
+	rec := s.store.Recovery()
+	b, err := disk.ReadFile(s.cfg.Dir, s.copiesName(), copiesMost)
+	if errors.Is(err, fs.ErrNotExist) {
+		if !rec.Fresh {
+			s.n.log.Warn("the replica state file (.copies) is missing, so the records on the devices are dropped", "namespace", s.cfg.Name)
+			for pid := range cluster.Partitions {
+				s.store.Drop(pid)
+			}
+		}
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	r, state, err := s.decodeCopies(b)
+	if err = errors.Join(err, s.loadSuccessors()); err != nil {
+		return err
+	}
+	if err := s.loadProvenance(r); err != nil {
+		return err
+	}
+	clean := state == stateClean
+	s.judgeCopies(r, rec, clean && rec.Clean, state != stateUnsynced && s.cfg.CommitToDevice)
+	s.mig.core.Load(r)
+	s.keeping.loaded = true
+	s.crashed = !clean || !rec.Clean
+	s.mortal.Store(true) // the recovered records have not been checked for expiry times
+	s.n.log.Info("records found on devices", "namespace", s.cfg.Name, "records", s.store.Stats().Records,
+		"clean", rec.Clean, "warm", rec.Warm, "torn", rec.Torn, "corrupt", rec.Corrupt, "lost_partitions", len(rec.LostPartitions))
+	return nil
+}
+
+func (s *Space) decodeCopies(b []byte) (r *partition.Report, state uint32, err error) {
+	if len(b) < 16 || string(b[:8]) != copiesMagic || crc32.Checksum(b[12:], castagnoli) != binary.LittleEndian.Uint32(b[8:]) {
+		return nil, 0, fmt.Errorf("%s is corrupt or from an older version: restore the file, "+
+			"or remove it and the namespace's devices so that the other nodes refill this node", s.copiesName())
+	}
+	m, err := partition.ParseMemberReport(b[16:])
+	if err == nil && len(m.Namespaces) != 1 {
+		err = errors.New("it does not describe exactly one namespace")
+	}
+	if err != nil {
+		return nil, 0, fmt.Errorf("%s may have been written by another version: %w", s.copiesName(), err)
+	}
+	return m.Namespaces[0].Report, binary.LittleEndian.Uint32(b[12:]), nil
+}
+
+// judgeCopies downgrades the states of replicas that may lack records. synced means that the
+// previous process acknowledged only writes that were on the devices.
+func (s *Space) judgeCopies(r *partition.Report, rec storage.Recovery, clean, synced bool) {
+	for pid := range r.Copies {
+		k := &r.Copies[pid]
+		if k.State == lineage.None {
+			s.store.Drop(pid)
+		}
+		kept := s.votes != nil && synced // every acknowledged write is present, and unacknowledged ones do not matter
+		if k.State == lineage.Full && !clean && !kept {
+			k.Key = lineage.Apart(k.Key, s.n.id, s.n.cfg.Inc)
+		}
+	}
+	for _, pid := range rec.LostPartitions {
+		r.Copies[pid] = lineage.Copy{}
+	}
+	if rec.Corrupt == 0 || s.cfg.RF == 1 {
+		return
+	}
+	for _, pid := range rec.Doubtful {
+		switch {
+		case r.Copies[pid].State != lineage.Full:
+		case rec.Corrupt == rec.MaybeTorn:
+			s.keeping.maybeTorn = append(s.keeping.maybeTorn, pid)
+		default:
+			r.Copies[pid].State = lineage.Subset
+		}
+	}
+}

@@ -1,0 +1,70 @@
+package member
+
+import (
+	"testing"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/lineage"
+	"headroom/node/partition"
+	"headroom/node/storage"
+)
+
+// filling is an engine that can be full.
+type filling struct {
+	*storage.Engine
+	full bool
+}
+
+func (e *filling) Stats() storage.Stats { return storage.Stats{StopWrites: e.full} }
+
+func TestCopiesAreComparedOnceThereIsRoomAndAViewHasHeard(t *testing.T) {
+	var e *filling
+	s := sit(t, 1, func(x *storage.Engine, _ int) Store { e = &filling{Engine: x}; return e })[0].space
+	wants := func(when string, full, want bool) {
+		t.Helper()
+		e.full = full
+		if got := s.WantsComparison(); got != want {
+			t.Errorf("%s: a View is wanted %v, want %v", when, got, want)
+		}
+	}
+	tells := func(pids ...int) {
+		t.Helper()
+		var got, want partition.Report
+		s.differ.tell(&got)
+		for _, pid := range pids {
+			want.MayDiffer[pid] = lineage.Uncompared
+		}
+		if got != want {
+			t.Errorf("the report does not tell of partitions %v alone", pids)
+		}
+	}
+	s.plan.Store(&Committed{View: &cluster.View{Members: []cluster.Member{{Node: 3}, {Node: 2}, {Node: 1}}}, ids: make([]uint8, 3)})
+	wants("nothing is known", false, false)
+	s.differ.setStopped([]cluster.NodeID{2, 9})
+	s.differ.note([]txn.Lacking{{Partition: 7, Node: 2}, {Partition: 7, Node: 2}, {Partition: 8, Node: 2}})
+	wants("who lacks a write has no room", false, false)
+	s.differ.setStopped([]cluster.NodeID{9})
+	wants("it has room", true, true)
+	s.differ.note([]txn.Lacking{{Partition: 8, Node: 9}})
+	wants("the other one is no member", false, true)
+	tells(7, 8)
+	s.differ.note([]txn.Lacking{{Partition: 9, Node: 1}}) // after the report
+	s.differ.committed()
+	wants("this node has no room", true, false)
+	wants("it has", false, true)
+	tells(9)
+	s.differ.committed()
+	wants("all is told", false, false)
+	tells()
+	s.differ.setStopped([]cluster.NodeID{2})
+	s.differ.note([]txn.Lacking{{Partition: 7, Node: 2}})
+	wants("who lacks a write has no room again", false, false)
+	c := *s.Committed()
+	c.Plan = &partition.Plan{}
+	c.Plan.Parts[8].WriteSet = []uint16{0, 1}
+	s.plan.Store(&c)
+	s.RecordDamaged(8)
+	wants("another copy may have it", false, true)
+	tells(7, 8)
+}

@@ -1,0 +1,288 @@
+package member
+
+import (
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/migrate"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/lineage"
+	"headroom/node/wire"
+)
+
+// TickMigration does one bounded step of migration work (under 1 ms). It reports whether more work
+// is ready, and otherwise when to call it again.
+func (s *Space) TickMigration(now cluster.Instant) (busy bool, deadline cluster.Instant) {
+	s.mig.mu.Lock()
+	defer s.unlockMigration()
+	for _, pid := range s.mig.takeDrained() {
+		s.mig.core.Drained(now, pid)
+	}
+	s.mig.core.Tick(now)
+	s.carryOutMigrationLocked()
+	return s.mig.core.Busy(), s.mig.core.Deadline()
+}
+
+// SetPace sets the migration rate and limits the bytes that one step of a fill sends. Zero means no
+// limit.
+func (s *Space) SetPace(rate float64, sliceBytes int) {
+	s.mig.mu.Lock()
+	defer s.mig.mu.Unlock()
+	s.mig.core.SetRate(rate)
+	s.mig.core.SetSliceBytes(sliceBytes)
+}
+
+func (m *migrator) takeDrained() []int {
+	m.drainMu.Lock()
+	defer m.drainMu.Unlock()
+	list := m.drained
+	m.drained = nil
+	return list
+}
+
+// migrate calls f on the migration core under its lock, and carries out the effects.
+func (s *Space) migrate(f func(core *migrate.Core)) {
+	s.mig.mu.Lock()
+	defer s.unlockMigration()
+	f(s.mig.core)
+	s.carryOutMigrationLocked()
+}
+
+func (s *Space) receiveMigrate(from cluster.NodeID, m *wire.Migrate) {
+	s.storeAhead(from, m)
+	s.mig.mu.Lock()
+	s.mig.core.Receive(s.n.host.Now(), from, m)
+	s.carryOutMigrationLocked()
+	s.noteLeftLocked(from, m)
+	s.unlockMigration()
+	s.n.host.Wake(s) // its deadline may have moved
+}
+
+// noteLeftLocked removes a member from the write set when it reports that it has dropped its
+// replica, so that no write waits for it if it then stops. The caller holds the migration lock,
+// because the next View may put the member back in the write set.
+func (s *Space) noteLeftLocked(from cluster.NodeID, m *wire.Migrate) {
+	c, pid := s.plan.Load(), int(m.Partition)
+	dropped := m.Step == wire.StepDone && m.Answers == wire.StepAllDone || m.Declines()
+	if dropped && c != nil && m.View == c.View.Key && pid < cluster.Partitions {
+		s.run(pid, func(core *txn.Core) { core.Left(pid, from) })
+	}
+}
+
+// carryOutMigrationLocked applies the migration core's effects in the order that migrate.Effects
+// requires. The caller holds the migration lock.
+func (s *Space) carryOutMigrationLocked() {
+	out := s.mig.core.Take()
+	for _, pid := range out.Resolved {
+		s.route(int(pid), func(core *txn.Core) { core.Resolved(int(pid)) })
+	}
+	for _, m := range out.Master {
+		s.newMaster(m)
+		s.replicaCompletedLocked(int(m.Partition))
+	}
+	for _, pid := range out.Complete {
+		s.replicaCompletedLocked(int(pid))
+	}
+	for _, pid := range out.Dropped {
+		s.dropped(int(pid))
+	}
+	for i := range out.Rewrite {
+		s.run(out.Rewrite[i].Partition(), func(core *txn.Core) { core.Rewrite(s.n.Now(), &out.Rewrite[i]) })
+	}
+	for i := range out.Sends { // the core repeats messages that are lost
+		x := &out.Sends[i]
+		if x.Msg.Declines() && !s.declined.Swap(true) {
+			s.n.log.Warn("no space for more replicas: their partitions stay under-replicated so that writes can continue; "+
+				"add a node or capacity", "namespace", s.cfg.Name)
+		}
+		if id, ok := s.idAt(x.To); ok {
+			x.Msg.Namespace = id
+			s.sendMigrateLocked(x.To, x.Msg)
+		}
+	}
+	if out.WantView && !s.yielded.Swap(true) {
+		s.n.host.Post(func(cluster.Instant) {}) // a Turn follows
+	}
+	if out.Keep {
+		s.n.host.Keep(s)
+	}
+	for _, pid := range out.Drain {
+		s.route(int(pid), func(core *txn.Core) { core.Drain(int(pid)) })
+	}
+	s.readLocked(out.Reads)
+}
+
+// dropped notifies a partition's transaction core that its replica was dropped, and removes the
+// records stored since. It does nothing if a later View has given this node the replica again.
+func (s *Space) dropped(pid int) {
+	s.route(pid, func(core *txn.Core) {
+		if s.mig.core.Copies().Copies[pid].State == lineage.None {
+			core.Dropped(pid)
+			s.drop(pid)
+		}
+	})
+}
+
+// newMaster moves a partition's requests to the node that serves it now.
+func (s *Space) newMaster(m migrate.Mastership) {
+	c, pid := s.plan.Load(), int(m.Partition)
+	i := c.View.Index(m.Node)
+	if i < 0 {
+		return
+	}
+	s.masters[pid].Store(uint32(i))
+	s.route(pid, func(core *txn.Core) {
+		if m.Node == s.n.id {
+			core.Become(s.n.Now(), pid, writeSetWithout(c, pid, s.n.id))
+		} else {
+			core.SetMaster(s.n.Now(), pid, m.Node)
+		}
+	})
+	s.n.host.PushMap(false)
+}
+
+// run calls f on a partition's transaction core under its lock, and carries out the
+// effects.
+func (s *Space) run(pid int, f func(core *txn.Core)) { s.runShard(pid%len(s.shards), f) }
+
+func (s *Space) runShard(index int, f func(core *txn.Core)) {
+	sh := &s.shards[index]
+	sh.mu.Lock()
+	f(sh.core)
+	s.carryOutLocked(index)
+	sh.mu.Unlock()
+}
+
+// route is like run, for calls that change which node serves a partition. It publishes the new
+// route to lock-free readers.
+func (s *Space) route(pid int, f func(core *txn.Core)) {
+	s.run(pid, func(core *txn.Core) {
+		f(core)
+		s.publishLocked(core, pid)
+	})
+}
+
+// carryOutLocked applies the effects of a shard's core. The caller holds the shard's lock.
+func (s *Space) carryOutLocked(index int) {
+	for s.carryOutOnceLocked(index) {
+	}
+	sh := &s.shards[index]
+	sh.share.Set(s.n.cfg.InFlight, sh.core.Bytes())
+}
+
+// carryOutOnceLocked applies one batch of effects and reports whether there are new ones. That
+// happens when an overloaded device fails an operation and the next one starts.
+func (s *Space) carryOutOnceLocked(index int) (again bool) {
+	core := s.shards[index].core
+	out := core.Take()
+	if len(out.Executed) > 0 {
+		s.stored(out.Executed)
+	}
+	late := slices.ContainsFunc(out.Replies, func(r txn.Reply) bool { return r.Read }) && s.leaseOver()
+	for i := range out.Replies {
+		r := &out.Replies[i]
+		if r.Read && late {
+			r.Reply = wire.Reply{Status: wire.StatusUnavailable} // the client retries
+		}
+		if r.Read && s.votes != nil && !late {
+			s.replyConfirmed(r.To, &r.Reply)
+			continue
+		}
+		s.reply(r.To, &r.Reply)
+	}
+	for i := range out.Sends {
+		s.sendTxn(index, &out.Sends[i])
+	}
+	for i := range out.Answers {
+		s.answer(&out.Answers[i])
+	}
+	for i := range out.Forwards {
+		s.forward(out.Forwards[i].To, out.Forwards[i].Req)
+	}
+	if len(out.Lacking) > 0 {
+		s.differ.note(out.Lacking)
+	}
+	if len(out.Drained) > 0 {
+		s.mig.drainMu.Lock()
+		s.mig.drained = append(s.mig.drained, out.Drained...)
+		s.mig.drainMu.Unlock()
+		s.n.host.Wake(s)
+	}
+	if len(out.Loads) == 0 {
+		core.Reset()
+		return false
+	}
+	loads := slices.Clone(out.Loads)
+	core.Reset()
+	return s.loadLocked(index, loads)
+}
+
+// stored timestamps the sampled requests whose record was just read or written. Requests that ran
+// in one call are each charged the time of the whole call.
+func (s *Space) stored(list []*txn.Marks) {
+	now := s.n.host.Now()
+	for _, m := range list {
+		m.Stored = now
+	}
+}
+
+// leaseOver reports whether the lease has expired. Call it after reading records: a node that was
+// paused since the read must not return stale data.
+func (s *Space) leaseOver() bool {
+	now := s.n.Now()
+	return now.Mono >= now.Lease
+}
+
+// sendTxn sends a message of a transaction core, which retransmits it if it is lost. The frame ID
+// also encodes the namespace and shard, so that the response reaches the same core.
+func (s *Space) sendTxn(index int, m *txn.Send) {
+	h := wire.Header{Kind: m.Kind, ID: m.ID<<16 | uint64(s.id)<<8 | uint64(index)}
+	msg := Message(&m.Replicate)
+	if m.Kind == wire.KindResolve {
+		msg = &m.Resolve
+	}
+	id, ok := s.idAt(m.To)
+	m.Replicate.Namespace, m.Resolve.Namespace = id, id
+	if !ok || !s.n.host.SendStriped(m.To, Replication, index, h, msg) {
+		s.shards[index].core.Unsent(m.ID)
+	}
+}
+
+// tick retransmits unanswered messages, times out overdue operations, and runs the requests that
+// were parked without a lease. It reports whether a transaction core has anything in flight or
+// parked.
+func (s *Space) tick() (busy bool) {
+	for i := range s.shards {
+		sh := &s.shards[i]
+		sh.mu.Lock()
+		if now := s.n.Now(); sh.core.Deadline(now.Mono) != cluster.Never {
+			sh.core.Tick(now)
+			s.carryOutLocked(i)
+			busy = true
+		}
+		sh.mu.Unlock()
+	}
+	return busy
+}
+
+// lost tells the transaction cores that a connection with a node has ended.
+func (s *Space) lost(peer cluster.NodeID) {
+	now := s.n.host.Now()
+	s.eachShard(func(core *txn.Core) { core.Lost(now, peer) })
+}
+
+// Busy reports whether a transaction core has anything in flight or parked.
+func (s *Space) Busy() (busy bool) {
+	s.eachShard(func(core *txn.Core) { busy = busy || core.Deadline(0) != cluster.Never })
+	return busy
+}
+
+// eachShard calls f on each transaction core under its lock. f causes no effects.
+func (s *Space) eachShard(f func(core *txn.Core)) {
+	for i := range s.shards {
+		sh := &s.shards[i]
+		sh.mu.Lock()
+		f(sh.core)
+		sh.mu.Unlock()
+	}
+}

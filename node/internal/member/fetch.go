@@ -1,0 +1,104 @@
+package member
+
+import (
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/migrate"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/record"
+)
+
+// sliceTime limits the duration of one migration Fetch, so that it does not starve other reads. A
+// disk that reads 80 records a second reads 4 or 5 in that time.
+const sliceTime = 50 * time.Millisecond
+
+// Fetch reads records from a device. The Host calls Read, which blocks on the device, and then
+// Done, which delivers the result. It holds no lock during either call. If the Host drops a Fetch,
+// the waiting operation continues at its deadline or in the next View.
+type Fetch interface {
+	// Partition returns the partition whose device is read.
+	Partition() int
+	// Bulk reports whether the read is for a migration, which has lower priority than requests.
+	Bulk() bool
+	// Read returns the number of records read from the device; the others were in memory.
+	Read() (waited int)
+	Done()
+}
+
+// load is the Fetch that reads one record for a transaction core.
+type load struct {
+	space *Space
+	shard int
+	want  txn.Load
+	got   txn.Record
+}
+
+func (l *load) Partition() int { return l.want.Digest.Partition() }
+
+func (l *load) Bulk() bool { return false }
+
+func (l *load) Read() (waited int) {
+	l.got.Meta, l.got.Body, l.got.Found = l.space.store.Get(&l.want.Digest, nil)
+	return 1
+}
+
+func (l *load) Done() {
+	l.space.runShard(l.shard, func(core *txn.Core) { core.Loaded(l.space.n.Now(), l.want.ID, &l.got) })
+}
+
+// loadLocked submits a shard's loads to the Host. It reports whether any were rejected, in which
+// case the core has new effects.
+func (s *Space) loadLocked(shard int, loads []txn.Load) (again bool) {
+	core := s.shards[shard].core
+	for _, l := range loads {
+		if !s.n.host.Fetch(s, &load{space: s, shard: shard, want: l}) {
+			core.Overloaded(s.n.Now(), l.ID)
+			again = true
+		}
+	}
+	return again
+}
+
+// slice is the Fetch that reads a batch of one partition's records for a migration.
+type slice struct {
+	space *Space
+	view  cluster.ViewKey
+	want  *migrate.Read
+	got   migrate.Loaded
+}
+
+func (l *slice) Partition() int { return int(l.want.Partition) }
+
+func (l *slice) Bulk() bool { return true }
+
+// Read implements Fetch. It stops when the View changes, because the migration that needed the
+// records has ended.
+func (l *slice) Read() (waited int) {
+	s := l.space
+	began := s.n.host.Now()
+	l.got = l.want.Load(func(d *record.Digest, dst []byte) (record.Meta, []byte, bool) {
+		if m, body, ok, ready := s.store.GetNow(d, dst); ready {
+			return m, body, ok
+		}
+		waited++
+		return s.store.Get(d, dst)
+	}, func() bool {
+		return s.Committed().View.Key != l.view || s.n.host.Now().Sub(began) > sliceTime
+	})
+	return waited
+}
+
+func (l *slice) Done() {
+	l.space.migrate(func(core *migrate.Core) { core.Loaded(l.space.n.host.Now(), l.want.ID, l.got) })
+	l.space.n.host.Wake(l.space)
+}
+
+// readLocked submits a migration's reads to the Host. The caller holds the migration lock.
+func (s *Space) readLocked(reads []*migrate.Read) {
+	for _, r := range reads {
+		if !s.n.host.Fetch(s, &slice{space: s, view: s.Committed().View.Key, want: r}) {
+			s.mig.core.Loaded(s.n.host.Now(), r.ID, migrate.Loaded{}) // an empty result sends nothing; the core retries later
+		}
+	}
+}

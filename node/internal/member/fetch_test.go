@@ -1,0 +1,99 @@
+package member
+
+import (
+	"testing"
+
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/record"
+	"headroom/node/storage"
+	"headroom/node/wire"
+)
+
+// slowEngine is an engine of which each record has to be read: it checks that
+// nobody holds a lock of the namespace meanwhile.
+type slowEngine struct {
+	*storage.Engine
+	t     *testing.T
+	space *Space
+	reads int
+}
+
+func (e *slowEngine) Waits() bool { return true }
+
+func (e *slowEngine) GetNow(d *record.Digest, dst []byte) (record.Meta, []byte, bool, bool) {
+	m, ok := e.Meta(d)
+	return m, dst, ok, !ok
+}
+
+func (e *slowEngine) Get(d *record.Digest, dst []byte) (record.Meta, []byte, bool) {
+	e.reads++
+	if !e.space.mig.mu.TryLock() {
+		e.t.Error("a record is read under the migration's lock")
+	} else {
+		e.space.mig.mu.Unlock()
+	}
+	for i := range e.space.shards {
+		if mu := &e.space.shards[i].mu; !mu.TryLock() {
+			e.t.Error("a record is read under a shard's lock")
+		} else {
+			mu.Unlock()
+		}
+	}
+	return e.Engine.Get(d, dst)
+}
+
+func (e *slowEngine) Scan(int, storage.Cursor, int, func(*record.Digest, *record.Meta, []byte)) (storage.Cursor, bool) {
+	e.t.Error("bodies are scanned where each has to be read")
+	return 0, true
+}
+
+func TestNoRecordIsReadUnderALock(t *testing.T) {
+	engines := make([]*slowEngine, 2)
+	all := sit(t, 2, func(e *storage.Engine, i int) Store {
+		engines[i] = &slowEngine{Engine: e, t: t}
+		return engines[i]
+	})
+	for i, h := range all {
+		engines[i].space = h.space
+	}
+	commitAll(all, 1, 1)
+	body, err := record.AppendBody(nil, "", record.Value{}, []record.Bin{{Name: "v", Value: record.Int(1)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &caller{t: t}
+	queue := all[0].queue
+	run := func() {
+		for n := 0; len(*queue) > 0 && n < 1_000_000; n++ {
+			f := (*queue)[0]
+			*queue = (*queue)[1:]
+			f()
+			for _, h := range all {
+				h.space.TickMigration(h.now)
+			}
+		}
+	}
+	for i := range 100 {
+		d := record.Digest{byte(i), 0, 0, 0, byte(i)}
+		for _, kind := range []wire.Kind{wire.KindPut, wire.KindGet, wire.KindTouch} {
+			all[0].space.request(&txn.Request{Kind: kind, From: txn.Origin{Conn: c}, Deadline: 1 << 40, Request: wire.Request{Digest: d, Body: body}})
+			if run(); c.reply.Status != wire.StatusOK {
+				t.Fatalf("%v of record %d is answered %v", kind, i, c.reply.Status)
+			}
+		}
+	}
+	requests := engines[0].reads
+	commitAll(all, 2, 2, 1)
+	all[0].space.confirm(2) // as its pulse tells
+	all[1].space.confirm(1)
+	for busy := true; busy; {
+		a, _ := all[0].space.TickMigration(1)
+		b, _ := all[1].space.TickMigration(1)
+		busy = a || b || len(*queue) > 0
+		run()
+	}
+	if moved := engines[0].reads - requests; c.answers != 300 || requests != 200 || moved < 100 || engines[1].Stats().Records != 100 {
+		t.Errorf("%d answers, %d reads for requests, %d for the migration, %d records there; want 300, 200, 100 and 100",
+			c.answers, requests, moved, engines[1].Stats().Records)
+	}
+}

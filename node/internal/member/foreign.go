@@ -1,0 +1,208 @@
+package member
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/origin"
+	"headroom/node/wire"
+)
+
+// A node is foreign if it belongs to another cluster that cannot be merged with this one. Both
+// sides ignore each other's heartbeats, so a foreign node causes no view change, has no vote on
+// clocks, and may even have the ID of a member.
+
+const (
+	// foreignFor is how long a foreign node is remembered after its last heartbeat.
+	foreignFor = 10 * time.Second
+	// maxForeign bounds the foreign nodes that are remembered.
+	maxForeign = cluster.MaxMembers
+)
+
+// ForeignRemedy tells an operator how to let a node of another cluster join.
+const ForeignRemedy = "if the nodes are not meant to meet, correct their seeds or cluster-name; " +
+	"otherwise start any node that is down, and compare the records of both sides with headroom-node status; " +
+	"only on a node whose records you do not need or have backed up, stop it and delete its data-dir and devices"
+
+// ForeignNode is a node of another cluster whose heartbeats this node ignores.
+type ForeignNode struct {
+	Node cluster.NodeID
+	Addr string
+	Why  string // the damage that a merge would cause
+
+	heardAt   cluster.Instant
+	reportAt  cluster.Instant // when to report the conflict, which may resolve itself before then
+	precedent bool            // the node is a seed that was serving before this process started
+}
+
+// foreignNodes tracks which of the nodes that send heartbeats belong to this node's cluster.
+type foreignNodes struct {
+	// These belong to the control plane.
+	byAddr      map[string]*ForeignNode
+	metRelative bool // a node of this node's cluster has been heard since the start
+
+	listed    atomic.Pointer[[]ForeignNode]
+	rejection atomic.Pointer[string]
+	// relatives are the nodes that have been heard with this node's origin, or with none.
+	relatives atomic.Pointer[map[cluster.NodeID]bool]
+}
+
+// conflictOf is origin.Conflict for any two nodes. Two nodes that have both run a release without
+// cluster IDs may belong to one cluster without sharing an ID. Only their reports can show that.
+func conflictOf(a, b *origin.Origin) (h origin.Hazard, byA bool) {
+	if origin.Related(a, b) || a.Legacy && b.Legacy {
+		return origin.None, false
+	}
+	return origin.Conflict(a, b)
+}
+
+func describeHazard(h origin.Hazard, byThis bool, other cluster.NodeID) string {
+	if byThis {
+		return h.Describe("this node", other.String())
+	}
+	return h.Describe(other.String(), "this node")
+}
+
+// IsForeign reports whether a heartbeat comes from a foreign node. It may be called from any goroutine.
+func (n *Node) IsForeign(p *wire.Pulse) bool {
+	h, _ := n.conflictWith(p, origin.Parse([]byte(p.Origin)))
+	return h != origin.None
+}
+
+func (n *Node) conflictWith(p *wire.Pulse, theirs *origin.Origin) (h origin.Hazard, byThis bool) {
+	own, v := n.origin.current.Load(), n.view.Load()
+	if own == nil || theirs == nil || v != nil && v.Has(p.Node, p.Inc) {
+		return origin.None, false
+	}
+	return conflictOf(own, theirs)
+}
+
+// rejectsForeign evaluates the origin in a heartbeat. It reports whether the heartbeat is foreign,
+// and has been handled.
+func (n *Node) rejectsForeign(now cluster.Instant, p *wire.Pulse) bool {
+	f, own := &n.origin.foreign, n.origin.current.Load()
+	if p.Shared || own == nil || p.Addr == n.ctl.self.Addr || p.Cluster != clusterKey(n.cfg.Cluster) {
+		return false
+	}
+	theirs := origin.Parse([]byte(p.Origin))
+	if theirs != nil && !origin.Related(own, theirs) {
+		own = n.updateOrigin()
+	}
+	h, byThis := n.conflictWith(p, theirs)
+	if h == origin.None {
+		if theirs == nil || origin.Related(own, theirs) || own.Legacy && theirs.Legacy {
+			n.noteRelative(p.Node, theirs)
+		}
+		delete(f.byAddr, p.Addr)
+		return false
+	}
+	isSeed := n.ctl.hb.Reject(now, p)
+	x := f.byAddr[p.Addr]
+	if x == nil {
+		if len(f.byAddr) >= maxForeign {
+			return true
+		}
+		if f.byAddr == nil {
+			f.byAddr = map[string]*ForeignNode{}
+		}
+		x = &ForeignNode{Addr: p.Addr, reportAt: now.Add(2 * foreignFor)} // a starting node may wait 10 s for its first view
+		f.byAddr[p.Addr] = x
+	}
+	x.Node = p.Node
+	x.Why = describeHazard(h, byThis, p.Node)
+	x.heardAt = now
+	if h != origin.Unavailable {
+		x.reportAt = min(x.reportAt, now)
+	}
+	before := x.precedent
+	x.precedent = (before || isSeed) && h != origin.Unavailable && p.Sent > now && !p.Clock.Withdrawn()
+	if x.precedent && !before {
+		n.reviewForeign(now)
+		n.checkClock(now)
+	}
+	return true
+}
+
+// noteRelative records a node of this node's cluster. theirs is nil if its release reports no origin.
+func (n *Node) noteRelative(id cluster.NodeID, theirs *origin.Origin) {
+	f := &n.origin.foreign
+	f.metRelative = true
+	if theirs != nil && n.view.Load() == nil && n.origin.current.Load().IsEmpty() && !theirs.IsEmpty() {
+		// An empty node could join any cluster. It adopts this cluster's origin, so that it rejects
+		// the same foreign nodes as the other members.
+		n.origin.base.Include(theirs)
+		n.updateOrigin()
+	}
+	old := f.relatives.Load()
+	if old != nil && (*old)[id] {
+		return
+	}
+	next := map[cluster.NodeID]bool{id: true}
+	if old != nil && len(*old) < 2*cluster.MaxMembers {
+		maps.Copy(next, *old)
+	}
+	f.relatives.Store(&next)
+}
+
+// InSameCluster reports whether another node is a member of this node's view, or has shown in its
+// heartbeats that it belongs to the same cluster. It may be called from any goroutine.
+func (n *Node) InSameCluster(id cluster.NodeID) bool {
+	v, relatives := n.view.Load(), n.origin.foreign.relatives.Load()
+	return v != nil && v.Index(id) >= 0 || relatives != nil && (*relatives)[id]
+}
+
+// reviewForeign forgets the foreign nodes that have fallen silent, and publishes the others.
+//
+// A node that was started in order to join a foreign cluster stays out of service, so that clients
+// do not mistake it for a member. Such a node has heard no node of its own cluster, and has a
+// foreign seed that started before it.
+func (n *Node) reviewForeign(now cluster.Instant) {
+	f := &n.origin.foreign
+	known := n.ForeignNodes()
+	if len(f.byAddr) == 0 && len(known) == 0 {
+		return
+	}
+	maps.DeleteFunc(f.byAddr, func(_ string, x *ForeignNode) bool { return now.Sub(x.heardAt) > foreignFor })
+	v := n.view.Load()
+	alone := !f.metRelative && (v == nil || len(v.Members) == 1)
+	var list []ForeignNode
+	var rejection string
+	for _, addr := range slices.Sorted(maps.Keys(f.byAddr)) {
+		x := f.byAddr[addr]
+		if now < x.reportAt {
+			continue
+		}
+		list = append(list, *x)
+		if !slices.ContainsFunc(known, func(k ForeignNode) bool { return k.Addr == addr }) {
+			n.log.Error("ignoring a node of another cluster", "peer", x.Node.String(), "addr", addr, "why", x.Why, "next", ForeignRemedy)
+		}
+		if alone && x.precedent {
+			rejection = cmp.Or(rejection, CannotJoin+"this node has the data of another cluster than "+x.Node.String()+
+				" at "+addr+", and "+x.Why+": "+ForeignRemedy)
+		}
+	}
+	f.listed.Store(&list)
+	f.rejection.Store(&rejection)
+}
+
+// ForeignNodes returns the foreign nodes that are running, ordered by address. It may be called
+// from any goroutine.
+func (n *Node) ForeignNodes() []ForeignNode {
+	if list := n.origin.foreign.listed.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+// Rejection explains why a foreign cluster keeps this node out of service, or is empty. It may be
+// called from any goroutine.
+func (n *Node) Rejection() string {
+	if why := n.origin.foreign.rejection.Load(); why != nil {
+		return *why
+	}
+	return ""
+}

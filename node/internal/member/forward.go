@@ -1,0 +1,197 @@
+package member
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/contention"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/wire"
+)
+
+// forward sends a request to another node. A request is forwarded at most once. If it cannot be
+// sent, the client gets StatusNotMaster and retries, which is safe because nothing was applied.
+func (s *Space) forward(to cluster.NodeID, q *txn.Request) {
+	n := s.n
+	space, ok := s.idAt(to)
+	var id uint32
+	if ok {
+		id, ok = n.forwards.add(to, q)
+	}
+	if !ok {
+		n.reply(q.From, &wire.Reply{Status: wire.StatusNotMaster})
+		return
+	}
+	now := n.host.Now()
+	q.SentMS = uint32(time.Duration(now).Milliseconds()) // the receiver measures queueing against this node's clock
+	q.DeadlineMS = wire.Patience(q.Deadline.Sub(now))
+	h := wire.Header{Kind: q.Kind, Flags: wire.FlagForwarded, ID: s.nameTag | uint64(id)}
+	if m := q.From.Marks; m != nil && !m.Private {
+		h.Flags |= wire.FlagStages
+	}
+	q.Namespace = space
+	sent := n.host.Send(to, Replication, h, &q.Request)
+	q.Namespace = s.id
+	if sent {
+		return
+	}
+	if _, ok := n.forwards.take(id); ok {
+		n.reply(q.From, &wire.Reply{Status: wire.StatusNotMaster})
+	}
+}
+
+// nameTag returns the upper half of the frame ID for a namespace's forwarded requests: a marker bit
+// and a hash of the name. The receiver checks it, because it may have restarted with other
+// namespaces.
+func nameTag(name string) uint64 { return (clusterKey(name) | 1<<63) >> 32 << 32 }
+
+// namesOwnSpace reports whether a forwarded request is for the namespace that has its number
+// on this node. An older release sends no nameTag; its numbers are valid if it is a member.
+func (n *Node) namesOwnSpace(from cluster.NodeID, id uint64, number uint8) bool {
+	if id>>63 == 0 {
+		v := n.view.Load()
+		return v != nil && v.Index(from) >= 0
+	}
+	return int(number) < len(n.spaces) && n.spaces[number].nameTag == id>>32<<32
+}
+
+// forwardReply relays the response to a forwarded request.
+func (n *Node) forwardReply(c Conn, h wire.Header, payload []byte) {
+	e, ok := n.forwards.take(uint32(h.ID))
+	if !ok {
+		return // the request has already timed out
+	}
+	var s wire.Stages
+	var r wire.Reply
+	var err error
+	if h.Flags&wire.FlagStages != 0 {
+		payload, err = s.Parse(payload)
+	}
+	if err == nil {
+		err = r.Parse(payload)
+	}
+	if err != nil {
+		c.Close(err)
+		r = wire.Reply{Status: e.lost()}
+	}
+	if n.shedsRelayed(&e, &r) {
+		r = wire.Reply{Status: wire.StatusBusy}
+	}
+	if e.origin.Marks != nil {
+		e.origin.Marks.Relayed = &s
+	}
+	n.reply(e.origin, &r)
+}
+
+// Gone handles the loss of the connection to peer. It fails the requests forwarded to peer, and
+// schedules the retransmission of other unanswered messages. It also fails all overdue forwarded
+// requests; if peer is zero, it does only that.
+func (n *Node) Gone(peer cluster.NodeID) {
+	if peer != 0 {
+		n.StripeLost(peer)
+	}
+	for _, e := range n.forwards.sweep(n.host.Now(), peer) {
+		n.reply(e.origin, &wire.Reply{Status: e.lost()})
+	}
+}
+
+// StripeLost schedules the retransmission of the writes and queries that peer has not answered,
+// because a replication connection has closed. For an optional stripe this is sufficient, because
+// such a stripe carries no forwarded requests.
+func (n *Node) StripeLost(peer cluster.NodeID) {
+	for _, s := range n.spaces {
+		s.lost(peer)
+	}
+}
+
+// SweepEvery is the interval at which Sweep must be called while anything is in flight.
+const SweepEvery = 10 * time.Millisecond
+
+// Sweep retransmits unanswered messages and times out overdue requests. It reports whether anything
+// is in flight.
+func (n *Node) Sweep() (busy bool) {
+	for _, s := range n.spaces {
+		busy = s.tick() || busy
+		busy = s.votes != nil && s.votes.confirming.repeat() || busy
+	}
+	n.Gone(0)
+	return busy || n.forwards.len() > 0
+}
+
+// maxForwards limits a node's forwarded requests in flight. Further requests get StatusNotMaster,
+// and the client contacts the master itself.
+const maxForwards = 16 << 10
+
+// forwards tracks a node's forwarded requests in flight.
+type forwards struct {
+	mu     contention.Mutex // guards all below
+	nextID uint32
+	byID   map[uint32]forwarded
+}
+
+// forwarded is a request that was sent to the master of its partition.
+type forwarded struct {
+	origin   txn.Origin
+	id       uint32
+	node     cluster.NodeID
+	read     bool
+	deadline cluster.Instant
+}
+
+// lost returns the status for a forwarded request that will get no response.
+func (f *forwarded) lost() wire.Status {
+	if f.read {
+		return wire.StatusUnavailable
+	}
+	return wire.StatusInDoubt
+}
+
+// add registers a request and returns the ID under which to send it. It returns false if too many
+// are in flight.
+func (f *forwards) add(to cluster.NodeID, q *txn.Request) (id uint32, ok bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.byID) >= maxForwards {
+		return 0, false
+	}
+	if f.byID == nil {
+		f.byID = map[uint32]forwarded{}
+	}
+	f.nextID++
+	read := q.Kind == wire.KindGet || q.Kind == wire.KindGetHeader
+	f.byID[f.nextID] = forwarded{origin: q.From, id: f.nextID, node: to, read: read, deadline: q.Deadline}
+	return f.nextID, true
+}
+
+// take removes and returns a request. It returns false if the request has already completed.
+func (f *forwards) take(id uint32) (forwarded, bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	e, ok := f.byID[id]
+	delete(f.byID, id)
+	return e, ok
+}
+
+func (f *forwards) len() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.byID)
+}
+
+// sweep removes and returns, oldest first, the requests that are overdue or were sent to the node
+// gone, which may be zero.
+func (f *forwards) sweep(now cluster.Instant, gone cluster.NodeID) []forwarded {
+	var ended []forwarded
+	f.mu.Lock()
+	for id, e := range f.byID {
+		if e.node == gone || e.deadline != 0 && now >= e.deadline {
+			ended = append(ended, e)
+			delete(f.byID, id)
+		}
+	}
+	f.mu.Unlock()
+	slices.SortFunc(ended, func(a, b forwarded) int { return cmp.Compare(a.id, b.id) })
+	return ended
+}

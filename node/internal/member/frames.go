@@ -1,0 +1,225 @@
+package member
+
+import (
+	"fmt"
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// Session is a node's state for one connection. Only the goroutine that receives the connection's
+// frames uses it.
+type Session struct {
+	Class Class
+	Peer  cluster.NodeID // the node at the other end; zero for a client
+	// Stripe numbers the connections of one class with a node; see Host.SendStriped.
+	Stripe int
+	// Number differs between connections, so that they update different counters.
+	Number uint32
+	// Limits are the restrictions of a client's credentials; nil means none.
+	Limits *Limits
+
+	epoch     uint64          // numbering.epoch of the first map that the client got
+	refusedAt cluster.Instant // see warnRepeats
+	told      []told          // per namespace, the voters last sent to the client
+	accepts   []bool          // per namespace, whether it accepts records from the linked cluster
+
+	pace    queueClock
+	seen    uint32 // number of single-record requests, for sampling
+	req     txn.Request
+	rep     wire.Replicate
+	res     wire.Resolve
+	batch   wire.Batch
+	digests []record.Digest // the digests in batch
+	routes  []uint64        // the route of each digest before it was read
+	scan    scanner
+	migrate wire.Migrate
+	reply   wire.Reply
+	body    []byte // scratch for a record read
+	out     []byte // scratch for a batch reply
+	held    *held  // responses that wait for Drained; nil if none
+}
+
+// Receive handles a frame from a client or another node. payload is valid only during the call, and
+// Receive may modify it. The caller passes the frames of one connection in order, one at a time,
+// and calls Drained when no more have arrived.
+func (n *Node) Receive(c Conn, s *Session, h wire.Header, payload []byte) {
+	if s.held != nil {
+		s.came()
+	}
+	ok := false
+	switch s.Class {
+	case Client:
+		ok = n.fromClient(c, s, h, payload)
+	case Replication:
+		ok = n.fromReplica(c, s, h, payload)
+	case Bulk:
+		ok = h.Kind == wire.KindMigrate
+		if ok {
+			n.receiveMigrate(c, s, payload)
+		}
+	case Control:
+		ok = n.fromMember(c, s, h, payload)
+	}
+	if !ok {
+		c.Close(fmt.Errorf("%w: kind %d on a %v connection", wire.ErrFrame, h.Kind, s.Class))
+	}
+}
+
+func (n *Node) fromClient(c Conn, s *Session, h wire.Header, payload []byte) bool {
+	ofScan := h.Flags & scanFlags
+	once := h.Flags&wire.FlagOnce != 0
+	h.Flags &= wire.FlagStages | wire.FlagUnconfirmed | wire.FlagReplica // only nodes forward
+	if namesNamespace(h.Kind) && len(payload) > 0 && !n.translate(c, s, h, payload) {
+		return true
+	}
+	if s.Limits != nil && !n.allows(s.Limits, h.Kind, payload) {
+		n.refuse(s.Limits)
+		c.Put(wire.Header{Kind: wire.KindReply, ID: h.ID}, &wire.Reply{Status: wire.StatusNotAllowed})
+		return true
+	}
+	if !once && n.mustBeOnce(h.Kind, payload) {
+		n.warnRepeats(s)
+		c.Put(wire.Header{Kind: wire.KindReply, ID: h.ID}, &wire.Reply{Status: wire.StatusStrong})
+		return true
+	}
+	switch h.Kind {
+	case wire.KindHello:
+		n.hello(c, s, h.Flags, payload)
+	case wire.KindGet, wire.KindGetHeader, wire.KindPut, wire.KindDelete, wire.KindTouch, wire.KindOperate:
+		n.request(c, s, h, payload)
+	case wire.KindBatchGet, wire.KindBatchPut:
+		n.receiveBatch(c, s, h, payload)
+	case wire.KindScan:
+		h.Flags |= ofScan
+		n.receiveScan(c, s, h, payload)
+	case wire.KindConfirm:
+		n.answerConfirm(c, h, payload)
+	default:
+		return n.fromLink(c, s, h, payload)
+	}
+	return true
+}
+
+func (n *Node) fromReplica(c Conn, s *Session, h wire.Header, payload []byte) bool {
+	switch h.Kind {
+	case wire.KindReplicate, wire.KindAdopt, wire.KindResolve:
+		n.replicate(c, s, h, payload)
+	case wire.KindReplicated, wire.KindResolved:
+		n.replicated(c, s, h, payload)
+	case wire.KindReply:
+		n.forwardReply(c, h, payload)
+	case wire.KindConfirm:
+		n.answerConfirm(c, h, payload)
+	case wire.KindConfirmed:
+		n.heardConfirm(c, s.Peer, h, payload)
+	case wire.KindGet, wire.KindGetHeader, wire.KindPut, wire.KindDelete, wire.KindTouch, wire.KindOperate:
+		if len(payload) > 0 && !n.namesOwnSpace(s.Peer, h.ID, payload[0]) {
+			c.Reply(wire.Header{Kind: wire.KindReply, ID: h.ID}, &wire.Reply{Status: wire.StatusNotMaster})
+			break
+		}
+		h.Flags |= wire.FlagForwarded
+		n.request(c, s, h, payload)
+	default:
+		return false
+	}
+	return true
+}
+
+// Note handles a frame of class Note from another node. It does not block.
+func (n *Node) Note(c Conn, from cluster.NodeID, h wire.Header, payload []byte) {
+	switch h.Kind {
+	case wire.KindConfirm:
+		n.answerConfirm(c, h, payload)
+	case wire.KindConfirmed:
+		n.heardConfirm(c, from, h, payload)
+	default:
+		c.Close(badFrame(nil))
+	}
+}
+
+func (n *Node) fromMember(c Conn, s *Session, h wire.Header, payload []byte) bool {
+	switch {
+	case h.Kind == wire.KindProgress:
+		n.heardProgress(c, s.Peer, h, payload)
+	case h.Kind == wire.KindCutoffs:
+		n.heardCutoffs(c, s.Peer, payload)
+	case h.Kind == wire.KindSeal:
+		n.heardSeal(c, s.Peer, payload)
+	case h.Kind == wire.KindLosses || h.Kind == wire.KindLossesKnown:
+		// Only older releases send these. This node counts its discarded writes itself.
+	case h.Kind >= wire.KindPrepare && h.Kind <= wire.KindWant:
+		m, err := wire.ParseViewMessage(h.Kind, slices.Clone(payload))
+		if err != nil {
+			c.Close(err)
+			break
+		}
+		n.host.Post(func(now cluster.Instant) { n.ctl.ms.Receive(now, s.Peer, m) })
+	default:
+		return false
+	}
+	return true
+}
+
+func (n *Node) receiveMigrate(c Conn, s *Session, payload []byte) {
+	m := &s.migrate
+	if err := m.Parse(payload); err != nil {
+		c.Close(err)
+	} else if int(m.Namespace) < len(n.spaces) { // otherwise it was meant for an earlier process of this node
+		n.spaces[m.Namespace].receiveMigrate(s.Peer, m)
+	}
+}
+
+// replicate handles a replica write, an adoption or a duplicate resolution query from another node.
+func (n *Node) replicate(c Conn, s *Session, h wire.Header, payload []byte) {
+	var err error
+	var space uint8
+	var pid int
+	if h.Kind == wire.KindResolve {
+		err = s.res.Parse(payload)
+		space, pid = s.res.Namespace, s.res.Digest.Partition()
+	} else {
+		err = s.rep.Parse(payload)
+		space, pid = s.rep.Namespace, s.rep.Digest.Partition()
+	}
+	if err != nil {
+		c.Close(err)
+		return
+	}
+	if int(space) >= len(n.spaces) {
+		return // meant for an earlier process of this node; the sender retries in the next View
+	}
+	n.spaces[space].run(pid, func(core *txn.Core) { core.Receive(n.Now(), txn.Origin{Conn: c, ID: h.ID}, h.Kind, &s.rep, &s.res) })
+	n.spaces[space].checkRoom(pid)
+}
+
+// replicated passes a response to the transaction core that sendTxn encoded in the frame ID.
+func (n *Node) replicated(c Conn, s *Session, h wire.Header, payload []byte) {
+	id, space, shard := h.ID>>16, int(uint8(h.ID>>8)), int(uint8(h.ID))
+	if space >= len(n.spaces) || shard >= len(n.spaces[space].shards) || len(payload) < 1 {
+		c.Close(badFrame(nil))
+		return
+	}
+	if h.Kind == wire.KindReplicated {
+		n.spaces[space].runShard(shard, func(core *txn.Core) { core.Replicated(n.Now(), s.Peer, id, wire.Status(payload[0])) })
+		return
+	}
+	var res wire.Resolved
+	if err := res.Parse(payload); err != nil {
+		c.Close(err)
+		return
+	}
+	n.spaces[space].runShard(shard, func(core *txn.Core) { core.ResolvedBy(n.Now(), s.Peer, id, &res) })
+}
+
+// badFrame returns the error with which to close a connection that sent a bad frame. err is the
+// parse error, or nil if the frame refers to something unknown.
+func badFrame(err error) error {
+	if err != nil {
+		return err
+	}
+	return fmt.Errorf("%w: it refers to something that this node does not have", wire.ErrFrame)
+}

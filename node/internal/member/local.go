@@ -1,0 +1,104 @@
+package member
+
+import (
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// Caller is a client in the same process as the node, which needs no connection.
+type Caller interface {
+	// Replied receives the response to the request with the given id. It is called under locks, so
+	// it must not block or call the Node. r is valid only during the call.
+	Replied(id uint64, r *wire.Reply)
+}
+
+// Lookup serves a get immediately if this node is the record's master and the record is in memory.
+// Otherwise it returns false, and the caller must use Ask. It appends the record to dst, and r.Bins
+// aliases that memory.
+func (n *Node) Lookup(space int, d *record.Digest, dst []byte) (r wire.Reply, body []byte, ok bool) {
+	s := n.spaces[space]
+	if s.votes != nil { // a majority has to confirm the View first
+		return r, dst, false
+	}
+	read, ok := s.begin(d)
+	if !ok {
+		return r, dst, false
+	}
+	read.meta, read.body, read.found, ok = s.store.GetNow(d, dst)
+	now := n.Now()
+	if !ok || !s.valid(&read, d, now) {
+		return r, dst, false
+	}
+	s.fastReads.add(uint32(d.Partition()), 1)
+	return read.reply(now, true), read.body, true
+}
+
+// Ask runs a Caller's single-record request, forwarding it to the record's master if necessary.
+// q.From.Conn must be the Caller, which may get the response before Ask returns. q is valid only
+// during the call.
+func (n *Node) Ask(q *txn.Request) {
+	s := n.spaces[q.Namespace]
+	if n.leaving.Load() && !n.inView() {
+		n.reply(q.From, &wire.Reply{Status: wire.StatusShuttingDown})
+		return
+	}
+	if s.skipsReadTouch(q) {
+		n.reply(q.From, &wire.Reply{})
+		return
+	}
+	s.reserveRecord(q)
+	if s.waits && s.votes == nil && (q.Kind == wire.KindGet || q.Kind == wire.KindGetHeader) {
+		if _, _, _, ready := s.store.GetNow(&q.Digest, nil); !ready {
+			s.fetchGet(q)
+			return
+		}
+	}
+	s.request(q)
+}
+
+// skipsReadTouch reports whether q is a read-touch that, according to the index, is not due. Most
+// are not due, and so cost neither the shard's lock nor a device read.
+func (s *Space) skipsReadTouch(q *txn.Request) bool {
+	percent, ok := q.ReadTouch(q.Kind)
+	if !ok || !s.Serves(q.Digest.Partition()) {
+		return false
+	}
+	m, found := s.store.Meta(&q.Digest)
+	_, due := m.Renewed(uint32(s.n.Now().WallMS/1000), percent)
+	return found && !due
+}
+
+// ScanPage runs q and sends the wire.ScanReply to c.
+func (n *Node) ScanPage(c Conn, q wire.Scan) {
+	p := &scanner{n: n, space: n.spaces[q.Namespace], conn: c, q: q}
+	if p.space.waits && n.host.Fetch(p.space, p) {
+		return
+	}
+	p.Read()
+	p.Done()
+}
+
+// Replicas returns a namespace's View, and a function that appends the members that hold a
+// partition, acting master first. Both are nil before the first View.
+func (n *Node) Replicas(space int) (v *cluster.View, of func(pid int, dst []uint16) []uint16) {
+	s := n.spaces[space]
+	c := s.Committed()
+	if c == nil {
+		return nil, nil
+	}
+	return c.View, func(pid int, dst []uint16) []uint16 {
+		master, ok := s.Master(pid)
+		if !ok || int(master) >= len(c.View.Members) {
+			return dst
+		}
+		dst = append(dst, master)
+		for _, m := range c.Plan.Parts[pid].Replicas {
+			if m != master {
+				dst = append(dst, m)
+			}
+		}
+		return dst
+	}
+}

@@ -1,0 +1,269 @@
+// Package member implements a node's logic without I/O. It connects the protocol cores:
+// heartbeat and membership, and for each namespace transactions and migration. It handles
+// incoming frames and View changes, and decides when the node may serve.
+//
+// It has no goroutines, sockets, files or clocks. Package server supplies real ones and package
+// sim virtual ones, so the simulator tests the production code.
+//
+// Invariant: between Freeze and the next commit, the node acknowledges no write and serves no
+// read. Freeze clears the lease and the routes (the partitions that this node serves) before the
+// membership core sends its acceptance.
+//
+// Only one goroutine at a time may call the control plane's methods (control.go). All other
+// methods, such as Receive, are safe for concurrent use.
+//
+// Lock order: a namespace's migration core, then one of its shards, then the leaf locks, then
+// those of the engine and of the Host. No code blocks under a lock: records on a device are read
+// by a Fetch (fetch.go).
+//
+// Start reading at Node, then Turn (control.go), commit (view.go), Receive (frames.go), request
+// (requests.go), and Space with its effects (effects.go).
+package member
+
+import (
+	"cmp"
+	"log/slog"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/disk"
+	"headroom/node/internal/inflight"
+	"headroom/node/internal/protocol/heartbeat"
+	"headroom/node/internal/protocol/membership"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/internal/protocol/wallclock"
+	"headroom/node/partition"
+	"headroom/node/wire"
+)
+
+// Class is the kind of a connection. Each kind of traffic has a connection of its
+// own, so that none delays another.
+type Class uint8
+
+// The classes. Client carries requests of clients; the others connect nodes.
+const (
+	Client Class = iota
+	Control
+	Replication
+	Bulk
+	// Note is not a connection. The frame is sent as a datagram, which is faster but may be lost,
+	// delayed or duplicated. Host.Send may use Replication instead.
+	Note
+)
+
+// String returns the name of the class.
+func (c Class) String() string {
+	return [...]string{"client", "control", "replication", "bulk", "note"}[min(c, Note)]
+}
+
+// Message is the payload of a frame: it appends itself to b.
+type Message interface {
+	Append(b []byte) []byte
+}
+
+// Conn is a connection on which frames arrive. Its methods may be called from any
+// goroutine and under any lock, as they only append to a buffer. A Message is valid
+// during the call only.
+type Conn interface {
+	// Put sends the response to the frame that is being received on this connection. It is flushed
+	// together with the responses to the frames that arrived with that frame.
+	Put(h wire.Header, m Message)
+	// Reply sends the response to an earlier frame.
+	Reply(h wire.Header, m Message)
+	// ReplyAll is Reply for n frames. The responses are flushed together, immediately if the
+	// network accepts them.
+	ReplyAll(n int, answer func(i int) (wire.Header, Message))
+	// Answer is Reply for messages that may be dropped, because the other side retries.
+	Answer(h wire.Header, m Message)
+	// Close closes the connection because of a frame that it delivered.
+	Close(reason error)
+	// Waited returns the time since the bytes of the current frame were read.
+	Waited() time.Duration
+}
+
+// Host provides a Node's clocks and I/O. Its methods must not block or call the Node, except
+// Persist and KeepNow, which may do both. Messages are valid only during the call.
+type Host interface {
+	// Now returns the monotonic time since the process started.
+	Now() cluster.Instant
+	// Clocks reads Now's clock and the machine's wall clock at the same moment. The
+	// wall clock is in nanoseconds since the Unix epoch.
+	Clocks() (now cluster.Instant, wall int64)
+
+	// SendPulse sends a heartbeat datagram to a peer, and Announce sends one to the multicast
+	// group.
+	SendPulse(o *heartbeat.Outgoing)
+	Announce(p *wire.Pulse)
+	// Connect sets the nodes to keep connections with, and their addresses.
+	Connect(peers map[cluster.NodeID]string)
+	// Send sends a frame to another node. It reports whether a connection accepted the frame.
+	Send(to cluster.NodeID, c Class, h wire.Header, m Message) bool
+	// SendStriped is Send for a class that may have several connections with a node, called stripes.
+	// key selects the stripe, and Send uses stripe 0. Frames with the same key arrive in order
+	// unless a stripe opens, closes or is full.
+	SendStriped(to cluster.NodeID, c Class, key int, h wire.Header, m Message) bool
+	// Reaches reports whether the connections with a node are open and make progress. The Host
+	// replaces a single connection that hangs. Reconnect closes all of them, and opens new ones.
+	Reaches(peer cluster.NodeID) bool
+	Reconnect(peer cluster.NodeID)
+
+	// Persist stores the membership state for the next start of this node. If
+	// durable is set, the state must be on the device when Persist returns. It
+	// returns false if that is impossible; then the node promises nothing that
+	// relies on the state.
+	Persist(st *membership.State, durable bool) bool
+	// KeepNow calls Space.StoreCopies for a View that was just committed. It returns when the
+	// replica states are stored, or storing them has failed.
+	KeepNow(s *Space)
+	// Aside runs f, which may block on a device, in the background. The returned function waits for
+	// f to finish.
+	Aside(f func()) (await func())
+	// Fetch schedules f.Read, which blocks on the device of f's partition, and then f.Done. Both
+	// run without a lock. It returns false if the device's queue is full.
+	Fetch(s *Space, f Fetch) bool
+
+	// Post schedules f on the control plane, followed by a Turn. It returns false if the queue is
+	// full.
+	Post(f func(now cluster.Instant)) bool
+	// Wake requests a call of Space.TickMigration.
+	Wake(s *Space)
+	// PushMap requests a call of Node.PushMap, without delay if urgent.
+	PushMap(urgent bool)
+	// Keep requests a call of Space.StoreCopies.
+	Keep(s *Space)
+
+	// Event reports an event of heartbeat.
+	Event(e *heartbeat.Event)
+	// Frozen reports that a ballot was accepted.
+	Frozen(ballot cluster.ViewKey)
+	// Commit reports that a View is about to be installed.
+	Commit(c *wire.Commit)
+	// Stop ends the process, which cannot continue for the given reason.
+	Stop(reason string)
+	// Leave ends the process after a leaving node has handed everything over.
+	Leave(reason string)
+}
+
+// Config configures a Node. Node, Inc, Host, Rand and Log are required.
+type Config struct {
+	Node     cluster.NodeID
+	Inc      cluster.Incarnation
+	Rack     cluster.RackID
+	Witness  bool             // the node votes for strong namespaces, but holds no replicas
+	Cluster  string           // the cluster's name, as reported to clients
+	Deadline time.Duration    // timeout of requests that specify none
+	Number   uint8            // the cluster's number among linked clusters; zero if it has none
+	Accepts  []Accept         // the clusters and namespaces from which shipped records are accepted
+	Dir      disk.Dir         // stores the namespace numbers; may be nil
+	InFlight *inflight.Budget // accounts for the memory of requests; may be nil
+	Host     Host
+	Rand     func() *rand.Rand // returns a new source at each call
+	Log      *slog.Logger
+	// RoundTrip returns the network round-trip time to a peer, without waiting; nil: it is negligible.
+	RoundTrip func(peer cluster.NodeID) time.Duration
+	// MaxAbsence is how long nodes may be apart and still merge; zero:
+	// partition.MaxAbsence.
+	MaxAbsence time.Duration
+	// ClockTolerance is the largest difference between clocks that agree; zero:
+	// wallclock.DefaultTolerance.
+	ClockTolerance time.Duration
+	// Share, if not nil, lets several nodes in one process share the plan for a
+	// View. It returns the result of compute for the same commit.
+	Share func(c *wire.Commit, compute func() *Meaning) *Meaning
+	// Table places partitions on nodes; nil: partition.NewTable. It may return the same
+	// table for the same members.
+	Table func(v *cluster.View, rf int) *partition.Table
+}
+
+// Node is a node of the cluster. Call Open for each namespace, then Join.
+type Node struct {
+	cfg    Config
+	id     cluster.NodeID
+	host   Host
+	log    *slog.Logger
+	ctl    control
+	spaces []*Space
+
+	clock      clockState
+	forwards   forwards
+	progress   progress
+	clients    clients
+	reach      reach
+	absent     absentees
+	rejections rejections
+	arrival    arrival
+	origin     nodeOrigin
+
+	view          atomic.Pointer[cluster.View]
+	numbering     atomic.Pointer[numbering] // nil before the first View
+	excluded      atomic.Pointer[map[cluster.NodeID]exclusion]
+	heard         atomic.Pointer[Heard]
+	lease         atomic.Int64 // the cluster.Instant until which this node may serve
+	ahead         atomic.Int64 // nanoseconds by which the wall clock was ahead of the monotonic one at the last Awake
+	committedMS   atomic.Int64 // see CommittedMS
+	frozen        atomic.Bool
+	leaving       atomic.Bool
+	quiesced      atomic.Bool            // by an operator, or because no device works; a restart ends it
+	withdrawn     atomic.Bool            // see Withdraw
+	problem       atomic.Pointer[string] // why this node has permanently stopped serving, or nil
+	forwardsSince atomic.Int64           // cluster.Instant; see forwardsEnded
+	overdue       atomic.Uint64
+	refused       refusals
+}
+
+// New returns a Node without namespaces that is in no cluster.
+func New(cfg Config) *Node {
+	cfg.MaxAbsence = cmp.Or(cfg.MaxAbsence, partition.MaxAbsence)
+	cfg.ClockTolerance = cmp.Or(cfg.ClockTolerance, wallclock.DefaultTolerance)
+	if cfg.Table == nil {
+		cfg.Table = partition.NewTable
+	}
+	n := &Node{cfg: cfg, id: cfg.Node, host: cfg.Host, log: cfg.Log}
+	now, wall := n.host.Clocks()
+	n.clock.core = wallclock.New(now, wall/1e6)
+	return n
+}
+
+// ID returns the node's ID.
+func (n *Node) ID() cluster.NodeID { return n.id }
+
+// Spaces returns the namespaces in the order in which they were opened.
+func (n *Node) Spaces() []*Space { return n.spaces }
+
+// View returns the View that this node has committed, or nil before the first.
+func (n *Node) View() *cluster.View { return n.view.Load() }
+
+// CommittedMS returns when the current View took effect on this node, in milliseconds since the
+// Unix epoch. It returns zero if it has not yet.
+func (n *Node) CommittedMS() int64 { return n.committedMS.Load() }
+
+// IsFrozen reports whether this node is frozen for a View change.
+func (n *Node) IsFrozen() bool { return n.frozen.Load() }
+
+// Problem returns the reason why this node has permanently stopped serving, or "".
+func (n *Node) Problem() string {
+	if p := n.problem.Load(); p != nil {
+		return *p
+	}
+	return ""
+}
+
+// Overdue returns the number of requests that arrived too late to be worth serving.
+func (n *Node) Overdue() uint64 { return n.overdue.Load() }
+
+// Forwarded returns the number of forwarded requests in flight.
+func (n *Node) Forwarded() int { return n.forwards.len() }
+
+// Now reads the node's clocks once.
+func (n *Node) Now() txn.Now {
+	now, wall := n.host.Clocks()
+	return txn.Now{Mono: now, WallMS: n.clock.core.NowMS(now), Lease: n.leaseAt(now, wall)}
+}
+
+// inView reports whether this node, in this incarnation, is a member.
+func (n *Node) inView() bool {
+	v := n.view.Load()
+	return v != nil && v.Has(n.id, n.cfg.Inc)
+}

@@ -1,0 +1,231 @@
+package member
+
+import (
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/disk/faulty"
+	"headroom/node/internal/protocol/heartbeat"
+	"headroom/node/internal/protocol/membership"
+	"headroom/node/record"
+	"headroom/node/storage"
+	"headroom/node/wire"
+)
+
+// alone is a machine without a network, whose time the test moves.
+type alone struct {
+	now    cluster.Instant
+	node   *Node
+	pulses []*wire.Pulse
+	posted []func(cluster.Instant)
+	slow   bool // the disk hangs
+	aside  []func()
+}
+
+func (h *alone) Now() cluster.Instant             { return h.now }
+func (h *alone) Clocks() (cluster.Instant, int64) { return h.now, int64(h.now) + 1e18 }
+func (h *alone) SendPulse(o *heartbeat.Outgoing)  { h.pulses = append(h.pulses, o.Pulse) }
+func (h *alone) Post(f func(cluster.Instant)) bool {
+	h.posted = append(h.posted, f)
+	return true
+}
+func (h *alone) Announce(*wire.Pulse)                                  {}
+func (h *alone) Connect(map[cluster.NodeID]string)                     {}
+func (alone) Reaches(cluster.NodeID) bool                              { return true }
+func (alone) Reconnect(cluster.NodeID)                                 {}
+func (h *alone) Send(cluster.NodeID, Class, wire.Header, Message) bool { return false }
+func (h *alone) Persist(*membership.State, bool) bool                  { return true }
+func (h *alone) KeepNow(*Space)                                        {}
+func (h *alone) Fetch(*Space, Fetch) bool                              { return false }
+func (h *alone) Wake(*Space)                                           {}
+func (h *alone) PushMap(bool)                                          {}
+func (h *alone) Keep(*Space)                                           {}
+func (h *alone) Event(*heartbeat.Event)                                {}
+func (h *alone) Frozen(cluster.ViewKey)                                {}
+func (h *alone) Commit(*wire.Commit)                                   {}
+func (h *alone) Stop(string)                                           {}
+func (h *alone) Leave(string)                                          {}
+
+func (*alone) SendStriped(cluster.NodeID, Class, int, wire.Header, Message) bool { return false }
+
+func (h *alone) Aside(f func()) func() {
+	f = sync.OnceFunc(f)
+	if h.aside = append(h.aside, f); !h.slow {
+		f()
+	}
+	return f
+}
+
+// run lets time pass in steps of a millisecond.
+func (h *alone) run(d time.Duration) {
+	for end := h.now.Add(d); h.now < end; h.now = h.now.Add(time.Millisecond) {
+		h.node.Awake(h.Clocks())
+		for _, f := range h.posted {
+			f(h.now)
+		}
+		h.posted = nil
+		h.node.Turn(h.now)
+	}
+}
+
+func startAlone(t testing.TB) *alone {
+	t.Helper()
+	store, err := storage.Open(storage.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { store.Close() })
+	h := &alone{now: 1}
+	h.node = New(Config{Node: 2, Inc: 1, Cluster: "test", Deadline: time.Second, Host: h, Log: slog.New(slog.DiscardHandler),
+		Rand: func() *rand.Rand { return rand.New(rand.NewPCG(1, 1)) }})
+	if _, err := h.node.Open(SpaceConfig{Name: "default", RF: 2, Store: store}); err != nil {
+		t.Fatal(err)
+	}
+	h.node.Join(Joining{Addr: "10.0.0.2:1"})
+	h.run(2 * time.Second)
+	if v := h.node.View(); v == nil || len(v.Members) != 1 {
+		t.Fatalf("after two seconds alone it holds %v, want a View of itself", v)
+	}
+	return h
+}
+
+// caller is a client's connection that keeps the last answer.
+type caller struct {
+	t       *testing.T
+	session Session
+	reply   wire.Reply
+	answers int
+}
+
+func (c *caller) Put(_ wire.Header, m Message) {
+	c.answers++
+	if err := c.reply.Parse(m.Append(nil)); err != nil {
+		c.t.Error(err)
+	}
+}
+func (c *caller) Reply(h wire.Header, m Message)  { c.Put(h, m) }
+func (c *caller) Answer(h wire.Header, m Message) { c.Put(h, m) }
+func (c *caller) ReplyAll(n int, answer func(i int) (wire.Header, Message)) {
+	for i := range n {
+		c.Put(answer(i))
+	}
+}
+func (c *caller) Close(reason error)    { c.t.Errorf("closed: %v", reason) }
+func (c *caller) Waited() time.Duration { return 0 }
+
+func (c *caller) ask(n *Node, k wire.Kind, q wire.Request) wire.Status {
+	c.t.Helper()
+	was := c.answers
+	n.Receive(c, &c.session, wire.Header{Kind: k, ID: 1}, q.Append(nil))
+	if c.answers != was+1 {
+		c.t.Fatalf("%d answers to one request", c.answers-was)
+	}
+	return c.reply.Status
+}
+
+func TestANodeAloneServesWhatItWasGiven(t *testing.T) {
+	h := startAlone(t)
+	c := &caller{t: t}
+	body, err := record.AppendBody(nil, "", record.Value{}, []record.Bin{{Name: "v", Value: record.Int(7)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	q := wire.Request{Digest: record.Digest{1, 2, 3}, TTL: wire.TTLNever, Body: body}
+	if s := c.ask(h.node, wire.KindGet, wire.Request{Digest: q.Digest}); s != wire.StatusNotFound {
+		t.Errorf("a get before the put: %v, want not found", s)
+	}
+	if s := c.ask(h.node, wire.KindPut, q); s != wire.StatusOK {
+		t.Fatalf("put: %v", s)
+	}
+	if s := c.ask(h.node, wire.KindGet, wire.Request{Digest: q.Digest}); s != wire.StatusOK {
+		t.Fatalf("get: %v", s)
+	}
+	v, _ := record.Bins(c.reply.Bins).Get("v")
+	if got, _ := v.Int(); got != 7 {
+		t.Errorf("get gives %v, want 7", got)
+	}
+}
+
+func TestARequestThatQueuedBeyondItsDeadlineIsRefused(t *testing.T) {
+	h := startAlone(t)
+	c := &caller{t: t}
+	q := wire.Request{Digest: record.Digest{1}, SentMS: uint32(time.Duration(h.now).Milliseconds()), DeadlineMS: 50}
+	if s := c.ask(h.node, wire.KindGet, q); s != wire.StatusNotFound {
+		t.Fatalf("a prompt get: %v, want not found", s)
+	}
+	h.run(100 * time.Millisecond) // the next one, sent as early, has queued since
+	if s := c.ask(h.node, wire.KindGet, q); s != wire.StatusTimeout || h.node.Overdue() != 1 {
+		t.Errorf("a get that queued for 100 ms of its 50: %v, %d overdue; want a timeout, counted", s, h.node.Overdue())
+	}
+}
+
+// The acceptance says until when this node has granted leases. Several events are
+// handled before effects are carried out: a pulse among them must not grant a
+// longer one.
+func TestNoPulseGrantsALeaseAfterFreeze(t *testing.T) {
+	h := startAlone(t)
+	hear := func(seq uint64, ask bool) {
+		h.node.Pulse(h.now, &wire.Pulse{Cluster: clusterKey("test"), To: 2, Node: 1, Inc: 1, Seq: seq, Sent: h.now, Ask: ask, Addr: "10.0.0.1:1"}, "10.0.0.1:1")
+	}
+	hear(1, false)
+	h.node.Turn(h.now)
+	h.pulses = nil
+	h.node.Freeze(cluster.ViewKey{Counter: 99, Proposer: 2, Inc: 1}, nil)
+	h.now = h.now.Add(10 * time.Millisecond)
+	hear(2, true)
+	h.node.settle(h.now)
+	if len(h.pulses) == 0 {
+		t.Fatal("a pulse that asks was not answered")
+	}
+	for _, p := range h.pulses {
+		if !p.Frozen {
+			t.Error("a pulse after the freeze grants a lease")
+		}
+	}
+}
+
+// The disk takes its time to store votes, and available namespaces must not wait for it.
+func TestAvailableNamespacesDoNotWaitForVotes(t *testing.T) {
+	h := startAlone(t)
+	n := h.node
+	store, err := storage.Open(storage.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { store.Close() })
+	bank, err := n.Open(SpaceConfig{Name: "bank", RF: 2, Store: store, Votes: faulty.NewDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.ctl.ms.Want(h.now)
+	h.run(time.Second)
+	h.slow = true
+	if _, err := n.SetRoster("bank", RosterChange{}); err != nil {
+		t.Fatal(err)
+	}
+	h.run(time.Second)
+	c := &caller{t: t}
+	if s := c.ask(n, wire.KindGet, wire.Request{Digest: record.Digest{1}}); s != wire.StatusNotFound || bank.Strong().Open || len(h.aside) != 1 {
+		t.Errorf("while votes are stored, an available namespace answers %v, the strong one is open: %v, after %d beginnings", s, bank.Strong().Open, len(h.aside))
+	}
+	h.slow = false
+	h.aside[0]()
+	h.run(10 * time.Millisecond)
+	if s := bank.Strong(); !s.Open || len(h.aside) != 2 {
+		t.Errorf("open %v (%s), votes stored %d times", s.Open, s.Why, len(h.aside))
+	}
+}
+
+// What a report tells must outlast a crash, so votes that are being stored come first.
+func TestAReportWaitsForTheVotes(t *testing.T) {
+	h := startAlone(t)
+	stored := false
+	h.node.ctl.sealing.await = func() { stored = true }
+	if h.node.Freeze(cluster.ViewKey{Counter: 99, Proposer: 2, Inc: 1}, nil); !stored {
+		t.Error("the report was made while votes were being stored")
+	}
+}

@@ -1,0 +1,219 @@
+package member
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"math"
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+	"headroom/node/partition"
+	"headroom/node/wire"
+)
+
+// Frames name a namespace by one byte, and members may have different namespaces.
+//
+// Between nodes the byte is the receiver's Space.ID, which the sender knows from the
+// receiver's report. Those frames carry the key of their View, so another process of the
+// receiver ignores them. Forwarded requests carry a hash of the name instead (forward.go).
+//
+// Clients use the positions in the partition map. All members of a View send the same
+// positions, and a namespace keeps its position when others are added or removed. So clients
+// of older releases, which cache the number and use it with every node, stay correct. A
+// number gets another name only when two clusters merge that gave it to different
+// namespaces, or after all 32 have been used. A connection that uses such a number is closed.
+
+// noSpace is the byte of a namespace that a node does not have.
+const noSpace = math.MaxUint8
+
+// idAt returns the Space.ID of this namespace on another member of its View.
+func (s *Space) idAt(peer cluster.NodeID) (id uint8, ok bool) {
+	c := s.plan.Load()
+	if c == nil {
+		return 0, false
+	}
+	i := c.View.Index(peer)
+	if i < 0 {
+		return 0, false
+	}
+	if planted.Is(planted.NamespaceByPosition) {
+		return s.id, true
+	}
+	return c.ids[i], c.ids[i] != noSpace
+}
+
+// assignNumbers merges the numbers that the members know, and gives one to each new
+// namespace. Older releases cannot change theirs, so they come first; then the members with
+// the most recent Views.
+func assignNumbers(configs []memberConfig) []string {
+	rank := func(c *memberConfig) uint64 {
+		if c.older {
+			return math.MaxUint64
+		}
+		return c.counter
+	}
+	configs = slices.Clone(configs)
+	slices.SortStableFunc(configs, func(a, b memberConfig) int { return cmp.Compare(rank(&b), rank(&a)) })
+	numbers := make([]string, wire.MaxNamespaces)
+	live := map[string]bool{}
+	for i := range configs {
+		for at, name := range configs[i].Numbers {
+			if numbers[at] == "" && !slices.Contains(numbers, name) {
+				numbers[at] = name
+			}
+		}
+		for _, name := range configs[i].names {
+			live[name] = true
+		}
+	}
+	for i := range configs {
+		for _, name := range configs[i].names {
+			if slices.Contains(numbers, name) {
+				continue
+			}
+			at := slices.Index(numbers, "")
+			if at < 0 { // reuse the number of a removed namespace
+				at = slices.IndexFunc(numbers, func(x string) bool { return !live[x] })
+			}
+			if at >= 0 { // otherwise clients cannot use it until all members have removed another namespace
+				numbers[at] = name
+			}
+		}
+	}
+	for len(numbers) > 0 && numbers[len(numbers)-1] == "" {
+		numbers = numbers[:len(numbers)-1]
+	}
+	return numbers
+}
+
+// numbering translates the numbers of clients under one View. It never changes.
+type numbering struct {
+	*Meaning
+	epoch  uint64                     // counts the Views of this process
+	spaces [wire.MaxNamespaces]*Space // indexed by number; nil if this node lacks the namespace
+	names  [wire.MaxNamespaces]string // the last name that each number had in this process
+	since  [wire.MaxNamespaces]uint64 // the epoch in which the number was reassigned; zero if never
+}
+
+// installNumbers makes the numbers of a View the ones that clients use.
+func (n *Node) installNumbers(m *Meaning) {
+	next := &numbering{Meaning: m, epoch: 1}
+	if last := n.numbering.Load(); last != nil {
+		next.epoch = last.epoch + 1
+		next.names, next.since = last.names, last.since
+	}
+	for at, name := range m.numbers {
+		if name == "" {
+			continue
+		}
+		if next.names[at] != "" && next.names[at] != name {
+			next.since[at] = next.epoch
+		}
+		next.names[at] = name
+		next.spaces[at], _ = n.spaceOf(name) // nil if this node does not have it
+	}
+	n.numbering.Store(next)
+	n.forgetRejections(m.View)
+	n.arrival.note(m, m.View.Index(n.id))
+	n.remember(m)
+}
+
+// ErrRenumbered is the reason for closing a client's connection on which a number could refer to
+// two namespaces. The client reconnects and gets the current map.
+var ErrRenumbered = errors.New("the namespaces have been renumbered; connect again")
+
+// namesNamespace reports whether a client's frame begins with the number of a namespace.
+func namesNamespace(k wire.Kind) bool {
+	return k >= wire.KindGet && k <= wire.KindBatchPut || k == wire.KindScan || isShipping(k)
+}
+
+func isShipping(k wire.Kind) bool {
+	return k == wire.KindShip || k == wire.KindSums || k == wire.KindOffer
+}
+
+// translate replaces the client's number at the start of payload by the Space.ID, or by
+// noSpace. It returns false if it has answered the frame or closed the connection instead.
+func (n *Node) translate(c Conn, s *Session, h wire.Header, payload []byte) bool {
+	x, number := n.numbering.Load(), int(payload[0])
+	retry := wire.StatusOK
+	payload[0] = noSpace
+	switch {
+	case x == nil:
+		retry = wire.StatusUnavailable
+	case number >= len(x.numbers):
+	case x.since[number] > s.epoch:
+		c.Close(ErrRenumbered)
+		return false
+	case x.spaces[number] != nil:
+		payload[0] = x.spaces[number].id
+	case x.Spaces[x.numbers[number]] != nil:
+		retry = wire.StatusNotMaster // other members have the namespace
+	}
+	if retry == wire.StatusOK || isShipping(h.Kind) { // links use their own response kinds
+		return true
+	}
+	c.Reply(wire.Header{Kind: wire.KindReply, ID: h.ID}, &wire.Reply{Status: retry})
+	return false
+}
+
+// knownNamespaces is what a node remembers of the cluster's namespaces across a restart.
+type knownNamespaces struct {
+	numbers  []string
+	had      []string // namespaces that this node has or had, and that some member still has
+	upgraded bool     // a View had no member of an older release
+	stored   string   // contents of the file
+}
+
+// The file namespacesFile holds knownNamespaces, encoded as partition.Settings.
+const (
+	namespacesFile  = "node.namespaces"
+	namespacesMagic = "HDRMNSP1"
+)
+
+// removed lists the namespaces that an earlier process of this node had and this one has not.
+func (n *Node) removed() []string {
+	return slices.DeleteFunc(slices.Clone(n.ctl.known.had), func(name string) bool {
+		return slices.ContainsFunc(n.spaces, func(s *Space) bool { return s.cfg.Name == name })
+	})
+}
+
+// remember records the namespaces of a View, and stores them if they have changed.
+func (n *Node) remember(m *Meaning) {
+	k := &n.ctl.known
+	k.numbers = m.numbers
+	k.had = slices.DeleteFunc(n.removed(), func(name string) bool { return m.Spaces[name] == nil })
+	for _, s := range n.spaces {
+		k.had = append(k.had, s.cfg.Name)
+	}
+	k.had = k.had[max(0, len(k.had)-partition.MaxNamespaces):]
+	k.upgraded = k.upgraded || !slices.ContainsFunc(m.configs, func(c memberConfig) bool { return c.older })
+	b := (&partition.Settings{Numbers: k.numbers, Removed: k.had}).Append(nil)
+	if n.cfg.Dir == nil || !k.upgraded || string(b) == k.stored {
+		return
+	}
+	if err := writeChecked(n.cfg.Dir, namespacesFile, namespacesMagic, b); err != nil {
+		n.log.Warn("cannot store the namespace numbers", "err", err)
+		return
+	}
+	k.stored = string(b)
+}
+
+// recall loads what remember stored. Without it, the node learns the numbers from the others.
+func (n *Node) recall() {
+	if n.cfg.Dir == nil {
+		return
+	}
+	b, err := readChecked(n.cfg.Dir, namespacesFile, namespacesMagic)
+	var s *partition.Settings
+	if err == nil {
+		s, err = partition.ParseSettings(b)
+	}
+	switch {
+	case err == nil:
+		n.ctl.known = knownNamespaces{numbers: s.Numbers, had: s.Removed, upgraded: true, stored: string(b)}
+	case !errors.Is(err, fs.ErrNotExist):
+		n.log.Warn("ignoring the stored namespace numbers", "err", err)
+	}
+}

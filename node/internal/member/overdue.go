@@ -1,0 +1,67 @@
+package member
+
+import (
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/record"
+	"headroom/node/retention"
+	"headroom/node/storage"
+	"headroom/node/wire"
+)
+
+const (
+	// overdueDeadline is the timeout for deleting an expired record. The reaper's next pass retries
+	// a failed delete.
+	overdueDeadline = 2 * time.Second
+)
+
+// seenBy records a partition's newest version at a point in monotonic time.
+type seenBy struct {
+	at      cluster.Instant
+	version record.Version
+}
+
+// reapStrong is Reap for a strong namespace. The master deletes expired records with ordinary
+// writes, so that all readers agree. The age of a tombstone is not taken from a wall clock. Instead
+// it is removed when it is no newer than the version that was newest a while ago.
+func (s *Space) reapStrong(pid int, wallMS int64, horizon time.Duration) (removed, buried int) {
+	now, seen := s.n.host.Now(), &s.votes.seen[pid]
+	ripe := seen.at != 0 && now.Sub(seen.at) >= min(horizon, retention.StrongTombstones)
+	limit, newest := seen.version, record.Version{}
+	serves := s.Serves(pid)
+	var dead, overdue []record.DigestVersion
+	var reaped storage.Watermark // an expired record stays until it is deleted, so Expiry remains zero
+	var cursor storage.Cursor
+	for done := false; !done; {
+		dead, overdue = dead[:0], overdue[:0]
+		cursor, done = s.store.Each(pid, cursor, reapVisit, func(d *record.Digest, m *record.Meta) {
+			if m.Version.Newer(newest) {
+				newest = m.Version
+			}
+			switch {
+			case m.Tombstone && ripe && !m.Version.Newer(limit):
+				dead = append(dead, record.DigestVersion{Digest: *d, Version: m.Version})
+			case serves && m.Expired(uint32(wallMS/1000)):
+				overdue = append(overdue, record.DigestVersion{Digest: *d, Version: m.Version})
+			}
+		})
+		for i := range dead {
+			reaped.Tombstones = max(reaped.Tombstones, dead[i].Version.Written()+1)
+			if s.remove(&dead[i]) {
+				removed++
+			}
+		}
+		for i := range overdue {
+			s.request(&txn.Request{Request: wire.Request{Namespace: s.id, Digest: overdue[i].Digest}, Only: overdue[i].Version,
+				Kind: wire.KindDelete, Forwarded: true, Deadline: now.Add(overdueDeadline)})
+		}
+		buried += len(overdue)
+	}
+	s.store.MarkReaped(pid, reaped)
+	if ripe || seen.at == 0 {
+		*seen = seenBy{now, newest}
+	}
+	return removed, buried
+}

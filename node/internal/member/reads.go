@@ -1,0 +1,75 @@
+package member
+
+import (
+	"sync/atomic"
+
+	"headroom/node/internal/planted"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// read is an optimistic read that skips the shard's lock. The caller reads the record first.
+// Space.valid then checks that this node served the partition throughout, and that no write of the
+// record is in flight. A node that was paused in between therefore does not return stale data.
+type read struct {
+	space  *Space
+	source *atomic.Uint64 // the entry of routes or replicaRoutes that allows the read
+	route  uint64         // the value of source before the record was read
+	meta   record.Meta
+	body   []byte
+	found  bool
+}
+
+// begin starts a read if this node serves the partition. The caller then reads the record.
+func (s *Space) begin(d *record.Digest) (r read, serves bool) {
+	r.space = s
+	r.source = &s.routes[d.Partition()]
+	r.route = r.source.Load()
+	return r, r.route&1 == 1 && !(planted.Is(planted.LeaseBeforeRead) && s.leaseOver())
+}
+
+// valid reports whether the result of a read may be returned at now.
+func (s *Space) valid(r *read, d *record.Digest, now txn.Now) bool {
+	return (now.Mono < now.Lease || planted.Is(planted.LeaseBeforeRead)) && r.source.Load() == r.route && s.settled(d)
+}
+
+// reply returns the response to a get of the record.
+func (r *read) reply(now txn.Now, withBins bool) wire.Reply {
+	if r.found && r.space.truncated(r.meta.Version, r.body) {
+		return wire.Reply{Status: wire.StatusNotFound}
+	}
+	if r.found && r.meta.Unreadable {
+		return wire.Reply{Status: wire.StatusUnavailable}
+	}
+	if !r.found || !r.meta.Live(uint32(now.WallMS/1000)) {
+		return wire.Reply{Status: wire.StatusNotFound}
+	}
+	out := wire.Reply{Generation: r.meta.Generation, Expiry: r.meta.Expiry}
+	if withBins {
+		out.Bins = record.Body(r.body).RawBins()
+	}
+	return out
+}
+
+// judgedAt returns the time against which a read checks expiry. It is zero in a strong namespace,
+// where an expired record exists until its master has deleted it.
+func (s *Space) judgedAt(wallMS int64) int64 {
+	if s.votes != nil && !planted.Is(planted.ExpiredByOwnClock) {
+		return 0
+	}
+	return wallMS
+}
+
+// Serves reports whether this node serves the partition while it holds a lease.
+func (s *Space) Serves(pid int) bool { return s.routes[pid].Load()&1 == 1 }
+
+// settled reports whether the version that was read before this call is on every member that must
+// have it. If not, the write could still be lost, and the read must go through request, which
+// waits.
+func (s *Space) settled(d *record.Digest) bool { return s.unsettled[slotOf(d)].Load() == 0 }
+
+// request runs a single-record request whose deadline is set.
+func (s *Space) request(q *txn.Request) {
+	s.run(q.Digest.Partition(), func(core *txn.Core) { core.Request(s.n.Now(), q) })
+}

@@ -1,0 +1,72 @@
+package member
+
+import (
+	"fmt"
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/roster"
+)
+
+// replication returns the cluster's progress under v, and the reason why some available partition
+// may have fewer complete replicas than v assigns to it. The reason is "" only if every member has
+// reported, under v, that it has nothing left to migrate.
+func (n *Node) replication(v *cluster.View) (sum Progress, why string) {
+	switch {
+	case v == nil:
+		return sum, "this node is not a member of a cluster"
+	case n.frozen.Load():
+		return sum, "a view change is in progress; try again in a second"
+	}
+	sum, silent := n.ClusterProgress(v)
+	switch {
+	case silent != 0:
+		return Progress{}, silent.String() + " has not reported its migration progress yet; try again in a second"
+	case sum.Moving:
+		why = "the cluster is still copying partitions"
+	case sum.Partitions > 0 && sum.Declined:
+		why = "some partitions are under-replicated because nodes have no space for them; start the missing node, or add capacity"
+	case sum.Partitions > 0:
+		why = "some partitions are under-replicated until the missing node returns or migrate-fill-delay ends"
+	}
+	return sum, why
+}
+
+// whyDegraded returns the reason why a partition is unavailable or under-replicated in v, or "".
+func (n *Node) whyDegraded(v *cluster.View) string {
+	sum, why := n.replication(v)
+	if sum.Unavailable > 0 {
+		return "some partitions are already unavailable"
+	}
+	return why
+}
+
+// WhyNotRedundant returns the reason why the cluster tolerates fewer failures than its members
+// allow, or "". Every partition must be available and fully replicated, and this node must vote
+// in each roster that lists it. Unlike SafeToStop, it accepts a cluster that tolerates no failure
+// by design, such as a single node.
+func (n *Node) WhyNotRedundant() string {
+	if why := n.whyDegraded(n.view.Load()); why != "" {
+		return why
+	}
+	for _, s := range n.spaces {
+		if s.lostVote() {
+			return fmt.Sprintf("this node is on the roster of namespace %s but has no vote; see headroom-node roster", s.cfg.Name)
+		}
+	}
+	return ""
+}
+
+// lostVote reports whether the roster of a strong-consistency namespace lists this node, but its
+// vote does not count. That happens when its data directory was lost or replaced by an older copy.
+func (s *Space) lostVote() bool {
+	if s.votes == nil {
+		return false
+	}
+	x := s.votes.shown.Load()
+	if x == nil {
+		return false
+	}
+	listed := slices.ContainsFunc(x.ruling.InForce().Voters, func(v roster.Voter) bool { return v.Node == s.n.id })
+	return listed && !slices.Contains(x.ruling.Voters(x.members), s.n.id)
+}

@@ -1,0 +1,104 @@
+package member
+
+import (
+	"sync"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/txn"
+)
+
+// repairEvery is the minimum interval between requests for a new View because replicas were lost or
+// may have diverged. Repairs within the interval share one View.
+const repairEvery = time.Second
+
+// repairs tracks a namespace's lost replicas until this node's next report.
+type repairs struct {
+	mu    sync.Mutex      // guards slots
+	slots []int           // failed devices
+	at    cluster.Instant // earliest time for the next View request
+}
+
+// DeviceFailed reports that a device was marked failed. Writes that were waiting to become durable
+// are in doubt. This node's next report lists the device's replicas as lost.
+func (s *Space) DeviceFailed(slot int) {
+	s.gate.failed()
+	s.repairs.mu.Lock()
+	s.repairs.slots = append(s.repairs.slots, slot)
+	s.repairs.mu.Unlock()
+	s.n.host.Post(func(cluster.Instant) {}) // triggers a Turn; if the queue is full, one follows anyway
+}
+
+// RecordDamaged reports that a record of a partition is corrupt. In the next View the replicas are
+// compared, and this node gets the record from another. If no node has it, the record is
+// unavailable everywhere until it is rewritten; see record.Version.Damaged.
+func (s *Space) RecordDamaged(pid int) {
+	// Without a second replica there is nothing to compare. A returning replica is compared anyway.
+	if c := s.Committed(); c != nil && len(c.Plan.Parts[pid].WriteSet) > 1 {
+		s.differ.note([]txn.Lacking{{Partition: pid}}) // names no node, so the comparison does not wait for free space
+	}
+}
+
+// wantRepairs requests a new View if replicas were lost since this node's last report, or if they
+// may have diverged and can be compared.
+func (n *Node) wantRepairs(now cluster.Instant) {
+	for _, s := range n.spaces {
+		r := &s.repairs
+		wants := s.WantsRepair()
+		if wants {
+			s.quiesceWithoutDevice(now)
+		}
+		if !n.frozen.Load() && s.yielded.Swap(false) { // requests wait for that View
+			n.ctl.ms.Want(now)
+		}
+		if now < r.at {
+			continue
+		}
+		differ := s.WantsComparison()
+		if differ {
+			n.log.Info("comparing replicas to repair a corrupt record, or a write that was missed for lack of space",
+				"namespace", s.cfg.Name)
+		}
+		if differ || wants || s.wantsRefill(now) {
+			r.at = now.Add(repairEvery)
+			n.ctl.ms.Want(now)
+		}
+	}
+}
+
+// WantsRepair reports whether replicas were lost since this node's last report.
+func (s *Space) WantsRepair() bool {
+	s.repairs.mu.Lock()
+	defer s.repairs.mu.Unlock()
+	return len(s.repairs.slots) > 0
+}
+
+// quiesceWithoutDevice quiesces a node whose last device has failed. Other nodes
+// get its partitions, and it stays a member.
+func (s *Space) quiesceWithoutDevice(now cluster.Instant) {
+	n := s.n
+	if s.cfg.Dir == nil || s.store.Healthy() > 0 || n.quiesced.Swap(true) {
+		return
+	}
+	n.log.Error("all devices have failed, so this node is quiesced; replace the devices and restart it", "namespace", s.cfg.Name)
+	n.ctl.hb.SetQuiesced(now, true)
+	n.ctl.ms.SetSelf(now, n.self())
+}
+
+// refusesWrites reports whether this node rejects the namespace's writes. It still accepts deletes.
+func (s *Space) refusesWrites() bool { return s.store.Stats().StopWrites }
+
+// noteLost passes the lost replicas to the migration core, for the report that is about to be made.
+func (s *Space) noteLost() {
+	r := &s.repairs
+	r.mu.Lock()
+	slots := r.slots
+	r.slots = nil
+	r.mu.Unlock()
+	for _, slot := range slots {
+		pids := s.store.Lost(slot)
+		s.mig.mu.Lock()
+		s.mig.core.Lose(pids)
+		s.mig.mu.Unlock()
+	}
+}

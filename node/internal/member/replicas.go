@@ -1,0 +1,75 @@
+package member
+
+import (
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/wire"
+)
+
+// A client may read from a complete replica instead of the master. The replica needs a lease, as
+// a master does, so no later View has acknowledged a write without it. The master of the current
+// View acknowledges a write only after the replica has stored it, unless commit is master.
+
+// replicaRoute is the entry of Space.replicaRoutes for a complete replica in the View with that
+// tag. Like an entry of Space.routes, it is odd while the partition is served.
+func replicaRoute(viewTag uint64) uint64 { return viewTag<<1 | 1 }
+
+// beginGet starts a read as the master or, if the request allows it, as a replica in the
+// client's View.
+func (s *Space) beginGet(q *txn.Request) (r read, serves bool) {
+	r, serves = s.begin(&q.Digest)
+	if serves || !q.AnyReplica {
+		return r, serves
+	}
+	r.source = &s.replicaRoutes[q.Digest.Partition()]
+	r.route = replicaRoute(q.View)
+	return r, r.source.Load() == r.route
+}
+
+// allowReplica lets a replica serve the get q. If this node cannot, the client goes to the
+// master itself, so q is not forwarded.
+func allowReplica(q *txn.Request) { q.AnyReplica, q.Forwarded = true, true }
+
+// publishReplicaLocked starts serving reads from a partition's replica if it is complete, and
+// reports whether that is a change. The migration's lock is held.
+func (s *Space) publishReplicaLocked(pid int) bool {
+	if !s.mig.core.Complete(pid) {
+		return false
+	}
+	route := replicaRoute(s.plan.Load().View.Key.Tag())
+	return s.replicaRoutes[pid].Swap(route) != route
+}
+
+// replicaCompletedLocked is publishReplicaLocked within a View: it also notifies the clients.
+func (s *Space) replicaCompletedLocked(pid int) {
+	if s.publishReplicaLocked(pid) && s.n.clients.wantReplicas.Load() {
+		s.n.host.PushMap(false)
+	}
+}
+
+// listReplicas returns the partitions that this node serves as a replica in a View.
+func (n *Node) listReplicas(view cluster.ViewKey) *wire.Replicas {
+	m := &wire.Replicas{View: view, Namespaces: make([]wire.ReplicaSet, len(n.spaces))}
+	want := replicaRoute(view.Tag())
+	for i, s := range n.spaces {
+		m.Namespaces[i].Name = s.cfg.Name
+		for pid := range s.replicaRoutes {
+			if s.replicaRoutes[pid].Load() == want {
+				m.Namespaces[i].Add(pid)
+			}
+		}
+	}
+	return m
+}
+
+// pushReplicas sends subscribed clients the list of this node's complete replicas.
+func (n *Node) pushReplicas(to ...Conn) {
+	v := n.view.Load()
+	if v == nil || len(to) == 0 {
+		return
+	}
+	m := n.listReplicas(v.Key)
+	for _, c := range to {
+		c.Answer(wire.Header{Kind: wire.KindReplicas}, m) // a client that misses it reads from masters
+	}
+}

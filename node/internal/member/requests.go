@@ -1,0 +1,130 @@
+package member
+
+import (
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/wire"
+)
+
+// request handles a single-record request, from a client or forwarded by another node.
+func (n *Node) request(c Conn, s *Session, h wire.Header, payload []byte) {
+	q := &s.req
+	*q = txn.Request{Kind: h.Kind, From: txn.Origin{Conn: c, ID: h.ID}, Forwarded: h.Flags&wire.FlagForwarded != 0}
+	if err := q.Parse(payload); err != nil {
+		c.Close(err)
+		return
+	}
+	n.sample(c, s, q, h)
+	if n.leaving.Load() && !n.inView() {
+		n.reply(q.From, &wire.Reply{Status: wire.StatusShuttingDown})
+		return
+	}
+	if int(q.Namespace) >= len(n.spaces) {
+		n.reply(q.From, &wire.Reply{Status: wire.StatusNamespace})
+		return
+	}
+	space := n.spaces[q.Namespace]
+	if q.Forwarded && n.sheds(c, len(payload)) {
+		n.reply(q.From, &wire.Reply{Status: wire.StatusBusy})
+		return
+	}
+	gets := h.Kind == wire.KindGet || h.Kind == wire.KindGetHeader
+	if gets && h.Flags&wire.FlagReplica != 0 {
+		allowReplica(q)
+	}
+	if gets && space.votes != nil {
+		gets = false
+		if n.strongGet(c, s, space, q, h.Flags&wire.FlagUnconfirmed != 0) {
+			return
+		}
+	}
+	if gets && space.waits && space.mustRead(s, &q.Digest) {
+		if n.dueRequest(s, q) {
+			space.reserveRecord(q)
+			space.fetchGet(q)
+		}
+		return
+	}
+	if gets && n.fastGet(c, s, space, q) {
+		return
+	}
+	if n.dueRequest(s, q) {
+		space.reserveRecord(q)
+		space.request(q)
+	}
+}
+
+// dueRequest sets the deadline of a request. If it has passed, dueRequest rejects the request and
+// returns false.
+func (n *Node) dueRequest(s *Session, q *txn.Request) (ok bool) {
+	if q.Deadline, ok = n.due(s, n.host.Now(), q.SentMS, q.DeadlineMS); !ok {
+		n.reply(q.From, &wire.Reply{Status: wire.StatusTimeout})
+	}
+	return ok
+}
+
+// fastGet serves a get without the shard's lock if this node serves the partition.
+func (n *Node) fastGet(c Conn, s *Session, space *Space, q *txn.Request) (ok bool) {
+	r := &s.reply
+	if *r, ok = n.readNow(s, space, q); ok {
+		c.Put(n.single(q.From.ID, q.From.Marks, r.Status, r))
+	}
+	return ok
+}
+
+// readNow returns the response to a get, if this node serves the partition and need not wait. In a
+// strong namespace the response is valid only once a majority confirms the View.
+func (n *Node) readNow(s *Session, space *Space, q *txn.Request) (r wire.Reply, ok bool) {
+	m := q.From.Marks
+	if m != nil {
+		m.Executed = n.host.Now()
+	}
+	read, ok := space.beginGet(q)
+	if !ok {
+		return r, false
+	}
+	if space.waits {
+		read.meta, read.body, read.found, ok = space.store.GetNow(&q.Digest, s.body[:0])
+	} else {
+		read.meta, read.body, read.found = space.store.Get(&q.Digest, s.body[:0])
+	}
+	s.body = read.body[:0]
+	now := n.Now()
+	if !ok || !space.valid(&read, &q.Digest, now) {
+		return r, false
+	}
+	if m != nil {
+		m.Stored = now.Mono
+	}
+	if _, ok := n.due(s, now.Mono, q.SentMS, q.DeadlineMS); !ok {
+		return wire.Reply{Status: wire.StatusTimeout}, true
+	}
+	space.fastReads.add(s.Number, 1)
+	now.WallMS = space.judgedAt(now.WallMS)
+	return read.reply(now, q.Kind == wire.KindGet), true
+}
+
+// single builds the reply frame for a single-record request with status s. It records the latency
+// of a sampled request, and prepends the stages if the client wants them.
+func (n *Node) single(id uint64, m *txn.Marks, s wire.Status, r Message) (wire.Header, Message) {
+	if m != nil {
+		n.timed(m, s)
+		if m.Private {
+			m = nil
+		}
+	}
+	return n.stage(wire.Header{Kind: wire.KindReply, ID: id}, m, r)
+}
+
+// reply sends a reply to the origin of its request: a connection, an item of a
+// batch, or a Caller.
+func (n *Node) reply(to txn.Origin, r *wire.Reply) {
+	switch o := to.Conn.(type) {
+	case Conn:
+		o.Reply(n.single(to.ID, to.Marks, r.Status, r))
+	case *join:
+		o.set(int(to.ID), r, to.Marks)
+	case Caller:
+		o.Replied(to.ID, r)
+	}
+	n.reserve(to.Conn, -to.Reserved)
+}

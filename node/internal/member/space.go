@@ -1,0 +1,324 @@
+package member
+
+import (
+	"cmp"
+	"encoding/binary"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/contention"
+	"headroom/node/disk"
+	"headroom/node/internal/inflight"
+	"headroom/node/internal/protocol/migrate"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/lineage"
+	"headroom/node/partition"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// SpaceConfig configures a namespace. Name, RF and Store are required.
+type SpaceConfig struct {
+	Name         string
+	RF           int // the replication factor
+	CommitMaster bool
+	KeepDeletes  time.Duration // how long deletes are remembered; zero: partition.MaxAbsence
+	DefaultTTL   uint32        // seconds; zero: records never expire
+	EvictUsed    int           // the initial argument of Eviction.SetThreshold
+	// Fresh starts a partition from the most complete remaining replica when no member has a
+	// complete one.
+	Fresh bool
+	Store Store
+	// MaxRecord is the size of the largest record that Store accepts; zero means unknown.
+	MaxRecord int
+	// Dir holds the replica state file. It is nil if the records are only in memory.
+	Dir            disk.Dir
+	CommitToDevice bool // acknowledge when the write survives a crash
+	// Votes holds the votes file of a strong namespace. It is nil for other namespaces.
+	Votes disk.Dir
+	// Leased lets a strong namespace serve reads without confirmation by a majority. They may be
+	// stale if clocks run at different rates.
+	Leased bool
+
+	Shards int // transaction cores, at most 256; zero: 32
+	// Parallel lets several goroutines copy the records of migrations; see parallel.go. Host.Fetch
+	// then also gets the migration reads of a namespace in memory.
+	Parallel bool
+	// These are passed to migrate.Config.
+	Rate      float64
+	MaxActive int
+	Window    int
+	Reads     int
+	// Discarded, if not nil, is called for each version that this node counts as discarded by a
+	// merge. It is called under locks, like Host's methods.
+	Discarded func(d record.Digest, v record.Version, cause lineage.Cause)
+}
+
+// usualShards is the default number of transaction cores in a namespace. With 2 to 16 CPUs, two
+// requests rarely contend for one of 32 locks. A View change visits each core once.
+const usualShards = 32
+
+// ShardsFor returns SpaceConfig.Shards for a node with that many processors: two for each, so
+// that lock contention does not grow on large machines.
+func ShardsFor(processors int) int { return min(max(usualShards, 2*processors), 256) }
+
+// shard is one transaction core and its lock.
+type shard struct {
+	mu    contention.Mutex
+	core  *txn.Core
+	share inflight.Share // the core's share of the in-flight budget
+	_     [40]byte       // keeps neighbours off one cache line
+}
+
+// migrator holds the migration core and the migration lock, mu, which guards it.
+type migrator struct {
+	mu      contention.Mutex
+	core    *migrate.Core
+	outbox  outbox
+	storing sync.WaitGroup // calls of storeAhead; Add and Wait need mu
+	drainMu sync.Mutex
+	drained []int // partitions that the shards have finished draining
+}
+
+// Space is the part of a node that belongs to one namespace. Its partitions are spread over shards,
+// each with a transaction core. One migration core moves the replicas. Its methods may be called
+// from any goroutine unless documented otherwise.
+type Space struct {
+	n       *Node
+	id      uint8
+	nameTag uint64
+	cfg     SpaceConfig
+	store   Store
+	waits   bool // records may have to be read from a device
+	crashed bool // the last process did not close its devices
+	shards  []shard
+	mig     migrator
+
+	// routes lets a get skip the shard's lock, like a seqlock. Each entry is generation << 1 |
+	// served. A reader loads the route before and after it reads the store. If both values are
+	// equal and odd, this node served the partition throughout.
+	routes [cluster.Partitions]atomic.Uint64
+	moved  atomic.Uint64 // counts the changes of routes
+	// replicaRoutes is routes for reads from a replica: a replicaRoute, or zero.
+	replicaRoutes [cluster.Partitions]atomic.Uint64
+	// masters holds the member index of each partition's acting master.
+	masters [cluster.Partitions]atomic.Uint32
+	plan    atomic.Pointer[Committed]
+	// unsettled counts, by slotOf, the writes that are stored here but could still be lost. A read
+	// that finds a nonzero count after reading the record waits for the write.
+	unsettled [slots]atomic.Int32
+	mortal    atomic.Bool
+	// reaped is for each partition the greatest stamp that Reap has removed: see txn.Config.Reaped.
+	reaped [cluster.Partitions]atomic.Uint64
+
+	ships     []*shipping // one per link; immutable after Join
+	gate      gate
+	keeping   keeping
+	repairs   repairs
+	differ    differ
+	refill    refill
+	yielded   atomic.Bool // this node has drained partitions for the next View
+	declined  atomic.Bool // this node has declined replicas in the current View
+	votes     *votes      // nil: the namespace is not strong
+	discarded discarded
+
+	truncation truncation
+	provenance provenance
+	aside      setAside
+	uptimeAtMS int64 // the node time of the last update by StoreUptime
+	origin     spaceOrigin
+
+	// Guarded by mig.mu; see successors.go.
+	successors map[int]successors // by partition, from an earlier process, until the partition is served
+	hidden     []int              // partitions whose Full replica the last report listed as a Subset
+
+	Eviction    *Eviction
+	census      atomic.Pointer[census] // the latest result of takeCensus, or nil
+	fastReads   counter
+	reads       *Latency
+	writes      *Latency
+	hot         hot
+	reviveUntil atomic.Int64 // the cluster.Instant at which an operator's revive command expires
+	reviveTold  bool         // the last report included the command; belongs to the control plane
+}
+
+// slots is the number of counters over which a namespace's writes in flight are spread. A node has
+// tens of writes in flight, so fewer than one read in a thousand waits for a write to another
+// record. The counters take 64 KiB.
+const slots = 1 << 14
+
+// slotOf returns a record's counter: its partition number and two more bits of the digest.
+func slotOf(d *record.Digest) int { return int(binary.LittleEndian.Uint16(d[:])) % slots }
+
+// Open adds a namespace, which parks everything until the first View. Call it for all
+// namespaces before Join, sorted by name as in older releases.
+func (n *Node) Open(c SpaceConfig) (*Space, error) {
+	c.Shards = cmp.Or(c.Shards, usualShards)
+	s := &Space{
+		n:       n,
+		id:      uint8(len(n.spaces)),
+		nameTag: nameTag(c.Name),
+		cfg:     c,
+		store:   c.Store,
+		waits:   c.Store.Waits(),
+		shards:  make([]shard, c.Shards),
+		reads:   newLatency(),
+		writes:  newLatency(),
+	}
+	s.Eviction = &Eviction{s: s}
+	s.Eviction.SetThreshold(c.EvictUsed)
+	s.newCores()
+	for pid := range s.masters {
+		s.masters[pid].Store(wire.NoMaster)
+	}
+	if c.Votes != nil {
+		s.votes = &votes{confirming: confirming{n: n, space: s.id, leased: c.Leased, seq: n.cfg.Rand().Uint64() >> 9}}
+	}
+	if err := s.loadCopies(); err != nil {
+		return nil, err
+	}
+	if err := s.loadTruncations(); err != nil {
+		return nil, err
+	}
+	if err := s.loadVotes(); err != nil {
+		return nil, err
+	}
+	if err := s.loadOrigin(); err != nil {
+		return nil, err
+	}
+	n.spaces = append(n.spaces, s)
+	return s, nil
+}
+
+// newCores creates the migration core and the shards' transaction cores.
+func (s *Space) newCores() {
+	n, c := s.n, &s.cfg
+	s.mig.core = migrate.New(migrate.Config{
+		Self:      n.id,
+		Namespace: s.id,
+		Store:     copies{records{s.store, s}},
+		Rand:      n.cfg.Rand(),
+		Rate:      c.Rate,
+		MaxActive: c.MaxActive,
+		Window:    c.Window,
+		Reads:     c.Reads,
+		Keeps:     c.Dir != nil,
+		Strong:    c.Votes != nil,
+		Discarded: s.discards(lineage.Merge),
+		Fullness:  c.Store.Fullness,
+	})
+	for i := range s.shards {
+		s.shards[i].core = txn.New(txn.Config{
+			Self:         n.id,
+			Namespace:    s.id,
+			Shards:       c.Shards,
+			Store:        records{s.store, s},
+			CommitMaster: c.CommitMaster,
+			DefaultTTL:   c.DefaultTTL,
+			Deadline:     n.cfg.Deadline,
+			Strong:       c.Votes != nil,
+			Discarded:    s.discards(lineage.Access),
+			Number:       n.cfg.Number,
+			Unsettled:    s.unsettle,
+			Truncations:  records{s.store, s},
+			Evictions:    s.Eviction,
+			Reaped:       s.lastReaped,
+			SafeMS:       n.SafeWallMS,
+			RoundTrip:    n.cfg.RoundTrip,
+		})
+	}
+}
+
+// unsettle updates the count of unsettled writes. by is +1 when a write starts, -1 when it has
+// reached all replicas, and 0 for a write that is on all replicas from the start.
+func (s *Space) unsettle(d *record.Digest, by int32, origin uint8) {
+	if by != 0 {
+		s.unsettled[slotOf(d)].Add(by)
+	}
+	if by <= 0 && len(s.ships) > 0 {
+		s.changed(d, origin)
+	}
+}
+
+// ID returns the namespace's position on this node. It may differ on other nodes and for clients.
+func (s *Space) ID() int { return int(s.id) }
+
+// Name returns the namespace's name.
+func (s *Space) Name() string { return s.cfg.Name }
+
+// Committed returns the namespace's state in the current View, or nil before the first.
+func (s *Space) Committed() *Committed { return s.plan.Load() }
+
+// Master returns the member index of a partition's acting master, and false if it has none.
+func (s *Space) Master(pid int) (uint16, bool) {
+	m := s.masters[pid].Load()
+	return uint16(m), m < wire.NoMaster
+}
+
+// Mortal reports whether a record with a TTL or a tombstone was ever stored. Only then
+// is there anything to Reap.
+func (s *Space) Mortal() bool { return s.mortal.Load() }
+
+// FastReads returns the number of gets that were served without a transaction.
+func (s *Space) FastReads() uint64 { return s.fastReads.load() }
+
+// Latencies returns the recent latencies of reads and writes.
+func (s *Space) Latencies() (reads, writes *Latency) { return s.reads, s.writes }
+
+// Progress returns the remaining and the completed migration work.
+func (s *Space) Progress() migrate.Progress {
+	s.mig.mu.Lock()
+	defer s.mig.mu.Unlock()
+	return s.mig.core.Progress()
+}
+
+// Copies calls f with the states of this node's replicas. f must not retain or modify them.
+func (s *Space) Copies(f func(r *partition.Report)) {
+	s.mig.mu.Lock()
+	defer s.mig.mu.Unlock()
+	f(s.mig.core.Copies())
+}
+
+// SetRate sets the migration rate limit in bytes per second. Zero means no limit.
+func (s *Space) SetRate(rate float64) {
+	s.mig.mu.Lock()
+	defer s.mig.mu.Unlock()
+	s.mig.core.SetRate(rate)
+}
+
+// setStopped sets the members that reject writes. Call it when they have changed.
+func (s *Space) setStopped(nodes []cluster.NodeID) {
+	s.differ.setStopped(nodes)
+	s.eachShard(func(core *txn.Core) { core.SetStopped(nodes) })
+}
+
+// EachShard calls f with the counters of each shard.
+func (s *Space) EachShard(f func(s txn.Stats)) {
+	s.eachShard(func(core *txn.Core) { f(core.Stats()) })
+}
+
+// discarded counts the versions that this node discarded when a network partition healed.
+type discarded struct {
+	mu   sync.Mutex // a leaf lock; only SpaceConfig.Discarded is called under it
+	sums lineage.Discarded
+}
+
+// discards returns the callback through which a core reports the versions that it discards.
+func (s *Space) discards(c lineage.Cause) func(d record.Digest, v record.Version) {
+	return func(d record.Digest, v record.Version) {
+		s.discarded.mu.Lock()
+		defer s.discarded.mu.Unlock()
+		if s.discarded.sums.Add(d, v, c) && s.cfg.Discarded != nil {
+			s.cfg.Discarded(d, v, c)
+		}
+	}
+}
+
+// Discarded returns the number of versions that this node has discarded for a cause.
+func (s *Space) Discarded(c lineage.Cause) uint64 {
+	s.discarded.mu.Lock()
+	defer s.discarded.mu.Unlock()
+	return s.discarded.sums.Of(c)
+}

@@ -1,0 +1,116 @@
+package member
+
+import (
+	"time"
+
+	"headroom/node/hlc"
+	"headroom/node/internal/protocol/migrate"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/record"
+	"headroom/node/storage"
+	"headroom/node/wire"
+)
+
+// Store is the engine that holds a namespace's records. *storage.Engine implements it and documents
+// the methods.
+type Store interface {
+	txn.Store
+	Waits() bool
+	Get(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok bool)
+	GetMany(digests []record.Digest, f func(i int, m record.Meta, body []byte, ok bool))
+	Fetch(digests []record.Digest)
+	PrefetchSummary(d *record.Digest)
+	Each(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next storage.Cursor, done bool)
+	Scan(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta, body []byte)) (next storage.Cursor, done bool)
+	EachStored(p int, cursor storage.Cursor, max int, fn func(d *record.Digest, m *record.Meta)) (next storage.Cursor, done bool)
+	Sample(n int, fn func(m *record.Meta, size int))
+	Summary(p int, sums *[wire.SubBuckets]uint64)
+	ListBucket(p, bucket int, dst []wire.DigestVersion) []wire.DigestVersion
+	Partition(p int) storage.PartitionStats
+	Remove(d *record.Digest, v record.Version) bool
+	Bury(d *record.Digest, v record.Version) bool
+	MarkReaped(p int, w storage.Watermark)
+	NextStamp() hlc.Stamp
+	Drop(p int)
+	Regimes(p int) []uint32
+	AddUptime(d time.Duration) error
+	Cutoffs() storage.Cutoffs
+	Evict(c storage.Cutoffs)
+	Usages() []storage.Usage
+
+	Mark() uint64
+	DurableMark() uint64
+	Stats() storage.Stats
+	Fullness(p, extra int) float64
+	Size(d *record.Digest) int
+	OnDevices() bool
+	Healthy() int
+	Lost(slot int) []int
+	Recovery() storage.Recovery
+	Flush() error
+	Shutdown() error
+}
+
+// records adapts the engine for the transaction cores. It tracks writes of tombstones, of records
+// with a TTL, and of truncated records.
+type records struct {
+	Store
+	space *Space
+}
+
+func (r records) note(m *record.Meta) {
+	r.space.markLate(m)
+	r.space.origin.note(m)
+	if m.Expiry == 0 && !m.Tombstone {
+		return
+	}
+	r.space.provenance.noteDelete(m.Version.Regime)
+	if !r.space.mortal.Load() {
+		r.space.mortal.Store(true)
+	}
+}
+
+// Put implements txn.Store. It rejects a record that another member could not store.
+func (r records) Put(d *record.Digest, m record.Meta, body []byte) error {
+	if c := r.space.plan.Load(); c != nil && c.Policy.MaxRecord != 0 && len(body) > int(c.Policy.MaxRecord) {
+		return record.ErrTooBig
+	}
+	r.note(&m)
+	return r.Store.Put(d, m, body)
+}
+
+// PutNewer implements txn.Store and migrate.Store.
+func (r records) PutNewer(d *record.Digest, m record.Meta, body []byte) (bool, record.Meta, bool, error) {
+	r.note(&m)
+	if n := r.space.n; m.Version.Node != n.id {
+		n.clock.core.Vouch(n.host, m.Version.Stamp.Millis())
+	}
+	applied, old, existed, err := r.Store.PutNewer(d, m, body)
+	if applied && !m.Tombstone && r.space.truncated(m.Version, body) {
+		r.space.truncation.sweep.restarts[d.Partition()].Add(1)
+	}
+	return applied, old, existed, err
+}
+
+// copies adapts the engine for the migration core.
+type copies struct{ records }
+
+func (c copies) Partition(p int) migrate.Size {
+	st := c.Store.Partition(p)
+	return migrate.Size{Records: int(st.Records + st.Tombstones), Bytes: st.Bytes}
+}
+
+// Waits implements migrate.Store. A parallel migration reads outside its lock even from memory.
+func (c copies) Waits() bool { return c.space.waits || c.space.cfg.Parallel }
+
+func (c copies) Drop(pid int) { c.space.drop(pid) }
+
+// drop removes the records of a partition, unless they are on devices and the node is leaving. When
+// the node returns, migration then sends only the differences. The caller holds the migration lock.
+func (s *Space) drop(pid int) {
+	s.mig.storing.Wait()
+	s.replicaRoutes[pid].Store(0)
+	if !s.n.leaving.Load() || !s.store.OnDevices() {
+		s.store.Drop(pid)
+	}
+}

@@ -1,0 +1,73 @@
+package member
+
+import (
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/wire"
+)
+
+// A client with many reads in flight confirms the View with the voters itself. It uses the
+// connections that already carry its requests, so confirmation costs the nodes almost nothing. The
+// master sends it the View and the voters to query, and then responds to reads immediately. Package
+// client/route implements the client's side.
+
+// told records what a connection's client was last sent about a namespace's voters.
+type told struct {
+	term uint64 // confirming.term at that time; zero if nothing was sent
+	can  bool   // the client received a list of voters
+}
+
+// tellVoters sends a session's client the voters to query, unless it has them already. It returns
+// the term in which they are valid, and false if clients cannot confirm the View themselves.
+func (n *Node) tellVoters(c Conn, s *Session, space *Space) (term uint64, can bool) {
+	if s.told == nil {
+		s.told = make([]told, len(n.spaces))
+	}
+	t := &s.told[space.id]
+	if now := space.votes.confirming.term.Load(); now != t.term {
+		m := wire.Voters{Namespace: uint8(slices.Index(n.numbering.Load().spaces[:], space))}
+		m.View, m.Ask = space.votes.confirming.voters(now)
+		*t = told{now, len(m.Ask) > 0}
+		if t.can {
+			c.Put(wire.Header{Kind: wire.KindVoters}, &m)
+		}
+	}
+	return t.term, t.can
+}
+
+// voters returns the View and the fastest voters that form a majority with this node. The list is
+// empty if the term has ended, if no confirmation is needed, or if there is no majority.
+func (c *confirming) voters(term uint64) (cluster.ViewKey, []cluster.NodeID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.view.IsZero() || term != c.term.Load() || c.leased {
+		return cluster.ViewKey{}, nil
+	}
+	for n := range len(c.others) + 1 {
+		if c.majorityLocked(c.others[:n]) {
+			return c.view, slices.Clone(c.others[:n])
+		}
+	}
+	return cluster.ViewKey{}, nil
+}
+
+// unconfirmedGet is strongGet for a client that has received the voters of this term.
+func (n *Node) unconfirmedGet(c Conn, s *Session, space *Space, q *txn.Request, term uint64) bool {
+	r := &s.reply
+	var ok bool
+	if *r, ok = n.readNow(s, space, q); !ok || term != space.votes.confirming.term.Load() || !space.durable() {
+		return false
+	}
+	h, m := n.single(q.From.ID, q.From.Marks, r.Status, r)
+	h.Flags |= wire.FlagUnconfirmed
+	c.Put(h, m)
+	return true
+}
+
+// durable reports whether everything that a read could have seen survives a crash. It is always
+// true without CommitToDevice.
+func (s *Space) durable() bool {
+	return !s.cfg.CommitToDevice || s.store.Mark() <= s.store.DurableMark()
+}

@@ -1,0 +1,102 @@
+package member
+
+import (
+	"fmt"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/migrate"
+	"headroom/node/partition"
+	"headroom/node/wire"
+)
+
+// report freezes the namespaces and returns this node's encoded report for a proposed View of
+// members.
+func (n *Node) report(members []cluster.Member) []byte {
+	r := partition.MemberReport{History: n.ctl.ms.History(), Settings: n.settings()}
+	for _, s := range n.spaces {
+		s.noteLost()
+		s.applyDecision()
+		s.reviveTold = s.revives()
+		x := partition.NamespaceReport{Name: s.cfg.Name, RF: s.cfg.RF, Fresh: s.cfg.Fresh,
+			Revive: s.reviveTold, Report: s.freeze(members), MaxRecord: uint32(s.cfg.MaxRecord), Shipped: len(s.ships) > 0}
+		x.Storing = s.cfg.Dir != nil
+		x.Provenance = s.provenance.current()
+		s.votes.report(&x)
+		x.Truncation = s.reportTruncation()
+		x.Cutoffs = s.Eviction.report()
+		r.Namespaces = append(r.Namespaces, x)
+	}
+	n.reportAbsences(&r, members)
+	n.reportOrigins(&r)
+	return r.Append(nil)
+}
+
+// commit installs a View. Every member computes the same plan from the same reports.
+func (n *Node) commit(c *wire.Commit) {
+	v := c.View
+	began := n.host.Now()
+	n.host.Commit(c)
+	n.committedMS.Store(0)
+	n.ctl.departed = nil
+	n.view.Store(&v)
+	n.absent.commit(began, &v)
+	if len(n.spaces) > 0 {
+		m := n.meaningOf(c)
+		n.commitOrigins(m)
+		n.commitAbsences(m)
+		n.commitSpaces(m)
+	}
+	n.clock.checkAt, n.ctl.times.dueAt = began, began
+	now, wall := n.host.Clocks()
+	n.committedMS.Store(wall / 1e6)
+	n.noteHeard()
+	n.host.PushMap(true)
+	n.log.Info("view committed", "view", v.String(), "took", now.Sub(began).Round(10*time.Microsecond))
+}
+
+func (n *Node) commitSpaces(m *Meaning) {
+	for _, s := range n.spaces {
+		c, before := m.Spaces[s.cfg.Name], s.Progress().Forgotten
+		if r := c.Ruling; r != nil && r.Open && r.IsOld(n.id) {
+			s.migrate((*migrate.Core).Distrust)
+		}
+		s.commitTruncation(&c.truncation)
+		s.Eviction.commit(c)
+		old := s.reviewOldReplicas(c)
+		s.commit(n.host.Now(), c)
+		s.settleOldReplicas(c, old)
+		s.committedStrong(c)
+		if dropped := s.Progress().Forgotten - before; dropped > 0 {
+			n.log.Warn("replicas dropped: they are too old to merge, and are refilled from other nodes",
+				"namespace", s.cfg.Name, "partitions", dropped, "limit", n.cfg.MaxAbsence)
+		}
+		s.revived(c)
+		s.logDifferences(c)
+		if list := s.Awaited(); len(list) > 0 {
+			n.log.Warn("partitions are unavailable because other nodes may have newer records; "+
+				"start those nodes, or run `headroom-node revive` if they are permanently lost",
+				"namespace", s.cfg.Name, "nodes", fmt.Sprint(list))
+		}
+	}
+	for _, s := range n.spaces {
+		s.keepView(n.numbering.Load() == nil)
+	}
+	n.applyStored(m.View)
+	n.installNumbers(m)
+	n.noteStopped()
+	n.beginSealing(m.View.Key)
+}
+
+// logDifferences reports where the other members are configured differently, as they are
+// during a rolling restart.
+func (s *Space) logDifferences(c *Committed) {
+	if len(c.Lacking) > 0 {
+		s.n.log.Warn("some members do not have this namespace and hold no replicas of it",
+			"namespace", s.cfg.Name, "members", fmt.Sprint(c.Lacking))
+	}
+	if c.Policy.RF != s.cfg.RF {
+		s.n.log.Warn("using the principal's replication-factor instead of the configured one",
+			"namespace", s.cfg.Name, "replication_factor", c.Policy.RF, "configured", s.cfg.RF)
+	}
+}

@@ -1,0 +1,291 @@
+package program
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"headroom/node/internal/admin/adminclient"
+	"headroom/node/server"
+	"headroom/workloads/command"
+)
+
+// askFlags are what every command needs that asks a running node.
+type askFlags struct {
+	*adminclient.Flags
+	json bool
+}
+
+func newAskFlags(f *pflag.FlagSet) *askFlags {
+	a := &askFlags{Flags: adminclient.New(f)}
+	f.BoolVar(&a.json, "json", false, "print the result as JSON")
+	return a
+}
+
+// askVerb makes a command that asks a running node and has no flags of its own.
+func askVerb(run func(*askFlags, io.Writer) error) func(*pflag.FlagSet) command.Run {
+	return func(f *pflag.FlagSet) command.Run {
+		a := newAskFlags(f)
+		return func(_ context.Context, c *command.Call) error { return run(a, c.Out) }
+	}
+}
+
+// status prints the cluster as one node sees it.
+func status(a *askFlags, stdout io.Writer) error {
+	var s server.Status
+	if err := a.Ask(server.AdminStatus, &s); err != nil {
+		return err
+	}
+	if a.json {
+		e := json.NewEncoder(stdout)
+		e.SetIndent("", "  ")
+		return e.Encode(&s)
+	}
+	printStatus(stdout, &s)
+	return nil
+}
+
+// safeToStop answers with its exit code: 0 yes, 3 no.
+func safeToStop(a *askFlags, stdout io.Writer) error {
+	var s stopAnswer
+	if err := a.Ask(server.AdminSafeToStop, &s); err != nil {
+		return err
+	}
+	if s.Safe {
+		s.Warnings = a.stopWarnings()
+	}
+	switch {
+	case a.json:
+		if err := json.NewEncoder(stdout).Encode(&s); err != nil {
+			return err
+		}
+	case s.Safe:
+		printSafe(stdout, &s)
+	default:
+		fmt.Fprintln(stdout, "not safe to stop:", s.Reason)
+	}
+	if !s.Safe {
+		return errNotMet
+	}
+	return nil
+}
+
+// printStatus writes the status for people.
+func printStatus(w io.Writer, s *server.Status) {
+	fmt.Fprintf(w, "%s in cluster %s at %s: %s", s.Node, s.ClusterName, s.Addr, s.State)
+	if s.Insecure {
+		fmt.Fprint(w, "  (INSECURE: no certificates)")
+	}
+	fmt.Fprintln(w)
+	if v := s.Process.Version; v != "" {
+		fmt.Fprintln(w, "version", v)
+	}
+	if s.Problem != "" {
+		fmt.Fprintln(w, "problem:", s.Problem)
+	}
+	for _, key := range slices.Sorted(maps.Keys(s.Set)) {
+		fmt.Fprintf(w, "runtime override, not in the configuration file: %s=%s\n", key, s.Set[key])
+	}
+	if when, _ := s.CertificateExpiry(time.Now()); when != "" {
+		what, remedy := s.CertificateAdvice()
+		fmt.Fprintf(w, "%s %s: %s\n", what, when, remedy)
+	}
+	if s.RevocationError != "" {
+		fmt.Fprintln(w, "revocation list:", s.RevocationError)
+	}
+	if s.State == "waiting" {
+		fmt.Fprintln(w, "waiting: this node serves no requests until the other members confirm it; check for broken links below, and whether the others still list it as a member")
+	}
+	if s.ClusterKey == "" {
+		fmt.Fprintln(w, "no view yet: looking for other nodes")
+		return
+	}
+	redundancy := "full redundancy"
+	switch {
+	case s.Redundant:
+		redundancy = fewer(s, redundancy)
+	case s.PartsLeft == 0 && hasSetAside(s):
+		redundancy = "UNDER-REPLICATED while replicas are set aside"
+	case s.PartsLeft == 0:
+		redundancy = "redundancy not confirmed by all members yet"
+	case s.Waiting == server.WaitingNoRoom:
+		redundancy = fmt.Sprintf("%d partitions UNDER-REPLICATED: the nodes have no space for more replicas", s.PartsLeft)
+	case s.Waiting == server.WaitingFillDelay:
+		redundancy = fmt.Sprintf("%d partitions under-replicated until migrate-fill-delay ends", s.PartsLeft)
+	default:
+		redundancy = fmt.Sprintf("%d partitions, %.1f MB left to copy", s.PartsLeft, float64(s.BytesLeft)/1e6)
+	}
+	fmt.Fprintf(w, "view %s, principal %s, %s\n\n", s.ClusterKey, s.Principal, redundancy)
+	printMembers(w, s.Members)
+	for _, why := range s.Excluded {
+		fmt.Fprintln(w, "EXCLUDED:", why)
+	}
+	for _, f := range s.Foreign {
+		fmt.Fprintf(w, "OTHER CLUSTER: %s at %s is ignored, because %s\n", f.Node, f.Addr, f.Why)
+	}
+	for _, l := range s.BrokenLinks {
+		fmt.Fprintln(w, "broken link:", l)
+	}
+	for i := range s.Namespaces {
+		printNamespace(w, s, &s.Namespaces[i])
+	}
+	if len(s.Devices) > 0 {
+		fmt.Fprintln(w)
+	}
+	for i := range s.Devices {
+		printDevice(w, &s.Devices[i])
+	}
+}
+
+func printMembers(w io.Writer, members []server.StatusMember) {
+	width := addressWidth(members)
+	fmt.Fprintf(w, "%-20s %-*s %5s  %s\n", "node", width, "address", "rack", "")
+	for _, m := range members {
+		state := "up"
+		if !m.Up {
+			state = "no heartbeat"
+		}
+		if m.Quiesced {
+			state += ", quiesced"
+		}
+		if m.Site != 0 {
+			state += fmt.Sprintf(", site %d", m.Site)
+		}
+		if m.Witness {
+			state += ", witness"
+		}
+		if m.Replication == "tcp" {
+			state += ", replication over TCP"
+		}
+		fmt.Fprintf(w, "%-20s %-*s %5d  %s\n", m.Node, width, m.Addr, m.Rack, state)
+	}
+}
+
+// addressWidth returns the width of a column of the members' addresses, which may be long DNS names.
+func addressWidth(members []server.StatusMember) int {
+	width := 24
+	for _, m := range members {
+		width = max(width, len(m.Addr))
+	}
+	return width
+}
+
+// fewer says so when the cluster has fewer nodes than a namespace wants copies:
+// nothing is left to copy then, and yet a node less may be data less.
+func fewer(s *server.Status, otherwise string) string {
+	for _, ns := range s.Namespaces {
+		n := len(s.Members) - len(ns.Lacking)
+		if len(ns.Lacking) > 0 && ns.Unavailable > 0 && (ns.Strong == nil || ns.Strong.Roster != nil) {
+			return fmt.Sprintf("%d partitions of namespace %s are unavailable", ns.Unavailable, ns.Name)
+		}
+		if ns.RF > n {
+			return fmt.Sprintf("only %d of %d replicas of namespace %s: it needs %d nodes, but there %s %d", n, ns.RF, ns.Name, ns.RF, map[bool]string{true: "is", false: "are"}[n == 1], n)
+		}
+	}
+	return otherwise
+}
+
+// printDevice writes a device with its class, the ground for it, and for an
+// emulated one how many times slower than its model it is run.
+func printDevice(w io.Writer, d *server.StatusDevice) {
+	fmt.Fprintf(w, "device %s: class %s", d.Path, d.Class)
+	if d.ClassWhy != "" {
+		fmt.Fprintf(w, " (%s)", d.ClassWhy)
+	}
+	if d.Emulation != nil && d.Emulation.Dilation != 1 {
+		fmt.Fprintf(w, ", emulated %g times slower than real time", d.Emulation.Dilation)
+	}
+	used, size := float64(d.UsedBytes)/1e6, float64(d.SizeBytes)/1e6
+	switch {
+	case d.SizeDerived: // scripts expect "X MB used" at the end when no limit is configured
+		fmt.Fprintf(w, ", %s, derived limit %.1f MB, %.1f MB used\n", d.State, size, used)
+	case d.SizeBytes > 0:
+		fmt.Fprintf(w, ", %s, %.1f MB of %.1f MB used\n", d.State, used, size)
+	default:
+		fmt.Fprintf(w, ", %s, %.1f MB used\n", d.State, used)
+	}
+	if d.Threads != "" {
+		fmt.Fprintln(w, "  io_uring is not in use, so I/O takes more CPU:", d.Threads)
+	}
+	if d.Error != "" {
+		fmt.Fprintln(w, "  error:", d.Error)
+	}
+	if d.Corrupt > 0 {
+		fmt.Fprintf(w, "  CORRUPT: %d corrupt records or regions found since startup\n", d.Corrupt)
+	}
+}
+
+// latencyText is empty where nothing was sampled.
+func latencyText(what string, l *server.StatusLatency) string {
+	if l.P50US == nil {
+		return ""
+	}
+	text := fmt.Sprintf(", %s p50 %v", what, time.Duration(*l.P50US)*time.Microsecond)
+	if l.P99US != nil {
+		text += fmt.Sprintf(" p99 %v", time.Duration(*l.P99US)*time.Microsecond)
+	}
+	return text
+}
+
+func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
+	fmt.Fprintf(w, "\nnamespace %s: replication factor %d, commit %s, %d records and %d tombstones on this node\n", n.Name, n.RF, n.Commit, n.Records-n.DeadRecords, n.Tombstones)
+	if n.DeadRecords > 0 {
+		fmt.Fprintf(w, "  %d more records have expired or are evicted, and still take space\n", n.DeadRecords)
+	}
+	if n.Eviction == "stalled" {
+		fmt.Fprintln(w, "  eviction is stalled: records without a TTL and tombstones keep the usage above evict-used")
+	}
+	if len(n.Lacking) > 0 {
+		fmt.Fprintln(w, "  not configured on", strings.Join(n.Lacking, ", "))
+	}
+	if n.Damaged > 0 {
+		fmt.Fprintf(w, "  CORRUPT: %d records cannot be read; the log lists them; overwrite or delete those that no replica repairs\n", n.Damaged)
+	}
+	if n.Strong != nil {
+		fmt.Fprintln(w, "  strong:", strongText(n))
+	}
+	for _, m := range s.Members {
+		fmt.Fprintf(w, "  %-18s master of %4d, replica of %4d of 4096 partitions\n", m.Node, n.Masters[m.Node], n.Copies[m.Node])
+	}
+	if text := latencyText("reads", &n.ReadLatency) + latencyText("writes", &n.WriteLatency); text != "" {
+		fmt.Fprintf(w, "  server-side latency%s (sampled over the last %.0f s)\n", text, max(n.ReadLatency.WindowS, n.WriteLatency.WindowS))
+	}
+	if n.Balance.Note != "" {
+		fmt.Fprintln(w, "  balance:", n.Balance.Note)
+	}
+	switch {
+	case n.Migrations.PartitionsLeft == 0:
+		fmt.Fprintln(w, "  migrations driven by this node: none")
+	case n.Migrations.ETAS != nil:
+		fmt.Fprintf(w, "  migrations driven by this node: %d partitions, %.1f MB left, about %.0f s\n", n.Migrations.PartitionsLeft, float64(n.Migrations.BytesLeft)/1e6, *n.Migrations.ETAS)
+	default:
+		fmt.Fprintf(w, "  migrations driven by this node: %d partitions, %.1f MB left\n", n.Migrations.PartitionsLeft, float64(n.Migrations.BytesLeft)/1e6)
+	}
+	printWaiting(w, &n.Migrations)
+	if n.Unavailable > 0 && n.Strong != nil {
+		fmt.Fprintf(w, "  UNAVAILABLE: %d partitions\n", n.Unavailable)
+		if n.Strong.Open {
+			fmt.Fprintf(w, "  run `headroom-node revive --namespace %s` to see which data is missing\n", n.Name)
+		}
+	} else if n.Unavailable > 0 {
+		fmt.Fprintf(w, "  UNAVAILABLE: %d partitions; start a node that holds them, or accept the data loss with `headroom-node revive --namespace %s`\n", n.Unavailable, n.Name)
+	}
+	if len(n.Awaited) > 0 {
+		fmt.Fprintf(w, "  %s may have newer records: this node stopped first\n", strings.Join(n.Awaited, ", "))
+	}
+	printSetAside(w, n)
+	if n.ConflictsDiscarded > 0 {
+		fmt.Fprintf(w, "  writes lost to conflicts after network partitions: %d on this node (%d resolved by merging, %d on access)\n",
+			n.ConflictsDiscarded, n.Conflicts.Merge, n.Conflicts.Access)
+	}
+	if n.StopWrites {
+		fmt.Fprintln(w, "  STOP WRITES: out of space; reads and deletes continue")
+	}
+}

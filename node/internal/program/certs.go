@@ -1,0 +1,184 @@
+package program
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/admin/adminclient"
+	"headroom/node/server"
+	"headroom/node/transport/certs"
+	"headroom/workloads/command"
+)
+
+func caFlag(f *pflag.FlagSet) *string {
+	return f.String("ca", "headroom-ca", "`DIR` of the certificate authority")
+}
+
+func certsInit(f *pflag.FlagSet) command.Run {
+	ca := caFlag(f)
+	return func(_ context.Context, c *command.Call) error {
+		if err := certs.InitCA(*ca); err != nil {
+			return err
+		}
+		_, err := fmt.Fprintf(c.Out, "created the certificate authority and cluster secret in %s\n", *ca)
+		return err
+	}
+}
+
+func certsNode(f *pflag.FlagSet) command.Run {
+	ca := caFlag(f)
+	id := f.String("node-id", "", "`ID` of the node")
+	out := f.String("out", "", "`DIR` to create for the credentials")
+	hosts := f.String("hosts", "", "`HOST,…`: host names and addresses to put in the certificate; needed only for third-party TLS clients")
+	return func(_ context.Context, c *command.Call) error {
+		n, err := cluster.ParseNodeID(*id)
+		if err != nil || *out == "" {
+			return command.Usagef("certs node needs --node-id and --out")
+		}
+		err = certs.IssueNode(*ca, *out, n, strings.FieldsFunc(*hosts, func(r rune) bool { return r == ',' }))
+		return issued(*out, c, err)
+	}
+}
+
+func certsClient(f *pflag.FlagSet) command.Run {
+	ca := caFlag(f)
+	name := f.String("name", "", "`NAME` of the client")
+	out := f.String("out", "", "`DIR` to create for the credentials")
+	readOnly := f.Bool("read-only", false, "allow the client only to read")
+	namespaces := f.StringSlice("namespace", nil, "`NAME,…`: the namespaces that the client may use (default: all)")
+	return func(_ context.Context, c *command.Call) error {
+		if *name == "" || *out == "" {
+			return command.Usagef("certs client needs --name and --out")
+		}
+		if f.Changed("namespace") && len(*namespaces) == 0 {
+			return command.Usagef("--namespace is empty: omit it to allow all namespaces")
+		}
+		limits, err := certs.NewLimits(*readOnly, *namespaces)
+		if err != nil {
+			return command.Usage(err)
+		}
+		return issued(*out, c, certs.IssueLimited(*ca, *out, *name, limits))
+	}
+}
+
+// certsLink makes what another cluster ships its changes with.
+func certsLink(f *pflag.FlagSet) command.Run {
+	ca := caFlag(f)
+	number := f.Uint8("cluster-number", 0, "cluster `NUMBER` of the source cluster, which will ship to this one")
+	out := f.String("out", "", "`DIR` to create for the credentials")
+	return func(_ context.Context, c *command.Call) error {
+		if *number == 0 || *out == "" {
+			return command.Usagef("certs link needs --cluster-number and --out")
+		}
+		return issued(*out, c, certs.IssueLimited(*ca, *out, fmt.Sprintf("cluster%d", *number), certs.Limits{Link: *number}))
+	}
+}
+
+func certsRevoke(f *pflag.FlagSet) command.Run {
+	name := f.String("name", "", "revoke all certificates of the client `NAME`, including those issued later")
+	serial := f.String("serial", "", "revoke the certificate with the serial number `HEX`")
+	undo := f.Bool("undo", false, "undo a revocation in the running cluster")
+	a := newAskFlags(f)
+	return func(_ context.Context, c *command.Call) error {
+		if (*name == "") == (*serial == "") {
+			return command.Usagef("certs revoke needs --name or --serial")
+		}
+		revoke, of := certs.RevokeClient, *name
+		if *name == "" {
+			revoke, of = certs.RevokeSerial, *serial
+		}
+		r, err := revoke(of)
+		switch {
+		case err != nil:
+			return command.Usage(err)
+		case *undo && len(c.Args) > 0:
+			return command.Usagef("to undo, delete the line %q from the file \"revoked\" in %s", r, c.Args[0])
+		case *undo:
+			return a.tellAll(server.AdminAllow+" "+string(r), c.Out)
+		case len(c.Args) == 0 && a.RevokedBy(r):
+			return a.revokeOwn(r, c)
+		case len(c.Args) == 0:
+			return a.tellAll(server.AdminRevoke+" "+string(r), c.Out)
+		}
+		for _, dir := range c.Args {
+			if err := certs.Revoke(dir, r); err != nil {
+				return err
+			}
+			if _, err := fmt.Fprintf(c.Out, "%s revoked in %s: the node that uses this directory and its cluster reject it within seconds\n", r, dir); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// revokeOwn revokes the credentials that the command itself uses. A node then closes the connection
+// instead of responding, so success means that the node rejects a new connection.
+func (a *askFlags) revokeOwn(r certs.Revocation, c *command.Call) error {
+	err := a.forEachMember(func(node string) error {
+		err := a.tell(server.AdminRevoke+" "+string(r), c.Out)
+		if err == nil || !errors.Is(a.Ask(server.AdminClock, new(server.Clock)), adminclient.ErrRejected) {
+			return err
+		}
+		return a.printOutcome(&server.Outcome{Node: node, Done: "refuses " + string(r)}, c.Out)
+	})
+	if err == nil {
+		fmt.Fprintf(c.Err, "warning: the credentials in %s are now revoked; --undo needs other unrestricted credentials\n", a.Credentials)
+	}
+	return err
+}
+
+// issued reports the result of issuing credentials to dir. It warns if the authority has shortened
+// their lifetime.
+func issued(dir string, c *command.Call, err error) error {
+	if err != nil {
+		return err
+	}
+	creds, err := certs.Load(dir)
+	if err != nil {
+		return err
+	}
+	if e := creds.Expiry(); e.ByCA {
+		fmt.Fprintf(c.Err, "warning: the certificate expires with its certificate authority on %s; replace the authority with `headroom-node certs rotate` before then\n", e.At.Format(time.DateOnly))
+	}
+	_, err = fmt.Fprintf(c.Out, "credentials written to %s: copy the directory to the machine that needs it, and keep it private\n", dir)
+	return err
+}
+
+func certsRotate(f *pflag.FlagSet) command.Run {
+	ca := caFlag(f)
+	out := f.String("out", "", "`DIR` to create for the new certificate authority")
+	return func(_ context.Context, c *command.Call) error {
+		if *out == "" {
+			return command.Usagef("certs rotate needs --out")
+		}
+		if err := certs.RotateCA(*ca, *out); err != nil {
+			return err
+		}
+		_, err := fmt.Fprintf(c.Out, `created a new certificate authority in %[1]s. Finish each step everywhere before the next:
+  1. Copy its ca.crt, which lists both authorities, to every node, client and XDR link. Nodes load it within a minute; restart clients.
+  2. Issue all credentials again with --ca %[1]s, and install them in the same way.
+  3. Run headroom-node certs retire --ca %[1]s, and distribute its ca.crt again.
+`, *out)
+		return err
+	}
+}
+
+func certsRetire(f *pflag.FlagSet) command.Run {
+	ca := caFlag(f)
+	return func(_ context.Context, c *command.Call) error {
+		removed, err := certs.RetireCAs(*ca)
+		if err != nil {
+			return err
+		}
+		_, err = fmt.Fprintf(c.Out, "earlier authorities removed from %s: %d; copy that file to every node, client and XDR link\n", filepath.Join(*ca, "ca.crt"), removed)
+		return err
+	}
+}

@@ -1,0 +1,36 @@
+package program
+
+import (
+	"os"
+	"regexp"
+	"testing"
+)
+
+// A new key needs a decision about what happens when nodes differ in it.
+func TestEveryKeyHasARuleForMismatches(t *testing.T) {
+	const page = "../../docs/configuration-changes.md"
+	text, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows := map[string]bool{}
+	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z.-]+)` \\| (\\w+) \\|(.*)\\|$").FindAllStringSubmatch(string(text), -1) {
+		key, class, result := m[1], m[2], m[3]
+		if rows[key] = true; class != "local" && (class != "safe" && class != "rejected" || len(result) < 10) {
+			t.Errorf("%s: %s is %q: want local, or safe or rejected with the result of a mismatch", page, key, class)
+		}
+	}
+	for prefix, keys := range map[string][]string{
+		"": nodeSettings.inFile(), "namespaces.": namespaceSettings.inFile(), "xdr.": linkSettings.inFile(), "xdr-accept.": acceptSettings.inFile(),
+	} {
+		for _, key := range keys {
+			if !rows[prefix+key] {
+				t.Errorf("%s has no row for %s: make a mismatch safe or reject it (node/internal/member/admit.go), and add the row", page, prefix+key)
+			}
+			delete(rows, prefix+key)
+		}
+	}
+	for key := range rows {
+		t.Errorf("%s has a row for %s, which is not a key", page, key)
+	}
+}

@@ -1,0 +1,208 @@
+package program
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"runtime/debug"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/spf13/pflag"
+
+	"headroom/node/internal/admin/adminclient"
+	"headroom/node/internal/admin/console"
+	"headroom/node/internal/admin/health"
+	"headroom/node/server"
+	"headroom/workloads/command"
+)
+
+// runVerb runs one node until SIGTERM or SIGINT, or until it cannot go on.
+func runVerb(f *pflag.FlagSet) command.Run {
+	g := configFlags(f)
+	return func(_ context.Context, c *command.Call) error {
+		abortOnCrash()
+		cfg, level, err := g.configure()
+		if err != nil {
+			return err
+		}
+		l := newLive(g, cfg, level)
+		cfg.Admin = l.admin
+		if cfg.Cores, err = coresFromEnv(); err != nil {
+			return err
+		}
+		cfg.Log = slog.New(slog.NewTextHandler(c.Err, &slog.HandlerOptions{Level: l.level}))
+		return run(command.Interrupted(), cfg, c.Out, f.NFlag() == 0)
+	}
+}
+
+// envCores is the environment variable that sets server.Config.Cores.
+const envCores = "HEADROOM_CORES"
+
+// coresFromEnv returns the value of envCores, or zero if it is not set.
+func coresFromEnv() (int, error) {
+	text := os.Getenv(envCores)
+	cores, err := strconv.ParseUint(cmp.Or(text, "0"), 10, 16)
+	if err != nil {
+		return 0, command.Usagef("%s=%s: must be a number of cores, at most 65535", envCores, text)
+	}
+	return int(cores), nil
+}
+
+func run(ctx context.Context, cfg server.Config, stdout io.Writer, plain bool) error {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(maxGCPercent)
+	}
+	cfg.Pages = console.New
+	n, err := server.Start(ctx, cfg)
+	if err != nil {
+		return wrongConfig(err)
+	}
+	if have := n.Status().Network.ReceiveBuffer; have > 0 && have < health.UDPBufferWanted {
+		cfg.Log.Warn("the UDP receive buffer is small, so bursts may be dropped; set net.core.rmem_max and net.core.wmem_max to 7500000 on the machine", "bytes", have)
+	}
+	running, stop := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer stop()
+	wg.Go(func() { limitHeap(running, n.Status()) })
+	fmt.Fprintf(stdout, "%v listens on %s, http on %s\n", n.ID(), n.Addr(), cmp.Or(n.HTTPAddr(), "no port"))
+	if plain {
+		fmt.Fprintf(stdout, next, n.Addr(), cfg.DataDir, n.HTTPAddr())
+	}
+	select {
+	case err := <-n.Failed():
+		n.Close()
+		return err
+	case <-ctx.Done():
+	}
+	cfg.Log.Info("stopping; handing partitions over")
+	n.Leave(context.Background())
+	return nil
+}
+
+// next is the first screen of a node that was started without a flag.
+const next = `
+This is a single-node cluster on loopback, with records in memory. Next, in another terminal in this directory:
+  headroom-node status                                     show the state of the cluster
+  http://%-49[3]s open the web console
+  headroom-loadgen run ycsb-b --target quic://%[1]s --credentials %[2]s/certs/client
+                                                           run a load test
+  headroom-node run --listen 127.0.0.1:0 --data-dir node2 --credentials %[2]s/certs --seed %[1]s
+                                                           add a second node
+  headroom-node help run                                   list the settings for devices and networks
+Ctrl-C stops the node.
+
+`
+
+// checkVerb reads a configuration as run does and starts nothing.
+func checkVerb(f *pflag.FlagSet) command.Run {
+	g := configFlags(f)
+	return func(_ context.Context, c *command.Call) error {
+		cfg, _, err := g.configure()
+		if err != nil {
+			return err
+		}
+		if cfg.Cores, err = coresFromEnv(); err != nil {
+			return err
+		}
+		if err := server.Check(cfg); err != nil {
+			return command.Usage(wrongConfig(err))
+		}
+		_, err = fmt.Fprintln(c.Out, "the configuration is valid")
+		return err
+	}
+}
+
+// given is a configuration as the command line gives it.
+type given struct {
+	flags  *pflag.FlagSet
+	config string
+	level  slog.Level
+}
+
+// configFlags adds a flag for each key of the configuration.
+func configFlags(f *pflag.FlagSet) *given {
+	g := &given{flags: f}
+	f.StringVar(&g.config, "config", "", "YAML `FILE` with the same keys as these flags; namespaces are a list under namespaces:")
+	command.Var(f, &g.level, "log-level", "info", "minimum `LEVEL` of log messages: debug, info, warn or error", logLevel)
+	for _, s := range nodeSettings {
+		f.Var(&flagText{kind: s.kind}, s.key, s.help)
+	}
+	f.Lookup("insecure").NoOptDefVal = "true"
+	for _, s := range namespaceSettings {
+		f.Var(&flagText{kind: s.kind}, s.key, s.help)
+	}
+	return g
+}
+
+func logLevel(s string) (l slog.Level, err error) {
+	if l.UnmarshalText([]byte(s)) != nil {
+		err = fmt.Errorf("%q: must be debug, info, warn or error", s)
+	}
+	return l, err
+}
+
+// configure reads the file, if any, and then the flags, which win.
+func (g *given) configure() (server.Config, slog.Level, error) {
+	var cfg server.Config
+	if g.config != "" {
+		if err := readFile(atHome(g.config), &cfg); err != nil {
+			return cfg, g.level, command.Usage(err)
+		}
+	}
+	if err := applyFlags(g.flags, &cfg); err != nil {
+		return cfg, g.level, err
+	}
+	if cfg.DataDir == "" {
+		cfg.DataDir = adminclient.DataDir
+	}
+	return cfg, g.level, nil
+}
+
+// flagText is the pflag.Value as given, checked when it is applied.
+type flagText struct{ text, kind string }
+
+func (f *flagText) String() string { return f.text }
+
+func (f *flagText) Set(s string) error {
+	if f.text != "" && strings.HasSuffix(f.kind, "…") {
+		s = f.text + "," + s // a list may be given in several flags
+	}
+	f.text = s
+	return nil
+}
+
+// Type implements pflag.Value: what --help shows for the value.
+func (f *flagText) Type() string { return f.kind }
+
+func applyFlags(flags *pflag.FlagSet, cfg *server.Config) error {
+	if flags.Changed("seed") {
+		cfg.Seeds = nil
+	}
+	var err error
+	flags.Visit(func(f *pflag.Flag) {
+		if f.Name == "config" || f.Name == "log-level" || err != nil {
+			return
+		}
+		var e error
+		if s := namespaceSettings.find(f.Name); s == nil {
+			e = nodeSettings.set(cfg, f.Name, f.Value.String())
+		} else {
+			if len(cfg.Namespaces) == 0 {
+				cfg.Namespaces = []server.NamespaceConfig{{Name: "default"}}
+			}
+			for i := range cfg.Namespaces {
+				e = s.set(&cfg.Namespaces[i], f.Value.String())
+			}
+		}
+		if e != nil {
+			err = command.Usagef("--%s: %v", f.Name, e)
+		}
+	})
+	return err
+}

@@ -1,0 +1,74 @@
+package program
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"headroom/node/internal/admin/health"
+	"headroom/node/server"
+)
+
+// stopAnswer is the output of safe-to-stop: the node's answer, and what the command adds to it.
+type stopAnswer struct {
+	server.SafeToStop
+	// Warnings name the namespaces whose copies on this node do not fit on the other nodes.
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// stopWarnings checks whether the other nodes have space for the copies of the addressed one.
+func (a *askFlags) stopWarnings() []string {
+	var self server.Clock
+	if a.Ask(server.AdminClock, &self) != nil {
+		return []string{notChecked}
+	}
+	p, err := a.Poller()
+	if err != nil {
+		return []string{notChecked}
+	}
+	defer p.Close()
+	round := p.Round(context.Background())
+	list := health.StopWarnings(round, self.Node)
+	for _, l := range round.Looks {
+		if l.Status == nil && isMember(round, l.Node) {
+			return append(list, notChecked+": "+l.Node+" did not respond")
+		}
+	}
+	return list
+}
+
+const notChecked = "the free space of the other nodes was not checked"
+
+func isMember(r health.Round, node string) bool {
+	for _, l := range r.Looks {
+		if l.Status == nil {
+			continue
+		}
+		for _, m := range l.Status.Members {
+			if m.Node == node {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func printSafe(w io.Writer, s *stopAnswer) {
+	fmt.Fprintln(w, "safe to stop:", s.Reason)
+	for _, text := range s.Warnings {
+		fmt.Fprintln(w, "warning:", text)
+	}
+}
+
+// printWaiting writes why migrations of a namespace wait.
+func printWaiting(w io.Writer, m *server.StatusMigrations) {
+	if m.Delayed > 0 {
+		fmt.Fprintf(w, "  migrate-fill-delay: %d partitions mastered by this node wait another %.0f s\n", m.Delayed, m.DelayLeftS)
+	}
+	if m.NoRoom > 0 {
+		fmt.Fprintf(w, "  NO SPACE: %d partitions mastered by this node do not fit on their replicas; start the missing node, or add capacity\n", m.NoRoom)
+	}
+	if m.Declined > 0 {
+		fmt.Fprintf(w, "  NO SPACE: this node has declined %d replicas, so that writes can continue\n", m.Declined)
+	}
+}

@@ -1,0 +1,354 @@
+package membership
+
+import (
+	"math/bits"
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+)
+
+// pendingChange tracks the need for a new View. It delays the proposal, so that a burst of changes
+// results in one View.
+type pendingChange struct {
+	active  bool            // a new View is needed
+	since   cluster.Instant // when the need arose, or the current burst of changes began
+	last    cluster.Instant // when the desired members last changed
+	joining bool            // at least one desired member is new
+}
+
+// settlesAt returns the time at which the proposal stops waiting for further changes.
+func (p *pendingChange) settlesAt() cluster.Instant {
+	quiet := quietAfterLeave
+	if p.joining {
+		quiet = quietAfterJoin
+	}
+	return min(p.last.Add(quiet), p.since.Add(maxQuiet))
+}
+
+// staleMember is a desired member that is frozen, or reports a different View than this node's.
+type staleMember struct {
+	peer   *Peer
+	since  cluster.Instant // when the member was first seen in this state
+	resent cluster.Instant // when the last resend of the commit was due
+}
+
+// updateDesired recomputes the desired members, and then whether a new View is needed.
+func (c *Core) updateDesired(now cluster.Instant) {
+	c.expireExclusions(now)
+	desired := c.computeDesired(now)
+	if !cluster.SameMembers(desired, c.desired) {
+		if now.Sub(c.change.last) > quietAfterJoin {
+			c.change.since = now // a new burst of changes restarts maxQuiet
+		}
+		c.change.last = now
+		c.desired = desired
+		if c.outsideNacks > 0 {
+			c.outsideNacks, c.retryAt = 0, now
+		}
+	}
+	c.updatePendingChange(now)
+}
+
+// updatePendingChange decides whether a new View is needed.
+func (c *Core) updatePendingChange(now cluster.Instant) {
+	c.trackStaleMembers(now)
+	need := c.view == nil || !cluster.SameMembers(c.view.Members, c.desired) || c.refreshWanted || c.isStuck(now)
+	if need && !c.change.active {
+		c.change.since, c.change.last = now, now
+	}
+	c.change.active = need
+	c.change.joining = c.view == nil
+	for _, m := range c.desired {
+		if c.view != nil && !c.view.Has(m.Node, m.Inc) {
+			c.change.joining = true
+		}
+	}
+}
+
+// sameLinks reports whether a and b are equal in all fields that computeDesired reads.
+func sameLinks(a, b []Peer) bool {
+	return slices.EqualFunc(a, b, func(p, q Peer) bool {
+		return p.Member == q.Member && p.Partial == q.Partial && slices.Equal(p.Hears, q.Hears)
+	})
+}
+
+func (c *Core) isDesired(n cluster.NodeID) bool {
+	return slices.ContainsFunc(c.desired, func(m cluster.Member) bool { return m.Node == n })
+}
+
+// hasRival reports whether a peer knows another process under this node's ID. This node then takes
+// part in no round.
+func (c *Core) hasRival() bool {
+	return slices.ContainsFunc(c.peers, func(p Peer) bool { return p.Rival })
+}
+
+// knowsCluster reports whether this node can skip the rest of listenPeriod. It can if it is
+// connected to the members of an existing View, and to every node that they hear.
+func (c *Core) knowsCluster() bool {
+	if c.view != nil {
+		return true
+	}
+	existing := false
+	for _, p := range c.peers {
+		existing = existing || !p.View.IsZero()
+		if p.Partial || !c.isDesired(p.Member.Node) {
+			return false
+		}
+		for _, n := range p.Hears {
+			if n != c.self.Node && !c.isDesired(n) {
+				return false
+			}
+		}
+	}
+	return existing
+}
+
+// Awaits lists the nodes that a restarted node waits for before it takes part in founding a
+// cluster. They were members of its last View, may be alive, and may be serving newer records.
+// A node whose port is closed is not listed, because it has no process. The wait ends when
+//   - this node is connected to a member of an existing View, which it then joins;
+//   - more than half of its last View is present, because the cluster is restarting as a whole; or
+//   - formerMembersWait has passed, so that a node whose peers are permanently lost serves alone.
+func (c *Core) Awaits(now cluster.Instant) []cluster.NodeID {
+	if c.view != nil || len(c.former) == 0 || now.Sub(c.started) >= formerMembersWait || planted.Is(planted.FoundedTooSoon) {
+		return nil
+	}
+	for _, p := range c.peers {
+		if !p.View.IsZero() && c.isDesired(p.Member.Node) {
+			return nil
+		}
+	}
+	var missing []cluster.NodeID
+	present := 1
+	for _, n := range c.former {
+		switch {
+		case c.isDesired(n):
+			present++
+		case !c.host.Closed(n):
+			missing = append(missing, n)
+		}
+	}
+	if 2*present > len(c.former)+1 {
+		return nil
+	}
+	return missing
+}
+
+// computeDesired returns the largest fully connected set of nodes that includes this node, in
+// succession order. Among sets of equal size, it prefers the higher IDs. All nodes of the set
+// compute the same result from the same links, so only one of them proposes.
+func (c *Core) computeDesired(now cluster.Instant) []cluster.Member {
+	candidates := []*Peer{}
+	for i := range c.peers {
+		p := &c.peers[i]
+		_, hearsSelf := slices.BinarySearch(p.Hears, c.self.Node)
+		if (p.Partial || hearsSelf) && c.missed[p.Member.Node].excludedUntil <= now {
+			candidates = append(candidates, p)
+		}
+	}
+	keep := largestClique(candidates)
+	ms := make([]cluster.Member, 0, len(keep)+1)
+	ms = append(ms, c.self)
+	for _, p := range keep {
+		ms = append(ms, p.Member)
+	}
+	cluster.SortMembers(ms)
+	if len(ms) > cluster.MaxMembers {
+		ms = ms[:cluster.MaxMembers]
+	}
+	return ms
+}
+
+// maxExactSearch limits the exact search, whose cost is exponential. While more nodes than this
+// have failed links, the node with the most failed links is dropped.
+const maxExactSearch = 16
+
+// largestClique returns the largest subset of ps in which all nodes hear each other. The peers must
+// be sorted by ascending ID.
+func largestClique(ps []*Peer) []*Peer {
+	g := newLinkGraph(ps)
+	broken := g.nodesWithFailedLinks()
+	for ; len(broken) > maxExactSearch; broken = g.nodesWithFailedLinks() {
+		g.dropWorst(broken)
+	}
+	kept := g.searchClique(broken)
+	var keep []*Peer
+	for i, p := range ps {
+		if g.remaining.has(i) && !slices.Contains(broken, i) || slices.Contains(kept, i) {
+			keep = append(keep, p)
+		}
+	}
+	return keep
+}
+
+// bitSet is a set of candidates, identified by their index.
+type bitSet [maxCandidates / 64]uint64
+
+// maxCandidates is the maximum number of nodes that package heartbeat tracks, including non-members.
+const maxCandidates = 2 * cluster.MaxMembers
+
+func (s *bitSet) has(i int) bool { return s[i>>6]>>(i&63)&1 != 0 }
+func (s *bitSet) add(i int)      { s[i>>6] |= 1 << (i & 63) }
+func (s *bitSet) remove(i int)   { s[i>>6] &^= 1 << (i & 63) }
+
+// countCommon returns the size of the intersection of s and o.
+func (s *bitSet) countCommon(o *bitSet) (n int) {
+	for i := range s {
+		n += bits.OnesCount64(s[i] & o[i])
+	}
+	return n
+}
+
+// linkGraph records the failed links between the candidates. It uses bit sets because lookups by
+// ID took a tenth of a core with 128 nodes (measured in the simulator).
+type linkGraph struct {
+	remaining   bitSet   // the candidates that have not been dropped
+	failedLinks []bitSet // by candidate, the candidates to which its link has failed in either direction
+}
+
+func newLinkGraph(ps []*Peer) *linkGraph {
+	ps = ps[:min(len(ps), maxCandidates)]
+	g := &linkGraph{failedLinks: make([]bitSet, len(ps))}
+	var all bitSet
+	for i := range ps {
+		all.add(i)
+	}
+	g.remaining = all
+	for i, p := range ps {
+		if p.Partial {
+			continue
+		}
+		missing := all
+		missing.remove(i)
+		at := 0
+		for _, h := range p.Hears { // both lists are sorted by ID
+			for at < len(ps) && ps[at].Member.Node < h {
+				at++
+			}
+			if at < len(ps) && ps[at].Member.Node == h {
+				missing.remove(at)
+			}
+		}
+		for w := range missing {
+			for word := missing[w]; word != 0; word &= word - 1 {
+				j := w<<6 + bits.TrailingZeros64(word)
+				g.failedLinks[i].add(j)
+				g.failedLinks[j].add(i)
+			}
+		}
+	}
+	return g
+}
+
+// nodesWithFailedLinks lists the remaining nodes that have a failed link to another remaining node.
+func (g *linkGraph) nodesWithFailedLinks() (list []int) {
+	for i := range g.failedLinks {
+		if g.remaining.has(i) && g.failedLinks[i].countCommon(&g.remaining) > 0 {
+			list = append(list, i)
+		}
+	}
+	return list
+}
+
+// searchClique returns the largest fully connected subset of nodes, in ascending order. Among
+// subsets of equal size, it prefers the higher IDs. It tries omitting a node only if that node
+// excludes others, so 16 nodes take at most a few thousand steps.
+func (g *linkGraph) searchClique(nodes []int) []int {
+	if len(nodes) == 0 {
+		return nil
+	}
+	top, rest := nodes[len(nodes)-1], nodes[:len(nodes)-1]
+	heard := slices.DeleteFunc(slices.Clone(rest), g.failedLinks[top].has)
+	best := append(g.searchClique(heard), top)
+	if len(heard) < len(rest) {
+		if other := g.searchClique(rest); len(other) > len(best) {
+			return other
+		}
+	}
+	return best
+}
+
+// dropWorst drops the node with the most failed links. In a tie, it drops the lowest ID.
+func (g *linkGraph) dropWorst(broken []int) {
+	worst, most := 0, -1
+	for _, i := range broken {
+		if n := g.failedLinks[i].countCommon(&g.remaining); n > most {
+			worst, most = i, n
+		}
+	}
+	g.remaining.remove(worst)
+}
+
+// trackStaleMembers rebuilds c.stale, and keeps the times of the members that were already stale.
+func (c *Core) trackStaleMembers(now cluster.Instant) {
+	if c.view == nil {
+		c.stale = nil
+		return
+	}
+	old := c.stale
+	c.stale = nil
+	for i := range c.peers {
+		p := &c.peers[i]
+		if p.View == c.view.Key && !p.Frozen || !c.isDesired(p.Member.Node) {
+			continue
+		}
+		s := staleMember{since: now}
+		if j := slices.IndexFunc(old, func(o staleMember) bool { return o.peer.Member.Node == p.Member.Node }); j >= 0 {
+			s = old[j]
+		}
+		s.peer = p
+		c.stale = append(c.stale, s)
+	}
+}
+
+// isStuck reports whether a new round is needed, because a member has stayed frozen or in another
+// View for too long.
+func (c *Core) isStuck(now cluster.Instant) bool {
+	for _, s := range c.stale {
+		if now.Sub(s.since) >= staleAfter {
+			return true
+		}
+	}
+	if !c.Frozen() || c.round != nil {
+		return false
+	}
+	ours := c.accepted.Proposer == c.self.Node && c.accepted.Inc == c.self.Inc // this node has aborted its own round
+	return ours || now.Sub(c.frozenAt) >= staleAfter
+}
+
+func (c *Core) staleDeadline() cluster.Instant {
+	d := cluster.Never
+	if c.change.active || c.round != nil {
+		return d
+	}
+	resends := c.view != nil && c.view.Principal() == c.self.Node
+	for _, s := range c.stale {
+		d = min(d, s.since.Add(staleAfter))
+		if resends {
+			d = min(d, max(s.resent, s.since).Add(resendInterval))
+		}
+	}
+	if c.Frozen() {
+		d = min(d, c.frozenAt.Add(staleAfter))
+	}
+	return d
+}
+
+// resendCommit makes the principal resend the commit to the members that report an older View.
+func (c *Core) resendCommit(now cluster.Instant) {
+	if c.view == nil || c.view.Principal() != c.self.Node || c.round != nil {
+		return
+	}
+	for i := range c.stale {
+		s := &c.stale[i]
+		if now.Sub(max(s.since, s.resent)) < resendInterval {
+			continue
+		}
+		s.resent = now
+		m := &s.peer.Member
+		if c.view.Has(m.Node, m.Inc) && s.peer.View.Less(c.view.Key) && !planted.Is(planted.CommitNotResent) {
+			c.sendAll(m.Node, c.commitFrames)
+		}
+	}
+}

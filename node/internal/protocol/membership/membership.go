@@ -1,0 +1,408 @@
+// Package membership implements the Paxos-based agreement on a View, the list of nodes and
+// incarnations that form the cluster. Observe supplies the connectivity that package heartbeat
+// has detected, and Receive supplies messages. The partition reports that members send when they
+// freeze are opaque to this package.
+//
+// A round has five messages. The proposer sends Prepare to every proposed member and waits for a
+// Promise from each. It then sends Accept and waits for an Accepted, with a report, from each.
+// Finally it sends Commit with all reports. The ballot becomes the View's key. Unlike in
+// single-decree Paxos, ballots do not compete for one value, and the quorum is all proposed
+// members. node/DESIGN.md lists the differences.
+//
+// Invariant: of two Views that share a member, the older stops serving before the newer starts.
+// A member freezes when it sends Accepted, until that ballot or a later one is committed. While
+// frozen, it serves nothing, and it installs only the newest View that it has accepted. The
+// leases of excluded members have expired when the commit is sent (see fenceEnd).
+//
+// Start reading at Core and Effects, then acceptor.go, proposer.go and desire.go.
+package membership
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+	"headroom/node/wire"
+)
+
+// Timing. A round takes two round trips, about 1 ms in a data centre.
+const (
+	// listenPeriod is how long a node that has just started listens for peers before it may form
+	// a View: two and a half heartbeat intervals. The period ends early if the node is connected
+	// to an existing cluster (see knowsCluster).
+	listenPeriod = 250 * time.Millisecond
+	// formerMembersWait is how long a restarted node waits for the other members of its last View
+	// before it founds a cluster without them (see Awaits). It allows some seconds for machines
+	// and networks to boot, and for DNS names to follow a node that has moved.
+	formerMembersWait = 10 * time.Second
+	// A proposal waits until the desired members have been stable for quietAfterLeave, or for
+	// quietAfterJoin if a node is joining, but no longer than maxQuiet. A rack that fails over some
+	// tens of milliseconds thus causes one View change, and a single crash is hardly delayed.
+	quietAfterLeave = 30 * time.Millisecond
+	quietAfterJoin  = 50 * time.Millisecond
+	maxQuiet        = 200 * time.Millisecond
+	// roundTimeout limits each of the two phases of a round. It doubles with each consecutive
+	// timeout, at most maxTimeoutDoublings times. Overloaded machines need more than 100 ms, and
+	// rounds that always time out would exclude every node in turn.
+	roundTimeout        = 100 * time.Millisecond
+	maxTimeoutDoublings = 3
+	// After a failed round, the proposer waits for a random time between backoffMin and
+	// backoffMax, so that two proposers do not preempt each other forever.
+	backoffMin = 10 * time.Millisecond
+	backoffMax = 60 * time.Millisecond
+	// outsideBackoff is the additional wait after an acceptor has rejected the proposer as outside
+	// its desired members. Only a change in connectivity ends such rejections, so the wait doubles
+	// with each, at most maxOutsideDoublings times. This limits the rate of rounds while a link
+	// works in one direction only. A new View or a change of the desired members resets the wait.
+	outsideBackoff      = 200 * time.Millisecond
+	maxOutsideDoublings = 3
+	// A node that sends heartbeats but misses maxMissedRounds consecutive rounds is excluded for
+	// exclusionPeriod: its process hangs, or its control connection is stuck. With the doubling
+	// of roundTimeout, those rounds take 2.3 s. They fail in the first phase, so no node freezes.
+	maxMissedRounds = 5
+	exclusionPeriod = time.Second
+	// The principal resends the commit every resendInterval to a member that reports an older
+	// View. After staleAfter, it starts a new round. That leaves time for several resends, even
+	// on an overloaded machine.
+	resendInterval = 50 * time.Millisecond
+	staleAfter     = 400 * time.Millisecond
+	// fenceMargin covers clock granularity and rate differences between
+	// nodes: 1 % of a lease of 400 ms.
+	fenceMargin = 4 * time.Millisecond
+	// HistoryLen is the maximum number of committed View keys that a node remembers.
+	HistoryLen = 32
+)
+
+// Host is the part of the node that the Core calls while it handles a message. Its methods run on
+// the goroutine that owns the Core, and may use only state that this goroutine owns.
+type Host interface {
+	// Freeze stops writes and migrations, because this node accepts a ballot that proposes members.
+	// It returns the report of the node's replicas, and does not retain the slice. It must call
+	// heartbeat's Freeze before it returns, so that no later heartbeat grants a lease. It is called
+	// again for each higher ballot.
+	Freeze(ballot cluster.ViewKey, members []cluster.Member) []byte
+	// GrantedUntil returns the latest time at which a lease that this node granted to n can end.
+	GrantedUntil(n cluster.NodeID, inc cluster.Incarnation) cluster.Instant
+	// Closed reports whether the failure detector has found the port of n's last address closed.
+	Closed(n cluster.NodeID) bool
+}
+
+// State is what a durable node persists, and passes to New after a restart.
+//
+// Only a committed View must be synced before it is published (Effects.Durable). Record versions
+// contain its counter as their regime, so the counter must never be reused.
+//
+// Promised and Accepted constrain only the current incarnation. A ballot names its members by
+// incarnation, so a restarted node is not a member of any earlier ballot. The two fields are
+// stored so that the first ballot after a restart is already high enough.
+type State struct {
+	Promised cluster.ViewKey   // the highest ballot promised; lower ballots are rejected
+	Accepted cluster.ViewKey   // the highest ballot accepted
+	View     cluster.View      // the last committed View; its key is zero if there is none
+	History  []cluster.ViewKey // committed keys, oldest first, at most HistoryLen
+}
+
+// Config holds the parameters of New.
+type Config struct {
+	Self  cluster.Member
+	State State      // the state persisted before a restart; zero for a new node
+	Host  Host       // required
+	Rand  *rand.Rand // required; randomizes the retries of competing proposers
+	// Admit reports whether this node may adopt a View, given its members' reports. If not,
+	// the node stays frozen, as if the commit had been lost. Nil admits every View.
+	Admit func(c *wire.Commit) bool
+}
+
+// Peer is a node whose heartbeats arrive, and what they report. It has the same fields as
+// heartbeat.Peer, so that the two types are convertible.
+type Peer struct {
+	Member  cluster.Member
+	View    cluster.ViewKey
+	Frozen  bool
+	Partial bool             // Hears may be incomplete
+	Rival   bool             // the peer hears another process with this node's ID
+	Hears   []cluster.NodeID // the nodes whose heartbeats the peer receives, sorted
+}
+
+// Core is the membership state machine of one node. One goroutine owns it.
+type Core struct {
+	self  cluster.Member
+	host  Host
+	rand  *rand.Rand
+	admit func(c *wire.Commit) bool
+
+	started      cluster.Instant
+	promised     cluster.ViewKey // the highest ballot promised
+	accepted     cluster.ViewKey // the highest ballot accepted
+	frozenAt     cluster.Instant // when that ballot was accepted
+	view         *cluster.View   // the last View committed since this node started, or nil
+	history      []cluster.ViewKey
+	former       []cluster.NodeID   // the other members of the last View before the restart; nil after a commit
+	counter      uint64             // the highest counter seen in any ballot or View
+	commitFrames []wire.ViewMessage // the commit of view, kept for resending
+	incoming     partialCommit
+
+	peers        []Peer           // the last observation, ascending by ID
+	desired      []cluster.Member // the members that this node would propose; see computeDesired
+	change       pendingChange
+	round        *round          // the proposal in flight, or nil
+	retryAt      cluster.Instant // the earliest time for the next proposal
+	timeouts     int             // consecutive rounds that timed out, at most maxTimeoutDoublings
+	outsideNacks int             // consecutive rejections with Nack.Outside, at most maxOutsideDoublings
+	stale        []staleMember
+	missed       map[cluster.NodeID]missedRounds
+
+	// refreshWanted is set if a new View is needed although the members are unchanged; see Want.
+	refreshWanted bool
+	// requestAt is when this node next requests that View from the principal.
+	requestAt cluster.Instant
+	// withdrawn keeps this node from proposing and promising; see SetWithdrawn.
+	withdrawn bool
+
+	out    Effects
+	rounds uint64
+}
+
+// Effects lists the work that the caller must do, in this order: store Persist, pass the View and
+// Frozen to the heartbeat core, publish Commit, and send the messages.
+type Effects struct {
+	Persist *State // nil if the state is unchanged
+	// Durable means that Persist must be synced before the other steps. Otherwise the caller may
+	// store it later, or not at all.
+	Durable bool
+	Commit  *wire.Commit
+	Send    []Envelope
+}
+
+// Envelope is a message to be sent to a node over the authenticated control connection.
+type Envelope struct {
+	To  cluster.NodeID
+	Msg wire.ViewMessage
+}
+
+// New returns a Core that has no View yet. The View in cfg.State belongs to an
+// earlier incarnation of this node.
+func New(now cluster.Instant, cfg Config) *Core {
+	st := cfg.State
+	c := &Core{
+		self:     cfg.Self,
+		host:     cfg.Host,
+		rand:     cfg.Rand,
+		admit:    cfg.Admit,
+		started:  now,
+		promised: st.Promised,
+		accepted: st.Accepted,
+		history:  append([]cluster.ViewKey(nil), st.History...),
+		missed:   map[cluster.NodeID]missedRounds{},
+	}
+	for _, m := range st.View.Members {
+		if m.Node != c.self.Node {
+			c.former = append(c.former, m.Node)
+		}
+	}
+	c.counter = max(st.Promised.Counter, st.Accepted.Counter, st.View.Key.Counter)
+	if planted.Is(planted.PromiseNotPersisted) {
+		c.counter, c.promised, c.accepted = 0, cluster.ViewKey{}, cluster.ViewKey{}
+	}
+	c.updateDesired(now)
+	return c
+}
+
+// View returns the last View committed since this node started, or nil. The node may serve in
+// that View only while it is not Frozen and holds a lease.
+func (c *Core) View() *cluster.View { return c.view }
+
+// Frozen reports whether a ballot newer than the View has been accepted.
+func (c *Core) Frozen() bool {
+	return c.view != nil && c.view.Key.Less(c.accepted) && !planted.Is(planted.AnswersWhileFrozen)
+}
+
+// History returns the keys of the last committed Views, oldest first. The caller must not modify
+// the slice.
+func (c *Core) History() []cluster.ViewKey { return c.history }
+
+// Rounds returns the number of rounds that this node has proposed since New.
+func (c *Core) Rounds() uint64 { return c.rounds }
+
+// Take returns and clears the effects accumulated since the last Take.
+func (c *Core) Take() Effects {
+	e := c.out
+	c.out = Effects{}
+	return e
+}
+
+// SetSelf updates this node's description (rack, quiesced, address). It ignores the node ID and
+// incarnation of m.
+func (c *Core) SetSelf(now cluster.Instant, m cluster.Member) {
+	m.Node, m.Inc = c.self.Node, c.self.Inc
+	if m != c.self {
+		c.self = m
+		c.updateDesired(now)
+		c.advance(now)
+	}
+}
+
+// SetWithdrawn sets whether this node stays out of all new Views.
+func (c *Core) SetWithdrawn(now cluster.Instant, withdrawn bool) {
+	if c.withdrawn && !withdrawn {
+		c.retryAt = max(c.retryAt, now.Add(listenPeriod)) // the peers must first learn that this node is back
+	}
+	c.withdrawn = withdrawn
+}
+
+// Recluster makes the principal propose a new View with the same members, so that changes in
+// their reports take effect. On any other node, it does nothing and returns false.
+func (c *Core) Recluster(now cluster.Instant) bool {
+	if c.view == nil || !c.isPrincipal() {
+		return false
+	}
+	c.Want(now)
+	return true
+}
+
+// requestInterval is how often a node repeats its request for a new View.
+const requestInterval = 200 * time.Millisecond
+
+// Want is like Recluster, but works on any node. The node repeats its request to the principal
+// until a new View is committed.
+func (c *Core) Want(now cluster.Instant) {
+	if c.view == nil {
+		return // the first View will carry this node's report
+	}
+	c.refreshWanted, c.requestAt = true, now
+	c.updatePendingChange(now)
+	c.advance(now)
+}
+
+// requestView sends the request of Want to the principal, if one is due.
+func (c *Core) requestView(now cluster.Instant) {
+	if c.refreshWanted && !c.isPrincipal() && now >= c.requestAt {
+		c.requestAt = now.Add(requestInterval)
+		c.send(c.desired[0].Node, &wire.Want{View: c.view.Key})
+	}
+}
+
+// Observe supplies the failure detector's current peers. The Core retains the slice.
+func (c *Core) Observe(now cluster.Instant, peers []Peer) {
+	for i := range peers {
+		c.raiseCounter(peers[i].View)
+	}
+	same := sameLinks(c.peers, peers)
+	c.peers = peers
+	if same {
+		c.updatePendingChange(now) // the links are unchanged, so the desired members are too
+	} else {
+		c.updateDesired(now)
+	}
+	c.advance(now)
+}
+
+// Tick does the work that is due. Calling it before Deadline is harmless.
+func (c *Core) Tick(now cluster.Instant) {
+	if now >= c.exclusionDeadline() {
+		c.updateDesired(now) // an exclusion has expired
+	} else {
+		c.updatePendingChange(now)
+	}
+	c.advance(now)
+}
+
+// Deadline returns the time at which Tick must next be called.
+func (c *Core) Deadline() cluster.Instant {
+	d := cluster.Never
+	if c.round != nil {
+		d = c.round.deadline
+		if c.round.commitAt != 0 {
+			d = min(d, c.round.commitAt)
+		}
+		if c.round.acceptAt != 0 && !c.round.accepting {
+			d = min(d, c.round.acceptAt)
+		}
+	}
+	if c.refreshWanted && !c.isPrincipal() {
+		d = min(d, c.requestAt)
+	}
+	return min(d, c.proposeAt(), c.staleDeadline(), c.exclusionDeadline())
+}
+
+// Receive handles a message. The caller must have authenticated the sender.
+func (c *Core) Receive(now cluster.Instant, from cluster.NodeID, m wire.ViewMessage) {
+	c.expireRound(now)
+	switch m := m.(type) {
+	case *wire.Prepare:
+		c.onPrepare(now, from, m)
+	case *wire.Promise:
+		c.onPromise(now, from, m)
+	case *wire.Nack:
+		c.onNack(now, from, m)
+	case *wire.Accept:
+		c.onAccept(now, from, m)
+	case *wire.Accepted:
+		c.onAccepted(now, from, m)
+	case *wire.Commit:
+		c.onCommit(now, m)
+	case *wire.CommitPart:
+		c.onCommitPart(now, m)
+	case *wire.Want:
+		if c.view != nil && m.View == c.view.Key { // otherwise a newer View exists or is being committed
+			c.Recluster(now)
+		}
+	}
+	c.advance(now)
+}
+
+// advance starts, continues or aborts a round, and sends the commits and requests that are due.
+func (c *Core) advance(now cluster.Instant) {
+	c.expireRound(now)
+	c.abortOnChange(now)
+	c.sendAccepts(now)
+	c.commitRound(now)
+	c.resendCommit(now)
+	c.requestView(now)
+	if now >= c.proposeAt() {
+		c.propose(now)
+	}
+}
+
+// proposeAt returns when this node will propose the desired members, if nothing changes until then.
+func (c *Core) proposeAt() cluster.Instant {
+	if c.round != nil || !c.change.active || !c.isPrincipal() || c.hasRival() || c.withdrawn {
+		return cluster.Never
+	}
+	at := max(c.change.settlesAt(), c.retryAt)
+	if !c.knowsCluster() {
+		at = max(at, c.started.Add(listenPeriod))
+	}
+	if len(c.Awaits(c.started)) > 0 {
+		at = max(at, c.started.Add(formerMembersWait))
+	}
+	return at
+}
+
+func (c *Core) isPrincipal() bool { return c.desired[0].Node == c.self.Node }
+
+func (c *Core) send(to cluster.NodeID, m wire.ViewMessage) {
+	c.out.Send = append(c.out.Send, Envelope{To: to, Msg: m})
+}
+
+func (c *Core) sendAll(to cluster.NodeID, ms []wire.ViewMessage) {
+	for _, m := range ms {
+		c.send(to, m)
+	}
+}
+
+func (c *Core) persist() {
+	st := &State{Promised: c.promised, Accepted: c.accepted, History: c.history}
+	if c.view != nil {
+		st.View = *c.view
+	}
+	c.out.Persist = st
+}
+
+// raiseCounter ensures that this node's next ballot is higher than k.
+func (c *Core) raiseCounter(k cluster.ViewKey) {
+	if k.Counter < maxCounter {
+		c.counter = max(c.counter, k.Counter)
+	}
+}

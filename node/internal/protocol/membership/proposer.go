@@ -1,0 +1,299 @@
+package membership
+
+import (
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+	"headroom/node/wire"
+)
+
+// round is this node's proposal in flight. The replies are indexed like members, and are nil
+// until they arrive.
+type round struct {
+	ballot    cluster.ViewKey
+	members   []cluster.Member
+	promised  []*reply
+	acceptAt  cluster.Instant // when to send Accept; zero until all members have promised
+	accepting bool            // Accept has been sent
+	accepted  []*reply
+	deadline  cluster.Instant // when the current phase times out
+	commitAt  cluster.Instant // when to commit; zero until all members have accepted
+}
+
+// reply is a member's Promise or Accepted. Its fences say how long the excluded nodes may still
+// hold a lease, and so may still serve reads.
+type reply struct {
+	at      cluster.Instant // when the reply arrived
+	view    cluster.ViewKey // the member's current View
+	fences  []wire.Fence
+	payload []byte // the member's report; nil in a Promise
+}
+
+// missedRounds tracks a node that has not replied in the last rounds.
+type missedRounds struct {
+	count         int
+	excludedUntil cluster.Instant // zero if the node is not excluded
+}
+
+// phaseTimeout returns how long the members have to reply in one phase.
+func (c *Core) phaseTimeout() time.Duration { return roundTimeout << c.timeouts }
+
+// propose starts a round for the desired members.
+func (c *Core) propose(now cluster.Instant) {
+	c.counter++
+	n := len(c.desired)
+	r := &round{
+		ballot:   cluster.ViewKey{Counter: c.counter, Proposer: c.self.Node, Inc: c.self.Inc},
+		members:  c.desired,
+		promised: make([]*reply, n),
+		accepted: make([]*reply, n),
+		deadline: now.Add(c.phaseTimeout()),
+	}
+	c.round = r
+	c.promised = r.ballot
+	c.persist()
+	c.rounds++
+	for i, m := range r.members {
+		if m.Node == c.self.Node {
+			r.promised[i] = &reply{now, c.viewKey(), c.fences(now, r.members), nil}
+			continue
+		}
+		c.send(m.Node, &wire.Prepare{Ballot: r.ballot, Members: r.members})
+	}
+	c.checkPromises(now)
+}
+
+func (c *Core) onPromise(now cluster.Instant, from cluster.NodeID, m *wire.Promise) {
+	r := c.round
+	i := r.index(from)
+	if i < 0 || m.Ballot != r.ballot || r.accepting {
+		return
+	}
+	r.promised[i] = &reply{now, m.View, m.Fences, nil}
+	c.checkPromises(now)
+}
+
+// checkPromises schedules the second phase once all members have promised. That phase starts when
+// the leases reported in the promises have expired, so that the members keep serving during the
+// wait instead of being frozen.
+func (c *Core) checkPromises(now cluster.Instant) {
+	r := c.round
+	if slices.Contains(r.promised, nil) {
+		return
+	}
+	r.acceptAt = fenceEnd(now, r.promised)
+	r.deadline = r.acceptAt.Add(c.phaseTimeout())
+	c.sendAccepts(now)
+}
+
+// sendAccepts starts the second phase if acceptAt has passed.
+func (c *Core) sendAccepts(now cluster.Instant) {
+	r := c.round
+	if r == nil || r.acceptAt == 0 || r.accepting || now < r.acceptAt {
+		return
+	}
+	r.accepting = true
+	r.deadline = now.Add(c.phaseTimeout())
+	for i, m := range r.members {
+		if m.Node != c.self.Node {
+			c.send(m.Node, &wire.Accept{Ballot: r.ballot, Members: r.members})
+			continue
+		}
+		c.accepted, c.frozenAt = r.ballot, now
+		payload := c.host.Freeze(r.ballot, r.members)
+		r.accepted[i] = &reply{now, c.viewKey(), c.fences(now, r.members), payload}
+	}
+	c.persist()
+	c.checkAcceptances(now)
+}
+
+func (c *Core) onAccepted(now cluster.Instant, from cluster.NodeID, m *wire.Accepted) {
+	r := c.round
+	i := r.index(from)
+	if i < 0 || m.Ballot != r.ballot || !r.accepting || r.accepted[i] != nil {
+		return
+	}
+	r.accepted[i] = &reply{now, m.View, m.Fences, m.Payload}
+	c.checkAcceptances(now)
+}
+
+// checkAcceptances schedules the commit once all members have accepted. The commit waits until the
+// leases of all excluded nodes have expired, including leases granted after the promises.
+func (c *Core) checkAcceptances(now cluster.Instant) {
+	r := c.round
+	if planted.Is(planted.IntegerMajority) {
+		r.fakeMissingAcceptances(now)
+	}
+	if slices.Contains(r.accepted, nil) {
+		return
+	}
+	at := fenceEnd(now, r.accepted)
+	if planted.Is(planted.CommitBeforeFence) {
+		at = now
+	}
+	r.commitAt = at
+	r.deadline = at.Add(c.phaseTimeout())
+	c.commitRound(now)
+}
+
+// fenceEnd returns the time at which the leases of all excluded nodes have expired. A lease in a
+// View needs the heartbeat echoes of all members of that View. A node's lease therefore ends with
+// the earliest fence that any member of the same View reports for it.
+func fenceEnd(now cluster.Instant, replies []*reply) cluster.Instant {
+	type lease struct {
+		view cluster.ViewKey
+		node cluster.NodeID
+		inc  cluster.Incarnation
+	}
+	ends := map[lease]cluster.Instant{}
+	for _, a := range replies {
+		for _, f := range a.fences {
+			k := lease{a.view, f.Node, f.Inc}
+			end := a.at.Add(f.Wait)
+			if old, ok := ends[k]; !ok || end < old {
+				ends[k] = end
+			}
+		}
+	}
+	at := now
+	for _, end := range ends { // the maximum does not depend on the order of the map
+		at = max(at, end)
+	}
+	return at
+}
+
+// commitRound commits the round if commitAt has passed.
+func (c *Core) commitRound(now cluster.Instant) {
+	r := c.round
+	if r == nil || r.commitAt == 0 || now < r.commitAt {
+		return
+	}
+	m := &wire.Commit{View: cluster.View{Key: r.ballot, Members: r.members}}
+	for _, a := range r.accepted {
+		m.Payloads = append(m.Payloads, a.payload)
+	}
+	parts := m.Split()
+	for _, q := range r.members {
+		if q.Node != c.self.Node {
+			c.sendAll(q.Node, parts)
+		}
+		delete(c.missed, q.Node)
+	}
+	c.round = nil
+	c.installView(now, m)
+}
+
+// onNack aborts the round, because a proposed member has rejected it (see onPrepare).
+func (c *Core) onNack(now cluster.Instant, from cluster.NodeID, m *wire.Nack) {
+	c.raiseCounter(m.Promised)
+	if c.round.index(from) < 0 || m.Ballot != c.round.ballot {
+		return
+	}
+	wait := c.backoff()
+	if m.Outside {
+		wait += outsideBackoff << c.outsideNacks
+		c.outsideNacks = min(c.outsideNacks+1, maxOutsideDoublings)
+	}
+	c.abortRound(now, wait)
+}
+
+// expireRound aborts the round if its current phase has timed out.
+func (c *Core) expireRound(now cluster.Instant) {
+	r := c.round
+	if r == nil || now < r.deadline {
+		return
+	}
+	c.timeouts = min(c.timeouts+1, maxTimeoutDoublings)
+	for i, m := range r.members {
+		if m.Node != c.self.Node && (r.promised[i] == nil || r.accepting && r.accepted[i] == nil) {
+			c.countMissedRound(now, m.Node)
+		}
+	}
+	c.abortRound(now, c.backoff())
+}
+
+// abortOnChange aborts the round without a backoff if a proposed member has left. It also aborts if
+// a node has appeared while the round is waiting for promises or leases. The round would exclude
+// that live node, and would even wait for its lease to expire. The departure of a node that was not
+// proposed does not affect the round.
+func (c *Core) abortOnChange(now cluster.Instant) {
+	r := c.round
+	if r == nil {
+		return
+	}
+	waits := (!r.accepting || now < r.commitAt) && !planted.Is(planted.WaitingRoundGoesOn)
+	if lacksAny(c.desired, r.members) || waits && lacksAny(r.members, c.desired) {
+		c.abortRound(now, 0)
+	}
+}
+
+// lacksAny reports whether any member of want is missing from have.
+func lacksAny(have, want []cluster.Member) bool {
+	return slices.ContainsFunc(want, func(m cluster.Member) bool { return !hasMember(have, m.Node, m.Inc) })
+}
+
+func (c *Core) abortRound(now cluster.Instant, wait time.Duration) {
+	c.round = nil
+	c.retryAt = now.Add(wait)
+	c.updateDesired(now)
+}
+
+func (c *Core) backoff() time.Duration {
+	return backoffMin + time.Duration(c.rand.Int64N(int64(backoffMax-backoffMin)))
+}
+
+// index returns the index of n in r.members, or -1. The receiver may be nil.
+func (r *round) index(n cluster.NodeID) int {
+	if r == nil {
+		return -1
+	}
+	return slices.IndexFunc(r.members, func(m cluster.Member) bool { return m.Node == n })
+}
+
+// countMissedRound records that n has not replied in a round, and excludes n at maxMissedRounds.
+func (c *Core) countMissedRound(now cluster.Instant, n cluster.NodeID) {
+	m := c.missed[n]
+	m.count++
+	if m.count >= maxMissedRounds {
+		m.excludedUntil = now.Add(exclusionPeriod)
+	}
+	c.missed[n] = m
+}
+
+func (c *Core) exclusionDeadline() cluster.Instant {
+	d := cluster.Never
+	for _, m := range c.missed {
+		if m.excludedUntil != 0 {
+			d = min(d, m.excludedUntil)
+		}
+	}
+	return d
+}
+
+// expireExclusions readmits the nodes whose exclusion has ended. One more missed round excludes
+// such a node again.
+func (c *Core) expireExclusions(now cluster.Instant) {
+	for n, m := range c.missed {
+		if m.excludedUntil != 0 && m.excludedUntil <= now {
+			c.missed[n] = missedRounds{count: maxMissedRounds - 1}
+		}
+	}
+}
+
+// fakeMissingAcceptances implements the injected bug planted.IntegerMajority. It treats two thirds
+// of the acceptances, rounded down, as all of them.
+func (r *round) fakeMissingAcceptances(now cluster.Instant) {
+	have, one := 0, (*reply)(nil)
+	for _, a := range r.accepted {
+		if a != nil {
+			have, one = have+1, a
+		}
+	}
+	for i := range r.accepted {
+		if r.accepted[i] == nil && have >= max(len(r.accepted)*2/3, 1) {
+			r.accepted[i] = &reply{at: now, payload: one.payload}
+		}
+	}
+}

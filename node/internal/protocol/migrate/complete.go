@@ -1,0 +1,29 @@
+package migrate
+
+import (
+	"slices"
+
+	"headroom/node/internal/planted"
+	"headroom/node/lineage"
+)
+
+// Complete reports whether this node is a replica of an AP partition and has every record that
+// the master can serve. After a merge, a Full copy still lacks the records that the master absorbs.
+// It is complete once the master has filled it.
+//
+// The result becomes true in Commit, or with Effects.Complete.
+func (c *Core) Complete(pid int) bool {
+	if c.frozen || c.cfg.Strong || c.plan == nil {
+		return false
+	}
+	part, k := &c.plan.Parts[pid], c.report.Copies[pid]
+	if planted.Is(planted.IncompleteReplicaServes) {
+		return slices.Contains(part.Replicas, c.self)
+	}
+	if !part.Available || k.State != lineage.Full || k.Key != c.view.Key || !slices.Contains(part.Replicas, c.self) {
+		return false
+	}
+	merges := len(part.Duplicates) > 0 || part.MayDiffer
+	handedOver := part.Master == c.self && c.master[pid] != c.self
+	return !merges || c.wasFilled[pid] || handedOver
+}

@@ -1,0 +1,150 @@
+package migrate
+
+import (
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+	"headroom/node/lineage"
+	"headroom/node/partition"
+)
+
+// A node with devices serves a view at once and stores its replica states in the background, so
+// a crash can take it back to an earlier view. No other node may depend on what it can forget:
+//
+//   - A view is established for a partition, which outdates the replicas of earlier views, only
+//     when the partition's master has stored that view.
+//   - Until then, a Full replica that the view demotes is still stored and reported as Full.
+//   - A master stores the records that it has merged before their source may discard them.
+//
+// Invariant: if any node knows that a view is established for a partition, some node's devices
+// hold a Full replica of that view or a later one. The partition is therefore available whenever
+// all nodes are members and have their devices.
+
+// demoted is a Full replica that the current view has demoted, until the view is established.
+type demoted struct {
+	key     cluster.ViewKey // the replica's key when it was Full; zero: there is no such replica
+	lineage lineage.Views   // its lineage at that time
+}
+
+// SetStoring says by member index which members of the next view announce that they have stored
+// it. For the others, which have no devices or run an older release, Confirm counts as that
+// announcement. Call it just before Commit.
+func (c *Core) SetStoring(members []bool) { c.storing = members }
+
+// announces reports whether a member announces that it has stored the view.
+func (c *Core) announces(member uint16) bool {
+	return int(member) < len(c.storing) && c.storing[member] && !planted.Is(planted.EstablishedBeforeStored)
+}
+
+// Stored records that a member has stored the replica states of a view. It reports whether that
+// was news.
+func (c *Core) Stored(view cluster.ViewKey, node cluster.NodeID) bool {
+	if c.view == nil || c.frozen || c.view.Key != view {
+		return false
+	}
+	i := c.view.Index(node)
+	return i >= 0 && c.establish(uint16(i))
+}
+
+// hasStoredView reports whether this node's devices have the replica states of the current view.
+func (c *Core) hasStoredView() bool { return c.cfg.Keeps && c.view != nil && c.kept >= c.committed }
+
+// establish makes the current view count for the partitions of a master, and reports whether
+// that was news. The master may have acknowledged writes, so only replicas of this view are
+// complete from here on.
+func (c *Core) establish(master uint16) bool {
+	if c.established[master] || c.cfg.Strong {
+		return false
+	}
+	c.established[master] = true
+	for pid := range c.plan.Parts {
+		part := &c.plan.Parts[pid]
+		if part.Master != master {
+			continue
+		}
+		ignored := planted.Is(planted.EstablishedIgnored) && master != c.self
+		if !ignored && c.report.Established[pid].Less(part.Established) {
+			c.report.Established[pid] = part.Established
+			c.changes++
+			c.out.Keep = c.cfg.Keeps // after a power cut, this node may start without the replicas
+		}
+		if !c.demoted[pid].key.IsZero() {
+			c.demoted[pid] = demoted{}
+			c.changes++
+			c.released = c.changes
+		}
+		if c.self != partition.Nobody && c.plan.Left(pid, c.self, c.report.Copies[pid]) {
+			c.drop(pid)
+		}
+	}
+	return true
+}
+
+// noteDemoted remembers the replica before, which had the lineage of, if the current view has
+// just demoted it and it may be the only Full replica that survives a crash.
+func (c *Core) noteDemoted(pid int, before lineage.Copy, of lineage.Views) {
+	part, state := &c.plan.Parts[pid], c.report.Copies[pid].State
+	if before.State != lineage.Full || state != lineage.Subset && state != lineage.Spare || before.Key.Less(part.Proven) {
+		return
+	}
+	if c.cfg.Keeps && c.announces(part.Master) && !c.established[part.Master] && !planted.Is(planted.DemotedBeforeStored) {
+		c.demoted[pid] = demoted{key: before.Key, lineage: of}
+	}
+}
+
+// Durable returns a copy of the replica states that the next process may rely on. They are those of
+// Copies, except that demoted replicas are still Full.
+func (c *Core) Durable() *partition.Report {
+	r := c.report
+	c.restoreDemoted(&r)
+	return &r
+}
+
+// IsDurablyFull reports whether Durable has a Full replica of a partition. It copies nothing.
+func (c *Core) IsDurablyFull(pid int) bool {
+	return c.report.Copies[pid].State == lineage.Full || !c.demoted[pid].key.IsZero()
+}
+
+// restoreDemoted makes the demoted replicas Full again in r. They may have received writes since,
+// so each gets a key that equals no other replica's.
+func (c *Core) restoreDemoted(r *partition.Report) {
+	for pid := range c.demoted {
+		d, k := &c.demoted[pid], &r.Copies[pid]
+		if d.key.IsZero() {
+			continue
+		}
+		if k.State == lineage.Spare {
+			r.Lineages[pid] = d.lineage
+		}
+		k.State, k.Key = lineage.Full, lineage.Apart(d.key, c.cfg.Self, c.view.Members[c.self].Inc)
+	}
+}
+
+// mustSync reports whether the stage of j may leave merged records that a crash could still take.
+// They may not have passed through j: requests merge records too, and so did jobs of earlier views.
+func (c *Core) mustSync(j *job) bool {
+	merges := j.stage == absorbing && len(j.part.Duplicates) > 0
+	return merges && c.cfg.Keeps && !c.cfg.Strong && !planted.Is(planted.AbsorbedBeforeStored)
+}
+
+// awaitSync parks j, without occupying a migration slot, until this node has stored its records.
+func (c *Core) awaitSync(j *job) {
+	c.deactivate(j)
+	c.changes++
+	j.syncAt = c.changes
+	c.syncing = append(c.syncing, j)
+	c.out.Keep = true
+}
+
+// resumeSynced continues the jobs whose records are stored.
+func (c *Core) resumeSynced() {
+	n := slices.IndexFunc(c.syncing, func(j *job) bool { return j.syncAt > c.kept })
+	if n < 0 {
+		n = len(c.syncing)
+	}
+	for _, j := range c.syncing[:n] {
+		c.queue(j)
+	}
+	c.syncing = c.syncing[n:]
+}

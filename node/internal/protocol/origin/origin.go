@@ -1,0 +1,218 @@
+// Package origin decides whether nodes of separately founded clusters may merge. It has no I/O
+// and no clock. Package member exchanges origins in heartbeats and reports, and stores them.
+//
+// A cluster gets a unique ID with its first view, and so does each namespace. Nodes that share an
+// ID are related, and always merge. Unrelated nodes are common too: nodes that start together may
+// each found a cluster before they find each other.
+//
+// Invariant: unrelated nodes share a view only if nothing that one side has evicted, truncated,
+// revoked or loaded from its devices can affect what the other side holds. If both sides have
+// records, they must also be neither both Settled nor both Established.
+//
+// Start reading at Origin and Conflict, then Merge (merge.go).
+package origin
+
+import (
+	"cmp"
+	"slices"
+
+	"headroom/node/internal/planted"
+	"headroom/node/wire"
+)
+
+// MaxIDs bounds Origin.IDs, so that an encoded Origin fits into wire.MaxOrigin bytes.
+const MaxIDs = 7
+
+// Origin identifies the history of a cluster or a namespace, and summarizes its state. Times are
+// in milliseconds since the Unix epoch, and zero means none. The zero value describes a new node.
+type Origin struct {
+	// IDs has the ID of the history, followed by those of the histories that were merged into it.
+	IDs []uint64
+	// Legacy means that the history includes nodes of a release that stores no ID.
+	Legacy bool
+
+	// OldestMS is the earliest write time of any record or tombstone that the history has held,
+	// and Expiry is the earliest expiry among them, in seconds.
+	OldestMS int64
+	Expiry   uint32
+	// SharedMS is when the history first had more than one node.
+	SharedMS int64
+	// Settled means that the history has had more than one node for some seconds, and that the
+	// node's view has all of the node's seeds. The node is then not looking for any other node.
+	Settled bool
+	// Established means that a node with a data directory has been settled in this history.
+	Established bool
+	// Incomplete means that some partitions are not known to be available. They would invalidate
+	// the replicas of another history.
+	Incomplete bool
+	// Roster means that a strong-consistency namespace has a roster.
+	Roster bool
+
+	// Eviction cutoffs apply only to records that were written until EvictedMS, and that expire
+	// until EvictedExpiry.
+	EvictedMS     int64
+	EvictedExpiry uint32
+	// TruncatedMS is the latest write time that a truncation covers.
+	TruncatedMS int64
+	// LoadedMS is the latest write time of the records and tombstones that the history started
+	// with. Writes since the start do not count, because a node that has found no peers yet serves
+	// like one side of a network partition.
+	LoadedMS int64
+	// RevokedMS is when an operator last changed the revocation list, or a node started with it.
+	RevokedMS int64
+}
+
+// IsNew reports whether o belongs to no history yet.
+func (o *Origin) IsNew() bool { return len(o.IDs) == 0 && !o.Legacy }
+
+// IsEmpty reports whether the history has nothing that could be lost or cause a loss.
+func (o *Origin) IsEmpty() bool {
+	return o.OldestMS == 0 && o.EvictedMS == 0 && o.TruncatedMS == 0 && o.RevokedMS == 0 && !o.Roster
+}
+
+// Related reports whether a and b share an ID.
+func Related(a, b *Origin) bool {
+	return slices.ContainsFunc(a.IDs, func(id uint64) bool { return slices.Contains(b.IDs, id) })
+}
+
+// Include extends the summary of o by that of other. It leaves the identity, Settled and
+// Incomplete unchanged.
+func (o *Origin) Include(other *Origin) {
+	o.OldestMS, o.Expiry = Earliest(o.OldestMS, other.OldestMS), Earliest(o.Expiry, other.Expiry)
+	o.SharedMS, o.Roster = Earliest(o.SharedMS, other.SharedMS), o.Roster || other.Roster
+	o.EvictedMS, o.EvictedExpiry = max(o.EvictedMS, other.EvictedMS), max(o.EvictedExpiry, other.EvictedExpiry)
+	o.TruncatedMS, o.LoadedMS = max(o.TruncatedMS, other.TruncatedMS), max(o.LoadedMS, other.LoadedMS)
+	o.RevokedMS = max(o.RevokedMS, other.RevokedMS)
+	o.Established = o.Established || other.Established
+}
+
+// Earliest returns the earlier of two times, of which zero means none.
+func Earliest[T int64 | uint32](a, b T) T { return min(cmp.Or(a, b), cmp.Or(b, a)) }
+
+// Hazard is a way in which one history could harm another.
+type Hazard uint8
+
+// The hazards. Only Unavailable is expected to end by itself.
+const (
+	None Hazard = iota
+	Unavailable
+	Independence
+	Rosters
+	Revocation
+	Overwrite
+	Truncation
+	Eviction
+)
+
+// Conflict returns the worst hazard of merging two unrelated histories, and whether a causes it.
+func Conflict(a, b *Origin) (h Hazard, byA bool) {
+	if planted.Is(planted.ForeignNodeAdmitted) {
+		return None, false
+	}
+	ab, ba := a.hazardTo(b), b.hazardTo(a)
+	return max(ab, ba), ab > ba
+}
+
+// MarkConflict is like Conflict, but considers only eviction cutoffs and truncations.
+func MarkConflict(a, b *Origin) (h Hazard, byA bool) {
+	if h, byA = Conflict(a, b); h < Truncation {
+		return None, false
+	}
+	return h, byA
+}
+
+func (o *Origin) hazardTo(other *Origin) Hazard {
+	covers := func(untilMS, sinceMS int64) bool { return sinceMS != 0 && sinceMS <= untilMS }
+	switch {
+	case covers(o.EvictedMS, other.OldestMS) && other.Expiry != 0 && other.Expiry <= o.EvictedExpiry:
+		return Eviction
+	case covers(o.TruncatedMS, other.OldestMS):
+		return Truncation
+	case covers(o.LoadedMS, other.OldestMS):
+		return Overwrite
+	case covers(o.RevokedMS, other.OldestMS):
+		return Revocation
+	case o.Roster && other.Roster:
+		return Rosters
+	case o.OldestMS != 0 && other.OldestMS != 0 && (o.Settled && other.Settled || o.Established && other.Established):
+		return Independence
+	case o.Incomplete && !o.IsEmpty() && !other.IsEmpty():
+		return Unavailable
+	}
+	return None
+}
+
+// Describe explains a hazard that the node named by causes for the node named to.
+func (h Hazard) Describe(by, to string) string {
+	switch h {
+	case Eviction:
+		return "the evictions of " + by + " would delete records of " + to
+	case Truncation:
+		return "a truncate on " + by + " would delete records of " + to
+	case Overwrite:
+		return "the stored records and deletes of " + by + " could replace records of " + to
+	case Revocation:
+		return "the revocations of " + by + " would apply to the clients of " + to
+	case Rosters:
+		return "each has its own roster"
+	case Independence:
+		return "each cluster has its own members and records, which could replace those of the other"
+	case Unavailable:
+		return by + " has unavailable partitions"
+	}
+	return ""
+}
+
+const (
+	flagLegacy = 1 << iota
+	flagIncomplete
+	flagRoster
+	flagSettled
+	flagEstablished
+)
+
+// maxMS bounds an encoded time to seven bytes.
+const maxMS = 1<<49 - 1
+
+func (o *Origin) times() [6]*int64 {
+	return [...]*int64{&o.OldestMS, &o.SharedMS, &o.EvictedMS, &o.TruncatedMS, &o.LoadedMS, &o.RevokedMS}
+}
+
+// Append appends the encoding of o to b: flags u8, a count and u64 IDs, six times as uvarints,
+// and the two expiries as u32.
+func (o *Origin) Append(b []byte) []byte {
+	var flags byte
+	for i, set := range [...]bool{o.Legacy, o.Incomplete, o.Roster, o.Settled, o.Established} {
+		if set {
+			flags |= 1 << i
+		}
+	}
+	b = wire.AppendUvarint(append(b, flags), uint64(len(o.IDs)))
+	for _, id := range o.IDs {
+		b = wire.AppendU64(b, id)
+	}
+	for _, ms := range o.times() {
+		b = wire.AppendUvarint(b, uint64(min(max(*ms, 0), maxMS)))
+	}
+	return wire.AppendU32(wire.AppendU32(b, o.Expiry), o.EvictedExpiry)
+}
+
+// Parse decodes what Append wrote, or returns nil. It ignores trailing bytes and unknown flags,
+// which a later release may add.
+func Parse(b []byte) *Origin {
+	in := wire.NewReader(b)
+	flags := in.U8()
+	o := &Origin{Legacy: flags&flagLegacy != 0, Incomplete: flags&flagIncomplete != 0, Roster: flags&flagRoster != 0,
+		Settled: flags&flagSettled != 0, Established: flags&flagEstablished != 0}
+	for range in.Count(MaxIDs, 8) {
+		o.IDs = append(o.IDs, in.U64())
+	}
+	for _, ms := range o.times() {
+		*ms = int64(min(in.Uvarint(), maxMS))
+	}
+	o.Expiry, o.EvictedExpiry = in.U32(), in.U32()
+	if in.Err() != nil {
+		return nil
+	}
+	return o
+}

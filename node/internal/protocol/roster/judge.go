@@ -1,0 +1,302 @@
+package roster
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+)
+
+// Member is a member of a proposed View, with its report.
+type Member struct {
+	Node     cluster.NodeID
+	Witness  bool
+	Standing *Standing // nil if the member does not support strong consistency for the namespace
+	Wish     *Wish     // the operator's pending request on this member, or nil
+}
+
+// Wish is an operator's request to make Nodes the voters.
+type Wish struct {
+	ID        uint64 // random and non-zero; it becomes the epoch of a first or forced roster
+	Nodes     []cluster.NodeID
+	Casting   cluster.NodeID // the tie-breaker; zero selects a witness, or else the lowest ID
+	MastersAt cluster.SiteID
+	Force     bool // start a new history if the current roster has no majority; see forceRoster
+}
+
+// Ruling is the decision on whether a View may serve a strong-consistency namespace, and with which
+// roster. Every member computes the same Ruling from the same reports.
+type Ruling struct {
+	Open   bool   // the View has a majority, and may serve once it is sealed
+	Why    string // the reason if Open is false
+	Roster Roster // the roster in force when the View begins
+	Next   Roster // the roster in force once the View is sealed; zero if Roster stays
+
+	// Old lists the members whose data directory is an outdated copy, or belongs to an abandoned
+	// history. They have no vote, and must generate a new Standing.Life.
+	Old []cluster.NodeID
+	// Foreign lists the members of a history that cannot be merged with this one. They must leave
+	// the cluster. Rift describes that conflict.
+	Foreign []cluster.NodeID
+	Rift    string
+
+	Decided uint64 // the ID of the Wish that this View has evaluated, or zero
+	Refused string // the reason if that Wish was rejected
+}
+
+// InForce returns the roster that applies once the View is sealed.
+func (r *Ruling) InForce() *Roster {
+	if r.Next.Exists() {
+		return &r.Next
+	}
+	return &r.Roster
+}
+
+// IsOld reports whether n is listed in Old.
+func (r *Ruling) IsOld(n cluster.NodeID) bool { return slices.Contains(r.Old, n) }
+
+// Voters returns the members that have a vote once the View is sealed.
+func (r *Ruling) Voters(members []Member) (list []cluster.NodeID) {
+	for _, v := range r.InForce().Voters {
+		if r.canVote(members, v) {
+			list = append(list, v.Node)
+		}
+	}
+	return list
+}
+
+// Judge returns the Ruling for a View with the given members.
+//
+// Roster changes use a joint quorum. The View that agrees on the next roster has a majority of both
+// the old and the new roster, and all its members persist the new roster before any of them seals
+// the View. Every later majority of the old roster therefore learns of the new one. Views need both
+// majorities until the new roster is known to be in force.
+func Judge(members []Member) *Ruling {
+	r := &Ruling{}
+	w := firstWish(members)
+	if i := slices.IndexFunc(members, func(m Member) bool { return m.Standing == nil }); i >= 0 {
+		r.Why = fmt.Sprintf("%v does not support strong consistency for this namespace", members[i].Node)
+		if w != nil {
+			r.Decided, r.Refused = w.ID, r.Why
+		}
+		return r
+	}
+	r.Why = r.chooseHistory(members)
+	if r.Why == "" {
+		r.evaluateQuorum(members)
+	}
+	switch {
+	case w == nil:
+	case r.Next.By == w.ID:
+		r.Decided = w.ID
+	case !r.Open && w.Force && r.Rift == "":
+		r.forceRoster(members, w)
+	case !r.Open:
+		r.Decided, r.Refused = w.ID, r.Why
+	}
+	return r
+}
+
+// evaluateQuorum sets Open. If the View has a quorum and no roster change is pending, it may start one.
+func (r *Ruling) evaluateQuorum(members []Member) {
+	r.findPendingRoster(members)
+	if !r.Roster.Exists() && !r.Next.Exists() {
+		r.createFirstRoster(members)
+		return
+	}
+	r.findOutdated(members)
+	r.Open = r.hasMajority(members, &r.Next) &&
+		(r.hasMajority(members, &r.Roster) || r.Next.Exists() && planted.Is(planted.NewMajorityAlone))
+	if !r.Open {
+		r.Why = r.describeMissingVotes(members)
+	} else if !r.Next.Exists() {
+		r.planRosterChange(members)
+	}
+}
+
+// findPendingRoster sets r.Next if an earlier View has agreed on a successor of the roster in force.
+// If several Views have, the newest View wins.
+func (r *Ruling) findPendingRoster(members []Member) {
+	var by cluster.ViewKey
+	for i := range members {
+		s := members[i].Standing
+		if s.Next.Number > r.Roster.Number && (!r.Roster.Exists() || s.Next.Epoch == r.Roster.Epoch) && by.Less(s.NextBy) {
+			r.Next, by = s.Next, s.NextBy
+		}
+	}
+}
+
+// createFirstRoster creates the namespace's first roster, if an operator has requested it and all its
+// voters are present.
+func (r *Ruling) createFirstRoster(members []Member) {
+	r.Why = "no roster"
+	w := firstWish(members)
+	if w == nil {
+		return
+	}
+	next, missing := r.buildRoster(members, w)
+	if missing != 0 {
+		r.Why = fmt.Sprintf("no roster: %v is absent", missing)
+		return
+	}
+	next.Epoch = w.ID
+	r.Open, r.Why, r.Next = true, "", next
+}
+
+// planRosterChange sets r.Next to the roster that an operator has requested. Without a request, it
+// readmits the voters that have returned with a new data directory.
+func (r *Ruling) planRosterChange(members []Member) {
+	if w := firstWish(members); w != nil {
+		r.Decided = w.ID
+		next, missing := r.buildRoster(members, w)
+		switch {
+		case missing != 0:
+			r.Refused = fmt.Sprintf("%v is absent", missing)
+		case slices.Equal(next.Voters, r.Roster.Voters) && next.Casting == r.Roster.Casting && next.MastersAt == r.Roster.MastersAt:
+			// The requested roster is already in force.
+		case !r.hasMajority(members, &next):
+			r.Refused = "a majority of the new roster is not present"
+		default:
+			r.Next = next
+		}
+		return
+	}
+	voters := slices.Clone(r.Roster.Voters)
+	for i := range voters {
+		if m := findMember(members, voters[i].Node); m != nil && !r.IsOld(m.Node) {
+			voters[i].Life = m.Standing.Life
+		}
+	}
+	next := r.Roster.successor(voters)
+	if !slices.Equal(next.Voters, r.Roster.Voters) && r.hasMajority(members, &next) {
+		r.Next = next
+	}
+}
+
+// firstWish returns the first valid Wish among the members' reports. Any others wait for a later View.
+func firstWish(members []Member) *Wish {
+	for i := range members {
+		if w := members[i].Wish; w != nil && len(w.Nodes) > 0 && len(w.Nodes) <= MaxVoters {
+			return w
+		}
+	}
+	return nil
+}
+
+// buildRoster returns the roster that w requests. An absent voter keeps its Life from the current
+// roster. If a node of w is absent and not in the current roster either, it is returned as missing.
+func (r *Ruling) buildRoster(members []Member, w *Wish) (next Roster, missing cluster.NodeID) {
+	var voters []Voter
+	casting := w.Casting
+	for _, n := range w.Nodes {
+		v := Voter{Node: n}
+		if m := findMember(members, n); m != nil {
+			v.Life = m.Standing.Life
+			if casting == 0 && m.Witness {
+				casting = n
+			}
+		} else if i := slices.IndexFunc(r.Roster.Voters, func(v Voter) bool { return v.Node == n }); i >= 0 {
+			v = r.Roster.Voters[i]
+		} else {
+			missing = n
+		}
+		voters = append(voters, v)
+	}
+	from := r.Roster
+	from.Casting, from.MastersAt = casting, w.MastersAt
+	next = from.successor(voters)
+	next.By = w.ID
+	return next, missing
+}
+
+func findMember(members []Member, n cluster.NodeID) *Member {
+	if i := slices.IndexFunc(members, func(m Member) bool { return m.Node == n }); i >= 0 {
+		return &members[i]
+	}
+	return nil
+}
+
+// findOutdated adds to r.Old the members that report an older sealed View than another member has
+// seen them seal. Their data directories are outdated copies.
+func (r *Ruling) findOutdated(members []Member) {
+	for _, m := range members {
+		voter := Voter{m.Node, m.Standing.Life}
+		isLater := func(x Seen) bool { return x.Voter == voter && m.Standing.Sealed.Less(x.Sealed) }
+		outdated := slices.ContainsFunc(members, func(o Member) bool { return slices.ContainsFunc(o.Standing.Seen, isLater) })
+		if outdated && !planted.Is(planted.OldDirectoryVotes) && !r.IsOld(m.Node) {
+			r.Old = append(r.Old, m.Node)
+		}
+	}
+}
+
+// hasMajority reports whether the members are a majority of x. It returns true if x does not exist.
+func (r *Ruling) hasMajority(members []Member, x *Roster) bool {
+	return !x.Exists() || x.Majority(func(v Voter) bool { return r.canVote(members, v) })
+}
+
+// canVote reports whether v is present with the data directory that was admitted, and is not in Old.
+func (r *Ruling) canVote(members []Member, v Voter) bool {
+	m := findMember(members, v.Node)
+	return m != nil && (m.Standing.Life == v.Life || planted.Is(planted.VotesByID)) && !r.IsOld(v.Node)
+}
+
+// Votes returns the number of voters of x that are present and can vote.
+func (r *Ruling) Votes(members []Member, x *Roster) (have int) {
+	for _, v := range x.Voters {
+		if r.canVote(members, v) {
+			have++
+		}
+	}
+	return have
+}
+
+// After returns a copy of members, with the Standings that they will have once View k is sealed.
+func (r *Ruling) After(k cluster.ViewKey, members []Member) []Member {
+	out := slices.Clone(members)
+	for i := range out {
+		s := *out[i].Standing
+		s.Roster = *r.InForce()
+		s.Next, s.NextBy = Roster{}, cluster.ViewKey{}
+		s.Sealed = k
+		s.Seen = nil
+		if r.IsOld(out[i].Node) {
+			s.Life = 0
+		}
+		out[i].Standing = &s
+	}
+	return out
+}
+
+// Stranger is a member that is in the roster, but whose vote does not count.
+type Stranger struct {
+	Node cluster.NodeID
+	Why  string
+}
+
+// Strangers lists the members of the roster in force that are present but cannot vote.
+func (r *Ruling) Strangers(members []Member) (list []Stranger) {
+	for _, v := range r.InForce().Voters {
+		m := findMember(members, v.Node)
+		switch {
+		case m == nil || r.canVote(members, v):
+		case r.IsOld(v.Node):
+			list = append(list, Stranger{v.Node, "its data directory is an outdated copy, or predates a forced roster"})
+		default:
+			list = append(list, Stranger{v.Node, "its data directory is not the one that was admitted to the roster"})
+		}
+	}
+	return list
+}
+
+// describeMissingVotes gives the vote count of each roster that lacks a majority.
+func (r *Ruling) describeMissingVotes(members []Member) string {
+	var list []string
+	for _, x := range []*Roster{&r.Roster, &r.Next} {
+		if !r.hasMajority(members, x) {
+			list = append(list, fmt.Sprintf("no majority: %d of %d", r.Votes(members, x), len(x.Voters)))
+		}
+	}
+	return strings.Join(list, "; ")
+}

@@ -1,0 +1,96 @@
+// Package roster implements the quorum of a strong-consistency namespace. Such a namespace
+// serves only in a View that has a majority of its voters. Any two majorities share a voter,
+// which tells the newer View about the older one.
+//
+// A vote belongs to a data directory, not to a node ID. A node that has lost its directory has
+// forgotten its earlier votes, so it cannot vote until a majority of the others readmits it.
+//
+// The package has no I/O and no clock. It evaluates a View from its members' reports (Judge),
+// and updates and encodes each voter's state (Standing).
+//
+// A View with a majority goes through three stages. Each member persists that it has committed
+// the View. The View is then sealed: each member persists that all members have committed it.
+// When all members have sealed the View, it is opened and serves requests.
+//
+// Invariant: if two Views were opened in sequence, the later one has a member that has persisted
+// the earlier one.
+//
+// Start reading at Roster, then Standing, then Judge, then history.go.
+package roster
+
+import (
+	"cmp"
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+)
+
+// MaxVoters is the maximum size of a roster. A read confirmation thus queries at most 8 other nodes.
+const MaxVoters = 9
+
+// maxFormer is how many abandoned epochs a Roster remembers. Each stands for a disaster recovery,
+// so a few are enough.
+const maxFormer = 8
+
+// Roster is a list of voters. The zero value means that there is no roster.
+type Roster struct {
+	Epoch     uint64         // the random ID of the history; set by the first roster and by each forced one
+	Former    []Past         // the epochs that forced rosters have abandoned, newest first, at most maxFormer
+	Number    uint64         // incremented with each change; zero if there is no roster
+	By        uint64         // the ID of the Wish that created this roster; zero for an automatic change
+	Voters    []Voter        // ascending by Node, at most MaxVoters
+	Casting   cluster.NodeID // the tie-breaker, which decides if exactly half of the voters are present
+	MastersAt cluster.SiteID // the preferred site for masters; zero for no preference
+}
+
+// Past is an epoch that a forced roster has abandoned. Sealed is the newest sealed View known to the
+// members at that time. A node of that epoch that has opened a later View has served independently.
+type Past struct {
+	Epoch  uint64
+	Sealed cluster.ViewKey
+}
+
+// Voter identifies a node and its data directory (see Standing.Life).
+type Voter struct {
+	Node cluster.NodeID
+	Life uint64
+}
+
+// successor returns the roster that follows r in its history, with the given voters. If the
+// tie-breaker is not among them, the voter with the lowest ID takes that role.
+func (r *Roster) successor(voters []Voter) Roster {
+	n := *r
+	n.Number++
+	n.By = 0
+	n.Voters = slices.Clone(voters)
+	slices.SortFunc(n.Voters, func(a, b Voter) int { return cmp.Compare(a.Node, b.Node) })
+	n.Voters = slices.CompactFunc(n.Voters, func(a, b Voter) bool { return a.Node == b.Node })
+	if !n.hasVoter(n.Casting) && len(n.Voters) > 0 {
+		n.Casting = n.Voters[0].Node
+	}
+	return n
+}
+
+// Exists reports whether r is a roster, as opposed to the zero value.
+func (r *Roster) Exists() bool { return r.Number > 0 }
+
+func (r *Roster) hasVoter(n cluster.NodeID) bool {
+	return slices.ContainsFunc(r.Voters, func(v Voter) bool { return v.Node == n })
+}
+
+// Majority reports whether the voters for which present returns true are a majority: more than
+// half, or exactly half including the tie-breaker.
+func (r *Roster) Majority(present func(v Voter) bool) bool {
+	votes, casting := 0, false
+	for _, v := range r.Voters {
+		if present(v) {
+			votes++
+			casting = casting || v.Node == r.Casting
+		}
+	}
+	return 2*votes > len(r.Voters) || 2*votes == len(r.Voters) && (casting || planted.Is(planted.HalfIsMajority))
+}
+
+// Needed returns the number of votes that is a majority even without the tie-breaker.
+func (r *Roster) Needed() int { return len(r.Voters)/2 + 1 }

@@ -1,0 +1,535 @@
+package txn
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/hlc"
+	"headroom/node/internal/planted"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// Core executes the requests of one shard of a namespace's partitions. See the package comment.
+type Core struct {
+	cfg   Config
+	clock hlc.Clock
+	// last is the greatest stamp of any write that this Core has stored.
+	last hlc.Stamp
+
+	// view is the committed View, or nil before the first Commit. tag is the tag of its key.
+	view *cluster.View
+	tag  uint64
+	// frozen is true from Freeze until the next Commit, and before the first. A frozen Core
+	// acknowledges no write and serves no read.
+	frozen bool
+	// parts holds this node's role in each partition of the shard. Use the method part to index it.
+	parts []part
+
+	// ops holds the ops that have not ended, by id. nextID is the last id that was assigned.
+	ops    map[uint64]*op
+	nextID uint64
+	// order holds all of ops, oldest first, so that they are visited deterministically. It also
+	// holds ended ops until recycleEnded moves them to free.
+	order []*op
+	free  []*op
+	// busy maps a record to its write in flight.
+	busy map[record.Digest]*op
+	// readers is the total length of the ops' readers. It is at most MaxReaders.
+	readers int
+	// coalescing holds the puts that the request being executed replaces. It is nil outside runQueue.
+	coalescing []*Request
+
+	// stopped lists the members that have announced stop-writes. See SetStopped.
+	stopped []cluster.NodeID
+	// noSpaceUntil maps a replica that has rejected a write for lack of space to the time until
+	// which it counts as stopped.
+	noSpaceUntil map[cluster.NodeID]cluster.Instant
+
+	// parked holds the requests that wait for a View, a lease or a handover. held holds the messages
+	// that wait for a View. parkedBytes and heldBytes are the sizes of their bodies.
+	parked                 []*Request
+	held                   []heldMessage
+	parkedBytes, heldBytes int
+	// opBytes is the sum of the ops' sizes, and queuedBytes is the size of their queues. See Bytes.
+	opBytes, queuedBytes int
+
+	// peerQueries holds the queries of other nodes that wait for a device, by the id of their Load.
+	// peerQueryOrigins is the set of their origins, so that a repeated query starts no second Load.
+	peerQueries      map[uint64]peerQuery
+	peerQueryOrigins map[Origin]bool
+
+	// out collects the effects until Reset. bins holds the bins of its replies, and replyBytes is their size.
+	out        Effects
+	bins       []byte
+	replyBytes int
+	// body is a scratch buffer for a record that is read from the store.
+	body  []byte
+	stats Stats
+}
+
+// heldMessage is a message of a View that this node has not committed yet.
+type heldMessage struct {
+	from Origin
+	kind wire.Kind
+	rep  wire.Replicate
+	res  wire.Resolve
+}
+
+// New returns a Core that parks everything until the first Commit.
+func New(cfg Config) *Core {
+	if cfg.Deadline == 0 {
+		cfg.Deadline = 2 * time.Second
+	}
+	cfg.Shards = max(cfg.Shards, 1)
+	return &Core{
+		cfg:              cfg,
+		frozen:           true,
+		parts:            make([]part, 1+cluster.Partitions/cfg.Shards),
+		busy:             map[record.Digest]*op{},
+		ops:              map[uint64]*op{},
+		peerQueries:      map[uint64]peerQuery{},
+		peerQueryOrigins: map[Origin]bool{},
+		noSpaceUntil:     map[cluster.NodeID]cluster.Instant{},
+	}
+}
+
+// part returns the state of a partition of the shard. It returns nil if the partition has no
+// Assignment, for example before the first Commit.
+func (c *Core) part(pid int) *part {
+	if p := &c.parts[pid/c.cfg.Shards]; p.assigned {
+		return p
+	}
+	return nil
+}
+
+// First returns the address that the Core reads first for a request of the partition. It is meant for
+// storage.Prefetch, which needs no lock. The caller must not dereference it.
+func (c *Core) First(pid int) *bool { return &c.parts[pid/c.cfg.Shards].assigned }
+
+// Take returns the effects accumulated since the last Reset. They, and the memory that they alias,
+// are valid until the next call of any other method.
+func (c *Core) Take() *Effects { return &c.out }
+
+// Reset clears the effects that Take has returned, and keeps their memory for reuse.
+func (c *Core) Reset() {
+	o := &c.out
+	clear(o.Replies)
+	clear(o.Sends)
+	clear(o.Answers)
+	clear(o.Forwards)
+	clear(o.Executed)
+	o.Replies = o.Replies[:0]
+	o.Sends = o.Sends[:0]
+	o.Answers = o.Answers[:0]
+	o.Forwards = o.Forwards[:0]
+	o.Drained = o.Drained[:0]
+	o.Executed = o.Executed[:0]
+	o.Loads = o.Loads[:0]
+	o.Lacking = o.Lacking[:0]
+	c.bins, c.replyBytes = c.bins[:0], 0
+	if cap(c.bins) > maxScratch || cap(c.body) > maxScratch {
+		c.bins, c.body = nil, nil
+	}
+	if len(c.order) > 2*len(c.ops)+maxEnded {
+		c.recycleEnded()
+	}
+}
+
+// maxEnded is by how many the ended ops may outnumber the running ones before Reset recycles them. It
+// is small so that a reused op is still in the CPU's cache.
+const maxEnded = 4
+
+// SetStopped sets the nodes that currently accept no writes except deletes. A write that such a node
+// would have to replicate is rejected before it is stored anywhere. The node's remaining space is
+// reserved for the writes in flight. The Core takes ownership of the slice.
+func (c *Core) SetStopped(nodes []cluster.NodeID) { c.stopped = nodes }
+
+// writeSetStopped reports whether a member of the partition's write set accepts no writes. The member
+// has either announced that, or has recently rejected a write (see noSpaceFor).
+func (c *Core) writeSetStopped(now Now, p *part) bool {
+	if len(c.stopped) == 0 && len(c.noSpaceUntil) == 0 || planted.Is(planted.StoppedReplicaIgnored) {
+		return false
+	}
+	return slices.ContainsFunc(p.WriteSet, func(n cluster.NodeID) bool {
+		return slices.Contains(c.stopped, n) || now.Mono < c.noSpaceUntil[n]
+	})
+}
+
+// Stats returns the counters so far.
+func (c *Core) Stats() Stats { return c.stats }
+
+// Serves reports whether reads of the partition may be served directly from the store while the node
+// holds a lease. That requires that this node is the acting master, is not frozen, is not handing the
+// partition over, and has no replicas left to resolve. The result changes only in Freeze, Commit,
+// Drain, Become, SetMaster and Resolved.
+func (c *Core) Serves(pid int) bool {
+	p := c.part(pid)
+	return !c.frozen && p != nil && p.Master == c.cfg.Self && !p.draining && !p.needsResolving()
+}
+
+// Request executes one client request, or parks, queues or forwards it.
+func (c *Core) Request(now Now, q *Request) {
+	if q.Deadline == 0 {
+		d := c.cfg.Deadline
+		if q.DeadlineMS > 0 {
+			d = min(d*30, time.Duration(q.DeadlineMS)*time.Millisecond)
+		}
+		q.Deadline = now.Mono.Add(d)
+	}
+	p := c.part(q.Digest.Partition())
+	switch {
+	case !c.ttlFits(now, q): // checked before forwarding, because a master of an older release does not check
+		c.reply(q.From, wire.StatusBadRequest)
+	case c.frozen || p == nil || p.draining:
+		c.park(q)
+	case p.Master == 0:
+		c.reply(q.From, wire.StatusUnavailable)
+	case p.Master != c.cfg.Self && q.Forwarded:
+		c.reply(q.From, wire.StatusNotMaster)
+	case p.Master != c.cfg.Self:
+		c.stats.Forwarded++
+		c.out.Forwards = append(c.out.Forwards, Forward{To: p.Master, Req: q})
+	case now.Mono >= now.Lease:
+		c.park(q)
+	case !q.isRead() && q.View != 0 && q.View != c.tag && !planted.Is(planted.OldMapNotFenced):
+		c.fenceWrite(q)
+	case c.cfg.Strong && p.needsResolving() && !p.reconciled[q.Digest]:
+		c.reconcileFirst(now, p, q)
+	case q.isRead() && (c.cfg.Strong || !p.needsResolving() || planted.Is(planted.DuplicatesNotResolved)):
+		if !c.deferRead(q) {
+			c.read(now, p, q)
+		}
+	default:
+		c.start(now, p, q)
+	}
+}
+
+// fenceWrite handles a write that was routed with the partition map of another View. If that View is
+// newer, the write is parked until this node commits it. If it is older, the write is rejected: it may
+// have waited in the buffers of a paused node, while its client retried elsewhere and moved on.
+func (c *Core) fenceWrite(q *Request) {
+	if q.View>>32 > c.tag>>32 {
+		c.park(q)
+		return
+	}
+	c.reply(q.From, wire.StatusNotMaster)
+}
+
+// start creates an op for a write, or for a read that must resolve duplicates, and runs it. A write is
+// queued instead if another write of the record is in flight.
+func (c *Core) start(now Now, p *part, q *Request) {
+	if q.isRead() {
+		c.run(now, p, c.newOp(q))
+		return
+	}
+	if first := c.busy[q.Digest]; first != nil {
+		c.enqueue(first, q)
+		return
+	}
+	unreplicated := len(p.WriteSet) == 0 && !p.needsResolving() && !c.cfg.Strong
+	if unreplicated && (q.Kind == wire.KindPut || q.Kind == wire.KindDelete) && !c.needsBody(&q.Digest) {
+		if q.IsShipped() {
+			c.executeShippedUnreplicated(now, p, q)
+		} else {
+			c.executeUnreplicated(now, q)
+		}
+		return
+	}
+	o := c.newOp(q)
+	c.busy[q.Digest] = o
+	c.run(now, p, o)
+}
+
+func (c *Core) enqueue(first *op, q *Request) {
+	if len(first.queue) >= MaxQueue {
+		c.reply(q.From, wire.StatusBusy)
+		return
+	}
+	if !q.owned {
+		q = q.clone()
+	}
+	first.queue = append(first.queue, q)
+	c.queuedBytes += requestOverhead + len(q.Body)
+}
+
+// deferRead makes a read wait for its record's write in flight, or rejects it if too many reads are
+// waiting. It returns false if the read can proceed. The stored version is not on all replicas yet, so
+// the loss of this node could roll it back after the read had returned it.
+func (c *Core) deferRead(q *Request) bool {
+	first := c.busy[q.Digest]
+	if first == nil || !first.blocksReads {
+		return false
+	}
+	if c.readers >= MaxReaders {
+		c.reply(q.From, wire.StatusBusy)
+		return true
+	}
+	if !q.owned {
+		q = q.clone()
+	}
+	first.readers = append(first.readers, q)
+	c.readers++
+	return true
+}
+
+// park keeps a request until the next Commit, SetMaster or Tick.
+func (c *Core) park(q *Request) {
+	if len(c.parked) >= MaxParked || c.parkedBytes+len(q.Body) > MaxWaiting {
+		c.reply(q.From, wire.StatusUnavailable)
+		return
+	}
+	if !q.owned { // a request that is parked again, as on each Tick, is not copied again
+		c.stats.Parked++
+		q = q.clone()
+	}
+	c.parkedBytes += len(q.Body)
+	c.parked = append(c.parked, q)
+}
+
+// unpark runs all parked requests. Those that still cannot run are parked again.
+func (c *Core) unpark(now Now) {
+	todo := c.parked
+	c.parked, c.parkedBytes = nil, 0
+	c.requestAll(now, todo)
+}
+
+func (q *Request) clone() *Request {
+	r := *q
+	r.Body = slices.Clone(q.Body)
+	r.owned = true
+	return &r
+}
+
+func (c *Core) reply(to Origin, s wire.Status) {
+	c.out.Replies = append(c.out.Replies, Reply{To: to, Reply: wire.Reply{Status: s}})
+}
+
+// read serves a read from the store. It replies at once if the record is in memory.
+func (c *Core) read(now Now, p *part, q *Request) {
+	if c.replyBytes > maxReplyBytes {
+		c.reply(q.From, wire.StatusBusy)
+		return
+	}
+	m, body, ok, ready := c.cfg.Store.GetNow(&q.Digest, c.body[:0])
+	c.body = body[:0]
+	if !ready {
+		c.execute(now, p, c.newOp(q))
+		return
+	}
+	c.replyToRead(now, q, Record{m, body, ok})
+}
+
+// replyToRead replies to the read q with the record r.
+func (c *Core) replyToRead(now Now, q *Request, r Record) {
+	c.stats.Reads++
+	c.markExecuted(now, q)
+	m := &r.Meta
+	c.hideTruncated(m, r.Body)
+	if r.Found && m.Unreadable {
+		c.reply(q.From, wire.StatusUnavailable)
+		return
+	}
+	if !r.Found || !c.isLive(now, m) {
+		c.out.Replies = append(c.out.Replies, Reply{To: q.From, Reply: wire.Reply{Status: wire.StatusNotFound}, Read: true})
+		return
+	}
+	reply := wire.Reply{Generation: m.Generation, Expiry: m.Expiry}
+	if q.Kind == wire.KindGet {
+		reply.Bins = c.retainUntilReset(record.Body(r.Body).RawBins())
+	}
+	c.out.Replies = append(c.out.Replies, Reply{To: q.From, Reply: reply, Read: true})
+}
+
+// retainUntilReset returns a copy of b that stays valid until Reset.
+func (c *Core) retainUntilReset(b []byte) []byte {
+	if len(c.bins)+len(b) > cap(c.bins) {
+		c.bins = make([]byte, 0, max(2*cap(c.bins), len(b), 4096)) // earlier replies keep the old array
+	}
+	at := len(c.bins)
+	c.replyBytes += len(b)
+	c.bins = append(c.bins, b...)
+	return c.bins[at:len(c.bins):len(c.bins)]
+}
+
+// currentRecord returns the record that the op's write replaces. It includes the body only if the write
+// builds on it, or if the record may be truncated. If ready is false, the record is being loaded.
+func (c *Core) currentRecord(now Now, o *op) (r Record, ready bool) {
+	if (o.req.Kind == wire.KindPut || o.req.Kind == wire.KindDelete) && !c.needsBody(&o.req.Digest) {
+		r.Meta, r.Found = c.cfg.Store.Meta(&o.req.Digest)
+		return r, true
+	}
+	return c.getOrLoad(now, o)
+}
+
+// computeWrite computes the record with which the write q replaces r. If changed is true, the caller
+// must store m and body before it responds with s. Otherwise s is the final status of the request.
+func (c *Core) computeWrite(now Now, q *Request, r Record) (m record.Meta, body []byte, bins []byte, changed bool, s wire.Status) {
+	old, oldBody := r.Meta, r.Body
+	if q.Only == (record.Version{}) { // a cleanup delete has to see the record that it replaces
+		c.hideTruncated(&old, oldBody)
+	}
+	if r.Found && old.Unreadable && q.Kind != wire.KindPut && q.Kind != wire.KindDelete {
+		return old, nil, nil, false, wire.StatusUnavailable
+	}
+	live := r.Found && c.isLive(now, &old)
+	if percent, ok := q.ReadTouch(q.Kind); ok && live {
+		return c.readTouch(now, r, percent)
+	}
+	m = record.Meta{Generation: 1, Expiry: c.expiry(now, q.TTL, 0)}
+	if live {
+		m.Generation = generationAfter(old.Generation, 1)
+		m.Expiry = c.expiry(now, q.TTL, old.Expiry)
+	} else {
+		oldBody = nil
+	}
+	if q.Only != (record.Version{}) && q.Only != old.Version {
+		return old, nil, nil, false, wire.StatusGeneration
+	}
+	if q.CheckGen && (live && old.Generation != q.Generation || !live && q.Generation != 0) {
+		return old, nil, nil, false, wire.StatusGeneration
+	}
+	switch q.Kind {
+	case wire.KindPut:
+		_, body, _ = wire.CutRestored(q.Body)
+		if err := record.Body(body).Validate(); err != nil {
+			return m, nil, nil, false, recordErrorStatus(err)
+		}
+	case wire.KindDelete:
+		m.Tombstone, m.Expiry = true, 0
+		if !live && !(r.Found && c.mayReappear(&old)) {
+			return m, nil, nil, false, wire.StatusNotFound
+		}
+		if !live {
+			s = wire.StatusNotFound
+		}
+	case wire.KindTouch:
+		if !live {
+			return m, nil, nil, false, wire.StatusNotFound
+		}
+		body = oldBody
+	case wire.KindOperate:
+		var before *record.Meta
+		if live {
+			before = &old
+		}
+		body, bins, changed, s = operate(before, oldBody, q.Body)
+		if !changed || s != wire.StatusOK {
+			return old, nil, bins, false, s
+		}
+		if body == nil {
+			m.Tombstone, m.Expiry = true, 0
+		}
+	default:
+		return m, nil, nil, false, wire.StatusBadRequest
+	}
+	m.Version = c.writeVersion(now, q, old.Version, m.Expiry)
+	if r.Found {
+		m.AlwaysHadTTL = c.evictsTombstones()
+		inheritMeta(&m, old)
+	}
+	return m, body, bins, true, s
+}
+
+// readTouch is computeWrite for a read-touch of a live record. It keeps the generation, so that a
+// client can still write the record on the condition of the generation that it has read.
+func (c *Core) readTouch(now Now, r Record, percent uint8) (m record.Meta, body, bins []byte, changed bool, s wire.Status) {
+	expiry, due := r.Meta.Renewed(now.sec(), percent)
+	if !due {
+		return r.Meta, nil, nil, false, wire.StatusOK
+	}
+	m = record.Meta{
+		Version:      c.nextVersion(now, r.Meta.Version),
+		Generation:   r.Meta.Generation,
+		Expiry:       expiry,
+		AlwaysHadTTL: r.Meta.AlwaysHadTTL,
+	}
+	inheritMeta(&m, r.Meta)
+	return m, r.Body, nil, true, wire.StatusOK
+}
+
+// inheritMeta wraps m.Follow, so that the simulator can inject a bug.
+func inheritMeta(m *record.Meta, old record.Meta) {
+	if planted.Is(planted.ShorteningNotInherited) {
+		old.Shortens = false
+	}
+	m.Follow(&old)
+}
+
+// nextVersion returns a version that is newer than old and than all versions that this Core has seen.
+// Its Stamp is also later than old's, regardless of the clocks, because merges use stamps to order
+// the writes of different Views.
+func (c *Core) nextVersion(now Now, old record.Version) record.Version {
+	v := record.Version{Regime: uint32(c.view.Key.Counter), Node: c.cfg.Self}
+	if c.cfg.Strong {
+		v.Stamp = c.nextStamp(now, old)
+		return v
+	}
+	if old.Regime > v.Regime {
+		v.Regime = old.Regime // should not happen: a View's counter exceeds all counters that its members have seen
+	}
+	_ = c.clock.Receive(old.Stamp, now.WallMS) // fails, and leaves the clock unchanged, if the stamp is too far ahead
+	v.Stamp = c.clock.Now(now.WallMS)
+	if !planted.Is(planted.StampNotLater) {
+		v.Stamp = max(v.Stamp, old.Stamp.Next()) // covers a stamp that the clock has rejected
+	}
+	if planted.Is(planted.EqualVersionsOnBothSides) {
+		v = record.Version{Regime: old.Regime, Stamp: old.Stamp + 1}
+	}
+	c.last = max(c.last, v.Stamp)
+	return v
+}
+
+// operate applies the encoded operations of an operate request to the stored body old. m is nil if
+// there is no record. If changed is true and body is nil, the record is deleted.
+func operate(m *record.Meta, old, ops []byte) (body, bins []byte, changed bool, s wire.Status) {
+	list, set, key, err := wire.ParseOps(ops)
+	if err != nil {
+		return nil, nil, false, wire.StatusBadRequest
+	}
+	if err = record.Check(m, list); err != nil {
+		return nil, nil, false, recordErrorStatus(err)
+	}
+	if m == nil {
+		if old, err = record.AppendBody(nil, set, key, nil); err != nil {
+			return nil, nil, false, wire.StatusBadRequest
+		}
+	}
+	body, results, changed, err := record.Apply(record.Body(old), list, nil)
+	switch {
+	case err != nil:
+		return nil, nil, false, recordErrorStatus(err)
+	case !changed && m == nil:
+		return nil, nil, false, wire.StatusNotFound
+	case changed && record.Prunes(list) && record.Body(body).Count() == 0:
+		if m == nil {
+			return nil, nil, false, wire.StatusNotFound
+		}
+		body = nil
+	}
+	if bins, err = wire.AppendResults(nil, results); err != nil {
+		return nil, nil, false, wire.StatusBadRequest
+	}
+	return body, bins, changed, wire.StatusOK
+}
+
+// recordErrorStatus returns the status for an error of package record.
+func recordErrorStatus(err error) wire.Status {
+	switch {
+	case errors.Is(err, record.ErrBinType):
+		return wire.StatusBinType
+	case errors.Is(err, record.ErrTooBig):
+		return wire.StatusTooBig
+	case errors.Is(err, record.ErrExists):
+		return wire.StatusExists
+	case errors.Is(err, record.ErrAbsent):
+		return wire.StatusNotFound
+	case errors.Is(err, record.ErrGeneration):
+		return wire.StatusGeneration
+	case errors.Is(err, record.ErrOtherKey):
+		return wire.StatusOtherKey
+	}
+	return wire.StatusBadRequest
+}

@@ -1,0 +1,147 @@
+package txn
+
+import (
+	"slices"
+
+	"headroom/node/internal/planted"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// Load requests a record from a device. The caller reads the record outside the Core's lock and passes
+// it to Loaded, or calls Overloaded instead. If it does neither, the op ends at its deadline.
+type Load struct {
+	ID     uint64
+	Digest record.Digest
+}
+
+// Record is the result of reading a record.
+type Record struct {
+	Meta  record.Meta
+	Body  []byte
+	Found bool
+}
+
+// peerQuery is another node's KindResolve message, which waits for a record to be loaded.
+type peerQuery struct {
+	from   Origin
+	digest record.Digest
+}
+
+// getOrLoad returns the op's record if it is in memory, or if it has been loaded and its version is
+// still current. Otherwise it requests a Load and returns false; Loaded then continues the op.
+func (c *Core) getOrLoad(now Now, o *op) (r Record, ready bool) {
+	m, body, ok, ready := c.cfg.Store.GetNow(&o.req.Digest, c.body[:0])
+	c.body = body[:0]
+	switch {
+	case ready:
+		return Record{m, body, ok}, true
+	case o.loaded != nil && (o.loaded.Meta.Version == m.Version || planted.Is(planted.LoadedNotLookedAtAgain)):
+		m.Unreadable = o.loaded.Meta.Unreadable
+		return Record{m, o.loaded.Body, true}, true
+	case o.loadCount == maxLoads:
+		m.Unreadable = true
+		return Record{m, nil, true}, true
+	}
+	c.markExecuted(now, &o.req)
+	c.requestLoad(o)
+	return Record{}, false
+}
+
+func (c *Core) requestLoad(o *op) {
+	if o.loading {
+		return
+	}
+	o.loading = true
+	o.loadCount++
+	c.out.Loads = append(c.out.Loads, Load{ID: o.id, Digest: o.req.Digest})
+}
+
+// loadForPeer requests a Load for another node's query. It ignores the query if MaxAsked is reached, or
+// if the same query already has a Load. The sender repeats a query until it gets a response.
+func (c *Core) loadForPeer(from Origin, m *wire.Resolve) {
+	if c.peerQueryOrigins[from] || len(c.peerQueries) >= MaxAsked {
+		return
+	}
+	c.nextID++
+	c.peerQueries[c.nextID] = peerQuery{from, m.Digest}
+	c.peerQueryOrigins[from] = true
+	c.out.Loads = append(c.out.Loads, Load{ID: c.nextID, Digest: m.Digest})
+}
+
+// Loaded supplies the record that a Load has requested. The Core checks that its version is still
+// current, and copies r.Body if it retains it. A Load from before a freeze is ignored, because Commit
+// restarts its op.
+func (c *Core) Loaded(now Now, id uint64, r *Record) {
+	if q, ok := c.peerQueries[id]; ok {
+		c.replyToPeerQuery(id, q, r)
+		return
+	}
+	o := c.loadingOp(id)
+	if o == nil {
+		return
+	}
+	o.loading = false
+	o.loaded = &Record{r.Meta, slices.Clone(r.Body), r.Found}
+	c.updateSize(o)
+	if len(o.pending) > 0 { // merge needed the record and has dropped the duplicate's response, so query again
+		o.sentAt = now.Mono
+		c.sendPending(o)
+		return
+	}
+	c.execute(now, c.part(o.req.Digest.Partition()), o)
+}
+
+// loadingOp returns the op that waits for the Load with the given id, or nil if no op waits for it.
+func (c *Core) loadingOp(id uint64) *op {
+	o := c.ops[id]
+	if o == nil || c.frozen || !o.loading || o.phase != resolving || c.part(o.req.Digest.Partition()) == nil {
+		return nil
+	}
+	return o
+}
+
+func (c *Core) replyToPeerQuery(id uint64, q peerQuery, r *Record) {
+	delete(c.peerQueries, id)
+	delete(c.peerQueryOrigins, q.from)
+	if c.frozen {
+		return
+	}
+	m, body, ok, ready := c.cfg.Store.GetNow(&q.digest, c.body[:0])
+	c.body = body[:0]
+	switch {
+	case ready:
+		c.replyResolved(q.from, Record{m, body, ok})
+	case r.Found && r.Meta.Version == m.Version:
+		c.replyResolved(q.from, *r)
+	}
+}
+
+// Overloaded reports that a Load was not executed, because too many reads wait for its device.
+func (c *Core) Overloaded(now Now, id uint64) {
+	if q, ok := c.peerQueries[id]; ok {
+		delete(c.peerQueries, id)
+		delete(c.peerQueryOrigins, q.from)
+		return
+	}
+	o := c.loadingOp(id)
+	if o == nil {
+		return
+	}
+	o.loading = false
+	o.loadCount--
+	if len(o.pending) > 0 || o.applied {
+		return // Tick retries
+	}
+	if o.reconciling {
+		c.retryRewrite(now, c.part(o.req.Digest.Partition()), o)
+		return
+	}
+	if o.req.isRead() {
+		c.reply(o.req.From, wire.StatusBusy)
+		c.end(now, o)
+		return
+	}
+	o.reply = wire.Reply{Status: wire.StatusBusy}
+	c.finish(now, o)
+}

@@ -1,0 +1,336 @@
+package txn
+
+import (
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// phase is the stage that an op has reached. An op starts in resolving and finishes in ended. A
+// View change can take it back to resolving, in which case op.applied stays set.
+type phase uint8
+
+const (
+	// resolving means that the op is collecting the current version of its record: from the
+	// replicas that may differ, from the unmerged replicas (duplicates), and from the device.
+	resolving phase = iota
+	// replicating means that the write is stored on this node and waits for the acknowledgements
+	// of the write set.
+	replicating
+	// handingOver means that the write is stored on this node, which is no longer the master. The
+	// op has sent the write to the new master and waits for it to be replicated there.
+	handingOver
+	// ended means that the op is finished. It stays in Core.order until recycleEnded recycles it.
+	ended
+)
+
+// op is the master's state for one request in flight: a write, from its start until the last
+// replica has acknowledged it, or a read that must first query other replicas or a device.
+//
+// Invariants:
+//   - Core.ops[id] is the op, and its partition's inflight counts it, until its phase is ended.
+//   - At most one write per record runs at a time, and Core.busy maps the record's digest to it.
+//     Only that op has readers, a queue or adoptions. A read is never in Core.busy.
+//   - The request gets exactly one response. Once a write is applied, the op goes on after that
+//     response until the whole write set has the write, or until it is reported as Lacking.
+type op struct {
+	// id identifies the op in messages to other nodes and in Loads. The op gets a new id whenever
+	// it is run again in a new View, so that late responses to the earlier attempt are ignored.
+	id uint64
+	// req is the request that the op executes. Its Body is a copy that the op owns.
+	req Request
+	// phase is the stage that the op has reached.
+	phase phase
+	// startedAt is when the op first ran. It is the start of the time in Stats.WriteTime.
+	startedAt cluster.Instant
+	// size is the number of bytes that the op contributes to Core.opBytes. Core.updateSize keeps it current.
+	size int
+
+	// adopted is true if the op takes over a write that the previous master had applied but not
+	// acknowledged. meta and req.Body then hold the finished record, and req.From is that master.
+	adopted bool
+	// reconciling is true if the op has no client, and makes the replicas of a record in a
+	// strong-consistency namespace equal before requests may use the record. See strong.go.
+	reconciling bool
+	// replicasDiffer is true if a reconciling op has found that not all replicas hold the same version.
+	replicasDiffer bool
+	// forceRewrite is true if a reconciling op writes the record again whatever the replicas hold.
+	forceRewrite bool
+
+	// pending lists the nodes whose response the current phase still needs. The op advances when
+	// the last of them responds. In a frozen Core it advances only with the next Commit.
+	pending []cluster.NodeID
+	// queriedDuplicates is true once the resolving phase has no replicas of Assignment.Compare left
+	// to query. From then on, pending lists duplicates only.
+	queriedDuplicates bool
+	// sentAt is when the op last sent its message to the nodes in pending.
+	sentAt cluster.Instant
+	// resends counts how often the message was sent again since any node last responded. Each
+	// resend doubles the delay before the next. It is at most maxResendDoublings.
+	resends uint8
+	// inTransit is true if the connections accepted the last write message and no node has rejected
+	// it. The message is then probably on its way, so resending it is less urgent.
+	inTransit bool
+
+	// loading is true while a Load of the record is outstanding. There is at most one at a time.
+	loading bool
+	// loadCount is the number of Loads so far. A load is repeated if the record has changed in the
+	// meantime. After maxLoads, the record counts as unreadable.
+	loadCount uint8
+	// loaded is the result of the last Load, or nil. It is valid only while the store still holds
+	// the same version.
+	loaded *Record
+
+	// applied is true once this node has stored the write. From then on, the write may take effect
+	// even if the op fails, so a client is never told that nothing happened unless it can safely
+	// repeat the write.
+	applied bool
+	// meta is the metadata of the record as this node has stored it. It is valid if applied or adopted is true.
+	meta record.Meta
+	// body is the body that belongs to meta once applied is true. Its array is reused by later ops.
+	body []byte
+	// reply is the response that the request gets when the op finishes.
+	reply wire.Reply
+	// replied is true once the response has been sent. That precedes the end of the op with
+	// Config.CommitMaster, and when the write is reported as in doubt.
+	replied bool
+	// blocksReads is true while the store may hold a version that the loss of this node would roll
+	// back. It is set before that version is stored, so no read can return it.
+	blocksReads bool
+
+	// readers are the reads of the record that arrived while blocksReads was true. They run first
+	// when the op ends.
+	readers []*Request
+	// adoptions are the adopted writes of the record that wait for this op. They run after the
+	// readers and before the queue, because the previous master has already applied them.
+	adoptions []*op
+	// queue holds the later requests for the record, in order of arrival. It has at most MaxQueue elements.
+	queue []*Request
+	// coalesced lists the earlier puts that this op's put has replaced before they were stored.
+	// They share its outcome. See coalesce.go.
+	coalesced []coalescedPut
+}
+
+// repeatable reports whether a client may send the write again without knowing whether it took effect.
+func (o *op) repeatable() bool {
+	return !o.req.CheckGen && o.req.Kind != wire.KindOperate
+}
+
+// newOp creates an op for q, with its own copy of the body, and counts it as in flight. It does
+// not enter the op in Core.busy.
+func (c *Core) newOp(q *Request) *op {
+	var o *op
+	if n := len(c.free); n > 0 {
+		o, c.free = c.free[n-1], c.free[:n-1]
+	} else {
+		o = &op{}
+	}
+	c.nextID++
+	kept := append(o.req.Body[:0], q.Body...)
+	*o = op{id: c.nextID, req: *q, pending: o.pending[:0], body: o.body[:0]}
+	o.req.Body = kept
+	c.updateSize(o)
+	c.ops[o.id] = o
+	c.order = append(c.order, o)
+	if p := c.part(q.Digest.Partition()); p != nil {
+		p.inflight++
+	}
+	return o
+}
+
+// run starts an op, or starts it again, in the current View. If other replicas may hold a newer
+// version, it queries them first. A strong-consistency namespace has done so in reconcileFirst.
+func (c *Core) run(now Now, p *part, o *op) {
+	if o.startedAt == 0 {
+		o.startedAt = now.Mono
+	}
+	o.phase = resolving
+	o.queriedDuplicates = len(p.Compare) == 0
+	switch {
+	case !p.needsResolving() || c.cfg.Strong:
+		c.execute(now, p, o)
+		return
+	case o.queriedDuplicates:
+		c.queryDuplicates(now, p, o)
+	default:
+		o.pending, o.sentAt = append(o.pending[:0], p.Compare...), now.Mono
+		c.sendPending(o)
+	}
+}
+
+// queryDuplicates queries the unmerged replicas for the record. It must follow the comparison with
+// the in-sync replicas, because a conflict is decided against the newest version of this side.
+func (c *Core) queryDuplicates(now Now, p *part, o *op) {
+	o.queriedDuplicates = true
+	o.sentAt = now.Mono
+	o.pending = o.pending[:0]
+	for _, d := range p.Duplicates {
+		o.pending = append(o.pending, d.Node)
+	}
+	c.sendPending(o)
+}
+
+// sendPending sends the message of the op's phase to all nodes in pending. Repeating it is harmless.
+func (c *Core) sendPending(o *op) {
+	o.inTransit = o.phase != resolving
+	for _, n := range o.pending {
+		s := Send{To: n, ID: o.id}
+		switch o.phase {
+		case resolving:
+			s.Kind = wire.KindResolve
+			s.Resolve = wire.Resolve{View: c.view.Key, Namespace: c.cfg.Namespace, Digest: o.req.Digest}
+		case replicating, handingOver:
+			s.Kind = wire.KindReplicate
+			if o.phase == handingOver {
+				s.Kind = wire.KindAdopt
+			}
+			s.Replicate = wire.Replicate{View: c.view.Key, Namespace: c.cfg.Namespace, Digest: o.req.Digest, Meta: o.meta, Body: o.body}
+		}
+		c.out.Sends = append(c.out.Sends, s)
+	}
+}
+
+// blockReads makes reads of the record wait for the op. It must be called before the op stores a
+// version that is not on every replica yet.
+func (c *Core) blockReads(o *op) {
+	if !o.blocksReads && !planted.Is(planted.UnsettledRead) {
+		o.blocksReads = true
+		c.notifyUnsettled(&o.req.Digest, 1, 0)
+	}
+}
+
+// unblockReads lets new reads of the record proceed, because the write has been acknowledged or
+// the op has ended.
+func (c *Core) unblockReads(o *op) {
+	if o.blocksReads {
+		o.blocksReads = false
+		c.notifyUnsettled(&o.req.Digest, -1, o.meta.Version.Origin())
+	}
+}
+
+// notifyUnsettled calls Config.Unsettled, if it is set.
+func (c *Core) notifyUnsettled(d *record.Digest, by int32, origin uint8) {
+	if c.cfg.Unsettled != nil {
+		c.cfg.Unsettled(d, by, origin)
+	}
+}
+
+// superseded returns the response to an applied write whose record has since been overwritten
+// without it. The client is told to retry if that is safe. Otherwise the write is in doubt.
+func (o *op) superseded() wire.Reply {
+	if o.repeatable() {
+		return wire.Reply{Status: wire.StatusNotMaster}
+	}
+	return wire.Reply{Status: wire.StatusInDoubt}
+}
+
+// replicate sends a write that this node has stored to the write set. It finishes the op at once
+// if the write set is empty.
+func (c *Core) replicate(now Now, p *part, o *op) {
+	o.phase = replicating
+	o.applied = true
+	o.sentAt, o.resends = now.Mono, 0
+	o.pending = append(o.pending[:0], p.WriteSet...)
+	c.updateSize(o)
+	c.sendPending(o)
+	if len(o.pending) == 0 {
+		c.finish(now, o)
+	} else if (c.cfg.CommitMaster || planted.Is(planted.AckBeforeReplica)) && !o.replied {
+		o.markFinished(now)
+		c.respond(o)      // the op goes on, because the replicas count as equal to this one
+		c.unblockReads(o) // an acknowledged write may be read
+	}
+}
+
+// finish sends the response, unless it has been sent already, and ends the op.
+func (c *Core) finish(now Now, o *op) {
+	if o.reconciling {
+		c.endReconciling(now, o)
+		return
+	}
+	if !o.replied {
+		o.markFinished(now)
+		c.respond(o)
+	}
+	if !o.req.isBackground() {
+		c.stats.Finished++
+		c.stats.WriteTime += now.Mono.Sub(o.startedAt)
+	}
+	c.end(now, o)
+}
+
+// respond sends the op's response: to the previous master if the write is adopted, and otherwise
+// to the client and to the clients of the coalesced puts. It must be called at most once.
+func (c *Core) respond(o *op) {
+	o.replied = true
+	if o.adopted {
+		c.out.Answers = append(c.out.Answers, Answer{To: o.req.From, Kind: wire.KindReplicated, Status: o.reply.Status})
+		return
+	}
+	c.respondCoalesced(o)
+	o.reply.Bins = c.retainUntilReset(o.reply.Bins)
+	c.out.Replies = append(c.out.Replies, Reply{To: o.req.From, Reply: o.reply, Read: c.cfg.Strong && !o.applied})
+}
+
+// end removes an op from the Core without responding, and starts the requests that waited for it.
+func (c *Core) end(now Now, o *op) {
+	delete(c.ops, o.id)
+	c.opBytes -= o.size
+	o.phase = ended
+	o.size = 0
+	o.loaded = nil
+	c.unblockReads(o)
+	pid := o.req.Digest.Partition()
+	if p := c.part(pid); p != nil {
+		p.inflight--
+		if p.inflight == 0 && p.draining {
+			c.out.Drained = append(c.out.Drained, pid)
+		}
+	}
+	if c.busy[o.req.Digest] != o {
+		return
+	}
+	delete(c.busy, o.req.Digest)
+	readers, queue, adopted := o.readers, o.queue, o.adoptions
+	o.readers, o.queue, o.adoptions = nil, nil, nil
+	c.readers -= len(readers)
+	c.queuedBytes -= bytesOf(queue)
+	c.requestAll(now, readers)
+	for _, a := range adopted {
+		c.startAdopted(now, a)
+	}
+	c.runQueue(now, queue)
+}
+
+// requestAll executes requests that have waited, and rejects those whose deadline has passed.
+func (c *Core) requestAll(now Now, list []*Request) {
+	for _, q := range list {
+		if !c.rejectIfOverdue(now, q) {
+			c.Request(now, q)
+		}
+	}
+}
+
+// rejectIfOverdue responds with a timeout if the deadline of a request that has not been executed
+// has passed, and reports whether it did.
+func (c *Core) rejectIfOverdue(now Now, q *Request) bool {
+	if now.Mono < q.Deadline {
+		return false
+	}
+	c.reply(q.From, wire.StatusTimeout)
+	return true
+}
+
+// expireWaiting rejects the reads and writes that wait for o and whose deadline has passed.
+func (c *Core) expireWaiting(now Now, o *op) {
+	late := func(q *Request) bool { return c.rejectIfOverdue(now, q) }
+	c.queuedBytes -= bytesOf(o.queue)
+	o.queue = slices.DeleteFunc(o.queue, late)
+	c.queuedBytes += bytesOf(o.queue)
+	before := len(o.readers)
+	o.readers = slices.DeleteFunc(o.readers, late)
+	c.readers -= before - len(o.readers)
+}

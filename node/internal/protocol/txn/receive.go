@@ -1,0 +1,232 @@
+package txn
+
+import (
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+	"headroom/node/wire"
+)
+
+// Receive handles a KindReplicate, KindAdopt or KindResolve message from another node. A message
+// takes effect only in the View in which it was sent: one from a later View is held, and one from
+// an earlier View is rejected. Receive copies the byte slices that it keeps.
+func (c *Core) Receive(now Now, from Origin, kind wire.Kind, rep *wire.Replicate, res *wire.Resolve) {
+	key := res.View
+	if kind != wire.KindResolve {
+		key = rep.View
+	}
+	var mine cluster.ViewKey
+	if c.view != nil {
+		mine = c.view.Key
+	}
+	switch {
+	case mine.Less(key) || c.frozen && key == mine:
+		c.hold(from, kind, rep, res)
+	case key != mine && !(kind == wire.KindReplicate && planted.Is(planted.StaleWriteApplied)):
+		c.rejectStale(from, kind)
+	case kind == wire.KindReplicate:
+		c.handleReplicate(now, from, rep)
+	case kind == wire.KindAdopt:
+		c.handleAdopt(now, from, rep)
+	default:
+		c.handleResolve(from, res)
+	}
+}
+
+// rejectStale rejects a message that does not belong to this View. The sender repeats it, or runs
+// its op again in its next View.
+func (c *Core) rejectStale(from Origin, kind wire.Kind) {
+	a := Answer{To: from, Kind: wire.KindReplicated, Status: wire.StatusStaleView}
+	if kind == wire.KindResolve {
+		a.Kind, a.Resolved.Status = wire.KindResolved, wire.StatusStaleView
+	}
+	c.out.Answers = append(c.out.Answers, a)
+}
+
+// hold keeps a message until the next Commit, or rejects it if too many are held already.
+func (c *Core) hold(from Origin, kind wire.Kind, rep *wire.Replicate, res *wire.Resolve) {
+	if len(c.held) >= MaxHeld || c.heldBytes+len(rep.Body) > MaxWaiting {
+		c.rejectStale(from, kind)
+		return
+	}
+	h := heldMessage{from: from, kind: kind, res: *res, rep: *rep}
+	h.rep.Body = slices.Clone(rep.Body)
+	c.heldBytes += len(rep.Body)
+	c.held = append(c.held, h)
+}
+
+// handleReplicate stores a master's write on this replica, unless the replica has a newer version,
+// and acknowledges it in both cases.
+func (c *Core) handleReplicate(now Now, from Origin, m *wire.Replicate) {
+	p := c.part(m.Digest.Partition())
+	a := Answer{To: from, Kind: wire.KindReplicated}
+	if p != nil && p.dropped {
+		a.Status = wire.StatusNotFound // this node has left the write set
+	} else if p == nil || !p.Replica {
+		a.Status = wire.StatusStaleView
+	} else if m.Meta.Tombstone && planted.Is(planted.TombstoneForgotten) {
+		a.Status = wire.StatusOK
+	} else if _, _, _, err := c.cfg.Store.PutNewer(&m.Digest, m.Meta, m.Body); err != nil {
+		a.Status = storeErrorStatus(err)
+	} else {
+		c.stats.Replicas++
+		c.last = max(c.last, m.Meta.Version.Stamp)
+		_ = c.clock.Receive(m.Meta.Version.Stamp, now.WallMS) // fails if the stamp is too far ahead; nextVersion then steps over it
+	}
+	c.out.Answers = append(c.out.Answers, a)
+}
+
+// handleAdopt takes over a write from the previous master of its partition.
+func (c *Core) handleAdopt(now Now, from Origin, m *wire.Replicate) {
+	pid := m.Digest.Partition()
+	p := c.part(pid)
+	if p == nil || p.Master != c.cfg.Self || p.draining {
+		c.rejectStale(from, wire.KindAdopt)
+		return
+	}
+	o := c.newOp(&Request{Request: wire.Request{Namespace: m.Namespace, Digest: m.Digest, Body: m.Body},
+		Kind: wire.KindPut, From: from, Deadline: now.Mono.Add(c.cfg.Deadline)})
+	o.adopted, o.meta = true, m.Meta
+	c.startAdopted(now, o)
+}
+
+// startAdopted runs an adopted write, or queues it behind the record's write in flight.
+func (c *Core) startAdopted(now Now, o *op) {
+	p := c.part(o.req.Digest.Partition())
+	if first := c.busy[o.req.Digest]; first != nil {
+		first.adoptions = append(first.adoptions, o)
+		return
+	}
+	c.busy[o.req.Digest] = o
+	c.runOrReject(now, p, o)
+}
+
+// handleResolve responds to the acting master's query with this replica's version of a record.
+func (c *Core) handleResolve(from Origin, m *wire.Resolve) {
+	meta, body, ok, ready := c.cfg.Store.GetNow(&m.Digest, c.body[:0])
+	c.body = body[:0]
+	if !ready {
+		c.loadForPeer(from, m)
+		return
+	}
+	c.replyResolved(from, Record{meta, body, ok})
+}
+
+// replyResolved sends r as the response to a KindResolve message.
+func (c *Core) replyResolved(to Origin, r Record) {
+	a := Answer{To: to, Kind: wire.KindResolved}
+	a.Resolved = wire.Resolved{Status: wire.StatusNotFound}
+	if r.Found && r.Meta.Failed() {
+		a.Resolved.Status = wire.StatusStaleView // the master repeats the query until the record is readable or the View changes
+	} else if r.Found {
+		a.Resolved = wire.Resolved{Meta: r.Meta, Body: c.retainUntilReset(r.Body)}
+	}
+	c.out.Answers = append(c.out.Answers, a)
+}
+
+// Replicated handles a member's response to the KindReplicate or KindAdopt message with the given
+// id. The op finishes when the last pending member has acknowledged the write.
+func (c *Core) Replicated(now Now, from cluster.NodeID, id uint64, s wire.Status) {
+	o := c.ops[id]
+	if o != nil {
+		o.resends, o.inTransit = 0, o.inTransit && s == wire.StatusOK
+	}
+	if o == nil || c.frozen || o.phase == resolving || s == wire.StatusStaleView || s == wire.StatusBusy {
+		return // the response is outdated, the View is changing, or the member is busy; Commit or Tick retries
+	}
+	i := slices.Index(o.pending, from)
+	if i < 0 {
+		return
+	}
+	if s == wire.StatusNotMaster && o.phase == handingOver {
+		o.reply = o.superseded()
+	} else if s == wire.StatusNotFound && o.phase == replicating {
+		c.Left(o.req.Digest.Partition(), from)
+	} else if s != wire.StatusOK {
+		// The member ran out of space before its stop-writes notice arrived here. The client
+		// learns that the write is in doubt, and the op keeps resending it.
+		c.noSpaceUntil[from] = now.Mono.Add(noSpaceFor)
+		c.respondInDoubt(o)
+		return
+	} else if len(c.noSpaceUntil) > 0 {
+		delete(c.noSpaceUntil, from)
+	}
+	o.pending = slices.Delete(o.pending, i, i+1)
+	if len(o.pending) == 0 {
+		c.finish(now, o)
+	}
+}
+
+// ResolvedBy handles a member's response to the KindResolve message with the given id. The op is
+// executed when all versions have been merged.
+func (c *Core) ResolvedBy(now Now, from cluster.NodeID, id uint64, m *wire.Resolved) {
+	o := c.ops[id]
+	if o == nil || o.phase != resolving {
+		return
+	}
+	o.resends = 0
+	if m.Status == wire.StatusStaleView {
+		return
+	}
+	i := slices.Index(o.pending, from)
+	p := c.part(o.req.Digest.Partition())
+	if i < 0 || p == nil || c.frozen {
+		return
+	}
+	if o.reconciling {
+		c.compareReplica(now, p, o, from, m)
+		return
+	}
+	if m.Status == wire.StatusOK && !c.merge(now, p, from, o, m) {
+		return // Loaded repeats the query
+	}
+	o.pending = slices.Delete(o.pending, i, i+1)
+	if len(o.pending) == 0 && !o.queriedDuplicates && len(p.Duplicates) > 0 {
+		c.queryDuplicates(now, p, o)
+	} else if len(o.pending) == 0 {
+		c.execute(now, p, o)
+	}
+}
+
+// merge stores another replica's version if it is newer. If the two versions conflict, the one
+// with the later stamp wins, whatever their regimes. The winner gets a regime with which it wins on
+// every replica (record.Meta.LiftFor), and the loser counts as discarded. If the store has no space,
+// migration merges the record later. merge returns false if the local record must be loaded first.
+func (c *Core) merge(now Now, p *part, from cluster.NodeID, o *op, m *wire.Resolved) bool {
+	d := &o.req.Digest
+	old, existed := c.cfg.Store.Meta(d)
+	i := slices.IndexFunc(p.Duplicates, func(x Duplicate) bool { return x.Node == from })
+	if !existed || i < 0 || !p.Duplicates[i].Sides.Conflict(old.Version, m.Meta.Version) {
+		_, _, _, _ = c.cfg.Store.PutNewer(d, m.Meta, m.Body) // without space, migration merges it later
+		return true
+	}
+	winner, body, loser := m.Meta, m.Body, old.Version
+	if old.Version.Beats(m.Meta.Version) {
+		winner, loser = old, m.Meta.Version
+	}
+	regime := winner.LiftFor(loser, c.view.Key.Counter)
+	if winner.Version == old.Version && regime > old.Version.Regime {
+		r, ready := c.getOrLoad(now, o)
+		if !ready || r.Meta.Version != old.Version {
+			return false
+		}
+		winner, body = r.Meta, r.Body
+		if winner.Failed() && old.Version.Newer(loser) {
+			regime = old.Version.Regime // it wins already, and cannot be rewritten
+		}
+	}
+	winner.Raise(regime)
+	if winner.Version != old.Version {
+		if winner.Failed() {
+			return true
+		}
+		if applied, _, _, err := c.cfg.Store.PutNewer(d, winner, body); err != nil || !applied {
+			return true
+		}
+	}
+	if c.cfg.Discarded != nil {
+		c.cfg.Discarded(*d, loser)
+	}
+	return true
+}

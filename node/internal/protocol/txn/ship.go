@@ -1,0 +1,114 @@
+package txn
+
+import (
+	"headroom/node/hlc"
+	"headroom/node/internal/planted"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// A record that another cluster ships is written like any other, except for its version. The version
+// keeps its original stamp and writer, also across View changes, so that all clusters agree on which
+// version is the latest. It gets the regime of this cluster's View, so that it wins on all replicas.
+
+// IsShipped reports whether the request carries a version from another cluster.
+func (q *Request) IsShipped() bool { return q.Shipped != nil }
+
+// executeShipped executes a request that carries a version from another cluster. The response is
+// StatusOK if the version is stored, and StatusExists if it is evicted or this cluster has the same or
+// a later one. It is StatusStaleView if the stamp is so far ahead that it would drag the local clocks along.
+func (c *Core) executeShipped(now Now, p *part, o *op) {
+	in, s := c.checkShipped(now, &o.req)
+	if s != wire.StatusOK {
+		o.reply = wire.Reply{Status: s}
+		c.finish(now, o)
+		return
+	}
+	c.storeShipped(now, p, o, in, o.req.Body)
+}
+
+// checkShipped compares a shipped version with the local one, and returns the status for the
+// request. With StatusOK, it also returns the metadata to store.
+func (c *Core) checkShipped(now Now, q *Request) (in record.Meta, s wire.Status) {
+	in = *q.Shipped
+	if in.Version.Stamp.Millis() > now.WallMS+hlc.MaxAheadMS {
+		return in, wire.StatusStaleView
+	}
+	old, found := c.cfg.Store.Meta(&q.Digest)
+	evicted := !found && !in.Tombstone && !in.Shortens && in.Version.Written() < c.evictionFloor(in.Expiry)
+	if evicted || found && !c.shippedWins(&in, &old) {
+		return in, wire.StatusExists
+	}
+	regime := uint32(c.view.Key.Counter)
+	if found {
+		if in.Generation <= old.Generation { // a generation check must not miss the change
+			in.Generation = generationAfter(old.Generation, 1)
+		}
+		regime = max(regime, old.Version.Regime)
+		inheritMeta(&in, old)
+	}
+	if in.Generation == 0 {
+		in.Generation = 1
+	}
+	in.Version = in.Version.StoredBy(c.cfg.Self, regime)
+	_ = c.clock.Receive(in.Version.Stamp, now.WallMS)
+	return in, wire.StatusOK
+}
+
+// executeShippedUnreplicated is executeShipped for a record that has no other replica. The write waits
+// for no other node, so it needs no op.
+func (c *Core) executeShippedUnreplicated(now Now, p *part, q *Request) {
+	in, s := c.checkShipped(now, q)
+	switch {
+	case s == wire.StatusOK && !in.Tombstone && c.writeSetStopped(now, p):
+		c.stats.Stopped++
+		s = wire.StatusStopWrites
+	case s == wire.StatusOK:
+		c.stats.Writes++
+		if err := c.cfg.Store.Put(&q.Digest, in, q.Body); err != nil {
+			s = storeErrorStatus(err)
+		}
+		c.notifyUnsettled(&q.Digest, 0, in.Version.Origin())
+	}
+	c.stats.Finished++
+	c.reply(q.From, s)
+}
+
+// shippedWins reports whether the shipped version in wins against the local version old.
+func (c *Core) shippedWins(in, old *record.Meta) bool {
+	if planted.Is(planted.LinkTieByRegime) {
+		return in.Version.StoredBy(c.cfg.Self, uint32(c.view.Key.Counter)).Newer(old.Version)
+	}
+	here := old.Version.Global(c.cfg.Number)
+	return in.Version.Later(here) || planted.Is(planted.LinkEchoes) && in.Version == here
+}
+
+// storeShipped stores and replicates a shipped version that checkShipped has accepted.
+func (c *Core) storeShipped(now Now, p *part, o *op, m record.Meta, body []byte) {
+	if !m.Tombstone && c.writeSetStopped(now, p) {
+		c.stats.Stopped++
+		o.reply = wire.Reply{Status: wire.StatusStopWrites}
+		c.finish(now, o)
+		return
+	}
+	c.stats.Writes++
+	c.blockReads(o)
+	if err := c.cfg.Store.Put(&o.req.Digest, m, body); err != nil {
+		o.reply = wire.Reply{Status: storeErrorStatus(err)}
+		c.finish(now, o)
+		return
+	}
+	o.reply = wire.Reply{Status: wire.StatusOK}
+	o.meta, o.body = m, append(o.body[:0], body...)
+	c.replicate(now, p, o)
+}
+
+// restamp gives a write that is rerun a version of this View. A shipped or restored write keeps its
+// stamp, because a new stamp would make it win against later versions.
+func (c *Core) restamp(now Now, o *op) {
+	if !o.req.keepsStamp() || planted.Is(planted.LinkStampedAnew) {
+		o.meta.Version = c.nextVersion(now, o.meta.Version)
+		return
+	}
+	o.meta.Version.Regime = max(o.meta.Version.Regime, uint32(c.view.Key.Counter))
+}

@@ -1,0 +1,187 @@
+package txn
+
+import (
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/hlc"
+	"headroom/node/internal/planted"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// A strong-consistency namespace differs from an AP namespace in four ways.
+//
+// After a View change, the in-sync replicas may differ by unacknowledged writes. Before the master
+// executes the first request for a record, it reconciles the record: it compares all in-sync
+// replicas, and writes the newest version to all of them if they differ. Otherwise a read could
+// return a write that the next crash rolls back.
+//
+// A stored write is never handed to another master, and its client never resends it. It either
+// succeeds or ends in doubt.
+//
+// No clock decides what a read returns. An expired record stays visible until its master deletes it
+// with an ordinary write.
+//
+// Stamps only order the versions within one View, so they increase regardless of the clocks.
+
+// maxReconciled limits the records that a partition remembers as reconciled. At the limit, the set is
+// cleared, and its records are compared again.
+const maxReconciled = 4096
+
+// reconcileFirst queues a request until its record is equal on all in-sync replicas.
+func (c *Core) reconcileFirst(now Now, p *part, q *Request) {
+	if len(c.ops) >= maxOps {
+		c.reply(q.From, wire.StatusBusy)
+		return
+	}
+	if first := c.busy[q.Digest]; first != nil {
+		c.enqueue(first, q)
+		return
+	}
+	o := c.newReconcilingOp(now, q.Namespace, &q.Digest)
+	c.enqueue(o, q)
+	o.pending, o.sentAt = append(o.pending[:0], p.Compare...), now.Mono
+	c.sendPending(o)
+}
+
+// newReconcilingOp creates an op that has no client and no deadline, and makes it the record's write
+// in flight.
+func (c *Core) newReconcilingOp(now Now, namespace uint8, d *record.Digest) *op {
+	o := c.newOp(&Request{Request: wire.Request{Namespace: namespace, Digest: *d}, Kind: wire.KindTouch, Deadline: cluster.Never})
+	o.reconciling = true
+	o.replied = true
+	o.phase = resolving
+	o.startedAt = now.Mono
+	c.busy[*d] = o
+	return o
+}
+
+// Rewrite writes a record again with a version of this View, or writes a tombstone if there is no
+// record. That overwrites the replicas that hold a newer version from an earlier View. Rewrite does
+// nothing if a write of the record is in flight, because that write has the same effect.
+func (c *Core) Rewrite(now Now, d *record.Digest) {
+	p := c.part(d.Partition())
+	if c.frozen || p == nil || p.Master != c.cfg.Self || c.busy[*d] != nil {
+		return
+	}
+	o := c.newReconcilingOp(now, c.cfg.Namespace, d)
+	o.forceRewrite = true
+	c.rewriteReplicas(now, p, o)
+}
+
+// compareReplica handles an in-sync replica's version of a record that is being reconciled.
+func (c *Core) compareReplica(now Now, p *part, o *op, from cluster.NodeID, m *wire.Resolved) {
+	ours, ok := c.cfg.Store.Meta(&o.req.Digest)
+	theirs := m.Status == wire.StatusOK
+	if ok != theirs || ok && ours.Version != m.Meta.Version {
+		o.replicasDiffer = true
+	}
+	if theirs && (!ok || m.Meta.Version.Newer(ours.Version)) {
+		c.blockReads(o)
+		if _, _, _, err := c.cfg.Store.PutNewer(&o.req.Digest, m.Meta, m.Body); err != nil {
+			return // Tick repeats the query
+		}
+	}
+	i := slices.Index(o.pending, from)
+	o.pending = slices.Delete(o.pending, i, i+1)
+	if len(o.pending) > 0 {
+		return
+	}
+	if o.replicasDiffer && !planted.Is(planted.ToldBeforeWritten) {
+		c.rewriteReplicas(now, p, o)
+	} else {
+		c.finish(now, o)
+	}
+}
+
+// rewriteReplicas writes this node's version of a record, which is the newest, to all replicas.
+func (c *Core) rewriteReplicas(now Now, p *part, o *op) {
+	r, ready := c.getOrLoad(now, o)
+	if !ready {
+		return
+	}
+	if r.Found && c.hideTruncated(&r.Meta, r.Body) {
+		r.Body = nil
+	}
+	switch {
+	case r.Found && r.Meta.Unreadable: // another in-sync replica may have an intact copy
+		c.retryRewrite(now, p, o)
+		return
+	case !r.Found && !o.forceRewrite: // a tombstone that all replicas had has been removed
+		c.finish(now, o)
+		return
+	case !r.Found:
+		r.Meta = record.Meta{Generation: 1, Tombstone: true}
+	}
+	r.Meta.Version = c.nextVersion(now, r.Meta.Version)
+	c.blockReads(o)
+	if err := c.cfg.Store.Put(&o.req.Digest, r.Meta, r.Body); err != nil {
+		c.retryRewrite(now, p, o) // the store may have space later
+		return
+	}
+	o.meta, o.body = r.Meta, append(o.body[:0], r.Body...)
+	c.replicate(now, p, o)
+}
+
+// retryRewrite makes Tick query the in-sync replicas again, unless migration has made them equal. A
+// Rewrite queries the write set for an intact copy only once, because migration repeats the Rewrite.
+func (c *Core) retryRewrite(now Now, p *part, o *op) {
+	replicas := p.Compare
+	if o.forceRewrite {
+		replicas = p.WriteSet
+	}
+	if len(replicas) == 0 || o.forceRewrite && o.replicasDiffer {
+		c.finish(now, o)
+		return
+	}
+	o.replicasDiffer = o.replicasDiffer || o.forceRewrite
+	o.pending, o.sentAt = append(o.pending[:0], replicas...), now.Mono
+}
+
+// endReconciling marks the op's record as reconciled, and starts the requests that waited for it.
+func (c *Core) endReconciling(now Now, o *op) {
+	if p := c.part(o.req.Digest.Partition()); p != nil && p.needsResolving() && !o.forceRewrite {
+		if p.reconciled == nil || len(p.reconciled) >= maxReconciled {
+			p.reconciled = map[record.Digest]bool{}
+		}
+		p.reconciled[o.req.Digest] = true
+	}
+	c.end(now, o)
+}
+
+// rerunStrong is rerun for a strong-consistency namespace. It returns false, and leaves the op to rerun,
+// if the op is a client's request that has stored nothing yet.
+func (c *Core) rerunStrong(now Now, o *op) bool {
+	p := c.part(o.req.Digest.Partition())
+	switch {
+	case o.reconciling:
+		c.end(now, o) // the waiting requests start over
+	case !o.applied:
+		return false
+	case p == nil || p.Master != c.cfg.Self: // the next master reconciles the replicas
+		o.reply = wire.Reply{Status: wire.StatusInDoubt}
+		if planted.Is(planted.DoubtToldAsRefused) {
+			o.reply.Status = wire.StatusNotMaster
+		}
+		c.finish(now, o)
+	default:
+		c.reassignID(o)
+		c.replicateAgain(now, p, o)
+	}
+	return true
+}
+
+// isLive reports whether a record is visible to reads.
+func (c *Core) isLive(now Now, m *record.Meta) bool {
+	if c.cfg.Strong && !planted.Is(planted.ExpiredByOwnClock) {
+		return !m.Tombstone
+	}
+	return m.Live(now.sec())
+}
+
+// nextStamp returns a stamp that is later than old's, and than all stamps that this Core has seen.
+func (c *Core) nextStamp(now Now, old record.Version) hlc.Stamp {
+	c.last = max(c.last.Next(), old.Stamp.Next(), c.clock.Now(now.WallMS))
+	return c.last
+}

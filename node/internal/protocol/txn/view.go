@@ -1,0 +1,377 @@
+package txn
+
+import (
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+	"headroom/node/wire"
+)
+
+// Freeze stops the shard: it acknowledges no write and serves no read until the next Commit. Call it
+// before the node sends Accepted.
+func (c *Core) Freeze() { c.frozen = true }
+
+// Writing calls f with the partition of each write that this node has stored, but that may not be on
+// all replicas yet. A partition may be passed more than once.
+func (c *Core) Writing(f func(pid int)) {
+	for _, o := range c.order {
+		if o.applied && o.phase != ended && !planted.Is(planted.WritesInFlightNotTold) {
+			f(o.req.Digest.Partition())
+		}
+	}
+}
+
+// Commit installs a View and this node's assignments in it. It reruns the writes in flight with their
+// new write sets, and then runs the parked requests and the held messages. A partition without an
+// assignment has no known master.
+func (c *Core) Commit(now Now, v *cluster.View, list []Assignment) {
+	c.view, c.tag = v, v.Key.Tag()
+	c.frozen = false
+	clear(c.peerQueries)
+	clear(c.peerQueryOrigins)
+	clear(c.parts)
+	for i := range list {
+		c.parts[list[i].Partition/c.cfg.Shards] = part{assigned: true, Assignment: list[i]}
+	}
+	running := slices.Clone(c.order)
+	for _, o := range running {
+		c.parked = append(c.parked, o.readers...) // the record may have another master in this View
+		o.readers = nil
+		if o.phase != ended {
+			if p := c.part(o.req.Digest.Partition()); p != nil {
+				p.inflight++
+			}
+		}
+	}
+	c.readers = 0
+	for _, o := range running {
+		if o.phase != ended && (c.busy[o.req.Digest] == o || o.req.isRead()) {
+			c.rerun(now, o)
+		}
+	}
+	c.unpark(now)
+	c.replayHeld(now)
+}
+
+// rerun continues an op in a new View, or with a new master.
+func (c *Core) rerun(now Now, o *op) {
+	if c.cfg.Strong && c.rerunStrong(now, o) {
+		return
+	}
+	if o.applied && planted.Is(planted.WritesNotRunAgain) {
+		c.finish(now, o)
+		return
+	}
+	o.resends = 0
+	c.reassignID(o)
+	p := c.part(o.req.Digest.Partition())
+	switch {
+	case o.phase == resolving && o.adopted:
+		c.runOrReject(now, p, o)
+	case o.phase == resolving && !o.applied: // nothing is stored yet, so the request starts over
+		q := o.req.clone()
+		c.end(now, o)
+		c.Request(now, q) // may reject the write as routed by an older View
+	case p == nil || p.Master == 0: // no master can take the write before the next View
+		o.pending = o.pending[:0]
+		c.respondInDoubt(o)
+	case p.Master != c.cfg.Self && o.req.keepsStamp(): // the sender retries at the new master
+		o.reply = wire.Reply{Status: wire.StatusNotMaster}
+		c.finish(now, o)
+	case p.Master != c.cfg.Self:
+		o.phase = handingOver
+		o.pending, o.sentAt = append(o.pending[:0], p.Master), now.Mono
+		c.sendPending(o)
+	case p.needsResolving() && !o.adopted:
+		c.run(now, p, o) // an unmerged replica may hold a newer, acknowledged write, which must win
+	default:
+		c.replicateAgain(now, p, o)
+	}
+}
+
+// reassignID gives an op a new id, so that late responses to its earlier attempt are ignored.
+func (c *Core) reassignID(o *op) {
+	delete(c.ops, o.id)
+	c.nextID++
+	o.id = c.nextID
+	c.ops[o.id] = o
+}
+
+// respondInDoubt tells the client that the outcome of an applied write is unknown. The op continues,
+// so that the in-sync replicas converge.
+func (c *Core) respondInDoubt(o *op) {
+	if !o.replied {
+		o.reply = wire.Reply{Status: wire.StatusInDoubt}
+		c.stats.InDoubt++
+		c.respond(o)
+	}
+}
+
+// runOrReject runs an adopted write if this node is the master, and otherwise rejects it.
+func (c *Core) runOrReject(now Now, p *part, o *op) {
+	if p == nil || p.Master != c.cfg.Self {
+		o.reply = wire.Reply{Status: wire.StatusStaleView}
+		c.finish(now, o)
+		return
+	}
+	c.run(now, p, o)
+}
+
+// replicateAgain sends an applied write to the write set of the new View, with a version of that View.
+// With its old version, the write could be acknowledged and then lose against an unmerged replica.
+func (c *Core) replicateAgain(now Now, p *part, o *op) {
+	cur, ok := c.cfg.Store.Meta(&o.req.Digest)
+	if ok && cur.Version.Newer(o.meta.Version) && !cur.Version.SameWrite(o.meta.Version) {
+		o.reply = o.superseded()
+		if c.cfg.Strong {
+			o.reply.Status = wire.StatusInDoubt // other clients may have read the write
+		}
+		c.finish(now, o)
+		return
+	}
+	o.body = c.truncateInFlight(o, o.body)
+	c.restamp(now, o)
+	if ok {
+		inheritMeta(&o.meta, cur)
+	}
+	if err := c.cfg.Store.Put(&o.req.Digest, o.meta, o.body); err != nil {
+		o.pending = append(o.pending[:0], c.cfg.Self)
+		c.reportLacking(o)
+		o.reply = wire.Reply{Status: wire.StatusInDoubt}
+		c.finish(now, o)
+		return
+	}
+	c.replicate(now, p, o)
+}
+
+// replayHeld handles the messages that were held for this View.
+func (c *Core) replayHeld(now Now) {
+	todo := c.held
+	c.held, c.heldBytes = nil, 0
+	for i := range todo {
+		h := &todo[i]
+		c.Receive(now, h.from, h.kind, &h.rep, &h.res)
+	}
+}
+
+// Drain prepares the handover of a partition. New requests are parked, and Effects.Drained reports when
+// the last write in flight has ended, which may be at once.
+func (c *Core) Drain(pid int) {
+	p := c.part(pid)
+	if p == nil || p.Master != c.cfg.Self {
+		return
+	}
+	p.draining = true
+	if p.inflight == 0 {
+		c.out.Drained = append(c.out.Drained, pid)
+	}
+}
+
+// Become makes this node the acting master of a partition, or tells the acting master that all its
+// replicas are Full. writeSet lists the other members that get every later write. It includes the
+// members that will drop their replicas until they have done so, because a replica that is Full at
+// the next View change must have every write. Writes in flight stop waiting for other members.
+func (c *Core) Become(now Now, pid int, writeSet []cluster.NodeID) {
+	p := c.part(pid)
+	if p == nil {
+		return
+	}
+	p.Master = c.cfg.Self
+	p.WriteSet = writeSet
+	p.Replica = true
+	p.Compare, p.Duplicates = nil, nil
+	p.draining = false
+	for _, o := range slices.Clone(c.order) {
+		if o.req.Digest.Partition() != pid {
+			continue
+		}
+		if o.phase == handingOver && !c.frozen { // the previous master would reject the write
+			c.rerun(now, o)
+		}
+		if o.phase != replicating {
+			continue
+		}
+		o.pending = slices.DeleteFunc(o.pending, func(n cluster.NodeID) bool { return !slices.Contains(writeSet, n) })
+		if len(o.pending) == 0 && !c.frozen {
+			c.finish(now, o)
+		}
+	}
+	c.unpark(now)
+}
+
+// Dropped records that this node has dropped its replica. The node stores no more writes of the
+// partition in this View, and notifies a master that sends one.
+func (c *Core) Dropped(pid int) {
+	if p := c.part(pid); p != nil && p.Replica {
+		p.Replica, p.dropped = false, true
+	}
+}
+
+// Left removes member n from the write set, because n has dropped its replica.
+func (c *Core) Left(pid int, n cluster.NodeID) {
+	if p := c.part(pid); p != nil && slices.Contains(p.WriteSet, n) {
+		p.WriteSet = slices.DeleteFunc(slices.Clone(p.WriteSet), func(m cluster.NodeID) bool { return m == n })
+	}
+}
+
+// SetMaster records that another node has become the acting master. The partition's parked requests go
+// to that node, as do the writes that the previous master has not adopted.
+func (c *Core) SetMaster(now Now, pid int, n cluster.NodeID) {
+	p := c.part(pid)
+	if p == nil || n == c.cfg.Self {
+		return
+	}
+	p.Master = n
+	p.Compare, p.Duplicates = nil, nil
+	p.draining = false
+	for _, o := range slices.Clone(c.order) {
+		if o.phase == handingOver && o.req.Digest.Partition() == pid && !c.frozen {
+			c.rerun(now, o)
+		}
+	}
+	c.unpark(now)
+}
+
+// Resolved records that all the partition's duplicates have been merged into the store. Reads are then
+// served directly from the store again.
+func (c *Core) Resolved(pid int) {
+	if p := c.part(pid); p != nil {
+		p.Compare, p.Duplicates = nil, nil
+	}
+}
+
+// Deadline returns the time at which Tick must next be called. The Core polls at a fixed interval while
+// any request is in flight or parked.
+func (c *Core) Deadline(now cluster.Instant) cluster.Instant {
+	if len(c.order) == 0 && len(c.parked) == 0 {
+		return cluster.Never
+	}
+	return now.Add(ackRetry / 5)
+}
+
+// Tick resends the unacknowledged messages, enforces the deadlines, and retries the parked requests in
+// case the lease has been renewed.
+func (c *Core) Tick(now Now) {
+	c.recycleEnded()
+	for _, o := range slices.Clone(c.order) {
+		c.tickOp(now, o)
+	}
+	if len(c.parked) > 0 {
+		c.unpark(now)
+	}
+}
+
+// tickOp enforces the deadlines of an op and of the requests that wait for it. It resends the op's
+// message, with exponential backoff, to the nodes that have not responded.
+func (c *Core) tickOp(now Now, o *op) {
+	if o.phase == ended || c.view == nil {
+		return
+	}
+	c.expireWaiting(now, o)
+	if now.Mono >= o.req.Deadline && (c.busy[o.req.Digest] == o || o.req.isRead()) && c.expireOp(now, o) {
+		return
+	}
+	if c.frozen || len(o.pending) == 0 {
+		return
+	}
+	wait := ackRetry << o.resends
+	if o.inTransit && len(o.body) >= largeRecord {
+		wait = largeRetry
+	}
+	if waited := now.Mono.Sub(o.sentAt); waited >= wait && !c.mayBeInTransit(o, waited) {
+		o.sentAt = now.Mono
+		o.resends = min(o.resends+1, maxResendDoublings)
+		c.sendPending(o)
+	}
+}
+
+// mayBeInTransit reports whether the acknowledgement of a distant node cannot be expected yet.
+func (c *Core) mayBeInTransit(o *op, waited time.Duration) bool {
+	return o.inTransit && c.cfg.RoundTrip != nil &&
+		slices.ContainsFunc(o.pending, func(n cluster.NodeID) bool { return waited < 2*c.cfg.RoundTrip(n) })
+}
+
+// Unsent records that a message of an op could not be sent. The message has put no load on its
+// receiver, so it is resent after ackRetry, without backoff.
+func (c *Core) Unsent(id uint64) {
+	if o := c.ops[id]; o != nil {
+		o.resends, o.inTransit = 0, false
+	}
+}
+
+// Lost records that a connection to a node has ended, possibly losing messages. The next Tick resends
+// the messages that the node has not acknowledged.
+func (c *Core) Lost(now cluster.Instant, n cluster.NodeID) {
+	for _, o := range c.order {
+		if slices.Contains(o.pending, n) {
+			o.sentAt = now.Add(-ackRetry)
+			o.resends, o.inTransit = 0, false
+		}
+	}
+}
+
+// expireOp responds to an op whose deadline has passed, and reports whether the op has ended. An applied
+// write continues, because the other replicas count as in sync with this one.
+func (c *Core) expireOp(now Now, o *op) (ends bool) {
+	switch {
+	case o.req.isRead():
+		c.rejectIfOverdue(now, &o.req)
+		c.end(now, o)
+		return true
+	case !o.applied:
+		o.reply = wire.Reply{Status: wire.StatusTimeout}
+		c.finish(now, o)
+		return true
+	}
+	c.respondInDoubt(o)
+	if c.cfg.Strong {
+		return false // the write is resent until the View changes; see reconcileFirst
+	}
+	dropped := planted.Is(planted.DoubtfulWriteDropped)
+	if now.Mono.Sub(o.req.Deadline) < retryInDoubtFor && len(c.ops) <= maxOps && !dropped {
+		return false
+	}
+	if !dropped {
+		c.reportLacking(o)
+	}
+	c.finish(now, o)
+	return true
+}
+
+// reportLacking reports the pending members of an abandoned write as Lacking, typically because they
+// had no space for it. Their replicas count as in sync, but may differ.
+func (c *Core) reportLacking(o *op) {
+	if planted.Is(planted.RefusedWriteForgotten) {
+		return
+	}
+	if len(o.pending) == 0 {
+		o.pending = append(o.pending, c.cfg.Self)
+	}
+	c.stats.GivenUp++
+	for _, n := range o.pending {
+		c.out.Lacking = append(c.out.Lacking, Lacking{o.req.Digest.Partition(), n})
+	}
+}
+
+// recycleEnded removes the ended ops from c.order, and recycles them.
+func (c *Core) recycleEnded() {
+	kept := c.order[:0]
+	for _, o := range c.order {
+		if o.phase == ended {
+			c.recycle(o)
+			continue
+		}
+		kept = append(kept, o)
+	}
+	clear(c.order[len(kept):])
+	c.order = kept
+}
+
+// recycle keeps an ended op for reuse, unless the free list would hold too much memory.
+func (c *Core) recycle(o *op) {
+	if len(c.free) < MaxQueue && (len(c.free)+1)*(cap(o.body)+cap(o.req.Body)) <= maxScratch {
+		c.free = append(c.free, o)
+	}
+}

@@ -1,0 +1,231 @@
+// Package wallclock keeps the time by which a node stamps and expires records, and decides whether
+// that time can be trusted. It reads no clock: the caller supplies the machine's clock and the
+// clocks that other nodes report in their heartbeats.
+//
+// A node has three times. The machine time is the operating system's wall clock. The node time
+// stamps records and hides expired ones. It advances with the monotonic clock, follows the machine
+// time's drift, and ignores its steps until they are accepted. The safe time has certainly passed.
+// It advances with the monotonic clock too. After a restart or a step, it lags behind the node time
+// until that is proven.
+//
+// Invariant: records are removed only by the safe time, and a node whose node time disagrees with
+// the other nodes is withdrawn from service. So one wrong clock never removes a record, and neither
+// does any number of wrong clocks that are corrected within Probation.
+//
+// Start reading at Core.Check, then step.go, vote.go and safe.go.
+package wallclock
+
+import (
+	"cmp"
+	"sync/atomic"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+	"headroom/node/wire"
+)
+
+const (
+	// DefaultTolerance is the largest difference between two clocks that agree. It is also the
+	// most by which another node's stamp may advance the hybrid logical clock.
+	DefaultTolerance = 10 * time.Second
+	// rejoinMargin narrows the tolerance for a node that lost a vote, so that a clock at the limit
+	// does not cause one view change after another.
+	rejoinMargin = 2 * time.Second
+	// driftLimit separates drift from a step. NTP slews far less between two checks.
+	driftLimit = 2 * time.Second
+	// Probation is how long a time must last before it is believed without other evidence. NTP or
+	// an operator corrects a wrong clock sooner.
+	Probation = 10 * time.Minute
+	// maxSuspension is the largest forward step that is taken for a suspension of the machines.
+	maxSuspension = 7 * 24 * time.Hour
+	// listenFor is how long a node waits for the clocks of all other nodes before a majority is enough.
+	listenFor = 2 * time.Second
+	// CheckEvery is the longest pause between two calls of Core.Check.
+	CheckEvery = time.Second
+)
+
+// Verdict is the result of comparing the node time with other clocks.
+type Verdict uint8
+
+// The verdicts. A node serves only with the first two.
+const (
+	Unconfirmed Verdict = iota // too few nodes are running to confirm or reject the time
+	Confirmed                  // a majority has agreed with the time
+	Comparing                  // the node is starting, and waits for a usable reading of a peer's clock
+	Disputed                   // as many nodes disagree as agree
+	Outvoted                   // a majority disagrees
+	Rewound                    // the time is earlier than the safe time of an earlier process
+)
+
+// String returns the name of the verdict in status and logs.
+func (v Verdict) String() string {
+	return [...]string{"unconfirmed", "confirmed", "comparing", "disputed", "outvoted", "rewound"}[v]
+}
+
+// Serves reports whether a node with this verdict may be a member of a view.
+func (v Verdict) Serves() bool { return v <= Confirmed }
+
+// Config is what a node knows about time when it starts.
+type Config struct {
+	// StoredMS is the last result of Core.FloorMS in an earlier process, or zero.
+	StoredMS int64
+	// Nodes is the size of the cluster before the node stopped, or zero.
+	Nodes int
+	// Empty means that the node starts without records, so its own clock can destroy none.
+	Empty bool
+	// Tolerance is the largest difference between two clocks that agree; zero: DefaultTolerance.
+	Tolerance time.Duration
+}
+
+// Input is the evidence for one Check.
+type Input struct {
+	MachineMS int64  // the machine time, in milliseconds since the Unix epoch
+	Member    bool   // this process has committed a view
+	Peers     []Peer // all nodes whose heartbeats arrive
+}
+
+// Peer is the clock of another node at the moment of a Check.
+type Peer struct {
+	// Clock is the zero value if the peer runs a release that reports no clock.
+	wire.Clock
+	// Member means that the peer has committed a view.
+	Member bool
+	// Pending means that the peer's clock seemed behind in all its heartbeats so far, but these
+	// may have been delayed.
+	Pending bool
+}
+
+// Core is the time of one node. One goroutine calls Start, Check and the methods that report their
+// results. Any goroutine may call NowMS, SafeMS, FloorMS and Vouch.
+type Core struct {
+	// originMS is the node time at the monotonic clock's zero.
+	originMS atomic.Int64
+	// floorMS is a lower bound of the true time at the monotonic clock's zero. It equals originMS
+	// while the node time is proven.
+	floorMS atomic.Int64
+	// vouched is set when a record that another node has just stamped agrees with the node time.
+	vouched atomic.Bool
+
+	cfg     Config
+	verdict Verdict
+	tally   tally // the votes of the last Check
+	started cluster.Instant
+	since   cluster.Instant // when the node time last stepped or the node returned to service
+	// doubtedAt is the last time at which a clock suggested that the node time is ahead.
+	doubtedAt cluster.Instant
+	// founding means that the node started without records and has not met an unproven time since.
+	// All records that it can receive were written by a proven time or by its own.
+	founding bool
+	// provenFrom is the start of the interval for which the safe time is proven. It is less than
+	// Probation ago only in a cluster that has just started without records: see reach.
+	provenFrom cluster.Instant
+
+	step      time.Duration   // machine time minus node time, if that is a step; else zero
+	stepSince cluster.Instant // when the machine clock made that step
+	refuted   bool            // a peer's machine clock has disagreed with that step
+}
+
+// New returns a Core whose node time is the machine time. Its safe time is zero until Start.
+func New(now cluster.Instant, machineMS int64) *Core {
+	c := &Core{started: now, since: now, provenFrom: now.Add(-Probation)}
+	c.originMS.Store(machineMS - millis(now))
+	return c
+}
+
+// Start supplies what earlier processes have stored. Call it once, before Check.
+func (c *Core) Start(cfg Config) {
+	cfg.Tolerance = cmp.Or(cfg.Tolerance, DefaultTolerance)
+	if cfg.Empty {
+		cfg.StoredMS = 0
+	}
+	c.cfg, c.founding = cfg, cfg.Empty
+	c.floorMS.Store(cfg.StoredMS)
+}
+
+func millis(t cluster.Instant) int64 { return time.Duration(t).Milliseconds() }
+
+func duration(ms int64) time.Duration {
+	const limit = 1 << 43 // 278 years, which a Duration can hold
+	return time.Duration(min(max(ms, -limit), limit)) * time.Millisecond
+}
+
+// NowMS returns the node time in milliseconds since the Unix epoch.
+func (c *Core) NowMS(now cluster.Instant) int64 { return c.originMS.Load() + millis(now) }
+
+// SafeMS returns the safe time. It is never later than NowMS.
+func (c *Core) SafeMS(now cluster.Instant) int64 {
+	if planted.Is(planted.ClockNotCompared) {
+		return c.NowMS(now)
+	}
+	return min(c.NowMS(now), c.FloorMS(now))
+}
+
+// FloorMS returns the time to store for the next process. An unproven time has no part in it.
+func (c *Core) FloorMS(now cluster.Instant) int64 { return c.floorMS.Load() + millis(now) }
+
+// Vouch takes the stamp of a record that another node wrote. A stamp that agrees with the node
+// time proves that time. Nodes of older releases give no other evidence of their clocks.
+// Vouch reads the monotonic clock only while the time is unproven.
+func (c *Core) Vouch(clock interface{ Now() cluster.Instant }, stampMS int64) {
+	if c.floorMS.Load() != c.originMS.Load() && duration(stampMS-c.NowMS(clock.Now())).Abs() <= c.cfg.Tolerance {
+		c.vouched.Store(true)
+	}
+}
+
+// Check follows the machine clock and compares the node time with the peers' clocks. Call it every
+// CheckEvery, and whenever a peer's clock or the set of peers changes.
+func (c *Core) Check(now cluster.Instant, in Input) {
+	c.follow(now, &in)
+	before := c.verdict
+	c.tally = c.count(c.NowMS(now), in.Peers)
+	if c.verdict = c.decide(now, &in); planted.Is(planted.ClockNotCompared) {
+		c.verdict = Unconfirmed
+	}
+	if c.verdict.Serves() && !before.Serves() {
+		c.since = now
+	}
+	c.advanceSafeTime(now, &in)
+}
+
+// Report returns the clock that heartbeats carry at the given moment.
+func (c *Core) Report(now cluster.Instant) wire.Clock {
+	r := wire.Clock{Standing: wire.ClockWithdrawn, NodeMS: c.NowMS(now)}
+	r.MachineMS = r.NodeMS + c.step.Milliseconds()
+	switch {
+	case c.founding:
+	case c.lead() > 0:
+		r.GapMS = c.lead().Milliseconds()
+	case c.reach(now) != unlimited:
+		r.AgeMS = max(c.reach(now).Milliseconds(), 1)
+	}
+	switch c.verdict {
+	case Unconfirmed:
+		r.Standing = wire.ClockUnconfirmed
+	case Confirmed:
+		r.Standing = wire.ClockConfirmed
+	case Rewound:
+		r.Standing = wire.ClockAbstains
+	}
+	return r
+}
+
+// State describes a node's clock after a Check.
+type State struct {
+	Verdict Verdict
+	// Offset is the node time minus the median of the peers' node times; zero without peers.
+	Offset time.Duration
+	// Agree and Disagree count the peers whose clocks were compared.
+	Agree, Disagree int
+	// Step is the machine time minus the node time while a step is ignored; else zero.
+	Step time.Duration
+	// Lead is the node time minus the lower bound of the true time. If it is positive, the removal
+	// of expired records lags by that much. It is negative if the verdict is Rewound.
+	Lead time.Duration
+}
+
+// State returns the result of the last Check.
+func (c *Core) State() State {
+	return State{Verdict: c.verdict, Offset: c.tally.offset, Agree: c.tally.agree, Disagree: c.tally.disagree,
+		Step: c.step, Lead: c.lead()}
+}

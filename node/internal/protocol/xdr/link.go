@@ -1,0 +1,461 @@
+// Package xdr schedules cross-datacenter replication (XDR). A Core handles one link and one
+// namespace on one node. It tracks the changed records, their destination nodes, the
+// unacknowledged shipments, and the partitions that need a comparison because their changes are
+// unknown. Package member calls Next, and does the reading and sending.
+//
+// Invariant: a change stays queued until the remote cluster acknowledges it, or until its
+// partition is scheduled for a comparison. A lost shipment is therefore always found again.
+// Shipping a version twice is harmless, because the receiver stores only later versions.
+//
+// A Core is not safe for concurrent use. Start reading at Core, then Next (next.go) and
+// compare.go.
+package xdr
+
+import (
+	"cmp"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+const (
+	// MaxKeys is the default limit for queued changes, which then take 38 MB. If a change does not
+	// fit, its partition is compared instead. At 5,000 writes per second, the limit covers an outage
+	// of 50 s.
+	MaxKeys = 1 << 18
+	// maxFramesInFlight limits the unacknowledged frames of records per remote node. With a round
+	// trip of 50 ms, 8 frames of 256 records allow 40,000 records per second.
+	maxFramesInFlight = 8
+	// maxComparisons limits the partitions that are compared concurrently. With a round trip of
+	// 50 ms, comparing all 4096 partitions takes 7 s.
+	maxComparisons = 32
+	// After a rejection, a partition is retried with exponential backoff from retryMin to retryMax.
+	retryMin = 10 * time.Millisecond
+	retryMax = time.Second
+	// movingDelay is how long a partition waits after the outcome Moving: about the duration of a write.
+	movingDelay = time.Millisecond
+	// responseTimeout is how long a request may go without a response before it counts as lost. The
+	// remote node responds to a write within 2 s.
+	responseTimeout = 15 * time.Second
+	// Lap is the period in which the routine background comparison covers all partitions.
+	Lap     = time.Hour
+	lapStep = Lap / cluster.Partitions
+)
+
+// partitionState is the replication state of one partition.
+type partitionState struct {
+	route        uint64          // changes whenever this node starts or stops serving the partition; see Routes
+	serves       bool            // this node is the partition's master
+	unservedAt   cluster.Instant // when the route last changed to one that this node does not serve
+	remoteMaster cluster.NodeID  // the master in the remote cluster; zero if unknown
+	first, last  *change         // the queue of changes, oldest first; nil if it is empty
+	// missingSince is the time of the oldest change that a pending comparison may find. It is zero
+	// if no change is suspected to be missing.
+	missingSince cluster.Instant
+	comparing    bool // a comparison is in progress
+	blocked      bool // nothing may be sent before retryAt
+	retryAt      cluster.Instant
+	retries      uint8 // consecutive backoffs; each doubles the delay
+}
+
+// change is a record whose current version the remote cluster may lack.
+type change struct {
+	digest         record.Digest
+	inFlight       bool            // Next has returned the change; otherwise it is in its partition's queue
+	requested      bool            // a comparison found the record missing, so it is shipped whatever its origin
+	hot            bool            // a write was in flight when the record was read; see Noted
+	since          cluster.Instant // the time of the oldest unacknowledged write
+	changedAgainAt cluster.Instant // the time of the first write while inFlight; zero if there was none
+	next           *change         // the next change in the queue
+	snapshot       *snapshot       // the copy that Take has stored, or nil
+}
+
+// request is a message to the remote cluster that awaits its response. It is either a shipment of
+// records or one step of a comparison.
+type request struct {
+	to         cluster.NodeID
+	node       *remoteNode // the node whose framesInFlight counts this request, or nil
+	sentAt     cluster.Instant
+	shipped    []Item
+	oldest     cluster.Instant // the time of the oldest change in shipped
+	offered    []record.Digest // the records whose versions a comparison has offered
+	comparison *Comparison     // nil for a shipment
+}
+
+// Core schedules the replication of one namespace over one link. See the package comment.
+type Core struct {
+	capacity int  // the maximum length of changes
+	declined bool // see Decline
+	parts    [cluster.Partitions]partitionState
+
+	changes   map[record.Digest]*change // all changes, queued or in flight
+	marks     Marks
+	snapshots int          // the number of changes that have a snapshot
+	waiting   int          // the number of queued changes
+	queued    partitionSet // the partitions whose queue may be non-empty
+	cursor    int          // the partition that Next last took changes from
+	meanSize  int          // the moving average of the shipped bytes per record
+	pacer     pacer
+	full      bool // see Full
+
+	remoteView cluster.ViewKey
+	nodes      map[cluster.NodeID]*remoteNode
+	requests   map[uint64]*request // by ID
+	nextID     uint64              // the last request ID that was assigned
+
+	due         partitionSet    // the partitions scheduled for a comparison; this node serves all of them
+	dueCount    int             // the size of due
+	comparisons int             // the number of comparisons in progress
+	offers      []*Comparison   // the comparisons that are ready to send their next page of versions
+	lapAt       cluster.Instant // when the next routine comparison is due
+	lap         int             // the partition of that comparison
+
+	counts Counts
+}
+
+// remoteNode is a connected node of the remote cluster.
+type remoteNode struct {
+	framesInFlight int             // unacknowledged frames of records
+	retryAt        cluster.Instant // nothing is sent before this time; see Unsent
+}
+
+// Counts holds the cumulative counters of a Core.
+type Counts struct {
+	Shipped, Confirmed uint64 // records sent, and records that the remote cluster has acknowledged
+	Bytes              uint64 // bytes sent
+	Older              uint64 // confirmed records of which the remote cluster had the same or a later version
+	Refused            uint64 // records that the remote cluster rejected, and that are sent again
+	Ahead              uint64 // of Refused, those rejected because this cluster's clock is ahead
+	Full               uint64 // of Refused, those rejected for lack of space
+	Bad                uint64 // records rejected permanently
+	Compared, Differed uint64 // partitions compared, and those in which the remote cluster lacked records
+	Overflowed         uint64 // changes that did not fit into the queue
+}
+
+// New returns a Core that queues up to capacity changes; zero means MaxKeys. The Core ships nothing
+// until this node serves partitions (Routes) and the remote masters are known (Masters).
+func New(capacity int, m Marks) *Core {
+	return &Core{
+		capacity: cmp.Or(capacity, MaxKeys),
+		marks:    m,
+		changes:  map[record.Digest]*change{},
+		nodes:    map[cluster.NodeID]*remoteNode{},
+		requests: map[uint64]*request{},
+	}
+}
+
+// Marks is a set of records for which the caller may skip Noted. A record is marked while its change
+// is queued and has not been read for shipping, so the shipment will include any further write. An
+// implementation may forget marks.
+type Marks interface {
+	Set(d *record.Digest)
+	Clear(d *record.Digest)
+}
+
+// Noted records that a write of the record has just completed on all replicas. fromRemote means that
+// the version came from the remote cluster, which therefore has it.
+//
+// If take is true, the caller must pass the record to Take before its next write begins. The record
+// is hot: a write was in flight when it was read for shipping. wake is true if the queues were empty.
+func (c *Core) Noted(now cluster.Instant, d *record.Digest, fromRemote bool) (take, wake bool) {
+	k := c.changes[*d]
+	switch {
+	case c.declined || k == nil && fromRemote:
+		return false, false
+	case k == nil:
+		return false, c.addChange(&change{digest: *d, since: now})
+	case k.inFlight && k.changedAgainAt == 0:
+		k.changedAgainAt = now
+	}
+	hadSnapshot := c.dropSnapshot(k) // this write has made the snapshot stale
+	if !k.inFlight && !k.hot && !hadSnapshot {
+		c.marks.Set(&k.digest) // Marks may have forgotten the mark
+	}
+	return k.hot || hadSnapshot, false
+}
+
+// maxSnapshots limits the records that Take keeps in memory, to at most 64 MiB.
+const maxSnapshots = 64
+
+// snapshot is a copy of a hot record, read between two of its writes.
+type snapshot struct {
+	wire.Shipment
+	route uint64 // the route of the record's partition at that time
+}
+
+// Take keeps a snapshot of a hot record until it is sent. route is the current route of its partition.
+func (c *Core) Take(s wire.Shipment, route uint64) {
+	if k := c.changes[s.Digest]; k != nil && c.snapshots < maxSnapshots {
+		c.dropSnapshot(k)
+		k.hot = false
+		k.snapshot = &snapshot{s, route}
+		c.snapshots++
+		c.marks.Clear(&k.digest) // the next write must reach Noted, to invalidate the snapshot
+	}
+}
+
+// Taken returns the snapshot of a record, if there is one and its partition's route is unchanged. The
+// snapshot is kept until Sent, because it may not fit into the current frame.
+func (c *Core) Taken(d *record.Digest, route uint64) (s wire.Shipment, ok bool) {
+	k := c.changes[*d]
+	if k == nil || k.snapshot == nil || k.snapshot.route != route {
+		return s, false
+	}
+	return k.snapshot.Shipment, true
+}
+
+// dropSnapshot discards the snapshot of k, and reports whether there was one.
+func (c *Core) dropSnapshot(k *change) (had bool) {
+	if k.snapshot == nil {
+		return false
+	}
+	k.snapshot = nil
+	c.snapshots--
+	return true
+}
+
+// addChange queues the change of a record that has none yet, and reports whether it is the only
+// queued change. If the Core is at capacity, it schedules a comparison of the partition instead.
+func (c *Core) addChange(k *change) (first bool) {
+	if c.declined {
+		return false
+	}
+	if len(c.changes) >= c.capacity {
+		c.counts.Overflowed++
+		if !planted.Is(planted.LinkOverflowForgotten) {
+			c.scheduleComparison(k.digest.Partition(), k.since)
+		}
+		return false
+	}
+	c.changes[k.digest] = k
+	c.enqueue(k, k.requested)
+	return c.waiting == 1
+}
+
+// enqueue appends a change to its partition's queue. If mayBeOld is true, it inserts the change
+// before newer ones instead, so that the oldest change stays at the head.
+func (c *Core) enqueue(k *change, mayBeOld bool) {
+	pid := k.digest.Partition()
+	p := &c.parts[pid]
+	k.inFlight = false
+	k.changedAgainAt = 0
+	k.next = nil
+	switch {
+	case p.first == nil:
+		p.first, p.last = k, k
+		c.queued.add(pid)
+	case mayBeOld && k.since < p.last.since:
+		at := &p.first
+		for i := 0; (*at).since < k.since && i < wire.MaxShip; i++ { // at most one frame of changes returns at once
+			at = &(*at).next
+		}
+		k.next, *at = *at, k
+	default:
+		p.last.next, p.last = k, k
+	}
+	c.waiting++
+	if !k.hot && k.snapshot == nil {
+		c.marks.Set(&k.digest)
+	}
+}
+
+// removeChange stops tracking a change. It does not unlink the change from its queue.
+func (c *Core) removeChange(k *change) {
+	c.dropSnapshot(k)
+	c.marks.Clear(&k.digest)
+	delete(c.changes, k.digest)
+	if len(c.changes) == 0 && c.counts.Overflowed > 0 { // Go maps never shrink
+		c.changes = map[record.Digest]*change{}
+	}
+}
+
+// Outcome is the result of trying to ship a record that Next has returned.
+type Outcome uint8
+
+// The outcomes.
+const (
+	Done    Outcome = iota // the remote cluster has the record, or does not need it
+	Again                  // the record must be sent again
+	Moving                 // a write of the record was in flight when it was read
+	Blocked                // the record's partition cannot be shipped at the moment
+)
+
+// Settle records the outcome for an item of a Batch. It must be called at most once per item.
+func (c *Core) Settle(now cluster.Instant, it *Item, o Outcome) {
+	k := it.change
+	changed := k.changedAgainAt
+	if planted.Is(planted.LinkChangeForgotten) {
+		changed = 0
+	}
+	if c.declined || o == Done && changed == 0 {
+		c.removeChange(k)
+		return
+	}
+	if o == Done {
+		k.since, k.requested = changed, false
+	}
+	p := &c.parts[k.digest.Partition()]
+	switch {
+	case o == Blocked:
+		c.backOff(now, p)
+	case o == Moving && !p.blocked:
+		p.blocked, p.retryAt = true, now.Add(movingDelay)
+	}
+	k.hot = k.hot || o == Moving
+	c.enqueue(k, o != Done)
+}
+
+// backOff blocks a partition for an exponentially growing delay, unless it is still blocked.
+func (c *Core) backOff(now cluster.Instant, p *partitionState) {
+	if !p.blocked || now >= p.retryAt {
+		p.blocked, p.retryAt = true, now.Add(min(retryMin<<min(p.retries, 10), retryMax))
+		p.retries++
+	}
+}
+
+// Routes updates which partitions this node serves. For each partition, route returns a number that
+// changes whenever the node starts or stops serving it, and that is odd while the node serves it.
+// Call Routes after each change, and once per second.
+//
+// A partition is compared whenever this node starts to serve it. The node cannot know which changes
+// the previous master had not shipped, or which records a merge has added.
+func (c *Core) Routes(now cluster.Instant, route func(pid int) uint64) {
+	for pid := range c.parts {
+		p, r := &c.parts[pid], route(pid)
+		if r == p.route {
+			if !p.serves && p.first != nil && now.Sub(p.unservedAt) > keepUnservedFor {
+				c.dropQueue(pid)
+			}
+			continue
+		}
+		p.route = r
+		p.serves = r&1 == 1
+		if !p.serves {
+			p.unservedAt, p.missingSince = now, 0
+			c.unscheduleComparison(pid)
+		} else if !planted.Is(planted.LinkMasterNotCompared) {
+			c.scheduleComparison(pid, now)
+		}
+	}
+}
+
+// Look does the periodic work: it schedules the routine comparisons, one partition at a time, and
+// expires the requests that have no response. Call it at least every lapStep.
+func (c *Core) Look(now cluster.Instant) {
+	if !c.remoteView.IsZero() && now >= c.lapAt {
+		c.lapAt = max(c.lapAt.Add(lapStep), now)
+		c.scheduleComparison(c.lap, 0)
+		c.lap = (c.lap + 1) % cluster.Partitions
+	}
+	c.expireRequests(now)
+}
+
+// keepUnservedFor is how long the queue of a partition is kept after this node stops serving it. The
+// delay preserves the queues across a View change, during which the node serves no partition.
+const keepUnservedFor = 3 * time.Second
+
+// dropQueue discards the queued changes of a partition. A later comparison finds them again.
+func (c *Core) dropQueue(pid int) {
+	p := &c.parts[pid]
+	for k := p.first; k != nil; k = k.next {
+		c.removeChange(k)
+		c.waiting--
+	}
+	p.first, p.last = nil, nil
+}
+
+// Decline sets whether the remote cluster declines the namespace. While it does, no changes are
+// tracked. When it accepts the namespace again, all partitions are compared.
+func (c *Core) Decline(now cluster.Instant, declined bool) {
+	if c.declined == declined {
+		return
+	}
+	c.declined = declined
+	for pid := range c.parts {
+		if declined {
+			c.dropQueue(pid)
+			c.parts[pid].missingSince = 0
+			c.unscheduleComparison(pid)
+		} else {
+			c.scheduleComparison(pid, now)
+		}
+	}
+}
+
+// Masters sets the remote cluster's View and the master of each partition there; zero means none. A
+// new View schedules a comparison of all partitions, because the View change may have lost writes.
+func (c *Core) Masters(now cluster.Instant, view cluster.ViewKey, master func(pid int) cluster.NodeID) {
+	viewChanged := view != c.remoteView && (c.remoteView.IsZero() || !planted.Is(planted.LinkFarViewIgnored))
+	if c.remoteView.IsZero() {
+		c.lapAt = now.Add(lapStep)
+	}
+	c.remoteView = view
+	for pid := range c.parts {
+		p, m := &c.parts[pid], master(pid)
+		if m != p.remoteMaster {
+			p.remoteMaster, p.blocked, p.retries = m, false, 0
+		}
+		if viewChanged {
+			c.scheduleComparison(pid, now)
+		}
+	}
+}
+
+// Up records that a node of the remote cluster is connected.
+func (c *Core) Up(n cluster.NodeID) {
+	if c.nodes[n] == nil {
+		c.nodes[n] = &remoteNode{}
+	}
+}
+
+// Down records that the connection to a node is lost. The requests in flight to it count as lost.
+func (c *Core) Down(now cluster.Instant, n cluster.NodeID) {
+	delete(c.nodes, n)
+	for _, id := range c.requestIDs() {
+		if c.requests[id].to == n {
+			c.Lost(now, id)
+		}
+	}
+}
+
+// Busy reports whether a change or a comparison is waiting, and at least one remote node is connected.
+func (c *Core) Busy() bool {
+	return len(c.nodes) > 0 && (c.waiting > 0 || c.dueCount > 0 || len(c.offers) > 0)
+}
+
+// State describes the progress of a Core.
+type State struct {
+	Counts
+	Waiting, UnderWay int           // records that are queued, and records in flight
+	Behind            int           // partitions that need a comparison because changes may be missing
+	Lag               time.Duration // the age of the oldest change that the remote cluster may lack, or zero
+}
+
+// State returns the Core's current progress.
+func (c *Core) State(now cluster.Instant) State {
+	s := State{Counts: c.counts, Waiting: c.waiting, UnderWay: len(c.changes) - c.waiting}
+	oldest := now
+	for pid := range c.parts {
+		p := &c.parts[pid]
+		if !p.serves {
+			continue
+		}
+		if p.missingSince != 0 {
+			s.Behind++
+			oldest = min(oldest, p.missingSince)
+		}
+		if p.first != nil {
+			oldest = min(oldest, p.first.since)
+		}
+	}
+	for _, r := range c.requests {
+		if len(r.shipped) > 0 {
+			oldest = min(oldest, r.oldest)
+		}
+	}
+	s.Lag = now.Sub(oldest)
+	return s
+}

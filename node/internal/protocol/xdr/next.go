@@ -1,0 +1,271 @@
+package xdr
+
+import (
+	"math/bits"
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// Batch is a list of records to ship to one remote node. The caller reads the records. It then calls
+// Settle for each that it does not send, Back for those that do not fit the frame, and Sent for the rest.
+type Batch struct {
+	To    cluster.NodeID
+	Items []Item
+}
+
+// Item is one record of a Batch.
+type Item struct {
+	Digest record.Digest
+	Asked  bool // the remote cluster has requested the record, so it is shipped even if it was written there
+	change *change
+}
+
+// FrameBytes limits the total size of the records in a frame. A larger record gets a frame of its own.
+const FrameBytes = 64 << 10
+
+// batchSize estimates how many records fill a frame. Any excess would have to be queued again.
+func (c *Core) batchSize() int {
+	if c.meanSize == 0 {
+		return wire.MaxShip
+	}
+	return min(wire.MaxShip, FrameBytes*5/4/c.meanSize+1)
+}
+
+// Next returns up to wire.MaxShip records to ship. ok is false if none can be sent yet.
+func (c *Core) Next(now cluster.Instant) (b Batch, ok bool) {
+	until := now.Add(-c.holdTime())
+	limit := c.batchSize()
+	c.full = false
+	if c.allFull() { // avoids scanning all partitions after each response
+		c.full = c.waiting >= limit
+		return b, false
+	}
+	c.queued.each((c.cursor+1)%cluster.Partitions, func(pid int) (more bool) {
+		p := &c.parts[pid]
+		n := c.nodes[p.remoteMaster]
+		switch {
+		case p.first == nil:
+			c.queued.remove(pid)
+			return true
+		case !p.serves || !c.canSend(now, p) || p.first.since > until || b.To != 0 && b.To != p.remoteMaster:
+			return true
+		case n.framesInFlight >= maxFramesInFlight:
+			c.full = true
+			return true
+		}
+		p.blocked = false
+		b.To = p.remoteMaster
+		c.cursor = pid
+		if b.Items == nil {
+			b.Items = make([]Item, 0, min(c.waiting, limit))
+		}
+		for p.first != nil && p.first.since <= until && len(b.Items) < limit {
+			k := p.first
+			b.Items = append(b.Items, Item{k.digest, k.requested, k})
+			p.first, k.next = k.next, nil
+			k.inFlight = true
+			c.marks.Clear(&k.digest)
+			c.waiting--
+		}
+		return len(b.Items) < limit
+	})
+	return b, len(b.Items) > 0
+}
+
+// canSend reports whether the partition's remote master is connected, and neither that node nor the
+// partition is backing off.
+func (c *Core) canSend(now cluster.Instant, p *partitionState) bool {
+	n := c.nodes[p.remoteMaster]
+	return n != nil && now >= n.retryAt && (!p.blocked || now >= p.retryAt)
+}
+
+// allFull reports whether nodes are connected, and each has maxFramesInFlight unacknowledged frames.
+func (c *Core) allFull() bool {
+	for _, n := range c.nodes {
+		if n.framesInFlight < maxFramesInFlight {
+			return false
+		}
+	}
+	return len(c.nodes) > 0
+}
+
+// Back requeues the last items of a Batch, which did not fit into the frame. They are shipped next.
+func (c *Core) Back(items []Item) {
+	if c.declined {
+		for i := range items {
+			c.removeChange(items[i].change)
+		}
+		return
+	}
+	for i := range items {
+		c.enqueue(items[i].change, true)
+	}
+	c.cursor = items[0].Digest.Partition() + cluster.Partitions - 1
+}
+
+// partitionSet is a bit set of partitions.
+type partitionSet [cluster.Partitions / 64]uint64
+
+func (s *partitionSet) add(pid int)      { s[pid/64] |= 1 << (pid % 64) }
+func (s *partitionSet) has(pid int) bool { return s[pid/64]>>(pid%64)&1 == 1 }
+func (s *partitionSet) remove(pid int)   { s[pid/64] &^= 1 << (pid % 64) }
+
+// each calls f for each partition in the set, starting at first and wrapping around, until f returns
+// false. f may remove the partition from the set.
+func (s *partitionSet) each(first int, f func(pid int) (more bool)) {
+	for i := range len(s) + 1 {
+		w := (first/64 + i) % len(s)
+		left := s[w]
+		switch i {
+		case 0:
+			left &= ^uint64(0) << (first % 64)
+		case len(s):
+			left &= 1<<(first%64) - 1
+		}
+		for ; left != 0; left &= left - 1 {
+			if !f(w*64 + bits.TrailingZeros64(left)) {
+				return
+			}
+		}
+	}
+}
+
+// Sent records that the items, of size bytes in total, are being sent to a node. It returns the request
+// ID that the response must carry. If the frame cannot be sent, call Unsent with that ID.
+func (c *Core) Sent(now cluster.Instant, to cluster.NodeID, items []Item, size int) (id uint64) {
+	n := c.nodes[to] // nil if the node has disconnected since Next
+	if n != nil {
+		n.framesInFlight++
+	}
+	c.counts.Shipped += uint64(len(items))
+	c.pacer.shipped += len(items)
+	c.counts.Bytes += uint64(size)
+	recordSize := size / max(len(items), 1)
+	if c.meanSize == 0 {
+		c.meanSize = recordSize
+	} else {
+		c.meanSize += (recordSize - c.meanSize) / 4
+	}
+	oldest := now
+	for i := range items {
+		oldest = min(oldest, items[i].change.since)
+		c.dropSnapshot(items[i].change)
+	}
+	return c.addRequest(&request{to: to, node: n, sentAt: now, shipped: items, oldest: oldest})
+}
+
+func (c *Core) addRequest(r *request) (id uint64) {
+	c.nextID++
+	c.requests[c.nextID] = r
+	return c.nextID
+}
+
+// removeRequest removes and returns the request with the given ID, or nil if there is none.
+func (c *Core) removeRequest(id uint64) *request {
+	r := c.requests[id]
+	delete(c.requests, id)
+	if r != nil && r.node != nil {
+		r.node.framesInFlight--
+	}
+	return r
+}
+
+// matchResponse is like removeRequest, for a response to a comparison or to a shipment. If the request
+// is of the other kind, matchResponse returns nil and the request stays pending.
+func (c *Core) matchResponse(id uint64, isComparison bool) *request {
+	if r := c.requests[id]; r == nil || (r.comparison != nil) != isComparison {
+		return nil
+	}
+	return c.removeRequest(id)
+}
+
+// requestIDs lists the pending requests, oldest first.
+func (c *Core) requestIDs() []uint64 {
+	ids := make([]uint64, 0, len(c.requests))
+	for id := range c.requests {
+		ids = append(ids, id)
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// expireRequests treats the requests that are older than responseTimeout as lost.
+func (c *Core) expireRequests(now cluster.Instant) {
+	for _, id := range c.requestIDs() {
+		if now.Sub(c.requests[id].sentAt) > responseTimeout {
+			c.Lost(now, id)
+		}
+	}
+}
+
+// Unsent records that a request could not be sent, typically because the node's send queue is full.
+// Nothing is sent to that node for retryMin.
+func (c *Core) Unsent(now cluster.Instant, id uint64) {
+	if r := c.requests[id]; r != nil && c.nodes[r.to] != nil {
+		c.nodes[r.to].retryAt = now.Add(retryMin)
+	}
+	c.Lost(now, id)
+}
+
+// Lost records that a request will get no response. Its records or its comparison are queued again.
+func (c *Core) Lost(now cluster.Instant, id uint64) {
+	r := c.removeRequest(id)
+	switch {
+	case r == nil:
+	case r.comparison != nil:
+		c.restartComparison(r.comparison)
+	default:
+		o := Again
+		if planted.Is(planted.LinkLostForgotten) {
+			o = Done
+		}
+		for i := range r.shipped {
+			c.Settle(now, &r.shipped[i], o)
+		}
+	}
+}
+
+// Shipped handles the response to a shipment, which has one status per record.
+func (c *Core) Shipped(now cluster.Instant, id uint64, statuses []wire.Status) {
+	r := c.matchResponse(id, false)
+	if r == nil {
+		return
+	}
+	c.pacer.observeRTT(now, now.Sub(r.sentAt))
+	for i := range r.shipped {
+		o := Blocked
+		if i < len(statuses) {
+			o = c.countResponse(statuses[i])
+		}
+		if o == Done {
+			c.parts[r.shipped[i].Digest.Partition()].retries = 0
+		}
+		c.Settle(now, &r.shipped[i], o)
+	}
+}
+
+// countResponse updates the counters for a record's status, and returns its Outcome.
+func (c *Core) countResponse(s wire.Status) Outcome {
+	switch s {
+	case wire.StatusOK:
+		c.counts.Confirmed++
+		return Done
+	case wire.StatusExists:
+		c.counts.Confirmed++
+		c.counts.Older++
+		return Done
+	case wire.StatusBadRequest, wire.StatusTooBig:
+		c.counts.Bad++
+		return Done
+	case wire.StatusStaleView:
+		c.counts.Ahead++
+	case wire.StatusStopWrites:
+		c.counts.Full++
+	}
+	c.counts.Refused++
+	return Blocked
+}

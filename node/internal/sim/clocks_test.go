@@ -1,0 +1,303 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"headroom/node/internal/protocol/wallclock"
+)
+
+// onTimeline runs f on a cluster whose namespaces hold records with a TTL of one day. Afterwards
+// the cluster must settle, and all records must be as expected.
+func onTimeline(t *testing.T, nodes int, f func(l *timeline, n []*Node)) {
+	t.Helper()
+	l := newTimeline(nodes, 1, nil, 0)
+	defer l.Close()
+	l.insert(durableSpace, 100, day)
+	l.insert(strongSpace, 100, day)
+	l.settle()
+	f(l, l.W.Nodes)
+	l.settle()
+	l.expectNothingSetAside()
+	before := l.checked
+	l.audit(l.records)
+	if l.W.Err != nil {
+		t.Fatal(l.W.Err)
+	}
+	if got := l.checked - before; got != len(l.records) {
+		t.Fatalf("%d of %d records were checked", got, len(l.records))
+	}
+}
+
+// bootWith restarts nodes with their clocks off by some time, and lets them run for a few seconds.
+func (t *timeline) bootWith(off time.Duration, nodes ...*Node) {
+	for _, n := range nodes {
+		t.stop(n, true)
+		n.Wall = off
+	}
+	for _, n := range nodes {
+		n.Start()
+	}
+	t.run(3 * time.Second)
+}
+
+var clockErrors = []time.Duration{2 * day, -2 * day, 15 * time.Second, -15 * time.Second, -55 * 365 * day}
+
+func TestANodeThatBootsWithAWrongClockStaysOutUntilItIsCorrected(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	for _, off := range clockErrors {
+		for _, nodes := range []int{2, 3} {
+			t.Run(fmt.Sprint(off, " of ", nodes), func(t *testing.T) {
+				onTimeline(t, nodes, func(l *timeline, n []*Node) {
+					l.bootWith(off, n[0])
+					l.idle(time.Hour)
+					l.expectWithdrawn(n[0], wallclock.Outvoted)
+					l.audit(l.insert(durableSpace, 50, day))
+					n[0].Wall = 0
+				})
+			})
+		}
+	}
+}
+
+func TestNodesThatBootWithTheSameWrongClockDoNotOutvoteARunningNode(t *testing.T) {
+	onTimeline(t, 3, func(l *timeline, n []*Node) {
+		l.bootWith(2*day, n[1], n[2])
+		l.idle(time.Hour)
+		l.expectWithdrawn(n[1], wallclock.Outvoted)
+		l.expectWithdrawn(n[2], wallclock.Outvoted)
+		n[1].Wall, n[2].Wall = 0, 0
+	})
+}
+
+func TestAnOutvotedNodeStaysOutWhenItLosesItsPeers(t *testing.T) {
+	onTimeline(t, 3, func(l *timeline, n []*Node) {
+		l.bootWith(2*day, n[2])
+		l.isolate(n[2])
+		l.idle(time.Hour)
+		l.run(3 * time.Second)
+		l.expectWithdrawn(n[2], wallclock.Outvoted)
+		l.W.Net.HealAll()
+		n[2].Wall = 0
+	})
+}
+
+func TestAStepOfOneClockIsNeverFollowed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	for _, off := range clockErrors {
+		for _, nodes := range []int{2, 3} {
+			t.Run(fmt.Sprint(off, " of ", nodes), func(t *testing.T) {
+				onTimeline(t, nodes, func(l *timeline, n []*Node) {
+					n[1].Wall = off
+					l.run(2 * time.Second)
+					l.idle(time.Hour)
+					l.insert(durableSpace, 50, day)
+					l.stop(n[0], true) // the node with the wrong clock may be alone now
+					l.run(2 * time.Second)
+					l.idle(time.Hour)
+					if got := n[1].proc.core.Clock().Step; (got - off).Abs() > time.Second {
+						l.W.fail("the node reports a step of %v, want %v", got, off)
+					}
+					n[0].Start()
+				})
+			})
+		}
+	}
+}
+
+func TestAnImplausibleStepOfAllClocksIsFollowedOnlyIfItLasts(t *testing.T) {
+	onTimeline(t, 3, func(l *timeline, n []*Node) {
+		l.idle(wallclock.Probation) // an earlier step would count as a correction
+		view := n[0].View().Key
+		step := func(off, lasting, want time.Duration) {
+			for _, m := range n {
+				m.Wall = off
+				l.run(1500 * time.Millisecond)
+			}
+			l.skip(lasting - 10*time.Second)
+			l.run(15 * time.Second)
+			for _, m := range n {
+				if got := m.timeError(); (got-want).Abs() > time.Second || m.View().Key != view {
+					l.W.fail("after a step to %v for %v, node%d is off by %v in %v; want %v and no view change", off, lasting, m.ID, got, m.View(), want)
+				}
+			}
+		}
+		step(30*day, 5*time.Minute, 0)
+		step(-2*day, 5*time.Minute, 0)
+		step(-time.Hour, wallclock.Probation, -time.Hour)
+	})
+}
+
+func TestASuspendedNodeCatchesUpOrStaysOut(t *testing.T) {
+	for _, nodes := range []int{2, 3} {
+		onTimeline(t, nodes, func(l *timeline, n []*Node) {
+			n[0].Pause()
+			n[0].suspended = true
+			l.run(2 * time.Second)
+			l.idle(3 * time.Hour)
+			for _, m := range n {
+				clear(m.proc.conns) // real connections end during the suspension
+			}
+			n[0].Resume()
+			l.run(3 * time.Second)
+			l.expectWithdrawn(n[0], wallclock.Outvoted)
+			n[0].Wall = 0
+		})
+	}
+}
+
+func TestAColdStartOutvotesAWrongClock(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	for _, off := range clockErrors {
+		for _, headStart := range []time.Duration{0, 5 * time.Minute} {
+			t.Run(fmt.Sprint(off, " first by ", headStart), func(t *testing.T) {
+				onTimeline(t, 3, func(l *timeline, n []*Node) {
+					l.stop(n[0], true)
+					l.stop(n[1], true)
+					l.stop(n[2], true)
+					n[2].Wall = off
+					if n[2].Start(); headStart > 0 {
+						l.run(2 * time.Second)
+						l.idle(headStart)
+					}
+					n[0].Start()
+					n[1].Start()
+					l.run(3 * time.Second)
+					if !n[0].Serves() || !n[1].Serves() || n[2].verdict().Serves() {
+						l.W.fail("verdicts %v, %v and %v: %s", n[0].verdict(), n[1].verdict(), n[2].verdict(), l.W.describe())
+					}
+					n[2].Wall = 0
+				})
+			})
+		}
+	}
+}
+
+func TestTwoNodesThatStartWithDifferentClocks(t *testing.T) {
+	t.Run("neither serves without evidence", func(t *testing.T) {
+		onTimeline(t, 2, func(l *timeline, n []*Node) {
+			n[0].Wall = 2 * day
+			l.restart(0, n...)
+			l.run(3 * time.Second)
+			l.idle(time.Hour)
+			l.expectWithdrawn(n[0], wallclock.Disputed)
+			l.expectWithdrawn(n[1], wallclock.Disputed)
+			n[0].Wall = 0
+		})
+	})
+	t.Run("a clock that went backwards loses", func(t *testing.T) {
+		onTimeline(t, 2, func(l *timeline, n []*Node) {
+			n[0].Wall = -2 * day
+			l.restart(0, n...)
+			l.run(12 * time.Second)
+			if n[0].verdict().Serves() || !n[1].Serves() {
+				l.W.fail("verdicts %v and %v: %s", n[0].verdict(), n[1].verdict(), l.W.describe())
+			}
+			n[0].Wall = 0
+		})
+	})
+}
+
+func TestASingleNodeWithAWrongClock(t *testing.T) {
+	for name, correct := range map[string]func(l *timeline, n *Node){
+		"step":    func(_ *timeline, n *Node) { n.Wall = 0 },
+		"restart": func(l *timeline, n *Node) { l.bootWith(0, n) },
+	} {
+		t.Run("ahead, corrected by a "+name, func(t *testing.T) {
+			onTimeline(t, 1, func(l *timeline, n []*Node) {
+				l.bootWith(2*day, n[0])
+				l.idle(5 * time.Minute)
+				correct(l, n[0])
+			})
+		})
+		t.Run("behind, corrected by a "+name, func(t *testing.T) {
+			onTimeline(t, 1, func(l *timeline, n []*Node) {
+				l.bootWith(-2*day, n[0])
+				l.idle(5 * time.Minute)
+				l.expectWithdrawn(n[0], wallclock.Rewound)
+				correct(l, n[0])
+			})
+		})
+	}
+	t.Run("a real downtime", func(t *testing.T) {
+		onTimeline(t, 1, func(l *timeline, n []*Node) {
+			l.restart(3*day, n[0])
+			l.settle()
+			l.audit(l.insert(durableSpace, 10, day))
+			l.idle(wallclock.Probation)
+			l.checkMemory(50)
+		})
+	})
+}
+
+func TestANodeWhoseIncarnationWentBackIsHeardAgain(t *testing.T) {
+	w := NewWorld(Config{Nodes: 3, Seed: 1})
+	w.Node(1).Inc = 1000 // as if derived from a clock that was ahead
+	w.Recover()
+	_ = w.Run(time.Second)
+	w.Node(1).Crash(false)
+	w.Node(1).Inc = 0
+	w.Node(1).Start()
+	if !w.RunUntil(w.now.Add(15*time.Second), w.OneView) {
+		t.Errorf("no common view: %v; %s", w.Err, w.describe())
+	}
+}
+
+// wrongClocks sets the clock of one node at a time wrong under load, at a restart or by fast
+// drift, and corrects it a few seconds later.
+func wrongClocks(seed uint64, strong bool) (d *Data, withdrawn int, err error) {
+	r := rand.New(rand.NewPCG(seed, 0xc10c))
+	space := SpaceConfig{RF: 2, Strong: strong, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10, CommitToDevice: true, Latency: 200 * time.Microsecond}}
+	d = NewData(Config{Nodes: 3 + r.IntN(2), Seed: seed, Net: NetConfig{Refuse: true}}, DataConfig{Spaces: []SpaceConfig{space}, Keys: 64, Parts: 8, Mortal: 20})
+	if err := beginLoad(d, r); err != nil {
+		return d, 0, err
+	}
+	for range 4 {
+		n := d.W.Nodes[r.IntN(len(d.W.Nodes))]
+		off := clockErrors[r.IntN(len(clockErrors))]
+		if r.IntN(2) == 0 {
+			n.Crash(false)
+			n.Wall = off
+			n.Start()
+		} else {
+			for range 20 { // steps that pass for drift
+				n.Wall += off / off.Abs() * time.Second
+				_ = d.W.Run(1100 * time.Millisecond)
+				if !n.verdict().Serves() {
+					break
+				}
+			}
+		}
+		if _ = d.W.Run(2 * time.Second); !n.verdict().Serves() && !n.Serves() {
+			withdrawn++
+		}
+		n.Wall = 0
+		if err := d.Await("redundancy after the correction", 20*time.Second, d.Settled); err != nil {
+			return d, withdrawn, err
+		}
+	}
+	if err := d.conclude(); err != nil {
+		return d, withdrawn, err
+	}
+	return d, withdrawn, d.checkLinear()
+}
+
+func TestOperationsStayLinearizableWhileNodesAreWithdrawn(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	for seed := range uint64(4) {
+		d, withdrawn, err := wrongClocks(seed, seed%2 == 0)
+		if d.Close(); err != nil || withdrawn != 4 {
+			t.Errorf("seed %d: %v; %d of 4 nodes were withdrawn", seed, err, withdrawn)
+		}
+	}
+}

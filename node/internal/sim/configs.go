@@ -1,0 +1,65 @@
+package sim
+
+import (
+	"log/slog"
+
+	"headroom/node/client/route"
+	"headroom/node/internal/member"
+	"headroom/node/storage"
+)
+
+// operated is how an operator has changed the configuration files of nodes.
+type operated struct {
+	lacks map[votesOf]bool // namespaces that a node does not have from its next start on
+	rf    map[votesOf]int  // replication factors that differ from SpaceConfig.RF
+}
+
+// nodeFiles stands for a namespace in votesOf: the directory for the files of the node itself.
+const nodeFiles = -1
+
+// Configure adds a namespace to the configuration of a node, or removes it. It takes effect
+// at the node's next start. The devices of a removed namespace stay as they are.
+func (d *Data) Configure(n *Node, space int, has bool) {
+	if d.lacks == nil {
+		d.lacks = map[votesOf]bool{}
+	}
+	d.lacks[votesOf{n.ID, space}] = !has
+}
+
+// SetRF changes the replication factor in the configuration of a node.
+func (d *Data) SetRF(n *Node, space, rf int) {
+	if d.rf == nil {
+		d.rf = map[votesOf]int{}
+	}
+	d.rf[votesOf{n.ID, space}] = rf
+}
+
+// absentSpace stands in for a namespace that a process does not have, so that observers need
+// no special case. It belongs to a member that never joins: it is empty and serves nothing.
+func absentSpace(p *process, index int) *space {
+	s := &space{p: p, id: index}
+	s.store, _ = storage.Open(storage.Config{}) // always opens
+	idle := member.New(member.Config{Node: p.n.ID, Inc: p.inc, Host: p, Rand: p.n.newRand, Log: slog.New(slog.DiscardHandler)})
+	s.Space, _ = idle.Open(member.SpaceConfig{Name: spaceName(index), RF: 1, Store: s.store, Shards: 1}) // has no file to fail on
+	return s
+}
+
+// indexOf returns the index of a namespace in the client's map, or -1.
+func (c *Client) indexOf(space int) int {
+	m, name := c.atlas.Map(), spaceName(space)
+	for i := 0; m != nil && i < len(m.Namespaces); i++ {
+		if m.Namespaces[i].Name == name {
+			return i
+		}
+	}
+	return -1
+}
+
+// carries reports whether requests for a namespace can be sent on l, which may be nil.
+func (l *link) carries(space int) bool {
+	if l == nil || l.dead {
+		return false
+	}
+	i := l.c.indexOf(space)
+	return i >= 0 && i < len(l.numbers) && l.numbers[i] != route.NoNumber
+}

@@ -1,0 +1,282 @@
+package sim
+
+import (
+	"cmp"
+	"encoding/binary"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/disk/faulty"
+	"headroom/node/internal/member"
+	"headroom/node/internal/protocol/wallclock"
+	"headroom/node/partition"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// SpaceConfig describes a namespace.
+type SpaceConfig struct {
+	RF           int
+	CommitMaster bool
+	MemoryLimit  int64 // bytes; zero: none
+	Strong       bool
+	DeviceConfig
+}
+
+// DataConfig describes the data plane of a World: namespaces in memory on
+// every node. Zero fields mean the default in brackets.
+type DataConfig struct {
+	Spaces []SpaceConfig // [one of RF 2]
+	Shards int           // transaction cores of a node and namespace [4]
+	Parts  int           // partitions that have keys; the others stay empty [16]
+	Keys   int           // spread over Parts [160]
+	Mortal int           // how many of the keys are deleted, too [0]
+	Rate   float64       // of migrations in records a second, about [no limit]
+	Active int           // migrate.Config.MaxActive
+	Window int           // migrate.Config.Window
+	Skew   time.Duration // wall clocks of the nodes differ by up to this [0]
+	// Parallel is member.SpaceConfig.Parallel.
+	Parallel bool
+	// AnyClock lets nodes serve however far their clocks are apart, as nodes of older releases do.
+	AnyClock bool
+	// Torn is the probability that a read is torn apart: the record is read,
+	// and some time passes before lease and route are looked at.
+	Torn  float64
+	Fresh bool // missing copies start from what is left
+	// Breaks: devices fail and records are damaged.
+	Breaks bool
+	// ReapEvery is how often a node removes what has expired [never].
+	ReapEvery time.Duration
+	// Pad is how many bytes a value has beside its number; zero: drawn, below 64.
+	Pad int
+	// Limits are the memory limits of single nodes.
+	Limits map[cluster.NodeID]int64
+	// ReadRacks are the racks in Client.ReadZone of the clients, in turn.
+	ReadRacks []cluster.RackID
+	// FillDelay is migrate-fill-delay.
+	FillDelay time.Duration
+	// MaxAbsence is how long nodes may be apart and still merge [partition.MaxAbsence].
+	MaxAbsence time.Duration
+	// Horizon is how long tombstones are kept [member.TombstoneHorizon].
+	Horizon time.Duration
+}
+
+func (c DataConfig) withDefaults() DataConfig {
+	c.Horizon = cmp.Or(c.Horizon, member.TombstoneHorizon)
+	c.MaxAbsence = cmp.Or(c.MaxAbsence, partition.MaxAbsence)
+	c.Shards, c.Parts, c.Keys = cmp.Or(c.Shards, 4), cmp.Or(c.Parts, 16), cmp.Or(c.Keys, 160)
+	if len(c.Spaces) == 0 {
+		c.Spaces = []SpaceConfig{{RF: 2}}
+	}
+	return c
+}
+
+// Data holds the namespaces of a World, its clients, and all that the clients did and
+// were told. It observes all nodes at once, so no node may depend on it.
+type Data struct {
+	W        *World
+	cfg      DataConfig
+	rand     *rand.Rand
+	keys     []*key
+	pids     []int // partitions in play, ascending
+	meanings map[cluster.ViewKey]*member.Meaning
+	operated // how an operator has changed the configuration of nodes
+	tables   []placed
+	Clients  []*Client
+	writes   uint64
+	// OneSided is set when the View of the two sides of a split may both
+	// acknowledge writes: then a read may be stale.
+	OneSided bool
+	prompt   bool // devices answer in time: the last reads must come
+	lines    *lines
+	media    []*media // by node and namespace, see mediaOf
+	votes    map[votesOf]*faulty.Dir
+	retired  uint64 // conflicts counted by nodes that are gone
+	watch    watch
+	ledger   *ledger // nil: nobody splits
+	linked   *linked // nil: the cluster is linked with no other
+	Stats    DataStats
+}
+
+// DataStats counts what clients were told.
+type DataStats struct {
+	Acked, Reads, NotFound, InDoubt, Refused int
+	Reaped                                   int           // records removed for good
+	Buried                                   int           // records that expired, of which a tombstone stays
+	Worst                                    time.Duration // of one operation
+	Discarded, Counted                       uint64        // puts that merges had to discard, and that were counted
+	Mismatches                               int           // writes refused because of the record's generation
+	Stopped                                  int           // writes refused for want of room
+	Verbs                                    [verbLose]int // acts that ended, by verb
+	ReplicaReads                             int           // reads that a replica served
+	Batches, Scans                           int           // that ended with every record answered
+}
+
+// placed is the table for a list of members.
+type placed struct {
+	rf      int
+	members []cluster.Member
+	table   *partition.Table
+}
+
+// NewData returns a World whose nodes run the data plane.
+func NewData(cfg Config, dc DataConfig) *Data {
+	d := &Data{cfg: dc.withDefaults(), rand: rand.New(rand.NewPCG(cfg.Seed, 0xda7a)), meanings: map[cluster.ViewKey]*member.Meaning{}, votes: map[votesOf]*faulty.Dir{}, lines: newLines()}
+	d.W = NewWorld(cfg)
+	d.W.data = d
+	for _, n := range d.W.Nodes {
+		if s := d.cfg.Skew.Milliseconds(); s > 0 {
+			n.Wall = time.Duration(d.rand.Int64N(2*s+1)-s) * time.Millisecond
+		}
+	}
+	used := map[int]bool{}
+	for len(d.pids) < d.cfg.Parts {
+		if p := d.rand.IntN(cluster.Partitions); !used[p] {
+			used[p] = true
+			d.pids = append(d.pids, p)
+		}
+	}
+	for i := range d.cfg.Keys {
+		k := &key{index: i, mortal: i < d.cfg.Mortal}
+		for j := 0; j < len(k.digest); j += 4 {
+			binary.LittleEndian.PutUint32(k.digest[j:], d.rand.Uint32())
+		}
+		k.slot, k.space = i%len(d.pids), i/len(d.pids)%len(d.cfg.Spaces)
+		pid := d.pids[k.slot]
+		k.digest[0], k.digest[1] = byte(pid), k.digest[1]&0xf0|byte(pid>>8)
+		k.writes = []*write{{absent: true}}
+		d.keys = append(d.keys, k)
+	}
+	return d
+}
+
+// clockTolerance is the difference between clocks at which a node is withdrawn. Skew and the
+// suspensions of Config.Suspends stay within it, so that the data plane has to cope with them.
+func (d *Data) clockTolerance() time.Duration {
+	if d.cfg.AnyClock || d.W.cfg.Suspends {
+		return 365 * 24 * time.Hour
+	}
+	return wallclock.DefaultTolerance + 2*d.cfg.Skew
+}
+
+// Start starts all nodes and waits until they serve.
+func (d *Data) Start() error {
+	for _, n := range d.W.Nodes {
+		n.Start()
+	}
+	if err := d.found(); err != nil {
+		return err
+	}
+	return d.Await("all nodes serve", 10*time.Second, d.Settled)
+}
+
+// Await runs until ok, or fails the world after limit.
+func (d *Data) Await(what string, limit time.Duration, ok func() bool) error {
+	w := d.W
+	end := w.now.Add(limit)
+	for w.Err == nil && !ok() {
+		if w.now >= end {
+			w.fail("not within %v: %s; %s", limit, what, d.W.describe())
+			break
+		}
+		_ = w.Run(10 * time.Millisecond) // an error is in w.Err
+	}
+	return w.Err
+}
+
+// Settled reports whether all nodes that are up share a View in which every
+// partition is served and nothing is left to migrate.
+func (d *Data) Settled() bool {
+	if !d.W.OneView() {
+		return false
+	}
+	for n := range d.W.live() {
+		if p := n.proc.core.OwnProgress(); p.View != n.View().Key || !p.Done() || p.Unavailable > 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// share finds what a View means, or has it computed: once for all nodes.
+func (d *Data) share(c *wire.Commit, compute func() *member.Meaning) *member.Meaning {
+	if m := d.meanings[c.View.Key]; m != nil {
+		return m
+	}
+	m := compute()
+	d.meanings[c.View.Key] = m
+	d.lines.commits = append(d.lines.commits, c)
+	d.watch.committed(d, c)
+	return m
+}
+
+// table places the partitions of a View, or finds the table of an earlier one with the
+// same nodes: placement depends on them alone, not on their incarnations.
+func (d *Data) table(v *cluster.View, rf int) *partition.Table {
+	for _, t := range d.tables {
+		if t.rf == rf && slices.EqualFunc(t.members, v.Members, func(a, b cluster.Member) bool {
+			return a.Node == b.Node && a.Rack == b.Rack && a.Quiesced == b.Quiesced
+		}) {
+			return t.table
+		}
+	}
+	t := partition.NewTable(v, rf)
+	d.tables = append(d.tables, placed{rf, v.Members, t})
+	return t
+}
+
+// Conflicts is how many discarded versions all nodes have counted.
+func (d *Data) Conflicts() uint64 {
+	sum := d.retired
+	for n := range d.W.live() {
+		for _, s := range n.proc.spaces {
+			sum += s.conflicts()
+		}
+	}
+	return sum
+}
+
+// usualRecord is about what a record of the load takes in a migration, in bytes.
+const usualRecord = 128
+
+// bodyHead is room for what a body has beside its padding.
+const bodyHead = 32
+
+// zeros are what bodies are padded with.
+var zeros [1 << 20]byte
+
+func body(id uint64, pad int) []byte {
+	b, err := record.AppendBody(make([]byte, 0, pad+bodyHead), "", record.Value{}, []record.Bin{
+		{Name: "v", Value: record.Int(int64(id))}, {Name: "pad", Value: record.Bytes(zeros[:pad])}})
+	if err != nil {
+		panic("sim: invariant: a body of two bins is valid: " + err.Error())
+	}
+	return b
+}
+
+// writeOf is the id that body put into a record.
+func writeOf(b []byte) uint64 {
+	v, _ := record.Body(b).RawBins().Get("v")
+	id, _ := v.Int()
+	return uint64(id)
+}
+
+// retire takes what is left of a process that has ended.
+func (d *Data) retire(p *process) {
+	for _, s := range p.spaces {
+		d.retired += s.conflicts()
+		s.die()
+	}
+	p.close()
+}
+
+// Close gives back the memory of all nodes.
+func (d *Data) Close() {
+	for _, n := range d.W.Nodes {
+		if n.proc != nil {
+			n.proc.close()
+		}
+	}
+}

@@ -1,0 +1,354 @@
+package sim
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"headroom/node/internal/member"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// nobody is a client that does not read its answers.
+type nobody struct{}
+
+func (nobody) Put(wire.Header, member.Message)                       {}
+func (nobody) Reply(wire.Header, member.Message)                     {}
+func (nobody) Answer(wire.Header, member.Message)                    {}
+func (nobody) ReplyAll(int, func(int) (wire.Header, member.Message)) {}
+func (nobody) Close(error)                                           {}
+func (nobody) Waited() time.Duration                                 { return 0 }
+
+// masterOf returns the space in which a partition is served.
+func masterOf(d *Data, pid int) *space {
+	for _, n := range d.W.Nodes {
+		if n.Up && n.proc.spaces[0].Serves(pid) {
+			return n.proc.spaces[0]
+		}
+	}
+	return nil
+}
+
+const (
+	cacheMemory = 256 << 10
+	cacheDay    = 86400
+)
+
+// cacheRun drives a namespace with eviction, and remembers the last write of each key.
+type cacheRun struct {
+	nobody
+	t         *testing.T
+	d         *Data
+	threshold int
+	pad       int
+	last      map[int]uint64 // the number of the last write; zero after a delete
+	writes    uint64
+	failed    map[wire.Status]int
+	sent      []func() // sends each write
+	busy      []uint64 // the writes to repeat, as a client would
+}
+
+func newCacheRun(t *testing.T, nodes int, c SpaceConfig, threshold, pad int) *cacheRun {
+	t.Helper()
+	d := NewData(Config{Nodes: nodes, Seed: 1}, DataConfig{Spaces: []SpaceConfig{c}, Parts: 32})
+	t.Cleanup(d.Close)
+	if err := d.Start(); err != nil {
+		t.Fatal(err)
+	}
+	return &cacheRun{t: t, d: d, threshold: threshold, pad: pad, last: map[int]uint64{}, failed: map[wire.Status]int{}}
+}
+
+func (r *cacheRun) digest(key int) (k record.Digest) {
+	binary.LittleEndian.PutUint16(k[:], uint16(r.d.pids[key%len(r.d.pids)]))
+	binary.BigEndian.PutUint64(k[4:], uint64(key)*0x9e3779b97f4a7c15)
+	return k
+}
+
+// Reply counts the writes that failed. A delete of an evicted record is not a failure. The frame
+// ID is the position of the write in sent.
+func (r *cacheRun) Reply(h wire.Header, m member.Message) {
+	switch s := m.(*wire.Reply).Status; s {
+	case wire.StatusOK, wire.StatusNotFound:
+	case wire.StatusBusy:
+		r.busy = append(r.busy, h.ID)
+	default:
+		r.failed[s]++
+	}
+}
+
+func (r *cacheRun) send(kind wire.Kind, q wire.Request) {
+	h := wire.Header{Kind: kind, ID: uint64(len(r.sent))}
+	r.sent = append(r.sent, func() { masterOf(r.d, q.Digest.Partition()).p.core.Receive(r, &member.Session{}, h, q.Append(nil)) })
+	r.sent[h.ID]()
+}
+
+func (r *cacheRun) put(key int, ttl uint32) {
+	r.writes++
+	r.last[key] = r.writes
+	r.send(wire.KindPut, wire.Request{Digest: r.digest(key), TTL: ttl, Body: body(r.writes, r.pad)})
+}
+
+func (r *cacheRun) delete(key int) {
+	r.last[key] = 0
+	r.send(wire.KindDelete, wire.Request{Digest: r.digest(key)})
+}
+
+// run lets time pass, with a step of eviction on every node each 10 ms.
+func (r *cacheRun) run(d time.Duration) {
+	r.t.Helper()
+	for end := r.d.W.Now().Add(d); r.d.W.Now() < end || len(r.busy) > 0; {
+		if r.d.W.Now() > end.Add(2*time.Second) {
+			r.t.Fatalf("%d writes stay rejected as busy", len(r.busy))
+		}
+		again := r.busy
+		r.busy = nil
+		for _, id := range again {
+			r.sent[id]()
+		}
+		r.d.eachSpace(func(s *space) {
+			s.Eviction.SetThreshold(r.threshold)
+			s.Eviction.Step()
+		})
+		if err := r.d.W.Run(10 * time.Millisecond); err != nil {
+			r.t.Fatal(err)
+		}
+	}
+}
+
+// insert calls write for the keys from first up to end, at 1,000 keys a second.
+func (r *cacheRun) insert(first, end int, write func(key int)) {
+	r.t.Helper()
+	for key := first; key < end; key++ {
+		if write(key); key%10 == 9 {
+			r.run(10 * time.Millisecond)
+		}
+	}
+}
+
+func (r *cacheRun) settle() {
+	r.t.Helper()
+	r.run(2 * time.Second)
+	if err := r.d.Await("redundancy", time.Minute, r.d.Settled); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+// live returns the keys that any node holds alive. It fails if that is not the key's last write.
+func (r *cacheRun) live() map[int]bool {
+	r.t.Helper()
+	keys := map[int]bool{}
+	r.d.eachSpace(func(s *space) {
+		sec := uint32(s.p.core.Now().WallMS / 1000)
+		for key, last := range r.last {
+			k := r.digest(key)
+			if m, b, ok := s.store.Get(&k, nil); ok && m.Live(sec) {
+				if keys[key] = true; writeOf(b) != last {
+					r.t.Fatalf("node%d has write %d of key %d, want %d (0: deleted)", s.p.n.ID, writeOf(b), key, last)
+				}
+			}
+		}
+	})
+	return keys
+}
+
+// cacheMedia are namespaces in which about 2,000 records per node reach a threshold of 50 %.
+var cacheMedia = []struct {
+	name string
+	pad  int
+	SpaceConfig
+}{
+	{"memory", 8, SpaceConfig{RF: 2, MemoryLimit: cacheMemory}},
+	{"index", 8, SpaceConfig{RF: 2, MemoryLimit: cacheMemory * 3 / 4, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 256, WriteBlock: 16 << 10, Latency: time.Millisecond}}},
+	{"device", 160, SpaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 48, WriteBlock: 16 << 10, Latency: time.Millisecond}}},
+}
+
+func TestAFullCacheKeepsItsSize(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	loads := map[string]func(r *cacheRun, rnd *rand.Rand, key int){
+		"inserts": func(r *cacheRun, _ *rand.Rand, key int) { r.put(key, cacheDay) },
+		// Half of the overwrites shorten the TTL, so they leave tombstones, as the deletes do.
+		"churn": func(r *cacheRun, rnd *rand.Rand, key int) {
+			r.put(key, cacheDay+rnd.Uint32N(3600))
+			if key >= 50 && key%4 == 0 {
+				r.delete(key - 50)
+			} else if key >= 50 {
+				r.put(key-50, cacheDay+rnd.Uint32N(3600))
+			}
+		},
+	}
+	for _, m := range cacheMedia {
+		for name, load := range loads {
+			t.Run(m.name+"/"+name, func(t *testing.T) {
+				r, rnd := newCacheRun(t, 3, m.SpaceConfig, 50, m.pad), rand.New(rand.NewPCG(1, 2))
+				var sizes []int
+				for round := range 4 {
+					r.insert(round*3000, (round+1)*3000, func(key int) { load(r, rnd, key) })
+					r.run(2 * time.Second)
+					sizes = append(sizes, len(r.live()))
+					if round == 2 && m.Devices > 0 {
+						for _, n := range r.d.W.Nodes {
+							n.Crash(false)
+						}
+						for _, n := range r.d.W.Nodes {
+							n.Start()
+						}
+						r.settle()
+						if n := len(r.live()); n != sizes[round] {
+							t.Errorf("%d records after a crash of all nodes, want %d", n, sizes[round])
+						}
+					}
+				}
+				t.Log(sizes)
+				if sizes[0] < 1200 || sizes[3] > 3000 || sizes[3] < sizes[1]*9/10 || sizes[3] < sizes[0]*8/10 || len(r.failed) > 0 {
+					t.Errorf("the cache held %v records, and writes failed with %v; want a steady number and no failures", sizes, r.failed)
+				}
+			})
+		}
+	}
+}
+
+func TestEvictionRemovesTheRecordsClosestToExpiry(t *testing.T) {
+	r := newCacheRun(t, 3, cacheMedia[0].SpaceConfig, 0, 8)
+	const records = 2400
+	ttl := func(key int) uint32 { return uint32(60 * (1 + key*7%records)) }
+	r.insert(0, records, func(key int) {
+		if key%3 == 0 {
+			r.put(key, wire.TTLNever)
+		} else {
+			r.put(key, ttl(key))
+		}
+	})
+	r.threshold = 35
+	r.settle()
+	live, longestGone, shortestKept, counted := r.live(), uint32(0), ^uint32(0), 0
+	for key := range records {
+		switch {
+		case key%3 == 0 && !live[key]:
+			t.Fatalf("key %d has no TTL and was evicted", key)
+		case key%3 == 0:
+		case live[key]:
+			shortestKept = min(shortestKept, ttl(key))
+		default:
+			longestGone = max(longestGone, ttl(key))
+		}
+	}
+	fullest := 0.0
+	r.d.eachSpace(func(s *space) {
+		st := s.store.Stats()
+		counted, fullest = counted+int(s.Eviction.Evicted()), max(fullest, 100*float64(st.IndexBytes+st.DataBytes)/cacheMemory)
+	})
+	if gone := records - len(live); gone == 0 || gone != counted || longestGone > shortestKept || fullest > 35 || fullest < 33 {
+		t.Errorf("%d records are gone and %d counted; TTLs up to %d s are gone and from %d s kept; usage is %.1f %%, want just below 35",
+			gone, counted, longestGone, shortestKept, fullest)
+	}
+}
+
+// The absent node holds older versions, with and without a TTL, and records that are then deleted.
+func TestEvictedRecordsDoNotReturnWithAnAbsentNode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	for _, restartAll := range []bool{false, true} {
+		t.Run(fmt.Sprint("restart-all=", restartAll), func(t *testing.T) {
+			r := newCacheRun(t, 3, cacheMedia[1].SpaceConfig, 50, 8)
+			r.insert(0, 600, func(key int) { r.put(key, []uint32{cacheDay, 30 * cacheDay, wire.TTLNever}[key%3]) })
+			r.settle()
+			r.d.W.Node(3).Crash(false)
+			r.settle()
+			r.insert(0, 600, func(key int) {
+				if key%2 == 0 {
+					r.put(key, cacheDay)
+				} else {
+					r.delete(key)
+				}
+			})
+			r.insert(600, 5000, func(key int) { r.put(key, cacheDay) })
+			r.settle()
+			if restartAll {
+				r.d.W.Node(1).Crash(false)
+				r.d.W.Node(2).Crash(false)
+				r.d.W.Node(1).Start()
+				r.d.W.Node(2).Start()
+			}
+			r.d.W.Node(3).Start()
+			if err := r.d.W.Run(10 * time.Second); err != nil { // without a step of eviction
+				t.Fatal(err)
+			}
+			if live := r.live(); live[0] || !live[4999] {
+				t.Errorf("the oldest record is alive: %v, the newest: %v", live[0], live[4999])
+			}
+			r.settle()
+			r.live()
+		})
+	}
+}
+
+// At this threshold, a node is too full to accept the replicas of another.
+func TestAFullCacheMakesRoomForReReplication(t *testing.T) {
+	r := newCacheRun(t, 3, SpaceConfig{RF: 2, MemoryLimit: 8 * cacheMemory}, 85, 400)
+	r.insert(0, 7000, func(key int) { r.put(key, cacheDay) })
+	r.d.W.Node(3).Crash(false)
+	complete := func() bool {
+		p, silent := r.d.W.Node(1).proc.core.ClusterProgress(r.d.W.Node(1).View())
+		return silent == 0 && p.Done() && len(r.d.W.Node(1).View().Members) == 2
+	}
+	for i := 0; !complete(); i++ {
+		if i == 60 {
+			t.Fatal("the partitions of the lost node are not replicated again within a minute")
+		}
+		r.run(time.Second)
+	}
+	if n := len(r.live()); n < 2500 {
+		t.Errorf("%d records are left, of about 3,500 that fit on two nodes", n)
+	}
+}
+
+func TestEvictionThatCannotHelpStops(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	for name, fill := range map[string]func(r *cacheRun, key int){
+		"no-ttl": func(r *cacheRun, key int) { r.put(key, wire.TTLNever) },
+		// The TTL replaces a version without one, so evicting leaves a tombstone in the index.
+		"tombstones": func(r *cacheRun, key int) { r.put(key, wire.TTLNever); r.put(key, cacheDay) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := cacheMedia[1].SpaceConfig
+			c.RF, c.MemoryLimit = 1, cacheMemory
+			r := newCacheRun(t, 1, c, 50, 8)
+			r.insert(0, 3100, func(key int) { fill(r, key) })
+			r.insert(3100, 3120, func(key int) { r.put(key, cacheDay) })
+			r.run(10 * time.Second)
+			s := r.d.W.Node(1).proc.spaces[0]
+			if n := len(r.live()); !s.Eviction.Stalled() || n != 3120 {
+				t.Errorf("stalled: %v, with %d records; want true, with all 3120", s.Eviction.Stalled(), n)
+			}
+			r.insert(3120, 8000, func(key int) { r.put(key, cacheDay) })
+			if len(r.failed) > 0 {
+				t.Errorf("writes failed with %v, although eviction could keep them going", r.failed)
+			}
+			s.store.SetLimit(4 * cacheMemory)
+			if r.run(time.Second); s.Eviction.Stalled() {
+				t.Error("eviction is still stalled after the limit was raised")
+			}
+		})
+	}
+}
+
+// Evicting small records frees slots that large ones cannot use, so the usage stays below the threshold.
+func TestEvictionMakesRoomForRecordsOfAnotherSize(t *testing.T) {
+	r, rnd := newCacheRun(t, 1, SpaceConfig{RF: 1, MemoryLimit: 8 * cacheMemory}, 80, 200), rand.New(rand.NewPCG(1, 2))
+	r.insert(0, 8000, func(key int) { r.put(key, cacheDay+rnd.Uint32N(cacheDay)) })
+	r.pad = 900
+	r.insert(8000, 14000, func(key int) { r.put(key, 3*cacheDay) })
+	clear(r.failed)
+	r.insert(14000, 15000, func(key int) { r.put(key, 3*cacheDay) })
+	if len(r.failed) > 0 {
+		t.Errorf("writes still fail with %v", r.failed)
+	}
+}

@@ -1,0 +1,511 @@
+package sim
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/hlc"
+	"headroom/node/internal/member"
+	"headroom/node/internal/protocol/membership"
+	"headroom/node/retention"
+	"headroom/node/storage"
+	"headroom/node/wire"
+)
+
+var otherCluster = scenario{"other-cluster", onData(func(seed uint64, log func(string)) (*Data, int, error) {
+	e := encounters[rand.New(rand.NewPCG(seed, 0xe)).IntN(len(encounters))]
+	return runEncounter(e, seed, log)
+})}
+
+const faultOtherCluster = "nodes from another cluster"
+
+// settleTime is enough for a cluster that has all its seeds to count as settled.
+const settleTime = 4 * time.Second
+
+// encounter is a past of two separately founded clusters, which then reach each other.
+type encounter struct {
+	name    string
+	devices bool // it requires records that survive a restart
+	memory  bool // it requires that a restarted node is empty
+	merges  bool // the two must become one cluster; otherwise they must stay apart
+	unicast bool // it requires that nodes find each other only through seeds
+	aways   int  // the size of the second cluster; zero: 1 to 3
+	prepare func(m *twoClusters)
+}
+
+var encounters = []encounter{
+	{name: "eviction", prepare: func(m *twoClusters) {
+		m.write(m.home)
+		m.evict(m.away)
+		m.maybeRestart(m.away)
+	}},
+	{name: "eviction by the larger cluster", prepare: func(m *twoClusters) {
+		m.write(m.away)
+		m.evict(m.home)
+		m.maybeRestart(m.away)
+	}},
+	{name: "truncation", prepare: func(m *twoClusters) {
+		m.write(m.home)
+		m.truncate(m.away)
+		m.maybeRestart(m.away)
+	}},
+	{name: "truncation by more nodes", aways: 3, memory: true, prepare: func(m *twoClusters) {
+		m.write(m.home)
+		m.truncate(m.away)
+	}},
+	{name: "rosters", prepare: func(m *twoClusters) {
+		m.setRosterOf(m.home)
+		m.setRosterOf(m.away)
+		m.write(m.home)
+	}},
+	{name: "stored deletes and overwrites", devices: true, prepare: func(m *twoClusters) {
+		m.write(m.home)
+		m.overwrite(m.away, m.home.records)
+		m.restart(0, m.away.nodes...)
+	}},
+	{name: "simultaneous start", merges: true, prepare: func(m *twoClusters) {
+		m.write(m.home)
+		m.write(m.away)
+		m.write(m.home)
+	}},
+	{name: "writes after the other's truncation", merges: true, prepare: func(m *twoClusters) {
+		m.truncate(m.home)
+		m.write(m.home)
+		m.write(m.away)
+	}},
+	{name: "lost data-dir that serves first", devices: true, merges: true, prepare: func(m *twoClusters) {
+		m.write(m.home)
+		m.restart(0, m.home.nodes...)
+		m.write(m.away)
+	}},
+	{name: "older records and longer service", devices: true, merges: true, prepare: func(m *twoClusters) {
+		m.stopAll(m.home)
+		m.write(m.away)
+		m.age(m.away)
+		for _, n := range m.home.nodes {
+			m.wipe(n)
+			n.Start()
+		}
+		m.write(m.home)
+	}},
+	{name: "one empty node with newer views", merges: true, aways: 3, devices: true, prepare: func(m *twoClusters) {
+		m.age(m.away)
+		m.write(m.home)
+		m.stopAll(m.away)
+		m.away.nodes = m.away.nodes[:1]
+		m.away.nodes[0].Start()
+	}},
+	{name: "reused machines", aways: 2, unicast: true, prepare: func(m *twoClusters) {
+		m.connect()
+		m.use(&camp{nodes: m.W.Nodes})
+		m.run(settleTime)
+		m.stopAll(m.away)
+		m.separate()
+		for _, n := range m.away.nodes {
+			m.wipe(n)
+			n.Seeds = []string{m.away.nodes[0].addr()}
+			n.Start()
+		}
+		m.write(m.home)
+		m.overwrite(m.away, m.home.records)
+		m.run(settleTime)
+	}},
+}
+
+// camp is one of the two clusters.
+type camp struct {
+	nodes   []*Node
+	records []*expected
+}
+
+// twoClusters is the state of an encounter. The clusters use the same name and each other's addresses
+// as seeds, and only the network separates them at first.
+type twoClusters struct {
+	*timeline
+	home, away *camp
+	devices    bool
+}
+
+func newTwoClusters(seed uint64, log func(string), e encounter) *twoClusters {
+	r := rand.New(rand.NewPCG(seed, 0xf0e))
+	m := &twoClusters{home: &camp{}, away: &camp{}, devices: e.devices || r.IntN(3) > 0 && !e.memory}
+	var media DeviceConfig
+	if m.devices {
+		media = DeviceConfig{Devices: 1, Blocks: timelineBlocks, WriteBlock: timelineBlock, CommitToDevice: true,
+			Latency: 200 * time.Microsecond}
+	}
+	spaces := []SpaceConfig{{RF: 2, DeviceConfig: media}, {RF: 2, Strong: true, DeviceConfig: media},
+		{RF: 2, MemoryLimit: weeksCacheLimit, DeviceConfig: media}}
+	homes := 2 + r.IntN(2)
+	d := NewData(Config{Nodes: homes + cmp.Or(e.aways, 1+r.IntN(3)), Seed: seed, Log: log, Multicast: r.IntN(4) == 0 && !e.unicast,
+		Net: NetConfig{Refuse: true}},
+		DataConfig{Spaces: spaces, Shards: 1, Keys: 16, ReapEvery: retention.ReapLap})
+	d.prompt = true
+	m.timeline = &timeline{Data: d, r: r}
+	for i, at := range r.Perm(len(d.W.Nodes)) { // either cluster may have the principal
+		c := m.home
+		if i >= homes {
+			c = m.away
+		}
+		c.nodes = append(c.nodes, d.W.Nodes[at])
+	}
+	return m
+}
+
+// runEncounter checks that no record of either cluster is lost when the two meet.
+func runEncounter(e encounter, seed uint64, log func(string)) (*Data, int, error) {
+	m := newTwoClusters(seed, log, e)
+	m.W.logf("encounter: %s", e.name)
+	m.separate()
+	for _, i := range m.r.Perm(len(m.W.Nodes)) {
+		m.W.Nodes[i].Start()
+		m.run(time.Duration(m.r.IntN(400)) * time.Millisecond)
+	}
+	e.prepare(m)
+	m.use(m.home)
+	m.W.note(faultOtherCluster)
+	m.connect()
+	if !e.merges {
+		m.checkApart()
+	}
+	m.use(&camp{nodes: slices.Concat(m.home.nodes, m.away.nodes)})
+	m.checkRecords(m.home.records)
+	m.checkRecords(m.away.records)
+
+	// Afterwards they are one cluster, whose truncations survive a restart and a network partition.
+	m.separate()
+	m.maybeRestart(m.away)
+	m.truncate(m.home)
+	m.connect()
+	m.use(&camp{nodes: slices.Concat(m.home.nodes, m.away.nodes)})
+	m.skip(atLeast)
+	return m.Data, 1, m.W.Err
+}
+
+// checkApart checks that the clusters report and ignore each other. Then the away nodes join as
+// an operator is told to let them.
+func (m *twoClusters) checkApart() {
+	if m.W.Err != nil {
+		return
+	}
+	view := m.home.nodes[0].View().Key
+	m.run(3 * time.Second)
+	m.checkRecords(m.home.records)
+	for _, n := range m.home.nodes {
+		if got := n.proc.core.ForeignNodes(); n.View().Key != view || len(got) != len(m.away.nodes) {
+			m.W.fail("node%d is in %v and lists %v as foreign; want the view %v, and %d nodes", n.ID, n.View(), got, view, len(m.away.nodes))
+		}
+	}
+	m.restart(0, m.home.nodes[0]) // it must find back although the others call it
+	m.use(m.home)
+	m.checkRecords(m.home.records)
+	m.separate()
+	m.use(m.away)
+	m.checkRecords(m.away.records)
+	m.connect()
+	m.stopAll(m.away)
+	for _, n := range m.away.nodes {
+		m.wipe(n)
+		n.Start()
+	}
+	m.away.records = nil
+}
+
+func (m *twoClusters) connect() {
+	m.W.Net.HealAll()
+	clear(m.W.Net.groupCut)
+}
+
+func (m *twoClusters) separate() {
+	for _, n := range m.away.nodes {
+		m.W.Net.CutGroup(n, true)
+	}
+	for _, a := range m.home.nodes {
+		for _, b := range m.W.Nodes {
+			if !slices.Contains(m.home.nodes, b) {
+				m.W.Net.Cut(a.ID, b.ID)
+				m.W.Net.Cut(b.ID, a.ID)
+			}
+		}
+	}
+}
+
+// use waits until the nodes of c share a view without migrations, and directs requests to them.
+func (m *twoClusters) use(c *camp) {
+	m.side = c.nodes
+	_ = m.Await("a view of one cluster", time.Minute, func() bool {
+		return !slices.ContainsFunc(c.nodes, func(n *Node) bool {
+			v, p := n.View(), n.proc.core.OwnProgress()
+			return !n.Serves() || len(v.Members) != len(c.nodes) || v.Key != p.View || p.Moving ||
+				slices.ContainsFunc(c.nodes, func(o *Node) bool { return !v.Has(o.ID, o.Inc) })
+		})
+	})
+	m.run(300 * time.Millisecond)
+}
+
+// checkRecords fails unless all records are as they were written.
+func (m *twoClusters) checkRecords(records []*expected) {
+	if evicted := m.audit(records); len(evicted) > 0 {
+		m.W.fail("%d records were evicted by another cluster, such as %v", len(evicted), evicted[0])
+	}
+}
+
+// write inserts records with and without a TTL, and deletes some.
+func (m *twoClusters) write(c *camp) {
+	m.use(c)
+	added := slices.Concat(m.insert(durableSpace, 30, 0), m.insert(cacheSpace, 30, 10*day))
+	m.delete(added[:5])
+	c.records = append(c.records, added...)
+}
+
+// overwrite deletes or replaces the keys of another cluster's records.
+func (m *twoClusters) overwrite(c *camp, records []*expected) {
+	m.use(c)
+	var puts []request
+	for _, x := range records {
+		own := &expected{space: x.space, digest: x.digest}
+		c.records, puts = append(c.records, own), append(puts, m.change(own, wire.KindPut, 0))
+	}
+	m.send(puts)
+	m.delete(c.records[:len(c.records)/2])
+}
+
+// evict fills the cache until it evicts.
+func (m *twoClusters) evict(c *camp) {
+	m.use(c)
+	added := m.insert(cacheSpace, 500*max(len(c.nodes), 2), weeksCacheTTL)
+	m.step = func() {
+		for _, n := range c.nodes {
+			n.proc.spaces[cacheSpace].Eviction.SetThreshold(weeksEvictUsed)
+			n.proc.spaces[cacheSpace].Eviction.Step()
+			n.plan()
+		}
+	}
+	m.run(2 * time.Second)
+	m.step = nil
+	m.run(300 * time.Millisecond)
+	for _, n := range c.nodes {
+		_ = n.proc.spaces[cacheSpace].store.Flush() // stores the cutoffs, as the next write would
+	}
+	evicted := m.audit(added)
+	if len(evicted) == 0 {
+		m.W.fail("proves nothing: the cache has not evicted")
+	}
+	for _, x := range evicted {
+		x.value = 0
+	}
+	c.records = append(c.records, added...)
+}
+
+// truncate truncates a namespace.
+func (m *twoClusters) truncate(c *camp) {
+	m.use(c)
+	n, done := c.nodes[0], false
+	n.proc.spaces[durableSpace].Truncate("", 0, func(err error) {
+		if done = true; err != nil {
+			m.W.fail("truncate: %v", err)
+		}
+	})
+	n.turn()
+	n.plan()
+	_ = m.Await("the truncation", 10*time.Second, func() bool { return done })
+}
+
+func (m *twoClusters) setRosterOf(c *camp) {
+	m.use(c)
+	var ids []cluster.NodeID
+	for _, n := range c.nodes {
+		ids = append(ids, n.ID)
+	}
+	principal := m.W.Node(slices.Max(ids))
+	if _, err := principal.proc.core.SetRoster(spaceName(strongSpace), member.RosterChange{Nodes: ids}); err != nil {
+		m.W.fail("no roster: %v", err)
+	}
+	principal.turn()
+	principal.plan()
+	m.run(2 * time.Second)
+}
+
+// age gives a cluster more views than a node remembers, and lets two days pass.
+func (m *twoClusters) age(c *camp) {
+	for range membership.HistoryLen + 2 {
+		m.use(c)
+		for _, n := range c.nodes {
+			n.Membership.Recluster(n.Now())
+			n.turn()
+			n.plan()
+		}
+	}
+	m.idle(2 * day)
+}
+
+// maybeRestart restarts a cluster in half of the runs, if that keeps its records.
+func (m *twoClusters) maybeRestart(c *camp) {
+	if m.devices && m.r.IntN(2) == 0 {
+		m.run(1500 * time.Millisecond)
+		m.restart(0, c.nodes...)
+	}
+}
+
+func (m *twoClusters) stopAll(c *camp) {
+	for _, n := range c.nodes {
+		m.stop(n, true)
+	}
+}
+
+// wipe deletes the data directory and the devices of a node that is down.
+func (m *twoClusters) wipe(n *Node) {
+	m.unplug(n)
+	for i := range m.cfg.Spaces {
+		m.wipeSpace(n, i)
+	}
+	delete(m.votes, votesOf{n.ID, nodeFiles})
+	n.Disk, n.newest = membership.State{}, cluster.ViewKey{}
+	n.Inc += 1 << 10
+}
+
+// wipeSpace deletes the devices and files of a namespace.
+func (m *twoClusters) wipeSpace(n *Node, space int) {
+	if m.devices {
+		m.setMedia(n.ID, space, newMedia(&m.cfg.Spaces[space].DeviceConfig))
+	}
+	delete(m.votes, votesOf{n.ID, space})
+	m.removeFile(n, spaceName(space)+".origin")
+}
+
+func (m *twoClusters) removeFile(n *Node, name string) {
+	dir := m.votes[votesOf{n.ID, nodeFiles}]
+	_ = dir.Remove(name) // it may not exist
+	_ = dir.Sync()
+}
+
+func (m *twoClusters) finish(t *testing.T) {
+	t.Helper()
+	m.Close()
+	if m.W.Err != nil {
+		t.Fatal(m.W.Err)
+	}
+}
+
+func TestNodesOfAnotherCluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	for i, e := range encounters {
+		t.Run(e.name, func(t *testing.T) {
+			d, _, err := runEncounter(e, uint64(i+1), nil)
+			d.Close()
+			if err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+}
+
+// startAsOne starts all nodes as one cluster.
+func (m *twoClusters) startAsOne() *camp {
+	for _, n := range m.W.Nodes {
+		n.Start()
+	}
+	all := &camp{nodes: m.W.Nodes}
+	m.use(all)
+	return all
+}
+
+func TestANamespaceThatWasCreatedAgainIgnoresTheEvictionsOfItsPredecessor(t *testing.T) {
+	m := newTwoClusters(2, nil, encounter{devices: true})
+	defer m.finish(t)
+	all := m.startAsOne()
+	m.insert(cacheSpace, 100, weeksCacheTTL)
+	m.separate()
+	m.stopAll(m.home)
+	for _, n := range m.home.nodes {
+		m.unplug(n)
+		m.wipeSpace(n, cacheSpace)
+		n.Start()
+	}
+	m.use(m.home)
+	sessions := m.insert(cacheSpace, 50, day)
+	for _, n := range m.away.nodes { // they hold few partitions, but a cutoff covers all
+		n.proc.spaces[cacheSpace].store.Evict(cutoffAt(n))
+	}
+	m.connect()
+	m.run(3 * time.Second)
+	m.use(m.home)
+	m.checkRecords(sessions)
+	if len(m.home.nodes[0].proc.core.Conflicts()) == 0 {
+		m.W.fail("no node is reported as excluded")
+	}
+	m.stopAll(m.away)
+	for _, n := range m.away.nodes {
+		m.unplug(n)
+		m.wipeSpace(n, cacheSpace)
+		n.Start()
+	}
+	m.use(all)
+	m.checkRecords(sessions)
+}
+
+// cutoffAt returns a cutoff that evicts every record with a TTL that was written until now.
+func cutoffAt(n *Node) storage.Cutoffs {
+	return storage.Cutoffs{{Expiry: storage.AnyExpiry, Before: hlc.Stamp(n.proc.core.Now().WallMS) << 16}}
+}
+
+// The files of earlier releases have no IDs, and the sides of a network partition draw different ones.
+func TestNodesThatWereUpgradedApartKeepTheirCutoffsAndMerge(t *testing.T) {
+	m := newTwoClusters(2, nil, encounter{devices: true})
+	defer m.finish(t)
+	all := m.startAsOne()
+	m.write(all)
+	m.separate()
+	m.use(m.home)
+	for _, n := range m.home.nodes {
+		n.proc.spaces[cacheSpace].store.Evict(cutoffAt(n))
+		_ = n.proc.spaces[cacheSpace].store.Flush()
+	}
+	for _, x := range all.records {
+		if x.space == cacheSpace {
+			x.value = 0
+		}
+	}
+	m.stopAll(all)
+	for _, n := range all.nodes {
+		m.removeFile(n, "node.cluster")
+		for i := range m.cfg.Spaces {
+			m.removeFile(n, spaceName(i)+".origin")
+		}
+		n.Start()
+	}
+	m.use(m.home)
+	m.use(m.away)
+	m.connect()
+	m.use(all)
+	m.checkRecords(all.records)
+}
+
+func TestARevocationDuringAViewChangeKeepsNoMemberOut(t *testing.T) {
+	m := newTwoClusters(2, nil, encounter{aways: 1, devices: true})
+	defer m.finish(t)
+	m.separate()
+	for _, n := range m.W.Nodes {
+		n.Start()
+	}
+	m.use(m.away)
+	m.write(m.home)
+	m.connect()
+	n := m.away.nodes[0]
+	if !m.W.RunUntil(m.W.now.Add(time.Minute), n.Membership.Frozen) {
+		m.W.fail("proves nothing: node%d is never frozen", n.ID)
+	}
+	n.proc.core.NoteRevocation()
+	n.turn()
+	n.Crash(false)
+	m.unplug(n)
+	n.Start()
+	m.use(&camp{nodes: m.W.Nodes})
+	m.checkRecords(m.home.records)
+}

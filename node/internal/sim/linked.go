@@ -1,0 +1,411 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/member"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// Clusters ship their changes to each other. Each is a World of its own;
+// they run in turn, a step at a time, so that their clocks never differ by more.
+type Clusters struct {
+	all  []*linked
+	rand *rand.Rand
+	now  cluster.Instant
+	// Ships says which cluster ships to which, both by index.
+	Ships func(from, to int) bool
+	// Delay is how long a frame takes from one cluster to another, at least clustersStep.
+	Delay   time.Duration
+	Room    int    // of a link for changes that wait; zero: the default
+	TTL     uint32 // of what is written, in seconds; zero: for ever
+	Expires bool   // records expire, so a key may be gone without a tombstone
+	cut     map[[2]int]bool
+	keys    []record.Digest
+	writes  uint64
+	// Frames counts what crossed between clusters.
+	Frames map[wire.Kind]int
+	Acked  int
+}
+
+// clustersStep is how far a cluster runs ahead of the others at most.
+const clustersStep = time.Millisecond
+
+// linked is one cluster among others.
+type linked struct {
+	*Data
+	s     *Clusters
+	index int
+	// floor is for each key the latest version of an acknowledged write.
+	floor map[record.Digest]record.Version
+	busy  map[record.Digest]bool // a client of this cluster writes the key
+}
+
+// NewClusters returns clusters that are down. cfg and dc describe each of them.
+func NewClusters(n int, cfg Config, dc DataConfig) *Clusters {
+	s := &Clusters{rand: rand.New(rand.NewPCG(cfg.Seed, 0x517e)), Delay: 5 * time.Millisecond, cut: map[[2]int]bool{}, Frames: map[wire.Kind]int{},
+		Ships: func(int, int) bool { return true }}
+	for i := range n {
+		c, log := cfg, cfg.Log
+		c.Seed = cfg.Seed*31 + uint64(i)
+		if log != nil {
+			c.Log = func(line string) { log(fmt.Sprintf("cluster%d %s", i+1, line)) }
+		}
+		x := &linked{Data: NewData(c, dc), s: s, index: i, floor: map[record.Digest]record.Version{}, busy: map[record.Digest]bool{}}
+		x.linked = x
+		if i > 0 { // all have the same keys
+			x.Data.keys, x.Data.pids = s.all[0].Data.keys, s.all[0].Data.pids
+		}
+		s.all = append(s.all, x)
+	}
+	for _, k := range s.all[0].Data.keys {
+		s.keys = append(s.keys, k.digest)
+	}
+	return s
+}
+
+// Start starts all clusters, and waits until they serve.
+func (s *Clusters) Start() error {
+	for _, x := range s.all {
+		if err := x.Data.Start(); err != nil {
+			return err
+		}
+		s.now = max(s.now, x.W.now)
+	}
+	return s.Run(0)
+}
+
+// Run lets d of virtual time pass on all clusters, or stops at the first violation.
+func (s *Clusters) Run(d time.Duration) error {
+	for end := s.now.Add(d); ; s.now = min(s.now.Add(clustersStep), end) {
+		for _, x := range s.all {
+			if err := x.W.Run(s.now.Sub(x.W.now)); err != nil {
+				return fmt.Errorf("cluster%d: %w", x.index+1, err)
+			}
+		}
+		if s.now == end {
+			return nil
+		}
+	}
+}
+
+// Cut stops all frames from one cluster to another, and what answers them, or lets them
+// pass again.
+func (s *Clusters) Cut(from, to int, cut bool) { s.cut[[2]int{from, to}] = cut }
+
+// identity is what a node is told of its cluster.
+func (x *linked) identity() (number uint8, accepts []member.Accept) {
+	if x == nil {
+		return 0, nil
+	}
+	for i := range x.s.all {
+		if i != x.index && x.s.Ships(i, x.index) {
+			accepts = append(accepts, member.Accept{Cluster: uint8(i + 1)})
+		}
+	}
+	return uint8(x.index + 1), accepts
+}
+
+// openLinks opens the links of a process.
+func (x *linked) openLinks(p *process) {
+	if x == nil {
+		return
+	}
+	for _, to := range x.s.all {
+		if to != x && x.s.Ships(x.index, to.index) {
+			l := &farLink{p: p, from: x, to: to, spans: map[cluster.NodeID]*span{}}
+			l.core = p.core.OpenLink(member.LinkConfig{Name: fmt.Sprintf("cluster%d", to.index+1), Host: l, Room: x.s.Room})
+			p.links = append(p.links, l)
+		}
+	}
+}
+
+// farLink is a Link of one process, with its machine.
+type farLink struct {
+	p        *process
+	from, to *linked
+	core     *member.Link
+	rest     cluster.Instant // no Turn before
+	turnAt   cluster.Instant
+	dialAt   cluster.Instant
+	spans    map[cluster.NodeID]*span
+}
+
+// Connect implements member.LinkHost: a farLink dials all nodes anyway.
+func (l *farLink) Connect(map[cluster.NodeID]string) {}
+
+// Waited implements member.LinkHost: processors are short for every other second.
+func (l *farLink) Waited() time.Duration {
+	now := time.Duration(l.p.n.Now())
+	return now/(2*time.Second)*time.Second + min(now%(2*time.Second), time.Second)
+}
+
+// Wake implements member.LinkHost.
+func (l *farLink) Wake() { l.turnAt = min(l.turnAt, max(l.rest, l.p.n.Now())) }
+
+// Send implements member.LinkHost.
+func (l *farLink) Send(to cluster.NodeID, h wire.Header, m member.Message) bool {
+	c := l.spans[to]
+	if c == nil || !l.p.alive() || l.p.n.w.Net.chance(l.p.n.w.Net.cfg.Refused) {
+		return false
+	}
+	c.send(&c.up, l.to, h, l.from.W.encode(nil, m))
+	return true
+}
+
+// dialEvery is how often a farLink tries to reach the nodes that it has no connection to.
+const dialEvery = 200 * time.Millisecond
+
+func (l *farLink) tick(now cluster.Instant) {
+	if now >= l.dialAt {
+		l.dialAt = now.Add(dialEvery)
+		for _, n := range l.to.W.Nodes {
+			if l.spans[n.ID] == nil && n.Up && !l.from.s.cut[[2]int{l.from.index, l.to.index}] {
+				c := &span{l: l, to: n, inc: n.Inc, session: member.Session{Class: member.Client}}
+				c.answering, l.spans[n.ID] = c.reply, c
+				l.core.Opened(n.ID)
+			}
+		}
+	}
+	if now >= l.turnAt {
+		l.turnAt = cluster.Never
+		rest, next := l.core.Turn(now)
+		l.rest, l.turnAt = rest, min(l.turnAt, next, l.dialAt)
+	}
+}
+
+// span is a connection from a process of one cluster to one of another.
+type span struct {
+	answering
+	l       *farLink
+	to      *Node
+	inc     cluster.Incarnation
+	session member.Session
+	up      spanFrames
+	down    spanFrames
+	dead    bool
+}
+
+// spanFrames are on their way, in order.
+type spanFrames struct {
+	queue []spanFrame
+	last  cluster.Instant
+	stuck cluster.Instant // since when the first finds the way cut; zero: it does not
+}
+
+type spanFrame struct {
+	at      cluster.Instant
+	h       wire.Header
+	payload []byte
+}
+
+// send puts a frame on its way to the cluster that gets it.
+func (c *span) send(way *spanFrames, to *linked, h wire.Header, payload []byte) {
+	s := c.l.from.s
+	delay := s.Delay + time.Duration(s.rand.Int64N(int64(s.Delay)))
+	way.last = max(way.last, to.W.now, s.now.Add(clustersStep+delay))
+	way.queue = append(way.queue, spanFrame{way.last, h, payload})
+	s.Frames[h.Kind]++
+	to.W.at(way.last, func() { c.arrive(way, to) })
+}
+
+// arrive delivers what is due at the cluster.
+func (c *span) arrive(way *spanFrames, to *linked) {
+	if c.dead || len(way.queue) == 0 || way.queue[0].at > to.W.now {
+		return
+	}
+	if !c.l.p.alive() || !c.to.Up || c.to.Inc != c.inc {
+		c.lose()
+		return
+	}
+	if c.l.from.s.cut[[2]int{c.l.from.index, c.l.to.index}] {
+		if way.stuck == 0 {
+			way.stuck = to.W.now
+		}
+		if to.W.now.Sub(way.stuck) > connTimeout {
+			c.lose()
+			return
+		}
+		to.W.After(retransmit, func() { c.arrive(way, to) })
+		return
+	}
+	way.stuck = 0
+	for len(way.queue) > 0 && way.queue[0].at <= to.W.now {
+		f := way.queue[0]
+		way.queue = way.queue[1:]
+		c.deliver(way, f)
+	}
+}
+
+func (c *span) deliver(way *spanFrames, f spanFrame) {
+	n, take := c.to, func() { c.to.proc.core.Receive(c, &c.session, f.h, f.payload) }
+	if way == &c.down {
+		n = c.l.p.n
+		take = func() {
+			if err := c.l.core.Receive(c.to.ID, f.h, f.payload); err != nil {
+				n.w.fail("node%d closes a link: %v", n.ID, err)
+			}
+		}
+	}
+	p := n.proc
+	n.deliver(c, func() {
+		if !c.dead && p.alive() {
+			take()
+			p.beat(true)
+			n.plan()
+		}
+	})
+}
+
+// lose ends the connection at both sides.
+func (c *span) lose() {
+	if c.dead {
+		return
+	}
+	c.dead = true
+	if c.to.Up && c.to.Inc == c.inc {
+		c.to.proc.core.Disconnected(c)
+	}
+	if n := c.l.p.n; c.l.p.alive() {
+		n.w.After(0, func() {
+			n.deliver(c, func() {
+				if c.l.spans[c.to.ID] == c {
+					delete(c.l.spans, c.to.ID)
+					c.l.core.Closed(c.to.ID)
+				}
+			})
+		})
+	}
+}
+
+func (c *span) reply(h wire.Header, m member.Message) {
+	if !c.dead && c.to.Up && c.to.Inc == c.inc {
+		c.send(&c.down, c.l.from, h, c.to.w.encode(nil, m))
+	}
+}
+
+// Close implements member.Conn: links send nothing that is refused.
+func (c *span) Close(reason error) {
+	c.to.w.fail("node%d closes a link of cluster%d: %v", c.to.ID, c.l.from.index+1, reason)
+}
+
+// Write lets a client of a cluster write or delete a key, if none does.
+func (s *Clusters) Write(index int, d record.Digest, remove bool) {
+	x := s.all[index]
+	n := x.W.Nodes[s.rand.IntN(len(x.W.Nodes))]
+	if x.busy[d] || !n.Up || n.Paused {
+		return
+	}
+	s.writes++
+	w := &linkedWrite{x: x, digest: d, id: s.writes, remove: remove}
+	q := &txn.Request{Kind: wire.KindPut, From: txn.Origin{Conn: w}, Request: wire.Request{Digest: d, TTL: cmp.Or(s.TTL, wire.TTLNever)}}
+	if q.Body = body(w.id, s.rand.IntN(64)); remove {
+		q.Kind, q.Body = wire.KindDelete, nil
+	}
+	x.busy[d] = true
+	x.W.After(opTimeout+time.Second, func() { w.end() }) // its node may be gone
+	n.proc.core.Ask(q)
+	n.proc.beat(true)
+	n.plan()
+}
+
+// linkedWrite is a write of a client.
+type linkedWrite struct {
+	x      *linked
+	digest record.Digest
+	id     uint64
+	remove bool
+	ended  bool
+}
+
+func (w *linkedWrite) end() {
+	if !w.ended {
+		w.ended = true
+		w.x.busy[w.digest] = false
+	}
+}
+
+// Replied implements member.Caller: it notes which version was acknowledged.
+func (w *linkedWrite) Replied(_ uint64, r *wire.Reply) {
+	if w.ended {
+		return
+	}
+	w.end()
+	if r.Status != wire.StatusOK {
+		return
+	}
+	w.x.s.Acked++
+	for n := range w.x.W.live() {
+		m, b, ok := n.proc.spaces[0].store.Get(&w.digest, nil)
+		if ok && m.Tombstone == w.remove && (w.remove || writeOf(b) == w.id) {
+			if v := m.Version.Global(uint8(w.x.index + 1)); v.Later(w.x.floor[w.digest]) {
+				w.x.floor[w.digest] = v
+			}
+		}
+	}
+}
+
+// held is what a cluster has of a key.
+type held struct {
+	version record.Version
+	id      uint64 // zero: a tombstone, an expired record, or nothing
+}
+
+func (x *linked) held(d *record.Digest) (h held) {
+	s := x.server(0, d.Partition())
+	if s == nil {
+		return h
+	}
+	if m, b, ok := s.store.Get(d, nil); ok {
+		h.version = m.Version.Global(uint8(x.index + 1))
+		if m.Live(uint32(s.p.core.Now().WallMS / 1000)) {
+			h.id = writeOf(b)
+		}
+	}
+	return h
+}
+
+// Check asserts that all clusters hold the same, and that nothing acknowledged has lost but
+// against something later.
+func (s *Clusters) Check() error {
+	for i := range s.keys {
+		d := &s.keys[i]
+		first := s.all[0].held(d)
+		for _, x := range s.all {
+			h := x.held(d)
+			if s.Expires && h.id == 0 && first.id == 0 {
+				continue
+			}
+			if h != first {
+				return fmt.Errorf("key %d of partition %d: cluster1 has %+v, cluster%d has %+v", i, d.Partition(), first, x.index+1, h)
+			}
+			if x.floor[*d].Later(h.version) {
+				return fmt.Errorf("key %d of partition %d: %+v was acknowledged at cluster%d, and all have %+v", i, d.Partition(), x.floor[*d], x.index+1, h)
+			}
+		}
+	}
+	return nil
+}
+
+// Quiet reports whether no link has anything to do.
+func (s *Clusters) Quiet() bool {
+	return !slices.ContainsFunc(s.all, func(x *linked) bool {
+		return !x.Settled() || slices.ContainsFunc(x.W.Nodes, func(n *Node) bool {
+			return n.Up && slices.ContainsFunc(n.proc.links, func(l *farLink) bool { return l.core.Lag() > 0 }) || n.Up && n.proc.spaces[0].Truncating()
+		})
+	})
+}
+
+// Close gives back the memory of all clusters.
+func (s *Clusters) Close() {
+	for _, x := range s.all {
+		x.Data.Close()
+	}
+}

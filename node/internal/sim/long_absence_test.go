@@ -1,0 +1,218 @@
+package sim
+
+import (
+	"testing"
+	"time"
+
+	"headroom/node/internal/protocol/membership"
+	"headroom/node/internal/protocol/wallclock"
+)
+
+// deleteWhileAway stops nodes, and deletes most of 200 records without a TTL in their absence.
+func (t *timeline) deleteWhileAway(away ...*Node) {
+	records := t.insert(durableSpace, 200, 0)
+	t.settle()
+	for _, n := range away {
+		t.stop(n, true)
+		t.settle()
+	}
+	t.delete(records[:160])
+	t.insert(durableSpace, 50, 0)
+	t.run(12 * time.Second)
+}
+
+// expectTombstonesGone fails unless most tombstones are removed, so that records could come back.
+func (t *timeline) expectTombstonesGone() {
+	t.raid()
+	for n := range t.W.live() {
+		if left := n.proc.spaces[durableSpace].store.Stats().Tombstones; left > 40 {
+			t.W.fail("proves nothing: node%d has %d tombstones", n.ID, left)
+		}
+	}
+}
+
+func TestDeletedRecordsStayDeletedAfterALongAbsence(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	for name, meanwhile := range map[string]func(l *timeline, others []*Node){
+		"the others restart together": func(l *timeline, others []*Node) {
+			l.idle(13 * time.Hour)
+			l.restart(0, others...)
+			l.settle()
+			l.idle(13 * time.Hour)
+		},
+		"the others are down": func(l *timeline, others []*Node) {
+			l.restart(26*time.Hour, others...)
+			l.settle()
+			l.idle(wallclock.Probation)
+		},
+		"the history of views overflows": func(l *timeline, others []*Node) {
+			l.idle(26 * time.Hour)
+			for range membership.HistoryLen + 1 {
+				others[0].Membership.Want(others[0].Now())
+				l.run(300 * time.Millisecond)
+			}
+			l.restart(0, others...)
+			l.settle()
+			l.idle(time.Minute)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onTimeline(t, 3, func(l *timeline, n []*Node) {
+				l.deleteWhileAway(n[2])
+				meanwhile(l, n[:2])
+				l.expectTombstonesGone()
+				n[2].Start()
+			})
+		})
+	}
+}
+
+func TestNodesThatWereAwayTogetherReturnOneAfterTheOther(t *testing.T) {
+	onTimeline(t, 5, func(l *timeline, n []*Node) {
+		records := l.insert(durableSpace, 200, 0)
+		l.settle()
+		l.stop(n[3], true)
+		l.stop(n[4], true)
+		l.run(2 * time.Second)
+		var list []*expected
+		for _, x := range records {
+			if _, served := n[0].proc.spaces[durableSpace].Master(x.digest.Partition()); served {
+				list = append(list, x)
+			}
+		}
+		l.delete(list)
+		l.idle(20 * time.Hour)
+		n[3].Start()
+		l.settle()
+		l.idle(6 * time.Hour)
+		l.expectTombstonesGone()
+		n[4].Start()
+	})
+}
+
+func TestAShortReturnDoesNotEndAnAbsence(t *testing.T) {
+	onTimeline(t, 3, func(l *timeline, n []*Node) {
+		l.deleteWhileAway(n[2])
+		l.idle(20 * time.Hour)
+		l.cfg.Rate = 1 // too slow for the merge to finish
+		l.eachSpace(func(s *space) { s.SetRate(1) })
+		n[2].Start()
+		_ = l.Await("the node is a member", 10*time.Second, l.W.OneView)
+		l.run(1500 * time.Millisecond)
+		l.stop(n[2], true)
+		l.cfg.Rate = 0
+		l.eachSpace(func(s *space) { s.SetRate(0) })
+		l.settle()
+		l.idle(6 * time.Hour)
+		l.expectTombstonesGone()
+		n[2].Start()
+	})
+}
+
+func TestANodeThatWasAwayForLongServesNothingWhenItStartsFirst(t *testing.T) {
+	onTimeline(t, 3, func(l *timeline, n []*Node) {
+		l.deleteWhileAway(n[2])
+		l.idle(26 * time.Hour)
+		l.stop(n[0], true)
+		l.stop(n[1], true)
+		for range 3 { // each start makes a newer view
+			l.restart(0, n[2])
+			l.run(2 * time.Second)
+			s := n[2].proc.spaces[durableSpace]
+			if s.Progress().Unavailable == 0 || len(s.Awaited()) != 2 || masterOf(l.Data, l.pids[0]) != nil {
+				l.W.fail("node3 serves outdated replicas, and awaits %v", s.Awaited())
+			}
+		}
+		n[0].Start()
+		n[1].Start()
+	})
+}
+
+func TestTheSideThatServedLongerKeepsItsReplicas(t *testing.T) {
+	onTimeline(t, 3, func(l *timeline, n []*Node) {
+		records := l.insert(durableSpace, 200, 0)
+		l.settle()
+		l.isolate(n[2])
+		l.run(3 * time.Second)
+		for range 5 { // node3 gets the newer view
+			n[2].Membership.Want(n[2].Now())
+			l.run(300 * time.Millisecond)
+		}
+		n[2].Pause()
+		l.delete(records[:100])
+		l.insert(durableSpace, 50, 0)
+		l.idle(26 * time.Hour)
+		n[2].Resume()
+		l.W.Net.HealAll()
+	})
+}
+
+func TestAClusterThatWasShutDownForAWeekDropsNoReplica(t *testing.T) {
+	onTimeline(t, 3, func(l *timeline, n []*Node) {
+		l.deleteWhileAway(n[2])
+		l.stop(n[0], false)
+		l.stop(n[1], false)
+		l.skip(7 * day)
+		n[0].Start()
+		n[1].Start()
+		l.settle()
+		l.idle(3 * time.Minute)
+		n[2].Start()
+		l.settle()
+		for _, m := range n {
+			if dropped := m.proc.spaces[durableSpace].Progress().Forgotten; dropped > 0 {
+				l.W.fail("node%d has dropped %d replicas", m.ID, dropped)
+			}
+		}
+		l.idle(wallclock.Probation)
+		l.checkMemory(50)
+	})
+}
+
+func TestTruncatedRecordsStayDeletedAfterALongAbsence(t *testing.T) {
+	for _, away := range []time.Duration{20 * time.Hour, 3 * day} {
+		onTimeline(t, 3, func(l *timeline, n []*Node) {
+			l.insert(durableSpace, 200, 0)
+			l.settle()
+			l.stop(n[2], true)
+			l.settle()
+			n[0].proc.spaces[durableSpace].Truncate("", 0, func(err error) {
+				if err != nil {
+					l.W.fail("truncate: %v", err)
+				}
+			})
+			for _, x := range l.records {
+				if x.space == durableSpace {
+					x.value = 0
+				}
+			}
+			l.run(2 * time.Second)
+			l.idle(away)
+			l.restart(0, n[:2]...)
+			l.settle()
+			n[2].Start()
+		})
+	}
+}
+
+func TestANodeWhosePeersAreLostAfterALongDowntimeCanBeRevived(t *testing.T) {
+	l := newTimeline(2, 1, nil, 0)
+	defer l.Close()
+	n := l.W.Nodes
+	records := l.insert(durableSpace, 200, 0)
+	l.stop(n[1], true)
+	l.restart(2*day, n[0])
+	l.run(2 * time.Second)
+	if _, err := n[0].proc.core.Revive(spaceName(durableSpace)); err != nil || masterOf(l.Data, l.pids[0]) != nil {
+		t.Fatalf("revive: %v; want it to find unavailable partitions", err)
+	}
+	l.run(3 * time.Second)
+	l.delete(records[:160])
+	l.idle(2 * day)
+	l.expectTombstonesGone()
+	if l.audit(records); l.W.Err != nil {
+		t.Fatal(l.W.Err)
+	}
+}

@@ -1,0 +1,471 @@
+package sim
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/member"
+	"headroom/node/internal/protocol/heartbeat"
+	"headroom/node/internal/protocol/membership"
+	"headroom/node/wire"
+)
+
+// Node is a host and what runs on it: one process after the other, and the disk
+// that outlives them.
+type Node struct {
+	w    *World
+	ID   cluster.NodeID
+	host int // its place in World.Nodes and World.addrs
+
+	Up       bool
+	Paused   bool
+	leaving  bool
+	HostDown bool // crashed with its host: the port does not even refuse
+	Inc      cluster.Incarnation
+	Started  cluster.Instant // world time; the node's clock counts from here
+
+	Heartbeat  *heartbeat.Core
+	Membership *membership.Core
+	proc       *process // the last one if none runs; nil before the first
+
+	Disk membership.State // survives crashes
+	// Seeds, if set, replaces the seeds of the World from the next Start on.
+	Seeds []string
+	// Drift is how much faster than true time the host's clock runs, in parts
+	// per million, at most maxDrift either way. Set it before Start.
+	Drift    int64
+	Interval time.Duration // of its heartbeats from the next Start on; zero: Config.Interval
+	Wall     time.Duration // how far the host's wall clock is ahead of the true time
+	jumped   time.Duration // what jumpClock has added to Wall; the next Start corrects it
+
+	syncDelay time.Duration // the longest extra time that a sync in the background takes
+	timesFail bool          // writes of member.TimesFile fail
+
+	pausedAt  cluster.Instant
+	suspended bool            // paused with all its clocks
+	inbox     []arrival       // while paused
+	slowBy    time.Duration   // what it receives it handles this much later, at most
+	slowUntil cluster.Instant // when the last of that is handled
+	dueAt     cluster.Instant // world time of the next tick; Never: none
+	ringsAt   cluster.Instant // world time of the next event that looks at dueAt; Never: none
+	rings     func()          // ring
+	frozen    cluster.ViewKey // the newest ballot accepted in this life
+	frozenAt  cluster.Instant // on its own clock
+	newest    cluster.ViewKey // ever committed, in all lives
+	// Lost counts verdicts by kind.
+	Lost    map[heartbeat.EventKind]int
+	Commits []Committed   // of this life
+	Froze   time.Duration // longest time from an acceptance to a commit
+}
+
+// Committed notes when a node adopted a View.
+type Committed struct {
+	At   cluster.Instant // world time
+	View *cluster.View
+}
+
+// maxInbox bounds the datagrams and frames kept for a paused node, as socket
+// buffers do. Beyond it pulses get lost; frames are never dropped, as their
+// connection holds the sender back.
+const maxInbox = 4096
+
+func (n *Node) addr() string { return n.w.addrs[n.host] }
+
+// Now is the node's own monotonic clock.
+func (n *Node) Now() cluster.Instant {
+	d := int64(n.w.now.Sub(n.Started))
+	return cluster.Instant(d+d/ppm*n.Drift+d%ppm*n.Drift/ppm) + 1
+}
+
+const ppm = 1_000_000
+
+// when is the world time at which the node's clock shows at, or a little later.
+func (n *Node) when(at cluster.Instant) cluster.Instant {
+	d := int64(at - 1)
+	if n.Drift != 0 {
+		d = d/(ppm+n.Drift)*ppm + d%(ppm+n.Drift)*ppm/(ppm+n.Drift) + 2
+	}
+	return n.Started.Add(time.Duration(d))
+}
+
+// Start starts the process in a new incarnation.
+func (n *Node) Start() {
+	if n.Up {
+		return
+	}
+	n.Inc++
+	n.Up, n.Paused, n.HostDown, n.leaving = true, false, false, false
+	n.Started, n.inbox, n.Commits, n.frozen = n.w.now, nil, nil, cluster.ViewKey{}
+	n.jumped = 0
+	n.Lost = map[heartbeat.EventKind]int{}
+	n.proc = newProcess(n)
+	n.proc.core.Join(member.Joining{Addr: n.addr(), Seeds: n.seeds(), Announce: n.w.cfg.Multicast, Interval: cmp.Or(n.Interval, n.w.cfg.Interval), State: n.Disk})
+	n.Heartbeat, n.Membership = n.proc.core.Heartbeat(), n.proc.core.Membership()
+	n.w.record("start", uint64(n.ID), uint64(n.Inc))
+	n.w.logf("node%d starts, incarnation %d", n.ID, n.Inc)
+	n.turn()
+	n.plan()
+}
+
+func (n *Node) newRand() *rand.Rand {
+	return rand.New(rand.NewPCG(n.w.rand.Uint64(), n.w.rand.Uint64()))
+}
+
+func (n *Node) seeds() []string {
+	if n.w.cfg.NoSeeds || n.Seeds != nil {
+		return n.Seeds
+	}
+	k := n.w.cfg.Seeds
+	if k == 0 {
+		k = len(n.w.Nodes)
+	}
+	var s []string
+	for _, m := range n.w.Nodes[:min(k, len(n.w.Nodes))] {
+		s = append(s, m.addr())
+	}
+	return s
+}
+
+// Crash kills the process; with host, its whole machine.
+func (n *Node) Crash(host bool) {
+	if !n.Up {
+		return
+	}
+	n.Up, n.Paused, n.HostDown, n.inbox = false, false, host, nil
+	n.dueAt = cluster.Never
+	n.w.record("crash", uint64(n.ID))
+	n.w.logf("node%d crashes", n.ID)
+}
+
+// Pause stops the process as SIGSTOP does.
+func (n *Node) Pause() {
+	if n.Up && !n.Paused {
+		n.Paused, n.pausedAt = true, n.w.now
+		n.suspended = n.w.cfg.Suspends && n.w.rand.IntN(2) == 0
+		n.dueAt = cluster.Never
+		n.w.record("pause", uint64(n.ID))
+		n.w.logf("node%d is paused", n.ID)
+	}
+}
+
+// Resume continues a paused process: what waited arrives at once.
+func (n *Node) Resume() {
+	if !n.Up || !n.Paused {
+		return
+	}
+	n.Paused = false
+	if n.suspended {
+		n.Started = n.Started.Add(n.w.now.Sub(n.pausedAt))
+		n.Wall -= n.w.now.Sub(n.pausedAt)
+		n.w.logf("node%d did not notice that it was paused", n.ID)
+	}
+	n.w.record("resume", uint64(n.ID))
+	n.w.logf("node%d resumes", n.ID)
+	waiting := n.inbox
+	n.inbox = nil
+	if n.w.data != nil {
+		waiting = n.interleave(waiting)
+	}
+	for _, a := range waiting {
+		if n.Up && !n.Paused {
+			a.fn()
+		}
+	}
+	n.turn()
+	n.plan()
+}
+
+// interleave orders what waited as a process does whose connections are read
+// by goroutines of their own: in order on each, in any order between them.
+// Half of the time its timers come first.
+func (n *Node) interleave(waiting []arrival) []arrival {
+	if n.w.rand.IntN(2) == 0 {
+		n.tick()
+	}
+	var streams []any
+	queues := map[any][]arrival{}
+	for _, a := range waiting {
+		if queues[a.stream] == nil {
+			streams = append(streams, a.stream)
+		}
+		queues[a.stream] = append(queues[a.stream], a)
+	}
+	out := make([]arrival, 0, len(waiting))
+	for len(streams) > 0 {
+		i := n.w.rand.IntN(len(streams))
+		q := queues[streams[i]]
+		k := 1 + n.w.rand.IntN(len(q))
+		out, queues[streams[i]] = append(out, q[:k]...), q[k:]
+		if k == len(q) {
+			streams = slices.Delete(streams, i, i+1)
+		}
+	}
+	return out
+}
+
+// Leave stops the process as SIGTERM does, after drain.
+func (n *Node) Leave(drain time.Duration) {
+	if !n.Up || n.Paused {
+		return
+	}
+	n.leaving = true
+	n.w.logf("node%d is leaving", n.ID)
+	n.proc.core.BeginLeaving()
+	n.turn()
+	n.plan()
+	inc := n.Inc
+	n.w.After(drain, func() {
+		if n.Up && n.Inc == inc && !n.Paused {
+			n.proc.core.Goodbye(n.Now())
+			n.turn()
+			n.Crash(false)
+		}
+	})
+}
+
+// arrival is something that waits for a paused process. Those of one stream
+// keep their order.
+type arrival struct {
+	stream any
+	fn     func()
+}
+
+// datagrams is the stream of pulses, the only one that loses what is too much.
+const datagrams = "datagrams"
+
+// deliver runs fn in the process: now, or when it is resumed.
+func (n *Node) deliver(stream any, fn func()) {
+	if !n.Paused {
+		n.late(stream, fn)
+		return
+	}
+	if stream != datagrams || len(n.inbox) < maxInbox {
+		n.inbox = append(n.inbox, arrival{stream, fn})
+	}
+}
+
+// prompt reports whether deliver runs what it is given at once. What arrives most often
+// asks first, and then needs no function.
+func (n *Node) prompt() bool { return !n.Paused && n.slowBy == 0 && n.w.now >= n.slowUntil }
+
+// late runs fn, or, on a slow node, some time later: in order on each stream.
+func (n *Node) late(stream any, fn func()) {
+	if n.slowBy == 0 && n.w.now >= n.slowUntil {
+		fn()
+		return
+	}
+	at := n.w.now
+	if n.slowBy > 0 {
+		at = at.Add(time.Duration(n.w.rand.Int64N(int64(n.slowBy))))
+	}
+	// One queue for all keeps every stream in order, as a starved process does.
+	n.slowUntil = max(n.slowUntil, at)
+	inc := n.Inc
+	n.w.at(n.slowUntil, func() {
+		switch {
+		case !n.Up || n.Inc != inc:
+		case n.Paused:
+			n.inbox = append(n.inbox, arrival{stream, fn})
+		default:
+			fn()
+		}
+	})
+}
+
+func (n *Node) receivePulse(b []byte, from string) {
+	p, err := wire.ParsePulse(b)
+	if err != nil {
+		n.w.fail("node%d: pulse does not parse: %v", n.ID, err)
+		return
+	}
+	n.w.record("pulse", uint64(n.ID), uint64(p.Node), p.Seq)
+	if n.proc.hear(p, from) {
+		n.settle()
+	} else {
+		n.plan()
+	}
+}
+
+func (n *Node) refused(to cluster.NodeID) {
+	n.w.record("refused", uint64(n.ID), uint64(to))
+	n.proc.core.Refused(n.Now(), to)
+	n.settle()
+}
+
+func (n *Node) receiveFrame(from connOf, kind wire.Kind, payload []byte) {
+	n.w.record("frame", uint64(n.ID), uint64(from.node), uint64(kind))
+	n.proc.receive(from, kind, payload)
+	if n.w.OnFrame != nil {
+		n.w.OnFrame(kind)
+	}
+	if from.class == member.Control && kind != wire.KindProgress || from.class == member.Bulk {
+		n.step(from.class == member.Bulk)
+	}
+	if from.class == member.Control {
+		n.settle()
+	} else {
+		n.plan()
+	}
+}
+
+// send sends a frame to another node, and reports whether its connection took
+// it. A reply to a forwarded request is taken: it goes back on the connection
+// of the request, and is lost only with that, which Broken tells.
+func (n *Node) send(to cluster.NodeID, ch channel, kind wire.Kind, payload []byte) bool {
+	if to < 1 || int(to) > n.w.cfg.Nodes || ch.class != member.Control && kind != wire.KindReply && n.w.Net.chance(n.w.Net.cfg.Refused) {
+		return false
+	}
+	if n.w.Net.Drop != nil && n.w.Net.Drop(n.ID, to, kind, payload) {
+		return false
+	}
+	if n.w.Net.isClosed(n.ID, to) {
+		return false
+	}
+	if n.w.Net.swallows(flow{n.ID, to, ch}, len(payload)) {
+		return true
+	}
+	n.w.Net.sendFrame(n, n.w.processOf(n, to), ch, kind, payload)
+	return true
+}
+
+// froze notes that the node has accepted a ballot.
+func (n *Node) froze(ballot cluster.ViewKey) {
+	if ballot.Compare(n.frozen) <= 0 {
+		n.w.fail("node%d accepts %v after %v", n.ID, ballot, n.frozen)
+	}
+	n.frozen, n.frozenAt = ballot, n.Now()
+}
+
+// settle lets the control plane take its turn: at once, or when more has arrived,
+// as a node does that takes a burst of events from its queue before it acts on
+// them.
+func (n *Node) settle() {
+	if !n.w.Net.chance(n.w.Net.cfg.Batch) {
+		n.turn()
+		n.plan()
+		return
+	}
+	inc := n.Inc
+	n.w.After(time.Duration(n.w.rand.Int64N(int64(maxBatch))), func() {
+		if n.Up && n.Inc == inc && !n.Paused {
+			n.turn()
+			n.plan()
+		}
+	})
+}
+
+// maxBatch is how long effects wait at most in a batch.
+const maxBatch = 3 * time.Millisecond
+
+// turn is a turn of the control plane.
+func (n *Node) turn() {
+	if n.Up && n.w.Err == nil {
+		n.w.acted = true
+		n.proc.turn()
+	}
+}
+
+// committed notes that the node adopts a View.
+func (n *Node) committed(c *wire.Commit) {
+	v := c.View
+	n.Commits = append(n.Commits, Committed{At: n.w.now, View: &v})
+	n.Froze = max(n.Froze, n.Now().Sub(n.frozenAt))
+	n.w.record("commit", uint64(n.ID), v.Key.Counter, uint64(v.Key.Proposer))
+	n.w.logf("node%d commits %v", n.ID, &v)
+	n.w.checkCommit(n, c)
+}
+
+func (n *Node) note(e heartbeat.Event) {
+	n.Lost[e.Kind]++
+	if n.w.OnEvent != nil {
+		n.w.OnEvent(n, e)
+	}
+	n.w.record("event", uint64(n.ID), uint64(e.Node), uint64(e.Kind))
+	if e.Kind != heartbeat.Appeared {
+		n.w.logf("node%d: %v %v", n.ID, e.Node, e.Kind)
+	}
+}
+
+func (n *Node) sendPulse(o *heartbeat.Outgoing) {
+	n.w.checkPulse(n, o.Pulse)
+	if i := slices.Index(n.w.addrs, o.Addr); i >= 0 {
+		n.w.Net.sendPulse(n, n.w.Nodes[i], o.Node, n.w.encode(nil, o.Pulse))
+	}
+}
+
+// plan ends an event: it looks at what that left, and schedules the next tick. Most
+// events only put the tick off. Then the event that was scheduled finds out by itself.
+func (n *Node) plan() {
+	if !n.Up || n.Paused {
+		return
+	}
+	n.proc.settled()
+	if n.dueAt = n.proc.deadline(); n.dueAt != cluster.Never {
+		n.dueAt = max(n.w.now, n.when(n.dueAt))
+	}
+	n.ringAt(n.dueAt)
+}
+
+// ringAt makes sure that ring is called at that time, or before.
+func (n *Node) ringAt(at cluster.Instant) {
+	if at < n.ringsAt {
+		n.ringsAt = at
+		n.w.at(at, n.rings)
+	}
+}
+
+// ring ticks if the time has come.
+func (n *Node) ring() {
+	if n.ringsAt != n.w.now {
+		return // an earlier event came in between
+	}
+	n.ringsAt = cluster.Never
+	if n.dueAt > n.w.now {
+		n.ringAt(n.dueAt)
+		return
+	}
+	n.tick()
+}
+
+func (n *Node) tick() {
+	n.proc.tick(n.Now())
+	n.plan()
+}
+
+// Quiesce does what an operator's command of that name does to a node.
+func (n *Node) Quiesce() { n.quiesce(true) }
+
+// Unquiesce ends it.
+func (n *Node) Unquiesce() { n.quiesce(false) }
+
+func (n *Node) quiesce(on bool) {
+	if !n.Up || n.Paused || n.proc.core.IsQuiesced() == on {
+		return
+	}
+	what := "quiesced"
+	if !on {
+		what = "unquiesced"
+	}
+	n.w.record(what, uint64(n.ID))
+	n.w.logf("node%d is %s", n.ID, what)
+	_, _ = n.proc.core.Quiesce(on) // refused: it has no working device, or leaves
+	n.turn()
+	n.plan()
+}
+
+// View returns the View the node holds, or nil.
+func (n *Node) View() *cluster.View {
+	if !n.Up {
+		return nil
+	}
+	return n.Membership.View()
+}
+
+// Serves reports whether the node may answer reads now: it has a View, is
+// not frozen and holds a lease.
+func (n *Node) Serves() bool {
+	return n.Up && n.View() != nil && !n.Membership.Frozen() && n.Heartbeat.LeaseUntil(n.View()) > n.Now()
+}

@@ -1,0 +1,245 @@
+//go:build planted
+
+package sim
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"headroom/node/internal/planted"
+)
+
+var (
+	plantFlag = flag.Int("plant", 0, "plant the bug of this number, see package planted")
+	bugSeeds  = flag.Int("bug-seeds", 1000, "how many seeds of each kind may be needed to find a planted bug")
+	bugLimit  = flag.Duration("bug-limit", time.Minute, "how long the search for one planted bug may take")
+)
+
+// plant plants the bug that a search runs with.
+func plant() {
+	planted.Plant(planted.Bug(*plantFlag))
+	goldenCounts = goldenCounts && *plantFlag == 0
+}
+
+// TestPlantedBugsAreFound runs directed faults, scripts and seeds with each bug, in a
+// process of its own because a bug may crash it or hang, and demands that one of them
+// finds a rule broken, and no rule without the bug. What found the bug last time comes
+// first: testdata/planted/found.txt, which -rewrite writes. The search behind it goes on
+// where a small change of timing spoils that.
+func TestPlantedBugsAreFound(t *testing.T) {
+	if *plantFlag != 0 {
+		t.Skip("a bug is planted")
+	}
+	last := readFinds(t)
+	var mu sync.Mutex
+	finds := maps.Clone(last) // -test.run may leave some out
+	t.Run("each", func(t *testing.T) {
+		for b := planted.Bug(1); b < planted.End; b++ {
+			rule := planted.Rules[b]
+			t.Run(strings.ReplaceAll(rule, " ", "-"), func(t *testing.T) {
+				t.Parallel()
+				began := time.Now()
+				how, again := find(t, b, last[rule])
+				if how == "" {
+					t.Fatalf("no script and none of %d seeds finds that this rule is broken: %s", *bugSeeds, rule)
+				}
+				if out, err := run(t.Context(), 0, again); err != nil {
+					t.Fatalf("%s fails without a bug, too: %s", again, symptom(string(out), err))
+				}
+				t.Logf("found in %v by %s: %s", time.Since(began).Round(10*time.Millisecond), again, how)
+				mu.Lock()
+				defer mu.Unlock()
+				finds[rule] = again
+			})
+		}
+	})
+	if *rewrite {
+		writeFinds(t, finds)
+	}
+}
+
+const findsFile = "testdata/planted/found.txt"
+
+// readFinds reads for each rule the arguments of what found its bug last time.
+func readFinds(t *testing.T) map[string]string {
+	t.Helper()
+	b, err := os.ReadFile(findsFile)
+	if err != nil && !os.IsNotExist(err) {
+		t.Fatal(err)
+	}
+	finds := map[string]string{}
+	for line := range strings.Lines(string(b)) {
+		rule, args, _ := strings.Cut(strings.TrimSpace(line), ": ")
+		finds[rule] = args
+	}
+	return finds
+}
+
+func writeFinds(t *testing.T, finds map[string]string) {
+	t.Helper()
+	var b strings.Builder
+	for bug := planted.Bug(1); bug < planted.End; bug++ {
+		if args := finds[planted.Rules[bug]]; args != "" {
+			fmt.Fprintf(&b, "%s: %s\n", planted.Rules[bug], args)
+		}
+	}
+	if err := os.WriteFile(findsFile, []byte(b.String()), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// find returns what found bug b, or nothing, and the arguments that find it again. Bugs
+// of the control plane are looked for where nothing else happens first.
+func find(t *testing.T, b planted.Bug, last string) (how, again string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), *bugLimit)
+	defer cancel()
+	seeds := fmt.Sprintf("-test.run ^TestSeeds$ -first-failure -seeds %d", *bugSeeds)
+	tries := []string{ // what takes least comes first
+		last,
+		"-test.run ^" + testFor(b) + "$ -first-failure -seeds 60",
+		"-test.run ^TestDirectedFaultsBreakNoRule$ -test.failfast",
+		"-test.run ^(TestScripts|TestDataScripts)$",
+		seeds + " -scenario " + scenarioFor(b),
+		seeds,
+	}
+	for _, args := range tries {
+		if args == "" {
+			continue
+		}
+		out, err := run(ctx, b, args)
+		switch {
+		case ctx.Err() != nil:
+			return "", "" // too slow, or it hangs: the watch of World.Run should have found that
+		case err != nil:
+			return symptom(string(out), err), repeat(string(out), args)
+		}
+	}
+	return "", ""
+}
+
+// run runs tests with bug b on one processor: as many searches run as there are.
+func run(ctx context.Context, b planted.Bug, args string) (out []byte, err error) {
+	cmd := exec.CommandContext(ctx, os.Args[0], append(strings.Fields(args), "-plant", fmt.Sprint(int(b)))...)
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
+	return cmd.CombinedOutput()
+}
+
+var (
+	failedSeed = regexp.MustCompile(`seed (\d+) \(([a-z-]+)\): `)
+	failedTest = regexp.MustCompile(`--- FAIL: (Test\S+)`)
+)
+
+// repeat is the least that fails again of what args ran.
+func repeat(out, args string) string {
+	if m := failedSeed.FindStringSubmatch(out); m != nil {
+		return fmt.Sprintf("-test.run ^TestSeeds$ -scenario %s -first %s -seeds 1", m[2], m[1])
+	}
+	all := failedTest.FindAllStringSubmatch(out, -1) // a test, and then what failed in it
+	if len(all) == 0 || strings.Contains(args, "-seeds") {
+		return args
+	}
+	return "-test.run ^" + strings.ReplaceAll(all[min(1, len(all)-1)][1], "/", "$/^") + "$"
+}
+
+// testFor is the test that was made for a bug's rule, where seeds take too long
+// to find it.
+func testFor(b planted.Bug) string {
+	switch b {
+	case planted.LinkTieByRegime, planted.LinkStampedAnew, planted.LinkEchoes, planted.LinkExpiryForgotten, planted.LinkLagIgnored, planted.LinkShipsUnsettled, planted.LinkMasterNotCompared,
+		planted.LinkFarViewIgnored, planted.LinkOverflowForgotten, planted.LinkChangeForgotten, planted.LinkLostForgotten, planted.LinkDeletesNotCompared:
+		return "TestLinked.*"
+	case planted.DemotedBeforeStored:
+		return "TestADemotedReplicaOutlastsAMasterThatHasNotStoredTheView"
+	case planted.AbsorbedBeforeStored:
+		return "TestMergedRecordsOutlastACrashOfAllTheirNewReplicas"
+	case planted.OwnLeaseAssumed:
+		return "TestALongerHeartbeatIntervalIsWaitedFor"
+	case planted.ClockNotCompared, planted.AbsenceNotStored:
+		return "TestWeeksOfVirtualTime"
+	case planted.MajorityProvesTime:
+		return "TestAColdStartWithWrongClocksRemovesNothing"
+	case planted.RollbackUnnoticed:
+		return "TestDeletedRecordsStayDeletedAfterARollback"
+	case planted.OnlyCopyDropped:
+		return "TestTheOnlyCopyIsSetAsideAfterARevive"
+	case planted.TombstoneReapedEarly:
+		return "TestNothingDeletedComesBack"
+	case planted.ExpiredForgotten, planted.ShorteningNotInherited:
+		return "TestWhatExpiredDoesNotComeBack"
+	case planted.EvictionLeavesTombstones:
+		return "TestAFullCacheKeepsItsSize"
+	case planted.CutoffsNotReported:
+		return "TestEvictedRecordsDoNotReturnWithAnAbsentNode"
+	case planted.ForeignNodeAdmitted:
+		return "TestNodesOfAnotherCluster"
+	case planted.StoppedReplicaIgnored:
+		return "TestWritesStopWhereAReplicaHasNoRoom"
+	case planted.DeclinedBeforeAbsorbed:
+		return "TestAFullNodeKeepsWritesThatOnlyItHas"
+	case planted.LoadedNotLookedAtAgain:
+		return "TestALateReadIsLookedAtAgain"
+	}
+	return "TestANodeThatWasAwayForTooLongBringsNothingBack"
+}
+
+// scenarioFor is where a bug shows soonest: bugs of the control plane where
+// nothing else happens first.
+func scenarioFor(b planted.Bug) string {
+	switch {
+	case b == planted.EstablishedBeforeStored:
+		return "power-cuts"
+	case b == planted.TruncationNotPassedOn, b == planted.TruncationMissesInFlight:
+		return "truncation"
+	case b == planted.LinkExpiryForgotten, b == planted.LinkLagIgnored:
+		return "linked-expiry"
+	case b >= planted.MergedNotMadeEqual && b <= planted.TornCopyServes, b == planted.OldVotesCount:
+		return "strong"
+	case b == planted.ForeignNodeAdmitted:
+		return "other-cluster"
+	case b == planted.FillIgnoresSpace:
+		return "crowded"
+	case b == planted.NamespaceByPosition:
+		return "rolling-changes"
+	case b == planted.SuccessorsForgotten:
+		return "restart-order"
+	case b == planted.DamagedLeftOut:
+		return "broken-disks"
+	case b >= planted.LinkTieByRegime:
+		return "linked"
+	case b == planted.TornIsDamage:
+		return "disks"
+	case b == planted.RestartUnnoticed, b == planted.WritesNotRunAgain, b == planted.TombstoneForgotten:
+		return "single"
+	case b < planted.AckBeforeReplica:
+		return "views"
+	case b == planted.ConflictNotCounted, b == planted.LineageIgnored:
+		return "one-split"
+	case b == planted.RefusedWriteForgotten:
+		return "full"
+	case b == planted.ExpiredForgotten, b == planted.ShorteningNotInherited:
+		return "operations"
+	}
+	return "splits"
+}
+
+// symptom is the line of a failing test that says most.
+func symptom(out string, err error) string {
+	for _, mark := range []string{" seed ", "panic:", "--- FAIL: Test"} {
+		for line := range strings.Lines(out) {
+			if strings.Contains(line, mark) {
+				return strings.TrimSpace(line)
+			}
+		}
+	}
+	return err.Error()
+}

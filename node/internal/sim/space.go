@@ -1,0 +1,111 @@
+package sim
+
+import (
+	"cmp"
+	"strconv"
+
+	"headroom/node/internal/member"
+	"headroom/node/lineage"
+	"headroom/node/record"
+	"headroom/node/storage"
+)
+
+// space is one namespace of one node in one life, with its engine and devices.
+type space struct {
+	*member.Space
+	p     *process
+	id    int
+	store *storage.Engine
+	vol   *volume // nil: in memory
+}
+
+func spaceName(i int) string { return "space" + strconv.Itoa(i) }
+
+// open opens the namespaces of a process.
+func (d *Data) open(p *process) {
+	for i, cfg := range d.cfg.Spaces {
+		if d.lacks[votesOf{p.n.ID, i}] {
+			p.spaces = append(p.spaces, absentSpace(p, i))
+			continue
+		}
+		s := &space{p: p, id: i}
+		s.openStore()
+		p.spaces, p.opened = append(p.spaces, s), append(p.opened, s)
+		c := member.SpaceConfig{Name: spaceName(i), RF: cmp.Or(d.rf[votesOf{p.n.ID, i}], cfg.RF), CommitMaster: cfg.CommitMaster, Fresh: d.cfg.Fresh, Store: watchedStore{s.store, s},
+			CommitToDevice: s.commits(), Shards: d.cfg.Shards, Parallel: d.cfg.Parallel, Rate: d.cfg.Rate * usualRecord, MaxActive: d.cfg.Active, Window: d.cfg.Window, Discarded: s.discarded}
+		if s.vol != nil {
+			c.Dir = s.vol.files()
+		}
+		if cfg.Strong && s.vol != nil {
+			c.Votes = c.Dir
+		} else if cfg.Strong {
+			c.Votes = d.votesDir(p.n, i)
+		}
+		var err error
+		if s.Space, err = p.core.Open(c); err != nil {
+			d.W.fail("node%d: %v", p.n.ID, err)
+			return
+		}
+		s.checkRecovery()
+	}
+}
+
+// discarded tells the observers of a version that the node counts.
+func (s *space) discarded(digest record.Digest, v record.Version, _ lineage.Cause) {
+	d := s.p.d
+	if d.ledger != nil {
+		d.ledger.counts(s, &digest, v)
+	}
+	if d.watches(&digest, s.id) {
+		d.W.logf("  node%d counts stamp %d node%d as discarded", s.p.n.ID, v.Stamp, v.Node)
+	}
+}
+
+// conflicts is how many versions the node has counted as discarded.
+func (s *space) conflicts() uint64 { return s.Discarded(lineage.Merge) + s.Discarded(lineage.Access) }
+
+// watchedStore is a member.Store whose changes the observers see. A read may take its
+// time: see torn.go.
+type watchedStore struct {
+	*storage.Engine
+	s *space
+}
+
+func (w watchedStore) Get(d *record.Digest, dst []byte) (record.Meta, []byte, bool) {
+	m, body, ok := w.Engine.Get(d, dst)
+	w.s.p.tear()
+	return m, body, ok
+}
+
+func (w watchedStore) Drop(pid int) {
+	w.s.p.d.watch.dropped(w.s, pid)
+	w.Engine.Drop(pid)
+}
+
+func (w watchedStore) Put(d *record.Digest, m record.Meta, body []byte) error {
+	was := w.before(d)
+	err := w.Engine.Put(d, m, body)
+	if err == nil {
+		w.s.p.d.stored(w.s, d, "stores", was, version{m, body, true})
+	}
+	return err
+}
+
+func (w watchedStore) PutNewer(d *record.Digest, m record.Meta, body []byte) (bool, record.Meta, bool, error) {
+	was := w.before(d)
+	applied, old, existed, err := w.Engine.PutNewer(d, m, body)
+	how := "has as new as"
+	if applied {
+		how = "takes"
+	}
+	w.s.p.d.stored(w.s, d, how, was, version{m, body, true})
+	return applied, old, existed, err
+}
+
+// before is what the store holds, if an observer wants to know.
+func (w watchedStore) before(d *record.Digest) (v version) {
+	if w.s.p.d.ledger != nil {
+		v.meta, v.ok = w.Engine.Meta(d)
+	}
+	return v
+}

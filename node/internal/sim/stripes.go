@@ -1,0 +1,69 @@
+package sim
+
+import (
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/member"
+)
+
+// FaultStripe is the loss of one of several connections between two nodes.
+const FaultStripe = "lost stripe"
+
+// channel is one of the connections between two nodes.
+type channel struct {
+	class  member.Class
+	stripe int
+}
+
+// stripeOf identifies an optional stripe between two nodes, in both directions and of both classes.
+type stripeOf struct {
+	pair   [2]cluster.NodeID
+	stripe int
+}
+
+// stripeState is the state of an optional stripe.
+type stripeState uint8
+
+const (
+	stripeOpen   stripeState = iota
+	stripeClosed             // its frames take stripe 0
+	stripeHung               // it takes frames and delivers none, until it is replaced
+)
+
+// stripeFor returns the stripe that carries the frames with a key between two nodes. It differs
+// between pairs, so that even a single partition uses optional stripes.
+func (n *Network) stripeFor(a, b cluster.NodeID, key int) int {
+	stripe := (key + int(a+b)) % max(n.cfg.Stripes, 1)
+	if stripe == 0 || n.stripes[stripeOf{pairOf(a, b), stripe}] == stripeClosed {
+		return 0
+	}
+	return stripe
+}
+
+// loseStripe closes an optional stripe, with the frames on it, and opens it again after d.
+func (n *Network) loseStripe(a, b *Node, stripe int, d time.Duration) {
+	n.w.note(FaultStripe)
+	n.w.logf("node%d and node%d lose stripe %d", a.ID, b.ID, stripe)
+	id := stripeOf{pairOf(a.ID, b.ID), stripe}
+	n.stripes[id] = stripeClosed
+	n.w.After(d, func() { delete(n.stripes, id) })
+	for _, x := range [][2]*Node{{a, b}, {b, a}} {
+		from, to := x[0], x[1]
+		key := connKey{from.host, to.host, channel{member.Replication, stripe}}
+		delete(n.conns, key)
+		delete(n.conns, connKey{from.host, to.host, channel{member.Bulk, stripe}})
+		if from.Up {
+			from.deliver(key, func() { from.connectionLost(to.ID, stripe) })
+		}
+	}
+}
+
+// connectionLost reports the end of a replication connection to the node's process.
+func (n *Node) connectionLost(peer cluster.NodeID, stripe int) {
+	if stripe == 0 {
+		n.proc.core.Gone(peer)
+	} else {
+		n.proc.core.StripeLost(peer)
+	}
+}

@@ -1,0 +1,211 @@
+package sim
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/member"
+)
+
+// What an operator does after a disaster: each command says first what it gives up,
+// and the namespace serves again afterwards.
+
+// commander returns the node that takes commands, among those that live.
+func (d *Data) commander() *member.Node {
+	for _, n := range d.W.Nodes {
+		if n.Up && n.View() != nil {
+			return d.W.Node(n.View().Principal()).proc.core
+		}
+	}
+	return nil
+}
+
+// command does what a command did, and lets all nodes take their turns.
+func (d *Data) command(t *testing.T, do func(n *member.Node) (string, error)) {
+	t.Helper()
+	text, err := do(d.commander())
+	if err != nil {
+		t.Fatalf("the command is refused: %v", err)
+	}
+	d.W.logf("operator: %s", text)
+	for _, n := range d.W.Nodes {
+		if n.Up {
+			n.turn()
+			n.plan()
+		}
+	}
+}
+
+// state is that of the first namespace on the node that takes commands.
+func (d *Data) state() *member.Strong { return d.commander().Spaces()[0].Strong() }
+
+// readable counts the keys that can be read. A device may take its time, so what got no
+// answer is read again.
+func (d *Data) readable(t *testing.T) int {
+	t.Helper()
+	found, left := 0, len(d.keys)
+	var read func(k *key)
+	read = func(k *key) {
+		a := d.newAct(k, verbGet)
+		d.Clients[0].Act(k, a, func() {
+			switch a.fate {
+			case fateDone:
+				found++
+				left--
+			case fateAbsent:
+				left--
+			default:
+				read(k)
+			}
+		})
+	}
+	for _, k := range d.keys {
+		read(k)
+	}
+	if err := d.Await("all keys are read", 20*time.Second, func() bool { return left == 0 }); err != nil {
+		t.Fatal(err)
+	}
+	return found
+}
+
+func disasterWorld(t *testing.T, space SpaceConfig, beside ...SpaceConfig) *Data {
+	t.Helper()
+	space.Strong = true
+	d := NewData(Config{Nodes: 5, Seed: 3, Unchecked: true}, DataConfig{Spaces: append([]SpaceConfig{space}, beside...)})
+	t.Cleanup(d.Close)
+	if err := d.startTwoClients(); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.FillActs(d.Clients[0]); err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
+// restart ends the processes of all nodes at once, and starts them again.
+func (d *Data) restart(t *testing.T) {
+	t.Helper()
+	for _, n := range d.W.Nodes {
+		n.Crash(true)
+	}
+	_ = d.W.Run(time.Second) // an error shows below
+	d.W.startAll(d.W.Nodes...)
+	if err := d.Await("the View is open", 20*time.Second, func() bool { return d.W.OneView() && d.state().Open }); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestAllCrashInMemory(t *testing.T) {
+	d := disasterWorld(t, SpaceConfig{RF: 2})
+	d.restart(t)
+	loss, err := d.commander().ReviveLoss(spaceName(0))
+	if err != nil || loss.Partitions < len(d.pids) || loss.Empty != loss.Partitions {
+		t.Fatalf("after a restart of all without devices: %+v, %v; want all partitions with records lost", loss, err)
+	}
+	d.command(t, func(n *member.Node) (string, error) { return n.Revive(spaceName(0)) })
+	if err := d.Await("all partitions are served", 10*time.Second, d.undivided); err != nil {
+		t.Fatal(err)
+	}
+	if n := d.readable(t); n != 0 {
+		t.Errorf("%d records came out of nowhere", n)
+	}
+	if d.state().LossMS == 0 {
+		t.Error("the date of the loss is forgotten")
+	}
+}
+
+func TestAllCrashWithoutCommitToDevice(t *testing.T) {
+	d := disasterWorld(t, SpaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10, Latency: time.Millisecond}})
+	_ = d.W.Run(5 * time.Second) // all is synced; an error shows below
+	d.restart(t)
+	loss, err := d.commander().ReviveLoss(spaceName(0))
+	if err != nil || loss.Partitions < len(d.pids) || loss.Empty > loss.Partitions-len(d.pids) || loss.SinceMS < wallStart/1e6 {
+		t.Fatalf("after a crash of all: %+v, %v; want torn copies of all partitions with records", loss, err)
+	}
+	d.command(t, func(n *member.Node) (string, error) { return n.Revive(spaceName(0)) })
+	if err := d.Await("all partitions are served", 10*time.Second, d.undivided); err != nil {
+		t.Fatal(err)
+	}
+	if n := d.readable(t); n != len(d.keys) {
+		t.Errorf("%d of %d synced records are back", n, len(d.keys))
+	}
+}
+
+func TestAForcedRosterGoesOnWithoutTheMajority(t *testing.T) {
+	d := disasterWorld(t, SpaceConfig{RF: 3})
+	for _, id := range []cluster.NodeID{3, 4, 5} {
+		d.W.Node(id).Crash(true)
+	}
+	if err := d.Await("the others have a View", 10*time.Second, func() bool { return d.W.OneView() }); err != nil {
+		t.Fatal(err)
+	}
+	two := member.RosterChange{Nodes: []cluster.NodeID{1, 2}}
+	if _, err := d.commander().SetRoster(spaceName(0), two); err == nil || !strings.Contains(err.Error(), "no majority: 2 of 5") {
+		t.Fatalf("a change without a majority: %v", err)
+	}
+	two.Force = true
+	d.command(t, func(n *member.Node) (string, error) { return n.SetRoster(spaceName(0), two) })
+	if err := d.Await("the View is open", 10*time.Second, func() bool { return d.state().Open }); err != nil {
+		t.Fatal(err)
+	}
+	d.command(t, func(n *member.Node) (string, error) { return n.Revive(spaceName(0)) })
+	if err := d.Await("all partitions are served", 10*time.Second, d.Settled); err != nil {
+		t.Fatal(err)
+	}
+	before := d.readable(t) // 9 of 10 partitions have a copy on one of two nodes
+	if before < len(d.keys)*7/10 {
+		t.Errorf("%d of %d records are left", before, len(d.keys))
+	}
+	d.W.startAll(d.W.Nodes...)
+	if err := d.Await("the others are back", 20*time.Second, d.Settled); err != nil {
+		t.Fatal(err)
+	}
+	if after := d.readable(t); after != before {
+		t.Errorf("%d records after the others came back, %d before: their copies are of a history that was given up", after, before)
+	}
+}
+
+func TestAForcedRosterBesideAMajorityEnds(t *testing.T) {
+	d := disasterWorld(t, SpaceConfig{RF: 3}, SpaceConfig{RF: 4})
+	d.W.rifts = true
+	d.groups([]cluster.NodeID{1, 2}, []cluster.NodeID{3, 4, 5})
+	if err := d.alike(3, 4, 5); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.Await("a View of the smaller side", 10*time.Second, func() bool { return d.W.Node(2).View().Principal() == 2 }); err != nil {
+		t.Fatal(err)
+	}
+	d.command(t, func(*member.Node) (string, error) {
+		return d.W.Node(2).proc.core.SetRoster(spaceName(0), member.RosterChange{Nodes: []cluster.NodeID{1, 2}, Force: true})
+	})
+	if err := d.Await("the smaller side serves by force", 10*time.Second, func() bool { return d.W.Node(1).proc.spaces[0].Strong().Open }); err != nil {
+		t.Fatal(err)
+	}
+	written := map[*key]uint64{} // in the available namespace, and only on the smaller side
+	for _, k := range d.keys {
+		if k.space == 1 && (d.serves(d.W.Node(1), k) || d.serves(d.W.Node(2), k)) {
+			if err := d.doAll(d.Clients[0], verbPut, []*key{k}); err != nil {
+				t.Fatal(err)
+			}
+			written[k] = k.acts[len(k.acts)-1].id
+		}
+	}
+	d.W.Net.HealAll()
+	if err := d.Await("the smaller side has stopped", 10*time.Second, func() bool { return !d.W.Node(1).Up && !d.W.Node(2).Up && d.Settled() }); err != nil {
+		t.Fatal(err)
+	}
+	if n := d.readable(t); n != len(d.keys) {
+		t.Errorf("%d of %d records are left", n, len(d.keys))
+	}
+	lost := 0
+	for k, id := range written {
+		if k.acts[len(k.acts)-1].saw.id != id {
+			lost++
+		}
+	}
+	if lost > 0 || len(written) == 0 {
+		t.Errorf("the available namespace has lost %d of the %d writes of the smaller side", lost, len(written))
+	}
+}

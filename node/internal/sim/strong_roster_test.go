@@ -1,0 +1,49 @@
+package sim
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/member"
+)
+
+// A change of the roster that comes at any moment of a View change is refused, or
+// carried out.
+func TestAChangeOfTheRosterIsNeverForgotten(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	accepted, refused := 0, 0
+	for seed := range uint64(24) {
+		d, err := strongWorld(seed+1, 2, 8)
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := []cluster.NodeID{1, 2, 3}
+		d.W.Node(4).Crash(false)
+		d.W.step("the View changes", func() bool { return d.W.Node(5).Membership.Frozen() || d.W.Node(5).View().Index(4) < 0 })
+		_ = d.W.Run(time.Duration(seed) * time.Millisecond / 2) // an error shows in W.Err
+		n := d.W.Node(d.W.Node(5).View().Principal())
+		_, err = n.proc.core.SetRoster(spaceName(0), member.RosterChange{Nodes: want})
+		n.turn()
+		n.plan()
+		if err != nil {
+			refused++
+			continue
+		}
+		accepted++
+		_ = d.Await("the roster is in force", 5*time.Second, func() bool {
+			s := n.proc.spaces[0].Strong()
+			return s.Open && slices.Equal(votersOf(s.Roster.Voters), want)
+		})
+		if d.W.Err != nil {
+			t.Errorf("seed %d: %v", seed+1, d.W.Err)
+		}
+		d.Close()
+	}
+	if accepted < 12 {
+		t.Errorf("%d changes were accepted and %d refused: that proves little", accepted, refused)
+	}
+}

@@ -1,0 +1,378 @@
+package sim
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/hlc"
+	"headroom/node/internal/member"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/internal/protocol/wallclock"
+	"headroom/node/record"
+	"headroom/node/retention"
+	"headroom/node/storage"
+	"headroom/node/wire"
+)
+
+const (
+	day = 24 * time.Hour
+	// A device has timelineBlocks write blocks of timelineBlock bytes.
+	timelineBlocks, timelineBlock = 64, 16 << 10
+)
+
+// The namespaces of a timeline.
+const (
+	durableSpace = iota // an AP namespace without eviction
+	strongSpace
+	cacheSpace // an AP namespace in which every record has a TTL and may be evicted
+)
+
+// timelinePads are the sizes of the values, by namespace.
+var timelinePads = [...]int{durableSpace: 300, strongSpace: 300, cacheSpace: 8}
+
+// timeline runs a cluster for days or weeks with the production values of all periods. It keeps
+// the expected state of every record by the true time, which no node knows.
+type timeline struct {
+	*Data
+	r       *rand.Rand
+	records []*expected
+	step    func() // called for every 10 ms in which the nodes run; may be nil
+	through *Node  // the node that receives all requests; nil: any node that serves
+	checked int    // reads that have confirmed an expectation
+	// bootedAt is when the cluster last started after a downtime of all nodes.
+	bootedAt cluster.Instant
+	// side limits the nodes that receive requests; nil: no limit.
+	side []*Node
+}
+
+// expected is the last acknowledged state of a record.
+type expected struct {
+	space     int
+	digest    record.Digest
+	value     uint64          // zero if the record is deleted
+	writtenAt cluster.Instant // of the last write or delete
+	expiresAt cluster.Instant // cluster.Never without a TTL
+	unknown   bool            // the last write may or may not have been applied
+}
+
+// expirySlack covers the rounding of expiries to seconds, and the time that a request takes.
+const expirySlack = 5 * time.Second
+
+func (x *expected) live(now cluster.Instant) bool {
+	return !x.unknown && x.value != 0 && now.Add(expirySlack) < x.expiresAt
+}
+
+func (x *expected) String() string {
+	return fmt.Sprintf("record %x of namespace %d, last written at %v", x.digest[:12], x.space, x.writtenAt)
+}
+
+var timelineDevices = DeviceConfig{Devices: 1, Blocks: timelineBlocks, WriteBlock: timelineBlock,
+	CommitToDevice: true, Latency: 200 * time.Microsecond}
+
+// newTimeline starts a cluster whose namespaces are on devices and lose nothing in a crash.
+func newTimeline(nodes int, seed uint64, log func(string), cacheLimit int64) *timeline {
+	devices := timelineDevices
+	spaces := []SpaceConfig{{RF: 2, DeviceConfig: devices}, {RF: 2, Strong: true, DeviceConfig: devices}}
+	if cacheLimit > 0 {
+		spaces = append(spaces, SpaceConfig{RF: 2, MemoryLimit: cacheLimit, DeviceConfig: devices})
+	}
+	return startTimeline(Config{Nodes: nodes, Seed: seed, Log: log}, spaces)
+}
+
+func startTimeline(cfg Config, spaces []SpaceConfig) *timeline {
+	cfg.Net.Refuse = true
+	d := NewData(cfg, DataConfig{Spaces: spaces, Shards: 1, ReapEvery: retention.ReapLap})
+	d.prompt = true
+	d.pids = slices.DeleteFunc(d.pids, func(pid int) bool { return pid == 0 }) // raid uses it
+	_ = d.Start()                                                              // errors of the timeline's methods are in W.Err
+	return &timeline{Data: d, r: rand.New(rand.NewPCG(cfg.Seed, 0xc10c))}
+}
+
+// run lets the nodes run for d.
+func (t *timeline) run(d time.Duration) {
+	for ; d > 0 && t.W.Err == nil; d -= 10 * time.Millisecond {
+		if t.step != nil {
+			t.step()
+		}
+		_ = t.W.Run(10 * time.Millisecond)
+	}
+}
+
+// skip lets d pass without the cost of its heartbeats: all nodes are paused meanwhile, and their
+// clocks run. Afterwards they run until their timers have fired.
+func (t *timeline) skip(d time.Duration) {
+	nodes := slices.DeleteFunc(slices.Collect(t.W.live()), func(n *Node) bool { return n.Paused })
+	for _, n := range nodes {
+		n.Pause()
+	}
+	_ = t.W.Run(d)
+	for _, n := range nodes {
+		n.Resume()
+	}
+	t.run(300 * time.Millisecond)
+}
+
+// idle lets d pass, with the nodes running briefly at least every six hours and at the end.
+func (t *timeline) idle(d time.Duration) {
+	for ; d > 0; d -= 6 * time.Hour {
+		t.skip(min(d, 6*time.Hour))
+	}
+	t.skip(retention.ReapLap)
+}
+
+// raid frees the index entries that the reaper had to keep because an older version of the record
+// was on a device. First it overwrites the devices' free blocks, as a busy node would.
+func (t *timeline) raid() {
+	filler, data := record.Digest{19: 1}, body(0, timelineBlock/2)
+	t.eachSpace(func(s *space) {
+		for range 2 * timelineBlocks {
+			t.writes++
+			m := record.Meta{Version: record.Version{Stamp: hlc.Stamp(t.writes)}, Expiry: 1}
+			_ = s.store.Put(&filler, m, data) // a full node overwrites less
+			_ = s.store.Flush()
+			s.store.Defragment()
+			s.store.Write()
+		}
+		s.store.Drop(filler.Partition())
+		s.store.Raid(func() bool { return true })
+	})
+}
+
+// settle waits until all running nodes share a view and have finished their migrations.
+func (t *timeline) settle() {
+	_ = t.Await("one view without migrations", time.Minute, func() bool {
+		t.run(10 * time.Millisecond)
+		for n := range t.W.live() {
+			p := n.proc.core.OwnProgress()
+			if p.Declined && t.W.Fired[FaultNoRoom] == 0 {
+				t.W.note(FaultNoRoom)
+			}
+			if p.Moving || p.Unavailable > 0 || n.View() == nil || p.View != n.View().Key {
+				return false
+			}
+		}
+		return t.W.OneView()
+	})
+	t.run(1200 * time.Millisecond) // the nodes exchange their progress and store their state
+}
+
+// stop ends a node by a crash or gracefully.
+func (t *timeline) stop(n *Node, crash bool) {
+	if crash {
+		t.W.note(FaultCrash)
+		n.Crash(false)
+		return
+	}
+	t.W.note(FaultLeave)
+	t.Leave(n, 2*time.Second)
+	_ = t.Await("the node leaves", 10*time.Second, func() bool { return !n.Up })
+}
+
+// restart stops nodes together, and starts them again after some downtime.
+func (t *timeline) restart(down time.Duration, nodes ...*Node) {
+	for _, n := range nodes {
+		t.stop(n, true)
+	}
+	t.skip(down)
+	for _, n := range nodes {
+		n.Start()
+	}
+}
+
+// isolate cuts all links of a node.
+func (t *timeline) isolate(n *Node) {
+	for _, o := range t.W.Nodes {
+		t.W.Net.Cut(n.ID, o.ID)
+		t.W.Net.Cut(o.ID, n.ID)
+	}
+}
+
+// request is an operation on a record. done gets the reply.
+type request struct {
+	*expected
+	kind wire.Kind
+	ttl  time.Duration // zero: the record never expires
+	done func(r *wire.Reply)
+}
+
+// send runs requests on different records through random nodes that serve, and waits for all replies.
+func (t *timeline) send(list []request) {
+	for len(list) > 0 && t.W.Err == nil {
+		batch := list[:min(len(list), 32)]
+		list = slices.Clip(list[len(batch):])
+		var serving []*Node
+		if t.Await("a node serves", 10*time.Second, func() bool {
+			serving = slices.DeleteFunc(slices.Collect(t.W.live()), func(n *Node) bool {
+				return n.Paused || !n.Serves() || t.side != nil && !slices.Contains(t.side, n)
+			})
+			return len(serving) > 0
+		}) != nil {
+			return
+		}
+		waiting := len(batch)
+		for _, q := range batch {
+			n := cmp.Or(t.through, serving[t.r.IntN(len(serving))])
+			r := wire.Request{Namespace: uint8(q.space), Digest: q.digest, TTL: wire.TTLNever}
+			if q.ttl != 0 {
+				r.TTL = uint32(q.ttl / time.Second)
+			}
+			if q.kind == wire.KindPut {
+				r.Body = body(q.value, timelinePads[q.space])
+			}
+			n.proc.core.Ask(&txn.Request{Kind: q.kind, Request: r, Deadline: n.Now().Add(opTimeout), From: txn.Origin{Conn: replyFunc(func(r *wire.Reply) {
+				if waiting--; r.Status == wire.StatusBusy {
+					list = append(list, q)
+				} else {
+					q.done(r)
+				}
+			})}})
+			n.proc.beat(true)
+			n.plan()
+		}
+		_ = t.Await("replies", 10*time.Second, func() bool { t.run(10 * time.Millisecond); return waiting == 0 })
+	}
+}
+
+// change returns a put or delete that updates the expectation.
+func (t *timeline) change(x *expected, kind wire.Kind, ttl time.Duration) request {
+	before := *x
+	t.writes++
+	x.value, x.writtenAt, x.expiresAt, x.unknown = t.writes, t.W.now, cluster.Never, false
+	if kind == wire.KindDelete {
+		x.value = 0
+	} else if ttl != 0 {
+		x.expiresAt = t.W.now.Add(ttl)
+	}
+	return request{x, kind, ttl, func(r *wire.Reply) {
+		switch r.Status {
+		case wire.StatusOK:
+			t.Stats.Acked++
+		case wire.StatusNotFound:
+			if before.live(t.W.now) && x.space != cacheSpace {
+				t.W.fail("%v is lost", &before)
+			}
+		case wire.StatusStopWrites:
+			t.Stats.Stopped++
+			*x = before
+		default:
+			t.Stats.InDoubt++
+			x.unknown = true
+		}
+	}}
+}
+
+// insert writes count new records.
+func (t *timeline) insert(space, count int, ttl time.Duration) (added []*expected) {
+	var list []request
+	for range count {
+		x := &expected{space: space}
+		binary.LittleEndian.PutUint16(x.digest[:], uint16(t.pids[t.r.IntN(len(t.pids))]))
+		binary.LittleEndian.PutUint64(x.digest[4:], t.r.Uint64())
+		added, list = append(added, x), append(list, t.change(x, wire.KindPut, ttl))
+	}
+	t.records = append(t.records, added...)
+	t.send(list)
+	return added
+}
+
+// delete deletes records.
+func (t *timeline) delete(records []*expected) {
+	var list []request
+	for _, x := range records {
+		list = append(list, t.change(x, wire.KindDelete, 0))
+	}
+	t.send(list)
+}
+
+// audit reads records through the cluster. It fails if one that should be there is missing or
+// outdated, or if one is there that was deleted or has expired. It returns the evicted records.
+func (t *timeline) audit(records []*expected) (evicted []*expected) {
+	var list []request
+	for _, x := range records {
+		if x.unknown {
+			continue
+		}
+		list = append(list, request{expected: x, kind: wire.KindGet, done: func(r *wire.Reply) {
+			var got sight
+			got.contents(record.Bins(r.Bins))
+			found, now := r.Status == wire.StatusOK, t.W.now
+			switch t.checked++; {
+			case !found && r.Status != wire.StatusNotFound:
+				t.W.fail("%v cannot be read: %v", x, r.Status)
+			case !found && x.live(now) && x.space == cacheSpace:
+				evicted = append(evicted, x)
+			case !found && x.live(now):
+				t.W.fail("%v is lost", x)
+			case found && x.value == 0:
+				t.W.fail("%v was deleted or evicted, and has come back", x)
+			case found && got.id != x.value:
+				t.W.fail("%v has value %d, want %d", x, got.id, x.value)
+			case found && now > t.visibleUntil(x):
+				t.W.fail("%v is still there, although it expired at %v", x, x.expiresAt)
+			}
+		}})
+	}
+	t.send(list)
+	t.Stats.Reads += len(list)
+	return evicted
+}
+
+// visibleUntil is the latest time at which a read may return a record.
+func (t *timeline) visibleUntil(x *expected) cluster.Instant {
+	switch {
+	case x.expiresAt == cluster.Never:
+		return cluster.Never
+	case x.space == strongSpace: // until the master has proven its time and deletes the record
+		return max(x.expiresAt, t.bootedAt).Add(wallclock.Probation + 2*retention.ReapLap)
+	}
+	return x.expiresAt.Add(expirySlack)
+}
+
+// checkMemory fails if a node stores too many expired records and old tombstones. Such an entry
+// stays while a block that is mostly live holds an older version, so their number is bounded by
+// the live records, plus slack. Call it when the nodes have run for longer than wallclock.Probation.
+func (t *timeline) checkMemory(slack int) {
+	t.raid()
+	nowMS := (wallStart + int64(t.W.now)) / 1e6
+	t.eachSpace(func(s *space) {
+		live, overdue := 0, 0
+		var example record.Meta
+		for _, pid := range t.pids {
+			var cursor storage.Cursor
+			for done := false; !done; {
+				cursor, done = s.store.Each(pid, cursor, 256, func(_ *record.Digest, m *record.Meta) {
+					age := time.Duration(nowMS-m.Version.Stamp.Millis()) * time.Millisecond
+					if m.Tombstone && age > member.TombstoneHorizon+time.Hour || m.Expired(uint32(nowMS/1000)-3600) {
+						overdue, example = overdue+1, *m
+					} else {
+						live++
+					}
+				})
+			}
+		}
+		if overdue > live/2+slack {
+			t.W.fail("node%d stores %d dead entries of namespace %d beside %d others, such as %+v", s.p.n.ID, overdue, s.id, live, example)
+		}
+	})
+}
+
+// verdict is the state of a node's clock.
+func (n *Node) verdict() wallclock.Verdict { return n.proc.core.Clock().Verdict }
+
+// expectWithdrawn fails unless a node is out of service, says why, and is in no other node's view.
+func (t *timeline) expectWithdrawn(n *Node, want wallclock.Verdict) {
+	state := n.proc.core.Clock()
+	if state.Verdict != want || n.Serves() || member.ClockProblem(&state) == "" {
+		t.W.fail("node%d, whose clock is off by %v, has the verdict %v and serves: %v; want %v", n.ID, n.Wall, state.Verdict, n.Serves(), want)
+	}
+	for o := range t.W.live() {
+		if o.Serves() && o.View().Index(n.ID) >= 0 {
+			t.W.fail("node%d serves in %v, with node%d", o.ID, o.View(), n.ID)
+		}
+	}
+}

@@ -1,0 +1,328 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// Operator actions of the scenarios in this file, as counted in World.Fired.
+const (
+	actionTruncate = "truncate"
+	actionExpiry   = "expiry during a cut link"
+)
+
+var truncation = scenario{"truncation", onClusters(runTruncation)}
+
+// replyFunc is a member.Caller.
+type replyFunc func(r *wire.Reply)
+
+func (f replyFunc) Replied(_ uint64, r *wire.Reply) { f(r) }
+
+// anyNode returns a random node if it is running, else nil.
+func (x *linked) anyNode() *Node {
+	if n := x.W.Nodes[x.s.rand.IntN(len(x.W.Nodes))]; n.Up && !n.Paused {
+		return n
+	}
+	return nil
+}
+
+// ask sends a request to a random node, and reports whether that node is running.
+func (x *linked) ask(kind wire.Kind, q wire.Request, reply replyFunc) bool {
+	n := x.anyNode()
+	if n == nil {
+		return false
+	}
+	n.proc.core.Ask(&txn.Request{Kind: kind, Request: q, From: txn.Origin{Conn: reply}})
+	n.proc.beat(true)
+	n.plan()
+	return true
+}
+
+// truncate gives a node the operator's command.
+func (x *linked) truncate(n *Node, set string, done func(error)) {
+	x.W.note(actionTruncate)
+	n.proc.spaces[0].Truncate(set, 0, done)
+	n.turn()
+	n.plan()
+}
+
+// interval is when an operation ran. end is cluster.Never until it has been acknowledged.
+type interval struct{ begin, end cluster.Instant }
+
+// counterLoad increments and reads counters, and truncates their sets.
+type counterLoad struct {
+	x           *linked
+	increments  [][]*interval // by key
+	truncations map[string][]*truncationRun
+	waitUntil   []cluster.Instant // by key: its last request may be in flight until then
+}
+
+// truncationRun is one command. If it is not acknowledged, it takes effect before latest or never.
+type truncationRun struct {
+	interval
+	latest cluster.Instant
+}
+
+func setOf(key int) string { return []string{"a", "b", ""}[key%3] }
+
+// bounds returns the values that a counter may show to a request that ran during at. An
+// increment is gone if it ended before an acknowledged truncation began. It must be counted if
+// it began after every truncation that may have taken effect.
+func (c *counterLoad) bounds(key int, at interval) (least, most int64) {
+	var cleared, safe cluster.Instant
+	for _, t := range slices.Concat(c.truncations[setOf(key)], c.truncations[""]) {
+		if t.end < at.begin {
+			cleared = max(cleared, t.begin)
+		}
+		safe = max(safe, min(t.end, t.latest))
+	}
+	for _, inc := range c.increments[key] {
+		if inc.end >= cleared {
+			most++
+		}
+		if inc.begin > safe && inc.end < at.begin {
+			least++
+		}
+	}
+	return least, most
+}
+
+// access increments or reads a counter, and checks the value in the reply.
+func (c *counterLoad) access(key int, increment bool) {
+	w := c.x.W
+	if w.now < c.waitUntil[key] {
+		return
+	}
+	at := &interval{w.now, cluster.Never}
+	kind, q := wire.KindGet, wire.Request{Digest: c.x.s.keys[key], TTL: wire.TTLNever}
+	if increment {
+		kind, c.increments[key] = wire.KindOperate, append(c.increments[key], at)
+		q.Body, _ = wire.AppendOps(nil, setOf(key), record.Value{}, []record.Op{{Kind: record.OpAdd, Bin: "v", Value: record.Int(1)}, {Kind: record.OpRead, Bin: "v"}})
+	}
+	c.waitUntil[key] = w.now.Add(opTimeout + time.Second)
+	sent := c.x.ask(kind, q, func(r *wire.Reply) {
+		if c.waitUntil[key] = 0; r.Status == wire.StatusInDoubt {
+			return
+		}
+		if at.end = w.now; r.Status != wire.StatusOK && r.Status != wire.StatusNotFound {
+			c.forget(key, at)
+			return
+		}
+		c.x.s.Acked++
+		got := counterIn(kind, r)
+		if least, most := c.bounds(key, *at); got < least || got > most {
+			w.fail("counter %d of set %q is %d, want %d to %d", key, setOf(key), got, least, most)
+		}
+	})
+	if !sent {
+		c.waitUntil[key] = 0
+		c.forget(key, at)
+	}
+}
+
+// counterIn returns the value in the reply to a get or operate, zero if there is no record.
+func counterIn(kind wire.Kind, r *wire.Reply) (value int64) {
+	bins, _ := wire.ParseResults(r.Bins)
+	if kind == wire.KindGet {
+		bins = slices.Collect(record.Bins(r.Bins).All())
+	}
+	for _, b := range bins {
+		value, _ = b.Value.Int()
+	}
+	return value
+}
+
+// forget drops an increment that was certainly not applied.
+func (c *counterLoad) forget(key int, inc *interval) {
+	c.increments[key] = slices.DeleteFunc(c.increments[key], func(i *interval) bool { return i == inc })
+}
+
+// load runs random requests for d.
+func (c *counterLoad) load(d time.Duration) error {
+	s := c.x.s
+	for end := s.now.Add(d); s.now < end; {
+		c.access(s.rand.IntN(len(s.keys)), s.rand.IntN(3) > 0)
+		if err := s.Run(time.Duration(1+s.rand.IntN(4)) * time.Millisecond); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// truncate truncates a set. acked is called soon after the acknowledgement, with the node that gave it.
+func (c *counterLoad) truncate(set string, acked func(n *Node)) {
+	w, n := c.x.W, c.x.anyNode()
+	if n == nil {
+		return
+	}
+	t := &truncationRun{interval{w.now, cluster.Never}, w.now.Add(10 * time.Second)}
+	c.truncations[set] = append(c.truncations[set], t)
+	for key := range c.increments { // so that the truncation overtakes writes in flight
+		w.After(time.Duration(c.x.s.rand.IntN(8000))*time.Microsecond, func() { c.access(key, true) })
+	}
+	c.x.truncate(n, set, func(err error) {
+		if err == nil {
+			t.end = w.now
+			w.After(0, func() { acked(n) })
+		}
+	})
+}
+
+// runTruncation truncates sets of counters under load, in an available or strong namespace, in
+// memory or on devices. Nodes crash or pause before, during and after a truncation. The node
+// that acknowledged it may crash at once, and with commit-to-device all nodes may.
+func runTruncation(seed uint64, log func(string)) (*Clusters, error) {
+	r := rand.New(rand.NewPCG(seed, 80))
+	space := SpaceConfig{RF: 2, Strong: r.IntN(3) == 0}
+	if r.IntN(2) == 0 {
+		space.DeviceConfig = DeviceConfig{Devices: 1, Blocks: 96, WriteBlock: 4096, CommitToDevice: r.IntN(3) > 0, Latency: 200 * time.Microsecond}
+	}
+	s := NewClusters(1, Config{Nodes: 3 + r.IntN(2), Seed: seed, Log: log, Net: NetConfig{Refuse: true, SlowFrame: 0.1}},
+		DataConfig{Spaces: []SpaceConfig{space}, Parts: 6, Keys: 24, Skew: time.Second, ReapEvery: time.Duration(100+r.IntN(3000)) * time.Millisecond})
+	if err := s.Start(); err != nil {
+		return s, err
+	}
+	x := s.all[0]
+	c := &counterLoad{x, make([][]*interval, len(s.keys)), map[string][]*truncationRun{}, make([]cluster.Instant, len(s.keys))}
+	healthy := func() bool { return x.whole() && (!space.Strong || x.undivided()) }
+	if err := s.Run(time.Second); err != nil { // a strong namespace gets its roster
+		return s, err
+	}
+	// If a View change meets the first write of a partition, its replica has to be filled, and a crash
+	// at that moment leaves the partition unavailable. So all partitions get records first.
+	for key := range s.keys {
+		c.access(key, true)
+	}
+	if err := s.Run(time.Second); err != nil {
+		return s, err
+	}
+	for range 5 {
+		acked := func(*Node) {}
+		switch r.IntN(4) {
+		case 0:
+			x.oneFault(r)
+		case 1:
+			x.W.After(time.Duration(r.IntN(20))*time.Millisecond, func() { x.oneFault(r) })
+		case 2:
+			acked = func(n *Node) { x.crashFor(n, 500*time.Millisecond) }
+		case 3:
+			acked = func(*Node) { x.powerCut(space.CommitToDevice) }
+		}
+		if err := c.load(time.Duration(r.IntN(200)) * time.Millisecond); err != nil {
+			return s, err
+		}
+		c.truncate(setOf(r.IntN(3)), acked)
+		for end := s.now.Add(40 * time.Second); ; {
+			if err := c.load(2 * time.Second); err != nil {
+				return s, err
+			}
+			if healthy() {
+				break
+			}
+			if s.now > end {
+				return s, fmt.Errorf("no full redundancy 40 s after a truncation: %s", x.W.describe())
+			}
+		}
+	}
+	if err := s.settle(); err != nil { // which waits for the sweep
+		return s, err
+	}
+	return s, x.CheckStores()
+}
+
+func (x *linked) crashFor(n *Node, d time.Duration) {
+	n.Crash(false)
+	x.W.After(d, n.Start)
+}
+
+// powerCut crashes all nodes at once, if that loses no acknowledged write.
+func (x *linked) powerCut(durable bool) {
+	if !durable {
+		return
+	}
+	for _, n := range x.W.Nodes {
+		x.crashFor(n, 100*time.Millisecond)
+	}
+}
+
+// runExpiryDuringCut cuts the links between clusters while their clients write with and without
+// a TTL and touch records, an operator truncates, and nodes fail. The cut outlasts the TTLs.
+// Afterwards the clusters must be equal, and no truncated write may be back.
+func runExpiryDuringCut(seed uint64, log func(string)) (*Clusters, error) {
+	r := rand.New(rand.NewPCG(seed, 81))
+	n := 2 + r.IntN(2)
+	s := NewClusters(n, Config{Nodes: 2 + r.IntN(2), Seed: seed, Log: log, Net: NetConfig{Refuse: true}},
+		DataConfig{Parts: 6, Keys: 90, Skew: 200 * time.Millisecond, ReapEvery: time.Duration(300+r.IntN(4000)) * time.Millisecond})
+	if r.IntN(2) == 0 {
+		s.Ships = func(from, to int) bool { return (from+1)%n == to }
+	}
+	if err := s.Start(); err != nil {
+		return s, err
+	}
+	s.Expires = true
+	var truncated []map[record.Digest]record.Version
+	if err := s.Run(2 * time.Second); err != nil { // the links catch up
+		return s, err
+	}
+	for range 2 {
+		for i := range n * n {
+			s.Cut(i/n, i%n, true)
+		}
+		s.all[0].W.note(actionExpiry)
+		for range 4 {
+			if err := s.actDuringCut(r, s.all[r.IntN(n)], &truncated); err != nil {
+				return s, err
+			}
+		}
+		rest := time.Duration(3000+r.IntN(2000)) * time.Millisecond
+		if r.IntN(8) == 0 { // long enough for the reaper to decide about the expired records
+			rest += time.Duration(30+r.IntN(45)) * time.Second
+		}
+		if err := s.Run(rest); err != nil {
+			return s, err
+		}
+		if err := s.settle(); err != nil {
+			return s, err
+		}
+	}
+	for _, versions := range truncated {
+		for i, d := range s.keys {
+			if h := s.all[0].held(&d); h.id != 0 && !h.version.Later(versions[d]) {
+				return s, fmt.Errorf("key %d has write %d, which was truncated", i, h.id)
+			}
+		}
+	}
+	return s, nil
+}
+
+// actDuringCut lets the clients and the operator of one cluster act. For each acknowledged
+// truncation it adds the versions that were acknowledged before to truncated.
+func (s *Clusters) actDuringCut(r *rand.Rand, x *linked, truncated *[]map[record.Digest]record.Version) error {
+	if x.whole() && r.IntN(2) == 0 {
+		x.oneFault(r)
+	}
+	s.TTL = uint32(r.IntN(3)) // zero: never expires
+	if err := s.load(time.Duration(100+r.IntN(400))*time.Millisecond, 8*time.Millisecond, x.index); err != nil {
+		return err
+	}
+	for range r.IntN(10) {
+		x.ask(wire.KindTouch, wire.Request{Digest: s.keys[r.IntN(len(s.keys))], TTL: []uint32{1, 2, wire.TTLNever}[r.IntN(3)]}, func(*wire.Reply) {})
+	}
+	if n := x.anyNode(); n != nil && r.IntN(4) == 0 {
+		before := maps.Clone(x.floor)
+		x.truncate(n, "", func(err error) {
+			if err == nil {
+				*truncated = append(*truncated, before)
+			}
+		})
+	}
+	return s.Run(200 * time.Millisecond)
+}

@@ -1,0 +1,223 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/wallclock"
+	"headroom/node/wire"
+)
+
+var weeks = scenario{"weeks", onData(runWeeks)}
+
+// The faults of the scenario, as counted in World.Fired.
+const (
+	faultWrongBoot   = "wrong clock at boot"
+	faultLongAbsence = "absence of more than a day"
+	faultColdStart   = "restart of all nodes"
+)
+
+const (
+	weeksLast = 21 * day
+	// keptPerNode is how many replicas of records without a TTL a node holds. They fill about two
+	// thirds of its device's limit, so the nodes lack the space for those of an absent node.
+	keptPerNode = 1250
+	// A node starts to evict at about 700 records of the cache.
+	weeksCacheLimit, weeksEvictUsed = 256 << 10, 15
+	weeksCacheTTL                   = 60 * day
+)
+
+// weeksRun is the state of the scenario.
+type weeksRun struct {
+	*timeline
+	kept, cached []*expected // the records without a TTL and those of the cache, oldest first
+	// cacheFloor is how many of the cache's newest records must never be evicted. It is a third of
+	// what the full cache held at first, which allows for the eviction while a node is absent.
+	cacheFloor int
+}
+
+// runWeeks runs a cluster for three weeks, through all faults that involve the passing of time.
+// After each fault, every record must be as its last acknowledged write and the true time say.
+func runWeeks(seed uint64, log func(string)) (*Data, int, error) {
+	nodes := 3 + int(seed%2)
+	w := &weeksRun{timeline: newTimeline(nodes, seed, log, weeksCacheLimit)}
+	w.step = func() {
+		for n := range w.W.live() {
+			if e := n.proc.spaces[cacheSpace].Eviction; !n.Paused {
+				e.SetThreshold(weeksEvictUsed)
+				e.Step()
+				n.plan()
+			}
+		}
+	}
+	w.kept = w.insert(durableSpace, keptPerNode*nodes/2, 0)
+	w.cached = w.insert(cacheSpace, 600*nodes, weeksCacheTTL)
+	w.settle()
+	evicted := len(w.audit(w.cached))
+	if w.cacheFloor = (len(w.cached) - evicted) / 3; evicted == 0 || w.cacheFloor < 50*nodes {
+		w.W.fail("the full cache holds %d of %d records", len(w.cached)-evicted, len(w.cached))
+	}
+	episodes := []func(){w.wrongBoot, w.clockStep, w.absence, w.absence, w.coldStart, w.quietDays}
+	faults := 0
+	for w.W.now.Sub(0) < weeksLast && w.W.Err == nil {
+		for _, i := range w.r.Perm(len(episodes)) {
+			w.load()
+			episodes[i]()
+			w.settle()
+			w.idle(0)
+			w.check()
+			faults++
+		}
+	}
+	return w.Data, faults, w.W.Err
+}
+
+// load inserts, overwrites and deletes records in all namespaces.
+func (w *weeksRun) load() {
+	w.delete(w.kept[:60])
+	w.kept = append(w.kept[60:], w.insert(durableSpace, 60, 0)...)
+	for _, space := range []int{durableSpace, strongSpace} {
+		added := w.insert(space, 20, []time.Duration{time.Hour, day, 3 * day}[w.r.IntN(3)])
+		w.delete(added[:4])
+		w.send([]request{w.change(added[4], wire.KindPut, 10*time.Minute), w.change(added[5], wire.KindPut, 5*day)})
+	}
+	w.cached = append(w.cached, w.insert(cacheSpace, 150, weeksCacheTTL)...)
+	w.run(100 * time.Millisecond)
+}
+
+// check reads all records, except those of the cache that were evicted long ago.
+func (w *weeksRun) check() {
+	w.expectNothingSetAside()
+	w.cached = w.cached[max(0, len(w.cached)-5*w.cacheFloor):]
+	others := slices.DeleteFunc(slices.Clone(w.records), func(x *expected) bool { return x.space == cacheSpace })
+	newest := w.cached[len(w.cached)-w.cacheFloor:]
+	for _, x := range w.audit(append(others, w.cached...)) {
+		if x.value = 0; slices.Contains(newest, x) {
+			w.W.fail("%v was evicted without need: it is among the newest %d of the cache", x, w.cacheFloor)
+		}
+	}
+	w.eachSpace(func(s *space) {
+		if s.id == cacheSpace && (s.Eviction.Stalled() || s.store.Stats().StopWrites) {
+			w.W.fail("the cache of node%d is out of memory: %+v", s.p.n.ID, s.store.Stats())
+		}
+	})
+}
+
+func (w *weeksRun) anyNode() *Node { return w.W.Nodes[w.r.IntN(len(w.W.Nodes))] }
+
+func (w *weeksRun) clockError() time.Duration {
+	return []time.Duration{2 * day, 2 * day, 400 * day, 2 * time.Hour, -2 * day, -30 * 365 * day}[w.r.IntN(6)]
+}
+
+// correct sets a node's clock right, with or without a restart.
+func (w *weeksRun) correct(n *Node) {
+	if n.Wall = 0; w.r.IntN(2) == 0 {
+		w.restart(0, n)
+	}
+}
+
+// prolongDoubt allows for a clock that has been wrong from began until this moment. If the time of a
+// cold start was still unproven then, its probation starts again.
+func (w *weeksRun) prolongDoubt(began cluster.Instant) {
+	if began < w.bootedAt.Add(wallclock.Probation) {
+		w.bootedAt = w.W.now
+	}
+}
+
+// wrongBoot restarts a node with a wrong clock, which is corrected a minute or an hour later.
+func (w *weeksRun) wrongBoot() {
+	defer w.prolongDoubt(w.W.now)
+	w.W.note(faultWrongBoot)
+	n := w.anyNode()
+	w.bootWith(w.clockError(), n)
+	w.idle(time.Duration(w.r.IntN(2)) * time.Hour)
+	w.load()
+	w.correct(n)
+}
+
+// clockStep sets the clock of a running node wrong for an hour.
+func (w *weeksRun) clockStep() {
+	defer w.prolongDoubt(w.W.now)
+	w.W.note(FaultJump)
+	n := w.anyNode()
+	n.Wall = w.clockError()
+	w.run(2 * time.Second)
+	w.idle(time.Hour)
+	w.load()
+	w.correct(n)
+}
+
+// absence stops a node for 10 hours to 4 days. Meanwhile the others restart together.
+func (w *weeksRun) absence() {
+	away := []time.Duration{10 * time.Hour, 26 * time.Hour, 2 * day, 4 * day}[w.r.IntN(4)]
+	if away > day {
+		w.W.note(faultLongAbsence)
+	}
+	w.stop(w.anyNode(), w.r.IntN(2) == 0)
+	w.settle()
+	w.load()
+	w.load()
+	w.idle(away - time.Hour)
+	w.restart(0, slices.Collect(w.W.live())...)
+	w.settle()
+	w.idle(time.Hour)
+	w.raid()
+	for _, n := range w.W.Nodes {
+		n.Start()
+	}
+}
+
+// coldStart stops all nodes for a minute to 3 days, and starts them in random order. The first one
+// runs alone for a minute, and may have a wrong clock.
+func (w *weeksRun) coldStart() {
+	w.W.note(faultColdStart)
+	crash := w.r.IntN(2) == 0
+	for _, n := range w.W.Nodes {
+		w.stop(n, crash)
+	}
+	w.skip([]time.Duration{time.Minute, 12 * time.Hour, 3 * day}[w.r.IntN(3)])
+	order := w.r.Perm(len(w.W.Nodes))
+	first := w.W.Nodes[order[0]]
+	if w.r.IntN(2) == 0 {
+		w.W.note(faultWrongBoot)
+		first.Wall = w.clockError()
+	}
+	w.bootedAt = w.W.now
+	first.Start()
+	w.run(time.Second)
+	w.idle(0)
+	for _, i := range order[1:] {
+		w.W.Nodes[i].Start()
+		w.run(time.Duration(w.r.IntN(1500)) * time.Millisecond)
+	}
+	w.run(3 * time.Second)
+	w.correct(first)
+}
+
+// quietDays lets two days pass without faults. Then little but live records may be left.
+func (w *weeksRun) quietDays() {
+	w.idle(2*day + wallclock.Probation)
+	w.checkMemory(timelineBlock / 64) // a block of tombstones
+}
+
+func TestWeeksOfVirtualTime(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: run make test FULL=1")
+	}
+	for seed := range uint64(2) {
+		t.Run(fmt.Sprint("seed=", seed+1), func(t *testing.T) {
+			d, _, err := runWeeks(seed+1, nil)
+			t.Cleanup(func() { d.Close() })
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Logf("%v of virtual time, faults %v, %+v", d.W.now.Sub(0).Round(time.Hour), d.W.Fired, d.Stats)
+			if d.W.Fired[faultLongAbsence] == 0 || d.W.Fired[FaultNoRoom] == 0 || d.Stats.Reaped == 0 || d.Stats.InDoubt > d.Stats.Acked/100 {
+				t.Error("the run proves nothing")
+			}
+		})
+	}
+}

@@ -1,0 +1,220 @@
+// Package sim runs whole clusters deterministically, on one thread and in virtual time. The same
+// seed reproduces the same run, which Trace verifies. The package provides the clock, the
+// network, disks that survive crashes, fault injection, load and invariant checks. The nodes are
+// those of package member.
+//
+// Invariant: everything that happens is an event in one heap, and every random choice comes from
+// the World's Rand, so a run does not depend on the host machine.
+//
+// Start reading at World, then Node (node.go), process.go (a node's machine), Network
+// (network.go), Plan (fault.go) and check.go. For the data plane, read Data (data.go), client.go
+// and link.go, and the checks in history.go and converge.go.
+package sim
+
+import (
+	"bytes"
+	"fmt"
+	"iter"
+	"math/rand/v2"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/member"
+	"headroom/node/internal/protocol/heartbeat"
+	"headroom/node/wire"
+)
+
+// Config describes a World.
+type Config struct {
+	Nodes     int
+	Seed      uint64
+	Net       NetConfig
+	Interval  time.Duration // heartbeat; zero: its default
+	Seeds     int           // how many nodes every node has as seeds; zero: all
+	Multicast bool          // nodes announce themselves to all that no cut keeps them from
+	NoSeeds   bool
+	// Unchecked leaves out the invariants that are checked after each event. They cost
+	// the square of the number of nodes, which matters where cost is measured.
+	Unchecked bool
+	// Suspends lets half of the pauses stop all clocks of the node, too, as when its
+	// machine is suspended. Leases are worth nothing then, so use Unchecked.
+	Suspends bool
+	Racks    []cluster.RackID // by id − 1; missing: a rack of its own
+	Witness  cluster.NodeID   // votes and holds no copies; zero: none
+	// Log receives a line for each thing worth reading in a script; nil: none.
+	Log func(line string)
+}
+
+// World is one simulated cluster. It is used by one goroutine.
+type World struct {
+	cfg   Config
+	now   cluster.Instant
+	rand  *rand.Rand
+	queue eventHeap
+	order uint64
+	Nodes []*Node // by id − 1; behind them the twins
+	addrs []string
+	Net   *Network
+	data  *Data // nil: nodes have no namespaces
+	check checker
+	trace uint64
+	frame []byte // where the next frame is encoded
+	head  []byte // and what comes before its payload
+	arena []byte // where the next frames will lie
+	still int    // events at the present instant
+	acted bool   // a control plane carried out effects since the last checkAll
+	calm  bool   // Recover was called: faults under way do nothing more
+	rifts bool   // nodes may stop because a roster was forced beside another
+	// OnEvent, if not nil, is told what heartbeat tells each node.
+	OnEvent func(n *Node, e heartbeat.Event)
+	// OnFrame, if not nil, is told the kind of each frame that a node has handled.
+	OnFrame func(k wire.Kind)
+	// onStep, if not nil, is called at each step of a view change or a migration: see Node.step.
+	onStep func(n *Node, migration bool)
+	// Fired counts the faults that happened, by kind.
+	Fired map[string]int
+	// Events counts dispatched events.
+	Events int
+	// Err is the first violated invariant.
+	Err error
+}
+
+// NewWorld returns a World whose nodes are all down; Start them.
+func NewWorld(cfg Config) *World {
+	w := &World{cfg: cfg, rand: rand.New(rand.NewPCG(cfg.Seed, 0x5eed)), check: newChecker(), trace: fnvOffset, head: make([]byte, 0, 64), Fired: map[string]int{}}
+	w.Net = newNetwork(w, cfg.Net.withDefaults())
+	for i := range cfg.Nodes {
+		w.add(cluster.NodeID(i+1), fmt.Sprintf("10.0.0.%d:3000", i+1))
+	}
+	return w
+}
+
+// add adds a node that is down, on a host of its own.
+func (w *World) add(id cluster.NodeID, addr string) *Node {
+	n := &Node{w: w, ID: id, host: len(w.Nodes), dueAt: cluster.Never, ringsAt: cluster.Never}
+	n.rings = n.ring
+	w.addrs, w.Nodes = append(w.addrs, addr), append(w.Nodes, n)
+	return n
+}
+
+// Now is virtual time since the start of the world.
+func (w *World) Now() cluster.Instant { return w.now }
+
+// Node returns the node with that id.
+func (w *World) Node(id cluster.NodeID) *Node { return w.Nodes[id-1] }
+
+// live are the nodes that are up.
+func (w *World) live() iter.Seq[*Node] {
+	return func(yield func(*Node) bool) {
+		for _, n := range w.Nodes {
+			if n.Up && !yield(n) {
+				return
+			}
+		}
+	}
+}
+
+// After schedules fn; events at the same instant run in the order they were
+// scheduled.
+func (w *World) After(d time.Duration, fn func()) { w.at(w.now.Add(max(d, 0)), fn) }
+
+func (w *World) at(t cluster.Instant, fn func()) {
+	w.order++
+	w.queue.push(event{at: t, order: w.order, fn: fn})
+}
+
+// maxStill bounds the events at one instant: a burst is some hundreds.
+const maxStill = 100_000
+
+// Run lets d of virtual time pass, or stops at the first violation, which it
+// returns.
+func (w *World) Run(d time.Duration) error {
+	end := w.now.Add(d)
+	w.RunUntil(end, func() bool { return false })
+	return w.Err
+}
+
+// RunUntil runs until done says so (true) or the instant end (false).
+func (w *World) RunUntil(end cluster.Instant, done func() bool) bool {
+	for w.Err == nil && len(w.queue) > 0 && w.queue[0].at <= end {
+		e := w.queue.pop()
+		if w.Events++; e.at > w.now {
+			w.now, w.still = e.at, 0
+		}
+		if w.still++; w.still > maxStill {
+			w.fail("time stands still: %d events at one instant; a Deadline stays in the past", maxStill)
+		}
+		e.fn()
+		if w.acted && !w.cfg.Unchecked { // only control planes that act can break what it looks for
+			w.acted = false
+			w.checkAll()
+		}
+		if done() {
+			return true
+		}
+	}
+	if w.Err == nil {
+		w.now = max(w.now, end)
+	}
+	return false
+}
+
+// Trace is a hash of everything that happened so far.
+func (w *World) Trace() uint64 { return w.trace }
+
+// record folds what happened into the trace.
+func (w *World) record(what string, args ...uint64) {
+	h := fnvWord(fnvWord(fnvOffset, w.trace), uint64(w.now))
+	for i := range len(what) {
+		h = (h ^ uint64(what[i])) * fnvPrime
+	}
+	for _, a := range args {
+		h = fnvWord(h, a)
+	}
+	w.trace = h
+}
+
+// FNV-1a, of bytes and of words.
+const (
+	fnvOffset = 14695981039346656037
+	fnvPrime  = 1099511628211
+)
+
+func fnvWord(h, v uint64) uint64 {
+	h = (h ^ v) * fnvPrime
+	return h ^ h>>32 // else the high half of v would never reach the low one of h
+}
+
+// arenaSize is the memory for frames that is allocated at once: hundreds of them.
+const arenaSize = 16 << 10
+
+// header goes before the payload of frames that have one on the wire and need it. The
+// next call changes it.
+func (w *World) header(c member.Class, h wire.Header) []byte {
+	if w.head = w.head[:0]; c == member.Replication || h.Kind == wire.KindProgress {
+		w.head = wire.AppendU64(append(w.head, h.Flags), h.ID)
+	}
+	return w.head
+}
+
+// encode returns the payload of a frame, behind head.
+func (w *World) encode(head []byte, m member.Message) []byte {
+	w.frame = m.Append(append(w.frame[:0], head...))
+	n := len(w.frame)
+	if n > arenaSize/8 {
+		return bytes.Clone(w.frame)
+	}
+	if n > len(w.arena) {
+		w.arena = make([]byte, arenaSize)
+	}
+	b := w.arena[:n:n]
+	w.arena = w.arena[n:]
+	copy(b, w.frame)
+	return b
+}
+
+func (w *World) logf(format string, args ...any) {
+	if w.cfg.Log != nil {
+		w.cfg.Log(fmt.Sprintf("%7.1fms ", float64(w.now)/1e6) + fmt.Sprintf(format, args...))
+	}
+}

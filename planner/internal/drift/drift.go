@@ -1,0 +1,108 @@
+// Package drift measures a running cluster and compares it with its plan, so that a scheduled job
+// can warn before the cluster is too small. It reads the metrics of nodes, or observes a system
+// without reading its keys. Package analysis makes the comparison.
+//
+// The invariant to know: totals are compared only if they cover each node exactly once.
+//
+// Start reading at Check, then metrics.go.
+package drift
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"headroom/planner/analysis"
+	"headroom/planner/internal/observe"
+	"headroom/planner/planfile"
+	"headroom/planner/requirements"
+	"headroom/planner/store"
+	"headroom/planner/store/registry"
+	"headroom/workloads/exit"
+)
+
+// Config names the cluster to check. Exactly one of Metrics and System must be set.
+type Config struct {
+	// Metrics lists the URL of each node's metrics, for a store whose nodes export them.
+	Metrics []string
+	// System is the cluster of any other store. Its Watch is ignored.
+	System *observe.Config
+	// Interval is how long rates and growth are measured.
+	Interval time.Duration
+	// Within is how far ahead a data limit that fills up counts as exceeding the plan.
+	Within time.Duration
+}
+
+// Check compares the cluster with the recommendation of p. If it sees only a part of the cluster,
+// or a node twice, it returns a usage error.
+func Check(ctx context.Context, p *planfile.Plan, cfg Config) ([]planfile.DriftLine, error) {
+	if p.Best() == nil {
+		return nil, exit.Usagef("the plan has no recommendation to compare the cluster with")
+	}
+	s, err := registry.Open(p.Store)
+	if err != nil {
+		return nil, err
+	}
+	check := checks[s.Traits().Monitoring]
+	if check == nil {
+		return nil, exit.Usagef("drift does not support %s: run observe and plan to see its headroom", s.ID().Title())
+	}
+	return check(ctx, s, p, cfg)
+}
+
+// checks holds the implementation of Check for each monitoring interface.
+var checks = map[store.Monitoring]func(context.Context, store.Store, *planfile.Plan, Config) ([]planfile.DriftLine, error){
+	store.MetricsEndpoints: checkNodes,
+	store.InfoCommand:      checkSystem,
+}
+
+func checkNodes(ctx context.Context, s store.Store, p *planfile.Plan, cfg Config) ([]planfile.DriftLine, error) {
+	if cfg.System != nil || len(cfg.Metrics) == 0 {
+		return nil, exit.Usagef("the plan is for %s: give --metrics with the URL of each node's metrics, and no TARGET", s.ID().Title())
+	}
+	seen, err := readNodes(ctx, cfg.Metrics, cfg.Interval)
+	if err != nil {
+		return nil, err
+	}
+	return analysis.Drift(p, seen)
+}
+
+func checkSystem(ctx context.Context, s store.Store, p *planfile.Plan, cfg Config) ([]planfile.DriftLine, error) {
+	if cfg.System == nil || len(cfg.Metrics) > 0 {
+		return nil, exit.Usagef("the plan is for %s: give a TARGET such as redis://10.0.0.1:6379, and no --metrics", s.ID().Title())
+	}
+	seen, err := readSystem(ctx, *cfg.System, cfg.Interval)
+	if err != nil {
+		return nil, err
+	}
+	if found, err := registry.Open(seen.Today.Store); err != nil || !store.SameFamily(found, s) {
+		return nil, exit.Usagef("the plan is for %s, but the target is another kind of system", s.ID().Title())
+	}
+	return analysis.ShardDrift(s, p, seen, cfg.Within.Seconds()), nil
+}
+
+// essential lists the aspects without which the totals of a system would be too low.
+var essential = []requirements.Unknown{requirements.UnknownTopology, requirements.UnknownReplicas, requirements.UnknownRates}
+
+func readSystem(ctx context.Context, cfg observe.Config, interval time.Duration) (*requirements.Requirements, error) {
+	cfg.Watch, cfg.SkipSample = interval, true
+	seen, err := observe.Run(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
+	r, err := requirements.Parse("observed requirements", seen.Requirements(time.Now()))
+	if err != nil {
+		return nil, err
+	}
+	// A fault is reported as drift, even if it also hides a server.
+	if i := slices.IndexFunc(essential, r.Today.IsUnknown); i >= 0 && len(r.Today.Faults) == 0 {
+		errs := []error{fmt.Errorf("the view of the cluster is incomplete (unknown: %s), so the totals would be too low", essential[i])}
+		for _, w := range seen.AllWarnings() {
+			errs = append(errs, errors.New(w))
+		}
+		return nil, exit.Usage(errors.Join(errs...))
+	}
+	return r, nil
+}

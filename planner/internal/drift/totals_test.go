@@ -1,0 +1,78 @@
+package drift
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
+
+	"headroom/planner/analysis"
+	"headroom/planner/internal/observe"
+	"headroom/planner/planfile"
+	"headroom/workloads/exit"
+)
+
+// readingAt returns the metrics of a node with the namespaces a and b. Each value is a multiple of
+// size, and ten times as large in b. The node has served ops reads and a third as many writes of a.
+func readingAt(t *testing.T, seconds, members, size, ops int) *reading {
+	t.Helper()
+	text := fmt.Sprintf("headroom_view_members %d\n# TYPE headroom_device_used_bytes gauge\n"+
+		"headroom_device_used_bytes{class=\"ssd\"} %d\n", members, 7*size)
+	for name, factor := range map[string]int{"a": 1, "b": 10} {
+		for metric, v := range map[string]int{`partitions_mastered{`: 1, `records{kind="live",`: 100 * size,
+			`records{kind="tombstone",`:     20 * size,
+			`operations_total{kind="read",`: ops, `operations_total{kind="write",`: ops / 3, `memory_used_bytes{`: 5000 * size,
+			`partitions_unavailable{`: 2 * size, `migrate_partitions_left{`: 3 * size} {
+			text += fmt.Sprintf("headroom_%snamespace=%q} %d\n", metric, name, v*factor)
+		}
+	}
+	parser := expfmt.NewTextParser(model.UTF8Validation)
+	families, err := parser.TextToMetricFamilies(strings.NewReader(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &reading{at: time.Unix(int64(seconds), 0), families: families}
+}
+
+func TestTotalsAndMaximaOfUnequalNodes(t *testing.T) {
+	first := []*reading{readingAt(t, 0, 9, 9, 300), readingAt(t, 1, 9, 9, 600), readingAt(t, 2, 9, 9, 900)}
+	second := []*reading{readingAt(t, 10, 3, 1, 600), readingAt(t, 21, 2, 4, 1800),
+		readingAt(t, 7, 3, 2, 900)} // 30, 60 and 0 reads/s
+	got, err := addUp(first, second)
+	want := analysis.Observed{Nodes: 3, Members: 2, DeviceBytes: 28, Namespaces: map[string]analysis.Seen{
+		"a": {Records: 7 * 120, ReadsPerSec: 90, WritesPerS: 30, MostBytes: 20e3, Unavailable: 8, Migrating: 21},
+		"b": {Records: 7 * 1200, ReadsPerSec: 900, WritesPerS: 300, MostBytes: 200e3, Unavailable: 80, Migrating: 210}}}
+	if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
+		t.Errorf("got %+v, %v; want %+v", got, err, want)
+	}
+	if _, err := addUp(first[:1], []*reading{readingAt(t, 10, 3, 1, 299)}); err == nil {
+		t.Error("a counter that fell by one gave a rate")
+	}
+}
+
+func TestTheSourceMustSuitThePlannedStore(t *testing.T) {
+	urls, system := []string{"not a URL"}, &observe.Config{}
+	for _, c := range []struct {
+		store string
+		cfg   Config
+		says  string
+	}{
+		{"headroom", Config{}, "give --metrics"},
+		{"headroom", Config{Metrics: urls, System: system}, "give --metrics"},
+		{"headroom", Config{Metrics: urls}, "want a URL"},
+		{"headroom", Config{Metrics: make([]string, 1000)}, "want a URL"},
+		{"headroom", Config{Metrics: make([]string, 1001)}, "at most 1000"},
+		{"valkey", Config{}, "give a TARGET"},
+		{"valkey", Config{Metrics: urls, System: system}, "give a TARGET"},
+		{"aerospike", Config{System: system}, "does not support"},
+	} {
+		p := &planfile.Plan{Answer: new(0), Candidates: make([]planfile.Candidate, 1)}
+		p.Store.Name = c.store
+		if _, err := Check(t.Context(), p, c.cfg); exit.Code(err) != exit.Wrong || !strings.Contains(err.Error(), c.says) {
+			t.Errorf("%s: %v, want a usage error with %q", c.store, err, c.says)
+		}
+	}
+}

@@ -1,0 +1,62 @@
+package program
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+
+	"headroom/planner/internal/drift"
+	"headroom/planner/planfile"
+	"headroom/workloads/command"
+	"headroom/workloads/display"
+)
+
+// runDrift compares a running cluster with its plan.
+func runDrift(ctx context.Context, o *options, out io.Writer) error {
+	cfg := drift.Config{Metrics: o.metrics, Interval: o.interval, Within: o.within}
+	if len(o.args) > 1 {
+		system, err := observeConfig(o, o.args[1])
+		if err != nil {
+			return command.Usage(err)
+		}
+		cfg.System = &system
+	} else if len(o.metrics) == 0 {
+		return command.Usagef("drift needs a TARGET for Valkey or Redis, or --metrics for Headroom")
+	} else {
+		o.unused("it applies to a TARGET", "within")
+	}
+	p, err := readPlan(o.args[0])
+	if err != nil {
+		return err
+	}
+	lines, err := drift.Check(ctx, p, cfg)
+	if err != nil {
+		return err
+	}
+	if err := printDrift(o, out, lines); err != nil || !slices.ContainsFunc(lines, func(l planfile.DriftLine) bool { return l.Over }) {
+		return err
+	}
+	return errDrift
+}
+
+func printDrift(o *options, out io.Writer, lines []planfile.DriftLine) error {
+	if o.json {
+		return printJSON(out, struct {
+			Format string               `json:"format"`
+			Lines  []planfile.DriftLine `json:"lines"`
+		}{"headroom-drift/1", lines})
+	}
+	var t display.Table
+	for _, l := range lines {
+		mark := ""
+		if l.Over {
+			mark = "exceeds the plan"
+		}
+		t.AppendRow(table.Row{l.What, l.Text, mark})
+	}
+	_, err := fmt.Fprintln(out, t.Render())
+	return err
+}

@@ -1,0 +1,24 @@
+package program
+
+import (
+	"context"
+	"slices"
+
+	"headroom/planner/internal/hitratio"
+	"headroom/planner/requirements"
+	"headroom/planner/store"
+	"headroom/planner/store/registry"
+)
+
+// loadCurve computes the hit ratio curve of r, if r names a trace. The curve is in the memory of
+// today's store, or else of a store to be planned.
+func (o *options) loadCurve(ctx context.Context, r *requirements.Requirements) error {
+	var stores []store.Store
+	for _, name := range slices.Concat([]string{r.Today.Store.String()}, o.stores, registry.Names()) {
+		if id, err := registry.Parse(name); err == nil { // planning reports an error
+			s, _ := registry.Open(id)
+			stores = append(stores, s)
+		}
+	}
+	return inputError(ctx, hitratio.Load(ctx, r, stores...))
+}

@@ -1,0 +1,143 @@
+package program
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"headroom/loadgen/address"
+	"headroom/loadgen/target"
+	"headroom/loadgen/target/drivers"
+	"headroom/loadgen/target/headroom"
+	"headroom/planner/internal/observe"
+	"headroom/planner/model"
+	"headroom/planner/requirements"
+	"headroom/workloads/command"
+	"headroom/workloads/display"
+	"headroom/workloads/text"
+)
+
+// observeConfig turns the address of a system and the flags into a configuration.
+func observeConfig(o *options, at string) (cfg observe.Config, err error) {
+	cfg.Watch = o.watch
+	if strings.HasPrefix(at, "http://") || strings.HasPrefix(at, "https://") {
+		cfg.Prometheus, err = prometheusConfig(o, at)
+		return cfg, err
+	}
+	if o.selector != "" {
+		return cfg, errors.New("--selector is for the http:// address of a Prometheus server")
+	}
+	if cfg.Target, err = drivers.Parse(at); err != nil {
+		return cfg, err
+	}
+	cfg.Headroom = headroom.Config{Credentials: o.credentials, Insecure: o.insecure}
+	return cfg, o.login.Apply(&cfg.Target, o.insecure)
+}
+
+func prometheusConfig(o *options, at string) (p observe.Prometheus, err error) {
+	u, err := url.Parse(at)
+	if err != nil {
+		return p, fmt.Errorf("%s is not a valid URL", address.New(at))
+	}
+	password, _ := u.User.Password()
+	login := target.Spec{User: u.User.Username(), Password: address.NewSecret(password)}
+	u.User = nil
+	if u.Scheme == "https" {
+		login.TLS = &tls.Config{}
+	}
+	if err := o.login.Fill(&login, o.insecure); err != nil {
+		return p, err
+	}
+	if login.TLS != nil && u.Scheme != "https" {
+		return p, errors.New("the TLS flags need an https:// address")
+	}
+	p = observe.Prometheus{URL: u.String(), User: login.User, Password: login.Password, TLS: login.TLS}
+	if p.Selector, err = observe.ParseSelector(o.selector); err != nil {
+		return p, fmt.Errorf("--selector: %w", err)
+	}
+	return p, nil
+}
+
+// runObserve measures a running system and writes its requirements.
+func runObserve(ctx context.Context, o *options, out io.Writer) error {
+	cfg, err := observeConfig(o, o.args[0])
+	if err != nil {
+		return command.Usage(err)
+	}
+	if cfg.Prometheus.URL != "" || cfg.Target.ThirdParty {
+		o.unused("it applies to quic:// targets", "credentials")
+		if cfg.Prometheus.TLS == nil && cfg.Target.TLS == nil {
+			o.unused("the connection does not use TLS", "insecure")
+		}
+	}
+	if o.output != text.Stdin {
+		if err := checkWritable(o.output); err != nil {
+			return err
+		}
+	}
+	seen, err := observe.Run(ctx, cfg)
+	if err != nil {
+		return fmt.Errorf("observe %s: %w", address.New(o.args[0]), err)
+	}
+	needs := seen.Requirements(time.Now())
+	if _, err := requirements.Parse("observed requirements", needs); err != nil {
+		return fmt.Errorf("%w\n%s", err, needs)
+	}
+	if o.output == text.Stdin {
+		_, err = out.Write(needs)
+		return err
+	}
+	if err := writeWithBackup(o.output, needs, out); err != nil {
+		return err
+	}
+	for _, w := range seen.AllWarnings() {
+		fmt.Fprintln(out, "warning:", w)
+	}
+	if ratio, ok := seen.Today.HitRatio(); ok {
+		fmt.Fprintf(out, "hit ratio: %s; evictions: %s a second\n", display.Percent(ratio), display.Number(seen.Today.Evictions))
+	}
+	fmt.Fprintf(out, "requirements: %s; next: headroom-planner plan %s%s\n", o.output, o.output, suggestedStores(&seen.Today))
+	return nil
+}
+
+// suggestedStores returns the flag, with a leading space, that compares today's store with the default
+// one. Valkey stands in for a system that the planner cannot size. A list of one needs no flag.
+func suggestedStores(t *requirements.Today) string {
+	today := t.Store.OrDefault().Name
+	if t.Store.Name == "" && t.System != "" {
+		today = "valkey"
+	}
+	names := slices.Compact([]string{today, model.DefaultStore})
+	if len(names) == 1 {
+		return ""
+	}
+	return " --store " + strings.Join(names, ",")
+}
+
+// writeWithBackup writes a file. If a regular file of that name has other contents, it first
+// copies them to path.bak and reports that.
+func writeWithBackup(path string, contents []byte, out io.Writer) error {
+	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
+		old, err := os.ReadFile(path)
+		if err == nil && bytes.Equal(old, contents) {
+			return nil
+		}
+		if err == nil {
+			err = os.WriteFile(path+".bak", old, info.Mode().Perm()|0o200)
+		}
+		if err != nil {
+			fmt.Fprintf(out, "warning: replacing %s without a backup: %v\n", path, err)
+		} else {
+			fmt.Fprintf(out, "%s exists; its previous contents are kept in %[1]s.bak\n", path)
+		}
+	}
+	return os.WriteFile(path, contents, 0o644)
+}

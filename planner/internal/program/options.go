@@ -1,0 +1,242 @@
+package program
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"headroom/loadgen/host"
+	"headroom/loadgen/login"
+	"headroom/planner/catalog"
+	"headroom/planner/internal/verify"
+	"headroom/planner/plan"
+	"headroom/planner/planfile"
+	"headroom/planner/requirements"
+	"headroom/workloads/command"
+	"headroom/workloads/units"
+)
+
+// options are the flags of all commands; each registers those it reads.
+type options struct {
+	hosts    string
+	args     []string
+	flags    *pflag.FlagSet
+	stderr   io.Writer
+	warned   map[string]bool // warnings that were printed
+	model    string
+	models   []string // the model files of a command that plans, one for each store
+	stores   []string
+	catalog  []string
+	provider string
+	set      []string
+	json     bool
+	output   string
+	all      bool
+	verbose  bool
+	explain  bool
+	nodes    []int
+	kind     string
+	racks    int
+	copies   int
+	rtt      map[string]float64 // the round trips between sites, in seconds
+	witness  string
+	from     planfile.Machines
+	to       planfile.Machines
+
+	stored       *plan.Input      // the input of the plan that the argument names, or nil
+	storedErr    error            // why stored lacks the model of the plan
+	storedAnswer *planfile.Answer // the recommendation of that plan
+
+	kubernetes host.KubernetesFlags
+
+	metrics  []string
+	interval time.Duration
+	within   time.Duration
+	devices  []string
+	name     string
+	fitStore string
+	dir      string
+	rate     units.Rate
+	phase    time.Duration
+	profile  string
+
+	quickVerify bool
+	only        []string
+
+	watch       time.Duration
+	selector    string
+	login       login.Flags
+	credentials string
+	insecure    bool
+}
+
+// verb returns a command that registers the given flags and then calls run.
+func verb(run func(context.Context, *options, io.Writer) error, flags ...func(*options, *pflag.FlagSet)) func(*pflag.FlagSet) command.Run {
+	return func(f *pflag.FlagSet) command.Run {
+		o := &options{flags: f}
+		for _, add := range flags {
+			add(o, f)
+		}
+		return func(ctx context.Context, c *command.Call) error {
+			o.begin(c)
+			return run(ctx, o, c.Out)
+		}
+	}
+}
+
+// begin gives the options the arguments and the error output of a call.
+func (o *options) begin(c *command.Call) {
+	o.args, o.stderr, o.warned = c.Args, c.Err, map[string]bool{}
+}
+
+func jsonFlag(o *options, f *pflag.FlagSet) {
+	f.BoolVar(&o.json, "json", false, "print JSON instead of text")
+}
+
+func catalogFlag(o *options, f *pflag.FlagSet) {
+	f.StringArrayVar(&o.catalog, "catalog", nil,
+		"additional `CATALOG` of machine types: a CSV file or a shipped name; its rows override the default ones; repeatable")
+}
+
+func inputFlags(o *options, f *pflag.FlagSet) {
+	f.StringArrayVar(&o.models, "model", nil,
+		"model `FILE` from fit, repeatable with one for each store (default: estimated costs, without latency predictions)")
+	f.StringVar(&o.profile, "device", "",
+		"`NAME` of the model's device profile that sets the IOPS and bandwidth limits (default nvme, or else the slowest)")
+	f.StringArrayVar(&o.set, "set", nil, "`KEY=VALUE` overrides a key of the requirements; repeatable")
+}
+
+func planFlags(o *options, f *pflag.FlagSet) {
+	f.StringVarP(&o.output, "out", "o", "", "`FILE` to write the plan to, as JSON")
+	f.BoolVarP(&o.verbose, "verbose", "v", false,
+		"also print the alternatives, utilization, sensitivity, growth, configuration and assumptions")
+	f.BoolVar(&o.all, "all", false, "list every combination of machine type, replication factor and racks")
+	f.BoolVar(&o.explain, "explain", false, "show the calculation of the bottleneck")
+}
+
+func verifyFlags(o *options, f *pflag.FlagSet) {
+	hostsFlag(o, f)
+	f.StringVar(&o.dir, "out", "", "`DIR` for the run folders and the result (default runs/verify-PLAN)")
+	f.StringVar(&o.profile, "device", "",
+		"`DEVICE` to test for records on flash: file:DIR for a real one, or [emulated:]PROFILE (default the plan's profile, if it is a shipped one)")
+	f.StringVar(&o.kind, "type", "", "catalog `TYPE` of this machine or of the hosts; rates are confirmed only on the planned type")
+	f.BoolVar(&o.quickVerify, "quick", false, "use shorter tests, about 40 s in total")
+	f.StringSliceVar(&o.only, "only", nil, "check only these `RESOURCES`: "+strings.Join(verify.Resources(), ", "))
+	command.Var(f, &o.rate, "rate", "",
+		"load during failures (default the planned load per core, up to 2k/s per core of this machine)", units.ParseRate)
+	command.Var(f, &o.phase, "phase", "", "length of each measurement (default 10s, or 3s with --quick)",
+		command.Between(units.ParseDuration, 3*time.Second, time.Hour))
+	f.StringVar(&o.model, "model", "", "model `FILE` whose errors are raised to the measured ones")
+}
+
+func observeFlags(o *options, f *pflag.FlagSet) {
+	f.StringVarP(&o.output, "out", "o", "-", "`FILE` to write the requirements to, - for standard output")
+	command.Var(f, &o.watch, "watch", "30s", "how long rates are measured",
+		command.Between(units.ParseDuration, time.Second, 7*24*time.Hour))
+	f.StringVar(&o.credentials, "credentials", "", "`DIR` with client credentials, for quic://")
+	targetFlags(o, f)
+}
+
+// targetFlags are the flags that select an observed system and log in to it.
+func targetFlags(o *options, f *pflag.FlagSet) {
+	f.BoolVar(&o.insecure, "insecure", false, "do not verify the servers' certificates")
+	f.StringVar(&o.selector, "selector", "", "label `MATCHERS` that pick one system in Prometheus, such as job=sessions")
+	o.login.Add(f)
+}
+
+func fitFlags(o *options, f *pflag.FlagSet) {
+	f.StringVarP(&o.output, "out", "o", "model.json", "`FILE` to write the model to")
+	f.StringArrayVar(&o.devices, "device", nil, "device `PROFILE`, shipped or a file; repeatable")
+	f.StringVar(&o.kind, "type", "", "catalog `TYPE` of the machine that the runs measured")
+	f.StringVar(&o.fitStore, "store", "",
+		"use only the runs of this `STORE` (default headroom if there are any, or else that of the first run)")
+	f.StringVar(&o.name, "name", "", "`NAME` of the model")
+}
+
+func driftFlags(o *options, f *pflag.FlagSet) {
+	f.StringSliceVar(&o.metrics, "metrics", nil,
+		"`URL,…` of each Headroom node's metrics, such as http://127.0.0.1:9310/metrics; repeatable")
+	command.Var(f, &o.interval, "interval", "10s", "how long rates and growth are measured",
+		command.Between(units.ParseDuration, time.Second, time.Hour))
+	command.Var(f, &o.within, "within", "24h", "report a Valkey or Redis server that may be full within this time",
+		command.Between(units.ParseDuration, time.Second, 366*24*time.Hour))
+	targetFlags(o, f)
+}
+
+func clusterFlags(o *options, f *pflag.FlagSet) {
+	f.Func("nodes", "`N`, the number of nodes; fleet takes a comma-separated list", o.parseNodes)
+	f.StringVar(&o.kind, "type", "", "machine `TYPE` of the catalog")
+	command.Count(f, &o.racks, "racks", "`NUMBER` of racks (default: the first in the requirements)")
+	command.Count(f, &o.copies, "rf",
+		"replication factor, a `NUMBER` (default: the one in the requirements that gives the highest capacity)")
+}
+
+// parseNodes reads numbers of nodes, separated by commas.
+func (o *options) parseNodes(text string) error {
+	o.nodes = nil
+	if text == "" {
+		return nil
+	}
+	for s := range strings.SplitSeq(text, ",") {
+		n, err := units.ParseCount(s)
+		if err != nil || n < 1 {
+			return fmt.Errorf("invalid number of nodes %q: want a number such as 5, or for fleet a list such as 5,10,20", s)
+		}
+		o.nodes = append(o.nodes, int(n))
+	}
+	return nil
+}
+
+// requirements loads the first argument and applies --catalog. If set is true, it also applies --set.
+func (o *options) requirements(ctx context.Context, set bool) (*requirements.Requirements, error) {
+	r, err := requirements.Load(o.args[0])
+	if err != nil {
+		return nil, command.Usage(err)
+	}
+	if err := o.selectCatalogs(r); err != nil {
+		return nil, err
+	}
+	if set {
+		err = o.apply(ctx, r)
+	} else {
+		err = o.loadCurve(ctx, r)
+	}
+	o.warn(r.Warnings...)
+	types, _ := catalog.Load(r.Catalogs) // planning reports an error
+	for i := range types {
+		o.warn(types[i].Warning)
+	}
+	if set {
+		o.warnUnusedCatalogs(r)
+	}
+	return r, err
+}
+
+// selectCatalogs applies --catalog and --provider.
+func (o *options) selectCatalogs(r *requirements.Requirements) error {
+	if len(o.catalog) > 0 && len(r.Catalogs) == 0 {
+		r.Catalogs = catalog.Default()
+	}
+	r.Catalogs = append(r.Catalogs, o.catalog...)
+	if o.provider == "" {
+		return nil
+	}
+	return command.Usage(r.Set("catalog.provider=" + o.provider))
+}
+
+// apply applies --set to r, and then reads the trace that r names.
+func (o *options) apply(ctx context.Context, r *requirements.Requirements) error {
+	if o.racks > r.Redundancy.Racks[0] { // so that --set may let some of them fail
+		r.Redundancy.Racks = []int{o.racks}
+	}
+	if len(o.set) > 0 {
+		if err := r.Set(o.set...); err != nil {
+			return command.Usage(err)
+		}
+	}
+	return o.loadCurve(ctx, r)
+}

@@ -1,0 +1,236 @@
+package program
+
+import (
+	"bytes"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	"headroom/planner/fit"
+	"headroom/planner/model"
+	"headroom/planner/planfile"
+	"headroom/planner/requirements"
+	"headroom/planner/store/valkey"
+	"headroom/workloads/command"
+)
+
+// run calls the program and returns its exit code and output.
+func run(t *testing.T, args ...string) (int, string, string) {
+	t.Helper()
+	var out, errOut bytes.Buffer
+	code := program().Main(t.Context(), append([]string{"headroom-planner"}, args...), &out, &errOut)
+	return code, out.String(), errOut.String()
+}
+
+func TestPlanPrintsTheResultOnOneScreen(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "plan.json")
+	args := []string{"plan", "local", "-o", file, "--set", "catalog.types=i4i.*"}
+	code, out, errOut := run(t, args...)
+	if code != command.Done {
+		t.Fatalf("exit code %d: %s", code, errOut)
+	}
+	if lines := strings.Split(out, "\n"); len(lines) > 32 || !strings.Contains(lines[3], "Recommended: 3 x i4i") {
+		t.Errorf("want the recommendation first, in at most 32 lines:\n%s", out)
+	}
+	_, verbose, _ := run(t, append(args, "--verbose")...)
+	for _, want := range []string{"No benchmark was run", "Why not fewer", "Total: $", "When a node fails", file} {
+		if !strings.Contains(out, want) || !strings.Contains(verbose, want) {
+			t.Errorf("output lacks %q:\n%s", want, out)
+		}
+	}
+	for _, want := range []string{"Not included", "servers up  ", "replication-factor: 2", "All assumptions"} {
+		if strings.Contains(out, want) || !strings.Contains(verbose, want) {
+			t.Errorf("want %q only with --verbose:\n%s", want, verbose)
+		}
+	}
+	if code, out, _ = run(t, "diff", file, file); code != command.Done || !strings.Contains(out, "no difference") {
+		t.Errorf("diff of a plan with itself: %d, %s", code, out)
+	}
+}
+
+func TestJSONIsThePlanFile(t *testing.T) {
+	code, out, _ := run(t, "plan", "local", "--json", "--set", "catalog.types=i4i.xlarge")
+	var v map[string]any
+	if err := json.Unmarshal([]byte(out), &v); err != nil || code != command.Done {
+		t.Fatalf("exit code %d, %v", code, err)
+	}
+	if v["format"] != "headroom-plan/1" || v["answer"] != 0.0 || v["candidates"] == nil || v["requirements"] == nil {
+		t.Errorf("%v", v)
+	}
+}
+
+// TestEveryKeyOfJSONIsDocumented looks for the keys of all that --json prints
+// in planfile/README.md.
+func TestEveryKeyOfJSONIsDocumented(t *testing.T) {
+	text, err := os.ReadFile("../../planfile/README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var walk func(reflect.Type)
+	seen := map[reflect.Type]bool{}
+	walk = func(k reflect.Type) {
+		switch k.Kind() {
+		case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+			walk(k.Elem())
+		case reflect.Struct:
+			if seen[k] || k == reflect.TypeFor[requirements.Requirements]() {
+				return
+			}
+			seen[k] = true
+			for i := range k.NumField() {
+				key, _, _ := strings.Cut(k.Field(i).Tag.Get("json"), ",")
+				if key != "" && key != "-" && !bytes.Contains(text, []byte(`"`+key+`"`)) {
+					t.Errorf("planfile/README.md does not name %q of %v", key, k)
+				}
+				walk(k.Field(i).Type)
+			}
+		}
+	}
+	for _, k := range []reflect.Type{reflect.TypeFor[planfile.Plan](), reflect.TypeFor[planfile.Capacity](),
+		reflect.TypeFor[planfile.Replacement](), reflect.TypeFor[planfile.Spanning](),
+		reflect.TypeFor[planfile.Difference](), reflect.TypeFor[planfile.DriftLine](),
+		reflect.TypeFor[fit.Report](), reflect.TypeFor[model.Model]()} {
+		walk(k)
+	}
+}
+
+// exits runs a command that must end with a code, and say something.
+func exits(t *testing.T) func(code int, says string, args ...string) {
+	return func(code int, says string, args ...string) {
+		t.Helper()
+		got, out, errOut := run(t, args...)
+		if got != code || !strings.Contains(errOut+out, says) {
+			t.Errorf("%v: exit code %d, want %d, and %q in:\n%s%s", args, got, code, says, errOut, out)
+		}
+	}
+}
+
+func TestPlanComparesStores(t *testing.T) {
+	dir, f := t.TempDir(), exits(t)
+	args := []string{"plan", "local", "--set", "catalog.types=i8g.xlarge", "--set", "draws=100"}
+	file, valkeyModel := filepath.Join(dir, "stores.json"), filepath.Join(dir, "model.json")
+	f(command.Done, "Cheapest: Valkey 9.1 on 2 x i8g.xlarge", append(args, "--store", "headroom,valkey,aerospike", "-o", file)...)
+	c, err := planfile.ReadComparison(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range c.Stores {
+		if p, err := planfile.Read(filepath.Join(dir, s.Plan)); err != nil || p.Store.Name != s.Store || p.Best().Nodes != s.Servers {
+			t.Errorf("the plan of %+v differs: %v", s, err)
+		}
+	}
+	f(command.Done, "Cheapest: Headroom", append(args, "--store", "redis,headroom", "--set", "redundancy.mode=sc")...)
+	f(command.Missed, "replicates asynchronously", append(args, "--store", "redis,valkey", "--set", "redundancy.mode=sc")...)
+	f(command.Done, "maxmemory-policy", append(args, "--store", "redis@7.2", "--verbose")...)
+	f(command.Done, "After losing 1 node", append(args, "--set", "today.store=valkey", "--set", "today.servers=2")...)
+	f(command.Wrong, "unknown store", append(args, "--store", "mongo")...)
+	f(command.Wrong, "listed twice", append(args, "--store", "redis,redis")...)
+	f(command.Wrong, "larger than 1 MiB", append(args, "--set", "value-size=2MiB")...)
+	f(command.Wrong, `today.store: unknown store "mongo"`, append(args, "--set", "today.store=mongo")...)
+	f(command.Done, "exceeds a limit of Headroom", append(args, "--store", "valkey,headroom", "--set", "value-sizes=100B:9999,2MiB:1")...)
+	f(command.Wrong, "want 1 or at least 3", append(args, "--store", "redis", "--set", "store.shards=2")...)
+
+	if err := valkey.New("").Defaults().Save(valkeyModel); err != nil {
+		t.Fatal(err)
+	}
+	f(command.Done, "Store: Valkey", append(args, "--model", valkeyModel)...)
+	f(command.Wrong, "which --store does not list", append(args, "--model", valkeyModel, "--store", "headroom")...)
+	f(command.Wrong, "supports only Headroom", "sites", "local", "--rtt", "a-b=12ms", "--model", valkeyModel)
+	f(command.Done, "6 shards", "reverse", "local", "--store", "valkey", "--nodes", "3", "--type", "i4i.xlarge", "--set", "draws=100")
+	f(command.Wrong, "takes one store", "whatif", "local", "--store", "valkey,redis", "--set", "reads=1/s")
+}
+
+func TestReplace(t *testing.T) {
+	f := exits(t)
+	f(command.Done, "one at a time", "replace", "local", "--from", "12xi4i.xlarge", "--to", "8 x i4i.2xlarge", "--set", "draws=100")
+	f(command.Missed, "too few", "replace", "sessions", "--from", "12xi4i.xlarge", "--to", "3xr6gd.2xlarge", "--set", "draws=100")
+	f(command.Wrong, "today.servers", "replace", "local")
+	f(command.Wrong, "want a number and a type", "replace", "local", "--from", "i4i.xlarge")
+}
+
+func TestSites(t *testing.T) {
+	f := exits(t)
+	f(command.Done, "a single replica", "sites", "local", "--rtt", "a-b=12ms,a-c=70ms", "--rtt", "b-c=65ms")
+	f(command.Missed, "not feasible", "sites", "local", "--rtt", "a-b=12ms", "--set", "budget-usd-per-hour=0.01")
+	f(command.Wrong, "between a and c is missing", "sites", "local", "--rtt", "a-b=12ms,b-c=65ms")
+	f(command.Wrong, "such as paris-london=9ms", "sites", "local", "--rtt", "a-b")
+	f(command.Wrong, "--rtt", "sites", "local")
+}
+
+func TestExitCodes(t *testing.T) {
+	f := exits(t)
+	bad := filepath.Join(t.TempDir(), "bad.yaml")
+	if err := os.WriteFile(bad, []byte("version: 1\nnamespaces:\n  - name: a\n    recrods: 5\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	only := []string{"--set", "catalog.types=i4i.xlarge", "--set", "draws=200"}
+	f(command.Wrong, "give a command")
+	f(command.Wrong, "unknown command", "plam")
+	f(command.Wrong, "plan takes REQUIREMENTS (a file, or one of carts, every-key", "plan")
+	f(command.Wrong, "unknown flag", "plan", "local", "--quick")
+	f(command.Wrong, `did you mean "reads"`, "plan", "local", "--set", "raeds=1/s")
+	f(command.Wrong, "KEY=VALUE", "plan", "local", "--set", "reads")
+	f(command.Wrong, "name the namespace: scores.reads or history.reads", "plan", "fraud", "--set", "reads=1/s")
+	f(command.Wrong, "example every-key prints all keys", "plan", "local", "--set", "wheels=4")
+	f(command.Done, "in 3 zones",
+		append([]string{"plan", "local", "--set", "redundancy.fail-racks=1", "--set", "redundancy.racks=3"}, only...)...)
+	f(command.Done, "vCPU x 0.6 x a scaling efficiency", append([]string{"plan", "local", "--explain", "--set", "reads=2M/s"}, only...)...)
+	f(command.Wrong, "at least one must remain", append([]string{"plan", "local", "--set", "redundancy.fail-racks=1"}, only...)...)
+	f(command.Wrong, "neither a file nor one of carts, every-key, fraud, local", "plan", "nothing")
+	f(command.Wrong, `bad.yaml:4:5: unknown key "recrods", did you mean "records"?`, "plan", bad)
+	f(command.Wrong, "no catalog", "plan", "local", "--catalog", "nowhere.csv")
+	f(command.Wrong, "no type matches", "plan", "local", "--set", "catalog.types=z9")
+	f(command.Wrong, "there is no model file nowhere.json", append([]string{"plan", "local", "--model", "nowhere.json"}, only...)...)
+	f(command.Failed, "not a model", append([]string{"plan", "local", "--model", bad}, only...)...)
+	f(command.Missed, "no cluster meets", append([]string{"plan", "local", "--set", "budget-usd-per-hour=0.01"}, only...)...)
+	f(command.Wrong, "--set", "whatif", "local")
+	f(command.Done, "before", append([]string{"whatif", "local", "--set", "records=90M"}, only...)...)
+	f(command.Wrong, "--nodes", "reverse", "local", "--type", "i4i.xlarge")
+	f(command.Wrong, "--type", "reverse", "local", "--nodes", "4")
+	f(command.Wrong, "invalid number of nodes", "reverse", "local", "--nodes", "0", "--type", "i4i.xlarge")
+	f(command.Wrong, "invalid number of nodes", "fleet", "local", "--nodes", "a,b", "--type", "i4i.xlarge")
+	f(command.Wrong, "no machine type", "fleet", "local", "--type", "z9")
+	f(command.Wrong, "nothing to fit", "fit")
+	f(command.Wrong, "there is no run folder", "fit", "nowhere")
+	f(command.Wrong, "there is no plan file", "verify", "nowhere.json")
+	f(command.Wrong, "there is no plan file", "diff", "nowhere.json", bad)
+	f(command.Wrong, "there is no plan file", "drift", "nowhere.json", "--metrics", "http://127.0.0.1:1/metrics")
+	f(command.Wrong, "--help'", "plan", "local", "--type", "z9")
+	f(command.Wrong, "want 3 to", "reverse", "local", "--nodes", "2", "--type", "i4i.xlarge")
+	f(command.Done, "no limit", "reverse", "local", "--nodes", "4", "--type", "i4i.xlarge", "--set", "reads=0/s", "--set", "writes=0/s")
+	f(command.Done, "theoretical", "fleet", "local", "--type", "i4i.xlarge", "--nodes", "3,300", "--set", "draws=100")
+	f(command.Done, "i4i.xlarge", "catalog")
+	f(command.Done, `"spot_usd_h": null`, "catalog", "--json")
+	f(command.Wrong, "unknown flag", "example", "--json")
+	f(command.Done, "web sessions", "example", "sessions")
+	f(command.Wrong, "no example", "example", "nothing")
+	f(command.Wrong, "diff takes PLAN PLAN", "diff", "a")
+	f(command.Wrong, "no catalog", "catalog", "--catalog", "nowhere.csv")
+	f(command.Wrong, "no device profile", "fit", "--device", "nope", "-o", filepath.Join(t.TempDir(), "model.json"))
+	f(command.Done, "no shipped catalog has the type z9", "fit", "--device", "nvme", "--type", "z9", "-o",
+		filepath.Join(t.TempDir(), "model.json"))
+	found, none := filepath.Join(t.TempDir(), "plan.json"), filepath.Join(t.TempDir(), "none.json")
+	f(command.Done, "plan file", append([]string{"plan", "local", "-o", found}, only...)...)
+	f(command.Missed, "no cluster meets", append([]string{"plan", "local", "-o", none, "--set", "budget-usd-per-hour=0.01"}, only...)...)
+	f(command.Wrong, "no device profile", "verify", found, "--device", "nope")
+	f(command.Wrong, "no recommendation", "verify", none)
+	f(command.Wrong, "no recommendation", "drift", none, "--metrics", "http://127.0.0.1:1/metrics")
+	f(command.Wrong, "want a URL", "drift", found, "--metrics", "127.0.0.1:9310")
+	f(command.Failed, "metrics of http", "drift", found, "--metrics", "http://127.0.0.1:1/metrics")
+	f(command.Failed, "not a plan", "diff", bad, bad)
+	f(command.Wrong, "--metrics", "drift", bad)
+	f(command.Done, "usage", "plan", "--help")
+	f(command.Done, "commands", "--help")
+	f(command.Done, "Exit codes", "help")
+}
+
+func TestReverseLetsTheRacksOfItsFlagFail(t *testing.T) {
+	code, out, errOut := run(t, "reverse", "local", "--type", "r6g.xlarge", "--nodes", "6", "--racks", "3", "--set",
+		"redundancy.fail-racks=1", "--set", "draws=100")
+	if code != command.Done {
+		t.Errorf("exit code %d:\n%s%s", code, out, errOut)
+	}
+}

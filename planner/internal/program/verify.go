@@ -1,0 +1,114 @@
+package program
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"headroom/planner/internal/verify"
+	"headroom/planner/planfile"
+	"headroom/reports/capacity"
+	"headroom/reports/page"
+	"headroom/workloads/command"
+)
+
+// verificationFile holds the result in the folder of a verification.
+const verificationFile = "verification.json"
+
+// runVerify compares a plan with measurements on this machine.
+func runVerify(ctx context.Context, o *options, out io.Writer) error {
+	p, err := readPlan(o.args[0])
+	if err != nil {
+		return err
+	}
+	cfg, err := o.verification(p)
+	if err != nil {
+		return err
+	}
+	if !o.json {
+		cfg.Progress = func(p verify.Progress) {
+			fmt.Fprintf(out, "[%d/%d] %s (about %v left)\n", p.Step, p.Steps, p.Text, p.Remaining)
+		}
+	}
+	card, err := verify.Run(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	if err := o.saveVerification(p, card, cfg.Dir); err != nil {
+		return err
+	}
+	if o.json {
+		err = printJSON(out, card)
+	} else {
+		fmt.Fprintln(out)
+		err = page.PlainText(out, capacity.VerificationOutput(p))
+		fmt.Fprintf(out, "Run folders and %s are in %s. The result was also added to %s.\n", verificationFile, cfg.Dir, o.args[0])
+	}
+	if err == nil && card.Verdict == planfile.Refuted {
+		return errRefuted
+	}
+	return err
+}
+
+// verification turns the flags into a checked configuration.
+func (o *options) verification(p *planfile.Plan) (cfg verify.Config, err error) {
+	cfg = verify.Config{Plan: p, Dir: o.dir, Phase: o.phase, OpsPerSec: float64(o.rate), Device: o.profile,
+		Quick: o.quickVerify, Only: o.only, Type: o.kind}
+	if cfg.Dir == "" {
+		cfg.Dir = filepath.Join("runs", "verify-"+strings.TrimSuffix(filepath.Base(o.args[0]), ".json"))
+	}
+	if cfg.Hosts, err = o.loadHosts(); err != nil {
+		return cfg, err
+	}
+	if o.model != "" {
+		if cfg.Model, err = readModel(o.model); err != nil {
+			return cfg, err
+		}
+		if s := cfg.Model.StoreID(); s.Name != p.Store.OrDefault().Name {
+			return cfg, command.Usagef("--model %s describes %s, but the plan is for %s", o.model, s.Title(), p.Store.Title())
+		}
+		if err := checkWritable(o.model); err != nil {
+			return cfg, err
+		}
+	}
+	if err := verify.Check(cfg); err != nil {
+		return cfg, command.Usage(err)
+	}
+	unused := verify.FindUnused(cfg)
+	o.unused(unused.Device, "device")
+	o.unused(unused.OpsPerSec, "rate")
+	o.unused(unused.Phase, "phase")
+	for _, name := range unused.Only {
+		o.warn(fmt.Sprintf("--only %s has no effect: no test of this plan measures it", name))
+	}
+	return cfg, checkWritable(o.args[0])
+}
+
+// saveVerification writes the result to dir, adds it to the plan file, and raises the errors in the
+// model file to the measured ones.
+func (o *options) saveVerification(p *planfile.Plan, card *planfile.Verification, dir string) error {
+	text, err := json.MarshalIndent(card, "", " ")
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(filepath.Join(dir, verificationFile), append(text, '\n'), 0o644); err != nil {
+		return err
+	}
+	p.Verification = card
+	if err := p.Write(o.args[0]); err != nil {
+		return err
+	}
+	if o.model == "" {
+		return nil
+	}
+	m, err := readModel(o.model)
+	if err != nil {
+		return err
+	}
+	verify.Widen(m, card)
+	return m.Save(o.model)
+}

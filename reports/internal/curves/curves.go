@@ -1,0 +1,90 @@
+// Package curves draws latency against throughput for several configurations in one chart.
+// The matrix report and the capacity report use it to compare device types.
+package curves
+
+import (
+	"fmt"
+	"math"
+
+	"headroom/loadgen/result"
+	"headroom/reports/internal/chart"
+	"headroom/reports/page"
+)
+
+// Figure draws the p99 of each curve against its throughput per node or node core, with the
+// latency target in microseconds if it is not zero. It draws as many curves as there are colors,
+// and returns nil if there is none. A curve that the test rig limited is dashed.
+func Figure(list []result.Curve, xUnit string, targetUS float64) *page.Figure {
+	omitted := max(len(list)-len(chart.Lines), 0)
+	list = list[:len(list)-omitted]
+	p := chart.Panel{Unit: "p99 latency, log scale", XUnit: xUnit, X: chart.Amounts, Log: true, Height: 200,
+		Alt: "p99 latency against throughput. Each dot is one open-loop run."}
+	inRounds, limited := false, false
+	for i, c := range list {
+		s := chart.Series{Name: c.Name, Ink: chart.Lines[i], Dots: true}
+		for _, at := range c.Points {
+			x, y := c.PerUnit(at.OpsPerSec), math.Inf(1)
+			if at.P99US != nil {
+				y = *at.P99US
+			}
+			if p.To = max(p.To, x); at.Closed { // a closed loop understates latency
+				continue
+			}
+			s.Points = append(s.Points, chart.Point{X: x, Y: y})
+			if e := at.P99; e != nil {
+				s.Bars, inRounds = append(s.Bars, chart.Extent{X: x, Low: e.Low, High: e.High}), true
+			}
+			if at.LimitedBy != "" {
+				s.Name, s.Dashed, limited = c.Name+" (bound)", true, true
+			}
+		}
+		p.Series = append(p.Series, s)
+	}
+	if p.To == 0 {
+		return nil
+	}
+	if inRounds {
+		p.Alt = "p99 latency against throughput. Each dot is the mean of the open-loop runs at one load, with its 95 % interval."
+	}
+	if limited {
+		p.Alt += " The test rig limited runs of the dashed curves, so their latency is an upper bound."
+	}
+	spreadOut(&p)
+	if targetUS > 0 {
+		p.Series = append(p.Series, chart.Series{Name: "target " + chart.Micros(targetUS), Ink: chart.Grey, Dashed: true, Mute: true, Points: []chart.Point{{X: p.From, Y: targetUS}, {X: p.To, Y: targetUS}}})
+	}
+	if omitted > 0 {
+		p.Alt += fmt.Sprintf(" Only the first %d of %d curves are drawn.", len(list), len(list)+omitted)
+	}
+	return page.Draw("curves", p.Alt, p, chart.Wide)
+}
+
+// minShare is the smallest part of a linear x axis on which a curve is readable.
+const minShare = 0.05
+
+// spreadOut makes the x axis logarithmic if a curve would be too narrow on a linear one.
+func spreadOut(p *chart.Panel) {
+	lowest, narrowest := p.To, p.To
+	for _, s := range p.Series {
+		end := 0.0
+		for _, q := range s.Points {
+			lowest, end = min(lowest, q.X), max(end, q.X)
+		}
+		if end > 0 {
+			narrowest = min(narrowest, end)
+		}
+	}
+	if narrowest >= minShare*p.To {
+		return
+	}
+	log := func(x float64) float64 { return math.Log10(max(x, 1)) }
+	p.X, p.XUnit, p.From, p.To = chart.Decades, p.XUnit+", log scale", math.Floor(log(lowest)), log(p.To)
+	for _, s := range p.Series {
+		for i := range s.Points {
+			s.Points[i].X = log(s.Points[i].X)
+		}
+		for i := range s.Bars {
+			s.Bars[i].X = log(s.Bars[i].X)
+		}
+	}
+}

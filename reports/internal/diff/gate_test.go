@@ -1,0 +1,84 @@
+package diff
+
+import (
+	"fmt"
+	"math"
+	"testing"
+
+	"headroom/reports/internal/reporttest"
+)
+
+// changed returns a difference from a to a*(1+change) at the share p, which is 0 for the throughput.
+func changed(p, a, change, lo, hi float64) Difference {
+	return Difference{P: p, A: a, B: a * (1 + change), Change: change, ChangeLo: lo, ChangeHi: hi, Supported: true}
+}
+
+func TestGateComparesTheWholeIntervalWithTheThreshold(t *testing.T) {
+	for _, c := range []struct {
+		p, lo, hi float64
+		want      Decision
+	}{
+		{0.99, 0.1, 0.25, Pass}, {0.99, 0.1, 0.251, Undecided}, {0.99, 0.25, 0.4, Undecided}, {0.99, 0.251, 0.4, Fail},
+		{0.99, nan, 0.1, Undecided}, {0.99, 0.3, nan, Undecided},
+		// 20 % less throughput is 25 % more time for each operation.
+		{0, -0.199, -0.1, Pass}, {0, -0.201, -0.1, Undecided}, {0, -0.3, -0.199, Undecided}, {0, -0.3, -0.201, Fail},
+	} {
+		if j := judge(Shift{}, changed(c.p, 1000, 0, c.lo, c.hi), "", 0.25); j.Decision != c.want {
+			t.Errorf("share %v, interval %v to %v: %s, want %s", c.p, c.lo, c.hi, j.Decision, c.want)
+		}
+	}
+	for want, d := range map[string]Difference{
+		"p99: no interval, it includes failed operations":                     {A: inf, B: inf},
+		"p99: no interval, too few samples, or it includes failed operations": {A: 1, B: 2},
+	} {
+		d.ChangeLo = nan
+		reporttest.Equal(t, "reason", judge(Shift{}, d, "p99", 0.25).Text, want)
+	}
+}
+
+func TestGateTakesTheWorstOfFourPercentilesAndTheThroughput(t *testing.T) {
+	interval := map[Decision][2]float64{"": {0, 0}, Undecided: {0, 0.2}, Fail: {0.1, 0.2}}
+	f := func(want Decision, by map[float64]Decision) {
+		t.Helper()
+		s := Shift{Rate: changed(0, 1000, 0, -interval[by[0]][1], -interval[by[0]][0])}
+		for _, p := range shares {
+			s.Points = append(s.Points, changed(p, 1000, 0, interval[by[p]][0], interval[by[p]][1]))
+		}
+		got, list := (&Result{Shifts: []Shift{s}, Options: Options{Threshold: 0.05}}).Gate()
+		if got != want || len(list) != 5 {
+			t.Errorf("%v: %s from %v, want %s from five metrics", by, got, list, want)
+		}
+	}
+	for _, p := range []float64{0, 0.5, 0.9, 0.99, 0.999} {
+		f(Fail, map[float64]Decision{p: Fail})
+		f(Undecided, map[float64]Decision{p: Undecided})
+	}
+	f(Pass, map[float64]Decision{0.95: Fail, 0.9999: Fail})
+	f(Fail, map[float64]Decision{0.5: Fail, 0.99: Undecided})
+	f(Fail, map[float64]Decision{0.5: Undecided, 0.99: Fail})
+	if got, _ := (&Result{}).Gate(); got != Undecided {
+		t.Errorf("gate without any metric = %s, want undecided", got)
+	}
+}
+
+// An interval that is r times as wide as the distance to the threshold needs r² times the pairs.
+func TestMorePairsFollowFromTheSquareOfTheWidth(t *testing.T) {
+	for squared, want := range map[float64]string{
+		0.9: "about 1 more pair", 3.95: "about 30 more pairs", 10.95: "about 100 more pairs", 11.05: "more than 100 additional pairs",
+	} {
+		half := 0.1 * math.Sqrt(squared)
+		for _, threshold := range []float64{0.2, 0.4} {
+			d := changed(0.99, 1, math.Expm1(0.3), math.Expm1(0.3-half), math.Expm1(0.3+half))
+			reporttest.Contains(t, more(Shift{Pairs: 10}, d, math.Expm1(threshold)), want)
+		}
+	}
+	reporttest.Contains(t, more(Shift{}, Difference{}, 0.05), "--pairs, at least 6")
+}
+
+func TestChangesHaveOneDecimalBelowTenPercent(t *testing.T) {
+	for c, want := range map[float64]string{
+		0.00049: "0%", 0.00051: "+0.1%", 0.0994: "+9.9%", -0.0996: "−10%", 0.126: "+13%", inf: "unknown", nan: "unknown",
+	} {
+		reporttest.Equal(t, fmt.Sprint("signed ", c), signed(c), want)
+	}
+}

@@ -1,0 +1,277 @@
+package program
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"headroom/planner/planfile"
+	"headroom/reports/capacity"
+	"headroom/reports/internal/diff"
+	"headroom/reports/page"
+	"headroom/workloads/command"
+)
+
+// maxRuns limits the runs in a comparison or a trend.
+const maxRuns = 500
+
+// compare compares run folders, the first being the baseline.
+func compare(dirs []string, o options, out io.Writer) error {
+	if slices.ContainsFunc(dirs, isPlan) {
+		return comparePlans(dirs, o, out)
+	}
+	if o.pairs && len(dirs)%2 != 0 {
+		return command.Usagef("--pairs takes an even number of runs (A B A B …), not %d", len(dirs))
+	}
+	runs, err := readRuns(dirs)
+	if err != nil {
+		return err
+	}
+	r, err := diff.Compare(runs, diff.Options{Pairs: o.pairs, Force: o.force, Threshold: o.threshold})
+	if err != nil {
+		return err
+	}
+	if err := deliver(diff.Document(r, o.gate), o, func() error { return compareJSON(r, out) }, out); err != nil {
+		return err
+	}
+	if !o.gate {
+		return nil
+	}
+	switch whole, _ := r.Gate(); {
+	case whole == diff.Fail:
+		return command.Missedf("target not met: the regression gate failed")
+	case whole == diff.Undecided && o.undecided == "fail":
+		return command.Missedf("target not met: the comparison is inconclusive; use --undecided pass to accept that")
+	}
+	return nil
+}
+
+// maxPlans is the number of columns that a comparison of plans may have.
+const maxPlans = 8
+
+// comparePlans compares plan files or folders of headroom-planner size.
+func comparePlans(paths []string, o options, out io.Writer) error {
+	switch {
+	case o.gate:
+		return command.Usagef("--gate applies to runs, not to plans")
+	case o.pairs:
+		return command.Usagef("--pairs applies to runs, not to plans")
+	case o.force:
+		return command.Usagef("--force applies to runs, not to plans")
+	case len(paths) > maxPlans:
+		return command.Usagef("compare takes at most %d plans, not %d", maxPlans, len(paths))
+	}
+	type named struct {
+		Path  string `json:"path"`
+		Store string `json:"store"`
+		planfile.Answer
+	}
+	var plans []*capacity.Source
+	var answers []named
+	for _, path := range paths {
+		if !isPlan(path) {
+			return command.Usagef("%s is not a plan: compare either plans or runs", path)
+		}
+		p, err := capacity.Load(planfile.Locate(path))
+		if err != nil {
+			return err
+		}
+		plans, answers = append(plans, p), append(answers, named{path, p.Store.String(), p.Summarize()})
+	}
+	o.verbose = true // both tables are short
+	return deliver(capacity.Compare(paths, plans), o, func() error {
+		e := json.NewEncoder(out)
+		e.SetIndent("", "  ")
+		return e.Encode(map[string]any{"format": "headroom-plans/1", "plans": answers})
+	}, out)
+}
+
+// readRuns reads run folders. A name that is not unique gets its parent folder as a prefix.
+func readRuns(dirs []string) ([]*diff.Run, error) {
+	if len(dirs) > maxRuns {
+		return nil, command.Usagef("at most %d runs, not %d", maxRuns, len(dirs))
+	}
+	var runs []*diff.Run
+	seen := map[string]int{}
+	for _, d := range dirs {
+		r, err := diff.Read(d)
+		if err != nil {
+			return nil, err
+		}
+		runs = append(runs, r)
+		seen[r.Name]++
+	}
+	for i, r := range runs {
+		if seen[r.Name] > 1 {
+			r.Name = filepath.Base(filepath.Dir(filepath.Clean(dirs[i]))) + "/" + r.Name
+		}
+	}
+	return runs, nil
+}
+
+// deliver writes a document in the format that the options select: HTML, JSON, Markdown or text.
+func deliver(d *page.Document, o options, printJSON func() error, out io.Writer) error {
+	if o.plot != "" || o.table != "" {
+		return part(d, o, out)
+	}
+	if o.output != "" {
+		if err := writeFile(o.output, func(w io.Writer) error { return page.HTML(w, d) }); err != nil {
+			return err
+		}
+		if !o.markdown && !o.json {
+			fmt.Fprintf(out, "%s\n%s\n", page.Printable(d.Lead), o.output)
+			return nil
+		}
+	}
+	switch {
+	case o.json:
+		return printJSON()
+	case o.markdown:
+		return page.Markdown(out, d)
+	}
+	return page.Terminal(out, d, o.verbose)
+}
+
+// part delivers one plot or table of a document.
+func part(d *page.Document, o options, out io.Writer) error {
+	if o.table != "" {
+		format := "csv"
+		if o.markdown {
+			format = "md"
+		}
+		if o.plot != "" || o.output != "" || o.json {
+			return command.Usagef("--table cannot be combined with --plot, --out or --json")
+		}
+		return printTables(d, []string{o.table}, format, out)
+	}
+	format := strings.TrimPrefix(filepath.Ext(o.output), ".")
+	if format != "png" && format != "svg" && format != "pdf" || o.json || o.markdown {
+		return command.Usagef("--plot %s requires --out with a file that ends in .png, .svg or .pdf", o.plot)
+	}
+	f, err := d.Figure(o.plot)
+	if err != nil {
+		return command.Usage(err)
+	}
+	return picture{format: format, narrow: o.narrow, dark: o.dark}.write(o.output, f, out)
+}
+
+// compared is the JSON form of a comparison.
+type compared struct {
+	Format   string    `json:"format"`
+	Forced   string    `json:"forced,omitempty"`
+	Repeated int       `json:"repeated_pairs,omitempty"`
+	Gate     string    `json:"gate"`
+	Judged   []judged  `json:"judged"`
+	Shifts   []shifted `json:"shifts"`
+}
+
+type judged struct {
+	Run      string `json:"run"`
+	Of       string `json:"of"`
+	Decision string `json:"decision"`
+	Text     string `json:"text"`
+}
+
+type shifted struct {
+	A          string      `json:"a"`
+	B          string      `json:"b"`
+	Pairs      int         `json:"pairs"`
+	Points     []point     `json:"points"`
+	Throughput *float64    `json:"throughput_change"`
+	Interval   *[2]float64 `json:"throughput_interval95"`
+}
+
+type point struct {
+	Percentile float64     `json:"percentile"`
+	A          *float64    `json:"a_us"`
+	B          *float64    `json:"b_us"`
+	Change     *float64    `json:"change"`
+	Interval   *[2]float64 `json:"interval95"`
+}
+
+// compareJSON prints a comparison in format headroom-compare/1.
+func compareJSON(r *diff.Result, out io.Writer) error {
+	whole, list := r.Gate()
+	doc := compared{Format: "headroom-compare/1", Forced: r.Forced, Repeated: r.Repeated, Gate: string(whole), Judged: []judged{}}
+	for _, j := range list {
+		doc.Judged = append(doc.Judged, judged{j.Run, j.Of, string(j.Decision), j.Text})
+	}
+	for _, s := range r.Shifts {
+		x := shifted{A: s.A, B: s.B, Pairs: s.Pairs, Points: []point{}, Throughput: finite(s.Rate.Change), Interval: ends(s.Rate)}
+		for _, d := range s.Points {
+			if d.Supported {
+				x.Points = append(x.Points, point{d.P, finite(d.A), finite(d.B), finite(d.Change), ends(d)})
+			}
+		}
+		doc.Shifts = append(doc.Shifts, x)
+	}
+	e := json.NewEncoder(out)
+	e.SetIndent("", "  ")
+	return e.Encode(doc)
+}
+
+func finite(v float64) *float64 {
+	if math.IsNaN(v) || math.IsInf(v, 0) {
+		return nil
+	}
+	return &v
+}
+
+func ends(d diff.Difference) *[2]float64 {
+	if !d.Known() {
+		return nil
+	}
+	return &[2]float64{d.ChangeLo, d.ChangeHi}
+}
+
+// trend shows runs over time. The arguments are run folders, or one folder that contains them.
+func trend(paths []string, o options, out io.Writer) error {
+	dirs := paths
+	if len(paths) == 1 && !has(paths[0], "run.json") {
+		var err error
+		if dirs, err = runFolders(paths[0]); err != nil {
+			return err
+		}
+	}
+	if len(dirs) < 2 {
+		return fmt.Errorf("a trend needs at least two run folders, %s has %d", strings.Join(paths, " "), len(dirs))
+	}
+	if len(dirs) > maxRuns {
+		return command.Usagef("at most %d runs, not %d", maxRuns, len(dirs))
+	}
+	d, err := diff.Trend(dirs)
+	if err != nil {
+		return err
+	}
+	return deliver(d, o, nil, out)
+}
+
+// runFolders returns the folders with a run.json below root, three levels deep.
+func runFolders(root string) ([]string, error) {
+	var out []string
+	var walk func(dir string, depth int) error
+	walk = func(dir string, depth int) error {
+		entries, err := os.ReadDir(dir)
+		if err != nil {
+			return err
+		}
+		if has(dir, "run.json") {
+			out = append(out, dir)
+			return nil
+		}
+		for _, e := range entries {
+			if e.IsDir() && depth > 0 && len(out) <= maxRuns {
+				if err := walk(filepath.Join(dir, e.Name()), depth-1); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	}
+	return out, walk(root, 3)
+}

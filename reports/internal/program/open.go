@@ -1,0 +1,58 @@
+package program
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"headroom/planner/planfile"
+	"headroom/reports/capacity"
+	"headroom/reports/internal/runs"
+	"headroom/reports/internal/stats"
+	"headroom/reports/internal/studies"
+	"headroom/reports/page"
+)
+
+// document returns the report of a plan file, or of the folder of a run, study or sizing job.
+func document(path string) (*page.Document, error) {
+	if isPlan(path) {
+		return capacity.Open(planfile.Locate(path))
+	}
+	if d, err := studies.Document(path); !errors.Is(err, fs.ErrNotExist) {
+		return d, err
+	}
+	f, err := facts(path)
+	if err != nil {
+		return nil, err
+	}
+	return runs.Document(f), nil
+}
+
+// isPlan reports whether path is a file, which can only be a plan, or a folder of headroom-planner size.
+func isPlan(path string) bool {
+	info, err := os.Stat(planfile.Locate(path))
+	return err == nil && info.Mode().IsRegular() && !has(path, "run.json")
+}
+
+// facts reads the run folder dir.
+func facts(dir string) (*stats.Facts, error) {
+	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%s does not exist; headroom-loadgen run --out creates a run folder", dir)
+	}
+	if isPlan(dir) {
+		return nil, fmt.Errorf("%s is not a run folder; headroom-reports terminal prints the summary of a plan", dir)
+	}
+	run, problems, err := stats.Load(dir)
+	if err != nil {
+		return nil, err
+	}
+	return stats.Derive(run, problems), nil
+}
+
+// has reports whether dir holds the file name.
+func has(dir, name string) bool {
+	info, err := os.Stat(filepath.Join(dir, name))
+	return err == nil && info.Mode().IsRegular()
+}

@@ -1,0 +1,59 @@
+package program
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"headroom/reports/sample"
+)
+
+// call carries out a command line and returns its exit code.
+func call(args []string, out, errOut io.Writer) int {
+	return program().Main(context.Background(), append([]string{"headroom-reports"}, args...), out, errOut)
+}
+
+func TestExitCodes(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "run")
+	if err := sample.Write(dir); err != nil {
+		t.Fatal(err)
+	}
+	page := filepath.Join(t.TempDir(), "r.html")
+	f := func(want int, says string, args ...string) {
+		t.Helper()
+		var out, errOut bytes.Buffer
+		if got := call(args, &out, &errOut); got != want {
+			t.Errorf("%q exits %d, want %d: %s", args, got, want, errOut.String())
+		}
+		if !strings.Contains(out.String()+errOut.String(), says) {
+			t.Errorf("%q prints %q%q, want %q", args, out.String(), errOut.String(), says)
+		}
+	}
+	f(0, page, "html", dir, "-o", page)
+	f(0, "4 nodes sustained", "terminal", dir)
+	f(0, "warning  INTERFERENCE: ", "terminal", dir)
+	f(0, "note     REPETITIONS: ", "terminal", dir, "--verbose")
+	f(0, "Report                    x.html", "summary", dir, "--report", "x.html")
+	plan := filepath.Join("..", "..", "capacity", "testdata")
+	f(0, "7 × big.2x", "compare", plan, filepath.Join(plan, "plan.json"))
+	f(0, `"servers": 7`, "compare", plan, plan, "--json")
+	f(0, "Headroom, 7 × big.2x", "compare", plan, plan)
+	f(0, "Provider", "compare", plan, plan)
+	f(2, "--gate applies to runs", "compare", plan, plan, "--gate")
+	f(2, "either plans or runs", "compare", plan, dir)
+	f(0, "usage:", "--help")
+	f(0, "usage:", "html", "--help")
+	f(2, "give a command")
+	f(2, "unknown command", "htlm", dir)
+	f(2, "html takes RUN", "html")
+	f(2, "unknown flag", "html", dir, "--nope")
+	f(1, "not a run folder", "html", t.TempDir())
+	f(1, "", "html", dir, "-o", filepath.Join(dir, "no", "such", "r.html"))
+	if text, err := os.ReadFile(page); err != nil || !bytes.HasPrefix(text, []byte("<!doctype html>")) {
+		t.Errorf("page starts %.40q, %v", text, err)
+	}
+}

@@ -1,0 +1,221 @@
+package runs
+
+import (
+	"fmt"
+	"math"
+	"strings"
+
+	"headroom/loadgen/result"
+	"headroom/reports/internal/stats"
+	"headroom/workloads/display"
+)
+
+// throughputCaption names the second with the lowest share of completed operations, or for a
+// closed loop the second with the fewest.
+func throughputCaption(f *stats.Facts) string {
+	open := f.Run.Summary.Loop != "closed"
+	worst, share := -1, math.Inf(1)
+	for i, s := range f.Seconds {
+		of := 1.0
+		if open {
+			of = float64(s.Offered)
+		}
+		last := i == len(f.Seconds)-1 && float64(s.T+1) > f.Run.Summary.DurationSec
+		if last || of <= 0 {
+			continue // cut short, or the drain after the end
+		}
+		if v := float64(s.OK) / of; v < share {
+			worst, share = i, v
+		}
+	}
+	if worst < 0 {
+		return "Less than one whole second was measured."
+	}
+	s := f.Seconds[worst]
+	var text string
+	switch {
+	case !open:
+		text = fmt.Sprintf("The slowest second, at %d s, completed %s", s.T, display.Plural(s.OK, "operation"))
+	case share >= 1:
+		text = "Throughput kept up with the offered load in every second"
+	default:
+		text = fmt.Sprintf("In the worst second, at %d s, %s of %s completed", s.T, display.Count(s.OK), display.Plural(s.Offered, "operation"))
+	}
+	if n := f.Total.Failed + f.Total.InDoubt; n > 0 {
+		text += fmt.Sprintf(". %s failed or are in doubt (seconds marked red)", display.Plural(n, "operation"))
+	}
+	return text + "."
+}
+
+func latencyCaption(f *stats.Facts) string {
+	of := ""
+	if f.SecondsOf != "" {
+		of = " of " + f.SecondsOf + " (no interval log could be read)"
+	}
+	worst, at, infinite := -1.0, 0, 0
+	for _, s := range f.Seconds {
+		switch {
+		case math.IsInf(s.P99, 1):
+			infinite++
+		case s.P99 > worst:
+			worst, at = s.P99, s.T
+		}
+	}
+	text := "Response time per second" + of
+	if worst >= 0 {
+		text += fmt.Sprintf(": the highest finite p99 was %s, at %d s", display.Micros(worst), at)
+	}
+	if infinite > 0 {
+		text += fmt.Sprintf("; in %s failed operations made it infinite", display.Plural(infinite, "second"))
+	}
+	return text + "." + binRemark(f)
+}
+
+// binRemark says what a point of a curve over a long run stands for.
+func binRemark(f *stats.Facts) string {
+	if f.Step <= 1 {
+		return ""
+	}
+	return fmt.Sprintf(" Each point is the percentile over %s; the band is the range of single seconds.", display.Plural(f.Step, "second"))
+}
+
+func redundancyCaption(f *stats.Facts) string {
+	var peak int64
+	for _, m := range f.Redundancy {
+		peak = max(peak, m.Partitions)
+	}
+	if peak == 0 {
+		return "No sample shows a partition to migrate."
+	}
+	text := fmt.Sprintf("At most %s had to be moved or copied", display.Plural(peak, "partition"))
+	first, last, sum := f.Migrations[0], f.Migrations[len(f.Migrations)-1], 0.0
+	if math.IsInf(last.To, 1) {
+		return text + "; migrations were still running at the last sample."
+	}
+	for _, m := range f.Migrations {
+		sum += m.To - m.From
+	}
+	return text + fmt.Sprintf("; migrations ran for %s in all, between %s and %s. The time to full redundancy begins earlier, at the fault.",
+		display.MeasuredSeconds(sum), at(first.From), at(last.To))
+}
+
+func ninesCaption(f *stats.Facts) string {
+	for _, c := range f.Curves {
+		if c.Kind != result.Response {
+			continue
+		}
+		return strings.Join(within(c.Percentiles), ", ") + ". This covers " + wholePeriod(f) + ". Response time is measured from the intended start, and service time from the actual send. " +
+			"Scheduling lag is the time between the intended and the actual send. Dashed lines have too few samples to be reliable."
+	}
+	return "No response times could be read."
+}
+
+// balanceSentence says how evenly masters and memory are spread.
+func balanceSentence(rows []stats.NodeRow) string {
+	var lo, hi int64 = math.MaxInt64, -1
+	up := 0
+	for _, r := range rows {
+		if r.Up {
+			up++
+		}
+		if r.Up && r.Masters >= 0 {
+			lo, hi = min(lo, r.Masters), max(hi, r.Masters)
+		}
+	}
+	switch {
+	case up == 0:
+		return "No node was up at its last sample."
+	case up == 1:
+		return "One node was up at its last sample."
+	case hi < 0:
+		return fmt.Sprintf("At the last sample %d nodes were up.", up)
+	case lo == hi:
+		return fmt.Sprintf("At the last sample %d nodes were up and each was master of %s partitions.", up, display.Count(lo))
+	default:
+		return fmt.Sprintf("At the last sample %d nodes were up and master of %s to %s partitions each.", up, display.Count(lo), display.Count(hi))
+	}
+}
+
+// auditSentence states what the audit found and what it did not check.
+func auditSentence(f *stats.Facts) string {
+	if skipped := f.Run.Summary.Audit.NotChecked; skipped != "" {
+		return auditFindings(f) + " Not checked: " + skipped + "."
+	}
+	return auditFindings(f)
+}
+
+func auditFindings(f *stats.Facts) string {
+	a := f.Run.Summary.Audit
+	if !a.Enabled {
+		if a.Why != "" {
+			return "The run was not audited: " + a.Why + "."
+		}
+		return "The run was not audited."
+	}
+	wrong := wrongReads(a)
+	switch {
+	case unread(a) && wrong == "":
+		return "Whether a write was lost is not known: " + whyUnread(a) + "."
+	case unread(a):
+		return "The run saw " + wrong + ". Whether a write was lost is not known: " + whyUnread(a) + "."
+	case a.Lost == 0 && wrong == "" && complete(a) && a.NotChecked != "":
+		return "The audit found no lost write, and no read that was stale, corrupt or falsely not found."
+	case a.Lost == 0 && wrong == "" && complete(a):
+		return fmt.Sprintf("All %s acknowledged writes were read back, and no read was stale, corrupt or falsely not found.", display.Count(a.AcknowledgedWrites))
+	case a.Lost == 0 && wrong == "":
+		return fmt.Sprintf("No loss was found, but only %s of %s keys could be read back at the end.", display.Count(a.ReadBack), display.Count(a.KeysWritten))
+	case wrong == "":
+		return display.Plural(a.Lost, "acknowledged write") + " lost."
+	case a.Lost == 0:
+		return "No acknowledged write was lost, but the run saw " + wrong + "."
+	default:
+		return fmt.Sprintf("%s lost, and the run saw %s.", display.Plural(a.Lost, "acknowledged write"), wrong)
+	}
+}
+
+// heatCaption says where most operations lie and how far the slowest reach.
+func heatCaption(f *stats.Facts) string {
+	h := f.Heat
+	sums := make([]int64, h.Rows)
+	var total int64
+	for _, c := range h.Column {
+		for i, n := range c.Counts {
+			sums[i] += n
+			total += n
+		}
+	}
+	best := 0
+	for i, n := range sums {
+		if n > sums[best] {
+			best = i
+		}
+	}
+	return fmt.Sprintf("The densest band holds %s of the operations, between %s and %s. A cell is %s wide, and a stronger color means more operations (log scale).",
+		display.MeasuredPercent(math.Round(1000*float64(sums[best])/float64(max(total, 1)))/1000), display.Micros(h.Low(best)), display.Micros(h.Low(best+1)), display.Plural(h.Step, "second"))
+}
+
+// within says how long which shares of the operations took, as far as they
+// are known and finite.
+func within(p result.Percentiles) (out []string) {
+	if infinite(p, "p50") {
+		return []string{"Half of all operations or more failed, and count as infinitely slow"}
+	}
+	known, never := false, []string{}
+	for _, x := range []struct{ name, share string }{{"p50", "half of all operations"}, {"p99", "99%"}, {"p99_9", "99.9%"}} {
+		switch text, why := percentileParts(p, x.name); {
+		case infinite(p, x.name):
+			never = append(never, x.share)
+		case why != "":
+			out = append(out, x.share+" unknown: "+percentile(p, x.name))
+		case known:
+			out = append(out, x.share+" within "+text)
+		default:
+			out, known = append(out, x.share+" completed within "+text), true
+		}
+	}
+	if len(never) > 0 {
+		out = append(out, join(never)+" not at all, because failed operations count as infinite")
+	}
+	out[0] = strings.ToUpper(out[0][:1]) + out[0][1:]
+	return out
+}

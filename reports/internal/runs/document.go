@@ -1,0 +1,204 @@
+// Package runs builds the report of one load test from the statistics of package stats. It
+// chooses the charts, tables and sentences, but computes no statistics and produces no markup.
+//
+// A chart or table without data is replaced by a sentence that explains why it is missing.
+package runs
+
+import (
+	"fmt"
+	"strings"
+
+	"headroom/loadgen/result"
+	"headroom/reports/internal/stats"
+	"headroom/reports/page"
+	"headroom/workloads/display"
+)
+
+// Document returns the report of a run.
+func Document(f *stats.Facts) *page.Document {
+	s := f.Run.Summary
+	d := &page.Document{Kind: "Headroom run report", Meta: meta(f), Title: "Load test", Lead: Title(f) + ".", Stamp: stamp(f)}
+	if s.Workload.Name != "" {
+		d.Title += ": " + s.Workload.Name
+	}
+	d.Footer = "To check these results against the raw data, run headroom-reports verify on the run folder."
+	if s.ID != "" {
+		d.Footer = "Run " + s.ID + ". " + d.Footer
+	}
+	checks := Checks(Verdicts(f))
+	d.Place(page.Bare, "alerts", "Failed checks", checks.Failures())
+	if discardReason(f) != "" {
+		d.Add("verdicts", "Checks", append(page.Checks(checks), MethodNote)...)
+		hosts(d, f)
+		commands(d, f)
+		return d
+	}
+	d.Place(page.Bare, "figures", "Key numbers", headline(f))
+	overTime(d, f)
+	d.Add("verdicts", "Checks", append(page.Checks(checks), MethodNote)...)
+	if t := sloTable(f); t != nil {
+		d.Add("slo", "Latency targets", t)
+	}
+	d.Add("percentiles", "Percentiles", or(nines(f), "Nothing to draw: no interval log (*.hlog) could be read, or it is empty."), kindTable(f))
+	waterfalls(d, f)
+	availability(d, f)
+	d.Add("audit", "Audit", page.Text(auditSentence(f)), auditTable(f), conflictTable(f))
+	if t := siteTables(f); t != nil {
+		d.Add("sites", "Sites", t...)
+	}
+	if t := linkTables(f); t != nil {
+		d.Add("links", "Cross-datacenter replication (XDR)", t...)
+	}
+	d.Add("redundancy", "Redundancy over time", or(redundancyFigure(f), "Not measured: no server reported its migrations."))
+	nodes(d, f)
+	hosts(d, f)
+	if t := serverTables(f); t != nil {
+		d.Add("servers", "Servers and client", t...)
+	}
+	devices(d, f)
+	operations(d, f)
+	d.Add("environment", "Environment", orTable(Environment(f.Run.Environment), "environment.json is missing or empty."))
+	workload := page.Block(page.Absent("workload.yaml is missing."))
+	if f.Run.Workload != "" {
+		workload = page.Code(f.Run.Workload)
+	}
+	d.Add("generator", "Generator", append(generatorFigures(f), generatorTable(f))...)
+	d.Add("workload", "Workload", workload)
+	commands(d, f)
+	if f.Windows != nil {
+		for _, g := range f.Windows.Groups {
+			d.AddWindows(g.Name, g.Step, g.Data)
+		}
+	}
+	return d
+}
+
+// or returns the figure, or a sentence instead of it.
+func or(f *page.Figure, why string) page.Block {
+	if f == nil {
+		return page.Absent(why)
+	}
+	return f
+}
+
+func orTable(t *page.Table, why string) page.Block {
+	if t == nil {
+		return page.Absent(why)
+	}
+	return t
+}
+
+// OverTime returns the time series charts of a run with their legend.
+func OverTime(f *stats.Facts) []page.Block {
+	t := timelines(f)
+	key := page.Key{{Class: "k-line", Text: "fault"}, {Class: "k-gap", Text: "outage"}, {Class: "k-down", Text: "node down"},
+		{Class: "k-move", Text: "migrating"}, {Class: "k-stop", Text: "writes stopped"}, {Class: "k-view", Text: "new view"},
+		{Class: "k-fail", Text: "operations failed"}}
+	blocks := []page.Block{key, or(t.throughput, "Nothing to draw: series.csv has no second of the measured phase."),
+		or(t.latency, "Nothing to draw: no operation completed, or no latencies were recorded.")}
+	if t.heat != nil {
+		blocks = append(blocks, t.heat)
+	}
+	return blocks
+}
+
+func overTime(d *page.Document, f *stats.Facts) {
+	blocks := OverTime(f)
+	if f.Windows != nil {
+		step := f.Windows.Groups[0].Step
+		blocks = append(blocks, page.Chooser{Note: fmt.Sprintf("Drag across a chart to see the exact percentiles of a time range, in steps of %s. "+
+			"The arrow keys move the range. This requires JavaScript, but no network.", display.Plural(step, "second"))})
+	}
+	d.Add("time", "Throughput and latency over time", blocks...)
+}
+
+func availability(d *page.Document, f *stats.Facts) {
+	t := faultTable(f)
+	if t == nil {
+		d.Add("availability", "Availability", append(outageBlocks(f), page.Text("The generator injected no fault in this run."))...)
+		return
+	}
+	d.Add("availability", "Availability", append(outageBlocks(f), page.Text("The failover time is the duration of the outage that a fault caused. "+
+		"If it caused none, it is the highest response time of an operation from 1 s before to 5 s after the fault. The other times are counted from the fault."), t)...)
+}
+
+func nodes(d *page.Document, f *stats.Facts) {
+	t := nodeTable(f)
+	if t == nil {
+		d.Add("nodes", "Nodes", page.Absent("No node was sampled."))
+		return
+	}
+	blocks := []page.Block{page.Text(balanceSentence(f.NodeRows)), balanceFigure(f)}
+	blocks = append(blocks, nodeFigures(f)...)
+	d.Add("nodes", "Nodes", append(blocks, t)...)
+}
+
+func operations(d *page.Document, f *stats.Facts) {
+	t := operationTable(f)
+	if t == nil {
+		d.Add("operations", "Operations", page.Absent("The run has no operations."))
+		return
+	}
+	d.Add("operations", "Operations", page.Text("Response times are measured from the intended start, and failed operations count as infinite. The small print is the 99% confidence interval."),
+		operationFigure(f), t)
+}
+
+func commands(d *page.Document, f *stats.Facts) {
+	command := page.Block(page.Absent("The command was not recorded."))
+	if words := f.Run.Summary.Command; len(words) > 0 {
+		command = page.Code(page.Command(words))
+	}
+	blocks := []page.Block{command}
+	if t := eventTable(f); t != nil {
+		blocks = append(blocks, page.Details{Summary: "Events", Blocks: []page.Block{t}})
+	}
+	d.Add("commands", "Commands", blocks...)
+}
+
+// MethodNote points to the documentation of the checks.
+const MethodNote = page.Note("The methodology page of the Headroom documentation, reports/docs/methodology.md, explains each check.")
+
+// Checks converts verdicts for a document, with the names of their rules in place of the codes.
+func Checks(list []result.Verdict) (out page.Verdicts) {
+	for _, v := range list {
+		out = append(out, page.Verdict{Level: string(v.Level), Rule: result.RuleName(v.Rule), Text: v.Text})
+	}
+	return out
+}
+
+// meta is the line above the title: the target, date and duration.
+func meta(f *stats.Facts) string {
+	s := f.Run.Summary
+	var parts []string
+	if s.Target != "" {
+		parts = append(parts, string(s.Target))
+	}
+	if !s.Started.IsZero() {
+		parts = append(parts, s.Started.UTC().Format("2 January 2006 15:04 UTC"))
+	}
+	if s.DurationSec > 0 {
+		parts = append(parts, display.MeasuredSeconds(s.DurationSec)+" measured")
+	}
+	return strings.Join(parts, " · ")
+}
+
+// stamp labels a run that lost data, is invalid or missed its target.
+func stamp(f *stats.Facts) string {
+	a := f.Run.Summary.Audit
+	switch {
+	case a.Enabled && a.Lost > 0:
+		return "Acknowledged writes lost"
+	case a.Enabled && a.Corrupt > 0:
+		return "Corrupt values read"
+	}
+	mark := ""
+	for _, v := range f.Run.Summary.Verdicts {
+		switch {
+		case v.Level == result.Fail && (v.Rule == result.RuleSLO || v.Rule == result.RuleLimits):
+			mark = "Target missed"
+		case v.Level == result.Fail:
+			return "Invalid run"
+		}
+	}
+	return mark
+}

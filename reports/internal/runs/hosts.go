@@ -1,0 +1,46 @@
+package runs
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"headroom/reports/internal/stats"
+	"headroom/reports/page"
+	"headroom/workloads/display"
+)
+
+// hosts adds the section on the machines of a run on hosts or pods.
+func hosts(d *page.Document, f *stats.Facts) {
+	if t := hostTable(f); t != nil {
+		d.Add("hosts", "Hosts", page.Text("Usage of each whole machine, including other programs, during the measured phase. "+
+			"CPU, network and disk usage are means; CPU is a share of all cores."), t)
+	}
+}
+
+func hostTable(f *stats.Facts) *page.Table {
+	if len(f.Hosts) == 0 {
+		return nil
+	}
+	t := &page.Table{Name: "hosts", Label: "Hardware and usage of each host", Words: map[int]bool{1: true, 2: true, 3: true},
+		Head:  []string{"Host", "role", "rack", "hardware", "CPU", "memory peak", "network in", "network out", "disk read", "disk write"},
+		Units: map[int]string{4: "%", 5: "bytes", 6: "bytes/s", 7: "bytes/s", 8: "bytes/s", 9: "bytes/s"}}
+	cell := func(v float64, print func(float64) string) page.Cell {
+		if math.IsNaN(v) {
+			return page.Cell{Text: notMeasured, Faint: true}
+		}
+		return page.Cell{Text: print(v), Raw: rawNumber(&v)}
+	}
+	percent := func(v float64) string { return fmt.Sprintf("%.0f%%", v) }
+	perSecond := func(v float64) string { return display.MeasuredBytes(v) + "/s" }
+	for _, h := range f.Hosts {
+		hardware := page.Cell{Text: display.Plural(h.Hardware.Cores, "core") + ", " + display.MeasuredBytes(float64(h.Hardware.MemBytes)),
+			Note: strings.Join(slices.DeleteFunc([]string{h.Type, h.Hardware.CPUModel, h.Machine}, func(s string) bool { return s == "" }), ", ")}
+		t.Rows = append(t.Rows, []page.Cell{{Text: h.Name}, {Text: h.Role}, {Text: cmp.Or(h.Rack, "–")}, hardware,
+			cell(*cmp.Or(h.CPUPct, new(math.NaN())), percent), cell(h.MemoryPeak, display.MeasuredBytes),
+			cell(h.NetReceived, perSecond), cell(h.NetSent, perSecond), cell(h.DiskRead, perSecond), cell(h.DiskWritten, perSecond)})
+	}
+	return t
+}

@@ -1,0 +1,171 @@
+package runs
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"headroom/loadgen/outage"
+	"headroom/loadgen/result"
+	"headroom/reports/internal/chart"
+	"headroom/reports/internal/stats"
+	"headroom/reports/page"
+	"headroom/workloads/display"
+)
+
+const notMeasured = "not measured"
+
+// outages returns the detected outages; nil also if the run has no detection.
+func outages(f *stats.Facts) []result.Outage {
+	if found := f.Run.Summary.Outages; found != nil {
+		return found.List
+	}
+	return nil
+}
+
+// unplannedOutages leaves out the outages of a site that is cut off, whose clients fail by design.
+func unplannedOutages(f *stats.Facts) []result.Outage {
+	return slices.DeleteFunc(slices.Clone(outages(f)), func(o result.Outage) bool {
+		x := outage.FaultOf(o, f.Run.Summary.Faults)
+		return x != nil && ofSite(*x)
+	})
+}
+
+// headlineOutages returns the outages that are longer than the failover time of every fault.
+func headlineOutages(f *stats.Facts) []result.Outage {
+	list := unplannedOutages(f)
+	if len(disruptive(f)) == 0 {
+		return list
+	}
+	const roundingMS = 0.001
+	worst := longest(failovers(f)).GapMS
+	return slices.DeleteFunc(list, func(o result.Outage) bool {
+		return !o.Ongoing && worst != nil && 1e3*o.DurationSec <= *worst+roundingMS
+	})
+}
+
+// outageGap is the failover time of a run with outages.
+func outageGap(list []result.Outage) (text, note string, bad bool) {
+	o := outage.Longest(list)
+	text, note = display.MeasuredSeconds(o.DurationSec), "outage from "+at(o.StartSec)
+	if o.Ongoing {
+		text, note = "at least "+text, note+" to the end of the run"
+	}
+	if len(list) > 1 {
+		note += fmt.Sprintf(", the longest of %d", len(list))
+	}
+	return text, note + ": " + outage.Effect(o), o.Failed+o.InDoubt > 0
+}
+
+// noOutage is the failover time of a run without outages and disruptive faults.
+func noOutage(f *stats.Facts) (text, note string) {
+	found, failed := f.Run.Summary.Outages, f.Total.Failed+f.Total.InDoubt
+	switch {
+	case found == nil && failed > 0:
+		return notMeasured, "the run has no timeline; " + display.Plural(failed, "operation") + " failed or are in doubt"
+	case found == nil:
+		return notMeasured, "the run has no timeline"
+	case found.FailedOutside > 0:
+		return "none detected", display.Plural(found.FailedOutside, "operation") + " failed or are in doubt, but less than 1% in any second"
+	}
+	return "none detected", "no operation failed, and the target did not stall for " + display.MeasuredMillis(found.StallMS)
+}
+
+// outageClause describes the outages in the title; it is empty without any.
+func outageClause(f *stats.Facts) string {
+	list := headlineOutages(f)
+	if len(list) == 0 {
+		return ""
+	}
+	text, _, _ := outageGap(list)
+	if len(list) == 1 {
+		return "an outage lasted " + text
+	}
+	return fmt.Sprintf("the longest of %d outages lasted %s", len(list), text)
+}
+
+// redundancyWithoutFault is the time to full redundancy of a run in which the generator
+// stopped no node itself.
+func redundancyWithoutFault(f *stats.Facts) (text, note string) {
+	list := outages(f)
+	lost := slices.IndexFunc(list, func(o result.Outage) bool { return len(o.Topology) > 0 })
+	switch n := len(f.Migrations); {
+	case len(f.Redundancy) == 0:
+		return notMeasured, "no server reported its migrations"
+	case n > 0 && f.Migrations[n-1].To > f.End():
+		return notRestored(f), "migrations had not ended at the last sample"
+	case n > 0 && lost >= 0 && f.Migrations[n-1].To > list[lost].StartSec:
+		return display.MeasuredSeconds(f.Migrations[n-1].To - list[lost].StartSec), "from the outage at " + at(list[lost].StartSec) + " until the last migration ended"
+	case lost >= 0:
+		return notMeasured, "the topology changed, but no sample shows a migration"
+	case n > 0:
+		return "no node lost", "replicas were migrated nevertheless: see redundancy over time"
+	}
+	return "no node lost", "no sample shows a partition to migrate"
+}
+
+func outageBands(f *stats.Facts) (out []chart.Band) {
+	list, labelled := outages(f), unplannedOutages(f)
+	for _, o := range list[:min(len(list), maxBands)] {
+		b := chart.Band{From: o.StartSec, To: min(o.EndSec(), f.End()), Wash: chart.RedWash}
+		if slices.ContainsFunc(labelled, func(x result.Outage) bool { return x.StartSec == o.StartSec }) {
+			b.Edge, b.Label = &chart.Red, "outage "+display.MeasuredSeconds(o.DurationSec)+", "+display.Count(o.Failed+o.InDoubt)+" failed"
+		}
+		out = append(out, b)
+	}
+	return out
+}
+
+func outageTable(f *stats.Facts) *page.Table {
+	list := outages(f)
+	if len(list) == 0 {
+		return nil
+	}
+	t := &page.Table{Name: "outages", Label: "Detected outages", Head: []string{"Outage at", "duration", "failed", "in doubt", "stalled", "slowest operation", "observed"},
+		Units: map[int]string{0: "s", 1: "s", 5: "ms"}, Words: map[int]bool{6: true}}
+	for _, o := range list {
+		duration := page.Cell{Text: display.MeasuredSeconds(o.DurationSec), Raw: rawNumber(&o.DurationSec)}
+		if o.Ongoing {
+			duration.Text = "at least " + duration.Text
+		}
+		t.Rows = append(t.Rows, []page.Cell{{Text: at(o.StartSec), Raw: rawNumber(&o.StartSec)}, duration, countCell(o.Failed, true), countCell(o.InDoubt, true),
+			countCell(o.Stalled, false), {Text: display.MeasuredMillis(o.LongestWaitMS), Raw: rawNumber(&o.LongestWaitMS)}, {Text: outage.Cause(o)}})
+	}
+	return t
+}
+
+// outageBlocks is the part of the availability section that needs no injected fault.
+func outageBlocks(f *stats.Facts) []page.Block {
+	t := outageTable(f)
+	if t == nil {
+		text, note := noOutage(f)
+		return []page.Block{page.Text("Outages: " + text + " (" + note + ").")}
+	}
+	return []page.Block{page.Text("An outage is a period in which operations failed or stalled for at least " + display.MeasuredMillis(f.Run.Summary.Outages.StallMS) +
+		", or in which the cluster lost a server. It may affect only some of the keys."), t}
+}
+
+// serverTables describe the servers of a remote target and the client that loaded them.
+func serverTables(f *stats.Facts) (out []page.Block) {
+	s := &f.Run.Summary
+	if len(s.Servers) > 0 {
+		t := &page.Table{Name: "servers", Label: "Servers", Head: []string{"Server", "version", "settings", "not measured"}, Words: map[int]bool{1: true, 2: true, 3: true}}
+		for _, x := range s.Servers {
+			var settings []string
+			for _, key := range slices.Sorted(maps.Keys(x.Settings)) {
+				settings = append(settings, key+"="+x.Settings[key])
+			}
+			t.Rows = append(t.Rows, page.Plain(x.Addr, x.Product+" "+x.Version, strings.Join(settings, ", "), strings.Join(x.NotMeasured, "; ")))
+		}
+		out = append(out, t)
+	}
+	if len(s.Driver) > 0 {
+		t := &page.Table{Name: "driver", Label: "Client settings", Head: []string{"Client setting", "value"}, Words: map[int]bool{1: true}}
+		for _, key := range slices.Sorted(maps.Keys(s.Driver)) {
+			t.Rows = append(t.Rows, page.Plain(strings.ReplaceAll(key, "_", " "), s.Driver[key]))
+		}
+		out = append(out, t)
+	}
+	return out
+}

@@ -1,0 +1,568 @@
+package runs
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"headroom/loadgen/result"
+	"headroom/reports/internal/stats"
+	"headroom/reports/page"
+	"headroom/workloads/display"
+)
+
+// heldShare is the share of the offered rate from which a run is said to have
+// held it: the rest is edge effects of the first and last second.
+const heldShare = 0.99
+
+// evenShare is the share of the offered rate that the lower end of the steady
+// rate's interval must reach for a run to have held it.
+const evenShare = 0.9
+
+// Title summarizes the run in one sentence, without the final period.
+func Title(f *stats.Facts) string {
+	if why := discardReason(f); why != "" {
+		return "The measurements of " + subject(f) + " were discarded, because a host failed: " + why
+	}
+	s := subject(f) + " " + rate(f)
+	parts := []string{s}
+	hit := disruptive(f)
+	switch {
+	case len(hit) == 1:
+		parts = append(parts, doing(hit[0])+" "+effect(f, hit[0]))
+	case len(hit) > 1 && gone(f, hit[len(hit)-1]):
+		last := hit[len(hit)-1]
+		parts = append(parts, fmt.Sprintf("%s, the last of %d faults, %s", doing(last), len(hit), effect(f, last)))
+	case len(hit) > 1:
+		worst := longest(hit)
+		parts = append(parts, fmt.Sprintf("%s, the worst of %d faults, %s", doing(worst), len(hit), effect(f, worst)))
+	}
+	if len(hit) > 0 {
+		if worst := longest(failovers(f)); !disrupts(worst) {
+			parts = append(parts, doing(worst)+" "+effect(f, worst))
+		}
+	}
+	parts = append(parts, lostClause(f.Run.Summary.Audit))
+	if o := outageClause(f); o != "" {
+		parts = append(parts, o)
+	}
+	if m := missed(f.Run.Summary.SLO); m != "" {
+		parts = append(parts, m)
+	}
+	if w := wrongReads(f.Run.Summary.Audit); w != "" {
+		parts = append(parts, w)
+	}
+	return strings.Join(parts, "; ")
+}
+
+// missed names the limits that the run did not hold, or is empty.
+func missed(list []result.LimitTest) string {
+	var parts []string
+	for _, x := range list {
+		if x.Outcome == result.Fails {
+			parts = append(parts, target(x.Limit))
+		}
+	}
+	switch {
+	case len(parts) == 0:
+		return ""
+	case len(parts) > 2:
+		return fmt.Sprintf("%d of %d targets were missed", len(parts), len(list))
+	case len(parts) == 2:
+		return join(parts) + " were missed"
+	}
+	return parts[0] + " was missed"
+}
+
+// target is a limit in words.
+func target(l result.Limit) string {
+	of := "all operations"
+	if l.Op != "" {
+		of = l.Op
+	}
+	return fmt.Sprintf("%s of %s within %s", display.PercentileName(l.P), of, display.Micros(l.LatencyUS))
+}
+
+// subject names the cluster: its nodes and any store other than Headroom, or the target's address.
+func subject(f *stats.Facts) string {
+	servers, target := f.Run.Summary.Servers, string(f.Run.Summary.Target)
+	title := ""
+	if len(servers) > 0 {
+		title = servers[0].Title()
+	}
+	switch {
+	case f.Nodes > 0 && title == "":
+		return display.Plural(f.Nodes, "node")
+	case title != "" && !strings.Contains(target, "://"):
+		return display.Plural(len(servers), title+" node")
+	}
+	return cmp.Or(target, "The target")
+}
+
+// discardReason returns why the measurements of a run on hosts were discarded, or "".
+func discardReason(f *stats.Facts) string {
+	measured := slices.ContainsFunc(f.Run.Events, func(e result.Event) bool { return e.What == result.PhaseMeasured })
+	for _, v := range f.Run.Summary.Verdicts {
+		if v.Rule == result.RuleHost && v.Level == result.Fail && measured && f.Run.Summary.Interrupted && f.Total.Count == 0 {
+			return strings.TrimPrefix(v.Text, result.Invalid)
+		}
+	}
+	return ""
+}
+
+// rate says what was sustained, in words that are true for the run: held,
+// completed m of n, or driven by a closed loop.
+func rate(f *stats.Facts) string {
+	s := f.Run.Summary
+	if f.Total.Count == 0 && len(f.Seconds) == 0 {
+		return "completed no operation"
+	}
+	if !f.Steady.OK {
+		return fmt.Sprintf("completed %s ops/s on average, without reaching a steady state", display.Rate(s.AchievedOpsPerSec))
+	}
+	v, offered := f.Steady.Rate.Value, f.Steady.Offered.Value // of the same seconds: arrivals vary from second to second
+	switch {
+	case s.Loop == "closed":
+		return fmt.Sprintf("completed %s ops/s for %s", display.Rate(v), display.Plural(s.Generator.InFlightMax, "closed-loop client"))
+	case v < heldShare*offered:
+		return fmt.Sprintf("completed %s of %s offered ops/s", display.Rate(v), display.Rate(offered))
+	case f.Steady.Rate.Low < evenShare*offered:
+		return fmt.Sprintf("completed %s ops/s of %s offered, unevenly (%s from second to second)", display.Rate(v), display.Rate(offered), display.Between(f.Steady.Rate.Low, f.Steady.Rate.High, display.Rate))
+	case unjudged(f):
+		return fmt.Sprintf("completed %s ops/s (not confirmed as steady)", display.Rate(v))
+	default:
+		return fmt.Sprintf("sustained %s ops/s", display.Rate(v))
+	}
+}
+
+// unjudged reports whether the run does not call itself steady, usually because too
+// little of it was free of faults.
+func unjudged(f *stats.Facts) bool {
+	s := f.Run.Summary.Steady
+	return s.Rule != "" && !s.Reached
+}
+
+// disrupts reports whether a fault takes a node, device or link away.
+func disrupts(x result.Fault) bool {
+	return slices.Contains([]string{"kill", "term", "stop", "fail-device", "corrupt-device", "fill", "cut"}, x.What)
+}
+
+// ofSite reports whether a fault cuts off or reconnects a site, rather than nodes or a rack.
+func ofSite(x result.Fault) bool {
+	return (x.What == "cut" || x.What == "heal") && strings.HasPrefix(x.Node, "site")
+}
+
+// failovers returns the faults with their failover time in GapMS. A restart or another repair is
+// included if its time is known. For a site that was cut off, the time is that of the clients at
+// the other sites, because its own cannot be served.
+func failovers(f *stats.Facts) []result.Fault {
+	var out []result.Fault
+	for _, x := range f.Run.Summary.Faults {
+		if ms, ok := elsewhere(f, x); ok {
+			x.GapMS = &ms
+		} else if !ofSite(x) {
+			x.GapMS = f.Run.Summary.FailoverMS(&x)
+		}
+		if disrupts(x) || x.GapMS != nil && !ofSite(x) {
+			out = append(out, x)
+		}
+	}
+	return out
+}
+
+// disruptive returns the failovers without the repairs.
+func disruptive(f *stats.Facts) []result.Fault {
+	return slices.DeleteFunc(failovers(f), func(x result.Fault) bool { return !disrupts(x) })
+}
+
+// doing names a fault as an activity: killing node3.
+func doing(x result.Fault) string {
+	verbs := map[string]string{"kill": "killing", "term": "terminating", "stop": "pausing", "cont": "resuming", "start": "starting",
+		"fail-device": "failing a device of", "corrupt-device": "corrupting a device of", "fill": "filling", "empty": "emptying",
+		"cut": "cutting off", "heal": "reconnecting"}
+	verb, ok := verbs[x.What]
+	if !ok {
+		verb = x.What
+	}
+	return strings.TrimSpace(verb + " " + join(strings.Fields(x.Node)))
+}
+
+// others names the clients to which a failover time applies, unless it applies to all.
+func others(x result.Fault) string {
+	if ofSite(x) {
+		return " at the other sites"
+	}
+	return ""
+}
+
+// gone reports whether nothing succeeded any more after a fault: its longest
+// wait, which ends with a deadline, says nothing then.
+func gone(f *stats.Facts, x result.Fault) bool {
+	after := false
+	for _, s := range f.Seconds {
+		if float64(s.T) <= x.AtSec {
+			continue
+		}
+		if s.OK > 0 {
+			return false
+		}
+		after = after || s.Failed > 0
+	}
+	return after
+}
+
+// effect describes the impact of a fault on requests.
+func effect(f *stats.Facts, x result.Fault) string {
+	switch {
+	case gone(f, x):
+		return "stopped all service for the rest of the run"
+	case x.GapMS == nil:
+		return "had a failover time that could not be measured"
+	}
+	return "had a failover time of " + display.MeasuredMillis(*x.GapMS) + others(x)
+}
+
+// longest returns the fault with the longest gap; an unmeasured gap counts as
+// the longest, because nothing shorter may be claimed.
+func longest(list []result.Fault) result.Fault {
+	worst := list[0]
+	for _, x := range list[1:] {
+		if worst.GapMS == nil {
+			break
+		}
+		if x.GapMS == nil || *x.GapMS > *worst.GapMS {
+			worst = x
+		}
+	}
+	return worst
+}
+
+// lostClause states whether acknowledged writes were lost.
+func lostClause(a result.Audit) string {
+	switch {
+	case !a.Enabled:
+		return "lost writes were not audited"
+	case a.Lost > 0:
+		return display.Plural(a.Lost, "acknowledged write") + " lost"
+	case unread(a):
+		return "lost writes could not be checked"
+	case complete(a):
+		return "no acknowledged write was lost"
+	default:
+		return fmt.Sprintf("no acknowledged write was lost among the %s of %s keys read back", display.Count(a.ReadBack), display.Count(a.KeysWritten))
+	}
+}
+
+// unread reports whether nothing that was written could be read back.
+func unread(a result.Audit) bool { return !a.LossChecked() }
+
+// whyUnread explains why lost writes were not looked for.
+func whyUnread(a result.Audit) string {
+	if a.KeysWritten == 0 {
+		return "there was no final read-back"
+	}
+	return fmt.Sprintf("none of the %s keys written could be read back", display.Count(a.KeysWritten))
+}
+
+func complete(a result.Audit) bool {
+	return a.ReadBackFailed == 0 && a.ReadBack >= a.KeysWritten
+}
+
+// wrongReads counts what the audit found besides lost writes, or is empty.
+func wrongReads(a result.Audit) string {
+	if !a.Enabled {
+		return ""
+	}
+	var parts []string
+	for _, x := range []struct {
+		n    int64
+		noun string
+	}{{a.StaleReads, "stale read"}, {a.Corrupt, "corrupt value"}, {a.FalseNotFound, "false not-found response"}} {
+		if x.n > 0 {
+			parts = append(parts, display.Plural(x.n, x.noun))
+		}
+	}
+	return join(parts)
+}
+
+func join(parts []string) string {
+	if len(parts) < 2 {
+		return strings.Join(parts, "")
+	}
+	return strings.Join(parts[:len(parts)-1], ", ") + " and " + parts[len(parts)-1]
+}
+
+// headline returns the figures at the top of a report, in a fixed order.
+func headline(f *stats.Facts) page.Values {
+	list := page.Values{steadyRate(f), steadyP99(f), gap(f), lost(f), restored(f)}
+	if ratio, reads := f.Run.Summary.Hits(); reads > 0 && ratio < 1 {
+		list = append(list, page.Value{Label: "Hit ratio", Text: display.MeasuredPercent(min(ratio, 0.999)), Note: "of " + display.Plural(reads, "read") + " found a record"})
+	}
+	if why := discardReason(f); why != "" {
+		for i := range list {
+			list[i].Text, list[i].Note = "discarded", why
+		}
+	}
+	return list
+}
+
+func steadyRate(f *stats.Facts) page.Value {
+	v := page.Value{Label: "Steady throughput"}
+	if !f.Steady.OK {
+		v.Text, v.Note = "no steady state", f.Steady.Why
+		return v
+	}
+	if unjudged(f) {
+		v.Label = "Throughput (not steady)"
+	}
+	r := f.Steady.Rate
+	v.Text = display.Rate(r.Value) + " ops/s"
+	v.Note = fmt.Sprintf("median of %s, 95%% interval %s", display.Plural(r.N, calm(f)), display.Between(r.Low, r.High, display.Rate))
+	return v
+}
+
+// calm names the seconds from which the steady throughput is computed.
+func calm(f *stats.Facts) string {
+	switch {
+	case len(f.Run.Summary.Faults) == 0 && (len(f.Down)+len(f.Migrations) == 0 || !f.Steady.Healthy):
+		return "second"
+	case f.Steady.Healthy:
+		return "healthy second"
+	default:
+		return "fault-free second"
+	}
+}
+
+// steadyP99 is the p99 of the steady seconds. Its note adds the p99 of the whole measured phase,
+// which is the one that the load generator prints.
+func steadyP99(f *stats.Facts) page.Value {
+	v := page.Value{Label: "Steady p99 latency", Text: "no steady state"}
+	if unjudged(f) && f.Steady.OK {
+		v.Label = "p99 latency (not steady)"
+	}
+	var notes []string
+	if f.Steady.OK && f.Steady.Response.Samples > 0 {
+		v.Text = percentile(f.Steady.Response, "p99")
+		notes = append(notes, strings.TrimSpace("over "+display.Plural(f.Steady.Seconds, calm(f))+" "+interval(f.Steady.Response, "p99")))
+	} else if f.Steady.OK {
+		v.Text, notes = display.Missing, append(notes, "no interval log could be read")
+	}
+	if whole := wholeP99(f); whole != "" {
+		notes = append(notes, whole)
+	}
+	v.Note = strings.Join(notes, "; ")
+	return v
+}
+
+// wholeP99 states the p99 of all operations of the measured phase, or is empty if it is unknown.
+func wholeP99(f *stats.Facts) string {
+	p := f.Run.Summary.All.Response
+	if i := slices.IndexFunc(f.Curves, func(c stats.Curve) bool { return c.Kind == result.Response }); i >= 0 && p.Samples == 0 {
+		p = f.Curves[i].Percentiles
+	}
+	if p.Samples == 0 {
+		return ""
+	}
+	return percentile(p, "p99") + " over " + wholePeriod(f)
+}
+
+// wholePeriod names the measured phase as the period of a latency.
+func wholePeriod(f *stats.Facts) string {
+	text := "the whole " + display.MeasuredSeconds(f.Run.Summary.DurationSec)
+	if len(f.Run.Summary.Faults) > 0 {
+		text += ", including faults"
+	}
+	return text
+}
+
+// gap is the highest failover time of the run, or a longer outage that no fault explains.
+func gap(f *stats.Facts) page.Value {
+	v := page.Value{Label: "Failover time"}
+	hit := disruptive(f)
+	switch list := headlineOutages(f); {
+	case len(list) > 0:
+		v.Text, v.Note, v.Bad = outageGap(list)
+		if len(hit) > 0 { // the title gives the faults a shorter failover time
+			v.Label = "Longest outage"
+		}
+	case len(hit) == 0:
+		v.Text, v.Note = noOutage(f)
+	case gone(f, hit[len(hit)-1]):
+		v.Text, v.Note, v.Bad = "to the end", "nothing succeeded after "+doing(hit[len(hit)-1]), true
+	default:
+		all := failovers(f)
+		worst := longest(all)
+		v.Text, v.Note = optional(worst.GapMS, display.MeasuredMillis), strings.TrimSpace(others(worst)+" after "+doing(worst))
+		if len(all) > 1 {
+			v.Note += fmt.Sprintf("; worst of %d faults", len(all))
+		}
+		var failed int64
+		for _, o := range unplannedOutages(f) {
+			failed += o.Failed + o.InDoubt
+		}
+		if v.Bad = failed > 0; v.Bad {
+			v.Note += "; " + display.Plural(failed, "operation") + " failed or are in doubt"
+		}
+	}
+	v.Note = "time without service: " + v.Note
+	return v
+}
+
+func lost(f *stats.Facts) page.Value {
+	a := f.Run.Summary.Audit
+	v := page.Value{Label: "Lost acknowledged writes"}
+	if !a.Enabled {
+		v.Text, v.Note = "not audited", a.Why
+		return v
+	}
+	v.Text, v.Bad = display.Count(a.Lost), a.Lost > 0
+	v.Note = fmt.Sprintf("of %s; all %s keys were read back", display.Count(a.AcknowledgedWrites), display.Count(a.KeysWritten))
+	if !complete(a) {
+		v.Note = fmt.Sprintf("of %s acknowledged; only %s of %s keys written could be read back", display.Count(a.AcknowledgedWrites), display.Count(a.ReadBack), display.Count(a.KeysWritten))
+	}
+	if unread(a) {
+		v.Text, v.Note = "not known", fmt.Sprintf("of %s acknowledged: %s", display.Count(a.AcknowledgedWrites), whyUnread(a))
+	}
+	if wrong := a.StaleReads + a.Corrupt + a.FalseNotFound; wrong > 0 {
+		v.Bad = true
+		v.Note += fmt.Sprintf("; INVALID: %s stale reads, %s corrupt values, %s false not-founds", display.Count(a.StaleReads), display.Count(a.Corrupt), display.Count(a.FalseNotFound))
+	}
+	return v
+}
+
+func restored(f *stats.Facts) page.Value {
+	v := page.Value{Label: "Time to full redundancy"}
+	hit := disruptive(f)
+	if len(hit) == 0 {
+		v.Text, v.Note = redundancyWithoutFault(f)
+		return v
+	}
+	var worst *result.Fault
+	for i, x := range hit {
+		if x.RedundancyRestoredSec == nil {
+			v.Text, v.Note = notRestored(f), "after "+doing(x)
+			return v
+		}
+		if worst == nil || *x.RedundancyRestoredSec > *worst.RedundancyRestoredSec {
+			worst = &hit[i]
+		}
+	}
+	v.Text = display.MeasuredSeconds(*worst.RedundancyRestoredSec)
+	v.Note = fmt.Sprintf("from %s at %s until %s", doing(*worst), at(worst.AtSec), at(worst.AtSec+*worst.RedundancyRestoredSec))
+	if text := restoredBy(f, worst); text != "" {
+		v.Note += ", " + text
+	}
+	return v
+}
+
+// restoredBy relates the end of a recovery to the later fault that it waited for, if there is one.
+func restoredBy(f *stats.Facts, x *result.Fault) string {
+	by := f.Run.Summary.RestoredBy(x)
+	if by == nil {
+		return ""
+	}
+	return "which is " + display.MeasuredSeconds(*by.RedundancyRestoredSec) + " after " + doing(*by)
+}
+
+// notRestored says why a fault has no restoration time: still migrating when
+// the samples end, or not observed.
+func notRestored(f *stats.Facts) string {
+	if n := len(f.Redundancy); n > 0 && f.Redundancy[n-1].Partitions > 0 {
+		return "not reached: " + display.Plural(f.Redundancy[n-1].Partitions, "partition") + " left"
+	}
+	return display.Missing
+}
+
+// percentileValue returns a percentile of p by name (p50, p90, p99, p99_9, max), or nil.
+func percentileValue(p result.Percentiles, name string) *float64 {
+	v := map[string]*float64{"p50": p.P50, "p90": p.P90, "p99": p.P99, "p99_9": p.P999, "max": p.Max}[name]
+	if v == nil || math.IsNaN(*v) || math.IsInf(*v, 0) {
+		return nil
+	}
+	return v
+}
+
+// infinite reports whether failed operations reach a percentile.
+func infinite(p result.Percentiles, name string) bool {
+	return percentileValue(p, name) == nil && slices.Contains(p.Infinite, name)
+}
+
+// percentileParts formats a percentile. If it is infinite or lacks samples, why gives the reason.
+func percentileParts(p result.Percentiles, name string) (text, why string) {
+	switch v := percentileValue(p, name); {
+	case v != nil:
+		return display.Micros(*v), ""
+	case infinite(p, name):
+		return "∞", "failed operations"
+	case slices.Contains(p.Unsupported, name) && shares[name] > 0:
+		return "not enough samples", fmt.Sprintf("%s of %s needed", display.Count(p.Samples), display.Count(stats.Needed(shares[name])))
+	}
+	return display.Missing, ""
+}
+
+// percentile formats a percentile, or the reason why there is none.
+func percentile(p result.Percentiles, name string) string {
+	text, why := percentileParts(p, name)
+	if why != "" {
+		text += " (" + why + ")"
+	}
+	return text
+}
+
+var shares = map[string]float64{"p50": 0.5, "p90": 0.9, "p99": 0.99, "p99_9": 0.999}
+
+// interval prints the 99 % confidence interval of a percentile, or nothing.
+func interval(p result.Percentiles, name string) string {
+	ci, ok := p.CI99[name]
+	if !ok || ci[0] == nil {
+		return ""
+	}
+	if ci[1] == nil {
+		return fmt.Sprintf("(99%% interval from %s up to failed operations)", display.Micros(*ci[0]))
+	}
+	return fmt.Sprintf("(99%% interval %s)", display.Between(*ci[0], *ci[1], display.Micros))
+}
+
+// Verdicts returns the run's verdicts, the most severe first. It adds those that follow from the
+// data but are missing from run.json.
+func Verdicts(f *stats.Facts) []result.Verdict {
+	s := f.Run.Summary
+	var out []result.Verdict
+	add := func(rule result.Rule, level result.Level, text string) {
+		for _, v := range s.Verdicts {
+			if v.Rule == rule {
+				return
+			}
+		}
+		out = append(out, result.Verdict{Rule: rule, Level: level, Text: text})
+	}
+	if s.Audit.Enabled && s.Audit.Lost > 0 {
+		add(result.RuleAudit, result.Fail, display.Plural(s.Audit.Lost, "acknowledged write")+" lost")
+	}
+	if s.Interrupted {
+		add(result.RuleInterrupted, result.Warn, "the run was stopped before its duration ended")
+	}
+	if s.Loop == "closed" {
+		add(result.RuleClosedLoop, result.Info, fmt.Sprintf("closed loop, %s: latencies understate those of independent clients (coordinated omission)", display.Plural(s.Generator.InFlightMax, "client")))
+	}
+	for _, p := range f.Problems {
+		out = append(out, result.Verdict{Rule: result.RuleData, Level: result.Warn, Text: p})
+	}
+	out = append(append([]result.Verdict(nil), s.Verdicts...), out...)
+	for i, v := range out {
+		if v.Rule == result.RuleInterrupted && discardReason(f) != "" {
+			out[i].Text = "the measurements were discarded, because they are incomplete after the failure of a host"
+		}
+	}
+	var sorted []result.Verdict
+	for _, level := range []result.Level{result.Fail, result.Warn, result.Info} {
+		for _, v := range out {
+			if v.Level == level || (level == result.Info && v.Level != result.Fail && v.Level != result.Warn) {
+				sorted = append(sorted, v)
+			}
+		}
+	}
+	return sorted
+}

@@ -1,0 +1,66 @@
+package runs
+
+import (
+	"testing"
+
+	"headroom/loadgen/result"
+	"headroom/reports/internal/reporttest"
+	"headroom/reports/internal/stats"
+)
+
+func TestKeyNumbersComeFromTheSteadyStateAndTheWorstFault(t *testing.T) {
+	f := summarized(result.Summary{DurationSec: 60, AchievedOpsPerSec: 1111, All: result.Operation{Response: ascending(700)},
+		Operations: map[string]result.Operation{"get": {OK: 400, NotFound: 100, Response: ascending(100)},
+			"put": {OK: 50, Response: ascending(200)}},
+		Audit: result.Audit{Enabled: true, AcknowledgedWrites: 50, KeysWritten: 40, ReadBack: 40},
+		Faults: []result.Fault{
+			{AtSec: 10, What: "kill", Node: "a", GapMS: new(310.0), RedundancyRestoredSec: new(2.0)},
+			{AtSec: 20, What: "kill", Node: "b", GapMS: new(450.0), RedundancyRestoredSec: new(3.0)},
+			{AtSec: 30, What: "stop", Node: "c", GapMS: new(120.0), RedundancyRestoredSec: new(4.5)},
+			{AtSec: 40, What: "term", Node: "d", GapMS: new(130.0), RedundancyRestoredSec: new(1.0)}}})
+	f.Curves = []stats.Curve{{Kind: result.Response, Percentiles: ascending(800)}}
+	f.Steady = stats.Steady{OK: true, Healthy: true, Seconds: 25, Rate: stats.Interval{Value: 3000, Low: 2900, High: 3100, N: 25},
+		Response: withP99Interval(ascending(500), 490, 520)}
+	reporttest.Lines(t, "key numbers", reporttest.Values(headline(f)...),
+		"Steady throughput: 3.00k ops/s (median of 25 healthy seconds, 95% interval 2.90k to 3.10k)",
+		"Steady p99 latency: 503 µs (over 25 healthy seconds (99% interval 490 to 520 µs); "+
+			"703 µs over the whole 60.0 s, including faults)",
+		"Failover time: 450 ms (time without service: after killing b; worst of 4 faults)",
+		"Lost acknowledged writes: 0 (of 50; all 40 keys were read back)",
+		"Time to full redundancy: 4.50 s (from pausing c at 30.00 s until 34.50 s)",
+		"Hit ratio: 75% (of 400 reads found a record)")
+	reporttest.Contains(t, Lines(f, "")[0], "3.00k ops/s, p99 503 µs", "p99 703 µs over the whole")
+
+	f.Run.Summary.All = result.Operation{}
+	reporttest.Contains(t, wholeP99(f), "803 µs")
+	f.Run.Summary.Faults[2].GapMS, f.Run.Summary.Faults[2].RedundancyRestoredSec = nil, nil
+	f.Redundancy = []stats.Redundancy{{Partitions: 9}, {Partitions: 1}}
+	reporttest.Lines(t, "unmeasured fault", reporttest.Values(gap(f), restored(f)),
+		"Failover time: not recorded (time without service: after pausing c; worst of 4 faults)",
+		"Time to full redundancy: not reached: 1 partition left (after pausing c)")
+}
+
+func TestARateIsSustainedFrom99PercentOfTheOfferedLoad(t *testing.T) {
+	check := func(median, low float64, want string) {
+		t.Helper()
+		f := summarized(result.Summary{})
+		f.Total.Count = 1
+		f.Steady = stats.Steady{OK: true, Rate: stats.Interval{Value: median, Low: low, High: 995}, Offered: stats.Interval{Value: 1000}}
+		reporttest.Equal(t, "rate", rate(f), want)
+	}
+	check(990, 900, "sustained 990 ops/s")
+	check(989, 900, "completed 989 of 1.00k offered ops/s")
+	check(990, 899, "completed 990 ops/s of 1.00k offered, unevenly (899 to 995 from second to second)")
+}
+
+func TestServiceHasStoppedOnlyIfEveryLaterSecondFailed(t *testing.T) {
+	check := func(want bool, seconds ...stats.Second) {
+		t.Helper()
+		if got := gone(&stats.Facts{Seconds: seconds}, result.Fault{AtSec: 3}); got != want {
+			t.Errorf("gone(%+v) = %v", seconds, got)
+		}
+	}
+	check(true, stats.Second{T: 3, OK: 5}, stats.Second{T: 4, Failed: 1}, stats.Second{T: 5})
+	check(false, stats.Second{T: 4, Failed: 9}, stats.Second{T: 5, OK: 1})
+	check(false, stats.Second{T: 3, Failed: 9}, stats.Second{T: 4})
+}

@@ -1,0 +1,257 @@
+package runs
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"headroom/loadgen/result"
+	"headroom/reports/internal/chart"
+	"headroom/reports/internal/stats"
+	"headroom/reports/page"
+	"headroom/workloads/display"
+)
+
+// stageOf says whose time a stage is and what passes in it.
+type stageOf struct {
+	whose, what string
+	ink         chart.Ink
+}
+
+var stageWords = map[string]stageOf{
+	"lateness":    {"generator", "before it was sent", chart.Grey},
+	"wait":        {"client", "waiting for a node", chart.Grey},
+	"send":        {"client", "in the send buffer", chart.Grey},
+	"queue":       {"node", "behind earlier requests", chart.Blue},
+	"admission":   {"node", "waiting for the partition", chart.Blue},
+	"storage":     {"node", "reading or writing the record", chart.Blue},
+	"replication": {"node", "writing to the replicas", chart.Plum},
+	"durable":     {"node", "writing to the device", chart.Blue},
+	"forward":     {"node", "forwarding to the master", chart.Blue},
+	"reply":       {"node", "writing the reply", chart.Blue},
+	"network":     {"network", "round trip", chart.Green},
+	"receive":     {"client", "behind earlier responses", chart.Grey},
+}
+
+// rest is the row of what no stage accounts for.
+const rest = "unaccounted"
+
+// waterfalls adds the section that says where the time of sampled operations
+// went.
+func waterfalls(d *page.Document, f *stats.Facts) {
+	s := f.Run.Summary.Stages
+	if s == nil || len(s.Operations) == 0 {
+		d.Add("stages", "Latency breakdown", page.Absent("No operation was traced: the run used --waterfall off, or the target does not support tracing."))
+		return
+	}
+	blocks := []page.Block{page.Text("Over " + wholePeriod(f) + ", a sample of the operations was traced through the generator, the client and the node. " +
+		"Each chart shows the mean of the traced operations near the median or near p99, so its bars add up to the total. " +
+		"Each bar begins where the one above ends.")}
+	for _, op := range stats.Operations(f.Run) {
+		if x, ok := s.Operations[op]; ok {
+			blocks = append(blocks, waterfall(f, op, x)...)
+		}
+	}
+	d.Add("stages", "Latency breakdown", blocks...)
+}
+
+// waterfall returns what the samples of one operation show.
+func waterfall(f *stats.Facts, op string, s result.StageSummary) []page.Block {
+	blocks := []page.Block{page.Heading(op), page.Text(sampledSentence(s) + manySentence(op))}
+	for _, row := range s.Rows {
+		blocks = append(blocks, cascade(op, row))
+	}
+	if len(s.Rows) < 2 {
+		blocks = append(blocks, page.Absent(fmt.Sprintf("Too few samples for a breakdown of %s; 500 are needed. Run longer, or with a smaller --waterfall.", missingRows(s.Rows))))
+	}
+	if s.Samples > 0 {
+		inner := []page.Block{stageTable(f, op, s)}
+		if idle := idleSentence(s); idle != nil {
+			inner = append(inner, idle)
+		}
+		blocks = append(blocks, page.Details{Summary: "Stages of " + op + " in numbers", Blocks: inner})
+	}
+	return blocks
+}
+
+func missingRows(rows []result.StageRow) string {
+	if len(rows) == 0 {
+		return "the median or of p99"
+	}
+	return "p99"
+}
+
+// sampledSentence says how many operations the figures rest on.
+func sampledSentence(s result.StageSummary) string {
+	text := fmt.Sprintf("One operation in %s was traced; %s of %s returned a trace.", display.Count(int64(s.Every)), display.Count(s.Answered), display.Count(s.Asked))
+	if s.Answered < s.Asked {
+		text += " The others failed, or their node does not support tracing."
+	}
+	if s.Samples < s.Answered {
+		text += fmt.Sprintf(" A uniform sample of %s was kept.", display.Count(s.Samples))
+	}
+	return text
+}
+
+// manySentence says whose time is that of an operation made of many requests.
+func manySentence(op string) string {
+	switch op {
+	case "batch-get", "batch-put":
+		return " A batch is sent to all nodes in parallel. The stages are those of the slowest request and its last record; the queue time includes the earlier records."
+	case "scan":
+		return " The requests of a scan are sequential, so their stages are summed."
+	}
+	return ""
+}
+
+// stagesShown are the stages of a row that take a thousandth of the whole or
+// more, in order.
+func stagesShown(row result.StageRow) (out []string) {
+	for _, name := range result.StageNames {
+		if row.StagesUS[name] >= row.ResponseUS/1000 {
+			out = append(out, name)
+		}
+	}
+	return out
+}
+
+// cascade draws one row of samples as a waterfall.
+func cascade(op string, row result.StageRow) *page.Figure {
+	r := chart.Rows{Unit: fmt.Sprintf("%s, operations near %s: from the intended start", op, row.At), X: chart.Times, Alt: cascadeCaption(op, row)}
+	from := 0.0
+	add := func(label string, us float64, ink chart.Ink) {
+		r.Rows = append(r.Rows, chart.Row{Label: label, Text: fmt.Sprintf("%s, %s", display.Micros(us), stagePercent(us, row)),
+			Bars: []chart.Bar{{From: from, To: from + us, Ink: ink}}})
+		from += us
+	}
+	left := 0.0 // of stages too short to show
+	for _, name := range result.StageNames {
+		if !slices.Contains(stagesShown(row), name) {
+			left += row.StagesUS[name]
+			continue
+		}
+		w := stageWords[name]
+		add(stageLabel(name, w), row.StagesUS[name], w.ink)
+	}
+	label := rest
+	if left > 0 {
+		label = "shorter stages, " + rest
+	}
+	add(label, max(0, left+row.RestUS), chart.Amber)
+	r.Rows = append(r.Rows, chart.Row{Label: "total", Text: display.Micros(row.ResponseUS), Bars: []chart.Bar{{To: row.ResponseUS, Ink: chart.Text}}})
+	return &page.Figure{Name: fmt.Sprintf("stages-%s-%s", op, row.At), Caption: r.Alt, Wide: r.Draw(chart.Wide), Narrow: r.Draw(chart.Narrow)}
+}
+
+func stageLabel(name string, w stageOf) string {
+	if w.whose == name {
+		return name + ", " + w.what
+	}
+	return fmt.Sprintf("%s: %s", w.whose, name)
+}
+
+func stagePercent(us float64, row result.StageRow) string {
+	share := us / max(row.ResponseUS, 1e-3)
+	if share > 0 && share < 0.0005 {
+		return "<0.1%"
+	}
+	return display.MeasuredPercent(math.Round(1000*share) / 1000)
+}
+
+// cascadeCaption names the stages that took most.
+func cascadeCaption(op string, row result.StageRow) string {
+	names := stagesShown(row)
+	slices.SortStableFunc(names, func(a, b string) int { return cmpDown(row.StagesUS[a], row.StagesUS[b]) })
+	text := fmt.Sprintf("%s of %s near %s (%s to %s) took %s on average", display.Plural(row.Samples, "sample"), op, row.At, display.Micros(row.FromUS),
+		display.Micros(row.ToUS), display.Micros(row.ResponseUS))
+	for i, name := range names[:min(len(names), 2)] {
+		w := stageWords[name]
+		text += []string{": ", ", then "}[i] + fmt.Sprintf("%s %s (%s)", stagePercent(row.StagesUS[name], row), name, w.what)
+	}
+	return text + fmt.Sprintf("; no stage accounts for %s.", display.Micros(max(0, row.RestUS)))
+}
+
+func cmpDown(a, b float64) int {
+	switch {
+	case a > b:
+		return -1
+	case a < b:
+		return 1
+	}
+	return 0
+}
+
+// stageTable holds the numbers of all stages of an operation that took any
+// time.
+func stageTable(f *stats.Facts, op string, s result.StageSummary) *page.Table {
+	t := &page.Table{Name: "stages-" + op, Label: "Stages of sampled operations: " + op, Head: []string{"Stage of " + op}, Units: map[int]string{}}
+	for _, row := range s.Rows {
+		t.Head = append(t.Head, "near "+row.At)
+	}
+	t.Head = append(t.Head, "own p50", "own p99")
+	for i := 1; i < len(t.Head); i++ {
+		t.Units[i] = "us"
+	}
+	line := func(name, note string, of func(result.StageRow) float64, own result.StagePercentiles) {
+		cells := []page.Cell{{Text: name, Note: note}}
+		for _, row := range s.Rows {
+			cells = append(cells, microsCell(of(row)))
+		}
+		t.Rows = append(t.Rows, append(cells, ownCell(own.P50), ownCell(own.P99)))
+	}
+	for _, name := range result.StageNames {
+		if own := s.StagesUS[name]; !idleStage(name, s) {
+			w := stageWords[name]
+			line(name, w.whose+": "+w.what, func(r result.StageRow) float64 { return r.StagesUS[name] }, own)
+		}
+	}
+	line("sum of stages", "", func(r result.StageRow) float64 { return r.ResponseUS - r.RestUS }, result.StagePercentiles{})
+	line(rest, "the generator's own bookkeeping", func(r result.StageRow) float64 { return r.RestUS }, result.StagePercentiles{})
+	all := f.Run.Summary.Operations[op].Response
+	line("total", "own percentiles cover all operations, traced or not", func(r result.StageRow) float64 { return r.ResponseUS }, result.StagePercentiles{P50: all.P50, P99: all.P99})
+	return t
+}
+
+// idleStage reports whether a stage took no time near any row, nor at its own
+// p99.
+func idleStage(name string, s result.StageSummary) bool {
+	for _, row := range s.Rows {
+		if row.StagesUS[name] > 0 {
+			return false
+		}
+	}
+	own := s.StagesUS[name].P99
+	return own == nil || *own == 0
+}
+
+// idleSentence names the stages that the table leaves out.
+func idleSentence(s result.StageSummary) page.Block {
+	var names []string
+	for _, name := range result.StageNames {
+		if idleStage(name, s) {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return page.Text("No time was spent in " + strings.Join(names, ", ") + ".")
+}
+
+// microsCell prints a time; the rest of a row may be a rounding below zero.
+func microsCell(us float64) page.Cell {
+	text := display.Micros(math.Abs(us))
+	if us < 0 && math.Abs(us) >= 0.005 {
+		text = "−" + text
+	}
+	return page.Cell{Text: text, Raw: strconv.FormatFloat(us, 'f', -1, 64)}
+}
+
+// ownCell is a percentile of one stage over all samples.
+func ownCell(v *float64) page.Cell {
+	if v == nil {
+		return page.Cell{Text: "–", Faint: true}
+	}
+	return microsCell(*v)
+}

@@ -1,0 +1,402 @@
+package studies
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"headroom/loadgen/result"
+	"headroom/reports/internal/chart"
+	"headroom/reports/internal/curves"
+	"headroom/reports/page"
+	"headroom/workloads/display"
+)
+
+// cellRate is the knee where one was searched, else the achieved rate, in real time.
+func cellRate(c result.Cell) float64 {
+	if c.State != result.CellDone {
+		return math.NaN()
+	}
+	return c.RealTime().OpsPerSec
+}
+
+func matrixDocument(m *result.Matrix) *page.Document {
+	title := "Benchmark matrix"
+	if slices.ContainsFunc(m.Axes, func(a result.Axis) bool { return a.Name == "device" && len(a.Values) > 1 }) {
+		title = "Device comparison"
+	}
+	d := begin(title, matrixTitle(m), m.Study)
+	if len(m.Cells) == 0 {
+		d.Add("cells", "Ranking", page.Absent("The matrix has no combinations."))
+		return end(d, m.Study)
+	}
+	d.Place(page.Bare, "figures", "Key numbers", matrixValues(m))
+	if curves := curveFigure(m); curves != nil {
+		d.Add("curves", "Latency against throughput", curves)
+		d.Add("cells", "Ranking", cellTable(m), page.Note(rateMeaning(m)), cellFigure(m), runTable(m))
+	} else {
+		d.Add("cells", "Ranking", cellFigure(m), cellTable(m), page.Note(rateMeaning(m)), runTable(m))
+	}
+	if t := deviceTable(m); t != nil {
+		d.Add("devices", "By "+t.Head[0], t)
+	}
+	return end(d, m.Study)
+}
+
+// matrixValues returns the key numbers: the best throughput and latency, the SLO and the progress.
+func matrixValues(m *result.Matrix) (values page.Values) {
+	done := slices.DeleteFunc(ranked(m.Cells), func(c result.Cell) bool { return c.State != result.CellDone })
+	if len(done) > 0 {
+		best, fastest := slices.MaxFunc(done, func(a, b result.Cell) int { return cmp.Compare(cellRate(a), cellRate(b)) }), slices.MinFunc(done, func(a, b result.Cell) int { return cmp.Compare(cellP99(a), cellP99(b)) })
+		top := page.Value{Label: "Highest throughput", Text: rateText(cellRate(best)), Note: name(m, best, "")}
+		if n := alike(m, cellRate(best)); n > 1 {
+			top.Note = fmt.Sprintf("reached by %d combinations", n)
+		}
+		values = append(values, top)
+		if p99 := fastest.RealTime().P99US; p99 != nil {
+			values = append(values, page.Value{Label: "Lowest p99", Text: display.Micros(*p99), Note: name(m, fastest, "") + ", at " + rateText(cellRate(fastest))})
+		}
+	}
+	target := page.Value{Label: "Latency target", Text: "none", Note: "use --slo to find the highest rate within a target"}
+	if len(m.SLO) > 0 {
+		target.Text, target.Note = display.Micros(m.SLO[0].LatencyUS), sloText(m.SLO)
+	}
+	return append(values, target, page.Value{Label: "Combinations completed", Text: fmt.Sprintf("%d of %d", len(done), len(m.Cells)), Caution: len(done) < len(m.Cells)})
+}
+
+// cellP99 is the cell's p99 in real time, or infinity if it has none.
+func cellP99(c result.Cell) float64 { return *cmp.Or(c.RealTime().P99US, new(math.Inf(1))) }
+
+func rateMeaning(m *result.Matrix) string {
+	if len(m.SLO) > 0 {
+		return "Throughput is the highest rate with " + sloText(m.SLO) + ". The latencies were measured at that rate."
+	}
+	return "Throughput is the achieved rate. Without an SLO, it is not the capacity."
+}
+
+func matrixTitle(m *result.Matrix) string {
+	done, best := 0, -1
+	for i, c := range m.Cells {
+		if c.State != result.CellDone {
+			continue
+		}
+		done++
+		if best < 0 || cellRate(c) > cellRate(m.Cells[best]) {
+			best = i
+		}
+	}
+	if best < 0 {
+		return fmt.Sprintf("None of %s completed", display.Plural(len(m.Cells), "combination"))
+	}
+	t := fmt.Sprintf("%d of %s completed", done, display.Plural(len(m.Cells), "combination"))
+	rate := rateText(cellRate(m.Cells[best]))
+	switch n := alike(m, cellRate(m.Cells[best])); {
+	case n == done && done > 1:
+		return t + fmt.Sprintf("; all reached %s, so only their latencies differ", rate)
+	case n > 1:
+		return t + fmt.Sprintf("; the highest throughput is %s, reached by %d combinations", rate, n)
+	}
+	return t + fmt.Sprintf("; the highest throughput is %s, with %s", rate, name(m, m.Cells[best], ""))
+}
+
+// alikeShare is how near a rate must come to the highest to be the same: one run
+// a cell tells no smaller difference.
+const alikeShare = 0.99
+
+// alike counts the cells that are done whose rate is the highest.
+func alike(m *result.Matrix, most float64) (n int) {
+	for _, c := range m.Cells {
+		if cellRate(c) >= alikeShare*most {
+			n++
+		}
+	}
+	return n
+}
+
+// name says which combination a cell is, without the axis named except.
+func name(m *result.Matrix, c result.Cell, except string) string {
+	var parts []string
+	for _, a := range m.Axes {
+		if a.Name != except && (len(a.Values) > 1 || len(m.Axes) == 1) {
+			parts = append(parts, axisValue(a.Name, c.Values[a.Name]))
+		}
+	}
+	if len(parts) == 0 {
+		for _, a := range m.Axes {
+			if a.Name != except {
+				parts = append(parts, c.Values[a.Name])
+			}
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
+// axisValue is a value with as much of its axis' name as it needs.
+func axisValue(axis, v string) string {
+	switch axis {
+	case "nodes":
+		if v == "1" {
+			return "1 node"
+		}
+		return v + " nodes"
+	case "replication-factor":
+		return "RF " + v
+	case "value-size":
+		return v + " values"
+	case "workload", "device":
+		return v
+	}
+	return axis + " " + v
+}
+
+// deviceTable puts the values of one axis in rows and everything else in
+// columns: device types where there are some, else the axis with most values.
+func deviceTable(m *result.Matrix) *page.Table {
+	axis := -1
+	for i, a := range m.Axes {
+		if len(a.Values) > 1 && (axis < 0 || a.Name == "device" || m.Axes[axis].Name != "device" && len(a.Values) > len(m.Axes[axis].Values)) {
+			axis = i
+		}
+	}
+	if axis < 0 {
+		return nil
+	}
+	by := m.Axes[axis]
+	t := &page.Table{Name: "by-" + by.Name, Label: "Rate and p99 by " + by.Name, Head: []string{by.Name}}
+	col := map[string]int{}
+	for _, c := range m.Cells {
+		n := name(m, c, by.Name)
+		if _, ok := col[n]; !ok {
+			col[n] = len(t.Head)
+			t.Head = append(t.Head, n)
+		}
+	}
+	const maxColumns = 12
+	if len(t.Head) > maxColumns {
+		return nil // the table of all cells tells it better
+	}
+	for _, v := range by.Values {
+		row := make([]page.Cell, len(t.Head))
+		row[0] = page.Cell{Text: v}
+		for i := 1; i < len(row); i++ {
+			row[i] = page.Cell{Text: "not run", Faint: true}
+		}
+		for _, c := range m.Cells {
+			if c.Values[by.Name] == v {
+				row[col[name(m, c, by.Name)]] = rateCell(c)
+			}
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t
+}
+
+func rateCell(c result.Cell) page.Cell {
+	if c.State != result.CellDone {
+		text := string(c.State)
+		if text == "" {
+			text = "not run"
+		}
+		return page.Cell{Text: text, Note: c.Error, Faint: c.State != result.CellFailed, Bad: c.State == result.CellFailed}
+	}
+	v := page.Cell{Text: rateText(cellRate(c)), Raw: raw(cellRate(c)), Bad: c.Lost > 0}
+	if p99 := c.RealTime().P99US; p99 != nil {
+		v.Note = "p99 " + display.Micros(*p99)
+	}
+	if c.LimitingText != "" {
+		word := "; limited by "
+		if !limited(c) {
+			word = "; busiest: "
+		}
+		v.Note = strings.TrimPrefix(v.Note+word+c.Limiting, "; ")
+	}
+	if f := c.Dilated(); f > 1 {
+		v.Note += "; " + converted(f)
+	}
+	if c.Lost > 0 {
+		v.Note = display.Plural(c.Lost, "acknowledged write") + " lost"
+	}
+	return v
+}
+
+// limited reports whether a cell's rate is what the cell could do: the knee of
+// one, the rate of a closed loop, or less than was offered.
+func limited(c result.Cell) bool {
+	return c.KneeOpsPerSec != nil || c.OfferedOpsPerSec <= 0 || c.AchievedOpsPerSec < alikeShare*c.OfferedOpsPerSec
+}
+
+// converted explains the results of a cell whose device was time-dilated by f.
+func converted(f float64) string {
+	return fmt.Sprintf("converted to real time from an emulation %g times slower", f)
+}
+
+// ranked returns the cells by descending rate. Cells that tie for the highest rate are ordered by
+// p99, and cells without a result come last.
+func ranked(cells []result.Cell) []result.Cell {
+	cells = slices.Clone(cells)
+	slices.SortStableFunc(cells, func(a, b result.Cell) int { return cmp.Compare(cellRate(b), cellRate(a)) })
+	tied := 0
+	for tied < len(cells) && cellRate(cells[tied]) >= alikeShare*cellRate(cells[0]) {
+		tied++
+	}
+	slices.SortStableFunc(cells[:tied], func(a, b result.Cell) int { return cmp.Compare(cellP99(a), cellP99(b)) })
+	return cells
+}
+
+// curveFigure draws latency against throughput for each cell. A cell without a rate search is one
+// point.
+func curveFigure(m *result.Matrix) *page.Figure {
+	// The best cell of each device type comes first, because only a few curves are drawn.
+	var best, others []result.Cell
+	for _, c := range ranked(m.Cells) {
+		if slices.ContainsFunc(best, func(b result.Cell) bool { return b.Values["device"] == c.Values["device"] }) {
+			others = append(others, c)
+		} else {
+			best = append(best, c)
+		}
+	}
+	var list []result.Curve
+	for _, c := range append(best, others...) {
+		points := c.Curve
+		if len(points) == 0 && c.State == result.CellDone && c.Loop == "open" && c.P99US != nil {
+			points = []result.CurvePoint{c.RealTime()}
+		}
+		if len(points) > 0 {
+			list = append(list, result.Curve{Name: name(m, c, ""), Nodes: 1, Points: points})
+		}
+	}
+	target := 0.0
+	for _, l := range m.SLO {
+		if l.Percentile == "p99" {
+			target = l.LatencyUS
+		}
+	}
+	return curves.Figure(list, "operations per second", target)
+}
+
+// cellFigure shows all rates side by side, or where they are alike all
+// latencies.
+func cellFigure(m *result.Matrix) *page.Figure {
+	var list []result.Cell
+	most, timed := 0.0, 0
+	for _, c := range ranked(m.Cells) {
+		if v := cellRate(c); !math.IsNaN(v) {
+			list, most = append(list, c), max(most, v)
+			if c.P50US != nil && c.P99US != nil {
+				timed++
+			}
+		}
+	}
+	if len(list) < 2 || len(list) > 40 {
+		return nil
+	}
+	if alike(m, most) >= len(list) && timed == len(list) {
+		return latencyRows(m, list)
+	}
+	r := chart.Rows{Unit: "operations per second", Alt: matrixTitle(m) + "."}
+	for _, c := range list {
+		v := cellRate(c)
+		r.Rows = append(r.Rows, chart.Row{Label: name(m, c, ""), Text: rateText(v), Bars: []chart.Bar{{To: v, Ink: chart.Blue}}})
+	}
+	return rows("rates", r)
+}
+
+// latencyRows shows the latencies of cells at one rate.
+func latencyRows(m *result.Matrix, list []result.Cell) *page.Figure {
+	r := chart.Rows{Unit: "response time from p50 to p99, dot at p99, log scale", Log: true, Alt: matrixTitle(m) + ". Each ran once; repeat the runs to confirm a difference."}
+	for _, c := range list {
+		p := c.RealTime()
+		r.Rows = append(r.Rows, chart.Row{Label: name(m, c, ""), Text: display.Micros(*p.P99US),
+			Bars: []chart.Bar{{From: *p.P50US, To: *p.P99US, Ink: chart.BlueWash}}, Dots: []chart.Dot{{At: *p.P99US, Ink: chart.Blue}}})
+	}
+	return rows("latencies", r)
+}
+
+// axisCell is a cell's value on an axis; a device also shows its class and how
+// often gets read it.
+func axisCell(c result.Cell, axis string) page.Cell {
+	v := page.Cell{Text: c.Values[axis]}
+	if axis == "device" && c.Device != nil {
+		if c.Device.Class != v.Text {
+			v.Note = c.Device.Class
+		}
+		if r := c.DeviceReadsPerGet; r != nil {
+			v.Note = strings.TrimPrefix(v.Note+fmt.Sprintf(", %.2f device reads per get", *r), ", ")
+		}
+	}
+	return v
+}
+
+// cellTable has a row for each combination, and a column for each axis on which
+// they differ.
+func cellTable(m *result.Matrix) *page.Table {
+	if len(m.Cells) == 0 {
+		return nil
+	}
+	t := &page.Table{Name: "cells", Label: "Combinations by descending throughput", Head: []string{"Rank"}, Words: map[int]bool{}}
+	var axes []string
+	for _, a := range m.Axes {
+		if len(a.Values) > 1 || a.Name == "device" {
+			t.Words[len(t.Head)] = true
+			t.Head, axes = append(t.Head, axisTitle(a.Name)), append(axes, a.Name)
+		}
+	}
+	t.Head = append(t.Head, "Throughput", "Latency p50", "Latency p99", "Failed operations", "Lost writes", "Busiest resource")
+	t.Words[len(t.Head)-1] = true
+	for i, c := range ranked(m.Cells) {
+		row := []page.Cell{{Text: fmt.Sprint(i + 1)}}
+		if c.State != result.CellDone {
+			row[0].Text = "–"
+		}
+		for _, a := range axes {
+			row = append(row, axisCell(c, a))
+		}
+		t.Rows = append(t.Rows, append(row, measuredCells(c)...))
+	}
+	return t
+}
+
+// axisTitle returns the column heading of an axis.
+func axisTitle(axis string) string {
+	titles := map[string]string{"device": "Device type", "workload": "Workload", "nodes": "Nodes", "replication-factor": "Replication factor", "value-size": "Value size"}
+	return cmp.Or(titles[axis], axis)
+}
+
+// measuredCells are what a combination gave; one that was not run has a reason
+// and no figures.
+func measuredCells(c result.Cell) []page.Cell {
+	rate := rateCell(c)
+	if c.State != result.CellDone {
+		return append([]page.Cell{rate}, make([]page.Cell, 5)...)
+	}
+	if rate.Note = ""; c.Dilated() > 1 {
+		rate.Note = converted(c.Dilated())
+	}
+	lost := page.Cell{Text: display.Count(c.Lost), Bad: c.Lost > 0}
+	if c.LossUnchecked {
+		lost = page.Cell{Text: "not measured", Faint: true}
+	}
+	return []page.Cell{rate, {Text: optionalMicros(c.RealTime().P50US)}, {Text: optionalMicros(c.RealTime().P99US)}, {Text: display.Count(c.Failed), Bad: c.Failed > 0},
+		lost, {Text: c.Limiting}}
+}
+
+// runTable says how each combination was run, and where it is kept.
+func runTable(m *result.Matrix) page.Block {
+	t := &page.Table{Name: "cell-runs", Label: "How each combination ran", Head: []string{"Combination", "Node CPU", "Node memory", "Verdict", "Folder"}, Words: map[int]bool{3: true, 4: true}}
+	for _, c := range m.Cells {
+		if c.State != result.CellDone {
+			continue
+		}
+		cpu := page.Cell{Text: page.Missing, Faint: true}
+		if c.NodeCPUPct != nil {
+			cpu = page.Cell{Text: fmt.Sprintf("%.0f%%", *c.NodeCPUPct), Raw: raw(*c.NodeCPUPct)}
+		}
+		t.Rows = append(t.Rows, []page.Cell{{Text: name(m, c, "")}, cpu, {Text: display.MeasuredBytes(float64(c.NodeRSSBytes))}, {Text: c.VerdictName()}, {Text: c.Dir}})
+	}
+	if len(t.Rows) == 0 {
+		return nil
+	}
+	return page.Details{Summary: "How each combination ran", Blocks: []page.Block{t}}
+}

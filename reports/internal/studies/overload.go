@@ -1,0 +1,118 @@
+package studies
+
+import (
+	"fmt"
+	"math"
+
+	"headroom/loadgen/result"
+	"headroom/reports/internal/chart"
+	"headroom/reports/internal/runs"
+	"headroom/reports/internal/stats"
+	"headroom/reports/page"
+	"headroom/workloads/display"
+)
+
+func overloadDocument(dir string, o *result.Overload) *page.Document {
+	d := begin("Overload test", overloadTitle(o), o.Study)
+	d.Place(page.Bare, "figures", "Key numbers", overloadValues(o))
+	sub, ok := inside(dir, o.Dir)
+	if !ok {
+		sub = dir
+	}
+	run, problems, err := stats.Load(sub)
+	if err != nil {
+		d.Add("loop", "Hysteresis", page.Absent("Nothing to draw: the run cannot be read: "+err.Error()+"."))
+		return end(d, o.Study)
+	}
+	f := stats.Derive(run, problems)
+	f.Phases = []stats.Phase{{Span: stats.Span{From: o.BeforeSec, To: o.BeforeSec + o.OverSec}, Name: "overload"}}
+	d.Add("time", "Throughput and latency over time", runs.OverTime(f)...)
+	if fig := loopFigure(f, o); fig != nil {
+		d.Add("loop", "Hysteresis", fig)
+	} else {
+		d.Add("loop", "Hysteresis", page.Absent("Nothing to draw: the run has no latencies per second."))
+	}
+	return end(d, o.Study)
+}
+
+func overloadTitle(o *result.Overload) string {
+	over := fmt.Sprintf("%s at %s of %s", display.MeasuredSeconds(o.OverSec), display.MeasuredPercent(o.OverShare), rateText(o.RateOpsPerSec))
+	switch {
+	case !o.OverloadReached:
+		return over + " did not overload the target: the test says nothing about recovery"
+	case o.RecoverSec == nil:
+		return fmt.Sprintf("After %s the latency did not recover within %s at %s", over, display.MeasuredSeconds(o.AfterSec), display.MeasuredPercent(o.UnderShare))
+	case *o.RecoverSec <= 0:
+		return fmt.Sprintf("After %s the latency recovered in the first second", over)
+	default:
+		return fmt.Sprintf("After %s the latency recovered within %s", over, display.MeasuredSeconds(*o.RecoverSec))
+	}
+}
+
+func overloadValues(o *result.Overload) page.Values {
+	recover := page.Value{Label: "Recovered after", Text: "never", Bad: true, Note: fmt.Sprintf("within the %s watched", display.MeasuredSeconds(o.AfterSec))}
+	if o.RecoverSec != nil {
+		recover = page.Value{Label: "Recovered after", Text: display.MeasuredSeconds(*o.RecoverSec),
+			Note: fmt.Sprintf("until p99 stayed at or below %s for %s", display.Micros(o.ThresholdUS), display.MeasuredSeconds(o.StableSec))}
+	}
+	if o.RecoverSec != nil && *o.RecoverSec <= 0 {
+		recover.Text = "at once"
+	}
+	if !o.OverloadReached {
+		recover = page.Value{Label: "Recovered after", Text: "not tested", Note: "the target was not overloaded"}
+	}
+	over := page.Value{Label: "p99 during the overload", Text: optionalMicros(o.OverP99US), Note: "median of its seconds"}
+	if o.OverP99US != nil && o.ThresholdUS > 0 && *o.OverP99US <= o.ThresholdUS && o.OverloadReached {
+		over.Note += fmt.Sprintf("; mostly below the threshold of %s: a mild overload", display.Micros(o.ThresholdUS))
+	}
+	if o.OverP99US == nil {
+		over.Text, over.Note = "∞ or too few", "failed operations, or too few samples"
+	}
+	return page.Values{recover, {Label: "p99 before", Text: optionalMicros(o.BaselineP99US), Note: "median of the seconds at " + display.MeasuredPercent(o.UnderShare) + " of the rate"}, over,
+		{Label: "Peak operations in flight", Text: display.Count(int64(o.InFlightPeak))}}
+}
+
+// loopFigure draws p99 over the offered rate, second by second: the way back
+// differs from the way up where the target does not recover.
+func loopFigure(f *stats.Facts, o *result.Overload) *page.Figure {
+	phases := []chart.Series{{Name: "before", Ink: chart.Green}, {Name: "overload", Ink: chart.Red}, {Name: "after", Ink: chart.Blue}}
+	low, top, n := math.Inf(1), 0.0, 0
+	for _, b := range f.Bins {
+		if math.IsNaN(b.P99) {
+			continue
+		}
+		at, i := float64(b.T), 0
+		switch {
+		case at >= o.BeforeSec+o.OverSec:
+			i = 2
+		case at >= o.BeforeSec:
+			i = 1
+		}
+		phases[i].Points = append(phases[i].Points, chart.Point{X: b.Offered, Y: b.P99})
+		low, top = min(low, b.Offered), max(top, b.Offered)
+		n++
+	}
+	if n == 0 || top == 0 {
+		return nil
+	}
+	var list []chart.Series
+	for i, s := range phases {
+		if len(s.Points) == 0 {
+			continue
+		}
+		s.Loop, s.Dots, s.Width = true, len(s.Points) <= 120, 1
+		if i > 0 && len(list) > 0 { // join the phases into one path
+			last := list[len(list)-1].Points
+			s.Points = append([]chart.Point{last[len(last)-1]}, s.Points...)
+		}
+		list = append(list, s)
+	}
+	room := max((top-low)*0.05, top*0.01)
+	p := chart.Panel{Unit: "p99 of a second, log scale", XUnit: "offered operations per second, not from zero", X: chart.Amounts, Log: true, From: max(low-room, 0), To: top + room, Height: 260, Series: list}
+	if o.ThresholdUS > 0 {
+		p.Series = append(p.Series, chart.Series{Name: "threshold", Ink: chart.Grey, Dashed: true, Width: 1.2, Mute: true,
+			Points: []chart.Point{{X: p.From, Y: o.ThresholdUS}, {X: p.To, Y: o.ThresholdUS}}})
+	}
+	p.Alt = "Rate and p99, second by second. If the loop does not close, the target did not recover. " + overloadTitle(o) + "."
+	return figure("hysteresis", p)
+}
