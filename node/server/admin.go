@@ -68,8 +68,9 @@ func (n *Node) outcome(done string, err error) Outcome {
 
 func (n *Node) admin(c *conn, h wire.Header, payload []byte) {
 	command, argument, _ := strings.Cut(string(payload), " ")
-	answer := n.look(command, argument)
-	if changes := answer == nil; !n.core.MayCommand(&c.session, changes) {
+	answer := n.query(command, argument)
+	changes := answer == nil
+	if !n.core.MayCommand(&c.session, changes) {
 		answer = Outcome{Node: n.id.String(), Error: "these credentials are restricted, and this command requires unrestricted ones"}
 	} else if command == adminMergeRevocations && c.Peer().Role == certs.RoleNode {
 		answer = n.mergeRevocations(c.Peer().Node, argument)
@@ -93,8 +94,8 @@ func (n *Node) admin(c *conn, h wire.Header, payload []byte) {
 	})
 }
 
-// look handles a read-only admin command. It returns nil for any other command.
-func (n *Node) look(command, argument string) any {
+// query handles a read-only admin command. It returns nil for any other command.
+func (n *Node) query(command, argument string) any {
 	switch command {
 	case AdminLoss:
 		return n.ReviveLoss(argument)
@@ -124,8 +125,10 @@ func (n *Node) change(command, argument string) any {
 	case AdminQuiesce, AdminUnquiesce:
 		return n.outcome(n.Quiesce(command == AdminQuiesce))
 	case AdminRevive:
-		if i := slices.IndexFunc(n.namespaces, func(ns *namespace) bool { return ns.cfg.Name == argument }); i >= 0 && n.namespaces[i].cfg.Strong {
-			return n.outcome("", fmt.Errorf("namespace %s uses strong consistency: run `headroom-node revive` from this release to see the data loss, and add --accept-loss to confirm it", argument))
+		i := slices.IndexFunc(n.namespaces, func(ns *namespace) bool { return ns.cfg.Name == argument })
+		if i >= 0 && n.namespaces[i].cfg.Strong {
+			return n.outcome("", fmt.Errorf("namespace %s uses strong consistency: run `headroom-node revive` from this release "+
+				"to see the data loss, and add --accept-loss to confirm it", argument))
 		}
 		return n.Revive(argument)
 	case AdminAcceptLoss:
@@ -133,7 +136,7 @@ func (n *Node) change(command, argument string) any {
 	case AdminResolve:
 		return n.resolve(argument)
 	case AdminRevoke, AdminAllow:
-		return n.revocation(command, argument)
+		return n.changeRevocation(command, argument)
 	case AdminRoster:
 		var c RosterChange
 		if err := json.Unmarshal([]byte(argument), &c); err != nil {

@@ -42,26 +42,28 @@ func balanceOf(v *cluster.View, t *partition.Table) StatusBalance {
 		case m.Rack == 0:
 			s.Racks++
 		default:
-			if sizes[m.Rack]++; sizes[m.Rack] == 1 {
+			sizes[m.Rack]++
+			if sizes[m.Rack] == 1 {
 				s.Racks++
 			}
 		}
 		active++
 	}
-	least, most := active, 0 // nodes of a rack
+	smallest, largest := active, 0 // rack sizes, in nodes
 	if s.Racks > len(sizes) {
-		least, most = 1, 1
+		smallest, largest = 1, 1
 	}
 	for rack, n := range sizes {
-		least, most = min(least, n), max(most, n)
+		smallest, largest = min(smallest, n), max(largest, n)
 		named = append(named, fmt.Sprintf("%s has %d", rackText(rack), n))
 	}
 	slices.Sort(named)
 	switch copies := min(t.RF(), active); {
 	case len(named) > 0 && s.Racks < copies:
 		s.Note = fmt.Sprintf("only %d racks for %d replicas, so some replicas share a rack", s.Racks, copies)
-	case least < most && (s.MasterSpread > evenMasters || s.CopySpread > evenCopies):
-		s.Note = fmt.Sprintf("racks differ in size (%s of %d nodes), so placing replicas in distinct racks makes the load uneven", strings.Join(named, ", "), active)
+	case smallest < largest && (s.MasterSpread > evenMasters || s.CopySpread > evenCopies):
+		s.Note = fmt.Sprintf("racks differ in size (%s of %d nodes), so placing replicas in distinct racks makes the load uneven",
+			strings.Join(named, ", "), active)
 	}
 	return s
 }

@@ -90,7 +90,8 @@ func inBubbleWith(t *testing.T, n int, with func(id byte, c *Config), f func(b *
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		var err error
-		b.c, err = client.Dial(ctx, client.Config{Seeds: []string{b.net.addr(1).String(), b.net.addr(2).String()}, Insecure: true, PacketConn: clientConn})
+		b.c, err = client.Dial(ctx,
+			client.Config{Seeds: []string{b.net.addr(1).String(), b.net.addr(2).String()}, Insecure: true, PacketConn: clientConn})
 		if err != nil {
 			t.Fatal(err)
 		}

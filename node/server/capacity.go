@@ -9,14 +9,13 @@ import (
 )
 
 const (
-	// capacityEvery is how often a node looks how full it is. Even a device that
-	// takes 1 GB/s needs longer from the warning to the limit.
+	// capacityEvery is the interval at which a node checks its usage. Even a device that is written
+	// at 1 GB/s takes longer than that from the warning to the limit.
 	capacityEvery = time.Second
-	// A namespace warns at warnShare of the mark at which writes stop. So an
-	// operator has a tenth of the room left to act.
+	// A namespace warns at warnShare of the stop-writes threshold, which leaves an operator a tenth
+	// of the capacity in which to act.
 	warnShare = 0.9
-	// memoryStop is the share of a memory limit at which writes stop (package
-	// storage).
+	// memoryStop is the share of a memory limit at which package storage stops writes.
 	memoryStop = 0.9
 )
 
@@ -25,7 +24,7 @@ type fullness uint8
 
 const (
 	roomy fullness = iota
-	nearly
+	nearlyFull
 	stopped
 )
 
@@ -38,7 +37,7 @@ func fullnessOf(cfg *NamespaceConfig, st storage.Stats, devices []storage.Device
 	case st.StopWrites:
 		return stopped
 	case filled(cfg, st, devices) > warnShare:
-		return nearly
+		return nearlyFull
 	}
 	return roomy
 }
@@ -69,21 +68,22 @@ func (n *Node) watchCapacity(ctx context.Context) {
 	every(ctx, capacityEvery, func() {
 		n.deriveLimits()
 		for _, ns := range n.namespaces {
-			was, is := fullness(ns.full.Load()), fullnessOf(ns.live(), ns.store.Stats(), ns.store.Devices())
+			was := fullness(ns.full.Load())
+			is := fullnessOf(ns.live(), ns.store.Stats(), ns.store.Devices())
 			if was != is {
 				ns.full.Store(uint32(is))
-				n.sayFull(ns, was, is)
+				n.logFullness(ns, was, is)
 			}
 		}
 	})
 }
 
-func (n *Node) sayFull(ns *namespace, was, is fullness) {
+func (n *Node) logFullness(ns *namespace, was, is fullness) {
 	log := n.log.With("namespace", ns.cfg.Name)
 	switch {
 	case is == stopped:
 		log.Error("out of space: writes are rejected, reads and deletes continue; delete records, raise the limit, or add nodes")
-	case is == nearly && was == roomy:
+	case is == nearlyFull && was == roomy:
 		log.Warn("nearly full: usage is above nine tenths of the stop-writes threshold; delete records, raise the limit, or add nodes")
 	default:
 		log.Info("space is available again", "level", is.String())

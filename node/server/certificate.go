@@ -15,10 +15,10 @@ const (
 	CertificateWarning = 30 * 24 * time.Hour
 )
 
-// renew loads replaced certificates and authorities for new connections, and logs expiries and peers
+// renewCertificates loads replaced certificates and authorities for new connections, and logs expiries and peers
 // that present revoked credentials. It runs until ctx ends. Open connections are not affected by a
 // renewal. While the certificate is expired or revoked, it looks for a new one more often.
-func (n *Node) renew(ctx context.Context) {
+func (n *Node) renewCertificates(ctx context.Context) {
 	var loggedErr, loggedExpiry string
 	ticks := 0
 	every(ctx, revokeEvery, func() {
@@ -33,7 +33,8 @@ func (n *Node) renew(ctx context.Context) {
 		if when == "" || what+when == loggedExpiry {
 			return
 		}
-		if loggedExpiry = what + when; expired {
+		loggedExpiry = what + when
+		if expired {
 			n.log.Error("certificate expired: new connections fail", "problem", what+" "+when, "next", remedy)
 		} else {
 			n.log.Warn("certificate expires soon", "problem", what+" "+when, "next", remedy)
@@ -50,7 +51,8 @@ func (n *Node) reloadCertificates(logged *string) {
 	changed, err := n.creds.Renew()
 	var invalid x509.CertificateInvalidError
 	switch {
-	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && n.expiryProblem(time.Now()) != "": // renew logs it once
+	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && n.expiryProblem(time.Now()) != "":
+		// renewCertificates logs the expiry once.
 	case err != nil && err.Error() != *logged: // partly copied files are complete at the next attempt
 		*logged = err.Error()
 		n.log.Warn("cannot load the new certificate from the credentials directory; keeping the old one", "err", err)
@@ -63,7 +65,7 @@ func (n *Node) reloadCertificates(logged *string) {
 		switch changed, err := l.creds.Renew(); {
 		case err != nil:
 			l.log.Warn("cannot load the new certificate of an XDR link; keeping the old one", "err", err)
-			l.failed(err) // the status shows it when the old certificate stops working
+			l.noteError(err) // the status shows it when the old certificate stops working
 		case changed:
 			l.log.Info("certificate renewed", "ends", l.creds.Expiry().At)
 		}
@@ -115,11 +117,15 @@ func (n *Node) statusCertificate(s *Status) {
 func (s *Status) CertificateAdvice() (what, remedy string) {
 	switch {
 	case s.CertOfLink != "" && s.CertEndsByCA:
-		return "the certificate authority of XDR link " + s.CertOfLink, "rotate the other cluster's authority with headroom-node certs rotate, and issue the link's credentials again"
+		return "the certificate authority of XDR link " + s.CertOfLink,
+			"rotate the other cluster's authority with headroom-node certs rotate, and issue the link's credentials again"
 	case s.CertOfLink != "":
-		return "the certificate of XDR link " + s.CertOfLink, "create a new one with headroom-node certs link, and copy its files over the old ones; the node loads them within a minute"
+		return "the certificate of XDR link " + s.CertOfLink,
+			"create a new one with headroom-node certs link, and copy its files over the old ones; the node loads them within a minute"
 	case s.CertEndsByCA:
-		return "the certificate authority", "replace it with headroom-node certs rotate; new certificates from the same authority would expire with it"
+		return "the certificate authority",
+			"replace it with headroom-node certs rotate; new certificates from the same authority would expire with it"
 	}
-	return "the certificate", "create a new one with headroom-node certs node, and copy its files into the node's credentials directory; the node loads them within a minute"
+	return "the certificate",
+		"create a new one with headroom-node certs node, and copy its files into the node's credentials directory; the node loads them within a minute"
 }

@@ -32,14 +32,14 @@ func Check(cfg Config) error {
 	return nil
 }
 
-// checkIdentity compares node-id, credentials and data-dir, and loads the
-// credentials.
+// checkIdentity checks that the credentials load, and that node-id, the credentials and data-dir
+// all name the same node.
 func (c *Config) checkIdentity() error {
 	id, err := c.ownID()
 	if err != nil || c.DataDir == "" {
 		return err
 	}
-	_, err = c.kept(id)
+	_, err = c.storedMeta(id)
 	return err
 }
 
@@ -59,16 +59,18 @@ func (c *Config) ownID() (cluster.NodeID, error) {
 	id := creds.Identity
 	switch {
 	case id.Role != certs.RoleNode:
-		return 0, fmt.Errorf("the credentials in %s belong to %v and cannot run a node: create node credentials with `headroom-node certs node`", c.Credentials, id)
+		return 0,
+			fmt.Errorf("the credentials in %s belong to %v and cannot run a node: create node credentials with `headroom-node certs node`", c.Credentials, id)
 	case c.Node != 0 && c.Node != id.Node:
-		return 0, fmt.Errorf("the credentials in %s belong to %v, but --node-id is %v: use that node's credentials, or omit --node-id", c.Credentials, id.Node, c.Node)
+		return 0,
+			fmt.Errorf("the credentials in %s belong to %v, but --node-id is %v: use that node's credentials, or omit --node-id", c.Credentials, id.Node, c.Node)
 	}
 	return id.Node, nil
 }
 
-// kept loads the metadata that this node stored in data-dir before it was
-// restarted; nil if there is none.
-func (c *Config) kept(id cluster.NodeID) (*meta, error) {
+// storedMeta loads the metadata that an earlier process of this node stored in data-dir. It returns
+// nil if there is none.
+func (c *Config) storedMeta(id cluster.NodeID) (*meta, error) {
 	m, err := loadMeta(c.DataDir)
 	if err == nil && m != nil && id != 0 && m.Node != id {
 		err = fmt.Errorf("data-dir %s belongs to %v, but --node-id is %v: use another directory, or omit --node-id", c.DataDir, m.Node, id)
@@ -78,24 +80,24 @@ func (c *Config) kept(id cluster.NodeID) (*meta, error) {
 
 // storagePlace describes a device before it is opened.
 type storagePlace struct {
-	path  string
-	file  string // that it lies in; empty: memory
-	is    string // identifies the device, whatever the path
-	size  int64
-	block bool // a block device
-	made  *storage.Made
+	path     string        // the path as configured
+	file     string        // the backing file; empty for an emulated device in memory
+	identity string        // equal for all paths that lead to the same device
+	size     int64         // the current size in bytes
+	block    bool          // whether it is a block device
+	made     *storage.Made // the parameters with which it was formatted; nil if it is blank
 }
 
 // checkStorage checks that the devices of all namespaces fit the configuration, and
 // that none is used twice. It changes nothing.
 func (c *Config) checkStorage() error {
-	taken := map[string]string{} // storagePlace.is to path
+	taken := map[string]string{} // maps a device's identity to its path
 	for i := range c.Namespaces {
 		ns := &c.Namespaces[i]
 		if ns.OpenDevice != nil {
 			continue
 		}
-		started := c.started(ns.Name)
+		started := c.hasDeviceState(ns.Name)
 		if started && len(ns.Devices) == 0 {
 			return fmt.Errorf("namespace %q has records on devices, but the configuration lists no device: add device: PATH, or, to start empty in memory, remove %s",
 				ns.Name, filepath.Join(c.DataDir, storage.StateName(ns.Name)))
@@ -114,10 +116,10 @@ func (c *Config) checkStorage() error {
 			if err != nil {
 				return fmt.Errorf("namespace %s: %w", ns.Name, err)
 			}
-			if other, twice := taken[p.is]; twice && p.is != "" {
+			if other, twice := taken[p.identity]; twice && p.identity != "" {
 				return fmt.Errorf("namespace %s: device %s is listed twice (first as %s): list each device once", ns.Name, path, other)
 			}
-			taken[p.is] = path
+			taken[p.identity] = path
 		}
 		if broken != nil && (!started || len(ns.Devices) == 1) {
 			return fmt.Errorf("namespace %s: %w", ns.Name, broken)
@@ -126,8 +128,8 @@ func (c *Config) checkStorage() error {
 	return nil
 }
 
-// started reports whether a namespace was started on devices before.
-func (c *Config) started(namespace string) bool {
+// hasDeviceState reports whether a namespace was started on devices before.
+func (c *Config) hasDeviceState(namespace string) bool {
 	if c.DataDir == "" {
 		return false
 	}
@@ -141,7 +143,7 @@ type missingDevice struct{ err error }
 func (e *missingDevice) Error() string { return e.err.Error() }
 func (e *missingDevice) Unwrap() error { return e.err }
 
-// find looks a device up.
+// find resolves a device's path and inspects the device.
 func (n *NamespaceConfig) find(path string) (storagePlace, error) {
 	p := storagePlace{path: path, file: path}
 	if strings.HasPrefix(path, emulate.Prefix) {
@@ -155,24 +157,24 @@ func (n *NamespaceConfig) find(path string) (storagePlace, error) {
 		}
 		p.file = s.Backing
 	}
-	return p, p.look()
+	return p, p.inspect()
 }
 
-// look inspects the file behind the device's path.
-func (p *storagePlace) look() error {
+// inspect reads the identity, size and format of the backing file.
+func (p *storagePlace) inspect() error {
 	info, err := os.Stat(p.file)
 	if errors.Is(err, fs.ErrNotExist) {
-		return p.lookAround()
+		return p.identifyNew()
 	}
 	if err != nil {
 		return &missingDevice{err}
 	}
-	st, _ := info.Sys().(*syscall.Stat_t) // Linux and its like have one
+	st, _ := info.Sys().(*syscall.Stat_t) // present on all Unix systems
 	switch mode := info.Mode(); {
 	case mode.IsRegular():
-		p.is = fmt.Sprintf("file %d:%d", st.Dev, st.Ino)
+		p.identity = fmt.Sprintf("file %d:%d", st.Dev, st.Ino)
 	case mode&os.ModeDevice != 0 && mode&os.ModeCharDevice == 0:
-		p.is, p.block = fmt.Sprintf("block %d", st.Rdev), true
+		p.identity, p.block = fmt.Sprintf("block %d", st.Rdev), true
 	default:
 		return fmt.Errorf("device %s is neither a file nor a block device", p.file)
 	}
@@ -186,7 +188,7 @@ func (p *storagePlace) look() error {
 	}
 	p.made, err = storage.ReadMade(p.file, func(b []byte, off int64) error {
 		_, err := f.ReadAt(b, off)
-		if err != nil && !errors.Is(err, io.EOF) { // what is missing is zero
+		if err != nil && !errors.Is(err, io.EOF) { // bytes beyond the end count as zeros
 			return &missingDevice{err}
 		}
 		return nil
@@ -194,9 +196,8 @@ func (p *storagePlace) look() error {
 	return err
 }
 
-// lookAround identifies a file that does not exist yet. Its path may be a symbolic
-// link.
-func (p *storagePlace) lookAround() error {
+// identifyNew sets the identity of a file that does not exist yet. Its path may be a symbolic link.
+func (p *storagePlace) identifyNew() error {
 	file := p.file
 	if to, err := os.Readlink(file); err == nil {
 		if !filepath.IsAbs(to) {
@@ -211,7 +212,7 @@ func (p *storagePlace) lookAround() error {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return &missingDevice{err}
 	}
-	p.is = "new " + filepath.Join(dir, filepath.Base(file))
+	p.identity = "new " + filepath.Join(dir, filepath.Base(file))
 	return nil
 }
 
@@ -231,7 +232,7 @@ func (n *NamespaceConfig) fits(p *storagePlace) error {
 		size = cmp.Or(want, have)
 	}
 	writeBlock := cmp.Or(n.WriteBlock, storage.DefaultWriteBlock)
-	least := storage.MinSize(writeBlock)
+	minSize := storage.MinSize(writeBlock)
 	switch m := p.made; {
 	case m != nil && m.Size > have:
 		return fmt.Errorf("device %s is truncated: it has %s of at least %s, perhaps after an incomplete copy: restore the whole device, or %s",
@@ -243,10 +244,11 @@ func (n *NamespaceConfig) fits(p *storagePlace) error {
 		return fmt.Errorf("device %s has %v, but device-size is %v, and a device cannot shrink: set device-size: %v, or %s",
 			p.path, units.Bytes(have), units.Bytes(want), units.Bytes(have), replaceIt)
 	case p.block && want > have:
-		return fmt.Errorf("device %s has %v, but device-size is %v: omit device-size to use all of it", p.path, units.Bytes(have), units.Bytes(want))
-	case size < least:
+		return fmt.Errorf("device %s has %v, but device-size is %v: omit device-size to use all of it",
+			p.path, units.Bytes(have), units.Bytes(want))
+	case size < minSize:
 		return fmt.Errorf("device %s: %v is too small; the minimum is %v with write blocks of %v: set a larger device-size, or a smaller write-block-size",
-			p.path, units.Bytes(size), units.Bytes(least), units.Bytes(writeBlock))
+			p.path, units.Bytes(size), units.Bytes(minSize), units.Bytes(writeBlock))
 	}
 	return nil
 }

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	maxLinks = 16
+	maxLinks    = 16
+	maxLinkName = 31 // bytes
 )
 
 // validateLinks checks the XDR configuration.
@@ -28,7 +29,8 @@ func (c *Config) validateLinks() error {
 	}
 	for i := range c.Links {
 		l := &c.Links[i]
-		if l.Name == "" || len(l.Name) > maxLinkName || slices.ContainsFunc(c.Links[:i], func(o LinkConfig) bool { return o.Name == l.Name }) {
+		duplicate := slices.ContainsFunc(c.Links[:i], func(o LinkConfig) bool { return o.Name == l.Name })
+		if l.Name == "" || len(l.Name) > maxLinkName || duplicate {
 			return fmt.Errorf("xdr: link %q: each link needs a unique name of 1 to %d bytes", l.Name, maxLinkName)
 		}
 		if len(l.Seeds) == 0 {
@@ -39,8 +41,9 @@ func (c *Config) validateLinks() error {
 				return err
 			}
 		}
-		for there, here := range l.Addresses {
-			if err := errors.Join(CheckAddr("addresses of link "+l.Name, there), CheckAddr("addresses of link "+l.Name, here)); err != nil {
+		for advertised, dialed := range l.Addresses {
+			key := "addresses of link " + l.Name
+			if err := errors.Join(CheckAddr(key, advertised), CheckAddr(key, dialed)); err != nil {
 				return err
 			}
 		}
@@ -49,29 +52,30 @@ func (c *Config) validateLinks() error {
 		}
 	}
 	for i, a := range c.Accepts {
-		if a.Cluster == 0 || a.Cluster == c.Number || slices.ContainsFunc(c.Accepts[:i], func(o AcceptConfig) bool { return o.Cluster == a.Cluster }) {
+		duplicate := slices.ContainsFunc(c.Accepts[:i], func(o AcceptConfig) bool { return o.Cluster == a.Cluster })
+		if a.Cluster == 0 || a.Cluster == c.Number || duplicate {
 			return fmt.Errorf("xdr-accept: cluster-number %d: each entry must be a different remote cluster", a.Cluster)
 		}
-		if err := c.known("xdr-accept", a.Namespaces); err != nil {
+		if err := c.checkNamespacesExist("xdr-accept", a.Namespaces); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-const maxLinkName = 31
-
 // validateShipped checks the namespaces and credentials of a link.
 func (c *Config) validateShipped(l *LinkConfig) error {
-	if err := c.known("link "+l.Name, l.Namespaces); err != nil {
+	if err := c.checkNamespacesExist("link "+l.Name, l.Namespaces); err != nil {
 		return err
 	}
 	for i := range c.Namespaces {
 		if n := &c.Namespaces[i]; n.Strong && slices.Contains(l.Namespaces, n.Name) {
-			return fmt.Errorf("link %s: namespace %q uses strong consistency and cannot be shipped: remove it from the link", l.Name, n.Name)
+			return fmt.Errorf("link %s: namespace %q uses strong consistency and cannot be shipped: remove it from the link",
+				l.Name, n.Name)
 		}
 		if n := &c.Namespaces[i]; n.EvictUsed > 0 && (len(l.Namespaces) == 0 || slices.Contains(l.Namespaces, n.Name)) {
-			return fmt.Errorf("link %s ships namespace %q, which has evict-used, so evictions would delete records in the remote cluster: remove the namespace from the link, or remove evict-used", l.Name, n.Name)
+			return fmt.Errorf("link %s ships namespace %q, which has evict-used, so evictions would delete records in the remote cluster: remove the namespace from the link, or remove evict-used",
+				l.Name, n.Name)
 		}
 	}
 	if l.Credentials == "" {
@@ -87,13 +91,14 @@ func (c *Config) validateShipped(l *LinkConfig) error {
 		return fmt.Errorf("link %s: %w", l.Name, err)
 	}
 	if creds.Identity.Link != c.Number {
-		return fmt.Errorf("link %s: the credentials in %s belong to %v, not to cluster-number %d: create them in the remote cluster with `headroom-node certs link`", l.Name, l.Credentials, creds.Identity, c.Number)
+		return fmt.Errorf("link %s: the credentials in %s belong to %v, not to cluster-number %d: create them in the remote cluster with `headroom-node certs link`",
+			l.Name, l.Credentials, creds.Identity, c.Number)
 	}
 	return nil
 }
 
-// known returns an error if a name is not a configured namespace.
-func (c *Config) known(where string, names []string) error {
+// checkNamespacesExist returns an error if a name is not a configured namespace.
+func (c *Config) checkNamespacesExist(where string, names []string) error {
 	for _, name := range names {
 		if !slices.ContainsFunc(c.Namespaces, func(n NamespaceConfig) bool { return n.Name == name }) {
 			return fmt.Errorf("%s: there is no namespace %q", where, name)
@@ -102,7 +107,7 @@ func (c *Config) known(where string, names []string) error {
 	return nil
 }
 
-// accepts is Accepts for package member.
+// accepts converts Accepts to the type of package member.
 func (c *Config) accepts() (list []member.Accept) {
 	for _, a := range c.Accepts {
 		list = append(list, member.Accept(a))

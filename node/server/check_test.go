@@ -22,7 +22,8 @@ func used(t *testing.T, size int64) (dir, device string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e, err := storage.Open(storage.Config{Log: &storage.LogConfig{Name: "default", Node: 1, Dir: disk.OSDir(dir), Devices: []disk.Device{d}, NewID: rand.Uint64}})
+	e, err := storage.Open(storage.Config{Log: &storage.LogConfig{Name: "default",
+		Node: 1, Dir: disk.OSDir(dir), Devices: []disk.Device{d}, NewID: rand.Uint64}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,31 +10,31 @@ import (
 )
 
 const (
-	// After restAfter sweeps in a row that found nothing in flight, which take a second,
-	// the node rests: the control plane does the chores with its own beat, each restEvery
-	// at most, so that the process wakes up once for both. A message to another node that
-	// is lost just then is repeated that much later.
-	restAfter = 100
-	restEvery = 50 * time.Millisecond
-	// restLimit is the longest rest while the control plane stands still, as it does when
-	// a disk is full.
-	restLimit = 250 * time.Millisecond
+	// A node becomes idle after idleAfter consecutive sweeps that found nothing in flight, which
+	// take a second. The control plane then runs the chores during its own iterations, at most once
+	// per idleInterval, so that the process wakes up once for both. A message to another node that
+	// is lost at that moment is resent correspondingly later.
+	idleAfter    = 100
+	idleInterval = 50 * time.Millisecond
+	// maxIdleInterval is the longest interval between chores while the control plane is blocked,
+	// for example by a full disk.
+	maxIdleInterval = 250 * time.Millisecond
 )
 
 // chores are a node's periodic tasks: resending lost messages, expiring requests, reporting
 // migration progress and setting the migration rate.
 type chores struct {
-	mu      sync.Mutex // guards all below; held during the chores
-	timer   *time.Timer
-	resting bool
-	idle    int             // sweeps in a row that found nothing
-	done    cluster.Instant // when they were done last
-	lookAt  cluster.Instant // when the others are told of news and the rate is set next
-	rates   governor
+	mu          sync.Mutex // guards all below; held during the chores
+	timer       *time.Timer
+	idle        bool            // whether the control plane runs the chores; see idleAfter
+	emptySweeps int             // consecutive sweeps that found nothing in flight
+	lastRun     cluster.Instant // when the chores last ran
+	nextAdjust  cluster.Instant // when to next report progress to the peers and adjust the migration rate
+	governor    governor
 }
 
-// doChores runs the chores until ctx ends, except when the control plane has just run them.
-func (n *Node) doChores(ctx context.Context) {
+// runChores runs the chores until ctx ends, except when the control plane has just run them.
+func (n *Node) runChores(ctx context.Context) {
 	c := &n.chores
 	defer c.timer.Stop()
 	for {
@@ -44,54 +44,56 @@ func (n *Node) doChores(ctx context.Context) {
 		case <-c.timer.C:
 		}
 		c.mu.Lock()
-		n.choresLocked()
-		n.againLocked()
+		n.runChoresLocked()
+		n.scheduleChoresLocked()
 		c.mu.Unlock()
 	}
 }
 
-// choresAtRest runs the chores if the node is idle and they are due. It does not reset the timer
+// runChoresIfIdle runs the chores if the node is idle and they are due. It does not reset the timer
 // while the node stays idle, because that would wake a thread.
-func (n *Node) choresAtRest() {
+func (n *Node) runChoresIfIdle() {
 	c := &n.chores
 	if !c.mu.TryLock() {
 		return
 	}
 	defer c.mu.Unlock()
-	if !c.resting {
+	if !c.idle {
 		return
 	}
-	if n.choresLocked(); !c.resting {
-		n.againLocked()
+	n.runChoresLocked()
+	if !c.idle {
+		n.scheduleChoresLocked()
 	}
 }
 
-// againLocked sets the timer.
-func (n *Node) againLocked() {
+// scheduleChoresLocked sets the timer for the next run.
+func (n *Node) scheduleChoresLocked() {
 	c, period := &n.chores, member.SweepEvery
-	if c.resting {
-		period = restLimit
+	if c.idle {
+		period = maxIdleInterval
 	}
 	c.timer.Reset(period)
 }
 
-// choresLocked runs the chores, unless the node is idle and they have just run.
-func (n *Node) choresLocked() {
+// runChoresLocked runs the chores, unless the node is idle and they have just run.
+func (n *Node) runChoresLocked() {
 	c, now := &n.chores, n.mono()
-	if c.resting && now.Sub(c.done) < restEvery {
+	if c.idle && now.Sub(c.lastRun) < idleInterval {
 		return
 	}
-	c.done = now
-	if c.idle++; n.core.Sweep() {
-		c.idle = 0
+	c.lastRun = now
+	c.emptySweeps++
+	if n.core.Sweep() {
+		c.emptySweeps = 0
 	}
-	if now >= c.lookAt {
-		c.lookAt = now.Add(throttleLook - member.SweepEvery/2) // the timer is never early
+	if now >= c.nextAdjust {
+		c.nextAdjust = now.Add(throttleLook - member.SweepEvery/2) // the timer is never early
 		n.core.TellOthers()
 		n.updateReadiness()
-		if n.govern(&c.rates) {
-			c.idle = 0 // the rate needs regular adjustments
+		if n.govern(&c.governor) {
+			c.emptySweeps = 0 // the rate needs regular adjustments
 		}
 	}
-	c.resting = c.idle > restAfter
+	c.idle = c.emptySweeps > idleAfter
 }

@@ -11,13 +11,15 @@ import (
 func TestMetadataSurvivesAndDamageIsNamed(t *testing.T) {
 	dir := t.TempDir()
 	want := meta{Node: 7, Inc: 3, Promised: cluster.ViewKey{Counter: 9, Proposer: 7, Inc: 3},
-		View:    cluster.View{Key: cluster.ViewKey{Counter: 8, Proposer: 7, Inc: 2}, Members: []cluster.Member{{Node: 7, Inc: 2, Addr: "127.0.0.1:1"}}},
+		View: cluster.View{Key: cluster.ViewKey{Counter: 8, Proposer: 7, Inc: 2},
+			Members: []cluster.Member{{Node: 7, Inc: 2, Addr: "127.0.0.1:1"}}},
 		History: []cluster.ViewKey{{Counter: 8, Proposer: 7, Inc: 2}}}
 	if err := storeMeta(disk.OSDir(dir), &want); err != nil {
 		t.Fatal(err)
 	}
 	got, err := loadMeta(dir)
-	if err != nil || got.Node != 7 || got.Inc != 3 || got.Promised != want.Promised || got.View.String() != want.View.String() || len(got.History) != 1 {
+	if err != nil || got.Node != 7 || got.Inc != 3 || got.Promised != want.Promised ||
+		got.View.String() != want.View.String() || len(got.History) != 1 {
 		t.Fatalf("loaded %+v, %v; want %+v", got, err, want)
 	}
 	b := want.encode()

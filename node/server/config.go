@@ -250,8 +250,7 @@ func (c *Config) validateLimits() error {
 	return nil
 }
 
-// portTaken reports whether another service of this node has the TCP port that clients
-// would connect to.
+// portTaken reports whether HTTP or the gateway is configured with the TCP port of Listen.
 func (c *Config) portTaken() bool {
 	_, port, _ := net.SplitHostPort(c.Listen)
 	for _, other := range []string{c.HTTP, c.ClientProtocol} {
@@ -269,7 +268,7 @@ func (c *Config) validateTransports() error {
 	if _, err := transport.ParseProtocol(string(c.NodeTransport)); err != nil {
 		return fmt.Errorf("node-transport %q: want quic, tcp or auto", c.NodeTransport)
 	}
-	if c.NodeTransport == transport.TCP && c.clients() == transport.QUIC {
+	if c.NodeTransport == transport.TCP && c.clientTransport() == transport.QUIC {
 		return fmt.Errorf("node-transport tcp needs the TCP port of listen %s, so transport must not be quic, and http and client-protocol must use other ports", c.Listen)
 	}
 	if c.Transport == transport.TCP && c.portTaken() {
@@ -278,8 +277,8 @@ func (c *Config) validateTransports() error {
 	return nil
 }
 
-// clients is the protocol that the endpoint offers to clients.
-func (c *Config) clients() transport.Protocol {
+// clientTransport returns the protocol that the endpoint offers to clients.
+func (c *Config) clientTransport() transport.Protocol {
 	if c.portTaken() {
 		return transport.QUIC
 	}
@@ -311,12 +310,14 @@ func (c *Config) validateAdvertise() error {
 const minMemoryLimit = record.MaxSize
 
 func (n *NamespaceConfig) validate() error {
+	hasDeviceSettings := n.DeviceSize != 0 || n.WriteBlock != 0 || n.CommitToDevice ||
+		n.LowWater != 0 || n.StopWritesUsed != 0 || n.InMemory
 	switch {
 	case n.Name == "" || len(n.Name) > record.MaxNamespace:
 		return fmt.Errorf("namespace %q: %w", n.Name, record.ErrNamespace)
 	case n.ReplicationFactor < 1 || n.ReplicationFactor > maxRF:
 		return fmt.Errorf("namespace %q: replication-factor %d: must be 1 to %d", n.Name, n.ReplicationFactor, maxRF)
-	case len(n.Devices) == 0 && (n.DeviceSize != 0 || n.WriteBlock != 0 || n.CommitToDevice || n.LowWater != 0 || n.StopWritesUsed != 0 || n.InMemory):
+	case len(n.Devices) == 0 && hasDeviceSettings:
 		return fmt.Errorf("namespace %q: device-size, write-block-size, commit-to-device, defrag-lwm, stop-writes-used and data-in-memory need a device: add device: PATH", n.Name)
 	case n.LowWater < 0 || n.LowWater > 90 || n.StopWritesUsed < 0 || n.StopWritesUsed > 95:
 		return fmt.Errorf("namespace %q: defrag-lwm must be 1 to 90 percent, and stop-writes-used 1 to 95", n.Name)
@@ -327,7 +328,8 @@ func (n *NamespaceConfig) validate() error {
 	case n.DeviceTimeout != 0 && (n.DeviceTimeout < minDeviceTimeout || n.DeviceTimeout > maxDeviceTimeout):
 		return fmt.Errorf("namespace %q: device-timeout %v: must be %v to %v", n.Name, n.DeviceTimeout, minDeviceTimeout, maxDeviceTimeout)
 	case n.MemoryLimit < 0 || n.MemoryLimit > 0 && n.MemoryLimit < minMemoryLimit:
-		return fmt.Errorf("namespace %q: memory-limit %v is too small for the largest record: must be at least %v", n.Name, units.Bytes(n.MemoryLimit), units.Bytes(minMemoryLimit))
+		return fmt.Errorf("namespace %q: memory-limit %v is too small for the largest record: must be at least %v",
+			n.Name, units.Bytes(n.MemoryLimit), units.Bytes(minMemoryLimit))
 	}
 	if err := record.CheckTTL(time.Now().Unix(), n.DefaultTTL); err != nil {
 		return fmt.Errorf("namespace %q: default-ttl: %w", n.Name, err)
@@ -348,7 +350,8 @@ func (n *NamespaceConfig) validateEviction() error {
 	case n.EvictUsed == 0:
 		return nil
 	case n.EvictUsed < 0 || float64(n.EvictUsed) >= stop:
-		return fmt.Errorf("namespace %q: evict-used %d: must be 1 to %g, below the %g percent at which writes stop", n.Name, n.EvictUsed, stop-1, stop)
+		return fmt.Errorf("namespace %q: evict-used %d: must be 1 to %g, below the %g percent at which writes stop",
+			n.Name, n.EvictUsed, stop-1, stop)
 	case len(n.Devices) == 0 && n.MemoryLimit == 0:
 		return fmt.Errorf("namespace %q: evict-used is a percentage of memory-limit or of a device: set one of them", n.Name)
 	}

@@ -11,13 +11,13 @@ import (
 	"headroom/node/wire"
 )
 
-// conn is a connection for package member, with its session.
+// conn implements member.Conn, and holds the connection's session.
 type conn struct {
 	*transport.Conn
 	session member.Session
 }
 
-// Put implements member.Conn: the reader flushes when its input is drained.
+// Put implements member.Conn. The connection's reader flushes the reply when its input is drained.
 func (c *conn) Put(h wire.Header, m member.Message) {
 	c.PutReply(func(b []byte) []byte { return appendFrame(b, h, m) })
 }
@@ -34,7 +34,7 @@ func (c *conn) ReplyAll(n int, answer func(i int) (wire.Header, member.Message))
 }
 
 func (c *conn) Answer(h wire.Header, m member.Message) {
-	_ = c.Acknowledge(func(b []byte) []byte { return appendFrame(b, h, m) }) // after an error the other side asks again
+	_ = c.Acknowledge(func(b []byte) []byte { return appendFrame(b, h, m) }) // after an error, the peer retries
 }
 
 func (c *conn) Waited() time.Duration { return c.SinceRead() }
@@ -44,12 +44,15 @@ type handler struct{ n *Node }
 
 func (h handler) Opened(c *transport.Conn) {
 	p := c.Peer()
-	own := &conn{Conn: c, session: member.Session{Class: member.Class(p.Class), Peer: p.Node, Stripe: p.Stripe, Number: h.n.opened.Add(1)}}
+	own := &conn{
+		Conn:    c,
+		session: member.Session{Class: member.Class(p.Class), Peer: p.Node, Stripe: p.Stripe, Number: h.n.opened.Add(1)},
+	}
 	if p.Limits != (certs.Limits{}) {
 		own.session.Limits = &member.Limits{Client: p.Name, ReadOnly: p.ReadOnly, Namespaces: p.Limits.Names(), Link: p.Link}
 	}
 	c.State = own
-	h.n.dialedUs.opened(c)
+	h.n.inbound.opened(c)
 }
 
 // Preview implements transport.Previewer.
@@ -65,7 +68,7 @@ func (h handler) Drained(c *transport.Conn) {
 
 func (h handler) Closed(c *transport.Conn, err error) {
 	n := h.n
-	used := n.dialedUs.closed(c) && c.Peer().Node < n.id // see sendReplication
+	used := n.inbound.closed(c) && c.Peer().Node < n.id // see sendReplication
 	if c.Peer().Class == transport.ClassClient {
 		n.core.Disconnected(c.State.(*conn))
 		return
@@ -91,30 +94,32 @@ func (h handler) Frames(c *transport.Conn, f wire.Header, payload []byte) {
 	}
 	h.n.core.Receive(own, &own.session, f, payload)
 	if f.Kind == wire.KindBatchGet && len(payload) >= longBatch {
-		c.Flush() // the client takes this answer apart while the next batch is read
+		c.Flush() // the client decodes this response while the node reads the next batch
 	}
 }
 
-// longBatch bytes ask for some 50 records, which take longer than a system call.
+// longBatch is the payload size of a batch of about 50 keys. Reading that many records takes longer
+// than the system call of a flush.
 const longBatch = 1 << 10
 
-// dialedUs holds, for each other node, stripe 0 of the replication connections that it dialed last.
-type dialedUs struct{ conns sync.Map } // cluster.NodeID to *transport.Conn
+// inboundConns holds the latest replication connection (stripe 0) that each peer dialed.
+type inboundConns struct{ conns sync.Map } // maps cluster.NodeID to *transport.Conn
 
-func (m *dialedUs) opened(c *transport.Conn) {
+func (m *inboundConns) opened(c *transport.Conn) {
 	if c.Accepted() && c.Peer().Class == transport.ClassReplication && c.Peer().Stripe == 0 {
 		m.conns.Store(c.Peer().Node, c)
 	}
 }
 
-// closed reports whether it held the connection.
-func (m *dialedUs) closed(c *transport.Conn) bool { return m.conns.CompareAndDelete(c.Peer().Node, c) }
+// closed removes c, and reports whether it was present.
+func (m *inboundConns) closed(c *transport.Conn) bool {
+	return m.conns.CompareAndDelete(c.Peer().Node, c)
+}
 
-// sendReplication sends a frame on the connection that the node with the lower id
-// dialed. If that is not open, it takes the one that this node dialed. So the
-// writes of one node and its answers to the other share packets, and packets are
-// most of what a write to a replica costs. Nodes spent less CPU per put in 12 of 15
-// pairs of runs (four nodes, 64 writers, median 30 instead of 35 us).
+// sendReplication sends a frame on the connection that the node with the lower ID dialed, or, if
+// that is not open, on the one that this node dialed. A node's writes and its acknowledgements of
+// the peer's writes thus share packets, which are most of the cost of a replica write. This saved
+// CPU time per put in 12 of 15 pairs of runs (four nodes, 64 writers, median 30 instead of 35 us).
 func (n *Node) sendReplication(to cluster.NodeID, h wire.Header, m member.Message) error {
 	add := func(b []byte) []byte { return appendFrame(b, h, m) }
 	if c := n.dialedByLower(to); c != nil && c.Append(add) == nil {
@@ -126,7 +131,7 @@ func (n *Node) sendReplication(to cluster.NodeID, h wire.Header, m member.Messag
 // dialedByLower returns the replication connection that a peer dialed, if its id is the lower one.
 func (n *Node) dialedByLower(peer cluster.NodeID) *transport.Conn {
 	if peer < n.id {
-		if c, ok := n.dialedUs.conns.Load(peer); ok {
+		if c, ok := n.inbound.conns.Load(peer); ok {
 			return c.(*transport.Conn)
 		}
 	}

@@ -28,10 +28,10 @@ func (n *Node) post(f func(now cluster.Instant)) bool {
 
 // control is the control plane's state outside package member.
 type control struct {
-	mu      chanMutex       // held while the control plane works; guards all below, and Node.meta and Node.starved
-	slept   sleep           // whether the machine was suspended
-	planned cluster.Instant // when the next turn is due, if nothing comes before
-	alarm   *timer.Timer    // for that turn; made before the control plane starts
+	mu         chanMutex       // held while the control plane works; guards all below, Node.meta and Node.wasBlocked
+	suspension sleep           // detects that the machine was suspended
+	planned    cluster.Instant // when the next turn is due, unless an event arrives earlier
+	alarm      *timer.Timer    // expires at planned; created before the control plane starts
 }
 
 // chanMutex is a mutex made of a channel with capacity 1. The control plane holds it while it waits
@@ -45,14 +45,14 @@ func (m chanMutex) TryLock() bool { return offer(m, struct{}{}) }
 // newAlarm returns the control plane's timer. In virtual time it uses a Go timer.
 func newAlarm(virtual bool) *timer.Timer {
 	if !virtual {
-		if t, err := timer.New(); err == nil { // else too many files are open
+		if t, err := timer.New(); err == nil { // fails if too many files are open
 			return t
 		}
 	}
 	return timer.NewVirtual()
 }
 
-// runEvents runs what was posted to the control plane until ctx ends.
+// runEvents runs the events that are posted to the control plane, until ctx ends.
 func (n *Node) runEvents(ctx context.Context) {
 	for {
 		select {
@@ -78,7 +78,7 @@ func (n *Node) turn(f func(now cluster.Instant)) {
 	n.control.mu.Lock()
 	n.turnLocked(f)
 	n.control.mu.Unlock()
-	n.choresAtRest()
+	n.runChoresIfIdle()
 }
 
 // turnLocked is turn without the chores.
@@ -86,10 +86,10 @@ func (n *Node) turnLocked(f func(now cluster.Instant)) {
 	if !n.awaitDataDirLocked() {
 		return
 	}
-	n.awakeLocked()
+	n.detectPauseLocked()
 	if f != nil {
 		f(n.mono())
-		for range len(n.events) { // those that wait already, so that one Turn is enough for a burst of events
+		for range len(n.events) { // drain the queue, so that a burst of events needs only one Turn
 			(<-n.events)(n.mono())
 		}
 	}
@@ -99,55 +99,55 @@ func (n *Node) turnLocked(f func(now cluster.Instant)) {
 	_ = n.control.alarm.Arm(wait) // fails when the node has ended
 }
 
-// awakeLocked notifies the control plane if the machine was suspended or the process was paused.
-func (n *Node) awakeLocked() {
+// detectPauseLocked notifies the control plane if the machine was suspended or the process was paused.
+func (n *Node) detectPauseLocked() {
 	read, wall := host{n}.Clocks()
-	if n.control.slept.look() {
+	if n.control.suspension.look() {
 		n.core.Resumed()
 		n.log.Warn("the machine was suspended; waiting for the others to confirm this node")
 	}
-	if n.starved {
-		n.starved = false
+	if n.wasBlocked {
+		n.wasBlocked = false
 		n.core.Resumed()
 	}
 	n.core.Awake(read, wall)
 }
 
-// pulse processes a heartbeat whose signature the endpoint has verified. Most heartbeats change
+// receiveHeartbeat processes a heartbeat whose signature the endpoint has verified. Most heartbeats change
 // nothing and are handled inline, so no other goroutine wakes up. If the control plane is busy,
 // the heartbeat is queued for it.
-func (n *Node) pulse(payload []byte, from net.Addr) {
+func (n *Node) receiveHeartbeat(payload []byte, from net.Addr) {
 	p, err := wire.ParsePulse(payload)
 	if err != nil {
 		n.badPulses.Add(1)
 		return
 	}
 	if !n.core.IsForeign(p) {
-		n.pulses.note(p)
+		n.heartbeats.note(p)
 	}
-	hear := func(now cluster.Instant) cluster.Instant {
+	deliver := func(now cluster.Instant) cluster.Instant {
 		n.ep.Heard(p.Addr, from)
 		return n.core.Pulse(now, p, from.String())
 	}
 	if !n.control.mu.TryLock() {
-		n.post(func(now cluster.Instant) { hear(now) })
+		n.post(func(now cluster.Instant) { deliver(now) })
 		return
 	}
 	defer n.control.mu.Unlock()
 	if n.control.planned == 0 { // the node is starting
-		n.post(func(now cluster.Instant) { hear(now) })
+		n.post(func(now cluster.Instant) { deliver(now) })
 		return
 	}
-	n.awakeLocked()
-	if hear(n.mono()) < n.control.planned {
-		n.post(func(cluster.Instant) {}) // the turn is what counts
+	n.detectPauseLocked()
+	if deliver(n.mono()) < n.control.planned {
+		n.post(func(cluster.Instant) {}) // an empty event triggers an earlier turn
 	}
 }
 
 // sleep detects that the machine was suspended. The monotonic clock stops during a suspension,
 // so an expired lease would appear valid.
 type sleep struct {
-	ahead time.Duration // of the clock that counts sleep before the monotonic one, at most; zero: not known
+	ahead time.Duration // upper bound of the boot clock's lead over the monotonic clock; zero if unknown
 }
 
 // look reports whether the machine was suspended since the last call.
@@ -158,10 +158,10 @@ func (s *sleep) look() bool {
 
 // slept takes the lower and upper bounds of the offset between the clocks. The bounds differ if
 // the process was preempted between the readings.
-func (s *sleep) slept(least, most time.Duration) bool {
-	was := s.ahead != 0 && least-s.ahead > member.SleepLimit
-	if was || s.ahead == 0 || most < s.ahead {
-		s.ahead = max(most, 1)
+func (s *sleep) slept(lower, upper time.Duration) bool {
+	was := s.ahead != 0 && lower-s.ahead > member.SleepLimit
+	if was || s.ahead == 0 || upper < s.ahead {
+		s.ahead = max(upper, 1)
 	}
 	return was
 }

@@ -69,9 +69,13 @@ func (n *Node) noteOverdue(names []string) {
 		return
 	}
 	i := slices.IndexFunc(names, func(name string) bool { return !isBackgroundFile(name) })
-	path, timeout := filepath.Join(n.cfg.DataDir, names[max(i, 0)]), n.cfg.dataDirTimeout()
-	h := &dataDirHang{stops: i >= 0,
-		problem: fmt.Sprintf("data-dir does not respond: an operation on %s has taken longer than %v; check its file system", path, timeout)}
+	path := filepath.Join(n.cfg.DataDir, names[max(i, 0)])
+	timeout := n.cfg.dataDirTimeout()
+	h := &dataDirHang{
+		stops: i >= 0,
+		problem: fmt.Sprintf("data-dir does not respond: an operation on %s has taken longer than %v; check its file system",
+			path, timeout),
+	}
 	if was := n.dir.hang.Swap(h); was == nil || h.stops && !was.stops {
 		n.cfg.Log.Error("data-dir does not respond; check its file system", "file", path, "timeout", timeout, "out_of_service", h.stops)
 	}
@@ -99,7 +103,7 @@ func (n *Node) isUnstored() bool { return n.unstored.Load() != nil || n.dir.isSt
 func (n *Node) awaitDataDirLocked() bool {
 	for n.dir.isStalled() {
 		n.core.Suspend()
-		n.starved = true
+		n.wasBlocked = true
 		select {
 		case <-n.done:
 			return false

@@ -8,7 +8,7 @@ import "headroom/node/cluster"
 //
 // Deprecated: Membership freezes nodes by itself. Use Quiesce to take a node out of service.
 func (n *Node) Freeze(ballot cluster.ViewKey, members []cluster.Member) (report []byte) {
-	n.inTurn(func(now cluster.Instant) {
+	n.runInTurn(func(now cluster.Instant) {
 		report = n.core.Freeze(ballot, members)
 		n.core.Membership().Want(now)
 	})
@@ -21,15 +21,18 @@ func (n *Node) Freeze(ballot cluster.ViewKey, members []cluster.Member) (report 
 //
 // Deprecated: Leases are internal to membership. Use Status to see which members are up.
 func (n *Node) GrantedUntil(node cluster.NodeID, inc cluster.Incarnation) (until cluster.Instant) {
-	n.inTurn(func(cluster.Instant) { until = n.core.GrantedUntil(node, inc) })
+	n.runInTurn(func(cluster.Instant) { until = n.core.GrantedUntil(node, inc) })
 	return until
 }
 
-// inTurn runs f in the control plane and waits for it, unless the node is closed.
-func (n *Node) inTurn(f func(now cluster.Instant)) {
+// runInTurn runs f in the control plane and waits for it, unless the node is closed.
+func (n *Node) runInTurn(f func(now cluster.Instant)) {
 	ran := make(chan struct{})
 	select {
-	case n.events <- func(now cluster.Instant) { f(now); close(ran) }:
+	case n.events <- func(now cluster.Instant) {
+		f(now)
+		close(ran)
+	}:
 	case <-n.done:
 		return
 	}

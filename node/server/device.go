@@ -31,20 +31,33 @@ func (n *Node) openStore(ns *namespace) error {
 	c := &ns.cfg
 	cfg := storage.Config{MemoryLimit: c.MemoryLimit}
 	if len(c.Devices) > 0 {
-		cfg.MemoryLimit = cmp.Or(c.MemoryLimit, recordMemory(n.usable.Memory)) // bounds the scan; deriveLimits follows
+		// This limit applies during the startup scan. deriveLimits sets the final one.
+		cfg.MemoryLimit = cmp.Or(c.MemoryLimit, recordMemory(n.usable.Memory))
 		ns.dir = n.dir.guard
-		l := &storage.LogConfig{Name: c.Name, Node: uint64(n.id), Dir: ns.dir, WriteBlock: c.WriteBlock, LowWater: c.LowWater, StopUsed: c.StopWritesUsed,
-			Replicated: c.ReplicationFactor > 1, Scanned: n.startup.advance, Reapable: func(newest hlc.Stamp) storage.Watermark { return n.reapable(c, newest) },
-			InMemory: c.InMemory, NewID: rand.Uint64, MadeDurable: func() { signal(ns.durable) },
-			Failed:  func(slot int, err error) { n.deviceFailed(ns, slot, err) },
-			Damaged: func(d record.Digest) { n.recordDamaged(ns, d) }}
+		l := &storage.LogConfig{
+			Name:        c.Name,
+			Node:        uint64(n.id),
+			Dir:         ns.dir,
+			WriteBlock:  c.WriteBlock,
+			LowWater:    c.LowWater,
+			StopUsed:    c.StopWritesUsed,
+			Replicated:  c.ReplicationFactor > 1,
+			Scanned:     n.startup.advance,
+			Reapable:    func(newest hlc.Stamp) storage.Watermark { return n.reapable(c, newest) },
+			InMemory:    c.InMemory,
+			NewID:       rand.Uint64,
+			MadeDurable: func() { signal(ns.durable) },
+			Failed:      func(slot int, err error) { n.deviceFailed(ns, slot, err) },
+			Damaged:     func(d record.Digest) { n.recordDamaged(ns, d) },
+		}
 		devices, err := n.openDevices(c)
 		if err != nil {
 			return err
 		}
 		l.Devices, cfg.Log = ns.guard(devices), l
 		ns.failing = make(chan int, len(devices))
-		ns.devices, ns.classes = devices, make([]atomic.Pointer[deviceClass], len(devices))
+		ns.devices = devices
+		ns.classes = make([]atomic.Pointer[deviceClass], len(devices))
 	}
 	store, err := storage.Open(cfg)
 	if err != nil {
@@ -52,7 +65,8 @@ func (n *Node) openStore(ns *namespace) error {
 	}
 	ns.store = store
 	if bad := store.Recovery().Unreadable; bad > 0 {
-		n.log.Error("unreadable sectors: the device's partitions are served again after replicas have repaired them; replace the device", "namespace", c.Name, "sectors", bad)
+		n.log.Error("unreadable sectors: the device's partitions are served again after replicas have repaired them; replace the device",
+			"namespace", c.Name, "sectors", bad)
 	}
 	if store.Waits() {
 		for range c.Devices {
@@ -62,8 +76,8 @@ func (n *Node) openStore(ns *namespace) error {
 	return nil
 }
 
-// guard puts a disk.Guard before each device. So a device that hangs or vanishes is
-// given up, and the node goes on.
+// guard wraps each device in a disk.Guard. A device that hangs or disappears is then marked failed,
+// and the node keeps running.
 func (ns *namespace) guard(devices []disk.Device) []disk.Device {
 	ns.guards = make([]*disk.Guard, len(devices))
 	guarded := make([]disk.Device, len(devices))
@@ -76,8 +90,8 @@ func (ns *namespace) guard(devices []disk.Device) []disk.Device {
 	return guarded
 }
 
-// watchDevice gives the device of a slot up when its guard does, even if there are no
-// requests to the device.
+// watchDevice marks the device in a slot as failed when its guard detects a failure, even if the
+// device receives no requests.
 func (ns *namespace) watchDevice(ctx context.Context, slot int) {
 	select {
 	case <-ctx.Done():
@@ -86,9 +100,8 @@ func (ns *namespace) watchDevice(ctx context.Context, slot int) {
 	}
 }
 
-// openDevices opens the devices of a namespace. A device that cannot be opened
-// stays nil and counts as lost. It is an error if it is the only one, or in use by
-// another process.
+// openDevices opens the devices of a namespace. A device that cannot be opened stays nil and counts
+// as lost. That is an error only if it is the only device, or is in use by another process.
 func (n *Node) openDevices(c *NamespaceConfig) ([]disk.Device, error) {
 	open := c.OpenDevice
 	if open == nil {
@@ -120,14 +133,15 @@ func openDevice(path string, size int64) (disk.Device, error) {
 		file = s.Backing
 	}
 	info, err := os.Stat(file)
-	if empty := errors.Is(err, fs.ErrNotExist) || err == nil && info.Mode().IsRegular() && info.Size() == 0; empty && size == 0 {
+	empty := errors.Is(err, fs.ErrNotExist) || err == nil && info.Mode().IsRegular() && info.Size() == 0
+	if empty && size == 0 {
 		size = defaultDeviceSize
 	}
 	return emulate.OpenPath(path, size)
 }
 
-// classify finds out the class of each device, for status. It takes up to
-// class.ProbeTime for a device, while the node works.
+// classify detects the class of each device for Status. It runs in the background, and takes up to
+// class.ProbeTime per device.
 func (n *Node) classify(ctx context.Context, ns *namespace) {
 	for i, path := range ns.cfg.Devices {
 		if e, ok := ns.devices[i].(*emulate.Device); ok {
@@ -142,18 +156,18 @@ func (n *Node) classify(ctx context.Context, ns *namespace) {
 	}
 }
 
-// deviceClass is the class of a device, and how it was found out.
+// deviceClass is the class of a device, and the evidence for it.
 type deviceClass struct{ class, why string }
 
 // startDevices starts the goroutines for a namespace's devices.
 func (n *Node) startDevices(ctx context.Context, ns *namespace) {
 	n.wg.Go(func() { ns.store.Run(ctx, ns.cfg.CommitToDevice) })
-	n.wg.Go(func() { ns.release(ctx) })
+	n.wg.Go(func() { ns.forwardDeviceEvents(ctx) })
 	n.wg.Go(func() { n.raid(ctx, ns) })
 	if ns.cfg.OpenDevice == nil {
 		n.wg.Go(func() { n.classify(ctx, ns) })
 	}
-	n.wg.Go(func() { n.keepCopies(ctx, ns) })
+	n.wg.Go(func() { n.storeReplicaStates(ctx, ns) })
 	for slot, g := range ns.guards {
 		if g != nil {
 			n.wg.Go(func() { ns.watchDevice(ctx, slot) })
@@ -167,10 +181,11 @@ func (n *Node) startDevices(ctx context.Context, ns *namespace) {
 	}
 }
 
-// deviceFailed is called when a device was given up.
+// deviceFailed is called when the engine marks a device as failed.
 func (n *Node) deviceFailed(ns *namespace, slot int, err error) {
-	n.log.Error("device failed: its replicas will be recreated on other devices and nodes", "namespace", ns.cfg.Name, "path", ns.cfg.Devices[slot], "err", err)
-	ns.failing <- slot // does not block: a device fails once, and there is room for all
+	n.log.Error("device failed: its replicas will be recreated on other devices and nodes", "namespace",
+		ns.cfg.Name, "path", ns.cfg.Devices[slot], "err", err)
+	ns.failing <- slot // does not block: each device fails once, and the channel has capacity for all
 }
 
 func (n *Node) recordDamaged(ns *namespace, d record.Digest) {
@@ -179,9 +194,9 @@ func (n *Node) recordDamaged(ns *namespace, d record.Digest) {
 	n.post(func(cluster.Instant) { ns.RecordDamaged(pid) })
 }
 
-// release sends the answers to writes when they are durable, and tells package
-// member of failed devices, until ctx ends.
-func (ns *namespace) release(ctx context.Context) {
+// forwardDeviceEvents notifies package member of failed devices and of writes that have become
+// durable, so that it can acknowledge them. It runs until ctx ends.
+func (ns *namespace) forwardDeviceEvents(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -194,18 +209,18 @@ func (ns *namespace) release(ctx context.Context) {
 	}
 }
 
-// storeEvery is how often the states of copies are stored if they have changed.
+// storeEvery is the interval at which replica states are stored if they have changed.
 const storeEvery = time.Second
 
-// keepGap is the least time between two stores. Each partition that was moved asks
-// for one, and partitions that are moved at the same time share it.
-const keepGap = 100 * time.Millisecond
+// minStoreGap is the shortest time between two stores. Each migrated partition requests a store,
+// so the gap lets partitions that finish close together share one.
+const minStoreGap = 100 * time.Millisecond
 
-// keepCopies stores the states of copies as they change, until ctx ends.
-func (n *Node) keepCopies(ctx context.Context, ns *namespace) {
+// storeReplicaStates persists the replica states as they change, until ctx ends.
+func (n *Node) storeReplicaStates(ctx context.Context, ns *namespace) {
 	t := time.NewTicker(storeEvery)
 	defer t.Stop()
-	said := false
+	logged := false
 	for {
 		select {
 		case <-ctx.Done():
@@ -214,14 +229,16 @@ func (n *Node) keepCopies(ctx context.Context, ns *namespace) {
 		case <-ns.keepNow:
 		}
 		err := ns.StoreCopies()
-		if err != nil && !said {
-			n.log.Error("cannot store replica states: the next restart may migrate more data than necessary", "namespace", ns.cfg.Name, "err", err)
+		if err != nil && !logged {
+			n.log.Error("cannot store replica states: the next restart may migrate more data than necessary",
+				"namespace", ns.cfg.Name, "err", err)
 		}
-		said = err != nil
+		logged = err != nil
 		if err := ns.StoreUptime(); err != nil {
-			n.log.Warn("cannot store the uptime: the next start may not notice a device that was rolled back", "namespace", ns.cfg.Name, "err", err)
+			n.log.Warn("cannot store the uptime: the next start may not notice a device that was rolled back",
+				"namespace", ns.cfg.Name, "err", err)
 		}
-		if !rest(ctx, keepGap) {
+		if !pause(ctx, minStoreGap) {
 			return
 		}
 	}

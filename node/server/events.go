@@ -9,26 +9,28 @@ import (
 	"headroom/node/internal/protocol/heartbeat"
 )
 
-// sayEvent logs a heartbeat event. Events that repeat indefinitely are logged at debug level.
-func (n *Node) sayEvent(ev *heartbeat.Event) {
+// logEvent logs a heartbeat event. Events that repeat indefinitely are logged at debug level.
+func (n *Node) logEvent(ev *heartbeat.Event) {
 	if ev.Kind == heartbeat.Unanswered {
-		n.log.Warn("a peer sends heartbeats but does not receive this node's replies: check its advertise address and the firewalls", "peer", ev.Node.String(), "advertises", ev.Addr)
+		n.log.Warn("a peer sends heartbeats but does not receive this node's replies: check its advertise address and the firewalls",
+			"peer", ev.Node.String(), "advertises", ev.Addr)
 		return
 	}
 	level := slog.LevelInfo
 	if ev.Again {
 		level = slog.LevelDebug
 	}
-	n.log.Log(context.Background(), level, "heartbeat", "peer", ev.Node.String(), "event", ev.Kind.String(), "silence", ev.Silence.Round(time.Millisecond))
+	n.log.Log(context.Background(), level, "heartbeat", "peer",
+		ev.Node.String(), "event", ev.Kind.String(), "silence", ev.Silence.Round(time.Millisecond))
 }
 
 // warnAwaited logs, once, which former members this node is waiting for, if the wait exceeds a
 // normal startup. See Awaits in package membership.
 func (n *Node) warnAwaited() {
-	if n.askedFor || time.Since(n.start) < time.Second {
+	if n.checkedAwaited || time.Since(n.start) < time.Second {
 		return
 	}
-	n.askedFor = true
+	n.checkedAwaited = true
 	n.post(func(now cluster.Instant) {
 		var list []string
 		for _, id := range n.core.Membership().Awaits(now) {
@@ -37,7 +39,8 @@ func (n *Node) warnAwaited() {
 			}
 		}
 		if list != nil {
-			n.log.Warn("waiting for members of the previous view; if none responds within 10 s of startup, this node will serve without them", "members", list)
+			n.log.Warn("waiting for members of the previous view; if none responds within 10 s of startup, this node will serve without them",
+				"members", list)
 		}
 	})
 }

@@ -24,8 +24,8 @@ func (e evictionState) String() string {
 	return [...]string{"off", "idle", "soon", "evicting", "stalled"}[e]
 }
 
-// usedPct is the percentage in use of the fullest of a namespace's limits: its
-// memory, and each device that works.
+// usedPct returns the usage, in percent, of the namespace's memory limit or of its fullest working
+// device, whichever is higher.
 func usedPct(cfg *NamespaceConfig, st storage.Stats, devices []storage.DeviceStats) float64 {
 	return 100 * fullest(cfg, st, devices, 1, 1)
 }
@@ -59,13 +59,14 @@ func (ns *namespace) evictionState(pct float64) evictionState {
 func (n *Node) evict(ctx context.Context, ns *namespace) {
 	var state evictionState
 	var logged time.Time
-	for rest(ctx, ns.Eviction.Step()) {
+	for pause(ctx, ns.Eviction.Step()) {
 		if time.Since(logged) < capacityEvery {
 			continue
 		}
 		pct := usedPct(ns.live(), ns.store.Stats(), ns.store.Devices())
 		was := state
-		state, logged = ns.evictionState(pct), time.Now()
+		state = ns.evictionState(pct)
+		logged = time.Now()
 		if state != was {
 			n.logEviction(ns, was, state, pct)
 		}

@@ -313,7 +313,7 @@ func revokedNode(t *testing.T, observe Observer) {
 	n1 := securedNode(t, dir, 1)
 	n2 := securedNode(t, dir, 2, n1.Addr())
 	waitUntil(t, "one cluster", func() bool { return n1.Status().Redundant && len(n1.View().Members) == 2 })
-	if o := n1.revocation(AdminRevoke, "serial "+n2.creds.Present().Leaf.SerialNumber.Text(16)); o.Error != "" {
+	if o := n1.changeRevocation(AdminRevoke, "serial "+n2.creds.Present().Leaf.SerialNumber.Text(16)); o.Error != "" {
 		t.Fatal(o.Error)
 	}
 	waitUntil(t, "node2 is out of service", func() bool {

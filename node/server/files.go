@@ -28,7 +28,8 @@ func (c *Config) checkFiles() error {
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil || limit.Max >= need {
 		return nil // the runtime raises the soft limit to the hard one
 	}
-	return fmt.Errorf("the limit on open files is %d, and this node needs %d: raise it with `ulimit -n`, or LimitNOFILE= of a systemd unit", limit.Max, need)
+	return fmt.Errorf("the limit on open files is %d, and this node needs %d: raise it with `ulimit -n`, or LimitNOFILE= of a systemd unit",
+		limit.Max, need)
 }
 
 // fileLimit returns the current limit on open files, which prlimit(1) can raise while the node runs.

@@ -115,7 +115,8 @@ func (b *bubble) foundSecondCluster(with func(byte, *Config)) {
 	}
 	defer c.Close()
 	for k := range 50 {
-		if err := c.Put(b.t.Context(), client.Key{Value: record.Int(int64(k))}, []record.Bin{{Name: "v", Value: record.Int(-1)}}); err != nil {
+		if err := c.Put(b.t.Context(), client.Key{Value: record.Int(int64(k))},
+			[]record.Bin{{Name: "v", Value: record.Int(-1)}}); err != nil {
 			b.t.Fatal(err)
 		}
 	}
@@ -185,7 +186,7 @@ func revokeAndStop(t *testing.T, dir string, id cluster.NodeID) {
 	t.Helper()
 	n := securedNode(t, dir, id)
 	waitUntil(t, "the node serves", func() bool { return n.state() == "serving" })
-	if o := n.revocation(AdminRevoke, "client shop"); o.Error != "" {
+	if o := n.changeRevocation(AdminRevoke, "client shop"); o.Error != "" {
 		t.Fatal(o.Error)
 	}
 	awaitTurn(n)

@@ -31,7 +31,16 @@ func (n *Node) startGateway() error {
 	if err != nil {
 		return err
 	}
-	cfg := gateway.Config{Budget: n.budget, Files: n.clientGuard(), Listen: n.cfg.ClientProtocol, Node: (*behindGateway)(n), Users: users, Log: n.log, Version: version.String(), Timed: n.recordLatency}
+	cfg := gateway.Config{
+		Budget:  n.budget,
+		Files:   n.clientGuard(),
+		Listen:  n.cfg.ClientProtocol,
+		Node:    (*gatewayNode)(n),
+		Users:   users,
+		Log:     n.log,
+		Version: version.String(),
+		Timed:   n.recordLatency,
+	}
 	if n.cfg.ClientProtocolTLS == "true" {
 		cfg.TLS = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			return n.creds.Present(), nil // it is renewed while the node runs
@@ -40,7 +49,7 @@ func (n *Node) startGateway() error {
 	if n.gateway, err = gateway.Start(cfg); err != nil {
 		return fmt.Errorf("client-protocol: %w; choose another address with --client-protocol", err)
 	}
-	n.core.SetGateway(gatewayPlace(n.gateway.Addr(), n.gateway.TLS()))
+	n.core.SetGateway(packGatewayAddr(n.gateway.Addr(), n.gateway.TLS()))
 	return nil
 }
 
@@ -79,8 +88,17 @@ func (n *Node) statusGateway() *StatusGateway {
 		return nil
 	}
 	t := n.gateway.Stats()
-	return &StatusGateway{Addr: n.GatewayAddr(), TLS: n.gateway.TLS(), Connections: n.gateway.Conns(), Accepted: t.Accepted.Load(), Requests: t.Requests.Load(),
-		Malformed: t.Malformed.Load(), Refused: t.Refused.Load(), Slow: t.Slow.Load(), BadLogins: t.Logins.Load()}
+	return &StatusGateway{
+		Addr:        n.GatewayAddr(),
+		TLS:         n.gateway.TLS(),
+		Connections: n.gateway.Conns(),
+		Accepted:    t.Accepted.Load(),
+		Requests:    t.Requests.Load(),
+		Malformed:   t.Malformed.Load(),
+		Refused:     t.Refused.Load(),
+		Slow:        t.Slow.Load(),
+		BadLogins:   t.Logins.Load(),
+	}
 }
 
 // clientUsers reads the users who may log in, as NAME:PASSWORD lines.
@@ -107,7 +125,8 @@ func (c *Config) clientUsers() (map[string]string, error) {
 		}
 		name, password, ok := strings.Cut(line, ":")
 		if !ok || name == "" || password == "" || len(password) > 72 {
-			return nil, fmt.Errorf("client-protocol-users: %s:%d: expected NAME:PASSWORD, with a password of at most 72 bytes", c.ClientProtocolUsers, i+1)
+			return nil,
+				fmt.Errorf("client-protocol-users: %s:%d: expected NAME:PASSWORD, with a password of at most 72 bytes", c.ClientProtocolUsers, i+1)
 		}
 		users[name] = password
 	}
@@ -133,19 +152,21 @@ func (c *Config) checkGateway() error {
 	}
 	if host, _, _ := net.SplitHostPort(c.ClientProtocol); !loopback.Is(host) {
 		if c.ClientProtocolTLS == "" {
-			return fmt.Errorf("client-protocol: %s is reachable from other machines: set client-protocol-tls: true, or false if you trust the network", c.ClientProtocol)
+			return fmt.Errorf("client-protocol: %s is reachable from other machines: set client-protocol-tls: true, or false if you trust the network",
+				c.ClientProtocol)
 		}
 		if c.ClientProtocolUsers == "" && !c.Insecure {
-			return fmt.Errorf("client-protocol: %s is reachable from other machines, and its clients have no certificates: require logins with client-protocol-users: FILE", c.ClientProtocol)
+			return fmt.Errorf("client-protocol: %s is reachable from other machines, and its clients have no certificates: require logins with client-protocol-users: FILE",
+				c.ClientProtocol)
 		}
 	}
 	_, err := c.clientUsers()
 	return err
 }
 
-// gatewayPlace packs a gateway's address into 64 bits: the port, whether it uses TLS, and its
+// packGatewayAddr packs a gateway's address into 64 bits: the port, whether it uses TLS, and its
 // IPv4 address unless it listens on all interfaces.
-func gatewayPlace(a *net.TCPAddr, tls bool) uint64 {
+func packGatewayAddr(a *net.TCPAddr, tls bool) uint64 {
 	place := uint64(a.Port)
 	if tls {
 		place |= 1 << 16
@@ -156,8 +177,8 @@ func gatewayPlace(a *net.TCPAddr, tls bool) uint64 {
 	return place
 }
 
-// gatewayAt unpacks the result of gatewayPlace. addr is the node's own address.
-func gatewayAt(place uint64, addr string) (at string, tls bool) {
+// unpackGatewayAddr unpacks the result of packGatewayAddr. addr is the node's own address.
+func unpackGatewayAddr(place uint64, addr string) (at string, tls bool) {
 	host, _, _ := net.SplitHostPort(addr)
 	if ip := uint32(place >> 32); ip != 0 {
 		host = net.IP(binary.BigEndian.AppendUint32(nil, ip)).String()
@@ -165,29 +186,29 @@ func gatewayAt(place uint64, addr string) (at string, tls bool) {
 	return net.JoinHostPort(host, strconv.Itoa(int(uint16(place)))), place>>16&1 == 1
 }
 
-// behindGateway is the node as its gateway sees it: it implements gateway.Node.
-type behindGateway Node
+// gatewayNode adapts a Node to the interface gateway.Node.
+type gatewayNode Node
 
 // Lookup implements gateway.Node.
-func (b *behindGateway) Lookup(space int, d *record.Digest, dst []byte) (wire.Reply, []byte, bool) {
+func (b *gatewayNode) Lookup(space int, d *record.Digest, dst []byte) (wire.Reply, []byte, bool) {
 	return b.core.Lookup(space, d, dst)
 }
 
-// asked is a pool of reusable requests.
-var asked = sync.Pool{New: func() any { return new(txn.Request) }}
+// requestPool holds reusable *txn.Request values.
+var requestPool = sync.Pool{New: func() any { return new(txn.Request) }}
 
 // Ask implements gateway.Node.
-func (b *behindGateway) Ask(kind wire.Kind, q *wire.Request, c gateway.Caller, id uint64) {
-	r := asked.Get().(*txn.Request)
+func (b *gatewayNode) Ask(kind wire.Kind, q *wire.Request, c gateway.Caller, id uint64) {
+	r := requestPool.Get().(*txn.Request)
 	*r = txn.Request{Request: *q, Kind: kind, From: txn.Origin{Conn: c, ID: id},
 		Deadline: (*Node)(b).mono().Add(time.Duration(q.DeadlineMS) * time.Millisecond)}
 	b.core.Ask(r)
 	*r = txn.Request{}
-	asked.Put(r)
+	requestPool.Put(r)
 }
 
 // Scan implements gateway.Node.
-func (b *behindGateway) Scan(q wire.Scan) *wire.ScanReply {
+func (b *gatewayNode) Scan(q wire.Scan) *wire.ScanReply {
 	c := pageConn{page: make(chan *wire.ScanReply, 1)}
 	b.core.ScanPage(c, q)
 	return <-c.page
@@ -203,9 +224,9 @@ type pageConn struct {
 func (c pageConn) Reply(_ wire.Header, m member.Message) { c.page <- m.(*wire.ScanReply) }
 
 // Cluster implements gateway.Node.
-func (b *behindGateway) Cluster() *gateway.Cluster {
+func (b *gatewayNode) Cluster() *gateway.Cluster {
 	n := (*Node)(b)
-	c := &gateway.Cluster{Name: n.cfg.ClusterName, Node: foreignName(n.id), Spaces: make([]gateway.Space, len(n.namespaces))}
+	c := &gateway.Cluster{Name: n.cfg.ClusterName, Node: aerospikeName(n.id), Spaces: make([]gateway.Space, len(n.namespaces))}
 	v := n.core.View()
 	if v != nil && v.Index(n.id) >= 0 {
 		c.Member, c.Size, c.Key = true, len(v.Members), fmt.Sprintf("%X", v.Key.Tag())
@@ -214,8 +235,8 @@ func (b *behindGateway) Cluster() *gateway.Cluster {
 			if m.Node == n.id {
 				c.Rack = m.Rack.Number()
 			} else if place := n.core.GatewayOf(m.Node); place != 0 {
-				p := gateway.Peer{Node: foreignName(m.Node)}
-				p.Addr, p.TLS = gatewayAt(place, m.Addr)
+				p := gateway.Peer{Node: aerospikeName(m.Node)}
+				p.Addr, p.TLS = unpackGatewayAddr(place, m.Addr)
 				c.Peers = append(c.Peers, p)
 			}
 		}
@@ -246,17 +267,30 @@ func (n *Node) owned(space int, ns *namespace) [][512]byte {
 	return list
 }
 
-// foreignName returns a node's name in the Aerospike protocol: 15 or 16 uppercase hex digits.
-func foreignName(id cluster.NodeID) string { return fmt.Sprintf("%015X", uint64(id)) }
+// aerospikeName returns a node's name in the Aerospike protocol: 15 or 16 uppercase hex digits.
+func aerospikeName(id cluster.NodeID) string { return fmt.Sprintf("%015X", uint64(id)) }
 
 // Figures implements gateway.Node.
-func (b *behindGateway) Figures(space int) gateway.Figures {
+func (b *gatewayNode) Figures(space int) gateway.Figures {
 	n := (*Node)(b)
 	ns := n.namespaces[space]
 	s, st := n.statusNamespace(ns), ns.store.Stats()
-	f := gateway.Figures{Records: s.Records, Tombstones: s.Tombstones, UsedBytes: st.IndexBytes + st.DataBytes, LimitBytes: ns.live().MemoryLimit,
-		Reads: s.Reads, Writes: s.Writes - s.Deletes, Deletes: s.Deletes, RecordBytes: s.RecordBytes, Unavailable: s.Unavailable, Evicted: s.Evicted, PartitionsLeft: s.Migrations.PartitionsLeft,
-		StopWrites: s.StopWrites, OnDevices: ns.dir != nil, Copies: ns.cfg.ReplicationFactor}
+	f := gateway.Figures{
+		Records:        s.Records,
+		Tombstones:     s.Tombstones,
+		UsedBytes:      st.IndexBytes + st.DataBytes,
+		LimitBytes:     ns.live().MemoryLimit,
+		Reads:          s.Reads,
+		Writes:         s.Writes - s.Deletes,
+		Deletes:        s.Deletes,
+		RecordBytes:    s.RecordBytes,
+		Unavailable:    s.Unavailable,
+		Evicted:        s.Evicted,
+		PartitionsLeft: s.Migrations.PartitionsLeft,
+		StopWrites:     s.StopWrites,
+		OnDevices:      ns.dir != nil,
+		Copies:         ns.cfg.ReplicationFactor,
+	}
 	for pid := range cluster.Partitions {
 		if ns.Serves(pid) {
 			f.Mastered += uint64(ns.store.Partition(pid).Records)

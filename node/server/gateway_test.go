@@ -94,7 +94,9 @@ func testWhatOneProtocolWritesTheOtherReads(t *testing.T, e *engine) {
 	if left := int64(r.Expiry) - time.Now().Unix(); r.Generation != 1 || left < 940 || left > 1001 {
 		t.Errorf("generation %d, expires in %d s, want 1 and 1000", r.Generation, left)
 	}
-	if err := own.Put(ctx, ours, []record.Bin{{Name: "i", Value: record.Int(7)}, {Name: "t", Value: record.Bool(false)}}, client.WithTTL(time.Hour)); err != nil {
+	if err := own.Put(ctx, ours,
+		[]record.Bin{{Name: "i", Value: record.Int(7)}, {Name: "t", Value: record.Bool(false)}},
+		client.WithTTL(time.Hour)); err != nil {
 		t.Fatal(err)
 	}
 	e.flush(t)
@@ -102,7 +104,8 @@ func testWhatOneProtocolWritesTheOtherReads(t *testing.T, e *engine) {
 	if aerr != nil {
 		t.Fatal(aerr)
 	}
-	if !maps.EqualFunc(rec.Bins, as.BinMap{"i": 7, "t": false}, func(a, b any) bool { return a == b }) || rec.Generation != 2 || rec.Expiration < 3540 || rec.Expiration > 3601 {
+	sameBins := maps.EqualFunc(rec.Bins, as.BinMap{"i": 7, "t": false}, func(a, b any) bool { return a == b })
+	if !sameBins || rec.Generation != 2 || rec.Expiration < 3540 || rec.Expiration > 3601 {
 		t.Errorf("record = %v, generation %d, expires in %d s", rec.Bins, rec.Generation, rec.Expiration)
 	}
 }
@@ -160,7 +163,8 @@ func testAScanGoesOnWhereItStopped(t *testing.T, e *engine) {
 	own, other := e.own, e.other
 	const records = 3000
 	for i := range int64(records) {
-		if err := own.Put(t.Context(), client.Key{Set: "s", Value: record.Int(i)}, []record.Bin{{Name: "i", Value: record.Int(i)}}); err != nil {
+		if err := own.Put(t.Context(), client.Key{Set: "s", Value: record.Int(i)},
+			[]record.Bin{{Name: "i", Value: record.Int(i)}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -378,10 +382,12 @@ func TestTheOtherProtocolOnAStrongNamespace(t *testing.T) {
 	if o := n.SetRoster(RosterChange{Namespace: "default"}); o.Error != "" {
 		t.Fatal(o.Error)
 	}
-	if err := own.Put(t.Context(), client.Key{Set: "users", Value: record.Int(7)}, []record.Bin{{Name: "a", Value: record.Int(1)}}); err != nil { // waits until the namespace is open
+	if err := own.Put(t.Context(), client.Key{Set: "users", Value: record.Int(7)},
+		[]record.Bin{{Name: "a", Value: record.Int(1)}}); err != nil { // waits until the namespace is open
 		t.Fatal(err)
 	}
-	for before := time.Now(); other.GetNodes()[0].PartitionGeneration() < 2 && time.Since(before) < patience; { // it looks for new masters once a second
+	// The client looks for new masters once a second.
+	for before := time.Now(); other.GetNodes()[0].PartitionGeneration() < 2 && time.Since(before) < patience; {
 		time.Sleep(50 * time.Millisecond)
 	}
 	if err := other.Add(nil, key, as.BinMap{"a": 2}); err != nil {
@@ -397,7 +403,7 @@ func TestTheOtherProtocolOnAStrongNamespace(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, ok := (*behindGateway)(n).Lookup(0, &d, nil); ok {
+	if _, _, ok := (*gatewayNode)(n).Lookup(0, &d, nil); ok {
 		t.Error("a read was answered before a majority had confirmed the View")
 	}
 	if there, err := other.Delete(nil, key); err != nil || !there {

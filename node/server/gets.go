@@ -10,21 +10,20 @@ import (
 	"headroom/node/storage"
 )
 
-// maxBuffered is how many responses a stream collects before it sends them although further reads
-// have completed. The client then works on these while the stream handles the rest.
+// maxBuffered is the number of responses after which a stream flushes even though more reads have
+// completed. The client can then process those responses while the stream handles the rest.
 const maxBuffered = 16
 
-// fetch hands f to the readers of its partition's device. It reports false if too
-// many wait for that device.
+// fetch queues f for the readers of its partition's device. It reports false if their queue is full.
 func (ns *namespace) fetch(f member.Fetch) (ok bool) {
 	if ns.copies != nil {
-		return offer(ns.copies, f) // if refused, the migration asks again
+		return offer(ns.copies, f) // if the queue is full, the migration retries
 	}
 	r := ns.readers[ns.store.Home(f.Partition())]
 	g, isGet := f.(*member.Get)
 	switch {
 	case f.Bulk():
-		return offer(r.bulk, f) // if refused, the migration asks again
+		return offer(r.bulk, f) // if the queue is full, the migration retries
 	case isGet:
 		ok = r.queueGet(ns.store, g)
 	default:
@@ -58,7 +57,7 @@ func (r *readers) queueGet(e *storage.Engine, g *member.Get) bool {
 	return true
 }
 
-// serveGet reads the record of one get and answers the get.
+// serveGet reads the record of one get and sends the response.
 func (r *readers) serveGet(e *storage.Engine, g *member.Get) {
 	if g.Begin(r.inTime) {
 		g.Found(e.Get(g.Digest(), nil))
@@ -71,13 +70,13 @@ func (r *readers) serveGet(e *storage.Engine, g *member.Get) {
 // queued gets with one system call, and sends the responses to a batch of completed reads with
 // one write for each connection.
 type stream struct {
-	readTime // its own, so that streams share no cache line
+	readTime // separate for each stream, so that streams share no cache line
 	gets     chan *member.Get
-	running  atomic.Pointer[storage.Reader] // reader, for other goroutines; nil unless run is running
+	running  atomic.Pointer[storage.Reader] // publishes reader to other goroutines; nil unless run is running
 
 	reader   *storage.Reader
 	buffered int     // responses since the last flush
-	conns    []*conn // the connections that hold them
+	conns    []*conn // the connections with buffered responses
 }
 
 // run serves gets until ctx ends. It returns at once if the device has no storage.Reader.

@@ -33,10 +33,15 @@ type governor struct {
 // configured rate, or else the throttle's. govern reports whether any migration is running.
 func (n *Node) govern(g *governor) bool {
 	now, migrating := n.loadTotals(g)
-	s := loadSample{elapsed: now.elapsed - g.totals.elapsed, migrating: migrating > 0,
-		sentBytes: now.sentBytes - g.totals.sentBytes, requests: now.requests - g.totals.requests}
+	s := loadSample{
+		elapsed:   now.elapsed - g.totals.elapsed,
+		migrating: migrating > 0,
+		sentBytes: now.sentBytes - g.totals.sentBytes,
+		requests:  now.requests - g.totals.requests,
+	}
 	for i, l := range now.latencies {
-		s.latencies[i] = Timed{Count: l.Count - g.totals.latencies[i].Count, SumNS: l.SumNS - g.totals.latencies[i].SumNS}
+		last := g.totals.latencies[i]
+		s.latencies[i] = Timed{Count: l.Count - last.Count, SumNS: l.SumNS - last.SumNS}
 	}
 	g.totals = now
 
@@ -67,7 +72,8 @@ func (n *Node) loadTotals(g *governor) (totals loadSample, migrating int) {
 		latencies: [...]Timed{writeLatency: f.Writes, readLatency: f.Reads, wakeLatency: g.wake.total()}}
 	for _, ns := range n.namespaces {
 		p := ns.Progress()
-		if totals.sentBytes += p.BytesMoved; p.Partitions > 0 {
+		totals.sentBytes += p.BytesMoved
+		if p.Partitions > 0 {
 			migrating++
 		}
 		ns.EachShard(func(st txn.Stats) { totals.requests += st.Replicas })

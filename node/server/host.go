@@ -20,9 +20,8 @@ type host struct{ n *Node }
 
 func (h host) Now() cluster.Instant { return cluster.Instant(time.Since(h.n.start)) }
 
-// Clocks implements member.Host. Both clocks come from one call, which takes 20 ns
-// more than to read one clock. After a suspension, the system sets the wall clock
-// before any process runs.
+// Clocks implements member.Host. It reads both clocks with one call, which takes 20 ns longer than
+// reading one. After a suspension, the system corrects the wall clock before any process runs.
 func (h host) Clocks() (cluster.Instant, int64) {
 	t := time.Now()
 	wall := t.UnixNano()
@@ -39,7 +38,8 @@ const rejectedDelay = 20 * time.Millisecond
 func (h host) SendPulse(o *heartbeat.Outgoing) {
 	if o.Pulse.Goodbye && h.n.core.Problem() != "" {
 		to, addr, b := o.Node, o.Addr, o.Pulse.Append(nil)
-		time.AfterFunc(rejectedDelay, func() { _ = h.n.ep.SendPulse(to, addr, b) }) // the closed port is a goodbye too
+		// If the send fails, the closed port tells the peer that this node has left.
+		time.AfterFunc(rejectedDelay, func() { _ = h.n.ep.SendPulse(to, addr, b) })
 		return
 	}
 	_ = h.n.ep.SendPulse(o.Node, o.Addr, o.Pulse.Append(h.n.pulseBuf[:0])) // a refused port is reported by the endpoint
@@ -64,9 +64,10 @@ func (h host) Send(to cluster.NodeID, c member.Class, head wire.Header, m member
 	return h.n.mesh.Send(to, transport.Class(c), func(b []byte) []byte { return appendFrame(b, head, m) }) == nil
 }
 
-// SendStriped implements member.Host. A frame that its stripe does not take goes on stripe 0.
+// SendStriped implements member.Host. It falls back to stripe 0 if the key's stripe rejects the frame.
 func (h host) SendStriped(to cluster.NodeID, c member.Class, key int, head wire.Header, m member.Message) bool {
-	if s := h.n.ep.Stripe(to, transport.Class(c), key); s != nil && s.Append(func(b []byte) []byte { return appendFrame(b, head, m) }) == nil {
+	s := h.n.ep.Stripe(to, transport.Class(c), key)
+	if s != nil && s.Append(func(b []byte) []byte { return appendFrame(b, head, m) }) == nil {
 		return true
 	}
 	return h.Send(to, c, head, m)
@@ -95,15 +96,16 @@ func (h host) Persist(st *membership.State, durable bool) bool {
 	if h.n.cfg.DataDir == "" || !durable {
 		return true
 	}
-	return h.n.untilStored(func() error { return storeMeta(h.n.dir.guard, m) })
+	return h.n.retryUntilStored(func() error { return storeMeta(h.n.dir.guard, m) })
 }
 
 func (h host) KeepNow(s *member.Space) {
-	h.n.untilStored(func() error {
+	h.n.retryUntilStored(func() error {
 		err := s.StoreCopies()
 		var failed *storage.DeviceError
-		if errors.As(err, &failed) { // the copies can be stored with the View that follows
-			h.n.log.Error("cannot store replica states because a device failed; a view change will follow", "namespace", s.Name(), "err", err)
+		if errors.As(err, &failed) { // the states are stored with the next View
+			h.n.log.Error("cannot store replica states because a device failed; a view change will follow", "namespace",
+				s.Name(), "err", err)
 			return nil
 		}
 		return err
@@ -126,7 +128,7 @@ func (h host) Post(f func(now cluster.Instant)) bool { return h.n.post(f) }
 
 func (h host) Wake(s *member.Space) { signal(h.n.namespaces[s.ID()].wake) }
 
-// Keep implements member.Host: it wakes keepCopies.
+// Keep implements member.Host: it wakes storeReplicaStates.
 func (h host) Keep(s *member.Space) { signal(h.n.namespaces[s.ID()].keepNow) }
 
 func (h host) PushMap(urgent bool) {
@@ -137,7 +139,7 @@ func (h host) PushMap(urgent bool) {
 	}
 }
 
-// signal puts a signal into c, whose capacity is 1, unless one is there already.
+// signal notifies c, whose capacity is 1, unless a notification is already pending.
 func signal(c chan struct{}) { offer(c, struct{}{}) }
 
 // offer sends v to c without blocking, and reports whether it was sent.
@@ -152,7 +154,7 @@ func offer[T any](c chan<- T, v T) bool {
 
 func (h host) Event(e *heartbeat.Event) {
 	n := h.n
-	n.sayEvent(e)
+	n.logEvent(e)
 	switch e.Kind {
 	case heartbeat.Silent, heartbeat.Refused, heartbeat.Left, heartbeat.Restarted:
 		n.mesh.Drop(e.Node)

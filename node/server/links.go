@@ -38,36 +38,42 @@ type AcceptConfig struct {
 }
 
 const (
-	// dialLinkEvery is how often a link tries to reach the nodes that it lacks.
-	dialLinkEvery = 500 * time.Millisecond
-	dialLinkFor   = 3 * time.Second
-	// silentFor is how long a node of the other cluster may send nothing, though it is
-	// greeted once a second. Then a new connection is made: QUIC tries one that was cut
-	// again later and later, and gives it up after 30 s.
+	// dialLinkEvery is the interval at which a link dials the remote nodes that are not connected.
+	dialLinkEvery   = 500 * time.Millisecond
+	dialLinkTimeout = 3 * time.Second
+	// silentFor is how long a connection may receive nothing, although the link sends a greeting
+	// every second. The link then reconnects, because QUIC retries a broken path with increasing
+	// backoff and closes the connection only after 30 s.
 	silentFor = 10 * time.Second
 )
 
 // shipper is an XDR link with its connections. It implements member.LinkHost.
 type shipper struct {
-	n      *Node
-	cfg    LinkConfig
-	log    *slog.Logger
-	core   *member.Link
-	creds  certs.Credentials
-	dialer *transport.Dialer
-	wake   chan struct{} // capacity 1
-	said   string        // the state that the log knows; only watch uses it
+	n           *Node
+	cfg         LinkConfig
+	log         *slog.Logger
+	core        *member.Link
+	creds       certs.Credentials
+	dialer      *transport.Dialer
+	wake        chan struct{} // capacity 1
+	loggedState string        // the state that was logged last; only logState uses it
 
-	mu    sync.Mutex // guards all below; nothing is called under it
-	conns map[cluster.NodeID]*transport.Conn
-	peers map[cluster.NodeID]string // of the other cluster's View, with their addresses
-	why   string                    // the last connection failed or ended
+	mu      sync.Mutex // guards all below; nothing is called under it
+	conns   map[cluster.NodeID]*transport.Conn
+	peers   map[cluster.NodeID]string // the members of the remote cluster's View, with their addresses
+	lastErr string                    // why the last connection failed or ended
 }
 
 // openLinks opens the links before the node joins its cluster.
 func (n *Node) openLinks() error {
 	for _, c := range n.cfg.Links {
-		l := &shipper{n: n, cfg: c, log: n.log.With("link", c.Name), wake: make(chan struct{}, 1), conns: map[cluster.NodeID]*transport.Conn{}}
+		l := &shipper{
+			n:     n,
+			cfg:   c,
+			log:   n.log.With("link", c.Name),
+			wake:  make(chan struct{}, 1),
+			conns: map[cluster.NodeID]*transport.Conn{},
+		}
 		var err error
 		if c.Credentials != "" {
 			if l.creds, err = certs.Load(c.Credentials); err != nil {
@@ -75,7 +81,8 @@ func (n *Node) openLinks() error {
 			}
 			l.creds.GuardFiles(n.guardPath)
 		}
-		if l.dialer, err = transport.NewDialer(transport.DialerConfig{Credentials: l.creds, Insecure: c.Credentials == "", Log: n.log}); err != nil {
+		l.dialer, err = transport.NewDialer(transport.DialerConfig{Credentials: l.creds, Insecure: c.Credentials == "", Log: n.log})
+		if err != nil {
 			return fmt.Errorf("link %s: %w", c.Name, err)
 		}
 		l.core = n.core.OpenLink(member.LinkConfig{Name: c.Name, Host: l, Namespaces: c.Namespaces, Rate: c.Rate})
@@ -87,7 +94,7 @@ func (n *Node) openLinks() error {
 // closeLinks ends the connections to other clusters.
 func (n *Node) closeLinks() {
 	for _, l := range n.links {
-		_ = l.dialer.Close() // nothing is left to lose: the other cluster is compared with later
+		_ = l.dialer.Close() // a later comparison with the remote cluster finds unshipped changes
 	}
 }
 
@@ -102,8 +109,8 @@ func (l *shipper) run(ctx context.Context) {
 		case <-l.wake:
 		case <-timer.C:
 		}
-		rest, next := l.core.Turn(l.n.mono())
-		timer.Reset(rest.Sub(l.n.mono()))
+		pauseUntil, next := l.core.Turn(l.n.mono())
+		timer.Reset(pauseUntil.Sub(l.n.mono()))
 		select {
 		case <-ctx.Done():
 			return
@@ -113,7 +120,7 @@ func (l *shipper) run(ctx context.Context) {
 	}
 }
 
-// dial keeps connections with the nodes of the other cluster until ctx ends.
+// dial maintains connections to the nodes of the remote cluster until ctx ends.
 func (l *shipper) dial(ctx context.Context) {
 	every(ctx, dialLinkEvery, func() {
 		var wg sync.WaitGroup
@@ -122,7 +129,7 @@ func (l *shipper) dial(ctx context.Context) {
 		}
 		wg.Wait()
 		l.dropSilent()
-		l.watch()
+		l.logState()
 	})
 }
 
@@ -144,10 +151,10 @@ func (l *shipper) missing() (addrs []string) {
 }
 
 func (l *shipper) connect(ctx context.Context, addr string) {
-	ctx, cancel := context.WithTimeout(ctx, dialLinkFor)
+	ctx, cancel := context.WithTimeout(ctx, dialLinkTimeout)
 	defer cancel()
 	if _, err := l.dialer.Dial(ctx, addr, l); err != nil {
-		l.failed(err)
+		l.noteError(err)
 	}
 }
 
@@ -161,26 +168,26 @@ func (l *shipper) unreached() (missing int, why string) {
 			missing++
 		}
 	}
-	return missing, l.why
+	return missing, l.lastErr
 }
 
-func (l *shipper) failed(err error) {
+func (l *shipper) noteError(err error) {
 	l.mu.Lock()
-	l.why = strings.ReplaceAll(err.Error(), "\n", "; ") // by each protocol
+	l.lastErr = strings.ReplaceAll(err.Error(), "\n", "; ") // a dial error has one line per protocol
 	l.mu.Unlock()
 }
 
 var errSilent = fmt.Errorf("the remote cluster has not responded for %v", silentFor)
 
-// heard returns the time, on Node.mono, at which a connection last received data.
-func heard(c *transport.Conn) *atomic.Int64 { return c.State.(*atomic.Int64) }
+// lastReceived returns the time, on Node.mono, at which a connection last received data.
+func lastReceived(c *transport.Conn) *atomic.Int64 { return c.State.(*atomic.Int64) }
 
 // dropSilent closes connections that have received nothing for silentFor.
 func (l *shipper) dropSilent() {
 	var silent []*transport.Conn
 	l.mu.Lock()
 	for _, c := range l.conns {
-		if l.n.mono().Sub(cluster.Instant(heard(c).Load())) > silentFor {
+		if l.n.mono().Sub(cluster.Instant(lastReceived(c).Load())) > silentFor {
 			silent = append(silent, c)
 		}
 	}
@@ -190,11 +197,11 @@ func (l *shipper) dropSilent() {
 	}
 }
 
-// Opened implements transport.Handler. Of two connections to one node the first stays.
+// Opened implements transport.Handler. It closes a second connection to the same node.
 func (l *shipper) Opened(c *transport.Conn) {
 	id := c.Peer().Node
 	c.State = new(atomic.Int64)
-	heard(c).Store(int64(l.n.mono()))
+	lastReceived(c).Store(int64(l.n.mono()))
 	l.mu.Lock()
 	first := l.conns[id] == nil
 	if first {
@@ -210,7 +217,7 @@ func (l *shipper) Opened(c *transport.Conn) {
 
 // Frames implements transport.Handler.
 func (l *shipper) Frames(c *transport.Conn, h wire.Header, payload []byte) {
-	heard(c).Store(int64(l.n.mono()))
+	lastReceived(c).Store(int64(l.n.mono()))
 	if err := l.core.Receive(c.Peer().Node, h, payload); err != nil {
 		c.Close(err)
 	}
@@ -226,7 +233,7 @@ func (l *shipper) Closed(c *transport.Conn, err error) {
 	mine := l.conns[id] == c
 	if mine {
 		delete(l.conns, id)
-		l.why = err.Error()
+		l.lastErr = err.Error()
 	}
 	l.mu.Unlock()
 	if mine {
@@ -257,13 +264,13 @@ func (l *shipper) Waited() time.Duration {
 	return waited() / time.Duration(runtime.GOMAXPROCS(0))
 }
 
-// watch logs changes of the link's state.
-func (l *shipper) watch() {
+// logState logs changes of the link's state.
+func (l *shipper) logState() {
 	s := l.status()
-	if s.State == l.said {
+	if s.State == l.loggedState {
 		return
 	}
-	l.said = s.State
+	l.loggedState = s.State
 	if s.State == linkCurrent || s.State == linkBehind {
 		l.log.Info("XDR link is up", "state", s.State, "cluster_number", s.Number)
 	} else {

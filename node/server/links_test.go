@@ -26,7 +26,8 @@ func linkedPair(t *testing.T, accepts ...AcceptConfig) (from, to *Node, credenti
 	if err := certs.IssueLimited(filepath.Join(dir, "two", "ca"), credentials, "cluster1", certs.Limits{Link: 1}); err != nil {
 		t.Fatal(err)
 	}
-	from = startAlone(t, filepath.Join(dir, "one"), Config{Number: 1, Links: []LinkConfig{{Name: "two", Seeds: []string{to.Addr()}, Credentials: credentials}}})
+	from = startAlone(t, filepath.Join(dir, "one"),
+		Config{Number: 1, Links: []LinkConfig{{Name: "two", Seeds: []string{to.Addr()}, Credentials: credentials}}})
 	return from, to, credentials
 }
 
@@ -162,12 +163,15 @@ func TestALinkReadsARecordOnce(t *testing.T) {
 		t.Skip("slow: run make test FULL=1")
 	}
 	dir := t.TempDir()
-	cfg := Config{Number: 1, DataDir: filepath.Join(dir, "data"), Namespaces: []NamespaceConfig{{Name: "orders", ReplicationFactor: 1, Devices: []string{filepath.Join(dir, "device") + ":128MiB"}}}}
+	cfg := Config{Number: 1, DataDir: filepath.Join(dir, "data"),
+		Namespaces: []NamespaceConfig{{Name: "orders", ReplicationFactor: 1, Devices: []string{filepath.Join(dir, "device") + ":128MiB"}}}}
 	from := startAlone(t, filepath.Join(dir, "one"), cfg)
 	const records = 400
 	c := own(t, from)
 	for i := range records {
-		if err := c.Put(t.Context(), client.Key{Value: record.Int(int64(i))}, []record.Bin{{Name: "v", Value: record.Bytes(make([]byte, 20_000))}}, client.WithNamespace("orders")); err != nil {
+		if err := c.Put(t.Context(), client.Key{Value: record.Int(int64(i))},
+			[]record.Bin{{Name: "v", Value: record.Bytes(make([]byte, 20_000))}},
+			client.WithNamespace("orders")); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -196,7 +200,7 @@ func TestALinkLeavesAConnectionThatIsSilent(t *testing.T) {
 	eventually(t, "the link is current", func() bool { return l.status().State == linkCurrent })
 	first := present()
 	eventually(t, "there is another connection", func() bool {
-		heard(first).Store(int64(l.n.mono().Add(-2 * silentFor)))
+		lastReceived(first).Store(int64(l.n.mono().Add(-2 * silentFor)))
 		c := present()
 		return c != nil && c != first
 	})
@@ -234,9 +238,11 @@ func TestLinksThatCannotWorkAreRefused(t *testing.T) {
 		"certs link":                                 {Number: 1, Links: with(func(l *LinkConfig) { l.Credentials = certs.DevClient(dir) })},
 		"a different remote cluster":                 {Number: 1, Accepts: []AcceptConfig{{Cluster: 1}}},
 		"would delete records in the remote cluster": {Number: 1, Links: []LinkConfig{link}, Namespaces: []NamespaceConfig{{Name: "c", EvictUsed: 50, MemoryLimit: 1 << 30}}},
-		"cannot be shipped":                          {Number: 1, DataDir: dir, Links: with(func(l *LinkConfig) { l.Namespaces = []string{"c"} }), Namespaces: []NamespaceConfig{{Name: "c", Strong: true}}},
-		"must be 24h to 90d":                         {Namespaces: []NamespaceConfig{{Name: "c", KeepDeletes: time.Hour}}},
-		"IDs must be below 8000000000000000":         {Number: 1, Node: 1 << 63},
+		"cannot be shipped": {Number: 1, DataDir: dir,
+			Links:      with(func(l *LinkConfig) { l.Namespaces = []string{"c"} }),
+			Namespaces: []NamespaceConfig{{Name: "c", Strong: true}}},
+		"must be 24h to 90d":                 {Namespaces: []NamespaceConfig{{Name: "c", KeepDeletes: time.Hour}}},
+		"IDs must be below 8000000000000000": {Number: 1, Node: 1 << 63},
 	} {
 		says(t, words, cfg, words)
 	}

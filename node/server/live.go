@@ -36,7 +36,7 @@ func (n *Node) Apply(cfg Config, set map[string]string) error {
 	n.limitsMu.Unlock()
 	n.deriveLimits()
 	set = maps.Clone(set)
-	n.changes.Store(&set)
+	n.overrides.Store(&set)
 	n.log.Info("settings changed", "set", fmt.Sprint(set))
 	return nil
 }

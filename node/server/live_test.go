@@ -25,7 +25,8 @@ func TestMetricsFollowChangedLimits(t *testing.T) {
 	}
 	defer c.Close()
 	for i := range int64(20) {
-		if err := c.Put(t.Context(), client.Key{Value: record.Int(i)}, []record.Bin{{Name: "v", Value: record.Bytes(make([]byte, 100<<10))}}); err != nil {
+		if err := c.Put(t.Context(), client.Key{Value: record.Int(i)},
+			[]record.Bin{{Name: "v", Value: record.Bytes(make([]byte, 100<<10))}}); err != nil {
 			t.Fatal(err)
 		}
 	}

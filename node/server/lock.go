@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// lockName is the file in data-dir that a running node holds locked. The kernel
-// unlocks it when the process ends.
+// lockName is the file in data-dir that a running node keeps locked. The kernel releases the lock
+// when the process exits.
 const lockName = "lock"
 
 // lockDir keeps a second process from running as the same node, with the same id

@@ -9,18 +9,18 @@ func TestADataDirServesOneNodeAtATime(t *testing.T) {
 	dir := t.TempDir()
 	first := &Node{cfg: Config{DataDir: dir, Insecure: true}.withDefaults()}
 	first.guardDataDir()
-	if err := first.identity(); err != nil {
+	if err := first.loadIdentity(); err != nil {
 		t.Fatal(err)
 	}
 	second := &Node{cfg: Config{DataDir: dir, Insecure: true}.withDefaults()}
 	second.guardDataDir()
-	err := second.identity()
+	err := second.loadIdentity()
 	if err == nil || !strings.Contains(err.Error(), "in use by a running node") {
 		t.Fatalf("a second node on %s: %v, want that it is in use", dir, err)
 	}
 	second.unlockDir()
 	first.unlockDir()
-	if err := second.identity(); err != nil {
+	if err := second.loadIdentity(); err != nil {
 		t.Errorf("after the first has gone: %v", err)
 	}
 	if second.id != first.id || second.inc <= first.inc {

@@ -10,10 +10,9 @@ import (
 	"headroom/node/internal/member"
 )
 
-// migration runs a namespace's migration core until ctx ends. Each call of
-// TickMigration holds the lock for less than 1 ms. Between calls the loop yields,
-// so that requests go first.
-func (n *Node) migration(ctx context.Context, ns *namespace) {
+// runMigrations runs a namespace's migration core until ctx ends. Each call of TickMigration holds
+// the lock for less than 1 ms. The loop yields between calls, so that requests have priority.
+func (n *Node) runMigrations(ctx context.Context, ns *namespace) {
 	contention.Label()
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
@@ -72,8 +71,8 @@ func every(ctx context.Context, period time.Duration, f func()) {
 	}
 }
 
-// rest waits for d. It reports false if ctx ends before.
-func rest(ctx context.Context, d time.Duration) bool {
+// pause waits for d. It reports false if ctx ends first.
+func pause(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():
 		return false
@@ -82,7 +81,7 @@ func rest(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// pushMaps sends the map to every client when it changes, until ctx ends.
+// pushMaps sends the partition map to every client when it changes, until ctx ends.
 func (n *Node) pushMaps(ctx context.Context) {
 	for {
 		select {

@@ -29,25 +29,26 @@ type VitalsLink struct {
 	Duplicates [2]string `json:"duplicates,omitzero"`
 }
 
-// pulses counts the heartbeats of each node, by the numbers that they carry.
-type pulses struct {
+// heartbeatStats counts the sent and received heartbeats of each node, using their sequence numbers.
+type heartbeatStats struct {
 	mu   sync.Mutex // guards from
-	from map[cluster.NodeID]*pulsesFrom
+	from map[cluster.NodeID]*peerStats
 }
 
-type pulsesFrom struct {
-	inc         cluster.Incarnation
-	last        uint64
+// peerStats describes the heartbeats of one node. See VitalsLink.
+type peerStats struct {
+	inc         cluster.Incarnation // the process whose heartbeats are being counted
+	last        uint64              // its highest sequence number so far
 	sent, heard uint64
 	addr        string
 	rack        cluster.RackID
-	at          time.Time
+	at          time.Time // when the last heartbeat arrived
 	left        bool
 	withdrawn   bool
 	clockOffset int64 // in seconds
 
-	senders     [2]sender // the two processes that were heard last, the latest first
-	duplicateAt time.Time // when the earlier of them was last heard after the later
+	senders     [2]sender // the last two processes that sent heartbeats, the latest first
+	duplicateAt time.Time // when their heartbeats last alternated
 }
 
 // sender is a process that sends heartbeats.
@@ -61,7 +62,7 @@ type sender struct {
 const duplicateKept = time.Minute
 
 // noteSender detects two processes whose heartbeats alternate.
-func (f *pulsesFrom) noteSender(s sender) {
+func (f *peerStats) noteSender(s sender) {
 	if s == f.senders[0] {
 		return
 	}
@@ -74,12 +75,12 @@ func (f *pulsesFrom) noteSender(s sender) {
 // linkKept is how long a silent node stays in the list. It matches package heartbeat.
 const linkKept = time.Hour
 
-func (c *pulses) forgetLocked() {
-	maps.DeleteFunc(c.from, func(_ cluster.NodeID, f *pulsesFrom) bool { return time.Since(f.at) > linkKept })
+func (c *heartbeatStats) forgetLocked() {
+	maps.DeleteFunc(c.from, func(_ cluster.NodeID, f *peerStats) bool { return time.Since(f.at) > linkKept })
 }
 
 // note counts a heartbeat whose signature has been verified.
-func (c *pulses) note(p *wire.Pulse) {
+func (c *heartbeatStats) note(p *wire.Pulse) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f := c.from[p.Node]
@@ -87,41 +88,53 @@ func (c *pulses) note(p *wire.Pulse) {
 		f.noteSender(sender{p.Inc, p.Addr})
 	}
 	if p.Seq == 0 {
-		return // a call to a seed address has no number
+		return // a heartbeat sent to a seed address has no sequence number
 	}
 	if f == nil {
-		if c.forgetLocked(); len(c.from) >= cluster.MaxMembers {
+		c.forgetLocked()
+		if len(c.from) >= cluster.MaxMembers {
 			return
 		}
 		if c.from == nil {
-			c.from = map[cluster.NodeID]*pulsesFrom{}
+			c.from = map[cluster.NodeID]*peerStats{}
 		}
-		f = &pulsesFrom{}
+		f = &peerStats{}
 		c.from[p.Node] = f
 	}
 	if f.inc != p.Inc {
-		f.inc, f.last = p.Inc, p.Seq-1 // a new process counts anew
+		f.inc, f.last = p.Inc, p.Seq-1 // a new process restarts its sequence
 	}
 	if p.Seq > f.last {
 		f.sent += p.Seq - f.last
 		f.last = p.Seq
 	}
 	f.heard++
-	f.addr, f.rack, f.at, f.left = p.Addr, p.Rack, time.Now(), p.Goodbye || p.Leaving
+	f.addr, f.rack = p.Addr, p.Rack
+	f.at = time.Now()
+	f.left = p.Goodbye || p.Leaving
 	f.withdrawn = p.Clock.Withdrawn()
 	if p.Clock.Standing != wire.ClockUnknown {
 		f.clockOffset = (p.Clock.MachineMS - f.at.UnixMilli()) / 1000
 	}
 }
 
-func (c *pulses) list() []VitalsLink {
+func (c *heartbeatStats) list() []VitalsLink {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.forgetLocked()
 	list := []VitalsLink{}
 	for id, f := range c.from {
-		l := VitalsLink{From: id.String(), Addr: f.addr, Rack: f.rack.Number(), Sent: f.sent, Heard: f.heard,
-			SilentS: time.Since(f.at).Seconds(), Left: f.left, Withdrawn: f.withdrawn, ClockOffsetS: float64(f.clockOffset)}
+		l := VitalsLink{
+			From:         id.String(),
+			Addr:         f.addr,
+			Rack:         f.rack.Number(),
+			Sent:         f.sent,
+			Heard:        f.heard,
+			SilentS:      time.Since(f.at).Seconds(),
+			Left:         f.left,
+			Withdrawn:    f.withdrawn,
+			ClockOffsetS: float64(f.clockOffset),
+		}
 		if time.Since(f.duplicateAt) < duplicateKept {
 			l.Duplicates = [2]string{f.senders[0].addr, f.senders[1].addr}
 		}

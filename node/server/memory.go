@@ -20,7 +20,7 @@ const (
 // recordMemory is how much of the usable memory all namespaces together may take.
 func recordMemory(usable int64) int64 { return usable - max(usable/4, min(usable/2, smallReserve)) }
 
-// inFlightLimit is the configured limit, or the default for that much usable memory.
+// inFlightLimit returns the configured limit, or else the default for the given usable memory.
 func (c *Config) inFlightLimit(usable int64) int64 {
 	var records int64
 	for i := range c.Namespaces {
@@ -41,7 +41,8 @@ func (n *Node) deriveLimits() {
 	if n.usable.Memory == 0 { // not known
 		return
 	}
-	free, held := recordMemory(n.usable.Memory), make([]int64, len(n.namespaces))
+	free := recordMemory(n.usable.Memory)
+	held := make([]int64, len(n.namespaces))
 	for i, ns := range n.namespaces {
 		if held[i] = ns.memoryLimit.Load(); held[i] == 0 {
 			held[i] = ns.store.Stats().HeldBytes
@@ -63,7 +64,8 @@ func (n *Node) deriveLimits() {
 func (n *Node) warnMemory() {
 	sum := int64(0)
 	for _, ns := range n.namespaces {
-		if sum += ns.cfg.MemoryLimit; ns.cfg.MemoryLimit == 0 {
+		sum += ns.cfg.MemoryLimit
+		if ns.cfg.MemoryLimit == 0 {
 			n.log.Info("memory-limit is derived from the usable memory", "namespace", ns.cfg.Name,
 				"memory_limit", units.Bytes(ns.live().MemoryLimit).Human(), "usable", units.Bytes(n.usable.Memory).Human())
 		}

@@ -13,15 +13,15 @@ import (
 	"headroom/node/wire"
 )
 
-// The metadata file node.meta holds what a node must remember across a restart, beside its
-// records. A spare file gets the new contents and is synced. Then the names of the two files are
-// exchanged, and the directory is synced. So a crash leaves the old file or the new one, and the
-// write succeeds even when the file system is full. The page of storage shows its bytes.
+// The file node.meta holds the state that a node must keep across a restart, apart from its
+// records. An update writes and syncs a spare file, exchanges the names of the two files, and syncs
+// the directory. A crash therefore leaves either the old or the new contents, and an update
+// succeeds even on a full file system. The storage documentation describes the format.
 const (
 	metaName    = "node.meta"
 	metaMagic   = "HDRMMETA"
 	metaFormat  = 1
-	metaHistory = 256     // keys; membership keeps 32
+	metaHistory = 256     // maximum length of History; membership keeps 32 keys
 	metaMaxSize = 1 << 20 // a View of 256 members is 40 KiB
 )
 
@@ -31,8 +31,8 @@ type meta struct {
 	Inc      cluster.Incarnation
 	Promised cluster.ViewKey   // highest ballot promised
 	Accepted cluster.ViewKey   // highest ballot accepted
-	View     cluster.View      // last committed
-	History  []cluster.ViewKey // of Views committed, oldest first
+	View     cluster.View      // last committed View
+	History  []cluster.ViewKey // keys of the committed Views, oldest first
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -78,7 +78,7 @@ func decodeMeta(b []byte) (*meta, error) {
 	return m, r.Done()
 }
 
-// loadMeta reads the metadata of dir; a directory without any gives nil.
+// loadMeta reads the metadata in dir. It returns nil if there is none.
 func loadMeta(dir string) (*meta, error) {
 	b, err := disk.ReadFile(disk.OSDir(dir), metaName, metaMaxSize)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -89,7 +89,8 @@ func loadMeta(dir string) (*meta, error) {
 	}
 	m, err := decodeMeta(b)
 	if err != nil {
-		return nil, fmt.Errorf("read %s: %w; put the right file back, or remove it to start as a new node with no data", filepath.Join(dir, metaName), err)
+		return nil,
+			fmt.Errorf("read %s: %w; put the right file back, or remove it to start as a new node with no data", filepath.Join(dir, metaName), err)
 	}
 	return m, nil
 }

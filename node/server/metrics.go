@@ -22,14 +22,17 @@ func (m collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(ch, "headroom_node_info", "Always 1; the label node_id identifies this node.", 1, "node_id", s.Node)
 	gauge(ch, "headroom_view_members", "Number of members in the current view.", len(s.Members))
 	if v := n.View(); v != nil {
-		gauge(ch, "headroom_view_counter", "Counter of the current view; increases with each view change.", v.Key.Counter, "cluster_id", n.clusterID())
+		gauge(ch, "headroom_view_counter", "Counter of the current view; increases with each view change.",
+			v.Key.Counter, "cluster_id", n.clusterID())
 	}
 	gauge(ch, "headroom_serving", "1 if this node serves requests.", flag(s.State == "serving"))
 	gauge(ch, "headroom_data_dir_hung", "1 while a file operation in data-dir has exceeded device-timeout.", flag(s.DataDirError != ""))
 	gauge(ch, "headroom_link_faults", "One-way connectivity failures between live nodes, as known to this node.", len(s.LinkFaults))
 	gauge(ch, "headroom_quiesced", "1 if an operator quiesced this node.", flag(s.Quiesced))
 	if s.CertEndsS != 0 {
-		gauge(ch, "headroom_certificate_ends_seconds", "Earliest expiry in the certificate chains of this node and its XDR links, in seconds since the Unix epoch.", s.CertEndsS)
+		gauge(ch, "headroom_certificate_ends_seconds",
+			"Earliest expiry in the certificate chains of this node and its XDR links, in seconds since the Unix epoch.",
+			s.CertEndsS)
 	}
 	gauge(ch, "headroom_inflight_bytes", "Memory of the requests and responses in flight.", s.InFlight.Bytes)
 	gauge(ch, "headroom_inflight_limit_bytes", "Limit on the bytes in flight, above which clients are throttled.", s.InFlight.LimitBytes)
@@ -45,14 +48,24 @@ func (m collector) Collect(ch chan<- prometheus.Metric) {
 	for i := range s.Links {
 		s.Links[i].collect(ch)
 	}
-	dropped := map[string]uint64{"control_queue_full": n.eventsDropped.Load(), "bad_pulse": n.badPulses.Load(), "overdue_request": n.core.Overdue(), "not_allowed": n.core.NotAllowed()}
 	t := n.ep.Stats()
-	dropped["foreign_datagram"], dropped["refused_peer"], dropped["malformed_frame"] = t.PulsesGarbage.Load(), t.RefusedPeers.Load(), t.Malformed.Load()
-	dropped["lost_datagram"] = 0 // deprecated; the series stays for existing dashboards
-	dropped["backpressure"], dropped["stalled_peer"] = t.Backpressure.Load(), t.Stalled.Load()
-	dropped["connection_limit"], dropped["hung_connection"] = s.Network.RejectedConns, t.Hung.Load()
+	dropped := map[string]uint64{
+		"control_queue_full": n.eventsDropped.Load(),
+		"bad_pulse":          n.badPulses.Load(),
+		"overdue_request":    n.core.Overdue(),
+		"not_allowed":        n.core.NotAllowed(),
+		"foreign_datagram":   t.PulsesGarbage.Load(),
+		"refused_peer":       t.RefusedPeers.Load(),
+		"malformed_frame":    t.Malformed.Load(),
+		"lost_datagram":      0, // deprecated; the series stays for existing dashboards
+		"backpressure":       t.Backpressure.Load(),
+		"stalled_peer":       t.Stalled.Load(),
+		"connection_limit":   s.Network.RejectedConns,
+		"hung_connection":    t.Hung.Load(),
+	}
 	if c := s.ClientProtocol; c != nil {
-		gauge(ch, "headroom_client_protocol_connections", "Open connections of clients that speak the Aerospike wire protocol.", c.Connections)
+		gauge(ch, "headroom_client_protocol_connections",
+			"Open connections of clients that speak the Aerospike wire protocol.", c.Connections)
 		count(ch, "headroom_client_protocol_requests_total", "Requests from clients that speak the Aerospike wire protocol.", c.Requests)
 		dropped["client_protocol_malformed"], dropped["client_protocol_refused"] = c.Malformed, c.Refused
 		dropped["client_protocol_slow"], dropped["client_protocol_login"] = c.Slow, c.BadLogins
@@ -79,7 +92,8 @@ func (d *StatusDevice) collect(ch chan<- prometheus.Metric) {
 	count(ch, "headroom_device_damaged_total", "Corrupt records and regions found on a device.", d.Corrupt, of...)
 	count(ch, "headroom_device_overloads_total", "Writes rejected because the device's write queue was full.", d.Overloads, of...)
 	if l := d.Load; l != nil {
-		counts(ch, "headroom_device_requests_total", "I/O requests to a device.", "kind", map[string]uint64{"read": l.Reads, "write": l.Writes, "sync": l.Syncs}, of...)
+		counts(ch, "headroom_device_requests_total", "I/O requests to a device.", "kind",
+			map[string]uint64{"read": l.Reads, "write": l.Writes, "sync": l.Syncs}, of...)
 		counts(ch, "headroom_device_request_seconds_total", "Total duration of the I/O requests to a device.", "kind",
 			map[string]float64{"read": float64(l.ReadUS) / 1e6, "write": float64(l.WriteUS) / 1e6, "sync": float64(l.SyncUS) / 1e6}, of...)
 	}
@@ -88,34 +102,51 @@ func (d *StatusDevice) collect(ch chan<- prometheus.Metric) {
 // collect turns the status of a namespace of this node into samples.
 func (s *StatusNamespace) collect(ch chan<- prometheus.Metric, node string, ns *namespace) {
 	of := []string{"namespace", s.Name}
-	counts(ch, "headroom_operations_total", "Operations executed.", "kind",
-		map[string]uint64{"read": s.Reads, "write": s.Writes, "replica_write": s.ReplicaWrites, "in_doubt": s.InDoubt, "forwarded": s.Forwarded}, of...)
+	counts(ch, "headroom_operations_total", "Operations executed.", "kind", map[string]uint64{
+		"read":          s.Reads,
+		"write":         s.Writes,
+		"replica_write": s.ReplicaWrites,
+		"in_doubt":      s.InDoubt,
+		"forwarded":     s.Forwarded,
+	}, of...)
 	s.ReadHistogram.collect(ch, s.Name, "read")
 	s.WriteHistogram.collect(ch, s.Name, "write")
-	gauge(ch, "headroom_damaged_records", "Corrupt records on this node that have not yet been repaired or overwritten.", s.Damaged, "namespace", s.Name)
+	gauge(ch, "headroom_damaged_records",
+		"Corrupt records on this node that have not yet been repaired or overwritten.", s.Damaged, "namespace", s.Name)
 	for kind, v := range map[string]uint64{"live": s.LiveRecords, "dead": s.DeadRecords, "tombstone": s.Tombstones} {
-		gauge(ch, "headroom_records", "Records stored on this node, by kind: live, dead (expired or evicted, and not yet removed) or tombstone.", v, "namespace", s.Name, "kind", kind)
+		gauge(ch, "headroom_records",
+			"Records stored on this node, by kind: live, dead (expired or evicted, and not yet removed) or tombstone.",
+			v, "namespace", s.Name, "kind", kind)
 	}
 	gauge(ch, "headroom_migrate_partitions_left", "Partitions that this node has yet to migrate.", s.Migrations.PartitionsLeft, of...)
-	gauge(ch, "headroom_partitions_under_replicated", "Partitions mastered by this node that have too few complete replicas and are not being copied.", s.Migrations.UnderReplicated, of...)
+	gauge(ch, "headroom_partitions_under_replicated",
+		"Partitions mastered by this node that have too few complete replicas and are not being copied.",
+		s.Migrations.UnderReplicated, of...)
 	for reason, v := range map[string]int{"fill_delay": s.Migrations.Delayed, "no_room": s.Migrations.NoRoom} {
-		gauge(ch, "headroom_migrate_partitions_waiting", "Partitions mastered by this node whose migration is postponed, by reason.", v, "namespace", s.Name, "reason", reason)
+		gauge(ch, "headroom_migrate_partitions_waiting",
+			"Partitions mastered by this node whose migration is postponed, by reason.", v, "namespace", s.Name,
+			"reason", reason)
 	}
 	gauge(ch, "headroom_migrate_bytes_left", "Bytes that this node has yet to migrate.", s.Migrations.BytesLeft, of...)
 	count(ch, "headroom_migrate_bytes_total", "Bytes moved in migrations.", s.Migrations.BytesMoved, of...)
 	gauge(ch, "headroom_partitions_unavailable", "Partitions without a complete replica on any member.", s.Unavailable, of...)
 	gauge(ch, "headroom_replicas_set_aside", "Replicas on all members that are too old to merge and wait for an operator.",
 		s.replicasSetAside(), of...)
-	counts(ch, "headroom_conflicts_discarded_total", "Acknowledged writes that lost a conflict after a network partition, as counted by this node.", "cause",
+	counts(ch, "headroom_conflicts_discarded_total",
+		"Acknowledged writes that lost a conflict after a network partition, as counted by this node.", "cause",
 		map[string]uint64{"merge": s.Conflicts.Merge, "access": s.Conflicts.Access}, of...)
-	counts(ch, "headroom_conflicts_recounted_total", "Always zero: kept for queries that subtract it from headroom_conflicts_discarded_total.", "cause",
+	counts(ch, "headroom_conflicts_recounted_total",
+		"Always zero: kept for queries that subtract it from headroom_conflicts_discarded_total.", "cause",
 		map[string]uint64{"merge": 0, "access": 0}, of...)
 	gauge(ch, "headroom_partitions_mastered", "Partitions that this node serves as acting master.", s.Masters[node], of...)
 	count(ch, "headroom_evicted_total", "Records evicted before their expiry to free space.", s.Evicted, of...)
-	gauge(ch, "headroom_eviction", "0: no eviction; 1: eviction starts soon; 2: records are being evicted; 3: eviction is stalled.", max(ns.evictionState(s.UsedPct), evictIdle)-evictIdle, of...)
+	gauge(ch, "headroom_eviction",
+		"0: no eviction; 1: eviction starts soon; 2: records are being evicted; 3: eviction is stalled.",
+		max(ns.evictionState(s.UsedPct), evictIdle)-evictIdle, of...)
 	st := ns.store.Stats()
 	gauge(ch, "headroom_memory_used_bytes", "Memory used by the index and data of a namespace.", st.IndexBytes+st.DataBytes, of...)
-	gauge(ch, "headroom_capacity", "0: enough free space; 1: nearly full; 2: writes are rejected.", fullnessOf(ns.live(), st, ns.store.Devices()), of...)
+	gauge(ch, "headroom_capacity", "0: enough free space; 1: nearly full; 2: writes are rejected.",
+		fullnessOf(ns.live(), st, ns.store.Devices()), of...)
 	if s.Strong != nil {
 		s.Strong.collect(ch, of)
 	}
@@ -124,12 +155,14 @@ func (s *StatusNamespace) collect(ch chan<- prometheus.Metric, node string, ns *
 func (h *StatusHistogram) collect(ch chan<- prometheus.Metric, namespace, kind string) {
 	buckets, total := map[float64]uint64{}, uint64(0)
 	for i, n := range h.Counts {
-		if total += n; i < len(member.LatencyBoundsUS) {
+		total += n
+		if i < len(member.LatencyBoundsUS) {
 			buckets[float64(member.LatencyBoundsUS[i])/1e6] = total
 		}
 	}
 	desc := prometheus.NewDesc("headroom_operation_duration_seconds",
-		"Time from the arrival of a single-record request to its response, for a sample of 1 in 32 requests.", []string{"namespace", "kind"}, nil)
+		"Time from the arrival of a single-record request to its response, for a sample of 1 in 32 requests.",
+		[]string{"namespace", "kind"}, nil)
 	ch <- prometheus.MustNewConstHistogram(desc, total, h.SumS, buckets, namespace, kind)
 }
 
@@ -139,28 +172,41 @@ func (s *StatusStrong) collect(ch chan<- prometheus.Metric, of []string) {
 		number = s.Roster.Number
 	}
 	gauge(ch, "headroom_strong_open", "1 if a strong-consistency namespace has a quorum and serves on this node.", flag(s.Open), of...)
-	gauge(ch, "headroom_strong_votes_spare", "Votes in the view beyond the quorum of a strong-consistency namespace; negative without a quorum.", s.Votes-s.Needed, of...)
+	gauge(ch, "headroom_strong_votes_spare",
+		"Votes in the view beyond the quorum of a strong-consistency namespace; negative without a quorum.",
+		s.Votes-s.Needed, of...)
 	for state, v := range map[string]int{"served": s.Served, "without_copy": s.NoCopy} {
-		gauge(ch, "headroom_strong_partitions", "Partitions of a strong-consistency namespace, by state.", v, "namespace", of[1], "state", state)
+		gauge(ch, "headroom_strong_partitions", "Partitions of a strong-consistency namespace, by state.",
+			v, "namespace", of[1], "state", state)
 	}
 	gauge(ch, "headroom_roster_number", "Number of the roster, which increases with each change; 0 if no roster is set.", number, of...)
-	count(ch, "headroom_strong_confirmations_total", "Rounds in which a quorum confirmed the view before this node responded.", s.Confirmed, of...)
-	count(ch, "headroom_strong_confirmation_seconds_total", "Total duration of the rounds in which a quorum confirmed the view.", float64(s.ConfirmUS)/1e6, of...)
+	count(ch, "headroom_strong_confirmations_total",
+		"Rounds in which a quorum confirmed the view before this node responded.", s.Confirmed, of...)
+	count(ch, "headroom_strong_confirmation_seconds_total",
+		"Total duration of the rounds in which a quorum confirmed the view.", float64(s.ConfirmUS)/1e6, of...)
 	count(ch, "headroom_strong_refused_total", "Responses withheld because the view had ended.", s.Refused, of...)
 }
 
 func (s *StatusShipping) collect(ch chan<- prometheus.Metric) {
-	gauge(ch, "headroom_link_up", "1 if an XDR link is shipping, 0 if it is cut or refused.", flag(s.State != linkCut && s.State != linkRefused), "link", s.Name)
+	gauge(ch, "headroom_link_up", "1 if an XDR link is shipping, 0 if it is cut or refused.",
+		flag(s.State != linkCut && s.State != linkRefused), "link", s.Name)
 	gauge(ch, "headroom_link_clock_seconds", "The remote cluster's clock minus this node's clock.", float64(s.ClockMS)/1000, "link", s.Name)
 	for _, x := range s.Namespaces {
 		of := []string{"link", s.Name, "namespace", x.Name}
-		gauge(ch, "headroom_link_lag_seconds", "Age of the oldest change that the remote cluster may not have.", float64(x.LagMS)/1000, of...)
+		gauge(ch, "headroom_link_lag_seconds", "Age of the oldest change that the remote cluster may not have.",
+			float64(x.LagMS)/1000, of...)
 		gauge(ch, "headroom_link_waiting", "Records queued for shipping or awaiting acknowledgement.", x.Waiting, of...)
-		gauge(ch, "headroom_link_partitions_behind", "Partitions that must be compared with the remote cluster to find missing changes.", x.Behind, of...)
+		gauge(ch, "headroom_link_partitions_behind",
+			"Partitions that must be compared with the remote cluster to find missing changes.", x.Behind, of...)
 		count(ch, "headroom_link_shipped_total", "Records shipped to the remote cluster.", x.Shipped, of...)
 		count(ch, "headroom_link_shipped_bytes_total", "Bytes shipped to the remote cluster.", x.ShippedBytes, of...)
-		counts(ch, "headroom_link_refused_total", "Shipped records that the remote cluster rejected, by reason.", "reason",
-			map[string]uint64{"full": x.RefusedFull, "ahead": x.RefusedAhead, "later": x.Refused - x.RefusedFull - x.RefusedAhead, "bad": x.Bad}, of...)
+		counts(ch, "headroom_link_refused_total", "Shipped records that the remote cluster rejected, by reason.",
+			"reason", map[string]uint64{
+				"full":  x.RefusedFull,
+				"ahead": x.RefusedAhead,
+				"later": x.Refused - x.RefusedFull - x.RefusedAhead,
+				"bad":   x.Bad,
+			}, of...)
 	}
 }
 
@@ -185,7 +231,7 @@ func count[F amount](ch chan<- prometheus.Metric, name, help string, v F, labels
 	addSample(ch, prometheus.CounterValue, name, help, float64(v), labels)
 }
 
-// counts adds a sample for each value of one more label.
+// counts adds one counter sample for each entry of the map, whose keys are the values of label.
 func counts[F amount](ch chan<- prometheus.Metric, name, help, label string, of map[string]F, labels ...string) {
 	for value, v := range of {
 		count(ch, name, help, v, append([]string{label, value}, labels...)...)

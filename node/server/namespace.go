@@ -9,28 +9,28 @@ import (
 	"headroom/node/storage"
 )
 
-// namespace is the part of a node that belongs to one namespace. The rules are in
-// member.Space; engine, devices and channels are here.
+// namespace holds the storage engine, devices and channels of one namespace. Its protocol logic is
+// in member.Space.
 type namespace struct {
 	*member.Space
-	cfg   NamespaceConfig // as at the start; see live
+	cfg   NamespaceConfig // the configuration at startup; see live
 	store *storage.Engine
-	wake  chan struct{} // capacity 1: the migration loop has something to do
+	wake  chan struct{} // capacity 1: wakes the migration loop
 
-	dir     disk.Dir      // nil: no devices
-	devices []disk.Device // as opened; the engine closes them
-	guards  []*disk.Guard // before each of them; nil where there is none
-	classes []atomic.Pointer[deviceClass]
-	readers []*readers        // by device; nil: no record has to be read from a device
-	copies  chan member.Fetch // reads of a parallel migration from memory; nil: there are none
-	durable chan struct{}     // capacity 1: writes have become durable
-	failing chan int          // devices that were given up; capacity: all of them
-	keepNow chan struct{}     // capacity 1: the states of copies are to be stored soon
+	dir     disk.Dir                      // the data-dir; nil if the namespace has no devices
+	devices []disk.Device                 // the devices without their guards; the engine closes them
+	guards  []*disk.Guard                 // one per device; nil for a device that could not be opened
+	classes []atomic.Pointer[deviceClass] // one per device; nil until classify has detected it
+	readers []*readers                    // one per device; nil if all records are in memory
+	copies  chan member.Fetch             // the reads of a parallel migration from memory; nil if not used
+	durable chan struct{}                 // capacity 1: signals that writes have become durable
+	failing chan int                      // the slots of failed devices; has capacity for all devices
+	keepNow chan struct{}                 // capacity 1: requests that the replica states be stored soon
 
-	changed     atomic.Pointer[NamespaceConfig] // by Apply; nil: never
-	memoryLimit atomic.Int64                    // as configured; zero: derived, see deriveLimits
-	overloads   atomic.Uint64
-	full        atomic.Uint32 // fullness
+	changed     atomic.Pointer[NamespaceConfig] // cfg as changed by Apply or deriveLimits; nil if unchanged
+	memoryLimit atomic.Int64                    // the configured limit; zero if deriveLimits sets it
+	overloads   atomic.Uint64                   // reads rejected because a device's queue was full
+	full        atomic.Uint32                   // the fullness that was logged last
 }
 
 // openNamespace opens a namespace's engine and adds the namespace to the node.
@@ -49,13 +49,31 @@ func (n *Node) openNamespace(c NamespaceConfig) error {
 	if len(c.Devices) > 0 {
 		maxRecord = storage.MaxBody(cmp.Or(c.WriteBlock, storage.DefaultWriteBlock))
 	}
-	parallel, reads := n.cfg.Cores >= parallelMigrationFrom, len(c.Devices)*bulkReads
+	parallel := n.cfg.Cores >= parallelMigrationFrom
+	reads := len(c.Devices) * bulkReads
 	if parallel && !ns.store.Waits() {
-		ns.copies, reads = make(chan member.Fetch, readQueue), 2*copiers
+		ns.copies = make(chan member.Fetch, readQueue)
+		reads = 2 * copiers
 	}
 	var err error
-	ns.Space, err = n.core.Open(member.SpaceConfig{Shards: member.ShardsFor(n.cfg.Cores), Name: c.Name, RF: c.ReplicationFactor, CommitMaster: c.CommitMaster, DefaultTTL: c.DefaultTTL,
-		Fresh: c.MissingFresh, Store: ns.store, MaxRecord: maxRecord, Dir: ns.dir, Votes: votes, Leased: c.Leased, CommitToDevice: c.CommitToDevice, Reads: reads, Parallel: parallel,
-		Rate: float64(n.cfg.MigrateRate), KeepDeletes: c.KeepDeletes, EvictUsed: c.EvictUsed})
+	ns.Space, err = n.core.Open(member.SpaceConfig{
+		Shards:         member.ShardsFor(n.cfg.Cores),
+		Name:           c.Name,
+		RF:             c.ReplicationFactor,
+		CommitMaster:   c.CommitMaster,
+		DefaultTTL:     c.DefaultTTL,
+		Fresh:          c.MissingFresh,
+		Store:          ns.store,
+		MaxRecord:      maxRecord,
+		Dir:            ns.dir,
+		Votes:          votes,
+		Leased:         c.Leased,
+		CommitToDevice: c.CommitToDevice,
+		Reads:          reads,
+		Parallel:       parallel,
+		Rate:           float64(n.cfg.MigrateRate),
+		KeepDeletes:    c.KeepDeletes,
+		EvictUsed:      c.EvictUsed,
+	})
 	return err
 }

@@ -23,7 +23,7 @@ type StatusNetwork struct {
 	ReceiveBuffer int64  `json:"receive_buffer"` // size of the receive buffer in bytes
 	SendUsed      int64  `json:"send_used"`      // bytes currently in the send buffer
 	SendBuffer    int64  `json:"send_buffer"`    // bytes
-	Refused       uint64 `json:"sends_refused"`  // because a peer's queue was full
+	Refused       uint64 `json:"sends_refused"`  // sends rejected because a peer's queue was full
 	// The traffic of this node's own connections to clients and peers, with packet headers.
 	OwnSentBytes     uint64 `json:"own_sent_bytes"`
 	OwnReceivedBytes uint64 `json:"own_received_bytes"`
@@ -36,7 +36,7 @@ type StatusNetwork struct {
 // StatusHang summarizes the hung connections of one class with one peer.
 type StatusHang struct {
 	Peer  string  `json:"peer"`  // a node, "clients", or "link NAME" for an XDR link
-	Addr  string  `json:"addr"`  // of the last connection
+	Addr  string  `json:"addr"`  // remote address of the last hung connection
 	Class string  `json:"class"` // control, replication, bulk or client
 	Count int     `json:"count"`
 	AgoS  float64 `json:"ago_s"` // seconds since the last connection was closed
@@ -51,8 +51,7 @@ type link struct {
 // netDir is where Linux describes network interfaces.
 const netDir = "/sys/class/net"
 
-// findLink finds the interface that has the address of host:port; empty when
-// none has.
+// findLink returns the interface that has the IP address of host:port, or the zero value.
 func findLink(addr string) link {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -64,7 +63,7 @@ func findLink(addr string) link {
 		return link{}
 	}
 	for _, i := range list {
-		own, _ := i.Addrs() // one that vanished has none
+		own, _ := i.Addrs() // an interface that has disappeared has no addresses
 		for _, a := range own {
 			n, ok := a.(*net.IPNet)
 			if ok && (n.IP.Equal(ip) || ip.IsLoopback() && n.IP.IsLoopback()) {
@@ -107,7 +106,7 @@ func hasCard(dir, name string, depth int) bool {
 	return len(below) > 0
 }
 
-// figure reads one number that describes an interface; 0 if there is none.
+// figure reads a numeric attribute of an interface. It returns 0 if there is none.
 func figure(dir, name, file string) int64 {
 	text, err := os.ReadFile(filepath.Join(dir, name, file))
 	if err != nil {
@@ -123,13 +122,16 @@ func (n *Node) statusNetwork() StatusNetwork {
 		s.SentBytes = uint64(figure(netDir, s.Interface, "statistics/tx_bytes"))
 		s.ReceivedBytes = uint64(figure(netDir, s.Interface, "statistics/rx_bytes"))
 	}
-	if s.RejectedConns = n.shortage.rejected.Load() + n.ep.Stats().OverLimit.Load(); n.shortage.isRecent() {
+	s.RejectedConns = n.shortage.rejected.Load() + n.ep.Stats().OverLimit.Load()
+	if n.shortage.isRecent() {
 		s.ExhaustedFileLimit = fileLimit()
 	}
 	own := n.ep.Traffic()
 	s.OwnSentBytes, s.OwnReceivedBytes = own.Sent, own.Received
 	if k, ok := n.ep.Socket(); ok {
-		s.Dropped, s.ReceiveUsed, s.ReceiveBuffer, s.SendUsed, s.SendBuffer = k.Drops, k.ReceiveUsed, k.ReceiveBuffer, k.SendUsed, k.SendBuffer
+		s.Dropped = k.Drops
+		s.ReceiveUsed, s.ReceiveBuffer = k.ReceiveUsed, k.ReceiveBuffer
+		s.SendUsed, s.SendBuffer = k.SendUsed, k.SendBuffer
 	}
 	return s
 }

@@ -13,9 +13,9 @@ func (n *Node) sendNote(to cluster.NodeID, h wire.Header, m member.Message) erro
 	return n.ep.SendNote(to, appendFrame(make([]byte, 0, 64), h, m))
 }
 
-// note processes a frame that arrived as a datagram. It ignores notes before the first View,
+// receiveNote processes a frame that arrived as a datagram. It ignores notes before the first View,
 // when there is nothing to confirm and the endpoint may not be ready.
-func (n *Node) note(from cluster.NodeID, b []byte) {
+func (n *Node) receiveNote(from cluster.NodeID, b []byte) {
 	if n.core.View() == nil {
 		return
 	}
@@ -40,7 +40,7 @@ type noteConn struct {
 func (c noteConn) Put(h wire.Header, m member.Message)   { c.Answer(h, m) }
 func (c noteConn) Reply(h wire.Header, m member.Message) { c.Answer(h, m) }
 func (c noteConn) Answer(h wire.Header, m member.Message) {
-	host{c.n}.Send(c.to, member.Note, h, m) // if it fails, the other side asks again
+	host{c.n}.Send(c.to, member.Note, h, m) // after a failure, the peer retries
 }
 func (c noteConn) ReplyAll(n int, answer func(i int) (wire.Header, member.Message)) {
 	for i := range n {

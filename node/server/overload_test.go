@@ -129,7 +129,9 @@ func TestClientsThatDoNotReadCannotExhaustTheNode(t *testing.T) {
 				t.Fatal(err)
 			}
 			for id := range uint64(100) {
-				_ = c.Append(func(b []byte) []byte { return appendFrame(b, wire.Header{Kind: wire.KindGet, ID: id}, &q) }) // 100 small frames fit
+				_ = c.Append(func(b []byte) []byte {
+					return appendFrame(b, wire.Header{Kind: wire.KindGet, ID: id}, &q)
+				}) // 100 small frames fit
 			}
 		}
 		awaitInFlight(t, n, "all clients are throttled", func(s StatusInFlight) bool { return s.Delayed >= 6 })

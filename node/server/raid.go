@@ -8,7 +8,7 @@ import (
 	"headroom/node/retention"
 )
 
-// minRaidDelay keeps an overdue raid from competing with the node's start.
+// minRaidDelay keeps an overdue raid (see storage.Engine.Raid) from competing with the node's start.
 const minRaidDelay = time.Minute
 
 // raidSuffix ends the name of the file that holds a namespace's schedule.
@@ -17,7 +17,7 @@ const raidSuffix = ".raid"
 // raid periodically frees obsolete index entries: see storage.Engine.Raid.
 func (n *Node) raid(ctx context.Context, ns *namespace) {
 	scheduleRaids(ctx, ns.dir, ns.cfg.Name+raidSuffix, func() {
-		ns.store.Raid(func() bool { return rest(ctx, retention.RaidStep) })
+		ns.store.Raid(func() bool { return pause(ctx, retention.RaidStep) })
 	})
 }
 
@@ -25,18 +25,20 @@ func (n *Node) raid(ctx context.Context, ns *namespace) {
 // name records when the pause began, so that a restart does not begin it again.
 func scheduleRaids(ctx context.Context, dir disk.Dir, name string, raid func()) {
 	beginPause := func() time.Duration {
-		_ = disk.Rewrite(dir, name, []byte(time.Now().UTC().Format(time.RFC3339))) // an error only moves the next process's first raid
+		// An error only shifts the first raid of the next process.
+		_ = disk.Rewrite(dir, name, []byte(time.Now().UTC().Format(time.RFC3339)))
 		return retention.RaidEvery
 	}
 	b, _ := disk.ReadFile(dir, name, 64)
 	began, err := time.Parse(time.RFC3339, string(b))
-	pause := max(retention.RaidEvery-time.Since(began), minRaidDelay)
+	wait := max(retention.RaidEvery-time.Since(began), minRaidDelay)
 	if err != nil || began.After(time.Now()) {
-		pause = beginPause()
+		wait = beginPause()
 	}
-	for rest(ctx, pause) {
-		if raid(); ctx.Err() == nil {
-			pause = beginPause()
+	for pause(ctx, wait) {
+		raid()
+		if ctx.Err() == nil {
+			wait = beginPause()
 		}
 	}
 }

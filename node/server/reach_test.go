@@ -24,7 +24,8 @@ func (b *bubble) putAll(keys int) time.Duration {
 		b.await("acknowledgement", func() bool {
 			ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
 			defer cancel()
-			return b.c.Put(ctx, client.Key{Value: record.Int(int64(k))}, []record.Bin{{Name: "v", Value: record.Bytes(make([]byte, 4000))}}) == nil
+			return b.c.Put(ctx, client.Key{Value: record.Int(int64(k))},
+				[]record.Bin{{Name: "v", Value: record.Bytes(make([]byte, 4000))}}) == nil
 		})
 	}
 	return time.Since(began)

@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// requestReaders reads for requests are under way at one device. readQueue more
-	// may wait for them, and for each stream; further requests are answered as busy.
+	// requestReaders is the number of concurrent reads for client requests per device. readQueue is
+	// the queue length of those readers and of each stream. Further requests are rejected as busy.
 	requestReaders = 32
 	readQueue      = 1024
-	// At most bulkReaders reads for migrations are under way at one device. A
-	// namespace asks for bulkReads, a few more, so that the next ones wait already.
+	// bulkReaders limits the concurrent reads for migrations per device. A namespace requests
+	// bulkReads at a time, a few more, so that the next reads are already queued.
 	bulkReaders = 16
 	bulkReads   = 20
 	// quickRead is the read time up to which readBudget considers a device not congested. On
@@ -24,8 +24,7 @@ const (
 	quickRead = 500 * time.Microsecond
 )
 
-// readers read one device. They have goroutines of their own, so that nothing else
-// waits for the device.
+// readers are the goroutines that read one device, so that no other goroutine blocks on it.
 type readers struct {
 	requests chan func()
 	streams  []*stream
@@ -36,7 +35,7 @@ type readers struct {
 
 // readTime estimates how long a read for a get takes.
 type readTime struct {
-	usual atomic.Int64 // nanoseconds that it took lately; 0: not known
+	usual atomic.Int64 // moving average in nanoseconds; 0 if unknown
 }
 
 func newReaders(streams int) *readers {
@@ -47,8 +46,8 @@ func newReaders(streams int) *readers {
 	return r
 }
 
-// took notes how long a read for a get took. When several goroutines do so at once,
-// some times may be lost: usual is a rough mean.
+// took adds the duration of a read to the average. Concurrent calls may lose samples, which is
+// acceptable for an estimate.
 func (r *readTime) took(d time.Duration) {
 	old := r.usual.Load()
 	if old == 0 {
@@ -58,9 +57,9 @@ func (r *readTime) took(d time.Duration) {
 	r.usual.Store(old + (int64(d)-old)/16)
 }
 
-// inTime reports whether a read that begins now usually ends within left. Each no
-// lowers the usual time a little. So reads are tried again, and show when the
-// device has become faster.
+// inTime reports whether a read that starts now is expected to finish within left. Each false
+// result lowers the estimate a little, so that a read is eventually tried again and shows whether
+// the device has recovered.
 func (r *readTime) inTime(left time.Duration) bool {
 	usual := r.usual.Load()
 	if usual <= int64(left) {
@@ -109,16 +108,16 @@ func (r *readers) serveBulk(ctx context.Context) {
 	}
 }
 
-// readBudget bounds how many reads for migrations are under way at a device. The
-// bound grows one by one while a read takes about as long as at best. It is halved
-// when a read takes twice as long and more than quickRead, as reads for requests wait then,
-// too. So a disk with one head gets one read at a time, and a flash device as many as it can take.
+// readBudget limits the concurrent reads for migrations on a device. The limit grows additively
+// while reads take about their best time. It is halved when a read takes twice that time and more
+// than quickRead, because client reads are then queueing too. A hard disk thus gets one read at a
+// time, and a flash device as many as it can sustain.
 type readBudget struct {
 	mu    sync.Mutex // guards all below
 	freed *sync.Cond
-	taken int
-	most  float64       // from 1 to bulkReaders
-	best  time.Duration // the least mean time of a read; it rises slowly towards the present mean
+	taken int           // the slots in use
+	most  float64       // the number of slots, from 1 to bulkReaders
+	best  time.Duration // the lowest mean time of a read; it drifts slowly towards the current mean
 }
 
 func newReadBudget() *readBudget {
@@ -127,7 +126,7 @@ func newReadBudget() *readBudget {
 	return b
 }
 
-// take waits for a place.
+// take waits for a free slot.
 func (b *readBudget) take() {
 	b.mu.Lock()
 	for b.taken >= int(b.most) {
@@ -137,7 +136,7 @@ func (b *readBudget) take() {
 	b.mu.Unlock()
 }
 
-// give gives a place back, after n reads of the device that together took that long.
+// give releases a slot that was used for n device reads with the given total duration.
 func (b *readBudget) give(n int, took time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -58,13 +58,13 @@ const aloneAfter = 5 * time.Second
 func (n *Node) warnAlone() {
 	h := n.core.Heard()
 	alone := len(n.cfg.Seeds) > 0 && (h == nil || len(h.Peers) == 0) && len(n.core.ForeignNodes()) == 0
-	if !alone || n.saidAlone || time.Since(n.start) < aloneAfter {
-		n.saidAlone = n.saidAlone && alone
+	if !alone || n.warnedAlone || time.Since(n.start) < aloneAfter {
+		n.warnedAlone = n.warnedAlone && alone
 		return
 	}
 	for _, s := range n.cfg.Seeds {
 		if s != n.addr {
-			n.saidAlone = true
+			n.warnedAlone = true
 			n.log.Warn("no other node responds; check the seeds, this node's advertise address, cluster-name, and that all credentials come from the same CA",
 				"seeds", n.cfg.Seeds, "advertises", n.addr, "datagrams_not_of_this_cluster", n.ep.Stats().PulsesGarbage.Load())
 			return

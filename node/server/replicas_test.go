@@ -17,7 +17,8 @@ func readRack1(t *testing.T, f func(b *bubble)) {
 		b.fill(200)
 		b.c.Close()
 		var err error
-		b.c, err = client.Dial(context.Background(), client.Config{Seeds: []string{b.net.addr(1).String()}, Insecure: true, PacketConn: b.conns[14], ReadZone: client.Zone{Rack: 1}})
+		b.c, err = client.Dial(context.Background(),
+			client.Config{Seeds: []string{b.net.addr(1).String()}, Insecure: true, PacketConn: b.conns[14], ReadZone: client.Zone{Rack: 1}})
 		if err != nil {
 			t.Fatal(err)
 		}

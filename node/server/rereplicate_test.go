@@ -17,7 +17,8 @@ import (
 func (b *bubble) putSized(key, size int) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	return b.c.Put(ctx, client.Key{Value: record.Int(int64(key))}, []record.Bin{{Name: "v", Value: record.Int(int64(key))}, {Name: "pad", Value: record.Bytes(make([]byte, size))}})
+	return b.c.Put(ctx, client.Key{Value: record.Int(int64(key))},
+		[]record.Bin{{Name: "v", Value: record.Int(int64(key))}, {Name: "pad", Value: record.Bytes(make([]byte, size))}})
 }
 
 // sumOver adds up a figure of the first namespace over all nodes.
@@ -98,7 +99,8 @@ func TestReReplicationDoesNotStopWrites(t *testing.T) {
 						t.Fatalf("put %d: %v", k, err)
 					}
 				}
-				if n := b.sumOver(func(ns *StatusNamespace) int { return ns.Migrations.UnderReplicated }); n == 0 || b.nodes[1].Status().Redundant {
+				if n := b.sumOver(func(ns *StatusNamespace) int { return ns.Migrations.UnderReplicated }); n == 0 ||
+					b.nodes[1].Status().Redundant {
 					t.Errorf("status reports %d under-replicated partitions, or full redundancy", n)
 				}
 				if safe, why := b.nodes[1].SafeToStop(); safe || !strings.Contains(why, "no space") {

@@ -20,7 +20,7 @@ import (
 )
 
 // Every node holds a replica of the cluster's revocation list. Two nodes exchange and merge their
-// lists when they meet, and whenever one list changes. They use an admin command for that, because
+// lists when they meet, and whenever one list changes. They use an admin command, because
 // a node of an older release responds to an unknown command with an error, whereas an unknown frame would
 // make it close a connection that the cluster needs.
 const (
@@ -74,7 +74,11 @@ type exchangeResult struct {
 }
 
 func newRevocationSync() *revocationSync {
-	return &revocationSync{wake: make(chan struct{}, 1), admitted: make(chan struct{}), peers: map[cluster.NodeID]exchangeResult{}}
+	return &revocationSync{
+		wake:     make(chan struct{}, 1),
+		admitted: make(chan struct{}),
+		peers:    map[cluster.NodeID]exchangeResult{},
+	}
 }
 
 func (s *revocationSync) admit() {
@@ -116,7 +120,8 @@ func (n *Node) syncRevocations(ctx context.Context) {
 		if err := n.dropRevoked(); err == nil {
 			n.revocations.failure.Store(nil)
 		} else if last := n.revocations.failure.Swap(new(err.Error())); last == nil || *last != err.Error() {
-			n.log.Error("cannot update the revocation list completely; the present revocations and all valid lines are in effect", "err", err)
+			n.log.Error("cannot update the revocation list completely; the present revocations and all valid lines are in effect",
+				"err", err)
 		}
 		accepted := n.cfg.Insecure || n.cfg.PacketConn != nil || n.exchangeRevocations(ctx)
 		if accepted && !n.creds.SelfRevoked() && n.core.Withdraw(false) {
@@ -160,8 +165,11 @@ func (n *Node) dropRevoked() error {
 // or with all of them while this node is withdrawn. It reports whether this node was withdrawn
 // before the exchanges, and all live nodes have accepted it.
 func (n *Node) exchangeRevocations(ctx context.Context) (accepted bool) {
-	s, heard, own := n.revocations, n.core.Heard(), n.creds.ExportRevocations()
-	withdrawn, v := n.core.IsWithdrawn(), n.View() // the lists of later members may be left out in this round
+	s := n.revocations
+	heard := n.core.Heard()
+	own := n.creds.ExportRevocations()
+	withdrawn := n.core.IsWithdrawn()
+	v := n.View() // members that join later may be left out of this round
 	if heard == nil {
 		return withdrawn
 	}
@@ -199,7 +207,7 @@ func (n *Node) exchangeRevocations(ctx context.Context) (accepted bool) {
 // hearsAllLiveNodes reports whether heard has every node in service whose heartbeats arrive. It lacks
 // those to which no connection succeeds, such as nodes that reject this node's certificate.
 func (n *Node) hearsAllLiveNodes(heard *member.Heard) bool {
-	return !slices.ContainsFunc(n.pulses.list(), func(l VitalsLink) bool {
+	return !slices.ContainsFunc(n.heartbeats.list(), func(l VitalsLink) bool {
 		live := l.From != n.id.String() && !l.Left && !l.Withdrawn && l.SilentS < revokeEvery.Seconds()
 		return live && !slices.ContainsFunc(heard.Peers, func(p heartbeat.Peer) bool { return p.Member.Node.String() == l.From })
 	})
@@ -225,7 +233,8 @@ func (n *Node) exchangeWithAll(ctx context.Context, peers []cluster.Member, own 
 		wg.Go(func() {
 			defer func() { <-slots }()
 			list, err := n.exchangeWith(ctx, d, p, own)
-			if results[i] = (exchangeResult{inc: p.Inc, ok: err == nil, list: list}); err != nil {
+			results[i] = exchangeResult{inc: p.Inc, ok: err == nil, list: list}
+			if err != nil {
 				n.log.Debug("exchange of revocation lists failed", "peer", p.Node.String(), "err", err)
 			}
 		})
@@ -282,7 +291,8 @@ func (n *Node) revokeOnOlderNode(ctx context.Context, c *adminConn) error {
 		return err
 	}
 	if v.Revoked != "" && v.Revoked != n.creds.RevokedSum() {
-		n.log.Warn("a node of an older release has revocations that it cannot send to this node; upgrade it, or repeat headroom-node certs revoke", "peer", peer)
+		n.log.Warn("a node of an older release has revocations that it cannot send to this node; upgrade it, or repeat headroom-node certs revoke",
+			"peer", peer)
 	}
 	return nil
 }
@@ -310,8 +320,8 @@ func (n *Node) mergeList(from cluster.NodeID, list string) error {
 	return n.creds.MergeRevocations(list)
 }
 
-// revocation handles AdminRevoke and AdminAllow.
-func (n *Node) revocation(command, line string) Outcome {
+// changeRevocation handles AdminRevoke and AdminAllow.
+func (n *Node) changeRevocation(command, line string) Outcome {
 	r, err := certs.ParseRevocation(line)
 	if err != nil {
 		return n.outcome("", err)

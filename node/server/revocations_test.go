@@ -63,7 +63,7 @@ func TestRevocationsReachPresentAbsentAndFutureNodes(t *testing.T) {
 	}
 	order := func(n *Node, command, line string) {
 		t.Helper()
-		if o := n.revocation(command, line); o.Error != "" {
+		if o := n.changeRevocation(command, line); o.Error != "" {
 			t.Fatal(o.Error)
 		}
 	}
@@ -167,7 +167,7 @@ func TestARevokedNodeStaysOutOfService(t *testing.T) {
 	serial := "serial " + n2.creds.Present().Leaf.SerialNumber.Text(16)
 	order := func(n *Node, command string) {
 		t.Helper()
-		if o := n.revocation(command, serial); o.Error != "" {
+		if o := n.changeRevocation(command, serial); o.Error != "" {
 			t.Fatal(o.Error)
 		}
 	}
@@ -180,7 +180,8 @@ func TestARevokedNodeStaysOutOfService(t *testing.T) {
 		t.Helper()
 		waitUntil(t, when+", only node1 serves", func() bool {
 			now := n2.core.Now()
-			return serves(n1, 1) && now.Lease <= now.Mono && n2.Status().State == "revoked" && strings.Contains(n2.whyNotReady(checkServing), serial)
+			return serves(n1, 1) && now.Lease <= now.Mono && n2.Status().State == "revoked" &&
+				strings.Contains(n2.whyNotReady(checkServing), serial)
 		})
 	}
 	together("at first")
@@ -226,7 +227,7 @@ func TestANodeReportsAnInvalidRevocationAndItsOwnExpiry(t *testing.T) {
 	}
 	signal(n.revocations.wake)
 	waitUntil(t, "status names the line", func() bool { return strings.Contains(n.Status().RevocationError, "clinet bob") })
-	if o := n.revocation(AdminRevoke, "client ada"); o.Error != "" || !slices.Equal(n.creds.Revocations(), []certs.Revocation{"client ada", "client eve"}) {
+	if o := n.changeRevocation(AdminRevoke, "client ada"); o.Error != "" || !slices.Equal(n.creds.Revocations(), []certs.Revocation{"client ada", "client eve"}) {
 		t.Errorf("%+v, and the revocations %v", o, n.creds.Revocations())
 	}
 	ends := n.creds.Expiry().At

@@ -11,25 +11,25 @@ import (
 const (
 	// storeRetry is the interval at which a node retries to store its metadata.
 	storeRetry = 250 * time.Millisecond
-	// storeSay is the interval at which it logs the failure.
-	storeSay = time.Minute
+	// storeLogEvery is the interval at which it logs the failure.
+	storeLogEvery = time.Minute
 )
 
-// untilStored retries do until it gets the space and the file descriptors that it needs. do persists
+// retryUntilStored retries do until it gets the space and the file descriptors that it needs. do persists
 // state that this node is about to promise to others.
 //
 // The control plane is blocked meanwhile, so the node sends no heartbeats or messages and has no
 // lease. The other nodes continue without it, and it rejoins when do succeeds.
-// untilStored returns false if the node stops or fails first. The caller must then make no
+// retryUntilStored returns false if the node stops or fails first. The caller must then make no
 // promise.
-func (n *Node) untilStored(do func() error) bool {
+func (n *Node) retryUntilStored(do func() error) bool {
 	err := do()
 	if err == nil {
 		return true
 	}
 	t := time.NewTicker(storeRetry)
 	defer t.Stop()
-	said := time.Time{}
+	var logged time.Time
 	for err != nil {
 		if errors.Is(err, disk.ErrAbandoned) { // the node is stopping
 			return false
@@ -40,8 +40,8 @@ func (n *Node) untilStored(do func() error) bool {
 			n.fail(err.Error())
 			return false
 		}
-		if time.Since(said) > storeSay {
-			said = time.Now()
+		if time.Since(logged) > storeLogEvery {
+			logged = time.Now()
 			n.log.Error("no "+lack+" for metadata: this node serves nothing meanwhile", "dir", n.cfg.DataDir, "err", err, "next", remedy)
 			text := "no " + lack + " for metadata in data-dir " + n.cfg.DataDir + ": " + remedy + " (" + err.Error() + ")"
 			n.unstored.Store(&text)
@@ -55,7 +55,7 @@ func (n *Node) untilStored(do func() error) bool {
 		err = do()
 	}
 	n.unstored.Store(nil)
-	n.starved = true
+	n.wasBlocked = true
 	n.log.Info("metadata can be stored again")
 	return true
 }

@@ -22,7 +22,7 @@ func (n *Node) serveSerial(w http.ResponseWriter, r *http.Request) {
 	var before, after contention.Work
 	s, err := contention.Measure(func() {
 		before = n.work()
-		rest(r.Context(), d)
+		pause(r.Context(), d)
 		after = n.work()
 	})
 	if err != nil {

@@ -50,57 +50,76 @@ type Node struct {
 	log   *slog.Logger
 	id    cluster.NodeID
 	inc   cluster.Incarnation
-	addr  string
+	addr  string // the advertised host:port
 	pid   int
-	links []*shipper // to other clusters
 	start time.Time
-	lock  *os.File // on DataDir; nil: none
-	dir   dataDir
 
-	usable      cgroup.Resources
-	budget      *inflight.Budget
-	limitsMu    sync.Mutex // held while the memory limits of namespaces change
-	core        *member.Node
-	namespaces  []*namespace
-	ep          *transport.Endpoint
-	mesh        *transport.Mesh
-	multicast   *transport.Multicast // nil: none
-	link        link
-	web         *web
+	core       *member.Node
+	namespaces []*namespace
+	links      []*shipper // the XDR links
+
+	networkState
+	storeState
+	controlState
+
+	usable   cgroup.Resources // the cores and memory available at startup
+	budget   *inflight.Budget // limits the memory of requests and responses in flight
+	limitsMu sync.Mutex       // held while the memory limits of namespaces change
+
+	migrateRate atomic.Int64                      // bytes per second; zero means adaptive
+	overrides   atomic.Pointer[map[string]string] // the value of Status.Set
 	startup     startup
 	ready       readiness
-	revocations *revocationSync
-	gateway     *gateway.Gateway // nil: none
-	dialedUs    dialedUs
-	opened      atomic.Uint32 // connections so far
 
-	events   chan func(now cluster.Instant) // of the control goroutine
-	mapSoon  chan struct{}                  // capacity 1: clients need a new map
-	mapNow   chan struct{}                  // capacity 1: at once
-	done     <-chan struct{}                // closed when the node ends
-	control  control
-	meta     meta // only the control plane uses this and the next two
-	starved  bool // untilStored waited for room
-	pulseBuf [wire.MaxPulse]byte
+	warnedAlone    bool // warnAlone has logged its warning; only the reaper uses it
+	checkedAwaited bool // warnAwaited has run its check; only the reaper uses it
 
-	chores    chores
-	shortage  fileShortage
-	unstored  atomic.Pointer[string] // why metadata cannot be stored at the moment; nil: it can
-	saidAlone bool                   // only the reaper uses this and the next
-	askedFor  bool                   // it has looked for whom this node waits
+	scanTruncations atomic.Int32 // the number of truncateByScan operations in progress
 
-	eventsDropped, badPulses atomic.Uint64
-	pulses                   pulses
-	migrateRate              atomic.Int64                      // bytes a second; zero: adaptive
-	changes                  atomic.Pointer[map[string]string] // Status.Set
-	creds                    certs.Credentials                 // of the endpoint
-
+	done   <-chan struct{} // closed when the node stops
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 	once   sync.Once
-	failed chan error // capacity 1: why the node cannot go on
+	failed chan error // capacity 1: the reason why the node cannot continue
+}
 
-	scanTruncations atomic.Int32 // in progress; see truncateByScan
+// networkState holds a Node's listeners, connections and credentials.
+type networkState struct {
+	ep          *transport.Endpoint
+	mesh        *transport.Mesh
+	multicast   *transport.Multicast // nil unless configured
+	gateway     *gateway.Gateway     // nil unless configured
+	web         *web                 // nil if HTTP is off
+	link        link                 // the network interface of the endpoint
+	creds       certs.Credentials
+	revocations *revocationSync
+	inbound     inboundConns
+	opened      atomic.Uint32 // the number of connections opened so far
+	shortage    fileShortage
+	heartbeats  heartbeatStats
+	badPulses   atomic.Uint64 // the number of malformed heartbeats and notes
+}
+
+// storeState holds the state of a Node's data-dir.
+type storeState struct {
+	dir      dataDir
+	lock     *os.File               // the lock on the data-dir; nil without one
+	unstored atomic.Pointer[string] // why metadata cannot be stored at the moment; nil if it can
+}
+
+// controlState holds the queues and the state of a Node's control plane.
+type controlState struct {
+	control       control
+	chores        chores
+	events        chan func(now cluster.Instant) // the queue of the control goroutine
+	eventsDropped atomic.Uint64                  // the number of events that found the queue full
+	mapSoon       chan struct{}                  // capacity 1: clients need a new partition map
+	mapNow        chan struct{}                  // capacity 1: clients need it without delay
+
+	// Only the control plane uses the remaining fields.
+	meta       meta
+	wasBlocked bool // the control plane was blocked on the data-dir
+	pulseBuf   [wire.MaxPulse]byte
 }
 
 // ErrConfig is wrapped by the error that Start returns for an invalid Config. In that case
@@ -114,8 +133,12 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if err := linux.Require("running a node"); err != nil {
 		return nil, err
 	}
-	n := &Node{cfg: cfg.withDefaults(), pid: os.Getpid(), start: time.Now(), failed: make(chan error, 1), events: make(chan func(cluster.Instant), maxEvents),
-		mapSoon: make(chan struct{}, 1), mapNow: make(chan struct{}, 1), usable: cgroup.Usable(), revocations: newRevocationSync()}
+	n := &Node{cfg: cfg.withDefaults(), pid: os.Getpid(), start: time.Now(), usable: cgroup.Usable()}
+	n.failed = make(chan error, 1)
+	n.events = make(chan func(cluster.Instant), maxEvents)
+	n.mapSoon = make(chan struct{}, 1)
+	n.mapNow = make(chan struct{}, 1)
+	n.revocations = newRevocationSync()
 	n.control.mu = make(chanMutex, 1)
 	n.guardDataDir()
 	n.dir.guard.AbandonWhen(ctx.Done())
@@ -123,9 +146,9 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, err
 	}
 	n.budget = inflight.New(n.cfg.inFlightLimit(n.usable.Memory))
-	for _, step := range []func() error{n.identity, n.startWeb, n.openNamespaces, n.listen, n.openLinks, n.startGateway} {
+	for _, step := range []func() error{n.loadIdentity, n.startWeb, n.openNamespaces, n.listen, n.openLinks, n.startGateway} {
 		if err := step(); err != nil {
-			n.undo()
+			n.abortStart()
 			return nil, err
 		}
 	}
@@ -133,12 +156,13 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n.addRoutes()
 	n.warnMemory()
 	n.warnStrong()
-	n.log.Info("node started", "addr", n.addr, "incarnation", uint64(n.inc), "cluster", n.cfg.ClusterName, "http", n.HTTPAddr(), "insecure", cfg.Insecure)
+	n.log.Info("node started", "addr", n.addr, "incarnation",
+		uint64(n.inc), "cluster", n.cfg.ClusterName, "http", n.HTTPAddr(), "insecure", cfg.Insecure)
 	return n, nil
 }
 
-// undo ends a start that failed.
-func (n *Node) undo() {
+// abortStart releases the resources of a start that failed.
+func (n *Node) abortStart() {
 	n.closeWeb()
 	n.closeLinks()
 	if n.ep != nil {
@@ -150,9 +174,9 @@ func (n *Node) undo() {
 	n.unlockDir()
 }
 
-// identity determines id and incarnation. It stores the new incarnation before any
-// other node can hear of it.
-func (n *Node) identity() error {
+// loadIdentity determines the node's ID and incarnation. It stores the new incarnation before any
+// other node can see it.
+func (n *Node) loadIdentity() error {
 	var err error
 	if n.id, err = disk.Guarded(n.dir.guard, ".", n.cfg.ownID); err != nil {
 		return err
@@ -161,7 +185,7 @@ func (n *Node) identity() error {
 		if n.id == 0 {
 			n.id = randomID()
 		}
-		// Without a file the clock keeps incarnations apart.
+		// Without stored metadata, the clock makes incarnations unique.
 		n.inc = cluster.Incarnation(time.Now().UnixNano())
 		n.meta = meta{Node: n.id, Inc: n.inc}
 		return nil
@@ -169,14 +193,13 @@ func (n *Node) identity() error {
 	if n.lock, err = disk.Guarded(n.dir.guard, lockName, func() (*os.File, error) { return lockDir(n.cfg.DataDir) }); err != nil {
 		return err
 	}
-	m, err := disk.Guarded(n.dir.guard, metaName, func() (*meta, error) { return n.cfg.kept(n.id) })
+	m, err := disk.Guarded(n.dir.guard, metaName, func() (*meta, error) { return n.cfg.storedMeta(n.id) })
 	switch {
 	case err != nil:
 		return err
 	case m == nil:
-		// The directory may be gone while other nodes remember the incarnations of
-		// this node. They would take a smaller one for a late packet. The clock
-		// gives a greater one.
+		// The directory may have been wiped while other nodes remember this node's incarnations.
+		// They would treat a smaller one as a delayed packet, so the clock supplies a greater one.
 		m = &meta{Node: n.id, Inc: cluster.Incarnation(time.Now().UnixNano())}
 		if n.id == 0 {
 			m.Node = randomID()
@@ -187,10 +210,10 @@ func (n *Node) identity() error {
 	return storeMeta(n.dir.guard, m)
 }
 
-// nextIncarnation is greater than the last. Its low 16 bits are random, so that a
-// second process with a copy of the same data directory gets another incarnation.
-// Ballots and Views are named by incarnations, and two processes must not use the
-// same name. The younger process is stopped when the two hear of each other.
+// nextIncarnation returns an incarnation greater than last. Its low 16 bits are random, so that a
+// second process with a copy of the same data-dir gets a different one. Ballots and Views are
+// identified by incarnations, so two processes must never share one. The younger process exits when
+// the two discover each other.
 func nextIncarnation(last cluster.Incarnation) cluster.Incarnation {
 	var b [2]byte
 	crand.Read(b[:]) // never fails
@@ -199,8 +222,9 @@ func nextIncarnation(last cluster.Incarnation) cluster.Incarnation {
 
 func randomID() cluster.NodeID {
 	var b [8]byte
-	crand.Read(b[:])                                                   // never fails (crypto/rand)
-	return cluster.NodeID(binary.LittleEndian.Uint64(b[:])>>1 | 1<<32) // above the small ids that people choose
+	crand.Read(b[:]) // never fails
+	// Bit 32 keeps the ID apart from the small IDs that operators choose.
+	return cluster.NodeID(binary.LittleEndian.Uint64(b[:])>>1 | 1<<32)
 }
 
 func (n *Node) openNamespaces() error {
@@ -209,7 +233,22 @@ func (n *Node) openNamespaces() error {
 	if n.cfg.DataDir != "" {
 		dir = n.dir.guard
 	}
-	n.core = member.New(member.Config{Dir: dir, InFlight: n.budget, Node: n.id, Inc: n.inc, Rack: cluster.Place(n.cfg.Site, n.cfg.Rack), Witness: n.cfg.Witness, Cluster: n.cfg.ClusterName, Deadline: n.cfg.Deadline, Number: n.cfg.Number, Accepts: n.cfg.accepts(), Host: host{n}, RoundTrip: n.roundTrip, Rand: seeded, Log: n.log})
+	n.core = member.New(member.Config{
+		Dir:       dir,
+		InFlight:  n.budget,
+		Node:      n.id,
+		Inc:       n.inc,
+		Rack:      cluster.Place(n.cfg.Site, n.cfg.Rack),
+		Witness:   n.cfg.Witness,
+		Cluster:   n.cfg.ClusterName,
+		Deadline:  n.cfg.Deadline,
+		Number:    n.cfg.Number,
+		Accepts:   n.cfg.accepts(),
+		Host:      host{n},
+		RoundTrip: n.roundTrip,
+		Rand:      newRand,
+		Log:       n.log,
+	})
 	for _, c := range n.cfg.Namespaces {
 		n.startup.open(&c.Name)
 		if err := n.openNamespace(c); err != nil {
@@ -221,7 +260,7 @@ func (n *Node) openNamespaces() error {
 	return nil
 }
 
-func seeded() *rand.Rand {
+func newRand() *rand.Rand {
 	var b [16]byte
 	crand.Read(b[:]) // never fails
 	return rand.New(rand.NewPCG(binary.LittleEndian.Uint64(b[:]), binary.LittleEndian.Uint64(b[8:])))
@@ -241,12 +280,23 @@ func (n *Node) listen() error {
 	creds.GuardFiles(n.guardPath)
 	n.creds = creds
 	n.withdrawIf(creds.SelfRevoked())
-	n.ep, err = transport.Listen(transport.Config{Node: n.id, Credentials: creds, Insecure: n.cfg.Insecure, Addr: n.cfg.Listen, PacketConn: n.cfg.PacketConn,
-		Protocol: n.cfg.clients(), Replication: n.cfg.NodeTransport, Cores: n.cfg.Cores, Handler: handler{n}, Budget: n.budget, Files: n.clientGuard(), Log: n.log,
-		Pulse: n.pulse, Note: n.note,
-		Refused: func(node cluster.NodeID, _ string) {
-			n.post(func(now cluster.Instant) { n.core.Refused(now, node) })
-		}})
+	n.ep, err = transport.Listen(transport.Config{
+		Node:        n.id,
+		Credentials: creds,
+		Insecure:    n.cfg.Insecure,
+		Addr:        n.cfg.Listen,
+		PacketConn:  n.cfg.PacketConn,
+		Protocol:    n.cfg.clientTransport(),
+		Replication: n.cfg.NodeTransport,
+		Cores:       n.cfg.Cores,
+		Handler:     handler{n},
+		Budget:      n.budget,
+		Files:       n.clientGuard(),
+		Log:         n.log,
+		Pulse:       n.receiveHeartbeat,
+		Note:        n.receiveNote,
+		Refused:     func(node cluster.NodeID, _ string) { n.post(func(now cluster.Instant) { n.core.Refused(now, node) }) },
+	})
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("%w: choose another port with --listen", err)
 	}
@@ -270,9 +320,8 @@ func (n *Node) listen() error {
 	return err
 }
 
-// credentials loads the node's certificates. A node on loopback makes those of a
-// development cluster if they are missing, in the configured directory or in the
-// default one.
+// credentials loads the node's certificates. If they are missing, a node on loopback creates
+// development certificates, in the configured directory or else in the default one.
 func (n *Node) credentials() (certs.Credentials, error) {
 	if n.cfg.Insecure {
 		return certs.Credentials{}, nil
@@ -282,7 +331,7 @@ func (n *Node) credentials() (certs.Credentials, error) {
 		return certs.Load(dir)
 	}
 	if host, _, _ := net.SplitHostPort(n.cfg.Listen); !loopback.Is(host) {
-		return certs.Load(dir) // the error says what is missing and how to make it
+		return certs.Load(dir) // the error names the missing file and how to create it
 	}
 	switch {
 	case dir == "" && n.cfg.DataDir != "":
@@ -310,25 +359,25 @@ func (n *Node) startLoops() {
 	n.cancel, n.done = cancel, ctx.Done()
 	n.dir.guard.AbandonWhen(n.done)
 	n.chores.timer = time.NewTimer(member.SweepEvery)
-	wake := &n.chores.rates.wake
+	wake := &n.chores.governor.wake
 	wake.timer, wake.now = newAlarm(n.cfg.PacketConn != nil), n.mono
 	n.control.alarm = newAlarm(n.cfg.PacketConn != nil)
 	_ = n.control.alarm.Arm(0) // for the first turn
 	n.wg.Go(func() { n.runAlarms(ctx) })
 	n.wg.Go(func() { n.runEvents(ctx) })
 	n.wg.Go(func() { n.pushMaps(ctx) })
-	n.wg.Go(func() { n.doChores(ctx) })
+	n.wg.Go(func() { n.runChores(ctx) })
 	n.wg.Go(func() { wake.run(ctx) })
 	n.wg.Go(func() { n.reap(ctx) })
 	n.wg.Go(func() { n.watchCapacity(ctx) })
-	n.wg.Go(func() { n.renew(ctx) })
+	n.wg.Go(func() { n.renewCertificates(ctx) })
 	n.wg.Go(func() { n.syncRevocations(ctx) })
 	for _, l := range n.links {
 		n.wg.Go(func() { l.run(ctx) })
 		n.wg.Go(func() { l.dial(ctx) })
 	}
 	for _, ns := range n.namespaces {
-		n.wg.Go(func() { n.migration(ctx, ns) })
+		n.wg.Go(func() { n.runMigrations(ctx, ns) })
 		n.wg.Go(func() { n.evict(ctx, ns) })
 		n.wg.Go(func() { ns.sweepTruncated(ctx) })
 		for i := 0; ns.copies != nil && i < copiers; i++ {
@@ -340,7 +389,7 @@ func (n *Node) startLoops() {
 	}
 }
 
-// mono is monotonic time since the node started.
+// mono returns the monotonic time since the node started.
 func (n *Node) mono() cluster.Instant { return cluster.Instant(time.Since(n.start)) }
 
 // ID returns the node's ID.
@@ -379,8 +428,8 @@ func (n *Node) Leave(ctx context.Context) bool {
 		}
 		drained = n.core.HandedOver()
 	}
-	if drained && n.gateway.Conns() > 0 { // their clients learn only now and then where to ask
-		rest(ctx, gateway.TendInterval+member.LeavePoll)
+	if drained && n.gateway.Conns() > 0 { // gateway clients poll the partition map only periodically
+		pause(ctx, gateway.TendInterval+member.LeavePoll)
 	}
 	n.log.Info("leaving", "handed_over", drained)
 	for range member.Goodbyes {
@@ -426,14 +475,14 @@ func (n *Node) Close() error {
 	return err
 }
 
-// shutStores closes the engines and stores what the next process needs to go on
-// from here.
+// shutStores closes the engines and persists the state that a clean restart needs.
 func (n *Node) shutStores() {
 	for _, ns := range n.namespaces {
 		if ns.dir == nil {
 			ns.store.Close()
 		} else if err := ns.Shut(); err != nil {
-			n.log.Error("unclean shutdown: the next start will scan all devices and compare them with the other nodes", "namespace", ns.cfg.Name, "err", err)
+			n.log.Error("unclean shutdown: the next start will scan all devices and compare them with the other nodes",
+				"namespace", ns.cfg.Name, "err", err)
 		}
 	}
 }

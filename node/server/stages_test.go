@@ -35,7 +35,8 @@ func TestAClusterTellsWhereTheTimeOfASampleWent(t *testing.T) {
 			return st, call.Completed.Sub(call.Submitted)
 		}
 		get, whole := do(wire.KindGet, nil)
-		if sum := get.Wait + get.Send + get.Network + get.Receive + get.Node.Sum(); sum != whole || get.Network < time.Millisecond || get.Node.Sum() != 0 {
+		if sum := get.Wait + get.Send + get.Network + get.Receive + get.Node.Sum(); sum != whole ||
+			get.Network < time.Millisecond || get.Node.Sum() != 0 {
 			t.Errorf("get of %v: %+v", whole, get)
 		}
 		body, err := record.AppendBody(nil, "", record.Value{}, []record.Bin{{Name: "v", Value: record.Int(7)}})
@@ -43,7 +44,8 @@ func TestAClusterTellsWhereTheTimeOfASampleWent(t *testing.T) {
 			t.Fatal(err)
 		}
 		put, whole := do(wire.KindPut, body)
-		if sum := put.Wait + put.Send + put.Network + put.Receive + put.Node.Sum(); sum != whole || put.Node.Replication < time.Millisecond ||
+		if sum := put.Wait + put.Send + put.Network + put.Receive + put.Node.Sum(); sum != whole ||
+			put.Node.Replication < time.Millisecond ||
 			put.Node.Sum() != put.Node.Replication {
 			t.Errorf("put of %v: %+v", whole, put)
 		}
@@ -67,7 +69,8 @@ func TestBatchesAndScansTellWhereTheirTimeWent(t *testing.T) {
 			err := do(client.WithStages(&st))
 			whole := b.c.Now().Sub(begin)
 			sum := st.Wait + st.Send + st.Network + st.Receive + st.Node.Sum()
-			if err != nil || !st.Known || st.From == 0 || sum != whole || st.Network < time.Millisecond || (st.Node.Replication >= time.Millisecond) != copied {
+			if err != nil || !st.Known || st.From == 0 || sum != whole || st.Network < time.Millisecond ||
+				(st.Node.Replication >= time.Millisecond) != copied {
 				t.Errorf("%s of %v: %v, %+v", what, whole, err, st)
 			}
 		}

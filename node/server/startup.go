@@ -9,8 +9,8 @@ import (
 
 // startup is the progress of Start, for /readyz.
 type startup struct {
-	namespace      atomic.Pointer[string] // that is being opened; nil: none
-	scanned, total atomic.Int64           // bytes of its devices; total is zero without a scan
+	namespace      atomic.Pointer[string] // the namespace that is being opened, or nil
+	scanned, total atomic.Int64           // progress of the device scan in bytes; total is zero without a scan
 }
 
 func (s *startup) open(namespace *string) {
@@ -35,7 +35,9 @@ func (s *startup) String() string {
 	}
 	pass := ""
 	if earlier := (scanned - 1) / total; earlier > 0 {
-		scanned, pass = scanned-earlier*total, fmt.Sprintf(", pass %d", earlier+1)
+		scanned -= earlier * total
+		pass = fmt.Sprintf(", pass %d", earlier+1)
 	}
-	return fmt.Sprintf("starting: scanning the devices of namespace %s%s: %d %% (%s of %s)", *name, pass, 100*scanned/total, units.Bytes(scanned).Human(), units.Bytes(total).Human())
+	return fmt.Sprintf("starting: scanning the devices of namespace %s%s: %d %% (%s of %s)",
+		*name, pass, 100*scanned/total, units.Bytes(scanned).Human(), units.Bytes(total).Human())
 }

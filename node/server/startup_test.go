@@ -48,8 +48,10 @@ func TestProbesAreServedDuringTheDeviceScan(t *testing.T) {
 	defer free()
 	addr := addrs[0]
 	dev := hooked{reusable{disk.NewMemory("dev", 32<<20, 4096)}, func(int64, int) error { return nil }}
-	cfg := Config{Listen: "127.0.0.1:0", HTTP: "off", Insecure: true, DataDir: t.TempDir(), Namespaces: []NamespaceConfig{{Name: "orders", Devices: []string{"dev"},
-		InMemory: true, WriteBlock: 128 << 10, OpenDevice: func(string, int64) (disk.Device, error) { return dev, nil }}}} // data-in-memory scans at every start
+	cfg := Config{Listen: "127.0.0.1:0", HTTP: "off", Insecure: true, DataDir: t.TempDir(),
+		Namespaces: []NamespaceConfig{{Name: "orders", Devices: []string{"dev"},
+			InMemory: true, WriteBlock: 128 << 10,
+			OpenDevice: func(string, int64) (disk.Device, error) { return dev, nil }}}} // data-in-memory scans at every start
 	n, err := Start(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)

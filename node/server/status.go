@@ -22,18 +22,22 @@ import (
 // --json` and of GET /status, in the format "headroom-status/1". Fields may be added but are
 // never renamed.
 type Status struct {
-	Format      string            `json:"format"`
-	Node        string            `json:"node"`
-	Incarnation uint64            `json:"incarnation"`
-	Addr        string            `json:"addr"`
-	ClusterName string            `json:"cluster_name"`
-	ClusterKey  string            `json:"cluster_key"`
-	ViewKey     string            `json:"view_key"`               // the same as cluster_key
-	CommittedMS int64             `json:"view_committed_unix_ms"` // when the view took effect; 0: no view yet
-	Principal   string            `json:"principal"`
-	Insecure    bool              `json:"insecure"`
-	CertEndsS   int64             `json:"certificate_ends_unix_s"` // earliest expiry in the certificate chains; 0: no certificate
-	State       string            `json:"state"`                   // joining, serving, waiting, frozen, leaving, unstored (metadata cannot be written), wrong-clock, revoked, duplicate or rejected
+	Format      string `json:"format"`
+	Node        string `json:"node"`
+	Incarnation uint64 `json:"incarnation"`
+	Addr        string `json:"addr"`
+	ClusterName string `json:"cluster_name"`
+	ClusterKey  string `json:"cluster_key"`
+	ViewKey     string `json:"view_key"`               // the same as cluster_key
+	CommittedMS int64  `json:"view_committed_unix_ms"` // when the view took effect; 0: no view yet
+	Principal   string `json:"principal"`
+	Insecure    bool   `json:"insecure"`
+	CertEndsS   int64  `json:"certificate_ends_unix_s"` // earliest expiry in the certificate chains; 0: no certificate
+
+	// State is joining, serving, waiting, frozen, leaving, unstored (metadata cannot be written),
+	// wrong-clock, revoked, duplicate or rejected.
+	State string `json:"state"`
+
 	Problem     string            `json:"problem,omitempty"`
 	Excluded    []string          `json:"excluded,omitempty"` // reasons why nodes with a conflicting configuration are excluded
 	Set         map[string]string `json:"set,omitempty"`      // runtime overrides that are not in the configuration file
@@ -104,48 +108,56 @@ type StatusMember struct {
 
 // StatusNamespace is one namespace.
 type StatusNamespace struct {
-	Name               string           `json:"name"`
-	RF                 int              `json:"rf"`
-	Mode               string           `json:"mode"` // "ap" or "strong"
-	Strong             *StatusStrong    `json:"strong,omitempty"`
-	Commit             string           `json:"commit"`
-	Masters            map[string]int   `json:"masters"`
-	Copies             map[string]int   `json:"copies"`
-	Balance            StatusBalance    `json:"balance"`
-	Migrations         StatusMigrations `json:"migrations"`
-	Unavailable        int              `json:"unavailable_partitions"`
-	Awaited            []string         `json:"awaited_nodes,omitempty"` // absent nodes that may have newer records of unavailable partitions
-	Lacking            []string         `json:"missing_on,omitempty"`    // members that do not have the namespace
-	SetAside           []StatusSetAside `json:"set_aside,omitempty"`     // members with replicas that wait for `resolve`
-	RolledBack         []string         `json:"rolled_back,omitempty"`   // members whose replicas of unavailable partitions come from snapshots
-	ConflictsDiscarded uint64           `json:"conflicts_discarded"`
-	Conflicts          StatusConflicts  `json:"conflicts"`           // the discarded writes by cause
-	ConflictsRecounted StatusConflicts  `json:"conflicts_recounted"` // always zero, except on nodes of older releases
-	StopWrites         bool             `json:"stop_writes"`
-	RejectedEarly      uint64           `json:"writes_rejected_early"` // writes that did not fit in memory although stop_writes was false
-	Capacity           string           `json:"capacity"`              // roomy, nearly full (writes will stop soon), stopped
-	UsedPct            float64          `json:"used_pct"`              // usage in percent of the fullest device or of the memory limit
-	FilledPct          float64          `json:"filled_pct"`            // usage in percent of the stop-writes threshold
-	Eviction           string           `json:"eviction"`              // off, idle, soon, evicting, stalled
-	Evicted            uint64           `json:"evicted"`               // records evicted since the process started
-	Limits             StatusLimits     `json:"limits"`
-	Records            uint64           `json:"records"`      // LiveRecords plus DeadRecords
-	LiveRecords        uint64           `json:"live_records"` // records that clients can read
-	DeadRecords        uint64           `json:"dead_records"` // expired or evicted records that still take space
-	Tombstones         uint64           `json:"tombstones"`
-	MemoryBytes        int64            `json:"memory_used_bytes"` // memory used by the index and by in-memory records
-	Damaged            uint64           `json:"damaged_records"`   // corrupt records that have not yet been repaired or overwritten
-	Reads              uint64           `json:"reads"`
-	Writes             uint64           `json:"writes"`
-	Updates            uint64           `json:"updates"`      // the subset of Writes that change part of a record or its TTL
-	Deletes            uint64           `json:"deletes"`      // the subset of Writes that delete a record
-	RecordBytes        int64            `json:"record_bytes"` // size of the records in memory or on devices, excluding the index and tombstones
-	ReplicaWrites      uint64           `json:"replica_writes"`
-	InDoubt            uint64           `json:"in_doubt"`
-	Parked             uint64           `json:"parked"`
-	Forwarded          uint64           `json:"forwarded"`
-	ReadLatency        StatusLatency    `json:"read_latency"`  // latency of the gets that clients sent to this node
-	WriteLatency       StatusLatency    `json:"write_latency"` // latency of all other requests that clients sent to this node
+	Name        string           `json:"name"`
+	RF          int              `json:"rf"`
+	Mode        string           `json:"mode"` // "ap" or "strong"
+	Strong      *StatusStrong    `json:"strong,omitempty"`
+	Commit      string           `json:"commit"`
+	Masters     map[string]int   `json:"masters"`
+	Copies      map[string]int   `json:"copies"`
+	Balance     StatusBalance    `json:"balance"`
+	Migrations  StatusMigrations `json:"migrations"`
+	Unavailable int              `json:"unavailable_partitions"`
+	// Awaited lists the absent nodes that may have newer records of unavailable partitions.
+	Awaited []string `json:"awaited_nodes,omitempty"`
+	// Lacking lists the members that do not have the namespace.
+	Lacking []string `json:"missing_on,omitempty"`
+	// SetAside lists the members with replicas that wait for `resolve`.
+	SetAside []StatusSetAside `json:"set_aside,omitempty"`
+	// RolledBack lists the members whose replicas of unavailable partitions come from snapshots.
+	RolledBack []string `json:"rolled_back,omitempty"`
+
+	ConflictsDiscarded uint64          `json:"conflicts_discarded"`
+	Conflicts          StatusConflicts `json:"conflicts"`           // the discarded writes by cause
+	ConflictsRecounted StatusConflicts `json:"conflicts_recounted"` // always zero, except on nodes of older releases
+	StopWrites         bool            `json:"stop_writes"`
+
+	// RejectedEarly counts the writes that did not fit in memory although StopWrites was false.
+	RejectedEarly uint64 `json:"writes_rejected_early"`
+
+	Capacity      string        `json:"capacity"`   // roomy, nearly full (writes will stop soon), stopped
+	UsedPct       float64       `json:"used_pct"`   // usage in percent of the fullest device or of the memory limit
+	FilledPct     float64       `json:"filled_pct"` // usage in percent of the stop-writes threshold
+	Eviction      string        `json:"eviction"`   // off, idle, soon, evicting, stalled
+	Evicted       uint64        `json:"evicted"`    // records evicted since the process started
+	Limits        StatusLimits  `json:"limits"`
+	Records       uint64        `json:"records"`      // LiveRecords plus DeadRecords
+	LiveRecords   uint64        `json:"live_records"` // records that clients can read
+	DeadRecords   uint64        `json:"dead_records"` // expired or evicted records that still take space
+	Tombstones    uint64        `json:"tombstones"`
+	MemoryBytes   int64         `json:"memory_used_bytes"` // memory used by the index and by in-memory records
+	Damaged       uint64        `json:"damaged_records"`   // corrupt records that have not yet been repaired or overwritten
+	Reads         uint64        `json:"reads"`
+	Writes        uint64        `json:"writes"`
+	Updates       uint64        `json:"updates"`      // the subset of Writes that change part of a record or its TTL
+	Deletes       uint64        `json:"deletes"`      // the subset of Writes that delete a record
+	RecordBytes   int64         `json:"record_bytes"` // size in memory or on devices, without index and tombstones
+	ReplicaWrites uint64        `json:"replica_writes"`
+	InDoubt       uint64        `json:"in_doubt"`
+	Parked        uint64        `json:"parked"`
+	Forwarded     uint64        `json:"forwarded"`
+	ReadLatency   StatusLatency `json:"read_latency"`  // latency of the gets that clients sent to this node
+	WriteLatency  StatusLatency `json:"write_latency"` // latency of all other requests that clients sent to this node
 	// ReadHistogram and WriteHistogram hold the same samples since the process started.
 	ReadHistogram  StatusHistogram `json:"read_histogram"`
 	WriteHistogram StatusHistogram `json:"write_histogram"`
@@ -250,7 +262,7 @@ type StatusLoad struct {
 	BusyUS map[string]uint64 `json:"busy_us"`
 }
 
-// load describes the requests to the device of a slot; nil if it could not be opened.
+// load returns the I/O counters of the device in a slot, or nil if it could not be opened.
 func (ns *namespace) load(slot int) *StatusLoad {
 	g := ns.guards[slot]
 	if g == nil {
@@ -268,12 +280,27 @@ func (ns *namespace) load(slot int) *StatusLoad {
 	return s
 }
 
-// statusDevices describes a namespace's devices; memory is one of class dram.
+// statusDevices describes a namespace's devices. An in-memory namespace has one device of class dram.
 func (ns *namespace) statusDevices() []StatusDevice {
 	var list []StatusDevice
 	for _, d := range ns.store.Devices() {
-		s := StatusDevice{Path: ns.cfg.Devices[d.Slot], Namespace: ns.cfg.Name, Class: "unknown", ClassWhy: "not measured yet", State: "ok", UsedBytes: d.UsedBytes, SizeBytes: d.SizeBytes, Corrupt: d.Corrupt,
-			WrittenBytes: d.Written, UserBytes: d.UserBytes, MovedBytes: d.MovedBytes, Queued: d.Queued, Overloads: d.Overloads, FreeBlocks: d.FreeBlocks, Blocks: d.Blocks}
+		s := StatusDevice{
+			Path:         ns.cfg.Devices[d.Slot],
+			Namespace:    ns.cfg.Name,
+			Class:        "unknown",
+			ClassWhy:     "not measured yet",
+			State:        "ok",
+			UsedBytes:    d.UsedBytes,
+			SizeBytes:    d.SizeBytes,
+			Corrupt:      d.Corrupt,
+			WrittenBytes: d.Written,
+			UserBytes:    d.UserBytes,
+			MovedBytes:   d.MovedBytes,
+			Queued:       d.Queued,
+			Overloads:    d.Overloads,
+			FreeBlocks:   d.FreeBlocks,
+			Blocks:       d.Blocks,
+		}
 		if c := ns.classes[d.Slot].Load(); c != nil {
 			s.Class, s.ClassWhy = c.class, c.why
 		}
@@ -295,7 +322,14 @@ func (ns *namespace) statusDevices() []StatusDevice {
 	}
 	if list == nil {
 		st := ns.store.Stats()
-		list = []StatusDevice{{Path: "memory:" + ns.cfg.Name, Namespace: ns.cfg.Name, Class: "dram", State: "ok", UsedBytes: st.IndexBytes + st.DataBytes, SizeBytes: ns.live().MemoryLimit}}
+		list = []StatusDevice{{
+			Path:      "memory:" + ns.cfg.Name,
+			Namespace: ns.cfg.Name,
+			Class:     "dram",
+			State:     "ok",
+			UsedBytes: st.IndexBytes + st.DataBytes,
+			SizeBytes: ns.live().MemoryLimit,
+		}}
 		list[0].SizeDerived = list[0].SizeBytes > 0 && ns.memoryLimit.Load() == 0
 	}
 	return list
@@ -321,11 +355,23 @@ type StatusProcess struct {
 // Status returns the state of the cluster as this node sees it. It holds locks only briefly, to
 // copy values.
 func (n *Node) Status() *Status {
-	s := &Status{Format: "headroom-status/1", Node: n.id.String(), Incarnation: uint64(n.inc), Addr: n.addr,
-		ClusterName: n.cfg.ClusterName, Insecure: n.cfg.Insecure, State: n.state(), Quiesced: n.core.IsQuiesced(), BrokenLinks: []string{}, LinkFaults: []StatusLink{},
-		Members: []StatusMember{}, Namespaces: []StatusNamespace{}, Devices: []StatusDevice{}}
+	s := &Status{
+		Format:      "headroom-status/1",
+		Node:        n.id.String(),
+		Incarnation: uint64(n.inc),
+		Addr:        n.addr,
+		ClusterName: n.cfg.ClusterName,
+		Insecure:    n.cfg.Insecure,
+		State:       n.state(),
+		Quiesced:    n.core.IsQuiesced(),
+		BrokenLinks: []string{},
+		LinkFaults:  []StatusLink{},
+		Members:     []StatusMember{},
+		Namespaces:  []StatusNamespace{},
+		Devices:     []StatusDevice{},
+	}
 	n.statusCertificate(s)
-	if set := n.changes.Load(); set != nil {
+	if set := n.overrides.Load(); set != nil {
 		s.Set = *set
 	}
 	if p := n.unstored.Load(); p != nil {
@@ -339,16 +385,21 @@ func (n *Node) Status() *Status {
 	if p := n.revocations.failure.Load(); p != nil {
 		s.RevocationError = *p
 	}
-	s.Excluded, s.Rejected = n.core.Conflicts(), n.statusRejected()
-	s.Hangs, s.BlockedPeers = n.statusHangs(), nodeNames(n.core.BlockedPeers())
-	s.Foreign, s.AbsentS = n.statusForeign(), n.statusAbsent()
+	s.Excluded = n.core.Conflicts()
+	s.Rejected = n.statusRejected()
+	s.Hangs = n.statusHangs()
+	s.BlockedPeers = nodeNames(n.core.BlockedPeers())
+	s.Foreign = n.statusForeign()
+	s.AbsentS = n.statusAbsent()
 	v := n.View()
 	if v != nil {
-		s.ClusterKey, s.ViewKey, s.CommittedMS = v.Key.String(), v.Key.String(), n.core.CommittedMS()
+		s.ClusterKey, s.ViewKey = v.Key.String(), v.Key.String()
+		s.CommittedMS = n.core.CommittedMS()
 		s.Principal = v.Principal().String()
 		n.statusMembers(s, v)
 		sum, silent := n.core.ClusterProgress(v)
-		s.Redundant = silent == 0 && sum.Partitions == 0 && sum.Unavailable == 0 && !n.core.IsFrozen() && !n.core.UnderReplicatedBySetAside()
+		s.Redundant = silent == 0 && sum.Partitions == 0 && sum.Unavailable == 0 &&
+			!n.core.IsFrozen() && !n.core.UnderReplicatedBySetAside()
 		s.PartsLeft, s.BytesLeft, s.Waiting = sum.Partitions, sum.Bytes, waitingReason(&sum)
 	}
 	for _, ns := range n.namespaces {
@@ -356,13 +407,28 @@ func (n *Node) Status() *Status {
 		s.Devices = append(s.Devices, ns.statusDevices()...)
 	}
 	s.Links = n.statusLinks()
-	s.Network, s.InFlight = n.statusNetwork(), n.statusInFlight()
+	s.Network = n.statusNetwork()
+	s.InFlight = n.statusInFlight()
 	s.ClientProtocol = n.statusGateway()
-	s.Process = StatusProcess{PID: n.pid, UptimeS: time.Duration(n.mono()).Seconds(), GOMAXPROCS: runtime.GOMAXPROCS(0),
-		Cores: n.usable.Cores, MemoryBytes: n.usable.Memory,
-		Goroutines: runtime.NumGoroutine(), HeapBytes: heapBytes(), RSSBytes: residentBytes(), CPUS: cpuTime().Seconds(), Version: version.String(), CPUModel: cpuModel()}
+	s.Process = n.statusProcess()
 	s.LatencyBoundsUS = slices.Clone(member.LatencyBoundsUS[:])
 	return s
+}
+
+func (n *Node) statusProcess() StatusProcess {
+	return StatusProcess{
+		PID:         n.pid,
+		UptimeS:     time.Duration(n.mono()).Seconds(),
+		GOMAXPROCS:  runtime.GOMAXPROCS(0),
+		Cores:       n.usable.Cores,
+		MemoryBytes: n.usable.Memory,
+		Goroutines:  runtime.NumGoroutine(),
+		HeapBytes:   heapBytes(),
+		RSSBytes:    residentBytes(),
+		CPUS:        cpuTime().Seconds(),
+		Version:     version.String(),
+		CPUModel:    cpuModel(),
+	}
 }
 
 func (n *Node) statusMembers(s *Status, v *cluster.View) {
@@ -379,26 +445,54 @@ func (n *Node) statusMembers(s *Status, v *cluster.View) {
 		up[p.Member.Node] = true
 	}
 	for _, m := range v.Members {
-		s.Members = append(s.Members, StatusMember{Node: m.Node.String(), Addr: m.Addr, Rack: m.Rack.Number(), Site: uint8(m.Rack.Site()), Witness: m.Rack.Witness(),
-			Up: up[m.Node], Quiesced: m.Quiesced && !m.Rack.Witness(), Replication: string(n.replicationProtocol(m.Node)), ReplicationConns: n.replicationConns(m.Node)})
+		s.Members = append(s.Members, StatusMember{
+			Node:             m.Node.String(),
+			Addr:             m.Addr,
+			Rack:             m.Rack.Number(),
+			Site:             uint8(m.Rack.Site()),
+			Witness:          m.Rack.Witness(),
+			Up:               up[m.Node],
+			Quiesced:         m.Quiesced && !m.Rack.Witness(),
+			Replication:      string(n.replicationProtocol(m.Node)),
+			ReplicationConns: n.replicationConns(m.Node),
+		})
 	}
 }
 
 func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 	st := ns.store.Stats()
 	live, dead := ns.CountRecords()
-	s := StatusNamespace{Name: ns.cfg.Name, RF: ns.cfg.ReplicationFactor, Mode: "ap", Commit: "all",
-		Masters: map[string]int{}, Copies: map[string]int{}, Records: uint64(live + dead), LiveRecords: uint64(live), DeadRecords: uint64(dead), Tombstones: uint64(st.Tombstones), Damaged: uint64(st.Damaged), StopWrites: st.StopWrites,
-		Evicted: ns.Eviction.Evicted(), MemoryBytes: st.IndexBytes + st.DataBytes}
+	s := StatusNamespace{
+		Name:        ns.cfg.Name,
+		RF:          ns.cfg.ReplicationFactor,
+		Mode:        "ap",
+		Commit:      "all",
+		Masters:     map[string]int{},
+		Copies:      map[string]int{},
+		Records:     uint64(live + dead),
+		LiveRecords: uint64(live),
+		DeadRecords: uint64(dead),
+		Tombstones:  uint64(st.Tombstones),
+		Damaged:     uint64(st.Damaged),
+		StopWrites:  st.StopWrites,
+		Evicted:     ns.Eviction.Evicted(),
+		MemoryBytes: st.IndexBytes + st.DataBytes,
+	}
 	devices := ns.store.Devices()
-	s.Capacity, s.UsedPct = fullnessOf(ns.live(), st, devices).String(), usedPct(ns.live(), st, devices)
+	s.Capacity = fullnessOf(ns.live(), st, devices).String()
+	s.UsedPct = usedPct(ns.live(), st, devices)
 	s.RecordBytes = recordBytes(st, devices)
 	for _, u := range ns.store.Usages() {
 		s.RejectedEarly += u.Refusals
 	}
 	s.FilledPct = 100 * filled(ns.live(), st, devices)
-	s.Limits = StatusLimits{MemoryUsedBytes: st.IndexBytes + st.DataBytes, MemoryLimitBytes: ns.live().MemoryLimit, DataInMemory: len(devices) == 0 || ns.cfg.InMemory,
-		StopWritesUsedPct: cmp.Or(ns.live().StopWritesUsed, storage.DefaultStopUsed), EvictUsedPct: ns.live().EvictUsed}
+	s.Limits = StatusLimits{
+		MemoryUsedBytes:   st.IndexBytes + st.DataBytes,
+		MemoryLimitBytes:  ns.live().MemoryLimit,
+		DataInMemory:      len(devices) == 0 || ns.cfg.InMemory,
+		StopWritesUsedPct: cmp.Or(ns.live().StopWritesUsed, storage.DefaultStopUsed),
+		EvictUsedPct:      ns.live().EvictUsed,
+	}
 	s.Eviction = ns.evictionState(s.UsedPct).String()
 	if ns.cfg.CommitMaster {
 		s.Commit = "master"
@@ -414,6 +508,12 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 	}
 	p := ns.Progress()
 	s.Migrations, s.Unavailable = n.statusMigrations(&p), p.Unavailable
+	n.addOperationStats(ns, &s)
+	return s
+}
+
+// addOperationStats fills in the counts, latencies and conflicts of a namespace's operations.
+func (n *Node) addOperationStats(ns *namespace, s *StatusNamespace) {
 	ns.EachShard(func(t txn.Stats) {
 		s.Reads += t.Reads
 		s.Writes += t.Writes
@@ -431,7 +531,6 @@ func (n *Node) statusNamespace(ns *namespace) StatusNamespace {
 	s.ReadHistogram, s.WriteHistogram = statusHistogram(reads), statusHistogram(writes)
 	s.Conflicts = StatusConflicts{Merge: ns.Discarded(lineage.Merge), Access: ns.Discarded(lineage.Access)}
 	s.ConflictsDiscarded = s.Conflicts.Merge + s.Conflicts.Access
-	return s
 }
 
 func nodeNames(ids []cluster.NodeID) (names []string) {
@@ -465,8 +564,8 @@ func heapBytes() uint64 {
 	return sample[0].Value.Uint64()
 }
 
-// countOwners counts, for each member, the partitions that it masters and those
-// that it is to hold.
+// countOwners counts, for each member, the partitions that it masters and the replicas that the
+// plan assigns to it.
 func (ns *namespace) countOwners(com *member.Committed, s *StatusNamespace) {
 	masters, copies := make([]int, len(com.View.Members)), make([]int, len(com.View.Members))
 	for pid := range cluster.Partitions {
@@ -482,7 +581,7 @@ func (ns *namespace) countOwners(com *member.Committed, s *StatusNamespace) {
 	}
 }
 
-// state is Status.State.
+// state returns the value of Status.State.
 func (n *Node) state() string {
 	switch {
 	case strings.HasPrefix(n.core.Problem(), member.CannotJoin), n.core.Rejection() != "":
@@ -503,7 +602,7 @@ func (n *Node) state() string {
 		return "frozen"
 	}
 	if now := n.core.Now(); now.Mono >= now.Lease {
-		return "waiting" // for a lease: some link is broken, or the other members have gone on without this node
+		return "waiting" // for a lease: a link is broken, or the others have formed a View without this node
 	}
 	return "serving"
 }

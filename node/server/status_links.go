@@ -52,8 +52,8 @@ const (
 const (
 	// behindAfter is how old a change may be on a link that counts as current.
 	behindAfter = time.Second
-	// clockSays is by how much clocks differ before a link says so.
-	clockSays = 100 * time.Millisecond
+	// clockWarning is the clock difference above which a link's status mentions it.
+	clockWarning = 100 * time.Millisecond
 )
 
 func (n *Node) statusLinks() []StatusShipping {
@@ -70,35 +70,62 @@ func (l *shipper) status() StatusShipping {
 }
 
 func (l *shipper) describe(st *member.LinkState) StatusShipping {
-	s := StatusShipping{Namespaces: []StatusShipped{}, Name: l.cfg.Name, Number: st.Number, State: linkCurrent, Connected: st.Connected, ClockMS: st.Ahead.Milliseconds()}
+	s := StatusShipping{
+		Namespaces: []StatusShipped{},
+		Name:       l.cfg.Name,
+		Number:     st.Number,
+		State:      linkCurrent,
+		Connected:  st.Connected,
+		ClockMS:    st.Ahead.Milliseconds(),
+	}
 	accepted, behind := false, 0
 	for _, x := range st.Namespaces {
 		s.LagMS = max(s.LagMS, x.Lag.Milliseconds())
-		accepted, behind = accepted || x.Accepted, behind+x.Behind
-		s.Namespaces = append(s.Namespaces, StatusShipped{Name: x.Name, Accepted: x.Accepted, LagMS: x.Lag.Milliseconds(), Waiting: x.Waiting + x.UnderWay, Behind: x.Behind,
-			Shipped: x.Shipped, ShippedBytes: x.Bytes, Confirmed: x.Confirmed, OlderThere: x.Older, Refused: x.Refused, RefusedFull: x.Full, RefusedAhead: x.Ahead,
-			Bad: x.Bad, Compared: x.Compared, Differed: x.Differed})
+		accepted = accepted || x.Accepted
+		behind += x.Behind
+		s.Namespaces = append(s.Namespaces, StatusShipped{
+			Name:         x.Name,
+			Accepted:     x.Accepted,
+			LagMS:        x.Lag.Milliseconds(),
+			Waiting:      x.Waiting + x.UnderWay,
+			Behind:       x.Behind,
+			Shipped:      x.Shipped,
+			ShippedBytes: x.Bytes,
+			Confirmed:    x.Confirmed,
+			OlderThere:   x.Older,
+			Refused:      x.Refused,
+			RefusedFull:  x.Full,
+			RefusedAhead: x.Ahead,
+			Bad:          x.Bad,
+			Compared:     x.Compared,
+			Differed:     x.Differed,
+		})
 	}
 	missing, why := l.unreached()
 	switch {
 	case st.Number == 0:
 		s.State, s.Why = linkCut, cmp.Or(why, "no node of the remote cluster has responded yet")
 	case st.Refused:
-		s.State, s.Why = linkRefused, fmt.Sprintf("the remote cluster rejects cluster number %d: add it to xdr-accept there, and use credentials created for that number", l.n.cfg.Number)
+		s.State, s.Why = linkRefused,
+			fmt.Sprintf("the remote cluster rejects cluster number %d: add it to xdr-accept there, and use credentials created for that number", l.n.cfg.Number)
 	case !accepted:
-		s.State, s.Why = linkRefused, "the remote cluster accepts no namespace of this link: compare namespaces in xdr here with xdr-accept there"
+		s.State, s.Why = linkRefused,
+			"the remote cluster accepts no namespace of this link: compare namespaces in xdr here with xdr-accept there"
 	case missing > 0:
-		s.State, s.Why = linkBehind, fmt.Sprintf("%d nodes of the remote cluster are unreachable at their advertised addresses and receive no changes: %s", missing, why)
+		s.State, s.Why = linkBehind,
+			fmt.Sprintf("%d nodes of the remote cluster are unreachable at their advertised addresses and receive no changes: %s", missing, why)
 	case l.n.state() != "serving":
 		s.State, s.Why = linkBehind, "this node is "+l.n.state()
 	case behind > 0 || s.LagMS > behindAfter.Milliseconds():
 		s.State = linkBehind
 	}
 	if c := l.creds.Present(); s.Why == "" && c.Leaf != nil && time.Until(c.Leaf.NotAfter) < CertificateWarning {
-		s.Why = fmt.Sprintf("the credentials in %s expire on %s: create new ones in the remote cluster with `headroom-node certs link`", l.cfg.Credentials, c.Leaf.NotAfter.Format(time.DateOnly))
+		s.Why = fmt.Sprintf("the credentials in %s expire on %s: create new ones in the remote cluster with `headroom-node certs link`",
+			l.cfg.Credentials, c.Leaf.NotAfter.Format(time.DateOnly))
 	}
-	if st.Ahead.Abs() > clockSays && s.Why == "" {
-		s.Why = fmt.Sprintf("the clocks differ by %v: if two writes to a record are closer together than that, the earlier one may win", st.Ahead.Abs())
+	if st.Ahead.Abs() > clockWarning && s.Why == "" {
+		s.Why = fmt.Sprintf("the clocks differ by %v: if two writes to a record are closer together than that, the earlier one may win",
+			st.Ahead.Abs())
 	}
 	return s
 }

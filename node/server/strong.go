@@ -47,8 +47,9 @@ func (c *Config) checkConsistency() error {
 		_, err := os.Stat(votes)
 		switch was := err == nil; {
 		case was && !ns.Strong:
-			return fmt.Errorf("namespace %q was created with strong consistency, but the configuration says available: set consistency: strong. The mode cannot be changed: copy the records to another namespace with `headroom-node backup` and `restore`, or, to discard them, remove %s", ns.Name, votes)
-		case !was && ns.Strong && c.started(ns.Name):
+			return fmt.Errorf("namespace %q was created with strong consistency, but the configuration says available: set consistency: strong. The mode cannot be changed: copy the records to another namespace with `headroom-node backup` and `restore`, or, to discard them, remove %s",
+				ns.Name, votes)
+		case !was && ns.Strong && c.hasDeviceState(ns.Name):
 			return fmt.Errorf("namespace %q has records that were written with consistency: available, but the configuration says strong. The mode cannot be changed: create a namespace with another name and other devices, and copy the records with `headroom-node backup` and `restore`", ns.Name)
 		}
 	}
@@ -86,14 +87,26 @@ type StatusStranger struct {
 	Why  string `json:"why"`
 }
 
-// statusStrong describes the votes of a strong namespace, nil for others.
+// statusStrong returns the status of a strong-consistency namespace, or nil for any other.
 func (ns *namespace) statusStrong() *StatusStrong {
 	t := ns.Strong()
 	if t == nil {
 		return nil
 	}
-	s := &StatusStrong{Open: t.Open, Why: t.Why, ChangedMS: t.ChangedMS, Votes: t.Votes, Needed: t.Needed, Strangers: []StatusStranger{}, Served: t.Served, NoCopy: t.NoCopy,
-		LossMS: t.LossMS, Confirmed: t.Confirm.Rounds, ConfirmUS: uint64(t.Confirm.Time.Microseconds()), Refused: t.Confirm.Refused}
+	s := &StatusStrong{
+		Open:      t.Open,
+		Why:       t.Why,
+		ChangedMS: t.ChangedMS,
+		Votes:     t.Votes,
+		Needed:    t.Needed,
+		Strangers: []StatusStranger{},
+		Served:    t.Served,
+		NoCopy:    t.NoCopy,
+		LossMS:    t.LossMS,
+		Confirmed: t.Confirm.Rounds,
+		ConfirmUS: uint64(t.Confirm.Time.Microseconds()),
+		Refused:   t.Confirm.Refused,
+	}
 	for _, x := range t.Strangers {
 		s.Strangers = append(s.Strangers, StatusStranger{x.Node.String(), x.Why})
 	}
@@ -120,7 +133,13 @@ type RosterChange struct {
 // SetRoster changes the voters of a strong-consistency namespace, with effect from the next
 // View. Only the principal can do this; other nodes return the principal's address in Ask.
 func (n *Node) SetRoster(c RosterChange) Outcome {
-	return n.principalOutcome(n.core.SetRoster(c.Namespace, member.RosterChange{Nodes: c.Nodes, Casting: c.Casting, MastersAt: cluster.SiteID(c.MastersAt), Force: c.Force, DryRun: c.DryRun}))
+	return n.principalOutcome(n.core.SetRoster(c.Namespace, member.RosterChange{
+		Nodes:     c.Nodes,
+		Casting:   c.Casting,
+		MastersAt: cluster.SiteID(c.MastersAt),
+		Force:     c.Force,
+		DryRun:    c.DryRun,
+	}))
 }
 
 // Loss is the response to AdminLoss. It describes the data that reviving a strong-consistency
@@ -143,7 +162,8 @@ func (n *Node) ReviveLoss(name string) Loss {
 func (n *Node) warnStrong() {
 	for i := range n.cfg.Namespaces {
 		if ns := &n.cfg.Namespaces[i]; ns.Strong && !ns.CommitToDevice {
-			n.log.Warn("this strong-consistency namespace loses acknowledged writes if all replicas crash at once; commit-to-device: true prevents that", "namespace", ns.Name)
+			n.log.Warn("this strong-consistency namespace loses acknowledged writes if all replicas crash at once; commit-to-device: true prevents that",
+				"namespace", ns.Name)
 		}
 	}
 }

@@ -182,7 +182,8 @@ func (b *bubble) answers(name, want string) {
 	b.t.Helper()
 	for k := range 10 {
 		ctx, cancel := context.WithTimeout(b.t.Context(), time.Second)
-		err := b.c.Put(ctx, client.Key{Value: record.Int(int64(k))}, []record.Bin{{Name: "v", Value: record.Int(1)}}, client.WithNamespace(name))
+		err := b.c.Put(ctx, client.Key{Value: record.Int(int64(k))}, []record.Bin{{Name: "v", Value: record.Int(1)}},
+			client.WithNamespace(name))
 		cancel()
 		if want == "all" && err != nil || want == "none" && !errors.Is(err, client.ErrUnavailable) {
 			b.t.Errorf("put %d to %s: %v, and %s of it should be there", k, name, err, want)

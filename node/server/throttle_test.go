@@ -151,7 +151,7 @@ func TestTheBaselineOfABulkLoadIsSoonForgotten(t *testing.T) {
 func governed(n *Node) (rate float64, wakes uint64) {
 	n.chores.mu.Lock()
 	defer n.chores.mu.Unlock()
-	return n.chores.rates.rate, n.chores.rates.wake.total().Count
+	return n.chores.governor.rate, n.chores.governor.wake.total().Count
 }
 
 func TestANodeLimitsMigrationAndSamplesOnlyWhileItHasClients(t *testing.T) {

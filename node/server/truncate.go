@@ -10,20 +10,21 @@ import (
 )
 
 const (
-	// sweepEvery is how often a namespace looks for truncated records to delete.
+	// sweepEvery is the interval at which a namespace looks for truncated records to delete.
 	sweepEvery = time.Second
 	// sweepPause is the pause between two steps of that work, which leaves the processor to requests.
 	sweepPause = time.Millisecond
 )
 
 // Truncate implements gateway.Node.
-func (b *behindGateway) Truncate(space int, set string, beforeMS int64) error {
-	done, askedMS := make(chan error, 1), time.Now().UnixMilli()
+func (b *gatewayNode) Truncate(space int, set string, beforeMS int64) error {
+	done := make(chan error, 1)
+	requestedMS := time.Now().UnixMilli()
 	b.namespaces[space].Truncate(set, beforeMS, func(err error) { done <- err })
 	select {
 	case err := <-done:
 		if errors.Is(err, member.ErrOlderMember) {
-			return (*Node)(b).truncateByScan(b.namespaces[space].cfg.Name, set, cmp.Or(beforeMS, askedMS))
+			return (*Node)(b).truncateByScan(b.namespaces[space].cfg.Name, set, cmp.Or(beforeMS, requestedMS))
 		}
 		return err
 	case <-b.done:
@@ -34,7 +35,7 @@ func (b *behindGateway) Truncate(space int, set string, beforeMS int64) error {
 // sweepTruncated deletes the truncated records of a namespace until ctx ends.
 func (ns *namespace) sweepTruncated(ctx context.Context) {
 	every(ctx, sweepEvery, func() {
-		for ns.SweepTruncated() && rest(ctx, sweepPause) {
+		for ns.SweepTruncated() && pause(ctx, sweepPause) {
 		}
 	})
 }

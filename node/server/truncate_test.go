@@ -15,7 +15,7 @@ import (
 
 func truncateSet(t *testing.T, n *Node, set string, beforeMS int64) {
 	t.Helper()
-	if err := (*behindGateway)(n).Truncate(0, set, beforeMS); err != nil {
+	if err := (*gatewayNode)(n).Truncate(0, set, beforeMS); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -171,7 +171,9 @@ func restoreCounter(t *testing.T, c *client.Client, key client.Key, written time
 	body, err := record.AppendBody(nil, key.Set, record.Value{}, []record.Bin{{Name: "v", Value: record.Int(100)}})
 	digest, keyErr := key.Digest()
 	done := make(chan error, 1)
-	call := &client.Call{Kind: wire.KindPut, Digest: digest, Body: wire.AppendRestored(nil, hlc.Stamp(written.UnixMilli())<<16, body), Done: func(c *client.Call) { done <- c.Err }}
+	call := &client.Call{Kind: wire.KindPut, Digest: digest,
+		Body: wire.AppendRestored(nil, hlc.Stamp(written.UnixMilli())<<16, body),
+		Done: func(c *client.Call) { done <- c.Err }}
 	if err := errors.Join(err, keyErr, c.Submit(call)); err != nil {
 		t.Fatal(err)
 	}

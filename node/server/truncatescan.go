@@ -15,7 +15,7 @@ import (
 const (
 	// maxScanTruncations bounds the truncations by scan that run at once.
 	maxScanTruncations = 16
-	// scanTruncateWait is how long the client waits for the deletes. Clients give up after 1 s.
+	// scanTruncateWait is how long the response waits for the deletes. Clients time out after 1 s.
 	scanTruncateWait = 500 * time.Millisecond
 	// scanTruncateTries bounds the scans for records whose delete failed. The pauses between
 	// them add up to three minutes.
@@ -24,8 +24,8 @@ const (
 	scanDeleteTimeout = 10 * time.Second
 )
 
-// truncateByScan truncates during a rolling upgrade, in the way of the older members: it
-// deletes the records one at a time in the background, so it is not a point in time.
+// truncateByScan truncates during a rolling upgrade, in the same way as the older members. It
+// deletes the records one at a time in the background, so the truncation is not atomic.
 func (n *Node) truncateByScan(namespace, set string, beforeMS int64) error {
 	if n.scanTruncations.Add(1) > maxScanTruncations {
 		n.scanTruncations.Add(-1)
@@ -44,14 +44,14 @@ func (n *Node) truncateByScan(namespace, set string, beforeMS int64) error {
 		defer cancel()
 		defer n.scanTruncations.Add(-1)
 		err := n.deleteSet(ctx, namespace, set, beforeMS)
-		for try := 1; err != nil && try < scanTruncateTries && rest(ctx, time.Duration(try)*time.Second); try++ {
+		for try := 1; err != nil && try < scanTruncateTries && pause(ctx, time.Duration(try)*time.Second); try++ {
 			err = n.deleteSet(ctx, namespace, set, beforeMS)
 		}
 		if err != nil {
 			n.log.Warn("not all records were truncated: truncate again", "namespace", namespace, "set", set, "err", err)
 		}
 	})
-	rest(ctx, scanTruncateWait)
+	pause(ctx, scanTruncateWait)
 	return nil
 }
 
@@ -67,22 +67,31 @@ func (n *Node) deleteSet(ctx context.Context, namespace, set string, beforeMS in
 
 // scanAndDelete deletes the records of a set that were written before the given time.
 func scanAndDelete(ctx context.Context, c *client.Client, set string, beforeMS int64) error {
-	ops := []record.Op{{Kind: record.OpIfBefore, Value: record.Int(beforeMS)}, {Kind: record.OpIfThere}, {Kind: record.OpClear}, {Kind: record.OpPrune}}
+	ops := []record.Op{
+		{Kind: record.OpIfBefore, Value: record.Int(beforeMS)},
+		{Kind: record.OpIfThere},
+		{Kind: record.OpClear},
+		{Kind: record.OpPrune},
+	}
 	var failed, corrupt atomic.Int64
 	var inFlight sync.WaitGroup
 	slots := make(chan struct{}, scanDeleteWindow)
 	err := c.Scan(ctx, set, func(r client.Record) error {
-		k := client.KeyOf("", r.Digest) // ops make no record that would need its set
+		k := client.KeyOf("", r.Digest) // the set is not needed, because ops create no record
 		slots <- struct{}{}
 		inFlight.Go(func() {
 			defer func() { <-slots }()
 			_, err := c.Operate(ctx, k, ops)
-			if err != nil && !errors.Is(err, client.ErrNotFound) && !errors.Is(err, client.ErrGeneration) { // the last was written since
+			// ErrGeneration means that the record was written after beforeMS.
+			if err != nil && !errors.Is(err, client.ErrNotFound) && !errors.Is(err, client.ErrGeneration) {
 				failed.Add(1)
 			}
 		})
 		return nil
-	}, client.WithUnreadable(0, func(client.Record) error { corrupt.Add(1); return nil }))
+	}, client.WithUnreadable(0, func(client.Record) error {
+		corrupt.Add(1)
+		return nil
+	}))
 	inFlight.Wait()
 	if n, bad := failed.Load(), corrupt.Load(); err == nil && n+bad > 0 {
 		err = fmt.Errorf("%d deletes failed, and %d records, perhaps of other sets, are corrupt on all nodes", n, bad)

@@ -24,7 +24,8 @@ func TestATTLBeyondTheLatestExpiryIsRejectedOnEveryPath(t *testing.T) {
 	for _, ttl := range []time.Duration{far + 2*time.Hour, 100 * year, 137 * year, math.MaxInt64} {
 		_, batch := own.BatchPut(t.Context(), []client.KeyBins{{Key: key, Bins: bins}}, client.WithTTL(ttl))
 		_, operate := own.Operate(t.Context(), key, []record.Op{{Kind: record.OpWrite, Bin: "v", Value: record.Int(2)}}, client.WithTTL(ttl))
-		for i, err := range []error{own.Put(t.Context(), key, bins, client.WithTTL(ttl)), own.Touch(t.Context(), key, ttl), batch, operate} {
+		for i, err := range []error{own.Put(t.Context(), key, bins, client.WithTTL(ttl)),
+			own.Touch(t.Context(), key, ttl), batch, operate} {
 			if !errors.Is(err, client.ErrTTL) || !errors.Is(err, client.ErrBadRequest) {
 				t.Errorf("call %d with a TTL of %v: %v, want ErrTTL", i, ttl, err)
 			}
@@ -34,7 +35,8 @@ func TestATTLBeyondTheLatestExpiryIsRejectedOnEveryPath(t *testing.T) {
 	policy, batchPolicy := *other.DefaultWritePolicy, as.NewBatchWritePolicy()
 	policy.Expiration = uint32(100 * year / time.Second)
 	batchPolicy.Expiration = policy.Expiration
-	for i, err := range []as.Error{other.Put(&policy, k, as.BinMap{"v": 2}), other.Touch(&policy, k), other.Add(&policy, k, as.BinMap{"v": 1})} {
+	for i, err := range []as.Error{other.Put(&policy, k, as.BinMap{"v": 2}), other.Touch(&policy, k),
+		other.Add(&policy, k, as.BinMap{"v": 1})} {
 		if err == nil || !err.Matches(types.PARAMETER_ERROR) {
 			t.Errorf("Aerospike call %d with a TTL of a century: %v, want a parameter error", i, err)
 		}

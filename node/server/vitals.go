@@ -37,7 +37,14 @@ type VitalsRecord struct {
 }
 
 func (n *Node) vitals() Vitals {
-	v := Vitals{Node: n.id.String(), Version: version.String(), CPUWaitedS: waited().Seconds(), Links: n.pulses.list(), Hottest: []VitalsRecord{}, Revoked: n.creds.RevokedSum()}
+	v := Vitals{
+		Node:       n.id.String(),
+		Version:    version.String(),
+		CPUWaitedS: waited().Seconds(),
+		Links:      n.heartbeats.list(),
+		Hottest:    []VitalsRecord{},
+		Revoked:    n.creds.RevokedSum(),
+	}
 	for _, ns := range n.namespaces {
 		if d, of, samples := ns.Hottest(); samples > 0 {
 			v.Hottest = append(v.Hottest, VitalsRecord{ns.cfg.Name, hex.EncodeToString(d[:]), of, samples})

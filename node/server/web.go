@@ -24,9 +24,9 @@ import (
 // and accepts no commands.
 type web struct {
 	ln     net.Listener
-	routes atomic.Pointer[http.ServeMux] // the probes alone while the node starts
+	routes atomic.Pointer[http.ServeMux] // holds only the probes while the node starts
 	srv    *http.Server
-	pages  http.Handler // of Config.Pages
+	pages  http.Handler // the result of Config.Pages, or nil
 }
 
 // startWeb serves the probes. It runs before the devices are opened, which can take minutes.
@@ -45,9 +45,16 @@ func (n *Node) startWeb() error {
 	})
 	n.web = &web{ln: ln}
 	n.web.routes.Store(mux)
-	n.web.srv = &http.Server{Handler: n.web, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: 10 * time.Minute, MaxHeaderBytes: 16 << 10}
+	n.web.srv = &http.Server{
+		Handler:           n.web,
+		ReadHeaderTimeout: 5 * time.Second,
+		WriteTimeout:      30 * time.Second,
+		IdleTimeout:       10 * time.Minute,
+		MaxHeaderBytes:    16 << 10,
+	}
 	n.wg.Go(func() {
-		if err := n.web.srv.Serve(fdlimit.Listener{TCPListener: ln.(*net.TCPListener), Guard: n.httpGuard()}); !errors.Is(err, http.ErrServerClosed) {
+		err := n.web.srv.Serve(fdlimit.Listener{TCPListener: ln.(*net.TCPListener), Guard: n.httpGuard()})
+		if !errors.Is(err, http.ErrServerClosed) {
 			n.cfg.Log.Error("HTTP server stopped", "err", err)
 		}
 	})
