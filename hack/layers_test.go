@@ -60,6 +60,12 @@ var layers = map[string][]string{
 	"node/gateway":         {"node/cluster", "node/internal/fdlimit", "node/internal/inflight", "node/record", "node/wire", "node/gateway/message"},
 	// the whole node, without I/O
 	"node/internal/member": {"node/retention", "node/internal/protocol/origin", "node/cluster", "node/internal/inflight", "node/hlc", "node/record", "node/wire", "node/internal/protocol/wallclock", "node/internal/protocol/heartbeat", "node/internal/protocol/membership", "node/lineage", "node/partition", "node/internal/protocol/migrate", "node/internal/protocol/txn", "node/internal/protocol/xdr", "node/client/route", "node/internal/protocol/roster", "node/storage", "node/disk", "node/internal/planted", "node/contention"},
+	// parts of node/server
+	"node/internal/throttle":    {"node/cluster", "node/timer"},
+	"node/internal/machine":     {},
+	"node/internal/readlimit":   {},
+	"node/internal/devicecheck": {"node/disk/emulate", "node/storage", "workloads/units"},
+	"node/internal/nodemeta":    {"node/cluster", "node/disk", "node/wire"},
 	// who gives it a machine, and a virtual one: see rules_test.go
 	"node/server":       {"node/...", "workloads/loopback", "workloads/units"},
 	"node/internal/sim": {"node/..."},

@@ -7,6 +7,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member"
+	"headroom/node/internal/throttle"
 )
 
 const (
@@ -88,7 +89,7 @@ func (n *Node) runChoresLocked() {
 		c.emptySweeps = 0
 	}
 	if now >= c.nextAdjust {
-		c.nextAdjust = now.Add(throttleLook - member.SweepEvery/2) // the timer is never early
+		c.nextAdjust = now.Add(throttle.Interval - member.SweepEvery/2) // the timer is never early
 		n.core.TellOthers()
 		n.updateReadiness()
 		if n.govern(&c.governor) {

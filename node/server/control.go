@@ -6,8 +6,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/member"
-	"headroom/node/linux"
+	"headroom/node/internal/machine"
 	"headroom/node/timer"
 	"headroom/node/wire"
 )
@@ -28,10 +27,10 @@ func (n *Node) post(f func(now cluster.Instant)) bool {
 
 // control is the control plane's state outside package member.
 type control struct {
-	mu         chanMutex       // held while the control plane works; guards all below, Node.meta and Node.wasBlocked
-	suspension sleep           // detects that the machine was suspended
-	planned    cluster.Instant // when the next turn is due, unless an event arrives earlier
-	alarm      *timer.Timer    // expires at planned; created before the control plane starts
+	mu         chanMutex               // held while the control plane works; guards all below, Node.meta and Node.wasBlocked
+	suspension machine.SuspendDetector // detects that the machine was suspended
+	planned    cluster.Instant         // when the next turn is due, unless an event arrives earlier
+	alarm      *timer.Timer            // expires at planned; created before the control plane starts
 }
 
 // chanMutex is a mutex made of a channel with capacity 1. The control plane holds it while it waits
@@ -102,7 +101,7 @@ func (n *Node) turnLocked(f func(now cluster.Instant)) {
 // detectPauseLocked notifies the control plane if the machine was suspended or the process was paused.
 func (n *Node) detectPauseLocked() {
 	read, wall := host{n}.Clocks()
-	if n.control.suspension.look() {
+	if n.control.suspension.Check() {
 		n.core.Resumed()
 		n.log.Warn("the machine was suspended; waiting for the others to confirm this node")
 	}
@@ -142,26 +141,4 @@ func (n *Node) receiveHeartbeat(payload []byte, from net.Addr) {
 	if deliver(n.mono()) < n.control.planned {
 		n.post(func(cluster.Instant) {}) // an empty event triggers an earlier turn
 	}
-}
-
-// sleep detects that the machine was suspended. The monotonic clock stops during a suspension,
-// so an expired lease would appear valid.
-type sleep struct {
-	ahead time.Duration // upper bound of the boot clock's lead over the monotonic clock; zero if unknown
-}
-
-// look reports whether the machine was suspended since the last call.
-func (s *sleep) look() bool {
-	before, boot, after := linux.Monotonic(), linux.Boottime(), linux.Monotonic()
-	return boot != 0 && s.slept(boot-after, boot-before)
-}
-
-// slept takes the lower and upper bounds of the offset between the clocks. The bounds differ if
-// the process was preempted between the readings.
-func (s *sleep) slept(lower, upper time.Duration) bool {
-	was := s.ahead != 0 && lower-s.ahead > member.SleepLimit
-	if was || s.ahead == 0 || upper < s.ahead {
-		s.ahead = max(upper, 1)
-	}
-	return was
 }

@@ -12,6 +12,7 @@ import (
 
 	"headroom/node/client"
 	"headroom/node/disk"
+	"headroom/node/internal/nodemeta"
 	"headroom/node/record"
 )
 
@@ -136,7 +137,7 @@ func TestAHungDataDirDoesNotBlockAQuorum(t *testing.T) {
 		if _, err := b.nodes[1].Quiesce(true); err != nil { // causes a view change
 			t.Fatal(err)
 		}
-		b.awaitContinuesWithout(3, metaName)
+		b.awaitContinuesWithout(3, nodemeta.FileName)
 		b.check(30, same)
 		f.thaw()
 		b.await("the node's return", func() bool { return b.redundant() && b.open("default") })

@@ -16,15 +16,13 @@ import (
 	"headroom/node/disk/class"
 	"headroom/node/disk/emulate"
 	"headroom/node/hlc"
+	"headroom/node/internal/devicecheck"
 	"headroom/node/record"
 	"headroom/node/sizing"
 	"headroom/node/storage"
 )
 
-const (
-	defaultDeviceSize    = 1 << 30
-	defaultDeviceTimeout = 10 * time.Second
-)
+const defaultDeviceTimeout = 10 * time.Second
 
 // openStore opens a namespace's engine, with its devices if it has any.
 func (n *Node) openStore(ns *namespace) error {
@@ -135,7 +133,7 @@ func openDevice(path string, size int64) (disk.Device, error) {
 	info, err := os.Stat(file)
 	empty := errors.Is(err, fs.ErrNotExist) || err == nil && info.Mode().IsRegular() && info.Size() == 0
 	if empty && size == 0 {
-		size = defaultDeviceSize
+		size = devicecheck.DefaultSize
 	}
 	return emulate.OpenPath(path, size)
 }

@@ -125,8 +125,8 @@ func (c *Config) clientUsers() (map[string]string, error) {
 		}
 		name, password, ok := strings.Cut(line, ":")
 		if !ok || name == "" || password == "" || len(password) > 72 {
-			return nil,
-				fmt.Errorf("client-protocol-users: %s:%d: expected NAME:PASSWORD, with a password of at most 72 bytes", c.ClientProtocolUsers, i+1)
+			return nil, fmt.Errorf("client-protocol-users: %s:%d: expected NAME:PASSWORD, with a password of at most 72 bytes",
+				c.ClientProtocolUsers, i+1)
 		}
 		users[name] = password
 	}

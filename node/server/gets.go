@@ -7,6 +7,7 @@ import (
 
 	"headroom/node/contention"
 	"headroom/node/internal/member"
+	"headroom/node/internal/readlimit"
 	"headroom/node/storage"
 )
 
@@ -59,9 +60,9 @@ func (r *readers) queueGet(e *storage.Engine, g *member.Get) bool {
 
 // serveGet reads the record of one get and sends the response.
 func (r *readers) serveGet(e *storage.Engine, g *member.Get) {
-	if g.Begin(r.inTime) {
+	if g.Begin(r.readTime.InTime) {
 		g.Found(e.Get(g.Digest(), nil))
-		r.took(g.Elapsed())
+		r.readTime.Record(g.Elapsed())
 	}
 	g.Done()
 }
@@ -70,7 +71,7 @@ func (r *readers) serveGet(e *storage.Engine, g *member.Get) {
 // queued gets with one system call, and sends the responses to a batch of completed reads with
 // one write for each connection.
 type stream struct {
-	readTime // separate for each stream, so that streams share no cache line
+	readTime readlimit.Estimate // separate for each stream, so that streams share no cache line
 	gets     chan *member.Get
 	running  atomic.Pointer[storage.Reader] // publishes reader to other goroutines; nil unless run is running
 
@@ -120,7 +121,7 @@ func (s *stream) fill(ctx context.Context) bool {
 }
 
 func (s *stream) begin(g *member.Get) {
-	if g.Begin(s.inTime) {
+	if g.Begin(s.readTime.InTime) {
 		s.reader.Get(g.Digest(), g, s.done)
 	}
 }
@@ -132,7 +133,7 @@ func (s *stream) idle() bool {
 
 func (s *stream) done(a *storage.Answer) {
 	g := a.Tag.(*member.Get)
-	s.took(g.Elapsed())
+	s.readTime.Record(g.Elapsed())
 	g.Found(a.Meta, a.Body, a.Found)
 	if c, ok := g.DoneBuffered().(*conn); ok {
 		s.buffered++

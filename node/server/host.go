@@ -7,6 +7,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member"
+	"headroom/node/internal/nodemeta"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/storage"
@@ -96,7 +97,7 @@ func (h host) Persist(st *membership.State, durable bool) bool {
 	if h.n.cfg.DataDir == "" || !durable {
 		return true
 	}
-	return h.n.retryUntilStored(func() error { return storeMeta(h.n.dir.guard, m) })
+	return h.n.retryUntilStored(func() error { return nodemeta.Store(h.n.dir.guard, m) })
 }
 
 func (h host) KeepNow(s *member.Space) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/machine"
 	"headroom/node/internal/member"
 	"headroom/node/transport"
 	"headroom/node/transport/certs"
@@ -261,7 +262,7 @@ func (l *shipper) Wake() { signal(l.wake) }
 
 // Waited implements member.LinkHost.
 func (l *shipper) Waited() time.Duration {
-	return waited() / time.Duration(runtime.GOMAXPROCS(0))
+	return machine.RunQueueTime() / time.Duration(runtime.GOMAXPROCS(0))
 }
 
 // logState logs changes of the link's state.

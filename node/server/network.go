@@ -1,15 +1,6 @@
 package server
 
-import (
-	"net"
-	"os"
-	"path/filepath"
-	"slices"
-	"strconv"
-	"strings"
-
-	"headroom/node/transport"
-)
+import "headroom/node/transport"
 
 // StatusNetwork describes the node's socket and network interface. The counters are cumulative.
 // Unknown values are zero.
@@ -42,86 +33,9 @@ type StatusHang struct {
 	AgoS  float64 `json:"ago_s"` // seconds since the last connection was closed
 }
 
-// link is the interface of the node's port, found once at the start.
-type link struct {
-	name     string
-	bitsPerS int64
-}
-
-// netDir is where Linux describes network interfaces.
-const netDir = "/sys/class/net"
-
-// findLink returns the interface that has the IP address of host:port, or the zero value.
-func findLink(addr string) link {
-	host, _, err := net.SplitHostPort(addr)
-	if err != nil {
-		return link{}
-	}
-	ip := net.ParseIP(host)
-	list, err := net.Interfaces()
-	if err != nil || ip == nil {
-		return link{}
-	}
-	for _, i := range list {
-		own, _ := i.Addrs() // an interface that has disappeared has no addresses
-		for _, a := range own {
-			n, ok := a.(*net.IPNet)
-			if ok && (n.IP.Equal(ip) || ip.IsLoopback() && n.IP.IsLoopback()) {
-				return link{i.Name, linkSpeed(netDir, i.Name)}
-			}
-		}
-	}
-	return link{}
-}
-
-// madeUp lists the drivers of virtual interfaces. They report a nominal speed that is unrelated
-// to the hardware.
-var madeUp = []string{"virtio_net", "vmxnet3", "xen_netfront", "vif", "hv_netvsc", "e1000", "8139cp", "ena", "gve"}
-
-// maxStacked limits the depth of stacked interfaces. A VLAN on a bond of cards has depth three.
-const maxStacked = 8
-
-// linkSpeed returns the bits per second of a link that has a network card, else 0.
-// A veth pair reports 10 Gbit/s and a tunnel 10 Mbit/s, but neither has a speed.
-// dir is netDir, or another one in tests.
-func linkSpeed(dir, name string) int64 {
-	if !hasCard(dir, name, maxStacked) {
-		return 0
-	}
-	return max(0, figure(dir, name, "speed")) * 1e6
-}
-
-// hasCard reports whether an interface is a network card, or is built only on cards, like a bond
-// or a VLAN.
-func hasCard(dir, name string, depth int) bool {
-	if driver, err := filepath.EvalSymlinks(filepath.Join(dir, name, "device", "driver")); err == nil {
-		return !slices.Contains(madeUp, filepath.Base(driver))
-	}
-	below, _ := filepath.Glob(filepath.Join(dir, name, "lower_*")) // fails for a malformed pattern only
-	for _, l := range below {
-		if depth == 0 || !hasCard(dir, strings.TrimPrefix(filepath.Base(l), "lower_"), depth-1) {
-			return false
-		}
-	}
-	return len(below) > 0
-}
-
-// figure reads a numeric attribute of an interface. It returns 0 if there is none.
-func figure(dir, name, file string) int64 {
-	text, err := os.ReadFile(filepath.Join(dir, name, file))
-	if err != nil {
-		return 0
-	}
-	v, _ := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
-	return v
-}
-
 func (n *Node) statusNetwork() StatusNetwork {
-	s := StatusNetwork{Interface: n.link.name, BitsPerS: n.link.bitsPerS, Refused: n.ep.Stats().Backpressure.Load()}
-	if s.Interface != "" {
-		s.SentBytes = uint64(figure(netDir, s.Interface, "statistics/tx_bytes"))
-		s.ReceivedBytes = uint64(figure(netDir, s.Interface, "statistics/rx_bytes"))
-	}
+	s := StatusNetwork{Interface: n.nic.Name, BitsPerS: n.nic.BitsPerS, Refused: n.ep.Stats().Backpressure.Load()}
+	s.SentBytes, s.ReceivedBytes = n.nic.Traffic()
 	s.RejectedConns = n.shortage.rejected.Load() + n.ep.Stats().OverLimit.Load()
 	if n.shortage.isRecent() {
 		s.ExhaustedFileLimit = fileLimit()

@@ -35,8 +35,11 @@ import (
 	"headroom/node/disk"
 	"headroom/node/gateway"
 	"headroom/node/internal/inflight"
+	"headroom/node/internal/machine"
 	"headroom/node/internal/member"
+	"headroom/node/internal/nodemeta"
 	"headroom/node/internal/protocol/membership"
+	"headroom/node/internal/throttle"
 	"headroom/node/linux"
 	"headroom/node/transport"
 	"headroom/node/transport/certs"
@@ -90,7 +93,7 @@ type networkState struct {
 	multicast   *transport.Multicast // nil unless configured
 	gateway     *gateway.Gateway     // nil unless configured
 	web         *web                 // nil if HTTP is off
-	link        link                 // the network interface of the endpoint
+	nic         machine.Interface    // the network interface of the endpoint
 	creds       certs.Credentials
 	revocations *revocationSync
 	inbound     inboundConns
@@ -117,7 +120,7 @@ type controlState struct {
 	mapNow        chan struct{}                  // capacity 1: clients need it without delay
 
 	// Only the control plane uses the remaining fields.
-	meta       meta
+	meta       nodemeta.Meta
 	wasBlocked bool // the control plane was blocked on the data-dir
 	pulseBuf   [wire.MaxPulse]byte
 }
@@ -140,6 +143,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n.mapNow = make(chan struct{}, 1)
 	n.revocations = newRevocationSync()
 	n.control.mu = make(chanMutex, 1)
+	n.control.suspension.Limit = member.SleepLimit
 	n.guardDataDir()
 	n.dir.guard.AbandonWhen(ctx.Done())
 	if err := n.dir.guard.Do(".", func() error { return Check(cfg) }); err != nil {
@@ -187,27 +191,27 @@ func (n *Node) loadIdentity() error {
 		}
 		// Without stored metadata, the clock makes incarnations unique.
 		n.inc = cluster.Incarnation(time.Now().UnixNano())
-		n.meta = meta{Node: n.id, Inc: n.inc}
+		n.meta = nodemeta.Meta{Node: n.id, Inc: n.inc}
 		return nil
 	}
 	if n.lock, err = disk.Guarded(n.dir.guard, lockName, func() (*os.File, error) { return lockDir(n.cfg.DataDir) }); err != nil {
 		return err
 	}
-	m, err := disk.Guarded(n.dir.guard, metaName, func() (*meta, error) { return n.cfg.storedMeta(n.id) })
+	m, err := disk.Guarded(n.dir.guard, nodemeta.FileName, func() (*nodemeta.Meta, error) { return n.cfg.storedMeta(n.id) })
 	switch {
 	case err != nil:
 		return err
 	case m == nil:
 		// The directory may have been wiped while other nodes remember this node's incarnations.
 		// They would treat a smaller one as a delayed packet, so the clock supplies a greater one.
-		m = &meta{Node: n.id, Inc: cluster.Incarnation(time.Now().UnixNano())}
+		m = &nodemeta.Meta{Node: n.id, Inc: cluster.Incarnation(time.Now().UnixNano())}
 		if n.id == 0 {
 			m.Node = randomID()
 		}
 	}
 	m.Inc = nextIncarnation(m.Inc)
 	n.id, n.inc, n.meta = m.Node, m.Inc, *m
-	return storeMeta(n.dir.guard, m)
+	return nodemeta.Store(n.dir.guard, m)
 }
 
 // nextIncarnation returns an incarnation greater than last. Its low 16 bits are random, so that a
@@ -310,8 +314,8 @@ func (n *Node) listen() error {
 	if n.addr == "" {
 		n.addr = n.ep.Addr().String()
 	}
-	if n.link = findLink(n.addr); n.link.name == "" { // addr is a name, or another machine's address
-		n.link = findLink(n.ep.Addr().String())
+	if n.nic = machine.FindInterface(n.addr); n.nic.Name == "" { // addr is a name, or another machine's address
+		n.nic = machine.FindInterface(n.ep.Addr().String())
 	}
 	n.mesh = transport.NewMesh(n.ep)
 	if n.cfg.Multicast != "" {
@@ -359,15 +363,14 @@ func (n *Node) startLoops() {
 	n.cancel, n.done = cancel, ctx.Done()
 	n.dir.guard.AbandonWhen(n.done)
 	n.chores.timer = time.NewTimer(member.SweepEvery)
-	wake := &n.chores.governor.wake
-	wake.timer, wake.now = newAlarm(n.cfg.PacketConn != nil), n.mono
+	n.chores.governor.wake = throttle.NewWakeSampler(newAlarm(n.cfg.PacketConn != nil), n.mono)
 	n.control.alarm = newAlarm(n.cfg.PacketConn != nil)
 	_ = n.control.alarm.Arm(0) // for the first turn
 	n.wg.Go(func() { n.runAlarms(ctx) })
 	n.wg.Go(func() { n.runEvents(ctx) })
 	n.wg.Go(func() { n.pushMaps(ctx) })
 	n.wg.Go(func() { n.runChores(ctx) })
-	n.wg.Go(func() { wake.run(ctx) })
+	n.wg.Go(func() { n.chores.governor.wake.Run(ctx) })
 	n.wg.Go(func() { n.reap(ctx) })
 	n.wg.Go(func() { n.watchCapacity(ctx) })
 	n.wg.Go(func() { n.renewCertificates(ctx) })

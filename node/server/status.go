@@ -3,13 +3,13 @@ package server
 import (
 	"cmp"
 	"runtime"
-	"runtime/metrics"
 	"slices"
 	"strings"
 	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/disk/emulate"
+	"headroom/node/internal/machine"
 	"headroom/node/internal/member"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/txn"
@@ -423,11 +423,11 @@ func (n *Node) statusProcess() StatusProcess {
 		Cores:       n.usable.Cores,
 		MemoryBytes: n.usable.Memory,
 		Goroutines:  runtime.NumGoroutine(),
-		HeapBytes:   heapBytes(),
-		RSSBytes:    residentBytes(),
-		CPUS:        cpuTime().Seconds(),
+		HeapBytes:   machine.HeapBytes(),
+		RSSBytes:    machine.ResidentBytes(),
+		CPUS:        machine.CPUTime().Seconds(),
 		Version:     version.String(),
-		CPUModel:    cpuModel(),
+		CPUModel:    machine.CPUModel(),
 	}
 }
 
@@ -551,17 +551,6 @@ func recordBytes(st storage.Stats, devices []storage.DeviceStats) int64 {
 		bytes += d.UsedBytes
 	}
 	return max(bytes, 0)
-}
-
-// heapBytes reads the size of the Go heap's objects. Status is polled ten times a
-// second, and runtime.ReadMemStats would stop all goroutines each time.
-func heapBytes() uint64 {
-	sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
-	metrics.Read(sample)
-	if sample[0].Value.Kind() != metrics.KindUint64 {
-		return 0
-	}
-	return sample[0].Value.Uint64()
 }
 
 // countOwners counts, for each member, the partitions that it masters and the replicas that the

@@ -106,14 +106,13 @@ func (l *shipper) describe(st *member.LinkState) StatusShipping {
 	case st.Number == 0:
 		s.State, s.Why = linkCut, cmp.Or(why, "no node of the remote cluster has responded yet")
 	case st.Refused:
-		s.State, s.Why = linkRefused,
-			fmt.Sprintf("the remote cluster rejects cluster number %d: add it to xdr-accept there, and use credentials created for that number", l.n.cfg.Number)
+		s.State, s.Why = linkRefused, fmt.Sprintf("the remote cluster rejects cluster number %d: add it to xdr-accept there, and use credentials created for that number",
+			l.n.cfg.Number)
 	case !accepted:
-		s.State, s.Why = linkRefused,
-			"the remote cluster accepts no namespace of this link: compare namespaces in xdr here with xdr-accept there"
+		s.State, s.Why = linkRefused, "the remote cluster accepts no namespace of this link: compare namespaces in xdr here with xdr-accept there"
 	case missing > 0:
-		s.State, s.Why = linkBehind,
-			fmt.Sprintf("%d nodes of the remote cluster are unreachable at their advertised addresses and receive no changes: %s", missing, why)
+		s.State, s.Why = linkBehind, fmt.Sprintf("%d nodes of the remote cluster are unreachable at their advertised addresses and receive no changes: %s",
+			missing, why)
 	case l.n.state() != "serving":
 		s.State, s.Why = linkBehind, "this node is "+l.n.state()
 	case behind > 0 || s.LagMS > behindAfter.Milliseconds():

@@ -1,4 +1,8 @@
-package server
+// Package throttle adapts a node's migration rate to the latency that its clients see. The caller
+// measures the node and applies the rate; Controller states the invariants.
+//
+// Start reading at Controller.Adjust.
+package throttle
 
 import (
 	"math"
@@ -6,16 +10,16 @@ import (
 )
 
 const (
-	// throttleLook is the interval at which the migration rate is adjusted.
-	throttleLook = 100 * time.Millisecond
-	// floorRate is the lowest adaptive rate in bytes per second, so that migrations always
+	// Interval is the interval at which the migration rate is adjusted.
+	Interval = 100 * time.Millisecond
+	// FloorRate is the lowest adaptive rate in bytes per second, so that migrations always
 	// finish. It restores 1 million records of 100 bytes within 10 s after the loss of one of
 	// four nodes (three masters send 25 MB each).
-	floorRate = 5 << 19
-	// A node has clients if it handles activeRequests within activeWindow. Health checks stay
+	FloorRate = 5 << 19
+	// A node has clients if it handles activeRequests within ActiveWindow. Health checks stay
 	// below that.
 	activeRequests = 10
-	activeWindow   = time.Second
+	ActiveWindow   = time.Second
 
 	// rateUp is the growth per adjustment while clients are unaffected: tenfold in 2.4 s.
 	// rateDown is the reduction when they suffer.
@@ -42,31 +46,37 @@ const (
 
 // The latencies that the throttle watches.
 const (
-	// writeLatency lasts until the replicas have acknowledged, so it also shows their load.
-	writeLatency = iota
-	// readLatency includes the wait for a device.
-	readLatency
-	// wakeLatency is the time that an arriving request waits for a CPU before the node reads it.
+	// WriteLatency lasts until the replicas have acknowledged, so it also shows their load.
+	WriteLatency = iota
+	// ReadLatency includes the wait for a device.
+	ReadLatency
+	// WakeLatency is the time that an arriving request waits for a CPU before the node reads it.
 	// The other two latencies begin after that wait.
-	wakeLatency
+	WakeLatency
 	numLatencies
 )
 
-// loadSample describes a node's work during one interval.
-type loadSample struct {
-	elapsed   time.Duration       // the length of the interval
-	migrating bool                // whether the node has partitions to send
-	sentBytes uint64              // the bytes that its migrations moved
-	requests  uint64              // the client requests that it handled, as master or as replica
-	latencies [numLatencies]Timed // the latencies that were measured
+// Timing is a count of measurements and their total duration.
+type Timing struct {
+	Count uint64
+	SumNS int64
 }
 
-// throttle is the controller of the adaptive migration rate. It has no clock and no lock, and the
+// Sample describes a node's work during one interval.
+type Sample struct {
+	Elapsed   time.Duration        // the length of the interval
+	Migrating bool                 // whether the node has partitions to send
+	SentBytes uint64               // the bytes that its migrations moved
+	Requests  uint64               // the client requests that it handled, as master or as replica
+	Latencies [numLatencies]Timing // the latencies that were measured
+}
+
+// Controller computes the adaptive migration rate. It has no clock and no lock, and the
 // zero value is ready to use.
 //
-// Invariants: without clients, the rate is unlimited. With clients, it is at least floorRate, and
+// Invariants: without clients, the rate is unlimited. With clients, it is at least FloorRate, and
 // it is reduced only when a latency exceeds its baseline by more than the tolerance.
-type throttle struct {
+type Controller struct {
 	// rate is the limit in bytes per second, or +Inf for none.
 	rate float64
 	// hasClients reports whether the last complete window reached activeRequests.
@@ -78,26 +88,26 @@ type throttle struct {
 	latencies [numLatencies]latencyTracker
 }
 
-// adjust processes the sample of one interval, and returns the rate for the next interval.
-func (t *throttle) adjust(s loadSample) float64 {
+// Adjust processes the sample of one interval, and returns the rate for the next interval.
+func (t *Controller) Adjust(s Sample) float64 {
 	t.detectClients(s)
-	// At floorRate, migration costs little. A latency that stays high then has another cause, such
+	// At FloorRate, migration costs little. A latency that stays high then has another cause, such
 	// as the clients of a lost node, and becomes the new baseline.
-	undisturbed := !s.migrating || t.rate <= floorRate
+	undisturbed := !s.Migrating || t.rate <= FloorRate
 	suffering, unaffected := false, true
 	for i := range t.latencies {
 		l := &t.latencies[i]
-		if l.add(s.latencies[i], s.elapsed, undisturbed) && l.excess > 1 {
+		if l.add(s.Latencies[i], s.Elapsed, undisturbed) && l.excess > 1 {
 			suffering = true
 		}
 		unaffected = unaffected && l.excess < growBelow
 	}
-	sent := float64(s.sentBytes) / max(s.elapsed, time.Millisecond).Seconds()
+	sent := float64(s.SentBytes) / max(s.Elapsed, time.Millisecond).Seconds()
 	switch {
 	case !t.hasClients:
 		t.rate = math.Inf(1)
-	case !s.migrating:
-		t.rate = floorRate
+	case !s.Migrating:
+		t.rate = FloorRate
 	case suffering:
 		t.rate = min(t.rate, sent) * rateDown
 	case unaffected:
@@ -105,15 +115,18 @@ func (t *throttle) adjust(s loadSample) float64 {
 	default:
 		t.rate = min(t.rate, sent*maxLead)
 	}
-	t.rate = max(t.rate, floorRate)
+	t.rate = max(t.rate, FloorRate)
 	return t.rate
 }
 
+// Rate returns the result of the last call of Adjust.
+func (t *Controller) Rate() float64 { return t.rate }
+
 // detectClients updates hasClients. Arriving clients are noticed at once, and their absence
-// after activeWindow.
-func (t *throttle) detectClients(s loadSample) {
-	t.requests, t.window = t.requests+s.requests, t.window+s.elapsed
-	if t.requests >= activeRequests || t.window >= activeWindow {
+// after ActiveWindow.
+func (t *Controller) detectClients(s Sample) {
+	t.requests, t.window = t.requests+s.Requests, t.window+s.Elapsed
+	if t.requests >= activeRequests || t.window >= ActiveWindow {
 		t.hasClients, t.requests, t.window = t.requests >= activeRequests, 0, 0
 	}
 }
@@ -122,11 +135,11 @@ func (t *throttle) detectClients(s loadSample) {
 type latencyTracker struct {
 	// pending holds the samples that are too few for a mean so far, and age is the time since the
 	// last mean.
-	pending Timed
+	pending Timing
 	age     time.Duration
 	// baseline is a moving average of the undisturbed means, and means is their number, up to
 	// baselineMeans. The baseline is zero until one is known, which makes the throttle fall to
-	// floorRate and measure it.
+	// FloorRate and measure it.
 	baseline time.Duration
 	means    int
 	// excess is the last mean's distance above the baseline, as a fraction of the tolerance. It
@@ -136,7 +149,7 @@ type latencyTracker struct {
 
 // add takes the samples of an interval, and reports whether they complete a new mean. If
 // undisturbed is set, that mean also updates the baseline.
-func (l *latencyTracker) add(samples Timed, elapsed time.Duration, undisturbed bool) bool {
+func (l *latencyTracker) add(samples Timing, elapsed time.Duration, undisturbed bool) bool {
 	l.pending.Count += samples.Count
 	l.pending.SumNS += samples.SumNS
 	if l.age += elapsed; l.age > staleAfter {
@@ -146,7 +159,7 @@ func (l *latencyTracker) add(samples Timed, elapsed time.Duration, undisturbed b
 		return false
 	}
 	mean := time.Duration(l.pending.SumNS / int64(l.pending.Count))
-	l.pending, l.age = Timed{}, 0
+	l.pending, l.age = Timing{}, 0
 	if undisturbed {
 		l.learn(mean)
 	}

@@ -1,4 +1,4 @@
-package server
+package readlimit
 
 import (
 	"testing"
@@ -6,18 +6,18 @@ import (
 )
 
 func TestAReadThatCannotEndInTimeIsNotBegun(t *testing.T) {
-	r := newReaders(1)
-	if !r.inTime(time.Millisecond) {
+	var r Estimate
+	if !r.InTime(time.Millisecond) {
 		t.Error("refused although no read was timed yet")
 	}
 	for range 100 {
-		r.took(100 * time.Millisecond)
+		r.Record(100 * time.Millisecond)
 	}
-	if r.inTime(50*time.Millisecond) || !r.inTime(200*time.Millisecond) {
+	if r.InTime(50*time.Millisecond) || !r.InTime(200*time.Millisecond) {
 		t.Error("want a read with 50 ms left refused, one with 200 ms begun, where reads take 100 ms")
 	}
 	tries := 0
-	for ; !r.inTime(time.Millisecond); tries++ {
+	for ; !r.InTime(time.Millisecond); tries++ {
 		if tries == 1000 {
 			t.Fatal("a device that was slow once is never tried again")
 		}
@@ -27,16 +27,16 @@ func TestAReadThatCannotEndInTimeIsNotBegun(t *testing.T) {
 func TestMigrationsReadInParallelUnlessTheDeviceIsCongested(t *testing.T) {
 	f := func(fast, slow time.Duration, least, most int) {
 		t.Helper()
-		b := newReadBudget()
+		b := NewBudget()
 		for i := range 400 {
-			b.take()
-			b.give(1, []time.Duration{fast, fast, slow}[i%3])
+			b.Acquire()
+			b.Release(1, []time.Duration{fast, fast, slow}[i%3])
 		}
-		if got := int(b.most); got < least || got > most {
+		if got := int(b.slots); got < least || got > most {
 			t.Errorf("reads of %v and %v: %d in flight, want %d to %d", fast, slow, got, least, most)
 		}
 	}
-	f(30*time.Microsecond, 200*time.Microsecond, bulkReaders, bulkReaders)
+	f(30*time.Microsecond, 200*time.Microsecond, MaxReads, MaxReads)
 	f(100*time.Microsecond, 2*time.Millisecond, 1, 2)
 	f(8*time.Millisecond, 30*time.Millisecond, 1, 2)
 }

@@ -1,4 +1,4 @@
-package server
+package throttle
 
 import (
 	"math"
@@ -9,7 +9,7 @@ import (
 
 // modelNode is a node whose latencies are a function of its migration rate.
 type modelNode struct {
-	throttle
+	Controller
 	capacity float64 // the bytes per second that it sends without a limit
 	requests uint64  // per interval
 	// latency returns one of the latencies while the node sends at a rate; zero means no samples.
@@ -18,19 +18,19 @@ type modelNode struct {
 
 // run simulates some seconds, and returns the mean rate at which the node sent.
 func (m *modelNode) run(seconds int, migrating bool) (mean float64) {
-	steps := seconds * int(time.Second/throttleLook)
+	steps := seconds * int(time.Second/Interval)
 	for range steps {
-		s, sent := loadSample{elapsed: throttleLook, migrating: migrating, requests: m.requests}, 0.0
+		s, sent := Sample{Elapsed: Interval, Migrating: migrating, Requests: m.requests}, 0.0
 		if migrating {
 			sent = min(m.rate, m.capacity)
 		}
-		s.sentBytes = uint64(sent * throttleLook.Seconds())
-		for kind := range s.latencies {
+		s.SentBytes = uint64(sent * Interval.Seconds())
+		for kind := range s.Latencies {
 			if d := m.latency(kind, sent); d > 0 {
-				s.latencies[kind] = Timed{Count: 10, SumNS: 10 * int64(d)}
+				s.Latencies[kind] = Timing{Count: 10, SumNS: 10 * int64(d)}
 			}
 		}
-		m.adjust(s)
+		m.Adjust(s)
 		mean += sent / float64(steps)
 	}
 	return mean
@@ -48,7 +48,7 @@ func TestWithoutClientsMigrationIsNotLimitedHoweverBusyTheMachineIs(t *testing.T
 		t.Errorf("%.0f B/s in the first second, want %.0f", got, m.capacity)
 	}
 	for i := range 100 { // a health check five times a second
-		if got := m.adjust(loadSample{elapsed: throttleLook, migrating: true, requests: uint64(i % 2)}); !math.IsInf(got, 1) {
+		if got := m.Adjust(Sample{Elapsed: Interval, Migrating: true, Requests: uint64(i % 2)}); !math.IsInf(got, 1) {
 			t.Fatalf("health checks limit the rate to %.0f B/s", got)
 		}
 	}
@@ -60,7 +60,7 @@ func TestUnaffectedClientsDoNotHoldMigrationBack(t *testing.T) {
 		return 2*time.Millisecond + time.Duration(random.Int64N(int64(400*time.Microsecond))) // always late, and noisy
 	}}
 	m.run(5, false)
-	if got := m.run(1, true); got > 2*floorRate {
+	if got := m.run(1, true); got > 2*FloorRate {
 		t.Errorf("%.0f B/s in the first second, want a start near the floor", got)
 	}
 	m.run(5, true)
@@ -115,7 +115,7 @@ func TestALatencyThatMigrationDoesNotCauseBecomesTheBaseline(t *testing.T) {
 	m := modelNode{capacity: 100e6, requests: 100, latency: constantLatency(300 * time.Microsecond)}
 	m.run(5, false)
 	m.latency = constantLatency(3 * time.Millisecond) // the clients of the lost node have arrived
-	if got := m.run(2, true); math.Abs(got-floorRate) > 1 {
+	if got := m.run(2, true); math.Abs(got-FloorRate) > 1 {
 		t.Errorf("%.0f B/s while clients suffer, want the floor", got)
 	}
 	m.run(15, true)
@@ -127,10 +127,10 @@ func TestALatencyThatMigrationDoesNotCauseBecomesTheBaseline(t *testing.T) {
 func TestAFailoverStallDoesNotRaiseTheBaseline(t *testing.T) {
 	var l latencyTracker
 	for range 50 {
-		l.add(Timed{Count: 10, SumNS: int64(10 * time.Millisecond)}, throttleLook, true)
+		l.add(Timing{Count: 10, SumNS: int64(10 * time.Millisecond)}, Interval, true)
 	}
-	l.add(Timed{Count: 10, SumNS: int64(2 * time.Second)}, throttleLook, true)
-	if l.add(Timed{Count: 10, SumNS: int64(20 * time.Millisecond)}, throttleLook, false); l.excess <= 1 {
+	l.add(Timing{Count: 10, SumNS: int64(2 * time.Second)}, Interval, true)
+	if l.add(Timing{Count: 10, SumNS: int64(20 * time.Millisecond)}, Interval, false); l.excess <= 1 {
 		t.Errorf("twice the usual latency uses %.2f of the tolerance, with a baseline of %v", l.excess, l.baseline)
 	}
 }
@@ -145,26 +145,4 @@ func TestTheBaselineOfABulkLoadIsSoonForgotten(t *testing.T) {
 	if got := m.run(10, true); got > 15e6 {
 		t.Errorf("%.0f B/s with clients that suffer above 10 MB/s", got)
 	}
-}
-
-// governed returns the throttle's rate, and the number of wake latency samples so far.
-func governed(n *Node) (rate float64, wakes uint64) {
-	n.chores.mu.Lock()
-	defer n.chores.mu.Unlock()
-	return n.chores.governor.rate, n.chores.governor.wake.total().Count
-}
-
-func TestANodeLimitsMigrationAndSamplesOnlyWhileItHasClients(t *testing.T) {
-	inBubble(t, 3, func(b *bubble) {
-		b.fill(600)
-		if rate, wakes := governed(b.nodes[1]); rate != floorRate || wakes == 0 {
-			t.Errorf("with clients: %.0f B/s and %d samples, want the floor and some", rate, wakes)
-		}
-		time.Sleep(3 * activeWindow)
-		_, before := governed(b.nodes[1])
-		time.Sleep(time.Second)
-		if rate, wakes := governed(b.nodes[1]); !math.IsInf(rate, 1) || wakes != before {
-			t.Errorf("without clients: %.0f B/s and %d further samples, want no limit and none", rate, wakes-before)
-		}
-	})
 }

@@ -1,0 +1,170 @@
+// Package devicecheck checks a device against a namespace's configuration before the storage engine
+// opens it. It never creates or changes a file.
+//
+// Start reading at Config.Check.
+package devicecheck
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"headroom/node/disk/emulate"
+	"headroom/node/storage"
+	"headroom/workloads/units"
+)
+
+// DefaultSize is the size in bytes of a new device file for which none is configured.
+const DefaultSize = 1 << 30
+
+// Config holds the settings that a device must match. Zero means the default.
+type Config struct {
+	Size       int64 // the device size in bytes
+	WriteBlock int   // the size of a write block in bytes
+}
+
+// Check returns an error if the device at path does not match c. The error is a *MissingError if
+// the device cannot be opened. The identity is equal for all paths that lead to the same device,
+// and empty for an emulated device in memory.
+func (c Config) Check(path string) (identity string, err error) {
+	d, err := c.find(path)
+	if err != nil {
+		return "", err
+	}
+	return d.identity, c.fits(&d)
+}
+
+// device describes a device before it is opened.
+type device struct {
+	path     string        // the path as configured
+	file     string        // the backing file; empty for an emulated device in memory
+	identity string        // equal for all paths that lead to the same device
+	size     int64         // the current size in bytes
+	block    bool          // whether it is a block device
+	made     *storage.Made // the parameters with which it was formatted; nil if it is blank
+}
+
+// MissingError is the error of a device that cannot be opened.
+type MissingError struct{ err error }
+
+// Error implements error.
+func (e *MissingError) Error() string { return e.err.Error() }
+
+// Unwrap returns the cause.
+func (e *MissingError) Unwrap() error { return e.err }
+
+// find resolves a device's path and inspects the device.
+func (c Config) find(path string) (device, error) {
+	d := device{path: path, file: path}
+	if strings.HasPrefix(path, emulate.Prefix) {
+		s, err := emulate.ParseSpec(path)
+		if err != nil {
+			return d, err
+		}
+		if _, d.size, err = s.Look(c.Size); err != nil || d.size > 0 {
+			d.file = ""
+			return d, err
+		}
+		d.file = s.Backing
+	}
+	return d, d.inspect()
+}
+
+// inspect reads the identity, size and format of the backing file.
+func (d *device) inspect() error {
+	info, err := os.Stat(d.file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return d.identifyNew()
+	}
+	if err != nil {
+		return &MissingError{err}
+	}
+	st, _ := info.Sys().(*syscall.Stat_t) // present on all Unix systems
+	switch mode := info.Mode(); {
+	case mode.IsRegular():
+		d.identity = fmt.Sprintf("file %d:%d", st.Dev, st.Ino)
+	case mode&os.ModeDevice != 0 && mode&os.ModeCharDevice == 0:
+		d.identity, d.block = fmt.Sprintf("block %d", st.Rdev), true
+	default:
+		return fmt.Errorf("device %s is neither a file nor a block device", d.file)
+	}
+	f, err := os.Open(d.file)
+	if err != nil {
+		return &MissingError{err}
+	}
+	defer f.Close()
+	if d.size, err = f.Seek(0, io.SeekEnd); err != nil {
+		return &MissingError{err}
+	}
+	d.made, err = storage.ReadMade(d.file, func(b []byte, off int64) error {
+		_, err := f.ReadAt(b, off)
+		if err != nil && !errors.Is(err, io.EOF) { // bytes beyond the end count as zeros
+			return &MissingError{err}
+		}
+		return nil
+	})
+	return err
+}
+
+// identifyNew sets the identity of a file that does not exist yet. Its path may be a symbolic link.
+func (d *device) identifyNew() error {
+	file := d.file
+	if to, err := os.Readlink(file); err == nil {
+		if !filepath.IsAbs(to) {
+			to = filepath.Join(filepath.Dir(file), to)
+		}
+		file = to
+	}
+	dir, err := filepath.EvalSymlinks(filepath.Dir(file))
+	if err != nil {
+		return &MissingError{fmt.Errorf("device %s: directory %s does not exist", d.path, filepath.Dir(file))}
+	}
+	if dir, err = filepath.Abs(dir); err != nil {
+		return &MissingError{err}
+	}
+	d.identity = "new " + filepath.Join(dir, filepath.Base(file))
+	return nil
+}
+
+// replaceAdvice is the advice for a device that cannot be used as it is.
+const replaceAdvice = "remove the file to start empty and be refilled by the other nodes"
+
+// fits checks a device's size and write block size against the configuration and its stored
+// values.
+func (c Config) fits(d *device) error {
+	const block = 4096 // sizes are whole blocks
+	want, have := c.Size/block*block, d.size/block*block
+	size := max(want, have)
+	if size == 0 {
+		size = DefaultSize
+	}
+	if d.block {
+		size = cmp.Or(want, have)
+	}
+	writeBlock := cmp.Or(c.WriteBlock, storage.DefaultWriteBlock)
+	minSize := storage.MinSize(writeBlock)
+	switch m := d.made; {
+	case m != nil && m.Size > have:
+		return fmt.Errorf("device %s is truncated: it has %s of at least %s, perhaps after an incomplete copy: restore the whole device, or %s",
+			d.path, units.Bytes(have).Human(), units.Bytes(m.Size).Human(), replaceAdvice)
+	case m != nil && m.WriteBlock != int64(writeBlock):
+		return fmt.Errorf("device %s was created with write-block-size %v, but the configuration has %v: set write-block-size: %v, or %s",
+			d.path, units.Bytes(m.WriteBlock), units.Bytes(writeBlock), units.Bytes(m.WriteBlock), replaceAdvice)
+	case d.file != "" && !d.block && want > 0 && want < have, m != nil && want > 0 && want < m.Size:
+		return fmt.Errorf("device %s has %v, but device-size is %v, and a device cannot shrink: set device-size: %v, or %s",
+			d.path, units.Bytes(have), units.Bytes(want), units.Bytes(have), replaceAdvice)
+	case d.block && want > have:
+		return fmt.Errorf("device %s has %v, but device-size is %v: omit device-size to use all of it",
+			d.path, units.Bytes(have), units.Bytes(want))
+	case size < minSize:
+		return fmt.Errorf("device %s: %v is too small; the minimum is %v with write blocks of %v: set a larger device-size, or a smaller write-block-size",
+			d.path, units.Bytes(size), units.Bytes(minSize), units.Bytes(writeBlock))
+	}
+	return nil
+}

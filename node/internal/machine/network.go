@@ -1,0 +1,92 @@
+package machine
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Interface is a network interface.
+type Interface struct {
+	Name     string // empty if unknown
+	BitsPerS int64  // the link speed; 0 if it is unknown or the link is virtual
+}
+
+// netDir is where Linux describes network interfaces.
+const netDir = "/sys/class/net"
+
+// FindInterface returns the interface that has the IP address of host:port, or the zero value.
+func FindInterface(addr string) Interface {
+	host, _, err := net.SplitHostPort(addr)
+	if err != nil {
+		return Interface{}
+	}
+	ip := net.ParseIP(host)
+	list, err := net.Interfaces()
+	if err != nil || ip == nil {
+		return Interface{}
+	}
+	for _, i := range list {
+		own, _ := i.Addrs() // an interface that has disappeared has no addresses
+		for _, a := range own {
+			n, ok := a.(*net.IPNet)
+			if ok && (n.IP.Equal(ip) || ip.IsLoopback() && n.IP.IsLoopback()) {
+				return Interface{i.Name, linkSpeed(netDir, i.Name)}
+			}
+		}
+	}
+	return Interface{}
+}
+
+// Traffic returns the bytes that the whole interface has sent and received, or zeros if it is unknown.
+func (i Interface) Traffic() (sent, received uint64) {
+	if i.Name == "" {
+		return 0, 0
+	}
+	return uint64(readNumber(netDir, i.Name, "statistics/tx_bytes")), uint64(readNumber(netDir, i.Name, "statistics/rx_bytes"))
+}
+
+// virtualDrivers lists the drivers of virtual interfaces. They report a nominal speed that is unrelated
+// to the hardware.
+var virtualDrivers = []string{"virtio_net", "vmxnet3", "xen_netfront", "vif", "hv_netvsc", "e1000", "8139cp", "ena", "gve"}
+
+// maxStacked limits the depth of stacked interfaces. A VLAN on a bond of cards has depth three.
+const maxStacked = 8
+
+// linkSpeed returns the bits per second of a link that has a network card, else 0.
+// A veth pair reports 10 Gbit/s and a tunnel 10 Mbit/s, but neither has a speed.
+// dir is netDir, or another one in tests.
+func linkSpeed(dir, name string) int64 {
+	if !hasCard(dir, name, maxStacked) {
+		return 0
+	}
+	return max(0, readNumber(dir, name, "speed")) * 1e6
+}
+
+// hasCard reports whether an interface is a network card, or is built only on cards, like a bond
+// or a VLAN.
+func hasCard(dir, name string, depth int) bool {
+	if driver, err := filepath.EvalSymlinks(filepath.Join(dir, name, "device", "driver")); err == nil {
+		return !slices.Contains(virtualDrivers, filepath.Base(driver))
+	}
+	below, _ := filepath.Glob(filepath.Join(dir, name, "lower_*")) // fails for a malformed pattern only
+	for _, l := range below {
+		if depth == 0 || !hasCard(dir, strings.TrimPrefix(filepath.Base(l), "lower_"), depth-1) {
+			return false
+		}
+	}
+	return len(below) > 0
+}
+
+// readNumber reads a numeric attribute of an interface. It returns 0 if there is none.
+func readNumber(dir, name, file string) int64 {
+	text, err := os.ReadFile(filepath.Join(dir, name, file))
+	if err != nil {
+		return 0
+	}
+	v, _ := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
+	return v
+}

@@ -1,0 +1,66 @@
+// Package machine reads what the operating system knows about a node's process and machine: CPU time,
+// memory, network interfaces and suspensions. It changes nothing, and an unknown value is zero.
+package machine
+
+import (
+	"fmt"
+	"os"
+	"runtime/metrics"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
+)
+
+// CPUTime returns the user and system CPU time of this process; 0 if it is unknown.
+func CPUTime() time.Duration {
+	var u unix.Rusage
+	if unix.Getrusage(unix.RUSAGE_SELF, &u) != nil {
+		return 0
+	}
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}
+
+// ResidentBytes returns the resident memory of this process; 0 if it is unknown.
+func ResidentBytes() int64 {
+	var size, resident int64
+	statm, _ := os.ReadFile("/proc/self/statm")
+	_, _ = fmt.Sscan(string(statm), &size, &resident) // an error leaves 0
+	return resident * int64(os.Getpagesize())
+}
+
+// CPUModel returns the processor's name; it is empty if the kernel reports none.
+var CPUModel = sync.OnceValue(func() string {
+	info, _ := os.ReadFile("/proc/cpuinfo")
+	for line := range strings.Lines(string(info)) {
+		if key, value, ok := strings.Cut(line, ":"); ok && strings.TrimSpace(key) == "model name" {
+			return strings.TrimSpace(value)
+		}
+	}
+	return ""
+})
+
+// RunQueueTime returns the total time that this process's threads have spent on a run queue. It
+// undercounts when threads exit, which is rare.
+func RunQueueTime() (sum time.Duration) {
+	self, _ := procfs.Self() // in a container, /proc may be the host's, with other numbers than os.Getpid
+	threads, _ := procfs.AllThreads(self.PID)
+	for _, t := range threads {
+		s, _ := t.Schedstat() // zero if the thread has ended
+		sum += time.Duration(s.WaitingNanoseconds)
+	}
+	return sum
+}
+
+// HeapBytes reads the size of the Go heap's objects. Status is polled ten times a
+// second, and runtime.ReadMemStats would stop all goroutines each time.
+func HeapBytes() uint64 {
+	sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+	metrics.Read(sample)
+	if sample[0].Value.Kind() != metrics.KindUint64 {
+		return 0
+	}
+	return sample[0].Value.Uint64()
+}

@@ -1,0 +1,32 @@
+package machine
+
+import (
+	"time"
+
+	"headroom/node/linux"
+)
+
+// SuspendDetector detects that the machine was suspended. The monotonic clock stops during a suspension,
+// so an expired lease would appear valid. It is not safe for concurrent use.
+type SuspendDetector struct {
+	// Limit is the longest suspension that is ignored.
+	Limit time.Duration
+
+	ahead time.Duration // upper bound of the boot clock's lead over the monotonic clock; zero if unknown
+}
+
+// Check reports whether the machine was suspended since the last call.
+func (s *SuspendDetector) Check() bool {
+	before, boot, after := linux.Monotonic(), linux.Boottime(), linux.Monotonic()
+	return boot != 0 && s.slept(boot-after, boot-before)
+}
+
+// slept takes the lower and upper bounds of the offset between the clocks. The bounds differ if
+// the process was preempted between the readings.
+func (s *SuspendDetector) slept(lower, upper time.Duration) bool {
+	was := s.ahead != 0 && lower-s.ahead > s.Limit
+	if was || s.ahead == 0 || upper < s.ahead {
+		s.ahead = max(upper, 1)
+	}
+	return was
+}

@@ -1,0 +1,64 @@
+package throttle
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/timer"
+)
+
+// WakeSampler measures how long an arriving request waits for a CPU. Its timer wakes a goroutine
+// through the network poller, as a packet does.
+type WakeSampler struct {
+	timer *timer.Timer
+	now   func() cluster.Instant
+
+	mu     sync.Mutex      // guards all below
+	period time.Duration   // the time between samples; zero stops the sampling
+	due    cluster.Instant // when the timer expires; zero while it is not armed
+	delays Timing          // all samples so far
+}
+
+// NewWakeSampler returns a sampler that takes no samples until SetPeriod is called. Run closes t.
+func NewWakeSampler(t *timer.Timer, now func() cluster.Instant) *WakeSampler {
+	return &WakeSampler{timer: t, now: now}
+}
+
+// Run takes samples until ctx ends.
+func (w *WakeSampler) Run(ctx context.Context) {
+	context.AfterFunc(ctx, func() { w.timer.Close() })
+	for w.timer.Wait() == nil && ctx.Err() == nil {
+		now := w.now()
+		w.mu.Lock()
+		w.delays.Count++
+		w.delays.SumNS += int64(max(now.Sub(w.due), 0))
+		w.due = 0
+		w.armLocked()
+		w.mu.Unlock()
+	}
+}
+
+// SetPeriod sets the time between samples, from the next sample on. Zero stops the sampling, so
+// that an idle node does not wake up for it.
+func (w *WakeSampler) SetPeriod(period time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.period = period
+	w.armLocked()
+}
+
+func (w *WakeSampler) armLocked() {
+	if w.due == 0 && w.period > 0 {
+		w.due = w.now().Add(w.period)
+		_ = w.timer.Arm(w.period) // fails when the node has ended
+	}
+}
+
+// Total returns the count and the sum of all samples so far.
+func (w *WakeSampler) Total() Timing {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.delays
+}
