@@ -37,6 +37,7 @@ var layers = map[string][]string{
 	"node/internal/protocol/migrate":    {"node/cluster", "node/hlc", "node/record", "node/wire", "node/lineage", "node/partition", "node/internal/planted"},
 	"node/internal/protocol/txn":        {"node/cluster", "node/hlc", "node/record", "node/wire", "node/lineage", "node/internal/planted"},
 	"node/internal/protocol/xdr":        {"node/cluster", "node/record", "node/wire", "node/internal/planted"},
+	"node/internal/protocol/evict":      {"node/cluster", "node/hlc", "node/record", "node/wire", "node/partition", "node/storage", "node/internal/protocol/migrate", "node/internal/planted"},
 	// I/O
 	"node/linux":             {}, // any package may import it, like golang.org/x/sys/unix
 	"node/internal/fdlimit":  {},
@@ -59,7 +60,9 @@ var layers = map[string][]string{
 	"node/gateway/message": {},
 	"node/gateway":         {"node/cluster", "node/internal/fdlimit", "node/internal/inflight", "node/record", "node/wire", "node/gateway/message"},
 	// the whole node, without I/O
-	"node/internal/member": {"node/retention", "node/internal/protocol/origin", "node/cluster", "node/internal/inflight", "node/hlc", "node/record", "node/wire", "node/internal/protocol/wallclock", "node/internal/protocol/heartbeat", "node/internal/protocol/membership", "node/lineage", "node/partition", "node/internal/protocol/migrate", "node/internal/protocol/txn", "node/internal/protocol/xdr", "node/client/route", "node/internal/protocol/roster", "node/storage", "node/disk", "node/internal/planted", "node/contention"},
+	"node/internal/member": {"node/internal/protocol/...", "node/cluster", "node/hlc", "node/record", "node/wire", "node/lineage",
+		"node/partition", "node/retention", "node/storage", "node/disk", "node/contention", "node/client/route",
+		"node/internal/inflight", "node/internal/planted"},
 	// parts of node/server
 	"node/internal/throttle":    {"node/cluster", "node/timer"},
 	"node/internal/machine":     {},

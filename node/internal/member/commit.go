@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/protocol/evict"
 	"headroom/node/internal/protocol/migrate"
 	"headroom/node/internal/protocol/roster"
 	"headroom/node/internal/protocol/txn"
@@ -30,7 +31,7 @@ type Committed struct {
 	Voting []roster.Member
 
 	truncation truncOutcome
-	eviction   reportedCutoffs
+	eviction   evict.Reported
 	provenance *partition.Provenance // nil for a strong namespace
 	rollbacks  rollbacks
 	members    []uint16 // for each member of View, its index in the cluster's View

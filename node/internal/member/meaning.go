@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/protocol/evict"
 	"headroom/node/partition"
 	"headroom/node/wire"
 )
@@ -86,7 +87,7 @@ func (n *Node) planNamespace(m *Meaning, all []*partition.MemberReport, name str
 		n.planAP(c, members, reports, name)
 	}
 	c.truncation = truncOutcomeOf(c.View, members, name, c.Ruling != nil && !c.Ruling.Open)
-	c.eviction = reportedCutoffsOf(members, name)
+	c.eviction = evict.MergeReports(members, name)
 	return c
 }
 

@@ -3,6 +3,8 @@ package member
 import (
 	"sync/atomic"
 
+	"headroom/node/cluster"
+	"headroom/node/hlc"
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
@@ -72,4 +74,18 @@ func (s *Space) settled(d *record.Digest) bool { return s.unsettled[slotOf(d)].L
 // request runs a single-record request whose deadline is set.
 func (s *Space) request(q *txn.Request) {
 	s.run(q.Digest.Partition(), func(core *txn.Core) { core.Request(s.n.Now(), q) })
+}
+
+// deleteVersion deletes a record if it still has the given version. backdate is
+// txn.Request.Backdate, and the reply goes to caller.
+func (s *Space) deleteVersion(v record.DigestVersion, backdate hlc.Stamp, caller Caller, deadline cluster.Instant) {
+	s.request(&txn.Request{
+		Request:   wire.Request{Namespace: s.id, Digest: v.Digest},
+		Only:      v.Version,
+		Backdate:  backdate,
+		Kind:      wire.KindDelete,
+		From:      txn.Origin{Conn: caller},
+		Forwarded: true, // a node that has stopped being the master does not pass the delete on
+		Deadline:  deadline,
+	})
 }

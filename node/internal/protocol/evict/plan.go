@@ -1,4 +1,4 @@
-package member
+package evict
 
 import (
 	"cmp"
@@ -11,25 +11,25 @@ import (
 )
 
 const (
-	// evictSample is the number of index entries from which a cutoff is chosen. The bytes that
+	// SampleSize is the number of index entries from which a cutoff is chosen. The bytes that
 	// a cutoff for 2 % of them frees are then predicted with a standard error of 8 %.
-	evictSample = 8192
+	SampleSize = 8192
 	// maxTombstoneShare is the share of a resource that evictable tombstones may use. Beyond it,
 	// eviction goes by write time, because only that removes them.
 	maxTombstoneShare = 0.05
 )
 
-// sampledRecord is an index entry in the sample.
-type sampledRecord struct {
-	meta record.Meta
-	size int // body size in bytes
-	// keepsEntry is set if the record leaves a tombstone regardless of the cutoffs.
-	keepsEntry bool
+// Entry is an index entry in the sample.
+type Entry struct {
+	Meta record.Meta
+	Size int // body size in bytes
+	// KeepsTombstone is set if the record leaves a tombstone regardless of the cutoffs.
+	KeepsTombstone bool
 }
 
-// evictionPlanner chooses cutoffs that free a given share of one resource.
-type evictionPlanner struct {
-	sample []sampledRecord
+// planner chooses cutoffs that free a given share of one resource.
+type planner struct {
+	sample []Entry
 	cost   func(size int) int64 // see storage.Usage.Cost
 	known  storage.Cutoffs      // records that these evict count as already freed
 	// present is the current node time.
@@ -45,14 +45,14 @@ func evictable(m *record.Meta) bool { return m.Expiry != 0 || m.AlwaysHadTTL }
 // New writes are stamped above all cutoffs, so a cutoff from a clock that is ahead keeps the stamps
 // ahead for long after the correction. Versions written after the safe time, or stamped in the
 // future, are therefore spared unless they are the majority or nothing else frees enough space.
-func (p *evictionPlanner) bounds(safe hlc.Stamp) []hlc.Stamp {
+func (p *planner) bounds(safe hlc.Stamp) []hlc.Stamp {
 	candidates := []hlc.Stamp{p.present}
 	if safe.Millis() < p.present.Millis()-hlc.MaxAheadMS {
 		candidates = []hlc.Stamp{safe, p.present}
 	}
 	var written []hlc.Stamp
 	for i := range p.sample {
-		if m := &p.sample[i].meta; evictable(m) {
+		if m := &p.sample[i].Meta; evictable(m) {
 			written = append(written, m.Version.Written())
 		}
 	}
@@ -70,19 +70,19 @@ func (p *evictionPlanner) bounds(safe hlc.Stamp) []hlc.Stamp {
 
 // effect returns two shares of the resource: the share that the cutoffs free, and the share left in
 // tombstones that eviction by write time could free.
-func (p *evictionPlanner) effect(c storage.Cutoffs) (freed, tombstones float64) {
+func (p *planner) effect(c storage.Cutoffs) (freed, tombstones float64) {
 	var total, gone, left int64
 	entry := p.cost(0)
 	for i := range p.sample {
 		r := &p.sample[i]
-		cost := p.cost(r.size)
+		cost := p.cost(r.Size)
 		total += cost
 		switch {
-		case !r.keepsEntry && c.Erases(&r.meta):
+		case !r.KeepsTombstone && c.Erases(&r.Meta):
 			gone += cost
-		case r.meta.Tombstone || c.Evicts(&r.meta):
+		case r.Meta.Tombstone || c.Evicts(&r.Meta):
 			gone += cost - entry
-			if r.meta.AlwaysHadTTL {
+			if r.Meta.AlwaysHadTTL {
 				left += entry
 			}
 		}
@@ -93,7 +93,7 @@ func (p *evictionPlanner) effect(c storage.Cutoffs) (freed, tombstones float64) 
 // plan returns the known cutoffs, extended so that they free the given share of the resource. It
 // evicts the records closest to expiry, unless their tombstones would crowd out live records. It
 // returns false if no cutoff frees that much.
-func (p *evictionPlanner) plan(share float64) (storage.Cutoffs, bool) {
+func (p *planner) plan(share float64) (storage.Cutoffs, bool) {
 	anyExpiry := func(*record.Meta) uint32 { return storage.AnyExpiry }
 	if p.before > p.present {
 		// A clock was ahead, and its records would outlast all later ones if their expiry counted.
@@ -113,10 +113,10 @@ func (p *evictionPlanner) plan(share float64) (storage.Cutoffs, bool) {
 
 // search orders the sample by expiry and then by write time, and returns the cutoffs for the
 // shortest prefix that frees share. expiry returns the expiry by which a version is ordered.
-func (p *evictionPlanner) search(share float64, expiry func(m *record.Meta) uint32) (storage.Cutoffs, bool) {
+func (p *planner) search(share float64, expiry func(m *record.Meta) uint32) (storage.Cutoffs, bool) {
 	var ends []storage.Cutoff
 	for i := range p.sample {
-		if m := &p.sample[i].meta; evictable(m) && expiry(m) != 0 && m.Version.Written() < p.before {
+		if m := &p.sample[i].Meta; evictable(m) && expiry(m) != 0 && m.Version.Written() < p.before {
 			ends = append(ends, storage.Cutoff{Expiry: expiry(m), Before: m.Version.Written() + 1})
 		}
 	}
@@ -139,4 +139,19 @@ func (p *evictionPlanner) search(share float64, expiry func(m *record.Meta) uint
 		return nil, false
 	}
 	return upTo(i), true
+}
+
+// reach extends p.known so that a resource with used bytes in use falls to limit or a little
+// below, and reports whether that is possible.
+func (p *planner) reach(used int64, limit float64) bool {
+	if freed, _ := p.effect(p.known); float64(used)*(1-freed) <= limit {
+		return true
+	}
+	for _, target := range [...]float64{targetShare * limit, limit} {
+		if c, ok := p.plan(1 - target/float64(used)); ok {
+			p.known = c
+			return true
+		}
+	}
+	return false
 }

@@ -1,0 +1,115 @@
+package evict
+
+import (
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/partition"
+	"headroom/node/storage"
+	"headroom/node/wire"
+)
+
+// resendAfter is how long a node waits for a member's reply before it sends its cutoffs again.
+const resendAfter = 250 * time.Millisecond
+
+// Reported is what the reports of a View say about a namespace's eviction.
+type Reported struct {
+	All storage.Cutoffs // the union over all members
+	// Unsupported is set if a member runs a release that does not know cutoffs.
+	Unsupported bool
+}
+
+// MergeReports merges the cutoffs that the members report for a namespace.
+func MergeReports(members []*partition.MemberReport, name string) (r Reported) {
+	for _, m := range members {
+		var encoded []byte
+		if ns := m.Namespace(name); ns != nil {
+			encoded = ns.Cutoffs
+		}
+		c, err := storage.ParseCutoffs(encoded)
+		r.All = r.All.Union(c...)
+		r.Unsupported = r.Unsupported || err != nil
+	}
+	return r
+}
+
+// Exchange is a node's part in spreading the cutoffs of one namespace. The zero value is ready to use.
+//
+// Any member may propose a cutoff. It sends the cutoffs that it knows to the other members, which
+// merge them with their own and send the result to all members in turn. Reports carry the cutoffs
+// as well, so a returning node learns them before it serves or is merged.
+type Exchange struct {
+	// known includes the cutoffs in force in the store, and those that wait for the other members.
+	known storage.Cutoffs
+	peers []peer // the other members of the View, unless one of them does not know cutoffs
+}
+
+// peer tracks the exchange with one other member.
+type peer struct {
+	node       cluster.NodeID
+	knows      storage.Cutoffs // the member knows at least these
+	sent       storage.Cutoffs // the contents of the last message to the member
+	sentAt     cluster.Instant // when that message was sent
+	wantsReply bool            // the member waits for a message
+}
+
+// Propose adds to the known cutoffs, and returns all of them.
+func (x *Exchange) Propose(c storage.Cutoffs) storage.Cutoffs {
+	if !x.known.Includes(c) {
+		x.known = x.known.Union(c...)
+	}
+	return x.known
+}
+
+// Commit continues the exchange with the members of a new View, all of which know r.All.
+func (x *Exchange) Commit(self cluster.NodeID, v *cluster.View, r Reported) {
+	x.peers = nil
+	for _, m := range v.Members {
+		if m.Node != self && !r.Unsupported {
+			x.peers = append(x.peers, peer{node: m.Node, knows: r.All, sent: r.All})
+		}
+	}
+}
+
+// Round is the result of Tick.
+type Round struct {
+	Sends   []Send          // the messages that are due; a lost one is repeated
+	Agreed  storage.Cutoffs // the cutoffs that all members know, which the caller puts in force
+	Waiting bool            // other cutoffs still wait for a member
+}
+
+// Send is a message to a member. The caller fills in the namespace.
+type Send struct {
+	To  cluster.NodeID
+	Msg wire.Cutoffs
+}
+
+// Tick returns the messages to send and the cutoffs to put in force.
+func (x *Exchange) Tick(now cluster.Instant) Round {
+	r := Round{Agreed: x.known}
+	for i := range x.peers {
+		p := &x.peers[i]
+		lacks := !p.knows.Includes(x.known)
+		if lacks {
+			r.Agreed = r.Agreed.Intersect(p.knows)
+			r.Waiting = true
+		}
+		if p.wantsReply || !slices.Equal(p.sent, x.known) || lacks && now.Sub(p.sentAt) >= resendAfter {
+			p.sent, p.sentAt = x.known, now
+			p.wantsReply = false
+			r.Sends = append(r.Sends, Send{p.node, wire.Cutoffs{WantReply: lacks, Cutoffs: x.known.Append(nil)}})
+		}
+	}
+	return r
+}
+
+// Receive handles the cutoffs that a member knows. It ignores nodes outside the View.
+func (x *Exchange) Receive(from cluster.NodeID, theirs storage.Cutoffs, wantReply bool) {
+	if i := slices.IndexFunc(x.peers, func(p peer) bool { return p.node == from }); i >= 0 {
+		p := &x.peers[i]
+		x.known = x.known.Union(theirs...)
+		p.knows = theirs
+		p.wantsReply = p.wantsReply || wantReply
+	}
+}
