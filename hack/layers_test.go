@@ -38,6 +38,7 @@ var layers = map[string][]string{
 	"node/internal/protocol/txn":        {"node/cluster", "node/hlc", "node/record", "node/wire", "node/lineage", "node/internal/planted"},
 	"node/internal/protocol/xdr":        {"node/cluster", "node/record", "node/wire", "node/internal/planted"},
 	"node/internal/protocol/evict":      {"node/cluster", "node/hlc", "node/record", "node/wire", "node/partition", "node/storage", "node/internal/protocol/migrate", "node/internal/planted"},
+	"node/internal/protocol/truncate":   {"node/cluster", "node/hlc", "node/record", "node/wire", "node/partition", "node/internal/planted"},
 	// I/O
 	"node/linux":             {}, // any package may import it, like golang.org/x/sys/unix
 	"node/internal/fdlimit":  {},

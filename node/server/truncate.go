@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"headroom/node/internal/member"
+	"headroom/node/internal/protocol/truncate"
 )
 
 const (
@@ -23,7 +23,7 @@ func (b *gatewayNode) Truncate(space int, set string, beforeMS int64) error {
 	b.namespaces[space].Truncate(set, beforeMS, func(err error) { done <- err })
 	select {
 	case err := <-done:
-		if errors.Is(err, member.ErrOlderMember) {
+		if errors.Is(err, truncate.ErrOlderMember) {
 			return (*Node)(b).truncateByScan(b.namespaces[space].cfg.Name, set, cmp.Or(beforeMS, requestedMS))
 		}
 		return err

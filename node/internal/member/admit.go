@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/protocol/truncate"
 	"headroom/node/partition"
 	"headroom/node/wire"
 )
@@ -32,8 +33,8 @@ func configOf(r *partition.MemberReport) memberConfig {
 	for i := range r.Namespaces {
 		c.names = append(c.names, r.Namespaces[i].Name)
 		c.strong = append(c.strong, r.Namespaces[i].Standing != nil)
-		if t, ok := parseTruncReport(r.Namespaces[i].Truncation); ok {
-			c.stampMS = min(cmp.Or(c.stampMS, t.clock.Millis()), t.clock.Millis())
+		if t, ok := truncate.ParseReport(r.Namespaces[i].Truncation); ok {
+			c.stampMS = min(cmp.Or(c.stampMS, t.Clock.Millis()), t.Clock.Millis())
 		}
 	}
 	for _, k := range r.History {

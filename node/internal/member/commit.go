@@ -7,6 +7,7 @@ import (
 	"headroom/node/internal/protocol/evict"
 	"headroom/node/internal/protocol/migrate"
 	"headroom/node/internal/protocol/roster"
+	"headroom/node/internal/protocol/truncate"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/lineage"
 	"headroom/node/partition"
@@ -30,7 +31,7 @@ type Committed struct {
 	Ruling *roster.Ruling
 	Voting []roster.Member
 
-	truncation truncOutcome
+	truncation truncate.Outcome
 	eviction   evict.Reported
 	provenance *partition.Provenance // nil for a strong namespace
 	rollbacks  rollbacks

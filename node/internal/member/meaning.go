@@ -6,6 +6,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/evict"
+	"headroom/node/internal/protocol/truncate"
 	"headroom/node/partition"
 	"headroom/node/wire"
 )
@@ -86,7 +87,7 @@ func (n *Node) planNamespace(m *Meaning, all []*partition.MemberReport, name str
 	} else {
 		n.planAP(c, members, reports, name)
 	}
-	c.truncation = truncOutcomeOf(c.View, members, name, c.Ruling != nil && !c.Ruling.Open)
+	c.truncation = truncate.Decide(c.View, members, name, c.Ruling != nil && !c.Ruling.Open)
 	c.eviction = evict.MergeReports(members, name)
 	return c
 }

@@ -9,6 +9,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/disk"
 	"headroom/node/internal/protocol/origin"
+	"headroom/node/internal/protocol/truncate"
 	"headroom/node/record"
 	"headroom/node/storage"
 )
@@ -70,19 +71,19 @@ func lowerTo(x *atomic.Int64, v int64) {
 func (s *Space) currentOrigin() origin.Origin {
 	o := s.origin.base
 	o.Include(&origin.Origin{OldestMS: s.origin.oldestMS.Load(), Expiry: uint32(s.origin.expiry.Load())})
-	includeMarks(&o, s.Eviction.knownCutoffs(), s.truncation.marks.Load().marks())
-	if len(s.truncation.requests) > 0 {
+	includeMarks(&o, s.Eviction.knownCutoffs(), s.truncation.marks.Load().List())
+	if s.truncation.requests.Len() > 0 {
 		o.TruncatedMS = max(o.TruncatedMS, s.n.Now().WallMS)
 	}
 	return o
 }
 
-func includeMarks(o *origin.Origin, cutoffs storage.Cutoffs, marks []truncMark) {
+func includeMarks(o *origin.Origin, cutoffs storage.Cutoffs, marks []truncate.Mark) {
 	for _, c := range cutoffs {
 		o.Include(&origin.Origin{EvictedMS: c.Before.Millis(), EvictedExpiry: c.Expiry})
 	}
 	for _, m := range marks {
-		o.TruncatedMS = max(o.TruncatedMS, m.before.Millis())
+		o.TruncatedMS = max(o.TruncatedMS, m.Before.Millis())
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/migrate"
 	"headroom/node/internal/protocol/origin"
+	"headroom/node/internal/protocol/truncate"
 	"headroom/node/lineage"
 	"headroom/node/partition"
 	"headroom/node/storage"
@@ -94,8 +95,8 @@ func originOf(r *partition.MemberReport) (m origin.Member, older bool) {
 	for i := range r.Namespaces {
 		x := &r.Namespaces[i]
 		cutoffs, _ := storage.ParseCutoffs(x.Cutoffs) // none if its release has no cutoffs
-		truncations, _ := parseTruncReport(x.Truncation)
-		includeMarks(&m.Origin, cutoffs, truncations.marks)
+		truncations, _ := truncate.ParseReport(x.Truncation)
+		includeMarks(&m.Origin, cutoffs, truncations.Marks)
 		if slices.ContainsFunc(x.Report.Copies[:], lineage.Copy.HoldsRecords) {
 			m.OldestMS, m.Expiry = 1, 1
 		}

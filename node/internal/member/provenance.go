@@ -51,8 +51,8 @@ func (p *provenance) add(o *partition.Provenance) {
 // commit continues with the Provenance of a new view.
 func (p *provenance) commit(c *Committed) {
 	p.add(c.provenance)
-	for _, m := range c.truncation.marks.marks() {
-		p.noteDelete(m.regime)
+	for _, m := range c.truncation.Marks.List() {
+		p.noteDelete(m.Regime)
 	}
 }
 

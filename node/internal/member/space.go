@@ -12,6 +12,7 @@ import (
 	"headroom/node/disk"
 	"headroom/node/internal/inflight"
 	"headroom/node/internal/protocol/migrate"
+	"headroom/node/internal/protocol/truncate"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/lineage"
 	"headroom/node/partition"
@@ -169,6 +170,7 @@ func (n *Node) Open(c SpaceConfig) (*Space, error) {
 	}
 	s.Eviction = &Eviction{s: s}
 	s.Eviction.SetThreshold(c.EvictUsed)
+	s.truncation.sweep = truncate.NewSweep(&sweptSpace{Space: s}, s.store, &s.truncation.schedule)
 	s.newCores()
 	for pid := range s.masters {
 		s.masters[pid].Store(wire.NoMaster)

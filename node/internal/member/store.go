@@ -87,7 +87,7 @@ func (r records) PutNewer(d *record.Digest, m record.Meta, body []byte) (bool, r
 	}
 	applied, old, existed, err := r.Store.PutNewer(d, m, body)
 	if applied && !m.Tombstone && r.space.truncated(m.Version, body) {
-		r.space.truncation.sweep.restarts[d.Partition()].Add(1)
+		r.space.truncation.schedule.request(d.Partition())
 	}
 	return applied, old, existed, err
 }

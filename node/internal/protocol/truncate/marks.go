@@ -1,0 +1,230 @@
+package truncate
+
+import (
+	"cmp"
+	"encoding/binary"
+	"hash/crc32"
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/hlc"
+	"headroom/node/partition"
+	"headroom/node/record"
+	"headroom/node/wire"
+)
+
+// Mark records one truncation. It covers the versions of a set that were stored under an
+// earlier View and written before a given time.
+//
+// The View separates writes before the truncation from those after it, whatever the clocks
+// say. It also lets later restores and links store records with old write times. The time
+// protects later writes on the other side of a network partition, which counts its own Views.
+type Mark struct {
+	set    string    // empty: the whole namespace
+	Regime uint32    // counter of the View in which the truncation took effect
+	Before hlc.Stamp // covered versions have a smaller stamp
+	atMS   int64     // when the truncation took effect, in milliseconds since the Unix epoch
+}
+
+// markSize is the maximum size of an encoded mark, without its set name.
+const markSize = 1 + 4 + 8 + 8
+
+func (m *Mark) covers(v record.Version) bool {
+	return v.Regime < m.Regime && v.Written() < m.Before
+}
+
+// includes reports whether m covers every version that o covers.
+func (m *Mark) includes(o *Mark) bool {
+	return (m.set == "" || m.set == o.set) && m.Regime >= o.Regime && m.Before >= o.Before
+}
+
+func appendMarks(b []byte, list []Mark) []byte {
+	b = wire.AppendUvarint(b, uint64(len(list)))
+	for _, m := range list {
+		b = wire.AppendU32(wire.AppendString(b, m.set), m.Regime)
+		b = wire.AppendU64(wire.AppendU64(b, uint64(m.Before)), uint64(m.atMS))
+	}
+	return b
+}
+
+func readMarks(r *wire.Reader) (list []Mark) {
+	for range r.Count(partition.MaxTruncationBytes*cluster.MaxMembers/markSize, markSize) {
+		list = append(list, Mark{r.String(record.MaxSet), r.U32(), hlc.Stamp(r.U64()), int64(r.U64())})
+	}
+	return list
+}
+
+// Marks is the immutable set of truncations in force in a namespace. A nil *Marks is
+// empty.
+type Marks struct {
+	list  []Mark // newest first; none includes another
+	bySet map[string][]Mark
+	all   []Mark // the marks for the whole namespace
+	outer Mark   // covers every version that any mark covers
+}
+
+// newMarks sorts list, and leaves out the marks that others include.
+func newMarks(list []Mark) *Marks {
+	if len(list) == 0 {
+		return nil
+	}
+	slices.SortFunc(list, func(a, b Mark) int {
+		return cmp.Or(
+			cmp.Compare(b.Regime, a.Regime),
+			cmp.Compare(b.Before, a.Before),
+			cmp.Compare(a.set, b.set),
+			cmp.Compare(b.atMS, a.atMS),
+		)
+	})
+	t := &Marks{bySet: map[string][]Mark{}}
+	for _, m := range list {
+		includes := func(x Mark) bool { return x.includes(&m) }
+		if slices.ContainsFunc(t.bySet[""], includes) || slices.ContainsFunc(t.bySet[m.set], includes) {
+			continue
+		}
+		t.list = append(t.list, m)
+		t.bySet[m.set] = append(t.bySet[m.set], m)
+		t.outer.Regime = max(t.outer.Regime, m.Regime)
+		t.outer.Before = max(t.outer.Before, m.Before)
+	}
+	t.all = t.bySet[""]
+	return t
+}
+
+// List returns the marks, newest first. The caller must not modify them.
+func (t *Marks) List() []Mark {
+	if t == nil {
+		return nil
+	}
+	return t.list
+}
+
+// MayCover reports whether a version can be truncated, depending on its set.
+func (t *Marks) MayCover(v record.Version) bool { return t != nil && t.outer.covers(v) }
+
+// Covering returns a mark that covers the version with that body, or nil. With a nil body it
+// finds only marks of the whole namespace.
+func (t *Marks) Covering(v record.Version, body []byte) *Mark {
+	if !t.MayCover(v) {
+		return nil
+	}
+	for _, list := range [...][]Mark{t.all, t.bySet[record.Body(body).Set()]} {
+		for i := range list {
+			if list[i].covers(v) {
+				return &list[i]
+			}
+		}
+	}
+	return nil
+}
+
+// Report is a member's part in the truncations of a namespace, as it is sent in
+// partition.NamespaceReport.Truncation.
+type Report struct {
+	Clock    hlc.Stamp // greater than the stamps of all writes that the member has stored
+	Marks    []Mark    // in force on the member
+	requests []Mark    // pending on the member; only set and Before are used; zero Before means now
+	lastID   uint64    // ID of the last of requests
+}
+
+// Append appends the encoding of t to b.
+func (t *Report) Append(b []byte) []byte {
+	b = wire.AppendU64(wire.AppendU64(b, uint64(t.Clock)), t.lastID)
+	return appendMarks(appendMarks(b, t.Marks), t.requests)
+}
+
+// ParseReport decodes a Report. It ignores trailing bytes, which a later release may add.
+func ParseReport(b []byte) (t Report, ok bool) {
+	r := wire.NewReader(b)
+	t.Clock, t.lastID = hlc.Stamp(r.U64()), r.U64()
+	t.Marks, t.requests = readMarks(&r), readMarks(&r)
+	return t, r.Err() == nil
+}
+
+// Outcome is the effect of a View on the truncations of a namespace.
+type Outcome struct {
+	// Marks is the truncations in force in the View.
+	Marks *Marks
+	// namespace is the name of the namespace.
+	namespace string
+	// lastIDs is, for each member that reported requests, the id of the last one.
+	lastIDs map[cluster.NodeID]uint64
+	// older is a member whose release knows no marks, or zero. If there is one, or if the
+	// namespace is closed, the requests were not carried out.
+	older  cluster.NodeID
+	closed bool
+}
+
+// Decide merges the marks of all members, and adds a mark for each request. closed is set for a
+// strong namespace without a quorum.
+func Decide(v *cluster.View, members []*partition.MemberReport, name string, closed bool) Outcome {
+	o := Outcome{namespace: name, closed: closed}
+	var marks, requests []Mark
+	var clock hlc.Stamp
+	for i, m := range members {
+		ns := m.Namespace(name)
+		if ns == nil {
+			continue
+		}
+		r, ok := ParseReport(ns.Truncation)
+		if !ok {
+			o.older = v.Members[i].Node
+			continue
+		}
+		marks = append(marks, r.Marks...)
+		requests = append(requests, r.requests...)
+		clock = max(clock, r.Clock)
+		if len(r.requests) > 0 {
+			if o.lastIDs == nil {
+				o.lastIDs = map[cluster.NodeID]uint64{}
+			}
+			o.lastIDs[v.Members[i].Node] = r.lastID
+		}
+	}
+	// Counters start again when all nodes have lost node.meta. A mark from before must not cover new writes.
+	regime := uint32(v.Key.Counter)
+	marks = slices.DeleteFunc(marks, func(m Mark) bool { return m.Regime > regime })
+	if o.older == 0 && !closed {
+		for _, q := range requests {
+			marks = append(marks, Mark{q.set, regime, cmp.Or(q.Before, clock), clock.Millis()})
+		}
+	}
+	o.Marks = newMarks(marks)
+	return o
+}
+
+// The file NAME.truncations keeps the marks of a namespace on devices:
+//
+//	0          8        12      13
+//	| HDRMTRC1 | crc32c | swept | marks (appendMarks)
+//
+// Swept is 1 if the devices hold no truncated record, so that a restart need not read them all.
+const (
+	fileMagic = "HDRMTRC1"
+	// MaxFileSize bounds the size of the file.
+	MaxFileSize = 16 << 20
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// EncodeFile returns the contents of NAME.truncations.
+func EncodeFile(marks *Marks, swept bool) []byte {
+	b := wire.AppendBool(append([]byte(fileMagic), 0, 0, 0, 0), swept)
+	b = appendMarks(b, marks.List())
+	binary.LittleEndian.PutUint32(b[8:], crc32.Checksum(b[12:], castagnoli))
+	return b
+}
+
+// DecodeFile is the inverse of EncodeFile. ok is false if the file is corrupt.
+func DecodeFile(b []byte) (marks *Marks, swept, ok bool) {
+	r := wire.NewReader(b)
+	var magic [len(fileMagic)]byte
+	r.Fixed(magic[:])
+	sum := r.U32()
+	swept = r.Bool()
+	list := readMarks(&r)
+	if r.Done() != nil || string(magic[:]) != fileMagic || sum != crc32.Checksum(b[12:], castagnoli) {
+		return nil, false, false
+	}
+	return newMarks(list), swept, true
+}

@@ -1,0 +1,182 @@
+// Package truncate deletes all records of a set or a namespace at one point in time. Package member
+// supplies the View changes, the store and the file.
+//
+// A truncation takes effect with a View change, when all members are frozen. The node that takes
+// the command puts it into its Report, and every member derives the same Mark from the commit. From
+// then on the covered records count as deleted. Reports carry the marks, so a node that joins or
+// returns has them before it serves. A Sweep deletes the records themselves in the background.
+//
+// Invariant: a command succeeds only when every member has stored its mark.
+//
+// Marks is immutable, and no other type is safe for concurrent use. Start reading at Mark, then
+// Requests, Decide and Sweep.
+package truncate
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/hlc"
+	"headroom/node/internal/planted"
+	"headroom/node/partition"
+	"headroom/node/record"
+)
+
+const (
+	// timeout is how long a truncation may wait for its View and for all members.
+	timeout = 5 * time.Second
+	// maxRequests bounds the truncations of a namespace that wait on one node.
+	maxRequests = 8
+)
+
+var (
+	// ErrBusy is the error of a truncation that the node has no capacity for. Nothing was truncated.
+	ErrBusy = errors.New("too many truncations are waiting on this node: try again")
+	// ErrOlderMember is the error of a truncation in a View with a member whose release does not
+	// know truncation marks. Nothing was truncated.
+	ErrOlderMember = errors.New("a member runs an older release")
+
+	errInDoubt = errors.New("the cluster did not confirm the truncation in time; it may or may not take effect: truncate again")
+)
+
+// Requests holds the truncate commands of one namespace that are pending on one node. The zero
+// value is empty.
+type Requests struct {
+	list   []*request
+	lastID uint64
+}
+
+// request is a pending truncate command.
+type request struct {
+	Mark
+	id       uint64
+	deadline cluster.Instant
+	applied  bool // its mark is in force here, and the other members have yet to confirm theirs
+	done     func(error)
+}
+
+// Len returns the number of pending commands.
+func (r *Requests) Len() int { return len(r.list) }
+
+// Full reports whether another command must be rejected with ErrBusy.
+func (r *Requests) Full() bool { return len(r.list) >= maxRequests }
+
+// WantsView reports whether a command waits for a View change.
+func (r *Requests) WantsView() bool {
+	return slices.ContainsFunc(r.list, func(q *request) bool { return !q.applied })
+}
+
+// Retention determines which marks a node reports.
+type Retention struct {
+	Horizon    time.Duration // how long tombstones are kept
+	Namespaces int           // the number of namespaces that share the space in a report
+}
+
+// Unexpired returns a copy of the marks that are not older than a tombstone can be. nowMS is the
+// node time, and safeMS a time that has certainly passed.
+func (k Retention) Unexpired(marks []Mark, nowMS, safeMS int64) []Mark {
+	list := slices.Clone(marks)
+	for i := range list {
+		if list[i].atMS > nowMS+hlc.MaxAheadMS { // set by a clock that was ahead, or by its stamps
+			list[i].atMS = nowMS
+		}
+	}
+	oldest := safeMS - k.Horizon.Milliseconds()
+	return slices.DeleteFunc(list, func(m Mark) bool { return m.atMS < oldest })
+}
+
+// fit returns the newest marks that fit into a report beside a number of requests.
+func (k Retention) fit(list []Mark, requests int) []Mark {
+	const head = 32 // clock, id and counts
+	free := partition.MaxTruncationBytes/k.Namespaces - head - requests*(markSize+record.MaxSet)
+	for i := range list {
+		free -= markSize + len(list[i].set)
+		if free < 0 {
+			return list[:i]
+		}
+	}
+	return list
+}
+
+// CheckSpace returns an error if a mark for set would displace one of the needed marks from the
+// reports.
+func (r *Requests) CheckSpace(set string, needed []Mark, k Retention) error {
+	others := slices.DeleteFunc(slices.Clone(needed), func(m Mark) bool { return set == "" || m.set == set })
+	if len(k.fit(others, len(r.list)+1)) < len(others) {
+		return fmt.Errorf("%d sets were truncated in the last %v, which is the limit: wait, or truncate the whole namespace",
+			len(others), k.Horizon)
+	}
+	return nil
+}
+
+// Add queues a command for the records of a set (empty: of the namespace) that were written before
+// beforeMS (zero: until now). The caller then requests a View change. Commit or Tick calls done once.
+func (r *Requests) Add(now cluster.Instant, set string, beforeMS int64, done func(error)) {
+	r.lastID++
+	r.list = append(r.list, &request{
+		Mark:     Mark{set: set, Before: hlc.Stamp(beforeMS) << 16},
+		id:       r.lastID,
+		deadline: now.Add(timeout),
+		done:     done,
+	})
+}
+
+// Report returns this node's Report without its Clock. needed are the marks that the cluster must
+// still remember.
+func (r *Requests) Report(needed []Mark, k Retention) Report {
+	var x Report
+	for _, q := range r.list {
+		if !q.applied {
+			x.requests = append(x.requests, q.Mark)
+			x.lastID = q.id
+		}
+	}
+	if !planted.Is(planted.TruncationNotPassedOn) {
+		x.Marks = k.fit(needed, len(x.requests))
+	}
+	return x
+}
+
+// Commit applies a View's outcome to the commands that the node self has reported for it. storeErr is
+// the result of storing the marks. Commit returns the sets that these commands have truncated.
+func (r *Requests) Commit(o *Outcome, self cluster.NodeID, storeErr error) (sets []string) {
+	r.finish(func(q *request) (bool, error) {
+		switch {
+		case q.applied || q.id > o.lastIDs[self]:
+			return false, nil
+		case o.closed:
+			return true, fmt.Errorf("strong namespace %s has no quorum here: nothing was truncated", o.namespace)
+		case o.older != 0:
+			return true, fmt.Errorf("%v: %w", o.older, ErrOlderMember)
+		}
+		q.applied = true
+		sets = append(sets, q.set)
+		return storeErr != nil, fmt.Errorf("the truncation is in force, but may not survive a restart: %w", storeErr)
+	})
+	return sets
+}
+
+// Tick acknowledges the applied commands if all members have committed this node's View, and fails
+// the commands that are overdue.
+func (r *Requests) Tick(now cluster.Instant, allCommitted bool) {
+	r.finish(func(q *request) (bool, error) {
+		if q.applied && allCommitted {
+			return true, nil
+		}
+		return now >= q.deadline, errInDoubt
+	})
+}
+
+// finish completes the requests for which ends returns true, with the error that it returns.
+func (r *Requests) finish(ends func(q *request) (bool, error)) {
+	r.list = slices.DeleteFunc(r.list, func(q *request) bool {
+		ended, err := ends(q)
+		if ended {
+			q.done(err)
+		}
+		return ended
+	})
+}
