@@ -13,9 +13,11 @@ import (
 )
 
 // pureCores lists the packages that must be deterministic: they have no clock, socket, file, lock,
-// goroutine, log or global source of randomness.
-var pureCores = []string{"node/internal/protocol/heartbeat", "node/internal/protocol/membership", "node/lineage", "node/internal/protocol/roster", "node/partition", "node/internal/protocol/migrate", "node/internal/protocol/txn",
-	"node/internal/protocol/xdr", "node/client/route", "node/cluster", "node/hlc", "node/record", "node/wire"}
+// goroutine, log or global source of randomness. An entry may be a pattern of filepath.Glob.
+var pureCores = []string{
+	"node/internal/protocol/*", "node/lineage", "node/partition", "node/client/route",
+	"node/cluster", "node/hlc", "node/record", "node/wire",
+}
 
 // impureImports are the packages that a core must not import, each with the packages below it.
 var impureImports = []string{"context", "crypto/rand", "io", "log", "net", "os", "runtime", "sync", "syscall", "golang.org/x/sys"}
@@ -27,6 +29,9 @@ var impureNames = map[string]func(name string) bool{
 	},
 	"math/rand":    usesGlobalSource,
 	"math/rand/v2": usesGlobalSource,
+	"headroom/node/storage": func(name string) bool { // only its plain values are allowed
+		return !slices.Contains([]string{"Cutoff", "Cutoffs", "ParseCutoffs", "AnyExpiry", "Usage", "Fingerprint"}, name)
+	},
 }
 
 func usesGlobalSource(name string) bool {
@@ -102,6 +107,7 @@ func TestImpureCodeIsNoticed(t *testing.T) {
 	f(`. "time"`, `Now()`, "imports time")
 	f(`"math/rand/v2"`, `_ = rand.Float64()`, "uses rand.Float64")
 	f(`"sync/atomic"`, ``, "imports sync/atomic")
+	f(`"headroom/node/storage"`, `var e *storage.Engine; var c storage.Cutoffs`, "uses storage.Engine")
 	f(`"os/exec"`, ``, "imports os/exec")
 	f(`"time"; "math/rand/v2"`, `var r *rand.Rand; _ = time.Duration(d.rand.IntN(r.Int())) * time.Second // time.Now()`, "")
 }

@@ -223,6 +223,7 @@ func New(cfg Config) *Node {
 	n := &Node{cfg: cfg, id: cfg.Node, host: cfg.Host, log: cfg.Log}
 	now, wall := n.host.Clocks()
 	n.clock.core = wallclock.New(now, wall/1e6)
+	n.clock.publish()
 	return n
 }
 
@@ -259,7 +260,7 @@ func (n *Node) Forwarded() int { return n.forwards.len() }
 // Now reads the node's clocks once.
 func (n *Node) Now() txn.Now {
 	now, wall := n.host.Clocks()
-	return txn.Now{Mono: now, WallMS: n.clock.core.NowMS(now), Lease: n.leaseAt(now, wall)}
+	return txn.Now{Mono: now, WallMS: n.clock.times.Load().NowMS(now), Lease: n.leaseAt(now, wall)}
 }
 
 // inView reports whether this node, in this incarnation, is a member.

@@ -110,6 +110,7 @@ func (n *Node) loadTimes(st *membership.State) {
 	}
 	n.resumeAbsences(storedMS, &st.View, st.History)
 	n.clock.core.Start(wallclock.Config{StoredMS: storedMS, Nodes: a.clusterSize(), Empty: n.empty(), Tolerance: n.cfg.ClockTolerance})
+	n.clock.publish()
 }
 
 func (a *absences) append(b []byte) []byte {

@@ -13,17 +13,31 @@ import (
 
 // clockState connects package wallclock with heartbeat and membership.
 type clockState struct {
-	core *wallclock.Core
+	// times is core.Times for other goroutines, and vouched the latest one with which another node's
+	// stamp has agreed since the last check.
+	times, vouched atomic.Pointer[wallclock.Times]
 	// shown is the result of the last check, for other goroutines. It is nil before Join.
 	shown atomic.Pointer[wallclock.State]
 
 	// These belong to the control plane.
+	core      *wallclock.Core
 	checkAt   cluster.Instant  // when the next regular check is due
 	peers     []wallclock.Peer // scratch space for a check
 	withdrawn bool             // Node.withdrawn as of the last check
 	// reported holds, for members of older releases, their wall clock at the monotonic clock's
 	// zero, as far as their reports reveal it; see admitClock.
 	reported map[process]int64
+}
+
+// publish makes a change of the core's times visible to other goroutines.
+func (k *clockState) publish() { k.times.Store(new(k.core.Times)) }
+
+// noteStamp takes the stamp of a record that another node wrote as evidence for the node time. It
+// reads the clock only while that time is unproven, and may be called from any goroutine.
+func (n *Node) noteStamp(stampMS int64) {
+	if t := n.clock.times.Load(); !t.IsProven() && t.Agrees(n.host.Now(), stampMS) {
+		n.clock.vouched.Store(t)
+	}
 }
 
 // process identifies one run of a node.
@@ -46,7 +60,11 @@ func (n *Node) checkClock(now cluster.Instant) {
 		k.peers = append(k.peers, p)
 	})
 	before := n.Clock()
+	if t := k.vouched.Swap(nil); t != nil {
+		k.core.Vouch(t)
+	}
 	k.core.Check(at, wallclock.Input{MachineMS: wall / 1e6, Member: n.view.Load() != nil, Peers: k.peers})
+	k.publish()
 	state := k.core.State()
 	if !state.Verdict.Serves() {
 		n.lease.Store(0)
@@ -116,7 +134,10 @@ func (n *Node) Clock() wallclock.State {
 
 // SafeWallMS returns a time that has certainly passed, in milliseconds since the Unix epoch.
 // Anything that is removed because of its age must be removed by this time.
-func (n *Node) SafeWallMS() int64 { return n.clock.core.SafeMS(n.host.Now()) }
+func (n *Node) SafeWallMS() int64 {
+	now := n.host.Now()
+	return n.clock.times.Load().SafeMS(now)
+}
 
 // excuse keeps a parting in its grace period if it is too long ago only by an unproven time. The
 // tombstones that a merge needs still exist then, because they are removed by the safe time.

@@ -9,24 +9,27 @@ import (
 	"headroom/node/wire"
 )
 
+// A gap is the distance by which the safe time lags behind the node time. A proof of the node time
+// has a reach: the longest gap that it can close.
+
 // unlimited is the reach of a time that is proven for all records.
 const unlimited = time.Duration(math.MaxInt64)
 
-// evidence is what the clocks say about a node time that is ahead of the safe time.
+// evidence summarizes how the other clocks support or contradict a node time that is ahead of the safe time.
 type evidence struct {
 	// reach is the longest reach of the Confirmed peers that remove records by the same time.
 	reach time.Duration
 	// gap is the largest lead of the peers that have the same time and have not proven it.
 	gap time.Duration
-	// doubted means that a clock shows an earlier time that may be the true one.
-	doubted bool
+	// contradicted means that a clock shows an earlier time that may be the true one.
+	contradicted bool
 }
 
 // reach returns the longest gap that this node's safe time proves to have passed. A cluster that
 // starts without records removes them by its own time at once, because a wrong time has stamped
 // them too. That proves nothing about the time before the cluster started.
 func (c *Core) reach(now cluster.Instant) time.Duration {
-	if c.founding {
+	if c.startedEmpty {
 		return 0
 	}
 	if age := now.Sub(c.provenFrom); age < Probation {
@@ -39,20 +42,20 @@ func (c *Core) reach(now cluster.Instant) time.Duration {
 // because machines that boot together often have the same wrong time.
 func (c *Core) advanceSafeTime(now cluster.Instant, in *Input) {
 	e := c.collectEvidence(now, in)
-	if e.doubted {
-		c.doubtedAt = now
+	if e.contradicted {
+		c.contradictedAt = now
 	}
 	if e.gap-c.cfg.Tolerance > c.reach(now) {
 		// The peer's records may move to this node, so it takes over the peer's safe time.
-		c.floorMS.Store(c.originMS.Load() - e.gap.Milliseconds())
-		c.founding = false
+		c.floorMS = c.originMS - e.gap.Milliseconds()
+		c.startedEmpty = false
 	}
 	if !c.verdict.Serves() {
 		return
 	}
 	if reach, ok := c.prove(now, in.Member, e.reach); ok {
-		c.floorMS.Store(c.originMS.Load())
-		c.founding = false
+		c.floorMS = c.originMS
+		c.startedEmpty = false
 		c.provenFrom = now.Add(-min(reach, Probation))
 	}
 }
@@ -61,13 +64,13 @@ func (c *Core) advanceSafeTime(now cluster.Instant, in *Input) {
 func (c *Core) prove(now cluster.Instant, member bool, peers time.Duration) (reach time.Duration, ok bool) {
 	gap := c.lead() - c.cfg.Tolerance
 	switch {
-	case gap <= 0: // this also gives up a stored time that was ahead
+	case gap <= 0: // this also discards a stored time that was ahead
 		return max(c.reach(now), peers), true
-	case peers > 0 && (c.founding || gap <= peers):
+	case peers > 0 && (c.startedEmpty || gap <= peers):
 		return peers, true
-	case !c.provesAlone(now, member):
+	case !c.isProvenAlone(now, member):
 		return 0, false
-	case c.founding:
+	case c.startedEmpty:
 		return now.Sub(c.started), true
 	}
 	return unlimited, true
@@ -79,13 +82,13 @@ func (c *Core) collectEvidence(now cluster.Instant, in *Input) (e evidence) {
 	doubts := func(ms int64) bool {
 		return duration(nodeMS-ms) > c.cfg.Tolerance && duration(floorMS-ms) <= c.cfg.Tolerance
 	}
-	e.doubted = doubts(in.MachineMS)
+	e.contradicted = doubts(in.MachineMS)
 	for i := range in.Peers {
 		p := &in.Peers[i]
 		if !p.votes() {
 			continue
 		}
-		e.doubted = e.doubted || doubts(p.NodeMS) || doubts(p.MachineMS)
+		e.contradicted = e.contradicted || doubts(p.NodeMS) || doubts(p.MachineMS)
 		switch {
 		case !c.agrees(nodeMS, p.NodeMS):
 		case p.GapMS > 0:
@@ -100,20 +103,21 @@ func (c *Core) collectEvidence(now cluster.Instant, in *Input) (e evidence) {
 	return e
 }
 
-// provesAlone reports whether the node time is proven although no peer has proven it.
-func (c *Core) provesAlone(now cluster.Instant, member bool) bool {
-	t, confirmed := &c.tally, c.verdict == Confirmed
+// isProvenAlone reports whether the node time is proven although no peer has proven it.
+func (c *Core) isProvenAlone(now cluster.Instant, member bool) bool {
+	t := &c.tally
+	confirmed := c.verdict == Confirmed
 	switch {
-	case confirmed && (c.founding || planted.Is(planted.MajorityProvesTime)):
+	case confirmed && (c.startedEmpty || planted.Is(planted.MajorityProvesTime)):
 		return true
 	case t.pending > 0 || !confirmed && t.disagree > 0:
 		return false
-	case t.silent > 0 && c.vouched.Load():
+	case t.silent > 0 && c.vouched:
 		return true
 	case t.silent > 0 && !confirmed:
 		return false
 	case confirmed && t.agree == 0: // an isolated node cannot prove a step
 		return false
 	}
-	return c.founding && member || now.Sub(max(c.since, c.doubtedAt)) >= Probation
+	return c.startedEmpty && member || now.Sub(max(c.stableSince, c.contradictedAt)) >= Probation
 }

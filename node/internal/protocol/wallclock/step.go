@@ -15,7 +15,8 @@ func (c *Core) follow(now cluster.Instant, in *Input) {
 	step := duration(diffMS)
 	if step.Abs() > driftLimit {
 		if (step - c.step).Abs() > driftLimit {
-			c.stepSince, c.refuted = now, false
+			c.stepSince = now
+			c.refuted = false
 		}
 		c.step = step
 		machines := c.countMachines(now, in)
@@ -23,16 +24,17 @@ func (c *Core) follow(now cluster.Instant, in *Input) {
 		if !c.acceptsStep(now, in, machines) {
 			return
 		}
-		c.since = now
-		c.vouched.Store(false)
+		c.stableSince = now
+		c.steps++
+		c.vouched = false
 		if c.verdict.Serves() {
-			c.floorMS.Store(min(c.floorMS.Load(), c.originMS.Load()+diffMS))
+			c.floorMS = min(c.floorMS, c.originMS+diffMS)
 		} else if c.verdict == Outvoted {
 			c.verdict = Disputed // the vote was about another time
 		}
 	}
 	c.step = 0
-	c.originMS.Add(diffMS)
+	c.originMS += diffMS
 }
 
 // acceptsStep reports whether the node time follows a step of the machine clock.
@@ -50,15 +52,15 @@ func (c *Core) acceptsStep(now cluster.Instant, in *Input, m machineTally) bool 
 	case m.witnessed:
 		return m.disagree == 0 || c.verdict == Unconfirmed || c.lead() > 0
 	}
-	return m.disagree == 0 && c.hasCause(now, in.MachineMS)
+	return m.disagree == 0 && c.hasHarmlessCause(now, in.MachineMS)
 }
 
-// hasCause reports whether the step has a common, harmless cause: the machine was suspended, or
+// hasHarmlessCause reports whether the step has a common, harmless cause: the machine was suspended, or
 // NTP has corrected the clock with which it booted.
-func (c *Core) hasCause(now cluster.Instant, machineMS int64) bool {
+func (c *Core) hasHarmlessCause(now cluster.Instant, machineMS int64) bool {
 	suspended := c.step > 0 && c.step <= maxSuspension
 	rewound := duration(c.cfg.StoredMS+millis(now)-machineMS) > c.cfg.Tolerance
-	return suspended || now.Sub(c.since) < Probation && !rewound
+	return suspended || now.Sub(c.stableSince) < Probation && !rewound
 }
 
 // machineTally is the peers' vote on this node's machine time.
@@ -91,4 +93,4 @@ func (c *Core) countMachines(now cluster.Instant, in *Input) (m machineTally) {
 func (c *Core) agrees(aMS, bMS int64) bool { return duration(aMS-bMS).Abs() <= c.cfg.Tolerance }
 
 // lead returns the node time minus the lower bound of the true time.
-func (c *Core) lead() time.Duration { return duration(c.originMS.Load() - c.floorMS.Load()) }
+func (c *Core) lead() time.Duration { return duration(c.originMS - c.floorMS) }

@@ -18,11 +18,11 @@ type tally struct {
 
 	// confirmed is the number of Confirmed peers that agree, minus those that disagree.
 	confirmed int
-	// supported means that a peer agrees that is not withdrawn itself.
+	// supported means that a peer that is not withdrawn agrees.
 	supported bool
-	// opposed means that a peer disagrees that is in service.
+	// opposed means that a peer that is in service disagrees.
 	opposed bool
-	// overtaken means that a Confirmed peer disagrees whose time is later.
+	// overtaken means that a Confirmed peer with a later time disagrees.
 	overtaken bool
 
 	offset time.Duration // see State.Offset
@@ -70,7 +70,8 @@ func (c *Core) count(nodeMS int64, peers []Peer) (t tally) {
 			t.overtaken = t.overtaken || offset < 0
 		}
 	}
-	if slices.Sort(offsets); len(offsets) > 0 {
+	slices.Sort(offsets)
+	if len(offsets) > 0 {
 		t.offset = offsets[len(offsets)/2]
 	}
 	return t
@@ -93,7 +94,7 @@ func (c *Core) decide(now cluster.Instant, in *Input) Verdict {
 		return Confirmed
 	case confirmed < 0:
 		return Outvoted
-	case rewound && !t.supported && now.Sub(c.since) < Probation:
+	case rewound && !t.supported && now.Sub(c.stableSince) < Probation:
 		return Rewound
 	case all < 0:
 		return Outvoted

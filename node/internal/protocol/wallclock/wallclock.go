@@ -17,7 +17,6 @@ package wallclock
 
 import (
 	"cmp"
-	"sync/atomic"
 	"time"
 
 	"headroom/node/cluster"
@@ -96,27 +95,37 @@ type Peer struct {
 	Pending bool
 }
 
-// Core is the time of one node. One goroutine calls Start, Check and the methods that report their
-// results. Any goroutine may call NowMS, SafeMS, FloorMS and Vouch.
-type Core struct {
+// Times converts the monotonic clock to the node time and the safe time. A copy is valid until the
+// next Check, so the caller can publish it to other goroutines.
+type Times struct {
 	// originMS is the node time at the monotonic clock's zero.
-	originMS atomic.Int64
+	originMS int64
 	// floorMS is a lower bound of the true time at the monotonic clock's zero. It equals originMS
 	// while the node time is proven.
-	floorMS atomic.Int64
-	// vouched is set when a record that another node has just stamped agrees with the node time.
-	vouched atomic.Bool
+	floorMS int64
+	// steps counts the steps that the node time has made.
+	steps uint64
+	// tolerance is Config.Tolerance, or zero before Start.
+	tolerance time.Duration
+}
 
-	cfg     Config
-	verdict Verdict
-	tally   tally // the votes of the last Check
-	started cluster.Instant
-	since   cluster.Instant // when the node time last stepped or the node returned to service
-	// doubtedAt is the last time at which a clock suggested that the node time is ahead.
-	doubtedAt cluster.Instant
-	// founding means that the node started without records and has not met an unproven time since.
+// Core is the time of one node. It is not safe for concurrent use.
+type Core struct {
+	Times
+	// vouched is set if, since the last step, a record that another node had just stamped has agreed
+	// with the node time.
+	vouched bool
+
+	cfg         Config
+	verdict     Verdict
+	tally       tally // the votes of the last Check
+	started     cluster.Instant
+	stableSince cluster.Instant // when the node time last stepped or the node returned to service
+	// contradictedAt is the last time at which a clock suggested that the node time is ahead.
+	contradictedAt cluster.Instant
+	// startedEmpty means that the node started without records and has not met an unproven time since.
 	// All records that it can receive were written by a proven time or by its own.
-	founding bool
+	startedEmpty bool
 	// provenFrom is the start of the interval for which the safe time is proven. It is less than
 	// Probation ago only in a cluster that has just started without records: see reach.
 	provenFrom cluster.Instant
@@ -128,8 +137,8 @@ type Core struct {
 
 // New returns a Core whose node time is the machine time. Its safe time is zero until Start.
 func New(now cluster.Instant, machineMS int64) *Core {
-	c := &Core{started: now, since: now, provenFrom: now.Add(-Probation)}
-	c.originMS.Store(machineMS - millis(now))
+	c := &Core{started: now, stableSince: now, provenFrom: now.Add(-Probation)}
+	c.originMS = machineMS - millis(now)
 	return c
 }
 
@@ -139,8 +148,10 @@ func (c *Core) Start(cfg Config) {
 	if cfg.Empty {
 		cfg.StoredMS = 0
 	}
-	c.cfg, c.founding = cfg, cfg.Empty
-	c.floorMS.Store(cfg.StoredMS)
+	c.cfg = cfg
+	c.tolerance = cfg.Tolerance
+	c.startedEmpty = cfg.Empty
+	c.floorMS = cfg.StoredMS
 }
 
 func millis(t cluster.Instant) int64 { return time.Duration(t).Milliseconds() }
@@ -151,27 +162,32 @@ func duration(ms int64) time.Duration {
 }
 
 // NowMS returns the node time in milliseconds since the Unix epoch.
-func (c *Core) NowMS(now cluster.Instant) int64 { return c.originMS.Load() + millis(now) }
+func (t *Times) NowMS(now cluster.Instant) int64 { return t.originMS + millis(now) }
 
 // SafeMS returns the safe time. It is never later than NowMS.
-func (c *Core) SafeMS(now cluster.Instant) int64 {
+func (t *Times) SafeMS(now cluster.Instant) int64 {
 	if planted.Is(planted.ClockNotCompared) {
-		return c.NowMS(now)
+		return t.NowMS(now)
 	}
-	return min(c.NowMS(now), c.FloorMS(now))
+	return min(t.NowMS(now), t.FloorMS(now))
 }
 
 // FloorMS returns the time to store for the next process. An unproven time has no part in it.
-func (c *Core) FloorMS(now cluster.Instant) int64 { return c.floorMS.Load() + millis(now) }
+func (t *Times) FloorMS(now cluster.Instant) int64 { return t.floorMS + millis(now) }
 
-// Vouch takes the stamp of a record that another node wrote. A stamp that agrees with the node
-// time proves that time. Nodes of older releases give no other evidence of their clocks.
-// Vouch reads the monotonic clock only while the time is unproven.
-func (c *Core) Vouch(clock interface{ Now() cluster.Instant }, stampMS int64) {
-	if c.floorMS.Load() != c.originMS.Load() && duration(stampMS-c.NowMS(clock.Now())).Abs() <= c.cfg.Tolerance {
-		c.vouched.Store(true)
-	}
+// IsProven reports whether the safe time has caught up with the node time, so that no stamp needs to
+// be checked with Agrees.
+func (t *Times) IsProven() bool { return t.floorMS == t.originMS }
+
+// Agrees reports whether the stamp of a record that another node has just written agrees with the
+// node time. If so, the caller passes t to Core.Vouch before the next Check.
+func (t *Times) Agrees(now cluster.Instant, stampMS int64) bool {
+	return duration(stampMS-t.NowMS(now)).Abs() <= t.tolerance
 }
+
+// Vouch records that a stamp has agreed with t. That proves the node time, unless it has stepped
+// since. Nodes of older releases give no other evidence of their clocks.
+func (c *Core) Vouch(t *Times) { c.vouched = c.vouched || t.steps == c.steps }
 
 // Check follows the machine clock and compares the node time with the peers' clocks. Call it every
 // CheckEvery, and whenever a peer's clock or the set of peers changes.
@@ -179,11 +195,12 @@ func (c *Core) Check(now cluster.Instant, in Input) {
 	c.follow(now, &in)
 	before := c.verdict
 	c.tally = c.count(c.NowMS(now), in.Peers)
-	if c.verdict = c.decide(now, &in); planted.Is(planted.ClockNotCompared) {
+	c.verdict = c.decide(now, &in)
+	if planted.Is(planted.ClockNotCompared) {
 		c.verdict = Unconfirmed
 	}
 	if c.verdict.Serves() && !before.Serves() {
-		c.since = now
+		c.stableSince = now
 	}
 	c.advanceSafeTime(now, &in)
 }
@@ -193,7 +210,7 @@ func (c *Core) Report(now cluster.Instant) wire.Clock {
 	r := wire.Clock{Standing: wire.ClockWithdrawn, NodeMS: c.NowMS(now)}
 	r.MachineMS = r.NodeMS + c.step.Milliseconds()
 	switch {
-	case c.founding:
+	case c.startedEmpty:
 	case c.lead() > 0:
 		r.GapMS = c.lead().Milliseconds()
 	case c.reach(now) != unlimited:

@@ -154,10 +154,6 @@ func TestAStoredTimeThatWasWrongIsGivenUp(t *testing.T) {
 	}
 }
 
-type fixedClock cluster.Instant
-
-func (c fixedClock) Now() cluster.Instant { return cluster.Instant(c) }
-
 func TestAmongOlderReleasesOnlyAStampMakesTheTimeTrusted(t *testing.T) {
 	for _, off := range []time.Duration{0, 2 * day} {
 		m, older := boot(0, off, Config{Nodes: 3, Empty: true}), Peer{Member: true}
@@ -165,7 +161,9 @@ func TestAmongOlderReleasesOnlyAStampMakesTheTimeTrusted(t *testing.T) {
 		if m.check(now, older, older); !m.State().Verdict.Serves() || m.SafeMS(now) >= epochMS {
 			t.Errorf("off by %v: %+v, want a node that serves and removes nothing", off, m.State())
 		}
-		m.Vouch(fixedClock(now), trueMS(now))
+		if !m.IsProven() && m.Agrees(now, trueMS(now)) {
+			m.Vouch(&m.Times)
+		}
 		if m.check(now, older, older); (m.SafeMS(now) >= epochMS) != (off == 0) {
 			t.Errorf("off by %v: after a peer's stamp %+v", off, m.State())
 		}
@@ -214,5 +212,20 @@ func exchange(now cluster.Instant, all []*machine, r *rand.Rand) {
 			}
 		}
 		all[i].check(now, peers...)
+	}
+}
+
+func TestAStampFromBeforeAStepProvesNothing(t *testing.T) {
+	const startMS = 1_700_000_000_000
+	c := New(0, startMS)
+	c.Start(Config{})
+	before := c.Times
+	c.Check(0, Input{MachineMS: startMS + time.Hour.Milliseconds()})
+	if c.NowMS(0) == startMS {
+		t.Fatal("the step was not accepted")
+	}
+	c.Vouch(&before)
+	if c.vouched {
+		t.Error("a stamp that agreed with the time before the step vouches for the time after it")
 	}
 }
