@@ -36,7 +36,7 @@ var layers = map[string][]string{
 	"node/partition":                    {"node/cluster", "node/record", "node/wire", "node/lineage", "node/internal/protocol/roster", "node/internal/planted", "node/retention"},
 	"node/internal/protocol/migrate":    {"node/cluster", "node/hlc", "node/record", "node/wire", "node/lineage", "node/partition", "node/internal/planted"},
 	"node/internal/protocol/txn":        {"node/cluster", "node/hlc", "node/record", "node/wire", "node/lineage", "node/internal/planted"},
-	"node/internal/protocol/xdr":        {"node/cluster", "node/record", "node/wire", "node/internal/planted"},
+	"node/internal/protocol/xdr":        {"node/client/route", "node/storage", "node/cluster", "node/record", "node/wire", "node/internal/planted"},
 	"node/internal/protocol/evict":      {"node/cluster", "node/hlc", "node/record", "node/wire", "node/partition", "node/storage", "node/internal/protocol/migrate", "node/internal/planted"},
 	"node/internal/protocol/truncate":   {"node/cluster", "node/hlc", "node/record", "node/wire", "node/partition", "node/internal/planted"},
 	// I/O
@@ -61,7 +61,8 @@ var layers = map[string][]string{
 	"node/gateway/message": {},
 	"node/gateway":         {"node/cluster", "node/internal/fdlimit", "node/internal/inflight", "node/record", "node/wire", "node/gateway/message"},
 	// the whole node, without I/O
-	"node/internal/member": {"node/internal/protocol/...", "node/cluster", "node/hlc", "node/record", "node/wire", "node/lineage",
+	"node/internal/xdrlink": {"node/cluster", "node/record", "node/wire", "node/storage", "node/internal/protocol/xdr", "node/internal/protocol/txn", "node/internal/planted"},
+	"node/internal/member": {"node/internal/xdrlink", "node/internal/protocol/...", "node/cluster", "node/hlc", "node/record", "node/wire", "node/lineage",
 		"node/partition", "node/retention", "node/storage", "node/disk", "node/contention", "node/client/route",
 		"node/internal/inflight", "node/internal/planted"},
 	// parts of node/server

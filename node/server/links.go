@@ -15,6 +15,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/internal/machine"
 	"headroom/node/internal/member"
+	"headroom/node/internal/xdrlink"
 	"headroom/node/transport"
 	"headroom/node/transport/certs"
 	"headroom/node/wire"
@@ -48,12 +49,12 @@ const (
 	silentFor = 10 * time.Second
 )
 
-// shipper is an XDR link with its connections. It implements member.LinkHost.
+// shipper is an XDR link with its connections. It implements xdrlink.Host.
 type shipper struct {
 	n           *Node
 	cfg         LinkConfig
 	log         *slog.Logger
-	core        *member.Link
+	core        *xdrlink.Link
 	creds       certs.Credentials
 	dialer      *transport.Dialer
 	wake        chan struct{} // capacity 1
@@ -86,7 +87,7 @@ func (n *Node) openLinks() error {
 		if err != nil {
 			return fmt.Errorf("link %s: %w", c.Name, err)
 		}
-		l.core = n.core.OpenLink(member.LinkConfig{Name: c.Name, Host: l, Namespaces: c.Namespaces, Rate: c.Rate})
+		l.core = n.core.OpenLink(xdrlink.Config{Name: c.Name, Host: l, Namespaces: c.Namespaces, Rate: c.Rate})
 		n.links = append(n.links, l)
 	}
 	return nil
@@ -242,14 +243,14 @@ func (l *shipper) Closed(c *transport.Conn, err error) {
 	}
 }
 
-// Connect implements member.LinkHost.
+// Connect implements xdrlink.Host.
 func (l *shipper) Connect(peers map[cluster.NodeID]string) {
 	l.mu.Lock()
 	l.peers = peers
 	l.mu.Unlock()
 }
 
-// Send implements member.LinkHost.
+// Send implements xdrlink.Host.
 func (l *shipper) Send(to cluster.NodeID, h wire.Header, m member.Message) bool {
 	l.mu.Lock()
 	c := l.conns[to]
@@ -257,10 +258,10 @@ func (l *shipper) Send(to cluster.NodeID, h wire.Header, m member.Message) bool 
 	return c != nil && c.Append(func(b []byte) []byte { return appendFrame(b, h, m) }) == nil
 }
 
-// Wake implements member.LinkHost.
+// Wake implements xdrlink.Host.
 func (l *shipper) Wake() { signal(l.wake) }
 
-// Waited implements member.LinkHost.
+// Waited implements xdrlink.Host.
 func (l *shipper) Waited() time.Duration {
 	return machine.RunQueueTime() / time.Duration(runtime.GOMAXPROCS(0))
 }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"headroom/node/internal/member"
+	"headroom/node/internal/xdrlink"
 )
 
 // StatusShipping describes an XDR link from this node to a remote cluster.
@@ -69,7 +69,7 @@ func (l *shipper) status() StatusShipping {
 	return l.describe(&st)
 }
 
-func (l *shipper) describe(st *member.LinkState) StatusShipping {
+func (l *shipper) describe(st *xdrlink.State) StatusShipping {
 	s := StatusShipping{
 		Namespaces: []StatusShipped{},
 		Name:       l.cfg.Name,

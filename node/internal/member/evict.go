@@ -12,6 +12,7 @@ import (
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/evict"
 	"headroom/node/internal/protocol/txn"
+	"headroom/node/internal/protocol/xdr"
 	"headroom/node/lineage"
 	"headroom/node/partition"
 	"headroom/node/record"
@@ -129,7 +130,7 @@ func (e *Eviction) sample(now txn.Now, c *Committed) evict.Sample {
 	}
 	links := e.s.expiryLinks()
 	e.s.store.Sample(evict.SampleSize, func(m *record.Meta, size int) {
-		keeps := x.ByDeleting || links.needsTombstone(m)
+		keeps := x.ByDeleting || links.NeedsTombstone(m)
 		x.Entries = append(x.Entries, evict.Entry{Meta: *m, Size: size, KeepsTombstone: keeps})
 	})
 	x.SafeMS = e.s.n.SafeWallMS()
@@ -140,7 +141,7 @@ func (e *Eviction) sample(now txn.Now, c *Committed) evict.Sample {
 type evictionSweep struct {
 	e     *Eviction
 	now   txn.Now
-	links *deliveries
+	links *xdr.Deliveries
 }
 
 func (w *evictionSweep) Entries(pid int) int64 {

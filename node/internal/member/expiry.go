@@ -6,14 +6,14 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/planted"
+	"headroom/node/internal/protocol/xdr"
+	"headroom/node/internal/xdrlink"
 	"headroom/node/record"
 )
 
-// An expired record may have replaced an older version that a linked cluster still holds. If the
-// record vanished before it was shipped, the clusters would diverge, or the older version would
-// return. In a linked namespace an expired record therefore leaves a tombstone, unless the other
-// clusters are known to have received it. Replicas need to know that as well as masters, so each
-// member reports to the others whether its links are caught up.
+// An expired record leaves a tombstone unless the linked clusters have received it: see
+// xdr.Deliveries. Replicas need to know that as well as masters, so each member reports to the others
+// whether its links are caught up.
 
 const (
 	// caughtUpLag is the maximum lag of a link that counts as caught up.
@@ -37,19 +37,17 @@ func (n *Node) linksCaughtUp() bool {
 		return false
 	}
 	for _, s := range n.spaces {
-		if len(s.ships) > 0 && s.Mortal() && (s.merging() > 0 || slices.ContainsFunc(s.ships, (*shipping).lags)) {
+		if len(s.ships) > 0 && s.Mortal() && (s.merging() > 0 || slices.ContainsFunc(s.ships, lags)) {
 			return false
 		}
 	}
 	return true
 }
 
-// lags reports whether the link is behind, or has not seen the node's current partitions yet.
-func (x *shipping) lags() bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	st := x.core.State(x.l.n.host.Now())
-	return x.moved != x.space.moved.Load() || st.Behind > 0 || st.Lag > caughtUpLag && !planted.Is(planted.LinkLagIgnored)
+// lags reports whether a link is behind, or has not seen the node's current partitions yet.
+func lags(x *xdrlink.Shipper) bool {
+	st, current := x.Progress()
+	return !current || st.Behind > 0 || st.Lag > caughtUpLag && !planted.Is(planted.LinkLagIgnored)
 }
 
 // noteDelivered advances deliveredMS if all members of v are caught up. own is this node's progress.
@@ -74,48 +72,29 @@ func (n *Node) noteDelivered(v *cluster.View, own *Progress) {
 	n.progress.deliveredMS.Store(now.WallMS - (now.Mono.Sub(oldest) + deliveredAfter).Milliseconds())
 }
 
-// deliveries describes the records that a namespace's links have delivered.
-type deliveries struct {
-	untilMS int64   // records stored before this time have reached all destination clusters
-	others  []uint8 // clusters that ship to this one but receive nothing from it
-}
-
 // expiryLinks returns what the namespace's links have delivered, or nil if it has no links.
-func (s *Space) expiryLinks() *deliveries {
+func (s *Space) expiryLinks() *xdr.Deliveries {
 	if !s.linked() || planted.Is(planted.LinkExpiryForgotten) {
 		return nil
 	}
-	d := &deliveries{untilMS: s.n.progress.deliveredMS.Load()}
+	d := &xdr.Deliveries{UntilMS: s.n.progress.deliveredMS.Load()}
 	if len(s.ships) == 0 {
-		d.untilMS = s.n.Now().WallMS
+		d.UntilMS = s.n.Now().WallMS
 	}
 	var targets []uint8
 	for _, x := range s.ships {
-		x.mu.Lock()
-		if x.accepted {
-			targets = append(targets, x.number)
-		} else if x.exists { // the other cluster has the namespace, and may accept it later
-			d.untilMS = 0
+		if to := x.Destination(); to.Accepts {
+			targets = append(targets, to.Number)
+		} else if to.HasNamespace { // it may accept the namespace later
+			d.UntilMS = 0
 		}
-		x.mu.Unlock()
 	}
 	for _, a := range s.n.cfg.Accepts {
 		if a.covers(s.cfg.Name) && !slices.Contains(targets, a.Cluster) {
-			d.others = append(d.others, a.Cluster)
+			d.Sources = append(d.Sources, a.Cluster)
 		}
 	}
 	return d
-}
-
-// reached reports whether every directly linked cluster has received, or sent, an expired version.
-func (d *deliveries) reached(m *record.Meta) bool {
-	return int64(m.Expiry)*1000 <= d.untilMS && !d.needsTombstone(m)
-}
-
-// needsTombstone reports whether a cluster that ships here, and receives nothing from here, may
-// hold an older version than m. It is false if d is nil.
-func (d *deliveries) needsTombstone(m *record.Meta) bool {
-	return d != nil && slices.ContainsFunc(d.others, func(c uint8) bool { return c != m.Version.Origin() })
 }
 
 // markLate makes a version leave a tombstone if it has already expired when it arrives in a

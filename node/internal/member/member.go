@@ -59,7 +59,7 @@ func (c Class) String() string {
 }
 
 // Message is the payload of a frame: it appends itself to b.
-type Message interface {
+type Message = interface {
 	Append(b []byte) []byte
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"headroom/node/hlc"
 	"headroom/node/internal/planted"
+	"headroom/node/internal/protocol/xdr"
 	"headroom/node/partition"
 	"headroom/node/record"
 	"headroom/node/retention"
@@ -51,7 +52,7 @@ func (s *Space) Reap(pid int, wallMS int64, horizon time.Duration) (removed, bur
 		dead, ended = dead[:0], ended[:0]
 		cursor, done = s.store.Each(pid, cursor, reapVisit, func(d *record.Digest, m *record.Meta) {
 			old := m.Version.Stamp.Millis() < oldest
-			undelivered := links != nil && !old && m.Expired(sec) && !m.Shortens && !links.reached(m)
+			undelivered := links != nil && !old && m.Expired(sec) && !m.Shortens && !links.Reached(m)
 			switch {
 			case undelivered && sec-m.Expiry < uint32(deliveryWait/time.Second): // left for a later pass
 			case m.Expired(sec) && (m.Shortens || undelivered) && !old && !planted.Is(planted.ExpiredForgotten):
@@ -79,7 +80,7 @@ func (s *Space) Reap(pid int, wallMS int64, horizon time.Duration) (removed, bur
 
 // reapEvicted is Reap for the records and tombstones that the cutoffs in force cover. The Unix
 // time sec only decides which records count as evicted rather than expired.
-func (s *Space) reapEvicted(pid int, sec uint32, links *deliveries) (removed, buried int) {
+func (s *Space) reapEvicted(pid int, sec uint32, links *xdr.Deliveries) (removed, buried int) {
 	type victim struct {
 		record.DigestVersion
 		erase, live bool
@@ -89,7 +90,7 @@ func (s *Space) reapEvicted(pid int, sec uint32, links *deliveries) (removed, bu
 	var cursor storage.Cursor
 	for done := len(cutoffs) == 0; !done; victims = victims[:0] {
 		cursor, done = s.store.EachStored(pid, cursor, reapVisit, func(d *record.Digest, m *record.Meta) {
-			if erase := cutoffs.Erases(m) && !links.needsTombstone(m); erase || cutoffs.Evicts(m) {
+			if erase := cutoffs.Erases(m) && !links.NeedsTombstone(m); erase || cutoffs.Evicts(m) {
 				victims = append(victims, victim{record.DigestVersion{Digest: *d, Version: m.Version}, erase, m.Live(sec)})
 			}
 		})

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"headroom/node/internal/protocol/txn"
+	"headroom/node/internal/protocol/xdr"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -150,7 +151,7 @@ func (n *Node) receiveSums(c Conn, s *Session, h wire.Header, payload []byte) er
 	var answer encoded
 	if space := n.serving(s, q.Namespace, int(q.Partition)); space != nil {
 		buckets := uint64(0)
-		for i, sum := range space.sums(&q) {
+		for i, sum := range xdr.Sums(space.store, n.cfg.Number, &q) {
 			if sum != q.Sums[i] {
 				buckets |= 1 << i
 			}

@@ -14,6 +14,7 @@ import (
 	"headroom/node/internal/protocol/migrate"
 	"headroom/node/internal/protocol/truncate"
 	"headroom/node/internal/protocol/txn"
+	"headroom/node/internal/xdrlink"
 	"headroom/node/lineage"
 	"headroom/node/partition"
 	"headroom/node/record"
@@ -114,7 +115,7 @@ type Space struct {
 	// reaped is for each partition the greatest stamp that Reap has removed: see txn.Config.Reaped.
 	reaped [cluster.Partitions]atomic.Uint64
 
-	ships     []*shipping // one per link; immutable after Join
+	ships     []*xdrlink.Shipper // one per link; immutable after Join
 	gate      gate
 	keeping   keeping
 	repairs   repairs
@@ -239,8 +240,10 @@ func (s *Space) unsettle(d *record.Digest, by int32, origin uint8) {
 	if by != 0 {
 		s.unsettled[slotOf(d)].Add(by)
 	}
-	if by <= 0 && len(s.ships) > 0 {
-		s.changed(d, origin)
+	if by <= 0 {
+		for _, x := range s.ships {
+			x.Changed(d, origin)
+		}
 	}
 }
 

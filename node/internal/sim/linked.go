@@ -10,6 +10,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/internal/member"
 	"headroom/node/internal/protocol/txn"
+	"headroom/node/internal/xdrlink"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -121,7 +122,7 @@ func (x *linked) openLinks(p *process) {
 	for _, to := range x.s.all {
 		if to != x && x.s.Ships(x.index, to.index) {
 			l := &farLink{p: p, from: x, to: to, spans: map[cluster.NodeID]*span{}}
-			l.core = p.core.OpenLink(member.LinkConfig{Name: fmt.Sprintf("cluster%d", to.index+1), Host: l, Room: x.s.Room})
+			l.core = p.core.OpenLink(xdrlink.Config{Name: fmt.Sprintf("cluster%d", to.index+1), Host: l, QueueSize: x.s.Room})
 			p.links = append(p.links, l)
 		}
 	}
@@ -131,26 +132,26 @@ func (x *linked) openLinks(p *process) {
 type farLink struct {
 	p        *process
 	from, to *linked
-	core     *member.Link
+	core     *xdrlink.Link
 	rest     cluster.Instant // no Turn before
 	turnAt   cluster.Instant
 	dialAt   cluster.Instant
 	spans    map[cluster.NodeID]*span
 }
 
-// Connect implements member.LinkHost: a farLink dials all nodes anyway.
+// Connect implements xdrlink.Host: a farLink dials all nodes anyway.
 func (l *farLink) Connect(map[cluster.NodeID]string) {}
 
-// Waited implements member.LinkHost: processors are short for every other second.
+// Waited implements xdrlink.Host: processors are short for every other second.
 func (l *farLink) Waited() time.Duration {
 	now := time.Duration(l.p.n.Now())
 	return now/(2*time.Second)*time.Second + min(now%(2*time.Second), time.Second)
 }
 
-// Wake implements member.LinkHost.
+// Wake implements xdrlink.Host.
 func (l *farLink) Wake() { l.turnAt = min(l.turnAt, max(l.rest, l.p.n.Now())) }
 
-// Send implements member.LinkHost.
+// Send implements xdrlink.Host.
 func (l *farLink) Send(to cluster.NodeID, h wire.Header, m member.Message) bool {
 	c := l.spans[to]
 	if c == nil || !l.p.alive() || l.p.n.w.Net.chance(l.p.n.w.Net.cfg.Refused) {

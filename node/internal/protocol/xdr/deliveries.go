@@ -1,0 +1,29 @@
+package xdr
+
+import (
+	"slices"
+
+	"headroom/node/record"
+)
+
+// Deliveries describes the records that a namespace's links have delivered.
+//
+// An expired record may have replaced an older version that a linked cluster still holds. If the
+// record vanished before it was shipped, the clusters would diverge, or the older version would
+// return. In a linked namespace an expired record therefore leaves a tombstone, unless the other
+// clusters are known to have received it.
+type Deliveries struct {
+	UntilMS int64   // records stored before this time have reached all destination clusters
+	Sources []uint8 // clusters that ship to this one but receive nothing from it
+}
+
+// Reached reports whether every directly linked cluster has received, or sent, an expired version.
+func (d *Deliveries) Reached(m *record.Meta) bool {
+	return int64(m.Expiry)*1000 <= d.UntilMS && !d.NeedsTombstone(m)
+}
+
+// NeedsTombstone reports whether a cluster that ships here, and receives nothing from here, may
+// hold an older version than m. It is false if d is nil.
+func (d *Deliveries) NeedsTombstone(m *record.Meta) bool {
+	return d != nil && slices.ContainsFunc(d.Sources, func(c uint8) bool { return c != m.Version.Origin() })
+}

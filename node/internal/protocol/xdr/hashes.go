@@ -1,0 +1,60 @@
+package xdr
+
+import (
+	"headroom/node/internal/planted"
+	"headroom/node/record"
+	"headroom/node/storage"
+	"headroom/node/wire"
+)
+
+// visitBatch is the number of index entries that are visited under one lock of the engine.
+const visitBatch = 256
+
+// Index iterates over the metadata of a partition. *storage.Engine implements it.
+type Index interface {
+	Each(pid int, from uint64, max int, fn func(d *record.Digest, m *record.Meta)) (next uint64, done bool)
+}
+
+// Sums returns the bucket hashes of a partition's records. They do not depend on the Views in which
+// the records were written. self is the number of this cluster.
+func Sums(index Index, self uint8, q *wire.Sums) (sums [wire.LinkBuckets]uint64) {
+	var from uint64
+	for done := false; !done; {
+		from, done = index.Each(int(q.Partition), from, visitBatch, func(d *record.Digest, m *record.Meta) {
+			if isCompared(m, q.Second, q.OldestMS) {
+				sums[bucketOf(d)] ^= storage.Fingerprint(d, m.Version.Global(self))
+			}
+		})
+	}
+	return sums
+}
+
+// NextPage fills an offer with the next versions of a comparison. It also offers tombstones that are
+// too old to count in the bucket hashes, because they still block older versions from the remote
+// cluster. self is the number of this cluster.
+func (c *Comparison) NextPage(index Index, self uint8, o *wire.Offer) (digests []record.Digest) {
+	const enough = wire.MaxOffer / 2 // Each may visit more entries than requested
+	for !c.Last && len(digests) < enough {
+		c.From, c.Last = index.Each(c.Partition, c.From, visitBatch, func(d *record.Digest, m *record.Meta) {
+			if c.Buckets>>bucketOf(d)&1 == 1 && isShippable(m) && len(digests) < wire.MaxOffer {
+				digests = append(digests, *d)
+				o.Versions = append(o.Versions, record.DigestVersion{Digest: *d, Version: m.Version.Global(self)})
+			}
+		})
+	}
+	return digests
+}
+
+// bucketOf returns a record's hash bucket. The records of a bucket are adjacent in the index.
+func bucketOf(d *record.Digest) int { return int(d[4] >> 2) }
+
+// isShippable reports whether a version can be sent to another cluster.
+func isShippable(m *record.Meta) bool {
+	return !m.Unreadable && !(m.Tombstone && planted.Is(planted.LinkDeletesNotCompared))
+}
+
+// isCompared reports whether two equal clusters must both have the version. An expired record
+// counts as a tombstone: it is compared until one of the clusters may have dropped it.
+func isCompared(m *record.Meta, sec uint32, oldestMS int64) bool {
+	return isShippable(m) && (m.Live(sec) || m.Version.Stamp.Millis() >= oldestMS)
+}

@@ -1,0 +1,134 @@
+package xdr
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"headroom/node/client/route"
+	"headroom/node/cluster"
+	"headroom/node/wire"
+)
+
+// Remote is what one link knows about the other cluster: the connected nodes, the namespaces that
+// they accept, and the partition map. The zero value has no connections.
+type Remote struct {
+	atlas route.Atlas
+	peers map[cluster.NodeID]*peer
+}
+
+// peer is a connected node of the other cluster.
+type peer struct {
+	conns   int              // a new connection may open before the previous one is reported closed
+	welcome wire.LinkWelcome // its last response to a LinkHello
+	names   []string         // its namespaces by number, from its last map on this connection
+	known   bool             // the node has responded to a LinkHello
+	ahead   time.Duration    // its wall clock minus this node's
+}
+
+// Opened records that a connection to a node has opened.
+func (r *Remote) Opened(id cluster.NodeID) {
+	if r.peers == nil {
+		r.peers = map[cluster.NodeID]*peer{}
+	}
+	if r.peers[id] == nil {
+		r.peers[id] = &peer{}
+	}
+	r.peers[id].conns++
+	r.peers[id].names = nil // the node may have restarted
+}
+
+// Closed records that a connection to a node is lost, and reports whether there was one. If another
+// connection remains, the node counts as up again when it responds to the next LinkHello.
+func (r *Remote) Closed(id cluster.NodeID) bool {
+	p := r.peers[id]
+	if p == nil {
+		return false
+	}
+	p.conns--
+	if p.conns == 0 {
+		delete(r.peers, id)
+	}
+	p.known = false
+	r.atlas.Forget(id)
+	return true
+}
+
+// Connected lists the connected nodes in order.
+func (r *Remote) Connected() []cluster.NodeID { return slices.Sorted(maps.Keys(r.peers)) }
+
+// IsConnected reports whether a connection to a node is open.
+func (r *Remote) IsConnected(id cluster.NodeID) bool { return r.peers[id] != nil }
+
+// ReceiveMap handles a node's partition map. It returns the map to use, or nil if that is unchanged.
+func (r *Remote) ReceiveMap(from cluster.NodeID, m *wire.Map) *wire.Map {
+	if p := r.peers[from]; p != nil {
+		p.names = p.names[:0]
+		for i := range m.Namespaces {
+			p.names = append(p.names, m.Namespaces[i].Name)
+		}
+	}
+	if len(m.Members) == 0 || !r.atlas.Offer(from, m) {
+		return nil
+	}
+	return r.atlas.Map()
+}
+
+// NumberAt returns the number by which a node knows a namespace.
+func (r *Remote) NumberAt(id cluster.NodeID, namespace string) (number uint8, ok bool) {
+	if p := r.peers[id]; p != nil {
+		i := slices.Index(p.names, namespace)
+		return uint8(i), i >= 0
+	}
+	return 0, false
+}
+
+// ReceiveWelcome handles a connected node's response to a LinkHello, which arrived after rtt at the
+// node time nowMS.
+func (r *Remote) ReceiveWelcome(from cluster.NodeID, w wire.LinkWelcome, nowMS int64, rtt time.Duration) {
+	p := r.peers[from]
+	p.welcome = w
+	p.known = true
+	// This assumes that the node responded halfway through the round trip.
+	p.ahead = time.Duration(w.WallMS-nowMS)*time.Millisecond + rtt/2
+}
+
+// Accepts reports whether a node accepts changes of a namespace.
+func (r *Remote) Accepts(id cluster.NodeID, namespace string) bool {
+	p := r.peers[id]
+	return p != nil && p.known && p.welcome.Status == wire.StatusOK && slices.Contains(p.welcome.Namespaces, namespace)
+}
+
+// AnyAccepts reports whether any connected node accepts changes of a namespace.
+func (r *Remote) AnyAccepts(namespace string) bool {
+	for id := range r.peers {
+		if r.Accepts(id, namespace) {
+			return true
+		}
+	}
+	return false
+}
+
+// RemoteState summarizes a Remote.
+type RemoteState struct {
+	Connected int           // number of connected remote nodes
+	Number    uint8         // the remote cluster's number; zero if not known yet
+	Refused   bool          // the remote cluster rejects everything from this one
+	Ahead     time.Duration // the largest offset of a remote node's clock from this node's
+}
+
+// State returns the summary.
+func (r *Remote) State() RemoteState {
+	s := RemoteState{Connected: len(r.peers)}
+	for _, p := range r.peers {
+		if !p.known {
+			continue
+		}
+		s.Number = p.welcome.Number
+		s.Refused = p.welcome.Status != wire.StatusOK
+		if p.ahead.Abs() > s.Ahead.Abs() {
+			s.Ahead = p.ahead
+		}
+	}
+	return s
+}

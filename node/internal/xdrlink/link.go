@@ -1,0 +1,302 @@
+// Package xdrlink runs one link of cross-datacenter replication (XDR) on one node. It connects the
+// cores of package xdr with the store and with the connections of a Host, and holds their locks. The
+// cores make all decisions. Package member receives what a link sends.
+//
+// Invariant: a record is shipped only if this node was its master, with a lease, throughout the read,
+// and no write of the record was in flight.
+//
+// Start reading at Link.Turn, then Shipper.pump (send.go).
+package xdrlink
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/txn"
+	"headroom/node/internal/protocol/xdr"
+	"headroom/node/wire"
+)
+
+// Message is the payload of a frame: it appends itself to b.
+type Message = interface {
+	Append(b []byte) []byte
+}
+
+// Node describes the node on which a Link runs.
+type Node struct {
+	Cluster string // the name of its cluster
+	Number  uint8  // the number of its cluster among the linked clusters
+	// Mono reads the monotonic clock, and Now also the node time and the lease.
+	Mono func() cluster.Instant
+	Now  func() txn.Now
+}
+
+// Host provides a Link's I/O. Its methods must not block or call the Link.
+type Host interface {
+	// Connect sets the remote nodes to keep connections with, and their addresses.
+	Connect(peers map[cluster.NodeID]string)
+	// Send sends a frame to a remote node. It reports whether a connection accepted the frame.
+	Send(to cluster.NodeID, h wire.Header, m Message) bool
+	// Wake requests a call of Turn.
+	Wake()
+	// Waited returns the total time that the process's threads have waited for a CPU, divided by
+	// the number of CPUs.
+	Waited() time.Duration
+}
+
+// Config configures a Link. Name and Host are required.
+type Config struct {
+	Name       string
+	Host       Host
+	Namespaces []string // the namespaces to ship; empty means all that both clusters have
+	Rate       int64    // bytes per second; zero means no limit
+	QueueSize  int      // capacity of the queue of changes; zero means xdr.MaxKeys
+}
+
+const (
+	// pollInterval is the interval at which a Link checks whether this node's routes have changed. It
+	// rereads them every routesInterval regardless.
+	pollInterval   = 50 * time.Millisecond
+	routesInterval = time.Second
+	// retryInterval is the retry interval for frames that could not be sent.
+	retryInterval = 10 * time.Millisecond
+	// helloInterval is the interval at which a Link sends a LinkHello to each remote node.
+	helloInterval = time.Second
+)
+
+// Link ships the changes of this node's namespaces to another cluster. Calls of Turn must not
+// overlap. The other methods may be called from any goroutine.
+type Link struct {
+	n      Node
+	cfg    Config
+	spaces []*Shipper
+	woken  atomic.Int64 // time of the first wake since the last Turn; zero if none
+
+	// These belong to the caller of Turn.
+	pollAt     cluster.Instant // when the routes are next checked
+	helloAt    cluster.Instant // when the next LinkHello is due
+	rest, next cluster.Instant // the results of the last Turn
+	limit      xdr.RateLimit
+	cpu        xdr.CPUMonitor
+
+	mu     sync.Mutex // guards remote; taken before Shipper.mu
+	remote xdr.Remote
+}
+
+// New returns a Link without namespaces.
+func New(c Config, n Node) *Link { return &Link{n: n, cfg: c, limit: xdr.RateLimit{Rate: c.Rate}} }
+
+// Add makes the Link ship a namespace, and returns its Shipper. It returns nil if Config.Namespaces
+// excludes the namespace. Call it before all other methods.
+func (l *Link) Add(ns Namespace) *Shipper {
+	if len(l.cfg.Namespaces) > 0 && !slices.Contains(l.cfg.Namespaces, ns.Name) {
+		return nil
+	}
+	x := &Shipper{
+		l:      l,
+		ns:     ns,
+		index:  uint8(len(l.spaces)),
+		bodies: make([]byte, 0, xdr.FrameBytes),
+		ahead:  make([]shipment, maxParallelReads),
+	}
+	x.core = xdr.New(l.cfg.QueueSize, &x.marks)
+	l.spaces = append(l.spaces, x)
+	return x
+}
+
+// Opened reports that a connection to a remote node has opened. The Link requests the partition map
+// and introduces this cluster.
+func (l *Link) Opened(peer cluster.NodeID) {
+	l.mu.Lock()
+	l.remote.Opened(peer)
+	l.mu.Unlock()
+	l.cfg.Host.Send(peer, wire.Header{Kind: wire.KindHello}, &wire.Hello{Protocol: wire.ProtocolV1, Name: "link " + l.cfg.Name})
+	l.sendHello(peer)
+}
+
+func (l *Link) sendHello(peer cluster.NodeID) {
+	now := l.n.Now()
+	hello := &wire.LinkHello{Protocol: wire.ProtocolV1, Number: l.n.Number, WallMS: now.WallMS, Cluster: l.n.Cluster}
+	l.cfg.Host.Send(peer, wire.Header{Kind: wire.KindLinkHello, ID: uint64(now.Mono)}, hello)
+}
+
+// Closed reports that a connection to a remote node is lost. If another connection remains, the
+// node counts as up again when it responds to the next LinkHello.
+func (l *Link) Closed(peer cluster.NodeID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.remote.Closed(peer) {
+		return
+	}
+	for _, x := range l.spaces {
+		x.mu.Lock()
+		x.core.Down(l.n.Mono(), peer)
+		x.mu.Unlock()
+	}
+}
+
+// Receive handles a frame from a remote node. If it returns an error, the caller closes the
+// connection.
+func (l *Link) Receive(peer cluster.NodeID, h wire.Header, payload []byte) error {
+	switch h.Kind {
+	case wire.KindMap:
+		m := &wire.Map{}
+		if err := m.Parse(payload); err != nil {
+			return err
+		}
+		l.receiveMap(peer, m)
+		return nil
+	case wire.KindLinkWelcome:
+		var w wire.LinkWelcome
+		if err := w.Parse(payload); err != nil {
+			return err
+		}
+		l.receiveWelcome(peer, w, cluster.Instant(h.ID))
+		l.wake()
+		return nil
+	}
+	if i := int(uint8(h.ID)); i < len(l.spaces) {
+		l.spaces[i].receiveResponse(h, payload)
+		l.wake()
+	}
+	return nil
+}
+
+// receiveMap handles a partition map from a remote node.
+func (l *Link) receiveMap(peer cluster.NodeID, m *wire.Map) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	m = l.remote.ReceiveMap(peer, m)
+	if m == nil {
+		return
+	}
+	addrs := make(map[cluster.NodeID]string, len(m.Members))
+	for _, x := range m.Members {
+		addrs[x.Node] = x.Addr
+	}
+	for _, x := range l.spaces {
+		x.setMasters(m)
+	}
+	l.cfg.Host.Connect(addrs)
+}
+
+// receiveWelcome handles the response to the LinkHello that was sent at sentAt.
+func (l *Link) receiveWelcome(peer cluster.NodeID, w wire.LinkWelcome, sentAt cluster.Instant) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.remote.IsConnected(peer) {
+		return
+	}
+	now := l.n.Now()
+	l.remote.ReceiveWelcome(peer, w, now.WallMS, now.Mono.Sub(sentAt))
+	for _, x := range l.spaces {
+		x.mu.Lock()
+		x.to.Accepts = l.remote.AnyAccepts(x.ns.Name)
+		x.core.Decline(now.Mono, !x.to.Accepts)
+		if l.remote.Accepts(peer, x.ns.Name) {
+			x.to.Number = w.Number
+			x.core.Up(peer)
+		} else {
+			x.core.Down(now.Mono, peer)
+		}
+		x.mu.Unlock()
+	}
+}
+
+// wake requests a call of Turn, and records the time of the first request.
+func (l *Link) wake() {
+	l.woken.CompareAndSwap(0, int64(l.n.Mono()))
+	l.cfg.Host.Wake()
+}
+
+// schedulingLag returns the scheduling lag of the current Turn. The Turn was due when the Link was
+// woken, or otherwise at the deadline that the previous Turn returned.
+func (l *Link) schedulingLag(now cluster.Instant) time.Duration {
+	due := l.next
+	if w := cluster.Instant(l.woken.Swap(0)); w != 0 {
+		due = min(due, w)
+	}
+	if l.next == 0 {
+		return 0 // the first call
+	}
+	return max(now.Sub(max(due, l.rest)), 0)
+}
+
+// Turn does the work that is due. Call it again when the Link is woken, but no earlier than rest
+// and no later than next. It may block on devices.
+func (l *Link) Turn(now cluster.Instant) (rest, next cluster.Instant) {
+	short := l.cpu.IsShort(l.schedulingLag(now))
+	if now >= l.pollAt {
+		l.pollAt = now.Add(pollInterval)
+		for _, x := range l.spaces {
+			x.poll(now)
+		}
+	}
+	if now >= l.helloAt {
+		l.helloAt = now.Add(helloInterval)
+		l.mu.Lock()
+		peers := l.remote.Connected()
+		l.mu.Unlock()
+		for _, p := range peers {
+			l.sendHello(p)
+		}
+	}
+	next = l.pollAt
+	gather, busy := time.Duration(0), false
+	for _, x := range l.spaces {
+		p := x.pump(now, short)
+		gather = max(gather, p.gather)
+		busy = busy || p.sent || p.more
+		if p.sent && p.more {
+			next = now
+		} else if p.more {
+			next = min(next, now.Add(retryInterval))
+		}
+	}
+	l.cpu.Observe(now, busy, l.cfg.Host.Waited)
+	l.rest = l.n.Mono().Add(gather)
+	l.next = max(next, l.rest)
+	return l.rest, l.next
+}
+
+// State is a snapshot of a Link's status.
+type State struct {
+	xdr.RemoteState
+	Namespaces []NamespaceState
+}
+
+// NamespaceState is one namespace of a Link.
+type NamespaceState struct {
+	Name     string
+	Accepted bool // the remote cluster accepts the namespace
+	xdr.State
+}
+
+// State returns the Link's status.
+func (l *Link) State() (s State) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s.RemoteState = l.remote.State()
+	for _, x := range l.spaces {
+		x.mu.Lock()
+		y := NamespaceState{Name: x.ns.Name, Accepted: x.to.Accepts, State: x.core.State(l.n.Mono())}
+		x.mu.Unlock()
+		if y.Accepted {
+			y.Behind += x.ns.Routes.Unready()
+		}
+		s.Namespaces = append(s.Namespaces, y)
+	}
+	return s
+}
+
+// Lag returns the age of the oldest change that the remote cluster may lack, or zero if there is
+// none.
+func (l *Link) Lag() (lag time.Duration) {
+	for _, x := range l.State().Namespaces {
+		lag = max(lag, x.Lag)
+	}
+	return lag
+}

@@ -1,0 +1,225 @@
+package xdrlink
+
+import (
+	"sync"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+	"headroom/node/internal/protocol/xdr"
+	"headroom/node/wire"
+)
+
+// pumpResult is the result of pump.
+type pumpResult struct {
+	sent   bool          // something was sent, and the window has space for more
+	more   bool          // more is waiting to be sent
+	gather time.Duration // how long to let changes accumulate before the next call
+}
+
+// pump sends the core's pending changes and then its comparisons, each for at most pollInterval.
+// Without that limit it would never return while responses arrive as fast as frames are sent. short
+// means that the node is short of CPU time.
+func (x *Shipper) pump(now cluster.Instant, short bool) (p pumpResult) {
+	clock := x.l.n.Mono
+	x.mu.Lock()
+	p.gather = x.core.Pace(now, short)
+	x.mu.Unlock()
+	full := false
+	for end := clock().Add(pollInterval); clock() < end && x.l.limit.Allows(now); {
+		x.mu.Lock()
+		b, ok := x.core.Next(now)
+		full = x.core.Full()
+		x.mu.Unlock()
+		if !ok {
+			break
+		}
+		x.ship(now, &b)
+		p.sent = true
+	}
+	for end := clock().Add(pollInterval); clock() < end; {
+		x.mu.Lock()
+		c := x.core.NextComparison(now)
+		x.mu.Unlock()
+		if c == nil {
+			break
+		}
+		x.compare(now, c)
+		p.sent = true
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	p.more = x.core.Busy()
+	if full {
+		p.sent, p.gather = false, 0 // the window is full, so continue at the next response
+	}
+	return p
+}
+
+// ship reads the records of a batch and sends as many as fit in a frame.
+func (x *Shipper) ship(now cluster.Instant, b *xdr.Batch) {
+	number := x.Destination().Number
+	m := wire.Ship{Records: x.records[:0]}
+	sent, size := b.Items[:0], 0
+	x.bodies = x.bodies[:0]
+	var ahead []shipment
+	for i := range b.Items {
+		if len(ahead) == 0 {
+			ahead = x.readAhead(b.Items[i:], number, size/max(len(sent), 1), xdr.FrameBytes-size)
+		}
+		s := ahead[0]
+		ahead = ahead[1:]
+		if s.outcome != readable {
+			x.settle(now, b.Items[i:i+1], s.outcome)
+			continue
+		}
+		if size > 0 && size+len(s.Body)+wire.ShipmentSize > xdr.FrameBytes { // the record starts the next frame
+			x.mu.Lock()
+			x.core.Back(b.Items[i:])
+			x.mu.Unlock()
+			break
+		}
+		size += len(s.Body) + wire.ShipmentSize
+		m.Records = append(m.Records, s.Shipment)
+		sent = append(sent, b.Items[i])
+	}
+	if t := x.l.n.Now(); t.Mono >= t.Lease { // another node may have taken over before they were read
+		x.settle(now, sent, xdr.Blocked)
+		return
+	}
+	if len(sent) == 0 {
+		return
+	}
+	x.l.limit.Spend(size)
+	x.mu.Lock()
+	id := x.core.Sent(now, b.To, sent, size)
+	x.mu.Unlock()
+	x.send(now, b.To, wire.KindShip, id, &m)
+	clear(m.Records) // release the bodies that were read from devices
+	clear(x.ahead)
+	x.records = m.Records
+}
+
+// settle reports to the core the outcome for records that are not sent.
+func (x *Shipper) settle(now cluster.Instant, items []xdr.Item, o xdr.Outcome) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for i := range items {
+		x.core.Settle(now, &items[i], o)
+	}
+}
+
+// shipment is the result of reading a record for shipping.
+type shipment struct {
+	wire.Shipment
+	outcome xdr.Outcome
+}
+
+// maxParallelReads is the number of records that a link reads from devices concurrently. At 0.1 ms per
+// read, sequential reads would limit it to 10,000 records a second.
+const maxParallelReads = 8
+
+// readAhead reads the first of items, or the first several if they may be on a device. usual is the
+// average size of the frame's records so remote, and room is the space left in the frame.
+func (x *Shipper) readAhead(items []xdr.Item, number uint8, usual, room int) []shipment {
+	list := x.ahead[:1]
+	if x.ns.OnDevices && usual > 0 {
+		list = x.ahead[:min(max(room/usual, 1), maxParallelReads, len(items))]
+	}
+	var wg sync.WaitGroup
+	for j := range list[1:] {
+		wg.Go(func() { list[j+1] = x.read(&items[j+1], number, nil) })
+	}
+	list[0] = x.read(&items[0], number, x.bodies[len(x.bodies):])
+	x.bodies = x.bodies[:min(len(x.bodies)+len(list[0].Body), cap(x.bodies))] // a larger body has its own array
+	wg.Wait()
+	return list
+}
+
+// numbered is a message whose first byte, the namespace, is replaced.
+type numbered struct {
+	m      Message
+	number uint8
+}
+
+// Append implements Message.
+func (x numbered) Append(b []byte) []byte {
+	at := len(b)
+	b = x.m.Append(b)
+	b[at] = x.number
+	return b
+}
+
+// send sends a request of the core, with the receiver's number for the namespace.
+func (x *Shipper) send(now cluster.Instant, to cluster.NodeID, k wire.Kind, id uint64, m Message) {
+	x.l.mu.Lock()
+	number, ok := x.l.remote.NumberAt(to, x.ns.Name)
+	x.l.mu.Unlock()
+	if !ok || !x.l.cfg.Host.Send(to, wire.Header{Kind: k, ID: id<<8 | uint64(x.index)}, numbered{m, number}) {
+		x.mu.Lock()
+		x.core.Unsent(now, id)
+		x.mu.Unlock()
+	}
+}
+
+// readable is the outcome of read for a record that can be sent.
+const readable = xdr.Outcome(255)
+
+// read reads a record for the remote cluster, and appends its body to dst. It does so only while
+// this node is the record's master and no write of it is in flight, because that write could still
+// be lost. The caller checks the lease afterwards.
+func (x *Shipper) read(it *xdr.Item, number uint8, dst []byte) (s shipment) {
+	d := &it.Digest
+	route, serves := x.ns.Routes.BeginRead(d)
+	if !serves {
+		s.outcome = xdr.Blocked
+		return s
+	}
+	meta, body, found := x.ns.Store.Get(d, dst)
+	switch {
+	case !x.ns.Routes.Settled(d) && !planted.Is(planted.LinkShipsUnsettled):
+		x.mu.Lock()
+		t, ok := x.core.Taken(d, route)
+		x.mu.Unlock()
+		s.outcome = xdr.Moving
+		if ok {
+			s.Shipment, s.outcome = t, readable
+		}
+	case x.ns.Routes.Route(d.Partition()) != route || meta.Failed():
+		s.outcome = xdr.Blocked
+	case !found || meta.Unreadable || !it.Asked && meta.Version.Origin() == number:
+		s.outcome = xdr.Done
+	default:
+		s.Shipment, s.outcome = x.shipment(d, meta, body), readable
+	}
+	return s
+}
+
+// compare sends the next request of a comparison.
+func (x *Shipper) compare(now cluster.Instant, c *xdr.Comparison) {
+	wallMS := x.l.n.Now().WallMS
+	if c.Buckets == 0 {
+		q := wire.Sums{
+			Partition: uint16(c.Partition),
+			Second:    uint32(wallMS / 1000),
+			OldestMS:  wallMS - x.ns.KeepDeletes.Milliseconds(),
+		}
+		q.Sums = xdr.Sums(x.ns.Store, x.l.n.Number, &q)
+		x.mu.Lock()
+		id := x.core.Asked(now, c, nil)
+		if x.ns.Store.Partition(c.Partition).Empty() { // there is nothing to ship
+			x.core.Differ(id, 0)
+			x.mu.Unlock()
+			return
+		}
+		x.mu.Unlock()
+		x.send(now, c.To, wire.KindSums, id, &q)
+		return
+	}
+	o := wire.Offer{}
+	digests := c.NextPage(x.ns.Store, x.l.n.Number, &o)
+	x.mu.Lock()
+	id := x.core.Asked(now, c, digests)
+	x.mu.Unlock()
+	x.send(now, c.To, wire.KindOffer, id, &o)
+}

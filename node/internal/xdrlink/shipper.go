@@ -1,0 +1,174 @@
+package xdrlink
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/xdr"
+	"headroom/node/record"
+	"headroom/node/storage"
+	"headroom/node/wire"
+)
+
+// Namespace is a namespace of this node that a Link ships.
+type Namespace struct {
+	Name        string
+	Store       Store
+	Routes      Routes
+	OnDevices   bool          // a record may have to be read from a device
+	KeepDeletes time.Duration // the maximum age of the deletes that are compared
+}
+
+// Store is the part of *storage.Engine that a Link reads.
+type Store interface {
+	xdr.Index
+	Get(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok bool)
+	GetNow(d *record.Digest, dst []byte) (m record.Meta, body []byte, ok, ready bool)
+	Partition(pid int) storage.PartitionStats
+}
+
+// Routes tells a Link which records this node may ship. Any goroutine may call its methods.
+type Routes interface {
+	// Route returns a number that changes whenever the node starts or stops serving a partition, and
+	// that is odd while the node serves it.
+	Route(pid int) uint64
+	// Changes counts the changes of all routes.
+	Changes() uint64
+	// BeginRead returns the route of a record's partition, and whether the record may be read.
+	BeginRead(d *record.Digest) (route uint64, serves bool)
+	// Settled reports whether the version that was read before this call is on all replicas.
+	Settled(d *record.Digest) bool
+	// Unready counts the partitions that the node masters and that must change before they are in
+	// sync, because they are being merged or truncated.
+	Unready() int
+}
+
+// Shipper ships one namespace over one Link. Its exported methods may be called from any goroutine.
+type Shipper struct {
+	l     *Link
+	ns    Namespace
+	index uint8 // index in l.spaces
+
+	// Only Turn uses these buffers, which are reused between frames.
+	records []wire.Shipment
+	bodies  []byte
+	ahead   []shipment
+
+	marks marks // modified under mu, read without it
+
+	mu           sync.Mutex // guards all below; only the core is called under it
+	core         *xdr.Core
+	to           Destination
+	routeChanges uint64          // Routes.Changes when the core last received the routes
+	routesAt     cluster.Instant // when the core next receives the routes, even if unchanged
+}
+
+// Destination describes the remote cluster with respect to one namespace.
+type Destination struct {
+	Number       uint8 // the cluster's number; zero until it has accepted the namespace
+	HasNamespace bool
+	Accepts      bool // the cluster accepts changes of the namespace
+}
+
+// Destination returns what is known about the remote cluster.
+func (x *Shipper) Destination() Destination {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.to
+}
+
+// Progress returns the state of the core, and whether the core knows the node's current routes.
+func (x *Shipper) Progress() (s xdr.State, current bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	s = x.core.State(x.l.n.Mono())
+	return s, x.routeChanges == x.ns.Routes.Changes()
+}
+
+// Changed reports a write that has reached all replicas. origin is the number of the cluster that
+// wrote the version, or zero for this cluster. No other write of the record may begin during the call.
+func (x *Shipper) Changed(d *record.Digest, origin uint8) {
+	if x.marks.has(d) {
+		return
+	}
+	now := x.l.n.Mono()
+	x.mu.Lock()
+	take, wake := x.core.Noted(now, d, origin != 0 && origin == x.to.Number)
+	x.mu.Unlock()
+	if take {
+		x.takeSnapshot(d)
+	}
+	if wake {
+		x.l.wake()
+	}
+}
+
+// takeSnapshot snapshots a frequently changing record for shipping.
+func (x *Shipper) takeSnapshot(d *record.Digest) {
+	route, serves := x.ns.Routes.BeginRead(d)
+	m, body, ok, ready := x.ns.Store.GetNow(d, nil)
+	if !serves || !ok || !ready || m.Unreadable {
+		return
+	}
+	x.mu.Lock()
+	x.core.Take(x.shipment(d, m, body), route)
+	x.mu.Unlock()
+}
+
+// shipment converts a record to the form that other clusters receive.
+func (x *Shipper) shipment(d *record.Digest, m record.Meta, body []byte) wire.Shipment {
+	m.Version = m.Version.Global(x.l.n.Number)
+	return wire.Shipment{Digest: *d, Meta: m, Body: body}
+}
+
+// setMasters passes the remote cluster's partition masters to the core.
+func (x *Shipper) setMasters(m *wire.Map) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	remote := slices.IndexFunc(m.Namespaces, func(n wire.MapNamespace) bool { return n.Name == x.ns.Name })
+	x.to.HasNamespace = remote >= 0
+	x.core.Masters(x.l.n.Mono(), m.View, func(pid int) cluster.NodeID {
+		if remote < 0 || m.Namespaces[remote].Masters[pid] == wire.NoMaster {
+			return 0
+		}
+		return m.Members[m.Namespaces[remote].Masters[pid]].Node
+	})
+}
+
+// receiveResponse passes a remote node's response to the core.
+func (x *Shipper) receiveResponse(h wire.Header, payload []byte) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	now, id := x.l.n.Mono(), h.ID>>8
+	answers := make([]wire.Status, len(payload))
+	for i, b := range payload {
+		answers[i] = wire.Status(b)
+	}
+	switch h.Kind {
+	case wire.KindShipped:
+		x.core.Shipped(now, id, answers)
+	case wire.KindWanted:
+		x.core.Wanted(now, id, answers)
+	case wire.KindDiffer:
+		r := wire.NewReader(payload)
+		if buckets := r.U64(); r.Done() == nil {
+			x.core.Differ(id, buckets)
+		} else {
+			x.core.Later(now, id)
+		}
+	}
+}
+
+// poll passes the current time to the core, and this node's routes if they may have changed.
+func (x *Shipper) poll(now cluster.Instant) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if moved := x.ns.Routes.Changes(); moved != x.routeChanges || now >= x.routesAt {
+		x.routeChanges = moved
+		x.routesAt = now.Add(routesInterval)
+		x.core.Routes(now, x.ns.Routes.Route)
+	}
+	x.core.Look(now)
+}
