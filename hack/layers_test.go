@@ -39,6 +39,7 @@ var layers = map[string][]string{
 	"node/internal/protocol/xdr":        {"node/client/route", "node/storage", "node/cluster", "node/record", "node/wire", "node/internal/planted"},
 	"node/internal/protocol/evict":      {"node/cluster", "node/hlc", "node/record", "node/wire", "node/partition", "node/storage", "node/internal/protocol/migrate", "node/internal/planted"},
 	"node/internal/protocol/truncate":   {"node/cluster", "node/hlc", "node/record", "node/wire", "node/partition", "node/internal/planted"},
+	"node/internal/protocol/absence":    {"node/cluster", "node/wire", "node/lineage", "node/partition", "node/internal/planted"},
 	// I/O
 	"node/linux":             {}, // any package may import it, like golang.org/x/sys/unix
 	"node/internal/fdlimit":  {},

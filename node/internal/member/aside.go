@@ -81,7 +81,7 @@ func (s *Space) dispose(list []disposal) (counts [partition.Merge + 1]int) {
 		}
 	})
 	if counts[partition.Merge] > 0 {
-		s.n.ctl.absences.returned = 0 // otherwise the next view would find the replicas too old again
+		s.n.ctl.absences.core.SetMerged() // otherwise the next view would find the replicas too old again
 	}
 	return counts
 }

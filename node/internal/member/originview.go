@@ -235,8 +235,7 @@ func (n *Node) commitOrigins(m *Meaning) {
 
 // abandonHistory makes this node's state match its report after clearHistory.
 func (n *Node) abandonHistory() {
-	a := &n.ctl.absences
-	a.service, a.returned, a.awaited = 0, 0, nil
+	n.ctl.absences.core.Abandon()
 	n.ctl.known.had = nil
 	for _, s := range n.spaces {
 		s.migrate(func(core *migrate.Core) {

@@ -3,6 +3,7 @@ package member
 import (
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"headroom/node/cluster"
@@ -10,6 +11,7 @@ import (
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/partition"
 	"headroom/node/storage"
+	"headroom/node/wire"
 )
 
 // After a downgrade, release 0.4 rewrites node.times without the dataAges, and leaves the provenance
@@ -40,8 +42,11 @@ func TestAProvenanceFromBeforeADowngradeIsNotTrusted(t *testing.T) {
 				release, got.Founded, got.Deleted, want.Founded, want.Deleted)
 		}
 	}
-	a := &absences{ages: dataAges{lastViews: map[cluster.NodeID]partition.LastView{1: {Node: 1, Counter: 9}}}}
-	times := a.append(make([]byte, 8))
+	// The fields of release 0.4, all zero: six numbers and four empty lists.
+	old := make([]byte, 6*8+4)
+	// The data ages: no rollback, no served view, and node 1 with its last view.
+	times := append(wire.AppendU64(slices.Clone(old), 0), 0, 1)
+	times = wire.AppendU64(wire.AppendU64(wire.AppendU64(times, 1), 9), 0)
 	f("this release", times, stored)
-	f("release 0.4", times[:len(times)-len(a.ages.append(nil))], partition.Provenance{Founded: 9, Deleted: 9})
+	f("release 0.4", old, partition.Provenance{Founded: 9, Deleted: 9})
 }

@@ -11,6 +11,7 @@ import (
 	"headroom/node/contention"
 	"headroom/node/disk"
 	"headroom/node/internal/inflight"
+	"headroom/node/internal/protocol/absence"
 	"headroom/node/internal/protocol/migrate"
 	"headroom/node/internal/protocol/truncate"
 	"headroom/node/internal/protocol/txn"
@@ -133,8 +134,8 @@ type Space struct {
 	origin     spaceOrigin
 
 	// Guarded by mig.mu; see successors.go.
-	successors map[int]successors // by partition, from an earlier process, until the partition is served
-	hidden     []int              // partitions whose Full replica the last report listed as a Subset
+	successors map[int]absence.Successors // by partition, from an earlier process, until the partition is served
+	hidden     []int                      // partitions whose Full replica the last report listed as a Subset
 
 	Eviction    *Eviction
 	census      atomic.Pointer[census] // the latest result of takeCensus, or nil

@@ -3,32 +3,26 @@ package member
 import (
 	"errors"
 	"io/fs"
-	"maps"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/protocol/absence"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/internal/protocol/wallclock"
 	"headroom/node/partition"
-	"headroom/node/wire"
 )
 
-// The file node.times keeps the safe time and the absences for the next process. It has the safe
-// time, the service counter, the unmerged parting, the awaited nodes, the members, the partings
-// from views and from nodes, and the dataAges. A later release may append fields.
+// The file node.times keeps the safe time and the absences for the next process: see
+// absence.Tracker.Encode.
 const (
 	timesFile  = "node.times"
 	timesMagic = "HDRMTIM1"
-	// storeTimesEvery is how old the stored safe time can be. After a restart without peers,
-	// expired records are removed that much later.
-	storeTimesEvery = 10 * time.Second
-	// maxUnstoredTime is how long a view may outlast the file's time for it, well before that
-	// would look like a rollback.
+	// maxUnstoredTime is how long the file may stay unwritten within one view. It is well below
+	// the lag that would look like a rollback.
 	maxUnstoredTime = partition.RollbackMargin / 3
-	// unknownBeforeMS separates times from the safe time of a node that has never trusted its
-	// clock, which counts from zero.
+	// unknownBeforeMS is the lowest safe time that is stored. That of a node that has never trusted
+	// its clock counts from zero, and stays below.
 	unknownBeforeMS = 365 * 24 * 3600 * 1000
 )
 
@@ -49,9 +43,16 @@ type timesWriter struct {
 func (n *Node) endUnstoredView(now cluster.Instant) {
 	w, v := &n.ctl.times, n.view.Load()
 	behind := (w.busy.Load() || w.failed.Load()) && now.Sub(w.beganAt) > maxUnstoredTime
-	if behind && v.Key == w.view && slices.ContainsFunc(n.spaces, func(s *Space) bool { return s.cfg.Dir != nil && s.votes == nil }) {
+	isStoredAP := func(s *Space) bool { return s.cfg.Dir != nil && s.votes == nil }
+	if behind && v.Key == w.view && slices.ContainsFunc(n.spaces, isStoredAP) {
 		n.ctl.ms.Want(now)
 	}
+}
+
+// storeTimesSoon makes the next Turn check the clock and write the file.
+func (n *Node) storeTimesSoon(now cluster.Instant) {
+	n.clock.checkAt = now
+	n.ctl.times.dueAt = now
 }
 
 // storeTimes starts to write the file if that is due.
@@ -67,12 +68,12 @@ func (n *Node) storeTimes(now cluster.Instant) {
 	if !w.failed.Load() {
 		w.beganAt, w.view = now, v.Key
 	}
-	w.dueAt = now.Add(storeTimesEvery)
+	w.dueAt = now.Add(absence.StoreEvery)
 	floorMS := n.clock.core.FloorMS(now)
 	if floorMS < unknownBeforeMS {
 		floorMS = 0
 	}
-	b := n.ctl.absences.append(wire.AppendU64(nil, uint64(floorMS)))
+	b := n.ctl.absences.core.Encode(floorMS)
 	n.host.Aside(func() {
 		defer w.busy.Store(false)
 		err := writeChecked(n.cfg.Dir, timesFile, timesMagic, b)
@@ -86,19 +87,15 @@ func (n *Node) storeTimes(now cluster.Instant) {
 // loadTimes starts the clock and the absences from the file. Without the file, the node learns
 // both from the other members.
 func (n *Node) loadTimes(st *membership.State) {
-	a := &n.ctl.absences
-	a.views, a.departed = map[cluster.ViewKey]parting{}, map[cluster.NodeID]parting{}
-	a.ages = dataAges{served: map[cluster.ViewKey]partition.Served{}, lastViews: map[cluster.NodeID]partition.LastView{}}
+	a := &n.ctl.absences.core
+	*a = absence.New(n.id, n.cfg.MaxAbsence)
 	var storedMS int64
 	if n.cfg.Dir != nil && !st.View.Key.IsZero() {
 		b, err := readChecked(n.cfg.Dir, timesFile, timesMagic)
 		if err == nil {
-			in := wire.NewReader(b)
-			storedMS = int64(in.U64())
-			a.read(&in)
-			err = in.Err()
+			storedMS, err = a.Decode(b)
 		}
-		if err == nil && len(a.ages.lastViews) == 0 {
+		if err == nil && !a.HasDataAges() {
 			// Release 0.4 wrote the file. If that was after a downgrade, the provenance files are outdated.
 			for _, s := range n.spaces {
 				s.provenance.add(partition.UnknownProvenance(st.View.Key.Counter))
@@ -108,58 +105,12 @@ func (n *Node) loadTimes(st *membership.State) {
 			n.log.Warn("cannot read the stored times", "err", err)
 		}
 	}
-	n.resumeAbsences(storedMS, &st.View, st.History)
-	n.clock.core.Start(wallclock.Config{StoredMS: storedMS, Nodes: a.clusterSize(), Empty: n.empty(), Tolerance: n.cfg.ClockTolerance})
+	a.Resume(n.absenceTime(n.host.Now()), storedMS, &st.View, st.History)
+	n.clock.core.Start(wallclock.Config{
+		StoredMS:  storedMS,
+		Nodes:     a.ClusterSize(),
+		Empty:     n.empty(),
+		Tolerance: n.cfg.ClockTolerance,
+	})
 	n.clock.publish()
-}
-
-func (a *absences) append(b []byte) []byte {
-	b = a.unmerged.append(wire.AppendU64(wire.AppendU64(b, uint64(a.service)), a.returned))
-	b = appendNodeIDs(appendNodeIDs(wire.AppendU64(b, a.asleep), a.awaited), a.members)
-	b = wire.AppendUvarint(b, uint64(len(a.views)))
-	for _, k := range slices.SortedFunc(maps.Keys(a.views), cluster.ViewKey.Compare) {
-		b = a.views[k].append(wire.AppendViewKey(b, k))
-	}
-	b = wire.AppendUvarint(b, uint64(len(a.departed)))
-	for _, id := range slices.Sorted(maps.Keys(a.departed)) {
-		b = a.departed[id].append(wire.AppendU64(b, uint64(id)))
-	}
-	return a.ages.append(b)
-}
-
-func (a *absences) read(in *wire.Reader) {
-	a.service, a.returned, a.unmerged = time.Duration(in.U64()), in.U64(), readParting(in)
-	a.asleep, a.awaited, a.members = in.U64(), readNodeIDs(in), readNodeIDs(in)
-	for range in.Count(2*partition.MaxHistory, 1) {
-		k := in.ViewKey()
-		a.views[k] = readParting(in)
-	}
-	for range in.Count(2*cluster.MaxMembers, 1) {
-		id := cluster.NodeID(in.U64())
-		a.departed[id] = readParting(in)
-	}
-	a.ages.read(in)
-}
-
-func (p parting) append(b []byte) []byte {
-	return wire.AppendU64(wire.AppendU64(b, uint64(p.atMS)), uint64(p.grace))
-}
-
-func readParting(in *wire.Reader) parting {
-	return parting{atMS: int64(in.U64()), grace: time.Duration(in.U64())}
-}
-
-func appendNodeIDs(b []byte, ids []cluster.NodeID) []byte {
-	b = wire.AppendUvarint(b, uint64(len(ids)))
-	for _, id := range ids {
-		b = wire.AppendU64(b, uint64(id))
-	}
-	return b
-}
-
-func readNodeIDs(in *wire.Reader) (ids []cluster.NodeID) {
-	for range in.Count(cluster.MaxMembers, 8) {
-		ids = append(ids, cluster.NodeID(in.U64()))
-	}
-	return ids
 }

@@ -47,7 +47,7 @@ func (n *Node) commit(c *wire.Commit) {
 		n.commitAbsences(m)
 		n.commitSpaces(m)
 	}
-	n.clock.checkAt, n.ctl.times.dueAt = began, began
+	n.storeTimesSoon(began)
 	now, wall := n.host.Clocks()
 	n.committedMS.Store(wall / 1e6)
 	n.noteHeard()

@@ -7,6 +7,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/disk"
+	"headroom/node/internal/protocol/absence"
 	"headroom/node/internal/protocol/wallclock"
 	"headroom/node/wire"
 )
@@ -69,7 +70,7 @@ func (n *Node) checkClock(now cluster.Instant) {
 	if !state.Verdict.Serves() {
 		n.lease.Store(0)
 	}
-	n.countAbsences(now)
+	n.tickAbsences(now)
 	k.shown.Store(&state)
 	report := k.core.Report(now)
 	k.withdrawn = n.withdrawn.Load()
@@ -139,24 +140,13 @@ func (n *Node) SafeWallMS() int64 {
 	return n.clock.times.Load().SafeMS(now)
 }
 
-// excuse keeps a parting in its grace period if it is too long ago only by an unproven time. The
-// tombstones that a merge needs still exist then, because they are removed by the safe time.
-func (n *Node) excuse(p parting) parting {
-	now, limit := n.host.Now(), p.atMS+n.cfg.MaxAbsence.Milliseconds()
-	if n.clock.core.SafeMS(now) <= limit && n.clock.core.NowMS(now) > limit {
-		p.grace = max(p.grace, time.Second)
-	}
-	return p
-}
-
 // StoredSafeMS returns the safe time that an earlier process stored in dir, or zero.
 func StoredSafeMS(dir disk.Dir) int64 {
 	b, err := readChecked(dir, timesFile, timesMagic)
 	if err != nil {
 		return 0 // loadTimes reports the error
 	}
-	in := wire.NewReader(b)
-	return int64(in.U64())
+	return absence.DecodeSafeMS(b)
 }
 
 // ClockProblem explains why a node with this clock is out of service. It is empty if the clock is

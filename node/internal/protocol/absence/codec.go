@@ -1,0 +1,115 @@
+package absence
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/partition"
+	"headroom/node/wire"
+)
+
+// Encode returns the state for the next process. It consists of the safe time, the service counter, the
+// unmerged parting, the awaited nodes, the members, the partings from views and from nodes, and the
+// dataAges. A later release may append fields.
+func (a *Tracker) Encode(safeMS int64) []byte {
+	b := wire.AppendU64(nil, uint64(safeMS))
+	b = wire.AppendU64(b, uint64(a.service))
+	b = wire.AppendU64(b, a.returnedIn)
+	b = a.unmerged.append(b)
+	b = wire.AppendU64(b, a.downAfter)
+	b = appendNodeIDs(b, a.awaited)
+	b = appendNodeIDs(b, a.members)
+	b = wire.AppendUvarint(b, uint64(len(a.views)))
+	for _, k := range slices.SortedFunc(maps.Keys(a.views), cluster.ViewKey.Compare) {
+		b = a.views[k].append(wire.AppendViewKey(b, k))
+	}
+	b = wire.AppendUvarint(b, uint64(len(a.departed)))
+	for _, id := range slices.Sorted(maps.Keys(a.departed)) {
+		b = a.departed[id].append(wire.AppendU64(b, uint64(id)))
+	}
+	return a.ages.append(b)
+}
+
+// DecodeSafeMS returns the safe time in the result of Encode.
+func DecodeSafeMS(b []byte) int64 {
+	in := wire.NewReader(b)
+	return int64(in.U64())
+}
+
+// HasDataAges reports whether Decode has found data ages, which release 0.4 does not store.
+func (a *Tracker) HasDataAges() bool { return len(a.ages.lastViews) > 0 }
+
+// Decode restores the result of Encode. After an error, it keeps the fields that it could read.
+func (a *Tracker) Decode(b []byte) (safeMS int64, err error) {
+	in := new(wire.NewReader(b))
+	safeMS = int64(in.U64())
+	a.service = time.Duration(in.U64())
+	a.returnedIn = in.U64()
+	a.unmerged = readParting(in)
+	a.downAfter = in.U64()
+	a.awaited = readNodeIDs(in)
+	a.members = readNodeIDs(in)
+	for range in.Count(2*partition.MaxHistory, 1) {
+		k := in.ViewKey()
+		a.views[k] = readParting(in)
+	}
+	for range in.Count(2*cluster.MaxMembers, 1) {
+		id := cluster.NodeID(in.U64())
+		a.departed[id] = readParting(in)
+	}
+	a.ages.read(in)
+	return safeMS, in.Err()
+}
+
+func (a *dataAges) append(b []byte) []byte {
+	b = wire.AppendUvarint(wire.AppendU64(b, a.rolledBack), uint64(len(a.served)))
+	for _, k := range slices.SortedFunc(maps.Keys(a.served), cluster.ViewKey.Compare) {
+		b = wire.AppendU32(wire.AppendU32(wire.AppendViewKey(b, k), a.served[k].Until), a.served[k].Settled)
+	}
+	b = wire.AppendUvarint(b, uint64(len(a.lastViews)))
+	for _, id := range slices.Sorted(maps.Keys(a.lastViews)) {
+		b = wire.AppendU64(wire.AppendU64(wire.AppendU64(b, uint64(id)), a.lastViews[id].Counter), a.lastViews[id].Returned)
+	}
+	return b
+}
+
+// read is the inverse of append. The file of release 0.4 ends before the dataAges.
+func (a *dataAges) read(in *wire.Reader) {
+	if in.Len() == 0 {
+		return
+	}
+	a.rolledBack = in.U64()
+	for range in.Count(2*partition.MaxHistory, 1) {
+		k := in.ViewKey()
+		a.served[k] = partition.Served{Until: in.U32(), Settled: in.U32()}
+	}
+	for range in.Count(2*cluster.MaxMembers, 1) {
+		id := cluster.NodeID(in.U64())
+		a.lastViews[id] = partition.LastView{Node: id, Counter: in.U64(), Returned: in.U64()}
+	}
+}
+
+func (p parting) append(b []byte) []byte {
+	return wire.AppendU64(wire.AppendU64(b, uint64(p.atMS)), uint64(p.grace))
+}
+
+func readParting(in *wire.Reader) parting {
+	return parting{atMS: int64(in.U64()), grace: time.Duration(in.U64())}
+}
+
+func appendNodeIDs(b []byte, ids []cluster.NodeID) []byte {
+	b = wire.AppendUvarint(b, uint64(len(ids)))
+	for _, id := range ids {
+		b = wire.AppendU64(b, uint64(id))
+	}
+	return b
+}
+
+func readNodeIDs(in *wire.Reader) (ids []cluster.NodeID) {
+	for range in.Count(cluster.MaxMembers, 8) {
+		ids = append(ids, cluster.NodeID(in.U64()))
+	}
+	return ids
+}

@@ -1,0 +1,69 @@
+package absence
+
+import (
+	"maps"
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+	"headroom/node/lineage"
+	"headroom/node/wire"
+)
+
+// Successors are the nodes that may have newer records than this node's replica of a partition.
+//
+// A node that leaves may still have Full replicas, because the cluster has too few other nodes or the
+// handover timed out. The other replica nodes, its successors, go on taking writes. If the node then
+// starts before them, no member knows of a later view, and its replicas would serve stale data. So it
+// stores the successors of each replica, and its next process reports the replica as a Subset until
+// they are back.
+type Successors struct {
+	Counter uint64 // the counter of the last view in which the replica received every write
+	Nodes   []cluster.NodeID
+	// MasterStayed is set if one of the nodes was the master, had stored the view and was not leaving.
+	// The replica then never serves by itself, even if that node comes back without its data.
+	MasterStayed bool
+}
+
+// Outdates reports whether the replica k may lack writes that none of members has.
+func (x *Successors) Outdates(k lineage.Copy, members []cluster.Member) bool {
+	if k.State != lineage.Full || k.Key.Counter > x.Counter || planted.Is(planted.SuccessorsForgotten) {
+		return false
+	}
+	return x.MasterStayed || slices.ContainsFunc(x.Nodes, func(id cluster.NodeID) bool { return !hasNode(members, id) })
+}
+
+// EncodeSuccessors encodes the successors of each partition: its number, Counter, MasterStayed, and
+// the count and IDs of the nodes.
+func EncodeSuccessors(all map[int]Successors) (b []byte) {
+	for _, pid := range slices.Sorted(maps.Keys(all)) {
+		x := all[pid]
+		b = wire.AppendU16(b, uint16(pid))
+		b = wire.AppendUvarint(b, x.Counter)
+		b = wire.AppendBool(b, x.MasterStayed)
+		b = wire.AppendUvarint(b, uint64(len(x.Nodes)))
+		for _, id := range x.Nodes {
+			b = wire.AppendUvarint(b, uint64(id))
+		}
+	}
+	return b
+}
+
+// DecodeSuccessors is the inverse of EncodeSuccessors.
+func DecodeSuccessors(b []byte) (map[int]Successors, error) {
+	all := map[int]Successors{}
+	in := wire.NewReader(b)
+	for in.Len() > 0 {
+		pid := int(in.U16())
+		x := Successors{Counter: in.Uvarint(), MasterStayed: in.Bool()}
+		for range in.Count(cluster.MaxMembers, 1) {
+			x.Nodes = append(x.Nodes, cluster.NodeID(in.Uvarint()))
+		}
+		if pid >= cluster.Partitions {
+			in.Fail("unknown partition")
+			break
+		}
+		all[pid] = x
+	}
+	return all, in.Err()
+}
