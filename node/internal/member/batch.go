@@ -154,7 +154,7 @@ func (n *Node) fastBatch(c Conn, s *Session, space *Space, id uint64, m *txn.Mar
 	sec := uint32(space.judgedAt(n.Now().WallMS) / 1000)
 	var term uint64
 	if space.votes != nil {
-		term = space.votes.confirming.term.Load()
+		term = space.votes.barrier.term.Load()
 	}
 	out, full := s.out[:0], false
 	space.store.GetMany(s.digests, func(_ int, m record.Meta, body []byte, ok bool) {

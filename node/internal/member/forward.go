@@ -114,7 +114,7 @@ const SweepEvery = 10 * time.Millisecond
 func (n *Node) Sweep() (busy bool) {
 	for _, s := range n.spaces {
 		busy = s.tick() || busy
-		busy = s.votes != nil && s.votes.confirming.repeat() || busy
+		busy = s.votes != nil && s.votes.barrier.tick() || busy
 	}
 	n.Gone(0)
 	return busy || n.forwards.len() > 0

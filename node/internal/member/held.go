@@ -23,7 +23,7 @@ const (
 // held is a batch of one connection's responses that wait for the same confirmation round.
 type held struct {
 	space *Space
-	term  uint64 // confirming.term from before the first record was read
+	term  uint64 // readBarrier.term from before the first record was read
 	conn  Conn
 	list  []heldReply
 	bytes []byte // the encoded replies
@@ -49,7 +49,7 @@ func (s *Session) heldFor(c Conn, space *Space) *held {
 		s.held = heldPool.Get().(*held)
 		s.held.space = space
 		s.held.conn = c
-		s.held.term = space.votes.confirming.term.Load()
+		s.held.term = space.votes.barrier.term.Load()
 	}
 	return s.held
 }

@@ -36,7 +36,7 @@ type scanner struct {
 	flags    uint8      // the request's scanFlags
 	q        wire.Scan
 	route    uint64
-	term     uint64 // confirming.term before the read, in a strong namespace
+	term     uint64 // readBarrier.term before the read, in a strong namespace
 	r        wire.ScanReply
 	items    []wire.ScanItem
 	bodies   []byte
@@ -106,7 +106,7 @@ func (p *scanner) Read() (waited int) {
 	p.full = false
 	p.last = noPlace
 	if p.space.votes != nil {
-		p.term = p.space.votes.confirming.term.Load()
+		p.term = p.space.votes.barrier.term.Load()
 	}
 	p.route = p.space.routes[p.q.Partition].Load()
 	if p.route&1 == 0 {

@@ -12,6 +12,7 @@ import (
 	"headroom/node/disk"
 	"headroom/node/internal/inflight"
 	"headroom/node/internal/protocol/absence"
+	"headroom/node/internal/protocol/barrier"
 	"headroom/node/internal/protocol/migrate"
 	"headroom/node/internal/protocol/truncate"
 	"headroom/node/internal/protocol/txn"
@@ -178,7 +179,8 @@ func (n *Node) Open(c SpaceConfig) (*Space, error) {
 		s.masters[pid].Store(wire.NoMaster)
 	}
 	if c.Votes != nil {
-		s.votes = &votes{confirming: confirming{n: n, space: s.id, leased: c.Leased, seq: n.cfg.Rand().Uint64() >> 9}}
+		core := barrier.New(barrier.Config{Self: n.id, Leased: c.Leased, Seq: n.cfg.Rand().Uint64() >> 9, Clock: n.host})
+		s.votes = &votes{barrier: readBarrier{host: n.host, space: s.id, core: core}}
 	}
 	if err := s.loadCopies(); err != nil {
 		return nil, err

@@ -3,9 +3,9 @@ package member
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/protocol/barrier"
 	"headroom/node/internal/protocol/roster"
 	"headroom/node/partition"
 )
@@ -88,7 +88,7 @@ func (s *Space) Strong() *Strong {
 	}
 	r := x.ruling.InForce()
 	t := &Strong{Open: x.open, Why: x.why, ChangedMS: x.changedMS, Roster: *r, Votes: x.ruling.Votes(x.members, r), Needed: r.Needed(),
-		Strangers: x.ruling.Strangers(x.members), LossMS: x.standing.LossMS, Confirm: s.votes.confirming.stats()}
+		Strangers: x.ruling.Strangers(x.members), LossMS: x.standing.LossMS, Confirm: s.votes.barrier.stats()}
 	if c := s.Committed(); c != nil {
 		for pid := range c.Plan.Parts {
 			if c.Plan.Parts[pid].Master == partition.Nobody {
@@ -104,9 +104,8 @@ func (s *Space) Strong() *Strong {
 
 // ConfirmStats counts the confirmation rounds that responses waited for.
 type ConfirmStats struct {
-	Rounds  uint64        // rounds that a majority confirmed
-	Time    time.Duration // total duration of those rounds
-	Refused uint64        // responses that were rejected because the View had ended
+	barrier.Stats
+	Refused uint64 // responses that were rejected because the View had ended
 }
 
 // unbegun reports whether a strong namespace has no roster yet. It cannot have accepted writes, so

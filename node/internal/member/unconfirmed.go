@@ -3,7 +3,6 @@ package member
 import (
 	"slices"
 
-	"headroom/node/cluster"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/wire"
 )
@@ -15,7 +14,7 @@ import (
 
 // told records what a connection's client was last sent about a namespace's voters.
 type told struct {
-	term uint64 // confirming.term at that time; zero if nothing was sent
+	term uint64 // readBarrier.term at that time; zero if nothing was sent
 	can  bool   // the client received a list of voters
 }
 
@@ -26,9 +25,9 @@ func (n *Node) tellVoters(c Conn, s *Session, space *Space) (term uint64, can bo
 		s.told = make([]told, len(n.spaces))
 	}
 	t := &s.told[space.id]
-	if now := space.votes.confirming.term.Load(); now != t.term {
+	if now := space.votes.barrier.term.Load(); now != t.term {
 		m := wire.Voters{Namespace: uint8(slices.Index(n.numbering.Load().spaces[:], space))}
-		m.View, m.Ask = space.votes.confirming.voters(now)
+		m.View, m.Ask = space.votes.barrier.voters(now)
 		*t = told{now, len(m.Ask) > 0}
 		if t.can {
 			c.Put(wire.Header{Kind: wire.KindVoters}, &m)
@@ -37,27 +36,11 @@ func (n *Node) tellVoters(c Conn, s *Session, space *Space) (term uint64, can bo
 	return t.term, t.can
 }
 
-// voters returns the View and the fastest voters that form a majority with this node. The list is
-// empty if the term has ended, if no confirmation is needed, or if there is no majority.
-func (c *confirming) voters(term uint64) (cluster.ViewKey, []cluster.NodeID) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.view.IsZero() || term != c.term.Load() || c.leased {
-		return cluster.ViewKey{}, nil
-	}
-	for n := range len(c.others) + 1 {
-		if c.majorityLocked(c.others[:n]) {
-			return c.view, slices.Clone(c.others[:n])
-		}
-	}
-	return cluster.ViewKey{}, nil
-}
-
 // unconfirmedGet is strongGet for a client that has received the voters of this term.
 func (n *Node) unconfirmedGet(c Conn, s *Session, space *Space, q *txn.Request, term uint64) bool {
 	r := &s.reply
 	var ok bool
-	if *r, ok = n.readNow(s, space, q); !ok || term != space.votes.confirming.term.Load() || !space.durable() {
+	if *r, ok = n.readNow(s, space, q); !ok || term != space.votes.barrier.term.Load() || !space.durable() {
 		return false
 	}
 	h, m := n.single(q.From.ID, q.From.Marks, r.Status, r)

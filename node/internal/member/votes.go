@@ -20,16 +20,16 @@ import (
 )
 
 // votes is the additional state of a strong namespace. It belongs to the control plane, except for
-// shown, confirming and seen.
+// shown, barrier and seen.
 type votes struct {
-	standing   roster.Standing
-	wish       *roster.Wish // an operator's roster change, until a View decides it
-	refused    string       // why the last roster change was rejected
-	current    *Committed
-	opened     cluster.ViewKey // the last View that was opened on this node
-	shown      atomic.Pointer[shown]
-	confirming confirming
-	seen       [cluster.Partitions]seenBy // only the reaper uses it
+	standing roster.Standing
+	wish     *roster.Wish // an operator's roster change, until a View decides it
+	refused  string       // why the last roster change was rejected
+	current  *Committed
+	opened   cluster.ViewKey // the last View that was opened on this node
+	shown    atomic.Pointer[shown]
+	barrier  readBarrier
+	seen     [cluster.Partitions]seenBy // only the reaper uses it
 }
 
 // votesName is the name of the votes file.
@@ -351,7 +351,7 @@ func (n *Node) openStrong() {
 			}
 		}
 		v.opened = c.View.Key
-		v.confirming.open(c.View.Key, c.Ruling.InForce(), c.Ruling.Voters(c.Voting))
+		v.barrier.open(c.View.Key, c.Ruling.InForce(), c.Ruling.Voters(c.Voting))
 		s.openSpace()
 		s.decided()
 		if v.wish != nil {
@@ -385,7 +385,7 @@ func (n *Node) closeStrong() {
 		if s.votes == nil {
 			continue
 		}
-		s.votes.confirming.close()
+		s.votes.barrier.close()
 		if s.votes.serving() {
 			_, wall := n.host.Clocks()
 			s.votes.standing.ServedMS = wall / 1e6

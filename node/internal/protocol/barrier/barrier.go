@@ -1,0 +1,225 @@
+// Package barrier delays the responses of a strong namespace until a majority confirms the View.
+//
+// A response that reveals a record or its absence waits until a majority confirms that it is still in
+// this node's View. An acknowledged write needs no confirmation: every replica that a later View
+// could treat as complete has stored the write under this View.
+//
+// Invariant: the round that releases a response starts after the request arrived. A later View would
+// need one of the same voters, so it cannot have served any request before then. The argument does
+// not depend on clocks.
+//
+// A Core is not safe for concurrent use. Start reading at Core.Hold.
+package barrier
+
+import (
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/planted"
+	"headroom/node/internal/protocol/roster"
+)
+
+const (
+	resendAfter = 20 * time.Millisecond // a round may be lost, so it is then resent to all voters
+	maxWaiting  = 1 << 16               // responses that wait; further ones are rejected
+	maxRounds   = 4                     // rounds in flight
+	// One round in broadcastEvery goes to all voters. The following rounds go to those that responded
+	// first.
+	broadcastEvery = 64
+)
+
+// Config configures a Core.
+type Config struct {
+	Self cluster.NodeID
+	// Leased makes the lease replace confirmation, so that no response waits.
+	Leased bool
+	// Seq is the number before that of the first round. It is random, so that replies to an earlier
+	// process do not match.
+	Seq uint64
+	// Clock is read only when a round starts, ends or is checked.
+	Clock interface{ Now() cluster.Instant }
+}
+
+// Response sends a response that was held, or a rejection if ok is false. The Core never calls it.
+type Response func(ok bool)
+
+// Query asks voters whether they are still in a View. If To is empty, there is nothing to send.
+type Query struct {
+	To   []cluster.NodeID
+	Seq  uint64
+	View cluster.ViewKey
+}
+
+// Stats counts the confirmation rounds that responses waited for.
+type Stats struct {
+	Rounds uint64        // rounds that a majority confirmed
+	Time   time.Duration // total duration of those rounds
+}
+
+// Core is the read barrier of one namespace on one node. Each round covers all responses that were
+// held before it started.
+type Core struct {
+	cfg       Config
+	view      cluster.ViewKey // zero while the namespace is closed
+	roster    roster.Roster
+	others    []cluster.NodeID // the other voters in the View, fastest first
+	isVoter   bool             // this node's vote counts
+	seq       uint64           // the number of the last round
+	rounds    []round          // in flight, oldest first
+	next      []Response       // the responses that wait for the next round to start
+	waiting   int              // the number of responses in rounds and next
+	lastVotes []cluster.NodeID // the voters that confirmed the last round
+	stats     Stats
+}
+
+// round is a confirmation round in flight.
+type round struct {
+	seq               uint64
+	startedAt, sentAt cluster.Instant  // the times of the first and the latest transmission
+	votes             []cluster.NodeID // the voters that have confirmed the View
+	responses         []Response
+}
+
+// New returns a Core that is closed.
+func New(c Config) *Core { return &Core{cfg: c, seq: c.Seq} }
+
+// Stats returns the counters.
+func (c *Core) Stats() Stats { return c.stats }
+
+// Open starts confirming responses in View v. voters are the members of v that vote in r.
+func (c *Core) Open(v cluster.ViewKey, r *roster.Roster, voters []cluster.NodeID) {
+	c.view = v
+	c.roster = *r
+	c.isVoter = slices.Contains(voters, c.cfg.Self)
+	c.others = slices.DeleteFunc(slices.Clone(voters), func(n cluster.NodeID) bool { return n == c.cfg.Self })
+}
+
+// Close stops confirming, because the View may end. The caller rejects the returned responses.
+func (c *Core) Close() []Response {
+	c.view = cluster.ViewKey{}
+	list := append(c.removeRounds(len(c.rounds)), c.next...)
+	c.next, c.waiting = nil, 0
+	return list
+}
+
+// Result is the decision of Hold.
+type Result uint8
+
+// The results. After Rejected and Confirmed, the caller calls the Response itself.
+const (
+	Rejected  Result = iota // the Core is closed or full
+	Confirmed               // no other node has to confirm the View
+	Held                    // Receive or Close will return the Response
+)
+
+// Hold delays a response that was read in the open View. The caller sends the Query.
+func (c *Core) Hold(r Response) (Result, Query) {
+	switch {
+	case c.view.IsZero() || c.waiting >= maxWaiting:
+		return Rejected, Query{}
+	case c.cfg.Leased || c.isMajority(nil):
+		return Confirmed, Query{}
+	case planted.Is(planted.ConfirmedBefore) && len(c.rounds) == 0 && c.isMajority(c.lastVotes):
+		return Confirmed, Query{}
+	}
+	c.next = append(c.next, r)
+	c.waiting++
+	return Held, c.startRound()
+}
+
+// Receive handles a voter's reply to the round seq. The caller sends the Query, and then calls each
+// Response with ok. A voter that has left the View declines. The View is then about to end, so all
+// rounds in flight fail.
+func (c *Core) Receive(from cluster.NodeID, seq uint64, ok bool) (released []Response, q Query) {
+	i := slices.IndexFunc(c.rounds, func(r round) bool { return r.seq == seq })
+	if i < 0 || slices.Contains(c.rounds[i].votes, from) {
+		return nil, Query{}
+	}
+	if !ok {
+		released = c.removeRounds(len(c.rounds))
+		return released, c.startRound()
+	}
+	r := &c.rounds[i]
+	r.votes = append(r.votes, from)
+	if c.isMajority(r.votes) {
+		c.stats.Rounds++
+		c.stats.Time += c.cfg.Clock.Now().Sub(r.startedAt)
+		c.lastVotes = r.votes
+		c.preferVoters(r.votes)
+		released = c.removeRounds(i + 1) // a later round also covers the requests of earlier ones
+	}
+	return released, c.startRound()
+}
+
+// Tick returns the overdue rounds, which the caller sends again on a reliable connection. busy is set
+// if any round is in flight.
+func (c *Core) Tick() (resend []Query, busy bool) {
+	for i := range c.rounds {
+		if r := &c.rounds[i]; c.cfg.Clock.Now().Sub(r.sentAt) >= resendAfter {
+			r.sentAt = c.cfg.Clock.Now()
+			resend = append(resend, Query{To: slices.Clone(c.others), Seq: r.seq, View: c.view})
+		}
+	}
+	return resend, len(c.rounds) > 0
+}
+
+// Quorum returns the View and the fastest voters that form a majority with this node. The list is
+// empty if the Core is closed, if no confirmation is needed, or if there is no majority.
+func (c *Core) Quorum() (cluster.ViewKey, []cluster.NodeID) {
+	if c.view.IsZero() || c.cfg.Leased {
+		return cluster.ViewKey{}, nil
+	}
+	for n := range len(c.others) + 1 {
+		if c.isMajority(c.others[:n]) {
+			return c.view, slices.Clone(c.others[:n])
+		}
+	}
+	return cluster.ViewKey{}, nil
+}
+
+// startRound starts a round for the responses in c.next, unless too many rounds are in flight.
+func (c *Core) startRound() Query {
+	if len(c.next) == 0 || len(c.rounds) >= maxRounds {
+		return Query{}
+	}
+	now := c.cfg.Clock.Now()
+	c.seq++
+	c.rounds = append(c.rounds, round{seq: c.seq, startedAt: now, sentAt: now, responses: c.next})
+	c.next = nil
+	to := c.others
+	for i := range to {
+		if c.seq%broadcastEvery != 1 && c.isMajority(to[:i]) {
+			to = to[:i]
+			break
+		}
+	}
+	return Query{To: slices.Clone(to), Seq: c.seq, View: c.view}
+}
+
+// removeRounds removes the n oldest rounds, and returns the responses that waited for them.
+func (c *Core) removeRounds(n int) (list []Response) {
+	for i := range c.rounds[:n] {
+		list = append(list, c.rounds[i].responses...)
+	}
+	c.rounds = slices.Delete(c.rounds, 0, n)
+	c.waiting -= len(list)
+	return list
+}
+
+// isMajority reports whether the given voters form a majority with this node.
+func (c *Core) isMajority(votes []cluster.NodeID) bool {
+	return c.roster.Majority(func(v roster.Voter) bool {
+		return v.Node == c.cfg.Self && c.isVoter || slices.Contains(votes, v.Node)
+	})
+}
+
+// preferVoters moves the fastest voters to the front of c.others.
+func (c *Core) preferVoters(fastest []cluster.NodeID) {
+	for i, n := range fastest {
+		if at := slices.Index(c.others, n); at > i {
+			copy(c.others[i+1:at+1], c.others[i:at])
+			c.others[i] = n
+		}
+	}
+}

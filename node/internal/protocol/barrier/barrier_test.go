@@ -1,0 +1,117 @@
+package barrier
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/roster"
+)
+
+// node drives the Core of node 1, and records the voters and the rounds of its queries.
+type node struct {
+	core *Core
+	now  cluster.Instant
+	to   []cluster.NodeID
+	ids  []uint64
+}
+
+// open returns node 1 in a View of three voters. Its next round goes to as few as possible.
+func open() (*node, *Core) {
+	h := &node{}
+	h.core = New(Config{Self: 1, Seq: broadcastEvery + 1, Clock: h})
+	r := &roster.Roster{Number: 1, Voters: []roster.Voter{{Node: 1}, {Node: 2}, {Node: 3}}, Casting: 1}
+	h.core.Open(cluster.ViewKey{Counter: 7, Proposer: 1}, r, []cluster.NodeID{1, 2, 3})
+	return h, h.core
+}
+
+func (h *node) Now() cluster.Instant { return h.now }
+
+func (h *node) send(queries ...Query) {
+	for _, q := range queries {
+		for _, to := range q.To {
+			h.to = append(h.to, to)
+			h.ids = append(h.ids, q.Seq)
+		}
+	}
+}
+
+func (h *node) hold(r Response) {
+	result, q := h.core.Hold(r)
+	h.send(q)
+	if result != Held {
+		r(result == Confirmed)
+	}
+}
+
+func (h *node) receive(from cluster.NodeID, seq uint64, ok bool) {
+	released, q := h.core.Receive(from, seq, ok)
+	h.send(q)
+	for _, r := range released {
+		r(ok)
+	}
+}
+
+// A reply releases the responses of its own round and of older ones. Later responses wait, however
+// many rounds are in flight.
+func TestAConfirmationServesWhatCameBefore(t *testing.T) {
+	h, c := open()
+	var done []int
+	for i := range maxRounds + 2 {
+		h.hold(func(ok bool) {
+			if !ok {
+				t.Errorf("answer %d was refused", i)
+			}
+			done = append(done, i)
+		})
+	}
+	if len(h.ids) != maxRounds || slices.Contains(h.to, 3) {
+		t.Fatalf("questions %v to %v, want %d, each to node 2 alone", h.ids, h.to, maxRounds)
+	}
+	h.receive(2, h.ids[0]-1, true) // to an earlier round
+	if len(done) > 0 {
+		t.Fatalf("answers %v left without a confirmation", done)
+	}
+	h.receive(2, h.ids[1], true)
+	if want := []int{0, 1}; !slices.Equal(done, want) {
+		t.Errorf("answers %v left, want %v", done, want)
+	}
+	if len(h.ids) != maxRounds+1 {
+		t.Fatalf("%d questions, want another for those that waited", len(h.ids))
+	}
+	h.receive(2, h.ids[maxRounds], true)
+	if len(done) != maxRounds+2 || c.waiting != 0 {
+		t.Errorf("answers %v left and %d wait, want all and none", done, c.waiting)
+	}
+}
+
+// A voter that does not answer delays answers once. Then others are asked.
+func TestASilentVoterIsAskedLast(t *testing.T) {
+	h, c := open()
+	left := 0
+	hold := func() { h.hold(func(bool) { left++ }) }
+	hold()
+	h.now = h.now.Add(resendAfter + time.Millisecond)
+	resend, _ := c.Tick()
+	h.send(resend...)
+	if want := []cluster.NodeID{2, 2, 3}; !slices.Equal(h.to, want) {
+		t.Fatalf("asked %v, want %v", h.to, want)
+	}
+	h.receive(3, h.ids[0], true)
+	if hold(); left != 1 || h.to[3] != 3 || len(h.to) != 4 {
+		t.Errorf("%d answers left and %v were asked, want one, and node 3 alone the last time", left, h.to)
+	}
+}
+
+func TestAClientIsToldOfAMajorityOnly(t *testing.T) {
+	_, c := open()
+	view := c.view
+	if v, ask := c.Quorum(); v != view || !slices.Equal(ask, []cluster.NodeID{2}) {
+		t.Errorf("the client has to ask %v in %v, want node 2 in %v", ask, v, view)
+	}
+	c.isVoter, c.others = false, []cluster.NodeID{2}
+	if v, ask := c.Quorum(); !v.IsZero() || len(ask) > 0 {
+		t.Errorf("the client has to ask %v, who are no majority", ask)
+	}
+}
