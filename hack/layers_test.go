@@ -41,6 +41,7 @@ var layers = map[string][]string{
 	"node/internal/protocol/truncate":   {"node/cluster", "node/hlc", "node/record", "node/wire", "node/partition", "node/internal/planted"},
 	"node/internal/protocol/absence":    {"node/cluster", "node/wire", "node/lineage", "node/partition", "node/internal/planted"},
 	"node/internal/protocol/barrier":    {"node/cluster", "node/internal/protocol/roster", "node/internal/planted"},
+	"node/internal/protocol/seal":       {"node/cluster", "node/wire", "node/internal/planted"},
 	// I/O
 	"node/linux":             {}, // any package may import it, like golang.org/x/sys/unix
 	"node/internal/fdlimit":  {},
