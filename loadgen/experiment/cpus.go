@@ -26,7 +26,7 @@ func (l *local) pin(cfg *testbed.Config) (err error) {
 // cpuMeter measures the use of the CPUs of a pinned session. A nil meter measures nothing.
 type cpuMeter struct {
 	machine     *local
-	first, last [2]testbed.CPUReading // of the nodes and of the generator
+	first, last [2]testbed.CPUReading // index 0 is the nodes' CPUs, index 1 the generator's
 }
 
 // newCPUMeter starts a meter, or returns nil if the session is not pinned.
@@ -50,7 +50,10 @@ func (m *cpuMeter) read() {
 		all := linux.Affinity()
 		cpus = testbed.CPUSplit{Nodes: all, Generator: all}
 	}
-	m.last = [2]testbed.CPUReading{testbed.ReadCPUs(cpus.Nodes, m.machine.Cluster.CPUTime()), testbed.ReadCPUs(cpus.Generator, testbed.ProcessCPU())}
+	m.last = [2]testbed.CPUReading{
+		testbed.ReadCPUs(cpus.Nodes, m.machine.Cluster.CPUTime()),
+		testbed.ReadCPUs(cpus.Generator, testbed.ProcessCPU()),
+	}
 }
 
 func (m *cpuMeter) use() *result.CPUUse {

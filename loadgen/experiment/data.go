@@ -17,11 +17,11 @@ import (
 	"headroom/workloads/units"
 )
 
-// unknownRateOps is the number of operations that the capacity check allows for when the rate
-// is not known in advance. From there on, dataset.Set.Watch protects the target.
+// unknownRateOps is the number of operations that the capacity check assumes when the rate is not
+// known in advance. Beyond that number, dataset.Set.Watch protects the target.
 const unknownRateOps = 50_000
 
-// restoreTimeout limits how long a session that ends waits for a target that does not respond.
+// restoreTimeout limits how long Close waits for an unresponsive target to store the manifest.
 const restoreTimeout = time.Second
 
 // sharedTarget reports whether the target is a running system that may hold other data.
@@ -44,7 +44,7 @@ func (o *Spec) UseKeySpace(name string) error {
 	return nil
 }
 
-// keySpace returns the target with the key space of this process, which each shard has to itself.
+// keySpace returns the target with the key space of this process. Each shard has its own key space.
 func (o *Spec) keySpace() *target.Spec {
 	spec := o.Target
 	if o.Shard != nil {
@@ -113,13 +113,13 @@ func (s *Session) openData(ctx context.Context, spec *target.Spec, t target.Targ
 	return dataset.Open(ctx, cfg)
 }
 
-// loadRecords provides the workload's records. With only set, no run follows, and the records of an
-// earlier load are kept.
-func (l *local) loadRecords(ctx context.Context, only bool) (err error) {
+// loadRecords provides the workload's records. If loadOnly is set, no run follows, and the records
+// of an earlier load are kept.
+func (l *local) loadRecords(ctx context.Context, loadOnly bool) (err error) {
 	o := l.Spec
 	if o.sharedTarget() {
 		operations := o.expectedOps()
-		if only {
+		if loadOnly {
 			operations = 0
 		}
 		l.obs.Logf("the generator writes only to %s (--key-space)", o.keySpace().DescribeKeySpace())
@@ -141,7 +141,7 @@ func (l *local) loadRecords(ctx context.Context, only bool) (err error) {
 	case l.data == nil:
 		err = l.Driver.Load(ctx, l.obs.Bulk("load"))
 	default:
-		records, err = l.data.Load(ctx, l.Driver, only)
+		records, err = l.data.Load(ctx, l.Driver, loadOnly)
 	}
 	if err != nil || records == 0 {
 		return err
@@ -164,7 +164,7 @@ func (l *local) dataVerdicts() []result.Verdict {
 	return l.data.Verdicts(l.Driver, l.Spec.cleanCommand())
 }
 
-// LogData reports what remains on the target where no verdicts will be printed.
+// LogData logs which data remains on the target. It is for commands that print no verdicts.
 func (s *Session) LogData() {
 	for _, v := range s.DataVerdicts() {
 		if v.Level == result.Info {
@@ -212,7 +212,7 @@ func Load(ctx context.Context, spec *Spec, obs Observer) (records int64, verdict
 	return l.loaded, s.DataVerdicts(), nil
 }
 
-// Cleaned is what Clean removed from one key space.
+// Cleaned describes the data that Clean removed from one key space.
 type Cleaned struct {
 	KeySpace string // as target.Spec.DescribeKeySpace names it
 	dataset.Removed
@@ -226,7 +226,8 @@ func Clean(ctx context.Context, spec *Spec, obs Observer) (list []Cleaned, err e
 	clean := func(where *target.Spec, always bool) error {
 		dial, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
-		t, err := drivers.Open(dial, where, headroom.Config{Credentials: spec.Credentials, Insecure: spec.Insecure, Namespace: spec.Namespace})
+		cfg := headroom.Config{Credentials: spec.Credentials, Insecure: spec.Insecure, Namespace: spec.Namespace}
+		t, err := drivers.Open(dial, where, cfg)
 		if err != nil {
 			return fmt.Errorf("connect to %s: %w", spec.Address, err)
 		}

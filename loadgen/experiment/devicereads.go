@@ -20,14 +20,18 @@ const (
 	drainLimit = time.Minute
 )
 
-// deviceReads sets the run's device reads per get and returns the verdict on it. It must
+// deviceReads sets the run's device reads per get and returns the verdict on that ratio. It must
 // be called before the recorder is flushed.
 func (t *Trial) deviceReads(zero time.Time) []result.Verdict {
 	m := &t.Summary
 	if m.DeviceReadsPerGet = result.DeviceReadsPerGet(t.rec.deviceSamples(zero), m); m.DeviceReadsPerGet == nil {
 		return nil
 	}
-	v := result.Verdict{Rule: result.RuleDeviceReads, Level: result.Info, Text: fmt.Sprintf("%.2f device reads per get", *m.DeviceReadsPerGet)}
+	v := result.Verdict{
+		Rule:  result.RuleDeviceReads,
+		Level: result.Info,
+		Text:  fmt.Sprintf("%.2f device reads per get", *m.DeviceReadsPerGet),
+	}
 	if *m.DeviceReadsPerGet < MinDeviceReads {
 		v.Level = result.Warn
 		v.Text += ": most gets were served from memory, so this run does not measure the device. " +
@@ -36,7 +40,7 @@ func (t *Trial) deviceReads(zero time.Time) []result.Verdict {
 	return []result.Verdict{v}
 }
 
-// deviceSamples returns the device samples by node, with zero as their t_s = 0.
+// deviceSamples returns the device samples by node, with times relative to zero.
 func (r *recorder) deviceSamples(zero time.Time) map[string][]result.DeviceSample {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -44,7 +48,7 @@ func (r *recorder) deviceSamples(zero time.Time) map[string][]result.DeviceSampl
 	for i := range r.samples {
 		s := &r.samples[i]
 		for _, d := range s.Devices {
-			d.TSec = s.At.Sub(zero).Round(time.Millisecond).Seconds() // as the folder has them
+			d.TSec = s.At.Sub(zero).Round(time.Millisecond).Seconds() // rounded as in the run folder
 			d.OverSec, d.ReadsPerS = math.Round(1000*d.OverSec)/1000, math.Round(10*d.ReadsPerS)/10
 			all[s.Node] = append(all[s.Node], d)
 		}

@@ -18,12 +18,12 @@ import (
 	"headroom/workloads/units"
 )
 
-// deviceRoom is how much larger a file is made than the records of the
-// workload, for those that it inserts.
-const deviceRoom = 1.25
+// deviceSizeFactor is the size of a new device file relative to the workload's records. The extra
+// space is for inserts.
+const deviceSizeFactor = 1.25
 
-// PrepareDevice checks a --target device:PATH: that nothing is overwritten which
-// nobody said may be, and that the workload is one that a device can carry.
+// PrepareDevice checks a --target device:PATH. It rejects a device that holds data unless Overwrite
+// is set, and a workload that a device cannot run.
 func (o *Spec) PrepareDevice() error {
 	if o.Target.Scheme != "device" {
 		if o.Overwrite && !o.sharedTarget() {
@@ -48,7 +48,8 @@ func (o *Spec) PrepareDevice() error {
 		if err != nil {
 			return err
 		}
-		if backing = spec.Backing; strings.HasPrefix(backing, "memory:") {
+		backing = spec.Backing
+		if strings.HasPrefix(backing, "memory:") {
 			return nil
 		}
 	}
@@ -65,12 +66,12 @@ func (o *Spec) PrepareDevice() error {
 	return nil
 }
 
-// deviceSize is what the records of the workload and some more take. Places
-// are whole blocks, of 64 KiB at most.
+// deviceSize returns the number of bytes that a device needs for the workload's records and some
+// inserts. Each record is allowed two extra blocks for alignment.
 func (o *Spec) deviceSize() int64 {
 	const block = 4096
-	place := (float64(o.Workload.ValueSize.Max) + 2*block) / block * block
-	return int64(math.Ceil(deviceRoom*place*float64(o.Workload.Records)/block)) * block
+	recordBytes := (float64(o.Workload.ValueSize.Max) + 2*block) / block * block
+	return int64(math.Ceil(deviceSizeFactor*recordBytes*float64(o.Workload.Records)/block)) * block
 }
 
 // checkDeviceCapacity returns an error if a device target is too small for the records.
@@ -125,21 +126,24 @@ func (m *localMeasurement) deviceUse() []result.Use {
 	if !ok || from.at.IsZero() || s <= 0 {
 		return nil
 	}
-	places := float64(d.Places() * max(1, t.Driver.Config().Lanes))
+	slots := float64(d.Places() * max(1, t.Driver.Config().Lanes))
 	used := to.use.ReadTime + to.use.WriteTime - from.use.ReadTime - from.use.WriteTime
-	at, most := used.Seconds()/s, time.Duration(s*places*1e9)
+	queueDepth := used.Seconds() / s
+	available := time.Duration(s * slots * 1e9)
 	switch {
 	case to.use.Busy != nil:
-		used, most = 0, to.at.Sub(from.at)
-		for what, us := range to.use.Busy {
-			used = max(used, time.Duration(us-from.use.Busy[what])*time.Microsecond)
+		used, available = 0, to.at.Sub(from.at)
+		for resource, us := range to.use.Busy {
+			used = max(used, time.Duration(us-from.use.Busy[resource])*time.Microsecond)
 		}
-	case m.machine.device.Class == string(class.HDD): // it serves one request at a time
-		most = to.at.Sub(from.at)
+	case m.machine.device.Class == string(class.HDD): // a hard disk serves one request at a time
+		available = to.at.Sub(from.at)
 	}
-	share := min(float64(used)/float64(most), 1)
-	m.meters = append(m.meters, result.Meter{Name: result.MeterDevice, To: int64(used)}, result.Meter{Name: result.MeterDeviceOver, To: int64(most)})
-	text := fmt.Sprintf("the device was %.0f %% busy, with a mean queue depth of %.3g out of %.0f", 100*share, at, places)
+	share := min(float64(used)/float64(available), 1)
+	m.meters = append(m.meters,
+		result.Meter{Name: result.MeterDevice, To: int64(used)},
+		result.Meter{Name: result.MeterDeviceOver, To: int64(available)})
+	text := fmt.Sprintf("the device was %.0f %% busy, with a mean queue depth of %.3g out of %.0f", 100*share, queueDepth, slots)
 	if n := to.use.Reads - from.use.Reads; n > 0 {
 		text += ", a read took " + units.Micros(1e6*(to.use.ReadTime-from.use.ReadTime).Seconds()/float64(n))
 	}
@@ -152,10 +156,13 @@ func (l *local) deviceVerdicts() []result.Verdict {
 	if d == nil {
 		return nil
 	}
-	list := []result.Verdict{{Rule: result.RuleDurability, Level: result.Info, Text: "durability: a write is acknowledged when the device has accepted it through direct I/O; nothing is flushed before the end"}}
+	list := []result.Verdict{{Rule: result.RuleDurability, Level: result.Info,
+		Text: "durability: a write is acknowledged when the device has accepted it through direct I/O; nothing is flushed before the end"}}
 	if d.Dilation != 1 {
-		list = append(list, result.Verdict{Rule: result.RuleDilated, Level: result.Warn, Text: fmt.Sprintf("the device (%s) is time-dilated %g times: "+
-			"the real latency is 1/%g of the measured one, and real rates are %g times higher; compare only with runs of the same dilation", d.Spec, d.Dilation, d.Dilation, d.Dilation)})
+		list = append(list, result.Verdict{Rule: result.RuleDilated, Level: result.Warn,
+			Text: fmt.Sprintf("the device (%s) is time-dilated %g times: "+
+				"the real latency is 1/%g of the measured one, and real rates are %g times higher; compare only with runs of the same dilation",
+				d.Spec, d.Dilation, d.Dilation, d.Dilation)})
 	}
 	if e := l.Target.(*rawdevice.Target).Emulated(); e != nil && !e.Faithful() {
 		list = append(list, result.Verdict{Rule: result.RuleEmulated, Level: result.Warn, Text: e.String()})

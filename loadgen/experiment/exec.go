@@ -61,10 +61,10 @@ func parseExec(text string, duration time.Duration) (testbed.Fault, error) {
 
 // command is a running exec fault.
 type command struct {
-	number int // among the exec faults, from 1
+	number int // position among the exec faults, starting at 1
 	cmd    *exec.Cmd
 	output *os.File   // not a pipe: a server that the command starts may outlive the run
-	done   chan error // capacity 1: the result of Wait
+	done   chan error // receives the result of Wait; has capacity 1
 }
 
 // startCommand starts an exec fault and does not wait for it, so later faults stay on time.
@@ -135,5 +135,6 @@ func (c *command) tail() string {
 }
 
 func (t *Trial) commandFailed(c *command, why string) {
-	t.faultVerdicts = append(t.faultVerdicts, result.Verdict{Rule: result.RuleFault, Level: result.Fail, Text: fmt.Sprintf("exec command%d failed: %s", c.number, why)})
+	t.faultVerdicts = append(t.faultVerdicts, result.Verdict{Rule: result.RuleFault, Level: result.Fail,
+		Text: fmt.Sprintf("exec command%d failed: %s", c.number, why)})
 }

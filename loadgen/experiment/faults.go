@@ -14,12 +14,12 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// injected is a fault that was carried out.
+// injected records a fault that was injected.
 type injected struct {
 	fault testbed.Fault
 	nodes []string
 	at    time.Duration // on the driver's clock
-	i     int           // among the watcher's faults; -1 for an exec fault
+	i     int           // index into the watcher's faults; -1 for an exec fault
 }
 
 // scheduled returns the FaultFunc of the Spec's fault schedule, or nil if it has none.
@@ -56,7 +56,8 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 
 // Inject injects a fault now and records it. It returns the affected nodes.
 func (t *Trial) Inject(ctx context.Context, f testbed.Fault, r *rand.Rand) []string {
-	out, linked := testbed.Injection{At: time.Now()}, t.pair != nil && t.pair.Of(f) != t.Cluster
+	out := testbed.Injection{At: time.Now()}
+	linked := t.pair != nil && t.pair.Of(f) != t.Cluster
 	var err error
 	switch {
 	case linked:
@@ -70,7 +71,8 @@ func (t *Trial) Inject(ctx context.Context, f testbed.Fault, r *rand.Rand) []str
 	}
 	if err != nil {
 		t.obs.Logf("fault %v: %v", f, err)
-		t.faultVerdicts = append(t.faultVerdicts, result.Verdict{Rule: result.RuleFault, Level: result.Fail, Text: string(f.Action) + " " + f.Node + " was not possible: " + err.Error()})
+		t.faultVerdicts = append(t.faultVerdicts, result.Verdict{Rule: result.RuleFault, Level: result.Fail,
+			Text: string(f.Action) + " " + f.Node + " was not possible: " + err.Error()})
 		t.rec.event(out.At, result.EventFault, f.Node, string(f.Action)+" was not possible: "+err.Error())
 	}
 	if len(out.Nodes) == 0 || linked {
@@ -85,15 +87,18 @@ func (t *Trial) Inject(ctx context.Context, f testbed.Fault, r *rand.Rand) []str
 	return out.Nodes
 }
 
-// injectTimed injects a fault into the cluster, and states the accuracy of a timestamp from a host.
+// injectTimed injects a fault into the cluster. If a host timestamped the fault, a verdict states
+// the accuracy of that timestamp.
 func (t *Trial) injectTimed(ctx context.Context, f testbed.Fault, r *rand.Rand) (testbed.Injection, error) {
 	out, err := t.Cluster.InjectTimed(ctx, f, r)
 	if len(out.Nodes) == 0 {
 		out.At = time.Now()
 	} else if out.OnHosts {
-		v := result.Verdict{Rule: result.RuleFault, Level: result.Info, Text: fmt.Sprintf("%s %s: timestamped on the host, within %.2f ms", f.Action, f.Node, millis(out.Error))}
+		v := result.Verdict{Rule: result.RuleFault, Level: result.Info,
+			Text: fmt.Sprintf("%s %s: timestamped on the host, within %.2f ms", f.Action, f.Node, millis(out.Error))}
 		if f.Action == testbed.Heal {
-			if v.Text += fmt.Sprintf("; the partition dropped %d packets", out.Dropped); out.Dropped == 0 {
+			v.Text += fmt.Sprintf("; the partition dropped %d packets", out.Dropped)
+			if out.Dropped == 0 {
 				v.Level = result.Warn
 			}
 		}
@@ -146,7 +151,13 @@ func (t *Trial) faultResults(report *drive.Report) []result.Fault {
 	for _, f := range t.faults {
 		at := f.at - report.MeasuredFrom
 		g := t.measurement.gapAround(at)
-		out := result.Fault{AtSec: at.Seconds(), What: string(f.fault.Action), Node: strings.Join(f.nodes, " "), Failed: g.Failed, InDoubt: g.InDoubt}
+		out := result.Fault{
+			AtSec:   at.Seconds(),
+			What:    string(f.fault.Action),
+			Node:    strings.Join(f.nodes, " "),
+			Failed:  g.Failed,
+			InDoubt: g.InDoubt,
+		}
 		if g.Known {
 			out.GapMS = new(float64(g.Worst.Microseconds()) / 1000)
 		}

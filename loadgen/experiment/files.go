@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	// ownFiles are the descriptors of the generator itself: its run folder, timers
-	// and what it reads of the system.
+	// ownFiles is the number of file descriptors that the generator needs for its run folder, its
+	// timers and the system files that it reads.
 	ownFiles = 64
-	// nodeFiles are those that it holds for each local node.
+	// nodeFiles is the number of file descriptors that the generator holds for each local node.
 	nodeFiles = 8
 )
 
-// filesOf is how many file descriptors a load needs.
+// filesOf returns the number of file descriptors that a load needs.
 func filesOf(t target.Target, cfg drive.Config, nodes int) int {
 	n := ownFiles + nodeFiles*nodes + 2*cfg.Lanes
 	if c, ok := t.(target.Connector); ok {
@@ -25,16 +25,17 @@ func filesOf(t target.Target, cfg drive.Config, nodes int) int {
 	return n
 }
 
-// checkFiles refuses a load that this process has too few file descriptors for:
-// connections would fail in the middle of it. The runtime has raised the soft
-// limit to the hard one already.
+// checkFiles rejects a load for which this process has too few file descriptors, because
+// connections would fail during the run. The Go runtime has already raised the soft limit to the
+// hard limit.
 func (l *local) checkFiles() error {
 	var limit unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) != nil {
-		return nil // unknown, so nothing can be said
+		return nil // the limit is unknown
 	}
 	if need := filesOf(l.Target, l.Driver.Config(), l.Spec.Nodes); uint64(need) > limit.Cur {
-		return exit.Usagef("this load needs %d open files, the limit is %d: raise it (ulimit -n %d), or use fewer ?connections= or --lanes", need, limit.Cur, need)
+		return exit.Usagef("this load needs %d open files, the limit is %d: raise it (ulimit -n %d), or use fewer ?connections= or --lanes",
+			need, limit.Cur, need)
 	}
 	return nil
 }

@@ -25,12 +25,12 @@ import (
 type fleet struct {
 	*Session
 	hosts     *host.Fleet      // nil before reserve
-	profile   *pace.Profile    // the load that the generators have
+	profile   *pace.Profile    // the rate profile that was last sent to the generators
 	audits    []result.Audit   // the last audit of each generator
 	preflight []result.Verdict // the warnings of the preflight check
-	// A target's servers as the first generator saw them, and all generators' verdicts on its data.
-	targetServers []result.Server
-	data          []result.Verdict
+
+	targetServers []result.Server  // the target's servers, as the first generator saw them
+	data          []result.Verdict // all generators' verdicts on the target's data
 }
 
 func (f *fleet) audit() result.Audit            { return result.SumAudits(f.audits) }
@@ -62,7 +62,8 @@ func (f *fleet) reserve(ctx context.Context, cfg *testbed.Config) error {
 	o := f.Spec
 	f.obs.Statusf("connecting to the hosts of %s", o.Hosts.Inventory.Path)
 	f.hosts = host.Connect(ctx, o.Hosts.inventoryFor(&o.Storage).WithVolumes(o.needs()), o.Hosts.Programs)
-	cfg.Fleet, cfg.LinkSpeed, o.sharedMachine = f.hosts, o.LinkSpeed, f.hosts.SharesMachine()
+	cfg.Fleet, cfg.LinkSpeed = f.hosts, o.LinkSpeed
+	o.sharedMachine = f.hosts.SharesMachine()
 	ctx, cancel := f.hosts.Bind(ctx)
 	defer cancel()
 	warnings, err := f.hosts.Preflight(ctx, o.needs())
@@ -80,10 +81,12 @@ func (f *fleet) reserve(ctx context.Context, cfg *testbed.Config) error {
 // connect creates a driver that sends nothing, and therefore needs only a small workload.
 func (f *fleet) connect(context.Context) (err error) {
 	cfg, small := f.Spec.driverConfig(target.Null{}), *f.Spec.Workload
-	if small.Records = min(small.Records, 1000); small.Keys.Placed() {
+	small.Records = min(small.Records, 1000)
+	if small.Keys.Placed() {
 		small.Keys.Distribution = keys.Hotspot
 	}
-	cfg.Workload, cfg.NoAudit, f.profile = &small, true, f.Spec.Profile
+	cfg.Workload, cfg.NoAudit = &small, true
+	f.profile = f.Spec.Profile
 	f.Driver, err = drive.New(cfg)
 	return err
 }
@@ -93,10 +96,20 @@ func (f *fleet) load(ctx context.Context) error {
 	defer cancel()
 	o, w, n := f.Spec, *f.Spec.Workload, len(f.hosts.Generators)
 	w.Faults = nil // the controller injects them
-	spec := GeneratorSpec{GeneratorOptions: o.GeneratorOptions, Of: n, Workload: w.YAML(), SharedMachine: o.sharedMachine,
-		Target: o.Address.Reveal(), KeySpace: string(o.Target.KeySpace), User: o.Target.User, Password: o.Target.Password.Reveal(),
-		SentinelUser: o.Target.SentinelLogin.User, SentinelPassword: o.Target.SentinelLogin.Password.Reveal()}
-	if spec.Clients = share(o.Clients, n); f.Cluster != nil {
+	spec := GeneratorSpec{
+		GeneratorOptions: o.GeneratorOptions,
+		Of:               n,
+		Workload:         w.YAML(),
+		SharedMachine:    o.sharedMachine,
+		Target:           o.Address.Reveal(),
+		KeySpace:         string(o.Target.KeySpace),
+		User:             o.Target.User,
+		Password:         o.Target.Password.Reveal(),
+		SentinelUser:     o.Target.SentinelLogin.User,
+		SentinelPassword: o.Target.SentinelLogin.Password.Reveal(),
+	}
+	spec.Clients = share(o.Clients, n)
+	if f.Cluster != nil {
 		spec.Target, spec.Password = f.Cluster.Target()
 		spec.OwnCluster, spec.Insecure = true, false
 	}
@@ -105,7 +118,8 @@ func (f *fleet) load(ctx context.Context) error {
 	opened := make([]Opened, n)
 	err := host.Each(f.hosts.Generators, func(i int, a *host.Agent) error {
 		spec := spec
-		if spec.Index, spec.Dir = i, a.Info.Dir; spec.OwnCluster || o.Credentials != "" {
+		spec.Index, spec.Dir = i, a.Info.Dir
+		if spec.OwnCluster || o.Credentials != "" {
 			spec.Credentials = testbed.ClientCredentials(a)
 		}
 		if !spec.OwnCluster && o.Credentials != "" {
@@ -119,7 +133,9 @@ func (f *fleet) load(ctx context.Context) error {
 		return err
 	}
 	for _, r := range opened {
-		f.LoadSec, f.MaxSendRate, f.audits = max(f.LoadSec, r.LoadSec), f.MaxSendRate+r.MaxSendRate, append(f.audits, r.Audit)
+		f.LoadSec = max(f.LoadSec, r.LoadSec)
+		f.MaxSendRate += r.MaxSendRate
+		f.audits = append(f.audits, r.Audit)
 	}
 	f.obs.Logf("generators ready: %d; loading the records took %.1f s", n, f.LoadSec)
 	return nil
@@ -131,7 +147,7 @@ func share(total, n int) int { return (total + n - 1) / n }
 // putClientCredentials uploads a client's files, and no other key that dir may hold.
 func putClientCredentials(ctx context.Context, a *host.Agent, dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, "client")); err == nil {
-		dir = filepath.Join(dir, "client") // of a development cluster
+		dir = filepath.Join(dir, "client") // the layout of a development cluster
 	}
 	files := map[string][]byte{}
 	for _, name := range []string{"ca.crt", "client.crt", "client.key"} {
@@ -169,7 +185,8 @@ func (f *fleet) showBulk(ctx context.Context, step string) (stop func()) {
 
 func (f *fleet) calibrate(ctx context.Context) (sum units.Rate, err error) {
 	rates := make([]units.Rate, len(f.hosts.Generators))
-	err = host.Each(f.hosts.Generators, func(i int, a *host.Agent) error { // it is short, and must not be running at close
+	// The calls cannot be canceled: calibration is short, and must have ended before the generators are closed.
+	err = host.Each(f.hosts.Generators, func(i int, a *host.Agent) error {
 		return a.Call(context.Background(), "Generator.Calibrate", share(CalibrationClients, len(rates)), &rates[i])
 	})
 	for _, rate := range rates {

@@ -22,7 +22,7 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// startMargin, and a round trip, is the time for the start request to reach all generators.
+// startMargin plus one round trip is the time allowed for the start request to reach all generators.
 const startMargin = 500 * time.Millisecond
 
 // fleetMeasurement is the measurement of the generators on hosts. Each of them runs a trial of its
@@ -43,7 +43,8 @@ func (m *fleetMeasurement) prepare(ctx context.Context) error {
 	f, cfg := m.fleet, m.fleet.Driver.Config()
 	plan := TrialPlan{Warmup: cfg.Warmup, Duration: cfg.Duration, Faults: cfg.Faults, Seed: f.Driver.Seed()}
 	if cfg.Profile != f.profile {
-		plan.Profile, plan.Closed, f.profile = cfg.Profile, cfg.Profile == nil, cfg.Profile
+		plan.Profile, plan.Closed = cfg.Profile, cfg.Profile == nil
+		f.profile = cfg.Profile
 	}
 	return host.Each(f.hosts.Generators, func(_ int, a *host.Agent) error { return a.Call(ctx, "Generator.Prepare", plan, nil) })
 }
@@ -86,7 +87,7 @@ func (m *fleetMeasurement) invalid(err error) error {
 	return nil
 }
 
-// follow passes on the sum of each second until all generators have ended.
+// follow reports the combined progress of each second until all generators have ended.
 func (m *fleetMeasurement) follow(second func(drive.Progress)) error {
 	agents := m.fleet.hosts.Generators
 	last := make([]NextSecond, len(agents))
@@ -99,7 +100,7 @@ func (m *fleetMeasurement) follow(second func(drive.Progress)) error {
 			if err := a.Call(context.Background(), "Generator.Next", struct{}{}, next); err != nil {
 				return err
 			}
-			if next.Ended { // the totals stay
+			if next.Ended { // keep the generator's last totals
 				next.Progress.SLO, next.Progress.Audit = last[i].Progress.SLO, last[i].Progress.Audit
 			}
 			last[i] = *next
@@ -123,14 +124,18 @@ func sumProgress(list []NextSecond, first *drive.Progress) drive.Progress {
 	var audits []result.Audit
 	for i := range list {
 		p := &list[i].Progress
-		sum.OK, sum.Failed, sum.InDoubt, sum.InFlight = sum.OK+p.OK, sum.Failed+p.Failed, sum.InDoubt+p.InDoubt, sum.InFlight+p.InFlight
+		sum.OK += p.OK
+		sum.Failed += p.Failed
+		sum.InDoubt += p.InDoubt
+		sum.InFlight += p.InFlight
 		if p.P99US > sum.P99US {
 			sum.P99US = p.P99US
 		}
 		if p.P50US > sum.P50US {
 			sum.P50US = p.P50US
 		}
-		sum.SLO, audits = addSLO(sum.SLO, p.SLO), append(audits, p.Audit)
+		sum.SLO = addSLO(sum.SLO, p.SLO)
+		audits = append(audits, p.Audit)
 	}
 	sum.Audit = result.SumAudits(audits)
 	return sum
@@ -141,7 +146,9 @@ func addSLO(sum, list []drive.SLOCount) []drive.SLOCount {
 		if i == len(sum) {
 			sum = append(sum, drive.SLOCount{})
 		}
-		sum[i] = drive.SLOCount{Samples: sum[i].Samples + n.Samples, Beyond: sum[i].Beyond + n.Beyond, ByService: sum[i].ByService + n.ByService}
+		sum[i].Samples += n.Samples
+		sum[i].Beyond += n.Beyond
+		sum[i].ByService += n.ByService
 	}
 	return sum
 }
@@ -155,14 +162,17 @@ func (m *fleetMeasurement) collect(report *drive.Report) (collected, error) {
 		return collected{}, err
 	}
 	t := m.trial
-	s, own, from, wall := &t.Summary, t.Summary, report.MeasuredFrom, report.Wall
+	s, own := &t.Summary, t.Summary
+	from, wall := report.MeasuredFrom, report.Wall
 	*s, *report = load.Summary, load.Report()
-	s.ID, s.Command, s.Started, s.Target, s.Workload, s.Device = own.ID, own.Command, own.Started, own.Target, own.Workload, own.Device
+	s.ID, s.Command, s.Started = own.ID, own.Command, own.Started
+	s.Target, s.Workload, s.Device = own.Target, own.Workload, own.Device
 	report.MeasuredFrom, report.Wall = from, wall
 	s.Generator.SharedHost = t.Spec.sharedMachine
 	m.shards, m.alignment = load.Shards, s.Verdicts
 	env := load.Shards[0].Environment
-	env.Flags, t.env = t.Spec.NodeFlags, result.Environment{} // each generator has checked its own machine
+	env.Flags = t.Spec.NodeFlags
+	t.env = result.Environment{} // each generator has checked its own machine
 	t.rec.w.Environment(&env)
 	t.rec.w.Workload(t.Spec.Workload.YAML())
 	c := collected{errors: m.addShards(load, shards, report)}
@@ -200,7 +210,9 @@ func (m *fleetMeasurement) addShards(load *merge.Load, shards []Finished, report
 	at := func(sec float64) time.Time { return report.Wall.Add(time.Duration(sec * float64(time.Second))) }
 	f.data = nil
 	for i, s := range shards {
-		report.SLO, f.audits[i], f.data = addSLO(report.SLO, s.SLO), s.Audit, append(f.data, s.Data...)
+		report.SLO = addSLO(report.SLO, s.SLO)
+		f.audits[i] = s.Audit
+		f.data = append(f.data, s.Data...)
 		for text, n := range s.Errors {
 			failures[text] += n
 		}
@@ -211,7 +223,8 @@ func (m *fleetMeasurement) addShards(load *merge.Load, shards []Finished, report
 		}
 	}
 	_ = json.Unmarshal(shards[0].Servers, &f.targetServers) // the same program wrote it
-	for name, samples := range load.Shards[0].Nodes {       // only a target's: the controller watches its own nodes
+	// A generator samples only the nodes of a given target. The controller samples the nodes that it started.
+	for name, samples := range load.Shards[0].Nodes {
 		for _, s := range samples {
 			rec.Sample(testbed.Sample{At: at(s.TSec), Node: name, NodeSample: s})
 		}
@@ -219,14 +232,19 @@ func (m *fleetMeasurement) addShards(load *merge.Load, shards []Finished, report
 	return failures
 }
 
-// writeWaits adds up the generators' milliseconds around the faults and writes them.
+// writeWaits merges the generators' per-millisecond waits around the faults and writes them.
 func (m *fleetMeasurement) writeWaits(shards []Finished) {
 	m.waits = map[int64]result.Wait{}
 	for _, s := range shards {
 		for _, w := range s.Waits {
 			ms := int64(math.Round(1000 * w.TSec))
 			sum := m.waits[ms]
-			m.waits[ms] = result.Wait{TSec: w.TSec, WorstUS: max(sum.WorstUS, w.WorstUS), Failed: sum.Failed + w.Failed, InDoubt: sum.InDoubt + w.InDoubt}
+			m.waits[ms] = result.Wait{
+				TSec:    w.TSec,
+				WorstUS: max(sum.WorstUS, w.WorstUS),
+				Failed:  sum.Failed + w.Failed,
+				InDoubt: sum.InDoubt + w.InDoubt,
+			}
 		}
 	}
 	for _, ms := range slices.Sorted(maps.Keys(m.waits)) {
@@ -237,7 +255,12 @@ func (m *fleetMeasurement) writeWaits(shards []Finished) {
 func (m *fleetMeasurement) gapAround(at time.Duration) (g drive.Gap) {
 	for ms, w := range m.waits {
 		if drive.InGapWindow(time.Duration(ms-int64(math.Floor(1000*at.Seconds()))) * time.Millisecond) {
-			g = drive.Gap{Known: true, Worst: max(g.Worst, time.Duration(w.WorstUS)*time.Microsecond), Failed: g.Failed + w.Failed, InDoubt: g.InDoubt + w.InDoubt}
+			g = drive.Gap{
+				Known:   true,
+				Worst:   max(g.Worst, time.Duration(w.WorstUS)*time.Microsecond),
+				Failed:  g.Failed + w.Failed,
+				InDoubt: g.InDoubt + w.InDoubt,
+			}
 		}
 	}
 	return g
@@ -268,15 +291,25 @@ func (m *fleetMeasurement) writeHosts() result.Verdict {
 	var usage []string
 	for i, a := range hosts.All() {
 		clock := a.Clock()
-		h := result.Host{Name: a.Name, Role: fmt.Sprint("node", i+1), Address: a.Address, Rack: a.Rack, Type: a.Type, Machine: a.Machine(), Hardware: a.Info.Hardware,
-			ClockOffsetMS: millis(clock.Offset), ClockErrorMS: millis(clock.Error)}
+		h := result.Host{
+			Name:          a.Name,
+			Role:          fmt.Sprint("node", i+1),
+			Address:       a.Address,
+			Rack:          a.Rack,
+			Type:          a.Type,
+			Machine:       a.Machine(),
+			Hardware:      a.Info.Hardware,
+			ClockOffsetMS: millis(clock.Offset),
+			ClockErrorMS:  millis(clock.Error),
+		}
 		if i >= len(hosts.Nodes) {
 			h.Role = fmt.Sprint("generator", i-len(hosts.Nodes))
 		}
 		var cpu mean
 		for _, s := range a.TakeSamples() {
 			s.TSec = s.At.Sub(zero).Seconds()
-			if t.rec.w.HostSample(h.Role, s.HostSample); s.TSec >= 1 && s.TSec <= length.Seconds()+1 {
+			t.rec.w.HostSample(h.Role, s.HostSample)
+			if s.TSec >= 1 && s.TSec <= length.Seconds()+1 {
 				cpu.add(s.CPUPct)
 			}
 		}
@@ -284,7 +317,8 @@ func (m *fleetMeasurement) writeHosts() result.Verdict {
 		if cpu.n > 0 {
 			h.CPUPct, text = new(cpu.value()), fmt.Sprintf("%.0f %% of %d cores", cpu.value(), h.Hardware.Cores)
 		}
-		doc.Hosts, usage = append(doc.Hosts, h), append(usage, fmt.Sprintf("%s (%s) %s", h.Name, h.Role, text))
+		doc.Hosts = append(doc.Hosts, h)
+		usage = append(usage, fmt.Sprintf("%s (%s) %s", h.Name, h.Role, text))
 	}
 	t.rec.w.Hosts(&doc)
 	if t.Cluster != nil {

@@ -28,7 +28,8 @@ import (
 const (
 	// clockController is the Shard.ClockSource of a generator on a host.
 	clockController = "controller"
-	// maxPendingSeconds bounds the progress that waits for the controller. The lease ends sooner.
+	// maxPendingSeconds limits the progress reports that are queued for the controller. The agent's
+	// lease expires before the queue is full.
 	maxPendingSeconds = 600
 )
 
@@ -66,7 +67,7 @@ type generator struct {
 
 	mu      sync.Mutex // guards all below
 	bulk    drive.BulkProgress
-	seconds chan drive.Progress // of the current trial; closed at its end
+	seconds chan drive.Progress // the progress of the current trial; closed when the trial ends
 	stop    context.CancelFunc
 }
 
@@ -95,8 +96,16 @@ func (g *generator) Open(r GeneratorSpec, out *Opened) error {
 	if err != nil {
 		return err
 	}
-	o := &Spec{GeneratorOptions: r.GeneratorOptions, Workload: w, Address: address.New(r.Target), Credentials: r.Credentials, Clusters: 1,
-		Shard: &result.Shard{Index: r.Index, Of: r.Of, ClockSource: clockController, ClockReference: "the controller"}, ownCluster: r.OwnCluster, sharedMachine: r.SharedMachine}
+	o := &Spec{
+		GeneratorOptions: r.GeneratorOptions,
+		Workload:         w,
+		Address:          address.New(r.Target),
+		Credentials:      r.Credentials,
+		Clusters:         1,
+		Shard:            &result.Shard{Index: r.Index, Of: r.Of, ClockSource: clockController, ClockReference: "the controller"},
+		ownCluster:       r.OwnCluster,
+		sharedMachine:    r.SharedMachine,
+	}
 	if o.Target, err = drivers.Parse(r.Target); err != nil {
 		return err
 	}
@@ -173,7 +182,8 @@ type StartRequest struct {
 // Start begins the prepared trial and returns at once.
 func (g *generator) Start(r StartRequest, _ *struct{}) error {
 	shard := g.session.Spec.Shard
-	shard.StartAt, shard.ClockOffsetMS, shard.ClockErrorMS = r.At, new(millis(r.Clock.Offset)), new(millis(r.Clock.Error))
+	shard.StartAt = r.At
+	shard.ClockOffsetMS, shard.ClockErrorMS = new(millis(r.Clock.Offset)), new(millis(r.Clock.Error))
 	ctx, stop := context.WithCancel(context.Background())
 	seconds := make(chan drive.Progress, maxPendingSeconds)
 	g.mu.Lock()
@@ -205,7 +215,8 @@ func (g *generator) Next(_ struct{}, out *NextSecond) error {
 	seconds := g.seconds
 	g.mu.Unlock()
 	p, ok := <-seconds
-	if *out = (NextSecond{Progress: p, Ended: !ok}); ok {
+	*out = NextSecond{Progress: p, Ended: !ok}
+	if ok {
 		return nil
 	}
 	out.Interrupted = g.report != nil && g.report.Interrupted
@@ -237,14 +248,13 @@ func (g *generator) ReadBack(limit time.Duration, out *result.Audit) error {
 
 // Finished is the result of a generator's trial.
 type Finished struct {
-	Files  map[string][]byte // its run folder
-	Waits  []result.Wait     // around the faults, on the common time axis
-	SLO    []drive.SLOCount
-	Errors map[string]int64
-	Audit  result.Audit // of the session
-	// Servers is JSON, and Data are the verdicts on a target's data.
-	Servers []byte
-	Data    []result.Verdict
+	Files   map[string][]byte // the generator's run folder
+	Waits   []result.Wait     // the waits around the faults, on the common time axis
+	SLO     []drive.SLOCount
+	Errors  map[string]int64
+	Audit   result.Audit     // the audit of the whole session
+	Servers []byte           // the target's servers, as JSON
+	Data    []result.Verdict // the verdicts on the target's data
 }
 
 // Finish completes the trial. The faults are times after the common start.
@@ -257,7 +267,13 @@ func (g *generator) Finish(faults []time.Duration, out *Finished) (err error) {
 	for i := range faults {
 		faults[i] -= late
 	}
-	*out = Finished{Waits: g.report.WaitsAround(faults), SLO: g.report.SLO, Errors: s.Driver.Errors(), Audit: s.Audit(), Data: s.DataVerdicts()}
+	*out = Finished{
+		Waits:  g.report.WaitsAround(faults),
+		SLO:    g.report.SLO,
+		Errors: s.Driver.Errors(),
+		Audit:  s.Audit(),
+		Data:   s.DataVerdicts(),
+	}
 	for i := range out.Waits {
 		out.Waits[i].TSec = math.Round(1000*(out.Waits[i].TSec+late.Seconds())) / 1000
 	}

@@ -79,7 +79,8 @@ func (o *Spec) UseHosts(h *Hosts, n int, device string) error {
 		return fmt.Errorf("%s, want %d", inv.DescribeNodes(), n)
 	}
 	inv.Nodes = slices.Clone(inv.Nodes[:n])
-	if o.Hosts = (&Hosts{Inventory: &inv, Programs: h.Programs, Keep: h.Keep}); n == 0 {
+	o.Hosts = &Hosts{Inventory: &inv, Programs: h.Programs, Keep: h.Keep}
+	if n == 0 {
 		return nil
 	}
 	o.Nodes, o.Address = n, address.New(fmt.Sprintf("hosts:%d", n))

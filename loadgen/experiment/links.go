@@ -16,13 +16,14 @@ import (
 )
 
 const (
-	// equalFor is how long the clusters may take to have everything of each other.
+	// equalFor limits the wait for the two clusters to converge after the run.
 	equalFor = 60 * time.Second
-	// fillFor is how long the second cluster may take to get all that was loaded.
+	// fillFor limits the wait for the second cluster to receive the loaded records.
 	fillFor = 10 * time.Minute
 )
 
-// links is what a run with two clusters does beside the load of the first one.
+// links is the XDR state of a run with two clusters: the extra writes to both clusters, the faults
+// and the results.
 type links struct {
 	load   *xdraudit.Load
 	stores [2]*xdraudit.Cluster
@@ -37,7 +38,7 @@ type linkFault struct {
 	result.LinkFault
 }
 
-// CheckClusters refuses what two clusters cannot do.
+// CheckClusters rejects a run with two clusters that has no local nodes, or too many.
 func (o *Spec) CheckClusters() error {
 	switch {
 	case o.Clusters == 2 && o.Nodes == 0:
@@ -48,7 +49,7 @@ func (o *Spec) CheckClusters() error {
 	return nil
 }
 
-// checkLinkFault refuses a fault of a node or a link that there will not be.
+// checkLinkFault rejects a fault of a node, site or link that the run will not have.
 func (o *Spec) checkLinkFault(f testbed.Fault) error {
 	if f.Node == testbed.Link && o.Clusters < 2 {
 		return fmt.Errorf("fault %q: a link fault needs two clusters: give --clusters 2", f)
@@ -65,9 +66,9 @@ func (o *Spec) checkLinkFault(f testbed.Fault) error {
 	return nil
 }
 
-// beginLinks links the clusters, waits until the second one has what was loaded into
-// the first, and starts the writes at both. With one cluster it does nothing. The
-// link comes after the load, so that shipping takes no CPU from it.
+// beginLinks links the clusters, waits until the second one has the records that were loaded into
+// the first, and starts writing to both. With one cluster it does nothing. The clusters are linked
+// after the load, so that shipping does not compete with the load for CPU.
 func (t *Trial) beginLinks(ctx context.Context) error {
 	if t.pair == nil {
 		return nil
@@ -101,7 +102,7 @@ func (t *Trial) beginLinks(ctx context.Context) error {
 	return nil
 }
 
-// close ends what is left of the writes and the connections.
+// close stops any remaining writes and closes the connections.
 func (l *links) close() {
 	if l == nil {
 		return
@@ -116,7 +117,7 @@ func (l *links) close() {
 	}
 }
 
-// injectLinked carries out a fault of the link or of the second cluster.
+// injectLinked injects a fault of the link or of the second cluster.
 func (t *Trial) injectLinked(ctx context.Context, f testbed.Fault, r *rand.Rand) ([]string, error) {
 	at := time.Now()
 	nodes, err := t.pair.Inject(ctx, f, r)
@@ -128,8 +129,8 @@ func (t *Trial) injectLinked(ctx context.Context, f testbed.Fault, r *rand.Rand)
 	return nodes, err
 }
 
-// quiet ends the writes, heals a link that is still cut, and waits until neither
-// cluster has anything left for the other.
+// quiet stops the writes, heals the link if it is still cut, and waits until neither cluster has
+// records left to ship.
 func (t *Trial) quiet(ctx context.Context) {
 	l := t.links
 	if l == nil {
@@ -154,7 +155,7 @@ func (t *Trial) quiet(ctx context.Context) {
 	l.out.EqualAfterSec = new(time.Since(began).Seconds())
 }
 
-// compare reads at both clusters what was written at either.
+// compare reads the records that were written to either cluster from both, and compares them.
 func (t *Trial) compare(ctx context.Context) error {
 	l := t.links
 	if l == nil || ctx.Err() != nil {
@@ -172,7 +173,8 @@ func (t *Trial) compare(ctx context.Context) error {
 	second := t.pair.Clusters[1]
 	dial, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	there, err := headroom.Dial(dial, headroom.Config{Seeds: second.Addrs(), Credentials: second.Credentials(), Namespace: t.Spec.Namespace})
+	cfg := headroom.Config{Seeds: second.Addrs(), Credentials: second.Credentials(), Namespace: t.Spec.Namespace}
+	there, err := headroom.Dial(dial, cfg)
 	if err != nil {
 		return fmt.Errorf("connect to cluster 2: %w", err)
 	}
@@ -189,8 +191,8 @@ func (t *Trial) compare(ctx context.Context) error {
 	return nil
 }
 
-// writeLinks completes what is known of the link, writes it and returns the verdict;
-// the measured phase was from zero on.
+// writeLinks completes the results of the link, writes them and returns the verdict. zero is the
+// start of the measured phase.
 func (t *Trial) writeLinks(zero time.Time) []result.Verdict {
 	l := t.links
 	if l == nil || l.out == nil {
@@ -215,7 +217,7 @@ func (t *Trial) writeLinks(zero time.Time) []result.Verdict {
 	return []result.Verdict{judgeLinks(l.out)}
 }
 
-// lag summarises the markers of one direction.
+// lag summarizes the replication lag of the markers that were shipped in one direction.
 func (l *links) lag(name string, list []xdraudit.Marker, zero time.Time) (result.LinkLag, []result.MarkerSample) {
 	out := result.LinkLag{Link: name}
 	var samples []result.MarkerSample
@@ -242,7 +244,8 @@ func (l *links) lag(name string, list []xdraudit.Marker, zero time.Time) (result
 	return out, samples
 }
 
-// rank is a percentile in milliseconds; nil if not one sample lies beyond it.
+// rank returns a percentile in milliseconds. It returns nil if there are no samples, or too few
+// for a percentile below 100 to have a sample beyond it.
 func rank(sorted []time.Duration, pct int) *float64 {
 	n := len(sorted)
 	if n == 0 || pct < 100 && n*(100-pct) < 100 {
@@ -251,7 +254,7 @@ func rank(sorted []time.Duration, pct int) *float64 {
 	return new(millis(sorted[min(n*pct/100, n-1)]))
 }
 
-// wasCut reports whether the link was cut while a marker was on its way.
+// wasCut reports whether the link was cut while a marker was in flight.
 func (l *links) wasCut(m xdraudit.Marker) bool {
 	var cut time.Time
 	for _, f := range l.faults {
@@ -268,8 +271,8 @@ func (l *links) wasCut(m xdraudit.Marker) bool {
 	return false
 }
 
-// caughtUp is how long after a heal the last marker from before it had arrived; nil
-// if one never did.
+// caughtUp returns the seconds from a heal until all markers written before it had arrived. It
+// returns nil if one of them never arrived.
 func caughtUp(list []xdraudit.Marker, heal time.Time) *float64 {
 	last := time.Duration(0)
 	for _, m := range list {
@@ -284,14 +287,14 @@ func caughtUp(list []xdraudit.Marker, heal time.Time) *float64 {
 	return new(last.Seconds())
 }
 
-// judgeLinks says whether the clusters ended up equal, and nothing was lost.
+// judgeLinks returns the verdict on whether the clusters converged without losing a write.
 func judgeLinks(l *result.Links) result.Verdict {
 	v := result.Verdict{Rule: result.RuleLinks, Level: result.Fail}
 	a, b := l.Written, l.Workload
 	switch missing := l.Lag[0].Missing + l.Lag[1].Missing; {
 	case a.Bad()+b.Bad() > 0:
-		v.Text = fmt.Sprintf("of %d records in two clusters %d differ, %d have lost a write, %d came back after their delete", a.Keys+b.Keys,
-			a.Differ+b.Differ, a.Lost+b.Lost, a.Resurrected+b.Resurrected)
+		v.Text = fmt.Sprintf("of %d records in two clusters %d differ, %d have lost a write, %d came back after their delete",
+			a.Keys+b.Keys, a.Differ+b.Differ, a.Lost+b.Lost, a.Resurrected+b.Resurrected)
 	case l.EqualAfterSec == nil:
 		v.Text = "the clusters did not end up equal: " + l.Why
 	case missing > 0:
@@ -300,7 +303,8 @@ func judgeLinks(l *result.Links) result.Verdict {
 		v.Text = "no record was compared"
 	default:
 		v.Level = result.Info
-		v.Text = fmt.Sprintf("both clusters are equal: %d records compared, none differs, none lost a write, no deleted one came back", a.Keys+b.Keys)
+		v.Text = fmt.Sprintf("both clusters are equal: %d records compared, none differs, none lost a write, no deleted one came back",
+			a.Keys+b.Keys)
 		if n := a.Unread + b.Unread; n > 0 {
 			v.Level, v.Text = result.Warn, fmt.Sprintf("%s; %d could not be read", v.Text, n)
 		}

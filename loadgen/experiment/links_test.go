@@ -22,7 +22,8 @@ func TestLagLeavesOutWhatACutHeldUp(t *testing.T) {
 	}
 	list[9].Lag = at(3500).Sub(at(900)) // written before the cut, and caught by it
 	lag, samples := l.lag("1-2", list, zero)
-	if lag.Markers != 179 || lag.Cut != 21 || lag.Missing != 0 || *lag.P50MS != 10 || *lag.P99MS != 10 || *lag.MaxMS != 10 || len(samples) != 200 {
+	if lag.Markers != 179 || lag.Cut != 21 || lag.Missing != 0 || *lag.P50MS != 10 || *lag.P99MS != 10 ||
+		*lag.MaxMS != 10 || len(samples) != 200 {
 		t.Errorf("%+v, %d samples", lag, len(samples))
 	}
 	if up := caughtUp(list, at(3000)); up == nil || *up != 0.5 {

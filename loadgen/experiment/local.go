@@ -50,14 +50,21 @@ func (l *local) reserve(ctx context.Context, cfg *testbed.Config) error {
 
 func (l *local) connect(ctx context.Context) (err error) {
 	o := l.Spec
-	cfg := headroom.Config{Credentials: o.Credentials, Insecure: o.Insecure, Namespace: o.Namespace, Connections: o.Clients, ReadFrom: o.ReadFrom}
+	cfg := headroom.Config{
+		Credentials: o.Credentials,
+		Insecure:    o.Insecure,
+		Namespace:   o.Namespace,
+		Connections: o.Clients,
+		ReadFrom:    o.ReadFrom,
+	}
 	where, limit := o.keySpace(), dialTimeout
 	if l.Cluster != nil {
 		url, password := l.Cluster.Target()
 		if *where, err = drivers.Parse(url); err != nil {
 			return err
 		}
-		where.Password, where.Connections, where.Transport = address.NewSecret(password), o.Target.Connections, o.Target.Transport
+		where.Password = address.NewSecret(password)
+		where.Connections, where.Transport = o.Target.Connections, o.Target.Transport
 		cfg.Seeds, cfg.Credentials, cfg.Sites = l.Cluster.Addrs(), l.Cluster.Credentials(), o.clientSites()
 	}
 	if where.Scheme == "quic" { // each client has its own timeout, so an unreachable cluster still fails soon
@@ -112,7 +119,8 @@ func (l *local) checkSendRate() error {
 	}
 	cfg := l.Driver.Config()
 	for _, length := range []time.Duration{sendRateTest, sendRateRetest} {
-		could, err := drive.Could(drive.Config{Workload: cfg.Workload, Target: cfg.Target, Lanes: cfg.Lanes, Deadline: cfg.Deadline, Seed: cfg.Seed}, length)
+		probe := drive.Config{Workload: cfg.Workload, Target: cfg.Target, Lanes: cfg.Lanes, Deadline: cfg.Deadline, Seed: cfg.Seed}
+		could, err := drive.Could(probe, length)
 		if could.Rate > l.MaxSendRate {
 			l.MaxSendRate = could.Rate
 			l.meter(result.MeterCould, int64(could.Took))
@@ -127,7 +135,8 @@ func (l *local) checkSendRate() error {
 
 // meter sets a counter that started at zero.
 func (l *local) meter(name string, to int64) {
-	l.meters = append(slices.DeleteFunc(l.meters, func(m result.Meter) bool { return m.Name == name }), result.Meter{Name: name, To: to})
+	l.meters = slices.DeleteFunc(l.meters, func(m result.Meter) bool { return m.Name == name })
+	l.meters = append(l.meters, result.Meter{Name: name, To: to})
 }
 
 func (l *local) calibrate(ctx context.Context) (units.Rate, error) {

@@ -65,7 +65,8 @@ func (m *localMeasurement) start() (time.Duration, error) {
 
 func (m *localMeasurement) run(ctx context.Context, second func(drive.Progress)) (*drive.Report, error) {
 	t, l := m.trial, m.machine
-	sampler, cpus, measured := testbed.NewSampler(t.Spec.LinkSpeed), l.newCPUMeter(), false
+	sampler, cpus := testbed.NewSampler(t.Spec.LinkSpeed), l.newCPUMeter()
+	measured := false
 	report, err := t.Driver.Run(ctx, t.rec, func(p drive.Progress) {
 		g := sampler.Sample()
 		if p.Second < 0 && p.Second >= -1 {
@@ -74,11 +75,13 @@ func (m *localMeasurement) run(ctx context.Context, second func(drive.Progress))
 		if p.Second >= 0 {
 			cpus.read()
 			if !measured {
-				measured, m.deviceFrom = true, l.readDevice()
+				measured = true
+				m.deviceFrom = l.readDevice()
 				t.rec.event(t.Driver.Clock().Wall(m.startsAt), result.EventPhase, "", result.PhaseMeasured)
 			}
 			g.TSec, g.InFlight = float64(p.Second+1), p.InFlight
-			g.InFlightPeak, g.Queued, g.Shed, g.TargetSec = p.Lanes.InFlightPeak, p.Lanes.Queued, p.Lanes.Shed, p.Lanes.Target.Seconds()
+			g.InFlightPeak, g.Queued, g.Shed = p.Lanes.InFlightPeak, p.Lanes.Queued, p.Lanes.Shed
+			g.TargetSec = p.Lanes.Target.Seconds()
 			g.InFlightSec, g.LookedSec, g.Looks = p.Lanes.InFlightSec, p.Lanes.LookedSec, p.Lanes.Looks
 			t.rec.Generator(g)
 			if t.Spec.Metrics != nil {
@@ -89,7 +92,8 @@ func (m *localMeasurement) run(ctx context.Context, second func(drive.Progress))
 		t.recordFindings(p.Findings)
 		second(p)
 	})
-	m.deviceTo, t.CPUUse = l.readDevice(), cpus.use()
+	m.deviceTo = l.readDevice()
+	t.CPUUse = cpus.use()
 	if t.Cluster != nil {
 		t.between = t.Cluster.Between()
 	}
@@ -103,13 +107,14 @@ func (m *localMeasurement) run(ctx context.Context, second func(drive.Progress))
 // recordGenerator records the steal time, and the sampler's totals for this process.
 func (m *localMeasurement) recordGenerator(sampler *testbed.Sampler) {
 	g, ticks, whole := &m.trial.Summary.Generator, testbed.ReadCPUTicks(), sampler.Whole()
-	g.StealPct, g.GCPauseMaxUS, g.SchedP99US, g.WallStepMS = ticks.StealPct(m.ticks), whole.GCPauseMaxUS, whole.SchedP99US, whole.WallStepMS
+	g.StealPct = ticks.StealPct(m.ticks)
+	g.GCPauseMaxUS, g.SchedP99US, g.WallStepMS = whole.GCPauseMaxUS, whole.SchedP99US, whole.WallStepMS
 	g.GOMAXPROCS = min(runtime.GOMAXPROCS(0), testbed.Cores()) // a device target has more schedulers than cores
 	m.meters = append(sampler.Meters(), result.Meter{Name: result.MeterTicks, From: int64(m.ticks.Total), To: int64(ticks.Total)},
 		result.Meter{Name: result.MeterSteal, From: int64(m.ticks.Steal), To: int64(ticks.Steal)})
 }
 
-// writeAudit writes the audit's counts since the last call as the row of audit.csv at a t_s.
+// writeAudit writes a row of audit.csv with the counts since the last call. at is the row's t_s.
 func (m *localMeasurement) writeAudit(at float64, now result.Audit) {
 	d, split := now.Since(&m.auditWritten), m.trial.split()
 	if split || m.wasSplit {
@@ -130,15 +135,17 @@ func (m *localMeasurement) collect(report *drive.Report) (collected, error) {
 			t.rec.w.Status(name, text)
 		}
 	}
-	if m.report = report; report == nil {
+	m.report = report
+	if report == nil {
 		s.Audit = m.auditWritten.Since(&m.auditBefore)
 		m.writeMeters(nil)
 		return collected{}, nil
 	}
 	t.Driver.Summarize(report, s)
 	s.Generator.LoadedRecs = l.loaded
-	if i := slices.IndexFunc(m.meters, func(x result.Meter) bool { return x.Name == result.MeterGCCPU }); i >= 0 && report.Duration > 0 {
-		s.Generator.GCCPUPct = 100 * m.meters[i].Diff() / float64(report.Duration)
+	gc := slices.IndexFunc(m.meters, func(x result.Meter) bool { return x.Name == result.MeterGCCPU })
+	if gc >= 0 && report.Duration > 0 {
+		s.Generator.GCCPUPct = 100 * m.meters[gc].Diff() / float64(report.Duration)
 	}
 	m.writeAudit((t.Driver.Clock().Now() - report.MeasuredFrom).Seconds(), s.Audit)
 	s.Audit = s.Audit.Since(&m.auditBefore)

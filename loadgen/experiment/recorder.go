@@ -12,22 +12,22 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// flushEvery and the two limits bound what a crash loses and what a run keeps
-// in memory: events and samples wait for the zero of the time axis.
+// These limits bound the memory of a run. Events and samples stay in memory until the trial ends,
+// because their times are relative to the start of the measured phase.
 const (
 	eventsMax  = 200_000
 	samplesMax = 2_000_000
 )
 
-// recorder gathers what several goroutines see and gives it to the folder's
-// writer in order of time. It is the drive.Sink and the testbed.Observer of a run.
+// recorder collects the measurements of several goroutines and passes them to the run folder's
+// writer, with the events in order of time. It is the drive.Sink and the testbed.Observer of a run.
 type recorder struct {
 	mu      sync.Mutex // guards all below and calls of w
 	w       *result.Writer
 	metrics *metrics.Server // may be nil
 	events  []testbed.Event
 	samples []testbed.Sample
-	// generator is what was written already, for means over the run.
+	// generator holds the samples that were already written, to compute means over the run.
 	generator []result.GeneratorSample
 }
 
@@ -41,7 +41,7 @@ func (r *recorder) Interval(op string, kind result.Kind, h *hdr.Histogram, from,
 	}
 }
 
-// Generator takes a sample of the generator itself.
+// Generator records a sample of the generator's own resource use.
 func (r *recorder) Generator(g result.GeneratorSample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -51,7 +51,7 @@ func (r *recorder) Generator(g result.GeneratorSample) {
 	}
 }
 
-// audit takes what the audit counted.
+// audit records a row of audit counts.
 func (r *recorder) audit(s result.AuditSample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -101,7 +101,7 @@ func (r *recorder) evicted(sinceStart bool) (sum int64) {
 	return sum
 }
 
-// flush writes events and samples with zero as their t_s = 0.
+// flush writes the events and samples, with times relative to zero.
 func (r *recorder) flush(zero time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -19,8 +19,10 @@ const (
 
 // controlCommands access no data, so skipping them does not change the load much. The commands
 // of a script or transaction appear in a trace by themselves.
-var controlCommands = []string{"AUTH", "CLIENT", "CLUSTER", "COMMAND", "CONFIG", "DISCARD", "ECHO", "EXEC", "HELLO", "INFO", "MULTI", "PING",
-	"QUIT", "READONLY", "REPLCONF", "SELECT", "UNWATCH", "WATCH"}
+var controlCommands = []string{
+	"AUTH", "CLIENT", "CLUSTER", "COMMAND", "CONFIG", "DISCARD", "ECHO", "EXEC", "HELLO", "INFO", "MULTI", "PING",
+	"QUIT", "READONLY", "REPLCONF", "SELECT", "UNWATCH", "WATCH",
+}
 
 // wipingCommands change all keys at once, so skipping even one of them matters.
 var wipingCommands = []string{"FLUSHALL", "FLUSHDB", "SWAPDB"}
@@ -43,7 +45,7 @@ func (list *replayVerdicts) add(applies bool, level result.Level, format string,
 	}
 }
 
-// levelOf returns a warning if n is a noticeable part of all.
+// levelOf returns Warn if n is more than maxSkippedShare of all, and Info otherwise.
 func levelOf(n, all int64) result.Level {
 	if float64(n) > maxSkippedShare*float64(all) {
 		return result.Warn
@@ -61,13 +63,16 @@ func (o *Spec) ReplayVerdicts() []result.Verdict {
 	list.omitted(t)
 	list.guessed(t)
 	list.changed(t)
-	list.add(o.Replay.Loop, result.Info, "the trace is repeated as needed; keys keep their values between repetitions, which can raise the hit ratio")
-	list.add(o.Replay.Loop && t.Expiring > 0, result.Info, "%d preloaded keys had a TTL, but do not expire, because the trace is repeated", t.Expiring)
+	list.add(o.Replay.Loop, result.Info,
+		"the trace is repeated as needed; keys keep their values between repetitions, which can raise the hit ratio")
+	list.add(o.Replay.Loop && t.Expiring > 0, result.Info,
+		"%d preloaded keys had a TTL, but do not expire, because the trace is repeated", t.Expiring)
 	length := o.Replay.Scale(o.Replay.Trace.Length())
 	list.add(!o.Replay.Loop && o.Warmup+o.Duration < length, result.Info, "the run covers only the first %.3g %% of the trace",
 		100*float64(o.Warmup+o.Duration)/float64(length))
 	if n := o.Replay.Trace.RoundedTTLs(o.Replay.Speed); o.roundsTTLs() {
-		list.add(n > 0, levelOf(n, t.Requests), "the TTLs of %d requests become over 10 %% longer, because the target rounds them up to whole seconds", n)
+		list.add(n > 0, levelOf(n, t.Requests),
+			"the TTLs of %d requests become over 10 %% longer, because the target rounds them up to whole seconds", n)
 	}
 	return list
 }
@@ -81,50 +86,66 @@ func (o *Spec) roundsTTLs() bool {
 func (list *replayVerdicts) omitted(t *result.Trace) {
 	skipped := slices.DeleteFunc(slices.Clone(t.Skipped), func(c result.Command) bool { return slices.Contains(controlCommands, c.Name) })
 	n, all := skipped.Total(), skipped.Total()+t.Commands.Total()
-	list.add(levelOf(n, all) == result.Warn, result.Warn, "%.1f %% of the trace's data commands are not replayed, so the load is lighter than the original: %v",
+	list.add(levelOf(n, all) == result.Warn, result.Warn,
+		"%.1f %% of the trace's data commands are not replayed, so the load is lighter than the original: %v",
 		100*float64(n)/float64(all), skipped)
 	wiping := slices.DeleteFunc(skipped, func(c result.Command) bool { return !slices.Contains(wipingCommands, c.Name) })
 	list.add(len(wiping) > 0, result.Warn, "commands on whole databases are not replayed, so later misses can become hits: %v", wiping)
 	list.add(t.Incomplete, result.Warn, "the capture ended early because of an error or a failover, so its last requests may be missing")
 }
 
-// guessed reports what the trace does not show.
+// guessed reports the properties of the traffic that the trace omits and the replay must assume.
 func (list *replayVerdicts) guessed(t *result.Trace) {
 	d := &t.Deviations
 	level, basis := levelOf(d.GuessedReads, t.Requests), "so the hit ratio is uncertain"
 	if t.ServerCounted && t.HitRatio != nil {
 		level, basis = result.Info, "to match the misses that the server counted"
 	}
-	list.add(d.GuessedReads > 0, level, "the trace does not show whether %d reads found their key; %d of them are replayed as misses, %s", d.GuessedReads, d.GuessedMisses, basis)
-	list.add(d.GuessedConditions > 0, result.Info, "the trace does not show whether the conditions of %d conditional writes held", d.GuessedConditions)
-	list.add(t.AssumedSizes > 0, result.Info, "the trace does not state the value size of %d of the %d preloaded keys; each got the size of its first write, or else the mean size",
+	list.add(d.GuessedReads > 0, level,
+		"the trace does not show whether %d reads found their key; %d of them are replayed as misses, %s",
+		d.GuessedReads, d.GuessedMisses, basis)
+	list.add(d.GuessedConditions > 0, result.Info,
+		"the trace does not show whether the conditions of %d conditional writes held", d.GuessedConditions)
+	list.add(t.AssumedSizes > 0, result.Info,
+		"the trace does not state the value size of %d of the %d preloaded keys; each got the size of its first write, or else the mean size",
 		t.AssumedSizes, t.Preloaded)
-	list.add(d.UnknownTTLs > 0, levelOf(d.UnknownTTLs, t.Keys), "the trace does not show whether %d of its %d keys had a TTL when it began; in the replay, they never expire",
+	list.add(d.UnknownTTLs > 0, levelOf(d.UnknownTTLs, t.Keys),
+		"the trace does not show whether %d of its %d keys had a TTL when it began; in the replay, they never expire",
 		d.UnknownTTLs, t.Keys)
-	list.add(d.PartialHashes > 0, levelOf(d.PartialHashes, t.Keys), "%d hashes have more than %d fields and are preloaded with that many", d.PartialHashes, workloads.MaxFields)
+	list.add(d.PartialHashes > 0, levelOf(d.PartialHashes, t.Keys),
+		"%d hashes have more than %d fields and are preloaded with that many", d.PartialHashes, workloads.MaxFields)
 }
 
 // changed reports the requests that are replayed at another time or in another form.
 func (list *replayVerdicts) changed(t *result.Trace) {
 	d := &t.Deviations
-	list.add(t.Truncated > 0, result.Warn, "%d requests have values above the generator's limit of 1023 KiB per record and are replayed with that size", t.Truncated)
-	list.add(d.Moved > 0, levelOf(d.Moved, t.Requests), "%d requests have an earlier timestamp than a request before them, and are moved to that request's time", d.Moved)
-	list.add(d.MergedFields > 0, levelOf(d.MergedFields, t.Requests), "%d requests name fields beyond the %d of a hash, and use other fields instead", d.MergedFields, workloads.MaxFields)
-	list.add(d.RetypedKeys > 0, levelOf(d.RetypedKeys, t.Keys), "%d keys are used both as a hash and as a plain value; the replay adds deletes and writes that give them the right type",
+	list.add(t.Truncated > 0, result.Warn,
+		"%d requests have values above the generator's limit of 1023 KiB per record and are replayed with that size", t.Truncated)
+	list.add(d.Moved > 0, levelOf(d.Moved, t.Requests),
+		"%d requests have an earlier timestamp than a request before them, and are moved to that request's time", d.Moved)
+	list.add(d.MergedFields > 0, levelOf(d.MergedFields, t.Requests),
+		"%d requests name fields beyond the %d of a hash, and use other fields instead", d.MergedFields, workloads.MaxFields)
+	list.add(d.RetypedKeys > 0, levelOf(d.RetypedKeys, t.Keys),
+		"%d keys are used both as a hash and as a plain value; the replay adds deletes and writes that give them the right type",
 		d.RetypedKeys)
 	var changes []string
 	for _, c := range []struct {
 		n    int64
 		text string
-	}{{d.Spread, "are spread over the second of their timestamp"}, {d.Split, "are split off commands with several keys or steps"},
-		{d.Similar, "are sent as a similar operation"}, {d.FailedConditions, "are conditional writes without effect and are sent as touches"},
-		{d.EmptyValues, "write one byte instead of an empty value"}} {
+	}{
+		{d.Spread, "are spread over the second of their timestamp"},
+		{d.Split, "are split off commands with several keys or steps"},
+		{d.Similar, "are sent as a similar operation"},
+		{d.FailedConditions, "are conditional writes without effect and are sent as touches"},
+		{d.EmptyValues, "write one byte instead of an empty value"},
+	} {
 		if c.n > 0 {
 			changes = append(changes, fmt.Sprint(c.n, " ", c.text))
 		}
 	}
 	list.add(len(changes) > 0, result.Info, "of the %d requests, %s", t.Requests, strings.Join(changes, "; "))
-	list.add(t.MeanKeyBytes > 0, result.Info, "the trace's keys have a mean of %d bytes; the replay uses the generator's own keys", t.MeanKeyBytes)
+	list.add(t.MeanKeyBytes > 0, result.Info,
+		"the trace's keys have a mean of %d bytes; the replay uses the generator's own keys", t.MeanKeyBytes)
 }
 
 // DescribeLoad names the workload or the replay, and the size of its data set.

@@ -24,12 +24,14 @@ func (t *Trial) methodVerdicts() (list []result.Verdict) {
 		if onDevice(o) && float64(data) < float64(env.MemBytes)/2 {
 			level, word = result.Warn, "; a realistic device test needs more data than memory, a preconditioned device and a long run"
 		}
-		add(result.RuleDataSize, level, "the values take %s without replicas; this machine has %s of memory%s", data.Human(), units.Bytes(env.MemBytes).Human(), word)
+		add(result.RuleDataSize, level, "the values take %s without replicas; this machine has %s of memory%s",
+			data.Human(), units.Bytes(env.MemBytes).Human(), word)
 	}
 	if o.Nodes > 0 {
 		add(result.RuleDurability, result.Info, "durability: %s", o.store().Durability(o.clusterConfig(), o.Storage.Spec))
 	} else if t.Summary.Device == nil {
-		add(result.RuleDurability, result.Info, "durability depends on the target: run.json lists its replication settings under servers; compare only runs with the same settings")
+		add(result.RuleDurability, result.Info,
+			"durability depends on the target: run.json lists its replication settings under servers; compare only runs with the same settings")
 	}
 	add(result.RuleRepetitions, result.Info, "this is a single run; for a comparison, interleave at least six runs of each side")
 	if env.Governor != "" && env.Governor != "performance" {
@@ -39,7 +41,8 @@ func (t *Trial) methodVerdicts() (list []result.Verdict) {
 		add(result.RuleEnvironment, result.Info, "built from a tree with uncommitted changes")
 	}
 	if load, err := strconv.ParseFloat(first(env.LoadAvg), 64); err == nil && load > float64(env.Cores)/2 {
-		add(result.RuleInterference, result.Warn, "other load on this machine: load average %.1f at the start, on %d cores", load, env.Cores)
+		add(result.RuleInterference, result.Warn,
+			"other load on this machine: load average %.1f at the start, on %d cores", load, env.Cores)
 	}
 	if o.Workload.Keys.Distribution == "uniform" && o.Workload.ValueSize.Min == o.Workload.ValueSize.Max {
 		add(result.RuleKeyDistribution, result.Info, "uniform keys of one size only: real keys are skewed and sizes differ")

@@ -26,7 +26,7 @@ const (
 	calibrateFor = 3 * time.Second
 	// CalibrationClients is the size of Calibrate's closed loop; it keeps two cores busy.
 	CalibrationClients = 64
-	calibrateShare     = 0.25 // room for a lost node and for a migration beside the load
+	calibrateShare     = 0.25 // leaves capacity for a lost node and a migration during the load
 	// sendRateTest is how long the generator's maximum rate is measured. The machine may be busy
 	// for a moment, so a rate is rejected only if it is over sendRateMargin times that maximum
 	// after a second measurement of sendRateRetest.
@@ -46,9 +46,9 @@ type Result struct {
 	Links        *result.Links // nil with one cluster
 }
 
-// Run carries out one load test and writes its run folder, also when it fails or ctx
-// ends. The Result is nil if nothing was measured; it may come with an error. Verdicts of
-// level fail are not errors: see Failure.
+// Run runs one load test and writes its run folder, even if the test fails or ctx ends. The
+// Result is nil if nothing was measured; it may come with an error. Verdicts of level fail are not
+// errors: see Failure.
 func Run(ctx context.Context, spec *Spec, obs Observer) (*Result, error) {
 	s := NewSession(spec, obs)
 	defer s.Close()
@@ -62,7 +62,8 @@ func Run(ctx context.Context, spec *Spec, obs Observer) (*Result, error) {
 	if report == nil && ctx.Err() != nil {
 		err = ErrNothingMeasured
 	}
-	if err = errors.Join(err, t.Finish(report)); report == nil {
+	err = errors.Join(err, t.Finish(report))
+	if report == nil {
 		s.LogData()
 		return nil, err
 	}
@@ -107,6 +108,7 @@ func (t *Trial) chooseRate(ctx context.Context) error {
 	}
 	share := units.TwoDigits(calibrateShare * float64(t.ClosedLoopRate))
 	t.Driver.SetProfile(drive.StagesProfile(t.Spec.Workload, share, t.Spec.Duration))
-	t.obs.Logf("calibration: %v with %d clients; the load is %v", units.Rate(units.TwoDigits(float64(t.ClosedLoopRate))), CalibrationClients, share)
+	t.obs.Logf("calibration: %v with %d clients; the load is %v",
+		units.Rate(units.TwoDigits(float64(t.ClosedLoopRate))), CalibrationClients, share)
 	return nil
 }

@@ -17,7 +17,7 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// limits returns what is known about the target's machines.
+// limits returns the known core count and link speed of the target's machines.
 func (o *Spec) limits() serverstats.Limits {
 	l := serverstats.Limits{Cores: float64(o.TargetCores), LinkBitsPerSec: o.LinkSpeed}
 	if l.Cores == 0 && o.sharesHost() {
@@ -94,7 +94,8 @@ func (l *local) servers() []result.Server {
 func (s *Session) serversFromStatus() (list []result.Server) {
 	status := s.Watcher.Raw()
 	for _, name := range slices.Sorted(maps.Keys(status)) {
-		if server, err := serverstats.Headroom(status[name], s.Spec.Namespace, s.Spec.limits()); err == nil { // the watcher has parsed it
+		// An error is unlikely, because the watcher has already parsed the status.
+		if server, err := serverstats.Headroom(status[name], s.Spec.Namespace, s.Spec.limits()); err == nil {
 			list = append(list, server)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"headroom/workloads/units"
 )
 
-// AddLimits reads "p99=2ms" and "get.p99_9=10ms".
+// AddLimits adds latency limits such as "p99=2ms" and "get.p99_9=10ms" to the SLO.
 func (o *Spec) AddLimits(texts []string) error {
 	for _, t := range texts {
 		limit, err := ParseLimit(t)
@@ -40,7 +40,7 @@ func (o *Spec) has(op string) bool {
 	return false
 }
 
-// shares are the percentiles that a limit may be put on.
+// shares maps the name of each percentile that can have a limit to its quantile.
 var shares = map[string]float64{"p50": 0.5, "p90": 0.9, "p95": 0.95, "p99": 0.99, "p99_9": 0.999, "p99_99": 0.9999}
 
 // ParseLimit reads a latency limit such as "p99=2ms" or "get.p99_9=10ms".
@@ -119,7 +119,8 @@ func (o *Spec) set(key, value string, nodeKeys []string) error {
 	case !forNode:
 		return unknown(name, known)
 	}
-	if o.NodeFlags[name] = value; name == "device" {
+	o.NodeFlags[name] = value
+	if name == "device" {
 		return o.setDevice(value)
 	}
 	return nil
@@ -132,8 +133,8 @@ func unknown(key string, known []string) error {
 	return fmt.Errorf("unknown key %q: want one of %s", key, strings.Join(known, ", "))
 }
 
-// atShare replaces an instant in percent of the measured phase, "kill node3
-// @40%", by its time.
+// atShare converts a fault's time from a percentage of the measured phase, as in
+// "kill node3 @40%", to a duration. It returns other faults unchanged.
 func atShare(fault string, length time.Duration) (string, error) {
 	text, ok := strings.CutSuffix(fault, "%")
 	at := strings.LastIndexByte(text, '@')

@@ -38,9 +38,10 @@ func (o *Spec) UseShard(i, n int, at time.Time) error {
 	return nil
 }
 
-// take leaves part i of n of the load.
+// take reduces the load to part i of n.
 func (o *Spec) take(i, n int) {
-	o.Workload.Records = (o.Workload.Records + int64(n) - 1) / int64(n) // the same for all: their hash must be
+	// Round up: all shards need the same record count, because their workload hashes must match.
+	o.Workload.Records = (o.Workload.Records + int64(n) - 1) / int64(n)
 	if o.Profile != nil {
 		o.Profile = o.Profile.Part(n)
 	}
@@ -66,7 +67,7 @@ func (l *local) awaitStart(ctx context.Context) error {
 	if s == nil || s.ClockSource == clockController { // a controller starts its generators itself
 		return nil
 	}
-	// Its own arrivals, whatever the others have.
+	// Give each shard its own arrival times, even if all shards have the same seed.
 	l.Driver.SetSeed(l.Spec.Seed + uint64(s.Index+1)<<32)
 	wait := time.Until(s.StartAt) - l.Spec.Warmup
 	if wait < 0 {
@@ -82,9 +83,8 @@ func (l *local) awaitStart(ctx context.Context) error {
 	return nil
 }
 
-// compareClock measures this machine's wall clock against that of the node with
-// the lowest id, which is the same one for all shards of a load. Where that is
-// not possible the kernel's own estimate stays.
+// compareClock measures this machine's wall clock against that of the node with the lowest ID,
+// so that all shards use the same reference. If that fails, the kernel's estimate remains.
 func (l *local) compareClock(ctx context.Context) {
 	if l.status == nil {
 		return
@@ -129,7 +129,7 @@ func (l *local) askClock(ctx context.Context) (c headroom.ClockOffset, err error
 
 func millis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// clockText is what is known of a shard's clock, for the line of its start.
+// clockText describes a shard's clock offset, for the log line that announces its start.
 func clockText(s *result.Shard) string {
 	if s.ClockOffsetMS == nil {
 		return "; the offset of this machine's clock is unknown"
@@ -151,7 +151,8 @@ func (t *Trial) describeShard() (list []result.Verdict) {
 	t.Summary.Shard = &s
 	if w := t.Spec.Workload; s.Of > 1 && w.HasHottestKey() {
 		list = append(list, result.Verdict{Rule: result.RuleDelivered, Level: result.Warn,
-			Text: fmt.Sprintf("skew differs from the workload: each of the %d shards has its own hottest key, which gets about 1/%[1]d of the stated share", s.Of)})
+			Text: fmt.Sprintf("skew differs from the workload: each of the %d shards has its own hottest key, which gets about 1/%[1]d of the stated share",
+				s.Of)})
 	}
 	if late := shardLateness(&s, t.Summary.MeasuredFrom); late.Abs() > merge.Tolerance {
 		list = append(list, result.Verdict{Rule: result.RuleShard, Level: result.Warn,

@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	// The relay between sites is believed while 99 of 100 datagrams take less than
-	// addedShare of the latency more than that, or addedFloorUS.
+	// A run gets a warning if the p99 of the delay that the relay adds to a path's latency exceeds
+	// both addedShare of that latency and addedFloorUS.
 	addedShare   = 0.1
 	addedFloorUS = 1000.0
 )
 
-// clientSites puts the clients at the sites of the nodes; nil without sites.
+// clientSites places the clients at the sites of the nodes. It returns nil without sites.
 func (o *Spec) clientSites() *headroom.ClientSites {
 	if o.Sites == nil {
 		return nil
@@ -30,8 +30,8 @@ func (o *Spec) clientSites() *headroom.ClientSites {
 	return &headroom.ClientSites{From: from, Of: func(node uint64) int { return o.Sites.Of(int(node)) }}
 }
 
-// writeSites writes where nodes and clients stood and what that cost, and returns what
-// is to be said of the relay.
+// writeSites writes the placement of the nodes, the latency between sites and the cost of each
+// cut. It returns the verdicts on the relay.
 func (t *Trial) writeSites(report *drive.Report) []result.Verdict {
 	s := t.Spec.Sites
 	if s == nil {
@@ -73,11 +73,12 @@ func (t *Trial) writeSites(report *drive.Report) []result.Verdict {
 	return judgeRelay(out.Pairs)
 }
 
-// excuseSplit turns the audit's verdict into a warning where reads gave older data only
-// while a site of an available namespace was cut off: it answers on both sides.
+// excuseSplit downgrades a failed audit to a warning if its only anomalies are stale or missing
+// reads while a site was cut off. An AP namespace serves both sides of a network partition.
 func (t *Trial) excuseSplit(list []result.Verdict) {
 	a := &t.Summary.Audit
-	if t.splitReads == 0 || t.splitReads < a.StaleReads+a.FalseNotFound || a.Lost+a.Corrupt > 0 || t.Spec.NodeFlags["consistency"] == "strong" {
+	onlyInPartition := t.splitReads > 0 && t.splitReads >= a.StaleReads+a.FalseNotFound
+	if !onlyInPartition || a.Lost+a.Corrupt > 0 || t.Spec.NodeFlags["consistency"] == "strong" {
 		return
 	}
 	for i := range list {
@@ -89,7 +90,8 @@ func (t *Trial) excuseSplit(list []result.Verdict) {
 	}
 }
 
-// split reports whether nodes may answer without knowing of each other's writes.
+// split reports whether the sites are partitioned or still merging, so that nodes may serve reads
+// without having each other's writes.
 func (t *Trial) split() bool {
 	if t.Cluster == nil || t.Spec.Sites == nil {
 		return false
@@ -97,15 +99,16 @@ func (t *Trial) split() bool {
 	return len(t.Cluster.CutOff()) > 0 || t.Watcher.Merging()
 }
 
-// judgeRelay says when the figures are the relay's and not the cluster's, by its worst
-// way.
+// judgeRelay warns if the relay distorted the results, by dropping datagrams or by the delay that
+// it added on its worst path.
 func judgeRelay(pairs []result.SitePair) []result.Verdict {
 	var dropped, all int64
 	var worst *result.SitePair
-	beyond := 1.0 // times what is believed
+	beyond := 1.0 // the worst added delay, as a multiple of the tolerated one
 	for i := range pairs {
 		p := &pairs[i]
-		dropped, all = dropped+p.Dropped, all+p.Dropped+p.Datagrams
+		dropped += p.Dropped
+		all += p.Dropped + p.Datagrams
 		if p.AddedP99US != nil {
 			if x := *p.AddedP99US / max(addedShare*1e3*p.LatencyMS, addedFloorUS); x > beyond {
 				worst, beyond = p, x
@@ -117,7 +120,8 @@ func judgeRelay(pairs []result.SitePair) []result.Verdict {
 	case dropped > 0:
 		v.Text = fmt.Sprintf("the relay between the sites dropped %d of %d datagrams: lower the rate", dropped, all)
 	case worst != nil && worst.A == worst.B:
-		v.Text = fmt.Sprintf("within site %d the relay delayed 1 %% of the datagrams by %s or more: high percentiles include this delay", worst.A, units.Micros(*worst.AddedP99US))
+		v.Text = fmt.Sprintf("within site %d the relay delayed 1 %% of the datagrams by %s or more: high percentiles include this delay",
+			worst.A, units.Micros(*worst.AddedP99US))
 	case worst != nil:
 		v.Text = fmt.Sprintf("between sites %d and %d the relay delayed 1 %% of the datagrams by %s or more beyond the latency of %s: high percentiles include this delay",
 			worst.A, worst.B, units.Micros(*worst.AddedP99US), units.Micros(1e3*worst.LatencyMS))

@@ -94,7 +94,7 @@ type GeneratorOptions struct {
 	Burst    int // operations that a client sends together in an open loop; zero means one
 
 	Warmup   time.Duration
-	Duration time.Duration // of the measured phase
+	Duration time.Duration // length of the measured phase
 	SLO      []result.Limit
 	Audit    bool
 
@@ -109,9 +109,22 @@ type GeneratorOptions struct {
 
 // NewSpec returns a Spec for w with the defaults of `headroom-loadgen run` and no target.
 func NewSpec(w *workloads.Workload) *Spec {
-	return &Spec{Workload: w, Clusters: 1, NodeFlags: map[string]string{}, Settle: DefaultSettle, ReadBack: DefaultReadBack,
-		GeneratorOptions: GeneratorOptions{Namespace: "default", Arrivals: drive.ArrivePoisson, Warmup: DefaultWarmup,
-			Duration: DefaultDuration, Audit: true, Deadline: drive.DefaultDeadline, Seed: 1}}
+	return &Spec{
+		Workload:  w,
+		Clusters:  1,
+		NodeFlags: map[string]string{},
+		Settle:    DefaultSettle,
+		ReadBack:  DefaultReadBack,
+		GeneratorOptions: GeneratorOptions{
+			Namespace: "default",
+			Arrivals:  drive.ArrivePoisson,
+			Warmup:    DefaultWarmup,
+			Duration:  DefaultDuration,
+			Audit:     true,
+			Deadline:  drive.DefaultDeadline,
+			Seed:      1,
+		},
+	}
 }
 
 // UseLocalNodes makes the target n node processes on this machine. See ParseStorage for
@@ -137,7 +150,9 @@ func (o *Spec) isNull() bool { return o.Target.Scheme == "null" }
 
 // stageVerdicts warns if the workload's stages set rates that the load cannot follow.
 func (o *Spec) stageVerdicts() []result.Verdict {
-	paced := slices.ContainsFunc(o.Workload.Stages, func(s workloads.Stage) bool { return s.Factor != 1 || s.RampTo >= 0 || s.RampToFactor >= 0 })
+	paced := slices.ContainsFunc(o.Workload.Stages, func(s workloads.Stage) bool {
+		return s.Factor != 1 || s.RampTo >= 0 || s.RampToFactor >= 0
+	})
 	if !paced || o.Closed == 0 && o.Trace == nil {
 		return nil
 	}
@@ -156,10 +171,29 @@ func (o *Spec) driverConfig(t target.Target) drive.Config {
 	for _, f := range o.Faults {
 		faults = append(faults, f.At)
 	}
-	cfg := drive.Config{Workload: o.Workload, Target: t, Profile: o.Profile, Trace: o.Trace, Replay: o.Replay, Closed: o.Closed, Think: o.Think,
-		Arrivals: o.Arrivals, Burst: o.Burst, Lanes: cmp.Or(o.Lanes, o.Clients), InFlight: o.InFlight, Deadline: o.Deadline, Warmup: o.Warmup, Duration: o.Duration,
-		Seed: o.Seed, NoAudit: !o.Audit || o.isNull(), Faults: faults, SLO: o.SLO, Precise: o.Precise, Waterfall: o.Waterfall,
-		Awake: !o.sharesHost() && o.Target.Scheme != "device"}
+	cfg := drive.Config{
+		Workload:  o.Workload,
+		Target:    t,
+		Profile:   o.Profile,
+		Trace:     o.Trace,
+		Replay:    o.Replay,
+		Closed:    o.Closed,
+		Think:     o.Think,
+		Arrivals:  o.Arrivals,
+		Burst:     o.Burst,
+		Lanes:     cmp.Or(o.Lanes, o.Clients),
+		InFlight:  o.InFlight,
+		Deadline:  o.Deadline,
+		Warmup:    o.Warmup,
+		Duration:  o.Duration,
+		Seed:      o.Seed,
+		NoAudit:   !o.Audit || o.isNull(),
+		Faults:    faults,
+		SLO:       o.SLO,
+		Precise:   o.Precise,
+		Waterfall: o.Waterfall,
+		Awake:     !o.sharesHost() && o.Target.Scheme != "device",
+	}
 	if n := o.Target.Connections; !o.Target.ThirdParty && o.Lanes == 0 && n > runtime.GOMAXPROCS(0) {
 		cfg.Lanes = min(n, drive.MaxLanes) // a lane uses one connection to each Headroom node
 	}

@@ -17,19 +17,18 @@ import (
 	"headroom/node/disk/profile"
 )
 
-// Storage is what --device says of local nodes.
+// Storage describes where the nodes keep their records, as chosen by --device.
 type Storage struct {
 	result.Device
-	Prefix *string // before the path of each node's file; nil means memory
-	Dir    string  // of those files, "" for the nodes' own
+	Prefix *string // prepended to the path of each node's device file; nil means memory
+	Dir    string  // the directory of the device files; "" means each node's own directory
 
 	hostDir string // replaces Dir on hosts; "" for the devices of the hosts file
 }
 
-// ParseStorage reads --device: dram, file[:DIR], emulated:PROFILE[@DILATION].
-// It finds out what lies below, and for an emulated device calibrates this
-// host's timers once, so that all nodes have one dilation: it may block for
-// two seconds.
+// ParseStorage parses --device: dram, file[:DIR] or emulated:PROFILE[@DILATION]. It detects the
+// class of a real device. For an emulated device, it calibrates this host's timers once, so that
+// all nodes use the same dilation. It may block for two seconds.
 func ParseStorage(text, binary string) (Storage, error) {
 	s := Storage{Device: result.Device{Spec: text, Class: string(class.DRAM), Why: "memory of the nodes", Dilation: 1}}
 	if text == "dram" {
@@ -64,7 +63,7 @@ func ParseStorage(text, binary string) (Storage, error) {
 	return s, err
 }
 
-// setDevice takes the path of --set device=PATH, so that the report names that storage.
+// setDevice records the storage that --set device=PATH selects, so that the report names it.
 func (o *Spec) setDevice(path string) error {
 	if path == "" {
 		return nil // memory
@@ -90,7 +89,7 @@ func (o *Spec) setDevice(path string) error {
 	return err
 }
 
-// emulated reads PROFILE[@DILATION].
+// emulated sets s to the emulated device that text names as PROFILE[@DILATION].
 func (s *Storage) emulated(text string) error {
 	spec, err := emulate.ParseSpec(emulate.Prefix + text + ":file")
 	if err != nil {
@@ -122,8 +121,8 @@ func (s *Storage) emulated(text string) error {
 	return nil
 }
 
-// unfaithful returns a verdict for each emulated device on which the host was
-// off the schedule, from the nodes' last status.
+// unfaithful returns a warning for each emulated device whose timing the host could not keep,
+// according to the nodes' last status.
 func unfaithful(status map[string][]byte) []result.Verdict {
 	var list []result.Verdict
 	for _, node := range slices.Sorted(maps.Keys(status)) {
@@ -133,7 +132,7 @@ func unfaithful(status map[string][]byte) []result.Verdict {
 			} `json:"devices"`
 		}
 		if json.Unmarshal(status[node], &s) != nil {
-			continue // a node that was down has none
+			continue // a node that was down has no status
 		}
 		for _, d := range s.Devices {
 			if e := d.Emulation; e != nil && !e.Faithful() {
@@ -144,17 +143,20 @@ func unfaithful(status map[string][]byte) []result.Verdict {
 	return list
 }
 
-// verdict says that times are dilated; nil in real time.
+// verdict states that the devices are emulated, and warns if they are time-dilated. It returns nil
+// for real devices.
 func (s *Storage) verdict() []result.Verdict {
 	if s.Profile == "" {
 		return nil
 	}
 	if s.Dilation == 1 {
-		return []result.Verdict{{Rule: result.RuleEmulated, Level: result.Info, Text: "the nodes' devices are emulated (" + s.Spec + "), in real time"}}
+		return []result.Verdict{{Rule: result.RuleEmulated, Level: result.Info,
+			Text: "the nodes' devices are emulated (" + s.Spec + "), in real time"}}
 	}
-	return []result.Verdict{{Rule: result.RuleDilated, Level: result.Warn, Text: fmt.Sprintf("the nodes' devices (%s) are time-dilated %g times: of "+
-		"their share of each latency the real one is 1/%g, their rates are %g times higher; network, CPU and failover are in real time; "+
-		"compare only with runs of the same dilation", s.Spec, s.Dilation, s.Dilation, s.Dilation)}}
+	return []result.Verdict{{Rule: result.RuleDilated, Level: result.Warn,
+		Text: fmt.Sprintf("the nodes' devices (%s) are time-dilated %g times: of "+
+			"their share of each latency the real one is 1/%g, their rates are %g times higher; network, CPU and failover are in real time; "+
+			"compare only with runs of the same dilation", s.Spec, s.Dilation, s.Dilation, s.Dilation)}}
 }
 
 // StorageNames lists the values of ParseStorage that need no path, for shell completion.

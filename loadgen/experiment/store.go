@@ -27,7 +27,8 @@ func (o *Spec) useStore(device string) error {
 	case err != nil:
 		return err
 	case o.Hosts != nil && o.Hosts.Inventory.Kubernetes != nil && !s.Supports(testbed.Kubernetes):
-		return fmt.Errorf("--kubernetes needs --store %s; deploy %s yourself and give --target", testbed.StoresWith(testbed.Kubernetes), s.Name)
+		return fmt.Errorf("--kubernetes needs --store %s; deploy %s yourself and give --target",
+			testbed.StoresWith(testbed.Kubernetes), s.Name)
 	case o.Hosts != nil && s.HostNeeds(o.clusterConfig()) != nil:
 		o.Binary, _ = s.Find() // only the hosts must have it
 	case o.Hosts != nil:

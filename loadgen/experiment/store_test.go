@@ -30,7 +30,8 @@ func TestOptionsFollowWhatAStoreDeclares(t *testing.T) {
 		f("a device", store.Supports(testbed.Devices), func(o *Spec) error { return o.useStore("emulated:hdd@1") })
 		f("two clusters", store.Supports(testbed.MultiSite), func(o *Spec) error { o.Clusters = 2; return o.CheckStore() })
 		f("pods", store.Supports(testbed.Kubernetes), func(o *Spec) error {
-			return o.UseHosts(&Hosts{Inventory: &host.Inventory{Kubernetes: &host.Kubernetes{}, Nodes: make([]host.Entry, 3)}, Programs: &host.Programs{}}, 3, "dram")
+			return o.UseHosts(&Hosts{Inventory: &host.Inventory{Kubernetes: &host.Kubernetes{}, Nodes: make([]host.Entry, 3)},
+				Programs: &host.Programs{}}, 3, "dram")
 		})
 		for _, action := range []string{"kill", "stop", "fill", "fail-device"} {
 			f(action, slices.Contains(store.Faults, testbed.Action(action)), func(o *Spec) error {

@@ -80,14 +80,23 @@ func (s *Session) NewTrial(dir string) (*Trial, error) {
 	}
 	o, now := s.Spec, time.Now()
 	t := &Trial{Session: s, Dir: dir, rec: &recorder{w: w, metrics: o.Metrics}, env: testbed.Machine()}
-	t.Summary = result.Summary{Format: result.Format, ID: result.NewID(o.Workload.Name, now), Command: o.Command, Started: now, Target: address.Text(o.Address.String()),
+	t.Summary = result.Summary{
+		Format:     result.Format,
+		ID:         result.NewID(o.Workload.Name, now),
+		Command:    o.Command,
+		Started:    now,
+		Target:     address.Text(o.Address.String()),
 		Workload:   result.Workload{Name: o.Workload.Name, SHA256: o.Workload.SHA256()},
-		Operations: map[string]result.Operation{}, Faults: []result.Fault{}, Verdicts: []result.Verdict{}}
+		Operations: map[string]result.Operation{},
+		Faults:     []result.Fault{},
+		Verdicts:   []result.Verdict{},
+	}
 	t.Summary.Generator.LocalNodes, t.Summary.Generator.SharedHost = o.LocalNodes(), o.sharesHost()
 	if o.Nodes > 0 {
 		t.Summary.Device = &o.Storage.Device
 	}
-	t.measurement, t.env.Flags = s.machines.newMeasurement(t), o.NodeFlags
+	t.measurement = s.machines.newMeasurement(t)
+	t.env.Flags = o.NodeFlags
 	w.Workload(o.Workload.YAML())
 	w.Environment(&t.env)
 	s.tap.recordTo(t.rec)
@@ -120,7 +129,8 @@ func (t *Trial) Measure(ctx context.Context, faults FaultFunc, watch func(*drive
 		wg.Go(func() { faults(ctx, t, start) })
 	}
 	report, err := t.measurement.run(ctx, func(p drive.Progress) {
-		if t.obs.Second(p); p.Second >= 0 && watch != nil && !watch(&p) {
+		t.obs.Second(p)
+		if p.Second >= 0 && watch != nil && !watch(&p) {
 			stop()
 		}
 	})
@@ -138,10 +148,12 @@ func (t *Trial) Measure(ctx context.Context, faults FaultFunc, watch func(*drive
 func (t *Trial) Finish(report *drive.Report) error {
 	t.tap.recordTo(nil) // the verdicts must rest on the samples in the folder
 	m, g := &t.Summary, &t.Summary.Generator
-	g.LoadSec, g.CalibratedOpsPerSec, g.CouldOpsPerSec = t.LoadSec, float64(t.ClosedLoopRate), float64(t.MaxSendRate)
+	g.LoadSec = t.LoadSec
+	g.CalibratedOpsPerSec, g.CouldOpsPerSec = float64(t.ClosedLoopRate), float64(t.MaxSendRate)
 	c, err := t.measurement.collect(report)
 	m.Servers = t.Servers()
-	zero, measured := time.Now(), report != nil && err == nil
+	zero := time.Now()
+	measured := report != nil && err == nil
 	if measured {
 		zero = report.Wall
 		t.evaluate(report, c)
@@ -170,8 +182,19 @@ func (t *Trial) evaluate(report *drive.Report, c collected) {
 	if t.Watcher != nil {
 		evictions = t.evictionVerdicts(t.Spec.store().EvictionNote)
 	}
-	m.Verdicts = slices.Concat(t.faultVerdicts, load, outage.Verdicts(m), t.SetupVerdicts(), t.writeSites(report), t.methodVerdicts(),
-		t.Spec.Storage.verdict(), evictions, t.deviceReads(zero), t.writeLinks(zero), t.measurement.verdicts(load))
+	m.Verdicts = slices.Concat(
+		t.faultVerdicts,
+		load,
+		outage.Verdicts(m),
+		t.SetupVerdicts(),
+		t.writeSites(report),
+		t.methodVerdicts(),
+		t.Spec.Storage.verdict(),
+		evictions,
+		t.deviceReads(zero),
+		t.writeLinks(zero),
+		t.measurement.verdicts(load),
+	)
 	if t.EndedEarly != "" {
 		m.Verdicts = append(m.Verdicts, result.Verdict{Rule: result.RuleEarly, Level: result.Info, Text: t.EndedEarly})
 	}
@@ -244,7 +267,9 @@ const maxLogBytes = 2 << 20
 // keepLogs copies the nodes' logs to the run folder if the run failed or the audit found an error.
 func (t *Trial) keepLogs(failed bool) {
 	a := &t.Summary.Audit
-	failed = failed || slices.ContainsFunc(t.Summary.Verdicts, func(v result.Verdict) bool { return v.Rule == result.RuleLinks && v.Level == result.Fail })
+	failed = failed || slices.ContainsFunc(t.Summary.Verdicts, func(v result.Verdict) bool {
+		return v.Rule == result.RuleLinks && v.Level == result.Fail
+	})
 	if t.Cluster == nil || !failed && a.Anomalies() == 0 && (a.Linear == nil || a.Linear.Violations == 0) {
 		return
 	}

@@ -11,18 +11,18 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// busyShare is the utilisation from which a resource is called the limit: with
-// random arrivals, waiting grows steeply beyond it.
+// busyShare is the utilization from which a resource counts as the bottleneck. With random
+// arrivals, queueing delay grows steeply beyond it.
 const busyShare = 0.85
 
 // sameLink is the difference in utilisation below which the generator's link counts as carrying
 // the same traffic as a node's. The two are sampled at different times.
 const sameLink = 0.05
 
-// means of the figures of one node or of the generator over the measured phase.
+// mean accumulates the mean of one metric over the measured phase.
 type mean struct{ sum, n float64 }
 
-// add takes a figure, which is negative when unknown.
+// add adds a sample. It ignores negative values, which mean unknown.
 func (m *mean) add(v float64) {
 	if v >= 0 {
 		m.sum += v
@@ -32,16 +32,16 @@ func (m *mean) add(v float64) {
 
 func (m *mean) value() float64 { return m.sum / m.n }
 
-// nodeUse is what one node used in the measured phase, in percent.
+// nodeUse holds one node's mean utilization in the measured phase, in percent, and its dropped datagrams.
 type nodeUse struct {
 	cpu, cpuBusy, net, device mean
 	dropped                   int64
 }
 
-// Bottleneck names the resource that ended the rate: the busiest one of the
-// target's own, if it was busy enough, else the host that they share with
-// others. A filled in-flight window is what an overload does, not what causes
-// it.
+// Bottleneck names the resource that limited the throughput. It prefers the busiest saturated
+// resource to the CPU of the host, which several processes share. It ignores the in-flight window,
+// because a full window is a symptom of overload and not its cause. The list must be sorted, the
+// busiest resource first.
 func Bottleneck(list []result.Use) result.Limiting {
 	list = slices.DeleteFunc(slices.Clone(list), func(u result.Use) bool { return u.Resource == "in-flight" })
 	if len(list) == 0 {
@@ -53,7 +53,8 @@ func Bottleneck(list []result.Use) result.Limiting {
 	}
 	u := bothEnds(list, list[i])
 	if u.Utilisation < busyShare {
-		return result.Limiting{Resource: "unknown", Text: fmt.Sprintf("no measured resource was %.0f %% busy; the busiest: %s", 100*busyShare, u.Text)}
+		return result.Limiting{Resource: "unknown",
+			Text: fmt.Sprintf("no measured resource was %.0f %% busy; the busiest: %s", 100*busyShare, u.Text)}
 	}
 	return result.Limiting{Resource: u.Resource, Node: u.Node, Utilisation: &u.Utilisation, Text: u.Text}
 }
@@ -76,28 +77,29 @@ func bothEnds(list []result.Use, u result.Use) result.Use {
 	return u
 }
 
-// RunBottleneck is Bottleneck, and for a closed loop that no resource ended the
-// number of its clients: each of them waits for its last answer, so the rate is
-// that number over the response time whatever else is idle (Little's law).
+// RunBottleneck is like Bottleneck, but blames the number of clients if a closed loop saturated no
+// resource. Each client waits for its response, so the throughput is the number of clients divided
+// by the response time (Little's law), however idle the target is.
 func RunBottleneck(s *result.Summary) result.Limiting {
 	limit := Bottleneck(s.Use)
 	if limit.Resource != "unknown" || s.Loop != "closed" || s.Generator.InFlightMax <= 0 {
 		return limit
 	}
 	limit.Resource = "clients"
-	limit.Text = fmt.Sprintf("the closed loop of %d clients limited the load; use more clients to find the bottleneck; %s", s.Generator.InFlightMax, limit.Text)
+	limit.Text = fmt.Sprintf("the closed loop of %d clients limited the load; use more clients to find the bottleneck; %s",
+		s.Generator.InFlightMax, limit.Text)
 	return limit
 }
 
-// use lists how busy the resources were in the measured phase, the busiest
-// first, from the samples that are not written yet and what is known besides.
+// use returns the utilization of each resource in the measured phase, the busiest first. It adds
+// the resources in the unflushed samples to those in list.
 func (r *recorder) use(zero time.Time, d time.Duration, m *result.Summary, list []result.Use) []result.Use {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	nodes := map[string]*nodeUse{}
 	for i := range r.samples {
 		s := &r.samples[i]
-		t := s.At.Sub(zero).Round(time.Millisecond) // as the folder has it
+		t := s.At.Sub(zero).Round(time.Millisecond) // rounded as in the run folder
 		if s.Up && t >= time.Second && t <= d+time.Second {
 			if nodes[s.Node] == nil {
 				nodes[s.Node] = &nodeUse{}
@@ -125,7 +127,7 @@ func (u *nodeUse) take(s *testbed.Sample) {
 	u.dropped += max(0, s.NetDropped)
 }
 
-// list names the resources of a node of which anything is known.
+// list returns the utilization of each of the node's resources that has samples.
 func (u *nodeUse) list(name string, m *result.Summary) []result.Use {
 	var list []result.Use
 	add := func(resource string, share float64, format string, args ...any) {
@@ -136,9 +138,10 @@ func (u *nodeUse) list(name string, m *result.Summary) []result.Use {
 		server = m.Servers[i]
 	}
 	if u.cpuBusy.n > 0 {
-		add("node-cpu", u.cpuBusy.value()/100, " used %.0f %% of the CPU that it can use for requests (cores: %.3g)", u.cpuBusy.value(), server.Cores)
+		add("node-cpu", u.cpuBusy.value()/100, " used %.0f %% of the CPU that it can use for requests (cores: %.3g)",
+			u.cpuBusy.value(), server.Cores)
 	} else if local := m.Generator.LocalNodes; u.cpu.n > 0 && local > 0 {
-		cores := max(1, testbed.Cores()/local) // what the launcher gives each
+		cores := max(1, testbed.Cores()/local) // the testbed gives each node this many
 		add("node-cpu", u.cpu.value()/100/float64(cores), " used %.0f %% of a core, of %d it may use", u.cpu.value(), cores)
 	}
 	if u.device.n > 0 {
@@ -159,7 +162,7 @@ func (u *nodeUse) list(name string, m *result.Summary) []result.Use {
 	return list
 }
 
-// generatorUse lists what the generator and its host used.
+// generatorUse returns the utilization of the generator and of its host.
 func (r *recorder) generatorUse(m *result.Summary) []result.Use {
 	var list []result.Use
 	var host, net, drops mean
@@ -181,7 +184,8 @@ func (r *recorder) generatorUse(m *result.Summary) []result.Use {
 		if m.Generator.LocalNodes > 0 {
 			what = "the host of the generator and " + drive.Nodes(m.Generator.LocalNodes)
 		}
-		list = append(list, result.Use{Resource: "host-cpu", Utilisation: host.value() / 100, Text: fmt.Sprintf("%s was %.0f %% busy", what, host.value())})
+		list = append(list, result.Use{Resource: "host-cpu", Utilisation: host.value() / 100,
+			Text: fmt.Sprintf("%s was %.0f %% busy", what, host.value())})
 	}
 	if net.n > 0 {
 		list = append(list, result.Use{Resource: "host-network", Utilisation: net.value() / 100,
@@ -189,7 +193,8 @@ func (r *recorder) generatorUse(m *result.Summary) []result.Use {
 	}
 	if dropped > 0 {
 		list = append(list, result.Use{Resource: "host-buffers", Utilisation: drops.value(),
-			Text: fmt.Sprintf("the UDP buffers of the generator's host dropped %d datagrams, in %.0f %% of the seconds", dropped, 100*drops.value())})
+			Text: fmt.Sprintf("the UDP buffers of the generator's host dropped %d datagrams, in %.0f %% of the seconds",
+				dropped, 100*drops.value())})
 	}
 	g := &m.Generator
 	if g.GOMAXPROCS > 0 {

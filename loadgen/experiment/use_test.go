@@ -11,7 +11,8 @@ func TestTheLimitIsTheTargetsOwnBusyResource(t *testing.T) {
 	use := func(resource string, v float64) result.Use { return result.Use{Resource: resource, Utilisation: v} }
 	f := func(want string, list ...result.Use) {
 		t.Helper()
-		if got := Bottleneck(list); got.Resource != want || (got.Utilisation == nil) != (want == "unknown") || got.Text == "" && got.Utilisation == nil {
+		if got := Bottleneck(list); got.Resource != want || (got.Utilisation == nil) != (want == "unknown") ||
+			got.Text == "" && got.Utilisation == nil {
 			t.Errorf("Bottleneck(%v) = %+v, want %s", list, got, want)
 		}
 	}
