@@ -2,11 +2,11 @@
 // samples their status and ends them. A Store holds everything that is specific to one
 // database. The package sends no load and writes no result.
 //
-// The invariant to know: no node outlives this process. Close ends them all,
-// and a crash of this process ends them by the kernel (parent-death signal).
+// No local node outlives this process. Close kills them all, and if this process crashes, the
+// kernel kills them with the parent-death signal.
 //
-// Start reading at Start; faults are in fault.go, the observation of views and
-// migrations in watch.go.
+// Start reading at Start. Faults are in fault.go, and the observation of views and migrations is
+// in watch.go.
 package testbed
 
 import (
@@ -26,16 +26,16 @@ import (
 )
 
 const (
-	// MaxNodes bounds a local cluster: beyond it a machine only swaps.
+	// MaxNodes limits the size of a local cluster. With more nodes, a machine starts to swap.
 	MaxNodes = 64
-	// readyTimeout is how long Start waits for one View of all nodes. A quiet
-	// machine takes under a second.
+	// readyTimeout is how long Start waits for all nodes to agree on one view. That takes under a
+	// second on an idle machine.
 	readyTimeout = 60 * time.Second
-	// logTail is how much of a node's log an error shows.
+	// logTail is the number of bytes of a node's log that an error quotes.
 	logTail = 2000
 )
 
-// Config says what to start. Zero values mean the defaults.
+// Config describes the cluster to start. Zero values select the defaults.
 type Config struct {
 	// Store is one of Stores; the default is Headroom. See Layout for the nodes of the others.
 	Store  string
@@ -44,28 +44,27 @@ type Config struct {
 	// Dir holds the nodes' data, logs and certificates. Default: a temporary
 	// directory that Close removes.
 	Dir  string
-	Name string // of the cluster, default "local"
+	Name string // the cluster's name; the default is "local"
 	// First is the number of the first node; zero means 1.
 	First int
-	// Namespace is the name of the nodes' one namespace, default the node's own default.
+	// Namespace is the name of the nodes' only namespace. If it is empty, the nodes use their default.
 	Namespace string
-	// Device puts the records of each node on a file NODE.device in DeviceDir
-	// (default: Dir), behind this prefix: "", or "emulated:nvme@20:". Nil keeps
-	// them in memory.
+	// Device, if not nil, stores each node's records in the file NODE.device in DeviceDir (default:
+	// Dir). It is the prefix of that file's path, such as "" or "emulated:nvme@20:". If it is nil,
+	// the records stay in memory.
 	Device    *string
 	DeviceDir string
 	// Devices is how many such files each node has; zero means one. The second
 	// is NODE.device2.
 	Devices int
-	// DeviceAt gives single files another prefix than Device, by their names:
-	// one of a kind that dies or hangs among good ones.
+	// DeviceAt overrides the prefix Device for individual files, by file name. It can place a device
+	// that fails or hangs among healthy ones.
 	DeviceAt map[string]string
-	// Flags are further flags of every node, without dashes: replication-factor.
+	// Flags are additional flags for every node. The keys have no leading dashes: "replication-factor".
 	Flags map[string]string
-	// Schedulers is GOMAXPROCS of each node. Zero shares this machine's
-	// processors out among the nodes, one at least: throughput is 20 to 57 % more
-	// than with a node's own default, all processors (measured on two). A node
-	// with one of them answers nobody while anything else runs in it.
+	// Schedulers is the GOMAXPROCS of each node. Zero divides this machine's cores among the nodes,
+	// at least one each. On two cores, that gave 20 to 57 % more throughput than the node's default
+	// of all cores. A node with one scheduler serves no requests while it runs any other work.
 	Schedulers int
 	// CPUs, if not empty, restricts local nodes to these CPUs. Each node gets an equal share,
 	// which is also the default of Schedulers. More nodes than CPUs share all of them.
@@ -78,12 +77,12 @@ type Config struct {
 	// Advertise, if not nil, returns the address under which a local Headroom node that listens at
 	// addr announces itself, such as that of a relay.
 	Advertise func(addr string) (string, error)
-	// Sites are the places where the nodes stand; nil: all at one.
+	// Sites distributes the nodes across simulated sites. Nil means one site.
 	Sites *Sites
 	// Fleet, if not nil, runs one node on each of its node hosts instead of on this machine. It
 	// must have passed its preflight check. The nodes end when the fleet is closed.
 	Fleet *host.Fleet
-	// LinkSpeed is that of the fleet's interfaces in bits per second; zero means what they report.
+	// LinkSpeed is the speed of the fleet's interfaces in bits per second. Zero uses the reported speed.
 	LinkSpeed int64
 }
 
@@ -92,31 +91,31 @@ type Config struct {
 type Cluster struct {
 	cfg   Config
 	store deployment
-	temp  bool
+	temp  bool // Close removes cfg.Dir
 	nodes []*node
 	// sentinel manages the failover of a single primary. No fault applies to it.
 	sentinel *node
-	plan     *plan  // nil: one site
-	free     func() // gives the nodes' ports back; nil: they have none yet
+	plan     *plan  // the simulated network; nil with one site
+	free     func() // releases the nodes' ports; nil before they are reserved
 }
 
-// node is one node over all its lives.
+// node is one node of the cluster. It persists across restarts of its processes.
 type node struct {
 	name       string // node1, …
 	addr, http string // host:port
-	listen     string // where the process has its port: addr, unless a relay stands before it
+	listen     string // the address that the process binds: addr, unless a relay is in front of it
 	site, rack int    // zero if it has none
 	args       []string
-	devices    []string // files of its records
-	log        string   // path
+	devices    []string // the paths of its device files
+	log        string   // the path of its log file
 	cpus       []int    // its affinity; empty means that of this process
 	on         *hosted  // nil on this machine
 
 	mu      sync.Mutex    // guards all below
-	procs   []*running    // of its latest start
+	procs   []*running    // the processes of its latest start
 	exited  chan struct{} // closed when all of them have exited
-	stopped bool          // by SIGSTOP
-	told    bool          // its end was asked for
+	stopped bool          // it is paused by SIGSTOP
+	told    bool          // it was sent SIGKILL or SIGTERM
 	// exitedCPU is the CPU time of its local processes that have exited.
 	exitedCPU time.Duration
 }
@@ -136,8 +135,7 @@ func (c *Cluster) rackOfNode(i int) int {
 	return 0
 }
 
-// FindNode returns the path of headroom-node: beside this program, then on
-// PATH.
+// FindNode returns the path of headroom-node. It looks in this program's directory, then on PATH.
 func FindNode() (string, error) { return FindProgram(host.Node) }
 
 // FindProgram is FindNode for any program.
@@ -154,8 +152,8 @@ func FindProgram(name string) (string, error) {
 	return "", fmt.Errorf("no %s beside this program nor on PATH: build it with `make build`", name)
 }
 
-// Start starts the nodes and returns when all are ready in one View. On an
-// error everything is ended again.
+// Start starts the nodes and returns when all are ready and agree on one view. If it fails, it
+// closes the cluster.
 func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	c, err := prepare(ctx, cfg)
 	if err != nil {
@@ -281,8 +279,7 @@ func (c *Cluster) Names() []string {
 	return out
 }
 
-// Credentials is the directory of the cluster's certificates, which the nodes
-// make on their first start; a client's are among them.
+// Credentials returns the directory of a local cluster's certificates, which include a client's.
 func (c *Cluster) Credentials() string { return filepath.Join(c.cfg.Dir, "certs") }
 
 // Dir is the directory of data and logs.
@@ -309,7 +306,7 @@ func (c *Cluster) Close() error {
 	for _, n := range c.nodes {
 		for _, file := range n.devices {
 			if c.cfg.DeviceDir != "" {
-				_ = os.Remove(file) // ours alone: Start has refused one that was there
+				_ = os.Remove(file) // the cluster created it: Start rejects an existing file
 			}
 		}
 	}

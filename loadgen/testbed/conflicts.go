@@ -8,26 +8,25 @@ import (
 	"headroom/loadgen/result"
 )
 
-// conflict names what the discarded versions of one node are counted by.
+// conflict is the key of one node's counter of discarded versions.
 type conflict struct{ node, namespace, cause string }
 
-// process is told from another by its id, or by having begun later.
+// process identifies a node's process. A different PID or a lower uptime means a restart.
 type process struct {
 	pid     int
 	uptimeS float64
 }
 
-// conflicts adds up what the nodes say they discarded after splits. Their
-// counters begin anew with each process; what a process had counted by its last
-// answer stays. Within a process they may fall: of two nodes that counted the same
-// version one takes it back.
+// conflicts sums the versions that the nodes report to have discarded after network partitions.
+// A restart resets a node's counters, so the last counts of each earlier process are kept. A counter
+// can also decrease: if two nodes counted the same version, one of them retracts it.
 type conflicts struct {
-	last map[conflict]int64 // by the process that runs
-	gone map[conflict]int64 // by those before it
-	of   map[string]process // that gave each node's last answer
+	last map[conflict]int64 // the counts of each node's current process
+	gone map[conflict]int64 // the summed counts of its earlier processes
+	of   map[string]process // the process that sent each node's last status
 }
 
-// saw takes in one answer and says in words what is new in it, empty if nothing.
+// saw records a node's status. It describes the newly discarded versions, or returns "" if there are none.
 func (c *conflicts) saw(node string, s *Status) string {
 	if c.last == nil {
 		c.last, c.gone, c.of = map[conflict]int64{}, map[conflict]int64{}, map[string]process{}
@@ -54,7 +53,7 @@ func (c *conflicts) saw(node string, s *Status) string {
 	return strings.Join(news, "; ")
 }
 
-// sum is all of it by namespace and cause, in their order.
+// sum returns the totals of all nodes, sorted by namespace and cause.
 func (c *conflicts) sum() []result.Conflict {
 	sums := map[result.Conflict]int64{}
 	for _, m := range []map[conflict]int64{c.last, c.gone} {
@@ -73,8 +72,8 @@ func (c *conflicts) sum() []result.Conflict {
 	return list
 }
 
-// Conflicts returns how many acknowledged versions the nodes discarded after
-// splits, by namespace and cause, as of their last answers.
+// Conflicts returns how many acknowledged versions the nodes discarded after network partitions,
+// by namespace and cause, as of their last status.
 func (w *Watcher) Conflicts() []result.Conflict {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -36,7 +36,8 @@ func ReadCPUs(cpus []int, own time.Duration) CPUReading {
 		if !ok { // some containers number their CPUs from zero
 			return r
 		}
-		r.idleSec, r.stealSec = r.idleSec+c.Idle+c.Iowait, r.stealSec+c.Steal
+		r.idleSec = r.idleSec + c.Idle + c.Iowait
+		r.stealSec = r.stealSec + c.Steal
 	}
 	r.counted = true
 	return r

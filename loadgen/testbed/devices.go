@@ -11,23 +11,22 @@ import (
 )
 
 const (
-	// corruptPlaces is how many places of a device get a wrong byte: what the
-	// project promises to count and repair.
+	// corruptPlaces is the number of bytes that CorruptDevice changes. A node must detect and repair
+	// that many.
 	corruptPlaces = 20
-	// devicePage and deviceHeader are where places are sought: pages behind the
-	// superblocks, which are checked at the start only.
+	// Corruption goes into pages of devicePage bytes after the first deviceHeader bytes. Those hold
+	// the superblocks, which a node checks only when it starts.
 	devicePage   = 4096
 	deviceHeader = 128 << 10
-	// corruptTries bounds the search: a device that is a hundredth full needs
-	// 100 tries a place.
+	// corruptTries limits the search for each non-zero byte. A device that is 1 % full needs
+	// 100 tries on average.
 	corruptTries = 1000
 )
 
 // errNoDevice is the error of a device fault on a node that has none.
 var errNoDevice = errors.New("its records are in memory: give --device file or emulated:PROFILE")
 
-// failDevice takes the contents from under the node, as a drive that goes away
-// does: its first device file is cut to nothing.
+// failDevice simulates the loss of a drive by truncating the node's first device file.
 func (n *node) failDevice() error {
 	if len(n.devices) == 0 {
 		return errNoDevice
@@ -35,8 +34,7 @@ func (n *node) failDevice() error {
 	return os.Truncate(n.devices[0], 0)
 }
 
-// corruptDevice flips a bit in each of corruptPlaces pages of the node's first
-// device file that hold anything.
+// corruptDevice flips a bit in corruptPlaces random non-zero bytes of the node's first device file.
 func (n *node) corruptDevice(r *rand.Rand) error {
 	if len(n.devices) == 0 {
 		return errNoDevice
@@ -76,14 +74,14 @@ func (n *node) corruptDevice(r *rand.Rand) error {
 	return f.Sync()
 }
 
-// deviceLook is what a node said of its devices when it was asked last.
+// deviceLook holds the busy times of a node's devices at its last poll.
 type deviceLook struct {
 	busy map[string]float64 // microseconds of use so far, by device and resource
 	at   time.Time
 }
 
-// sample notes what the node's devices hold and do, and how busy the busiest
-// resource of any of them was since the last look.
+// sample adds the state of the node's devices and namespaces to out, including the utilization of
+// the busiest device resource since the last poll.
 func (l *deviceLook) sample(s *Status, asked time.Time, out *result.NodeSample) {
 	out.DevicePct = -1
 	busy := map[string]float64{}
@@ -100,7 +98,7 @@ func (l *deviceLook) sample(s *Status, asked time.Time, out *result.NodeSample) 
 		for resource, us := range d.Load.BusyUS {
 			key := d.Path + "|" + resource
 			busy[key] = us
-			// A smaller figure is that of another process.
+			// A counter that decreased belongs to a restarted process.
 			if before, ok := l.busy[key]; ok && us >= before && since > 0 {
 				out.DevicePct = max(out.DevicePct, 100*(us-before)/float64(since.Microseconds()))
 			}

@@ -7,22 +7,21 @@ import (
 	"headroom/loadgen/result"
 )
 
-// useEvery is the least time over which the use of devices and CPU is told:
-// counts of a tenth of a second say little.
+// useEvery is the shortest interval over which device and CPU use is computed. Counts over a
+// tenth of a second are too noisy.
 const useEvery = 500 * time.Millisecond
 
-// DeviceStatus is what a node says of one of its devices.
+// DeviceStatus is the status that a node reports for one of its devices.
 type DeviceStatus struct {
 	Class     string      `json:"class"`
 	Path      string      `json:"path"`
 	State     string      `json:"state"`
 	UsedBytes int64       `json:"used_bytes"`
 	Queued    int64       `json:"queued_blocks"`
-	Load      *DeviceLoad `json:"load"` // nil of memory, and of older nodes
+	Load      *DeviceLoad `json:"load"` // nil for memory, and for nodes of older releases
 }
 
-// DeviceLoad is what was asked of a device since its node opened it. Times are
-// sums over requests.
+// DeviceLoad counts the requests to a device since its node opened it. Times are sums over all requests.
 type DeviceLoad struct {
 	Reads      float64            `json:"reads"`
 	Writes     float64            `json:"writes"`
@@ -32,17 +31,17 @@ type DeviceLoad struct {
 	ReadUS     float64            `json:"read_us"`
 	WriteUS    float64            `json:"write_us"`
 	SyncUS     float64            `json:"sync_us"`
-	BusyUS     map[string]float64 `json:"busy_us"` // by resource, time that it was used to all it has
+	BusyUS     map[string]float64 `json:"busy_us"` // the busy time of each resource, scaled to its full capacity
 }
 
-// deviceUse is the look from which the use of a node's devices is told next.
+// deviceUse holds the status that is the baseline for a node's next device samples.
 type deviceUse struct {
 	before *Status
 	at     time.Time
 }
 
-// sample fills in how the node's devices were used since an earlier look at the
-// same process, at least useEvery ago.
+// sample adds the use of the node's devices since the baseline to out, if the baseline is from the
+// same process and at least useEvery old.
 func (l *deviceUse) sample(s *Status, at time.Time, out *Sample) {
 	before, since := l.before, at.Sub(l.at)
 	same := before != nil && before.Process.PID == s.Process.PID && s.Process.UptimeS >= before.Process.UptimeS
@@ -60,8 +59,8 @@ func (l *deviceUse) sample(s *Status, at time.Time, out *Sample) {
 	}
 }
 
-// since is the use between two looks. The mean number of requests under way is
-// their time over the time that passed; the use is that of the busiest resource.
+// since returns the device's use since the earlier counters b. The mean queue depth is the total
+// request time divided by the elapsed time. The utilization is that of the busiest resource.
 func (u *DeviceLoad) since(b *DeviceLoad, path string, length time.Duration) result.DeviceSample {
 	sec := length.Seconds()
 	mean := func(took, n float64) float64 {
@@ -75,8 +74,18 @@ func (u *DeviceLoad) since(b *DeviceLoad, path string, length time.Duration) res
 		busy = max(busy, us-b.BusyUS[resource])
 	}
 	took := u.ReadUS - b.ReadUS + u.WriteUS - b.WriteUS + u.SyncUS - b.SyncUS
-	return result.DeviceSample{Device: path, OverSec: sec, ReadsPerS: (u.Reads - b.Reads) / sec, WritesPerS: (u.Writes - b.Writes) / sec,
-		SyncsPerS: (u.Syncs - b.Syncs) / sec, ReadBPerS: (u.ReadBytes - b.ReadBytes) / sec, WriteBPerS: (u.WriteBytes - b.WriteBytes) / sec,
-		ReadUS: mean(u.ReadUS-b.ReadUS, u.Reads-b.Reads), WriteUS: mean(u.WriteUS-b.WriteUS, u.Writes-b.Writes), SyncUS: mean(u.SyncUS-b.SyncUS, u.Syncs-b.Syncs),
-		Queue: max(0, took) / 1e6 / sec, BusyPct: min(100, 100*busy/1e6/sec)}
+	return result.DeviceSample{
+		Device:     path,
+		OverSec:    sec,
+		ReadsPerS:  (u.Reads - b.Reads) / sec,
+		WritesPerS: (u.Writes - b.Writes) / sec,
+		SyncsPerS:  (u.Syncs - b.Syncs) / sec,
+		ReadBPerS:  (u.ReadBytes - b.ReadBytes) / sec,
+		WriteBPerS: (u.WriteBytes - b.WriteBytes) / sec,
+		ReadUS:     mean(u.ReadUS-b.ReadUS, u.Reads-b.Reads),
+		WriteUS:    mean(u.WriteUS-b.WriteUS, u.Writes-b.Writes),
+		SyncUS:     mean(u.SyncUS-b.SyncUS, u.Syncs-b.Syncs),
+		Queue:      max(0, took) / 1e6 / sec,
+		BusyPct:    min(100, 100*busy/1e6/sec),
+	}
 }

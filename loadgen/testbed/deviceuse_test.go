@@ -30,7 +30,8 @@ func TestTheUseOfADeviceIsThatBetweenTwoLooks(t *testing.T) {
 		t.Fatalf("%d devices, want the one that is no memory", len(out.Devices))
 	}
 	d := out.Devices[0]
-	if d.ReadsPerS != 100 || d.ReadBPerS != 2048 || math.Abs(d.ReadUS-2500) > 1e-6 || math.Abs(d.WriteUS-10000) > 1e-6 || !math.IsNaN(d.SyncUS) ||
+	if d.ReadsPerS != 100 || d.ReadBPerS != 2048 || math.Abs(d.ReadUS-2500) > 1e-6 ||
+		math.Abs(d.WriteUS-10000) > 1e-6 || !math.IsNaN(d.SyncUS) ||
 		math.Abs(d.Queue-0.3) > 1e-9 || d.BusyPct != 25 || d.OverSec != 2 {
 		t.Errorf("%+v", d)
 	}

@@ -17,8 +17,8 @@ import (
 // Action is what a fault does to a node.
 type Action string
 
-// The actions: SIGKILL, SIGTERM, SIGSTOP, SIGCONT, and starting it again with
-// its old data directory.
+// The actions on processes: SIGKILL, SIGTERM, SIGSTOP, SIGCONT, and a restart with the node's old
+// data directory.
 const (
 	Kill    Action = "kill"
 	Term    Action = "term"
@@ -27,11 +27,9 @@ const (
 	Restart Action = "start"
 )
 
-// The actions on what a node keeps its records on. FailDevice cuts the node's
-// device file to nothing, CorruptDevice flips a byte in each of 20 places that
-// hold something; both need a device. Fill and Empty are the load generator's:
-// Fill writes records of its own until the node refuses writes, Empty deletes
-// them.
+// The actions on a node's storage. FailDevice truncates the node's device file, and CorruptDevice
+// flips a bit in 20 bytes of its data; both need a device. The load generator implements the
+// other two: Fill writes extra records until the node rejects writes, and Empty deletes them.
 const (
 	FailDevice    Action = "fail-device"
 	CorruptDevice Action = "corrupt-device"
@@ -39,12 +37,11 @@ const (
 	Empty         Action = "empty"
 )
 
-// The actions on the link between two clusters, which are the Pair's, and on what
-// leads to a site.
+// The actions on the network: the link between the clusters of a Pair, or the links of a site.
 const (
 	Cut  Action = "cut"
 	Heal Action = "heal"
-	// Link is the Fault's Node for the link; a site is site1, …
+	// Link is the Fault.Node that names the link between two clusters.
 	Link = "link"
 )
 
@@ -52,18 +49,21 @@ const (
 // of workload files.
 const Exec Action = "exec"
 
-var actions = []string{string(Kill), string(Term), string(Stop), string(Cont), string(Restart), string(FailDevice), string(CorruptDevice), string(Fill), string(Empty),
-	string(Cut), string(Heal)}
+var actions = []string{
+	string(Kill), string(Term), string(Stop), string(Cont), string(Restart),
+	string(FailDevice), string(CorruptDevice), string(Fill), string(Empty),
+	string(Cut), string(Heal),
+}
 
 // Fault is one line of a fault schedule.
 type Fault struct {
 	Action  Action
 	Node    string        // node1, …, all, or random (a live node); link, or site1, …
 	At      time.Duration // after the start of the measured phase
-	Command string        // of Exec
+	Command string        // the shell command of an Exec fault
 }
 
-// String gives the form that ParseFault reads: "kill node3 @10s".
+// String returns the form that ParseFault accepts: "kill node3 @10s".
 func (f Fault) String() string { return fmt.Sprintf("%s %s @%v", f.Action, f.Node, f.At) }
 
 // ParseFault reads "kill node3 @10s".
@@ -85,28 +85,30 @@ func ParseFault(s string) (Fault, error) {
 		return Fault{}, fmt.Errorf("fault %q: action %q, want one of %s%s", s, words[0], strings.Join(actions, ", "), hint)
 	}
 	_, site := f.Site()
-	if between := f.Action == Cut || f.Action == Heal; between != (site || f.Node == Link) {
+	onNetwork := f.Action == Cut || f.Action == Heal
+	if onNetwork != (site || f.Node == Link) {
 		return Fault{}, fmt.Errorf("fault %q: cut and heal are for 'link' or a site, such as 'cut site2 @10s'; the others are for nodes", s)
-	} else if n, err := strconv.Atoi(strings.TrimPrefix(f.Node, "node")); !between && f.Node != "all" && f.Node != "random" &&
-		(err != nil || n < 1 || !strings.HasPrefix(f.Node, "node")) {
+	}
+	n, err := strconv.Atoi(strings.TrimPrefix(f.Node, "node"))
+	numbered := err == nil && n >= 1 && strings.HasPrefix(f.Node, "node")
+	if !onNetwork && !numbered && f.Node != "all" && f.Node != "random" {
 		return Fault{}, fmt.Errorf("fault %q: node %q, want node1, node2, …, all or random", s, f.Node)
 	}
-	var err error
 	if f.At, err = units.ParseDuration(words[2][1:]); err != nil {
 		return Fault{}, fmt.Errorf("fault %q: %w", s, err)
 	}
 	return f, nil
 }
 
-// Site is the number of the site that f means; false: it means none.
+// Site returns the number of the site that f names, and whether it names one.
 func (f Fault) Site() (int, bool) {
 	text, ok := strings.CutPrefix(f.Node, "site")
 	n, err := strconv.Atoi(text)
 	return n, ok && err == nil && n > 0
 }
 
-// Check reports a fault that names a node the cluster will not have, or lies
-// outside the measured phase.
+// Check returns an error if f names a node that the cluster will not have, or is due after the
+// measured phase.
 func (f Fault) Check(nodes int, duration time.Duration) error {
 	if n, err := strconv.Atoi(strings.TrimPrefix(f.Node, "node")); err == nil && n > nodes {
 		return fmt.Errorf("fault %q: there are %d local nodes: start %d, or give other faults with --fault", f, nodes, n)
@@ -157,8 +159,8 @@ func (c *Cluster) Inject(ctx context.Context, f Fault, r *rand.Rand) ([]string, 
 	return names, nil
 }
 
-// pick resolves the nodes a fault means. "all" and "random" mean those that
-// the action fits: live ones for kill, down ones for start.
+// pick returns the nodes that a fault names. "all" and "random" choose among the nodes to which the
+// action applies, such as running nodes for kill and exited ones for start.
 func (c *Cluster) pick(f Fault, r *rand.Rand) ([]*node, error) {
 	var fit []*node
 	for _, n := range c.nodes {
@@ -193,7 +195,7 @@ func (c *Cluster) pick(f Fault, r *rand.Rand) ([]*node, error) {
 	return fit, nil
 }
 
-// ending reports whether the node was told to end.
+// ending reports whether the node was sent SIGKILL or SIGTERM.
 func (n *node) ending() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -213,7 +215,7 @@ func (c *Cluster) do(ctx context.Context, a Action, n *node, r *rand.Rand) error
 	case CorruptDevice:
 		return n.corruptDevice(r)
 	case Fill, Empty:
-		return nil // the caller's own work
+		return nil // the caller writes or deletes the records
 	case Kill:
 		return n.signal(syscall.SIGKILL)
 	case Term:
@@ -224,7 +226,7 @@ func (c *Cluster) do(ctx context.Context, a Action, n *node, r *rand.Rand) error
 		return n.signal(syscall.SIGCONT)
 	}
 	if n.running() {
-		// A kill or term that was asked for may still be at work.
+		// The node may still be exiting after a kill or term.
 		n.mu.Lock()
 		told, exited := n.told, n.exited
 		n.mu.Unlock()

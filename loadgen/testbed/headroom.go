@@ -83,7 +83,8 @@ func (headroom) Ready(cfg *Config) string {
 
 func (headroom) Durability(cfg *Config, device string) string {
 	return fmt.Sprintf("replication-factor %s, commit %s, device %s",
-		cmp.Or(cfg.Flags["replication-factor"], fmt.Sprint(min(2, cfg.Nodes), " (default)")), cmp.Or(cfg.Flags["commit"], "all (default)"), device)
+		cmp.Or(cfg.Flags["replication-factor"], fmt.Sprint(min(2, cfg.Nodes), " (default)")),
+		cmp.Or(cfg.Flags["commit"], "all (default)"), device)
 }
 
 func (headroom) lay(ctx context.Context, c *Cluster) error {
@@ -142,7 +143,13 @@ func (c *Cluster) layHosts(ctx context.Context) error {
 		return err
 	}
 	for i, a := range fleet.Nodes {
-		n := &node{name: fmt.Sprint("node", i+1), addr: a.Addr(), listen: a.Addr(), http: fmt.Sprint("127.0.0.1:", a.Port+1), on: &hosted{Agent: a}}
+		n := &node{
+			name:   fmt.Sprint("node", i+1),
+			addr:   a.Addr(),
+			listen: a.Addr(),
+			http:   fmt.Sprint("127.0.0.1:", a.Port+1),
+			on:     &hosted{Agent: a},
+		}
 		setup := nodeSetup{id: i + 1, seeds: seeds, dataDir: path.Join(a.Info.Dir, "data"), credentials: ClientCredentials(a)}
 		for d := 0; c.cfg.Device != nil && d < len(a.Checked.DeviceDirs); d++ {
 			setup.devices = append(setup.devices, path.Join(a.Checked.DeviceDirs[d], n.name+".device"))
@@ -195,7 +202,8 @@ func (c *Cluster) addNode(n *node, s nodeSetup) {
 	if devices != nil {
 		n.args = append(n.args, "--device="+strings.Join(devices, ","))
 	}
-	n.args, c.nodes = append(n.args, flagArgs(c.cfg.Flags)...), append(c.nodes, n)
+	n.args = append(n.args, flagArgs(c.cfg.Flags)...)
+	c.nodes = append(c.nodes, n)
 }
 
 func (headroom) commands(c *Cluster, n *node) []host.Command {
@@ -256,7 +264,8 @@ func (c *Cluster) setRoster(ctx context.Context) (out []byte, err error) {
 		return exec.CommandContext(ctx, c.cfg.Binary, append(args, c.Credentials())...).CombinedOutput()
 	}
 	a := c.cfg.Fleet.Generators[0]
-	if _, err := a.Start(ctx, host.Command{Name: "roster", Path: a.Paths[host.Node], Args: append(args, ClientCredentials(a))}); err != nil {
+	cmd := host.Command{Name: "roster", Path: a.Paths[host.Node], Args: append(args, ClientCredentials(a))}
+	if _, err := a.Start(ctx, cmd); err != nil {
 		return nil, err
 	}
 	code, err := a.Wait(ctx, "roster")

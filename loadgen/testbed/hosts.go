@@ -25,7 +25,7 @@ func ClientCredentials(a *host.Agent) string { return path.Join(a.Info.Dir, cred
 type hosted struct {
 	*host.Agent
 	isolated bool      // guarded by node.mu
-	faultAt  time.Time // of the last fault, from the host; guarded by node.mu
+	faultAt  time.Time // the host's timestamp of the last fault; guarded by node.mu
 }
 
 // get requests a path of the node's HTTP port.
@@ -101,12 +101,17 @@ func ParseHostFault(s string, inv *host.Inventory) (Fault, error) {
 		words[0] = string(Kill)
 	}
 	if rack, ok := (Fault{Node: name}).rack(); ok {
-		if words[1] = "all"; rack > len(inv.Racks()) {
+		words[1] = "all"
+		if rack > len(inv.Racks()) {
 			return Fault{}, fmt.Errorf("fault %q: %s names %d racks", s, inv.Path, len(inv.Racks()))
 		}
 	}
 	f, err := ParseFault(strings.Join(words, " "))
-	if err != nil || partition && (name == "all" || name == "random") || !partition && !slices.Contains([]Action{Kill, Term, Stop, Cont, Restart}, action) {
+	supported := slices.Contains([]Action{Kill, Term, Stop, Cont, Restart}, action)
+	if partition {
+		supported = name != "all" && name != "random"
+	}
+	if err != nil || !supported {
 		return Fault{}, fmt.Errorf("fault %q: with %s, want kill, term, stop, cont or start of nodeN, rackN, all or random, "+
 			"or cut or heal of nodeN or rackN, such as 'kill rack2 @10s'", s, inv.Flag())
 	}
@@ -169,24 +174,28 @@ func (c *Cluster) injectOnHosts(ctx context.Context, f Fault, r *rand.Rand) (out
 		if at.After(latest) {
 			latest = at
 		}
-		out.Nodes, out.Dropped, clockError = append(out.Nodes, n.name), out.Dropped+dropped[i], max(clockError, n.on.Clock().Error)
+		out.Nodes = append(out.Nodes, n.name)
+		out.Dropped = out.Dropped + dropped[i]
+		clockError = max(clockError, n.on.Clock().Error)
 	}
-	if out.Error = latest.Sub(out.At) + clockError; f.Action == Kill {
+	out.Error = latest.Sub(out.At) + clockError
+	if f.Action == Kill {
 		c.deletePods(out.Nodes)
 	}
 	return out, err
 }
 
-// partition cuts n off from all hosts but those of side, or heals that.
+// partition cuts n off from all hosts except those of side, or heals that partition.
 func (c *Cluster) partition(ctx context.Context, a Action, n *node, side []*node) (dropped int64, err error) {
 	var h host.Healed
 	if a == Heal {
 		h, err = n.on.Heal(ctx)
 	} else {
 		r := host.Isolation{Nft: c.cfg.Fleet.Inventory.Nft, Port: n.on.Port, Peers: c.store.ports()}
-		// Connections that a server opens over TCP cannot be told from those of a generator.
+		// A server's outgoing TCP connections cannot be distinguished from those of a generator.
+		onSameHost := func(g *host.Agent) bool { return g.Name == n.on.Name || g.Address == n.on.Address }
 		r.HeartbeatsOnly = len(r.Peers) == 0 && c.cfg.Flags["node-transport"] != "tcp" &&
-			slices.ContainsFunc(c.cfg.Fleet.Generators, func(g *host.Agent) bool { return g.Name == n.on.Name || g.Address == n.on.Address })
+			slices.ContainsFunc(c.cfg.Fleet.Generators, onSameHost)
 		for _, peer := range c.nodes {
 			r.Peers = append(r.Peers, peer.on.Port)
 			same := func(m *node) bool { return m.on.Address == peer.on.Address }

@@ -15,7 +15,7 @@ const maxServers = 192
 // shards form a cluster. One shard is a primary whose failover a Sentinel manages.
 type Layout struct {
 	Nodes, Shards int
-	Copies        int // of each shard, including the primary
+	Copies        int // the replication factor: each shard's replicas, including the primary
 }
 
 // ParseLayout reads the settings shards and replication-factor. By default each node has one
@@ -37,7 +37,8 @@ func ParseLayout(nodes int, flags map[string]string) (l Layout, err error) {
 	if nodes < 3 && l.Copies > 1 {
 		l.Shards = 1
 	}
-	switch l.Shards = number("shards", l.Shards); {
+	l.Shards = number("shards", l.Shards)
+	switch {
 	case err != nil:
 	case l.Copies > nodes:
 		err = fmt.Errorf("replication-factor=%d needs %[1]d nodes, and there are %d", l.Copies, nodes)
@@ -111,8 +112,10 @@ func swapReplicas(shards [][]int, racks []int) (changed bool) {
 	for s, x := range shards {
 		for _, y := range shards[:s] {
 			for pair := range (len(x) - 1) * (len(y) - 1) {
-				a, b, before := &x[1+pair/(len(y)-1)], &y[1+pair%(len(y)-1)], conflicts(x)+conflicts(y)
-				if *a, *b = *b, *a; conflicts(x)+conflicts(y) < before {
+				a, b := &x[1+pair/(len(y)-1)], &y[1+pair%(len(y)-1)]
+				before := conflicts(x) + conflicts(y)
+				*a, *b = *b, *a
+				if conflicts(x)+conflicts(y) < before {
 					changed = true
 				} else {
 					*a, *b = *b, *a

@@ -21,11 +21,18 @@ import (
 // armCores names Arm's server cores by their part number, because Linux reports no model name on arm64.
 var armCores = map[string]string{"0xd0c": "Neoverse-N1", "0xd40": "Neoverse-V1", "0xd49": "Neoverse-N2", "0xd4f": "Neoverse-V2"}
 
-// Machine describes this machine and this program for a run's environment.
-// What cannot be read stays empty.
+// Machine describes this machine and this program for a run's environment. Fields that cannot be
+// read stay empty.
 func Machine() result.Environment {
-	e := result.Environment{Cores: Cores(), MemBytes: uint64(cgroup.Usable().Memory), GoVersion: runtime.Version(), GOMAXPROCS: runtime.GOMAXPROCS(0),
-		GOOS: runtime.GOOS, GOARCH: runtime.GOARCH, Flags: map[string]string{}}
+	e := result.Environment{
+		Cores:      Cores(),
+		MemBytes:   uint64(cgroup.Usable().Memory),
+		GoVersion:  runtime.Version(),
+		GOMAXPROCS: runtime.GOMAXPROCS(0),
+		GOOS:       runtime.GOOS,
+		GOARCH:     runtime.GOARCH,
+		Flags:      map[string]string{},
+	}
 	var u unix.Utsname
 	if unix.Uname(&u) == nil {
 		e.Kernel = unix.ByteSliceToString(u.Sysname[:]) + " " + unix.ByteSliceToString(u.Release[:])
@@ -40,14 +47,14 @@ func Machine() result.Environment {
 	return e
 }
 
-// Cores is how many cores this process and its children may use together: those
-// of the machine, or what its control groups leave of them, rounded up.
+// Cores returns how many cores this process and its children may use together: the machine's
+// cores, or the cgroup's quota rounded up.
 func Cores() int { return max(1, int(math.Ceil(cgroup.Usable().Cores))) }
 
-// OnThisMachine reports whether any of the addresses (host:port) is one of this
-// machine's own. Names are looked up; one that cannot be is somewhere else.
+// OnThisMachine reports whether any of the addresses (host:port) belongs to this machine. It
+// resolves host names, and treats a name that does not resolve as remote.
 func OnThisMachine(addrs []string) bool {
-	own, _ := net.InterfaceAddrs() // without them loopback is still known
+	own, _ := net.InterfaceAddrs() // loopback addresses are recognized even if this fails
 	for _, a := range addrs {
 		host, _, err := net.SplitHostPort(a)
 		if err != nil {
@@ -94,11 +101,11 @@ func firstLine(path string) string {
 	return strings.TrimSpace(line)
 }
 
-// CPUTicks are the ticks of all cores since boot, those stolen by the
-// hypervisor and those spent idle or waiting for a disk.
+// CPUTicks counts the clock ticks of all cores since boot: in total, stolen by the hypervisor, and
+// idle or waiting for I/O.
 type CPUTicks struct{ Total, Steal, Idle uint64 }
 
-// ReadCPUTicks reads /proc/stat; zero when it cannot.
+// ReadCPUTicks reads /proc/stat. It returns zero counts if that fails.
 func ReadCPUTicks() CPUTicks {
 	var t CPUTicks
 	words := strings.Fields(firstLine("/proc/stat"))

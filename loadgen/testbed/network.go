@@ -9,21 +9,21 @@ import (
 	"time"
 )
 
-// network is what this host's interfaces and UDP buffers have seen so far.
+// network is a reading of the counters of this host's interfaces and UDP buffers.
 type network struct {
 	at      time.Time
 	links   map[string]traffic
-	dropped uint64 // datagrams that found a full buffer, either way
+	dropped uint64 // UDP datagrams dropped because a send or receive buffer was full
 }
 
-// traffic of one interface, in bytes since boot.
+// traffic counts the bytes of one interface since boot.
 type traffic struct {
 	received, sent uint64
-	bitsPerS       int64 // 0: it does not tell
+	bitsPerS       int64 // the link speed; 0 if unknown
 }
 
-// readNetwork reads /proc/net; what it cannot read is left out. speed, unless
-// zero, is that of every interface but loopback.
+// readNetwork reads /proc/net, and omits counters that it cannot read. If speed is not zero, it
+// overrides the speed of every interface except loopback.
 func readNetwork(speed int64) network {
 	n := network{at: time.Now(), links: map[string]traffic{}}
 	each("/proc/net/dev", func(line string) {
@@ -34,10 +34,11 @@ func readNetwork(speed int64) network {
 		}
 		t := traffic{received: number(words[0]), sent: number(words[8])}
 		name = strings.TrimSpace(name)
-		if t.bitsPerS = speed; name == "lo" {
+		t.bitsPerS = speed
+		if name == "lo" {
 			t.bitsPerS = 0
 		}
-		// Megabits a second; loopback has none, a virtual one says -1 or nothing.
+		// The file holds Mbit/s. Loopback has no speed, and a virtual interface reports -1 or nothing.
 		if mbit, err := strconv.ParseInt(firstLine(filepath.Join("/sys/class/net", name, "speed")), 10, 64); err == nil && speed == 0 {
 			t.bitsPerS = max(0, mbit) * 1e6
 		}
@@ -49,7 +50,7 @@ func readNetwork(speed int64) network {
 		if len(words) == 0 || words[0] != "Udp:" {
 			return
 		}
-		if names == nil { // a line of names, then one of figures
+		if names == nil { // a line of names precedes the line of values
 			names = words
 			return
 		}
@@ -62,8 +63,8 @@ func readNetwork(speed int64) network {
 	return n
 }
 
-// busyPct is the share of the speed of the busiest interface that was used
-// since an earlier look, in its fuller direction; -1 when none tells its speed.
+// busyPct returns the utilization of the busiest interface, in its busier direction, since an
+// earlier reading. It returns -1 if no interface has a known speed.
 func (n *network) busyPct(before *network) float64 {
 	share, length := -1.0, n.at.Sub(before.at).Seconds()
 	for name, t := range n.links {
@@ -82,7 +83,7 @@ func number(s string) uint64 {
 	return v
 }
 
-// each calls f with the lines of a file, none if there is no such file.
+// each calls f for each line of a file. It does nothing if the file cannot be opened.
 func each(path string, f func(line string)) {
 	file, err := os.Open(path)
 	if err != nil {

@@ -2,7 +2,7 @@ package testbed
 
 import "time"
 
-// NetworkStatus is what a node says of its port and interface.
+// NetworkStatus holds the counters that a node reports for its port and its interface.
 type NetworkStatus struct {
 	Interface        string `json:"interface"`
 	BitsPerS         int64  `json:"bits_per_s"`
@@ -15,27 +15,26 @@ type NetworkStatus struct {
 	OwnReceivedBytes int64  `json:"own_received_bytes"`
 }
 
-// network fills in how busy the network of a node was since an earlier answer
-// of the same process; without one it stays unknown.
+// network sets the node's network utilization since an earlier status of the same process.
+// Without such a status, the utilization stays unknown.
 func (out *Sample) network(before, now *Status, length time.Duration) {
 	out.NetSentBytes, out.NetReceivedBytes = now.Network.OwnSentBytes, now.Network.OwnReceivedBytes
 	if before == nil || length <= 0 || before.Process.PID != now.Process.PID || now.Process.UptimeS < before.Process.UptimeS {
 		return
 	}
-	out.NetBusyPct, out.NetDropped = 100*now.Network.busy(&before.Network, length), int64(now.Network.Dropped-before.Network.Dropped)
+	out.NetBusyPct = 100 * now.Network.busy(&before.Network, length)
+	out.NetDropped = int64(now.Network.Dropped - before.Network.Dropped)
 }
 
-// correct takes the interface to have the given speed, unless that is zero;
-// loopback has none.
+// correct overrides the interface's speed, unless bitsPerS is zero or the interface is loopback.
 func (n *NetworkStatus) correct(bitsPerS int64) {
 	if bitsPerS > 0 && n.Interface != "lo" {
 		n.BitsPerS = bitsPerS
 	}
 }
 
-// busy is the share of the interface's speed that was in use, in the fuller
-// direction, or of the port's receive buffer; a full one, when datagrams had no
-// room.
+// busy returns the utilization of the link, in its busier direction, or of the port's receive
+// buffer if that is higher. It returns 1 if the port dropped datagrams.
 func (n *NetworkStatus) busy(before *NetworkStatus, length time.Duration) float64 {
 	if n.Dropped > before.Dropped {
 		return 1

@@ -15,19 +15,17 @@ import (
 	"headroom/node/transport/certs"
 )
 
-// Pair is two clusters that ship their changes to each other, through relays on
-// loopback that can cut them off from each other. Clients and the members of a
-// cluster reach nodes without a relay.
+// Pair is two clusters that replicate to each other by XDR. Their traffic passes through loopback
+// relays, which can cut the link. Clients and the members of a cluster reach the nodes directly.
 type Pair struct {
-	Clusters [2]*Cluster // the second one's nodes are numbered on from the first one's
+	Clusters [2]*Cluster // the second cluster's node numbers continue after the first's
 
 	way    *relay.Way // between the clusters, in both directions
 	relays []*relay.Relay
 }
 
-// StartPair starts two clusters, each as cfg says, and returns when both have one
-// View. They are cut off from each other until Heal. On an error everything is ended
-// again.
+// StartPair starts two clusters with the configuration cfg, and returns when each agrees on a view.
+// The link between them is cut until Heal. If StartPair fails, it closes both clusters.
 func StartPair(ctx context.Context, cfg Config) (*Pair, error) {
 	way, err := relay.NewWay(0)
 	if err != nil {
@@ -69,7 +67,7 @@ func (p *Pair) start(ctx context.Context, cfg Config) error {
 	return nil
 }
 
-// link lets c, which has the given number, ship to the other cluster.
+// link configures c, which has the given cluster number, to ship to the other cluster.
 func (p *Pair) link(c, other *Cluster, number uint8) error {
 	creds := filepath.Join(c.cfg.Dir, "link")
 	ca := filepath.Join(other.Credentials(), "ca")
@@ -98,14 +96,14 @@ xdr-accept:
 	return os.WriteFile(file, []byte(text), 0o600)
 }
 
-// quoted is a list as YAML has it between brackets.
+// quoted formats list as the items of a YAML flow sequence.
 func quoted(list []string) string { return `"` + strings.Join(list, `", "`) + `"` }
 
-// Close kills all nodes and removes what they left.
+// Close kills all nodes and removes their files.
 func (p *Pair) Close() {
 	for _, c := range p.Clusters {
 		if c != nil {
-			_ = c.Close() // a directory that cannot be removed is only litter
+			_ = c.Close() // a temporary directory that remains does no harm
 		}
 	}
 	for _, r := range p.relays {
@@ -119,10 +117,10 @@ func (p *Pair) IsCut() bool { return p.way.IsCut() }
 // Heal lets the clusters reach each other.
 func (p *Pair) Heal() { p.way.Cut(false) }
 
-// headers are what a datagram takes beside its payload: those of IPv4 and UDP.
+// headers is the size of a datagram's IPv4 and UDP headers.
 const headers = 20 + 8
 
-// Carried is how many bytes have gone between the clusters, with the headers of datagrams.
+// Carried returns the bytes sent between the clusters, including datagram headers.
 func (p *Pair) Carried() int64 {
 	s := p.way.Stats()
 	return s.Bytes + headers*s.Datagrams
@@ -140,7 +138,7 @@ func (p *Pair) Of(f Fault) *Cluster {
 	return p.Clusters[0]
 }
 
-// Inject does f now and returns what it hit.
+// Inject injects f and returns the names of the affected nodes, or Link.
 func (p *Pair) Inject(ctx context.Context, f Fault, r *rand.Rand) ([]string, error) {
 	if c := p.Of(f); c != nil {
 		return c.Inject(ctx, f, r)
@@ -149,12 +147,12 @@ func (p *Pair) Inject(ctx context.Context, f Fault, r *rand.Rand) ([]string, err
 	return []string{Link}, nil
 }
 
-// quietLooks is how many looks in a row must find nothing left to ship: a node
-// that has just become master may not know yet what it has to compare.
+// quietLooks is the number of consecutive polls that must find nothing left to ship. A node that
+// has just become master may not know yet which partitions it has to compare.
 const quietLooks = 5
 
-// AwaitEqual waits until no node of either cluster has anything to ship or to
-// migrate, at most for limit. The error says who still had what.
+// AwaitEqual waits at most limit until no node of either cluster has anything to ship or to
+// migrate. The error names a node that still had work, and that work.
 func (p *Pair) AwaitEqual(ctx context.Context, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -167,16 +165,20 @@ func (p *Pair) AwaitEqual(ctx context.Context, limit time.Duration) error {
 			return fmt.Errorf("not up to date after %v: %w", limit, why)
 		case <-tick.C:
 		}
-		if err := p.unequal(ctx); err == nil {
+		err := p.unequal(ctx)
+		if err == nil {
 			quiet++
-		} else if quiet = 0; ctx.Err() == nil {
+			continue
+		}
+		quiet = 0
+		if ctx.Err() == nil {
 			why = err
 		}
 	}
 	return nil
 }
 
-// unequal says what is left to ship or to migrate; nil: nothing.
+// unequal returns an error that describes a node's remaining shipping or migration, or nil if there is none.
 func (p *Pair) unequal(ctx context.Context) error {
 	for _, c := range p.Clusters {
 		for _, n := range c.nodes {
@@ -195,7 +197,7 @@ func (p *Pair) unequal(ctx context.Context) error {
 	return nil
 }
 
-// toShip says what a node has left to do for the other cluster.
+// toShip returns an error that describes why the node is not up to date with the other cluster, or nil.
 func (s *Status) toShip() error {
 	if left, _, unavailable := s.left(); left+unavailable > 0 || s.State != "serving" {
 		return fmt.Errorf("%s, %d partitions to migrate, %d unavailable", s.State, left, unavailable)

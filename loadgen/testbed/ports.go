@@ -8,17 +8,17 @@ import (
 	"syscall"
 )
 
-// Systems give outgoing connections a port from 32768 up. One from below stays free
-// while the process that has it is down.
+// Ephemeral ports start at 32768. The nodes use lower ports, so that no outgoing connection takes
+// a node's port while the node is down.
 const (
 	firstPort = 10_000
 	ports     = 20_000
 	portTries = 1000 // for each address
 )
 
-// FreeAddrs returns loopback addresses whose ports are free, for UDP as for TCP. No other
-// caller on this machine gets one of them, or tries it, before free is called or this
-// process ends: their nodes may start later, or be down for a while.
+// FreeAddrs returns n loopback addresses whose ports are free for both UDP and TCP. No other caller
+// on this machine receives or probes these ports until free is called or this process exits. The
+// ports therefore stay available for nodes that start later or are down for a while.
 func FreeAddrs(n int) (list []string, free func(), err error) {
 	var claims []net.Listener
 	free = func() { closeAll(claims) }
@@ -41,8 +41,8 @@ func FreeAddrs(n int) (list []string, free func(), err error) {
 	return list, free, nil
 }
 
-// claim makes a port the caller's own among all that claim ports, until it is closed. The
-// name is one of Linux's abstract sockets, which have no file and end with their process.
+// claim reserves a port against other callers of claim until the listener is closed. The lock is
+// a Linux abstract socket, which has no file and disappears with its process.
 func claim(port int) (net.Listener, error) {
 	return net.Listen("unix", fmt.Sprintf("@headroom-port-%d", port))
 }
@@ -53,7 +53,7 @@ func closeAll(list []net.Listener) {
 	}
 }
 
-// try reports why addr cannot be listened at; nil: it can.
+// try returns an error unless both UDP and TCP can listen at addr.
 func try(addr string) error {
 	// A child that is forked meanwhile would keep the sockets open until its exec, and accept
 	// connections that are meant for the port's owner. On macOS, package net takes this lock itself,

@@ -75,7 +75,8 @@ func (n *node) startLocal(c host.Command) (*running, error) {
 	}
 	defer log.Close() // the child has its own descriptor
 	cmd := exec.Command(c.Path, c.Args...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), c.Env...), log, log
+	cmd.Env = append(os.Environ(), c.Env...)
+	cmd.Stdout, cmd.Stderr = log, log
 	// In its own process group, the node does not receive the terminal's Ctrl-C.
 	cmd.SysProcAttr = linux.KillWithParent(&syscall.SysProcAttr{Setpgid: true})
 	started, exited := make(chan error), make(chan struct{})
@@ -83,9 +84,10 @@ func (n *node) startLocal(c host.Command) (*running, error) {
 		runtime.LockOSThread() // the parent-death signal follows the thread that forked
 		defer runtime.UnlockOSThread()
 		err := startOn(n.cpus, cmd.Start)
-		if started <- err; err == nil {
+		started <- err
+		if err == nil {
 			_ = cmd.Wait()                                      // the exit status does not matter
-			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // a child that writes a snapshot, if any
+			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // kill any child that is writing a snapshot
 		}
 		n.mu.Lock()
 		defer n.mu.Unlock()
@@ -168,7 +170,8 @@ func (n *node) signal(sig syscall.Signal) (err error) {
 			err = errors.Join(err, p.local.Signal(sig))
 		default:
 			at, failed := n.on.Signal(context.Background(), p.name, sig)
-			if err = errors.Join(err, failed); first.IsZero() {
+			err = errors.Join(err, failed)
+			if first.IsZero() {
 				first = at
 			}
 		}

@@ -9,19 +9,18 @@ import (
 	"headroom/loadgen/serverstats"
 )
 
-// remoteMax bounds the nodes of a remote cluster that are watched.
+// remoteMax limits the number of nodes that are polled in a remote cluster.
 const remoteMax = 256
 
-// Asker asks the node at an address for its headroom-status/1 answer.
+// Asker requests the headroom-status/1 document of the node at an address.
 type Asker interface {
 	Ask(ctx context.Context, addr string) ([]byte, error)
 }
 
-// WatchRemote polls each node of an external cluster once a second:
-// the seeds and the members that they report. CPU and memory come from the
-// nodes' status. linkSpeed is that of the nodes' interfaces in bits a
-// second where it is known better than their kernels know it; else zero. Close
-// ends it.
+// WatchRemote polls each node of an external cluster once a second: the seeds, and the members
+// that they report. CPU and memory use come from the nodes' status. If linkSpeed is not zero, it
+// overrides the speed that the nodes report for their interfaces, in bits per second. The caller
+// must Close the watcher.
 func WatchRemote(asker Asker, seeds []string, linkSpeed int64, o Observer) *Watcher {
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &Watcher{c: &Cluster{}, linkSpeed: linkSpeed, o: o, cancel: cancel, latest: map[string]*look{}}
@@ -38,7 +37,7 @@ type remote struct {
 	found chan string
 }
 
-// run starts a poller for each address and for those that they find.
+// run starts a poller for each seed and for each member that the pollers discover.
 func (r *remote) run(ctx context.Context, seeds []string) {
 	r.found = make(chan string, remoteMax)
 	for _, s := range seeds {
@@ -61,9 +60,9 @@ func (r *remote) add(ctx context.Context, addr string) {
 	}
 }
 
-// poll asks one node once a second. Until its first answer it has no name and
-// no samples; when the node of that name is polled at another address already
-// (a seed's alias), it ends.
+// poll requests one node's status once a second. It reports no samples before the first response,
+// which has the node's name. It returns if that node is already polled at another address, which
+// happens when a seed is an alias.
 func (r *remote) poll(ctx context.Context, addr string) {
 	tick := time.NewTicker(slowPoll)
 	defer tick.Stop()
@@ -86,7 +85,7 @@ func (r *remote) poll(ctx context.Context, addr string) {
 			for _, m := range s.Members {
 				select {
 				case r.found <- m.Addr:
-				default: // more than are watched
+				default: // the queue is full; the next poll reports the member again
 				}
 			}
 		}
@@ -108,7 +107,7 @@ func (r *remote) status(ctx context.Context, addr string) (*Status, error) {
 	return parseStatus(text)
 }
 
-// claim takes the name of a node for one poller; nil when it is taken.
+// claim reserves a node's name for one poller. It returns nil if another poller has the name.
 func (w *Watcher) claim(name string) *node {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -119,7 +118,7 @@ func (w *Watcher) claim(name string) *node {
 	return &node{name: name}
 }
 
-// parseStatus reads a status answer.
+// parseStatus parses a headroom-status/1 document.
 func parseStatus(text []byte) (*Status, error) {
 	var s Status
 	if err := json.Unmarshal(text, &s); err != nil {
@@ -132,7 +131,7 @@ func parseStatus(text []byte) (*Status, error) {
 	return &s, nil
 }
 
-// Raw returns the last status answer of each node that gave one, by name.
+// Raw returns the last status document of each node that has responded, by name.
 func (w *Watcher) Raw() map[string][]byte {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -149,7 +148,8 @@ func (w *Watcher) Raw() map[string][]byte {
 // own uptime is the clock, so the delay of a response does not distort the rate.
 func (out *Sample) reportedProcess(before, now *Status) {
 	p := &now.Process
-	if out.CPUSec = p.CPUS; p.RSSBytes > 0 {
+	out.CPUSec = p.CPUS
+	if p.RSSBytes > 0 {
 		out.RSSBytes = p.RSSBytes
 	}
 	if before == nil || p.CPUS == 0 || before.Process.PID != p.PID || p.UptimeS <= before.Process.UptimeS || p.CPUS < before.Process.CPUS {

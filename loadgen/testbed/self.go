@@ -11,29 +11,33 @@ import (
 	"headroom/loadgen/result"
 )
 
-// The figures that a Sampler reads from the runtime.
-var runtimeFigures = []string{"/cpu/classes/gc/total:cpu-seconds", "/sched/pauses/total/gc:seconds", "/sched/latencies:seconds",
-	"/memory/classes/heap/objects:bytes"}
+// runtimeFigures are the metrics that a Sampler reads from the runtime. It refers to them by index.
+var runtimeFigures = []string{
+	"/cpu/classes/gc/total:cpu-seconds",
+	"/sched/pauses/total/gc:seconds",
+	"/sched/latencies:seconds",
+	"/memory/classes/heap/objects:bytes",
+}
 
-// Sampler looks at this process and its host from time to time: what the load
-// generator itself costs and what disturbs it. It belongs to one goroutine.
+// Sampler samples this process and its host, to measure the load generator's own resource use and
+// any interference with it. It is not safe for concurrent use.
 type Sampler struct {
 	read    []metrics.Sample
 	gcCPU   float64
-	pauses  []uint64 // counts at the last sample
-	delays  []uint64
-	at      time.Time // of the last sample, with its monotonic reading
+	pauses  []uint64  // the bucket counts of GC pauses at the last sample
+	delays  []uint64  // the bucket counts of scheduling delays at the last sample
+	at      time.Time // the time of the last sample, with its monotonic reading
 	cpu     time.Duration
 	ticks   CPUTicks
 	net     network
-	speed   int64                  // of the host's interfaces; zero: what they tell
-	begun   result.GeneratorSample // greatest values since the start
+	speed   int64                  // overrides the speed of the host's interfaces, unless it is zero
+	begun   result.GeneratorSample // the maximum values since the start
 	delayed []uint64               // counts of scheduling delays at the start
 	gcBegun float64                // CPU seconds of the collector at the start
 }
 
-// NewSampler takes a first look; each Sample tells of the time since the last.
-// linkSpeed is as of WatchRemote.
+// NewSampler takes a baseline reading. Each Sample covers the time since the previous reading.
+// linkSpeed has the same meaning as for WatchRemote.
 func NewSampler(linkSpeed int64) *Sampler {
 	s := &Sampler{speed: linkSpeed}
 	for _, name := range runtimeFigures {
@@ -44,8 +48,8 @@ func NewSampler(linkSpeed int64) *Sampler {
 	return s
 }
 
-// Meters are what Whole is computed from: the collector's CPU time and the
-// scheduling delays, one meter for each bucket that went up.
+// Meters returns the raw counters since NewSampler: the garbage collector's CPU time, and one meter
+// for each bucket of scheduling delays that has grown.
 func (s *Sampler) Meters() []result.Meter {
 	list := []result.Meter{{Name: result.MeterGCCPU, From: int64(s.gcBegun * 1e9), To: int64(s.gcCPU * 1e9)}}
 	if s.read[2].Value.Kind() != metrics.KindFloat64Histogram {
@@ -58,14 +62,15 @@ func (s *Sampler) Meters() []result.Meter {
 			before = s.delayed[b]
 		}
 		if n > before {
-			list = append(list, result.Meter{Name: result.MeterSched + strconv.FormatFloat(edgeUS(h.Buckets, b), 'f', -1, 64), From: int64(before), To: int64(n)})
+			name := result.MeterSched + strconv.FormatFloat(edgeUS(h.Buckets, b), 'f', -1, 64)
+			list = append(list, result.Meter{Name: name, From: int64(before), To: int64(n)})
 		}
 	}
 	return list
 }
 
-// edgeUS is the upper edge of a bucket of the runtime's in microseconds, of the
-// last its lower one.
+// edgeUS returns the upper edge of bucket b of a runtime histogram in microseconds, or its lower
+// edge if the bucket is unbounded.
 func edgeUS(edges []float64, b int) float64 {
 	if edge := edges[b+1]; !math.IsInf(edge, 1) {
 		return edge * 1e6
@@ -73,13 +78,17 @@ func edgeUS(edges []float64, b int) float64 {
 	return edges[b] * 1e6
 }
 
-// Sample tells what happened since the last call; TSec and InFlight are the
-// caller's to fill.
+// Sample returns the measurements since the last call. The caller sets TSec and InFlight.
 func (s *Sampler) Sample() result.GeneratorSample {
 	metrics.Read(s.read)
 	now, cpu, ticks, net := time.Now(), ownCPU(), ReadCPUTicks(), readNetwork(s.speed)
-	out := result.GeneratorSample{HostCPUPct: -1, StealPct: ticks.StealPct(s.ticks), WallStepMS: s.step(now), NetBusyPct: net.busyPct(&s.net),
-		NetDropped: int64(net.dropped - s.net.dropped)}
+	out := result.GeneratorSample{
+		HostCPUPct: -1,
+		StealPct:   ticks.StealPct(s.ticks),
+		WallStepMS: s.step(now),
+		NetBusyPct: net.busyPct(&s.net),
+		NetDropped: int64(net.dropped - s.net.dropped),
+	}
 	if d := now.Sub(s.at).Seconds(); d > 0 && !s.at.IsZero() {
 		out.CPUPct = 100 * (cpu - s.cpu).Seconds() / d
 		out.GCCPUPct = 100 * (s.float(0) - s.gcCPU) / d
@@ -91,22 +100,22 @@ func (s *Sampler) Sample() result.GeneratorSample {
 	out.GCPauseMaxUS, pauses = s.quantile(1, s.pauses, 1)
 	out.SchedP99US, delays = s.quantile(2, s.delays, 0.99)
 	out.HeapBytes = int64(s.uint(3))
-	s.gcCPU, s.pauses, s.delays, s.at, s.cpu, s.ticks, s.net = s.float(0), pauses, delays, now, cpu, ticks, net
+	s.gcCPU, s.pauses, s.delays = s.float(0), pauses, delays
+	s.at, s.cpu, s.ticks, s.net = now, cpu, ticks, net
 	s.begun.GCPauseMaxUS = max(s.begun.GCPauseMaxUS, out.GCPauseMaxUS)
 	s.begun.WallStepMS = max(s.begun.WallStepMS, out.WallStepMS)
 	return out
 }
 
-// Whole tells of the time since NewSampler, up to the last Sample: the longest
-// collector pause, the p99 of scheduling delays and the greatest step of the
-// wall clock. The rest is zero.
+// Whole covers the time from NewSampler to the last Sample. It returns the longest GC pause, the
+// p99 of the scheduling delays and the largest step of the wall clock. The other fields are zero.
 func (s *Sampler) Whole() result.GeneratorSample {
 	out := s.begun
 	out.SchedP99US, _ = s.quantile(2, s.delayed, 0.99)
 	return out
 }
 
-// step is how far the wall clock was set since the last sample.
+// step returns how far the wall clock has jumped since the last sample, in milliseconds.
 func (s *Sampler) step(now time.Time) float64 {
 	if s.at.IsZero() {
 		return 0
@@ -114,9 +123,8 @@ func (s *Sampler) step(now time.Time) float64 {
 	return stepOf(now.Round(0).Sub(s.at.Round(0)), now.Sub(s.at))
 }
 
-// stepOf is how far the wall clock ran ahead of or behind the monotonic one, in
-// milliseconds, either way. Up to a thousandth it is slewed, which counts as
-// none.
+// stepOf returns the absolute difference between the elapsed wall time and monotonic time, in
+// milliseconds. A difference below 0.1 % or 1 ms is slewing, and counts as zero.
 func stepOf(wall, mono time.Duration) float64 {
 	d := (wall - mono).Abs()
 	if d < max(time.Millisecond, mono/1000) {
@@ -139,8 +147,8 @@ func (s *Sampler) uint(i int) uint64 {
 	return s.read[i].Value.Uint64()
 }
 
-// quantile is the q of a runtime histogram's growth since the counts before, in
-// microseconds (the upper edge of its bucket), and the counts now.
+// quantile returns quantile q of the samples that runtime histogram i has gained since the counts
+// before, as the upper edge of its bucket in microseconds. It also returns the current counts.
 func (s *Sampler) quantile(i int, before []uint64, q float64) (us float64, now []uint64) {
 	if s.read[i].Value.Kind() != metrics.KindFloat64Histogram {
 		return -1, nil
@@ -149,14 +157,16 @@ func (s *Sampler) quantile(i int, before []uint64, q float64) (us float64, now [
 	now = append(now, h.Counts...)
 	grown, total := make([]uint64, len(now)), uint64(0)
 	for b, n := range now {
-		if grown[b] = n; b < len(before) {
+		grown[b] = n
+		if b < len(before) {
 			grown[b] -= before[b]
 		}
 		total += grown[b]
 	}
 	rank, seen := uint64(math.Ceil(q*float64(total))), uint64(0)
 	for b, n := range grown {
-		if seen += n; n > 0 && seen >= rank {
+		seen += n
+		if n > 0 && seen >= rank {
 			return edgeUS(h.Buckets, b), now
 		}
 	}

@@ -17,21 +17,20 @@ import (
 const (
 	// MaxSites bounds the sites of a local cluster.
 	MaxSites = 9
-	// maxLatency bounds the way between two sites: the far side of the earth, and back.
+	// maxLatency limits the one-way latency between two sites. It exceeds any round trip on earth.
 	maxLatency = time.Second
 )
 
-// Sites says in how many sites the nodes of a cluster stand, one after the other: node1
-// at site 1, node2 at site 2, and so on, around. Between sites there is a latency each
-// way, which a relay makes. Places are told by their addresses: what stands at site s
-// sends from 127.0.s.x.
+// Sites distributes the nodes of a cluster round-robin across simulated sites: node1 at site 1,
+// node2 at site 2, and so on. A relay adds the one-way latency between two sites. It identifies a
+// sender's site by its address: a node or client at site s sends from 127.0.s.x.
 type Sites struct {
 	N       int
 	latency map[[2]int]time.Duration // by pair, the lower site first
 }
 
-// ParseSites reads the latencies of n sites: "5ms" for all pairs, "1-2=5ms" for one. The
-// last that fits a pair holds.
+// ParseSites parses the comma-separated latencies of n sites: "5ms" for all pairs, "1-2=5ms" for
+// one pair. A later entry overrides an earlier one.
 func ParseSites(n int, text string) (*Sites, error) {
 	if n < 2 || n > MaxSites {
 		return nil, fmt.Errorf("%d sites, want 2 to %d", n, MaxSites)
@@ -64,7 +63,8 @@ func ParseSites(n int, text string) (*Sites, error) {
 	}
 	for _, p := range s.Pairs() {
 		if _, ok := s.latency[p]; !ok {
-			return nil, fmt.Errorf("nothing is said of sites %d and %d: begin with the latency of all pairs, as in 5ms,1-3=20ms", p[0], p[1])
+			return nil, fmt.Errorf("nothing is said of sites %d and %d: begin with the latency of all pairs, as in 5ms,1-3=20ms",
+				p[0], p[1])
 		}
 	}
 	return s, nil
@@ -89,13 +89,13 @@ func (s *Sites) Pairs() (list [][2]int) {
 	return list
 }
 
-// Latency is that of one way between two sites, none within one.
+// Latency returns the one-way latency between two sites. It is zero within a site.
 func (s *Sites) Latency(a, b int) time.Duration { return s.latency[[2]int{min(a, b), max(a, b)}] }
 
-// Of is the site of the node with a number.
+// Of returns the site of the node with the given number.
 func (s *Sites) Of(node int) int { return (node-1)%s.N + 1 }
 
-// Nodes names the nodes of a site, of so many in all.
+// Nodes returns the names of a site's nodes, in a cluster of the given size.
 func (s *Sites) Nodes(site, nodes int) (names []string) {
 	for n := site; n <= nodes; n += s.N {
 		names = append(names, "node"+strconv.Itoa(n))
@@ -110,7 +110,7 @@ func placeAt(site, host int) netip.Addr {
 	return netip.AddrFrom4([4]byte{127, 0, byte(site), byte(host)})
 }
 
-// siteOf is the site of a sender, 0 for what stands nowhere: it has no latency.
+// siteOf returns the site of a sender. It returns 0, which has no latency, for a sender outside all sites.
 func (s *Sites) siteOf(a netip.Addr) int {
 	if site := int(a.Unmap().As4()[2]); site <= s.N {
 		return site
@@ -121,7 +121,7 @@ func (s *Sites) siteOf(a netip.Addr) int {
 // plan is the network between the sites of a cluster.
 type plan struct {
 	*Sites
-	ways [][]*relay.Way // from, to
+	ways [][]*relay.Way // indexed by source site, then by destination site
 
 	mu  sync.Mutex // guards cut
 	cut []bool     // by site
@@ -154,7 +154,7 @@ func (p *plan) close() error {
 	return nil
 }
 
-// open opens the address that a node advertises, which leads to the node.
+// open starts the relay that forwards from a node's advertised address to the node.
 func (p *plan) open(n *node) (*relay.Relay, error) {
 	return relay.New(n.addr, n.listen, func(from netip.Addr) relay.Ways {
 		here := p.siteOf(from)
@@ -162,7 +162,7 @@ func (p *plan) open(n *node) (*relay.Relay, error) {
 	})
 }
 
-// set cuts a site off from all others, or with false ends that.
+// set cuts a site off from all others, or reconnects it if cut is false.
 func (p *plan) set(site int, cut bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -174,22 +174,21 @@ func (p *plan) set(site int, cut bool) {
 	}
 }
 
-// ownAddr is where a node at a site listens: the port that it advertises, at an address
-// of the site.
+// ownAddr returns the address at which a node listens: its advertised port, at an IP address of its site.
 func ownAddr(advertised string, site, number int) string {
 	_, port, _ := net.SplitHostPort(advertised) // FreeAddrs made it
 	return net.JoinHostPort(placeAt(site, number).String(), port)
 }
 
-// Between is what the relay did between two sites, in both directions together, or
-// within one.
+// Between holds the relay's statistics for the traffic between two sites, in both directions
+// together, or within one site.
 type Between struct {
 	A, B    int // the lower one first
 	Latency time.Duration
 	relay.Stats
 }
 
-// Between returns what the relay did since ForgetBetween; nil without sites.
+// Between returns the relay's statistics since ForgetBetween. It returns nil without sites.
 func (c *Cluster) Between() (list []Between) {
 	if c.plan == nil {
 		return nil
@@ -210,7 +209,7 @@ func (c *Cluster) Between() (list []Between) {
 	return list
 }
 
-// ForgetBetween begins the figures of Between anew.
+// ForgetBetween resets the statistics that Between returns.
 func (c *Cluster) ForgetBetween() {
 	if c.plan == nil {
 		return
@@ -222,7 +221,7 @@ func (c *Cluster) ForgetBetween() {
 	}
 }
 
-// cutSite carries out a fault of a site.
+// cutSite cuts off or heals the site that f names.
 func (c *Cluster) cutSite(f Fault) ([]string, error) {
 	site, ok := f.Site()
 	if !ok || c.plan == nil || site > c.plan.N {
@@ -254,7 +253,7 @@ func (c *Cluster) CutOff() (names []string) {
 	return names
 }
 
-// members names the nodes that a fault of a site hits.
+// members returns the names of the nodes at the site that f names.
 func (c *Cluster) members(f Fault) []string {
 	site, _ := f.Site()
 	return c.cfg.Sites.Nodes(site, len(c.nodes))

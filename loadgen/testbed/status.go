@@ -8,16 +8,16 @@ import (
 )
 
 const (
-	// askTimeout bounds one question: a stopped node accepts and never answers.
+	// askTimeout limits one status request. A paused node accepts connections but never responds.
 	askTimeout = time.Second
 )
 
-// Status is what the launcher reads of a node's headroom-status/1 answer.
+// Status holds the fields of a node's headroom-status/1 document that the testbed uses.
 type Status struct {
 	Format      string   `json:"format"`
 	Node        string   `json:"node"`
 	ViewKey     string   `json:"view_key"`
-	CommittedMS int64    `json:"view_committed_unix_ms"` // 0: its tables are not in force yet
+	CommittedMS int64    `json:"view_committed_unix_ms"` // 0 until the view's partition tables are in effect
 	State       string   `json:"state"`
 	Members     []Member `json:"members"`
 	Namespaces  []struct {
@@ -38,8 +38,8 @@ type Status struct {
 		State      string `json:"state"` // current, behind, cut or refused
 		Why        string `json:"why"`
 		Namespaces []struct {
-			Waiting int64 `json:"waiting"`           // records
-			Behind  int64 `json:"partitions_behind"` // to be compared
+			Waiting int64 `json:"waiting"`           // records waiting to be shipped
+			Behind  int64 `json:"partitions_behind"` // partitions waiting to be compared
 		} `json:"namespaces"`
 	} `json:"links"`
 	Devices []DeviceStatus `json:"devices"`
@@ -53,7 +53,7 @@ type Status struct {
 		RSSBytes   int64   `json:"rss_bytes"` // likewise
 	} `json:"process"`
 
-	raw []byte // the answer as it came
+	raw []byte // the document as received
 	// shards is the state of a Valkey or Redis node, and nil for a Headroom node.
 	shards *shardStatus
 }
@@ -85,7 +85,7 @@ func (s *Status) Has(name string) bool {
 	return false
 }
 
-// left sums what the node has still to migrate and what is unavailable.
+// left returns the node's remaining migrations and its unavailable partitions, over all namespaces.
 func (s *Status) left() (partitions, bytes, unavailable int64) {
 	if s.shards != nil {
 		return s.shards.syncing, 0, s.shards.unavailable

@@ -62,7 +62,8 @@ func (v *valkey) lay(ctx context.Context, c *Cluster) (err error) {
 	if err := valkeyServer(c.cfg.Store).CheckSettings("", c.cfg.Flags); err != nil {
 		return err
 	}
-	v.flags, v.password, v.limits.LinkBitsPerSec = c.cfg.Flags, rand.Text(), c.cfg.LinkSpeed
+	v.flags, v.password = c.cfg.Flags, rand.Text()
+	v.limits.LinkBitsPerSec = c.cfg.LinkSpeed
 	v.byNode, v.views = map[*node][]*server{}, map[*node]viewSince{}
 	placement := v.place(v.addNodes(c))
 	if c.cfg.Placement != nil {
@@ -78,7 +79,8 @@ func (v *valkey) lay(ctx context.Context, c *Cluster) (err error) {
 		v.shards = append(v.shards, nil)
 		for _, i := range holders {
 			s := v.addServer(c, c.nodes[i], &free)
-			s.shard, v.shards[shard] = shard, append(v.shards[shard], s)
+			s.shard = shard
+			v.shards[shard] = append(v.shards[shard], s)
 		}
 	}
 	if v.HasSentinel() {
@@ -87,7 +89,8 @@ func (v *valkey) lay(ctx context.Context, c *Cluster) (err error) {
 		if last.on != nil {
 			c.sentinel.on = &hosted{Agent: last.on.Agent}
 		}
-		if v.sentinel = v.addServer(c, c.sentinel, &free); last.on != nil {
+		v.sentinel = v.addServer(c, c.sentinel, &free)
+		if last.on != nil {
 			v.sentinel.addr = net.JoinHostPort(last.on.Address, strconv.Itoa(last.on.Port+1)) // no cluster bus needs it
 		}
 	}
@@ -116,12 +119,17 @@ func (v *valkey) addServer(c *Cluster, n *node, free *[]string) *server {
 	s := &server{name: fmt.Sprintf("%s-%d", n.name, i+1), node: n}
 	if n.on != nil {
 		port := n.on.Port + 2*i
-		s.addr, s.busPort, s.dir = net.JoinHostPort(n.on.Address, strconv.Itoa(port)), port+1, filepath.Join(n.on.Info.Dir, s.name)
+		s.addr = net.JoinHostPort(n.on.Address, strconv.Itoa(port))
+		s.busPort = port + 1
+		s.dir = filepath.Join(n.on.Info.Dir, s.name)
 	} else {
-		s.addr, s.busPort, s.dir = (*free)[0], int(netip.MustParseAddrPort((*free)[1]).Port()), filepath.Join(c.cfg.Dir, s.name)
+		s.addr = (*free)[0]
+		s.busPort = int(netip.MustParseAddrPort((*free)[1]).Port())
+		s.dir = filepath.Join(c.cfg.Dir, s.name)
 		*free = (*free)[2:]
 	}
-	n.addr, v.byNode[n] = cmp.Or(n.addr, s.addr), append(v.byNode[n], s)
+	n.addr = cmp.Or(n.addr, s.addr)
+	v.byNode[n] = append(v.byNode[n], s)
 	return s
 }
 
@@ -133,7 +141,8 @@ func (v *valkey) checkBus() error {
 	for _, s := range v.servers() {
 		at, _ := netip.ParseAddrPort(s.addr) // the preflight check resolved it
 		if ip := at.Addr(); v.Shards > 1 && ip.IsGlobalUnicast() && !ip.IsPrivate() && !carrierNAT.Contains(ip) {
-			return fmt.Errorf("%s has the public address %v, and the cluster bus has no authentication: set the node's address to one in a private network", s.node.name, ip)
+			return fmt.Errorf("%s has the public address %v, and the cluster bus has no authentication: set the node's address to one in a private network",
+				s.node.name, ip)
 		}
 	}
 	return nil
@@ -270,7 +279,9 @@ func (v *valkey) joinCommands(s *server) [][]string {
 		return list
 	}
 	if first, last := v.slotRange(s.shard); s == v.shards[s.shard][0] {
-		list = append(list, []string{"CLUSTER", "FLUSHSLOTS"}, []string{"CLUSTER", "ADDSLOTSRANGE", strconv.Itoa(first), strconv.Itoa(last)})
+		list = append(list,
+			[]string{"CLUSTER", "FLUSHSLOTS"},
+			[]string{"CLUSTER", "ADDSLOTSRANGE", strconv.Itoa(first), strconv.Itoa(last)})
 	}
 	for _, peer := range v.servers() {
 		if peer == s {

@@ -111,7 +111,8 @@ func (v *valkey) sentinelConfig() string {
 		ip, port, _ := net.SplitHostPort(addr)
 		return ip + " " + port
 	}
-	text := v.common(v.sentinel) + fmt.Sprintf("sentinel monitor %s %s 1\nsentinel auth-pass %[1]s %[3]s\n", sentinelName, spaced(v.shards[0][0].addr), v.password)
+	text := v.common(v.sentinel) + fmt.Sprintf("sentinel monitor %s %s 1\nsentinel auth-pass %[1]s %[3]s\n",
+		sentinelName, spaced(v.shards[0][0].addr), v.password)
 	for _, replica := range v.shards[0][1:] {
 		text += fmt.Sprintf("sentinel known-replica %s %s\n", sentinelName, spaced(replica.addr))
 	}

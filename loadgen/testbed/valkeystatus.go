@@ -109,7 +109,9 @@ func parseClusterNodes(text string) (_ view, distinct bool) {
 		case slices.Contains(flags, "slave"):
 			roles[addr] = replica
 		case len(fields) > 8:
-			roles[addr], distinct, epochs[fields[6]] = primary, distinct && !epochs[fields[6]], true
+			roles[addr] = primary
+			distinct = distinct && !epochs[fields[6]]
+			epochs[fields[6]] = true
 		default:
 			roles[addr] = spare
 		}
@@ -126,12 +128,14 @@ func (v *valkey) askSentinel(ctx context.Context) (_ view, contacted bool, _ err
 	roles, fields, contacted := view{}, map[string]string{}, true
 	words := slices.Concat(replies[0].Words, replies[1].Words)
 	for i := 1; i < len(words); i++ {
-		if fields[words[i-1]] = words[i]; words[i-1] != "flags" || strings.Contains(words[i], "s_down") {
+		fields[words[i-1]] = words[i]
+		if words[i-1] != "flags" || strings.Contains(words[i], "s_down") {
 			continue
 		}
 		contacted = contacted && fields["runid"] != ""
 		addr := net.JoinHostPort(fields["ip"], fields["port"])
-		if roles[addr] = replica; strings.Contains(words[i], "master") {
+		roles[addr] = replica
+		if strings.Contains(words[i], "master") {
 			roles[addr] = primary
 		}
 	}
@@ -146,14 +150,16 @@ type viewSince struct {
 
 // shardStatus is the part of a Status that only a Valkey or Redis node has.
 type shardStatus struct {
-	readings []*serverstats.Reading // of its servers
+	readings []*serverstats.Reading // one for each of its servers
 	server   result.Server
 	limits   serverstats.Limits
-	// These count slots: those of the node's primaries, of all its servers and of its replicas
-	// in a full synchronization, and those without a primary in the whole cluster.
-	primaries, copies, syncing, unavailable int64
-	degraded                                bool // a shard lacks a replica
-	settled                                 bool // no epochs collide, or the Sentinel has contacted all servers
+
+	primaries   int64 // the slots of the node's primaries
+	copies      int64 // the slots of all its servers
+	syncing     int64 // the slots of its replicas that are in a full synchronization
+	unavailable int64 // the slots of the whole cluster that have no primary
+	degraded    bool  // a shard lacks a replica
+	settled     bool  // no epochs collide, or the Sentinel has contacted all servers
 }
 
 func (v *valkey) status(ctx context.Context, n *node) (*Status, error) {
@@ -186,7 +192,7 @@ func (v *valkey) status(ctx context.Context, n *node) (*Status, error) {
 	v.mu.Unlock()
 	d := s.shards.readings[0].Server
 	d.Name, d.Addr, d.Cores = n.name, n.addr, float64(len(infos))
-	delete(d.Settings, "role") // of one of its servers
+	delete(d.Settings, "role") // it describes only the node's first server
 	delete(d.Settings, "connected_slaves")
 	s.shards.server = d
 	s.raw, _ = json.MarshalIndent(result.RedisNode{Servers: infos}, "", "  ") // strings always encode
@@ -207,7 +213,8 @@ func (v *valkey) poll(ctx context.Context, server *server, s *Status) (info serv
 	if v.Shards > 1 {
 		var distinct bool
 		roles, distinct = parseClusterNodes(replies[1].Text) // empty while the server is loading
-		if s.shards.settled = s.shards.settled && distinct; !strings.Contains(replies[2].Text, "cluster_state:ok") {
+		s.shards.settled = s.shards.settled && distinct
+		if !strings.Contains(replies[2].Text, "cluster_state:ok") {
 			s.State = "in a cluster that is down"
 		}
 	} else if v.sentinel != nil {
@@ -217,7 +224,8 @@ func (v *valkey) poll(ctx context.Context, server *server, s *Status) (info serv
 	}
 	first, last := v.slotRange(server.shard)
 	count, isPrimary := int64(last-first+1), info["role"] == "master"
-	if s.shards.copies += count; isPrimary {
+	s.shards.copies += count
+	if isPrimary {
 		s.shards.primaries += count
 	}
 	if info["master_sync_in_progress"] == "1" {
@@ -257,7 +265,8 @@ func (v *valkey) applyView(s *Status, roles view) {
 // sample sums the usage of the node's servers. The CPU utilization is that of the busiest main
 // thread, because that thread limits the throughput.
 func (s *shardStatus) sample(before *Status, elapsed time.Duration, out *result.NodeSample) {
-	out.Masters, out.Copies, out.RSSBytes, out.CPUPct, out.NetBusyPct, out.NetDropped = s.primaries, s.copies, 0, 0, 0, -1
+	out.Masters, out.Copies = s.primaries, s.copies
+	out.RSSBytes, out.CPUPct, out.NetBusyPct, out.NetDropped = 0, 0, 0, -1
 	add := func(sum *float64, v float64) {
 		if v < 0 || *sum < 0 {
 			*sum = -1
@@ -273,9 +282,13 @@ func (s *shardStatus) sample(before *Status, elapsed time.Duration, out *result.
 		x := r.Sample(earlier, elapsed, s.limits)
 		add(&out.CPUPct, x.CPUPct)
 		add(&out.NetBusyPct, x.NetBusyPct)
-		out.RSSBytes, out.UsedBytes, out.Evicted = out.RSSBytes+x.RSSBytes, out.UsedBytes+x.UsedBytes, out.Evicted+x.Evicted
-		out.CPUSec, out.StopWrites = out.CPUSec+x.CPUSec, out.StopWrites || x.StopWrites
-		out.NetSentBytes, out.NetReceivedBytes = out.NetSentBytes+x.NetSentBytes, out.NetReceivedBytes+x.NetReceivedBytes
+		out.RSSBytes += x.RSSBytes
+		out.UsedBytes += x.UsedBytes
+		out.Evicted += x.Evicted
+		out.CPUSec += x.CPUSec
+		out.StopWrites = out.StopWrites || x.StopWrites
+		out.NetSentBytes += x.NetSentBytes
+		out.NetReceivedBytes += x.NetReceivedBytes
 		if x.CPUBusyPct != nil && (out.CPUBusyPct == nil || *x.CPUBusyPct > *out.CPUBusyPct) {
 			out.CPUBusyPct = x.CPUBusyPct
 		}

@@ -12,27 +12,27 @@ import (
 )
 
 const (
-	// slowPoll is how often a node is asked when nothing is going on, fastPoll
-	// after a fault until redundancy is back, at most for fastFor.
+	// slowPoll is the normal polling interval. fastPoll applies after a fault until redundancy is
+	// restored, for at most fastFor.
 	slowPoll = time.Second
 	fastPoll = 100 * time.Millisecond
 	fastFor  = 2 * time.Minute
-	// calm is how many answers in a row of each node must say "nothing left to
-	// migrate" before redundancy counts as restored (from the first of them): a
-	// node that has just committed a View may not have planned its migrations.
-	calm = 3
+	// idlePollsNeeded is the number of consecutive polls in which each node must report no migrations
+	// before redundancy counts as restored, as of the first of them. A node that has just committed
+	// a view may not have planned its migrations yet.
+	idlePollsNeeded = 3
 )
 
-// Sample is one look at a node.
+// Sample is the result of one poll of a node.
 type Sample struct {
 	At   time.Time
 	Node string
 	result.NodeSample
-	Devices []result.DeviceSample // since the look before, their TSec unset
+	Devices []result.DeviceSample // the use since the previous device samples; their TSec is not set
 }
 
-// Event is a change that the watcher saw; its kind is EventView or
-// EventMigration.
+// Event is something that happened during a run. The watcher reports new views, the start and end
+// of migrations, and discarded versions.
 type Event struct {
 	At   time.Time
 	Kind result.EventKind
@@ -40,22 +40,21 @@ type Event struct {
 	What string
 }
 
-// Observer takes what the watcher sees; it is called by several goroutines, not
-// at the same time.
+// Observer receives the watcher's samples and events. Several goroutines call it, one at a time.
 type Observer interface {
 	Sample(Sample)
 	Event(Event)
 }
 
-// Observed is a fault and what followed. Zero durations were not seen.
+// Observed is a fault and the cluster's recovery from it. A zero duration was not observed.
 type Observed struct {
 	Action   Action
 	Nodes    []string
 	At       time.Time
-	OneView  time.Duration // to the last survivor's commit of the View that follows the fault
-	Restored time.Duration // to the first moment without migrations in that View or a later one
+	OneView  time.Duration // the time until the last survivor committed the view that follows the fault
+	Restored time.Duration // the time until no migrations were left, in that view or a later one
 
-	harmless bool // it takes no copy away: there is nothing to wait for
+	harmless bool // the fault removes no replica, so there is no recovery to wait for
 	// degraded reports that the failover is complete, but that the store does not replace the
 	// lost replicas.
 	degraded bool
@@ -68,11 +67,11 @@ func (f *Observed) open() bool { return f.Restored == 0 && !f.harmless && !f.deg
 type Watcher struct {
 	c *Cluster
 	o Observer
-	// linkSpeed stands for what nodes say of their interfaces; zero: it does not.
+	// linkSpeed overrides the speed that the nodes report for their interfaces, unless it is zero.
 	linkSpeed int64
 	cancel    context.CancelFunc
 	wg        sync.WaitGroup
-	kick      []chan struct{} // per node: poll now
+	kick      []chan struct{} // one for each node; a send triggers an immediate poll
 
 	mu        sync.Mutex // guards all below; the observer is called under it
 	latest    map[string]*look
@@ -80,21 +79,21 @@ type Watcher struct {
 	conflicts conflicts
 }
 
-// look is what is known of a node.
+// look is the watcher's state for one node.
 type look struct {
-	asked    time.Time // when the last question was sent
-	status   *Status   // its answer, nil when there was none
-	last     *Status   // the last answer that there was, to a question at lastAt
+	asked    time.Time // when the latest status request was sent
+	status   *Status   // the response to that request; nil if there was none
+	last     *Status   // the latest response that was received, to the request sent at lastAt
 	lastAt   time.Time
-	raw      []byte    // the last answer as it came
-	calm     int       // answers in a row without migrations
-	calmAt   time.Time // the first of them
-	viewKey  string    // last seen, to tell changes
-	left     int64
-	migrated bool    // it has reported migrations in its current view
-	cpu      float64 // seconds, at cpuAt
+	raw      []byte    // last, as received
+	calm     int       // the number of consecutive responses without migrations
+	calmAt   time.Time // the time of the first of those responses
+	viewKey  string    // the last view key, to detect a new view
+	left     int64     // the partitions left to migrate at the last response
+	migrated bool      // it has reported migrations in its current view
+	cpu      float64   // the CPU time of process pid at cpuAt, in seconds
 	cpuAt    time.Time
-	cpuPct   float64 // then, negative when unknown
+	cpuPct   float64 // the CPU use computed at cpuAt; negative if unknown
 	pid      int
 	devices  deviceLook
 	use      deviceUse
@@ -108,7 +107,7 @@ func (c *Cluster) Watch(o Observer) *Watcher {
 		w.kick = append(w.kick, make(chan struct{}, 1))
 		w.latest[n.name] = &look{}
 	}
-	for i, n := range c.nodes { // all is in place: a poller looks at every node
+	for i, n := range c.nodes { // a second loop, because a poller reads the state of every node
 		w.wg.Go(func() { w.poll(ctx, n, w.kick[i]) })
 	}
 	return w
@@ -122,7 +121,7 @@ func (w *Watcher) Close() {
 	}
 }
 
-// Faulted tells the watcher of an injected fault, so that it looks closely.
+// Faulted reports an injected fault to the watcher, which then polls faster and times the recovery.
 func (w *Watcher) Faulted(a Action, nodes []string, at time.Time) *Observed {
 	if (a == Cut || a == Heal) && w.c.cfg.Fleet == nil {
 		nodes = w.c.members(Fault{Action: a, Node: nodes[0]})
@@ -174,7 +173,7 @@ func (w *Watcher) Open() int {
 	return open
 }
 
-// Merging reports whether a site is back and the nodes have no View of all yet.
+// Merging reports whether a partition has healed and the nodes do not agree on a common view yet.
 func (w *Watcher) Merging() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -192,7 +191,7 @@ func (w *Watcher) interval(now time.Time) time.Duration {
 	return slowPoll
 }
 
-// poll asks one node until ctx ends.
+// poll requests one node's status until ctx ends.
 func (w *Watcher) poll(ctx context.Context, n *node, kick <-chan struct{}) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -206,7 +205,7 @@ func (w *Watcher) poll(ctx context.Context, n *node, kick <-chan struct{}) {
 		asked := time.Now()
 		var s *Status
 		if n.running() && !n.isStopped() {
-			s, _ = w.c.store.status(ctx, n) // no answer is an answer: the node is not up
+			s, _ = w.c.store.status(ctx, n) // a node that does not respond counts as down
 		}
 		if ctx.Err() != nil {
 			return
@@ -216,7 +215,7 @@ func (w *Watcher) poll(ctx context.Context, n *node, kick <-chan struct{}) {
 	}
 }
 
-// saw takes in one answer, or its absence.
+// saw records the result of one poll. s is nil if the node did not respond.
 func (w *Watcher) saw(n *node, asked time.Time, s *Status) {
 	pid := n.pid()
 	if s != nil && s.shards != nil {
@@ -226,7 +225,8 @@ func (w *Watcher) saw(n *node, asked time.Time, s *Status) {
 	defer w.mu.Unlock()
 	l := w.latest[n.name]
 	l.asked, l.status = asked, s
-	out := Sample{At: asked, Node: n.name, NodeSample: result.NodeSample{Up: s != nil, RSSBytes: -1, CPUPct: -1, NetBusyPct: -1, NetDropped: -1, DevicePct: -1}}
+	out := Sample{At: asked, Node: n.name}
+	out.NodeSample = result.NodeSample{Up: s != nil, RSSBytes: -1, CPUPct: -1, NetBusyPct: -1, NetDropped: -1, DevicePct: -1}
 	if s != nil {
 		s.Network.correct(w.linkSpeed)
 		out.network(l.last, s, asked.Sub(l.lastAt))
@@ -287,21 +287,22 @@ func (w *Watcher) process(l *look, pid int, s *result.NodeSample) {
 	}
 	now, cpu := time.Now(), stat.CPUTime()
 	s.RSSBytes, s.CPUSec = int64(stat.ResidentMemory()), cpu
-	// The kernel counts in hundredths of a second: over a tenth, one of them is 10 %.
+	// The kernel counts CPU time in ticks of 10 ms, so over 100 ms one tick would be an error of 10 %.
 	if l.pid == pid && now.Sub(l.cpuAt) < useEvery {
 		s.CPUPct = l.cpuPct
 		return
 	}
-	if l.cpuPct = -1; l.pid == pid {
+	l.cpuPct = -1
+	if l.pid == pid {
 		l.cpuPct = max(0, 100*(cpu-l.cpu)/now.Sub(l.cpuAt).Seconds())
 	}
 	s.CPUPct = l.cpuPct
 	l.pid, l.cpu, l.cpuAt = pid, cpu, now
 }
 
-// changes reports a new View and the begin and end of migrations.
+// changes reports a new view, and the start and the end of migrations.
 func (w *Watcher) changes(name string, l *look, s *Status, partitions, bytes int64) {
-	if s.ViewKey != l.viewKey && s.ViewKey != "" { // empty: it is joining
+	if s.ViewKey != l.viewKey && s.ViewKey != "" { // the key is empty while the node is joining
 		var members []string
 		for _, m := range s.Members {
 			members = append(members, m.Node)
@@ -325,7 +326,7 @@ func (w *Watcher) changes(name string, l *look, s *Status, partitions, bytes int
 
 // judge checks whether all nodes have committed the view that follows f, and whether redundancy has
 // been restored. returning names the nodes that have just been brought back, if any. They will change
-// the view, so further polls cannot confirm that a node's migrations have ended, and one must do.
+// the view, so further polls cannot confirm that a node's migrations have ended. One poll then suffices.
 func (w *Watcher) judge(f *Observed, returning []string) {
 	if w.superseded(f) {
 		return
@@ -336,7 +337,8 @@ func (w *Watcher) judge(f *Observed, returning []string) {
 	var calmAt time.Time
 	restored, degraded := true, false
 	for _, n := range w.c.nodes {
-		if !n.running() || n.isStopped() || f.Action == Term && slices.Contains(f.Nodes, n.name) || w.cutOff(n.name) || slices.Contains(returning, n.name) {
+		leaving := f.Action == Term && slices.Contains(f.Nodes, n.name)
+		if !n.running() || n.isStopped() || leaving || w.cutOff(n.name) || slices.Contains(returning, n.name) {
 			continue
 		}
 		l := w.latest[n.name]
@@ -349,14 +351,15 @@ func (w *Watcher) judge(f *Observed, returning []string) {
 			}
 		}
 		key, last = l.status.ViewKey, max(last, l.status.CommittedMS)
-		done := l.calm >= calm || returning != nil && l.calm > 0 && l.migrated
-		restored, degraded = restored && done, degraded || l.status.underReplicated()
+		done := l.calm >= idlePollsNeeded || returning != nil && l.calm > 0 && l.migrated
+		restored = restored && done
+		degraded = degraded || l.status.underReplicated()
 		if l.calmAt.After(calmAt) {
 			calmAt = l.calmAt
 		}
 	}
 	if key == "" || (f.Action == Restart || f.Action == FailDevice) && time.UnixMilli(last).Before(f.At) {
-		return // nobody is left to agree, or this View has the node's earlier life
+		return // no node is left, or the view is older than the fault
 	}
 	if d := time.UnixMilli(last).Sub(f.At); f.OneView == 0 && d > 0 {
 		f.OneView = d
@@ -368,7 +371,7 @@ func (w *Watcher) judge(f *Observed, returning []string) {
 	}
 }
 
-// cutOff reports whether a node's site is cut off: it has a View of its own.
+// cutOff reports whether a network partition isolates the node, which then has a view of its own.
 func (w *Watcher) cutOff(node string) (cut bool) {
 	for _, f := range w.faults {
 		if (f.Action == Cut || f.Action == Heal) && slices.Contains(f.Nodes, node) {
@@ -378,8 +381,8 @@ func (w *Watcher) cutOff(node string) (cut bool) {
 	return cut
 }
 
-// superseded ends the watch for a View without a node that is started again, or a site
-// that is back, before there was one: what follows that follows the fault.
+// superseded handles a fault that was undone, for example by a restart, before the cluster had
+// recovered from it. The recovery from f then ends with the recovery from that later action.
 func (w *Watcher) superseded(f *Observed) bool {
 	back := Restart
 	switch f.Action {
