@@ -28,7 +28,7 @@ const (
 	BySharedCPU    Interference = "shared-cpu"
 )
 
-// Disturbance reports whether the cause lies outside the test, so that it may pass.
+// Disturbance reports whether the cause lies outside the test, so that it may be temporary.
 func (i Interference) Disturbance() bool { return i == ByOtherProcess || i == BySteal }
 
 // Cause names the cause as a noun phrase.

@@ -13,8 +13,8 @@ import (
 	"headroom/workloads/text"
 )
 
-// maxCSVLines bounds what the reader takes from one file: a day of seconds of
-// seven operations is 600 thousand lines.
+// maxCSVLines limits the lines that are read from one file. A run of one day with seven kinds of
+// operation has 600,000 lines in series.csv.
 const maxCSVLines = 10_000_000
 
 // csvFile is a CSV file being written.
@@ -29,7 +29,7 @@ func createCSV(path string, header []string) (*csvFile, error) {
 		return nil, err
 	}
 	c := &csvFile{f: f, w: text.NewCSVWriter(f)}
-	_ = c.w.Write(header) // into memory; flush tells
+	_ = c.w.Write(header) // the write is buffered; flush returns its error
 	return c, c.flush()
 }
 
@@ -37,9 +37,8 @@ func (c *csvFile) line(cells ...string) error { return c.w.Write(cells) }
 
 func (c *csvFile) flush() error { return c.w.Flush() }
 
-// readCSV calls f for each line after the header. A file may have more columns
-// than header names, on the right: newer writers add some. A last line that was
-// cut short is left out.
+// readCSV calls f for each line after the header. The file may have extra columns on the right,
+// which newer writers add. A truncated last line is ignored.
 func readCSV(path string, header []string, f func(*cells)) error {
 	file, err := os.Open(path)
 	if err != nil {
@@ -76,7 +75,7 @@ func readCSV(path string, header []string, f func(*cells)) error {
 	return fmt.Errorf("%s: more than %d lines", path, maxCSVLines)
 }
 
-// cells reads the cells of a line from left to right; the first error sticks.
+// cells reads the cells of a line from left to right, and keeps the first error.
 type cells struct {
 	line []string
 	at   int
@@ -88,7 +87,7 @@ func (c *cells) text() string {
 	return text.UnescapeCell(c.line[c.at-1])
 }
 
-// number reads a float; an empty cell is empty, "inf" is infinity.
+// number reads a float. It returns empty for an empty cell, and infinity for "inf".
 func (c *cells) number(empty float64) float64 {
 	s := c.text()
 	switch s {
@@ -104,8 +103,8 @@ func (c *cells) number(empty float64) float64 {
 	return v
 }
 
-// more reads a column that older writers did not have: empty then, and if it is
-// empty.
+// more reads an integer column that older writers did not have. It returns empty if the column is
+// missing or the cell is empty.
 func (c *cells) more(empty int64) int64 {
 	if c.at == len(c.line) {
 		return empty
@@ -113,7 +112,7 @@ func (c *cells) more(empty int64) int64 {
 	return c.whole(empty)
 }
 
-// moreNumber is more for a number.
+// moreNumber is like more, but reads a float.
 func (c *cells) moreNumber(empty float64) float64 {
 	if c.at == len(c.line) {
 		return empty

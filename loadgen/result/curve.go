@@ -47,7 +47,7 @@ type Estimate struct {
 // CurvePoint is one load of a Curve. Rates and times are in real time, also if the run's
 // device was time-dilated. A nil percentile is infinite, because operations failed.
 type CurvePoint struct {
-	Dir string `json:"dir,omitempty"` // the run folder, relative to the study; of rounds, the last one
+	Dir string `json:"dir,omitempty"` // the run folder, relative to the study; with rounds, that of the last round
 	// Closed marks a closed loop. Its rate is the maximum throughput, but its latency omits
 	// the time that independent clients would have queued.
 	Closed    bool     `json:"closed"`
@@ -108,8 +108,13 @@ func (t Timescale) Latency(us *float64) *float64 {
 // Point returns the CurvePoint of a run. The caller sets Dir and Holds.
 func (t Timescale) Point(s *Summary) CurvePoint {
 	r := &s.All.Response
-	return CurvePoint{Closed: s.Loop == "closed", OpsPerSec: t.Rate(s.AchievedOpsPerSec), P50US: t.Latency(r.P50), P99US: t.Latency(r.P99OrMax()),
-		DeviceReadsPerGet: s.DeviceReadsPerGet}
+	return CurvePoint{
+		Closed:            s.Loop == "closed",
+		OpsPerSec:         t.Rate(s.AchievedOpsPerSec),
+		P50US:             t.Latency(r.P50),
+		P99US:             t.Latency(r.P99OrMax()),
+		DeviceReadsPerGet: s.DeviceReadsPerGet,
+	}
 }
 
 // P99OrMax returns the p99, or the maximum if there are too few samples for a p99.

@@ -16,7 +16,8 @@ func TestDilatedResultsAreConvertedAboveTheFloor(t *testing.T) {
 
 func TestDeviceReadsAreCountedInTheMeasuredPhaseOnly(t *testing.T) {
 	s := &Summary{DurationSec: 2, Operations: map[string]Operation{"get": {OK: 2200, NotFound: 200}, "update": {OK: 9000}}}
-	node := []DeviceSample{{TSec: 0, OverSec: 1, ReadsPerS: 1e6}, {TSec: 1, OverSec: 1, ReadsPerS: 400}, {TSec: 1.5, OverSec: 0.5, ReadsPerS: 400}}
+	node := []DeviceSample{{TSec: 0, OverSec: 1, ReadsPerS: 1e6}, {TSec: 1, OverSec: 1, ReadsPerS: 400},
+		{TSec: 1.5, OverSec: 0.5, ReadsPerS: 400}}
 	if got := DeviceReadsPerGet(map[string][]DeviceSample{"node1": node, "node2": node}, s); got == nil || *got != 0.8 {
 		t.Errorf("800 device reads/s for 1,000 gets/s: got %v, want 0.8", got)
 	}

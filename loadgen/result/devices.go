@@ -12,9 +12,9 @@ import (
 // devicesDir holds one file for each node that has devices.
 const devicesDir = "devices"
 
-// DeviceSample is a line of devices/NODE.csv: how one device of a node was used
-// during the OverSec seconds before TSec. Of an emulated device times are as
-// many times longer, and rates as many times lower, as it is dilated.
+// DeviceSample is a line of devices/NODE.csv: the use of one device of a node during the OverSec
+// seconds before TSec. For a time-dilated device, times are multiplied and rates are divided by
+// the dilation.
 type DeviceSample struct {
 	TSec       float64
 	Device     string // its path
@@ -27,12 +27,14 @@ type DeviceSample struct {
 	ReadUS     float64 // mean time of a request; NaN when there was none
 	WriteUS    float64
 	SyncUS     float64
-	Queue      float64 // requests under way, mean
-	BusyPct    float64 // of the time that its busiest resource was used to all it has
+	Queue      float64 // the mean number of requests in flight
+	BusyPct    float64 // the utilization of its busiest resource
 }
 
-var deviceHeader = []string{"t_s", "device", "over_s", "reads_s", "writes_s", "syncs_s", "read_bytes_s", "write_bytes_s", "read_us", "write_us", "sync_us",
-	"queue", "busy_pct"}
+var deviceHeader = []string{
+	"t_s", "device", "over_s", "reads_s", "writes_s", "syncs_s", "read_bytes_s", "write_bytes_s",
+	"read_us", "write_us", "sync_us", "queue", "busy_pct",
+}
 
 // Device appends a sample of a device of the named node.
 func (w *Writer) Device(node string, s DeviceSample) {
@@ -66,9 +68,21 @@ func (r *Run) readDevices() error {
 		var list []DeviceSample
 		nan := math.NaN()
 		err := readCSV(f, deviceHeader, func(c *cells) {
-			list = append(list, DeviceSample{TSec: c.number(0), Device: c.text(), OverSec: c.number(0), ReadsPerS: c.number(0), WritesPerS: c.number(0),
-				SyncsPerS: c.number(0), ReadBPerS: c.number(0), WriteBPerS: c.number(0), ReadUS: c.number(nan), WriteUS: c.number(nan),
-				SyncUS: c.number(nan), Queue: c.number(0), BusyPct: c.number(0)})
+			list = append(list, DeviceSample{
+				TSec:       c.number(0),
+				Device:     c.text(),
+				OverSec:    c.number(0),
+				ReadsPerS:  c.number(0),
+				WritesPerS: c.number(0),
+				SyncsPerS:  c.number(0),
+				ReadBPerS:  c.number(0),
+				WriteBPerS: c.number(0),
+				ReadUS:     c.number(nan),
+				WriteUS:    c.number(nan),
+				SyncUS:     c.number(nan),
+				Queue:      c.number(0),
+				BusyPct:    c.number(0),
+			})
 		})
 		bad = errors.Join(bad, err)
 		if r.Devices == nil {

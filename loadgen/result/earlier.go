@@ -19,9 +19,9 @@ type Earlier struct {
 	replace   bool
 }
 
-// SetAside makes way for a new result in dir. If dir holds measurements, it is renamed to the first
-// free name of dir.1, dir.2 and so on. The caller must call Settle after the attempt at a new result.
-// With replace, the earlier result is needed only until the new one exists.
+// SetAside frees dir for a new result. If dir holds measurements, it is renamed to the first free
+// name of dir.1, dir.2 and so on. The caller must call Settle after the attempt at a new result.
+// If replace is set, the earlier result is kept only until the new one exists.
 func SetAside(dir string, replace bool) (Earlier, error) {
 	dir = filepath.Clean(dir)
 	if !measured(dir) {
@@ -75,7 +75,8 @@ func (e Earlier) restore() (note string, err error) {
 	} else if name, nameErr := freeName(e.dir + ".failed"); nameErr != nil {
 		err = nameErr
 	} else {
-		note, err = fmt.Sprintf("%s; the nodes' logs are in %s", note, filepath.Join(name, nodesDir)), os.Rename(e.dir, name)
+		note = fmt.Sprintf("%s; the nodes' logs are in %s", note, filepath.Join(name, nodesDir))
+		err = os.Rename(e.dir, name)
 	}
 	if err == nil {
 		err = os.Rename(e.kept, e.dir)
@@ -114,15 +115,15 @@ func replaceResult(old, dir string) error {
 // resultFiles are the documents of which each run or study has one.
 var resultFiles = []string{runFile, KneeFile, OverloadFile, CalibrateFile, MatrixFile, "device.json"}
 
-// measured reports whether dir holds figures: a run with operations, or a study
-// with steps, finished or not. What failed before it measured is no result.
+// measured reports whether dir holds measurements: a run with operations, or a study with steps,
+// finished or not. A run or study that failed before it measured anything does not count.
 func measured(dir string) bool {
 	for _, name := range resultFiles {
 		var doc struct {
 			Operations                            map[string]struct{ Count int64 }
 			Probes, Rows, Slices, Cells, Searched []any
 			Profile                               any // of a device
-		}
+		} // set in the document of a device qualification
 		err := readJSON(filepath.Join(dir, name), &doc)
 		for _, op := range doc.Operations { // a run that ends in its warm-up lists them with a count of zero
 			if op.Count > 0 {
@@ -144,7 +145,7 @@ func measured(dir string) bool {
 	if _, err := os.Stat(filepath.Join(dir, runFile)); err == nil {
 		return false
 	}
-	// A run that was killed has what it wrote by then.
+	// A run that was killed has no run.json, but may have rows in series.csv.
 	info, err := os.Stat(filepath.Join(dir, seriesFile))
 	return err == nil && info.Size() > int64(len(strings.Join(seriesHeader, ","))+1)
 }

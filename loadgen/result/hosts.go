@@ -43,7 +43,10 @@ type HostSample struct {
 	DiskReadBPerS, DiskWriteBPerS  float64
 }
 
-var hostHeader = []string{"t_s", "role", "cpu_pct", "mem_used_bytes", "net_received_bytes_per_s", "net_sent_bytes_per_s", "disk_read_bytes_per_s", "disk_write_bytes_per_s"}
+var hostHeader = []string{
+	"t_s", "role", "cpu_pct", "mem_used_bytes", "net_received_bytes_per_s", "net_sent_bytes_per_s",
+	"disk_read_bytes_per_s", "disk_write_bytes_per_s",
+}
 
 // Hosts writes hosts.json.
 func (w *Writer) Hosts(h *Hosts) { w.json(HostsFile, h) }

@@ -21,7 +21,8 @@ func (k *Knee) Confirmation() *Probe {
 func (k *Knee) Undecided() (highest *Probe) {
 	for i := range k.Probes {
 		p := &k.Probes[i]
-		between := (k.AnswerOpsPerSec == nil || p.RateOpsPerSec > *k.AnswerOpsPerSec+1) && (k.HighOpsPerSec == nil || p.RateOpsPerSec < *k.HighOpsPerSec-1)
+		between := (k.AnswerOpsPerSec == nil || p.RateOpsPerSec > *k.AnswerOpsPerSec+1) &&
+			(k.HighOpsPerSec == nil || p.RateOpsPerSec < *k.HighOpsPerSec-1)
 		if p.Outcome == Undecided && p.Phase != PhaseUp && between && (highest == nil || p.RateOpsPerSec > highest.RateOpsPerSec) {
 			highest = p
 		}

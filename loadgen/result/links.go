@@ -17,47 +17,47 @@ const (
 
 var markersHeader = []string{"t_s", "link", "lag_ms", "cut"}
 
-// Links is links.json: what a run with two clusters found beside the figures of
-// the first one, which run.json has.
+// Links is links.json: the XDR results of a run with two clusters. The results of the load on the
+// first cluster are in run.json.
 type Links struct {
 	Format string `json:"format"`
-	// EqualAfterSec is how long after the load the clusters had nothing left to ship;
-	// nil if that was not seen, and Why says what was left.
+	// EqualAfterSec is the time from the end of the load until the clusters had nothing left to
+	// ship. It is nil if they did not converge, and Why then describes the backlog.
 	EqualAfterSec *float64 `json:"equal_after_s"`
 	Why           string   `json:"why,omitempty"`
-	// Written are the records that both clusters wrote, Workload those of the workload,
-	// read at the second cluster.
+	// Written covers the records that were written to both clusters. Workload covers the workload's
+	// records, as read from the second cluster.
 	Written  LinkedRecords `json:"written"`
 	Workload LinkedRecords `json:"workload"`
-	Lag      []LinkLag     `json:"lag"` // of each direction
+	Lag      []LinkLag     `json:"lag"` // one entry for each direction
 	Faults   []LinkFault   `json:"faults"`
 }
 
-// LinkedRecords counts what the comparison of two clusters found after quiet.
+// LinkedRecords holds the results of comparing two clusters after the writes have stopped.
 type LinkedRecords struct {
-	Keys               int64 `json:"keys"` // that were written and compared
+	Keys               int64 `json:"keys"` // the keys that were written and compared
 	AcknowledgedWrites int64 `json:"acknowledged_writes"`
 	InDoubtWrites      int64 `json:"in_doubt_writes"`
-	Differ             int64 `json:"differ"`      // the clusters answered differently
-	Lost               int64 `json:"lost"`        // an older version than the last acknowledged one, or none
-	Resurrected        int64 `json:"resurrected"` // the last operation was a delete, and there was a record
-	Unread             int64 `json:"unread"`      // nothing is claimed of these
+	Differ             int64 `json:"differ"`      // the clusters returned different results
+	Lost               int64 `json:"lost"`        // the record was missing, or older than the last acknowledged version
+	Resurrected        int64 `json:"resurrected"` // the record existed although the last operation was a delete
+	Unread             int64 `json:"unread"`      // the record could not be read, so it was not checked
 }
 
-// Bad counts the records that are not as they should be.
+// Bad counts the records that differ, were lost or were resurrected.
 func (r *LinkedRecords) Bad() int64 { return r.Differ + r.Lost + r.Resurrected }
 
-// LinkLag is how long records took from one cluster to the other, by markers that
-// were written at one, ten a second, and read at the other. Percentiles leave out
-// those that were on their way while the link was cut; nil: too few.
+// LinkLag is the replication lag in one direction. It is measured with marker records, which are
+// written to one cluster ten times a second and read from the other. The percentiles omit markers
+// that were in flight while the link was cut, and are nil if there are too few markers.
 type LinkLag struct {
 	Link    string   `json:"link"`    // 1-2: from the first cluster to the second
-	Markers int64    `json:"markers"` // in the percentiles
+	Markers int64    `json:"markers"` // the markers that the percentiles cover
 	P50MS   *float64 `json:"p50_ms"`
 	P99MS   *float64 `json:"p99_ms"`
 	MaxMS   *float64 `json:"max_ms"`
-	Cut     int64    `json:"markers_cut"`     // on their way while the link was cut
-	Missing int64    `json:"markers_missing"` // that never arrived
+	Cut     int64    `json:"markers_cut"`     // the markers in flight while the link was cut
+	Missing int64    `json:"markers_missing"` // the markers that never arrived
 }
 
 // LinkFault is a fault of the link or of a node of the second cluster.
@@ -65,7 +65,7 @@ type LinkFault struct {
 	AtSec float64 `json:"at_s"`
 	What  string  `json:"what"` // cut, heal, or as in run.json
 	Node  string  `json:"node"`
-	// CaughtUpSec is, of a heal, when the last marker written before it had arrived.
+	// CaughtUpSec is the time from a heal until all markers written before it had arrived.
 	CaughtUpSec *float64 `json:"caught_up_s,omitempty"`
 }
 
@@ -92,7 +92,7 @@ func (w *Writer) Marker(m MarkerSample) {
 	w.line(markersFile, markersHeader, seconds(m.TSec), m.Link, lag, cut)
 }
 
-// readLinks reads links.json, which a run with one cluster has not.
+// readLinks reads links.json, which only a run with two clusters has.
 func (r *Run) readLinks() error {
 	var l Links
 	err := readJSON(filepath.Join(r.Dir, linksFile), &l)

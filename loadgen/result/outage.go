@@ -10,8 +10,10 @@ import (
 
 const timelineFile = "timeline.csv"
 
-var timelineHeader = []string{"t_s", "operations", "failed", "in_doubt", "stalled", "first_us", "last_failed_us", "last_stalled_us", "ended_us",
-	"slowest_at_us", "slowest_us", "pause_at_us", "pause_us"}
+var timelineHeader = []string{
+	"t_s", "operations", "failed", "in_doubt", "stalled", "first_us", "last_failed_us", "last_stalled_us", "ended_us",
+	"slowest_at_us", "slowest_us", "pause_at_us", "pause_us",
+}
 
 // StallAfter is the service time from which a successful operation counts as stalled. It is
 // above TCP's minimum retransmission timeout of 200 ms, so one lost packet is not a stall.
@@ -52,7 +54,9 @@ func (r *TimelineRow) Add(o *TimelineRow) {
 	r.Failed += o.Failed
 	r.InDoubt += o.InDoubt
 	r.Stalled += o.Stalled
-	r.LastFailed, r.LastStalled, r.Ended = max(r.LastFailed, o.LastFailed), max(r.LastStalled, o.LastStalled), max(r.Ended, o.Ended)
+	r.LastFailed = max(r.LastFailed, o.LastFailed)
+	r.LastStalled = max(r.LastStalled, o.LastStalled)
+	r.Ended = max(r.Ended, o.Ended)
 	if o.Slowest.Length > r.Slowest.Length {
 		r.Slowest = o.Slowest
 	}
@@ -101,7 +105,10 @@ func (w *Writer) Timeline(r TimelineRow) {
 
 // Durations returns the instants and lengths of r, in the order of their columns.
 func (r *TimelineRow) Durations() []*time.Duration {
-	return []*time.Duration{&r.First, &r.LastFailed, &r.LastStalled, &r.Ended, &r.Slowest.At, &r.Slowest.Length, &r.Pause.At, &r.Pause.Length}
+	return []*time.Duration{
+		&r.First, &r.LastFailed, &r.LastStalled, &r.Ended,
+		&r.Slowest.At, &r.Slowest.Length, &r.Pause.At, &r.Pause.Length,
+	}
 }
 
 // Timeline reads timeline.csv. It returns os.ErrNotExist when the run has none.

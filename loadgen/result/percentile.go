@@ -22,7 +22,7 @@ func NewHistogram() *hdr.Histogram {
 	return hdr.New(histogramLowest, int64(MaxLatency/time.Nanosecond), 3)
 }
 
-// names of the percentiles of a Percentiles, with their value.
+// named lists the name and the quantile of each percentile in a Percentiles.
 var named = [...]struct {
 	name string
 	p    float64
@@ -42,10 +42,9 @@ func Precise(p float64, n int64) bool {
 	return float64(n) >= z99Squared*p*(1-p)/(m*m)
 }
 
-// Quantile returns the latency in nanoseconds below which a share p of all
-// samples lies, the infinite ones included: infinite counts operations that
-// never completed. ok is false without samples; the value is +Inf when it
-// falls among the infinite ones.
+// Quantile returns the latency in nanoseconds below which a share p of all samples lies. infinite
+// counts the operations that never completed, which are samples of infinite latency. The result is
+// +Inf if it falls among those. ok is false if there are no samples.
 func Quantile(h *hdr.Histogram, infinite int64, p float64) (ns float64, ok bool) {
 	n := h.TotalCount() + infinite
 	if n == 0 {

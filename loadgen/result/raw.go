@@ -29,8 +29,10 @@ const (
 )
 
 var (
-	auditHeader = []string{"t_s", "acknowledged_writes", "in_doubt_writes", "stale_reads", "corrupt", "false_not_found", "lost", "keys_written",
-		"read_back", "read_back_failed", "stale_age_max_ms", "evicted", "evicted_reads", "lost_increments"}
+	auditHeader = []string{
+		"t_s", "acknowledged_writes", "in_doubt_writes", "stale_reads", "corrupt", "false_not_found", "lost", "keys_written",
+		"read_back", "read_back_failed", "stale_age_max_ms", "evicted", "evicted_reads", "lost_increments",
+	}
 	historyHeader = []string{"t_s", "key", "operations", "verdict"}
 	waitsHeader   = []string{"t_s", "worst_us", "failed", "in_doubt"}
 	metersHeader  = []string{"meter", "from", "to"}
@@ -43,40 +45,39 @@ type File struct {
 	SHA256 string `json:"sha256"`
 }
 
-// AuditSample is a line of audit.csv: what the audit counted since the line
-// before, up to TSec; the first line holds what was counted while loading.
-// Only the linearizability of sampled keys is not in it (History).
+// AuditSample is a line of audit.csv: the audit's counts between the previous line and TSec. The
+// first line holds the counts from loading. The linearizability results are in History instead.
 type AuditSample struct {
 	TSec float64
 	Audit
 }
 
-// History is a line of histories.csv: a stretch of the operations on one sampled
-// key that was judged as a whole.
+// History is a line of histories.csv: a window of the operations on one sampled key that was
+// checked for linearizability as a whole.
 type History struct {
-	TSec       float64 // its begin
+	TSec       float64 // the start of the window
 	Key        uint64
 	Operations int
 	Verdict    string // HistoryFits, HistoryViolates or HistoryUndecided
 }
 
-// What a History may be.
+// The values of History.Verdict.
 const (
 	HistoryFits      = "fits"
 	HistoryViolates  = "violates"
 	HistoryUndecided = "undecided"
 )
 
-// Wait is a line of waits.csv: what became of the operations intended in one
-// millisecond around a fault.
+// Wait is a line of waits.csv: the outcome of the operations whose intended start lies in one
+// millisecond near a fault.
 type Wait struct {
 	TSec            float64
-	WorstUS         int64 // the longest response, a failed one counting its deadline
+	WorstUS         int64 // the longest response time; a failed operation counts as its deadline
 	Failed, InDoubt int64
 }
 
-// Meter is a line of meters.csv: a counter of the generator or its host, read
-// before and after what its name says.
+// Meter is a line of meters.csv: a counter of the generator or its host, read before and after the
+// step that its name refers to.
 type Meter struct {
 	Name     string
 	From, To int64
@@ -92,29 +93,30 @@ const (
 	MeterLoad         = "load_ns"
 	MeterLoaded       = "load_records"
 	MeterCalibrated   = "calibration_ns"
-	MeterCalibratedOK = "calibration_operations" // that succeeded
-	MeterCould        = "could_ns"               // sending to a null target
+	MeterCalibratedOK = "calibration_operations" // the operations that succeeded
+	MeterCould        = "could_ns"               // the length of the test against a null target
 	MeterCouldSent    = "could_operations"
-	MeterAuditRead    = "audit_read_ns" // auditing audit_reads answers, timed after the run
+	MeterAuditRead    = "audit_read_ns" // the time to audit audit_reads responses, measured after the run
 	MeterAuditReads   = "audit_reads"
 	MeterAuditWrite   = "audit_write_ns"
 	MeterAuditWrites  = "audit_writes"
-	MeterReads        = "audited_reads" // of the measured phase
+	MeterReads        = "audited_reads" // in the measured phase
 	MeterWrites       = "audited_writes"
-	MeterClockOffset  = "clock_offset_ns" // this machine's wall clock less the reference's
+	MeterClockOffset  = "clock_offset_ns" // this machine's wall clock minus the reference clock
 	MeterClockError   = "clock_error_ns"
-	MeterDevice       = "device_use_ns"      // time of requests at a device target, or that its busiest resource was busy
-	MeterDeviceOver   = "device_capacity_ns" // what that could have been at most
-	// MeterSched begins the meters of a histogram: how many goroutines waited at
-	// most so many microseconds for a thread, and more than the bucket before.
+	MeterDevice       = "device_use_ns"      // a device target's total request time, or its busiest resource's busy time
+	MeterDeviceOver   = "device_capacity_ns" // the value of MeterDevice at full utilization
+	// MeterSched is the prefix of the meters of the scheduling delay histogram. The rest of a name is
+	// the upper edge of a bucket in microseconds, and the meter counts the goroutines in that bucket.
 	MeterSched = "sched_us_to_"
 )
 
 // Audit appends a line to audit.csv.
 func (w *Writer) Audit(s AuditSample) {
-	w.line(auditFile, auditHeader, seconds(s.TSec), whole(s.AcknowledgedWrites), whole(s.InDoubtWrites), whole(s.StaleReads), whole(s.Corrupt),
-		whole(s.FalseNotFound), whole(s.Lost), whole(s.KeysWritten), whole(s.ReadBack), whole(s.ReadBackFailed), exact(s.StaleAgeMaxMS),
-		whole(s.Evicted), whole(s.EvictedReads), whole(s.LostIncrements))
+	w.line(auditFile, auditHeader, seconds(s.TSec),
+		whole(s.AcknowledgedWrites), whole(s.InDoubtWrites), whole(s.StaleReads), whole(s.Corrupt),
+		whole(s.FalseNotFound), whole(s.Lost), whole(s.KeysWritten), whole(s.ReadBack), whole(s.ReadBackFailed),
+		exact(s.StaleAgeMaxMS), whole(s.Evicted), whole(s.EvictedReads), whole(s.LostIncrements))
 }
 
 // History appends a line to histories.csv.
@@ -132,7 +134,7 @@ func (w *Writer) Meter(s Meter) {
 	w.line(metersFile, metersHeader, s.Name, whole(s.From), whole(s.To))
 }
 
-// line appends a line to a file that is made with its first one.
+// line appends a line to a CSV file, which it creates on first use.
 func (w *Writer) line(name string, header []string, cells ...string) {
 	f := w.more[name]
 	if f == nil {
@@ -146,8 +148,8 @@ func (w *Writer) line(name string, header []string, cells ...string) {
 	w.keep(f.line(cells...))
 }
 
-// Lanes writes lanes.hlog: how late each lane was in the measured phase, one
-// interval for each lane.
+// Lanes writes lanes.hlog: the scheduling lag of each worker in the measured phase, as one
+// interval per worker.
 func (w *Writer) Lanes(list []*hdr.Histogram, from, to time.Time) {
 	w.histograms(lanesFile, list, from, to)
 }
@@ -179,8 +181,8 @@ func (w *Writer) Shard(index int, s *Summary) {
 // LanesLog is the path of lanes.hlog in a run folder.
 func LanesLog(dir string) string { return filepath.Join(dir, lanesFile) }
 
-// Files lists the raw files of the run folder dir: all but run.json. Documents
-// and run folders of a study around it are not below it.
+// Files lists the raw files of the run folder dir, with their checksums. It omits run.json and any
+// file that the generator did not write.
 func Files(dir string) ([]File, error) {
 	list := []File{}
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -209,7 +211,7 @@ func raw(name string) bool {
 	}
 }
 
-// FileAt is what a File of that name would be now.
+// FileAt returns the current size and checksum of a file in the run folder dir.
 func FileAt(dir, name string) (File, error) {
 	f, err := os.Open(filepath.Join(dir, filepath.FromSlash(name)))
 	if err != nil {
@@ -226,8 +228,10 @@ func FileAt(dir, name string) (File, error) {
 func (r *Run) Audits() (list []AuditSample, err error) {
 	err = readCSV(filepath.Join(r.Dir, auditFile), auditHeader[:len(auditHeader)-3], func(c *cells) {
 		s := AuditSample{TSec: c.number(0)}
-		for _, p := range []*int64{&s.AcknowledgedWrites, &s.InDoubtWrites, &s.StaleReads, &s.Corrupt, &s.FalseNotFound, &s.Lost, &s.KeysWritten,
-			&s.ReadBack, &s.ReadBackFailed} {
+		for _, p := range []*int64{
+			&s.AcknowledgedWrites, &s.InDoubtWrites, &s.StaleReads, &s.Corrupt, &s.FalseNotFound, &s.Lost,
+			&s.KeysWritten, &s.ReadBack, &s.ReadBackFailed,
+		} {
 			*p = c.whole(0)
 		}
 		s.StaleAgeMaxMS = c.number(0)
@@ -275,13 +279,13 @@ func (r *Run) Shard(index int) (*Summary, error) {
 	return s, readJSON(filepath.Join(r.Dir, shardsDir, strconv.Itoa(index)+".json"), s)
 }
 
-// Diff is how much the meter went up.
+// Diff returns the increase of the meter.
 func (m Meter) Diff() float64 { return float64(m.To - m.From) }
 
-// precise prints an instant to the microsecond.
+// precise formats seconds with microsecond resolution.
 func precise(t float64) string { return strconv.FormatFloat(t, 'f', 6, 64) }
 
-// exact prints a figure with three decimals, nothing when it is unknown.
+// exact formats v with three decimals. It returns "" if v is negative or NaN, which means unknown.
 func exact(v float64) string {
 	if math.IsNaN(v) || v < 0 {
 		return ""

@@ -20,7 +20,7 @@ import (
 type Run struct {
 	Dir         string
 	Summary     Summary
-	Workload    string // workload.yaml as it stands
+	Workload    string // the text of workload.yaml
 	Environment Environment
 	Series      []SeriesRow               // in the order of the file: by time, then operation
 	Events      []Event                   // in the order of the file: by time
@@ -28,7 +28,7 @@ type Run struct {
 	Devices     map[string][]DeviceSample // by node name, in time order; empty without devices
 	Generator   []GeneratorSample         // one a second; empty in runs without generator.csv
 	Links       *Links                    // nil for a run with one cluster
-	Sites       *Sites                    // nil for a run at one place
+	Sites       *Sites                    // nil for a run with one site
 }
 
 // Interval is one histogram of an interval log: nanoseconds, finite samples
@@ -38,7 +38,7 @@ type Interval struct {
 	Hist     *hdr.Histogram
 }
 
-// ErrNoRun is wrapped, behind the path, by Open's error for what is no run folder.
+// ErrNoRun is wrapped by the error that Open returns for a directory that is not a run folder.
 var ErrNoRun = errors.New("is not a run folder: it has no " + runFile)
 
 // Open reads a run folder. It needs run.json and series.csv; the other files
@@ -52,7 +52,8 @@ func Open(dir string) (*Run, error) {
 		return nil, err
 	}
 	if r.Summary.Format != Format {
-		return nil, fmt.Errorf("%s: format %.40q, this program reads %q: use the version that wrote it", filepath.Join(dir, runFile), r.Summary.Format, Format)
+		return nil, fmt.Errorf("%s: format %.40q, this program reads %q: use the version that wrote it",
+			filepath.Join(dir, runFile), r.Summary.Format, Format)
 	}
 	workload, err := text.Read(filepath.Join(dir, workloadFile), maxText)
 	if err := optional(err); err != nil {
@@ -90,8 +91,7 @@ func optional(err error) error {
 	return err
 }
 
-// maxText bounds a file that is read whole; a run of a day has less than a
-// hundredth of it.
+// maxText limits the size of a file that is read whole. A run of one day needs less than 1 % of it.
 const maxText = 64 << 20
 
 func readJSON(path string, v any) error {
@@ -108,10 +108,23 @@ func readJSON(path string, v any) error {
 func (r *Run) readSeries() error {
 	nan := math.NaN()
 	return readCSV(filepath.Join(r.Dir, seriesFile), seriesHeader[:seriesColumns], func(c *cells) {
-		r.Series = append(r.Series, SeriesRow{TSec: int(c.whole(0)), Op: c.text(), Offered: c.whole(0), OK: c.whole(0),
-			Failed: c.whole(0), InDoubt: c.whole(0), NotFound: c.whole(0), ResponseP50US: c.number(nan),
-			ResponseP90US: c.number(nan), ResponseP99US: c.number(nan), ResponseMaxUS: c.number(nan),
-			ServiceP99US: c.number(nan), LatenessP99US: c.number(nan), StagesAsked: c.more(-1), StagesAnswered: c.more(-1)})
+		r.Series = append(r.Series, SeriesRow{
+			TSec:           int(c.whole(0)),
+			Op:             c.text(),
+			Offered:        c.whole(0),
+			OK:             c.whole(0),
+			Failed:         c.whole(0),
+			InDoubt:        c.whole(0),
+			NotFound:       c.whole(0),
+			ResponseP50US:  c.number(nan),
+			ResponseP90US:  c.number(nan),
+			ResponseP99US:  c.number(nan),
+			ResponseMaxUS:  c.number(nan),
+			ServiceP99US:   c.number(nan),
+			LatenessP99US:  c.number(nan),
+			StagesAsked:    c.more(-1),
+			StagesAnswered: c.more(-1),
+		})
 	})
 }
 
@@ -123,11 +136,27 @@ func (r *Run) readEvents() error {
 
 func (r *Run) readGenerator() error {
 	return readCSV(filepath.Join(r.Dir, generatorFile), generatorHeader[:generatorColumns], func(c *cells) {
-		r.Generator = append(r.Generator, GeneratorSample{TSec: c.number(0), CPUPct: c.number(-1), GCCPUPct: c.number(-1),
-			GCPauseMaxUS: c.number(-1), SchedP99US: c.number(-1), HostCPUPct: c.number(-1), StealPct: c.number(-1),
-			InFlight: int(c.whole(0)), HeapBytes: c.whole(0), WallStepMS: c.number(-1), NetBusyPct: c.moreNumber(-1), NetDropped: int64(c.moreNumber(-1)),
-			InFlightPeak: int(c.more(-1)), Queued: c.more(-1), Shed: c.more(-1), InFlightSec: c.moreNumber(-1), LookedSec: c.moreNumber(-1), Looks: c.more(-1),
-			TargetSec: c.moreNumber(-1)})
+		r.Generator = append(r.Generator, GeneratorSample{
+			TSec:         c.number(0),
+			CPUPct:       c.number(-1),
+			GCCPUPct:     c.number(-1),
+			GCPauseMaxUS: c.number(-1),
+			SchedP99US:   c.number(-1),
+			HostCPUPct:   c.number(-1),
+			StealPct:     c.number(-1),
+			InFlight:     int(c.whole(0)),
+			HeapBytes:    c.whole(0),
+			WallStepMS:   c.number(-1),
+			NetBusyPct:   c.moreNumber(-1),
+			NetDropped:   int64(c.moreNumber(-1)),
+			InFlightPeak: int(c.more(-1)),
+			Queued:       c.more(-1),
+			Shed:         c.more(-1),
+			InFlightSec:  c.moreNumber(-1),
+			LookedSec:    c.moreNumber(-1),
+			Looks:        c.more(-1),
+			TargetSec:    c.moreNumber(-1),
+		})
 	})
 }
 
@@ -167,9 +196,8 @@ func readNodeSample(c *cells) NodeSample {
 	return s
 }
 
-// Walk opens the interval log of an operation and returns a function that reads
-// one interval after the other, false at the end, and one that closes the file.
-// It returns os.ErrNotExist when the run has no such log.
+// Walk opens the interval log of an operation. next reads one interval at a time and returns false
+// at the end; done closes the file. Walk returns os.ErrNotExist if the run has no such log.
 func (r *Run) Walk(op string, kind Kind) (next func() (Interval, bool, error), done func() error, err error) {
 	path := filepath.Join(r.Dir, op+"-"+string(kind)+".hlog")
 	f, err := os.Open(path)

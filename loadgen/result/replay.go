@@ -33,7 +33,7 @@ type Trace struct {
 	Truncated int64 `json:"truncated_values"`
 	// HitRatio is that of the traced system; nil if the trace does not record responses.
 	HitRatio *float64 `json:"hit_ratio"`
-	Commands Commands `json:"commands"` // that are replayed
+	Commands Commands `json:"commands"` // the commands that are replayed
 	Skipped  Commands `json:"skipped"`
 	// MeanKeyBytes is zero if the trace does not state the sizes of its keys.
 	MeanKeyBytes int64 `json:"mean_key_bytes"`

@@ -4,32 +4,34 @@
 //
 // The files of a run folder:
 //
-//	run.json         Summary: what was run, operations, audit, faults, verdicts
+//	run.json         the setup, operations, audit, faults and verdicts (Summary)
 //	workload.yaml    the workload as run, after every --set
-//	environment.json Environment: machine, kernel, versions, steal
+//	environment.json the machine, kernel, versions and steal time (Environment)
 //	series.csv       one line per second and operation (SeriesRow)
 //	events.csv       faults, views, migrations, audit findings, phases (Event)
 //	OP-KIND.hlog     HdrHistogram interval log 1.3 per operation, KIND being
 //	                 response, service or lateness; values are nanoseconds, one
 //	                 interval per second, absolute time stamps, measured phase only
 //	nodes/NODE.csv   samples of each node (NodeSample)
-//	devices/NODE.csv how its devices were used (DeviceSample)
-//	nodes/NODE.json  the node's last status answer (headroom-status/1) as it came
-//	nodes/NODE.log   the end of a local node's log, when the audit found something
+//	devices/NODE.csv the use of each node's devices (DeviceSample)
+//	nodes/NODE.json  the node's last status (headroom-status/1), as received
+//	nodes/NODE.log   the end of a node's log, after a failure, an audit finding or a run on hosts
 //	generator.csv    samples of the generator itself (GeneratorSample)
-//	stages.csv       where sampled operations spent their time (StageSample)
-//	audit.csv        what the audit counted, second by second (AuditSample)
-//	histories.csv    the judged histories of sampled keys (History)
-//	waits.csv        the operations around faults by the millisecond (Wait)
-//	timeline.csv     failed and stalled operations, second by second (TimelineRow)
-//	meters.csv       counters that were read at the ends of a phase (Meter)
-//	links.json       of a run with two clusters: what their comparison found (Links)
-//	markers.csv      how long records took from one cluster to the other (MarkerSample)
-//	sites.json       of a run with sites: where nodes and clients stood, and what it cost (Sites)
-//	sites.csv        what became of each site's operations, second by second (SiteSecond)
-//	sites.hlog       response times of each row of the latencies in sites.json, one interval each
-//	lanes.hlog       lateness of each lane over the measured phase, one interval each
-//	shards/N.json    of a merged run: run.json of each shard
+//	stages.csv       the latency breakdown of sampled operations (StageSample)
+//	audit.csv        the audit's counts for each second (AuditSample)
+//	histories.csv    the linearizability checks of sampled keys (History)
+//	waits.csv        the operations around faults, for each millisecond (Wait)
+//	timeline.csv     failed and stalled operations for each second (TimelineRow)
+//	meters.csv       counters that were read at the start and end of a phase (Meter)
+//	links.json       with two clusters: the results of comparing them (Links)
+//	markers.csv      with two clusters: the replication lag of each marker (MarkerSample)
+//	sites.json       with sites: the placement of nodes, and the latency between sites (Sites)
+//	sites.csv        the outcome of each site's operations for each second (SiteSecond)
+//	sites.hlog       the response times, as one interval per row of latencies in sites.json
+//	lanes.hlog       the scheduling lag in the measured phase, as one interval per worker
+//	hosts.json       on hosts: the hardware and role of each machine (Hosts)
+//	hosts.csv        on hosts: the usage of each machine for each second (HostSample)
+//	shards/N.json    in a merged run: the run.json of each shard
 //
 // Time axis: t_s = 0 is the start of the measured phase (Summary.MeasuredFrom);
 // events of the load and warm-up phases have negative t_s.
@@ -42,22 +44,22 @@
 //	response_p50_us, response_p90_us, response_p99_us, response_max_us
 //	service_p99_us, lateness_p99_us
 //	stages_asked, stages_answered   sampled operations that ended in the second, and
-//	                    those of them whose node told its stages
+//	                    those of them whose node reported its stages
 //
-// A percentile cell is "inf" where failed operations reach it, empty where
-// nothing completed; per-second values are points on a curve, not claims, so
-// they are not tested for support.
+// A percentile cell is "inf" if it falls among failed operations, and empty if no
+// operation completed. Per-second percentiles are meant for charts, so they are
+// written even if they have too few samples (see Supported).
 //
 // events.csv: t_s (microseconds; to the millisecond in old folders), kind (fault,
 // view, migration, audit, phase, settled), node (may be empty), what. A settled
-// event says when the cluster had one View, or full redundancy, after a fault.
+// event marks when the cluster agreed on one view, or had full redundancy, after a fault.
 //
 // nodes/NODE.csv: t_s, up (0 or 1), view_key, members, partitions_left,
 // bytes_left, masters, copies, rss_bytes, cpu_pct (of one core, over half a second
 // or more), unavailable (partitions), used_bytes (of index and records),
 // net_busy_pct (of the node's link or receive buffer), net_dropped (datagrams;
-// both since the last sample), stop_writes (0 or 1), device_pct (how busy the
-// busiest device was since the last sample, of what it can do),
+// both since the last sample), stop_writes (0 or 1), device_pct (the utilization
+// of the busiest device since the last sample),
 // device_queued_blocks, devices_failed, evicted (records, since the node
 // started), cpu_s, net_sent_bytes, net_received_bytes (totals of the process;
 // 0 is unknown), cpu_busy_pct (of the cores that a remote server can use). Old
@@ -67,21 +69,20 @@
 // generator.csv: t_s, cpu_pct (own, of one core), gc_cpu_pct (of it, for
 // collecting), gc_pause_max_us, sched_p99_us (runnable goroutines waiting for a
 // thread), host_cpu_pct and steal_pct (of all cores), in_flight, heap_bytes,
-// wall_step_ms (how far the wall clock was set), net_busy_pct (of the speed of
+// wall_step_ms (how far the wall clock jumped), net_busy_pct (of the speed of
 // the busiest interface), net_dropped (datagrams that found a full UDP buffer on
-// this host), in_flight_peak (the lanes' highest, added up), queued (times that
-// the limit held arrivals back), shed (never started), in_flight_s (operations in
-// flight times seconds, as sampled), looked_s and looks (over which time, in how
-// many samples), target_s (that the operations which ended were at the target).
-// Old folders lack columns from net_busy_pct on. Each is over the second before
-// t_s; unknown cells are empty.
+// this host), in_flight_peak (the sum of the workers' peaks), queued (how often
+// the in-flight limit delayed arrivals), shed (operations never started), in_flight_s
+// (sampled operations in flight, times seconds), looked_s and looks (the time covered
+// by those samples, and their number), target_s (the total service time of the
+// operations that ended). Old folders lack the columns from net_busy_pct on. Each
+// line covers the second before t_s; unknown cells are empty.
 //
 // Several runs make a study (study.go): a folder with one JSON document
 // (knee.json, matrix.json, overload.json, calibrate.json) and run folders below.
 //
-// The invariant to know: histograms hold finite latencies only; operations that
-// failed or are in doubt are counted beside them and take part in every
-// percentile as infinite latency (see Summarize).
+// Histograms hold only finite latencies. Operations that failed or are in doubt are
+// counted separately, and enter every percentile as infinite latency (see Summarize).
 //
 // Start reading at Summary.
 package result
@@ -106,10 +107,10 @@ type Kind string
 
 // The three histograms of each operation.
 const (
-	Response Kind = "response" // completion - intended start: what a user waits
-	Service  Kind = "service"  // completion - real submission: what the target took
-	// Lateness is real submission - intended start, the generator's own fault. An
-	// operation that the in-flight limit held back has none.
+	Response Kind = "response" // completion - intended start: the latency that a user sees
+	Service  Kind = "service"  // completion - actual submission: the time that the target took
+	// Lateness is the generator's scheduling lag: actual submission - intended start. It is not
+	// recorded for an operation that the in-flight limit delayed.
 	Lateness Kind = "lateness"
 )
 
@@ -133,9 +134,8 @@ type Summary struct {
 	Operations        map[string]Operation `json:"operations"`
 	Audit             Audit                `json:"audit"`
 	Faults            []Fault              `json:"faults"`
-	// Conflicts are the acknowledged versions that the nodes have discarded,
-	// since they were started or since the run before on the same nodes, when a
-	// split healed.
+	// Conflicts counts the acknowledged versions that the nodes discarded when a network partition
+	// healed. It covers the time since the nodes started, or since the previous run on them.
 	Conflicts []Conflict `json:"conflicts_discarded,omitempty"`
 	Verdicts  []Verdict  `json:"verdicts"`
 
@@ -150,10 +150,10 @@ type Summary struct {
 	Schedule string `json:"schedule"`
 	// All is every operation together.
 	All Operation `json:"all"`
-	// GoodputOpsPerSec counts the operations that succeeded within the SLO's
-	// latency, without an SLO within their deadline.
+	// GoodputOpsPerSec counts the operations that succeeded within the SLO's latency, or within
+	// their deadline if there is no SLO.
 	GoodputOpsPerSec float64 `json:"goodput_ops_per_s"`
-	// SLO are the limits given with the run, and SLOTests what became of them.
+	// SLO holds the run's latency limits, each with its outcome.
 	SLO    []LimitTest `json:"slo,omitempty"`
 	Steady Steady      `json:"steady"`
 	// NothingFromSec is the t_s from which operations only failed, if that lasted until the end
@@ -165,15 +165,14 @@ type Summary struct {
 	Servers []Server `json:"servers,omitempty"`
 	// Driver holds the client's settings: timeouts, retries, connections and put semantics.
 	Driver map[string]string `json:"driver,omitempty"`
-	// Use is how busy the resources were, the busiest first.
+	// Use lists the utilization of each resource, the busiest first.
 	Use []Use `json:"use,omitempty"`
-	// Device is what the local nodes keep their records on; nil for a target
-	// that the run did not start.
+	// Device is the storage of the nodes, or the device target. It is nil for any other target that
+	// the run did not start.
 	Device *Device `json:"device,omitempty"`
 	// DeviceReadsPerGet is described at the function of that name.
 	DeviceReadsPerGet *float64 `json:"device_reads_per_get,omitempty"`
-	// Stages says where the time of sampled operations went; nil when none was
-	// sampled.
+	// Stages is the latency breakdown of sampled operations; nil if none was sampled.
 	Stages *Stages `json:"stages,omitempty"`
 	// Delivered compares the load that the target received with the workload.
 	Delivered []Delivered `json:"delivered,omitempty"`
@@ -188,38 +187,37 @@ type Summary struct {
 	Files []File `json:"files,omitempty"`
 }
 
-// Conflict counts discarded acknowledged versions of one namespace and cause:
-// "merge", while copies were merged, or "access", when a client asked for the
-// record before that.
+// Conflict counts the discarded acknowledged versions of one namespace and cause. The cause is
+// "merge" if replicas were being reconciled, or "access" if a client requested the record earlier.
 type Conflict struct {
 	Namespace string `json:"namespace"`
 	Cause     string `json:"cause"`
 	Discarded int64  `json:"discarded"`
 }
 
-// Steady is the part of the measured phase in which nothing drifted, by Rule.
-// A run without one has no headline figure (rule R5).
+// Steady is the part of the measured phase that was in a steady state, as Rule defines it. A run
+// without a steady state has no headline result (rule R5).
 type Steady struct {
-	Rule    string  `json:"rule"` // in words, with its numbers
+	Rule    string  `json:"rule"` // the criterion in words, with its thresholds
 	Reached bool    `json:"reached"`
-	FromSec float64 `json:"from_s"` // t_s; what lies before is warm-up by the rule
+	FromSec float64 `json:"from_s"` // a t_s; the rule treats earlier seconds as warm-up
 	ToSec   float64 `json:"to_s"`   // the end, or the first fault
-	Why     string  `json:"why"`    // not reached, or not judged
+	Why     string  `json:"why"`    // why a steady state was not reached or not checked
 	// Response holds the response times of [FromSec, ToSec) alone, per
 	// operation, when reached.
 	Response map[string]Percentiles `json:"response_us,omitempty"`
 }
 
-// Shard is one part of a load that several processes make together.
+// Shard is one part of a load that several processes generate together.
 type Shard struct {
-	ID      string    `json:"id"`    // of the run
+	ID      string    `json:"id"`    // the ID of the shard's run
 	Index   int       `json:"index"` // 0 to Of-1
 	Of      int       `json:"of"`
 	StartAt time.Time `json:"start_at"` // planned start of the measured phase
-	// ClockOffsetMS is this machine's wall clock less the reference's, within
-	// ClockErrorMS. It moves the time axis, never a latency. ClockSource says how
-	// it was found: "target" (quickest of several questions to a node), "kernel"
-	// (the kernel's own estimate against its time source) or "unknown".
+	// ClockOffsetMS is this machine's wall clock minus the reference clock, within ClockErrorMS. It
+	// shifts the time axis, and never changes a latency. ClockSource names the method: "target" (the
+	// fastest of several requests to a node), "controller" (measured by the controller of a fleet),
+	// "kernel" (the kernel's own estimate against its time source) or "unknown".
 	ClockOffsetMS *float64 `json:"clock_offset_ms"`
 	ClockErrorMS  *float64 `json:"clock_error_ms"`
 	ClockSource   string   `json:"clock_source"`
@@ -227,13 +225,12 @@ type Shard struct {
 	ClockReference string `json:"clock_reference,omitempty"`
 }
 
-// Device is the device of local nodes. Times of an emulated device are Dilation
-// times those of the real one, and rates as many times lower: runs of different
-// dilation share no axis and no ranking.
+// Device describes the storage that a run measured. An emulated device's times are multiplied, and
+// its rates divided, by Dilation. Runs with different dilations must not be compared.
 type Device struct {
 	Spec     string  `json:"spec"`  // as given: dram, file:PATH, emulated:PROFILE@DILATION
-	Class    string  `json:"class"` // what lies below, or what an emulated one stands for
-	Why      string  `json:"why"`   // on what ground
+	Class    string  `json:"class"` // the class of the real device, or of the one that is emulated
+	Why      string  `json:"why"`   // the evidence for Class
 	Profile  string  `json:"profile,omitempty"`
 	Dilation float64 `json:"dilation"` // 1: real time
 }
@@ -244,13 +241,13 @@ type Workload struct {
 	SHA256 string `json:"sha256"` // of workload.yaml
 }
 
-// Generator is how the load was made and what the generator says of itself.
+// Generator holds the load generator's settings and its measurements of itself.
 type Generator struct {
 	Lanes        int     `json:"lanes"`
 	Seed         uint64  `json:"seed"`
 	Arrivals     string  `json:"arrivals"`       // poisson, constant or closed
 	InFlightMax  int     `json:"in_flight_max"`  // the limit, over all lanes
-	InFlightPeak int     `json:"in_flight_peak"` // of the highest second, sum of the lanes' peaks
+	InFlightPeak int     `json:"in_flight_peak"` // the sum of the lanes' peaks, in the second in which it was highest
 	Queued       int64   `json:"queued"`         // times that the in-flight limit held arrivals back
 	WarmupSec    float64 `json:"warmup_s"`
 	LoadSec      float64 `json:"load_s"`
@@ -263,19 +260,19 @@ type Generator struct {
 	StealPct            float64 `json:"steal_pct"`   // of all cores, from /proc/stat
 
 	SharedHost bool    `json:"shared_host"` // the target, or a part of it, is on this machine
-	Precise    bool    `json:"precise"`     // lanes spin before an arrival
-	CoresAwake bool    `json:"cores_awake"` // they were kept from sleeping
-	ThinkMS    float64 `json:"think_ms"`    // of closed clients
-	Shed       int64   `json:"shed"`        // offered and never started: failed
+	Precise    bool    `json:"precise"`     // lanes busy-wait before an arrival
+	CoresAwake bool    `json:"cores_awake"` // CPU idle states were disabled
+	ThinkMS    float64 `json:"think_ms"`    // the think time of closed-loop clients
+	Shed       int64   `json:"shed"`        // operations that were due but never started; they count as failed
 	GOMAXPROCS int     `json:"gomaxprocs"`
-	// CouldOpsPerSec is what this generator offered to a null target just before
-	// the run with the same workload and lanes; 0: not tried. CouldOverOffered is
-	// it in units of the offered rate.
+	// CouldOpsPerSec is the generator's maximum rate against a null target, measured just before the
+	// run with the same workload and lanes; 0 if it was not measured. CouldOverOffered is its ratio
+	// to the offered rate.
 	CouldOpsPerSec   float64  `json:"could_ops_per_s"`
 	CouldOverOffered *float64 `json:"could_over_offered"`
-	// InFlightMean is sampled; LittleResidual is its difference from rate times
-	// mean service time, as a share of the greater; nil with too few samples or
-	// less than 1 in flight.
+	// InFlightMean is the sampled mean of the operations in flight. LittleResidual is its difference
+	// from rate times mean service time, relative to the larger of the two. It is nil with too few
+	// samples, or with less than one operation in flight.
 	InFlightMean    float64  `json:"in_flight_mean"`
 	InFlightSamples int64    `json:"in_flight_samples"`
 	LittleResidual  *float64 `json:"little_residual"`
@@ -284,7 +281,7 @@ type Generator struct {
 	GCCPUPct            float64     `json:"gc_cpu_pct"` // of one core
 	GCPauseMaxUS        float64     `json:"gc_pause_max_us"`
 	SchedP99US          float64     `json:"sched_p99_us"`
-	WallStepMS          float64     `json:"wall_step_ms"` // how far the wall clock was set in the run, either way
+	WallStepMS          float64     `json:"wall_step_ms"` // the largest jump of the wall clock, in either direction
 	Lateness            Percentiles `json:"lateness_us"`  // of all operations together
 }
 
@@ -327,8 +324,8 @@ type Operation struct {
 	Lateness Percentiles `json:"lateness_us"`
 }
 
-// Percentiles are latencies in microseconds. A nil one is named in Unsupported
-// (too few samples to bound it) or Infinite (failed operations reach it).
+// Percentiles holds latencies in microseconds. A nil percentile is listed in Unsupported (too few
+// samples to bound it) or in Infinite (it falls among failed operations).
 type Percentiles struct {
 	P50         *float64 `json:"p50"`
 	P90         *float64 `json:"p90"`
@@ -345,8 +342,8 @@ type Percentiles struct {
 	// each supported, finite percentile, from order statistics; an upper end
 	// reached by failed operations is nil. Samples are taken as independent.
 	CI99 map[string][2]*float64 `json:"ci99"`
-	// Boot95 holds 95 % intervals from a block bootstrap over the seconds of the
-	// run, which counts their correlation: quote these. Empty below 10 seconds.
+	// Boot95 holds 95 % intervals from a block bootstrap over the seconds of the run. They account for
+	// correlated samples, so prefer them to CI99. It is empty for runs below 10 seconds.
 	Boot95 map[string][2]*float64 `json:"boot95,omitempty"`
 }
 
@@ -361,21 +358,20 @@ type Fault struct {
 	GapMS   *float64 `json:"gap_ms"`
 	Failed  int64    `json:"failed"`   // in the same window
 	InDoubt int64    `json:"in_doubt"` // in the same window
-	// OneViewMS is fault to the last survivor's commit of the View without
-	// (or, for start and cont, with) the node.
+	// OneViewMS is the time from the fault until the last survivor committed a view without the
+	// node, or with it for start and cont.
 	OneViewMS *float64 `json:"one_view_ms"`
-	// RedundancyRestoredSec is fault to the first moment when no member had a
-	// migration left, in the View that followed it. It is nil if fewer nodes than the replication
-	// factor remained.
+	// RedundancyRestoredSec is the time from the fault until no member had a migration left, in the
+	// view that followed it. It is nil if fewer nodes than the replication factor remained.
 	RedundancyRestoredSec *float64 `json:"redundancy_restored_s"`
 }
 
-// Level is how much a Verdict weighs.
+// Level is the severity of a Verdict.
 type Level string
 
 // Verdict levels.
 const (
-	Fail Level = "fail" // the run's figures must not be used as the target's
+	Fail Level = "fail" // the run's results are invalid, or missed a stated target
 	Warn Level = "warn"
 	Info Level = "info"
 )
@@ -387,7 +383,7 @@ type Verdict struct {
 	Text  string `json:"text"`
 }
 
-// Environment is environment.json: where the run was made.
+// Environment is environment.json: the machine and the build that a run used.
 type Environment struct {
 	Kernel     string            `json:"kernel"`
 	CPUModel   string            `json:"cpu_model"`
@@ -406,7 +402,7 @@ type Environment struct {
 	Flags      map[string]string `json:"flags"` // node keys given with --set
 }
 
-// GeneratorSample is a line of generator.csv. Negative is unknown.
+// GeneratorSample is a line of generator.csv. A negative value is unknown.
 type GeneratorSample struct {
 	TSec         float64
 	CPUPct       float64 // own, of one core
@@ -417,17 +413,17 @@ type GeneratorSample struct {
 	StealPct     float64 // of all cores
 	InFlight     int
 	HeapBytes    int64
-	WallStepMS   float64 // absolute
-	NetBusyPct   float64 // of the speed of the host's busiest interface that tells its own
-	NetDropped   int64   // datagrams of the whole host for which a UDP buffer had no room
+	WallStepMS   float64 // the size of a jump of the wall clock, in either direction
+	NetBusyPct   float64 // the utilization of the host's busiest interface of known speed
+	NetDropped   int64   // datagrams of the whole host that were dropped because a UDP buffer was full
 
-	// What the lanes say of the second.
-	InFlightPeak int     // sum of the lanes' highest
-	Queued, Shed int64   // arrivals held back by the in-flight limit; never started
+	// The workers' counters for this second.
+	InFlightPeak int     // the sum of the workers' peaks
+	Queued, Shed int64   // arrivals that the in-flight limit delayed, and arrivals that never started
 	InFlightSec  float64 // sampled operations in flight, times seconds
-	LookedSec    float64 // seconds of these samples
-	Looks        int64   // their number
-	TargetSec    float64 // that the operations which ended were at the target, added up
+	LookedSec    float64 // the time that those samples cover
+	Looks        int64   // the number of those samples
+	TargetSec    float64 // the total service time of the operations that ended
 }
 
 // SeriesRow is a line of series.csv. Percentiles are microseconds, +Inf where
@@ -444,8 +440,8 @@ type SeriesRow struct {
 	ResponseP50US, ResponseP90US, ResponseP99US, ResponseMaxUS float64
 	ServiceP99US, LatenessP99US                                float64
 
-	// Sampled operations that ended, and those whose stages are known; negative in
-	// old folders.
+	// StagesAsked counts the sampled operations that ended, and StagesAnswered those whose stages
+	// are known. Both are negative in old folders.
 	StagesAsked, StagesAnswered int64
 }
 
@@ -470,10 +466,8 @@ type Event struct {
 	What string // one line of text
 }
 
-// NodeSample is a line of nodes/NODE.csv. The fields after Up mean nothing
-// when Up is false; a negative number is unknown (empty cell).
-// DevicePct is how busy the busiest device was since the sample before, of what
-// its busiest resource can do; negative: unknown, or in memory.
+// NodeSample is a line of nodes/NODE.csv. The fields after Up are meaningless if Up is false. A
+// negative number is unknown, and is written as an empty cell.
 type NodeSample struct {
 	TSec           float64
 	Up             bool
@@ -485,15 +479,15 @@ type NodeSample struct {
 	Copies         int64
 	RSSBytes       int64
 	CPUPct         float64
-	Unavailable    int64 // partitions that the node knows to be unavailable
-	StopWrites     bool  // a namespace of the node refuses writes: it has no room
-	DevicePct      float64
-	DeviceQueued   int64 // write blocks that wait for the node's devices
+	Unavailable    int64   // partitions that the node knows to be unavailable
+	StopWrites     bool    // a namespace of the node is full and rejects writes
+	DevicePct      float64 // the utilization of the busiest device since the last sample; negative in memory
+	DeviceQueued   int64   // write blocks that wait for the node's devices
 	DevicesFailed  int64
-	Evicted        int64 // records removed before their time to make room, since the node started
-	UsedBytes      int64 // of index and records in memory, of records on devices (their index is not counted)
-	// Since the last sample, negative when unknown: the use of the node's link or
-	// receive buffer, and datagrams for which the buffer had no room.
+	Evicted        int64 // records evicted to free space since the node started
+	UsedBytes      int64 // the size of index and records in memory, or of only the records on devices
+	// These cover the time since the last sample: the utilization of the node's link or receive
+	// buffer, and the datagrams dropped because the buffer was full.
 	NetBusyPct float64
 	NetDropped int64
 	// Totals since the node's process started, zero when unknown: its CPU time, and the bytes

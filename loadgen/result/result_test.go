@@ -33,7 +33,8 @@ func TestAFolderReadsBackAsWritten(t *testing.T) {
 		{TSec: 1, Op: "get", Offered: 10, ResponseP50US: math.NaN(), ResponseP90US: math.NaN(), ResponseP99US: math.NaN(),
 			ResponseMaxUS: math.NaN(), ServiceP99US: math.NaN(), LatenessP99US: math.NaN()},
 	}
-	generator := []GeneratorSample{{TSec: 1, CPUPct: 80.5, GCPauseMaxUS: 120, InFlight: 7, HeapBytes: 1 << 20, WallStepMS: -1, NetBusyPct: -1, NetDropped: 2}}
+	generator := []GeneratorSample{{TSec: 1, CPUPct: 80.5, GCPauseMaxUS: 120, InFlight: 7, HeapBytes: 1 << 20,
+		WallStepMS: -1, NetBusyPct: -1, NetDropped: 2}}
 	events := []Event{{-3.25, EventPhase, "", "load"}, {10, EventFault, "node3", "kill, \"hard\""}}
 	nodes := []NodeSample{{TSec: 1, Up: true, ViewKey: "12.node4.3", Members: 4, PartitionsLeft: 7, BytesLeft: 1e6, Masters: 1024,
 		Copies: 2048, RSSBytes: 1 << 20, CPUPct: 12.5, Unavailable: 3, UsedBytes: 5e6, NetBusyPct: 7.5, NetDropped: 4,
@@ -77,7 +78,8 @@ func TestAFolderReadsBackAsWritten(t *testing.T) {
 	if !list[1].From.Equal(began.Add(time.Second)) || !list[1].Hist.Equals(h) {
 		t.Errorf("interval 1 from %v differs from the one written at %v", list[1].From, began.Add(time.Second))
 	}
-	if all, err := r.Histogram("get", Response); err != nil || all.TotalCount() != 3*h.TotalCount() || all.ValueAtPercentile(99) != h.ValueAtPercentile(99) {
+	if all, err := r.Histogram("get", Response); err != nil || all.TotalCount() != 3*h.TotalCount() ||
+		all.ValueAtPercentile(99) != h.ValueAtPercentile(99) {
 		t.Errorf("merged histogram: %d samples, %v", all.TotalCount(), err)
 	}
 	if _, err := r.Intervals("put", Response); !errors.Is(err, os.ErrNotExist) {

@@ -22,14 +22,14 @@ const (
 
 var siteSecondsHeader = []string{"t_s", "site", "ok", "failed", "in_doubt", "worst_us", "slowest_us"}
 
-// Sites is sites.json: where nodes and clients of a run stood, and what that cost.
-// Sites are counted from 1, and each has as many clients.
+// Sites is sites.json: the placement of a run's nodes and clients, and its effect on latency and
+// availability. Sites are numbered from 1, and all have the same number of clients.
 type Sites struct {
 	Format string     `json:"format"`
 	Sites  []SiteList `json:"sites"`
 	Pairs  []SitePair `json:"pairs"`
-	// Latency is that of the operations intended until UntilSec, the first fault or a
-	// second before it.
+	// Latency covers the operations intended before UntilSec, which is the end of the run or shortly
+	// before its first fault.
 	Latency  []SiteLatency `json:"latency"`
 	UntilSec float64       `json:"until_s"`
 	Cuts     []SiteCut     `json:"cuts"`
@@ -41,23 +41,23 @@ type SiteList struct {
 	Nodes []string `json:"nodes"`
 }
 
-// SitePair is the way between two sites, both directions together, or within one, from the
-// warm-up to the end of the measured phase.
+// SitePair describes the traffic between two sites, in both directions together, or within one
+// site. It covers the warm-up and the measured phase.
 type SitePair struct {
 	A         int     `json:"a"`
 	B         int     `json:"b"`
-	LatencyMS float64 `json:"latency_ms"` // each way, as asked for
+	LatencyMS float64 `json:"latency_ms"` // the configured one-way latency
 	Datagrams int64   `json:"datagrams"`
 	Bytes     int64   `json:"bytes"`
-	Dropped   int64   `json:"dropped"` // by the relay, for want of room
-	// What the relay added to the latency; nil: too few datagrams.
+	Dropped   int64   `json:"dropped"` // datagrams that the relay dropped because its queue was full
+	// The delay that the relay added beyond LatencyMS; nil with too few datagrams.
 	AddedP50US *float64 `json:"added_p50_us"`
 	AddedP99US *float64 `json:"added_p99_us"`
 }
 
-// SiteLatency is how long clients at one site waited for nodes at another, or the same.
+// SiteLatency is the response time of the clients at one site for the nodes at one site.
 type SiteLatency struct {
-	Client   int         `json:"client"` // site
+	Client   int         `json:"client"` // the site of the clients
 	Node     int         `json:"node"`   // site of the node that responded: the master, or a replica with --read-from
 	Op       string      `json:"op"`
 	Response Percentiles `json:"response_us"`
@@ -71,8 +71,8 @@ type SiteCut struct {
 	Cost      []SiteCost `json:"cost"` // for the clients of each site
 }
 
-// SiteCost is what became of the operations of one site's clients that were intended in
-// the seconds of the cut. Some of them may have been answered after its end.
+// SiteCost is the outcome of the operations that one site's clients intended during the seconds
+// of a cut. Some of them may have completed after the cut ended.
 type SiteCost struct {
 	Client  int   `json:"client"`
 	OK      int64 `json:"ok"`
@@ -80,22 +80,22 @@ type SiteCost struct {
 	InDoubt int64 `json:"in_doubt"`
 	// WorstMS is the longest wait, a failed operation counting its deadline.
 	WorstMS float64 `json:"worst_ms"`
-	// SlowestMS is the longest wait that ended with an answer.
+	// SlowestMS is the longest wait that ended with a response.
 	SlowestMS float64 `json:"slowest_ms"`
 }
 
-// SiteSecond is a line of sites.csv: what became of the operations that the clients of a
-// site intended in a second.
+// SiteSecond is a line of sites.csv: the outcome of the operations that the clients of one site
+// intended in one second.
 type SiteSecond struct {
 	TSec                int
 	Site                int
 	OK, Failed, InDoubt int64
 	WorstUS             int64 // the longest wait, a failed operation counting its deadline
-	SlowestUS           int64 // the longest that ended with an answer
+	SlowestUS           int64 // the longest wait that ended with a response
 }
 
-// cutEdge is the least part of a second, in seconds, that a cut must last in it for the
-// second to count: a fault planned for a full second comes some milliseconds off.
+// cutEdge is the minimum overlap, in seconds, for a second to count as part of a cut. A fault that
+// is scheduled for a whole second happens some milliseconds off.
 const cutEdge = 0.05
 
 // CostOf adds up what a cut cost the clients of each site.
@@ -119,13 +119,13 @@ func CostOf(seconds []SiteSecond, atSec, healedSec float64) []SiteCost {
 	return list
 }
 
-// Sites writes sites.json, sites.csv and sites.hlog. logs are the histograms of
-// s.Latency, in its order, of the time from from to to.
+// Sites writes sites.json, sites.csv and sites.hlog. logs holds one histogram for each row of
+// s.Latency, covering the interval [from, to).
 func (w *Writer) Sites(s *Sites, seconds []SiteSecond, logs []*hdr.Histogram, from, to time.Time) {
 	w.json(sitesFile, s)
 	for _, x := range seconds {
-		w.line(siteSecondsFile, siteSecondsHeader, strconv.Itoa(x.TSec), strconv.Itoa(x.Site), whole(x.OK), whole(x.Failed), whole(x.InDoubt), whole(x.WorstUS),
-			whole(x.SlowestUS))
+		w.line(siteSecondsFile, siteSecondsHeader, strconv.Itoa(x.TSec), strconv.Itoa(x.Site),
+			whole(x.OK), whole(x.Failed), whole(x.InDoubt), whole(x.WorstUS), whole(x.SlowestUS))
 	}
 	w.histograms(siteLogFile, logs, from, to)
 }
@@ -133,7 +133,7 @@ func (w *Writer) Sites(s *Sites, seconds []SiteSecond, logs []*hdr.Histogram, fr
 // SitesLog is the path of sites.hlog in a run folder.
 func SitesLog(dir string) string { return filepath.Join(dir, siteLogFile) }
 
-// readSites reads sites.json, which a run at one place has not.
+// readSites reads sites.json, which only a run with several sites has.
 func (r *Run) readSites() error {
 	var s Sites
 	err := readJSON(filepath.Join(r.Dir, sitesFile), &s)
@@ -147,8 +147,15 @@ func (r *Run) readSites() error {
 // SiteSeconds reads sites.csv.
 func (r *Run) SiteSeconds() (list []SiteSecond, err error) {
 	err = readCSV(filepath.Join(r.Dir, siteSecondsFile), siteSecondsHeader, func(c *cells) {
-		list = append(list, SiteSecond{TSec: int(c.whole(0)), Site: int(c.whole(0)), OK: c.whole(0), Failed: c.whole(0), InDoubt: c.whole(0), WorstUS: c.whole(0),
-			SlowestUS: c.whole(0)})
+		list = append(list, SiteSecond{
+			TSec:      int(c.whole(0)),
+			Site:      int(c.whole(0)),
+			OK:        c.whole(0),
+			Failed:    c.whole(0),
+			InDoubt:   c.whole(0),
+			WorstUS:   c.whole(0),
+			SlowestUS: c.whole(0),
+		})
 	})
 	return list, err
 }

@@ -12,38 +12,37 @@ import (
 // stagesFile holds one line for each sampled operation.
 const stagesFile = "stages.csv"
 
-// StageNames are the stages of an operation in the order in which they happen,
-// as stages.csv and run.json name them: lateness is the generator's, wait, send
-// and receive are the client's, network lies between the processes, the others
-// are the node's. They do not overlap; what is left of the response time is the
-// generator's own bookkeeping, and between the two requests of a
+// StageNames lists the stages of an operation in order, as stages.csv and run.json name them. The
+// generator measures lateness; the client measures wait, send and receive; network is the time
+// between the processes; the node measures the others. Stages do not overlap. The rest of the
+// response time is the generator's bookkeeping, and the gap between the two requests of a
 // read-modify-write.
 var StageNames = [...]string{"lateness", "wait", "send", "queue", "admission", "storage", "replication", "durable",
 	"forward", "reply", "network", "receive"}
 
-// StageSample is a line of stages.csv: where one operation that was answered
-// spent its response time, in microseconds with three decimals.
+// StageSample is a line of stages.csv: the latency breakdown of one operation that got a response,
+// in microseconds with three decimals.
 type StageSample struct {
 	TSec       float64 // intended start
 	Op         string
-	Node       string // who answered
+	Node       string // the node that responded
 	ResponseUS float64
 	StagesUS   [len(StageNames)]float64
 }
 
-// Stages says where the time of sampled operations went.
+// Stages is the latency breakdown of the sampled operations.
 type Stages struct {
 	Operations map[string]StageSummary `json:"operations"`
 }
 
-// StageSummary is what the samples of one operation say.
+// StageSummary summarizes the samples of one kind of operation.
 type StageSummary struct {
-	Every    int   `json:"every"`    // one operation in so many was asked
+	Every    int   `json:"every"`    // one in Every operations was sampled
 	Asked    int64 `json:"asked"`    // sampled operations that ended
-	Answered int64 `json:"answered"` // of them, those whose node told its stages; others failed, or the node is older
-	Samples  int64 `json:"samples"`  // lines of stages.csv: all answered ones, or an even part of them
-	// Rows are mean stages of operations about as slow as a percentile of the
-	// samples, so that they add up to what those operations took.
+	Answered int64 `json:"answered"` // those whose node reported its stages; the others failed or reached an older node
+	Samples  int64 `json:"samples"`  // the lines of stages.csv: all answered operations, or a uniform subset
+	// Rows holds the mean stages of the operations near a percentile of the response time. The
+	// stages of a row therefore add up to the response time of those operations.
 	Rows []StageRow `json:"rows"`
 	// StagesUS holds each stage's own percentiles: they belong to different
 	// operations, and their sum means nothing.
@@ -54,12 +53,12 @@ type StageSummary struct {
 // response time: ResponseUS is the sum of StagesUS and RestUS.
 type StageRow struct {
 	At         string             `json:"at"`      // p50 or p99
-	Samples    int                `json:"samples"` // neighbours it is the mean of
+	Samples    int                `json:"samples"` // the number of operations in the mean
 	FromUS     float64            `json:"from_us"` // the fastest of them
 	ToUS       float64            `json:"to_us"`   // the slowest
 	ResponseUS float64            `json:"response_us"`
 	StagesUS   map[string]float64 `json:"stages_us"`
-	RestUS     float64            `json:"rest_us"` // what no stage accounts for
+	RestUS     float64            `json:"rest_us"` // the time that no stage accounts for
 }
 
 // StagePercentiles are percentiles of one stage; nil without enough samples.
@@ -68,18 +67,17 @@ type StagePercentiles struct {
 	P99 *float64 `json:"p99"`
 }
 
-// stageBands are the rows: ranks from lo to hi of the samples by response time.
+// stageBands defines the rows. Each covers the samples from quantile lo to hi of the response time.
 var stageBands = [...]struct {
 	at     string
 	lo, hi float64
 }{{"p50", 0.45, 0.55}, {"p99", 0.985, 0.995}}
 
-// stageBandMin is how many operations a row is the mean of at least; 500
-// samples give it for p99.
+// stageBandMin is the minimum number of operations in a row. The p99 row reaches it at 500 samples.
 const stageBandMin = 5
 
-// SummarizeStages sums up the samples of one operation; Every, Asked and
-// Answered are the caller's.
+// SummarizeStages summarizes the samples of one kind of operation. The caller sets Every, Asked
+// and Answered.
 func SummarizeStages(list []StageSample) StageSummary {
 	s := StageSummary{Samples: int64(len(list)), Rows: []StageRow{}, StagesUS: map[string]StagePercentiles{}}
 	list = slices.Clone(list)
@@ -102,9 +100,15 @@ func SummarizeStages(list []StageSample) StageSummary {
 	return s
 }
 
-// stageRow is the mean of neighbours, which are sorted by response time.
+// stageRow returns the mean of band, which is sorted by response time.
 func stageRow(at string, band []StageSample) StageRow {
-	row := StageRow{At: at, Samples: len(band), FromUS: band[0].ResponseUS, ToUS: band[len(band)-1].ResponseUS, StagesUS: map[string]float64{}}
+	row := StageRow{
+		At:       at,
+		Samples:  len(band),
+		FromUS:   band[0].ResponseUS,
+		ToUS:     band[len(band)-1].ResponseUS,
+		StagesUS: map[string]float64{},
+	}
 	var sum [len(StageNames)]float64
 	for i := range band {
 		row.ResponseUS += band[i].ResponseUS / float64(len(band))
@@ -120,7 +124,7 @@ func stageRow(at string, band []StageSample) StageRow {
 	return row
 }
 
-// rankOf is a percentile of sorted values, nil without enough of them.
+// rankOf returns quantile p of sorted values, or nil if there are too few of them.
 func rankOf(sorted []float64, p float64) *float64 {
 	n := len(sorted)
 	if n == 0 || !Supported(p, int64(n)) {

@@ -34,7 +34,8 @@ func TestRowsOfStagesAddUpToTheWhole(t *testing.T) {
 		for _, us := range row.StagesUS {
 			sum += us
 		}
-		if math.Abs(sum-row.ResponseUS) > 1e-6 || math.Abs(row.RestUS-1) > 0.01 || row.FromUS > row.ResponseUS || row.ToUS < row.ResponseUS {
+		if math.Abs(sum-row.ResponseUS) > 1e-6 || math.Abs(row.RestUS-1) > 0.01 || row.FromUS > row.ResponseUS ||
+			row.ToUS < row.ResponseUS {
 			t.Errorf("%s: stages and rest %v of %+v", row.At, sum, row)
 		}
 	}

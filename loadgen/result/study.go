@@ -32,7 +32,7 @@ const (
 	ProfileFile   = "profile.yaml" // the device profile that a qualification measured
 )
 
-// Study is what all documents of studies begin with.
+// Study holds the fields that all study documents share.
 type Study struct {
 	Format   string        `json:"format"`
 	ID       string        `json:"id"`
@@ -42,8 +42,7 @@ type Study struct {
 	Workload Workload      `json:"workload"`
 	Machine  Environment   `json:"environment"`
 	SpentSec float64       `json:"spent_s"`
-	// Interrupted is true when the study was stopped before its end; what it
-	// had found is there.
+	// Interrupted is true if the study was stopped early. The document then holds the results so far.
 	Interrupted bool      `json:"interrupted"`
 	Verdicts    []Verdict `json:"verdicts"`
 }
@@ -71,17 +70,16 @@ type Knee struct {
 	// During is the fault under which the SLO had to hold (kill,
 	// rolling-restart, …), empty for a healthy cluster.
 	During string `json:"during"`
-	// AnswerOpsPerSec is the highest rate that held, in the confirming run if
-	// Confirmed; nil when no rate held. The knee lies between LowOpsPerSec (held)
-	// and HighOpsPerSec (did not); a nil High means that no rate failed, because
-	// the search ended by its limit, its budget or the generator's.
+	// AnswerOpsPerSec is the highest rate that met the SLO, in the confirmation run if Confirmed is
+	// set. It is nil if no rate did. The knee lies between LowOpsPerSec, which passed, and
+	// HighOpsPerSec, which failed. HighOpsPerSec is nil if no rate failed before the search reached
+	// its maximum rate, its time budget or the generator's limit.
 	AnswerOpsPerSec *float64 `json:"answer_ops_per_s"`
 	LowOpsPerSec    *float64 `json:"low_ops_per_s"`
 	HighOpsPerSec   *float64 `json:"high_ops_per_s"`
-	// Confirmed says that a run of ConfirmSec at the answer held the SLO after
-	// the search. Of that run, or the best probe: the response times, the
-	// achieved share of what was offered, and what this generator could have
-	// sent in units of the answer.
+	// Confirmed reports that a run of ConfirmSec at the answer met the SLO after the search.
+	// Response and AchievedOverOffered describe that run, or else the best probe. CouldOverOffered is
+	// the ratio of the generator's maximum rate to the answer.
 	Confirmed           bool        `json:"confirmed"`
 	ConfirmSec          float64     `json:"confirm_s"`
 	Response            Percentiles `json:"response_us"`
@@ -96,7 +94,7 @@ type Knee struct {
 	Replay *Replay `json:"replay,omitempty"`
 }
 
-// Outcome is what a probe says about its rate.
+// Outcome is the result of testing a rate against an SLO.
 type Outcome string
 
 // The outcomes of a probe. A generator-limited one says nothing about the
@@ -110,10 +108,10 @@ const (
 
 // Phases of a knee search.
 const (
-	PhaseProbe   = "probe"   // exponential, up
+	PhaseProbe   = "probe"   // the rate grows exponentially
 	PhaseBisect  = "bisect"  // between the highest that held and the lowest that failed
-	PhaseUp      = "up"      // hysteresis: over the knee …
-	PhaseDown    = "down"    // … and back below it
+	PhaseUp      = "up"      // the hysteresis test: an overload above the knee
+	PhaseDown    = "down"    // the hysteresis test: back below the knee
 	PhaseConfirm = "confirm" // the long run at the answer
 )
 
@@ -133,14 +131,14 @@ type Probe struct {
 	Outcome           Outcome      `json:"outcome"`
 	Early             bool         `json:"early"` // the sequential test ended the run
 	Why               string       `json:"why"`   // one line
-	Use               []Use        `json:"use"`   // of resources, the busiest first
+	Use               []Use        `json:"use"`   // the utilization of each resource, the busiest first
 	Gap               *float64     `json:"gap_ms"`
 	Faults            []Fault      `json:"faults"`
-	Migrating         *Percentiles `json:"migrating_us,omitempty"` // with a fault: of the seconds until redundancy was restored
+	Migrating         *Percentiles `json:"migrating_us,omitempty"` // with a fault, the response times until redundancy was restored
 }
 
-// LimitTest is what a probe's samples say about one term of the SLO: Beyond of
-// Samples operations were slower than the limit, where 1-P of them may be.
+// LimitTest is the test of one limit of the SLO. Beyond of the Samples operations were slower than
+// the limit, which allows a share of 1-P.
 type LimitTest struct {
 	Limit   Limit   `json:"limit"`
 	Samples int64   `json:"samples"`
@@ -148,15 +146,17 @@ type LimitTest struct {
 	Outcome Outcome `json:"outcome"`
 }
 
-// Use is how busy one resource was.
+// Use is the utilization of one resource.
 type Use struct {
-	Resource    string  `json:"resource"`    // node-cpu, device, network (of a node), host-cpu, host-network, host-buffers, generator-cpu, in-flight
+	// Resource is node-cpu, device or network for a node. Otherwise it is host-cpu, host-network,
+	// host-buffers, generator-cpu or in-flight.
+	Resource    string  `json:"resource"`
 	Node        string  `json:"node"`        // empty: the host or the generator
-	Utilisation float64 `json:"utilisation"` // 0 to 1 of what there is
+	Utilisation float64 `json:"utilisation"` // from 0 to 1
 	Text        string  `json:"text"`
 }
 
-// Limiting is the resource that ends the rate at the knee.
+// Limiting is the bottleneck: the resource that limited the throughput.
 type Limiting struct {
 	Resource    string   `json:"resource"` // as in Use, "clients" (of a closed loop, when no resource was busy enough), or "unknown"
 	Node        string   `json:"node"`
@@ -164,19 +164,18 @@ type Limiting struct {
 	Text        string   `json:"text"`
 }
 
-// Hysteresis is the same rates on the way up and, after an overload, down: a
-// cluster that fails at a rate that it held before has not recovered.
+// Hysteresis compares a rate below the knee before and after an overload. A cluster that then
+// fails at a rate that it passed before has not recovered.
 type Hysteresis struct {
 	UpOpsPerSec    float64 `json:"up_ops_per_s"`   // above the knee
 	DownOpsPerSec  float64 `json:"down_ops_per_s"` // below it, after the overload
 	P99BeforeUS    float64 `json:"p99_before_us"`  // at about the down rate, before the overload; 0: not measured
 	P99AfterUS     float64 `json:"p99_after_us"`   // after it; 0: infinite
 	Recovered      bool    `json:"recovered"`
-	RecoverSeconds float64 `json:"recover_s"` // into the down run until the SLO held; 0 when Recovered is false
+	RecoverSeconds float64 `json:"recover_s"` // the time into the down run until the SLO was met; 0 unless Recovered
 }
 
-// Overload is overload.json: what 120 % of a rate for a while leaves behind at
-// 80 %.
+// Overload is overload.json: how a target recovers at 80 % of a rate after a period at 120 %.
 type Overload struct {
 	Study
 	SLO             []Limit  `json:"slo"`
@@ -188,10 +187,10 @@ type Overload struct {
 	AfterSec        float64  `json:"after_s"` // at UnderShare
 	BaselineP99US   *float64 `json:"baseline_p99_us"`
 	OverP99US       *float64 `json:"over_p99_us"`  // nil: infinite or too few
-	ThresholdUS     float64  `json:"threshold_us"` // p99 of a second at or below it counts as recovered
-	StableSec       float64  `json:"stable_s"`     // so long in a row
+	ThresholdUS     float64  `json:"threshold_us"` // a second whose p99 is at most this counts as recovered
+	StableSec       float64  `json:"stable_s"`     // the consecutive seconds that must count as recovered
 	RecoverSec      *float64 `json:"recover_s"`    // from the return to UnderShare; nil: not within AfterSec
-	OverloadReached bool     `json:"overloaded"`   // the overload was one: p99 over the threshold, or not all achieved
+	OverloadReached bool     `json:"overloaded"`   // the overload pushed the p99 over the threshold, or throughput fell short
 	InFlightPeak    int      `json:"in_flight_peak"`
 	Dir             string   `json:"dir"` // the run folder
 }
@@ -202,7 +201,7 @@ type Axis struct {
 	Values []string `json:"values"`
 }
 
-// CellState is how far a cell of a matrix is.
+// CellState is the progress of a cell of a matrix.
 type CellState string
 
 // States of a cell.
@@ -210,7 +209,7 @@ const (
 	CellPending CellState = "pending"
 	CellDone    CellState = "done"
 	CellFailed  CellState = "failed"
-	CellSkipped CellState = "skipped" // cannot be: more copies than nodes
+	CellSkipped CellState = "skipped" // the combination is impossible: more replicas than nodes
 )
 
 // Matrix is matrix.json: the product of its axes, one run or knee each.
@@ -240,8 +239,8 @@ type Cell struct {
 	NodeCPUPct        *float64          `json:"node_cpu_pct"`             // all nodes together, of one core
 	NodeRSSBytes      int64             `json:"node_rss_bytes"`
 	Limiting          string            `json:"limiting"`
-	LimitingText      string            `json:"limiting_text,omitempty"` // how busy it was; of an unknown one, how busy the busiest was
-	Verdict           string            `json:"verdict"`                 // the gravest one
+	LimitingText      string            `json:"limiting_text,omitempty"` // the bottleneck's utilization, or the highest one if it is unknown
+	Verdict           string            `json:"verdict"`                 // the most severe verdict
 	// Device is the nodes' storage; nil before the cell has run. The rates and times above
 	// are as measured, so they are dilated if the device is.
 	Device *Device `json:"device,omitempty"`
@@ -250,8 +249,7 @@ type Cell struct {
 	DeviceReadsPerGet *float64     `json:"device_reads_per_get,omitempty"`
 }
 
-// Dilated is by how much the time of the cell's devices is stretched; 1 is
-// real time.
+// Dilated returns the time dilation of the cell's devices; 1 is real time.
 func (c *Cell) Dilated() float64 {
 	if c.Device == nil || c.Device.Dilation < 1 {
 		return 1
@@ -259,19 +257,19 @@ func (c *Cell) Dilated() float64 {
 	return c.Device.Dilation
 }
 
-// Calibration is calibrate.json: what this generator on this machine can do.
+// Calibration is calibrate.json: the limits of this generator on this machine.
 type Calibration struct {
 	Study
-	ClockNS       float64 `json:"clock_ns"`  // of one reading
+	ClockNS       float64 `json:"clock_ns"`  // the cost of reading the clock once
 	NSPerOp       float64 `json:"ns_per_op"` // CPU time of one operation into a null target
 	AllocsPerOp   float64 `json:"allocs_per_op"`
-	NullOpsPerSec float64 `json:"null_ops_per_s"` // open loop into a null target, all arrivals kept
+	NullOpsPerSec float64 `json:"null_ops_per_s"` // the open-loop rate against a null target, with no arrival shed
 	Lanes         int     `json:"lanes"`
-	CoresAwake    bool    `json:"cores_awake"` // they were kept from sleeping while the rows were measured
+	CoresAwake    bool    `json:"cores_awake"` // CPU idle states were disabled while the rows were measured
 	Rows          []Pace  `json:"rows"`
 }
 
-// Pace is how late the generator was at one rate into a null target.
+// Pace is the generator's scheduling lag at one rate against a null target.
 type Pace struct {
 	Waiter            string      `json:"waiter"` // timer or precise
 	RateOpsPerSec     float64     `json:"rate_ops_per_s"`
@@ -280,8 +278,8 @@ type Pace struct {
 	CPUPct            float64     `json:"cpu_pct"` // of one core
 }
 
-// WriteStudy writes the document v of a study into dir as name, replacing an
-// earlier one in one step. It may be called as often as something is known.
+// WriteStudy writes the study document v to the file name in dir. It replaces an earlier version
+// atomically, so it may be called after each step of the study.
 func WriteStudy(dir, name string, v any) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("study folder: %w", err)
@@ -308,15 +306,15 @@ func ReadStudy(dir, name, format string, v any) error {
 	return readJSON(path, v)
 }
 
-// writeJSON writes v to a new file and renames it over the old one, so that a
-// reader or a full disk never leaves half a file.
+// writeJSON writes v to a temporary file and renames that to path. A reader therefore never sees
+// a partial file, even if the disk is full.
 func writeJSON(path string, v any) error {
 	text, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
 		return fmt.Errorf("encode %s: %w", filepath.Base(path), err)
 	}
 	if err := os.WriteFile(path+".tmp", append(text, '\n'), 0o644); err != nil {
-		_ = os.Remove(path + ".tmp") // the first error is the one to tell
+		_ = os.Remove(path + ".tmp") // the write's error is the one to report
 		return err
 	}
 	return os.Rename(path+".tmp", path)

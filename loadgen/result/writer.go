@@ -23,8 +23,8 @@ const (
 	eventsFile      = "events.csv"
 	generatorFile   = "generator.csv"
 	nodesDir        = "nodes"
-	// reserveFile holds the place of run.json while the run goes on, so that the
-	// figures are kept even when the logs have filled the disk.
+	// reserveFile reserves disk space for run.json during the run, so that the summary can be
+	// written even if the logs have filled the disk.
 	reserveFile = ".reserve"
 	reserveSize = 128 << 10
 )
@@ -50,9 +50,9 @@ const (
 	seriesColumns    = 13
 )
 
-// Writer writes a run folder while the run is going on. It belongs to one
-// goroutine. The first error sticks: later calls do what they still can, so
-// that whatever was measured is kept, and Close returns it.
+// Writer writes a run folder during the run. It is not safe for concurrent use. After an error,
+// later calls still write as much as they can, so that the measurements are kept. Close returns the
+// first error.
 type Writer struct {
 	dir     string
 	series  *csvFile
@@ -60,9 +60,9 @@ type Writer struct {
 	nodes   map[string]*csvFile
 	devices map[string]*csvFile
 	hlogs   map[string]*hlogFile
-	// generator is made with its first line.
+	// generator is created with its first line.
 	generator *csvFile
-	more      map[string]*csvFile // those of raw.go, by name
+	more      map[string]*csvFile // the other CSV files, by name; see line
 	err       error
 }
 
@@ -72,8 +72,8 @@ type hlogFile struct {
 	log *hdr.HistogramLogWriter
 }
 
-// Create makes the folder, or takes over one that is empty or holds an earlier
-// run, whose files are removed. Any other folder is refused.
+// Create creates a run folder. It reuses a directory that is empty or holds an earlier run, whose
+// files it removes. It rejects any other directory.
 func Create(dir string) (*Writer, error) {
 	if err := clear(dir); err != nil {
 		return nil, err
@@ -110,8 +110,11 @@ func clear(dir string) error {
 	used, _ := filepath.Glob(filepath.Join(dir, devicesDir, "*.csv"))
 	shards, _ := filepath.Glob(filepath.Join(dir, shardsDir, "*.json"))
 	old = append(append(append(old, samples...), used...), shards...)
-	for _, f := range []string{runFile, workloadFile, environmentFile, seriesFile, eventsFile, generatorFile, stagesFile, auditFile, historyFile, waitsFile,
-		metersFile, timelineFile, reserveFile, linksFile, markersFile, sitesFile, siteSecondsFile, HostsFile, hostSamplesFile} {
+	for _, f := range []string{
+		runFile, workloadFile, environmentFile, seriesFile, eventsFile, generatorFile, stagesFile,
+		auditFile, historyFile, waitsFile, metersFile, timelineFile, reserveFile,
+		linksFile, markersFile, sitesFile, siteSecondsFile, HostsFile, hostSamplesFile,
+	} {
 		old = append(old, filepath.Join(dir, f))
 	}
 	for _, f := range old {
@@ -142,8 +145,8 @@ func (w *Writer) Workload(text []byte) {
 // Environment writes environment.json.
 func (w *Writer) Environment(e *Environment) { w.json(environmentFile, e) }
 
-// Summary writes run.json and fills its list of the raw files, which must all
-// be written. It may be called again; the last call stands.
+// Summary sets s.Files and writes run.json. All raw files must have been written. A later call
+// replaces the file.
 func (w *Writer) Summary(s *Summary) {
 	w.Flush()
 	var err error
@@ -172,7 +175,7 @@ func (w *Writer) Generator(s GeneratorSample) {
 		nanos(s.InFlightSec), nanos(s.LookedSec), whole(s.Looks), nanos(s.TargetSec)))
 }
 
-// Status writes the last status answer (headroom-status/1) of the named node.
+// Status writes the last status document (headroom-status/1) of the named node.
 func (w *Writer) Status(node string, text []byte) {
 	w.keep(os.WriteFile(filepath.Join(w.dir, nodesDir, filepath.Base(node)+".json"), text, 0o644))
 }
@@ -182,7 +185,7 @@ func (w *Writer) Log(node string, text []byte) {
 	w.keep(os.WriteFile(filepath.Join(w.dir, nodesDir, filepath.Base(node)+".log"), text, 0o644))
 }
 
-// known prints a figure that is negative or NaN when unknown.
+// known formats v with one decimal. It returns "" if v is negative or NaN, which means unknown.
 func known(v float64) string {
 	if math.IsNaN(v) || v < 0 {
 		return ""
@@ -226,13 +229,15 @@ func (w *Writer) Node(node string, s NodeSample) {
 	if s.CPUBusyPct != nil {
 		busy = known(*s.CPUBusyPct)
 	}
-	w.keep(f.line(seconds(s.TSec), "1", s.ViewKey, knownCount(int64(s.Members)), knownCount(s.PartitionsLeft), knownCount(s.BytesLeft),
-		knownCount(s.Masters), knownCount(s.Copies), knownCount(s.RSSBytes), known(s.CPUPct), knownCount(s.Unavailable), knownCount(s.UsedBytes),
-		known(s.NetBusyPct), knownCount(s.NetDropped), stopped, known(s.DevicePct), knownCount(s.DeviceQueued), knownCount(s.DevicesFailed),
-		knownCount(s.Evicted), seconds(s.CPUSec), whole(s.NetSentBytes), whole(s.NetReceivedBytes), busy))
+	w.keep(f.line(seconds(s.TSec), "1", s.ViewKey, knownCount(int64(s.Members)),
+		knownCount(s.PartitionsLeft), knownCount(s.BytesLeft), knownCount(s.Masters), knownCount(s.Copies),
+		knownCount(s.RSSBytes), known(s.CPUPct), knownCount(s.Unavailable), knownCount(s.UsedBytes),
+		known(s.NetBusyPct), knownCount(s.NetDropped), stopped,
+		known(s.DevicePct), knownCount(s.DeviceQueued), knownCount(s.DevicesFailed), knownCount(s.Evicted),
+		seconds(s.CPUSec), whole(s.NetSentBytes), whole(s.NetReceivedBytes), busy))
 }
 
-// knownCount prints a count that is negative when unknown.
+// knownCount formats a count. It returns "" if the count is negative, which means unknown.
 func knownCount(n int64) string {
 	if n < 0 {
 		return ""
@@ -240,8 +245,8 @@ func knownCount(n int64) string {
 	return whole(n)
 }
 
-// Interval appends the histogram of [from, to) to the log of op and kind. The
-// histogram stays the caller's; its time stamps are set.
+// Interval appends the histogram of [from, to) to the log of op and kind. It sets the timestamps of
+// h, and does not retain h.
 func (w *Writer) Interval(op string, kind Kind, h *hdr.Histogram, from, to time.Time) {
 	name := op + "-" + string(kind) + ".hlog"
 	l := w.hlogs[name]
@@ -290,8 +295,7 @@ func (w *Writer) Flush() {
 	}
 }
 
-// Close flushes and closes the files and returns the first error of the
-// Writer's life.
+// Close flushes and closes the files, and returns the Writer's first error.
 func (w *Writer) Close() error {
 	w.Flush()
 	for _, f := range w.nodes {
@@ -319,7 +323,7 @@ func (w *Writer) Close() error {
 
 func whole(n int64) string { return strconv.FormatInt(n, 10) }
 
-// nanos prints seconds to the nanosecond.
+// nanos formats seconds with nanosecond resolution.
 func nanos(sec float64) string { return strconv.FormatFloat(sec, 'f', 9, 64) }
 
 func seconds(t float64) string { return strconv.FormatFloat(t, 'f', 3, 64) }
