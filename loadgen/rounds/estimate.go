@@ -27,13 +27,14 @@ func estimate(values []float64) result.Estimate {
 	return result.Estimate{Value: math.Exp(mean), Low: math.Exp(mean - margin), High: math.Exp(mean + margin), Rounds: len(values)}
 }
 
-// usable returns the samples of one step on which its results rest. These are the samples that the
-// test rig did not limit. If there are too few, they are all samples, and limitedBy is the most
+// usable returns the samples of one step that count towards its results: those that the test rig
+// did not limit. If there are too few of them, it returns all samples, and limitedBy is the most
 // frequent cause.
 func usable(samples []Sample) (list []Sample, limitedBy result.Interference) {
 	count := map[result.Interference]int{}
 	for _, s := range samples {
-		if count[s.LimitedBy]++; s.LimitedBy == "" {
+		count[s.LimitedBy]++
+		if s.LimitedBy == "" {
 			list = append(list, s)
 		} else if limitedBy == "" || count[s.LimitedBy] > count[limitedBy] {
 			limitedBy = s.LimitedBy
@@ -54,7 +55,7 @@ func (c *Series) loads() (list []float64) {
 	return slices.Compact(list)
 }
 
-// UsableRuns returns the run folders on which the results rest.
+// UsableRuns returns the run folders of the samples that count towards the results.
 func (c *Series) UsableRuns() (dirs []string) {
 	for _, load := range c.loads() {
 		samples, _ := usable(c.at(load))
@@ -95,10 +96,17 @@ func (c *Series) point(load float64) point {
 		e.LimitedBy = by
 		return &e
 	}
-	p := point{load: load, limitedBy: by, last: samples[len(samples)-1],
-		ops: of(func(s *Sample) *float64 { return new(s.OpsPerSec / float64(c.Cores)) }), cpu: of(func(s *Sample) *float64 { return &s.CPUUS }),
-		p50: of(func(s *Sample) *float64 { return s.P50US }), p99: of(func(s *Sample) *float64 { return s.P99US }),
-		readP99: of(func(s *Sample) *float64 { return s.ReadP99US }), writeP99: of(func(s *Sample) *float64 { return s.WriteP99US })}
+	p := point{
+		load:      load,
+		limitedBy: by,
+		last:      samples[len(samples)-1],
+		ops:       of(func(s *Sample) *float64 { return new(s.OpsPerSec / float64(c.Cores)) }),
+		cpu:       of(func(s *Sample) *float64 { return &s.CPUUS }),
+		p50:       of(func(s *Sample) *float64 { return s.P50US }),
+		p99:       of(func(s *Sample) *float64 { return s.P99US }),
+		readP99:   of(func(s *Sample) *float64 { return s.ReadP99US }),
+		writeP99:  of(func(s *Sample) *float64 { return s.WriteP99US }),
+	}
 	if p.cpu.Value == 0 {
 		p.cpu = nil
 	}
@@ -121,7 +129,13 @@ func combine(a, b *result.Estimate, f func(a, b float64) float64) *result.Estima
 	if a == nil || b == nil {
 		return nil
 	}
-	e := &result.Estimate{Value: f(a.Value, b.Value), Low: f(a.Low, b.Low), High: f(a.High, b.High), Rounds: min(a.Rounds, b.Rounds), LimitedBy: a.LimitedBy}
+	e := &result.Estimate{
+		Value:     f(a.Value, b.Value),
+		Low:       f(a.Low, b.Low),
+		High:      f(a.High, b.High),
+		Rounds:    min(a.Rounds, b.Rounds),
+		LimitedBy: a.LimitedBy,
+	}
 	if e.LimitedBy == "" {
 		e.LimitedBy = b.LimitedBy
 	}

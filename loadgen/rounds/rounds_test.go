@@ -175,11 +175,13 @@ func TestNoDeviceIsFasterThanMemory(t *testing.T) {
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		random := func(dilation float64) device {
-			return device{name: "d", top: 100 * math.Pow(5000, rng.Float64()), idleUS: 10 * math.Pow(500, rng.Float64()), cpu: 20 + 40*rng.Float64(), dilation: dilation}
+			return device{name: "d", top: 100 * math.Pow(5000, rng.Float64()),
+				idleUS: 10 * math.Pow(500, rng.Float64()), cpu: 20 + 40*rng.Float64(), dilation: dilation}
 		}
-		m := &machine{devices: []device{memory, random(1), random(20)}, noise: 0.4 * rng.Float64(), limit: func(string, Step) result.Interference {
-			return []result.Interference{"", result.BySteal}[rng.IntN(12)/11]
-		}}
+		m := &machine{devices: []device{memory, random(1), random(20)}, noise: 0.4 * rng.Float64(),
+			limit: func(string, Step) result.Interference {
+				return []result.Interference{"", result.BySteal}[rng.IntN(12)/11]
+			}}
 		_, curves := m.run(t, Config{Budget: time.Minute}, seed)
 		mem := curves[0].Summary
 		for _, c := range curves[1:] {

@@ -24,7 +24,7 @@ type Series struct {
 	Device *result.Device `json:"device"`
 	Memory bool           `json:"memory"` // the records are in memory
 	Nodes  int            `json:"nodes"`
-	Cores  int            `json:"node_cores"` // of all nodes together
+	Cores  int            `json:"node_cores"` // the cores of all nodes together
 	// StatedLoad is the load at which latency is quoted, in operations per second and node core.
 	StatedLoad float64  `json:"stated_load"`
 	Samples    []Sample `json:"samples"`
@@ -95,7 +95,7 @@ const (
 	// deviceShare is roughly the throughput of a node's device path as a share of that in memory.
 	// It only chooses the loads for a time-dilated device.
 	deviceShare = 0.6
-	// lighter divides the stated load of a configuration that misses the limits at that load.
+	// lighter is the divisor for an extra, lighter load if a configuration misses the limits at its stated load.
 	lighter = 5
 )
 

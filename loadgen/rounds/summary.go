@@ -130,10 +130,20 @@ func (c *Series) curve(list points, limits Limits) result.Curve {
 	out := result.Curve{Name: c.Name, Device: c.Device, Nodes: c.Nodes, Cores: c.Cores,
 		Summary: &result.CurveSummary{OpsPerSecPerCore: *list[0].ops, CPUUS: list[0].cpu, LoadPerCore: c.StatedLoad}}
 	for _, p := range list {
-		at := result.CurvePoint{Dir: p.last.Dir, OpsPerSec: p.load * float64(c.Cores), P50US: valueOf(p.p50), P99US: valueOf(p.p99), P50: p.p50, P99: p.p99,
-			Holds: limits.hold(valueOf(p.readP99), valueOf(p.writeP99)), DeviceReadsPerGet: p.last.DeviceReadsPerGet, LimitedBy: p.limitedBy}
+		at := result.CurvePoint{
+			Dir:               p.last.Dir,
+			OpsPerSec:         p.load * float64(c.Cores),
+			P50US:             valueOf(p.p50),
+			P99US:             valueOf(p.p99),
+			P50:               p.p50,
+			P99:               p.p99,
+			Holds:             limits.hold(valueOf(p.readP99), valueOf(p.writeP99)),
+			DeviceReadsPerGet: p.last.DeviceReadsPerGet,
+			LimitedBy:         p.limitedBy,
+		}
 		if p.load == 0 { // a closed loop cannot show that it met a latency limit
-			at.Closed, at.OpsPerSec, at.Holds, at.LimitedBy = true, p.ops.Value*float64(c.Cores), limits == Limits{}, p.ops.LimitedBy
+			at.Closed, at.Holds = true, limits == Limits{}
+			at.OpsPerSec, at.LimitedBy = p.ops.Value*float64(c.Cores), p.ops.LimitedBy
 		} else if p.p99 != nil {
 			at.LimitedBy = p.p99.LimitedBy
 		}

@@ -17,23 +17,22 @@ import (
 	"headroom/workloads/units"
 )
 
-// calibrateRates are the rates of which the lateness is measured, up to what
-// the generator could send.
+// calibrateRates are the rates at which the scheduling lag is measured. Those beyond the
+// generator's maximum rate are skipped.
 var calibrateRates = []units.Rate{1_000, 10_000, 100_000, 200_000, 500_000, 1_000_000, 2_000_000}
 
 const (
-	// A row has a few tenths of a second of warm-up: page faults and the
-	// frequency of the CPU.
+	// calibrateWarmup precedes each rate, so that page faults and CPU frequency changes are over.
 	calibrateWarmup = 300 * time.Millisecond
-	// couldProof is how long what could be sent is measured.
+	// couldProof is how long the generator's maximum rate is measured.
 	couldProof = time.Second
-	// ownTimer is the lateness p99 that a timer is expected to keep at 200k/s.
+	// ownTimer is the p99 scheduling lag, in microseconds, that timers should achieve at 200k/s.
 	ownTimer = 200.0
 )
 
-// CalibrateGenerator measures the throughput and scheduling lag of this generator against
-// a null target. Of o it uses Workload, Lanes, Precise, Duration (of each rate), Command
-// and Dir; with an empty Dir it writes no file.
+// CalibrateGenerator measures the throughput and scheduling lag of this generator against a null
+// target. It uses only o's Workload, Lanes, Precise, Duration (for each rate), Command and Dir.
+// With an empty Dir it writes no file.
 func CalibrateGenerator(ctx context.Context, o *experiment.Spec, obs experiment.Observer) (*result.Calibration, error) {
 	o.Address = address.New("null")
 	began := time.Now()
@@ -56,8 +55,10 @@ func CalibrateGenerator(ctx context.Context, o *experiment.Spec, obs experiment.
 				doc.Interrupted = ctx.Err() != nil
 				return nil, errors.Join(err, writeCalibration(o, &doc))
 			}
-			doc.Rows, doc.CoresAwake = append(doc.Rows, *row), awake
-			obs.Logf("%-7s %9v  lateness p50 %s  p99 %s  %3.0f %% of a core", row.Waiter, rate, microsOf(row.Lateness.P50), microsOf(row.Lateness.P99), row.CPUPct)
+			doc.Rows = append(doc.Rows, *row)
+			doc.CoresAwake = awake
+			obs.Logf("%-7s %9v  lateness p50 %s  p99 %s  %3.0f %% of a core",
+				row.Waiter, rate, microsOf(row.Lateness.P50), microsOf(row.Lateness.P99), row.CPUPct)
 		}
 	}
 	doc.SpentSec = time.Since(began).Seconds()
@@ -72,7 +73,8 @@ func writeCalibration(o *experiment.Spec, doc *result.Calibration) error {
 	return result.WriteStudy(o.Dir, result.CalibrateFile, doc)
 }
 
-// costs measures one operation without any I/O, and the clock.
+// costs measures the cost of reading the clock, the cost of one operation without any I/O, and the
+// generator's maximum rate.
 func costs(cfg drive.Config, doc *result.Calibration) error {
 	const readings = 100_000
 	clock := pace.NewClock()
@@ -90,7 +92,7 @@ func costs(cfg drive.Config, doc *result.Calibration) error {
 	}
 	runtime.ReadMemStats(&after)
 	doc.NSPerOp = float64(alone.PerOp)
-	// What the lane itself needs is allocated once and vanishes in the millions.
+	// The worker's own allocations happen once, and round to zero over millions of operations.
 	doc.AllocsPerOp = math.Round(1000*float64(after.Mallocs-before.Mallocs)/(float64(alone.Rate)*couldProof.Seconds())) / 1000
 	all, err := drive.Could(cfg, couldProof)
 	doc.NullOpsPerSec = math.Round(float64(all.Rate))
@@ -101,10 +103,12 @@ func costs(cfg drive.Config, doc *result.Calibration) error {
 	return err
 }
 
-// paceAt measures the lateness at one rate, and says whether the cores were
-// kept awake.
-func paceAt(ctx context.Context, cfg drive.Config, rate units.Rate, precise bool, length time.Duration) (row *result.Pace, awake bool, err error) {
-	cfg.Profile, cfg.Precise, cfg.Warmup, cfg.Duration = pace.Steady(rate), precise, calibrateWarmup, length
+// paceAt measures the scheduling lag at one rate. awake reports whether CPU idle states were disabled.
+func paceAt(
+	ctx context.Context, cfg drive.Config, rate units.Rate, precise bool, length time.Duration,
+) (row *result.Pace, awake bool, err error) {
+	cfg.Profile, cfg.Precise = pace.Steady(rate), precise
+	cfg.Warmup, cfg.Duration = calibrateWarmup, length
 	d, err := drive.New(cfg)
 	if err != nil {
 		return nil, false, err
@@ -133,8 +137,9 @@ func calibrationVerdicts(doc *result.Calibration) []result.Verdict {
 	}
 	for _, r := range doc.Rows {
 		if p := r.Lateness.P99; r.Waiter == "timer" && r.RateOpsPerSec == 200_000 && p != nil && *p > ownTimer {
-			list = append(list, result.Verdict{Rule: result.RuleInterference, Level: result.Warn, Text: fmt.Sprintf("scheduling lag p99 %s at 200k/s with timers; a quiet machine "+
-				"without CPU idle states stays within %.0f us: %s", units.Micros(*p), ownTimer, why)})
+			list = append(list, result.Verdict{Rule: result.RuleInterference, Level: result.Warn,
+				Text: fmt.Sprintf("scheduling lag p99 %s at 200k/s with timers; a quiet machine "+
+					"without CPU idle states stays within %.0f us: %s", units.Micros(*p), ownTimer, why)})
 		}
 	}
 	return list

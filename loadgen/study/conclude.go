@@ -9,12 +9,12 @@ import (
 	"headroom/workloads/units"
 )
 
-// conclude writes into the document what the probes so far say.
+// conclude updates the document from the probes so far.
 func (n *knee) conclude() {
 	d := &n.doc
 	d.Verdicts = []result.Verdict{}
 	d.AnswerOpsPerSec, d.LowOpsPerSec, d.HighOpsPerSec = nil, nil, nil
-	d.Response, d.AchievedOverOffered, d.CouldOverOffered = result.Percentiles{}, nil, nil // an earlier answer's
+	d.Response, d.AchievedOverOffered, d.CouldOverOffered = result.Percentiles{}, nil, nil // clear the values of an earlier answer
 	if n.search == nil {
 		return
 	}
@@ -53,19 +53,19 @@ func (n *knee) conclude() {
 // probeAt returns the last probe that passed at a rate.
 func (n *knee) probeAt(rate float64) *result.Probe {
 	for i := len(n.doc.Probes) - 1; i >= 0; i-- {
-		if p := &n.doc.Probes[i]; p.RateOpsPerSec-rate < 1 && rate-p.RateOpsPerSec < 1 && p.Phase != result.PhaseDown && p.Outcome == result.Holds {
+		p := &n.doc.Probes[i]
+		if p.RateOpsPerSec-rate < 1 && rate-p.RateOpsPerSec < 1 && p.Phase != result.PhaseDown && p.Outcome == result.Holds {
 			return p
 		}
 	}
 	return nil
 }
 
-// limiting names the busiest resource of the lowest rate that failed.
+// limiting returns the bottleneck at the lowest rate that failed, or at the answer if none failed.
 func (n *knee) limiting() result.Limiting {
-	last := result.GeneratorLimited
 	if len(n.doc.Probes) > 0 && n.search.Ceiling() && n.over == nil {
 		for _, p := range n.doc.Probes {
-			if p.Outcome == last {
+			if p.Outcome == result.GeneratorLimited {
 				return result.Limiting{Resource: "generator", Text: "the generator ended the search, not the target: " + p.Why}
 			}
 		}
@@ -102,11 +102,13 @@ func (n *knee) judge() {
 	}
 	a := d.Audit
 	if a.Anomalies() > 0 {
-		add(result.RuleAudit, result.Fail, "INVALID: %d lost writes, %d stale reads, %d corrupt values, %d false not-founds", a.Lost, a.StaleReads, a.Corrupt, a.FalseNotFound)
+		add(result.RuleAudit, result.Fail, "INVALID: %d lost writes, %d stale reads, %d corrupt values, %d false not-founds",
+			a.Lost, a.StaleReads, a.Corrupt, a.FalseNotFound)
 	} else if !a.LossChecked() {
 		add(result.RuleAudit, result.Info, "lost writes were not looked for: no key was read back")
 	} else if a.KeysWritten > 0 {
-		add(result.RuleAudit, result.Info, "%d acknowledged writes, none lost; no stale read, no corrupt value, no false not-found (%d of %d written keys were read back)",
+		add(result.RuleAudit, result.Info,
+			"%d acknowledged writes, none lost; no stale read, no corrupt value, no false not-found (%d of %d written keys were read back)",
 			a.AcknowledgedWrites, a.ReadBack, a.KeysWritten)
 	}
 	if a.NotChecked != "" {
@@ -129,10 +131,12 @@ func (n *knee) judge() {
 		add(result.RuleBudget, result.Warn, "the budget of %v did not allow all that was left to do", n.k.Budget)
 	}
 	if h := d.Hysteresis; h != nil && h.DownOpsPerSec > 0 && !h.Recovered {
-		add(result.RuleMetastable, result.Warn, "after an overload of %v the SLO does not hold at %v, where it held before", units.Rate(h.UpOpsPerSec), units.Rate(h.DownOpsPerSec))
+		add(result.RuleMetastable, result.Warn, "after an overload of %v the SLO does not hold at %v, where it held before",
+			units.Rate(h.UpOpsPerSec), units.Rate(h.DownOpsPerSec))
 	}
 	if n.Spec.LocalNodes() > 0 {
-		add(result.RuleInterference, result.Warn, "the generator shares this host with %s: separate machines would perform at least as well", drive.Nodes(n.Spec.Nodes))
+		add(result.RuleInterference, result.Warn, "the generator shares this host with %s: separate machines would perform at least as well",
+			drive.Nodes(n.Spec.Nodes))
 	}
 	if d.AnswerOpsPerSec != nil {
 		add(result.RuleSameRun, result.Info, "the rate and its latencies come from the same run")
@@ -142,7 +146,7 @@ func (n *knee) judge() {
 	}
 }
 
-// answerVerdicts says how well the probes support the answer.
+// answerVerdicts returns the verdicts on how well the probes support the answer.
 func (n *knee) answerVerdicts() (list []result.Verdict) {
 	d := &n.doc
 	add := func(rule result.Rule, level result.Level, format string, args ...any) {

@@ -37,8 +37,8 @@ type CurveSpec struct {
 }
 
 const (
-	// stepSamples is the number of operations for which a step on a slow device is
-	// lengthened, to at most maxStretch times its duration.
+	// A step on a slow device is lengthened until it has stepSamples operations, but to at most
+	// maxStretch times its duration.
 	stepSamples = 500
 	maxStretch  = 2
 	// minStepRate keeps a step on a slow or time-dilated device from having no operations.
@@ -52,7 +52,7 @@ type curves struct {
 	sessions   []*experiment.Session // nil while a contender's nodes are down
 	obs        experiment.Observer
 	runs       uint64
-	starved    bool // a step has been disturbed
+	starved    bool // other processes or steal time have disturbed a step
 }
 
 // Curves measures the maximum throughput of each contender, and its latency in open loops below
@@ -62,7 +62,13 @@ func Curves(ctx context.Context, contenders []Contender, spec *CurveSpec, obs ex
 	defer c.closeAll()
 	var series []rounds.Series
 	for _, k := range contenders {
-		series = append(series, rounds.Series{Name: k.Name, Device: &k.Spec.Storage.Device, Memory: k.Spec.Storage.Prefix == nil, Nodes: k.Spec.Nodes, Cores: k.Cores})
+		series = append(series, rounds.Series{
+			Name:   k.Name,
+			Device: &k.Spec.Storage.Device,
+			Memory: k.Spec.Storage.Prefix == nil,
+			Nodes:  k.Spec.Nodes,
+			Cores:  k.Cores,
+		})
 	}
 	return series, rounds.Run(spec.Config, series, func(i int, step rounds.Step) (rounds.Sample, error) {
 		if spec.OnStep != nil {
@@ -113,7 +119,8 @@ func (c *curves) measure(ctx context.Context, i int, step rounds.Step) (rounds.S
 		rate := max(step.Load*float64(c.contenders[i].Cores)/max(o.Storage.Dilation, 1), minStepRate)
 		length := time.Duration(math.Ceil(stepSamples/rate)) * time.Second
 		s.Driver.SetProfile(pace.Steady(units.Rate(rate)))
-		if length = min(max(length, c.spec.OpenLoop), maxStretch*c.spec.OpenLoop); step.Load <= rounds.StatedLoad && o.Storage.Dilation <= 1 {
+		length = min(max(length, c.spec.OpenLoop), maxStretch*c.spec.OpenLoop)
+		if step.Load <= rounds.StatedLoad && o.Storage.Dilation <= 1 {
 			length = max(length, c.spec.LightLoop)
 		}
 		s.Driver.SetPhases(o.Warmup, length, nil)
@@ -134,7 +141,8 @@ func (c *curves) measure(ctx context.Context, i int, step rounds.Step) (rounds.S
 	}
 	s.DrainDevices(ctx) // queued writes would compete with the next step
 	sample := sampleOf(&t.Summary)
-	sample.Dir, sample.CPUUse, sample.LimitedBy, sample.Took = t.Dir, t.CPUUse, t.Interference(), time.Since(began)
+	sample.Dir, sample.Took = t.Dir, time.Since(began)
+	sample.CPUUse, sample.LimitedBy = t.CPUUse, t.Interference()
 	if sample.OpsPerSec > 0 {
 		sample.CPUUS = 1e6 * nodeCores(t) / sample.OpsPerSec
 	}
@@ -142,7 +150,7 @@ func (c *curves) measure(ctx context.Context, i int, step rounds.Step) (rounds.S
 }
 
 // checkStep returns an error if the nodes misbehaved in a run. Nodes that were starved of CPU time
-// may have stalled, or split and lost writes, which says nothing about the configuration.
+// may have stalled, or been partitioned and lost writes, which is not the configuration's fault.
 func checkStep(s *result.Summary, starved bool) error {
 	switch a := &s.Audit; {
 	case a.Corrupt > 0 || !starved && a.Lost+a.StaleReads+a.FalseNotFound > 0:
@@ -155,8 +163,14 @@ func checkStep(s *result.Summary, starved bool) error {
 
 // sampleOf returns the rate and the latencies of a run.
 func sampleOf(s *result.Summary) rounds.Sample {
-	out := rounds.Sample{OpsPerSec: s.AchievedOpsPerSec, P50US: cmp.Or(s.All.Response.P50, s.All.Response.P99OrMax()), P99US: s.All.Response.P99OrMax(),
-		ReadP99US: new(0.0), WriteP99US: new(0.0), DeviceReadsPerGet: s.DeviceReadsPerGet}
+	out := rounds.Sample{
+		OpsPerSec:         s.AchievedOpsPerSec,
+		P50US:             cmp.Or(s.All.Response.P50, s.All.Response.P99OrMax()),
+		P99US:             s.All.Response.P99OrMax(),
+		ReadP99US:         new(0.0),
+		WriteP99US:        new(0.0),
+		DeviceReadsPerGet: s.DeviceReadsPerGet,
+	}
 	for name, op := range s.Operations {
 		worst := &out.WriteP99US
 		if name == workloads.Get.String() {

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// recordOverhead is roughly what a record takes on a device beyond its value.
+	// recordOverhead is the approximate number of bytes that a record needs on a device besides its value.
 	recordOverhead = 48
 	// deviceRoom is the size of a device file as a multiple of its data. It keeps the device
 	// below the fill at which writes stop, also after a node is lost.

@@ -13,7 +13,7 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// Drills are the faults under which a knee can be sought.
+// Drills lists the faults that a knee search can inject into each probe.
 var Drills = []string{string(testbed.Kill), string(testbed.Term), string(testbed.Stop), rollingRestart}
 
 const (
@@ -21,24 +21,24 @@ const (
 	// drillLead is the healthy time before a drill, drillTail that after it.
 	drillLead = 2 * time.Second
 	drillTail = time.Second
-	// drillGuess is what they are taken for before the first was seen.
+	// drillGuess is the assumed recovery time for one node, until a drill has been timed.
 	drillGuess = 5 * time.Second
-	// drillEach bounds how long one node's consequences are waited for.
+	// drillEach limits the wait for full redundancy after each node.
 	drillEach = 45 * time.Second
 )
 
-// drillState is what a drill tells the one who judges its probe.
+// drillState is the progress of a drill, which the probe's evaluator reads.
 type drillState struct {
 	ended    atomic.Bool
-	from, to time.Duration // of the measured phase; written before ended is set
-	restored bool          // redundancy was back at the end
+	from, to time.Duration // the drill's interval within the measured phase; written before ended is set
+	restored bool          // redundancy was restored after every node
 	err      error
 }
 
 func (s *drillState) over() bool { return s.ended.Load() }
 
-// window is the seconds of the measured phase in which the drill went on: what
-// was healthy before it must not thin out what it cost.
+// window returns the seconds of the measured phase that the drill covered. Only those are
+// evaluated, because the healthy seconds would dilute the drill's effect on the latency.
 func (s *drillState) window(r *drive.Report) (from, to int) {
 	if !s.ended.Load() || s.to == 0 {
 		return int(drillLead / time.Second), len(r.Seconds) + 1
@@ -46,7 +46,7 @@ func (s *drillState) window(r *drive.Report) (from, to int) {
 	return int(s.from / time.Second), int((s.to + time.Second - 1) / time.Second)
 }
 
-// drillLength is the longest that a probe with the drill takes.
+// drillLength returns the maximum length of a probe with the drill.
 func (n *knee) drillLength() time.Duration {
 	each := n.k.Down + drillEach
 	if n.k.During == rollingRestart {
@@ -55,7 +55,7 @@ func (n *knee) drillLength() time.Duration {
 	return drillLead + each + drillTail
 }
 
-// drill makes one node after the other fail and come back, and waits for full
+// drill returns a FaultFunc that stops and restarts its nodes one at a time, and waits for full
 // redundancy after each.
 func (n *knee) drill(s *drillState) experiment.FaultFunc {
 	return func(ctx context.Context, t *experiment.Trial, start time.Duration) {
@@ -89,8 +89,7 @@ func (n *knee) victims() []string {
 	return []string{"random"}
 }
 
-// fail takes one node away, brings it back and reports whether redundancy was
-// restored.
+// fail stops one node, brings it back, and reports whether redundancy was restored.
 func (n *knee) fail(ctx context.Context, t *experiment.Trial, node string, r *rand.Rand) (restored bool, err error) {
 	action, back := testbed.Action(n.k.During), testbed.Restart
 	if n.k.During == rollingRestart {

@@ -11,17 +11,17 @@ import (
 	"headroom/workloads/units"
 )
 
-// judge decides a probe while it runs.
+// judge tests a probe against the SLO while it runs.
 type judge struct {
 	slo    []result.Limit
 	tests  []runstats.Test
-	before []drive.SLOCount
+	before []drive.SLOCount // the counts at the end of the previous second
 	rate   float64
-	early  bool // a decision ends the probe
-	long   bool // it runs to its end whatever the tests say, unless they fail
-	drill  *drillState
-	behind int
-	ended  string
+	early  bool        // the probe ends as soon as it passes or fails
+	long   bool        // the probe ends early only if it fails
+	drill  *drillState // nil without a drill
+	behind int         // the consecutive seconds in which the throughput fell short of the rate
+	ended  string      // the reason why an overload ended the probe, if one did
 }
 
 func newJudge(slo []result.Limit, phase string, drill bool, rate float64, state *drillState) *judge {
@@ -40,7 +40,7 @@ func newJudge(slo []result.Limit, phase string, drill bool, rate float64, state 
 	return j
 }
 
-// second takes a second in and says whether the probe goes on.
+// second adds one second's samples and reports whether the probe should continue.
 func (j *judge) second(p *drive.Progress) bool {
 	for i := range j.slo {
 		now := p.SLO[i]
@@ -68,7 +68,7 @@ func (j *judge) second(p *drive.Progress) bool {
 	return true
 }
 
-// decide joins the tests: all must hold, one may fail.
+// decide combines the tests. The probe passes if all of them pass, and fails if any fails.
 func (j *judge) decide() result.Outcome {
 	out := result.Holds
 	for i := range j.tests {
@@ -82,7 +82,8 @@ func (j *judge) decide() result.Outcome {
 	return out
 }
 
-// finish judges the whole probe and fills in its tests.
+// finish evaluates the whole probe and sets its tests. lean is the outcome that the observed share
+// of slow operations suggests, even if the sequential test is undecided.
 func (j *judge) finish(r *drive.Report, p *result.Probe) (outcome, lean result.Outcome) {
 	outcome, lean = j.decide(), result.Holds
 	var words []string
@@ -102,8 +103,9 @@ func (j *judge) finish(r *drive.Report, p *result.Probe) (outcome, lean result.O
 			}
 		}
 		p.Tests = append(p.Tests, t)
-		words = append(words, fmt.Sprintf("%.3g %% slower than %s of %s, %.3g %% allowed", 100*float64(t.Beyond)/math.Max(1, float64(t.Samples)),
-			units.Micros(l.LatencyUS), l.OpName(), 100*(1-l.P)))
+		slowPct := 100 * float64(t.Beyond) / math.Max(1, float64(t.Samples))
+		words = append(words, fmt.Sprintf("%.3g %% slower than %s of %s, %.3g %% allowed",
+			slowPct, units.Micros(l.LatencyUS), l.OpName(), 100*(1-l.P)))
 	}
 	p.Why = strings.Join(words, "; ")
 	switch {
@@ -117,7 +119,7 @@ func (j *judge) finish(r *drive.Report, p *result.Probe) (outcome, lean result.O
 		outcome, lean = result.Fails, result.Fails
 		p.Why = j.ended
 	case j.long && outcome == result.Undecided:
-		outcome = lean // as long as was asked for: its share is the answer
+		outcome = lean // the probe ran for its full length, so the observed share decides
 	}
 	p.Outcome, p.Early = outcome, r.Interrupted
 	return outcome, lean

@@ -19,15 +19,15 @@ import (
 )
 
 const (
-	// kneeWarmup precedes every probe: queues of the one before are empty by
-	// then, caches and congestion windows at the new rate.
+	// kneeWarmup precedes every probe. It lets the queues of the previous probe drain, and lets caches
+	// and congestion windows adapt to the new rate.
 	kneeWarmup = 2 * time.Second
-	// kneeStart is the first rate, of what a closed loop reaches.
+	// kneeStart is the first rate, as a share of the closed-loop throughput.
 	kneeStart = 0.1
 	// minReplayStart is the lowest default first rate of a replay: slower probes have too few samples.
 	minReplayStart = 100
-	// overloadSeconds in a row with less than overloadShare achieved end a probe:
-	// the backlog only grows.
+	// A probe ends after overloadSeconds consecutive seconds below overloadShare of its rate, because
+	// its backlog would only grow.
 	overloadSeconds = 3
 	overloadShare   = 0.8
 )
@@ -69,9 +69,8 @@ type knee struct {
 	began  time.Time
 	doc    result.Knee
 	search *ratesearch.Search
-	n      int
-	// over and at are what was busy at the lowest rate that failed and at the
-	// answer.
+	n      int // the number of the current probe, starting at 1
+	// over is the probe with the lowest rate that failed, and at is the probe at the answer.
 	over, at   *result.Probe
 	serverLost string // the first topology change that no drill caused
 	// loadWarnings says, by probe number, how the load or the data set differed from the workload.
@@ -91,12 +90,12 @@ func Knee(ctx context.Context, o *experiment.Spec, k *KneeSpec, obs experiment.O
 	return &n.doc, errors.Join(err, n.save())
 }
 
-// run searches. What it found is in the document however it ends.
+// run performs the search. The document holds the results so far, however the search ends.
 func (n *knee) run(ctx context.Context) error {
 	o := n.Spec
 	n.doc = result.Knee{Study: newStudy(o, result.KneeFormat, "knee-"+o.Workload.Name), SLO: o.SLO, During: n.k.During,
 		Probes: []result.Probe{}, BudgetSec: n.k.Budget.Seconds(), ConfirmSec: n.k.Confirm.Seconds()}
-	if err := n.save(); err != nil { // a folder that cannot be written is told of before anything is started
+	if err := n.save(); err != nil { // detect an unwritable folder before starting anything
 		return err
 	}
 	n.obs.Logf("%s; study folder %s", o.DescribeLoad(), n.dir)
@@ -111,16 +110,25 @@ func (n *knee) run(ctx context.Context) error {
 			return err
 		}
 		start = kneeStart * float64(n.ClosedLoopRate)
-		n.obs.Logf("a closed loop of %d clients reaches %v; the search starts at %v", experiment.CalibrationClients, units.TwoDigits(float64(n.ClosedLoopRate)), units.TwoDigits(start))
+		n.obs.Logf("a closed loop of %d clients reaches %v; the search starts at %v",
+			experiment.CalibrationClients, units.TwoDigits(float64(n.ClosedLoopRate)), units.TwoDigits(start))
 	}
 	if err := n.CheckRate(units.Rate(start)); err != nil {
 		return err
 	}
-	cfg := ratesearch.Config{Start: float64(units.TwoDigits(start)), Max: float64(n.k.Max), Resolution: n.k.Resolution, Budget: n.k.Budget - n.tail(),
-		Probe: n.k.Probe, Confirm: n.k.Confirm, Overhead: kneeWarmup + time.Second, Hysteresis: n.k.Hysteresis && n.k.During == ""}
+	cfg := ratesearch.Config{
+		Start:      float64(units.TwoDigits(start)),
+		Max:        float64(n.k.Max),
+		Resolution: n.k.Resolution,
+		Budget:     n.k.Budget - n.tail(),
+		Probe:      n.k.Probe,
+		Confirm:    n.k.Confirm,
+		Overhead:   kneeWarmup + time.Second,
+		Hysteresis: n.k.Hysteresis && n.k.During == "",
+	}
 	if n.k.During != "" {
 		cfg.Probe = max(cfg.Probe, n.drillLength())
-		cfg.Elastic, cfg.Confirm = true, cfg.Probe // a second fault at the answer confirms
+		cfg.Elastic, cfg.Confirm = true, cfg.Probe // a second drill at the answer confirms it
 		cfg.Guess = drillLead + time.Duration(len(n.victims()))*(n.k.Down+drillGuess) + drillTail
 	}
 	n.search = ratesearch.New(cfg)
@@ -146,7 +154,7 @@ func (n *knee) run(ctx context.Context) error {
 			return err
 		}
 	}
-	// A target that reads more slowly than it was loaded must not cost the budget.
+	// Keep the read-back within the budget, even if the target reads more slowly than it was loaded.
 	if left := max(n.tail(), n.k.Budget-time.Since(n.began)); o.ReadBack > left {
 		o.ReadBack = left
 	}
@@ -156,7 +164,7 @@ func (n *knee) run(ctx context.Context) error {
 	return err
 }
 
-// tail is what the final read-back takes of the budget.
+// tail returns the part of the budget that is reserved for the final read-back.
 func (n *knee) tail() time.Duration {
 	if !n.Audit().Enabled {
 		return 0
@@ -169,14 +177,14 @@ func (n *knee) save() error {
 	return result.WriteStudy(n.dir, result.KneeFile, &n.doc)
 }
 
-// probe runs one step into a folder of its own.
+// probe runs one step of the search, with its own run folder.
 func (n *knee) probe(ctx context.Context, step ratesearch.Step) (outcome, lean result.Outcome, err error) {
 	n.n++
 	rate := units.Rate(math.Round(step.Rate))
 	rel := filepath.Join("runs", fmt.Sprintf("%03d-%s-%.0f", n.n, step.Phase, float64(rate)))
 	n.obs.Logf("%s %v, at most %v (%v of %v)", step.Phase, rate, step.Length, time.Since(n.began).Round(time.Second), n.k.Budget)
 	n.Driver.SetRate(rate)
-	n.Driver.SetSeed(n.Spec.Seed + uint64(n.n)) // other arrivals, else every probe has the same luck
+	n.Driver.SetSeed(n.Spec.Seed + uint64(n.n)) // give each probe different arrivals, so that the probes are independent
 	var drill experiment.FaultFunc
 	state := &drillState{}
 	var planned []time.Duration
@@ -228,9 +236,9 @@ func (n *knee) probe(ctx context.Context, step ratesearch.Step) (outcome, lean r
 	return outcome, lean, nil
 }
 
-// generatorAtFault reports that a limit failed only because of what the
-// generator added. On a host shared with the nodes nobody can tell who took
-// the CPU from whom, so that the machine is at fault, not the generator.
+// generatorAtFault reports whether the limits were missed only because of the generator's
+// scheduling lag. It returns false with local nodes: they compete with the generator for the CPU,
+// so the machine is the limit.
 func (n *knee) generatorAtFault(r *drive.Report, j *judge) bool {
 	if n.Spec.LocalNodes() > 0 || r.Queued > 0 {
 		return false
@@ -255,8 +263,8 @@ func (n *knee) fill(p *result.Probe, t *experiment.Trial, r *drive.Report) {
 	}
 }
 
-// note keeps the probes on both sides of the knee, whose busy resources tell
-// what limits it.
+// note records a probe of the hysteresis test, or remembers the lowest rate that failed, whose
+// utilization shows the bottleneck.
 func (n *knee) note(p *result.Probe) {
 	if p.Phase == result.PhaseUp || p.Phase == result.PhaseDown {
 		n.hysteresis(p)
@@ -268,7 +276,8 @@ func (n *knee) note(p *result.Probe) {
 	}
 }
 
-// hysteresis compares the way down with the way up.
+// hysteresis records a probe of the hysteresis test. It compares the p99 after the overload with
+// that of the nearest earlier rate that passed.
 func (n *knee) hysteresis(p *result.Probe) {
 	if n.doc.Hysteresis == nil {
 		n.doc.Hysteresis = &result.Hysteresis{}
@@ -284,7 +293,8 @@ func (n *knee) hysteresis(p *result.Probe) {
 	}
 	nearest := math.Inf(1)
 	for _, q := range n.doc.Probes {
-		if d := math.Abs(q.RateOpsPerSec - p.RateOpsPerSec); q.N < p.N && q.Outcome == result.Holds && d < nearest && q.Response.P99 != nil {
+		d := math.Abs(q.RateOpsPerSec - p.RateOpsPerSec)
+		if q.N < p.N && q.Outcome == result.Holds && d < nearest && q.Response.P99 != nil {
 			nearest, h.P99BeforeUS = d, *q.Response.P99
 		}
 	}
@@ -303,7 +313,7 @@ func (n *knee) noteLoad(s *result.Summary) {
 	}
 }
 
-// noteTopology remembers the first probe in which the target lost a server by itself.
+// noteTopology remembers the first probe in which the target lost a server without a drill.
 func (n *knee) noteTopology(s *result.Summary) {
 	if s.Outages == nil || n.k.During != "" || n.serverLost != "" {
 		return

@@ -63,7 +63,8 @@ func TestADrillIsJudgedByItsOwnSeconds(t *testing.T) {
 
 func TestASearchWithoutAnAnswerKeepsNothingOfAnEarlierOne(t *testing.T) {
 	v := 9.0
-	n := &knee{k: &KneeSpec{}, Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}), search: ratesearch.New(ratesearch.Config{})}
+	n := &knee{k: &KneeSpec{}, Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
+		search: ratesearch.New(ratesearch.Config{})}
 	n.doc.Response.P99, n.doc.CouldOverOffered, n.doc.AchievedOverOffered = &v, &v, &v
 	n.doc.Probes = []result.Probe{{RateOpsPerSec: 2250, Outcome: result.Holds}, {RateOpsPerSec: 2250, Outcome: result.Fails}}
 	n.conclude()
@@ -78,7 +79,8 @@ func TestASearchWithoutAnAnswerKeepsNothingOfAnEarlierOne(t *testing.T) {
 }
 
 func TestAKneeRepeatsTheLoadWarningsOfItsResult(t *testing.T) {
-	n := &knee{k: &KneeSpec{}, Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}), search: ratesearch.New(ratesearch.Config{})}
+	n := &knee{k: &KneeSpec{}, Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
+		search: ratesearch.New(ratesearch.Config{})}
 	for _, text := range []string{"skew differs", "hit ratio differs"} {
 		n.n++
 		n.noteLoad(&result.Summary{Verdicts: []result.Verdict{{Rule: "DELIVERED", Level: result.Warn, Text: text}}})
@@ -98,8 +100,10 @@ func TestAKneeRepeatsTheLoadWarningsOfItsResult(t *testing.T) {
 
 // searched returns the document of a search whose probes have the outcomes that try returns.
 func searched(budget time.Duration, try func(ratesearch.Step) result.Outcome) *result.Knee {
-	n := &knee{k: &KneeSpec{Confirm: time.Minute}, Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
-		search: ratesearch.New(ratesearch.Config{Start: 1000, Resolution: 0.05, Budget: budget, Probe: 10 * time.Second, Confirm: time.Minute})}
+	n := &knee{k: &KneeSpec{Confirm: time.Minute},
+		Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
+		search: ratesearch.New(ratesearch.Config{Start: 1000, Resolution: 0.05, Budget: budget, Probe: 10 * time.Second,
+			Confirm: time.Minute})}
 	var spent time.Duration
 	for step, ok := n.search.Next(0); ok; step, ok = n.search.Next(spent) {
 		p := result.Probe{N: len(n.doc.Probes) + 1, Phase: step.Phase, RateOpsPerSec: step.Rate, Outcome: try(step)}

@@ -30,10 +30,10 @@ const (
 	AxisSize     = "value-size"
 )
 
-// matrixData is the data on each node of a matrix with devices.
+// matrixData is the size of the data on each node in a matrix with devices.
 const matrixData = 128 << 20
 
-// cellsMax bounds a matrix: at a minute each it is a week.
+// cellsMax limits the size of a matrix. At one minute per cell, that many take a week.
 const cellsMax = 10_000
 
 // MatrixSpec configures one run or knee search for each combination of its axes.
@@ -81,19 +81,25 @@ func newMatrix(spec *MatrixSpec) *matrix {
 	m.runCell = m.measure
 	m.doc.Study = newStudy(&experiment.Spec{Command: spec.Command, Address: address.New("local")}, result.MatrixFormat, "matrix")
 	m.doc.SLO = spec.SLO
-	m.doc.Axes = []result.Axis{{Name: AxisWorkload, Values: spec.Workloads}, {Name: AxisDevice, Values: spec.Devices}, {Name: AxisNodes, Values: spec.Nodes},
-		{Name: AxisRF, Values: spec.ReplicationFactors}, {Name: AxisSize, Values: spec.ValueSizes}}
+	m.doc.Axes = []result.Axis{
+		{Name: AxisWorkload, Values: spec.Workloads},
+		{Name: AxisDevice, Values: spec.Devices},
+		{Name: AxisNodes, Values: spec.Nodes},
+		{Name: AxisRF, Values: spec.ReplicationFactors},
+		{Name: AxisSize, Values: spec.ValueSizes},
+	}
 	return m
 }
 
-// cells lays the matrix out.
+// cells creates a cell for each combination of the axes' values.
 func (m *matrix) cells() error {
 	total := 1
 	for _, a := range m.doc.Axes {
 		if len(a.Values) == 0 {
 			return fmt.Errorf("matrix: no value for %s", a.Name)
 		}
-		if total *= len(a.Values); total > cellsMax {
+		total *= len(a.Values)
+		if total > cellsMax {
 			return fmt.Errorf("matrix: more than %d cells", cellsMax)
 		}
 	}
@@ -120,7 +126,7 @@ func (m *matrix) cells() error {
 	return nil
 }
 
-// safe makes a file name of a value.
+// safe replaces the characters of s that are unsafe in a file name.
 func safe(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '-' {
@@ -159,8 +165,8 @@ func (m *matrix) measure(ctx context.Context, c CellSpec, obs experiment.Observe
 	return err
 }
 
-// check builds every cell's experiment, so that the last one's mistake is not
-// found after a night.
+// check builds every cell's experiment in advance, so that a mistake in the last cell is not found
+// hours later.
 func (m *matrix) check() error {
 	for i := range m.doc.Cells {
 		c := &m.doc.Cells[i]
@@ -174,7 +180,7 @@ func (m *matrix) check() error {
 	return nil
 }
 
-// resume takes over the cells of an earlier matrix in the same folder.
+// resume copies the finished cells of an earlier matrix in the same folder.
 func (m *matrix) resume() error {
 	var old result.Matrix
 	err := result.ReadStudy(m.Dir, result.MatrixFile, result.MatrixFormat, &old)
@@ -186,7 +192,8 @@ func (m *matrix) resume() error {
 	}
 	args := address.MaskAll(m.Command)
 	if !slices.Equal(old.Command[2:], args[2:]) && !slices.Equal(withoutRetry(old.Command[2:]), withoutRetry(args[2:])) {
-		return exit.Usagef("%s holds the matrix of another command (%s): give --out another name", m.Dir, strings.Join(old.Command[2:], " "))
+		return exit.Usagef("%s holds the matrix of another command (%s): give --out another name",
+			m.Dir, strings.Join(old.Command[2:], " "))
 	}
 	for i, c := range old.Cells {
 		if c.State == result.CellDone || c.State == result.CellFailed && !m.Retry {
@@ -246,7 +253,7 @@ func firstLine(err error) string {
 	return line
 }
 
-// fill reads a cell's figures from its folder.
+// fill reads a cell's results from its folder.
 func (m *matrix) fill(c *result.Cell) error {
 	dir := filepath.Join(m.Dir, c.Dir)
 	if len(m.SLO) > 0 {
@@ -255,7 +262,8 @@ func (m *matrix) fill(c *result.Cell) error {
 			return err
 		}
 		c.Loop, c.KneeOpsPerSec, c.P50US, c.P99US = "open", k.AnswerOpsPerSec, k.Response.P50, k.Response.P99
-		c.Limiting, c.LimitingText, c.Lost, c.Verdict = k.Limiting.Resource, k.Limiting.Text, k.Audit.Lost, gravest(k.Verdicts)
+		c.Limiting, c.LimitingText = k.Limiting.Resource, k.Limiting.Text
+		c.Lost, c.Verdict = k.Audit.Lost, gravest(k.Verdicts)
 		c.LossUnchecked = !k.Audit.LossChecked()
 		return fillCurve(c, dir, &k)
 	}
@@ -265,11 +273,16 @@ func (m *matrix) fill(c *result.Cell) error {
 	}
 	s := &r.Summary
 	c.Loop, c.OfferedOpsPerSec, c.AchievedOpsPerSec = s.Loop, s.OfferedOpsPerSec, s.AchievedOpsPerSec
-	c.P50US, c.P99US, c.Failed, c.Lost, c.Verdict = s.All.Response.P50, s.All.Response.P99, s.All.Failed+s.All.InDoubt, s.Audit.Lost, gravest(s.Verdicts)
+	c.P50US = s.All.Response.P50
+	c.P99US = s.All.Response.P99
+	c.Failed = s.All.Failed + s.All.InDoubt
+	c.Lost = s.Audit.Lost
+	c.Verdict = gravest(s.Verdicts)
 	c.LossUnchecked = !s.Audit.LossChecked()
 	limit := experiment.RunBottleneck(s)
 	c.Limiting, c.LimitingText, c.Device = limit.Resource, limit.Text, s.Device
-	c.DeviceReadsPerGet, c.Curve = s.DeviceReadsPerGet, []result.CurvePoint{result.Timescale{Dilation: c.Dilated()}.Point(s)}
+	c.DeviceReadsPerGet = s.DeviceReadsPerGet
+	c.Curve = []result.CurvePoint{result.Timescale{Dilation: c.Dilated()}.Point(s)}
 	nodesOf(c, r)
 	return nil
 }
@@ -289,7 +302,8 @@ func fillCurve(c *result.Cell, dir string, k *result.Knee) error {
 		p.Dir, p.Holds = filepath.Join(c.Dir, probe.Dir), probe.Outcome == result.Holds
 		c.Curve = append(c.Curve, p)
 		if p.Holds && k.AnswerOpsPerSec != nil {
-			c.OfferedOpsPerSec, c.AchievedOpsPerSec, c.DeviceReadsPerGet = probe.OfferedOpsPerSec, probe.AchievedOpsPerSec, p.DeviceReadsPerGet
+			c.OfferedOpsPerSec, c.AchievedOpsPerSec = probe.OfferedOpsPerSec, probe.AchievedOpsPerSec
+			c.DeviceReadsPerGet = p.DeviceReadsPerGet
 			nodesOf(c, r)
 		}
 	}
@@ -297,8 +311,8 @@ func fillCurve(c *result.Cell, dir string, k *result.Knee) error {
 	return nil
 }
 
-// nodesOf sums what the nodes used in the measured phase: the mean CPU of each,
-// the greatest memory of each.
+// nodesOf sets the cell's node usage: the sum of each node's mean CPU use in the measured phase,
+// and the sum of each node's peak memory.
 func nodesOf(c *result.Cell, r *result.Run) {
 	cpu, rss, seen := 0.0, int64(0), false
 	for _, samples := range r.Nodes {
@@ -310,17 +324,19 @@ func nodesOf(c *result.Cell, r *result.Run) {
 				n++
 			}
 		}
-		if rss += most; n > 0 {
+		rss += most
+		if n > 0 {
 			cpu += sum / n
 			seen = true
 		}
 	}
-	if c.NodeRSSBytes = rss; seen {
+	c.NodeRSSBytes = rss
+	if seen {
 		c.NodeCPUPct = new(cpu)
 	}
 }
 
-// gravest is the first verdict of the highest level.
+// gravest returns the level and the rule of the first failure, or else of the first warning.
 func gravest(list []result.Verdict) string {
 	for _, level := range []result.Level{result.Fail, result.Warn} {
 		for _, v := range list {
@@ -332,20 +348,26 @@ func gravest(list []result.Verdict) string {
 	return ""
 }
 
-// verdicts says how much of the matrix is there.
+// verdicts sets the matrix's verdicts, including the number of cells in each state.
 func (m *matrix) verdicts() {
 	count := map[result.CellState]int{}
 	for _, c := range m.doc.Cells {
 		count[c.State]++
 	}
-	m.doc.Verdicts = []result.Verdict{{Rule: result.RuleCells, Level: result.Info, Text: fmt.Sprintf("%d done, %d failed, %d skipped, %d left", count[result.CellDone],
-		count[result.CellFailed], count[result.CellSkipped], count[result.CellPending])},
-		{Rule: result.RuleInterference, Level: result.Warn, Text: "generator and nodes share one host: compare cells with each other, not with separate machines"},
-		{Rule: result.RuleRepetitions, Level: result.Warn, Text: "each combination ran once; repeat the runs to confirm a difference"}}
+	states := fmt.Sprintf("%d done, %d failed, %d skipped, %d left",
+		count[result.CellDone], count[result.CellFailed], count[result.CellSkipped], count[result.CellPending])
+	m.doc.Verdicts = []result.Verdict{
+		{Rule: result.RuleCells, Level: result.Info, Text: states},
+		{Rule: result.RuleInterference, Level: result.Warn,
+			Text: "generator and nodes share one host: compare cells with each other, not with separate machines"},
+		{Rule: result.RuleRepetitions, Level: result.Warn,
+			Text: "each combination ran once; repeat the runs to confirm a difference"},
+	}
 	for _, c := range m.doc.Cells {
 		if v := c.DeviceReadsPerGet; v != nil && *v < experiment.MinDeviceReads {
 			m.doc.Verdicts = append(m.doc.Verdicts, result.Verdict{Rule: result.RuleDeviceReads, Level: result.Warn,
-				Text: fmt.Sprintf("cell %d made %.2f device reads per get, so it measured memory rather than %s: use more records or less skewed keys", c.N, *v, c.Values[AxisDevice])})
+				Text: fmt.Sprintf("cell %d made %.2f device reads per get, so it measured memory rather than %s: use more records or less skewed keys",
+					c.N, *v, c.Values[AxisDevice])})
 		}
 	}
 	if slices.ContainsFunc(m.doc.Cells, func(c result.Cell) bool { return c.Dilated() > 1 }) {
@@ -355,9 +377,13 @@ func (m *matrix) verdicts() {
 	}
 }
 
-var matrixHeader = []string{"n", AxisWorkload, AxisDevice, AxisNodes, AxisRF, AxisSize, "state", "loop", "offered_ops_per_s", "achieved_ops_per_s",
-	"knee_ops_per_s", "p50_us", "p99_us", "failed", "lost", "node_cpu_pct", "node_rss_bytes", "limiting", "verdict", "dir", "error", "device_class", "dilation",
-	"real_ops_per_s", "real_p50_us", "real_p99_us", "device_reads_per_get"}
+var matrixHeader = []string{
+	"n", AxisWorkload, AxisDevice, AxisNodes, AxisRF, AxisSize, "state", "loop",
+	"offered_ops_per_s", "achieved_ops_per_s", "knee_ops_per_s", "p50_us", "p99_us",
+	"failed", "lost", "node_cpu_pct", "node_rss_bytes",
+	"limiting", "verdict", "dir", "error", "device_class", "dilation",
+	"real_ops_per_s", "real_p50_us", "real_p99_us", "device_reads_per_get",
+}
 
 // table writes matrix.csv.
 func (m *matrix) table() error {
@@ -369,15 +395,19 @@ func (m *matrix) table() error {
 	err = w.Write(matrixHeader)
 	for _, c := range m.doc.Cells {
 		v, real := c.Values, c.RealTime()
-		err = errors.Join(err, w.Write([]string{strconv.Itoa(c.N), v[AxisWorkload], v[AxisDevice], v[AxisNodes], v[AxisRF], v[AxisSize], string(c.State), c.Loop,
-			fmt.Sprintf("%.1f", c.OfferedOpsPerSec), fmt.Sprintf("%.1f", c.AchievedOpsPerSec), figure(c.KneeOpsPerSec), figure(c.P50US), figure(c.P99US),
-			strconv.FormatInt(c.Failed, 10), lostCell(&c), figure(c.NodeCPUPct), strconv.FormatInt(c.NodeRSSBytes, 10), c.Limiting, c.Verdict, c.Dir, c.Error,
-			classOf(&c), strconv.FormatFloat(c.Dilated(), 'f', -1, 64), figure(&real.OpsPerSec), figure(real.P50US), figure(real.P99US), ratio(c.DeviceReadsPerGet)}))
+		err = errors.Join(err, w.Write([]string{
+			strconv.Itoa(c.N), v[AxisWorkload], v[AxisDevice], v[AxisNodes], v[AxisRF], v[AxisSize], string(c.State), c.Loop,
+			fmt.Sprintf("%.1f", c.OfferedOpsPerSec), fmt.Sprintf("%.1f", c.AchievedOpsPerSec),
+			figure(c.KneeOpsPerSec), figure(c.P50US), figure(c.P99US),
+			strconv.FormatInt(c.Failed, 10), lostCell(&c), figure(c.NodeCPUPct), strconv.FormatInt(c.NodeRSSBytes, 10),
+			c.Limiting, c.Verdict, c.Dir, c.Error, classOf(&c), strconv.FormatFloat(c.Dilated(), 'f', -1, 64),
+			figure(&real.OpsPerSec), figure(real.P50US), figure(real.P99US), ratio(c.DeviceReadsPerGet),
+		}))
 	}
 	return errors.Join(err, w.Flush(), f.Close())
 }
 
-// lostCell is empty if lost writes were not looked for.
+// lostCell formats the number of lost writes. It returns "" if that was not checked.
 func lostCell(c *result.Cell) string {
 	if c.LossUnchecked || c.State != result.CellDone {
 		return ""

@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	// recoverStable is how many seconds in a row must be good again.
+	// recoverStable is the number of consecutive seconds within the threshold that count as a recovery.
 	recoverStable = 3
-	// recoverTimes and recoverFloor make a threshold of the baseline where no SLO
-	// is given: twice the median p99 of before, not within the timer's own error,
-	// and not below what a second of the baseline itself came to.
+	// Without an SLO, the recovery threshold is recoverTimes the median p99 before the overload. It is
+	// at least recoverFloor above that baseline, to exceed the timer's error, and at least the
+	// highest p99 of any second before the overload.
 	recoverTimes = 2.0
-	recoverFloor = 1000.0 // us more than the baseline
+	recoverFloor = 1000.0 // microseconds
 )
 
 // OverloadSpec configures a run at three rates: below the limit, above it, and below again.
@@ -52,13 +52,22 @@ func Overload(ctx context.Context, o *experiment.Spec, v *OverloadSpec, obs expe
 	b := experiment.NewSession(o, obs)
 	defer b.Close()
 	began := time.Now()
-	doc := result.Overload{Study: newStudy(o, result.OverloadFormat, "overload-"+o.Workload.Name), SLO: o.SLO, OverShare: v.Over, UnderShare: v.Under,
-		BeforeSec: v.Before.Seconds(), OverSec: v.OverFor.Seconds(), AfterSec: v.After.Seconds(), StableSec: recoverStable, Dir: "run"}
+	doc := result.Overload{
+		Study:      newStudy(o, result.OverloadFormat, "overload-"+o.Workload.Name),
+		SLO:        o.SLO,
+		OverShare:  v.Over,
+		UnderShare: v.Under,
+		BeforeSec:  v.Before.Seconds(),
+		OverSec:    v.OverFor.Seconds(),
+		AfterSec:   v.After.Seconds(),
+		StableSec:  recoverStable,
+		Dir:        "run",
+	}
 	if err := result.WriteStudy(o.Dir, result.OverloadFile, &doc); err != nil {
 		return nil, err
 	}
 	limits := o.SLO
-	o.SLO = nil // the run as a whole is meant to miss it
+	o.SLO = nil // the run as a whole is meant to miss the SLO
 	t, err := b.NewTrial(filepath.Join(o.Dir, doc.Dir))
 	if err != nil {
 		return nil, err
@@ -80,8 +89,10 @@ func Overload(ctx context.Context, o *experiment.Spec, v *OverloadSpec, obs expe
 	return &doc, errors.Join(runErr, result.WriteStudy(o.Dir, result.OverloadFile, &doc))
 }
 
-// overload runs the three levels.
-func overload(ctx context.Context, t *experiment.Trial, v *OverloadSpec, doc *result.Overload, obs experiment.Observer) (*drive.Report, error) {
+// overload runs the load below, above and again below the limit.
+func overload(
+	ctx context.Context, t *experiment.Trial, v *OverloadSpec, doc *result.Overload, obs experiment.Observer,
+) (*drive.Report, error) {
 	if err := t.Open(ctx); err != nil {
 		return nil, err
 	}
@@ -97,10 +108,15 @@ func overload(ctx context.Context, t *experiment.Trial, v *OverloadSpec, doc *re
 	if err := t.CheckRate(units.Rate(over)); err != nil {
 		return nil, err
 	}
-	obs.Logf("%v for %v, %v for %v, then %v again for %v", units.Rate(under), v.Before, units.Rate(over), v.OverFor, units.Rate(under), v.After)
-	t.Driver.SetProfile(pace.Lines(fmt.Sprintf("overload: %v for %v, %v for %v, %v for %v", units.Rate(under), v.Before, units.Rate(over), v.OverFor,
-		units.Rate(under), v.After), []pace.Piece{{Length: v.Before, From: under, To: under}, {Length: v.OverFor, From: over, To: over},
-		{Length: v.After, From: under, To: under}}))
+	obs.Logf("%v for %v, %v for %v, then %v again for %v",
+		units.Rate(under), v.Before, units.Rate(over), v.OverFor, units.Rate(under), v.After)
+	name := fmt.Sprintf("overload: %v for %v, %v for %v, %v for %v",
+		units.Rate(under), v.Before, units.Rate(over), v.OverFor, units.Rate(under), v.After)
+	t.Driver.SetProfile(pace.Lines(name, []pace.Piece{
+		{Length: v.Before, From: under, To: under},
+		{Length: v.OverFor, From: over, To: over},
+		{Length: v.After, From: under, To: under},
+	}))
 	t.Driver.SetPhases(t.Spec.Warmup, v.Before+v.OverFor+v.After, nil)
 	report, err := t.Measure(ctx, nil, nil)
 	if err != nil {
@@ -116,15 +132,16 @@ func runFindings(run []result.Verdict) []result.Verdict {
 		switch v.Rule {
 		case result.RuleAudit, result.RuleNotAudited, result.RuleData:
 			return false
-		case result.RuleLinearizable, result.RuleDelivered, result.RuleEvicted, result.RuleTarget, result.RuleCapacity, result.RuleFault, result.RuleOutage:
+		case result.RuleLinearizable, result.RuleDelivered, result.RuleEvicted,
+			result.RuleTarget, result.RuleCapacity, result.RuleFault, result.RuleOutage:
 			return v.Level == result.Info
 		}
 		return true
 	})
 }
 
-// recovery reads the seconds of the run: how bad it got and when it was good
-// again.
+// recovery derives the baseline, the severity of the overload and the recovery time from the
+// per-second p99 of the run.
 func recovery(r *drive.Report, v *OverloadSpec, doc *result.Overload) {
 	before, long := int(v.Before/time.Second), int(v.OverFor/time.Second)
 	var p99 []float64
@@ -151,14 +168,15 @@ func recovery(r *drive.Report, v *OverloadSpec, doc *result.Overload) {
 		if i >= before && i < before+long {
 			achieved += s.Rate / float64(long)
 			if s.P99US > doc.ThresholdUS {
-				beyond++ // one may be the machine's
+				beyond++ // a single slow second may be noise
 			}
 		}
 	}
 	doc.OverloadReached = beyond >= min(recoverStable, long) || achieved < 0.98*doc.OverShare*doc.RateOpsPerSec
 	good := 0
 	for i := before + long; i < len(p99); i++ {
-		if good++; !(p99[i] <= doc.ThresholdUS) {
+		good++
+		if !(p99[i] <= doc.ThresholdUS) {
 			good = 0
 		}
 		if good == recoverStable {
@@ -183,16 +201,19 @@ func overloadVerdicts(doc *result.Overload, complete bool) []result.Verdict {
 	case !complete:
 		add(result.RuleInterrupted, result.Warn, "stopped before a recovery could be seen")
 	case !doc.OverloadReached:
-		add(result.RuleNoOverload, result.Warn, "%.0f %% of %v did not overload the target: give the rate that knee found", 100*doc.OverShare, units.Rate(doc.RateOpsPerSec))
+		add(result.RuleNoOverload, result.Warn, "%.0f %% of %v did not overload the target: give the rate that knee found",
+			100*doc.OverShare, units.Rate(doc.RateOpsPerSec))
 	case doc.RecoverSec == nil:
-		add(result.RuleMetastable, result.Fail, "p99 did not come back to %s for %d s within %.0f s of the overload's end", threshold, recoverStable, doc.AfterSec)
+		add(result.RuleMetastable, result.Fail, "p99 did not come back to %s for %d s within %.0f s of the overload's end",
+			threshold, recoverStable, doc.AfterSec)
 	default:
-		add(result.RuleRecovery, result.Info, "p99 was back at %s %.0f s after the overload's end and stayed there for %d s", threshold, *doc.RecoverSec, recoverStable)
+		add(result.RuleRecovery, result.Info, "p99 was back at %s %.0f s after the overload's end and stayed there for %d s",
+			threshold, *doc.RecoverSec, recoverStable)
 	}
 	return list
 }
 
-// median of the values that are numbers; NaN without any.
+// median returns the median of the values that are not NaN, or NaN if there are none.
 func median(list []float64) float64 {
 	var v []float64
 	for _, x := range list {
@@ -207,7 +228,7 @@ func median(list []float64) float64 {
 	return v[len(v)/2]
 }
 
-// finite is nil for infinity and NaN.
+// finite returns a pointer to v, or nil if v is infinite or NaN.
 func finite(v float64) *float64 {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return nil

@@ -16,12 +16,20 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// newStudy is what every study's document begins with.
+// newStudy returns the fields that all study documents share.
 func newStudy(o *experiment.Spec, format, name string) result.Study {
 	now := time.Now()
 	env := testbed.Machine()
 	env.Flags = o.NodeFlags
-	s := result.Study{Format: format, ID: result.NewID(name, now), Command: o.Command, Started: now, Target: address.Text(o.Address.String()), Machine: env, Verdicts: []result.Verdict{}}
+	s := result.Study{
+		Format:   format,
+		ID:       result.NewID(name, now),
+		Command:  o.Command,
+		Started:  now,
+		Target:   address.Text(o.Address.String()),
+		Machine:  env,
+		Verdicts: []result.Verdict{},
+	}
 	if o.Workload != nil {
 		s.Workload = result.Workload{Name: o.Workload.Name, SHA256: o.Workload.SHA256()}
 	}
