@@ -23,15 +23,15 @@ import (
 )
 
 const (
-	// Lease is how long either side of a stream may be silent before the other gives it up.
-	// The controller calls every second.
+	// Lease is how long either side of a stream may be silent before the other side considers it
+	// lost. The controller calls every second.
 	Lease = 15 * time.Second
 	// maxResponse bounds an HTTP response that the agent relays.
 	maxResponse = 4 << 20
 
 	sessionPrefix = "headroom-run-"
-	lockFile      = "lock" // locked while the session's agent lives
-	keptFile      = "kept" // an agent that was told to keep its processes ends when this is removed
+	lockFile      = "lock" // locked while the session's agent is running
+	keptFile      = "kept" // after Keep, the agent exits when this file is removed
 	podSession    = "session"
 	logSuffix     = ".log"
 	firewallFile  = "firewall" // exists if the session has created its nftables table
@@ -53,7 +53,7 @@ type ServeConfig struct {
 
 // service is the agent's state. Its exported methods are the remote procedures.
 type service struct {
-	dir      string // of this session, absolute
+	dir      string // the absolute path of this session's directory
 	info     Info
 	pod      bool
 	kept     atomic.Bool
@@ -83,7 +83,12 @@ func Serve(ctx context.Context, cfg ServeConfig) error {
 	if err != nil {
 		return err
 	}
-	s := &service{info: Info{Hardware: cfg.Hardware, LinkSpeed: cfg.LinkSpeed}, pod: cfg.Pod, processes: map[string]*process{}, received: map[string]bool{}}
+	s := &service{
+		info:      Info{Hardware: cfg.Hardware, LinkSpeed: cfg.LinkSpeed},
+		pod:       cfg.Pod,
+		processes: map[string]*process{},
+		received:  map[string]bool{},
+	}
 	if s.pod {
 		s.dir = filepath.Join(cwd, podSession)
 		err = os.MkdirAll(s.dir, 0o700)
@@ -116,7 +121,8 @@ func Serve(ctx context.Context, cfg ServeConfig) error {
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}
-	if s.killAll(); s.pod {
+	s.killAll()
+	if s.pod {
 		return err
 	}
 	return errors.Join(err, unblock, removeSession(s.dir))
@@ -127,7 +133,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// lockSession fails while the agent of the session lives.
+// lockSession locks a session's directory. It fails while the session's agent is running.
 func lockSession(dir string, flag int) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_RDWR|flag, 0o600)
 	if err != nil {
@@ -165,7 +171,7 @@ func (s *service) killAll() {
 
 // Info describes a host.
 type Info struct {
-	Dir       string // of this session; the agent removes it
+	Dir       string // this session's directory, which the agent removes
 	Address   string // the IP address at which SSH reached the host; empty for a local agent
 	Hardware  result.Environment
 	LinkSpeed int64  // bits per second; zero if unknown
@@ -185,7 +191,8 @@ func (s *service) Describe(_ struct{}, out *Info) error {
 
 // Ping returns the host's time and counters, and extends the firewall rules.
 func (s *service) Ping(_ struct{}, out *Counters) error {
-	if *out = readCounters(); s.pod {
+	*out = readCounters()
+	if s.pod {
 		out.useCPULimit("/sys/fs/cgroup")
 	}
 	s.firewall.extend()
@@ -210,7 +217,7 @@ type Command struct {
 	Env  []string // added to the agent's environment
 }
 
-// Start starts a process and returns the time.
+// Start starts a process and returns the host's time of the start.
 func (s *service) Start(c Command, at *time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -223,7 +230,8 @@ func (s *service) Start(c Command, at *time.Time) error {
 	}
 	defer log.Close()
 	p := &process{cmd: exec.Command(c.Path, c.Args...), exited: make(chan struct{})}
-	p.cmd.Env, p.cmd.Stdout, p.cmd.Stderr = append(os.Environ(), c.Env...), log, log
+	p.cmd.Env = append(os.Environ(), c.Env...)
+	p.cmd.Stdout, p.cmd.Stderr = log, log
 	p.cmd.SysProcAttr = linux.KillWithParent(&syscall.SysProcAttr{})
 	started := make(chan error)
 	*at = time.Now()
@@ -231,7 +239,8 @@ func (s *service) Start(c Command, at *time.Time) error {
 		runtime.LockOSThread() // the parent-death signal follows the thread that forked
 		defer runtime.UnlockOSThread()
 		err := p.cmd.Start()
-		if started <- err; err == nil {
+		started <- err
+		if err == nil {
 			_ = p.cmd.Wait() // Wait reads the exit code from ProcessState
 		}
 		close(p.exited)
@@ -272,7 +281,7 @@ type SignalRequest struct {
 	Signal syscall.Signal
 }
 
-// Signal signals a process and returns the time.
+// Signal signals a process and returns the host's time of the signal.
 func (s *service) Signal(r SignalRequest, at *time.Time) error {
 	p, err := s.process(r.Name)
 	if err != nil {

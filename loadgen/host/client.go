@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// clockWindow is the number of recent pings of which the fastest gives the clock offset.
+	// clockWindow is the number of recent pings from which the fastest is used for the clock offset.
 	// In 30 s, a drift of 50 ppm adds 1.5 ms.
 	clockWindow = 30
 	firstPings  = 5
@@ -29,7 +29,7 @@ const (
 type Agent struct {
 	Entry
 	Info  Info
-	Paths map[string]string // of the programs on the host
+	Paths map[string]string // the path of each program on the host, by name
 	// Checked is the result of Fleet.Preflight.
 	Checked Checked
 
@@ -106,7 +106,8 @@ func (a *Agent) open(ctx context.Context, stream *Stream, lost func(error)) (*co
 	}
 	if err != nil {
 		c.close(0)
-		return nil, fmt.Errorf("the agent did not start: %w; %s", err, cmp.Or(stream.remedy, "dir must be on a file system that allows execution"))
+		return nil, fmt.Errorf("the agent did not start: %w; %s",
+			err, cmp.Or(stream.remedy, "dir must be on a file system that allows execution"))
 	}
 	c.info = *info
 	started.Store(true)
@@ -235,12 +236,12 @@ func fetch[T any](ctx context.Context, a *Agent, method string, args any) (v T, 
 	return v, err
 }
 
-// Start starts a process and returns when it did.
+// Start starts a process and returns the time of its start.
 func (a *Agent) Start(ctx context.Context, c Command) (time.Time, error) {
 	return a.timed(ctx, "Agent.Start", c)
 }
 
-// Signal signals a process and returns when it did.
+// Signal signals a process and returns the time of the signal.
 func (a *Agent) Signal(ctx context.Context, name string, sig syscall.Signal) (time.Time, error) {
 	return a.timed(ctx, "Agent.Signal", SignalRequest{name, sig})
 }
@@ -278,7 +279,7 @@ func (a *Agent) PutDir(ctx context.Context, local, name string) error {
 	return a.Call(ctx, "Agent.Put", renamed, nil)
 }
 
-// Isolate starts a network partition and returns when it did.
+// Isolate starts a network partition and returns the time of its start.
 func (a *Agent) Isolate(ctx context.Context, r Isolation) (time.Time, error) {
 	return a.timed(ctx, "Agent.Isolate", r)
 }

@@ -81,7 +81,8 @@ func (f *firewall) rules(r *Isolation) string {
 			fmt.Fprintf(&b, "%s %s %s accept\n", family, c.peer, a.WithZone(""))
 		}
 		if r.HeartbeatsOnly { // every QUIC packet has the second bit of its first byte set (RFC 9000 §17)
-			fmt.Fprintf(&b, "tcp %s @ports counter drop\nudp %[1]s @ports counter drop\nudp dport @ports @th,64,8 & 0x40 == 0 counter drop\n}\n", c.port)
+			fmt.Fprintf(&b, "tcp %s @ports counter drop\nudp %[1]s @ports counter drop\nudp dport @ports @th,64,8 & 0x40 == 0 counter drop\n}\n",
+				c.port)
 		} else {
 			b.WriteString("tcp sport @ports counter drop\ntcp dport @ports counter drop\nudp sport @ports counter drop\nudp dport @ports counter drop\n}\n")
 		}
@@ -104,7 +105,8 @@ func (s *service) Isolate(r Isolation, at *time.Time) error {
 	if _, err := nft(r.Nft, f.rules(&r), "-f", "-"); err != nil {
 		return err
 	}
-	f.active, f.extended, *at = &r, began, began
+	f.active, f.extended = &r, began
+	*at = began
 	return nil
 }
 

@@ -8,8 +8,8 @@ import (
 	"sync"
 )
 
-// maxLogins bounds concurrent logins. By default sshd, which may be a jump host, begins to
-// refuse connections at 10 unauthenticated ones.
+// maxLogins limits concurrent logins. By default, sshd starts to drop connections when 10 are
+// unauthenticated, and all logins may pass through one jump host.
 const maxLogins = 8
 
 // Fleet is the agents of an Inventory.
@@ -28,11 +28,13 @@ type Fleet struct {
 func Connect(ctx context.Context, inv *Inventory, programs *Programs) *Fleet {
 	f := &Fleet{Inventory: inv}
 	f.lost, f.lose = context.WithCancelCause(context.Background())
-	entries, hostOf := slices.Concat(inv.Nodes, inv.Generators), func(_ int, e *Entry) (Host, error) { return inv.host(e) }
+	entries := slices.Concat(inv.Nodes, inv.Generators)
+	hostOf := func(_ int, e *Entry) (Host, error) { return inv.host(e) }
 	if inv.Kubernetes != nil {
 		f.pods = newPodSet(inv)
 		pods, err := f.pods.create(ctx)
-		if f.unreachable = err; err != nil {
+		f.unreachable = err
+		if err != nil {
 			return f
 		}
 		hostOf = func(i int, e *Entry) (Host, error) {
@@ -40,7 +42,9 @@ func Connect(ctx context.Context, inv *Inventory, programs *Programs) *Fleet {
 			return podHost{f.pods, pods[i]}, nil
 		}
 	}
-	agents, errs, logins := make([]*Agent, len(entries)), make([]error, len(entries)), make(chan struct{}, maxLogins)
+	agents := make([]*Agent, len(entries))
+	errs := make([]error, len(entries))
+	logins := make(chan struct{}, maxLogins)
 	var wg sync.WaitGroup
 	for i, e := range entries {
 		wg.Go(func() {
@@ -57,8 +61,10 @@ func Connect(ctx context.Context, inv *Inventory, programs *Programs) *Fleet {
 	}
 	wg.Wait()
 	missing := func(a *Agent) bool { return a == nil }
-	f.Nodes, f.Generators = slices.DeleteFunc(agents[:len(inv.Nodes)], missing), slices.DeleteFunc(agents[len(inv.Nodes):], missing)
-	if f.unreachable = errors.Join(errs...); f.pods != nil && f.unreachable == nil {
+	f.Nodes = slices.DeleteFunc(agents[:len(inv.Nodes)], missing)
+	f.Generators = slices.DeleteFunc(agents[len(inv.Nodes):], missing)
+	f.unreachable = errors.Join(errs...)
+	if f.pods != nil && f.unreachable == nil {
 		f.unreachable = f.pods.setDeadline(ctx, nil) // from now on, the generators end with their lease
 	}
 	return f
@@ -117,7 +123,8 @@ func (f *Fleet) Purge(ctx context.Context) (removed int, err error) {
 	err = f.unreachable
 	for _, a := range f.All() { // one at a time, because agents may share a directory
 		n, failed := fetch[int](ctx, a, "Agent.Purge", f.Inventory.Nft)
-		if removed += n; failed != nil {
+		removed += n
+		if failed != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", a.Name, failed))
 		}
 	}

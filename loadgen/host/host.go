@@ -2,8 +2,8 @@
 // that serves remote procedure calls on its standard input and output. The agent starts and
 // signals programs, samples the machine and blocks ports. It knows no database.
 //
-// The invariant to know: an agent removes its processes, firewall rules and files when its
-// input ends or is silent for the length of its lease, unless it was told to keep them.
+// An agent removes its processes, firewall rules and files when its input ends or is silent for
+// the length of its lease, unless the controller has called Keep.
 //
 // Start reading at Host, then Connect (the controller's side) and Serve (the agent's side).
 // On Kubernetes the machines are pods: see Kubernetes.
@@ -43,14 +43,14 @@ type Stream struct {
 	// Paths maps the name of each program to its path on the machine.
 	Paths map[string]string
 
-	remedy  string        // for an agent that does not start
+	remedy  string        // the advice to give if the agent does not start
 	startup time.Duration // extends the lease until the first response
 	pod     *pod          // nil unless the agent runs in a pod
 
 	cmd    *exec.Cmd
 	in     io.WriteCloser
 	out    *bufio.Reader
-	pipe   *os.File // below out
+	pipe   *os.File // the file that out reads from
 	stderr lastBytes
 	exited chan struct{}
 }
@@ -64,7 +64,9 @@ func startStream(cmd *exec.Cmd) (*Stream, error) {
 	}
 	defer w.Close()
 	s.pipe, s.out = r, bufio.NewReader(r)
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay, cmd.SysProcAttr = w, &s.stderr, time.Second, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Stdout, cmd.Stderr = w, &s.stderr
+	cmd.WaitDelay = time.Second
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if s.in, err = cmd.StdinPipe(); err == nil {
 		err = cmd.Start()
 	}

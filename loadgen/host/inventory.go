@@ -40,8 +40,8 @@ type Inventory struct {
 // Entry is one host of an Inventory.
 type Entry struct {
 	Name    string   // the destination for ssh, or LocalName
-	Address string   // at which other hosts reach it; Fleet.Preflight resolves it to an IP address
-	Port    int      // of a node; the next port is its HTTP port on loopback
+	Address string   // the address at which other hosts reach it; Fleet.Preflight resolves it to an IP address
+	Port    int      // a node's port; the next port is its HTTP port on loopback
 	Rack    string   // empty if none is named
 	Type    string   // the machine type, as a label
 	Dir     string   // the agent's working directory
@@ -63,9 +63,13 @@ func Parse(path string, b []byte) (*Inventory, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, inv, common := parser{f}, &Inventory{Path: path, Nft: []string{"nft"}}, Entry{Port: 4300, Dir: ".headroom"}
+	p := parser{f}
+	inv := &Inventory{Path: path, Nft: []string{"nft"}}
+	common := Entry{Port: 4300, Dir: ".headroom"}
 	if f.Body != nil {
-		err = f.Block(f.Body, strict.Label{Block: "a hosts file"}, func(key *token.Token, v ast.Node) error { return p.top(inv, &common, key, v) })
+		err = f.Block(f.Body, strict.Label{Block: "a hosts file"}, func(key *token.Token, v ast.Node) error {
+			return p.top(inv, &common, key, v)
+		})
 	}
 	if err != nil {
 		return nil, err
@@ -76,7 +80,9 @@ func Parse(path string, b []byte) (*Inventory, error) {
 	for _, list := range [][]Entry{inv.Nodes, inv.Generators} {
 		for i := range list {
 			e := &list[i]
-			e.Port, e.Dir, e.Type = cmp.Or(e.Port, common.Port), strings.TrimPrefix(cmp.Or(e.Dir, common.Dir), "~/"), cmp.Or(e.Type, common.Type)
+			e.Port = cmp.Or(e.Port, common.Port)
+			e.Dir = strings.TrimPrefix(cmp.Or(e.Dir, common.Dir), "~/")
+			e.Type = cmp.Or(e.Type, common.Type)
 			if e.Devices == nil {
 				e.Devices = common.Devices
 			}
@@ -196,7 +202,10 @@ func (p parser) field(e *Entry, key *token.Token, v ast.Node) error {
 		}
 		return nil
 	}
-	*map[string]*string{"host": &e.Name, "address": &e.Address, "rack": &e.Rack, "zone": &e.Rack, "type": &e.Type, "dir": &e.Dir}[key.Value] = s
+	fields := map[string]*string{
+		"host": &e.Name, "address": &e.Address, "rack": &e.Rack, "zone": &e.Rack, "type": &e.Type, "dir": &e.Dir,
+	}
+	*fields[key.Value] = s
 	return nil
 }
 

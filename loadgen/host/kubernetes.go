@@ -28,7 +28,7 @@ const DefaultImage = "headroom:" + version.Number
 // the controller, so Kubernetes itself cleans up after a controller that was killed.
 type Kubernetes struct {
 	Namespace, Image         string
-	Context                  string // of kubectl; empty means the current one
+	Context                  string // the kubectl context; empty means the current one
 	Nodes, Generators, Racks int
 	Node, Generator          PodOptions
 	Tolerations              []string // keys of taints
@@ -114,7 +114,8 @@ func (k *Kubernetes) setters() map[string]func(string) error {
 	}
 	amount := func(q *string, example string) func(string) error {
 		return func(s string) error {
-			if *q = s; !quantity.MatchString(s) {
+			*q = s
+			if !quantity.MatchString(s) {
 				return fmt.Errorf("want a Kubernetes quantity, such as %s", example)
 			}
 			return nil
@@ -152,9 +153,15 @@ func (o *PodOptions) addSelector(s string) error {
 
 // Inventory returns an entry for each pod. Connect gives the entries their names and addresses.
 func (k *Kubernetes) Inventory() *Inventory {
-	inv := &Inventory{Path: "Kubernetes namespace " + k.Namespace, Kubernetes: k, Nodes: make([]Entry, k.Nodes), Generators: make([]Entry, k.Generators)}
+	inv := &Inventory{
+		Path:       "Kubernetes namespace " + k.Namespace,
+		Kubernetes: k,
+		Nodes:      make([]Entry, k.Nodes),
+		Generators: make([]Entry, k.Generators),
+	}
 	for i := range inv.Nodes {
-		if inv.Nodes[i].Port = 4300; k.Racks > 0 {
+		inv.Nodes[i].Port = 4300
+		if k.Racks > 0 {
 			inv.Nodes[i].Rack = "rack" + strconv.Itoa(i%k.Racks+1)
 		}
 	}
@@ -169,6 +176,8 @@ func (inv *Inventory) WithVolumes(needs Needs) *Inventory {
 	}
 	const logsAndMetadata = 512 << 20
 	out, k := *inv, *inv.Kubernetes
-	out.Kubernetes, k.claimBytes = &k, cmp.Or(k.VolumeBytes, needs.DeviceBytes+needs.DeviceBytes/10+logsAndMetadata) // a tenth for the file system
+	// The extra tenth is for the file system.
+	k.claimBytes = cmp.Or(k.VolumeBytes, needs.DeviceBytes+needs.DeviceBytes/10+logsAndMetadata)
+	out.Kubernetes = &k
 	return &out
 }

@@ -13,7 +13,7 @@ import (
 type leasedConn struct {
 	io.Writer
 	in     io.Reader
-	silent atomic.Int64 // seconds
+	silent atomic.Int64 // the seconds since the last read
 	ended  chan error   // capacity 1: the first read error
 }
 
@@ -23,7 +23,8 @@ func newLeasedConn(in io.Reader, out io.Writer) *leasedConn {
 
 func (c *leasedConn) Read(p []byte) (int, error) {
 	n, err := c.in.Read(p)
-	if c.silent.Store(0); err != nil {
+	c.silent.Store(0)
+	if err != nil {
 		select {
 		case c.ended <- err:
 		default:

@@ -30,9 +30,20 @@ func (s *podSet) labels(role string) object {
 func (s *podSet) job() object {
 	template := s.template(generatorRole, s.Generator)
 	template["spec"].(object)["restartPolicy"] = "Never"
-	return object{"apiVersion": "batch/v1", "kind": "Job", "metadata": object{"name": s.name, "labels": s.labels(generatorRole)},
-		"spec": object{"completionMode": "Indexed", "completions": s.generators, "parallelism": s.generators, "backoffLimit": 0,
-			"activeDeadlineSeconds": int(startLease.Seconds()), "ttlSecondsAfterFinished": jobTTLSeconds, "template": template}}
+	return object{
+		"apiVersion": "batch/v1",
+		"kind":       "Job",
+		"metadata":   object{"name": s.name, "labels": s.labels(generatorRole)},
+		"spec": object{
+			"completionMode":          "Indexed",
+			"completions":             s.generators,
+			"parallelism":             s.generators,
+			"backoffLimit":            0,
+			"activeDeadlineSeconds":   int(startLease.Seconds()),
+			"ttlSecondsAfterFinished": jobTTLSeconds,
+			"template":                template,
+		},
+	}
 }
 
 // statefulSet returns the manifest of the nodes, which the Job with the given UID owns.
@@ -75,14 +86,41 @@ func (s *podSet) template(role string, o PodOptions) object {
 	apart := object{"topologyKey": "kubernetes.io/hostname", "labelSelector": object{"matchExpressions": []object{
 		{"key": "app.kubernetes.io/name", "operator": "In", "values": []string{"headroom", "headroom-benchmark"}}}}}
 	noEviction := object{"cluster-autoscaler.kubernetes.io/safe-to-evict": "false", "karpenter.sh/do-not-disrupt": "true"}
-	container := object{"name": agentContainer, "image": s.Image, "command": []string{Loadgen, "agent", "--listen", podSocket}, "workingDir": "/data",
-		"terminationMessagePolicy": "FallbackToLogsOnError", "resources": object{"requests": requests, "limits": limits},
-		"volumeMounts":    []object{{"name": "data", "mountPath": "/data"}, {"name": "tmp", "mountPath": "/tmp"}},
-		"securityContext": object{"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": object{"drop": []string{"ALL"}}}}
-	return object{"metadata": object{"labels": s.labels(role), "annotations": noEviction},
-		"spec": object{"containers": []object{container}, "volumes": volumes, "nodeSelector": o.Selector, "tolerations": tolerations, "imagePullSecrets": secrets,
-			"automountServiceAccountToken": false, "enableServiceLinks": false, "terminationGracePeriodSeconds": 2,
-			"affinity": object{"podAntiAffinity": object{"preferredDuringSchedulingIgnoredDuringExecution": []object{{"weight": 100, "podAffinityTerm": apart}}}},
-			"securityContext": object{"runAsNonRoot": true, "runAsUser": podUser, "runAsGroup": podUser, "fsGroup": podUser,
-				"seccompProfile": object{"type": "RuntimeDefault"}}}}
+	container := object{
+		"name":                     agentContainer,
+		"image":                    s.Image,
+		"command":                  []string{Loadgen, "agent", "--listen", podSocket},
+		"workingDir":               "/data",
+		"terminationMessagePolicy": "FallbackToLogsOnError",
+		"resources":                object{"requests": requests, "limits": limits},
+		"volumeMounts":             []object{{"name": "data", "mountPath": "/data"}, {"name": "tmp", "mountPath": "/tmp"}},
+		"securityContext": object{
+			"allowPrivilegeEscalation": false,
+			"readOnlyRootFilesystem":   true,
+			"capabilities":             object{"drop": []string{"ALL"}},
+		},
+	}
+	return object{
+		"metadata": object{"labels": s.labels(role), "annotations": noEviction},
+		"spec": object{
+			"containers":                    []object{container},
+			"volumes":                       volumes,
+			"nodeSelector":                  o.Selector,
+			"tolerations":                   tolerations,
+			"imagePullSecrets":              secrets,
+			"automountServiceAccountToken":  false,
+			"enableServiceLinks":            false,
+			"terminationGracePeriodSeconds": 2,
+			"affinity": object{"podAntiAffinity": object{
+				"preferredDuringSchedulingIgnoredDuringExecution": []object{{"weight": 100, "podAffinityTerm": apart}},
+			}},
+			"securityContext": object{
+				"runAsNonRoot":   true,
+				"runAsUser":      podUser,
+				"runAsGroup":     podUser,
+				"fsGroup":        podUser,
+				"seccompProfile": object{"type": "RuntimeDefault"},
+			},
+		},
+	}
 }

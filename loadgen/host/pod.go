@@ -23,7 +23,7 @@ const maxSavedLog = 2 << 20
 // main process, so the pod ends with it, and a kept agent does not depend on kubectl exec.
 func Accept(ctx context.Context, socket string) (net.Conn, error) {
 	if info, err := os.Lstat(socket); err == nil && info.Mode().Type() == os.ModeSocket {
-		_ = os.Remove(socket) // of a container that was killed; Listen reports a failure
+		_ = os.Remove(socket) // left by a container that was killed; Listen reports any failure
 	}
 	l, err := net.Listen("unix", socket)
 	if err != nil {
@@ -65,9 +65,13 @@ type podHost struct {
 
 // Launch implements Host. The image provides the programs.
 func (h podHost) Launch(context.Context, *Programs) (*Stream, error) {
-	s, err := startStream(exec.Command("kubectl", h.set.args("exec", "--stdin", "--tty=false", h.pod.Metadata.Name, "--container="+agentContainer, "--", Loadgen, "agent", "--connect", podSocket)...))
+	args := h.set.args("exec", "--stdin", "--tty=false", h.pod.Metadata.Name, "--container="+agentContainer,
+		"--", Loadgen, "agent", "--connect", podSocket)
+	s, err := startStream(exec.Command("kubectl", args...))
 	if err == nil {
-		s.Paths, s.pod, s.startup = map[string]string{Loadgen: Loadgen, Node: Node}, h.pod, loginTimeout
+		s.Paths = map[string]string{Loadgen: Loadgen, Node: Node}
+		s.pod = h.pod
+		s.startup = loginTimeout
 		s.remedy = "kubectl exec must work in the namespace"
 	}
 	return s, err
@@ -153,7 +157,8 @@ func (f *Fleet) DeletePod(a *Agent) {
 		defer close(d.done)
 		var err error
 		d.files, err = fetch[map[string][]byte](context.Background(), a, "Agent.Snapshot", struct{}{})
-		if a.close(exitGrace); err == nil {
+		a.close(exitGrace)
+		if err == nil {
 			err = f.pods.delete("pod", a.Name, "--wait=false")
 		}
 		if err != nil {
@@ -169,7 +174,8 @@ func (f *Fleet) AwaitPod(ctx context.Context, a *Agent) error {
 	if d == nil {
 		return nil
 	}
-	if <-d.done; f.Err() != nil {
+	<-d.done
+	if f.Err() != nil {
 		return f.Err()
 	}
 	old := a.connection().stream.pod

@@ -27,14 +27,19 @@ const (
 // podSet is the Kubernetes objects of one fleet.
 type podSet struct {
 	Kubernetes
-	name              string // of the Job, and the prefix of all other names
+	name              string // the name of the Job, and the prefix of all other names
 	nodes, generators int
-	created           time.Time // of the Job; zero if there is none
-	renewed           time.Time // of the Job's deadline; zero once the Job has none
+	created           time.Time // when the Job was created; zero if there is none
+	renewed           time.Time // when the Job's deadline was last extended; zero once it has none
 }
 
 func newPodSet(inv *Inventory) *podSet {
-	return &podSet{Kubernetes: *inv.Kubernetes, name: "headroom-" + strings.ToLower(rand.Text()[:8]), nodes: len(inv.Nodes), generators: len(inv.Generators)}
+	return &podSet{
+		Kubernetes: *inv.Kubernetes,
+		name:       "headroom-" + strings.ToLower(rand.Text()[:8]),
+		nodes:      len(inv.Nodes),
+		generators: len(inv.Generators),
+	}
 }
 
 // args returns the arguments of kubectl that select the cluster and the namespace, and then more.
@@ -52,7 +57,8 @@ func (s *podSet) kubectl(ctx context.Context, input []byte, args ...string) ([]b
 	defer cancel()
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, "kubectl", s.args(args...)...)
-	cmd.Stderr, cmd.WaitDelay, cmd.SysProcAttr = &stderr, time.Second, &syscall.SysProcAttr{Setpgid: true} // Ctrl-C must not end a clean-up
+	cmd.Stderr, cmd.WaitDelay = &stderr, time.Second
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C must not end a clean-up
 	cmd.Stdin = bytes.NewReader(input)
 	out, err := cmd.Output()
 	switch {
@@ -82,7 +88,8 @@ func (s *podSet) create(ctx context.Context) ([]*pod, error) {
 		if err != nil {
 			return nil, err
 		}
-		return s.kubectl(context.WithoutCancel(ctx), text, "create", "--filename=-", "--dry-run=none", "--validate=false", "--output=jsonpath={.metadata.uid}")
+		return s.kubectl(context.WithoutCancel(ctx), text,
+			"create", "--filename=-", "--dry-run=none", "--validate=false", "--output=jsonpath={.metadata.uid}")
 	}
 	began := time.Now()
 	uid, err := create(s.job())
@@ -92,7 +99,8 @@ func (s *podSet) create(ctx context.Context) ([]*pod, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.created, s.renewed = began, began; s.nodes > 0 {
+	s.created, s.renewed = began, began
+	if s.nodes > 0 {
 		if _, err := create(s.statefulSet(string(uid))); err != nil {
 			return nil, err
 		}
@@ -114,10 +122,13 @@ func (s *podSet) create(ctx context.Context) ([]*pod, error) {
 // setDeadline lets the Job end after the given time from now. Nil removes the deadline.
 func (s *podSet) setDeadline(ctx context.Context, after *time.Duration) error {
 	seconds := "null"
-	if s.renewed = (time.Time{}); after != nil {
-		s.renewed, seconds = time.Now(), fmt.Sprint(int((time.Since(s.created) + *after).Seconds()))
+	s.renewed = time.Time{}
+	if after != nil {
+		s.renewed = time.Now()
+		seconds = fmt.Sprint(int((time.Since(s.created) + *after).Seconds()))
 	}
-	_, err := s.kubectl(ctx, nil, "patch", "job", s.name, "--type=merge", "--dry-run=none", `--patch={"spec":{"activeDeadlineSeconds":`+seconds+`}}`)
+	_, err := s.kubectl(ctx, nil, "patch", "job", s.name, "--type=merge", "--dry-run=none",
+		`--patch={"spec":{"activeDeadlineSeconds":`+seconds+`}}`)
 	return err
 }
 
@@ -125,7 +136,8 @@ func (s *podSet) setDeadline(ctx context.Context, after *time.Duration) error {
 // that matter are explicit. A prompt is confirmed on standard input, because older versions of
 // kubectl have no flag that turns it off.
 func (s *podSet) delete(args ...string) error {
-	_, err := s.kubectl(context.Background(), []byte("y\n"), append([]string{"delete"}, append(args, "--dry-run=none", "--cascade=background")...)...)
+	args = append(args, "--dry-run=none", "--cascade=background")
+	_, err := s.kubectl(context.Background(), []byte("y\n"), append([]string{"delete"}, args...)...)
 	return err
 }
 

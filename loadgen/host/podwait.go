@@ -56,13 +56,13 @@ type warning struct {
 type slot struct {
 	role   string
 	index  int
-	notUID string // of a deleted pod that had the place
+	notUID string // the UID of a deleted pod that had this slot, if any
 }
 
 // obstacle is the reason why a pod is not running.
 type obstacle struct {
 	text     string
-	patience time.Duration // how long it may last
+	patience time.Duration // how long the obstacle may last before await fails
 }
 
 func list[T any](ctx context.Context, s *podSet, kind, selector string) ([]T, error) {
@@ -123,7 +123,8 @@ func (s *podSet) inspect(ctx context.Context, slots []slot) ([]*pod, map[int]obs
 	var warnings []warning
 	for i, at := range slots {
 		if j := slices.IndexFunc(pods, func(p *pod) bool { return s.fills(p, at) }); j >= 0 {
-			if found[i] = pods[j]; found[i].running() {
+			found[i] = pods[j]
+			if found[i].running() {
 				continue
 			}
 		}
@@ -224,7 +225,8 @@ func (s *podSet) whyNotRunning(p *pod, warnings []warning) obstacle {
 	}
 	why := lastWarning(warnings, name)
 	if p.Spec.NodeName != "" {
-		return obstacle{fmt.Sprintf("pod %s did not start on %s within %v: %s", name, p.Spec.NodeName, pullTimeout, cmp.Or(why, p.Status.Phase)), pullTimeout}
+		text := fmt.Sprintf("pod %s did not start on %s within %v: %s", name, p.Spec.NodeName, pullTimeout, cmp.Or(why, p.Status.Phase))
+		return obstacle{text, pullTimeout}
 	}
 	for _, c := range p.Status.Conditions {
 		if c.Type == "PodScheduled" && c.Message != "" {

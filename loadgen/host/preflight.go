@@ -24,7 +24,7 @@ const (
 	// maxClockOffset is the largest accepted difference between two node hosts. Timestamps
 	// decide which write wins a conflict, and when records expire.
 	maxClockOffset = 500 * time.Millisecond
-	// minFreeBytes is room for logs and run folders.
+	// minFreeBytes is the free space that logs and run folders need.
 	minFreeBytes = 64 << 20
 	// udpBufferBytes is the socket buffer that quic-go requests.
 	udpBufferBytes = 7 << 20
@@ -52,8 +52,8 @@ type Checked struct {
 	Problems, Warnings []string // each with its remedy
 	Address            string   // the node's IP address, if it listens for probes there
 	DeviceDirs         []string // directories that the agent removes, relative to its working directory
-	ServerPath         string   // of Needs.Server
-	Class, ClassReason string   // of the first device
+	ServerPath         string   // the path of Needs.Server on the host
+	Class, ClassReason string   // the class of the first device, and the evidence for it
 	Capacity           int64    // bytes of the first device's file system
 }
 
@@ -65,7 +65,8 @@ func (c *Checked) problem(format string, args ...any) {
 func (s *service) Check(r CheckRequest, out *Checked) error {
 	checkSpace(out, s.dir, minFreeBytes)
 	if r.Server == nil && min(numberIn("/proc/sys/net/core/rmem_max", 0), numberIn("/proc/sys/net/core/wmem_max", 0)) < udpBufferBytes {
-		out.Warnings = append(out.Warnings, fmt.Sprintf("UDP buffers are below 7 MiB, so bursts may be dropped; run sysctl -w net.core.rmem_max=%d net.core.wmem_max=%[1]d", udpBufferBytes))
+		out.Warnings = append(out.Warnings, fmt.Sprintf(
+			"UDP buffers are below 7 MiB, so bursts may be dropped; run sysctl -w net.core.rmem_max=%d net.core.wmem_max=%[1]d", udpBufferBytes))
 	}
 	if !r.Node {
 		return nil
@@ -203,14 +204,16 @@ func (f *Fleet) Preflight(ctx context.Context, needs Needs) (warnings []string, 
 	})
 	var addrs []Endpoint
 	for _, a := range f.Nodes {
-		if f.pods == nil && net.ParseIP(a.Address).IsLoopback() && slices.ContainsFunc(all, func(b *Agent) bool { return b.Name != a.Name }) {
+		otherHosts := slices.ContainsFunc(all, func(b *Agent) bool { return b.Name != a.Name })
+		if f.pods == nil && net.ParseIP(a.Address).IsLoopback() && otherHosts {
 			a.Checked.problem("other hosts cannot reach %s; set the node's address", a.Address)
 		} else if a.Checked.Address != "" {
 			addrs = append(addrs, needs.endpoints(&a.Entry)...)
 		}
 		own, first := a.Clock(), f.Nodes[0].Clock()
 		if apart := (own.Offset - first.Offset).Abs(); apart-own.Error-first.Error > maxClockOffset {
-			a.Checked.problem("the clock differs from that of %s by %v; synchronize the clocks with NTP", f.Nodes[0].Name, apart.Round(time.Millisecond))
+			a.Checked.problem("the clock differs from that of %s by %v; synchronize the clocks with NTP",
+				f.Nodes[0].Name, apart.Round(time.Millisecond))
 		}
 	}
 	err = errors.Join(err, Each(all, func(_ int, a *Agent) error {
@@ -218,7 +221,9 @@ func (f *Fleet) Preflight(ctx context.Context, needs Needs) (warnings []string, 
 		a.Checked.Problems = append(a.Checked.Problems, problems...)
 		return err
 	}))
-	err = errors.Join(f.unreachable, err, Each(f.Nodes, func(_ int, a *Agent) error { return a.Call(ctx, "Agent.EndCheck", struct{}{}, nil) }))
+	err = errors.Join(f.unreachable, err, Each(f.Nodes, func(_ int, a *Agent) error {
+		return a.Call(ctx, "Agent.EndCheck", struct{}{}, nil)
+	}))
 	warned := map[string][]string{}
 	for _, a := range all {
 		for _, p := range a.Checked.Problems {
@@ -232,7 +237,8 @@ func (f *Fleet) Preflight(ctx context.Context, needs Needs) (warnings []string, 
 		warnings = append(warnings, strings.Join(slices.Compact(names), ", ")+": "+w)
 	}
 	warnings = append(warnings, f.sharedMachines()...)
-	if slices.Sort(warnings); err != nil {
+	slices.Sort(warnings)
+	if err != nil {
 		err = cmp.Or(ctx.Err(), fmt.Errorf("the preflight check of %s failed:\n%w", f.Inventory.Path, err))
 	}
 	return warnings, err

@@ -24,7 +24,8 @@ type Endpoint struct{ Network, Addr string }
 
 // Probe returns a problem for each endpoint that the host does not reach.
 func (s *service) Probe(endpoints []Endpoint, problems *[]string) error {
-	list, remedy := make([]string, len(endpoints)), "open the port in the firewall or security group, or set the node's address"
+	list := make([]string, len(endpoints))
+	remedy := "open the port in the firewall or security group, or set the node's address"
 	if s.pod {
 		remedy = "allow the port between the pods in the namespace's network policies"
 	}
@@ -60,8 +61,9 @@ func (e Endpoint) responds(size int) bool {
 	}
 	buf := make([]byte, size)
 	for range attempts {
-		if copy(buf, probeToken); udp != nil {
-			_, _ = conn.Write(buf) // without it, the read fails too
+		copy(buf, probeToken)
+		if udp != nil {
+			_, _ = conn.Write(buf) // if the write fails, so does the read
 		}
 		_ = conn.SetReadDeadline(time.Now().Add(probeTimeout / attempts)) // the connection is open
 		if n, _ := conn.Read(buf); string(buf[:n]) == probeToken {

@@ -44,7 +44,8 @@ func (s *service) checkServer(server *Server, e *Entry, out *Checked) {
 			out.problem("%v; the node needs the ports %d to %d: free them, or set port or address", err, e.Port, e.Port+server.Ports-1)
 			return
 		}
-		out.Address, s.listeners = l.Addr().(*net.TCPAddr).IP.String(), append(s.listeners, l)
+		out.Address = l.Addr().(*net.TCPAddr).IP.String()
+		s.listeners = append(s.listeners, l)
 		go respondToProbes(l)
 	}
 }

@@ -57,7 +57,8 @@ func (h SSH) Launch(ctx context.Context, programs *Programs) (*Stream, error) {
 	defer context.AfterFunc(ctx, func() { s.end(0) })()
 	login := time.AfterFunc(loginTimeout, cancel)
 	platform, err := s.response()
-	if login.Stop(); err != nil {
+	login.Stop()
+	if err != nil {
 		s.end(time.Second)
 		to := h.Destination
 		if h.Config != "" {

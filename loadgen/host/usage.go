@@ -16,7 +16,7 @@ import (
 // Counters are a host's totals since boot. A value that cannot be read is NaN.
 type Counters struct {
 	At                             time.Time // on the host's clock
-	BusySec, TotalSec              float64   // of all cores
+	BusySec, TotalSec              float64   // summed over all cores
 	MemUsedBytes                   float64
 	NetReceivedBytes, NetSentBytes float64 // without loopback
 	DiskReadBytes, DiskWriteBytes  float64 // of the physical block devices
@@ -75,10 +75,15 @@ func numberIn(path string, i int) float64 {
 	return math.NaN()
 }
 
-// since returns the usage between two readings, without TSec and Host.
+// since returns the usage between two readings. The caller sets TSec.
 func (c *Counters) since(b *Counters) result.HostSample {
 	sec := c.At.Sub(b.At).Seconds()
-	return result.HostSample{CPUPct: 100 * (c.BusySec - b.BusySec) / (c.TotalSec - b.TotalSec), MemUsedBytes: c.MemUsedBytes,
-		NetReceivedBPerS: (c.NetReceivedBytes - b.NetReceivedBytes) / sec, NetSentBPerS: (c.NetSentBytes - b.NetSentBytes) / sec,
-		DiskReadBPerS: (c.DiskReadBytes - b.DiskReadBytes) / sec, DiskWriteBPerS: (c.DiskWriteBytes - b.DiskWriteBytes) / sec}
+	return result.HostSample{
+		CPUPct:           100 * (c.BusySec - b.BusySec) / (c.TotalSec - b.TotalSec),
+		MemUsedBytes:     c.MemUsedBytes,
+		NetReceivedBPerS: (c.NetReceivedBytes - b.NetReceivedBytes) / sec,
+		NetSentBPerS:     (c.NetSentBytes - b.NetSentBytes) / sec,
+		DiskReadBPerS:    (c.DiskReadBytes - b.DiskReadBytes) / sec,
+		DiskWriteBPerS:   (c.DiskWriteBytes - b.DiskWriteBytes) / sec,
+	}
 }

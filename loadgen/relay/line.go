@@ -2,28 +2,28 @@ package relay
 
 import "time"
 
-// passing is a burst that is under way.
+// passing is a burst in flight, with its destination.
 type passing struct {
 	burst
 	out exit
 }
 
-// line holds bursts until they are due, first in, first out. It has no clock.
+// line is a FIFO queue that holds each burst until its latency has passed. It reads no clock.
 type line struct {
 	latency time.Duration
-	queue   []passing // from head on
+	queue   []passing // the entries before head have been popped
 	head    int
 	bytes   int
 }
 
 func (l *line) empty() bool { return l.head == len(l.queue) }
 
-// push takes a burst; false if there is no room.
+// push appends a burst. It returns false if the queue is full.
 func (l *line) push(p passing) bool {
 	if l.bytes+len(p.b) > queueMax {
 		return false
 	}
-	if l.head > 64 && 2*l.head > len(l.queue) { // half of it is free
+	if l.head > 64 && 2*l.head > len(l.queue) { // more than half of the slice is unused
 		n := copy(l.queue, l.queue[l.head:])
 		clear(l.queue[n:])
 		l.queue, l.head = l.queue[:n], 0
@@ -33,8 +33,8 @@ func (l *line) push(p passing) bool {
 	return true
 }
 
-// pop returns the first burst if it is due, else how long until then; zero: there
-// is none.
+// pop removes and returns the first burst if it is due. Otherwise it returns the time until then,
+// or a wait of zero if the queue is empty.
 func (l *line) pop(now time.Time) (p passing, wait time.Duration, ok bool) {
 	if l.empty() {
 		return p, 0, false

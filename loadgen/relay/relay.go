@@ -9,20 +9,22 @@ import (
 )
 
 const (
-	// flowsMax bounds the senders of one Relay: each node has two sockets that send to
-	// it, each client one, and there are new ones after each restart.
+	// flowsMax limits the number of senders to one Relay. Each node sends from two sockets and each
+	// client from one, and a restart creates new ones.
 	flowsMax = 512
-	// flowIdle ends a flow: everybody who sends to a node does so every few seconds.
+	// flowIdle is the idle time after which a flow may be closed. Every live sender sends at least
+	// every few seconds.
 	flowIdle = time.Minute
-	// buffer holds what comes while this process has no CPU.
+	// buffer is the size of a socket's receive buffer, which holds datagrams while this process
+	// waits for the CPU.
 	buffer = 4 << 20
 )
 
-// Ways are what a sender's datagrams, and the answers to them, go by.
+// Ways are the paths of a sender's datagrams (There) and of the responses to them (Back).
 type Ways struct{ There, Back *Way }
 
-// Relay passes datagrams on to one address on loopback, and the answers back. The
-// other side sees one sender for each sender here.
+// Relay forwards datagrams to one loopback address, and the responses back to their senders. Like
+// a NAT, it uses a separate source port for each sender.
 type Relay struct {
 	front *socket
 	to    *net.UDPAddr
@@ -34,15 +36,15 @@ type Relay struct {
 	flows  map[netip.AddrPort]*flow // by sender
 }
 
-// flow is a sender.
+// flow is the state of one sender.
 type flow struct {
 	Ways
 	from netip.AddrPort
-	back *socket // stands for the sender at the other side
+	back *socket // connected to the destination, which sees it as the sender
 }
 
-// New returns a Relay that listens at an address on loopback ("host:port") and passes
-// on to another one. ways says how datagrams of a sender go. Close it.
+// New returns a Relay that listens at the loopback address at ("host:port") and forwards to the
+// address to. ways selects the paths for each sender. The caller must Close the Relay.
 func New(at, to string, ways func(from netip.Addr) Ways) (*Relay, error) {
 	addr, err := net.ResolveUDPAddr("udp4", to)
 	if err != nil {
@@ -61,10 +63,10 @@ func New(at, to string, ways func(from netip.Addr) Ways) (*Relay, error) {
 	return r, nil
 }
 
-// Addr is where to send what is meant for the other side.
+// Addr returns the address at which the Relay listens.
 func (r *Relay) Addr() string { return r.front.LocalAddr().String() }
 
-// forth passes on what senders send.
+// forth forwards the senders' datagrams to the destination until the Relay is closed.
 func (r *Relay) forth() {
 	buf := make([]byte, 1<<16)
 	for {
@@ -82,7 +84,8 @@ func (r *Relay) forth() {
 	}
 }
 
-// flow is what stands for a sender; nil when there are too many.
+// flow returns the flow of a sender, and creates it if needed. It returns nil if it cannot, for
+// example because there are too many flows.
 func (r *Relay) flow(from netip.AddrPort) *flow {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -100,7 +103,7 @@ func (r *Relay) flow(from netip.AddrPort) *flow {
 	return f
 }
 
-// answers passes the answers to a sender back, until there has been none for flowIdle.
+// answers forwards the responses to one sender, until none has arrived for at least flowIdle.
 func (r *Relay) answers(f *flow) {
 	defer func() {
 		r.mu.Lock()
@@ -113,14 +116,14 @@ func (r *Relay) answers(f *flow) {
 	for {
 		if now := time.Now(); until.Sub(now) < flowIdle {
 			until = now.Add(2 * flowIdle)
-			_ = f.back.SetReadDeadline(until) // it fails when closed, and then the read does
+			_ = f.back.SetReadDeadline(until) // it fails only on a closed socket, and then the read fails too
 		}
 		b, _, err := f.back.read(buf)
 		var timeout net.Error
 		switch {
 		case errors.Is(err, net.ErrClosed) || errors.As(err, &timeout) && timeout.Timeout():
 			return
-		case err != nil: // the node is down, as an ICMP message says
+		case err != nil: // an ICMP error: the node is down
 		default:
 			f.Back.lost(f.back.dropped())
 			f.Back.carry(b, exit{conn: r.front.UDPConn, to: f.from})
@@ -128,7 +131,7 @@ func (r *Relay) answers(f *flow) {
 	}
 }
 
-// Close ends the Relay and returns when it has ended. Who sends to it is refused then.
+// Close stops the Relay and waits for its goroutines. Senders then get "connection refused".
 func (r *Relay) Close() {
 	r.front.Close()
 	r.mu.Lock()

@@ -12,19 +12,20 @@ import (
 	"headroom/node/linux"
 )
 
-// socket is a UDP socket that tells when the kernel had a datagram, and how many found
-// no room in the socket's buffer. One goroutine reads.
+// socket is a UDP socket that reports when the kernel received each datagram, and how many
+// datagrams overflowed its buffer. Only one goroutine may read from it.
 type socket struct {
 	*net.UDPConn
 	oob         [128]byte
-	drops, told uint32 // since the socket was opened
+	drops, told uint32 // the drops since the socket was opened, and those that dropped has returned
 }
 
 func newSocket(c *net.UDPConn) *socket {
 	s := &socket{UDPConn: c}
-	_ = c.SetReadBuffer(buffer) // what the kernel refuses is lost and sent again
+	_ = c.SetReadBuffer(buffer) // a smaller buffer only drops more datagrams, which are retransmitted
 	if raw, err := c.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { // without them the relay looks better than it is by its own wait for the CPU
+		// Without the first two options, the statistics would miss the relay's own wait for the CPU.
+		_ = raw.Control(func(fd uintptr) {
 			_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, linux.SoTimestampNS, 1)
 			_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, linux.SoRxqOverflow, 1)
 			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_UDP, linux.UDPGRO, 1) // a burst costs as much as one datagram
@@ -33,14 +34,14 @@ func newSocket(c *net.UDPConn) *socket {
 	return s
 }
 
-// burst is a datagram, or several of one sender that the kernel gave together.
+// burst is one datagram, or several from one sender that the kernel coalesced (UDP GRO).
 type burst struct {
 	b       []byte
-	size    int // of each but the last; 0: there is one
+	size    int // the size of each datagram but the last; 0 for a single datagram
 	arrived time.Time
 }
 
-// count is how many datagrams there are.
+// count returns the number of datagrams in the burst.
 func (b *burst) count() int64 {
 	if b.size == 0 {
 		return 1
@@ -48,7 +49,7 @@ func (b *burst) count() int64 {
 	return int64((len(b.b) + b.size - 1) / b.size)
 }
 
-// read waits for a burst, whose bytes are those of buf.
+// read waits for a burst. The burst's bytes alias buf.
 func (s *socket) read(buf []byte) (b burst, from netip.AddrPort, err error) {
 	n, noob, _, from, err := s.ReadMsgUDPAddrPort(buf, s.oob[:])
 	if err != nil {
@@ -59,11 +60,11 @@ func (s *socket) read(buf []byte) (b burst, from netip.AddrPort, err error) {
 	return b, from, nil
 }
 
-// waitedMax bounds what a datagram may have waited in the kernel: beyond it the wall
-// clock was set meanwhile.
+// waitedMax is the longest plausible wait of a datagram in the kernel. A longer one means that
+// the wall clock has jumped.
 const waitedMax = 10 * time.Second
 
-// controls reads the control messages of a burst.
+// controls applies a burst's control messages: its timestamp, the drop count and its segment size.
 func (s *socket) controls(oob []byte, b *burst) {
 	for len(oob) > 0 {
 		h, body, rest, err := unix.ParseOneSocketControlMessage(oob)
@@ -87,7 +88,7 @@ func (s *socket) controls(oob []byte, b *burst) {
 	}
 }
 
-// dropped counts the datagrams that found no room since it was last asked.
+// dropped returns the number of datagrams that overflowed the buffer since the last call.
 func (s *socket) dropped() int64 {
 	n := s.drops - s.told
 	s.told = s.drops
@@ -97,10 +98,10 @@ func (s *socket) dropped() int64 {
 // exit is where datagrams leave the relay.
 type exit struct {
 	conn *net.UDPConn
-	to   netip.AddrPort // not valid: the socket is connected
+	to   netip.AddrPort // the zero value if the socket is connected
 }
 
-// send sends a burst as it came. What the kernel refuses is lost, as on any network.
+// send sends a burst with its original segmentation. A failed send is packet loss, as on any network.
 func (e exit) send(b *burst) {
 	var oob []byte
 	if b.size > 0 {

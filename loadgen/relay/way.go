@@ -19,35 +19,35 @@ import (
 	"headroom/node/timer"
 )
 
-// queueMax bounds the bytes under way in one direction between two places: 800 MB/s
-// at 20 ms. What comes beyond is dropped, as a router would, and counted.
+// queueMax limits the bytes in flight on one Way. It allows 800 MB/s at a latency of 20 ms. Like a
+// router, the Way drops the excess, and counts it.
 const queueMax = 16 << 20
 
-// freeMax bounds the buffers that are kept for what comes next, of 64 KiB at most.
+// freeMax limits the number of buffers that are kept for reuse. Each has at most 64 KiB.
 const freeMax = 256
 
-// Way is one direction between two places. Close it when its Relays are closed.
+// Way is the one-directional path between two sites. Close it after the Relays that use it.
 type Way struct {
 	cut  atomic.Bool
-	wake chan struct{} // capacity 1: there is something in the line
-	done chan struct{} // closed when nothing more is sent; nil without latency
+	wake chan struct{} // signals that the queue is not empty; has capacity 1
+	done chan struct{} // closed when run has returned; nil if the latency is zero
 
 	mu     sync.Mutex // guards all below
 	line   line
-	free   [][]byte // buffers of what was sent
+	free   [][]byte // the buffers of sent bursts, for reuse
 	timer  *timer.Timer
 	closed bool
 	stats  Stats
 }
 
-// Stats is what a Way did so far. Durations are in nanoseconds.
+// Stats counts the traffic of a Way. Durations are in nanoseconds.
 type Stats struct {
 	Datagrams, Bytes int64
-	Dropped          int64          // for want of room; what a cut drops is not counted
-	Added            *hdr.Histogram // time from the kernel's receipt to the sending on, less the latency
+	Dropped          int64          // dropped because a queue or buffer was full; drops by a cut are not counted
+	Added            *hdr.Histogram // the time from the kernel's receipt to the forwarding, minus the latency
 }
 
-// NewWay returns a Way on which a datagram takes as long as latency says.
+// NewWay returns a Way that delays each datagram by latency.
 func NewWay(latency time.Duration) (*Way, error) {
 	w := &Way{line: line{latency: latency}, stats: Stats{Added: result.NewHistogram()}}
 	if latency == 0 {
@@ -62,13 +62,13 @@ func NewWay(latency time.Duration) (*Way, error) {
 	return w, nil
 }
 
-// Cut drops what comes from now on, or with false lets it pass.
+// Cut makes the Way drop all further datagrams, or forward them again if cut is false.
 func (w *Way) Cut(cut bool) { w.cut.Store(cut) }
 
 // IsCut reports whether everything is dropped.
 func (w *Way) IsCut() bool { return w.cut.Load() }
 
-// Stats returns what was done so far. The histogram is a copy.
+// Stats returns the statistics so far. The histogram is a copy.
 func (w *Way) Stats() Stats {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -77,7 +77,7 @@ func (w *Way) Stats() Stats {
 	return s
 }
 
-// Reset begins the figures anew.
+// Reset sets the statistics to zero.
 func (w *Way) Reset() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -95,7 +95,7 @@ func (w *Way) lost(n int64) {
 	w.mu.Unlock()
 }
 
-// carry takes a burst, whose bytes stay the caller's.
+// carry forwards a burst to out after the latency. It does not retain the burst's bytes.
 func (w *Way) carry(b burst, out exit) {
 	if w.cut.Load() {
 		return
@@ -134,7 +134,7 @@ func (w *Way) sentLocked(b *burst) {
 	_ = w.stats.Added.RecordValues(int64(max(0, time.Since(b.arrived)-w.line.latency)), n)
 }
 
-// run sends what is due until the Way is closed.
+// run sends each burst when it is due, until the Way is closed.
 func (w *Way) run() {
 	defer close(w.done)
 	for {
@@ -162,7 +162,7 @@ func (w *Way) run() {
 	}
 }
 
-// Close drops what is under way, and returns when nothing more is sent.
+// Close drops the bursts in flight, and returns when the Way has stopped sending.
 func (w *Way) Close() {
 	w.mu.Lock()
 	first := !w.closed
@@ -175,7 +175,7 @@ func (w *Way) Close() {
 	case w.wake <- struct{}{}:
 	default:
 	}
-	_ = w.timer.Arm(0) // wakes a waiter; it is not closed yet
+	_ = w.timer.Arm(0) // wakes run if it waits for the timer, which is still open
 	<-w.done
 	w.timer.Close()
 }

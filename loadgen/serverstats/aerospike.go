@@ -23,14 +23,18 @@ func Aerospike(responses map[string]string, namespace string, limits Limits) *Re
 	for key, value := range ns {
 		r.Raw["namespace."+key] = value
 	}
-	r.Server.Version, r.Server.Cores = strings.TrimSpace(responses["build"]+" "+responses["edition"]), limits.Cores
+	r.Server.Version = strings.TrimSpace(responses["build"] + " " + responses["edition"])
+	r.Server.Cores = limits.Cores
 	r.Server.Settings = ns.pick("replication-factor", "effective_replication_factor", "strong-consistency", "write-commit-level-override",
 		"rack-id", "storage-engine", "storage-engine.commit-to-device", "default-ttl", "storage-engine.evict-used-pct")
-	maps.Copy(r.Server.Settings, ParseAerospikeInfo(responses["get-config:context=network"]).pick("heartbeat.interval", "heartbeat.timeout"))
+	network := ParseAerospikeInfo(responses["get-config:context=network"])
+	maps.Copy(r.Server.Settings, network.pick("heartbeat.interval", "heartbeat.timeout"))
 	r.Instance = responses["node"]
 	g := &r.Gauges
 	g.ViewKey, g.Members = stats["cluster_key"], int(stats.Number("cluster_size"))
-	g.CPUPct, g.Evicted, g.StopWrites = stats.Number("process_cpu_pct"), int64(ns.Number("evicted_objects")), ns["stop_writes"] == "true"
+	g.CPUPct = stats.Number("process_cpu_pct")
+	g.Evicted = int64(ns.Number("evicted_objects"))
+	g.StopWrites = ns["stop_writes"] == "true"
 	g.PartitionsLeft = int64(ns.Number("migrate_tx_partitions_remaining"))
 	g.Unavailable = int64(ns.Number("unavailable_partitions", "dead_partitions"))
 	if g.UsedBytes = int64(ns.Number("index_used_bytes", "data_used_bytes")); g.UsedBytes < 0 { // before 7.0

@@ -45,7 +45,7 @@ func Headroom(status []byte, namespace string, limits Limits) (result.Server, er
 			r.Server.Settings["consistency"] = strings.Replace(ns.Mode, "ap", "available", 1)
 		}
 	}
-	// The status lists the devices of all namespaces; one in memory is named after its own.
+	// The status lists the devices of all namespaces. A device in memory is named after its namespace.
 	for _, d := range s.Devices {
 		switch {
 		case d.Path == "memory:"+namespace:

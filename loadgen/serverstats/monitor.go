@@ -47,7 +47,7 @@ type Monitor struct {
 type server struct {
 	last *Reading // nil until the first response
 	at   time.Time
-	err  error // of the last poll
+	err  error // the error of the last poll
 }
 
 // Start starts polling; Close stops it. It returns nil for other kinds of target.
@@ -135,7 +135,8 @@ func (m *Monitor) recordError(addr string, sent time.Time, err error) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.servers[addr]
-	if s.err = err; s.last != nil {
+	s.err = err
+	if s.last != nil {
 		m.cfg.Sample(sent, Name(addr), result.NodeSample{})
 		return true
 	}

@@ -81,7 +81,15 @@ type Limits struct {
 }
 
 func newReading(product string, raw Table) *Reading {
-	return &Reading{Server: result.Server{Product: product}, Gauges: result.UnknownSample(), Raw: raw, CPUSec: -1, BusySec: -1, NetInBytes: -1, NetOutBytes: -1}
+	return &Reading{
+		Server:      result.Server{Product: product},
+		Gauges:      result.UnknownSample(),
+		Raw:         raw,
+		CPUSec:      -1,
+		BusySec:     -1,
+		NetInBytes:  -1,
+		NetOutBytes: -1,
+	}
 }
 
 // Sample returns the node sample of r. Rates cover the time since the reading before, which
@@ -97,7 +105,8 @@ func (r *Reading) Sample(before *Reading, elapsed time.Duration, limits Limits) 
 			return (to - from) / elapsed.Seconds()
 		}
 		if r.netRates != nil {
-			r.NetInBytes, r.NetOutBytes = before.NetInBytes+r.netRates[0]*elapsed.Seconds(), before.NetOutBytes+r.netRates[1]*elapsed.Seconds()
+			r.NetInBytes = before.NetInBytes + r.netRates[0]*elapsed.Seconds()
+			r.NetOutBytes = before.NetOutBytes + r.netRates[1]*elapsed.Seconds()
 		}
 		if cores := rate(before.CPUSec, r.CPUSec); cores >= 0 {
 			s.CPUPct, busyPct = 100*cores, 100*rate(before.BusySec, r.BusySec)

@@ -12,7 +12,10 @@ import (
 )
 
 // RedisConfigKeys are the settings that INFO does not report.
-var RedisConfigKeys = []string{"save", "appendonly", "appendfsync", "min-replicas-to-write", "io-threads", "cluster-node-timeout", "cluster-require-full-coverage"}
+var RedisConfigKeys = []string{
+	"save", "appendonly", "appendfsync", "min-replicas-to-write", "io-threads",
+	"cluster-node-timeout", "cluster-require-full-coverage",
+}
 
 // ParseRedisInfo reads the response to INFO.
 func ParseRedisInfo(text string) Table { return ParseTable(text, "\n", ":") }
@@ -32,13 +35,16 @@ func Redis(info, config Table, clusterNodes string, limits Limits) *Reading {
 	r.Server.Settings = info.pick("role", "connected_slaves", "cluster_enabled", "aof_enabled", "maxmemory", "maxmemory_policy")
 	maps.Copy(r.Server.Settings, config)
 	r.Instance = info["run_id"]
-	r.CPUSec, r.BusySec = info.Number("used_cpu_sys", "used_cpu_user"), info.Number("used_cpu_sys_main_thread", "used_cpu_user_main_thread")
+	r.CPUSec = info.Number("used_cpu_sys", "used_cpu_user")
+	r.BusySec = info.Number("used_cpu_sys_main_thread", "used_cpu_user_main_thread")
 	if r.BusySec < 0 { // before 6.2
 		r.BusySec = r.CPUSec
 	}
 	r.NetInBytes, r.NetOutBytes = info.Number("total_net_input_bytes"), info.Number("total_net_output_bytes")
 	g := &r.Gauges
-	g.RSSBytes, g.UsedBytes, g.Evicted = int64(info.Number("used_memory_rss")), int64(info.Number("used_memory")), int64(info.Number("evicted_keys"))
+	g.RSSBytes = int64(info.Number("used_memory_rss"))
+	g.UsedBytes = int64(info.Number("used_memory"))
+	g.Evicted = int64(info.Number("evicted_keys"))
 	limit := info.Number("maxmemory")
 	g.StopWrites = limit > 0 && info["maxmemory_policy"] == "noeviction" && float64(g.UsedBytes) >= limit
 	g.Members, g.ViewKey = 1, shortHash(r.Instance, info["role"])

@@ -60,7 +60,8 @@ func TestRedisClusterNodesGivePeersAndTopology(t *testing.T) {
 	if want := []string{"10.0.0.2:7000", "[::1]:7001"}; !slices.Equal(healthy.Peers, want) {
 		t.Errorf("peers %q, want %q", healthy.Peers, want)
 	}
-	if healthy.Gauges.Members != 3 || suspected.Gauges.ViewKey != healthy.Gauges.ViewKey || failed.Gauges.Members != 2 || failed.Gauges.ViewKey == healthy.Gauges.ViewKey {
+	if healthy.Gauges.Members != 3 || suspected.Gauges.ViewKey != healthy.Gauges.ViewKey ||
+		failed.Gauges.Members != 2 || failed.Gauges.ViewKey == healthy.Gauges.ViewKey {
 		t.Errorf("healthy %+v, suspected %+v, failed %+v", healthy.Gauges, suspected.Gauges, failed.Gauges)
 	}
 }
@@ -69,7 +70,8 @@ func TestMissingStatisticsAreNeverZero(t *testing.T) {
 	junk := Table{"evicted_keys": "NaN", "evictions": "-3", "used_memory": "1e300", "rusage_user": ""}
 	for _, r := range []*Reading{Redis(junk, nil, "", Limits{}), Memcached(junk, nil, Limits{}), Aerospike(nil, "test", Limits{})} {
 		s := r.Sample(r, time.Second, Limits{})
-		if s.CPUPct >= 0 || s.CPUBusyPct != nil || s.RSSBytes >= 0 || s.UsedBytes >= 0 || s.Evicted >= 0 || s.PartitionsLeft >= 0 || s.NetBusyPct >= 0 {
+		if s.CPUPct >= 0 || s.CPUBusyPct != nil || s.RSSBytes >= 0 || s.UsedBytes >= 0 || s.Evicted >= 0 ||
+			s.PartitionsLeft >= 0 || s.NetBusyPct >= 0 {
 			t.Errorf("%s: sample %+v", r.Server.Product, s)
 		}
 		if missing := fmt.Sprint(r.Server.NotMeasured); !strings.Contains(missing, "CPU") || !strings.Contains(missing, "evictions") {
