@@ -1,5 +1,5 @@
-// Command headroom-loadgen is the program of package headroom/loadgen/internal/program, where
-// reading starts: `go build ./loadgen` makes it.
+// Command headroom-loadgen is the load generator. This entry point is for `go build ./loadgen`; the
+// code is in package headroom/loadgen/internal/program.
 package main
 
 import (

@@ -1,5 +1,5 @@
-// Command headroom-loadgen is the program of package headroom/loadgen/internal/program, where
-// reading starts: `go install` gives it this name.
+// Command headroom-loadgen is the load generator. This entry point is for `go install`, which names
+// the binary after its directory; the code is in package headroom/loadgen/internal/program.
 package main
 
 import (

@@ -23,21 +23,21 @@ import (
 )
 
 const (
-	// historyMax is how many seconds the curves keep: the widest terminals.
+	// historyMax is the number of seconds that the sparklines keep, enough for the widest terminals.
 	historyMax = 300
 	eventsMax  = 5
 	widthMin   = 40
 	widthUsual = 80
 )
 
-// Step is a phase of known length: loading, reading back.
+// Step is the progress of a phase of known size, such as loading or reading back.
 type Step struct {
 	What        string
 	Done, Total int64
 	Left        time.Duration
 }
 
-// Note is a phase without a length: "starting 4 nodes".
+// Note names a phase of unknown length, such as "starting 4 nodes".
 type Note string
 
 // Second is one second of a run.
@@ -45,24 +45,24 @@ type Second struct {
 	Warmup              bool
 	Elapsed, Left       time.Duration
 	OK, Failed, InDoubt int64
-	P50US, P99US        float64 // NaN without samples, +Inf when failures reach it
+	P50US, P99US        float64 // NaN without samples, +Inf if they fall among failed operations
 	InFlight            int
-	Findings            string // of the audit, empty while there are none
+	Findings            string // the audit's findings; empty if there are none
 }
 
-// Node is what is known of one node.
+// Node is one row of the panel's table of nodes.
 type Node struct {
 	Name           string
 	Up             bool
 	View           string
 	Masters        int64
 	PartitionsLeft int64
-	OpsPerSec      float64 // answered by it, negative when unknown
+	OpsPerSec      float64 // the rate of its responses; negative if unknown
 	CPUPct         float64
 	RSSBytes       int64
 }
 
-// Event is a line about a fault, a View, a migration or a finding.
+// Event is a line about a fault, a view, a migration or an audit finding.
 type Event string
 
 // Model is the state of the panel. The zero value is an empty panel.
@@ -108,13 +108,13 @@ func (m Model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	return m, nil
 }
 
-// keep appends v to a copy of the last values.
+// keep returns a copy of list with v appended, limited to the last historyMax values.
 func keep(list []float64, v float64) []float64 {
 	from := max(0, len(list)-historyMax+1)
 	return append(append(make([]float64, 0, len(list)-from+1), list[from:]...), v)
 }
 
-// The colours are the terminal's own, so that they fit light and dark ones.
+// The styles use the terminal's own palette, so that they suit light and dark themes.
 var (
 	strong = lipgloss.NewStyle().Bold(true)
 	muted  = lipgloss.NewStyle().Faint(true)
@@ -162,7 +162,8 @@ func (m Model) renderSecond(b *strings.Builder, width int) {
 		return
 	}
 	at := fmt.Sprintf("%s, %s left", s.Elapsed.Round(time.Second), s.Left.Round(time.Second))
-	fmt.Fprintf(b, "%s  p50 %s  p99 %s  in flight %d  %s\n", strong.Render(units.Rate(s.OK).String()), units.Micros(s.P50US), units.Micros(s.P99US),
+	fmt.Fprintf(b, "%s  p50 %s  p99 %s  in flight %d  %s\n",
+		strong.Render(units.Rate(s.OK).String()), units.Micros(s.P50US), units.Micros(s.P99US),
 		s.InFlight, muted.Render(at))
 	if m.failed+m.inDoubt > 0 {
 		fmt.Fprintln(b, bad.Render(fmt.Sprintf("%d failed, %d in doubt", m.failed, m.inDoubt)))
@@ -182,7 +183,8 @@ func (m Model) renderNodes(b *strings.Builder) {
 	for _, n := range m.nodes {
 		width = max(width, len(n.Name))
 	}
-	fmt.Fprintln(b, muted.Render(fmt.Sprintf("%-*s %10s %8s %10s %6s %9s  %s", width, "node", "answers/s", "masters", "to migrate", "cpu", "memory", "view")))
+	fmt.Fprintln(b, muted.Render(fmt.Sprintf("%-*s %10s %8s %10s %6s %9s  %s",
+		width, "node", "answers/s", "masters", "to migrate", "cpu", "memory", "view")))
 	for _, n := range m.nodes {
 		if !n.Up {
 			fmt.Fprintln(b, bad.Render(fmt.Sprintf("%-*s down", width, n.Name)))
@@ -205,8 +207,8 @@ func known(format string, v float64) string {
 	return fmt.Sprintf(format, v)
 }
 
-// spark draws the last values as bars of eight heights, from zero to the
-// highest; a second without an answer is a gap, an infinite one a cross.
+// spark draws the last values as a sparkline with eight heights, from zero to the maximum. NaN is
+// drawn as a gap, and infinity as a cross.
 func spark(values []float64, width int) string {
 	values = values[max(0, len(values)-width):]
 	top := 0.0
@@ -263,7 +265,7 @@ func Start(w io.Writer) *Screen {
 	s.program = tea.NewProgram(Model{}, tea.WithOutput(w), tea.WithInput(nil), tea.WithoutSignalHandler(), tea.WithFPS(10))
 	go func() {
 		defer close(s.done)
-		_, _ = s.program.Run() // without a panel the run goes on as well
+		_, _ = s.program.Run() // the run continues even if the panel fails
 	}()
 	return s
 }
@@ -272,10 +274,10 @@ func Start(w io.Writer) *Screen {
 // for the terminal, and does nothing after Stop.
 func (s *Screen) Send(msg any) { s.program.Send(msg) }
 
-// Say writes a line above the panel, which stays.
+// Say prints a permanent line above the panel.
 func (s *Screen) Say(text string) { s.program.Println(text) }
 
-// Stop takes the panel away and returns when the terminal is free.
+// Stop removes the panel and returns when the terminal has been restored.
 func (s *Screen) Stop() {
 	s.once.Do(func() {
 		s.program.Send(blank{})
@@ -284,5 +286,5 @@ func (s *Screen) Stop() {
 	<-s.done
 }
 
-// blank empties the panel, so that nothing of it is left behind.
+// blank is the message that clears the panel, so that it leaves nothing on the terminal.
 type blank struct{}

@@ -25,7 +25,8 @@ func after(msgs ...tea.Msg) string {
 func TestThePanelOfARun(t *testing.T) {
 	got := after(tea.WindowSizeMsg{Width: 80}, Note("starting 3 nodes"),
 		Second{Elapsed: time.Second, Left: 29 * time.Second, OK: 10_000, P50US: 400, P99US: 2000, InFlight: 3},
-		Second{Elapsed: 2 * time.Second, Left: 28 * time.Second, OK: 20_000, P50US: 420, P99US: math.Inf(1), InFlight: 12, Failed: 4, InDoubt: 1,
+		Second{Elapsed: 2 * time.Second, Left: 28 * time.Second, OK: 20_000, P50US: 420, P99US: math.Inf(1),
+			InFlight: 12, Failed: 4, InDoubt: 1,
 			Findings: "2 stale reads"},
 		[]Node{{Name: "node1", Up: true, View: "7.node1.1", Masters: 2048, PartitionsLeft: 12, OpsPerSec: 9800, CPUPct: 41.2, RSSBytes: 180 << 20},
 			{Name: "node2"}, {Name: "node3", Up: true, View: "7.node1.1", OpsPerSec: -1}},

@@ -11,34 +11,34 @@ import (
 // Tolerance is how far from its planned start a shard may begin without a warning.
 const Tolerance = 50 * time.Millisecond
 
-// apartMax is how far apart the shards' measured phases may lie: the seconds of
-// a merged run are those of each shard, and beyond half a second most of one
-// shard's lies in another second of the next.
+// apartMax is the largest accepted offset between the shards' measured phases. A merge adds the
+// shards' nth seconds, which overlap by less than half if the offset exceeds half a second.
 const apartMax = 500 * time.Millisecond
 
-// alignment is how far the measured phases of shards lie apart in true time.
+// alignment is the offset between the shards' measured phases, corrected for their clocks.
 type alignment struct {
-	apart, within time.Duration // between the first and the last, and how sure that is
-	unknown       []int         // shards whose clock was compared with no common one
-	none          bool          // that is all of them
-	reference     string
+	apart, within time.Duration // the offset between the first and the last shard, and its error bound
+	unknown       []int         // the shards whose clock was not compared with the common reference
+	none          bool          // all shards are in unknown
+	reference     string        // the name of the reference clock
 }
 
-// align compares the starts of the shards by their clocks' offsets, which must
-// be from one node or all from the kernel's own estimate.
+// align compares the shards' start times, corrected by their clock offsets. It uses only offsets
+// that have the same source and reference as the first shard's.
 func align(runs []*result.Run) alignment {
 	var a alignment
 	first, last, wide := math.Inf(1), math.Inf(-1), [2]float64{}
 	common := runs[0].Summary.Shard
 	for _, r := range runs {
 		s := r.Summary.Shard
-		if s.ClockOffsetMS == nil || s.ClockErrorMS == nil || s.ClockSource != common.ClockSource || s.ClockReference != common.ClockReference {
+		measured := s.ClockOffsetMS != nil && s.ClockErrorMS != nil
+		if !measured || s.ClockSource != common.ClockSource || s.ClockReference != common.ClockReference {
 			a.unknown = append(a.unknown, s.Index)
 			continue
 		}
 		start := float64(r.Summary.MeasuredFrom.Sub(common.StartAt).Microseconds())/1000 - *s.ClockOffsetMS
 		first, last = min(first, start), max(last, start)
-		// The two widest bounds add up.
+		// The error of the offset is the sum of the two largest clock errors.
 		if e := *s.ClockErrorMS; e > wide[0] {
 			wide = [2]float64{e, wide[0]}
 		} else {
@@ -55,11 +55,11 @@ func align(runs []*result.Run) alignment {
 	return a
 }
 
-// check refuses shards whose seconds are not the same ones; loose takes them
-// and leaves it to the verdict.
-func (a *alignment) check(loose bool) error {
+// check rejects shards whose seconds cannot be aligned. With allowSkew it accepts them, and only the
+// verdict warns.
+func (a *alignment) check(allowSkew bool) error {
 	switch {
-	case loose:
+	case allowSkew:
 		return nil
 	case a.apart-a.within > apartMax:
 		return fmt.Errorf("the shards' measured phases lie %v apart (by the clock of %s, within %v): their time series cannot be aligned; "+
@@ -73,10 +73,11 @@ func (a *alignment) check(loose bool) error {
 	return nil
 }
 
-// verdict says how well the seconds of the shards fit each other.
+// verdict states how well the shards' seconds are aligned.
 func (a *alignment) verdict() result.Verdict {
-	v := result.Verdict{Rule: result.RuleShard, Level: result.Info, Text: fmt.Sprintf("the shards' measured phases lie %v apart, within %v, by the clock of %s",
-		a.apart.Round(10*time.Microsecond), a.within.Round(10*time.Microsecond), a.reference)}
+	v := result.Verdict{Rule: result.RuleShard, Level: result.Info,
+		Text: fmt.Sprintf("the shards' measured phases lie %v apart, within %v, by the clock of %s",
+			a.apart.Round(10*time.Microsecond), a.within.Round(10*time.Microsecond), a.reference)}
 	if a.apart+a.within > Tolerance {
 		v.Level = result.Warn
 	}
@@ -85,7 +86,8 @@ func (a *alignment) verdict() result.Verdict {
 		v.Level, v.Text = result.Warn, "the shards' clocks were not compared, so their offset is unknown"
 	case len(a.unknown) > 0:
 		v.Level = result.Warn
-		v.Text = fmt.Sprintf("the clocks of shards %v were not compared with the others, so their time series may be shifted; %s", a.unknown, v.Text)
+		v.Text = fmt.Sprintf("the clocks of shards %v were not compared with the others, so their time series may be shifted; %s",
+			a.unknown, v.Text)
 	}
 	return v
 }

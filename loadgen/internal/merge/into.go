@@ -96,7 +96,18 @@ func (m *merging) seconds() ([]runstats.Second, error) {
 // lanes and without the SLO counts.
 func (l *Load) Report() drive.Report {
 	s := &l.Summary
-	return drive.Report{Wall: s.MeasuredFrom, Duration: time.Duration(s.DurationSec * float64(time.Second)), Interrupted: s.Interrupted, Operations: s.Operations,
-		Series: l.Series, Timeline: l.Timeline, All: s.All, Blocks: l.Blocks, Seconds: l.Seconds, Queued: s.Generator.Queued, Shed: s.Generator.Shed,
-		InFlightPeak: s.Generator.InFlightPeak}
+	return drive.Report{
+		Wall:         s.MeasuredFrom,
+		Duration:     time.Duration(s.DurationSec * float64(time.Second)),
+		Interrupted:  s.Interrupted,
+		Operations:   s.Operations,
+		Series:       l.Series,
+		Timeline:     l.Timeline,
+		All:          s.All,
+		Blocks:       l.Blocks,
+		Seconds:      l.Seconds,
+		Queued:       s.Generator.Queued,
+		Shed:         s.Generator.Shed,
+		InFlightPeak: s.Generator.InFlightPeak,
+	}
 }

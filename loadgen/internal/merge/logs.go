@@ -15,10 +15,10 @@ import (
 // logCursor walks one shard's interval log.
 type logCursor struct {
 	next func() (result.Interval, bool, error)
-	from int64 // ms of the shard's t_s = 0
-	sec  int   // of held
-	held result.Interval
-	ok   bool
+	from int64           // the shard's t_s = 0, in Unix milliseconds
+	sec  int             // the t_s of held
+	held result.Interval // the interval at the cursor
+	ok   bool            // false at the end of the log
 }
 
 func (c *logCursor) advance() (err error) {
@@ -44,9 +44,9 @@ func openLog(r *result.Run, op string, kind result.Kind) (c *logCursor, done fun
 	return c, done, nil
 }
 
-// mergeLogs calls each with the sum of every second of an operation's logs, in
-// order. Seconds count from each shard's own start, so that clocks that differ
-// move nothing. The histogram is each's only during the call.
+// mergeLogs calls each with the merged histogram of every second of an operation's logs, in order.
+// Seconds count from each shard's own start, so clock offsets have no effect. The histogram is valid
+// only during the call.
 func mergeLogs(runs []*result.Run, op string, kind result.Kind, each func(sec int, h *hdr.Histogram)) error {
 	var list []*logCursor
 	for _, r := range runs {
@@ -83,8 +83,8 @@ func mergeLogs(runs []*result.Run, op string, kind result.Kind, each func(sec in
 	}
 }
 
-// stages joins the shards' sampled operations. A shard that kept only a part of
-// what was answered has the less weight for it, and its summary says so.
+// stages merges the shards' sampled operations. A shard that kept only a subset of its samples has
+// less weight in the result; its own summary shows that.
 func (m *merging) stages() error {
 	kept, sums := map[string][]result.StageSample{}, map[string]result.StageSummary{}
 	for _, r := range m.runs {
@@ -97,7 +97,9 @@ func (m *merging) stages() error {
 		}
 		for op, s := range r.Summary.Stages.Operations {
 			sum := sums[op]
-			sum.Every, sum.Asked, sum.Answered = max(sum.Every, s.Every), sum.Asked+s.Asked, sum.Answered+s.Answered
+			sum.Every = max(sum.Every, s.Every)
+			sum.Asked += s.Asked
+			sum.Answered += s.Answered
 			sums[op] = sum
 			kept[op] = append(kept[op], list[op]...)
 		}

@@ -23,7 +23,7 @@ import (
 	"headroom/workloads/exit"
 )
 
-// Spec says which run folders to merge.
+// Spec describes a merge.
 type Spec struct {
 	Command      []string // recorded in the merged run
 	Shards       []string // run folders
@@ -38,9 +38,9 @@ type merging struct {
 	w     *result.Writer
 	sum   result.Summary
 	rows  map[rowKey]*result.SeriesRow
-	all   map[string]*runstats.Blocks // by operation, "" all together
+	all   map[string]*runstats.Blocks // by operation; drive.AllOps has all together
 	total [len(result.Kinds)]*hdr.Histogram
-	infin int64
+	infin int64 // the operations without a finite response time
 }
 
 type rowKey struct {
@@ -90,8 +90,8 @@ func Runs(o *Spec) (*result.Summary, error) {
 	return &m.sum, errors.Join(err, m.w.Close())
 }
 
-// fit checks that the runs are shards of one load, sorts them and returns how
-// many are missing.
+// fit checks that the runs are shards of one load, sorts them by index, and returns the number of
+// missing shards.
 func (m *merging) fit(partial bool) (missing int, err error) {
 	for _, r := range m.runs {
 		if r.Summary.Shard == nil {
@@ -106,8 +106,8 @@ func (m *merging) fit(partial bool) (missing int, err error) {
 		case i > 0 && s.Shard.Index == m.runs[i-1].Summary.Shard.Index:
 			return 0, fmt.Errorf("%s and %s are both shard %d", m.runs[i-1].Dir, r.Dir, s.Shard.Index)
 		case s.Shard.Of != first.Shard.Of || !s.Shard.StartAt.Equal(first.Shard.StartAt):
-			return 0, fmt.Errorf("%s is shard %d/%d of %v, but %s is one of %d shards of %v; they are not the same load", r.Dir, s.Shard.Index, s.Shard.Of, s.Shard.StartAt,
-				m.runs[0].Dir, first.Shard.Of, first.Shard.StartAt)
+			return 0, fmt.Errorf("%s is shard %d/%d of %v, but %s is one of %d shards of %v; they are not the same load",
+				r.Dir, s.Shard.Index, s.Shard.Of, s.Shard.StartAt, m.runs[0].Dir, first.Shard.Of, first.Shard.StartAt)
 		case s.Workload.SHA256 != first.Workload.SHA256 || s.Loop != first.Loop:
 			return 0, fmt.Errorf("%s ran a different workload or loop type than %s", r.Dir, m.runs[0].Dir)
 		case s.MeasuredFrom.IsZero() || len(s.Operations) == 0:
@@ -120,14 +120,19 @@ func (m *merging) fit(partial bool) (missing int, err error) {
 	return missing, nil
 }
 
-// head sums what needs no histogram.
+// head sets the fields of the merged summary that need no histogram, and writes the shards'
+// summaries, the workload and the environment.
 func (m *merging) head(o *Spec) {
 	first := &m.runs[0].Summary
 	m.sum = *first
 	s := &m.sum
-	s.ID, s.Command, s.Shard, s.MeasuredFrom = result.NewID("merged-"+first.Workload.Name, time.Now()), o.Command, nil, first.Shard.StartAt
-	s.Operations, s.Verdicts, s.Steady, s.SLO, s.Use = map[string]result.Operation{}, []result.Verdict{}, result.Steady{}, nil, nil
-	s.Stages, s.NothingFromSec, s.Delivered = nil, nil, nil // no shard speaks for all
+	s.ID = result.NewID("merged-"+first.Workload.Name, time.Now())
+	s.Command = o.Command
+	s.Shard = nil
+	s.MeasuredFrom = first.Shard.StartAt
+	s.Operations, s.Verdicts = map[string]result.Operation{}, []result.Verdict{}
+	s.Steady, s.SLO, s.Use = result.Steady{}, nil, nil
+	s.Stages, s.NothingFromSec, s.Delivered = nil, nil, nil // the first shard's values do not apply to the whole load
 	s.OfferedOpsPerSec, s.AchievedOpsPerSec, s.GoodputOpsPerSec = 0, 0, 0
 	g := &first.Generator
 	s.Generator = result.Generator{Seed: g.Seed, Arrivals: g.Arrivals, WarmupSec: g.WarmupSec, DeadlineMS: g.DeadlineMS,
@@ -181,7 +186,7 @@ func ShardVerdicts(runs []*result.Run, keep func(result.Verdict) bool) []result.
 	return list
 }
 
-// add adds the shards' seconds, one operation after the other.
+// add sums the shards' series, and then merges the logs of each operation.
 func (m *merging) add() error {
 	for _, r := range m.runs {
 		for _, x := range r.Series {
@@ -213,8 +218,8 @@ func (m *merging) add() error {
 	return nil
 }
 
-// operation merges one operation's three logs, each second after the other, so
-// that only one second of each shard is in memory.
+// operation merges the three logs of one operation, one second at a time, so that only one second
+// of each shard is in memory.
 func (m *merging) operation(op string) error {
 	var sums [len(result.Kinds)]*hdr.Histogram
 	out := result.Operation{}
@@ -240,7 +245,9 @@ func (m *merging) operation(op string) error {
 	}
 	infinite -= sums[0].TotalCount()
 	m.infin += infinite
-	out.Response, out.Service, out.Lateness = result.Summarize(sums[0], infinite), result.Summarize(sums[1], out.Failed+out.InDoubt), result.Summarize(sums[2], 0)
+	out.Response = result.Summarize(sums[0], infinite)
+	out.Service = result.Summarize(sums[1], out.Failed+out.InDoubt)
+	out.Lateness = result.Summarize(sums[2], 0)
 	if blocks := m.all[op]; blocks != nil { // nil if no shard logged the operation
 		out.Response.Boot95 = blocks.Percentiles(0, int(math.Ceil(m.sum.DurationSec))+1).Boot95
 	}
@@ -267,7 +274,8 @@ func (m *merging) second(op string, kind result.Kind, sec int, h *hdr.Histogram)
 	infinite := row.Failed + row.InDoubt
 	switch kind {
 	case result.Response:
-		row.ResponseP50US, row.ResponseP90US, row.ResponseP99US, row.ResponseMaxUS = at(infinite, .5), at(infinite, .9), at(infinite, .99), at(infinite, 1)
+		row.ResponseP50US, row.ResponseP90US = at(infinite, .5), at(infinite, .9)
+		row.ResponseP99US, row.ResponseMaxUS = at(infinite, .99), at(infinite, 1)
 		for _, name := range []string{op, drive.AllOps} {
 			if m.all[name] == nil {
 				m.all[name] = &runstats.Blocks{}
@@ -284,7 +292,9 @@ func (m *merging) second(op string, kind result.Kind, sec int, h *hdr.Histogram)
 // totals writes and returns the series, and sums all operations.
 func (m *merging) totals() []result.SeriesRow {
 	s := &m.sum
-	keys := slices.SortedFunc(maps.Keys(m.rows), func(a, b rowKey) int { return cmp.Or(cmp.Compare(a.sec, b.sec), cmp.Compare(a.op, b.op)) })
+	keys := slices.SortedFunc(maps.Keys(m.rows), func(a, b rowKey) int {
+		return cmp.Or(cmp.Compare(a.sec, b.sec), cmp.Compare(a.op, b.op))
+	})
 	var series []result.SeriesRow
 	for _, k := range keys {
 		m.w.Series(*m.rows[k])
@@ -298,8 +308,9 @@ func (m *merging) totals() []result.SeriesRow {
 		s.All.InDoubt += op.InDoubt
 		s.All.NotFound += op.NotFound
 	}
-	s.All.Response, s.All.Service, s.All.Lateness = result.Summarize(m.total[0], m.infin), result.Summarize(m.total[1], s.All.Failed+s.All.InDoubt),
-		result.Summarize(m.total[2], 0)
+	s.All.Response = result.Summarize(m.total[0], m.infin)
+	s.All.Service = result.Summarize(m.total[1], s.All.Failed+s.All.InDoubt)
+	s.All.Lateness = result.Summarize(m.total[2], 0)
 	s.Generator.Lateness = s.All.Lateness
 	if s.OfferedOpsPerSec > 0 && s.Loop == "open" {
 		s.Generator.CouldOverOffered = new(s.Generator.CouldOpsPerSec / s.OfferedOpsPerSec)
@@ -307,19 +318,20 @@ func (m *merging) totals() []result.SeriesRow {
 	return series
 }
 
-// finish writes what depends on the sums.
+// finish writes the series, the events, the outages and the summary.
 func (m *merging) finish(missing int) {
 	s, series := &m.sum, m.totals()
 	if missing > 0 {
-		s.Verdicts = append(s.Verdicts, result.Verdict{Rule: result.RuleShard, Level: result.Fail, Text: fmt.Sprintf("%d of %d shards are missing: rates are too low, and percentiles cover only part of the load",
-			missing, m.runs[0].Summary.Shard.Of)})
+		s.Verdicts = append(s.Verdicts, result.Verdict{Rule: result.RuleShard, Level: result.Fail,
+			Text: fmt.Sprintf("%d of %d shards are missing: rates are too low, and percentiles cover only part of the load",
+				missing, m.runs[0].Summary.Shard.Of)})
 	}
 	m.outages(series, m.events())
 	m.w.Summary(s)
 }
 
-// events joins the shards' events and takes the nodes' samples of the first
-// shard that has any: all saw the same nodes. It returns these samples.
+// events merges the shards' events. All shards saw the same nodes, so it writes and returns the node
+// samples of only the first shard that has any.
 func (m *merging) events() map[string][]result.NodeSample {
 	written := map[string][]result.NodeSample{}
 	var list []result.Event
@@ -330,14 +342,16 @@ func (m *merging) events() map[string][]result.NodeSample {
 			if (e.Kind == result.EventView || e.Kind == result.EventMigration) && nodes {
 				continue
 			}
-			if e.TSec += shift; e.Kind == result.EventPhase || e.Kind == result.EventAudit {
+			e.TSec += shift
+			if e.Kind == result.EventPhase || e.Kind == result.EventAudit {
 				e.What = fmt.Sprintf("shard %d: %s", r.Summary.Shard.Index, e.What)
 			}
 			list = append(list, e)
 		}
 		for name, samples := range r.Nodes {
 			for _, x := range samples {
-				if x.TSec += shift; !nodes {
+				x.TSec += shift
+				if !nodes {
 					m.w.Node(name, x)
 					written[name] = append(written[name], x)
 				}
@@ -345,7 +359,8 @@ func (m *merging) events() map[string][]result.NodeSample {
 		}
 		for name, list := range r.Devices {
 			for _, x := range list {
-				if x.TSec += shift; !nodes {
+				x.TSec += shift
+				if !nodes {
 					m.w.Device(name, x)
 				}
 			}

@@ -1,6 +1,6 @@
 // Package metrics serves the live results of a load test to Prometheus: rates, errors and
-// latency histograms. The values advance once a second of a measured phase, from the same
-// data as the run folder, so the operations themselves pay nothing.
+// latency histograms. The values are updated once a second during a measured phase, from the same
+// data as the run folder, so they add no cost to an operation.
 //
 // Start reading at Listen.
 package metrics
@@ -25,13 +25,21 @@ import (
 var bounds = []float64{25e-6, 50e-6, 100e-6, 250e-6, 500e-6, 1e-3, 2.5e-3, 5e-3, 10e-3, 25e-3, 50e-3, 0.1, 0.25, 0.5, 1, 2.5, 5, 10}
 
 var (
-	operationsDesc = prometheus.NewDesc("headroom_loadgen_operations_total", "Operations that ended, by outcome: ok, not_found, failed or in_doubt.", []string{"op", "outcome"}, nil)
-	rateDesc       = prometheus.NewDesc("headroom_loadgen_operations_per_second", "Operations that succeeded in the last second.", nil, nil)
-	inFlightDesc   = prometheus.NewDesc("headroom_loadgen_in_flight", "Operations in flight.", nil, nil)
-	latencyDescs   = map[result.Kind]*prometheus.Desc{
-		result.Response: prometheus.NewDesc("headroom_loadgen_response_seconds", "Time from the intended start to the response. Failed operations are in the +Inf bucket only.", []string{"op"}, nil),
-		result.Service:  prometheus.NewDesc("headroom_loadgen_service_seconds", "Time from sending to the response. Failed operations are in the +Inf bucket only.", []string{"op"}, nil),
-		result.Lateness: prometheus.NewDesc("headroom_loadgen_lateness_seconds", "Time from the intended start to sending: the generator's scheduling lag.", []string{"op"}, nil),
+	operationsDesc = prometheus.NewDesc("headroom_loadgen_operations_total",
+		"Operations that ended, by outcome: ok, not_found, failed or in_doubt.",
+		[]string{"op", "outcome"}, nil)
+	rateDesc     = prometheus.NewDesc("headroom_loadgen_operations_per_second", "Operations that succeeded in the last second.", nil, nil)
+	inFlightDesc = prometheus.NewDesc("headroom_loadgen_in_flight", "Operations in flight.", nil, nil)
+	latencyDescs = map[result.Kind]*prometheus.Desc{
+		result.Response: prometheus.NewDesc("headroom_loadgen_response_seconds",
+			"Time from the intended start to the response. Failed operations are in the +Inf bucket only.",
+			[]string{"op"}, nil),
+		result.Service: prometheus.NewDesc("headroom_loadgen_service_seconds",
+			"Time from sending to the response. Failed operations are in the +Inf bucket only.",
+			[]string{"op"}, nil),
+		result.Lateness: prometheus.NewDesc("headroom_loadgen_lateness_seconds",
+			"Time from the intended start to sending: the generator's scheduling lag.",
+			[]string{"op"}, nil),
 	}
 )
 
@@ -110,7 +118,8 @@ func (s *Server) AddSecond(rows []result.SeriesRow, inFlight int) {
 	s.rate, s.inFlight, s.updated = 0, inFlight, time.Now()
 	for _, r := range rows {
 		s.rate += r.OK
-		for outcome, n := range map[string]int64{"ok": r.OK - r.NotFound, "not_found": r.NotFound, "failed": r.Failed, "in_doubt": r.InDoubt} {
+		counts := map[string]int64{"ok": r.OK - r.NotFound, "not_found": r.NotFound, "failed": r.Failed, "in_doubt": r.InDoubt}
+		for outcome, n := range counts {
 			s.outcomes[[2]string{r.Op, outcome}] += n
 		}
 		for _, kind := range []result.Kind{result.Response, result.Service} {
@@ -154,7 +163,8 @@ func (s *Server) snapshot() (list []prometheus.Metric) {
 	for key, h := range s.histograms {
 		buckets, total := map[float64]uint64{}, uint64(0)
 		for i, n := range h.counts {
-			if total += n; i < len(bounds) {
+			total += n
+			if i < len(bounds) {
 				buckets[bounds[i]] = total
 			}
 		}

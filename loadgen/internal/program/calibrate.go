@@ -70,8 +70,11 @@ func printCalibration(w io.Writer, doc *result.Calibration) error {
 	t.AppendHeader(table.Row{"waiter", "rate", "achieved", "lateness p50", "p90", "p99", "p99.9", "max", "CPU of a core"})
 	for _, r := range doc.Rows {
 		l := &r.Lateness
-		t.AppendRow(table.Row{r.Waiter, units.Rate(r.RateOpsPerSec), units.Rate(math.Round(r.AchievedOpsPerSec)), cell(l, "p50", l.P50), cell(l, "p90", l.P90),
-			cell(l, "p99", l.P99), cell(l, "p99_9", l.P999), cell(l, "max", l.Max), fmt.Sprintf("%.0f %%", r.CPUPct)})
+		t.AppendRow(table.Row{
+			r.Waiter, units.Rate(r.RateOpsPerSec), units.Rate(math.Round(r.AchievedOpsPerSec)),
+			cell(l, "p50", l.P50), cell(l, "p90", l.P90), cell(l, "p99", l.P99), cell(l, "p99_9", l.P999), cell(l, "max", l.Max),
+			fmt.Sprintf("%.0f %%", r.CPUPct),
+		})
 	}
 	fmt.Fprintln(w, t.Render())
 	if doc.CoresAwake {

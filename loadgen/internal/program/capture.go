@@ -42,7 +42,8 @@ type captureOptions struct {
 func captureVerb(f *pflag.FlagSet) command.Run {
 	o := &captureOptions{}
 	f.StringVarP(&o.out, "out", "o", "", "`FILE` to create, compressed if its name ends in .gz or .zst; - is standard output (default capture-TIME.csv.zst)")
-	command.Var(f, &o.duration, "duration", "10s", "how long to record, at most 1h", command.Between(units.ParseDuration, time.Second, trace.MaxCapture))
+	command.Var(f, &o.duration, "duration", "10s", "how long to record, at most 1h",
+		command.Between(units.ParseDuration, time.Second, trace.MaxCapture))
 	f.BoolVar(&o.lookUp, "look-up-sizes", true, "look up the size, TTL and fields of each key that is used before it is written, because MONITOR does not show responses")
 	f.BoolVar(&o.insecure, "insecure", false, "do not verify the server's certificate")
 	o.login.Add(f)
@@ -57,7 +58,8 @@ func captureVerb(f *pflag.FlagSet) command.Run {
 		if err != nil {
 			return command.Usage(err)
 		}
-		if spec.DB = 0; o.out == "" { // MONITOR shows all databases
+		spec.DB = 0 // MONITOR shows all databases
+		if o.out == "" {
 			o.out = time.Now().UTC().Format("capture-20060102-150405.csv.zst")
 		}
 		return o.run(ctx, &spec, c)
@@ -81,7 +83,8 @@ func (o *captureOptions) run(ctx context.Context, spec *target.Spec, c *command.
 		fmt.Fprintln(c.Err, "warning: the server received no request that can be replayed")
 	}
 	if o.out != text.Stdin {
-		fmt.Fprintf(c.Out, "%s: %d requests in %.1f s, and %d commands that a replay skips\n", o.out, got.Requests, got.Duration.Seconds(), got.Skipped)
+		fmt.Fprintf(c.Out, "%s: %d requests in %.1f s, and %d commands that a replay skips\n",
+			o.out, got.Requests, got.Duration.Seconds(), got.Skipped)
 	}
 	if got.Incomplete != nil {
 		return fmt.Errorf("the capture is incomplete: %w", got.Incomplete)
@@ -164,14 +167,16 @@ func createTrace(path string, stdout io.Writer) (w io.Writer, finish func(keep b
 	case ".zst":
 		compressor, _ = zstd.NewWriter(file) // only options can be invalid
 	}
-	if w = file; compressor != nil {
+	w = file
+	if compressor != nil {
 		w = compressor
 	}
 	return w, func(keep bool) (err error) {
 		if compressor != nil {
 			err = compressor.Close()
 		}
-		if err = errors.Join(err, file.Close()); !keep {
+		err = errors.Join(err, file.Close())
+		if !keep {
 			return os.Remove(path)
 		}
 		return err

@@ -179,7 +179,8 @@ func TestACaptureThatLagsKeepsTheHitRatio(t *testing.T) {
 				}
 			}, flags...)
 			s, out := dest.run("--replay", file)
-			if get := s.Operations["get"]; get.OK != 300 || get.NotFound != 200 || s.Replay.Trace.HitRatio == nil || *s.Replay.Trace.HitRatio != 1.0/3 {
+			if get := s.Operations["get"]; get.OK != 300 || get.NotFound != 200 || s.Replay.Trace.HitRatio == nil ||
+				*s.Replay.Trace.HitRatio != 1.0/3 {
 				t.Errorf("%v: %d of %d gets miss, want 200 of 300\n%s", flags, get.NotFound, get.OK, out)
 			}
 		}
@@ -203,7 +204,8 @@ func TestAWorkloadWithFieldsUsesHashes(t *testing.T) {
 		run := func(want string, args ...string) {
 			t.Helper()
 			s, out := server.run(append([]string{"ycsb-a", "--rate", "300/s", "--duration", "1s", "--warmup", "0s", "--set", "records=50"}, args...)...)
-			if a := s.Audit; !a.Enabled || a.ReadBack == 0 || a.Lost+a.StaleReads+a.Corrupt+a.FalseNotFound > 0 || server.contents() != want {
+			if a := s.Audit; !a.Enabled || a.ReadBack == 0 || a.Lost+a.StaleReads+a.Corrupt+a.FalseNotFound > 0 ||
+				server.contents() != want {
 				t.Errorf("%v: the server has %s, want %s\n%s", args, server.contents(), want, out)
 			}
 		}

@@ -151,7 +151,8 @@ func TestKeysAreShardedOverIndependentServers(t *testing.T) {
 				t.Errorf("the run describes %d servers, want 2", len(s.Servers))
 			}
 			holdAll(t, a, b)
-			if code, _, stderr := runProgram(t.Context(), "clean", "--target", fmt.Sprintf("%s://%s,%s", scheme, b.addr(), a.addr())); code != command.Done || a.keys()+b.keys() != 0 {
+			if code, _, stderr := runProgram(t.Context(), "clean", "--target",
+				fmt.Sprintf("%s://%s,%s", scheme, b.addr(), a.addr())); code != command.Done || a.keys()+b.keys() != 0 {
 				t.Errorf("clean with the servers in reverse order: exit %d, %d keys remain\n%s", code, a.keys()+b.keys(), stderr)
 			}
 			dead := localhost + ":" + freePort(t)

@@ -18,8 +18,9 @@ import (
 	"headroom/workloads/text"
 )
 
-const convertText = `FILE is a YCSB .properties file, a .yaml file for asbench's --workload-stages, or any trace that 'run --replay' accepts.
-A trace is summarized by its mix, number of keys, value sizes, skew and TTL.`
+const convertText = "FILE is a YCSB .properties file, a .yaml file for asbench's --workload-stages, " +
+	"or any trace that 'run --replay' accepts.\n" +
+	"A trace is summarized by its mix, number of keys, value sizes, skew and TTL."
 
 func convertVerb(f *pflag.FlagSet) command.Run {
 	out := f.StringP("out", "o", "", "workload `FILE` to create (default -, standard output)")
@@ -53,8 +54,8 @@ func readForeign(ctx context.Context, path string) (*workloads.Workload, []conve
 	return convert.File(name, start)
 }
 
-// convertFile writes the workload to the file out, or to stdout without one,
-// and lists what could not be converted exactly.
+// convertFile writes the converted workload to the file out, or to stdout if out is empty. It lists
+// the settings that could not be converted exactly on stderr.
 func convertFile(ctx context.Context, from, out string, stdout, stderr io.Writer) error {
 	w, notes, err := readForeign(ctx, from)
 	for _, n := range notes {
@@ -68,7 +69,7 @@ func convertFile(ctx context.Context, from, out string, stdout, stderr io.Writer
 		_, err = stdout.Write(yaml)
 		return err
 	}
-	// An existing file may be a workload that was edited since.
+	// Never overwrite: an existing file may be a workload that the user has edited.
 	file, err := os.OpenFile(out, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
 		return err

@@ -66,7 +66,7 @@ func dataFlags(f *pflag.FlagSet) (*options, func(c *command.Call, workload strin
 		if err != nil {
 			return err
 		}
-		o.Closed = n // no load is generated
+		o.Closed = n // UseShard needs a load to divide, although none is generated
 		defer func() { o.Closed = 0 }()
 		return o.UseShard(i, n, time.Time{})
 	}
@@ -82,7 +82,8 @@ func loadVerb(f *pflag.FlagSet) command.Run {
 		}
 		out := newProgress(c.Err)
 		written, verdicts, err := experiment.Load(ctx, o.Spec, out)
-		if out.stop(); err != nil {
+		out.stop()
+		if err != nil {
 			return err
 		}
 		fmt.Fprintf(c.Out, "%d records are loaded; %d were written now\n", o.Workload.Records, written)

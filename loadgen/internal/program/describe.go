@@ -14,7 +14,7 @@ import (
 	"headroom/workloads/keys"
 )
 
-// skewRecords bounds the records over which the skew of a workload is drawn.
+// skewRecords limits the number of records that are sampled to measure a workload's skew.
 const skewRecords = 100_000
 
 func workloadsVerb(*pflag.FlagSet) command.Run {
@@ -38,8 +38,7 @@ func listWorkloads(stdout io.Writer) error {
 	return err
 }
 
-// describe prints a workload as it runs, with the skew that its keys really
-// have.
+// describe prints a workload in full, with the measured skew of its keys.
 func describe(name string, stdout io.Writer) error {
 	o := &options{Spec: experiment.NewSpec(nil)}
 	if err := o.loadWorkload(name); err != nil {

@@ -14,7 +14,6 @@ import (
 
 	"headroom/loadgen/internal/device"
 	"headroom/loadgen/internal/qualify"
-	"headroom/loadgen/result"
 	"headroom/node/disk/profile"
 	"headroom/workloads/command"
 	"headroom/workloads/display"
@@ -22,10 +21,10 @@ import (
 	"headroom/workloads/units"
 )
 
-// errLimits ends a qualification whose device did not hold its limits.
+// errLimits is the error for a device that missed its latency limits.
 var errLimits = command.Missedf("the device does not meet the latency limits")
 
-// defaultFile is the size of a file that is made for a qualification.
+// defaultFile is the default size of a file that is created for a qualification.
 const defaultFile = 1 << 30
 
 // deviceOptions is a parsed and checked `device` command line.
@@ -47,7 +46,8 @@ func deviceVerb(f *pflag.FlagSet) command.Run {
 	o := &deviceOptions{Spec: qualify.Spec{Load: device.Load{ReadShare: device.ACTReadShare}}}
 	limits := o.flags(f)
 	return func(ctx context.Context, c *command.Call) error {
-		o.Command, o.SaveProfile, o.stdout, o.profileOut = c.Line, o.saveProfile, c.Out, c.Out
+		o.Command, o.SaveProfile = c.Line, o.saveProfile
+		o.stdout, o.profileOut = c.Out, c.Out
 		if err := errors.Join(o.parseWhat(c.Args), o.parseLimits(*limits)); err != nil {
 			return command.Usage(err)
 		}
@@ -99,17 +99,22 @@ func (o *deviceOptions) saveProfile(p *profile.Profile) (err error) {
 }
 
 func (o *deviceOptions) flags(f *pflag.FlagSet) (limits *[]string) {
-	command.Var(f, &o.Load.Rate, "rate", "", "record reads and writes per second, a `RATE` such as 3k/s, or 1x, 2x … of ACT's 2,000 reads and 1,000 writes (default: search for the highest rate that meets the limits)", parseACTRate)
+	command.Var(f, &o.Load.Rate, "rate", "",
+		"record reads and writes per second, a `RATE` such as 3k/s, or 1x, 2x … of ACT's 2,000 reads and 1,000 writes (default: search for the highest rate that meets the limits)",
+		parseACTRate)
 	command.Var(f, &o.Load.ReadShare, "read-share", "", "share of reads, in percent (default 66.7%)", command.Percent(0, 100))
 	command.Var(f, &o.Load.Record, "record-size", "1536B", "`SIZE` of a record on the device", smallSize)
 	command.Var(f, &o.Load.Block, "write-block", "128KiB", "`SIZE` of the engine's large writes", smallSize)
-	command.Var(f, &o.Load.LowWater, "low-water", "50%", "utilization below which a block is defragmented; 0% disables defragmentation", command.Percent(0, 100))
+	command.Var(f, &o.Load.LowWater, "low-water", "50%",
+		"utilization below which a block is defragmented; 0% disables defragmentation", command.Percent(0, 100))
 	limits = f.StringArray("limit", nil, "latency limit `PERCENT%>TIME`: in every slice, fewer than PERCENT of the reads may take longer than TIME; repeatable (default 5%>1ms, 1%>8ms, 0.1%>64ms)")
 	command.Var(f, &o.Duration, "duration", "60s", "length of the measured phase; drives are certified over 24h", wholeSeconds(time.Second))
 	command.Var(f, &o.Warmup, "warmup", "5s", "duration of the warm-up, which is not measured", wholeSeconds(0))
-	command.Var(f, &o.Slice, "slice", "10s", "length of the time slices; the worst slice decides the result; 1h by default with --import-act", wholeSeconds(time.Second))
+	command.Var(f, &o.Slice, "slice", "10s",
+		"length of the time slices; the worst slice decides the result; 1h by default with --import-act", wholeSeconds(time.Second))
 	command.Var(f, &o.Step, "step", "5s", "length of each step of the search", wholeSeconds(time.Second))
-	command.Var(f, &o.Size, "size", "", "size of the file to create (default 1GiB), or of the part of a block device to use (default all)", parseDeviceSize)
+	command.Var(f, &o.Size, "size", "",
+		"size of the file to create (default 1GiB), or of the part of a block device to use (default all)", parseDeviceSize)
 	f.BoolVar(&o.Overwrite, "overwrite", false, "destroy the data that DEVICE holds")
 	f.BoolVar(&o.Filled, "filled", false, "skip filling DEVICE because an earlier test filled it; needs --overwrite")
 	f.BoolVar(&o.Keep, "keep", false, "do not remove the file afterwards")
@@ -190,7 +195,7 @@ func parseDeviceSize(text string) (units.Bytes, error) {
 	return size, err
 }
 
-// chooseSize is the size of a file that is made, where none is given.
+// chooseSize sets the default size, unless a size was given or the path is a block device.
 func (o *deviceOptions) chooseSize() {
 	info, err := os.Stat(o.Path)
 	if block := err == nil && info.Mode()&os.ModeDevice != 0; o.Size == 0 && !block {
@@ -224,7 +229,8 @@ func printDevice(w io.Writer, d *qualify.Result, o *deviceOptions) error {
 		x = fmt.Sprintf(", %.3gx of ACT", *d.ACTX)
 	}
 	fmt.Fprintf(w, "\n%s, class %s: %s\n", d.Path, d.Class, d.ClassWhy)
-	fmt.Fprintf(w, "open loop, %v of records%s: %.4g reads of %v, %.4g block writes and as many block reads of %v a second\n", units.Rate(d.Rate), x,
+	fmt.Fprintf(w, "open loop, %v of records%s: %.4g reads of %v, %.4g block writes and as many block reads of %v a second\n",
+		units.Rate(d.Rate), x,
 		d.Load.ReadsPerS, d.ReadSize, d.Load.BlocksPerS, units.Bytes(d.Load.BlockBytes))
 	var t display.Table
 	t.AppendHeader(table.Row{"request", "count", "failed", "p50", "p90", "p99", "p99.9", "max", "service p99", "scheduling lag p99"})
@@ -234,8 +240,11 @@ func printDevice(w io.Writer, d *qualify.Result, o *deviceOptions) error {
 			continue
 		}
 		p := &op.Response
-		t.AppendRow(table.Row{name, op.Count, op.Failed, cell(p, "p50", p.P50), cell(p, "p90", p.P90), cell(p, "p99", p.P99), cell(p, "p99_9", p.P999),
-			cell(p, "max", p.Max), cell(&op.Service, "p99", op.Service.P99), cell(&op.Lateness, "p99", op.Lateness.P99)})
+		t.AppendRow(table.Row{
+			name, op.Count, op.Failed,
+			cell(p, "p50", p.P50), cell(p, "p90", p.P90), cell(p, "p99", p.P99), cell(p, "p99_9", p.P999), cell(p, "max", p.Max),
+			cell(&op.Service, "p99", op.Service.P99), cell(&op.Lateness, "p99", op.Lateness.P99),
+		})
 	}
 	fmt.Fprintln(w, t.Render())
 	t = display.Table{}
@@ -250,20 +259,15 @@ func printDevice(w io.Writer, d *qualify.Result, o *deviceOptions) error {
 	t.AppendHeader(append(header, ""))
 	for i := range d.Slices {
 		s := &d.Slices[i]
-		row := table.Row{fmt.Sprintf("%d to %d s", s.TSec, s.TSec+s.Seconds), s.Kinds[0].Count, cell(&s.Kinds[0].P, "p99", s.Kinds[0].P.P99)}
+		reads := &s.Kinds[0]
+		row := table.Row{fmt.Sprintf("%d to %d s", s.TSec, s.TSec+s.Seconds), reads.Count, cell(&reads.P, "p99", reads.P.P99)}
 		for _, v := range s.Over {
 			row = append(row, share(v))
 		}
 		t.AppendRow(append(row, mark(s.Passed, i == d.Worst)))
 	}
 	fmt.Fprintln(w, t.Render())
-	for _, level := range []result.Level{result.Fail, result.Warn, result.Info} {
-		for _, v := range d.Verdicts {
-			if v.Level == level {
-				fmt.Fprintf(w, "%-4s  %s: %s\n", v.Level, result.RuleName(v.Rule), v.Text)
-			}
-		}
-	}
+	printVerdicts(w, d.Verdicts)
 	_, err := fmt.Fprintf(w, "run folder: %s\n", o.Dir)
 	return err
 }

@@ -18,8 +18,8 @@ import (
 	"headroom/workloads/units"
 )
 
-// Limits on what is read of another tool's output: fio writes up to 100 KB for
-// each job, and ACT 80 MB a day with a report a second.
+// These limit the size of an imported file. fio writes up to 100 KB for each job, and ACT writes
+// 80 MB a day with one report per second.
 const (
 	fioMax = 1 << 26
 	actMax = 1 << 28
@@ -34,7 +34,7 @@ func readImport(path string, limit int64) ([]byte, error) {
 	return output, err
 }
 
-// fioDocument is what --import-fio --json prints.
+// fioDocument is the output of --import-fio --json.
 type fioDocument struct {
 	Format  string   `json:"format"` // headroom-fio/1
 	Source  string   `json:"source"`
@@ -57,7 +57,7 @@ type fioRow struct {
 	Quantiles []fioQuantile `json:"quantiles"`
 }
 
-// fioQuantile is exact when both ends are the same.
+// fioQuantile is the range in which a percentile lies. It is exact if both ends are equal.
 type fioQuantile struct {
 	Percent float64 `json:"percent"`
 	LowUS   float64 `json:"low_us"`
@@ -85,7 +85,14 @@ func (o *deviceOptions) readFio() error {
 	figures := fioTable(run)
 	switch {
 	case o.json:
-		return o.printJSON(&fioDocument{Format: "headroom-fio/1", Source: file, Version: run.Version, Rows: fioRows(run), Notes: append([]string{}, run.Notes...), Profile: string(p.YAML())})
+		return o.printJSON(&fioDocument{
+			Format:  "headroom-fio/1",
+			Source:  file,
+			Version: run.Version,
+			Rows:    fioRows(run),
+			Notes:   append([]string{}, run.Notes...),
+			Profile: string(p.YAML()),
+		})
 	case o.profile != "":
 		_, err = fmt.Fprintf(o.stdout, "%s\nprofile: %s\n", figures, o.profile)
 		return err
@@ -94,7 +101,7 @@ func (o *deviceOptions) readFio() error {
 	return err
 }
 
-// fioTable prints what fio measured.
+// fioTable formats fio's measurements as a table.
 func fioTable(run *fio.Run) string {
 	var t display.Table
 	t.AppendHeader(table.Row{"group", "request", "size", "jobs", "depth", "rate", "bandwidth", "p50", "p99", "p99.9", "latency"})
@@ -111,8 +118,11 @@ func fioTable(run *fio.Run) string {
 		if r.Rate > 0 {
 			rate = fmt.Sprintf("%.0f/s", r.Rate)
 		}
-		t.AppendRow(table.Row{r.Group + 1, r.Op, size, r.Jobs, r.Depth, rate, bandwidth, device.FioLatency(&r.Latency, 0.5), device.FioLatency(&r.Latency, 0.99),
-			device.FioLatency(&r.Latency, 0.999), r.Latency.Of})
+		t.AppendRow(table.Row{
+			r.Group + 1, r.Op, size, r.Jobs, r.Depth, rate, bandwidth,
+			device.FioLatency(&r.Latency, 0.5), device.FioLatency(&r.Latency, 0.99), device.FioLatency(&r.Latency, 0.999),
+			r.Latency.Of,
+		})
 	}
 	lines := append(strings.Split(t.Render(), "\n"), run.Notes...)
 	for i := range lines {
@@ -135,7 +145,7 @@ func fioRows(run *fio.Run) []fioRow {
 
 func micro(d time.Duration) float64 { return float64(d) / 1e3 }
 
-// actDocument is what --import-act --json prints.
+// actDocument is the output of --import-act --json.
 type actDocument struct {
 	Format  string        `json:"format"` // headroom-act/1
 	Source  string        `json:"source"`
@@ -193,7 +203,7 @@ func (o *deviceOptions) readACT() error {
 	return o.saveProfile(p)
 }
 
-// actAdvice tells a device that was too slow from a generator that was.
+// actAdvice returns a remedy if ACT itself, and not the device, was too slow.
 func actAdvice(a *device.ACT) string {
 	if a.TooFewThreads() {
 		return "; ACT had too few threads, so this says nothing about the device; raise service-threads and run it again"
@@ -227,7 +237,15 @@ func actTable(a *device.ACT, limits []device.Limit) string {
 }
 
 func actJSON(file string, a *device.ACT, limits []device.Limit) *actDocument {
-	d := &actDocument{Format: "headroom-act/1", Source: file, Limits: []string{}, Passed: a.Passed(), Stopped: a.Stopped, Slices: []actSliceRow{}, Notes: append([]string{}, a.Notes...)}
+	d := &actDocument{
+		Format:  "headroom-act/1",
+		Source:  file,
+		Limits:  []string{},
+		Passed:  a.Passed(),
+		Stopped: a.Stopped,
+		Slices:  []actSliceRow{},
+		Notes:   append([]string{}, a.Notes...),
+	}
 	for _, l := range limits {
 		d.Limits = append(d.Limits, l.String())
 	}

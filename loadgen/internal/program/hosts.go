@@ -68,7 +68,8 @@ func (o *options) useHosts(h *experiment.Hosts, r *raw) error {
 	case o.Nodes == 0:
 		o.Nodes = len(h.Inventory.Nodes)
 	}
-	h.Keep, o.LinkSpeed = r.keep, int64(r.linkSpeed)
+	h.Keep = r.keep
+	o.LinkSpeed = int64(r.linkSpeed)
 	return errors.Join(r.login.Refuse(), o.UseHosts(h, o.Nodes, r.device))
 }
 
@@ -90,7 +91,8 @@ func hostsCheckVerb(*pflag.FlagSet) command.Run {
 		warnings, err := f.Preflight(ctx, host.Needs{Devices: true})
 		for _, a := range f.All() {
 			hw, clock := &a.Info.Hardware, a.Clock()
-			fmt.Fprintf(c.Out, "%s: %s, %s, %d cores, %.1f GiB, clock offset %+.1f ms (within %.1f ms)\n", a.Name, a.Address, hw.GOARCH, hw.Cores,
+			fmt.Fprintf(c.Out, "%s: %s, %s, %d cores, %.1f GiB, clock offset %+.1f ms (within %.1f ms)\n",
+				a.Name, a.Address, hw.GOARCH, hw.Cores,
 				float64(hw.MemBytes)/(1<<30), 1000*clock.Offset.Seconds(), 1000*clock.Error.Seconds())
 		}
 		for _, text := range warnings {

@@ -45,7 +45,8 @@ func kneeLoad(k *study.KneeSpec) load {
 }
 
 func addKnee(f *pflag.FlagSet, k *study.KneeSpec) {
-	f.StringVar(&k.During, "during", "", "`FAULT` to inject in every probe: "+strings.Join(study.Drills, ", ")+"; needs nodes that the generator starts")
+	f.StringVar(&k.During, "during", "",
+		"`FAULT` to inject in every probe: "+strings.Join(study.Drills, ", ")+"; needs nodes that the generator starts")
 	command.Var(f, &k.Budget, "budget", "8m", "time limit for the whole search", upTo(time.Second))
 	command.Var(f, &k.Confirm, "confirm", "60s", "duration of the confirmation run at the resulting rate; 0s skips it", upTo(0))
 	command.Var(f, &k.Probe, "probe", "12s", "maximum duration of a probe; a sequential test ends most probes earlier", upTo(5*time.Second))
@@ -70,8 +71,10 @@ func printKnee(w io.Writer, dir string, d *result.Knee) error {
 		if p.Migrating != nil {
 			r = p.Migrating
 		}
-		t.AppendRow(table.Row{p.Phase, units.Rate(p.RateOpsPerSec), units.Rate(math.Round(p.AchievedOpsPerSec)), fmt.Sprintf("%.0f", p.DurationSec),
-			cell(r, "p50", r.P50), cell(r, "p99", r.P99), strings.Join(slower, ", "), strings.Join(allowed, ", "), p.Outcome})
+		t.AppendRow(table.Row{
+			p.Phase, units.Rate(p.RateOpsPerSec), units.Rate(math.Round(p.AchievedOpsPerSec)), fmt.Sprintf("%.0f", p.DurationSec),
+			cell(r, "p50", r.P50), cell(r, "p99", r.P99), strings.Join(slower, ", "), strings.Join(allowed, ", "), p.Outcome,
+		})
 	}
 	fmt.Fprintf(w, "\n%s\n", kneeAnswer(d))
 	if d.Replay != nil {
@@ -83,7 +86,7 @@ func printKnee(w io.Writer, dir string, d *result.Knee) error {
 	return err
 }
 
-// noAnswer begins the sentence of a search without an answer.
+// noAnswer returns the start of the sentence that describes a search without a result.
 func noAnswer(d *result.Knee) string {
 	if len(d.Probes) == 0 {
 		return "No rate was tried that could hold "
@@ -101,7 +104,7 @@ func noAnswer(d *result.Knee) string {
 	return fmt.Sprintf("None of the rates tried, %v to %v, held ", units.Rate(math.Round(low)), units.Rate(math.Round(high)))
 }
 
-// kneeAnswer is the answer in words.
+// kneeAnswer describes the result of the search in sentences.
 func kneeAnswer(d *result.Knee) string {
 	var slo []string
 	for _, l := range d.SLO {
@@ -132,10 +135,12 @@ func kneeAnswer(d *result.Knee) string {
 	text := fmt.Sprintf("%v hold %s (%s; %s, %s).\nLimit: %s: %s.", units.Rate(math.Round(*d.AnswerOpsPerSec)), what, confirmed, low, high,
 		d.Limiting.Resource, d.Limiting.Text)
 	if passed, failed := d.Contradiction(); passed != nil {
-		text += fmt.Sprintf("\nThe probes contradict each other: %v passed, but %v failed.", units.Rate(passed.RateOpsPerSec), units.Rate(failed.RateOpsPerSec))
+		text += fmt.Sprintf("\nThe probes contradict each other: %v passed, but %v failed.",
+			units.Rate(passed.RateOpsPerSec), units.Rate(failed.RateOpsPerSec))
 	}
 	if d.AchievedOverOffered != nil && d.CouldOverOffered != nil {
-		text += fmt.Sprintf("\nAchieved %.2f %% of what was offered; this generator could have sent %.1f times as much.", 100**d.AchievedOverOffered, *d.CouldOverOffered)
+		text += fmt.Sprintf("\nAchieved %.2f %% of what was offered; this generator could have sent %.1f times as much.",
+			100**d.AchievedOverOffered, *d.CouldOverOffered)
 	}
 	return text
 }

@@ -25,7 +25,7 @@ import (
 	"headroom/workloads/units"
 )
 
-// axes are the flags of a matrix that name what is varied.
+// axes lists the flags that set the axes of a matrix.
 var axes = []string{study.AxisWorkload, study.AxisDevice, study.AxisNodes, study.AxisRF, study.AxisSize}
 
 // matrixVerb runs the cells of a matrix. The flags after "--" apply to each cell's run,
@@ -35,7 +35,8 @@ func matrixVerb(f *pflag.FlagSet) command.Run {
 	f.StringSliceVar(&m.Workloads, "workload", []string{"ycsb-a", "ycsb-b"}, "workloads to compare, as `WORKLOAD,…` (names or files)")
 	f.StringSliceVar(&m.Devices, "device", []string{"dram"}, "storage types to compare, as `STORAGE,…` (see run --device)")
 	f.StringSliceVar(&m.Nodes, "nodes", []string{"1", "2"}, "`N,…` numbers of local nodes")
-	f.StringSliceVar(&m.ReplicationFactors, "replication-factor", []string{"1", "2"}, "`N,…` replication factors; those above the number of nodes are skipped")
+	f.StringSliceVar(&m.ReplicationFactors, "replication-factor", []string{"1", "2"},
+		"`N,…` replication factors; those above the number of nodes are skipped")
 	f.StringSliceVar(&m.ValueSizes, "value-size", []string{"100B", "1KiB"}, "value sizes to compare, as `SIZE,…`")
 	slo := f.StringArray("slo", nil, "`p99=2ms`: search for the knee of each cell instead of running it once; repeatable")
 	f.StringVar(&m.Dir, "out", "", "`DIR` of the study (default runs/matrix-TIME); an existing study is resumed")
@@ -111,7 +112,8 @@ func (cf cellFlags) spec(c study.CellSpec) (*experiment.Spec, *study.KneeSpec, e
 	}
 	f := command.Flags("matrix")
 	o, r := l.flags(f)
-	o.Nodes, o.Store, r.device, r.hosts, r.kubernetes = c.Nodes, cf.store, c.Device, cf.hosts, cf.kubernetes
+	o.Nodes, o.Store = c.Nodes, cf.store
+	r.device, r.hosts, r.kubernetes = c.Device, cf.hosts, cf.kubernetes
 	if err := f.Parse(cf.flags); err != nil {
 		return nil, nil, err
 	}
@@ -139,7 +141,10 @@ func printMatrix(w io.Writer, dir string, doc *result.Matrix) error {
 	cells := slices.Clone(doc.Cells)
 	slices.SortStableFunc(cells, func(a, b result.Cell) int { return cmp.Compare(b.RealTime().OpsPerSec, a.RealTime().OpsPerSec) })
 	var t display.Table
-	t.AppendHeader(table.Row{"cell", "workload", "device", "nodes", "rf", "value", rate, "p50", "p99", "device reads/get", "CPU", "memory", "bottleneck", ""})
+	t.AppendHeader(table.Row{
+		"cell", "workload", "device", "nodes", "rf", "value",
+		rate, "p50", "p99", "device reads/get", "CPU", "memory", "bottleneck", "",
+	})
 	for _, c := range cells {
 		v, p, note := c.Values, c.RealTime(), c.VerdictName()
 		if c.State != result.CellDone {
@@ -158,8 +163,10 @@ func printMatrix(w io.Writer, dir string, doc *result.Matrix) error {
 		if c.NodeCPUPct != nil {
 			cpu, mem = fmt.Sprintf("%.0f %%", *c.NodeCPUPct), units.Bytes(c.NodeRSSBytes).Human()
 		}
-		t.AppendRow(table.Row{c.N, v[study.AxisWorkload], device, v[study.AxisNodes], v[study.AxisRF], v[study.AxisSize], ops, microsOf(p.P50US), microsOf(p.P99US),
-			reads, cpu, mem, c.Limiting, note})
+		t.AppendRow(table.Row{
+			c.N, v[study.AxisWorkload], device, v[study.AxisNodes], v[study.AxisRF], v[study.AxisSize],
+			ops, microsOf(p.P50US), microsOf(p.P99US), reads, cpu, mem, c.Limiting, note,
+		})
 	}
 	fmt.Fprintln(w, t.Render())
 	printVerdicts(w, doc.Verdicts)

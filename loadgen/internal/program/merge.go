@@ -37,6 +37,7 @@ func mergeVerb(f *pflag.FlagSet) command.Run {
 		if err != nil {
 			return err
 		}
-		return cmp.Or(printRun(c.Out, &experiment.Result{Dir: o.Dir, Summary: *summary}, output{json: *asJSON, verbose: *verbose}), experiment.Failure(summary.Verdicts))
+		err = printRun(c.Out, &experiment.Result{Dir: o.Dir, Summary: *summary}, output{json: *asJSON, verbose: *verbose})
+		return cmp.Or(err, experiment.Failure(summary.Verdicts))
 	}
 }

@@ -68,11 +68,13 @@ func shardsBy(t *testing.T, root string, clock func(i int, s *result.Shard)) (di
 		}
 		shard := &result.Shard{Index: i, Of: shardsOf, StartAt: start, ClockSource: "unknown"}
 		clock(i, shard)
-		w.Summary(&result.Summary{Format: result.Format, ID: dir, Loop: "open", Workload: result.Workload{Name: "w", SHA256: "x"}, MeasuredFrom: from,
+		w.Summary(&result.Summary{Format: result.Format, ID: dir, Loop: "open",
+			Workload: result.Workload{Name: "w", SHA256: "x"}, MeasuredFrom: from,
 			DurationSec: shardsSecs, OfferedOpsPerSec: 100, AchievedOpsPerSec: 99,
 			Operations: map[string]result.Operation{"get": {Count: sum + bad, OK: sum, Failed: bad}},
-			Audit:      result.Audit{Enabled: true, AcknowledgedWrites: 10}, Verdicts: []result.Verdict{{Rule: "R10", Level: result.Warn, Text: "busy"}},
-			Stages: stages, Shard: shard})
+			Audit:      result.Audit{Enabled: true, AcknowledgedWrites: 10},
+			Verdicts:   []result.Verdict{{Rule: "R10", Level: result.Warn, Text: "busy"}},
+			Stages:     stages, Shard: shard})
 		if err := w.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -129,7 +131,8 @@ func TestShardsStagesAreThoseOfAllTheirSamples(t *testing.T) {
 	if err := os.Remove(filepath.Join(dirs[5], "stages.csv")); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, stderr := runProgram(context.Background(), append([]string{"merge", "--out", out}, dirs...)...); code != command.Failed || !strings.Contains(stderr, "stages.csv") {
+	if code, _, stderr := runProgram(context.Background(), append([]string{"merge", "--out", out},
+		dirs...)...); code != command.Failed || !strings.Contains(stderr, "stages.csv") {
 		t.Errorf("a shard whose samples are gone: exit %d, %q", code, stderr)
 	}
 }
@@ -162,7 +165,8 @@ func TestEightShardsMergeToOneHistogramExactly(t *testing.T) {
 	if rows != all.TotalCount() || offered != rows+failed || len(r.Series) != shardsSecs {
 		t.Errorf("series.csv: %d ok, %d offered in %d rows", rows, offered, len(r.Series))
 	}
-	if s := r.Summary; len(s.Merged) != shardsOf || s.OfferedOpsPerSec != 800 || s.Audit.AcknowledgedWrites != 80 || len(s.Verdicts) != 2 || len(r.Events) != shardsOf {
+	if s := r.Summary; len(s.Merged) != shardsOf || s.OfferedOpsPerSec != 800 || s.Audit.AcknowledgedWrites != 80 ||
+		len(s.Verdicts) != 2 || len(r.Events) != shardsOf {
 		t.Errorf("%d shards, %v offered, %d verdicts, %d events", len(s.Merged), s.OfferedOpsPerSec, len(s.Verdicts), len(r.Events))
 	}
 }
@@ -258,7 +262,8 @@ func TestShardsRunAndMerge(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s := r.Summary; s.OfferedOpsPerSec != 2000 || s.Generator.LoadedRecs != 1000 || s.All.Count != 2000 || !s.MeasuredFrom.Equal(s.Merged[0].StartAt) {
+	if s := r.Summary; s.OfferedOpsPerSec != 2000 || s.Generator.LoadedRecs != 1000 || s.All.Count != 2000 ||
+		!s.MeasuredFrom.Equal(s.Merged[0].StartAt) {
 		t.Errorf("offered %v, %d records, %d operations", s.OfferedOpsPerSec, s.Generator.LoadedRecs, s.All.Count)
 	}
 	for _, dir := range append(dirs, out) {

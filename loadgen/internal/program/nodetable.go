@@ -11,24 +11,24 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// nodeTable joins what the watcher of local nodes and the target's client know
-// of the nodes. Safe for concurrent use; the zero value is empty.
+// nodeTable combines the watcher's samples with the client's view of the nodes, for the panel. It is
+// safe for concurrent use. The zero value is an empty table.
 type nodeTable struct {
 	mu      sync.Mutex // guards all below
 	lister  target.NodeLister
 	sampled map[string]live.Node
-	answers map[string]int64
-	at      time.Time // of answers
+	answers map[string]int64 // each node's response count at the last call of second
+	at      time.Time        // the time of that call
 }
 
-// follow takes the client's view of a target, if it has one.
+// follow adds the client's view of the nodes to the table, if the target provides one.
 func (n *nodeTable) follow(t target.Target) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.lister, _ = t.(target.NodeLister)
 }
 
-// sample takes a look at a local node.
+// sample records the latest sample of a node.
 func (n *nodeTable) sample(s testbed.Sample) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -54,7 +54,15 @@ func (n *nodeTable) second(now time.Time) []live.Node {
 			answers[s.Name] = s.Answers
 			row, sampled := all[s.Name]
 			if !sampled {
-				row = live.Node{Name: s.Name, Up: true, View: view, Masters: int64(s.Masters), PartitionsLeft: -1, CPUPct: -1, OpsPerSec: -1}
+				row = live.Node{
+					Name:           s.Name,
+					Up:             true,
+					View:           view,
+					Masters:        int64(s.Masters),
+					PartitionsLeft: -1,
+					CPUPct:         -1,
+					OpsPerSec:      -1,
+				}
 			}
 			if old, ok := n.answers[s.Name]; ok && now.After(n.at) {
 				row.OpsPerSec = float64(s.Answers-old) / now.Sub(n.at).Seconds()

@@ -29,7 +29,7 @@ import (
 	"headroom/workloads/units"
 )
 
-// rateAuto as --rate means: a quarter of what a short closed loop reaches.
+// rateAuto is the --rate that selects a quarter of the throughput of a short closed loop.
 const rateAuto = "auto"
 
 // options is the parsed and checked command line of a command that generates load.
@@ -39,12 +39,11 @@ type options struct {
 	json        bool
 	verbose     bool
 	metricsAddr string
-	defaultRate units.Rate // of a requirements file; zero means calibration
+	defaultRate units.Rate // the peak rate of a requirements file; zero means calibration
 	notes       []string   // printed before the command starts
 }
 
-// raw is what the command line gives as text, to be read with the workload and
-// the target at hand.
+// raw holds the flags that can be interpreted only once the workload and the target are known.
 type raw struct {
 	target, rate, device, trace, precise, shard, startAt string
 	login                                                login.Flags
@@ -61,7 +60,7 @@ type raw struct {
 	siteLatency                                          string
 }
 
-// addRun adds the flags that only `run` has: what is offered when.
+// addRun adds the flags that only `run` has, such as the load's schedule and the faults.
 func addRun(f *pflag.FlagSet, o *options, r *raw) {
 	f.StringVar(&r.rate, "rate", "", "`LOAD` of an open loop: 20k/s, 'ramp 1k/s 20k/s 60s', 'steps 1k/s,5k/s 10s', 'sine 10k/s 5k/s 30s'; auto is a quarter of the throughput of a 3 s closed loop (default auto, or the peak rate of a requirements file)")
 	f.StringVar(&r.trace, "trace", "", "start the workload's operations at the times in `FILE`, in seconds, one per line")
@@ -69,10 +68,12 @@ func addRun(f *pflag.FlagSet, o *options, r *raw) {
 	command.Count(f, &o.Closed, "closed", "run a closed loop of `N` clients instead of --rate; each waits for its response")
 	f.BoolVar(&o.verbose, "verbose", false, verboseUsage)
 	command.Var(f, &o.Think, "think", "0s", "think time of a closed-loop client between a response and its next operation", upTo(0))
-	command.Var(f, &o.Duration, "duration", "", "length of the measured phase (default 30s, or as long as the trace or the workload's stages)", upTo(time.Second))
+	command.Var(f, &o.Duration, "duration", "",
+		"length of the measured phase (default 30s, or as long as the trace or the workload's stages)", upTo(time.Second))
 	command.Var(f, &o.Warmup, "warmup", "5s", "duration of the warm-up, which is not measured; 0s by default with --replay", upTo(0))
 	f.StringArrayVar(&r.faults, "fault", nil, "inject a fault such as `'kill node3 @10s'` (or @40%). Local nodes support kill, term, stop, cont, start, fail-device, corrupt-device, fill and empty of node1…, all or random; 'cut link' and 'heal link' with --clusters 2; 'cut site2' and 'heal site2' with --sites; with --hosts, kill, term, stop, cont, start, cut or heal of node1… or rack1…; with --kubernetes the same without cut and heal, and kill deletes the pod; 'exec COMMAND @20s' runs a shell command, with any target; repeatable (default those of the workload)")
-	command.Var(f, &o.Clusters, "clusters", "1", "`2` starts two clusters of --local-nodes each, linked by XDR; the run writes to both and compares them at the end", parseClusters)
+	command.Var(f, &o.Clusters, "clusters", "1",
+		"`2` starts two clusters of --local-nodes each, linked by XDR; the run writes to both and compares them at the end", parseClusters)
 	command.Count(f, &r.sites, "sites", "distribute local nodes and clients round-robin across `N` simulated sites")
 	f.StringVar(&r.siteLatency, "site-latency", "5ms", "one-way latency `TIME` between sites; 5ms,1-3=20ms sets another latency between sites 1 and 3")
 	command.Var(f, &o.Settle, "settle", "60s", "after a fault, how long to wait beyond the measured phase for full redundancy", upTo(0))
@@ -81,12 +82,12 @@ func addRun(f *pflag.FlagSet, o *options, r *raw) {
 	f.StringArrayVar(&r.slo, "slo", nil, "`p99=2ms` or get.p99_9=10ms: a latency limit; the exit code is 3 if the run misses it; repeatable")
 }
 
-// upTo reads a duration of at least that long.
+// upTo returns a parser for durations from least to drive.MaxPhase.
 func upTo(least time.Duration) func(string) (time.Duration, error) {
 	return command.Between(units.ParseDuration, least, drive.MaxPhase)
 }
 
-// addCommon adds the flags of all commands that put load on something.
+// addCommon adds the flags of all commands that generate load.
 func addCommon(f *pflag.FlagSet, o *options, r *raw) {
 	f.StringVar(&r.target, "target", "", "`TARGET` to load: quic://HOST:PORT,… (Headroom), redis://…, memcached://…, aerospike://HOST:PORT/NAMESPACE, device:PATH (a file to create, or a block device); null: measures the generator alone")
 	f.BoolVar(&o.NoLoad, "no-load", false, "reuse the data set of an earlier load or run on --target, after checking that it matches the workload")
@@ -96,7 +97,8 @@ func addCommon(f *pflag.FlagSet, o *options, r *raw) {
 	f.StringVar(&r.hosts, "hosts", "", "`FILE` that lists machines to reach over SSH: run the generators there and, without --target, the nodes")
 	r.kubernetes.Add(f)
 	f.BoolVar(&r.keep, "keep", false, "leave the nodes of --hosts or --kubernetes running, and print the command that removes them")
-	command.Choice(f, &o.Arrivals, "arrivals", drive.ArrivePoisson, "arrival process of an open loop", drive.ArrivePoisson, drive.ArriveConstant)
+	command.Choice(f, &o.Arrivals, "arrivals", drive.ArrivePoisson,
+		"arrival process of an open loop", drive.ArrivePoisson, drive.ArriveConstant)
 	command.Var(f, &o.Deadline, "deadline", "2s", "timeout of each operation", upTo(time.Millisecond))
 	f.Uint64Var(&o.Seed, "seed", 1, "random seed `NUMBER` for arrival times, keys and values")
 	f.StringVar(&o.Dir, "out", "", "`DIR` to create as the run folder (default runs/WORKLOAD-TIME)")
@@ -106,9 +108,11 @@ func addCommon(f *pflag.FlagSet, o *options, r *raw) {
 	f.StringArrayVar(&r.sets, "set", nil, "override `KEY=VALUE` of the workload (records, value-size, mix.get, …) or of the nodes (replication-factor, …; with --store, also shards and any setting of the server); repeatable")
 	f.BoolVar(&o.Audit, "audit", true, "count lost writes, stale reads, corrupt values and false not-founds")
 	command.Var(f, &o.ReadBack, "read-back", "30s", "time limit for reading back all written keys at the end", upTo(0))
-	command.Var(f, &o.Waterfall, "waterfall", "auto", "record the latency breakdown of one operation in `N`; off disables it; auto samples about 100 per second of each kind", parseWaterfall)
+	command.Var(f, &o.Waterfall, "waterfall", "auto",
+		"record the latency breakdown of one operation in `N`; off disables it; auto samples about 100 per second of each kind", parseWaterfall)
 	addConnection(f, o, r)
-	command.Var(f, &r.linkSpeed, "link-speed", "", "network speed of the target's machines, such as `10Gb/s`, if they do not report it (virtual machines); needed to detect a network bottleneck", units.ParseBits)
+	command.Var(f, &r.linkSpeed, "link-speed", "",
+		"network speed of the target's machines, such as `10Gb/s`, if they do not report it (virtual machines); needed to detect a network bottleneck", units.ParseBits)
 	command.Count(f, &o.TargetCores, "target-cores", "`N` cores of each machine of --target, for servers that do not report them (Aerospike, memcached), so that their CPU can be named as the bottleneck")
 	f.StringVar(&o.metricsAddr, "metrics", "", "serve the live rate, errors and latency histograms to Prometheus at http://`HOST:PORT`/metrics")
 	command.Count(f, &o.Lanes, "lanes", "`N` workers that issue the load (default one per core)")
@@ -121,7 +125,7 @@ func addCommon(f *pflag.FlagSet, o *options, r *raw) {
 // load is a command that puts a workload on a target.
 type load struct {
 	add    func(*pflag.FlagSet, *options, *raw)
-	finish func(*options) error // after everything else is read; may be nil
+	finish func(*options) error // called after all other flags are read; may be nil
 	run    func(context.Context, *options, *command.Call) error
 	// workloadFaults injects the workload's own faults when --fault names none.
 	workloadFaults bool
@@ -198,7 +202,7 @@ func defaultDir(verb, workload string) string {
 // flags adds the flags of l to f. After f is parsed, read completes the options.
 func (l load) flags(f *pflag.FlagSet) (*options, *raw) {
 	o, r := &options{Spec: experiment.NewSpec(nil)}, &raw{flags: f}
-	o.Duration = 0 // span chooses it
+	o.Duration = 0 // chooseDuration chooses it
 	l.add(f, o, r)
 	addCommon(f, o, r)
 	return o, r
@@ -219,10 +223,18 @@ func (l load) read(o *options, r *raw, workload string) (err error) {
 		addFaults = func() error { return o.AddFaults(o.Workload.Faults) }
 	}
 	for _, step := range []func() error{
-		func() error { return o.parseTarget(r) }, func() error { return o.parseLoad(r) }, func() error { return o.parseSites(r) },
-		func() error { return o.UseKeySpace(r.keySpace) }, func() error { return o.Set(r.sets) }, addFaults,
-		func() error { return o.AddLimits(r.slo) }, o.Workload.Validate,
-		func() error { return o.parseShard(r.shard, r.startAt) }, o.CheckHosts, o.CheckStore, o.PrepareDevice,
+		func() error { return o.parseTarget(r) },
+		func() error { return o.parseLoad(r) },
+		func() error { return o.parseSites(r) },
+		func() error { return o.UseKeySpace(r.keySpace) },
+		func() error { return o.Set(r.sets) },
+		addFaults,
+		func() error { return o.AddLimits(r.slo) },
+		o.Workload.Validate,
+		func() error { return o.parseShard(r.shard, r.startAt) },
+		o.CheckHosts,
+		o.CheckStore,
+		o.PrepareDevice,
 	} {
 		if err := step(); err != nil {
 			return err
@@ -308,10 +320,12 @@ func (o *options) parseLoad(r *raw) (err error) {
 		return fmt.Errorf("--think needs --closed")
 	}
 	if o.Lanes < 0 || o.Lanes > drive.MaxLanes || o.InFlight < 0 || o.InFlight > drive.MaxInFlight {
-		return fmt.Errorf("--lanes %d, --in-flight %d: want at most %d and %d, 0 for the default", o.Lanes, o.InFlight, drive.MaxLanes, drive.MaxInFlight)
+		return fmt.Errorf("--lanes %d, --in-flight %d: want at most %d and %d, 0 for the default",
+			o.Lanes, o.InFlight, drive.MaxLanes, drive.MaxInFlight)
 	}
 	if o.Clients > drive.MaxLanes || o.Clients > 0 && o.Nodes == 0 && o.Target.Scheme != "quic" {
-		return fmt.Errorf("--clients %d: want at most %d, and a Headroom target; other targets take ?connections=", o.Clients, drive.MaxLanes)
+		return fmt.Errorf("--clients %d: want at most %d, and a Headroom target; other targets take ?connections=",
+			o.Clients, drive.MaxLanes)
 	}
 	if o.ReadFrom != (headroom.ReadFrom{}) && o.Nodes == 0 && o.Target.Scheme != "quic" {
 		return fmt.Errorf("--read-from needs a Headroom target")
@@ -337,10 +351,10 @@ func readTrace(path string) ([]time.Duration, error) {
 	return pace.ReadTrace(path, f)
 }
 
-// preciseCores is how many cores a machine has on which lanes may hold theirs.
+// preciseCores is the minimum number of cores for which --precise auto lets the workers busy-wait.
 const preciseCores = 8
 
-// chooseLanes decides whether lanes spin; then half of the cores are lanes.
+// chooseLanes decides whether the workers busy-wait. If so, half of the cores get a worker by default.
 func (o *options) chooseLanes(precise string) {
 	o.Precise = precise == "on" || precise == "auto" && o.Hosts == nil && o.Nodes == 0 && o.Closed == 0 && testbed.Cores() >= preciseCores
 	if o.Precise && o.Lanes == 0 && o.Hosts == nil {
@@ -348,7 +362,7 @@ func (o *options) chooseLanes(precise string) {
 	}
 }
 
-// span finds the duration of a run that names none.
+// span sets the duration of a run if none was given, and checks it.
 func (o *options) span() error {
 	switch {
 	case o.Duration != 0:
@@ -368,7 +382,7 @@ func (o *options) span() error {
 	return nil
 }
 
-// parseWaterfall reads how often operations are sampled.
+// parseWaterfall parses --waterfall, the sampling interval of the latency breakdown.
 func parseWaterfall(text string) (int, error) {
 	switch text {
 	case "auto", "":

@@ -39,14 +39,18 @@ func overloadVerb(f *pflag.FlagSet) command.Run {
 }
 
 func addOverload(f *pflag.FlagSet, v *study.OverloadSpec, r *raw) {
-	command.Var(f, &v.Rate, "rate", "", "reference rate, such as the result of knee (default the throughput of a 3 s closed loop)", units.ParseRate)
+	command.Var(f, &v.Rate, "rate", "",
+		"reference rate, such as the result of knee (default the throughput of a 3 s closed loop)", units.ParseRate)
 	command.Var(f, &v.Over, "over", "120%", "load during the overload, as a share of --rate", command.Percent(100, 1000))
 	command.Var(f, &v.Under, "under", "80%", "load before and after the overload, as a share of --rate", command.Percent(1, 100))
 	for _, d := range []struct {
 		to                     *time.Duration
 		name, byDefault, usage string
-	}{{&v.Before, "before", "15s", "length of the baseline"}, {&v.OverFor, "over-for", "30s", "length of the overload"},
-		{&v.After, "after", "60s", "how long to wait for recovery"}} {
+	}{
+		{&v.Before, "before", "15s", "length of the baseline"},
+		{&v.OverFor, "over-for", "30s", "length of the overload"},
+		{&v.After, "after", "60s", "how long to wait for recovery"},
+	} {
 		command.Var(f, d.to, d.name, d.byDefault, d.usage, func(s string) (time.Duration, error) {
 			t, err := upTo(5 * time.Second)(s)
 			return t.Truncate(time.Second), err

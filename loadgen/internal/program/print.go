@@ -127,8 +127,10 @@ func (s *runPrinter) printFaults() {
 	var t display.Table
 	t.AppendHeader(table.Row{"fault", "at", "failover time", "failed", "in doubt", "view agreed after", "redundancy restored after"})
 	for _, f := range s.Summary.Faults {
-		t.AppendRow(table.Row{f.What + " " + f.Node, fmt.Sprintf("%.2f s", f.AtSec), optional(s.Summary.FailoverMS(&f), 1e3), f.Failed, f.InDoubt,
-			optional(f.OneViewMS, 1e3), optional(f.RedundancyRestoredSec, 1e6)})
+		t.AppendRow(table.Row{
+			f.What + " " + f.Node, fmt.Sprintf("%.2f s", f.AtSec), optional(s.Summary.FailoverMS(&f), 1e3),
+			f.Failed, f.InDoubt, optional(f.OneViewMS, 1e3), optional(f.RedundancyRestoredSec, 1e6),
+		})
 	}
 	fmt.Fprintln(s.stdout, t.Render())
 	fmt.Fprintln(s.stdout, ` (failover time: the fault's outage, or else its slowest operation; "after": since the fault)`)
@@ -140,7 +142,8 @@ func (s *runPrinter) printFaults() {
 	}
 	for _, c := range s.Summary.Conflicts {
 		if c.Discarded > 0 {
-			fmt.Fprintf(s.stdout, "discarded after a network partition: %d acknowledged versions of namespace %s (%s)\n", c.Discarded, c.Namespace, c.Cause)
+			fmt.Fprintf(s.stdout, "discarded after a network partition: %d acknowledged versions of namespace %s (%s)\n",
+				c.Discarded, c.Namespace, c.Cause)
 		}
 	}
 }
@@ -203,7 +206,7 @@ func cell(p *result.Percentiles, name string, v *float64) string {
 	return mark.symbol + units.Micros(*v)
 }
 
-// optional prints a time given in units of so many microseconds.
+// optional formats a time whose unit is unitUS microseconds, or "not seen" for nil.
 func optional(v *float64, unitUS float64) string {
 	if v == nil {
 		return "not seen"
@@ -211,7 +214,7 @@ func optional(v *float64, unitUS float64) string {
 	return units.Micros(*v * unitUS)
 }
 
-// printSites prints the latency between each two sites, and what the cuts cost.
+// printSites prints the latency between each pair of sites, and the effect of each cut on the clients.
 func (s *runPrinter) printSites() {
 	if s.Sites == nil {
 		return
@@ -242,14 +245,17 @@ func (s *runPrinter) printSites() {
 	t.AppendHeader(table.Row{"cut", "from", "to", "client at", "succeeded", "failed", "in doubt", "slowest response", "including failures"})
 	for _, c := range s.Sites.Cuts {
 		for _, x := range c.Cost {
-			t.AppendRow(table.Row{fmt.Sprint("site", c.Site), fmt.Sprintf("%.2f s", c.AtSec), fmt.Sprintf("%.2f s", c.HealedSec), fmt.Sprint("site", x.Client), x.OK, x.Failed,
-				x.InDoubt, units.Micros(x.SlowestMS * 1e3), units.Micros(x.WorstMS * 1e3)})
+			t.AppendRow(table.Row{
+				fmt.Sprint("site", c.Site), fmt.Sprintf("%.2f s", c.AtSec), fmt.Sprintf("%.2f s", c.HealedSec),
+				fmt.Sprint("site", x.Client), x.OK, x.Failed, x.InDoubt,
+				units.Micros(x.SlowestMS * 1e3), units.Micros(x.WorstMS * 1e3),
+			})
 		}
 	}
 	fmt.Fprintln(s.stdout, t.Render())
 }
 
-// siteRow is the latency from clients at one site to masters at another.
+// siteRow returns the table row for the clients at one site and the masters at another.
 func (s *runPrinter) siteRow(client, node int, ops []string) table.Row {
 	row := table.Row{fmt.Sprint("site", client), fmt.Sprint("site", node)}
 	for _, p := range s.Sites.Pairs {
@@ -269,7 +275,7 @@ func (s *runPrinter) siteRow(client, node int, ops []string) table.Row {
 	return row
 }
 
-// few prints microseconds, or that there were too few samples.
+// few formats microseconds, or "few" for nil, which means too few samples.
 func few(us *float64) string {
 	if us == nil {
 		return "few"

@@ -23,7 +23,8 @@ func (s *runPrinter) printResult() {
 	if m.Loop == "closed" {
 		line("Throughput", "%v achieved over %.1f s, closed loop", achieved, m.DurationSec)
 	} else {
-		line("Throughput", "%v achieved of %v offered over %.1f s, open loop", achieved, units.Rate(math.Round(m.OfferedOpsPerSec)), m.DurationSec)
+		line("Throughput", "%v achieved of %v offered over %.1f s, open loop",
+			achieved, units.Rate(math.Round(m.OfferedOpsPerSec)), m.DurationSec)
 	}
 	r := &m.All.Response
 	line("Latency", "p50 %s, p99 %s, max %s over %s", cell(r, "p50", r.P50), cell(r, "p99", r.P99), cell(r, "max", r.Max), s.period())

@@ -46,7 +46,8 @@ func TestARunThatFindsNothingSaysSo(t *testing.T) {
 	s := startRedis(t, "redis", localhost)
 	f := func(want string, warned bool, more ...string) {
 		t.Helper()
-		_, stdout, stderr := runProgram(t.Context(), runArgs(filepath.Join(t.TempDir(), "run"), "redis://"+s.addr(), append(more, "--set", "mix.get=100", "--set", "mix.update=0")...)...)
+		_, stdout, stderr := runProgram(t.Context(), runArgs(filepath.Join(t.TempDir(), "run"), "redis://"+s.addr(),
+			append(more, "--set", "mix.get=100", "--set", "mix.update=0")...)...)
 		if !strings.Contains(stdout, "Hit ratio    "+want) || strings.Contains(stdout, "warn  DELIVERED: the hit ratio is low") != warned {
 			t.Errorf("want a hit ratio of %s, and a warning: %t\n%s%s", want, warned, stdout, stderr)
 		}

@@ -56,12 +56,13 @@ func (s *runPrinter) printServers() {
 			}
 			return fmt.Sprintf("%.0f %%", 100*s.Summary.Use[i].Utilisation)
 		}
-		t.AppendRow(table.Row{server.Addr, server.Product + " " + printable(cmp.Or(server.Version, "(version unknown)")), use("node-cpu"), use("network")})
+		version := server.Product + " " + printable(cmp.Or(server.Version, "(version unknown)"))
+		t.AppendRow(table.Row{server.Addr, version, use("node-cpu"), use("network")})
 	}
 	fmt.Fprintln(s.stdout, t.Render())
 }
 
-// printable replaces control characters, with which a server could steer the terminal.
+// printable replaces control characters, so that a server cannot send escape sequences to the terminal.
 func printable(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {

@@ -16,7 +16,7 @@ import (
 	"headroom/workloads/command"
 )
 
-// Main carries out the command line of the process and returns its exit code.
+// Main runs the process's command line and returns its exit code.
 func Main() int { return program().Main(command.Interrupted(), os.Args, os.Stdout, os.Stderr) }
 
 const (
@@ -25,7 +25,7 @@ const (
 	loadOn     = "(--local-nodes N | --hosts FILE | --kubernetes NAMESPACE | --target quic://HOST:PORT,…)"
 )
 
-// program is the table of the load generator's commands.
+// program returns the table of the load generator's commands.
 func program() *command.Program {
 	return &command.Program{
 		Name:  "headroom-loadgen",
@@ -39,18 +39,25 @@ headroom-loadgen knee ycsb-b --slo p99=2ms --local-nodes 4   # find the highest 
 		FlagGroups: flagGroups,
 		Verbs: []command.Verb{
 			{Name: "run", Args: "[WORKLOAD]", Text: replayText, Needs: loadOn, About: "run a load test and write a run folder",
-				Example: "headroom-loadgen run ycsb-b --local-nodes 4 --rate 20k/s --duration 1m --fault 'kill node3 @20s'", Saves: true, Make: runLoad.verb},
-			{Name: "load", Args: loadArgs, Needs: "--target TARGET", About: "load a workload's records once, for runs with --no-load", Text: loadText,
+				Example: "headroom-loadgen run ycsb-b --local-nodes 4 --rate 20k/s --duration 1m --fault 'kill node3 @20s'",
+				Saves:   true, Make: runLoad.verb},
+			{Name: "load", Args: loadArgs, Needs: "--target TARGET",
+				About: "load a workload's records once, for runs with --no-load", Text: loadText,
 				Example: "headroom-loadgen load ycsb-b --target redis://10.0.0.1:6379 --set records=10M", Saves: true, Make: loadVerb},
-			{Name: "clean", Args: "[WORKLOAD]", Needs: "--target TARGET", About: "remove the generator's records from a target, and nothing else", Text: cleanText,
+			{Name: "clean", Args: "[WORKLOAD]", Needs: "--target TARGET",
+				About: "remove the generator's records from a target, and nothing else", Text: cleanText,
 				Example: "headroom-loadgen clean --target redis://10.0.0.1:6379", Make: cleanVerb},
-			{Name: "knee", Args: "[WORKLOAD]", Text: replayText + " The search then varies the speed.", Needs: "--slo p99=2ms " + loadOn, About: "find the highest rate that meets an SLO, with or without a fault",
+			{Name: "knee", Args: "[WORKLOAD]", Text: replayText + " The search then varies the speed.",
+				Needs:   "--slo p99=2ms " + loadOn,
+				About:   "find the highest rate that meets an SLO, with or without a fault",
 				Example: "headroom-loadgen knee ycsb-b --slo p99=2ms --local-nodes 4 --during kill", Saves: true, Make: kneeVerb},
 			{Name: "overload", Args: loadArgs, Needs: loadOn, About: "overload the target temporarily and measure whether it recovers",
 				Example: "headroom-loadgen overload ycsb-b --rate 20k/s --local-nodes 4", Saves: true, Make: overloadVerb},
-			{Name: "matrix", Args: "-- [FLAG…]", About: "run or search every combination of workload, device, nodes, replication factor and value size",
+			{Name: "matrix", Args: "-- [FLAG…]",
+				About:   "run or search every combination of workload, device, nodes, replication factor and value size",
 				Text:    "Flags after -- go to the run of each cell, or with --slo to its knee.",
-				Example: "headroom-loadgen matrix --nodes 2,4 --replication-factor 1,2 --value-size 1KiB -- --duration 20s", Saves: true, Make: matrixVerb},
+				Example: "headroom-loadgen matrix --nodes 2,4 --replication-factor 1,2 --value-size 1KiB -- --duration 20s",
+				Saves:   true, Make: matrixVerb},
 			{Name: "merge", Args: "RUN…", Needs: "--out DIR", About: "combine the run folders of the shards of one load",
 				Example: "headroom-loadgen merge runs/shard0 runs/shard1 --out runs/all", Make: mergeVerb},
 			{Name: "hosts check", Args: "FILE", About: "check the machines of a hosts file and the network between them",
@@ -59,7 +66,8 @@ headroom-loadgen knee ycsb-b --slo p99=2ms --local-nodes 4   # find the highest 
 				Example: "headroom-loadgen hosts clean hosts.yaml", Make: hostsCleanVerb},
 			{Name: "agent", About: "serve a controller on standard input and output; --hosts and --kubernetes start it on each machine",
 				Example: "headroom-loadgen agent", Make: agentVerb},
-			{Name: "calibrate", Args: "[WORKLOAD]", About: "measure the generator's own maximum rate and timing accuracy", Example: "headroom-loadgen calibrate", Saves: true, Make: calibrateVerb},
+			{Name: "calibrate", Args: "[WORKLOAD]", About: "measure the generator's own maximum rate and timing accuracy",
+				Example: "headroom-loadgen calibrate", Saves: true, Make: calibrateVerb},
 			{Name: "workloads", Args: "[WORKLOAD]", About: "list the shipped workloads, or print one with the skew of its keys",
 				Example: "headroom-loadgen workloads ycsb-b > mine.yaml", Make: workloadsVerb},
 			{Name: "capture", Args: "SERVER", About: "record the traffic of Redis or Valkey as a trace for --replay", Text: captureText,
@@ -88,7 +96,7 @@ func kinds() map[string]command.Kind {
 	}
 }
 
-// setKeys are the keys of a workload as --set begins with them.
+// setKeys returns the completions of --set: each key of a workload, followed by "=".
 func setKeys() []string {
 	var list []string
 	for _, k := range workloads.Keys() {

@@ -17,23 +17,22 @@ import (
 	"headroom/workloads/units"
 )
 
-// progress writes what is going on to stderr: a panel (package live) or one
-// line that is rewritten on a terminal, plain lines once a second otherwise.
-// Safe for concurrent use.
+// progress writes a command's progress to stderr. On a terminal it shows a panel (package live) or
+// rewrites one line; otherwise it prints a line each second. It is safe for concurrent use.
 type progress struct {
 	mu     sync.Mutex // guards all below
 	w      io.Writer
 	tty    bool
-	live   bool      // the cursor stands behind a line that may be rewritten
-	last   time.Time // of the last plain bulk line
+	live   bool      // the last line has no newline yet and may be rewritten
+	last   time.Time // when Bulk last printed a line
 	screen *live.Screen
 	nodes  nodeTable
-	errors []string // that have been printed; only Second uses it
+	errors []string // the errors that have been printed; only Second uses it
 }
 
 func newProgress(w io.Writer) *progress { return &progress{w: w, tty: live.IsTerminal(w)} }
 
-// panel shows the panel where there is a terminal, until stop.
+// panel shows the panel until stop is called, if the output is a terminal.
 func (p *progress) panel() *progress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -43,7 +42,7 @@ func (p *progress) panel() *progress {
 	return p
 }
 
-// stop takes the panel away; what is said afterwards are lines.
+// stop removes the panel. Later output is printed as plain lines.
 func (p *progress) stop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -54,7 +53,7 @@ func (p *progress) stop() {
 	p.breakLocked()
 }
 
-// send gives msg to the panel and reports whether there is one.
+// send passes msg to the panel. It returns false if there is no panel.
 func (p *progress) send(msg any) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -65,7 +64,7 @@ func (p *progress) send(msg any) bool {
 	return true
 }
 
-// Logf writes a line that stays.
+// Logf writes a line that is never overwritten.
 func (p *progress) Logf(format string, args ...any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -99,7 +98,8 @@ func (p *progress) breakLocked() {
 	}
 }
 
-// Bulk shows Load or ReadBack; between lines of a log a second passes.
+// Bulk shows the progress of loading or reading back. Without a terminal, it prints at most one
+// line per second, and the final count.
 func (p *progress) Bulk(verb string) func(drive.BulkProgress) {
 	return func(b drive.BulkProgress) {
 		if p.send(live.Step{What: verb, Done: b.Done, Total: b.Total, Left: b.Left}) {
@@ -161,7 +161,7 @@ func (p *progress) printNewErrors(counts map[string]int64) {
 	}
 }
 
-// Event shows what the watcher saw.
+// Event shows an event on the panel, unless it marks a phase.
 func (p *progress) Event(e testbed.Event) {
 	switch e.Kind {
 	case result.EventPhase:

@@ -51,7 +51,8 @@ func (r *raw) checkSource(workload string) error {
 	}
 	for _, set := range r.sets {
 		key, _, _ := strings.Cut(set, "=")
-		if key = strings.TrimPrefix(strings.TrimSpace(key), "workload."); workloads.Has(key) && key != "name" && key != "compression-ratio" {
+		key = strings.TrimPrefix(strings.TrimSpace(key), "workload.")
+		if workloads.Has(key) && key != "name" && key != "compression-ratio" {
 			return fmt.Errorf("--set %s: a replay takes this from the trace; only name and compression-ratio can be set", set)
 		}
 	}
@@ -122,7 +123,8 @@ func (o *options) paceReplay(r *raw) error {
 	case o.Duration > 0:
 		replay.Loop = o.Warmup+o.Duration > length
 	case o.Warmup >= length:
-		return fmt.Errorf("--warmup %v leaves nothing to measure, because the replay lasts %v; shorten it, or give a --duration to repeat the trace", o.Warmup, length)
+		return fmt.Errorf("--warmup %v leaves nothing to measure, because the replay lasts %v; shorten it, or give a --duration to repeat the trace",
+			o.Warmup, length)
 	default:
 		o.Duration = max(time.Second, length-o.Warmup)
 	}
@@ -150,12 +152,17 @@ func summarizeTrace(ctx context.Context, name string, in io.Reader) (*workloads.
 	note(true, "trace", convert.Close, "%d rows, %d requests, %d keys; %v", info.Rows, info.Requests, info.Keys, info.Commands)
 	note(t.Timed, "mean rate", convert.Flag, "--rate %v", units.Rate(math.Max(0.01, float64(t.Rate()))))
 	note(true, "records", convert.Close, "the keys that appear in the trace; the data set may be larger")
-	note(true, "keys", convert.Close, "the hottest key has %.3g %% of the trace's requests; order, misses and key sizes are not kept", 100*t.HottestShare())
+	note(true, "keys", convert.Close,
+		"the hottest key has %.3g %% of the trace's requests; order, misses and key sizes are not kept", 100*t.HottestShare())
 	note(info.AssumedSizes > 0, "value-size", convert.Close, "the trace does not state the size of %d keys", info.AssumedSizes)
-	note(info.Truncated > 0, "value-size", convert.Close, "%d requests have values above the limit of %v", info.Truncated, units.Bytes(workloads.MaxValueSize))
+	note(info.Truncated > 0, "value-size", convert.Close,
+		"%d requests have values above the limit of %v", info.Truncated, units.Bytes(workloads.MaxValueSize))
 	note(w.TTL > 0, "ttl", convert.Close, "the most frequent TTL of the writes")
-	note(w.Fields > 0, "fields", convert.Close, "%.3g %% of the keys are hashes; all records get their mean number of fields, and each update or get-field uses one", 100*t.HashShare())
-	note(w.Fields == 0 && t.HashShare() > 0, "fields", convert.Close, "%.3g %% of the keys are hashes; they become plain values", 100*t.HashShare())
+	note(w.Fields > 0, "fields", convert.Close,
+		"%.3g %% of the keys are hashes; all records get their mean number of fields, and each update or get-field uses one",
+		100*t.HashShare())
+	note(w.Fields == 0 && t.HashShare() > 0, "fields", convert.Close,
+		"%.3g %% of the keys are hashes; they become plain values", 100*t.HashShare())
 	note(len(info.Skipped) > 0, "commands", convert.Dropped, "%v", info.Skipped)
 	return w, notes, nil
 }

@@ -13,7 +13,8 @@ func TestReplayFlags(t *testing.T) {
 	untimed := writeTemp(t, "u.csv", "key,op,size\na,GET,5\n")
 	refused := func(want string, args ...string) {
 		t.Helper()
-		if code, _, stderr := runProgram(t.Context(), append([]string{"run", "--target", "null"}, args...)...); code != 2 || !strings.Contains(stderr, want) {
+		code, _, stderr := runProgram(t.Context(), append([]string{"run", "--target", "null"}, args...)...)
+		if code != 2 || !strings.Contains(stderr, want) {
 			t.Errorf("%v: exit code %d, %s; want %s", args, code, stderr, want)
 		}
 	}

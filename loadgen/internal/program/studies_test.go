@@ -37,7 +37,8 @@ func TestAKneeThatCannotStartLeavesItsDocument(t *testing.T) {
 	dead := "quic://" + localhost + ":" + freePort(t)
 	code, _, stderr := runProgram(ctx, "knee", "ycsb-a", "--slo", "p99=2ms", "--target", dead, "--insecure", "--out", dir)
 	var k result.Knee
-	if err := result.ReadStudy(dir, result.KneeFile, result.KneeFormat, &k); err != nil || code != command.Failed || k.AnswerOpsPerSec != nil {
+	if err := result.ReadStudy(dir, result.KneeFile, result.KneeFormat, &k); err != nil || code != command.Failed ||
+		k.AnswerOpsPerSec != nil {
 		t.Errorf("exit %d, %v, %s", code, err, stderr)
 	}
 	if err := result.ReadStudy(t.TempDir(), result.KneeFile, result.KneeFormat, &k); err == nil {

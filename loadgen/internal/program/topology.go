@@ -11,7 +11,7 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// shardsMax bounds the shards of a load: names of sets and merges grow with it.
+// shardsMax limits the shards of a load, because set names and the cost of a merge grow with their number.
 const shardsMax = 10_000
 
 // parseClusters reads how many clusters to start.
@@ -48,14 +48,13 @@ func (o *options) parseSites(r *raw) (err error) {
 	if o.Lanes == 0 {
 		o.Lanes = runtime.GOMAXPROCS(0)
 	}
-	o.Lanes = (o.Lanes + r.sites - 1) / r.sites * r.sites // as many at each
+	o.Lanes = (o.Lanes + r.sites - 1) / r.sites * r.sites // round up, so that all sites have the same number
 	return nil
 }
 
-// parseShard reads "2/8" and the instant at which all shards start measuring,
-// and takes this shard's part of the load: its share of the arrivals or
-// clients, and records of its own, because only the process that writes a key
-// can audit it.
+// parseShard parses --shard, such as "2/8", and --start-at. It reduces the load to this shard's
+// share of the arrivals or clients. Each shard has its own records, because only the process that
+// writes a key can audit it.
 func (o *options) parseShard(shard, startAt string) error {
 	if shard == "" {
 		if startAt != "" {

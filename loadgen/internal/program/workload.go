@@ -29,7 +29,8 @@ func (o *options) loadWorkload(name string) error {
 		return fmt.Errorf("%s: %w", file, err)
 	}
 	w := o.Workload
-	w.Name, w.Records, o.defaultRate = convert.WorkloadName(file), r.TotalRecords(), r.PeakRate()
+	w.Name, w.Records = convert.WorkloadName(file), r.TotalRecords()
+	o.defaultRate = r.PeakRate()
 	o.notes = append(r.Warnings, fmt.Sprintf("%s as a workload: %d records, %s, peak rate %v; scale it down with --set records=N",
 		file, w.Records, w.MixText(), o.defaultRate))
 	o.notes = append(o.notes, r.WorkloadNotes()...)

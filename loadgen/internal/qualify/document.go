@@ -88,7 +88,8 @@ func (q *qualification) recordSecond(s device.Second) {
 		q.w.Interval(name, result.Service, c.Service, s.From, s.To)
 		q.w.Interval(name, result.Lateness, c.Lateness, s.From, s.To)
 		if k == 0 {
-			q.obs.Statusf("%4ds  reads p50 %s  p99 %s  max %s", s.T+1, units.Micros(row.ResponseP50US), units.Micros(row.ResponseP99US), units.Micros(row.ResponseMaxUS))
+			q.obs.Statusf("%4ds  reads p50 %s  p99 %s  max %s",
+				s.T+1, units.Micros(row.ResponseP50US), units.Micros(row.ResponseP99US), units.Micros(row.ResponseMaxUS))
 		}
 	}
 }
@@ -114,19 +115,33 @@ func (q *qualification) finish(r *device.Report) error {
 	load.Rate = d.Rate
 	rates := load.Rates()
 	d.Load = Load{load.ReadShare, load.Record, load.Block, load.LowWater, rates[0], rates[1]}
-	if load.Record == device.ACTRecord && load.Block == device.ACTBlock && load.LowWater == device.ACTLowWater && load.ReadShare == device.ACTReadShare {
+	actSizes := load.Record == device.ACTRecord && load.Block == device.ACTBlock
+	if actSizes && load.LowWater == device.ACTLowWater && load.ReadShare == device.ACTReadShare {
 		x := load.X()
 		d.ACTX = &x
 	}
-	d.Slices, d.Worst, d.Passed, d.Why = append(d.Slices, r.Slices...), r.Worst, r.Passed, r.Why
+	d.Slices = append(d.Slices, r.Slices...)
+	d.Worst, d.Passed, d.Why = r.Worst, r.Passed, r.Why
 	if e, ok := q.dev.(*emulate.Device); ok {
 		rep := e.Report()
 		d.Emulation = &rep
 	}
 	q.addVerdicts(r)
-	s := result.Summary{Format: result.Format, ID: d.ID, Command: d.Command, Started: d.Started, Target: address.Text("device:" + d.Path),
-		Workload: result.Workload{Name: "device"}, Loop: "open", DurationSec: float64(r.Seconds), Operations: r.Operations,
-		Faults: []result.Fault{}, Verdicts: d.Verdicts, MeasuredFrom: r.Clock.Wall(r.From), Interrupted: r.Stopped}
+	s := result.Summary{
+		Format:       result.Format,
+		ID:           d.ID,
+		Command:      d.Command,
+		Started:      d.Started,
+		Target:       address.Text("device:" + d.Path),
+		Workload:     result.Workload{Name: "device"},
+		Loop:         "open",
+		DurationSec:  float64(r.Seconds),
+		Operations:   r.Operations,
+		Faults:       []result.Fault{},
+		Verdicts:     d.Verdicts,
+		MeasuredFrom: r.Clock.Wall(r.From),
+		Interrupted:  r.Stopped,
+	}
 	s.Audit.Why = "a device test writes blocks, not records"
 	for k, name := range device.Kinds() {
 		s.OfferedOpsPerSec += float64(r.Offered[k]) / float64(max(r.Seconds, 1))
@@ -151,14 +166,16 @@ func (q *qualification) addVerdicts(r *device.Report) {
 			"compare only with runs of the same dilation", q.dilation, q.dilation, q.dilation)
 	}
 	if r.Passed {
-		add(result.RuleLimits, result.Info, "every slice of %v is within %s", min(q.spec.Slice, q.spec.Duration), strings.Join(q.doc.Limits, ", "))
+		add(result.RuleLimits, result.Info, "every slice of %v is within %s",
+			min(q.spec.Slice, q.spec.Duration), strings.Join(q.doc.Limits, ", "))
 	} else {
 		add(result.RuleLimits, result.Fail, "%s (limits %s)", r.Why, strings.Join(q.doc.Limits, ", "))
 	}
 	reads := r.Operations[device.Reads]
 	if l, p := reads.Lateness.P99, reads.Response.P99; r.LateSelf && l != nil && p != nil {
-		add(result.RuleGeneratorLimited, result.Warn, "the generator's scheduling lag has a p99 of %s, which is %.0f %% of the read p99 of %s: run again on a quieter machine "+
-			"before drawing conclusions about the device", units.Micros(*l), 100**l / *p, units.Micros(*p))
+		add(result.RuleGeneratorLimited, result.Warn,
+			"the generator's scheduling lag has a p99 of %s, which is %.0f %% of the read p99 of %s: run again on a quieter machine "+
+				"before drawing conclusions about the device", units.Micros(*l), 100**l / *p, units.Micros(*p))
 	}
 	if e := q.doc.Emulation; e != nil {
 		level := result.Info

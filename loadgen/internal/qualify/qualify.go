@@ -87,8 +87,16 @@ func Run(ctx context.Context, spec Spec, obs Observer) (*Result, error) {
 
 func runWith(ctx context.Context, spec Spec, obs Observer, runLoad loadRunner) (_ *Result, err error) {
 	q, now := &qualification{spec: spec, obs: obs, runLoad: runLoad}, time.Now()
-	q.doc = Document{Format: Format, ID: fmt.Sprintf("device-%s-%d", now.UTC().Format("20060102T150405Z"), os.Getpid()), Command: spec.Command,
-		Started: now, Limits: []string{}, Searched: []Step{}, Slices: []device.Slice{}, Verdicts: []result.Verdict{}}
+	q.doc = Document{
+		Format:   Format,
+		ID:       fmt.Sprintf("device-%s-%d", now.UTC().Format("20060102T150405Z"), os.Getpid()),
+		Command:  spec.Command,
+		Started:  now,
+		Limits:   []string{},
+		Searched: []Step{},
+		Slices:   []device.Slice{},
+		Verdicts: []result.Verdict{},
+	}
 	for _, l := range spec.Limits {
 		q.doc.Limits = append(q.doc.Limits, l.String())
 	}
@@ -129,7 +137,8 @@ func (q *qualification) check() error {
 		return err
 	}
 	if least := 4 * int64(load.Block); q.dev.Size() < least {
-		return fmt.Errorf("device size %v must be at least 4 times the write block size %v; increase --size or reduce --write-block", units.Bytes(q.dev.Size()), units.Bytes(load.Block))
+		return fmt.Errorf("device size %v must be at least 4 times the write block size %v; increase --size or reduce --write-block",
+			units.Bytes(q.dev.Size()), units.Bytes(load.Block))
 	}
 	return nil
 }
@@ -172,7 +181,8 @@ func (q *qualification) open() (remove func(), err error) {
 		remove()
 		return nil, err
 	}
-	q.doc.Path, q.doc.SizeBytes, q.dilation = q.dev.Info().Path, q.dev.Size(), 1
+	q.doc.Path, q.doc.SizeBytes = q.dev.Info().Path, q.dev.Size()
+	q.dilation = 1
 	if e, ok := q.dev.(*emulate.Device); ok {
 		rep := e.Report()
 		q.dilation = rep.Dilation

@@ -85,7 +85,14 @@ func (q *qualification) recordStep(rate float64, r *device.Report) {
 func (q *qualification) drive(ctx context.Context, rate float64, length time.Duration, final bool) (*device.Report, error) {
 	load := q.spec.Load
 	load.Rate = rate / q.dilation
-	cfg := device.Config{Device: q.dev, Load: load, Warmup: q.spec.Warmup, Duration: length, Slice: min(q.spec.Slice, length), Seed: q.spec.Seed}
+	cfg := device.Config{
+		Device:   q.dev,
+		Load:     load,
+		Warmup:   q.spec.Warmup,
+		Duration: length,
+		Slice:    min(q.spec.Slice, length),
+		Seed:     q.spec.Seed,
+	}
 	for _, l := range q.spec.Limits {
 		cfg.Limits = append(cfg.Limits, device.Limit{Over: time.Duration(float64(l.Over) * q.dilation), Share: l.Share})
 	}
@@ -100,7 +107,8 @@ func (q *qualification) drive(ctx context.Context, rate float64, length time.Dur
 		if err != nil {
 			return nil, err // q.w must stay set, because abandon uses it
 		}
-		q.w, q.doc.Rate = w, rate
+		q.w = w
+		q.doc.Rate = rate
 		cfg.Second = q.recordSecond
 	}
 	q.obs.Statusf("driving %v for %v", units.Rate(rate), length)

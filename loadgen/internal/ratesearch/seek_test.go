@@ -33,7 +33,8 @@ func (y *system) try(rate float64) (outcome, lean result.Outcome) {
 	return lean, lean
 }
 
-var plain = Config{Start: 1000, Resolution: 0.05, Budget: 8 * time.Minute, Probe: 10 * time.Second, Confirm: time.Minute, Overhead: 2 * time.Second,
+var plain = Config{Start: 1000, Resolution: 0.05, Budget: 8 * time.Minute, Probe: 10 * time.Second,
+	Confirm: time.Minute, Overhead: 2 * time.Second,
 	Hysteresis: true}
 
 func search(cfg Config, y *system) (s *Search, phases []string, spent time.Duration) {
@@ -84,7 +85,8 @@ func TestABudgetIsKept(t *testing.T) {
 // TestATooLongGuessCostsNoTries: tries that end early make room for more.
 func TestATooLongGuessCostsNoTries(t *testing.T) {
 	cfg := plain
-	cfg.Elastic, cfg.Guess, cfg.Probe, cfg.Confirm, cfg.Hysteresis, cfg.Budget = true, 24*time.Second, 40*time.Second, 40*time.Second, false, 75*time.Second
+	cfg.Elastic, cfg.Hysteresis = true, false
+	cfg.Guess, cfg.Probe, cfg.Confirm, cfg.Budget = 24*time.Second, 40*time.Second, 40*time.Second, 75*time.Second
 	s, spent, tries := New(cfg), time.Duration(0), 0
 	for {
 		if _, ok := s.Next(spent); !ok {
