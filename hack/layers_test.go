@@ -42,6 +42,8 @@ var layers = map[string][]string{
 	"node/internal/protocol/absence":    {"node/cluster", "node/wire", "node/lineage", "node/partition", "node/internal/planted"},
 	"node/internal/protocol/barrier":    {"node/cluster", "node/internal/protocol/roster", "node/internal/planted"},
 	"node/internal/protocol/seal":       {"node/cluster", "node/wire", "node/internal/planted"},
+	"node/internal/protocol/viewplan": {"node/cluster", "node/wire", "node/lineage", "node/partition", "node/storage",
+		"node/internal/protocol/evict", "node/internal/protocol/origin", "node/internal/protocol/roster", "node/internal/protocol/truncate"},
 	// I/O
 	"node/linux":             {}, // any package may import it, like golang.org/x/sys/unix
 	"node/internal/fdlimit":  {},

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"headroom/node/internal/member"
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/partition"
 )
 
@@ -37,7 +38,7 @@ func (s *StatusNamespace) replicasSetAside() (count int) {
 }
 
 // statusSetAside lists the members that have set replicas of the namespace aside.
-func (n *Node) statusSetAside(ns *namespace, c *member.Committed) (list []StatusSetAside) {
+func (n *Node) statusSetAside(ns *namespace, c *viewplan.Namespace) (list []StatusSetAside) {
 	for i, count := range c.Plan.SetAside.Replicas {
 		if count == 0 {
 			continue

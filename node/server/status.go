@@ -13,6 +13,7 @@ import (
 	"headroom/node/internal/member"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/txn"
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/lineage"
 	"headroom/node/storage"
 	"headroom/workloads/version"
@@ -555,7 +556,7 @@ func recordBytes(st storage.Stats, devices []storage.DeviceStats) int64 {
 
 // countOwners counts, for each member, the partitions that it masters and the replicas that the
 // plan assigns to it.
-func (ns *namespace) countOwners(com *member.Committed, s *StatusNamespace) {
+func (ns *namespace) countOwners(com *viewplan.Namespace, s *StatusNamespace) {
 	masters, copies := make([]int, len(com.View.Members)), make([]int, len(com.View.Members))
 	for pid := range cluster.Partitions {
 		if m, ok := ns.Master(pid); ok && int(m) < len(masters) {

@@ -1,6 +1,6 @@
 package server
 
-import "headroom/node/internal/member"
+import "headroom/node/internal/protocol/origin"
 
 // StatusForeign is a node of another cluster that cannot be merged with the reporting node's.
 type StatusForeign struct {
@@ -12,7 +12,7 @@ type StatusForeign struct {
 
 func (n *Node) statusForeign() (list []StatusForeign) {
 	for _, f := range n.core.ForeignNodes() {
-		list = append(list, StatusForeign{Node: f.Node.String(), Addr: f.Addr, Why: f.Why, Remedy: member.ForeignRemedy})
+		list = append(list, StatusForeign{Node: f.Node.String(), Addr: f.Addr, Why: f.Why, Remedy: origin.Remedy})
 	}
 	return list
 }

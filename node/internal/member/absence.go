@@ -7,6 +7,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/absence"
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/lineage"
 	"headroom/node/partition"
 )
@@ -50,11 +51,11 @@ func (n *Node) reportAbsences(r *partition.MemberReport, members []cluster.Membe
 }
 
 // commitAbsences passes a new view to the core, and publishes the results.
-func (n *Node) commitAbsences(m *Meaning) {
-	c := absence.Commit{View: m.View, History: n.ctl.ms.History(), MergedUpTo: m.merged, MergesAll: true}
-	for i := range m.configs {
-		c.Absences = append(c.Absences, m.configs[i].Absences)
-		c.DataAges = append(c.DataAges, m.configs[i].DataAge)
+func (n *Node) commitAbsences(m *viewplan.Cluster) {
+	c := absence.Commit{View: m.View, History: n.ctl.ms.History(), MergedUpTo: m.MergedUpTo, MergesAll: true}
+	for i := range m.Members {
+		c.Absences = append(c.Absences, m.Members[i].Absences)
+		c.DataAges = append(c.DataAges, m.Members[i].DataAge)
 	}
 	for _, x := range m.Spaces {
 		c.MergesAll = c.MergesAll && (x.Policy.Strong || x.Plan.MergesAll())
@@ -63,7 +64,7 @@ func (n *Node) commitAbsences(m *Meaning) {
 	now := n.absenceTime(n.host.Now())
 	a.core.Commit(now, &c)
 	for _, s := range n.spaces {
-		if age, isNew := a.core.NoteRollback(now, m.Spaces[s.cfg.Name].rollbacks.counters[n.id]); isNew {
+		if age, isNew := a.core.NoteRollback(now, m.Spaces[s.cfg.Name].RolledBackIn[n.id]); isNew {
 			n.log.Warn("this node's files were rolled back, so their replicas count as incomplete", "age", age.Round(time.Minute))
 		}
 	}

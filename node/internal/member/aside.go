@@ -8,6 +8,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/migrate"
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/partition"
 )
 
@@ -29,7 +30,7 @@ type disposal struct {
 
 // reviewOldReplicas decides what happens to this node's replicas that a new view finds too old to
 // merge. Call it before the view is installed.
-func (s *Space) reviewOldReplicas(c *Committed) (list []disposal) {
+func (s *Space) reviewOldReplicas(c *viewplan.Namespace) (list []disposal) {
 	if s.votes != nil {
 		return nil
 	}
@@ -48,7 +49,7 @@ func (s *Space) reviewOldReplicas(c *Committed) (list []disposal) {
 
 // settleOldReplicas carries out the result of reviewOldReplicas after the view is installed, and
 // requests the view in which it takes effect.
-func (s *Space) settleOldReplicas(c *Committed, list []disposal) {
+func (s *Space) settleOldReplicas(c *viewplan.Namespace, list []disposal) {
 	n := s.n
 	counts := s.dispose(list)
 	if len(list) > 0 || s.aside.decision.Load() != nil { // a decision may have come after the report

@@ -97,8 +97,8 @@ func (n *Node) buildMap(x *numbering) *wire.Map {
 	for i, o := range x.View.Members {
 		m.Members[i] = wire.MapMember{Node: o.Node, Rack: o.Rack, Addr: o.Addr}
 	}
-	count := len(x.numbers)
-	for count > 0 && x.Spaces[x.numbers[count-1]] == nil {
+	count := len(x.Numbers)
+	for count > 0 && x.Spaces[x.Numbers[count-1]] == nil {
 		count--
 	}
 	m.Namespaces = make([]wire.MapNamespace, count)
@@ -112,9 +112,9 @@ func (n *Node) buildMap(x *numbering) *wire.Map {
 // A node does not follow the migrations of a namespace that it lacks, so it names the final
 // masters; the maps of the other nodes correct that.
 func (x *numbering) describe(number int, to *wire.MapNamespace) {
-	c, s := x.Spaces[x.numbers[number]], x.spaces[number]
+	c, s := x.Spaces[x.Numbers[number]], x.spaces[number]
 	if c != nil {
-		to.Name, to.RF = x.numbers[number], uint8(c.Policy.RF)
+		to.Name, to.RF = x.Numbers[number], uint8(c.Policy.RF)
 	}
 	for pid := range to.Masters {
 		i, ok := uint16(0), false
@@ -124,8 +124,8 @@ func (x *numbering) describe(number int, to *wire.MapNamespace) {
 			i, ok = c.Plan.Parts[pid].Final, c.Plan.Parts[pid].Available
 		}
 		to.Masters[pid] = wire.NoMaster
-		if ok && int(i) < len(c.members) {
-			to.Masters[pid] = c.members[i]
+		if ok && int(i) < len(c.ClusterIndex) {
+			to.Masters[pid] = c.ClusterIndex[i]
 		}
 	}
 }

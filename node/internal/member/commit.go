@@ -4,41 +4,13 @@ import (
 	"slices"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/protocol/evict"
 	"headroom/node/internal/protocol/migrate"
-	"headroom/node/internal/protocol/roster"
-	"headroom/node/internal/protocol/truncate"
 	"headroom/node/internal/protocol/txn"
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/lineage"
 	"headroom/node/partition"
 	"headroom/node/wire"
 )
-
-// Committed is the immutable state that a View determines for one namespace.
-type Committed struct {
-	// View lists the members that have the namespace. Member indexes in Table, Plan and
-	// Space.Master refer to it.
-	View   *cluster.View
-	Policy partition.Policy
-	Table  *partition.Table
-	Plan   *partition.Plan
-	// Lacking lists the cluster members that do not have the namespace. Removing is set if the
-	// namespace was removed from the configuration of one of them.
-	Lacking  []cluster.NodeID
-	Removing bool
-	// Ruling and Voting are set for a strong namespace. Voting holds the members' reports, and
-	// Ruling what the View may do given those reports.
-	Ruling *roster.Ruling
-	Voting []roster.Member
-
-	truncation truncate.Outcome
-	eviction   evict.Reported
-	provenance *partition.Provenance // nil for a strong namespace
-	rollbacks  rollbacks
-	members    []uint16 // for each member of View, its index in the cluster's View
-	ids        []uint8  // for each member of View, the Space.ID that the namespace has there
-	storing    []bool   // for each member of View, partition.NamespaceReport.Storing
-}
 
 // freeze stops everything that could change a replica or acknowledge a write. It returns the
 // replica states, which stay fixed until the commit. members are those of the proposed View.
@@ -69,7 +41,7 @@ func (s *Space) freeze(members []cluster.Member) *partition.Report {
 
 // commit installs a View. The migration core commits first, because it determines which versions of
 // a record the shards treat as conflicting.
-func (s *Space) commit(now cluster.Instant, c *Committed) {
+func (s *Space) commit(now cluster.Instant, c *viewplan.Namespace) {
 	self := c.View.Index(s.n.id)
 	if self < 0 {
 		return
@@ -88,7 +60,7 @@ func (s *Space) commit(now cluster.Instant, c *Committed) {
 	s.declined.Store(false)
 	s.yielded.Store(false)
 	s.mig.core.SetStandIn(s.standIn(c))
-	s.mig.core.SetStoring(c.storing)
+	s.mig.core.SetStoring(c.Storing)
 	s.mig.core.DelayFills(s.n.absent.delayedUntil())
 	s.settleOutdatedLocked(c)
 	s.demoteRolledBackLocked(c)
@@ -101,7 +73,7 @@ func (s *Space) commit(now cluster.Instant, c *Committed) {
 }
 
 // takeOnLocked installs a View in the shards. The caller holds the migration lock.
-func (s *Space) takeOnLocked(c *Committed, self uint16) {
+func (s *Space) takeOnLocked(c *viewplan.Namespace, self uint16) {
 	for i := range s.shards {
 		sh := &s.shards[i]
 		list := s.assignments(c, i, self)
@@ -129,7 +101,7 @@ func (s *Space) confirm(m cluster.NodeID) {
 
 // assignments returns this node's roles in the partitions of one shard. The migration core must
 // already have committed the plan.
-func (s *Space) assignments(c *Committed, index int, self uint16) []txn.Assignment {
+func (s *Space) assignments(c *viewplan.Namespace, index int, self uint16) []txn.Assignment {
 	list := make([]txn.Assignment, 0, cluster.Partitions/len(s.shards)+1)
 	members := c.View.Members
 	for pid := index; pid < cluster.Partitions; pid += len(s.shards) {
@@ -155,7 +127,7 @@ func (s *Space) assignments(c *Committed, index int, self uint16) []txn.Assignme
 // writeSetWithout returns a partition's write set without self. The set is fixed for the whole
 // View, except that a node outside the replica set leaves it by reporting that it has dropped its
 // replica.
-func writeSetWithout(c *Committed, pid int, self cluster.NodeID) []cluster.NodeID {
+func writeSetWithout(c *viewplan.Namespace, pid int, self cluster.NodeID) []cluster.NodeID {
 	var list []cluster.NodeID
 	for _, m := range c.Plan.Parts[pid].WriteSet {
 		if n := c.View.Members[m].Node; n != self {

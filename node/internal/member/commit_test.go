@@ -1,16 +1,16 @@
 package member
 
 import (
+	"log/slog"
 	"math/rand/v2"
 	"runtime"
 	"slices"
 	"testing"
 	"time"
 
-	"log/slog"
-
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/txn"
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/lineage"
 	"headroom/node/partition"
 	"headroom/node/record"
@@ -82,7 +82,7 @@ func commitAll(all []*table, counter uint64, members ...cluster.NodeID) {
 		reports = append(reports, all[id-1].space.freeze(v.Members))
 	}
 	place := partition.NewTable(v, 2)
-	c := &Committed{View: v, Table: place, Plan: partition.NewPlan(nil, v, place, reports), ids: make([]uint8, len(members))}
+	c := &viewplan.Namespace{View: v, Table: place, Plan: partition.NewPlan(nil, v, place, reports), IDs: make([]uint8, len(members))}
 	for _, id := range members {
 		all[id-1].space.commit(1, c)
 	}
@@ -119,7 +119,8 @@ func TestACopyThatWentDoesNotRefuseTheWritesOfTheNextView(t *testing.T) {
 		if part.Master == self || !slices.Contains(part.WriteSet, self) {
 			continue
 		}
-		rep := &wire.Replicate{View: c.View.Key, Digest: d, Meta: record.Meta{Generation: 1, Version: record.Version{Regime: 3, Stamp: 1, Node: 2}}}
+		rep := &wire.Replicate{View: c.View.Key, Digest: d,
+			Meta: record.Meta{Generation: 1, Version: record.Version{Regime: 3, Stamp: 1, Node: 2}}}
 		from := &replica{}
 		s.run(d.Partition(), func(core *txn.Core) {
 			core.Receive(all[0].node.Now(), txn.Origin{Conn: from}, wire.KindReplicate, rep, &wire.Resolve{})
@@ -145,7 +146,7 @@ func (c *replica) Answer(_ wire.Header, m Message) { c.got = m.Append(c.got) }
 // copies until they drop them; a View change before that counts them as equal
 // to the new master's.
 func TestNewMasterWritesToAllThatStillHoldFullCopies(t *testing.T) {
-	com := &Committed{View: &cluster.View{Members: []cluster.Member{{Node: 4}, {Node: 3}, {Node: 2}, {Node: 1}}}, Plan: new(partition.Plan)}
+	com := &viewplan.Namespace{View: &cluster.View{Members: []cluster.Member{{Node: 4}, {Node: 3}, {Node: 2}, {Node: 1}}}, Plan: new(partition.Plan)}
 	com.Plan.Parts[5] = partition.Part{Available: true, Master: 3, Final: 0, Replicas: []uint16{0, 1}, WriteSet: []uint16{3, 0, 1}}
 	if got := writeSetWithout(com, 5, 4); !slices.Equal(got, []cluster.NodeID{1, 3}) {
 		t.Errorf("write set of the new master: %v, want the former one and the other replica", got)

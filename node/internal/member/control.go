@@ -9,6 +9,7 @@ import (
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/internal/protocol/wallclock"
 	"headroom/node/wire"
 )
@@ -22,9 +23,9 @@ type control struct {
 	absences absences
 	times    timesWriter
 	sealing  sealing
-	meaning  *Meaning         // derived from the last commit received
-	departed []cluster.NodeID // members that said goodbye in the current View
-	ended    bool             // this node has said goodbye
+	plan     *viewplan.Cluster // derived from the last commit received
+	departed []cluster.NodeID  // members that said goodbye in the current View
+	ended    bool              // this node has said goodbye
 	known    knownNamespaces
 	linksAt  cluster.Instant // when noteLinks is next due
 }
@@ -317,7 +318,7 @@ func (n *Node) Freeze(ballot cluster.ViewKey, members []cluster.Member) []byte {
 func (n *Node) GrantedUntil(node cluster.NodeID, inc cluster.Incarnation) cluster.Instant {
 	until := n.ctl.hb.GrantedUntil(node, inc)
 	if x := n.numbering.Load(); until != 0 && x != nil && x.View.Has(node, inc) && !planted.Is(planted.OwnLeaseAssumed) {
-		return until.Add(max(0, x.configs[x.View.Index(node)].Lease-n.ctl.hb.Lease()))
+		return until.Add(max(0, x.Members[x.View.Index(node)].Lease-n.ctl.hb.Lease()))
 	}
 	return until
 }

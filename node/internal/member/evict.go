@@ -12,6 +12,7 @@ import (
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/evict"
 	"headroom/node/internal/protocol/txn"
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/internal/protocol/xdr"
 	"headroom/node/lineage"
 	"headroom/node/partition"
@@ -61,7 +62,7 @@ func (e *Eviction) Floor(expiry uint32) hlc.Stamp { return e.s.store.Cutoffs().F
 // keep-deletes, because it does not learn this cluster's cutoffs.
 func (e *Eviction) EvictsTombstones() bool {
 	c := e.s.Committed()
-	return e.threshold.Load() > 0 && c != nil && !c.eviction.Unsupported && !c.Policy.Shipped && !e.s.linked()
+	return e.threshold.Load() > 0 && c != nil && !c.Eviction.Unsupported && !c.Policy.Shipped && !e.s.linked()
 }
 
 // Step does a bounded amount of work, and returns the delay until the next call. It must be called
@@ -101,7 +102,7 @@ func (e *Eviction) Step() time.Duration {
 }
 
 // updateFills tells the core about the replicas that this node lacks, if they matter to it.
-func (e *Eviction) updateFills(c *Committed) {
+func (e *Eviction) updateFills(c *viewplan.Namespace) {
 	f := evict.Fills{Declined: e.s.declined.Load()}
 	if !f.Declined && !e.core.MakesRoom() {
 		return
@@ -121,12 +122,12 @@ func (e *Eviction) updateFills(c *Committed) {
 }
 
 // sample takes a uniform sample of the index.
-func (e *Eviction) sample(now txn.Now, c *Committed) evict.Sample {
+func (e *Eviction) sample(now txn.Now, c *viewplan.Namespace) evict.Sample {
 	x := evict.Sample{
 		Known:      e.knownCutoffs(),
 		Entries:    make([]evict.Entry, 0, evict.SampleSize),
 		NowMS:      now.WallMS,
-		ByDeleting: c.eviction.Unsupported,
+		ByDeleting: c.Eviction.Unsupported,
 	}
 	links := e.s.expiryLinks()
 	e.s.store.Sample(evict.SampleSize, func(m *record.Meta, size int) {
@@ -211,15 +212,15 @@ func (e *Eviction) report() []byte {
 }
 
 // commit puts the cutoffs of all members in force. Call it before the namespace serves in the View.
-func (e *Eviction) commit(c *Committed) {
+func (e *Eviction) commit(c *viewplan.Namespace) {
 	if e.s.votes != nil {
 		return
 	}
-	e.propose(c.eviction.All)
-	e.s.store.Evict(c.eviction.All)
+	e.propose(c.Eviction.All)
+	e.s.store.Evict(c.Eviction.All)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.exchange.Commit(e.s.n.id, c.View, c.eviction)
+	e.exchange.Commit(e.s.n.id, c.View, c.Eviction)
 }
 
 // spread sends the messages that are due, and puts the cutoffs that all members know in force. It

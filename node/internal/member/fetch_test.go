@@ -76,7 +76,8 @@ func TestNoRecordIsReadUnderALock(t *testing.T) {
 	for i := range 100 {
 		d := record.Digest{byte(i), 0, 0, 0, byte(i)}
 		for _, kind := range []wire.Kind{wire.KindPut, wire.KindGet, wire.KindTouch} {
-			all[0].space.request(&txn.Request{Kind: kind, From: txn.Origin{Conn: c}, Deadline: 1 << 40, Request: wire.Request{Digest: d, Body: body}})
+			all[0].space.request(&txn.Request{Kind: kind, From: txn.Origin{Conn: c}, Deadline: 1 << 40,
+				Request: wire.Request{Digest: d, Body: body}})
 			if run(); c.reply.Status != wire.StatusOK {
 				t.Fatalf("%v of record %d is answered %v", kind, i, c.reply.Status)
 			}

@@ -23,11 +23,6 @@ const (
 	maxForeign = cluster.MaxMembers
 )
 
-// ForeignRemedy tells an operator how to let a node of another cluster join.
-const ForeignRemedy = "if the nodes are not meant to meet, correct their seeds or cluster-name; " +
-	"otherwise start any node that is down, and compare the records of both sides with headroom-node status; " +
-	"only on a node whose records you do not need or have backed up, stop it and delete its data-dir and devices"
-
 // ForeignNode is a node of another cluster whose heartbeats this node ignores.
 type ForeignNode struct {
 	Node cluster.NodeID
@@ -51,22 +46,6 @@ type foreignNodes struct {
 	relatives atomic.Pointer[map[cluster.NodeID]bool]
 }
 
-// conflictOf is origin.Conflict for any two nodes. Two nodes that have both run a release without
-// cluster IDs may belong to one cluster without sharing an ID. Only their reports can show that.
-func conflictOf(a, b *origin.Origin) (h origin.Hazard, byA bool) {
-	if origin.Related(a, b) || a.Legacy && b.Legacy {
-		return origin.None, false
-	}
-	return origin.Conflict(a, b)
-}
-
-func describeHazard(h origin.Hazard, byThis bool, other cluster.NodeID) string {
-	if byThis {
-		return h.Describe("this node", other.String())
-	}
-	return h.Describe(other.String(), "this node")
-}
-
 // IsForeign reports whether a heartbeat comes from a foreign node. It may be called from any goroutine.
 func (n *Node) IsForeign(p *wire.Pulse) bool {
 	h, _ := n.conflictWith(p, origin.Parse([]byte(p.Origin)))
@@ -78,7 +57,7 @@ func (n *Node) conflictWith(p *wire.Pulse, theirs *origin.Origin) (h origin.Haza
 	if own == nil || theirs == nil || v != nil && v.Has(p.Node, p.Inc) {
 		return origin.None, false
 	}
-	return conflictOf(own, theirs)
+	return origin.ConflictOfNodes(own, theirs)
 }
 
 // rejectsForeign evaluates the origin in a heartbeat. It reports whether the heartbeat is foreign,
@@ -113,7 +92,7 @@ func (n *Node) rejectsForeign(now cluster.Instant, p *wire.Pulse) bool {
 		f.byAddr[p.Addr] = x
 	}
 	x.Node = p.Node
-	x.Why = describeHazard(h, byThis, p.Node)
+	x.Why = h.DescribeHere(byThis, p.Node.String())
 	x.heardAt = now
 	if h != origin.Unavailable {
 		x.reportAt = min(x.reportAt, now)
@@ -178,11 +157,11 @@ func (n *Node) reviewForeign(now cluster.Instant) {
 		}
 		list = append(list, *x)
 		if !slices.ContainsFunc(known, func(k ForeignNode) bool { return k.Addr == addr }) {
-			n.log.Error("ignoring a node of another cluster", "peer", x.Node.String(), "addr", addr, "why", x.Why, "next", ForeignRemedy)
+			n.log.Error("ignoring a node of another cluster", "peer", x.Node.String(), "addr", addr, "why", x.Why, "next", origin.Remedy)
 		}
 		if alone && x.precedent {
 			rejection = cmp.Or(rejection, CannotJoin+"this node has the data of another cluster than "+x.Node.String()+
-				" at "+addr+", and "+x.Why+": "+ForeignRemedy)
+				" at "+addr+", and "+x.Why+": "+origin.Remedy)
 		}
 	}
 	f.listed.Store(&list)

@@ -33,6 +33,7 @@ import (
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/internal/protocol/txn"
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/internal/protocol/wallclock"
 	"headroom/node/partition"
 	"headroom/node/wire"
@@ -171,7 +172,7 @@ type Config struct {
 	ClockTolerance time.Duration
 	// Share, if not nil, lets several nodes in one process share the plan for a
 	// View. It returns the result of compute for the same commit.
-	Share func(c *wire.Commit, compute func() *Meaning) *Meaning
+	Share func(c *wire.Commit, compute func() *viewplan.Cluster) *viewplan.Cluster
 	// Table places partitions on nodes; nil: partition.NewTable. It may return the same
 	// table for the same members.
 	Table func(v *cluster.View, rf int) *partition.Table

@@ -209,7 +209,8 @@ func TestAvailableNamespacesDoNotWaitForVotes(t *testing.T) {
 	}
 	h.run(time.Second)
 	c := &caller{t: t}
-	if s := c.ask(n, wire.KindGet, wire.Request{Digest: record.Digest{1}}); s != wire.StatusNotFound || bank.Strong().Open || len(h.aside) != 1 {
+	if s := c.ask(n, wire.KindGet, wire.Request{Digest: record.Digest{1}}); s != wire.StatusNotFound ||
+		bank.Strong().Open || len(h.aside) != 1 {
 		t.Errorf("while votes are stored, an available namespace answers %v, the strong one is open: %v, after %d beginnings", s, bank.Strong().Open, len(h.aside))
 	}
 	h.slow = false

@@ -1,14 +1,13 @@
 package member
 
 import (
-	"cmp"
 	"errors"
 	"io/fs"
-	"math"
 	"slices"
 
 	"headroom/node/cluster"
 	"headroom/node/internal/planted"
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/partition"
 	"headroom/node/wire"
 )
@@ -25,9 +24,6 @@ import (
 // number gets another name only when two clusters merge that gave it to different
 // namespaces, or after all 32 have been used. A connection that uses such a number is closed.
 
-// noSpace is the byte of a namespace that a node does not have.
-const noSpace = math.MaxUint8
-
 // idAt returns the Space.ID of this namespace on another member of its View.
 func (s *Space) idAt(peer cluster.NodeID) (id uint8, ok bool) {
 	c := s.plan.Load()
@@ -41,56 +37,12 @@ func (s *Space) idAt(peer cluster.NodeID) (id uint8, ok bool) {
 	if planted.Is(planted.NamespaceByPosition) {
 		return s.id, true
 	}
-	return c.ids[i], c.ids[i] != noSpace
-}
-
-// assignNumbers merges the numbers that the members know, and gives one to each new
-// namespace. Older releases cannot change theirs, so they come first; then the members with
-// the most recent Views.
-func assignNumbers(configs []memberConfig) []string {
-	rank := func(c *memberConfig) uint64 {
-		if c.older {
-			return math.MaxUint64
-		}
-		return c.counter
-	}
-	configs = slices.Clone(configs)
-	slices.SortStableFunc(configs, func(a, b memberConfig) int { return cmp.Compare(rank(&b), rank(&a)) })
-	numbers := make([]string, wire.MaxNamespaces)
-	live := map[string]bool{}
-	for i := range configs {
-		for at, name := range configs[i].Numbers {
-			if numbers[at] == "" && !slices.Contains(numbers, name) {
-				numbers[at] = name
-			}
-		}
-		for _, name := range configs[i].names {
-			live[name] = true
-		}
-	}
-	for i := range configs {
-		for _, name := range configs[i].names {
-			if slices.Contains(numbers, name) {
-				continue
-			}
-			at := slices.Index(numbers, "")
-			if at < 0 { // reuse the number of a removed namespace
-				at = slices.IndexFunc(numbers, func(x string) bool { return !live[x] })
-			}
-			if at >= 0 { // otherwise clients cannot use it until all members have removed another namespace
-				numbers[at] = name
-			}
-		}
-	}
-	for len(numbers) > 0 && numbers[len(numbers)-1] == "" {
-		numbers = numbers[:len(numbers)-1]
-	}
-	return numbers
+	return c.IDs[i], c.IDs[i] != viewplan.NoID
 }
 
 // numbering translates the numbers of clients under one View. It never changes.
 type numbering struct {
-	*Meaning
+	*viewplan.Cluster
 	epoch  uint64                     // counts the Views of this process
 	spaces [wire.MaxNamespaces]*Space // indexed by number; nil if this node lacks the namespace
 	names  [wire.MaxNamespaces]string // the last name that each number had in this process
@@ -98,13 +50,13 @@ type numbering struct {
 }
 
 // installNumbers makes the numbers of a View the ones that clients use.
-func (n *Node) installNumbers(m *Meaning) {
-	next := &numbering{Meaning: m, epoch: 1}
+func (n *Node) installNumbers(m *viewplan.Cluster) {
+	next := &numbering{Cluster: m, epoch: 1}
 	if last := n.numbering.Load(); last != nil {
 		next.epoch = last.epoch + 1
 		next.names, next.since = last.names, last.since
 	}
-	for at, name := range m.numbers {
+	for at, name := range m.Numbers {
 		if name == "" {
 			continue
 		}
@@ -134,21 +86,21 @@ func isShipping(k wire.Kind) bool {
 }
 
 // translate replaces the client's number at the start of payload by the Space.ID, or by
-// noSpace. It returns false if it has answered the frame or closed the connection instead.
+// viewplan.NoID. It returns false if it has answered the frame or closed the connection instead.
 func (n *Node) translate(c Conn, s *Session, h wire.Header, payload []byte) bool {
 	x, number := n.numbering.Load(), int(payload[0])
 	retry := wire.StatusOK
-	payload[0] = noSpace
+	payload[0] = viewplan.NoID
 	switch {
 	case x == nil:
 		retry = wire.StatusUnavailable
-	case number >= len(x.numbers):
+	case number >= len(x.Numbers):
 	case x.since[number] > s.epoch:
 		c.Close(ErrRenumbered)
 		return false
 	case x.spaces[number] != nil:
 		payload[0] = x.spaces[number].id
-	case x.Spaces[x.numbers[number]] != nil:
+	case x.Spaces[x.Numbers[number]] != nil:
 		retry = wire.StatusNotMaster // other members have the namespace
 	}
 	if retry == wire.StatusOK || isShipping(h.Kind) { // links use their own response kinds
@@ -180,15 +132,15 @@ func (n *Node) removed() []string {
 }
 
 // remember records the namespaces of a View, and stores them if they have changed.
-func (n *Node) remember(m *Meaning) {
+func (n *Node) remember(m *viewplan.Cluster) {
 	k := &n.ctl.known
-	k.numbers = m.numbers
+	k.numbers = m.Numbers
 	k.had = slices.DeleteFunc(n.removed(), func(name string) bool { return m.Spaces[name] == nil })
 	for _, s := range n.spaces {
 		k.had = append(k.had, s.cfg.Name)
 	}
 	k.had = k.had[max(0, len(k.had)-partition.MaxNamespaces):]
-	k.upgraded = k.upgraded || !slices.ContainsFunc(m.configs, func(c memberConfig) bool { return c.older })
+	k.upgraded = k.upgraded || !slices.ContainsFunc(m.Members, func(c viewplan.Member) bool { return c.Older })
 	b := (&partition.Settings{Numbers: k.numbers, Removed: k.had}).Append(nil)
 	if n.cfg.Dir == nil || !k.upgraded || string(b) == k.stored {
 		return

@@ -8,8 +8,10 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/disk"
+	"headroom/node/internal/protocol/migrate"
 	"headroom/node/internal/protocol/origin"
-	"headroom/node/internal/protocol/truncate"
+	"headroom/node/internal/protocol/viewplan"
+	"headroom/node/partition"
 	"headroom/node/record"
 	"headroom/node/storage"
 )
@@ -17,7 +19,7 @@ import (
 // This file keeps the origin of the node and that of each namespace; see package origin. The
 // node's origin keeps the nodes of other clusters out, before any view change (foreign.go). A
 // namespace's origin covers a namespace that was removed and created again. It is checked when a
-// view is committed (originview.go).
+// view is committed (package viewplan).
 
 // The files node.cluster and NAME.origin hold the identity of an origin, encoded as an origin.Origin.
 const (
@@ -71,20 +73,11 @@ func lowerTo(x *atomic.Int64, v int64) {
 func (s *Space) currentOrigin() origin.Origin {
 	o := s.origin.base
 	o.Include(&origin.Origin{OldestMS: s.origin.oldestMS.Load(), Expiry: uint32(s.origin.expiry.Load())})
-	includeMarks(&o, s.Eviction.knownCutoffs(), s.truncation.marks.Load().List())
+	viewplan.IncludeMarks(&o, s.Eviction.knownCutoffs(), s.truncation.marks.Load().List())
 	if s.truncation.requests.Len() > 0 {
 		o.TruncatedMS = max(o.TruncatedMS, s.n.Now().WallMS)
 	}
 	return o
-}
-
-func includeMarks(o *origin.Origin, cutoffs storage.Cutoffs, marks []truncate.Mark) {
-	for _, c := range cutoffs {
-		o.Include(&origin.Origin{EvictedMS: c.Before.Millis(), EvictedExpiry: c.Expiry})
-	}
-	for _, m := range marks {
-		o.TruncatedMS = max(o.TruncatedMS, m.Before.Millis())
-	}
 }
 
 // updateOrigin recomputes the node's origin, and passes it to heartbeat.
@@ -222,4 +215,49 @@ func (n *Node) storeOrigins() {
 		n.log.Error("cannot store the cluster's ID; the cluster may reject this node if it restarts before that succeeds", "err", err)
 	}
 	n.origin.storeFailed = err != nil
+}
+
+// reportOrigins adds the origins to this node's report. The namespaces are frozen.
+func (n *Node) reportOrigins(r *partition.MemberReport) {
+	if r.Settings == nil {
+		return
+	}
+	r.Settings.Origin = n.updateOrigin().Append(nil)
+	for i, s := range n.spaces {
+		r.Namespaces[i].Origin = new(s.currentOrigin()).Append(nil)
+	}
+}
+
+// commitOrigins adopts and stores the origins of a view. Call it before the absences and the
+// namespaces install the view.
+func (n *Node) commitOrigins(m *viewplan.Cluster) {
+	base := &n.origin.base
+	if m.Abandons(m.View.Index(n.id)) {
+		n.abandonHistory()
+	}
+	*base = m.Origin()
+	if len(m.View.Members) > 1 {
+		base.SharedMS = origin.Earliest(base.SharedMS, n.Now().WallMS)
+	}
+	for _, s := range n.spaces {
+		s.origin.base = m.SpaceOrigin(s.cfg.Name)
+		parts := &m.Spaces[s.cfg.Name].Plan.Parts
+		for pid := 0; s.votes == nil && pid < len(parts) && !base.Incomplete; pid++ {
+			base.Incomplete = !parts[pid].Available
+		}
+	}
+	n.updateOrigin()
+	n.storeOrigins()
+}
+
+// abandonHistory makes this node's state match that of a new node, as the plans assume.
+func (n *Node) abandonHistory() {
+	n.ctl.absences.core.Abandon()
+	n.ctl.known.had = nil
+	for _, s := range n.spaces {
+		s.migrate(func(core *migrate.Core) {
+			core.Distrust()
+			s.successors, s.hidden = nil, nil
+		})
+	}
 }

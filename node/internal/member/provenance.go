@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/partition"
 )
 
@@ -49,9 +50,9 @@ func (p *provenance) add(o *partition.Provenance) {
 }
 
 // commit continues with the Provenance of a new view.
-func (p *provenance) commit(c *Committed) {
-	p.add(c.provenance)
-	for _, m := range c.truncation.Marks.List() {
+func (p *provenance) commit(c *viewplan.Namespace) {
+	p.add(c.Provenance)
+	for _, m := range c.Truncation.Marks.List() {
 		p.noteDelete(m.Regime)
 	}
 }

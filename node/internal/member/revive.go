@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/partition"
 )
 
@@ -121,7 +122,7 @@ func (s *Space) revives() bool { return cluster.Instant(s.reviveUntil.Load()) > 
 
 // revived is called after each commit. If the View accepted the loss of some partitions' data, the
 // principal requests another View, in which those partitions are served.
-func (s *Space) revived(c *Committed) {
+func (s *Space) revived(c *viewplan.Namespace) {
 	plan := c.Plan
 	if s.reviveTold {
 		s.reviveUntil.Store(0)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/partition"
 )
 
@@ -14,12 +15,12 @@ type arrival struct {
 }
 
 // note is called for each committed View. self is this node's index in it.
-func (a *arrival) note(m *Meaning, self int) {
-	if len(m.configs) == 1 || a.met.Load() {
+func (a *arrival) note(m *viewplan.Cluster, self int) {
+	if len(m.Members) == 1 || a.met.Load() {
 		return
 	}
-	for i := range m.configs {
-		if i != self && m.configs[i].Running {
+	for i := range m.Members {
+		if i != self && m.Members[i].Running {
 			a.joinedRunning.Store(true)
 		}
 	}
@@ -75,7 +76,7 @@ func (n *Node) WhyNoRecords() string {
 }
 
 // servesRecords reports whether an available partition is known to hold records.
-func (s *Space) servesRecords(c *Committed) bool {
+func (s *Space) servesRecords(c *viewplan.Namespace) bool {
 	for pid := range c.Plan.Parts {
 		if p := &c.Plan.Parts[pid]; p.Available && (!p.Fresh || !s.store.Partition(pid).Empty()) {
 			return true

@@ -16,6 +16,7 @@ import (
 	"headroom/node/internal/protocol/migrate"
 	"headroom/node/internal/protocol/truncate"
 	"headroom/node/internal/protocol/txn"
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/internal/xdrlink"
 	"headroom/node/lineage"
 	"headroom/node/partition"
@@ -109,7 +110,7 @@ type Space struct {
 	replicaRoutes [cluster.Partitions]atomic.Uint64
 	// masters holds the member index of each partition's acting master.
 	masters [cluster.Partitions]atomic.Uint32
-	plan    atomic.Pointer[Committed]
+	plan    atomic.Pointer[viewplan.Namespace]
 	// unsettled counts, by slotOf, the writes that are stored here but could still be lost. A read
 	// that finds a nonzero count after reading the record waits for the write.
 	unsettled [slots]atomic.Int32
@@ -257,7 +258,7 @@ func (s *Space) ID() int { return int(s.id) }
 func (s *Space) Name() string { return s.cfg.Name }
 
 // Committed returns the namespace's state in the current View, or nil before the first.
-func (s *Space) Committed() *Committed { return s.plan.Load() }
+func (s *Space) Committed() *viewplan.Namespace { return s.plan.Load() }
 
 // Master returns the member index of a partition's acting master, and false if it has none.
 func (s *Space) Master(pid int) (uint16, bool) {

@@ -9,6 +9,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/migrate"
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/partition"
 )
 
@@ -102,7 +103,7 @@ func (a *absentees) whole(v *cluster.View) *cluster.View {
 // standIn compares the placement under v with the placement that includes the absent nodes.
 // That table is computed on first use, so a failover without a delay does not wait for it.
 // While a namespace is being removed, the members that no longer have it count as absent.
-func (s *Space) standIn(c *Committed) migrate.StandIn {
+func (s *Space) standIn(c *viewplan.Namespace) migrate.StandIn {
 	v := c.View
 	whole := s.n.absent.whole(v)
 	if c.Removing {

@@ -9,6 +9,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/absence"
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/lineage"
 	"headroom/node/partition"
 )
@@ -68,7 +69,7 @@ func (s *Space) hideOutdatedLocked(r *partition.Report, members []cluster.Member
 // settleOutdatedLocked demotes the replicas that the last report has hidden, if another member
 // serves the partition. The others stay Full, in case their successors left at the same time
 // and have nothing newer. The caller holds the migration lock.
-func (s *Space) settleOutdatedLocked(c *Committed) {
+func (s *Space) settleOutdatedLocked(c *viewplan.Namespace) {
 	for _, pid := range s.hidden {
 		if c.Plan.Parts[pid].Available {
 			s.mig.core.Demote(pid)

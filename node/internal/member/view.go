@@ -6,6 +6,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/migrate"
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/partition"
 	"headroom/node/wire"
 )
@@ -42,7 +43,7 @@ func (n *Node) commit(c *wire.Commit) {
 	n.view.Store(&v)
 	n.absent.commit(began, &v)
 	if len(n.spaces) > 0 {
-		m := n.meaningOf(c)
+		m := n.planOf(c)
 		n.commitOrigins(m)
 		n.commitAbsences(m)
 		n.commitSpaces(m)
@@ -55,13 +56,13 @@ func (n *Node) commit(c *wire.Commit) {
 	n.log.Info("view committed", "view", v.String(), "took", now.Sub(began).Round(10*time.Microsecond))
 }
 
-func (n *Node) commitSpaces(m *Meaning) {
+func (n *Node) commitSpaces(m *viewplan.Cluster) {
 	for _, s := range n.spaces {
 		c, before := m.Spaces[s.cfg.Name], s.Progress().Forgotten
 		if r := c.Ruling; r != nil && r.Open && r.IsOld(n.id) {
 			s.migrate((*migrate.Core).Distrust)
 		}
-		s.commitTruncation(&c.truncation)
+		s.commitTruncation(&c.Truncation)
 		s.Eviction.commit(c)
 		old := s.reviewOldReplicas(c)
 		s.commit(n.host.Now(), c)
@@ -90,7 +91,7 @@ func (n *Node) commitSpaces(m *Meaning) {
 
 // logDifferences reports where the other members are configured differently, as they are
 // during a rolling restart.
-func (s *Space) logDifferences(c *Committed) {
+func (s *Space) logDifferences(c *viewplan.Namespace) {
 	if len(c.Lacking) > 0 {
 		s.n.log.Warn("some members do not have this namespace and hold no replicas of it",
 			"namespace", s.cfg.Name, "members", fmt.Sprint(c.Lacking))
@@ -99,4 +100,28 @@ func (s *Space) logDifferences(c *Committed) {
 		s.n.log.Warn("using the principal's replication-factor instead of the configured one",
 			"namespace", s.cfg.Name, "replication_factor", c.Policy.RF, "configured", s.cfg.RF)
 	}
+}
+
+// planOf returns the plan for a commit. It is computed once, although both admit and commit need it.
+func (n *Node) planOf(c *wire.Commit) *viewplan.Cluster {
+	if m := n.ctl.plan; m != nil && m.View.Key == c.View.Key {
+		return m
+	}
+	compute := func() *viewplan.Cluster { return n.computePlan(c) }
+	if n.cfg.Share != nil {
+		n.ctl.plan = n.cfg.Share(c, compute)
+	} else {
+		n.ctl.plan = compute()
+	}
+	return n.ctl.plan
+}
+
+func (n *Node) computePlan(c *wire.Commit) *viewplan.Cluster {
+	m := viewplan.Compute(c, viewplan.Config{MaxAbsence: n.cfg.MaxAbsence, ClockTolerance: n.cfg.ClockTolerance, Table: n.cfg.Table})
+	for i := range m.Members {
+		if err := m.Members[i].Err; err != nil {
+			n.log.Error("cannot parse a member's report; treating it as empty", "member", m.View.Members[i].Node.String(), "err", err)
+		}
+	}
+	return m
 }

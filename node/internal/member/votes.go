@@ -10,6 +10,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/disk"
 	"headroom/node/internal/protocol/roster"
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/partition"
 	"headroom/node/record"
 	"headroom/node/storage"
@@ -21,7 +22,7 @@ type votes struct {
 	standing roster.Standing
 	wish     *roster.Wish // an operator's roster change, until a View decides it
 	refused  string       // why the last roster change was rejected
-	current  *Committed
+	current  *viewplan.Namespace
 	opened   cluster.ViewKey // the last View that was opened on this node
 	shown    atomic.Pointer[shown]
 	barrier  readBarrier
@@ -100,34 +101,8 @@ func (v *votes) report(r *partition.NamespaceReport) {
 // serving reports whether the current View was opened on this node.
 func (v *votes) serving() bool { return v.current != nil && v.opened == v.current.View.Key }
 
-// planStrong computes the ruling and the plan of a strong namespace.
-func (c *Committed) planStrong(members []*partition.MemberReport, reports []*partition.Report, name string) {
-	v := c.View
-	list, served := make([]roster.Member, len(members)), make([]int64, len(members))
-	for i, m := range members {
-		list[i].Node = v.Members[i].Node
-		list[i].Witness = v.Members[i].Rack.Witness()
-		if r := m.Namespace(name); r != nil {
-			list[i].Standing, list[i].Wish = r.Standing, r.Wish
-			if r.Standing != nil {
-				served[i] = r.Standing.ServedMS
-			}
-		}
-	}
-	ruling := roster.Judge(list)
-	for i := range reports {
-		if ruling.IsOld(v.Members[i].Node) && reports[i] != nil {
-			reports[i].Distrust()
-		}
-	}
-	c.Table = c.Table.MastersAt(ruling.InForce().MastersAt)
-	c.Ruling = ruling
-	c.Voting = list
-	c.Plan = partition.NewStrongPlan(v, c.Table, reports, partition.Strong{Open: ruling.Open, Revive: c.Policy.Revive, ServedMS: served})
-}
-
 // committedStrong applies a View that was just committed to the votes.
-func (s *Space) committedStrong(c *Committed) {
+func (s *Space) committedStrong(c *viewplan.Namespace) {
 	if s.votes == nil {
 		return
 	}

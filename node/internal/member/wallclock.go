@@ -8,6 +8,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/disk"
 	"headroom/node/internal/protocol/absence"
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/internal/protocol/wallclock"
 	"headroom/node/wire"
 )
@@ -103,22 +104,22 @@ func (n *Node) logClock(before, state *wallclock.State) {
 // admitClock reports whether a starting node's clock lets it install its first view. Members of
 // older releases send no clock in their heartbeats, but some put a stamp into their reports. A
 // stamp can be ahead of its node's clock, so only one that is not in the future is evidence.
-func (n *Node) admitClock(m *Meaning) bool {
+func (n *Node) admitClock(m *viewplan.Cluster) bool {
 	if n.view.Load() != nil || n.Clock().Verdict == wallclock.Confirmed {
 		return true
 	}
 	now, tolerance := n.host.Now(), n.cfg.ClockTolerance.Milliseconds()
-	own := m.configs[m.View.Index(n.id)].stampMS
+	own := m.Members[m.View.Index(n.id)].StampMS
 	n.clock.reported = map[process]int64{}
 	n.clock.checkAt = now
 	behind := 0
 	for i, o := range m.View.Members {
-		c := &m.configs[i]
-		if c.Absences != nil || !c.Running || own == 0 || c.stampMS == 0 || c.stampMS-own > tolerance {
+		c := &m.Members[i]
+		if c.Absences != nil || !c.Running || own == 0 || c.StampMS == 0 || c.StampMS-own > tolerance {
 			continue
 		}
-		n.clock.reported[process{o.Node, o.Inc}] = n.clock.core.NowMS(0) + c.stampMS - own
-		if own-c.stampMS > tolerance {
+		n.clock.reported[process{o.Node, o.Inc}] = n.clock.core.NowMS(0) + c.StampMS - own
+		if own-c.StampMS > tolerance {
 			behind++
 		}
 	}

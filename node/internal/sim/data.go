@@ -10,6 +10,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/disk/faulty"
 	"headroom/node/internal/member"
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/internal/protocol/wallclock"
 	"headroom/node/partition"
 	"headroom/node/record"
@@ -81,7 +82,7 @@ type Data struct {
 	rand     *rand.Rand
 	keys     []*key
 	pids     []int // partitions in play, ascending
-	meanings map[cluster.ViewKey]*member.Meaning
+	meanings map[cluster.ViewKey]*viewplan.Cluster
 	operated // how an operator has changed the configuration of nodes
 	tables   []placed
 	Clients  []*Client
@@ -123,7 +124,7 @@ type placed struct {
 
 // NewData returns a World whose nodes run the data plane.
 func NewData(cfg Config, dc DataConfig) *Data {
-	d := &Data{cfg: dc.withDefaults(), rand: rand.New(rand.NewPCG(cfg.Seed, 0xda7a)), meanings: map[cluster.ViewKey]*member.Meaning{}, votes: map[votesOf]*faulty.Dir{}, lines: newLines()}
+	d := &Data{cfg: dc.withDefaults(), rand: rand.New(rand.NewPCG(cfg.Seed, 0xda7a)), meanings: map[cluster.ViewKey]*viewplan.Cluster{}, votes: map[votesOf]*faulty.Dir{}, lines: newLines()}
 	d.W = NewWorld(cfg)
 	d.W.data = d
 	for _, n := range d.W.Nodes {
@@ -201,7 +202,7 @@ func (d *Data) Settled() bool {
 }
 
 // share finds what a View means, or has it computed: once for all nodes.
-func (d *Data) share(c *wire.Commit, compute func() *member.Meaning) *member.Meaning {
+func (d *Data) share(c *wire.Commit, compute func() *viewplan.Cluster) *viewplan.Cluster {
 	if m := d.meanings[c.View.Key]; m != nil {
 		return m
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/member"
+	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/lineage"
 	"headroom/node/partition"
 	"headroom/node/wire"
@@ -26,7 +26,7 @@ type lines struct {
 // meeting is what came together in a View.
 type meeting struct {
 	view   *cluster.View
-	spaces []*member.Committed
+	spaces []*viewplan.Namespace
 	copies [][][]lineage.Copy // by namespace, place in Data.pids, member
 }
 

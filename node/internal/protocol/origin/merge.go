@@ -27,8 +27,8 @@ type Merger struct {
 // side is a set of related members.
 type side struct {
 	members []*Member
-	running int
-	empty   bool
+	running int  // the number of members that are Running
+	empty   bool // the origins of all members are empty
 }
 
 // Merge returns the outcome of a view. Two members are related if they share an ID or haveMet
@@ -68,7 +68,8 @@ func Merge(members []Member, haveMet func(i, j int) bool, newID uint64) *Merger 
 		m.Abandons[i] = !members[i].IsNew() && !slices.Contains(kept, &members[i])
 	}
 	m.Origin.Legacy = slices.ContainsFunc(kept, func(x *Member) bool { return x.Legacy })
-	if m.Origin.IDs = mergeIDs(kept); len(m.Origin.IDs) == 0 {
+	m.Origin.IDs = mergeIDs(kept)
+	if len(m.Origin.IDs) == 0 {
 		m.Origin.IDs = []uint64{newID}
 	}
 	return m

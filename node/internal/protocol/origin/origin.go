@@ -78,10 +78,14 @@ func Related(a, b *Origin) bool {
 // Include extends the summary of o by that of other. It leaves the identity, Settled and
 // Incomplete unchanged.
 func (o *Origin) Include(other *Origin) {
-	o.OldestMS, o.Expiry = Earliest(o.OldestMS, other.OldestMS), Earliest(o.Expiry, other.Expiry)
-	o.SharedMS, o.Roster = Earliest(o.SharedMS, other.SharedMS), o.Roster || other.Roster
-	o.EvictedMS, o.EvictedExpiry = max(o.EvictedMS, other.EvictedMS), max(o.EvictedExpiry, other.EvictedExpiry)
-	o.TruncatedMS, o.LoadedMS = max(o.TruncatedMS, other.TruncatedMS), max(o.LoadedMS, other.LoadedMS)
+	o.OldestMS = Earliest(o.OldestMS, other.OldestMS)
+	o.Expiry = Earliest(o.Expiry, other.Expiry)
+	o.SharedMS = Earliest(o.SharedMS, other.SharedMS)
+	o.Roster = o.Roster || other.Roster
+	o.EvictedMS = max(o.EvictedMS, other.EvictedMS)
+	o.EvictedExpiry = max(o.EvictedExpiry, other.EvictedExpiry)
+	o.TruncatedMS = max(o.TruncatedMS, other.TruncatedMS)
+	o.LoadedMS = max(o.LoadedMS, other.LoadedMS)
 	o.RevokedMS = max(o.RevokedMS, other.RevokedMS)
 	o.Established = o.Established || other.Established
 }
@@ -113,6 +117,15 @@ func Conflict(a, b *Origin) (h Hazard, byA bool) {
 	return max(ab, ba), ab > ba
 }
 
+// ConflictOfNodes is Conflict for any two nodes. Two nodes that have both run a release without
+// cluster IDs may belong to one cluster without sharing an ID. Only their reports can show that.
+func ConflictOfNodes(a, b *Origin) (h Hazard, byA bool) {
+	if Related(a, b) || a.Legacy && b.Legacy {
+		return None, false
+	}
+	return Conflict(a, b)
+}
+
 // MarkConflict is like Conflict, but considers only eviction cutoffs and truncations.
 func MarkConflict(a, b *Origin) (h Hazard, byA bool) {
 	if h, byA = Conflict(a, b); h < Truncation {
@@ -121,6 +134,7 @@ func MarkConflict(a, b *Origin) (h Hazard, byA bool) {
 	return h, byA
 }
 
+// hazardTo returns the worst way in which o could harm other.
 func (o *Origin) hazardTo(other *Origin) Hazard {
 	covers := func(untilMS, sinceMS int64) bool { return sinceMS != 0 && sinceMS <= untilMS }
 	switch {
@@ -163,6 +177,20 @@ func (h Hazard) Describe(by, to string) string {
 	return ""
 }
 
+// DescribeHere is Describe for a hazard between this node and another. byThis is set if this node
+// causes it.
+func (h Hazard) DescribeHere(byThis bool, other string) string {
+	if byThis {
+		return h.Describe("this node", other)
+	}
+	return h.Describe(other, "this node")
+}
+
+// Remedy tells an operator how to let a node of another cluster join.
+const Remedy = "if the nodes are not meant to meet, correct their seeds or cluster-name; " +
+	"otherwise start any node that is down, and compare the records of both sides with headroom-node status; " +
+	"only on a node whose records you do not need or have backed up, stop it and delete its data-dir and devices"
+
 const (
 	flagLegacy = 1 << iota
 	flagIncomplete
@@ -197,13 +225,18 @@ func (o *Origin) Append(b []byte) []byte {
 	return wire.AppendU32(wire.AppendU32(b, o.Expiry), o.EvictedExpiry)
 }
 
-// Parse decodes what Append wrote, or returns nil. It ignores trailing bytes and unknown flags,
+// Parse is the inverse of Append, and returns nil if b is invalid. It ignores trailing bytes and unknown flags,
 // which a later release may add.
 func Parse(b []byte) *Origin {
 	in := wire.NewReader(b)
 	flags := in.U8()
-	o := &Origin{Legacy: flags&flagLegacy != 0, Incomplete: flags&flagIncomplete != 0, Roster: flags&flagRoster != 0,
-		Settled: flags&flagSettled != 0, Established: flags&flagEstablished != 0}
+	o := &Origin{
+		Legacy:      flags&flagLegacy != 0,
+		Incomplete:  flags&flagIncomplete != 0,
+		Roster:      flags&flagRoster != 0,
+		Settled:     flags&flagSettled != 0,
+		Established: flags&flagEstablished != 0,
+	}
 	for range in.Count(MaxIDs, 8) {
 		o.IDs = append(o.IDs, in.U64())
 	}

@@ -1,4 +1,4 @@
-package member
+package viewplan
 
 import (
 	"strings"
@@ -24,7 +24,7 @@ func reportWith(o *origin.Origin, counter uint64, cutoffs ...storage.Cutoff) *pa
 	x.Report.Copies[0] = lineage.Copy{State: lineage.Full, Key: key}
 	if o != nil {
 		o.OldestMS, o.Expiry = 1, 1
-		includeMarks(o, cutoffs, nil)
+		IncludeMarks(o, cutoffs, nil)
 		r.Settings.Origin = o.Append(nil)
 	}
 	return r
@@ -33,8 +33,8 @@ func reportWith(o *origin.Origin, counter uint64, cutoffs ...storage.Cutoff) *pa
 func TestCutoffsOfNodesWithoutAnIDApplyOnlyAmongNodesThatHaveMet(t *testing.T) {
 	f := func(conflict bool, reports ...*partition.MemberReport) {
 		t.Helper()
-		m := meaningFor(t, reports...)
-		if got := m.conflict(0, 1); strings.Contains(got, "the evictions of node") != conflict || m.origins.hasForeignMembers() {
+		m := planFor(reports...)
+		if got := m.Conflict(0, 1); strings.Contains(got, "the evictions of node") != conflict || m.HasForeignMembers() {
 			t.Errorf("conflict = %q, want one: %v", got, conflict)
 		}
 	}
@@ -58,9 +58,9 @@ func TestCutoffsOfNodesWithoutAnIDApplyOnlyAmongNodesThatHaveMet(t *testing.T) {
 }
 
 func TestAViewIsNotInstalledIfMembersHaveBecomeForeign(t *testing.T) {
-	m := meaningFor(t, reportWith(&origin.Origin{IDs: []uint64{7}}, 3),
+	m := planFor(reportWith(&origin.Origin{IDs: []uint64{7}}, 3),
 		reportWith(&origin.Origin{IDs: []uint64{8}}, 3, storage.Cutoff{Expiry: 9, Before: 9 << 16}))
-	if !m.origins.hasForeignMembers() {
+	if !m.HasForeignMembers() {
 		t.Error("a member's cutoff covers the records of another cluster, and the view is accepted")
 	}
 }

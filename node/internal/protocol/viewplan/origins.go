@@ -1,4 +1,4 @@
-package member
+package viewplan
 
 import (
 	"fmt"
@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/protocol/migrate"
 	"headroom/node/internal/protocol/origin"
 	"headroom/node/internal/protocol/truncate"
 	"headroom/node/lineage"
@@ -15,14 +14,14 @@ import (
 	"headroom/node/wire"
 )
 
-// reportedOrigins is what the reports of a view say about the origins of its members, or of one
-// of their namespaces.
+// reportedOrigins holds the origins that the members of a view report, either for themselves or for
+// one namespace, and the result of merging them.
 type reportedOrigins struct {
 	*origin.Merger
 	members []origin.Member // by member index; zero for a member without the namespace
 }
 
-// viewOrigins is what a view means for origins.
+// viewOrigins holds the merged origins of the cluster and of each namespace.
 type viewOrigins struct {
 	node    reportedOrigins
 	spaces  map[string]reportedOrigins
@@ -30,19 +29,17 @@ type viewOrigins struct {
 	unknown []bool // by member index: it has no ID and remembers no view, so it may be of any cluster
 }
 
-// reportOrigins adds the origins to this node's report. The namespaces are frozen.
-func (n *Node) reportOrigins(r *partition.MemberReport) {
-	if r.Settings == nil {
-		return
-	}
-	r.Settings.Origin = n.updateOrigin().Append(nil)
-	for i, s := range n.spaces {
-		r.Namespaces[i].Origin = new(s.currentOrigin()).Append(nil)
-	}
-}
+// Origin returns the origin that all members have once they have committed the View.
+func (m *Cluster) Origin() origin.Origin { return m.origins.node.Origin }
 
-// mergeOrigins evaluates the origins in the reports of a view. It removes everything from the
-// reports that has a meaning only within its own history.
+// SpaceOrigin is like Origin, for a namespace.
+func (m *Cluster) SpaceOrigin(name string) origin.Origin { return m.origins.spaces[name].Origin }
+
+// Abandons reports whether member i gives up its empty history. The plans treat it as a new node.
+func (m *Cluster) Abandons(i int) bool { return m.origins.node.Abandons[i] }
+
+// mergeOrigins evaluates the origins in the reports of a view. If unrelated histories meet, it
+// removes from the reports the views and absences that are valid only within their own history.
 func mergeOrigins(v *cluster.View, reports []*partition.MemberReport) *viewOrigins {
 	o := &viewOrigins{spaces: map[string]reportedOrigins{}, older: make([]bool, len(reports)), unknown: make([]bool, len(reports))}
 	members := make([]origin.Member, len(reports))
@@ -96,7 +93,7 @@ func originOf(r *partition.MemberReport) (m origin.Member, older bool) {
 		x := &r.Namespaces[i]
 		cutoffs, _ := storage.ParseCutoffs(x.Cutoffs) // none if its release has no cutoffs
 		truncations, _ := truncate.ParseReport(x.Truncation)
-		includeMarks(&m.Origin, cutoffs, truncations.Marks)
+		IncludeMarks(&m.Origin, cutoffs, truncations.Marks)
 		if slices.ContainsFunc(x.Report.Copies[:], lineage.Copy.HoldsRecords) {
 			m.OldestMS, m.Expiry = 1, 1
 		}
@@ -116,7 +113,8 @@ func missedMembers(v *cluster.View, reports []*partition.MemberReport) func(i, j
 	}
 	longest := partition.LongestServing(all)
 	return func(i, j int) bool {
-		return all[i] == longest && slices.ContainsFunc(longest.Departed, func(d partition.Departure) bool { return d.Node == v.Members[j].Node })
+		isJ := func(d partition.Departure) bool { return d.Node == v.Members[j].Node }
+		return all[i] == longest && slices.ContainsFunc(longest.Departed, isJ)
 	}
 }
 
@@ -128,8 +126,10 @@ func newOriginID(k cluster.ViewKey, namespace string) uint64 {
 	return h.Sum64()
 }
 
+// mergeSpace merges the origins of a namespace. k is the argument for newOriginID.
 func (o *viewOrigins) mergeSpace(k cluster.ViewKey, reports []*partition.MemberReport, name string) reportedOrigins {
-	members, older := make([]origin.Member, len(reports)), false
+	members := make([]origin.Member, len(reports))
+	older := false
 	for i, r := range reports {
 		if x := r.Namespace(name); x != nil {
 			if reported := origin.Parse(x.Origin); reported != nil {
@@ -151,13 +151,15 @@ func (o *viewOrigins) mergeSpace(k cluster.ViewKey, reports []*partition.MemberR
 // clearHistory turns the report of a member that abandons its empty history into that of a new node.
 func clearHistory(r *partition.MemberReport) {
 	r.History, r.Ages = nil, nil
-	r.Settings.Absences, r.Settings.Removed = &partition.Absences{}, nil
+	r.Settings.Absences = &partition.Absences{}
+	r.Settings.Removed = nil
 	for i := range r.Namespaces {
 		r.Namespaces[i].Report.Distrust()
 	}
 }
 
-// clearForeignAbsences keeps member i from taking the members of other histories for long absent.
+// clearForeignAbsences removes the absences that would make the members of other histories look
+// long absent to member i.
 func (o *viewOrigins) clearForeignAbsences(v *cluster.View, i int, r *partition.MemberReport) {
 	r.Ages = nil
 	if a := r.Settings.Absences; a != nil {
@@ -168,15 +170,16 @@ func (o *viewOrigins) clearForeignAbsences(v *cluster.View, i int, r *partition.
 	}
 }
 
-// hasForeignMembers reports whether two members have become foreign to each other since their last
+// HasForeignMembers reports whether two members have become foreign to each other since their last
 // heartbeats. The view is then not installed, and their next heartbeats separate them.
-func (o *viewOrigins) hasForeignMembers() bool {
+func (m *Cluster) HasForeignMembers() bool {
+	o := m.origins
 	for i := range o.older {
 		for j := range i {
 			if o.node.Side[i] == o.node.Side[j] || o.older[i] || o.older[j] {
 				continue
 			}
-			if h, _ := conflictOf(&o.node.members[i].Origin, &o.node.members[j].Origin); h != origin.None {
+			if h, _ := origin.ConflictOfNodes(&o.node.members[i].Origin, &o.node.members[j].Origin); h != origin.None {
 				return true
 			}
 		}
@@ -186,23 +189,23 @@ func (o *viewOrigins) hasForeignMembers() bool {
 
 // originConflict returns why member i cannot share a view with member j, in the cases that their
 // heartbeats do not reveal. It is empty if there is no such reason.
-func (m *Meaning) originConflict(i, j int) string {
+func (m *Cluster) originConflict(i, j int) string {
 	o := m.origins
 	describe := func(x reportedOrigins) string {
 		if x.Side[i] == x.Side[j] {
 			return ""
 		}
 		h, byThis := origin.MarkConflict(&x.members[i].Origin, &x.members[j].Origin)
-		return describeHazard(h, byThis, m.View.Members[j].Node)
+		return h.DescribeHere(byThis, m.View.Members[j].Node.String())
 	}
 	if o.node.Side[i] != o.node.Side[j] {
 		withoutIDs := o.older[i] || o.older[j] || o.node.members[i].Legacy && o.node.members[j].Legacy
 		if why := describe(o.node); why != "" && withoutIDs && !o.unknown[i] && !o.unknown[j] {
-			return fmt.Sprintf("this node and %v have never been in one cluster, and %s: %s", m.View.Members[j].Node, why, ForeignRemedy)
+			return fmt.Sprintf("this node and %v have never been in one cluster, and %s: %s", m.View.Members[j].Node, why, origin.Remedy)
 		}
 		return ""
 	}
-	for _, name := range m.configs[i].names {
+	for _, name := range m.Members[i].Names {
 		if why := describe(o.spaces[name]); why != "" {
 			return fmt.Sprintf("namespace %q was created separately here and on %v, and %s: on the node with the outdated namespace, "+
 				"delete its devices and the files %s.* in data-dir", name, m.View.Members[j].Node, why, name)
@@ -211,36 +214,12 @@ func (m *Meaning) originConflict(i, j int) string {
 	return ""
 }
 
-// commitOrigins adopts and stores the origins of a view. Call it before the absences and the
-// namespaces take on the view.
-func (n *Node) commitOrigins(m *Meaning) {
-	o, base := m.origins, &n.origin.base
-	if o.node.Abandons[m.View.Index(n.id)] {
-		n.abandonHistory()
+// IncludeMarks extends the summary of o by eviction cutoffs and truncations.
+func IncludeMarks(o *origin.Origin, cutoffs storage.Cutoffs, marks []truncate.Mark) {
+	for _, c := range cutoffs {
+		o.Include(&origin.Origin{EvictedMS: c.Before.Millis(), EvictedExpiry: c.Expiry})
 	}
-	*base = o.node.Origin
-	if len(m.View.Members) > 1 {
-		base.SharedMS = origin.Earliest(base.SharedMS, n.Now().WallMS)
-	}
-	for _, s := range n.spaces {
-		s.origin.base = o.spaces[s.cfg.Name].Origin
-		parts := &m.Spaces[s.cfg.Name].Plan.Parts
-		for pid := 0; s.votes == nil && pid < len(parts) && !base.Incomplete; pid++ {
-			base.Incomplete = !parts[pid].Available
-		}
-	}
-	n.updateOrigin()
-	n.storeOrigins()
-}
-
-// abandonHistory makes this node's state match its report after clearHistory.
-func (n *Node) abandonHistory() {
-	n.ctl.absences.core.Abandon()
-	n.ctl.known.had = nil
-	for _, s := range n.spaces {
-		s.migrate(func(core *migrate.Core) {
-			core.Distrust()
-			s.successors, s.hidden = nil, nil
-		})
+	for _, m := range marks {
+		o.TruncatedMS = max(o.TruncatedMS, m.Before.Millis())
 	}
 }

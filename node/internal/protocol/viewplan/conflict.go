@@ -1,0 +1,77 @@
+package viewplan
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Conflict returns the reason why member i cannot share a View with member j, worded for i's log.
+// It returns "" if they are compatible.
+//
+// Most settings may differ between members. If two members of a View differ in an unsafe way,
+// neither installs the View, which the others treat as a crash just before the commit. The node
+// that joined last then stops with an error. If it cannot, because it runs an older release or has
+// records to lose, the others exclude it.
+func (m *Cluster) Conflict(i, j int) string {
+	a, b, other := &m.Members[i], &m.Members[j], m.View.Members[j].Node
+	if a.Cluster != 0 && b.Cluster != 0 && a.Cluster != b.Cluster {
+		return fmt.Sprintf("cluster-number is %d here and %d on %v: it must be the same on all nodes of a cluster",
+			a.Cluster, b.Cluster, other)
+	}
+	for x, name := range a.Names {
+		if y := slices.Index(b.Names, name); y >= 0 && a.strong[x] != b.strong[y] {
+			return fmt.Sprintf("namespace %q has consistency %s here and %s on %v: it must be the same on all nodes",
+				name, consistency(a.strong[x]), consistency(b.strong[y]), other)
+		}
+	}
+	// An older node names a namespace by its position, and expects its own on every member.
+	fits := b.Older && hasPrefix(a.Names, b.Names) || a.Older && hasPrefix(b.Names, a.Names)
+	if (a.Older || b.Older) && !fits {
+		return fmt.Sprintf("this node has the namespaces [%s] and %v, of an older release, has [%s]: "+
+			"upgrade all nodes before adding or removing a namespace",
+			strings.Join(a.Names, ", "), other, strings.Join(b.Names, ", "))
+	}
+	return m.originConflict(i, j)
+}
+
+func consistency(strong bool) string {
+	if strong {
+		return "strong"
+	}
+	return "available"
+}
+
+func hasPrefix(list, prefix []string) bool {
+	return len(list) >= len(prefix) && slices.Equal(list[:len(prefix)], prefix)
+}
+
+// YieldsTo reports whether member i stops because of its conflict with member j.
+func (m *Cluster) YieldsTo(i, j int) bool {
+	a, b := &m.Members[i], &m.Members[j]
+	if a.Older || a.Running && !a.Empty {
+		return false
+	}
+	ours, theirs := m.countOpponents(j), m.countOpponents(i)
+	order := slices.Compare(ours[:], theirs[:])
+	if order == 0 && b.Older {
+		return true
+	}
+	return cmp.Or(order, cmp.Compare(a.counter, b.counter), j-i) < 0
+}
+
+// countOpponents counts the members that conflict with member i: those that are running with
+// records, those that are running, and all.
+func (m *Cluster) countOpponents(i int) (count [3]int) {
+	for j := range m.Members {
+		if x := &m.Members[j]; m.Conflict(i, j) != "" {
+			for k, counts := range []bool{x.Running && !x.Empty, x.Running, true} {
+				if counts {
+					count[k]++
+				}
+			}
+		}
+	}
+	return count
+}

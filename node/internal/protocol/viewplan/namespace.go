@@ -1,0 +1,157 @@
+package viewplan
+
+import (
+	"math"
+	"slices"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/evict"
+	"headroom/node/internal/protocol/roster"
+	"headroom/node/internal/protocol/truncate"
+	"headroom/node/lineage"
+	"headroom/node/partition"
+)
+
+// Namespace is the immutable state that a View determines for one namespace.
+type Namespace struct {
+	// View lists the members that have the namespace. Member indexes in the other
+	// fields refer to it.
+	View   *cluster.View
+	Policy partition.Policy
+	Table  *partition.Table
+	Plan   *partition.Plan
+	// Lacking lists the cluster members that do not have the namespace. Removing is set if the
+	// namespace was removed from the configuration of one of them.
+	Lacking  []cluster.NodeID
+	Removing bool
+	// Ruling and Voting are set for a strong namespace. Voting holds the members' reports, and
+	// Ruling what the View may do given those reports.
+	Ruling *roster.Ruling
+	Voting []roster.Member
+
+	Truncation truncate.Outcome
+	Eviction   evict.Reported
+	// Provenance and RolledBackIn are set for an AP namespace. RolledBackIn has the result of
+	// partition.Ages.RolledBack for each member whose files were rolled back.
+	Provenance   *partition.Provenance
+	RolledBackIn map[cluster.NodeID]uint64
+
+	ClusterIndex []uint16 // for each member of View, its index in the cluster's View
+	IDs          []uint8  // for each member of View, the ID that the namespace has there, or NoID
+	Storing      []bool   // for each member of View, partition.NamespaceReport.Storing
+
+	blockedBy []cluster.NodeID // see RolledBack
+}
+
+// NoID is the ID of a namespace on a node that does not have it.
+const NoID = math.MaxUint8
+
+// RolledBack lists the members that have replicas of unavailable partitions, but in files that
+// were rolled back.
+func (c *Namespace) RolledBack() []cluster.NodeID { return c.blockedBy }
+
+// planNamespace computes the table and the plan of a namespace. Only the members that have
+// the namespace take part: for it, the others are absent.
+func (m *Cluster) planNamespace(cfg Config, all []*partition.MemberReport, name string) *Namespace {
+	c := m.selectMembers(name)
+	members := make([]*partition.MemberReport, len(c.ClusterIndex))
+	reports := make([]*partition.Report, len(c.ClusterIndex))
+	c.Storing = make([]bool, len(c.ClusterIndex))
+	for i, at := range c.ClusterIndex {
+		members[i] = all[at]
+		if r := all[at].Namespace(name); r != nil {
+			reports[i] = r.Report
+			c.Storing[i] = r.Storing
+		}
+	}
+	c.Policy = partition.PolicyOf(members, name)
+	c.Table = cfg.Table(c.View, c.Policy.RF)
+	if c.Policy.Strong {
+		c.planStrong(members, reports, name)
+	} else {
+		c.planAP(cfg, members, reports, name)
+	}
+	c.Truncation = truncate.Decide(c.View, members, name, c.Ruling != nil && !c.Ruling.Open)
+	c.Eviction = evict.MergeReports(members, name)
+	return c
+}
+
+// selectMembers returns a Namespace, still without a plan, whose View lists the members that have
+// a namespace. A node of an older release plans with all members, so if one has the
+// namespace, all are listed.
+func (m *Cluster) selectMembers(name string) *Namespace {
+	c := &Namespace{View: m.View}
+	all := slices.ContainsFunc(m.Members, func(x Member) bool { return x.Older && slices.Contains(x.Names, name) })
+	var members []cluster.Member
+	for i := range m.Members {
+		x := &m.Members[i]
+		id := slices.Index(x.Names, name)
+		if id < 0 {
+			c.Lacking = append(c.Lacking, m.View.Members[i].Node)
+			c.Removing = c.Removing || slices.Contains(x.Removed, name)
+			if !all {
+				continue
+			}
+			id = NoID
+		}
+		members = append(members, m.View.Members[i])
+		c.ClusterIndex = append(c.ClusterIndex, uint16(i))
+		c.IDs = append(c.IDs, uint8(id))
+	}
+	if len(members) < len(m.View.Members) {
+		c.View = &cluster.View{Key: m.View.Key, Members: members}
+	}
+	return c
+}
+
+// planAP computes the plan of an AP namespace. members and reports are by member index.
+func (c *Namespace) planAP(cfg Config, members []*partition.MemberReport, reports []*partition.Report, name string) {
+	margin := partition.RollbackMargin + 2*cfg.ClockTolerance
+	ages := partition.AgesOf(c.View, members, partition.AgeLimits{Absence: cfg.MaxAbsence, Rollback: margin})
+	ages.DemoteRolledBack(reports)
+	c.Plan = partition.NewPlan(partition.AbsenceIn(c.View, members, cfg.MaxAbsence).With(ages), c.View, c.Table, reports)
+	c.Plan.Revive = c.Policy.Revive
+	c.Provenance = partition.ProvenanceAfter(c.Plan, members, name)
+	c.RolledBackIn = map[cluster.NodeID]uint64{}
+	for m, r := range reports {
+		id, counter := c.View.Members[m].Node, ages.RolledBack(m)
+		if counter == 0 || r == nil {
+			continue
+		}
+		c.RolledBackIn[id] = counter
+		for pid, k := range &r.Copies {
+			if k.State == lineage.Subset && k.Key.Counter <= counter && !c.Plan.Parts[pid].Available {
+				c.blockedBy = append(c.blockedBy, id)
+				break
+			}
+		}
+	}
+	slices.Sort(c.blockedBy)
+}
+
+// planStrong computes the ruling and the plan of a strong namespace.
+func (c *Namespace) planStrong(members []*partition.MemberReport, reports []*partition.Report, name string) {
+	v := c.View
+	list := make([]roster.Member, len(members))
+	served := make([]int64, len(members))
+	for i, m := range members {
+		list[i].Node = v.Members[i].Node
+		list[i].Witness = v.Members[i].Rack.Witness()
+		if r := m.Namespace(name); r != nil {
+			list[i].Standing, list[i].Wish = r.Standing, r.Wish
+			if r.Standing != nil {
+				served[i] = r.Standing.ServedMS
+			}
+		}
+	}
+	ruling := roster.Judge(list)
+	for i := range reports {
+		if ruling.IsOld(v.Members[i].Node) && reports[i] != nil {
+			reports[i].Distrust()
+		}
+	}
+	c.Table = c.Table.MastersAt(ruling.InForce().MastersAt)
+	c.Ruling = ruling
+	c.Voting = list
+	c.Plan = partition.NewStrongPlan(v, c.Table, reports, partition.Strong{Open: ruling.Open, Revive: c.Policy.Revive, ServedMS: served})
+}

@@ -1,0 +1,150 @@
+// Package viewplan derives from a commit everything that the members of a View must agree on: the plan
+// of each namespace, the namespace numbers that clients use, the merged origins, and whether the
+// members may share the View at all. Packages partition, roster and origin supply the rules.
+//
+// Invariant: the result depends only on the commit and the Config, so all members compute the same
+// one. It is immutable, and may be shared between goroutines and between the nodes of a simulation.
+//
+// Start reading at Compute, then namespace.go and conflict.go.
+package viewplan
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/truncate"
+	"headroom/node/partition"
+	"headroom/node/wire"
+)
+
+// Config holds the settings on which a plan depends. All fields are required.
+type Config struct {
+	MaxAbsence     time.Duration // how long nodes may be apart and still merge
+	ClockTolerance time.Duration // the largest difference between clocks that agree
+	// Table places partitions on nodes.
+	Table func(v *cluster.View, rf int) *partition.Table
+}
+
+// Cluster is everything that follows from a commit.
+type Cluster struct {
+	View *cluster.View
+	// Members describes the members of View, by member index.
+	Members []Member
+	// Spaces has the plan of each namespace that any member has, by name.
+	Spaces map[string]*Namespace
+	// Numbers has the namespace names by the number that clients use.
+	Numbers []string
+	// MergedUpTo is the result of partition.MergedUpTo.
+	MergedUpTo uint64
+
+	origins *viewOrigins
+}
+
+// Member is what a member's report says about its configuration.
+type Member struct {
+	partition.Settings
+	Older   bool     // the member runs an older release, which reports no Settings
+	Names   []string // the member's namespaces, indexed by their ID on that member
+	StampMS int64    // the earliest time at which its namespaces would stamp a write; zero if not reported
+	Err     error    // why the report could not be parsed, in which case it counts as empty
+
+	strong  []bool // whether each namespace is strongly consistent
+	counter uint64 // the counter of the last View that the member committed
+}
+
+// Compute returns the plan for a commit.
+func Compute(c *wire.Commit, cfg Config) *Cluster {
+	v := c.View
+	m := &Cluster{View: &v, Spaces: map[string]*Namespace{}}
+	reports := make([]*partition.MemberReport, len(v.Members))
+	errs := make([]error, len(v.Members))
+	for i, p := range c.Payloads {
+		reports[i], errs[i] = partition.ParseMemberReport(p)
+		if errs[i] != nil {
+			reports[i] = &partition.MemberReport{Settings: &partition.Settings{Running: true}}
+		}
+	}
+	m.origins = mergeOrigins(&v, reports)
+	for i, r := range reports {
+		m.Members = append(m.Members, memberOf(r))
+		m.Members[i].Err = errs[i]
+	}
+	for i := range m.Members {
+		for _, name := range m.Members[i].Names {
+			if m.Spaces[name] == nil {
+				m.Spaces[name] = m.planNamespace(cfg, reports, name)
+			}
+		}
+	}
+	m.Numbers = assignNumbers(m.Members)
+	m.MergedUpTo = partition.MergedUpTo(&v, reports)
+	return m
+}
+
+func memberOf(r *partition.MemberReport) Member {
+	c := Member{Older: r.Settings == nil}
+	for i := range r.Namespaces {
+		c.Names = append(c.Names, r.Namespaces[i].Name)
+		c.strong = append(c.strong, r.Namespaces[i].Standing != nil)
+		if t, ok := truncate.ParseReport(r.Namespaces[i].Truncation); ok {
+			c.StampMS = min(cmp.Or(c.StampMS, t.Clock.Millis()), t.Clock.Millis())
+		}
+	}
+	for _, k := range r.History {
+		c.counter = max(c.counter, k.Counter)
+	}
+	if c.Older {
+		c.Running = true
+		c.Numbers = c.Names
+	} else {
+		c.Settings = *r.Settings
+	}
+	return c
+}
+
+// assignNumbers merges the numbers that the members know, and gives one to each new
+// namespace. Older releases cannot change theirs, so they come first; then the members with
+// the most recent Views.
+func assignNumbers(members []Member) []string {
+	rank := func(c *Member) uint64 {
+		if c.Older {
+			return math.MaxUint64
+		}
+		return c.counter
+	}
+	members = slices.Clone(members)
+	slices.SortStableFunc(members, func(a, b Member) int { return cmp.Compare(rank(&b), rank(&a)) })
+	numbers := make([]string, wire.MaxNamespaces)
+	live := map[string]bool{}
+	for i := range members {
+		for at, name := range members[i].Numbers {
+			if numbers[at] == "" && !slices.Contains(numbers, name) {
+				numbers[at] = name
+			}
+		}
+		for _, name := range members[i].Names {
+			live[name] = true
+		}
+	}
+	for i := range members {
+		for _, name := range members[i].Names {
+			if slices.Contains(numbers, name) {
+				continue
+			}
+			at := slices.Index(numbers, "")
+			if at < 0 { // reuse the number of a removed namespace
+				at = slices.IndexFunc(numbers, func(x string) bool { return !live[x] })
+			}
+			if at >= 0 { // otherwise clients cannot use it until all members have removed another namespace
+				numbers[at] = name
+			}
+		}
+	}
+	for len(numbers) > 0 && numbers[len(numbers)-1] == "" {
+		numbers = numbers[:len(numbers)-1]
+	}
+	return numbers
+}

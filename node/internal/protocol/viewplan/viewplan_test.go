@@ -1,0 +1,111 @@
+package viewplan
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"headroom/node/cluster"
+	"headroom/node/internal/protocol/roster"
+	"headroom/node/internal/protocol/wallclock"
+	"headroom/node/partition"
+	"headroom/node/wire"
+)
+
+// reportOf returns the report of a member with the given settings, nil for an older release.
+// A name that ends in "!" is that of a strong namespace.
+func reportOf(s *partition.Settings, names ...string) *partition.MemberReport {
+	r := &partition.MemberReport{Settings: s}
+	for _, name := range names {
+		x := partition.NamespaceReport{Name: strings.TrimSuffix(name, "!"), RF: 2}
+		if x.Name != name {
+			x.Standing = &roster.Standing{Life: 7}
+		}
+		r.Namespaces = append(r.Namespaces, x)
+	}
+	return r
+}
+
+// planFor commits a View of members with these reports. The first is the principal.
+func planFor(reports ...*partition.MemberReport) *Cluster {
+	c := &wire.Commit{View: cluster.View{Key: cluster.ViewKey{Counter: 9, Proposer: 1, Inc: 1}}}
+	for i, r := range reports {
+		c.View.Members = append(c.View.Members, cluster.Member{Node: cluster.NodeID(len(reports) - i), Inc: 1})
+		c.Payloads = append(c.Payloads, r.Append(nil))
+	}
+	return Compute(c, Config{MaxAbsence: partition.MaxAbsence, ClockTolerance: wallclock.DefaultTolerance, Table: partition.NewTable})
+}
+
+func TestUnsafeDifferencesStopTheNodeThatCameLast(t *testing.T) {
+	joining, running := &partition.Settings{}, &partition.Settings{Running: true}
+	// The first two members are compared. stops lists those of them that stop.
+	f := func(why string, stops []int, reports ...*partition.MemberReport) {
+		t.Helper()
+		m := planFor(reports...)
+		got := m.Conflict(0, 1)
+		if (got == "") != (why == "") || !strings.Contains(got, why) || (m.Conflict(1, 0) == "") != (why == "") {
+			t.Errorf("conflict = %q, want %q, in both directions", got, why)
+		}
+		for i := range 2 {
+			if yields := why != "" && m.YieldsTo(i, 1-i); yields != slices.Contains(stops, i) {
+				t.Errorf("member %d stops: %v, want %v to stop", i, yields, stops)
+			}
+		}
+	}
+	f("", nil, reportOf(joining, "archive", "default"), reportOf(running, "default"))
+	f("", nil, reportOf(joining, "archive"), reportOf(running, "default"))
+	f("", nil, reportOf(joining, "default"), reportOf(nil, "default"))
+	f("", nil, reportOf(joining, "default", "extra!"), reportOf(nil, "default"))
+	f("", nil, reportOf(&partition.Settings{Cluster: 1}, "default"), reportOf(running, "default"))
+
+	const upgrade = "upgrade all nodes before adding or removing a namespace"
+	f(upgrade, []int{0}, reportOf(joining, "archive", "default"), reportOf(nil, "default"))
+	f(upgrade, []int{0}, reportOf(joining, "default"), reportOf(nil, "default", "extra"))
+	f(upgrade, []int{0}, reportOf(joining, "archive", "default"), reportOf(nil, "default"),
+		reportOf(running, "default"), reportOf(running, "default"))
+	f(upgrade, []int{0}, reportOf(&partition.Settings{Running: true, Empty: true}, "archive", "default"), reportOf(nil, "default"))
+	f(upgrade, nil, reportOf(running, "archive", "default"), reportOf(nil, "default")) // the older node is excluded
+
+	f("consistency strong here and available on node1", []int{0}, reportOf(joining, "bank!"), reportOf(running, "bank"))
+	f("consistency strong here and available on node1", []int{1}, reportOf(running, "bank!"), reportOf(joining, "bank"))
+	f("consistency strong here", []int{0}, reportOf(joining, "bank!"), reportOf(joining, "bank"), reportOf(joining, "bank"))
+	f("cluster-number is 1 here and 2 on node1", []int{1},
+		reportOf(&partition.Settings{Cluster: 1}, "a"), reportOf(&partition.Settings{Cluster: 2}, "a"))
+}
+
+func TestOnlyMembersThatHaveANamespaceHoldIt(t *testing.T) {
+	s := &partition.Settings{}
+	m := planFor(reportOf(s, "default"), reportOf(s, "archive", "default"),
+		reportOf(&partition.Settings{Removed: []string{"archive"}}, "default"))
+	archive, def := m.Spaces["archive"], m.Spaces["default"]
+	if len(archive.View.Members) != 1 || archive.View.Members[0].Node != 2 ||
+		!slices.Equal(archive.Lacking, []cluster.NodeID{3, 1}) || !archive.Removing {
+		t.Errorf("archive is on %v, missing on %v, being removed: %v", archive.View, archive.Lacking, archive.Removing)
+	}
+	if !slices.Equal(def.IDs, []uint8{0, 1, 0}) || len(def.Lacking) > 0 || def.Removing {
+		t.Errorf("default has the ids %v, is missing on %v, being removed: %v", def.IDs, def.Lacking, def.Removing)
+	}
+}
+
+func TestNamespacesKeepTheirNumbers(t *testing.T) {
+	member := func(counter uint64, numbers, names string) Member {
+		return Member{Settings: partition.Settings{Numbers: strings.Fields(numbers)}, Names: strings.Fields(names), counter: counter}
+	}
+	f := func(want string, configs ...Member) {
+		t.Helper()
+		if got := strings.Join(assignNumbers(configs), " "); got != want {
+			t.Errorf("numbers are %q, want %q", got, want)
+		}
+	}
+	f("a b", member(0, "", "a b"))
+	f("b a", member(0, "", "a b"), member(5, "b", "b"))
+	f("a b c", member(5, "a b", "b c"))                        // that of a removed namespace is not reused
+	f("b a", member(1, "a b", "a b"), member(5, "b", "b"))     // a new node was alone for a moment
+	f("b c a", member(6, "b c", "b c"), member(5, "b a", "a")) // two sides of a split each added one
+	older := member(1, "a b", "a b")
+	older.Older = true
+	f("a b", member(5, "b a", "a b"), older)
+
+	const used = "a b c d e f g h i j k l m n o p q r s t u v w x y z A B C D E F"
+	f(strings.Replace(used, "b", "new", 1), member(5, used, "a c new"))
+}
