@@ -151,7 +151,7 @@ func (n *Node) fastBatch(c Conn, s *Session, space *Space, id uint64, m *txn.Mar
 	if !s.begin(space) {
 		return false
 	}
-	sec := uint32(space.judgedAt(n.Now().WallMS) / 1000)
+	sec := uint32(space.expiryTimeMS(n.Now().WallMS) / 1000)
 	var term uint64
 	if space.votes != nil {
 		term = space.votes.barrier.term.Load()

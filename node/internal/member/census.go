@@ -42,7 +42,7 @@ func (s *Space) CountRecords() (live, dead int64) {
 
 func (s *Space) takeCensus() *census {
 	now, cutoffs := s.n.Now(), s.store.Cutoffs()
-	sec := uint32(s.judgedAt(now.WallMS) / 1000)
+	sec := uint32(s.expiryTimeMS(now.WallMS) / 1000)
 	var records, dead float64
 	entries := 0
 	s.store.Sample(censusSample, func(m *record.Meta, _ int) {

@@ -36,14 +36,14 @@ func (c *queueClock) queued(sentMS uint32, nowMS int64) uint32 {
 	return d
 }
 
-// maxPatience limits the timeout that a client may request, and thus how long a request can be
+// maxTimeout limits the timeout that a client may request, and thus how long a request can be
 // parked.
-const maxPatience = time.Minute
+const maxTimeout = time.Minute
 
 // due returns the deadline of a request on this node's clock, and false if it has passed.
 // patienceMS is the timeout that remained at sentMS; zero means Config.Deadline.
 func (n *Node) due(s *Session, now cluster.Instant, sentMS, patienceMS uint32) (cluster.Instant, bool) {
-	patience := min(time.Duration(patienceMS)*time.Millisecond, maxPatience)
+	patience := min(time.Duration(patienceMS)*time.Millisecond, maxTimeout)
 	if patienceMS == 0 {
 		patience = n.cfg.Deadline
 	}

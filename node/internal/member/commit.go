@@ -66,14 +66,14 @@ func (s *Space) commit(now cluster.Instant, c *viewplan.Namespace) {
 	s.demoteRolledBackLocked(c)
 	s.mig.core.Commit(now, c.View, c.Plan)
 	if s.votes == nil { // a strong namespace does this later, in openSpace
-		s.takeOnLocked(c, uint16(self))
+		s.installViewLocked(c, uint16(self))
 	}
 	s.unlockMigration()
 	s.n.host.Wake(s)
 }
 
-// takeOnLocked installs a View in the shards. The caller holds the migration lock.
-func (s *Space) takeOnLocked(c *viewplan.Namespace, self uint16) {
+// installViewLocked installs a View in the shards. The caller holds the migration lock.
+func (s *Space) installViewLocked(c *viewplan.Namespace, self uint16) {
 	for i := range s.shards {
 		sh := &s.shards[i]
 		list := s.assignments(c, i, self)

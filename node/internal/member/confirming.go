@@ -125,7 +125,7 @@ func (n *Node) answerConfirm(c Conn, h wire.Header, payload []byte) {
 	c.Answer(wire.Header{Kind: wire.KindConfirmed, ID: h.ID}, &yes)
 }
 
-func (n *Node) heardConfirm(c Conn, from cluster.NodeID, h wire.Header, payload []byte) {
+func (n *Node) receiveConfirmed(c Conn, from cluster.NodeID, h wire.Header, payload []byte) {
 	r := wire.NewReader(payload)
 	yes, space := r.Bool(), int(uint8(h.ID))
 	if err := r.Done(); err != nil || space >= len(n.spaces) || n.spaces[space].votes == nil {

@@ -83,13 +83,13 @@ func TestAHeldAnswerDoesNotWaitForTheEndOfTheInput(t *testing.T) {
 	view := cluster.ViewKey{Counter: 7, Proposer: 1}
 	held := session.heldFor(conn, s)
 	held.list = append(held.list, heldReply{id: 1})
-	for range heldMost {
+	for range maxHeldFrames {
 		if len(h.ids) > 0 {
 			t.Fatal("the voters were asked at once, want that the answer waits for others")
 		}
 		n.Receive(conn, session, wire.Header{Kind: wire.KindConfirm}, wire.AppendViewKey(nil, view))
 	}
 	if len(h.ids) == 0 {
-		t.Errorf("no voter was asked when %d frames had come after the read", heldMost)
+		t.Errorf("no voter was asked when %d frames had come after the read", maxHeldFrames)
 	}
 }

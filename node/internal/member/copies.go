@@ -23,8 +23,8 @@ import (
 //	| HDRMCOP2 | crc32c | state | member report of the one namespace (node/partition)
 //	| 8        | u32    | u32   |
 const (
-	copiesMagic = "HDRMCOP2"
-	copiesMost  = 4 << 20 // maximum file size in bytes
+	copiesMagic       = "HDRMCOP2"
+	maxCopiesFileSize = 4 << 20 // maximum file size in bytes
 )
 
 // Values of the state field. Older releases treat every value except stateClean as stateRunning.
@@ -142,7 +142,7 @@ func (s *Space) loadCopies() error {
 		return nil
 	}
 	rec := s.store.Recovery()
-	b, err := disk.ReadFile(s.cfg.Dir, s.copiesName(), copiesMost)
+	b, err := disk.ReadFile(s.cfg.Dir, s.copiesName(), maxCopiesFileSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		if !rec.Fresh {
 			s.n.log.Warn("the replica state file (.copies) is missing, so the records on the devices are dropped", "namespace", s.cfg.Name)
@@ -163,7 +163,7 @@ func (s *Space) loadCopies() error {
 		return err
 	}
 	clean := state == stateClean
-	s.judgeCopies(r, rec, clean && rec.Clean, state != stateUnsynced && s.cfg.CommitToDevice)
+	s.downgradeCopies(r, rec, clean && rec.Clean, state != stateUnsynced && s.cfg.CommitToDevice)
 	s.mig.core.Load(r)
 	s.keeping.loaded = true
 	s.crashed = !clean || !rec.Clean
@@ -188,9 +188,9 @@ func (s *Space) decodeCopies(b []byte) (r *partition.Report, state uint32, err e
 	return m.Namespaces[0].Report, binary.LittleEndian.Uint32(b[12:]), nil
 }
 
-// judgeCopies downgrades the states of replicas that may lack records. synced means that the
+// downgradeCopies downgrades the states of replicas that may lack records. synced means that the
 // previous process acknowledged only writes that were on the devices.
-func (s *Space) judgeCopies(r *partition.Report, rec storage.Recovery, clean, synced bool) {
+func (s *Space) downgradeCopies(r *partition.Report, rec storage.Recovery, clean, synced bool) {
 	for pid := range r.Copies {
 		k := &r.Copies[pid]
 		if k.State == lineage.None {

@@ -237,8 +237,8 @@ func (e *Eviction) spread(now cluster.Instant) (waiting bool) {
 	return round.Waiting
 }
 
-// heardCutoffs handles a member's KindCutoffs message.
-func (n *Node) heardCutoffs(c Conn, from cluster.NodeID, payload []byte) {
+// receiveCutoffs handles a member's KindCutoffs message.
+func (n *Node) receiveCutoffs(c Conn, from cluster.NodeID, payload []byte) {
 	var m wire.Cutoffs
 	err := m.Parse(payload)
 	theirs, bad := storage.ParseCutoffs(m.Cutoffs)

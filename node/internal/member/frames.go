@@ -48,7 +48,7 @@ type Session struct {
 // and calls Drained when no more have arrived.
 func (n *Node) Receive(c Conn, s *Session, h wire.Header, payload []byte) {
 	if s.held != nil {
-		s.came()
+		s.countHeldFrame()
 	}
 	ok := false
 	switch s.Class {
@@ -81,7 +81,7 @@ func (n *Node) fromClient(c Conn, s *Session, h wire.Header, payload []byte) boo
 		c.Put(wire.Header{Kind: wire.KindReply, ID: h.ID}, &wire.Reply{Status: wire.StatusNotAllowed})
 		return true
 	}
-	if !once && n.mustBeOnce(h.Kind, payload) {
+	if !once && n.isStrongWrite(h.Kind, payload) {
 		n.warnRepeats(s)
 		c.Put(wire.Header{Kind: wire.KindReply, ID: h.ID}, &wire.Reply{Status: wire.StatusStrong})
 		return true
@@ -115,7 +115,7 @@ func (n *Node) fromReplica(c Conn, s *Session, h wire.Header, payload []byte) bo
 	case wire.KindConfirm:
 		n.answerConfirm(c, h, payload)
 	case wire.KindConfirmed:
-		n.heardConfirm(c, s.Peer, h, payload)
+		n.receiveConfirmed(c, s.Peer, h, payload)
 	case wire.KindGet, wire.KindGetHeader, wire.KindPut, wire.KindDelete, wire.KindTouch, wire.KindOperate:
 		if len(payload) > 0 && !n.namesOwnSpace(s.Peer, h.ID, payload[0]) {
 			c.Reply(wire.Header{Kind: wire.KindReply, ID: h.ID}, &wire.Reply{Status: wire.StatusNotMaster})
@@ -135,7 +135,7 @@ func (n *Node) Note(c Conn, from cluster.NodeID, h wire.Header, payload []byte) 
 	case wire.KindConfirm:
 		n.answerConfirm(c, h, payload)
 	case wire.KindConfirmed:
-		n.heardConfirm(c, from, h, payload)
+		n.receiveConfirmed(c, from, h, payload)
 	default:
 		c.Close(badFrame(nil))
 	}
@@ -144,11 +144,11 @@ func (n *Node) Note(c Conn, from cluster.NodeID, h wire.Header, payload []byte) 
 func (n *Node) fromMember(c Conn, s *Session, h wire.Header, payload []byte) bool {
 	switch {
 	case h.Kind == wire.KindProgress:
-		n.heardProgress(c, s.Peer, h, payload)
+		n.receiveProgress(c, s.Peer, h, payload)
 	case h.Kind == wire.KindCutoffs:
-		n.heardCutoffs(c, s.Peer, payload)
+		n.receiveCutoffs(c, s.Peer, payload)
 	case h.Kind == wire.KindSeal:
-		n.heardSeal(c, s.Peer, payload)
+		n.receiveSeal(c, s.Peer, payload)
 	case h.Kind == wire.KindLosses || h.Kind == wire.KindLossesKnown:
 		// Only older releases send these. This node counts its discarded writes itself.
 	case h.Kind >= wire.KindPrepare && h.Kind <= wire.KindWant:
@@ -193,7 +193,7 @@ func (n *Node) replicate(c Conn, s *Session, h wire.Header, payload []byte) {
 		return // meant for an earlier process of this node; the sender retries in the next View
 	}
 	n.spaces[space].run(pid, func(core *txn.Core) { core.Receive(n.Now(), txn.Origin{Conn: c, ID: h.ID}, h.Kind, &s.rep, &s.res) })
-	n.spaces[space].checkRoom(pid)
+	n.spaces[space].checkReplicaSpace(pid)
 }
 
 // replicated passes a response to the transaction core that sendTxn encoded in the frame ID.

@@ -12,12 +12,12 @@ import (
 // input is drained, one confirmation round covers the whole batch.
 
 const (
-	// A batch is flushed early after heldMost further frames, or when it reaches heldBytes, because
+	// A batch is flushed early after maxHeldFrames further frames, or when it reaches maxHeldBatchBytes, because
 	// the input of a busy client may never drain.
-	heldMost  = 128
-	heldBytes = 32 << 10
-	// keepHeld is the largest buffer that is returned to heldPool.
-	keepHeld = 256 << 10
+	maxHeldFrames     = 128
+	maxHeldBatchBytes = 32 << 10
+	// maxPooledBytes is the largest buffer that is returned to heldPool.
+	maxPooledBytes = 256 << 10
 )
 
 // held is a batch of one connection's responses that wait for the same confirmation round.
@@ -43,7 +43,7 @@ var heldPool = sync.Pool{New: func() any { return new(held) }}
 // namespace.
 func (s *Session) heldFor(c Conn, space *Space) *held {
 	if s.held != nil && s.held.space != space {
-		s.letGo()
+		s.flushHeld()
 	}
 	if s.held == nil {
 		s.held = heldPool.Get().(*held)
@@ -54,16 +54,16 @@ func (s *Session) heldFor(c Conn, space *Space) *held {
 	return s.held
 }
 
-// came counts a frame that arrives while a batch is open, and flushes the batch at the limit.
-func (s *Session) came() {
+// countHeldFrame counts a frame that arrives while a batch is open, and flushes the batch at the limit.
+func (s *Session) countHeldFrame() {
 	s.held.since++
-	if s.held.since >= heldMost {
-		s.letGo()
+	if s.held.since >= maxHeldFrames {
+		s.flushHeld()
 	}
 }
 
-// letGo closes the batch, which is sent when the View is confirmed.
-func (s *Session) letGo() {
+// flushHeld closes the batch, which is sent when the View is confirmed.
+func (s *Session) flushHeld() {
 	h := s.held
 	s.held = nil
 	if len(h.list) == 0 {
@@ -77,7 +77,7 @@ func (s *Session) letGo() {
 // Drained reports that Receive has been called for all frames that have arrived on a connection.
 func (n *Node) Drained(s *Session) {
 	if s.held != nil {
-		s.letGo()
+		s.flushHeld()
 	}
 }
 
@@ -86,7 +86,7 @@ func (n *Node) Drained(s *Session) {
 // View with the voters itself.
 func (n *Node) strongGet(c Conn, s *Session, space *Space, q *txn.Request, unconfirmed bool) bool {
 	if unconfirmed && space.durable() {
-		if term, can := n.tellVoters(c, s, space); can {
+		if term, can := n.sendVoters(c, s, space); can {
 			return n.unconfirmedGet(c, s, space, q, term)
 		}
 	}
@@ -97,8 +97,8 @@ func (n *Node) strongGet(c Conn, s *Session, space *Space, q *txn.Request, uncon
 	}
 	h.bytes = r.Append(h.bytes)
 	h.list = append(h.list, heldReply{q.From.ID, q.From.Marks, r.Status, len(h.bytes)})
-	if len(h.bytes) >= heldBytes {
-		s.letGo()
+	if len(h.bytes) >= maxHeldBatchBytes {
+		s.flushHeld()
 	}
 	return true
 }
@@ -123,7 +123,7 @@ func (h *held) send(ok bool) {
 func (h *held) free() {
 	clear(h.list)
 	*h = held{list: h.list[:0], bytes: h.bytes[:0]}
-	if cap(h.bytes) <= keepHeld {
+	if cap(h.bytes) <= maxPooledBytes {
 		heldPool.Put(h)
 	}
 }

@@ -18,11 +18,11 @@ const (
 	latencyEvery = 32
 	// latencySpan is the length of a window. Status covers one to two windows.
 	latencySpan = 15 * time.Second
-	// latencyEnough is the minimum number of samples for a p99 with 99 % confidence (n >= 6.635
-	// p/(1-p)), and latencyFew the minimum for a median.
-	latencyEnough = 657
-	latencyFew    = 7
-	latencyMost   = 2 * time.Minute // longer latencies are clamped to this
+	// minP99Samples is the minimum number of samples for a p99 with 99 % confidence (n >= 6.635
+	// p/(1-p)), and minMedianSamples the minimum for a median.
+	minP99Samples    = 657
+	minMedianSamples = 7
+	maxLatency       = 2 * time.Minute // longer latencies are clamped to this
 )
 
 // Latency tracks the recent latency of one kind of request on this node, from the arrival of its
@@ -53,7 +53,7 @@ func (l *Latency) Histogram() LatencyHistogram {
 }
 
 func newLatency() *Latency {
-	return &Latency{windows: hdrhistogram.NewWindowed(2, 1, latencyMost.Microseconds(), 2)}
+	return &Latency{windows: hdrhistogram.NewWindowed(2, 1, maxLatency.Microseconds(), 2)}
 }
 
 // Lately summarizes the sampled requests of the last WindowS seconds. A percentile is nil if there
@@ -72,12 +72,12 @@ func (l *Latency) Record(at cluster.Instant, d time.Duration) {
 	defer l.mu.Unlock()
 	l.total.Counts[bucket]++
 	l.total.Sum += d
-	l.turnLocked(at)
-	_ = l.windows.Current.RecordValue(min(d, latencyMost).Microseconds()) // it is within the bounds
+	l.rotateLocked(at)
+	_ = l.windows.Current.RecordValue(min(d, maxLatency).Microseconds()) // it is within the bounds
 }
 
-// turnLocked starts a new window if the current one has ended.
-func (l *Latency) turnLocked(at cluster.Instant) {
+// rotateLocked starts a new window if the current one has ended.
+func (l *Latency) rotateLocked(at cluster.Instant) {
 	age := at.Sub(l.from)
 	if age < latencySpan {
 		return
@@ -95,7 +95,7 @@ func (l *Latency) turnLocked(at cluster.Instant) {
 func (l *Latency) Lately(at cluster.Instant) Lately {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.turnLocked(at)
+	l.rotateLocked(at)
 	all := l.windows.Merge()
 	s := Lately{Samples: uint64(all.TotalCount()), WindowS: at.Sub(l.lastFrom).Seconds()}
 	quantile := func(percent float64, enough uint64) *float64 {
@@ -105,7 +105,7 @@ func (l *Latency) Lately(at cluster.Instant) Lately {
 		us := float64(all.ValueAtQuantile(percent))
 		return &us
 	}
-	s.P50US, s.P99US = quantile(50, latencyFew), quantile(99, latencyEnough)
+	s.P50US, s.P99US = quantile(50, minMedianSamples), quantile(99, minP99Samples)
 	return s
 }
 

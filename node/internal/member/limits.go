@@ -55,9 +55,9 @@ func onlyReads(payload []byte) bool {
 	return err == nil && !slices.ContainsFunc(ops, func(op record.Op) bool { return op.Kind != record.OpRead })
 }
 
-// mustBeOnce reports whether a frame is a write to a strong namespace. Clients may retry writes in
+// isStrongWrite reports whether a frame is a write to a strong namespace. Clients may retry writes in
 // other namespaces, but here a retry could apply the write again after a later one.
-func (n *Node) mustBeOnce(k wire.Kind, payload []byte) bool {
+func (n *Node) isStrongWrite(k wire.Kind, payload []byte) bool {
 	if len(payload) == 0 || int(payload[0]) >= len(n.spaces) || n.spaces[payload[0]].votes == nil {
 		return false
 	}

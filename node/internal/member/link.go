@@ -24,7 +24,7 @@ func (n *Node) OpenLink(c xdrlink.Config) *xdrlink.Link {
 			Store:       s.store,
 			Routes:      linkRoutes{s},
 			OnDevices:   s.waits,
-			KeepDeletes: s.keepsDeletes(),
+			KeepDeletes: s.deleteRetention(),
 		})
 		if x != nil {
 			s.ships = append(s.ships, x)
@@ -65,9 +65,9 @@ func (s *Space) merging() (count int) {
 	return count
 }
 
-// keepsDeletes returns the maximum age of the deletes that are compared.
-func (s *Space) keepsDeletes() time.Duration { return max(s.cfg.KeepDeletes, partition.MaxAbsence) }
+// deleteRetention returns the maximum age of the deletes that are compared.
+func (s *Space) deleteRetention() time.Duration { return max(s.cfg.KeepDeletes, partition.MaxAbsence) }
 
 // Horizon returns how long tombstones are kept. That is an hour longer than deletes are compared,
 // to allow for clock skew.
-func (s *Space) Horizon() time.Duration { return s.keepsDeletes() + retention.ClockMargin }
+func (s *Space) Horizon() time.Duration { return s.deleteRetention() + retention.ClockMargin }

@@ -19,9 +19,9 @@ import (
 const (
 	// TellEvery is the interval at which TellOthers must be called. An idle node may call it less
 	// often.
-	TellEvery     = 100 * time.Millisecond
-	progressEvery = time.Second
-	progressRest  = 8 * time.Second
+	TellEvery           = 100 * time.Millisecond
+	progressEvery       = time.Second
+	maxProgressInterval = 8 * time.Second
 )
 
 // Progress is the state of migration on one member, or on all. Partitions includes waiting
@@ -109,7 +109,7 @@ func (n *Node) OwnProgress() Progress {
 		p.Moving = p.Moving || m.Partitions > 0
 		p.Delayed = p.Delayed || m.Delayed > 0
 		p.Declined = p.Declined || m.NoRoom > 0
-		if !s.unbegun() && len(com.Lacking) == 0 { // members without the namespace may have the missing replicas
+		if !s.hasNoRoster() && len(com.Lacking) == 0 { // members without the namespace may have the missing replicas
 			p.Unavailable += uint32(m.Unavailable)
 		}
 		p.Bytes += uint64(m.BytesLeft)
@@ -147,7 +147,7 @@ func (n *Node) TellOthers() {
 	if !news && n.progress.toldAt != 0 && now.Sub(n.progress.toldAt) < n.progress.pause {
 		return
 	}
-	n.progress.pause = min(2*n.progress.pause, progressRest)
+	n.progress.pause = min(2*n.progress.pause, maxProgressInterval)
 	*told = p
 	n.progress.toldAt = now
 	for i := range v.Members {
@@ -159,8 +159,8 @@ func (n *Node) TellOthers() {
 	}
 }
 
-// heardProgress handles another member's progress report.
-func (n *Node) heardProgress(c Conn, from cluster.NodeID, h wire.Header, payload []byte) {
+// receiveProgress handles another member's progress report.
+func (n *Node) receiveProgress(c Conn, from cluster.NodeID, h wire.Header, payload []byte) {
 	var p Progress
 	if err := p.Parse(payload); err != nil {
 		c.Close(err)
@@ -169,7 +169,7 @@ func (n *Node) heardProgress(c Conn, from cluster.NodeID, h wire.Header, payload
 	p.setFlags(h.Flags)
 	p.heardAt = n.host.Now()
 	n.noteProgress(from, &p, h.ID)
-	n.heardStored(from, &p)
+	n.applyStoredBy(from, &p)
 }
 
 // noteProgress records the progress and the gateway of another member.

@@ -54,9 +54,9 @@ func (r *read) reply(now txn.Now, withBins bool) wire.Reply {
 	return out
 }
 
-// judgedAt returns the time against which a read checks expiry. It is zero in a strong namespace,
+// expiryTimeMS returns the time against which a read checks expiry. It is zero in a strong namespace,
 // where an expired record exists until its master has deleted it.
-func (s *Space) judgedAt(wallMS int64) int64 {
+func (s *Space) expiryTimeMS(wallMS int64) int64 {
 	if s.votes != nil && !planted.Is(planted.ExpiredByOwnClock) {
 		return 0
 	}

@@ -124,7 +124,7 @@ func (s *Space) revives() bool { return cluster.Instant(s.reviveUntil.Load()) > 
 // principal requests another View, in which those partitions are served.
 func (s *Space) revived(c *viewplan.Namespace) {
 	plan := c.Plan
-	if s.reviveTold {
+	if s.reviveReported {
 		s.reviveUntil.Store(0)
 	} else if s.revives() { // the command arrived after this node's report
 		s.n.ctl.ms.Want(s.n.host.Now())

@@ -158,7 +158,7 @@ const noPlace = ^storage.Cursor(0)
 // visit adds the records up to p.last that fit on the page. full is the position of the first
 // record that does not fit, or noPlace.
 func (p *scanner) visit(from storage.Cursor, most int) (next storage.Cursor, done bool, full storage.Cursor) {
-	sec := uint32(p.space.judgedAt(p.n.Now().WallMS) / 1000)
+	sec := uint32(p.space.expiryTimeMS(p.n.Now().WallMS) / 1000)
 	full = noPlace
 	next, done = p.space.store.Scan(int(p.q.Partition), from, most, func(d *record.Digest, m *record.Meta, body []byte) {
 		if storage.Place(d) > p.last {

@@ -143,7 +143,7 @@ func (s *Space) openSpace() {
 	c := s.Committed()
 	s.mig.mu.Lock()
 	s.mig.core.Open(s.n.host.Now())
-	s.takeOnLocked(c, uint16(c.View.Index(s.n.id)))
+	s.installViewLocked(c, uint16(c.View.Index(s.n.id)))
 	s.unlockMigration()
 	s.n.host.Wake(s)
 }
@@ -180,8 +180,8 @@ func (n *Node) repeatSeal(now cluster.Instant) cluster.Instant {
 	return core.Deadline()
 }
 
-// heardSeal handles another member's stage.
-func (n *Node) heardSeal(c Conn, from cluster.NodeID, payload []byte) {
+// receiveSeal handles another member's stage.
+func (n *Node) receiveSeal(c Conn, from cluster.NodeID, payload []byte) {
 	var m wire.Seal
 	if err := m.Parse(payload); err != nil {
 		c.Close(err)

@@ -55,7 +55,7 @@ func (n *Node) WhyNoRecords() string {
 	why, begun := "", false
 	for _, s := range n.spaces {
 		c := s.Committed()
-		if c == nil || s.unbegun() {
+		if c == nil || s.hasNoRoster() {
 			continue
 		}
 		begun = true

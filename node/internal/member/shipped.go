@@ -21,9 +21,9 @@ func (a Accept) covers(namespace string) bool {
 	return len(a.Namespaces) == 0 || slices.Contains(a.Namespaces, namespace)
 }
 
-// shippedFor is the timeout for storing a shipped record. After it the record is rejected, and the
+// shipmentTimeout is the timeout for storing a shipped record. After it the record is rejected, and the
 // other cluster sends it again.
-const shippedFor = 2 * time.Second
+const shipmentTimeout = 2 * time.Second
 
 // fromLink handles a frame from another cluster's link.
 func (n *Node) fromLink(c Conn, s *Session, h wire.Header, payload []byte) bool {
@@ -104,10 +104,10 @@ func (n *Node) receiveShip(c Conn, s *Session, h wire.Header, payload []byte) er
 	}
 	x := &shipped{conn: c, id: h.ID, answers: make(encoded, len(q.Records)), left: len(q.Records)}
 	space := n.accepted(s, q.Namespace)
-	deadline := n.host.Now().Add(shippedFor)
+	deadline := n.host.Now().Add(shipmentTimeout)
 	for i := range q.Records {
 		r := &q.Records[i]
-		if st := n.refuseShipment(space, r); st != wire.StatusOK {
+		if st := n.checkShipment(space, r); st != wire.StatusOK {
 			x.Replied(uint64(i), &wire.Reply{Status: st})
 			continue
 		}
@@ -117,8 +117,8 @@ func (n *Node) receiveShip(c Conn, s *Session, h wire.Header, payload []byte) er
 	return nil
 }
 
-// refuseShipment returns the status with which to reject a record, or StatusOK to accept it.
-func (n *Node) refuseShipment(s *Space, r *wire.Shipment) wire.Status {
+// checkShipment returns the status with which to reject a record, or StatusOK to accept it.
+func (n *Node) checkShipment(s *Space, r *wire.Shipment) wire.Status {
 	m := &r.Meta
 	switch {
 	case s == nil:

@@ -61,13 +61,13 @@ type SpaceConfig struct {
 	Discarded func(d record.Digest, v record.Version, cause lineage.Cause)
 }
 
-// usualShards is the default number of transaction cores in a namespace. With 2 to 16 CPUs, two
+// defaultShards is the default number of transaction cores in a namespace. With 2 to 16 CPUs, two
 // requests rarely contend for one of 32 locks. A View change visits each core once.
-const usualShards = 32
+const defaultShards = 32
 
 // ShardsFor returns SpaceConfig.Shards for a node with that many processors: two for each, so
 // that lock contention does not grow on large machines.
-func ShardsFor(processors int) int { return min(max(usualShards, 2*processors), 256) }
+func ShardsFor(processors int) int { return min(max(defaultShards, 2*processors), 256) }
 
 // shard is one transaction core and its lock.
 type shard struct {
@@ -139,14 +139,14 @@ type Space struct {
 	successors map[int]absence.Successors // by partition, from an earlier process, until the partition is served
 	hidden     []int                      // partitions whose Full replica the last report listed as a Subset
 
-	Eviction    *Eviction
-	census      atomic.Pointer[census] // the latest result of takeCensus, or nil
-	fastReads   counter
-	reads       *Latency
-	writes      *Latency
-	hot         hot
-	reviveUntil atomic.Int64 // the cluster.Instant at which an operator's revive command expires
-	reviveTold  bool         // the last report included the command; belongs to the control plane
+	Eviction       *Eviction
+	census         atomic.Pointer[census] // the latest result of takeCensus, or nil
+	fastReads      counter
+	reads          *Latency
+	writes         *Latency
+	hot            hot
+	reviveUntil    atomic.Int64 // the cluster.Instant at which an operator's revive command expires
+	reviveReported bool         // the last report included the command; belongs to the control plane
 }
 
 // slots is the number of counters over which a namespace's writes in flight are spread. A node has
@@ -160,7 +160,7 @@ func slotOf(d *record.Digest) int { return int(binary.LittleEndian.Uint16(d[:]))
 // Open adds a namespace, which parks everything until the first View. Call it for all
 // namespaces before Join, sorted by name as in older releases.
 func (n *Node) Open(c SpaceConfig) (*Space, error) {
-	c.Shards = cmp.Or(c.Shards, usualShards)
+	c.Shards = cmp.Or(c.Shards, defaultShards)
 	s := &Space{
 		n:       n,
 		id:      uint8(len(n.spaces)),

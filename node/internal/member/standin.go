@@ -136,9 +136,9 @@ func (n *Node) FillDelayLeft() time.Duration {
 	return max(n.absent.delayedUntil().Sub(n.host.Now()), 0)
 }
 
-// checkRoom lets the migration core decline an incomplete replica that a replicated write has made
+// checkReplicaSpace lets the migration core decline an incomplete replica that a replicated write has made
 // grow.
-func (s *Space) checkRoom(pid int) {
+func (s *Space) checkReplicaSpace(pid int) {
 	c := s.Committed()
 	if c != nil && len(c.Plan.Parts[pid].Fill) > 0 && s.store.Fullness(pid, 0) > migrate.StandInLimit {
 		s.migrate(func(core *migrate.Core) { core.CheckRoom(pid) })

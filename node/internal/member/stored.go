@@ -23,8 +23,8 @@ func (s *Space) keepView(first bool) {
 	}
 }
 
-// heardStored applies a member's announcement to the namespaces that are in the same view.
-func (n *Node) heardStored(from cluster.NodeID, p *Progress) {
+// applyStoredBy applies a member's announcement to the namespaces that are in the same view.
+func (n *Node) applyStoredBy(from cluster.NodeID, p *Progress) {
 	for _, s := range n.spaces {
 		if id, ok := s.idAt(from); ok && p.Stored>>id&1 == 1 {
 			s.migrate(func(core *migrate.Core) { core.Stored(p.View, from) })
@@ -39,7 +39,7 @@ func (n *Node) applyStored(v *cluster.View) {
 		p := n.progress.of[m.Node]
 		n.progress.mu.Unlock()
 		if p.View == v.Key {
-			n.heardStored(m.Node, &p)
+			n.applyStoredBy(m.Node, &p)
 		}
 	}
 }

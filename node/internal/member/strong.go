@@ -108,9 +108,9 @@ type ConfirmStats struct {
 	Refused uint64 // responses that were rejected because the View had ended
 }
 
-// unbegun reports whether a strong namespace has no roster yet. It cannot have accepted writes, so
+// hasNoRoster reports whether a strong namespace has no roster yet. It cannot have accepted writes, so
 // it never makes a node unsafe to stop, even during the rolling restart that adds it.
-func (s *Space) unbegun() bool {
+func (s *Space) hasNoRoster() bool {
 	if s.votes == nil {
 		return false
 	}

@@ -44,7 +44,7 @@ type sweptSpace struct {
 
 func (s *sweptSpace) Now() cluster.Instant { return s.n.host.Now() }
 
-func (s *sweptSpace) ExpirySecond() uint32 { return uint32(s.judgedAt(s.n.Now().WallMS) / 1000) }
+func (s *sweptSpace) ExpirySecond() uint32 { return uint32(s.expiryTimeMS(s.n.Now().WallMS) / 1000) }
 
 func (s *sweptSpace) Marks() *truncate.Marks { return s.truncation.marks.Load() }
 
@@ -91,7 +91,7 @@ func (s *Space) SweepTruncated() (more bool) {
 // backdate returns the stamp for a delete that stands for an event at the given time. The stamp
 // is recent enough that the tombstone is kept for at least half of keep-deletes.
 func (s *Space) backdate(at hlc.Stamp) hlc.Stamp {
-	return max(at, hlc.Stamp(s.n.Now().WallMS-s.keepsDeletes().Milliseconds()/2)<<16)
+	return max(at, hlc.Stamp(s.n.Now().WallMS-s.deleteRetention().Milliseconds()/2)<<16)
 }
 
 // truncationFile is the state of NAME.truncations, apart from the marks.

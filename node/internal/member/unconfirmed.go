@@ -18,9 +18,9 @@ type told struct {
 	can  bool   // the client received a list of voters
 }
 
-// tellVoters sends a session's client the voters to query, unless it has them already. It returns
+// sendVoters sends a session's client the voters to query, unless it has them already. It returns
 // the term in which they are valid, and false if clients cannot confirm the View themselves.
-func (n *Node) tellVoters(c Conn, s *Session, space *Space) (term uint64, can bool) {
+func (n *Node) sendVoters(c Conn, s *Session, space *Space) (term uint64, can bool) {
 	if s.told == nil {
 		s.told = make([]told, len(n.spaces))
 	}

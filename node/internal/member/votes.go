@@ -117,7 +117,7 @@ func (s *Space) committedStrong(c *viewplan.Namespace) {
 	}
 	switch {
 	case slices.Contains(r.Foreign, s.n.id):
-		s.leaveOthers()
+		s.leaveDivergedCluster()
 	case r.Open && r.IsOld(s.n.id):
 		v.standing.Life = s.newLife()
 		s.n.log.Warn("the data directory is an outdated copy, or predates a forced roster: "+
@@ -134,10 +134,10 @@ func (s *Space) committedStrong(c *viewplan.Namespace) {
 	s.openSpace() // so that requests are rejected as unavailable
 }
 
-// leaveOthers stops this node because its history has diverged from the other members'. It hands
+// leaveDivergedCluster stops this node because its history has diverged from the other members'. It hands
 // over its partitions first, because it may hold the only replicas of records in available
 // namespaces.
-func (s *Space) leaveOthers() {
+func (s *Space) leaveDivergedCluster() {
 	if s.n.leaving.Load() {
 		return
 	}
