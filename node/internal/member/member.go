@@ -1,6 +1,7 @@
 // Package member implements a node's logic without I/O. It connects the protocol cores:
-// heartbeat and membership, and for each namespace transactions and migration. It handles
-// incoming frames and View changes, and decides when the node may serve.
+// heartbeat, membership and the clock, and for each namespace transactions, migration, eviction
+// and truncation. It holds their locks, handles incoming frames and View changes, and decides when
+// the node may serve.
 //
 // It has no goroutines, sockets, files or clocks. Package server supplies real ones and package
 // sim virtual ones, so the simulator tests the production code.
