@@ -40,7 +40,8 @@ func TestCopiesAreComparedOnceThereIsRoomAndAViewHasHeard(t *testing.T) {
 			t.Errorf("the report does not tell of partitions %v alone", pids)
 		}
 	}
-	s.plan.Store(&viewplan.Namespace{View: &cluster.View{Members: []cluster.Member{{Node: 3}, {Node: 2}, {Node: 1}}}, IDs: make([]uint8, 3)})
+	s.plan.Store(&viewplan.Namespace{View: &cluster.View{Members: []cluster.Member{{Node: 3}, {Node: 2}, {Node: 1}}},
+		IDs: make([]uint8, 3)})
 	wants("nothing is known", false, false)
 	s.differ.setStopped([]cluster.NodeID{2, 9})
 	s.differ.note([]txn.Lacking{{Partition: 7, Node: 2}, {Partition: 7, Node: 2}, {Partition: 8, Node: 2}})
