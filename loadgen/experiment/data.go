@@ -151,8 +151,8 @@ func (l *local) loadRecords(ctx context.Context, loadOnly bool) (err error) {
 		took = l.data.LoadTime()
 	}
 	l.LoadSec, l.loaded = took.Seconds(), records
-	l.meter(result.MeterLoad, int64(took))
-	l.meter(result.MeterLoaded, records)
+	l.setMeter(result.MeterLoad, int64(took))
+	l.setMeter(result.MeterLoaded, records)
 	l.obs.Logf("loaded %d records in %.1f s (%v)", records, l.LoadSec, units.TwoDigits(float64(records)/l.LoadSec))
 	return nil
 }

@@ -31,7 +31,8 @@ func (h *Hosts) ParseStorage(text, binary string) (Storage, error) {
 	}
 	if name, ok := strings.CutPrefix(text, emulate.Prefix); ok {
 		if name, _, _ = strings.Cut(name, "@"); !slices.Contains(profile.Names(), name) {
-			return Storage{}, fmt.Errorf("--device %s: on other machines, the profile must be one of %s", text, strings.Join(profile.Names(), ", "))
+			return Storage{}, fmt.Errorf("--device %s: on other machines, the profile must be one of %s",
+				text, strings.Join(profile.Names(), ", "))
 		}
 	}
 	return ParseStorage(text, binary)

@@ -58,7 +58,7 @@ func (o *Spec) PrepareDevice() error {
 		return err
 	}
 	if create {
-		o.madeFile = backing
+		o.createdFile = backing
 	}
 	if info, err := os.Stat(backing); create || err == nil && info.Mode().IsRegular() && info.Size() == 0 {
 		d.Size = max(d.Size, o.deviceSize())
@@ -67,7 +67,7 @@ func (o *Spec) PrepareDevice() error {
 }
 
 // deviceSize returns the number of bytes that a device needs for the workload's records and some
-// inserts. Each record is allowed two extra blocks for alignment.
+// inserts. Each record is allowed two extra blocks for its header and alignment.
 func (o *Spec) deviceSize() int64 {
 	const block = 4096
 	recordBytes := (float64(o.Workload.ValueSize.Max) + 2*block) / block * block

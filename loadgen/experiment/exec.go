@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// commandOutputMax bounds the output of a failed command that its verdict quotes.
-	commandOutputMax = 500
+	// maxCommandOutput bounds the output of a failed command that its verdict quotes.
+	maxCommandOutput = 500
 	// commandGrace is how long a command has to exit after SIGTERM.
 	commandGrace = 5 * time.Second
 )
@@ -44,7 +44,7 @@ func (o *Spec) AddUserFaults(texts []string) error {
 // parseExec reads "exec COMMAND @TIME". The command may contain an @ itself.
 func parseExec(text string, duration time.Duration) (testbed.Fault, error) {
 	wrong := errors.New("--fault exec: want exec COMMAND @TIME, such as 'exec docker kill redis1 @20s'")
-	text, err := atShare(strings.TrimSpace(text), duration)
+	text, err := resolvePercentTime(strings.TrimSpace(text), duration)
 	at := strings.LastIndexByte(text, '@')
 	if err != nil || at < 0 {
 		return testbed.Fault{}, wrong
@@ -89,7 +89,7 @@ func (t *Trial) startCommand(f testbed.Fault) {
 	name := fmt.Sprint("command", c.number) // the text may hold a password
 	t.rec.event(t.Driver.Clock().Wall(at), result.EventFault, name, string(f.Action))
 	t.obs.Logf("%s %s", f.Action, name)
-	t.faults = append(t.faults, injected{fault: f, nodes: []string{name}, at: at, i: -1})
+	t.faults = append(t.faults, injected{fault: f, nodes: []string{name}, at: at, index: -1})
 }
 
 // awaitCommands waits for the exec faults, which may still have to undo something. It
@@ -129,7 +129,7 @@ func (c *command) wait(ctx context.Context) error {
 // tail returns the end of the command's output as one line.
 func (c *command) tail() string {
 	size, _ := c.output.Seek(0, io.SeekEnd)
-	text, _ := io.ReadAll(io.NewSectionReader(c.output, max(0, size-commandOutputMax), commandOutputMax))
+	text, _ := io.ReadAll(io.NewSectionReader(c.output, max(0, size-maxCommandOutput), maxCommandOutput))
 	printable := strings.Map(func(r rune) rune { return max(r, ' ') }, string(text))
 	return strings.Join(strings.Fields(printable), " ")
 }

@@ -19,11 +19,11 @@ type injected struct {
 	fault testbed.Fault
 	nodes []string
 	at    time.Duration // on the driver's clock
-	i     int           // index into the watcher's faults; -1 for an exec fault
+	index int           // index into the watcher's faults; -1 for an exec fault
 }
 
-// scheduled returns the FaultFunc of the Spec's fault schedule, or nil if it has none.
-func scheduled(o *Spec) FaultFunc {
+// scheduledFaults returns the FaultFunc of the Spec's fault schedule, or nil if it has none.
+func scheduledFaults(o *Spec) FaultFunc {
 	if len(o.Faults) == 0 {
 		return nil
 	}
@@ -82,7 +82,7 @@ func (t *Trial) Inject(ctx context.Context, f testbed.Fault, r *rand.Rand) []str
 		t.rec.event(out.At, result.EventFault, n, string(f.Action))
 	}
 	t.obs.Logf("%s %s", f.Action, strings.Join(out.Nodes, " "))
-	t.faults = append(t.faults, injected{fault: f, nodes: out.Nodes, at: t.Driver.Clock().Since(out.At), i: len(t.Watcher.Faults())})
+	t.faults = append(t.faults, injected{fault: f, nodes: out.Nodes, at: t.Driver.Clock().Since(out.At), index: len(t.Watcher.Faults())})
 	t.Watcher.Faulted(f.Action, out.Nodes, out.At)
 	return out.Nodes
 }
@@ -162,8 +162,8 @@ func (t *Trial) faultResults(report *drive.Report) []result.Fault {
 			out.GapMS = new(float64(g.Worst.Microseconds()) / 1000)
 		}
 		var o testbed.Observed
-		if f.i >= 0 {
-			o = observed[f.i]
+		if f.index >= 0 {
+			o = observed[f.index]
 		}
 		if o.OneView > 0 {
 			out.OneViewMS = new(float64(o.OneView.Microseconds()) / 1000)

@@ -16,8 +16,8 @@ const (
 	nodeFiles = 8
 )
 
-// filesOf returns the number of file descriptors that a load needs.
-func filesOf(t target.Target, cfg drive.Config, nodes int) int {
+// filesNeeded returns the number of file descriptors that a load needs.
+func filesNeeded(t target.Target, cfg drive.Config, nodes int) int {
 	n := ownFiles + nodeFiles*nodes + 2*cfg.Lanes
 	if c, ok := t.(target.Connector); ok {
 		n += cfg.Lanes * c.Connections(max(1, cfg.InFlight/cfg.Lanes))
@@ -33,7 +33,7 @@ func (l *local) checkFiles() error {
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) != nil {
 		return nil // the limit is unknown
 	}
-	if need := filesOf(l.Target, l.Driver.Config(), l.Spec.Nodes); uint64(need) > limit.Cur {
+	if need := filesNeeded(l.Target, l.Driver.Config(), l.Spec.Nodes); uint64(need) > limit.Cur {
 		return exit.Usagef("this load needs %d open files, the limit is %d: raise it (ulimit -n %d), or use fewer ?connections= or --lanes",
 			need, limit.Cur, need)
 	}

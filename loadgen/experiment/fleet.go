@@ -108,7 +108,7 @@ func (f *fleet) load(ctx context.Context) error {
 		SentinelUser:     o.Target.SentinelLogin.User,
 		SentinelPassword: o.Target.SentinelLogin.Password.Reveal(),
 	}
-	spec.Clients = share(o.Clients, n)
+	spec.Clients = ceilDiv(o.Clients, n)
 	if f.Cluster != nil {
 		spec.Target, spec.Password = f.Cluster.Target()
 		spec.OwnCluster, spec.Insecure = true, false
@@ -141,8 +141,8 @@ func (f *fleet) load(ctx context.Context) error {
 	return nil
 }
 
-// share returns one of n parts of total, rounded up.
-func share(total, n int) int { return (total + n - 1) / n }
+// ceilDiv returns one of n parts of total, rounded up.
+func ceilDiv(total, n int) int { return (total + n - 1) / n }
 
 // putClientCredentials uploads a client's files, and no other key that dir may hold.
 func putClientCredentials(ctx context.Context, a *host.Agent, dir string) error {
@@ -187,7 +187,7 @@ func (f *fleet) calibrate(ctx context.Context) (sum units.Rate, err error) {
 	rates := make([]units.Rate, len(f.hosts.Generators))
 	// The calls cannot be canceled: calibration is short, and must have ended before the generators are closed.
 	err = host.Each(f.hosts.Generators, func(i int, a *host.Agent) error {
-		return a.Call(context.Background(), "Generator.Calibrate", share(CalibrationClients, len(rates)), &rates[i])
+		return a.Call(context.Background(), "Generator.Calibrate", ceilDiv(CalibrationClients, len(rates)), &rates[i])
 	})
 	for _, rate := range rates {
 		sum += rate

@@ -114,7 +114,7 @@ func (g *generator) Open(r GeneratorSpec, out *Opened) error {
 	if o.Precise && o.Lanes == 0 {
 		o.Lanes = min(drive.MaxLanes, max(1, runtime.GOMAXPROCS(0)/2))
 	}
-	o.take(r.Index, r.Of)
+	o.reduceToShard(r.Index, r.Of)
 	if err := w.Validate(); err != nil {
 		return err
 	}
@@ -145,7 +145,7 @@ func (g *generator) BulkProgress(_ struct{}, out *drive.BulkProgress) error {
 
 // Calibrate returns the throughput of a short closed loop.
 func (g *generator) Calibrate(clients int, out *units.Rate) error {
-	c, err := g.session.Driver.Calibrate(context.Background(), clients, calibrateFor)
+	c, err := g.session.Driver.Calibrate(context.Background(), clients, calibrationTime)
 	*out = c.Rate
 	return err
 }
@@ -263,7 +263,7 @@ func (g *generator) Finish(faults []time.Duration, out *Finished) (err error) {
 	if err := g.trial.Finish(g.report); err != nil {
 		return err
 	}
-	late := shardLateness(shard, g.report.Wall).Round(time.Millisecond)
+	late := shardStartDelay(shard, g.report.Wall).Round(time.Millisecond)
 	for i := range faults {
 		faults[i] -= late
 	}
@@ -290,8 +290,8 @@ func (g *generator) Close(_ struct{}, _ *struct{}) error {
 	return nil
 }
 
-// shardLateness returns how long after the common start a shard began to measure.
-func shardLateness(s *result.Shard, measuredFrom time.Time) time.Duration {
+// shardStartDelay returns how long after the common start a shard began to measure.
+func shardStartDelay(s *result.Shard, measuredFrom time.Time) time.Duration {
 	late := measuredFrom.Sub(s.StartAt)
 	if s.ClockSource == clockController {
 		late -= time.Duration(*s.ClockOffsetMS * float64(time.Millisecond))

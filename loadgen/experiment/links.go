@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// equalFor limits the wait for the two clusters to converge after the run.
-	equalFor = 60 * time.Second
-	// fillFor limits the wait for the second cluster to receive the loaded records.
-	fillFor = 10 * time.Minute
+	// convergeTimeout limits the wait for the two clusters to converge after the run.
+	convergeTimeout = 60 * time.Second
+	// initialShipTimeout limits the wait for the second cluster to receive the loaded records.
+	initialShipTimeout = 10 * time.Minute
 )
 
 // links is the XDR state of a run with two clusters: the extra writes to both clusters, the faults
@@ -76,7 +76,7 @@ func (t *Trial) beginLinks(ctx context.Context) error {
 	t.pair.Heal()
 	t.phase("waiting until the second cluster has the records")
 	t.obs.Statusf("waiting until the second cluster has the records")
-	if err := t.pair.AwaitEqual(ctx, fillFor); err != nil {
+	if err := t.pair.AwaitEqual(ctx, initialShipTimeout); err != nil {
 		return fmt.Errorf("the clusters are linked, but: %w", err)
 	}
 	l := &links{}
@@ -129,9 +129,9 @@ func (t *Trial) injectLinked(ctx context.Context, f testbed.Fault, r *rand.Rand)
 	return nodes, err
 }
 
-// quiet stops the writes, heals the link if it is still cut, and waits until neither cluster has
+// awaitConvergence stops the writes, heals the link if it is still cut, and waits until neither cluster has
 // records left to ship.
-func (t *Trial) quiet(ctx context.Context) {
+func (t *Trial) awaitConvergence(ctx context.Context) {
 	l := t.links
 	if l == nil {
 		return
@@ -148,15 +148,15 @@ func (t *Trial) quiet(ctx context.Context) {
 	began := time.Now()
 	l.end()
 	l.out = &result.Links{Format: result.LinksFormat, Faults: []result.LinkFault{}}
-	if err := t.pair.AwaitEqual(ctx, equalFor); err != nil {
+	if err := t.pair.AwaitEqual(ctx, convergeTimeout); err != nil {
 		l.out.Why = err.Error()
 		return
 	}
 	l.out.EqualAfterSec = new(time.Since(began).Seconds())
 }
 
-// compare reads the records that were written to either cluster from both, and compares them.
-func (t *Trial) compare(ctx context.Context) error {
+// compareClusters reads the records that were written to either cluster from both, and compares them.
+func (t *Trial) compareClusters(ctx context.Context) error {
 	l := t.links
 	if l == nil || ctx.Err() != nil {
 		return nil
@@ -214,7 +214,7 @@ func (t *Trial) writeLinks(zero time.Time) []result.Verdict {
 		l.out.Faults = append(l.out.Faults, f.LinkFault)
 	}
 	t.rec.w.Links(l.out)
-	return []result.Verdict{judgeLinks(l.out)}
+	return []result.Verdict{linksVerdict(l.out)}
 }
 
 // lag summarizes the replication lag of the markers that were shipped in one direction.
@@ -240,13 +240,13 @@ func (l *links) lag(name string, list []xdraudit.Marker, zero time.Time) (result
 	}
 	slices.Sort(lags)
 	out.Markers = int64(len(lags))
-	out.P50MS, out.P99MS, out.MaxMS = rank(lags, 50), rank(lags, 99), rank(lags, 100)
+	out.P50MS, out.P99MS, out.MaxMS = percentileMS(lags, 50), percentileMS(lags, 99), percentileMS(lags, 100)
 	return out, samples
 }
 
-// rank returns a percentile in milliseconds. It returns nil if there are no samples, or too few
+// percentileMS returns a percentile in milliseconds. It returns nil if there are no samples, or too few
 // for a percentile below 100 to have a sample beyond it.
-func rank(sorted []time.Duration, pct int) *float64 {
+func percentileMS(sorted []time.Duration, pct int) *float64 {
 	n := len(sorted)
 	if n == 0 || pct < 100 && n*(100-pct) < 100 {
 		return nil
@@ -287,8 +287,8 @@ func caughtUp(list []xdraudit.Marker, heal time.Time) *float64 {
 	return new(last.Seconds())
 }
 
-// judgeLinks returns the verdict on whether the clusters converged without losing a write.
-func judgeLinks(l *result.Links) result.Verdict {
+// linksVerdict returns the verdict on whether the clusters converged without losing a write.
+func linksVerdict(l *result.Links) result.Verdict {
 	v := result.Verdict{Rule: result.RuleLinks, Level: result.Fail}
 	a, b := l.Written, l.Workload
 	switch missing := l.Lag[0].Missing + l.Lag[1].Missing; {

@@ -40,7 +40,7 @@ func TestAVerdictNamesWhatTheClustersLack(t *testing.T) {
 		t.Helper()
 		l := &result.Links{EqualAfterSec: new(1.0), Written: result.LinkedRecords{Keys: 9}, Lag: make([]result.LinkLag, 2)}
 		change(l)
-		if v := judgeLinks(l); v.Level != want || v.Text == "" {
+		if v := linksVerdict(l); v.Level != want || v.Text == "" {
 			t.Errorf("%+v, want %s", v, want)
 		}
 	}

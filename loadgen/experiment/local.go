@@ -123,8 +123,8 @@ func (l *local) checkSendRate() error {
 		could, err := drive.Could(probe, length)
 		if could.Rate > l.MaxSendRate {
 			l.MaxSendRate = could.Rate
-			l.meter(result.MeterCould, int64(could.Took))
-			l.meter(result.MeterCouldSent, could.Sent)
+			l.setMeter(result.MeterCould, int64(could.Took))
+			l.setMeter(result.MeterCouldSent, could.Sent)
 		}
 		if err != nil || l.CheckRate(peak) == nil {
 			return err
@@ -133,17 +133,17 @@ func (l *local) checkSendRate() error {
 	return l.CheckRate(peak)
 }
 
-// meter sets a counter that started at zero.
-func (l *local) meter(name string, to int64) {
+// setMeter sets a counter that started at zero.
+func (l *local) setMeter(name string, to int64) {
 	l.meters = slices.DeleteFunc(l.meters, func(m result.Meter) bool { return m.Name == name })
 	l.meters = append(l.meters, result.Meter{Name: name, To: to})
 }
 
 func (l *local) calibrate(ctx context.Context) (units.Rate, error) {
-	c, err := l.Driver.Calibrate(ctx, CalibrationClients, calibrateFor)
+	c, err := l.Driver.Calibrate(ctx, CalibrationClients, calibrationTime)
 	if err == nil {
-		l.meter(result.MeterCalibrated, int64(c.Took))
-		l.meter(result.MeterCalibratedOK, c.Sent)
+		l.setMeter(result.MeterCalibrated, int64(c.Took))
+		l.setMeter(result.MeterCalibratedOK, c.Sent)
 	}
 	return c.Rate, err
 }
@@ -164,8 +164,8 @@ func (l *local) close() {
 	}
 	if l.Target != nil {
 		l.Target.Close() // the operations in flight have been counted
-		if l.Spec.madeFile != "" {
-			_ = os.Remove(l.Spec.madeFile) // the session created it
+		if l.Spec.createdFile != "" {
+			_ = os.Remove(l.Spec.createdFile) // the session created it
 		}
 	}
 	l.Watcher.Close()

@@ -26,9 +26,9 @@ type localMeasurement struct {
 	deviceFrom, deviceTo deviceReading    // read at the start and the end of the measured phase
 	meters               []result.Meter
 
-	auditBefore  result.Audit // the session's audit when the trial began
-	auditWritten result.Audit // the part of the session's audit that audit.csv covers
-	wasSplit     bool         // whether sites were cut off when audit.csv was last written
+	auditBefore    result.Audit // the session's audit when the trial began
+	auditWritten   result.Audit // the part of the session's audit that audit.csv covers
+	wasPartitioned bool         // whether sites were cut off when audit.csv was last written
 }
 
 func (l *local) newMeasurement(t *Trial) measurement {
@@ -95,7 +95,7 @@ func (m *localMeasurement) run(ctx context.Context, second func(drive.Progress))
 	m.deviceTo = l.readDevice()
 	t.CPUUse = cpus.use()
 	if t.Cluster != nil {
-		t.between = t.Cluster.Between()
+		t.relayStats = t.Cluster.Between()
 	}
 	if !measured {
 		sampler = testbed.NewSampler(t.Spec.LinkSpeed) // leave out the warm-up
@@ -116,12 +116,12 @@ func (m *localMeasurement) recordGenerator(sampler *testbed.Sampler) {
 
 // writeAudit writes a row of audit.csv with the counts since the last call. at is the row's t_s.
 func (m *localMeasurement) writeAudit(at float64, now result.Audit) {
-	d, split := now.Since(&m.auditWritten), m.trial.split()
-	if split || m.wasSplit {
-		m.trial.splitReads += d.StaleReads + d.FalseNotFound
+	d, split := now.Since(&m.auditWritten), m.trial.partitioned()
+	if split || m.wasPartitioned {
+		m.trial.partitionReads += d.StaleReads + d.FalseNotFound
 	}
 	m.trial.rec.audit(result.AuditSample{TSec: at, Audit: d})
-	m.auditWritten, m.wasSplit = now, split
+	m.auditWritten, m.wasPartitioned = now, split
 }
 
 func (m *localMeasurement) collect(report *drive.Report) (collected, error) {

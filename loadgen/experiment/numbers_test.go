@@ -186,8 +186,8 @@ func TestAFaultHasTheWaitsOfAllGenerators(t *testing.T) {
 		{Waits: []result.Wait{{TSec: 9, WorstUS: 300, Failed: 10, InDoubt: 20}, {TSec: 14.999, Failed: 100, InDoubt: 200},
 			{TSec: 15, WorstUS: 9e6}}}})
 	trial.measurement = m
-	trial.faults = []injected{{fault: testbed.Fault{Action: testbed.Kill}, nodes: []string{"a", "b"}, at: 13 * time.Second, i: -1},
-		{at: time.Minute, i: -1}}
+	trial.faults = []injected{{fault: testbed.Fault{Action: testbed.Kill}, nodes: []string{"a", "b"}, at: 13 * time.Second, index: -1},
+		{at: time.Minute, index: -1}}
 	report := &drive.Report{MeasuredFrom: 3 * time.Second}
 	expect.Deep(t, "faults", trial.faultResults(report),
 		[]result.Fault{{AtSec: 10, What: "kill", Node: "a b", GapMS: new(7.5), Failed: 111, InDoubt: 222}, {AtSec: 57}})

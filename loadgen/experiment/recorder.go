@@ -15,8 +15,8 @@ import (
 // These limits bound the memory of a run. Events and samples stay in memory until the trial ends,
 // because their times are relative to the start of the measured phase.
 const (
-	eventsMax  = 200_000
-	samplesMax = 2_000_000
+	maxEvents  = 200_000
+	maxSamples = 2_000_000
 )
 
 // recorder collects the measurements of several goroutines and passes them to the run folder's
@@ -46,7 +46,7 @@ func (r *recorder) Generator(g result.GeneratorSample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.w.Generator(g)
-	if len(r.generator) < samplesMax {
+	if len(r.generator) < maxSamples {
 		r.generator = append(r.generator, g)
 	}
 }
@@ -62,7 +62,7 @@ func (r *recorder) audit(s result.AuditSample) {
 func (r *recorder) Sample(s testbed.Sample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.samples) < samplesMax {
+	if len(r.samples) < maxSamples {
 		r.samples = append(r.samples, s)
 	}
 }
@@ -71,7 +71,7 @@ func (r *recorder) Sample(s testbed.Sample) {
 func (r *recorder) Event(e testbed.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.events) < eventsMax {
+	if len(r.events) < maxEvents {
 		r.events = append(r.events, e)
 	}
 }

@@ -40,7 +40,7 @@ func (t *Trial) methodVerdicts() (list []result.Verdict) {
 	if env.GitDirty {
 		add(result.RuleEnvironment, result.Info, "built from a tree with uncommitted changes")
 	}
-	if load, err := strconv.ParseFloat(first(env.LoadAvg), 64); err == nil && load > float64(env.Cores)/2 {
+	if load, err := strconv.ParseFloat(firstWord(env.LoadAvg), 64); err == nil && load > float64(env.Cores)/2 {
 		add(result.RuleInterference, result.Warn,
 			"other load on this machine: load average %.1f at the start, on %d cores", load, env.Cores)
 	}
@@ -50,7 +50,7 @@ func (t *Trial) methodVerdicts() (list []result.Verdict) {
 	return list
 }
 
-func first(s string) string {
+func firstWord(s string) string {
 	word, _, _ := strings.Cut(s, " ")
 	return word
 }

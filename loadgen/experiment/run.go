@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// calibrateFor is long enough to measure throughput within a tenth.
-	calibrateFor = 3 * time.Second
+	// calibrationTime is long enough to measure throughput within a tenth.
+	calibrationTime = 3 * time.Second
 	// CalibrationClients is the size of Calibrate's closed loop; it keeps two cores busy.
 	CalibrationClients = 64
 	calibrateShare     = 0.25 // leaves capacity for a lost node and a migration during the load
@@ -58,7 +58,7 @@ func Run(ctx context.Context, spec *Spec, obs Observer) (*Result, error) {
 	}
 	defer func() { t.links.close() }()
 	obs.Logf("%s; run folder %s", spec.DescribeLoad(), spec.Dir)
-	report, err := t.phases(ctx)
+	report, err := t.runPhases(ctx)
 	if report == nil && ctx.Err() != nil {
 		err = ErrNothingMeasured
 	}
@@ -74,8 +74,8 @@ func Run(ctx context.Context, spec *Spec, obs Observer) (*Result, error) {
 	return r, err
 }
 
-// phases runs the phases in order. A nil report means nothing was measured.
-func (t *Trial) phases(ctx context.Context) (*drive.Report, error) {
+// runPhases runs the phases in order. A nil report means nothing was measured.
+func (t *Trial) runPhases(ctx context.Context) (*drive.Report, error) {
 	if err := t.Open(ctx); err != nil {
 		return nil, err
 	}
@@ -85,17 +85,17 @@ func (t *Trial) phases(ctx context.Context) (*drive.Report, error) {
 	if err := t.beginLinks(ctx); err != nil {
 		return nil, err
 	}
-	report, err := t.Measure(ctx, scheduled(t.Spec), nil)
+	report, err := t.Measure(ctx, scheduledFaults(t.Spec), nil)
 	t.awaitCommands(ctx)
 	if err != nil {
 		return report, err
 	}
 	t.AwaitRedundancy(ctx, t.Spec.Settle)
-	t.quiet(ctx)
+	t.awaitConvergence(ctx)
 	if err := t.ReadBack(ctx); err != nil {
 		return report, err
 	}
-	return report, t.compare(ctx)
+	return report, t.compareClusters(ctx)
 }
 
 // chooseRate calibrates and sets the rate, unless the Spec states a load.

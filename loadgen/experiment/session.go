@@ -161,7 +161,7 @@ func (s *Session) CheckRate(rate units.Rate) error {
 // Calibrate sets ClosedLoopRate to the throughput of a short closed loop.
 func (s *Session) Calibrate(ctx context.Context) error {
 	s.phase("calibration")
-	s.obs.Statusf("calibrating, %v", calibrateFor)
+	s.obs.Statusf("calibrating, %v", calibrationTime)
 	ctx, stop := s.machines.watch(ctx)
 	rate, err := s.machines.calibrate(ctx)
 	if err = cmp.Or(stop(), err); err != nil {

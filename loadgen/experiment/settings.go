@@ -23,7 +23,7 @@ func (o *Spec) AddLimits(texts []string) error {
 		if err != nil {
 			return err
 		}
-		if limit.Op != "" && !o.has(limit.Op) {
+		if limit.Op != "" && !o.issuesOp(limit.Op) {
 			return fmt.Errorf("--slo %s: the workload has no operation %q", t, limit.Op)
 		}
 		o.SLO = append(o.SLO, limit)
@@ -31,7 +31,7 @@ func (o *Spec) AddLimits(texts []string) error {
 	return nil
 }
 
-func (o *Spec) has(op string) bool {
+func (o *Spec) issuesOp(op string) bool {
 	for i := range workloads.Ops {
 		if o.Workload.Issues(i) && i.String() == op {
 			return true
@@ -40,8 +40,8 @@ func (o *Spec) has(op string) bool {
 	return false
 }
 
-// shares maps the name of each percentile that can have a limit to its quantile.
-var shares = map[string]float64{"p50": 0.5, "p90": 0.9, "p95": 0.95, "p99": 0.99, "p99_9": 0.999, "p99_99": 0.9999}
+// quantiles maps the name of each percentile that can have a limit to its quantile.
+var quantiles = map[string]float64{"p50": 0.5, "p90": 0.9, "p95": 0.95, "p99": 0.99, "p99_9": 0.999, "p99_99": 0.9999}
 
 // ParseLimit reads a latency limit such as "p99=2ms" or "get.p99_9=10ms".
 func ParseLimit(t string) (result.Limit, error) {
@@ -55,7 +55,7 @@ func ParseLimit(t string) (result.Limit, error) {
 		limit.Op, left = left[:i], left[i+1:]
 	}
 	limit.Percentile = strings.ReplaceAll(left, ".", "_")
-	limit.P = shares[limit.Percentile]
+	limit.P = quantiles[limit.Percentile]
 	d, err := units.ParseDuration(right)
 	if limit.P == 0 || err != nil || d <= 0 {
 		return result.Limit{}, wrong
@@ -117,7 +117,7 @@ func (o *Spec) set(key, value string, nodeKeys []string) error {
 	case prefixed && o.Nodes == 0:
 		return errors.New("node keys need --local-nodes")
 	case !forNode:
-		return unknown(name, known)
+		return unknownKeyError(name, known)
 	}
 	o.NodeFlags[name] = value
 	if name == "device" {
@@ -126,16 +126,16 @@ func (o *Spec) set(key, value string, nodeKeys []string) error {
 	return nil
 }
 
-func unknown(key string, known []string) error {
+func unknownKeyError(key string, known []string) error {
 	if near := strict.Nearest(key, known); near != "" {
 		return fmt.Errorf("unknown key %q: did you mean %q?", key, near)
 	}
 	return fmt.Errorf("unknown key %q: want one of %s", key, strings.Join(known, ", "))
 }
 
-// atShare converts a fault's time from a percentage of the measured phase, as in
+// resolvePercentTime converts a fault's time from a percentage of the measured phase, as in
 // "kill node3 @40%", to a duration. It returns other faults unchanged.
-func atShare(fault string, length time.Duration) (string, error) {
+func resolvePercentTime(fault string, length time.Duration) (string, error) {
 	text, ok := strings.CutSuffix(fault, "%")
 	at := strings.LastIndexByte(text, '@')
 	if !ok || at < 0 {
@@ -155,7 +155,7 @@ func (o *Spec) AddFaults(texts []string) error {
 		return fmt.Errorf("--fault %q works on --local-nodes only; with --target, give --fault 'exec COMMAND @TIME'", texts[0])
 	}
 	for _, t := range texts {
-		t, err := atShare(t, o.Duration)
+		t, err := resolvePercentTime(t, o.Duration)
 		if err != nil {
 			return err
 		}

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// clockPatience is how long a shard tries to compare its clock with a node's.
-	clockPatience = 5 * time.Second
+	// clockTimeout is how long a shard tries to compare its clock with a node's.
+	clockTimeout = 5 * time.Second
 )
 
 // UseShard reduces the load to part i of n, which starts measuring at the given time. Each
@@ -34,12 +34,12 @@ func (o *Spec) UseShard(i, n int, at time.Time) error {
 		offset, within := ahead.Seconds()*1e3, bound.Seconds()*1e3
 		o.Shard.ClockOffsetMS, o.Shard.ClockErrorMS, o.Shard.ClockSource = &offset, &within, "kernel"
 	}
-	o.take(i, n)
+	o.reduceToShard(i, n)
 	return nil
 }
 
-// take reduces the load to part i of n.
-func (o *Spec) take(i, n int) {
+// reduceToShard reduces the load to part i of n.
+func (o *Spec) reduceToShard(i, n int) {
 	// Round up: all shards need the same record count, because their workload hashes must match.
 	o.Workload.Records = (o.Workload.Records + int64(n) - 1) / int64(n)
 	if o.Profile != nil {
@@ -89,9 +89,9 @@ func (l *local) compareClock(ctx context.Context) {
 	if l.status == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, clockPatience)
+	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
 	defer cancel()
-	c, err := l.askClock(ctx)
+	c, err := l.queryClock(ctx)
 	if err != nil {
 		l.obs.Logf("this machine's clock could not be compared with a node's: %v", err)
 		return
@@ -101,7 +101,7 @@ func (l *local) compareClock(ctx context.Context) {
 	s.ClockSource, s.ClockReference = "target", c.Node
 }
 
-func (l *local) askClock(ctx context.Context) (c headroom.ClockOffset, err error) {
+func (l *local) queryClock(ctx context.Context) (c headroom.ClockOffset, err error) {
 	text, err := l.status.Ask(ctx, l.Spec.Target.Addrs[0])
 	if err != nil {
 		return c, err
@@ -154,7 +154,7 @@ func (t *Trial) describeShard() (list []result.Verdict) {
 			Text: fmt.Sprintf("skew differs from the workload: each of the %d shards has its own hottest key, which gets about 1/%[1]d of the stated share",
 				s.Of)})
 	}
-	if late := shardLateness(&s, t.Summary.MeasuredFrom); late.Abs() > merge.Tolerance {
+	if late := shardStartDelay(&s, t.Summary.MeasuredFrom); late.Abs() > merge.Tolerance {
 		list = append(list, result.Verdict{Rule: result.RuleShard, Level: result.Warn,
 			Text: fmt.Sprintf("the measured phase began %v after the common start", late.Round(time.Millisecond))})
 	}

@@ -42,7 +42,7 @@ func (t *Trial) writeSites(report *drive.Report) []result.Verdict {
 	for site := 1; site <= s.N; site++ {
 		out.Sites = append(out.Sites, result.SiteList{Site: site, Nodes: s.Nodes(site, t.Spec.Nodes)})
 	}
-	for _, b := range t.between {
+	for _, b := range t.relayStats {
 		added := result.Summarize(b.Added, 0)
 		out.Pairs = append(out.Pairs, result.SitePair{A: b.A, B: b.B, LatencyMS: millis(b.Latency), Datagrams: b.Datagrams, Bytes: b.Bytes,
 			Dropped: b.Dropped, AddedP50US: added.P50, AddedP99US: added.P99})
@@ -70,14 +70,14 @@ func (t *Trial) writeSites(report *drive.Report) []result.Verdict {
 	}
 	t.sites = out
 	t.rec.w.Sites(out, seconds, logs, report.Wall, report.Wall.Add(report.Duration))
-	return judgeRelay(out.Pairs)
+	return relayVerdicts(out.Pairs)
 }
 
-// excuseSplit downgrades a failed audit to a warning if its only anomalies are stale or missing
+// excusePartitionReads downgrades a failed audit to a warning if its only anomalies are stale or missing
 // reads while a site was cut off. An AP namespace serves both sides of a network partition.
-func (t *Trial) excuseSplit(list []result.Verdict) {
+func (t *Trial) excusePartitionReads(list []result.Verdict) {
 	a := &t.Summary.Audit
-	onlyInPartition := t.splitReads > 0 && t.splitReads >= a.StaleReads+a.FalseNotFound
+	onlyInPartition := t.partitionReads > 0 && t.partitionReads >= a.StaleReads+a.FalseNotFound
 	if !onlyInPartition || a.Lost+a.Corrupt > 0 || t.Spec.NodeFlags["consistency"] == "strong" {
 		return
 	}
@@ -85,23 +85,23 @@ func (t *Trial) excuseSplit(list []result.Verdict) {
 		if v := &list[i]; v.Rule == result.RuleAudit && v.Level == result.Fail {
 			v.Level = result.Warn
 			v.Text = fmt.Sprintf("%d reads returned stale or no data while a site was cut off: an AP namespace serves both sides of a network partition. Of %d acknowledged writes none was lost",
-				t.splitReads, a.AcknowledgedWrites)
+				t.partitionReads, a.AcknowledgedWrites)
 		}
 	}
 }
 
-// split reports whether the sites are partitioned or still merging, so that nodes may serve reads
+// partitioned reports whether the sites are partitioned or still merging, so that nodes may serve reads
 // without having each other's writes.
-func (t *Trial) split() bool {
+func (t *Trial) partitioned() bool {
 	if t.Cluster == nil || t.Spec.Sites == nil {
 		return false
 	}
 	return len(t.Cluster.CutOff()) > 0 || t.Watcher.Merging()
 }
 
-// judgeRelay warns if the relay distorted the results, by dropping datagrams or by the delay that
+// relayVerdicts warns if the relay distorted the results, by dropping datagrams or by the delay that
 // it added on its worst path.
-func judgeRelay(pairs []result.SitePair) []result.Verdict {
+func relayVerdicts(pairs []result.SitePair) []result.Verdict {
 	var dropped, all int64
 	var worst *result.SitePair
 	beyond := 1.0 // the worst added delay, as a multiple of the tolerated one

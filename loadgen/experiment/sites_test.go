@@ -10,7 +10,7 @@ func TestTheRelayIsJudgedByItsWorstWay(t *testing.T) {
 	f := func(want string, pairs ...result.SitePair) {
 		t.Helper()
 		got := ""
-		for _, v := range judgeRelay(pairs) {
+		for _, v := range relayVerdicts(pairs) {
 			got += v.Text
 		}
 		if got != want {
@@ -34,10 +34,10 @@ func TestOldDataIsExcusedOnlyInASplitOfAnAvailableNamespace(t *testing.T) {
 	flags := map[string]string{}
 	f := func(want result.Level, split int64, a result.Audit) {
 		t.Helper()
-		s := &Trial{Session: &Session{Spec: &Spec{NodeFlags: flags}}, splitReads: split}
+		s := &Trial{Session: &Session{Spec: &Spec{NodeFlags: flags}}, partitionReads: split}
 		s.Summary.Audit = a
 		list := []result.Verdict{{Rule: "AUDIT", Level: result.Fail}}
-		if s.excuseSplit(list); list[0].Level != want {
+		if s.excusePartitionReads(list); list[0].Level != want {
 			t.Errorf("%+v, %d of them in a split: %s, want %s", a, split, list[0].Level, want)
 		}
 	}

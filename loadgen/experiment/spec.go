@@ -66,7 +66,7 @@ type Spec struct {
 	// Metrics, if not nil, receives the results of each second.
 	Metrics *metrics.Server
 
-	madeFile      string // the file that a device target creates and Close removes
+	createdFile   string // the file that a device target creates and Close removes
 	ownCluster    bool   // the target is the cluster of this generator's controller
 	sharedMachine bool   // a generator host and a node host are the same machine
 }

@@ -43,7 +43,7 @@ func ParseStorage(text, binary string) (Storage, error) {
 		return s, fmt.Errorf("--device %s: %s keeps records in memory only (it has no --device)", text, binary)
 	}
 	if rest, ok := strings.CutPrefix(text, emulate.Prefix); ok {
-		return s, s.emulated(rest)
+		return s, s.setEmulated(rest)
 	}
 	kind, dir, _ := strings.Cut(text, ":")
 	if kind != "file" {
@@ -89,8 +89,8 @@ func (o *Spec) setDevice(path string) error {
 	return err
 }
 
-// emulated sets s to the emulated device that text names as PROFILE[@DILATION].
-func (s *Storage) emulated(text string) error {
+// setEmulated sets s to the emulated device that text names as PROFILE[@DILATION].
+func (s *Storage) setEmulated(text string) error {
 	spec, err := emulate.ParseSpec(emulate.Prefix + text + ":file")
 	if err != nil {
 		return err
@@ -121,9 +121,9 @@ func (s *Storage) emulated(text string) error {
 	return nil
 }
 
-// unfaithful returns a warning for each emulated device whose timing the host could not keep,
+// emulationWarnings returns a warning for each emulated device whose timing the host could not keep,
 // according to the nodes' last status.
-func unfaithful(status map[string][]byte) []result.Verdict {
+func emulationWarnings(status map[string][]byte) []result.Verdict {
 	var list []result.Verdict
 	for _, node := range slices.Sorted(maps.Keys(status)) {
 		var s struct {

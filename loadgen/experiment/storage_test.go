@@ -83,7 +83,7 @@ func TestARunSaysWhenAnEmulationWasOffItsSchedule(t *testing.T) {
 		"node2": []byte(`{"devices":[{"emulation":{"profile":"nvme","dilation":20,"operations":[{"op":"read","judged":true,"p99_error":0.05}]}}]}`),
 		"node3": []byte(`{"devices":[{"path":"memory:default"}]}`), "node4": nil,
 	}
-	if v := unfaithful(status); len(v) != 1 || !strings.Contains(v[0].Text, "node1: emulated nvme") {
+	if v := emulationWarnings(status); len(v) != 1 || !strings.Contains(v[0].Text, "node1: emulated nvme") {
 		t.Errorf("verdicts %+v, want one of node1", v)
 	}
 }

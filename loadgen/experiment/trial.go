@@ -41,9 +41,9 @@ type Trial struct {
 
 	links *links // nil with one cluster
 
-	sites      *result.Sites     // nil with one site
-	between    []testbed.Between // the relay's statistics since the warm-up began
-	splitReads int64             // stale and missing reads while sites were cut off
+	sites          *result.Sites     // nil with one site
+	relayStats     []testbed.Between // the relay's statistics since the warm-up began
+	partitionReads int64             // stale and missing reads while sites were cut off
 }
 
 // A measurement is the generators' part of a trial. A trial calls its methods in this order. It
@@ -177,7 +177,7 @@ func (t *Trial) evaluate(report *drive.Report, c collected) {
 	t.findSteadyState(report)
 	m.Use = t.rec.use(zero, report.Duration, m, c.use)
 	load := append(drive.Verdicts(m, c.errors), drive.PauseVerdicts(m, report.Timeline)...)
-	t.excuseSplit(load)
+	t.excusePartitionReads(load)
 	var evictions []result.Verdict
 	if t.Watcher != nil {
 		evictions = t.evictionVerdicts(t.Spec.store().EvictionNote)
@@ -237,7 +237,7 @@ func (t *Trial) closeFolder(zero time.Time, failed bool) error {
 	m := &t.Summary
 	if t.Watcher != nil {
 		m.Conflicts = conflictsSince(t.Watcher.Conflicts(), t.conflictsBefore)
-		m.Verdicts = append(m.Verdicts, unfaithful(t.Watcher.Raw())...)
+		m.Verdicts = append(m.Verdicts, emulationWarnings(t.Watcher.Raw())...)
 		for name, text := range t.Watcher.Raw() {
 			t.rec.w.Status(name, text)
 		}

@@ -104,7 +104,7 @@ func (r *recorder) use(zero time.Time, d time.Duration, m *result.Summary, list 
 			if nodes[s.Node] == nil {
 				nodes[s.Node] = &nodeUse{}
 			}
-			nodes[s.Node].take(s)
+			nodes[s.Node].addSample(s)
 		}
 	}
 	for name, u := range nodes {
@@ -117,7 +117,7 @@ func (r *recorder) use(zero time.Time, d time.Duration, m *result.Summary, list 
 	return list
 }
 
-func (u *nodeUse) take(s *testbed.Sample) {
+func (u *nodeUse) addSample(s *testbed.Sample) {
 	u.cpu.add(s.CPUPct)
 	if s.CPUBusyPct != nil {
 		u.cpuBusy.add(*s.CPUBusyPct)

@@ -15,8 +15,8 @@ import (
 
 const (
 	pollInterval = time.Second
-	// errorPatience lets Kubernetes retry once after an image pull error or an exceeded quota.
-	errorPatience = 15 * time.Second
+	// errorGracePeriod lets Kubernetes retry once after an image pull error or an exceeded quota.
+	errorGracePeriod = 15 * time.Second
 	// pullTimeout is how long a scheduled pod may take to get its image, volume and network.
 	pullTimeout = 10 * time.Minute
 )
@@ -61,8 +61,8 @@ type slot struct {
 
 // obstacle is the reason why a pod is not running.
 type obstacle struct {
-	text     string
-	patience time.Duration // how long the obstacle may last before await fails
+	text        string
+	gracePeriod time.Duration // how long the obstacle may last before await fails
 }
 
 func list[T any](ctx context.Context, s *podSet, kind, selector string) ([]T, error) {
@@ -89,11 +89,11 @@ func (s *podSet) await(ctx context.Context, slots []slot) ([]*pod, error) {
 		var causes []string
 		for i := range slots {
 			o, blocked := obstacles[i]
-			key := [2]int64{int64(i), int64(o.patience)} // the text changes with each retry
+			key := [2]int64{int64(i), int64(o.gracePeriod)} // the text changes with each retry
 			if since[key].IsZero() {
 				since[key] = time.Now()
 			}
-			if blocked && (time.Since(since[key]) >= o.patience || time.Since(began) > s.PendingTimeout+pullTimeout) {
+			if blocked && (time.Since(since[key]) >= o.gracePeriod || time.Since(began) > s.PendingTimeout+pullTimeout) {
 				causes = append(causes, o.text)
 			}
 		}
@@ -180,7 +180,7 @@ func (s *podSet) whyMissing(at slot, warnings []warning) obstacle {
 	if strings.Contains(text, "quota") {
 		text += "; raise the quota, or set cpu, memory, generator-cpu and generator-memory with --pods"
 	}
-	return obstacle{fmt.Sprintf("cannot create the %s pods: %s", at.role, text), min(errorPatience, s.PendingTimeout)}
+	return obstacle{fmt.Sprintf("cannot create the %s pods: %s", at.role, text), min(errorGracePeriod, s.PendingTimeout)}
 }
 
 // wrongArchitecture matches the errors for an image that was built for another processor.
@@ -201,7 +201,7 @@ func (s *podSet) whyContainerFailed(pod string, c containerStatus) (obstacle, bo
 	case c.Name != agentContainer:
 		return obstacle{fmt.Sprintf("pod %s: injected container %s: %s: %s", pod, c.Name, w.Reason, w.Message), s.PendingTimeout}, true
 	default:
-		o = obstacle{fmt.Sprintf("pod %s: %s: %s", pod, w.Reason, w.Message), min(errorPatience, s.PendingTimeout)}
+		o = obstacle{fmt.Sprintf("pod %s: %s: %s", pod, w.Reason, w.Message), min(errorGracePeriod, s.PendingTimeout)}
 		if strings.Contains(w.Reason, "Image") {
 			remedy = "; push the image to a registry that the cluster can read and name it with --image, or set --pods pull-secret=NAME"
 		}

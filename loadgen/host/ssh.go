@@ -21,8 +21,8 @@ const (
 	launchTimeout = 10 * time.Minute
 	// loginTimeout bounds the time to the first line of the bootstrap script.
 	loginTimeout = time.Minute
-	// maxNoise bounds the lines that a login shell may print.
-	maxNoise = 1000
+	// maxBannerLines bounds the lines that a login shell may print.
+	maxBannerLines = 1000
 )
 
 // bootstrap receives the programs and becomes the agent, all in one connection. It reads the
@@ -88,7 +88,7 @@ func (s *Stream) cause(err error) string {
 
 // response returns the next line of the bootstrap script.
 func (s *Stream) response() (string, error) {
-	for range maxNoise {
+	for range maxBannerLines {
 		line, _, err := s.out.ReadLine()
 		if err != nil {
 			return "", err

@@ -9,15 +9,15 @@ import (
 )
 
 const (
-	// flowsMax limits the number of senders to one Relay. Each node sends from two sockets and each
+	// maxFlows limits the number of senders to one Relay. Each node sends from two sockets and each
 	// client from one, and a restart creates new ones.
-	flowsMax = 512
+	maxFlows = 512
 	// flowIdle is the idle time after which a flow may be closed. Every live sender sends at least
 	// every few seconds.
 	flowIdle = time.Minute
-	// buffer is the size of a socket's receive buffer, which holds datagrams while this process
+	// readBufferBytes is the size of a socket's receive buffer, which holds datagrams while this process
 	// waits for the CPU.
-	buffer = 4 << 20
+	readBufferBytes = 4 << 20
 )
 
 // Ways are the paths of a sender's datagrams (There) and of the responses to them (Back).
@@ -59,15 +59,15 @@ func New(at, to string, ways func(from netip.Addr) Ways) (*Relay, error) {
 		return nil, err
 	}
 	r := &Relay{front: newSocket(c), to: addr, ways: ways, flows: map[netip.AddrPort]*flow{}}
-	r.wg.Go(r.forth)
+	r.wg.Go(r.forwardRequests)
 	return r, nil
 }
 
 // Addr returns the address at which the Relay listens.
 func (r *Relay) Addr() string { return r.front.LocalAddr().String() }
 
-// forth forwards the senders' datagrams to the destination until the Relay is closed.
-func (r *Relay) forth() {
+// forwardRequests forwards the senders' datagrams to the destination until the Relay is closed.
+func (r *Relay) forwardRequests() {
 	buf := make([]byte, 1<<16)
 	for {
 		b, from, err := r.front.read(buf)
@@ -78,8 +78,8 @@ func (r *Relay) forth() {
 			continue
 		}
 		if f := r.flow(from); f != nil {
-			f.There.lost(r.front.dropped())
-			f.There.carry(b, exit{conn: f.back.UDPConn})
+			f.There.countDropped(r.front.dropped())
+			f.There.forward(b, egress{conn: f.back.UDPConn})
 		}
 	}
 }
@@ -90,7 +90,7 @@ func (r *Relay) flow(from netip.AddrPort) *flow {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f := r.flows[from]
-	if f != nil || r.closed || len(r.flows) == flowsMax {
+	if f != nil || r.closed || len(r.flows) == maxFlows {
 		return f
 	}
 	c, err := net.DialUDP("udp4", nil, r.to)
@@ -99,12 +99,12 @@ func (r *Relay) flow(from netip.AddrPort) *flow {
 	}
 	f = &flow{Ways: r.ways(from.Addr()), from: from, back: newSocket(c)}
 	r.flows[from] = f
-	r.wg.Go(func() { r.answers(f) })
+	r.wg.Go(func() { r.forwardResponses(f) })
 	return f
 }
 
-// answers forwards the responses to one sender, until none has arrived for at least flowIdle.
-func (r *Relay) answers(f *flow) {
+// forwardResponses forwards the responses to one sender, until none has arrived for at least flowIdle.
+func (r *Relay) forwardResponses(f *flow) {
 	defer func() {
 		r.mu.Lock()
 		delete(r.flows, f.from)
@@ -125,8 +125,8 @@ func (r *Relay) answers(f *flow) {
 			return
 		case err != nil: // an ICMP error: the node is down
 		default:
-			f.Back.lost(f.back.dropped())
-			f.Back.carry(b, exit{conn: r.front.UDPConn, to: f.from})
+			f.Back.countDropped(f.back.dropped())
+			f.Back.forward(b, egress{conn: r.front.UDPConn, to: f.from})
 		}
 	}
 }

@@ -12,11 +12,11 @@ import (
 func TestALineKeepsOrderAndTime(t *testing.T) {
 	start := time.Unix(0, 0)
 	at := func(ms int) time.Time { return start.Add(time.Duration(ms) * time.Millisecond) }
-	l := line{latency: 5 * time.Millisecond}
+	l := delayQueue{latency: 5 * time.Millisecond}
 	sent, got := 0, 0
 	for ms := 0; sent < 1000 || !l.empty(); ms++ {
 		for range ms % 4 * min(1, 1000-sent) { // bursts of up to three in a millisecond
-			if !l.push(passing{burst: burst{arrived: at(ms), b: fmt.Append(nil, sent)}}) {
+			if !l.push(queuedBurst{burst: burst{arrived: at(ms), b: fmt.Append(nil, sent)}}) {
 				t.Fatal("there was room")
 			}
 			sent++
@@ -41,14 +41,14 @@ func TestALineKeepsOrderAndTime(t *testing.T) {
 }
 
 func TestALineIsBounded(t *testing.T) {
-	l := line{latency: time.Hour}
+	l := delayQueue{latency: time.Hour}
 	n := 0
-	for ; l.push(passing{burst: burst{b: make([]byte, 1<<16)}}); n++ {
+	for ; l.push(queuedBurst{burst: burst{b: make([]byte, 1<<16)}}); n++ {
 	}
-	if n != queueMax>>16 {
-		t.Errorf("%d datagrams of 64 KiB fit, want %d", n, queueMax>>16)
+	if n != maxQueueBytes>>16 {
+		t.Errorf("%d datagrams of 64 KiB fit, want %d", n, maxQueueBytes>>16)
 	}
-	if _, _, ok := l.pop(time.Time{}.Add(time.Hour)); !ok || !l.push(passing{burst: burst{b: make([]byte, 1<<16)}}) {
+	if _, _, ok := l.pop(time.Time{}.Add(time.Hour)); !ok || !l.push(queuedBurst{burst: burst{b: make([]byte, 1<<16)}}) {
 		t.Error("there is no room after one has left")
 	}
 }

@@ -16,13 +16,13 @@ import (
 // datagrams overflowed its buffer. Only one goroutine may read from it.
 type socket struct {
 	*net.UDPConn
-	oob         [128]byte
-	drops, told uint32 // the drops since the socket was opened, and those that dropped has returned
+	oob                  [128]byte
+	drops, reportedDrops uint32 // the drops since the socket was opened, and those that dropped has returned
 }
 
 func newSocket(c *net.UDPConn) *socket {
 	s := &socket{UDPConn: c}
-	_ = c.SetReadBuffer(buffer) // a smaller buffer only drops more datagrams, which are retransmitted
+	_ = c.SetReadBuffer(readBufferBytes) // a smaller buffer only drops more datagrams, which are retransmitted
 	if raw, err := c.SyscallConn(); err == nil {
 		// Without the first two options, the statistics would miss the relay's own wait for the CPU.
 		_ = raw.Control(func(fd uintptr) {
@@ -56,16 +56,16 @@ func (s *socket) read(buf []byte) (b burst, from netip.AddrPort, err error) {
 		return b, from, err
 	}
 	b = burst{b: buf[:n], arrived: time.Now()}
-	s.controls(s.oob[:noob], &b)
+	s.applyControlMessages(s.oob[:noob], &b)
 	return b, from, nil
 }
 
-// waitedMax is the longest plausible wait of a datagram in the kernel. A longer one means that
+// maxKernelWait is the longest plausible wait of a datagram in the kernel. A longer one means that
 // the wall clock has jumped.
-const waitedMax = 10 * time.Second
+const maxKernelWait = 10 * time.Second
 
-// controls applies a burst's control messages: its timestamp, the drop count and its segment size.
-func (s *socket) controls(oob []byte, b *burst) {
+// applyControlMessages applies a burst's control messages: its timestamp, the drop count and its segment size.
+func (s *socket) applyControlMessages(oob []byte, b *burst) {
 	for len(oob) > 0 {
 		h, body, rest, err := unix.ParseOneSocketControlMessage(oob)
 		if err != nil {
@@ -74,7 +74,7 @@ func (s *socket) controls(oob []byte, b *burst) {
 		switch {
 		case h.Level == unix.SOL_SOCKET && h.Type == linux.SoTimestampNS && len(body) >= 16:
 			sec, nsec := binary.NativeEndian.Uint64(body), binary.NativeEndian.Uint64(body[8:])
-			if age := time.Duration(b.arrived.UnixNano() - int64(sec)*1e9 - int64(nsec)); age > 0 && age < waitedMax {
+			if age := time.Duration(b.arrived.UnixNano() - int64(sec)*1e9 - int64(nsec)); age > 0 && age < maxKernelWait {
 				b.arrived = b.arrived.Add(-age)
 			}
 		case h.Level == unix.SOL_SOCKET && h.Type == linux.SoRxqOverflow && len(body) >= 4:
@@ -90,19 +90,19 @@ func (s *socket) controls(oob []byte, b *burst) {
 
 // dropped returns the number of datagrams that overflowed the buffer since the last call.
 func (s *socket) dropped() int64 {
-	n := s.drops - s.told
-	s.told = s.drops
+	n := s.drops - s.reportedDrops
+	s.reportedDrops = s.drops
 	return int64(n)
 }
 
-// exit is where datagrams leave the relay.
-type exit struct {
+// egress is where datagrams leave the relay.
+type egress struct {
 	conn *net.UDPConn
 	to   netip.AddrPort // the zero value if the socket is connected
 }
 
 // send sends a burst with its original segmentation. A failed send is packet loss, as on any network.
-func (e exit) send(b *burst) {
+func (e egress) send(b *burst) {
 	var oob []byte
 	if b.size > 0 {
 		oob = make([]byte, unix.CmsgSpace(2))

@@ -19,12 +19,12 @@ import (
 	"headroom/node/timer"
 )
 
-// queueMax limits the bytes in flight on one Way. It allows 800 MB/s at a latency of 20 ms. Like a
+// maxQueueBytes limits the bytes in flight on one Way. It allows 800 MB/s at a latency of 20 ms. Like a
 // router, the Way drops the excess, and counts it.
-const queueMax = 16 << 20
+const maxQueueBytes = 16 << 20
 
-// freeMax limits the number of buffers that are kept for reuse. Each has at most 64 KiB.
-const freeMax = 256
+// maxFreeBuffers limits the number of buffers that are kept for reuse. Each has at most 64 KiB.
+const maxFreeBuffers = 256
 
 // Way is the one-directional path between two sites. Close it after the Relays that use it.
 type Way struct {
@@ -33,7 +33,7 @@ type Way struct {
 	done chan struct{} // closed when run has returned; nil if the latency is zero
 
 	mu     sync.Mutex // guards all below
-	line   line
+	queue  delayQueue
 	free   [][]byte // the buffers of sent bursts, for reuse
 	timer  *timer.Timer
 	closed bool
@@ -49,7 +49,7 @@ type Stats struct {
 
 // NewWay returns a Way that delays each datagram by latency.
 func NewWay(latency time.Duration) (*Way, error) {
-	w := &Way{line: line{latency: latency}, stats: Stats{Added: result.NewHistogram()}}
+	w := &Way{queue: delayQueue{latency: latency}, stats: Stats{Added: result.NewHistogram()}}
 	if latency == 0 {
 		return w, nil
 	}
@@ -85,8 +85,8 @@ func (w *Way) Reset() {
 	w.stats = Stats{Added: w.stats.Added}
 }
 
-// lost counts datagrams that found a full buffer before the relay could read them.
-func (w *Way) lost(n int64) {
+// countDropped counts datagrams that found a full buffer before the relay could read them.
+func (w *Way) countDropped(n int64) {
 	if n == 0 {
 		return
 	}
@@ -95,8 +95,8 @@ func (w *Way) lost(n int64) {
 	w.mu.Unlock()
 }
 
-// carry forwards a burst to out after the latency. It does not retain the burst's bytes.
-func (w *Way) carry(b burst, out exit) {
+// forward forwards a burst to out after the latency. It does not retain the burst's bytes.
+func (w *Way) forward(b burst, out egress) {
 	if w.cut.Load() {
 		return
 	}
@@ -112,9 +112,9 @@ func (w *Way) carry(b burst, out exit) {
 	if n := len(w.free); n > 0 {
 		buf, w.free = w.free[n-1], w.free[:n-1]
 	}
-	first := w.line.empty()
+	first := w.queue.empty()
 	b.b = append(buf[:0], b.b...)
-	ok := !w.closed && w.line.push(passing{b, out})
+	ok := !w.closed && w.queue.push(queuedBurst{b, out})
 	if !ok {
 		w.stats.Dropped += b.count()
 	}
@@ -131,7 +131,7 @@ func (w *Way) sentLocked(b *burst) {
 	n := b.count()
 	w.stats.Datagrams += n
 	w.stats.Bytes += int64(len(b.b))
-	_ = w.stats.Added.RecordValues(int64(max(0, time.Since(b.arrived)-w.line.latency)), n)
+	_ = w.stats.Added.RecordValues(int64(max(0, time.Since(b.arrived)-w.queue.latency)), n)
 }
 
 // run sends each burst when it is due, until the Way is closed.
@@ -143,14 +143,14 @@ func (w *Way) run() {
 			w.mu.Unlock()
 			return
 		}
-		p, wait, ok := w.line.pop(time.Now())
+		p, wait, ok := w.queue.pop(time.Now())
 		w.mu.Unlock()
 		switch {
 		case ok:
 			p.out.send(&p.burst)
 			w.mu.Lock()
 			w.sentLocked(&p.burst)
-			if len(w.free) < freeMax {
+			if len(w.free) < maxFreeBuffers {
 				w.free = append(w.free, p.b)
 			}
 			w.mu.Unlock()

@@ -103,24 +103,24 @@ func (c *cells) number(empty float64) float64 {
 	return v
 }
 
-// more reads an integer column that older writers did not have. It returns empty if the column is
+// optionalInt reads an integer column that older writers did not have. It returns empty if the column is
 // missing or the cell is empty.
-func (c *cells) more(empty int64) int64 {
+func (c *cells) optionalInt(empty int64) int64 {
 	if c.at == len(c.line) {
 		return empty
 	}
-	return c.whole(empty)
+	return c.integer(empty)
 }
 
-// moreNumber is like more, but reads a float.
-func (c *cells) moreNumber(empty float64) float64 {
+// optionalNumber is like optionalInt, but reads a float.
+func (c *cells) optionalNumber(empty float64) float64 {
 	if c.at == len(c.line) {
 		return empty
 	}
 	return c.number(empty)
 }
 
-func (c *cells) whole(empty int64) int64 {
+func (c *cells) integer(empty int64) int64 {
 	s := c.text()
 	if s == "" {
 		return empty

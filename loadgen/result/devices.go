@@ -45,7 +45,7 @@ func (w *Writer) Device(node string, s DeviceSample) {
 			f, err = createCSV(filepath.Join(w.dir, devicesDir, filepath.Base(node)+".csv"), deviceHeader)
 		}
 		if err != nil {
-			w.keep(err)
+			w.noteErr(err)
 			return
 		}
 		w.devices[node] = f
@@ -54,7 +54,7 @@ func (w *Writer) Device(node string, s DeviceSample) {
 	for _, v := range []float64{s.ReadsPerS, s.WritesPerS, s.SyncsPerS, s.ReadBPerS, s.WriteBPerS, s.ReadUS, s.WriteUS, s.SyncUS} {
 		line = append(line, latency(v))
 	}
-	w.keep(f.line(append(line, strconv.FormatFloat(s.Queue, 'f', 3, 64), strconv.FormatFloat(s.BusyPct, 'f', 1, 64))...))
+	w.noteErr(f.line(append(line, strconv.FormatFloat(s.Queue, 'f', 3, 64), strconv.FormatFloat(s.BusyPct, 'f', 1, 64))...))
 }
 
 // readDevices reads devices/*.csv.

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// asideMax bounds the earlier results that are kept beside one folder.
-const asideMax = 10_000
+// maxEarlierResults bounds the earlier results that are kept beside one folder.
+const maxEarlierResults = 10_000
 
 // Earlier is a result that SetAside has moved out of the way. The zero value means that there was none.
 type Earlier struct {
@@ -24,7 +24,7 @@ type Earlier struct {
 // If replace is set, the earlier result is kept only until the new one exists.
 func SetAside(dir string, replace bool) (Earlier, error) {
 	dir = filepath.Clean(dir)
-	if !measured(dir) {
+	if !hasMeasurements(dir) {
 		return Earlier{}, nil
 	}
 	if target, err := filepath.EvalSymlinks(dir); err == nil && replace {
@@ -44,13 +44,13 @@ func SetAside(dir string, replace bool) (Earlier, error) {
 }
 
 func freeName(dir string) (string, error) {
-	for n := 1; n <= asideMax; n++ {
+	for n := 1; n <= maxEarlierResults; n++ {
 		name := fmt.Sprintf("%s.%d", dir, n)
 		if _, err := os.Lstat(name); errors.Is(err, os.ErrNotExist) {
 			return name, nil
 		}
 	}
-	return "", fmt.Errorf("%s has %d earlier results beside it: remove some", dir, asideMax)
+	return "", fmt.Errorf("%s has %d earlier results beside it: remove some", dir, maxEarlierResults)
 }
 
 // Settle moves the earlier result back if nothing was measured since SetAside. Otherwise it keeps
@@ -59,7 +59,7 @@ func (e Earlier) Settle() (note string, err error) {
 	switch {
 	case e.kept == "":
 		return "", nil
-	case !measured(e.dir):
+	case !hasMeasurements(e.dir):
 		return e.restore()
 	case e.replace:
 		return "", replaceResult(e.kept, e.dir)
@@ -90,7 +90,7 @@ func (e Earlier) restore() (note string, err error) {
 // replaceResult removes the result in old. Files that the user has added move to the same place in dir.
 func replaceResult(old, dir string) error {
 	if _, err := os.Stat(filepath.Join(old, seriesFile)); err == nil {
-		if err := clear(old); err != nil {
+		if err := removeRun(old); err != nil {
 			return err
 		}
 	}
@@ -115,9 +115,9 @@ func replaceResult(old, dir string) error {
 // resultFiles are the documents of which each run or study has one.
 var resultFiles = []string{runFile, KneeFile, OverloadFile, CalibrateFile, MatrixFile, "device.json"}
 
-// measured reports whether dir holds measurements: a run with operations, or a study with steps,
+// hasMeasurements reports whether dir holds measurements: a run with operations, or a study with steps,
 // finished or not. A run or study that failed before it measured anything does not count.
-func measured(dir string) bool {
+func hasMeasurements(dir string) bool {
 	for _, name := range resultFiles {
 		var doc struct {
 			Operations                            map[string]struct{ Count int64 }
@@ -135,12 +135,12 @@ func measured(dir string) bool {
 			return true
 		}
 	}
-	if _, err := os.Stat(filepath.Join(dir, OverloadFile)); err == nil && measured(filepath.Join(dir, "run")) {
+	if _, err := os.Stat(filepath.Join(dir, OverloadFile)); err == nil && hasMeasurements(filepath.Join(dir, "run")) {
 		return true
 	}
 	if _, err := os.Stat(filepath.Join(dir, KneeFile)); err == nil { // the first probe may have been interrupted
 		probes, _ := os.ReadDir(filepath.Join(dir, "runs"))
-		return slices.ContainsFunc(probes, func(p fs.DirEntry) bool { return measured(filepath.Join(dir, "runs", p.Name())) })
+		return slices.ContainsFunc(probes, func(p fs.DirEntry) bool { return hasMeasurements(filepath.Join(dir, "runs", p.Name())) })
 	}
 	if _, err := os.Stat(filepath.Join(dir, runFile)); err == nil {
 		return false

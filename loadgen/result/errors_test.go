@@ -85,7 +85,7 @@ func closeBehind(t *testing.T, w *Writer, name string) {
 	if w.generator != nil {
 		files = append(files, w.generator.f)
 	}
-	for _, group := range []map[string]*csvFile{w.nodes, w.devices, w.more} {
+	for _, group := range []map[string]*csvFile{w.nodes, w.devices, w.otherCSVs} {
 		for _, c := range group {
 			files = append(files, c.f)
 		}

@@ -96,9 +96,9 @@ func (o *Outage) EndSec() float64 { return o.StartSec + o.DurationSec }
 
 // Timeline appends a line to timeline.csv. Instants are truncated to microseconds.
 func (w *Writer) Timeline(r TimelineRow) {
-	cells := []string{strconv.Itoa(r.TSec), whole(r.Operations), whole(r.Failed), whole(r.InDoubt), whole(r.Stalled)}
+	cells := []string{strconv.Itoa(r.TSec), intCell(r.Operations), intCell(r.Failed), intCell(r.InDoubt), intCell(r.Stalled)}
 	for _, d := range r.Durations() {
-		cells = append(cells, whole(d.Microseconds()))
+		cells = append(cells, intCell(d.Microseconds()))
 	}
 	w.line(timelineFile, timelineHeader, cells...)
 }
@@ -114,9 +114,15 @@ func (r *TimelineRow) Durations() []*time.Duration {
 // Timeline reads timeline.csv. It returns os.ErrNotExist when the run has none.
 func (r *Run) Timeline() (list []TimelineRow, err error) {
 	err = readCSV(filepath.Join(r.Dir, timelineFile), timelineHeader, func(c *cells) {
-		row := TimelineRow{TSec: int(c.whole(0)), Operations: c.whole(0), Failed: c.whole(0), InDoubt: c.whole(0), Stalled: c.whole(0)}
+		row := TimelineRow{
+			TSec:       int(c.integer(0)),
+			Operations: c.integer(0),
+			Failed:     c.integer(0),
+			InDoubt:    c.integer(0),
+			Stalled:    c.integer(0),
+		}
 		for _, d := range row.Durations() {
-			*d = time.Duration(c.whole(0)) * time.Microsecond
+			*d = time.Duration(c.integer(0)) * time.Microsecond
 		}
 		list = append(list, row)
 	})

@@ -22,8 +22,8 @@ func NewHistogram() *hdr.Histogram {
 	return hdr.New(histogramLowest, int64(MaxLatency/time.Nanosecond), 3)
 }
 
-// named lists the name and the quantile of each percentile in a Percentiles.
-var named = [...]struct {
+// percentiles lists the name and the quantile of each percentile in a Percentiles.
+var percentiles = [...]struct {
 	name string
 	p    float64
 }{{"p50", 0.5}, {"p90", 0.9}, {"p99", 0.99}, {"p99_9", 0.999}}
@@ -72,7 +72,7 @@ func Summarize(h *hdr.Histogram, infinite int64) Percentiles {
 	out := Percentiles{Samples: n, Unsupported: []string{}, Infinite: []string{}, Wide: []string{},
 		CI99: map[string][2]*float64{}}
 	slots := [...]**float64{&out.P50, &out.P90, &out.P99, &out.P999}
-	for i, q := range named {
+	for i, q := range percentiles {
 		if n == 0 || !Supported(q.p, n) {
 			out.Unsupported = append(out.Unsupported, q.name)
 			continue

@@ -114,9 +114,9 @@ const (
 // Audit appends a line to audit.csv.
 func (w *Writer) Audit(s AuditSample) {
 	w.line(auditFile, auditHeader, seconds(s.TSec),
-		whole(s.AcknowledgedWrites), whole(s.InDoubtWrites), whole(s.StaleReads), whole(s.Corrupt),
-		whole(s.FalseNotFound), whole(s.Lost), whole(s.KeysWritten), whole(s.ReadBack), whole(s.ReadBackFailed),
-		exact(s.StaleAgeMaxMS), whole(s.Evicted), whole(s.EvictedReads), whole(s.LostIncrements))
+		intCell(s.AcknowledgedWrites), intCell(s.InDoubtWrites), intCell(s.StaleReads), intCell(s.Corrupt),
+		intCell(s.FalseNotFound), intCell(s.Lost), intCell(s.KeysWritten), intCell(s.ReadBack), intCell(s.ReadBackFailed),
+		threeDecimals(s.StaleAgeMaxMS), intCell(s.Evicted), intCell(s.EvictedReads), intCell(s.LostIncrements))
 }
 
 // History appends a line to histories.csv.
@@ -126,26 +126,26 @@ func (w *Writer) History(s History) {
 
 // Wait appends a line to waits.csv.
 func (w *Writer) Wait(s Wait) {
-	w.line(waitsFile, waitsHeader, precise(s.TSec), whole(s.WorstUS), whole(s.Failed), whole(s.InDoubt))
+	w.line(waitsFile, waitsHeader, secondsToMicros(s.TSec), intCell(s.WorstUS), intCell(s.Failed), intCell(s.InDoubt))
 }
 
 // Meter appends a line to meters.csv.
 func (w *Writer) Meter(s Meter) {
-	w.line(metersFile, metersHeader, s.Name, whole(s.From), whole(s.To))
+	w.line(metersFile, metersHeader, s.Name, intCell(s.From), intCell(s.To))
 }
 
 // line appends a line to a CSV file, which it creates on first use.
 func (w *Writer) line(name string, header []string, cells ...string) {
-	f := w.more[name]
+	f := w.otherCSVs[name]
 	if f == nil {
 		var err error
 		if f, err = createCSV(filepath.Join(w.dir, name), header); err != nil {
-			w.keep(err)
+			w.noteErr(err)
 			return
 		}
-		w.more[name] = f
+		w.otherCSVs[name] = f
 	}
-	w.keep(f.line(cells...))
+	w.noteErr(f.line(cells...))
 }
 
 // Lanes writes lanes.hlog: the scheduling lag of each worker in the measured phase, as one
@@ -158,21 +158,21 @@ func (w *Writer) Lanes(list []*hdr.Histogram, from, to time.Time) {
 func (w *Writer) histograms(file string, list []*hdr.Histogram, from, to time.Time) {
 	l, err := createHlog(filepath.Join(w.dir, file), from)
 	if err != nil {
-		w.keep(err)
+		w.noteErr(err)
 		return
 	}
 	for _, h := range list {
 		h.SetStartTimeMs(from.UnixMilli())
 		h.SetEndTimeMs(to.UnixMilli())
-		w.keep(l.log.OutputIntervalHistogram(h))
+		w.noteErr(l.log.OutputIntervalHistogram(h))
 	}
-	w.keep(errors.Join(l.buf.Flush(), l.f.Close()))
+	w.noteErr(errors.Join(l.buf.Flush(), l.f.Close()))
 }
 
 // Shard writes the summary of one shard of a merged run.
 func (w *Writer) Shard(index int, s *Summary) {
 	if err := os.MkdirAll(filepath.Join(w.dir, shardsDir), 0o755); err != nil {
-		w.keep(err)
+		w.noteErr(err)
 		return
 	}
 	w.json(filepath.Join(shardsDir, strconv.Itoa(index)+".json"), s)
@@ -190,7 +190,7 @@ func Files(dir string) ([]File, error) {
 			return err
 		}
 		name, err := filepath.Rel(dir, path)
-		if err != nil || !raw(filepath.ToSlash(name)) {
+		if err != nil || !isRawFile(filepath.ToSlash(name)) {
 			return err
 		}
 		f, err := FileAt(dir, filepath.ToSlash(name))
@@ -200,8 +200,8 @@ func Files(dir string) ([]File, error) {
 	return list, err
 }
 
-// raw reports whether a file of a run folder is one that the generator wrote.
-func raw(name string) bool {
+// isRawFile reports whether a file of a run folder is one that the generator wrote.
+func isRawFile(name string) bool {
 	switch dir, base, below := strings.Cut(name, "/"); {
 	case below:
 		return !strings.Contains(base, "/") && (dir == nodesDir || dir == devicesDir || dir == shardsDir)
@@ -232,10 +232,10 @@ func (r *Run) Audits() (list []AuditSample, err error) {
 			&s.AcknowledgedWrites, &s.InDoubtWrites, &s.StaleReads, &s.Corrupt, &s.FalseNotFound, &s.Lost,
 			&s.KeysWritten, &s.ReadBack, &s.ReadBackFailed,
 		} {
-			*p = c.whole(0)
+			*p = c.integer(0)
 		}
 		s.StaleAgeMaxMS = c.number(0)
-		s.Evicted, s.EvictedReads, s.LostIncrements = c.more(0), c.more(0), c.more(0)
+		s.Evicted, s.EvictedReads, s.LostIncrements = c.optionalInt(0), c.optionalInt(0), c.optionalInt(0)
 		list = append(list, s)
 	})
 	return list, err
@@ -249,7 +249,7 @@ func (r *Run) Histories() (list []History, err error) {
 		if s.Key, err = strconv.ParseUint(key, 10, 64); err != nil && c.err == nil {
 			c.err = fmt.Errorf("column %d: %q is not a key", c.at, key)
 		}
-		s.Operations, s.Verdict = int(c.whole(0)), c.text()
+		s.Operations, s.Verdict = int(c.integer(0)), c.text()
 		list = append(list, s)
 	})
 	return list, err
@@ -258,7 +258,7 @@ func (r *Run) Histories() (list []History, err error) {
 // Waits reads waits.csv.
 func (r *Run) Waits() (list []Wait, err error) {
 	err = readCSV(filepath.Join(r.Dir, waitsFile), waitsHeader, func(c *cells) {
-		list = append(list, Wait{TSec: c.number(0), WorstUS: c.whole(0), Failed: c.whole(0), InDoubt: c.whole(0)})
+		list = append(list, Wait{TSec: c.number(0), WorstUS: c.integer(0), Failed: c.integer(0), InDoubt: c.integer(0)})
 	})
 	return list, err
 }
@@ -267,7 +267,7 @@ func (r *Run) Waits() (list []Wait, err error) {
 func (r *Run) Meters() (map[string]Meter, error) {
 	list := map[string]Meter{}
 	err := readCSV(filepath.Join(r.Dir, metersFile), metersHeader, func(c *cells) {
-		m := Meter{Name: c.text(), From: c.whole(0), To: c.whole(0)}
+		m := Meter{Name: c.text(), From: c.integer(0), To: c.integer(0)}
 		list[m.Name] = m
 	})
 	return list, err
@@ -282,11 +282,11 @@ func (r *Run) Shard(index int) (*Summary, error) {
 // Diff returns the increase of the meter.
 func (m Meter) Diff() float64 { return float64(m.To - m.From) }
 
-// precise formats seconds with microsecond resolution.
-func precise(t float64) string { return strconv.FormatFloat(t, 'f', 6, 64) }
+// secondsToMicros formats seconds with microsecond resolution.
+func secondsToMicros(t float64) string { return strconv.FormatFloat(t, 'f', 6, 64) }
 
-// exact formats v with three decimals. It returns "" if v is negative or NaN, which means unknown.
-func exact(v float64) string {
+// threeDecimals formats v with three decimals. It returns "" if v is negative or NaN, which means unknown.
+func threeDecimals(v float64) string {
 	if math.IsNaN(v) || v < 0 {
 		return ""
 	}

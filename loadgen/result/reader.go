@@ -55,21 +55,21 @@ func Open(dir string) (*Run, error) {
 		return nil, fmt.Errorf("%s: format %.40q, this program reads %q: use the version that wrote it",
 			filepath.Join(dir, runFile), r.Summary.Format, Format)
 	}
-	workload, err := text.Read(filepath.Join(dir, workloadFile), maxText)
-	if err := optional(err); err != nil {
+	workload, err := text.Read(filepath.Join(dir, workloadFile), maxFileBytes)
+	if err := ignoreNotExist(err); err != nil {
 		return nil, err
 	}
 	r.Workload = string(workload)
-	if err := optional(readJSON(filepath.Join(dir, environmentFile), &r.Environment)); err != nil {
+	if err := ignoreNotExist(readJSON(filepath.Join(dir, environmentFile), &r.Environment)); err != nil {
 		return nil, err
 	}
 	if err := r.readSeries(); err != nil {
 		return nil, err
 	}
-	if err := optional(r.readEvents()); err != nil {
+	if err := ignoreNotExist(r.readEvents()); err != nil {
 		return nil, err
 	}
-	if err := optional(r.readGenerator()); err != nil {
+	if err := ignoreNotExist(r.readGenerator()); err != nil {
 		return nil, err
 	}
 	if err := r.readLinks(); err != nil {
@@ -84,18 +84,18 @@ func Open(dir string) (*Run, error) {
 	return r, r.readNodes()
 }
 
-func optional(err error) error {
+func ignoreNotExist(err error) error {
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
 	return err
 }
 
-// maxText limits the size of a file that is read whole. A run of one day needs less than 1 % of it.
-const maxText = 64 << 20
+// maxFileBytes limits the size of a file that is read whole. A run of one day needs less than 1 % of it.
+const maxFileBytes = 64 << 20
 
 func readJSON(path string, v any) error {
-	b, err := text.Read(path, maxText)
+	b, err := text.Read(path, maxFileBytes)
 	if err != nil {
 		return err
 	}
@@ -109,21 +109,21 @@ func (r *Run) readSeries() error {
 	nan := math.NaN()
 	return readCSV(filepath.Join(r.Dir, seriesFile), seriesHeader[:seriesColumns], func(c *cells) {
 		r.Series = append(r.Series, SeriesRow{
-			TSec:           int(c.whole(0)),
+			TSec:           int(c.integer(0)),
 			Op:             c.text(),
-			Offered:        c.whole(0),
-			OK:             c.whole(0),
-			Failed:         c.whole(0),
-			InDoubt:        c.whole(0),
-			NotFound:       c.whole(0),
+			Offered:        c.integer(0),
+			OK:             c.integer(0),
+			Failed:         c.integer(0),
+			InDoubt:        c.integer(0),
+			NotFound:       c.integer(0),
 			ResponseP50US:  c.number(nan),
 			ResponseP90US:  c.number(nan),
 			ResponseP99US:  c.number(nan),
 			ResponseMaxUS:  c.number(nan),
 			ServiceP99US:   c.number(nan),
 			LatenessP99US:  c.number(nan),
-			StagesAsked:    c.more(-1),
-			StagesAnswered: c.more(-1),
+			StagesAsked:    c.optionalInt(-1),
+			StagesAnswered: c.optionalInt(-1),
 		})
 	})
 }
@@ -144,18 +144,18 @@ func (r *Run) readGenerator() error {
 			SchedP99US:   c.number(-1),
 			HostCPUPct:   c.number(-1),
 			StealPct:     c.number(-1),
-			InFlight:     int(c.whole(0)),
-			HeapBytes:    c.whole(0),
+			InFlight:     int(c.integer(0)),
+			HeapBytes:    c.integer(0),
 			WallStepMS:   c.number(-1),
-			NetBusyPct:   c.moreNumber(-1),
-			NetDropped:   int64(c.moreNumber(-1)),
-			InFlightPeak: int(c.more(-1)),
-			Queued:       c.more(-1),
-			Shed:         c.more(-1),
-			InFlightSec:  c.moreNumber(-1),
-			LookedSec:    c.moreNumber(-1),
-			Looks:        c.more(-1),
-			TargetSec:    c.moreNumber(-1),
+			NetBusyPct:   c.optionalNumber(-1),
+			NetDropped:   int64(c.optionalNumber(-1)),
+			InFlightPeak: int(c.optionalInt(-1)),
+			Queued:       c.optionalInt(-1),
+			Shed:         c.optionalInt(-1),
+			InFlightSec:  c.optionalNumber(-1),
+			LookedSec:    c.optionalNumber(-1),
+			Looks:        c.optionalInt(-1),
+			TargetSec:    c.optionalNumber(-1),
 		})
 	})
 }
@@ -177,20 +177,21 @@ func (r *Run) readNodes() error {
 }
 
 func readNodeSample(c *cells) NodeSample {
-	s := NodeSample{TSec: c.number(0), Up: c.whole(0) == 1, ViewKey: c.text()}
+	s := NodeSample{TSec: c.number(0), Up: c.integer(0) == 1, ViewKey: c.text()}
 	// count reads a column that old folders lack. An empty cell of a live node is unknown.
 	count := func() int64 {
 		if s.Up && c.at < len(c.line) {
-			return c.whole(-1)
+			return c.integer(-1)
 		}
-		return c.more(0)
+		return c.optionalInt(0)
 	}
 	s.Members, s.PartitionsLeft, s.BytesLeft, s.Masters, s.Copies = int(count()), count(), count(), count(), count()
-	s.RSSBytes, s.CPUPct, s.Unavailable, s.UsedBytes = c.whole(-1), c.number(-1), count(), count()
-	s.NetBusyPct, s.NetDropped, s.StopWrites, s.DevicePct = c.moreNumber(-1), c.more(-1), c.more(0) == 1, c.moreNumber(-1)
+	s.RSSBytes, s.CPUPct, s.Unavailable, s.UsedBytes = c.integer(-1), c.number(-1), count(), count()
+	s.NetBusyPct, s.NetDropped = c.optionalNumber(-1), c.optionalInt(-1)
+	s.StopWrites, s.DevicePct = c.optionalInt(0) == 1, c.optionalNumber(-1)
 	s.DeviceQueued, s.DevicesFailed, s.Evicted = count(), count(), count()
-	s.CPUSec, s.NetSentBytes, s.NetReceivedBytes = c.moreNumber(0), c.more(0), c.more(0)
-	if busy := c.moreNumber(-1); busy >= 0 {
+	s.CPUSec, s.NetSentBytes, s.NetReceivedBytes = c.optionalNumber(0), c.optionalInt(0), c.optionalInt(0)
+	if busy := c.optionalNumber(-1); busy >= 0 {
 		s.CPUBusyPct = &busy
 	}
 	return s

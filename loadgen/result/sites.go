@@ -94,15 +94,15 @@ type SiteSecond struct {
 	SlowestUS           int64 // the longest wait that ended with a response
 }
 
-// cutEdge is the minimum overlap, in seconds, for a second to count as part of a cut. A fault that
+// minCutOverlap is the minimum overlap, in seconds, for a second to count as part of a cut. A fault that
 // is scheduled for a whole second happens some milliseconds off.
-const cutEdge = 0.05
+const minCutOverlap = 0.05
 
 // CostOf adds up what a cut cost the clients of each site.
 func CostOf(seconds []SiteSecond, atSec, healedSec float64) []SiteCost {
 	list := []SiteCost{}
 	for _, s := range seconds {
-		if min(float64(s.TSec+1), healedSec)-max(float64(s.TSec), atSec) < cutEdge {
+		if min(float64(s.TSec+1), healedSec)-max(float64(s.TSec), atSec) < minCutOverlap {
 			continue
 		}
 		i, found := slices.BinarySearchFunc(list, s.Site, func(c SiteCost, site int) int { return c.Client - site })
@@ -125,7 +125,7 @@ func (w *Writer) Sites(s *Sites, seconds []SiteSecond, logs []*hdr.Histogram, fr
 	w.json(sitesFile, s)
 	for _, x := range seconds {
 		w.line(siteSecondsFile, siteSecondsHeader, strconv.Itoa(x.TSec), strconv.Itoa(x.Site),
-			whole(x.OK), whole(x.Failed), whole(x.InDoubt), whole(x.WorstUS), whole(x.SlowestUS))
+			intCell(x.OK), intCell(x.Failed), intCell(x.InDoubt), intCell(x.WorstUS), intCell(x.SlowestUS))
 	}
 	w.histograms(siteLogFile, logs, from, to)
 }
@@ -148,13 +148,13 @@ func (r *Run) readSites() error {
 func (r *Run) SiteSeconds() (list []SiteSecond, err error) {
 	err = readCSV(filepath.Join(r.Dir, siteSecondsFile), siteSecondsHeader, func(c *cells) {
 		list = append(list, SiteSecond{
-			TSec:      int(c.whole(0)),
-			Site:      int(c.whole(0)),
-			OK:        c.whole(0),
-			Failed:    c.whole(0),
-			InDoubt:   c.whole(0),
-			WorstUS:   c.whole(0),
-			SlowestUS: c.whole(0),
+			TSec:      int(c.integer(0)),
+			Site:      int(c.integer(0)),
+			OK:        c.integer(0),
+			Failed:    c.integer(0),
+			InDoubt:   c.integer(0),
+			WorstUS:   c.integer(0),
+			SlowestUS: c.integer(0),
 		})
 	})
 	return list, err

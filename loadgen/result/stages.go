@@ -73,8 +73,8 @@ var stageBands = [...]struct {
 	lo, hi float64
 }{{"p50", 0.45, 0.55}, {"p99", 0.985, 0.995}}
 
-// stageBandMin is the minimum number of operations in a row. The p99 row reaches it at 500 samples.
-const stageBandMin = 5
+// minBandSamples is the minimum number of operations in a row. The p99 row reaches it at 500 samples.
+const minBandSamples = 5
 
 // SummarizeStages summarizes the samples of one kind of operation. The caller sets Every, Asked
 // and Answered.
@@ -85,7 +85,7 @@ func SummarizeStages(list []StageSample) StageSummary {
 	n := float64(len(list))
 	for _, b := range stageBands {
 		band := list[int(math.Floor(b.lo*n)):int(math.Ceil(b.hi*n))]
-		if len(band) >= stageBandMin {
+		if len(band) >= minBandSamples {
 			s.Rows = append(s.Rows, stageRow(b.at, band))
 		}
 	}
@@ -146,7 +146,7 @@ func stagesHeader() []string {
 func (w *Writer) Stages(list []StageSample) {
 	f, err := createCSV(filepath.Join(w.dir, stagesFile), stagesHeader())
 	if err != nil {
-		w.keep(err)
+		w.noteErr(err)
 		return
 	}
 	nano := func(us float64) string { return strconv.FormatFloat(us, 'f', 3, 64) }
@@ -156,10 +156,10 @@ func (w *Writer) Stages(list []StageSample) {
 		for _, us := range s.StagesUS {
 			line = append(line, nano(us))
 		}
-		w.keep(f.line(line...))
+		w.noteErr(f.line(line...))
 	}
-	w.keep(f.flush())
-	w.keep(f.f.Close())
+	w.noteErr(f.flush())
+	w.noteErr(f.f.Close())
 }
 
 // Stages reads stages.csv by operation, in the order of the file. It returns

@@ -239,7 +239,7 @@ type Cell struct {
 	NodeCPUPct        *float64          `json:"node_cpu_pct"`             // all nodes together, of one core
 	NodeRSSBytes      int64             `json:"node_rss_bytes"`
 	Limiting          string            `json:"limiting"`
-	LimitingText      string            `json:"limiting_text,omitempty"` // the bottleneck's utilization, or the highest one if it is unknown
+	LimitingText      string            `json:"limiting_text,omitempty"` // its utilization; if it is unknown, the highest one
 	Verdict           string            `json:"verdict"`                 // the most severe verdict
 	// Device is the nodes' storage; nil before the cell has run. The rates and times above
 	// are as measured, so they are dilated if the device is.

@@ -62,7 +62,7 @@ type Writer struct {
 	hlogs   map[string]*hlogFile
 	// generator is created with its first line.
 	generator *csvFile
-	more      map[string]*csvFile // the other CSV files, by name; see line
+	otherCSVs map[string]*csvFile // the other CSV files, by name; see line
 	err       error
 }
 
@@ -75,14 +75,14 @@ type hlogFile struct {
 // Create creates a run folder. It reuses a directory that is empty or holds an earlier run, whose
 // files it removes. It rejects any other directory.
 func Create(dir string) (*Writer, error) {
-	if err := clear(dir); err != nil {
+	if err := removeRun(dir); err != nil {
 		return nil, err
 	}
 	if err := os.MkdirAll(filepath.Join(dir, nodesDir), 0o755); err != nil {
 		return nil, fmt.Errorf("create run folder: %w", err)
 	}
 	w := &Writer{dir: dir, nodes: map[string]*csvFile{}, devices: map[string]*csvFile{}, hlogs: map[string]*hlogFile{},
-		more: map[string]*csvFile{}}
+		otherCSVs: map[string]*csvFile{}}
 	var err1, err2 error
 	w.series, err1 = createCSV(filepath.Join(dir, seriesFile), seriesHeader)
 	w.events, err2 = createCSV(filepath.Join(dir, eventsFile), eventsHeader)
@@ -93,8 +93,8 @@ func Create(dir string) (*Writer, error) {
 	return w, nil
 }
 
-// clear removes the files of an earlier run from dir.
-func clear(dir string) error {
+// removeRun removes the files of an earlier run from dir.
+func removeRun(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, os.ErrNotExist) || (err == nil && len(entries) == 0) {
 		return nil
@@ -131,7 +131,7 @@ func (w *Writer) Dir() string { return w.dir }
 // Err returns the first error so far.
 func (w *Writer) Err() error { return w.err }
 
-func (w *Writer) keep(err error) {
+func (w *Writer) noteErr(err error) {
 	if w.err == nil && err != nil {
 		w.err = err
 	}
@@ -139,7 +139,7 @@ func (w *Writer) keep(err error) {
 
 // Workload writes workload.yaml.
 func (w *Writer) Workload(text []byte) {
-	w.keep(os.WriteFile(filepath.Join(w.dir, workloadFile), text, 0o644))
+	w.noteErr(os.WriteFile(filepath.Join(w.dir, workloadFile), text, 0o644))
 }
 
 // Environment writes environment.json.
@@ -151,42 +151,43 @@ func (w *Writer) Summary(s *Summary) {
 	w.Flush()
 	var err error
 	s.Files, err = Files(w.dir)
-	w.keep(err)
+	w.noteErr(err)
 	if err := os.Remove(filepath.Join(w.dir, reserveFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		w.keep(err)
+		w.noteErr(err)
 	}
 	w.json(runFile, s)
 }
 
-func (w *Writer) json(name string, v any) { w.keep(writeJSON(filepath.Join(w.dir, name), v)) }
+func (w *Writer) json(name string, v any) { w.noteErr(writeJSON(filepath.Join(w.dir, name), v)) }
 
 // Generator appends a line to generator.csv.
 func (w *Writer) Generator(s GeneratorSample) {
 	if w.generator == nil {
 		var err error
 		if w.generator, err = createCSV(filepath.Join(w.dir, generatorFile), generatorHeader); err != nil {
-			w.keep(err)
+			w.noteErr(err)
 			return
 		}
 	}
-	w.keep(w.generator.line(seconds(s.TSec), known(s.CPUPct), known(s.GCCPUPct), exact(s.GCPauseMaxUS), exact(s.SchedP99US),
-		known(s.HostCPUPct), known(s.StealPct), strconv.Itoa(s.InFlight), whole(s.HeapBytes), exact(s.WallStepMS),
-		known(s.NetBusyPct), known(float64(s.NetDropped)), whole(int64(s.InFlightPeak)), whole(s.Queued), whole(s.Shed),
-		nanos(s.InFlightSec), nanos(s.LookedSec), whole(s.Looks), nanos(s.TargetSec)))
+	w.noteErr(w.generator.line(seconds(s.TSec), oneDecimal(s.CPUPct), oneDecimal(s.GCCPUPct),
+		threeDecimals(s.GCPauseMaxUS), threeDecimals(s.SchedP99US),
+		oneDecimal(s.HostCPUPct), oneDecimal(s.StealPct), strconv.Itoa(s.InFlight), intCell(s.HeapBytes), threeDecimals(s.WallStepMS),
+		oneDecimal(s.NetBusyPct), oneDecimal(float64(s.NetDropped)), intCell(int64(s.InFlightPeak)), intCell(s.Queued), intCell(s.Shed),
+		secondsToNanos(s.InFlightSec), secondsToNanos(s.LookedSec), intCell(s.Looks), secondsToNanos(s.TargetSec)))
 }
 
 // Status writes the last status document (headroom-status/1) of the named node.
 func (w *Writer) Status(node string, text []byte) {
-	w.keep(os.WriteFile(filepath.Join(w.dir, nodesDir, filepath.Base(node)+".json"), text, 0o644))
+	w.noteErr(os.WriteFile(filepath.Join(w.dir, nodesDir, filepath.Base(node)+".json"), text, 0o644))
 }
 
 // Log writes the end of the named node's log.
 func (w *Writer) Log(node string, text []byte) {
-	w.keep(os.WriteFile(filepath.Join(w.dir, nodesDir, filepath.Base(node)+".log"), text, 0o644))
+	w.noteErr(os.WriteFile(filepath.Join(w.dir, nodesDir, filepath.Base(node)+".log"), text, 0o644))
 }
 
-// known formats v with one decimal. It returns "" if v is negative or NaN, which means unknown.
-func known(v float64) string {
+// oneDecimal formats v with one decimal. It returns "" if v is negative or NaN, which means unknown.
+func oneDecimal(v float64) string {
 	if math.IsNaN(v) || v < 0 {
 		return ""
 	}
@@ -195,14 +196,14 @@ func known(v float64) string {
 
 // Series appends a line to series.csv.
 func (w *Writer) Series(r SeriesRow) {
-	w.keep(w.series.line(strconv.Itoa(r.TSec), r.Op, whole(r.Offered), whole(r.OK), whole(r.Failed), whole(r.InDoubt),
-		whole(r.NotFound), latency(r.ResponseP50US), latency(r.ResponseP90US), latency(r.ResponseP99US),
-		latency(r.ResponseMaxUS), latency(r.ServiceP99US), latency(r.LatenessP99US), whole(r.StagesAsked), whole(r.StagesAnswered)))
+	w.noteErr(w.series.line(strconv.Itoa(r.TSec), r.Op, intCell(r.Offered), intCell(r.OK), intCell(r.Failed), intCell(r.InDoubt),
+		intCell(r.NotFound), latency(r.ResponseP50US), latency(r.ResponseP90US), latency(r.ResponseP99US),
+		latency(r.ResponseMaxUS), latency(r.ServiceP99US), latency(r.LatenessP99US), intCell(r.StagesAsked), intCell(r.StagesAnswered)))
 }
 
 // Event appends a line to events.csv.
 func (w *Writer) Event(e Event) {
-	w.keep(w.events.line(precise(e.TSec), string(e.Kind), e.Node, e.What))
+	w.noteErr(w.events.line(secondsToMicros(e.TSec), string(e.Kind), e.Node, e.What))
 }
 
 // Node appends a sample of the named node ("node1").
@@ -212,13 +213,13 @@ func (w *Writer) Node(node string, s NodeSample) {
 		var err error
 		f, err = createCSV(filepath.Join(w.dir, nodesDir, filepath.Base(node)+".csv"), nodeHeader)
 		if err != nil {
-			w.keep(err)
+			w.noteErr(err)
 			return
 		}
 		w.nodes[node] = f
 	}
 	if !s.Up {
-		w.keep(f.line(append([]string{seconds(s.TSec), "0"}, make([]string, len(nodeHeader)-2)...)...))
+		w.noteErr(f.line(append([]string{seconds(s.TSec), "0"}, make([]string, len(nodeHeader)-2)...)...))
 		return
 	}
 	stopped := "0"
@@ -227,22 +228,22 @@ func (w *Writer) Node(node string, s NodeSample) {
 	}
 	busy := ""
 	if s.CPUBusyPct != nil {
-		busy = known(*s.CPUBusyPct)
+		busy = oneDecimal(*s.CPUBusyPct)
 	}
-	w.keep(f.line(seconds(s.TSec), "1", s.ViewKey, knownCount(int64(s.Members)),
-		knownCount(s.PartitionsLeft), knownCount(s.BytesLeft), knownCount(s.Masters), knownCount(s.Copies),
-		knownCount(s.RSSBytes), known(s.CPUPct), knownCount(s.Unavailable), knownCount(s.UsedBytes),
-		known(s.NetBusyPct), knownCount(s.NetDropped), stopped,
-		known(s.DevicePct), knownCount(s.DeviceQueued), knownCount(s.DevicesFailed), knownCount(s.Evicted),
-		seconds(s.CPUSec), whole(s.NetSentBytes), whole(s.NetReceivedBytes), busy))
+	w.noteErr(f.line(seconds(s.TSec), "1", s.ViewKey, countCell(int64(s.Members)),
+		countCell(s.PartitionsLeft), countCell(s.BytesLeft), countCell(s.Masters), countCell(s.Copies),
+		countCell(s.RSSBytes), oneDecimal(s.CPUPct), countCell(s.Unavailable), countCell(s.UsedBytes),
+		oneDecimal(s.NetBusyPct), countCell(s.NetDropped), stopped,
+		oneDecimal(s.DevicePct), countCell(s.DeviceQueued), countCell(s.DevicesFailed), countCell(s.Evicted),
+		seconds(s.CPUSec), intCell(s.NetSentBytes), intCell(s.NetReceivedBytes), busy))
 }
 
-// knownCount formats a count. It returns "" if the count is negative, which means unknown.
-func knownCount(n int64) string {
+// countCell formats a count. It returns "" if the count is negative, which means unknown.
+func countCell(n int64) string {
 	if n < 0 {
 		return ""
 	}
-	return whole(n)
+	return intCell(n)
 }
 
 // Interval appends the histogram of [from, to) to the log of op and kind. It sets the timestamps of
@@ -253,14 +254,14 @@ func (w *Writer) Interval(op string, kind Kind, h *hdr.Histogram, from, to time.
 	if l == nil {
 		var err error
 		if l, err = createHlog(filepath.Join(w.dir, name), from); err != nil {
-			w.keep(err)
+			w.noteErr(err)
 			return
 		}
 		w.hlogs[name] = l
 	}
 	h.SetStartTimeMs(from.UnixMilli())
 	h.SetEndTimeMs(to.UnixMilli())
-	w.keep(l.log.OutputIntervalHistogram(h))
+	w.noteErr(l.log.OutputIntervalHistogram(h))
 }
 
 func createHlog(path string, from time.Time) (*hlogFile, error) {
@@ -276,22 +277,22 @@ func createHlog(path string, from time.Time) (*hlogFile, error) {
 
 // Flush writes everything buffered so far to the files.
 func (w *Writer) Flush() {
-	w.keep(w.series.flush())
-	w.keep(w.events.flush())
+	w.noteErr(w.series.flush())
+	w.noteErr(w.events.flush())
 	if w.generator != nil {
-		w.keep(w.generator.flush())
+		w.noteErr(w.generator.flush())
 	}
 	for _, f := range w.nodes {
-		w.keep(f.flush())
+		w.noteErr(f.flush())
 	}
 	for _, f := range w.devices {
-		w.keep(f.flush())
+		w.noteErr(f.flush())
 	}
-	for _, f := range w.more {
-		w.keep(f.flush())
+	for _, f := range w.otherCSVs {
+		w.noteErr(f.flush())
 	}
 	for _, l := range w.hlogs {
-		w.keep(l.buf.Flush())
+		w.noteErr(l.buf.Flush())
 	}
 }
 
@@ -299,32 +300,32 @@ func (w *Writer) Flush() {
 func (w *Writer) Close() error {
 	w.Flush()
 	for _, f := range w.nodes {
-		w.keep(f.f.Close())
+		w.noteErr(f.f.Close())
 	}
 	for _, f := range w.devices {
-		w.keep(f.f.Close())
+		w.noteErr(f.f.Close())
 	}
-	for _, f := range w.more {
-		w.keep(f.f.Close())
+	for _, f := range w.otherCSVs {
+		w.noteErr(f.f.Close())
 	}
 	for _, l := range w.hlogs {
-		w.keep(l.f.Close())
+		w.noteErr(l.f.Close())
 	}
 	if w.generator != nil {
-		w.keep(w.generator.f.Close())
+		w.noteErr(w.generator.f.Close())
 	}
-	w.keep(w.series.f.Close())
-	w.keep(w.events.f.Close())
+	w.noteErr(w.series.f.Close())
+	w.noteErr(w.events.f.Close())
 	if w.err != nil {
 		return fmt.Errorf("write run folder %s: %w", w.dir, w.err)
 	}
 	return nil
 }
 
-func whole(n int64) string { return strconv.FormatInt(n, 10) }
+func intCell(n int64) string { return strconv.FormatInt(n, 10) }
 
-// nanos formats seconds with nanosecond resolution.
-func nanos(sec float64) string { return strconv.FormatFloat(sec, 'f', 9, 64) }
+// secondsToNanos formats seconds with nanosecond resolution.
+func secondsToNanos(sec float64) string { return strconv.FormatFloat(sec, 'f', 9, 64) }
 
 func seconds(t float64) string { return strconv.FormatFloat(t, 'f', 3, 64) }
 

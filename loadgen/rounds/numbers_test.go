@@ -126,7 +126,7 @@ func TestOneRoundWithFailuresMakesALatencyInfinite(t *testing.T) {
 	expect.Deep(t, "limits", []any{got.Points[1].LimitedBy, got.Points[2].LimitedBy, got.Points[2].Closed},
 		[]any{result.BySteal, result.ByGenerator, true})
 	limits := Limits{ReadP99US: 10, WriteP99US: 20}
-	expect.Deep(t, "hold", []bool{limits.hold(new(10.0), new(20.0)), limits.hold(new(11.0), new(5.0)), limits.hold(new(5.0), new(21.0))},
+	expect.Deep(t, "hold", []bool{limits.met(new(10.0), new(20.0)), limits.met(new(11.0), new(5.0)), limits.met(new(5.0), new(21.0))},
 		[]bool{true, false, false})
 }
 

@@ -146,7 +146,7 @@ func TestAPersistentLimitGivesBoundsAndNoVerdict(t *testing.T) {
 func TestADeviceIsTooSlowOnlyIfALighterLoadMissesToo(t *testing.T) {
 	m := &machine{devices: []device{memory, file}}
 	_, curves := m.run(t, Config{Limits: Limits{ReadP99US: 1700}}, 1)
-	if best := curves[1].Best(); best == nil || best.OpsPerSec != StatedLoad/lighter {
+	if best := curves[1].Best(); best == nil || best.OpsPerSec != StatedLoad/lightLoadDivisor {
 		t.Errorf("best point of the file: %+v", best)
 	}
 	_, curves = m.run(t, Config{Limits: Limits{ReadP99US: 1500}}, 1)

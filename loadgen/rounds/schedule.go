@@ -95,8 +95,8 @@ const (
 	// deviceShare is roughly the throughput of a node's device path as a share of that in memory.
 	// It only chooses the loads for a time-dilated device.
 	deviceShare = 0.6
-	// lighter is the divisor for an extra, lighter load if a configuration misses the limits at its stated load.
-	lighter = 5
+	// lightLoadDivisor is the divisor for an extra, lighter load if a configuration misses the limits at its stated load.
+	lightLoadDivisor = 5
 )
 
 // Measure runs one step for the configuration with the given index.
@@ -152,11 +152,11 @@ func (s *schedule) turn(i, round int, loads *[]float64) error {
 	c := &s.series[i]
 	at := c.at(c.StatedLoad)[0]
 	scale := result.Timescale{Dilation: c.dilation()}
-	if at.LimitedBy != "" || s.Limits.hold(scale.Latency(at.ReadP99US), scale.Latency(at.WriteP99US)) {
+	if at.LimitedBy != "" || s.Limits.met(scale.Latency(at.ReadP99US), scale.Latency(at.WriteP99US)) {
 		return nil
 	}
-	*loads = append(*loads, c.StatedLoad/lighter)
-	return s.step(i, Step{Round: 1, Load: c.StatedLoad / lighter})
+	*loads = append(*loads, c.StatedLoad/lightLoadDivisor)
+	return s.step(i, Step{Round: 1, Load: c.StatedLoad / lightLoadDivisor})
 }
 
 // step measures once, and again while the test rig limits the run. It does not repeat a step that
@@ -244,8 +244,8 @@ func (c *Series) at(load float64) []Sample {
 	return slices.DeleteFunc(slices.Clone(c.Samples), func(s Sample) bool { return s.Load != load })
 }
 
-// hold reports whether two latencies are finite and within the limits.
-func (l Limits) hold(readP99US, writeP99US *float64) bool {
+// met reports whether two latencies are finite and within the limits.
+func (l Limits) met(readP99US, writeP99US *float64) bool {
 	within := func(us *float64, limit float64) bool { return us != nil && (limit == 0 || *us <= limit) }
 	return within(readP99US, l.ReadP99US) && within(writeP99US, l.WriteP99US)
 }

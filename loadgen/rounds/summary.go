@@ -137,7 +137,7 @@ func (c *Series) curve(list points, limits Limits) result.Curve {
 			P99US:             valueOf(p.p99),
 			P50:               p.p50,
 			P99:               p.p99,
-			Holds:             limits.hold(valueOf(p.readP99), valueOf(p.writeP99)),
+			Holds:             limits.met(valueOf(p.readP99), valueOf(p.writeP99)),
 			DeviceReadsPerGet: p.last.DeviceReadsPerGet,
 			LimitedBy:         p.limitedBy,
 		}

@@ -24,10 +24,10 @@ var calibrateRates = []units.Rate{1_000, 10_000, 100_000, 200_000, 500_000, 1_00
 const (
 	// calibrateWarmup precedes each rate, so that page faults and CPU frequency changes are over.
 	calibrateWarmup = 300 * time.Millisecond
-	// couldProof is how long the generator's maximum rate is measured.
-	couldProof = time.Second
-	// ownTimer is the p99 scheduling lag, in microseconds, that timers should achieve at 200k/s.
-	ownTimer = 200.0
+	// maxRateTestTime is how long the generator's maximum rate is measured.
+	maxRateTestTime = time.Second
+	// expectedTimerLagUS is the p99 scheduling lag, in microseconds, that timers should achieve at 200k/s.
+	expectedTimerLagUS = 200.0
 )
 
 // CalibrateGenerator measures the throughput and scheduling lag of this generator against a null
@@ -38,7 +38,7 @@ func CalibrateGenerator(ctx context.Context, o *experiment.Spec, obs experiment.
 	began := time.Now()
 	doc := result.Calibration{Study: newStudy(o, result.CalibrateFormat, "calibrate")}
 	cfg := drive.Config{Workload: o.Workload, Target: target.Null(struct{}{}), Lanes: o.Lanes, NoAudit: true, Awake: true}
-	if err := costs(cfg, &doc); err != nil {
+	if err := measureCosts(cfg, &doc); err != nil {
 		return nil, err
 	}
 	waiters := []bool{false}
@@ -50,7 +50,7 @@ func CalibrateGenerator(ctx context.Context, o *experiment.Spec, obs experiment.
 			if float64(rate) > doc.NullOpsPerSec && rate > calibrateRates[0] {
 				continue
 			}
-			row, awake, err := paceAt(ctx, cfg, rate, precise, o.Duration)
+			row, awake, err := measureLag(ctx, cfg, rate, precise, o.Duration)
 			if err != nil {
 				doc.Interrupted = ctx.Err() != nil
 				return nil, errors.Join(err, writeCalibration(o, &doc))
@@ -73,9 +73,9 @@ func writeCalibration(o *experiment.Spec, doc *result.Calibration) error {
 	return result.WriteStudy(o.Dir, result.CalibrateFile, doc)
 }
 
-// costs measures the cost of reading the clock, the cost of one operation without any I/O, and the
+// measureCosts measures the cost of reading the clock, the cost of one operation without any I/O, and the
 // generator's maximum rate.
-func costs(cfg drive.Config, doc *result.Calibration) error {
+func measureCosts(cfg drive.Config, doc *result.Calibration) error {
 	const readings = 100_000
 	clock := pace.NewClock()
 	for range readings {
@@ -86,15 +86,15 @@ func costs(cfg drive.Config, doc *result.Calibration) error {
 	one.Lanes = 1
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	alone, err := drive.Could(one, couldProof)
+	alone, err := drive.Could(one, maxRateTestTime)
 	if err != nil {
 		return err
 	}
 	runtime.ReadMemStats(&after)
 	doc.NSPerOp = float64(alone.PerOp)
 	// The worker's own allocations happen once, and round to zero over millions of operations.
-	doc.AllocsPerOp = math.Round(1000*float64(after.Mallocs-before.Mallocs)/(float64(alone.Rate)*couldProof.Seconds())) / 1000
-	all, err := drive.Could(cfg, couldProof)
+	doc.AllocsPerOp = math.Round(1000*float64(after.Mallocs-before.Mallocs)/(float64(alone.Rate)*maxRateTestTime.Seconds())) / 1000
+	all, err := drive.Could(cfg, maxRateTestTime)
 	doc.NullOpsPerSec = math.Round(float64(all.Rate))
 	doc.Lanes = cfg.Lanes
 	if cfg.Lanes == 0 {
@@ -103,8 +103,8 @@ func costs(cfg drive.Config, doc *result.Calibration) error {
 	return err
 }
 
-// paceAt measures the scheduling lag at one rate. awake reports whether CPU idle states were disabled.
-func paceAt(
+// measureLag measures the scheduling lag at one rate. awake reports whether CPU idle states were disabled.
+func measureLag(
 	ctx context.Context, cfg drive.Config, rate units.Rate, precise bool, length time.Duration,
 ) (row *result.Pace, awake bool, err error) {
 	cfg.Profile, cfg.Precise = pace.Steady(rate), precise
@@ -136,10 +136,10 @@ func calibrationVerdicts(doc *result.Calibration) []result.Verdict {
 		why = "they could not be kept awake, which needs root"
 	}
 	for _, r := range doc.Rows {
-		if p := r.Lateness.P99; r.Waiter == "timer" && r.RateOpsPerSec == 200_000 && p != nil && *p > ownTimer {
+		if p := r.Lateness.P99; r.Waiter == "timer" && r.RateOpsPerSec == 200_000 && p != nil && *p > expectedTimerLagUS {
 			list = append(list, result.Verdict{Rule: result.RuleInterference, Level: result.Warn,
 				Text: fmt.Sprintf("scheduling lag p99 %s at 200k/s with timers; a quiet machine "+
-					"without CPU idle states stays within %.0f us: %s", units.Micros(*p), ownTimer, why)})
+					"without CPU idle states stays within %.0f us: %s", units.Micros(*p), expectedTimerLagUS, why)})
 		}
 	}
 	return list

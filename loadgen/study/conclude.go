@@ -19,11 +19,11 @@ func (n *knee) conclude() {
 		return
 	}
 	d.Confirmed = n.search.Confirmed
-	n.at = n.probeAt(n.search.Answer())
-	if n.k.During != "" {
+	n.atAnswer = n.probeAt(n.search.Answer())
+	if n.kneeSpec.During != "" {
 		d.ConfirmSec = 0
-		if n.at != nil && d.Confirmed {
-			d.ConfirmSec = n.at.DurationSec
+		if n.atAnswer != nil && d.Confirmed {
+			d.ConfirmSec = n.atAnswer.DurationSec
 		}
 	}
 	if a := n.search.Answer(); a > 0 {
@@ -39,15 +39,15 @@ func (n *knee) conclude() {
 	if r := n.Spec.Replay; r != nil {
 		d.Replay = &result.Replay{Trace: r.Trace.Info}
 	}
-	if n.at != nil {
-		d.Response, d.Replay = n.at.Response, n.replays[n.at.N]
-		if n.at.OfferedOpsPerSec > 0 {
-			d.AchievedOverOffered = new(n.at.AchievedOpsPerSec / n.at.OfferedOpsPerSec)
-			d.CouldOverOffered = new(float64(n.MaxSendRate) / n.at.OfferedOpsPerSec)
+	if n.atAnswer != nil {
+		d.Response, d.Replay = n.atAnswer.Response, n.replays[n.atAnswer.N]
+		if n.atAnswer.OfferedOpsPerSec > 0 {
+			d.AchievedOverOffered = new(n.atAnswer.AchievedOpsPerSec / n.atAnswer.OfferedOpsPerSec)
+			d.CouldOverOffered = new(float64(n.MaxSendRate) / n.atAnswer.OfferedOpsPerSec)
 		}
 	}
-	d.Limiting = n.limiting()
-	n.judge()
+	d.Limiting = n.bottleneck()
+	n.addVerdicts()
 }
 
 // probeAt returns the last probe that passed at a rate.
@@ -61,9 +61,9 @@ func (n *knee) probeAt(rate float64) *result.Probe {
 	return nil
 }
 
-// limiting returns the bottleneck at the lowest rate that failed, or at the answer if none failed.
-func (n *knee) limiting() result.Limiting {
-	if len(n.doc.Probes) > 0 && n.search.Ceiling() && n.over == nil {
+// bottleneck returns the bottleneck at the lowest rate that failed, or at the answer if none failed.
+func (n *knee) bottleneck() result.Limiting {
+	if len(n.doc.Probes) > 0 && n.search.Ceiling() && n.lowestFailed == nil {
 		for _, p := range n.doc.Probes {
 			if p.Outcome == result.GeneratorLimited {
 				return result.Limiting{Resource: "generator", Text: "the generator ended the search, not the target: " + p.Why}
@@ -71,9 +71,9 @@ func (n *knee) limiting() result.Limiting {
 		}
 		return result.Limiting{Resource: "unknown", Text: "nothing limited it up to --max"}
 	}
-	p := n.over
+	p := n.lowestFailed
 	if p == nil {
-		p = n.at
+		p = n.atAnswer
 	}
 	if p == nil || len(p.Use) == 0 {
 		return result.Limiting{Resource: "unknown", Text: "no resource of the target was measured"}
@@ -88,14 +88,14 @@ func (n *knee) limiting() result.Limiting {
 	if missing := experiment.NotMeasured(n.Servers()); missing != "" {
 		text += "; not measured: " + missing
 	}
-	if n.k.During != "" {
+	if n.kneeSpec.During != "" {
 		text = fmt.Sprintf("the fault, not a resource: %s", text)
 	}
 	return result.Limiting{Resource: "unknown", Text: text}
 }
 
-// judge adds the verdicts of the whole search.
-func (n *knee) judge() {
+// addVerdicts adds the verdicts of the whole search.
+func (n *knee) addVerdicts() {
 	d := &n.doc
 	add := func(rule result.Rule, level result.Level, format string, args ...any) {
 		d.Verdicts = append(d.Verdicts, result.Verdict{Rule: rule, Level: level, Text: fmt.Sprintf(format, args...)})
@@ -114,8 +114,8 @@ func (n *knee) judge() {
 	if a.NotChecked != "" {
 		add(result.RuleNotAudited, result.Info, "not checked: %s", a.NotChecked)
 	}
-	if n.at != nil {
-		d.Verdicts = append(d.Verdicts, n.loadWarnings[n.at.N]...)
+	if n.atAnswer != nil {
+		d.Verdicts = append(d.Verdicts, n.loadWarnings[n.atAnswer.N]...)
 	}
 	d.Verdicts = append(d.Verdicts, n.replayVerdicts()...)
 	d.Verdicts = append(d.Verdicts, n.DataVerdicts()...)
@@ -124,11 +124,11 @@ func (n *knee) judge() {
 		add(result.RuleOutage, result.Warn, "the target changed during the search, so the probes are not comparable: %s", n.serverLost)
 	}
 	if d.Interrupted {
-		add(result.RuleInterrupted, result.Warn, "stopped after %.0f s of %v: the search was not at its end", d.SpentSec, n.k.Budget)
+		add(result.RuleInterrupted, result.Warn, "stopped after %.0f s of %v: the search was not at its end", d.SpentSec, n.kneeSpec.Budget)
 	}
 	d.Verdicts = append(d.Verdicts, n.answerVerdicts()...)
 	if n.search.Short {
-		add(result.RuleBudget, result.Warn, "the budget of %v did not allow all that was left to do", n.k.Budget)
+		add(result.RuleBudget, result.Warn, "the budget of %v did not allow all that was left to do", n.kneeSpec.Budget)
 	}
 	if h := d.Hysteresis; h != nil && h.DownOpsPerSec > 0 && !h.Recovered {
 		add(result.RuleMetastable, result.Warn, "after an overload of %v the SLO does not hold at %v, where it held before",
@@ -157,7 +157,7 @@ func (n *knee) answerVerdicts() (list []result.Verdict) {
 	case len(d.Probes) == 0 && d.Interrupted:
 		add(result.RuleInterrupted, result.Fail, "the search was stopped before its first probe ended")
 	case len(d.Probes) == 0:
-		add(result.RuleBudget, result.Fail, "the budget of %v left no time for a probe", n.k.Budget)
+		add(result.RuleBudget, result.Fail, "the budget of %v left no time for a probe", n.kneeSpec.Budget)
 	case d.AnswerOpsPerSec == nil && d.HeldOnce():
 		add(result.RuleSLO, result.Fail, "no rate was confirmed to hold the SLO: a rate passed a probe, but failed a later run")
 	case d.AnswerOpsPerSec == nil && undecided != nil:
@@ -168,10 +168,10 @@ func (n *knee) answerVerdicts() (list []result.Verdict) {
 		add(result.RuleSLO, result.Fail, "the search was stopped before a rate was confirmed to hold the SLO")
 	case n.search.Ceiling() && d.Limiting.Resource == "generator":
 		add(result.RuleGeneratorLimited, result.Fail, "the knee is above %v: shard the load (--shard)", units.Rate(*d.AnswerOpsPerSec))
-	case n.search.Ceiling() && *d.AnswerOpsPerSec == float64(n.k.Max):
+	case n.search.Ceiling() && *d.AnswerOpsPerSec == float64(n.kneeSpec.Max):
 		add(result.RuleMax, result.Info, "the SLO held up to --max")
 	}
-	if d.AnswerOpsPerSec != nil && !d.Confirmed && n.k.Confirm > 0 {
+	if d.AnswerOpsPerSec != nil && !d.Confirmed && n.kneeSpec.Confirm > 0 {
 		add(result.RuleRepetitions, result.Warn, "not confirmed by a further run")
 	}
 	if undecided != nil && !d.Confirmed {
@@ -190,7 +190,7 @@ func (n *knee) answerVerdicts() (list []result.Verdict) {
 func (n *knee) replayVerdicts() []result.Verdict {
 	const minOffered = 0.9
 	list := n.Spec.ReplayVerdicts()
-	if p := n.at; n.Spec.Replay != nil && p != nil && p.OfferedOpsPerSec < minOffered*p.RateOpsPerSec {
+	if p := n.atAnswer; n.Spec.Replay != nil && p != nil && p.OfferedOpsPerSec < minOffered*p.RateOpsPerSec {
 		list = append(list, result.Verdict{Rule: result.RuleReplay, Level: result.Warn, Text: fmt.Sprintf(
 			"the replayed part of the trace offered only %v, although the whole trace averages %v at this speed; lengthen --confirm, or cut the trace to its busiest part",
 			units.TwoDigits(p.OfferedOpsPerSec), units.TwoDigits(p.RateOpsPerSec))})

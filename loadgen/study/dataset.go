@@ -10,9 +10,9 @@ import (
 const (
 	// recordOverhead is the approximate number of bytes that a record needs on a device besides its value.
 	recordOverhead = 48
-	// deviceRoom is the size of a device file as a multiple of its data. It keeps the device
+	// deviceSizeFactor is the size of a device file as a multiple of its data. It keeps the device
 	// below the fill at which writes stop, also after a node is lost.
-	deviceRoom = 4
+	deviceSizeFactor = 4
 	// minDeviceSize leaves room for the blocks that a node reserves.
 	minDeviceSize = 256 << 20
 )
@@ -35,5 +35,5 @@ func SizeForDevice(o *experiment.Spec, perNode units.Bytes) {
 // DeviceSize returns the size of the device file that SizeForDevice gives a node that holds
 // perNode bytes.
 func DeviceSize(perNode units.Bytes) units.Bytes {
-	return max(deviceRoom*(perNode>>20)<<20, minDeviceSize)
+	return max(deviceSizeFactor*(perNode>>20)<<20, minDeviceSize)
 }

@@ -23,8 +23,8 @@ const (
 	drillTail = time.Second
 	// drillGuess is the assumed recovery time for one node, until a drill has been timed.
 	drillGuess = 5 * time.Second
-	// drillEach limits the wait for full redundancy after each node.
-	drillEach = 45 * time.Second
+	// drillRecoveryTimeout limits the wait for full redundancy after each node.
+	drillRecoveryTimeout = 45 * time.Second
 )
 
 // drillState is the progress of a drill, which the probe's evaluator reads.
@@ -35,7 +35,7 @@ type drillState struct {
 	err      error
 }
 
-func (s *drillState) over() bool { return s.ended.Load() }
+func (s *drillState) hasEnded() bool { return s.ended.Load() }
 
 // window returns the seconds of the measured phase that the drill covered. Only those are
 // evaluated, because the healthy seconds would dilute the drill's effect on the latency.
@@ -48,8 +48,8 @@ func (s *drillState) window(r *drive.Report) (from, to int) {
 
 // drillLength returns the maximum length of a probe with the drill.
 func (n *knee) drillLength() time.Duration {
-	each := n.k.Down + drillEach
-	if n.k.During == rollingRestart {
+	each := n.kneeSpec.Down + drillRecoveryTimeout
+	if n.kneeSpec.During == rollingRestart {
 		each *= time.Duration(n.Spec.Nodes)
 	}
 	return drillLead + each + drillTail
@@ -61,14 +61,14 @@ func (n *knee) drill(s *drillState) experiment.FaultFunc {
 	return func(ctx context.Context, t *experiment.Trial, start time.Duration) {
 		defer s.ended.Store(true)
 		clock := t.Driver.Clock()
-		r := rand.New(rand.NewPCG(n.Spec.Seed+uint64(n.n), 0xfa17))
+		r := rand.New(rand.NewPCG(n.Spec.Seed+uint64(n.probeNumber), 0xfa17))
 		if !experiment.Sleep(ctx, start+drillLead-clock.Now()) {
 			return
 		}
 		s.from = clock.Now() - start
 		s.restored = true
 		for _, node := range n.victims() {
-			ok, err := n.fail(ctx, t, node, r)
+			ok, err := n.failAndRestore(ctx, t, node, r)
 			if err != nil && ctx.Err() == nil {
 				s.err = err
 			}
@@ -83,16 +83,16 @@ func (n *knee) drill(s *drillState) experiment.FaultFunc {
 }
 
 func (n *knee) victims() []string {
-	if n.k.During == rollingRestart {
+	if n.kneeSpec.During == rollingRestart {
 		return n.Cluster.Names()
 	}
 	return []string{"random"}
 }
 
-// fail stops one node, brings it back, and reports whether redundancy was restored.
-func (n *knee) fail(ctx context.Context, t *experiment.Trial, node string, r *rand.Rand) (restored bool, err error) {
-	action, back := testbed.Action(n.k.During), testbed.Restart
-	if n.k.During == rollingRestart {
+// failAndRestore stops one node, brings it back, and reports whether redundancy was restored.
+func (n *knee) failAndRestore(ctx context.Context, t *experiment.Trial, node string, r *rand.Rand) (restored bool, err error) {
+	action, back := testbed.Action(n.kneeSpec.During), testbed.Restart
+	if n.kneeSpec.During == rollingRestart {
 		action = testbed.Term
 	}
 	if action == testbed.Stop {
@@ -102,11 +102,11 @@ func (n *knee) fail(ctx context.Context, t *experiment.Trial, node string, r *ra
 	if len(hit) == 0 {
 		return false, errors.Join(fmt.Errorf("the drill could not %s %s", action, node), ctx.Err())
 	}
-	if !experiment.Sleep(ctx, n.k.Down) {
+	if !experiment.Sleep(ctx, n.kneeSpec.Down) {
 		return false, ctx.Err()
 	}
 	if len(t.Inject(ctx, testbed.Fault{Action: back, Node: hit[0]}, r)) == 0 {
 		return false, errors.Join(fmt.Errorf("the drill could not %s %s", back, hit[0]), ctx.Err())
 	}
-	return n.AwaitRedundancy(ctx, drillEach), ctx.Err()
+	return n.AwaitRedundancy(ctx, drillRecoveryTimeout), ctx.Err()
 }

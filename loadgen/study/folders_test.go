@@ -58,7 +58,7 @@ func oneCell(t *testing.T, slo []result.Limit, run func(dir string) error) *matr
 			ReplicationFactor: 2, Dir: c.Dir})
 		return run(c.Dir)
 	}
-	must(t, m.cells())
+	must(t, m.createCells())
 	return m
 }
 
@@ -233,7 +233,7 @@ func TestStepsReportWriteErrorsOfTheirRunFolders(t *testing.T) {
 		return s, path
 	}
 	s, path := connect("runs/001-probe-100")
-	n := &knee{Session: s, obs: experiment.Quiet{}, k: &KneeSpec{}, dir: s.Spec.Dir}
+	n := &knee{Session: s, obs: experiment.Quiet{}, kneeSpec: &KneeSpec{}, dir: s.Spec.Dir}
 	_, _, err := n.probe(stopped, ratesearch.Step{Phase: result.PhaseProbe, Rate: 100, Length: time.Second})
 	checkWriteError(t, path, err)
 

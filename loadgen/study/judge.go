@@ -11,65 +11,71 @@ import (
 	"headroom/workloads/units"
 )
 
-// judge tests a probe against the SLO while it runs.
-type judge struct {
-	slo    []result.Limit
-	tests  []runstats.Test
-	before []drive.SLOCount // the counts at the end of the previous second
-	rate   float64
-	early  bool        // the probe ends as soon as it passes or fails
-	long   bool        // the probe ends early only if it fails
-	drill  *drillState // nil without a drill
-	behind int         // the consecutive seconds in which the throughput fell short of the rate
-	ended  string      // the reason why an overload ended the probe, if one did
+// probeEvaluator tests a probe against the SLO while it runs.
+type probeEvaluator struct {
+	slo               []result.Limit
+	tests             []runstats.Test
+	before            []drive.SLOCount // the counts at the end of the previous second
+	rate              float64
+	endsOnDecision    bool        // the probe ends as soon as it passes or fails
+	endsOnlyOnFailure bool        // the probe ends early only if it fails
+	drill             *drillState // nil without a drill
+	secondsBehind     int         // the consecutive seconds in which the throughput fell short of the rate
+	overloadReason    string      // the reason why an overload ended the probe, if one did
 }
 
-func newJudge(slo []result.Limit, phase string, drill bool, rate float64, state *drillState) *judge {
-	j := &judge{slo: slo, tests: make([]runstats.Test, len(slo)), before: make([]drive.SLOCount, len(slo)), rate: rate, drill: state}
+func newProbeEvaluator(slo []result.Limit, phase string, drill bool, rate float64, state *drillState) *probeEvaluator {
+	j := &probeEvaluator{
+		slo:    slo,
+		tests:  make([]runstats.Test, len(slo)),
+		before: make([]drive.SLOCount, len(slo)),
+		rate:   rate,
+		drill:  state,
+	}
 	for i, l := range slo {
 		j.tests[i].Allowed = 1 - l.P
 	}
 	if drill {
 		phase = result.PhaseProbe
 	}
-	j.early = !drill && (phase == result.PhaseProbe || phase == result.PhaseBisect)
-	j.long = phase == result.PhaseConfirm || phase == result.PhaseDown
+	j.endsOnDecision = !drill && (phase == result.PhaseProbe || phase == result.PhaseBisect)
+	j.endsOnlyOnFailure = phase == result.PhaseConfirm || phase == result.PhaseDown
 	if !drill {
 		j.drill = nil
 	}
 	return j
 }
 
-// second adds one second's samples and reports whether the probe should continue.
-func (j *judge) second(p *drive.Progress) bool {
+// addSecond adds one second's samples and reports whether the probe should continue.
+func (j *probeEvaluator) addSecond(p *drive.Progress) bool {
 	for i := range j.slo {
 		now := p.SLO[i]
 		j.tests[i].Add(now.Samples-j.before[i].Samples, now.Beyond-j.before[i].Beyond)
 		j.before[i] = now
 	}
 	if float64(p.OK) < overloadShare*j.rate {
-		j.behind++
+		j.secondsBehind++
 	} else {
-		j.behind = 0
+		j.secondsBehind = 0
 	}
 	if j.drill != nil {
-		return !j.drill.over()
+		return !j.drill.hasEnded()
 	}
-	if j.early && j.behind >= overloadSeconds {
-		j.ended = fmt.Sprintf("less than %.0f %% of the rate achieved for %d s", 100*overloadShare, overloadSeconds)
+	if j.endsOnDecision && j.secondsBehind >= overloadSeconds {
+		j.overloadReason = fmt.Sprintf("less than %.0f %% of the rate achieved for %d s", 100*overloadShare, overloadSeconds)
 		return false
 	}
 	switch j.decide() {
 	case result.Fails:
-		return !j.early && !j.long
+		return !j.endsOnDecision && !j.endsOnlyOnFailure
 	case result.Holds:
-		return !j.early
+		return !j.endsOnDecision
 	}
 	return true
 }
 
 // decide combines the tests. The probe passes if all of them pass, and fails if any fails.
-func (j *judge) decide() result.Outcome {
+func (j *probeEvaluator) decide() result.Outcome {
 	out := result.Holds
 	for i := range j.tests {
 		switch j.tests[i].Decide() {
@@ -84,7 +90,7 @@ func (j *judge) decide() result.Outcome {
 
 // finish evaluates the whole probe and sets its tests. lean is the outcome that the observed share
 // of slow operations suggests, even if the sequential test is undecided.
-func (j *judge) finish(r *drive.Report, p *result.Probe) (outcome, lean result.Outcome) {
+func (j *probeEvaluator) finish(r *drive.Report, p *result.Probe) (outcome, lean result.Outcome) {
 	outcome, lean = j.decide(), result.Holds
 	var words []string
 	for i, l := range j.slo {
@@ -115,10 +121,10 @@ func (j *judge) finish(r *drive.Report, p *result.Probe) (outcome, lean result.O
 			outcome, lean = result.Fails, result.Fails
 			p.Why += "; redundancy was not restored in time"
 		}
-	case j.ended != "":
+	case j.overloadReason != "":
 		outcome, lean = result.Fails, result.Fails
-		p.Why = j.ended
-	case j.long && outcome == result.Undecided:
+		p.Why = j.overloadReason
+	case j.endsOnlyOnFailure && outcome == result.Undecided:
 		outcome = lean // the probe ran for its full length, so the observed share decides
 	}
 	p.Outcome, p.Early = outcome, r.Interrupted

@@ -63,16 +63,16 @@ func (k *KneeSpec) Check(o *experiment.Spec) error {
 // knee is a search in progress.
 type knee struct {
 	*experiment.Session
-	obs    experiment.Observer
-	k      *KneeSpec
-	dir    string
-	began  time.Time
-	doc    result.Knee
-	search *ratesearch.Search
-	n      int // the number of the current probe, starting at 1
-	// over is the probe with the lowest rate that failed, and at is the probe at the answer.
-	over, at   *result.Probe
-	serverLost string // the first topology change that no drill caused
+	obs         experiment.Observer
+	kneeSpec    *KneeSpec
+	dir         string
+	began       time.Time
+	doc         result.Knee
+	search      *ratesearch.Search
+	probeNumber int // the number of the current probe, starting at 1
+	// lowestFailed is the probe with the lowest rate that failed, and atAnswer is the probe at the answer.
+	lowestFailed, atAnswer *result.Probe
+	serverLost             string // the first topology change that no drill caused
 	// loadWarnings says, by probe number, how the load or the data set differed from the workload.
 	loadWarnings map[int][]result.Verdict
 	replays      map[int]*result.Replay // by probe number
@@ -81,7 +81,14 @@ type knee struct {
 // Knee searches for the highest rate at which o's target meets o.SLO. It writes knee.json
 // and a run folder for each probe to o.Dir, also when it fails.
 func Knee(ctx context.Context, o *experiment.Spec, k *KneeSpec, obs experiment.Observer) (*result.Knee, error) {
-	n := &knee{Session: experiment.NewSession(o, obs), obs: obs, k: k, dir: o.Dir, began: time.Now(), replays: map[int]*result.Replay{}}
+	n := &knee{
+		Session:  experiment.NewSession(o, obs),
+		obs:      obs,
+		kneeSpec: k,
+		dir:      o.Dir,
+		began:    time.Now(),
+		replays:  map[int]*result.Replay{},
+	}
 	defer n.Close()
 	err := n.run(ctx)
 	if err != nil {
@@ -93,8 +100,8 @@ func Knee(ctx context.Context, o *experiment.Spec, k *KneeSpec, obs experiment.O
 // run performs the search. The document holds the results so far, however the search ends.
 func (n *knee) run(ctx context.Context) error {
 	o := n.Spec
-	n.doc = result.Knee{Study: newStudy(o, result.KneeFormat, "knee-"+o.Workload.Name), SLO: o.SLO, During: n.k.During,
-		Probes: []result.Probe{}, BudgetSec: n.k.Budget.Seconds(), ConfirmSec: n.k.Confirm.Seconds()}
+	n.doc = result.Knee{Study: newStudy(o, result.KneeFormat, "knee-"+o.Workload.Name), SLO: o.SLO, During: n.kneeSpec.During,
+		Probes: []result.Probe{}, BudgetSec: n.kneeSpec.Budget.Seconds(), ConfirmSec: n.kneeSpec.Confirm.Seconds()}
 	if err := n.save(); err != nil { // detect an unwritable folder before starting anything
 		return err
 	}
@@ -102,7 +109,7 @@ func (n *knee) run(ctx context.Context) error {
 	if err := n.Open(ctx); err != nil {
 		return err
 	}
-	start := float64(n.k.Start)
+	start := float64(n.kneeSpec.Start)
 	if start == 0 && o.Replay != nil {
 		start = max(float64(o.Replay.Rate()), minReplayStart)
 	} else if start == 0 {
@@ -118,18 +125,18 @@ func (n *knee) run(ctx context.Context) error {
 	}
 	cfg := ratesearch.Config{
 		Start:      float64(units.TwoDigits(start)),
-		Max:        float64(n.k.Max),
-		Resolution: n.k.Resolution,
-		Budget:     n.k.Budget - n.tail(),
-		Probe:      n.k.Probe,
-		Confirm:    n.k.Confirm,
+		Max:        float64(n.kneeSpec.Max),
+		Resolution: n.kneeSpec.Resolution,
+		Budget:     n.kneeSpec.Budget - n.readBackReserve(),
+		Probe:      n.kneeSpec.Probe,
+		Confirm:    n.kneeSpec.Confirm,
 		Overhead:   kneeWarmup + time.Second,
-		Hysteresis: n.k.Hysteresis && n.k.During == "",
+		Hysteresis: n.kneeSpec.Hysteresis && n.kneeSpec.During == "",
 	}
-	if n.k.During != "" {
+	if n.kneeSpec.During != "" {
 		cfg.Probe = max(cfg.Probe, n.drillLength())
 		cfg.Elastic, cfg.Confirm = true, cfg.Probe // a second drill at the answer confirms it
-		cfg.Guess = drillLead + time.Duration(len(n.victims()))*(n.k.Down+drillGuess) + drillTail
+		cfg.Guess = drillLead + time.Duration(len(n.victims()))*(n.kneeSpec.Down+drillGuess) + drillTail
 	}
 	n.search = ratesearch.New(cfg)
 	for {
@@ -142,7 +149,7 @@ func (n *knee) run(ctx context.Context) error {
 			n.doc.Interrupted = ctx.Err() != nil
 			n.doc.SpentSec = time.Since(n.began).Seconds()
 			n.conclude()
-			if n.doc.Interrupted && n.n > 0 {
+			if n.doc.Interrupted && n.probeNumber > 0 {
 				return nil
 			}
 			return err
@@ -155,7 +162,7 @@ func (n *knee) run(ctx context.Context) error {
 		}
 	}
 	// Keep the read-back within the budget, even if the target reads more slowly than it was loaded.
-	if left := max(n.tail(), n.k.Budget-time.Since(n.began)); o.ReadBack > left {
+	if left := max(n.readBackReserve(), n.kneeSpec.Budget-time.Since(n.began)); o.ReadBack > left {
 		o.ReadBack = left
 	}
 	err := n.ReadBack(ctx)
@@ -164,8 +171,8 @@ func (n *knee) run(ctx context.Context) error {
 	return err
 }
 
-// tail returns the part of the budget that is reserved for the final read-back.
-func (n *knee) tail() time.Duration {
+// readBackReserve returns the part of the budget that is reserved for the final read-back.
+func (n *knee) readBackReserve() time.Duration {
 	if !n.Audit().Enabled {
 		return 0
 	}
@@ -179,16 +186,16 @@ func (n *knee) save() error {
 
 // probe runs one step of the search, with its own run folder.
 func (n *knee) probe(ctx context.Context, step ratesearch.Step) (outcome, lean result.Outcome, err error) {
-	n.n++
+	n.probeNumber++
 	rate := units.Rate(math.Round(step.Rate))
-	rel := filepath.Join("runs", fmt.Sprintf("%03d-%s-%.0f", n.n, step.Phase, float64(rate)))
-	n.obs.Logf("%s %v, at most %v (%v of %v)", step.Phase, rate, step.Length, time.Since(n.began).Round(time.Second), n.k.Budget)
+	rel := filepath.Join("runs", fmt.Sprintf("%03d-%s-%.0f", n.probeNumber, step.Phase, float64(rate)))
+	n.obs.Logf("%s %v, at most %v (%v of %v)", step.Phase, rate, step.Length, time.Since(n.began).Round(time.Second), n.kneeSpec.Budget)
 	n.Driver.SetRate(rate)
-	n.Driver.SetSeed(n.Spec.Seed + uint64(n.n)) // give each probe different arrivals, so that the probes are independent
+	n.Driver.SetSeed(n.Spec.Seed + uint64(n.probeNumber)) // give each probe different arrivals, so that the probes are independent
 	var drill experiment.FaultFunc
 	state := &drillState{}
 	var planned []time.Duration
-	if n.k.During != "" {
+	if n.kneeSpec.During != "" {
 		drill = n.drill(state)
 		for t := time.Duration(0); t < step.Length; t += time.Second {
 			planned = append(planned, t) // the fault time is chosen during the run
@@ -199,12 +206,12 @@ func (n *knee) probe(ctx context.Context, step ratesearch.Step) (outcome, lean r
 	if err != nil {
 		return "", "", err
 	}
-	p := result.Probe{N: n.n, Phase: step.Phase, Dir: rel, AtSec: time.Since(n.began).Seconds(), RateOpsPerSec: float64(rate)}
-	j := newJudge(n.Spec.SLO, step.Phase, drill != nil, float64(rate), state)
+	p := result.Probe{N: n.probeNumber, Phase: step.Phase, Dir: rel, AtSec: time.Since(n.began).Seconds(), RateOpsPerSec: float64(rate)}
+	j := newProbeEvaluator(n.Spec.SLO, step.Phase, drill != nil, float64(rate), state)
 	if n.Spec.Replay != nil {
 		j.rate = 0 // a quiet part of the trace is not an overload; the latency decides
 	}
-	report, err := t.Measure(ctx, drill, j.second)
+	report, err := t.Measure(ctx, drill, j.addSecond)
 	if err != nil {
 		return "", "", errors.Join(err, t.Finish(nil))
 	}
@@ -218,10 +225,10 @@ func (n *knee) probe(ctx context.Context, step ratesearch.Step) (outcome, lean r
 		return "", "", ctx.Err()
 	}
 	outcome, lean = j.finish(report, &p)
-	n.fill(&p, t, report)
+	n.fillProbe(&p, t, report)
 	n.noteTopology(&t.Summary)
 	n.noteLoad(&t.Summary)
-	n.replays[n.n] = t.Summary.Replay
+	n.replays[n.probeNumber] = t.Summary.Replay
 	if outcome == result.Fails && n.generatorAtFault(report, j) {
 		p.Outcome, outcome = result.GeneratorLimited, result.GeneratorLimited
 		p.Why += "; by service time alone it would have held"
@@ -231,7 +238,7 @@ func (n *knee) probe(ctx context.Context, step ratesearch.Step) (outcome, lean r
 	}
 	n.AwaitRedundancy(ctx, experiment.DefaultSettle)
 	n.doc.Probes = append(n.doc.Probes, p)
-	n.note(&n.doc.Probes[len(n.doc.Probes)-1])
+	n.noteProbe(&n.doc.Probes[len(n.doc.Probes)-1])
 	n.obs.Logf("%s %v: %s, %s", step.Phase, rate, p.Outcome, p.Why)
 	return outcome, lean, nil
 }
@@ -239,7 +246,7 @@ func (n *knee) probe(ctx context.Context, step ratesearch.Step) (outcome, lean r
 // generatorAtFault reports whether the limits were missed only because of the generator's
 // scheduling lag. It returns false with local nodes: they compete with the generator for the CPU,
 // so the machine is the limit.
-func (n *knee) generatorAtFault(r *drive.Report, j *judge) bool {
+func (n *knee) generatorAtFault(r *drive.Report, j *probeEvaluator) bool {
 	if n.Spec.LocalNodes() > 0 || r.Queued > 0 {
 		return false
 	}
@@ -251,8 +258,8 @@ func (n *knee) generatorAtFault(r *drive.Report, j *judge) bool {
 	return true
 }
 
-// fill completes a probe from its run.
-func (n *knee) fill(p *result.Probe, t *experiment.Trial, r *drive.Report) {
+// fillProbe completes a probe from its run.
+func (n *knee) fillProbe(p *result.Probe, t *experiment.Trial, r *drive.Report) {
 	m := &t.Summary
 	p.DurationSec, p.OfferedOpsPerSec, p.AchievedOpsPerSec = m.DurationSec, m.OfferedOpsPerSec, m.AchievedOpsPerSec
 	p.Response, p.LatenessP99US, p.Use, p.Faults = r.All.Response, m.Generator.Lateness.P99, m.Use, m.Faults
@@ -263,22 +270,22 @@ func (n *knee) fill(p *result.Probe, t *experiment.Trial, r *drive.Report) {
 	}
 }
 
-// note records a probe of the hysteresis test, or remembers the lowest rate that failed, whose
+// noteProbe records a probe of the hysteresis test, or remembers the lowest rate that failed, whose
 // utilization shows the bottleneck.
-func (n *knee) note(p *result.Probe) {
+func (n *knee) noteProbe(p *result.Probe) {
 	if p.Phase == result.PhaseUp || p.Phase == result.PhaseDown {
-		n.hysteresis(p)
+		n.noteHysteresis(p)
 		return
 	}
-	if p.Outcome == result.Fails && (n.over == nil || p.RateOpsPerSec < n.over.RateOpsPerSec) {
+	if p.Outcome == result.Fails && (n.lowestFailed == nil || p.RateOpsPerSec < n.lowestFailed.RateOpsPerSec) {
 		c := *p
-		n.over = &c
+		n.lowestFailed = &c
 	}
 }
 
-// hysteresis records a probe of the hysteresis test. It compares the p99 after the overload with
+// noteHysteresis records a probe of the hysteresis test. It compares the p99 after the overload with
 // that of the nearest earlier rate that passed.
-func (n *knee) hysteresis(p *result.Probe) {
+func (n *knee) noteHysteresis(p *result.Probe) {
 	if n.doc.Hysteresis == nil {
 		n.doc.Hysteresis = &result.Hysteresis{}
 	}
@@ -307,18 +314,18 @@ func (n *knee) noteLoad(s *result.Summary) {
 	}
 	for _, v := range s.Verdicts {
 		if (v.Rule == result.RuleDelivered || v.Rule == result.RuleEvicted) && v.Level == result.Warn {
-			v.Text = fmt.Sprintf("in probe %d, %s", n.n, v.Text)
-			n.loadWarnings[n.n] = append(n.loadWarnings[n.n], v)
+			v.Text = fmt.Sprintf("in probe %d, %s", n.probeNumber, v.Text)
+			n.loadWarnings[n.probeNumber] = append(n.loadWarnings[n.probeNumber], v)
 		}
 	}
 }
 
 // noteTopology remembers the first probe in which the target lost a server without a drill.
 func (n *knee) noteTopology(s *result.Summary) {
-	if s.Outages == nil || n.k.During != "" || n.serverLost != "" {
+	if s.Outages == nil || n.kneeSpec.During != "" || n.serverLost != "" {
 		return
 	}
 	if i := slices.IndexFunc(s.Outages.List, func(o result.Outage) bool { return len(o.Topology) > 0 }); i >= 0 {
-		n.serverLost = fmt.Sprintf("in probe %d, %s", n.n, outage.Cause(s.Outages.List[i]))
+		n.serverLost = fmt.Sprintf("in probe %d, %s", n.probeNumber, outage.Cause(s.Outages.List[i]))
 	}
 }

@@ -14,12 +14,12 @@ import (
 
 // feed gives a judge seconds with n operations, beyond of them slow and ok
 // answered, until it ends the probe.
-func feed(j *judge, n, beyond, ok int64) (seconds int) {
+func feed(j *probeEvaluator, n, beyond, ok int64) (seconds int) {
 	var sum drive.SLOCount
 	for seconds = 1; seconds <= 20; seconds++ {
 		sum.Samples += n
 		sum.Beyond += beyond
-		if !j.second(&drive.Progress{OK: ok, SLO: []drive.SLOCount{sum}}) {
+		if !j.addSecond(&drive.Progress{OK: ok, SLO: []drive.SLOCount{sum}}) {
 			return seconds
 		}
 	}
@@ -30,10 +30,10 @@ func TestAProbeEndsWhenItIsDecided(t *testing.T) {
 	slo := []result.Limit{{Percentile: "p99", P: 0.99, LatencyUS: 2000}}
 	f := func(phase string, n, beyond, ok int64, most int, want result.Outcome) {
 		t.Helper()
-		j := newJudge(slo, phase, false, float64(n), &drillState{})
+		j := newProbeEvaluator(slo, phase, false, float64(n), &drillState{})
 		got := feed(j, n, beyond, ok)
 		outcome := j.decide()
-		if j.ended != "" {
+		if j.overloadReason != "" {
 			outcome = result.Fails
 		}
 		if most == 0 && got != 0 || most > 0 && (got == 0 || got > most) || outcome != want {
@@ -63,7 +63,7 @@ func TestADrillIsJudgedByItsOwnSeconds(t *testing.T) {
 
 func TestASearchWithoutAnAnswerKeepsNothingOfAnEarlierOne(t *testing.T) {
 	v := 9.0
-	n := &knee{k: &KneeSpec{}, Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
+	n := &knee{kneeSpec: &KneeSpec{}, Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
 		search: ratesearch.New(ratesearch.Config{})}
 	n.doc.Response.P99, n.doc.CouldOverOffered, n.doc.AchievedOverOffered = &v, &v, &v
 	n.doc.Probes = []result.Probe{{RateOpsPerSec: 2250, Outcome: result.Holds}, {RateOpsPerSec: 2250, Outcome: result.Fails}}
@@ -79,14 +79,14 @@ func TestASearchWithoutAnAnswerKeepsNothingOfAnEarlierOne(t *testing.T) {
 }
 
 func TestAKneeRepeatsTheLoadWarningsOfItsResult(t *testing.T) {
-	n := &knee{k: &KneeSpec{}, Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
+	n := &knee{kneeSpec: &KneeSpec{}, Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
 		search: ratesearch.New(ratesearch.Config{})}
 	for _, text := range []string{"skew differs", "hit ratio differs"} {
-		n.n++
+		n.probeNumber++
 		n.noteLoad(&result.Summary{Verdicts: []result.Verdict{{Rule: "DELIVERED", Level: result.Warn, Text: text}}})
 	}
-	n.at = &result.Probe{N: 2}
-	n.judge()
+	n.atAnswer = &result.Probe{N: 2}
+	n.addVerdicts()
 	var got []string
 	for _, v := range n.doc.Verdicts {
 		if v.Rule == "DELIVERED" {
@@ -100,7 +100,7 @@ func TestAKneeRepeatsTheLoadWarningsOfItsResult(t *testing.T) {
 
 // searched returns the document of a search whose probes have the outcomes that try returns.
 func searched(budget time.Duration, try func(ratesearch.Step) result.Outcome) *result.Knee {
-	n := &knee{k: &KneeSpec{Confirm: time.Minute},
+	n := &knee{kneeSpec: &KneeSpec{Confirm: time.Minute},
 		Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
 		search: ratesearch.New(ratesearch.Config{Start: 1000, Resolution: 0.05, Budget: budget, Probe: 10 * time.Second,
 			Confirm: time.Minute})}

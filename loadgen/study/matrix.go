@@ -33,8 +33,8 @@ const (
 // matrixData is the size of the data on each node in a matrix with devices.
 const matrixData = 128 << 20
 
-// cellsMax limits the size of a matrix. At one minute per cell, that many take a week.
-const cellsMax = 10_000
+// maxCells limits the size of a matrix. At one minute per cell, that many take a week.
+const maxCells = 10_000
 
 // MatrixSpec configures one run or knee search for each combination of its axes.
 type MatrixSpec struct {
@@ -70,7 +70,7 @@ type matrix struct {
 // each. If ctx ends, the document has Interrupted set and the error is nil.
 func Matrix(ctx context.Context, spec *MatrixSpec, obs experiment.Observer) (*result.Matrix, error) {
 	m := newMatrix(spec)
-	if err := errors.Join(m.cells(), m.check()); err != nil {
+	if err := errors.Join(m.createCells(), m.check()); err != nil {
 		return nil, exit.Usage(err)
 	}
 	return &m.doc, m.run(ctx, obs)
@@ -91,16 +91,16 @@ func newMatrix(spec *MatrixSpec) *matrix {
 	return m
 }
 
-// cells creates a cell for each combination of the axes' values.
-func (m *matrix) cells() error {
+// createCells creates a cell for each combination of the axes' values.
+func (m *matrix) createCells() error {
 	total := 1
 	for _, a := range m.doc.Axes {
 		if len(a.Values) == 0 {
 			return fmt.Errorf("matrix: no value for %s", a.Name)
 		}
 		total *= len(a.Values)
-		if total > cellsMax {
-			return fmt.Errorf("matrix: more than %d cells", cellsMax)
+		if total > maxCells {
+			return fmt.Errorf("matrix: more than %d cells", maxCells)
 		}
 	}
 	for i := range total {
@@ -120,14 +120,15 @@ func (m *matrix) cells() error {
 			c.State, c.Error = result.CellSkipped, fmt.Sprintf("%d copies need %d nodes", rf, rf)
 		}
 		name := strings.TrimSuffix(filepath.Base(values[AxisWorkload]), ".yaml")
-		c.Dir = fmt.Sprintf("cells/%04d-%s-%s-n%d-rf%d-%s", c.N, name, safe(values[AxisDevice]), nodes, rf, safe(values[AxisSize]))
+		c.Dir = fmt.Sprintf("cells/%04d-%s-%s-n%d-rf%d-%s",
+			c.N, name, safeFileName(values[AxisDevice]), nodes, rf, safeFileName(values[AxisSize]))
 		m.doc.Cells = append(m.doc.Cells, c)
 	}
 	return nil
 }
 
-// safe replaces the characters of s that are unsafe in a file name.
-func safe(s string) string {
+// safeFileName replaces the characters of s that are unsafe in a file name.
+func safeFileName(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '-' {
 			return r
@@ -138,7 +139,7 @@ func safe(s string) string {
 
 func (m *matrix) cellSpec(c *result.Cell) CellSpec {
 	v := c.Values
-	nodes, _ := units.ParseCount(v[AxisNodes]) // cells has checked both numbers
+	nodes, _ := units.ParseCount(v[AxisNodes]) // createCells has checked both numbers
 	rf, _ := units.ParseCount(v[AxisRF])
 	return CellSpec{Workload: v[AxisWorkload], Device: v[AxisDevice], ValueSize: v[AxisSize], Nodes: int(nodes), ReplicationFactor: int(rf),
 		Dir: filepath.Join(m.Dir, c.Dir)}
@@ -216,7 +217,7 @@ func (m *matrix) run(ctx context.Context, obs experiment.Observer) error {
 	before, began := m.doc.SpentSec, time.Now()
 	save := func() error {
 		m.doc.SpentSec = before + time.Since(began).Seconds()
-		return errors.Join(result.WriteStudy(m.Dir, result.MatrixFile, &m.doc), m.table())
+		return errors.Join(result.WriteStudy(m.Dir, result.MatrixFile, &m.doc), m.writeCSV())
 	}
 	if err := save(); err != nil {
 		return err
@@ -237,14 +238,14 @@ func (m *matrix) run(ctx context.Context, obs experiment.Observer) error {
 		if err != nil {
 			c.State, c.Error = result.CellFailed, firstLine(err)
 		}
-		if err := m.fill(c); err != nil && c.State == result.CellDone {
+		if err := m.readCellResults(c); err != nil && c.State == result.CellDone {
 			c.State, c.Error = result.CellFailed, firstLine(err)
 		}
 		if err := save(); err != nil {
 			return err
 		}
 	}
-	m.verdicts()
+	m.setVerdicts()
 	return save()
 }
 
@@ -253,8 +254,8 @@ func firstLine(err error) string {
 	return line
 }
 
-// fill reads a cell's results from its folder.
-func (m *matrix) fill(c *result.Cell) error {
+// readCellResults reads a cell's results from its folder.
+func (m *matrix) readCellResults(c *result.Cell) error {
 	dir := filepath.Join(m.Dir, c.Dir)
 	if len(m.SLO) > 0 {
 		var k result.Knee
@@ -263,7 +264,7 @@ func (m *matrix) fill(c *result.Cell) error {
 		}
 		c.Loop, c.KneeOpsPerSec, c.P50US, c.P99US = "open", k.AnswerOpsPerSec, k.Response.P50, k.Response.P99
 		c.Limiting, c.LimitingText = k.Limiting.Resource, k.Limiting.Text
-		c.Lost, c.Verdict = k.Audit.Lost, gravest(k.Verdicts)
+		c.Lost, c.Verdict = k.Audit.Lost, worstVerdict(k.Verdicts)
 		c.LossUnchecked = !k.Audit.LossChecked()
 		return fillCurve(c, dir, &k)
 	}
@@ -277,13 +278,13 @@ func (m *matrix) fill(c *result.Cell) error {
 	c.P99US = s.All.Response.P99
 	c.Failed = s.All.Failed + s.All.InDoubt
 	c.Lost = s.Audit.Lost
-	c.Verdict = gravest(s.Verdicts)
+	c.Verdict = worstVerdict(s.Verdicts)
 	c.LossUnchecked = !s.Audit.LossChecked()
 	limit := experiment.RunBottleneck(s)
 	c.Limiting, c.LimitingText, c.Device = limit.Resource, limit.Text, s.Device
 	c.DeviceReadsPerGet = s.DeviceReadsPerGet
 	c.Curve = []result.CurvePoint{result.Timescale{Dilation: c.Dilated()}.Point(s)}
-	nodesOf(c, r)
+	setNodeUsage(c, r)
 	return nil
 }
 
@@ -304,16 +305,16 @@ func fillCurve(c *result.Cell, dir string, k *result.Knee) error {
 		if p.Holds && k.AnswerOpsPerSec != nil {
 			c.OfferedOpsPerSec, c.AchievedOpsPerSec = probe.OfferedOpsPerSec, probe.AchievedOpsPerSec
 			c.DeviceReadsPerGet = p.DeviceReadsPerGet
-			nodesOf(c, r)
+			setNodeUsage(c, r)
 		}
 	}
 	slices.SortStableFunc(c.Curve, func(a, b result.CurvePoint) int { return cmp.Compare(a.OpsPerSec, b.OpsPerSec) })
 	return nil
 }
 
-// nodesOf sets the cell's node usage: the sum of each node's mean CPU use in the measured phase,
+// setNodeUsage sets the cell's node usage: the sum of each node's mean CPU use in the measured phase,
 // and the sum of each node's peak memory.
-func nodesOf(c *result.Cell, r *result.Run) {
+func setNodeUsage(c *result.Cell, r *result.Run) {
 	cpu, rss, seen := 0.0, int64(0), false
 	for _, samples := range r.Nodes {
 		sum, n, most := 0.0, 0.0, int64(0)
@@ -336,8 +337,8 @@ func nodesOf(c *result.Cell, r *result.Run) {
 	}
 }
 
-// gravest returns the level and the rule of the first failure, or else of the first warning.
-func gravest(list []result.Verdict) string {
+// worstVerdict returns the level and the rule of the first failure, or else of the first warning.
+func worstVerdict(list []result.Verdict) string {
 	for _, level := range []result.Level{result.Fail, result.Warn} {
 		for _, v := range list {
 			if v.Level == level {
@@ -348,8 +349,8 @@ func gravest(list []result.Verdict) string {
 	return ""
 }
 
-// verdicts sets the matrix's verdicts, including the number of cells in each state.
-func (m *matrix) verdicts() {
+// setVerdicts sets the matrix's verdicts, including the number of cells in each state.
+func (m *matrix) setVerdicts() {
 	count := map[result.CellState]int{}
 	for _, c := range m.doc.Cells {
 		count[c.State]++
@@ -385,8 +386,8 @@ var matrixHeader = []string{
 	"real_ops_per_s", "real_p50_us", "real_p99_us", "device_reads_per_get",
 }
 
-// table writes matrix.csv.
-func (m *matrix) table() error {
+// writeCSV writes matrix.csv.
+func (m *matrix) writeCSV() error {
 	f, err := os.Create(filepath.Join(m.Dir, result.MatrixTable))
 	if err != nil {
 		return err
@@ -398,10 +399,10 @@ func (m *matrix) table() error {
 		err = errors.Join(err, w.Write([]string{
 			strconv.Itoa(c.N), v[AxisWorkload], v[AxisDevice], v[AxisNodes], v[AxisRF], v[AxisSize], string(c.State), c.Loop,
 			fmt.Sprintf("%.1f", c.OfferedOpsPerSec), fmt.Sprintf("%.1f", c.AchievedOpsPerSec),
-			figure(c.KneeOpsPerSec), figure(c.P50US), figure(c.P99US),
-			strconv.FormatInt(c.Failed, 10), lostCell(&c), figure(c.NodeCPUPct), strconv.FormatInt(c.NodeRSSBytes, 10),
+			oneDecimal(c.KneeOpsPerSec), oneDecimal(c.P50US), oneDecimal(c.P99US),
+			strconv.FormatInt(c.Failed, 10), lostCell(&c), oneDecimal(c.NodeCPUPct), strconv.FormatInt(c.NodeRSSBytes, 10),
 			c.Limiting, c.Verdict, c.Dir, c.Error, classOf(&c), strconv.FormatFloat(c.Dilated(), 'f', -1, 64),
-			figure(&real.OpsPerSec), figure(real.P50US), figure(real.P99US), ratio(c.DeviceReadsPerGet),
+			oneDecimal(&real.OpsPerSec), oneDecimal(real.P50US), oneDecimal(real.P99US), twoDecimals(c.DeviceReadsPerGet),
 		}))
 	}
 	return errors.Join(err, w.Flush(), f.Close())
@@ -422,14 +423,14 @@ func classOf(c *result.Cell) string {
 	return c.Device.Class
 }
 
-func figure(v *float64) string {
+func oneDecimal(v *float64) string {
 	if v == nil {
 		return ""
 	}
 	return strconv.FormatFloat(*v, 'f', 1, 64)
 }
 
-func ratio(v *float64) string {
+func twoDecimals(v *float64) string {
 	if v == nil {
 		return ""
 	}

@@ -18,7 +18,7 @@ func matrixOf(t *testing.T, dir string, cell func(out string) error, flags ...st
 	m := newMatrix(&MatrixSpec{Command: append([]string{"headroom-loadgen", "matrix"}, flags...), Dir: dir, Workloads: []string{"ycsb-a", "ycsb-b"},
 		Devices: []string{"dram"}, Nodes: []string{"1", "2"}, ReplicationFactors: []string{"1", "2"}, ValueSizes: []string{"100B"}})
 	m.runCell = func(_ context.Context, c CellSpec, _ experiment.Observer) error { return cell(c.Dir) }
-	if err := m.cells(); err != nil {
+	if err := m.createCells(); err != nil {
 		t.Fatal(err)
 	}
 	return m

@@ -19,11 +19,11 @@ import (
 const (
 	// recoverStable is the number of consecutive seconds within the threshold that count as a recovery.
 	recoverStable = 3
-	// Without an SLO, the recovery threshold is recoverTimes the median p99 before the overload. It is
-	// at least recoverFloor above that baseline, to exceed the timer's error, and at least the
+	// Without an SLO, the recovery threshold is recoverFactor the median p99 before the overload. It is
+	// at least recoverFloorUS above that baseline, to exceed the timer's error, and at least the
 	// highest p99 of any second before the overload.
-	recoverTimes = 2.0
-	recoverFloor = 1000.0 // microseconds
+	recoverFactor  = 2.0
+	recoverFloorUS = 1000.0 // microseconds
 )
 
 // OverloadSpec configures a run at three rates: below the limit, above it, and below again.
@@ -72,13 +72,13 @@ func Overload(ctx context.Context, o *experiment.Spec, v *OverloadSpec, obs expe
 	if err != nil {
 		return nil, err
 	}
-	report, runErr := overload(ctx, t, v, &doc, obs)
+	report, runErr := runOverload(ctx, t, v, &doc, obs)
 	if err := t.Finish(report); err != nil {
 		runErr = errors.Join(runErr, err)
 	}
 	if report != nil {
 		doc.SLO = limits
-		recovery(report, v, &doc)
+		evaluateRecovery(report, v, &doc)
 		doc.Verdicts = append(doc.Verdicts, runFindings(t.Summary.Verdicts)...)
 		doc.Interrupted = report.Interrupted
 	}
@@ -89,8 +89,8 @@ func Overload(ctx context.Context, o *experiment.Spec, v *OverloadSpec, obs expe
 	return &doc, errors.Join(runErr, result.WriteStudy(o.Dir, result.OverloadFile, &doc))
 }
 
-// overload runs the load below, above and again below the limit.
-func overload(
+// runOverload runs the load below, above and again below the limit.
+func runOverload(
 	ctx context.Context, t *experiment.Trial, v *OverloadSpec, doc *result.Overload, obs experiment.Observer,
 ) (*drive.Report, error) {
 	if err := t.Open(ctx); err != nil {
@@ -140,9 +140,9 @@ func runFindings(run []result.Verdict) []result.Verdict {
 	})
 }
 
-// recovery derives the baseline, the severity of the overload and the recovery time from the
+// evaluateRecovery derives the baseline, the severity of the overload and the recovery time from the
 // per-second p99 of the run.
-func recovery(r *drive.Report, v *OverloadSpec, doc *result.Overload) {
+func evaluateRecovery(r *drive.Report, v *OverloadSpec, doc *result.Overload) {
 	before, long := int(v.Before/time.Second), int(v.OverFor/time.Second)
 	var p99 []float64
 	for _, s := range r.Seconds {
@@ -151,7 +151,7 @@ func recovery(r *drive.Report, v *OverloadSpec, doc *result.Overload) {
 	baseline := median(p99[:min(before, len(p99))])
 	doc.BaselineP99US, doc.InFlightPeak = finite(baseline), r.InFlightPeak
 	doc.OverP99US = finite(median(p99[min(before, len(p99)):min(before+long, len(p99))]))
-	doc.ThresholdUS = max(recoverTimes*baseline, baseline+recoverFloor)
+	doc.ThresholdUS = max(recoverFactor*baseline, baseline+recoverFloorUS)
 	for _, v := range p99[:min(before, len(p99))] {
 		if finite(v) != nil {
 			doc.ThresholdUS = max(doc.ThresholdUS, v)

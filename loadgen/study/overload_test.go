@@ -34,7 +34,7 @@ func TestRecoveryIsWhenItStaysGood(t *testing.T) {
 	f := func(name string, r *drive.Report, rule result.Rule, want float64) {
 		t.Helper()
 		doc := result.Overload{RateOpsPerSec: 1000, OverShare: 1.2, UnderShare: 0.8, AfterSec: 20}
-		recovery(r, v, &doc)
+		evaluateRecovery(r, v, &doc)
 		got := -1.0
 		if doc.RecoverSec != nil {
 			got = *doc.RecoverSec
@@ -70,12 +70,12 @@ func TestAnOverloadReportsLostWritesButNotMissedRates(t *testing.T) {
 
 func TestAnInterruptedStudyDoesNotPassItsSLO(t *testing.T) {
 	doc := &result.Overload{SLO: []result.Limit{{LatencyUS: 5000}}}
-	recovery(overloaded(1e6, 1, 0), &OverloadSpec{Before: 10 * time.Second, OverFor: 10 * time.Second}, doc)
+	evaluateRecovery(overloaded(1e6, 1, 0), &OverloadSpec{Before: 10 * time.Second, OverFor: 10 * time.Second}, doc)
 	if doc.Verdicts[0].Rule != "SLO" || doc.Verdicts[0].Level != result.Fail {
 		t.Errorf("overload: %+v", doc.Verdicts)
 	}
 	for _, confirmed := range []bool{false, true} {
-		n := &knee{k: &KneeSpec{}, search: ratesearch.New(ratesearch.Config{})}
+		n := &knee{kneeSpec: &KneeSpec{}, search: ratesearch.New(ratesearch.Config{})}
 		n.doc.Interrupted, n.doc.Confirmed, n.doc.Probes, n.doc.AnswerOpsPerSec = true, confirmed, []result.Probe{{}}, new(100.0)
 		if list := n.answerVerdicts(); (experiment.Failure(list) == nil) != confirmed {
 			t.Errorf("knee, confirmed %t: %+v", confirmed, list)

@@ -28,10 +28,10 @@ func levels(list []result.Verdict) string {
 var p75 = result.Limit{Percentile: "p75", P: 0.75, LatencyUS: 2000}
 
 func TestAProbeEndsAfterThreeSecondsBelowFourFifthsOfItsRate(t *testing.T) {
-	j := newJudge([]result.Limit{p75}, result.PhaseProbe, false, 1000, nil)
+	j := newProbeEvaluator([]result.Limit{p75}, result.PhaseProbe, false, 1000, nil)
 	var running []bool
 	for _, ok := range []int64{799, 799, 800, 799, 799, 799} {
-		running = append(running, j.second(&drive.Progress{OK: ok, SLO: make([]drive.SLOCount, 1)}))
+		running = append(running, j.addSecond(&drive.Progress{OK: ok, SLO: make([]drive.SLOCount, 1)}))
 	}
 	expect.Deep(t, "running", running, []bool{true, true, true, true, true, false})
 	var p result.Probe
@@ -44,7 +44,7 @@ func TestAnUndecidedProbeLeansByItsShareOfSlowOperations(t *testing.T) {
 	f := func(phase string, samples, beyond int64, outcome, lean result.Outcome) (p result.Probe) {
 		t.Helper()
 		r := &drive.Report{SLO: []drive.SLOCount{{Samples: samples, Beyond: beyond}}}
-		gotOutcome, gotLean := newJudge([]result.Limit{p75}, phase, false, 1, nil).finish(r, &p)
+		gotOutcome, gotLean := newProbeEvaluator([]result.Limit{p75}, phase, false, 1, nil).finish(r, &p)
 		expect.Deep(t, fmt.Sprint(phase, beyond), []any{gotOutcome, gotLean}, []any{outcome, lean})
 		expect.Deep(t, "tests", p.Tests, []result.LimitTest{{Limit: p75, Samples: samples, Beyond: beyond, Outcome: result.Undecided}})
 		return p
@@ -66,11 +66,11 @@ func TestADrillPassesByItsOwnSecondsAndRestoredRedundancy(t *testing.T) {
 			blocks.AddCounts(sec, func(yield func(ns, n int64) bool) { _ = yield(2e6, 100-slow) && yield(2e6+1, slow) }, 0)
 		}
 		state := &drillState{from: 2 * time.Second, to: 4 * time.Second, restored: restored}
-		j := newJudge([]result.Limit{p75}, result.PhaseConfirm, true, 1000, state)
+		j := newProbeEvaluator([]result.Limit{p75}, result.PhaseConfirm, true, 1000, state)
 		second := &drive.Progress{SLO: make([]drive.SLOCount, 1)}
-		expect.Deep(t, "the probe runs during the drill", j.second(second), true)
+		expect.Deep(t, "the probe runs during the drill", j.addSecond(second), true)
 		state.ended.Store(true)
-		expect.Deep(t, "the probe runs after the drill", j.second(second), false)
+		expect.Deep(t, "the probe runs after the drill", j.addSecond(second), false)
 		var p result.Probe
 		j.finish(&drive.Report{SLO: second.SLO, Blocks: map[string]*runstats.Blocks{drive.AllOps: blocks}}, &p)
 		test := p.Tests[0]
@@ -84,13 +84,13 @@ func TestADrillPassesByItsOwnSecondsAndRestoredRedundancy(t *testing.T) {
 	n := newKnee(KneeSpec{During: "kill", Down: 5 * time.Second})
 	n.Spec.Nodes = 3
 	expect.Deep(t, "longest kill", n.drillLength(), (2+50+1)*time.Second)
-	n.k.During = "rolling-restart"
+	n.kneeSpec.During = "rolling-restart"
 	expect.Deep(t, "longest rolling restart", n.drillLength(), (2+3*50+1)*time.Second)
 }
 
 // newKnee returns a search that starts at 1,000 operations a second and never bisects.
 func newKnee(k KneeSpec) *knee {
-	n := &knee{k: &k, obs: experiment.Quiet{},
+	n := &knee{kneeSpec: &k, obs: experiment.Quiet{},
 		Session: experiment.NewSession(experiment.NewSpec(&workloads.Workload{}), experiment.Quiet{}),
 		search: ratesearch.New(ratesearch.Config{Start: 1000, Max: float64(k.Max), Resolution: 9, Budget: time.Hour, Confirm: k.Confirm,
 			Hysteresis: k.Hysteresis})}
@@ -108,7 +108,7 @@ func (n *knee) concludeAfter(outcomes ...result.Outcome) *result.Knee {
 			Response: result.Percentiles{P99: new(100 * float64(i+1))},
 			Use:      []result.Use{{Resource: "device", Utilisation: float64(91+i) / 100, Text: "busy"}}}
 		n.doc.Probes = append(n.doc.Probes, p)
-		n.note(&p)
+		n.noteProbe(&p)
 		n.search.Done(outcome, result.Holds)
 	}
 	n.conclude()
@@ -188,7 +188,7 @@ func TestAProbeHasTheResultsOfItsRun(t *testing.T) {
 		Faults: []result.Fault{{GapMS: new(20.0)}, {GapMS: new(50.0)}, {}, {GapMS: new(30.0)}}}
 	s.Generator.Lateness.P99 = new(40.0)
 	var p result.Probe
-	newKnee(KneeSpec{}).fill(&p, &experiment.Trial{Summary: s},
+	newKnee(KneeSpec{}).fillProbe(&p, &experiment.Trial{Summary: s},
 		&drive.Report{All: result.Operation{Response: result.Percentiles{Samples: 5}}})
 	expect.Deep(t, "probe", p, result.Probe{DurationSec: 7, OfferedOpsPerSec: 900, AchievedOpsPerSec: 800, Use: s.Use, Faults: s.Faults,
 		Gap: new(50.0), LatenessP99US: new(40.0), Response: result.Percentiles{Samples: 5}})
@@ -200,7 +200,7 @@ func recoveryOf(slo []result.Limit, achieved float64, p99 ...float64) *result.Ov
 	for _, us := range p99 {
 		r.Seconds = append(r.Seconds, runstats.Second{Rate: achieved, P99US: us})
 	}
-	recovery(r, &OverloadSpec{Before: 3 * time.Second, OverFor: 4 * time.Second}, doc)
+	evaluateRecovery(r, &OverloadSpec{Before: 3 * time.Second, OverFor: 4 * time.Second}, doc)
 	return doc
 }
 

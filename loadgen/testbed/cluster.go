@@ -95,8 +95,8 @@ type Cluster struct {
 	nodes []*node
 	// sentinel manages the failover of a single primary. No fault applies to it.
 	sentinel *node
-	plan     *plan  // the simulated network; nil with one site
-	free     func() // releases the nodes' ports; nil before they are reserved
+	siteNet  *siteNetwork // the simulated network; nil with one site
+	free     func()       // releases the nodes' ports; nil before they are reserved
 }
 
 // node is one node of the cluster. It persists across restarts of its processes.
@@ -109,13 +109,13 @@ type node struct {
 	devices    []string // the paths of its device files
 	log        string   // the path of its log file
 	cpus       []int    // its affinity; empty means that of this process
-	on         *hosted  // nil on this machine
+	host       *hosted  // nil on this machine
 
-	mu      sync.Mutex    // guards all below
-	procs   []*running    // the processes of its latest start
-	exited  chan struct{} // closed when all of them have exited
-	stopped bool          // it is paused by SIGSTOP
-	told    bool          // it was sent SIGKILL or SIGTERM
+	mu          sync.Mutex     // guards all below
+	procs       []*nodeProcess // the processes of its latest start
+	exited      chan struct{}  // closed when all of them have exited
+	stopped     bool           // it is paused by SIGSTOP
+	terminating bool           // it was sent SIGKILL or SIGTERM
 	// exitedCPU is the CPU time of its local processes that have exited.
 	exitedCPU time.Duration
 }
@@ -195,10 +195,10 @@ func prepare(ctx context.Context, cfg Config) (*Cluster, error) {
 		defer os.RemoveAll(c.cfg.Dir) // the keys must not outlive a controller that is killed later
 	}
 	if cfg.Sites != nil {
-		c.plan, err = newPlan(cfg.Sites)
+		c.siteNet, err = newSiteNetwork(cfg.Sites)
 	}
 	if err == nil {
-		err = c.store.lay(ctx, c)
+		err = c.store.createNodes(ctx, c)
 	}
 	if err != nil {
 		c.Close()
@@ -227,7 +227,7 @@ func (c *Cluster) start(ctx context.Context) (err error) {
 	return c.store.form(ctx, c)
 }
 
-func (c *Cluster) tails() string {
+func (c *Cluster) logTails() string {
 	var b strings.Builder
 	for _, n := range c.nodes {
 		b.WriteString(n.tail())
@@ -293,13 +293,13 @@ func (c *Cluster) Close() error {
 	}
 	var wg sync.WaitGroup
 	for _, n := range c.nodes {
-		wg.Go(n.end)
+		wg.Go(n.killAndWait)
 	}
 	if c.sentinel != nil {
-		wg.Go(c.sentinel.end)
+		wg.Go(c.sentinel.killAndWait)
 	}
 	wg.Wait()
-	_ = c.plan.close() // it cannot fail
+	_ = c.siteNet.close() // it cannot fail
 	if c.free != nil {
 		c.free()
 	}

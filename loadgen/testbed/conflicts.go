@@ -8,8 +8,8 @@ import (
 	"headroom/loadgen/result"
 )
 
-// conflict is the key of one node's counter of discarded versions.
-type conflict struct{ node, namespace, cause string }
+// conflictKey is the key of one node's counter of discarded versions.
+type conflictKey struct{ node, namespace, cause string }
 
 // process identifies a node's process. A different PID or a lower uptime means a restart.
 type process struct {
@@ -21,27 +21,27 @@ type process struct {
 // A restart resets a node's counters, so the last counts of each earlier process are kept. A counter
 // can also decrease: if two nodes counted the same version, one of them retracts it.
 type conflicts struct {
-	last map[conflict]int64 // the counts of each node's current process
-	gone map[conflict]int64 // the summed counts of its earlier processes
-	of   map[string]process // the process that sent each node's last status
+	last      map[conflictKey]int64 // the counts of each node's current process
+	earlier   map[conflictKey]int64 // the summed counts of its earlier processes
+	processes map[string]process    // the process that sent each node's last status
 }
 
-// saw records a node's status. It describes the newly discarded versions, or returns "" if there are none.
-func (c *conflicts) saw(node string, s *Status) string {
+// record records a node's status. It describes the newly discarded versions, or returns "" if there are none.
+func (c *conflicts) record(node string, s *Status) string {
 	if c.last == nil {
-		c.last, c.gone, c.of = map[conflict]int64{}, map[conflict]int64{}, map[string]process{}
+		c.last, c.earlier, c.processes = map[conflictKey]int64{}, map[conflictKey]int64{}, map[string]process{}
 	}
 	is := process{s.Process.PID, s.Process.UptimeS}
-	was, seen := c.of[node]
+	was, seen := c.processes[node]
 	another := seen && (was.pid != is.pid || is.uptimeS < was.uptimeS)
-	c.of[node] = is
+	c.processes[node] = is
 	var news []string
 	for _, ns := range s.Namespaces {
 		for _, cause := range slices.Sorted(maps.Keys(ns.Conflicts)) {
-			k, n := conflict{node, ns.Name, cause}, ns.Conflicts[cause]
+			k, n := conflictKey{node, ns.Name, cause}, ns.Conflicts[cause]
 			before := c.last[k]
 			if another {
-				c.gone[k] += before
+				c.earlier[k] += before
 				before = 0
 			}
 			if n > before {
@@ -56,7 +56,7 @@ func (c *conflicts) saw(node string, s *Status) string {
 // sum returns the totals of all nodes, sorted by namespace and cause.
 func (c *conflicts) sum() []result.Conflict {
 	sums := map[result.Conflict]int64{}
-	for _, m := range []map[conflict]int64{c.last, c.gone} {
+	for _, m := range []map[conflictKey]int64{c.last, c.earlier} {
 		for k, n := range m {
 			sums[result.Conflict{Namespace: k.namespace, Cause: k.cause}] += n
 		}

@@ -20,7 +20,7 @@ func TestConflictsOfAllNodesAndTheirEarlierProcessesAddUp(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.Process.PID = pid
-		return c.saw(node, &s)
+		return c.record(node, &s)
 	}
 	if news := see("node1", 7, 0, 0); news != "" {
 		t.Errorf("nothing discarded: %q", news)

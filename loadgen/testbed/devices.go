@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// corruptPlaces is the number of bytes that CorruptDevice changes. A node must detect and repair
+	// corruptBytes is the number of bytes that CorruptDevice changes. A node must detect and repair
 	// that many.
-	corruptPlaces = 20
+	corruptBytes = 20
 	// Corruption goes into pages of devicePage bytes after the first deviceHeader bytes. Those hold
 	// the superblocks, which a node checks only when it starts.
 	devicePage   = 4096
@@ -34,7 +34,7 @@ func (n *node) failDevice() error {
 	return os.Truncate(n.devices[0], 0)
 }
 
-// corruptDevice flips a bit in corruptPlaces random non-zero bytes of the node's first device file.
+// corruptDevice flips a bit in corruptBytes random non-zero bytes of the node's first device file.
 func (n *node) corruptDevice(r *rand.Rand) error {
 	if len(n.devices) == 0 {
 		return errNoDevice
@@ -54,7 +54,7 @@ func (n *node) corruptDevice(r *rand.Rand) error {
 	}
 	page := make([]byte, devicePage)
 	done := 0
-	for try := 0; try < corruptPlaces*corruptTries && done < corruptPlaces; try++ {
+	for try := 0; try < corruptBytes*corruptTries && done < corruptBytes; try++ {
 		at := deviceHeader + r.Int64N(pages)*devicePage
 		if _, err := f.ReadAt(page, at); err != nil {
 			return err
@@ -74,15 +74,15 @@ func (n *node) corruptDevice(r *rand.Rand) error {
 	return f.Sync()
 }
 
-// deviceLook holds the busy times of a node's devices at its last poll.
-type deviceLook struct {
+// deviceBusyTimes holds the busy times of a node's devices at its last poll.
+type deviceBusyTimes struct {
 	busy map[string]float64 // microseconds of use so far, by device and resource
 	at   time.Time
 }
 
 // sample adds the state of the node's devices and namespaces to out, including the utilization of
 // the busiest device resource since the last poll.
-func (l *deviceLook) sample(s *Status, asked time.Time, out *result.NodeSample) {
+func (l *deviceBusyTimes) sample(s *Status, asked time.Time, out *result.NodeSample) {
 	out.DevicePct = -1
 	busy := map[string]float64{}
 	since := asked.Sub(l.at)

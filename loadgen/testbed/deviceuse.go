@@ -7,9 +7,9 @@ import (
 	"headroom/loadgen/result"
 )
 
-// useEvery is the shortest interval over which device and CPU use is computed. Counts over a
+// minUseInterval is the shortest interval over which device and CPU use is computed. Counts over a
 // tenth of a second are too noisy.
-const useEvery = 500 * time.Millisecond
+const minUseInterval = 500 * time.Millisecond
 
 // DeviceStatus is the status that a node reports for one of its devices.
 type DeviceStatus struct {
@@ -41,11 +41,11 @@ type deviceUse struct {
 }
 
 // sample adds the use of the node's devices since the baseline to out, if the baseline is from the
-// same process and at least useEvery old.
+// same process and at least minUseInterval old.
 func (l *deviceUse) sample(s *Status, at time.Time, out *Sample) {
 	before, since := l.before, at.Sub(l.at)
 	same := before != nil && before.Process.PID == s.Process.PID && s.Process.UptimeS >= before.Process.UptimeS
-	if same && since < useEvery {
+	if same && since < minUseInterval {
 		return
 	}
 	l.before, l.at = s, at

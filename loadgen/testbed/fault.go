@@ -151,7 +151,7 @@ func (c *Cluster) Inject(ctx context.Context, f Fault, r *rand.Rand) ([]string, 
 	}
 	var names []string
 	for _, n := range hit {
-		if err := c.do(ctx, f.Action, n, r); err != nil {
+		if err := c.applyAction(ctx, f.Action, n, r); err != nil {
 			return names, fmt.Errorf("%s %s: %w", f.Action, n.name, err)
 		}
 		names = append(names, n.name)
@@ -170,7 +170,7 @@ func (c *Cluster) pick(f Fault, r *rand.Rand) ([]*node, error) {
 		up, stopped := n.running(), n.isStopped()
 		switch f.Action {
 		case Restart:
-			if !up || n.ending() {
+			if !up || n.isTerminating() {
 				fit = append(fit, n)
 			}
 		case Cont:
@@ -195,11 +195,11 @@ func (c *Cluster) pick(f Fault, r *rand.Rand) ([]*node, error) {
 	return fit, nil
 }
 
-// ending reports whether the node was sent SIGKILL or SIGTERM.
-func (n *node) ending() bool {
+// isTerminating reports whether the node was sent SIGKILL or SIGTERM.
+func (n *node) isTerminating() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.told
+	return n.terminating
 }
 
 func (n *node) isStopped() bool {
@@ -208,7 +208,7 @@ func (n *node) isStopped() bool {
 	return n.stopped
 }
 
-func (c *Cluster) do(ctx context.Context, a Action, n *node, r *rand.Rand) error {
+func (c *Cluster) applyAction(ctx context.Context, a Action, n *node, r *rand.Rand) error {
 	switch a {
 	case FailDevice:
 		return n.failDevice()
@@ -228,7 +228,7 @@ func (c *Cluster) do(ctx context.Context, a Action, n *node, r *rand.Rand) error
 	if n.running() {
 		// The node may still be exiting after a kill or term.
 		n.mu.Lock()
-		told, exited := n.told, n.exited
+		told, exited := n.terminating, n.exited
 		n.mu.Unlock()
 		if !told {
 			return fmt.Errorf("it is running")

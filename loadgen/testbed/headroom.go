@@ -87,9 +87,9 @@ func (headroom) Durability(cfg *Config, device string) string {
 		cmp.Or(cfg.Flags["commit"], "all (default)"), device)
 }
 
-func (headroom) lay(ctx context.Context, c *Cluster) error {
+func (headroom) createNodes(ctx context.Context, c *Cluster) error {
 	if c.cfg.Fleet != nil {
-		return c.layHosts(ctx)
+		return c.createHostNodes(ctx)
 	}
 	// An existing device file may hold the records of another cluster.
 	if old, _ := filepath.Glob(filepath.Join(c.cfg.DeviceDir, "node*.device*")); c.cfg.DeviceDir != "" && len(old) > 0 {
@@ -103,9 +103,9 @@ func (headroom) lay(ctx context.Context, c *Cluster) error {
 	for i := range c.cfg.Nodes {
 		id := i + max(c.cfg.First, 1)
 		n := &node{name: fmt.Sprint("node", id), addr: addrs[i], listen: addrs[i], http: addrs[c.cfg.Nodes+i]}
-		if c.plan != nil {
-			n.site = c.plan.Of(i + 1)
-			n.listen = ownAddr(n.addr, n.site, i+1)
+		if c.siteNet != nil {
+			n.site = c.siteNet.Of(i + 1)
+			n.listen = siteListenAddr(n.addr, n.site, i+1)
 		}
 		dir := filepath.Join(c.cfg.Dir, n.name)
 		if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -131,9 +131,9 @@ func (headroom) lay(ctx context.Context, c *Cluster) error {
 	return certs.InitDev(c.Credentials())
 }
 
-// layHosts is lay for Config.Fleet. The certificate authority stays on this machine, and each
-// host receives only its own key.
-func (c *Cluster) layHosts(ctx context.Context) error {
+// createHostNodes is createNodes for Config.Fleet. The certificate authority stays on this machine,
+// and each host receives only its own key.
+func (c *Cluster) createHostNodes(ctx context.Context) error {
 	fleet, ca := c.cfg.Fleet, filepath.Join(c.cfg.Dir, "ca")
 	var seeds []string
 	for _, a := range fleet.Nodes {
@@ -148,7 +148,7 @@ func (c *Cluster) layHosts(ctx context.Context) error {
 			addr:   a.Addr(),
 			listen: a.Addr(),
 			http:   fmt.Sprint("127.0.0.1:", a.Port+1),
-			on:     &hosted{Agent: a},
+			host:   &hosted{Agent: a},
 		}
 		setup := nodeSetup{id: i + 1, seeds: seeds, dataDir: path.Join(a.Info.Dir, "data"), credentials: ClientCredentials(a)}
 		for d := 0; c.cfg.Device != nil && d < len(a.Checked.DeviceDirs); d++ {
@@ -208,8 +208,8 @@ func (c *Cluster) addNode(n *node, s nodeSetup) {
 
 func (headroom) commands(c *Cluster, n *node) []host.Command {
 	cmd, procs := host.Command{Name: n.name, Path: c.cfg.Binary, Args: n.args}, c.cfg.Schedulers
-	if n.on != nil {
-		cmd.Path, cmd.Args = n.on.Paths[host.Node], c.withCurrentAddrs(n.args)
+	if n.host != nil {
+		cmd.Path, cmd.Args = n.host.Paths[host.Node], c.withCurrentAddrs(n.args)
 	} else {
 		procs = cmp.Or(procs, max(1, Cores()/c.cfg.Nodes))
 	}

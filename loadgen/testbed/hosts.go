@@ -30,8 +30,8 @@ type hosted struct {
 
 // get requests a path of the node's HTTP port.
 func (n *node) get(ctx context.Context, resource string) ([]byte, error) {
-	if n.on != nil {
-		return n.on.Get(ctx, "http://"+n.http+resource)
+	if n.host != nil {
+		return n.host.Get(ctx, "http://"+n.http+resource)
 	}
 	return host.Get(ctx, "http://"+n.http+resource)
 }
@@ -43,8 +43,8 @@ func (n *node) status(ctx context.Context) (*Status, error) {
 		return nil, err
 	}
 	s, err := parseStatus(body)
-	if err == nil && n.on != nil && s.CommittedMS != 0 {
-		s.CommittedMS -= n.on.Clock().Offset.Round(time.Millisecond).Milliseconds()
+	if err == nil && n.host != nil && s.CommittedMS != 0 {
+		s.CommittedMS -= n.host.Clock().Offset.Round(time.Millisecond).Milliseconds()
 	}
 	return s, err
 }
@@ -59,7 +59,7 @@ func (c *Cluster) Status(ctx context.Context, name string) (*Status, error) {
 
 // logEnd returns at most the last limit bytes of the node's log.
 func (n *node) logEnd(limit int64) []byte {
-	if n.on == nil {
+	if n.host == nil {
 		text, _ := host.ReadTail(n.log, limit) // a node that never started has no log
 		return text
 	}
@@ -68,7 +68,7 @@ func (n *node) logEnd(limit int64) []byte {
 	procs := n.procs
 	n.mu.Unlock()
 	for _, p := range procs {
-		text, _ := n.on.Log(context.Background(), p.name, limit/int64(len(procs))) // a lost host has no log
+		text, _ := n.host.Log(context.Background(), p.name, limit/int64(len(procs))) // a lost host has no log
 		all = append(all, text...)
 	}
 	return all
@@ -79,8 +79,8 @@ func (n *node) tail() string {
 	name, text := n.name, bytes.TrimSpace(n.logEnd(logTail))
 	if len(text) == 0 {
 		return ""
-	} else if n.on != nil {
-		name += " on " + n.on.Name
+	} else if n.host != nil {
+		name += " on " + n.host.Name
 	}
 	return fmt.Sprintf("\n--- %s\n%s", name, text)
 }
@@ -137,7 +137,7 @@ func (c *Cluster) injectOnHosts(ctx context.Context, f Fault, r *rand.Rand) (out
 	}
 	var agents []*host.Agent
 	for _, n := range hit {
-		agents = append(agents, n.on.Agent)
+		agents = append(agents, n.host.Agent)
 	}
 	done, dropped := make([]time.Time, len(hit)), make([]int64, len(hit))
 	err = host.Each(agents, func(i int, _ *host.Agent) (err error) {
@@ -148,7 +148,7 @@ func (c *Cluster) injectOnHosts(ctx context.Context, f Fault, r *rand.Rand) (out
 				err = c.cfg.Fleet.AwaitPod(ctx, agents[i])
 			}
 			if err == nil {
-				err = c.do(ctx, f.Action, hit[i], nil)
+				err = c.applyAction(ctx, f.Action, hit[i], nil)
 			}
 		}
 		if err == nil {
@@ -163,7 +163,7 @@ func (c *Cluster) injectOnHosts(ctx context.Context, f Fault, r *rand.Rand) (out
 			continue
 		}
 		n.mu.Lock()
-		at := n.on.faultAt
+		at := n.host.faultAt
 		n.mu.Unlock()
 		if out.At.IsZero() || at.Before(out.At) {
 			out.At = at
@@ -176,7 +176,7 @@ func (c *Cluster) injectOnHosts(ctx context.Context, f Fault, r *rand.Rand) (out
 		}
 		out.Nodes = append(out.Nodes, n.name)
 		out.Dropped = out.Dropped + dropped[i]
-		clockError = max(clockError, n.on.Clock().Error)
+		clockError = max(clockError, n.host.Clock().Error)
 	}
 	out.Error = latest.Sub(out.At) + clockError
 	if f.Action == Kill {
@@ -189,28 +189,28 @@ func (c *Cluster) injectOnHosts(ctx context.Context, f Fault, r *rand.Rand) (out
 func (c *Cluster) partition(ctx context.Context, a Action, n *node, side []*node) (dropped int64, err error) {
 	var h host.Healed
 	if a == Heal {
-		h, err = n.on.Heal(ctx)
+		h, err = n.host.Heal(ctx)
 	} else {
-		r := host.Isolation{Nft: c.cfg.Fleet.Inventory.Nft, Port: n.on.Port, Peers: c.store.ports()}
+		r := host.Isolation{Nft: c.cfg.Fleet.Inventory.Nft, Port: n.host.Port, Peers: c.store.ports()}
 		// A server's outgoing TCP connections cannot be distinguished from those of a generator.
-		onSameHost := func(g *host.Agent) bool { return g.Name == n.on.Name || g.Address == n.on.Address }
+		onSameHost := func(g *host.Agent) bool { return g.Name == n.host.Name || g.Address == n.host.Address }
 		r.HeartbeatsOnly = len(r.Peers) == 0 && c.cfg.Flags["node-transport"] != "tcp" &&
 			slices.ContainsFunc(c.cfg.Fleet.Generators, onSameHost)
 		for _, peer := range c.nodes {
-			r.Peers = append(r.Peers, peer.on.Port)
-			same := func(m *node) bool { return m.on.Address == peer.on.Address }
+			r.Peers = append(r.Peers, peer.host.Port)
+			same := func(m *node) bool { return m.host.Address == peer.host.Address }
 			if slices.Contains(side, peer) {
-				r.Except = append(r.Except, netip.MustParseAddr(peer.on.Address)) // the preflight check resolved it
+				r.Except = append(r.Except, netip.MustParseAddr(peer.host.Address)) // the preflight check resolved it
 			} else if slices.ContainsFunc(side, same) {
 				return 0, fmt.Errorf("%s has the same address and is not part of the fault", peer.name)
 			}
 		}
-		h.At, err = n.on.Isolate(ctx, r)
+		h.At, err = n.host.Isolate(ctx, r)
 	}
 	if err == nil {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		n.on.isolated, n.on.faultAt = a == Cut, h.At
+		n.host.isolated, n.host.faultAt = a == Cut, h.At
 	}
 	return h.Dropped, err
 }

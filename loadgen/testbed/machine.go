@@ -37,7 +37,7 @@ func Machine() result.Environment {
 	if unix.Uname(&u) == nil {
 		e.Kernel = unix.ByteSliceToString(u.Sysname[:]) + " " + unix.ByteSliceToString(u.Release[:])
 	}
-	e.CPUModel = cmp.Or(field("/proc/cpuinfo", "model name"), armCores[field("/proc/cpuinfo", "CPU part")])
+	e.CPUModel = cmp.Or(procField("/proc/cpuinfo", "model name"), armCores[procField("/proc/cpuinfo", "CPU part")])
 	e.Governor = firstLine("/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor")
 	e.Clock = firstLine("/sys/devices/system/clocksource/clocksource0/current_clocksource")
 	if load := strings.Fields(firstLine("/proc/loadavg")); len(load) >= 3 {
@@ -76,8 +76,8 @@ func OnThisMachine(addrs []string) bool {
 	return false
 }
 
-// field returns the value of the first "name : value" line of a file.
-func field(path, name string) string {
+// procField returns the value of the first "name : value" line of a file.
+func procField(path, name string) string {
 	f, err := os.Open(path)
 	if err != nil {
 		return ""

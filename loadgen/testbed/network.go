@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// network is a reading of the counters of this host's interfaces and UDP buffers.
-type network struct {
+// networkCounters is a reading of the counters of this host's interfaces and UDP buffers.
+type networkCounters struct {
 	at      time.Time
 	links   map[string]traffic
 	dropped uint64 // UDP datagrams dropped because a send or receive buffer was full
@@ -24,15 +24,15 @@ type traffic struct {
 
 // readNetwork reads /proc/net, and omits counters that it cannot read. If speed is not zero, it
 // overrides the speed of every interface except loopback.
-func readNetwork(speed int64) network {
-	n := network{at: time.Now(), links: map[string]traffic{}}
-	each("/proc/net/dev", func(line string) {
+func readNetwork(speed int64) networkCounters {
+	n := networkCounters{at: time.Now(), links: map[string]traffic{}}
+	forEachLine("/proc/net/dev", func(line string) {
 		name, rest, ok := strings.Cut(line, ":")
 		words := strings.Fields(rest)
 		if !ok || len(words) < 9 {
 			return // the two lines of headings
 		}
-		t := traffic{received: number(words[0]), sent: number(words[8])}
+		t := traffic{received: parseCounter(words[0]), sent: parseCounter(words[8])}
 		name = strings.TrimSpace(name)
 		t.bitsPerS = speed
 		if name == "lo" {
@@ -45,7 +45,7 @@ func readNetwork(speed int64) network {
 		n.links[name] = t
 	})
 	var names []string
-	each("/proc/net/snmp", func(line string) {
+	forEachLine("/proc/net/snmp", func(line string) {
 		words := strings.Fields(line)
 		if len(words) == 0 || words[0] != "Udp:" {
 			return
@@ -56,7 +56,7 @@ func readNetwork(speed int64) network {
 		}
 		for i := range min(len(words), len(names)) {
 			if names[i] == "RcvbufErrors" || names[i] == "SndbufErrors" {
-				n.dropped += number(words[i])
+				n.dropped += parseCounter(words[i])
 			}
 		}
 	})
@@ -65,7 +65,7 @@ func readNetwork(speed int64) network {
 
 // busyPct returns the utilization of the busiest interface, in its busier direction, since an
 // earlier reading. It returns -1 if no interface has a known speed.
-func (n *network) busyPct(before *network) float64 {
+func (n *networkCounters) busyPct(before *networkCounters) float64 {
 	share, length := -1.0, n.at.Sub(before.at).Seconds()
 	for name, t := range n.links {
 		b, ok := before.links[name]
@@ -78,13 +78,13 @@ func (n *network) busyPct(before *network) float64 {
 	return share
 }
 
-func number(s string) uint64 {
+func parseCounter(s string) uint64 {
 	v, _ := strconv.ParseUint(s, 10, 64)
 	return v
 }
 
-// each calls f for each line of a file. It does nothing if the file cannot be opened.
-func each(path string, f func(line string)) {
+// forEachLine calls f for each line of a file. It does nothing if the file cannot be opened.
+func forEachLine(path string, f func(line string)) {
 	file, err := os.Open(path)
 	if err != nil {
 		return

@@ -8,7 +8,7 @@ import (
 func TestANodesNetworkIsAsBusyAsItsFullestPart(t *testing.T) {
 	f := func(what string, before, now NetworkStatus, want float64) {
 		t.Helper()
-		if got := now.busy(&before, 2*time.Second); got < want-1e-9 || got > want+1e-9 {
+		if got := now.utilization(&before, 2*time.Second); got < want-1e-9 || got > want+1e-9 {
 			t.Errorf("%s: %.3f, want %.3f", what, got, want)
 		}
 	}
@@ -18,12 +18,12 @@ func TestANodesNetworkIsAsBusyAsItsFullestPart(t *testing.T) {
 	f("a datagram that found no room", NetworkStatus{Dropped: 3}, NetworkStatus{Dropped: 4}, 1)
 	f("one that found none before", NetworkStatus{Dropped: 3}, NetworkStatus{Dropped: 3}, 0)
 	told := NetworkStatus{Interface: "eth0", SentBytes: 125e6}
-	told.correct(1e9)
+	told.overrideSpeed(1e9)
 	f("a speed that the kernel does not know", NetworkStatus{}, told, 0.5)
-	told.correct(0)
+	told.overrideSpeed(0)
 	f("one that nobody corrects", NetworkStatus{}, told, 0.5)
 	loop := NetworkStatus{Interface: "lo", SentBytes: 125e6}
-	loop.correct(1e9)
+	loop.overrideSpeed(1e9)
 	f("loopback", NetworkStatus{}, loop, 0)
 	f("an interface that was reset", NetworkStatus{BitsPerS: 1e9, SentBytes: 1e9}, NetworkStatus{BitsPerS: 1e9}, 0)
 }
@@ -34,7 +34,7 @@ func TestARestartedNodesCountersAreNoGrowth(t *testing.T) {
 	now.Process.PID, now.Process.UptimeS = 8, 1
 	s := Sample{}
 	s.NetBusyPct, s.NetDropped = -1, -1
-	if s.network(before, now, time.Second); s.NetBusyPct != -1 || s.NetDropped != -1 {
+	if s.setNetworkUse(before, now, time.Second); s.NetBusyPct != -1 || s.NetDropped != -1 {
 		t.Errorf("%v %% and %d dropped by a process that has just started", s.NetBusyPct, s.NetDropped)
 	}
 }

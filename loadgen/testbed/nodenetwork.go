@@ -15,27 +15,27 @@ type NetworkStatus struct {
 	OwnReceivedBytes int64  `json:"own_received_bytes"`
 }
 
-// network sets the node's network utilization since an earlier status of the same process.
+// setNetworkUse sets the node's network utilization since an earlier status of the same process.
 // Without such a status, the utilization stays unknown.
-func (out *Sample) network(before, now *Status, length time.Duration) {
+func (out *Sample) setNetworkUse(before, now *Status, length time.Duration) {
 	out.NetSentBytes, out.NetReceivedBytes = now.Network.OwnSentBytes, now.Network.OwnReceivedBytes
 	if before == nil || length <= 0 || before.Process.PID != now.Process.PID || now.Process.UptimeS < before.Process.UptimeS {
 		return
 	}
-	out.NetBusyPct = 100 * now.Network.busy(&before.Network, length)
+	out.NetBusyPct = 100 * now.Network.utilization(&before.Network, length)
 	out.NetDropped = int64(now.Network.Dropped - before.Network.Dropped)
 }
 
-// correct overrides the interface's speed, unless bitsPerS is zero or the interface is loopback.
-func (n *NetworkStatus) correct(bitsPerS int64) {
+// overrideSpeed overrides the interface's speed, unless bitsPerS is zero or the interface is loopback.
+func (n *NetworkStatus) overrideSpeed(bitsPerS int64) {
 	if bitsPerS > 0 && n.Interface != "lo" {
 		n.BitsPerS = bitsPerS
 	}
 }
 
-// busy returns the utilization of the link, in its busier direction, or of the port's receive
+// utilization returns the utilization of the link, in its busier direction, or of the port's receive
 // buffer if that is higher. It returns 1 if the port dropped datagrams.
-func (n *NetworkStatus) busy(before *NetworkStatus, length time.Duration) float64 {
+func (n *NetworkStatus) utilization(before *NetworkStatus, length time.Duration) float64 {
 	if n.Dropped > before.Dropped {
 		return 1
 	}

@@ -117,13 +117,13 @@ func (p *Pair) IsCut() bool { return p.way.IsCut() }
 // Heal lets the clusters reach each other.
 func (p *Pair) Heal() { p.way.Cut(false) }
 
-// headers is the size of a datagram's IPv4 and UDP headers.
-const headers = 20 + 8
+// datagramHeaderBytes is the size of a datagram's IPv4 and UDP headers.
+const datagramHeaderBytes = 20 + 8
 
 // Carried returns the bytes sent between the clusters, including datagram headers.
 func (p *Pair) Carried() int64 {
 	s := p.way.Stats()
-	return s.Bytes + headers*s.Datagrams
+	return s.Bytes + datagramHeaderBytes*s.Datagrams
 }
 
 // Of returns the cluster that a fault hits: the one that has its node, the first
@@ -147,9 +147,9 @@ func (p *Pair) Inject(ctx context.Context, f Fault, r *rand.Rand) ([]string, err
 	return []string{Link}, nil
 }
 
-// quietLooks is the number of consecutive polls that must find nothing left to ship. A node that
+// convergedPollsNeeded is the number of consecutive polls that must find nothing left to ship. A node that
 // has just become master may not know yet which partitions it has to compare.
-const quietLooks = 5
+const convergedPollsNeeded = 5
 
 // AwaitEqual waits at most limit until no node of either cluster has anything to ship or to
 // migrate. The error names a node that still had work, and that work.
@@ -159,13 +159,13 @@ func (p *Pair) AwaitEqual(ctx context.Context, limit time.Duration) error {
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	why := errors.New("not asked yet")
-	for quiet := 0; quiet < quietLooks; {
+	for quiet := 0; quiet < convergedPollsNeeded; {
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("not up to date after %v: %w", limit, why)
 		case <-tick.C:
 		}
-		err := p.unequal(ctx)
+		err := p.checkConverged(ctx)
 		if err == nil {
 			quiet++
 			continue
@@ -178,8 +178,8 @@ func (p *Pair) AwaitEqual(ctx context.Context, limit time.Duration) error {
 	return nil
 }
 
-// unequal returns an error that describes a node's remaining shipping or migration, or nil if there is none.
-func (p *Pair) unequal(ctx context.Context) error {
+// checkConverged returns an error that describes a node's remaining shipping or migration, or nil if there is none.
+func (p *Pair) checkConverged(ctx context.Context) error {
 	for _, c := range p.Clusters {
 		for _, n := range c.nodes {
 			if !n.running() || n.isStopped() {
@@ -187,7 +187,7 @@ func (p *Pair) unequal(ctx context.Context) error {
 			}
 			s, err := FetchStatus(ctx, n.http)
 			if err == nil {
-				err = s.toShip()
+				err = s.checkShipped()
 			}
 			if err != nil {
 				return fmt.Errorf("%s: %w", n.name, err)
@@ -197,9 +197,9 @@ func (p *Pair) unequal(ctx context.Context) error {
 	return nil
 }
 
-// toShip returns an error that describes why the node is not up to date with the other cluster, or nil.
-func (s *Status) toShip() error {
-	if left, _, unavailable := s.left(); left+unavailable > 0 || s.State != "serving" {
+// checkShipped returns an error that describes why the node is not up to date with the other cluster, or nil.
+func (s *Status) checkShipped() error {
+	if left, _, unavailable := s.backlog(); left+unavailable > 0 || s.State != "serving" {
 		return fmt.Errorf("%s, %d partitions to migrate, %d unavailable", s.State, left, unavailable)
 	}
 	if len(s.Links) == 0 {

@@ -12,7 +12,7 @@ import (
 // a node's port while the node is down.
 const (
 	firstPort = 10_000
-	ports     = 20_000
+	portCount = 20_000
 	portTries = 1000 // for each address
 )
 
@@ -23,11 +23,11 @@ func FreeAddrs(n int) (list []string, free func(), err error) {
 	var claims []net.Listener
 	free = func() { closeAll(claims) }
 	for tries := 1; len(list) < n; tries++ {
-		port := firstPort + rand.IntN(ports)
-		c, err := claim(port)
+		port := firstPort + rand.IntN(portCount)
+		c, err := claimPort(port)
 		if err == nil {
 			addr := fmt.Sprintf("127.0.0.1:%d", port)
-			if err = try(addr); err == nil {
+			if err = probeAddr(addr); err == nil {
 				claims, list = append(claims, c), append(list, addr)
 				continue
 			}
@@ -41,9 +41,9 @@ func FreeAddrs(n int) (list []string, free func(), err error) {
 	return list, free, nil
 }
 
-// claim reserves a port against other callers of claim until the listener is closed. The lock is
+// claimPort reserves a port against other callers of claim until the listener is closed. The lock is
 // a Linux abstract socket, which has no file and disappears with its process.
-func claim(port int) (net.Listener, error) {
+func claimPort(port int) (net.Listener, error) {
 	return net.Listen("unix", fmt.Sprintf("@headroom-port-%d", port))
 }
 
@@ -53,8 +53,8 @@ func closeAll(list []net.Listener) {
 	}
 }
 
-// try returns an error unless both UDP and TCP can listen at addr.
-func try(addr string) error {
+// probeAddr returns an error unless both UDP and TCP can listen at addr.
+func probeAddr(addr string) error {
 	// A child that is forked meanwhile would keep the sockets open until its exec, and accept
 	// connections that are meant for the port's owner. On macOS, package net takes this lock itself,
 	// so holding it here could deadlock.

@@ -39,12 +39,12 @@ func TestAnAddressIsTheCallersUntilItIsFreed(t *testing.T) {
 	}
 	_, text, _ := net.SplitHostPort(list[0])
 	port, _ := strconv.Atoi(text)
-	if c, err := claim(port); err == nil {
+	if c, err := claimPort(port); err == nil {
 		c.Close()
 		t.Errorf("port %d was given to another caller", port)
 	}
 	free()
-	c, err := claim(port)
+	c, err := claimPort(port)
 	if err != nil {
 		t.Fatalf("port %d after it was freed: %v", port, err)
 	}

@@ -16,8 +16,8 @@ import (
 	"headroom/node/linux"
 )
 
-// running is one process of a node.
-type running struct {
+// nodeProcess is one process of a node.
+type nodeProcess struct {
 	name   string
 	local  *os.Process // nil on a host
 	exited chan struct{}
@@ -35,18 +35,18 @@ func closed(c chan struct{}) bool {
 // launch starts the processes of n, which must be down.
 func (c *Cluster) launch(n *node) (err error) {
 	var front *relay.Relay
-	if c.plan != nil {
-		if front, err = c.plan.open(n); err != nil {
+	if c.siteNet != nil {
+		if front, err = c.siteNet.open(n); err != nil {
 			return fmt.Errorf("relay before %s: %w", n.name, err)
 		}
 	}
 	start := n.startLocal
-	if n.on != nil {
+	if n.host != nil {
 		start = n.startHosted
 	}
-	var procs []*running
+	var procs []*nodeProcess
 	for _, cmd := range c.store.commands(c, n) {
-		var p *running
+		var p *nodeProcess
 		if p, err = start(cmd); err != nil {
 			break // Close ends the others
 		}
@@ -64,11 +64,11 @@ func (c *Cluster) launch(n *node) (err error) {
 	}()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.procs, n.exited, n.stopped, n.told = procs, exited, false, false
+	n.procs, n.exited, n.stopped, n.terminating = procs, exited, false, false
 	return err
 }
 
-func (n *node) startLocal(c host.Command) (*running, error) {
+func (n *node) startLocal(c host.Command) (*nodeProcess, error) {
 	log, err := os.OpenFile(n.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err
@@ -99,29 +99,29 @@ func (n *node) startLocal(c host.Command) (*running, error) {
 	if err := <-started; err != nil {
 		return nil, fmt.Errorf("start %s: %w", c.Path, err)
 	}
-	return &running{name: c.Name, local: cmd.Process, exited: exited}, nil
+	return &nodeProcess{name: c.Name, local: cmd.Process, exited: exited}, nil
 }
 
 // startHosted starts a process on the node's host. A lost connection counts as its exit.
-func (n *node) startHosted(c host.Command) (*running, error) {
-	at, err := n.on.Start(context.Background(), c)
+func (n *node) startHosted(c host.Command) (*nodeProcess, error) {
+	at, err := n.host.Start(context.Background(), c)
 	if err != nil {
 		return nil, err
 	}
-	p := &running{name: c.Name, exited: make(chan struct{})}
+	p := &nodeProcess{name: c.Name, exited: make(chan struct{})}
 	go func() {
-		_, _ = n.on.Wait(context.Background(), c.Name) // it returns at the latest when the fleet is closed
+		_, _ = n.host.Wait(context.Background(), c.Name) // it returns at the latest when the fleet is closed
 		close(p.exited)
 	}()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.on.faultAt = at
+	n.host.faultAt = at
 	return p, nil
 }
 
-// end kills the node and waits until it has exited. A graceful shutdown would only time out,
+// killAndWait kills the node and waits until it has exited. A graceful shutdown would only time out,
 // because its peers are leaving too.
-func (n *node) end() {
+func (n *node) killAndWait() {
 	n.mu.Lock()
 	exited := n.exited
 	n.mu.Unlock()
@@ -143,7 +143,7 @@ func (n *node) running() bool {
 func (n *node) crashed() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return slices.ContainsFunc(n.procs, func(p *running) bool { return closed(p.exited) })
+	return slices.ContainsFunc(n.procs, func(p *nodeProcess) bool { return closed(p.exited) })
 }
 
 // signal sends sig to all processes of the node.
@@ -158,7 +158,7 @@ func (n *node) signal(sig syscall.Signal) (err error) {
 	case syscall.SIGCONT:
 		n.stopped = false
 	case syscall.SIGKILL, syscall.SIGTERM:
-		n.told = true
+		n.terminating = true
 	}
 	procs := n.procs
 	n.mu.Unlock()
@@ -169,7 +169,7 @@ func (n *node) signal(sig syscall.Signal) (err error) {
 		case p.local != nil:
 			err = errors.Join(err, p.local.Signal(sig))
 		default:
-			at, failed := n.on.Signal(context.Background(), p.name, sig)
+			at, failed := n.host.Signal(context.Background(), p.name, sig)
 			err = errors.Join(err, failed)
 			if first.IsZero() {
 				first = at
@@ -179,14 +179,14 @@ func (n *node) signal(sig syscall.Signal) (err error) {
 	if !first.IsZero() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		n.on.faultAt = first
+		n.host.faultAt = first
 	}
 	return err
 }
 
 // pid returns the id of the node's first process, or zero if it is down or on another host.
 func (n *node) pid() int {
-	if n.on != nil || !n.running() {
+	if n.host != nil || !n.running() {
 		return 0
 	}
 	n.mu.Lock()

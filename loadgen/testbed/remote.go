@@ -9,8 +9,8 @@ import (
 	"headroom/loadgen/serverstats"
 )
 
-// remoteMax limits the number of nodes that are polled in a remote cluster.
-const remoteMax = 256
+// maxRemoteNodes limits the number of nodes that are polled in a remote cluster.
+const maxRemoteNodes = 256
 
 // Asker requests the headroom-status/1 document of the node at an address.
 type Asker interface {
@@ -23,7 +23,7 @@ type Asker interface {
 // must Close the watcher.
 func WatchRemote(asker Asker, seeds []string, linkSpeed int64, o Observer) *Watcher {
 	ctx, cancel := context.WithCancel(context.Background())
-	w := &Watcher{c: &Cluster{}, linkSpeed: linkSpeed, o: o, cancel: cancel, latest: map[string]*look{}}
+	w := &Watcher{c: &Cluster{}, linkSpeed: linkSpeed, o: o, cancel: cancel, latest: map[string]*nodeState{}}
 	r := &remote{w: w, asker: asker, known: map[string]bool{}}
 	w.wg.Go(func() { r.run(ctx, seeds) })
 	return w
@@ -39,7 +39,7 @@ type remote struct {
 
 // run starts a poller for each seed and for each member that the pollers discover.
 func (r *remote) run(ctx context.Context, seeds []string) {
-	r.found = make(chan string, remoteMax)
+	r.found = make(chan string, maxRemoteNodes)
 	for _, s := range seeds {
 		r.add(ctx, s)
 	}
@@ -54,7 +54,7 @@ func (r *remote) run(ctx context.Context, seeds []string) {
 }
 
 func (r *remote) add(ctx context.Context, addr string) {
-	if !r.known[addr] && len(r.known) < remoteMax {
+	if !r.known[addr] && len(r.known) < maxRemoteNodes {
 		r.known[addr] = true
 		r.w.wg.Go(func() { r.poll(ctx, addr) })
 	}
@@ -79,7 +79,7 @@ func (r *remote) poll(ctx context.Context, addr string) {
 			}
 		}
 		if n != nil {
-			r.w.saw(n, asked, s)
+			r.w.recordPoll(n, asked, s)
 		}
 		if s != nil {
 			for _, m := range s.Members {
@@ -98,7 +98,7 @@ func (r *remote) poll(ctx context.Context, addr string) {
 }
 
 func (r *remote) status(ctx context.Context, addr string) (*Status, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	text, err := r.asker.Ask(ctx, addr)
 	if err != nil {
@@ -114,7 +114,7 @@ func (w *Watcher) claim(name string) *node {
 	if w.latest[name] != nil {
 		return nil
 	}
-	w.latest[name] = &look{}
+	w.latest[name] = &nodeState{}
 	return &node{name: name}
 }
 
@@ -144,9 +144,9 @@ func (w *Watcher) Raw() map[string][]byte {
 	return out
 }
 
-// reportedProcess fills in the CPU and memory of a remote node from its status. The node's
+// setReportedUse fills in the CPU and memory of a remote node from its status. The node's
 // own uptime is the clock, so the delay of a response does not distort the rate.
-func (out *Sample) reportedProcess(before, now *Status) {
+func (out *Sample) setReportedUse(before, now *Status) {
 	p := &now.Process
 	out.CPUSec = p.CPUS
 	if p.RSSBytes > 0 {

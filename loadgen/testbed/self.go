@@ -11,8 +11,8 @@ import (
 	"headroom/loadgen/result"
 )
 
-// runtimeFigures are the metrics that a Sampler reads from the runtime. It refers to them by index.
-var runtimeFigures = []string{
+// runtimeMetrics are the metrics that a Sampler reads from the runtime. It refers to them by index.
+var runtimeMetrics = []string{
 	"/cpu/classes/gc/total:cpu-seconds",
 	"/sched/pauses/total/gc:seconds",
 	"/sched/latencies:seconds",
@@ -22,44 +22,44 @@ var runtimeFigures = []string{
 // Sampler samples this process and its host, to measure the load generator's own resource use and
 // any interference with it. It is not safe for concurrent use.
 type Sampler struct {
-	read    []metrics.Sample
-	gcCPU   float64
-	pauses  []uint64  // the bucket counts of GC pauses at the last sample
-	delays  []uint64  // the bucket counts of scheduling delays at the last sample
-	at      time.Time // the time of the last sample, with its monotonic reading
-	cpu     time.Duration
-	ticks   CPUTicks
-	net     network
-	speed   int64                  // overrides the speed of the host's interfaces, unless it is zero
-	begun   result.GeneratorSample // the maximum values since the start
-	delayed []uint64               // counts of scheduling delays at the start
-	gcBegun float64                // CPU seconds of the collector at the start
+	read        []metrics.Sample
+	gcCPU       float64
+	pauses      []uint64  // the bucket counts of GC pauses at the last sample
+	delays      []uint64  // the bucket counts of scheduling delays at the last sample
+	at          time.Time // the time of the last sample, with its monotonic reading
+	cpu         time.Duration
+	ticks       CPUTicks
+	net         networkCounters
+	speed       int64                  // overrides the speed of the host's interfaces, unless it is zero
+	maxima      result.GeneratorSample // the maximum values since the start
+	startDelays []uint64               // counts of scheduling delays at the start
+	startGCCPU  float64                // CPU seconds of the collector at the start
 }
 
 // NewSampler takes a baseline reading. Each Sample covers the time since the previous reading.
 // linkSpeed has the same meaning as for WatchRemote.
 func NewSampler(linkSpeed int64) *Sampler {
 	s := &Sampler{speed: linkSpeed}
-	for _, name := range runtimeFigures {
+	for _, name := range runtimeMetrics {
 		s.read = append(s.read, metrics.Sample{Name: name})
 	}
 	s.Sample()
-	s.begun, s.delayed, s.gcBegun = result.GeneratorSample{}, s.delays, s.gcCPU
+	s.maxima, s.startDelays, s.startGCCPU = result.GeneratorSample{}, s.delays, s.gcCPU
 	return s
 }
 
 // Meters returns the raw counters since NewSampler: the garbage collector's CPU time, and one meter
 // for each bucket of scheduling delays that has grown.
 func (s *Sampler) Meters() []result.Meter {
-	list := []result.Meter{{Name: result.MeterGCCPU, From: int64(s.gcBegun * 1e9), To: int64(s.gcCPU * 1e9)}}
+	list := []result.Meter{{Name: result.MeterGCCPU, From: int64(s.startGCCPU * 1e9), To: int64(s.gcCPU * 1e9)}}
 	if s.read[2].Value.Kind() != metrics.KindFloat64Histogram {
 		return list
 	}
 	h := s.read[2].Value.Float64Histogram()
 	for b, n := range s.delays {
 		before := uint64(0)
-		if b < len(s.delayed) {
-			before = s.delayed[b]
+		if b < len(s.startDelays) {
+			before = s.startDelays[b]
 		}
 		if n > before {
 			name := result.MeterSched + strconv.FormatFloat(edgeUS(h.Buckets, b), 'f', -1, 64)
@@ -102,16 +102,16 @@ func (s *Sampler) Sample() result.GeneratorSample {
 	out.HeapBytes = int64(s.uint(3))
 	s.gcCPU, s.pauses, s.delays = s.float(0), pauses, delays
 	s.at, s.cpu, s.ticks, s.net = now, cpu, ticks, net
-	s.begun.GCPauseMaxUS = max(s.begun.GCPauseMaxUS, out.GCPauseMaxUS)
-	s.begun.WallStepMS = max(s.begun.WallStepMS, out.WallStepMS)
+	s.maxima.GCPauseMaxUS = max(s.maxima.GCPauseMaxUS, out.GCPauseMaxUS)
+	s.maxima.WallStepMS = max(s.maxima.WallStepMS, out.WallStepMS)
 	return out
 }
 
 // Whole covers the time from NewSampler to the last Sample. It returns the longest GC pause, the
 // p99 of the scheduling delays and the largest step of the wall clock. The other fields are zero.
 func (s *Sampler) Whole() result.GeneratorSample {
-	out := s.begun
-	out.SchedP99US, _ = s.quantile(2, s.delayed, 0.99)
+	out := s.maxima
+	out.SchedP99US, _ = s.quantile(2, s.startDelays, 0.99)
 	return out
 }
 

@@ -104,9 +104,9 @@ func (s *Sites) Nodes(site, nodes int) (names []string) {
 }
 
 // Client is the address from which a client at a site sends.
-func (s *Sites) Client(site int) netip.Addr { return placeAt(site, 254) }
+func (s *Sites) Client(site int) netip.Addr { return siteAddr(site, 254) }
 
-func placeAt(site, host int) netip.Addr {
+func siteAddr(site, host int) netip.Addr {
 	return netip.AddrFrom4([4]byte{127, 0, byte(site), byte(host)})
 }
 
@@ -118,8 +118,8 @@ func (s *Sites) siteOf(a netip.Addr) int {
 	return 0
 }
 
-// plan is the network between the sites of a cluster.
-type plan struct {
+// siteNetwork is the network between the sites of a cluster.
+type siteNetwork struct {
 	*Sites
 	ways [][]*relay.Way // indexed by source site, then by destination site
 
@@ -127,8 +127,8 @@ type plan struct {
 	cut []bool     // by site
 }
 
-func newPlan(s *Sites) (*plan, error) {
-	p := &plan{Sites: s, cut: make([]bool, s.N+1)}
+func newSiteNetwork(s *Sites) (*siteNetwork, error) {
+	p := &siteNetwork{Sites: s, cut: make([]bool, s.N+1)}
 	for from := range s.N + 1 {
 		p.ways = append(p.ways, nil)
 		for to := range s.N + 1 {
@@ -142,7 +142,7 @@ func newPlan(s *Sites) (*plan, error) {
 	return p, nil
 }
 
-func (p *plan) close() error {
+func (p *siteNetwork) close() error {
 	if p == nil {
 		return nil
 	}
@@ -155,7 +155,7 @@ func (p *plan) close() error {
 }
 
 // open starts the relay that forwards from a node's advertised address to the node.
-func (p *plan) open(n *node) (*relay.Relay, error) {
+func (p *siteNetwork) open(n *node) (*relay.Relay, error) {
 	return relay.New(n.addr, n.listen, func(from netip.Addr) relay.Ways {
 		here := p.siteOf(from)
 		return relay.Ways{There: p.ways[here][n.site], Back: p.ways[n.site][here]}
@@ -163,7 +163,7 @@ func (p *plan) open(n *node) (*relay.Relay, error) {
 }
 
 // set cuts a site off from all others, or reconnects it if cut is false.
-func (p *plan) set(site int, cut bool) {
+func (p *siteNetwork) set(site int, cut bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.cut[site] = cut
@@ -174,10 +174,10 @@ func (p *plan) set(site int, cut bool) {
 	}
 }
 
-// ownAddr returns the address at which a node listens: its advertised port, at an IP address of its site.
-func ownAddr(advertised string, site, number int) string {
+// siteListenAddr returns the address at which a node listens: its advertised port, at an IP address of its site.
+func siteListenAddr(advertised string, site, number int) string {
 	_, port, _ := net.SplitHostPort(advertised) // FreeAddrs made it
-	return net.JoinHostPort(placeAt(site, number).String(), port)
+	return net.JoinHostPort(siteAddr(site, number).String(), port)
 }
 
 // Between holds the relay's statistics for the traffic between two sites, in both directions
@@ -190,14 +190,14 @@ type Between struct {
 
 // Between returns the relay's statistics since ForgetBetween. It returns nil without sites.
 func (c *Cluster) Between() (list []Between) {
-	if c.plan == nil {
+	if c.siteNet == nil {
 		return nil
 	}
-	for a := 1; a <= c.plan.N; a++ {
-		for b := a; b <= c.plan.N; b++ {
-			x := Between{A: a, B: b, Latency: c.plan.Latency(a, b), Stats: c.plan.ways[a][b].Stats()}
+	for a := 1; a <= c.siteNet.N; a++ {
+		for b := a; b <= c.siteNet.N; b++ {
+			x := Between{A: a, B: b, Latency: c.siteNet.Latency(a, b), Stats: c.siteNet.ways[a][b].Stats()}
 			if a != b {
-				back := c.plan.ways[b][a].Stats()
+				back := c.siteNet.ways[b][a].Stats()
 				x.Datagrams += back.Datagrams
 				x.Bytes += back.Bytes
 				x.Dropped += back.Dropped
@@ -211,10 +211,10 @@ func (c *Cluster) Between() (list []Between) {
 
 // ForgetBetween resets the statistics that Between returns.
 func (c *Cluster) ForgetBetween() {
-	if c.plan == nil {
+	if c.siteNet == nil {
 		return
 	}
-	for _, list := range c.plan.ways {
+	for _, list := range c.siteNet.ways {
 		for _, w := range list {
 			w.Reset()
 		}
@@ -224,10 +224,10 @@ func (c *Cluster) ForgetBetween() {
 // cutSite cuts off or heals the site that f names.
 func (c *Cluster) cutSite(f Fault) ([]string, error) {
 	site, ok := f.Site()
-	if !ok || c.plan == nil || site > c.plan.N {
+	if !ok || c.siteNet == nil || site > c.siteNet.N {
 		return nil, fmt.Errorf("there is no %s", f.Node)
 	}
-	c.plan.set(site, f.Action == Cut)
+	c.siteNet.set(site, f.Action == Cut)
 	return []string{f.Node}, nil
 }
 
@@ -235,17 +235,17 @@ func (c *Cluster) cutSite(f Fault) ([]string, error) {
 func (c *Cluster) CutOff() (names []string) {
 	for _, n := range c.nodes {
 		n.mu.Lock()
-		if n.on != nil && n.on.isolated {
+		if n.host != nil && n.host.isolated {
 			names = append(names, n.name)
 		}
 		n.mu.Unlock()
 	}
-	if c.plan == nil {
+	if c.siteNet == nil {
 		return names
 	}
-	c.plan.mu.Lock()
-	defer c.plan.mu.Unlock()
-	for site, cut := range c.plan.cut {
+	c.siteNet.mu.Lock()
+	defer c.siteNet.mu.Unlock()
+	for site, cut := range c.siteNet.cut {
 		if cut {
 			names = append(names, fmt.Sprint("site", site))
 		}
@@ -253,8 +253,8 @@ func (c *Cluster) CutOff() (names []string) {
 	return names
 }
 
-// members returns the names of the nodes at the site that f names.
-func (c *Cluster) members(f Fault) []string {
+// siteMembers returns the names of the nodes at the site that f names.
+func (c *Cluster) siteMembers(f Fault) []string {
 	site, _ := f.Site()
 	return c.cfg.Sites.Nodes(site, len(c.nodes))
 }

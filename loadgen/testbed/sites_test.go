@@ -49,7 +49,7 @@ func TestNodesStandAroundTheSites(t *testing.T) {
 	if got := s.Nodes(2, 7); !slices.Equal(got, []string{"node2", "node5"}) || s.Of(7) != 1 {
 		t.Errorf("nodes of site 2: %v; node7 stands at site %d", got, s.Of(7))
 	}
-	if s.siteOf(s.Client(2)) != 2 || s.siteOf(placeAt(3, 6)) != 3 || s.siteOf(placeAt(4, 1)) != 0 || s.siteOf(placeAt(0, 1)) != 0 {
+	if s.siteOf(s.Client(2)) != 2 || s.siteOf(siteAddr(3, 6)) != 3 || s.siteOf(siteAddr(4, 1)) != 0 || s.siteOf(siteAddr(0, 1)) != 0 {
 		t.Error("addresses do not tell the sites")
 	}
 }
@@ -60,7 +60,7 @@ func TestACutIsOfAllWaysOfASite(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := newPlan(s)
+	p, err := newSiteNetwork(s)
 	if err != nil {
 		t.Fatal(err)
 	}

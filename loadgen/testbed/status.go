@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// askTimeout limits one status request. A paused node accepts connections but never responds.
-	askTimeout = time.Second
+	// statusTimeout limits one status request. A paused node accepts connections but never responds.
+	statusTimeout = time.Second
 )
 
 // Status holds the fields of a node's headroom-status/1 document that the testbed uses.
@@ -85,8 +85,8 @@ func (s *Status) Has(name string) bool {
 	return false
 }
 
-// left returns the node's remaining migrations and its unavailable partitions, over all namespaces.
-func (s *Status) left() (partitions, bytes, unavailable int64) {
+// backlog returns the node's remaining migrations and its unavailable partitions, over all namespaces.
+func (s *Status) backlog() (partitions, bytes, unavailable int64) {
 	if s.shards != nil {
 		return s.shards.syncing, 0, s.shards.unavailable
 	}

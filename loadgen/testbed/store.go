@@ -61,8 +61,8 @@ type Server interface {
 // A deployment is the part of a Cluster that depends on its store. The Cluster starts, signals and
 // watches the processes, on this machine or on hosts.
 type deployment interface {
-	// lay creates c.nodes with their addresses and files. It starts nothing.
-	lay(ctx context.Context, c *Cluster) error
+	// createNodes creates c.nodes with their addresses and files. It starts nothing.
+	createNodes(ctx context.Context, c *Cluster) error
 	// commands returns the processes of a node.
 	commands(c *Cluster, n *node) []host.Command
 	// form joins the started nodes into a cluster, and returns when it is ready for clients.
@@ -138,7 +138,7 @@ func (c *Cluster) await(ctx context.Context, ready func(context.Context) error) 
 	for pause := 20 * time.Millisecond; ; pause = min(pause+5*time.Millisecond, fastPoll) {
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("the nodes did not form a cluster of %d: %w%s", len(c.nodes), why, c.tails())
+			return fmt.Errorf("the nodes did not form a cluster of %d: %w%s", len(c.nodes), why, c.logTails())
 		case <-time.After(pause):
 		}
 		if why = ready(ctx); why == nil {

@@ -55,7 +55,7 @@ func (v *valkey) slotRange(shard int) (first, last int) {
 	return shard * slots / v.Shards, (shard+1)*slots/v.Shards - 1
 }
 
-func (v *valkey) lay(ctx context.Context, c *Cluster) (err error) {
+func (v *valkey) createNodes(ctx context.Context, c *Cluster) (err error) {
 	if v.Layout, err = ParseLayout(c.cfg.Nodes, c.cfg.Flags); err != nil {
 		return err
 	}
@@ -86,12 +86,12 @@ func (v *valkey) lay(ctx context.Context, c *Cluster) (err error) {
 	if v.HasSentinel() {
 		c.sentinel = &node{name: "sentinel", log: filepath.Join(c.cfg.Dir, "sentinel.log")}
 		last := c.nodes[v.Nodes-1]
-		if last.on != nil {
-			c.sentinel.on = &hosted{Agent: last.on.Agent}
+		if last.host != nil {
+			c.sentinel.host = &hosted{Agent: last.host.Agent}
 		}
 		v.sentinel = v.addServer(c, c.sentinel, &free)
-		if last.on != nil {
-			v.sentinel.addr = net.JoinHostPort(last.on.Address, strconv.Itoa(last.on.Port+1)) // no cluster bus needs it
+		if last.host != nil {
+			v.sentinel.addr = net.JoinHostPort(last.host.Address, strconv.Itoa(last.host.Port+1)) // no cluster bus needs it
 		}
 	}
 	if err := v.checkBus(); err != nil {
@@ -106,7 +106,7 @@ func (v *valkey) addNodes(c *Cluster) (racks []int) {
 		n := &node{name: "node" + strconv.Itoa(i+1), rack: c.rackOfNode(i)}
 		n.log = filepath.Join(c.cfg.Dir, n.name+".log")
 		if fleet := c.cfg.Fleet; fleet != nil {
-			n.on = &hosted{Agent: fleet.Nodes[i]}
+			n.host = &hosted{Agent: fleet.Nodes[i]}
 		}
 		c.nodes, racks = append(c.nodes, n), append(racks, n.rack)
 	}
@@ -117,11 +117,11 @@ func (v *valkey) addNodes(c *Cluster) (racks []int) {
 func (v *valkey) addServer(c *Cluster, n *node, free *[]string) *server {
 	i := len(v.byNode[n])
 	s := &server{name: fmt.Sprintf("%s-%d", n.name, i+1), node: n}
-	if n.on != nil {
-		port := n.on.Port + 2*i
-		s.addr = net.JoinHostPort(n.on.Address, strconv.Itoa(port))
+	if n.host != nil {
+		port := n.host.Port + 2*i
+		s.addr = net.JoinHostPort(n.host.Address, strconv.Itoa(port))
 		s.busPort = port + 1
-		s.dir = filepath.Join(n.on.Info.Dir, s.name)
+		s.dir = filepath.Join(n.host.Info.Dir, s.name)
 	} else {
 		s.addr = (*free)[0]
 		s.busPort = int(netip.MustParseAddrPort((*free)[1]).Port())
@@ -153,8 +153,8 @@ func (v *valkey) writeConfigs(ctx context.Context) (err error) {
 	local := Machine().MemBytes / uint64(v.Shards*v.Copies)
 	for n, servers := range v.byNode {
 		files, memory := map[string][]byte{}, local
-		if n.on != nil {
-			memory = n.on.Info.Hardware.MemBytes / uint64(len(servers))
+		if n.host != nil {
+			memory = n.host.Info.Hardware.MemBytes / uint64(len(servers))
 		}
 		for _, s := range servers {
 			text := v.config(s, memory/2)
@@ -163,8 +163,8 @@ func (v *valkey) writeConfigs(ctx context.Context) (err error) {
 			}
 			files[filepath.Join(s.name, configFile)] = []byte(text)
 		}
-		if n.on != nil {
-			err = errors.Join(err, n.on.Call(ctx, "Agent.Put", files, nil))
+		if n.host != nil {
+			err = errors.Join(err, n.host.Call(ctx, "Agent.Put", files, nil))
 		} else {
 			err = errors.Join(err, host.WriteFiles(filepath.Dir(servers[0].dir), files))
 		}
@@ -175,8 +175,8 @@ func (v *valkey) writeConfigs(ctx context.Context) (err error) {
 func (v *valkey) commands(c *Cluster, n *node) (list []host.Command) {
 	for _, s := range v.byNode[n] {
 		cmd := host.Command{Name: s.name, Path: c.cfg.Binary, Args: []string{filepath.Join(s.dir, configFile)}}
-		if n.on != nil {
-			cmd.Path = n.on.Checked.ServerPath
+		if n.host != nil {
+			cmd.Path = n.host.Checked.ServerPath
 		}
 		if s == v.sentinel {
 			cmd.Args = append(cmd.Args, "--sentinel")

@@ -41,7 +41,7 @@ type RedisReply struct {
 
 // Do sends the commands and returns the reply to each.
 func (RedisRelay) Do(r RedisRequest, out *[]RedisReply) error {
-	ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()
 	replies, err := redis.Commands(ctx, r.Addr, r.Password, r.Commands...)
 	for _, reply := range replies {
@@ -56,7 +56,7 @@ func (RedisRelay) Do(r RedisRequest, out *[]RedisReply) error {
 
 func (v *valkey) do(ctx context.Context, s *server, commands ...[]string) (_ []RedisReply, err error) {
 	request, replies := RedisRequest{s.addr, v.password, commands}, new([]RedisReply)
-	if on := s.node.on; on != nil {
+	if on := s.node.host; on != nil {
 		err = on.Call(ctx, "Redis.Do", request, replies)
 	} else {
 		err = RedisRelay{}.Do(request, replies)
@@ -67,7 +67,7 @@ func (v *valkey) do(ctx context.Context, s *server, commands ...[]string) (_ []R
 	return *replies, nil
 }
 
-// mustDo is do that also fails if the server rejects a command.
+// mustDo is like do, but also fails if the server rejects a command.
 func (v *valkey) mustDo(ctx context.Context, s *server, commands ...[]string) ([]RedisReply, error) {
 	replies, err := v.do(ctx, s, commands...)
 	for i, r := range replies {
@@ -119,8 +119,8 @@ func parseClusterNodes(text string) (_ view, distinct bool) {
 	return roles, distinct
 }
 
-// askSentinel returns the Sentinel's view, and whether it has contacted all servers in it.
-func (v *valkey) askSentinel(ctx context.Context) (_ view, contacted bool, _ error) {
+// querySentinel returns the Sentinel's view, and whether it has contacted all servers in it.
+func (v *valkey) querySentinel(ctx context.Context) (_ view, contacted bool, _ error) {
 	replies, err := v.mustDo(ctx, v.sentinel, []string{"SENTINEL", "MASTER", sentinelName}, []string{"SENTINEL", "REPLICAS", sentinelName})
 	if err != nil {
 		return nil, false, err
@@ -218,7 +218,7 @@ func (v *valkey) poll(ctx context.Context, server *server, s *Status) (info serv
 			s.State = "in a cluster that is down"
 		}
 	} else if v.sentinel != nil {
-		if roles, s.shards.settled, err = v.askSentinel(ctx); err != nil {
+		if roles, s.shards.settled, err = v.querySentinel(ctx); err != nil {
 			return nil, nil, err
 		}
 	}

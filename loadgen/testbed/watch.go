@@ -13,10 +13,10 @@ import (
 
 const (
 	// slowPoll is the normal polling interval. fastPoll applies after a fault until redundancy is
-	// restored, for at most fastFor.
-	slowPoll = time.Second
-	fastPoll = 100 * time.Millisecond
-	fastFor  = 2 * time.Minute
+	// restored, for at most maxFastPollTime.
+	slowPoll        = time.Second
+	fastPoll        = 100 * time.Millisecond
+	maxFastPollTime = 2 * time.Minute
 	// idlePollsNeeded is the number of consecutive polls in which each node must report no migrations
 	// before redundancy counts as restored, as of the first of them. A node that has just committed
 	// a view may not have planned its migrations yet.
@@ -60,8 +60,8 @@ type Observed struct {
 	degraded bool
 }
 
-// open reports whether the cluster is still recovering from the fault.
-func (f *Observed) open() bool { return f.Restored == 0 && !f.harmless && !f.degraded }
+// recovering reports whether the cluster is still recovering from the fault.
+func (f *Observed) recovering() bool { return f.Restored == 0 && !f.harmless && !f.degraded }
 
 // Watcher polls the status of every node of a cluster.
 type Watcher struct {
@@ -74,38 +74,38 @@ type Watcher struct {
 	kick      []chan struct{} // one for each node; a send triggers an immediate poll
 
 	mu        sync.Mutex // guards all below; the observer is called under it
-	latest    map[string]*look
+	latest    map[string]*nodeState
 	faults    []*Observed
 	conflicts conflicts
 }
 
-// look is the watcher's state for one node.
-type look struct {
-	asked    time.Time // when the latest status request was sent
-	status   *Status   // the response to that request; nil if there was none
-	last     *Status   // the latest response that was received, to the request sent at lastAt
-	lastAt   time.Time
-	raw      []byte    // last, as received
-	calm     int       // the number of consecutive responses without migrations
-	calmAt   time.Time // the time of the first of those responses
-	viewKey  string    // the last view key, to detect a new view
-	left     int64     // the partitions left to migrate at the last response
-	migrated bool      // it has reported migrations in its current view
-	cpu      float64   // the CPU time of process pid at cpuAt, in seconds
-	cpuAt    time.Time
-	cpuPct   float64 // the CPU use computed at cpuAt; negative if unknown
-	pid      int
-	devices  deviceLook
-	use      deviceUse
+// nodeState is the watcher's state for one node.
+type nodeState struct {
+	polledAt       time.Time // when the latest status request was sent
+	status         *Status   // the response to that request; nil if there was none
+	last           *Status   // the latest response that was received, to the request sent at lastAt
+	lastAt         time.Time
+	raw            []byte    // last, as received
+	idlePolls      int       // the number of consecutive responses without migrations
+	idleSince      time.Time // the time of the first of those responses
+	viewKey        string    // the last view key, to detect a new view
+	partitionsLeft int64     // the partitions left to migrate at the last response
+	migrated       bool      // it has reported migrations in its current view
+	cpu            float64   // the CPU time of process pid at cpuAt, in seconds
+	cpuAt          time.Time
+	cpuPct         float64 // the CPU use computed at cpuAt; negative if unknown
+	pid            int
+	devices        deviceBusyTimes
+	use            deviceUse
 }
 
 // Watch starts polling; Close ends it.
 func (c *Cluster) Watch(o Observer) *Watcher {
 	ctx, cancel := context.WithCancel(context.Background())
-	w := &Watcher{c: c, o: o, linkSpeed: c.cfg.LinkSpeed, cancel: cancel, latest: map[string]*look{}}
+	w := &Watcher{c: c, o: o, linkSpeed: c.cfg.LinkSpeed, cancel: cancel, latest: map[string]*nodeState{}}
 	for _, n := range c.nodes {
 		w.kick = append(w.kick, make(chan struct{}, 1))
-		w.latest[n.name] = &look{}
+		w.latest[n.name] = &nodeState{}
 	}
 	for i, n := range c.nodes { // a second loop, because a poller reads the state of every node
 		w.wg.Go(func() { w.poll(ctx, n, w.kick[i]) })
@@ -124,20 +124,20 @@ func (w *Watcher) Close() {
 // Faulted reports an injected fault to the watcher, which then polls faster and times the recovery.
 func (w *Watcher) Faulted(a Action, nodes []string, at time.Time) *Observed {
 	if (a == Cut || a == Heal) && w.c.cfg.Fleet == nil {
-		nodes = w.c.members(Fault{Action: a, Node: nodes[0]})
+		nodes = w.c.siteMembers(Fault{Action: a, Node: nodes[0]})
 	}
 	f := &Observed{Action: a, Nodes: nodes, At: at, harmless: a == Fill || a == Empty || a == CorruptDevice}
 	w.mu.Lock()
 	if a == Restart || a == Cont || a == Heal {
 		for _, earlier := range w.faults {
-			if earlier.open() {
-				w.judge(earlier, nodes)
+			if earlier.recovering() {
+				w.checkRecovery(earlier, nodes)
 			}
 		}
 	}
 	w.faults = append(w.faults, f)
 	for _, l := range w.latest {
-		l.calm = 0
+		l.idlePolls = 0
 	}
 	w.mu.Unlock()
 	for _, k := range w.kick {
@@ -166,7 +166,7 @@ func (w *Watcher) Open() int {
 	defer w.mu.Unlock()
 	open := 0
 	for _, f := range w.faults {
-		if f.open() {
+		if f.recovering() {
 			open++
 		}
 	}
@@ -184,7 +184,7 @@ func (w *Watcher) interval(now time.Time) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, f := range w.faults {
-		if f.open() && now.Sub(f.At) < fastFor {
+		if f.recovering() && now.Sub(f.At) < maxFastPollTime {
 			return fastPoll
 		}
 	}
@@ -210,13 +210,13 @@ func (w *Watcher) poll(ctx context.Context, n *node, kick <-chan struct{}) {
 		if ctx.Err() != nil {
 			return
 		}
-		w.saw(n, asked, s)
+		w.recordPoll(n, asked, s)
 		timer.Reset(w.interval(time.Now()))
 	}
 }
 
-// saw records the result of one poll. s is nil if the node did not respond.
-func (w *Watcher) saw(n *node, asked time.Time, s *Status) {
+// recordPoll records the result of one poll. s is nil if the node did not respond.
+func (w *Watcher) recordPoll(n *node, asked time.Time, s *Status) {
 	pid := n.pid()
 	if s != nil && s.shards != nil {
 		pid = 0 // the servers report their own usage
@@ -224,19 +224,19 @@ func (w *Watcher) saw(n *node, asked time.Time, s *Status) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	l := w.latest[n.name]
-	l.asked, l.status = asked, s
+	l.polledAt, l.status = asked, s
 	out := Sample{At: asked, Node: n.name}
 	out.NodeSample = result.NodeSample{Up: s != nil, RSSBytes: -1, CPUPct: -1, NetBusyPct: -1, NetDropped: -1, DevicePct: -1}
 	if s != nil {
-		s.Network.correct(w.linkSpeed)
-		out.network(l.last, s, asked.Sub(l.lastAt))
+		s.Network.overrideSpeed(w.linkSpeed)
+		out.setNetworkUse(l.last, s, asked.Sub(l.lastAt))
 		if pid == 0 {
-			out.reportedProcess(l.last, s)
+			out.setReportedUse(l.last, s)
 		}
 		before, elapsed := l.last, asked.Sub(l.lastAt)
 		l.last, l.lastAt = s, asked
 		l.raw = s.raw
-		partitions, bytes, unavailable := s.left()
+		partitions, bytes, unavailable := s.backlog()
 		out.ViewKey, out.Members, out.PartitionsLeft, out.BytesLeft = s.ViewKey, len(s.Members), partitions, bytes
 		for _, ns := range s.Namespaces {
 			out.Masters += ns.Masters[n.name]
@@ -245,38 +245,38 @@ func (w *Watcher) saw(n *node, asked time.Time, s *Status) {
 		out.Unavailable = unavailable
 		l.devices.sample(s, asked, &out.NodeSample)
 		l.use.sample(s, asked, &out)
-		w.process(l, pid, &out.NodeSample)
+		w.sampleProcess(l, pid, &out.NodeSample)
 		if s.shards != nil {
 			s.shards.sample(before, elapsed, &out.NodeSample)
 		}
 		if s.ViewKey != l.viewKey {
-			l.calm, l.migrated = 0, false // its responses in an earlier view do not apply to this one
+			l.idlePolls, l.migrated = 0, false // its responses in an earlier view do not apply to this one
 		}
 		l.migrated = l.migrated || partitions > 0
-		w.changes(n.name, l, s, partitions, bytes)
-		if news := w.conflicts.saw(n.name, s); news != "" {
+		w.reportChanges(n.name, l, s, partitions, bytes)
+		if news := w.conflicts.record(n.name, s); news != "" {
 			w.o.Event(Event{At: asked, Kind: result.EventAudit, Node: n.name, What: news})
 		}
 		if partitions+unavailable == 0 && s.State == "serving" {
-			if l.calm++; l.calm == 1 {
-				l.calmAt = asked
+			if l.idlePolls++; l.idlePolls == 1 {
+				l.idleSince = asked
 			}
 		} else {
-			l.calm = 0
+			l.idlePolls = 0
 		}
 	} else {
-		l.calm = 0
+		l.idlePolls = 0
 	}
 	w.o.Sample(out)
 	for _, f := range slices.Backward(w.faults) { // the end of a later fault can end an earlier one
 		if f.Restored == 0 && !f.harmless {
-			w.judge(f, nil)
+			w.checkRecovery(f, nil)
 		}
 	}
 }
 
-// process samples memory and CPU of the process.
-func (w *Watcher) process(l *look, pid int, s *result.NodeSample) {
+// sampleProcess samples memory and CPU of the process.
+func (w *Watcher) sampleProcess(l *nodeState, pid int, s *result.NodeSample) {
 	p, err := procfs.NewProc(pid)
 	if err != nil {
 		return
@@ -288,7 +288,7 @@ func (w *Watcher) process(l *look, pid int, s *result.NodeSample) {
 	now, cpu := time.Now(), stat.CPUTime()
 	s.RSSBytes, s.CPUSec = int64(stat.ResidentMemory()), cpu
 	// The kernel counts CPU time in ticks of 10 ms, so over 100 ms one tick would be an error of 10 %.
-	if l.pid == pid && now.Sub(l.cpuAt) < useEvery {
+	if l.pid == pid && now.Sub(l.cpuAt) < minUseInterval {
 		s.CPUPct = l.cpuPct
 		return
 	}
@@ -300,8 +300,8 @@ func (w *Watcher) process(l *look, pid int, s *result.NodeSample) {
 	l.pid, l.cpu, l.cpuAt = pid, cpu, now
 }
 
-// changes reports a new view, and the start and the end of migrations.
-func (w *Watcher) changes(name string, l *look, s *Status, partitions, bytes int64) {
+// reportChanges reports a new view, and the start and the end of migrations.
+func (w *Watcher) reportChanges(name string, l *nodeState, s *Status, partitions, bytes int64) {
 	if s.ViewKey != l.viewKey && s.ViewKey != "" { // the key is empty while the node is joining
 		var members []string
 		for _, m := range s.Members {
@@ -309,25 +309,25 @@ func (w *Watcher) changes(name string, l *look, s *Status, partitions, bytes int
 		}
 		at := time.UnixMilli(s.CommittedMS)
 		if s.CommittedMS == 0 {
-			at = l.asked
+			at = l.polledAt
 		}
 		w.o.Event(Event{At: at, Kind: result.EventView, Node: name, What: result.ViewText(s.ViewKey, members)})
 		l.viewKey = s.ViewKey
 	}
 	switch {
-	case l.left == 0 && partitions > 0:
-		w.o.Event(Event{At: l.asked, Kind: result.EventMigration, Node: name,
+	case l.partitionsLeft == 0 && partitions > 0:
+		w.o.Event(Event{At: l.polledAt, Kind: result.EventMigration, Node: name,
 			What: result.MigrationStartText(partitions, bytes)})
-	case l.left > 0 && partitions == 0:
-		w.o.Event(Event{At: l.asked, Kind: result.EventMigration, Node: name, What: "ended"})
+	case l.partitionsLeft > 0 && partitions == 0:
+		w.o.Event(Event{At: l.polledAt, Kind: result.EventMigration, Node: name, What: "ended"})
 	}
-	l.left = partitions
+	l.partitionsLeft = partitions
 }
 
-// judge checks whether all nodes have committed the view that follows f, and whether redundancy has
+// checkRecovery checks whether all nodes have committed the view that follows f, and whether redundancy has
 // been restored. returning names the nodes that have just been brought back, if any. They will change
 // the view, so further polls cannot confirm that a node's migrations have ended. One poll then suffices.
-func (w *Watcher) judge(f *Observed, returning []string) {
+func (w *Watcher) checkRecovery(f *Observed, returning []string) {
 	if w.superseded(f) {
 		return
 	}
@@ -342,7 +342,7 @@ func (w *Watcher) judge(f *Observed, returning []string) {
 			continue
 		}
 		l := w.latest[n.name]
-		if l.status == nil || l.asked.Before(f.At) || l.status.CommittedMS == 0 || key != "" && l.status.ViewKey != key {
+		if l.status == nil || l.polledAt.Before(f.At) || l.status.CommittedMS == 0 || key != "" && l.status.ViewKey != key {
 			return
 		}
 		for _, name := range f.Nodes {
@@ -351,11 +351,11 @@ func (w *Watcher) judge(f *Observed, returning []string) {
 			}
 		}
 		key, last = l.status.ViewKey, max(last, l.status.CommittedMS)
-		done := l.calm >= idlePollsNeeded || returning != nil && l.calm > 0 && l.migrated
+		done := l.idlePolls >= idlePollsNeeded || returning != nil && l.idlePolls > 0 && l.migrated
 		restored = restored && done
 		degraded = degraded || l.status.underReplicated()
-		if l.calmAt.After(calmAt) {
-			calmAt = l.calmAt
+		if l.idleSince.After(calmAt) {
+			calmAt = l.idleSince
 		}
 	}
 	if key == "" || (f.Action == Restart || f.Action == FailDevice) && time.UnixMilli(last).Before(f.At) {

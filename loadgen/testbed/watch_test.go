@@ -16,8 +16,8 @@ func TestARestartDoesNotHideRedundancyThatWasJustRestored(t *testing.T) {
 	// at intervals of a second.
 	f := func(want time.Duration, left ...int) {
 		t.Helper()
-		survivor, victim := &node{name: "node1", on: &hosted{}, exited: make(chan struct{})}, &node{name: "node2"}
-		w := &Watcher{c: &Cluster{nodes: []*node{survivor, victim}}, o: ignore{}, latest: map[string]*look{"node1": {}, "node2": {}}}
+		survivor, victim := &node{name: "node1", host: &hosted{}, exited: make(chan struct{})}, &node{name: "node2"}
+		w := &Watcher{c: &Cluster{nodes: []*node{survivor, victim}}, o: ignore{}, latest: map[string]*nodeState{"node1": {}, "node2": {}}}
 		killed := time.Now()
 		w.Faulted(Kill, []string{"node2"}, killed)
 		for i, n := range left {
@@ -26,7 +26,7 @@ func TestARestartDoesNotHideRedundancyThatWasJustRestored(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			w.saw(survivor, killed.Add(time.Duration(i+1)*time.Second), s)
+			w.recordPoll(survivor, killed.Add(time.Duration(i+1)*time.Second), s)
 		}
 		victim.exited = make(chan struct{}) // it runs, and has not responded yet
 		w.Faulted(Restart, []string{"node2"}, killed.Add(time.Minute))

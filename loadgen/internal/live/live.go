@@ -23,11 +23,11 @@ import (
 )
 
 const (
-	// historyMax is the number of seconds that the sparklines keep, enough for the widest terminals.
-	historyMax = 300
-	eventsMax  = 5
-	widthMin   = 40
-	widthUsual = 80
+	// maxHistory is the number of seconds that the sparklines keep, enough for the widest terminals.
+	maxHistory   = 300
+	maxEvents    = 5
+	minWidth     = 40
+	defaultWidth = 80
 )
 
 // Step is the progress of a phase of known size, such as loading or reading back.
@@ -96,21 +96,21 @@ func (m Model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 		m.failed += msg.Failed
 		m.inDoubt += msg.InDoubt
 		if !msg.Warmup {
-			m.rates, m.p99s = keep(m.rates, float64(msg.OK)), keep(m.p99s, msg.P99US)
+			m.rates, m.p99s = appendHistory(m.rates, float64(msg.OK)), appendHistory(m.p99s, msg.P99US)
 		}
 	case []Node:
 		m.nodes = msg
-	case blank:
+	case clearPanel:
 		m = Model{width: m.width}
 	case Event:
-		m.events = append(m.events[max(0, len(m.events)-eventsMax+1):len(m.events):len(m.events)], string(msg))
+		m.events = append(m.events[max(0, len(m.events)-maxEvents+1):len(m.events):len(m.events)], string(msg))
 	}
 	return m, nil
 }
 
-// keep returns a copy of list with v appended, limited to the last historyMax values.
-func keep(list []float64, v float64) []float64 {
-	from := max(0, len(list)-historyMax+1)
+// appendHistory returns a copy of list with v appended, limited to the last maxHistory values.
+func appendHistory(list []float64, v float64) []float64 {
+	from := max(0, len(list)-maxHistory+1)
 	return append(append(make([]float64, 0, len(list)-from+1), list[from:]...), v)
 }
 
@@ -128,9 +128,9 @@ func (m Model) View() tea.View { return tea.NewView(m.render()) }
 func (m Model) render() string {
 	width := m.width
 	if width == 0 {
-		width = widthUsual
+		width = defaultWidth
 	}
-	width = max(width, widthMin)
+	width = max(width, minWidth)
 	var b strings.Builder
 	switch {
 	case m.step.Total > 0:
@@ -142,7 +142,7 @@ func (m Model) render() string {
 	}
 	m.renderNodes(&b)
 	for _, e := range m.events {
-		fmt.Fprintln(&b, muted.Render("  "+cut(e, width-2)))
+		fmt.Fprintln(&b, muted.Render("  "+truncate(e, width-2)))
 	}
 	return strings.TrimSuffix(b.String(), "\n")
 }
@@ -194,13 +194,14 @@ func (m Model) renderNodes(b *strings.Builder) {
 		if n.RSSBytes > 0 {
 			memory = units.Bytes(n.RSSBytes).Human()
 		}
-		fmt.Fprintf(b, "%-*s %10s %8s %10s %6s %9s  %s\n", width, n.Name, known("%.0f", n.OpsPerSec), known("%.0f", float64(n.Masters)),
-			known("%.0f", float64(n.PartitionsLeft)), known("%.0f%%", n.CPUPct), memory, n.View)
+		fmt.Fprintf(b, "%-*s %10s %8s %10s %6s %9s  %s\n", width, n.Name,
+			formatKnown("%.0f", n.OpsPerSec), formatKnown("%.0f", float64(n.Masters)),
+			formatKnown("%.0f", float64(n.PartitionsLeft)), formatKnown("%.0f%%", n.CPUPct), memory, n.View)
 	}
 }
 
-// known formats a value that is negative when it was not measured.
-func known(format string, v float64) string {
+// formatKnown formats a value that is negative when it was not measured.
+func formatKnown(format string, v float64) string {
 	if v < 0 {
 		return "-"
 	}
@@ -234,7 +235,7 @@ func spark(values []float64, width int) string {
 	return string(out)
 }
 
-func cut(s string, n int) string {
+func truncate(s string, n int) string {
 	if r := []rune(s); len(r) > n {
 		return string(r[:max(0, n-1)]) + "…"
 	}
@@ -280,11 +281,11 @@ func (s *Screen) Say(text string) { s.program.Println(text) }
 // Stop removes the panel and returns when the terminal has been restored.
 func (s *Screen) Stop() {
 	s.once.Do(func() {
-		s.program.Send(blank{})
+		s.program.Send(clearPanel{})
 		s.program.Quit()
 	})
 	<-s.done
 }
 
-// blank is the message that clears the panel, so that it leaves nothing on the terminal.
-type blank struct{}
+// clearPanel is the message that clears the panel, so that it leaves nothing on the terminal.
+type clearPanel struct{}

@@ -59,19 +59,19 @@ func TestPhasesReplaceEachOther(t *testing.T) {
 	if got := after(Second{Warmup: true, Elapsed: -3 * time.Second}); !strings.Contains(got, "warm-up, 3s to go") {
 		t.Errorf("%q", got)
 	}
-	if got := after(Second{OK: 1}, blank{}); got != "" {
+	if got := after(Second{OK: 1}, clearPanel{}); got != "" {
 		t.Errorf("a cleared panel shows %q", got)
 	}
 }
 
 func TestNothingGrowsWithoutBound(t *testing.T) {
 	var m tea.Model = Model{}
-	for range 2 * historyMax {
+	for range 2 * maxHistory {
 		m, _ = m.Update(Second{OK: 5})
 		m, _ = m.Update(Event(strings.Repeat("long ", 100)))
 	}
 	p := m.(Model)
-	if len(p.rates) != historyMax || len(p.events) != eventsMax {
+	if len(p.rates) != maxHistory || len(p.events) != maxEvents {
 		t.Errorf("%d seconds and %d events kept", len(p.rates), len(p.events))
 	}
 	for _, line := range strings.Split(after(tea.WindowSizeMsg{Width: 70}, Event(strings.Repeat("long ", 100))), "\n") {

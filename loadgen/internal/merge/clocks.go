@@ -11,9 +11,9 @@ import (
 // Tolerance is how far from its planned start a shard may begin without a warning.
 const Tolerance = 50 * time.Millisecond
 
-// apartMax is the largest accepted offset between the shards' measured phases. A merge adds the
+// maxShardOffset is the largest accepted offset between the shards' measured phases. A merge adds the
 // shards' nth seconds, which overlap by less than half if the offset exceeds half a second.
-const apartMax = 500 * time.Millisecond
+const maxShardOffset = 500 * time.Millisecond
 
 // alignment is the offset between the shards' measured phases, corrected for their clocks.
 type alignment struct {
@@ -61,11 +61,11 @@ func (a *alignment) check(allowSkew bool) error {
 	switch {
 	case allowSkew:
 		return nil
-	case a.apart-a.within > apartMax:
+	case a.apart-a.within > maxShardOffset:
 		return fmt.Errorf("the shards' measured phases lie %v apart (by the clock of %s, within %v): their time series cannot be aligned; "+
 			"synchronize the clocks (NTP) and run again, or add --allow-skew: latencies stay correct, but the time axis and peak rates do not",
 			a.apart.Round(time.Millisecond), a.reference, a.within.Round(time.Millisecond))
-	case a.within > apartMax:
+	case a.within > maxShardOffset:
 		return fmt.Errorf("the offset between the shards' measured phases is known only within %v (by the clock of %s): compare the clocks with a nearer "+
 			"node or synchronize them, or add --allow-skew: latencies stay correct, but the time axis may not",
 			a.within.Round(time.Millisecond), a.reference)

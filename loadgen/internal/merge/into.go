@@ -30,27 +30,27 @@ func Into(w *result.Writer, shards []string) (*Load, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := m.fit(false); err != nil {
+	if _, err := m.checkShards(false); err != nil {
 		return nil, err
 	}
 	m.w = w
-	m.head(&Spec{})
+	m.startSummary(&Spec{})
 	aligned := align(m.runs)
 	m.sum.Verdicts = []result.Verdict{aligned.verdict()}
-	if err := m.add(); err != nil {
+	if err := m.mergeSeries(); err != nil {
 		return nil, err
 	}
-	if err := m.stages(); err != nil {
+	if err := m.mergeStages(); err != nil {
 		return nil, err
 	}
-	l := &Load{Shards: m.runs, Series: m.totals(), Timeline: m.timeline(), Blocks: m.all}
+	l := &Load{Shards: m.runs, Series: m.writeSeries(), Timeline: m.mergeTimelines(), Blocks: m.all}
 	l.Summary = m.sum
 	l.Seconds, err = m.seconds()
 	return l, err
 }
 
 // seconds returns the rate and the p99 of each second that all shards completed.
-func (m *merging) seconds() ([]runstats.Second, error) {
+func (m *merger) seconds() ([]runstats.Second, error) {
 	length := m.sum.DurationSec
 	var cursors []*logCursor
 	for _, r := range m.runs {
@@ -78,7 +78,7 @@ func (m *merging) seconds() ([]runstats.Second, error) {
 		sum.Reset()
 		for _, c := range cursors {
 			for c.ok && c.sec <= sec {
-				sum.Merge(c.held.Hist)
+				sum.Merge(c.current.Hist)
 				if err := c.advance(); err != nil {
 					return nil, err
 				}

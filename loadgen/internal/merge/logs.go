@@ -14,16 +14,16 @@ import (
 
 // logCursor walks one shard's interval log.
 type logCursor struct {
-	next func() (result.Interval, bool, error)
-	from int64           // the shard's t_s = 0, in Unix milliseconds
-	sec  int             // the t_s of held
-	held result.Interval // the interval at the cursor
-	ok   bool            // false at the end of the log
+	next    func() (result.Interval, bool, error)
+	from    int64           // the shard's t_s = 0, in Unix milliseconds
+	sec     int             // the t_s of held
+	current result.Interval // the interval at the cursor
+	ok      bool            // false at the end of the log
 }
 
 func (c *logCursor) advance() (err error) {
-	if c.held, c.ok, err = c.next(); c.ok {
-		c.sec = int(math.Round(float64(c.held.From.UnixMilli()-c.from) / 1000))
+	if c.current, c.ok, err = c.next(); c.ok {
+		c.sec = int(math.Round(float64(c.current.From.UnixMilli()-c.from) / 1000))
 	}
 	return err
 }
@@ -73,7 +73,7 @@ func mergeLogs(runs []*result.Run, op string, kind result.Kind, each func(sec in
 		sum.Reset()
 		for _, c := range list {
 			for c.ok && c.sec == sec {
-				sum.Merge(c.held.Hist)
+				sum.Merge(c.current.Hist)
 				if err := c.advance(); err != nil {
 					return err
 				}
@@ -83,9 +83,9 @@ func mergeLogs(runs []*result.Run, op string, kind result.Kind, each func(sec in
 	}
 }
 
-// stages merges the shards' sampled operations. A shard that kept only a subset of its samples has
+// mergeStages merges the shards' sampled operations. A shard that kept only a subset of its samples has
 // less weight in the result; its own summary shows that.
-func (m *merging) stages() error {
+func (m *merger) mergeStages() error {
 	kept, sums := map[string][]result.StageSample{}, map[string]result.StageSummary{}
 	for _, r := range m.runs {
 		if r.Summary.Stages == nil {

@@ -32,15 +32,15 @@ type Spec struct {
 	AllowSkew    bool     // merge although the shards' measured phases are not aligned
 }
 
-// merging is a merge in progress.
-type merging struct {
-	runs  []*result.Run
-	w     *result.Writer
-	sum   result.Summary
-	rows  map[rowKey]*result.SeriesRow
-	all   map[string]*runstats.Blocks // by operation; drive.AllOps has all together
-	total [len(result.Kinds)]*hdr.Histogram
-	infin int64 // the operations without a finite response time
+// merger is a merge in progress.
+type merger struct {
+	runs     []*result.Run
+	w        *result.Writer
+	sum      result.Summary
+	rows     map[rowKey]*result.SeriesRow
+	all      map[string]*runstats.Blocks // by operation; drive.AllOps has all together
+	total    [len(result.Kinds)]*hdr.Histogram
+	infinite int64 // the operations without a finite response time
 }
 
 type rowKey struct {
@@ -49,8 +49,8 @@ type rowKey struct {
 }
 
 // open reads the run folders of the shards.
-func open(shards []string) (*merging, error) {
-	m := &merging{rows: map[rowKey]*result.SeriesRow{}, all: map[string]*runstats.Blocks{}}
+func open(shards []string) (*merger, error) {
+	m := &merger{rows: map[rowKey]*result.SeriesRow{}, all: map[string]*runstats.Blocks{}}
 	for i := range m.total {
 		m.total[i] = result.NewHistogram()
 	}
@@ -72,7 +72,7 @@ func Runs(o *Spec) (*result.Summary, error) {
 	if err != nil {
 		return nil, err
 	}
-	missing, err := m.fit(o.AllowPartial)
+	missing, err := m.checkShards(o.AllowPartial)
 	if err != nil {
 		return nil, err
 	}
@@ -83,16 +83,16 @@ func Runs(o *Spec) (*result.Summary, error) {
 	if m.w, err = result.Create(o.Dir); err != nil {
 		return nil, err
 	}
-	m.head(o)
+	m.startSummary(o)
 	m.sum.Verdicts = append(ShardVerdicts(m.runs, func(result.Verdict) bool { return true }), aligned.verdict())
-	err = errors.Join(m.add(), m.stages())
+	err = errors.Join(m.mergeSeries(), m.mergeStages())
 	m.finish(missing)
 	return &m.sum, errors.Join(err, m.w.Close())
 }
 
-// fit checks that the runs are shards of one load, sorts them by index, and returns the number of
+// checkShards checks that the runs are shards of one load, sorts them by index, and returns the number of
 // missing shards.
-func (m *merging) fit(partial bool) (missing int, err error) {
+func (m *merger) checkShards(partial bool) (missing int, err error) {
 	for _, r := range m.runs {
 		if r.Summary.Shard == nil {
 			return 0, fmt.Errorf("%s is not a shard (it was not run with --shard), and only shards can be merged; to compare runs use headroom-reports compare", r.Dir)
@@ -120,9 +120,9 @@ func (m *merging) fit(partial bool) (missing int, err error) {
 	return missing, nil
 }
 
-// head sets the fields of the merged summary that need no histogram, and writes the shards'
+// startSummary sets the fields of the merged summary that need no histogram, and writes the shards'
 // summaries, the workload and the environment.
-func (m *merging) head(o *Spec) {
+func (m *merger) startSummary(o *Spec) {
 	first := &m.runs[0].Summary
 	m.sum = *first
 	s := &m.sum
@@ -186,8 +186,8 @@ func ShardVerdicts(runs []*result.Run, keep func(result.Verdict) bool) []result.
 	return list
 }
 
-// add sums the shards' series, and then merges the logs of each operation.
-func (m *merging) add() error {
+// mergeSeries sums the shards' series, and then merges the logs of each operation.
+func (m *merger) mergeSeries() error {
 	for _, r := range m.runs {
 		for _, x := range r.Series {
 			k := rowKey{x.TSec, x.Op}
@@ -211,16 +211,16 @@ func (m *merging) add() error {
 		}
 	}
 	for _, op := range slices.Sorted(maps.Keys(names)) {
-		if err := m.operation(op); err != nil {
+		if err := m.mergeOperation(op); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// operation merges the three logs of one operation, one second at a time, so that only one second
+// mergeOperation merges the three logs of one operation, one second at a time, so that only one second
 // of each shard is in memory.
-func (m *merging) operation(op string) error {
+func (m *merger) mergeOperation(op string) error {
 	var sums [len(result.Kinds)]*hdr.Histogram
 	out := result.Operation{}
 	for _, r := range m.runs {
@@ -236,7 +236,7 @@ func (m *merging) operation(op string) error {
 		sums[k] = result.NewHistogram()
 		err := mergeLogs(m.runs, op, kind, func(sec int, h *hdr.Histogram) {
 			sums[k].Merge(h)
-			m.second(op, kind, sec, h)
+			m.writeSecond(op, kind, sec, h)
 		})
 		if err != nil {
 			return err
@@ -244,7 +244,7 @@ func (m *merging) operation(op string) error {
 		m.total[k].Merge(sums[k])
 	}
 	infinite -= sums[0].TotalCount()
-	m.infin += infinite
+	m.infinite += infinite
 	out.Response = result.Summarize(sums[0], infinite)
 	out.Service = result.Summarize(sums[1], out.Failed+out.InDoubt)
 	out.Lateness = result.Summarize(sums[2], 0)
@@ -255,8 +255,8 @@ func (m *merging) operation(op string) error {
 	return nil
 }
 
-// second writes one merged second and its percentiles.
-func (m *merging) second(op string, kind result.Kind, sec int, h *hdr.Histogram) {
+// writeSecond writes one merged second and its percentiles.
+func (m *merger) writeSecond(op string, kind result.Kind, sec int, h *hdr.Histogram) {
 	from := m.sum.MeasuredFrom.Add(time.Duration(sec) * time.Second)
 	m.w.Interval(op, kind, h, from, from.Add(time.Second))
 	row := m.rows[rowKey{sec, op}]
@@ -289,8 +289,8 @@ func (m *merging) second(op string, kind result.Kind, sec int, h *hdr.Histogram)
 	}
 }
 
-// totals writes and returns the series, and sums all operations.
-func (m *merging) totals() []result.SeriesRow {
+// writeSeries writes and returns the series, and sums all operations.
+func (m *merger) writeSeries() []result.SeriesRow {
 	s := &m.sum
 	keys := slices.SortedFunc(maps.Keys(m.rows), func(a, b rowKey) int {
 		return cmp.Or(cmp.Compare(a.sec, b.sec), cmp.Compare(a.op, b.op))
@@ -308,7 +308,7 @@ func (m *merging) totals() []result.SeriesRow {
 		s.All.InDoubt += op.InDoubt
 		s.All.NotFound += op.NotFound
 	}
-	s.All.Response = result.Summarize(m.total[0], m.infin)
+	s.All.Response = result.Summarize(m.total[0], m.infinite)
 	s.All.Service = result.Summarize(m.total[1], s.All.Failed+s.All.InDoubt)
 	s.All.Lateness = result.Summarize(m.total[2], 0)
 	s.Generator.Lateness = s.All.Lateness
@@ -319,20 +319,20 @@ func (m *merging) totals() []result.SeriesRow {
 }
 
 // finish writes the series, the events, the outages and the summary.
-func (m *merging) finish(missing int) {
-	s, series := &m.sum, m.totals()
+func (m *merger) finish(missing int) {
+	s, series := &m.sum, m.writeSeries()
 	if missing > 0 {
 		s.Verdicts = append(s.Verdicts, result.Verdict{Rule: result.RuleShard, Level: result.Fail,
 			Text: fmt.Sprintf("%d of %d shards are missing: rates are too low, and percentiles cover only part of the load",
 				missing, m.runs[0].Summary.Shard.Of)})
 	}
-	m.outages(series, m.events())
+	m.detectOutages(series, m.mergeEvents())
 	m.w.Summary(s)
 }
 
-// events merges the shards' events. All shards saw the same nodes, so it writes and returns the node
+// mergeEvents merges the shards' events. All shards saw the same nodes, so it writes and returns the node
 // samples of only the first shard that has any.
-func (m *merging) events() map[string][]result.NodeSample {
+func (m *merger) mergeEvents() map[string][]result.NodeSample {
 	written := map[string][]result.NodeSample{}
 	var list []result.Event
 	nodes := false

@@ -8,8 +8,8 @@ import (
 	"headroom/loadgen/result"
 )
 
-// timeline writes and returns the sum of the shards' timelines, or nil if a shard has none.
-func (m *merging) timeline() []result.TimelineRow {
+// mergeTimelines writes and returns the sum of the shards' timelines, or nil if a shard has none.
+func (m *merger) mergeTimelines() []result.TimelineRow {
 	seconds := map[int]*result.TimelineRow{}
 	for _, r := range m.runs {
 		rows, err := r.Timeline()
@@ -31,10 +31,10 @@ func (m *merging) timeline() []result.TimelineRow {
 	return timeline
 }
 
-// outages detects the outages of the whole load. Without a timeline, they are not measured.
-func (m *merging) outages(series []result.SeriesRow, nodes map[string][]result.NodeSample) {
+// detectOutages detects the outages of the whole load. Without a timeline, they are not measured.
+func (m *merger) detectOutages(series []result.SeriesRow, nodes map[string][]result.NodeSample) {
 	m.sum.Outages = nil
-	timeline := m.timeline()
+	timeline := m.mergeTimelines()
 	if timeline == nil {
 		return
 	}

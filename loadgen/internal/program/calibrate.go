@@ -22,7 +22,7 @@ import (
 
 func calibrateVerb(f *pflag.FlagSet) command.Run {
 	o := &options{Spec: experiment.NewSpec(nil)}
-	command.Var(f, &o.Duration, "duration", "2s", "duration of each measurement", upTo(100*time.Millisecond))
+	command.Var(f, &o.Duration, "duration", "2s", "duration of each measurement", durationAtLeast(100*time.Millisecond))
 	command.Count(f, &o.Lanes, "lanes", "`N` workers that issue the load (default one per core)")
 	f.BoolVar(&o.Precise, "precise", true, "also measure workers that busy-wait (see run --precise)")
 	sets := f.StringArray("set", nil, "override `KEY=VALUE` of the workload; repeatable")

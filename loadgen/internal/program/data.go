@@ -21,7 +21,7 @@ WORKLOAD is needed only if the data set's manifest is gone; it then gives the nu
 )
 
 // addConnection adds the flags that say how to reach a running database and which keys to use.
-func addConnection(f *pflag.FlagSet, o *options, r *raw) {
+func addConnection(f *pflag.FlagSet, o *options, r *rawFlags) {
 	f.StringVar(&o.Credentials, "credentials", "", "`DIR` of the client's credentials for --target")
 	f.BoolVar(&o.Insecure, "insecure", false, "do not verify the target's certificates")
 	r.login.Add(f)
@@ -37,7 +37,7 @@ func addOverrides(f *pflag.FlagSet, o *options) {
 
 // dataFlags adds the flags of load and clean. It returns the function that reads them.
 func dataFlags(f *pflag.FlagSet) (*options, func(c *command.Call, workload string) error) {
-	o, r := &options{Spec: experiment.NewSpec(nil)}, &raw{flags: f, device: "dram"}
+	o, r := &options{Spec: experiment.NewSpec(nil)}, &rawFlags{flags: f, device: "dram"}
 	f.StringVar(&r.target, "target", "", "`TARGET`: quic://HOST:PORT,… (Headroom), redis://…, memcached://… or aerospike://HOST:PORT/NAMESPACE")
 	f.StringArrayVar(&r.sets, "set", nil, "override `KEY=VALUE` of the workload (records, value-size, …); repeatable")
 	f.StringVar(&r.shard, "shard", "", "`I/N`: only the records of shard I (0 to N-1)")
@@ -75,7 +75,7 @@ func dataFlags(f *pflag.FlagSet) (*options, func(c *command.Call, workload strin
 func loadVerb(f *pflag.FlagSet) command.Run {
 	o, read := dataFlags(f)
 	addOverrides(f, o)
-	command.Var(f, &o.Deadline, "deadline", "2s", "timeout of each operation", upTo(time.Millisecond))
+	command.Var(f, &o.Deadline, "deadline", "2s", "timeout of each operation", durationAtLeast(time.Millisecond))
 	return func(ctx context.Context, c *command.Call) error {
 		if err := read(c, c.Args[0]); err != nil {
 			return command.Usage(err)

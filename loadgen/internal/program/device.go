@@ -24,8 +24,8 @@ import (
 // errLimits is the error for a device that missed its latency limits.
 var errLimits = command.Missedf("the device does not meet the latency limits")
 
-// defaultFile is the default size of a file that is created for a qualification.
-const defaultFile = 1 << 30
+// defaultFileSize is the default size of a file that is created for a qualification.
+const defaultFileSize = 1 << 30
 
 // deviceOptions is a parsed and checked `device` command line.
 type deviceOptions struct {
@@ -48,7 +48,7 @@ func deviceVerb(f *pflag.FlagSet) command.Run {
 	return func(ctx context.Context, c *command.Call) error {
 		o.Command, o.SaveProfile = c.Line, o.saveProfile
 		o.stdout, o.profileOut = c.Out, c.Out
-		if err := errors.Join(o.parseWhat(c.Args), o.parseLimits(*limits)); err != nil {
+		if err := errors.Join(o.parseSource(c.Args), o.parseLimits(*limits)); err != nil {
 			return command.Usage(err)
 		}
 		o.chooseSize()
@@ -103,8 +103,8 @@ func (o *deviceOptions) flags(f *pflag.FlagSet) (limits *[]string) {
 		"record reads and writes per second, a `RATE` such as 3k/s, or 1x, 2x … of ACT's 2,000 reads and 1,000 writes (default: search for the highest rate that meets the limits)",
 		parseACTRate)
 	command.Var(f, &o.Load.ReadShare, "read-share", "", "share of reads, in percent (default 66.7%)", command.Percent(0, 100))
-	command.Var(f, &o.Load.Record, "record-size", "1536B", "`SIZE` of a record on the device", smallSize)
-	command.Var(f, &o.Load.Block, "write-block", "128KiB", "`SIZE` of the engine's large writes", smallSize)
+	command.Var(f, &o.Load.Record, "record-size", "1536B", "`SIZE` of a record on the device", parseBlockSize)
+	command.Var(f, &o.Load.Block, "write-block", "128KiB", "`SIZE` of the engine's large writes", parseBlockSize)
 	command.Var(f, &o.Load.LowWater, "low-water", "50%",
 		"utilization below which a block is defragmented; 0% disables defragmentation", command.Percent(0, 100))
 	limits = f.StringArray("limit", nil, "latency limit `PERCENT%>TIME`: in every slice, fewer than PERCENT of the reads may take longer than TIME; repeatable (default 5%>1ms, 1%>8ms, 0.1%>64ms)")
@@ -129,7 +129,7 @@ func (o *deviceOptions) flags(f *pflag.FlagSet) (limits *[]string) {
 	return limits
 }
 
-func (o *deviceOptions) parseWhat(args []string) error {
+func (o *deviceOptions) parseSource(args []string) error {
 	imports := o.importFio != "" || o.importACT != ""
 	switch {
 	case o.importFio != "" && o.importACT != "":
@@ -199,18 +199,18 @@ func parseDeviceSize(text string) (units.Bytes, error) {
 func (o *deviceOptions) chooseSize() {
 	info, err := os.Stat(o.Path)
 	if block := err == nil && info.Mode()&os.ModeDevice != 0; o.Size == 0 && !block {
-		o.Size = defaultFile
+		o.Size = defaultFileSize
 	}
 }
 
-func smallSize(text string) (int, error) {
+func parseBlockSize(text string) (int, error) {
 	b, err := units.ParseBytes(text)
 	return int(min(b, 1<<30)), err
 }
 
-func share(v float64) string { return fmt.Sprintf("%.3g %%", 100*v) }
+func formatPercent(v float64) string { return fmt.Sprintf("%.3g %%", 100*v) }
 
-func mark(passed, worst bool) string {
+func sliceNote(passed, worst bool) string {
 	switch {
 	case !passed && worst:
 		return "fails, the worst"
@@ -262,9 +262,9 @@ func printDevice(w io.Writer, d *qualify.Result, o *deviceOptions) error {
 		reads := &s.Kinds[0]
 		row := table.Row{fmt.Sprintf("%d to %d s", s.TSec, s.TSec+s.Seconds), reads.Count, cell(&reads.P, "p99", reads.P.P99)}
 		for _, v := range s.Over {
-			row = append(row, share(v))
+			row = append(row, formatPercent(v))
 		}
-		t.AppendRow(append(row, mark(s.Passed, i == d.Worst)))
+		t.AppendRow(append(row, sliceNote(s.Passed, i == d.Worst)))
 	}
 	fmt.Fprintln(w, t.Render())
 	printVerdicts(w, d.Verdicts)

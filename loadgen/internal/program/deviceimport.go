@@ -21,8 +21,8 @@ import (
 // These limit the size of an imported file. fio writes up to 100 KB for each job, and ACT writes
 // 80 MB a day with one report per second.
 const (
-	fioMax = 1 << 26
-	actMax = 1 << 28
+	maxFioBytes = 1 << 26
+	maxACTBytes = 1 << 28
 )
 
 // readImport reads another tool's output.
@@ -66,7 +66,7 @@ type fioQuantile struct {
 
 func (o *deviceOptions) readFio() error {
 	file := o.importFio
-	output, err := readImport(file, fioMax)
+	output, err := readImport(file, maxFioBytes)
 	if err != nil {
 		return err
 	}
@@ -136,14 +136,14 @@ func fioRows(run *fio.Run) []fioRow {
 	for _, r := range run.Rows {
 		row := fioRow{r.Group, r.Op, r.Size, r.Mixed, r.Jobs, r.Depth, r.Rate, r.Bandwidth, r.Latency.Of, []fioQuantile{}}
 		for _, q := range r.Latency.Quantiles {
-			row.Quantiles = append(row.Quantiles, fioQuantile{100 * q.Q, micro(q.Low), micro(q.High)})
+			row.Quantiles = append(row.Quantiles, fioQuantile{100 * q.Q, toMicros(q.Low), toMicros(q.High)})
 		}
 		out = append(out, row)
 	}
 	return out
 }
 
-func micro(d time.Duration) float64 { return float64(d) / 1e3 }
+func toMicros(d time.Duration) float64 { return float64(d) / 1e3 }
 
 // actDocument is the output of --import-act --json.
 type actDocument struct {
@@ -167,7 +167,7 @@ type actSliceRow struct {
 
 func (o *deviceOptions) readACT() error {
 	file, limits := o.importACT, o.Limits
-	output, err := readImport(file, actMax)
+	output, err := readImport(file, maxACTBytes)
 	if err != nil {
 		return err
 	}
@@ -225,9 +225,9 @@ func actTable(a *device.ACT, limits []device.Limit) string {
 			row[1] = "-"
 		}
 		for _, v := range s.Over {
-			row = append(row, share(v))
+			row = append(row, formatPercent(v))
 		}
-		word := mark(s.Passed, i == worst)
+		word := sliceNote(s.Passed, i == worst)
 		if s.Partial {
 			word = "incomplete slice, not evaluated"
 		}

@@ -23,11 +23,11 @@ func loadHosts(file string) (*experiment.Hosts, error) {
 }
 
 // remote reports whether the generators run on other machines.
-func (r *raw) remote() bool { return r.hosts != "" || r.kubernetes.Namespace != "" }
+func (r *rawFlags) remote() bool { return r.hosts != "" || r.kubernetes.Namespace != "" }
 
 // readHosts reads --hosts or --kubernetes. It returns nil without them. A matrix cell passes its
 // number of nodes, which replaces that of --pods.
-func (r *raw) readHosts(nodes int) (*experiment.Hosts, error) {
+func (r *rawFlags) readHosts(nodes int) (*experiment.Hosts, error) {
 	inv, err := r.kubernetes.Inventory()
 	switch {
 	case err != nil || !r.remote():
@@ -51,7 +51,7 @@ func (r *raw) readHosts(nodes int) (*experiment.Hosts, error) {
 
 // useHosts runs the generators on h. Without --target it starts a node on each node host, unless a
 // matrix has chosen their number.
-func (o *options) useHosts(h *experiment.Hosts, r *raw) error {
+func (o *options) useHosts(h *experiment.Hosts, r *rawFlags) error {
 	switch flag := h.Inventory.Flag(); {
 	case r.flags.Changed("local-nodes"):
 		return fmt.Errorf("give either %s or --local-nodes", flag)

@@ -23,9 +23,9 @@ import (
 func kneeVerb(f *pflag.FlagSet) command.Run { return kneeLoad(&study.KneeSpec{}).verb(f) }
 
 // kneeLoad is the knee command; its flags fill k.
-func kneeLoad(k *study.KneeSpec) load {
-	return load{
-		add: func(f *pflag.FlagSet, _ *options, r *raw) {
+func kneeLoad(k *study.KneeSpec) loadCommand {
+	return loadCommand{
+		add: func(f *pflag.FlagSet, _ *options, r *rawFlags) {
 			f.StringArrayVar(&r.slo, "slo", nil, "`p99=2ms` or get.p99_9=10ms: the latency limit to meet; repeatable")
 			addKnee(f, k)
 			addReplay(f, r, "start the search at `N` times the speed of the trace")
@@ -47,14 +47,15 @@ func kneeLoad(k *study.KneeSpec) load {
 func addKnee(f *pflag.FlagSet, k *study.KneeSpec) {
 	f.StringVar(&k.During, "during", "",
 		"`FAULT` to inject in every probe: "+strings.Join(study.Drills, ", ")+"; needs nodes that the generator starts")
-	command.Var(f, &k.Budget, "budget", "8m", "time limit for the whole search", upTo(time.Second))
-	command.Var(f, &k.Confirm, "confirm", "60s", "duration of the confirmation run at the resulting rate; 0s skips it", upTo(0))
-	command.Var(f, &k.Probe, "probe", "12s", "maximum duration of a probe; a sequential test ends most probes earlier", upTo(5*time.Second))
+	command.Var(f, &k.Budget, "budget", "8m", "time limit for the whole search", durationAtLeast(time.Second))
+	command.Var(f, &k.Confirm, "confirm", "60s", "duration of the confirmation run at the resulting rate; 0s skips it", durationAtLeast(0))
+	command.Var(f, &k.Probe, "probe", "12s",
+		"maximum duration of a probe; a sequential test ends most probes earlier", durationAtLeast(5*time.Second))
 	command.Var(f, &k.Start, "start", "", "first rate to try (default a tenth of the throughput of a 3 s closed loop)", units.ParseRate)
 	command.Var(f, &k.Max, "max", "", "highest rate to try", units.ParseRate)
 	command.Var(f, &k.Resolution, "resolution", "5%", "stop when the passing and the failing rate are this close", command.Percent(1, 100))
 	f.BoolVar(&k.Hysteresis, "hysteresis", true, "overload the target at the end and check that it recovers")
-	command.Var(f, &k.Down, "down", "5s", "how long a node stays down with --during", upTo(0))
+	command.Var(f, &k.Down, "down", "5s", "how long a node stays down with --during", durationAtLeast(0))
 }
 
 // printKnee prints the result of the search, then its probes.
@@ -76,7 +77,7 @@ func printKnee(w io.Writer, dir string, d *result.Knee) error {
 			cell(r, "p50", r.P50), cell(r, "p99", r.P99), strings.Join(slower, ", "), strings.Join(allowed, ", "), p.Outcome,
 		})
 	}
-	fmt.Fprintf(w, "\n%s\n", kneeAnswer(d))
+	fmt.Fprintf(w, "\n%s\n", describeKnee(d))
 	if d.Replay != nil {
 		fmt.Fprintln(w, d.Replay)
 	}
@@ -104,8 +105,8 @@ func noAnswer(d *result.Knee) string {
 	return fmt.Sprintf("None of the rates tried, %v to %v, held ", units.Rate(math.Round(low)), units.Rate(math.Round(high)))
 }
 
-// kneeAnswer describes the result of the search in sentences.
-func kneeAnswer(d *result.Knee) string {
+// describeKnee describes the result of the search in sentences.
+func describeKnee(d *result.Knee) string {
 	var slo []string
 	for _, l := range d.SLO {
 		slo = append(slo, fmt.Sprintf("%s of %s <= %s", strings.ReplaceAll(l.Percentile, "_", "."), l.OpName(), units.Micros(l.LatencyUS)))

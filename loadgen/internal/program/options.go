@@ -43,8 +43,8 @@ type options struct {
 	notes       []string   // printed before the command starts
 }
 
-// raw holds the flags that can be interpreted only once the workload and the target are known.
-type raw struct {
+// rawFlags holds the flags that can be interpreted only once the workload and the target are known.
+type rawFlags struct {
 	target, rate, device, trace, precise, shard, startAt string
 	login                                                login.Flags
 	sets, faults, slo                                    []string
@@ -61,34 +61,37 @@ type raw struct {
 }
 
 // addRun adds the flags that only `run` has, such as the load's schedule and the faults.
-func addRun(f *pflag.FlagSet, o *options, r *raw) {
+func addRun(f *pflag.FlagSet, o *options, r *rawFlags) {
 	f.StringVar(&r.rate, "rate", "", "`LOAD` of an open loop: 20k/s, 'ramp 1k/s 20k/s 60s', 'steps 1k/s,5k/s 10s', 'sine 10k/s 5k/s 30s'; auto is a quarter of the throughput of a 3 s closed loop (default auto, or the peak rate of a requirements file)")
 	f.StringVar(&r.trace, "trace", "", "start the workload's operations at the times in `FILE`, in seconds, one per line")
 	addReplay(f, r, "replay the trace `N` times as fast, and shorten its TTLs accordingly")
 	command.Count(f, &o.Closed, "closed", "run a closed loop of `N` clients instead of --rate; each waits for its response")
 	f.BoolVar(&o.verbose, "verbose", false, verboseUsage)
-	command.Var(f, &o.Think, "think", "0s", "think time of a closed-loop client between a response and its next operation", upTo(0))
+	command.Var(f, &o.Think, "think", "0s",
+		"think time of a closed-loop client between a response and its next operation", durationAtLeast(0))
 	command.Var(f, &o.Duration, "duration", "",
-		"length of the measured phase (default 30s, or as long as the trace or the workload's stages)", upTo(time.Second))
-	command.Var(f, &o.Warmup, "warmup", "5s", "duration of the warm-up, which is not measured; 0s by default with --replay", upTo(0))
+		"length of the measured phase (default 30s, or as long as the trace or the workload's stages)", durationAtLeast(time.Second))
+	command.Var(f, &o.Warmup, "warmup", "5s",
+		"duration of the warm-up, which is not measured; 0s by default with --replay", durationAtLeast(0))
 	f.StringArrayVar(&r.faults, "fault", nil, "inject a fault such as `'kill node3 @10s'` (or @40%). Local nodes support kill, term, stop, cont, start, fail-device, corrupt-device, fill and empty of node1…, all or random; 'cut link' and 'heal link' with --clusters 2; 'cut site2' and 'heal site2' with --sites; with --hosts, kill, term, stop, cont, start, cut or heal of node1… or rack1…; with --kubernetes the same without cut and heal, and kill deletes the pod; 'exec COMMAND @20s' runs a shell command, with any target; repeatable (default those of the workload)")
 	command.Var(f, &o.Clusters, "clusters", "1",
 		"`2` starts two clusters of --local-nodes each, linked by XDR; the run writes to both and compares them at the end", parseClusters)
 	command.Count(f, &r.sites, "sites", "distribute local nodes and clients round-robin across `N` simulated sites")
 	f.StringVar(&r.siteLatency, "site-latency", "5ms", "one-way latency `TIME` between sites; 5ms,1-3=20ms sets another latency between sites 1 and 3")
-	command.Var(f, &o.Settle, "settle", "60s", "after a fault, how long to wait beyond the measured phase for full redundancy", upTo(0))
+	command.Var(f, &o.Settle, "settle", "60s",
+		"after a fault, how long to wait beyond the measured phase for full redundancy", durationAtLeast(0))
 	f.StringVar(&r.shard, "shard", "", "`I/N`: generate part I (0 to N-1) of the load, on separate records; merge combines the runs")
 	f.StringVar(&r.startAt, "start-at", "", "`TIME` at which all shards start measuring: 2026-11-22T22:00:00Z or seconds since 1970")
 	f.StringArrayVar(&r.slo, "slo", nil, "`p99=2ms` or get.p99_9=10ms: a latency limit; the exit code is 3 if the run misses it; repeatable")
 }
 
-// upTo returns a parser for durations from least to drive.MaxPhase.
-func upTo(least time.Duration) func(string) (time.Duration, error) {
+// durationAtLeast returns a parser for durations from least to drive.MaxPhase.
+func durationAtLeast(least time.Duration) func(string) (time.Duration, error) {
 	return command.Between(units.ParseDuration, least, drive.MaxPhase)
 }
 
 // addCommon adds the flags of all commands that generate load.
-func addCommon(f *pflag.FlagSet, o *options, r *raw) {
+func addCommon(f *pflag.FlagSet, o *options, r *rawFlags) {
 	f.StringVar(&r.target, "target", "", "`TARGET` to load: quic://HOST:PORT,… (Headroom), redis://…, memcached://…, aerospike://HOST:PORT/NAMESPACE, device:PATH (a file to create, or a block device); null: measures the generator alone")
 	f.BoolVar(&o.NoLoad, "no-load", false, "reuse the data set of an earlier load or run on --target, after checking that it matches the workload")
 	addOverrides(f, o)
@@ -99,7 +102,7 @@ func addCommon(f *pflag.FlagSet, o *options, r *raw) {
 	f.BoolVar(&r.keep, "keep", false, "leave the nodes of --hosts or --kubernetes running, and print the command that removes them")
 	command.Choice(f, &o.Arrivals, "arrivals", drive.ArrivePoisson,
 		"arrival process of an open loop", drive.ArrivePoisson, drive.ArriveConstant)
-	command.Var(f, &o.Deadline, "deadline", "2s", "timeout of each operation", upTo(time.Millisecond))
+	command.Var(f, &o.Deadline, "deadline", "2s", "timeout of each operation", durationAtLeast(time.Millisecond))
 	f.Uint64Var(&o.Seed, "seed", 1, "random seed `NUMBER` for arrival times, keys and values")
 	f.StringVar(&o.Dir, "out", "", "`DIR` to create as the run folder (default runs/WORKLOAD-TIME)")
 	o.folder.add(f)
@@ -107,7 +110,7 @@ func addCommon(f *pflag.FlagSet, o *options, r *raw) {
 	f.StringVar(&r.device, "device", "dram", "`STORAGE` of local nodes: dram, file[:DIR], or emulated:PROFILE[@DILATION] (nvme, sata-ssd, hdd, cloud-network, FILE.yaml)")
 	f.StringArrayVar(&r.sets, "set", nil, "override `KEY=VALUE` of the workload (records, value-size, mix.get, …) or of the nodes (replication-factor, …; with --store, also shards and any setting of the server); repeatable")
 	f.BoolVar(&o.Audit, "audit", true, "count lost writes, stale reads, corrupt values and false not-founds")
-	command.Var(f, &o.ReadBack, "read-back", "30s", "time limit for reading back all written keys at the end", upTo(0))
+	command.Var(f, &o.ReadBack, "read-back", "30s", "time limit for reading back all written keys at the end", durationAtLeast(0))
 	command.Var(f, &o.Waterfall, "waterfall", "auto",
 		"record the latency breakdown of one operation in `N`; off disables it; auto samples about 100 per second of each kind", parseWaterfall)
 	addConnection(f, o, r)
@@ -122,17 +125,17 @@ func addCommon(f *pflag.FlagSet, o *options, r *raw) {
 	command.Choice(f, &r.precise, "precise", "auto", "on: each worker busy-waits on its own core for exact start times; off: workers use a timer; auto: on with at least 8 cores and no local nodes", "auto", "on", "off")
 }
 
-// load is a command that puts a workload on a target.
-type load struct {
-	add    func(*pflag.FlagSet, *options, *raw)
+// loadCommand is a command that puts a workload on a target.
+type loadCommand struct {
+	add    func(*pflag.FlagSet, *options, *rawFlags)
 	finish func(*options) error // called after all other flags are read; may be nil
 	run    func(context.Context, *options, *command.Call) error
 	// workloadFaults injects the workload's own faults when --fault names none.
 	workloadFaults bool
 }
 
-var runLoad = load{add: addRun, workloadFaults: true, run: func(ctx context.Context, o *options, c *command.Call) error {
-	out := newProgress(c.Err).panel()
+var runLoad = loadCommand{add: addRun, workloadFaults: true, run: func(ctx context.Context, o *options, c *command.Call) error {
+	out := newProgress(c.Err).startPanel()
 	r, err := experiment.Run(ctx, o.Spec, out)
 	out.stop() // before anything goes to stdout, which may be the same terminal
 	if r == nil {
@@ -145,7 +148,7 @@ var runLoad = load{add: addRun, workloadFaults: true, run: func(ctx context.Cont
 }}
 
 // verb adds the flags of l and returns the function that runs it.
-func (l load) verb(f *pflag.FlagSet) command.Run {
+func (l loadCommand) verb(f *pflag.FlagSet) command.Run {
 	o, r := l.flags(f)
 	return func(ctx context.Context, c *command.Call) error {
 		o.Command = address.MaskAll(c.Line)
@@ -200,8 +203,8 @@ func defaultDir(verb, workload string) string {
 }
 
 // flags adds the flags of l to f. After f is parsed, read completes the options.
-func (l load) flags(f *pflag.FlagSet) (*options, *raw) {
-	o, r := &options{Spec: experiment.NewSpec(nil)}, &raw{flags: f}
+func (l loadCommand) flags(f *pflag.FlagSet) (*options, *rawFlags) {
+	o, r := &options{Spec: experiment.NewSpec(nil)}, &rawFlags{flags: f}
 	o.Duration = 0 // chooseDuration chooses it
 	l.add(f, o, r)
 	addCommon(f, o, r)
@@ -209,7 +212,7 @@ func (l load) flags(f *pflag.FlagSet) (*options, *raw) {
 }
 
 // read loads the workload and checks the flags that depend on it or on each other.
-func (l load) read(o *options, r *raw, workload string) (err error) {
+func (l loadCommand) read(o *options, r *rawFlags, workload string) (err error) {
 	if o.Replay == nil {
 		if err = r.checkSource(workload); err != nil {
 			return err
@@ -246,7 +249,7 @@ func (l load) read(o *options, r *raw, workload string) (err error) {
 	return l.finish(o)
 }
 
-func (o *options) parseTarget(r *raw) error {
+func (o *options) parseTarget(r *rawFlags) error {
 	if err := o.CheckClusters(); err != nil {
 		return err
 	}
@@ -283,7 +286,7 @@ func (o *options) parseTarget(r *raw) error {
 	return r.login.Apply(&o.Target, o.Insecure)
 }
 
-func (o *options) parseLoad(r *raw) (err error) {
+func (o *options) parseLoad(r *rawFlags) (err error) {
 	given := 0
 	for _, g := range []bool{r.rate != "", o.Closed != 0, r.trace != ""} {
 		if g {
@@ -313,7 +316,7 @@ func (o *options) parseLoad(r *raw) (err error) {
 			return fmt.Errorf("--rate: %w, or auto", err)
 		}
 	}
-	if err := o.span(); err != nil {
+	if err := o.chooseDuration(); err != nil {
 		return err
 	}
 	if o.Think > 0 && o.Closed == 0 {
@@ -351,19 +354,20 @@ func readTrace(path string) ([]time.Duration, error) {
 	return pace.ReadTrace(path, f)
 }
 
-// preciseCores is the minimum number of cores for which --precise auto lets the workers busy-wait.
-const preciseCores = 8
+// minPreciseCores is the minimum number of cores for which --precise auto lets the workers busy-wait.
+const minPreciseCores = 8
 
 // chooseLanes decides whether the workers busy-wait. If so, half of the cores get a worker by default.
 func (o *options) chooseLanes(precise string) {
-	o.Precise = precise == "on" || precise == "auto" && o.Hosts == nil && o.Nodes == 0 && o.Closed == 0 && testbed.Cores() >= preciseCores
+	openLoopOnTarget := o.Hosts == nil && o.Nodes == 0 && o.Closed == 0
+	o.Precise = precise == "on" || precise == "auto" && openLoopOnTarget && testbed.Cores() >= minPreciseCores
 	if o.Precise && o.Lanes == 0 && o.Hosts == nil {
 		o.Lanes = min(drive.MaxLanes, max(1, runtime.GOMAXPROCS(0)/2))
 	}
 }
 
-// span sets the duration of a run if none was given, and checks it.
-func (o *options) span() error {
+// chooseDuration sets the duration of a run if none was given, and checks it.
+func (o *options) chooseDuration() error {
 	switch {
 	case o.Duration != 0:
 	case len(o.Trace) > 0:

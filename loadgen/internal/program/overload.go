@@ -18,8 +18,8 @@ import (
 
 func overloadVerb(f *pflag.FlagSet) command.Run {
 	v := &study.OverloadSpec{}
-	return load{
-		add: func(f *pflag.FlagSet, o *options, r *raw) {
+	return loadCommand{
+		add: func(f *pflag.FlagSet, o *options, r *rawFlags) {
 			o.Warmup = 3 * time.Second
 			addOverload(f, v, r)
 		},
@@ -38,7 +38,7 @@ func overloadVerb(f *pflag.FlagSet) command.Run {
 		}}.verb(f)
 }
 
-func addOverload(f *pflag.FlagSet, v *study.OverloadSpec, r *raw) {
+func addOverload(f *pflag.FlagSet, v *study.OverloadSpec, r *rawFlags) {
 	command.Var(f, &v.Rate, "rate", "",
 		"reference rate, such as the result of knee (default the throughput of a 3 s closed loop)", units.ParseRate)
 	command.Var(f, &v.Over, "over", "120%", "load during the overload, as a share of --rate", command.Percent(100, 1000))
@@ -52,7 +52,7 @@ func addOverload(f *pflag.FlagSet, v *study.OverloadSpec, r *raw) {
 		{&v.After, "after", "60s", "how long to wait for recovery"},
 	} {
 		command.Var(f, d.to, d.name, d.byDefault, d.usage, func(s string) (time.Duration, error) {
-			t, err := upTo(5 * time.Second)(s)
+			t, err := durationAtLeast(5 * time.Second)(s)
 			return t.Truncate(time.Second), err
 		})
 	}
@@ -61,7 +61,7 @@ func addOverload(f *pflag.FlagSet, v *study.OverloadSpec, r *raw) {
 
 func printOverload(w io.Writer, dir string, doc *result.Overload) error {
 	fmt.Fprintf(w, "\nbefore    %9v  p99 %s\noverload  %9v  p99 %s, at most %d in flight\n", units.Rate(doc.UnderShare*doc.RateOpsPerSec),
-		infOr(doc.BaselineP99US), units.Rate(doc.OverShare*doc.RateOpsPerSec), infOr(doc.OverP99US), doc.InFlightPeak)
+		microsOrInf(doc.BaselineP99US), units.Rate(doc.OverShare*doc.RateOpsPerSec), microsOrInf(doc.OverP99US), doc.InFlightPeak)
 	after := "not recovered"
 	if doc.RecoverSec != nil {
 		after = fmt.Sprintf("recovered after %.0f s", *doc.RecoverSec)
@@ -72,7 +72,7 @@ func printOverload(w io.Writer, dir string, doc *result.Overload) error {
 	return err
 }
 
-func infOr(v *float64) string {
+func microsOrInf(v *float64) string {
 	if v == nil {
 		return "inf"
 	}

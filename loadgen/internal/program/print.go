@@ -128,8 +128,8 @@ func (s *runPrinter) printFaults() {
 	t.AppendHeader(table.Row{"fault", "at", "failover time", "failed", "in doubt", "view agreed after", "redundancy restored after"})
 	for _, f := range s.Summary.Faults {
 		t.AppendRow(table.Row{
-			f.What + " " + f.Node, fmt.Sprintf("%.2f s", f.AtSec), optional(s.Summary.FailoverMS(&f), 1e3),
-			f.Failed, f.InDoubt, optional(f.OneViewMS, 1e3), optional(f.RedundancyRestoredSec, 1e6),
+			f.What + " " + f.Node, fmt.Sprintf("%.2f s", f.AtSec), formatOptionalTime(s.Summary.FailoverMS(&f), 1e3),
+			f.Failed, f.InDoubt, formatOptionalTime(f.OneViewMS, 1e3), formatOptionalTime(f.RedundancyRestoredSec, 1e6),
 		})
 	}
 	fmt.Fprintln(s.stdout, t.Render())
@@ -206,8 +206,8 @@ func cell(p *result.Percentiles, name string, v *float64) string {
 	return mark.symbol + units.Micros(*v)
 }
 
-// optional formats a time whose unit is unitUS microseconds, or "not seen" for nil.
-func optional(v *float64, unitUS float64) string {
+// formatOptionalTime formats a time whose unit is unitUS microseconds, or "not seen" for nil.
+func formatOptionalTime(v *float64, unitUS float64) string {
 	if v == nil {
 		return "not seen"
 	}
@@ -260,7 +260,7 @@ func (s *runPrinter) siteRow(client, node int, ops []string) table.Row {
 	row := table.Row{fmt.Sprint("site", client), fmt.Sprint("site", node)}
 	for _, p := range s.Sites.Pairs {
 		if p.A == min(client, node) && p.B == max(client, node) {
-			row = append(row, units.Micros(p.LatencyMS*1e3), few(p.AddedP50US), few(p.AddedP99US))
+			row = append(row, units.Micros(p.LatencyMS*1e3), microsOrFew(p.AddedP50US), microsOrFew(p.AddedP99US))
 		}
 	}
 	for _, op := range ops {
@@ -270,13 +270,13 @@ func (s *runPrinter) siteRow(client, node int, ops []string) table.Row {
 				r = x.Response
 			}
 		}
-		row = append(row, few(r.P50), few(r.P90))
+		row = append(row, microsOrFew(r.P50), microsOrFew(r.P90))
 	}
 	return row
 }
 
-// few formats microseconds, or "few" for nil, which means too few samples.
-func few(us *float64) string {
+// microsOrFew formats microseconds, or "few" for nil, which means too few samples.
+func microsOrFew(us *float64) string {
 	if us == nil {
 		return "few"
 	}

@@ -20,20 +20,20 @@ import (
 // progress writes a command's progress to stderr. On a terminal it shows a panel (package live) or
 // rewrites one line; otherwise it prints a line each second. It is safe for concurrent use.
 type progress struct {
-	mu     sync.Mutex // guards all below
-	w      io.Writer
-	tty    bool
-	live   bool      // the last line has no newline yet and may be rewritten
-	last   time.Time // when Bulk last printed a line
-	screen *live.Screen
-	nodes  nodeTable
-	errors []string // the errors that have been printed; only Second uses it
+	mu       sync.Mutex // guards all below
+	w        io.Writer
+	tty      bool
+	lineOpen bool      // the last line has no newline yet and may be rewritten
+	last     time.Time // when Bulk last printed a line
+	screen   *live.Screen
+	nodes    nodeTable
+	errors   []string // the errors that have been printed; only Second uses it
 }
 
 func newProgress(w io.Writer) *progress { return &progress{w: w, tty: live.IsTerminal(w)} }
 
-// panel shows the panel until stop is called, if the output is a terminal.
-func (p *progress) panel() *progress {
+// startPanel shows the panel until stop is called, if the output is a terminal.
+func (p *progress) startPanel() *progress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.tty && p.screen == nil {
@@ -50,7 +50,7 @@ func (p *progress) stop() {
 		p.screen.Stop()
 		p.screen = nil
 	}
-	p.breakLocked()
+	p.endLineLocked()
 }
 
 // send passes msg to the panel. It returns false if there is no panel.
@@ -72,7 +72,7 @@ func (p *progress) Logf(format string, args ...any) {
 		p.screen.Say(fmt.Sprintf(format, args...))
 		return
 	}
-	p.breakLocked()
+	p.endLineLocked()
 	fmt.Fprintf(p.w, format+"\n", args...)
 }
 
@@ -88,13 +88,13 @@ func (p *progress) Statusf(format string, args ...any) {
 		return
 	}
 	fmt.Fprintf(p.w, "\r\x1b[K"+format, args...)
-	p.live = true
+	p.lineOpen = true
 }
 
-func (p *progress) breakLocked() {
-	if p.live {
+func (p *progress) endLineLocked() {
+	if p.lineOpen {
 		fmt.Fprintln(p.w)
-		p.live = false
+		p.lineOpen = false
 	}
 }
 

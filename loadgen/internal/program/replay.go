@@ -23,7 +23,7 @@ import (
 const minSpeed, maxSpeed = 1e-6, 1e6
 
 // addReplay adds the flags of a replay. speedUsage describes --speed.
-func addReplay(f *pflag.FlagSet, r *raw, speedUsage string) {
+func addReplay(f *pflag.FlagSet, r *rawFlags, speedUsage string) {
 	f.StringVar(&r.replay, "replay", "", "replay the requests in `FILE` instead of a workload: a capture, Redis MONITOR output, or a Twitter or Meta cache trace (plain, gzip or zstd)")
 	command.Var(f, &r.speed, "speed", "1", speedUsage, command.Between(func(s string) (float64, error) {
 		return units.ParseNumber(strings.TrimSuffix(s, "x"))
@@ -31,7 +31,7 @@ func addReplay(f *pflag.FlagSet, r *raw, speedUsage string) {
 }
 
 // checkSource checks that the command line names either a workload or a trace.
-func (r *raw) checkSource(workload string) error {
+func (r *rawFlags) checkSource(workload string) error {
 	switch {
 	case r.replay == "" && workload == "":
 		return fmt.Errorf("give a WORKLOAD (a file, or one of %s), or --replay FILE", strings.Join(workloads.Names(), ", "))
@@ -78,7 +78,7 @@ func traceName(path string) string {
 }
 
 // openReplay reads the trace of --replay, and derives the workload from it.
-func (o *options) openReplay(ctx context.Context, r *raw, stderr io.Writer) error {
+func (o *options) openReplay(ctx context.Context, r *rawFlags, stderr io.Writer) error {
 	device := strings.HasPrefix(r.target, "device:")
 	opts := trace.Options{SkipHashes: device || strings.HasPrefix(strings.ToLower(r.target), "memcache")}
 	if device {
@@ -100,7 +100,7 @@ func (o *options) openReplay(ctx context.Context, r *raw, stderr io.Writer) erro
 }
 
 // paceReplay sets the speed and the phases of a replay. By default, the whole trace is measured once.
-func (o *options) paceReplay(r *raw) error {
+func (o *options) paceReplay(r *rawFlags) error {
 	replay := o.Replay
 	switch search := r.flags.Lookup("rate") == nil; {
 	case !replay.Trace.Timed && r.flags.Changed("speed"), !replay.Trace.Timed && !search && r.rate == "":

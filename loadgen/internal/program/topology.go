@@ -11,8 +11,8 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// shardsMax limits the shards of a load, because set names and the cost of a merge grow with their number.
-const shardsMax = 10_000
+// maxShards limits the shards of a load, because set names and the cost of a merge grow with their number.
+const maxShards = 10_000
 
 // parseClusters reads how many clusters to start.
 func parseClusters(text string) (int, error) {
@@ -26,7 +26,7 @@ func parseClusters(text string) (int, error) {
 }
 
 // parseSites reads --sites and --site-latency.
-func (o *options) parseSites(r *raw) (err error) {
+func (o *options) parseSites(r *rawFlags) (err error) {
 	if o.ReadFrom.OwnSite && r.sites < 2 {
 		return fmt.Errorf("--read-from local needs run with --sites; otherwise name the zone, such as rack1")
 	}
@@ -81,7 +81,7 @@ func parseShardIndex(shard string) (i, n int, err error) {
 	left, right, ok := strings.Cut(shard, "/")
 	i, err1 := strconv.Atoi(left)
 	n, err2 := strconv.Atoi(right)
-	if !ok || err1 != nil || err2 != nil || n < 1 || n > shardsMax || i < 0 || i >= n {
+	if !ok || err1 != nil || err2 != nil || n < 1 || n > maxShards || i < 0 || i >= n {
 		return 0, 0, fmt.Errorf("--shard %q: want I/N with I from 0 to N-1, such as 0/8", shard)
 	}
 	return i, n, nil
