@@ -123,22 +123,7 @@ func (n *knee) run(ctx context.Context) error {
 	if err := n.CheckRate(units.Rate(start)); err != nil {
 		return err
 	}
-	cfg := ratesearch.Config{
-		Start:      float64(units.TwoDigits(start)),
-		Max:        float64(n.kneeSpec.Max),
-		Resolution: n.kneeSpec.Resolution,
-		Budget:     n.kneeSpec.Budget - n.readBackReserve(),
-		Probe:      n.kneeSpec.Probe,
-		Confirm:    n.kneeSpec.Confirm,
-		Overhead:   kneeWarmup + time.Second,
-		Hysteresis: n.kneeSpec.Hysteresis && n.kneeSpec.During == "",
-	}
-	if n.kneeSpec.During != "" {
-		cfg.Probe = max(cfg.Probe, n.drillLength())
-		cfg.Elastic, cfg.Confirm = true, cfg.Probe // a second drill at the answer confirms it
-		cfg.Guess = drillLead + time.Duration(len(n.victims()))*(n.kneeSpec.Down+drillGuess) + drillTail
-	}
-	n.search = ratesearch.New(cfg)
+	n.search = ratesearch.New(n.searchConfig(start))
 	for {
 		step, ok := n.search.Next(time.Since(n.began))
 		if !ok {
@@ -169,6 +154,26 @@ func (n *knee) run(ctx context.Context) error {
 	n.doc.Audit = n.Audit()
 	n.conclude()
 	return err
+}
+
+// searchConfig returns the configuration of a rate search that begins at the rate start.
+func (n *knee) searchConfig(start float64) ratesearch.Config {
+	cfg := ratesearch.Config{
+		Start:      float64(units.TwoDigits(start)),
+		Max:        float64(n.kneeSpec.Max),
+		Resolution: n.kneeSpec.Resolution,
+		Budget:     n.kneeSpec.Budget - n.readBackReserve(),
+		Probe:      n.kneeSpec.Probe,
+		Confirm:    n.kneeSpec.Confirm,
+		Overhead:   kneeWarmup + time.Second,
+		Hysteresis: n.kneeSpec.Hysteresis && n.kneeSpec.During == "",
+	}
+	if n.kneeSpec.During != "" {
+		cfg.Probe = max(cfg.Probe, n.drillLength())
+		cfg.Elastic, cfg.Confirm = true, cfg.Probe // a second drill at the answer confirms it
+		cfg.Guess = drillLead + time.Duration(len(n.victims()))*(n.kneeSpec.Down+drillGuess) + drillTail
+	}
+	return cfg
 }
 
 // readBackReserve returns the part of the budget that is reserved for the final read-back.
