@@ -93,19 +93,21 @@ func addAssumptions(d *page.Document, p *Source) {
 // addAnalysis adds the sections that explain the size of the recommended cluster.
 func addAnalysis(d *page.Document, p *Source) {
 	b := p.Best()
-	d.Add("states", "Utilization in each failure scenario", page.Text(joinNonEmpty(" ", bottleneckText(b), fewerText(b))),
-		figureOr(stateFigure(b), "The plan lists no failure scenario."), serialNote(b), details("Table", stateTable(b)), shadowTable(p))
+	d.Add("states", "Utilization in each failure scenario", page.Text(joinNonEmpty(" ", bottleneckText(b), whyNotFewerText(b))),
+		figureOr(stateFigure(b), "The plan lists no failure scenario."), serialNote(b),
+		details("Table", stateTable(b)), shadowPriceTable(p))
 	d.Add("latency", "Predicted latency", figureOr(latencyFigure(b), noLatency(p)), details("Table", latencyTable(b)))
 	d.Add("redundancy", "Recovery and durability", redundancyTable(b))
 	d.Place(page.Half, "uncertainty", "Probability by cluster size",
-		figureOr(chanceFigure(p), "The plan has no probabilities by cluster size."), chanceNote(p), details("Table", chanceTable(p)))
+		figureOr(probabilityFigure(p), "The plan has no probabilities by cluster size."), regretNote(p),
+		details("Table", probabilityTable(p)))
 	d.Place(page.Half, "sensitivity", "Sensitivity to each input",
 		figureOr(tornadoFigure(p), "No single input changes the number of servers between its p10 and its p90."),
 		details("Table", tornadoTable(p)))
 }
 
-// chanceNote names the cluster size with the least regret, and a size that is worse than a smaller one.
-func chanceNote(p *Source) page.Block {
+// regretNote names the cluster size with the least regret, and a size that is worse than a smaller one.
+func regretNote(p *Source) page.Block {
 	if p.LeastRegret == nil {
 		return nil
 	}
@@ -261,7 +263,7 @@ func bottleneckText(b *planfile.Candidate) string {
 		planfile.ResourceName(x.Resource), display.Percent(*x.Utilisation), planfile.StateName(x.State))
 }
 
-func fewerText(b *planfile.Candidate) string {
+func whyNotFewerText(b *planfile.Candidate) string {
 	f := b.WhyNotFewer
 	switch {
 	case f == nil:

@@ -108,8 +108,8 @@ func andMore(n int) string {
 	return fmt.Sprintf(" and %d more", n)
 }
 
-// chanceFigure draws the probability of meeting the requirements for each cluster size.
-func chanceFigure(p *Source) *page.Figure {
+// probabilityFigure draws the probability of meeting the requirements for each cluster size.
+func probabilityFigure(p *Source) *page.Figure {
 	if len(p.Curve) == 0 {
 		return nil
 	}

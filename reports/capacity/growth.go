@@ -72,7 +72,7 @@ func growthFigure(p *Source) *page.Figure {
 		}
 	}
 	if len(p.Growth) == 0 {
-		return fullFigure(p.Full)
+		return timeUntilFullFigure(p.Full)
 	}
 	panel.Series = []chart.Series{s}
 	return page.Draw("growth", panel.Alt, panel, chart.Wide)
@@ -80,8 +80,8 @@ func growthFigure(p *Source) *page.Figure {
 
 func quarterCost(q *planfile.Quarter) *float64 { return cmp.Or(q.USDPerMonth, perMonth(q.USDPerHour)) }
 
-// fullFigure shows the time until the cluster is full, for a plan without expansion steps.
-func fullFigure(f *planfile.TimeUntil) *page.Figure {
+// timeUntilFullFigure shows the time until the cluster is full, for a plan without expansion steps.
+func timeUntilFullFigure(f *planfile.TimeUntil) *page.Figure {
 	if f.P10 == nil {
 		return nil
 	}

@@ -196,7 +196,7 @@ func pointTable(list []result.Curve) *page.Table {
 		}
 		for _, p := range c.Points {
 			loop, reads, ops, slower := "open", "", rate(c.PerUnit(p.OpsPerSec)), "≤ "
-			if p.Closed { // its latency follows from its clients, so it is no bound
+			if p.Closed { // closed-loop latency depends on the number of clients, so it is not a bound
 				loop, slower = "closed", ""
 			}
 			if p.Closed && p.LimitedBy != "" {
@@ -209,8 +209,8 @@ func pointTable(list []result.Curve) *page.Table {
 			if c.Summary != nil {
 				row[3], row[4] = estimateCell(p.P50, slower, units.Micros), estimateCell(p.P99, slower, units.Micros)
 			}
-			row[2].Raw, row[3].Raw, row[4].Raw = fmt.Sprintf("%.0f", p.OpsPerSec/float64(max(c.Nodes, 1))), latency(p.P50US),
-				latency(p.P99US)
+			row[2].Raw = fmt.Sprintf("%.0f", p.OpsPerSec/float64(max(c.Nodes, 1)))
+			row[3].Raw, row[4].Raw = latency(p.P50US), latency(p.P99US)
 			t.Rows = append(t.Rows, row)
 		}
 	}

@@ -57,7 +57,8 @@ func (n *needs) sites() int { return max(int(n.Redundancy.Sites), 1) }
 func (n *needs) load() string {
 	var records, ops number
 	for _, ns := range n.Namespaces {
-		records, ops = records+ns.Records, ops+ns.Reads+ns.Writes+ns.Updates+ns.Deletes+ns.Inserts
+		records += ns.Records
+		ops = ops + ns.Reads + ns.Writes + ns.Updates + ns.Deletes + ns.Inserts
 	}
 	var parts []string
 	if records > 0 {

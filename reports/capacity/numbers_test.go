@@ -80,7 +80,7 @@ func TestUtilizationIsShownByResourceAndScenario(t *testing.T) {
 	b.States[2].Resources["serial_section"] = new(0.5)
 	reporttest.Equal(t, "single thread", reporttest.Chart(utilizationFigure(b))[2], "Single-thread capacity: 50%, bar 0 to 0.5")
 	b.WhyNotFewer = &planfile.Fewer{Nodes: 5, State: "healthy", Resource: "memory", Utilisation: new(1.2)}
-	reporttest.Lines(t, "sentences", []string{bottleneckText(b), fewerText(b)},
+	reporttest.Lines(t, "sentences", []string{bottleneckText(b), whyNotFewerText(b)},
 		"The bottleneck is CPU, at 90% of its limit (node failure).",
 		"With 5 servers, memory would be at 120% of its limit (healthy).")
 }
@@ -126,7 +126,7 @@ func TestCostsAreMonthlyAndInTheirColumns(t *testing.T) {
 		"big (recommended) | 2 | 3 | 6 | $1,460 =1460 | not recorded | not recorded | $1,460 =1460 | 97% =0.97 | "+
 			"CPU (node failure) | 90% =0.9 | 5 GiB | 12 min | 420 years | ",
 		"small | 3 | 1 | 11 | $1,500 =1500 | $200 =200 | $0 =0 | $1,730 =1730 | 50% =0.5 |  |  | 0 B | not recorded | not recorded | ")
-	reporttest.Lines(t, "larger servers", reporttest.Table(shadowTable(p)),
+	reporttest.Lines(t, "larger servers", reporttest.Table(shadowPriceTable(p)),
 		"With more | Extra per server | Servers saved | Saving per month", "CPU | 25% =0.25 | 2 | $365 =365")
 	reporttest.Lines(t, "key number", reporttest.Values(costValue(&p.Candidates[1], p.needs())),
 		"Cost per month: $1,730 ($1,500 machines, $200 disks, $30 licenses)")
@@ -140,9 +140,9 @@ func TestUncertaintyIsShownByClusterSizeAndInput(t *testing.T) {
 	p := sixServers()
 	p.Curve, p.LeastRegret = []planfile.Chance{{Nodes: 5, PFeasible: 0.4, Regret: 2.5}, {Nodes: 7, PFeasible: 0.98, Regret: 1.25}}, new(7)
 	p.Tornado = []planfile.Swing{{Input: "reads", P10: 5, P90: 7}, {Input: "hit_ratio", P10: 9, P90: 4}}
-	reporttest.Lines(t, "probability", reporttest.Table(chanceTable(p)), "Servers | Probability | Expected regret",
+	reporttest.Lines(t, "probability", reporttest.Table(probabilityTable(p)), "Servers | Probability | Expected regret",
 		"5 | 40% =0.4 | 2.50 =2.5", "7 | 98% =0.98 | 1.25")
-	chance := chanceFigure(p)
+	chance := probabilityFigure(p)
 	reporttest.Lines(t, "probability chart", reporttest.Chart(chance), ": (5, 0.4) (7, 0.98)")
 	reporttest.Equal(t, "marks", chance.Wide.Data.(chart.Panel).Bands, []chart.Band{
 		{From: 6, To: 6, Edge: &chart.Green, Label: "recommended: 6"}, {From: 7, To: 7, Edge: &chart.Amber, Label: "least regret: 7"}})

@@ -73,7 +73,8 @@ func optionChart(name, caption string, list []option, width float64) *page.Figur
 		}
 		switch {
 		case o.usd != nil:
-			row.Text, row.Bars = row.Text+", "+dollars(o.usd), []chart.Bar{{To: *o.usd, Ink: ink}}
+			row.Text += ", " + dollars(o.usd)
+			row.Bars = []chart.Bar{{To: *o.usd, Ink: ink}}
 		case priced:
 			row.Text += ", no price"
 		default:

@@ -209,9 +209,11 @@ func verificationValue(p *Source) page.Value {
 		return page.Value{Label: v.Label, Text: "Refuted", Bad: true,
 			Note: "contradicted by measurement: " + cmp.Or(strings.Join(checksWith(c, planfile.Refuted), ", "), "failure test")}
 	case planfile.Confirmed:
-		v.Text, v.Note, v.Caution, v.Good = "Confirmed", "on a scaled-down test cluster", false, true
+		v.Text, v.Note = "Confirmed", "on a scaled-down test cluster"
+		v.Caution, v.Good = false, true
 		if p.Best().Transferred && len(c.Confirmed) == 0 { // older verifications ignored the machine type
-			v.Text, v.Note, v.Caution, v.Good = "Consistent", "on another machine type; the capacity is extrapolated", true, false
+			v.Text, v.Note = "Consistent", "on another machine type; the capacity is extrapolated"
+			v.Caution, v.Good = true, false
 		}
 	case planfile.Consistent:
 		v.Text, v.Note = "Consistent", "under emulation only"
@@ -308,7 +310,7 @@ func utilizationFigure(b *planfile.Candidate) *page.Figure {
 	}
 	slices.SortStableFunc(list, func(a, b use) int { return cmp.Compare(max(b.healthy, b.failed), max(a.healthy, a.failed)) })
 	list = list[:min(len(list), maxSummaryRows)]
-	r := utilizationChart(joinNonEmpty(" ", bottleneckText(b), fewerText(b)))
+	r := utilizationChart(joinNonEmpty(" ", bottleneckText(b), whyNotFewerText(b)))
 	if slices.ContainsFunc(list, func(u use) bool { return u.name == planfile.Serial.Key() }) {
 		r.Alt += " " + serialText
 	}
@@ -331,7 +333,8 @@ func utilizationRow(name string, healthy, failed float64) chart.Row {
 	var texts []string
 	for _, bar := range []chart.Bar{{To: healthy, Ink: chart.Blue, Lane: 1}, {To: failed, Ink: chart.Gold, Lane: -1}} {
 		if bar.To > 0 {
-			row.Bars, texts = append(row.Bars, bar), append(texts, display.Percent(bar.To))
+			row.Bars = append(row.Bars, bar)
+			texts = append(texts, display.Percent(bar.To))
 		}
 	}
 	row.Text = strings.Join(texts, " → ")

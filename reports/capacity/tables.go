@@ -12,7 +12,7 @@ import (
 	"headroom/workloads/display"
 )
 
-func shadowTable(p *Source) *page.Table {
+func shadowPriceTable(p *Source) *page.Table {
 	t := &page.Table{Name: "shadow-prices", Label: "Savings from larger servers",
 		Head: []string{"With more", "Extra per server", "Servers saved", "Saving per month"}}
 	for _, s := range p.Shadow {
@@ -106,7 +106,7 @@ func redundancyTable(b *planfile.Candidate) *page.Table {
 	return t
 }
 
-func chanceTable(p *Source) *page.Table {
+func probabilityTable(p *Source) *page.Table {
 	if len(p.Curve) == 0 {
 		return nil
 	}

@@ -67,8 +67,9 @@ func legacyVerification(c *planfile.Verification) []page.Block {
 			c.When, c.Host, m.Nodes, digits(m.OpsPerSec), digits(m.Rates), display.Thousands(float64(m.Records)),
 			m.ValueSize, digits(m.Bytes), m.Emulates))}
 	if m.Dilation > 1 {
-		blocks = append(blocks, page.Text(fmt.Sprintf("The devices were emulated and slowed down %.4g times: the measured times are longer than on real devices by that factor.",
-			m.Dilation)))
+		blocks = append(blocks,
+			page.Text(fmt.Sprintf("The devices were emulated and slowed down %.4g times: the measured times are longer than on real devices by that factor.",
+				m.Dilation)))
 	}
 	return blocks
 }

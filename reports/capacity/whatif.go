@@ -81,7 +81,8 @@ func control[T comparable](p *Source, name, label string, value func(*planfile.S
 	var values []T
 	for i := range p.Scenarios {
 		if v := value(&p.Scenarios[i]); !slices.Contains(values, v) {
-			values, c.Options = append(values, v), append(c.Options, text(v))
+			values = append(values, v)
+			c.Options = append(c.Options, text(v))
 		}
 	}
 	c.Selected = slices.Index(values, value(p.planned()))
@@ -114,7 +115,8 @@ func selector(p *Source) page.Block {
 	return sel
 }
 
-// scenarioValues returns the servers with their confidence, and the cost, bottleneck, utilization and verification of a scenario.
+// scenarioValues returns the key numbers of a scenario: the servers with their confidence, the cost,
+// the bottleneck, the utilization and the verification.
 func scenarioValues(p *Source, s *planfile.Scenario) (list page.Values) {
 	for _, f := range explain.Facts(&s.Answer) {
 		list = append(list, page.Value{Label: f.Label, Text: f.Text, Note: f.Detail})
@@ -125,10 +127,12 @@ func scenarioValues(p *Source, s *planfile.Scenario) (list page.Values) {
 	}
 	cost.Note = joinNonEmpty("; ", cost.Note, machinePart(&s.Answer))
 	if caveat := priceCaveat(s.Price, s.StalePrice); caveat != "" && s.USDPerMonth != nil {
-		cost.Note, cost.Caution = joinNonEmpty("; ", cost.Note, caveat), true
+		cost.Note = joinNonEmpty("; ", cost.Note, caveat)
+		cost.Caution = true
 	}
 	if s.OverBudget {
-		cost.Note, cost.Caution = joinNonEmpty(", ", "over budget", cost.Note), true
+		cost.Note = joinNonEmpty(", ", "over budget", cost.Note)
+		cost.Caution = true
 	}
 	if s.Nodes == 0 {
 		list[0].Bad, list[0].Note = true, s.Reason

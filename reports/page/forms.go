@@ -216,16 +216,16 @@ const VerboseHint = "Use --verbose for all tables and notes."
 const labelWidth = 26
 
 // Line formats the value as one line for a terminal.
-func (v Value) Line() string { return v.after(v.textAndNote()) }
+func (v Value) Line() string { return v.withLabel(v.textAndNote()) }
 
 // Wrapped is like Line, but stays within display.Width and indents the further lines.
 func (v Value) Wrapped() string {
 	text := display.Wrap(v.textAndNote(), display.Width-labelWidth)
-	return v.after(strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", labelWidth)))
+	return v.withLabel(strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", labelWidth)))
 }
 
-// after returns text after the padded label.
-func (v Value) after(text string) string {
+// withLabel returns text after the padded label.
+func (v Value) withLabel(text string) string {
 	return fmt.Sprintf("%-*s %s", labelWidth-1, Printable(v.Label), text)
 }
 

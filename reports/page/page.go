@@ -57,15 +57,22 @@ type view struct {
 // HTML writes a document as one file.
 func HTML(w io.Writer, d *Document) error {
 	t := template.New("page")
-	t.Funcs(template.FuncMap{"nb": unbroken, "level": level, "check": CheckTitle, "dataURL": dataURL, "whole": whole,
-		"crowded": crowded, "hasLongWord": hasLongWord,
-		"half": func(f chart.Figure) bool { return f.Width <= chart.Half },
-		"svg":  func(f chart.Figure) template.HTML { return template.HTML(f.SVG) }, //nolint:gosec // escaped by chart
+	t.Funcs(template.FuncMap{
+		"nb":          unbroken,
+		"level":       level,
+		"check":       CheckTitle,
+		"dataURL":     dataURL,
+		"whole":       whole,
+		"crowded":     crowded,
+		"hasLongWord": hasLongWord,
+		"half":        func(f chart.Figure) bool { return f.Width <= chart.Half },
+		"svg":         func(f chart.Figure) template.HTML { return template.HTML(f.SVG) }, //nolint:gosec // escaped by chart
 		"block_": func(b Block) (template.HTML, error) {
 			var out bytes.Buffer
 			err := t.ExecuteTemplate(&out, b.name(), b)
 			return template.HTML(out.String()), err //nolint:gosec // a template's own output
-		}})
+		},
+	})
 	if _, err := t.Parse(pageHTML); err != nil {
 		return fmt.Errorf("page template: %w", err)
 	}
@@ -84,7 +91,8 @@ func sheets(sections []Section) (out [][]Section) {
 		s := sections[i]
 		if s.Layout == Half && !s.EndsPage && i+1 < len(sections) && sections[i+1].Layout == Half {
 			i++
-			sheet, s = append(sheet, s), sections[i]
+			sheet = append(sheet, s)
+			s = sections[i]
 		} else if s.Layout == Half {
 			s.Layout = Full
 		}

@@ -16,29 +16,28 @@ import (
 	hdr "github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// Size is how big a run of Large is.
+// Size holds the parameters of Large.
 type Size struct {
 	Seconds, Operations, Nodes int
-	Samples                    int // of each operation in each second
-	// Scale stretches all latencies; zero means 1. Seed draws other samples of
-	// the same distributions. Day moves the start.
+	Samples                    int // samples per operation and second
+	// Scale multiplies all latencies; zero means 1. Seed selects other samples from the same
+	// distributions. Day shifts the start by that many days.
 	Scale float64
 	Seed  uint64
 	Day   int
-	// Fresh draws every second anew, which costs a millisecond each.
+	// Fresh samples a new histogram for every second, which takes a millisecond each.
 	Fresh bool
 }
 
-// Hour is the run that a report must show within five seconds and ten
-// megabytes.
+// Hour is the size of a run whose report must render within five seconds and stay below 10 MB.
 var Hour = Size{Seconds: 3600, Operations: 20, Nodes: 8, Samples: 500}
 
 // templates is how many different histograms an operation's log repeats: the
 // library encodes one in about a millisecond, and a run may hold 200,000.
 const templates = 12
 
-// Large writes a long run of many operations into dir: a day's rhythm in the
-// latencies, no fault. The same size always gives the same bytes.
+// Large writes a long run with many operations into dir. It has no faults, and its latencies vary
+// periodically. The same size always gives the same bytes.
 func Large(dir string, size Size) error {
 	w, err := result.Create(dir)
 	if err != nil {
@@ -46,9 +45,13 @@ func Large(dir string, size Size) error {
 	}
 	zero := time.Date(2026, 3, 1+size.Day, 12, 0, 0, 0, time.UTC)
 	s := summary(zero)
-	s.ID, s.DurationSec, s.Faults, s.Audit = "large-1", float64(size.Seconds), nil, result.Audit{Why: "a synthetic run"}
+	s.ID = "large-1"
+	s.DurationSec = float64(size.Seconds)
+	s.Faults = nil
+	s.Audit = result.Audit{Why: "a synthetic run"}
 	s.OfferedOpsPerSec = float64(size.Operations * size.Samples)
-	s.AchievedOpsPerSec, s.Generator.LocalNodes = s.OfferedOpsPerSec, size.Nodes
+	s.AchievedOpsPerSec = s.OfferedOpsPerSec
+	s.Generator.LocalNodes = size.Nodes
 	workload := []byte("name: large\n")
 	w.Workload(workload)
 	s.Workload = result.Workload{Name: "large", SHA256: fmt.Sprintf("%x", sha256.Sum256(workload))}
@@ -63,14 +66,32 @@ func Large(dir string, size Size) error {
 		s.Operations[names[i]] = o
 	}
 	for t := range size.Seconds {
-		slow := rhythm(t)
+		slow := latencyFactor(t)
 		for _, op := range names {
-			w.Series(result.SeriesRow{TSec: t, Op: op, Offered: int64(size.Samples), OK: int64(size.Samples),
-				ResponseP50US: 400 * slow, ResponseP90US: 800 * slow, ResponseP99US: 1300 * slow, ResponseMaxUS: 2400 * slow, ServiceP99US: 1250 * slow, LatenessP99US: 110})
+			w.Series(result.SeriesRow{
+				TSec:          t,
+				Op:            op,
+				Offered:       int64(size.Samples),
+				OK:            int64(size.Samples),
+				ResponseP50US: 400 * slow,
+				ResponseP90US: 800 * slow,
+				ResponseP99US: 1300 * slow,
+				ResponseMaxUS: 2400 * slow,
+				ServiceP99US:  1250 * slow,
+				LatenessP99US: 110,
+			})
 		}
 		for n := range size.Nodes {
-			w.Node(fmt.Sprintf("node%d", n+1), result.NodeSample{TSec: float64(t), Up: true, ViewKey: "1", Members: size.Nodes,
-				Masters: int64(4096 / size.Nodes), Copies: int64(8192 / size.Nodes), RSSBytes: int64(90+n)<<20 + int64(t)*1000, CPUPct: 30 + 10*slow + float64(n)})
+			w.Node(fmt.Sprintf("node%d", n+1), result.NodeSample{
+				TSec:     float64(t),
+				Up:       true,
+				ViewKey:  "1",
+				Members:  size.Nodes,
+				Masters:  int64(4096 / size.Nodes),
+				Copies:   int64(8192 / size.Nodes),
+				RSSBytes: int64(90+n)<<20 + int64(t)*1000,
+				CPUPct:   30 + 10*slow + float64(n),
+			})
 		}
 	}
 	w.Event(result.Event{Kind: result.EventPhase, What: "measured"})
@@ -78,11 +99,11 @@ func Large(dir string, size Size) error {
 	return w.Close()
 }
 
-// rhythm is how slow second t is.
-func rhythm(t int) float64 { return 1 + 0.3*math.Sin(float64(t)/200) }
+// latencyFactor returns the factor by which the latencies of second t are scaled.
+func latencyFactor(t int) float64 { return 1 + 0.3*math.Sin(float64(t)/200) }
 
-// largeOperation writes the three logs of an operation: every second takes the
-// template nearest to its rhythm.
+// largeOperation writes the three logs of an operation. Each second uses the template histogram that
+// is closest to its latency factor.
 func largeOperation(dir, op string, size Size, zero time.Time, i int) (o result.Operation, err error) {
 	base := 200e3 * math.Exp(float64(i*7%20)/20*1.5)
 	if size.Scale > 0 {
@@ -100,7 +121,7 @@ func largeOperation(dir, op string, size Size, zero time.Time, i int) (o result.
 			hists[i] = result.NewHistogram()
 			slow := 0.7 + 0.6*float64(i)/(templates-1)
 			if size.Fresh {
-				slow = rhythm(i)
+				slow = latencyFactor(i)
 			}
 			for range size.Samples {
 				_ = hists[i].RecordValue(int64(scale * slow * math.Exp(0.5*rnd.NormFloat64()))) // far below MaxLatency
@@ -140,7 +161,7 @@ func largeLog(path string, seconds int, zero time.Time, hists []*hdr.Histogram, 
 		most[i] = float64(h.Max()) / 1e6 // walks the whole histogram
 	}
 	for t := range seconds {
-		i := int(math.Round((rhythm(t) - 0.7) / 0.6 * (templates - 1)))
+		i := int(math.Round((latencyFactor(t) - 0.7) / 0.6 * (templates - 1)))
 		i = min(max(i, 0), templates-1)
 		if len(hists) == seconds {
 			i = t
@@ -152,7 +173,7 @@ func largeLog(path string, seconds int, zero time.Time, hists []*hdr.Histogram, 
 	for i, h := range hists {
 		for _, d := range h.Distribution() {
 			if d.Count > 0 {
-				_ = sum.RecordValues(d.From, d.Count*used[i]) // of the same shape
+				_ = sum.RecordValues(d.From, d.Count*used[i]) // cannot fail: both histograms have the same range
 			}
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	hdr "github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// The run that Write makes: seconds measured, when node3 goes and comes back.
+// The parameters of the run that Write creates: its length, and when node3 is killed and restarted, in seconds.
 const (
 	Seconds = 40
 	KillAt  = 10.0
@@ -54,8 +54,8 @@ func Write(dir string) error {
 	return w.Close()
 }
 
-// Main writes the run once into a directory of its own, lets run use it at path
-// and removes it: what TestMain of a package needs whose tests copy the run.
+// Main writes the run into a temporary directory, stores its location in path, calls run and removes
+// the directory. It serves the TestMain of packages whose tests copy the run.
 func Main(path *string, run func() int) int {
 	dir, err := os.MkdirTemp("", "reports")
 	if err == nil {
@@ -91,24 +91,42 @@ func Alter(dir string, change func(*result.Summary)) error {
 func ptr(v float64) *float64 { return &v }
 
 func summary(zero time.Time) result.Summary {
-	return result.Summary{Format: result.Format, ID: "sample-1", Started: zero.Add(-8 * time.Second), MeasuredFrom: zero,
+	return result.Summary{
+		Format:       result.Format,
+		ID:           "sample-1",
+		Started:      zero.Add(-8 * time.Second),
+		MeasuredFrom: zero,
 		Command: []string{"headroom-loadgen", "run", "ycsb-b", "--local-nodes", "4", "--rate", "3k/s", "--duration", "40s",
 			"--fault", "kill node3 @10s", "--fault", "start node3 @25s", "--out", "out/demo"},
-		Target: "4 local nodes", Workload: result.Workload{Name: "ycsb-b", SHA256: "9f2c4e6a8b0d1f3254768790a1b2c3d4"},
-		Loop: "open", OfferedOpsPerSec: rate, AchievedOpsPerSec: 2994, DurationSec: Seconds,
-		Operations: map[string]result.Operation{},
-		Audit:      result.Audit{Enabled: true, AcknowledgedWrites: 5981, InDoubtWrites: 12, KeysWritten: 5740, ReadBack: 5740},
+		Target:            "4 local nodes",
+		Workload:          result.Workload{Name: "ycsb-b", SHA256: "9f2c4e6a8b0d1f3254768790a1b2c3d4"},
+		Loop:              "open",
+		OfferedOpsPerSec:  rate,
+		AchievedOpsPerSec: 2994,
+		DurationSec:       Seconds,
+		Operations:        map[string]result.Operation{},
+		Audit:             result.Audit{Enabled: true, AcknowledgedWrites: 5981, InDoubtWrites: 12, KeysWritten: 5740, ReadBack: 5740},
 		Faults: []result.Fault{
-			{AtSec: KillAt, What: "kill", Node: "node3", GapMS: ptr(310), Failed: 38, InDoubt: 12, OneViewMS: ptr(184), RedundancyRestoredSec: ptr(4.2)},
+			{
+				AtSec:                 KillAt,
+				What:                  "kill",
+				Node:                  "node3",
+				GapMS:                 ptr(310),
+				Failed:                38,
+				InDoubt:               12,
+				OneViewMS:             ptr(184),
+				RedundancyRestoredSec: ptr(4.2),
+			},
 			{AtSec: StartAt, What: "start", Node: "node3", GapMS: ptr(21), OneViewMS: ptr(96), RedundancyRestoredSec: ptr(2.6)}},
 		Verdicts: []result.Verdict{
 			{Rule: result.RuleInterference, Level: result.Warn, Text: "the generator shared the host with the 4 nodes under test"},
 			{Rule: result.RuleRepetitions, Level: result.Info, Text: "a single run: differences below about 10% mean nothing"}},
 		Generator: result.Generator{Lanes: 2, Seed: 7, Arrivals: "poisson", InFlightMax: 1024, InFlightPeak: 412, WarmupSec: 3,
-			LoadSec: 4.1, LoadedRecs: 100_000, DeadlineMS: 2000, CalibratedOpsPerSec: 9100, LocalNodes: 4, CPUPct: 38, StealPct: 0.4}}
+			LoadSec: 4.1, LoadedRecs: 100_000, DeadlineMS: 2000, CalibratedOpsPerSec: 9100, LocalNodes: 4, CPUPct: 38, StealPct: 0.4},
+	}
 }
 
-// shape returns how slow second t is and how many of its operations fail.
+// shape returns the latency factor of second t and its number of failed operations.
 func shape(t int) (slow float64, failed int64) {
 	switch {
 	case t == int(KillAt):
@@ -175,7 +193,7 @@ func stages(w *result.Writer, rnd *rand.Rand) *result.Stages {
 		for i := range int(Seconds * rate * op.share / 100) {
 			x := result.StageSample{TSec: float64(i) * 100 / (rate * op.share), Op: op.name, Node: fmt.Sprintf("node%d", 1+i%4)}
 			slow, _ := shape(int(x.TSec))
-			ns := 900.0 // of no stage
+			ns := 900.0 // time outside any stage
 			for k, us := range typical[op.name] {
 				d := math.Round(us * 1000 * slow * math.Exp(rnd.NormFloat64()*0.6))
 				x.StagesUS[k] = d / 1000
@@ -204,9 +222,21 @@ func series(w *result.Writer) {
 				answered = int64(Seconds * rate * op.share / 100)
 				asked = answered + 1
 			}
-			w.Series(result.SeriesRow{TSec: t, Op: op.name, StagesAsked: asked, StagesAnswered: answered, Offered: n, OK: n - failed, Failed: failed,
-				ResponseP50US: 430 * slow, ResponseP90US: 800 * slow, ResponseP99US: 1300 * slow, ResponseMaxUS: 2400 * slow,
-				ServiceP99US: 1250 * slow, LatenessP99US: 110})
+			w.Series(result.SeriesRow{
+				TSec:           t,
+				Op:             op.name,
+				StagesAsked:    asked,
+				StagesAnswered: answered,
+				Offered:        n,
+				OK:             n - failed,
+				Failed:         failed,
+				ResponseP50US:  430 * slow,
+				ResponseP90US:  800 * slow,
+				ResponseP99US:  1300 * slow,
+				ResponseMaxUS:  2400 * slow,
+				ServiceP99US:   1250 * slow,
+				LatenessP99US:  110,
+			})
 		}
 	}
 }
@@ -250,8 +280,21 @@ func nodes(w *result.Writer) {
 			s.BytesLeft = s.PartitionsLeft * 4096
 			w.Node(name, s)
 			if i%4 == 3 {
-				w.Device(name, result.DeviceSample{TSec: t, Device: "/var/lib/headroom/" + name + ".dev", OverSec: 1, ReadsPerS: 700, WritesPerS: 3, SyncsPerS: 1,
-					ReadBPerS: 700 * 4096, WriteBPerS: 3 << 20, ReadUS: 90 + 10*math.Sin(t), WriteUS: 900, SyncUS: 400, Queue: 0.07, BusyPct: 6.5})
+				w.Device(name, result.DeviceSample{
+					TSec:       t,
+					Device:     "/var/lib/headroom/" + name + ".dev",
+					OverSec:    1,
+					ReadsPerS:  700,
+					WritesPerS: 3,
+					SyncsPerS:  1,
+					ReadBPerS:  700 * 4096,
+					WriteBPerS: 3 << 20,
+					ReadUS:     90 + 10*math.Sin(t),
+					WriteUS:    900,
+					SyncUS:     400,
+					Queue:      0.07,
+					BusyPct:    6.5,
+				})
 			}
 		}
 	}

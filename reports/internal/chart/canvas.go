@@ -29,7 +29,8 @@ func (b Box) Overlaps(o Box) bool {
 func (f Figure) Flaws() (out []string) {
 	for i, b := range f.Boxes {
 		if b.Left < -0.5 || b.Top < -0.5 || b.Right > f.Width+0.5 || b.Bottom > f.Height+0.5 {
-			out = append(out, fmt.Sprintf("%q at %.0f,%.0f to %.0f,%.0f leaves the frame of %g x %g", b.Text, b.Left, b.Top, b.Right, b.Bottom, f.Width, f.Height))
+			out = append(out, fmt.Sprintf("%q at %.0f,%.0f to %.0f,%.0f leaves the frame of %g x %g",
+				b.Text, b.Left, b.Top, b.Right, b.Bottom, f.Width, f.Height))
 		}
 		for _, o := range f.Boxes[:i] {
 			if b.Overlaps(o) {
@@ -40,20 +41,19 @@ func (f Figure) Flaws() (out []string) {
 	return out
 }
 
-// canvas is a vg.Canvas that writes SVG whose colors are the theme's inks.
-// gonum's own SVG canvas writes literal colors and one transform per text;
-// this one names inks as classes, so a drawing follows the page's color
-// scheme, is a third of the size, and remembers every text's box.
+// canvas is a vg.Canvas that writes SVG. Unlike gonum's SVG canvas, it writes inks as CSS classes
+// instead of literal colors, and no transform for each text. A drawing therefore follows the page's
+// color scheme and is a third of the size. The canvas also records the bounding box of every text.
 type canvas struct {
 	body  strings.Builder
 	w, h  float64
 	stack []state
 	boxes []Box
-	ops   []func(vg.Canvas) // the same drawing for any other canvas
+	ops   []func(vg.Canvas) // the drawing operations, for replay on another canvas
 }
 
-// state is what Push saves: the pen and the transform to user space (x right,
-// y up, origin lower left).
+// state is the pen and the transform that Push saves. The transform maps to user space, which has
+// its origin at the lower left and y pointing up.
 type state struct {
 	color  color.Color
 	width  float64
@@ -89,7 +89,7 @@ func (c *canvas) SetLineDash(pattern []vg.Length, _ vg.Length) {
 	c.top().dashes = pattern
 }
 
-// SetColor sets the color of what is drawn next.
+// SetColor sets the color of subsequent drawing operations.
 func (c *canvas) SetColor(col color.Color) {
 	if col == nil {
 		col = Text
@@ -130,7 +130,7 @@ func (c *canvas) Push() {
 	c.stack = append(c.stack, *c.top())
 }
 
-// Pop restores what the last Push saved.
+// Pop restores the state that the last Push saved.
 func (c *canvas) Pop() {
 	c.ops = append(c.ops, func(o vg.Canvas) { o.Pop() })
 
@@ -163,14 +163,14 @@ func (c *canvas) Stroke(path vg.Path) {
 		}
 		fmt.Fprintf(&c.body, ` stroke-dasharray="%s"`, strings.Join(parts, " "))
 	}
-	fmt.Fprintf(&c.body, " d=\"%s\"/>\n", c.data(path))
+	fmt.Fprintf(&c.body, " d=\"%s\"/>\n", c.pathData(path))
 }
 
 // Fill fills a path.
 func (c *canvas) Fill(path vg.Path) {
 	c.ops = append(c.ops, func(o vg.Canvas) { o.Fill(path) })
 
-	fmt.Fprintf(&c.body, "<path class=\"%s\" d=\"%s\"/>\n", class("f", c.top().color), c.data(path))
+	fmt.Fprintf(&c.body, "<path class=\"%s\" d=\"%s\"/>\n", class("f", c.top().color), c.pathData(path))
 }
 
 // FillString draws one line of text with its baseline at pt.
@@ -195,24 +195,22 @@ func (c *canvas) FillString(f font.Face, pt vg.Point, txt string) {
 // DrawImage does nothing: no drawing of this package holds an image.
 func (c *canvas) DrawImage(vg.Rectangle, image.Image) {}
 
-// begin marks what is drawn until end as series i, for readers who switch it
-// off.
-func (c *canvas) begin(i int) { fmt.Fprintf(&c.body, "<g data-s=\"%d\">", i) }
+// beginSeries starts an SVG group for series i, which the page's script can hide.
+func (c *canvas) beginSeries(i int) { fmt.Fprintf(&c.body, "<g data-s=\"%d\">", i) }
 
-func (c *canvas) end() { c.body.WriteString("</g>\n") }
+func (c *canvas) endSeries() { c.body.WriteString("</g>\n") }
 
-// marked runs draw between begin and end.
-func marked(dc draw.Canvas, i int, draw func()) {
-	if c := beneath(dc); c != nil && i >= 0 {
-		c.begin(i)
-		defer c.end()
+// inSeriesGroup calls draw inside the SVG group of series i, or outside any group if i is negative.
+func inSeriesGroup(dc draw.Canvas, i int, draw func()) {
+	if c := unwrapCanvas(dc); c != nil && i >= 0 {
+		c.beginSeries(i)
+		defer c.endSeries()
 	}
 	draw()
 }
 
-// beneath is the canvas under any number of crops, each of which wraps the one
-// before; nil for one of another kind.
-func beneath(c vg.Canvas) *canvas {
+// unwrapCanvas returns the canvas that c wraps through any number of crops, or nil if it has another type.
+func unwrapCanvas(c vg.Canvas) *canvas {
 	for {
 		switch x := c.(type) {
 		case *canvas:
@@ -225,9 +223,9 @@ func beneath(c vg.Canvas) *canvas {
 	}
 }
 
-// data returns the path in SVG's syntax. Points that fall on the one before
-// them at a tenth of a pixel are left out.
-func (c *canvas) data(path vg.Path) string {
+// pathData returns the path in SVG syntax. It omits points that equal their predecessor when rounded
+// to a tenth of a pixel.
+func (c *canvas) pathData(path vg.Path) string {
 	var b strings.Builder
 	last := ""
 	for _, comp := range path {
@@ -252,8 +250,7 @@ func (c *canvas) data(path vg.Path) string {
 	return b.String()
 }
 
-// arc draws a whole circle around (x, y): the only arcs this package makes are
-// the round marks on a curve.
+// arc returns a full circle around (x, y). The only arcs that this package draws are dots.
 func arc(x, y, r float64) string {
 	rs := num(r)
 	return "M" + num(x-r) + " " + num(y) +

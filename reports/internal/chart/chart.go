@@ -31,11 +31,11 @@ type Figure struct {
 	SVG string
 	// Width and Height are the size of the drawing in SVG units.
 	Width, Height float64
-	// Boxes are the places of all texts, in drawing order.
+	// Boxes are the bounding boxes of all texts, in drawing order.
 	Boxes []Box
-	// Dropped counts event labels for which there was no room.
+	// Dropped counts the event labels that did not fit.
 	Dropped int
-	// Frame is where the data stand; zero for a figure without a time axis.
+	// Frame is the plot area. It is zero unless Data is a Panel or a HeatMap.
 	Frame Frame
 	// Data is the Panel, Rows, Nines, Matrix or HeatMap that the figure shows.
 	Data any
@@ -54,17 +54,18 @@ type Point struct{ X, Y float64 }
 type Series struct {
 	Name   string // the direct label at the curve's end; empty for none
 	Ink    Ink
-	Points []Point // by rising X, unless Loop
-	Loop   bool    // points are in their own order: a path, not a function
-	// Range is a wash behind the curve: the spread of what each point sums up.
+	Points []Point // sorted by X, unless Loop is set
+	Loop   bool    // the points form a path in their given order
+	// Range is a band behind the curve, in the color Wash. It shows the spread of the values that
+	// each point summarizes.
 	Range []Extent
 	Wash  Ink
 	// Bars are vertical intervals through the points.
 	Bars []Extent
 	Dots bool // mark each point
-	// Mute leaves the curve out of what a reader can switch off.
+	// Mute prevents the reader from hiding the curve.
 	Mute   bool
-	Width  float64 // of the line; zero means 1.8, negative none
+	Width  float64 // line width; zero means 1.8, and a negative width draws no line
 	Dashed bool
 	Step   bool // hold each value until the next point
 }
@@ -72,8 +73,7 @@ type Series struct {
 // Extent is the interval [Low, High] at X.
 type Extent struct{ X, Low, High float64 }
 
-// finish wraps what was drawn into an svg element. alt describes the figure to
-// readers who do not see it.
+// finish wraps the drawing in an svg element. alt is its description for screen readers.
 func finish(c *canvas, data any, alt string, dropped int, f Frame) Figure {
 	var b strings.Builder
 	fmt.Fprintf(&b, `<svg class="chart" viewBox="0 0 %s %s" role="img" aria-label="%s"`, num(c.w), num(c.h), escape(alt))
@@ -86,9 +86,8 @@ func finish(c *canvas, data any, alt string, dropped int, f Frame) Figure {
 	return Figure{SVG: b.String(), Width: c.w, Height: c.h, Boxes: c.boxes, Dropped: dropped, Frame: f, Data: data, ops: c.ops}
 }
 
-// runs cuts a series at its missing points into runs of drawable ones, with
-// infinite values set to top.
-func (s Series) runs(top float64) [][]Point {
+// segments splits a series into segments at its missing points, and limits the values to top.
+func (s Series) segments(top float64) [][]Point {
 	var out [][]Point
 	var cur []Point
 	for _, p := range s.Points {

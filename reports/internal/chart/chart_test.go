@@ -59,17 +59,48 @@ func TestLabelsLieInsideTheFrameAndApart(t *testing.T) {
 	}
 	long := strings.Repeat("a very long name ", 10)
 	cases := map[string]Panel{
-		"empty":       {To: 10, Unit: "operations per second"},
-		"one point":   {To: 1, Series: []Series{{Name: "x", Ink: Blue, Points: []Point{{0.5, 3}}}}},
-		"zeroes":      {To: 9, Series: []Series{{Name: "x", Ink: Blue, Points: wave(9, func(float64) float64 { return 0 })}}},
-		"no range":    {From: 5, To: 5, Unit: long, Alt: long},
-		"close ends":  {To: 60, Log: true, Unit: "ms", Series: []Series{{Name: "p50", Ink: Blue, Points: wave(60, func(float64) float64 { return 700 })}, {Name: "p99", Ink: Green, Points: wave(60, func(float64) float64 { return 701 })}, {Name: "max", Ink: Grey, Points: wave(60, func(float64) float64 { return 702 })}}},
-		"infinite":    {To: 60, Log: true, Failed: []float64{1, 2, 59}, Series: []Series{{Name: "p99", Ink: Blue, Points: wave(60, func(x float64) float64 { return []float64{5, nan, inf}[int(x)%3] })}}},
-		"only inf":    {To: 60, Log: true, Series: []Series{{Name: "p99", Ink: Blue, Points: wave(60, func(float64) float64 { return inf })}}},
-		"crowd":       {To: 40, NameBands: true, Bands: crowd, Unit: "x"},
-		"long band":   {To: 40, NameBands: true, Bands: []Band{{From: 39, To: 80, Label: long, Wash: AmberWash}}, Series: []Series{{Name: long, Ink: Blue, Points: wave(40, math.Sin)}}},
+		"empty":     {To: 10, Unit: "operations per second"},
+		"one point": {To: 1, Series: []Series{{Name: "x", Ink: Blue, Points: []Point{{0.5, 3}}}}},
+		"zeroes":    {To: 9, Series: []Series{{Name: "x", Ink: Blue, Points: wave(9, func(float64) float64 { return 0 })}}},
+		"no range":  {From: 5, To: 5, Unit: long, Alt: long},
+		"close ends": {
+			To:   60,
+			Log:  true,
+			Unit: "ms",
+			Series: []Series{
+				{
+					Name:   "p50",
+					Ink:    Blue,
+					Points: wave(60, func(float64) float64 { return 700 }),
+				},
+				{
+					Name:   "p99",
+					Ink:    Green,
+					Points: wave(60, func(float64) float64 { return 701 }),
+				},
+				{Name: "max", Ink: Grey, Points: wave(60, func(float64) float64 { return 702 })},
+			},
+		},
+		"infinite": {
+			To:     60,
+			Log:    true,
+			Failed: []float64{1, 2, 59},
+			Series: []Series{{Name: "p99", Ink: Blue, Points: wave(60, func(x float64) float64 { return []float64{5, nan, inf}[int(x)%3] })}},
+		},
+		"only inf": {To: 60, Log: true, Series: []Series{{Name: "p99", Ink: Blue, Points: wave(60, func(float64) float64 { return inf })}}},
+		"crowd":    {To: 40, NameBands: true, Bands: crowd, Unit: "x"},
+		"long band": {
+			To:        40,
+			NameBands: true,
+			Bands:     []Band{{From: 39, To: 80, Label: long, Wash: AmberWash}},
+			Series:    []Series{{Name: long, Ink: Blue, Points: wave(40, math.Sin)}},
+		},
 		"big numbers": {To: 36000, Series: []Series{{Name: "n", Ink: Blue, Points: wave(36000, func(x float64) float64 { return x * 1e9 })}}},
-		"six decades": {To: 100, Log: true, Series: []Series{{Name: "n", Ink: Blue, Points: wave(100, func(x float64) float64 { return math.Pow(10, x/12) })}}},
+		"six decades": {
+			To:     100,
+			Log:    true,
+			Series: []Series{{Name: "n", Ink: Blue, Points: wave(100, func(x float64) float64 { return math.Pow(10, x/12) })}},
+		},
 	}
 	for name, p := range cases {
 		for _, width := range []float64{Wide, Narrow} {
@@ -94,8 +125,21 @@ func TestNinesLabelsLieInsideTheFrameAndApart(t *testing.T) {
 		return out
 	}
 	for name, n := range map[string]Nines{
-		"none":    {},
-		"three":   {Unit: "latency", Note: "infinite beyond 99.6%", Curves: []Curve{{Name: "response", Ink: Blue, Points: curve(300, 6), Supported: 0.999}, {Name: "service", Ink: Green, Points: curve(300, 6), Supported: 0.999}, {Name: "lateness", Ink: Grey, Points: curve(100, 5)}}},
+		"none": {},
+		"three": {
+			Unit: "latency",
+			Note: "infinite beyond 99.6%",
+			Curves: []Curve{
+				{
+					Name:      "response",
+					Ink:       Blue,
+					Points:    curve(300, 6),
+					Supported: 0.999,
+				},
+				{Name: "service", Ink: Green, Points: curve(300, 6), Supported: 0.999},
+				{Name: "lateness", Ink: Grey, Points: curve(100, 5)},
+			},
+		},
 		"shallow": {Curves: []Curve{{Name: "response", Ink: Blue, Points: curve(3, 0.3)}}},
 		"deep":    {Curves: []Curve{{Name: "response", Ink: Blue, Points: curve(600, 12), Supported: 1}}},
 	} {
@@ -183,9 +227,25 @@ func TestHeatMapsAndRowsKeepTheirLabelsApart(t *testing.T) {
 	zero := 0.0
 	long := strings.Repeat("a long name ", 9)
 	for name, r := range map[string]Rows{
-		"none":       {},
-		"log":        {Log: true, Unit: "x", Rows: []Row{{Label: "get", Text: "1.2 ms", Bars: []Bar{{From: 100, To: 9000, Ink: Blue}}, Dots: []Dot{{At: 900, Ink: Blue}}}, {Label: long, Text: long}}},
-		"both sides": {X: Percent, Zero: &zero, Rows: []Row{{Label: "p50", Spans: []Span{{From: -3, To: 40, Ink: Red}}, Dots: []Dot{{At: 7, Ink: Red}}}}},
+		"none": {},
+		"log": {
+			Log:  true,
+			Unit: "x",
+			Rows: []Row{
+				{
+					Label: "get",
+					Text:  "1.2 ms",
+					Bars:  []Bar{{From: 100, To: 9000, Ink: Blue}},
+					Dots:  []Dot{{At: 900, Ink: Blue}},
+				},
+				{Label: long, Text: long},
+			},
+		},
+		"both sides": {
+			X:    Percent,
+			Zero: &zero,
+			Rows: []Row{{Label: "p50", Spans: []Span{{From: -3, To: 40, Ink: Red}}, Dots: []Dot{{At: 7, Ink: Red}}}},
+		},
 		"not finite": {Rows: []Row{{Label: "x", Bars: []Bar{{To: math.Inf(1), Ink: Blue}, {To: math.NaN(), Ink: Blue}}}}},
 	} {
 		for _, w := range []float64{Wide, Narrow} {
@@ -200,13 +260,32 @@ func TestHeatMapsAndRowsKeepTheirLabelsApart(t *testing.T) {
 
 func TestRangesBarsAndDotsStayInTheFrame(t *testing.T) {
 	nan, inf := math.NaN(), math.Inf(1)
-	p := Panel{To: 9, X: Amounts, XUnit: "operations per second", Log: true, Series: []Series{{Name: "p99", Ink: Blue, Wash: BlueWash, Dots: true, Width: -1, Points: wave(9, func(x float64) float64 { return x * 100 }),
-		Range: []Extent{{0, 1, 2}, {1, nan, nan}, {2, 5, inf}, {3, 5, 6}}, Bars: []Extent{{1, 1, inf}, {2, nan, 3}, {3, 4, 5}}}}}
+	p := Panel{
+		To:    9,
+		X:     Amounts,
+		XUnit: "operations per second",
+		Log:   true,
+		Series: []Series{{
+			Name:   "p99",
+			Ink:    Blue,
+			Wash:   BlueWash,
+			Dots:   true,
+			Width:  -1,
+			Points: wave(9, func(x float64) float64 { return x * 100 }),
+			Range:  []Extent{{0, 1, 2}, {1, nan, nan}, {2, 5, inf}, {3, 5, 6}},
+			Bars:   []Extent{{1, 1, inf}, {2, nan, 3}, {3, 4, 5}},
+		}},
+	}
 	for _, w := range []float64{Wide, Narrow} {
 		checkLabels(t, "extents", p.Draw(w))
 	}
 	for _, m := range []Measure{Sizes, Shares, Wholes, Percent, Clock} {
-		checkLabels(t, fmt.Sprint("measure ", m), Panel{To: 12, X: m, Y: m, Series: []Series{{Name: "a", Ink: Blue, Points: wave(12, func(x float64) float64 { return x - 4 })}}}.Draw(Wide))
+		checkLabels(t, fmt.Sprint("measure ", m), Panel{
+			To:     12,
+			X:      m,
+			Y:      m,
+			Series: []Series{{Name: "a", Ink: Blue, Points: wave(12, func(x float64) float64 { return x - 4 })}},
+		}.Draw(Wide))
 	}
 }
 

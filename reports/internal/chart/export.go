@@ -13,7 +13,7 @@ import (
 	"gonum.org/v1/plot/vg/vgpdf"
 )
 
-// exportDPI gives a wide figure 2,347 pixels: sharp on a slide.
+// exportDPI makes a wide figure 2,347 pixels wide, which is sharp on a slide.
 const exportDPI = 192
 
 // Space around an exported picture and between its caption's lines.
@@ -54,63 +54,68 @@ func (p Picture) size() (w, h, top float64) {
 	return p.Figure.Width + 2*exportMargin, p.Figure.Height + top + exportMargin, top
 }
 
-// SVG writes the picture as a file of its own, with its style inside.
+// SVG writes the picture as a standalone file with an embedded style sheet.
 func (p Picture) SVG(w io.Writer) error {
 	width, height, top := p.size()
 	var b strings.Builder
-	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %s %s" width="%s" height="%s">`+"\n<style>%s</style>\n", num(width), num(height), num(width), num(height), p.css())
+	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %s %s" width="%s" height="%s">`+"\n<style>%s</style>\n",
+		num(width), num(height), num(width), num(height), p.css())
 	fmt.Fprintf(&b, `<rect class="f-paper" width="100%%" height="100%%"/>`+"\n<g class=\"chart\">\n")
 	for i, l := range p.lines() {
-		fmt.Fprintf(&b, `<text class="f-text" font-size="%s" x="%s" y="%s">%s</text>`+"\n", num(sizeLabel), num(exportMargin), num(exportMargin+float64(i)*captionLead+sizeLabel), escape(l))
+		fmt.Fprintf(&b, `<text class="f-text" font-size="%s" x="%s" y="%s">%s</text>`+"\n", num(sizeLabel),
+			num(exportMargin), num(exportMargin+float64(i)*captionLead+sizeLabel), escape(l))
 	}
 	b.WriteString("</g>\n")
-	inner := strings.Replace(p.Figure.SVG, "<svg ", fmt.Sprintf(`<svg x="%s" y="%s" width="%s" height="%s" `, num(exportMargin), num(top), num(p.Figure.Width), num(p.Figure.Height)), 1)
+	inner := strings.Replace(p.Figure.SVG, "<svg ", fmt.Sprintf(`<svg x="%s" y="%s" width="%s" height="%s" `,
+		num(exportMargin), num(top), num(p.Figure.Width), num(p.Figure.Height)), 1)
 	b.WriteString(inner + "</svg>\n")
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
-// css resolves the inks for one scheme: a picture does not follow its reader.
+// css returns a style sheet with fixed colors. An exported picture does not follow the reader's color scheme.
 func (p Picture) css() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, ".chart{font-family:%s}.chart path{fill:none;stroke-linejoin:round;stroke-linecap:round}.chart .b{font-weight:700}.f-paper{fill:%s}", fontStack, hex(p.pick(Paper)))
+	fmt.Fprintf(&b, ".chart{font-family:%s}.chart path{fill:none;stroke-linejoin:round;stroke-linecap:round}.chart .b{font-weight:700}.f-paper{fill:%s}",
+		fontStack, hex(p.colorOf(Paper)))
 	for _, i := range Inks() {
-		fmt.Fprintf(&b, ".chart .s-%s{stroke:%s}.chart .f-%s{fill:%s}", i.Name, hex(p.pick(i)), i.Name, hex(p.pick(i)))
+		fmt.Fprintf(&b, ".chart .s-%s{stroke:%s}.chart .f-%s{fill:%s}", i.Name, hex(p.colorOf(i)), i.Name, hex(p.colorOf(i)))
 	}
 	return b.String()
 }
 
-func (p Picture) pick(i Ink) color.NRGBA {
+func (p Picture) colorOf(i Ink) color.NRGBA {
 	if p.Dark {
 		return i.Dark
 	}
 	return i.Light
 }
 
-// PNG writes the picture at 192 dots an inch.
+// PNG writes the picture at 192 dots per inch.
 func (p Picture) PNG(w io.Writer) error {
 	width, height, _ := p.size()
-	c := vgimg.NewWith(vgimg.UseWH(vg.Length(width), vg.Length(height)), vgimg.UseDPI(exportDPI), vgimg.UseBackgroundColor(p.pick(Paper)))
-	p.onto(c)
+	c := vgimg.NewWith(vgimg.UseWH(vg.Length(width), vg.Length(height)), vgimg.UseDPI(exportDPI),
+		vgimg.UseBackgroundColor(p.colorOf(Paper)))
+	p.drawOn(c)
 	_, err := vgimg.PngCanvas{Canvas: c}.WriteTo(w)
 	return err
 }
 
-// PDF writes the picture as vectors, texts as outlines.
+// PDF writes the picture as vector graphics, with text converted to outlines.
 func (p Picture) PDF(w io.Writer) error {
 	width, height, _ := p.size()
 	c := vgpdf.New(vg.Length(width), vg.Length(height))
 	if p.Dark {
-		c.SetColor(p.pick(Paper))
+		c.SetColor(p.colorOf(Paper))
 		c.Fill(vg.Rectangle{Max: vg.Point{X: vg.Length(width), Y: vg.Length(height)}}.Path())
 	}
-	p.onto(pdfCanvas{c})
+	p.drawOn(pdfCanvas{c})
 	_, err := c.WriteTo(w)
 	return err
 }
 
-// onto draws the picture on any canvas of gonum.
-func (p Picture) onto(c vg.Canvas) {
+// drawOn draws the picture on a gonum canvas.
+func (p Picture) drawOn(c vg.Canvas) {
 	_, height, top := p.size()
 	to := vg.Canvas(inked{c, p})
 	if pdf, ok := c.(pdfCanvas); ok {
@@ -138,7 +143,7 @@ type inked struct {
 // SetColor implements vg.Canvas.
 func (i inked) SetColor(c color.Color) {
 	if ink, ok := c.(Ink); ok {
-		c = i.p.pick(ink)
+		c = i.p.colorOf(ink)
 	}
 	i.Canvas.SetColor(c)
 }
@@ -146,7 +151,7 @@ func (i inked) SetColor(c color.Color) {
 // pdfCanvas marks a canvas that must be given outlines instead of text.
 type pdfCanvas struct{ vg.Canvas }
 
-// sized gives draw.NewCanvas the size it asks for.
+// sized adds the Size method that draw.NewCanvas needs.
 type sized struct {
 	vg.Canvas
 	p Picture

@@ -9,13 +9,13 @@ import (
 	"gonum.org/v1/plot/vg/draw"
 )
 
-// HeatMap is how many samples lie in each cell of time and latency.
+// HeatMap shows the number of samples by time and latency.
 type HeatMap struct {
 	Unit, Alt string
 	From, To  float64 // seconds of the time axis
 	Step      float64 // width of a column in seconds
 	Low       float64 // lower edge of the lowest row, log10 of microseconds
-	Row       float64 // height of a row in the same
+	Row       float64 // height of a row, in the unit of Low
 	Columns   []HeatColumn
 	Bands     []Band // events: only their edges are drawn, over the cells
 	Height    float64
@@ -27,8 +27,8 @@ type HeatColumn struct {
 	Counts []int64
 }
 
-// most returns the highest count.
-func (h HeatMap) most() (n int64) {
+// maxCount returns the highest count.
+func (h HeatMap) maxCount() (n int64) {
 	for _, c := range h.Columns {
 		for _, v := range c.Counts {
 			n = max(n, v)
@@ -37,9 +37,9 @@ func (h HeatMap) most() (n int64) {
 	return n
 }
 
-// level returns which ink a count gets, -1 for none. Steps are equal in the
-// logarithm: a tail of one in a thousand must be seen beside the bulk.
-func level(n, most int64) int {
+// heatLevel returns the index in Heats for a count of n, or -1 if n is zero. The scale is logarithmic,
+// so that a tail of one sample in a thousand is visible next to the bulk.
+func heatLevel(n, most int64) int {
 	if n <= 0 {
 		return -1
 	}
@@ -59,7 +59,7 @@ func (h HeatMap) top() float64 {
 	return h.Low + float64(rows)*h.Row
 }
 
-// axisPanel is a panel with the map's y axis, for margins.
+// axisPanel returns a panel with the same y axis as the heat map, for computing margins.
 func (h HeatMap) axisPanel() Panel {
 	return Panel{Log: true, Series: []Series{{Points: []Point{{0, math.Pow(10, h.Low)}, {1, math.Pow(10, h.top())}}}}}
 }
@@ -88,18 +88,19 @@ func (h HeatMap) draw(width float64, m margins) Figure {
 		y.ticks = DurationTicks(y.lo, y.hi)
 	}
 	xt := ClockTicks(h.From, h.To, int((width-m.left-m.right)/60))
-	pl := bare(h.From, h.To, y)
+	pl := newBarePlot(h.From, h.To, y)
 	pl.Add(gridPlotter{y.ticks, nil})
-	pin(pl, h.From, h.To, y)
+	setRanges(pl, h.From, h.To, y)
 	pl.Draw(frame)
-	h.cells(c, frame, y)
-	h.edges(frame)
+	h.drawCells(c, frame, y)
+	h.drawEdges(frame)
 	yLabels(dc, frame, y, m)
 	xLabels(dc, frame, xt, h.From, h.To, width)
-	legend := fmt.Sprintf("1 to %s per cell", Amount(round3(float64(h.most()))))
-	room := width - textWidth(legend, sizeTick) - float64(len(Heats))*11 - 16
-	dc.FillText(anchored(style(Muted, sizeTick, false), text.XLeft, text.YTop), vg.Point{X: 0, Y: vg.Length(c.h)}, fit(h.Unit, room, sizeTick))
-	h.legend(c, dc, legend, width)
+	legend := fmt.Sprintf("1 to %s per cell", Amount(round3(float64(h.maxCount()))))
+	unitWidth := width - textWidth(legend, sizeTick) - float64(len(Heats))*11 - 16
+	unitStyle := anchored(style(Muted, sizeTick, false), text.XLeft, text.YTop)
+	dc.FillText(unitStyle, vg.Point{X: 0, Y: vg.Length(c.h)}, fit(h.Unit, unitWidth, sizeTick))
+	h.drawLegend(c, dc, legend, width)
 	return finish(c, h, h.Alt, 0, Frame{m.left, width - m.right, m.top, c.h - m.bottom, h.From, h.To})
 }
 
@@ -112,14 +113,15 @@ func round3(v float64) float64 {
 	return math.Round(v/unit) * unit
 }
 
-// legend draws the ramp at the upper right.
-func (h HeatMap) legend(c *canvas, dc draw.Canvas, label string, width float64) {
+// drawLegend draws the color scale at the upper right.
+func (h HeatMap) drawLegend(c *canvas, dc draw.Canvas, label string, width float64) {
 	left := width - textWidth(label, sizeTick) - float64(len(Heats))*11 - 6
 	for i, ink := range Heats {
 		x := left + float64(i)*11
 		dc.FillPolygon(ink, rect(x, c.h-12, x+11, c.h-3))
 	}
-	dc.FillText(anchored(style(Muted, sizeTick, false), text.XRight, text.YTop), vg.Point{X: vg.Length(width - 1), Y: vg.Length(c.h)}, label)
+	sty := anchored(style(Muted, sizeTick, false), text.XRight, text.YTop)
+	dc.FillText(sty, vg.Point{X: vg.Length(width - 1), Y: vg.Length(c.h)}, label)
 }
 
 func rect(x0, y0, x1, y1 float64) []vg.Point {
@@ -127,11 +129,11 @@ func rect(x0, y0, x1, y1 float64) []vg.Point {
 	return []vg.Point{p(x0, y0), p(x1, y0), p(x1, y1), p(x0, y1)}
 }
 
-// cells fills the map, one path for each ink: a map of 150 columns is 40 KB
-// of SVG instead of 400.
-func (h HeatMap) cells(c *canvas, frame draw.Canvas, y yAxis) {
+// drawCells draws the cells with one path per ink. A map of 150 columns then takes 40 KB of SVG
+// instead of 400 KB.
+func (h HeatMap) drawCells(c *canvas, frame draw.Canvas, y yAxis) {
 	paths := make([]vg.Path, len(Heats))
-	most := h.most()
+	most := h.maxCount()
 	atX := func(t float64) vg.Length {
 		return frame.X((min(max(t, h.From), h.To) - h.From) / (h.To - h.From))
 	}
@@ -142,8 +144,8 @@ func (h HeatMap) cells(c *canvas, frame draw.Canvas, y yAxis) {
 			continue
 		}
 		for i := 0; i < len(col.Counts); {
-			l, from := level(col.Counts[i], most), i
-			for i < len(col.Counts) && level(col.Counts[i], most) == l {
+			l, from := heatLevel(col.Counts[i], most), i
+			for i < len(col.Counts) && heatLevel(col.Counts[i], most) == l {
 				i++
 			}
 			if l < 0 {
@@ -164,7 +166,7 @@ func (h HeatMap) cells(c *canvas, frame draw.Canvas, y yAxis) {
 	}
 }
 
-func (h HeatMap) edges(frame draw.Canvas) {
+func (h HeatMap) drawEdges(frame draw.Canvas) {
 	for _, b := range h.Bands {
 		if b.Edge == nil || b.From < h.From || b.From > h.To {
 			continue

@@ -14,7 +14,7 @@ import (
 const (
 	bandRow     = 16.0 // height of a row of band labels
 	maxBandRows = 3    // more rows would push the curves off a phone's screen
-	labelPitch  = 14.0 // least distance of two labels at the right edge
+	labelPitch  = 14.0 // minimum distance between two labels at the right edge
 )
 
 // xScale maps seconds to SVG units.
@@ -24,8 +24,8 @@ func (x xScale) at(v float64) float64 {
 	return x.left + (v-x.from)/(x.to-x.from)*(x.right-x.left)
 }
 
-// placed is a band label with its place: row 0 is next to the frame.
-type placed struct {
+// bandLabel is a band's label with its position. Row 0 is next to the frame.
+type bandLabel struct {
 	label string
 	x     float64
 	row   int
@@ -33,15 +33,15 @@ type placed struct {
 	mark  float64 // x of the event itself
 }
 
-func (p placed) draw(dc draw.Canvas, height, top float64) {
+func (p bandLabel) draw(dc draw.Canvas, height, top float64) {
 	y := height - top + 4 + float64(p.row)*bandRow
 	dc.FillText(anchored(style(p.ink, sizeTick, false), text.XLeft, text.YBottom), vg.Point{X: vg.Length(p.x), Y: vg.Length(y)}, p.label)
 }
 
-// placeBands finds a row and a place for each named band: beginning at the
-// event, pushed left where it would leave the drawing. It returns how many
-// rows were used and how many labels found no place.
-func placeBands(bands []Band, x xScale, width float64) (list []placed, rows, dropped int) {
+// placeBands positions the label of each named band. A label starts at its event, or further left if
+// it would leave the drawing. placeBands also returns the number of rows used and the number of
+// labels that did not fit.
+func placeBands(bands []Band, x xScale, width float64) (list []bandLabel, rows, dropped int) {
 	ends := make([]float64, maxBandRows)
 	sorted := append([]Band(nil), bands...)
 	sort.SliceStable(sorted, func(i, j int) bool { return sorted[i].From < sorted[j].From })
@@ -67,13 +67,12 @@ func placeBands(bands []Band, x xScale, width float64) (list []placed, rows, dro
 		if b.Edge != nil {
 			ink = *b.Edge
 		}
-		list = append(list, placed{label, left, row, ink, mark})
+		list = append(list, bandLabel{label, left, row, ink, mark})
 	}
 	return list, rows, dropped
 }
 
-// yLabels writes the tick labels left of the frame. The highest keeps below
-// the unit's line.
+// yLabels writes the tick labels left of the frame, omitting those that would overlap.
 func yLabels(dc, frame draw.Canvas, y yAxis, m margins) {
 	sty := anchored(style(Muted, sizeTick, false), text.XRight, text.YCenter)
 	last := math.Inf(-1)
@@ -113,7 +112,7 @@ func endLabels(dc, frame draw.Canvas, list []Series, y yAxis) {
 	}
 	var ends []end
 	for i, s := range list {
-		runs := s.runs(y.hi)
+		runs := s.segments(y.hi)
 		if s.Name == "" || len(runs) == 0 {
 			continue
 		}
@@ -133,14 +132,14 @@ func endLabels(dc, frame draw.Canvas, list []Series, y yAxis) {
 	for i, e := range ends {
 		sty := anchored(style(e.s.Ink, sizeLabel, true), text.XLeft, text.YCenter)
 		room := dc.Max.X.Points() - frame.Max.X.Points() - 7
-		marked(dc, e.i, func() {
+		inSeriesGroup(dc, e.i, func() {
 			dc.FillText(sty, vg.Point{X: frame.Max.X + 6, Y: vg.Length(at[i])}, fit(e.s.Name, room, sizeLabel))
 		})
 	}
 }
 
-// spread moves rising positions apart to at least pitch, within [lo, hi] as
-// far as there is room, and as little as a push up and a push down can.
+// spread moves ascending positions apart until they are at least pitch from each other. It keeps
+// them within [lo, hi] if they fit, using one pass upwards and one downwards.
 func spread(at []float64, lo, hi, pitch float64) {
 	for i := range at {
 		at[i] = max(at[i], lo)

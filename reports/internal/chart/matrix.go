@@ -13,7 +13,7 @@ import (
 type Matrix struct {
 	Unit, Alt     string
 	Rows, Columns []string
-	// Cells are by row, then column; NaN is none.
+	// Cells is indexed by row, then column. NaN is an empty cell.
 	Cells [][]float64
 }
 
@@ -21,12 +21,12 @@ const (
 	matrixRow  = 26.0
 	matrixHead = 34.0 // two lines of a column's name
 	matrixGap  = 10.0 // between blocks of columns
-	matrixCell = 26.0 // least width: three digits
+	matrixCell = 26.0 // minimum width of a cell, enough for three digits
 	keyRow     = 16.0
 )
 
-// shade returns the ground of a cell and the ink of its text: seven steps to
-// the limit, red beyond.
+// shade returns the background and text colors of a cell. The background darkens towards the limit
+// and is red above it.
 func shade(v float64) (ground, ink Ink) {
 	switch {
 	case v > 1:
@@ -44,9 +44,8 @@ func shade(v float64) (ground, ink Ink) {
 	}
 }
 
-// Draw draws the matrix. Columns that are too narrow for their names are
-// lettered, and the key stands below; more than fit beside each other go into
-// further blocks.
+// Draw draws the matrix. If the columns are too narrow for their names, they get letters, which a
+// key below the matrix explains. Columns that do not fit the width wrap into further blocks.
 func (m Matrix) Draw(width float64) Figure {
 	left := 0.0
 	for _, r := range m.Rows {
@@ -56,10 +55,10 @@ func (m Matrix) Draw(width float64) Figure {
 	columns := max(len(m.Columns), 1)
 	per := min(columns, int((width-left)/matrixCell))
 	blocks := (columns + per - 1) / per
-	per = (columns + blocks - 1) / blocks // alike
-	p := matrixPlace{left: left, cell: (width - left) / float64(per), per: per}
+	per = (columns + blocks - 1) / blocks // spread the columns evenly over the blocks
+	p := matrixLayout{left: left, cell: (width - left) / float64(per), per: per}
 	for _, c := range m.Columns {
-		a, b := halves(c)
+		a, b := splitInTwoLines(c)
 		p.lettered = p.lettered || max(textWidth(a, sizeTick), textWidth(b, sizeTick)) > p.cell-6
 	}
 	p.block = matrixHead + matrixRow*float64(len(m.Rows)) + matrixGap
@@ -81,54 +80,56 @@ func (m Matrix) Draw(width float64) Figure {
 	}
 	for k := range blocks {
 		for i, name := range m.Rows {
-			put(fit(name, left-8, sizeTick), 0, p.top(k*per, i)+matrixRow/2, anchored(style(Text, sizeTick, false), text.XLeft, text.YCenter))
+			sty := anchored(style(Text, sizeTick, false), text.XLeft, text.YCenter)
+			put(fit(name, left-8, sizeTick), 0, p.top(k*per, i)+matrixRow/2, sty)
 		}
 	}
 	for i := range m.Rows {
 		for j := range m.Columns {
-			m.cell(dc, put, i, j, cellPlace{p.x(j), p.top(j, i), p.cell, p.height})
+			m.cell(dc, put, i, j, cellLayout{p.x(j), p.top(j, i), p.cell, p.height})
 		}
 	}
 	return finish(c, m, m.Alt, 0, Frame{})
 }
 
-// matrixPlace says where the blocks of a matrix stand.
-type matrixPlace struct {
+// matrixLayout is the geometry of a matrix.
+type matrixLayout struct {
 	left, cell, block, height float64
-	per                       int // columns of a block
+	per                       int // number of columns in a block
 	lettered                  bool
 }
 
-// x is the left edge of column j, top the upper edge of its row i.
-func (p matrixPlace) x(j int) float64 { return p.left + float64(j%p.per)*p.cell }
+// x returns the left edge of column j.
+func (p matrixLayout) x(j int) float64 { return p.left + float64(j%p.per)*p.cell }
 
-func (p matrixPlace) top(j, i int) float64 {
+// top returns the upper edge of row i in column j.
+func (p matrixLayout) top(j, i int) float64 {
 	return 20 + float64(j/p.per)*p.block + matrixHead + float64(i)*matrixRow
 }
 
 // head writes the name or the letter of column j above it.
-func (p matrixPlace) head(put func(string, float64, float64, text.Style), j int, name string) {
+func (p matrixLayout) head(put func(string, float64, float64, text.Style), j int, name string) {
 	mid, top := p.x(j)+p.cell/2, p.top(j, 0)-matrixHead
 	if p.lettered {
 		put(letter(j), mid, top+matrixHead-16, anchored(style(Text, sizeTick, true), text.XCenter, text.YTop))
 		return
 	}
 	sty := anchored(style(Muted, sizeTick, false), text.XCenter, text.YTop)
-	a, b := halves(name)
+	a, b := splitInTwoLines(name)
 	put(a, mid, top, sty)
 	put(b, mid, top+14, sty)
 }
 
-// key writes what letter j stands for; lines counts from the bottom.
-func (p matrixPlace) key(put func(string, float64, float64, text.Style), j, lines int, name string) {
+// key writes the key entry of column j, the given number of lines from the bottom.
+func (p matrixLayout) key(put func(string, float64, float64, text.Style), j, lines int, name string) {
 	y := p.height - keyRow*float64(lines) + 2
 	put(letter(j), 0, y, anchored(style(Text, sizeTick, true), text.XLeft, text.YTop))
 	put(name, 22, y, anchored(style(Muted, sizeTick, false), text.XLeft, text.YTop))
 }
 
-type cellPlace struct{ left, top, width, height float64 }
+type cellLayout struct{ left, top, width, height float64 }
 
-func (m Matrix) cell(dc draw.Canvas, put func(string, float64, float64, text.Style), i, j int, p cellPlace) {
+func (m Matrix) cell(dc draw.Canvas, put func(string, float64, float64, text.Style), i, j int, p cellLayout) {
 	if i >= len(m.Cells) || j >= len(m.Cells[i]) || math.IsNaN(m.Cells[i][j]) {
 		return
 	}
@@ -138,7 +139,7 @@ func (m Matrix) cell(dc draw.Canvas, put func(string, float64, float64, text.Sty
 	put(percentOf(v, p.width-4), p.left+p.width/2, p.top+matrixRow/2, anchored(style(ink, sizeTick, v > 1), text.XCenter, text.YCenter))
 }
 
-// percentOf prints a share as per cent, with its sign where there is room.
+// percentOf formats a fraction as a percentage, with the percent sign if it fits in the given width.
 func percentOf(v, room float64) string {
 	s := fmt.Sprintf("%.0f", v*100)
 	switch {
@@ -159,8 +160,8 @@ func percentOf(v, room float64) string {
 	return fit(s, room, sizeTick)
 }
 
-// halves breaks a name into two lines at the space nearest to its middle.
-func halves(s string) (a, b string) {
+// splitInTwoLines breaks a name into two lines at the space nearest to its middle.
+func splitInTwoLines(s string) (a, b string) {
 	s = oneLine(s)
 	best := -1
 	for i, r := range s {

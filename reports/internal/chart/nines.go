@@ -15,10 +15,10 @@ type Curve struct {
 	Name   string
 	Ink    Ink
 	Points []Point
-	// Supported is the highest share that the number of samples bounds; the
-	// curve is dashed beyond it.
+	// Supported is the highest quantile for which there are enough samples. The curve is dashed
+	// beyond it.
 	Supported float64
-	Width     float64 // of the line; zero means 2
+	Width     float64 // line width; zero means 2
 }
 
 func (c Curve) width() float64 {
@@ -37,10 +37,10 @@ type Nines struct {
 	Note string
 	// Limits are points that the response curve must not lie above.
 	Limits []Limit
-	Height float64 // of the frame; zero means 260
+	Height float64 // height of the frame; zero means 260
 }
 
-// Limit is a point of an SLO: at share P the latency may be at most US.
+// Limit is a term of an SLO: the latency at quantile P must not exceed US microseconds.
 type Limit struct {
 	Name  string
 	P, US float64
@@ -53,7 +53,13 @@ func (n Nines) limitSeries() (out []Series) {
 			continue
 		}
 		x := NinesX(l.P)
-		out = append(out, Series{Name: l.Name, Ink: Red, Dashed: true, Width: 1.4, Points: []Point{{0, l.US}, {x, l.US}, {x, l.US / 1.001}}})
+		out = append(out, Series{
+			Name:   l.Name,
+			Ink:    Red,
+			Dashed: true,
+			Width:  1.4,
+			Points: []Point{{0, l.US}, {x, l.US}, {x, l.US / 1.001}},
+		})
 	}
 	return out
 }
@@ -83,13 +89,13 @@ func (n Nines) Draw(width float64) Figure {
 	dc := draw.NewCanvas(c, vg.Length(c.w), vg.Length(c.h))
 	frame := draw.Crop(dc, vg.Length(m.left), -vg.Length(m.right), vg.Length(m.bottom), -vg.Length(m.top))
 	ticks := NinesTicks(xhi)
-	pl := bare(0, xhi, y)
+	pl := newBarePlot(0, xhi, y)
 	pl.Add(gridPlotter{y.ticks, ticks})
 	addSeries(pl, p.transformed(), y)
 	pl.Add(n.strip(xhi))
-	pin(pl, 0, xhi, y)
+	setRanges(pl, 0, xhi, y)
 	pl.Draw(frame)
-	n.marks(frame, xhi, y)
+	n.drawMarks(frame, xhi, y)
 	yLabels(dc, frame, y, m)
 	xLabels(dc, frame, ticks, 0, xhi, width)
 	dc.FillText(anchored(style(Muted, sizeTick, false), text.XLeft, text.YTop), vg.Point{Y: vg.Length(c.h)}, fit(n.Unit, width, sizeTick))
@@ -102,7 +108,7 @@ func (n Nines) Draw(width float64) Figure {
 	return finish(c, n, n.Alt, 0, Frame{})
 }
 
-// strip marks the shares that are infinite in red along the upper edge.
+// strip returns a red strip along the upper edge for the quantiles that are infinite.
 func (n Nines) strip(xhi float64) stripPlotter {
 	s := stripPlotter{from: math.Inf(1), to: xhi}
 	for _, c := range n.Curves {
@@ -115,8 +121,8 @@ func (n Nines) strip(xhi float64) stripPlotter {
 	return s
 }
 
-// series turns curves into lines over the nines axis, a solid and a dashed
-// part each, and returns the axis' upper end.
+// series converts each curve to a solid and a dashed line on the nines axis. It also returns the
+// upper end of the axis.
 func (n Nines) series() (list []Series, xhi float64) {
 	xhi = 2
 	for _, c := range n.Curves {
@@ -126,7 +132,7 @@ func (n Nines) series() (list []Series, xhi float64) {
 			if !(q.X >= 0 && q.X < 1) {
 				continue
 			}
-			xhi = max(xhi, min(NinesX(q.X), ninesDeep))
+			xhi = max(xhi, min(NinesX(q.X), maxNines))
 			if infinite { // the first infinite point takes the curve to the edge
 				continue
 			}
@@ -151,8 +157,8 @@ func (n Nines) series() (list []Series, xhi float64) {
 	return list, xhi
 }
 
-// marks draws a dot where a supported curve crosses a labelled percentile.
-func (n Nines) marks(frame draw.Canvas, xhi float64, y yAxis) {
+// drawMarks draws a dot where a supported curve crosses a labelled percentile.
+func (n Nines) drawMarks(frame draw.Canvas, xhi float64, y yAxis) {
 	for _, c := range n.Curves {
 		for _, t := range NinesTicks(xhi) {
 			v, ok := c.at(t)

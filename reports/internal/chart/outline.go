@@ -8,9 +8,9 @@ import (
 	"gonum.org/v1/plot/vg"
 )
 
-// outlined writes texts as the outlines of their glyphs. gonum's PDF canvas
-// cannot write bold faces, nor characters beyond one code page (µ, ∞, −);
-// outlines print alike everywhere, at the price that text cannot be searched.
+// outlined draws text as the outlines of its glyphs, because gonum's PDF canvas supports neither bold
+// faces nor characters outside one code page (µ, ∞, −). Outlines look the same everywhere, but cannot
+// be searched.
 type outlined struct{ inked }
 
 // FillString implements vg.Canvas.
@@ -23,7 +23,7 @@ func (o outlined) FillString(f pfont.Face, at vg.Point, txt string) {
 	for _, r := range txt {
 		g, err := f.Face.GlyphIndex(&buf, r)
 		if err != nil {
-			continue // a damaged font: a character less
+			continue // skip a character that a corrupt font cannot map
 		}
 		if k, err := f.Face.Kern(&buf, last, g, ppem, font.HintingNone); err == nil && last != 0 {
 			x += float64(k) * scale

@@ -14,33 +14,31 @@ import (
 // written above the first panel of a stack.
 type Band struct {
 	From, To float64 // seconds
-	Wash     Ink     // of the area
-	Edge     *Ink    // of the line at From; nil for none
+	Wash     Ink     // color of the area
+	Edge     *Ink    // color of the line at From; nil for no line
 	Label    string
 }
 
 // Panel is a line chart, by default over time.
 type Panel struct {
-	Unit     string // what the y axis shows, above its upper end
-	Alt      string // what the figure says, for readers who do not see it
+	Unit     string // label of the y axis, written above it
+	Alt      string // description for screen readers
 	From, To float64
 	Series   []Series
 	Bands    []Band
-	// Failed are the seconds in which operations failed: a red strip at the
-	// upper edge.
+	// Failed lists the seconds in which operations failed. They are marked red at the upper edge.
 	Failed []float64
-	// Log draws microseconds on a log10 axis; else amounts from zero.
+	// Log selects a log10 y axis of microseconds. Otherwise the axis is linear and includes zero.
 	Log bool
-	// X and Y are what the axes measure; zero means clock time and amounts. Log
-	// overrides Y.
+	// X and Y are the units of the axes. The defaults are Clock and Amounts. Log overrides Y.
 	X, Y Measure
 	// XUnit is written below the x axis' end; empty for none.
 	XUnit string
-	// Least is the least upper end of a y axis from zero.
+	// Least is the minimum upper end of a y axis that starts at zero.
 	Least float64
 	// NameBands writes the bands' labels above the frame.
 	NameBands bool
-	Height    float64 // of the frame, without what stands around it; zero means 170
+	Height    float64 // height of the frame without its margins; zero means 170
 }
 
 // Measure is the unit of an axis.
@@ -52,10 +50,10 @@ const (
 	Clock
 	Amounts
 	Sizes   // bytes
-	Shares  // 0 to 1, printed as per cent
-	Wholes  // whole numbers: nodes
-	Percent // per cent as they stand, may be negative
-	Ratios  // how many times as much, as decimal logarithms: 0 is the same
+	Shares  // fractions from 0 to 1, printed as percentages
+	Wholes  // integers, such as node counts
+	Percent // percentages, which may be negative
+	Ratios  // log10 of a ratio; 0 means equal
 	Times   // durations in microseconds, linear
 	Decades // amounts as decimal logarithms
 	Dollars
@@ -71,8 +69,7 @@ type yAxis struct {
 	ticks  []plot.Tick
 }
 
-// Stack draws panels of one width below each other, so that their time axes
-// align: all get the widest margins any of them needs.
+// Stack draws panels of one width with the same margins, so that their time axes align.
 func Stack(width float64, panels ...Panel) []Figure {
 	return drawAll(width, stackMargins(width, panels), panels)
 }
@@ -121,7 +118,7 @@ func (p Panel) draw(width float64, m margins) Figure {
 		p.To = p.From + 1
 	}
 	x := xScale{p.From, p.To, m.left, width - m.right}
-	var names []placed
+	var names []bandLabel
 	dropped := 0
 	m.top = 24
 	if p.NameBands {
@@ -134,15 +131,17 @@ func (p Panel) draw(width float64, m margins) Figure {
 	y := p.axis()
 	xt := p.xTicks(int((width - m.left - m.right) / 60))
 	frame := draw.Crop(dc, vg.Length(m.left), -vg.Length(m.right), vg.Length(m.bottom), -vg.Length(m.top))
-	p.curves(frame, y, xt)
+	p.drawCurves(frame, y, xt)
 	yLabels(dc, frame, y, m)
 	xLabels(dc, frame, xt, p.From, p.To, width)
-	dc.FillText(anchored(style(Muted, sizeTick, false), text.XLeft, text.YTop), vg.Point{X: 0, Y: vg.Length(c.h)}, fit(p.Unit, width, sizeTick))
+	unitStyle := anchored(style(Muted, sizeTick, false), text.XLeft, text.YTop)
+	dc.FillText(unitStyle, vg.Point{X: 0, Y: vg.Length(c.h)}, fit(p.Unit, width, sizeTick))
 	for _, n := range names {
 		n.draw(dc, c.h, m.top)
 	}
 	if p.XUnit != "" {
-		dc.FillText(anchored(style(Muted, sizeTick, false), text.XRight, text.YBottom), vg.Point{X: vg.Length(width - m.right), Y: 3}, fit(p.XUnit, width-m.right, sizeTick))
+		sty := anchored(style(Muted, sizeTick, false), text.XRight, text.YBottom)
+		dc.FillText(sty, vg.Point{X: vg.Length(width - m.right), Y: 3}, fit(p.XUnit, width-m.right, sizeTick))
 	}
 	endLabels(dc, frame, p.transformed(), y)
 	f := Frame{m.left, width - m.right, m.top, c.h - m.bottom, p.From, p.To}
@@ -183,8 +182,8 @@ func logExtents(list []Extent) []Extent {
 	return out
 }
 
-// logOf returns log10 of a duration in microseconds; durations below 1 µs are
-// drawn at 1 µs, and what is not a number stays so.
+// logOf returns log10 of a duration in microseconds. Durations below 1 µs count as 1 µs. NaN and
+// +Inf are returned unchanged.
 func logOf(us float64) float64 {
 	if math.IsNaN(us) || math.IsInf(us, 1) {
 		return us
@@ -192,8 +191,8 @@ func logOf(us float64) float64 {
 	return math.Log10(max(us, 1))
 }
 
-// axis chooses the range: from zero with a little air for amounts, the decades
-// (or 1-2-5 marks) around the data for log durations.
+// axis chooses the y axis. A linear axis includes zero and some padding. A log axis covers the data
+// and at least two ticks.
 func (p Panel) axis() yAxis {
 	lo, hi := math.Inf(1), math.Inf(-1)
 	for _, s := range p.transformed() {
@@ -243,29 +242,29 @@ func logAxis(lo, hi float64) yAxis {
 	return yAxis{lo, hi, DurationTicks(lo, hi)}
 }
 
-// curves draws everything inside the frame through gonum's plot.
-func (p Panel) curves(frame draw.Canvas, y yAxis, xt []plot.Tick) {
-	pl := bare(p.From, p.To, y)
+// drawCurves draws everything inside the frame through gonum's plot.
+func (p Panel) drawCurves(frame draw.Canvas, y yAxis, xt []plot.Tick) {
+	pl := newBarePlot(p.From, p.To, y)
 	pl.Add(bandPlotter{p.Bands}, gridPlotter{y.ticks, nil})
 	addSeries(pl, p.transformed(), y)
 	pl.Add(stripPlotter{seconds: p.Failed})
-	pin(pl, p.From, p.To, y)
+	setRanges(pl, p.From, p.To, y)
 	pl.Draw(frame)
 }
 
-// bare returns a plot without axes, title or background: the frame is drawn by
-// gonum, what stands around it by this package.
-func bare(from, to float64, y yAxis) *plot.Plot {
+// newBarePlot returns a plot without axes, title or background. gonum draws only the inside of the frame,
+// and this package draws the labels.
+func newBarePlot(from, to float64, y yAxis) *plot.Plot {
 	pl := plot.New()
 	pl.BackgroundColor = nil
 	pl.HideAxes()
 	pl.X.Padding, pl.Y.Padding = 0, 0
-	pin(pl, from, to, y)
+	setRanges(pl, from, to, y)
 	return pl
 }
 
-// pin sets the ranges, which adding plotters widens.
-func pin(pl *plot.Plot, from, to float64, y yAxis) {
+// setRanges sets the axis ranges. It must be called again after Add, which widens them.
+func setRanges(pl *plot.Plot, from, to float64, y yAxis) {
 	pl.X.Min, pl.X.Max, pl.Y.Min, pl.Y.Max = from, to, y.lo, y.hi
 }
 
@@ -279,7 +278,7 @@ func addSeries(pl *plot.Plot, list []Series, y yAxis) {
 		if width == 0 {
 			width = 1.8
 		}
-		for _, run := range s.runs(y.hi) {
+		for _, run := range s.segments(y.hi) {
 			if width < 0 {
 				break
 			}
@@ -287,19 +286,19 @@ func addSeries(pl *plot.Plot, list []Series, y yAxis) {
 			for i, q := range run {
 				xys[i].X, xys[i].Y = q.X, max(q.Y, y.lo)
 			}
-			if len(xys) == 1 { // no line has it: a single second, or one between gaps
-				pl.Add(lonePlotter{Point{xys[0].X, xys[0].Y}, s.Ink, i, max(width, 1.5)})
+			if len(xys) == 1 { // an isolated point cannot be drawn as a line
+				pl.Add(pointPlotter{Point{xys[0].X, xys[0].Y}, s.Ink, i, max(width, 1.5)})
 				continue
 			}
 			l, err := plotter.NewLine(xys)
 			if err != nil {
-				continue // only for values that runs has removed
+				continue // only for values that segments has removed
 			}
 			l.LineStyle = line(s.Ink, width)
 			if s.Dashed {
 				l.LineStyle = line(s.Ink, width, 4, 3)
 			}
-			pl.Add(markedPlotter{l, i})
+			pl.Add(groupPlotter{l, i})
 		}
 		if s.Dots {
 			pl.Add(dotPlotter{s, i, y})
@@ -307,15 +306,15 @@ func addSeries(pl *plot.Plot, list []Series, y yAxis) {
 	}
 }
 
-// markedPlotter marks what it draws as series i.
-type markedPlotter struct {
+// groupPlotter draws inside the SVG group of series i.
+type groupPlotter struct {
 	plot.Plotter
 	i int
 }
 
 // Plot implements plot.Plotter.
-func (m markedPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
-	marked(c, m.i, func() { m.Plotter.Plot(c, pl) })
+func (m groupPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
+	inSeriesGroup(c, m.i, func() { m.Plotter.Plot(c, pl) })
 }
 
 // extentPlotter draws a series' ranges and bars.
@@ -332,8 +331,8 @@ func (e extentPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
 	}
 	trX, trY := pl.Transforms(&c)
 	at := func(x, y float64) vg.Point { return vg.Point{X: trX(x), Y: trY(min(max(y, e.y.lo), e.y.hi))} }
-	marked(c, e.i, func() {
-		for _, run := range extentRuns(e.s.Range) {
+	inSeriesGroup(c, e.i, func() {
+		for _, run := range extentSegments(e.s.Range) {
 			var up, back []vg.Point
 			for _, r := range run {
 				up = append(up, at(r.X, r.High))
@@ -355,8 +354,8 @@ func (e extentPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
 	})
 }
 
-// extentRuns cuts a range where values are missing.
-func extentRuns(list []Extent) (out [][]Extent) {
+// extentSegments splits a range into segments at its missing values.
+func extentSegments(list []Extent) (out [][]Extent) {
 	var cur []Extent
 	for _, e := range append(list, Extent{Low: math.NaN()}) {
 		if math.IsNaN(e.Low) || math.IsNaN(e.High) {
@@ -371,8 +370,8 @@ func extentRuns(list []Extent) (out [][]Extent) {
 	return out
 }
 
-// lonePlotter draws a point that has no neighbour.
-type lonePlotter struct {
+// pointPlotter draws a point that has no neighbour.
+type pointPlotter struct {
 	at     Point
 	ink    Ink
 	i      int
@@ -380,10 +379,11 @@ type lonePlotter struct {
 }
 
 // Plot implements plot.Plotter.
-func (l lonePlotter) Plot(c draw.Canvas, pl *plot.Plot) {
+func (l pointPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
 	trX, trY := pl.Transforms(&c)
-	marked(c, l.i, func() {
-		c.DrawGlyph(draw.GlyphStyle{Color: l.ink, Radius: vg.Length(l.radius), Shape: draw.CircleGlyph{}}, vg.Point{X: trX(l.at.X), Y: trY(l.at.Y)})
+	inSeriesGroup(c, l.i, func() {
+		sty := draw.GlyphStyle{Color: l.ink, Radius: vg.Length(l.radius), Shape: draw.CircleGlyph{}}
+		c.DrawGlyph(sty, vg.Point{X: trX(l.at.X), Y: trY(l.at.Y)})
 	})
 }
 
@@ -397,7 +397,7 @@ type dotPlotter struct {
 // Plot implements plot.Plotter.
 func (d dotPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
 	trX, trY := pl.Transforms(&c)
-	marked(c, d.i, func() {
+	inSeriesGroup(c, d.i, func() {
 		for _, q := range d.s.Points {
 			if math.IsNaN(q.Y) || math.IsNaN(q.X) {
 				continue
@@ -447,8 +447,7 @@ func (g gridPlotter) Plot(c draw.Canvas, pl *plot.Plot) {
 	c.StrokeLine2(line(Grey, 0.8), c.Min.X, c.Min.Y, c.Max.X, c.Min.Y)
 }
 
-// stripPlotter marks seconds, and all from from to to, in red along the upper
-// edge.
+// stripPlotter marks the given seconds and the range [from, to] in red along the upper edge.
 type stripPlotter struct {
 	seconds  []float64
 	from, to float64

@@ -15,9 +15,9 @@ type Rows struct {
 	Unit, Alt string
 	Rows      []Row
 	Log       bool    // values are microseconds on a log axis
-	X         Measure // of the axis; zero means amounts
-	// Zero draws a line at this value, from which bars are read; NaN or 0 means
-	// the axis' start, or zero where the axis has it inside.
+	X         Measure // unit of the axis; zero means Amounts
+	// Zero is the value at which the baseline is drawn. If it is nil, the axis includes zero and the
+	// baseline is drawn there. A log axis has no baseline.
 	Zero *float64
 	// Limit draws a dashed line at this value, if it is not zero.
 	Limit float64
@@ -39,7 +39,7 @@ type Row struct {
 	Bars        []Bar
 	Spans       []Span
 	Dots        []Dot
-	Ink         *Ink // of Text; nil for the theme's
+	Ink         *Ink // color of Text; nil for the default
 }
 
 // Bar fills [From, To]. A From of 0 on a log axis is the axis' start.
@@ -65,7 +65,7 @@ type Dot struct {
 const (
 	rowPitch  = 26.0
 	rowBar    = 12.0
-	rowStack  = 36.0 // pitch on a narrow figure, where the label stands above
+	rowStack  = 36.0 // row height in a narrow figure, where the label is above the bar
 	rowBorder = 8.0
 )
 
@@ -85,7 +85,7 @@ func (r Rows) Draw(width float64) Figure {
 		}
 		left, right = min(left, width*0.3), min(right, width*0.35)
 	}
-	if n := len(ticks); n > 0 { // half of the last label stands beyond its tick
+	if n := len(ticks); n > 0 { // half of the last label extends beyond its tick
 		right = max(right, textWidth(ticks[n-1].Label, sizeTick)/2+2)
 	}
 	pitch = max(pitch, r.Pitch)
@@ -99,7 +99,7 @@ func (r Rows) Draw(width float64) Figure {
 		}
 		return frame.X((min(max(v, lo), hi) - lo) / (hi - lo))
 	}
-	// rule draws a vertical line, beside the labels where these stand above.
+	// rule draws a vertical line. In the stacked layout it leaves gaps for the labels.
 	rule := func(v float64, sty draw.LineStyle) {
 		at := frame.X((v - lo) / (hi - lo))
 		if !stacked {
@@ -122,13 +122,13 @@ func (r Rows) Draw(width float64) Figure {
 		if stacked {
 			mid -= 8
 		}
-		r.row(dc, row, rowPlace{mid: mid, x: x, lo: lo, stacked: stacked, left: left, right: right, width: width})
+		r.drawRow(dc, row, rowLayout{mid: mid, x: x, lo: lo, stacked: stacked, left: left, right: right, width: width})
 	}
 	if r.Limit != 0 {
 		rule(r.Limit, line(Red, 1.2, 4, 3))
 	}
 	xLabels(dc, frame, ticks, lo, hi, width)
-	r.header(dc, width, height)
+	r.drawHeader(dc, width, height)
 	return finish(c, r, r.Alt, 0, Frame{})
 }
 
@@ -139,8 +139,8 @@ func (r Rows) stacked(width float64) bool {
 	})
 }
 
-// header writes the unit at the top left and the legend at the top right.
-func (r Rows) header(dc draw.Canvas, width, height float64) {
+// drawHeader writes the unit at the top left and the legend at the top right.
+func (r Rows) drawHeader(dc draw.Canvas, width, height float64) {
 	sty := anchored(style(Muted, sizeTick, false), text.XLeft, text.YTop)
 	x := width
 	for _, s := range slices.Backward(r.Legend) {
@@ -155,7 +155,7 @@ func (r Rows) header(dc draw.Canvas, width, height float64) {
 	}
 }
 
-type rowPlace struct {
+type rowLayout struct {
 	mid                vg.Length
 	x                  func(float64) vg.Length
 	lo                 float64
@@ -163,7 +163,7 @@ type rowPlace struct {
 	left, right, width float64
 }
 
-func (r Rows) row(dc draw.Canvas, row Row, p rowPlace) {
+func (r Rows) drawRow(dc draw.Canvas, row Row, p rowLayout) {
 	for _, b := range row.Bars {
 		from := b.From
 		if r.Log && from <= 0 {
@@ -198,14 +198,18 @@ func (r Rows) row(dc draw.Canvas, row Row, p rowPlace) {
 	}
 	if p.stacked { // label and value share the line above the bar
 		value := fit(row.Text, p.width*0.6, sizeTick)
-		room := p.width - textWidth(value, sizeTick) - 12
+		labelWidth := p.width - textWidth(value, sizeTick) - 12
 		up := p.mid + rowBar/2 + 2
-		dc.FillText(anchored(style(Text, sizeLabel, false), text.XLeft, text.YBottom), vg.Point{X: 0, Y: up}, fit(row.Label, room, sizeLabel))
-		dc.FillText(anchored(style(ink, sizeTick, false), text.XRight, text.YBottom), vg.Point{X: vg.Length(p.width - 1), Y: up}, value)
+		labelStyle := anchored(style(Text, sizeLabel, false), text.XLeft, text.YBottom)
+		valueStyle := anchored(style(ink, sizeTick, false), text.XRight, text.YBottom)
+		dc.FillText(labelStyle, vg.Point{X: 0, Y: up}, fit(row.Label, labelWidth, sizeLabel))
+		dc.FillText(valueStyle, vg.Point{X: vg.Length(p.width - 1), Y: up}, value)
 		return
 	}
-	dc.FillText(anchored(style(Text, sizeLabel, false), text.XLeft, text.YCenter), vg.Point{X: 0, Y: p.mid}, fit(row.Label, p.left-8, sizeLabel))
-	dc.FillText(anchored(style(ink, sizeTick, false), text.XRight, text.YCenter), vg.Point{X: vg.Length(p.width - 1), Y: p.mid}, fit(row.Text, p.right-8, sizeTick))
+	labelStyle := anchored(style(Text, sizeLabel, false), text.XLeft, text.YCenter)
+	valueStyle := anchored(style(ink, sizeTick, false), text.XRight, text.YCenter)
+	dc.FillText(labelStyle, vg.Point{X: 0, Y: p.mid}, fit(row.Label, p.left-8, sizeLabel))
+	dc.FillText(valueStyle, vg.Point{X: vg.Length(p.width - 1), Y: p.mid}, fit(row.Text, p.right-8, sizeTick))
 }
 
 // span returns the range of the axis in drawing units.

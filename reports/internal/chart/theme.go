@@ -27,9 +27,9 @@ func rgb(v uint32) color.NRGBA {
 	return color.NRGBA{R: uint8(v >> 16), G: uint8(v >> 8), B: uint8(v), A: 0xff}
 }
 
-// The inks. Blue, orange and green descend from the Okabe-Ito palette, which
-// color-blind readers tell apart, darkened (lightened on dark) until text in
-// them has a contrast of 4.5:1; they also differ in lightness for grey print.
+// The inks. Blue, orange and green derive from the Okabe-Ito palette, which is safe for color-blind
+// readers. They are darkened, or lightened on a dark page, until text has a contrast of 4.5:1. They
+// also differ in lightness, for grayscale printing.
 var (
 	Text  = Ink{"text", rgb(0x17202b), rgb(0xe6eaf0)}
 	Muted = Ink{"muted", rgb(0x586574), rgb(0x9aa7b6)}
@@ -56,8 +56,8 @@ var (
 	AmberWash = Ink{"amber-wash", rgb(0xf6e8bf), rgb(0x40340f)}
 )
 
-// Heats are the inks of a heat map from few to many: one hue, equal steps of
-// lightness, so that order survives grey print and color blindness.
+// Heats are the inks of a heat map, from low to high counts. They have one hue and equal steps of
+// lightness, so their order is clear in grayscale and to color-blind readers.
 var Heats = []Ink{
 	{"heat1", rgb(0xdbe9f4), rgb(0x1b2c3d)}, {"heat2", rgb(0xb9d5ea), rgb(0x1f4160)}, {"heat3", rgb(0x8fbadb), rgb(0x245886)},
 	{"heat4", rgb(0x5f9bc8), rgb(0x3272ab)}, {"heat5", rgb(0x3479b0), rgb(0x4d91cb)}, {"heat6", rgb(0x135791), rgb(0x7fb6e4)},

@@ -8,7 +8,7 @@ import (
 	"gonum.org/v1/plot"
 )
 
-// maxTicks bounds the ticks of any axis, whatever range it is asked for.
+// maxTicks is the maximum number of ticks on an axis, whatever its range.
 const maxTicks = 64
 
 // step returns the smallest of 1, 2, 5 times a power of ten that divides span
@@ -40,7 +40,7 @@ func linear(lo, hi, s float64, label func(float64) string) []plot.Tick {
 	return out
 }
 
-// valueTicks are about n ticks of an axis from lo to hi.
+// valueTicks returns about n ticks for an axis from lo to hi.
 func valueTicks(m Measure, lo, hi float64, n int) []plot.Tick {
 	switch m {
 	case Sizes:
@@ -66,7 +66,7 @@ func valueTicks(m Measure, lo, hi float64, n int) []plot.Tick {
 	}
 }
 
-// minus sets a true minus sign, as wide as a digit.
+// minus replaces a leading hyphen with a minus sign, which is as wide as a digit.
 func minus(s string) string {
 	if len(s) > 0 && s[0] == '-' {
 		return "−" + s[1:]
@@ -74,7 +74,7 @@ func minus(s string) string {
 	return s
 }
 
-// sizeStep is a power of two that cuts span bytes into at most n parts.
+// sizeStep returns a power of two that divides span bytes into at most n parts.
 func sizeStep(span float64, n int) float64 {
 	if !(span > 0) || math.IsInf(span, 0) {
 		return 1
@@ -110,7 +110,7 @@ func Amount(v float64) string {
 	return strconv.FormatFloat(math.Round(v*1e3)/1e3, 'f', -1, 64)
 }
 
-// clockSteps are the distances of time ticks that a reader can count in.
+// clockSteps are round distances between time ticks, in seconds.
 var clockSteps = []float64{1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 21600, 43200, 86400}
 
 // ClockTicks are ticks of a time axis in seconds, at most about n of them:
@@ -123,7 +123,8 @@ func ClockTicks(lo, hi float64, n int) []plot.Tick {
 		s = step(span, n)
 	default:
 		for _, c := range clockSteps {
-			if s = c; span/c <= float64(n) {
+			s = c
+			if span/c <= float64(n) {
 				break
 			}
 		}
@@ -175,7 +176,7 @@ func DurationTicks(lo, hi float64) []plot.Tick {
 	return out
 }
 
-// timeLabel is a duration on a linear axis, which has a zero.
+// timeLabel formats a duration for a linear axis, where zero has no unit.
 func timeLabel(us float64) string {
 	if us == 0 {
 		return "0"
@@ -196,18 +197,17 @@ func Micros(us float64) string {
 	}
 }
 
-// ninesDeep is the deepest nines axis: p99.999999, 10^8 samples.
-const ninesDeep = 8
+// maxNines is the maximum number of nines on an axis: p99.999999, which takes 10^8 samples.
+const maxNines = 8
 
 // NinesX places a share p (0 to 1, exclusive) on a nines axis: each further
 // nine is one unit to the right.
 func NinesX(p float64) float64 { return -math.Log10(1 - p) }
 
 // NinesTicks are the ticks of a nines axis up to hi: 50 %, 90 %, 99 %, 99.9 %.
-// Minor ticks (no label) stand at the tenths between.
 func NinesTicks(hi float64) []plot.Tick {
 	out := []plot.Tick{{Value: NinesX(0.5), Label: "50%"}}
-	for n := 1; n <= ninesDeep && float64(n) <= hi+1e-9; n++ {
+	for n := 1; n <= maxNines && float64(n) <= hi+1e-9; n++ {
 		label := "90"
 		if n >= 2 {
 			label = "99"

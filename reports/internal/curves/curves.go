@@ -27,7 +27,8 @@ func Figure(list []result.Curve, xUnit string, targetUS float64) *page.Figure {
 			if at.P99US != nil {
 				y = *at.P99US
 			}
-			if p.To = max(p.To, x); at.Closed { // a closed loop understates latency
+			p.To = max(p.To, x)
+			if at.Closed { // a closed loop understates latency
 				continue
 			}
 			s.Points = append(s.Points, chart.Point{X: x, Y: y})
@@ -35,7 +36,9 @@ func Figure(list []result.Curve, xUnit string, targetUS float64) *page.Figure {
 				s.Bars, inRounds = append(s.Bars, chart.Extent{X: x, Low: e.Low, High: e.High}), true
 			}
 			if at.LimitedBy != "" {
-				s.Name, s.Dashed, limited = c.Name+" (bound)", true, true
+				s.Name = c.Name + " (bound)"
+				s.Dashed = true
+				limited = true
 			}
 		}
 		p.Series = append(p.Series, s)
@@ -51,7 +54,13 @@ func Figure(list []result.Curve, xUnit string, targetUS float64) *page.Figure {
 	}
 	spreadOut(&p)
 	if targetUS > 0 {
-		p.Series = append(p.Series, chart.Series{Name: "target " + chart.Micros(targetUS), Ink: chart.Grey, Dashed: true, Mute: true, Points: []chart.Point{{X: p.From, Y: targetUS}, {X: p.To, Y: targetUS}}})
+		p.Series = append(p.Series, chart.Series{
+			Name:   "target " + chart.Micros(targetUS),
+			Ink:    chart.Grey,
+			Dashed: true,
+			Mute:   true,
+			Points: []chart.Point{{X: p.From, Y: targetUS}, {X: p.To, Y: targetUS}},
+		})
 	}
 	if omitted > 0 {
 		p.Alt += fmt.Sprintf(" Only the first %d of %d curves are drawn.", len(list), len(list)+omitted)
@@ -78,7 +87,9 @@ func spreadOut(p *chart.Panel) {
 		return
 	}
 	log := func(x float64) float64 { return math.Log10(max(x, 1)) }
-	p.X, p.XUnit, p.From, p.To = chart.Decades, p.XUnit+", log scale", math.Floor(log(lowest)), log(p.To)
+	p.X = chart.Decades
+	p.XUnit += ", log scale"
+	p.From, p.To = math.Floor(log(lowest)), log(p.To)
 	for _, s := range p.Series {
 		for i := range s.Points {
 			s.Points[i].X = log(s.Points[i].X)

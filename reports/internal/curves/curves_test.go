@@ -8,7 +8,11 @@ import (
 
 func TestASlowDeviceMakesTheThroughputAxisLogarithmic(t *testing.T) {
 	panel := func(slow float64) chart.Panel {
-		p := chart.Panel{X: chart.Amounts, To: 100_000, Series: []chart.Series{{Points: []chart.Point{{X: 100_000}}}, {Points: []chart.Point{{X: slow}}}}}
+		p := chart.Panel{
+			X:      chart.Amounts,
+			To:     100_000,
+			Series: []chart.Series{{Points: []chart.Point{{X: 100_000}}}, {Points: []chart.Point{{X: slow}}}},
+		}
 		spreadOut(&p)
 		return p
 	}

@@ -5,39 +5,38 @@ import (
 	"math/rand/v2"
 )
 
-// Change points after Matteson and James (E-divisive, 2014), with the limits
-// that Hunter (ICPE 2023) found to work for benchmarks.
+// Change points are detected with E-divisive (Matteson and James, 2014), using the limits that
+// Hunter (ICPE 2023) found to work for benchmarks.
 const (
-	windowRuns   = 200  // how far back a segment is looked at
-	leastSegment = 7    // runs on either side: fewer cannot reach p 0.001
-	mostP        = 1e-3 // of the permutation test
-	leastChange  = 0.05 // of the medians, relative
+	windowRuns   = 200  // maximum number of recent runs of a segment that are searched
+	minSegment   = 7    // minimum number of runs on either side; fewer cannot reach p = 0.001
+	maxPValue    = 1e-3 // significance level of the permutation test
+	minChange    = 0.05 // minimum relative change of the median
 	permutations = 1999
 )
 
-// changePoint says that values from at on, up to to, differ from those of
-// [from, at).
+// changePoint states that the values in [at, to) differ from those in [from, at).
 type changePoint struct {
 	from, at, to  int
 	before, after float64 // medians
 	p             float64
 }
 
-// changes returns the change points of values in rising order. The same
-// values always give the same points.
-func changes(values []float64) []changePoint {
+// findChangePoints returns the change points of values in order. The result is deterministic.
+func findChangePoints(values []float64) []changePoint {
 	rnd := rand.New(rand.NewPCG(seed, 3))
 	var cuts []changePoint
 	var split func(from, to int)
 	split = func(from, to int) {
 		lo := max(from, to-windowRuns)
-		at, q := best(values[lo:to])
+		at, q := bestSplit(values[lo:to])
 		if at < 0 {
 			return
 		}
 		c := changePoint{from: from, at: lo + at, to: to}
 		c.before, c.after = median(values[from:c.at]), median(values[c.at:to])
-		if c.p = permuted(rnd, values[lo:to], q); c.p > mostP || math.Abs(c.after/c.before-1) < leastChange {
+		c.p = permutationPValue(rnd, values[lo:to], q)
+		if c.p > maxPValue || math.Abs(c.after/c.before-1) < minChange {
 			return
 		}
 		split(from, c.at)
@@ -45,7 +44,7 @@ func changes(values []float64) []changePoint {
 		split(c.at, to)
 	}
 	split(0, len(values))
-	for i := range cuts { // segments end at their neighbours
+	for i := range cuts { // each segment ends at the neighboring change point
 		if i > 0 {
 			cuts[i].from = cuts[i-1].at
 		}
@@ -57,15 +56,14 @@ func changes(values []float64) []changePoint {
 	return cuts
 }
 
-// best returns the split with the highest energy statistic, -1 when the
-// values are too few.
-func best(v []float64) (at int, q float64) {
+// bestSplit returns the split with the highest energy statistic q, or -1 if there are too few values.
+func bestSplit(v []float64) (at int, q float64) {
 	n := len(v)
-	if n < 2*leastSegment {
+	if n < 2*minSegment {
 		return -1, 0
 	}
-	// Sums of distances within the left part, within the right part and between
-	// them, moved one value at a time.
+	// These are the sums of distances within the left part, within the right part and between the
+	// two. They are updated as the split moves right by one value.
 	var left, right, between float64
 	for i := range n {
 		for j := range i {
@@ -86,7 +84,7 @@ func best(v []float64) (at int, q float64) {
 		left += toLeft
 		right -= toRight
 		between += toRight - toLeft
-		if k < leastSegment || n-k < leastSegment {
+		if k < minSegment || n-k < minSegment {
 			continue
 		}
 		a, b := float64(k), float64(n-k)
@@ -98,16 +96,16 @@ func best(v []float64) (at int, q float64) {
 	return at, q
 }
 
-// permuted returns how often values in random order split as well as q.
-func permuted(rnd *rand.Rand, v []float64, q float64) float64 {
+// permutationPValue returns the p-value of q: the fraction of random permutations of v that split at least as well.
+func permutationPValue(rnd *rand.Rand, v []float64, q float64) float64 {
 	w := append([]float64(nil), v...)
 	n := 1
 	for i := range permutations {
 		rnd.Shuffle(len(w), func(a, b int) { w[a], w[b] = w[b], w[a] })
-		if _, x := best(w); x >= q {
+		if _, x := bestSplit(w); x >= q {
 			n++
 		}
-		if n > 8 { // p is beyond mostP whatever follows
+		if n > 8 { // p exceeds maxPValue regardless of the remaining permutations
 			return float64(n) / float64(i+2)
 		}
 	}

@@ -17,14 +17,13 @@ import (
 	"headroom/reports/internal/stats"
 )
 
-// shares are the percentiles at which runs are compared, and gated those that
-// a gate judges.
+// shares are the quantiles at which runs are compared. gated are those that the gate checks.
 var (
 	shares = []float64{0.05, 0.1, 0.25, 0.5, 0.75, 0.9, 0.95, 0.99, 0.995, 0.999, 0.9995, 0.9999}
 	gated  = []float64{0.5, 0.9, 0.99, 0.999}
 )
 
-// confidence of every interval of this package.
+// confidence is the confidence level of all intervals.
 const confidence = 0.95
 
 // Run is a run to compare: its summary and its response times in blocks of
@@ -32,10 +31,10 @@ const confidence = 0.95
 type Run struct {
 	Name    string
 	Folder  *result.Run
-	Blocks  []*hlog.Counts // consecutive stretches of equal length, failed operations as infinite
+	Blocks  []*hlog.Counts // consecutive periods of equal length; failed operations count as infinite
 	All     *hlog.Counts
 	Seconds int
-	// Rates are completed operations per second of each second.
+	// Rates holds the number of completed operations in each second.
 	Rates    []float64
 	Problems []string
 }
@@ -43,8 +42,8 @@ type Run struct {
 // ErrWorkloads means that the runs are not comparable.
 var ErrWorkloads = errors.New("the runs differ in workload, loop type or time dilation")
 
-// maxBlocks bounds the blocks of a run: 60 give stable intervals, and longer
-// blocks hold more of what one second has to do with the next.
+// maxBlocks is the number of blocks that a long run is divided into. Sixty give stable intervals,
+// and longer blocks preserve more of the autocorrelation between seconds.
 const maxBlocks = 60
 
 // Read reads a run folder for comparison.
@@ -71,10 +70,12 @@ func Read(dir string) (*Run, error) {
 			return
 		}
 		if at != t/per {
-			if n++; n > 10*maxBlocks {
-				return // a clock that jumps ahead
+			n++
+			if n > 10*maxBlocks {
+				return // the clock jumped ahead
 			}
-			r.Blocks, at = append(r.Blocks, hlog.NewCounts()), t/per
+			r.Blocks = append(r.Blocks, hlog.NewCounts())
+			at = t / per
 		}
 		c.Infinite = failed[t]
 		r.Blocks[len(r.Blocks)-1].Merge(c)
@@ -91,9 +92,9 @@ func Read(dir string) (*Run, error) {
 type Options struct {
 	// Pairs takes the runs as interleaved pairs: A B A B …
 	Pairs bool
-	// Force compares runs of different workloads, with a stamp on everything.
+	// Force allows runs of different workloads, and labels the report accordingly.
 	Force bool
-	// Threshold is the relative worsening that a gate does not let pass.
+	// Threshold is the largest relative regression that passes the gate.
 	Threshold float64
 }
 
@@ -121,7 +122,8 @@ func Compare(runs []*Run, o Options) (*Result, error) {
 	r := &Result{Runs: runs, given: runs, Options: o}
 	if why := incomparable(runs); why != "" {
 		if !o.Force {
-			return nil, fmt.Errorf("%w: %s; a comparison would be misleading (--force compares them anyway and labels the result)", ErrWorkloads, why)
+			return nil, fmt.Errorf("%w: %s; a comparison would be misleading (--force compares them anyway and labels the result)",
+				ErrWorkloads, why)
 		}
 		r.Forced = why
 	}
@@ -136,24 +138,26 @@ func Compare(runs []*Run, o Options) (*Result, error) {
 	return r, nil
 }
 
-// stretch is the dilation of a run's devices, 1 in real time.
-func stretch(d *result.Device) float64 {
+// dilation returns the time dilation of a run's devices, which is 1 in real time.
+func dilation(d *result.Device) float64 {
 	if d == nil || d.Dilation < 1 {
 		return 1
 	}
 	return d.Dilation
 }
 
-// incomparable says why runs measure different things, or nothing.
+// incomparable returns the reason why the runs cannot be compared, or "".
 func incomparable(runs []*Run) string {
 	a := runs[0].Folder.Summary
 	for _, r := range runs[1:] {
 		b := r.Folder.Summary
 		switch {
-		case stretch(a.Device) != stretch(b.Device):
-			return fmt.Sprintf("the devices of %s are time-dilated %g times, and those of %s %g times", runs[0].Name, stretch(a.Device), r.Name, stretch(b.Device))
+		case dilation(a.Device) != dilation(b.Device):
+			return fmt.Sprintf("the devices of %s are time-dilated %g times, and those of %s %g times",
+				runs[0].Name, dilation(a.Device), r.Name, dilation(b.Device))
 		case a.Workload.SHA256 != b.Workload.SHA256:
-			return fmt.Sprintf("%s ran workload %s (sha256 %.12s), %s ran %s (sha256 %.12s)", runs[0].Name, a.Workload.Name, a.Workload.SHA256, r.Name, b.Workload.Name, b.Workload.SHA256)
+			return fmt.Sprintf("%s ran workload %s (sha256 %.12s), %s ran %s (sha256 %.12s)",
+				runs[0].Name, a.Workload.Name, a.Workload.SHA256, r.Name, b.Workload.Name, b.Workload.SHA256)
 		case a.Loop != b.Loop:
 			return fmt.Sprintf("%s is %s loop, %s %s loop", runs[0].Name, a.Loop, r.Name, b.Loop)
 		}

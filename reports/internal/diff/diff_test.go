@@ -19,7 +19,8 @@ import (
 func fresh(t *testing.T, name string, scale float64, seed uint64) *Run {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), name)
-	if err := sample.Large(dir, sample.Size{Seconds: 20, Operations: 1, Nodes: 1, Samples: 800, Scale: scale, Seed: seed, Fresh: true}); err != nil {
+	size := sample.Size{Seconds: 20, Operations: 1, Nodes: 1, Samples: 800, Scale: scale, Seed: seed, Fresh: true}
+	if err := sample.Large(dir, size); err != nil {
 		t.Fatal(err)
 	}
 	r, err := Read(dir)
@@ -111,7 +112,7 @@ func TestAGateSaysWhatChangedInItsOwnDirection(t *testing.T) {
 		if of != "throughput" {
 			d.P = 0.99
 		}
-		if j := judge(Shift{A: "a", B: "b"}, d, of, 0.05); j.Decision != want || !strings.Contains(j.Text, says) {
+		if j := evaluateMetric(Shift{A: "a", B: "b"}, d, of, 0.05); j.Decision != want || !strings.Contains(j.Text, says) {
 			t.Errorf("%s by %g: %s, %q; want %s and %q", of, change, j.Decision, j.Text, want, says)
 		}
 	}
@@ -122,13 +123,16 @@ func TestAGateSaysWhatChangedInItsOwnDirection(t *testing.T) {
 	f("p99", 0.04, -0.02, 0.1, Undecided, "the interval is too wide")
 	pairs := Shift{A: "a", B: "b", Pairs: 6}
 	d := Difference{P: 0.99, A: 1, B: 1.1, Change: 0.1, ChangeLo: 0.02, ChangeHi: 0.19, Supported: true}
-	if got := more(pairs, d, 0.05); got != "a decision needs about 11 more pairs" {
+	if got := morePairsAdvice(pairs, d, 0.05); got != "a decision needs about 11 more pairs" {
 		t.Errorf("an interval of 0.08 around 0.1 at 0.05: %q", got)
 	}
-	if got := more(pairs, d, 0.0999); !strings.HasPrefix(got, "more than 100 additional pairs") {
+	if got := morePairsAdvice(pairs, d, 0.0999); !strings.HasPrefix(got, "more than 100 additional pairs") {
 		t.Errorf("a change at the threshold: %q", got)
 	}
-	nothing := &Result{Shifts: []Shift{{A: "a", B: "b", Points: []Difference{{P: 0.99}}, Rate: Difference{A: 5, B: 5, Supported: true}}}, Options: Options{Threshold: 0.05}}
+	nothing := &Result{
+		Shifts:  []Shift{{A: "a", B: "b", Points: []Difference{{P: 0.99}}, Rate: Difference{A: 5, B: 5, Supported: true}}},
+		Options: Options{Threshold: 0.05},
+	}
 	if whole, list := nothing.Gate(); whole != Undecided || !strings.Contains(list[0].Text, "measure longer") {
 		t.Errorf("a throughput alone: %s of %+v, want undecided", whole, list)
 	}
@@ -225,8 +229,8 @@ func TestTheSimultaneousIntervalCoversZeroMostly(t *testing.T) {
 		for j := range s.Points {
 			s.Points[j] = Difference{P: shares[j], Supported: true}
 		}
-		pairBand(&s, d)
-		if up, down := shown(s); len(up)+len(down) > 0 {
+		setPairedIntervals(&s, d)
+		if up, down := significantChanges(s); len(up)+len(down) > 0 {
 			wrong++
 		}
 	}
@@ -244,20 +248,20 @@ func TestChangePointsAreWhereTheStepIs(t *testing.T) {
 			values[i] *= 1.15
 		}
 	}
-	got := changes(values)
+	got := findChangePoints(values)
 	if len(got) != 1 || got[0].at != 22 || math.Abs(got[0].after/got[0].before-1.15) > 0.02 {
 		t.Errorf("changes = %+v, want one at 22 of +15%%", got)
 	}
-	if got := changes(values[:22]); len(got) != 0 {
+	if got := findChangePoints(values[:22]); len(got) != 0 {
 		t.Errorf("noise changed at %+v", got)
 	}
 	for i := range values[22:] {
 		values[22+i] /= 1.13 // 2 % remain: shown, perhaps, but too small to matter
 	}
-	if got := changes(values); len(got) != 0 {
+	if got := findChangePoints(values); len(got) != 0 {
 		t.Errorf("a step of 2%% is reported: %+v", got)
 	}
-	if got := changes(values[:13]); got != nil {
+	if got := findChangePoints(values[:13]); got != nil {
 		t.Errorf("13 values changed at %+v", got)
 	}
 }
@@ -271,7 +275,8 @@ func TestTrendFollowsRunsAndLeavesOthersOut(t *testing.T) {
 			scale = 1.4
 		}
 		dir := filepath.Join(root, fmt.Sprint("r", i))
-		if err := sample.Large(dir, sample.Size{Seconds: 8, Operations: 1, Nodes: 1, Samples: 300, Scale: scale, Seed: uint64(i), Day: i, Fresh: true}); err != nil {
+		size := sample.Size{Seconds: 8, Operations: 1, Nodes: 1, Samples: 300, Scale: scale, Seed: uint64(i), Day: i, Fresh: true}
+		if err := sample.Large(dir, size); err != nil {
 			t.Fatal(err)
 		}
 		dirs = append(dirs, dir)
@@ -368,8 +373,15 @@ func TestFailedOperationsAreNotTakenForTooFewSamples(t *testing.T) {
 		t.Errorf("an unsupported p99.9: %+v", c)
 	}
 	good, bad := fresh(t, "a", 1, 1), fresh(t, "b", 1, 2)
-	list := []trendRun{{dir: "a", run: good.Folder, values: []float64{400, 900, 80}}, {dir: "b", run: bad.Folder, values: []float64{500, optional(p, "p99", nil), 40}},
-		{dir: "c", run: bad.Folder, values: []float64{500, optional(p, "p99_9", nil), 40}}}
+	list := []trendRun{
+		{dir: "a", run: good.Folder, values: []float64{400, 900, 80}},
+		{
+			dir:    "b",
+			run:    bad.Folder,
+			values: []float64{500, optional(p, "p99", nil), 40},
+		},
+		{dir: "c", run: bad.Folder, values: []float64{500, optional(p, "p99_9", nil), 40}},
+	}
 	d := trendDocument(list, nil)
 	var b bytes.Buffer
 	if err := page.Markdown(&b, d); err != nil {
@@ -420,8 +432,13 @@ func TestARunThatFailsMoreOperationsDiffers(t *testing.T) {
 // TestGreatChangesAreDrawnAsMultiples: an interval of a million per cent must not
 // press the others on zero.
 func TestGreatChangesAreDrawnAsMultiples(t *testing.T) {
-	s := Shift{A: "a", B: "b", Points: []Difference{{P: 0.5, A: 400, B: 160_000, Change: 399, ChangeLo: 4.6, ChangeHi: 26_852, Supported: true},
-		{P: 0.9, A: 900, B: 500, Change: -0.44, ChangeLo: -0.6, ChangeHi: -0.2, Supported: true}}, Rate: Difference{A: 800, B: 170, Change: -0.79, ChangeLo: math.NaN(), ChangeHi: math.NaN()}}
+	s := Shift{
+		A: "a",
+		B: "b",
+		Points: []Difference{{P: 0.5, A: 400, B: 160_000, Change: 399, ChangeLo: 4.6, ChangeHi: 26_852, Supported: true},
+			{P: 0.9, A: 900, B: 500, Change: -0.44, ChangeLo: -0.6, ChangeHi: -0.2, Supported: true}},
+		Rate: Difference{A: 800, B: 170, Change: -0.79, ChangeLo: math.NaN(), ChangeHi: math.NaN()},
+	}
 	f := shiftFigure(&Result{}, s, "shift")
 	for _, x := range append(f.Wide.Flaws(), f.Narrow.Flaws()...) {
 		t.Error(x)

@@ -16,14 +16,23 @@ import (
 
 // Document returns the comparison as a report; gate adds the result of the regression gate.
 func Document(r *Result, gate bool) *page.Document {
-	d := &page.Document{Kind: "Headroom comparison", Title: "Run comparison", Lead: title(r) + ".", Meta: fmt.Sprintf("%s against %s", candidates(r), r.Runs[0].Name)}
+	d := &page.Document{
+		Kind:  "Headroom comparison",
+		Title: "Run comparison",
+		Lead:  title(r) + ".",
+		Meta:  fmt.Sprintf("%s against %s", candidates(r), r.Runs[0].Name),
+	}
 	if r.Options.Pairs {
 		d.Meta = fmt.Sprintf("%s, interleaved", display.Plural(int64(len(r.Runs)/2), "pair"))
 	}
 	var v page.Verdicts
 	if r.Forced != "" {
 		d.Stamp = "Different workloads"
-		v = append(v, page.Verdict{Level: "fail", Rule: result.RuleName(result.RuleSameWorkload), Text: r.Forced + ": compared because of --force"})
+		v = append(v, page.Verdict{
+			Level: "fail",
+			Rule:  result.RuleName(result.RuleSameWorkload),
+			Text:  r.Forced + ": compared because of --force",
+		})
 	}
 	if gate {
 		whole, list := r.Gate()
@@ -41,11 +50,15 @@ func Document(r *Result, gate bool) *page.Document {
 	}
 	v = append(v, shiftVerdicts(r, gate)...)
 	for _, x := range r.Runs {
-		v = append(v, concerns(x)...)
+		v = append(v, runWarnings(x)...)
 	}
 	x := environmentDiff(r.Runs, r.Options.Pairs)
 	if x.table != nil {
-		v = append(v, page.Verdict{Level: "warn", Rule: result.RuleName(result.RuleEnvironment), Text: "the runs differ in: " + differing(x.table)})
+		v = append(v, page.Verdict{
+			Level: "warn",
+			Rule:  result.RuleName(result.RuleEnvironment),
+			Text:  "the runs differ in: " + differing(x.table),
+		})
 	}
 	d.Place(page.Bare, "alerts", "Failed checks", v.Failures())
 	if len(r.Shifts) == 1 {
@@ -66,7 +79,7 @@ func Document(r *Result, gate bool) *page.Document {
 	return d
 }
 
-// shiftVerdicts states each difference, and what limits its meaning. The gate has its own verdicts.
+// shiftVerdicts returns a verdict for each difference, and warnings about its validity. The gate has its own verdicts.
 func shiftVerdicts(r *Result, gate bool) (v page.Verdicts) {
 	warn := func(rule result.Rule, text string) {
 		v = append(v, page.Verdict{Level: "warn", Rule: result.RuleName(rule), Text: text})
@@ -77,11 +90,13 @@ func shiftVerdicts(r *Result, gate bool) (v page.Verdicts) {
 			warn(result.RuleSameWorkload, s.Confounded)
 		}
 		if s.Pairs == 0 {
-			warn(result.RuleRepetitions, fmt.Sprintf("%s and %s are single runs: the interval omits run-to-run variation; use --pairs to include it", s.A, s.B))
+			warn(result.RuleRepetitions,
+				fmt.Sprintf("%s and %s are single runs: the interval omits run-to-run variation; use --pairs to include it", s.A, s.B))
 		}
 	}
 	if r.Repeated > 0 {
-		warn(result.RuleRepetitions, fmt.Sprintf("left out %s in which a run is repeated: each pair needs two runs of its own", display.Plural(r.Repeated, "pair")))
+		warn(result.RuleRepetitions, fmt.Sprintf("left out %s in which a run is repeated: each pair needs two runs of its own",
+			display.Plural(r.Repeated, "pair")))
 	}
 	return v
 }
@@ -103,8 +118,13 @@ func keyChanges(s Shift) page.Values {
 		Bad: r.Known() && r.ChangeHi < 0, Good: r.Known() && r.ChangeLo > 0}}
 	for _, d := range s.Points {
 		if d.Supported && (d.P == 0.5 || d.P == 0.99) {
-			values = append(values, page.Value{Label: "Latency " + display.PercentileName(d.P), Text: signed(d.Change), Note: latency(d.A) + " to " + latency(d.B),
-				Bad: d.Known() && d.ChangeLo > 0, Good: d.Known() && d.ChangeHi < 0})
+			values = append(values, page.Value{
+				Label: "Latency " + display.PercentileName(d.P),
+				Text:  signed(d.Change),
+				Note:  latency(d.A) + " to " + latency(d.B),
+				Bad:   d.Known() && d.ChangeLo > 0,
+				Good:  d.Known() && d.ChangeHi < 0,
+			})
 		}
 	}
 	if s.Confounded != "" {
@@ -134,8 +154,8 @@ func sorted(v page.Verdicts) (out page.Verdicts) {
 	return out
 }
 
-// concerns repeats what a run itself says against its figures.
-func concerns(r *Run) (out page.Verdicts) {
+// runWarnings returns warnings for the run's own failed checks and for its missing or corrupt files.
+func runWarnings(r *Run) (out page.Verdicts) {
 	for _, v := range r.Folder.Summary.Verdicts {
 		if v.Level == result.Fail {
 			out = append(out, page.Verdict{Level: "warn", Rule: result.RuleName(v.Rule), Text: r.Name + ": " + v.Text})
@@ -147,10 +167,11 @@ func concerns(r *Run) (out page.Verdicts) {
 	return out
 }
 
-func environmentSentence(x around) string {
+func environmentSentence(x environmentChanges) string {
 	paired := ""
 	if n := len(x.paired); n > 0 {
-		paired = fmt.Sprintf(" From pair to pair, but not within one, %s: %s.", map[bool]string{true: "this differs", false: "these differ"}[n == 1], strings.Join(x.paired, ", "))
+		paired = fmt.Sprintf(" From pair to pair, but not within one, %s: %s.",
+			map[bool]string{true: "this differs", false: "these differ"}[n == 1], strings.Join(x.paired, ", "))
 	}
 	if x.table == nil {
 		word := "all"
@@ -159,7 +180,8 @@ func environmentSentence(x around) string {
 		}
 		return fmt.Sprintf("None: %s %d recorded properties are equal.", word, x.same) + paired
 	}
-	return fmt.Sprintf("%s; %d are equal. Any of these differences may affect the results.", display.Plural(len(x.table.Rows), "recorded difference"), x.same) + paired
+	return fmt.Sprintf("%s; %d are equal. Any of these differences may affect the results.",
+		display.Plural(len(x.table.Rows), "recorded difference"), x.same) + paired
 }
 
 func howToRead(s Shift) string {
@@ -167,14 +189,16 @@ func howToRead(s Shift) string {
 		return fmt.Sprintf("Change from %s to %s at each percentile, without an interval: %s.", s.A, s.B, s.Why)
 	}
 	if s.Pairs > 0 {
-		return fmt.Sprintf("Change from %s to %s at each percentile, the mean of %s; the 95%% confidence intervals are simultaneous over all percentiles and the throughput (sign-flip permutation). The latencies pool all runs of each side. The change is the geometric mean over the pairs, so it can differ from the ratio of the pooled latencies.", s.A, s.B, display.Plural(s.Pairs, "pair"))
+		return fmt.Sprintf("Change from %s to %s at each percentile, the mean of %s; the 95%% confidence intervals are simultaneous over all percentiles and the throughput (sign-flip permutation). The latencies pool all runs of each side. The change is the geometric mean over the pairs, so it can differ from the ratio of the pooled latencies.",
+			s.A, s.B, display.Plural(s.Pairs, "pair"))
 	}
 	return fmt.Sprintf("Change from %s to %s at each percentile; the 95%% confidence intervals are simultaneous over all percentiles and the throughput (block bootstrap over the seconds of each run).", s.A, s.B)
 }
 
 func title(r *Result) string {
 	if i := slices.IndexFunc(r.given, func(x *Run) bool { return x.Folder.Summary.Invalid() != nil }); i >= 0 {
-		return fmt.Sprintf("Do not use this comparison: %s is an invalid run (%s)", r.given[i].Name, result.RuleName(r.given[i].Folder.Summary.Invalid().Rule))
+		return fmt.Sprintf("Do not use this comparison: %s is an invalid run (%s)",
+			r.given[i].Name, result.RuleName(r.given[i].Folder.Summary.Invalid().Rule))
 	}
 	if i := slices.IndexFunc(r.Shifts, func(s Shift) bool { return s.Confounded != "" }); i >= 0 {
 		return "Not comparable: " + r.Shifts[i].Confounded
@@ -184,7 +208,7 @@ func title(r *Result) string {
 	}
 	n := 0
 	for _, s := range r.Shifts {
-		if slow, fast := shown(s); len(slow)+len(fast) > 0 || fails(s) != nil {
+		if slow, fast := significantChanges(s); len(slow)+len(fast) > 0 || firstInfinite(s) != nil {
 			n++
 		}
 	}
@@ -197,25 +221,24 @@ func title(r *Result) string {
 	return fmt.Sprintf("%d of %s differ significantly from %s", n, display.Plural(len(r.Shifts), "run"), r.Runs[0].Name)
 }
 
-// headline is the verdict without what a title has no room for.
+// headline returns the verdict, shortened for a title.
 func headline(s Shift) string {
-	slower, faster := shown(s)
+	slower, faster := significantChanges(s)
 	if len(slower) == 0 || len(faster) == 0 {
 		return strings.TrimSuffix(sentence(s), ".")
 	}
 	brief := func(list []Difference) string {
-		d := quoted(list)
+		d := changeToQuote(list)
 		if len(list) == 1 {
-			return fmt.Sprintf("%s (%s)", span(list), signed(d.Change))
+			return fmt.Sprintf("%s (%s)", namePercentiles(list), signed(d.Change))
 		}
-		return fmt.Sprintf("%s (%s %s)", span(list), display.PercentileName(d.P), signed(d.Change))
+		return fmt.Sprintf("%s (%s %s)", namePercentiles(list), display.PercentileName(d.P), signed(d.Change))
 	}
 	return fmt.Sprintf("%s is slower than %s at %s, and faster at %s", s.B, s.A, brief(slower), brief(faster))
 }
 
-// fails returns the lowest percentile that failed operations reach in the second
-// run only, nil without one.
-func fails(s Shift) *Difference {
+// firstInfinite returns the lowest percentile that is infinite only in the second run, or nil.
+func firstInfinite(s Shift) *Difference {
 	for i := range s.Points {
 		if d := &s.Points[i]; math.IsInf(d.B, 1) && !math.IsInf(d.A, 1) && d.Supported {
 			return d
@@ -224,8 +247,8 @@ func fails(s Shift) *Difference {
 	return nil
 }
 
-// shown splits the percentiles whose interval excludes zero.
-func shown(s Shift) (slower, faster []Difference) {
+// significantChanges returns the percentiles whose confidence interval excludes zero.
+func significantChanges(s Shift) (slower, faster []Difference) {
 	for _, d := range s.Points {
 		switch {
 		case !d.Known():
@@ -238,8 +261,8 @@ func shown(s Shift) (slower, faster []Difference) {
 	return slower, faster
 }
 
-// widest is the change furthest from zero.
-func widest(list []Difference) Difference {
+// largestChange returns the difference with the largest relative change.
+func largestChange(list []Difference) Difference {
 	best := list[0]
 	for _, d := range list {
 		if math.Abs(math.Log1p(d.Change)) > math.Abs(math.Log1p(best.Change)) {
@@ -249,18 +272,19 @@ func widest(list []Difference) Difference {
 	return best
 }
 
-// quoted prefers the p99 of a list, as most targets are set there.
-func quoted(list []Difference) Difference {
+// changeToQuote picks the difference to quote: the p99, where most targets are set, or else the largest.
+func changeToQuote(list []Difference) Difference {
 	for _, d := range list {
 		if d.P == 0.99 {
 			return d
 		}
 	}
-	return widest(list)
+	return largestChange(list)
 }
 
 func clause(d Difference) string {
-	return fmt.Sprintf("%s %s (%s to %s), interval %s to %s", display.PercentileName(d.P), signed(d.Change), latency(d.A), latency(d.B), signed(d.ChangeLo), signed(d.ChangeHi))
+	return fmt.Sprintf("%s %s (%s to %s), interval %s to %s",
+		display.PercentileName(d.P), signed(d.Change), latency(d.A), latency(d.B), signed(d.ChangeLo), signed(d.ChangeHi))
 }
 
 func latency(us float64) string {
@@ -272,30 +296,33 @@ func latency(us float64) string {
 
 // sentence is the verdict in words.
 func sentence(s Shift) string {
-	if d := fails(s); d != nil {
-		return fmt.Sprintf("%s fails more operations than %s: its %s is infinite, that of %s %s.", s.B, s.A, display.PercentileName(d.P), s.A, latency(d.A))
+	if d := firstInfinite(s); d != nil {
+		return fmt.Sprintf("%s fails more operations than %s: its %s is infinite, that of %s %s.",
+			s.B, s.A, display.PercentileName(d.P), s.A, latency(d.A))
 	}
-	slower, faster := shown(s)
+	slower, faster := significantChanges(s)
 	switch {
 	case len(slower) > 0 && len(faster) > 0:
-		return fmt.Sprintf("%s is slower than %s at %s: %s; and faster at %s: %s.", s.B, s.A, span(slower), clause(quoted(slower)), span(faster), clause(quoted(faster)))
+		return fmt.Sprintf("%s is slower than %s at %s: %s; and faster at %s: %s.", s.B, s.A,
+			namePercentiles(slower), clause(changeToQuote(slower)), namePercentiles(faster), clause(changeToQuote(faster)))
 	case len(slower) > 0:
-		return fmt.Sprintf("%s is slower than %s at %s: %s.", s.B, s.A, span(slower), clause(quoted(slower)))
+		return fmt.Sprintf("%s is slower than %s at %s: %s.", s.B, s.A, namePercentiles(slower), clause(changeToQuote(slower)))
 	case len(faster) > 0:
-		return fmt.Sprintf("%s is faster than %s at %s: %s.", s.B, s.A, span(faster), clause(quoted(faster)))
+		return fmt.Sprintf("%s is faster than %s at %s: %s.", s.B, s.A, namePercentiles(faster), clause(changeToQuote(faster)))
 	case s.Why != "":
 		return fmt.Sprintf("Whether %s differs from %s is not known: %s.", s.B, s.A, s.Why)
 	}
 	for _, d := range s.Points {
 		if d.P == 0.99 && d.Known() {
-			return fmt.Sprintf("No significant difference between %s and %s: the change in p99 is between %s and %s.", s.A, s.B, signed(d.ChangeLo), signed(d.ChangeHi))
+			return fmt.Sprintf("No significant difference between %s and %s: the change in p99 is between %s and %s.",
+				s.A, s.B, signed(d.ChangeLo), signed(d.ChangeHi))
 		}
 	}
 	return fmt.Sprintf("No significant difference between %s and %s.", s.A, s.B)
 }
 
-// span names percentiles: p50 to p99, or p90.
-func span(list []Difference) string {
+// namePercentiles names the percentiles in list, such as "p90" or "4 percentiles from p50 to p99".
+func namePercentiles(list []Difference) string {
 	first, last := display.PercentileName(list[0].P), display.PercentileName(list[len(list)-1].P)
 	if first == last {
 		return first
@@ -310,10 +337,13 @@ func span(list []Difference) string {
 func shiftFigure(r *Result, s Shift, id string) *page.Figure {
 	zero := 0.0
 	rows := chart.Rows{Unit: "change from " + s.A + " to " + s.B, X: chart.Percent, Zero: &zero, Alt: sentence(s)}
-	place, reading := func(change float64) float64 { return change * 100 }, "Right of zero is slower"
-	if far(s) {
-		place, reading = func(change float64) float64 { return math.Log10(max(1+change, leastRatio)) }, "Right of 1× is slower"
-		rows.X, rows.Unit = chart.Ratios, s.B+" as a multiple of "+s.A+", log scale"
+	place := func(change float64) float64 { return change * 100 }
+	reading := "Right of zero is slower"
+	if needsLogScale(s) {
+		place = func(change float64) float64 { return math.Log10(max(1+change, minRatio)) }
+		reading = "Right of 1× is slower"
+		rows.X = chart.Ratios
+		rows.Unit = s.B + " as a multiple of " + s.A + ", log scale"
 	}
 	add := func(label string, d Difference, up, down chart.Ink, text string) {
 		if math.IsNaN(d.Change) {
@@ -350,18 +380,17 @@ func shiftFigure(r *Result, s Shift, id string) *page.Figure {
 }
 
 const (
-	// farRatio is how many times as much a figure may become before per cent hide
-	// all that is less, and leastRatio the least that is drawn.
-	farRatio   = 10
-	leastRatio = 1e-6
+	// maxLinearRatio is the largest ratio on a linear axis. A larger one would hide the small changes.
+	maxLinearRatio = 10
+	// minRatio is the smallest ratio that is drawn on a log axis.
+	minRatio = 1e-6
 )
 
-// far reports whether some change, or an end of its interval, is beyond farRatio
-// either way.
-func far(s Shift) bool {
+// needsLogScale reports whether a change, or an end of its interval, exceeds maxLinearRatio in either direction.
+func needsLogScale(s Shift) bool {
 	for _, d := range append([]Difference{s.Rate}, s.Points...) {
 		for _, v := range []float64{d.Change, d.ChangeLo, d.ChangeHi} {
-			if v > farRatio-1 || v < 1.0/farRatio-1 {
+			if v > maxLinearRatio-1 || v < 1.0/maxLinearRatio-1 {
 				return true
 			}
 		}
@@ -370,20 +399,39 @@ func far(s Shift) bool {
 }
 
 func shiftTable(s Shift, id string) *page.Table {
-	t := &page.Table{Name: id, Label: "Difference at every percentile", Head: []string{"Response time", s.A, s.B, "difference", "change", "interval"}}
+	t := &page.Table{
+		Name:  id,
+		Label: "Difference at every percentile",
+		Head:  []string{"Response time", s.A, s.B, "difference", "change", "interval"},
+	}
 	if s.Pairs > 0 {
 		t.Head = []string{"Response time", s.A + " pooled", s.B + " pooled", "difference, pooled", "change, mean of pairs", "interval"}
 	}
 	for _, d := range s.Points {
 		if !d.Supported {
-			t.Rows = append(t.Rows, []page.Cell{{Text: display.PercentileName(d.P)}, {Text: "not enough samples", Faint: true}, {Text: "not enough samples", Faint: true}, {Text: "unknown", Faint: true}, {Text: "unknown", Faint: true}, {Text: "unknown", Faint: true}})
+			tooFew := page.Cell{Text: "not enough samples", Faint: true}
+			unknown := page.Cell{Text: "unknown", Faint: true}
+			t.Rows = append(t.Rows, []page.Cell{{Text: display.PercentileName(d.P)}, tooFew, tooFew, unknown, unknown, unknown})
 			continue
 		}
-		t.Rows = append(t.Rows, []page.Cell{{Text: display.PercentileName(d.P)}, micros(d.A), micros(d.B), difference(d), changeCell(d), intervalCell(d)})
+		t.Rows = append(t.Rows, []page.Cell{
+			{Text: display.PercentileName(d.P)},
+			micros(d.A),
+			micros(d.B),
+			difference(d),
+			changeCell(d),
+			intervalCell(d),
+		})
 	}
 	r := s.Rate
-	t.Rows = append(t.Rows, []page.Cell{{Text: "Throughput", Note: "median second"}, {Text: display.Rate(r.A) + "/s", Raw: number(r.A)}, {Text: display.Rate(r.B) + "/s", Raw: number(r.B)},
-		{Text: plusMinus(r.B-r.A, display.Rate) + "/s", Raw: number(r.B - r.A)}, changeCell(r), intervalCell(r)})
+	t.Rows = append(t.Rows, []page.Cell{
+		{Text: "Throughput", Note: "median second"},
+		{Text: display.Rate(r.A) + "/s", Raw: number(r.A)},
+		{Text: display.Rate(r.B) + "/s", Raw: number(r.B)},
+		{Text: plusMinus(r.B-r.A, display.Rate) + "/s", Raw: number(r.B - r.A)},
+		changeCell(r),
+		intervalCell(r),
+	})
 	return t
 }
 
@@ -424,7 +472,7 @@ func intervalCell(d Difference) page.Cell {
 	return page.Cell{Text: signed(d.ChangeLo) + " to " + signed(d.ChangeHi), Raw: number(d.ChangeLo) + " " + number(d.ChangeHi)}
 }
 
-// maxCurves bounds the runs of one figure: more cannot be told apart.
+// maxCurves is the maximum number of runs in one chart. More curves cannot be told apart.
 const maxCurves = 6
 
 func curves(r *Result) *page.Figure {
@@ -457,7 +505,7 @@ func curves(r *Result) *page.Figure {
 	return &page.Figure{Name: "percentiles", Caption: n.Alt, Wide: n.Draw(chart.Wide), Narrow: n.Draw(chart.Narrow)}
 }
 
-// pooled is one side of pairs as one run.
+// pooled merges all runs on one side of the pairs.
 func pooled(r *Result, side int) *Run {
 	all := hlog.NewCounts()
 	for i := side; i < len(r.Runs); i += 2 {
@@ -466,8 +514,7 @@ func pooled(r *Result, side int) *Run {
 	return &Run{Name: sideName(r.Runs, side), All: all}
 }
 
-// operationTable shows every operation, so that what got worse is not hidden
-// behind what got better.
+// operationTable lists each operation, so that an improvement in one does not hide a regression in another.
 func operationTable(r *Result) *page.Table {
 	t := &page.Table{Name: "operations", Label: "p50 and p99 of every operation", Head: []string{"Operation"}}
 	for _, x := range r.Runs {
@@ -490,7 +537,7 @@ func operationTable(r *Result) *page.Table {
 	return t
 }
 
-// percentile is a run's own figure, or why there is none.
+// percentile returns a cell with the percentile v from run.json, or the reason why it is missing.
 func percentile(p result.Percentiles, name string, v *float64) page.Cell {
 	switch {
 	case v != nil:

@@ -104,7 +104,7 @@ func TestSentenceQuotesTheP99OrElseTheWidestChange(t *testing.T) {
 
 func TestChangesBeyondTenTimesAreDrawnAsLogarithms(t *testing.T) {
 	for change, want := range map[float64]bool{9: false, 9.1: true, -0.89: false, -0.91: true} {
-		reporttest.Equal(t, fmt.Sprint("far at ", change), far(Shift{Rate: Difference{Change: change}}), want)
+		reporttest.Equal(t, fmt.Sprint("far at ", change), needsLogScale(Shift{Rate: Difference{Change: change}}), want)
 	}
 	s := Shift{Points: []Difference{changed(0.5, 1, 99, 9, 999),
 		{P: 0.9, A: 5, B: inf, Change: nan, ChangeLo: nan, Supported: true}}, Rate: changed(0, 10, -0.9, nan, nan)}
@@ -142,7 +142,7 @@ func TestEnvironmentTableShowsEachSettingInItsUnit(t *testing.T) {
 		"commit | not recorded | abc with local changes", "node rf | not recorded | 2", "outages | not recorded | 1",
 		"servers | not recorded | 1 x valkey 9", "server hz | not recorded | 13", "client retries | not recorded | 12")
 	reporttest.Contains(t, environmentSentence(x), fmt.Sprintf("21 recorded differences; %d are equal", len(fields(b))-21))
-	reporttest.Equal(t, "four values", several([]string{"a", "-", "b", "-", "c", "-", "d", "-", "a", "-"}, 0), "a / b / c / d")
-	reporttest.Equal(t, "five values", several([]string{"-", "a", "-", "b", "-", "c", "-", "d", "-", "e"}, 1), "5 different values")
+	reporttest.Equal(t, "four values", distinctValues([]string{"a", "-", "b", "-", "c", "-", "d", "-", "a", "-"}, 0), "a / b / c / d")
+	reporttest.Equal(t, "five values", distinctValues([]string{"-", "a", "-", "b", "-", "c", "-", "d", "-", "e"}, 1), "5 different values")
 	reporttest.Equal(t, "the last pair differs", equalInPairs([]string{"a", "a", "b", "c"}), false)
 }

@@ -15,18 +15,38 @@ import (
 // field is one line of an environment.
 type field struct{ name, value string }
 
-// fields lists where and how a run was made; what the runs are compared for
-// (the program's commit) is among them.
+// fields lists the environment and the settings of a run. This includes the commit, which is
+// often the subject of the comparison.
 func fields(r *Run) []field {
 	e, s := r.Folder.Environment, r.Folder.Summary
 	g := s.Generator
 	out := []field{
-		{"target", string(s.Target)}, {"offered rate", display.Rate(s.OfferedOpsPerSec) + " ops/s"}, {"loop", strings.Trim(s.Loop+", "+g.Arrivals, ", ")},
-		{"schedule", s.Schedule}, {"local nodes", fmt.Sprint(g.LocalNodes)}, {"device", device(s.Device)}, {"audit", yes(s.Audit.Enabled)},
-		{"host shared with the target", yes(g.SharedHost)}, {"in-flight limit", fmt.Sprint(g.InFlightMax)}, {"think time", display.MeasuredMillis(g.ThinkMS)}, {"records loaded", display.Count(g.LoadedRecs)}, {"warm-up", display.MeasuredSeconds(g.WarmupSec)},
-		{"deadline", display.MeasuredMillis(g.DeadlineMS)}, {"seed", fmt.Sprint(g.Seed)}, {"lanes", fmt.Sprint(g.Lanes)}, {"faults", fmt.Sprint(len(s.Faults))},
-		{"kernel", e.Kernel}, {"CPU", e.CPUModel}, {"cores", fmt.Sprint(e.Cores)}, {"memory", display.MeasuredBytes(float64(e.MemBytes))}, {"governor", e.Governor},
-		{"clock source", e.Clock}, {"Go", e.GoVersion}, {"GOMAXPROCS", fmt.Sprint(e.GOMAXPROCS)}, {"system", e.GOOS + "/" + e.GOARCH}, {"commit", commit(r)},
+		{"target", string(s.Target)},
+		{"offered rate", display.Rate(s.OfferedOpsPerSec) + " ops/s"},
+		{"loop", strings.Trim(s.Loop+", "+g.Arrivals, ", ")},
+		{"schedule", s.Schedule},
+		{"local nodes", fmt.Sprint(g.LocalNodes)},
+		{"device", device(s.Device)},
+		{"audit", yesNo(s.Audit.Enabled)},
+		{"host shared with the target", yesNo(g.SharedHost)},
+		{"in-flight limit", fmt.Sprint(g.InFlightMax)},
+		{"think time", display.MeasuredMillis(g.ThinkMS)},
+		{"records loaded", display.Count(g.LoadedRecs)},
+		{"warm-up", display.MeasuredSeconds(g.WarmupSec)},
+		{"deadline", display.MeasuredMillis(g.DeadlineMS)},
+		{"seed", fmt.Sprint(g.Seed)},
+		{"lanes", fmt.Sprint(g.Lanes)},
+		{"faults", fmt.Sprint(len(s.Faults))},
+		{"kernel", e.Kernel},
+		{"CPU", e.CPUModel},
+		{"cores", fmt.Sprint(e.Cores)},
+		{"memory", display.MeasuredBytes(float64(e.MemBytes))},
+		{"governor", e.Governor},
+		{"clock source", e.Clock},
+		{"Go", e.GoVersion},
+		{"GOMAXPROCS", fmt.Sprint(e.GOMAXPROCS)},
+		{"system", e.GOOS + "/" + e.GOARCH},
+		{"commit", commit(r)},
 	}
 	var keys []string
 	for k := range e.Flags {
@@ -52,8 +72,7 @@ func fields(r *Run) []field {
 	return out
 }
 
-// device is what the nodes keep their records on; nothing is known of those of
-// another cluster.
+// device describes the nodes' storage. It returns "" for an external cluster, whose storage is unknown.
 func device(d *result.Device) string {
 	if d == nil {
 		return ""
@@ -68,7 +87,7 @@ func device(d *result.Device) string {
 	return out
 }
 
-func yes(v bool) string {
+func yesNo(v bool) string {
 	if v {
 		return "yes"
 	}
@@ -83,17 +102,17 @@ func commit(r *Run) string {
 	return sha
 }
 
-// around is what differs around runs.
-type around struct {
+// environmentChanges holds the differences between the environments of runs.
+type environmentChanges struct {
 	table *page.Table // nil when nothing differs
 	same  int         // properties that are equal in all runs
-	// paired differ from pair to pair and are equal within each: interleaving
-	// takes them out of the comparison.
+	// paired lists the properties that differ between pairs but not within a pair, so they do not
+	// affect the comparison.
 	paired []string
 }
 
 // environmentDiff compares the properties of runs, or of the sides of pairs.
-func environmentDiff(runs []*Run, pairs bool) (out around) {
+func environmentDiff(runs []*Run, pairs bool) (out environmentChanges) {
 	values := map[string][]string{}
 	var order []string
 	for i, r := range runs {
@@ -124,7 +143,7 @@ func environmentDiff(runs []*Run, pairs bool) (out around) {
 			out.paired = append(out.paired, name)
 			continue
 		case pairs:
-			list = []string{several(list, 0), several(list, 1)}
+			list = []string{distinctValues(list, 0), distinctValues(list, 1)}
 		}
 		row := []page.Cell{{Text: name}}
 		for _, v := range list {
@@ -154,8 +173,8 @@ func equalInPairs(list []string) bool {
 	return true
 }
 
-// several lists the different values of one side of pairs.
-func several(list []string, side int) string {
+// distinctValues lists the distinct values on one side of the pairs.
+func distinctValues(list []string, side int) string {
 	var out []string
 	for i := side; i < len(list); i += 2 {
 		if v := list[i]; !slices.Contains(out, v) {

@@ -10,8 +10,8 @@ import (
 // Decision is the result of the regression gate.
 type Decision string
 
-// The decisions: the change is shown to stay within the threshold, shown to
-// exceed it, or the runs cannot tell.
+// The gate passes if the change is shown to be within the threshold, and fails if it is shown to
+// exceed it. Otherwise the result is undecided.
 const (
 	Pass      Decision = "pass"
 	Fail      Decision = "fail"
@@ -20,8 +20,8 @@ const (
 
 // Judgement is the gate's decision on one metric.
 type Judgement struct {
-	Of       string // p99, throughput, validity, load
-	Run      string // the run judged
+	Of       string // the metric, such as "p99", "throughput", "validity" or "load"
+	Run      string // name of the evaluated run
 	Decision Decision
 	Text     string
 }
@@ -41,12 +41,17 @@ func (r *Result) Gate() (Decision, []Judgement) {
 				continue
 			}
 			few = false
-			list = append(list, judge(s, d, display.PercentileName(d.P), r.Options.Threshold))
+			list = append(list, evaluateMetric(s, d, display.PercentileName(d.P), r.Options.Threshold))
 		}
 		if few { // a throughput alone must not pass
-			list = append(list, Judgement{Of: "latency", Run: s.B, Decision: Undecided, Text: "no percentile has enough samples in both runs: measure longer"})
+			list = append(list, Judgement{
+				Of:       "latency",
+				Run:      s.B,
+				Decision: Undecided,
+				Text:     "no percentile has enough samples in both runs: measure longer",
+			})
 		}
-		list = append(list, judge(s, s.Rate, "throughput", r.Options.Threshold))
+		list = append(list, evaluateMetric(s, s.Rate, "throughput", r.Options.Threshold))
 	}
 	whole := Undecided
 	if len(list) > 0 {
@@ -72,12 +77,12 @@ func isGated(p float64) bool {
 	return false
 }
 
-// judge decides one figure: a latency, or the throughput, of which more is
-// better. What is said of it are its own changes.
-func judge(s Shift, d Difference, of string, threshold float64) Judgement {
+// evaluateMetric evaluates one metric, which is a latency percentile or the throughput. The text quotes the
+// change as measured, although a decrease is the regression for throughput.
+func evaluateMetric(s Shift, d Difference, of string, threshold float64) Judgement {
 	j := Judgement{Of: of, Run: s.B}
 	changed := fmt.Sprintf("%s (%s to %s)", signed(d.Change), signed(d.ChangeLo), signed(d.ChangeHi))
-	if d.P == 0 { // turn it round: a worsening is positive from here on
+	if d.P == 0 { // invert the throughput, so that a regression is positive below
 		d.Change, d.ChangeLo, d.ChangeHi = inverse(d.Change), inverse(d.ChangeHi), inverse(d.ChangeLo)
 	}
 	switch {
@@ -86,11 +91,14 @@ func judge(s Shift, d Difference, of string, threshold float64) Judgement {
 	case !d.Known():
 		j.Decision, j.Text = Undecided, fmt.Sprintf("%s: no interval, %s", of, reason(s, d))
 	case d.ChangeLo > threshold:
-		j.Decision, j.Text = Fail, fmt.Sprintf("%s changed by %s, worse than the %s allowed", of, changed, display.MeasuredPercent(threshold))
+		j.Decision, j.Text = Fail, fmt.Sprintf("%s changed by %s, worse than the %s allowed",
+			of, changed, display.MeasuredPercent(threshold))
 	case d.ChangeHi <= threshold:
-		j.Decision, j.Text = Pass, fmt.Sprintf("%s is worse by no more than %s: it changed by %s", of, display.MeasuredPercent(threshold), changed)
+		j.Decision, j.Text = Pass, fmt.Sprintf("%s is worse by no more than %s: it changed by %s",
+			of, display.MeasuredPercent(threshold), changed)
 	default:
-		j.Decision, j.Text = Undecided, fmt.Sprintf("%s changed by %s: the interval is too wide to decide against %s; %s", of, changed, display.MeasuredPercent(threshold), more(s, d, threshold))
+		j.Decision, j.Text = Undecided, fmt.Sprintf("%s changed by %s: the interval is too wide to decide against %s; %s",
+			of, changed, display.MeasuredPercent(threshold), morePairsAdvice(s, d, threshold))
 	}
 	return j
 }
@@ -105,19 +113,19 @@ func reason(s Shift, d Difference) string {
 	return "too few samples, or it includes failed operations"
 }
 
-// manyPairs are more than anybody would run to decide one figure.
-const manyPairs = 100
+// maxSuggestedPairs is the largest number of additional pairs that is worth suggesting.
+const maxSuggestedPairs = 100
 
-// more says how many more pairs would narrow the interval enough. Its width
-// shrinks with the root of their number.
-func more(s Shift, d Difference, threshold float64) string {
+// morePairsAdvice advises how many additional pairs would allow a decision. The width of the interval shrinks
+// with the square root of the number of pairs.
+func morePairsAdvice(s Shift, d Difference, threshold float64) string {
 	if s.Pairs == 0 {
 		return fmt.Sprintf("use interleaved pairs (--pairs, at least %d)", minPairs)
 	}
 	half := (math.Log1p(d.ChangeHi) - math.Log1p(d.ChangeLo)) / 2
 	room := math.Abs(math.Log1p(threshold) - math.Log1p(d.Change))
-	if room < half/math.Sqrt(1+manyPairs/float64(s.Pairs)) {
-		return fmt.Sprintf("more than %d additional pairs would be needed: measure longer, on a quieter machine, or choose another threshold", manyPairs)
+	if room < half/math.Sqrt(1+maxSuggestedPairs/float64(s.Pairs)) {
+		return fmt.Sprintf("more than %d additional pairs would be needed: measure longer, on a quieter machine, or choose another threshold", maxSuggestedPairs)
 	}
 	n := int(math.Ceil(float64(s.Pairs)*half*half/(room*room))) - s.Pairs
 	return "a decision needs about " + display.Plural(int64(max(n, 1)), "more pair")

@@ -23,7 +23,7 @@ func TestGateComparesTheWholeIntervalWithTheThreshold(t *testing.T) {
 		// 20 % less throughput is 25 % more time for each operation.
 		{0, -0.199, -0.1, Pass}, {0, -0.201, -0.1, Undecided}, {0, -0.3, -0.199, Undecided}, {0, -0.3, -0.201, Fail},
 	} {
-		if j := judge(Shift{}, changed(c.p, 1000, 0, c.lo, c.hi), "", 0.25); j.Decision != c.want {
+		if j := evaluateMetric(Shift{}, changed(c.p, 1000, 0, c.lo, c.hi), "", 0.25); j.Decision != c.want {
 			t.Errorf("share %v, interval %v to %v: %s, want %s", c.p, c.lo, c.hi, j.Decision, c.want)
 		}
 	}
@@ -32,7 +32,7 @@ func TestGateComparesTheWholeIntervalWithTheThreshold(t *testing.T) {
 		"p99: no interval, too few samples, or it includes failed operations": {A: 1, B: 2},
 	} {
 		d.ChangeLo = nan
-		reporttest.Equal(t, "reason", judge(Shift{}, d, "p99", 0.25).Text, want)
+		reporttest.Equal(t, "reason", evaluateMetric(Shift{}, d, "p99", 0.25).Text, want)
 	}
 }
 
@@ -69,10 +69,10 @@ func TestMorePairsFollowFromTheSquareOfTheWidth(t *testing.T) {
 		half := 0.1 * math.Sqrt(squared)
 		for _, threshold := range []float64{0.2, 0.4} {
 			d := changed(0.99, 1, math.Expm1(0.3), math.Expm1(0.3-half), math.Expm1(0.3+half))
-			reporttest.Contains(t, more(Shift{Pairs: 10}, d, math.Expm1(threshold)), want)
+			reporttest.Contains(t, morePairsAdvice(Shift{Pairs: 10}, d, math.Expm1(threshold)), want)
 		}
 	}
-	reporttest.Contains(t, more(Shift{}, Difference{}, 0.05), "--pairs, at least 6")
+	reporttest.Contains(t, morePairsAdvice(Shift{}, Difference{}, 0.05), "--pairs, at least 6")
 }
 
 func TestChangesHaveOneDecimalBelowTenPercent(t *testing.T) {

@@ -10,22 +10,21 @@ import (
 	"headroom/reports/internal/hlog"
 )
 
-// Shift is the difference of a run B from a run A, or of all B from all A of
-// pairs.
+// Shift is the difference between runs A and B, or between the two sides of a series of pairs.
 type Shift struct {
 	A, B   string
 	Points []Difference
-	Rate   Difference // of completed operations per second; P is 0
-	Pairs  int        // 0: two single runs
-	// Why says why there are no intervals, or is empty.
+	Rate   Difference // difference in throughput; its P is 0
+	Pairs  int        // number of pairs, or 0 for two single runs
+	// Why is the reason why there are no confidence intervals, or empty.
 	Why string
 	// Confounded says why the differences are no evidence for or against a regression, or is empty.
 	Confounded string
 }
 
-// Difference is B against A at one percentile. Change is B/A - 1 with the ends
-// of an interval; those of all points of a shift hold together with 95 %
-// confidence. NaN where there is none.
+// Difference compares B with A at one percentile. Change is B/A - 1, and ChangeLo and ChangeHi are
+// its confidence interval, or NaN if there is none. The intervals of a Shift hold simultaneously with
+// 95 % confidence.
 type Difference struct {
 	P               float64
 	A, B            float64 // microseconds, or operations per second; +Inf among failed operations
@@ -33,25 +32,24 @@ type Difference struct {
 	ChangeLo        float64
 	ChangeHi        float64
 	Supported       bool // both have enough samples for the percentile
-	MorePairsToTell int  // pairs needed until the interval is as narrow as the threshold; 0 when unknown
+	MorePairsToTell int  // number of additional pairs needed for an interval; 0 if there are enough, or for single runs
 }
 
 // Known reports whether the difference has an interval.
 func (d Difference) Known() bool { return !math.IsNaN(d.ChangeLo) && !math.IsNaN(d.ChangeHi) }
 
-// minBlocks is the least number of blocks that carry an interval.
+// minBlocks is the minimum number of blocks for a confidence interval.
 const minBlocks = 10
 
-// replicates of the bootstrap: the 95 % point of the largest of a dozen is
-// stable to about 2 %.
+// replicates is the number of bootstrap samples. It makes the 95th percentile of the maximum of a
+// dozen errors stable to about 2 %.
 const replicates = 400
 
 // seed makes a comparison of the same runs give the same interval.
 const seed = 20260301
 
-// leastError is the resolution of the histograms, 3 digits: no interval is
-// narrower.
-const leastError = 0.0005
+// minStandardError is the minimum standard error. It is the resolution of the histograms, which have three digits.
+const minStandardError = 0.0005
 
 // quantiles returns the latencies of c at shares in microseconds and whether
 // each is supported.
@@ -65,11 +63,10 @@ func quantiles(c *hlog.Counts) (v []float64, ok []bool) {
 	return v, ok
 }
 
-// blockShift compares two single runs: blocks of seconds are drawn again with
-// replacement, so that an interval counts how one second depends on the next
-// within a block. It says nothing about what differs from run to run.
+// blockShift compares two single runs with a block bootstrap. Resampling whole blocks of seconds
+// preserves the autocorrelation within a block. The intervals do not include run-to-run variation.
 func blockShift(a, b *Run) Shift {
-	s := Shift{A: a.Name, B: b.Name, Points: bare(a.All, b.All), Confounded: confounded(a, b)}
+	s := Shift{A: a.Name, B: b.Name, Points: pointEstimates(a.All, b.All), Confounded: confounded(a, b)}
 	s.Rate = rateDifference(median(a.Rates), median(b.Rates))
 	if len(a.Blocks) < minBlocks || len(b.Blocks) < minBlocks {
 		s.Why = "an interval needs ten seconds of each run"
@@ -86,18 +83,26 @@ func blockShift(a, b *Run) Shift {
 			draws[i][k] = logRatio(va[k], vb[k])
 		}
 	}
-	band(&s, draws)
+	setBootstrapIntervals(&s, draws)
 	return s
 }
 
-// bare returns the differences without intervals.
-func bare(a, b *hlog.Counts) []Difference {
+// pointEstimates returns the differences without intervals.
+func pointEstimates(a, b *hlog.Counts) []Difference {
 	va, oka := quantiles(a)
 	vb, okb := quantiles(b)
 	out := make([]Difference, len(shares))
 	nan := math.NaN()
 	for i, p := range shares {
-		out[i] = Difference{P: p, A: va[i], B: vb[i], Supported: oka[i] && okb[i], Change: change(logRatio(va[i], vb[i])), ChangeLo: nan, ChangeHi: nan}
+		out[i] = Difference{
+			P:         p,
+			A:         va[i],
+			B:         vb[i],
+			Supported: oka[i] && okb[i],
+			Change:    change(logRatio(va[i], vb[i])),
+			ChangeLo:  nan,
+			ChangeHi:  nan,
+		}
 	}
 	return out
 }
@@ -146,10 +151,10 @@ func resample(rnd *rand.Rand, r *Run, sum *hlog.Counts) []float64 {
 	return append(v, median(picked))
 }
 
-// band turns draws of log ratios into intervals that hold at once: each
-// difference gets the same number of its own standard errors, as many as the
-// worst of them needed in 95 % of the draws.
-func band(s *Shift, draws [][]float64) {
+// setBootstrapIntervals computes simultaneous confidence intervals from bootstrap samples of the log ratios. Each
+// interval extends the same number of standard errors to either side. That number is the 95th
+// percentile, over the samples, of the largest standardized error.
+func setBootstrapIntervals(s *Shift, draws [][]float64) {
 	all := append(s.Points[:len(s.Points):len(s.Points)], s.Rate)
 	se := make([]float64, len(all))
 	use := make([]bool, len(all))
@@ -162,10 +167,10 @@ func band(s *Shift, draws [][]float64) {
 				n++
 			}
 		}
-		// A percentile that failed operations reach in some draws has no interval.
+		// A percentile that is infinite in any sample gets no interval.
 		use[k] = d.Supported && !math.IsNaN(centre) && n == len(draws)
 		if use[k] {
-			se[k] = max(math.Sqrt(sum/float64(n)), leastError)
+			se[k] = max(math.Sqrt(sum/float64(n)), minStandardError)
 		}
 	}
 	worst := make([]float64, len(draws))
@@ -187,11 +192,11 @@ func band(s *Shift, draws [][]float64) {
 	s.Points, s.Rate = all[:len(s.Points)], all[len(s.Points)]
 }
 
-// minPairs carry a 95 % interval: with fewer, no arrangement of signs is rare
-// enough (rule R8).
+// minPairs is the minimum number of pairs for a 95 % interval. With fewer, no assignment of signs
+// is rare enough to be significant.
 const minPairs = 6
 
-// maxFlips bounds the arrangements of signs that are tried.
+// maxFlips is the maximum number of sign assignments that are tried.
 const maxFlips = 4096
 
 // sideName names all runs of one side of pairs by the first and the last.
@@ -203,8 +208,8 @@ func sideName(runs []*Run, side int) string {
 	return first + "…" + last
 }
 
-// pairedShift compares runs that alternate A B A B …: what differs from run to
-// run is in the interval, what drifts over the hour is not.
+// pairedShift compares interleaved runs, A B A B …. The intervals include run-to-run variation,
+// while slow drift cancels out.
 func pairedShift(runs []*Run) Shift {
 	n := len(runs) / 2
 	a, b := hlog.NewCounts(), hlog.NewCounts()
@@ -231,20 +236,26 @@ func pairedShift(runs []*Run) Shift {
 			}
 		}
 	}
-	s := Shift{A: sideName(runs, 0), B: sideName(runs, 1), Points: bare(a, b), Rate: rateDifference(median(ra), median(rb)), Pairs: n}
+	s := Shift{
+		A:      sideName(runs, 0),
+		B:      sideName(runs, 1),
+		Points: pointEstimates(a, b),
+		Rate:   rateDifference(median(ra), median(rb)),
+		Pairs:  n,
+	}
 	for i := range n {
 		s.Confounded = cmp.Or(s.Confounded, confounded(runs[2*i], runs[2*i+1]))
 	}
 	for j := range s.Points {
 		s.Points[j].Supported = supported[j]
 	}
-	pairBand(&s, d)
+	setPairedIntervals(&s, d)
 	return s
 }
 
-// pairBand gives paired differences their intervals from all (or 4,096 drawn)
-// arrangements of signs of the centred differences.
-func pairBand(s *Shift, d [][]float64) {
+// setPairedIntervals computes the intervals of paired differences with a sign-flip permutation test on the
+// centered differences. It tries all assignments of signs, or maxFlips random ones.
+func setPairedIntervals(s *Shift, d [][]float64) {
 	n, k := len(d), len(d[0])
 	all := append(s.Points[:len(s.Points):len(s.Points)], s.Rate)
 	mean, se := make([]float64, k), make([]float64, k)
@@ -256,14 +267,14 @@ func pairBand(s *Shift, d [][]float64) {
 		for i := range n {
 			se[j] += (d[i][j] - mean[j]) * (d[i][j] - mean[j])
 		}
-		se[j] = max(math.Sqrt(se[j]/float64(max(n-1, 1)*n)), leastError)
+		se[j] = max(math.Sqrt(se[j]/float64(max(n-1, 1)*n)), minStandardError)
 		use[j] = all[j].Supported && !math.IsNaN(mean[j])
 		if use[j] {
 			all[j].Change = change(mean[j])
 		}
 	}
 	if n >= minPairs {
-		c := flipPoint(d, mean, se, use)
+		c := signFlipCriticalValue(d, mean, se, use)
 		for j := range k {
 			if use[j] {
 				all[j].ChangeLo, all[j].ChangeHi = change(mean[j]-c*se[j]), change(mean[j]+c*se[j])
@@ -278,9 +289,9 @@ func pairBand(s *Shift, d [][]float64) {
 	s.Points, s.Rate = all[:len(s.Points)], all[len(s.Points)]
 }
 
-// flipPoint returns the 95 % point of the largest studentised mean under
-// flipped signs.
-func flipPoint(d [][]float64, mean, se []float64, use []bool) float64 {
+// signFlipCriticalValue returns the critical value: the 95th percentile, over the sign assignments, of the
+// largest studentized mean.
+func signFlipCriticalValue(d [][]float64, mean, se []float64, use []bool) float64 {
 	n := len(d)
 	total, all := maxFlips, false
 	if n <= 12 {
@@ -306,8 +317,8 @@ func flipPoint(d [][]float64, mean, se []float64, use []bool) float64 {
 				}
 				m += x / float64(n)
 			}
-			// The flipped sample has its own spread.
-			spread := max(math.Sqrt(max(v-float64(n)*m*m, 0)/float64((n-1)*n)), leastError)
+			// Use the standard error of the flipped sample.
+			spread := max(math.Sqrt(max(v-float64(n)*m*m, 0)/float64((n-1)*n)), minStandardError)
 			worst[f] = max(worst[f], math.Abs(m)/spread)
 		}
 	}

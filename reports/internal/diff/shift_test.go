@@ -171,7 +171,7 @@ func TestBootstrapIntervalsShareOneMultipleOfTheirStandardErrors(t *testing.T) {
 	}
 	draws[0][0], draws[1][0] = 0.56, 0.46
 	draws[2][2], draws[3][2], draws[4][3] = 9, 9, nan // neither point counts
-	band(&s, draws)
+	setBootstrapIntervals(&s, draws)
 	// The 95 % point of 20 draws is the second largest deviation: 0.04 at the first point.
 	multiple := 0.04 / math.Sqrt((0.06*0.06+0.04*0.04+18*0.02*0.02)/20)
 	var got []float64

@@ -16,23 +16,40 @@ import (
 	"headroom/workloads/display"
 )
 
-// metric is one figure followed over runs.
+// metric is a quantity that the trend report tracks.
 type metric struct {
 	name  string
-	unit  string // of its axis
-	log   bool   // microseconds
+	unit  string // label of the y axis
+	log   bool   // the values are microseconds, drawn on a log axis
 	of    func(p result.Percentiles, r *result.Run) float64
 	print func(float64) string
 }
 
 var metrics = []metric{
-	{"p50", "p50 of response times", true, func(p result.Percentiles, _ *result.Run) float64 { return optional(p, "p50", p.P50) }, display.Micros},
-	{"p99", "p99 of response times", true, func(p result.Percentiles, _ *result.Run) float64 { return optional(p, "p99", p.P99) }, display.Micros},
-	{"throughput", "completed operations per second", false, func(_ result.Percentiles, r *result.Run) float64 { return r.Summary.AchievedOpsPerSec }, func(v float64) string { return display.Rate(v) + " ops/s" }},
+	{
+		name:  "p50",
+		unit:  "p50 of response times",
+		log:   true,
+		of:    func(p result.Percentiles, _ *result.Run) float64 { return optional(p, "p50", p.P50) },
+		print: display.Micros,
+	},
+	{
+		name:  "p99",
+		unit:  "p99 of response times",
+		log:   true,
+		of:    func(p result.Percentiles, _ *result.Run) float64 { return optional(p, "p99", p.P99) },
+		print: display.Micros,
+	},
+	{
+		name:  "throughput",
+		unit:  "completed operations per second",
+		of:    func(_ result.Percentiles, r *result.Run) float64 { return r.Summary.AchievedOpsPerSec },
+		print: func(v float64) string { return display.Rate(v) + " ops/s" },
+	},
 }
 
-// optional is NaN for a percentile without enough samples, and infinite for one
-// that failed operations reach.
+// optional returns *v. If v is nil, it returns +Inf for a percentile that falls among failed
+// operations, and NaN for one without enough samples.
 func optional(p result.Percentiles, name string, v *float64) float64 {
 	switch {
 	case v != nil:
@@ -50,16 +67,19 @@ type trendRun struct {
 	values []float64
 }
 
-// Trend follows the metrics of runs in the order of their start and returns
-// the report with their change points. Runs of another workload than the
-// newest are left out and named.
+// Trend returns a report on the metrics of runs, ordered by start time, and on their change points.
+// Runs whose workload differs from that of the newest run are left out with a warning.
 func Trend(dirs []string) (*page.Document, error) {
 	var list []trendRun
 	var v page.Verdicts
 	for _, dir := range dirs {
 		run, _, err := stats.Load(dir)
 		if err != nil {
-			v = append(v, page.Verdict{Level: "warn", Rule: result.RuleName(result.RuleData), Text: fmt.Sprintf("%s is left out: %v", dir, err)})
+			v = append(v, page.Verdict{
+				Level: "warn",
+				Rule:  result.RuleName(result.RuleData),
+				Text:  fmt.Sprintf("%s is left out: %v", dir, err),
+			})
 			continue
 		}
 		list = append(list, trendRun{dir: dir, run: run})
@@ -74,14 +94,18 @@ func Trend(dirs []string) (*page.Document, error) {
 	var kept []trendRun
 	for _, x := range list {
 		if s := x.run.Summary; s.Workload.SHA256 != newest.Workload.SHA256 || s.Loop != newest.Loop {
-			v = append(v, page.Verdict{Level: "warn", Rule: result.RuleName(result.RuleSameWorkload), Text: fmt.Sprintf("%s is left out: it ran another workload than the newest run", x.dir)})
+			v = append(v, page.Verdict{
+				Level: "warn",
+				Rule:  result.RuleName(result.RuleSameWorkload),
+				Text:  fmt.Sprintf("%s is left out: it ran another workload than the newest run", x.dir),
+			})
 			continue
 		}
 		p := stats.Totals(x.run)
 		for _, m := range metrics {
 			x.values = append(x.values, m.of(p, x.run))
 		}
-		x.run.Series, x.run.Nodes = nil, nil // a trend holds hundreds of runs
+		x.run.Series, x.run.Nodes = nil, nil // save memory, because a trend may have hundreds of runs
 		kept = append(kept, x)
 	}
 	kept, notes := validRuns(kept)
@@ -99,7 +123,8 @@ func validRuns(list []trendRun) (kept []trendRun, v page.Verdicts) {
 			if anyValid {
 				text += " and is left out"
 			}
-			if v = append(v, page.Verdict{Level: "warn", Rule: result.RuleName(invalid.Rule), Text: text + ": " + invalid.Text}); anyValid {
+			v = append(v, page.Verdict{Level: "warn", Rule: result.RuleName(invalid.Rule), Text: text + ": " + invalid.Text})
+			if anyValid {
 				continue
 			}
 		}
@@ -114,33 +139,47 @@ func validRuns(list []trendRun) (kept []trendRun, v page.Verdicts) {
 }
 
 func trendDocument(list []trendRun, v page.Verdicts) *page.Document {
-	d := &page.Document{Kind: "Headroom trend", Meta: fmt.Sprintf("%s of %s", display.Plural(len(list), "run"), list[0].run.Summary.Workload.Name)}
+	d := &page.Document{
+		Kind: "Headroom trend",
+		Meta: fmt.Sprintf("%s of %s", display.Plural(len(list), "run"), list[0].run.Summary.Workload.Name),
+	}
 	figures := []page.Block{page.Text("Each dot is a run, in the order of their start. Lines are medians between change points (E-divisive, permutation test, p at most 0.001, changes of at least 5%).")}
 	var names []string
 	var panels []chart.Panel
-	table := &page.Table{Name: "changes", Label: "Change points", Head: []string{"Metric", "from run", "folder", "before", "after", "change", "p"}, Words: map[int]bool{2: true}}
+	table := &page.Table{
+		Name:  "changes",
+		Label: "Change points",
+		Head:  []string{"Metric", "from run", "folder", "before", "after", "change", "p"},
+		Words: map[int]bool{2: true},
+	}
 	changed := map[string]int{}
 	for i, m := range metrics {
 		values, at := series(list, i)
-		points := changes(values)
+		points := findChangePoints(values)
 		changed[m.name] = len(points)
 		for _, c := range points {
 			table.Rows = append(table.Rows, changeRow(m, list, values, at, c))
 			v = append(v, page.Verdict{Level: "info", Rule: result.RuleName(result.RuleChangePoint), Text: changeSentence(m, list, at, c)})
 		}
 		if len(values) > 0 {
-			names, panels = append(names, "trend-"+m.name), append(panels, trendPanel(m, values, at, points, len(list)))
+			names = append(names, "trend-"+m.name)
+			panels = append(panels, trendPanel(m, values, at, points, len(list)))
 		}
 	}
-	if len(panels) > 0 { // one below the other, each run at one place
+	if len(panels) > 0 { // stack the panels, so that their x axes align
 		wide, narrow := chart.Stack(chart.Wide, panels...), chart.Stack(chart.Narrow, panels...)
 		for i, name := range names {
 			figures = append(figures, &page.Figure{Name: name, Caption: panels[i].Alt, Wide: wide[i], Narrow: narrow[i]})
 		}
 	}
 	d.Title, d.Lead = "Performance trend", trendTitle(changed, len(list))+"."
-	if len(list) < 2*leastSegment {
-		v = append(v, page.Verdict{Level: "warn", Rule: result.RuleName(result.RuleChangePoint), Text: fmt.Sprintf("%s cannot show a change: at least %d on either side are needed", display.Plural(len(list), "run"), leastSegment)})
+	if len(list) < 2*minSegment {
+		v = append(v, page.Verdict{
+			Level: "warn",
+			Rule:  result.RuleName(result.RuleChangePoint),
+			Text: fmt.Sprintf("%s cannot show a change: at least %d on either side are needed",
+				display.Plural(len(list), "run"), minSegment),
+		})
 	}
 	d.Add("trend", "Results by run", figures...)
 	d.Add("verdicts", "Checks", sorted(v))
@@ -168,7 +207,7 @@ func trendTitle(changed map[string]int, n int) string {
 			parts = append(parts, fmt.Sprintf("%s changed %s", m.name, times(c)))
 		}
 	}
-	if n < 2*leastSegment {
+	if n < 2*minSegment {
 		return fmt.Sprintf("%s are too few to show a change", display.Plural(n, "run"))
 	}
 	if len(parts) == 0 {
@@ -188,10 +227,11 @@ func times(n int) string {
 }
 
 func changeSentence(m metric, list []trendRun, at []int, c changePoint) string {
-	return fmt.Sprintf("%s changed by %s at run %d (%s): %s to %s", m.name, signed(c.after/c.before-1), at[c.at]+1, list[at[c.at]].run.Summary.ID, m.print(c.before), m.print(c.after))
+	return fmt.Sprintf("%s changed by %s at run %d (%s): %s to %s",
+		m.name, signed(c.after/c.before-1), at[c.at]+1, list[at[c.at]].run.Summary.ID, m.print(c.before), m.print(c.after))
 }
 
-// changeRow sums both sides up with benchmath: medians and their intervals.
+// changeRow returns a table row with the median and its confidence interval on either side of a change point.
 func changeRow(m metric, list []trendRun, values []float64, at []int, c changePoint) []page.Cell {
 	cell := func(part []float64) page.Cell {
 		s := benchmath.AssumeNothing.Summary(benchmath.NewSample(append([]float64(nil), part...), &benchmath.DefaultThresholds), confidence)
@@ -201,25 +241,46 @@ func changeRow(m metric, list []trendRun, values []float64, at []int, c changePo
 		}
 		return out
 	}
-	return []page.Cell{{Text: m.name}, {Text: fmt.Sprint(at[c.at] + 1)}, {Text: list[at[c.at]].dir}, cell(values[c.from:c.at]), cell(values[c.at:c.to]),
-		{Text: signed(c.after/c.before - 1), Raw: number(c.after/c.before - 1)}, {Text: fmt.Sprintf("%.4f", c.p)}}
+	return []page.Cell{
+		{Text: m.name},
+		{Text: fmt.Sprint(at[c.at] + 1)},
+		{Text: list[at[c.at]].dir},
+		cell(values[c.from:c.at]),
+		cell(values[c.at:c.to]),
+		{Text: signed(c.after/c.before - 1), Raw: number(c.after/c.before - 1)},
+		{Text: fmt.Sprintf("%.4f", c.p)},
+	}
 }
 
-// trendPanel draws a metric of those of the runs, counted from zero, that have
-// it.
+// trendPanel draws a metric over the runs. at holds the zero-based index of the run of each value.
 func trendPanel(m metric, values []float64, at []int, points []changePoint, runs int) chart.Panel {
 	dots := chart.Series{Ink: chart.Blue, Dots: true, Width: -1, Name: m.name}
 	for i, v := range values {
 		dots.Points = append(dots.Points, chart.Point{X: float64(at[i] + 1), Y: v})
 	}
-	p := chart.Panel{Unit: m.unit, X: chart.Wholes, XUnit: "run", From: 0.5, To: float64(runs) + 0.5, Log: m.log, Height: 150, NameBands: true, Series: []chart.Series{dots}}
+	p := chart.Panel{
+		Unit:      m.unit,
+		X:         chart.Wholes,
+		XUnit:     "run",
+		From:      0.5,
+		To:        float64(runs) + 0.5,
+		Log:       m.log,
+		Height:    150,
+		NameBands: true,
+		Series:    []chart.Series{dots},
+	}
 	if m.log {
 		p.Unit += ", log scale"
 	}
 	from := 0
 	for _, c := range append(points[:len(points):len(points)], changePoint{at: len(values)}) {
 		mid := median(values[from:c.at])
-		p.Series = append(p.Series, chart.Series{Ink: chart.Slate, Mute: true, Width: 1.4, Points: []chart.Point{{X: float64(at[from]) + 0.6, Y: mid}, {X: float64(at[c.at-1]) + 1.4, Y: mid}}})
+		p.Series = append(p.Series, chart.Series{
+			Ink:    chart.Slate,
+			Mute:   true,
+			Width:  1.4,
+			Points: []chart.Point{{X: float64(at[from]) + 0.6, Y: mid}, {X: float64(at[c.at-1]) + 1.4, Y: mid}},
+		})
 		if c.at < len(values) {
 			x := float64(at[c.at]) + 0.5
 			p.Bands = append(p.Bands, chart.Band{From: x, To: x, Edge: &chart.Red, Label: signed(c.after/c.before - 1)})
@@ -246,12 +307,22 @@ func commitCell(r *result.Run) page.Cell {
 }
 
 func runTable(list []trendRun) *page.Table {
-	t := &page.Table{Name: "runs", Label: "Runs in the order of their start", Head: []string{"Run", "folder", "started", "commit"}, Words: map[int]bool{1: true, 2: true, 3: true}}
+	t := &page.Table{
+		Name:  "runs",
+		Label: "Runs in the order of their start",
+		Head:  []string{"Run", "folder", "started", "commit"},
+		Words: map[int]bool{1: true, 2: true, 3: true},
+	}
 	for _, m := range metrics {
 		t.Head = append(t.Head, m.name)
 	}
 	for i, x := range list {
-		row := []page.Cell{{Text: fmt.Sprint(i + 1)}, {Text: x.dir}, {Text: x.run.Summary.Started.UTC().Format("2006-01-02 15:04")}, commitCell(x.run)}
+		row := []page.Cell{
+			{Text: fmt.Sprint(i + 1)},
+			{Text: x.dir},
+			{Text: x.run.Summary.Started.UTC().Format("2006-01-02 15:04")},
+			commitCell(x.run),
+		}
 		for k, m := range metrics {
 			y := x.values[k]
 			if math.IsInf(y, 1) {

@@ -42,7 +42,7 @@ func TestBestSplitMaximizesTheEnergyStatistic(t *testing.T) {
 				wantAt, wantQ = k, q
 			}
 		}
-		if at, q := best(v); at != wantAt || math.Abs(q-wantQ) > 1e-9 {
+		if at, q := bestSplit(v); at != wantAt || math.Abs(q-wantQ) > 1e-9 {
 			t.Errorf("best split of %d values = %d with %v, want %d with %v", n, at, q, wantAt, wantQ)
 		}
 	}
@@ -60,7 +60,7 @@ func TestChangePointsSeparateLevelsThatDifferByFivePercent(t *testing.T) {
 	// Two in 2.7 million orders separate two levels, so p is its minimum, 1 / (1,999 + 1).
 	f := func(values []float64, want ...changePoint) {
 		t.Helper()
-		if got := changes(values); !slices.Equal(got, want) {
+		if got := findChangePoints(values); !slices.Equal(got, want) {
 			t.Errorf("changes(%v) = %+v, want %+v", slices.Compact(values), got, want)
 		}
 	}
@@ -71,7 +71,7 @@ func TestChangePointsSeparateLevelsThatDifferByFivePercent(t *testing.T) {
 	f(levels(300, 120, 100), changePoint{0, 12, 24, 300, 120, 0.0005}, changePoint{12, 24, 36, 120, 100, 0.0005})
 	// The medians differ by 100 %, but 100 of the 3,432 orders put six or more high values on one side.
 	f([]float64{1, 1, 1, 2, 1, 1, 1, 2, 2, 2, 1, 2, 2, 2})
-	reporttest.Equal(t, "p of equal values", permuted(rand.New(rand.NewPCG(1, 1)), levels(1, 1), 0), 1)
+	reporttest.Equal(t, "p of equal values", permutationPValue(rand.New(rand.NewPCG(1, 1)), levels(1, 1), 0), 1)
 }
 
 func TestTrendShowsEachChangeAtItsRun(t *testing.T) {

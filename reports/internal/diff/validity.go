@@ -11,7 +11,7 @@ import (
 
 const (
 	// rateTolerance is the share by which two offered rates may differ and count as equal.
-	rateTolerance = 0.01
+	rateTolerance = 0.01 // rateSigmas is the additional tolerance, in standard errors of the number of Poisson arrivals.
 	// rateSigmas standard errors of the number of Poisson arrivals are allowed on top of it.
 	rateSigmas = 5
 )
@@ -25,9 +25,19 @@ func (r *Result) validity() (list []Judgement) {
 		}
 		s := &x.Folder.Summary
 		if v := s.Invalid(); v != nil {
-			list = append(list, Judgement{Of: "validity", Run: x.Name, Decision: Fail, Text: fmt.Sprintf("%s is an invalid run (%s): %s", x.Name, result.RuleName(v.Rule), v.Text)})
+			list = append(list, Judgement{
+				Of:       "validity",
+				Run:      x.Name,
+				Decision: Fail,
+				Text:     fmt.Sprintf("%s is an invalid run (%s): %s", x.Name, result.RuleName(v.Rule), v.Text),
+			})
 		} else if s.Interrupted {
-			list = append(list, Judgement{Of: "validity", Run: x.Name, Decision: Undecided, Text: x.Name + " was interrupted: repeat the run"})
+			list = append(list, Judgement{
+				Of:       "validity",
+				Run:      x.Name,
+				Decision: Undecided,
+				Text:     x.Name + " was interrupted: repeat the run",
+			})
 		}
 	}
 	return list
@@ -65,7 +75,8 @@ func confounded(a, b *Run) string {
 	case sameRun(a, b):
 		return fmt.Sprintf("%s and %s are the same run", a.Name, b.Name)
 	case x.Loop == "closed" && x.Schedule != y.Schedule:
-		return fmt.Sprintf("%s and %s ran different loads (%s; %s): repeat them with the same --closed and --think", a.Name, b.Name, x.Schedule, y.Schedule)
+		return fmt.Sprintf("%s and %s ran different loads (%s; %s): repeat them with the same --closed and --think",
+			a.Name, b.Name, x.Schedule, y.Schedule)
 	case x.Loop != "closed" && !sameRate(x, y):
 		return fmt.Sprintf("%s and %s were offered different rates (%s and %s ops/s): repeat them with the same --rate", a.Name, b.Name,
 			display.Rate(x.OfferedOpsPerSec), display.Rate(y.OfferedOpsPerSec))
@@ -73,8 +84,8 @@ func confounded(a, b *Run) string {
 	return ""
 }
 
-// sameRate reports whether two open loops offered the same mean rate. Runs of one schedule differ
-// by chance, the more the shorter they are.
+// sameRate reports whether two open loops offered the same mean rate. Runs with the same schedule
+// differ by chance, and short runs differ more.
 func sameRate(a, b *result.Summary) bool {
 	allowed := rateTolerance * a.OfferedOpsPerSec
 	if a.Schedule == b.Schedule {

@@ -65,7 +65,10 @@ func TestRepeatedRunsCountAsOnePair(t *testing.T) {
 
 func TestATrendLeavesOutInvalidRunsAndNotesOtherRates(t *testing.T) {
 	run := func(dir string, rate float64, verdicts ...result.Verdict) trendRun {
-		return trendRun{dir: dir, run: &result.Run{Summary: result.Summary{Loop: "open", OfferedOpsPerSec: rate, DurationSec: 30, Verdicts: verdicts}}}
+		return trendRun{
+			dir: dir,
+			run: &result.Run{Summary: result.Summary{Loop: "open", OfferedOpsPerSec: rate, DurationSec: 30, Verdicts: verdicts}},
+		}
 	}
 	kept, v := validRuns([]trendRun{run("a", 1000), run("b", 1000, result.Verdict{Rule: "AUDIT", Level: result.Fail}), run("c", 500)})
 	if text := fmt.Sprint(v); len(kept) != 2 || !strings.Contains(text, "b is an invalid run and is left out") || !strings.Contains(text, "c was offered another rate") {

@@ -10,7 +10,7 @@ import (
 	hdr "github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// The shape of every histogram of a run folder; see result.NewHistogram.
+// The layout of every histogram in a run folder; see result.NewHistogram.
 const (
 	lowest  = 128
 	highest = int64(result.MaxLatency / time.Nanosecond)
@@ -22,11 +22,11 @@ const (
 	half     = subCount / 2
 )
 
-// buckets is the length of a histogram of the shape.
+// buckets is the number of buckets in a histogram.
 var buckets = func() int64 { return int64(Index(highest)) + 1 }()
 
-// Index returns the bucket of a value in nanoseconds. Values beyond the shape
-// get indices beyond Buckets.
+// Index returns the bucket of a value in nanoseconds. For a value above the histogram's range,
+// the index can be Buckets() or more.
 func Index(ns int64) int32 {
 	v := max(ns, 0) >> unitBits
 	if v < subCount {
@@ -48,15 +48,15 @@ func Value(i int32) (low, high int64) {
 	return low, low + 1<<(int64(b)+unitBits) - 1
 }
 
-// Buckets returns how many buckets the shape has.
+// Buckets returns the number of buckets in a histogram.
 func Buckets() int { return int(buckets) }
 
-// Counts is a dense histogram of the shape.
+// Counts is a dense histogram with the layout of result.NewHistogram.
 type Counts struct {
 	n        []int64
 	lo, hi   int32 // touched buckets: [lo, hi)
 	Total    int64
-	Infinite int64 // operations that never completed, counted beside
+	Infinite int64 // operations that never completed; not included in Total
 }
 
 // NewCounts returns an empty histogram.
@@ -67,10 +67,11 @@ func (c *Counts) Reset() {
 	if c.hi > c.lo {
 		clear(c.n[c.lo:c.hi])
 	}
-	c.lo, c.hi, c.Total, c.Infinite = math.MaxInt32, 0, 0, 0
+	c.lo, c.hi = math.MaxInt32, 0
+	c.Total, c.Infinite = 0, 0
 }
 
-// Add adds bins.
+// Add adds the counts of bins, which must be sorted by index.
 func (c *Counts) Add(bins []Bin) {
 	if len(bins) == 0 {
 		return
@@ -109,9 +110,8 @@ func (c *Counts) Sparse(bins []Bin) []Bin {
 	return bins
 }
 
-// Quantiles writes the latencies in nanoseconds below which the shares p
-// (rising) of all operations lie into out, +Inf where they fall among the
-// infinite ones and NaN without any operation.
+// Quantiles stores in out the latency in nanoseconds at each quantile of p, which must be ascending.
+// A quantile is +Inf if it falls among the operations that never completed, and NaN if the histogram is empty.
 func (c *Counts) Quantiles(p, out []float64) {
 	n := c.Total + c.Infinite
 	i, cum := c.lo-1, int64(0)
@@ -141,13 +141,12 @@ func (c *Counts) Quantile(p float64) float64 {
 	return out[0]
 }
 
-// Histogram returns the finite samples as the library's histogram, for what
-// needs one (result.Summarize).
+// Histogram converts the finite samples to the library's type, which result.Summarize needs.
 func (c *Counts) Histogram() *hdr.Histogram {
 	return hdr.Import(&hdr.Snapshot{LowestTrackableValue: lowest, HighestTrackableValue: highest, SignificantFigures: digits, Counts: c.n})
 }
 
-// Each calls f for each non-empty bucket in rising order.
+// Each calls f for each non-empty bucket in ascending order.
 func (c *Counts) Each(f func(i int32, n int64)) {
 	for i := c.lo; i < c.hi; i++ {
 		if c.n[i] > 0 {

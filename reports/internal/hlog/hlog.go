@@ -23,11 +23,11 @@ import (
 	hdr "github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// Bounds on what a damaged or hostile log can ask for.
+// Limits on the memory that a corrupt or hostile log can demand, and constants of the V2 encoding.
 const (
-	maxLine    = 1 << 20 // bytes of one interval's line; a full histogram of this shape is 60 KB
+	maxLine    = 1 << 20 // bytes of one interval's line; a full histogram takes 60 KB
 	maxPayload = 1 << 20 // bytes of one decompressed histogram
-	headerSize = 40      // of a decompressed V2 histogram
+	headerSize = 40      // bytes of the header of a decompressed V2 histogram
 	cookieV2   = 0x1c849303
 	cookieV2Z  = 0x1c849304
 )
@@ -43,7 +43,7 @@ type Bin struct {
 type Interval struct {
 	FromMS, ToMS int64 // Unix milliseconds
 	Total        int64 // samples
-	Beyond       int64 // samples too long for the shape, not in Bins
+	Beyond       int64 // samples above the histogram's range, which are not in Bins
 	Bins         []Bin
 }
 
@@ -74,7 +74,7 @@ func (r *Reader) Close() error { return r.f.Close() }
 // error the reader is of no further use.
 func (r *Reader) Next() (*Interval, error) {
 	for {
-		line, err := r.line()
+		line, err := r.readLine()
 		if err != nil {
 			return nil, err
 		}
@@ -82,7 +82,7 @@ func (r *Reader) Next() (*Interval, error) {
 		case len(line) == 0 || line[0] == '"':
 			continue // the legend
 		case line[0] == '#':
-			if err := r.comment(line); err != nil {
+			if err := r.parseComment(line); err != nil {
 				return nil, err
 			}
 			continue
@@ -90,13 +90,12 @@ func (r *Reader) Next() (*Interval, error) {
 		if bytes.HasPrefix(line, []byte("Tag=")) {
 			_, line, _ = bytes.Cut(line, []byte(","))
 		}
-		return r.interval(line)
+		return r.parseInterval(line)
 	}
 }
 
-// line returns the next line without its end; a last line without an end
-// counts as one.
-func (r *Reader) line() ([]byte, error) {
+// readLine returns the next line without its line ending, which the last line may lack.
+func (r *Reader) readLine() ([]byte, error) {
 	line, err := r.in.ReadSlice('\n')
 	if errors.Is(err, bufio.ErrBufferFull) {
 		long := append([]byte(nil), line...)
@@ -115,7 +114,7 @@ func (r *Reader) line() ([]byte, error) {
 	return bytes.TrimRight(line, "\r\n"), nil
 }
 
-func (r *Reader) comment(line []byte) error {
+func (r *Reader) parseComment(line []byte) error {
 	const prefix = "#[BaseTime: "
 	if !bytes.HasPrefix(line, []byte(prefix)) {
 		return nil
@@ -129,8 +128,8 @@ func (r *Reader) comment(line []byte) error {
 	return nil
 }
 
-// interval parses "start,length,max,histogram".
-func (r *Reader) interval(line []byte) (*Interval, error) {
+// parseInterval parses "start,length,max,histogram".
+func (r *Reader) parseInterval(line []byte) (*Interval, error) {
 	parts := bytes.SplitN(line, []byte(","), 4)
 	if len(parts) != 4 {
 		return nil, errors.New("a line is not an interval record")
@@ -140,14 +139,18 @@ func (r *Reader) interval(line []byte) (*Interval, error) {
 	if err1 != nil || err2 != nil || !(math.Abs(from) < 1e12) || !(length >= 0 && length < 1e9) {
 		return nil, fmt.Errorf("invalid timestamps %q, %q", parts[0], parts[1])
 	}
-	r.iv = Interval{FromMS: int64(math.Round((from + r.base) * 1000)), ToMS: int64(math.Round((from + r.base + length) * 1000)), Bins: r.iv.Bins[:0]}
-	if err := r.histogram(parts[3]); err != nil {
+	r.iv = Interval{
+		FromMS: int64(math.Round((from + r.base) * 1000)),
+		ToMS:   int64(math.Round((from + r.base + length) * 1000)),
+		Bins:   r.iv.Bins[:0],
+	}
+	if err := r.decodeHistogram(parts[3]); err != nil {
 		return nil, err
 	}
 	return &r.iv, nil
 }
 
-func (r *Reader) histogram(text []byte) error {
+func (r *Reader) decodeHistogram(text []byte) error {
 	if n := base64.StdEncoding.DecodedLen(len(text)); cap(r.raw) < n {
 		r.raw = make([]byte, 2*n)
 	}
@@ -166,14 +169,17 @@ func (r *Reader) histogram(text []byte) error {
 	if len(p) < headerSize || binary.BigEndian.Uint32(p)&^0xf0 != cookieV2 {
 		return errors.New("not a V2 histogram")
 	}
-	if int64(binary.BigEndian.Uint32(p[12:])) != digits || int64(binary.BigEndian.Uint64(p[16:])) != lowest || int64(binary.BigEndian.Uint64(p[24:])) != highest {
-		return r.reshape(text)
+	sameLayout := int64(binary.BigEndian.Uint32(p[12:])) == digits &&
+		int64(binary.BigEndian.Uint64(p[16:])) == lowest &&
+		int64(binary.BigEndian.Uint64(p[24:])) == highest
+	if !sameLayout {
+		return r.convertLayout(text)
 	}
 	size := int(binary.BigEndian.Uint32(p[4:]))
 	if size < 0 || size > len(p)-headerSize {
 		return fmt.Errorf("histogram of %d bytes is truncated to %d", size, len(p)-headerSize)
 	}
-	return r.counts(p[headerSize : headerSize+size])
+	return r.decodeCounts(p[headerSize : headerSize+size])
 }
 
 func (r *Reader) inflate(data []byte) (err error) {
@@ -194,9 +200,9 @@ func (r *Reader) inflate(data []byte) (err error) {
 	return err
 }
 
-// counts decodes zigzag LEB128: a positive number is a count, a negative one a
-// run of empty buckets.
-func (r *Reader) counts(p []byte) error {
+// decodeCounts decodes the bucket counts, which are zigzag LEB128. A positive number is a count, and a
+// negative one is a run of empty buckets.
+func (r *Reader) decodeCounts(p []byte) error {
 	at := int64(0)
 	for len(p) > 0 {
 		u, n := uvarint(p)
@@ -206,7 +212,8 @@ func (r *Reader) counts(p []byte) error {
 		p = p[n:]
 		v := int64(u>>1) ^ -int64(u&1)
 		if v < 0 {
-			if at -= v; at > buckets || at < 0 {
+			at -= v
+			if at > buckets || at < 0 {
 				return errors.New("too many buckets")
 			}
 			continue
@@ -241,10 +248,10 @@ func uvarint(p []byte) (v uint64, n int) {
 	return 0, 0
 }
 
-// reshape records a histogram of another shape anew in ours.
-func (r *Reader) reshape(text []byte) (err error) {
+// convertLayout converts a histogram with another range or precision to the layout of result.NewHistogram.
+func (r *Reader) convertLayout(text []byte) (err error) {
 	defer func() {
-		if p := recover(); p != nil { // the library indexes into what it decodes
+		if p := recover(); p != nil { // the library panics on some corrupt input
 			err = fmt.Errorf("damaged histogram: %v", p)
 		}
 	}()

@@ -36,7 +36,7 @@ func compare(dirs []string, o options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if err := deliver(diff.Document(r, o.gate), o, func() error { return compareJSON(r, out) }, out); err != nil {
+	if err := writeDocument(diff.Document(r, o.gate), o, func() error { return compareJSON(r, out) }, out); err != nil {
 		return err
 	}
 	if !o.gate {
@@ -81,10 +81,11 @@ func comparePlans(paths []string, o options, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		plans, answers = append(plans, p), append(answers, named{path, p.Store.String(), p.Summarize()})
+		plans = append(plans, p)
+		answers = append(answers, named{path, p.Store.String(), p.Summarize()})
 	}
 	o.verbose = true // both tables are short
-	return deliver(capacity.Compare(paths, plans), o, func() error {
+	return writeDocument(capacity.Compare(paths, plans), o, func() error {
 		e := json.NewEncoder(out)
 		e.SetIndent("", "  ")
 		return e.Encode(map[string]any{"format": "headroom-plans/1", "plans": answers})
@@ -114,10 +115,10 @@ func readRuns(dirs []string) ([]*diff.Run, error) {
 	return runs, nil
 }
 
-// deliver writes a document in the format that the options select: HTML, JSON, Markdown or text.
-func deliver(d *page.Document, o options, printJSON func() error, out io.Writer) error {
+// writeDocument writes a document in the format that the options select: HTML, JSON, Markdown or text.
+func writeDocument(d *page.Document, o options, printJSON func() error, out io.Writer) error {
 	if o.plot != "" || o.table != "" {
-		return part(d, o, out)
+		return writePart(d, o, out)
 	}
 	if o.output != "" {
 		if err := writeFile(o.output, func(w io.Writer) error { return page.HTML(w, d) }); err != nil {
@@ -137,8 +138,8 @@ func deliver(d *page.Document, o options, printJSON func() error, out io.Writer)
 	return page.Terminal(out, d, o.verbose)
 }
 
-// part delivers one plot or table of a document.
-func part(d *page.Document, o options, out io.Writer) error {
+// writePart writes one plot or table of a document.
+func writePart(d *page.Document, o options, out io.Writer) error {
 	if o.table != "" {
 		format := "csv"
 		if o.markdown {
@@ -160,24 +161,24 @@ func part(d *page.Document, o options, out io.Writer) error {
 	return picture{format: format, narrow: o.narrow, dark: o.dark}.write(o.output, f, out)
 }
 
-// compared is the JSON form of a comparison.
-type compared struct {
-	Format   string    `json:"format"`
-	Forced   string    `json:"forced,omitempty"`
-	Repeated int       `json:"repeated_pairs,omitempty"`
-	Gate     string    `json:"gate"`
-	Judged   []judged  `json:"judged"`
-	Shifts   []shifted `json:"shifts"`
+// comparisonDocument is the JSON form of a comparison.
+type comparisonDocument struct {
+	Format   string        `json:"format"`
+	Forced   string        `json:"forced,omitempty"`
+	Repeated int           `json:"repeated_pairs,omitempty"`
+	Gate     string        `json:"gate"`
+	Judged   []gateResult  `json:"judged"`
+	Shifts   []shiftResult `json:"shifts"`
 }
 
-type judged struct {
+type gateResult struct {
 	Run      string `json:"run"`
 	Of       string `json:"of"`
 	Decision string `json:"decision"`
 	Text     string `json:"text"`
 }
 
-type shifted struct {
+type shiftResult struct {
 	A          string      `json:"a"`
 	B          string      `json:"b"`
 	Pairs      int         `json:"pairs"`
@@ -197,15 +198,21 @@ type point struct {
 // compareJSON prints a comparison in format headroom-compare/1.
 func compareJSON(r *diff.Result, out io.Writer) error {
 	whole, list := r.Gate()
-	doc := compared{Format: "headroom-compare/1", Forced: r.Forced, Repeated: r.Repeated, Gate: string(whole), Judged: []judged{}}
+	doc := comparisonDocument{
+		Format:   "headroom-compare/1",
+		Forced:   r.Forced,
+		Repeated: r.Repeated,
+		Gate:     string(whole),
+		Judged:   []gateResult{},
+	}
 	for _, j := range list {
-		doc.Judged = append(doc.Judged, judged{j.Run, j.Of, string(j.Decision), j.Text})
+		doc.Judged = append(doc.Judged, gateResult{j.Run, j.Of, string(j.Decision), j.Text})
 	}
 	for _, s := range r.Shifts {
-		x := shifted{A: s.A, B: s.B, Pairs: s.Pairs, Points: []point{}, Throughput: finite(s.Rate.Change), Interval: ends(s.Rate)}
+		x := shiftResult{A: s.A, B: s.B, Pairs: s.Pairs, Points: []point{}, Throughput: finite(s.Rate.Change), Interval: intervalOf(s.Rate)}
 		for _, d := range s.Points {
 			if d.Supported {
-				x.Points = append(x.Points, point{d.P, finite(d.A), finite(d.B), finite(d.Change), ends(d)})
+				x.Points = append(x.Points, point{d.P, finite(d.A), finite(d.B), finite(d.Change), intervalOf(d)})
 			}
 		}
 		doc.Shifts = append(doc.Shifts, x)
@@ -222,7 +229,7 @@ func finite(v float64) *float64 {
 	return &v
 }
 
-func ends(d diff.Difference) *[2]float64 {
+func intervalOf(d diff.Difference) *[2]float64 {
 	if !d.Known() {
 		return nil
 	}
@@ -232,7 +239,7 @@ func ends(d diff.Difference) *[2]float64 {
 // trend shows runs over time. The arguments are run folders, or one folder that contains them.
 func trend(paths []string, o options, out io.Writer) error {
 	dirs := paths
-	if len(paths) == 1 && !has(paths[0], "run.json") {
+	if len(paths) == 1 && !hasFile(paths[0], "run.json") {
 		var err error
 		if dirs, err = runFolders(paths[0]); err != nil {
 			return err
@@ -248,7 +255,7 @@ func trend(paths []string, o options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return deliver(d, o, nil, out)
+	return writeDocument(d, o, nil, out)
 }
 
 // runFolders returns the folders with a run.json below root, three levels deep.
@@ -260,7 +267,7 @@ func runFolders(root string) ([]string, error) {
 		if err != nil {
 			return err
 		}
-		if has(dir, "run.json") {
+		if hasFile(dir, "run.json") {
 			out = append(out, dir)
 			return nil
 		}

@@ -23,7 +23,7 @@ func document(path string) (*page.Document, error) {
 	if d, err := studies.Document(path); !errors.Is(err, fs.ErrNotExist) {
 		return d, err
 	}
-	f, err := facts(path)
+	f, err := loadFacts(path)
 	if err != nil {
 		return nil, err
 	}
@@ -33,11 +33,11 @@ func document(path string) (*page.Document, error) {
 // isPlan reports whether path is a file, which can only be a plan, or a folder of headroom-planner size.
 func isPlan(path string) bool {
 	info, err := os.Stat(planfile.Locate(path))
-	return err == nil && info.Mode().IsRegular() && !has(path, "run.json")
+	return err == nil && info.Mode().IsRegular() && !hasFile(path, "run.json")
 }
 
-// facts reads the run folder dir.
-func facts(dir string) (*stats.Facts, error) {
+// loadFacts reads the run folder dir.
+func loadFacts(dir string) (*stats.Facts, error) {
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s does not exist; headroom-loadgen run --out creates a run folder", dir)
 	}
@@ -51,8 +51,8 @@ func facts(dir string) (*stats.Facts, error) {
 	return stats.Derive(run, problems), nil
 }
 
-// has reports whether dir holds the file name.
-func has(dir, name string) bool {
+// hasFile reports whether dir holds the file name.
+func hasFile(dir, name string) bool {
 	info, err := os.Stat(filepath.Join(dir, name))
 	return err == nil && info.Mode().IsRegular()
 }

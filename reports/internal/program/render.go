@@ -50,14 +50,14 @@ func html(words []string, o options, out io.Writer) error {
 // terminal prints the result of a run, study or plan as text.
 func terminal(words []string, o options, out io.Writer) error {
 	path := words[0]
-	if !has(path, "run.json") {
+	if !hasFile(path, "run.json") {
 		d, err := document(path)
 		if err != nil {
 			return err
 		}
 		return page.Terminal(out, d, o.verbose)
 	}
-	f, err := facts(path)
+	f, err := loadFacts(path)
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func terminal(words []string, o options, out io.Writer) error {
 
 // summary prints the five lines of a run.
 func summary(words []string, o options, out io.Writer) error {
-	f, err := facts(words[0])
+	f, err := loadFacts(words[0])
 	if err != nil {
 		return err
 	}

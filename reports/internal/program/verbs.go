@@ -11,7 +11,7 @@ import (
 	"headroom/workloads/units"
 )
 
-// options are the flags of all verbs; each verb names those it takes.
+// options holds the flags of all subcommands. Each subcommand registers only those that it accepts.
 type options struct {
 	output, report      string
 	narrow, dark        bool

@@ -39,7 +39,8 @@ func throughputCaption(f *stats.Facts) string {
 	case share >= 1:
 		text = "Throughput kept up with the offered load in every second"
 	default:
-		text = fmt.Sprintf("In the worst second, at %d s, %s of %s completed", s.T, display.Count(s.OK), display.Plural(s.Offered, "operation"))
+		text = fmt.Sprintf("In the worst second, at %d s, %s of %s completed",
+			s.T, display.Count(s.OK), display.Plural(s.Offered, "operation"))
 	}
 	if n := f.Total.Failed + f.Total.InDoubt; n > 0 {
 		text += fmt.Sprintf(". %s failed or are in doubt (seconds marked red)", display.Plural(n, "operation"))
@@ -71,7 +72,7 @@ func latencyCaption(f *stats.Facts) string {
 	return text + "." + binRemark(f)
 }
 
-// binRemark says what a point of a curve over a long run stands for.
+// binRemark explains what each point represents if the bins are wider than one second.
 func binRemark(f *stats.Facts) string {
 	if f.Step <= 1 {
 		return ""
@@ -96,7 +97,7 @@ func redundancyCaption(f *stats.Facts) string {
 		sum += m.To - m.From
 	}
 	return text + fmt.Sprintf("; migrations ran for %s in all, between %s and %s. The time to full redundancy begins earlier, at the fault.",
-		display.MeasuredSeconds(sum), at(first.From), at(last.To))
+		display.MeasuredSeconds(sum), formatTime(first.From), formatTime(last.To))
 }
 
 func ninesCaption(f *stats.Facts) string {
@@ -104,7 +105,8 @@ func ninesCaption(f *stats.Facts) string {
 		if c.Kind != result.Response {
 			continue
 		}
-		return strings.Join(within(c.Percentiles), ", ") + ". This covers " + wholePeriod(f) + ". Response time is measured from the intended start, and service time from the actual send. " +
+		return strings.Join(percentileClauses(c.Percentiles), ", ") + ". This covers " + wholePeriod(f) +
+			". Response time is measured from the intended start, and service time from the actual send. " +
 			"Scheduling lag is the time between the intended and the actual send. Dashed lines have too few samples to be reliable."
 	}
 	return "No response times could be read."
@@ -132,7 +134,8 @@ func balanceSentence(rows []stats.NodeRow) string {
 	case lo == hi:
 		return fmt.Sprintf("At the last sample %d nodes were up and each was master of %s partitions.", up, display.Count(lo))
 	default:
-		return fmt.Sprintf("At the last sample %d nodes were up and master of %s to %s partitions each.", up, display.Count(lo), display.Count(hi))
+		return fmt.Sprintf("At the last sample %d nodes were up and master of %s to %s partitions each.",
+			up, display.Count(lo), display.Count(hi))
 	}
 }
 
@@ -154,16 +157,18 @@ func auditFindings(f *stats.Facts) string {
 	}
 	wrong := wrongReads(a)
 	switch {
-	case unread(a) && wrong == "":
-		return "Whether a write was lost is not known: " + whyUnread(a) + "."
-	case unread(a):
-		return "The run saw " + wrong + ". Whether a write was lost is not known: " + whyUnread(a) + "."
-	case a.Lost == 0 && wrong == "" && complete(a) && a.NotChecked != "":
+	case lossUnchecked(a) && wrong == "":
+		return "Whether a write was lost is not known: " + whyLossUnchecked(a) + "."
+	case lossUnchecked(a):
+		return "The run saw " + wrong + ". Whether a write was lost is not known: " + whyLossUnchecked(a) + "."
+	case a.Lost == 0 && wrong == "" && readBackComplete(a) && a.NotChecked != "":
 		return "The audit found no lost write, and no read that was stale, corrupt or falsely not found."
-	case a.Lost == 0 && wrong == "" && complete(a):
-		return fmt.Sprintf("All %s acknowledged writes were read back, and no read was stale, corrupt or falsely not found.", display.Count(a.AcknowledgedWrites))
+	case a.Lost == 0 && wrong == "" && readBackComplete(a):
+		return fmt.Sprintf("All %s acknowledged writes were read back, and no read was stale, corrupt or falsely not found.",
+			display.Count(a.AcknowledgedWrites))
 	case a.Lost == 0 && wrong == "":
-		return fmt.Sprintf("No loss was found, but only %s of %s keys could be read back at the end.", display.Count(a.ReadBack), display.Count(a.KeysWritten))
+		return fmt.Sprintf("No loss was found, but only %s of %s keys could be read back at the end.",
+			display.Count(a.ReadBack), display.Count(a.KeysWritten))
 	case wrong == "":
 		return display.Plural(a.Lost, "acknowledged write") + " lost."
 	case a.Lost == 0:
@@ -173,7 +178,7 @@ func auditFindings(f *stats.Facts) string {
 	}
 }
 
-// heatCaption says where most operations lie and how far the slowest reach.
+// heatCaption names the latency band with the most operations and explains the cells.
 func heatCaption(f *stats.Facts) string {
 	h := f.Heat
 	sums := make([]int64, h.Rows)
@@ -191,12 +196,12 @@ func heatCaption(f *stats.Facts) string {
 		}
 	}
 	return fmt.Sprintf("The densest band holds %s of the operations, between %s and %s. A cell is %s wide, and a stronger color means more operations (log scale).",
-		display.MeasuredPercent(math.Round(1000*float64(sums[best])/float64(max(total, 1)))/1000), display.Micros(h.Low(best)), display.Micros(h.Low(best+1)), display.Plural(h.Step, "second"))
+		display.MeasuredPercent(math.Round(1000*float64(sums[best])/float64(max(total, 1)))/1000),
+		display.Micros(h.Low(best)), display.Micros(h.Low(best+1)), display.Plural(h.Step, "second"))
 }
 
-// within says how long which shares of the operations took, as far as they
-// are known and finite.
-func within(p result.Percentiles) (out []string) {
+// percentileClauses returns a clause for each of p50, p99 and p99.9, such as "99% within 2 ms".
+func percentileClauses(p result.Percentiles) (out []string) {
 	if infinite(p, "p50") {
 		return []string{"Half of all operations or more failed, and count as infinitely slow"}
 	}

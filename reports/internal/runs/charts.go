@@ -11,7 +11,7 @@ import (
 	"headroom/workloads/display"
 )
 
-// timeFigures are the figures on one time axis, nil for one without data.
+// timeFigures holds the charts that share the time axis. A chart without data is nil.
 type timeFigures struct{ throughput, latency, heat *page.Figure }
 
 // timelines draws throughput, latency and the heat map.
@@ -25,7 +25,9 @@ func timelines(f *stats.Facts) (out timeFigures) {
 		panels = append(panels, lat)
 	}
 	for i := range panels {
-		panels[i].From, panels[i].To, panels[i].Bands, panels[i].NameBands = 0, f.End(), bands(f), i == 0
+		panels[i].From, panels[i].To = 0, f.End()
+		panels[i].Bands = bands(f)
+		panels[i].NameBands = i == 0
 	}
 	panels[0].Alt = throughputCaption(f)
 	if ok {
@@ -40,7 +42,14 @@ func timelines(f *stats.Facts) (out timeFigures) {
 	}
 	wide, wideHeat := stack(chart.Wide)
 	narrow, narrowHeat := stack(chart.Narrow)
-	out.throughput = &page.Figure{Name: "throughput", Caption: panels[0].Alt, Wide: wide[0], Narrow: narrow[0], Note: droppedNote(wide[0]), Hover: throughputHover(f)}
+	out.throughput = &page.Figure{
+		Name:    "throughput",
+		Caption: panels[0].Alt,
+		Wide:    wide[0],
+		Narrow:  narrow[0],
+		Note:    droppedNote(wide[0]),
+		Hover:   throughputHover(f),
+	}
 	if ok {
 		out.latency = &page.Figure{Name: "latency", Caption: panels[1].Alt, Wide: wide[1], Narrow: narrow[1], Hover: latencyHover(f)}
 	}
@@ -62,11 +71,11 @@ func figure(name string, p chart.Panel) *page.Figure {
 	return &page.Figure{Name: name, Caption: p.Alt, Wide: p.Draw(chart.Wide), Narrow: p.Draw(chart.Narrow)}
 }
 
-// maxBands bounds the bands of a figure: more cannot be told apart, and a
-// damaged events.csv may hold a million.
+// maxBands limits the bands in a chart. More cannot be told apart, and a corrupt events.csv may
+// hold a million events.
 const maxBands = 400
 
-// bands returns what happened, as background of every time axis.
+// bands returns the events of the run as background bands for the time series charts.
 func bands(f *stats.Facts) []chart.Band {
 	var out []chart.Band
 	end := f.End()
@@ -104,8 +113,8 @@ func bands(f *stats.Facts) []chart.Band {
 	return out
 }
 
-// middle is where a bin's point stands.
-func middle(f *stats.Facts, b stats.Bin) float64 { return float64(b.T) + float64(f.Step)/2 }
+// binCenter returns the center of a bin, where its point is drawn.
+func binCenter(f *stats.Facts, b stats.Bin) float64 { return float64(b.T) + float64(f.Step)/2 }
 
 func failedBins(f *stats.Facts) (out []float64) {
 	for _, s := range f.Seconds {
@@ -121,9 +130,9 @@ func throughputPanel(f *stats.Facts) chart.Panel {
 	offered := chart.Series{Name: "offered", Ink: chart.Grey, Dashed: true, Width: 1.2}
 	for _, b := range f.Bins {
 		if float64(b.T) >= f.Run.Summary.DurationSec && len(ok.Points) > 0 {
-			break // what was still under way at the end: no second of its own
+			break // these bins hold only the operations that were in flight at the end
 		}
-		x := middle(f, b)
+		x := binCenter(f, b)
 		ok.Points = append(ok.Points, chart.Point{X: x, Y: b.OK})
 		offered.Points = append(offered.Points, chart.Point{X: x, Y: b.Offered})
 		if f.Step > 1 {
@@ -144,7 +153,7 @@ func latencyPanel(f *stats.Facts) (p chart.Panel, ok bool) {
 		{Name: "p50", Ink: chart.Green, Width: 2},
 	}
 	for _, b := range f.Bins {
-		x := middle(f, b)
+		x := binCenter(f, b)
 		for i, v := range []float64{b.Max, b.P99, b.P50} {
 			list[i].Points = append(list[i].Points, chart.Point{X: x, Y: v})
 			ok = ok || !math.IsNaN(v) && !math.IsInf(v, 0)
@@ -170,7 +179,15 @@ func redundancyFigure(f *stats.Facts) *page.Figure {
 		s.Points = append(s.Points, chart.Point{X: m.T, Y: float64(max(m.Partitions, 0))})
 	}
 	s.Points = chart.Thin(s.Points, 700)
-	return figure("redundancy", chart.Panel{Unit: "partitions left to migrate", Height: 130, Series: []chart.Series{s}, To: f.End(), Bands: bands(f), NameBands: true, Alt: redundancyCaption(f)})
+	return figure("redundancy", chart.Panel{
+		Unit:      "partitions left to migrate",
+		Height:    130,
+		Series:    []chart.Series{s},
+		To:        f.End(),
+		Bands:     bands(f),
+		NameBands: true,
+		Alt:       redundancyCaption(f),
+	})
 }
 
 func heatMap(f *stats.Facts) *chart.HeatMap {
@@ -178,19 +195,27 @@ func heatMap(f *stats.Facts) *chart.HeatMap {
 		return nil
 	}
 	const sixth = 1.0 / 6
-	h := &chart.HeatMap{Unit: "Distribution (log scale)", From: 0, To: f.End(), Step: float64(f.Heat.Step), Row: sixth, Low: float64(f.Heat.First) * sixth,
-		Bands: bands(f), Alt: heatCaption(f)}
+	h := &chart.HeatMap{
+		Unit:  "Distribution (log scale)",
+		From:  0,
+		To:    f.End(),
+		Step:  float64(f.Heat.Step),
+		Row:   sixth,
+		Low:   float64(f.Heat.First) * sixth,
+		Bands: bands(f),
+		Alt:   heatCaption(f),
+	}
 	for _, c := range f.Heat.Column {
 		h.Columns = append(h.Columns, chart.HeatColumn{At: float64(c.T), Counts: c.Counts})
 	}
 	return h
 }
 
-// nines draws the percentile curves, nil without any.
+// nines draws the percentile curves. It returns nil if there are none.
 func nines(f *stats.Facts) *page.Figure {
 	inks := map[result.Kind]chart.Ink{result.Response: chart.Blue, result.Service: chart.Green, result.Lateness: chart.Grey}
 	n := chart.Nines{Unit: "latency, log scale, by share of operations"}
-	// Service lies below response, often exactly: it is drawn first and wider.
+	// The service curve often coincides with the response curve, so it is drawn first and wider.
 	widths := map[result.Kind]float64{result.Response: 1.8, result.Service: 4}
 	for i := range f.Curves {
 		c := f.Curves[len(f.Curves)-1-i]
@@ -203,7 +228,7 @@ func nines(f *stats.Facts) *page.Figure {
 		}
 		n.Curves = append(n.Curves, cc)
 		if c.Kind == result.Response && c.FiniteTo < 1 {
-			n.Note = fmt.Sprintf("infinite beyond %s: failed operations", nine(c.FiniteTo))
+			n.Note = fmt.Sprintf("infinite beyond %s: failed operations", formatQuantile(c.FiniteTo))
 		}
 	}
 	if len(n.Curves) == 0 {
@@ -226,8 +251,8 @@ func kindName(k result.Kind) string {
 	return string(k)
 }
 
-// nine prints a share as a percentile with as many nines as it needs: 99.93 %.
-func nine(p float64) string {
+// formatQuantile formats a quantile as a percentage with one digit after the nines, such as 99.93%.
+func formatQuantile(p float64) string {
 	digits := 1
 	if p > 0 && p < 1 {
 		digits = min(max(1, int(math.Ceil(chart.NinesX(p)))-1), 8)
@@ -247,7 +272,8 @@ type sloLine struct {
 func sloLines(f *stats.Facts) (out []sloLine) {
 	for _, l := range f.Run.Summary.SLO {
 		if l.Limit.Op == "" && l.Limit.P > 0 && l.Limit.P < 1 && l.Limit.LatencyUS > 0 {
-			out = append(out, sloLine{fmt.Sprintf("%s %s", display.PercentileName(l.Limit.P), display.Micros(l.Limit.LatencyUS)), l.Limit.P, l.Limit.LatencyUS})
+			name := fmt.Sprintf("%s %s", display.PercentileName(l.Limit.P), display.Micros(l.Limit.LatencyUS))
+			out = append(out, sloLine{name, l.Limit.P, l.Limit.LatencyUS})
 		}
 	}
 	return out

@@ -89,7 +89,7 @@ func TestPercentileChartNamesEachCurve(t *testing.T) {
 		map[string][]float64{"response": {0.5, 300, 0.9}, "service": {0.5, 200, 0.9}, "scheduling lag": {0.5, 100, 0.9}})
 	reporttest.Equal(t, "targets", n.Limits, []chart.Limit{{Name: "SLO p99 2.00 ms", P: 0.99, US: 2000}})
 	reporttest.Equal(t, "note", n.Note, "infinite beyond 99.937%: failed operations")
-	reporttest.Equal(t, "a share is rounded down", nine(0.8569), "85.6%")
+	reporttest.Equal(t, "a share is rounded down", formatQuantile(0.8569), "85.6%")
 }
 
 func TestGeneratorChartsShowTheLatestSampleOfEachBin(t *testing.T) {

@@ -16,33 +16,71 @@ import (
 	"headroom/workloads/display"
 )
 
-// deviceUse is the samples of one device.
+// deviceUse holds the samples of one device.
 type deviceUse struct {
 	label, node, path string
-	list              []result.DeviceSample // of the measured phase
+	list              []result.DeviceSample // samples from the measured phase
 }
 
-// deviceMeasures are what is drawn of every device.
+// deviceMeasures lists the metrics that are charted for every device.
 var deviceMeasures = []struct {
 	name, unit, what string
 	y                chart.Measure
 	of               func(result.DeviceSample) float64
 	print            func(float64) string
 }{
-	{"device-busy", "device utilization", "device utilization", chart.Percent, func(s result.DeviceSample) float64 { return s.BusyPct },
-		func(v float64) string { return fmt.Sprintf("%.0f%%", v) }},
-	{"device-queue", "requests in flight, mean per second", "mean queue depth", chart.Default, func(s result.DeviceSample) float64 { return s.Queue },
-		func(v float64) string { return strconv.FormatFloat(v, 'f', 2, 64) }},
-	{"device-read-latency", "read latency, mean per second", "mean read latency", chart.Times, func(s result.DeviceSample) float64 { return s.ReadUS }, display.Micros},
-	{"device-write-latency", "write latency, mean per second", "mean write latency", chart.Times, func(s result.DeviceSample) float64 { return s.WriteUS }, display.Micros},
-	{"device-read-bytes", "bytes read per second", "read bandwidth", chart.Sizes, func(s result.DeviceSample) float64 { return s.ReadBPerS },
-		func(v float64) string { return display.MeasuredBytes(v) + "/s" }},
-	{"device-write-bytes", "bytes written per second", "write bandwidth", chart.Sizes, func(s result.DeviceSample) float64 { return s.WriteBPerS },
-		func(v float64) string { return display.MeasuredBytes(v) + "/s" }},
+	{
+		name:  "device-busy",
+		unit:  "device utilization",
+		what:  "device utilization",
+		y:     chart.Percent,
+		of:    func(s result.DeviceSample) float64 { return s.BusyPct },
+		print: func(v float64) string { return fmt.Sprintf("%.0f%%", v) },
+	},
+	{
+		name:  "device-queue",
+		unit:  "requests in flight, mean per second",
+		what:  "mean queue depth",
+		y:     chart.Default,
+		of:    func(s result.DeviceSample) float64 { return s.Queue },
+		print: func(v float64) string { return strconv.FormatFloat(v, 'f', 2, 64) },
+	},
+	{
+		name:  "device-read-latency",
+		unit:  "read latency, mean per second",
+		what:  "mean read latency",
+		y:     chart.Times,
+		of:    func(s result.DeviceSample) float64 { return s.ReadUS },
+		print: display.Micros,
+	},
+	{
+		name:  "device-write-latency",
+		unit:  "write latency, mean per second",
+		what:  "mean write latency",
+		y:     chart.Times,
+		of:    func(s result.DeviceSample) float64 { return s.WriteUS },
+		print: display.Micros,
+	},
+	{
+		name:  "device-read-bytes",
+		unit:  "bytes read per second",
+		what:  "read bandwidth",
+		y:     chart.Sizes,
+		of:    func(s result.DeviceSample) float64 { return s.ReadBPerS },
+		print: func(v float64) string { return display.MeasuredBytes(v) + "/s" },
+	},
+	{
+		name:  "device-write-bytes",
+		unit:  "bytes written per second",
+		what:  "write bandwidth",
+		y:     chart.Sizes,
+		of:    func(s result.DeviceSample) float64 { return s.WriteBPerS },
+		print: func(v float64) string { return display.MeasuredBytes(v) + "/s" },
+	},
 }
 
-// devices adds the section on the nodes' devices, if there are any.
-func devices(d *page.Document, f *stats.Facts) {
+// addDevices adds the section on the nodes' devices, if there are any.
+func addDevices(d *page.Document, f *stats.Facts) {
 	list := deviceUses(f)
 	if len(list) == 0 {
 		return
@@ -70,12 +108,13 @@ func deviceUses(f *stats.Facts) (out []deviceUse) {
 	}
 	order := nodeNames(f)
 	slices.SortFunc(out, func(a, b deviceUse) int {
-		return cmp.Or(cmp.Compare(slices.Index(order, a.node), slices.Index(order, b.node)), cmp.Compare(a.node, b.node), cmp.Compare(a.path, b.path))
+		return cmp.Or(cmp.Compare(slices.Index(order, a.node), slices.Index(order, b.node)),
+			cmp.Compare(a.node, b.node), cmp.Compare(a.path, b.path))
 	})
 	return out
 }
 
-// deviceSentence says what the devices are, and how their time runs.
+// deviceSentence states the number of devices and their time dilation, if any.
 func deviceSentence(f *stats.Facts, n int) string {
 	text := display.Plural(n, "device") + " held records. A sample covers the second before it."
 	if x := f.Run.Summary.Device; x != nil && x.Dilation > 1 {
@@ -105,7 +144,7 @@ func deviceFigures(f *stats.Facts, list []deviceUse) []page.Block {
 				}
 			}
 		}
-		if known, some := values(curves); !known {
+		if known, some := hasValues(curves); !known {
 			unknown = append(unknown, m.what)
 			continue
 		} else if !some {
@@ -114,20 +153,28 @@ func deviceFigures(f *stats.Facts, list []deviceUse) []page.Block {
 		}
 		p := chart.Panel{Unit: m.unit, Y: m.y, To: f.End(), Bands: bands(f), NameBands: len(panels) == 0, Height: 110,
 			Alt: fmt.Sprintf("The highest %s was %s (%s, at %.0f s).", m.what, m.print(peak), of, at)}
-		hovers = append(hovers, sideBySide(f, &p, labels, curves, of, m.print))
+		hovers = append(hovers, addCurves(f, &p, labels, curves, of, m.print))
 		panels, names = append(panels, p), append(names, m.name)
 	}
-	return append(stacked(panels, names, hovers), undrawn(idle, unknown)...)
+	return append(stacked(panels, names, hovers), undrawnNotes(idle, unknown)...)
 }
 
-// deviceTable sums each device up over the measured phase.
+// deviceTable summarizes each device over the measured phase.
 func deviceTable(list []deviceUse) *page.Table {
-	t := &page.Table{Name: "devices", Label: "Device usage in the measured phase", Head: []string{"Device", "busy", "queue", "reads", "writes", "syncs",
-		"read latency", "write latency", "sync latency", "read", "written"}, Units: map[int]string{1: "%", 3: "1/s", 4: "1/s", 5: "1/s", 6: "us", 7: "us", 8: "us", 9: "B/s", 10: "B/s"}}
+	t := &page.Table{
+		Name:  "devices",
+		Label: "Device usage in the measured phase",
+		Head: []string{"Device", "busy", "queue", "reads", "writes", "syncs",
+			"read latency", "write latency", "sync latency", "read", "written"},
+		Units: map[int]string{1: "%", 3: "1/s", 4: "1/s", 5: "1/s", 6: "us", 7: "us", 8: "us", 9: "B/s", 10: "B/s"},
+	}
 	for _, u := range list {
-		m := meanUse(u.list)
-		cells := []page.Cell{{Text: u.label, Note: u.path}, numberCell(m.BusyPct, func(v float64) string { return fmt.Sprintf("%.0f%%", v) }),
-			numberCell(m.Queue, func(v float64) string { return strconv.FormatFloat(v, 'f', 2, 64) })}
+		m := meanUsage(u.list)
+		cells := []page.Cell{
+			{Text: u.label, Note: u.path},
+			numberCell(m.BusyPct, func(v float64) string { return fmt.Sprintf("%.0f%%", v) }),
+			numberCell(m.Queue, func(v float64) string { return strconv.FormatFloat(v, 'f', 2, 64) }),
+		}
 		for _, v := range []float64{m.ReadsPerS, m.WritesPerS, m.SyncsPerS} {
 			cells = append(cells, numberCell(v, func(v float64) string { return display.Rate(v) + "/s" }))
 		}
@@ -142,9 +189,9 @@ func deviceTable(list []deviceUse) *page.Table {
 	return t
 }
 
-// meanUse is the use over all samples: each weighs as much as the time, or the
-// requests, that it covers.
-func meanUse(list []result.DeviceSample) (m result.DeviceSample) {
+// meanUsage averages the samples. Latencies are weighted by the number of requests, and the other
+// values by the duration of the sample.
+func meanUsage(list []result.DeviceSample) (m result.DeviceSample) {
 	var reads, writes, syncs, readUS, writeUS, syncUS float64
 	for _, s := range list {
 		m.OverSec += s.OverSec
@@ -179,8 +226,8 @@ func numberCell(v float64, print func(float64) string) page.Cell {
 	return page.Cell{Text: print(v), Raw: strconv.FormatFloat(v, 'f', -1, 64)}
 }
 
-// values says whether a measure has any value, and any that is not zero.
-func values(curves map[string][]chart.Point) (known, some bool) {
+// hasValues reports whether the curves have any known value, and whether they have a nonzero one.
+func hasValues(curves map[string][]chart.Point) (known, some bool) {
 	for _, c := range curves {
 		for _, p := range c {
 			known = known || !math.IsNaN(p.Y)
@@ -190,8 +237,8 @@ func values(curves map[string][]chart.Point) (known, some bool) {
 	return known, some
 }
 
-// undrawn says which measures have no figure, and why.
-func undrawn(zero, unknown []string) (out []page.Block) {
+// undrawnNotes returns notes on the metrics that have no chart.
+func undrawnNotes(zero, unknown []string) (out []page.Block) {
 	if len(zero) > 0 {
 		out = append(out, page.Absent("Not drawn because always zero: "+strings.Join(zero, ", ")+"."))
 	}

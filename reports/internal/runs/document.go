@@ -29,19 +29,20 @@ func Document(f *stats.Facts) *page.Document {
 	d.Place(page.Bare, "alerts", "Failed checks", checks.Failures())
 	if discardReason(f) != "" {
 		d.Add("verdicts", "Checks", append(page.Checks(checks), MethodNote)...)
-		hosts(d, f)
-		commands(d, f)
+		addHosts(d, f)
+		addCommands(d, f)
 		return d
 	}
 	d.Place(page.Bare, "figures", "Key numbers", headline(f))
-	overTime(d, f)
+	addOverTime(d, f)
 	d.Add("verdicts", "Checks", append(page.Checks(checks), MethodNote)...)
 	if t := sloTable(f); t != nil {
 		d.Add("slo", "Latency targets", t)
 	}
-	d.Add("percentiles", "Percentiles", or(nines(f), "Nothing to draw: no interval log (*.hlog) could be read, or it is empty."), kindTable(f))
-	waterfalls(d, f)
-	availability(d, f)
+	d.Add("percentiles", "Percentiles",
+		figureOr(nines(f), "Nothing to draw: no interval log (*.hlog) could be read, or it is empty."), kindTable(f))
+	addLatencyBreakdown(d, f)
+	addAvailability(d, f)
 	d.Add("audit", "Audit", page.Text(auditSentence(f)), auditTable(f), conflictTable(f))
 	if t := siteTables(f); t != nil {
 		d.Add("sites", "Sites", t...)
@@ -49,22 +50,22 @@ func Document(f *stats.Facts) *page.Document {
 	if t := linkTables(f); t != nil {
 		d.Add("links", "Cross-datacenter replication (XDR)", t...)
 	}
-	d.Add("redundancy", "Redundancy over time", or(redundancyFigure(f), "Not measured: no server reported its migrations."))
-	nodes(d, f)
-	hosts(d, f)
+	d.Add("redundancy", "Redundancy over time", figureOr(redundancyFigure(f), "Not measured: no server reported its migrations."))
+	addNodes(d, f)
+	addHosts(d, f)
 	if t := serverTables(f); t != nil {
 		d.Add("servers", "Servers and client", t...)
 	}
-	devices(d, f)
-	operations(d, f)
-	d.Add("environment", "Environment", orTable(Environment(f.Run.Environment), "environment.json is missing or empty."))
+	addDevices(d, f)
+	addOperations(d, f)
+	d.Add("environment", "Environment", tableOr(Environment(f.Run.Environment), "environment.json is missing or empty."))
 	workload := page.Block(page.Absent("workload.yaml is missing."))
 	if f.Run.Workload != "" {
 		workload = page.Code(f.Run.Workload)
 	}
 	d.Add("generator", "Generator", append(generatorFigures(f), generatorTable(f))...)
 	d.Add("workload", "Workload", workload)
-	commands(d, f)
+	addCommands(d, f)
 	if f.Windows != nil {
 		for _, g := range f.Windows.Groups {
 			d.AddWindows(g.Name, g.Step, g.Data)
@@ -73,15 +74,15 @@ func Document(f *stats.Facts) *page.Document {
 	return d
 }
 
-// or returns the figure, or a sentence instead of it.
-func or(f *page.Figure, why string) page.Block {
+// figureOr returns the figure, or a sentence instead of it.
+func figureOr(f *page.Figure, why string) page.Block {
 	if f == nil {
 		return page.Absent(why)
 	}
 	return f
 }
 
-func orTable(t *page.Table, why string) page.Block {
+func tableOr(t *page.Table, why string) page.Block {
 	if t == nil {
 		return page.Absent(why)
 	}
@@ -94,35 +95,37 @@ func OverTime(f *stats.Facts) []page.Block {
 	key := page.Key{{Class: "k-line", Text: "fault"}, {Class: "k-gap", Text: "outage"}, {Class: "k-down", Text: "node down"},
 		{Class: "k-move", Text: "migrating"}, {Class: "k-stop", Text: "writes stopped"}, {Class: "k-view", Text: "new view"},
 		{Class: "k-fail", Text: "operations failed"}}
-	blocks := []page.Block{key, or(t.throughput, "Nothing to draw: series.csv has no second of the measured phase."),
-		or(t.latency, "Nothing to draw: no operation completed, or no latencies were recorded.")}
+	blocks := []page.Block{key, figureOr(t.throughput, "Nothing to draw: series.csv has no second of the measured phase."),
+		figureOr(t.latency, "Nothing to draw: no operation completed, or no latencies were recorded.")}
 	if t.heat != nil {
 		blocks = append(blocks, t.heat)
 	}
 	return blocks
 }
 
-func overTime(d *page.Document, f *stats.Facts) {
+func addOverTime(d *page.Document, f *stats.Facts) {
 	blocks := OverTime(f)
 	if f.Windows != nil {
 		step := f.Windows.Groups[0].Step
-		blocks = append(blocks, page.Chooser{Note: fmt.Sprintf("Drag across a chart to see the exact percentiles of a time range, in steps of %s. "+
-			"The arrow keys move the range. This requires JavaScript, but no network.", display.Plural(step, "second"))})
+		blocks = append(blocks,
+			page.Chooser{Note: fmt.Sprintf("Drag across a chart to see the exact percentiles of a time range, in steps of %s. "+
+				"The arrow keys move the range. This requires JavaScript, but no network.", display.Plural(step, "second"))})
 	}
 	d.Add("time", "Throughput and latency over time", blocks...)
 }
 
-func availability(d *page.Document, f *stats.Facts) {
+func addAvailability(d *page.Document, f *stats.Facts) {
 	t := faultTable(f)
 	if t == nil {
 		d.Add("availability", "Availability", append(outageBlocks(f), page.Text("The generator injected no fault in this run."))...)
 		return
 	}
-	d.Add("availability", "Availability", append(outageBlocks(f), page.Text("The failover time is the duration of the outage that a fault caused. "+
-		"If it caused none, it is the highest response time of an operation from 1 s before to 5 s after the fault. The other times are counted from the fault."), t)...)
+	d.Add("availability", "Availability",
+		append(outageBlocks(f), page.Text("The failover time is the duration of the outage that a fault caused. "+
+			"If it caused none, it is the highest response time of an operation from 1 s before to 5 s after the fault. The other times are counted from the fault."), t)...)
 }
 
-func nodes(d *page.Document, f *stats.Facts) {
+func addNodes(d *page.Document, f *stats.Facts) {
 	t := nodeTable(f)
 	if t == nil {
 		d.Add("nodes", "Nodes", page.Absent("No node was sampled."))
@@ -133,17 +136,18 @@ func nodes(d *page.Document, f *stats.Facts) {
 	d.Add("nodes", "Nodes", append(blocks, t)...)
 }
 
-func operations(d *page.Document, f *stats.Facts) {
+func addOperations(d *page.Document, f *stats.Facts) {
 	t := operationTable(f)
 	if t == nil {
 		d.Add("operations", "Operations", page.Absent("The run has no operations."))
 		return
 	}
-	d.Add("operations", "Operations", page.Text("Response times are measured from the intended start, and failed operations count as infinite. The small print is the 99% confidence interval."),
+	d.Add("operations", "Operations",
+		page.Text("Response times are measured from the intended start, and failed operations count as infinite. The small print is the 99% confidence interval."),
 		operationFigure(f), t)
 }
 
-func commands(d *page.Document, f *stats.Facts) {
+func addCommands(d *page.Document, f *stats.Facts) {
 	command := page.Block(page.Absent("The command was not recorded."))
 	if words := f.Run.Summary.Command; len(words) > 0 {
 		command = page.Code(page.Command(words))

@@ -12,8 +12,8 @@ import (
 	"headroom/workloads/display"
 )
 
-// hosts adds the section on the machines of a run on hosts or pods.
-func hosts(d *page.Document, f *stats.Facts) {
+// addHosts adds the section on the machines of a run on hosts or pods.
+func addHosts(d *page.Document, f *stats.Facts) {
 	if t := hostTable(f); t != nil {
 		d.Add("hosts", "Hosts", page.Text("Usage of each whole machine, including other programs, during the measured phase. "+
 			"CPU, network and disk usage are means; CPU is a share of all cores."), t)
@@ -36,8 +36,11 @@ func hostTable(f *stats.Facts) *page.Table {
 	percent := func(v float64) string { return fmt.Sprintf("%.0f%%", v) }
 	perSecond := func(v float64) string { return display.MeasuredBytes(v) + "/s" }
 	for _, h := range f.Hosts {
-		hardware := page.Cell{Text: display.Plural(h.Hardware.Cores, "core") + ", " + display.MeasuredBytes(float64(h.Hardware.MemBytes)),
-			Note: strings.Join(slices.DeleteFunc([]string{h.Type, h.Hardware.CPUModel, h.Machine}, func(s string) bool { return s == "" }), ", ")}
+		details := slices.DeleteFunc([]string{h.Type, h.Hardware.CPUModel, h.Machine}, func(s string) bool { return s == "" })
+		hardware := page.Cell{
+			Text: display.Plural(h.Hardware.Cores, "core") + ", " + display.MeasuredBytes(float64(h.Hardware.MemBytes)),
+			Note: strings.Join(details, ", "),
+		}
 		t.Rows = append(t.Rows, []page.Cell{{Text: h.Name}, {Text: h.Role}, {Text: cmp.Or(h.Rack, "–")}, hardware,
 			cell(*cmp.Or(h.CPUPct, new(math.NaN())), percent), cell(h.MemoryPeak, display.MeasuredBytes),
 			cell(h.NetReceived, perSecond), cell(h.NetSent, perSecond), cell(h.DiskRead, perSecond), cell(h.DiskWritten, perSecond)})

@@ -10,8 +10,8 @@ import (
 	"headroom/workloads/display"
 )
 
-// when prints the stretch of a bin.
-func when(f *stats.Facts, b stats.Bin) string {
+// binLabel formats the period that a bin covers.
+func binLabel(f *stats.Facts, b stats.Bin) string {
 	if f.Step == 1 {
 		return fmt.Sprintf("second %d", b.T)
 	}
@@ -21,8 +21,8 @@ func when(f *stats.Facts, b stats.Bin) string {
 func hover(f *stats.Facts, names []string, value func(b stats.Bin) []string) *page.Hover {
 	h := &page.Hover{Names: names, Values: make([][]string, len(names))}
 	for _, b := range f.Bins {
-		h.X = append(h.X, middle(f, b))
-		h.Labels = append(h.Labels, when(f, b))
+		h.X = append(h.X, binCenter(f, b))
+		h.Labels = append(h.Labels, binLabel(f, b))
 		for i, v := range value(b) {
 			h.Values[i] = append(h.Values[i], v)
 		}
@@ -60,17 +60,17 @@ func latencyText(us float64) string {
 	return display.Micros(us)
 }
 
-// staleAfter is how old a sample may be, in seconds, to be shown as the value of
-// a moment: nodes are sampled every second, on a busy machine less often.
+// staleAfter is the maximum age in seconds of a sample in a tooltip. Nodes are sampled every second,
+// but less often on a busy machine.
 const staleAfter = 3.0
 
-// curvesHover shows the samples of curves, each as it was last before the end of
-// a bin; nil without bins. Points are in the order of time.
+// curvesHover returns tooltips with the last sample of each curve before the end of each bin, or nil
+// if there are no bins. The points must be sorted by time.
 func curvesHover(f *stats.Facts, names []string, curves [][]chart.Point, print func(float64) string) *page.Hover {
 	if len(f.Bins) == 0 {
 		return nil
 	}
-	next := make([]int, len(curves)) // the first point that is later
+	next := make([]int, len(curves)) // for each curve, the index of the first point after the current bin
 	return hover(f, names, func(b stats.Bin) []string {
 		end := float64(b.T + f.Step)
 		out := make([]string, len(curves))

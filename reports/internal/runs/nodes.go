@@ -14,23 +14,23 @@ import (
 	"headroom/workloads/display"
 )
 
-// maxNodeLines is how many nodes a panel tells apart by color; of more it
-// shows the range, the median and the extreme node.
+// maxNodeLines is the maximum number of nodes that get a line each. For more nodes, a panel shows
+// the range, the median and the node with the peak.
 const maxNodeLines = 6
 
 // nodePoints bounds the points of a node's curve.
 const nodePoints = 300
 
-// nodeMeasure is one thing that is sampled of every node.
+// nodeMeasure is a metric that is sampled on every node.
 type nodeMeasure struct {
 	name, unit string
 	y          chart.Measure
 	of         func(result.NodeSample) float64 // NaN when unknown
 	print      func(float64) string
-	what       string // "used at most", for the caption
+	what       string // name of the metric in the caption
 }
 
-func known0(v float64) float64 {
+func nanIfNegative(v float64) float64 {
 	if v < 0 {
 		return math.NaN()
 	}
@@ -38,9 +38,22 @@ func known0(v float64) float64 {
 }
 
 var nodeMeasures = []nodeMeasure{
-	{"node-cpu", "CPU, percent of one core", chart.Default, func(s result.NodeSample) float64 { return known0(s.CPUPct) },
-		func(v float64) string { return fmt.Sprintf("%.0f%% of one core", v) }, "CPU"},
-	{"node-memory", "resident memory", chart.Sizes, func(s result.NodeSample) float64 { return known0(float64(s.RSSBytes)) }, display.MeasuredBytes, "resident memory"},
+	{
+		name:  "node-cpu",
+		unit:  "CPU, percent of one core",
+		y:     chart.Default,
+		of:    func(s result.NodeSample) float64 { return nanIfNegative(s.CPUPct) },
+		print: func(v float64) string { return fmt.Sprintf("%.0f%% of one core", v) },
+		what:  "CPU",
+	},
+	{
+		name:  "node-memory",
+		unit:  "resident memory",
+		y:     chart.Sizes,
+		of:    func(s result.NodeSample) float64 { return nanIfNegative(float64(s.RSSBytes)) },
+		print: display.MeasuredBytes,
+		what:  "resident memory",
+	},
 }
 
 // nodeFigures draws each measure over time, nodes side by side.
@@ -63,12 +76,13 @@ func nodeFigures(f *stats.Facts) []page.Block {
 		if e.Column == "net_busy_pct" && slices.ContainsFunc(f.Run.Summary.Servers, reportsBufferOnly) {
 			m.unit, m.what = "receive buffer utilization", "receive buffer utilization"
 		}
-		measures, curves = append(measures, m), append(curves, extraCurves(e))
+		measures = append(measures, m)
+		curves = append(curves, extraCurves(e))
 	}
 	var idle, unknown []string
 	var hovers []*page.Hover
 	for i, m := range measures {
-		if known, some := values(curves[i]); !known {
+		if known, some := hasValues(curves[i]); !known {
 			unknown = append(unknown, m.what)
 			continue
 		} else if !some {
@@ -76,11 +90,14 @@ func nodeFigures(f *stats.Facts) []page.Block {
 			continue
 		}
 		p, peak := nodePanel(f, m, curves[i])
-		p.To, p.Bands, p.NameBands, p.Height = f.End(), bands(f), len(panels) == 0, 130
-		hovers = append(hovers, sideBySide(f, &p, nodeNames(f), curves[i], peak, m.print))
+		p.To = f.End()
+		p.Bands = bands(f)
+		p.NameBands = len(panels) == 0
+		p.Height = 130
+		hovers = append(hovers, addCurves(f, &p, nodeNames(f), curves[i], peak, m.print))
 		panels, names = append(panels, p), append(names, m.name)
 	}
-	return append(stacked(panels, names, hovers), undrawn(idle, unknown)...)
+	return append(stacked(panels, names, hovers), undrawnNotes(idle, unknown)...)
 }
 
 // reportsBufferOnly reports whether net_busy_pct of a server covers only its receive buffer,
@@ -124,21 +141,33 @@ func nodeCurves(f *stats.Facts, m nodeMeasure) map[string][]chart.Point {
 	return curves
 }
 
-// extraWords say what the columns of our own writer hold.
-var extraWords = map[string]string{"unavailable": "number of unavailable partitions", "used_bytes": "size of index and records",
-	"net_busy_pct": "network utilization", "net_dropped": "number of datagrams dropped",
-	"device_pct": "device utilization", "device_queued_blocks": "number of queued write blocks", "devices_failed": "number of failed devices",
-	"evicted": "number of records evicted", "cpu_busy_pct": "process CPU utilization",
-	"net_sent_bytes": "number of bytes sent per second", "net_received_bytes": "number of bytes received per second"}
+// extraWords describes the additional columns that the load generator writes.
+var extraWords = map[string]string{
+	"unavailable":          "number of unavailable partitions",
+	"used_bytes":           "size of index and records",
+	"net_busy_pct":         "network utilization",
+	"net_dropped":          "number of datagrams dropped",
+	"device_pct":           "device utilization",
+	"device_queued_blocks": "number of queued write blocks",
+	"devices_failed":       "number of failed devices",
+	"evicted":              "number of records evicted",
+	"cpu_busy_pct":         "process CPU utilization",
+	"net_sent_bytes":       "number of bytes sent per second",
+	"net_received_bytes":   "number of bytes received per second",
+}
 
-// extraMeasure says how a further column is drawn: by the unit that its name
-// ends with.
+// extraMeasure returns the metric for an additional column. The suffix of the column's name gives the unit.
 func extraMeasure(e stats.Extra) nodeMeasure {
 	what := extraWords[e.Column]
 	if what == "" {
 		what = strings.ReplaceAll(e.Column, "_", " ")
 	}
-	m := nodeMeasure{name: "node-" + strings.ReplaceAll(e.Column, "_", "-"), unit: what, what: what, print: func(v float64) string { return display.Rate(v) }}
+	m := nodeMeasure{
+		name:  "node-" + strings.ReplaceAll(e.Column, "_", "-"),
+		unit:  what,
+		what:  what,
+		print: func(v float64) string { return display.Rate(v) },
+	}
 	switch {
 	case strings.HasSuffix(e.Column, "_bytes"):
 		m.y, m.print = chart.Sizes, display.MeasuredBytes
@@ -148,7 +177,7 @@ func extraMeasure(e stats.Extra) nodeMeasure {
 	return m
 }
 
-// perSecond turns a counter, in which zero is unknown, into its rate.
+// perSecond converts a counter to a rate. A counter value of zero means unknown.
 func perSecond(e stats.Extra) stats.Extra {
 	out := stats.Extra{Column: e.Column, Nodes: map[string][]stats.Sample{}}
 	for node, list := range e.Nodes {
@@ -175,8 +204,8 @@ func extraCurves(e stats.Extra) map[string][]chart.Point {
 	return curves
 }
 
-// nodePanel is the panel of a measure that has a value, without its curves, and
-// the node with the peak.
+// nodePanel returns a panel with the caption of a metric but no series, and the node with the peak.
+// The metric must have at least one value.
 func nodePanel(f *stats.Facts, m nodeMeasure, curves map[string][]chart.Point) (p chart.Panel, peakNode string) {
 	p = chart.Panel{Unit: m.unit, Y: m.y}
 	peak, at := math.Inf(-1), 0.0
@@ -194,26 +223,31 @@ func nodePanel(f *stats.Facts, m nodeMeasure, curves map[string][]chart.Point) (
 	return p, peakNode
 }
 
-// sideBySide draws the curves of things of one kind in their order: each if
-// they are few, else their range and the one with the peak. The hover has the
-// same curves.
-func sideBySide(f *stats.Facts, p *chart.Panel, names []string, curves map[string][]chart.Point, peak string, print func(float64) string) *page.Hover {
+// addCurves adds the curves of nodes or devices to p, in the order of names, and returns their
+// tooltips. If there are more than maxNodeLines, it adds a summary instead; see summarizeCurves.
+func addCurves(
+	f *stats.Facts, p *chart.Panel, names []string, curves map[string][]chart.Point, peak string, print func(float64) string,
+) *page.Hover {
 	var whole [][]chart.Point
 	if len(curves) > maxNodeLines {
-		p.Series, names = crowd(curves, peak), []string{"median", peak}
+		p.Series, names = summarizeCurves(curves, peak), []string{"median", peak}
 		whole = [][]chart.Point{p.Series[0].Points, curves[peak]}
 	} else {
 		for i, n := range names {
-			p.Series = append(p.Series, chart.Series{Name: n, Ink: chart.Lines[i%len(chart.Lines)], Width: 1.4, Points: chart.Thin(curves[n], nodePoints)})
+			p.Series = append(p.Series, chart.Series{
+				Name:   n,
+				Ink:    chart.Lines[i%len(chart.Lines)],
+				Width:  1.4,
+				Points: chart.Thin(curves[n], nodePoints),
+			})
 			whole = append(whole, curves[n])
 		}
 	}
 	return curvesHover(f, names, whole, print)
 }
 
-// crowd sums many nodes up: their range and median in 200 stretches of time,
-// and the node with the peak.
-func crowd(curves map[string][]chart.Point, peak string) []chart.Series {
+// summarizeCurves summarizes many curves as their median and range in 200 periods, and the curve with the peak.
+func summarizeCurves(curves map[string][]chart.Point, peak string) []chart.Series {
 	end := 0.0
 	for _, c := range curves {
 		if n := len(c); n > 0 {
@@ -243,23 +277,31 @@ func crowd(curves map[string][]chart.Point, peak string) []chart.Series {
 	return []chart.Series{mid, {Name: peak, Ink: chart.Amber, Width: 1.2, Points: chart.Thin(curves[peak], nodePoints)}}
 }
 
-// balanceFigure shows how evenly the partitions lie at the last sample.
+// balanceFigure shows how evenly the partitions are distributed at the last sample.
 func balanceFigure(f *stats.Facts) *page.Figure {
 	r := chart.Rows{Unit: "partitions at the last sample", Alt: balanceSentence(f.NodeRows)}
 	for _, n := range f.NodeRows {
 		if !n.Up || n.Masters < 0 || n.Copies < 0 {
 			continue
 		}
-		r.Rows = append(r.Rows, chart.Row{Label: n.Node, Text: display.Count(n.Masters) + " masters, " + display.Count(n.Copies) + " copies",
-			Bars: []chart.Bar{{To: float64(n.Copies), Ink: chart.BlueWash}, {To: float64(n.Masters), Ink: chart.Blue}}})
+		r.Rows = append(r.Rows, chart.Row{
+			Label: n.Node,
+			Text:  display.Count(n.Masters) + " masters, " + display.Count(n.Copies) + " copies",
+			Bars:  []chart.Bar{{To: float64(n.Copies), Ink: chart.BlueWash}, {To: float64(n.Masters), Ink: chart.Blue}},
+		})
 	}
 	if len(r.Rows) < 2 || len(r.Rows) > maxRows {
 		return nil
 	}
-	return &page.Figure{Name: "balance", Caption: "Master partitions (stronger color) and all replicas on each node.", Wide: r.Draw(chart.Wide), Narrow: r.Draw(chart.Narrow)}
+	return &page.Figure{
+		Name:    "balance",
+		Caption: "Master partitions (stronger color) and all replicas on each node.",
+		Wide:    r.Draw(chart.Wide),
+		Narrow:  r.Draw(chart.Narrow),
+	}
 }
 
-// maxRows bounds a figure of rows: what does not fit a page is in the table.
+// maxRows is the maximum number of rows in a chart. Longer lists appear only as a table.
 const maxRows = 40
 
 // operationFigure shows p50, p99 and p99.9 of every operation.
@@ -295,8 +337,7 @@ func operationFigure(f *stats.Facts) *page.Figure {
 	return &page.Figure{Name: "operations", Caption: r.Alt, Wide: r.Draw(chart.Wide), Narrow: r.Draw(chart.Narrow)}
 }
 
-// slowestCaption names the operation with the highest p99, and those of which
-// the intervals do not tell it apart.
+// slowestCaption names the operation with the highest p99, and those whose confidence intervals overlap with its own.
 func slowestCaption(f *stats.Facts, worst string, us float64) string {
 	text := fmt.Sprintf("The operation with the highest p99 is %s, at %s", worst, display.Micros(us))
 	own, ok := f.Run.Summary.Operations[worst].Response.CI99["p99"]
@@ -326,8 +367,7 @@ func percentileText(p result.Percentiles, name string) string {
 	return c.Text
 }
 
-// generatorFigures draw what the generator says of itself, nil without its
-// samples.
+// generatorFigures draws the load generator's own metrics. It returns nil if there are no samples.
 func generatorFigures(f *stats.Facts) []page.Block {
 	list := f.Run.Generator
 	if len(list) == 0 {
@@ -342,21 +382,33 @@ func generatorFigures(f *stats.Facts) []page.Block {
 		if s.TSec < 0 || math.IsNaN(s.TSec) {
 			continue
 		}
-		own.Points = append(own.Points, chart.Point{X: s.TSec, Y: known0(s.CPUPct)})
-		host.Points = append(host.Points, chart.Point{X: s.TSec, Y: known0(s.HostCPUPct)})
-		steal.Points = append(steal.Points, chart.Point{X: s.TSec, Y: known0(s.StealPct)})
+		own.Points = append(own.Points, chart.Point{X: s.TSec, Y: nanIfNegative(s.CPUPct)})
+		host.Points = append(host.Points, chart.Point{X: s.TSec, Y: nanIfNegative(s.HostCPUPct)})
+		steal.Points = append(steal.Points, chart.Point{X: s.TSec, Y: nanIfNegative(s.StealPct)})
 		flight.Points = append(flight.Points, chart.Point{X: s.TSec, Y: float64(s.InFlight)})
 		peak = max(peak, s.InFlight)
 	}
 	panels := []chart.Panel{
-		{Unit: "CPU (generator: % of one core; host, steal: % of all)", Y: chart.Percent, Series: []chart.Series{own, host, steal}, Alt: "CPU usage of the generator and its host, and the time stolen by the hypervisor."},
-		{Unit: "operations in flight", Series: []chart.Series{flight}, Alt: fmt.Sprintf("At most %s were in flight at a sample.", display.Plural(peak, "operation"))},
+		{
+			Unit:   "CPU (generator: % of one core; host, steal: % of all)",
+			Y:      chart.Percent,
+			Series: []chart.Series{own, host, steal},
+			Alt:    "CPU usage of the generator and its host, and the time stolen by the hypervisor.",
+		},
+		{
+			Unit:   "operations in flight",
+			Series: []chart.Series{flight},
+			Alt:    fmt.Sprintf("At most %s were in flight at a sample.", display.Plural(peak, "operation")),
+		},
 	}
 	whole := [][][]chart.Point{{own.Points, host.Points, steal.Points}, {flight.Points}}
 	hovers := make([]*page.Hover, len(panels))
 	for i := range panels {
 		p := &panels[i]
-		p.To, p.Bands, p.NameBands, p.Height = f.End(), bands(f), i == 0, 110
+		p.To = f.End()
+		p.Bands = bands(f)
+		p.NameBands = i == 0
+		p.Height = 110
 		var names []string
 		for k := range p.Series {
 			names = append(names, p.Series[k].Name)
@@ -367,5 +419,8 @@ func generatorFigures(f *stats.Facts) []page.Block {
 	return stacked(panels, []string{"generator-cpu", "in-flight"}, hovers)
 }
 
-// generatorPrints print a value of each of the generator's panels.
-var generatorPrints = []func(float64) string{func(v float64) string { return fmt.Sprintf("%.0f%%", v) }, func(v float64) string { return display.Count(int64(v)) }}
+// generatorPrints holds the value formatter of each of the generator's panels.
+var generatorPrints = []func(float64) string{
+	func(v float64) string { return fmt.Sprintf("%.0f%%", v) },
+	func(v float64) string { return display.Count(int64(v)) },
+}

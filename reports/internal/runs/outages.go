@@ -28,7 +28,7 @@ func outages(f *stats.Facts) []result.Outage {
 func unplannedOutages(f *stats.Facts) []result.Outage {
 	return slices.DeleteFunc(slices.Clone(outages(f)), func(o result.Outage) bool {
 		x := outage.FaultOf(o, f.Run.Summary.Faults)
-		return x != nil && ofSite(*x)
+		return x != nil && affectsSite(*x)
 	})
 }
 
@@ -48,7 +48,7 @@ func headlineOutages(f *stats.Facts) []result.Outage {
 // outageGap is the failover time of a run with outages.
 func outageGap(list []result.Outage) (text, note string, bad bool) {
 	o := outage.Longest(list)
-	text, note = display.MeasuredSeconds(o.DurationSec), "outage from "+at(o.StartSec)
+	text, note = display.MeasuredSeconds(o.DurationSec), "outage from "+formatTime(o.StartSec)
 	if o.Ongoing {
 		text, note = "at least "+text, note+" to the end of the run"
 	}
@@ -96,7 +96,9 @@ func redundancyWithoutFault(f *stats.Facts) (text, note string) {
 	case n > 0 && f.Migrations[n-1].To > f.End():
 		return notRestored(f), "migrations had not ended at the last sample"
 	case n > 0 && lost >= 0 && f.Migrations[n-1].To > list[lost].StartSec:
-		return display.MeasuredSeconds(f.Migrations[n-1].To - list[lost].StartSec), "from the outage at " + at(list[lost].StartSec) + " until the last migration ended"
+		start := list[lost].StartSec
+		return display.MeasuredSeconds(f.Migrations[n-1].To - start),
+			"from the outage at " + formatTime(start) + " until the last migration ended"
 	case lost >= 0:
 		return notMeasured, "the topology changed, but no sample shows a migration"
 	case n > 0:
@@ -122,15 +124,27 @@ func outageTable(f *stats.Facts) *page.Table {
 	if len(list) == 0 {
 		return nil
 	}
-	t := &page.Table{Name: "outages", Label: "Detected outages", Head: []string{"Outage at", "duration", "failed", "in doubt", "stalled", "slowest operation", "observed"},
-		Units: map[int]string{0: "s", 1: "s", 5: "ms"}, Words: map[int]bool{6: true}}
+	t := &page.Table{
+		Name:  "outages",
+		Label: "Detected outages",
+		Head:  []string{"Outage at", "duration", "failed", "in doubt", "stalled", "slowest operation", "observed"},
+		Units: map[int]string{0: "s", 1: "s", 5: "ms"},
+		Words: map[int]bool{6: true},
+	}
 	for _, o := range list {
 		duration := page.Cell{Text: display.MeasuredSeconds(o.DurationSec), Raw: rawNumber(&o.DurationSec)}
 		if o.Ongoing {
 			duration.Text = "at least " + duration.Text
 		}
-		t.Rows = append(t.Rows, []page.Cell{{Text: at(o.StartSec), Raw: rawNumber(&o.StartSec)}, duration, countCell(o.Failed, true), countCell(o.InDoubt, true),
-			countCell(o.Stalled, false), {Text: display.MeasuredMillis(o.LongestWaitMS), Raw: rawNumber(&o.LongestWaitMS)}, {Text: outage.Cause(o)}})
+		t.Rows = append(t.Rows, []page.Cell{
+			{Text: formatTime(o.StartSec), Raw: rawNumber(&o.StartSec)},
+			duration,
+			countCell(o.Failed, true),
+			countCell(o.InDoubt, true),
+			countCell(o.Stalled, false),
+			{Text: display.MeasuredMillis(o.LongestWaitMS), Raw: rawNumber(&o.LongestWaitMS)},
+			{Text: outage.Cause(o)},
+		})
 	}
 	return t
 }
@@ -142,21 +156,31 @@ func outageBlocks(f *stats.Facts) []page.Block {
 		text, note := noOutage(f)
 		return []page.Block{page.Text("Outages: " + text + " (" + note + ").")}
 	}
-	return []page.Block{page.Text("An outage is a period in which operations failed or stalled for at least " + display.MeasuredMillis(f.Run.Summary.Outages.StallMS) +
-		", or in which the cluster lost a server. It may affect only some of the keys."), t}
+	return []page.Block{
+		page.Text("An outage is a period in which operations failed or stalled for at least " +
+			display.MeasuredMillis(f.Run.Summary.Outages.StallMS) +
+			", or in which the cluster lost a server. It may affect only some of the keys."),
+		t,
+	}
 }
 
 // serverTables describe the servers of a remote target and the client that loaded them.
 func serverTables(f *stats.Facts) (out []page.Block) {
 	s := &f.Run.Summary
 	if len(s.Servers) > 0 {
-		t := &page.Table{Name: "servers", Label: "Servers", Head: []string{"Server", "version", "settings", "not measured"}, Words: map[int]bool{1: true, 2: true, 3: true}}
+		t := &page.Table{
+			Name:  "servers",
+			Label: "Servers",
+			Head:  []string{"Server", "version", "settings", "not measured"},
+			Words: map[int]bool{1: true, 2: true, 3: true},
+		}
 		for _, x := range s.Servers {
 			var settings []string
 			for _, key := range slices.Sorted(maps.Keys(x.Settings)) {
 				settings = append(settings, key+"="+x.Settings[key])
 			}
-			t.Rows = append(t.Rows, page.Plain(x.Addr, x.Product+" "+x.Version, strings.Join(settings, ", "), strings.Join(x.NotMeasured, "; ")))
+			t.Rows = append(t.Rows,
+				page.Plain(x.Addr, x.Product+" "+x.Version, strings.Join(settings, ", "), strings.Join(x.NotMeasured, "; ")))
 		}
 		out = append(out, t)
 	}

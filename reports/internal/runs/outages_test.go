@@ -32,9 +32,13 @@ func TestTheFirstScreenShowsTheLongestOutage(t *testing.T) {
 	f := func(first, second result.Fault, want ...string) {
 		t.Helper()
 		first.AtSec, first.GapMS, second.GapMS = 5, new(304.0), new(530.0)
-		found := &result.Outages{List: []result.Outage{{StartSec: 5.02, DurationSec: 0.31, Stalled: 8}, {StartSec: 10.84, DurationSec: 0.569, Stalled: 78}}}
-		facts := stats.Derive(&result.Run{Dir: t.TempDir(), Summary: result.Summary{Faults: []result.Fault{first, second}, Outages: found}}, nil)
-		text := Title(facts) + "\n" + gap(facts).Line()
+		found := &result.Outages{List: []result.Outage{{StartSec: 5.02, DurationSec: 0.31, Stalled: 8},
+			{StartSec: 10.84, DurationSec: 0.569, Stalled: 78}}}
+		facts := stats.Derive(&result.Run{
+			Dir:     t.TempDir(),
+			Summary: result.Summary{Faults: []result.Fault{first, second}, Outages: found},
+		}, nil)
+		text := Title(facts) + "\n" + failoverValue(facts).Line()
 		contains(t, text, want...)
 		omits(t, text, "other sites")
 	}

@@ -72,7 +72,8 @@ func apart(t *testing.T, d *page.Document) {
 // TestEveryFigureOfARunHasLabelsApart: every kind of figure that a run can
 // have, with few nodes and with many, short names and long ones.
 func TestEveryFigureOfARunHasLabelsApart(t *testing.T) {
-	slo := []result.LimitTest{{Limit: result.Limit{P: 0.99, LatencyUS: 1000}}, {Limit: result.Limit{P: 0.999, LatencyUS: 1010}}} // labels that want one place
+	slo := []result.LimitTest{{Limit: result.Limit{P: 0.99, LatencyUS: 1000}},
+		{Limit: result.Limit{P: 0.999, LatencyUS: 1010}}} // labels that want one place
 	f := facts(t, func(s *result.Summary) { s.SLO = slo }, func(dir string) {
 		generator := "t_s,cpu_pct,gc_cpu_pct,gc_pause_max_us,sched_p99_us,host_cpu_pct,steal_pct,in_flight,heap_bytes,wall_step_ms\n"
 		for i := range 40 {
@@ -163,7 +164,7 @@ func TestTitleIsTrueOfTheRun(t *testing.T) {
 	check("4 nodes sustained 3.00k ops/s; killing node1, node2 and node3, the last of 2 faults, stopped all service for the rest of the run; no acknowledged write was lost", func(s *result.Summary) {
 		s.Faults[0].AtSec, s.Faults[1].What, s.Faults[1].Node, s.Faults[1].AtSec = 3, "kill", "node1 node2 node3", 10
 	})
-	if v := gap(f); v.Text != "to the end" || !v.Bad {
+	if v := failoverValue(f); v.Text != "to the end" || !v.Bad {
 		t.Errorf("service never came back, and the headline says %+v", v)
 	}
 	f.Seconds = seconds

@@ -31,7 +31,7 @@ func TestDeviceMeansAreWeightedByTimeAndByRequests(t *testing.T) {
 			SyncUS: 900, ReadBPerS: 600, WriteBPerS: 400},
 		{TSec: 5.5, OverSec: 1, BusyPct: 99}}}
 	d := &page.Document{}
-	devices(d, f)
+	addDevices(d, f)
 	// The samples weigh 1:3 by time, 1:1 by reads and 1:4 by writes.
 	reporttest.Lines(t, "table", reporttest.Named(t, d, "devices"),
 		"Device | busy [%] | queue | reads [1/s] | writes [1/s] | syncs [1/s] | read latency [us] | "+
@@ -63,7 +63,7 @@ func TestNodeChartsShowSamplesAndTheRatesOfCounters(t *testing.T) {
 	f.Extras = []stats.Extra{{Column: "device_pct", Nodes: samples(-1, 99, 0, 62.5)},
 		{Column: "net_sent_bytes", Nodes: samples(0, 0, 1, 100, 3, 700, 4, 700, 5, 50)}} // zero is unknown, and the node restarts at 5 s
 	d := &page.Document{}
-	nodes(d, f)
+	addNodes(d, f)
 	reporttest.Equal(t, "charts", charts(d), map[string][]string{
 		"balance": {"a: 10 masters, 25 copies, bar 0 to 25, bar 0 to 10", "b: 12 masters, 23 copies, bar 0 to 23, bar 0 to 12",
 			"Master partitions (stronger color) and all replicas on each node."},
@@ -80,7 +80,7 @@ func TestMoreThanSixNodesAreShownAsMedianAndRange(t *testing.T) {
 	for i := 1; i <= 7; i++ {
 		p := chart.Panel{}
 		curves[fmt.Sprint(i)] = []chart.Point{{X: 2, Y: float64(i * i)}, {X: 6, Y: nan}, {X: 8, Y: float64(10 * i)}}
-		sideBySide(f, &p, slices.Sorted(maps.Keys(curves)), curves, "7", nil)
+		addCurves(f, &p, slices.Sorted(maps.Keys(curves)), curves, "7", nil)
 		if i < 7 {
 			reporttest.Equal(t, fmt.Sprint("lines of ", i, " nodes"), len(p.Series), i)
 			continue
@@ -93,7 +93,7 @@ func TestMoreThanSixNodesAreShownAsMedianAndRange(t *testing.T) {
 func TestStagesOfAWaterfallAddUpToItsTotal(t *testing.T) {
 	row := result.StageRow{At: "p99", Samples: 7, FromUS: 980, ToUS: 1020, ResponseUS: 1000, RestUS: 98.5,
 		StagesUS: map[string]float64{"lateness": 1, "send": 0.5, "storage": 300, "network": 600}}
-	figure := cascade("get", row)
+	figure := waterfallFigure("get", row)
 	reporttest.Lines(t, "chart", reporttest.Chart(figure), "generator: lateness: 1.00 µs, 0.1%, bar 0 to 1",
 		"node: storage: 300 µs, 30%, bar 1 to 301",
 		"network, round trip: 600 µs, 60%, bar 301 to 901", "shorter stages, unaccounted: 99.0 µs, 9.9%, bar 901 to 1000",
@@ -124,13 +124,13 @@ func TestAnOutageLeadsOnlyIfItIsLongerThanEveryFailover(t *testing.T) {
 	reporttest.Contains(t, table[1], "40.00 s =40 | 1.50 s =1.5 | 11 ! | 12 ! | 13 | 140 ms =140 | ")
 	reporttest.Equal(t, "band", outageBands(f),
 		[]chart.Band{{From: 40, To: 41.5, Wash: chart.RedWash, Edge: &chart.Red, Label: "outage 1.50 s, 23 failed"}})
-	reporttest.Lines(t, "equally long", reporttest.Values(gap(f)),
+	reporttest.Lines(t, "equally long", reporttest.Values(failoverValue(f)),
 		"Failover time: 1.50 s (time without service: after killing a; 23 operations failed or are in doubt) bad")
 	f.Run.Summary.Outages.List[0].DurationSec = 1.51
-	reporttest.Contains(t, reporttest.Values(gap(f))[0], "Longest outage: 1.51 s (time without service: outage from 40.00 s")
+	reporttest.Contains(t, reporttest.Values(failoverValue(f))[0], "Longest outage: 1.51 s (time without service: outage from 40.00 s")
 
 	f.Run.Summary.Faults, f.Run.Summary.Outages.List[0].Topology = nil, []string{"a left"}
 	f.Redundancy, f.Migrations = []stats.Redundancy{{}}, []stats.Span{{From: 1, To: 2}, {From: 42, To: 47}}
-	reporttest.Lines(t, "redundancy", reporttest.Values(restored(f)),
+	reporttest.Lines(t, "redundancy", reporttest.Values(redundancyValue(f)),
 		"Time to full redundancy: 7.00 s (from the outage at 40.00 s until the last migration ended)")
 }

@@ -11,8 +11,8 @@ import (
 	"headroom/workloads/display"
 )
 
-// siteTables say how long clients at each site waited for nodes at each, and what it cost
-// to cut a site off; nil for a run at one place.
+// siteTables returns the tables on the latency between sites and on the impact of isolating a site.
+// It returns nil for a run without sites.
 func siteTables(f *stats.Facts) []page.Block {
 	s := f.Run.Sites
 	if s == nil {
@@ -22,18 +22,35 @@ func siteTables(f *stats.Facts) []page.Block {
 	for _, x := range s.Sites {
 		where.Rows = append(where.Rows, page.Plain(siteName(x.Site), join(x.Nodes)))
 	}
-	out := []page.Block{page.Text(fmt.Sprintf("Response times of the operations scheduled before %s, by the sites of the client and of the record's master. "+
-		"A relay simulates the latency between sites. The table also shows the relay's own overhead.", display.MeasuredSeconds(s.UntilSec))), siteLatency(s), where}
+	out := []page.Block{
+		page.Text(fmt.Sprintf("Response times of the operations scheduled before %s, by the sites of the client and of the record's master. "+
+			"A relay simulates the latency between sites. The table also shows the relay's own overhead.", display.MeasuredSeconds(s.UntilSec))),
+		siteLatency(s),
+		where,
+	}
 	if len(s.Cuts) == 0 {
 		return out
 	}
-	t := &page.Table{Name: "site-cuts", Label: "Impact of isolating a site", Head: []string{"Cut off", "from", "to", "clients at", "succeeded", "failed", "in doubt", "slowest response", "including failures"},
-		Units: map[int]string{1: "s", 2: "s", 7: "ms", 8: "ms"}, Words: map[int]bool{3: true}}
+	t := &page.Table{
+		Name:  "site-cuts",
+		Label: "Impact of isolating a site",
+		Head:  []string{"Cut off", "from", "to", "clients at", "succeeded", "failed", "in doubt", "slowest response", "including failures"},
+		Units: map[int]string{1: "s", 2: "s", 7: "ms", 8: "ms"},
+		Words: map[int]bool{3: true},
+	}
 	for _, c := range s.Cuts {
 		for _, x := range c.Cost {
-			t.Rows = append(t.Rows, []page.Cell{{Text: siteName(c.Site)}, {Text: at(c.AtSec), Raw: rawNumber(&c.AtSec)}, {Text: at(c.HealedSec), Raw: rawNumber(&c.HealedSec)},
-				{Text: siteName(x.Client)}, countCell(x.OK, false), countCell(x.Failed, x.Client != c.Site), countCell(x.InDoubt, false),
-				{Text: display.MeasuredMillis(x.SlowestMS), Raw: rawNumber(&x.SlowestMS)}, {Text: display.MeasuredMillis(x.WorstMS), Raw: rawNumber(&x.WorstMS)}})
+			t.Rows = append(t.Rows, []page.Cell{
+				{Text: siteName(c.Site)},
+				{Text: formatTime(c.AtSec), Raw: rawNumber(&c.AtSec)},
+				{Text: formatTime(c.HealedSec), Raw: rawNumber(&c.HealedSec)},
+				{Text: siteName(x.Client)},
+				countCell(x.OK, false),
+				countCell(x.Failed, x.Client != c.Site),
+				countCell(x.InDoubt, false),
+				{Text: display.MeasuredMillis(x.SlowestMS), Raw: rawNumber(&x.SlowestMS)},
+				{Text: display.MeasuredMillis(x.WorstMS), Raw: rawNumber(&x.WorstMS)},
+			})
 		}
 	}
 	return append(out, t)
@@ -43,8 +60,13 @@ func siteName(site int) string { return "site" + strconv.Itoa(site) }
 
 // siteLatency has a row for each site of clients and of masters.
 func siteLatency(s *result.Sites) *page.Table {
-	t := &page.Table{Name: "site-latency", Label: "Response times between sites", Head: []string{"Clients at", "master at", "latency each way", "relay added p50", "relay added p99"},
-		Words: map[int]bool{1: true}, Units: map[int]string{2: "ms", 3: "us", 4: "us"}}
+	t := &page.Table{
+		Name:  "site-latency",
+		Label: "Response times between sites",
+		Head:  []string{"Clients at", "master at", "latency each way", "relay added p50", "relay added p99"},
+		Words: map[int]bool{1: true},
+		Units: map[int]string{2: "ms", 3: "us", 4: "us"},
+	}
 	var ops []string
 	for _, x := range s.Latency {
 		if !slices.Contains(ops, x.Op) {
@@ -60,7 +82,8 @@ func siteLatency(s *result.Sites) *page.Table {
 			row := []page.Cell{{Text: siteName(client.Site)}, {Text: siteName(node.Site)}}
 			for _, p := range s.Pairs {
 				if p.A == min(client.Site, node.Site) && p.B == max(client.Site, node.Site) {
-					row = append(row, page.Cell{Text: display.MeasuredMillis(p.LatencyMS), Raw: rawNumber(&p.LatencyMS)}, microCell(p.AddedP50US), microCell(p.AddedP99US))
+					latency := page.Cell{Text: display.MeasuredMillis(p.LatencyMS), Raw: rawNumber(&p.LatencyMS)}
+					row = append(row, latency, microCell(p.AddedP50US), microCell(p.AddedP99US))
 				}
 			}
 			for _, op := range ops {
@@ -82,8 +105,8 @@ func microCell(v *float64) page.Cell {
 	return page.Cell{Text: optional(v, display.Micros), Raw: rawNumber(v)}
 }
 
-// elsewhere is the longest wait of clients at other sites than the one that was cut off.
-func elsewhere(f *stats.Facts, x result.Fault) (ms float64, ok bool) {
+// longestWaitElsewhere returns the longest response time of the clients outside the site that fault x isolated.
+func longestWaitElsewhere(f *stats.Facts, x result.Fault) (ms float64, ok bool) {
 	if f.Run.Sites == nil || x.What != "cut" {
 		return 0, false
 	}

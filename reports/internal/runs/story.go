@@ -13,42 +13,42 @@ import (
 	"headroom/workloads/display"
 )
 
-// heldShare is the share of the offered rate from which a run is said to have
-// held it: the rest is edge effects of the first and last second.
-const heldShare = 0.99
+// minSustainedShare is the fraction of the offered rate that a run must complete to have sustained it. The
+// remainder allows for edge effects in the first and last second.
+const minSustainedShare = 0.99
 
-// evenShare is the share of the offered rate that the lower end of the steady
-// rate's interval must reach for a run to have held it.
-const evenShare = 0.9
+// minLowerBoundShare is the fraction of the offered rate that the lower end of the steady rate's confidence
+// interval must reach for the run to have sustained it.
+const minLowerBoundShare = 0.9
 
 // Title summarizes the run in one sentence, without the final period.
 func Title(f *stats.Facts) string {
 	if why := discardReason(f); why != "" {
 		return "The measurements of " + subject(f) + " were discarded, because a host failed: " + why
 	}
-	s := subject(f) + " " + rate(f)
+	s := subject(f) + " " + rateClause(f)
 	parts := []string{s}
 	hit := disruptive(f)
 	switch {
 	case len(hit) == 1:
-		parts = append(parts, doing(hit[0])+" "+effect(f, hit[0]))
-	case len(hit) > 1 && gone(f, hit[len(hit)-1]):
+		parts = append(parts, describeFault(hit[0])+" "+effect(f, hit[0]))
+	case len(hit) > 1 && neverRecovered(f, hit[len(hit)-1]):
 		last := hit[len(hit)-1]
-		parts = append(parts, fmt.Sprintf("%s, the last of %d faults, %s", doing(last), len(hit), effect(f, last)))
+		parts = append(parts, fmt.Sprintf("%s, the last of %d faults, %s", describeFault(last), len(hit), effect(f, last)))
 	case len(hit) > 1:
 		worst := longest(hit)
-		parts = append(parts, fmt.Sprintf("%s, the worst of %d faults, %s", doing(worst), len(hit), effect(f, worst)))
+		parts = append(parts, fmt.Sprintf("%s, the worst of %d faults, %s", describeFault(worst), len(hit), effect(f, worst)))
 	}
 	if len(hit) > 0 {
 		if worst := longest(failovers(f)); !disrupts(worst) {
-			parts = append(parts, doing(worst)+" "+effect(f, worst))
+			parts = append(parts, describeFault(worst)+" "+effect(f, worst))
 		}
 	}
 	parts = append(parts, lostClause(f.Run.Summary.Audit))
 	if o := outageClause(f); o != "" {
 		parts = append(parts, o)
 	}
-	if m := missed(f.Run.Summary.SLO); m != "" {
+	if m := missedTargets(f.Run.Summary.SLO); m != "" {
 		parts = append(parts, m)
 	}
 	if w := wrongReads(f.Run.Summary.Audit); w != "" {
@@ -57,8 +57,8 @@ func Title(f *stats.Facts) string {
 	return strings.Join(parts, "; ")
 }
 
-// missed names the limits that the run did not hold, or is empty.
-func missed(list []result.LimitTest) string {
+// missedTargets names the latency targets that the run missed, or returns "".
+func missedTargets(list []result.LimitTest) string {
 	var parts []string
 	for _, x := range list {
 		if x.Outcome == result.Fails {
@@ -112,9 +112,9 @@ func discardReason(f *stats.Facts) string {
 	return ""
 }
 
-// rate says what was sustained, in words that are true for the run: held,
-// completed m of n, or driven by a closed loop.
-func rate(f *stats.Facts) string {
+// rateClause describes the throughput for the title. It says "sustained" only if an open loop kept up with
+// the offered rate in a steady state.
+func rateClause(f *stats.Facts) string {
 	s := f.Run.Summary
 	if f.Total.Count == 0 && len(f.Seconds) == 0 {
 		return "completed no operation"
@@ -122,24 +122,25 @@ func rate(f *stats.Facts) string {
 	if !f.Steady.OK {
 		return fmt.Sprintf("completed %s ops/s on average, without reaching a steady state", display.Rate(s.AchievedOpsPerSec))
 	}
-	v, offered := f.Steady.Rate.Value, f.Steady.Offered.Value // of the same seconds: arrivals vary from second to second
+	v, offered := f.Steady.Rate.Value, f.Steady.Offered.Value // use the offered rate of the same seconds, because arrivals vary
 	switch {
 	case s.Loop == "closed":
 		return fmt.Sprintf("completed %s ops/s for %s", display.Rate(v), display.Plural(s.Generator.InFlightMax, "closed-loop client"))
-	case v < heldShare*offered:
+	case v < minSustainedShare*offered:
 		return fmt.Sprintf("completed %s of %s offered ops/s", display.Rate(v), display.Rate(offered))
-	case f.Steady.Rate.Low < evenShare*offered:
-		return fmt.Sprintf("completed %s ops/s of %s offered, unevenly (%s from second to second)", display.Rate(v), display.Rate(offered), display.Between(f.Steady.Rate.Low, f.Steady.Rate.High, display.Rate))
-	case unjudged(f):
+	case f.Steady.Rate.Low < minLowerBoundShare*offered:
+		return fmt.Sprintf("completed %s ops/s of %s offered, unevenly (%s from second to second)",
+			display.Rate(v), display.Rate(offered), display.Between(f.Steady.Rate.Low, f.Steady.Rate.High, display.Rate))
+	case steadyUnconfirmed(f):
 		return fmt.Sprintf("completed %s ops/s (not confirmed as steady)", display.Rate(v))
 	default:
 		return fmt.Sprintf("sustained %s ops/s", display.Rate(v))
 	}
 }
 
-// unjudged reports whether the run does not call itself steady, usually because too
-// little of it was free of faults.
-func unjudged(f *stats.Facts) bool {
+// steadyUnconfirmed reports whether the load generator did not confirm a steady state, usually because too
+// little of the run was free of faults.
+func steadyUnconfirmed(f *stats.Facts) bool {
 	s := f.Run.Summary.Steady
 	return s.Rule != "" && !s.Reached
 }
@@ -149,8 +150,8 @@ func disrupts(x result.Fault) bool {
 	return slices.Contains([]string{"kill", "term", "stop", "fail-device", "corrupt-device", "fill", "cut"}, x.What)
 }
 
-// ofSite reports whether a fault cuts off or reconnects a site, rather than nodes or a rack.
-func ofSite(x result.Fault) bool {
+// affectsSite reports whether a fault cuts off or reconnects a site, rather than nodes or a rack.
+func affectsSite(x result.Fault) bool {
 	return (x.What == "cut" || x.What == "heal") && strings.HasPrefix(x.Node, "site")
 }
 
@@ -160,12 +161,12 @@ func ofSite(x result.Fault) bool {
 func failovers(f *stats.Facts) []result.Fault {
 	var out []result.Fault
 	for _, x := range f.Run.Summary.Faults {
-		if ms, ok := elsewhere(f, x); ok {
+		if ms, ok := longestWaitElsewhere(f, x); ok {
 			x.GapMS = &ms
-		} else if !ofSite(x) {
+		} else if !affectsSite(x) {
 			x.GapMS = f.Run.Summary.FailoverMS(&x)
 		}
-		if disrupts(x) || x.GapMS != nil && !ofSite(x) {
+		if disrupts(x) || x.GapMS != nil && !affectsSite(x) {
 			out = append(out, x)
 		}
 	}
@@ -177,8 +178,8 @@ func disruptive(f *stats.Facts) []result.Fault {
 	return slices.DeleteFunc(failovers(f), func(x result.Fault) bool { return !disrupts(x) })
 }
 
-// doing names a fault as an activity: killing node3.
-func doing(x result.Fault) string {
+// describeFault describes a fault as a gerund, such as "killing node3".
+func describeFault(x result.Fault) string {
 	verbs := map[string]string{"kill": "killing", "term": "terminating", "stop": "pausing", "cont": "resuming", "start": "starting",
 		"fail-device": "failing a device of", "corrupt-device": "corrupting a device of", "fill": "filling", "empty": "emptying",
 		"cut": "cutting off", "heal": "reconnecting"}
@@ -189,17 +190,17 @@ func doing(x result.Fault) string {
 	return strings.TrimSpace(verb + " " + join(strings.Fields(x.Node)))
 }
 
-// others names the clients to which a failover time applies, unless it applies to all.
-func others(x result.Fault) string {
-	if ofSite(x) {
+// otherSitesSuffix names the clients to which a failover time applies, unless it applies to all.
+func otherSitesSuffix(x result.Fault) string {
+	if affectsSite(x) {
 		return " at the other sites"
 	}
 	return ""
 }
 
-// gone reports whether nothing succeeded any more after a fault: its longest
-// wait, which ends with a deadline, says nothing then.
-func gone(f *stats.Facts, x result.Fault) bool {
+// neverRecovered reports whether all operations failed after fault x. The longest response time is then just
+// the deadline, and not a failover time.
+func neverRecovered(f *stats.Facts, x result.Fault) bool {
 	after := false
 	for _, s := range f.Seconds {
 		if float64(s.T) <= x.AtSec {
@@ -216,12 +217,12 @@ func gone(f *stats.Facts, x result.Fault) bool {
 // effect describes the impact of a fault on requests.
 func effect(f *stats.Facts, x result.Fault) string {
 	switch {
-	case gone(f, x):
+	case neverRecovered(f, x):
 		return "stopped all service for the rest of the run"
 	case x.GapMS == nil:
 		return "had a failover time that could not be measured"
 	}
-	return "had a failover time of " + display.MeasuredMillis(*x.GapMS) + others(x)
+	return "had a failover time of " + display.MeasuredMillis(*x.GapMS) + otherSitesSuffix(x)
 }
 
 // longest returns the fault with the longest gap; an unmeasured gap counts as
@@ -246,31 +247,32 @@ func lostClause(a result.Audit) string {
 		return "lost writes were not audited"
 	case a.Lost > 0:
 		return display.Plural(a.Lost, "acknowledged write") + " lost"
-	case unread(a):
+	case lossUnchecked(a):
 		return "lost writes could not be checked"
-	case complete(a):
+	case readBackComplete(a):
 		return "no acknowledged write was lost"
 	default:
-		return fmt.Sprintf("no acknowledged write was lost among the %s of %s keys read back", display.Count(a.ReadBack), display.Count(a.KeysWritten))
+		return fmt.Sprintf("no acknowledged write was lost among the %s of %s keys read back",
+			display.Count(a.ReadBack), display.Count(a.KeysWritten))
 	}
 }
 
-// unread reports whether nothing that was written could be read back.
-func unread(a result.Audit) bool { return !a.LossChecked() }
+// lossUnchecked reports whether none of the written keys could be read back.
+func lossUnchecked(a result.Audit) bool { return !a.LossChecked() }
 
-// whyUnread explains why lost writes were not looked for.
-func whyUnread(a result.Audit) string {
+// whyLossUnchecked explains why lost writes were not looked for.
+func whyLossUnchecked(a result.Audit) string {
 	if a.KeysWritten == 0 {
 		return "there was no final read-back"
 	}
 	return fmt.Sprintf("none of the %s keys written could be read back", display.Count(a.KeysWritten))
 }
 
-func complete(a result.Audit) bool {
+func readBackComplete(a result.Audit) bool {
 	return a.ReadBackFailed == 0 && a.ReadBack >= a.KeysWritten
 }
 
-// wrongReads counts what the audit found besides lost writes, or is empty.
+// wrongReads describes the audit's findings other than lost writes, or returns "".
 func wrongReads(a result.Audit) string {
 	if !a.Enabled {
 		return ""
@@ -294,11 +296,15 @@ func join(parts []string) string {
 	return strings.Join(parts[:len(parts)-1], ", ") + " and " + parts[len(parts)-1]
 }
 
-// headline returns the figures at the top of a report, in a fixed order.
+// headline returns the key numbers at the top of a report, in a fixed order.
 func headline(f *stats.Facts) page.Values {
-	list := page.Values{steadyRate(f), steadyP99(f), gap(f), lost(f), restored(f)}
+	list := page.Values{steadyRate(f), steadyP99(f), failoverValue(f), lostWritesValue(f), redundancyValue(f)}
 	if ratio, reads := f.Run.Summary.Hits(); reads > 0 && ratio < 1 {
-		list = append(list, page.Value{Label: "Hit ratio", Text: display.MeasuredPercent(min(ratio, 0.999)), Note: "of " + display.Plural(reads, "read") + " found a record"})
+		list = append(list, page.Value{
+			Label: "Hit ratio",
+			Text:  display.MeasuredPercent(min(ratio, 0.999)),
+			Note:  "of " + display.Plural(reads, "read") + " found a record",
+		})
 	}
 	if why := discardReason(f); why != "" {
 		for i := range list {
@@ -314,17 +320,18 @@ func steadyRate(f *stats.Facts) page.Value {
 		v.Text, v.Note = "no steady state", f.Steady.Why
 		return v
 	}
-	if unjudged(f) {
+	if steadyUnconfirmed(f) {
 		v.Label = "Throughput (not steady)"
 	}
 	r := f.Steady.Rate
 	v.Text = display.Rate(r.Value) + " ops/s"
-	v.Note = fmt.Sprintf("median of %s, 95%% interval %s", display.Plural(r.N, calm(f)), display.Between(r.Low, r.High, display.Rate))
+	v.Note = fmt.Sprintf("median of %s, 95%% interval %s",
+		display.Plural(r.N, steadySecondNoun(f)), display.Between(r.Low, r.High, display.Rate))
 	return v
 }
 
-// calm names the seconds from which the steady throughput is computed.
-func calm(f *stats.Facts) string {
+// steadySecondNoun names the seconds from which the steady throughput is computed.
+func steadySecondNoun(f *stats.Facts) string {
 	switch {
 	case len(f.Run.Summary.Faults) == 0 && (len(f.Down)+len(f.Migrations) == 0 || !f.Steady.Healthy):
 		return "second"
@@ -339,13 +346,14 @@ func calm(f *stats.Facts) string {
 // which is the one that the load generator prints.
 func steadyP99(f *stats.Facts) page.Value {
 	v := page.Value{Label: "Steady p99 latency", Text: "no steady state"}
-	if unjudged(f) && f.Steady.OK {
+	if steadyUnconfirmed(f) && f.Steady.OK {
 		v.Label = "p99 latency (not steady)"
 	}
 	var notes []string
 	if f.Steady.OK && f.Steady.Response.Samples > 0 {
 		v.Text = percentile(f.Steady.Response, "p99")
-		notes = append(notes, strings.TrimSpace("over "+display.Plural(f.Steady.Seconds, calm(f))+" "+interval(f.Steady.Response, "p99")))
+		period := "over " + display.Plural(f.Steady.Seconds, steadySecondNoun(f))
+		notes = append(notes, strings.TrimSpace(period+" "+interval(f.Steady.Response, "p99")))
 	} else if f.Steady.OK {
 		v.Text, notes = display.Missing, append(notes, "no interval log could be read")
 	}
@@ -377,8 +385,8 @@ func wholePeriod(f *stats.Facts) string {
 	return text
 }
 
-// gap is the highest failover time of the run, or a longer outage that no fault explains.
-func gap(f *stats.Facts) page.Value {
+// failoverValue is the highest failover time of the run, or a longer outage that no fault explains.
+func failoverValue(f *stats.Facts) page.Value {
 	v := page.Value{Label: "Failover time"}
 	hit := disruptive(f)
 	switch list := headlineOutages(f); {
@@ -389,12 +397,13 @@ func gap(f *stats.Facts) page.Value {
 		}
 	case len(hit) == 0:
 		v.Text, v.Note = noOutage(f)
-	case gone(f, hit[len(hit)-1]):
-		v.Text, v.Note, v.Bad = "to the end", "nothing succeeded after "+doing(hit[len(hit)-1]), true
+	case neverRecovered(f, hit[len(hit)-1]):
+		v.Text, v.Note, v.Bad = "to the end", "nothing succeeded after "+describeFault(hit[len(hit)-1]), true
 	default:
 		all := failovers(f)
 		worst := longest(all)
-		v.Text, v.Note = optional(worst.GapMS, display.MeasuredMillis), strings.TrimSpace(others(worst)+" after "+doing(worst))
+		v.Text = optional(worst.GapMS, display.MeasuredMillis)
+		v.Note = strings.TrimSpace(otherSitesSuffix(worst) + " after " + describeFault(worst))
 		if len(all) > 1 {
 			v.Note += fmt.Sprintf("; worst of %d faults", len(all))
 		}
@@ -402,7 +411,8 @@ func gap(f *stats.Facts) page.Value {
 		for _, o := range unplannedOutages(f) {
 			failed += o.Failed + o.InDoubt
 		}
-		if v.Bad = failed > 0; v.Bad {
+		v.Bad = failed > 0
+		if v.Bad {
 			v.Note += "; " + display.Plural(failed, "operation") + " failed or are in doubt"
 		}
 	}
@@ -410,7 +420,7 @@ func gap(f *stats.Facts) page.Value {
 	return v
 }
 
-func lost(f *stats.Facts) page.Value {
+func lostWritesValue(f *stats.Facts) page.Value {
 	a := f.Run.Summary.Audit
 	v := page.Value{Label: "Lost acknowledged writes"}
 	if !a.Enabled {
@@ -419,20 +429,22 @@ func lost(f *stats.Facts) page.Value {
 	}
 	v.Text, v.Bad = display.Count(a.Lost), a.Lost > 0
 	v.Note = fmt.Sprintf("of %s; all %s keys were read back", display.Count(a.AcknowledgedWrites), display.Count(a.KeysWritten))
-	if !complete(a) {
-		v.Note = fmt.Sprintf("of %s acknowledged; only %s of %s keys written could be read back", display.Count(a.AcknowledgedWrites), display.Count(a.ReadBack), display.Count(a.KeysWritten))
+	if !readBackComplete(a) {
+		v.Note = fmt.Sprintf("of %s acknowledged; only %s of %s keys written could be read back",
+			display.Count(a.AcknowledgedWrites), display.Count(a.ReadBack), display.Count(a.KeysWritten))
 	}
-	if unread(a) {
-		v.Text, v.Note = "not known", fmt.Sprintf("of %s acknowledged: %s", display.Count(a.AcknowledgedWrites), whyUnread(a))
+	if lossUnchecked(a) {
+		v.Text, v.Note = "not known", fmt.Sprintf("of %s acknowledged: %s", display.Count(a.AcknowledgedWrites), whyLossUnchecked(a))
 	}
 	if wrong := a.StaleReads + a.Corrupt + a.FalseNotFound; wrong > 0 {
 		v.Bad = true
-		v.Note += fmt.Sprintf("; INVALID: %s stale reads, %s corrupt values, %s false not-founds", display.Count(a.StaleReads), display.Count(a.Corrupt), display.Count(a.FalseNotFound))
+		v.Note += fmt.Sprintf("; INVALID: %s stale reads, %s corrupt values, %s false not-founds",
+			display.Count(a.StaleReads), display.Count(a.Corrupt), display.Count(a.FalseNotFound))
 	}
 	return v
 }
 
-func restored(f *stats.Facts) page.Value {
+func redundancyValue(f *stats.Facts) page.Value {
 	v := page.Value{Label: "Time to full redundancy"}
 	hit := disruptive(f)
 	if len(hit) == 0 {
@@ -442,7 +454,7 @@ func restored(f *stats.Facts) page.Value {
 	var worst *result.Fault
 	for i, x := range hit {
 		if x.RedundancyRestoredSec == nil {
-			v.Text, v.Note = notRestored(f), "after "+doing(x)
+			v.Text, v.Note = notRestored(f), "after "+describeFault(x)
 			return v
 		}
 		if worst == nil || *x.RedundancyRestoredSec > *worst.RedundancyRestoredSec {
@@ -450,7 +462,8 @@ func restored(f *stats.Facts) page.Value {
 		}
 	}
 	v.Text = display.MeasuredSeconds(*worst.RedundancyRestoredSec)
-	v.Note = fmt.Sprintf("from %s at %s until %s", doing(*worst), at(worst.AtSec), at(worst.AtSec+*worst.RedundancyRestoredSec))
+	v.Note = fmt.Sprintf("from %s at %s until %s",
+		describeFault(*worst), formatTime(worst.AtSec), formatTime(worst.AtSec+*worst.RedundancyRestoredSec))
 	if text := restoredBy(f, worst); text != "" {
 		v.Note += ", " + text
 	}
@@ -463,7 +476,7 @@ func restoredBy(f *stats.Facts, x *result.Fault) string {
 	if by == nil {
 		return ""
 	}
-	return "which is " + display.MeasuredSeconds(*by.RedundancyRestoredSec) + " after " + doing(*by)
+	return "which is " + display.MeasuredSeconds(*by.RedundancyRestoredSec) + " after " + describeFault(*by)
 }
 
 // notRestored says why a fault has no restoration time: still migrating when
@@ -484,7 +497,7 @@ func percentileValue(p result.Percentiles, name string) *float64 {
 	return v
 }
 
-// infinite reports whether failed operations reach a percentile.
+// infinite reports whether a percentile falls among failed operations.
 func infinite(p result.Percentiles, name string) bool {
 	return percentileValue(p, name) == nil && slices.Contains(p.Infinite, name)
 }
@@ -545,7 +558,9 @@ func Verdicts(f *stats.Facts) []result.Verdict {
 		add(result.RuleInterrupted, result.Warn, "the run was stopped before its duration ended")
 	}
 	if s.Loop == "closed" {
-		add(result.RuleClosedLoop, result.Info, fmt.Sprintf("closed loop, %s: latencies understate those of independent clients (coordinated omission)", display.Plural(s.Generator.InFlightMax, "client")))
+		add(result.RuleClosedLoop, result.Info,
+			fmt.Sprintf("closed loop, %s: latencies understate those of independent clients (coordinated omission)",
+				display.Plural(s.Generator.InFlightMax, "client")))
 	}
 	for _, p := range f.Problems {
 		out = append(out, result.Verdict{Rule: result.RuleData, Level: result.Warn, Text: p})

@@ -35,7 +35,7 @@ func TestKeyNumbersComeFromTheSteadyStateAndTheWorstFault(t *testing.T) {
 	reporttest.Contains(t, wholeP99(f), "803 µs")
 	f.Run.Summary.Faults[2].GapMS, f.Run.Summary.Faults[2].RedundancyRestoredSec = nil, nil
 	f.Redundancy = []stats.Redundancy{{Partitions: 9}, {Partitions: 1}}
-	reporttest.Lines(t, "unmeasured fault", reporttest.Values(gap(f), restored(f)),
+	reporttest.Lines(t, "unmeasured fault", reporttest.Values(failoverValue(f), redundancyValue(f)),
 		"Failover time: not recorded (time without service: after pausing c; worst of 4 faults)",
 		"Time to full redundancy: not reached: 1 partition left (after pausing c)")
 }
@@ -46,7 +46,7 @@ func TestARateIsSustainedFrom99PercentOfTheOfferedLoad(t *testing.T) {
 		f := summarized(result.Summary{})
 		f.Total.Count = 1
 		f.Steady = stats.Steady{OK: true, Rate: stats.Interval{Value: median, Low: low, High: 995}, Offered: stats.Interval{Value: 1000}}
-		reporttest.Equal(t, "rate", rate(f), want)
+		reporttest.Equal(t, "rate", rateClause(f), want)
 	}
 	check(990, 900, "sustained 990 ops/s")
 	check(989, 900, "completed 989 of 1.00k offered ops/s")
@@ -56,7 +56,7 @@ func TestARateIsSustainedFrom99PercentOfTheOfferedLoad(t *testing.T) {
 func TestServiceHasStoppedOnlyIfEveryLaterSecondFailed(t *testing.T) {
 	check := func(want bool, seconds ...stats.Second) {
 		t.Helper()
-		if got := gone(&stats.Facts{Seconds: seconds}, result.Fault{AtSec: 3}); got != want {
+		if got := neverRecovered(&stats.Facts{Seconds: seconds}, result.Fault{AtSec: 3}); got != want {
 			t.Errorf("gone(%+v) = %v", seconds, got)
 		}
 	}

@@ -18,20 +18,29 @@ func faultTable(f *stats.Facts) *page.Table {
 	if len(list) == 0 {
 		return nil
 	}
-	t := &page.Table{Name: "faults", Label: "Impact of each fault", Head: []string{"Fault", "at", "failover time", "failed", "in doubt", "view agreed after", "redundancy restored after"},
-		Units: map[int]string{1: "s", 2: "ms", 5: "ms", 6: "s"}}
+	t := &page.Table{
+		Name:  "faults",
+		Label: "Impact of each fault",
+		Head:  []string{"Fault", "at", "failover time", "failed", "in doubt", "view agreed after", "redundancy restored after"},
+		Units: map[int]string{1: "s", 2: "ms", 5: "ms", 6: "s"},
+	}
 	for _, x := range list {
 		failover := f.Run.Summary.FailoverMS(&x)
-		row := page.Plain(strings.TrimSpace(x.What+" "+x.Node), display.MeasuredSeconds(x.AtSec), optional(failover, display.MeasuredMillis),
-			display.Count(x.Failed), display.Count(x.InDoubt), optional(x.OneViewMS, display.MeasuredMillis), optional(x.RedundancyRestoredSec, display.MeasuredSeconds))
-		row[1].Text = at(x.AtSec)
+		row := page.Plain(strings.TrimSpace(x.What+" "+x.Node), display.MeasuredSeconds(x.AtSec),
+			optional(failover, display.MeasuredMillis),
+			display.Count(x.Failed), display.Count(x.InDoubt), optional(x.OneViewMS, display.MeasuredMillis),
+			optional(x.RedundancyRestoredSec, display.MeasuredSeconds))
+		row[1].Text = formatTime(x.AtSec)
 		if x.RedundancyRestoredSec != nil {
-			row[6].Note = strings.TrimSuffix("until "+at(x.AtSec+*x.RedundancyRestoredSec)+", "+restoredBy(f, &x), ", ")
+			row[6].Note = strings.TrimSuffix("until "+formatTime(x.AtSec+*x.RedundancyRestoredSec)+", "+restoredBy(f, &x), ", ")
 		}
 		if failover == nil && x.GapMS != nil {
 			row[2].Text = "not recovered"
 		}
-		row[1].Raw, row[2].Raw, row[5].Raw, row[6].Raw = rawNumber(&x.AtSec), rawNumber(failover), rawNumber(x.OneViewMS), rawNumber(x.RedundancyRestoredSec)
+		row[1].Raw = rawNumber(&x.AtSec)
+		row[2].Raw = rawNumber(failover)
+		row[5].Raw = rawNumber(x.OneViewMS)
+		row[6].Raw = rawNumber(x.RedundancyRestoredSec)
 		row[3].Raw, row[4].Raw = strconv.FormatInt(x.Failed, 10), strconv.FormatInt(x.InDoubt, 10)
 		t.Rows = append(t.Rows, row)
 	}
@@ -45,8 +54,8 @@ func rawNumber(v *float64) string {
 	return strconv.FormatFloat(*v, 'f', -1, 64)
 }
 
-// at prints a moment of the measured phase, which may lie before its start.
-func at(sec float64) string {
+// formatTime formats a time relative to the start of the measured phase. It may be negative.
+func formatTime(sec float64) string {
 	if math.Abs(sec) < 0.005 {
 		sec = 0 // no negative zero
 	}
@@ -102,21 +111,30 @@ func auditTable(f *stats.Facts) *page.Table {
 	return t
 }
 
-// sloTable says of each term of the SLO whether it was met.
+// sloTable shows whether each term of the SLO was met.
 func sloTable(f *stats.Facts) *page.Table {
 	list := f.Run.Summary.SLO
 	if len(list) == 0 {
 		return nil
 	}
-	t := &page.Table{Name: "slo", Label: "Result for each latency target over " + wholePeriod(f), Head: []string{"Target", "slower", "allowed", "verdict"}, Words: map[int]bool{3: true}}
+	t := &page.Table{
+		Name:  "slo",
+		Label: "Result for each latency target over " + wholePeriod(f),
+		Head:  []string{"Target", "slower", "allowed", "verdict"},
+		Words: map[int]bool{3: true},
+	}
 	for _, x := range list {
-		t.Rows = append(t.Rows, []page.Cell{{Text: target(x.Limit)}, {Text: display.Count(x.Beyond), Note: "of " + display.Count(x.Samples), Raw: fmt.Sprint(x.Beyond)},
-			{Text: display.Count(x.Limit.Allowed(x.Samples))}, {Text: string(x.Outcome), Bad: x.Outcome == result.Fails}})
+		t.Rows = append(t.Rows, []page.Cell{
+			{Text: target(x.Limit)},
+			{Text: display.Count(x.Beyond), Note: "of " + display.Count(x.Samples), Raw: fmt.Sprint(x.Beyond)},
+			{Text: display.Count(x.Limit.Allowed(x.Samples))},
+			{Text: string(x.Outcome), Bad: x.Outcome == result.Fails},
+		})
 	}
 	return t
 }
 
-// discarded counts the acknowledged versions that a split cost.
+// discarded counts the acknowledged versions that were discarded after a network partition.
 func discarded(f *stats.Facts) (n int64) {
 	for _, x := range f.Run.Summary.Conflicts {
 		n += x.Discarded
@@ -128,11 +146,20 @@ func discarded(f *stats.Facts) (n int64) {
 func conflictTable(f *stats.Facts) *page.Table {
 	list := f.Run.Summary.Conflicts
 	if discarded(f) == 0 {
-		return nil // the audit's table has it
+		return nil // the audit table already shows the zero
 	}
-	t := &page.Table{Name: "conflicts", Label: "Acknowledged versions discarded after a network partition", Head: []string{"Namespace", "found", "discarded"}, Words: map[int]bool{1: true}}
+	t := &page.Table{
+		Name:  "conflicts",
+		Label: "Acknowledged versions discarded after a network partition",
+		Head:  []string{"Namespace", "found", "discarded"},
+		Words: map[int]bool{1: true},
+	}
 	for _, x := range list {
-		t.Rows = append(t.Rows, []page.Cell{{Text: x.Namespace}, {Text: "on " + x.Cause}, {Text: display.Count(x.Discarded), Raw: fmt.Sprint(x.Discarded), Bad: x.Discarded > 0}})
+		t.Rows = append(t.Rows, []page.Cell{
+			{Text: x.Namespace},
+			{Text: "on " + x.Cause},
+			{Text: display.Count(x.Discarded), Raw: fmt.Sprint(x.Discarded), Bad: x.Discarded > 0},
+		})
 	}
 	return t
 }
@@ -148,21 +175,32 @@ func nodeTable(f *stats.Facts) *page.Table {
 	if len(f.NodeRows) == 0 {
 		return nil
 	}
-	t := &page.Table{Name: "nodes", Label: "Nodes at their last sample", Head: []string{"Node", "state", "masters", "replicas", "memory at end", "memory peak", "CPU, median of one core"}, Words: map[int]bool{1: true}}
+	t := &page.Table{
+		Name:  "nodes",
+		Label: "Nodes at their last sample",
+		Head:  []string{"Node", "state", "masters", "replicas", "memory at end", "memory peak", "CPU, median of one core"},
+		Words: map[int]bool{1: true},
+	}
 	for _, r := range f.NodeRows {
 		state := page.Cell{Text: "up"}
 		if !r.Up {
 			state = page.Cell{Text: "down", Bad: true}
 		}
-		t.Rows = append(t.Rows, []page.Cell{{Text: r.Node}, state, known(r.Masters, display.Count(r.Masters)), known(r.Copies, display.Count(r.Copies)),
-			known(r.MemoryEnd, display.MeasuredBytes(float64(r.MemoryEnd))), known(r.MemoryPeak, display.MeasuredBytes(float64(r.MemoryPeak))),
-			known(int64(r.CPUPct), fmt.Sprintf("%.0f%%", r.CPUPct))})
+		t.Rows = append(t.Rows, []page.Cell{
+			{Text: r.Node},
+			state,
+			knownCell(r.Masters, display.Count(r.Masters)),
+			knownCell(r.Copies, display.Count(r.Copies)),
+			knownCell(r.MemoryEnd, display.MeasuredBytes(float64(r.MemoryEnd))),
+			knownCell(r.MemoryPeak, display.MeasuredBytes(float64(r.MemoryPeak))),
+			knownCell(int64(r.CPUPct), fmt.Sprintf("%.0f%%", r.CPUPct)),
+		})
 	}
 	return t
 }
 
-// known is a cell for a number of which a negative value means unknown.
-func known(n int64, text string) page.Cell {
+// knownCell returns a cell with text, or a placeholder if n is negative, which means unknown.
+func knownCell(n int64, text string) page.Cell {
 	if n < 0 {
 		return page.Cell{Text: display.Missing, Faint: true}
 	}
@@ -174,10 +212,21 @@ func operationTable(f *stats.Facts) *page.Table {
 	if len(ops) == 0 {
 		return nil
 	}
-	t := &page.Table{Name: "operations", Label: "Operations and their response times over " + wholePeriod(f), Head: []string{"Operation", "count", "failed", "in doubt", "not found", "p50", "p90", "p99", "p99.9", "max"}, Units: map[int]string{5: "us", 6: "us", 7: "us", 8: "us", 9: "us"}}
+	t := &page.Table{
+		Name:  "operations",
+		Label: "Operations and their response times over " + wholePeriod(f),
+		Head:  []string{"Operation", "count", "failed", "in doubt", "not found", "p50", "p90", "p99", "p99.9", "max"},
+		Units: map[int]string{5: "us", 6: "us", 7: "us", 8: "us", 9: "us"},
+	}
 	for _, op := range ops {
 		o := f.Run.Summary.Operations[op]
-		row := []page.Cell{{Text: op}, countCell(o.Count, false), countCell(o.Failed, true), countCell(o.InDoubt, true), countCell(o.NotFound, false)}
+		row := []page.Cell{
+			{Text: op},
+			countCell(o.Count, false),
+			countCell(o.Failed, true),
+			countCell(o.InDoubt, true),
+			countCell(o.NotFound, false),
+		}
 		for _, p := range percentileNames {
 			row = append(row, percentileCell(o.Response, p.field))
 		}
@@ -186,8 +235,8 @@ func operationTable(f *stats.Facts) *page.Table {
 	return t
 }
 
-// percentileNames are the percentiles of every latency table, as in run.json
-// and as headings.
+// percentileNames lists the percentiles of every latency table, with their field names in run.json
+// and their column headings.
 var percentileNames = []struct{ field, head string }{{"p50", "p50"}, {"p90", "p90"}, {"p99", "p99"}, {"p99_9", "p99.9"}, {"max", "max"}}
 
 // kindTable holds the values behind the percentile curves.
@@ -195,13 +244,18 @@ func kindTable(f *stats.Facts) *page.Table {
 	if len(f.Curves) == 0 {
 		return nil
 	}
-	t := &page.Table{Name: "percentiles", Label: "Percentiles of all operations over " + wholePeriod(f), Head: []string{"All operations"}, Units: map[int]string{1: "us", 2: "us", 3: "us", 4: "us", 5: "us"}}
+	t := &page.Table{
+		Name:  "percentiles",
+		Label: "Percentiles of all operations over " + wholePeriod(f),
+		Head:  []string{"All operations"},
+		Units: map[int]string{1: "us", 2: "us", 3: "us", 4: "us", 5: "us"},
+	}
 	for _, p := range percentileNames {
 		t.Head = append(t.Head, p.head)
 	}
 	for _, c := range f.Curves {
 		if c.Percentiles.Samples == 0 {
-			continue // its logs hold nothing: DATA says so
+			continue // its logs are empty, which the data check reports
 		}
 		row := page.Plain(string(c.Kind))
 		for _, p := range percentileNames {
@@ -215,7 +269,7 @@ func kindTable(f *stats.Facts) *page.Table {
 	return t
 }
 
-// countCell is a count; a bad one is red when there is any.
+// countCell returns a cell with n. If bad is set, a positive count is red.
 func countCell(n int64, bad bool) page.Cell {
 	return page.Cell{Text: display.Count(n), Raw: strconv.FormatInt(n, 10), Bad: bad && n > 0}
 }
@@ -233,7 +287,9 @@ func percentileCell(p result.Percentiles, name string) page.Cell {
 		}
 	}
 	if why != "" {
-		c.Note, c.Faint, c.Bad = why, !infinite(p, name), infinite(p, name)
+		c.Note = why
+		c.Bad = infinite(p, name)
+		c.Faint = !c.Bad
 		if c.Bad {
 			c.Raw = "inf"
 		}
@@ -244,9 +300,14 @@ func percentileCell(p result.Percentiles, name string) page.Cell {
 
 func generatorTable(f *stats.Facts) *page.Table {
 	s, g := f.Run.Summary, f.Run.Summary.Generator
-	t := &page.Table{Name: "load", Label: "Load generator settings and results", Head: []string{"Load", "value"}, Words: map[int]bool{1: true}}
+	t := &page.Table{
+		Name:  "load",
+		Label: "Load generator settings and results",
+		Head:  []string{"Load", "value"},
+		Words: map[int]bool{1: true},
+	}
 	add := func(label, text string) { t.Rows = append(t.Rows, page.Plain(label, text)) }
-	add("Workload", strings.TrimSpace(s.Workload.Name+" "+short(s.Workload.SHA256)))
+	add("Workload", strings.TrimSpace(s.Workload.Name+" "+shortHash(s.Workload.SHA256)))
 	add("Target", string(s.Target))
 	if s.Replay != nil {
 		add("Trace", s.Replay.String())
@@ -277,7 +338,7 @@ func generatorTable(f *stats.Facts) *page.Table {
 	return t
 }
 
-func short(sha string) string {
+func shortHash(sha string) string {
 	if len(sha) > 12 {
 		sha = sha[:12]
 	}
@@ -287,8 +348,7 @@ func short(sha string) string {
 	return "(sha256 " + sha + ")"
 }
 
-// Environment returns the table of where a run was made, nil when nothing is
-// known.
+// Environment returns a table that describes the machine and the build of a run, or nil if they are unknown.
 func Environment(e result.Environment) *page.Table {
 	if e.GOOS == "" && e.Kernel == "" && e.Cores == 0 {
 		return nil
@@ -330,14 +390,19 @@ func eventTable(f *stats.Facts) *page.Table {
 	if len(f.Run.Events) == 0 {
 		return nil
 	}
-	t := &page.Table{Name: "events", Label: "Events", Head: []string{"At", "kind", "node", "what"}, Words: map[int]bool{1: true, 2: true, 3: true}}
+	t := &page.Table{
+		Name:  "events",
+		Label: "Events",
+		Head:  []string{"At", "kind", "node", "what"},
+		Words: map[int]bool{1: true, 2: true, 3: true},
+	}
 	for i, e := range f.Run.Events {
 		if i == maxEvents {
 			t.Rows = append(t.Rows, page.Plain("…", "", "", fmt.Sprintf("%d more in events.csv", len(f.Run.Events)-maxEvents)))
 			break
 		}
-		when := at(e.TSec)
-		if e.TSec != e.TSec { // a damaged line
+		when := formatTime(e.TSec)
+		if e.TSec != e.TSec { // NaN, from a corrupt line
 			when = display.Missing
 		}
 		t.Rows = append(t.Rows, []page.Cell{{Text: when}, {Text: string(e.Kind)}, {Text: e.Node}, {Text: e.What}})

@@ -72,7 +72,7 @@ func TestTargetsShowHowManyOperationsMayBeSlower(t *testing.T) {
 		"p99 of get within 2.00 ms | 12 (of 9,590) | 95 | holds",
 		"p90 of put within 5.00 ms | 170 (of 1,000) | 100 | fails !",
 		"p99.99 of all operations within 9.00 ms | 1 (of 20,000) | 2 | undecided")
-	reporttest.Equal(t, "title", missed(f.Run.Summary.SLO), "p90 of put within 5.00 ms was missed")
+	reporttest.Equal(t, "title", missedTargets(f.Run.Summary.SLO), "p90 of put within 5.00 ms was missed")
 }
 
 func TestFaultTableHasEachTimeInItsUnit(t *testing.T) {
@@ -84,7 +84,7 @@ func TestFaultTableHasEachTimeInItsUnit(t *testing.T) {
 		"Fault | at [s] | failover time [ms] | failed | in doubt | view agreed after [ms] | redundancy restored after [s]",
 		"kill node3 | 10.50 s =10.5 | 310 ms =310 | 1,038 =1038 | 12 | 184 ms =184 | 4.25 s (until 14.75 s) =4.25",
 		"start node3 | 25.00 s =25 | not recorded | 0 | 0 | not recorded | not recorded")
-	reporttest.Lines(t, "times near zero", []string{at(-0.004), at(-0.006)}, "0.00 s", "-0.01 s")
+	reporttest.Lines(t, "times near zero", []string{formatTime(-0.004), formatTime(-0.006)}, "0.00 s", "-0.01 s")
 }
 
 func TestAuditTableHasEachCountInItsRow(t *testing.T) {
@@ -111,7 +111,7 @@ func TestAuditTableHasEachCountInItsRow(t *testing.T) {
 		"b | on access | 1 !")
 	reporttest.Equal(t, "sentence", auditSentence(f),
 		"2 acknowledged writes lost, and the run saw 3 stale reads, 4 corrupt values and 5 false not-found responses.")
-	reporttest.Lines(t, "key number", reporttest.Values(lost(f)),
+	reporttest.Lines(t, "key number", reporttest.Values(lostWritesValue(f)),
 		"Lost acknowledged writes: 2 (of 900 acknowledged; only 81 of 90 keys written could be read back; "+
 			"INVALID: 3 stale reads, 4 corrupt values, 5 false not-founds) bad")
 }
@@ -174,7 +174,7 @@ func TestSiteTablesKeepDirectionsAndOperationsApart(t *testing.T) {
 		"Cut off | from [s] | to [s] | clients at | succeeded | failed | in doubt | slowest response [ms] | including failures [ms]",
 		"site2 | 3.00 s =3 | 7.00 s =7 | site1 | 10 | 11 ! | 12 | 130 ms =130 | 140 ms =140",
 		"site2 | 3.00 s =3 | 7.00 s =7 | site2 | 20 | 21 | 22 | 230 ms =230 | 240 ms =240")
-	ms, _ := elsewhere(f, result.Fault{What: "cut", Node: "site2", AtSec: 3})
+	ms, _ := longestWaitElsewhere(f, result.Fault{What: "cut", Node: "site2", AtSec: 3})
 	reporttest.Equal(t, "failover time at the other site", ms, 140)
 }
 

@@ -27,7 +27,7 @@ func keyNumbers(f *stats.Facts, report string) page.Values {
 	switch {
 	case !f.Steady.OK || discardReason(f) != "":
 		rate.Text = h[0].Text
-	case unjudged(f):
+	case steadyUnconfirmed(f):
 		rate.Label = "Rate and p99, not steady"
 	}
 	if whole := wholeP99(f); whole != "" && discardReason(f) == "" {
@@ -50,7 +50,8 @@ func Terminal(w io.Writer, f *stats.Facts, report string, verbose bool) error {
 	for _, v := range keyNumbers(f, report) {
 		fmt.Fprintln(&b, v.Wrapped())
 	}
-	tables, verdicts := []*page.Table{operationTable(f), faultTable(f)}, Verdicts(f)
+	tables := []*page.Table{operationTable(f), faultTable(f)}
+	verdicts := Verdicts(f)
 	if verbose {
 		tables = append(tables, outageTable(f), nodeTable(f), hostTable(f))
 	} else {

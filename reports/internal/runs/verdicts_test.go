@@ -19,7 +19,7 @@ func TestASingleAuditFindingChangesTheVerdict(t *testing.T) {
 		facts := summarized(result.Summary{Audit: a})
 		reporttest.Equal(t, "stamp", stamp(facts), wantStamp)
 		reporttest.Contains(t, auditSentence(facts), sentence)
-		reporttest.Contains(t, reporttest.Values(lost(facts))[0]+".", value)
+		reporttest.Contains(t, reporttest.Values(lostWritesValue(facts))[0]+".", value)
 		reporttest.Equal(t, "failed checks", len(Verdicts(facts)), int(a.Lost))
 	}
 	f(result.Audit{ReadBack: 4}, "", "All 9 acknowledged writes were read back", "0 (of 9; all 4 keys were read back).")
@@ -36,7 +36,7 @@ func TestASingleAuditFindingChangesTheVerdict(t *testing.T) {
 	f(result.Audit{StaleReads: 1}, "", "The run saw 1 stale read. Whether a write was lost is not known", "not known")
 
 	off := summarized(result.Summary{Audit: result.Audit{Lost: 1, Corrupt: 1, Why: "off"}})
-	reporttest.Lines(t, "without an audit", []string{stamp(off), auditSentence(off), wrongReads(off.Run.Summary.Audit), lost(off).Text},
+	reporttest.Lines(t, "without an audit", []string{stamp(off), auditSentence(off), wrongReads(off.Run.Summary.Audit), lostWritesValue(off).Text},
 		"", "The run was not audited: off.", "", "not audited")
 	reporttest.Contains(t, lostClause(result.Audit{Enabled: true, ReadBack: 3, KeysWritten: 4}), "among the 3 of 4 keys")
 	reporttest.Contains(t, lostClause(result.Audit{Enabled: true, Lost: 1}), "1 acknowledged write lost")
@@ -77,11 +77,11 @@ func TestTitleNamesTheWorstFaultAndTheMissedTargets(t *testing.T) {
 	f := summarized(result.Summary{Faults: []result.Fault{fault("kill", "a", 400), fault("kill", "b", 300)}})
 	f.Seconds = []stats.Second{{T: 2, Failed: 1}}
 	reporttest.Contains(t, Title(f), "killing b, the last of 2 faults, stopped all service")
-	reporttest.Contains(t, reporttest.Values(gap(f))[0], "to the end", "after killing b) bad")
+	reporttest.Contains(t, reporttest.Values(failoverValue(f))[0], "to the end", "after killing b) bad")
 
 	list := append(slices.Repeat([]result.LimitTest{{Outcome: result.Fails}}, 3), result.LimitTest{Outcome: result.Undecided})
-	reporttest.Equal(t, "three missed targets", missed(list), "3 of 4 targets were missed")
-	reporttest.Contains(t, missed(list[1:]), " and ", "µs were missed")
+	reporttest.Equal(t, "three missed targets", missedTargets(list), "3 of 4 targets were missed")
+	reporttest.Contains(t, missedTargets(list[1:]), " and ", "µs were missed")
 }
 
 func TestHitRatioIsShownOnlyIfAReadMissed(t *testing.T) {
@@ -101,7 +101,7 @@ func TestSteadySecondsAreNamedByWhatTheyExclude(t *testing.T) {
 		t.Helper()
 		f := summarized(result.Summary{Faults: make([]result.Fault, faults)})
 		f.Down, f.Migrations, f.Steady.Healthy = make([]stats.Span, down), make([]stats.Span, migrations), healthy
-		reporttest.Equal(t, "name", calm(f), want)
+		reporttest.Equal(t, "name", steadySecondNoun(f), want)
 	}
 	check(0, 0, 0, true, "second")
 	check(0, 1, 0, false, "second")
@@ -127,10 +127,10 @@ func TestMissingPercentilesStateTheSamplesThatTheyNeed(t *testing.T) {
 	}
 	reporttest.Equal(t, "max", percentile(p, "max"), page.Missing)
 	p.P50, p.Infinite = new(400.0), []string{"p99_9"}
-	reporttest.Lines(t, "caption", within(p), "Half of all operations completed within 400 µs",
+	reporttest.Lines(t, "caption", percentileClauses(p), "Half of all operations completed within 400 µs",
 		"99% unknown: not enough samples (3 of 657 needed)", "99.9% not at all, because failed operations count as infinite")
 	for share, want := range map[float64]string{0: "0.0%", 0.8549: "85.4%", 0.99567: "99.56%", 0.9995678: "99.956%", 1: "100.0%"} {
-		reporttest.Equal(t, "share", nine(share), want)
+		reporttest.Equal(t, "share", formatQuantile(share), want)
 	}
 }
 
@@ -140,28 +140,28 @@ func TestRunsWithoutFaultsStateTheirOutagesAndRedundancy(t *testing.T) {
 		t.Helper()
 		reporttest.Contains(t, reporttest.Values(v)[0]+".", want...)
 	}
-	check(gap(f), "not measured", "no timeline).")
+	check(failoverValue(f), "not measured", "no timeline).")
 	f.Total = result.Operation{Failed: 1, InDoubt: 1}
-	check(gap(f), "not measured", "; 2 operations failed")
+	check(failoverValue(f), "not measured", "; 2 operations failed")
 	found := &result.Outages{StallMS: 250}
 	f.Run.Summary.Outages = found
-	check(gap(f), "none detected", "did not stall for 250 ms).")
+	check(failoverValue(f), "none detected", "did not stall for 250 ms).")
 	found.FailedOutside = 1
-	check(gap(f), "none detected", "1 operation failed")
+	check(failoverValue(f), "none detected", "1 operation failed")
 
-	check(restored(f), "not measured (no server")
+	check(redundancyValue(f), "not measured (no server")
 	f.Redundancy = []stats.Redundancy{{}}
-	check(restored(f), "no node lost (no sample")
+	check(redundancyValue(f), "no node lost (no sample")
 	f.Migrations = []stats.Span{{From: 1, To: 10}}
-	check(restored(f), "no node lost (replicas were migrated")
+	check(redundancyValue(f), "no node lost (replicas were migrated")
 	found.List = []result.Outage{{StartSec: 10, DurationSec: 2, Topology: []string{"a left"}}}
-	check(restored(f), "not measured (the topology changed")
-	check(gap(f), "Failover time: 2.00 s", "outage from 10.00 s: ", ").")
+	check(redundancyValue(f), "not measured (the topology changed")
+	check(failoverValue(f), "Failover time: 2.00 s", "outage from 10.00 s: ", ").")
 	reporttest.Equal(t, "title", outageClause(f), "an outage lasted 2.00 s")
 	f.Migrations[0].To, f.Redundancy[0].Partitions = inf, 3
-	check(restored(f), "not reached: 3 partitions left")
+	check(redundancyValue(f), "not reached: 3 partitions left")
 	found.List = append(found.List, result.Outage{StartSec: 55, DurationSec: 5, Ongoing: true, InDoubt: 1})
-	check(gap(f), "at least 5.00 s", "outage from 55.00 s to the end of the run, the longest of 2", ") bad.")
+	check(failoverValue(f), "at least 5.00 s", "outage from 55.00 s to the end of the run, the longest of 2", ") bad.")
 	reporttest.Equal(t, "title", outageClause(f), "the longest of 2 outages lasted at least 5.00 s")
 	reporttest.Contains(t, reporttest.Table(outageTable(f))[2], "at least 5.00 s =5")
 }
@@ -172,8 +172,8 @@ func TestMetricsWithoutAChartAreListedAsZeroOrNotMeasured(t *testing.T) {
 		{Device: "/x", ReadUS: nan, WriteUS: nan}}}
 	f.Run.Nodes, f.NodeRows = map[string][]result.NodeSample{"a": {{Up: true, RSSBytes: -1}}}, []stats.NodeRow{{Node: "a"}}
 	d := &page.Document{}
-	nodes(d, f)
-	devices(d, f)
+	addNodes(d, f)
+	addDevices(d, f)
 	reporttest.Equal(t, "notes", reporttest.Blocks[page.Absent](d), []page.Absent{
 		"Not drawn because always zero: CPU.", "Not drawn because not measured: resident memory.",
 		"Not drawn because always zero: device utilization, mean queue depth, read bandwidth, write bandwidth.",
@@ -196,7 +196,7 @@ func TestCaptionsHandleEvenAndExtremeRuns(t *testing.T) {
 	reporttest.Equal(t, "no latency", latencyCaption(f), "Response time per second.")
 	f.Seconds[1], f.Total.Failed = stats.Second{T: 1, Offered: 1000, OK: 999}, 1
 	reporttest.Contains(t, throughputCaption(f), "at 1 s, 999 of 1,000 operations completed. 1 operation failed")
-	reporttest.Equal(t, "label of a second", when(f, stats.Bin{T: 7}), "second 7")
+	reporttest.Equal(t, "label of a second", binLabel(f, stats.Bin{T: 7}), "second 7")
 
 	f.Run.Summary.Operations = map[string]result.Operation{"put": {Response: withP99Interval(ascending(200), 190, 210)}}
 	for i, want := range []string{"that of 0.", "those of 0 and 1.", "those of 0, 1 and 2.", "those of 4 others."} {
@@ -216,7 +216,7 @@ func TestEnvironmentAndEventsAreListed(t *testing.T) {
 		"Frequency governor | not recorded", "Clock source | tsc", "Load average at start | 0.3", "Go | go1 linux/arm64, GOMAXPROCS 4",
 		"Commit | abc with local changes", "node a | 1", "node b | 2")
 	reporttest.Equal(t, "no environment", Environment(result.Environment{}), nil)
-	reporttest.Equal(t, "checksum", short(strings.Repeat("0123456789", 2)), "(sha256 012345678901)")
+	reporttest.Equal(t, "checksum", shortHash(strings.Repeat("0123456789", 2)), "(sha256 012345678901)")
 
 	f := summarized(result.Summary{})
 	f.Run.Events = slices.Repeat([]result.Event{{TSec: 1.5, Kind: result.EventFault, Node: "a", What: "kill"}}, 203)

@@ -14,13 +14,14 @@ import (
 	"headroom/workloads/display"
 )
 
-// stageOf says whose time a stage is and what passes in it.
-type stageOf struct {
-	whose, what string
-	ink         chart.Ink
+// stageInfo describes a stage of a request.
+type stageInfo struct {
+	component string // the part of the system that spends the time
+	activity  string // the work or the wait that the time is spent on
+	ink       chart.Ink
 }
 
-var stageWords = map[string]stageOf{
+var stageWords = map[string]stageInfo{
 	"lateness":    {"generator", "before it was sent", chart.Grey},
 	"wait":        {"client", "waiting for a node", chart.Grey},
 	"send":        {"client", "in the send buffer", chart.Grey},
@@ -35,18 +36,19 @@ var stageWords = map[string]stageOf{
 	"receive":     {"client", "behind earlier responses", chart.Grey},
 }
 
-// rest is the row of what no stage accounts for.
-const rest = "unaccounted"
+// unaccountedLabel is the label for the time that no stage accounts for.
+const unaccountedLabel = "unaccounted"
 
-// waterfalls adds the section that says where the time of sampled operations
-// went.
-func waterfalls(d *page.Document, f *stats.Facts) {
+// addLatencyBreakdown adds the section with the latency breakdown of the traced operations.
+func addLatencyBreakdown(d *page.Document, f *stats.Facts) {
 	s := f.Run.Summary.Stages
 	if s == nil || len(s.Operations) == 0 {
-		d.Add("stages", "Latency breakdown", page.Absent("No operation was traced: the run used --waterfall off, or the target does not support tracing."))
+		d.Add("stages", "Latency breakdown",
+			page.Absent("No operation was traced: the run used --waterfall off, or the target does not support tracing."))
 		return
 	}
-	blocks := []page.Block{page.Text("Over " + wholePeriod(f) + ", a sample of the operations was traced through the generator, the client and the node. " +
+	blocks := []page.Block{page.Text("Over " + wholePeriod(f) +
+		", a sample of the operations was traced through the generator, the client and the node. " +
 		"Each chart shows the mean of the traced operations near the median or near p99, so its bars add up to the total. " +
 		"Each bar begins where the one above ends.")}
 	for _, op := range stats.Operations(f.Run) {
@@ -57,14 +59,16 @@ func waterfalls(d *page.Document, f *stats.Facts) {
 	d.Add("stages", "Latency breakdown", blocks...)
 }
 
-// waterfall returns what the samples of one operation show.
+// waterfall returns the latency breakdown of one operation.
 func waterfall(f *stats.Facts, op string, s result.StageSummary) []page.Block {
-	blocks := []page.Block{page.Heading(op), page.Text(sampledSentence(s) + manySentence(op))}
+	blocks := []page.Block{page.Heading(op), page.Text(sampledSentence(s) + multiRequestNote(op))}
 	for _, row := range s.Rows {
-		blocks = append(blocks, cascade(op, row))
+		blocks = append(blocks, waterfallFigure(op, row))
 	}
 	if len(s.Rows) < 2 {
-		blocks = append(blocks, page.Absent(fmt.Sprintf("Too few samples for a breakdown of %s; 500 are needed. Run longer, or with a smaller --waterfall.", missingRows(s.Rows))))
+		blocks = append(blocks,
+			page.Absent(fmt.Sprintf("Too few samples for a breakdown of %s; 500 are needed. Run longer, or with a smaller --waterfall.",
+				missingRows(s.Rows))))
 	}
 	if s.Samples > 0 {
 		inner := []page.Block{stageTable(f, op, s)}
@@ -83,9 +87,10 @@ func missingRows(rows []result.StageRow) string {
 	return "p99"
 }
 
-// sampledSentence says how many operations the figures rest on.
+// sampledSentence states how many operations were traced.
 func sampledSentence(s result.StageSummary) string {
-	text := fmt.Sprintf("One operation in %s was traced; %s of %s returned a trace.", display.Count(int64(s.Every)), display.Count(s.Answered), display.Count(s.Asked))
+	text := fmt.Sprintf("One operation in %s was traced; %s of %s returned a trace.",
+		display.Count(int64(s.Every)), display.Count(s.Answered), display.Count(s.Asked))
 	if s.Answered < s.Asked {
 		text += " The others failed, or their node does not support tracing."
 	}
@@ -95,8 +100,8 @@ func sampledSentence(s result.StageSummary) string {
 	return text
 }
 
-// manySentence says whose time is that of an operation made of many requests.
-func manySentence(op string) string {
+// multiRequestNote explains the stages of an operation that consists of several requests. It is empty for the others.
+func multiRequestNote(op string) string {
 	switch op {
 	case "batch-get", "batch-put":
 		return " A batch is sent to all nodes in parallel. The stages are those of the slowest request and its last record; the queue time includes the earlier records."
@@ -106,8 +111,7 @@ func manySentence(op string) string {
 	return ""
 }
 
-// stagesShown are the stages of a row that take a thousandth of the whole or
-// more, in order.
+// stagesShown returns, in order, the stages that take at least 0.1 % of the row's response time.
 func stagesShown(row result.StageRow) (out []string) {
 	for _, name := range result.StageNames {
 		if row.StagesUS[name] >= row.ResponseUS/1000 {
@@ -117,16 +121,20 @@ func stagesShown(row result.StageRow) (out []string) {
 	return out
 }
 
-// cascade draws one row of samples as a waterfall.
-func cascade(op string, row result.StageRow) *page.Figure {
-	r := chart.Rows{Unit: fmt.Sprintf("%s, operations near %s: from the intended start", op, row.At), X: chart.Times, Alt: cascadeCaption(op, row)}
+// waterfallFigure draws one row of samples as a waterfall.
+func waterfallFigure(op string, row result.StageRow) *page.Figure {
+	r := chart.Rows{
+		Unit: fmt.Sprintf("%s, operations near %s: from the intended start", op, row.At),
+		X:    chart.Times,
+		Alt:  waterfallCaption(op, row),
+	}
 	from := 0.0
 	add := func(label string, us float64, ink chart.Ink) {
 		r.Rows = append(r.Rows, chart.Row{Label: label, Text: fmt.Sprintf("%s, %s", display.Micros(us), stagePercent(us, row)),
 			Bars: []chart.Bar{{From: from, To: from + us, Ink: ink}}})
 		from += us
 	}
-	left := 0.0 // of stages too short to show
+	left := 0.0 // total time of the stages that are too short to show
 	for _, name := range result.StageNames {
 		if !slices.Contains(stagesShown(row), name) {
 			left += row.StagesUS[name]
@@ -135,20 +143,29 @@ func cascade(op string, row result.StageRow) *page.Figure {
 		w := stageWords[name]
 		add(stageLabel(name, w), row.StagesUS[name], w.ink)
 	}
-	label := rest
+	label := unaccountedLabel
 	if left > 0 {
-		label = "shorter stages, " + rest
+		label = "shorter stages, " + unaccountedLabel
 	}
 	add(label, max(0, left+row.RestUS), chart.Amber)
-	r.Rows = append(r.Rows, chart.Row{Label: "total", Text: display.Micros(row.ResponseUS), Bars: []chart.Bar{{To: row.ResponseUS, Ink: chart.Text}}})
-	return &page.Figure{Name: fmt.Sprintf("stages-%s-%s", op, row.At), Caption: r.Alt, Wide: r.Draw(chart.Wide), Narrow: r.Draw(chart.Narrow)}
+	r.Rows = append(r.Rows, chart.Row{
+		Label: "total",
+		Text:  display.Micros(row.ResponseUS),
+		Bars:  []chart.Bar{{To: row.ResponseUS, Ink: chart.Text}},
+	})
+	return &page.Figure{
+		Name:    fmt.Sprintf("stages-%s-%s", op, row.At),
+		Caption: r.Alt,
+		Wide:    r.Draw(chart.Wide),
+		Narrow:  r.Draw(chart.Narrow),
+	}
 }
 
-func stageLabel(name string, w stageOf) string {
-	if w.whose == name {
-		return name + ", " + w.what
+func stageLabel(name string, w stageInfo) string {
+	if w.component == name {
+		return name + ", " + w.activity
 	}
-	return fmt.Sprintf("%s: %s", w.whose, name)
+	return fmt.Sprintf("%s: %s", w.component, name)
 }
 
 func stagePercent(us float64, row result.StageRow) string {
@@ -159,20 +176,21 @@ func stagePercent(us float64, row result.StageRow) string {
 	return display.MeasuredPercent(math.Round(1000*share) / 1000)
 }
 
-// cascadeCaption names the stages that took most.
-func cascadeCaption(op string, row result.StageRow) string {
+// waterfallCaption names the two longest stages.
+func waterfallCaption(op string, row result.StageRow) string {
 	names := stagesShown(row)
-	slices.SortStableFunc(names, func(a, b string) int { return cmpDown(row.StagesUS[a], row.StagesUS[b]) })
-	text := fmt.Sprintf("%s of %s near %s (%s to %s) took %s on average", display.Plural(row.Samples, "sample"), op, row.At, display.Micros(row.FromUS),
+	slices.SortStableFunc(names, func(a, b string) int { return compareDescending(row.StagesUS[a], row.StagesUS[b]) })
+	text := fmt.Sprintf("%s of %s near %s (%s to %s) took %s on average",
+		display.Plural(row.Samples, "sample"), op, row.At, display.Micros(row.FromUS),
 		display.Micros(row.ToUS), display.Micros(row.ResponseUS))
 	for i, name := range names[:min(len(names), 2)] {
 		w := stageWords[name]
-		text += []string{": ", ", then "}[i] + fmt.Sprintf("%s %s (%s)", stagePercent(row.StagesUS[name], row), name, w.what)
+		text += []string{": ", ", then "}[i] + fmt.Sprintf("%s %s (%s)", stagePercent(row.StagesUS[name], row), name, w.activity)
 	}
 	return text + fmt.Sprintf("; no stage accounts for %s.", display.Micros(max(0, row.RestUS)))
 }
 
-func cmpDown(a, b float64) int {
+func compareDescending(a, b float64) int {
 	switch {
 	case a > b:
 		return -1
@@ -182,10 +200,14 @@ func cmpDown(a, b float64) int {
 	return 0
 }
 
-// stageTable holds the numbers of all stages of an operation that took any
-// time.
+// stageTable lists all stages of an operation that took any time.
 func stageTable(f *stats.Facts, op string, s result.StageSummary) *page.Table {
-	t := &page.Table{Name: "stages-" + op, Label: "Stages of sampled operations: " + op, Head: []string{"Stage of " + op}, Units: map[int]string{}}
+	t := &page.Table{
+		Name:  "stages-" + op,
+		Label: "Stages of sampled operations: " + op,
+		Head:  []string{"Stage of " + op},
+		Units: map[int]string{},
+	}
 	for _, row := range s.Rows {
 		t.Head = append(t.Head, "near "+row.At)
 	}
@@ -203,18 +225,19 @@ func stageTable(f *stats.Facts, op string, s result.StageSummary) *page.Table {
 	for _, name := range result.StageNames {
 		if own := s.StagesUS[name]; !idleStage(name, s) {
 			w := stageWords[name]
-			line(name, w.whose+": "+w.what, func(r result.StageRow) float64 { return r.StagesUS[name] }, own)
+			line(name, w.component+": "+w.activity, func(r result.StageRow) float64 { return r.StagesUS[name] }, own)
 		}
 	}
 	line("sum of stages", "", func(r result.StageRow) float64 { return r.ResponseUS - r.RestUS }, result.StagePercentiles{})
-	line(rest, "the generator's own bookkeeping", func(r result.StageRow) float64 { return r.RestUS }, result.StagePercentiles{})
+	line(unaccountedLabel, "the generator's own bookkeeping", func(r result.StageRow) float64 { return r.RestUS },
+		result.StagePercentiles{})
 	all := f.Run.Summary.Operations[op].Response
-	line("total", "own percentiles cover all operations, traced or not", func(r result.StageRow) float64 { return r.ResponseUS }, result.StagePercentiles{P50: all.P50, P99: all.P99})
+	line("total", "own percentiles cover all operations, traced or not",
+		func(r result.StageRow) float64 { return r.ResponseUS }, result.StagePercentiles{P50: all.P50, P99: all.P99})
 	return t
 }
 
-// idleStage reports whether a stage took no time near any row, nor at its own
-// p99.
+// idleStage reports whether a stage took no time in any row, and has no positive p99 of its own.
 func idleStage(name string, s result.StageSummary) bool {
 	for _, row := range s.Rows {
 		if row.StagesUS[name] > 0 {
@@ -239,7 +262,7 @@ func idleSentence(s result.StageSummary) page.Block {
 	return page.Text("No time was spent in " + strings.Join(names, ", ") + ".")
 }
 
-// microsCell prints a time; the rest of a row may be a rounding below zero.
+// microsCell formats a duration. The unaccounted time can be slightly negative because of rounding.
 func microsCell(us float64) page.Cell {
 	text := display.Micros(math.Abs(us))
 	if us < 0 && math.Abs(us) >= 0.005 {

@@ -22,7 +22,10 @@ import (
 )
 
 // documents are the files that mark a folder with a report, in order of precedence.
-var documents = []string{"device.json", "run.json", "knee.json", "matrix.json", "overload.json", "calibrate.json", "comparison.json", "plan.json"}
+var documents = []string{
+	"device.json", "run.json", "knee.json", "matrix.json", "overload.json", "calibrate.json", "comparison.json",
+	"plan.json",
+}
 
 // maxDocument limits the size of a file that is read for the list.
 const maxDocument = 8 << 20
@@ -92,16 +95,16 @@ type header struct {
 	Target   address.Text
 	Verdicts []result.Verdict
 
-	Achieved *float64 `json:"achieved_ops_per_s"` // of a run
+	Achieved *float64 `json:"achieved_ops_per_s"` // set for a run
 	All      struct {
 		Response result.Percentiles `json:"response_us"`
 	}
-	Answer   *float64           `json:"answer_ops_per_s"` // of a rate search
+	Answer   *float64           `json:"answer_ops_per_s"` // set for a rate search
 	Response result.Percentiles `json:"response_us"`
 }
 
-// look returns the entry of the folder at path, if it has a report.
-func look(path, rel string) (entry, bool) {
+// readEntry returns the entry of the folder at path, if it has a report.
+func readEntry(path, rel string) (entry, bool) {
 	for _, name := range documents {
 		file := filepath.Join(path, name)
 		info, err := os.Lstat(file)
@@ -122,7 +125,7 @@ func look(path, rel string) (entry, bool) {
 	return entry{}, false
 }
 
-// hasReport tells the folder of a sizing job from a folder that merely contains a plan.
+// hasReport distinguishes the folder of a sizing job from a folder that merely contains a plan.
 func hasReport(dir string) bool {
 	_, err := os.Lstat(filepath.Join(dir, "report.html"))
 	return err == nil
@@ -169,7 +172,13 @@ type column struct {
 
 // numeric returns a column of values that are NaN if a folder has none.
 func numeric(key, title string, value func(entry) float64) column {
-	return column{key, title, true, func(a, b entry) int { return cmp.Compare(value(a), value(b)) }, func(e entry) bool { return math.IsNaN(value(e)) }}
+	return column{
+		Key:     key,
+		Title:   title,
+		Number:  true,
+		compare: func(a, b entry) int { return cmp.Compare(value(a), value(b)) },
+		missing: func(e entry) bool { return math.IsNaN(value(e)) },
+	}
 }
 
 // columnsOf returns the columns of a list, which depend on whether it has sizing jobs.
@@ -236,7 +245,8 @@ func (s *Server) index(w http.ResponseWriter, r *http.Request) {
 	list := slices.DeleteFunc(s.scan(), func(e entry) bool { return e.job != job })
 	title := display.Plural(len(list), "result")
 	if len(list) > maxShown {
-		list, title = list[:maxShown], fmt.Sprintf("The newest %d results", maxShown)
+		list = list[:maxShown]
+		title = fmt.Sprintf("The newest %d results", maxShown)
 	}
 	sizing := slices.ContainsFunc(list, entry.isSizing)
 	headings := sortBy(list, columnsOf(sizing), query.Get("sort"), query.Get("order"))

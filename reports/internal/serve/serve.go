@@ -22,19 +22,19 @@ import (
 	"headroom/workloads/loopback"
 )
 
-// Bounds of a scan and of what is kept.
+// Limits on scanning, listing and caching.
 const (
-	maxDepth   = 4      // folders below the directory
-	maxEntries = 20_000 // looked at
-	maxShown   = 500    // newest folders listed
-	maxCached  = 8      // rendered pages kept: some megabytes each
-	maxCompare = 12     // runs of one comparison
+	maxDepth   = 4      // levels of folders below the directory
+	maxEntries = 20_000 // directory entries that a scan visits
+	maxShown   = 500    // folders in the list, newest first
+	maxCached  = 8      // cached pages, which take a few megabytes each
+	maxCompare = 12     // runs in one comparison
 )
 
 // Config holds the directory of a Server and the functions that render its reports.
 type Config struct {
 	Dir string
-	// Render returns the report of a folder, Compare that of several.
+	// Render returns the report of one folder. Compare returns a comparison of several.
 	Render  func(path string) (*page.Document, error)
 	Compare func(paths []string) (*page.Document, error)
 }
@@ -83,11 +83,12 @@ func (s *Server) scan() (list []entry) {
 	seen, job := 0, -1 // job is the index of the last sizing job
 	root := filepath.Clean(s.cfg.Dir)
 	_ = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
-		if seen++; seen > maxEntries {
+		seen++
+		if seen > maxEntries {
 			return filepath.SkipAll
 		}
 		if err != nil || !d.IsDir() {
-			return nil // what cannot be read is not listed
+			return nil // skip files and unreadable folders
 		}
 		rel, err := filepath.Rel(root, path)
 		if err != nil || rel != "." && strings.HasPrefix(d.Name(), ".") {
@@ -96,7 +97,7 @@ func (s *Server) scan() (list []entry) {
 		if rel != "." && strings.Count(rel, string(filepath.Separator)) >= maxDepth {
 			return filepath.SkipDir
 		}
-		if e, ok := look(path, rel); ok {
+		if e, ok := readEntry(path, rel); ok {
 			if job >= 0 && (list[job].Path == "." || strings.HasPrefix(rel, list[job].Path+string(filepath.Separator))) {
 				e.job = list[job].Path
 				list[job].Inner++
@@ -137,7 +138,7 @@ func (s *Server) report(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "specify one run: /report?run=FOLDER", http.StatusBadRequest)
 		return
 	}
-	s.answer(w, names, func(paths []string) (*page.Document, error) { return s.cfg.Render(paths[0]) })
+	s.respond(w, names, func(paths []string) (*page.Document, error) { return s.cfg.Render(paths[0]) })
 }
 
 func (s *Server) compare(w http.ResponseWriter, r *http.Request) {
@@ -146,11 +147,11 @@ func (s *Server) compare(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, fmt.Sprintf("select 2 to %d runs, not %d", maxCompare, len(names)), http.StatusBadRequest)
 		return
 	}
-	s.answer(w, names, s.cfg.Compare)
+	s.respond(w, names, s.cfg.Compare)
 }
 
-// answer renders what names ask for, or takes it from the cache.
-func (s *Server) answer(w http.ResponseWriter, names []string, render func([]string) (*page.Document, error)) {
+// respond writes the page for the named folders, which it renders unless it is cached.
+func (s *Server) respond(w http.ResponseWriter, names []string, render func([]string) (*page.Document, error)) {
 	list, err := s.find(names)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusNotFound)
@@ -161,16 +162,16 @@ func (s *Server) answer(w http.ResponseWriter, names []string, render func([]str
 		paths[i] = filepath.Join(s.cfg.Dir, e.Path)
 		key += fmt.Sprintf("%q %d ", e.Path, e.changed.UnixNano())
 	}
-	html, err := s.rendered(key, func() (*page.Document, error) { return render(paths) })
+	html, err := s.renderCached(key, func() (*page.Document, error) { return render(paths) })
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusUnprocessableEntity)
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	_, _ = w.Write(html) // the reader has gone, if anything
+	_, _ = w.Write(html) // fails only if the client has disconnected
 }
 
-func (s *Server) rendered(key string, render func() (*page.Document, error)) ([]byte, error) {
+func (s *Server) renderCached(key string, render func() (*page.Document, error)) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, c := range s.cache {

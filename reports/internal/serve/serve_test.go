@@ -141,7 +141,14 @@ func TestNothingOutsideTheDirectoryIsReached(t *testing.T) {
 
 func TestOnlyLoopbackNamesAreAnswered(t *testing.T) {
 	s, _ := server(t)
-	for host, want := range map[string]int{"127.0.0.1:80": 200, "localhost": 200, "[::1]:9": 200, "evil.example:80": http.StatusForbidden, "10.0.0.1": http.StatusForbidden, "": http.StatusForbidden} {
+	for host, want := range map[string]int{
+		"127.0.0.1:80":    200,
+		"localhost":       200,
+		"[::1]:9":         200,
+		"evil.example:80": http.StatusForbidden,
+		"10.0.0.1":        http.StatusForbidden,
+		"":                http.StatusForbidden,
+	} {
 		if w := get(s, "/", host); w.Code != want {
 			t.Errorf("host %q: %d, want %d", host, w.Code, want)
 		}

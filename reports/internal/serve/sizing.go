@@ -59,9 +59,17 @@ func (e *entry) readSizing(document []byte) error {
 	default:
 		return fmt.Errorf("there is no option %d to recommend", *i)
 	}
-	e.Target, e.Cluster, e.Reason = r.Store, fmt.Sprintf("%d × %s", r.Servers, r.Type), r.Outcome
-	e.servers, e.usdPerMonth = float64(r.Servers), *cmp.Or(r.USDPerMonth, &e.usdPerMonth)
-	e.Verdict = map[string]verdict{"confirmed": passed, "refuted": missed, "consistent under emulation": warned, "not checked": warned}[r.Outcome]
+	e.Target = r.Store
+	e.Cluster = fmt.Sprintf("%d × %s", r.Servers, r.Type)
+	e.Reason = r.Outcome
+	e.servers = float64(r.Servers)
+	e.usdPerMonth = *cmp.Or(r.USDPerMonth, &e.usdPerMonth)
+	e.Verdict = map[string]verdict{
+		"confirmed":                  passed,
+		"refuted":                    missed,
+		"consistent under emulation": warned,
+		"not checked":                warned,
+	}[r.Outcome]
 	return nil
 }
 

@@ -15,11 +15,11 @@ import (
 // NodeRow summarizes the samples of one node. A negative number means unknown.
 type NodeRow struct {
 	Node            string
-	Up              bool // at the last sample
-	Masters, Copies int64
+	Up              bool  // at the last sample
+	Masters, Copies int64 // partition counts at the last sample in which the node was up
 	MemoryEnd       int64
 	MemoryPeak      int64
-	CPUPct          float64 // median, of one core
+	CPUPct          float64 // median, in percent of one core
 }
 
 // Derive computes the facts of a run that Load returned with its problems.
@@ -29,13 +29,13 @@ func Derive(run *result.Run, problems []string) *Facts {
 	f.Seconds = seconds(run)
 	f.Redundancy = redundancy(run)
 	f.Migrations = migrations(f.Redundancy)
-	f.Down = down(run)
+	f.Down = downPeriods(run)
 	f.NodeRows = nodeRows(run)
 	f.Extras = extras(run)
-	f.StopWrites = stops(f.Extras)
+	f.StopWrites = stopWritesPeriods(f.Extras)
 	f.Nodes = max(run.Summary.Generator.LocalNodes, len(run.Nodes))
 	f.readHosts()
-	f.latencies()
+	f.readLatencies()
 	return f
 }
 
@@ -48,13 +48,13 @@ func (f *Facts) end() float64 {
 	return end
 }
 
-// End returns the end of the time axis: the measured phase and whatever
-// migrations and faults were still sampled after it.
+// End returns the end of the time axis in seconds. The axis covers the measured phase and any
+// later migrations and faults.
 func (f *Facts) End() float64 {
 	end := f.end()
 	for i, m := range f.Redundancy {
 		if m.Partitions > 0 || i > 0 && f.Redundancy[i-1].Partitions > 0 {
-			end = max(end, m.T) // idle nodes are sampled on while records are read back
+			end = max(end, m.T) // later samples show only idle nodes during the final audit
 		}
 	}
 	for _, x := range f.Run.Summary.Faults {
@@ -98,9 +98,8 @@ func seconds(run *result.Run) []Second {
 	return out
 }
 
-// infinite counts the operations that never completed beside the histograms
-// that m went through.
-func (f *Facts) infinite(kind result.Kind, m merged) (n int64) {
+// countFailed counts the failed and in-doubt operations in the logs and seconds that m covers.
+func (f *Facts) countFailed(kind result.Kind, m merged) (n int64) {
 	if kind == result.Lateness {
 		return 0 // an operation that failed was still submitted, late or not
 	}
@@ -119,10 +118,9 @@ func (f *Facts) infinite(kind result.Kind, m merged) (n int64) {
 	return n
 }
 
-// fallback takes the per-second latencies of the busiest operation from
-// series.csv when no interval log can be read: percentiles of several
-// operations cannot be merged.
-func (f *Facts) fallback() {
+// useSeriesLatencies takes the per-second latencies of the busiest operation from series.csv. It is used when
+// no interval log can be read, because the percentiles of several operations cannot be merged.
+func (f *Facts) useSeriesLatencies() {
 	var most int64
 	for _, op := range Operations(f.Run) {
 		if n := f.Run.Summary.Operations[op].Count; n > most {
@@ -141,35 +139,35 @@ func (f *Facts) fallback() {
 	}
 }
 
-// steadySeconds returns the seconds outside every fault's window, and, when at
-// least minSteady of them remain, only those with all nodes up and no
-// migration under way.
+// steadySeconds returns the whole seconds after the warm-up that lie outside every fault's window.
+// If at least minSteady of them have all nodes up and no migration in progress, it returns only
+// those, and healthy is true.
 func (f *Facts) steadySeconds() (set map[int]bool, healthy bool) {
-	apart := map[int]bool{}
-	calm := map[int]bool{}
+	faultFree := map[int]bool{}
+	healthySeconds := map[int]bool{}
 	for _, s := range f.Seconds {
 		from, to := float64(s.T), float64(s.T+1)
 		if to > f.Run.Summary.DurationSec+0.001 && f.Run.Summary.DurationSec > 0 {
-			continue // a cut second or the drain after the end
+			continue // a partial second, or the drain after the end
 		}
 		if x := f.Run.Summary.Steady; x.Reached && from < x.FromSec {
-			continue // warm-up by the run's own rule
+			continue // the warm-up, as the load generator detected it
 		}
-		if !f.apart(from, to) {
+		if !f.outsideFaultWindows(from, to) {
 			continue
 		}
-		apart[s.T] = true
-		if !touches(f.Migrations, from, to) && !touches(f.Down, from, to) {
-			calm[s.T] = true
+		faultFree[s.T] = true
+		if !overlapsAny(f.Migrations, from, to) && !overlapsAny(f.Down, from, to) {
+			healthySeconds[s.T] = true
 		}
 	}
-	if len(calm) >= minSteady {
-		return calm, true
+	if len(healthySeconds) >= minSteady {
+		return healthySeconds, true
 	}
-	return apart, false
+	return faultFree, false
 }
 
-func (f *Facts) apart(from, to float64) bool {
+func (f *Facts) outsideFaultWindows(from, to float64) bool {
 	for _, x := range f.Run.Summary.Faults {
 		if to > x.AtSec-faultBefore && from < x.AtSec+faultAfter {
 			return false
@@ -178,7 +176,7 @@ func (f *Facts) apart(from, to float64) bool {
 	return true
 }
 
-func touches(spans []Span, from, to float64) bool {
+func overlapsAny(spans []Span, from, to float64) bool {
 	for _, s := range spans {
 		if to > s.From && from < s.To {
 			return true
@@ -187,10 +185,10 @@ func touches(spans []Span, from, to float64) bool {
 	return false
 }
 
-// unsteady is why a run is not steady by its own word, empty when it is or was
-// not judged: a generator warns of what drifted, and only notes that faults or
-// a schedule left too little to judge.
-func (f *Facts) unsteady() string {
+// unsteadyReason returns the load generator's reason why the run had no steady state, or "" if it had one
+// or was not checked. Drift is a warning. Too few seconds to check, because of faults or a schedule,
+// is only a note and does not count here.
+func (f *Facts) unsteadyReason() string {
 	s := f.Run.Summary.Steady
 	for _, v := range f.Run.Summary.Verdicts {
 		switch {
@@ -204,10 +202,10 @@ func (f *Facts) unsteady() string {
 	return ""
 }
 
-// steady sums up the steady seconds.
-func (f *Facts) steady(set map[int]bool, healthy bool, calm *hlog.Counts) Steady {
-	s := Steady{Seconds: len(set), Healthy: healthy}
-	if s.Why = f.unsteady(); s.Why != "" {
+// summarizeSteady summarizes the steady seconds in set, whose response times are in response.
+func (f *Facts) summarizeSteady(set map[int]bool, healthy bool, response *hlog.Counts) Steady {
+	s := Steady{Seconds: len(set), Healthy: healthy, Why: f.unsteadyReason()}
+	if s.Why != "" {
 		return s
 	}
 	if len(set) < minSteady {
@@ -218,17 +216,19 @@ func (f *Facts) steady(set map[int]bool, healthy bool, calm *hlog.Counts) Steady
 	var failed int64
 	for _, x := range f.Seconds {
 		if set[x.T] {
-			rates, offered = append(rates, float64(x.OK)), append(offered, float64(x.Offered))
+			rates = append(rates, float64(x.OK))
+			offered = append(offered, float64(x.Offered))
 			failed += x.Failed
 		}
 	}
-	s.OK, s.Rate, s.Offered = true, Median(rates), Median(offered)
-	s.Response = result.Summarize(calm.Histogram(), failed)
+	s.OK = true
+	s.Rate, s.Offered = Median(rates), Median(offered)
+	s.Response = result.Summarize(response.Histogram(), failed)
 	return s
 }
 
-// redundancy adds up what is left to migrate over all nodes, each node's last
-// sample holding until its next.
+// redundancy sums the pending migrations of all nodes over time. Each sample of a node counts
+// until its next one.
 func redundancy(run *result.Run) []Redundancy {
 	type sample struct {
 		node string
@@ -240,7 +240,8 @@ func redundancy(run *result.Run) []Redundancy {
 			continue // the server does not report migrations
 		}
 		for _, s := range list {
-			if s.PartitionsLeft, s.BytesLeft = max(0, s.PartitionsLeft), max(0, s.BytesLeft); !math.IsNaN(s.TSec) && !math.IsInf(s.TSec, 0) && s.TSec >= 0 {
+			s.PartitionsLeft, s.BytesLeft = max(0, s.PartitionsLeft), max(0, s.BytesLeft)
+			if !math.IsNaN(s.TSec) && !math.IsInf(s.TSec, 0) && s.TSec >= 0 {
 				all = append(all, sample{node, s})
 			}
 		}
@@ -287,9 +288,9 @@ func migrations(list []Redundancy) []Span {
 	return out
 }
 
-// down returns when nodes were stopped: from a fault that stops one to the
-// fault that brings it back. Remote servers are down while they do not respond.
-func down(run *result.Run) []Span {
+// downPeriods returns the periods in which nodes were down: from a fault that stops a node to the fault
+// that brings it back. A remote server counts as down while it does not respond.
+func downPeriods(run *result.Run) []Span {
 	if len(run.Summary.Servers) > 0 {
 		return unresponsive(run)
 	}
@@ -354,12 +355,12 @@ func nodeRows(run *result.Run) []NodeRow {
 		}
 		out = append(out, r)
 	}
-	sort.Slice(out, func(i, j int) bool { return natural(out[i].Node, out[j].Node) })
+	sort.Slice(out, func(i, j int) bool { return naturalLess(out[i].Node, out[j].Node) })
 	return out
 }
 
-// natural orders node2 before node10.
-func natural(a, b string) bool {
+// naturalLess reports whether a sorts before b, with node2 before node10.
+func naturalLess(a, b string) bool {
 	if len(a) != len(b) {
 		return len(a) < len(b)
 	}

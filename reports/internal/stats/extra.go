@@ -12,10 +12,10 @@ import (
 	"headroom/loadgen/result"
 )
 
-// knownColumns are those of nodes/NODE.csv that result reads itself.
+// knownColumns is the number of leading columns of nodes/NODE.csv that package result reads.
 const knownColumns = 10
 
-// maxExtra bounds the further columns that are looked at.
+// maxExtra is the maximum number of additional columns that are read.
 const maxExtra = 24
 
 // Extra is an additional column of nodes/NODE.csv: one metric of each node or device.
@@ -30,13 +30,13 @@ type Sample struct{ T, Value float64 }
 // stopWrites is the column that says whether a node rejects writes.
 const stopWrites = "stop_writes"
 
-// extras reads the further columns of all nodes, in the order of their names.
+// extras reads the additional columns of all nodes, sorted by name.
 func extras(run *result.Run) []Extra {
 	byName := map[string]*Extra{}
 	for node := range run.Nodes {
 		f, err := os.Open(filepath.Join(run.Dir, "nodes", filepath.Base(node)+".csv"))
 		if err != nil {
-			continue // Load has named it
+			continue // Load has reported the problem
 		}
 		readExtras(io.LimitReader(f, maxFile), node, byName)
 		f.Close()
@@ -60,7 +60,7 @@ func readExtras(in io.Reader, node string, byName map[string]*Extra) {
 	for range maxLines {
 		line, err := r.Read()
 		if err != nil {
-			return // the end, or damage that Load has named
+			return // the end of the file, or corruption that Load has reported
 		}
 		t, err := strconv.ParseFloat(line[0], 64)
 		if err != nil || math.IsNaN(t) || math.IsInf(t, 0) {
@@ -84,8 +84,8 @@ func readExtras(in io.Reader, node string, byName map[string]*Extra) {
 	}
 }
 
-// stops returns the periods in which a node rejected writes, from the stopWrites column.
-func stops(list []Extra) []Span {
+// stopWritesPeriods returns the periods in which a node rejected writes, from the stopWrites column.
+func stopWritesPeriods(list []Extra) []Span {
 	var out []Span
 	for _, e := range list {
 		if e.Column != stopWrites {

@@ -6,8 +6,8 @@ import (
 	"headroom/reports/internal/hlog"
 )
 
-// rowsPerDecade is the height of a heat map's cells: 2, 3.2, 5 ... wide steps
-// that still show two modes a factor of two apart.
+// rowsPerDecade sets the height of a heat map's cells. It is fine enough to separate two modes
+// that are a factor of two apart.
 const rowsPerDecade = 6
 
 // Heat is the latency distribution over time. Columns are Step seconds wide, and rows are a sixth
@@ -20,8 +20,8 @@ type Heat struct {
 	Most   int64 // the highest count of a cell
 }
 
-// HeatColumn is one column: the counts of its rows from the lowest up and the
-// operations that failed.
+// HeatColumn is one column of a heat map: the count of each row, lowest latency first, and the
+// number of failed operations.
 type HeatColumn struct {
 	T      int
 	Counts []int64
@@ -33,7 +33,7 @@ func (h *Heat) Low(i int) float64 {
 	return math.Pow(10, float64(h.First+i)/rowsPerDecade)
 }
 
-// heatRows bounds the rows: 0.1 µs to beyond result.MaxLatency.
+// The rows of a heat map range from 0.1 µs to beyond result.MaxLatency.
 const (
 	heatFirst = -rowsPerDecade
 	heatRows  = 11 * rowsPerDecade
@@ -55,7 +55,7 @@ func newHeat(span float64) *heat {
 	return h
 }
 
-// maxHeatColumns bounds what a clock that jumps ahead can ask for.
+// maxHeatColumns limits the number of columns if the clock jumped ahead during the run.
 const maxHeatColumns = 4 * maxColumns
 
 func (h *heat) add(t int, c *hlog.Counts) {
@@ -71,7 +71,7 @@ func (h *heat) add(t int, c *hlog.Counts) {
 	col.Failed += c.Infinite
 }
 
-// finish cuts the rows to those that hold something; nil without any.
+// finish trims the empty rows at the top and the bottom. It returns nil if all rows are empty.
 func (h *heat) finish() *Heat {
 	lo, hi := heatRows, -1
 	for _, c := range h.out.Column {

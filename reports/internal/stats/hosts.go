@@ -51,11 +51,21 @@ func (f *Facts) readHosts() {
 		f.Problems = append(f.Problems, hostSamplesFile+" "+bad)
 	}
 	for _, h := range doc.Hosts {
-		mean := func(column string) float64 { t := totals[key{h.Role, column}]; return t.sum / t.n }
+		mean := func(column string) float64 {
+			t := totals[key{h.Role, column}]
+			return t.sum / t.n
+		}
 		peak := math.NaN()
 		if t := totals[key{h.Role, memory}]; t.n > 0 {
 			peak = t.peak
 		}
-		f.Hosts = append(f.Hosts, Host{Host: h, MemoryPeak: peak, NetReceived: mean(received), NetSent: mean(sent), DiskRead: mean(read), DiskWritten: mean(written)})
+		f.Hosts = append(f.Hosts, Host{
+			Host:        h,
+			MemoryPeak:  peak,
+			NetReceived: mean(received),
+			NetSent:     mean(sent),
+			DiskRead:    mean(read),
+			DiskWritten: mean(written),
+		})
 	}
 }

@@ -8,18 +8,16 @@ import (
 	"headroom/reports/internal/hlog"
 )
 
-// maxBins is how many points a curve over time keeps: a wide figure has 780
-// pixels of frame.
+// maxBins is the maximum number of points in a time series. The plot area of a wide chart has 780 pixels.
 const maxBins = 400
 
-// maxColumns is how many columns a heat map has: cells of five pixels.
+// maxColumns is the maximum number of columns in a heat map, which gives cells of five pixels.
 const maxColumns = 150
 
-// niceSteps are the widths of bins in seconds that a reader can count in.
+// niceSteps are round bin widths in seconds.
 var niceSteps = []int{1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 43200, 86400}
 
-// niceStep returns the smallest nice width that cuts span seconds into at most
-// n bins.
+// niceStep returns the smallest round width that divides span seconds into at most n bins.
 func niceStep(span float64, n int) int {
 	for _, s := range niceSteps {
 		if span/float64(s) <= float64(n) {
@@ -30,13 +28,12 @@ func niceStep(span float64, n int) int {
 	return last * int(math.Ceil(span/float64(last)/float64(n)))
 }
 
-// Bin is a stretch of the measured phase over all operations. Its percentiles
-// come from the added histograms of its seconds: they are never averages of
-// percentiles. Latencies are microseconds, NaN where nothing completed, +Inf
-// where failed operations reach them.
+// Bin summarizes all operations in a period of the measured phase. Its percentiles come from the
+// merged histograms of its seconds and are never averages of percentiles. Latencies are in
+// microseconds: NaN if nothing completed, and +Inf if the percentile falls among failed operations.
 type Bin struct {
 	T       int // first second
-	Seconds int // with figures, at most the step
+	Seconds int // number of seconds with data, at most Facts.Step
 	// OK and Offered are operations per second, the mean over the seconds;
 	// OKLow and OKHigh are the slowest and the fastest second.
 	OK, OKLow, OKHigh, Offered float64
@@ -53,17 +50,17 @@ type timeline struct {
 	index  map[int]int              // second to its place in f.Seconds
 	steady map[int]bool
 
-	second, bin *hlog.Counts
-	binAt       int // first second of bin
-	all, calm   *hlog.Counts
-	bins        map[int]*Bin
-	heat        *heat
-	windows     *windowSet
+	second, bin       *hlog.Counts
+	binAt             int // first second of bin
+	all, steadyCounts *hlog.Counts
+	bins              map[int]*Bin
+	heat              *heat
+	windows           *windowSet
 }
 
-// latencies reads the interval logs once per kind: percentiles per second and
-// bin, the heat map, the windows, the steady part and the curves.
-func (f *Facts) latencies() {
+// readLatencies reads the interval logs, once for each kind of latency. It computes the percentiles of
+// each second and bin, the heat map, the windows, the steady state and the percentile curves.
+func (f *Facts) readLatencies() {
 	steady, healthy := f.steadySeconds()
 	f.Step = niceStep(f.end(), maxBins)
 	tl := newTimeline(f, steady)
@@ -89,19 +86,19 @@ func (f *Facts) latencies() {
 		if len(kinds[i].m.ops) == 0 {
 			continue
 		}
-		kinds[i].sum.Infinite = f.infinite(kind, kinds[i].m)
+		kinds[i].sum.Infinite = f.countFailed(kind, kinds[i].m)
 		f.Curves = append(f.Curves, curve(kind, kinds[i].sum))
 	}
 	if len(f.Curves) == 0 || f.Curves[0].Kind != result.Response {
-		f.fallback()
+		f.useSeriesLatencies()
 	}
 	f.Bins = f.bins(tl.bins)
-	f.Steady = f.steady(steady, healthy, tl.calm)
+	f.Steady = f.summarizeSteady(steady, healthy, tl.steadyCounts)
 }
 
 func newTimeline(f *Facts, steady map[int]bool) *timeline {
 	tl := &timeline{f: f, steady: steady, index: map[int]int{}, failed: map[int]map[string]int64{}, bins: map[int]*Bin{},
-		second: hlog.NewCounts(), bin: hlog.NewCounts(), all: hlog.NewCounts(), calm: hlog.NewCounts(),
+		second: hlog.NewCounts(), bin: hlog.NewCounts(), all: hlog.NewCounts(), steadyCounts: hlog.NewCounts(),
 		binAt: math.MinInt}
 	for i, s := range f.Seconds {
 		tl.index[s.T] = i
@@ -119,7 +116,7 @@ func newTimeline(f *Facts, steady map[int]bool) *timeline {
 	return tl
 }
 
-// visit takes in one second.
+// visit adds the histograms of second t.
 func (tl *timeline) visit(t int, parts []part) {
 	tl.second.Reset()
 	for _, p := range parts {
@@ -139,17 +136,17 @@ func (tl *timeline) visit(t int, parts []part) {
 	tl.bin.Merge(tl.second)
 	tl.all.Merge(tl.second)
 	if tl.steady[t] {
-		tl.calm.Merge(tl.second)
+		tl.steadyCounts.Merge(tl.second)
 	}
 	if i, ok := tl.index[t]; ok {
-		tl.f.Seconds[i].latencies(tl.second)
+		tl.f.Seconds[i].setLatencies(tl.second)
 	}
 }
 
 func mod(a, b int) int { return ((a % b) + b) % b }
 
-// latencies fills in the second's percentiles over all operations.
-func (s *Second) latencies(c *hlog.Counts) {
+// setLatencies fills in the second's percentiles over all operations.
+func (s *Second) setLatencies(c *hlog.Counts) {
 	var v [3]float64
 	c.Quantiles([]float64{0.5, 0.99, 1}, v[:])
 	s.P50, s.P99, s.Max = v[0]/1e3, v[1]/1e3, v[2]/1e3
@@ -172,7 +169,7 @@ func (tl *timeline) finish() {
 	tl.f.Windows = tl.windows.finish()
 }
 
-// bins joins the figures of series.csv with the latencies of the logs.
+// bins combines the counts of series.csv with the latencies of the interval logs.
 func (f *Facts) bins(latency map[int]*Bin) []Bin {
 	var out []Bin
 	nan := math.NaN()
@@ -197,7 +194,7 @@ func (f *Facts) bins(latency map[int]*Bin) []Bin {
 			}
 			b.P99Low, b.P99High = min(b.P99Low, s.P99), max(b.P99High, s.P99)
 		}
-		if f.Step == 1 { // also what fallback found without any log
+		if f.Step == 1 { // without interval logs, the seconds hold the latencies of series.csv
 			b.P50, b.P99, b.Max = s.P50, s.P99, s.Max
 		}
 	}
@@ -211,9 +208,9 @@ func (f *Facts) bins(latency map[int]*Bin) []Bin {
 // SecondsOf returns the seconds of a run's measured phase without latencies.
 func SecondsOf(run *result.Run) []Second { return seconds(run) }
 
-// EachSecond calls visit with the response histogram over all operations of
-// each second, in rising order of time; the histogram is valid during the call.
-// It returns what was damaged, and false when the run has no interval log.
+// EachSecond calls visit for each second, in order, with the response histogram of all operations.
+// The histogram is valid only during the call. EachSecond returns the problems that it found in the
+// logs, and false if the run has no interval log.
 func EachSecond(run *result.Run, visit func(t int, c *hlog.Counts)) (problems []string, ok bool) {
 	sum := hlog.NewCounts()
 	m := merge(run, result.Response, func(t int, parts []part) {
@@ -226,11 +223,11 @@ func EachSecond(run *result.Run, visit func(t int, c *hlog.Counts)) (problems []
 	return m.problems, len(m.ops) > 0
 }
 
-// Totals returns the response percentiles over all operations of a run,
-// failed ones being infinite.
+// Totals returns the response percentiles over all operations of a run. Failed operations count as
+// infinite latency.
 func Totals(run *result.Run) result.Percentiles {
 	f := &Facts{Run: run}
 	sum, m := totals(run, result.Response)
-	sum.Infinite = f.infinite(result.Response, m)
+	sum.Infinite = f.countFailed(result.Response, m)
 	return result.Summarize(sum.Histogram(), sum.Infinite)
 }

@@ -199,7 +199,7 @@ func TestWindowsAreMergedUntilTheyFitTheirBudget(t *testing.T) {
 	filled := func() *group {
 		g := newGroup("get", 5)
 		for i, at := range []int{0, 5, 20} {
-			g.move(at)
+			g.moveTo(at)
 			g.cur.Add([]hlog.Bin{{Index: hlog.Index(300_000), Count: int64(2 + i)}, {Index: hlog.Index(900_000), Count: 7}})
 			g.cur.Infinite = int64(1 + i)
 		}
@@ -208,10 +208,10 @@ func TestWindowsAreMergedUntilTheyFitTheirBudget(t *testing.T) {
 	g := filled()
 	g.flush()
 	g.coarsen()
-	same(t, "twice the step", decode(t, g.squeeze(1000)),
+	same(t, "twice the step", decode(t, g.encodeWithin(1000)),
 		[]window{{0, 3, map[int]int{300: 5, 900: 14}}, {20, 3, map[int]int{300: 4, 900: 7}}})
-	same(t, "step at the budget", filled().squeeze(len(filled().squeeze(1000).Data)).Step, 5)
-	last := filled().squeeze(1)
+	same(t, "step at the budget", filled().encodeWithin(len(filled().encodeWithin(1000).Data)).Step, 5)
+	last := filled().encodeWithin(1)
 	same(t, "step without any budget", last.Step, 5<<12)
 	same(t, "windows without any budget", decode(t, last), []window{{0, 6, map[int]int{300: 9, 900: 21}}})
 }

@@ -18,7 +18,7 @@ import (
 	"headroom/workloads/display"
 )
 
-// Bounds on what is read from a folder that may be anything.
+// Limits on the input, because a run folder is not trusted.
 const (
 	maxFile     = 256 << 20 // bytes; a day of series.csv is 60 MB
 	maxLines    = 10_000_000
@@ -36,15 +36,18 @@ func Load(dir string) (run *result.Run, problems []string, err error) {
 			return nil, nil, err
 		}
 	} else {
-		problems = cut(dir)
+		problems = truncatedFiles(dir)
 	}
-	return run, append(problems, absent(dir, run)...), nil
+	return run, append(problems, missingFiles(dir, run)...), nil
 }
 
-// cut names the CSV files that were cut short: result leaves out a last line
-// that does not end, without a word.
-func cut(dir string) (out []string) {
-	files := []string{"series.csv", "events.csv", "generator.csv", "stages.csv", "audit.csv", "histories.csv", "waits.csv", "meters.csv", "timeline.csv"}
+// truncatedFiles reports the CSV files that are empty or truncated. Package result silently ignores a last
+// line without a line ending.
+func truncatedFiles(dir string) (out []string) {
+	files := []string{
+		"series.csv", "events.csv", "generator.csv", "stages.csv", "audit.csv", "histories.csv", "waits.csv",
+		"meters.csv", "timeline.csv",
+	}
 	more, _ := filepath.Glob(filepath.Join(dir, "nodes", "*.csv"))
 	for _, f := range more {
 		files = append(files, filepath.Join("nodes", filepath.Base(f)))
@@ -83,14 +86,14 @@ func lastByte(path string) (byte, error) {
 	return b[0], err
 }
 
-// absent names the files a complete run folder has and this one has not.
-func absent(dir string, run *result.Run) []string {
+// missingFiles reports the files that are missing from the run folder.
+func missingFiles(dir string, run *result.Run) []string {
 	var out []string
 	for _, f := range []struct{ name, what string }{
 		{"workload.yaml", "the workload as run"}, {"environment.json", "the environment"},
 		{"series.csv", "per-second results"}, {"events.csv", "events"}} {
 		if f.name == "workload.yaml" && run.Summary.Workload.SHA256 == "" {
-			continue // a device is loaded without one
+			continue // a device test has no workload
 		}
 		if _, err := os.Stat(filepath.Join(dir, f.name)); errors.Is(err, fs.ErrNotExist) {
 			out = append(out, fmt.Sprintf("%s is missing: %s cannot be shown.", f.name, f.what))
@@ -110,7 +113,8 @@ func absent(dir string, run *result.Run) []string {
 	for _, op := range Operations(run) {
 		for _, k := range result.Kinds {
 			if _, err := os.Stat(LogPath(dir, op, k)); errors.Is(err, fs.ErrNotExist) && run.Summary.Operations[op].OK > 0 {
-				out = append(out, fmt.Sprintf("%s is missing: %s times of %s are left out of curves.", filepath.Base(LogPath(dir, op, k)), k, op))
+				out = append(out, fmt.Sprintf("%s is missing: %s times of %s are left out of curves.",
+					filepath.Base(LogPath(dir, op, k)), k, op))
 			}
 		}
 	}
@@ -130,9 +134,8 @@ func Operations(run *result.Run) []string {
 	return out
 }
 
-// salvage reads what can be read after result.Open refused the folder with
-// cause: run.json must be there and of this format, damaged lines of the other
-// files are skipped.
+// salvage reads as much as possible of a folder that result.Open rejected with the error cause.
+// It needs a run.json of the current format, and skips the corrupt lines of the other files.
 func salvage(dir string, cause error) (*result.Run, []string, error) {
 	run := &result.Run{Dir: dir, Nodes: map[string][]result.NodeSample{}, Devices: map[string][]result.DeviceSample{}}
 	text, err := readBounded(filepath.Join(dir, "run.json"))
@@ -156,7 +159,12 @@ func salvage(dir string, cause error) (*result.Run, []string, error) {
 	}
 	lines("series.csv", func(r row) { run.Series = append(run.Series, seriesRow(r)) })
 	lines("events.csv", func(r row) {
-		run.Events = append(run.Events, result.Event{TSec: r.number("t_s"), Kind: result.EventKind(r.text("kind")), Node: r.text("node"), What: r.text("what")})
+		run.Events = append(run.Events, result.Event{
+			TSec: r.number("t_s"),
+			Kind: result.EventKind(r.text("kind")),
+			Node: r.text("node"),
+			What: r.text("what"),
+		})
 	})
 	lines("generator.csv", func(r row) { run.Generator = append(run.Generator, generatorSample(r)) })
 	used, _ := filepath.Glob(filepath.Join(dir, "devices", "*.csv"))
@@ -214,7 +222,7 @@ func (r row) number(name string) float64 {
 	}
 }
 
-func (r row) whole(name string, empty int64) int64 {
+func (r row) integer(name string, empty int64) int64 {
 	v := r.number(name)
 	if math.IsNaN(v) {
 		return empty
@@ -226,9 +234,9 @@ func (r row) whole(name string, empty int64) int64 {
 	return int64(v)
 }
 
-// readRows calls f for each whole line and says how many others there were; an
-// absent file is not a fault here. A cell that is not a number counts its line as
-// bad but the line's other cells are used.
+// readRows calls f for each complete line of a CSV file. It returns the end of a sentence that
+// describes the corruption, or "" if the file is intact or missing. A line with an invalid number
+// counts as corrupt, but its other cells are used.
 func readRows(path string, f func(row)) string {
 	file, err := os.Open(path)
 	if err != nil {
@@ -274,19 +282,19 @@ func readRows(path string, f func(row)) string {
 }
 
 func seriesRow(r row) result.SeriesRow {
-	return result.SeriesRow{TSec: int(r.whole("t_s", 0)), Op: r.text("op"), Offered: r.whole("offered", 0), OK: r.whole("ok", 0),
-		Failed: r.whole("failed", 0), InDoubt: r.whole("in_doubt", 0), NotFound: r.whole("not_found", 0),
+	return result.SeriesRow{TSec: int(r.integer("t_s", 0)), Op: r.text("op"), Offered: r.integer("offered", 0), OK: r.integer("ok", 0),
+		Failed: r.integer("failed", 0), InDoubt: r.integer("in_doubt", 0), NotFound: r.integer("not_found", 0),
 		ResponseP50US: r.number("response_p50_us"), ResponseP90US: r.number("response_p90_us"),
 		ResponseP99US: r.number("response_p99_us"), ResponseMaxUS: r.number("response_max_us"),
 		ServiceP99US: r.number("service_p99_us"), LatenessP99US: r.number("lateness_p99_us"),
-		StagesAsked: int64(r.more("stages_asked")), StagesAnswered: int64(r.more("stages_answered"))}
+		StagesAsked: int64(r.optionalNumber("stages_asked")), StagesAnswered: int64(r.optionalNumber("stages_answered"))}
 }
 
-// some is more for a count, which is zero without a figure.
-func (r row) some(name string) int64 { return int64(max(r.more(name), 0)) }
+// optionalCount reads an optional count. It returns 0 if the value is missing.
+func (r row) optionalCount(name string) int64 { return int64(max(r.optionalNumber(name), 0)) }
 
-// more reads a column that old folders lack: -1 then, or without a figure.
-func (r row) more(name string) float64 {
+// optionalNumber reads a column that older run folders lack. It returns -1 if the value is missing, negative or infinite.
+func (r row) optionalNumber(name string) float64 {
 	if _, ok := r.col[name]; !ok {
 		return -1
 	}
@@ -297,26 +305,69 @@ func (r row) more(name string) float64 {
 }
 
 func generatorSample(r row) result.GeneratorSample {
-	return result.GeneratorSample{TSec: r.number("t_s"), CPUPct: r.number("cpu_pct"), GCCPUPct: r.number("gc_cpu_pct"), GCPauseMaxUS: r.number("gc_pause_max_us"),
-		SchedP99US: r.number("sched_p99_us"), HostCPUPct: r.number("host_cpu_pct"), StealPct: r.number("steal_pct"), InFlight: int(r.whole("in_flight", 0)),
-		HeapBytes: r.whole("heap_bytes", 0), WallStepMS: r.number("wall_step_ms"), NetBusyPct: r.more("net_busy_pct"), NetDropped: int64(r.more("net_dropped")),
-		InFlightPeak: int(r.more("in_flight_peak")), Queued: int64(r.more("queued")), Shed: int64(r.more("shed")), InFlightSec: r.more("in_flight_s"),
-		LookedSec: r.more("looked_s"), Looks: int64(r.more("looks")), TargetSec: r.more("target_s")}
+	return result.GeneratorSample{
+		TSec:         r.number("t_s"),
+		CPUPct:       r.number("cpu_pct"),
+		GCCPUPct:     r.number("gc_cpu_pct"),
+		GCPauseMaxUS: r.number("gc_pause_max_us"),
+		SchedP99US:   r.number("sched_p99_us"),
+		HostCPUPct:   r.number("host_cpu_pct"),
+		StealPct:     r.number("steal_pct"),
+		InFlight:     int(r.integer("in_flight", 0)),
+		HeapBytes:    r.integer("heap_bytes", 0),
+		WallStepMS:   r.number("wall_step_ms"),
+		NetBusyPct:   r.optionalNumber("net_busy_pct"),
+		NetDropped:   int64(r.optionalNumber("net_dropped")),
+		InFlightPeak: int(r.optionalNumber("in_flight_peak")),
+		Queued:       int64(r.optionalNumber("queued")),
+		Shed:         int64(r.optionalNumber("shed")),
+		InFlightSec:  r.optionalNumber("in_flight_s"),
+		LookedSec:    r.optionalNumber("looked_s"),
+		Looks:        int64(r.optionalNumber("looks")),
+		TargetSec:    r.optionalNumber("target_s"),
+	}
 }
 
 func deviceSample(r row) result.DeviceSample {
-	return result.DeviceSample{TSec: r.number("t_s"), Device: r.text("device"), OverSec: r.number("over_s"), ReadsPerS: r.number("reads_s"),
-		WritesPerS: r.number("writes_s"), SyncsPerS: r.number("syncs_s"), ReadBPerS: r.number("read_bytes_s"), WriteBPerS: r.number("write_bytes_s"),
-		ReadUS: r.number("read_us"), WriteUS: r.number("write_us"), SyncUS: r.number("sync_us"), Queue: r.number("queue"), BusyPct: r.number("busy_pct")}
+	return result.DeviceSample{
+		TSec:       r.number("t_s"),
+		Device:     r.text("device"),
+		OverSec:    r.number("over_s"),
+		ReadsPerS:  r.number("reads_s"),
+		WritesPerS: r.number("writes_s"),
+		SyncsPerS:  r.number("syncs_s"),
+		ReadBPerS:  r.number("read_bytes_s"),
+		WriteBPerS: r.number("write_bytes_s"),
+		ReadUS:     r.number("read_us"),
+		WriteUS:    r.number("write_us"),
+		SyncUS:     r.number("sync_us"),
+		Queue:      r.number("queue"),
+		BusyPct:    r.number("busy_pct"),
+	}
 }
 
 func nodeSample(r row) result.NodeSample {
-	return result.NodeSample{TSec: r.number("t_s"), Up: r.whole("up", 0) == 1, ViewKey: r.text("view_key"),
-		Members: int(r.whole("members", 0)), PartitionsLeft: r.whole("partitions_left", -1), BytesLeft: r.whole("bytes_left", 0),
-		Masters: r.whole("masters", -1), Copies: r.whole("copies", -1), RSSBytes: r.whole("rss_bytes", -1), CPUPct: r.cpu(),
-		Unavailable: r.some("unavailable"), UsedBytes: r.some("used_bytes"), NetBusyPct: r.more("net_busy_pct"), NetDropped: int64(r.more("net_dropped")),
-		StopWrites: r.more("stop_writes") == 1, DevicePct: r.more("device_pct"), DeviceQueued: r.some("device_queued_blocks"),
-		DevicesFailed: r.some("devices_failed"), Evicted: r.some("evicted")}
+	return result.NodeSample{
+		TSec:           r.number("t_s"),
+		Up:             r.integer("up", 0) == 1,
+		ViewKey:        r.text("view_key"),
+		Members:        int(r.integer("members", 0)),
+		PartitionsLeft: r.integer("partitions_left", -1),
+		BytesLeft:      r.integer("bytes_left", 0),
+		Masters:        r.integer("masters", -1),
+		Copies:         r.integer("copies", -1),
+		RSSBytes:       r.integer("rss_bytes", -1),
+		CPUPct:         r.cpu(),
+		Unavailable:    r.optionalCount("unavailable"),
+		UsedBytes:      r.optionalCount("used_bytes"),
+		NetBusyPct:     r.optionalNumber("net_busy_pct"),
+		NetDropped:     int64(r.optionalNumber("net_dropped")),
+		StopWrites:     r.optionalNumber("stop_writes") == 1,
+		DevicePct:      r.optionalNumber("device_pct"),
+		DeviceQueued:   r.optionalCount("device_queued_blocks"),
+		DevicesFailed:  r.optionalCount("devices_failed"),
+		Evicted:        r.optionalCount("evicted"),
+	}
 }
 
 func (r row) cpu() float64 {

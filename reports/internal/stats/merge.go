@@ -18,43 +18,43 @@ import (
 // maxIntervals bounds the intervals read from one log: a day of seconds.
 const maxIntervals = 100_000
 
-// batchSize is how many intervals a reader decodes ahead: few enough that
-// twenty logs hold some megabytes, enough that readers seldom wait.
+// batchSize is the number of intervals that a reader decodes ahead. It is small enough that twenty
+// logs take a few megabytes, and large enough that readers seldom wait.
 const batchSize = 32
 
-// LogPath returns where the interval log of an operation stands in dir. A
-// hostile operation name stays inside the folder.
+// LogPath returns the path of an operation's interval log. The path stays inside dir even for a
+// hostile operation name.
 func LogPath(dir, op string, kind result.Kind) string {
 	return filepath.Join(dir, filepath.Base(op)+"-"+string(kind)+".hlog")
 }
 
 // item is one interval with its second of the measured phase.
 type item struct {
-	t      int
-	bins   []hlog.Bin
-	total  int64
-	beyond int64
-	back   bool // the clock stepped back before it: it stands at the second before
+	t           int
+	bins        []hlog.Bin
+	total       int64
+	beyond      int64
+	steppedBack bool // the clock stepped back, so t is the second of the previous interval
 }
 
 // batch is a run of items that share one slab of bins.
 type batch struct {
 	items []item
 	slab  []hlog.Bin
-	err   error // what ended the log after these items, nil at its own end
+	err   error // the error that ended the log after these items; nil at a normal end
 }
 
-// log is one interval log read ahead by a goroutine of its own.
+// log is an interval log that a separate goroutine reads ahead.
 type log struct {
-	name, op  string
-	ch        chan *batch
-	free      chan *batch
-	cur       *batch
-	at        int
-	next      *item // nil at the end
-	n         int   // intervals delivered
-	want, got int64 // samples the summary counts, samples read
-	back      int   // intervals before which the clock stepped back
+	name, op   string
+	ch         chan *batch
+	free       chan *batch
+	cur        *batch
+	at         int
+	next       *item // nil at the end
+	n          int   // intervals delivered
+	want, got  int64 // number of samples according to run.json, and number read so far
+	clockSteps int   // intervals before which the clock stepped back
 }
 
 // read decodes the log until its end, an error or done.
@@ -71,10 +71,12 @@ func (l *log) read(r *hlog.Reader, zero time.Time, done <-chan struct{}) {
 		}
 		for len(b.items) < batchSize && b.err == nil {
 			iv, err := r.Next()
-			if n++; err == nil && n > maxIntervals {
+			n++
+			if err == nil && n > maxIntervals {
 				err = fmt.Errorf("more than %d intervals", maxIntervals)
 			}
-			if b.err = err; err != nil {
+			if err != nil {
+				b.err = err
 				break
 			}
 			from := len(b.slab)
@@ -82,7 +84,13 @@ func (l *log) read(r *hlog.Reader, zero time.Time, done <-chan struct{}) {
 			t := int(math.Round(time.UnixMilli(iv.FromMS).Sub(zero).Seconds()))
 			back := t < last
 			last = max(t, last)
-			b.items = append(b.items, item{t: last, bins: b.slab[from:len(b.slab):len(b.slab)], total: iv.Total, beyond: iv.Beyond, back: back})
+			b.items = append(b.items, item{
+				t:           last,
+				bins:        b.slab[from:len(b.slab):len(b.slab)],
+				total:       iv.Total,
+				beyond:      iv.Beyond,
+				steppedBack: back,
+			})
 		}
 		ended := b.err != nil
 		if errors.Is(b.err, io.EOF) {
@@ -99,7 +107,7 @@ func (l *log) read(r *hlog.Reader, zero time.Time, done <-chan struct{}) {
 	}
 }
 
-// advance moves to the next interval; the error is what damaged the log there.
+// advance moves to the next interval. It returns an error if the log is corrupt there.
 func (l *log) advance() error {
 	for l.cur == nil || l.at == len(l.cur.items) {
 		if l.cur != nil {
@@ -123,16 +131,16 @@ func (l *log) advance() error {
 	l.at++
 	l.n++
 	l.got += l.next.total
-	if l.next.back {
-		l.back++
+	if l.next.steppedBack {
+		l.clockSteps++
 	}
 	return nil
 }
 
-// merged is what merge went through.
+// merged describes the logs and seconds that merge read.
 type merged struct {
-	ops      map[string]bool // operations whose log was there
-	until    int             // the second before which it ended, MaxInt at the logs' own end
+	ops      map[string]bool // operations whose log could be opened
+	until    int             // first second left out because of corruption, or MaxInt
 	problems []string
 }
 
@@ -148,11 +156,10 @@ type part struct {
 	bins []hlog.Bin
 }
 
-// merge reads the logs of a kind of all operations side by side and calls
-// visit with the parts of each second, in rising order of time. The parts are
-// valid during the call. It holds some intervals per operation, however long
-// the run was. It ends before the second at which a log is corrupt: what
-// follows would be percentiles of the other operations only.
+// merge reads the logs of one kind for all operations in parallel, and calls visit with the parts of
+// each second, in order. The parts are valid only during the call. Memory use does not grow with the
+// length of the run. merge stops before the first second at which any log is corrupt, because later
+// percentiles would cover only the other operations.
 func merge(run *result.Run, kind result.Kind, visit func(t int, parts []part)) merged {
 	m := merged{ops: map[string]bool{}, until: math.MaxInt}
 	done := make(chan struct{})
@@ -164,12 +171,18 @@ func merge(run *result.Run, kind result.Kind, visit func(t int, parts []part)) m
 		path := LogPath(run.Dir, op, kind)
 		r, err := hlog.Open(path)
 		if err != nil {
-			if !errors.Is(err, os.ErrNotExist) { // Load has named the missing
+			if !errors.Is(err, os.ErrNotExist) { // Load has reported missing logs
 				m.problem("%s cannot be read: %v.", filepath.Base(path), err)
 			}
 			continue
 		}
-		l := &log{name: filepath.Base(path), op: op, ch: make(chan *batch, 2), free: make(chan *batch, 4), want: run.Summary.Operations[op].OK}
+		l := &log{
+			name: filepath.Base(path),
+			op:   op,
+			ch:   make(chan *batch, 2),
+			free: make(chan *batch, 4),
+			want: run.Summary.Operations[op].OK,
+		}
 		wg.Go(func() { l.read(r, run.Summary.MeasuredFrom, done) })
 		open = append(open, l)
 		m.ops[op] = true
@@ -181,7 +194,7 @@ func merge(run *result.Run, kind result.Kind, visit func(t int, parts []part)) m
 	return m
 }
 
-// step advances a log and notes where it is corrupt.
+// step advances l, and records the second from which it is corrupt, if any.
 func (m *merged) step(l *log) {
 	last := -1
 	if l.next != nil {
@@ -203,7 +216,7 @@ func (m *merged) walk(open []*log, visit func(t int, parts []part)) {
 			}
 		}
 		if !any || t >= m.until {
-			m.remarks(open)
+			m.checkLogs(open)
 			return
 		}
 		parts = parts[:0]
@@ -224,25 +237,26 @@ func (m *merged) walk(open []*log, visit func(t int, parts []part)) {
 	}
 }
 
-// wholeLog is the share of an operation's samples from which its log passes as
-// whole; the rest may lie beyond the histogram or after the last interval.
-const wholeLog = 0.99
+// minLogCoverage is the fraction of an operation's samples that a log must hold to count as complete.
+// The rest may lie above the histogram's range or after the last interval.
+const minLogCoverage = 0.99
 
-// remarks names the logs that hold fewer samples than their operations
-// completed, and those whose clock stepped back.
-func (m *merged) remarks(logs []*log) {
+// checkLogs reports the logs that hold fewer samples than their operations completed, and those in
+// which the clock stepped back.
+func (m *merged) checkLogs(logs []*log) {
 	for _, l := range logs {
-		if m.until == math.MaxInt && float64(l.got) < wholeLog*float64(l.want) {
-			m.problem("%s holds %s of %s samples: the curves and per-second percentiles use only those.", l.name, display.Count(l.got), display.Count(l.want))
+		if m.until == math.MaxInt && float64(l.got) < minLogCoverage*float64(l.want) {
+			m.problem("%s holds %s of %s samples: the curves and per-second percentiles use only those.",
+				l.name, display.Count(l.got), display.Count(l.want))
 		}
-		if l.back > 0 {
-			m.problem("%s: the clock stepped back before %s; they are assigned to the second before the step.", l.name, display.Plural(l.back, "interval"))
+		if l.clockSteps > 0 {
+			m.problem("%s: the clock stepped back before %s; they are assigned to the second before the step.",
+				l.name, display.Plural(l.clockSteps, "interval"))
 		}
 	}
 }
 
-// totals adds up the logs of a kind over the whole run, two logs at a time.
-// Where a log is corrupt, all end at that second, as merge does.
+// totals merges the logs of one kind over the whole run. Like merge, it stops at the first corrupt second.
 func totals(run *result.Run, kind result.Kind) (*hlog.Counts, merged) {
 	sum := hlog.NewCounts()
 	m := merge(run, kind, func(_ int, parts []part) {
@@ -253,12 +267,11 @@ func totals(run *result.Run, kind result.Kind) (*hlog.Counts, merged) {
 	return sum, m
 }
 
-// curvePitch is the distance of points on a percentile curve in nines: 50
-// points a nine look smooth.
+// curvePitch is the distance between the points of a percentile curve, in nines. Fifty points per
+// nine look smooth.
 const curvePitch = 0.02
 
-// curve turns a histogram into a percentile curve; its infinite operations
-// never completed.
+// curve converts a histogram to a percentile curve.
 func curve(kind result.Kind, c *hlog.Counts) Curve {
 	n := c.Total + c.Infinite
 	out := Curve{Kind: kind, Percentiles: result.Summarize(c.Histogram(), c.Infinite), FiniteTo: 1}
@@ -267,7 +280,7 @@ func curve(kind result.Kind, c *hlog.Counts) Curve {
 	}
 	out.FiniteTo = float64(c.Total) / float64(n)
 	out.Supported = supportedTo(n)
-	end := -math.Log10(1 / (2 * float64(n))) // beyond half a sample there is nothing
+	end := -math.Log10(1 / (2 * float64(n))) // the curve ends half a sample below 100 %
 	var shares []float64
 	for x := 0.0; x <= end; x += curvePitch {
 		shares = append(shares, 1-math.Pow(10, -x))
@@ -280,8 +293,7 @@ func curve(kind result.Kind, c *hlog.Counts) Curve {
 	return out
 }
 
-// supportedTo returns the highest share that n samples bound, to a hundredth
-// of a nine.
+// supportedTo returns the highest quantile for which n samples are enough, to a hundredth of a nine.
 func supportedTo(n int64) float64 {
 	best := 0.0
 	for x := 0.01; x < 12; x += 0.01 {

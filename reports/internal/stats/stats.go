@@ -1,6 +1,6 @@
 // Package stats derives the numbers in a report from a run folder: the steady state and its
 // throughput, percentiles overall and per second, and the periods in which nodes were down or
-// replicas were missing. It also formats numbers with their units.
+// replicas were missing.
 //
 // A value that was not measured is absent: nil, an empty list, a false flag or an entry in
 // Facts.Problems. It never becomes a zero that could be mistaken for a measurement.
@@ -15,15 +15,15 @@ import (
 	mstats "github.com/montanaflynn/stats"
 )
 
-// Faults are judged from before to after these many seconds around them, as
-// the definition of a fault's gap has it; steady seconds lie outside.
+// A fault's window starts faultBefore seconds before the fault and ends faultAfter seconds after it,
+// as in the definition of gap_ms. Steady seconds lie outside all such windows.
 const (
 	faultBefore = 1
 	faultAfter  = 5
 )
 
-// minSteady is the least number of steady seconds that carry a headline: the
-// 95 % interval of a median needs six samples.
+// minSteady is the minimum number of steady seconds for a headline result. The 95 % confidence
+// interval of a median needs six samples.
 const minSteady = 6
 
 // Facts are the derived numbers of one run.
@@ -38,7 +38,7 @@ type Facts struct {
 	// SecondsOf names the operation whose latencies Seconds holds, or is empty
 	// when they are over all operations.
 	SecondsOf string
-	// Bins are the seconds in bins of Step seconds, as many as a figure shows.
+	// Bins groups the seconds into bins of Step seconds, few enough for a chart.
 	Step       int
 	Bins       []Bin
 	Heat       *Heat    // nil without interval logs
@@ -46,8 +46,8 @@ type Facts struct {
 	Redundancy []Redundancy
 	Migrations []Span
 	Down       []Span
-	StopWrites []Span  // when a node refused writes because it was full
-	Phases     []Phase // parts of a study, for whoever knows them
+	StopWrites []Span  // periods in which a node rejected writes because it was full
+	Phases     []Phase // phases of a study; set by the caller
 	Extras     []Extra
 	NodeRows   []NodeRow
 	Hosts      []Host // empty unless the run was on hosts or pods
@@ -61,11 +61,11 @@ type Interval struct {
 
 // Steady is the undisturbed part of a run.
 type Steady struct {
-	// OK is false when there is no steady part; Why then says so.
+	// OK is false if the run has no steady state. Why then gives the reason.
 	OK  bool
 	Why string
 	// Healthy is true when the seconds also exclude times with a node down or
-	// a migration under way.
+	// a migration in progress.
 	Healthy bool
 	Seconds int
 	Rate    Interval // completed operations per second, median over seconds
@@ -74,9 +74,8 @@ type Steady struct {
 	Response result.Percentiles
 }
 
-// Second is one second of the measured phase over all operations. Latencies
-// are microseconds, NaN where nothing completed, +Inf where failed operations
-// reach them.
+// Second summarizes all operations in one second of the measured phase. Latencies are in
+// microseconds: NaN if nothing completed, and +Inf if the percentile falls among failed operations.
 type Second struct {
 	T                   int
 	Offered, OK, Failed int64 // Failed includes operations in doubt
@@ -88,37 +87,37 @@ type Curve struct {
 	Kind        result.Kind
 	Percentiles result.Percentiles
 	Points      []Quantile
-	// Supported is the highest share with enough samples.
+	// Supported is the highest quantile for which there are enough samples.
 	Supported float64
 	// FiniteTo is the share of operations that completed, 1 without failures.
 	FiniteTo float64
 }
 
-// Quantile is a point of a percentile curve: the latency in microseconds below
-// which a share P of the operations lies, +Inf among the failed ones.
+// Quantile is a point of a percentile curve: the latency in microseconds at quantile P, which is
+// +Inf if P falls among failed operations.
 type Quantile struct{ P, US float64 }
 
-// Span is a stretch of time in seconds of the measured phase. To is +Inf when
-// its end was not seen.
+// Span is a period in seconds since the start of the measured phase. To is +Inf if the end of the
+// period was not observed.
 type Span struct {
 	From, To float64
 	Node     string
 }
 
-// Phase is a named stretch of a run.
+// Phase is a named period of a run.
 type Phase struct {
 	Span
 	Name string
 }
 
-// Redundancy is the redundancy at one moment.
+// Redundancy is the amount of data that remains to be migrated at time T.
 type Redundancy struct {
 	T          float64
 	Partitions int64 // left to migrate, over all nodes
 	Bytes      int64
 }
 
-// Needed returns how many samples bound percentile p with 99 % confidence.
+// Needed returns the number of samples needed to bound quantile p with 99 % confidence.
 func Needed(p float64) int64 {
 	lo, hi := int64(1), int64(1)
 	for !result.Supported(p, hi) && hi < 1<<50 {
@@ -134,8 +133,8 @@ func Needed(p float64) int64 {
 	return lo
 }
 
-// Median returns the median of values and its 95 % interval from order
-// statistics; the interval is the range of all values below six of them.
+// Median returns the median of values and its 95 % confidence interval from order statistics.
+// With fewer than six values, the interval is their whole range.
 func Median(values []float64) Interval {
 	if len(values) == 0 {
 		return Interval{}

@@ -10,22 +10,21 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
-// Bounds on the histograms a page carries, so that it stays below 10 MB: the
-// sum over all operations in at most 1,800 windows, each operation in 360, and
-// wider ones where these take more than their share.
+// These limits on the embedded histograms keep a page below 10 MB. The sum of all operations has at
+// most 1,800 windows and each operation at most 360. Windows are widened until they fit their budget.
 const (
 	windowsAll   = 1800
 	windowsPerOp = 360
 	budgetAll    = 2_500_000 // bytes compressed
-	budgetPerOp  = 2_000_000 // of all operations together
+	budgetPerOp  = 2_000_000 // bytes compressed, shared by the groups of all operations
 )
 
 // AllOperations is the name of the window group over all operations.
 const AllOperations = "all operations"
 
-// Windows are the response histograms over time that a page carries, so that
-// a reader can ask for the percentiles of any stretch of time. Every value is
-// the histograms' own; only the ends of a stretch are as coarse as the step.
+// Windows holds the response histograms that a page embeds, so that a reader can select any period
+// and see its percentiles. The values keep their full precision; only the ends of the period are
+// rounded to the step.
 type Windows struct {
 	Groups []WindowGroup
 }
@@ -33,11 +32,10 @@ type Windows struct {
 // WindowGroup holds the windows of one operation, or of all.
 type WindowGroup struct {
 	Name string
-	Step int // seconds of a window
-	// Data is gzip of, for each window in rising order of time, unsigned
-	// varints: its first second divided by Step, failed operations, number of
-	// buckets, then for each bucket the distance of its index from the one
-	// before (from -1) and its count.
+	Step int // length of a window in seconds
+	// Data is a gzip-compressed sequence of unsigned varints. Each window, in order of time, has its
+	// first second divided by Step, the number of failed operations and the number of buckets. Each
+	// bucket then has the difference from the previous index (initially -1) and its count.
 	Data []byte
 }
 
@@ -80,20 +78,20 @@ func (w *windowSet) add(t int, parts []part, failed map[string]int64) {
 	for _, n := range failed {
 		sum += n
 	}
-	w.all.move(t)
+	w.all.moveTo(t)
 	w.all.cur.Infinite += sum
 	for _, p := range parts {
 		w.all.cur.Add(p.bins)
 		if g := w.ops[p.op]; g != nil {
-			g.move(t)
+			g.moveTo(t)
 			g.cur.Add(p.bins)
 			g.cur.Infinite += failed[p.op]
 		}
 	}
 }
 
-// move begins the window of second t.
-func (g *group) move(t int) {
+// moveTo makes the window of second t the current one.
+func (g *group) moveTo(t int) {
 	at := t - mod(t, g.step)
 	if g.begun && at == g.at {
 		return
@@ -133,7 +131,7 @@ func (g *group) coarsen() {
 		return v
 	}
 	for len(old) > 0 {
-		wide.move(int(next()) * g.step)
+		wide.moveTo(int(next()) * g.step)
 		wide.cur.Infinite += int64(next())
 		bins := wide.bins[:0]
 		last := int32(-1)
@@ -148,14 +146,14 @@ func (g *group) coarsen() {
 	*g = *wide
 }
 
-// squeezeLimit bounds how often a step is doubled: 2^12 windows become one.
-const squeezeLimit = 12
+// maxDoublings is the maximum number of times that a step is doubled, which merges 2^12 windows into one.
+const maxDoublings = 12
 
-func (g *group) squeeze(budget int) WindowGroup {
+func (g *group) encodeWithin(budget int) WindowGroup {
 	g.flush()
 	for i := 0; ; i++ {
 		data := compress(g.raw)
-		if len(data) <= budget || i == squeezeLimit {
+		if len(data) <= budget || i == maxDoublings {
 			return WindowGroup{Name: g.name, Step: g.step, Data: data}
 		}
 		g.coarsen()
@@ -173,12 +171,12 @@ func compress(raw []byte) []byte {
 	return b.Bytes()
 }
 
-// finish returns what the page carries, nil when no log could be read.
+// finish returns the windows to embed, or nil if no log could be read.
 func (w *windowSet) finish() *Windows {
 	if !w.all.begun {
 		return nil
 	}
-	out := &Windows{Groups: []WindowGroup{w.all.squeeze(budgetAll)}}
+	out := &Windows{Groups: []WindowGroup{w.all.encodeWithin(budgetAll)}}
 	var list []*group
 	for _, g := range w.ops {
 		if g.begun {
@@ -187,7 +185,7 @@ func (w *windowSet) finish() *Windows {
 	}
 	sort.Slice(list, func(i, j int) bool { return list[i].name < list[j].name })
 	for _, g := range list {
-		out.Groups = append(out.Groups, g.squeeze(budgetPerOp/len(list)))
+		out.Groups = append(out.Groups, g.encodeWithin(budgetPerOp/len(list)))
 	}
 	return out
 }

@@ -14,14 +14,14 @@ import (
 	"headroom/workloads/display"
 )
 
-// The document of a device's qualification, which stands beside the run.json
-// of its last load.
+// The name and format of a device qualification's document. The file is next to the run.json of the
+// last load level.
 const (
 	deviceFile   = "device.json"
 	deviceFormat = "headroom-device/1"
 )
 
-// device is device.json as far as the report shows it.
+// device holds the fields of device.json that the report shows.
 type device struct {
 	Path      string   `json:"path"`
 	Class     string   `json:"class"`
@@ -54,7 +54,7 @@ type device struct {
 	} `json:"emulation"`
 }
 
-// slice is a stretch of the load that is judged by itself.
+// slice is a period of the load that is checked against the limits separately.
 type slice struct {
 	TSec    int `json:"t_s"`
 	Seconds int `json:"seconds"`
@@ -68,15 +68,16 @@ type slice struct {
 	Passed bool      `json:"passed"`
 }
 
-// deviceDocument is the report of the run with what it says about the device
-// before everything else.
+// deviceDocument returns the run's report, with sections on the device inserted at the top.
 func deviceDocument(dir string, v *device) (*page.Document, error) {
 	run, problems, err := stats.Load(dir)
 	if err != nil {
 		return nil, err
 	}
 	d := runs.Document(stats.Derive(run, problems))
-	d.Kind, d.Title, d.Lead = "Headroom device report", "Device qualification", deviceTitle(v)+"."
+	d.Kind = "Headroom device report"
+	d.Title = "Device qualification"
+	d.Lead = deviceTitle(v) + "."
 	own := &page.Document{}
 	own.Place(page.Bare, "class", "Key numbers", deviceValues(v))
 	own.Add("device", "Latency against the limits", sliceFigure(v), page.Text(deviceText(v)), sliceTable(v), searchTable(v))
@@ -116,11 +117,21 @@ func deviceTitle(v *device) string {
 func deviceValues(v *device) page.Values {
 	out := page.Values{
 		{Label: "Class", Text: v.Class, Note: v.ClassWhy},
-		{Label: "Load", Text: rateText(v.Rate), Note: fmt.Sprintf("%s reads and %s blocks of %s a second", display.Rate(v.Load.ReadsPerS), display.Rate(v.Load.BlocksPerS), display.MeasuredBytes(float64(v.Load.BlockBytes)))},
+		{
+			Label: "Load",
+			Text:  rateText(v.Rate),
+			Note: fmt.Sprintf("%s reads and %s blocks of %s a second", display.Rate(v.Load.ReadsPerS),
+				display.Rate(v.Load.BlocksPerS), display.MeasuredBytes(float64(v.Load.BlockBytes))),
+		},
 		{Label: "Size", Text: display.MeasuredBytes(float64(v.SizeBytes))}}
 	if e := v.Emulation; e != nil && e.Dilation > 0 && e.Dilation != 1 {
-		out = append(out, page.Value{Label: "Dilation", Text: fmt.Sprintf("%g", e.Dilation), Bad: true,
-			Note: fmt.Sprintf("driven at %s: latencies and limits here are %g times those of the device itself", rateText(v.Rate/e.Dilation), e.Dilation)})
+		out = append(out, page.Value{
+			Label: "Dilation",
+			Text:  fmt.Sprintf("%g", e.Dilation),
+			Bad:   true,
+			Note: fmt.Sprintf("driven at %s: latencies and limits here are %g times those of the device itself",
+				rateText(v.Rate/e.Dilation), e.Dilation),
+		})
 	}
 	return out
 }
@@ -136,8 +147,7 @@ func deviceText(v *device) string {
 	return text
 }
 
-// sliceFigure draws the p99 of each kind of operation slice by slice, nil
-// without percentiles.
+// sliceFigure draws the p99 of each kind of operation in each slice. It returns nil if there is no p99.
 func sliceFigure(v *device) *page.Figure {
 	byKind := map[string]*chart.Series{}
 	var order []string
@@ -149,7 +159,7 @@ func sliceFigure(v *device) *page.Figure {
 				byKind[k.Kind] = &chart.Series{Name: k.Kind, Ink: chart.Lines[len(order)%len(chart.Lines)], Dots: len(v.Slices) <= 60}
 				order = append(order, k.Kind)
 			}
-			p := value(k.P, "p99")
+			p := percentileValue(k.P, "p99")
 			if !math.IsNaN(p) {
 				n++
 			}
@@ -171,7 +181,12 @@ func sliceFigure(v *device) *page.Figure {
 const maxSlices = 100
 
 func sliceTable(v *device) *page.Table {
-	t := &page.Table{Name: "slices", Label: "Slices of the load", Head: []string{"Slice", "verdict", "largest share over a limit"}, Words: map[int]bool{1: true}}
+	t := &page.Table{
+		Name:  "slices",
+		Label: "Slices of the load",
+		Head:  []string{"Slice", "verdict", "largest share over a limit"},
+		Words: map[int]bool{1: true},
+	}
 	for i, s := range v.Slices {
 		if i == maxSlices {
 			break
@@ -180,7 +195,7 @@ func sliceTable(v *device) *page.Table {
 		if !s.Passed {
 			verdict = page.Cell{Text: "failed", Bad: true}
 		}
-		row := []page.Cell{{Text: fmt.Sprintf("%d to %d s", s.TSec, s.TSec+s.Seconds)}, verdict, {Text: over(s.Over)}}
+		row := []page.Cell{{Text: fmt.Sprintf("%d to %d s", s.TSec, s.TSec+s.Seconds)}, verdict, {Text: largestShareOver(s.Over)}}
 		if i == v.Worst {
 			row[0].Note = "the worst"
 		}
@@ -200,7 +215,7 @@ func sliceTable(v *device) *page.Table {
 	return t
 }
 
-func over(list []float64) string {
+func largestShareOver(list []float64) string {
 	worst := -1.0
 	for _, v := range list {
 		worst = max(worst, v)
@@ -212,7 +227,12 @@ func over(list []float64) string {
 }
 
 func searchTable(v *device) *page.Table {
-	t := &page.Table{Name: "searched", Label: "Rates that were tried", Head: []string{"Rate", "verdict", "why"}, Words: map[int]bool{1: true, 2: true}}
+	t := &page.Table{
+		Name:  "searched",
+		Label: "Rates that were tried",
+		Head:  []string{"Rate", "verdict", "why"},
+		Words: map[int]bool{1: true, 2: true},
+	}
 	for _, s := range v.Searched {
 		verdict := page.Cell{Text: "passed"}
 		if !s.Passed {

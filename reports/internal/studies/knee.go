@@ -15,21 +15,22 @@ import (
 func kneeDocument(dir string, k *result.Knee) *page.Document {
 	// Older documents may name a rate that passed only a short probe as the confirmed one.
 	if p := k.Confirmation(); p != nil && k.Confirmed {
-		k.AnswerOpsPerSec, k.LowOpsPerSec, k.Response = &p.RateOpsPerSec, &p.RateOpsPerSec, p.Response
+		k.AnswerOpsPerSec, k.LowOpsPerSec = &p.RateOpsPerSec, &p.RateOpsPerSec
+		k.Response = p.Response
 	}
-	d := begin("Maximum throughput", kneeTitle(k), k.Study)
+	d := beginDocument("Maximum throughput", kneeTitle(k), k.Study)
 	d.Place(page.Bare, "figures", "Key numbers", kneeValues(k))
 	if f := kneeFigure(k); f != nil {
 		d.Add("curve", "Latency against throughput", f, probeTable(k))
 	} else {
 		d.Add("curve", "Latency against throughput", page.Absent("Nothing to draw: no probe measured a latency."), probeTable(k))
 	}
-	d.Add("limit", "Bottleneck", page.Text(limitText(k)), useFigure(k))
+	d.Add("limit", "Bottleneck", page.Text(limitText(k)), utilizationFigure(k))
 	if h := k.Hysteresis; h != nil {
 		d.Add("hysteresis", "After an overload", page.Text(hysteresisText(h)))
 	}
 	d.Add("slo", "SLO and audit", page.Text("SLO: "+sloText(k.SLO)+". Failed operations count as infinitely slow."), auditTable(k.Audit))
-	return end(d, k.Study)
+	return endDocument(d, k.Study)
 }
 
 func duringText(during string) string {
@@ -48,7 +49,7 @@ func duringText(during string) string {
 func kneeTitle(k *result.Knee) string {
 	if k.AnswerOpsPerSec == nil {
 		word := "No rate met the SLO of"
-		if heldOnce(k) > 0 {
+		if highestUnconfirmedRate(k) > 0 {
 			word = "No rate was confirmed to meet the SLO of"
 		} else if k.Undecided() != nil {
 			word = "No rate was shown to meet the SLO of"
@@ -65,18 +66,17 @@ func kneeTitle(k *result.Knee) string {
 	return t
 }
 
-// near is how far two offered rates lie apart at most to be one, as a share:
-// Poisson arrivals vary.
-const near = 0.05
+// rateTolerance is the relative difference up to which two offered rates count as equal. Poisson arrivals vary.
+const rateTolerance = 0.05
 
-// doubts are what the probes say against the answer.
-func doubts(k *result.Knee) string {
+// probeCaveats returns a note on the probes that cast doubt on the resulting rate, or "".
+func probeCaveats(k *result.Knee) string {
 	held, undecided, above := false, false, 0.0
 	for _, x := range k.Probes {
 		switch rate := x.OfferedOpsPerSec; {
-		case x.Outcome == result.Holds && rate > *k.AnswerOpsPerSec*(1+near):
+		case x.Outcome == result.Holds && rate > *k.AnswerOpsPerSec*(1+rateTolerance):
 			above = max(above, rate)
-		case math.Abs(rate / *k.AnswerOpsPerSec - 1) > near:
+		case math.Abs(rate / *k.AnswerOpsPerSec - 1) > rateTolerance:
 		case x.Outcome == result.Holds:
 			held = true
 		case x.Outcome == result.Undecided:
@@ -95,10 +95,11 @@ func doubts(k *result.Knee) string {
 
 func kneeValues(k *result.Knee) page.Values {
 	rate := page.Value{Label: "Highest rate within the SLO", Text: optionalRate(k.AnswerOpsPerSec)}
-	once := heldOnce(k)
+	once := highestUnconfirmedRate(k)
 	switch {
 	case k.AnswerOpsPerSec == nil:
-		if rate.Text, rate.Bad = "none", true; once > 0 {
+		rate.Text, rate.Bad = "none", true
+		if once > 0 {
 			rate.Note = rateText(once) + " passed one probe but failed the confirmation"
 		} else if p := k.Undecided(); p != nil {
 			rate.Note = "the probe at " + rateText(p.RateOpsPerSec) + " was undecided"
@@ -109,10 +110,11 @@ func kneeValues(k *result.Knee) page.Values {
 		rate.Note = "not confirmed by a longer run"
 	}
 	if k.AnswerOpsPerSec != nil {
-		rate.Note += doubts(k)
+		rate.Note += probeCaveats(k)
 	}
 	if passed, _ := k.Contradiction(); passed != nil {
-		rate.Note, rate.Caution = rate.Note+"; the probes contradict each other", !rate.Bad
+		rate.Note += "; the probes contradict each other"
+		rate.Caution = !rate.Bad
 	}
 	between := page.Value{Label: "The knee lies between", Text: page.Missing}
 	switch {
@@ -122,22 +124,28 @@ func kneeValues(k *result.Knee) page.Values {
 	case k.LowOpsPerSec != nil:
 		between.Text, between.Note = "above "+rateText(*k.LowOpsPerSec), "no rate failed within the limits of the search"
 	case k.HighOpsPerSec != nil:
-		if between.Text, between.Note = "below "+rateText(*k.HighOpsPerSec), "every rate tried failed"; once > 0 {
+		between.Text, between.Note = "below "+rateText(*k.HighOpsPerSec), "every rate tried failed"
+		if once > 0 {
 			between.Note = "no rate passed twice"
 		} else if k.Undecided() != nil {
 			between.Note = "the lowest failing rate"
 		}
 	}
-	if k.AnswerOpsPerSec == nil { // of no rate is there anything to say
+	if k.AnswerOpsPerSec == nil { // without a resulting rate there is no p99 to show
 		return page.Values{rate, between, limitValue(k)}
 	}
 	p99 := page.Value{Label: "p99 at that rate", Text: optionalMicros(k.Response.P99)}
-	if lo, hi, of := bounds(k.Response, "p99"); of != "" && !math.IsInf(hi, 1) {
+	if lo, hi, of := confidenceInterval(k.Response, "p99"); of != "" && !math.IsInf(hi, 1) {
 		p99.Note = of + " interval " + display.Between(lo, hi, display.Micros)
 	}
 	out := page.Values{rate, between, p99, limitValue(k)}
 	if k.CouldOverOffered != nil {
-		out = append(out, page.Value{Label: "Generator headroom", Text: display.Times(*k.CouldOverOffered), Note: "its rate against a null target, relative to this load", Bad: *k.CouldOverOffered < 1.2})
+		out = append(out, page.Value{
+			Label: "Generator headroom",
+			Text:  display.Times(*k.CouldOverOffered),
+			Note:  "its rate against a null target, relative to this load",
+			Bad:   *k.CouldOverOffered < 1.2,
+		})
 	}
 	return out
 }
@@ -150,9 +158,8 @@ func limitValue(k *result.Knee) page.Value {
 	return limit
 }
 
-// heldOnce is the highest rate of a probe that held although the search has no
-// answer, zero without one.
-func heldOnce(k *result.Knee) (rate float64) {
+// highestUnconfirmedRate returns the highest rate that passed a probe in a search without a result. Otherwise it returns 0.
+func highestUnconfirmedRate(k *result.Knee) (rate float64) {
 	for _, x := range k.Probes {
 		if x.Outcome == result.Holds && k.AnswerOpsPerSec == nil {
 			rate = max(rate, x.OfferedOpsPerSec)
@@ -161,9 +168,9 @@ func heldOnce(k *result.Knee) (rate float64) {
 	return rate
 }
 
-// term returns the percentile of the SLO that the curve shows: the first term
+// chartedPercentile returns the percentile of the SLO that the curve shows: the first term
 // over all operations, else p99.
-func term(list []result.Limit) (name string, p, us float64) {
+func chartedPercentile(list []result.Limit) (name string, p, us float64) {
 	for _, l := range list {
 		if l.Op == "" && (l.Percentile == "p50" || l.Percentile == "p90" || l.Percentile == "p99" || l.Percentile == "p99_9") {
 			return l.Percentile, l.P, l.LatencyUS
@@ -172,17 +179,22 @@ func term(list []result.Limit) (name string, p, us float64) {
 	return "p99", 0.99, 0
 }
 
-var outcomeInks = map[result.Outcome]chart.Ink{result.Holds: chart.Green, result.Fails: chart.Red, result.Undecided: chart.Amber, result.GeneratorLimited: chart.Grey}
+var outcomeInks = map[result.Outcome]chart.Ink{
+	result.Holds:            chart.Green,
+	result.Fails:            chart.Red,
+	result.Undecided:        chart.Amber,
+	result.GeneratorLimited: chart.Grey,
+}
 
-// kneeFigure draws latency over rate, one dot a probe, nil without any.
+// kneeFigure draws latency against rate, with one dot per probe. It returns nil if no probe measured a latency.
 func kneeFigure(k *result.Knee) *page.Figure {
-	name, p, slo := term(k.SLO)
+	name, p, slo := chartedPercentile(k.SLO)
 	var curve []chart.Point
 	top := 0.0
 	of := "" // the confidence of the intervals
 	byOutcome := map[result.Outcome]*chart.Series{}
 	for _, x := range k.Probes {
-		v := value(x.Response, name)
+		v := percentileValue(x.Response, name)
 		top = max(top, x.OfferedOpsPerSec)
 		if math.IsNaN(v) {
 			continue
@@ -196,7 +208,7 @@ func kneeFigure(k *result.Knee) *page.Figure {
 			byOutcome[x.Outcome] = s
 		}
 		s.Points = append(s.Points, chart.Point{X: x.OfferedOpsPerSec, Y: v})
-		if lo, hi, confidence := bounds(x.Response, name); confidence != "" {
+		if lo, hi, confidence := confidenceInterval(x.Response, name); confidence != "" {
 			if of != "" && of != confidence+" " {
 				confidence = "95 or 99%"
 			}
@@ -211,8 +223,16 @@ func kneeFigure(k *result.Knee) *page.Figure {
 		return nil
 	}
 	sort.Slice(curve, func(i, j int) bool { return curve[i].X < curve[j].X })
-	panel := chart.Panel{Unit: display.PercentileName(p) + " response time, log scale", XUnit: "offered operations per second", X: chart.Amounts, Log: true,
-		To: top * 1.05, Height: 260, NameBands: true, Series: []chart.Series{{Ink: chart.Grey, Width: 1.2, Points: curve, Mute: true}}}
+	panel := chart.Panel{
+		Unit:      display.PercentileName(p) + " response time, log scale",
+		XUnit:     "offered operations per second",
+		X:         chart.Amounts,
+		Log:       true,
+		To:        top * 1.05,
+		Height:    260,
+		NameBands: true,
+		Series:    []chart.Series{{Ink: chart.Grey, Width: 1.2, Points: curve, Mute: true}},
+	}
 	for _, o := range []result.Outcome{result.Holds, result.Fails, result.Undecided, result.GeneratorLimited} {
 		if s := byOutcome[o]; s != nil {
 			sort.Slice(s.Points, func(i, j int) bool { return s.Points[i].X < s.Points[j].X })
@@ -220,11 +240,18 @@ func kneeFigure(k *result.Knee) *page.Figure {
 		}
 	}
 	if slo > 0 {
-		panel.Series = append(panel.Series, chart.Series{Name: "SLO " + display.Micros(slo), Ink: chart.Red, Dashed: true, Width: 1.2, Mute: true,
-			Points: []chart.Point{{X: 0, Y: slo}, {X: panel.To, Y: slo}}})
+		panel.Series = append(panel.Series, chart.Series{
+			Name:   "SLO " + display.Micros(slo),
+			Ink:    chart.Red,
+			Dashed: true,
+			Width:  1.2,
+			Mute:   true,
+			Points: []chart.Point{{X: 0, Y: slo}, {X: panel.To, Y: slo}},
+		})
 	}
 	panel.Bands = kneeBands(k)
-	panel.Alt = fmt.Sprintf("Each dot is a probe at one rate with the %sinterval of its %s; the shaded band contains the knee. %s.", of, display.PercentileName(p), kneeTitle(k))
+	panel.Alt = fmt.Sprintf("Each dot is a probe at one rate with the %sinterval of its %s; the shaded band contains the knee. %s.",
+		of, display.PercentileName(p), kneeTitle(k))
 	return figure("knee", panel)
 }
 
@@ -241,8 +268,12 @@ func kneeBands(k *result.Knee) []chart.Band {
 }
 
 func probeTable(k *result.Knee) *page.Table {
-	t := &page.Table{Name: "probes", Label: "Every rate tried", Head: []string{"Probe", "phase", "offered", "achieved", "p50", "p99", "beyond the SLO", "verdict", "why", "folder"},
-		Words: map[int]bool{1: true, 7: true, 8: true, 9: true}}
+	t := &page.Table{
+		Name:  "probes",
+		Label: "Every rate tried",
+		Head:  []string{"Probe", "phase", "offered", "achieved", "p50", "p99", "beyond the SLO", "verdict", "why", "folder"},
+		Words: map[int]bool{1: true, 7: true, 8: true, 9: true},
+	}
 	for _, x := range k.Probes {
 		var beyond, samples int64
 		for i, l := range x.Tests { // both counts come from the limit that the most operations exceeded
@@ -250,10 +281,18 @@ func probeTable(k *result.Knee) *page.Table {
 				beyond, samples = l.Beyond, l.Samples
 			}
 		}
-		t.Rows = append(t.Rows, []page.Cell{{Text: fmt.Sprint(x.N)}, {Text: x.Phase}, {Text: rateText(x.OfferedOpsPerSec), Raw: raw(x.OfferedOpsPerSec)},
-			{Text: rateText(x.AchievedOpsPerSec), Raw: raw(x.AchievedOpsPerSec)}, latencyCell(x.Response, "p50"), latencyCell(x.Response, "p99"),
-			{Text: display.Count(beyond), Note: "of " + display.Count(samples), Raw: fmt.Sprint(beyond)}, {Text: string(x.Outcome), Bad: x.Outcome == result.Fails},
-			{Text: x.Why}, {Text: x.Dir}})
+		t.Rows = append(t.Rows, []page.Cell{
+			{Text: fmt.Sprint(x.N)},
+			{Text: x.Phase},
+			{Text: rateText(x.OfferedOpsPerSec), Raw: raw(x.OfferedOpsPerSec)},
+			{Text: rateText(x.AchievedOpsPerSec), Raw: raw(x.AchievedOpsPerSec)},
+			latencyCell(x.Response, "p50"),
+			latencyCell(x.Response, "p99"),
+			{Text: display.Count(beyond), Note: "of " + display.Count(samples), Raw: fmt.Sprint(beyond)},
+			{Text: string(x.Outcome), Bad: x.Outcome == result.Fails},
+			{Text: x.Why},
+			{Text: x.Dir},
+		})
 	}
 	if len(t.Rows) == 0 {
 		return nil
@@ -262,7 +301,7 @@ func probeTable(k *result.Knee) *page.Table {
 }
 
 func latencyCell(p result.Percentiles, name string) page.Cell {
-	v := value(p, name)
+	v := percentileValue(p, name)
 	switch {
 	case math.IsInf(v, 1):
 		return page.Cell{Text: "∞", Note: "failed operations", Bad: true}
@@ -270,7 +309,7 @@ func latencyCell(p result.Percentiles, name string) page.Cell {
 		return page.Cell{Text: "not enough samples", Faint: true}
 	}
 	c := page.Cell{Text: display.Micros(v), Raw: raw(v)}
-	if lo, hi, of := bounds(p, name); of != "" && !math.IsInf(hi, 1) {
+	if lo, hi, of := confidenceInterval(p, name); of != "" && !math.IsInf(hi, 1) {
 		c.Note = display.Between(lo, hi, display.Micros)
 	}
 	return c
@@ -283,9 +322,9 @@ func limitText(k *result.Knee) string {
 	return strings.ToUpper(k.Limiting.Text[:1]) + k.Limiting.Text[1:] + "."
 }
 
-// useFigure shows how busy each resource was at the lowest rate that failed,
-// or if none did at the highest, nil without figures.
-func useFigure(k *result.Knee) *page.Figure {
+// utilizationFigure shows the utilization of each resource at the lowest failing rate, or at the highest
+// rate if none failed. It returns nil if no utilization was recorded.
+func utilizationFigure(k *result.Knee) *page.Figure {
 	var best *result.Probe
 	better := func(x, than *result.Probe) bool {
 		if (x.Outcome == result.Fails) != (than.Outcome == result.Fails) {
@@ -314,17 +353,23 @@ func useFigure(k *result.Knee) *page.Figure {
 		if u.Node != "" {
 			label += " " + u.Node
 		}
-		r.Rows = append(r.Rows, chart.Row{Label: label, Text: display.MeasuredPercent(math.Round(u.Utilisation*1000) / 1000), Bars: []chart.Bar{{To: max(u.Utilisation, 0), Ink: ink}}})
+		r.Rows = append(r.Rows, chart.Row{
+			Label: label,
+			Text:  display.MeasuredPercent(math.Round(u.Utilisation*1000) / 1000),
+			Bars:  []chart.Bar{{To: max(u.Utilisation, 0), Ink: ink}},
+		})
 	}
 	r.Alt = fmt.Sprintf("At %s the busiest resource is %s.", rateText(best.OfferedOpsPerSec), best.Use[0].Resource)
-	return rows("resources", r)
+	return rowsFigure("resources", r)
 }
 
 func hysteresisText(h *result.Hysteresis) string {
 	if h.Recovered {
-		return fmt.Sprintf("After an overload of %s the SLO was met again at %s within %s: the cluster recovers by itself.", rateText(h.UpOpsPerSec), rateText(h.DownOpsPerSec), display.MeasuredSeconds(h.RecoverSeconds))
+		return fmt.Sprintf("After an overload of %s the SLO was met again at %s within %s: the cluster recovers by itself.",
+			rateText(h.UpOpsPerSec), rateText(h.DownOpsPerSec), display.MeasuredSeconds(h.RecoverSeconds))
 	}
-	return fmt.Sprintf("After an overload of %s the SLO was still missed at %s, a rate that passed before (metastable failure). Plan for load shedding.", rateText(h.UpOpsPerSec), rateText(h.DownOpsPerSec))
+	return fmt.Sprintf("After an overload of %s the SLO was still missed at %s, a rate that passed before (metastable failure). Plan for load shedding.",
+		rateText(h.UpOpsPerSec), rateText(h.DownOpsPerSec))
 }
 
 func auditTable(a result.Audit) *page.Table {
@@ -336,7 +381,13 @@ func auditTable(a result.Audit) *page.Table {
 		name string
 		n    int64
 		bad  bool
-	}{{"Acknowledged writes", a.AcknowledgedWrites, false}, {"Lost", a.Lost, true}, {"Stale reads", a.StaleReads, true}, {"Corrupt values", a.Corrupt, true}, {"False not-found responses", a.FalseNotFound, true}} {
+	}{
+		{"Acknowledged writes", a.AcknowledgedWrites, false},
+		{"Lost", a.Lost, true},
+		{"Stale reads", a.StaleReads, true},
+		{"Corrupt values", a.Corrupt, true},
+		{"False not-found responses", a.FalseNotFound, true},
+	} {
 		t.Rows = append(t.Rows, []page.Cell{{Text: x.name}, {Text: display.Count(x.n), Raw: fmt.Sprint(x.n), Bad: x.bad && x.n > 0}})
 	}
 	if !a.LossChecked() {

@@ -27,10 +27,10 @@ func matrixDocument(m *result.Matrix) *page.Document {
 	if slices.ContainsFunc(m.Axes, func(a result.Axis) bool { return a.Name == "device" && len(a.Values) > 1 }) {
 		title = "Device comparison"
 	}
-	d := begin(title, matrixTitle(m), m.Study)
+	d := beginDocument(title, matrixTitle(m), m.Study)
 	if len(m.Cells) == 0 {
 		d.Add("cells", "Ranking", page.Absent("The matrix has no combinations."))
-		return end(d, m.Study)
+		return endDocument(d, m.Study)
 	}
 	d.Place(page.Bare, "figures", "Key numbers", matrixValues(m))
 	if curves := curveFigure(m); curves != nil {
@@ -39,31 +39,40 @@ func matrixDocument(m *result.Matrix) *page.Document {
 	} else {
 		d.Add("cells", "Ranking", cellFigure(m), cellTable(m), page.Note(rateMeaning(m)), runTable(m))
 	}
-	if t := deviceTable(m); t != nil {
+	if t := pivotTable(m); t != nil {
 		d.Add("devices", "By "+t.Head[0], t)
 	}
-	return end(d, m.Study)
+	return endDocument(d, m.Study)
 }
 
 // matrixValues returns the key numbers: the best throughput and latency, the SLO and the progress.
 func matrixValues(m *result.Matrix) (values page.Values) {
 	done := slices.DeleteFunc(ranked(m.Cells), func(c result.Cell) bool { return c.State != result.CellDone })
 	if len(done) > 0 {
-		best, fastest := slices.MaxFunc(done, func(a, b result.Cell) int { return cmp.Compare(cellRate(a), cellRate(b)) }), slices.MinFunc(done, func(a, b result.Cell) int { return cmp.Compare(cellP99(a), cellP99(b)) })
-		top := page.Value{Label: "Highest throughput", Text: rateText(cellRate(best)), Note: name(m, best, "")}
-		if n := alike(m, cellRate(best)); n > 1 {
+		best := slices.MaxFunc(done, func(a, b result.Cell) int { return cmp.Compare(cellRate(a), cellRate(b)) })
+		fastest := slices.MinFunc(done, func(a, b result.Cell) int { return cmp.Compare(cellP99(a), cellP99(b)) })
+		top := page.Value{Label: "Highest throughput", Text: rateText(cellRate(best)), Note: cellName(m, best, "")}
+		if n := countTies(m, cellRate(best)); n > 1 {
 			top.Note = fmt.Sprintf("reached by %d combinations", n)
 		}
 		values = append(values, top)
 		if p99 := fastest.RealTime().P99US; p99 != nil {
-			values = append(values, page.Value{Label: "Lowest p99", Text: display.Micros(*p99), Note: name(m, fastest, "") + ", at " + rateText(cellRate(fastest))})
+			values = append(values, page.Value{
+				Label: "Lowest p99",
+				Text:  display.Micros(*p99),
+				Note:  cellName(m, fastest, "") + ", at " + rateText(cellRate(fastest)),
+			})
 		}
 	}
 	target := page.Value{Label: "Latency target", Text: "none", Note: "use --slo to find the highest rate within a target"}
 	if len(m.SLO) > 0 {
 		target.Text, target.Note = display.Micros(m.SLO[0].LatencyUS), sloText(m.SLO)
 	}
-	return append(values, target, page.Value{Label: "Combinations completed", Text: fmt.Sprintf("%d of %d", len(done), len(m.Cells)), Caution: len(done) < len(m.Cells)})
+	return append(values, target, page.Value{
+		Label:   "Combinations completed",
+		Text:    fmt.Sprintf("%d of %d", len(done), len(m.Cells)),
+		Caution: len(done) < len(m.Cells),
+	})
 }
 
 // cellP99 is the cell's p99 in real time, or infinity if it has none.
@@ -92,31 +101,31 @@ func matrixTitle(m *result.Matrix) string {
 	}
 	t := fmt.Sprintf("%d of %s completed", done, display.Plural(len(m.Cells), "combination"))
 	rate := rateText(cellRate(m.Cells[best]))
-	switch n := alike(m, cellRate(m.Cells[best])); {
+	switch n := countTies(m, cellRate(m.Cells[best])); {
 	case n == done && done > 1:
 		return t + fmt.Sprintf("; all reached %s, so only their latencies differ", rate)
 	case n > 1:
 		return t + fmt.Sprintf("; the highest throughput is %s, reached by %d combinations", rate, n)
 	}
-	return t + fmt.Sprintf("; the highest throughput is %s, with %s", rate, name(m, m.Cells[best], ""))
+	return t + fmt.Sprintf("; the highest throughput is %s, with %s", rate, cellName(m, m.Cells[best], ""))
 }
 
-// alikeShare is how near a rate must come to the highest to be the same: one run
-// a cell tells no smaller difference.
-const alikeShare = 0.99
+// tieShare is the fraction of the highest rate from which a rate counts as a tie. One run per cell
+// cannot resolve a smaller difference.
+const tieShare = 0.99
 
-// alike counts the cells that are done whose rate is the highest.
-func alike(m *result.Matrix, most float64) (n int) {
+// countTies counts the completed cells whose rate ties with highest.
+func countTies(m *result.Matrix, highest float64) (n int) {
 	for _, c := range m.Cells {
-		if cellRate(c) >= alikeShare*most {
+		if cellRate(c) >= tieShare*highest {
 			n++
 		}
 	}
 	return n
 }
 
-// name says which combination a cell is, without the axis named except.
-func name(m *result.Matrix, c result.Cell, except string) string {
+// cellName describes the combination of a cell, omitting the axis called except.
+func cellName(m *result.Matrix, c result.Cell, except string) string {
 	var parts []string
 	for _, a := range m.Axes {
 		if a.Name != except && (len(a.Values) > 1 || len(m.Axes) == 1) {
@@ -133,7 +142,7 @@ func name(m *result.Matrix, c result.Cell, except string) string {
 	return strings.Join(parts, ", ")
 }
 
-// axisValue is a value with as much of its axis' name as it needs.
+// axisValue formats a value, and adds the name of its axis if the value alone is unclear.
 func axisValue(axis, v string) string {
 	switch axis {
 	case "nodes":
@@ -151,12 +160,13 @@ func axisValue(axis, v string) string {
 	return axis + " " + v
 }
 
-// deviceTable puts the values of one axis in rows and everything else in
-// columns: device types where there are some, else the axis with most values.
-func deviceTable(m *result.Matrix) *page.Table {
+// pivotTable returns a pivot table with the values of one axis as rows and all other combinations
+// as columns. The row axis is the device type if there are several, or else the axis with the most values.
+func pivotTable(m *result.Matrix) *page.Table {
 	axis := -1
 	for i, a := range m.Axes {
-		if len(a.Values) > 1 && (axis < 0 || a.Name == "device" || m.Axes[axis].Name != "device" && len(a.Values) > len(m.Axes[axis].Values)) {
+		if len(a.Values) > 1 &&
+			(axis < 0 || a.Name == "device" || m.Axes[axis].Name != "device" && len(a.Values) > len(m.Axes[axis].Values)) {
 			axis = i
 		}
 	}
@@ -167,7 +177,7 @@ func deviceTable(m *result.Matrix) *page.Table {
 	t := &page.Table{Name: "by-" + by.Name, Label: "Rate and p99 by " + by.Name, Head: []string{by.Name}}
 	col := map[string]int{}
 	for _, c := range m.Cells {
-		n := name(m, c, by.Name)
+		n := cellName(m, c, by.Name)
 		if _, ok := col[n]; !ok {
 			col[n] = len(t.Head)
 			t.Head = append(t.Head, n)
@@ -175,7 +185,7 @@ func deviceTable(m *result.Matrix) *page.Table {
 	}
 	const maxColumns = 12
 	if len(t.Head) > maxColumns {
-		return nil // the table of all cells tells it better
+		return nil // too wide; the ranking has the same results
 	}
 	for _, v := range by.Values {
 		row := make([]page.Cell, len(t.Head))
@@ -185,7 +195,7 @@ func deviceTable(m *result.Matrix) *page.Table {
 		}
 		for _, c := range m.Cells {
 			if c.Values[by.Name] == v {
-				row[col[name(m, c, by.Name)]] = rateCell(c)
+				row[col[cellName(m, c, by.Name)]] = rateCell(c)
 			}
 		}
 		t.Rows = append(t.Rows, row)
@@ -207,13 +217,13 @@ func rateCell(c result.Cell) page.Cell {
 	}
 	if c.LimitingText != "" {
 		word := "; limited by "
-		if !limited(c) {
+		if !isCapacity(c) {
 			word = "; busiest: "
 		}
 		v.Note = strings.TrimPrefix(v.Note+word+c.Limiting, "; ")
 	}
 	if f := c.Dilated(); f > 1 {
-		v.Note += "; " + converted(f)
+		v.Note += "; " + dilationNote(f)
 	}
 	if c.Lost > 0 {
 		v.Note = display.Plural(c.Lost, "acknowledged write") + " lost"
@@ -221,14 +231,14 @@ func rateCell(c result.Cell) page.Cell {
 	return v
 }
 
-// limited reports whether a cell's rate is what the cell could do: the knee of
-// one, the rate of a closed loop, or less than was offered.
-func limited(c result.Cell) bool {
-	return c.KneeOpsPerSec != nil || c.OfferedOpsPerSec <= 0 || c.AchievedOpsPerSec < alikeShare*c.OfferedOpsPerSec
+// isCapacity reports whether a cell's rate is its capacity. That is the case for a knee, for a closed
+// loop, and for a rate below the offered one.
+func isCapacity(c result.Cell) bool {
+	return c.KneeOpsPerSec != nil || c.OfferedOpsPerSec <= 0 || c.AchievedOpsPerSec < tieShare*c.OfferedOpsPerSec
 }
 
-// converted explains the results of a cell whose device was time-dilated by f.
-func converted(f float64) string {
+// dilationNote explains the results of a cell whose device was time-dilated by f.
+func dilationNote(f float64) string {
 	return fmt.Sprintf("converted to real time from an emulation %g times slower", f)
 }
 
@@ -238,7 +248,7 @@ func ranked(cells []result.Cell) []result.Cell {
 	cells = slices.Clone(cells)
 	slices.SortStableFunc(cells, func(a, b result.Cell) int { return cmp.Compare(cellRate(b), cellRate(a)) })
 	tied := 0
-	for tied < len(cells) && cellRate(cells[tied]) >= alikeShare*cellRate(cells[0]) {
+	for tied < len(cells) && cellRate(cells[tied]) >= tieShare*cellRate(cells[0]) {
 		tied++
 	}
 	slices.SortStableFunc(cells[:tied], func(a, b result.Cell) int { return cmp.Compare(cellP99(a), cellP99(b)) })
@@ -264,7 +274,7 @@ func curveFigure(m *result.Matrix) *page.Figure {
 			points = []result.CurvePoint{c.RealTime()}
 		}
 		if len(points) > 0 {
-			list = append(list, result.Curve{Name: name(m, c, ""), Nodes: 1, Points: points})
+			list = append(list, result.Curve{Name: cellName(m, c, ""), Nodes: 1, Points: points})
 		}
 	}
 	target := 0.0
@@ -276,14 +286,14 @@ func curveFigure(m *result.Matrix) *page.Figure {
 	return curves.Figure(list, "operations per second", target)
 }
 
-// cellFigure shows all rates side by side, or where they are alike all
-// latencies.
+// cellFigure compares the rates of all cells, or their latencies if all rates tie.
 func cellFigure(m *result.Matrix) *page.Figure {
 	var list []result.Cell
 	most, timed := 0.0, 0
 	for _, c := range ranked(m.Cells) {
 		if v := cellRate(c); !math.IsNaN(v) {
-			list, most = append(list, c), max(most, v)
+			list = append(list, c)
+			most = max(most, v)
 			if c.P50US != nil && c.P99US != nil {
 				timed++
 			}
@@ -292,30 +302,33 @@ func cellFigure(m *result.Matrix) *page.Figure {
 	if len(list) < 2 || len(list) > 40 {
 		return nil
 	}
-	if alike(m, most) >= len(list) && timed == len(list) {
+	if countTies(m, most) >= len(list) && timed == len(list) {
 		return latencyRows(m, list)
 	}
 	r := chart.Rows{Unit: "operations per second", Alt: matrixTitle(m) + "."}
 	for _, c := range list {
 		v := cellRate(c)
-		r.Rows = append(r.Rows, chart.Row{Label: name(m, c, ""), Text: rateText(v), Bars: []chart.Bar{{To: v, Ink: chart.Blue}}})
+		r.Rows = append(r.Rows, chart.Row{Label: cellName(m, c, ""), Text: rateText(v), Bars: []chart.Bar{{To: v, Ink: chart.Blue}}})
 	}
-	return rows("rates", r)
+	return rowsFigure("rates", r)
 }
 
 // latencyRows shows the latencies of cells at one rate.
 func latencyRows(m *result.Matrix, list []result.Cell) *page.Figure {
-	r := chart.Rows{Unit: "response time from p50 to p99, dot at p99, log scale", Log: true, Alt: matrixTitle(m) + ". Each ran once; repeat the runs to confirm a difference."}
+	r := chart.Rows{
+		Unit: "response time from p50 to p99, dot at p99, log scale",
+		Log:  true,
+		Alt:  matrixTitle(m) + ". Each ran once; repeat the runs to confirm a difference.",
+	}
 	for _, c := range list {
 		p := c.RealTime()
-		r.Rows = append(r.Rows, chart.Row{Label: name(m, c, ""), Text: display.Micros(*p.P99US),
+		r.Rows = append(r.Rows, chart.Row{Label: cellName(m, c, ""), Text: display.Micros(*p.P99US),
 			Bars: []chart.Bar{{From: *p.P50US, To: *p.P99US, Ink: chart.BlueWash}}, Dots: []chart.Dot{{At: *p.P99US, Ink: chart.Blue}}})
 	}
-	return rows("latencies", r)
+	return rowsFigure("latencies", r)
 }
 
-// axisCell is a cell's value on an axis; a device also shows its class and how
-// often gets read it.
+// axisCell returns a cell's value on an axis. For a device it adds the class and the device reads per get.
 func axisCell(c result.Cell, axis string) page.Cell {
 	v := page.Cell{Text: c.Values[axis]}
 	if axis == "device" && c.Device != nil {
@@ -340,7 +353,8 @@ func cellTable(m *result.Matrix) *page.Table {
 	for _, a := range m.Axes {
 		if len(a.Values) > 1 || a.Name == "device" {
 			t.Words[len(t.Head)] = true
-			t.Head, axes = append(t.Head, axisTitle(a.Name)), append(axes, a.Name)
+			t.Head = append(t.Head, axisTitle(a.Name))
+			axes = append(axes, a.Name)
 		}
 	}
 	t.Head = append(t.Head, "Throughput", "Latency p50", "Latency p99", "Failed operations", "Lost writes", "Busiest resource")
@@ -360,31 +374,48 @@ func cellTable(m *result.Matrix) *page.Table {
 
 // axisTitle returns the column heading of an axis.
 func axisTitle(axis string) string {
-	titles := map[string]string{"device": "Device type", "workload": "Workload", "nodes": "Nodes", "replication-factor": "Replication factor", "value-size": "Value size"}
+	titles := map[string]string{
+		"device":             "Device type",
+		"workload":           "Workload",
+		"nodes":              "Nodes",
+		"replication-factor": "Replication factor",
+		"value-size":         "Value size",
+	}
 	return cmp.Or(titles[axis], axis)
 }
 
-// measuredCells are what a combination gave; one that was not run has a reason
-// and no figures.
+// measuredCells returns the results of a combination, or the reason why it has none.
 func measuredCells(c result.Cell) []page.Cell {
 	rate := rateCell(c)
 	if c.State != result.CellDone {
 		return append([]page.Cell{rate}, make([]page.Cell, 5)...)
 	}
-	if rate.Note = ""; c.Dilated() > 1 {
-		rate.Note = converted(c.Dilated())
+	rate.Note = ""
+	if c.Dilated() > 1 {
+		rate.Note = dilationNote(c.Dilated())
 	}
 	lost := page.Cell{Text: display.Count(c.Lost), Bad: c.Lost > 0}
 	if c.LossUnchecked {
 		lost = page.Cell{Text: "not measured", Faint: true}
 	}
-	return []page.Cell{rate, {Text: optionalMicros(c.RealTime().P50US)}, {Text: optionalMicros(c.RealTime().P99US)}, {Text: display.Count(c.Failed), Bad: c.Failed > 0},
-		lost, {Text: c.Limiting}}
+	return []page.Cell{
+		rate,
+		{Text: optionalMicros(c.RealTime().P50US)},
+		{Text: optionalMicros(c.RealTime().P99US)},
+		{Text: display.Count(c.Failed), Bad: c.Failed > 0},
+		lost,
+		{Text: c.Limiting},
+	}
 }
 
-// runTable says how each combination was run, and where it is kept.
+// runTable lists the node usage, the verdict and the folder of each completed combination.
 func runTable(m *result.Matrix) page.Block {
-	t := &page.Table{Name: "cell-runs", Label: "How each combination ran", Head: []string{"Combination", "Node CPU", "Node memory", "Verdict", "Folder"}, Words: map[int]bool{3: true, 4: true}}
+	t := &page.Table{
+		Name:  "cell-runs",
+		Label: "How each combination ran",
+		Head:  []string{"Combination", "Node CPU", "Node memory", "Verdict", "Folder"},
+		Words: map[int]bool{3: true, 4: true},
+	}
 	for _, c := range m.Cells {
 		if c.State != result.CellDone {
 			continue
@@ -393,7 +424,13 @@ func runTable(m *result.Matrix) page.Block {
 		if c.NodeCPUPct != nil {
 			cpu = page.Cell{Text: fmt.Sprintf("%.0f%%", *c.NodeCPUPct), Raw: raw(*c.NodeCPUPct)}
 		}
-		t.Rows = append(t.Rows, []page.Cell{{Text: name(m, c, "")}, cpu, {Text: display.MeasuredBytes(float64(c.NodeRSSBytes))}, {Text: c.VerdictName()}, {Text: c.Dir}})
+		t.Rows = append(t.Rows, []page.Cell{
+			{Text: cellName(m, c, "")},
+			cpu,
+			{Text: display.MeasuredBytes(float64(c.NodeRSSBytes))},
+			{Text: c.VerdictName()},
+			{Text: c.Dir},
+		})
 	}
 	if len(t.Rows) == 0 {
 		return nil

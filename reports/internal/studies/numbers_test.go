@@ -81,7 +81,7 @@ func TestRateSearchDrawsThePercentileOfItsTarget(t *testing.T) {
 func TestRateSearchReportsDoubtsBeyondFivePercent(t *testing.T) {
 	check := func(outcome result.Outcome, rate float64, want string) {
 		t.Helper()
-		reporttest.Equal(t, "doubts", doubts(&result.Knee{AnswerOpsPerSec: new(200.0),
+		reporttest.Equal(t, "doubts", probeCaveats(&result.Knee{AnswerOpsPerSec: new(200.0),
 			Probes: []result.Probe{{Outcome: outcome, OfferedOpsPerSec: rate}}}), want)
 	}
 	check(result.Holds, 209, "")
@@ -91,7 +91,7 @@ func TestRateSearchReportsDoubtsBeyondFivePercent(t *testing.T) {
 	k := search()
 	k.CouldOverOffered, k.Probes = new(1.19), []result.Probe{k.Probes[0], k.Probes[3]}
 	reporttest.Equal(t, "too little generator headroom", kneeValues(k)[4].Bad, true)
-	reporttest.Contains(t, useFigure(k).Caption, "At 2.01k ops/s")
+	reporttest.Contains(t, utilizationFigure(k).Caption, "At 2.01k ops/s")
 	h := &result.Hysteresis{UpOpsPerSec: 300, DownOpsPerSec: 100, RecoverSeconds: 4}
 	reporttest.Contains(t, hysteresisText(h), "overload of 300 ops/s the SLO was still missed at 100 ops/s")
 	h.Recovered = true
@@ -201,6 +201,6 @@ func TestMatrixRanksByRateAndTiesByP99(t *testing.T) {
 	m.Cells[1].AchievedOpsPerSec = 989
 	reporttest.Equal(t, "no tie", matrixTitle(m), "2 of 2 combinations completed; the highest throughput is 1.00k ops/s, with dram")
 	for achieved, want := range map[float64]bool{989: true, 990: false} {
-		reporttest.Equal(t, "limited", limited(result.Cell{OfferedOpsPerSec: 1000, AchievedOpsPerSec: achieved}), want)
+		reporttest.Equal(t, "limited", isCapacity(result.Cell{OfferedOpsPerSec: 1000, AchievedOpsPerSec: achieved}), want)
 	}
 }

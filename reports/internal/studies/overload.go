@@ -13,16 +13,16 @@ import (
 )
 
 func overloadDocument(dir string, o *result.Overload) *page.Document {
-	d := begin("Overload test", overloadTitle(o), o.Study)
+	d := beginDocument("Overload test", overloadTitle(o), o.Study)
 	d.Place(page.Bare, "figures", "Key numbers", overloadValues(o))
-	sub, ok := inside(dir, o.Dir)
+	sub, ok := joinLocal(dir, o.Dir)
 	if !ok {
 		sub = dir
 	}
 	run, problems, err := stats.Load(sub)
 	if err != nil {
 		d.Add("loop", "Hysteresis", page.Absent("Nothing to draw: the run cannot be read: "+err.Error()+"."))
-		return end(d, o.Study)
+		return endDocument(d, o.Study)
 	}
 	f := stats.Derive(run, problems)
 	f.Phases = []stats.Phase{{Span: stats.Span{From: o.BeforeSec, To: o.BeforeSec + o.OverSec}, Name: "overload"}}
@@ -32,16 +32,18 @@ func overloadDocument(dir string, o *result.Overload) *page.Document {
 	} else {
 		d.Add("loop", "Hysteresis", page.Absent("Nothing to draw: the run has no latencies per second."))
 	}
-	return end(d, o.Study)
+	return endDocument(d, o.Study)
 }
 
 func overloadTitle(o *result.Overload) string {
-	over := fmt.Sprintf("%s at %s of %s", display.MeasuredSeconds(o.OverSec), display.MeasuredPercent(o.OverShare), rateText(o.RateOpsPerSec))
+	over := fmt.Sprintf("%s at %s of %s",
+		display.MeasuredSeconds(o.OverSec), display.MeasuredPercent(o.OverShare), rateText(o.RateOpsPerSec))
 	switch {
 	case !o.OverloadReached:
 		return over + " did not overload the target: the test says nothing about recovery"
 	case o.RecoverSec == nil:
-		return fmt.Sprintf("After %s the latency did not recover within %s at %s", over, display.MeasuredSeconds(o.AfterSec), display.MeasuredPercent(o.UnderShare))
+		return fmt.Sprintf("After %s the latency did not recover within %s at %s",
+			over, display.MeasuredSeconds(o.AfterSec), display.MeasuredPercent(o.UnderShare))
 	case *o.RecoverSec <= 0:
 		return fmt.Sprintf("After %s the latency recovered in the first second", over)
 	default:
@@ -50,10 +52,19 @@ func overloadTitle(o *result.Overload) string {
 }
 
 func overloadValues(o *result.Overload) page.Values {
-	recover := page.Value{Label: "Recovered after", Text: "never", Bad: true, Note: fmt.Sprintf("within the %s watched", display.MeasuredSeconds(o.AfterSec))}
+	recover := page.Value{
+		Label: "Recovered after",
+		Text:  "never",
+		Bad:   true,
+		Note:  fmt.Sprintf("within the %s watched", display.MeasuredSeconds(o.AfterSec)),
+	}
 	if o.RecoverSec != nil {
-		recover = page.Value{Label: "Recovered after", Text: display.MeasuredSeconds(*o.RecoverSec),
-			Note: fmt.Sprintf("until p99 stayed at or below %s for %s", display.Micros(o.ThresholdUS), display.MeasuredSeconds(o.StableSec))}
+		recover = page.Value{
+			Label: "Recovered after",
+			Text:  display.MeasuredSeconds(*o.RecoverSec),
+			Note: fmt.Sprintf("until p99 stayed at or below %s for %s",
+				display.Micros(o.ThresholdUS), display.MeasuredSeconds(o.StableSec)),
+		}
 	}
 	if o.RecoverSec != nil && *o.RecoverSec <= 0 {
 		recover.Text = "at once"
@@ -68,12 +79,20 @@ func overloadValues(o *result.Overload) page.Values {
 	if o.OverP99US == nil {
 		over.Text, over.Note = "∞ or too few", "failed operations, or too few samples"
 	}
-	return page.Values{recover, {Label: "p99 before", Text: optionalMicros(o.BaselineP99US), Note: "median of the seconds at " + display.MeasuredPercent(o.UnderShare) + " of the rate"}, over,
-		{Label: "Peak operations in flight", Text: display.Count(int64(o.InFlightPeak))}}
+	return page.Values{
+		recover,
+		{
+			Label: "p99 before",
+			Text:  optionalMicros(o.BaselineP99US),
+			Note:  "median of the seconds at " + display.MeasuredPercent(o.UnderShare) + " of the rate",
+		},
+		over,
+		{Label: "Peak operations in flight", Text: display.Count(int64(o.InFlightPeak))},
+	}
 }
 
-// loopFigure draws p99 over the offered rate, second by second: the way back
-// differs from the way up where the target does not recover.
+// loopFigure draws p99 against the offered rate as a path through time. If the target does not
+// recover, the path does not return to its start.
 func loopFigure(f *stats.Facts, o *result.Overload) *page.Figure {
 	phases := []chart.Series{{Name: "before", Ink: chart.Green}, {Name: "overload", Ink: chart.Red}, {Name: "after", Ink: chart.Blue}}
 	low, top, n := math.Inf(1), 0.0, 0
@@ -100,15 +119,26 @@ func loopFigure(f *stats.Facts, o *result.Overload) *page.Figure {
 		if len(s.Points) == 0 {
 			continue
 		}
-		s.Loop, s.Dots, s.Width = true, len(s.Points) <= 120, 1
+		s.Loop = true
+		s.Dots = len(s.Points) <= 120
+		s.Width = 1
 		if i > 0 && len(list) > 0 { // join the phases into one path
 			last := list[len(list)-1].Points
 			s.Points = append([]chart.Point{last[len(last)-1]}, s.Points...)
 		}
 		list = append(list, s)
 	}
-	room := max((top-low)*0.05, top*0.01)
-	p := chart.Panel{Unit: "p99 of a second, log scale", XUnit: "offered operations per second, not from zero", X: chart.Amounts, Log: true, From: max(low-room, 0), To: top + room, Height: 260, Series: list}
+	pad := max((top-low)*0.05, top*0.01)
+	p := chart.Panel{
+		Unit:   "p99 of a second, log scale",
+		XUnit:  "offered operations per second, not from zero",
+		X:      chart.Amounts,
+		Log:    true,
+		From:   max(low-pad, 0),
+		To:     top + pad,
+		Height: 260,
+		Series: list,
+	}
 	if o.ThresholdUS > 0 {
 		p.Series = append(p.Series, chart.Series{Name: "threshold", Ink: chart.Grey, Dashed: true, Width: 1.2, Mute: true,
 			Points: []chart.Point{{X: p.From, Y: o.ThresholdUS}, {X: p.To, Y: o.ThresholdUS}}})

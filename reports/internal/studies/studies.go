@@ -68,9 +68,14 @@ func Document(dir string) (*page.Document, error) {
 	return calibrateDocument(&cal), nil
 }
 
-// begin starts the report of a study with its title, its result and its failed checks.
-func begin(title, lead string, s result.Study) *page.Document {
-	d := &page.Document{Kind: "Headroom study report", Title: title, Lead: lead + ".", Footer: "Study " + s.ID + ". The tables name the folders of its runs."}
+// beginDocument starts the report of a study with its title, its result and its failed checks.
+func beginDocument(title, lead string, s result.Study) *page.Document {
+	d := &page.Document{
+		Kind:   "Headroom study report",
+		Title:  title,
+		Lead:   lead + ".",
+		Footer: "Study " + s.ID + ". The tables name the folders of its runs.",
+	}
 	var parts []string
 	if s.Workload.Name != "" {
 		d.Title += ": " + s.Workload.Name
@@ -94,7 +99,11 @@ func begin(title, lead string, s result.Study) *page.Document {
 func checks(s result.Study) page.Verdicts {
 	list := slices.Clone(s.Verdicts)
 	if s.Interrupted {
-		list = append(list, result.Verdict{Rule: result.RuleInterrupted, Level: result.Warn, Text: "the study was stopped early, so its results are partial"})
+		list = append(list, result.Verdict{
+			Rule:  result.RuleInterrupted,
+			Level: result.Warn,
+			Text:  "the study was stopped early, so its results are partial",
+		})
 	}
 	severity := []result.Level{result.Info, result.Warn, result.Fail}
 	slices.SortStableFunc(list, func(a, b result.Verdict) int {
@@ -103,8 +112,8 @@ func checks(s result.Study) page.Verdicts {
 	return runs.Checks(list)
 }
 
-// end appends the checks, the environment and the command.
-func end(d *page.Document, s result.Study) *page.Document {
+// endDocument appends the checks, the environment and the command.
+func endDocument(d *page.Document, s result.Study) *page.Document {
 	d.Add("verdicts", "Checks", append(page.Checks(checks(s)), runs.MethodNote)...)
 	d.Add("environment", "Environment", environment(s.Machine))
 	d.Add("commands", "Commands", command(s.Command))
@@ -129,7 +138,7 @@ func figure(name string, p chart.Panel) *page.Figure {
 	return &page.Figure{Name: name, Caption: p.Alt, Wide: p.Draw(chart.Wide), Narrow: p.Draw(chart.Narrow)}
 }
 
-func rows(name string, r chart.Rows) *page.Figure {
+func rowsFigure(name string, r chart.Rows) *page.Figure {
 	return &page.Figure{Name: name, Caption: r.Alt, Wide: r.Draw(chart.Wide), Narrow: r.Draw(chart.Narrow)}
 }
 
@@ -146,9 +155,9 @@ func sloText(list []result.Limit) string {
 	return strings.Join(out, ", ")
 }
 
-// value returns a percentile by its field name, NaN when absent, +Inf when
+// percentileValue returns a percentile by its field name, NaN when absent, +Inf when
 // it includes failed operations.
-func value(p result.Percentiles, name string) float64 {
+func percentileValue(p result.Percentiles, name string) float64 {
 	slots := map[string]*float64{"p50": p.P50, "p90": p.P90, "p99": p.P99, "p99_9": p.P999, "max": p.Max}
 	if v := slots[name]; v != nil {
 		return *v
@@ -161,10 +170,9 @@ func value(p result.Percentiles, name string) float64 {
 	return math.NaN()
 }
 
-// bounds returns the best interval there is of a percentile and its confidence:
-// the bootstrap's, which counts correlation, else the one from order statistics.
-// The confidence is empty when there is none.
-func bounds(p result.Percentiles, name string) (lo, hi float64, confidence string) {
+// confidenceInterval returns the confidence interval of a percentile and its level, or an empty level if there is
+// none. It prefers the bootstrap interval, which allows for autocorrelation, to the one from order statistics.
+func confidenceInterval(p result.Percentiles, name string) (lo, hi float64, confidence string) {
 	for _, x := range []struct {
 		of string
 		m  map[string][2]*float64
@@ -203,9 +211,9 @@ func raw(v float64) string {
 	return fmt.Sprintf("%g", math.Round(v*1000)/1000)
 }
 
-// inside joins a folder with a Dir of a study, which may be hostile: what
-// would leave the folder is refused.
-func inside(dir, sub string) (string, bool) {
+// joinLocal joins dir with sub, a path from the study's document. The document is not trusted, so
+// inside rejects a path that leaves dir.
+func joinLocal(dir, sub string) (string, bool) {
 	if sub == "" || !filepath.IsLocal(sub) {
 		return "", false
 	}

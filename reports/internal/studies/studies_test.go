@@ -46,7 +46,9 @@ func document(t *testing.T, dir, name string, v any) string {
 	if err := errors.Join(page.HTML(&html, d), page.Markdown(&md, d)); err != nil {
 		t.Fatal(err)
 	}
-	if m := regexp.MustCompile(`NaN|[+-]?\bInf\b|%!|<nil>|<script>alert`).FindString(strings.Split(html.String(), "<script>\"use")[0] + md.String()); m != "" && !strings.Contains(html.String(), "// The page's only script") {
+	broken := regexp.MustCompile(`NaN|[+-]?\bInf\b|%!|<nil>|<script>alert`)
+	text := strings.Split(html.String(), "<script>\"use")[0] + md.String()
+	if m := broken.FindString(text); m != "" && !strings.Contains(html.String(), "// The page's only script") {
 		t.Errorf("the report holds %q", m)
 	}
 	return md.String()
@@ -71,20 +73,41 @@ func TestEveryFigureOfAStudyHasLabelsApart(t *testing.T) {
 	if err := sample.Large(filepath.Join(dir, "run"), sample.Size{Seconds: 300, Operations: 2, Nodes: 1, Samples: 300}); err != nil {
 		t.Fatal(err)
 	}
-	o := &result.Overload{Study: study(), RateOpsPerSec: 900, OverShare: 1.2, UnderShare: 0.8, BeforeSec: 100, OverSec: 100, AfterSec: 100, ThresholdUS: 3000, RecoverSec: ptr(4), OverloadReached: true, Dir: "run"}
+	o := &result.Overload{
+		Study:           study(),
+		RateOpsPerSec:   900,
+		OverShare:       1.2,
+		UnderShare:      0.8,
+		BeforeSec:       100,
+		OverSec:         100,
+		AfterSec:        100,
+		ThresholdUS:     3000,
+		RecoverSec:      ptr(4),
+		OverloadReached: true,
+		Dir:             "run",
+	}
 	o.Format = result.OverloadFormat
 	document(t, dir, result.OverloadFile, o)
 	m := &result.Matrix{Study: study(), Axes: []result.Axis{{Name: "workload", Values: []string{long}}, {Name: "nodes"}}}
 	m.Format = result.MatrixFormat
 	for n := range 40 {
-		m.Cells = append(m.Cells, result.Cell{N: n, Values: map[string]string{"workload": long, "nodes": fmt.Sprint(n)}, State: result.CellDone, KneeOpsPerSec: ptr(float64(n) * 1e4)})
+		m.Cells = append(m.Cells, result.Cell{
+			N:             n,
+			Values:        map[string]string{"workload": long, "nodes": fmt.Sprint(n)},
+			State:         result.CellDone,
+			KneeOpsPerSec: ptr(float64(n) * 1e4),
+		})
 		m.Axes[1].Values = append(m.Axes[1].Values, fmt.Sprint(n))
 	}
 	document(t, t.TempDir(), result.MatrixFile, m)
 	c := &result.Calibration{Study: study(), NullOpsPerSec: 1.2e6, NSPerOp: 410, Lanes: 2}
 	c.Format = result.CalibrateFormat
 	for n := range 30 {
-		c.Rows = append(c.Rows, result.Pace{Waiter: long, RateOpsPerSec: 1e5 * float64(n), Lateness: result.Percentiles{P50: ptr(0), P99: ptr(80e6)}})
+		c.Rows = append(c.Rows, result.Pace{
+			Waiter:        long,
+			RateOpsPerSec: 1e5 * float64(n),
+			Lateness:      result.Percentiles{P50: ptr(0), P99: ptr(80e6)},
+		})
 	}
 	document(t, t.TempDir(), result.CalibrateFile, c)
 	for _, want := range []string{"knee", "resources", "hysteresis", "throughput", "latency", "heat", "rates", "lateness"} {
@@ -105,14 +128,38 @@ func says(t *testing.T, text string, list ...string) {
 
 func knee() *result.Knee {
 	probe := func(n int, rate, p99 float64, o result.Outcome) result.Probe {
-		return result.Probe{N: n, Phase: result.PhaseBisect, RateOpsPerSec: rate, OfferedOpsPerSec: rate, AchievedOpsPerSec: rate * 0.99, Outcome: o, Why: "decided",
-			Response: result.Percentiles{P50: ptr(p99 / 3), P99: ptr(p99), Samples: 9000, Boot95: map[string][2]*float64{"p99": {ptr(p99 * 0.9), ptr(p99 * 1.2)}}},
-			Tests:    []result.LimitTest{{Samples: 9000, Beyond: 12}}, Use: []result.Use{{Resource: "node-cpu", Node: "node2", Utilisation: 0.96}}}
+		return result.Probe{
+			N:                 n,
+			Phase:             result.PhaseBisect,
+			RateOpsPerSec:     rate,
+			OfferedOpsPerSec:  rate,
+			AchievedOpsPerSec: rate * 0.99,
+			Outcome:           o,
+			Why:               "decided",
+			Response: result.Percentiles{
+				P50:     ptr(p99 / 3),
+				P99:     ptr(p99),
+				Samples: 9000,
+				Boot95:  map[string][2]*float64{"p99": {ptr(p99 * 0.9), ptr(p99 * 1.2)}},
+			},
+			Tests: []result.LimitTest{{Samples: 9000, Beyond: 12}},
+			Use:   []result.Use{{Resource: "node-cpu", Node: "node2", Utilisation: 0.96}},
+		}
 	}
-	return &result.Knee{Study: func() result.Study { s := study(); s.Format = result.KneeFormat; return s }(), SLO: []result.Limit{{Percentile: "p99", P: 0.99, LatencyUS: 2000}},
-		AnswerOpsPerSec: ptr(20_000), LowOpsPerSec: ptr(20_000), HighOpsPerSec: ptr(22_000), Confirmed: true, ConfirmSec: 60, Response: result.Percentiles{P99: ptr(1700)},
-		Limiting: result.Limiting{Resource: "node-cpu", Node: "node2", Text: "The CPU of node2 is at 96%."}, Hysteresis: &result.Hysteresis{UpOpsPerSec: 24_000, DownOpsPerSec: 16_000, Recovered: true, RecoverSeconds: 3},
-		Probes: []result.Probe{probe(1, 10_000, 900, result.Holds), probe(2, 20_000, 1700, result.Holds), probe(3, 22_000, 4800, result.Fails), probe(4, 60_000, 9e5, result.GeneratorLimited)}}
+	return &result.Knee{
+		Study:           func() result.Study { s := study(); s.Format = result.KneeFormat; return s }(),
+		SLO:             []result.Limit{{Percentile: "p99", P: 0.99, LatencyUS: 2000}},
+		AnswerOpsPerSec: ptr(20_000),
+		LowOpsPerSec:    ptr(20_000),
+		HighOpsPerSec:   ptr(22_000),
+		Confirmed:       true,
+		ConfirmSec:      60,
+		Response:        result.Percentiles{P99: ptr(1700)},
+		Limiting:        result.Limiting{Resource: "node-cpu", Node: "node2", Text: "The CPU of node2 is at 96%."},
+		Hysteresis:      &result.Hysteresis{UpOpsPerSec: 24_000, DownOpsPerSec: 16_000, Recovered: true, RecoverSeconds: 3},
+		Probes: []result.Probe{probe(1, 10_000, 900, result.Holds), probe(2, 20_000, 1700, result.Holds),
+			probe(3, 22_000, 4800, result.Fails), probe(4, 60_000, 9e5, result.GeneratorLimited)},
+	}
 }
 
 func TestAKneeIsSaidWithItsIntervalAndItsLimit(t *testing.T) {
@@ -143,7 +190,20 @@ func TestAnOverloadSaysWhetherTheTargetRecovers(t *testing.T) {
 	if err := sample.Large(filepath.Join(dir, "run"), sample.Size{Seconds: 30, Operations: 1, Nodes: 1, Samples: 900}); err != nil {
 		t.Fatal(err)
 	}
-	o := &result.Overload{Study: study(), RateOpsPerSec: 900, OverShare: 1.2, UnderShare: 0.8, BeforeSec: 10, OverSec: 10, AfterSec: 10, ThresholdUS: 3000, StableSec: 3, RecoverSec: ptr(4), OverloadReached: true, Dir: "run"}
+	o := &result.Overload{
+		Study:           study(),
+		RateOpsPerSec:   900,
+		OverShare:       1.2,
+		UnderShare:      0.8,
+		BeforeSec:       10,
+		OverSec:         10,
+		AfterSec:        10,
+		ThresholdUS:     3000,
+		StableSec:       3,
+		RecoverSec:      ptr(4),
+		OverloadReached: true,
+		Dir:             "run",
+	}
 	o.Format = result.OverloadFormat
 	says(t, document(t, dir, result.OverloadFile, o), "After 10.0 s at 120% of 900 ops/s the latency recovered within 4.00 s", "If the loop does not close", "Throughput")
 	o.RecoverSec, o.OverP99US = ptr(0), ptr(2900)
@@ -157,12 +217,28 @@ func TestAnOverloadSaysWhetherTheTargetRecovers(t *testing.T) {
 }
 
 func TestAMatrixComparesDeviceTypes(t *testing.T) {
-	m := &result.Matrix{Study: study(), Axes: []result.Axis{{Name: "workload", Values: []string{"ycsb-a"}}, {Name: "device", Values: []string{"dram", "file", "<script>alert(1)"}}, {Name: "nodes", Values: []string{"2", "3"}}},
-		SLO: []result.Limit{{Percentile: "p99", P: 0.99, LatencyUS: 2000}}}
+	m := &result.Matrix{
+		Study: study(),
+		Axes: []result.Axis{
+			{Name: "workload", Values: []string{"ycsb-a"}},
+			{
+				Name:   "device",
+				Values: []string{"dram", "file", "<script>alert(1)"},
+			},
+			{Name: "nodes", Values: []string{"2", "3"}},
+		},
+		SLO: []result.Limit{{Percentile: "p99", P: 0.99, LatencyUS: 2000}},
+	}
 	m.Format = result.MatrixFormat
 	for i, d := range m.Axes[1].Values {
 		for _, n := range m.Axes[2].Values {
-			c := result.Cell{N: len(m.Cells) + 1, Values: map[string]string{"workload": "ycsb-a", "device": d, "nodes": n}, State: result.CellDone, KneeOpsPerSec: ptr(float64(10_000 * (i + 1))), P99US: ptr(800)}
+			c := result.Cell{
+				N:             len(m.Cells) + 1,
+				Values:        map[string]string{"workload": "ycsb-a", "device": d, "nodes": n},
+				State:         result.CellDone,
+				KneeOpsPerSec: ptr(float64(10_000 * (i + 1))),
+				P99US:         ptr(800),
+			}
 			if i == 2 {
 				c.State, c.Error = result.CellFailed, "no such device"
 			}
@@ -198,7 +274,18 @@ func TestDilatedCellsAreRankedInRealTime(t *testing.T) {
 }
 
 func TestACalibrationSaysWhatTheGeneratorCanDo(t *testing.T) {
-	c := &result.Calibration{Study: study(), NullOpsPerSec: 1.2e6, NSPerOp: 410, Lanes: 2, Rows: []result.Pace{{Waiter: "timer", RateOpsPerSec: 1e5, AchievedOpsPerSec: 1e5, Lateness: result.Percentiles{P50: ptr(20), P99: ptr(80)}}}}
+	c := &result.Calibration{
+		Study:         study(),
+		NullOpsPerSec: 1.2e6,
+		NSPerOp:       410,
+		Lanes:         2,
+		Rows: []result.Pace{{
+			Waiter:            "timer",
+			RateOpsPerSec:     1e5,
+			AchievedOpsPerSec: 1e5,
+			Lateness:          result.Percentiles{P50: ptr(20), P99: ptr(80)},
+		}},
+	}
 	c.Format = result.CalibrateFormat
 	says(t, document(t, t.TempDir(), result.CalibrateFile, c), "This generator offers up to 1.20M ops/s at 410 ns per operation", "| timer | 100k ops/s")
 }
@@ -223,7 +310,14 @@ func TestADeviceIsQualifiedWithItsDilation(t *testing.T) {
 	if err := sample.Large(dir, sample.Size{Seconds: 10, Operations: 2, Nodes: 1, Samples: 300}); err != nil {
 		t.Fatal(err)
 	}
-	kinds := []map[string]any{{"kind": "read", "count": 900, "response_us": result.Percentiles{P99: ptr(700)}}, {"kind": "block-write", "response_us": result.Percentiles{Infinite: []string{"p99"}}}}
+	kinds := []map[string]any{
+		{
+			"kind":        "read",
+			"count":       900,
+			"response_us": result.Percentiles{P99: ptr(700)},
+		},
+		{"kind": "block-write", "response_us": result.Percentiles{Infinite: []string{"p99"}}},
+	}
 	says(t, document(t, dir, deviceFile, map[string]any{"format": deviceFormat, "path": "/dev/x", "class": "nvme", "class_why": "its name", "size_bytes": 1 << 30, "rate_ops_per_s": 3000, "act_x": 1.0,
 		"limits": []string{"5% over 1 ms"}, "passed": true, "slices": []map[string]any{{"t_s": 0, "seconds": 5, "kinds": kinds, "over": []float64{0.013}, "passed": true}},
 		"searched": []map[string]any{{"rate_ops_per_s": 6000, "passed": false, "why": "too slow"}}, "emulation": map[string]any{"profile": "nvme-x", "dilation": 20}}),
