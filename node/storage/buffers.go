@@ -21,7 +21,7 @@ func (v *volume) append(r *stored, why purpose) (loc uint64, err error) {
 // reserve accounts for a record of need bytes, and returns its buffer and offset. The caller copies
 // the record there and calls v.copying.Done.
 func (v *volume) reserve(need int, why purpose, tombstone bool) (b *buffer, at int, err error) {
-	if need > v.room() {
+	if need > v.blockCapacity() {
 		return nil, 0, record.ErrTooBig
 	}
 	v.mu.Lock()
@@ -56,16 +56,16 @@ func (v *volume) reserve(need int, why purpose, tombstone bool) (b *buffer, at i
 	return b, at, nil
 }
 
-// At most 1/placeShare of a record's length is left empty before it, to let it
-// begin with a device block.
+// Padding that aligns a record with a device block is at most 1/placeShare of the record's length.
 const placeShare = 16
 
-// place is where a record goes in a block that is filled up to off. That is off, or the
-// next device block if the record then touches one device block less. So a record of a
-// little less than 4 KiB is read from one device block instead of two.
+// place returns the offset for a record of need bytes in a block that is filled up to off. That is off, or the start
+// of the next device block if the record then spans one device block fewer. A record of just under 4 KiB is thus read
+// from one device block instead of two.
 func (v *volume) place(off, need int) int {
 	next := (off + v.align - 1) / v.align * v.align
-	if next+need > v.size-headerSize || (next-off)*placeShare > need || (off+need-1)/v.align-off/v.align < (need+v.align-1)/v.align {
+	fits := next+need <= v.size-headerSize
+	if !fits || (next-off)*placeShare > need || (off+need-1)/v.align-off/v.align < (need+v.align-1)/v.align {
 		return off
 	}
 	return next

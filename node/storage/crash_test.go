@@ -162,8 +162,9 @@ func (r *rig) step() error {
 
 func (r *rig) put(k, size int, tombstone bool) {
 	r.stamp++
-	c := content{there: true, meta: record.Meta{Version: record.Version{Regime: 1, Stamp: hlc.Stamp(r.stamp), Node: 1}, Generation: uint16(r.stamp),
-		Tombstone: tombstone, Shortens: !tombstone && r.stamp%3 == 0}}
+	c := content{there: true, meta: record.Meta{Version: record.Version{Regime: 1, Stamp: hlc.Stamp(r.stamp), Node: 1},
+		Generation: uint16(r.stamp),
+		Tombstone:  tombstone, Shortens: !tombstone && r.stamp%3 == 0}}
 	if !tombstone {
 		c.body = bytes.Repeat([]byte{byte(r.stamp), byte(k)}, size/2)
 	}
@@ -188,7 +189,8 @@ func (r *rig) bury(k int) {
 	if !c.there || c.meta.Tombstone {
 		return
 	}
-	r.ledger.record(k, content{there: true, meta: record.Meta{Version: c.meta.Version, Generation: c.meta.Generation, Tombstone: true}, collected: true})
+	r.ledger.record(k, content{there: true, meta: record.Meta{Version: c.meta.Version, Generation: c.meta.Generation, Tombstone: true},
+		collected: true})
 	if !r.e.Bury(&r.ledger.keys[k], c.meta.Version) {
 		h := &r.ledger.history[k]
 		*h = (*h)[:len(*h)-1]
@@ -268,7 +270,15 @@ func TestCrashAtEveryOperationLosesNothingFlushed(t *testing.T) {
 			}
 			last = op
 			some := rand.New(rand.NewPCG(op.N, 2))
-			modes := []func() bool{nil, func() bool { return true }, func() bool { return some.IntN(2) == 0 }, func() bool { return some.IntN(2) == 0 }, func() bool { return some.IntN(3) == 0 }, func() bool { return some.IntN(2) == 0 }, func() bool { return some.IntN(8) == 0 }}
+			modes := []func() bool{
+				nil,
+				func() bool { return true },
+				func() bool { return some.IntN(2) == 0 },
+				func() bool { return some.IntN(2) == 0 },
+				func() bool { return some.IntN(3) == 0 },
+				func() bool { return some.IntN(2) == 0 },
+				func() bool { return some.IntN(8) == 0 },
+			}
 			for i, keep := range modes {
 				points++
 				if err := r.crash(keep); err != nil {

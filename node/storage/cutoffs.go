@@ -52,7 +52,8 @@ func (c Cutoffs) Union(others ...Cutoff) Cutoffs {
 	var latest hlc.Stamp
 	for _, x := range all {
 		if x.Expiry != 0 && x.Before > latest {
-			out, latest = append(out, x), x.Before
+			out = append(out, x)
+			latest = x.Before
 		}
 	}
 	for len(out) > maxCutoffs {
@@ -139,8 +140,8 @@ func (e *Engine) Cutoffs() Cutoffs {
 }
 
 // Evict adds to the cutoffs in force. The versions that they evict read as expired at once, and
-// take space until the caller removes them. With devices, the cutoffs are stored before anything
-// else is written, so a block is never reused on the strength of a cutoff that a crash could undo.
+// occupy space until the caller removes them. With devices, the cutoffs are persisted before anything else is
+// written, so no block is reused because of a cutoff that a crash could undo.
 func (e *Engine) Evict(c Cutoffs) {
 	e.evictMu.Lock()
 	defer e.evictMu.Unlock()

@@ -78,7 +78,8 @@ func verdicts(t *testing.T, r *rig) (right, lost int) {
 		switch {
 		case ok && !m.Unreadable && m == want.meta && string(body) == string(want.body):
 			right++
-		case ok && !m.Unreadable && !slices.ContainsFunc(r.ledger.history[k], func(c content) bool { return c.meta == m && string(c.body) == string(body) }):
+		case ok && !m.Unreadable &&
+			!slices.ContainsFunc(r.ledger.history[k], func(c content) bool { return c.meta == m && string(c.body) == string(body) }):
 			t.Errorf("key %d: a value that never was", k)
 		case ok && m.Unreadable, doubtful[d.Partition()], !e.Recovery().Clean:
 			lost++ // the caller compares its copy with another node's
@@ -173,7 +174,7 @@ func TestDevicesThatDoNotFitAreRefusedWithAdvice(t *testing.T) {
 	refused("no state", open(good.mem.Crashed(nil), faulty.NewDir(), nil), "test.volume", "remove the file")
 	renamed := open(good.mem.Crashed(nil), good.dir.Crashed(nil), func(c *LogConfig) { c.Name = "renamed" })
 	refused("renamed namespace", renamed, "belongs to namespace test", "backup and restore")
-	if renamed != nil && strings.Contains(renamed.Error(), emptyIt) {
+	if renamed != nil && strings.Contains(renamed.Error(), emptyAdvice) {
 		t.Errorf("renamed namespace: the advice would destroy its records: %v", renamed)
 	}
 

@@ -60,16 +60,17 @@ func (e *Engine) MarkReaped(p int, w Watermark) {
 	if e.log == nil {
 		return
 	}
-	sh, mark := &e.shards[p], &e.log.dead.marks[p]
+	sh := &e.shards[p]
+	mark := &e.log.dead.marks[p]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	mark.expiry.Store(max(mark.expiry.Load(), w.Expiry))
 	mark.tombstones.Store(max(mark.tombstones.Load(), uint64(w.Tombstones)))
-	most := int64(maxUnsaved)
+	threshold := int64(maxUnsaved)
 	if limit := e.limit.Load(); limit > 0 {
-		most = min(most, limit/unsavedShare)
+		threshold = min(threshold, limit/unsavedShare)
 	}
-	if d := &e.log.dead; d.unsaved.Load() > most {
+	if d := &e.log.dead; d.unsaved.Load() > threshold {
 		d.unsaved.Store(0)
 		d.changed.Add(1)
 	}
@@ -113,7 +114,8 @@ func (l *log) saveDead() error {
 	}
 	l.saveMu.Lock()
 	defer l.saveMu.Unlock()
-	changed, le := d.changed.Load(), binary.LittleEndian
+	changed := d.changed.Load()
+	le := binary.LittleEndian
 	b := append(make([]byte, 0, deadSize), deadMagic...)
 	b = le.AppendUint64(le.AppendUint32(b, 0), l.set)
 	for p := range d.marks {
@@ -146,7 +148,8 @@ func (l *log) reserveDead() error {
 
 // loadDead reads NAME.dead. It ignores a file that belongs to an earlier set of devices.
 func (e *Engine) loadDead() error {
-	l, le := e.log, binary.LittleEndian
+	l := e.log
+	le := binary.LittleEndian
 	b, err := disk.ReadFile(l.cfg.Dir, l.deadName(), int64(deadSize))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

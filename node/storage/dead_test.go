@@ -33,7 +33,8 @@ type aging struct {
 }
 
 func newAging(t *testing.T, inMemory bool) *aging {
-	a := &aging{t: t, dev: disk.NewMemory("dev", volumeHeader+256*(64<<10), 512), dir: faulty.NewDir(), inMemory: inMemory, sec: 1000, last: map[int]record.Meta{}}
+	a := &aging{t: t, dev: disk.NewMemory("dev", volumeHeader+256*(64<<10), 512), dir: faulty.NewDir(),
+		inMemory: inMemory, sec: 1000, last: map[int]record.Meta{}}
 	a.open()
 	t.Cleanup(func() { a.e.Close() })
 	return a
@@ -110,7 +111,8 @@ func (a *aging) check(evicted Cutoffs) {
 		d := a.digest(key)
 		got, body, ok := a.e.Get(&d, nil)
 		alive := ok && got.Live(a.sec)
-		if alive != (want.Live(a.sec) && !evicted.Evicts(&want)) || alive && (got != want || binary.LittleEndian.Uint64(body) != uint64(want.Version.Stamp)) {
+		if alive != (want.Live(a.sec) && !evicted.Evicts(&want)) ||
+			alive && (got != want || binary.LittleEndian.Uint64(body) != uint64(want.Version.Stamp)) {
 			a.t.Fatalf("at second %d, key %d is %+v (found: %v), and its last version is %+v", a.sec, key, got, ok, want)
 		}
 	}
@@ -255,7 +257,8 @@ func TestCutoffsBehaveAsSets(t *testing.T) {
 			m := &record.Meta{Expiry: uint32(i / 10), Version: record.Version{Stamp: hlc.Stamp(i % 10)}}
 			x := slices.ContainsFunc(a, func(c Cutoff) bool { return m.Expiry != 0 && m.Expiry <= c.Expiry && m.Version.Stamp < c.Before })
 			y := b.Evicts(m)
-			if includes = includes && (x || !y); a.Evicts(m) != x || a.Union(b...).Evicts(m) != (x || y) || a.Intersect(b).Evicts(m) != (x && y) {
+			includes = includes && (x || !y)
+			if a.Evicts(m) != x || a.Union(b...).Evicts(m) != (x || y) || a.Intersect(b).Evicts(m) != (x && y) {
 				t.Fatalf("%v and %v disagree with their union or intersection on %+v", a, b, m)
 			}
 		}

@@ -93,14 +93,16 @@ func (sh *shard) findRow(s shared) int {
 // releaseLocked removes the reference of the entry with handle h to its row.
 func (e *Engine) releaseLocked(p, row int, h uint32) {
 	if row == overflowRow {
-		if delete(e.overflow[p], h); len(e.overflow[p]) == 0 {
+		delete(e.overflow[p], h)
+		if len(e.overflow[p]) == 0 {
 			e.overflow[p] = nil
 		}
 		e.indexBytes.Add(-rowSize)
 		return
 	}
 	sh := &e.shards[p]
-	if sh.rows[row].refs--; sh.rows[row].refs > 0 {
+	sh.rows[row].refs--
+	if sh.rows[row].refs > 0 {
 		return
 	}
 	e.indexBytes.Add(-rowSize)

@@ -16,10 +16,10 @@ type entry struct {
 	regime     uint32
 	stamp      uint64
 	node       uint64
-	loc        uint64 // of the body in memory, if size > 0, or of the record on a device: see body and device
+	loc        uint64 // location of the body in memory (if size > 0) or of the record on a device
 	expiry     uint32
 	size       uint32 // bytes of the body
-	handle     uint32 // of the packed entry; meaningless in the index file
+	handle     uint32 // handle of the packed entry; meaningless in the index file
 	generation uint16
 	flags      uint8
 	_          uint8
@@ -28,12 +28,12 @@ type entry struct {
 const (
 	fileEntrySize = 64
 
-	flagTombstone = 1
-	flagPast      = 2  // older versions of the record may lie on a device
-	flagDoomed    = 4  // to be removed once no older version lies on a device
-	flagRaided    = 8  // the present raid has found no older version so far
-	flagShortens  = 32 // record.Meta's; 16 is in index files of older releases, and means nothing
-	flagHadTTL    = 64 // record.Meta.AlwaysHadTTL
+	flagTombstone     = 1
+	flagHasOlder      = 2  // older versions of the record may exist on a device
+	flagRemovePending = 4  // the entry is to be removed once no older version exists on a device
+	flagNoOlderFound  = 8  // the running Raid has found no older version so far
+	flagShortens      = 32 // record.Meta.Shortens; bit 16 occurs in index files of older releases and is ignored
+	flagHadTTL        = 64 // record.Meta.AlwaysHadTTL
 )
 
 var _ [fileEntrySize]byte = [unsafe.Sizeof(entry{})]byte{}
@@ -50,16 +50,22 @@ func (en *entry) meta() (m record.Meta) {
 // copyMeta sets m field by field. Copying a Meta whose fields were just written stalls the processor.
 func (en *entry) copyMeta(m *record.Meta) {
 	m.Version = en.version()
-	m.Generation, m.Expiry, m.Unreadable = en.generation, en.expiry, en.damaged()
-	m.Tombstone, m.Shortens, m.AlwaysHadTTL = en.flags&flagTombstone != 0, en.flags&flagShortens != 0, en.flags&flagHadTTL != 0
+	m.Generation = en.generation
+	m.Expiry = en.expiry
+	m.Unreadable = en.isCorrupt()
+	m.Tombstone = en.flags&flagTombstone != 0
+	m.Shortens = en.flags&flagShortens != 0
+	m.AlwaysHadTTL = en.flags&flagHadTTL != 0
 }
 
-// damaged reports whether the record cannot be read, here or where it came from.
-func (en *entry) damaged() bool { return en.version().IsDamaged() && en.flags&flagTombstone == 0 }
+// isCorrupt reports whether the record is unreadable, on this node or on the node that sent it.
+func (en *entry) isCorrupt() bool { return en.version().IsDamaged() && en.flags&flagTombstone == 0 }
 
 func (en *entry) setMeta(m *record.Meta) {
 	en.setVersion(m.Version)
-	en.generation, en.expiry, en.flags = m.Generation, m.Expiry, 0
+	en.generation = m.Generation
+	en.expiry = m.Expiry
+	en.flags = 0
 	if m.Tombstone {
 		en.flags = flagTombstone
 	} else if m.Shortens {
@@ -96,11 +102,13 @@ const (
 
 var _ [entrySize]byte = [unsafe.Sizeof(packed{})]byte{}
 
-// is reports whether the entry is that of d, which is in the same partition. Go would compare
-// arrays of 20 bytes by a call.
-func (pk *packed) is(d *record.Digest) bool {
+// hasDigest reports whether the entry belongs to d, which must be in the same partition. It compares words because Go
+// compares 20-byte arrays with a function call.
+func (pk *packed) hasDigest(d *record.Digest) bool {
 	le, k := binary.LittleEndian, &pk.key
-	return (le.Uint64(k[:8])^le.Uint64(d[:8]))&^rowMask == 0 && le.Uint64(k[8:16]) == le.Uint64(d[8:16]) && le.Uint32(k[16:]) == le.Uint32(d[16:])
+	return (le.Uint64(k[:8])^le.Uint64(d[:8]))&^rowMask == 0 &&
+		le.Uint64(k[8:16]) == le.Uint64(d[8:16]) &&
+		le.Uint32(k[16:]) == le.Uint32(d[16:])
 }
 
 func (pk *packed) row() int { return pk.key.Partition() }
@@ -114,11 +122,15 @@ func setPartition(d *record.Digest, n int) {
 func (e *Engine) unpackLocked(p int, h uint32, en *entry) {
 	pk := e.entries.at(h)
 	s := e.sharedLocked(p, pk.row(), h)
-	clock, extent := binary.LittleEndian.Uint64(pk.clock[:]), binary.LittleEndian.Uint64(pk.extent[:])
-	en.digest, en.handle, en.expiry = pk.key, h, pk.expiry
+	clock := binary.LittleEndian.Uint64(pk.clock[:])
+	extent := binary.LittleEndian.Uint64(pk.extent[:])
+	en.digest = pk.key
+	en.handle = h
+	en.expiry = pk.expiry
 	setPartition(&en.digest, p)
 	en.regime, en.node = s.regime, s.node
-	en.stamp, en.generation = uint64(s.stampHigh)<<stampBits|clock>>(64-stampBits), uint16(clock)
+	en.stamp = uint64(s.stampHigh)<<stampBits | clock>>(64-stampBits)
+	en.generation = uint16(clock)
 	en.loc = e.expandLoc(uint64(s.locHigh)<<locBits | extent>>(64-locBits))
 	en.size = uint32(extent>>flagBits) & (1<<sizeBits - 1)
 	en.flags = uint8(extent&15 | extent&48<<1)
@@ -143,7 +155,8 @@ func (e *Engine) writePacked(en *entry, row int) {
 		old = e.newestMS.Load()
 	}
 	pk := e.entries.at(en.handle)
-	pk.key, pk.expiry = en.digest, en.expiry
+	pk.key = en.digest
+	pk.expiry = en.expiry
 	setPartition(&pk.key, row)
 	flags := en.flags&15 | en.flags&(flagShortens|flagHadTTL)>>1
 	binary.LittleEndian.PutUint64(pk.clock[:], en.stamp<<(64-stampBits)|uint64(en.generation))
@@ -168,7 +181,7 @@ func (e *Engine) expandLoc(compact uint64) uint64 {
 
 const (
 	entriesPerPage = pageSize / entrySize
-	// maxEntryChunks makes room for 4 billion entries, as handles have 32 bits.
+	// maxEntryChunks allows 4 billion entries, the most that 32-bit handles can address.
 	maxEntryChunks = (1<<32 - 1) / (entriesPerPage * pagesPerChunk)
 )
 
@@ -185,7 +198,7 @@ func (a *entryArena) init(e *Engine) {
 	a.class.init(&a.pool, classOf(entrySize))
 }
 
-// at returns the entry of a handle that is in use, while its shard is locked.
+// at returns the entry with handle h. The handle must be in use and its shard locked.
 func (a *entryArena) at(h uint32) *packed { return (*packed)(a.pool.addr(entryLoc(h))) }
 
 // alloc returns an entry with undefined contents. Errors are ErrStopWrites,

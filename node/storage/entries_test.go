@@ -29,7 +29,7 @@ func TestPackingKeepsEveryBitOfAnEntry(t *testing.T) {
 		for n := range uint64(2000) {
 			want := entry{digest: digestIn(rng.IntN(cluster.Partitions), n), regime: rng.Uint32(), stamp: rng.Uint64(), node: rng.Uint64(),
 				expiry: rng.Uint32(), generation: uint16(rng.Uint32()), size: min(rng.Uint32N(2*record.MaxSize), record.MaxSize),
-				flags: uint8(rng.Uint32()) & (flagTombstone | flagPast | flagDoomed | flagRaided | flagShortens),
+				flags: uint8(rng.Uint32()) & (flagTombstone | flagHasOlder | flagRemovePending | flagNoOlderFound | flagShortens),
 				loc:   rng.Uint64N(maxDataChunks*chunkSize/fineStep) * fineStep}
 			if writeBlock > 0 {
 				want.loc = makeLoc(uint16(rng.IntN(maxSlots)), rng.Uint32(), rng.IntN(writeBlock))

@@ -6,8 +6,7 @@ import (
 	"headroom/node/record"
 )
 
-// readTries bounds how often a read starts over because defragmentation moved the
-// record meanwhile.
+// readTries limits how often a read restarts because defragmentation has moved the record.
 const readTries = 8
 
 // GetNow is Get without waiting for a device. If the record would have to be read from
@@ -26,8 +25,8 @@ func (e *Engine) OnDevices() bool { return e.log != nil }
 // Waits reports whether Get may wait for a device.
 func (e *Engine) Waits() bool { return e.log != nil && !e.log.cfg.InMemory }
 
-// getLogged finds a record in buffers, or reads it from its device. It reads without
-// holding a lock, and checks afterwards whether it read the right record.
+// getLogged finds a record in the buffers or reads it from its device. It holds no lock during the read, and verifies
+// afterwards that it read the right record.
 func (e *Engine) getLogged(d *record.Digest, dst []byte, wait bool) (m record.Meta, body []byte, ok, ready bool) {
 	var at uint64 // location of the last read that failed or did not verify
 	for range readTries {
@@ -42,14 +41,14 @@ func (e *Engine) getLogged(d *record.Digest, dst []byte, wait bool) (m record.Me
 		r, body, err := v.read(l.loc, l.size, l.seq, dst)
 		var broken *DeviceError
 		switch {
-		case errors.As(err, &broken) && (v.broken() || l.loc == at && !v.answers()):
+		case errors.As(err, &broken) && (v.broken() || l.loc == at && !v.passesProbe()):
 			l.meta.Unreadable = true
 			return l.meta, dst, true, true
 		case err == nil && r.digest == *d && r.meta.Version == l.meta.Version:
 			return l.meta, body, true, true
 		}
 		if l.loc == at { // the index names the same place again, so the record did not move
-			return e.damaged(d, l), dst, true, true
+			return e.markCorrupt(d, l), dst, true, true
 		}
 		at = l.loc
 	}
@@ -68,10 +67,12 @@ type located struct {
 	ready bool // body is set, or there is none to read
 }
 
-func (l *located) slot() int { slot, _, _ := splitLoc(l.loc); return int(slot) }
+func (l *located) slot() int {
+	slot, _, _ := splitLoc(l.loc)
+	return int(slot)
+}
 
-// locate looks a record up. reads says that the caller will read it from its device
-// if it is not ready.
+// locate looks up a record. The caller sets reads if it will read a body that is not in memory from the device.
 func (e *Engine) locate(d *record.Digest, dst []byte, reads bool) (l located, found bool) {
 	var en entry
 	sh, link := e.lookup(d, &en)
@@ -88,7 +89,8 @@ func (e *Engine) locate(d *record.Digest, dst []byte, reads bool) (l located, fo
 	v := e.log.volumes[l.slot()]
 	_, block, _ := splitLoc(en.loc)
 	l.seq = v.blocks[block].seq
-	switch l.body, l.ready = v.copyOut(en.loc, en.size, dst); {
+	l.body, l.ready = v.copyOut(en.loc, en.size, dst)
+	switch {
 	case l.ready || !reads:
 	case v.broken():
 		l.meta.Unreadable, l.ready = true, true
@@ -98,13 +100,13 @@ func (e *Engine) locate(d *record.Digest, dst []byte, reads bool) (l located, fo
 	return l, true
 }
 
-// damaged marks a record whose place was read twice and does not verify: from now on it
-// is there in the version that record.Version.Damaged returns.
-func (e *Engine) damaged(d *record.Digest, l located) record.Meta {
+// markCorrupt marks a record that failed verification twice at the same location. The record stays in the index with
+// the version that record.Version.Damaged returns.
+func (e *Engine) markCorrupt(d *record.Digest, l located) record.Meta {
 	var en entry
 	sh, link := e.lookup(d, &en)
 	here := link != nil && en.loc == l.loc
-	first := here && !en.damaged()
+	first := here && !en.isCorrupt()
 	if first {
 		e.countLocked(d.Partition(), &en, -1)
 		en.setVersion(en.version().Damaged())
@@ -144,8 +146,8 @@ func (e *Engine) scanLogged(p int, c Cursor, max int, fn func(d *record.Digest, 
 	return next, done
 }
 
-// Mark counts the records that were put on devices so far. All that were put before a
-// call of Mark survive a crash once DurableMark has reached its result.
+// Mark returns the number of records appended to devices so far. All records stored before the call survive a crash
+// once DurableMark has reached the result.
 func (e *Engine) Mark() uint64 {
 	if e.log == nil {
 		return 0
@@ -153,14 +155,13 @@ func (e *Engine) Mark() uint64 {
 	return e.log.appended.Load()
 }
 
-// DurableMark is the mark up to which all records are durable, on all devices that
-// work.
+// DurableMark returns the mark up to which all records are durable on all working devices.
 func (e *Engine) DurableMark() uint64 {
 	if e.log == nil {
 		return ^uint64(0)
 	}
 	mark := e.log.appended.Load()
-	for _, v := range e.log.there {
+	for _, v := range e.log.present {
 		v.mu.Lock()
 		if !v.lost && v.durable < v.ticket { // a failed device holds the mark back until Lost was called
 			mark = min(mark, v.mark)
@@ -184,9 +185,8 @@ func (e *Engine) EachStored(p int, c Cursor, max int, fn func(d *record.Digest, 
 	})
 }
 
-// stopWrites reports whether the device of a partition takes no more writes of
-// clients, because too much of it is in use. Writes from other nodes are taken as
-// long as there is any room: their master has accepted them.
+// stopWrites reports whether the device of partition p is too full for client writes. Writes from other nodes succeed
+// as long as there is any free space, because their master has already accepted them.
 func (l *log) stopWrites(p int) bool {
 	v, _ := l.home(p)
 	if v == nil {
@@ -198,23 +198,23 @@ func (l *log) stopWrites(p int) bool {
 }
 
 func (v *volume) stoppedLocked() bool {
-	return v.full || v.live*100 > int64(len(v.blocks))*int64(v.room())*int64(v.log.cfg.StopUsed)
+	return v.full || v.live*100 > int64(len(v.blocks))*int64(v.blockCapacity())*int64(v.log.cfg.StopUsed)
 }
 
-// DeviceStats is one device.
+// DeviceStats describes one device.
 type DeviceStats struct {
 	VolumeStats
 	Slot       int
-	Err        error // why it was given up; nil: it works
+	Err        error // why the device was marked failed; nil if it works
 	StopWrites bool
-	UsedBytes  int64 // of live records
+	UsedBytes  int64 // bytes of live records
 	SizeBytes  int64
-	FreeBlocks int // free, or about to be
+	FreeBlocks int // blocks that are free, or will be after the next sync
 	Blocks     int
 	Queued     int // blocks waiting to be written
 }
 
-// Devices describes the engine's devices, none for one in memory.
+// Devices describes the engine's devices. It returns nil for a memory-only engine.
 func (e *Engine) Devices() []DeviceStats {
 	if e.log == nil {
 		return nil
@@ -227,8 +227,17 @@ func (e *Engine) Devices() []DeviceStats {
 		}
 		v.mu.Lock()
 		v.stats.DeviceReads = v.reads.Load()
-		list = append(list, DeviceStats{VolumeStats: v.stats, Slot: i, Err: v.failed, StopWrites: v.stoppedLocked(),
-			UsedBytes: v.live, SizeBytes: v.dev.Size(), FreeBlocks: len(v.free) + len(v.waiting), Blocks: len(v.blocks), Queued: len(v.queue)})
+		list = append(list, DeviceStats{
+			VolumeStats: v.stats,
+			Slot:        i,
+			Err:         v.failed,
+			StopWrites:  v.stoppedLocked(),
+			UsedBytes:   v.live,
+			SizeBytes:   v.dev.Size(),
+			FreeBlocks:  len(v.free) + len(v.waiting),
+			Blocks:      len(v.blocks),
+			Queued:      len(v.queue),
+		})
 		v.mu.Unlock()
 	}
 	return list
@@ -236,8 +245,8 @@ func (e *Engine) Devices() []DeviceStats {
 
 var errMissing = errors.New("storage: the device was missing at startup")
 
-// GiveUp gives a device up although none of its requests failed: it hangs, or its
-// file is gone. LogConfig.Failed is called as after a failed write.
+// GiveUp marks a device failed although none of its requests returned an error: it hangs, or its file is gone.
+// LogConfig.Failed is called as after a failed write.
 func (e *Engine) GiveUp(slot int, err error) {
 	if v := e.log.volumes[slot]; v != nil {
 		v.fail(err)
@@ -252,9 +261,8 @@ func (e *Engine) Healthy() int {
 	return len(e.log.healthy())
 }
 
-// Lost takes the records of a failed device out of the index, and gives its
-// partitions to the other devices. It returns these partitions: this node has no
-// copy of them any more.
+// Lost removes the records of a failed device from the index and assigns its partitions to the other devices. It
+// returns those partitions, of which this node then has no replica.
 func (e *Engine) Lost(slot int) []int {
 	if v := e.log.volumes[slot]; v != nil {
 		v.mu.Lock()

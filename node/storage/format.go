@@ -18,12 +18,12 @@ import (
 //	| header   | record | record | 0... | record | ... 0... | trailer  |
 //
 // After a flush the next record begins at the next device block, so that no device block
-// is written twice. Zeros fill the rest of the flushed one. Zeros also stand before a
-// record that place moved to the beginning of a device block.
+// is written twice. Zeros fill the rest of the flushed one. Zeros also precede a record that volume.place has aligned
+// with a device block.
 const (
 	unit         = 16
 	volumeHeader = 128 << 10 // two superblocks, each in a device block of at most 64 KiB
-	headerSize   = 64        // of a block's header, and of its trailer
+	headerSize   = 64        // bytes of a block's header, and of its trailer
 	recordHeader = 64
 
 	recordMagic = 0x5248 // "HR"
@@ -36,16 +36,17 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// blockHead is the header of a write block, and, with another magic, its trailer.
-// README.md shows the bytes of this and of all below.
+// blockHead is the header of a write block and, with another magic number, its trailer.
 type blockHead struct {
-	slot    uint16 // of the device in its set
-	block   uint32
-	seq     uint64 // epoch << 40 | count: unique to one filling of one block
-	set     uint64
-	synced  uint64 // header: blocks with a lower seq were whole on the medium when this one began; trailer: where the records end
-	prevSeq uint64 // of the block begun before this one on the device; 0: none since it was opened
-	prev    uint32 // number of that block: if an older filling is found there, the device lost a write
+	slot  uint16 // position of the device in its set
+	block uint32
+	seq   uint64 // epoch << 40 | count; unique to each use (filling) of a block
+	set   uint64
+	// In a header, all blocks with a seq below synced were completely durable when this block was started. In a
+	// trailer, synced is the offset at which the records end.
+	synced  uint64
+	prevSeq uint64 // seq of the previous block started on the device; 0 if none since it was opened
+	prev    uint32 // number of that block; an older filling there means that the device lost a write
 }
 
 func (h *blockHead) put(b []byte, magic uint32) {
@@ -67,15 +68,19 @@ func (h *blockHead) parse(b []byte, magic uint32) bool {
 		return false
 	}
 	*h = blockHead{
-		slot: binary.LittleEndian.Uint16(b[10:]), block: binary.LittleEndian.Uint32(b[12:]),
-		seq: binary.LittleEndian.Uint64(b[16:]), set: binary.LittleEndian.Uint64(b[24:]), synced: binary.LittleEndian.Uint64(b[32:]),
-		prevSeq: binary.LittleEndian.Uint64(b[40:]), prev: binary.LittleEndian.Uint32(b[48:]),
+		slot:    binary.LittleEndian.Uint16(b[10:]),
+		block:   binary.LittleEndian.Uint32(b[12:]),
+		seq:     binary.LittleEndian.Uint64(b[16:]),
+		set:     binary.LittleEndian.Uint64(b[24:]),
+		synced:  binary.LittleEndian.Uint64(b[32:]),
+		prevSeq: binary.LittleEndian.Uint64(b[40:]),
+		prev:    binary.LittleEndian.Uint32(b[48:]),
 	}
 	return binary.LittleEndian.Uint16(b[8:]) == formatVersion
 }
 
-// seed starts the checksums of the records in this filling of this block. So records of
-// an earlier filling, or of another block, do not verify.
+// seed returns the initial value for the record checksums in this filling of this block. Records left from an earlier
+// filling, or from another block, therefore fail verification.
 func (h *blockHead) seed() uint32 {
 	var b [32]byte
 	binary.LittleEndian.PutUint64(b[0:], h.set)
@@ -85,29 +90,29 @@ func (h *blockHead) seed() uint32 {
 	return crc32.Checksum(b[:], castagnoli)
 }
 
-// recordSpan is what a record with a body of n bytes takes in a block.
+// recordSpan returns the bytes that a record with a body of n bytes occupies in a block.
 func recordSpan(n int) int { return (recordHeader + n + unit - 1) / unit * unit }
 
-// stored is a record as it lies in a block. Its checksum starts with the block's seed,
-// covers all but itself, and is mixed with the record's place in the block.
+// stored is a record as it is stored in a block. Its checksum starts with the block's seed, covers all other fields,
+// and is mixed with the record's offset in the block.
 type stored struct {
 	digest record.Digest
 	meta   record.Meta
-	drops  uint32 // how often the partition had been dropped: records with an old number do not count
+	drops  uint32 // how often the partition had been dropped; a record with an outdated count is ignored
 	body   []byte
 }
 
 const storedShortens = 2
 
-// sum mixes the place into a checksum, so that a record copied to another
-// place of its block does not verify.
-func sum(seed uint32, b []byte, size, at int) uint32 {
+// recordChecksum mixes the offset at into the checksum, so that a record copied to another offset in its block fails
+// verification.
+func recordChecksum(seed uint32, b []byte, size, at int) uint32 {
 	s := crc32.Update(seed, castagnoli, b[:4])
 	s = crc32.Update(s, castagnoli, b[8:recordHeader+size])
 	return s ^ uint32(at/unit)*0x9e3779b1
 }
 
-// put writes the record into a block at offset at; there is room.
+// put writes the record into block at offset at. The caller ensures that it fits.
 func (r *stored) put(block []byte, at int, seed uint32) {
 	b := block[at : at+recordSpan(len(r.body))]
 	binary.LittleEndian.PutUint16(b[0:], recordMagic)
@@ -131,7 +136,7 @@ func (r *stored) put(block []byte, at int, seed uint32) {
 	}
 	n := copy(b[recordHeader:], r.body)
 	clear(b[recordHeader+n:])
-	binary.LittleEndian.PutUint32(b[4:], sum(seed, b, n, at))
+	binary.LittleEndian.PutUint32(b[4:], recordChecksum(seed, b, n, at))
 }
 
 // parse reads the record at offset at of a block, or of the part of a block
@@ -145,16 +150,20 @@ func (r *stored) parse(block []byte, base, at int, seed uint32) bool {
 	if size > record.MaxSize || recordHeader+size > len(b) {
 		return false
 	}
-	if binary.LittleEndian.Uint32(b[4:]) != sum(seed, b, size, at) {
+	if binary.LittleEndian.Uint32(b[4:]) != recordChecksum(seed, b, size, at) {
 		return false
 	}
 	r.meta = record.Meta{
 		Version: record.Version{
-			Regime: binary.LittleEndian.Uint32(b[12:]), Stamp: hlc.Stamp(binary.LittleEndian.Uint64(b[16:])),
-			Node: cluster.NodeID(binary.LittleEndian.Uint64(b[24:])),
+			Regime: binary.LittleEndian.Uint32(b[12:]),
+			Stamp:  hlc.Stamp(binary.LittleEndian.Uint64(b[16:])),
+			Node:   cluster.NodeID(binary.LittleEndian.Uint64(b[24:])),
 		},
-		Expiry: binary.LittleEndian.Uint32(b[52:]), Generation: binary.LittleEndian.Uint16(b[60:]),
-		Tombstone: b[2] == flagTombstone, Shortens: b[2] == storedShortens, AlwaysHadTTL: b[62] == 1,
+		Expiry:       binary.LittleEndian.Uint32(b[52:]),
+		Generation:   binary.LittleEndian.Uint16(b[60:]),
+		Tombstone:    b[2] == flagTombstone,
+		Shortens:     b[2] == storedShortens,
+		AlwaysHadTTL: b[62] == 1,
 	}
 	r.digest = record.Digest(b[32:52])
 	r.drops = binary.LittleEndian.Uint32(b[56:])
@@ -162,17 +171,17 @@ func (r *stored) parse(block []byte, base, at int, seed uint32) bool {
 	return true
 }
 
-// findings is what walk found in a block.
+// findings is the result of walking a block.
 type findings struct {
-	head   blockHead
-	used   bool // the block holds a filling of this set
-	closed bool // its trailer is there
-	gaps   int  // places where a record should be and is not, with more behind them
-	over   bool // a later filling had begun to replace this one when a crash came
+	head        blockHead
+	used        bool // the block was written by this device set
+	closed      bool // the block has its trailer
+	gaps        int  // corrupt regions, in which a record should be
+	overwritten bool // a crash interrupted a later filling that was overwriting this one
 }
 
-// walk calls fn for each record of a block, in order. Behind a damaged place it
-// looks for the next record at every unit.
+// walk calls fn for each record of a block, in order. After a corrupt region it searches for the next record at every
+// multiple of unit.
 func walk(block []byte, set uint64, slot uint16, number uint32, deviceBlock int, fn func(r *stored, at int)) findings {
 	var f findings
 	var end blockHead
@@ -181,9 +190,9 @@ func walk(block []byte, set uint64, slot uint16, number uint32, deviceBlock int,
 	front := f.head.parse(block, blockMagic) && f.head.set == set && f.head.slot == slot && f.head.block == number
 	switch {
 	case front:
-		f.over = f.closed && end.seq > f.head.seq
+		f.overwritten = f.closed && end.seq > f.head.seq
 		f.closed = f.closed && end.seq == f.head.seq
-	case f.closed: // the header is damaged, the trailer is good
+	case f.closed: // the header is corrupt and the trailer intact
 		f.head = end
 		f.gaps++
 	default:
@@ -192,7 +201,7 @@ func walk(block []byte, set uint64, slot uint16, number uint32, deviceBlock int,
 	f.used = true
 	seed := f.head.seed()
 	var r stored
-	lost := 0 // bytes passed over since the last record that were not zero padding
+	lost := 0 // bytes skipped since the last record, other than zero padding
 	at := headerSize
 	for at+recordHeader <= last {
 		if r.parse(block[:last], 0, at, seed) {
@@ -207,7 +216,8 @@ func walk(block []byte, set uint64, slot uint16, number uint32, deviceBlock int,
 		if lost == 0 && f.closed && at == int(end.synced) {
 			return f
 		}
-		if next := (at + deviceBlock) / deviceBlock * deviceBlock; at%deviceBlock != 0 && lost == 0 && zero(block[at:min(next, last)]) {
+		next := (at + deviceBlock) / deviceBlock * deviceBlock
+		if at%deviceBlock != 0 && lost == 0 && isZero(block[at:min(next, last)]) {
 			at = next
 			continue
 		}
@@ -220,9 +230,8 @@ func walk(block []byte, set uint64, slot uint16, number uint32, deviceBlock int,
 	return f
 }
 
-// replaced reports whether the block holds a record of one of the n fillings whose seq
-// begins at first.
-func (h blockHead) replaced(block []byte, first, n uint64) bool {
+// hasRecordOf reports whether the block holds a record from one of the n fillings with seq first, first+1, and so on.
+func (h blockHead) hasRecordOf(block []byte, first, n uint64) bool {
 	var r stored
 	seeds := make([]uint32, n)
 	for i := range seeds {
@@ -242,7 +251,7 @@ func (h blockHead) replaced(block []byte, first, n uint64) bool {
 	return false
 }
 
-func zero(b []byte) bool {
+func isZero(b []byte) bool {
 	for len(b) >= 8 {
 		if binary.LittleEndian.Uint64(b) != 0 {
 			return false
@@ -257,19 +266,19 @@ func zero(b []byte) bool {
 	return true
 }
 
-// superblock identifies a device. It lies there as its fields stand here.
+// superblock identifies a device. It is stored little-endian, with the fields in this order.
 type superblock struct {
 	Magic       [8]byte // superMagic
 	Sum         uint32  // CRC-32C of what follows
 	Format      uint32
-	Set         uint64 // of devices that belong together, random
+	Set         uint64 // random ID of the devices that belong together
 	Node        uint64
-	Epoch       uint64 // counts openings
+	Epoch       uint64 // incremented each time the engine is opened
 	Slot, Slots uint16
 	DeviceBlock uint32
 	WriteBlock  uint64
 	Blocks      uint64
-	Name        [32]byte // of the namespace, zero-filled
+	Name        [32]byte // name of the namespace, padded with zeros
 }
 
 const (
@@ -293,7 +302,8 @@ func (s *superblock) decode(b []byte) (ok bool, format uint32) {
 	if string(b[:8]) != superMagic || binary.LittleEndian.Uint32(b[8:]) != crc32.Checksum(b[12:superSize], castagnoli) {
 		return false, 0
 	}
-	if format = binary.LittleEndian.Uint32(b[12:]); format == formatVersion {
+	format = binary.LittleEndian.Uint32(b[12:])
+	if format == formatVersion {
 		_, _ = binary.Decode(b, binary.LittleEndian, s) // b is long enough
 	}
 	return true, format

@@ -36,8 +36,8 @@ func (v *volume) capacityLocked() float64 {
 // nominalCapacity is capacityLocked as long as the file system has space. On a small device, or
 // with a high StopUsed, the reserved blocks are reached first.
 func (v *volume) nominalCapacity() float64 {
-	pct := min(len(v.blocks)*v.log.cfg.StopUsed, max(len(v.blocks)-defragReserve-deleteReserve, 1)*sparseMost)
-	return float64(pct) * float64(v.room()) / 100
+	pct := min(len(v.blocks)*v.log.cfg.StopUsed, max(len(v.blocks)-defragReserve-deleteReserve, 1)*maxSparsePct)
+	return float64(pct) * float64(v.blockCapacity()) / 100
 }
 
 // Size is the length of a record's body in bytes, or zero if there is none. It reads no device.

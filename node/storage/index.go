@@ -20,8 +20,8 @@ const (
 )
 
 // shard is the index of one partition: a hash table of chains. The leading bits of a
-// digest's place choose the bucket, so a table of any size lists the places in order. A
-// scan's cursor therefore stays valid when the table grows.
+// digest's Place select the bucket, so a table of any size is ordered by Place. A scan's cursor therefore stays valid
+// when the table grows.
 type shard struct {
 	mu         contention.Mutex // guards all below, the entries in the table and Engine.sums
 	closed     bool
@@ -61,7 +61,7 @@ func (e *Engine) lookup(d *record.Digest, en *entry) (sh *shard, link *uint32) {
 	}
 	for link = e.bucket(sh, d); *link != 0; {
 		pk := e.entries.at(*link)
-		if pk.is(d) {
+		if pk.hasDigest(d) {
 			e.unpackLocked(p, *link, en)
 			return sh, link
 		}
@@ -76,14 +76,14 @@ func (e *Engine) insertLocked(p int, d *record.Digest, m *record.Meta, body []by
 	if err != nil {
 		return err
 	}
-	if err = e.enterLocked(p, d, m, loc, uint32(len(body))); err != nil {
+	if err = e.addEntryLocked(p, d, m, loc, uint32(len(body))); err != nil {
 		e.freeBody(loc, uint32(len(body)))
 	}
 	return err
 }
 
-// enterLocked makes an entry of a record whose body is at loc.
-func (e *Engine) enterLocked(p int, d *record.Digest, m *record.Meta, loc uint64, size uint32) error {
+// addEntryLocked creates the entry for a record whose body is at loc.
+func (e *Engine) addEntryLocked(p int, d *record.Digest, m *record.Meta, loc uint64, size uint32) error {
 	if err := e.needTableLocked(&e.shards[p], m.Tombstone); err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (e *Engine) needTableLocked(sh *shard, force bool) error {
 }
 
 // linkLocked packs a new entry, puts it into its partition's table and counts it there.
-// The caller adds it to the figures of the engine.
+// The caller updates the engine's counters.
 func (e *Engine) linkLocked(p int, en *entry) {
 	sh := &e.shards[p]
 	e.packLocked(en)
@@ -133,7 +133,8 @@ func (e *Engine) replaceLocked(p int, en *entry, m *record.Meta, body []byte) er
 				return err
 			}
 			e.dataBytes.Add(int64(slotSize(size)) - int64(slotSize(en.size)))
-			moves, loc = false, en.loc
+			moves = false
+			loc = en.loc
 		}
 	}
 	if !moves {
@@ -145,7 +146,7 @@ func (e *Engine) replaceLocked(p int, en *entry, m *record.Meta, body []byte) er
 	}
 	en.setMeta(m)
 	if e.log != nil {
-		en.flags |= flagPast
+		en.flags |= flagHasOlder
 	}
 	en.loc, en.size = loc, uint32(len(body))
 	e.saveLocked(en)
@@ -192,8 +193,7 @@ func (e *Engine) clearLocked(p int, freeBody func(loc uint64, size uint32)) {
 	e.freeTableLocked(sh)
 }
 
-// countLocked adds an entry to the figures of its partition (sign 1), or takes it out
-// (sign -1).
+// countLocked adds an entry to its partition's counters and bucket hashes (sign 1), or subtracts it (sign -1).
 func (e *Engine) countLocked(p int, en *entry, sign int64) {
 	sh := &e.shards[p]
 	sh.bytes += sign * int64(en.size)
@@ -201,15 +201,15 @@ func (e *Engine) countLocked(p int, en *entry, sign int64) {
 		sh.tombstones += uint32(sign)
 		e.tombCount.Add(sign)
 	}
-	if en.damaged() {
+	if en.isCorrupt() {
 		sh.damaged += uint32(sign)
 		e.damageCount.Add(sign)
 	}
 	e.sums[p][subBucket(&en.digest)] ^= Fingerprint(&en.digest, en.version())
 }
 
-// resizeLocked moves the partition to a table of 2^bits buckets. It takes
-// some 30 ns an entry, so tens of microseconds for the usual thousand.
+// resizeLocked moves the partition to a table of 2^bits buckets. That takes about 30 ns per entry, or tens of
+// microseconds for a typical partition of 1,000.
 func (e *Engine) resizeLocked(sh *shard, bits uint8, force bool) error {
 	loc, err := e.slab.alloc(4<<bits, force)
 	if err != nil {
@@ -238,8 +238,7 @@ func (e *Engine) freeTableLocked(sh *shard) {
 	}
 }
 
-// slotPrefix bytes stand in a slot before a body that is also on a device: the location
-// there.
+// If a body is both in memory and on a device, its slot starts with the device location, in slotPrefix bytes.
 const slotPrefix = 8
 
 // newBody stores a body in a slot, on the partition's device, or both. An empty one
@@ -258,8 +257,7 @@ func (e *Engine) newBody(d *record.Digest, m *record.Meta, body []byte) (loc uin
 	return loc, err
 }
 
-// newSlot copies body into a slot. at is its location on a device, zero if there is
-// none, and stands before the body.
+// newSlot copies body into a slot. A non-zero at is the record's device location, and is stored before the body.
 func (e *Engine) newSlot(body []byte, at uint64, force bool) (loc uint64, err error) {
 	size := uint32(len(body))
 	if at == 0 {
@@ -283,7 +281,7 @@ func (e *Engine) newSlot(body []byte, at uint64, force bool) (loc uint64, err er
 
 func (e *Engine) freeBody(loc uint64, size uint32) {
 	if e.log != nil {
-		e.log.release(e.device(loc), size)
+		e.log.release(e.deviceLoc(loc), size)
 	}
 	e.freeSlot(loc, size)
 }
@@ -302,16 +300,16 @@ func (e *Engine) freeSlot(loc uint64, size uint32) {
 	}
 }
 
-// device returns where a record lies on a device, given its entry's loc.
-func (e *Engine) device(loc uint64) uint64 {
+// deviceLoc returns a record's location on a device, given its entry's loc.
+func (e *Engine) deviceLoc(loc uint64) uint64 {
 	if e.log.cfg.InMemory {
 		return binary.LittleEndian.Uint64(e.slab.bytes(loc, slotPrefix))
 	}
 	return loc
 }
 
-// setDevice notes that a record moved to another place on a device, and saves the entry.
-func (e *Engine) setDevice(en *entry, at uint64) {
+// setDeviceLoc records a record's new device location, and saves the entry.
+func (e *Engine) setDeviceLoc(en *entry, at uint64) {
 	if e.log.cfg.InMemory {
 		binary.LittleEndian.PutUint64(e.slab.bytes(en.loc, slotPrefix), at)
 	} else {

@@ -3,9 +3,8 @@ package storage
 // loaderRun is how many entries a loader takes at a time.
 const loaderRun = 128
 
-// loader makes entries for one goroutine of a restart. It takes many entries at a time
-// from the arena, and has counters of its own. If the goroutines shared a lock or a
-// counter for every record, they would mostly wait for its cache line.
+// loader creates index entries for one goroutine of a restart. It allocates entries in batches and keeps its own
+// counters. Goroutines that shared a lock or a counter for every record would mostly wait for its cache line.
 type loader struct {
 	e       *Engine
 	run     [loaderRun]uint64 // locations of entries; those from next up to last are free
@@ -27,10 +26,13 @@ func (l *loader) take(force bool) (h uint32, err error) {
 }
 
 // use counts the entry that take returned as used.
-func (l *loader) use() { l.next, l.entered = l.next+1, l.entered+1 }
+func (l *loader) use() {
+	l.next++
+	l.entered++
+}
 
-// enterLocked is Engine.enterLocked with an entry of the loader.
-func (l *loader) enterLocked(p int, r *stored, loc uint64) error {
+// addEntryLocked is like Engine.addEntryLocked, but uses one of the loader's entries.
+func (l *loader) addEntryLocked(p int, r *stored, loc uint64) error {
 	e := l.e
 	if err := e.needTableLocked(&e.shards[p], r.meta.Tombstone); err != nil {
 		return err
@@ -46,7 +48,7 @@ func (l *loader) enterLocked(p int, r *stored, loc uint64) error {
 	return nil
 }
 
-// end gives free entries back, and adds the used ones to the figures of the engine.
+// end frees the unused entries and adds the used ones to the engine's counters.
 func (l *loader) end() {
 	for ; l.next < l.last; l.next++ {
 		l.e.entries.class.free(l.run[l.next])

@@ -16,37 +16,38 @@ import (
 	"headroom/node/record"
 )
 
-// Errors of an engine with devices, beside those of memory.
+// Errors that only an engine with devices returns.
 var (
 	ErrOverload   error = overload{}
 	ErrDeviceFull       = errors.New("storage: stop writes: the device is full; delete records, add nodes, or use larger devices")
-	errDamaged          = errors.New("storage: record is corrupt")
+	errCorrupt          = errors.New("storage: record is corrupt")
 	errState            = errors.New("storage: state file")
 )
 
 // LogConfig describes the devices of an engine, and the log that it keeps on them.
 type LogConfig struct {
-	Name    string // of the namespace; at most 31 bytes
+	Name    string // name of the namespace; at most 31 bytes
 	Node    uint64
-	Devices []disk.Device // nil where one could not be opened: its partitions are lost
+	Devices []disk.Device // nil for a device that could not be opened, whose partitions are lost
 	Dir     disk.Dir      // keeps NAME.volume, NAME.index and NAME.dead
 
 	WriteBlock int  // bytes; a multiple of every device's block size up to 8 MiB; zero: 1 MiB
 	LowWater   int  // percent of live bytes below which a block is defragmented; zero: 50
 	StopUsed   int  // percent of live bytes above which writes stop; zero: 70
-	InMemory   bool // bodies are kept in memory, too, and the devices are read at restart only
-	Serial     bool // restart reads one block after the other, for simulations
-	// Replicated says that other nodes can repair records, so a scan passes over unreadable sectors.
+	InMemory   bool // bodies are also kept in memory, and clients' reads never use the devices
+	Serial     bool // device requests are issued one at a time, for simulations
+	// Replicated means that other nodes can repair records, so a scan may skip unreadable sectors.
 	Replicated bool
 	// Reapable returns a Watermark that was certainly reached when the version with the given
 	// stamp was written. A scan uses it only if the records do not fit otherwise. It may be nil.
 	Reapable func(newest hlc.Stamp) Watermark
-	// Scanned is called concurrently by the scan at Open: bytes more of total are done. It may be nil.
+	// Scanned reports the progress of the scan at Open: another bytes of total are done. Calls are concurrent. It may
+	// be nil.
 	Scanned     func(bytes, total int64)
 	NewID       func() uint64
-	Failed      func(slot int, err error) // a device was given up; called once each, must not block
-	Damaged     func(d record.Digest)     // a record was found damaged; must not block
-	MadeDurable func()                    // more is durable; must not block
+	Failed      func(slot int, err error) // called once for each device that is marked failed; must not block
+	Damaged     func(d record.Digest)     // called when a record is found corrupt; must not block
+	MadeDurable func()                    // called after each successful sync; must not block
 }
 
 // overload is the error of a write that may succeed a moment later.
@@ -56,16 +57,15 @@ func (overload) Error() string {
 	return "storage: device overload: the write queue is full; reduce the write rate, or add devices"
 }
 
-// Retryable tells callers that do not know this package that nothing was done, and that
-// they may try again.
+// Retryable signals to callers that do not import this package that the write had no effect and may be retried.
 func (overload) Retryable() bool { return true }
 
-// DefaultStopUsed is the percentage of a device's room in use above which writes stop.
+// DefaultStopUsed is the percentage of a device's capacity above which writes stop.
 // Beyond it defragmentation moves more than it frees.
 const DefaultStopUsed = 70
 
 const (
-	// DefaultWriteBlock is the write block of a LogConfig that names none, in bytes.
+	// DefaultWriteBlock is the default for LogConfig.WriteBlock, in bytes.
 	DefaultWriteBlock = 1 << 20
 	maxWriteBlock     = 8 << 20
 	defaultLowWater   = 50
@@ -80,43 +80,42 @@ func (c LogConfig) withDefaults() LogConfig {
 	return c
 }
 
-// log is the devices of an engine. Each partition has a home, the device that
-// its records are appended to.
+// log manages the devices of an engine. Each partition has a home, the device to which its records are appended.
 type log struct {
 	cfg      LogConfig
 	set      uint64 // identifies the devices that belong together
-	epoch    uint64 // counts openings
+	epoch    uint64 // incremented each time the engine is opened
 	seq      atomic.Uint64
 	appended atomic.Uint64 // records appended to any device
-	volumes  []*volume     // by slot; nil: not there
-	there    []*volume     // those that are
-	// homes holds, for each partition, how often it was dropped << 8 | slot of its
-	// device. It changes under the shard's lock; saveState reads it without.
+	volumes  []*volume     // indexed by slot; nil for a missing device
+	present  []*volume     // the elements of volumes that are not nil
+	// homes holds each partition's drop count << 8 | the slot of its device. An element changes under the shard's
+	// lock; saveState reads it without that lock.
 	homes [cluster.Partitions]atomic.Uint64
-	// seen is the highest stored.drops that a scan met, also in records that do not
-	// count. It is zero after a warm start, when there are no such records.
-	seen [cluster.Partitions]atomic.Uint32
+	// maxDrops holds the highest stored.drops that the scan found for each partition, outdated records included. It
+	// is zero after a warm start, when no record has a higher count than homes.
+	maxDrops [cluster.Partitions]atomic.Uint32
 
 	saveMu  sync.Mutex // guards the state file and saved; taken before all others
 	changed atomic.Uint64
 	saved   uint64
 	failed  [maxSlots]bool
-	// The runtime holds a used Pool until the second garbage collection afterwards.
-	// Inside this struct, a Pool would hold the whole engine as long: the
-	// simulator, which opens thousands of engines, came to 6 GB.
-	buffers  *sync.Pool // of smallBuffer bytes
-	blocks   *sync.Pool // of WriteBlock bytes
+	// The pools are pointers because the runtime retains a used Pool until the second garbage collection after its
+	// use. A Pool inside this struct would retain the whole engine, which costs the simulator 6 GB over thousands of
+	// engines.
+	buffers  *sync.Pool // buffers of smallBuffer bytes
+	blocks   *sync.Pool // buffers of WriteBlock bytes
 	recovery Recovery
 	dead     deadRecords
 	doubted  []int // slots whose newer superblock is unreadable
 }
 
-// volumes are the devices that are there; none without a log.
+// volumes returns the devices that are present, or nil for a memory-only engine.
 func (e *Engine) volumes() []*volume {
 	if e.log == nil {
 		return nil
 	}
-	return e.log.there
+	return e.log.present
 }
 
 func (l *log) nextSeq() uint64 { return l.seq.Add(1) }
@@ -128,7 +127,7 @@ func (v *volume) kick() {
 	signal(v.sparse)
 }
 
-// signal puts a signal into c, which has room for one, unless one is there already.
+// signal sends on c, which has capacity 1, unless a signal is already pending.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -136,8 +135,7 @@ func signal(c chan struct{}) {
 	}
 }
 
-// smallBuffer is enough to read a record of some KiB. Longer ones take a buffer for a
-// whole block.
+// smallBuffer is the buffer size for reading records of a few KiB. Longer records use a buffer of a whole block.
 const smallBuffer = 16 << 10
 
 func (l *log) pool(n int) (pool *sync.Pool, size int) {
@@ -147,7 +145,7 @@ func (l *log) pool(n int) (pool *sync.Pool, size int) {
 	return l.blocks, max(n, l.cfg.WriteBlock)
 }
 
-// takeBuffer returns at least n bytes, aligned as any device wants them.
+// takeBuffer returns a buffer of at least n bytes that is aligned for any device.
 func (l *log) takeBuffer(n int) *[]byte {
 	pool, size := l.pool(n)
 	if b, ok := pool.Get().(*[]byte); ok {
@@ -157,7 +155,7 @@ func (l *log) takeBuffer(n int) *[]byte {
 	return &b
 }
 
-func (l *log) giveBuffer(b *[]byte) {
+func (l *log) putBuffer(b *[]byte) {
 	*b = (*b)[:cap(*b)]
 	pool, _ := l.pool(len(*b))
 	pool.Put(b)
@@ -199,15 +197,15 @@ func (l *log) release(loc uint64, size uint32) {
 	l.volumes[slot].release(loc, size)
 }
 
-// renew makes all stored records of a partition void. It gives the partition its
-// original device as home if that works, else another one.
-func (l *log) renew(p int) {
+// resetPartition invalidates all stored records of a partition by raising its drop count. The partition's home
+// becomes its original device if that works, and otherwise another one.
+func (l *log) resetPartition(p int) {
 	h := l.homes[p].Load()
 	slot := uint8(h)
-	if well := l.healthy(); len(well) > 0 {
+	if working := l.healthy(); len(working) > 0 {
 		want := uint8(p % len(l.volumes))
 		if v := l.volumes[want]; v == nil || v.broken() {
-			want = well[p%len(well)]
+			want = working[p%len(working)]
 		}
 		slot = want
 	}
@@ -217,7 +215,7 @@ func (l *log) renew(p int) {
 
 func (l *log) healthy() []uint8 {
 	var list []uint8
-	for _, v := range l.there {
+	for _, v := range l.present {
 		if !v.broken() {
 			list = append(list, uint8(v.slot))
 		}
@@ -225,7 +223,7 @@ func (l *log) healthy() []uint8 {
 	return list
 }
 
-// partitions lists those whose home is the device of a slot.
+// partitions returns the partitions whose home is the device in slot.
 func (l *log) partitions(slot int) (list []int) {
 	for p := range l.homes {
 		if int(uint8(l.homes[p].Load())) == slot {
@@ -237,7 +235,7 @@ func (l *log) partitions(slot int) (list []int) {
 
 func (v *volume) broken() bool { return v.hasFailed.Load() }
 
-// state is the state file NAME.volume, little-endian, as its fields stand here.
+// state is the contents of NAME.volume. It is stored little-endian, with the fields in this order.
 type state struct {
 	Magic  [8]byte // stateMagic
 	Sum    uint32  // CRC-32C of what follows
@@ -256,11 +254,19 @@ const (
 
 	phaseOpening = 1 // the superblocks are being written with this epoch
 	phaseOpen    = 2 // in use
-	phaseClean   = 3 // closed, and NAME.index is good
+	phaseClean   = 3 // shut down cleanly; NAME.index is valid
 )
 
 func (l *log) encodeState(phase uint32) []byte {
-	s := state{Magic: [8]byte([]byte(stateMagic)), Format: formatVersion, Set: l.set, Epoch: l.epoch, Phase: phase, Slots: uint32(len(l.volumes)), Failed: l.failed}
+	s := state{
+		Magic:  [8]byte([]byte(stateMagic)),
+		Format: formatVersion,
+		Set:    l.set,
+		Epoch:  l.epoch,
+		Phase:  phase,
+		Slots:  uint32(len(l.volumes)),
+		Failed: l.failed,
+	}
 	for p := range l.homes {
 		s.Homes[p] = l.homes[p].Load()
 	}

@@ -8,14 +8,14 @@ import (
 	"headroom/node/record"
 )
 
-// Made tells how a device was made.
+// Made is the geometry with which a device was formatted.
 type Made struct {
 	WriteBlock int64
 	Size       int64 // bytes up to the end of its last write block
 }
 
-// ReadMade finds out how a device was made, from its beginning; nil if the device is
-// empty. It changes nothing, while opening a device may make its file longer.
+// ReadMade reads a device's geometry from its superblock, and returns nil if the device is empty. It changes nothing,
+// whereas opening a device may extend its file.
 func ReadMade(path string, read func(b []byte, off int64) error) (*Made, error) {
 	s, _, err := readSuper(path, superSector, read)
 	if s == nil || err != nil {
@@ -27,7 +27,7 @@ func ReadMade(path string, read func(b []byte, off int64) error) (*Made, error) 
 // superSector bytes are read of a superblock when the device's block size is not known.
 const superSector = 4096
 
-// MinSize is the least size of a device with write blocks of writeBlock bytes.
+// MinSize returns the minimum size of a device with write blocks of writeBlock bytes.
 func MinSize(writeBlock int) int64 { return volumeHeader + minBlocks*int64(writeBlock) }
 
 // MaxBody is the size of the largest record body that fits a write block.
@@ -44,8 +44,8 @@ func MaxBody(writeBlock int) int {
 // once the devices were opened.
 func StateName(namespace string) string { return namespace + ".volume" }
 
-// readSuper reads the newer good superblock of a device; nil if there are only
-// zeros. If one of the two cannot be read and the other is good, unread is that error.
+// readSuper returns the newer intact superblock of a device, or nil if both are all zeros. If one is intact and the
+// other cannot be read, unread is the read error.
 func readSuper(path string, blockSize int, read func(b []byte, off int64) error) (newest *superblock, unread, err error) {
 	blank := true
 	for half := range 2 {
@@ -56,9 +56,10 @@ func readSuper(path string, blockSize int, read func(b []byte, off int64) error)
 		}
 		var s superblock
 		ok, format := s.decode(b)
-		blank = blank && zero(b)
+		blank = blank && isZero(b)
 		if ok && format != formatVersion {
-			return nil, nil, fmt.Errorf("device %s has format %d, this program reads %d: run the version that wrote it, or %s", path, format, formatVersion, emptyIt)
+			return nil, nil, fmt.Errorf("device %s has format %d, this program reads %d: run the version that wrote it, or %s",
+				path, format, formatVersion, emptyAdvice)
 		}
 		if ok && (newest == nil || newest.Epoch < s.Epoch) {
 			newest = &s
@@ -68,7 +69,8 @@ func readSuper(path string, blockSize int, read func(b []byte, off int64) error)
 		return nil, nil, unread
 	}
 	if newest == nil && !blank {
-		return nil, nil, fmt.Errorf("device %s is not a headroom device, or its superblocks are destroyed: choose another path, or %s", path, emptyIt)
+		return nil, nil, fmt.Errorf("device %s is not a headroom device, or its superblocks are destroyed: choose another path, or %s",
+			path, emptyAdvice)
 	}
 	return newest, unread, nil
 }

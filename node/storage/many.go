@@ -7,26 +7,24 @@ import (
 )
 
 const (
-	// together is how many records are looked up side by side. With some ten, the
-	// processor has as many requests to memory under way as it can.
-	together = 16
-	// cacheLine is the unit in which a processor reads memory. It is asked for at most
-	// fetchedLines of a body, and then fetches the rest by itself.
-	cacheLine    = 64
-	fetchedLines = 4
+	// lookupBatch is the number of interleaved lookups. About ten are enough to reach the processor's limit of
+	// outstanding cache misses.
+	lookupBatch = 16
+	// cacheLine is the unit in which a processor reads memory. At most prefetchLines of a body are prefetched; the
+	// hardware prefetcher loads the rest.
+	cacheLine     = 64
+	prefetchLines = 4
 )
 
-// GetMany is Get for many records, unless the engine Waits. It calls f with each, in the
-// order of digests. body is valid during the call only, which must neither wait nor call
-// the Engine.
+// GetMany is Get for many records. It must not be used if Waits is true. It calls f for each record, in the order of
+// digests. body is valid only during the call, and f must neither block nor call the Engine.
 //
-// A lookup goes from one place in memory to the next, and waits for each. GetMany takes
-// every step for several records at once, so that they wait together: 180 ns a record
-// instead of 680 with a million of them (BenchmarkGetMany).
+// A lookup follows a chain of pointers, with a cache miss at each step. GetMany takes each step for several records
+// at once, so that the misses overlap: 180 ns per record instead of 680 with a million records (BenchmarkGetMany).
 func (e *Engine) GetMany(digests []record.Digest, f func(i int, m record.Meta, body []byte, ok bool)) {
-	var found [together]entry
+	var found [lookupBatch]entry
 	for at := 0; at < len(digests); {
-		some := e.lockSome(digests[at:])
+		some := e.lockPrefix(digests[at:])
 		e.findLocked(some, &found)
 		for i := range some {
 			if en := &found[i]; en.handle == 0 {
@@ -42,15 +40,15 @@ func (e *Engine) GetMany(digests []record.Digest, f func(i int, m record.Meta, b
 	}
 }
 
-// Prefetch asks for the cache line at p and does not wait for it. Nobody has to hold a lock.
+// Prefetch starts loading the cache line at p, without waiting. It requires no lock.
 func Prefetch(p unsafe.Pointer) { prefetch(p) }
 
 // Fetch loads the index entries of some records, and their bodies if those are in memory, into the
 // processor's caches.
 func (e *Engine) Fetch(digests []record.Digest) {
-	var found [together]entry
+	var found [lookupBatch]entry
 	for len(digests) > 0 {
-		some := e.lockSome(digests)
+		some := e.lockPrefix(digests)
 		e.findLocked(some, &found)
 		e.unlock(some)
 		digests = digests[len(some):]
@@ -63,10 +61,10 @@ func (e *Engine) PrefetchSummary(d *record.Digest) {
 	prefetch(unsafe.Add(unsafe.Pointer(e.sums), (d.Partition()*SubBuckets+subBucket(d))*8))
 }
 
-// lockSome locks the partitions of the first records, and returns these. It waits for
-// the first lock alone, so that two callers never wait for each other.
-func (e *Engine) lockSome(digests []record.Digest) []record.Digest {
-	digests = digests[:min(together, len(digests))]
+// lockPrefix locks the partitions of a prefix of digests, and returns that prefix. It blocks only for the first lock,
+// so two callers cannot deadlock.
+func (e *Engine) lockPrefix(digests []record.Digest) []record.Digest {
+	digests = digests[:min(lookupBatch, len(digests))]
 	for i := range digests { // a lock instruction would wait for one cache miss at a time
 		prefetch(unsafe.Pointer(&e.shards[digests[i].Partition()]))
 	}
@@ -87,8 +85,8 @@ func (e *Engine) unlock(digests []record.Digest) {
 
 // findLocked copies the entries of at most together records to found, and prefetches their
 // bodies. The handle is zero for a record that does not exist.
-func (e *Engine) findLocked(digests []record.Digest, found *[together]entry) {
-	var links [together]*uint32 // the next link of each chain; nil once the search has ended
+func (e *Engine) findLocked(digests []record.Digest, found *[lookupBatch]entry) {
+	var links [lookupBatch]*uint32 // the next link of each chain; nil once the search has ended
 	for i := range digests {
 		found[i].handle = 0
 		if sh := &e.shards[digests[i].Partition()]; sh.entries != 0 {
@@ -108,14 +106,16 @@ func (e *Engine) findLocked(digests []record.Digest, found *[together]entry) {
 			if link == nil || *link == 0 {
 				continue
 			}
-			if pk := e.entries.at(*link); !pk.is(&digests[i]) {
+			if pk := e.entries.at(*link); !pk.hasDigest(&digests[i]) {
 				e.prefetchEntry(pk.next)
-				links[i], more = &pk.next, true
+				links[i] = &pk.next
+				more = true
 				continue
 			}
 			links[i] = nil
-			if e.unpackLocked(digests[i].Partition(), *link, &found[i]); !e.Waits() {
-				fetch(e.body(&found[i]))
+			e.unpackLocked(digests[i].Partition(), *link, &found[i])
+			if !e.Waits() {
+				prefetchBody(e.body(&found[i]))
 			}
 		}
 	}
@@ -130,9 +130,9 @@ func (e *Engine) prefetchEntry(h uint32) {
 	}
 }
 
-// fetch has the first lines of a body fetched.
-func fetch(body []byte) {
-	for at := 0; at < min(len(body), fetchedLines*cacheLine); at += cacheLine {
+// prefetchBody prefetches the first cache lines of a body, and its last one.
+func prefetchBody(body []byte) {
+	for at := 0; at < min(len(body), prefetchLines*cacheLine); at += cacheLine {
 		prefetch(unsafe.Pointer(&body[at]))
 	}
 	if len(body) > 0 {

@@ -12,8 +12,7 @@ import (
 )
 
 // hugePage is the size and alignment of a transparent huge page on amd64 and arm64.
-// With huge pages a random read costs one TLB miss less, and a killed process gives
-// 3 GB back in 20 ms instead of up to 1 s.
+// Huge pages save a TLB miss on each random read, and a killed process releases 3 GB in 20 ms instead of up to 1 s.
 const hugePage = 2 << 20
 
 // mapChunk maps chunkSize bytes of zeros, aligned to hugePage and outside the
@@ -40,8 +39,8 @@ func mapChunk() (unsafe.Pointer, error) {
 	return chunk, nil
 }
 
-// discard gives a huge page's memory back to the system and keeps the
-// address; it reads as zeros then. It reports whether that worked.
+// discard returns a huge page's memory to the system but keeps it mapped, so that it reads as zeros. It reports
+// whether that succeeded.
 func discard(at unsafe.Pointer) bool {
 	return unix.Madvise(unsafe.Slice((*byte)(at), hugePage), unix.MADV_DONTNEED) == nil
 }
@@ -49,17 +48,15 @@ func discard(at unsafe.Pointer) bool {
 // populator makes huge pages resident. Its zero value is ready to use, by one
 // goroutine at a time.
 type populator struct {
-	ring  *ring.Ring // nil: the system has none
+	ring  *ring.Ring // nil if io_uring is unavailable
 	tried bool
 }
 
 // populate makes a huge page resident and zero, and reports whether that worked. It
 // blocks for milliseconds.
 //
-// It uses io_uring if there is one. A call of madvise keeps one of the Go
-// scheduler's processors busy for up to 10 ms. The periods of a ticker beside it,
-// on a loaded machine, had a 99th percentile of 14 to 40 ms; with the ring it was 5
-// ms.
+// It prefers io_uring, because a madvise call occupies one of the Go scheduler's processors for up to 10 ms. On a
+// loaded machine, the p99 period of a concurrent ticker was 14 to 40 ms with madvise and 5 ms with io_uring.
 func (p *populator) populate(at unsafe.Pointer) bool {
 	if !p.tried {
 		p.ring, _ = ring.New(-1, 0) // nil after an error

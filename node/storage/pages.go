@@ -21,32 +21,30 @@ const (
 	pagesPerHuge  = hugePage / pageSize // 32, a word of chunkInfo.taken
 	// maxIdle is how many free huge pages a pool keeps, 32 MiB.
 	maxIdle = 16
-	// The first touch of a huge page takes 0.3 ms. In a virtual machine whose host
-	// has to find the memory it takes 5 to 15 ms, in which a node with one
-	// processor does nothing else. So a pool that grows keeps free huge pages that
-	// are resident already: one for every aheadOf that it uses, up to a limit.
-	// A node of four gets about a third more data when another one dies.
+	// The first touch of a huge page takes 0.3 ms, or 5 to 15 ms in a virtual machine whose host has to find the
+	// memory. A node with one processor is stalled for that time. A growing pool therefore keeps spare huge pages
+	// resident: one for every usedPerSpare in use, up to a limit. The ratio covers the failure of one node in four,
+	// which gives the others about a third more data.
 	//
-	// If fewer than minAhead are ready, more are made at once. Otherwise they are
-	// made when the pool has not grown for a time: see pagePool.restful.
-	aheadOf      = 3
-	bodiesAhead  = 9 // limit for bodies and tables, 18 MiB
-	entriesAhead = 3 // limit for index entries, 6 MiB
-	minAhead     = 2
-	restful      = time.Second
+	// With fewer than minAhead spare pages, more are populated at once. Otherwise they are populated once the pool
+	// has not grown for populateDelay.
+	usedPerSpare  = 3
+	bodiesAhead   = 9 // limit for bodies and tables, 18 MiB
+	entriesAhead  = 3 // limit for index entries, 6 MiB
+	minAhead      = 2
+	populateDelay = time.Second
 
 	noPage = ^uint32(0)
 )
 
-// span describes a run of pages that one size class uses. Every page has one, but
-// only that of the first page of the run counts; the others have just the way back
-// to it. All but back is guarded by the mu of the size class.
+// span describes a run of pages that one size class uses. Every page has a span, but only that of the run's first
+// page is filled in; the others have only back. The size class's mu guards all fields except back.
 type span struct {
-	prev, next uint32 // neighbours in the list of spans with room, or noPage
+	prev, next uint32 // neighbours in the list of spans with a free slot, or noPage
 	used       uint32 // slots in use
 	fresh      uint32 // slots from here on were never used
-	unused     uint32 // number plus one of the first slot in the list of free ones; 0: none
-	back       uint16 // pages to the first page of the span
+	unused     uint32 // index plus one of the first slot in the free list; 0 if it is empty
+	back       uint16 // distance in pages to the first page of the span
 	class      uint16 // size class of its slots
 }
 
@@ -58,34 +56,38 @@ type chunkInfo struct {
 	touched uint16                     // bit set: the huge page may be resident
 }
 
-// pagePool hands out runs of pages. A page's number is its chunk's times
-// pagesPerChunk plus its place in it; a location is a byte's offset in all.
+// pagePool allocates runs of pages. A page's number is its chunk's index times pagesPerChunk, plus its index in the
+// chunk. A location is a byte offset into the concatenated chunks.
 type pagePool struct {
 	engine   *Engine
-	maxAhead int64 // limit of the huge pages that are populated ahead
-	// chunks and infos are written under mu before any of their pages is handed out. So
-	// whoever got a location under a lock may read them without mu.
+	maxAhead int64 // maximum number of spare huge pages to populate
+	// An element of chunks and infos is written under mu before any of its pages is allocated. A caller that obtained
+	// a location under a lock may therefore read it without mu.
 	chunks []unsafe.Pointer
 	infos  []*chunkInfo
 
-	mu      contention.Mutex // guards all below, and all in chunkInfo but spans
-	lowest  int              // no chunk below it has a free page
-	idle    int              // huge pages that are touched and all free
-	pagesIn int64            // pages in spans
-	ahead   bool             // a goroutine populates huge pages
-	closed  bool
-	helpers sync.WaitGroup
-	hurry   chan struct{} // capacity 1: ends the rest of the goroutine that populates
-	restful time.Duration // how long the pool must not have grown before pages are made ahead
-	pages   populator     // of the goroutine that populates
+	mu            contention.Mutex // guards all below, and all in chunkInfo but spans
+	lowest        int              // no chunk below it has a free page
+	idle          int              // huge pages that are touched and all free
+	pagesIn       int64            // pages in spans
+	populating    bool             // the populate goroutine is running
+	closed        bool
+	helpers       sync.WaitGroup
+	hurry         chan struct{} // capacity 1; interrupts the populate goroutine's delay
+	populateDelay time.Duration // how long the pool must not have grown before spare pages are populated
+	pages         populator     // used only by the populate goroutine
 }
 
 func (p *pagePool) init(e *Engine, chunks int, maxAhead int64) {
-	p.engine, p.maxAhead, p.hurry, p.restful = e, maxAhead, make(chan struct{}, 1), restful
-	p.chunks, p.infos = make([]unsafe.Pointer, chunks), make([]*chunkInfo, chunks)
+	p.engine = e
+	p.maxAhead = maxAhead
+	p.hurry = make(chan struct{}, 1)
+	p.populateDelay = populateDelay
+	p.chunks = make([]unsafe.Pointer, chunks)
+	p.infos = make([]*chunkInfo, chunks)
 }
 
-// addr returns where a location in use is.
+// addr returns the address of an allocated location.
 func (p *pagePool) addr(loc uint64) unsafe.Pointer {
 	return unsafe.Add(p.chunks[loc/chunkSize], loc%chunkSize)
 }
@@ -120,33 +122,32 @@ func (p *pagePool) alloc(n int, force bool) (uint32, error) {
 		info.spans[at+i] = span{back: uint16(i)}
 	}
 	p.pagesIn += int64(n)
-	if !p.ahead && p.shortLocked(p.maxAhead) {
-		p.ahead = true
+	if !p.populating && p.needsSpareLocked(p.maxAhead) {
+		p.populating = true
 		p.helpers.Go(p.populate)
 	}
-	if p.shortLocked(minAhead) {
+	if p.needsSpareLocked(minAhead) {
 		signal(p.hurry)
 	}
 	return uint32(c*pagesPerChunk + at), nil
 }
 
-// shortLocked reports whether the pool should have more huge pages ready than it
-// has. It wants at most as many as most.
-func (p *pagePool) shortLocked(most int64) bool {
-	return !p.closed && int64(p.idle) < min(p.pagesIn/pagesPerHuge/aheadOf, most)
+// needsSpareLocked reports whether the pool has fewer spare huge pages than its size calls for, up to limit.
+func (p *pagePool) needsSpareLocked(limit int64) bool {
+	return !p.closed && int64(p.idle) < min(p.pagesIn/pagesPerHuge/usedPerSpare, limit)
 }
 
-// restLocked waits, unlocked, until the next huge page should be made, and
-// reports whether one should.
-func (p *pagePool) restLocked() bool {
-	for before := int64(-1); before != p.pagesIn && !p.shortLocked(minAhead) && p.shortLocked(p.maxAhead); {
+// awaitPopulateLocked waits until the next huge page should be populated, and reports whether one is needed. It
+// releases mu while it waits.
+func (p *pagePool) awaitPopulateLocked() bool {
+	for before := int64(-1); before != p.pagesIn && !p.needsSpareLocked(minAhead) && p.needsSpareLocked(p.maxAhead); {
 		before = p.pagesIn
 		select {
-		case <-p.hurry: // a signal from before the rest
+		case <-p.hurry: // discard a stale signal
 		default:
 		}
 		p.mu.Unlock()
-		t := time.NewTimer(p.restful)
+		t := time.NewTimer(p.populateDelay)
 		select {
 		case <-t.C:
 		case <-p.hurry:
@@ -154,14 +155,14 @@ func (p *pagePool) restLocked() bool {
 		t.Stop()
 		p.mu.Lock()
 	}
-	return p.shortLocked(p.maxAhead)
+	return p.needsSpareLocked(p.maxAhead)
 }
 
 // populate makes the next huge pages resident until enough are ready.
 func (p *pagePool) populate() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for ok := true; ok && p.restLocked(); {
+	for ok := true; ok && p.awaitPopulateLocked(); {
 		c, r := p.untouchedLocked()
 		if c < 0 {
 			break
@@ -171,17 +172,17 @@ func (p *pagePool) populate() {
 		ok = p.pages.populate(at)
 		p.mu.Lock()
 		switch info := p.infos[c]; {
-		case !ok || info.touched>>r&1 == 1: // it was taken meanwhile
+		case !ok || info.touched>>r&1 == 1: // populating failed, or the page was allocated meanwhile
 		case p.idle < maxIdle || !discard(at):
 			info.touched |= 1 << r
 			p.idle++
 		}
 	}
-	p.ahead = false
+	p.populating = false
 }
 
-// untouchedLocked returns the next huge page that is free and not resident,
-// mapping a chunk if there is none; chunk -1 if that fails.
+// untouchedLocked returns the next huge page that is free and not resident, and maps a chunk if there is none. chunk
+// is -1 if that fails.
 func (p *pagePool) untouchedLocked() (chunk, r int) {
 	for c := p.lowest; c < len(p.infos); c++ {
 		if p.infos[c] == nil && p.mapLocked(c) != nil {
@@ -207,7 +208,7 @@ func (p *pagePool) findLocked(n int) (chunk, at int, err error) {
 		if p.infos[c].free < n {
 			continue
 		}
-		if at := run(&p.infos[c].taken, n); at >= 0 {
+		if at := findFreeRun(&p.infos[c].taken, n); at >= 0 {
 			return c, at, nil
 		}
 	}
@@ -219,13 +220,14 @@ func (p *pagePool) mapLocked(c int) error {
 	if err != nil {
 		return errors.Join(ErrNoMemory, err)
 	}
-	p.chunks[c], p.infos[c] = chunk, &chunkInfo{free: pagesPerChunk}
+	p.chunks[c] = chunk
+	p.infos[c] = &chunkInfo{free: pagesPerChunk}
 	p.engine.mapped.Add(chunkSize)
 	return nil
 }
 
-// run returns the start of the first n clear bits in a row, or -1.
-func run(taken *[pagesPerChunk / 64]uint64, n int) int {
+// findFreeRun returns the start of the first n clear bits in a row, or -1.
+func findFreeRun(taken *[pagesPerChunk / 64]uint64, n int) int {
 	start := 0
 	for start+n <= pagesPerChunk {
 		i := start
@@ -235,7 +237,7 @@ func run(taken *[pagesPerChunk / 64]uint64, n int) int {
 		if i == start+n {
 			return start
 		}
-		// Go on after the taken bits from i.
+		// Skip the taken pages that start at i.
 		i++
 		for i < pagesPerChunk && taken[i/64]>>(i%64)&1 == 1 {
 			i += max(1, bits.TrailingZeros64(^(taken[i/64] >> (i % 64))))
@@ -251,8 +253,8 @@ func (i *chunkInfo) hugeFree(r int) bool {
 	return uint32(i.taken[at/64]>>(at%64)) == 0 // pagesPerHuge bits
 }
 
-// free takes back a span of n pages. Huge pages without a used page go back to the
-// system, but for maxIdle of them.
+// free releases a span of n pages. Huge pages that become unused are returned to the system, except for maxIdle of
+// them.
 func (p *pagePool) free(id uint32, n int) {
 	p.engine.held.Add(-int64(n) * pageSize)
 	p.mu.Lock()

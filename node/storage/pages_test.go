@@ -27,7 +27,7 @@ func TestRunFindsTheFirstFreePages(t *testing.T) {
 				want = at - n + 1
 			}
 		}
-		if got := run(&taken, n); got != want {
+		if got := findFreeRun(&taken, n); got != want {
 			t.Fatalf("run(%x, %d) = %d, want %d", taken, n, got, want)
 		}
 	}
@@ -87,10 +87,10 @@ func TestPoolNeverHandsOutAPageTwice(t *testing.T) {
 func TestAGrowingPoolIsAheadOfItsNeeds(t *testing.T) {
 	e := open(t, Config{})
 	p := &e.slab.pool
-	for used := 1; used <= 3*aheadOf; used++ {
+	for used := 1; used <= 3*usedPerSpare; used++ {
 		p.helpers.Wait()
 		before := p.idle
-		if want := min((used-1)/aheadOf, bodiesAhead); before != want {
+		if want := min((used-1)/usedPerSpare, bodiesAhead); before != want {
 			t.Fatalf("%d huge pages used: %d ready, want %d", used-1, before, want)
 		}
 		if _, err := p.alloc(pagesPerHuge, false); err != nil {
@@ -111,22 +111,23 @@ func TestAPoolThatGrowsDoesNotReplaceItsReserve(t *testing.T) {
 		want time.Duration
 		more bool
 	}{
-		{"nothing is needed", func(*pagePool) {}, restful, true},
-		{"it grows", func(p *pagePool) { p.pagesIn++ }, 2 * restful, true},
-		{"little is left", func(p *pagePool) { p.idle = minAhead - 1; signal(p.hurry) }, restful / 2, true},
-		{"it closes", func(p *pagePool) { p.closed = true; signal(p.hurry) }, restful / 2, false},
+		{"nothing is needed", func(*pagePool) {}, populateDelay, true},
+		{"it grows", func(p *pagePool) { p.pagesIn++ }, 2 * populateDelay, true},
+		{"little is left", func(p *pagePool) { p.idle = minAhead - 1; signal(p.hurry) }, populateDelay / 2, true},
+		{"it closes", func(p *pagePool) { p.closed = true; signal(p.hurry) }, populateDelay / 2, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := &pagePool{maxAhead: bodiesAhead, idle: minAhead, pagesIn: aheadOf * bodiesAhead * pagesPerHuge, hurry: make(chan struct{}, 1), restful: restful}
+			p := &pagePool{maxAhead: bodiesAhead, idle: minAhead, pagesIn: usedPerSpare * bodiesAhead * pagesPerHuge,
+				hurry: make(chan struct{}, 1), populateDelay: populateDelay}
 			signal(p.hurry) // long ago
-			time.AfterFunc(restful/2, func() {
+			time.AfterFunc(populateDelay/2, func() {
 				p.mu.Lock()
 				defer p.mu.Unlock()
 				c.do(p)
 			})
 			began := time.Now()
 			p.mu.Lock()
-			more := p.restLocked()
+			more := p.awaitPopulateLocked()
 			p.mu.Unlock()
 			if took := time.Since(began); took != c.want || more != c.more {
 				t.Errorf("%s: more %v after %v, want %v after %v", c.what, more, took, c.more, c.want)
@@ -140,14 +141,14 @@ func TestAPoolThatGrowsDoesNotReplaceItsReserve(t *testing.T) {
 func TestAGrowingPoolHurries(t *testing.T) {
 	e := open(t, Config{})
 	p := &e.slab.pool
-	p.restful = time.Hour
-	for range 15 * aheadOf {
+	p.populateDelay = time.Hour
+	for range 15 * usedPerSpare {
 		if _, err := p.alloc(pagesPerHuge, false); err != nil {
 			t.Fatal(err)
 		}
 		for short := true; short; runtime.Gosched() {
 			p.mu.Lock()
-			short = p.shortLocked(minAhead)
+			short = p.needsSpareLocked(minAhead)
 			p.mu.Unlock()
 		}
 	}

@@ -4,7 +4,7 @@ package storage
 
 import "unsafe"
 
-// prefetch asks for the cache line at p and does not wait for it.
+// prefetch starts loading the cache line at p, without waiting.
 //
 //go:noescape
 func prefetch(p unsafe.Pointer)

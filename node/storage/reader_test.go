@@ -213,7 +213,7 @@ func TestAReaderBoundsTheBytesInFlight(t *testing.T) {
 	for r.Busy() {
 		r.Wait(nil, done)
 	}
-	if want := maxReading/size + 1; begun != want || ended != want || r.Room() != disk.StreamDepth {
+	if want := maxReadBytes/size + 1; begun != want || ended != want || r.Room() != disk.StreamDepth {
 		t.Errorf("%d gets begun and %d ended, want %d; room for %d", begun, ended, want, r.Room())
 	}
 }

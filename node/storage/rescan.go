@@ -12,8 +12,8 @@ import (
 	"headroom/node/hlc"
 )
 
-// A scan rebuilds the index from the devices. It meets the versions of a record in no particular
-// order, and most of them may be dead. It therefore works in passes, so that it creates an entry
+// A scan rebuilds the index from the devices. It encounters the versions of a record in no particular order, and most
+// of them may be dead. It therefore works in passes, so that it creates an entry
 // only for a record that had one before the crash.
 
 // scanPass is one pass of a scan.
@@ -90,7 +90,7 @@ func (e *Engine) scanAll(fresh []bool) error {
 	hasExpired := s.totals.firstExpiry != 0 && s.totals.firstExpiry <= w.Expiry
 	if err == nil && (s.overflow.Load() || e.stopWrites() && (hasExpired || !l.dead.found && w != Watermark{})) {
 		defer e.limit.Store(e.limit.Swap(0))
-		e.forget()
+		e.resetIndex()
 		for p := range cluster.Partitions {
 			e.MarkReaped(p, w)
 		}
@@ -102,11 +102,11 @@ func (e *Engine) scanAll(fresh []bool) error {
 	if err != nil {
 		return err
 	}
-	for _, v := range l.there {
+	for _, v := range l.present {
 		for n := range v.blocks {
 			v.live += int64(v.blocks[n].live)
 		}
-		e.judge(v, s.found[v.slot])
+		e.classifyGaps(v, s.found[v.slot])
 		l.noteUnreadable(v)
 	}
 	l.recovery.Records = s.totals.records
@@ -115,22 +115,23 @@ func (e *Engine) scanAll(fresh []bool) error {
 
 func (e *Engine) newScanner(fresh []bool) *scanner {
 	s := &scanner{e: e, found: make([]map[uint32]scannedBlock, len(e.log.volumes))}
-	most := 0
-	for _, v := range e.log.there {
+	maxBlocks := 0
+	for _, v := range e.log.present {
 		s.found[v.slot] = map[uint32]scannedBlock{}
 		if !fresh[v.slot] {
 			s.volumes = append(s.volumes, v)
-			most = max(most, len(v.blocks))
+			maxBlocks = max(maxBlocks, len(v.blocks))
 			s.bytes += int64(len(v.blocks)) * int64(v.size)
 		}
 	}
-	s.jobs = int64(most * len(s.volumes))
+	s.jobs = int64(maxBlocks * len(s.volumes))
 	return s
 }
 
 // run runs the passes that are needed. It stops early, without an error, after an overflow.
 func (s *scanner) run() error {
-	if s.runPass(passIndex); s.err != nil || s.overflow.Load() {
+	s.runPass(passIndex)
+	if s.err != nil || s.overflow.Load() {
 		return s.err
 	}
 	if s.totals.pending > 0 {
@@ -139,7 +140,8 @@ func (s *scanner) run() error {
 	if s.err == nil && s.deferBodies {
 		s.runPass(passBodies)
 	}
-	if s.err == nil && !s.overflow.Load() && (s.totals.pending > 0 || s.deferBodies && s.totals.bodies != s.e.entryCount.Load()) {
+	incomplete := s.totals.pending > 0 || s.deferBodies && s.totals.bodies != s.e.entryCount.Load()
+	if s.err == nil && !s.overflow.Load() && incomplete {
 		return errUnstable
 	}
 	return s.err
@@ -161,13 +163,14 @@ func (s *scanner) runPass(pass scanPass) {
 	wg.Wait()
 }
 
-// work reads one block after the other, from each device in turn.
+// work reads blocks one at a time, taking them from the devices in round-robin order.
 func (s *scanner) work() {
 	w := scanWorker{s: s, loader: loader{e: s.e}}
 	defer w.end()
 	var data []byte
 	for job := s.next.Add(1) - 1; job < s.jobs; job = s.next.Add(1) - 1 {
-		v, n := s.volumes[job%int64(len(s.volumes))], uint32(job/int64(len(s.volumes)))
+		v := s.volumes[job%int64(len(s.volumes))]
+		n := uint32(job / int64(len(s.volumes)))
 		if int(n) >= len(v.blocks) {
 			continue
 		}
@@ -184,14 +187,14 @@ func (s *scanner) work() {
 		if report := s.e.log.cfg.Scanned; report != nil {
 			report(int64(v.size), s.bytes)
 		}
-		if !s.note(v, n, b, err) {
+		if !s.recordBlock(v, n, b, err) {
 			return
 		}
 	}
 }
 
-// note keeps the result for a block, and reports whether the scan goes on.
-func (s *scanner) note(v *volume, n uint32, b scannedBlock, err error) bool {
+// recordBlock stores the result for a block, and reports whether the scan should continue.
+func (s *scanner) recordBlock(v *volume, n uint32, b scannedBlock, err error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil && s.err == nil {
@@ -217,7 +220,9 @@ func (w *scanWorker) end() {
 	w.s.mu.Lock()
 	defer w.s.mu.Unlock()
 	t := &w.s.totals
-	t.records, t.pending, t.bodies = t.records+w.totals.records, t.pending+w.totals.pending, t.bodies+w.totals.bodies
+	t.records += w.totals.records
+	t.pending += w.totals.pending
+	t.bodies += w.totals.bodies
 	t.newest = max(t.newest, w.totals.newest)
 	t.noteExpiry(w.totals.firstExpiry)
 }
@@ -230,8 +235,9 @@ func (t *scanTotals) noteExpiry(expiry uint32) {
 
 // indexBlock does passIndex for one block.
 func (w *scanWorker) indexBlock(v *volume, n uint32, data []byte) (b scannedBlock, err error) {
-	there, err := w.read(v, n, data)
-	if w.dense = there; err != nil || !there {
+	written, err := w.read(v, n, data)
+	w.dense = written
+	if err != nil || !written {
 		return b, err
 	}
 	var h blockHead
@@ -261,8 +267,10 @@ func (w *scanWorker) indexBlock(v *volume, n uint32, data []byte) (b scannedBloc
 
 // revisitBlock does passRemoved or passBodies for one block.
 func (w *scanWorker) revisitBlock(v *volume, n uint32, data []byte) error {
-	l, pass := w.e.log, w.s.pass
-	if pass == passRemoved && !w.s.found[v.slot][n].hasRemoved || pass == passBodies && atomic.LoadUint32(&v.blocks[n].live) == 0 {
+	l := w.e.log
+	pass := w.s.pass
+	if pass == passRemoved && !w.s.found[v.slot][n].hasRemoved ||
+		pass == passBodies && atomic.LoadUint32(&v.blocks[n].live) == 0 {
 		return nil
 	}
 	if err := v.scanRead(data, v.base(n)); err != nil {
@@ -281,23 +289,23 @@ func (w *scanWorker) revisitBlock(v *volume, n uint32, data []byte) error {
 	return w.err
 }
 
-// read fills data with a block, or reports that it was never filled.
-func (w *scanWorker) read(v *volume, n uint32, data []byte) (there bool, err error) {
+// read fills data with block n, and reports whether the block was ever written.
+func (w *scanWorker) read(v *volume, n uint32, data []byte) (written bool, err error) {
 	if w.dense {
 		if err := v.scanRead(data, v.base(n)); err != nil {
 			return false, err
 		}
-		return !zero(data[:v.align]) || !zero(data[v.size-v.align:]), nil
+		return !isZero(data[:v.align]) || !isZero(data[v.size-v.align:]), nil
 	}
 	a := v.align
 	if err := v.scanRead(data[:a], v.base(n)); err != nil {
 		return false, err
 	}
-	if zero(data[:a]) {
+	if isZero(data[:a]) {
 		if err := v.scanRead(data[v.size-a:], v.base(n)+int64(v.size-a)); err != nil {
 			return false, err
 		}
-		if zero(data[v.size-a:]) {
+		if isZero(data[v.size-a:]) {
 			return false, nil
 		}
 	}
@@ -306,7 +314,7 @@ func (w *scanWorker) read(v *volume, n uint32, data []byte) (there bool, err err
 
 // noteDrops raises log.seen to the drop counter of a record.
 func (l *log) noteDrops(r *stored) {
-	for seen := &l.seen[r.digest.Partition()]; ; {
+	for seen := &l.maxDrops[r.digest.Partition()]; ; {
 		if old := seen.Load(); r.drops <= old || seen.CompareAndSwap(old, r.drops) {
 			return
 		}
@@ -333,10 +341,10 @@ func (w *scanWorker) enter(v *volume, n uint32, r *stored, at int) {
 		old := en.version()
 		newer := r.meta.Version.Newer(old)
 		if r.meta.Version == old {
-			_, b, _ := splitLoc(e.device(en.loc))
+			_, b, _ := splitLoc(e.deviceLoc(en.loc))
 			newer = v.blocks[n].seq > v.blocks[b].seq
 		}
-		en.flags |= flagPast
+		en.flags |= flagHasOlder
 		if !newer {
 			e.saveLocked(&en)
 			return
@@ -353,13 +361,13 @@ func (w *scanWorker) loadBody(r *stored, at uint64) {
 	var en entry
 	sh, link := w.e.lookup(&r.digest, &en)
 	defer sh.mu.Unlock()
-	if link != nil && w.e.device(en.loc) == at {
+	if link != nil && w.e.deviceLoc(en.loc) == at {
 		w.totals.bodies++
 		w.fail(w.pointLocked(r.digest.Partition(), &en, r, at))
 	}
 }
 
-// fail takes note of an error of the index. It does nothing if err is nil.
+// fail records an error from the index. It does nothing if err is nil.
 func (w *scanWorker) fail(err error) {
 	if errors.Is(err, ErrStopWrites) {
 		w.s.overflow.Store(true)
@@ -369,9 +377,10 @@ func (w *scanWorker) fail(err error) {
 }
 
 // pointLocked makes the index point to a record at the location at. en is its entry, or zero.
-// It changes blocks without their volume's lock, as only scan workers use them yet.
+// It changes blocks without their volume's lock, because only scan workers use them at this stage.
 func (w *scanWorker) pointLocked(p int, en *entry, r *stored, at uint64) (err error) {
-	e, loc := w.e, at
+	e := w.e
+	loc := at
 	if e.log.cfg.InMemory {
 		if loc, err = e.newSlot(r.body, at, false); err != nil {
 			return err
@@ -379,15 +388,15 @@ func (w *scanWorker) pointLocked(p int, en *entry, r *stored, at uint64) (err er
 	}
 	e.log.countLive(at, recordSpan(len(r.body)))
 	if en.handle == 0 {
-		if err = w.enterLocked(p, r, loc); err != nil {
+		if err = w.addEntryLocked(p, r, loc); err != nil {
 			e.freeSlot(loc, uint32(len(r.body)))
 		}
 		return err
 	}
 	e.countLocked(p, en, -1)
-	e.log.countLive(e.device(en.loc), -recordSpan(int(en.size)))
+	e.log.countLive(e.deviceLoc(en.loc), -recordSpan(int(en.size)))
 	e.freeSlot(en.loc, en.size)
-	past := en.flags & flagPast
+	past := en.flags & flagHasOlder
 	en.setMeta(&r.meta)
 	en.loc, en.size = loc, uint32(len(r.body))
 	en.flags |= past

@@ -13,16 +13,16 @@ import (
 	"headroom/node/record"
 )
 
-// Recovery tells what Open found on the devices.
+// Recovery describes the state in which Open found the devices.
 type Recovery struct {
 	Fresh   bool  // the devices were empty
 	Clean   bool  // the last process closed them properly
 	Warm    bool  // the index came from its file
-	Records int64 // seen, all versions
-	Torn    int   // places that the last crash left half written
-	Corrupt int   // damaged places
-	// MaybeTorn counts the corrupt places in blocks without a live record, after a crash. The crash
-	// may have interrupted the reuse of such a block, which cannot be told from corruption.
+	Records int64 // record versions read by the scan
+	Torn    int   // regions that the last crash left half written
+	Corrupt int   // corrupt regions
+	// MaybeTorn counts the corrupt regions in blocks without a live record, after a crash. The crash may have
+	// interrupted the reuse of such a block, which is indistinguishable from corruption.
 	MaybeTorn int
 	// Unreadable counts the sectors that could not be read. They count as Corrupt, too.
 	Unreadable int
@@ -30,8 +30,8 @@ type Recovery struct {
 	// partitions are in LostPartitions.
 	LostSlots      []int
 	LostPartitions []int
-	// Doubtful are the partitions of damaged devices on which it is not known which
-	// records are damaged. Older versions of some records may have come back.
+	// Doubtful lists the partitions of devices with corruption that cannot be traced to particular records. Older
+	// versions of some of their records may have reappeared.
 	Doubtful []int
 }
 
@@ -46,7 +46,8 @@ func (e *Engine) Recovery() Recovery {
 func (e *Engine) openLog(cfg LogConfig) error {
 	cfg = cfg.withDefaults()
 	l := &log{cfg: cfg, volumes: make([]*volume, len(cfg.Devices)), buffers: new(sync.Pool), blocks: new(sync.Pool)}
-	e.log, l.dead.cutoffs = l, e.Cutoffs
+	e.log = l
+	l.dead.cutoffs = e.Cutoffs
 	if err := l.check(); err != nil {
 		return err
 	}
@@ -61,7 +62,7 @@ func (e *Engine) openLog(cfg LogConfig) error {
 	if err != nil {
 		return err
 	}
-	fresh, err := l.settle(st, supers)
+	fresh, err := l.matchDevices(st, supers)
 	if err != nil {
 		return err
 	}
@@ -77,7 +78,7 @@ func (e *Engine) openLog(cfg LogConfig) error {
 			if s := supers[i]; s != nil {
 				l.volumes[i].align = max(l.volumes[i].align, int(s.DeviceBlock))
 			}
-			l.there = append(l.there, l.volumes[i])
+			l.present = append(l.present, l.volumes[i])
 		}
 	}
 	l.seq.Store((l.epoch + 1) << epochShift)
@@ -85,17 +86,19 @@ func (e *Engine) openLog(cfg LogConfig) error {
 		l.volumes[i].unreadable.Add(1)
 	}
 	warm := st != nil && st.Phase == phaseClean && len(l.doubted) == 0
-	l.recovery.Fresh, l.recovery.Clean = st == nil, warm
+	l.recovery.Fresh = st == nil
+	l.recovery.Clean = warm
 	if warm && !cfg.InMemory {
 		warm = e.loadIndex() == nil // else the devices are scanned
 	}
-	if l.recovery.Warm = warm && !cfg.InMemory; !l.recovery.Warm {
+	l.recovery.Warm = warm && !cfg.InMemory
+	if !l.recovery.Warm {
 		if err := e.scanAll(fresh); err != nil {
 			return err
 		}
 	}
 	e.afterScan()
-	if err := l.begin(); err != nil {
+	if err := l.beginEpoch(); err != nil {
 		return err
 	}
 	if err := l.reserveDead(); err != nil {
@@ -114,28 +117,28 @@ func (l *log) check() error {
 	case c.LowWater < 0 || c.LowWater > 90 || c.StopUsed < 0 || c.StopUsed > 100:
 		return errors.New("storage: the low-water mark must be 1 to 90 percent, and the stop-writes mark 1 to 100")
 	}
-	there := 0
+	present := 0
 	for _, d := range c.Devices {
 		if d == nil {
 			continue
 		}
-		there++
+		present++
 		if c.WriteBlock%d.BlockSize() != 0 || c.WriteBlock < 2*d.BlockSize() || c.WriteBlock > maxWriteBlock {
-			return fmt.Errorf("device %s: the write block size %d must be a multiple of the device's block size %d, and at most %d", d.Info().Path, c.WriteBlock, d.BlockSize(), maxWriteBlock)
+			return fmt.Errorf("device %s: the write block size %d must be a multiple of the device's block size %d, and at most %d",
+				d.Info().Path, c.WriteBlock, d.BlockSize(), maxWriteBlock)
 		}
 		if least := MinSize(c.WriteBlock); d.Size() < least {
 			return fmt.Errorf("device %s: %d bytes is too small; the minimum is %d (%d write blocks of %d); set a larger device-size or a smaller write-block-size",
 				d.Info().Path, d.Size(), least, minBlocks, c.WriteBlock)
 		}
 	}
-	if there == 0 {
+	if present == 0 {
 		return fmt.Errorf("namespace %s: none of its devices can be opened", c.Name)
 	}
 	return nil
 }
 
-// loadSupers reads the newer good superblock of each device; nil where there
-// is none at all.
+// loadSupers reads the newer intact superblock of each device. The element is nil for a missing or empty device.
 func (l *log) loadSupers(st *state) ([]*superblock, error) {
 	list := make([]*superblock, len(l.cfg.Devices))
 	for i, d := range l.cfg.Devices {
@@ -151,28 +154,30 @@ func (l *log) loadSupers(st *state) ([]*superblock, error) {
 			if !l.cfg.Replicated {
 				return nil, unread
 			}
-			s.Epoch, l.doubted = st.Epoch, append(l.doubted, i)
+			s.Epoch = st.Epoch
+			l.doubted = append(l.doubted, i)
 		}
 		list[i] = s
 	}
 	return list, nil
 }
 
-const emptyIt = "remove the file (on a block device, zero the first MiB) to start empty and be refilled by the other nodes"
+const emptyAdvice = "remove the file (on a block device, zero the first MiB) to start empty and be refilled by the other nodes"
 
 // foreignAdvice returns the remedy for a device that the state file does not list. Replicas
 // can refill only a device of this namespace: emptying that of another one on every node, as
 // after a rename, would destroy its records.
 func (l *log) foreignAdvice(s *superblock, remedy string) string {
 	if s.name() == l.cfg.Name {
-		return remedy + ", or " + emptyIt
+		return remedy + ", or " + emptyAdvice
 	}
-	return fmt.Sprintf("give each namespace its own devices; to rename a namespace, copy its records with backup and restore; empty this device only if the records of %s are not needed", s.name())
+	return fmt.Sprintf("give each namespace its own devices; to rename a namespace, copy its records with backup and restore; empty this device only if the records of %s are not needed",
+		s.name())
 }
 
-// settle compares the devices with the state file. It reports which devices are
-// fresh, or why the devices cannot be used.
-func (l *log) settle(st *state, supers []*superblock) (fresh []bool, err error) {
+// matchDevices compares the devices with the state file. It returns which devices are new or empty, or an error if
+// the devices cannot be used.
+func (l *log) matchDevices(st *state, supers []*superblock) (fresh []bool, err error) {
 	fresh = make([]bool, len(supers))
 	if st == nil {
 		for i, s := range supers {
@@ -182,10 +187,12 @@ func (l *log) settle(st *state, supers []*superblock) (fresh []bool, err error) 
 			}
 			fresh[i] = true
 			if l.cfg.Devices[i] == nil {
-				return nil, fmt.Errorf("namespace %s: all devices are required at the first start, but some cannot be opened: check their paths", l.cfg.Name)
+				return nil, fmt.Errorf("namespace %s: all devices are required at the first start, but some cannot be opened: check their paths",
+					l.cfg.Name)
 			}
 		}
-		l.set, l.epoch = l.cfg.NewID(), 0
+		l.set = l.cfg.NewID()
+		l.epoch = 0
 		for p := range l.homes {
 			l.homes[p].Store(uint64(p % len(supers)))
 		}
@@ -195,14 +202,18 @@ func (l *log) settle(st *state, supers []*superblock) (fresh []bool, err error) 
 		return nil, fmt.Errorf("it has %d devices, but the configuration lists %d: list them all in their original order, including failed ones, and add new ones at the end (to use fewer, empty all of them and %s)",
 			st.Slots, len(supers), l.stateName())
 	}
-	l.set, l.epoch, l.failed = st.Set, st.Epoch, st.Failed
+	l.set = st.Set
+	l.epoch = st.Epoch
+	l.failed = st.Failed
 	for p := range l.homes {
 		l.homes[p].Store(st.Homes[p])
 	}
 	for i, s := range supers {
 		if i >= int(st.Slots) { // a device that is added
-			if fresh[i] = true; s != nil {
-				return nil, fmt.Errorf("device %s cannot be added to namespace %s, because it belongs to namespace %s of node %x: %s", l.cfg.Devices[i].Info().Path, l.cfg.Name, s.name(), s.Node, l.foreignAdvice(s, "choose another path"))
+			fresh[i] = true
+			if s != nil {
+				return nil, fmt.Errorf("device %s cannot be added to namespace %s, because it belongs to namespace %s of node %x: %s",
+					l.cfg.Devices[i].Info().Path, l.cfg.Name, s.name(), s.Node, l.foreignAdvice(s, "choose another path"))
 			}
 			if l.cfg.Devices[i] == nil {
 				return nil, fmt.Errorf("namespace %s: the new device (number %d) cannot be opened: check its path", l.cfg.Name, i+1)
@@ -214,51 +225,66 @@ func (l *log) settle(st *state, supers []*superblock) (fresh []bool, err error) 
 			l.recovery.LostSlots = append(l.recovery.LostSlots, i)
 			continue
 		}
-		if err := l.fits(st, i, s); err != nil {
+		if err := l.checkDevice(st, i, s); err != nil {
 			return nil, err
 		}
 	}
 	return fresh, nil
 }
 
-// fits reports why the device in slot i cannot be the one that the state file
-// knows.
-func (l *log) fits(st *state, i int, s *superblock) error {
+// checkDevice returns an error if the device in slot i cannot be the one that the state file describes.
+func (l *log) checkDevice(st *state, i int, s *superblock) error {
 	d := l.cfg.Devices[i]
 	path := d.Info().Path
 	blocks := uint64(d.Size()-volumeHeader) / s.WriteBlock
 	switch {
 	case s.Set != st.Set:
-		return fmt.Errorf("device %s is foreign: it belongs to namespace %s of node %x: %s", path, s.name(), s.Node, l.foreignAdvice(s, "restore the original device"))
+		return fmt.Errorf("device %s is foreign: it belongs to namespace %s of node %x: %s",
+			path, s.name(), s.Node, l.foreignAdvice(s, "restore the original device"))
 	case int(s.Slot) != i:
-		return fmt.Errorf("device %s is number %d of its namespace but is listed as number %d: restore the order of the devices", path, s.Slot+1, i+1)
+		return fmt.Errorf("device %s is number %d of its namespace but is listed as number %d: restore the order of the devices",
+			path, s.Slot+1, i+1)
 	case s.WriteBlock != uint64(l.cfg.WriteBlock):
-		return fmt.Errorf("device %s was created with write-block-size %d, but the configuration has %d: restore the setting, or %s", path, s.WriteBlock, l.cfg.WriteBlock, emptyIt)
+		return fmt.Errorf("device %s was created with write-block-size %d, but the configuration has %d: restore the setting, or %s",
+			path, s.WriteBlock, l.cfg.WriteBlock, emptyAdvice)
 	case int(s.DeviceBlock) < d.BlockSize():
-		return fmt.Errorf("device %s was created with blocks of %d bytes and now has blocks of %d: %s", path, s.DeviceBlock, d.BlockSize(), emptyIt)
+		return fmt.Errorf("device %s was created with blocks of %d bytes and now has blocks of %d: %s",
+			path, s.DeviceBlock, d.BlockSize(), emptyAdvice)
 	case blocks < s.Blocks:
-		return fmt.Errorf("device %s is truncated: it had %d write blocks and has room for %d: restore it, or %s", path, s.Blocks, blocks, emptyIt)
+		return fmt.Errorf("device %s is truncated: it had %d write blocks and has room for %d: restore it, or %s",
+			path, s.Blocks, blocks, emptyAdvice)
 	case s.Epoch > st.Epoch:
-		return fmt.Errorf("device %s (epoch %d) is newer than %s in the data directory (epoch %d): restore the matching file, or empty both", path, s.Epoch, l.stateName(), st.Epoch)
+		return fmt.Errorf("device %s (epoch %d) is newer than %s in the data directory (epoch %d): restore the matching file, or empty both",
+			path, s.Epoch, l.stateName(), st.Epoch)
 	case s.Epoch < st.Epoch && (st.Phase != phaseOpening || s.Epoch+1 < st.Epoch) && !st.Failed[i]:
-		return fmt.Errorf("device %s is an older copy (epoch %d, expected %d): restore the newest copy, or %s", path, s.Epoch, st.Epoch, emptyIt)
+		return fmt.Errorf("device %s is an older copy (epoch %d, expected %d): restore the newest copy, or %s",
+			path, s.Epoch, st.Epoch, emptyAdvice)
 	}
 	return nil
 }
 
-// begin starts an epoch. It writes the new epoch to the state file, then to the
-// superblocks, and then confirms it in the state file. So after a crash in between, a
-// device with the old epoch is not taken for an old copy.
-func (l *log) begin() error {
+// beginEpoch writes the next epoch to the state file, then to the superblocks, and then confirms it in the state
+// file. After a crash between these steps, a device with the old epoch is thus not mistaken for an old copy.
+func (l *log) beginEpoch() error {
 	l.saveMu.Lock()
 	defer l.saveMu.Unlock()
 	l.epoch++
 	if err := l.putStateLocked(phaseOpening); err != nil {
 		return err
 	}
-	for _, v := range l.there {
-		s := superblock{Magic: [8]byte([]byte(superMagic)), Format: formatVersion, Set: l.set, Node: l.cfg.Node, Epoch: l.epoch, Slot: v.slot, Slots: uint16(len(l.volumes)),
-			DeviceBlock: uint32(v.align), WriteBlock: uint64(v.size), Blocks: uint64(len(v.blocks))}
+	for _, v := range l.present {
+		s := superblock{
+			Magic:       [8]byte([]byte(superMagic)),
+			Format:      formatVersion,
+			Set:         l.set,
+			Node:        l.cfg.Node,
+			Epoch:       l.epoch,
+			Slot:        v.slot,
+			Slots:       uint16(len(l.volumes)),
+			DeviceBlock: uint32(v.align),
+			WriteBlock:  uint64(v.size),
+			Blocks:      uint64(len(v.blocks)),
+		}
 		copy(s.Name[:], l.cfg.Name)
 		b := disk.Aligned(v.align)
 		copy(b, encodeSummed(&s))
@@ -274,31 +300,31 @@ func (l *log) begin() error {
 	return l.putStateLocked(phaseOpen)
 }
 
-// judge tells damage from blocks that a crash left half written. It is damage if
-//   - a gap is in a block that was whole on the medium: a later header says so;
-//   - a block that was whole has disappeared: the next one names it.
-func (e *Engine) judge(v *volume, found map[uint32]scannedBlock) {
-	// wholes says, by epoch, below which seq blocks were whole. Each epoch has its
-	// own, as blocks torn by an older crash stay torn. The last epoch may have left
-	// parts of blocks without any header.
+// classifyGaps distinguishes corruption from blocks that a crash left half written (torn). It counts as corruption:
+//   - a gap in a block that was completely durable, according to a later header;
+//   - the disappearance of such a block, which the next block's header refers to.
+func (e *Engine) classifyGaps(v *volume, found map[uint32]scannedBlock) {
+	// durableBelow holds, for each epoch, the seq below which all blocks were completely durable. Each epoch has its
+	// own limit, because blocks torn by an earlier crash stay torn. The last epoch may have left parts of blocks
+	// without any header.
 	newest := e.log.epoch << epochShift
-	wholes := map[uint64]uint64{e.log.epoch: newest}
+	durableBelow := map[uint64]uint64{e.log.epoch: newest}
 	for _, f := range found {
 		epoch := f.head.seq >> epochShift
-		wholes[epoch] = max(wholes[epoch], f.head.synced)
+		durableBelow[epoch] = max(durableBelow[epoch], f.head.synced)
 		newest = max(newest, f.head.seq)
 	}
 	if e.log.recovery.Clean {
-		wholes[e.log.epoch] = ^uint64(0)
+		durableBelow[e.log.epoch] = ^uint64(0)
 	}
 	corrupt, torn := 0, 0
 	for n, f := range found {
-		whole := wholes[f.head.seq>>epochShift]
+		whole := durableBelow[f.head.seq>>epochShift]
 		bad := f.gaps
 		if f.head.seq < whole && !f.closed {
 			bad = max(bad, 1)
 		}
-		if bad > 0 && f.head.seq < whole && (f.over || e.inFlight(v, n, f.findings, wholes[newest>>epochShift], newest)) {
+		if bad > 0 && f.head.seq < whole && (f.overwritten || e.wasBeingOverwritten(v, n, f.findings, durableBelow[newest>>epochShift], newest)) {
 			torn++ // the block was empty, as it was being overwritten
 			continue
 		}
@@ -322,24 +348,24 @@ func (e *Engine) judge(v *volume, found map[uint32]scannedBlock) {
 	}
 }
 
-// inFlight reports whether block n was being overwritten when the last crash came,
-// by a filling whose header did not reach the medium. That filling was not known to
-// be whole, or began after the newest one found.
-func (e *Engine) inFlight(v *volume, n uint32, f findings, whole, newest uint64) bool {
+// wasBeingOverwritten reports whether the last crash interrupted a reuse of block n whose header did not reach the
+// device. Such a filling has a seq of at least whole: it was not known to be durable, or it started after the newest
+// one found.
+func (e *Engine) wasBeingOverwritten(v *volume, n uint32, f findings, whole, newest uint64) bool {
 	data, err := v.readBlock(n)
 	if err != nil {
 		return false
 	}
-	defer v.giveBlock(data)
-	const most = 256 // more than maxQueue has blocks
-	return f.head.replaced(data, whole, min(newest-whole, most)+most)
+	defer v.putBlock(data)
+	const maxPending = 256 // more blocks than maxQueue holds
+	return f.head.hasRecordOf(data, whole, min(newest-whole, maxPending)+maxPending)
 }
 
-// afterScan sorts the blocks into used ones, victims and free ones, oldest first.
-// It makes the records void that partitions had on lost devices.
+// afterScan classifies the blocks as used, to be defragmented or free, oldest first. It invalidates the records of
+// the partitions that were on lost devices.
 func (e *Engine) afterScan() {
 	l := e.log
-	for _, v := range l.there {
+	for _, v := range l.present {
 		order := make([]uint32, len(v.blocks))
 		for i := range order {
 			order[i] = uint32(i)
@@ -352,12 +378,12 @@ func (e *Engine) afterScan() {
 				continue
 			}
 			v.blocks[n].state = blockUsed
-			v.judgeLocked(n)
+			v.reclaimIfSparseLocked(n)
 		}
 	}
 	for _, slot := range l.recovery.LostSlots {
 		for _, p := range l.partitions(slot) {
-			l.renew(p)
+			l.resetPartition(p)
 			l.recovery.LostPartitions = append(l.recovery.LostPartitions, p)
 		}
 	}
@@ -375,9 +401,8 @@ func (e *Engine) closeDevices() (err error) {
 	return err
 }
 
-// Shutdown makes everything durable, stores the index and closes the engine. So the
-// next Open need not scan the devices, unless Shutdown returned an error. No record
-// may be put any more when it is called.
+// Shutdown makes all records durable, stores the index and closes the engine. If it succeeds, the next Open need not
+// scan the devices. The caller must have stopped all writes.
 func (e *Engine) Shutdown() error {
 	err := e.shutdown()
 	return errors.Join(err, e.Close())
@@ -388,7 +413,7 @@ func (e *Engine) shutdown() error {
 	if l == nil {
 		return nil
 	}
-	for _, v := range l.there {
+	for _, v := range l.present {
 		v.mu.Lock()
 		for why, b := range v.open {
 			if b != nil {

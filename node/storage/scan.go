@@ -2,25 +2,24 @@ package storage
 
 import "headroom/node/record"
 
-// Cursor is where a scan of a partition goes on: a place among its digests. Zero is the
-// start. A cursor stays valid whatever happens to the partition.
+// Cursor is the position at which a scan of a partition continues, in the order of Place. Zero is the start. A cursor
+// stays valid however the partition changes.
 type Cursor = uint64
 
-// Place is where the record is among those of its partition: a scan from there on
-// visits it, and one from the next place on does not.
+// Place returns the record's position in its partition. A scan from that cursor visits the record, and a scan from
+// the next one does not.
 func Place(d *record.Digest) Cursor { return Cursor(d.Place()) }
 
 const (
 	scanEnd Cursor = 1 << 32
-	// maxVisit bounds the buckets that one Scan looks at. In a table that a mass delete
-	// left empty that takes some 20 µs.
+	// maxVisit limits the buckets that one Scan examines. In a table emptied by a mass delete, that takes about 20
+	// µs.
 	maxVisit = 4096
 )
 
-// Scan calls fn for about max records of partition p from c on, tombstones and
-// expired ones included. It returns where to go on, and whether that was all. It
-// may visit a few more than max, as it never cuts a chain of the hash table. It may
-// visit fewer, even none, before the end.
+// Scan calls fn for about max records of partition p, starting at c. Tombstones and expired records are included. It
+// returns the next cursor, and whether the scan is complete. It may visit a few more than max, because it always
+// finishes a hash chain. It may also visit fewer, or none, before the end.
 //
 // A record that exists during the whole scan is visited at least once, however
 // others change. None is visited twice, unless the partition is emptied meanwhile.
@@ -48,7 +47,8 @@ func (e *Engine) visit(p int, c Cursor, max int, fn func(en *entry, m *record.Me
 	if c >= scanEnd || sh.bits == 0 {
 		return scanEnd, true
 	}
-	table, shift := e.buckets(sh), 32-sh.bits
+	table := e.buckets(sh)
+	shift := 32 - sh.bits
 	first := int(c >> shift)
 	n := 0
 	var m record.Meta
@@ -70,14 +70,14 @@ func (e *Engine) visit(p int, c Cursor, max int, fn func(en *entry, m *record.Me
 	return scanEnd, true
 }
 
-// Drop removes everything from partition p, tombstones too, under one hold
-// of its lock: some 50 ns a record.
+// Drop removes all records and tombstones of partition p. It holds the partition's lock throughout, for about 50 ns
+// per record.
 func (e *Engine) Drop(p int) {
 	sh := &e.shards[p]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	e.clearLocked(p, e.freeBody)
 	if e.log != nil {
-		e.log.renew(p)
+		e.log.resetPartition(p)
 	}
 }

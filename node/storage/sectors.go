@@ -6,31 +6,28 @@ import (
 	"headroom/node/disk"
 )
 
-// A sector is a device block. When a write block is defragmented, most of its
-// sectors hold no live record, if records are about as long as a sector or longer.
-// So a write block counts the live records in each sector, in one byte (256 bytes a
-// MiB), and defragmentation reads only the sectors that it needs. A device whose
-// reads and writes share one limit can write more then. Blocks of short records,
-// and those filled before a restart, are read as a whole.
+// A sector is a device block. If records are about as long as a sector or longer, most sectors of a block that is due
+// for defragmentation hold no live record. Each write block therefore counts the live records per sector, in one byte
+// (256 bytes per MiB), and defragmentation reads only the sectors that it needs. That leaves more bandwidth for
+// writes on a device whose reads and writes share one limit. Blocks of short records, and those filled before a
+// restart, are read in full.
 const (
-	// sectorMost keeps the records of a sector, at least 80 bytes each, within a byte.
-	sectorMost = 16 << 10
-	// gapMost is the largest gap between needed sectors that is read, too, instead
-	// of beginning another read. It takes 8 µs of a quick drive, about as much as a
-	// request. With records of 4000 bytes and half of the device live, 0.36 bytes
-	// are read for each that is written; without the gaps it would be 0.24. fio is
-	// as fast beside 24 reads of 12 KiB for each MiB that it writes as beside 49
-	// reads of 4 KiB.
-	gapMost = 8 << 10
+	// maxCountedSector is the largest sector whose records, of at least 80 bytes each, can be counted in a byte.
+	maxCountedSector = 16 << 10
+	// maxReadGap is the largest gap between needed sectors that is read through, to save a request. It costs a fast
+	// drive 8 µs, about as much as a request. With 4000-byte records and a half-full device, 0.36 bytes are read per
+	// byte written, against 0.24 without the gaps. In fio, 24 reads of 12 KiB per MiB written cost as much write
+	// throughput as 49 reads of 4 KiB.
+	maxReadGap = 8 << 10
 	// A block is read as a whole if more than wholePct of it is needed.
 	wholePct = 60
-	// readsAtOnce bounds the reads of one block that are under way.
+	// readsAtOnce limits the concurrent reads for one block.
 	readsAtOnce = 8
 )
 
 // newSectors returns the counts of an empty block, or nil.
 func (v *volume) newSectors() []uint8 {
-	if v.align > sectorMost {
+	if v.align > maxCountedSector {
 		return nil
 	}
 	return make([]uint8, v.size/v.align)
@@ -54,12 +51,12 @@ func (v *volume) dropSectors(b *block, records int) {
 	}
 }
 
-// stretch is a part of a block, made of whole sectors.
-type stretch struct{ from, to int }
+// blockRange is a range of whole sectors in a block, as byte offsets.
+type blockRange struct{ from, to int }
 
 // needed returns the parts of a block that hold all its live records, or nil if the
 // whole block is to be read.
-func (v *volume) needed(n uint32, seq uint64) (list []stretch) {
+func (v *volume) needed(n uint32, seq uint64) (list []blockRange) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	b := &v.blocks[n]
@@ -71,10 +68,11 @@ func (v *volume) needed(n uint32, seq uint64) (list []stretch) {
 			continue
 		}
 		from, to := s*v.align, (s+1)*v.align
-		if k := len(list) - 1; k >= 0 && from-list[k].to <= gapMost {
-			from, list = list[k].from, list[:k]
+		if k := len(list) - 1; k >= 0 && from-list[k].to <= maxReadGap {
+			from = list[k].from
+			list = list[:k]
 		}
-		list = append(list, stretch{from, to})
+		list = append(list, blockRange{from, to})
 	}
 	total := 0
 	for _, t := range list {
@@ -86,14 +84,14 @@ func (v *volume) needed(n uint32, seq uint64) (list []stretch) {
 	return list
 }
 
-// readStretches returns a buffer for a block in which only the parts in list are valid.
-// The caller gives it back with giveBlock.
-func (v *volume) readStretches(s *disk.Stream, n uint32, list []stretch) (data []byte, err error) {
+// readRanges returns a buffer for a block in which only the parts in list are valid.
+// The caller gives it back with putBlock.
+func (v *volume) readRanges(s *disk.Stream, n uint32, list []blockRange) (data []byte, err error) {
 	data = (*v.log.takeBuffer(v.size))[:v.size]
 	if s != nil {
-		err = v.streamStretches(s, n, data, list)
+		err = v.streamRanges(s, n, data, list)
 	} else {
-		err = worst(v.atOnce(readsAtOnce, len(list), func(i int) error {
+		err = worstError(v.runConcurrently(readsAtOnce, len(list), func(i int) error {
 			t := list[i]
 			return v.dev.ReadAt(data[t.from:t.to], v.base(n)+int64(t.from))
 		}))
@@ -101,13 +99,12 @@ func (v *volume) readStretches(s *disk.Stream, n uint32, list []stretch) (data [
 	if err != nil {
 		return nil, v.readFailed(err)
 	}
-	v.readWell()
+	v.readSucceeded()
 	return data, nil
 }
 
-// streamStretches reads parts of a block through a stream, all at once. That costs half
-// of what reads by goroutines cost.
-func (v *volume) streamStretches(s *disk.Stream, n uint32, data []byte, list []stretch) (err error) {
+// streamRanges reads parts of a block concurrently through a stream, at half the cost of using goroutines.
+func (v *volume) streamRanges(s *disk.Stream, n uint32, data []byte, list []blockRange) (err error) {
 	ended := func(_ int, _ []byte, failed error) {
 		if failed != nil {
 			err = failed
@@ -117,7 +114,8 @@ func (v *volume) streamStretches(s *disk.Stream, n uint32, data []byte, list []s
 		for s.Room() == 0 && s.Busy() {
 			s.Wait(nil, ended)
 		}
-		p, off := data[t.from:t.to], v.base(n)+int64(t.from)
+		p := data[t.from:t.to]
+		off := v.base(n) + int64(t.from)
 		if _, ok := s.BeginInto(p, off); !ok {
 			ended(0, nil, v.dev.ReadAt(p, off))
 		}
@@ -128,9 +126,9 @@ func (v *volume) streamStretches(s *disk.Stream, n uint32, data []byte, list []s
 	return err
 }
 
-// walkStretch calls fn for each whole record in a part of a block. The part may
+// walkRange calls fn for each whole record in a part of a block. The part may
 // begin in the middle of a record.
-func (v *volume) walkStretch(data []byte, t stretch, seed uint32, fn func(r *stored, at int)) {
+func (v *volume) walkRange(data []byte, t blockRange, seed uint32, fn func(r *stored, at int)) {
 	var r stored
 	to := min(t.to, v.size-headerSize)
 	for at := max(t.from, headerSize); at+recordHeader <= to; {
@@ -143,9 +141,9 @@ func (v *volume) walkStretch(data []byte, t stretch, seed uint32, fn func(r *sto
 	}
 }
 
-// atOnce calls do for 0 to n-1, at most so many at a time. In a simulation it calls one
-// after the other, until one fails.
-func (v *volume) atOnce(most, n int, do func(i int) error) []error {
+// runConcurrently calls do for 0 to n-1, with at most limit calls in progress. In a simulation it makes the calls
+// one at a time, and stops at the first error.
+func (v *volume) runConcurrently(limit, n int, do func(i int) error) []error {
 	errs := make([]error, n)
 	if v.log.cfg.Serial || n == 1 {
 		for i := range n {
@@ -155,7 +153,7 @@ func (v *volume) atOnce(most, n int, do func(i int) error) []error {
 		}
 		return errs
 	}
-	slots := make(chan struct{}, most)
+	slots := make(chan struct{}, limit)
 	var wg sync.WaitGroup
 	for i := range n {
 		slots <- struct{}{}

@@ -26,7 +26,7 @@ func (c *countingReads) ReadAt(p []byte, off int64) error {
 // records of a device in place of which others come, and lets it defragment.
 func TestDefragmentationReadsTheSectorsThatItNeeds(t *testing.T) {
 	const blocks, size, keep = 64, 1 << 20, 5
-	f := func(length int, wholes bool) {
+	f := func(length int, durableBelow bool) {
 		t.Helper()
 		dev := &countingReads{Device: disk.NewMemory("dev", volumeHeader+blocks*size, 4096)}
 		c := crashConfig(dev, faulty.NewDir(), false)
@@ -67,8 +67,8 @@ func TestDefragmentationReadsTheSectorsThatItNeeds(t *testing.T) {
 		if blocks < 15 {
 			t.Fatalf("%d blocks were freed, want those of the load", blocks)
 		}
-		if whole := read >= blocks*size; whole != wholes {
-			t.Errorf("records of %d bytes: %d bytes read to free %d blocks; whole blocks wanted: %v", length, read, blocks, wholes)
+		if whole := read >= blocks*size; whole != durableBelow {
+			t.Errorf("records of %d bytes: %d bytes read to free %d blocks; whole blocks wanted: %v", length, read, blocks, durableBelow)
 		}
 		for k := range records {
 			n := 2

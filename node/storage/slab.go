@@ -13,9 +13,8 @@ import (
 // Slots of one size share spans of whole pages. A span whose slots are all free
 // goes back to the pool, for any size.
 //
-// When the memory limit allows no further span, a body is lent a free slot of a
-// larger size. Otherwise records of one size could keep out all others: if only a
-// few in each span were deleted, no span would become free.
+// When the memory limit allows no further span, a body borrows a free slot of a larger size. Otherwise records of one
+// size could lock out all others: deleting only a few in each span would free no span.
 //
 // A location is an offset into the pool's pages.
 const (
@@ -71,8 +70,8 @@ func slotSize(size uint32) uint32 {
 	return slotOf(classOf(size))
 }
 
-// spanPages returns how many pages a span of slots of this size has: the fewest that
-// waste at most a sixteenth, or else the least.
+// spanPages returns the number of pages in a span for this slot size: the fewest that waste at most a sixteenth, or
+// else the number that wastes least.
 func spanPages(slot uint32) int {
 	best, bestWaste := 1, uint32(1<<31)
 	for n := 1; n <= maxSpanPages; n++ {
@@ -138,14 +137,14 @@ func (s *slab) free(loc uint64, size uint32) {
 	s.classes[s.classAt(loc)].free(loc)
 }
 
-// fits reports whether a body of other bytes may take the slot at loc over from one of
-// size bytes. It may not if the slot is lent, so that the slot goes back to its class.
+// fits reports whether a body of other bytes may reuse the slot at loc, which holds one of size bytes. A borrowed
+// slot is not reused, so that it returns to its own class.
 func (s *slab) fits(loc uint64, size, other uint32) bool {
 	return slotSize(size) == slotSize(other) && (size == 0 || s.lent.Load() == 0 || s.lentAt(loc, size) == 0)
 }
 
-// lendAgain lets a body of other bytes take the slot at loc over from one of size
-// bytes, if it is large enough.
+// lendAgain lends the slot at loc, which holds a body of size bytes, to a body of other bytes. It reports false if
+// the slot is too small.
 func (s *slab) lendAgain(loc uint64, size, other uint32) bool {
 	if size == 0 || other == 0 || classOf(other) > s.classAt(loc) {
 		return false
@@ -154,7 +153,7 @@ func (s *slab) lendAgain(loc uint64, size, other uint32) bool {
 	return true
 }
 
-// lentAt is 1 if the slot at loc is lent to size bytes, else 0.
+// lentAt returns 1 if the slot at loc is of another class than a body of size bytes, and otherwise 0.
 func (s *slab) lentAt(loc uint64, size uint32) int64 {
 	if s.classAt(loc) == classOf(size) {
 		return 0
@@ -168,22 +167,25 @@ func (s *slab) classAt(loc uint64) int {
 	return int(s.pool.span(id - uint32(s.pool.span(id).back)).class)
 }
 
-// sizeClass is all slots of one size.
+// sizeClass allocates the slots of one size.
 type sizeClass struct {
 	pool *pagePool
 
-	mu    contention.Mutex // guards room and the spans of this class
-	room  uint32           // first of the spans that have a free slot, or noPage
-	slot  uint32           // bytes of a slot
-	slots uint32           // slots of a span
-	pages uint32           // pages of a span
-	class uint16           // as classOf
-	_     [30]byte         // fills a cache line
+	mu      contention.Mutex // guards partial and the spans of this class
+	partial uint32           // first of the spans that have a free slot, or noPage
+	slot    uint32           // bytes of a slot
+	slots   uint32           // slots of a span
+	pages   uint32           // pages of a span
+	class   uint16           // index of this class, as classOf returns it
+	_       [30]byte         // fills a cache line
 }
 
 func (k *sizeClass) init(pool *pagePool, class int) {
 	slot := slotOf(class)
-	k.pool, k.class, k.room, k.slot = pool, uint16(class), noPage, slot
+	k.pool = pool
+	k.class = uint16(class)
+	k.partial = noPage
+	k.slot = slot
 	k.pages = uint32(spanPages(slot))
 	k.slots = k.pages * pageSize / slot
 }
@@ -195,11 +197,11 @@ func (k *sizeClass) alloc(force bool) (loc uint64, err error) {
 	return k.allocLocked(force)
 }
 
-// lend is alloc from the spans that the class has.
+// lend is like alloc, but never allocates a new span.
 func (k *sizeClass) lend() (loc uint64, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.room == noPage {
+	if k.partial == noPage {
 		return 0, false
 	}
 	loc, err := k.allocLocked(false)
@@ -224,7 +226,7 @@ func (k *sizeClass) allocMany(dst []uint64, force bool) (n int, err error) {
 }
 
 func (k *sizeClass) allocLocked(force bool) (loc uint64, err error) {
-	if k.room == noPage {
+	if k.partial == noPage {
 		id, err := k.pool.alloc(int(k.pages), force)
 		if err != nil {
 			return 0, err
@@ -232,7 +234,7 @@ func (k *sizeClass) allocLocked(force bool) (loc uint64, err error) {
 		k.pool.span(id).class = k.class
 		k.pushLocked(id)
 	}
-	id := k.room
+	id := k.partial
 	sp := k.pool.span(id)
 	n := sp.fresh
 	if sp.unused != 0 {
@@ -273,26 +275,25 @@ func (k *sizeClass) loc(id, n uint32) uint64 {
 	return uint64(id)*pageSize + uint64(n)*uint64(k.slot)
 }
 
-// freeLink is the first word of a free slot: the number plus one of the next free
-// slot in its span.
+// freeLink returns the first word of a free slot, which holds the index plus one of the next free slot in its span.
 func (k *sizeClass) freeLink(id, n uint32) *uint32 {
 	return (*uint32)(k.pool.addr(k.loc(id, n)))
 }
 
-// pushLocked puts a span first in the list of those with room.
+// pushLocked inserts a span at the head of the list of spans with a free slot.
 func (k *sizeClass) pushLocked(id uint32) {
 	sp := k.pool.span(id)
-	sp.prev, sp.next = noPage, k.room
-	if k.room != noPage {
-		k.pool.span(k.room).prev = id
+	sp.prev, sp.next = noPage, k.partial
+	if k.partial != noPage {
+		k.pool.span(k.partial).prev = id
 	}
-	k.room = id
+	k.partial = id
 }
 
 func (k *sizeClass) unlinkLocked(id uint32) {
 	sp := k.pool.span(id)
 	if sp.prev == noPage {
-		k.room = sp.next
+		k.partial = sp.next
 	} else {
 		k.pool.span(sp.prev).next = sp.next
 	}

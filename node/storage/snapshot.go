@@ -28,7 +28,7 @@ const (
 func (e *Engine) storeIndex() error {
 	return disk.Replace(e.log.cfg.Dir, e.log.indexName(), func(w io.Writer) error {
 		out := bufio.NewWriterSize(w, 1<<20)
-		if _, err := out.Write(sealed(e.indexHeader())); err != nil {
+		if _, err := out.Write(appendChecksum(e.indexHeader())); err != nil {
 			return err
 		}
 		var b []byte
@@ -40,7 +40,7 @@ func (e *Engine) storeIndex() error {
 				n++
 			})
 			binary.LittleEndian.PutUint32(b, n)
-			if _, err := out.Write(sealed(b)); err != nil {
+			if _, err := out.Write(appendChecksum(b)); err != nil {
 				return err
 			}
 		}
@@ -48,7 +48,7 @@ func (e *Engine) storeIndex() error {
 	})
 }
 
-func sealed(b []byte) []byte {
+func appendChecksum(b []byte) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
@@ -88,22 +88,23 @@ func (e *Engine) loadIndex() (err error) {
 		return err
 	}
 	if err = e.loadParts(in, f.Size()); err != nil {
-		e.forget()
+		e.resetIndex()
 	}
 	return err
 }
 
-// part is one partition of the index file.
-type part struct {
+// indexPart is one partition of the index file.
+type indexPart struct {
 	p int
 	b []byte // entries
 }
 
-// loadParts reads the partitions one after the other. Several goroutines enter them
-// into the index, with two partitions in memory for each.
-func (e *Engine) loadParts(in io.Reader, most int64) error {
+// loadParts reads the partitions sequentially, while several goroutines add them to the index. At most two
+// partitions per goroutine are in memory.
+func (e *Engine) loadParts(in io.Reader, maxBytes int64) error {
 	workers := runtime.GOMAXPROCS(0)
-	parts, spare := make(chan part, workers), make(chan []byte, 2*workers)
+	parts := make(chan indexPart, workers)
+	spare := make(chan []byte, 2*workers)
 	errs := make([]error, workers+1)
 	var wg sync.WaitGroup
 	for w := range workers {
@@ -114,18 +115,19 @@ func (e *Engine) loadParts(in io.Reader, most int64) error {
 			defer l.end()
 			for t := range parts {
 				if errs[w] == nil {
-					errs[w] = l.enterPart(t)
+					errs[w] = l.addPart(t)
 				}
 				spare <- t.b
 			}
 		})
 	}
 	for p := range cluster.Partitions {
-		b, err := loadPart(in, <-spare, most)
-		if errs[workers] = err; err != nil {
+		b, err := loadPart(in, <-spare, maxBytes)
+		errs[workers] = err
+		if err != nil {
 			break
 		}
-		parts <- part{p, b}
+		parts <- indexPart{p, b}
 	}
 	close(parts)
 	wg.Wait()
@@ -139,8 +141,11 @@ func (e *Engine) loadBlocks(in io.Reader) error {
 	if _, err := io.ReadFull(in, b); err != nil {
 		return err
 	}
-	if crc32.Checksum(b[:want], castagnoli) != binary.LittleEndian.Uint32(b[want:]) || string(b[:8]) != indexMagic ||
-		binary.LittleEndian.Uint32(b[8:]) != formatVersion || binary.LittleEndian.Uint64(b[16:]) != l.set || binary.LittleEndian.Uint64(b[24:]) != l.epoch {
+	if crc32.Checksum(b[:want], castagnoli) != binary.LittleEndian.Uint32(b[want:]) ||
+		string(b[:8]) != indexMagic ||
+		binary.LittleEndian.Uint32(b[8:]) != formatVersion ||
+		binary.LittleEndian.Uint64(b[16:]) != l.set ||
+		binary.LittleEndian.Uint64(b[24:]) != l.epoch {
 		return errIndex
 	}
 	at := indexHead
@@ -162,14 +167,14 @@ func (e *Engine) loadBlocks(in io.Reader) error {
 	return nil
 }
 
-// loadPart reads the next partition, sealed, into b or a larger buffer.
-func loadPart(in io.Reader, b []byte, most int64) ([]byte, error) {
+// loadPart reads the next partition, with its count and checksum, into b or a larger buffer.
+func loadPart(in io.Reader, b []byte, maxBytes int64) ([]byte, error) {
 	var head [4]byte
 	if _, err := io.ReadFull(in, head[:]); err != nil {
 		return nil, err
 	}
 	n := int64(binary.LittleEndian.Uint32(head[:])) * fileEntrySize
-	if n > most {
+	if n > maxBytes {
 		return nil, errIndex
 	}
 	b = slices.Grow(b[:0], int(4+n+4))[:4+n+4]
@@ -178,8 +183,8 @@ func loadPart(in io.Reader, b []byte, most int64) ([]byte, error) {
 	return b, err
 }
 
-// enterPart verifies a partition of the index file and enters it into the index.
-func (l *loader) enterPart(t part) error {
+// addPart verifies a partition of the index file and adds its entries to the index.
+func (l *loader) addPart(t indexPart) error {
 	end := len(t.b) - 4
 	if crc32.Checksum(t.b[:end], castagnoli) != binary.LittleEndian.Uint32(t.b[end:]) {
 		return errIndex
@@ -208,21 +213,21 @@ func (l *loader) enterPart(t part) error {
 		}
 		l.use()
 		en.handle = h
-		en.flags &^= flagRaided
+		en.flags &^= flagNoOlderFound
 		e.linkLocked(t.p, &en)
 	}
 	return nil
 }
 
-// forget empties the index and the figures of the devices, so that a scan can begin.
-func (e *Engine) forget() {
+// resetIndex empties the index and the devices' block counters, so that a scan can start.
+func (e *Engine) resetIndex() {
 	for p := range e.shards {
 		sh := &e.shards[p]
 		sh.mu.Lock()
 		e.clearLocked(p, e.freeSlot)
 		sh.mu.Unlock()
 	}
-	for _, v := range e.log.there {
+	for _, v := range e.log.present {
 		clear(v.blocks)
 		v.live = 0
 	}

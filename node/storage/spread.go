@@ -16,29 +16,28 @@ const spreadBatch = 64
 // moved is a record that was copied to another device.
 type moved struct {
 	digest   record.Digest
-	from, to uint64 // 0: not copied yet
+	from, to uint64 // device locations; to is 0 until the record is copied
 	size     uint32
 }
 
-// A device with spreadShare of the partitions that it should have gets no more. To move
-// 16 of 256 partitions is not worth a slower start.
+// A device that has spreadShare of its fair share of partitions gets no more. Moving 16 of 256 partitions is not
+// worth a slower start.
 const spreadShare = 15.0 / 16
 
-// spread gives devices that have fewer partitions than their share the whole share.
-// Such a device was added, or it had been given up and works again. Open calls
-// spread, before anybody uses the engine.
+// spread moves partitions to devices that have less than their share, because they were added or have recovered from
+// a failure. Open calls it before the engine is used.
 //
 // The records of a partition are appended to the new device with a new
 // stored.drops, and synced. Only then does the state file name the new home. After
 // a crash before that, the partition is where it was.
 func (e *Engine) spread() error {
 	l := e.log
-	list := l.uneven()
+	list := l.planMoves()
 	for len(list) > 0 {
 		n := min(spreadBatch, len(list))
 		if err := e.rehome(list[:n]); err != nil {
 			if errors.Is(err, ErrDeviceFull) {
-				return nil // as many have moved as there is room for
+				return nil // the partitions that fit have moved
 			}
 			return fmt.Errorf("move partitions to a new device: %w", err)
 		}
@@ -53,10 +52,10 @@ type rehoming struct {
 	slot uint8
 }
 
-// uneven lists the partitions that have to move for even shares.
-func (l *log) uneven() (list []rehoming) {
-	well := l.healthy()
-	if len(well) < 2 {
+// planMoves returns the moves that give all working devices equal shares.
+func (l *log) planMoves() (list []rehoming) {
+	working := l.healthy()
+	if len(working) < 2 {
 		return nil
 	}
 	var count [maxSlots]int
@@ -65,8 +64,8 @@ func (l *log) uneven() (list []rehoming) {
 			count[slot]++
 		}
 	}
-	share := cluster.Partitions / len(well)
-	for _, to := range well {
+	share := cluster.Partitions / len(working)
+	for _, to := range working {
 		if float64(count[to]) >= spreadShare*float64(share) {
 			continue
 		}
@@ -90,8 +89,10 @@ func (e *Engine) rehome(list []rehoming) error {
 	for _, r := range list {
 		var m []moved
 		var whole bool
-		if m, whole, err = e.copyPartition(r.pid, r.slot); whole {
-			all, went = append(all, m...), append(went, r)
+		m, whole, err = e.copyPartition(r.pid, r.slot)
+		if whole {
+			all = append(all, m...)
+			went = append(went, r)
 			continue
 		}
 		for _, x := range m {
@@ -114,7 +115,7 @@ func (e *Engine) rehome(list []rehoming) error {
 		return serr
 	}
 	for i := range all {
-		e.settleMoved(&all[i])
+		e.commitMove(&all[i])
 	}
 	return err
 }
@@ -122,8 +123,9 @@ func (e *Engine) rehome(list []rehoming) error {
 // copyPartition appends a partition's records to another device. It reports whether it
 // copied all of them. A partition with an unreadable record stays where it is.
 func (e *Engine) copyPartition(p int, slot uint8) (list []moved, whole bool, err error) {
-	v, drops := e.log.volumes[slot], e.log.nextDrops(p)
-	e.visitAll(p, func(en *entry) { list = append(list, moved{digest: en.digest, from: e.device(en.loc)}) })
+	v := e.log.volumes[slot]
+	drops := e.log.nextDrops(p)
+	e.visitAll(p, func(en *entry) { list = append(list, moved{digest: en.digest, from: e.deviceLoc(en.loc)}) })
 	done := 0
 	for i := range list {
 		m, body, ok := e.Get(&list[i].digest, nil)
@@ -132,7 +134,8 @@ func (e *Engine) copyPartition(p int, slot uint8) (list []moved, whole bool, err
 		}
 		list[i].size = uint32(len(body))
 		r := stored{digest: list[i].digest, meta: m, drops: drops, body: body}
-		if list[i].to, err = v.append(&r, fromClients); errors.Is(err, ErrOverload) {
+		list[i].to, err = v.append(&r, fromClients)
+		if errors.Is(err, ErrOverload) {
 			if err = v.flush(true); err == nil {
 				list[i].to, err = v.append(&r, fromClients)
 			}
@@ -145,19 +148,19 @@ func (e *Engine) copyPartition(p int, slot uint8) (list []moved, whole bool, err
 	return list, true, nil
 }
 
-// settleMoved makes the index point to a record's new place, and releases the old one.
-func (e *Engine) settleMoved(x *moved) {
+// commitMove points the index to a record's new location, and releases the old one.
+func (e *Engine) commitMove(x *moved) {
 	var en entry
 	sh, link := e.lookup(&x.digest, &en)
 	defer sh.mu.Unlock()
 	if link != nil {
-		e.setDevice(&en, x.to)
+		e.setDeviceLoc(&en, x.to)
 		e.log.release(x.from, x.size)
 	}
 }
 
-// nextDrops is a stored.drops that no record of the partition has, not even one that a
-// crash in the middle of a move left behind.
+// nextDrops returns a stored.drops that no record of the partition has, including records left by a crash during a
+// move.
 func (l *log) nextDrops(p int) uint32 {
-	return max(uint32(l.homes[p].Load()>>8), l.seen[p].Load()) + 1
+	return max(uint32(l.homes[p].Load()>>8), l.maxDrops[p].Load()) + 1
 }

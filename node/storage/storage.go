@@ -25,18 +25,18 @@ import (
 	"headroom/node/record"
 )
 
-// Errors of Put and PutNewer, beside record.ErrTooBig.
+// Errors of Put and PutNewer, in addition to record.ErrTooBig.
 var (
 	ErrStopWrites = errors.New("storage: more than 90 % of the namespace's memory limit is in use; raise the limit, add nodes or delete records")
 	ErrNoMemory   = errors.New("storage: out of memory for this namespace")
 	ErrClosed     = errors.New("storage: engine is closed")
 )
 
-// Writes are refused when stopWritesPct of MemoryLimit is in use. The tenth above it is
-// for deletes, for tombstones and for fragmentation.
+// Writes are rejected when stopWritesPct of MemoryLimit is in use. The remainder is reserved for deletes, tombstones
+// and fragmentation.
 const stopWritesPct = 90
 
-// Config is what an Engine needs to know.
+// Config configures an Engine.
 type Config struct {
 	// MemoryLimit bounds index and bodies together, in bytes. Zero is no
 	// limit.
@@ -45,13 +45,12 @@ type Config struct {
 	Log *LogConfig
 }
 
-// Engine is the memory engine of one namespace. Its methods may be called
-// from any goroutine; each locks one partition for as long as it copies. A
-// digest passed by pointer is neither kept nor changed.
+// Engine is the storage engine of one namespace. Its methods may be called from any goroutine; each locks a partition
+// only while it copies. A digest passed by pointer is neither retained nor modified.
 type Engine struct {
 	shards [cluster.Partitions]shard // first, so that each has one cache line of its own
 
-	limit  atomic.Int64 // Config.MemoryLimit, or what SetLimit said since
+	limit  atomic.Int64 // Config.MemoryLimit, or the latest value given to SetLimit
 	held   atomic.Int64 // bytes of pages in spans
 	mapped atomic.Int64 // bytes of address space
 
@@ -59,15 +58,15 @@ type Engine struct {
 	dataBytes   atomic.Int64 // bytes of slots that hold bodies
 	entryCount  atomic.Int64 // sum of the shards' entries
 	tombCount   atomic.Int64 // sum of the shards' tombstones
-	damageCount atomic.Int64 // of their damaged records
+	damageCount atomic.Int64 // sum of the shards' corrupt records
 
 	newestMS atomic.Int64            // the time of the greatest stamp that the index has held
 	refusals atomic.Uint64           // see Usage.Refusals
 	cutoffs  atomic.Pointer[Cutoffs] // the cutoffs in force; nil if there are none
 	evictMu  sync.Mutex              // serializes changes of cutoffs
 
-	// sums is mapped outside the Go heap, where it would raise the garbage allowed. A partition's
-	// part is guarded by the shard's mu, and may be used only while the shard is not closed.
+	// sums holds the bucket hashes. It is mapped outside the Go heap, where it would raise the garbage collector's
+	// heap target. The shard's mu guards a partition's part, which is valid until the shard is closed.
 	sums      *summaries
 	unmapSums func() error
 	// overflow holds, by handle, the shared fields that have no row. The shard's mu guards it.
@@ -101,9 +100,8 @@ func Open(cfg Config) (*Engine, error) {
 	return e, nil
 }
 
-// Close gives all memory back and closes the devices. It writes nothing to them: see
-// Shutdown. It waits for calls in progress. Later calls find an empty engine, and Put
-// answers ErrClosed. Closing twice is harmless.
+// Close releases all memory and closes the devices, without writing to them; see Shutdown. It waits for calls in
+// progress. Later calls find an empty engine, and Put returns ErrClosed. Close is idempotent.
 func (e *Engine) Close() error {
 	for p := range e.shards {
 		sh := &e.shards[p]
@@ -192,17 +190,18 @@ func (e *Engine) Put(d *record.Digest, m record.Meta, body []byte) error {
 }
 
 // PutNewer is Put if there is no record, or one with an older version than
-// m.Version. It returns whether it stored, and the record that was there. An older
-// m.Version is no error, even when there is no memory.
+// m.Version. It returns whether it stored the record, and the previous record. An older m.Version is not an error,
+// even when there is no memory.
 //
-// PutNewer is for records from other nodes, which have accepted them. So it fails
-// only when there is no room at all. Otherwise a write that its master took would
-// be in doubt because a replica is a little fuller.
+// PutNewer is for records that other nodes have already accepted, so it fails only when there is no free space at
+// all. Otherwise a write that its master accepted would be in doubt because a replica is slightly fuller.
 func (e *Engine) PutNewer(d *record.Digest, m record.Meta, body []byte) (applied bool, old record.Meta, existed bool, err error) {
 	return e.store(d, &m, body, true)
 }
 
-func (e *Engine) store(d *record.Digest, m *record.Meta, body []byte, onlyNewer bool) (applied bool, old record.Meta, existed bool, err error) {
+func (e *Engine) store(
+	d *record.Digest, m *record.Meta, body []byte, onlyNewer bool,
+) (applied bool, old record.Meta, existed bool, err error) {
 	if m.Tombstone {
 		body = nil
 	}
@@ -247,8 +246,8 @@ func (e *Engine) Remove(d *record.Digest, v record.Version) bool {
 	if link == nil || en.version() != v {
 		return false
 	}
-	if m := en.meta(); e.log != nil && en.flags&flagPast != 0 && !e.Cutoffs().Erases(&m) {
-		en.flags |= flagDoomed
+	if m := en.meta(); e.log != nil && en.flags&flagHasOlder != 0 && !e.Cutoffs().Erases(&m) {
+		en.flags |= flagRemovePending
 		e.saveLocked(&en)
 		return false
 	}
@@ -259,10 +258,9 @@ func (e *Engine) Remove(d *record.Digest, v record.Version) bool {
 	return true
 }
 
-// Bury puts a tombstone of the same version in place of an expired record, if its
-// version still is v. It returns whether it did; it does not if the device has no room
-// at the moment. Other copies may still have the record: those with the same version
-// count as equal.
+// Bury replaces an expired record with a tombstone of the same version, if its version is still v. It reports whether
+// it did, and also returns false if the device has no free space at the moment. Other replicas may still hold the
+// record; with the same version, they count as equal.
 func (e *Engine) Bury(d *record.Digest, v record.Version) bool {
 	p := d.Partition()
 	var en entry
@@ -283,20 +281,23 @@ func (e *Engine) NextStamp() hlc.Stamp { return hlc.Stamp(e.newestMS.Load()+1) <
 type Stats struct {
 	Records    int64 // live and expired
 	Tombstones int64
-	Damaged    int64 // records that cannot be read, here or where they came from
+	Damaged    int64 // records that are unreadable, on this node or on the node that sent them
 	IndexBytes int64 // entries and hash tables in use
 	DataBytes  int64 // bodies, each rounded up to its size class
-	HeldBytes  int64 // bytes that count against the limit: IndexBytes, DataBytes and free room inside pages
+	HeldBytes  int64 // bytes that count against the limit: IndexBytes, DataBytes and free slots
 	Mapped     int64 // address space; pages never touched cost nothing
-	StopWrites bool  // Put answers ErrStopWrites or ErrDeviceFull
+	StopWrites bool  // Put returns ErrStopWrites or ErrDeviceFull
 }
 
 // Stats returns the sizes of the whole engine. It takes no lock of a partition, so
 // frequent calls do not slow requests down.
 func (e *Engine) Stats() Stats {
 	s := Stats{
-		IndexBytes: e.indexBytes.Load(), DataBytes: e.dataBytes.Load(),
-		HeldBytes: e.held.Load(), Mapped: e.mapped.Load(), StopWrites: e.stopWrites(),
+		IndexBytes: e.indexBytes.Load(),
+		DataBytes:  e.dataBytes.Load(),
+		HeldBytes:  e.held.Load(),
+		Mapped:     e.mapped.Load(),
+		StopWrites: e.stopWrites(),
 	}
 	s.Tombstones, s.Damaged = e.tombCount.Load(), e.damageCount.Load()
 	s.Records = e.entryCount.Load() - s.Tombstones
@@ -306,18 +307,18 @@ func (e *Engine) Stats() Stats {
 	return s
 }
 
-// PartitionStats are the contents of a partition in figures.
+// PartitionStats summarizes the contents of a partition.
 type PartitionStats struct {
 	Records    int64 // live and expired
 	Tombstones int64
-	Bytes      int64  // of bodies, without rounding
-	Digest64   uint64 // exclusive or of all Fingerprints: equal for equal contents
+	Bytes      int64  // total size of the bodies, without rounding
+	Digest64   uint64 // XOR of all Fingerprints; equal for equal contents
 }
 
 // Empty reports whether the partition holds neither records nor tombstones.
 func (s PartitionStats) Empty() bool { return s.Records == 0 && s.Tombstones == 0 }
 
-// Partition returns the figures of partition p.
+// Partition returns the statistics of partition p.
 func (e *Engine) Partition(p int) PartitionStats {
 	sh := &e.shards[p]
 	sh.mu.Lock()
@@ -327,7 +328,7 @@ func (e *Engine) Partition(p int) PartitionStats {
 		Tombstones: int64(sh.tombstones),
 		Bytes:      sh.bytes,
 	}
-	if sh.entries > 0 { // else all are zero, and a View change asks for thousands of partitions
+	if sh.entries > 0 { // skips empty partitions, because a view change queries thousands
 		for _, sum := range e.sums[p] {
 			s.Digest64 ^= sum
 		}

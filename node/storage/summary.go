@@ -12,9 +12,9 @@ import (
 	"headroom/node/record"
 )
 
-// SubBuckets is how many summaries a partition has. Two copies that may differ compare
-// their summaries, and then list only the buckets that do. With a thousand records in a
-// partition they list 16 records for one that changed.
+// SubBuckets is the number of bucket hashes per partition. Two replicas that may differ compare their hashes, and
+// then list only the buckets that differ. With 1,000 records in a partition, they list 16 records for each one that
+// changed.
 const SubBuckets = 64
 
 // summaries holds the Summary of every partition.
@@ -30,10 +30,9 @@ func (e *Engine) mapSums() error {
 	return nil
 }
 
-// Fingerprint is a hash of a record's digest and version, of 64 bits. Nodes compare
-// exclusive ors of fingerprints, so it is part of their protocol: never change it. It
-// finds accidental differences. It does not protect from a forger, who would need a
-// member's certificate.
+// Fingerprint is a 64-bit hash of a record's digest and version. Nodes compare XORs of fingerprints, so it is part of
+// their protocol and must never change. It detects accidental differences only; an attacker would need a member's
+// certificate anyway.
 func Fingerprint(d *record.Digest, v record.Version) uint64 {
 	// The odd constant is 2^64 over the golden ratio. Each step is a
 	// bijection of h for any word; the last three spread every bit.
@@ -52,16 +51,15 @@ func Fingerprint(d *record.Digest, v record.Version) uint64 {
 	return h ^ h>>32
 }
 
-// subBucket is the bucket of a record in its partition's summary: the
-// leading bits of its place, so that a bucket is a run of the hash table.
+// subBucket returns a record's bucket in its partition's summary. It is the leading bits of the record's Place, so
+// that a bucket is a contiguous range of the hash table.
 func subBucket(d *record.Digest) int { return int(d[4] >> 2) }
 
-// Summary gives, for each bucket of partition p, the exclusive or of the
-// Fingerprints of its records and tombstones: zero for an empty bucket.
+// Summary sets dst to the XOR of the Fingerprints of the records and tombstones in each bucket of partition p. An
+// empty bucket has zero.
 //
-// Every change of a record updates the summaries. That costs some 10 ns, and 2 MiB
-// in all. To compute them when they are needed would mean to read every entry, 44
-// MB per million records, at each new View, when the node is busiest.
+// Every change of a record updates the summaries, which costs about 10 ns, and 2 MiB in total. Computing them on
+// demand would read every entry (44 MB per million records) at each view change, when the node is busiest.
 func (e *Engine) Summary(p int, dst *[SubBuckets]uint64) {
 	sh := &e.shards[p]
 	sh.mu.Lock()

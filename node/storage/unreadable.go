@@ -7,7 +7,7 @@ import (
 	"headroom/node/disk"
 )
 
-// maxUnreadable bounds the unreadable sectors that a scan passes over on one device. A
+// maxUnreadable limits the unreadable sectors that a scan skips on one device. A
 // failed read can take seconds, and a device with more should be replaced.
 const maxUnreadable = 1024
 
@@ -27,14 +27,14 @@ func (v *volume) scanRead(p []byte, off int64) error {
 		}
 		return v.scanRead(p[half:], off+int64(half))
 	}
-	if _, known := v.badSectors.LoadOrStore(off, true); !known && (v.unreadable.Add(1) > maxUnreadable || !v.answers()) {
+	if _, known := v.badSectors.LoadOrStore(off, true); !known && (v.unreadable.Add(1) > maxUnreadable || !v.passesProbe()) {
 		return fmt.Errorf("%w; too much of the device is unreadable: replace it with an empty one, which the other nodes fill", err)
 	}
 	clear(p)
 	return nil
 }
 
-// noteUnreadable reports the sectors that the scan passed over. They may have held the newest
+// noteUnreadable reports the sectors that the scan skipped. They may have held the newest
 // version of any record, so every partition of the device is in doubt.
 func (l *log) noteUnreadable(v *volume) {
 	n := int(v.unreadable.Load())

@@ -58,7 +58,8 @@ func (e *Engine) AddUptime(d time.Duration) error {
 	for _, v := range l.volumes {
 		u := uptime{Magic: [8]byte([]byte(uptimeMagic)), Set: l.set, Epoch: l.epoch}
 		if v != nil {
-			if u.Time = v.uptime + d; v.storeUptime(&u) {
+			u.Time = v.uptime + d
+			if v.storeUptime(&u) {
 				v.uptime = u.Time
 			}
 			u.Time = v.uptime
@@ -71,7 +72,7 @@ func (e *Engine) AddUptime(d time.Duration) error {
 // storeUptime writes u to the device, and reports whether it is durable.
 func (v *volume) storeUptime(u *uptime) bool {
 	v.mu.Lock()
-	v.turnLocked(true) // of two concurrent syncs, only one might see an error
+	v.awaitTurnLocked(true) // of two concurrent syncs, only one might see an error
 	usable := v.failed == nil && v.align <= uptimeOffset
 	v.syncing = usable
 	v.flushedC.Broadcast()
@@ -108,12 +109,13 @@ func (l *log) checkUptimes(supers []*superblock) error {
 	}
 	for slot, s := range supers[:min(len(supers), len(file)/uptimeSize)] {
 		var want, got uptime
-		if s == nil || l.failed[slot] || !want.decode(file[slot*uptimeSize:]) || want.Set != l.set || want.Epoch != l.epoch || want.Time == 0 {
+		if s == nil || l.failed[slot] || !want.decode(file[slot*uptimeSize:]) ||
+			want.Set != l.set || want.Epoch != l.epoch || want.Time == 0 {
 			continue
 		}
 		d := l.cfg.Devices[slot]
 		b := disk.Aligned(d.BlockSize())
-		if d.ReadAt(b, uptimeOffset) != nil || !got.decode(b) && !zero(b) {
+		if d.ReadAt(b, uptimeOffset) != nil || !got.decode(b) && !isZero(b) {
 			continue
 		}
 		if got.Set != want.Set || got.Epoch != want.Epoch {
@@ -121,7 +123,7 @@ func (l *log) checkUptimes(supers []*superblock) error {
 		}
 		if behind := want.Time - got.Time; behind > uptimeSlack {
 			return fmt.Errorf("device %s is an older copy (about %v older than the data directory): restore the newest copy, or %s",
-				d.Info().Path, behind.Round(time.Minute), emptyIt)
+				d.Info().Path, behind.Round(time.Minute), emptyAdvice)
 		}
 	}
 	return nil

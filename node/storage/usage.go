@@ -25,13 +25,20 @@ func (e *Engine) Usages() (list []Usage) {
 	if limit := e.limit.Load(); limit > 0 {
 		index := e.indexBytes.Load()
 		perEntry := index / max(e.entryCount.Load(), 1)
-		list = append(list, Usage{Used: index + e.dataBytes.Load(), Capacity: limit / 100 * stopWritesPct, StopPct: stopWritesPct,
-			Refusals: e.refusals.Load(), Cost: func(size int) int64 { return perEntry + e.bodyMemory(uint32(size)) }})
+		list = append(list, Usage{
+			Used:     index + e.dataBytes.Load(),
+			Capacity: limit / 100 * stopWritesPct,
+			StopPct:  stopWritesPct,
+			Refusals: e.refusals.Load(),
+			Cost:     func(size int) int64 { return perEntry + e.bodyMemory(uint32(size)) },
+		})
 	}
 	fullest := Usage{Cost: func(size int) int64 { return int64(recordSpan(size)) }}
 	for _, v := range e.volumes() {
 		v.mu.Lock()
-		used, capacity, works := v.live, v.nominalCapacity(), v.failed == nil
+		used := v.live
+		capacity := v.nominalCapacity()
+		works := v.failed == nil
 		v.mu.Unlock()
 		if works && float64(used)/capacity >= float64(fullest.Used)/float64(max(fullest.Capacity, 1)) {
 			fullest.Used, fullest.Capacity, fullest.StopPct = used, int64(capacity), e.log.cfg.StopUsed

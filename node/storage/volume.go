@@ -15,32 +15,30 @@ import (
 
 // Limits of a volume.
 const (
-	// maxQueue bounds the bytes of full buffers that wait for the device. Beyond it a
-	// write is refused with ErrOverload.
+	// maxQueue limits the bytes of full buffers that wait for the device. Beyond it, writes are rejected with
+	// ErrOverload.
 	maxQueue = 64 << 20
 	// The blocks flushed last stay in memory for reads: cacheBytes of them, but at most
 	// one in cacheShare of the device's blocks.
 	cacheBytes = 32 << 20
 	cacheShare = 128
-	// poolBytes of buffers are kept for the next blocks, as a new buffer costs the
-	// time to clear it. A flush that had fallen behind gives many back at once.
+	// Up to poolBytes of buffers are kept for reuse, because a new buffer has to be zeroed. A flush that has fallen
+	// behind returns many at once.
 	poolBytes = 16 << 20
-	// Clients' writes leave deleteReserve+defragReserve free blocks alone, deletes
-	// leave defragReserve. Defragmentation may take all. Each reserve is enough for
-	// two buffers being filled and two being flushed.
+	// Client writes leave deleteReserve+defragReserve blocks free, and deletes leave defragReserve. Defragmentation
+	// may use all blocks. Each reserve is enough for two buffers being filled and two being flushed.
 	defragReserve = 4
 	deleteReserve = 4
-	minBlocks     = 16 // of a device
-	slackMost     = 64 // see slack
-	// A device is given up when errorsMost reads in a row have failed, and most of
-	// probes places on it cannot be read either. One bad sector is a damaged record, not
-	// a dead device.
-	errorsMost = 3
-	probes     = 8
+	minBlocks     = 16 // minimum number of write blocks on a device
+	maxSlack      = 64 // see slack
+	// A device is marked failed when maxReadErrors consecutive reads have failed, and at least half of probes test reads
+	// across the device fail too. A single bad sector means a corrupt record, not a dead device.
+	maxReadErrors = 3
+	probes        = 8
 )
 
-// purpose tells why a record is appended. Each purpose fills blocks of its own, as
-// records that defragmentation moves tend to live longer than new ones.
+// purpose is the reason for appending a record. Each purpose fills its own blocks, because records that
+// defragmentation moves tend to live longer than new ones.
 type purpose uint8
 
 const (
@@ -68,40 +66,40 @@ func splitLoc(loc uint64) (slot uint16, block uint32, off int) {
 type blockState uint8
 
 const (
-	blockFree   blockState = iota // in volume.free
-	blockOpen                     // its buffer is being filled or written
-	blockUsed                     // written; may be defragmented
-	blockVictim                   // waits for defragmentation
-	blockMoving                   // its live records are being moved, or cannot be read
-	blockLimbo                    // empty, but the newer versions of its records are not durable yet
+	blockFree        blockState = iota // in volume.free
+	blockOpen                          // its buffer is being filled or written
+	blockUsed                          // written; may be defragmented
+	blockVictim                        // waits for defragmentation
+	blockMoving                        // its live records are being moved, or cannot be read
+	blockPendingFree                   // empty, but the newer versions of its records are not durable yet
 )
 
 type block struct {
-	// seq is that of its filling; 0: never, or unreadable. It does not change while the index points
-	// into the block, so a reader that holds the record's partition needs no other lock.
+	// seq identifies the block's current filling; it is 0 if the block was never written or is unreadable. It does
+	// not change while the index points into the block, so a reader that holds the record's partition lock needs no
+	// other lock.
 	seq   uint64
 	live  uint32 // bytes of records that the index points to
 	state blockState
-	// sectors counts those records in each device block; nil: not counted.
+	// sectors counts the live records in each device block. It is nil if they are not counted.
 	sectors []uint8
 }
 
-// buffer is a block in memory, that is being filled, written, or kept for reads.
+// buffer is a block in memory that is being filled, being written, or cached for reads.
 type buffer struct {
 	data    []byte
 	block   uint32
 	records int
 	off     int // where the next record goes
-	flushed int // bytes from the start that were written
+	flushed int // length of the prefix that has been written to the device
 	seed    uint32
 	head    blockHead
 	closed  bool
 }
 
-// limbo is an empty block that may be overwritten once all records appended up to
-// ticket are durable. If the node crashed before that, it would need the old
-// records.
-type limbo struct {
+// pendingFree is an empty block that may be overwritten once all records appended up to ticket are durable. After a
+// crash before that point, the node would need the old records.
+type pendingFree struct {
 	block  uint32
 	ticket uint64
 }
@@ -114,61 +112,80 @@ type volume struct {
 	size  int // bytes of a write block
 	align int // bytes of a device block
 
-	uptime time.Duration // the value that is durable on the device; belongs to Engine.AddUptime
+	uptime time.Duration // the uptime that is durable on the device; used only by Engine.AddUptime
 
-	errors     atomic.Int32    // failed reads in a row
-	unreadable atomic.Int32    // sectors that Open passed over
+	errors     atomic.Int32    // consecutive failed reads
+	unreadable atomic.Int32    // unreadable sectors that Open skipped
 	hasFailed  atomic.Bool     // failed is not nil
 	reads      atomic.Uint64   // VolumeStats.DeviceReads
 	resident   []atomic.Uint64 // one bit for each block of inMemory
 	copying    sync.WaitGroup  // see buffers.go; Add and Wait need mu
-	badSectors sync.Map        // their offsets, so that each pass of a scan does not count them again
+	badSectors sync.Map        // offsets of the unreadable sectors, so that a scan's later passes do not count them again
 
-	mu       contention.Mutex // guards all below; taken after shard.mu, never while reading or writing the device
-	blocks   []block
-	free     []uint32 // first freed first
-	hand     uint32   // where the search for a sparse block goes on
-	waiting  []limbo
-	victims  []uint32
-	open     [purposes]*buffer
-	queue    []*buffer
-	unsynced []uint64 // seq of blocks that are written and not synced
-	inMemory map[uint32]*buffer
-	cached   []*buffer // first flushed first
-	pool     [][]byte
-	ticket   uint64 // counts appends
-	durable  uint64 // all appends up to here survive a crash
-	mark     uint64 // log.appended at the beginning of the last successful sync
-	live     int64  // bytes of records that the index points to
-	last     uint32 // block begun last
-	lastSeq  uint64 // seq of that block
-	eager    bool   // every append wants a flush
-	writing  bool   // a flush is writing
-	syncing  bool   // a flush is syncing
-	wanted   int    // flushes of everything that wait for their turn
-	full     bool   // the file system below has no room
-	failed   error  // why the device was given up; nil: it works
-	lost     bool   // the device failed, and its records are out of the index
-	flushedC *sync.Cond
-	wake     chan struct{} // capacity 1: there may be something to write
-	due      chan struct{} // capacity 1: there may be something to sync
-	sparse   chan struct{} // capacity 1: there may be something to defragment
-	stats    VolumeStats
+	mu contention.Mutex // guards all below; taken after shard.mu, never while reading or writing the device
+
+	// Allocation of blocks.
+	blocks  []block
+	free    []uint32      // free blocks, in the order in which they were freed
+	hand    uint32        // block at which the search for a sparse block continues
+	waiting []pendingFree // empty blocks that become free with a sync
+	victims []uint32      // blocks queued for defragmentation
+
+	// Buffers.
+	open     [purposes]*buffer  // buffers being filled
+	queue    []*buffer          // closed buffers that wait to be written
+	unsynced []uint64           // seq of each block that is written but not synced
+	inMemory map[uint32]*buffer // all buffers, by block number
+	cached   []*buffer          // written buffers that are kept for reads, oldest first
+	pool     [][]byte           // memory for further buffers
+
+	// Position of the log.
+	ticket  uint64 // number of appends so far
+	durable uint64 // all appends up to this ticket survive a crash
+	mark    uint64 // log.appended at the start of the last successful sync
+	live    int64  // bytes of records that the index points to
+	last    uint32 // the block that was started last
+	lastSeq uint64 // seq of that block
+
+	// Flushing and failure.
+	eager       bool          // every append triggers a flush
+	writing     bool          // a flush is writing
+	syncing     bool          // a flush is syncing
+	syncWaiters int           // number of syncing flushes that wait for their turn
+	full        bool          // the underlying file system has no free space
+	failed      error         // why the device was marked failed; nil if it works
+	lost        bool          // the device failed, and its records are out of the index
+	flushedC    *sync.Cond    // broadcast when writing, syncing or failed changes
+	wake        chan struct{} // capacity 1: there may be something to write
+	due         chan struct{} // capacity 1: there may be something to sync
+	sparse      chan struct{} // capacity 1: there may be something to defragment
+
+	stats VolumeStats
 }
 
 // VolumeStats counts what a device did since the engine was opened.
 type VolumeStats struct {
-	UserBytes   uint64 // of records appended by writes, as they lie in blocks
-	MovedBytes  uint64 // of records moved by defragmentation
+	UserBytes   uint64 // bytes appended by writes, including record headers and rounding
+	MovedBytes  uint64 // bytes moved by defragmentation
 	Written     uint64 // bytes written to the device
 	DeviceReads uint64
 	Freed       uint64 // blocks defragmented, or found empty
-	Overloads   uint64 // writes refused
-	Corrupt     uint64 // records or places found damaged
+	Overloads   uint64 // writes rejected with ErrOverload
+	Corrupt     uint64 // records or regions found corrupt
 }
 
 func newVolume(l *log, slot int, dev disk.Device, writeBlock int) *volume {
-	v := &volume{log: l, slot: uint16(slot), dev: dev, size: writeBlock, align: dev.BlockSize(), inMemory: map[uint32]*buffer{}, wake: make(chan struct{}, 1), due: make(chan struct{}, 1), sparse: make(chan struct{}, 1)}
+	v := &volume{
+		log:      l,
+		slot:     uint16(slot),
+		dev:      dev,
+		size:     writeBlock,
+		align:    dev.BlockSize(),
+		inMemory: map[uint32]*buffer{},
+		wake:     make(chan struct{}, 1),
+		due:      make(chan struct{}, 1),
+		sparse:   make(chan struct{}, 1),
+	}
 	v.flushedC = sync.NewCond(&v.mu)
 	v.blocks = make([]block, (dev.Size()-volumeHeader)/int64(writeBlock))
 	v.resident = make([]atomic.Uint64, len(v.blocks)/64+1)
@@ -177,8 +194,8 @@ func newVolume(l *log, slot int, dev disk.Device, writeBlock int) *volume {
 
 func (v *volume) base(block uint32) int64 { return volumeHeader + int64(block)*int64(v.size) }
 
-// room is how many bytes of a block records may take.
-func (v *volume) room() int { return v.size - 2*headerSize }
+// blockCapacity returns the bytes of a block that are available for records.
+func (v *volume) blockCapacity() int { return v.size - 2*headerSize }
 
 // nextBufferLocked closes the buffer being filled and begins another.
 func (v *volume) nextBufferLocked(why purpose, tombstone bool) (*buffer, error) {
@@ -196,8 +213,8 @@ func (v *volume) nextBufferLocked(why purpose, tombstone bool) (*buffer, error) 
 	case v.full && why == fromClients && !tombstone:
 		return nil, ErrDeviceFull
 	case len(v.free) <= reserve && len(v.free)+len(v.waiting)+len(v.victims) > reserve,
-		why == fromClients && !tombstone && len(v.free) <= reserve+v.slack() && v.sparseLocked():
-		v.stats.Overloads++ // flushing and defragmenting will make room
+		why == fromClients && !tombstone && len(v.free) <= reserve+v.slack() && v.canDefragLocked():
+		v.stats.Overloads++ // flushing and defragmentation will free blocks
 		v.kick()
 		return nil, ErrOverload
 	case len(v.free) <= reserve:
@@ -209,33 +226,33 @@ func (v *volume) nextBufferLocked(why purpose, tombstone bool) (*buffer, error) 
 	return v.beginLocked(why), nil
 }
 
-// When there is no room, blocks with up to sparseMost percent of live bytes are
-// defragmented, too. That writes up to ten times as much as it frees.
-const sparseMost = 90
+// When free blocks run out, blocks with up to maxSparsePct percent of live bytes are defragmented too. That writes up
+// to ten times as much as it frees.
+const maxSparsePct = 90
 
-// sparseLocked reports whether defragmentation can make room.
-func (v *volume) sparseLocked() bool {
+// canDefragLocked reports whether defragmentation can free blocks.
+func (v *volume) canDefragLocked() bool {
 	used := len(v.blocks) - len(v.free) - len(v.waiting)
-	return v.live*100 < int64(used)*int64(v.room())*sparseMost
+	return v.live*100 < int64(used)*int64(v.blockCapacity())*maxSparsePct
 }
 
-// slack is how many free blocks, beside the reserves, clients leave alone while
-// defragmentation can make room. So defragmentation can empty many blocks between two
-// syncs. It is about a thirtieth of a small device.
-func (v *volume) slack() int { return min(len(v.blocks)/32, slackMost) }
+// slack returns the number of blocks, beyond the reserves, that client writes leave free while defragmentation can
+// free more. It lets defragmentation empty many blocks between two syncs. It is about 3% of a small device.
+func (v *volume) slack() int { return min(len(v.blocks)/32, maxSlack) }
 
 func (v *volume) beginLocked(why purpose) *buffer {
 	n := v.free[0]
 	v.free = v.free[1:]
 	var data []byte
 	if k := len(v.pool); k > 0 {
-		data, v.pool = v.pool[k-1], v.pool[:k-1] // still has its old contents; append clears the gaps that it leaves
+		data = v.pool[k-1] // still has its old contents; append clears the gaps that it leaves
+		v.pool = v.pool[:k-1]
 	} else {
 		data = disk.Aligned(v.size)
 	}
 	b := &buffer{data: data, block: n, off: headerSize}
 	b.head = blockHead{slot: v.slot, block: n, seq: v.log.nextSeq(), set: v.log.set}
-	b.head.synced = v.oldestLocked(b.head.seq)
+	b.head.synced = v.oldestUnsyncedLocked(b.head.seq)
 	b.head.prev, b.head.prevSeq = v.last, v.lastSeq
 	v.last, v.lastSeq = n, b.head.seq
 	b.head.put(data, blockMagic)
@@ -246,21 +263,20 @@ func (v *volume) beginLocked(why purpose) *buffer {
 	return b
 }
 
-// oldestLocked returns the seq of the oldest block that is not whole on the medium. If
-// there is none, it returns the argument.
-func (v *volume) oldestLocked(none uint64) uint64 {
+// oldestUnsyncedLocked returns the lowest seq of any block that is not completely durable, or seq if there is none.
+func (v *volume) oldestUnsyncedLocked(seq uint64) uint64 {
 	for _, b := range v.open {
 		if b != nil {
-			none = min(none, b.head.seq)
+			seq = min(seq, b.head.seq)
 		}
 	}
 	for _, b := range v.queue {
-		none = min(none, b.head.seq)
+		seq = min(seq, b.head.seq)
 	}
 	for _, s := range v.unsynced {
-		none = min(none, s)
+		seq = min(seq, s)
 	}
-	return none
+	return seq
 }
 
 // closeLocked ends a buffer and queues it for writing.
@@ -270,13 +286,13 @@ func (v *volume) closeLocked(b *buffer, why purpose) {
 	clear(b.data[b.off : v.size-headerSize])
 	end.put(b.data[v.size-headerSize:], endMagic)
 	v.dropSectors(&v.blocks[b.block], b.records)
-	b.closed, v.open[why] = true, nil
+	b.closed = true
+	v.open[why] = nil
 	v.queue = append(v.queue, b)
 	v.kick()
 }
 
-// release takes a record out of the live ones, as the index does not point to it
-// any more.
+// release subtracts a record that the index has stopped pointing to from the live bytes.
 func (v *volume) release(loc uint64, size uint32) {
 	_, n, off := splitLoc(loc)
 	v.mu.Lock()
@@ -286,20 +302,20 @@ func (v *volume) release(loc uint64, size uint32) {
 	v.countSectors(b, off, int(span), ^uint8(0))
 	b.live -= span
 	v.live -= int64(span)
-	v.judgeLocked(n)
+	v.reclaimIfSparseLocked(n)
 }
 
-// judgeLocked frees a written block that is empty. It queues a block with fewer
-// live bytes than the low-water mark for defragmentation.
-func (v *volume) judgeLocked(n uint32) {
+// reclaimIfSparseLocked frees a written block that is empty, and queues one that is below the low-water mark for
+// defragmentation.
+func (v *volume) reclaimIfSparseLocked(n uint32) {
 	b := &v.blocks[n]
 	switch {
 	case b.state != blockUsed && b.state != blockVictim && b.state != blockMoving:
 	case b.live == 0:
 		v.stats.Freed++
-		b.state = blockLimbo // volume.victim passes over it if it is in victims
-		v.waiting = append(v.waiting, limbo{block: n, ticket: v.ticket})
-	case b.state == blockUsed && int(b.live)*100 < v.log.cfg.LowWater*v.room():
+		b.state = blockPendingFree // nextVictim skips the block if it is in victims
+		v.waiting = append(v.waiting, pendingFree{block: n, ticket: v.ticket})
+	case b.state == blockUsed && int(b.live)*100 < v.log.cfg.LowWater*v.blockCapacity():
 		b.state = blockVictim
 		v.victims = append(v.victims, n)
 		v.kick()
@@ -312,13 +328,12 @@ type piece struct {
 	from, to int
 }
 
-// flush writes the full buffers to the device. With all, it also writes the buffers
-// that are being filled, and syncs. Then all records appended before survive a
-// crash. Other flushes may write while it syncs. After an error the device is given up;
-// a full file system is no error.
+// flush writes the full buffers to the device. With all, it also writes the buffers being filled, and syncs, so that
+// all records appended earlier survive a crash. Other flushes may write while it syncs. An error marks the device
+// failed; a full file system is not an error.
 func (v *volume) flush(all bool) error {
 	v.mu.Lock()
-	v.turnLocked(all)
+	v.awaitTurnLocked(all)
 	if v.failed != nil {
 		v.mu.Unlock()
 		return v.failed
@@ -341,7 +356,8 @@ func (v *volume) flush(all bool) error {
 		v.full = false
 		v.writtenLocked(pieces)
 	} else if errors.Is(err, syscall.ENOSPC) {
-		v.full, err = true, nil
+		v.full = true
+		err = nil
 	}
 	v.syncing = v.syncing || sync
 	before := len(v.unsynced)
@@ -355,17 +371,17 @@ func (v *volume) flush(all bool) error {
 	return err
 }
 
-// turnLocked waits until no other flush writes. A flush of everything also waits until
-// none syncs. It goes before flushes that only write, or it might wait for ever.
-func (v *volume) turnLocked(all bool) {
+// awaitTurnLocked waits until no other flush is writing. With all, it also waits until none is syncing. Such a flush
+// has priority over flushes that only write, which could otherwise starve it.
+func (v *volume) awaitTurnLocked(all bool) {
 	if all {
-		v.wanted++
+		v.syncWaiters++
 	}
-	for v.writing || all && v.syncing || !all && v.wanted > 0 && !v.syncing {
+	for v.writing || all && v.syncing || !all && v.syncWaiters > 0 && !v.syncing {
 		v.flushedC.Wait()
 	}
 	if all {
-		v.wanted--
+		v.syncWaiters--
 	}
 }
 
@@ -377,7 +393,7 @@ func (v *volume) sync(blocks int, ticket, mark uint64) error {
 	v.syncing = false
 	v.flushedC.Broadcast()
 	if err == nil {
-		err = v.failed // another goroutine has given the device up meanwhile
+		err = v.failed // another goroutine may have marked the device failed meanwhile
 	}
 	if err == nil {
 		v.syncedLocked(blocks, ticket)
@@ -390,8 +406,8 @@ func (v *volume) sync(blocks int, ticket, mark uint64) error {
 	return err
 }
 
-// piecesLocked lists the pieces to write. Afterwards a buffer is filled further
-// from the next device block on, as a flushed device block is never written again.
+// piecesLocked returns the pieces to write, and the current ticket. A partly written buffer continues at the next
+// device block, because a flushed device block is never written again.
 func (v *volume) piecesLocked(all bool) ([]piece, uint64) {
 	if all {
 		for why, b := range v.open {
@@ -421,21 +437,19 @@ func (v *volume) piecesLocked(all bool) ([]piece, uint64) {
 	return list, v.ticket
 }
 
-// WritesAtOnce is how many pieces of a flush are under way to the device, so that
-// the next is there when it has written one.
+// WritesAtOnce is the number of concurrent writes in a flush, so that the device always has the next one queued.
 const WritesAtOnce = 4
 
 // write writes pieces, in any order, several at a time.
 func (v *volume) write(pieces []piece) error {
-	return worst(v.atOnce(WritesAtOnce, len(pieces), func(i int) error {
+	return worstError(v.runConcurrently(WritesAtOnce, len(pieces), func(i int) error {
 		p := pieces[i]
 		return v.dev.WriteAt(p.b.data[p.from:p.to], v.base(p.b.block)+int64(p.from))
 	}))
 }
 
-// worst returns the worst of errs: one that gives the device up, else that of a
-// full file system, else nil.
-func worst(errs []error) (err error) {
+// worstError returns the most serious of errs: one that marks the device failed, or else ENOSPC, or else nil.
+func worstError(errs []error) (err error) {
 	for _, e := range errs {
 		if e != nil && (err == nil || errors.Is(err, syscall.ENOSPC)) {
 			err = e
@@ -455,7 +469,7 @@ func (v *volume) writtenLocked(pieces []piece) {
 		v.unsynced = append(v.unsynced, p.b.head.seq)
 		v.blocks[p.b.block].state = blockUsed
 		v.cached = append(v.cached, p.b)
-		v.judgeLocked(p.b.block)
+		v.reclaimIfSparseLocked(p.b.block)
 	}
 	for len(v.cached)*v.size > max(min(cacheBytes, len(v.blocks)*v.size/cacheShare), v.size) {
 		v.evictLocked(v.cached[0])
@@ -489,8 +503,7 @@ func (v *volume) syncedLocked(blocks int, ticket uint64) {
 	v.waiting = v.waiting[n:]
 }
 
-// fail gives the device up. Nothing is written to it or acknowledged on it any
-// more, even if it works again.
+// fail marks the device failed. No further write is issued to it or acknowledged, even if it recovers.
 func (v *volume) fail(err error) {
 	v.mu.Lock()
 	first := v.failed == nil
@@ -505,9 +518,9 @@ func (v *volume) fail(err error) {
 	}
 }
 
-// left reports whether the device failed and its records are out of the index. Then
-// there is nothing to flush.
-func (v *volume) left() bool {
+// isLost reports whether the device has failed and its records are out of the index, so that there is nothing to
+// flush.
+func (v *volume) isLost() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.failed != nil && v.lost
@@ -521,13 +534,13 @@ func (v *volume) read(loc uint64, size uint32, seq uint64, dst []byte) (r stored
 	buf := v.log.takeBuffer(to - from)
 	part := (*buf)[:to-from]
 	if err := v.dev.ReadAt(part, v.base(n)+int64(from)); err != nil {
-		return r, dst, v.readFailed(err) // buf is not given back, as a device that hangs may still write into it
+		return r, dst, v.readFailed(err) // buf is not reused, because a hung device may still write into it
 	}
-	defer v.log.giveBuffer(buf)
-	v.readWell()
+	defer v.log.putBuffer(buf)
+	v.readSucceeded()
 	head := blockHead{slot: v.slot, block: n, seq: seq, set: v.log.set}
 	if !r.parse(part, from, off, head.seed()) {
-		return r, dst, errDamaged
+		return r, dst, errCorrupt
 	}
 	return r, append(dst, r.body...), nil
 }
@@ -538,37 +551,37 @@ func (v *volume) aligned(off, size int) (from, to int) {
 	return from, min((off+recordSpan(size)+v.align-1)/v.align*v.align, v.size)
 }
 
-func (v *volume) readWell() {
+func (v *volume) readSucceeded() {
 	if v.errors.Load() != 0 {
 		v.errors.Store(0)
 	}
 }
 
-// readFailed counts a failed read and gives the device up after several in a
-// row, unless it can be read elsewhere.
+// readFailed counts a failed read. After several in a row it marks the device failed, unless other parts of it are
+// readable.
 func (v *volume) readFailed(err error) error {
-	if errors.Is(err, disk.ErrStuck) || errors.Is(err, disk.ErrGone) || v.errors.Add(1) >= errorsMost && !v.answers() {
+	if errors.Is(err, disk.ErrStuck) || errors.Is(err, disk.ErrGone) || v.errors.Add(1) >= maxReadErrors && !v.passesProbe() {
 		v.fail(err)
 	}
 	return &DeviceError{Path: v.dev.Info().Path, Err: err}
 }
 
-// answers reports whether the device works but for some places: most others that it is
-// asked for can be read.
-func (v *volume) answers() bool {
-	buf, well := disk.Aligned(v.align), 0
+// passesProbe reports whether the device works apart from some bad sectors: most test reads across it succeed.
+func (v *volume) passesProbe() bool {
+	buf := disk.Aligned(v.align)
+	readable := 0
 	for i := range int64(probes) {
 		if v.broken() {
 			return false
 		}
 		if v.dev.ReadAt(buf, v.dev.Size()/probes*i/int64(v.align)*int64(v.align)) == nil {
-			well++
+			readable++
 		}
 	}
-	if well <= probes/2 {
+	if readable <= probes/2 {
 		return false
 	}
-	v.readWell()
+	v.readSucceeded()
 	return true
 }
 
@@ -581,7 +594,7 @@ type DeviceError struct {
 // Error implements error.
 func (e *DeviceError) Error() string { return fmt.Sprintf("storage: device %s: %v", e.Path, e.Err) }
 
-// Retryable tells that another node may answer.
+// Retryable signals that another node may be able to serve the request.
 func (e *DeviceError) Retryable() bool { return true }
 
 // Unwrap returns the device's own error.

@@ -16,13 +16,13 @@ import (
 // Background work consists of steps. Run calls them from goroutines of each device, a
 // simulation calls them one by one.
 
-// flushAge is how long a record may wait in a buffer. A crash takes at most the
-// writes of that time from a node that does not commit to device.
+// flushAge is how long a record may wait in a buffer. Without commit-to-device, a crash loses at most the writes of
+// this period.
 const flushAge = time.Second
 
-// Run does the devices' background work until ctx ends, and returns when none is under
-// way. With commit, it writes and syncs as soon as a record was put; records that come
-// meanwhile are synced together. Without devices it returns at once.
+// Run does the devices' background work until ctx is done, and returns when all of it has stopped. With commit, it
+// writes and syncs as soon as a record is stored; records that arrive meanwhile are synced together. Without devices
+// it returns at once.
 func (e *Engine) Run(ctx context.Context, commit bool) {
 	var wg sync.WaitGroup
 	for _, v := range e.volumes() {
@@ -55,9 +55,9 @@ func (e *Engine) runVolume(ctx context.Context, v *volume, commit bool) {
 		case <-t.C:
 			aged = true
 		}
-		if commit || aged || v.short() {
-			_ = v.flush(true) // after an error the device is given up, and LogConfig.Failed was called
-			signal(v.sparse)  // there is room again
+		if commit || aged || v.needsSync() {
+			_ = v.flush(true) // on an error, flush marks the device failed and calls LogConfig.Failed
+			signal(v.sparse)  // the sync may have freed blocks
 		}
 	}
 }
@@ -71,7 +71,7 @@ func (e *Engine) runWrites(ctx context.Context, v *volume) {
 		case <-v.wake:
 		}
 		_ = v.flush(false) // as in runVolume
-		signal(v.sparse)   // the queue has room again
+		signal(v.sparse)   // the queue is shorter
 	}
 }
 
@@ -79,7 +79,7 @@ func (e *Engine) runWrites(ctx context.Context, v *volume) {
 // read, the records of others are moved.
 const defragmenters = 3
 
-// runDefrag defragments beside the flushes.
+// runDefrag defragments blocks, concurrently with the flushes.
 func (e *Engine) runDefrag(ctx context.Context, v *volume) {
 	contention.Label()
 	var s *disk.Stream
@@ -95,33 +95,31 @@ func (e *Engine) runDefrag(ctx context.Context, v *volume) {
 			return
 		case <-v.sparse:
 		}
-		for ctx.Err() == nil && !v.crowded() && e.defragment(v, s) {
+		for ctx.Err() == nil && !v.writesBacklogged() && e.defragment(v, s) {
 			signal(v.sparse) // for another defragmenter
-			if v.short() {
+			if v.needsSync() {
 				signal(v.due)
 			}
 		}
 	}
 }
 
-// crowded reports whether so much waits to be written that defragmentation has to
-// wait. It may queue half as much as clients.
-func (v *volume) crowded() bool {
+// writesBacklogged reports whether defragmentation must wait for the write queue, of which it may fill half.
+func (v *volume) writesBacklogged() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return len(v.queue)*v.size >= max(maxQueue/2, 2*v.size)
 }
 
-// short reports whether a sync is needed to free blocks: there are few free ones,
-// and some wait for a sync.
-func (v *volume) short() bool {
+// needsSync reports whether a sync is needed to free blocks: few are free, and some are waiting for a sync.
+func (v *volume) needsSync() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	const least = defragReserve + deleteReserve
+	const reserved = defragReserve + deleteReserve
 	switch {
-	case len(v.free) <= least:
+	case len(v.free) <= reserved:
 		return len(v.waiting) > 0
-	case len(v.free) <= least+2*v.slack():
+	case len(v.free) <= reserved+2*v.slack():
 		return 2*len(v.waiting) >= max(v.slack(), 1)
 	}
 	return false
@@ -129,11 +127,10 @@ func (v *volume) short() bool {
 
 // Flush writes all buffers to their devices and syncs them. Afterwards all records
 // that were put before the call survive a crash. The error is that of the first
-// device that was given up; the others are flushed all the same. A device whose
-// records were taken out by Lost does not count.
+// device that has failed; the others are flushed regardless. A device whose records Lost has removed is skipped.
 func (e *Engine) Flush() (err error) {
 	for _, v := range e.volumes() {
-		if !v.left() {
+		if !v.isLost() {
 			err = cmp.Or(err, v.flush(true))
 		}
 	}
@@ -157,15 +154,16 @@ func (e *Engine) Defragment() (did bool) {
 }
 
 // defragment empties one block of a device. It reads through s, if s is not nil. It
-// reports whether to go on with another block.
+// reports whether to continue with another block.
 func (e *Engine) defragment(v *volume, s *disk.Stream) bool {
-	n, seq, ok := v.victim()
+	n, seq, ok := v.nextVictim()
 	if !ok {
 		return false
 	}
-	stuck, err := e.empty(v, s, n, seq)
-	if err != nil && v.answers() { // there is a bad sector in the block
-		stuck, err = e.emptySingly(v, n), nil
+	stuck, err := e.emptyBlock(v, s, n, seq)
+	if err != nil && v.passesProbe() { // there is a bad sector in the block
+		stuck = e.emptyBlockByRecord(v, n)
+		err = nil
 	}
 	if err != nil {
 		v.requeue(n, seq)
@@ -175,29 +173,28 @@ func (e *Engine) defragment(v *volume, s *disk.Stream) bool {
 	switch {
 	case !v.moving(n, seq): // emptied, and freed
 		return true
-	case stuck: // there was no room for its records: try again later
+	case stuck: // there was no space for its records: try again later
 		v.requeue(n, seq)
 		return false
 	}
-	e.damagedIn(v, n) // the records that are left cannot be read
+	e.markCorruptInBlock(v, n) // the records that are left cannot be read
 	return true
 }
 
-// empty moves the live records out of a block. It reads only the parts with live
-// records if that is possible. It reports whether there was no room for some
-// record.
-func (e *Engine) empty(v *volume, s *disk.Stream, n uint32, seq uint64) (stuck bool, err error) {
+// emptyBlock moves the live records out of a block. If possible, it reads only the parts with live records. It
+// reports whether any record could not be moved for lack of space.
+func (e *Engine) emptyBlock(v *volume, s *disk.Stream, n uint32, seq uint64) (stuck bool, err error) {
 	move := func(r *stored, at int) { stuck = !e.move(v, r, makeLoc(v.slot, n, at)) || stuck }
 	if parts := v.needed(n, seq); parts != nil {
-		data, err := v.readStretches(s, n, parts)
+		data, err := v.readRanges(s, n, parts)
 		if err != nil {
 			return false, err
 		}
 		head := blockHead{slot: v.slot, block: n, seq: seq, set: v.log.set}
 		for _, t := range parts {
-			v.walkStretch(data, t, head.seed(), move)
+			v.walkRange(data, t, head.seed(), move)
 		}
-		v.giveBlock(data)
+		v.putBlock(data)
 		if stuck || !v.moving(n, seq) {
 			return stuck, nil
 		}
@@ -207,7 +204,7 @@ func (e *Engine) empty(v *volume, s *disk.Stream, n uint32, seq uint64) (stuck b
 		return false, err
 	}
 	walk(data, e.log.set, v.slot, n, v.align, move)
-	v.giveBlock(data)
+	v.putBlock(data)
 	return stuck, nil
 }
 
@@ -219,9 +216,8 @@ func (v *volume) moving(n uint32, seq uint64) bool {
 	return b.seq == seq && b.state == blockMoving
 }
 
-// emptySingly moves the live records out of a block that cannot be read as a whole, one
-// by one. It reports whether there was no room for some record.
-func (e *Engine) emptySingly(v *volume, n uint32) (stuck bool) {
+// emptyBlockByRecord is like emptyBlock for a block that cannot be read in full. It reads the records one at a time.
+func (e *Engine) emptyBlockByRecord(v *volume, n uint32) (stuck bool) {
 	e.eachIn(v, n, func(x *moved) {
 		m, body, ok := e.Get(&x.digest, nil)
 		if ok && (!m.Unreadable || x.size == 0) {
@@ -231,9 +227,8 @@ func (e *Engine) emptySingly(v *volume, n uint32) (stuck bool) {
 	return stuck
 }
 
-// damagedIn marks records as damaged that the index has in block n, and that are
-// not there.
-func (e *Engine) damagedIn(v *volume, n uint32) {
+// markCorruptInBlock marks as corrupt the records that the index locates in block n, but that cannot be read there.
+func (e *Engine) markCorruptInBlock(v *volume, n uint32) {
 	e.eachIn(v, n, func(x *moved) { e.Get(&x.digest, nil) }) // marks the record
 }
 
@@ -242,7 +237,7 @@ func (e *Engine) eachIn(v *volume, n uint32, f func(x *moved)) {
 	for _, p := range e.log.partitions(int(v.slot)) {
 		var list []moved
 		e.visitAll(p, func(en *entry) {
-			loc := e.device(en.loc)
+			loc := e.deviceLoc(en.loc)
 			if _, at, _ := splitLoc(loc); at == n {
 				list = append(list, moved{digest: en.digest, from: loc, size: en.size})
 			}
@@ -253,8 +248,8 @@ func (e *Engine) eachIn(v *volume, n uint32, f func(x *moved)) {
 	}
 }
 
-// victim takes the next block to defragment. The block is freed when it becomes empty.
-func (v *volume) victim() (n uint32, seq uint64, ok bool) {
+// nextVictim takes the next block to defragment. The block is freed when it becomes empty.
+func (v *volume) nextVictim() (n uint32, seq uint64, ok bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for len(v.victims) > 0 && v.failed == nil {
@@ -264,25 +259,25 @@ func (v *volume) victim() (n uint32, seq uint64, ok bool) {
 			return n, b.seq, true
 		}
 	}
-	if v.failed == nil && len(v.free)+len(v.waiting) <= defragReserve+deleteReserve+2+2*v.slack() && v.sparseLocked() {
+	if v.failed == nil && len(v.free)+len(v.waiting) <= defragReserve+deleteReserve+2+2*v.slack() && v.canDefragLocked() {
 		return v.sparsestLocked()
 	}
 	return 0, 0, false
 }
 
-// searchMost bounds the blocks that one search for a sparse one looks at.
-const searchMost = 4096
+// maxSparseSearch limits the blocks that one search for a sparse block examines.
+const maxSparseSearch = 4096
 
-// sparsestLocked finds the block with the fewest live bytes among the next
-// searchMost. It is for blocks that were all filled at the same time, as after a
-// load. They empty at the same pace, so that room runs out before any is below the
-// low-water mark.
+// sparsestLocked finds the block with the fewest live bytes among the next maxSparseSearch. It handles blocks that were
+// all filled at the same time, as after a bulk load. They empty at the same rate, so free space runs out before any
+// is below the low-water mark.
 func (v *volume) sparsestLocked() (n uint32, seq uint64, ok bool) {
-	least := uint32(v.room() * sparseMost / 100)
-	for range min(searchMost, len(v.blocks)) {
+	least := uint32(v.blockCapacity() * maxSparsePct / 100)
+	for range min(maxSparseSearch, len(v.blocks)) {
 		v.hand = (v.hand + 1) % uint32(len(v.blocks))
 		if b := &v.blocks[v.hand]; b.state == blockUsed && b.live < least {
-			n, seq, ok, least = v.hand, b.seq, true, b.live
+			n, seq, ok = v.hand, b.seq, true
+			least = b.live
 		}
 	}
 	if ok {
@@ -300,7 +295,7 @@ func (v *volume) requeue(n uint32, seq uint64) {
 	}
 }
 
-// readBlock returns a copy of a whole block. The caller gives it back with giveBlock.
+// readBlock returns a copy of a whole block. The caller gives it back with putBlock.
 func (v *volume) readBlock(n uint32) ([]byte, error) {
 	data := *v.log.takeBuffer(v.size)
 	data = data[:v.size]
@@ -319,19 +314,19 @@ func (v *volume) readBlock(n uint32) ([]byte, error) {
 	if err := v.dev.ReadAt(data, v.base(n)); err != nil {
 		return nil, v.readFailed(err)
 	}
-	v.readWell()
+	v.readSucceeded()
 	return data, nil
 }
 
-func (v *volume) giveBlock(b []byte) { v.log.giveBuffer(&b) }
+func (v *volume) putBlock(b []byte) { v.log.putBuffer(&b) }
 
 // move appends a record again if the index points to it at loc. It reports false if
-// there was no room.
+// there was no space.
 func (e *Engine) move(v *volume, r *stored, loc uint64) bool {
 	var en entry
 	sh, link := e.lookup(&r.digest, &en)
 	defer sh.mu.Unlock()
-	if link == nil || e.device(en.loc) != loc {
+	if link == nil || e.deviceLoc(en.loc) != loc {
 		return true
 	}
 	r.meta = en.meta()
@@ -340,13 +335,13 @@ func (e *Engine) move(v *volume, r *stored, loc uint64) bool {
 	if err != nil {
 		return false
 	}
-	en.flags |= flagPast // the old place still holds the record, too
-	e.setDevice(&en, to)
+	en.flags |= flagHasOlder // the old location still holds the record too
+	e.setDeviceLoc(&en, to)
 	v.release(loc, uint32(len(r.body)))
 	return true
 }
 
-// raidSlice is how many partitions a raid visits between two rests.
+// raidSlice is the number of partitions that Raid visits between two calls of rest.
 const raidSlice = 64
 
 // Raid removes the entries that Remove had to keep, as an older version of the record
@@ -383,11 +378,11 @@ func (e *Engine) raidEntries(remove bool, rest func() bool) bool {
 func (e *Engine) raidPartition(p int, remove bool) {
 	var gone []record.DigestVersion
 	e.visitAll(p, func(en *entry) {
-		if en.flags&flagDoomed != 0 && !remove {
-			en.flags |= flagRaided
+		if en.flags&flagRemovePending != 0 && !remove {
+			en.flags |= flagNoOlderFound
 			e.saveLocked(en)
-		} else if en.flags&flagRaided != 0 {
-			en.flags &^= flagRaided | flagPast
+		} else if en.flags&flagNoOlderFound != 0 {
+			en.flags &^= flagNoOlderFound | flagHasOlder
 			e.saveLocked(en)
 			gone = append(gone, record.DigestVersion{Digest: en.digest, Version: en.version()})
 		}
@@ -403,11 +398,11 @@ func (e *Engine) visitAll(p int, fn func(en *entry)) {
 	}
 }
 
-// raidBlock takes the marks off entries of which a block has an older version. It reports
-// false if the block cannot be read, and might have one.
+// raidBlock unmarks the entries of which block n holds an older version. It reports false if the block cannot be
+// read, and so might hold one.
 func (e *Engine) raidBlock(v *volume, n uint32) bool {
 	v.mu.Lock()
-	none := v.blocks[n].seq == 0 || v.lost // records on a lost device are void
+	none := v.blocks[n].seq == 0 || v.lost // records on a lost device are invalid
 	v.mu.Unlock()
 	if none {
 		return true
@@ -416,7 +411,7 @@ func (e *Engine) raidBlock(v *volume, n uint32) bool {
 	if err != nil {
 		return false
 	}
-	defer v.giveBlock(data)
+	defer v.putBlock(data)
 	walk(data, e.log.set, v.slot, n, v.align, func(r *stored, _ int) {
 		if _, drops := e.log.home(r.digest.Partition()); r.drops != drops {
 			return
@@ -424,7 +419,7 @@ func (e *Engine) raidBlock(v *volume, n uint32) bool {
 		var en entry
 		sh, link := e.lookup(&r.digest, &en)
 		if link != nil && en.version().Newer(r.meta.Version) {
-			en.flags &^= flagRaided
+			en.flags &^= flagNoOlderFound
 			e.saveLocked(&en)
 		}
 		sh.mu.Unlock()
