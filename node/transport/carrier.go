@@ -15,15 +15,14 @@ import (
 // Protocol is the transport protocol of client or replication connections.
 type Protocol string
 
-// The protocols. Both are encrypted by TLS 1.3 and prove both ends.
+// The protocols. Both use TLS 1.3 with mutual authentication.
 const (
-	// Auto is TCP where it works, and QUIC else. A node that cannot have the TCP port
-	// listens on UDP alone.
+	// Auto uses TCP where it works, and QUIC otherwise. A node that cannot bind the TCP port listens on UDP only.
 	Auto Protocol = "auto"
 	// QUIC runs over UDP.
 	QUIC Protocol = "quic"
-	// TCP carries twice as many requests as QUIC on the same cores: the kernel cuts
-	// and acknowledges the packets (hack/docs/benchmarks.md).
+	// TCP carries twice as many requests as QUIC on the same cores, because the kernel segments and acknowledges the
+	// packets (hack/docs/benchmarks.md).
 	TCP Protocol = "tcp"
 )
 
@@ -46,15 +45,14 @@ func protocolOver(pc net.PacketConn, p Protocol) Protocol {
 	return cmp.Or(p, Auto)
 }
 
-// carrier moves the bytes of one connection, in order, both ways.
+// carrier is the ordered, bidirectional byte stream of one connection.
 type carrier interface {
 	io.ReadWriter
 	SetDeadline(time.Time) error
-	// State tells who is at the other end.
+	// State returns the TLS state, which identifies the peer.
 	State() tls.ConnectionState
 	RemoteAddr() net.Addr
-	// End closes the carrier at once. The other side is told the reason if the
-	// protocol can.
+	// End closes the carrier at once, and sends the reason to the peer if the protocol supports that.
 	End(code quic.ApplicationErrorCode, reason string)
 }
 
@@ -71,15 +69,15 @@ func (s stream) End(code quic.ApplicationErrorCode, reason string) {
 	s.conn.CloseWithError(code, reason)
 }
 
-// tcpHeadStart is how long Auto waits for TCP alone: some round trips, and less than
-// people notice. It is lost once for each connection where a firewall drops TCP.
+// tcpHeadStart is how long Auto tries only TCP: several round trips, but less than a user notices. Where a firewall
+// drops TCP, each new connection is delayed by this much.
 const tcpHeadStart = 200 * time.Millisecond
 
 // attempt is one way to connect.
 type attempt func(context.Context) (carrier, error)
 
-// race returns the first success of the attempts that next gives; nil: there is none at the
-// moment. The next one begins when another has failed, or after stagger.
+// race runs the attempts that next returns, and returns the first success. next returns nil if it has no attempt at
+// the moment. A further attempt starts when one has failed, or after stagger.
 func (h *host) race(ctx context.Context, stagger time.Duration, next func() attempt) (carrier, error) {
 	type result struct {
 		carrier
@@ -87,7 +85,8 @@ func (h *host) race(ctx context.Context, stagger time.Duration, next func() atte
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	results, running := make(chan result), 0
+	results := make(chan result)
+	running := 0
 	start := func() bool {
 		try := next()
 		if try == nil {

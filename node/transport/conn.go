@@ -24,11 +24,11 @@ type Conn struct {
 	host       *host
 	handler    Handler
 	carrier    carrier
-	sock       *socket // of a TCP connection, which any goroutine may flush; nil: QUIC
+	sock       *socket // the socket of a TCP connection, which any goroutine may flush; nil for QUIC
 	peer       Peer
 	accepted   bool
 	throttled  bool // see throttle.go
-	keepalives bool // both ends know keepalive frames
+	keepalives bool // both ends support keepalive frames
 	maxPending int
 
 	progress progress
@@ -37,7 +37,7 @@ type Conn struct {
 	lastTraffic atomic.Pointer[Traffic] // the latest result of traffic
 
 	done   chan struct{} // closed by Close
-	closed atomic.Bool   // the same as done, and cheaper to ask
+	closed atomic.Bool   // equivalent to done, and cheaper to check
 	err    error         // why c was closed; written before done is closed
 
 	// busySince is when the flusher began to wait for the peer, in nanoseconds
@@ -46,34 +46,39 @@ type Conn struct {
 	// receivingSince is when the reader began to wait for more of a large frame, or 0.
 	receivingSince atomic.Int64
 	heavy          atomic.Bool   // the backlog is at least inflight.Large
-	handling       atomic.Bool   // the reader handles frames, and flushes when it is done
-	due            atomic.Bool   // earlyFlush bytes wait to be sent, and the reader is to send them
-	crowded        atomic.Bool   // the backlog is beyond crowdedAt
-	wake           chan struct{} // capacity 1: one wake-up stands for all
+	handling       atomic.Bool   // the reader is handling frames, and will flush afterwards
+	flushDue       atomic.Bool   // enough is pending that the reader should flush early; see earlyFlush
+	overThreshold  atomic.Bool   // the backlog exceeds backlogThreshold
+	wake           chan struct{} // wakes the flusher; capacity 1, so wake-ups coalesce
 	readAt         time.Duration // when the last read ended, by host.now; only the reader uses it
 
-	mu        contention.Mutex // guards all below; no other lock is taken under it
-	isClosing bool
-	overdrawn bool           // a reply found no room: c is about to be closed
-	pending   []byte         // appended, not yet taken to be sent
-	spare     []byte         // the second buffer, swapped with pending
-	sending   bool           // a goroutine writes to the carrier, and owns spare
-	stuck     bool           // the kernel did not take all: the flusher has to wait for the peer
-	unsent    int            // bytes that were taken from pending and the carrier has not
-	reserved  int            // bytes of responses that will follow
-	share     inflight.Share // of pending, unsent and reserved
-	appends   int            // frames in pending
-	woken     bool           // a signal is in wake
-	space     chan struct{}  // closed when bytes were sent; nil if nobody waits
-	onSent    []func()       // to call when the pending frames are sent
-	onWritten []func()       // to call when the frames that were taken are sent
+	mu         contention.Mutex // guards all below; no other lock is taken under it
+	isClosing  bool
+	overflowed bool           // a reply exceeded the send buffer's limit, so c is about to be closed
+	pending    []byte         // appended, not yet taken to be sent
+	spare      []byte         // the second buffer, swapped with pending
+	sending    bool           // a goroutine writes to the carrier, and owns spare
+	stuck      bool           // the kernel accepted only a part, so the flusher must wait for the peer
+	unsent     int            // bytes taken from pending that the carrier has not yet accepted
+	reserved   int            // bytes of responses that will follow
+	share      inflight.Share // the budget charged for pending, unsent and reserved
+	appends    int            // frames in pending
+	woken      bool           // a signal is in wake
+	space      chan struct{}  // closed when bytes were sent; nil if no goroutine waits
+	onSent     []func()       // to call when the pending frames are sent
+	onWritten  []func()       // to call when the frames that were taken are sent
 }
 
 func newConn(h *host, hd Handler, by carrier, p Peer, accepted bool) *Conn {
 	c := &Conn{
-		host: h, handler: hd, carrier: by, peer: p, accepted: accepted, maxPending: h.maxPending,
-		done: make(chan struct{}),
-		wake: make(chan struct{}, 1),
+		host:       h,
+		handler:    hd,
+		carrier:    by,
+		peer:       p,
+		accepted:   accepted,
+		maxPending: h.maxPending,
+		done:       make(chan struct{}),
+		wake:       make(chan struct{}, 1),
 	}
 	c.keepalives = hasKeepalives(by.State().NegotiatedProtocol)
 	c.watched.monitor.Patience = watchdog.NodePatience
@@ -94,7 +99,7 @@ func (c *Conn) start() {
 	c.host.wg.Go(c.readLoop)
 }
 
-// Peer says who is at the other end.
+// Peer returns the identity and address of the other end.
 func (c *Conn) Peer() Peer { return c.peer }
 
 // Protocol returns TCP or QUIC, whichever carries the connection.
@@ -163,7 +168,7 @@ func (c *Conn) Close(reason error) {
 	c.mu.Unlock()
 
 	c.err = reason
-	code := c.countReason(reason) // before anybody can see that c is closed
+	code := c.countReason(reason) // before any goroutine can see that c is closed
 	c.closed.Store(true)
 	close(c.done)
 	text := reason.Error()

@@ -14,9 +14,9 @@ import (
 // DialerConfig configures a Dialer. The zero value without Credentials is an
 // error unless Insecure.
 type DialerConfig struct {
-	// Credentials prove who this client is. Those of a node serve, too.
+	// Credentials authenticate this client. A node's credentials are accepted too.
 	Credentials certs.Credentials
-	// Insecure believes every node without proof.
+	// Insecure skips the verification of nodes.
 	Insecure bool
 	// PacketConn replaces the UDP socket; the Dialer closes it.
 	PacketConn net.PacketConn
@@ -29,7 +29,7 @@ type DialerConfig struct {
 	Log *slog.Logger
 }
 
-// insecureClient is how clients call themselves when nobody asks for proof.
+// insecureClient is the name of a client in insecure mode.
 const insecureClient = "insecure"
 
 // Dialer opens client connections. All share one UDP socket; one socket for each
@@ -53,7 +53,8 @@ func NewDialer(cfg DialerConfig) (*Dialer, error) {
 			return nil, fmt.Errorf("open a UDP socket: %w", err)
 		}
 	}
-	h := newHost(cfg.Credentials, []net.PacketConn{pc}, cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)), cmp.Or(cfg.MaxPending, DefaultMaxPending))
+	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	h := newHost(cfg.Credentials, []net.PacketConn{pc}, log, cmp.Or(cfg.MaxPending, DefaultMaxPending))
 	h.protocol = protocolOver(cfg.PacketConn, cfg.Protocol)
 	h.countsFrames = true
 	h.spawn(h.janitor)

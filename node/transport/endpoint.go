@@ -22,13 +22,13 @@ import (
 // nodes, and exchanges heartbeats.
 type Endpoint struct {
 	*host
-	cfg       Config
-	listeners []*quic.Listener // one for each socket
-	tcp       *net.TCPListener // nil: clients come by QUIC only
-	limit     handshakeLimit
-	clients   atomic.Int64 // accepted connections of clients, including those that are opening
-	peers     atomic.Int64 // the same for nodes
-	pulses    pulses
+	cfg        Config
+	listeners  []*quic.Listener // one for each socket
+	tcp        *net.TCPListener // nil if clients can connect only over QUIC
+	limit      handshakeLimit
+	clients    atomic.Int64 // accepted connections of clients, including those that are opening
+	peers      atomic.Int64 // the same for nodes
+	heartbeats heartbeats
 }
 
 // Listen opens the port and starts to accept. Close it when done.
@@ -46,8 +46,11 @@ func Listen(cfg Config) (*Endpoint, error) {
 	h := newHost(cfg.Credentials, socketsOf(pc, &cfg), cfg.Log, cfg.MaxPending)
 	h.budget = cfg.Budget
 	e := &Endpoint{host: h, cfg: cfg, tcp: tcp}
-	e.limit.tokens, e.replication = handshakeBurst, cfg.Replication
-	e.pulses.ep, e.pulses.socks, e.pulses.proven = e, map[cluster.NodeID]*pulseSock{}, map[cluster.NodeID]netip.AddrPort{}
+	e.limit.tokens = handshakeBurst
+	e.replication = cfg.Replication
+	e.heartbeats.ep = e
+	e.heartbeats.socks = map[cluster.NodeID]*heartbeatSocket{}
+	e.heartbeats.verified = map[cluster.NodeID]netip.AddrPort{}
 	for _, s := range h.sockets {
 		if err := e.listenOn(s); err != nil {
 			return nil, errors.Join(err, e.Close())
@@ -56,10 +59,11 @@ func Listen(cfg Config) (*Endpoint, error) {
 	if tcp != nil {
 		h.spawn(e.acceptTCP)
 	} else if cfg.Protocol != QUIC {
-		h.log.Warn("another program uses the TCP port, so clients can only connect over QUIC, which costs more CPU", "addr", e.Addr().String())
+		h.log.Warn("another program uses the TCP port, so clients can only connect over QUIC, which costs more CPU",
+			"addr", e.Addr().String())
 	}
 	h.spawn(h.janitor)
-	h.spawn(func() { h.watch(e.pulses.provenAddr) })
+	h.spawn(func() { h.watch(e.heartbeats.verifiedAddr) })
 	return e, nil
 }
 
@@ -78,7 +82,7 @@ func socketsOf(first net.PacketConn, cfg *Config) []net.PacketConn {
 // listenOn starts to accept connections and heartbeats on one socket.
 func (e *Endpoint) listenOn(s *udpSocket) error {
 	e.configure(s.tr)
-	taken := takePulses(s.pc, &s.intake, func(b []byte, from net.Addr) { e.takePulse(b, from, &e.stats.PulsesIn) })
+	taken := interceptHeartbeats(s.pc, &s.intake, func(b []byte, from net.Addr) { e.handleHeartbeat(b, from, &e.stats.PulsesIn) })
 	contention.Label() // for the goroutine that reads the socket
 	protocols := acceptedProtocols(e.cfg.Cores, ClassClient, ClassControl, ClassReplication, ClassBulk)
 	ln, err := s.tr.Listen(serverTLS(&e.creds, &e.stats, protocols), e.acceptConfig())
@@ -86,9 +90,9 @@ func (e *Endpoint) listenOn(s *udpSocket) error {
 		return err
 	}
 	e.listeners = append(e.listeners, ln)
-	if !taken { // QUIC hands them on; this happens only with a single socket
-		e.pulses.prime()
-		e.spawn(e.pulses.receive)
+	if !taken { // heartbeats must be read through quic-go; happens only with a single socket
+		e.heartbeats.prime()
+		e.spawn(e.heartbeats.receive)
 	}
 	e.spawn(func() { e.acceptLoop(s, ln) })
 	return nil
@@ -118,10 +122,9 @@ func (e *Endpoint) Addr() net.Addr { return e.pc.LocalAddr() }
 // Stats returns the live counters.
 func (e *Endpoint) Stats() *Stats { return &e.stats }
 
-// Dial opens a connection of class to the node at addr ("host:port") and waits until
-// both sides have proven who they are. expect is the node that must be there; zero
-// accepts any. The error wraps ErrPeer when another node answers, or the other end
-// refuses this one. The Handler's Opened runs before Dial returns.
+// Dial opens a connection of class to the node at addr ("host:port") and waits until both sides are authenticated.
+// expect is the node that must be there; zero accepts any. The error wraps ErrPeer if another node responds, or the
+// peer rejects this one. The Handler's Opened runs before Dial returns.
 func (e *Endpoint) Dial(ctx context.Context, addr string, class Class, expect cluster.NodeID) (*Conn, error) {
 	c, err := e.dial(ctx, addr, purpose{class: class}, expect, e.cfg.Handler)
 	if err != nil {
@@ -129,7 +132,7 @@ func (e *Endpoint) Dial(ctx context.Context, addr string, class Class, expect cl
 	}
 	if ua, ok := c.peer.Addr.(*net.UDPAddr); ok {
 		at := ua.AddrPort()
-		e.pulses.prove(c.peer.Node, netip.AddrPortFrom(at.Addr().Unmap(), at.Port()))
+		e.heartbeats.setVerifiedAddr(c.peer.Node, netip.AddrPortFrom(at.Addr().Unmap(), at.Port()))
 	}
 	return c, nil
 }
@@ -137,7 +140,7 @@ func (e *Endpoint) Dial(ctx context.Context, addr string, class Class, expect cl
 // DropPeer closes every connection from and to node at once, and returns how
 // many there were.
 func (e *Endpoint) DropPeer(node cluster.NodeID) int {
-	e.pulses.prove(node, netip.AddrPort{})
+	e.heartbeats.setVerifiedAddr(node, netip.AddrPort{})
 	cs := e.pick(func(c *Conn) bool { return c.peer.Role == certs.RoleNode && c.peer.Node == node })
 	for _, c := range cs {
 		c.Close(fmt.Errorf("%w: node was declared dead", ErrClosed))
@@ -145,9 +148,8 @@ func (e *Endpoint) DropPeer(node cluster.NodeID) int {
 	return len(cs)
 }
 
-// DropRevoked closes the connections whose peer's credentials have been revoked since
-// they opened, and returns who those peers were. One that opens meanwhile is found by
-// the next call.
+// DropRevoked closes the connections whose peer's credentials have been revoked since they opened, and returns those
+// peers. The next call finds a connection that opens meanwhile.
 func (e *Endpoint) DropRevoked() []Peer {
 	var dropped []Peer
 	for _, c := range e.pick(func(*Conn) bool { return true }) {
@@ -173,7 +175,7 @@ func (e *Endpoint) Close() error {
 			ln.Close()
 		}
 		e.closeTCP()
-		e.pulses.close()
+		e.heartbeats.close()
 	})
 }
 
@@ -241,10 +243,9 @@ func (e *Endpoint) acceptQUIC(via *udpSocket, qc *quic.Conn) error {
 }
 
 const (
-	// handshakeRate is how many handshakes per second are done without proof of the
-	// client's address. One costs about 1.5 ms of CPU, so 200/s take a third of a
-	// core. Beyond that rate a client pays one more round trip, and a spoofed address
-	// fails.
+	// handshakeRate is the number of handshakes per second that proceed without address validation. One costs about
+	// 1.5 ms of CPU, so 200/s take a third of a core. Beyond that rate a client pays one more round trip, and a
+	// spoofed address fails.
 	handshakeRate  = 200
 	handshakeBurst = 256 // a restart of the largest cluster
 )

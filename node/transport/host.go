@@ -21,10 +21,9 @@ import (
 	"headroom/node/transport/certs"
 )
 
-// greeting is what each side sends first on the request stream. It makes the stream
-// visible to the accepting side before the first frame. The answer tells the dialing
-// side that its certificate was accepted. TLS 1.3 alone does not tell that, as the
-// client finishes the handshake first (RFC 8446 §4.4.4).
+// greeting is the first data that each side sends on the request stream. It makes the stream visible to the accepting
+// side before the first frame. The peer's greeting confirms to the dialing side that its certificate was accepted.
+// TLS 1.3 alone does not, because the client finishes the handshake first (RFC 8446 §4.4.4).
 const greeting = "HDR1"
 
 // janitorPeriod is how often stalled connections are looked for. They are found
@@ -38,10 +37,10 @@ type host struct {
 	log          *slog.Logger
 	maxPending   int
 	budget       *inflight.Budget // nil: no limit
-	throttled    atomic.Int32     // connections that it throttles
-	quicClients  sync.Map         // of those, the *quic.Conn
-	protocol     Protocol         // of clients' connections that this side dials
-	replication  Protocol         // of replication connections: QUIC or TCP
+	throttled    atomic.Int32     // number of connections that budget throttles
+	quicClients  sync.Map         // the *quic.Conn of each throttled QUIC connection, as keys
+	protocol     Protocol         // protocol of the client connections that this side dials
+	replication  Protocol         // protocol of replication connections: QUIC or TCP
 	stats        Stats
 	*udpSocket   // the first of sockets
 	sockets      []*udpSocket
@@ -61,13 +60,19 @@ type host struct {
 	closed bool
 	conns  map[*Conn]struct{}
 
-	closedTraffic Traffic // of the connections that have left conns
+	closedTraffic Traffic // total traffic of the connections that were removed from conns
 }
 
 func newHost(cr certs.Credentials, pcs []net.PacketConn, log *slog.Logger, maxPending int) *host {
 	h := &host{
-		creds: cr, log: log, maxPending: maxPending, protocol: QUIC, sockets: newUDPSockets(pcs),
-		started: time.Now(), names: names{resolve: net.DefaultResolver.LookupNetIP, known: map[string]*name{}}, conns: map[*Conn]struct{}{},
+		creds:      cr,
+		log:        log,
+		maxPending: maxPending,
+		protocol:   QUIC,
+		sockets:    newUDPSockets(pcs),
+		started:    time.Now(),
+		names:      names{resolve: net.DefaultResolver.LookupNetIP, known: map[string]*name{}},
+		conns:      map[*Conn]struct{}{},
 	}
 	h.udpSocket = h.sockets[0]
 	h.stripes.Store(&stripeTable{})
@@ -195,19 +200,19 @@ func (h *host) dial(ctx context.Context, addr string, p purpose, expect cluster.
 	c, err := h.open(ctx, addr, p, expect, hd)
 	if err != nil {
 		h.stats.DialErrors.Add(1)
-		return nil, fmt.Errorf("dial %s: %w", addr, h.named(err))
+		return nil, fmt.Errorf("dial %s: %w", addr, h.translateError(err))
 	}
 	h.stats.Dialed.Add(1)
 	return c, nil
 }
 
 func (h *host) open(ctx context.Context, addr string, p purpose, expect cluster.NodeID, hd Handler) (*Conn, error) {
-	ways, err := h.lookUp(ctx, addr)
+	addrs, err := h.lookUp(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
-	by, err := h.reach(ctx, addr, ways, func(ctx context.Context, at netip.AddrPort) (carrier, error) {
-		return h.knock(ctx, at, p, expect)
+	by, err := h.dialAny(ctx, addr, addrs, func(ctx context.Context, at netip.AddrPort) (carrier, error) {
+		return h.dialAddr(ctx, at, p, expect)
 	})
 	if err != nil {
 		return nil, err
@@ -222,10 +227,10 @@ func (h *host) open(ctx context.Context, addr string, p purpose, expect cluster.
 
 func drop(by carrier) { by.End(codePeer, "") }
 
-// knock connects to one address and greets who is there.
-func (h *host) knock(ctx context.Context, at netip.AddrPort, p purpose, expect cluster.NodeID) (carrier, error) {
-	udp := func(ctx context.Context) (carrier, error) { return h.knockQUIC(ctx, at, p, expect) }
-	tcp := func(ctx context.Context) (carrier, error) { return h.knockTCP(ctx, at, p, expect) }
+// dialAddr connects to one address and exchanges greetings.
+func (h *host) dialAddr(ctx context.Context, at netip.AddrPort, p purpose, expect cluster.NodeID) (carrier, error) {
+	udp := func(ctx context.Context) (carrier, error) { return h.dialQUIC(ctx, at, p, expect) }
+	tcp := func(ctx context.Context) (carrier, error) { return h.dialTCP(ctx, at, p, expect) }
 	switch {
 	case p.class == ClassReplication && h.replication == TCP: // falls back to QUIC
 	case p.class != ClassClient || h.protocol == QUIC:
@@ -242,7 +247,7 @@ func (h *host) knock(ctx context.Context, at netip.AddrPort, p purpose, expect c
 	})
 }
 
-func (h *host) knockQUIC(ctx context.Context, at netip.AddrPort, p purpose, expect cluster.NodeID) (carrier, error) {
+func (h *host) dialQUIC(ctx context.Context, at netip.AddrPort, p purpose, expect cluster.NodeID) (carrier, error) {
 	contention.Label() // for the goroutines of the connection
 	via := h.nextSocket()
 	qc, err := via.tr.Dial(ctx, udpAddr(at), clientTLS(&h.creds, &h.stats, p, expect), quicConfig(p.class, true))
@@ -260,8 +265,8 @@ func (h *host) knockQUIC(ctx context.Context, at netip.AddrPort, p purpose, expe
 	return s, nil
 }
 
-// named turns some errors of QUIC into those of this package that callers branch on.
-func (h *host) named(err error) error {
+// translateError maps QUIC errors to the errors of this package that callers test for.
+func (h *host) translateError(err error) error {
 	var te *quic.TransportError
 	switch {
 	case h.ctx.Err() != nil:
@@ -299,8 +304,8 @@ func greet(ctx context.Context, s carrier) error {
 	return s.SetDeadline(time.Time{})
 }
 
-// establish makes a Conn of a proven connection and starts it. The caller is
-// between enter and leave, or on a goroutine of the host.
+// establish wraps an authenticated carrier in a Conn and starts it. The caller must be between enter and leave, or on
+// one of the host's goroutines.
 func (h *host) establish(by carrier, p purpose, hd Handler, accepted bool) (*Conn, error) {
 	usage := x509.ExtKeyUsageServerAuth
 	if accepted {

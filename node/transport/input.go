@@ -12,7 +12,7 @@ var errEmpty = os.ErrDeadlineExceeded
 // input is the receiving side of a socket. Only the connection's reader uses it.
 type input struct {
 	buf        []byte
-	start, end int // of the bytes in buf that package tls has not taken
+	start, end int // buf[start:end] is the input that package tls has not read yet
 
 	polled   bool // poll is running, and fd is valid
 	fd       uintptr
@@ -70,7 +70,8 @@ func (s *socket) poll(read func() error) (err error) {
 		err = read()
 		return err != errEmpty
 	})
-	if in.polled = false; waitErr != nil {
+	in.polled = false
+	if waitErr != nil {
 		return waitErr
 	}
 	return err

@@ -36,7 +36,7 @@ func tcpPair(t *testing.T) (near *socket, far net.Conn) {
 
 // The poller reports data and the end of the stream as one event if they arrive together.
 func TestPollSeesTheEndOfAStreamThatArrivedWithData(t *testing.T) {
-	if !canTry {
+	if !hasNonblockingIO {
 		t.Skip("this system does not poll")
 	}
 	for range 200 {

@@ -18,9 +18,9 @@ const (
 	intakeCheck = 32
 	// intakeLimit is the queue length at which the socket's reader waits.
 	intakeLimit = 256 - 2*intakeCheck
-	// intakePatience bounds the waiting between two moments at which the socket is empty. A burst
-	// fits into it. A standing queue does not, so QUIC sees loss and heartbeats are not held up.
-	intakePatience = 5 * time.Millisecond
+	// intakeMaxWait limits the total waiting between two moments at which the socket is empty. That is enough for a
+	// burst. It is not enough for a standing queue, so QUIC then sees loss and heartbeats are not delayed.
+	intakeMaxWait = 5 * time.Millisecond
 	// intakePause is about the time that decrypting intakeCheck packets takes.
 	intakePause = 100 * time.Microsecond
 )
@@ -31,8 +31,8 @@ type intake struct {
 
 	// Only the socket's reader uses the rest.
 	from   *net.UDPAddr // source of the last packet
-	peer   *intakePeer  // at that address; nil for a client
-	due    *intakePeer  // to check before more packets are delivered
+	peer   *intakePeer  // the peer at that address; nil for a client
+	due    *intakePeer  // the peer whose queue must be checked before more packets are delivered
 	waited time.Duration
 }
 
@@ -66,7 +66,8 @@ func (in *intake) track(c *Conn, open bool) {
 		return
 	}
 	at := addrPortOf(addr)
-	p, conns := new(intakePeer), []intakeConn(nil)
+	p := new(intakePeer)
+	conns := []intakeConn(nil)
 	if known, ok := in.peers.Load(at); ok {
 		p = known.(*intakePeer)
 		conns = slices.DeleteFunc(slices.Clone(*p.conns.Load()), func(o intakeConn) bool { return o.conn == c })
@@ -74,7 +75,8 @@ func (in *intake) track(c *Conn, open bool) {
 	if open {
 		conns = append(conns, intakeConn{c, c.peer.Class == ClassBulk, func() uint64 { return s.conn.ConnectionStats().PacketsReceived }})
 	}
-	if p.conns.Store(&conns); len(conns) > 0 {
+	p.conns.Store(&conns)
+	if len(conns) > 0 {
 		in.peers.Store(at, p)
 	} else {
 		in.peers.Delete(at)
@@ -89,7 +91,8 @@ func (in *intake) delivered(from *net.UDPAddr) {
 		in.peer, _ = p.(*intakePeer)
 	}
 	if p := in.peer; p != nil {
-		if p.fresh++; p.fresh >= intakeCheck {
+		p.fresh++
+		if p.fresh >= intakeCheck {
 			in.due = p
 		}
 	}
@@ -98,15 +101,16 @@ func (in *intake) delivered(from *net.UDPAddr) {
 // socketEmpty renews the time that wait may take.
 func (in *intake) socketEmpty() { in.waited = 0 }
 
-// wait returns when QUIC has room for more packets, or intakePatience is used up.
+// wait returns when QUIC has room for more packets, or intakeMaxWait is used up.
 func (in *intake) wait() {
 	p := in.due
-	if in.due = nil; p == nil || p.estimate() < intakeLimit {
+	in.due = nil
+	if p == nil || p.estimate() < intakeLimit {
 		return
 	}
 	began := time.Now()
 	for runtime.Gosched(); p.estimate() >= intakeLimit; time.Sleep(intakePause) {
-		if in.waited+time.Since(began) >= intakePatience {
+		if in.waited+time.Since(began) >= intakeMaxWait {
 			p.queued = 0 // dropped packets are never counted as processed
 			break
 		}
@@ -120,7 +124,8 @@ func (p *intakePeer) estimate() int {
 	var processed, bulk uint64
 	for _, c := range *p.conns.Load() {
 		n := c.processed()
-		if processed += n; c.bulk {
+		processed += n
+		if c.bulk {
 			bulk += n
 		}
 	}

@@ -30,7 +30,7 @@ func TestIntakeWaitsForBurstsOnly(t *testing.T) {
 		time.AfterFunc(time.Millisecond, func() { replication.Add(intakeLimit) })
 		f("a long burst", from, intakeCheck, time.Millisecond)
 		in.socketEmpty()
-		f("a standing queue", from, intakeLimit, intakePatience)
+		f("a standing queue", from, intakeLimit, intakeMaxWait)
 		f("no patience left", from, intakeLimit, 0)
 		in.socketEmpty()
 		bulk.Add(1)

@@ -14,23 +14,20 @@ import (
 )
 
 const (
-	// A failed dial is tried again after a random half to whole of the delay,
-	// which doubles from redialMin to redialMax: a returning node is reached
-	// soon, an absent one costs two packets a second.
+	// A failed dial is retried after a random 50% to 100% of the delay, which doubles from redialMin to redialMax. A
+	// returning node is thus reached soon, and an absent one costs two packets a second.
 	redialMin = 10 * time.Millisecond
 	redialMax = 500 * time.Millisecond
 	// dialTimeout bounds one attempt. It leaves time for the handshake of two overloaded nodes. An
 	// attempt without any response ends after handshakeIdle.
 	dialTimeout = 2 * handshakeIdle
-	// settled is how long a connection must have lived for the redial delay to start
-	// from redialMin again.
-	settled = time.Second
+	// stableAfter is how long a connection must have lasted for the redial delay to restart at redialMin.
+	stableAfter = time.Second
 )
 
-// warm tells which classes are connected before anybody sends. So the first message
-// about a View, and the first write, need not wait for a handshake. Bulk connections
-// are dialed when they are first used.
-var warm = [classes]bool{ClassControl: true, ClassReplication: true}
+// dialEagerly marks the classes that are connected before their first use, so that neither the first message about a
+// view nor the first write waits for a handshake. Bulk connections are dialed on first use.
+var dialEagerly = [classes]bool{ClassControl: true, ClassReplication: true}
 
 // Mesh keeps one connection per (node, class) that this side dialed. Each
 // side sends its requests on the connections it dialed and gets the replies
@@ -55,20 +52,20 @@ type link struct {
 	addr string
 	purpose
 	conn   atomic.Pointer[Conn] // nil while not connected
-	demand chan struct{}        // capacity 1: somebody wants to send
+	demand chan struct{}        // capacity 1: a caller wants to send
 	hurry  chan struct{}        // capacity 1: do not wait for the delay
 
-	stripes atomic.Int32  // how many connections of the class this side is to dial; of stripe 0 only
+	stripes atomic.Int32  // number of connections of the class that this side dials; set on stripe 0 only
 	resized chan struct{} // capacity 1: stripes has been set
 
 	failing atomic.Bool // the last dial has failed
 
-	stranger bool // a wrong peer at addr has been reported; only run uses it
+	warnedWrongPeer bool // a wrong peer at addr has been reported; only run uses it
 
-	mu      sync.Mutex // guards all below
-	dropped bool       // Mesh.Drop ended the last connection
-	attempt context.CancelFunc
-	since   time.Time // start of the attempt
+	mu      sync.Mutex         // guards all below
+	dropped bool               // Mesh.Drop ended the last connection
+	attempt context.CancelFunc // cancels the dial in progress; nil if there is none
+	since   time.Time          // start of the attempt
 }
 
 // NewMesh returns a mesh without peers on e.
@@ -112,7 +109,15 @@ func (m *Mesh) newPeer(node cluster.NodeID, addr string) *meshPeer {
 	ctx, cancel := context.WithCancel(m.ep.ctx)
 	p := &meshPeer{addr: addr, cancel: cancel}
 	for class := ClassControl; class < classes; class++ {
-		l := &link{ep: m.ep, node: node, addr: addr, purpose: purpose{class: class}, demand: make(chan struct{}, 1), hurry: make(chan struct{}, 1), resized: make(chan struct{}, 1)}
+		l := &link{
+			ep:      m.ep,
+			node:    node,
+			addr:    addr,
+			purpose: purpose{class: class},
+			demand:  make(chan struct{}, 1),
+			hurry:   make(chan struct{}, 1),
+			resized: make(chan struct{}, 1),
+		}
 		p.links[class] = l
 		m.ep.spawn(func() { l.run(ctx) })
 	}
@@ -174,9 +179,9 @@ func (m *Mesh) Send(node cluster.NodeID, class Class, add func(b []byte) []byte)
 	return c.Append(add)
 }
 
-// Drop closes every connection from and to node at once, because heartbeat judged
-// the node lost. Requests that wait for the node fail at once instead of at the idle
-// timeout. The node stays a peer, dialed at the slowest pace until Hurry.
+// Drop closes every connection from and to a node that the failure detector has declared dead. Requests that wait for
+// the node then fail at once instead of at the idle timeout. The node stays a peer, and is redialed with the maximum
+// delay until Hurry.
 func (m *Mesh) Drop(node cluster.NodeID) {
 	for class := ClassControl; class < classes; class++ {
 		if l := m.link(node, class); l != nil {
@@ -188,9 +193,8 @@ func (m *Mesh) Drop(node cluster.NodeID) {
 	m.ep.DropPeer(node)
 }
 
-// Hurry dials node at once for each class that is not connected. Call it when a node
-// is heard again. An attempt that began more than a redial delay ago starts over, as
-// it may wait for an answer of the process before a restart.
+// Hurry dials node at once for each class that is not connected. Call it when the node's heartbeats resume. An
+// attempt older than redialMax is restarted, because it may be waiting for a process that has since restarted.
 func (m *Mesh) Hurry(node cluster.NodeID) {
 	for class := ClassControl; class < classes; class++ {
 		l := m.link(node, class)
@@ -214,7 +218,7 @@ func (l *link) open() *Conn {
 	return nil
 }
 
-// signal puts a signal into c, unless one is there already.
+// signal sends on c, unless a signal is already pending.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -225,7 +229,7 @@ func signal(c chan struct{}) {
 // run keeps the link connected until ctx ends, or until the peer declines an optional stripe.
 func (l *link) run(ctx context.Context) {
 	delay := time.Duration(0)
-	for l.wanted(ctx) {
+	for l.awaitDemand(ctx) {
 		began := time.Now()
 		c, err := l.dial(ctx)
 		l.failing.Store(err != nil)
@@ -237,7 +241,7 @@ func (l *link) run(ctx context.Context) {
 			return
 		case l.wasDropped():
 			delay = redialMax
-		case err == nil && time.Since(began) > settled:
+		case err == nil && time.Since(began) > stableAfter:
 			delay = redialMin
 		default:
 			delay = min(max(2*delay, redialMin), redialMax)
@@ -247,24 +251,24 @@ func (l *link) run(ctx context.Context) {
 	}
 }
 
-// report logs a failed attempt. A warning tells, once, that a wrong peer answers.
+// report logs a failed attempt. The first response from a wrong peer is logged as a warning.
 func (l *link) report(ctx context.Context, err error) {
 	if err == nil || ctx.Err() != nil {
 		return
 	}
 	level := slog.LevelDebug
-	if errors.Is(err, ErrPeer) && !l.stranger {
-		l.stranger = true
+	if errors.Is(err, ErrPeer) && !l.warnedWrongPeer {
+		l.warnedWrongPeer = true
 		level = slog.LevelWarn
 	}
 	l.ep.log.Log(ctx, level, "cannot connect to peer", "node", l.node, "addr", l.addr, "class", l.class.String(), "err", err)
 }
 
 // isNeeded reports whether the link dials without waiting for a sender.
-func (l *link) isNeeded() bool { return warm[l.class] || l.stripe > 0 || l.failing.Load() }
+func (l *link) isNeeded() bool { return dialEagerly[l.class] || l.stripe > 0 || l.failing.Load() }
 
-// wanted waits until the link should be connected. False: the link has ended.
-func (l *link) wanted(ctx context.Context) bool {
+// awaitDemand waits until the link should be connected. It returns false if the link has ended.
+func (l *link) awaitDemand(ctx context.Context) bool {
 	if l.isNeeded() {
 		return ctx.Err() == nil
 	}
@@ -280,7 +284,8 @@ func (l *link) dial(ctx context.Context) (*Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	l.mu.Lock()
-	l.attempt, l.since = cancel, time.Now()
+	l.attempt = cancel
+	l.since = time.Now()
 	l.mu.Unlock()
 	defer func() {
 		l.mu.Lock()
@@ -297,7 +302,7 @@ func (l *link) dial(ctx context.Context) (*Conn, error) {
 // and closed afterwards. So they cost nothing while the peer is absent, and a restarted peer is
 // asked again for those that it declined.
 func (l *link) serve(ctx context.Context, c *Conn) {
-	l.stranger = false
+	l.warnedWrongPeer = false
 	l.wasDropped() // forgets a Drop from before this connection
 	l.conn.Store(c)
 	var optional []context.CancelFunc
@@ -339,7 +344,7 @@ func (l *link) resize(ctx context.Context, optional []context.CancelFunc, total 
 	return optional
 }
 
-// wasDropped reports whether Mesh.Drop was called since it was last asked.
+// wasDropped reports whether Mesh.Drop was called since the previous call.
 func (l *link) wasDropped() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -18,8 +18,8 @@ const multicastHops = 1
 // multicastRetry separates reads of a socket that reports errors.
 const multicastRetry = 100 * time.Millisecond
 
-// Multicast sends and receives announcements: signed pulses for all nodes on the
-// local network. Package heartbeat says what they prove.
+// Multicast sends and receives announcements, which are signed heartbeats for all nodes on the local network. Package
+// heartbeat interprets them.
 type Multicast struct {
 	ep    *Endpoint
 	group *net.UDPAddr
@@ -34,7 +34,8 @@ func CheckMulticast(group string) (netip.AddrPort, error) {
 	case err != nil:
 		return ap, fmt.Errorf("%q is not GROUP:PORT, for example 239.1.99.222:9918", group)
 	case !ap.Addr().IsMulticast():
-		return ap, fmt.Errorf("%s is not a multicast address: use one in 239.0.0.0/8 or ff02::/16, for example 239.1.99.222:9918", ap.Addr())
+		return ap, fmt.Errorf("%s is not a multicast address: use one in 239.0.0.0/8 or ff02::/16, for example 239.1.99.222:9918",
+			ap.Addr())
 	case ap.Port() == 0:
 		return ap, fmt.Errorf("%s: all nodes need the same port, not 0", group)
 	}
@@ -66,7 +67,7 @@ func (e *Endpoint) JoinMulticast(group string) (*Multicast, error) {
 	if m.in, err = net.ListenMulticastUDP(network, ifi, m.group); err != nil {
 		return nil, fmt.Errorf("transport: join multicast group %s: %w", group, err)
 	}
-	if m.out, err = sender(network, local.IP, ifi); err != nil {
+	if m.out, err = openMulticastSender(network, local.IP, ifi); err != nil {
 		m.in.Close()
 		return nil, fmt.Errorf("transport: send to multicast group %s: %w", group, err)
 	}
@@ -89,7 +90,7 @@ func interfaceOf(ip net.IP) (*net.Interface, error) {
 	for i := range all {
 		addrs, err := all[i].Addrs()
 		if err != nil {
-			continue // it has just gone
+			continue // the interface has just disappeared
 		}
 		for _, a := range addrs {
 			if n, ok := a.(*net.IPNet); ok && (n.IP.Equal(ip) || ip.IsLoopback() && n.IP.IsLoopback()) {
@@ -100,9 +101,8 @@ func interfaceOf(ip net.IP) (*net.Interface, error) {
 	return nil, fmt.Errorf("transport: multicast: no network interface has %s", ip)
 }
 
-// sender opens the socket that announcements leave by. Nodes on the same machine
-// receive them, too.
-func sender(network string, ip net.IP, ifi *net.Interface) (*net.UDPConn, error) {
+// openMulticastSender opens the socket for outgoing announcements. Nodes on the same machine receive them too.
+func openMulticastSender(network string, ip net.IP, ifi *net.Interface) (*net.UDPConn, error) {
 	c, err := net.ListenUDP(network, &net.UDPAddr{IP: ip})
 	if err != nil {
 		return nil, err
@@ -140,8 +140,8 @@ func multicastOptions(fd int, network string, ifi *net.Interface) error {
 		unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_MULTICAST_LOOP, 1))
 }
 
-// Send signs payload and sends it to the group. It does not block. A network
-// that is down for the moment is an error to count, not to act upon.
+// Send signs payload and sends it to the group, without blocking. The caller need not act on an error, which means
+// that the network is down at the moment.
 func (m *Multicast) Send(payload []byte) error {
 	if len(payload) > MaxPulse {
 		return fmt.Errorf("transport: announcement of %d bytes, limit %d", len(payload), MaxPulse)
@@ -159,20 +159,20 @@ func (m *Multicast) Send(payload []byte) error {
 func (m *Multicast) receive() {
 	stop := context.AfterFunc(m.ep.ctx, m.close)
 	defer stop()
-	b := make([]byte, MaxDatagram+1) // one more shows what is too long
+	b := make([]byte, MaxDatagram+1) // the extra byte reveals a datagram that is too long
 	for {
 		n, from, err := m.in.ReadFromUDP(b)
 		switch {
 		case errors.Is(err, net.ErrClosed):
 			return
-		case err != nil: // the interface is down, or memory short, for the moment
+		case err != nil: // the interface is down or memory is short, temporarily
 			select {
 			case <-m.ep.ctx.Done():
 			case <-time.After(multicastRetry):
 			}
 			continue
 		}
-		m.ep.takePulse(b[:n], from, &m.ep.stats.AnnouncementsIn)
+		m.ep.handleHeartbeat(b[:n], from, &m.ep.stats.AnnouncementsIn)
 	}
 }
 

@@ -17,15 +17,15 @@ import (
 )
 
 const (
-	// resolveEvery is how often the name of a connected peer is looked up again. For
-	// as long, the address from which a node called counts as one of its name.
+	// resolveEvery is how often the name of a connected peer is resolved again. The source address of a node's
+	// heartbeat counts as an address of its name for the same time.
 	resolveEvery = 10 * time.Second
 	// resolveRetry is how often the name of a peer that is not connected is looked up.
 	resolveRetry = time.Second
-	// maxWays bounds the addresses of one name that are tried. A name may stand for
-	// all nodes of a cluster, and a few of them are enough.
-	maxWays = 32
-	// maxNames bounds the names that are kept: those of all nodes, twice.
+	// maxAddrs limits the addresses that are tried for one name. A name may stand for all nodes of a cluster, and a
+	// few of them are enough.
+	maxAddrs = 32
+	// maxNames limits the cached names to a small multiple of the largest cluster.
 	maxNames = 4 * cluster.MaxMembers
 	// dialStagger separates the attempts at the addresses of one name: several
 	// round trips of a data centre (RFC 8305 §5 has 250 ms for the Internet).
@@ -41,31 +41,31 @@ type names struct {
 	known map[string]*name
 }
 
-// name is what is known of one "host:port".
+// name is the cache entry for one "host:port".
 type name struct {
-	ways    []netip.AddrPort // as looked up last
-	told    netip.AddrPort   // the address from which its node called, see Endpoint.Heard
-	toldAt  time.Duration
-	looked  time.Duration // when the last look-up ended; 0 before the first
-	looking bool          // a look-up is under way
-	unknown bool          // the last look-up failed, and that was logged
+	addrs      []netip.AddrPort // the result of the last successful lookup
+	heard      netip.AddrPort   // the source address of the node's heartbeats; see Endpoint.Heard
+	heardAt    time.Duration
+	resolvedAt time.Duration // when the last look-up ended; 0 before the first
+	resolving  bool          // a lookup is in progress
+	failed     bool          // the last look-up failed, and that was logged
 }
 
-// all lists the addresses of the name. The one from which the node itself called
-// comes first: a name server may still tell the old address of a node that moved.
+// all returns the addresses of the name. A recent heartbeat source that DNS does not list comes first, because DNS
+// may still return the old address of a node that has moved.
 func (m *name) all(now time.Duration) []netip.AddrPort {
-	if !m.told.IsValid() || now-m.toldAt > resolveEvery || slices.Contains(m.ways, m.told) {
-		return m.ways
+	if !m.heard.IsValid() || now-m.heardAt > resolveEvery || slices.Contains(m.addrs, m.heard) {
+		return m.addrs
 	}
-	return append([]netip.AddrPort{m.told}, m.ways...)
+	return append([]netip.AddrPort{m.heard}, m.addrs...)
 }
 
-// of returns what is kept of addr, made if it is new. The caller holds the lock.
-func (s *names) of(addr string) *name {
+// entryLocked returns the cache entry for addr, and creates it if necessary.
+func (s *names) entryLocked(addr string) *name {
 	m := s.known[addr]
 	if m == nil {
 		if len(s.known) >= maxNames {
-			for old := range s.known { // any one: it is looked up again when it is needed
+			for old := range s.known { // evict any entry; it is resolved again when needed
 				delete(s.known, old)
 				break
 			}
@@ -92,9 +92,9 @@ func splitAddr(addr string) (host string, port uint16, err error) {
 // lookUp asks the system for the addresses of "host:port". If that fails, it returns
 // the addresses found before.
 func (h *host) lookUp(ctx context.Context, addr string) ([]netip.AddrPort, error) {
-	ways, err := h.resolve(ctx, addr)
-	if len(ways) > 0 {
-		return ways, nil
+	addrs, err := h.resolve(ctx, addr)
+	if len(addrs) > 0 {
+		return addrs, nil
 	}
 	return nil, err
 }
@@ -112,18 +112,18 @@ func (h *host) resolve(ctx context.Context, addr string) ([]netip.AddrPort, erro
 	if err == nil && len(ips) == 0 {
 		err = fmt.Errorf("address %q: the name does not resolve", addr)
 	}
-	ways := make([]netip.AddrPort, 0, min(len(ips), maxWays))
-	for _, ip := range ips[:min(len(ips), maxWays)] {
-		if ap := netip.AddrPortFrom(ip.Unmap(), port); !slices.Contains(ways, ap) {
-			ways = append(ways, ap)
+	addrs := make([]netip.AddrPort, 0, min(len(ips), maxAddrs))
+	for _, ip := range ips[:min(len(ips), maxAddrs)] {
+		if ap := netip.AddrPortFrom(ip.Unmap(), port); !slices.Contains(addrs, ap) {
+			addrs = append(addrs, ap)
 		}
 	}
 	h.names.mu.Lock()
 	defer h.names.mu.Unlock()
-	m := h.names.of(addr)
-	m.looked = h.now()
+	m := h.names.entryLocked(addr)
+	m.resolvedAt = h.now()
 	if err == nil {
-		m.ways = ways
+		m.addrs = addrs
 	}
 	return m.all(h.now()), err
 }
@@ -159,16 +159,16 @@ func openUDP(addr string) (net.PacketConn, error) {
 	return nil, failed
 }
 
-// ways returns the known addresses of "host:port" without waiting. It starts a
-// look-up if the last one is older than age.
-func (h *host) ways(addr string, age time.Duration) []netip.AddrPort {
+// cachedAddrs returns the known addresses of "host:port" without waiting. It starts a lookup if the last one is older
+// than age.
+func (h *host) cachedAddrs(addr string, age time.Duration) []netip.AddrPort {
 	if ap, err := netip.ParseAddrPort(addr); err == nil {
 		return []netip.AddrPort{ap}
 	}
 	h.names.mu.Lock()
-	m := h.names.of(addr)
-	look := !m.looking && (m.looked == 0 || h.now()-m.looked >= age)
-	m.looking = m.looking || look
+	m := h.names.entryLocked(addr)
+	look := !m.resolving && (m.resolvedAt == 0 || h.now()-m.resolvedAt >= age)
+	m.resolving = m.resolving || look
 	all := m.all(h.now())
 	h.names.mu.Unlock()
 	if look {
@@ -177,24 +177,24 @@ func (h *host) ways(addr string, age time.Duration) []netip.AddrPort {
 	return all
 }
 
-// refresh looks a name up for ways.
+// refresh resolves a name in the background, for cachedAddrs.
 func (h *host) refresh(addr string, m *name) {
 	ctx, cancel := context.WithTimeout(h.ctx, resolveEvery/2)
 	defer cancel()
 	_, err := h.resolve(ctx, addr)
 	h.names.mu.Lock()
-	m.looking = false
-	news := err != nil && !m.unknown && h.ctx.Err() == nil
-	m.unknown = err != nil
+	m.resolving = false
+	news := err != nil && !m.failed && h.ctx.Err() == nil
+	m.failed = err != nil
 	h.names.mu.Unlock()
 	if news {
 		h.log.Warn("a node's name does not resolve, so clients and other nodes may not find it", "addr", addr, "err", err)
 	}
 }
 
-// Heard tells that the node which advertises the name addr ("host:port") has sent a
-// pulse from an address. The node can be reached there, even if the name server still
-// tells another address. Call it for authentic pulses only.
+// Heard records that the node which advertises the name addr ("host:port") has sent a heartbeat from the address
+// from. The node is reachable there even if DNS still returns another address. Call it only for authenticated
+// heartbeats.
 func (e *Endpoint) Heard(addr string, from net.Addr) {
 	if _, err := netip.ParseAddrPort(addr); err == nil {
 		return // an address, not a name
@@ -207,8 +207,9 @@ func (e *Endpoint) Heard(addr string, from net.Addr) {
 	at := netip.AddrPortFrom(ua.AddrPort().Addr().Unmap(), port)
 	e.names.mu.Lock()
 	defer e.names.mu.Unlock()
-	m := e.names.of(addr)
-	m.told, m.toldAt = at, e.now()
+	m := e.names.entryLocked(addr)
+	m.heard = at
+	m.heardAt = e.now()
 }
 
 // dialError holds one error for each address of a name, as none could be reached.
@@ -224,22 +225,24 @@ func (e dialError) Error() string {
 	return strings.Join(text, "; ")
 }
 
-// reach tries the addresses of addr, and returns the first success. Addresses that become
-// known meanwhile take part. The caller is between enter and leave.
-func (h *host) reach(ctx context.Context, addr string, ways []netip.AddrPort, try func(context.Context, netip.AddrPort) (carrier, error)) (carrier, error) {
+// dialAny tries the addresses of addr, including those that become known meanwhile, and returns the first
+// success. The caller must be between enter and leave.
+func (h *host) dialAny(
+	ctx context.Context, addr string, addrs []netip.AddrPort, try func(context.Context, netip.AddrPort) (carrier, error),
+) (carrier, error) {
 	if _, err := netip.ParseAddrPort(addr); err == nil {
-		return try(ctx, ways[0])
+		return try(ctx, addrs[0])
 	}
 	var tried []netip.AddrPort
 	return h.race(ctx, dialStagger, func() attempt {
 		if len(tried) > 0 {
-			ways = h.ways(addr, resolveRetry)
+			addrs = h.cachedAddrs(addr, resolveRetry)
 		}
-		i := slices.IndexFunc(ways, func(at netip.AddrPort) bool { return !slices.Contains(tried, at) })
-		if i < 0 || len(tried) == 2*maxWays {
+		i := slices.IndexFunc(addrs, func(at netip.AddrPort) bool { return !slices.Contains(tried, at) })
+		if i < 0 || len(tried) == 2*maxAddrs {
 			return nil
 		}
-		at := ways[i]
+		at := addrs[i]
 		tried = append(tried, at)
 		return func(ctx context.Context) (carrier, error) {
 			by, err := try(ctx, at)

@@ -124,14 +124,14 @@ func TestANodeIsFoundWhereItCalledFrom(t *testing.T) {
 	if err := one.SendPulse(2, addr, []byte("again")); err != nil {
 		t.Fatal(err)
 	}
-	one.pulses.mu.Lock()
-	s := one.pulses.socks[2]
-	one.pulses.mu.Unlock()
+	one.heartbeats.mu.Lock()
+	s := one.heartbeats.socks[2]
+	one.heartbeats.mu.Unlock()
 	if s == nil || s.at.String() != two.Addr().String() {
 		t.Errorf("pulse socket %+v, want one to %s", s, two.Addr())
 	}
 	one.DropPeer(2)
-	if one.pulses.proven[2].IsValid() {
+	if one.heartbeats.verified[2].IsValid() {
 		t.Error("a node taken for dead is still expected at its address")
 	}
 }

@@ -12,20 +12,20 @@ import (
 // MaxNote bounds the payload of a note.
 const MaxNote = 256
 
-// noteHead is who sends a note, and to whom.
+// noteHead is the size of a note's header: the IDs of its sender and its recipient.
 const noteHead = 16
 
-// SendNote sends a short message to a node as a datagram, signed as a heartbeat is and
-// not encrypted. It may be lost, come twice or be replayed, and it is faster than a
-// connection: the goroutine that reads the other node's port takes it. ErrNotConnected
-// says that no heartbeat has gone to the node yet, or that its address is not certain.
+// SendNote sends a short message to a node as a datagram, which is signed like a heartbeat and not encrypted. It may
+// be lost, duplicated or replayed. It is faster than a connection, because the goroutine that reads the peer's port
+// handles it. ErrNotConnected means that no heartbeat has been sent to the node yet, or that its address is
+// ambiguous.
 func (e *Endpoint) SendNote(node cluster.NodeID, payload []byte) error {
 	if len(payload) > MaxNote {
 		return fmt.Errorf("transport: note of %d bytes, limit %d", len(payload), MaxNote)
 	}
-	e.pulses.mu.Lock()
-	s := e.pulses.socks[node]
-	e.pulses.mu.Unlock()
+	e.heartbeats.mu.Lock()
+	s := e.heartbeats.socks[node]
+	e.heartbeats.mu.Unlock()
 	if s == nil {
 		return ErrNotConnected
 	}
@@ -33,13 +33,13 @@ func (e *Endpoint) SendNote(node cluster.NodeID, payload []byte) error {
 	b = binary.LittleEndian.AppendUint64(b, uint64(e.cfg.Node))
 	b = binary.LittleEndian.AppendUint64(b, uint64(node))
 	err := writeNow(s.conn, seal(noteMagic, e.creds.Secret, append(b, payload...)))
-	if errors.Is(err, syscall.ECONNREFUSED) { // the system tells it once, so nobody else has heard
+	if errors.Is(err, syscall.ECONNREFUSED) { // the kernel reports it only once, so the socket's reader will not see it
 		e.refused(node, s.at.String())
 	}
 	return err
 }
 
-func (e *Endpoint) takeNote(datagram []byte) {
+func (e *Endpoint) handleNote(datagram []byte) {
 	b, ok := unseal(noteMagic, e.creds.Secret, datagram)
 	if !ok || len(b) < noteHead {
 		e.stats.PulsesGarbage.Add(1)

@@ -17,47 +17,44 @@ import (
 	"headroom/node/cluster"
 )
 
-// maxReadErrors ends the reader of a pulse socket that reports errors for ever. A
-// pulse or note causes at most one.
+// maxReadErrors stops the reader of a heartbeat socket that returns errors endlessly. A heartbeat or note causes at
+// most one error.
 const maxReadErrors = 1000
 
-// maxPulseSocks bounds the sockets for pulses: as many as heartbeat calls nodes. The socket
-// that was used longest ago makes room for another.
-const maxPulseSocks = 2 * cluster.MaxMembers
+// maxHeartbeatSockets limits the heartbeat sockets to the number of nodes that package heartbeat contacts. The least
+// recently used socket is closed to make way for a new one.
+const maxHeartbeatSockets = 2 * cluster.MaxMembers
 
-// pulses sends heartbeats through one connected UDP socket per peer: the system tells
-// only a connected socket that the peer's port is closed. It receives heartbeats on
-// the endpoint's port, beside QUIC. Heartbeats are no QUIC packets, so congestion
-// windows and send queues cannot delay them.
-type pulses struct {
+// heartbeats sends heartbeats through one connected UDP socket per peer, because the kernel reports a closed port
+// only to a connected socket. It receives them on the endpoint's port, alongside QUIC. Heartbeats are not QUIC
+// packets, so congestion windows and send queues cannot delay them.
+type heartbeats struct {
 	ep *Endpoint
 
-	mu     sync.Mutex // guards all below
-	ended  bool
-	socks  map[cluster.NodeID]*pulseSock
-	proven map[cluster.NodeID]netip.AddrPort // address of the last connection to each node
+	mu       sync.Mutex // guards all below
+	ended    bool
+	socks    map[cluster.NodeID]*heartbeatSocket
+	verified map[cluster.NodeID]netip.AddrPort // address of the last connection to each node
 }
 
-// pulseSock is the connected socket for pulses to one peer.
-type pulseSock struct {
+// heartbeatSocket is the connected socket for heartbeats to one peer.
+type heartbeatSocket struct {
 	at   netip.AddrPort
 	conn *net.UDPConn
-	used time.Duration // by host.now
+	used time.Duration // time of the last use, by host.now
 }
 
-// SendPulse signs payload, at most MaxPulse bytes, and sends it as a heartbeat to
-// node at addr ("host:port"). It does not block. If addr is a name with several
-// addresses, a pulse goes to each until a connection has shown which one is the
-// node's. The same holds for a seed, whose node is not known (zero).
+// SendPulse signs payload, of at most MaxPulse bytes, and sends it as a heartbeat to node at addr ("host:port"). It
+// does not block. If addr is a name with several addresses, the heartbeat goes to all of them until a connection has
+// shown which one is the node's. The same holds for a seed, whose node is unknown (zero).
 //
-// ErrRefused says that an earlier pulse found the port closed; this pulse was sent
-// all the same. The first pulses to a name fail with ErrNotConnected, as the look-up
-// takes time.
+// ErrRefused means that an earlier heartbeat found the port closed; this one was still sent. The first heartbeats to
+// a name fail with ErrNotConnected, until it has been resolved.
 func (e *Endpoint) SendPulse(node cluster.NodeID, addr string, payload []byte) error {
 	if len(payload) > MaxPulse {
 		return fmt.Errorf("transport: heartbeat of %d bytes, limit %d", len(payload), MaxPulse)
 	}
-	err := e.pulses.send(node, addr, Seal(e.creds.Secret, payload))
+	err := e.heartbeats.send(node, addr, Seal(e.creds.Secret, payload))
 	switch {
 	case err == nil:
 		e.stats.PulsesOut.Add(1)
@@ -70,22 +67,22 @@ func (e *Endpoint) SendPulse(node cluster.NodeID, addr string, payload []byte) e
 	return err
 }
 
-func (p *pulses) send(node cluster.NodeID, addr string, datagram []byte) error {
-	proven := p.provenAddr(node)
+func (p *heartbeats) send(node cluster.NodeID, addr string, datagram []byte) error {
+	proven := p.verifiedAddr(node)
 	age := resolveRetry
 	if proven.IsValid() {
 		age = resolveEvery
 	}
-	ways := p.ep.ways(addr, age)
-	if slices.Contains(ways, proven) {
-		ways = []netip.AddrPort{proven}
+	addrs := p.ep.cachedAddrs(addr, age)
+	if slices.Contains(addrs, proven) {
+		addrs = []netip.AddrPort{proven}
 	}
-	if node == 0 || len(ways) != 1 || p.ep.cfg.PacketConn != nil {
-		return p.spread(ways, datagram)
+	if node == 0 || len(addrs) != 1 || p.ep.cfg.PacketConn != nil {
+		return p.sendToAll(addrs, datagram)
 	}
-	conn, err := p.socket(node, addr, ways[0])
+	conn, err := p.socket(node, addr, addrs[0])
 	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
-		return p.spread(ways, datagram) // without a socket no refused port is seen, but silence is
+		return p.sendToAll(addrs, datagram) // the peer's failure then shows as a timeout, not as a closed port
 	}
 	if err != nil {
 		return err
@@ -94,16 +91,17 @@ func (p *pulses) send(node cluster.NodeID, addr string, datagram []byte) error {
 	if !errors.Is(err, syscall.ECONNREFUSED) {
 		return err
 	}
-	// The error belongs to an earlier pulse and kept this one from leaving.
+	// The error belongs to an earlier heartbeat, and prevented this one from being sent.
 	writeNow(conn, datagram)
 	return ErrRefused
 }
 
-// spread sends a datagram from the endpoint's own port to several addresses. Refused
-// ports are not reported: one closed address of several says nothing about the node.
-func (p *pulses) spread(ways []netip.AddrPort, datagram []byte) error {
-	sent, failed := false, ErrNotConnected
-	for _, at := range ways {
+// sendToAll sends a datagram from the endpoint's own port to several addresses. Closed ports are not reported: one
+// closed address of several says nothing about the node.
+func (p *heartbeats) sendToAll(addrs []netip.AddrPort, datagram []byte) error {
+	sent := false
+	failed := ErrNotConnected
+	for _, at := range addrs {
 		if _, err := p.ep.tr.WriteTo(datagram, udpAddr(at)); err != nil {
 			failed = err // a port of one family reaches no address of the other
 		} else {
@@ -118,7 +116,7 @@ func (p *pulses) spread(ways []netip.AddrPort, datagram []byte) error {
 
 // socket returns the connected socket for node at an address, opening or
 // replacing it as needed.
-func (p *pulses) socket(node cluster.NodeID, addr string, at netip.AddrPort) (*net.UDPConn, error) {
+func (p *heartbeats) socket(node cluster.NodeID, addr string, at netip.AddrPort) (*net.UDPConn, error) {
 	p.mu.Lock()
 	s := p.socks[node]
 	if s != nil && s.at == at {
@@ -134,7 +132,7 @@ func (p *pulses) socket(node cluster.NodeID, addr string, at netip.AddrPort) (*n
 	return p.open(node, addr, at)
 }
 
-func (p *pulses) open(node cluster.NodeID, addr string, at netip.AddrPort) (*net.UDPConn, error) {
+func (p *heartbeats) open(node cluster.NodeID, addr string, at netip.AddrPort) (*net.UDPConn, error) {
 	conn, err := net.DialUDP("udp", p.local(), udpAddr(at))
 	if err != nil {
 		return nil, err
@@ -146,18 +144,18 @@ func (p *pulses) open(node cluster.NodeID, addr string, at netip.AddrPort) (*net
 		return nil, ErrClosed
 	}
 	old := p.socks[node]
-	if old == nil && len(p.socks) >= maxPulseSocks {
-		old = p.leaveLocked()
+	if old == nil && len(p.socks) >= maxHeartbeatSockets {
+		old = p.evictOldestLocked()
 	}
-	p.socks[node] = &pulseSock{at: at, conn: conn, used: p.ep.now()}
+	p.socks[node] = &heartbeatSocket{at: at, conn: conn, used: p.ep.now()}
 	p.mu.Unlock()
 	old.close()
 	p.ep.spawn(func() { p.watch(node, addr, conn) })
 	return conn, nil
 }
 
-// leaveLocked takes the socket that was used longest ago off the list, and returns it.
-func (p *pulses) leaveLocked() *pulseSock {
+// evictOldestLocked removes and returns the least recently used socket.
+func (p *heartbeats) evictOldestLocked() *heartbeatSocket {
 	oldest := slices.MinFunc(slices.Collect(maps.Keys(p.socks)), func(a, b cluster.NodeID) int {
 		return cmp.Compare(p.socks[a].used, p.socks[b].used)
 	})
@@ -166,38 +164,37 @@ func (p *pulses) leaveLocked() *pulseSock {
 	return s
 }
 
-// local is the address that pulses are sent from. It is the one that the endpoint
+// local returns the source address for heartbeats. It is the one that the endpoint
 // listens on, so that peers and firewalls see one address per node. The system
 // chooses (nil) if the endpoint listens on all addresses.
-func (p *pulses) local() *net.UDPAddr {
+func (p *heartbeats) local() *net.UDPAddr {
 	if ua, ok := p.ep.Addr().(*net.UDPAddr); ok && !ua.IP.IsUnspecified() {
 		return &net.UDPAddr{IP: ua.IP, Zone: ua.Zone}
 	}
 	return nil
 }
 
-// prove notes the address at which a connection has reached a node. The zero address
-// forgets the node.
-func (p *pulses) prove(node cluster.NodeID, at netip.AddrPort) {
+// setVerifiedAddr records the address at which a connection has reached a node. The zero address removes the entry.
+func (p *heartbeats) setVerifiedAddr(node cluster.NodeID, at netip.AddrPort) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if at.IsValid() {
-		p.proven[node] = at
+		p.verified[node] = at
 	} else {
-		delete(p.proven, node)
+		delete(p.verified, node)
 	}
 }
 
-// provenAddr returns the address that prove has noted for a node.
-func (p *pulses) provenAddr(node cluster.NodeID) netip.AddrPort {
+// verifiedAddr returns the address that setVerifiedAddr has recorded for a node.
+func (p *heartbeats) verifiedAddr(node cluster.NodeID) netip.AddrPort {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.proven[node]
+	return p.verified[node]
 }
 
-// watch waits on a pulse socket for refusals. A blocked read returns one within
+// watch waits on a heartbeat socket for "connection refused". A blocked read returns it within
 // 0.1 ms (measured); without it the refusal would show at the next write.
-func (p *pulses) watch(node cluster.NodeID, addr string, conn *net.UDPConn) {
+func (p *heartbeats) watch(node cluster.NodeID, addr string, conn *net.UDPConn) {
 	var b [1]byte
 	for range maxReadErrors {
 		_, err := conn.Read(b[:])
@@ -210,7 +207,7 @@ func (p *pulses) watch(node cluster.NodeID, addr string, conn *net.UDPConn) {
 	}
 }
 
-// refused tells that nobody listens on the port of a node.
+// refused reports to the caller that a node's port is closed.
 func (e *Endpoint) refused(node cluster.NodeID, addr string) {
 	e.stats.PulsesRefused.Add(1)
 	if e.cfg.Refused != nil {
@@ -220,30 +217,30 @@ func (e *Endpoint) refused(node cluster.NodeID, addr string) {
 
 // prime makes QUIC keep datagrams that are not its own. Without it those that arrive
 // before receive runs would be dropped.
-func (p *pulses) prime() {
+func (p *heartbeats) prime() {
 	ctx, cancel := context.WithCancel(p.ep.ctx)
 	cancel()
 	p.ep.tr.ReadNonQUICPacket(ctx, nil)
 }
 
-// receive takes pulses off the endpoint's port. It does nothing slow, as QUIC queues
-// 32 of them and drops the rest.
-func (p *pulses) receive() {
+// receive reads heartbeats from the endpoint's port. It does nothing slow, because QUIC queues 32 of them and drops
+// the rest.
+func (p *heartbeats) receive() {
 	b := make([]byte, MaxDatagram+1) // one byte more shows that a datagram is too long
 	for {
 		n, from, err := p.ep.tr.ReadNonQUICPacket(p.ep.ctx, b)
 		if err != nil {
 			return
 		}
-		p.ep.takePulse(b[:n], from, &p.ep.stats.PulsesIn)
+		p.ep.handleHeartbeat(b[:n], from, &p.ep.stats.PulsesIn)
 	}
 }
 
-// takePulse gives the payload of an authentic pulse to Config.Pulse, and counts
-// it in count. Notes come the same way.
-func (e *Endpoint) takePulse(datagram []byte, from net.Addr, count *atomic.Uint64) {
+// handleHeartbeat passes the payload of an authenticated heartbeat to Config.Pulse, and increments count. It also
+// dispatches notes.
+func (e *Endpoint) handleHeartbeat(datagram []byte, from net.Addr, count *atomic.Uint64) {
 	if len(datagram) > 0 && datagram[0] == noteMagic {
-		e.takeNote(datagram)
+		e.handleNote(datagram)
 		return
 	}
 	payload, ok := Open(e.creds.Secret, datagram)
@@ -257,7 +254,7 @@ func (e *Endpoint) takePulse(datagram []byte, from net.Addr, count *atomic.Uint6
 	}
 }
 
-func (p *pulses) close() {
+func (p *heartbeats) close() {
 	p.mu.Lock()
 	p.ended = true
 	socks := p.socks
@@ -268,7 +265,7 @@ func (p *pulses) close() {
 	}
 }
 
-func (s *pulseSock) close() {
+func (s *heartbeatSocket) close() {
 	if s != nil {
 		s.conn.Close()
 	}

@@ -90,7 +90,7 @@ func TestPulsesReachMoreNodesThanThereAreSockets(t *testing.T) {
 	}
 	defer pc.Close()
 	b := make([]byte, MaxDatagram)
-	for id := range cluster.NodeID(maxPulseSocks + 10) {
+	for id := range cluster.NodeID(maxHeartbeatSockets + 10) {
 		if err := one.SendPulse(id+2, pc.LocalAddr().String(), []byte("hello")); err != nil {
 			t.Fatalf("pulse to node %d: %v", id+2, err)
 		}
@@ -98,12 +98,12 @@ func TestPulsesReachMoreNodesThanThereAreSockets(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	one.pulses.mu.Lock()
-	defer one.pulses.mu.Unlock()
-	if got := len(one.pulses.socks); got != maxPulseSocks {
-		t.Errorf("%d sockets, want %d", got, maxPulseSocks)
+	one.heartbeats.mu.Lock()
+	defer one.heartbeats.mu.Unlock()
+	if got := len(one.heartbeats.socks); got != maxHeartbeatSockets {
+		t.Errorf("%d sockets, want %d", got, maxHeartbeatSockets)
 	}
-	if one.pulses.socks[2] != nil || one.pulses.socks[maxPulseSocks+11] == nil {
+	if one.heartbeats.socks[2] != nil || one.heartbeats.socks[maxHeartbeatSockets+11] == nil {
 		t.Error("another socket than the oldest one was closed")
 	}
 }

@@ -29,15 +29,16 @@ type readBuffer struct {
 	b          []byte
 	start, end int
 	need       int    // size of the incomplete frame at start, once its header is there
-	charged    int    // b holds one large frame, for which that much of the budget is taken
+	charged    int    // if not zero, b holds one large frame, charged to the budget with this size
 	small      []byte // the buffer to return to after that frame
 }
 
 // frame returns the next complete frame, or ok false if more bytes are
-// needed. The payload aliases the buffer until room is called.
+// needed. The payload aliases the buffer until freeSpace is called.
 func (r *readBuffer) frame() (h wire.Header, payload []byte, ok bool, err error) {
 	have := r.b[r.start:r.end]
-	if r.need = 0; len(have) < wire.HeaderSize {
+	r.need = 0
+	if len(have) < wire.HeaderSize {
 		return h, nil, false, nil
 	}
 	h, err = wire.ParseHeader(have)
@@ -50,9 +51,9 @@ func (r *readBuffer) frame() (h wire.Header, payload []byte, ok bool, err error)
 	return h, have[wire.HeaderSize:total:total], true, nil
 }
 
-// room makes space at the end of the buffer for the next read. The buffer doubles
-// when bytes have filled it. So the length that a frame claims reserves no memory.
-func (r *readBuffer) room() []byte {
+// freeSpace returns space at the end of the buffer for the next read. The buffer doubles only when received bytes
+// have filled it, so the length that a frame claims reserves no memory.
+func (r *readBuffer) freeSpace() []byte {
 	switch {
 	case r.start == r.end:
 		r.start, r.end = 0, 0
@@ -93,7 +94,7 @@ func (c *Conn) readLoop() {
 	if c.throttled {
 		defer c.enroll()()
 	}
-	if c.sock != nil && canTry {
+	if c.sock != nil && hasNonblockingIO {
 		err = c.sock.poll(func() error { return c.readFrames(&buf, true) })
 	} else {
 		err = c.readFrames(&buf, false)
@@ -133,16 +134,16 @@ func (c *Conn) readFrames(buf *readBuffer, polled bool) error {
 	}
 }
 
-// drained follows the last frame that has arrived.
+// drained runs after the last frame that has arrived is handled.
 func (c *Conn) drained() {
 	c.handler.Drained(c)
-	c.handling.Store(false) // before Flush: who appends afterwards wakes the flusher
+	c.handling.Store(false) // before Flush, so that a later append wakes the flusher
 	c.Flush()
 }
 
 // fill reads once.
 func (c *Conn) fill(buf *readBuffer) error {
-	n, err := c.carrier.Read(buf.room())
+	n, err := c.carrier.Read(buf.freeSpace())
 	switch {
 	case n > 0:
 		c.readAt = c.host.now()
@@ -177,14 +178,14 @@ func (c *Conn) handle(buf *readBuffer) (frames int, err error) {
 		}
 		c.handler.Frames(c, h, payload)
 		frames++
-		if c.due.Load() {
-			c.due.Store(false)
+		if c.flushDue.Load() {
+			c.flushDue.Store(false)
 			c.Flush()
 		}
 		if c.closed.Load() {
 			return frames, c.err
 		}
-		if c.accepted && c.crowded.Load() {
+		if c.accepted && c.overThreshold.Load() {
 			// The peer sends requests and does not take the replies, so nothing is
 			// read until it does. Only the accepting side stops reading. If both sides
 			// did, each could wait for the other for ever.
@@ -199,7 +200,8 @@ func (c *Conn) handle(buf *readBuffer) (frames int, err error) {
 func (c *Conn) fail(err error) {
 	var app *quic.ApplicationError
 	switch {
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET): // TCP ends without a farewell
+	// TCP has no closing message
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
 		err = fmt.Errorf("%w by the peer", ErrClosed)
 	case errors.As(err, &app) && app.Remote && app.ErrorCode == codeHung:
 		err = fmt.Errorf("%w: the peer reports %q", ErrHung, strings.TrimPrefix(app.ErrorMessage, ErrHung.Error()+": "))

@@ -6,41 +6,41 @@ import (
 )
 
 const (
-	// pulseMagic begins every pulse. Its two top bits are zero, which no QUIC packet
+	// heartbeatMagic is the first byte of every heartbeat. Its two top bits are zero, which no QUIC packet
 	// on the same port has (RFC 9000 §17: fixed bit).
-	pulseMagic = 0x01
-	noteMagic  = 0x02 // begins a note: see SendNote
-	pulseMAC   = 16   // bytes of HMAC-SHA-256 that are sent
-	sealSize   = 1 + pulseMAC
-	// MaxDatagram bounds a sealed pulse, so that it needs no IP fragments.
+	heartbeatMagic = 0x01
+	noteMagic      = 0x02 // begins a note: see SendNote
+	macSize        = 16   // bytes of HMAC-SHA-256 that are sent
+	sealSize       = 1 + macSize
+	// MaxDatagram limits the size of a signed heartbeat, so that it needs no IP fragmentation.
 	MaxDatagram = 1400
-	// MaxPulse bounds the payload of a pulse.
+	// MaxPulse limits the payload of a heartbeat.
 	MaxPulse = MaxDatagram - sealSize
 )
 
-// ours reports whether a datagram is none of QUIC's.
-func ours(datagram []byte) bool {
-	return len(datagram) > 0 && (datagram[0] == pulseMagic || datagram[0] == noteMagic)
+// isHeartbeatOrNote reports whether a datagram is one of this package's own, as opposed to a QUIC packet.
+func isHeartbeatOrNote(datagram []byte) bool {
+	return len(datagram) > 0 && (datagram[0] == heartbeatMagic || datagram[0] == noteMagic)
 }
 
 // Seal returns payload as a signed datagram: a magic byte, 16 bytes of HMAC-SHA-256
 // under secret, the payload. The payload is not encrypted. The signature does not
 // prevent replays; the payload must hold something that does.
-func Seal(secret, payload []byte) []byte { return seal(pulseMagic, secret, payload) }
+func Seal(secret, payload []byte) []byte { return seal(heartbeatMagic, secret, payload) }
 
 func seal(magic byte, secret, payload []byte) []byte {
 	d := make([]byte, sealSize, sealSize+len(payload))
 	d[0] = magic
 	d = append(d, payload...)
 	mac := signature(magic, secret, payload)
-	copy(d[1:], mac[:pulseMAC])
+	copy(d[1:], mac[:macSize])
 	return d
 }
 
 // Open returns the payload of a datagram that Seal made under the same
 // secret, and false for anything else. The payload aliases datagram.
 func Open(secret, datagram []byte) (payload []byte, ok bool) {
-	return unseal(pulseMagic, secret, datagram)
+	return unseal(heartbeatMagic, secret, datagram)
 }
 
 func unseal(magic byte, secret, datagram []byte) (payload []byte, ok bool) {
@@ -49,7 +49,7 @@ func unseal(magic byte, secret, datagram []byte) (payload []byte, ok bool) {
 	}
 	payload = datagram[sealSize:]
 	mac := signature(magic, secret, payload)
-	return payload, hmac.Equal(mac[:pulseMAC], datagram[1:sealSize])
+	return payload, hmac.Equal(mac[:macSize], datagram[1:sealSize])
 }
 
 func signature(magic byte, secret, payload []byte) (mac [sha256.Size]byte) {

@@ -11,24 +11,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// datagram is one call of sendmsg(2). Go's scheduler is not told of the call, which
-// never waits: see tryWrite.
+// datagram holds the arguments of one sendmsg(2) call. The call never blocks, so it bypasses Go's scheduler; see
+// tryWrite.
 type datagram struct {
 	head  unix.Msghdr
 	iov   unix.Iovec
-	to    unix.RawSockaddrInet6 // of both families: the other one is shorter
+	to    unix.RawSockaddrInet6 // large enough for an IPv4 address too
 	errno syscall.Errno
-	once  func(fd uintptr) bool // attempt, bound once
+	once  func(fd uintptr) bool // the attempt method, bound once to avoid allocations
 	first func(fd uintptr)      // the same, without the result
 }
 
 var datagrams = sync.Pool{New: func() any {
 	d := new(datagram)
-	d.once, d.first = d.attempt, func(fd uintptr) { d.attempt(fd) }
+	d.once = d.attempt
+	d.first = func(fd uintptr) { d.attempt(fd) }
 	return d
 }}
 
-// attempt reports false when the socket has no room.
+// attempt sends once, and reports false if the socket's buffer is full.
 func (d *datagram) attempt(fd uintptr) bool {
 	for {
 		_, _, d.errno = unix.RawSyscall(unix.SYS_SENDMSG, fd, uintptr(unsafe.Pointer(&d.head)), unix.MSG_DONTWAIT)
@@ -42,7 +43,7 @@ func (d *datagram) attempt(fd uintptr) bool {
 func (g *groConn) WriteMsgUDP(b, oob []byte, to *net.UDPAddr) (n, oobn int, err error) {
 	d := datagrams.Get().(*datagram)
 	defer datagrams.Put(d)
-	size := d.address(to, g.v6)
+	size := d.setAddress(to, g.v6)
 	if size == 0 || len(b) == 0 {
 		return g.UDPConn.WriteMsgUDP(b, oob, to)
 	}
@@ -65,9 +66,9 @@ func (g *groConn) WriteMsgUDP(b, oob []byte, to *net.UDPAddr) (n, oobn int, err 
 	return len(b), len(oob), nil
 }
 
-// address sets where the datagram goes, for a socket of the family that v6 tells. It
-// returns the address's size, or 0 if package net has to do it.
-func (d *datagram) address(to *net.UDPAddr, v6 bool) uint32 {
+// setAddress sets the destination, for an IPv6 socket if v6 is true. It returns the size of the address, or 0 if
+// package net must send the datagram.
+func (d *datagram) setAddress(to *net.UDPAddr, v6 bool) uint32 {
 	port := (*[2]byte)(unsafe.Pointer(&d.to.Port)) // both families have it here
 	if v6 {
 		ip := to.IP.To16()

@@ -15,19 +15,24 @@ const (
 	memSendUsed      = 2
 	memSendBuffer    = 3
 	memDrops         = 8
-	memFigures       = 9
+	memFields        = 9
 )
 
-// Socket returns the state of the endpoint's UDP socket; false when the system
-// does not tell. Of several sockets, it returns the fullest buffers and the sum of the drops.
+// Socket returns the state of the endpoint's UDP socket, or false if the system does not report it. With several
+// sockets, it returns the fullest buffers and the sum of the drops.
 func (h *host) Socket() (sum Socket, ok bool) {
 	for _, u := range h.sockets {
 		s, ok := u.state()
 		if !ok {
 			return Socket{}, false
 		}
-		sum = Socket{ReceiveUsed: max(sum.ReceiveUsed, s.ReceiveUsed), ReceiveBuffer: s.ReceiveBuffer,
-			SendUsed: max(sum.SendUsed, s.SendUsed), SendBuffer: s.SendBuffer, Drops: sum.Drops + s.Drops}
+		sum = Socket{
+			ReceiveUsed:   max(sum.ReceiveUsed, s.ReceiveUsed),
+			ReceiveBuffer: s.ReceiveBuffer,
+			SendUsed:      max(sum.SendUsed, s.SendUsed),
+			SendBuffer:    s.SendBuffer,
+			Drops:         sum.Drops + s.Drops,
+		}
 	}
 	return sum, true
 }
@@ -41,19 +46,24 @@ func (u *udpSocket) state() (s Socket, ok bool) {
 	if err != nil {
 		return s, false
 	}
-	var mem [memFigures]uint32
+	var mem [memFields]uint32
 	size := uint32(unsafe.Sizeof(mem))
 	err = raw.Control(func(fd uintptr) {
-		_, _, errno := unix.Syscall6(unix.SYS_GETSOCKOPT, fd, unix.SOL_SOCKET, unix.SO_MEMINFO, uintptr(unsafe.Pointer(&mem[0])), uintptr(unsafe.Pointer(&size)), 0)
+		_, _, errno := unix.Syscall6(unix.SYS_GETSOCKOPT, fd, unix.SOL_SOCKET, unix.SO_MEMINFO,
+			uintptr(unsafe.Pointer(&mem[0])), uintptr(unsafe.Pointer(&size)), 0)
 		ok = errno == 0 && size == uint32(unsafe.Sizeof(mem))
 	})
-	return Socket{ReceiveUsed: int64(mem[memReceiveUsed]), ReceiveBuffer: int64(mem[memReceiveBuffer]), SendUsed: int64(mem[memSendUsed]),
-		SendBuffer: int64(mem[memSendBuffer]), Drops: uint64(mem[memDrops])}, ok && err == nil
+	return Socket{
+		ReceiveUsed:   int64(mem[memReceiveUsed]),
+		ReceiveBuffer: int64(mem[memReceiveBuffer]),
+		SendUsed:      int64(mem[memSendUsed]),
+		SendBuffer:    int64(mem[memSendBuffer]),
+		Drops:         uint64(mem[memDrops]),
+	}, ok && err == nil
 }
 
-// writeNow sends a datagram on a connected socket. It does not wait: without room for the
-// datagram it fails. Go's scheduler is not told of the call, as it would wake up its monitor
-// for each heartbeat of an idle node.
+// writeNow sends a datagram on a connected socket, and fails instead of blocking if the buffer is full. It bypasses
+// Go's scheduler, which would wake its monitor thread for each heartbeat of an idle node.
 func writeNow(c *net.UDPConn, datagram []byte) error {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -61,7 +71,8 @@ func writeNow(c *net.UDPConn, datagram []byte) error {
 	}
 	var errno syscall.Errno
 	err = raw.Write(func(fd uintptr) bool {
-		_, _, errno = unix.RawSyscall6(unix.SYS_SENDTO, fd, uintptr(unsafe.Pointer(unsafe.SliceData(datagram))), uintptr(len(datagram)), unix.MSG_DONTWAIT, 0, 0)
+		_, _, errno = unix.RawSyscall6(unix.SYS_SENDTO, fd,
+			uintptr(unsafe.Pointer(unsafe.SliceData(datagram))), uintptr(len(datagram)), unix.MSG_DONTWAIT, 0, 0)
 		return true
 	})
 	if err == nil && errno != 0 {

@@ -4,8 +4,7 @@ package transport
 
 import "net"
 
-// Socket returns the state of the endpoint's UDP socket; false when the system
-// does not tell.
+// Socket returns false, because only Linux reports the state of a UDP socket.
 func (h *host) Socket() (Socket, bool) { return Socket{}, false }
 
 // writeNow sends a datagram on a connected socket.

@@ -44,7 +44,8 @@ func shareUDP(first net.PacketConn, count int) (pcs []net.PacketConn, err error)
 	if err != nil {
 		return nil, errors.Join(err, closeAll(pcs[1:]), setReusePort(raw, 0))
 	}
-	_ = setOption(raw, func(fd int) error { return unix.SetsockoptInt(fd, unix.IPPROTO_UDP, unix.UDP_GRO, 0) }) // fails only if the kernel has no offload
+	// Disabling fails only if the kernel has no offload.
+	_ = setOption(raw, func(fd int) error { return unix.SetsockoptInt(fd, unix.IPPROTO_UDP, unix.UDP_GRO, 0) })
 	return pcs, nil
 }
 
@@ -90,6 +91,7 @@ func steerByConnectionID(raw syscall.RawConn, count int) error {
 		{Code: unix.BPF_RET | unix.BPF_A},
 	}
 	return setOption(raw, func(fd int) error {
-		return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_REUSEPORT_CBPF, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
+		prog := &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]}
+		return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_REUSEPORT_CBPF, prog)
 	})
 }

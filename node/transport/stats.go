@@ -15,12 +15,12 @@ type Stats struct {
 	FramesOut, BytesOut atomic.Uint64 // frames: one per Append, Put or Send
 	Writes              atomic.Uint64 // batches given to QUIC or TCP
 
-	Accepted     atomic.Uint64 // connections accepted, peer proven
+	Accepted     atomic.Uint64 // connections accepted from authenticated peers
 	Dialed       atomic.Uint64 // connections dialed with success
 	DialErrors   atomic.Uint64
-	RefusedPeers atomic.Uint64 // wrong CA, wrong role, wrong node, either side
+	RefusedPeers atomic.Uint64 // peers rejected, in either direction, for a wrong CA, role or node ID
 	OverLimit    atomic.Uint64 // connections beyond MaxConns
-	Retries      atomic.Uint64 // handshakes asked to prove their address first
+	Retries      atomic.Uint64 // handshakes that required address validation first
 	BadOpenings  atomic.Uint64 // accepted connections without our greeting
 	Malformed    atomic.Uint64 // connections closed for a malformed frame
 	Stalled      atomic.Uint64 // connections closed for not reading
@@ -29,19 +29,19 @@ type Stats struct {
 	// Deprecated: Repeats counted retransmissions of a protocol that nodes do not use. It is always zero.
 	Repeats atomic.Uint64
 
-	Backpressure atomic.Uint64 // sends refused with ErrBackpressure
-	NotConnected atomic.Uint64 // mesh sends refused with ErrNotConnected
+	Backpressure atomic.Uint64 // sends rejected with ErrBackpressure
+	NotConnected atomic.Uint64 // mesh sends rejected with ErrNotConnected
 
-	// Revoked is who was refused last because of revoked credentials. Whoever tells of it
-	// may store nil.
+	// Revoked is the last peer that was rejected because of revoked credentials. A caller that has reported it may
+	// store nil.
 	Revoked atomic.Pointer[certs.Identity]
 
 	PulsesIn, PulsesOut atomic.Uint64
-	PulsesGarbage       atomic.Uint64 // non-QUIC datagrams that are no signed pulse
-	PulsesRefused       atomic.Uint64 // refused ports seen
+	PulsesGarbage       atomic.Uint64 // non-QUIC datagrams that are not a validly signed heartbeat or note
+	PulsesRefused       atomic.Uint64 // reports that a peer's port is closed
 	PulsesFailed        atomic.Uint64 // not sent for any other reason
 
-	AnnouncementsIn, AnnouncementsOut atomic.Uint64 // of the multicast group
+	AnnouncementsIn, AnnouncementsOut atomic.Uint64 // datagrams received from and sent to the multicast group
 }
 
 // count adds n to a counter of frames, bytes or writes, if the host keeps those.

@@ -108,7 +108,8 @@ func (h *host) trackStripeLocked(c *Conn, open bool) {
 	if c.peer.Stripe == 0 || c.accepted && c.peer.Class == ClassBulk {
 		return
 	}
-	table, group := stripeTable{}, stripeGroup{c.peer.Node, c.peer.Class}
+	table := stripeTable{}
+	group := stripeGroup{c.peer.Node, c.peer.Class}
 	maps.Copy(table, *h.stripes.Load())
 	conns := make([]*Conn, sizing.MaxConnections)
 	copy(conns, table[group])
@@ -120,7 +121,8 @@ func (h *host) trackStripeLocked(c *Conn, open bool) {
 	for len(conns) > 0 && conns[len(conns)-1] == nil {
 		conns = conns[:len(conns)-1]
 	}
-	if table[group] = conns; len(conns) == 0 {
+	table[group] = conns
+	if len(conns) == 0 {
 		delete(table, group)
 	}
 	h.stripes.Store(&table)

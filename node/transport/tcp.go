@@ -17,9 +17,8 @@ import (
 	"headroom/node/internal/fdlimit"
 )
 
-// secure is TLS 1.3 over TCP. What is written to it is encrypted into out; push sends
-// that. So a batch of frames costs one system call, and nobody who writes has to wait
-// for the peer.
+// secure is TLS 1.3 over TCP. Writes are encrypted into socket.out, which socket.push sends. A batch of frames thus
+// costs one system call, and no writer has to wait for the peer.
 type secure struct {
 	*tls.Conn
 	sock *socket
@@ -36,13 +35,12 @@ func (s secure) End(quic.ApplicationErrorCode, string) {
 	}()
 }
 
-// socket is a TCP connection that reads all that has arrived, and gathers what is
-// written once it is corked.
+// socket is a TCP connection that reads all available input at once. After cork, it also buffers writes.
 type socket struct {
 	*net.TCPConn
 	raw     syscall.RawConn
 	closing sync.Once
-	closed  func() // called by the first Close; nil: nobody counts this connection
+	closed  func() // called by the first Close; nil if the connection counts against no limit
 
 	in input
 
@@ -55,18 +53,16 @@ type socket struct {
 }
 
 const (
-	// keepAlive finds a peer whose machine is gone, as clientIdle does for QUIC.
+	// keepAlive is the TCP keepalive time. It detects a dead machine, as clientIdle does for QUIC.
 	keepAlive = clientIdle / 3
-	// unansweredClient is how long the network may swallow what a client sends. TCP
-	// repeats less and less often, so a connection would be of no use for as long again
-	// as an outage took. A new one is there within a second.
-	unansweredClient = 5 * time.Second
-	// keepOut is the buffer that an idle connection keeps: a large batch.
-	keepOut = 128 << 10
+	// clientUserTimeout is how long a client's data may stay unacknowledged. TCP backs off exponentially, so after an
+	// outage a connection would stay unusable for as long again. A new connection takes less than a second.
+	clientUserTimeout = 5 * time.Second
+	// maxIdleOut is the largest output buffer that an idle connection keeps, enough for a large batch.
+	maxIdleOut = 128 << 10
 )
 
-// newSocket prepares a connection. It ends when nothing that was sent is acknowledged
-// for so long as unanswered says.
+// newSocket prepares a connection, which fails if sent data stays unacknowledged for the duration unanswered.
 func newSocket(c *net.TCPConn, unanswered time.Duration) (*socket, error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -74,7 +70,7 @@ func newSocket(c *net.TCPConn, unanswered time.Duration) (*socket, error) {
 	}
 	s := &socket{TCPConn: c, raw: raw}
 	s.once = s.attempt
-	_ = raw.Control(func(fd uintptr) { limitUnanswered(fd, unanswered) })
+	_ = raw.Control(func(fd uintptr) { setUserTimeout(fd, unanswered) })
 	_ = c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: keepAlive, Interval: keepAlive / 2, Count: 3})
 	return s, nil
 }
@@ -100,37 +96,39 @@ func (s *socket) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// cork makes Write gather.
+// cork makes Write buffer its data.
 func (s *socket) cork() {
 	s.mu.Lock()
 	s.corked = true
 	s.mu.Unlock()
 }
 
-// push sends what was gathered: what the kernel takes at once and, if it may wait, the
-// rest. done says that nothing is left.
+// push sends as much of the buffered data as the kernel accepts at once, and with wait also the rest. done reports
+// that nothing is left.
 func (s *socket) push(wait bool) (done bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if canTry {
+	if hasNonblockingIO {
 		if err = s.raw.Write(s.once); err == nil {
 			err = s.err
 		}
 	}
-	if err == nil && s.sent < len(s.out) && (wait || !canTry) {
+	if err == nil && s.sent < len(s.out) && (wait || !hasNonblockingIO) {
 		_, err = s.TCPConn.Write(s.out[s.sent:])
 		s.sent = len(s.out)
 	}
 	if err != nil || s.sent < len(s.out) {
 		return false, err
 	}
-	if s.out, s.sent = s.out[:0], 0; cap(s.out) > keepOut {
+	s.out = s.out[:0]
+	s.sent = 0
+	if cap(s.out) > maxIdleOut {
 		s.out = nil
 	}
 	return true, nil
 }
 
-// attempt writes once. It always tells the caller not to wait for room.
+// attempt writes once. It returns true, so that RawConn.Write never waits.
 func (s *socket) attempt(fd uintptr) bool {
 	n, err := tryWrite(fd, s.out[s.sent:])
 	s.sent += n
@@ -171,8 +169,8 @@ func (e *Endpoint) closeTCP() {
 	}
 }
 
-// maxOpening bounds the TCP connections that have not proven who they are. Others wait
-// in the kernel's queue, and take no place of Config.MaxConns from proven ones.
+// maxOpening limits the TCP connections that are not yet authenticated. Further ones wait in the kernel's queue, and
+// do not count against Config.MaxConns.
 const maxOpening = handshakeBurst
 
 // acceptPause keeps a node without free file descriptors from spinning.
@@ -186,7 +184,8 @@ func (e *Endpoint) acceptTCP() {
 	}
 	conf := serverTLS(&e.creds, &e.stats, protocols)
 	conf.DynamicRecordSizingDisabled = true // records as large as the batch: a client waits for whole batches
-	ln, opening := fdlimit.Listener{TCPListener: e.tcp, Guard: e.cfg.Files}, make(chan struct{}, maxOpening)
+	ln := fdlimit.Listener{TCPListener: e.tcp, Guard: e.cfg.Files}
+	opening := make(chan struct{}, maxOpening)
 	for {
 		select {
 		case opening <- struct{}{}:
@@ -245,15 +244,15 @@ func (e *Endpoint) acceptTLS(s secure) error {
 	return err
 }
 
-// knockTCP connects to one address by TCP and greets who is there.
-func (h *host) knockTCP(ctx context.Context, at netip.AddrPort, p purpose, expect cluster.NodeID) (carrier, error) {
+// dialTCP connects to one address over TCP and exchanges greetings.
+func (h *host) dialTCP(ctx context.Context, at netip.AddrPort, p purpose, expect cluster.NodeID) (carrier, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeIdle)
 	defer cancel()
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", at.String())
 	if err != nil {
 		return nil, err
 	}
-	sock, err := newSocket(c.(*net.TCPConn), unansweredClient)
+	sock, err := newSocket(c.(*net.TCPConn), clientUserTimeout)
 	if err != nil {
 		c.Close()
 		return nil, err
@@ -266,13 +265,13 @@ func (h *host) knockTCP(ctx context.Context, at netip.AddrPort, p purpose, expec
 	}
 	if err != nil {
 		sock.Close()
-		return nil, refusal(err)
+		return nil, wrapRejection(err)
 	}
 	return s, nil
 }
 
-// refusal marks the errors by which the other end refuses this one.
-func refusal(err error) error {
+// wrapRejection wraps ErrPeer around an error that means that the peer has rejected this side.
+func wrapRejection(err error) error {
 	var alert tls.AlertError
 	var op *net.OpError
 	if errors.As(err, &alert) || errors.As(err, &op) && op.Op == "remote error" {

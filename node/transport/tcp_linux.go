@@ -7,14 +7,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// canTry reports that tryWrite and receiver work on this system.
-const canTry = true
+// hasNonblockingIO reports that tryWrite and receiver work on this system.
+const hasNonblockingIO = true
 
 // tryWrite writes as much as the kernel accepts at once. Like receive, it never blocks, so it does
 // not notify Go's scheduler, which would hand the processor of a preempted thread to another one.
 // Socket calls also skip the checks of the file layer that write(2) and read(2) make.
 func tryWrite(fd uintptr, b []byte) (int, error) {
-	n, _, errno := unix.RawSyscall6(unix.SYS_SENDTO, fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), unix.MSG_NOSIGNAL, 0, 0)
+	n, _, errno := unix.RawSyscall6(unix.SYS_SENDTO, fd,
+		uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), unix.MSG_NOSIGNAL, 0, 0)
 	switch errno {
 	case 0:
 		return int(n), nil
@@ -37,7 +38,8 @@ type receiver struct {
 // init makes the kernel report the remaining input with each read. That needs Linux 4.18.
 func (r *receiver) init(fd uintptr) {
 	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_INQ, 1) // without it, receive never reports empty
-	r.head.Iov, r.head.Control = &r.iov, (*byte)(unsafe.Pointer(&r.control))
+	r.head.Iov = &r.iov
+	r.head.Control = (*byte)(unsafe.Pointer(&r.control))
 	r.head.SetIovlen(1)
 }
 
@@ -62,7 +64,7 @@ func (r *receiver) receive(fd uintptr, b []byte) (n int, empty bool, err error) 
 	}
 }
 
-// limitUnanswered sets TCP_USER_TIMEOUT (tcp(7)).
-func limitUnanswered(fd uintptr, d time.Duration) {
+// setUserTimeout sets TCP_USER_TIMEOUT (tcp(7)).
+func setUserTimeout(fd uintptr, d time.Duration) {
 	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(d.Milliseconds())) // without it the system's limit holds
 }

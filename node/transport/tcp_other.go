@@ -4,8 +4,8 @@ package transport
 
 import "time"
 
-// canTry is false: every read and write may wait for the peer.
-const canTry = false
+// hasNonblockingIO is false: every read and write may wait for the peer.
+const hasNonblockingIO = false
 
 func tryWrite(uintptr, []byte) (int, error) { return 0, nil }
 
@@ -15,4 +15,4 @@ func (*receiver) init(uintptr) {}
 
 func (*receiver) receive(uintptr, []byte) (int, bool, error) { return 0, false, nil }
 
-func limitUnanswered(uintptr, time.Duration) {}
+func setUserTimeout(uintptr, time.Duration) {}

@@ -46,10 +46,10 @@ func (c *Conn) backlogLocked() int {
 	return len(c.pending) + c.unsent
 }
 
-// crowdedAt is the backlog beyond which the reader of an accepted connection waits. Both nodes send
-// requests on a replication connection. Its mark lies above what Append admits, or this node's own
-// requests would keep it from reading their acknowledgements.
-func (c *Conn) crowdedAt() int {
+// backlogThreshold returns the backlog beyond which the reader of an accepted connection waits. Both nodes send requests on
+// a replication connection. Its threshold is above what Append admits, or this node's own requests would keep it from
+// reading their acknowledgements.
+func (c *Conn) backlogThreshold() int {
 	if c.peer.Class == ClassReplication {
 		return c.maxPending * 3 / 2
 	}
@@ -59,8 +59,8 @@ func (c *Conn) crowdedAt() int {
 // noteBacklogLocked publishes the backlog to the reader and to the budget.
 func (c *Conn) noteBacklogLocked() {
 	n := c.backlogLocked()
-	if crowded := n > c.crowdedAt(); crowded != c.crowded.Load() {
-		c.crowded.Store(crowded)
+	if crowded := n > c.backlogThreshold(); crowded != c.overThreshold.Load() {
+		c.overThreshold.Store(crowded)
 	}
 	if heavy := n >= inflight.Large; heavy != c.heavy.Load() {
 		c.heavy.Store(heavy)
@@ -72,7 +72,7 @@ func (c *Conn) noteBacklogLocked() {
 	}
 }
 
-// pause runs a wait of the reader, after the responses so far are on their way.
+// pause flushes the responses so far, and then blocks the reader in wait.
 func (c *Conn) pause(wait func() error) error {
 	c.progress.paused.Store(true)
 	defer c.progress.paused.Store(false)
@@ -83,7 +83,7 @@ func (c *Conn) pause(wait func() error) error {
 
 // awaitPeer waits until the peer has taken enough responses.
 func (c *Conn) awaitPeer() error {
-	return c.pause(func() error { return c.waitBelow(context.Background(), c.crowdedAt()+1) })
+	return c.pause(func() error { return c.waitBelow(context.Background(), c.backlogThreshold()+1) })
 }
 
 // admit waits until a frame that has arrived may be handled. Operators' commands never wait,
@@ -183,11 +183,13 @@ func (e *Endpoint) acceptConfig() *quic.Config {
 // enroll counts a throttled connection until the returned function is called.
 func (c *Conn) enroll() (leave func()) {
 	s, overQUIC := c.carrier.(stream)
-	if c.host.throttled.Add(1); overQUIC {
+	c.host.throttled.Add(1)
+	if overQUIC {
 		c.host.quicClients.Store(s.conn, nil)
 	}
 	return func() {
-		if c.host.throttled.Add(-1); overQUIC {
+		c.host.throttled.Add(-1)
+		if overQUIC {
 			c.host.quicClients.Delete(s.conn)
 		}
 	}

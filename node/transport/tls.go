@@ -22,12 +22,12 @@ func serverTLS(cr *certs.Credentials, st *Stats, protocols []string) *tls.Config
 		MinVersion:             tls.VersionTLS13,
 		GetCertificate:         func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return cr.Present(), nil },
 		NextProtos:             protocols,
-		ClientAuth:             tls.RequireAnyClientCert, // proven in VerifyConnection
-		SessionTicketsDisabled: true,                     // every connection proves itself anew
+		ClientAuth:             tls.RequireAnyClientCert, // verified in VerifyConnection
+		SessionTicketsDisabled: true,                     // every connection authenticates in full
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			p, ok := purposeOf(cs.NegotiatedProtocol)
 			if !ok {
-				return count(st, fmt.Errorf("%w: protocol %q", ErrPeer, cs.NegotiatedProtocol))
+				return countRejection(st, fmt.Errorf("%w: protocol %q", ErrPeer, cs.NegotiatedProtocol))
 			}
 			id, err := identify(cr, cs, x509.ExtKeyUsageClientAuth)
 			// A node may open client connections, too. It may do all that a client may,
@@ -35,7 +35,7 @@ func serverTLS(cr *certs.Credentials, st *Stats, protocols []string) *tls.Config
 			if err == nil && id.Role != p.class.role() && id.Role != certs.RoleNode {
 				err = fmt.Errorf("%w: %v may not open a %v connection", ErrPeer, id, p.class)
 			}
-			return count(st, err)
+			return countRejection(st, err)
 		},
 	}
 }
@@ -59,12 +59,12 @@ func clientTLS(cr *certs.Credentials, st *Stats, p purpose, expect cluster.NodeI
 			case expect != 0 && id.Node != expect:
 				err = fmt.Errorf("%w: found %v, expected %v", ErrPeer, id, expect)
 			}
-			return count(st, err)
+			return countRejection(st, err)
 		},
 	}
 }
 
-func count(st *Stats, err error) error {
+func countRejection(st *Stats, err error) error {
 	if err != nil {
 		st.RefusedPeers.Add(1)
 		if r := (revoked{}); errors.As(err, &r) {
@@ -74,7 +74,7 @@ func count(st *Stats, err error) error {
 	return err
 }
 
-// identify checks the peer's certificate and returns whom it names.
+// identify verifies the peer's certificate and returns its identity.
 func identify(cr *certs.Credentials, cs tls.ConnectionState, usage x509.ExtKeyUsage) (certs.Identity, error) {
 	if len(cs.PeerCertificates) == 0 {
 		return certs.Identity{}, fmt.Errorf("%w: no certificate", ErrPeer)

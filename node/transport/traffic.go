@@ -10,7 +10,10 @@ const (
 	tcpHeaders = 20 + 32
 )
 
-func (t *Traffic) add(o Traffic) { t.Sent, t.Received = t.Sent+o.Sent, t.Received+o.Received }
+func (t *Traffic) add(o Traffic) {
+	t.Sent += o.Sent
+	t.Received += o.Received
+}
 
 // Traffic returns the totals since the host started. It makes one system call for each TCP
 // connection. A TCP connection counts on Linux only.

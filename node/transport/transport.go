@@ -40,11 +40,11 @@ var (
 	// ErrClosed: the connection, dialer or endpoint is closed.
 	ErrClosed = errors.New("transport: closed")
 	// ErrNotConnected: the mesh has no connection to the node yet. Nothing was
-	// sent; a dial is under way unless the node is unknown.
+	// sent; a dial is in progress unless the node is unknown.
 	ErrNotConnected = errors.New("transport: not connected")
-	// ErrRefused: the peer's host says that nobody listens on its port.
+	// ErrRefused: the peer's host reports that its port is closed.
 	ErrRefused = errors.New("transport: port refused")
-	// ErrPeer is wrapped when the other end is not who it should be.
+	// ErrPeer is wrapped when either end rejects the other's identity.
 	ErrPeer = errors.New("transport: peer refused")
 	// ErrStalled: the peer took no bytes for stallTimeout.
 	ErrStalled = errors.New("transport: peer stopped reading")
@@ -112,8 +112,7 @@ type Previewer interface {
 	Preview(c *Conn, frames []byte)
 }
 
-// Peer says who is at the other end of a Conn. Its certificate proves that, unless
-// the endpoint is insecure.
+// Peer describes the other end of a Conn. Its certificate vouches for the identity, unless the endpoint is insecure.
 type Peer struct {
 	certs.Identity
 	Class Class
@@ -127,9 +126,9 @@ type Peer struct {
 type Config struct {
 	// Node is this node. Zero means the one that Credentials name.
 	Node cluster.NodeID
-	// Credentials prove who this node is. Ignored when Insecure.
+	// Credentials authenticate this node. They are ignored if Insecure is set.
 	Credentials certs.Credentials
-	// Insecure believes every peer without proof, for trusted networks only.
+	// Insecure skips the verification of peers. It is for trusted networks only.
 	Insecure bool
 
 	// Addr is the UDP address to listen on, "host:port"; port 0 lets the
@@ -161,9 +160,9 @@ type Config struct {
 	// Note receives each authentic note of another node, replayed ones included. The
 	// payload is valid during the call only, which must not wait. Nil drops notes.
 	Note func(from cluster.NodeID, payload []byte)
-	// Refused is called when the host of node says that nobody listens on addr. That
-	// message can be forged. The call comes from a goroutine of the peer's pulse
-	// socket, or from within SendNote. It must not wait. Nil ignores refusals.
+	// Refused is called when the host of node reports that the port of addr is closed. That report can be forged. The
+	// call comes from the goroutine of the peer's heartbeat socket, or from within SendNote. It must not block. Nil
+	// ignores the reports.
 	Refused func(node cluster.NodeID, addr string)
 
 	// MaxPending bounds the bytes waiting to be sent on one connection.
@@ -228,8 +227,7 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Time limits. Heartbeats find dead nodes much sooner than QUIC's idle timeout, which
-// is for what they miss.
+// Time limits. Heartbeats detect dead nodes much sooner than QUIC's idle timeout, which is only a fallback.
 const (
 	meshIdle = 15 * time.Second // MaxIdleTimeout between nodes
 	// meshKeepAlive is 6 s, as each pair of nodes has four connections, and for every packet

@@ -485,7 +485,7 @@ func testAReplyIsTakenOrTheConnectionEnds(t *testing.T, p Protocol) {
 	if !taken {
 		t.Fatal("a reply was refused by a full buffer")
 	}
-	for range owedMost*a.maxPending/len(frame) + 1 {
+	for range replyLimitFactor*a.maxPending/len(frame) + 1 {
 		a.Reply(func(b []byte) []byte { return append(b, frame...) })
 	}
 	goOn()
@@ -704,7 +704,7 @@ func FuzzReadBuffer(f *testing.F) {
 func cut(in []byte, step int) (frames []string, err error) {
 	var r readBuffer
 	for len(in) > 0 {
-		n := copy(r.room(), in[:min(step, len(in))])
+		n := copy(r.freeSpace(), in[:min(step, len(in))])
 		r.filled(n)
 		in = in[n:]
 		for {

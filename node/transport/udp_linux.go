@@ -61,18 +61,18 @@ type groConn struct {
 	slot   socketSlot
 	heads  []mmsghdr
 	iovs   []unix.Iovec
-	names  []unix.RawSockaddrInet6 // of both families: the other one is shorter
+	names  []unix.RawSockaddrInet6 // source addresses; large enough for IPv4 too
 	bufs   [][]byte
 	oobs   [][groOOB]byte
 	intake *intake
-	errno  syscall.Errno // of the last read
-	have   int           // messages of the last read
-	next   int           // of them, the one to hand on next
-	pos    int           // in it, where the next segment starts
+	errno  syscall.Errno // error of the last read
+	have   int           // number of messages from the last read
+	next   int           // index of the message to deliver next
+	pos    int           // offset of the next segment in that message
 	from   *net.UDPAddr  // the source of the next message, and perhaps of later ones
-	// pulse takes heartbeats, which arrive here as well, on the reading goroutine. Nobody
-	// else has to wake up for them. Nil leaves them to QUIC, which queues them.
-	pulse func(datagram []byte, from net.Addr)
+	// onHeartbeat handles heartbeats on the reading goroutine, so that no other goroutine has to wake up. If it is
+	// nil, QUIC queues them.
+	onHeartbeat func(datagram []byte, from net.Addr)
 }
 
 // mmsghdr is a message of recvmmsg(2).
@@ -81,12 +81,13 @@ type mmsghdr struct {
 	n uint32 // bytes received
 }
 
-// takePulses makes a socket give heartbeats to take and pace its other packets by in, and reports
+// interceptHeartbeats makes a socket give heartbeats to take and pace its other packets by in, and reports
 // whether it can. Call it before the first read.
-func takePulses(pc net.PacketConn, in *intake, take func(datagram []byte, from net.Addr)) bool {
+func interceptHeartbeats(pc net.PacketConn, in *intake, take func(datagram []byte, from net.Addr)) bool {
 	g, ok := pc.(*groConn)
 	if ok {
-		g.pulse, g.intake = take, in
+		g.onHeartbeat = take
+		g.intake = in
 	}
 	return ok
 }
@@ -100,8 +101,16 @@ func newBatchConn(c *net.UDPConn, raw syscall.RawConn, slot socketSlot) *groConn
 
 // newGROConn returns a socket that reads batch messages of up to size bytes at a time.
 func newGROConn(c *net.UDPConn, raw syscall.RawConn, batch, size int) *groConn {
-	g := &groConn{UDPConn: c, raw: raw, intake: new(intake), heads: make([]mmsghdr, batch), iovs: make([]unix.Iovec, batch),
-		names: make([]unix.RawSockaddrInet6, batch), bufs: make([][]byte, batch), oobs: make([][groOOB]byte, batch)}
+	g := &groConn{
+		UDPConn: c,
+		raw:     raw,
+		intake:  new(intake),
+		heads:   make([]mmsghdr, batch),
+		iovs:    make([]unix.Iovec, batch),
+		names:   make([]unix.RawSockaddrInet6, batch),
+		bufs:    make([][]byte, batch),
+		oobs:    make([][groOOB]byte, batch),
+	}
 	_ = raw.Control(func(fd uintptr) { // it cannot fail for an open socket
 		family, _ := unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_DOMAIN)
 		g.v6 = family == unix.AF_INET6
@@ -112,7 +121,9 @@ func newGROConn(c *net.UDPConn, raw syscall.RawConn, batch, size int) *groConn {
 		g.bufs[i] = make([]byte, size)
 		g.iovs[i].Base = &g.bufs[i][0]
 		g.iovs[i].SetLen(size)
-		h.Name, h.Iov, h.Control = (*byte)(unsafe.Pointer(&g.names[i])), &g.iovs[i], &g.oobs[i][0]
+		h.Name = (*byte)(unsafe.Pointer(&g.names[i]))
+		h.Iov = &g.iovs[i]
+		h.Control = &g.oobs[i][0]
 		h.SetIovlen(1)
 	}
 	return g
@@ -122,7 +133,7 @@ func newGROConn(c *net.UDPConn, raw syscall.RawConn, batch, size int) *groConn {
 // only.
 func (g *groConn) ReadBatch(ms []ipv4.Message, _ int) (n int, err error) {
 	g.intake.wait()
-	if !g.more() {
+	if !g.skipToQUIC() {
 		if err := g.raw.Read(g.ready); err != nil {
 			return 0, err
 		}
@@ -130,20 +141,20 @@ func (g *groConn) ReadBatch(ms []ipv4.Message, _ int) (n int, err error) {
 			return 0, os.NewSyscallError("recvmmsg", g.errno)
 		}
 	}
-	for n < len(ms) && g.more() {
+	for n < len(ms) && g.skipToQUIC() {
 		m, segment, oob := &ms[n], g.segment(), g.oob()
 		m.N, m.NN = copy(m.Buffers[0], segment), copy(m.OOB, oob)
 		m.Addr, m.Flags = g.from, int(g.heads[g.next].Flags)
 		g.intake.delivered(g.from)
-		g.pass(len(segment))
+		g.advance(len(segment))
 		n++
 	}
 	return n, nil
 }
 
-// receive reads what has arrived, and reports whether any of it is for QUIC, or an error.
-// It calls the system without telling Go's scheduler, which would wake up its monitor for
-// each heartbeat that an idle node gets. The call never waits.
+// receive reads the available datagrams, and reports whether one is for QUIC or an error occurred. The call never
+// blocks, so it bypasses Go's scheduler, which would wake its monitor thread for each heartbeat that an idle node
+// receives.
 func (g *groConn) receive(fd uintptr) bool {
 	for {
 		for i := range g.heads {
@@ -151,11 +162,15 @@ func (g *groConn) receive(fd uintptr) bool {
 			h.Namelen = uint32(unsafe.Sizeof(g.names[i]))
 			h.SetControllen(groOOB)
 		}
-		n, _, errno := unix.RawSyscall6(unix.SYS_RECVMMSG, fd, uintptr(unsafe.Pointer(&g.heads[0])), uintptr(len(g.heads)), unix.MSG_DONTWAIT, 0, 0)
+		n, _, errno := unix.RawSyscall6(unix.SYS_RECVMMSG, fd,
+			uintptr(unsafe.Pointer(&g.heads[0])), uintptr(len(g.heads)), unix.MSG_DONTWAIT, 0, 0)
 		if errno == unix.EINTR {
 			continue
 		}
-		g.errno, g.have, g.next, g.pos = errno, int(n), 0, 0
+		g.errno = errno
+		g.have = int(n)
+		g.next = 0
+		g.pos = 0
 		if errno != 0 || g.have < len(g.heads) {
 			g.intake.socketEmpty()
 		}
@@ -164,29 +179,29 @@ func (g *groConn) receive(fd uintptr) bool {
 			return errno != unix.EAGAIN
 		}
 		switch {
-		case g.more():
+		case g.skipToQUIC():
 			return true
 		case g.have < len(g.heads):
-			return false // nothing was left, and what has come since ends the wait
+			return false // the socket was drained; later arrivals wake the poller
 		}
 	}
 }
 
-// more hands on the heartbeats and notes that are next, and reports whether a datagram for QUIC
+// skipToQUIC delivers the heartbeats and notes that come next, and reports whether a datagram for QUIC
 // follows. It drops packets that belong to another socket: QUIC would not know their connection
 // here, and would end it with a stateless reset.
-func (g *groConn) more() bool {
+func (g *groConn) skipToQUIC() bool {
 	for g.next < g.have {
 		if g.pos == 0 {
 			g.from = addrOf(&g.names[g.next], g.from)
 		}
 		b := g.segment()
-		if g.pulse != nil && ours(b) {
-			g.pulse(b, g.from)
+		if g.onHeartbeat != nil && isHeartbeatOrNote(b) {
+			g.onHeartbeat(b, g.from)
 		} else if g.slot.owns(b) {
 			return true
 		}
-		g.pass(len(b))
+		g.advance(len(b))
 	}
 	return false
 }
@@ -204,19 +219,21 @@ func (g *groConn) segment() []byte {
 // oob are the control messages of the next datagram.
 func (g *groConn) oob() []byte { return g.oobs[g.next][:g.heads[g.next].Controllen] }
 
-// pass goes on behind the next datagram, of n bytes.
-func (g *groConn) pass(n int) {
-	if g.pos += n; g.pos >= int(g.heads[g.next].n) {
+// advance moves past the next datagram, which has n bytes.
+func (g *groConn) advance(n int) {
+	g.pos += n
+	if g.pos >= int(g.heads[g.next].n) {
 		g.next++
 		g.pos = 0
 	}
 }
 
-// addrOf is the address that the system wrote to sa. It returns last if that is the same,
-// as the datagrams of a burst have one source, and nobody changes an address.
+// addrOf converts the address that the kernel wrote to sa. It returns last if that is equal, which saves an
+// allocation: the datagrams of a burst have one source, and addresses are never modified.
 func addrOf(sa *unix.RawSockaddrInet6, last *net.UDPAddr) *net.UDPAddr {
 	port := int(binary.BigEndian.Uint16((*[2]byte)(unsafe.Pointer(&sa.Port))[:])) // both families have it here
-	ip, zone := sa.Addr[:], ""
+	ip := sa.Addr[:]
+	zone := ""
 	if sa.Family == unix.AF_INET {
 		ip = (*unix.RawSockaddrInet4)(unsafe.Pointer(sa)).Addr[:]
 	} else if sa.Scope_id != 0 {

@@ -12,8 +12,10 @@ func listenUDP(ua *net.UDPAddr) (net.PacketConn, error) {
 	return net.ListenUDP("udp", ua)
 }
 
-// takePulses reports that heartbeats come by way of QUIC.
-func takePulses(net.PacketConn, *intake, func(datagram []byte, from net.Addr)) bool { return false }
+// interceptHeartbeats reports that heartbeats come by way of QUIC.
+func interceptHeartbeats(net.PacketConn, *intake, func(datagram []byte, from net.Addr)) bool {
+	return false
+}
 
 // shareUDP reports that only Linux can steer packets to several sockets.
 func shareUDP(net.PacketConn, int) ([]net.PacketConn, error) { return nil, errors.ErrUnsupported }

@@ -134,12 +134,12 @@ func (w *watcher) startProbe(peer Peer) *probe {
 func (h *host) handshake(at netip.AddrPort, node cluster.NodeID) watchdog.ProbeState {
 	ctx, cancel := context.WithTimeout(h.ctx, probeTimeout)
 	defer cancel()
-	by, err := h.knock(ctx, at, purpose{class: ClassClient}, node)
+	by, err := h.dialAddr(ctx, at, purpose{class: ClassClient}, node)
 	var rejected *quic.ApplicationError
 	switch {
 	case err == nil:
 		by.End(codeBye, "")
-	case errors.As(err, &rejected) && rejected.Remote, errors.Is(h.named(err), ErrPeer):
+	case errors.As(err, &rejected) && rejected.Remote, errors.Is(h.translateError(err), ErrPeer):
 	default:
 		return watchdog.Failed
 	}
@@ -163,8 +163,8 @@ const (
 type Hang struct {
 	Node  cluster.NodeID // zero stands for all clients
 	Class Class
-	Addr  string        // of the last connection
-	Count int           // of connections
+	Addr  string        // address of the last connection
+	Count int           // number of connections
 	Ago   time.Duration // since the last connection was closed
 }
 
@@ -198,7 +198,8 @@ func (l *hangLog) add(c *Conn, now time.Duration) bool {
 		l.entries = append(l.entries, hangEntry{Hang: Hang{Node: node, Class: c.peer.Class}, loggedAt: now - hangLogEvery})
 	}
 	e := &l.entries[i]
-	e.Addr, e.closedAt = c.peer.Addr.String(), now
+	e.Addr = c.peer.Addr.String()
+	e.closedAt = now
 	e.Count++
 	if now-e.loggedAt < hangLogEvery {
 		return false

@@ -9,22 +9,22 @@ import (
 )
 
 const (
-	// chunk is the most that one stream write takes: while it waits for the
-	// peer, the rest counts as pending.
-	chunk = 64 << 10
+	// maxWriteChunk is the largest single write to a stream. While the write waits for the peer, the rest of the
+	// batch counts as unsent.
+	maxWriteChunk = 64 << 10
 	// eagerFlush is how many bytes may be Put before the flusher is woken anyway.
 	// Replies waited too long when only a drained input woke it (measured).
 	eagerFlush = 32 << 10
-	// earlyFlush is how many bytes the reader of a TCP connection lets wait while it
-	// handles further frames. So the peer does not stand idle until all are handled: 1.1
-	// times the records read in batches, 1.3 times with 256 gets in flight (measured).
+	// earlyFlush is the number of pending bytes at which the reader of a TCP connection flushes, although more frames
+	// are waiting. The peer then does not idle until all are handled. That measured 1.1 times the throughput for
+	// batch reads, and 1.3 times with 256 gets in flight.
 	earlyFlush = 12 << 10
 	// A system call costs more than a large response, so fewer than earlyFrames responses wait
 	// until they amount to fullFlush. That nearly fills one 64 KiB segment of TCP's offload.
 	earlyFrames = 8
 	fullFlush   = 48 << 10
-	// keepBuffer is the send buffer that an idle connection may keep.
-	keepBuffer = 256 << 10
+	// maxIdleSendBuffer is the send buffer that an idle connection may keep.
+	maxIdleSendBuffer = 256 << 10
 )
 
 // Append lets add append one frame to the send buffer and wakes the flusher.
@@ -47,7 +47,7 @@ func (c *Conn) put(add func(b []byte) []byte, wakeAt, limit int) error {
 	c.mu.Lock()
 	if err := c.admitLocked(limit); err != nil {
 		c.mu.Unlock()
-		return c.refused(err)
+		return c.sendError(err)
 	}
 	c.pending = add(c.pending)
 	c.addedLocked(wakeAt)
@@ -55,27 +55,26 @@ func (c *Conn) put(add func(b []byte) []byte, wakeAt, limit int) error {
 	return nil
 }
 
-// Reply is Append for the answer to a request that came on c. A client whose answer
-// were refused would wait for it until its deadline. So Reply ignores MaxPending. If
-// owedMost times as much is pending, it closes c, which tells the peer at once. That
-// is rare, as the reader stops when half of MaxPending is pending.
+// Reply is Append for the response to a request that arrived on c. A client whose response is dropped waits until its
+// deadline, so Reply ignores MaxPending. If replyLimitFactor times as much is pending, it closes c, which the peer notices at
+// once. That is rare, because the reader stops at half of MaxPending.
 func (c *Conn) Reply(add func(b []byte) []byte) { c.reply(add, 1) }
 
 // PutReply is Reply without the wake-up: see Put.
 func (c *Conn) PutReply(add func(b []byte) []byte) { c.reply(add, eagerFlush) }
 
-// owedMost times MaxPending is what may be pending on a connection with replies.
-const owedMost = 2
+// Replies may fill the send buffer up to replyLimitFactor times MaxPending.
+const replyLimitFactor = 2
 
 func (c *Conn) reply(add func(b []byte) []byte, wakeAt int) {
 	c.mu.Lock()
-	lost := c.isClosing || c.overdrawn
-	full := len(c.pending)+c.unsent >= owedMost*c.maxPending
+	lost := c.isClosing || c.overflowed
+	full := len(c.pending)+c.unsent >= replyLimitFactor*c.maxPending
 	if !lost && !full {
 		c.pending = add(c.pending)
 		c.addedLocked(wakeAt)
 	}
-	c.overdrawn = c.overdrawn || full
+	c.overflowed = c.overflowed || full
 	c.mu.Unlock()
 	if full && !lost {
 		c.host.spawn(func() { // Close may wait for QUIC, and callers of reply hold locks
@@ -118,9 +117,11 @@ func (c *Conn) OnSent(f func()) {
 	case len(c.onSent)+len(c.onWritten) >= maxOnSent || c.isClosing:
 		f = nil
 	case len(c.pending) > 0:
-		c.onSent, f = append(c.onSent, f), nil
+		c.onSent = append(c.onSent, f)
+		f = nil
 	case c.unsent > 0:
-		c.onWritten, f = append(c.onWritten, f), nil
+		c.onWritten = append(c.onWritten, f)
+		f = nil
 	}
 	c.mu.Unlock()
 	if f != nil {
@@ -134,7 +135,7 @@ func (c *Conn) waitBelow(ctx context.Context, n int) error {
 		c.mu.Lock()
 		if c.isClosing {
 			c.mu.Unlock()
-			return c.refused(ErrClosed)
+			return c.sendError(ErrClosed)
 		}
 		if c.backlogLocked() < n {
 			c.mu.Unlock()
@@ -170,9 +171,8 @@ func (c *Conn) admitLocked(limit int) error {
 	return nil
 }
 
-// refused counts a refusal. For a closed connection it returns the reason of the
-// close.
-func (c *Conn) refused(err error) error {
+// sendError counts a rejected send and returns its error. For a closed connection, that is the reason for the close.
+func (c *Conn) sendError(err error) error {
 	if err == ErrBackpressure {
 		c.host.stats.Backpressure.Add(1)
 		return err
@@ -184,9 +184,9 @@ func (c *Conn) refused(err error) error {
 func (c *Conn) addedLocked(wakeAt int) {
 	c.appends++
 	switch n, handling := len(c.pending), c.handling.Load(); { // a reader that handles frames flushes soon
-	case handling && c.sock != nil && n <= chunk:
+	case handling && c.sock != nil && n <= maxWriteChunk:
 		if n >= fullFlush || n >= earlyFlush && c.appends >= earlyFrames {
-			c.due.Store(true)
+			c.flushDue.Store(true)
 		}
 	case n >= eagerFlush || !handling && n >= wakeAt:
 		c.wakeLocked()
@@ -211,19 +211,18 @@ func (c *Conn) spaceLocked() <-chan struct{} {
 // flushLoop sends what is pending whenever it is woken. It alone may wait for the peer.
 func (c *Conn) flushLoop() {
 	contention.Label()
-	crowd := false // the last batch had several frames, so the next may have, too
+	batching := false // the last batch had several frames, so the next one probably has too
 	for {
 		select {
 		case <-c.wake:
 		case <-c.done:
 			return
 		}
-		if crowd || c.accepted || c.peer.Class == ClassReplication || c.company() {
-			// Other goroutines may be about to append, so let them run first: 2.0 times
-			// the throughput with 64 requests in flight (measured). It costs a lone
-			// request of a client 10 %, so that one does not wait. A node always has
-			// other requests, on other connections. To wait longer does not pay: with one
-			// question at a time to each node, a fifth fewer datagrams gave no more puts.
+		if batching || c.accepted || c.peer.Class == ClassReplication || c.hasSeveralFrames() {
+			// Yield to goroutines that may be about to append. That measured 2.0 times the throughput with 64
+			// requests in flight. It slows a client's lone request by 10%, so a client yields only when it has
+			// several; a node always has other requests. Waiting longer does not pay: with one request in flight per
+			// node, 20% fewer datagrams gave no more puts.
 			runtime.Gosched()
 		}
 		c.mu.Lock()
@@ -236,28 +235,28 @@ func (c *Conn) flushLoop() {
 				c.fail(err)
 				return
 			}
-			crowd = n > 1
+			batching = n > 1
 		}
 	}
 }
 
-// company reports whether more than one frame is pending.
-func (c *Conn) company() bool {
+// hasSeveralFrames reports whether more than one frame is pending.
+func (c *Conn) hasSeveralFrames() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.appends > 1
 }
 
-// send takes all that is pending and gives it to the carrier, unless another goroutine
-// does that already. wait marks the flusher, which may wait for the peer. more says
-// that frames came meanwhile for which the flusher was not woken.
+// send writes all pending frames to the carrier, unless another goroutine is already doing so. Only the flusher sets
+// wait, which allows blocking on the peer. more reports that frames were appended meanwhile without waking the
+// flusher.
 func (c *Conn) send(wait bool) (frames int, more bool, err error) {
 	c.mu.Lock()
 	if c.sending || c.isClosing || len(c.pending) == 0 && !c.stuck {
 		c.mu.Unlock()
 		return 0, false, nil
 	}
-	if !wait && (c.stuck || len(c.pending) > chunk) {
+	if !wait && (c.stuck || len(c.pending) > maxWriteChunk) {
 		c.wakeLocked()
 		c.mu.Unlock()
 		return 0, false, nil
@@ -272,7 +271,9 @@ func (c *Conn) send(wait bool) (frames int, more bool, err error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.spare, c.sending, c.stuck = c.trim(batch), false, stuck
+	c.spare = c.trim(batch)
+	c.sending = false
+	c.stuck = stuck
 	if stuck {
 		c.wakeLocked()
 	}
@@ -283,7 +284,9 @@ func (c *Conn) send(wait bool) (frames int, more bool, err error) {
 // of its frames.
 func (c *Conn) takeLocked() ([]byte, int) {
 	batch, n := c.pending, c.appends
-	c.pending, c.appends, c.sending = c.spare[:0], 0, true
+	c.pending = c.spare[:0]
+	c.appends = 0
+	c.sending = true
 	c.spare = nil
 	c.unsent += len(batch)
 	c.progress.noteBatchLocked(len(batch))
@@ -294,11 +297,11 @@ func (c *Conn) takeLocked() ([]byte, int) {
 	return batch, n
 }
 
-// write hands batch to the QUIC stream, at most chunk bytes at a time. It blocks while
+// write hands batch to the QUIC stream, at most maxWriteChunk bytes at a time. It blocks while
 // the peer's window is closed.
 func (c *Conn) write(batch []byte) error {
 	for len(batch) > 0 {
-		part := batch[:min(len(batch), chunk)]
+		part := batch[:min(len(batch), maxWriteChunk)]
 		batch = batch[len(part):]
 		c.busySince.Store(int64(c.host.now()))
 		_, err := c.carrier.Write(part)
@@ -307,16 +310,16 @@ func (c *Conn) write(batch []byte) error {
 			return err
 		}
 		c.wrote(len(part))
-		c.sent(len(batch))
+		c.markSent(len(batch))
 	}
 	return nil
 }
 
-// push encrypts batch and sends it, at most chunk bytes at a time. stuck says that the
-// kernel did not take all, which happens only without wait.
+// push encrypts batch and sends it, at most maxWriteChunk bytes at a time. stuck reports that the kernel accepted
+// only a part, which happens only without wait.
 func (c *Conn) push(batch []byte, wait bool) (stuck bool, err error) {
 	for {
-		part := batch[:min(len(batch), chunk)]
+		part := batch[:min(len(batch), maxWriteChunk)]
 		batch = batch[len(part):]
 		if len(part) > 0 {
 			if _, err := c.carrier.Write(part); err != nil {
@@ -332,7 +335,7 @@ func (c *Conn) push(batch []byte, wait bool) (stuck bool, err error) {
 		if err != nil || !done {
 			return !done && err == nil, err
 		}
-		c.sent(len(batch))
+		c.markSent(len(batch))
 		if len(batch) == 0 {
 			return false, nil
 		}
@@ -345,9 +348,8 @@ func (c *Conn) wrote(n int) {
 	c.host.count(&c.host.stats.BytesOut, n)
 }
 
-// sent notes that the carrier has all that was taken but left bytes, and tells those
-// who wait.
-func (c *Conn) sent(left int) {
+// markSent records that only left bytes of the batch are still unsent, and wakes the waiters.
+func (c *Conn) markSent(left int) {
 	c.mu.Lock()
 	c.unsent = left
 	c.noteBacklogLocked()
@@ -369,7 +371,7 @@ func (c *Conn) sent(left int) {
 // trim frees a buffer that a burst made large, unless this batch filled a quarter of
 // it. With many clients it frees any buffer beyond the connection's share.
 func (c *Conn) trim(b []byte) []byte {
-	if cap(b) > keepBuffer && len(b) < cap(b)/4 || cap(b) > readMax && cap(b) > c.BufferShare() {
+	if cap(b) > maxIdleSendBuffer && len(b) < cap(b)/4 || cap(b) > readMax && cap(b) > c.BufferShare() {
 		return nil
 	}
 	return b[:0]

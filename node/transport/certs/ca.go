@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// caLife and leafLife are how long certificates are valid. They are long, because
-	// certificates are renewed by hand, and a node stands alone when its own expires.
+	// caLife and leafLife are the validity periods of certificates. They are long, because renewal is manual, and a
+	// node whose certificate expires is cut off from the cluster.
 	caLife   = 10 * 365 * 24 * time.Hour
 	leafLife = 5 * 365 * 24 * time.Hour
 	// clockSlack back-dates certificates for machines whose clocks are behind.
@@ -69,7 +69,8 @@ func EnsureDev(dir string, id cluster.NodeID) (Credentials, error) {
 	if err := InitDev(dir); err != nil {
 		return Credentials{}, err
 	}
-	if err := ensure(node, fileNode, func() error { return IssueNode(ca, node, id, []string{"localhost", "127.0.0.1", "::1"}) }); err != nil {
+	issueNode := func() error { return IssueNode(ca, node, id, []string{"localhost", "127.0.0.1", "::1"}) }
+	if err := ensure(node, fileNode, issueNode); err != nil {
 		return Credentials{}, err
 	}
 	client := DevClient(dir)
@@ -99,7 +100,10 @@ func DevClient(dir string) string { return filepath.Join(dir, dirClient) }
 // ensure calls make unless dir/name exists. It ignores make's error if another
 // process has made dir/name meanwhile.
 func ensure(dir, name string, make func() error) error {
-	exists := func() bool { _, err := os.Stat(filepath.Join(dir, name)); return err == nil }
+	exists := func() bool {
+		_, err := os.Stat(filepath.Join(dir, name))
+		return err == nil
+	}
 	if exists() {
 		return nil
 	}
@@ -109,9 +113,8 @@ func ensure(dir, name string, make func() error) error {
 	return nil
 }
 
-// Throwaway returns credentials that prove nothing: a self-signed certificate of a
-// new key, and a secret that is public. They are for networks where everybody who
-// reaches the port may do anything.
+// Throwaway returns credentials that authenticate nothing: a self-signed certificate for a new key, and a publicly
+// known secret. They are for trusted networks, where reaching the port grants full access.
 func Throwaway(id Identity) (Credentials, error) {
 	if err := id.Validate(); err != nil {
 		return Credentials{}, err
@@ -161,7 +164,8 @@ func issue(dir, out string, id Identity, hosts []string) error {
 		return err
 	}
 	if ends := a.cert.NotAfter; !time.Now().Before(ends) {
-		return fmt.Errorf("the certificate authority in %s expired on %s: replace it with `headroom-node certs rotate`", dir, ends.Format(time.DateOnly))
+		return fmt.Errorf("the certificate authority in %s expired on %s: replace it with `headroom-node certs rotate`",
+			dir, ends.Format(time.DateOnly))
 	} else if tmpl.NotAfter.After(ends) {
 		tmpl.NotAfter = ends // a certificate never outlives its authority
 	}

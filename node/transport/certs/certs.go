@@ -65,7 +65,7 @@ var ErrNoCredentials = errors.New("no credentials")
 // client.
 var ErrIdentity = errors.New("certificate does not identify a headroom node or client")
 
-// Role says what the holder of a certificate may be.
+// Role is the kind of process that a certificate identifies.
 type Role uint8
 
 // The roles. The zero Role is none.
@@ -85,11 +85,11 @@ func (r Role) String() string {
 	return "unknown"
 }
 
-// Identity is whom a certificate names: a node by its id, a client by a name.
+// Identity is the subject of a certificate: a node's ID or a client's name.
 type Identity struct {
 	Role Role
-	Node cluster.NodeID // of a node, else zero
-	Name string         // of a client, else empty
+	Node cluster.NodeID // set only for a node
+	Name string         // set only for a client
 	Limits
 }
 
@@ -171,17 +171,15 @@ func parseURI(u *url.URL) (Identity, error) {
 	return Identity{}, fmt.Errorf("role %q is unknown", u.Host)
 }
 
-// Credentials are the certificate that a process shows to others, and the authority
-// that it trusts. The zero value is none. They are read-only once made, but for Renew,
-// and may be shared.
+// Credentials are the certificate that a process presents and the authority that it trusts. The zero value has
+// neither. They may be shared, and are read-only except through Renew.
 type Credentials struct {
 	Identity    Identity
 	Certificate tls.Certificate
 	Roots       *x509.CertPool
 	// Secret is the cluster secret, SecretSize bytes; nil for a client.
 	Secret []byte
-	// Insecure marks those of Throwaway: peers are believed without proof, and Secret
-	// is public.
+	// Insecure is set by Throwaway: peers are not verified, and Secret is public.
 	Insecure bool
 
 	dir    string                 // the directory that they were loaded from, if any
@@ -236,7 +234,8 @@ func (c *Credentials) Renew() (changed bool, err error) {
 		return false, err
 	}
 	if n.Identity != c.Identity {
-		return false, fmt.Errorf("the certificate in %s belongs to %v, but this process runs as %v: restart it to change its identity", c.dir, n.Identity, c.Identity)
+		return false, fmt.Errorf("the certificate in %s belongs to %v, but this process runs as %v: restart it to change its identity",
+			c.dir, n.Identity, c.Identity)
 	}
 	if bytes.Equal(n.Certificate.Certificate[0], c.Present().Certificate[0]) && n.Roots.Equal(c.Trusted()) {
 		return false, nil
@@ -256,7 +255,8 @@ func Load(dir string) (Credentials, error) {
 	if err != nil {
 		return Credentials{}, err
 	}
-	c.local, c.shared = &localList{dir: dir}, newSharedList()
+	c.local = &localList{dir: dir}
+	c.shared = newSharedList()
 	c.local.list.Store(&list)
 	return c, nil
 }
@@ -269,7 +269,8 @@ func loadKeys(dir string) (Credentials, error) {
 	}
 	crtPEM, err := readFile(dir, crt)
 	if errors.Is(err, fs.ErrNotExist) {
-		return Credentials{}, fmt.Errorf("%w in %s: run `headroom-node certs init` and `headroom-node certs node` (or `client`), or pass the right directory with --credentials", ErrNoCredentials, dir)
+		return Credentials{}, fmt.Errorf("%w in %s: run `headroom-node certs init` and `headroom-node certs node` (or `client`), or pass the right directory with --credentials",
+			ErrNoCredentials, dir)
 	}
 	if err != nil {
 		return Credentials{}, err
@@ -281,8 +282,7 @@ func loadKeys(dir string) (Credentials, error) {
 	return complete(dir, pair)
 }
 
-// loadPair reads the key of a certificate. The error names the file that is
-// damaged.
+// loadPair reads the key of a certificate. The error names the corrupt file.
 func loadPair(dir, crt, key string, crtPEM []byte) (tls.Certificate, error) {
 	crt = filepath.Join(dir, crt)
 	block, rest := pem.Decode(crtPEM)
@@ -300,8 +300,9 @@ func loadPair(dir, crt, key string, crtPEM []byte) (tls.Certificate, error) {
 		return tls.Certificate{}, err
 	}
 	pair, err := tls.X509KeyPair(crtPEM, keyPEM)
-	if err != nil { // of the key, as the certificate parses
-		return pair, fmt.Errorf("%s is corrupt, or is not the key of %s: copy both again (%w)", filepath.Join(dir, key), filepath.Base(crt), err)
+	if err != nil { // the key is at fault, because the certificate parses
+		return pair, fmt.Errorf("%s is corrupt, or is not the key of %s: copy both again (%w)",
+			filepath.Join(dir, key), filepath.Base(crt), err)
 	}
 	return pair, nil
 }
@@ -325,7 +326,8 @@ func complete(dir string, pair tls.Certificate) (Credentials, error) {
 	chains, err := verifiedChains(pair.Leaf, nil, roots, x509.ExtKeyUsageClientAuth)
 	if err != nil {
 		if ends := issuerExpiry(pair.Leaf, caPEM); !ends.IsZero() && time.Now().After(ends) {
-			return Credentials{}, fmt.Errorf("credentials of %v in %s: their certificate authority expired on %s; replace it with `headroom-node certs rotate`, and issue all credentials from the new one", id, dir, ends.Format(time.DateOnly))
+			return Credentials{}, fmt.Errorf("credentials of %v in %s: their certificate authority expired on %s; replace it with `headroom-node certs rotate`, and issue all credentials from the new one",
+				id, dir, ends.Format(time.DateOnly))
 		}
 		return Credentials{}, fmt.Errorf("credentials of %v in %s: %w; issue them again with `headroom-node certs`", id, dir, err)
 	}
@@ -346,18 +348,26 @@ func Verify(leaf *x509.Certificate, rest []*x509.Certificate, roots *x509.CertPo
 	return err
 }
 
-func verifiedChains(leaf *x509.Certificate, rest []*x509.Certificate, roots *x509.CertPool, usage x509.ExtKeyUsage) ([][]*x509.Certificate, error) {
+func verifiedChains(
+	leaf *x509.Certificate, rest []*x509.Certificate, roots *x509.CertPool, usage x509.ExtKeyUsage,
+) ([][]*x509.Certificate, error) {
 	inter := x509.NewCertPool()
 	for _, c := range rest {
 		inter.AddCert(c)
 	}
-	return leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: inter, CurrentTime: time.Now(), KeyUsages: []x509.ExtKeyUsage{usage}})
+	return leaf.Verify(x509.VerifyOptions{
+		Roots:         roots,
+		Intermediates: inter,
+		CurrentTime:   time.Now(),
+		KeyUsages:     []x509.ExtKeyUsage{usage},
+	})
 }
 
 func readSecret(dir string) ([]byte, error) {
 	b, err := readFile(dir, fileSecret)
 	if err == nil && len(b) != SecretSize {
-		err = fmt.Errorf("%s has %d bytes, expected %d: copy it again from the CA directory", filepath.Join(dir, fileSecret), len(b), SecretSize)
+		err = fmt.Errorf("%s has %d bytes, expected %d: copy it again from the CA directory",
+			filepath.Join(dir, fileSecret), len(b), SecretSize)
 	}
 	return b, err
 }

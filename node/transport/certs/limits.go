@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// hostLimited stands in the role URI of a client with limits. A release that does not
-	// know limits refuses the whole certificate, as this is no role that it knows.
+	// hostLimited is the host part of a restricted client's role URI. A release without support for limits does not
+	// know this role, and so rejects the certificate.
 	hostLimited = "limited"
 
 	keyReadOnly  = "read-only"
@@ -23,22 +23,21 @@ const (
 	maxNamespace  = 31
 )
 
-// Limits are what a client's certificate does not allow. The zero value allows
-// everything.
+// Limits are the restrictions in a client's certificate. The zero value allows everything.
 type Limits struct {
 	ReadOnly bool
-	// Namespaces are the names of those that the client may use, sorted and with a comma
-	// between them; empty: all. It is a string so that identities can be compared.
+	// Namespaces is the sorted, comma-separated list of namespaces that the client may use; empty means all. It is a
+	// string so that identities are comparable.
 	Namespaces string
-	// Link is the number of a cluster that ships its changes with this certificate, which
-	// may do nothing else. Zero: it is of an ordinary client.
+	// Link is the number of the cluster that ships its changes with this certificate, which then permits nothing
+	// else. It is zero for an ordinary client.
 	Link uint8
 }
 
-// NewLimits makes Limits for a list of namespaces; none: all.
+// NewLimits returns Limits for a list of namespaces. An empty list allows all.
 func NewLimits(readOnly bool, namespaces []string) (Limits, error) {
 	for _, n := range namespaces {
-		if n == "" || strings.Contains(n, ",") { // joined, it would be another list, or none
+		if n == "" || strings.Contains(n, ",") { // such a name would change the meaning of the joined list
 			return Limits{}, fmt.Errorf("namespace %q: the name must not be empty or contain commas", n)
 		}
 	}
@@ -48,7 +47,7 @@ func NewLimits(readOnly bool, namespaces []string) (Limits, error) {
 	return l, l.validate()
 }
 
-// Names are the namespaces that the client may use; nil: all.
+// Names returns the namespaces that the client may use, or nil for all.
 func (l Limits) Names() []string {
 	if l.Namespaces == "" {
 		return nil
@@ -83,13 +82,13 @@ func (l Limits) query() string {
 	return q.Encode()
 }
 
-// parseLimited reads the role URI of a client with limits. It takes only what uri writes.
-// So a limit that this release does not know makes the certificate worthless, not
-// unlimited.
+// parseLimited parses the role URI of a restricted client. It accepts only what Identity.uri writes, so an unknown
+// limit makes the certificate invalid instead of unrestricted.
 func parseLimited(u *url.URL, name string) (Identity, error) {
 	q := u.Query()
-	link, _ := strconv.ParseUint(q.Get(keyLink), 10, 8) // what is no number is not what uri writes
-	id := Identity{Role: RoleClient, Name: name, Limits: Limits{ReadOnly: q.Get(keyReadOnly) == "true", Namespaces: q.Get(keyNamespace), Link: uint8(link)}}
+	link, _ := strconv.ParseUint(q.Get(keyLink), 10, 8) // an invalid number fails the comparison below
+	limits := Limits{ReadOnly: q.Get(keyReadOnly) == "true", Namespaces: q.Get(keyNamespace), Link: uint8(link)}
+	id := Identity{Role: RoleClient, Name: name, Limits: limits}
 	if id.Limits == (Limits{}) || id.uri().String() != u.String() {
 		return Identity{}, errors.New("it has restrictions that this release does not support")
 	}

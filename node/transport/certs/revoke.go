@@ -15,12 +15,12 @@ import (
 	"sync/atomic"
 )
 
-// fileRevoked lists the revoked credentials in a node's directory: a line each, `client
-// NAME` or `serial HEX`. Empty lines and those that begin with # say nothing.
+// fileRevoked lists the revoked credentials in a node's directory, one per line: `client NAME` or `serial HEX`. Empty
+// lines and lines that start with # are ignored.
 const fileRevoked = "revoked"
 
-// Revocation names credentials that nodes are to refuse: all of a client by its name, or
-// one certificate by its serial number.
+// Revocation names credentials that nodes must reject: all certificates of a client, or one certificate by its serial
+// number.
 type Revocation string
 
 // revocations is a set of revocations.
@@ -107,7 +107,8 @@ func readRevoked(dir string) (revocations, error) {
 func parseRevocations(text string) (list revocations, first error) {
 	list = revocations{}
 	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' {
 			continue
 		}
 		if r, err := ParseRevocation(line); err == nil {
@@ -153,7 +154,8 @@ func (l *localList) reread(g FileGuard) (changed bool, err error) {
 	case err != nil: // an invalid line may be a mistyped one that was in effect
 		maps.Copy(list, present)
 	case list == nil && len(present) > 0:
-		return false, fmt.Errorf("%s is missing, so its %d revocations stay in effect: restore it, or create an empty file to clear them", filepath.Join(l.dir, fileRevoked), len(present))
+		return false, fmt.Errorf("%s is missing, so its %d revocations stay in effect: restore it, or create an empty file to clear them",
+			filepath.Join(l.dir, fileRevoked), len(present))
 	}
 	l.list.Store(&list)
 	return !maps.Equal(list, present), err

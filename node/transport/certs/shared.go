@@ -159,7 +159,8 @@ func (s *sharedList) update(change func(entries)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := maps.Clone(s.entries)
-	if change(next); !maps.Equal(next, s.entries) {
+	change(next)
+	if !maps.Equal(next, s.entries) {
 		text := next.encode()
 		if len(text) > maxFile {
 			return fmt.Errorf("the revocation list would exceed %d bytes: revoke by name instead of by serial number", maxFile)
@@ -171,7 +172,8 @@ func (s *sharedList) update(change func(entries)) error {
 	if s.dir == "" || s.stored == s.text {
 		return nil
 	}
-	dir, b := s.dir, []byte(s.text)
+	dir := s.dir
+	b := []byte(s.text)
 	if err := s.guard.run(filepath.Join(dir, fileRevoked), func() error { return replaceFile(dir, fileRevoked, b) }); err != nil {
 		return fmt.Errorf("store the revocation list: %w", err)
 	}
@@ -261,7 +263,8 @@ func (c *Credentials) Allow(r Revocation) error {
 // publishLocal makes this node's entries in the cluster's list agree with the file in its
 // credentials directory. A missing file withdraws nothing, because the directory may be new.
 func (c *Credentials) publishLocal() error {
-	listed, now := c.local.current(), time.Now()
+	listed := c.local.current()
+	now := time.Now()
 	return c.shared.update(func(es entries) {
 		for r := range listed {
 			k := entryKey{r, c.Identity.Node}
