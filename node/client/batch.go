@@ -37,7 +37,8 @@ func (c *Client) BatchGet(ctx context.Context, keys []Key, opts ...Option) ([]Re
 	}
 	defer b.release()
 	for i := range keys {
-		k, r := &keys[i], &b.results[i].Record
+		k := &keys[i]
+		r := &b.results[i].Record
 		b.add(i, k.digestInto(&b.digests[i]))
 		r.Digest, r.Set, r.Key = b.digests[i], k.Set, k.Value
 	}
@@ -133,15 +134,17 @@ func (c *Client) newBatch(ctx context.Context, kind wire.Kind, n int, opts []Opt
 	if err := checkTTL(kind, b.options.ttl); err != nil {
 		return nil, err
 	}
-	patience, err := c.patience(ctx)
+	timeout, err := c.callTimeout(ctx)
 	if err != nil {
 		return nil, err
 	}
 	now := c.Now()
-	b.deadline = now.Add(patience)
+	b.deadline = now.Add(timeout)
 	b.tally.begin(b.options.stages, now)
 	b.batchBuffers = c.batches.Get().(*batchBuffers)
-	b.digests, b.bodies, b.offsets = append(b.digests[:0], make([]record.Digest, n)...), b.bodies[:0], append(b.offsets[:0], 0)
+	b.digests = append(b.digests[:0], make([]record.Digest, n)...)
+	b.bodies = b.bodies[:0]
+	b.offsets = append(b.offsets[:0], 0)
 	b.results = make([]Result, n)
 	b.route = route.NewBatch(kind, n)
 	b.nearby = kind == wire.KindBatchGet && !c.cfg.ReadZone.IsZero()
@@ -160,7 +163,7 @@ func (b *batch) add(i int, err error) {
 // run sends rounds until every item has a result.
 func (b *batch) run(ctx context.Context) {
 	pause := backoff{}
-	defer b.tally.tell(b.options.stages)
+	defer b.tally.report(b.options.stages)
 	for len(b.route.Left()) > 0 {
 		if b.c.closing.Load() || ctx.Err() != nil || b.c.Now() >= b.deadline {
 			b.giveUp(causeOf(ctx))
@@ -205,11 +208,11 @@ func (b *batch) split(r *routes) []*chunk {
 
 // send sends the chunks and processes their replies.
 func (b *batch) send(ctx context.Context, chunks []*chunk) {
-	done := make(chan *chunk, len(chunks)) // room for all, so that Done never blocks
+	done := make(chan *chunk, len(chunks)) // buffered for all chunks, so that Done never blocks
 	waiting := 0
 	for _, ch := range chunks {
 		ch.call.Kind, ch.call.Namespace, ch.call.raw = b.kind, b.ns, b.encode(ch)
-		b.tally.ask(&ch.call)
+		b.tally.attach(&ch.call)
 		ch.call.Done = func(call *Call) {
 			ch.reply = bytes.Clone(call.Bins)
 			done <- ch
@@ -244,8 +247,13 @@ func (b *batch) send(ctx context.Context, chunks []*chunk) {
 // encode builds the payload of a chunk. It is valid until the next call.
 func (b *batch) encode(ch *chunk) []byte {
 	now := b.c.Now()
-	q := wire.Batch{Namespace: b.ns, View: b.c.routes.Load().m.View.Tag(), SentMS: uint32(time.Duration(now).Milliseconds()),
-		DeadlineMS: wire.Patience(b.deadline.Sub(now)), TTL: b.options.ttl}
+	q := wire.Batch{
+		Namespace:  b.ns,
+		View:       b.c.routes.Load().m.View.Tag(),
+		SentMS:     uint32(time.Duration(now).Milliseconds()),
+		DeadlineMS: wire.Patience(b.deadline.Sub(now)),
+		TTL:        b.options.ttl,
+	}
 	p := q.AppendHead(b.payload[:0], len(ch.Items))
 	for _, i := range ch.Items {
 		p = append(p, b.digests[i][:]...)
@@ -262,7 +270,7 @@ func (b *batch) completed(ch *chunk) {
 	switch st := ch.call.Status; {
 	case ch.call.Err == nil:
 		b.route.Answered(ch.Chunk, ch.reply, b.settle)
-	case st == wire.StatusStrong && !ch.call.op.Strong: // the next round is sent as such a namespace wants it
+	case st == wire.StatusStrong && !ch.call.op.Strong: // the next round uses the strong-consistency protocol
 		b.route.Unanswered(ch.Chunk, st, false)
 	case ch.call.op.Strong && ch.call.op.InDoubt: // it must not be sent again
 		b.route.Ended(ch.Chunk, wire.StatusInDoubt, b.settle)
@@ -326,7 +334,7 @@ func (c *Client) submitTo(n *node, call *Call, deadline cluster.Instant) error {
 	err := cn.send(call, now, false)
 	if err == nil && (c.routes.Load() != r || n.left.Load() != 0) {
 		c.changed.Store(true)
-		c.nudge()
+		c.wakeTimer()
 	}
 	return err
 }

@@ -145,7 +145,10 @@ func TestScanResumesWhereItFailed(t *testing.T) {
 		if !errors.As(err, &e) || !errors.Is(err, stop) {
 			t.Fatal(err)
 		}
-		err = c.Scan(t.Context(), "", func(r Record) error { seen[r.Digest] = true; return nil }, WithPartitions(e.Partition, 4096-e.Partition))
+		err = c.Scan(t.Context(), "", func(r Record) error {
+			seen[r.Digest] = true
+			return nil
+		}, WithPartitions(e.Partition, 4096-e.Partition))
 		if err != nil || len(seen) != 2000 {
 			t.Errorf("saw %d records, %v", len(seen), err)
 		}

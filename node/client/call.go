@@ -47,14 +47,14 @@ type Call struct {
 	Submitted cluster.Instant // time of Submit, on the clock of Client.Now
 	Completed cluster.Instant // time of completion, on the same clock
 
-	op       route.Op // what package route keeps of it
-	node     *node    // whose connection it was sent on
-	readOnly bool     // an operate made of reads
-	raw      []byte   // of a batch or scan, which is sent once: the whole payload
-	flags    uint8    // of a scan: what it wants to know of each record; afterwards, what the reply tells
+	op       route.Op // routing and retry state
+	node     *node    // the node on whose connection the call was sent
+	readOnly bool     // the call is an operate that only reads
+	raw      []byte   // the whole payload of a batch or scan request, which is sent only once
+	flags    uint8    // frame flags of a batch or scan request; after completion, those of the reply
 }
 
-// errDown and errFull say why a call was not sent. The client tries again later.
+// errDown and errFull are the reasons why a call could not be sent. The client retries later.
 var (
 	errDown = errors.New("client: not connected to the node")
 	errFull = errors.New("client: in-flight table or send buffer of the connection is full")
@@ -101,13 +101,14 @@ func (c *Client) Flush() {
 
 // begin resets the client's private state in a call.
 func (c *Client) begin(call *Call) {
-	patience := call.Deadline
-	if patience <= 0 {
-		patience = c.cfg.Timeout
+	timeout := call.Deadline
+	if timeout <= 0 {
+		timeout = c.cfg.Timeout
 	}
 	now := c.Now()
 	call.Submitted = now
-	call.op = route.NewOp(route.Nature{Kind: call.Kind, CheckGen: call.CheckGen, ReadOnly: call.readOnly, Strong: c.isStrong(call.Namespace)}, now.Add(patience))
+	nature := route.Nature{Kind: call.Kind, CheckGen: call.CheckGen, ReadOnly: call.readOnly, Strong: c.isStrong(call.Namespace)}
+	call.op = route.NewOp(nature, now.Add(timeout))
 	call.op.Once = call.raw != nil
 	if call.op.Strong && call.op.Reads() {
 		call.op.Number = c.votes.next()
@@ -120,10 +121,9 @@ func (c *Client) begin(call *Call) {
 	}
 }
 
-// route sends a single-record call to the master of its partition, or parks it. On an
-// error it did neither, and the caller still has the call. first marks the attempt
-// within Submit, which returns ErrBusy for a full connection instead of parking the
-// call.
+// route sends a single-record call to the master of its partition, or parks it. On an error it did neither, and the
+// caller still owns the call. first is set for the attempt within Submit, which returns ErrBusy for a full connection
+// instead of parking the call.
 func (c *Client) route(call *Call, now cluster.Instant, first bool) error {
 	r := c.routes.Load()
 	if int(call.Namespace) >= len(r.m.Namespaces) || r.m.Namespaces[call.Namespace].Name == "" {
@@ -131,14 +131,16 @@ func (c *Client) route(call *Call, now cluster.Instant, first bool) error {
 	}
 	n := r.master(call.Namespace, call.Digest.Partition())
 	if n == nil {
-		call.op.Master, call.op.Waiting, call.Last = 0, false, wire.StatusUnavailable
+		call.op.Master = 0
+		call.op.Waiting = false
+		call.Last = wire.StatusUnavailable
 		return c.park(call, now)
 	}
 	call.op.Master = n.id
 	if first && !c.cfg.ReadZone.IsZero() && c.sendNearby(r, call, now) {
 		return nil
 	}
-	to := c.reach(r, n)
+	to := c.connFor(r, n)
 	if to == nil {
 		call.op.Waiting = true
 		return c.park(call, now)
@@ -160,13 +162,13 @@ func (c *Client) route(call *Call, now cluster.Instant, first bool) error {
 func (c *Client) recheck(r *routes) {
 	if c.routes.Load() != r {
 		c.changed.Store(true)
-		c.nudge()
+		c.wakeTimer()
 	}
 }
 
-// reach returns the connection to n, or to another member that can forward the request. It
+// connFor returns the connection to n, or to another member that can forward the request. It
 // returns nil if the call must wait.
-func (c *Client) reach(r *routes, n *node) *conn {
+func (c *Client) connFor(r *routes, n *node) *conn {
 	if cn := n.conn.Load(); cn != nil {
 		return cn
 	}

@@ -34,29 +34,29 @@ type Client struct {
 	wake      chan struct{}          // capacity 1: wakes runTimer
 	resting   atomic.Bool            // runTimer sleeps for longer than a tick
 	ticking   atomic.Bool            // needTicks was called since the last pass of runTimer
-	draining  atomic.Int32           // readers that are in Config.AfterDone
+	draining  atomic.Int32           // number of readers that are in Config.AfterDone
 	unflushed atomic.Bool            // a call may have been queued since the last Flush
-	up        atomic.Int32           // connected members
+	up        atomic.Int32           // number of connected members
 	upChanged chan struct{}          // capacity 1: up became zero or one
 	late      atomic.Uint64          // replies that found no call
 	unknown   atomic.Uint64          // frames of an unknown kind
 	syncs     sync.Pool              // *syncCall
 	batches   sync.Pool              // *batchBuffers
-	strong    [256]atomic.Bool       // by namespace index: it is known to be strong
+	strong    [256]atomic.Bool       // by namespace index: it is known to use strong consistency
 	votes     votes
 
 	mu       sync.Mutex // guards all below
 	atlas    route.Atlas
 	nodes    map[cluster.NodeID]*node     // members
 	all      []*node                      // members, and former ones whose connection is kept for route.Linger
-	counters map[cluster.NodeID]*counters // of every node id ever seen
+	counters map[cluster.NodeID]*counters // statistics for every node ID ever seen
 	mapsSeen uint64
 	mapsUsed uint64
 	seedErr  error // the last error of a seed
 
 	parkMu   sync.Mutex      // guards all below
 	parked   []*Call         // calls that wait for a master, or for their next attempt
-	parkShut bool            // no call is parked any more
+	parkShut bool            // the client is closing, so park rejects calls
 	timerAt  cluster.Instant // when runTimer wakes by itself
 	rng      *rand.Rand      // for jitter
 }
@@ -80,7 +80,7 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 func dialWith(ctx context.Context, cfg Config, d dialer) (*Client, error) {
 	c := newClient(cfg, d)
 	c.wg.Go(c.runTimer)
-	c.wg.Go(c.seek)
+	c.wg.Go(c.discover)
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.DialTimeout)
 	defer cancel()
 	if err := c.awaitMember(ctx); err != nil {
@@ -93,15 +93,20 @@ func dialWith(ctx context.Context, cfg Config, d dialer) (*Client, error) {
 // newClient returns a client whose goroutines have not started.
 func newClient(cfg Config, d dialer) *Client {
 	c := &Client{
-		cfg: cfg.withDefaults(), dialer: d, epoch: time.Now(),
-		wake: make(chan struct{}, 1), upChanged: make(chan struct{}, 1),
-		nodes: make(map[cluster.NodeID]*node), counters: make(map[cluster.NodeID]*counters),
-		rng: rand.New(rand.NewPCG(rand.Uint64(), 0)),
+		cfg:       cfg.withDefaults(),
+		dialer:    d,
+		epoch:     time.Now(),
+		wake:      make(chan struct{}, 1),
+		upChanged: make(chan struct{}, 1),
+		nodes:     make(map[cluster.NodeID]*node),
+		counters:  make(map[cluster.NodeID]*counters),
+		rng:       rand.New(rand.NewPCG(rand.Uint64(), 0)),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.syncs.New = newSyncCall
 	c.batches.New = func() any { return new(batchBuffers) }
-	c.votes.Next, c.votes.Newest = c.votes.next, c.newest
+	c.votes.Next = c.votes.next
+	c.votes.Newest = c.newest
 	c.routes.Store(&routes{m: new(wire.Map), next: make(chan struct{})})
 	return c
 }
@@ -219,8 +224,14 @@ func (c *Client) Stats() Stats {
 	defer c.mu.Unlock()
 	s.MapsSeen, s.MapsUsed = c.mapsSeen, c.mapsUsed
 	for id, st := range c.counters {
-		s.Nodes = append(s.Nodes, NodeStats{Node: id, Sent: st.sent.Load(), Answered: st.answered.Load(),
-			Retries: st.retries.Load(), Failovers: st.failovers.Load(), Connects: st.connects.Load()})
+		s.Nodes = append(s.Nodes, NodeStats{
+			Node:      id,
+			Sent:      st.sent.Load(),
+			Answered:  st.answered.Load(),
+			Retries:   st.retries.Load(),
+			Failovers: st.failovers.Load(),
+			Connects:  st.connects.Load(),
+		})
 	}
 	slices.SortFunc(s.Nodes, func(a, b NodeStats) int { return cmp.Compare(a.Node, b.Node) })
 	for _, n := range c.all {

@@ -12,28 +12,27 @@ import (
 	"headroom/node/wire"
 )
 
-// conn is one connection with the calls in flight on it. The id of a request holds the
-// index of its slot and the slot's generation. So a late reply finds its own call or
-// none.
+// conn is one connection and the calls in flight on it. A request's ID holds the index of its slot and the slot's
+// generation, so a late reply finds either its own call or none.
 type conn struct {
 	c    *Client
 	peer cluster.NodeID // set once the dial is done
 	node *node          // nil for a seed, which carries no calls
 
-	confirms atomic.Bool           // the node confirms its View to clients
-	newest   atomic.Uint64         // see Client.newest
-	voters   []*wire.Voters        // by namespace, nil: not told; only the reader uses this and kept
-	kept     []route.Answer[*kept] // that came since the input was drained
-	since    int                   // frames that came after the first of kept
+	confirms        atomic.Bool                // the node accepts wire.KindConfirm requests
+	newest          atomic.Uint64              // see Client.newest
+	voters          []*wire.Voters             // by namespace index; nil until the node has sent the list
+	held            []route.Answer[*heldReply] // unconfirmed replies since the input was last drained
+	framesSinceHeld int                        // only the reader uses this field, voters and held
 
 	mu         sync.Mutex      // guards all below
 	link       link            // nil until attached
-	dead       bool            // takes no more calls
+	dead       bool            // the link has closed, and accepts no calls
 	numbers    []uint8         // see route.Atlas.Numbers; nil until the node has sent a map
 	greeted    cluster.Instant // when the map was last requested
 	slots      []slot          // grows to Config.MaxInFlight
 	free       []uint32        // empty slots; the one emptied last is used first
-	live       int
+	live       int             // number of calls in flight
 	nextExpiry cluster.Instant // no call expires earlier
 	sent       uint64
 	answered   uint64
@@ -84,12 +83,12 @@ func (cn *conn) greet(l link) error {
 	})
 }
 
-// send puts call into a slot and its frame into the send buffer, where it may wait for
-// a Flush if queued. On an error, errFull or errDown, the caller still has the call.
+// send puts call into a slot and its frame into the send buffer. If queued is set, the frame may wait there for a
+// Flush. After an error, errFull or errDown, the caller still owns the call.
 func (cn *conn) send(call *Call, now cluster.Instant, queued bool) error {
 	lone, err := cn.put(call, now, queued)
 	if lone && err == nil {
-		cn.link.Flush() // by this goroutine, as there is nobody to wait for
+		cn.link.Flush() // flush directly, because there is no other request to batch with
 	}
 	return err
 }
@@ -105,7 +104,7 @@ func (cn *conn) put(call *Call, now cluster.Instant, queued bool) (lone bool, er
 	if int(call.Namespace) >= len(cn.numbers) || cn.numbers[call.Namespace] == route.NoNumber {
 		if now.Sub(cn.greeted) >= greetEvery {
 			cn.greeted = now
-			_ = cn.greet(cn.link) // repeated after an error, too
+			_ = cn.greet(cn.link) // retried after greetEvery, even if it fails
 		}
 		return false, errDown
 	}
@@ -163,7 +162,8 @@ func (cn *conn) slotLocked() (uint32, bool) {
 
 // appendFrame encodes cn.call; it runs under cn.mu from within send.
 func (cn *conn) appendFrame(b []byte) []byte {
-	call, at := cn.call, len(b)
+	call := cn.call
+	at := len(b)
 	h := wire.Header{Kind: call.Kind, ID: cn.callID, Flags: call.op.Flags() | call.flags}
 	if call.Stages != nil {
 		h.Flags |= wire.FlagStages
@@ -180,11 +180,14 @@ func (cn *conn) appendFrame(b []byte) []byte {
 		b = append(b, call.raw...)
 	} else {
 		q := wire.Request{
-			Digest: call.Digest, TTL: call.TTL,
+			Digest:     call.Digest,
+			TTL:        call.TTL,
 			View:       cn.c.routes.Load().m.View.Tag(),
 			SentMS:     uint32(time.Duration(cn.now).Milliseconds()),
 			DeadlineMS: wire.Patience(call.op.Deadline.Sub(cn.now)),
-			CheckGen:   call.CheckGen, Generation: call.Generation, Body: call.Body,
+			CheckGen:   call.CheckGen,
+			Generation: call.Generation,
+			Body:       call.Body,
 		}
 		b = q.Append(b)
 	}
@@ -271,11 +274,12 @@ func (cn *conn) retire(now cluster.Instant) {
 	cn.c.cfg.AfterDone()
 }
 
-// frame handles what the node sent, on the link's reader goroutine.
+// frame handles a frame from the node, on the link's reader goroutine.
 func (cn *conn) frame(h wire.Header, payload []byte) {
-	if len(cn.kept) > 0 {
-		if cn.since++; cn.since >= keepMost {
-			cn.countKept()
+	if len(cn.held) > 0 {
+		cn.framesSinceHeld++
+		if cn.framesSinceHeld >= maxFramesWhileHeld {
+			cn.confirmHeld()
 		}
 	}
 	switch h.Kind {
@@ -291,9 +295,9 @@ func (cn *conn) frame(h wire.Header, payload []byte) {
 	case wire.KindReplicas:
 		cn.offerReplicas(payload)
 	case wire.KindVoters:
-		cn.tell(payload)
+		cn.setVoters(payload)
 	case wire.KindConfirmed:
-		cn.heard(h.ID, payload)
+		cn.handleVote(h.ID, payload)
 	case wire.KindReply, wire.KindBatchReply, wire.KindScanReply:
 		cn.reply(h, payload)
 	default:
@@ -314,7 +318,7 @@ func (cn *conn) setNumbers(m *wire.Map) {
 	cn.numbers = numbers
 	cn.mu.Unlock()
 	c.changed.Store(true)
-	c.nudge()
+	c.wakeTimer()
 }
 
 // errStages is the error for a reply with stages that the request did not ask for.
@@ -323,7 +327,7 @@ var errStages = fmt.Errorf("%w: unrequested stage timings", wire.ErrFrame)
 // reply handles the response to a single-record request, a batch or a scan.
 func (cn *conn) reply(h wire.Header, payload []byte) {
 	if h.Flags&wire.FlagUnconfirmed != 0 {
-		cn.keep(h, payload)
+		cn.holdReply(h, payload)
 		return
 	}
 	call := cn.take(h.ID)
@@ -334,7 +338,8 @@ func (cn *conn) reply(h wire.Header, payload []byte) {
 	var s wire.Stages
 	var r wire.Reply
 	var err error
-	staged, many := h.Flags&wire.FlagStages != 0, h.Kind != wire.KindReply
+	staged := h.Flags&wire.FlagStages != 0
+	many := h.Kind != wire.KindReply
 	if staged {
 		payload, err = s.Parse(payload)
 	}
@@ -354,7 +359,7 @@ func (cn *conn) reply(h wire.Header, payload []byte) {
 		return
 	}
 	if staged && !r.Status.Retryable() && r.Status != wire.StatusInDoubt {
-		cn.staged(call, &s, now)
+		cn.fillStages(call, &s, now)
 	}
 	if many {
 		call.Bins, call.flags = payload, h.Flags

@@ -8,8 +8,7 @@ import (
 	"headroom/node/wire"
 )
 
-// link is what the client needs of a connection: *transport.Conn, or a fake
-// in tests.
+// link is the part of a connection that the client uses: a *transport.Conn, or a fake in tests.
 type link interface {
 	// Append lets add append one frame to the send buffer. It never blocks on
 	// the network; on an error nothing is sent.
@@ -22,7 +21,7 @@ type link interface {
 	Close(reason error)
 	// Done is closed when the link has ended.
 	Done() <-chan struct{}
-	// OnSent calls f when all that was appended has been sent. It may forget f.
+	// OnSent calls f when everything appended so far has been sent. The call is not guaranteed.
 	OnSent(f func())
 	// SinceRead is how long ago the frame that is being handled was read.
 	SinceRead() time.Duration
@@ -32,7 +31,7 @@ type link interface {
 // goroutine. The payload is valid during the call only.
 type receiver interface {
 	frame(h wire.Header, payload []byte)
-	// drained follows the last frame that has arrived.
+	// drained is called after the last frame that has arrived.
 	drained()
 }
 

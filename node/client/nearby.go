@@ -19,7 +19,8 @@ func (cn *conn) offerReplicas(payload []byte) {
 		cn.malformed(err)
 		return
 	}
-	c, from := cn.c, cn.from()
+	c := cn.c
+	from := cn.from()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.atlas.OfferReplicas(from, r)

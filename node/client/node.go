@@ -22,7 +22,7 @@ type node struct {
 	stop  context.CancelFunc
 
 	conn     atomic.Pointer[conn] // nil while not connected
-	wasUp    atomic.Bool          // was connected once
+	wasUp    atomic.Bool          // the node has been connected at some time
 	failures atomic.Uint32        // dials that failed in a row
 	left     atomic.Int64         // cluster.Instant when it left the map; zero while it is a member
 }
@@ -43,7 +43,7 @@ func (c *Client) joinLocked(x wire.MapMember) *node {
 	n := &node{id: x.Node, addr: x.Addr, stats: st, stop: stop}
 	c.nodes[x.Node] = n
 	c.all = append(c.all, n)
-	c.wg.Go(func() { c.keep(ctx, n) })
+	c.wg.Go(func() { c.maintainConn(ctx, n) })
 	return n
 }
 
@@ -57,8 +57,8 @@ func (c *Client) leaveLocked(n *node) {
 	}
 }
 
-// keep maintains a connection to n until ctx ends.
-func (c *Client) keep(ctx context.Context, n *node) {
+// maintainConn keeps a connection to n open until ctx ends.
+func (c *Client) maintainConn(ctx context.Context, n *node) {
 	pause := route.RedialMin
 	for ctx.Err() == nil {
 		cn, err := c.connect(ctx, n.addr, n)
@@ -78,7 +78,7 @@ func (c *Client) keep(ctx context.Context, n *node) {
 		n.wasUp.Store(true)
 		c.connected(+1)
 		c.changed.Store(true)
-		c.nudge()
+		c.wakeTimer()
 		select {
 		case <-cn.link.Done():
 		case <-ctx.Done():
@@ -128,15 +128,15 @@ func (s *counters) add(cn *conn) {
 	cn.sent, cn.answered = 0, 0
 }
 
-// connected counts connected members. It wakes seek when there is none.
+// connected adds d to the number of connected members. It wakes discover when that number reaches or leaves zero.
 func (c *Client) connected(d int32) {
 	if up := c.up.Add(d); up == 0 || up == d {
 		poke(c.upChanged)
 	}
 }
 
-// seek asks the seeds for a map whenever no member is connected.
-func (c *Client) seek() {
+// discover requests a map from the seeds whenever no member is connected.
+func (c *Client) discover() {
 	for c.ctx.Err() == nil {
 		if c.up.Load() > 0 {
 			select {

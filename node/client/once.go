@@ -17,7 +17,7 @@ const (
 	// that is reused after more changes than that is treated as new.
 	OnceKept = 16
 
-	onceID = 8 // bytes kept of an id's hash
+	onceID = 8 // bytes of an ID's hash that are stored
 )
 
 // Once applies a change to a record at most once per id, however often it is called and from
@@ -44,7 +44,7 @@ func (c *Client) Once(ctx context.Context, key Key, id string, change func(old *
 		old, err := c.Get(ctx, key, opts...)
 		if err != nil && !errors.Is(err, ErrNotFound) {
 			if doubt != nil {
-				return doubt // says more than the read that failed
+				return doubt // more informative than the failed read
 			}
 			return err
 		}
@@ -62,7 +62,7 @@ func (c *Client) Once(ctx context.Context, key Key, id string, change func(old *
 		err = c.Put(ctx, key, bins, append(slices.Clone(opts), WithGeneration(old.Generation))...)
 		switch {
 		case errors.Is(err, ErrInDoubt):
-			doubt = err // a second write of this generation is refused if the first one took effect
+			doubt = err // if this write took effect, the generation check rejects a second one
 		case !errors.Is(err, ErrGeneration):
 			return err
 		}

@@ -116,7 +116,7 @@ type callOptions struct {
 	limit      int // records of a scan, zero for all
 	stages     *Stages
 	stamps     bool
-	digests    []record.Digest // of a scan: all that it looks for, unless nil
+	digests    []record.Digest // if not nil, a scan returns only these records
 	wait       time.Duration   // see WithUnreadable
 	unreadable func(Record) error
 }

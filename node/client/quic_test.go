@@ -39,7 +39,8 @@ func TestOverQUIC(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ep.Close()
-	*m = wire.Map{Generation: 1, Members: []wire.MapMember{{Node: 1, Addr: ep.Addr().String()}}, Namespaces: []wire.MapNamespace{{Name: "default", RF: 1}}}
+	*m = wire.Map{Generation: 1, Members: []wire.MapMember{{Node: 1, Addr: ep.Addr().String()}},
+		Namespaces: []wire.MapNamespace{{Name: "default", RF: 1}}}
 	m.View.Counter = 1
 	c, err := Dial(t.Context(), Config{Seeds: []string{ep.Addr().String()}, Insecure: true, Timeout: time.Minute})
 	if err != nil {

@@ -85,5 +85,5 @@ func (c *Client) installLocked(m *wire.Map) {
 	c.findNearbyLocked()
 	c.mapsUsed++
 	c.changed.Store(true)
-	c.nudge()
+	c.wakeTimer()
 }

@@ -16,21 +16,18 @@ import (
 )
 
 const (
-	// scanWorkers partitions are scanned side by side. A single one would wait a round
-	// trip for each reply, and many would slow down other requests.
+	// scanWorkers is the number of partitions scanned concurrently. A single worker would wait a round trip for each
+	// reply, and many would slow down other requests.
 	scanWorkers = 4
-	// scanMax is the most records of one reply. Nodes stop earlier when a
-	// reply is full.
+	// scanMax is the maximum number of records in one reply. A node stops earlier if the reply is full.
 	scanMax = 1024
-	// scanPatience is how long a scan without a deadline waits for a partition that
-	// gives no answer. Any change of the View takes less.
-	scanPatience = 30 * time.Second
-	// laterMost bounds the records that a scan looks for again, as they were unreadable.
-	// Of further ones it tells at once.
-	laterMost = 64 << 10
-	// laterEvery is how often it looks. To get a record from another copy takes a second
-	// or two.
-	laterEvery = 500 * time.Millisecond
+	// scanTimeout is how long a scan without a deadline waits for a partition that does not respond. Any view change
+	// takes less.
+	scanTimeout = 30 * time.Second
+	// maxRetriedRecords limits the unreadable records that a scan retries. Further ones are reported at once.
+	maxRetriedRecords = 64 << 10
+	// retryInterval is the interval between those retries. Fetching a record from another replica takes a second or two.
+	retryInterval = 500 * time.Millisecond
 )
 
 // ScanError reports how far a failed scan got. All partitions below Partition were scanned
@@ -69,7 +66,17 @@ func (c *Client) Scan(ctx context.Context, set string, visit func(Record) error,
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	s := &scan{c: c, namespace: o.namespace, set: set, visit: visit, stop: cancel, left: o.limit, limited: o.limit > 0, unreadable: o.unreadable, wait: o.wait}
+	s := &scan{
+		c:          c,
+		namespace:  o.namespace,
+		set:        set,
+		visit:      visit,
+		stop:       cancel,
+		left:       o.limit,
+		limited:    o.limit > 0,
+		unreadable: o.unreadable,
+		wait:       o.wait,
+	}
 	if o.stamps {
 		s.flags = wire.FlagStamps
 	}
@@ -78,7 +85,7 @@ func (c *Client) Scan(ctx context.Context, set string, visit func(Record) error,
 	}
 	if s.limited {
 		s.tally.begin(o.stages, c.Now())
-		defer s.tally.tell(o.stages)
+		defer s.tally.report(o.stages)
 	}
 	s.next.Store(int64(o.first))
 	s.end = o.first + o.n
@@ -92,7 +99,7 @@ func (c *Client) Scan(ctx context.Context, set string, visit func(Record) error,
 		}
 	}
 	if s.err == nil {
-		s.again(ctx)
+		s.retryLater(ctx)
 	}
 	if s.err != nil {
 		return &ScanError{Partition: s.failed, Err: s.err}
@@ -107,16 +114,16 @@ type scan struct {
 	set       string
 	stop      context.CancelCauseFunc
 	next      atomic.Int64  // partition to scan next
-	end       int           // behind the last partition
-	limited   bool          // to the number in left; then there is one worker
-	flags     uint8         // of a request: what it wants to know of each record
+	end       int           // one past the last partition
+	limited   bool          // the scan stops after left more records, and has only one worker
+	flags     uint8         // request flags, which select optional fields of each record
 	wait      time.Duration // see WithUnreadable
 	tally     tally         // used only if limited
 
 	mu         sync.Mutex // guards all below and serializes visit and unreadable
 	visit      func(Record) error
 	unreadable func(Record) error // nil: such a record fails the scan
-	later      []wire.ScanItem    // to look for when all else is visited
+	later      []wire.ScanItem    // records to fetch individually after all others are visited
 	left       int                // records still wanted, if limited
 	failed     int                // lowest partition that was not finished
 	err        error
@@ -174,9 +181,9 @@ func (s *scan) partition(ctx context.Context, p int) error {
 func (s *scan) pages(ctx context.Context, q wire.Scan, take func(*wire.ScanReply) (done bool, err error)) error {
 	pages := route.Pages{First: q.Cursor}
 	pause := backoff{}
-	giveUp := s.c.patienceOfScan(ctx)
+	giveUp := s.c.partitionDeadline(ctx)
 	for {
-		if err := s.mayGoOn(ctx, giveUp); err != nil {
+		if err := s.checkAborted(ctx, giveUp); err != nil {
 			return err
 		}
 		r := s.c.routes.Load()
@@ -199,19 +206,20 @@ func (s *scan) pages(ctx context.Context, q wire.Scan, take func(*wire.ScanReply
 		if done, err := take(reply); done || err != nil {
 			return err
 		}
-		pause, giveUp = backoff{}, s.c.patienceOfScan(ctx)
+		pause = backoff{}
+		giveUp = s.c.partitionDeadline(ctx)
 	}
 }
 
-// patienceOfScan returns the deadline for one partition's response.
-func (c *Client) patienceOfScan(ctx context.Context) cluster.Instant {
+// partitionDeadline returns the deadline for one partition's response.
+func (c *Client) partitionDeadline(ctx context.Context) cluster.Instant {
 	if _, ok := ctx.Deadline(); ok {
 		return cluster.Never
 	}
-	return c.Now().Add(scanPatience)
+	return c.Now().Add(scanTimeout)
 }
 
-func (s *scan) mayGoOn(ctx context.Context, giveUp cluster.Instant) error {
+func (s *scan) checkAborted(ctx context.Context, giveUp cluster.Instant) error {
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
@@ -233,7 +241,7 @@ func (s *scan) ask(ctx context.Context, n *node, pages *route.Pages, q *wire.Sca
 	done := make(chan []byte, 1)
 	call := &Call{Kind: wire.KindScan, Namespace: q.Namespace, raw: q.Append(nil), flags: s.flags}
 	call.Done = func(call *Call) { done <- bytes.Clone(call.Bins) }
-	s.tally.ask(call)
+	s.tally.attach(call)
 	if s.c.submitTo(n, call, s.c.Now().Add(s.c.cfg.Timeout)) != nil {
 		return nil, nil
 	}
@@ -272,12 +280,12 @@ func (s *scan) deliver(reply *wire.ScanReply) error {
 	}
 	for i := range reply.Items {
 		it := &reply.Items[i]
-		if it.Unreadable && s.wait > 0 && len(s.later) < laterMost {
-			it.Body = nil // which is part of the reply
+		if it.Unreadable && s.wait > 0 && len(s.later) < maxRetriedRecords {
+			it.Body = nil // do not retain the reply's memory
 			s.later = append(s.later, *it)
 			continue
 		}
-		if err := s.giveLocked(it); err != nil {
+		if err := s.visitLocked(it); err != nil {
 			return err
 		}
 		if s.limited && s.left == 0 {
@@ -287,8 +295,8 @@ func (s *scan) deliver(reply *wire.ScanReply) error {
 	return nil
 }
 
-// giveLocked passes one record to the caller.
-func (s *scan) giveLocked(it *wire.ScanItem) error {
+// visitLocked passes one record to the caller.
+func (s *scan) visitLocked(it *wire.ScanItem) error {
 	if it.Unreadable {
 		return s.unreadable(Record{Digest: it.Digest, Generation: it.Generation, Expiry: it.Expiry, Stamp: it.Stamp})
 	}
@@ -299,35 +307,44 @@ func (s *scan) giveLocked(it *wire.ScanItem) error {
 	if s.limited {
 		s.left--
 	}
-	return s.visit(Record{Digest: it.Digest, Set: body.Set(), Key: body.Key(), Generation: it.Generation, Expiry: it.Expiry, Stamp: it.Stamp, Bins: body.RawBins()})
+	return s.visit(Record{
+		Digest:     it.Digest,
+		Set:        body.Set(),
+		Key:        body.Key(),
+		Generation: it.Generation,
+		Expiry:     it.Expiry,
+		Stamp:      it.Stamp,
+		Bins:       body.RawBins(),
+	})
 }
 
-// again retries the records in later until each has been visited or deleted, or the caller's
+// retryLater retries the records in later until each has been visited or deleted, or the caller's
 // wait time is over.
-func (s *scan) again(ctx context.Context) {
+func (s *scan) retryLater(ctx context.Context) {
 	if d, ok := ctx.Deadline(); ok {
-		s.wait = min(s.wait, time.Until(d)/2) // that of the context would fail the scan
+		s.wait = min(s.wait, time.Until(d)/2) // finish before the context's deadline, which would fail the scan
 	}
-	known := map[record.Digest]bool{} // a partition that was scanned anew gave some twice
+	known := map[record.Digest]bool{} // a rescanned partition may have added duplicates
 	s.later = slices.DeleteFunc(s.later, func(it wire.ScanItem) bool {
 		twice := known[it.Digest]
 		known[it.Digest] = true
 		return twice
 	})
 	for end := s.c.Now().Add(s.wait); len(s.later) > 0; {
-		last, left := s.c.Now() >= end, s.later[:0]
+		last := s.c.Now() >= end
+		left := s.later[:0]
 		for i := range s.later {
 			if s.limited && s.left == 0 {
 				return
 			}
-			it, err := s.look(ctx, s.later[i].Digest)
+			it, err := s.fetchOne(ctx, s.later[i].Digest)
 			switch {
 			case err != nil || it == nil:
 			case it.Unreadable && !last:
 				left = append(left, s.later[i])
 			default:
 				s.mu.Lock()
-				err = s.giveLocked(it)
+				err = s.visitLocked(it)
 				s.mu.Unlock()
 			}
 			if err != nil {
@@ -337,19 +354,20 @@ func (s *scan) again(ctx context.Context) {
 				return
 			}
 		}
-		if s.later = left; len(left) > 0 {
+		s.later = left
+		if len(left) > 0 {
 			select {
-			case <-time.After(min(laterEvery, max(0, end.Sub(s.c.Now())))):
+			case <-time.After(min(retryInterval, max(0, end.Sub(s.c.Now())))):
 			case <-ctx.Done():
 			}
 		}
 	}
 }
 
-// look fetches one record. It returns nil if the record does not exist or is in another set. The
+// fetchOne fetches one record. It returns nil if the record does not exist or is in another set. The
 // request omits the set, because the node would otherwise scan on until it finds a record of
 // that set.
-func (s *scan) look(ctx context.Context, d record.Digest) (it *wire.ScanItem, err error) {
+func (s *scan) fetchOne(ctx context.Context, d record.Digest) (it *wire.ScanItem, err error) {
 	q := wire.Scan{Partition: uint16(d.Partition()), Cursor: uint64(d.Place()), Max: 1}
 	err = s.pages(ctx, q, func(reply *wire.ScanReply) (bool, error) {
 		i := slices.IndexFunc(reply.Items, func(x wire.ScanItem) bool { return x.Digest == d })

@@ -33,7 +33,7 @@ func (c *Client) Put(ctx context.Context, key Key, bins []record.Bin, opts ...Op
 	s := c.newCall(wire.KindPut, &o)
 	var err error
 	if s.body, err = record.AppendBody(s.body[:0], key.Set, storedKey(&key, &o), bins); err != nil {
-		return c.refuse(s, "put", err)
+		return c.reject(s, "put", err)
 	}
 	s.call.Body = s.body
 	_, err = c.do(ctx, "put", &key, s)
@@ -101,7 +101,7 @@ func (c *Client) Operate(ctx context.Context, key Key, ops []record.Op, opts ...
 	}
 	var err error
 	if s.body, err = wire.AppendOps(s.body[:0], key.Set, storedKey(&key, &o), ops); err != nil {
-		return Record{}, c.refuse(s, "operate", err)
+		return Record{}, c.reject(s, "operate", err)
 	}
 	s.call.Body = s.body
 	rec, err := c.do(ctx, "operate", &key, s)
@@ -118,7 +118,7 @@ type syncCall struct {
 	c     *Client
 	call  Call
 	body  []byte        // kept for the next call
-	bins  []byte        // a copy of the answer's
+	bins  []byte        // a copy of the response's bins
 	ended atomic.Bool   // the outcome is known, or the waiter has gone
 	done  chan struct{} // capacity 1
 	err   error         // why the request could not be built
@@ -140,12 +140,12 @@ func (s *syncCall) completed(call *Call) {
 	s.done <- struct{}{}
 }
 
-// keepBody is the largest buffer a pooled call keeps.
-const keepBody = 64 << 10
+// maxPooledBody is the largest buffer a pooled call keeps.
+const maxPooledBody = 64 << 10
 
 func (c *Client) free(s *syncCall) {
 	done, body := s.call.Done, s.body
-	if cap(body) > keepBody {
+	if cap(body) > maxPooledBody {
 		body = nil
 	}
 	s.call = Call{Done: done}
@@ -164,8 +164,8 @@ func (c *Client) newCall(kind wire.Kind, o *callOptions) *syncCall {
 	return s
 }
 
-// refuse releases a call that was never submitted, and returns its error.
-func (c *Client) refuse(s *syncCall, op string, err error) error {
+// reject releases a call that was never submitted, and returns its error.
+func (c *Client) reject(s *syncCall, op string, err error) error {
 	c.free(s)
 	return &OpError{Op: op, Status: wire.StatusBadRequest, Err: limitError(err)}
 }
@@ -182,25 +182,25 @@ func limitError(err error) error {
 func (c *Client) do(ctx context.Context, op string, key *Key, s *syncCall) (Record, error) {
 	var err error
 	if s.call.Digest, err = key.Digest(); err != nil {
-		return Record{}, c.refuse(s, op, err)
+		return Record{}, c.reject(s, op, err)
 	}
 	if s.err != nil {
-		return Record{}, c.refuse(s, op, s.err)
+		return Record{}, c.reject(s, op, s.err)
 	}
-	if s.call.Deadline, err = c.patience(ctx); err != nil {
-		return Record{}, c.refuse(s, op, err)
+	if s.call.Deadline, err = c.callTimeout(ctx); err != nil {
+		return Record{}, c.reject(s, op, err)
 	}
 	if err := c.Submit(&s.call); err != nil {
-		return Record{}, c.refuse(s, op, err)
+		return Record{}, c.reject(s, op, err)
 	}
 	select {
 	case <-s.done:
 	case <-ctx.Done():
 		if ctx.Err() == context.DeadlineExceeded {
-			<-s.done // the call has the same deadline, and its outcome says more
+			<-s.done // the call has the same deadline, and its outcome is more informative
 			break
 		}
-		// After the swap the call belongs to completed, so look at it before.
+		// After the swap, completed owns the call, so read its fields first.
 		began, reads := s.call.Submitted, s.call.op.Reads()
 		if !s.ended.Swap(true) {
 			return Record{}, abandoned(op, ctx.Err(), reads, c.Now().Sub(began))
@@ -216,8 +216,8 @@ func (c *Client) do(ctx context.Context, op string, key *Key, s *syncCall) (Reco
 	return rec, nil
 }
 
-// patience returns how long a call under ctx may take.
-func (c *Client) patience(ctx context.Context) (time.Duration, error) {
+// callTimeout returns how long a call under ctx may take.
+func (c *Client) callTimeout(ctx context.Context) (time.Duration, error) {
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
@@ -244,8 +244,15 @@ func (call *Call) opError(op string, cause error) error {
 	if cause != nil && (err == ErrTimeout || err == ErrInDoubt) {
 		err = &contextError{cause, err}
 	}
-	return &OpError{Op: op, Node: call.Node, Status: call.Status, Last: call.Last, Attempts: int(call.Attempts),
-		Elapsed: call.Completed.Sub(call.Submitted), Err: err}
+	return &OpError{
+		Op:       op,
+		Node:     call.Node,
+		Status:   call.Status,
+		Last:     call.Last,
+		Attempts: int(call.Attempts),
+		Elapsed:  call.Completed.Sub(call.Submitted),
+		Err:      err,
+	}
 }
 
 // abandoned is the error of a call whose context ended first.

@@ -27,8 +27,8 @@ type Stages struct {
 	flight *flight
 }
 
-// flight is one attempt to send a call. Each attempt has its own, because OnSent may
-// report when the call is already used for another request.
+// flight holds the timestamps of one attempt to send a call. Each attempt has its own, because OnSent may fire after
+// the call has been reused for another request.
 type flight struct {
 	appended cluster.Instant
 	sent     atomic.Int64 // cluster.Instant, zero: not yet
@@ -42,10 +42,10 @@ func (cn *conn) sentLocked(call *Call) {
 	cn.link.OnSent(func() { f.sent.Store(int64(c.Now())) })
 }
 
-// staged fills in the stages of a call whose response is handled at the time now. Time that no
+// fillStages fills in the stages of a call whose response is handled at the time now. Time that no
 // other stage accounts for is attributed to the network. OnSent may fire late, even after the
 // response, so Send is capped at the time not spent in the node and Receive.
-func (cn *conn) staged(call *Call, node *wire.Stages, now cluster.Instant) {
+func (cn *conn) fillStages(call *Call, node *wire.Stages, now cluster.Instant) {
 	s := call.Stages
 	f := s.flight
 	cn.mu.Lock()
@@ -67,18 +67,19 @@ type tally struct {
 	wanted bool
 	sum    Stages
 	known  int             // requests in sum
-	silent bool            // one of them did not tell its stages
+	silent bool            // one of them did not report its stages
 	until  cluster.Instant // when the last of them ended
 }
 
 // begin starts a tally now, if stages are wanted.
 func (t *tally) begin(wanted *Stages, now cluster.Instant) {
-	t.wanted, t.until = wanted != nil, now
+	t.wanted = wanted != nil
+	t.until = now
 }
 
-// ask makes call collect its stages, if they were requested. They are allocated separately,
+// attach makes call collect its stages, if they were requested. They are allocated separately,
 // because a response can arrive after the caller has returned.
-func (t *tally) ask(call *Call) {
+func (t *tally) attach(call *Call) {
 	if t.wanted {
 		call.Stages = new(Stages)
 	}
@@ -98,11 +99,12 @@ func (t *tally) add(call *Call) {
 	t.sum.Network += s.Network
 	t.sum.Receive += s.Receive
 	t.sum.Node.Add(&s.Node)
-	t.sum.From, t.until = s.From, call.Completed
+	t.sum.From = s.From
+	t.until = call.Completed
 }
 
-// tell copies the total to the caller, if it requested stages.
-func (t *tally) tell(to *Stages) {
+// report copies the total to the caller, if it requested stages.
+func (t *tally) report(to *Stages) {
 	if to == nil {
 		return
 	}

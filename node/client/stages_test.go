@@ -46,7 +46,8 @@ func TestASampledCallKnowsItsStages(t *testing.T) {
 
 	// What a refused attempt took is forgotten.
 	h = ask()
-	cn.frame(wire.Header{Kind: wire.KindReply, Flags: wire.FlagStages, ID: h.ID}, (&wire.Reply{Status: wire.StatusBusy}).Append(node.Append(nil)))
+	cn.frame(wire.Header{Kind: wire.KindReply, Flags: wire.FlagStages, ID: h.ID},
+		(&wire.Reply{Status: wire.StatusBusy}).Append(node.Append(nil)))
 	if st.Known {
 		t.Errorf("stages of a refusal: %+v", st)
 	}

@@ -97,7 +97,7 @@ func TestARetryAllocatesNothing(t *testing.T) {
 		}
 		h, _ := wire.ParseHeader(l.frame)
 		cn.frame(wire.Header{Kind: wire.KindReply, ID: h.ID}, reply)
-		c.tendParked(&s, c.Now().Add(route.BackoffMax), false)
+		c.sweepParked(&s, c.Now().Add(route.BackoffMax), false)
 		h, _ = wire.ParseHeader(l.frame)
 		cn.frame(wire.Header{Kind: wire.KindReply, ID: h.ID}, ok)
 	}

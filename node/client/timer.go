@@ -9,15 +9,13 @@ import (
 )
 
 const (
-	// tick is how late a call may end after its deadline. Deadlines are seconds, so
-	// 5 ms do not matter.
+	// tick is how long after its deadline a call may end. Deadlines are seconds, so 5 ms is negligible.
 	tick = 5 * time.Millisecond
 	// tickMin is the least time between two passes, so that many retries do not take a
 	// whole core.
 	tickMin = time.Millisecond
-	// After restAfter passes in a row without needTicks, which take 0.1 s, runTimer rests
-	// until the next deadline, restTick at most. A program with an idle client does not wake
-	// up 200 times a second for it.
+	// After restAfter consecutive passes without needTicks (0.1 s), runTimer sleeps until the next deadline, for at
+	// most restTick. An idle client thus does not wake its process 200 times a second.
 	restAfter = 20
 	restTick  = time.Second
 	// maxParked bounds the parked calls. Further ones get ErrBusy.
@@ -25,7 +23,7 @@ const (
 )
 
 // park keeps a call until its backoff has passed or a new map or connection
-// changes where it goes. On an error the caller still has the call.
+// changes its route. On an error, the caller still owns the call.
 func (c *Client) park(call *Call, now cluster.Instant) error {
 	c.parkMu.Lock()
 	defer c.parkMu.Unlock()
@@ -39,18 +37,18 @@ func (c *Client) park(call *Call, now cluster.Instant) error {
 	c.parked = append(c.parked, call)
 	if call.op.RetryAt < c.timerAt {
 		c.timerAt = call.op.RetryAt
-		c.nudge()
+		c.wakeTimer()
 	}
 	return nil
 }
 
-// nudge wakes runTimer.
-func (c *Client) nudge() { poke(c.wake) }
+// wakeTimer wakes runTimer.
+func (c *Client) wakeTimer() { poke(c.wake) }
 
 // endRest wakes runTimer if it sleeps for longer than a tick.
 func (c *Client) endRest() {
 	if c.resting.Load() {
-		c.nudge()
+		c.wakeTimer()
 	}
 }
 
@@ -88,19 +86,19 @@ func (c *Client) runTimer() {
 			return
 		}
 		c.resting.Store(false)
-		c.unflushed.Store(false) // tend flushes
+		c.unflushed.Store(false) // sweepNode flushes
 		moved := c.changed.Swap(false)
 		now := c.Now()
 		c.mu.Lock()
 		s.nodes = append(s.nodes[:0], c.all...)
 		c.mu.Unlock()
 		for _, n := range s.nodes {
-			c.tend(&s, n, now, moved)
+			c.sweepNode(&s, n, now, moved)
 		}
-		c.tendVotes(now)
-		c.tendParked(&s, now, moved)
+		c.sweepVotes(now)
+		c.sweepParked(&s, now, moved)
 		c.cfg.AfterDone()
-		timer.Reset(c.rest(&s))
+		timer.Reset(c.nextSleep(&s))
 	}
 }
 
@@ -112,9 +110,9 @@ type sweep struct {
 	idle   int // passes in a row without needTicks
 }
 
-// tend ends the calls in flight to n whose deadline has passed. If the map or the
+// sweepNode ends the calls in flight to n whose deadline has passed. If the map or the
 // connections have changed, it resends the calls that belong elsewhere.
-func (c *Client) tend(s *sweep, n *node, now cluster.Instant, moved bool) {
+func (c *Client) sweepNode(s *sweep, n *node, now cluster.Instant, moved bool) {
 	left := cluster.Instant(n.left.Load())
 	if left != 0 && now.Sub(left) > route.Linger {
 		c.drop(n)
@@ -125,7 +123,7 @@ func (c *Client) tend(s *sweep, n *node, now cluster.Instant, moved bool) {
 	if cn == nil {
 		return
 	}
-	cn.link.Flush() // of a node that left the map before Client.Flush
+	cn.link.Flush() // Client.Flush misses a node that has left the map
 	s.calls = cn.takeExpired(now, s.calls[:0])
 	for _, call := range s.calls {
 		c.expire(call, now, true)
@@ -154,8 +152,8 @@ func (c *Client) drop(n *node) {
 	}
 }
 
-// tendParked retries the parked calls whose backoff has ended, or that have a new route.
-func (c *Client) tendParked(s *sweep, now cluster.Instant, moved bool) {
+// sweepParked retries the parked calls whose backoff has ended, or that have a new route.
+func (c *Client) sweepParked(s *sweep, now cluster.Instant, moved bool) {
 	c.parkMu.Lock()
 	c.parked, s.parked = s.parked[:0], c.parked
 	c.parkMu.Unlock()
@@ -195,16 +193,18 @@ func (s *sweep) inFlight() (live bool, expiry cluster.Instant) {
 	for _, n := range s.nodes {
 		if cn := n.conn.Load(); cn != nil {
 			cn.mu.Lock()
-			live, expiry = live || cn.live > 0, min(expiry, cn.nextExpiry)
+			live = live || cn.live > 0
+			expiry = min(expiry, cn.nextExpiry)
 			cn.mu.Unlock()
 		}
 	}
 	return live, expiry
 }
 
-// rest returns how long runTimer may sleep.
-func (c *Client) rest(s *sweep) time.Duration {
-	if s.idle++; s.idle > restAfter {
+// nextSleep returns how long runTimer may sleep.
+func (c *Client) nextSleep(s *sweep) time.Duration {
+	s.idle++
+	if s.idle > restAfter {
 		c.resting.Store(true) // before the checks: a call that they miss wakes runTimer
 	}
 	live, expiry := s.inFlight()

@@ -38,7 +38,8 @@ func withRestingClient(t *testing.T, f func(*testing.T, *restingClient)) {
 
 // queue submits a queued get.
 func (r *restingClient) queue(deadline time.Duration) {
-	if err := r.Submit(&Call{Kind: wire.KindGet, Queued: true, Deadline: deadline, Done: func(call *Call) { r.done <- call.Err }}); err != nil {
+	if err := r.Submit(&Call{Kind: wire.KindGet, Queued: true, Deadline: deadline,
+		Done: func(call *Call) { r.done <- call.Err }}); err != nil {
 		r.t.Error(err)
 	}
 }

@@ -14,34 +14,34 @@ import (
 // votes holds the strong-consistency responses that await confirmation by voters. Their calls
 // stay in their slots, so deadlines and lost connections end them as usual.
 type votes struct {
-	number atomic.Uint64 // of the last read or question
+	number atomic.Uint64 // sequence number of the last read or question
 	resume atomic.Int64  // a copy of Votes.Resume
 
 	mu sync.Mutex // guards Votes; no other lock is taken under it
-	route.Votes[*kept]
+	route.Votes[*heldReply]
 }
 
-// next is for route.Votes.
+// next implements route.Votes.Next.
 func (v *votes) next() uint64 { return v.number.Add(1) }
 
-// kept is a reply that awaits confirmation.
-type kept struct {
+// heldReply is a reply that awaits confirmation.
+type heldReply struct {
 	cn      *conn
 	head    wire.Header
 	payload []byte
 }
 
-var keptPool = sync.Pool{New: func() any { return new(kept) }}
+var heldReplyPool = sync.Pool{New: func() any { return new(heldReply) }}
 
-// keepMost is the maximum number of frames to process before unconfirmed replies are checked.
+// maxFramesWhileHeld is the maximum number of frames to process before unconfirmed replies are checked.
 // They are normally checked when the input is drained, which may never happen on a busy client.
-const keepMost = 64
+const maxFramesWhileHeld = 64
 
 // errVoters is the error for an unconfirmed reply that arrives before the list of voters.
 var errVoters = fmt.Errorf("%w: unconfirmed reply before the list of voters", wire.ErrFrame)
 
-// tell records which voters must confirm this node's responses.
-func (cn *conn) tell(payload []byte) {
+// setVoters records which voters must confirm this node's responses.
+func (cn *conn) setVoters(payload []byte) {
 	v := new(wire.Voters)
 	if err := v.Parse(payload); err != nil {
 		cn.malformed(err)
@@ -58,9 +58,9 @@ func (cn *conn) tell(payload []byte) {
 	cn.c.strong[index].Store(true)
 }
 
-// keep holds an unconfirmed reply until the input is drained.
-func (cn *conn) keep(h wire.Header, payload []byte) {
-	space, number, ok := cn.asked(h.ID)
+// holdReply holds an unconfirmed reply until the input is drained.
+func (cn *conn) holdReply(h wire.Header, payload []byte) {
+	space, number, ok := cn.callNumber(h.ID)
 	switch {
 	case !ok:
 		cn.c.late.Add(1)
@@ -75,15 +75,15 @@ func (cn *conn) keep(h wire.Header, payload []byte) {
 		}
 		return
 	}
-	k := keptPool.Get().(*kept)
+	k := heldReplyPool.Get().(*heldReply)
 	k.cn, k.head, k.payload = cn, h, append(k.payload[:0], payload...)
 	k.head.Flags &^= wire.FlagUnconfirmed
-	cn.kept = append(cn.kept, route.Answer[*kept]{What: k, Number: number, Voters: cn.voters[space]})
+	cn.held = append(cn.held, route.Answer[*heldReply]{What: k, Number: number, Voters: cn.voters[space]})
 }
 
-// asked returns the namespace and sequence number of a call. ok is false if the call does not
+// callNumber returns the namespace and sequence number of a call. ok is false if the call does not
 // exist.
-func (cn *conn) asked(id uint64) (space uint8, number uint64, ok bool) {
+func (cn *conn) callNumber(id uint64) (space uint8, number uint64, ok bool) {
 	cn.mu.Lock()
 	defer cn.mu.Unlock()
 	call := cn.findLocked(id)
@@ -95,7 +95,7 @@ func (cn *conn) asked(id uint64) (space uint8, number uint64, ok bool) {
 
 // drained runs after the last frame that has arrived.
 func (cn *conn) drained() {
-	cn.countKept()
+	cn.confirmHeld()
 	c := cn.c
 	c.draining.Add(1)
 	c.cfg.AfterDone()
@@ -105,23 +105,25 @@ func (cn *conn) drained() {
 	}
 }
 
-// countKept counts the unconfirmed responses as votes, and completes those that are confirmed.
-func (cn *conn) countKept() {
-	if len(cn.kept) == 0 {
+// confirmHeld counts the unconfirmed responses as votes, and completes those that are confirmed.
+func (cn *conn) confirmHeld() {
+	if len(cn.held) == 0 {
 		return
 	}
-	c, from := cn.c, cn.from()
+	c := cn.c
+	from := cn.from()
 	c.votes.mu.Lock()
-	count, ask := c.votes.Came(c.Now(), from, cn.kept)
+	count, ask := c.votes.Came(c.Now(), from, cn.held)
 	c.votes.mu.Unlock()
-	c.ask(ask)
-	finish(count)
+	c.requestVotes(ask)
+	completeConfirmed(count)
 	clear(count)
-	cn.kept, cn.since = count[:0], 0
+	cn.held = count[:0]
+	cn.framesSinceHeld = 0
 }
 
-// finish completes the calls whose responses are confirmed.
-func finish(list []route.Answer[*kept]) {
+// completeConfirmed completes the calls whose responses are confirmed.
+func completeConfirmed(list []route.Answer[*heldReply]) {
 	for _, a := range list {
 		k := a.What
 		k.cn.reply(k.head, k.payload)
@@ -129,8 +131,8 @@ func finish(list []route.Answer[*kept]) {
 	}
 }
 
-// ask sends confirmation requests to voters. A request that cannot be sent counts as unanswered.
-func (c *Client) ask(list []route.Question) {
+// requestVotes sends confirmation requests to voters. A request that cannot be sent counts as unanswered.
+func (c *Client) requestVotes(list []route.Question) {
 	for _, q := range list {
 		if cn := c.connTo(q.To); cn != nil && cn.confirms.Load() {
 			_ = cn.link.Append(func(b []byte) []byte {
@@ -162,38 +164,39 @@ func (c *Client) newest(to cluster.NodeID) uint64 {
 	return 0
 }
 
-// heard processes this node's response to a confirmation request.
-func (cn *conn) heard(number uint64, payload []byte) {
+// handleVote processes this node's response to a confirmation request.
+func (cn *conn) handleVote(number uint64, payload []byte) {
 	r := wire.NewReader(payload)
 	yes := r.Bool()
 	if err := r.Done(); err != nil {
 		cn.malformed(err)
 		return
 	}
-	c, from := cn.c, cn.from()
+	c := cn.c
+	from := cn.from()
 	now := c.Now()
 	c.votes.mu.Lock()
 	count, again, ask := c.votes.Heard(now, from, number, yes)
 	c.votes.resume.Store(int64(c.votes.Resume))
 	c.votes.mu.Unlock()
-	c.ask(ask)
-	finish(count)
-	c.again(again, now)
+	c.requestVotes(ask)
+	completeConfirmed(count)
+	c.resendUnconfirmed(again, now)
 }
 
-// tendVotes requests confirmations from voters that have no read in flight, and resends the
+// sweepVotes requests confirmations from voters that have no read in flight, and resends the
 // reads that were not confirmed in time.
-func (c *Client) tendVotes(now cluster.Instant) {
+func (c *Client) sweepVotes(now cluster.Instant) {
 	c.votes.mu.Lock()
 	again, ask := c.votes.Overdue(now)
 	c.votes.resume.Store(int64(c.votes.Resume))
 	c.votes.mu.Unlock()
-	c.ask(ask)
-	c.again(again, now)
+	c.requestVotes(ask)
+	c.resendUnconfirmed(again, now)
 }
 
-// again resends reads whose responses were not confirmed.
-func (c *Client) again(list []route.Answer[*kept], now cluster.Instant) {
+// resendUnconfirmed resends reads whose responses were not confirmed.
+func (c *Client) resendUnconfirmed(list []route.Answer[*heldReply], now cluster.Instant) {
 	for _, a := range list {
 		k := a.What
 		if call := k.cn.take(k.head.ID); call != nil {
@@ -204,9 +207,9 @@ func (c *Client) again(list []route.Answer[*kept], now cluster.Instant) {
 	}
 }
 
-func (k *kept) free() {
+func (k *heldReply) free() {
 	k.cn = nil
-	if cap(k.payload) <= keepBody {
-		keptPool.Put(k)
+	if cap(k.payload) <= maxPooledBody {
+		heldReplyPool.Put(k)
 	}
 }

@@ -85,13 +85,13 @@ func TestAReadDoesNotWaitForTheEndOfTheInput(t *testing.T) {
 		t.Fatal(err)
 	}
 	cn.frame(wire.Header{Kind: wire.KindReply, Flags: wire.FlagUnconfirmed, ID: h.ID}, (&wire.Reply{}).Append(nil))
-	for range keepMost {
+	for range maxFramesWhileHeld {
 		if ended {
 			t.Fatal("the read ended at once, want that it waits for others")
 		}
 		cn.frame(wire.Header{Kind: wire.KindReply, ID: 1 << 40}, nil) // to a call that is gone
 	}
 	if !ended {
-		t.Errorf("the read still waits when %d frames have come after its answer", keepMost)
+		t.Errorf("the read still waits when %d frames have come after its answer", maxFramesWhileHeld)
 	}
 }

@@ -8,14 +8,12 @@ import (
 	"headroom/node/wire"
 )
 
-// Atlas makes one map out of those that the members push. The map of the newest View
-// wins.
+// Atlas merges the partition maps that the members push into one. The map of the newest View wins.
 //
-// Maps of one View differ only while a partition gets another master. Each member
-// counts the generations of its maps itself, so they cannot be compared between
-// members. Therefore Atlas applies what changed between two maps of the same member.
-// From the first map of a member it takes only which partitions that member masters. A
-// wrong guess costs one forwarded request.
+// Maps of the same View differ only while a partition changes its master. Each member numbers the generations of its
+// own maps, so generations are not comparable between members. Atlas therefore applies the differences between
+// consecutive maps of the same member. From a member's first map it takes only which partitions that member masters.
+// A wrong guess costs one forwarded request.
 //
 // A namespace keeps its index in Map().Namespaces for the life of the Atlas, whatever number
 // the nodes use for it. The entry of a removed namespace has no name.
@@ -27,10 +25,10 @@ type Atlas struct {
 	replicas map[cluster.NodeID]*wire.Replicas // newest list of each connected member
 }
 
-// Map is the present map; nil before the first.
+// Map returns the current map, or nil before the first one.
 func (a *Atlas) Map() *wire.Map { return a.cur }
 
-// NoNumber stands in Numbers for a namespace that a node's map does not list.
+// NoNumber is the element of Numbers for a namespace that a node's map does not list.
 const NoNumber = math.MaxUint8
 
 // Numbers returns, for each index in Map().Namespaces, the number that the namespace has
@@ -66,10 +64,13 @@ func (a *Atlas) addName(name string, preferred int) {
 
 // arrange returns m with each namespace at its index in a.names.
 func (a *Atlas) arrange(m *wire.Map) *wire.Map {
-	numbers, moved, count := a.Numbers(m), false, 0
+	numbers := a.Numbers(m)
+	moved := false
+	count := 0
 	for at, number := range numbers {
 		if number != NoNumber {
-			moved, count = moved || int(number) != at, at+1
+			moved = moved || int(number) != at
+			count = at + 1
 		}
 	}
 	if !moved {
@@ -90,15 +91,15 @@ func (a *Atlas) arrange(m *wire.Map) *wire.Map {
 	return &arranged
 }
 
-// Offer takes a map that member from pushed and reports whether Map changed.
-// Maps, once offered, are never written.
+// Offer processes a map that the member from has pushed, and reports whether Map changed. An offered map is never
+// modified.
 func (a *Atlas) Offer(from cluster.NodeID, m *wire.Map) bool {
 	m = a.arrange(m)
 	if a.sources == nil {
 		a.sources = make(map[cluster.NodeID]*wire.Map)
 	}
-	// If no member that pushed cur is connected any more, the cluster may have been
-	// founded anew, with View counters from one on.
+	// If none of the members that pushed cur is still connected, the cluster may have been recreated, with View
+	// counters that start again at one.
 	orphaned := a.cur == nil || len(a.sources) == 0
 	order := 1
 	if !orphaned {
@@ -145,8 +146,8 @@ func covers(cur, m *wire.Map) bool {
 	return true
 }
 
-// merge applies to a copy of cur what has changed from last to m, two maps of the same
-// member. last is nil if m is the member's first.
+// merge applies the differences between last and m, two maps of the same member, to a copy of cur. last is nil if m
+// is the member's first map.
 func (a *Atlas) merge(from cluster.NodeID, m, last *wire.Map) bool {
 	self := slices.IndexFunc(m.Members, func(x wire.MapMember) bool { return x.Node == from })
 	next := *a.cur
@@ -154,12 +155,13 @@ func (a *Atlas) merge(from cluster.NodeID, m, last *wire.Map) bool {
 	next.Namespaces = slices.Clone(a.cur.Namespaces)
 	changed := false
 	for i := range m.Namespaces {
-		now := &next.Namespaces[i].Masters
-		for p, said := range m.Namespaces[i].Masters {
-			news := last != nil && last.Namespaces[i].Masters[p] != said
-			own := last == nil && self >= 0 && (int(said) == self || int(now[p]) == self)
-			if said != now[p] && (news || own) {
-				now[p], changed = said, true
+		masters := &next.Namespaces[i].Masters
+		for p, reported := range m.Namespaces[i].Masters {
+			moved := last != nil && last.Namespaces[i].Masters[p] != reported
+			own := last == nil && self >= 0 && (int(reported) == self || int(masters[p]) == self)
+			if reported != masters[p] && (moved || own) {
+				masters[p] = reported
+				changed = true
 			}
 		}
 	}

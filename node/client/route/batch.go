@@ -9,33 +9,33 @@ import (
 )
 
 const (
-	// BatchItems is the most records of one frame. With some hundred the fixed cost
-	// of a frame hardly matters, and the reply must fit a frame.
+	// BatchItems is the maximum number of records in one frame. With a few hundred, the fixed cost of a frame is
+	// negligible, and the reply must still fit into a frame.
 	BatchItems = 512
 	// batchBytes bounds a frame of puts, unless it holds a single record. It is half of
 	// wire.MaxPayload.
 	batchBytes = 512 << 10
 )
 
-// Batch is a batch of gets or puts under way. Items without an outcome are sent in
-// rounds, grouped by the master that they have at that moment.
+// Batch is a batch of gets or puts in progress. Items without an outcome are sent in rounds, grouped by their current
+// master.
 type Batch struct {
 	kind  wire.Kind
 	left  []int // items without an outcome that are not in flight
 	items []batchItem
-	limit int // items of a frame
+	limit int // maximum number of items in a frame
 }
 
 type batchItem struct {
 	inDoubt bool        // an earlier attempt may have taken effect
-	last    wire.Status // the last answer that asked to try again
+	last    wire.Status // the last retryable status
 }
 
 // Chunk is the part of a batch that one frame carries to one node.
 type Chunk struct {
 	To    cluster.NodeID
 	Items []int
-	Bytes int // of their records
+	Bytes int // total size of the items' records
 }
 
 // NewBatch begins a batch of kind KindBatchGet or KindBatchPut, of n items at most.
@@ -46,14 +46,14 @@ func NewBatch(kind wire.Kind, n int) Batch {
 // Add makes item i part of the batch.
 func (b *Batch) Add(i int) { b.left = append(b.left, i) }
 
-// Left are the items without an outcome that are not in flight.
+// Left returns the items that have no outcome and are not in flight.
 func (b *Batch) Left() []int { return b.left }
 
-// Split takes the items that are left and groups them by master, in their order. Items
-// for which master gives zero stay left.
+// Split removes the remaining items and groups them by master, keeping their order. Items for which master returns
+// zero remain.
 func (b *Batch) Split(master func(i int) cluster.NodeID, size func(i int) int) []*Chunk {
 	var all []*Chunk
-	var c *Chunk // the last of m
+	var c *Chunk // the last chunk for master m
 	stay := b.left[:0]
 	for at, i := range b.left {
 		m := master(i)
@@ -70,7 +70,8 @@ func (b *Batch) Split(master func(i int) cluster.NodeID, size func(i int) int) [
 			c = &Chunk{To: m, Items: make([]int, 0, min(b.limit, len(b.left)-at))}
 			all = append(all, c)
 		}
-		c.Items, c.Bytes = append(c.Items, i), c.Bytes+n
+		c.Items = append(c.Items, i)
+		c.Bytes = c.Bytes + n
 	}
 	b.left = stay
 	return all
@@ -86,11 +87,11 @@ func lastOf(all []*Chunk, to cluster.NodeID) *Chunk {
 	return nil
 }
 
-// Answered takes the payload of a node's answer to a chunk. It calls done with each
-// outcome; other items are left for the next round.
+// Answered processes the payload of a node's response to a chunk. It calls done for each item with a final outcome,
+// and leaves the others for the next round.
 func (b *Batch) Answered(c *Chunk, payload []byte, done func(i int, s wire.Status, r *wire.Reply)) {
 	rd := wire.NewReader(payload)
-	var r wire.Reply // one for all items: it goes to the heap
+	var r wire.Reply // shared by all items, because it escapes to the heap
 	for _, i := range c.Items {
 		if err := r.Parse(rd.Bytes(record.MaxSize + wire.HeaderSize)); err != nil || rd.Err() != nil {
 			r = wire.Reply{Status: wire.StatusBadRequest}
@@ -105,15 +106,15 @@ func (b *Batch) Answered(c *Chunk, payload []byte, done func(i int, s wire.Statu
 	}
 }
 
-// Ended ends all items of a chunk with s.
+// Ended completes all items of a chunk with status s.
 func (b *Batch) Ended(c *Chunk, s wire.Status, done func(i int, s wire.Status, r *wire.Reply)) {
 	for _, i := range c.Items {
 		done(i, Outcome(b.kind, b.items[i].inDoubt, s), &wire.Reply{Status: s})
 	}
 }
 
-// Unanswered leaves the items of a chunk for the next round, because of s. inDoubt says
-// that a node may have applied them all the same.
+// Unanswered leaves the items of a chunk for the next round, with s as the reason. inDoubt means that a node may have
+// applied them anyway.
 func (b *Batch) Unanswered(c *Chunk, s wire.Status, inDoubt bool) {
 	for _, i := range c.Items {
 		b.items[i].last = s
@@ -122,12 +123,11 @@ func (b *Batch) Unanswered(c *Chunk, s wire.Status, inDoubt bool) {
 	b.left = append(b.left, c.Items...)
 }
 
-// Smaller makes the frames of the next rounds smaller. Call it when a connection was
-// lost: the reply may have been more than a frame holds.
+// Smaller reduces the frame size for later rounds. Call it when a connection was lost, because the reply may have
+// exceeded the frame limit.
 func (b *Batch) Smaller() { b.limit = max(1, b.limit/4) }
 
-// GivenUp is the outcome of an item that is left at the end, and the last answer
-// that asked to try again.
+// GivenUp returns the outcome of an item that is still left when the batch ends, and its last retryable status.
 func (b *Batch) GivenUp(i int) (outcome, last wire.Status) {
 	if b.items[i].inDoubt {
 		return wire.StatusInDoubt, b.items[i].last
@@ -135,16 +135,15 @@ func (b *Batch) GivenUp(i int) (outcome, last wire.Status) {
 	return wire.StatusTimeout, b.items[i].last
 }
 
-// Pages is how far the scan of a partition has come. One master gives page after page.
-// If another one takes over, the scan starts anew.
+// Pages tracks the scan of one partition, which reads page after page from one master. If the master changes, the
+// scan restarts.
 type Pages struct {
 	First  uint64 // where the scan begins
 	at     cluster.NodeID
 	cursor uint64
 }
 
-// Cursor is where the next page begins on that master: at the start if another node
-// gave the last page.
+// Cursor returns the start of the next page on master. That is First if another node served the previous page.
 func (p *Pages) Cursor(master cluster.NodeID) uint64 {
 	if master != p.at {
 		p.at, p.cursor = master, p.First
@@ -152,8 +151,8 @@ func (p *Pages) Cursor(master cluster.NodeID) uint64 {
 	return p.cursor
 }
 
-// Answered takes the status of a page, and where the next one begins. It reports
-// whether the page counts, and if not, whether to ask again.
+// Answered processes the status of a page and the cursor of the next one. It reports whether the page is valid and,
+// if not, whether to request it again.
 func (p *Pages) Answered(s wire.Status, next uint64) (counts, again bool) {
 	if s == wire.StatusOK {
 		p.cursor = next

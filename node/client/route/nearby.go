@@ -7,13 +7,13 @@ import (
 	"headroom/node/wire"
 )
 
-// Zone is where a client is: a rack, a rack at a site, or a whole site. The zero Zone is nowhere.
+// Zone is a client's location: a rack, a rack at a site, or a whole site. The zero Zone contains no node.
 type Zone struct {
 	Site cluster.SiteID
 	Rack cluster.RackID // the number that the nodes are configured with
 }
 
-// IsZero reports whether z is nowhere.
+// IsZero reports whether z is the zero Zone.
 func (z Zone) IsZero() bool { return z == Zone{} }
 
 // Contains reports whether a member with that rack is in z.

@@ -17,9 +17,8 @@ import (
 )
 
 const (
-	// The pause between attempts doubles from BackoffMin to BackoffMax. BackoffMin is
-	// about as long as a partition takes to get another master. With BackoffMax a call
-	// that waits for a new View costs 20 requests a second.
+	// The pause between attempts doubles from BackoffMin to BackoffMax. BackoffMin is about the time that a partition
+	// takes to change its master. At BackoffMax, a call that waits for a new View sends 20 requests a second.
 	BackoffMin = 2 * time.Millisecond
 	BackoffMax = 50 * time.Millisecond
 	// RedialMin and RedialMax bound the pause between dials of a member. A
@@ -27,26 +26,26 @@ const (
 	// handshake a second.
 	RedialMin = 20 * time.Millisecond
 	RedialMax = time.Second
-	// Linger is how long the connection to a node that left the View is kept. A node that was
-	// told to stop still answers, and some operations must not be sent twice. These are in
-	// doubt when the connection ends. A node that was lost keeps them no longer than this.
+	// Linger is how long the connection to a node that left the View is kept. A node that is shutting down still
+	// responds, and operations that must not be resent would be in doubt if the connection closed. A dead node delays
+	// such operations by at most this time.
 	Linger = 500 * time.Millisecond
 	// relayAfter is how many dials in a row must fail before requests for a node that
 	// was connected once are sent through others.
 	relayAfter = 2
 )
 
-// Op is one operation under way. It is in flight to one node, or parked until RetryAt,
-// or its owner is deciding what to do with it.
+// Op is one operation in progress. It is in flight to one node, parked until RetryAt, or held by its owner, who is
+// deciding the next step.
 type Op struct {
 	Deadline cluster.Instant
-	Once     bool   // part of a batch or scan, which decides itself what to do when this attempt fails
+	Once     bool   // part of a batch or scan, which does its own retries
 	Strong   bool   // see Nature
-	Number   uint64 // of a read of a strong namespace: see Votes.Next
+	Number   uint64 // sequence number of a strong-consistency read; see Votes.Next
 	reads    bool   // see Nature.Reads
 	repeats  bool   // see Nature.repeats
 
-	Master    cluster.NodeID  // the master by the map when it was last sent or parked; zero: none
+	Master    cluster.NodeID  // the master when the operation was last sent or parked; zero if none
 	Waiting   bool            // parked because there is no connection to its master
 	RetryAt   cluster.Instant // when to try again, if parked
 	InDoubt   bool            // an attempt may have taken effect
@@ -54,12 +53,12 @@ type Op struct {
 	pauses    uint8
 }
 
-// Nature is what the rules need to know of an operation before it is sent.
+// Nature holds the properties of an operation that the retry rules depend on.
 type Nature struct {
 	Kind     wire.Kind
 	CheckGen bool // a write that applies to one generation of the record only
-	ReadOnly bool // an operate made of reads
-	Strong   bool // its namespace is known to be strong: a write that may have been applied is never sent again
+	ReadOnly bool // an operate that only reads
+	Strong   bool // the namespace is known to use strong consistency, so a write that is in doubt is never resent
 }
 
 // Reads reports whether the operation changes nothing, so that it may be sent any
@@ -83,12 +82,12 @@ func (n Nature) repeats() bool {
 	return false
 }
 
-// NewOp begins an operation that its caller waits for until the deadline.
+// NewOp starts an operation with the given deadline.
 func NewOp(n Nature, deadline cluster.Instant) Op {
 	return Op{Deadline: deadline, Strong: n.Strong, reads: n.Reads(), repeats: n.repeats()}
 }
 
-// Flags are those of the operation's frames.
+// Flags returns the flags for the operation's frames.
 func (o *Op) Flags() uint8 {
 	if o.Strong && !o.reads {
 		return wire.FlagOnce
@@ -99,9 +98,8 @@ func (o *Op) Flags() uint8 {
 	return 0
 }
 
-// Learn takes in that the namespace of a write is strong, as a node refused it for
-// that. Nothing that was sent before can have been applied, as it had not
-// wire.FlagOnce either.
+// Learn records that a write's namespace uses strong consistency, after a node has rejected the write for that
+// reason. No earlier attempt can have been applied, because those also lacked wire.FlagOnce.
 func (o *Op) Learn() { o.Strong, o.repeats, o.InDoubt = true, false, false }
 
 // Reads reports whether the operation changes nothing.
@@ -112,12 +110,12 @@ type Step uint8
 
 // The steps.
 const (
-	End    Step = iota // tell the caller
-	Resend             // to the present master
+	End    Step = iota // report the result to the caller
+	Resend             // send to the current master
 	Park               // until RetryAt, or until its master changes or is connected
 )
 
-// Replied decides what to do after the answer of a node; master is the present one.
+// Replied returns the next step after a node has responded with s. master is the current master.
 func (o *Op) Replied(s wire.Status, master cluster.NodeID) Step {
 	again := s.Retryable()
 	if s == wire.StatusStrong && !o.Strong && !o.Once {
@@ -125,7 +123,8 @@ func (o *Op) Replied(s wire.Status, master cluster.NodeID) Step {
 		return Resend
 	}
 	if s == wire.StatusInDoubt && o.repeats {
-		again, o.InDoubt = true, true // as if its connection had been lost
+		again = true
+		o.InDoubt = true // as if its connection had been lost
 	}
 	if !again || o.Once {
 		return End
@@ -141,10 +140,10 @@ func (o *Op) Replied(s wire.Status, master cluster.NodeID) Step {
 	return Park
 }
 
-// Lost decides what to do with an operation whose node will not answer any more. A
-// write is in doubt then.
+// Lost returns the next step for an operation whose node will never respond. A write is then in doubt.
 func (o *Op) Lost() Step {
-	o.InDoubt, o.AtReplica = o.InDoubt || !o.reads, false
+	o.InDoubt = o.InDoubt || !o.reads
+	o.AtReplica = false
 	if o.Once || !o.reads && !o.repeats {
 		return End
 	}
@@ -155,8 +154,7 @@ func (o *Op) Lost() Step {
 // flight.
 func (o *Op) Expired(sent bool) { o.InDoubt = o.InDoubt || sent && !o.reads }
 
-// Failed is the outcome of an operation that got no answer of its own, for the
-// reason s.
+// Failed returns the outcome of an operation that ended without a final response, for the reason s.
 func (o *Op) Failed(s wire.Status) wire.Status {
 	if o.InDoubt {
 		return wire.StatusInDoubt
@@ -164,9 +162,9 @@ func (o *Op) Failed(s wire.Status) wire.Status {
 	return s
 }
 
-// Outcome is what the caller is told when a node has answered s. inDoubt says that an
-// earlier attempt may have taken effect. Then a refusal does not prove that nothing was
-// applied, and a delete that finds no record counts as done.
+// Outcome returns the status to report to the caller when a node has responded with s. inDoubt means that an earlier
+// attempt may have taken effect. A rejection then does not prove that nothing was applied, and a delete that finds no
+// record counts as successful.
 func Outcome(k wire.Kind, inDoubt bool, s wire.Status) wire.Status {
 	switch {
 	case !inDoubt || s == wire.StatusOK:
@@ -179,13 +177,12 @@ func Outcome(k wire.Kind, inDoubt bool, s wire.Status) wire.Status {
 	return wire.StatusInDoubt
 }
 
-// Misplaced reports whether an operation in flight to a node is to be sent elsewhere at
-// once; left says that the node has left the View.
+// Misplaced reports whether an operation in flight to a node should be sent elsewhere at once. left means that the
+// node has left the View.
 //
-// Reads follow the master. A write that may be sent twice is sent elsewhere only when
-// its node has left. A member may still be forwarding the write. If a second one were
-// sent, the forwarded one could arrive after a newer write of the same client, and undo
-// it. All other writes wait for the reply.
+// Reads follow the master. A write that may be resent is redirected only when its node has left, because a member may
+// still be forwarding it. The forwarded duplicate could then arrive after a newer write from the same client, and
+// undo it. All other writes wait for the reply.
 func (o *Op) Misplaced(master cluster.NodeID, left bool) bool {
 	switch {
 	case o.Once:
@@ -196,26 +193,23 @@ func (o *Op) Misplaced(master cluster.NodeID, left bool) bool {
 	return left && o.repeats
 }
 
-// Moved reports whether a parked operation can go somewhere that it could not go
-// before; connected says that there is a connection to the master.
+// Moved reports whether a parked operation has a new route. connected means that there is a connection to the master.
 func (o *Op) Moved(master cluster.NodeID, connected bool) bool {
 	return master != 0 && (master != o.Master || o.Waiting && connected)
 }
 
-// Pause sets RetryAt. Pauses get longer, and are random in part, so that operations
-// stopped by the same failure do not come back at the same moment.
+// Pause sets RetryAt, with exponential backoff. Jitter keeps the operations that one failure has stopped from all
+// retrying at the same moment.
 func (o *Op) Pause(now cluster.Instant, r *rand.Rand) {
 	d := Backoff(o.pauses)
 	o.pauses++
 	o.RetryAt = now.Add(d/2 + time.Duration(r.Int64N(int64(d/2)+1)))
 }
 
-// Backoff is the length of a pause that follows so many others.
+// Backoff returns the length of the next pause, given the number of earlier pauses.
 func Backoff(pauses uint8) time.Duration { return min(BackoffMin<<min(pauses, 16), BackoffMax) }
 
-// Relayed reports whether a request for a node without a connection is sent through
-// another member. That is so when the node was never connected, or cannot be reached
-// from here. Just after a connection was lost, the client waits for a new map or
-// connection instead. The node is probably dead, and other members cannot reach it
-// either.
+// Relayed reports whether a request for a node without a connection is sent through another member. That is the case
+// if the node was never connected, or is unreachable from this client. Just after losing a connection, the client
+// instead waits for a new map or connection: the node is probably dead, and other members cannot reach it either.
 func Relayed(wasUp bool, failedDials uint32) bool { return !wasUp || failedDials >= relayAfter }

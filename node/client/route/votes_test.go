@@ -100,14 +100,14 @@ func TestVotesOfAnotherViewDoNotCount(t *testing.T) {
 
 func TestASilentVoterEndsTheAsking(t *testing.T) {
 	p := newPoll()
-	pause := aloneMin
+	pause := minDeferral
 	for range 3 {
 		if !Asks(p.now, p.Resume, AskFrom) || Asks(p.now, p.Resume, AskFrom-1) {
 			t.Fatal("the client asks for few requests, or not for many")
 		}
 		n := p.Next()
 		p.came(1, n, oldView, 2)
-		if again, _ := p.Overdue(p.now.Add(askPatience - time.Millisecond)); len(again) > 0 {
+		if again, _ := p.Overdue(p.now.Add(voteTimeout - time.Millisecond)); len(again) > 0 {
 			t.Fatalf("reads %v are sent again too soon", names(again))
 		}
 		p.now = p.Deadline()
