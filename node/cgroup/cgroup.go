@@ -18,15 +18,15 @@ import (
 	"headroom/node/linux"
 )
 
-// Resources are cores and memory.
+// Resources is an amount of CPU and memory.
 type Resources struct {
-	Cores  float64 // of CPU time: 1.5 is a core and a half
+	Cores  float64 // CPU time per second; may be fractional
 	Memory int64   // bytes
 }
 
-// Usable returns what this process may use: the cores it may run on and the
-// machine's memory, or less if its control groups say so. Memory is zero where
-// the system does not tell. The limits can change while the process runs.
+// Usable returns the resources that this process may use: the cores that it may run on and the machine's memory,
+// reduced to its cgroup limits. Memory is zero if the system does not report it. The limits can change while the
+// process runs.
 func Usable() Resources {
 	r := Resources{Cores: float64(runtime.NumCPU()), Memory: linux.TotalMemory()}
 	limit := Limits()
@@ -39,12 +39,10 @@ func Usable() Resources {
 	return r
 }
 
-// Limits returns what the control groups of this process allow; zero is no
-// limit, also where there are no control groups.
+// Limits returns the cgroup limits of this process. Zero means no limit, or no cgroups.
 func Limits() Resources { return read("/proc", "/") }
 
-// read is Limits with the place of /proc, and of the directory that mount
-// points start from.
+// read implements Limits, given the path of /proc and the root directory of the mount points.
 func read(proc, root string) (r Resources) {
 	fs, err := procfs.NewFS(proc)
 	if err != nil {
@@ -64,7 +62,7 @@ func read(proc, root string) (r Resources) {
 	}
 	for _, g := range groups {
 		for _, m := range mounts {
-			if !carries(m, &g) {
+			if !mountsHierarchy(m, &g) {
 				continue
 			}
 			for _, dir := range dirs(m, g.Path) {
@@ -75,9 +73,9 @@ func read(proc, root string) (r Resources) {
 	return r
 }
 
-// carries reports whether the hierarchy of g is mounted at m: the one of version
-// 2, which has no number, or one of version 1, which has controllers.
-func carries(m *procfs.MountInfo, g *procfs.Cgroup) bool {
+// mountsHierarchy reports whether m is the mount of g's hierarchy: the cgroup v2 hierarchy, whose ID is zero, or a v1
+// hierarchy with the cpu or memory controller.
+func mountsHierarchy(m *procfs.MountInfo, g *procfs.Cgroup) bool {
 	if g.HierarchyID == 0 {
 		return m.FSType == "cgroup2"
 	}
@@ -104,14 +102,15 @@ func dirs(m *procfs.MountInfo, group string) []string {
 	}
 }
 
-// tighten takes over the limits of one directory that are stricter.
+// tighten lowers r to the limits in one cgroup directory.
 func (r *Resources) tighten(dir string) {
-	quota, period := words(dir, "cpu.max"), ""
+	quota := readFields(dir, "cpu.max")
+	period := ""
 	if len(quota) == 2 {
 		period = quota[1]
 	} else { // version 1 has a file for each
-		quota = words(dir, "cpu.cfs_quota_us")
-		if p := words(dir, "cpu.cfs_period_us"); len(p) == 1 {
+		quota = readFields(dir, "cpu.cfs_quota_us")
+		if p := readFields(dir, "cpu.cfs_period_us"); len(p) == 1 {
 			period = p[0]
 		}
 	}
@@ -123,7 +122,7 @@ func (r *Resources) tighten(dir string) {
 		}
 	}
 	for _, name := range []string{"memory.max", "memory.limit_in_bytes"} {
-		if w := words(dir, name); len(w) == 1 {
+		if w := readFields(dir, name); len(w) == 1 {
 			n, _ := strconv.ParseInt(w[0], 10, 64)
 			if n > 0 && n < unlimited && (r.Memory == 0 || n < r.Memory) {
 				r.Memory = n
@@ -132,12 +131,12 @@ func (r *Resources) tighten(dir string) {
 	}
 }
 
-// unlimited is below what version 1 shows for no limit: the largest number of
-// 64 bits, rounded down to a page.
+// unlimited is slightly below the value that cgroup v1 shows for no limit, which is the largest int64 rounded down to
+// a page.
 const unlimited = 1 << 62
 
-// words returns the words of a small file, none if there is no such file.
-func words(dir, name string) []string {
+// readFields returns the words of a small file, none if there is no such file.
+func readFields(dir, name string) []string {
 	b, err := os.ReadFile(filepath.Join(dir, name))
 	if err != nil {
 		return nil

@@ -22,7 +22,7 @@ import (
 const Enabled = true
 
 const (
-	// timeEvery is the number of holds of which one is timed.
+	// One hold in timeEvery is timed.
 	timeEvery = 32
 	// A hold longer than longHold may have been preempted, so the thread's CPU time limits it.
 	longHold = 10 * time.Microsecond
@@ -58,8 +58,8 @@ type Mutex struct {
 type hold struct {
 	name       string
 	began, cpu time.Duration // the clock and the thread's CPU time when the timed hold began
-	longest    time.Duration // of the timed holds so far
-	thread     int           // that began it
+	longest    time.Duration // the longest timed hold so far
+	thread     int           // the thread that began the timed hold
 	total      atomic.Int64  // estimated nanoseconds of all holds
 }
 
@@ -80,7 +80,8 @@ func (m *Mutex) TryLock() bool {
 
 func (m *Mutex) begin() {
 	m.count++
-	if m.timed = m.count*0x9E3779B9 < 1<<32/timeEvery; !m.timed { // the golden ratio avoids a period
+	m.timed = m.count*0x9E3779B9 < 1<<32/timeEvery
+	if !m.timed { // the golden ratio avoids a period
 		return
 	}
 	if m.hold == nil {
@@ -88,7 +89,8 @@ func (m *Mutex) begin() {
 		m.hold = &hold{name: runtime.FuncForPC(pc).Name()}
 		holds.Store(m.hold, nil)
 	}
-	m.hold.thread, m.hold.cpu = unix.Gettid(), threadCPU()
+	m.hold.thread = unix.Gettid()
+	m.hold.cpu = threadCPU()
 	m.hold.began = time.Since(epoch)
 }
 
@@ -97,12 +99,14 @@ func (m *Mutex) Unlock() {
 	if h := m.hold; m.timed {
 		took := time.Since(epoch) - h.began - clockCost
 		if took > longHold {
-			if took = min(took, threadCPU()-h.cpu); unix.Gettid() != h.thread {
+			took = min(took, threadCPU()-h.cpu)
+			if unix.Gettid() != h.thread {
 				took = 0 // the goroutine was parked, and its CPU time is unknown
 			}
 		}
 		// The longest hold is left out: weighted by timeEvery, one page fault would decide the result.
-		if took = min(max(took, 0), maxHold); took > h.longest {
+		took = min(max(took, 0), maxHold)
+		if took > h.longest {
 			took, h.longest = h.longest, took
 		}
 		h.total.Add(int64(took) * timeEvery)

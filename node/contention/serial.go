@@ -17,7 +17,7 @@ const LabelKey = "goroutine"
 // Sample describes what a node did during one measurement.
 type Sample struct {
 	Work
-	CPU     time.Duration // of the whole process
+	CPU     time.Duration // CPU time of the whole process
 	Profile []byte        // CPU profile in pprof format
 	Locks   []Hold
 }

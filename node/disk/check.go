@@ -11,22 +11,21 @@ import (
 	"headroom/node/linux"
 )
 
-// Check implements Checker. It checks that the file is still the one at its path
-// and as long as it was, or that a block device has not shrunk. A removed file
-// would take writes until the next start, and then they would be gone.
+// Check implements Checker. It verifies that the path still refers to the open file and that the file or block device
+// has not shrunk. A deleted file would accept writes, and lose them at the next start.
 func (d *osDevice) Check() error {
 	st, err := d.f.Stat()
 	if err != nil {
-		return closed(err)
+		return translateClosed(err)
 	}
 	if d.info.Kind == "block" {
 		return d.checkBlock()
 	}
-	there, err := os.Stat(d.info.Path)
+	atPath, err := os.Stat(d.info.Path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("%s was removed or renamed: %w", d.info.Path, ErrGone)
-	case err == nil && !os.SameFile(st, there):
+	case err == nil && !os.SameFile(st, atPath):
 		return fmt.Errorf("%s was replaced by another file: %w", d.info.Path, ErrGone)
 	case st.Size() < d.size:
 		return fmt.Errorf("%s was truncated from %d to %d bytes: %w", d.info.Path, d.size, st.Size(), ErrGone)
@@ -37,21 +36,21 @@ func (d *osDevice) Check() error {
 func (d *osDevice) checkBlock() error {
 	c, err := d.f.SyscallConn()
 	if err != nil {
-		return closed(err)
+		return translateClosed(err)
 	}
 	var size int
-	var no error
-	err = c.Control(func(fd uintptr) { size, no = unix.IoctlGetInt(int(fd), linux.BlkGetSize64) })
+	var ioctlErr error
+	err = c.Control(func(fd uintptr) { size, ioctlErr = unix.IoctlGetInt(int(fd), linux.BlkGetSize64) })
 	switch {
 	case err != nil:
-		return closed(err)
-	case no == unix.ENXIO || no == unix.ENODEV || no == nil && int64(size) < d.size:
+		return translateClosed(err)
+	case ioctlErr == unix.ENXIO || ioctlErr == unix.ENODEV || ioctlErr == nil && int64(size) < d.size:
 		return fmt.Errorf("%s was detached, or shrank from %d to %d bytes: %w", d.info.Path, d.size, size, ErrGone)
 	}
 	return nil
 }
 
-func closed(err error) error {
+func translateClosed(err error) error {
 	if errors.Is(err, os.ErrClosed) {
 		return ErrClosed
 	}

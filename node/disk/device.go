@@ -28,11 +28,10 @@ var (
 	ErrNotDisk = errors.New("disk: neither a regular file nor a block device")
 )
 
-// Device is a fixed range of bytes that is read and written in whole blocks. A call
-// either does everything or returns an error; then any part may have been done.
-// Offsets and lengths must be multiples of BlockSize, and real devices want aligned
-// buffers: see Aligned. Several calls may be under way. Each blocks until the
-// device has answered.
+// Device is a fixed range of bytes that is read and written in whole blocks. A call either completes or returns an
+// error, after which any part of it may have been done. Offsets and lengths must be multiples of BlockSize, and real
+// devices require aligned buffers; see Aligned. Calls may be concurrent. Each blocks until the device has completed
+// it.
 type Device interface {
 	ReadAt(p []byte, off int64) error
 	WriteAt(p []byte, off int64) error
@@ -45,12 +44,12 @@ type Device interface {
 	Close() error
 }
 
-// Info says what a device is.
+// Info describes a device.
 type Info struct {
 	Path string // as configured
 	Kind string // "file", "block", "memory"; further kinds may come
-	// Threads says why requests wait in threads, which costs more processor time
-	// than an io_uring. It is empty if they use an io_uring.
+	// Threads is the reason why requests block threads, which costs more CPU than io_uring. It is empty if they use
+	// io_uring.
 	Threads string
 }
 
@@ -120,7 +119,7 @@ func ReadFile(d Dir, name string, limit int64) ([]byte, error) {
 // Aligned returns n zero bytes whose memory any device accepts.
 func Aligned(n int) []byte { return ring.Aligned(n) }
 
-// check reports whether a request fits a device.
+// check returns ErrRange unless a request is aligned and within the device.
 func check(d Device, n int, off int64) error {
 	bs := int64(d.BlockSize())
 	if off < 0 || off%bs != 0 || int64(n)%bs != 0 || off+int64(n) > d.Size() {

@@ -59,7 +59,10 @@ func (g *DirGuard) Finally(f func()) {
 		}()
 		return
 	}
-	_ = g.Do(".", func() error { f(); return nil }) // f continues if it is abandoned
+	_ = g.Do(".", func() error { // f continues if it is abandoned
+		f()
+		return nil
+	})
 }
 
 // Do runs f as an operation on the file called name. A nil DirGuard only calls f.
@@ -94,9 +97,9 @@ func Guarded[T any](g *DirGuard, name string, f func() (T, error)) (T, error) {
 // await waits for an operation, and reports whether it has ended. It counts the time in ticks, so
 // that a pause of the process makes no operation overdue.
 func (g *DirGuard) await(name string, done, stop <-chan struct{}) bool {
-	t := time.NewTicker(g.limit / guardLooks)
+	t := time.NewTicker(g.limit / guardTicks)
 	defer t.Stop()
-	for range guardLooks {
+	for range guardTicks {
 		select {
 		case <-done:
 			return true
@@ -165,7 +168,8 @@ type guardedFile struct {
 func (f *guardedFile) Write(p []byte) (int, error) {
 	n, err := Guarded(f.guard, f.name, func() (int, error) { return f.file.Write(p) })
 	f.size += int64(n)
-	if f.unsynced += n; err == nil && f.unsynced >= maxUnsynced {
+	f.unsynced += n
+	if err == nil && f.unsynced >= maxUnsynced {
 		err = f.Sync()
 	}
 	return n, err

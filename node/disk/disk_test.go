@@ -107,7 +107,7 @@ func TestAFileGrowsByZerosAndKeepsWhatItHas(t *testing.T) {
 	}
 	defer f.Close()
 	const want = 1<<20 + 3*minBlock
-	if err := (&osDevice{f: f, block: minBlock}).zeros(int64(len(old)), want); err != nil {
+	if err := (&osDevice{f: f, block: minBlock}).growWithZeros(int64(len(old)), want); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, append(old, make([]byte, want-len(old))...)) {

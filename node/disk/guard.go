@@ -10,11 +10,10 @@ import (
 	"headroom/node/disk/ring"
 )
 
-// Errors of a Guard, each of which is final: the device is given up.
+// Errors of a Guard. Each is final: the device is marked failed.
 var (
-	// ErrStuck is wrapped when a request did not end within the limit. The device
-	// may still read or write the buffers of all requests that were under way, at
-	// any later time. So nobody may use that memory again.
+	// ErrStuck is wrapped when a request exceeded the time limit. The device may still access the buffers of all
+	// requests that were in flight, at any later time, so that memory must never be reused.
 	ErrStuck = errors.New("disk: a request to the device timed out")
 	// ErrGone is wrapped when a file was removed, replaced or cut short after it
 	// was opened, or a block device was detached.
@@ -26,35 +25,31 @@ var (
 type Checker interface{ Check() error }
 
 const (
-	// guardPlaces bounds the requests under way at a device, and so the goroutines
-	// that a device that hangs keeps for ever. For each device a node has 32
-	// readers, flushes, defragmentation, and the scan of a restart.
-	guardPlaces = 64
-	// guardLooks is how often the watch looks at a request within the limit. The
-	// age of a request is counted in looks. So the time in which this process was
-	// stopped counts as one look.
-	guardLooks = 8
+	// guardSlots limits the requests in flight on a device, and thus the goroutines that a hung device blocks
+	// forever. Per device, a node has 32 readers, plus flushes, defragmentation and the scan at a restart.
+	guardSlots = 64
+	// guardTicks is the number of watchdog ticks per time limit. A request's age is counted in ticks, so a pause of
+	// this process counts as only one tick.
+	guardTicks = 8
 	// checkEvery is how often a Checker is asked whether the device is still there.
 	checkEvery = time.Second
 )
 
-// Guard is a device whose requests end within a limit, even if the device below
-// hangs. When a request takes longer, the Guard gives the device up, and every call
-// fails at once.
+// Guard is a device whose requests end within a time limit, even if the underlying device hangs. When a request
+// exceeds the limit, the Guard marks the device failed, and every call fails at once.
 //
-// Requests to a device with a ring wait for the ring, which can end them. A request to
-// another device has a goroutine. The caller waits for that goroutine, or until the
-// device is given up.
+// A device with a ring needs no help to stop waiting, because the ring can be abandoned. For any other device, each
+// request runs on its own goroutine. The caller waits for that goroutine, or until the device is marked failed.
 type Guard struct {
 	Device
-	ring   *ring.Ring // of Device, nil if it has none
+	ring   *ring.Ring // the ring of Device; nil if it has none
 	limit  time.Duration
-	free   chan int                  // places that have no request
-	began  [guardPlaces]atomic.Int64 // the look at which the request of each place began; 0: it has none
-	given  chan struct{}             // closed when the device is given up
-	closed chan struct{}             // closed by Close
-	look   atomic.Int64              // counts from 1
-	wg     sync.WaitGroup            // the watch
+	free   chan int                 // indexes of the unused slots in began
+	began  [guardSlots]atomic.Int64 // the tick at which each slot's request began; 0 if the slot is unused
+	failed chan struct{}            // closed when the device is marked failed
+	closed chan struct{}            // closed by Close
+	tick   atomic.Int64             // the current tick, starting at 1
+	wg     sync.WaitGroup           // the watch and checkPresence goroutines
 	load   [guardOps]opLoad
 
 	mu    sync.Mutex // guards all below
@@ -84,25 +79,25 @@ type Load struct {
 // NewGuard returns a Guard for d, which it owns from now on. limit is how long a
 // request may take; it must be above zero.
 func NewGuard(d Device, limit time.Duration) *Guard {
-	g := &Guard{Device: d, limit: limit, free: make(chan int, guardPlaces), given: make(chan struct{}), closed: make(chan struct{})}
+	g := &Guard{Device: d, limit: limit, free: make(chan int, guardSlots), failed: make(chan struct{}), closed: make(chan struct{})}
 	if o, ok := d.(*osDevice); ok {
 		g.ring = o.ring
 	}
-	for i := range guardPlaces {
+	for i := range guardSlots {
 		g.free <- i
 	}
-	g.look.Store(1)
+	g.tick.Store(1)
 	g.wg.Go(g.watch)
 	if c, ok := d.(Checker); ok {
-		g.wg.Go(func() { g.checks(c) })
+		g.wg.Go(func() { g.checkPresence(c) })
 	}
 	return g
 }
 
-// Given is closed when the device is given up; Err says why.
-func (g *Guard) Given() <-chan struct{} { return g.given }
+// Given returns a channel that is closed when the device is marked failed. Err returns the reason.
+func (g *Guard) Given() <-chan struct{} { return g.failed }
 
-// Err is why the device was given up, or nil.
+// Err returns the reason why the device was marked failed, or nil.
 func (g *Guard) Err() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -111,31 +106,31 @@ func (g *Guard) Err() error {
 
 // ReadAt implements Device.
 func (g *Guard) ReadAt(p []byte, off int64) error {
-	return g.count(guardRead, len(p), func() error { return g.Device.ReadAt(p, off) })
+	return g.request(guardRead, len(p), func() error { return g.Device.ReadAt(p, off) })
 }
 
 // WriteAt implements Device.
 func (g *Guard) WriteAt(p []byte, off int64) error {
-	return g.count(guardWrite, len(p), func() error { return g.Device.WriteAt(p, off) })
+	return g.request(guardWrite, len(p), func() error { return g.Device.WriteAt(p, off) })
 }
 
 // Sync implements Device.
-func (g *Guard) Sync() error { return g.count(guardSync, 0, g.Device.Sync) }
+func (g *Guard) Sync() error { return g.request(guardSync, 0, g.Device.Sync) }
 
-// count makes a request, and counts it and its time.
-func (g *Guard) count(op, bytes int, f func() error) (err error) {
+// request runs a request, and records it in the load counters.
+func (g *Guard) request(op, bytes int, f func() error) (err error) {
 	began := time.Now()
 	if g.ring != nil {
-		err = g.judged(f())
+		err = g.failureOr(f())
 	} else {
 		err = g.do(f)
 	}
-	g.counted(op, bytes, time.Since(began))
+	g.recordLoad(op, bytes, time.Since(began))
 	return err
 }
 
-// counted counts a request and its time. g may be nil.
-func (g *Guard) counted(op, bytes int, took time.Duration) {
+// recordLoad adds a request to the load counters. g may be nil.
+func (g *Guard) recordLoad(op, bytes int, took time.Duration) {
 	if g == nil {
 		return
 	}
@@ -145,9 +140,9 @@ func (g *Guard) counted(op, bytes int, took time.Duration) {
 	l.nanos.Add(uint64(took))
 }
 
-// judged returns the error of a request: why the device was given up, if it was,
-// else err.
-func (g *Guard) judged(err error) error {
+// failureOr returns the error to report for a request that returned err. If the device has been marked failed, the
+// reason for that replaces a non-nil err.
+func (g *Guard) failureOr(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -170,7 +165,7 @@ func (g *Guard) Load() Load {
 	return l
 }
 
-// do lets a goroutine run f. It waits until f returns or the device is given up.
+// do runs f on a new goroutine, and waits until f returns or the device is marked failed.
 func (g *Guard) do(f func() error) error {
 	if err := g.Err(); err != nil {
 		return err
@@ -178,12 +173,12 @@ func (g *Guard) do(f func() error) error {
 	var place int
 	select {
 	case place = <-g.free:
-	case <-g.given:
+	case <-g.failed:
 		return g.Err()
 	case <-g.closed:
 		return ErrClosed
 	}
-	g.began[place].Store(g.look.Load())
+	g.began[place].Store(g.tick.Load())
 	ended := make(chan error, 1) // so that the goroutine ends even if its caller has gone
 	go func() {
 		err := f()
@@ -194,66 +189,64 @@ func (g *Guard) do(f func() error) error {
 	select {
 	case err := <-ended:
 		return err
-	case <-g.given:
+	case <-g.failed:
 		return g.Err()
 	}
 }
 
-// watch gives the device up when a request takes longer than the limit.
+// watch marks the device failed when a request exceeds the limit.
 func (g *Guard) watch() {
-	t := time.NewTicker(g.limit / guardLooks)
+	t := time.NewTicker(g.limit / guardTicks)
 	defer t.Stop()
 	for g.next(t) {
-		n := g.late(g.look.Add(1))
+		n := g.countOverdue(g.tick.Add(1))
 		if g.ring != nil {
-			n += g.ring.Look(guardLooks)
+			n += g.ring.Look(guardTicks)
 		}
 		if n > 0 {
-			g.giveUp(fmt.Errorf("%s: %d of its requests took longer than %v: %w", g.Info().Path, n, g.limit, ErrStuck))
+			g.markFailed(fmt.Errorf("%s: %d of its requests took longer than %v: %w", g.Info().Path, n, g.limit, ErrStuck))
 		}
 	}
 }
 
-// next waits for the next tick. It reports false when the device is closed or given
-// up.
+// next waits for the next tick. It reports false if the device is closed or marked failed.
 func (g *Guard) next(t *time.Ticker) bool {
 	select {
 	case <-g.closed:
-	case <-g.given:
+	case <-g.failed:
 	case <-t.C:
 		return true
 	}
 	return false
 }
 
-// late counts the requests that are older than the limit.
-func (g *Guard) late(look int64) (n int) {
+// countOverdue counts the requests that are older than the limit.
+func (g *Guard) countOverdue(look int64) (n int) {
 	for i := range g.began {
-		if began := g.began[i].Load(); began != 0 && look-began > guardLooks {
+		if began := g.began[i].Load(); began != 0 && look-began > guardTicks {
 			n++
 		}
 	}
 	return n
 }
 
-// checks asks once a second whether the device is still there. A check that hangs
-// counts as a request that hangs.
-func (g *Guard) checks(c Checker) {
+// checkPresence checks once a second that the device still exists. A check that hangs counts as a hung request.
+func (g *Guard) checkPresence(c Checker) {
 	t := time.NewTicker(checkEvery)
 	defer t.Stop()
 	for g.next(t) {
 		if err := g.do(c.Check); errors.Is(err, ErrGone) {
-			g.giveUp(err)
+			g.markFailed(err)
 		}
 	}
 }
 
-func (g *Guard) giveUp(err error) {
+func (g *Guard) markFailed(err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.err == nil && !g.ended {
 		g.err = err
-		close(g.given)
+		close(g.failed)
 		if g.ring != nil {
 			g.ring.Abandon()
 		}

@@ -53,7 +53,7 @@ func TestADeviceThatHangsIsGivenUpAndItsCallersGoOn(t *testing.T) {
 		d.set(true)
 		began := time.Now()
 		errs := make(chan error)
-		const callers = 3 * guardPlaces // more than can be at the device at once
+		const callers = 3 * guardSlots // more than can be at the device at once
 		for range callers {
 			go func() { errs <- g.ReadAt(make([]byte, 4096), 0) }()
 		}
@@ -76,8 +76,8 @@ func TestADeviceThatHangsIsGivenUpAndItsCallersGoOn(t *testing.T) {
 			t.Errorf("afterwards a call took %v, want no time", took)
 		}
 		synctest.Wait() // callers that have their answer are about to end
-		if n := runtime.NumGoroutine(); n > guardPlaces+20 {
-			t.Errorf("%d goroutines are left behind, want at most %d and the test's own", n, guardPlaces)
+		if n := runtime.NumGoroutine(); n > guardSlots+20 {
+			t.Errorf("%d goroutines are left behind, want at most %d and the test's own", n, guardSlots)
 		}
 		if err := g.Close(); err != nil {
 			t.Errorf("close with requests that hang: %v", err)
@@ -112,12 +112,12 @@ func TestASlowDeviceIsNotGivenUp(t *testing.T) {
 func TestTimeInWhichNobodyLookedDoesNotCount(t *testing.T) {
 	g := NewGuard(NewMemory("m", 1<<20, 4096), time.Hour)
 	defer g.Close()
-	g.began[<-g.free].Store(g.look.Load())
-	if n := g.late(g.look.Add(1)); n != 0 {
+	g.began[<-g.free].Store(g.tick.Load())
+	if n := g.countOverdue(g.tick.Add(1)); n != 0 {
 		t.Errorf("after one look, however late, %d requests are stuck", n)
 	}
-	if n := g.late(g.look.Add(guardLooks)); n != 1 {
-		t.Errorf("after %d looks %d requests are stuck, want 1", guardLooks+1, n)
+	if n := g.countOverdue(g.tick.Add(guardTicks)); n != 1 {
+		t.Errorf("after %d looks %d requests are stuck, want 1", guardTicks+1, n)
 	}
 }
 

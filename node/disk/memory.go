@@ -32,8 +32,13 @@ type write struct {
 // NewMemory returns a device of size bytes of zeros in blocks of block bytes,
 // a power of two not above 64 KiB.
 func NewMemory(name string, size int64, block int) *Memory {
-	return &Memory{info: Info{Path: name, Kind: "memory"}, size: size - size%int64(block), block: block,
-		durable: map[int64][]byte{}, newer: map[int64][]byte{}}
+	return &Memory{
+		info:    Info{Path: name, Kind: "memory"},
+		size:    size - size%int64(block),
+		block:   block,
+		durable: map[int64][]byte{},
+		newer:   map[int64][]byte{},
+	}
 }
 
 // ReadAt implements Device.

@@ -18,12 +18,10 @@ import (
 
 // Options of Open.
 type Options struct {
-	// Size is the size in bytes to which a file is made or grown, rounded down to
-	// whole blocks. Zero leaves a file as it is. Of a block device, Size uses only
-	// the beginning.
+	// Size is the size in bytes to which a file is created or extended, rounded down to whole blocks. Zero leaves a
+	// file's size unchanged. For a block device, only the first Size bytes are used.
 	Size int64
-	// Threads lets requests wait in threads even if the system has an io_uring, for
-	// comparison.
+	// Threads makes requests block threads even if io_uring is available, for comparison.
 	Threads bool
 }
 
@@ -32,7 +30,7 @@ type Options struct {
 // and a power cut may then destroy the neighbours.
 const minBlock = 4096
 
-// maxBlock bounds the block size that a device may want.
+// maxBlock is the largest block size that a device may require.
 const maxBlock = 64 << 10
 
 // osDevice is the Device of a file or a block device.
@@ -44,8 +42,8 @@ type osDevice struct {
 	block int
 
 	mu     sync.Mutex // guards the two below
-	users  int        // requests under way
-	closed bool       // then the end of the last request frees the device
+	users  int        // number of requests in flight and open streams
+	closed bool       // if set, the last user frees the device
 }
 
 // Open opens a file or a block device for this process alone. It creates a missing
@@ -81,16 +79,14 @@ func Open(path string, o Options) (Device, error) {
 	return d, nil
 }
 
-// lanes is how many threads may wait for reads of a device: one less than the Go
-// scheduler has processors. The last one has to serve the network. With two
-// processors and two lanes, one datagram in ten waited 6 ms. With one lane none
-// waited longer than without lanes.
+// lanes returns the number of threads that may block on reads of a device: one fewer than GOMAXPROCS, because one
+// processor must serve the network. With two processors and two lanes, one datagram in ten waited 6 ms. With one
+// lane, none waited longer than without lanes.
 func lanes() int { return runtime.GOMAXPROCS(0) - 1 }
 
 const (
-	// lockWait is how long Open waits for a device that is in use. When a process
-	// was killed, the kernel frees its files only after it has taken its io_uring
-	// apart.
+	// lockWait is how long Open waits for a device that is in use. The kernel releases the files of a killed process
+	// only after it has torn down its io_uring.
 	lockWait = 3 * time.Second
 	lockTry  = 10 * time.Millisecond
 )
@@ -106,12 +102,11 @@ func (d *osDevice) lock() error {
 	}
 }
 
-// openDirect opens a file past the page cache, if its file system can do that. The
-// tmpfs of some kernels cannot.
+// openDirect opens a file with O_DIRECT if its file system supports that. The tmpfs of some kernels does not.
 func openDirect(path string, flags int) (*os.File, error) {
 	if st, err := os.Stat(path); err == nil && st.Mode()&os.ModeDevice != 0 {
 		flags &^= os.O_CREATE
-		flags |= unix.O_EXCL // refused while mounted
+		flags |= unix.O_EXCL // fails while the device is mounted
 	}
 	f, err := os.OpenFile(path, flags|linux.ODirect, 0o600)
 	if errors.Is(err, unix.EINVAL) {
@@ -158,7 +153,7 @@ func (d *osDevice) sizeFile(have, want int64) error {
 	}
 	err := linux.Fallocate(int(d.f.Fd()), 0, want)
 	if errors.Is(err, unix.EOPNOTSUPP) {
-		err = d.zeros(have, want)
+		err = d.growWithZeros(have, want)
 	}
 	if errors.Is(err, unix.ENOSPC) {
 		return fmt.Errorf("the file system has no space for %d bytes: free some, or configure a smaller device-size (%w)", want, err)
@@ -169,11 +164,11 @@ func (d *osDevice) sizeFile(have, want int64) error {
 	return d.f.Sync()
 }
 
-// zeros grows a file from have to want bytes by writing zeros, if the file system
-// cannot allocate. So a full file system shows when the device is opened, and not
-// at a later write.
-func (d *osDevice) zeros(have, want int64) error {
-	b, at := Aligned(1<<20), (have+int64(d.block)-1)/int64(d.block)*int64(d.block)
+// growWithZeros extends a file from have to want bytes by writing zeros, for file systems without fallocate. A full
+// file system is thus detected at Open, not at a later write.
+func (d *osDevice) growWithZeros(have, want int64) error {
+	b := Aligned(1 << 20)
+	at := (have + int64(d.block) - 1) / int64(d.block) * int64(d.block)
 	err := d.f.Truncate(at)
 	for ; err == nil && at < want; at += int64(len(b)) {
 		_, err = d.f.WriteAt(b[:min(int64(len(b)), want-at)], at)
@@ -255,7 +250,7 @@ func (d *osDevice) Sync() error {
 	return nil
 }
 
-// enter notes a request, and reports false if the device is closed.
+// enter registers a user, and reports false if the device is closed.
 func (d *osDevice) enter() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -271,12 +266,12 @@ func (d *osDevice) leave() {
 	last := d.closed && d.users == 0
 	d.mu.Unlock()
 	if last {
-		_ = d.free() // Close has returned, so nobody can get the error
+		_ = d.free() // Close has already returned, so the error cannot be reported
 	}
 }
 
-// Close implements Device. It does not end requests under way. The file stays
-// locked for this process until the last of them has ended.
+// Close implements Device. It does not cancel requests in flight. The file stays locked until the last of them has
+// ended.
 func (d *osDevice) Close() error {
 	d.mu.Lock()
 	free := !d.closed && d.users == 0
@@ -294,10 +289,9 @@ func (d *osDevice) free() error {
 		err = d.ring.Close()
 	}
 	if errors.Is(err, ring.ErrAbandoned) {
-		return nil // the file stays locked, as requests under way may still write to it
+		return nil // the file stays locked, because requests in flight may still write to it
 	}
-	// Unlock the file at once: the kernel frees it only when it takes the closed
-	// ring apart.
+	// Unlock explicitly, because the kernel releases the file only when it has torn down the closed ring.
 	_ = unix.Flock(int(d.f.Fd()), unix.LOCK_UN)
 	return errors.Join(err, d.f.Close())
 }

@@ -8,13 +8,12 @@ import (
 	"headroom/node/linux"
 )
 
-// spareRoom is how much room a spare file keeps at least. So a small file can be
-// written on a full file system even when it has grown.
-const spareRoom = 64 << 10
+// minSpareSize is the minimum space allocated to a spare file, so that a small file can be rewritten on a full file
+// system even after it has grown.
+const minSpareSize = 64 << 10
 
-// Rewrite is Replace for a small file that is written often, and must be written
-// even when the file system is full. In an OSDir, the blocks of the last contents
-// are kept in the spare file NAME.new for the next.
+// Rewrite is Replace for a small file that is written often, and must be writable even when the file system is full.
+// In an OSDir, the blocks of the previous contents are kept in the spare file NAME.new for the next call.
 func Rewrite(d Dir, name string, b []byte) error {
 	switch d := d.(type) {
 	case OSDir:
@@ -37,8 +36,7 @@ func HasSpares(d Dir) bool {
 	return ok
 }
 
-// rewrite overwrites the spare file, and exchanges the names of the two files.
-// Neither takes room.
+// rewrite overwrites the spare file, and exchanges the names of the two files. Neither step needs free space.
 func (d OSDir) rewrite(name string, b []byte) error {
 	spare := name + ".new"
 	if err := d.writeSpare(spare, b); err != nil {
@@ -56,7 +54,7 @@ func (d OSDir) rewrite(name string, b []byte) error {
 	if err := d.Sync(); err != nil {
 		return err
 	}
-	_ = d.writeSpare(spare, nil) // after an error the next call needs room
+	_ = d.writeSpare(spare, nil) // after an error, the next call needs free space
 	return nil
 }
 
@@ -73,7 +71,8 @@ func (d OSDir) writeSpare(name string, b []byte) error {
 		err = f.Truncate(int64(len(b)))
 	}
 	if err == nil {
-		_ = linux.Fallocate(int(f.Fd()), linux.FallocKeepSize, max(spareRoom, 2*int64(len(b)))) // some file systems cannot
+		// some file systems do not support it
+		_ = linux.Fallocate(int(f.Fd()), linux.FallocKeepSize, max(minSpareSize, 2*int64(len(b))))
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())

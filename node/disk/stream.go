@@ -8,28 +8,28 @@ import (
 	"headroom/node/disk/ring"
 )
 
-// StreamDepth is how many reads of a Stream may be under way.
+// StreamDepth is the maximum number of a Stream's reads in flight.
 const StreamDepth = ring.StreamDepth
 
 // Streamer is a device that may have streams.
 type Streamer interface {
-	// Stream returns a new stream, nil if the device has none. Then, and while the
-	// stream is not Quick, ReadAt from several goroutines is as fast.
+	// Stream returns a new stream, or nil if the device has none. In that case, and while the stream is not Quick,
+	// ReadAt from several goroutines is just as fast.
 	Stream() *Stream
 }
 
-// Stream reads a device for one goroutine, with many reads under way at a time; see
-// ring.Stream. Only that goroutine may call its methods, but for Ring.
+// Stream reads a device for one goroutine, with many reads in flight; see ring.Stream. Only that goroutine may call
+// its methods, except for Ring.
 type Stream struct {
 	*ring.Stream
 	device *osDevice
 	guard  *Guard // nil: none
-	asked  [StreamDepth]asked
-	now    time.Time // read once for several reads; zero: read the clock
+	reads  [StreamDepth]pendingRead
+	now    time.Time // cached for several reads; zero if the clock must be read
 }
 
-// asked is a read under way.
-type asked struct {
+// pendingRead is a read in flight.
+type pendingRead struct {
 	n     int
 	into  []byte // nil: the stream's own memory
 	off   int64
@@ -61,9 +61,8 @@ func (g *Guard) Stream() *Stream {
 	return s
 }
 
-// Begin begins a read of n bytes from off on, and returns its number, below
-// StreamDepth. It reports false if it began none: there is no room, or ReadAt would
-// return an error.
+// Begin starts a read of n bytes at off, and returns its number, which is below StreamDepth. It reports false if all
+// slots are in use, or if ReadAt would return an error.
 func (s *Stream) Begin(n int, off int64) (number int, ok bool) { return s.begin(nil, n, off) }
 
 // BeginInto is Begin into aligned memory of the caller. The caller must not use
@@ -85,36 +84,36 @@ func (s *Stream) begin(into []byte, n int, off int64) (number int, ok bool) {
 		if s.now.IsZero() {
 			s.now = time.Now()
 		}
-		s.asked[number] = asked{n: n, into: into, off: off, began: s.now}
+		s.reads[number] = pendingRead{n: n, into: into, off: off, began: s.now}
 	}
 	return number, ok
 }
 
-// Wait is that of ring.Stream. Each read that has ended is complete, or has an
-// error as ReadAt would return it.
+// Wait is like ring.Stream.Wait. Each read that it reports is either complete, or has the error that ReadAt would
+// return.
 func (s *Stream) Wait(stay func() bool, ended func(number int, p []byte, err error)) {
 	s.now = time.Time{}
 	s.Stream.Wait(stay, func(number int, p []byte, err error) {
-		a := &s.asked[number]
+		a := &s.reads[number]
 		if s.now.IsZero() {
 			s.now = time.Now()
 		}
 		if err == nil && len(p) == a.n {
-			s.guard.counted(guardRead, a.n, s.now.Sub(a.began))
+			s.guard.recordLoad(guardRead, a.n, s.now.Sub(a.began))
 			ended(number, p, nil)
 			return
 		}
-		p, err = s.again(a, err)
+		p, err = s.retry(a, err)
 		ended(number, p, err)
 	})
 }
 
-// again repeats a read that was incomplete or interrupted.
-func (s *Stream) again(a *asked, err error) ([]byte, error) {
+// retry repeats a read that was incomplete or interrupted.
+func (s *Stream) retry(a *pendingRead, err error) ([]byte, error) {
 	if errors.Is(err, ring.ErrAbandoned) {
 		err = fmt.Errorf("%s at %d: %w", s.device.info.Path, a.off, err)
 		if s.guard != nil {
-			err = s.guard.judged(err)
+			err = s.guard.failureOr(err)
 		}
 		return nil, err
 	}
@@ -128,7 +127,7 @@ func (s *Stream) again(a *asked, err error) ([]byte, error) {
 	return p, s.device.ReadAt(p, a.off)
 }
 
-// Close ends the stream. No read may be under way, unless the device was given up.
+// Close releases the stream. No read may be in flight, unless the device has been marked failed.
 func (s *Stream) Close() error {
 	err := s.Stream.Close()
 	s.device.leave()

@@ -17,23 +17,23 @@ import (
 
 // Timer wakes one goroutine.
 type Timer struct {
-	file *os.File // of timerfd_create(2); nil: it is virtual
+	file *os.File // the timerfd; nil for a virtual timer
 	raw  syscall.RawConn
 
 	virtual *time.Timer
 	ended   chan struct{} // closed by Close
 }
 
-// NewVirtual returns a timer of the runtime's. It follows the clock of a synctest bubble,
-// and opens no file.
+// NewVirtual returns a timer that is backed by a Go timer. It follows the clock of a synctest bubble, and opens no
+// file.
 func NewVirtual() *Timer {
 	t := &Timer{virtual: time.NewTimer(time.Hour), ended: make(chan struct{})}
 	t.virtual.Stop()
 	return t
 }
 
-// Arm lets the timer go off after d, and at no other time. Any goroutine may call it. It
-// fails only when the timer is closed.
+// Arm sets the timer to fire after d, replacing any earlier setting. Any goroutine may call it. It fails only if the
+// timer is closed.
 func (t *Timer) Arm(d time.Duration) error {
 	if t.file == nil {
 		t.virtual.Reset(d)

@@ -31,7 +31,7 @@ const (
 	Unknown Class = "unknown"
 )
 
-// Facts are what the system tells about a path. Empty fields are unknown.
+// Facts are the system's information about a path. Empty fields are unknown.
 type Facts struct {
 	Path       string `json:"path"`
 	Filesystem string `json:"filesystem,omitempty"` // "ext4", "tmpfs"; empty for a block device
@@ -40,7 +40,7 @@ type Facts struct {
 	Model      string `json:"model,omitempty"`
 	Vendor     string `json:"vendor,omitempty"`
 	Firmware   string `json:"firmware,omitempty"`
-	Transport  string `json:"transport,omitempty"`  // of NVMe: pcie, tcp, rdma, fc
+	Transport  string `json:"transport,omitempty"`  // NVMe transport: pcie, tcp, rdma or fc
 	Rotational string `json:"rotational,omitempty"` // "0" or "1", as the kernel says
 	Scheduler  string `json:"scheduler,omitempty"`
 	WriteCache string `json:"write_cache,omitempty"` // "write back" loses data without a flush
@@ -57,21 +57,19 @@ type Probe struct {
 	Reads  int64         `json:"reads"`
 	P50    time.Duration `json:"p50_ns"`
 	P99    time.Duration `json:"p99_ns"`
-	Direct bool          `json:"direct"` // past the page cache
+	Direct bool          `json:"direct"` // the reads bypassed the page cache
 }
 
-// Medians of a random read of 4 KiB that tell classes apart. No drive answers
-// faster than cached. Local NVMe takes 40 to 200 us, and a disk in a virtual
-// machine on such a drive 52 us (measured). Networks take 200 to 1500 us. A
-// rotating disk takes more than 3 ms: half a turn at 7,200/min is 4.2 ms.
+// Thresholds for the median latency of a random 4 KiB read. No drive is faster than maxCachedRead. Local NVMe takes
+// 40 to 200 us; a virtual disk on such a drive measured 52 us. Network disks take 200 to 1500 us. A rotating disk
+// takes more than 3 ms: half a turn at 7,200 rpm is 4.2 ms.
 const (
-	cached  = 20 * time.Microsecond
-	local   = 200 * time.Microsecond
-	turning = 3 * time.Millisecond
+	maxCachedRead   = 20 * time.Microsecond
+	maxLocalRead    = 200 * time.Microsecond
+	minRotatingRead = 3 * time.Millisecond
 )
 
-// models are words in the model or vendor of a drive that tell its class, as cloud
-// providers name theirs.
+// models lists the model and vendor strings by which cloud providers' drives can be classified.
 var models = []struct {
 	words string
 	class Class
@@ -90,13 +88,12 @@ var models = []struct {
 // networkFilesystems keep their files on other machines.
 var networkFilesystems = []string{"nfs", "cifs", "smb", "ceph", "9p", "afs", "gfs2", "lustre", "glusterfs", "virtiofs", "fuse"}
 
-// virtual are parts of the path or model of virtual drives. Their flag for rotation
-// is only a default.
+// virtual lists substrings of the path or model of virtual drives, whose rotational flag is only a default.
 var virtual = []string{"virtio", "/vbd", "xen", "qemu", "vmware", "virtualbox", "msft", "virtual"}
 
 // Classify returns the class that the facts describe, and the reason.
 func Classify(f *Facts) (Class, string) {
-	if c, why := byNature(f); c != "" {
+	if c, why := byNonLocalKind(f); c != "" {
 		return c, why
 	}
 	name := strings.ToLower(f.Vendor + " " + f.Model)
@@ -115,8 +112,8 @@ func Classify(f *Facts) (Class, string) {
 	return kernel, why
 }
 
-// byNature recognises what is no drive of this machine.
-func byNature(f *Facts) (Class, string) {
+// byNonLocalKind recognizes memory, network storage and loop devices. It returns "" for a local drive.
+func byNonLocalKind(f *Facts) (Class, string) {
 	switch {
 	case f.Filesystem == "tmpfs" || f.Filesystem == "ramfs":
 		return Tmpfs, "a file system in memory"
@@ -149,18 +146,18 @@ func byKernel(f *Facts) (Class, string) {
 	return Unknown, "the system has no information about it"
 }
 
-// byLatency lets measured reads confirm or overrule the kernel's answer.
+// byLatency confirms or overrides the kernel's class with the measured latency.
 func byLatency(p *Probe, kernel Class, why string) (Class, string) {
 	took := fmt.Sprintf("random 4 KiB reads take %v at the median", p.P50.Round(time.Microsecond))
 	solid := kernel == NVMe || kernel == SSD
 	switch {
-	case !p.Direct || p.P50 < cached:
+	case !p.Direct || p.P50 < maxCachedRead:
 		return kernel, why + "; " + took + ", which indicates a cache"
-	case p.P50 >= turning:
+	case p.P50 >= minRotatingRead:
 		return HDD, took
-	case solid && p.P50 < 2*local: // a local drive under load may take longer
+	case solid && p.P50 < 2*maxLocalRead: // a local drive under load may take longer
 		return kernel, why + "; " + took
-	case p.P50 < local:
+	case p.P50 < maxLocalRead:
 		return NVMe, took
 	}
 	return Network, took
@@ -176,9 +173,9 @@ func isVirtual(f *Facts) bool {
 // devices and drives with a known model need none.
 func Decided(f *Facts) bool {
 	g := *f
-	g.Probe = &Probe{Reads: 1, P50: 2 * turning, Direct: true}
+	g.Probe = &Probe{Reads: 1, P50: 2 * minRotatingRead, Direct: true}
 	slow, _ := Classify(&g)
-	g.Probe = &Probe{Reads: 1, P50: (cached + local) / 2, Direct: true}
+	g.Probe = &Probe{Reads: 1, P50: (maxCachedRead + maxLocalRead) / 2, Direct: true}
 	quick, _ := Classify(&g)
 	return slow == quick
 }

@@ -89,7 +89,7 @@ func TestEachPathHasTheMountThatItLiesIn(t *testing.T) {
 }
 
 func TestTheSchedulerIsTheOneInBrackets(t *testing.T) {
-	if got := chosen("none [mq-deadline] kyber"); got != "mq-deadline" {
+	if got := bracketed("none [mq-deadline] kyber"); got != "mq-deadline" {
 		t.Errorf("scheduler %q", got)
 	}
 }
@@ -128,7 +128,7 @@ func TestADeviceWithoutRoomForAReadIsNamed(t *testing.T) {
 	}
 	defer f.Close()
 	want := f.Name() + ": 0 bytes is too small to probe"
-	if _, err := placesOf(f); err == nil || err.Error() != want {
-		t.Errorf("placesOf(an empty file) = %v, want %q", err, want)
+	if _, err := countBlocks(f); err == nil || err.Error() != want {
+		t.Errorf("countBlocks(an empty file) = %v, want %q", err, want)
 	}
 }

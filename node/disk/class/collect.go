@@ -50,30 +50,33 @@ func Collect(path string) (Facts, error) {
 			dev = uint64(st.Rdev)
 		}
 	}
-	f.drive(dev)
+	f.readDrive(dev)
 	return f, nil
 }
 
-// drive fills in the facts about a block device, from /sys.
-func (f *Facts) drive(dev uint64) {
+// readDrive fills in the facts about a block device, from /sys.
+func (f *Facts) readDrive(dev uint64) {
 	real, err := filepath.EvalSymlinks(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(dev), unix.Minor(dev)))
 	if err != nil {
 		return // there is no block device, as for tmpfs or a network
 	}
-	f.SizeBytes = 512 * number(filepath.Join(real, "size"))
+	f.SizeBytes = 512 * readNumber(filepath.Join(real, "size"))
 	if _, err := os.Stat(filepath.Join(real, "partition")); err == nil {
 		real = filepath.Dir(real)
 	}
 	f.Device, f.SysPath = filepath.Base(real), real
-	read := func(name string) string { return line(filepath.Join(real, name)) }
+	read := func(name string) string { return readLine(filepath.Join(real, name)) }
 	f.Model, f.Vendor = read("device/model"), read("device/vendor")
-	if f.Firmware = read("device/firmware_rev"); f.Firmware == "" {
+	f.Firmware = read("device/firmware_rev")
+	if f.Firmware == "" {
 		f.Firmware = read("device/rev")
 	}
 	f.Transport = transport(filepath.Join(real, "device"))
-	f.Rotational, f.WriteCache = read("queue/rotational"), read("queue/write_cache")
-	f.Scheduler = chosen(read("queue/scheduler"))
-	f.Logical, f.Physical = int(number(filepath.Join(real, "queue/logical_block_size"))), int(number(filepath.Join(real, "queue/physical_block_size")))
+	f.Rotational = read("queue/rotational")
+	f.WriteCache = read("queue/write_cache")
+	f.Scheduler = bracketed(read("queue/scheduler"))
+	f.Logical = int(readNumber(filepath.Join(real, "queue/logical_block_size")))
+	f.Physical = int(readNumber(filepath.Join(real, "queue/physical_block_size")))
 	if file := read("loop/backing_file"); file != "" {
 		f.Backing = []string{file}
 	}
@@ -83,16 +86,15 @@ func (f *Facts) drive(dev uint64) {
 	}
 }
 
-// transport returns how an NVMe drive is reached. On most kernels a drive belongs
-// to a subsystem with one or more controllers, and only these tell the transport.
-// If one controller is remote, the drive counts as remote.
+// transport returns the transport of an NVMe drive. On most kernels a drive belongs to a subsystem with one or more
+// controllers, and only those report a transport. If any controller is remote, the drive counts as remote.
 func transport(device string) (found string) {
-	if t := line(filepath.Join(device, "transport")); t != "" {
+	if t := readLine(filepath.Join(device, "transport")); t != "" {
 		return t
 	}
 	controllers, _ := filepath.Glob(filepath.Join(device, "nvme*", "transport")) // fails for a malformed pattern only
 	for _, c := range controllers {
-		if t := line(c); found == "" || found == "pcie" {
+		if t := readLine(c); found == "" || found == "pcie" {
 			found = t
 		}
 	}
@@ -115,7 +117,7 @@ func mountOf(path string) *procfs.MountInfo {
 	return &procfs.MountInfo{}
 }
 
-func line(path string) string {
+func readLine(path string) string {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return ""
@@ -124,16 +126,16 @@ func line(path string) string {
 	return strings.TrimSpace(first)
 }
 
-func number(path string) int64 {
-	n, err := strconv.ParseInt(line(path), 10, 64)
+func readNumber(path string) int64 {
+	n, err := strconv.ParseInt(readLine(path), 10, 64)
 	if err != nil {
 		return 0
 	}
 	return n
 }
 
-// chosen returns the word in brackets: "[none] mq-deadline" is none.
-func chosen(s string) string {
+// bracketed returns the word in brackets, such as "none" for "[none] mq-deadline".
+func bracketed(s string) string {
 	if _, rest, ok := strings.Cut(s, "["); ok {
 		s, _, _ = strings.Cut(rest, "]")
 	}

@@ -47,12 +47,11 @@ func Detect(ctx context.Context, path string) (Facts, Class, string, error) {
 	return f, c, why, nil
 }
 
-// RunProbe times random reads for a time of d, past the page cache if the system
-// can. It reads a block device itself. For anything else it makes a file of random
-// bytes beside path, and removes it afterwards. It cannot read an existing file,
-// whose blocks may never have been written.
+// RunProbe times random reads for the duration d, bypassing the page cache if possible. It reads a block device
+// directly. For any other path it creates a file of random bytes in the same directory, and removes it afterwards. An
+// existing file would not do, because its blocks may never have been written.
 func RunProbe(ctx context.Context, path string, d time.Duration) (Probe, error) {
-	file, remove, err := probed(path)
+	file, remove, err := probeTarget(path)
 	if err != nil {
 		return Probe{}, err
 	}
@@ -67,7 +66,7 @@ func RunProbe(ctx context.Context, path string, d time.Duration) (Probe, error) 
 		return Probe{}, err
 	}
 	defer f.Close()
-	places, err := placesOf(f)
+	places, err := countBlocks(f)
 	if err != nil {
 		return Probe{}, err
 	}
@@ -89,8 +88,8 @@ func RunProbe(ctx context.Context, path string, d time.Duration) (Probe, error) 
 	return p, ctx.Err()
 }
 
-// placesOf returns how many reads of a probe f has room for, at least one.
-func placesOf(f *os.File) (int64, error) {
+// countBlocks returns the size of f in units of probeRead, which must be at least one.
+func countBlocks(f *os.File) (int64, error) {
 	size, err := f.Seek(0, io.SeekEnd)
 	if err == nil && size < probeRead {
 		err = fmt.Errorf("%s: %d bytes is too small to probe", f.Name(), size)
@@ -98,9 +97,8 @@ func placesOf(f *os.File) (int64, error) {
 	return size / probeRead, err
 }
 
-// probed returns the file or device to read for path, and a function that removes
-// what it made.
-func probed(path string) (string, func(), error) {
+// probeTarget returns the file or device to read for path, and a function that removes any file that it created.
+func probeTarget(path string) (string, func(), error) {
 	info, err := os.Stat(path)
 	if err == nil && info.Mode()&os.ModeDevice != 0 && info.Mode()&os.ModeCharDevice == 0 {
 		return path, func() {}, nil
@@ -113,7 +111,7 @@ func probed(path string) (string, func(), error) {
 	if err != nil {
 		return "", nil, err
 	}
-	remove := func() { _ = os.Remove(f.Name()) } // if that fails, the name tells what the file is
+	remove := func() { _ = os.Remove(f.Name()) } // if that fails, the name still identifies the file
 	err = fill(f)
 	if cerr := f.Close(); err == nil {
 		err = cerr

@@ -89,6 +89,6 @@ func (a *alarm) run() {
 
 // close wakes all sleepers, and returns when the goroutine has ended.
 func (a *alarm) close() {
-	a.once.Do(func() { _ = a.timer.Close() }) // ends Wait; there is nothing to lose in a timer
+	a.once.Do(func() { _ = a.timer.Close() }) // ends Wait; closing a timer cannot lose data
 	<-a.ended
 }

@@ -20,10 +20,9 @@ var ErrDead = errors.New("emulate: the device has failed, as its profile specifi
 type Config struct {
 	// Profile is that of the real device, not dilated. It is required.
 	Profile *profile.Profile
-	// Dilation is how much slower than the profile the device is to be. Zero takes
-	// the profile's own Dilation. If that is zero, too, Choose decides by the
-	// timers of this machine, so machines may differ: give all nodes of a run the
-	// same.
+	// Dilation is the factor by which the device is slower than its profile. Zero means the profile's own Dilation.
+	// If that is zero too, Choose derives it from this machine's timers, so it may differ between machines. All nodes
+	// of a run should use the same value.
 	Dilation float64
 	// Seed is for the random service times.
 	Seed uint64
@@ -31,8 +30,8 @@ type Config struct {
 	timer *timer.Timer // nil: the kernel's, which does not follow the clock of a synctest bubble
 }
 
-// Device is a disk.Device that answers no sooner than the device of its profile
-// would. The backing device holds the contents, and makes them durable.
+// Device is a disk.Device that completes requests no sooner than the profiled device would. The backing device stores
+// the contents and makes them durable.
 type Device struct {
 	backing disk.Device
 	p       *profile.Profile // dilated

@@ -9,23 +9,22 @@ import (
 )
 
 const (
-	// Calibrate waits as often and as long: 64 ms in all.
+	// Calibrate takes this many samples of this length, 64 ms in total.
 	calibrations  = 64
 	calibrateWait = time.Millisecond
-	// A median service time must be at least lateShare times the lateness of the
-	// machine's timers, so that the lateness is within Tolerance. It must also be
-	// at least shortest: below 2 ms the scheduler of a loaded machine would change
-	// the slowest requests.
-	lateShare = 10
-	shortest  = 2 * time.Millisecond
+	// The median service time must be at least minLagRatio times the lag of the machine's timers, so that the lag stays
+	// within Tolerance. It must also be at least minServiceTime: below 2 ms, the scheduler of a loaded machine would
+	// distort the tail latency.
+	minLagRatio    = 10
+	minServiceTime = 2 * time.Millisecond
 	// A log-structured engine makes small reads and large writes.
 	smallRead  = 4 << 10
 	largeWrite = 128 << 10
 )
 
-// ladder holds the dilations to choose from. They are few, so that similar machines
+// dilations holds the dilations to choose from. They are few, so that similar machines
 // get the same dilation and their runs can be compared.
-var ladder = []float64{1, 2, 5, 10, 20, 50, 100, 200, 500, profile.MaxDilation}
+var dilations = []float64{1, 2, 5, 10, 20, 50, 100, 200, 500, profile.MaxDilation}
 
 // Calibrate measures how late this host's timers wake a goroutine, at the
 // ninetieth percentile. It blocks for about 70 ms.
@@ -50,15 +49,15 @@ func Calibrate() (time.Duration, error) {
 	return late[len(late)*9/10], nil
 }
 
-// Choose returns the least dilation at which timers with this lateness can follow
-// the profile; 1 if none is needed.
+// Choose returns the smallest dilation at which timers that fire this late can follow the profile. It returns 1 if no
+// dilation is needed.
 func Choose(p *profile.Profile, late time.Duration) float64 {
 	quickest := min(p.Quantile(profile.Read, smallRead, 0.5), p.Quantile(profile.Write, largeWrite, 0.5))
-	need := max(shortest, lateShare*late)
-	for _, f := range ladder {
+	need := max(minServiceTime, minLagRatio*late)
+	for _, f := range dilations {
 		if float64(quickest)*f >= float64(need) {
 			return f
 		}
 	}
-	return ladder[len(ladder)-1]
+	return dilations[len(dilations)-1]
 }

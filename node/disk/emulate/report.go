@@ -12,49 +12,48 @@ import (
 )
 
 const (
-	// Tolerance is by how much the measured p99 of a faithful emulation may
-	// differ from that of its own schedule.
+	// Tolerance is the relative difference between the measured and the scheduled p99 up to which an emulation is
+	// faithful.
 	Tolerance = 0.10
-	// enough requests are needed to judge a p99: 657 bound it from above with 99 %
-	// confidence (n >= 6.635 p/(1-p)).
-	enough = 657
-	// longest is the longest latency that is recorded as it is, in microseconds.
-	longest = int64(10 * time.Minute / time.Microsecond)
+	// minSamples is the number of requests needed to evaluate a p99: 657 give an upper bound with 99% confidence (n
+	// >= 6.635 p/(1-p)).
+	minSamples = 657
+	// maxLatencyUS is the latency, in microseconds, at which recorded values are clamped.
+	maxLatencyUS = int64(10 * time.Minute / time.Microsecond)
 )
 
-// opStats holds the latencies that the schedule wanted, and those that callers
-// measured, in microseconds.
+// opStats holds the scheduled and the measured latencies, in microseconds.
 type opStats struct{ virtual, measured *hdr.Histogram }
 
 func newOpStats() opStats {
-	return opStats{hdr.New(1, longest, 3), hdr.New(1, longest, 3)}
+	return opStats{hdr.New(1, maxLatencyUS, 3), hdr.New(1, maxLatencyUS, 3)}
 }
 
 func (s *opStats) record(virtual, measured time.Duration) {
 	// Values are clamped, so RecordValue cannot fail.
-	_ = s.virtual.RecordValue(min(virtual.Microseconds(), longest))
-	_ = s.measured.RecordValue(min(measured.Microseconds(), longest))
+	_ = s.virtual.RecordValue(min(virtual.Microseconds(), maxLatencyUS))
+	_ = s.measured.RecordValue(min(measured.Microseconds(), maxLatencyUS))
 }
 
-// Report tells how exactly a device was emulated. Times are those of this machine.
-// Divided by Dilation they are those of the emulated device.
+// Report describes the accuracy of an emulation. Its times are wall-clock times; dividing them by Dilation gives
+// those of the emulated device.
 type Report struct {
 	Profile  string     `json:"profile"`
 	Class    string     `json:"class"`
 	Dilation float64    `json:"dilation"`
-	Ops      []OpReport `json:"operations"` // those that were used
+	Ops      []OpReport `json:"operations"` // only the kinds of request that occurred
 }
 
 // OpReport is one kind of request of a Report.
 type OpReport struct {
 	Op          string  `json:"op"`
 	Count       int64   `json:"count"`
-	VirtualP50  float64 `json:"virtual_p50_us"` // as the schedule wanted it
+	VirtualP50  float64 `json:"virtual_p50_us"` // as scheduled
 	VirtualP99  float64 `json:"virtual_p99_us"`
-	MeasuredP50 float64 `json:"measured_p50_us"` // as the callers had it
+	MeasuredP50 float64 `json:"measured_p50_us"` // as the callers observed it
 	MeasuredP99 float64 `json:"measured_p99_us"`
 	RealP99     float64 `json:"real_p99_us"` // virtual, without the dilation
-	// Error is measured over virtual p99, less one.
+	// Error is the ratio of the measured to the virtual p99, minus one.
 	Error float64 `json:"p99_error"`
 	// Judged is false when there were too few requests to bound a p99.
 	Judged bool `json:"judged"`
@@ -72,18 +71,24 @@ func (d *Device) Report() Report {
 			continue
 		}
 		at := func(h *hdr.Histogram, p float64) float64 { return float64(h.ValueAtPercentile(p)) }
-		o := OpReport{Op: op.String(), Count: n, VirtualP50: at(s.virtual, 50), VirtualP99: at(s.virtual, 99),
-			MeasuredP50: at(s.measured, 50), MeasuredP99: at(s.measured, 99), Judged: n >= enough}
+		o := OpReport{
+			Op:          op.String(),
+			Count:       n,
+			VirtualP50:  at(s.virtual, 50),
+			VirtualP99:  at(s.virtual, 99),
+			MeasuredP50: at(s.measured, 50),
+			MeasuredP99: at(s.measured, 99),
+			Judged:      n >= minSamples,
+		}
 		o.RealP99 = o.VirtualP99 / r.Dilation
-		// At least 1, as a schedule may want less than a microsecond.
+		// The divisor is at least 1, because a scheduled time may be below a microsecond.
 		o.Error = o.MeasuredP99/max(o.VirtualP99, 1) - 1
 		r.Ops = append(r.Ops, o)
 	}
 	return r
 }
 
-// Faithful reports whether this machine kept to the schedule: every judged p99 is
-// within Tolerance.
+// Faithful reports whether this machine kept to the schedule: every p99 with enough samples is within Tolerance.
 func (r *Report) Faithful() bool {
 	for _, o := range r.Ops {
 		if o.Judged && math.Abs(o.Error) > Tolerance {
@@ -93,8 +98,7 @@ func (r *Report) Faithful() bool {
 	return true
 }
 
-// String is one line for a reader, with dilated and real figures side by
-// side.
+// String returns a one-line summary, with dilated and real latencies side by side.
 func (r *Report) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "emulated %s", r.Profile)

@@ -24,13 +24,13 @@ type Schedule struct {
 	p   *profile.Profile
 	rng *rand.Rand
 
-	last     time.Duration       // of Submit: time does not run backwards
+	last     time.Duration       // time of the latest Submit, which keeps time monotonic
 	channels []time.Duration     // when each channel is free
 	admit    [caps]time.Duration // when each cap on requests admits the next one, if they were evenly spaced
 	pipe     [caps]time.Duration // when each bandwidth is free again
 	window   time.Duration
-	stalled  time.Duration // nothing starts before
-	written  int64         // bytes, since the last stall
+	stalled  time.Duration // no request starts before this time
+	written  int64         // bytes written since the last stall
 	busy     Busy
 }
 
@@ -39,14 +39,14 @@ type Schedule struct {
 // without a limit stays zero.
 type Busy struct {
 	Channels  time.Duration
-	IOPS      [caps]time.Duration // of reads, of writes, of both together
+	IOPS      [caps]time.Duration // indexed by reads, writes, and both together
 	Bandwidth [caps]time.Duration
 }
 
 // Busy returns the use by the requests submitted so far.
 func (s *Schedule) Busy() Busy { return s.busy }
 
-// Indexes of what is capped: reads, writes, both.
+// Indexes of the caps: on reads, on writes, and on both together.
 const (
 	capRead = iota
 	capWrite
@@ -71,8 +71,8 @@ func NewSchedule(p *profile.Profile, seed uint64) *Schedule {
 	return s
 }
 
-// Submit hands in a request of size bytes at now and returns its slot. A now
-// before an earlier one counts as that one.
+// Submit schedules a request of size bytes that arrives at now, and returns its slot. If now is earlier than in a
+// previous call, that call's time is used.
 func (s *Schedule) Submit(now time.Duration, op profile.Op, size int64) Slot {
 	now = max(now, s.last)
 	s.last = now
@@ -109,7 +109,8 @@ func (s *Schedule) admission(now time.Duration, op profile.Op) time.Duration {
 	if op == profile.Sync {
 		return now
 	}
-	at, rates := now, s.rates(op, &s.p.IOPS)
+	at := now
+	rates := s.rates(op, &s.p.IOPS)
 	for i, rate := range rates {
 		if rate > 0 {
 			at = max(at, s.admit[i]-s.window)
@@ -149,9 +150,8 @@ func (s *Schedule) rates(op profile.Op, c *profile.Caps) [caps]float64 {
 	return [caps]float64{capWrite: c.Write, capTotal: c.Total}
 }
 
-// stall counts written bytes. Whenever Stalls.Every bytes are full, the device
-// pauses from the start of that write on: requests that have begun go on, and no
-// others begin.
+// stall counts written bytes. After every Stalls.Every bytes, the device pauses from the start of that write:
+// requests in progress continue, and no others start.
 func (s *Schedule) stall(start time.Duration, size int64) {
 	every := int64(s.p.Stalls.Every)
 	if every <= 0 {

@@ -40,8 +40,9 @@ func ParseSpec(text string) (Spec, error) {
 	rest, ok := strings.CutPrefix(text, Prefix)
 	name, backing, both := strings.Cut(rest, ":")
 	if !ok || !both || name == "" || backing == "" {
-		return Spec{}, fmt.Errorf("device %q: expected emulated:PROFILE:PATH, such as emulated:nvme:/var/lib/headroom/d1, where PROFILE is "+
-			"one of %s or a .yaml file; append @N to PROFILE to slow the device N times", text, strings.Join(profile.Names(), ", "))
+		return Spec{}, fmt.Errorf("device %q: expected emulated:PROFILE:PATH, such as emulated:nvme:/var/lib/headroom/d1, "+
+			"where PROFILE is one of %s or a .yaml file; append @N to PROFILE to slow the device N times",
+			text, strings.Join(profile.Names(), ", "))
 	}
 	s := Spec{Profile: name, Backing: backing}
 	if i := strings.LastIndexByte(name, '@'); i >= 0 {
@@ -74,8 +75,8 @@ func Open(text string, o disk.Options, seed uint64) (*Device, error) {
 	return New(backing, Config{Profile: p, Dilation: s.Dilation, Seed: seed})
 }
 
-// Look reads the profile, for a device of size bytes or any. It returns how large the
-// backing device is if it is in memory, else zero.
+// Look loads the profile and checks that a device of size bytes fits its capacity; zero always fits. memory is the
+// size of the backing device if that is in memory, and otherwise zero.
 func (s Spec) Look(size int64) (p *profile.Profile, memory int64, err error) {
 	if p, err = profile.Load(s.Profile); err != nil {
 		return nil, 0, fmt.Errorf("device %q: %w", s, err)

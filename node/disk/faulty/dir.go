@@ -29,12 +29,12 @@ type file struct {
 	synced int // how many bytes of data are durable
 }
 
-// NewDir returns an empty directory of which nothing fails.
+// NewDir returns an empty directory without faults.
 func NewDir() *Dir {
 	return &Dir{&files{now: map[string]*file{}, durable: map[string]*file{}}, New(nil)}
 }
 
-// Dir returns the directory as a process sees it for which some operations fail.
+// Dir returns a view of d whose operations fail as the schedule decides.
 func (s *Schedule) Dir(d *Dir) *Dir { return &Dir{d.files, s} }
 
 // Crashed returns the directory as it may be found after a crash at this moment. keep
@@ -60,7 +60,7 @@ func (d *Dir) Crashed(keep func() bool) *Dir {
 	return c
 }
 
-// change carries out a change of the names.
+// change applies a change to the directory's entries, subject to the schedule.
 func (d *Dir) change(name string, do func() error) error {
 	return d.schedule.do(OpNames, name, func() error {
 		d.mu.Lock()
@@ -72,7 +72,11 @@ func (d *Dir) change(name string, do func() error) error {
 // Create implements disk.Dir.
 func (d *Dir) Create(name string) (disk.File, error) {
 	h := &handle{dir: d, name: name, file: &file{}}
-	if err := d.change(name, func() error { d.now[name] = h.file; return nil }); err != nil {
+	err := d.change(name, func() error {
+		d.now[name] = h.file
+		return nil
+	})
+	if err != nil {
 		return nil, err
 	}
 	return h, nil
@@ -115,7 +119,10 @@ func (d *Dir) Remove(name string) error {
 
 // Sync implements disk.Dir.
 func (d *Dir) Sync() error {
-	return d.change("names", func() error { d.durable = maps.Clone(d.now); return nil })
+	return d.change("names", func() error {
+		d.durable = maps.Clone(d.now)
+		return nil
+	})
 }
 
 // handle is an open disk.File.

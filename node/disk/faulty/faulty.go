@@ -20,7 +20,7 @@ import (
 // together with syscall.EIO.
 var ErrInjected = errors.New("injected fault")
 
-// OpKind is what is done to a device or a directory.
+// OpKind is a kind of operation on a device or a directory.
 type OpKind uint8
 
 // Operations.

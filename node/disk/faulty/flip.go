@@ -6,8 +6,7 @@ import (
 	"os"
 )
 
-// Flip changes a bit of each text in a file, as a worn device does. Each must be there
-// once.
+// Flip corrupts a file by flipping one bit in each of texts. Each text must occur exactly once.
 func Flip(path string, texts ...string) error {
 	b, err := os.ReadFile(path)
 	if err != nil {

@@ -14,14 +14,14 @@ import (
 	"headroom/workloads/units"
 )
 
-// kind bounds a profile file, by the size of MaxRows rows of MaxPoints quantiles.
+// kind limits the size of a profile file to what MaxRows rows of MaxPoints quantiles need.
 var kind = strict.Kind{What: "a device profile", Limit: 2 << 20}
 
-// Error is a fault in a profile file, with its place.
+// Error is an error in a profile file, with its position.
 type Error = strict.Error
 
-// Parse reads a profile. name stands in errors, which are *Error if they have a
-// place in the file. An unknown or repeated key is an error.
+// Parse parses a profile. name is the file name for errors, which are of type *Error if they have a position. An
+// unknown or repeated key is an error.
 func Parse(name string, text []byte) (*Profile, error) {
 	f, err := strict.Read(name, text, kind)
 	if err != nil {
@@ -50,24 +50,30 @@ type keys map[string]func(ast.Node) error
 func (r *reader) top() keys {
 	p := r.p
 	return keys{
-		"name": words(&p.Name), "class": words(&p.Class), "about": words(&p.About), "source": words(&p.Source),
+		"name":   words(&p.Name),
+		"class":  words(&p.Class),
+		"about":  words(&p.About),
+		"source": words(&p.Source),
 		"channels": scalar(func(s string) error {
 			n, err := units.ParseCount(s)
 			p.Channels = int(min(n, MaxChannels+1))
 			return err
 		}),
-		"capacity":   value(&p.Capacity, units.ParseBytes),
-		"service":    r.service,
-		"bandwidth":  r.block("bandwidth", rates(&p.Bandwidth, units.ParseByteRate)),
-		"iops":       r.block("iops", rates(&p.IOPS, units.ParseRate)),
-		"stalls":     r.block("stalls", keys{"every": value(&p.Stalls.Every, units.ParseBytes), "for": value(&p.Stalls.For, units.ParseDuration)}),
+		"capacity":  value(&p.Capacity, units.ParseBytes),
+		"service":   r.service,
+		"bandwidth": r.block("bandwidth", rates(&p.Bandwidth, units.ParseByteRate)),
+		"iops":      r.block("iops", rates(&p.IOPS, units.ParseRate)),
+		"stalls": r.block("stalls", keys{
+			"every": value(&p.Stalls.Every, units.ParseBytes),
+			"for":   value(&p.Stalls.For, units.ParseDuration),
+		}),
 		"die-after":  value(&p.DieAfter, units.ParseDuration),
 		"hang-after": value(&p.HangAfter, units.ParseDuration),
 		"dilation":   value(&p.Dilation, units.ParseNumber),
 	}
 }
 
-// known calls the setter of a key of a block.
+// known returns a strict.Set that calls the setter for each key, and rejects unknown keys.
 func (r *reader) known(label string, known keys) strict.Set {
 	return func(t *token.Token, v ast.Node) error {
 		set := known[t.Value]
@@ -129,7 +135,8 @@ func (r *reader) service(n ast.Node) error {
 		if slices.ContainsFunc(r.p.Service, func(s Service) bool { return compareRows(s, row) == 0 }) {
 			return r.Fault(item.GetToken(), "service: %v of %v is given twice", row.Op, row.Size)
 		}
-		if r.p.Service = append(r.p.Service, row); len(r.p.Service) > MaxRows {
+		r.p.Service = append(r.p.Service, row)
+		if len(r.p.Service) > MaxRows {
 			return r.Fault(item.GetToken(), "service: more than %d rows", MaxRows)
 		}
 	}
@@ -197,7 +204,7 @@ func words(to *string) func(ast.Node) error {
 	return value(to, func(s string) (string, error) { return strings.TrimSpace(s), nil })
 }
 
-// rates are the keys of limits per second, each of which parse reads.
+// rates returns the keys of a block of per-second limits, whose values parse reads.
 func rates[T ~int64 | ~float64](c *Caps, parse func(string) (T, error)) keys {
 	f := func(s string) (float64, error) {
 		v, err := parse(s)

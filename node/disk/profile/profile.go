@@ -52,11 +52,11 @@ const (
 	// quantiles: fio's json+ has some hundred bins.
 	MaxRows   = 64
 	MaxPoints = 1024
-	// MaxTime is the longest service time: beyond it the device is dead.
+	// MaxTime is the longest service time. A slower device counts as dead.
 	MaxTime = time.Minute
 	// MaxDilation keeps a dilated run of an SSD within a day.
 	MaxDilation = 1000
-	// MaxText bounds a sentence of a profile: About and Source.
+	// MaxText limits the length of About and Source.
 	MaxText = 2000
 	maxName = 100
 )
@@ -66,7 +66,7 @@ type Profile struct {
 	Name     string
 	Class    string // nvme, ssd, hdd, network, …: as node/disk/class names them; may be empty
 	About    string // one sentence for a reader
-	Source   string // where the figures come from
+	Source   string // origin of the numbers
 	Channels int    // requests that the device serves at the same time
 	// Capacity is the device's size in bytes, zero when unknown.
 	Capacity units.Bytes
@@ -86,8 +86,8 @@ type Profile struct {
 	Dilation float64
 }
 
-// Service is the distribution of one kind of request at one size, its transfer
-// included, without waiting for others.
+// Service is the distribution of the service time for one kind and size of request. It includes the transfer, but no
+// queueing.
 type Service struct {
 	Op     Op
 	Size   units.Bytes // zero for Sync
@@ -103,8 +103,8 @@ type Point struct {
 // Caps are limits per second on reads, on writes, and on both together.
 type Caps struct{ Read, Write, Total float64 }
 
-// Stalls are the pauses in which a device cleans up. Whenever Every bytes have been
-// written, it serves nothing for a time of For.
+// Stalls are a device's pauses for garbage collection. After every Every bytes written, it serves nothing for the
+// duration For.
 type Stalls struct {
 	Every units.Bytes
 	For   time.Duration
@@ -180,7 +180,8 @@ func (s *Service) validate() error {
 			return fmt.Errorf("quantile %g of %v: want p0 to p100 and 0 to %v", 100*pt.Q, pt.Time, MaxTime)
 		}
 		if i > 0 && (pt.Q <= s.Points[i-1].Q || pt.Time < s.Points[i-1].Time) {
-			return fmt.Errorf("p%g (%v) must be a higher quantile than p%g (%v), with at least the same time", 100*pt.Q, pt.Time, 100*s.Points[i-1].Q, s.Points[i-1].Time)
+			return fmt.Errorf("p%g (%v) must be a higher quantile than p%g (%v), with at least the same time",
+				100*pt.Q, pt.Time, 100*s.Points[i-1].Q, s.Points[i-1].Time)
 		}
 	}
 	return nil
@@ -195,17 +196,17 @@ func compareRows(a, b Service) int {
 // nearest row counts, as the bandwidth limits larger requests. A kind without rows
 // takes no time.
 func (p *Profile) Quantile(op Op, size int64, q float64) time.Duration {
-	return time.Duration(math.Round(p.between(op, size, func(s *Service) float64 { return s.quantile(q) })))
+	return time.Duration(math.Round(p.interpolate(op, size, func(s *Service) float64 { return s.quantile(q) })))
 }
 
 // Mean is the mean service time of a request, exact for the distribution that
 // Quantile describes.
 func (p *Profile) Mean(op Op, size int64) time.Duration {
-	return time.Duration(math.Round(p.between(op, size, (*Service).mean)))
+	return time.Duration(math.Round(p.interpolate(op, size, (*Service).mean)))
 }
 
-// between evaluates f on the rows around size.
-func (p *Profile) between(op Op, size int64, f func(*Service) float64) float64 {
+// interpolate evaluates f on the rows just below and above size, and interpolates linearly.
+func (p *Profile) interpolate(op Op, size int64, f func(*Service) float64) float64 {
 	var below, above *Service
 	for i := range p.Service {
 		s := &p.Service[i]

@@ -21,24 +21,24 @@ const (
 	opWrite  = 23
 	opAdvise = 25
 
-	opPollOnce = 0xff // not of the kernel: opPoll with one answer
+	opPollOnce = 0xff // not a kernel opcode: a one-shot opPoll
 
-	fsyncDatasync = 1 // of entry.flags
-	fixedFile     = 1 // of entry.options: the descriptor is a number of a registered file
+	fsyncDatasync = 1 // for entry.flags
+	fixedFile     = 1 // for entry.options: the descriptor is the index of a registered file
 
-	inWorker = 16 // of entry.options: a thread of the kernel carries the request out, not that of the caller
+	inWorker = 16 // for entry.options: a kernel worker thread executes the request
 
 	registerFiles = 2
 
-	pollIn    = 1 // of entry.flags
-	pollAgain = 1 // of entry.len: an answer each time
-	more      = 2 // of answer.flags: further answers to this entry follow
-	// features are both rings in one mapping, a limit to the wait of enter, and tags.
-	// Tags are not used, but tell Linux 5.13, whose polls answer more than once.
+	pollIn        = 1 // for entry.flags
+	pollMultishot = 1 // for entry.len: the poll is multishot
+	cqeMore       = 2 // in completion.flags: more completions for this entry follow
+	// features are the required kernel features: one mapping for both rings, a timeout for enter, and resource tags.
+	// Tags are not used, but indicate Linux 5.13, which has multishot polls.
 	features = 1 | 1<<8 | 1<<10
 
-	enterWaits  = 1 // of enter's flags: for answers
-	enterLimits = 8 // its last argument is a limits
+	enterWaits  = 1 // flag of enter: wait for completions
+	enterLimits = 8 // flag of enter: the last argument is a limits
 
 	mapRings   = 0
 	mapEntries = 0x10000000
@@ -73,8 +73,8 @@ type entry struct {
 	_        [3]uint64
 }
 
-// answer is struct io_uring_cqe.
-type answer struct {
+// completion is struct io_uring_cqe.
+type completion struct {
 	user  uint64
 	res   int32
 	flags uint32
@@ -120,7 +120,7 @@ type submissions struct {
 type completions struct {
 	head, tail *uint32
 	mask       uint32
-	list       []answer
+	list       []completion
 }
 
 // open makes an io_uring with depth entries for the file with descriptor target. It
@@ -172,8 +172,8 @@ func enterQuickly(fd int, n uint32) (uint32, syscall.Errno) {
 	return uint32(taken), 0
 }
 
-// enterAndWait is enter, and then waits in this thread until there is an answer or
-// the limit has passed. It returns no error if the kernel took an entry.
+// enterAndWait is like enter, but then blocks this thread until a completion arrives or the timeout passes. It
+// returns no error if the kernel consumed an entry.
 func enterAndWait(fd int, n uint32, l *limits) (uint32, syscall.Errno) {
 	taken, _, errno := unix.Syscall6(linux.SysRingEnter, uintptr(fd), uintptr(n), 1, enterWaits|enterLimits,
 		uintptr(unsafe.Pointer(l)), unsafe.Offsetof(l.time))
@@ -196,7 +196,7 @@ func registerFile(ring int, file int32) error {
 
 // mapQueues maps both queues.
 func (q *queues) mapQueues(p *params) (err error) {
-	size := max(p.sq.seventh+p.sqEntries*4, p.cq.sixth+p.cqEntries*uint32(unsafe.Sizeof(answer{})))
+	size := max(p.sq.seventh+p.sqEntries*4, p.cq.sixth+p.cqEntries*uint32(unsafe.Sizeof(completion{})))
 	const prot, flags = unix.PROT_READ | unix.PROT_WRITE, unix.MAP_SHARED | linux.MapPopulate
 	if q.sq.rings, err = unix.Mmap(q.fd, mapRings, int(size), prot, flags); err != nil {
 		return err
@@ -209,7 +209,7 @@ func (q *queues) mapQueues(p *params) (err error) {
 	q.sq.array = unsafe.Slice(word(p.sq.seventh), p.sqEntries)
 	q.sq.list = unsafe.Slice((*entry)(unsafe.Pointer(&q.sq.entries[0])), p.sqEntries)
 	q.cq.head, q.cq.tail, q.cq.mask = word(p.cq.head), word(p.cq.tail), *word(p.cq.mask)
-	q.cq.list = unsafe.Slice((*answer)(unsafe.Pointer(&q.sq.rings[p.cq.sixth])), p.cqEntries)
+	q.cq.list = unsafe.Slice((*completion)(unsafe.Pointer(&q.sq.rings[p.cq.sixth])), p.cqEntries)
 	return nil
 }
 
@@ -223,8 +223,8 @@ func (q *queues) unmap() (err error) {
 	return err
 }
 
-// push adds an entry. There is always room, as each slot has at most one entry, and
-// there are at least as many entries as slots.
+// push adds an entry. The queue is never full, because each slot has at most one entry, and there are at least as
+// many entries as slots.
 func (q *submissions) push(op uint8, p []byte, off int64, slot uint32) {
 	tail := *q.tail // not atomic, as the kernel does not write it
 	at := tail & q.mask
@@ -238,9 +238,13 @@ func (q *submissions) push(op uint8, p []byte, off int64, slot uint32) {
 	case opAdvise:
 		e.options, e.flags = inWorker, linux.MadvPopulateWrite
 	case opPoll, opPollOnce: // off is the descriptor to poll, which is not registered with the ring
-		e.op, e.options, e.file, e.off, e.flags = opPoll, 0, int32(off), 0, pollIn
+		e.op = opPoll
+		e.options = 0
+		e.file = int32(off)
+		e.off = 0
+		e.flags = pollIn
 		if op == opPoll {
-			e.len = pollAgain
+			e.len = pollMultishot
 		}
 	}
 	q.list[at], q.array[at] = e, at
@@ -258,18 +262,18 @@ func (q *submissions) takeBack() (slots []uint32) {
 	return slots
 }
 
-// pop removes an answer.
-func (q *completions) pop() (a answer, ok bool) {
+// pop removes a completion.
+func (q *completions) pop() (a completion, ok bool) {
 	head := *q.head // not atomic, as the kernel does not write it
 	if head == atomic.LoadUint32(q.tail) {
-		return answer{}, false
+		return completion{}, false
 	}
 	a = q.list[head&q.mask]
 	atomic.StoreUint32(q.head, head+1)
 	return a, true
 }
 
-// any reports whether there is an answer.
+// any reports whether there is a completion.
 func (q *completions) any() bool { return *q.head != atomic.LoadUint32(q.tail) }
 
-func (a *answer) slot() uint32 { return uint32(a.user) }
+func (a *completion) slot() uint32 { return uint32(a.user) }

@@ -25,8 +25,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Depth is how many requests may be under way; further ones wait. A node has half
-// as many readers for a device, which leaves room for writes.
+// Depth is the maximum number of requests in flight; further ones wait. A node has half as many readers per device,
+// which leaves the rest for writes.
 const Depth = 64
 
 // ErrUnsupported is wrapped by the error of New if there is no io_uring, together
@@ -43,32 +43,35 @@ type Ring struct {
 	file    *os.File    // the ring's own descriptor, which the runtime's poller watches
 	free    chan uint32 // numbers of slots that are not in use
 	slots   [Depth]slot
-	lanes   chan *Stream  // for reads that wait in their threads, one each
-	waiting atomic.Int32  // streams that do
-	slow    atomic.Int64  // how many of the next reads are not to wait in a thread
-	looks   atomic.Int64  // counts from 1
+	lanes   chan *Stream  // idle streams for reads that block their thread, one per lane
+	waiting atomic.Int32  // number of streams that are blocking a thread
+	slow    atomic.Int64  // number of upcoming reads that must not block a thread
+	tick    atomic.Int64  // the current watchdog tick, starting at 1; see Look
 	gone    chan struct{} // closed by Abandon
 
 	mu       sync.Mutex // guards sq and all below
 	streams  []*Stream  // replaced as a whole
 	pending  uint32     // entries that are not submitted yet
-	entering bool       // a goroutine submits them, and looks for more afterwards
+	entering bool       // a goroutine is submitting them, and will check for more afterwards
 
 	reaping sync.Mutex // guards cq
 	reaper  sync.WaitGroup
 }
 
-// lanesMost bounds the lanes of a ring.
-const lanesMost = 8
+// maxLanes bounds the lanes of a ring.
+const maxLanes = 8
 
-// New returns a ring for the file with descriptor target, which must stay open as
-// long as the ring; -1 is for Populate alone. lanes is how many threads may wait
-// while the device is quick. It should be less than the Go scheduler has
-// processors. If the kernel or the container has no io_uring, the error wraps
-// ErrUnsupported.
+// New returns a ring for the file with descriptor target, which must stay open as long as the ring. A target of -1
+// supports only Populate. lanes is the number of threads that may block while the device is fast, and should be less
+// than GOMAXPROCS. If the kernel or the container has no io_uring, the error wraps ErrUnsupported.
 func New(target, lanes int) (*Ring, error) {
-	r := &Ring{target: target, free: make(chan uint32, Depth), gone: make(chan struct{}), lanes: make(chan *Stream, max(0, min(lanes, lanesMost)))}
-	r.looks.Store(1)
+	r := &Ring{
+		target: target,
+		free:   make(chan uint32, Depth),
+		gone:   make(chan struct{}),
+		lanes:  make(chan *Stream, max(0, min(lanes, maxLanes))),
+	}
+	r.tick.Store(1)
 	if err := r.setup(target); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnsupported, err)
 	}
@@ -102,10 +105,9 @@ func (r *Ring) setup(target int) error {
 	return nil
 }
 
-// Read fills p from off on, or less at the end of the file. It waits for the
-// device, in its thread if the device is quick and a lane is free. Otherwise the
-// runtime's poller wakes the caller. That costs two switches of threads, which take
-// longer than a quick drive.
+// Read fills p from offset off, or less at the end of the file. If the device is fast and a lane is free, it blocks
+// its thread. Otherwise the runtime's poller wakes the caller. That costs two thread switches, which take longer than
+// a read from a fast drive.
 func (r *Ring) Read(p []byte, off int64) (n int, err error) {
 	if int(r.waiting.Load()) < cap(r.lanes) && r.quick() {
 		select {
@@ -119,8 +121,7 @@ func (r *Ring) Read(p []byte, off int64) (n int, err error) {
 	return r.do(opRead, p, off)
 }
 
-// quick reports whether the last reads were so quick that a thread may wait for the
-// device.
+// quick reports whether recent reads were fast enough for a thread to block on the device.
 func (r *Ring) quick() bool {
 	if r.slow.Load() <= 0 {
 		return true
@@ -129,12 +130,10 @@ func (r *Ring) quick() bool {
 	return false
 }
 
-// Write writes p at off, or less if there is no more room. It waits for the
-// device.
+// Write writes p at off, or less if the device is full. It waits for completion.
 func (r *Ring) Write(p []byte, off int64) (int, error) { return r.do(opWrite, p, off) }
 
-// Sync returns when all writes that had returned before, and what is needed
-// to find them, are durable.
+// Sync returns when all completed writes, and the metadata needed to read them, are durable.
 func (r *Ring) Sync() error {
 	_, err := r.do(opFsync, nil, 0)
 	return err
@@ -148,28 +147,28 @@ func (r *Ring) Populate(p []byte) error {
 	return err
 }
 
-// Look looks at the requests under way. It returns for how many of them there were
-// more than most looks since they began.
-func (r *Ring) Look(most int64) (late int) {
-	look := r.looks.Add(1)
+// Look advances the watchdog tick. It returns the number of requests in flight that began more than maxTicks ticks
+// ago.
+func (r *Ring) Look(maxTicks int64) (late int) {
+	look := r.tick.Add(1)
 	r.each(func(s *slot) {
-		if s.late(look, most) {
+		if s.late(look, maxTicks) {
 			late++
 		}
 	})
 	return late
 }
 
-// Abandon ends all calls under way within 100 ms, and makes later ones fail; the
-// error is ErrAbandoned. The kernel may still carry out requests at any later time,
-// and use their memory. So the ring is never freed, nor is its goroutine.
+// Abandon ends all calls in progress within 100 ms, and makes later ones fail, with ErrAbandoned. The kernel may
+// still execute the requests and use their memory at any later time, so neither the ring nor its goroutine is ever
+// freed.
 func (r *Ring) Abandon() {
 	r.mu.Lock()
 	if !r.abandoned() {
 		close(r.gone)
 	}
 	r.mu.Unlock()
-	r.each((*slot).leave)
+	r.each((*slot).abandon)
 }
 
 func (r *Ring) abandoned() bool {
@@ -196,7 +195,7 @@ func (r *Ring) each(do func(s *slot)) {
 }
 
 // Close frees the ring. After Abandon it does nothing and returns ErrAbandoned. No
-// request may be under way, and none may follow.
+// request may be in flight, and none may follow.
 func (r *Ring) Close() error {
 	if r.abandoned() {
 		return ErrAbandoned
@@ -235,15 +234,14 @@ func (r *Ring) do(op uint8, p []byte, off int64) (int, error) {
 		r.collect()
 	}
 	res := <-s.done
-	if res != left {
+	if res != resAbandoned {
 		s.buf = nil
 		r.free <- i
 	}
 	return outcome(res)
 }
 
-// enterTries bounds how often the kernel may say that it has no room just
-// now, about a second.
+// enterTries limits the retries, about a second in total, while the kernel is short of resources.
 const enterTries = 1000
 
 // submit submits pending entries until there are none.
@@ -266,18 +264,18 @@ func (r *Ring) submit() {
 			tries = 0
 		case err == syscall.EINTR:
 		case (err == syscall.EAGAIN || err == syscall.EBUSY) && tries < enterTries:
-			tries++ // the kernel has no memory, or no room for answers: collect makes some
+			tries++ // the kernel is out of memory, or the completion queue is full, which collect relieves
 			r.collect()
 			time.Sleep(time.Millisecond)
 		default:
-			r.refuse(err)
+			r.failUnsubmitted(err)
 			n = 0
 		}
 	}
 }
 
-// refuse ends the requests that the kernel does not take, with its error.
-func (r *Ring) refuse(err syscall.Errno) {
+// failUnsubmitted fails the requests that the kernel did not accept, with its error.
+func (r *Ring) failUnsubmitted(err syscall.Errno) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.pending = 0
@@ -286,7 +284,7 @@ func (r *Ring) refuse(err syscall.Errno) {
 	}
 }
 
-// reap gives the kernel's answers to the callers, until the ring is closed.
+// reap delivers completions to the callers until the ring is closed.
 func (r *Ring) reap() {
 	conn, err := r.file.SyscallConn()
 	if err != nil {

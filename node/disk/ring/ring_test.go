@@ -271,7 +271,8 @@ func TestPopulatedMemoryIsResident(t *testing.T) {
 		t.Fatal(err)
 	}
 	resident := make([]byte, 64)
-	if _, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&p[0])), uintptr(len(p)), uintptr(unsafe.Pointer(&resident[0]))); errno != 0 {
+	if _, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&p[0])), uintptr(len(p)),
+		uintptr(unsafe.Pointer(&resident[0]))); errno != 0 {
 		t.Fatal(errno)
 	}
 	for i, is := range resident {

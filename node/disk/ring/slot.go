@@ -6,45 +6,45 @@ import (
 	"syscall"
 )
 
-// left is what a slot's done carries, in place of the kernel's answer, if the ring was
-// abandoned and the kernel still has the request.
-const left = math.MinInt32
+// resAbandoned is sent on a slot's done instead of a result if the ring was abandoned while the kernel still had the
+// request.
+const resAbandoned = math.MinInt32
 
-// slot is a request under way.
+// slot is a request in flight.
 type slot struct {
 	buf  []byte
-	done chan int32 // capacity 1: the end of the request
-	// began is the look at which the request began. 0: there is no request. -1: the
-	// ring was abandoned during the request, and the slot is not used again.
+	done chan int32 // capacity 1; receives the request's result
+	// began is the tick at which the request began, or 0 if there is no request. It is -1 if the ring was abandoned
+	// during the request; such a slot is never reused.
 	began atomic.Int64
 }
 
 func (s *slot) init() { s.done = make(chan int32, 1) }
 
-// end gives the kernel's answer to the caller, if it still waits.
+// end delivers the kernel's result to the caller, if that is still waiting.
 func (s *slot) end(res int32) {
 	if b := s.began.Load(); b > 0 && s.began.CompareAndSwap(b, 0) {
 		s.done <- res
 	}
 }
 
-// leave ends the wait of the caller, as the ring is abandoned.
-func (s *slot) leave() {
+// abandon wakes the caller with resAbandoned.
+func (s *slot) abandon() {
 	if b := s.began.Load(); b > 0 && s.began.CompareAndSwap(b, -1) {
-		s.done <- left
+		s.done <- resAbandoned
 	}
 }
 
-// late reports whether a request is under way that began more than most looks ago.
-func (s *slot) late(look, most int64) bool {
+// late reports whether a request is in flight that began more than maxTicks ticks ago.
+func (s *slot) late(look, maxTicks int64) bool {
 	b := s.began.Load()
-	return b > 0 && look-b > most
+	return b > 0 && look-b > maxTicks
 }
 
 // begin marks the slot as used by a request. If the ring was abandoned it reports
 // false, and the slot must not be used again.
 func (r *Ring) begin(s *slot, p []byte) bool {
-	look := r.looks.Load()
+	look := r.tick.Load()
 	s.buf = p
 	s.began.Store(look)
 	if !r.abandoned() {
@@ -59,7 +59,7 @@ func (r *Ring) begin(s *slot, p []byte) bool {
 // outcome turns a value of done into the results of a read or write.
 func outcome(res int32) (int, error) {
 	switch {
-	case res == left:
+	case res == resAbandoned:
 		return 0, ErrAbandoned
 	case res < 0:
 		return 0, syscall.Errno(-res)

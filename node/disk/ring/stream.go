@@ -15,62 +15,58 @@ import (
 )
 
 const (
-	// StreamDepth is how many reads of a Stream may be under way.
+	// StreamDepth is the maximum number of a Stream's reads in flight.
 	StreamDepth = 128
 	// streamBuffer is the size of the buffer that a stream has for each read.
 	// Longer reads get new memory.
 	streamBuffer = 16 << 10
-	// streamEntries is enough for all reads at once and for the bell.
+	// streamEntries is enough for all reads at once, and for the poll of the eventfd.
 	streamEntries = 2 * StreamDepth
-	// collectMost is how many answers one Wait handles. The next Wait first submits
-	// the reads that the owner has begun meanwhile, and then handles further
-	// answers. Devices of virtual machines often give all answers at once. They
-	// would stand still if the owner handled all answers before it submitted new
-	// reads. With 32 reads under way and records of 100 bytes, the stream then did
-	// 0.66 of fio's reads; with collectMost it does 0.87.
-	collectMost = 2
-	bellSlot    = StreamDepth
-	page        = 4096
-	// waitMost is how often a stream that waits looks whether the ring was abandoned.
-	waitMost = 100 * time.Millisecond
-	// A thread that waits keeps a processor of the Go scheduler from others. After
-	// a wait longer than slowWait, the next slowReads reads do not wait in a
-	// thread.
+	// maxCompletionsPerWait is the number of completions that one Wait handles. The next Wait first submits the reads that the
+	// owner has started meanwhile. Virtual devices often complete all requests at once, and would be idle if the
+	// owner handled every completion before submitting new reads. With 32 reads in flight and 100-byte records, that
+	// gave 0.66 of fio's read rate, against 0.87 with this limit.
+	maxCompletionsPerWait = 2
+	bellSlot              = StreamDepth
+	page                  = 4096
+	// maxWait is how often a waiting stream checks whether the ring was abandoned.
+	maxWait = 100 * time.Millisecond
+	// A blocked thread occupies one of the Go scheduler's processors. After a wait longer than slowWait, the next
+	// slowReads reads therefore do not block a thread.
 	slowWait  = 2 * time.Millisecond
 	slowReads = 256
 )
 
-// Stream is an io_uring for the reads of one goroutine, its owner. Many reads are
-// under way, and several are submitted with one call. With 32 under way, a read
-// costs two thirds of the processor time that it costs 32 callers of Ring.Read
-// (BenchmarkStream). Registered buffers, fewer interrupts and deferred answers, which
-// io_uring offers, gained nothing: 4 µs a read, each within a tenth.
+// Stream is an io_uring for the reads of one goroutine, its owner. It keeps many reads in flight, and submits several
+// per system call. With 32 in flight, a read costs two thirds of the CPU time that it costs with 32 callers of
+// Ring.Read (BenchmarkStream). Registered buffers, fewer interrupts and deferred completions gained nothing: each was
+// within 10% of 4 µs per read.
 //
-// Only the owner may call its methods, but for Ring.
+// Only the owner may call its methods, except for Ring.
 type Stream struct {
 	queues
-	limits  *limits
-	ring    *Ring
-	slots   [StreamDepth]slot
-	free    []uint32    // numbers of slots that are not in use
-	memory  []byte      // streamBuffer for each slot; nil before the first Begin
-	under   int         // reads under way
-	pending uint32      // entries that are not submitted yet
-	tries   int         // how often in a row the kernel had no room
-	inside  atomic.Bool // the owner is in Wait, and Ring has not been called since
+	limits   *limits
+	ring     *Ring
+	slots    [StreamDepth]slot
+	free     []uint32    // numbers of slots that are not in use
+	memory   []byte      // streamBuffer for each slot; nil before the first Begin
+	inFlight int         // number of reads in flight
+	pending  uint32      // entries that are not submitted yet
+	tries    int         // consecutive submissions that failed for lack of kernel resources
+	inWait   atomic.Bool // the owner is in Wait, and Ring has not been called since
 
 	mu   sync.Mutex // guards bell
-	bell int        // eventfd that wakes the owner, -1: none
+	bell int        // eventfd that wakes the owner; -1 if there is none
 }
 
 // Stream returns a stream for reads of the ring's file; nil if the system gives none.
 func (r *Ring) Stream() *Stream {
-	s := &Stream{ring: r, bell: -1, limits: &limits{time: unix.NsecToTimespec(int64(waitMost))}}
+	s := &Stream{ring: r, bell: -1, limits: &limits{time: unix.NsecToTimespec(int64(maxWait))}}
 	s.limits.until = uint64(uintptr(unsafe.Pointer(&s.limits.time)))
 	if err := s.open(streamEntries, r.target); err != nil {
 		return nil
 	}
-	if err := s.equip(); err != nil {
+	if err := s.initSlots(); err != nil {
 		_ = s.release()
 		return nil
 	}
@@ -80,8 +76,8 @@ func (r *Ring) Stream() *Stream {
 	return s
 }
 
-// equip makes the slots and the bell of a stream.
-func (s *Stream) equip() (err error) {
+// initSlots initializes the slots and the eventfd of a stream.
+func (s *Stream) initSlots() (err error) {
 	s.bell, err = linux.Eventfd()
 	if err != nil {
 		return err
@@ -90,31 +86,31 @@ func (s *Stream) equip() (err error) {
 		s.slots[i].init()
 		s.free = append(s.free, uint32(i))
 	}
-	s.hang()
+	s.pollBell()
 	return nil
 }
 
-// hang asks the kernel to answer whenever the bell rings.
-func (s *Stream) hang() {
+// pollBell queues a multishot poll of the eventfd.
+func (s *Stream) pollBell() {
 	s.sq.push(opPoll, nil, int64(s.bell), bellSlot)
 	s.pending++
 }
 
-// Quick reports whether the last reads were so quick that a thread may wait for the
-// device. If not, Ring.Read is better.
+// Quick reports whether recent reads were fast enough for a thread to block on the device. If not, Ring.Read is
+// better.
 func (s *Stream) Quick() bool { return s.ring.quick() }
 
-// Room is how many reads may be begun.
+// Room returns the number of further reads that may be started.
 func (s *Stream) Room() int { return len(s.free) }
 
-// Busy reports whether a read is under way.
-func (s *Stream) Busy() bool { return s.under > 0 }
+// Busy reports whether a read is in flight.
+func (s *Stream) Busy() bool { return s.inFlight > 0 }
 
 // Ready reports whether the next Wait has a completion to handle without waiting.
 func (s *Stream) Ready() bool { return s.cq.any() }
 
-// Begin begins a read of n bytes from off on, and returns its number, below
-// StreamDepth. It reports false if there is no room, or the ring was abandoned.
+// Begin starts a read of n bytes at off, and returns its number, which is below StreamDepth. It reports false if all
+// slots are in use, or the ring was abandoned.
 func (s *Stream) Begin(n int, off int64) (number int, ok bool) {
 	if len(s.free) == 0 {
 		return 0, false
@@ -140,7 +136,7 @@ func (s *Stream) BeginInto(p []byte, off int64) (number int, ok bool) {
 		return 0, false
 	}
 	s.free = s.free[:len(s.free)-1]
-	s.under++
+	s.inFlight++
 	s.sq.push(opRead, p, off, i)
 	s.pending++
 	return int(i), true
@@ -164,18 +160,17 @@ func Aligned(n int) []byte {
 	return b[skip:][:n:n]
 }
 
-// Wait submits the reads that were begun. Then it waits until a read has ended,
-// Ring was called, or 100 ms have passed. It does not wait if stay returns false;
-// from the call of stay on, Ring has effect. nil means to wait.
+// Wait submits the started reads, and waits until a read completes, Ring is called, or 100 ms have passed. It does
+// not wait if stay returns false; a nil stay means to wait. A Ring from the call of stay onward is not missed.
 //
 // It calls ended for at most two reads that have ended; the next Wait handles
 // further ones at once. p is valid until ended returns. After Abandon all reads end
 // with ErrAbandoned.
 //
-// Wait waits in its thread if the device is quick and no more threads wait than there
-// are lanes (see New), and else as a goroutine.
+// Wait blocks its thread if the device is fast and a lane is free (see New). Otherwise it waits through the runtime's
+// poller.
 func (s *Stream) Wait(stay func() bool, ended func(number int, p []byte, err error)) {
-	s.inside.Store(true)
+	s.inWait.Store(true)
 	var errno syscall.Errno
 	var taken uint32
 	stays := !s.cq.any() && (stay == nil || stay())
@@ -185,7 +180,7 @@ func (s *Stream) Wait(stay func() bool, ended func(number int, p []byte, err err
 		began := time.Now()
 		taken, errno = enterAndWait(s.fd, s.pending, s.limits)
 		s.ring.waiting.Add(-1)
-		if s.under > 0 && time.Since(began) > slowWait {
+		if s.inFlight > 0 && time.Since(began) > slowWait {
 			s.ring.slow.Store(slowReads)
 		}
 	case s.pending > 0 && s.ring.slow.Load() <= 0:
@@ -193,19 +188,18 @@ func (s *Stream) Wait(stay func() bool, ended func(number int, p []byte, err err
 	case s.pending > 0:
 		taken, errno = enter(s.fd, s.pending)
 	}
-	s.entered(taken, errno, ended)
+	s.handleEnterResult(taken, errno, ended)
 	if stays && !thread && s.pending == 0 && !s.cq.any() {
 		_, _ = s.ring.do(opPollOnce, nil, int64(s.fd)) // after an error the reads fail, too
 	}
-	s.inside.Store(false)
+	s.inWait.Store(false)
 	s.collect(ended)
 	if s.ring.abandoned() {
-		s.leave(ended)
+		s.abandon(ended)
 	}
 }
 
-// takeThread reports whether Wait may wait in its thread, as one of as many as there
-// are lanes.
+// takeThread reserves a lane, and reports whether Wait may therefore block its thread.
 func (s *Stream) takeThread() bool {
 	if !s.Quick() {
 		return false
@@ -217,10 +211,9 @@ func (s *Stream) takeThread() bool {
 	return false
 }
 
-// Ring makes Wait return, or the next Wait if none is under way. Any goroutine may
-// call it.
+// Ring wakes the owner if it is in Wait, and otherwise does nothing. Any goroutine may call it.
 func (s *Stream) Ring() {
-	if !s.inside.CompareAndSwap(true, false) {
+	if !s.inWait.CompareAndSwap(true, false) {
 		return
 	}
 	s.mu.Lock()
@@ -232,16 +225,15 @@ func (s *Stream) Ring() {
 	}
 }
 
-// entered handles the result of a call of the kernel. After errors that do not
-// pass, the reads fail.
-func (s *Stream) entered(taken uint32, errno syscall.Errno, ended func(int, []byte, error)) {
+// handleEnterResult handles the result of io_uring_enter. A persistent error fails the unsubmitted reads.
+func (s *Stream) handleEnterResult(taken uint32, errno syscall.Errno, ended func(int, []byte, error)) {
 	s.pending -= taken
 	switch {
 	case errno == 0 || errno == unix.EINTR || errno == unix.ETIME:
 		s.tries = 0
 		return
 	case (errno == unix.EAGAIN || errno == unix.EBUSY) && s.tries < enterTries:
-		s.tries++ // the kernel has no memory, or no room for answers
+		s.tries++ // the kernel is out of memory, or the completion queue is full
 		time.Sleep(time.Millisecond)
 		return
 	}
@@ -251,14 +243,14 @@ func (s *Stream) entered(taken uint32, errno syscall.Errno, ended func(int, []by
 	}
 }
 
-// collect handles up to collectMost answers of the kernel.
+// collect handles up to maxCompletionsPerWait completions.
 func (s *Stream) collect(ended func(int, []byte, error)) {
-	for range collectMost {
+	for range maxCompletionsPerWait {
 		a, ok := s.cq.pop()
 		if !ok {
 			return
 		}
-		if a.slot() == bellSlot && a.flags&more != 0 {
+		if a.slot() == bellSlot && a.flags&cqeMore != 0 {
 			continue
 		}
 		s.end(a.slot(), a.res, ended)
@@ -267,35 +259,35 @@ func (s *Stream) collect(ended func(int, []byte, error)) {
 
 func (s *Stream) end(i uint32, res int32, ended func(int, []byte, error)) {
 	if i == bellSlot {
-		s.hang()
+		s.pollBell()
 		return
 	}
 	l := &s.slots[i]
 	if b := l.began.Load(); b <= 0 || !l.began.CompareAndSwap(b, 0) {
-		return // leave has ended this read
+		return // the read has been abandoned
 	}
 	n, err := outcome(res)
-	s.under--
+	s.inFlight--
 	ended(int(i), l.buf[:n], err)
 	l.buf = nil
 	s.free = append(s.free, i)
 }
 
-// leave ends all reads, as the ring is abandoned. Their slots are not used again.
-func (s *Stream) leave(ended func(int, []byte, error)) {
+// abandon fails all reads of an abandoned ring. Their slots are never reused.
+func (s *Stream) abandon(ended func(int, []byte, error)) {
 	for i := range s.slots {
 		l := &s.slots[i]
-		l.leave()
+		l.abandon()
 		select {
 		case <-l.done:
-			s.under--
+			s.inFlight--
 			ended(i, nil, ErrAbandoned)
 		default:
 		}
 	}
 }
 
-// Close frees the stream. No read may be under way. After Abandon it frees nothing
+// Close frees the stream. No read may be in flight. After Abandon it frees nothing
 // and returns ErrAbandoned.
 func (s *Stream) Close() error {
 	r := s.ring

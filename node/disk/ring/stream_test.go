@@ -109,7 +109,7 @@ func TestAStreamGoesOnWithTheNextReadBeforeItHasToldOfAll(t *testing.T) {
 				t.Error(err)
 			}
 		})
-		if n := told - before; n > collectMost {
+		if n := told - before; n > maxCompletionsPerWait {
 			t.Fatalf("told of %d reads at once", n)
 		}
 	}
@@ -119,7 +119,7 @@ func TestAStreamGoesOnWithTheNextReadBeforeItHasToldOfAll(t *testing.T) {
 	begin()
 	waiting := StreamDepth + 1 - told // with the one that the kernel has not heard of
 	wait()
-	if s.pending > 0 || waiting < StreamDepth-collectMost {
+	if s.pending > 0 || waiting < StreamDepth-maxCompletionsPerWait {
 		t.Errorf("%d reads are left, and the kernel was not told of %d", waiting, s.pending)
 	}
 	for s.Busy() {
