@@ -17,12 +17,15 @@ type field struct {
 	set  func(*Workload, string) error
 }
 
-// fields is every key but version. Parse and Set both go through it.
+// fields lists every key except version. Both Parse and Set use it.
 var fields = makeFields()
 
 func makeFields() []field {
 	list := []field{
-		{"name", func(w *Workload, s string) error { w.Name = s; return checkName(s) }},
+		{"name", func(w *Workload, s string) error {
+			w.Name = s
+			return checkName(s)
+		}},
 		{"records", func(w *Workload, s string) (err error) {
 			w.Records, err = units.ParseCount(s)
 			return err
@@ -92,8 +95,8 @@ func count(at func(*Workload) *int) func(*Workload, string) error {
 	}
 }
 
-// parsePercent reads a number of percent, with the sign or without. Shares of a
-// mix are such: they are judged together, see inPercent.
+// parsePercent parses a percentage, with or without the percent sign. It does not scale a value of at most 1, because
+// the shares of a mix are interpreted together; see inPercent.
 func parsePercent(s string) (float64, error) {
 	return units.ParseNumber(strings.TrimSuffix(strings.TrimSpace(s), "%"))
 }

@@ -11,15 +11,14 @@ import (
 	"headroom/workloads/strict"
 )
 
-// kind bounds a workload file.
+// kind describes workload files, with their size limit.
 var kind = strict.Kind{What: "a workload", Limit: 1 << 20}
 
-// Error is a fault in a workload file, with its place.
+// Error is an error in a workload file, with its position.
 type Error = strict.Error
 
-// Parse reads a workload file; name is used in errors, which are *Error. It
-// checks every key and value, not yet the whole: Validate does, after
-// overrides.
+// Parse parses a workload file. name is the file name for errors, which are of type *Error. Parse checks each key and
+// value, but not their combination; call Validate for that, after any overrides.
 func Parse(name string, text []byte) (*Workload, error) {
 	f, err := strict.Read(name, text, kind)
 	if err != nil {
@@ -39,7 +38,7 @@ type walker struct {
 	w *Workload
 }
 
-// under sets the keys of a block whose dotted prefix is "" or "mix.".
+// under returns the setter for the keys of a block, given its dotted prefix, such as "" or "mix.".
 func (p *walker) under(prefix string) strict.Set {
 	return func(key *token.Token, v ast.Node) error { return p.value(prefix+key.Value, key, v) }
 }
@@ -92,8 +91,8 @@ func (p *walker) sequence(key string, v ast.Node, item func(ast.Node) error) err
 	if !ok {
 		return p.Fault(v.GetToken(), "%s: want a list, lines that begin with \"- \"", key)
 	}
-	if len(list.Values) > stagesMax {
-		return p.Fault(v.GetToken(), "%s: %d, want at most %d", key, len(list.Values), stagesMax)
+	if len(list.Values) > maxStages {
+		return p.Fault(v.GetToken(), "%s: %d, want at most %d", key, len(list.Values), maxStages)
 	}
 	for _, n := range list.Values {
 		if err := item(n); err != nil {
@@ -108,7 +107,8 @@ func (p *walker) stage(n ast.Node) error {
 	if _, ok := n.(ast.MapNode); !ok {
 		return p.Fault(n.GetToken(), "stages: want \"- duration: 30s\" and the other keys of a stage")
 	}
-	s, seen := newStage(), map[string]bool{}
+	s := newStage()
+	seen := map[string]bool{}
 	err := p.Block(n, strict.Label{Key: "stages: "}, func(key *token.Token, v ast.Node) error {
 		seen[key.Value] = true
 		return p.stageKey(&s, key, v)

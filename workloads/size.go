@@ -16,8 +16,7 @@ import (
 //	log-normal(median=1KiB,sigma=0.8,min=64B,max=64KiB)   min and max may be left out
 //	histogram(100B:60,1KiB:30,10KiB:10)               size:weight
 //
-// A size is a pure function of a number (At), so that whoever knows key and
-// sequence of a value knows its size.
+// A size is a pure function of a number (see At), so a value's key and sequence number determine its size.
 type Size struct {
 	Kind     string // fixed, uniform, log-normal or histogram
 	Min, Max units.Bytes
@@ -41,8 +40,8 @@ const (
 )
 
 const (
-	barsMax  = 256
-	sigmaMax = 5
+	maxBars  = 256
+	maxSigma = 5
 	// A log-normal without bounds is cut at four sigma: one value in 30,000.
 	logNormalCut = 4
 )
@@ -133,19 +132,19 @@ func parseHistogram(args string) (v Size, err error) {
 	return v, nil
 }
 
-// Validate reports what makes the distribution unusable.
+// Validate returns an error if the distribution is unusable.
 func (v *Size) Validate() error {
 	if v.Min < 1 || v.Max > MaxValueSize || v.Min > v.Max {
 		return fmt.Errorf("%v: sizes from %v to %v, want 1B to %v, ascending", v, v.Min, v.Max, units.Bytes(MaxValueSize))
 	}
 	switch v.Kind {
 	case sizeLogNormal:
-		if v.Median < 1 || v.Median > MaxValueSize || !(v.Sigma > 0 && v.Sigma <= sigmaMax) {
-			return fmt.Errorf("%v: want a median of 1B to %v and a sigma above 0 and at most %d", v, units.Bytes(MaxValueSize), sigmaMax)
+		if v.Median < 1 || v.Median > MaxValueSize || !(v.Sigma > 0 && v.Sigma <= maxSigma) {
+			return fmt.Errorf("%v: want a median of 1B to %v and a sigma above 0 and at most %d", v, units.Bytes(MaxValueSize), maxSigma)
 		}
 	case sizeHistogram:
-		if len(v.Bars) > barsMax {
-			return fmt.Errorf("histogram of %d sizes, want at most %d", len(v.Bars), barsMax)
+		if len(v.Bars) > maxBars {
+			return fmt.Errorf("histogram of %d sizes, want at most %d", len(v.Bars), maxBars)
 		}
 		for _, b := range v.Bars {
 			if !(b.Weight > 0) || math.IsInf(b.Weight, 0) {
@@ -186,7 +185,8 @@ func (v *Size) At(u uint64) int {
 	case sizeHistogram:
 		left := unit(u) * v.weights()
 		for _, b := range v.Bars {
-			if left -= b.Weight; left < 0 {
+			left -= b.Weight
+			if left < 0 {
 				return int(b.Size)
 			}
 		}
@@ -231,7 +231,8 @@ func (v *Size) Quantiles(n int) []int {
 	list := make([]int, n)
 	for i := range list {
 		p := (float64(i) + 0.5) / float64(n)
-		if list[i] = v.At(uint64(p*(1<<53)) << 11); v.Kind == sizeUniform {
+		list[i] = v.At(uint64(p*(1<<53)) << 11)
+		if v.Kind == sizeUniform {
 			list[i] = int(v.Min) + int(p*float64(v.Max-v.Min+1))
 		}
 	}

@@ -10,17 +10,17 @@ import (
 	"headroom/workloads/units"
 )
 
-// stagesMax bounds the stages of a workload.
-const stagesMax = 1000
+// maxStages bounds the stages of a workload.
+const maxStages = 1000
 
 // Stage is a part of the measured phase with a rate or a mix of its own.
 type Stage struct {
 	Name     string
 	Duration time.Duration
-	// Rate is absolute; zero means Factor times the rate of the run. Both zero
-	// in a stage that names one of them is a pause.
+	// Rate is an absolute rate. Zero means Factor times the rate of the run. A stage in which both are zero is a
+	// pause.
 	Rate units.Rate
-	// Factor of the run's rate; 1 when the stage says nothing.
+	// Factor multiplies the run's rate. It defaults to 1.
 	Factor float64
 	// RampTo and RampToFactor are the rate at the end of a stage that ramps
 	// evenly; negative means constant.
@@ -32,9 +32,9 @@ type Stage struct {
 
 func newStage() Stage { return Stage{Factor: 1, RampTo: -1, RampToFactor: -1} }
 
-// Segment is a stage as driven: from From on for Length the rate goes evenly
-// from Rate to RateEnd (operations per second, all lanes together; zero is a
-// pause) and operations are drawn from Mix, whose shares sum to 100.
+// Segment is a stage, resolved for one run. Starting at From and for the duration Length, the rate changes linearly
+// from Rate to RateEnd. Rates are operations per second over all workers, and zero is a pause. Operations are drawn
+// from Mix, whose shares sum to 100.
 type Segment struct {
 	Name          string
 	From, Length  time.Duration // from the start of the measured phase
@@ -51,10 +51,9 @@ func (w *Workload) Span() (d time.Duration) {
 	return d
 }
 
-// Segments is the measured phase of a run of the given rate and length, in
-// order and without holes: the stages, stretched or shrunk to that length, or
-// one segment without stages. A closed loop passes rate zero and takes the
-// mixes only.
+// Segments returns the contiguous segments of the measured phase, for a run of the given rate and length. The stages
+// are scaled to that length; a workload without stages has one segment. A closed loop passes a rate of zero and uses
+// only the mixes.
 func (w *Workload) Segments(rate units.Rate, length time.Duration) []Segment {
 	if len(w.Stages) == 0 {
 		return []Segment{{Length: length, Rate: rate, RateEnd: rate, Mix: w.Mix}}
@@ -99,8 +98,8 @@ func (w *Workload) Issues(op Op) bool {
 }
 
 func (w *Workload) validateStages() error {
-	if len(w.Stages) > stagesMax {
-		return fmt.Errorf("stages: %d, want at most %d", len(w.Stages), stagesMax)
+	if len(w.Stages) > maxStages {
+		return fmt.Errorf("stages: %d, want at most %d", len(w.Stages), maxStages)
 	}
 	busy := len(w.Stages) == 0
 	for i := range w.Stages {
@@ -148,7 +147,7 @@ func inPercent(mix *[Ops]float64) {
 	}
 }
 
-// checkMix reports shares that are no shares or do not sum to 100.
+// checkMix returns an error if a share is out of range, or the shares do not sum to 100.
 func checkMix(mix [Ops]float64) error {
 	sum := 0.0
 	for op, share := range mix {
@@ -186,7 +185,10 @@ func mixText(mix [Ops]float64) string {
 
 // stageFields are the keys of a stage besides mix.OPERATION.
 var stageFields = map[string]func(*Stage, string) error{
-	"name": func(s *Stage, v string) error { s.Name = v; return checkName(v) },
+	"name": func(s *Stage, v string) error {
+		s.Name = v
+		return checkName(v)
+	},
 	"duration": func(s *Stage, v string) (err error) {
 		s.Duration, err = units.ParseDuration(v)
 		return err
@@ -200,9 +202,18 @@ var stageFields = map[string]func(*Stage, string) error{
 		s.RampTo, err = units.ParseRateOrZero(v)
 		return err
 	},
-	"factor":         func(s *Stage, v string) (err error) { s.Factor, err = parseFactor(v); return err },
-	"ramp-to-factor": func(s *Stage, v string) (err error) { s.RampToFactor, err = parseFactor(v); return err },
-	"mix":            func(s *Stage, v string) (err error) { s.Mix, err = parseMix(v); return err },
+	"factor": func(s *Stage, v string) (err error) {
+		s.Factor, err = parseFactor(v)
+		return err
+	},
+	"ramp-to-factor": func(s *Stage, v string) (err error) {
+		s.RampToFactor, err = parseFactor(v)
+		return err
+	},
+	"mix": func(s *Stage, v string) (err error) {
+		s.Mix, err = parseMix(v)
+		return err
+	},
 }
 
 // parseFactor reads a multiple of the run's rate: 1.5 or 150%.

@@ -76,26 +76,25 @@ const (
 	MaxFields = 1000
 	// FieldOverhead is what the name and the framing of a field may add to a record.
 	FieldOverhead = 16
-	// MaxScanLength bounds the answer to one scan.
+	// MaxScanLength limits the records that one scan returns.
 	MaxScanLength = 10_000
-	// MaxBatchSize is what a node takes in one request.
+	// MaxBatchSize is the most records that a node accepts in one request.
 	MaxBatchSize = 1000
-	// MaxCompressionRatio is that of a value whose audit header is most of
-	// what remains.
+	// MaxCompressionRatio is the ratio at which little more than a value's audit header remains.
 	MaxCompressionRatio = 100
-	faultsMax           = 100
+	maxFaults           = 100
 )
 
-// Workload is what is done to the target, apart from how fast and how long.
+// Workload describes the operations on the target, without their rate and duration.
 type Workload struct {
 	Name      string
-	Records   int64 // loaded before the measurement
-	ValueSize Size  // of every value, the audit header included
+	Records   int64 // number of records loaded before the measurement
+	ValueSize Size  // size of each value, including the audit header
 	// Fields, unless it is zero, makes each record a hash with so many fields, which share
 	// ValueSize evenly.
 	Fields int
-	// CompressionRatio is the size of a value over what a good general
-	// compressor makes of it; 1 does not compress.
+	// CompressionRatio is a value's size divided by its size after a good general-purpose compressor. 1 means
+	// incompressible.
 	CompressionRatio float64
 	// Mix holds the share of each operation in percent; they sum to 100.
 	Mix  [Ops]float64
@@ -106,14 +105,14 @@ type Workload struct {
 	BatchSize int
 	// TTL is given with every write and touch; zero means records never expire.
 	TTL time.Duration
-	// Stages divide the measured phase; none means that it is all alike.
+	// Stages divide the measured phase. Without any, the load is constant.
 	Stages []Stage
-	// Faults are what happens to local nodes meanwhile, in the form of --fault;
-	// an instant may be a percentage of the measured phase: "kill node3 @40%".
+	// Faults are injected into local nodes during the run, in the syntax of --fault. A time may be a percentage of
+	// the measured phase: "kill node3 @40%".
 	Faults []string
 }
 
-// KeySpec says which records are asked for. See keys.Spec.
+// KeySpec selects the key distribution. See keys.Spec.
 type KeySpec struct {
 	Distribution  string
 	Exponent      float64
@@ -122,12 +121,12 @@ type KeySpec struct {
 	Percentile    float64
 	Fraction      float64
 	Zones         []keys.Zone
-	HotPartitions int // how many (hot-partition)
-	HotNode       int // which, counted from 1 in the target's order (hot-node)
+	HotPartitions int // number of hot partitions (hot-partition)
+	HotNode       int // the hot node, counted from 1 in the target's order (hot-node)
 }
 
-// Place says for which lane of a run a chooser is made. The zero value is the
-// only lane of a run whose seed is zero.
+// Place identifies the worker (lane) of a run for which a chooser is made. The zero value is the only lane of a run
+// whose seed is zero.
 type Place struct {
 	Seed        uint64   // the same for all lanes of a run, so that they share their hot keys
 	Lane, Lanes int      // zero lanes means one
@@ -167,21 +166,46 @@ func (w *Workload) Writes() bool {
 
 func (w *Workload) keySpec(at Place) keys.Spec {
 	k := &w.Keys
-	return keys.Spec{Distribution: k.Distribution, Exponent: k.Exponent, HotFraction: k.HotFraction, HotShare: k.HotShare,
-		Percentile: k.Percentile, Fraction: k.Fraction, Zones: k.Zones, Hot: at.Hot, Records: uint64(max(w.Records, 0)), Seed: at.Seed,
-		Lane: at.Lane, Lanes: at.Lanes}
+	return keys.Spec{
+		Distribution: k.Distribution,
+		Exponent:     k.Exponent,
+		HotFraction:  k.HotFraction,
+		HotShare:     k.HotShare,
+		Percentile:   k.Percentile,
+		Fraction:     k.Fraction,
+		Zones:        k.Zones,
+		Hot:          at.Hot,
+		Records:      uint64(max(w.Records, 0)),
+		Seed:         at.Seed,
+		Lane:         at.Lane,
+		Lanes:        at.Lanes,
+	}
 }
 
 // withDefaults returns the workload from which every file starts. 95 and 6/7
 // are YCSB's defaults of the exponential distribution.
 func withDefaults() Workload {
-	return Workload{Records: 100_000, ValueSize: FixedSize(100), CompressionRatio: 1, ScanLength: 100, BatchSize: 10,
-		Keys: KeySpec{Distribution: "uniform", Exponent: 0.99, HotFraction: 0.2, HotShare: 0.8, Percentile: 95,
-			Fraction: 0.8571428571, HotPartitions: 1, HotNode: 1}}
+	return Workload{
+		Records:          100_000,
+		ValueSize:        FixedSize(100),
+		CompressionRatio: 1,
+		ScanLength:       100,
+		BatchSize:        10,
+		Keys: KeySpec{
+			Distribution:  "uniform",
+			Exponent:      0.99,
+			HotFraction:   0.2,
+			HotShare:      0.8,
+			Percentile:    95,
+			Fraction:      0.8571428571,
+			HotPartitions: 1,
+			HotNode:       1,
+		},
+	}
 }
 
-// Validate reports the first thing that makes the workload unusable. A mix whose
-// shares sum to 1 becomes one in percent.
+// Validate returns the first error that makes the workload unusable. It converts a mix whose shares sum to 1 to
+// percentages.
 func (w *Workload) Validate() error {
 	switch {
 	case w.Name == "":
@@ -197,8 +221,8 @@ func (w *Workload) Validate() error {
 			MaxCompressionRatio)
 	case slices.ContainsFunc(w.Faults, IsExecFault):
 		return errExecFault
-	case len(w.Faults) > faultsMax:
-		return fmt.Errorf("faults: %d, want at most %d", len(w.Faults), faultsMax)
+	case len(w.Faults) > maxFaults:
+		return fmt.Errorf("faults: %d, want at most %d", len(w.Faults), maxFaults)
 	}
 	if err := w.ValueSize.Validate(); err != nil {
 		return fmt.Errorf("value-size: %w", err)
@@ -233,7 +257,8 @@ func (w *Workload) validateFields() error {
 	case w.Issues(BatchGet) || w.Issues(BatchPut):
 		return errors.New("mix: batch-get and batch-put cannot be combined with fields")
 	case largest < w.Fields || largest > MaxValueSize-FieldOverhead*w.Fields:
-		return fmt.Errorf("value-size: %v is the total of the %d fields, want %d to %d bytes", w.ValueSize, w.Fields, w.Fields, MaxValueSize-FieldOverhead*w.Fields)
+		return fmt.Errorf("value-size: %v is the total of the %d fields, want %d to %d bytes",
+			w.ValueSize, w.Fields, w.Fields, MaxValueSize-FieldOverhead*w.Fields)
 	}
 	return nil
 }

@@ -18,40 +18,39 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Program is the table of a program's verbs.
+// Program describes a program and its subcommands.
 type Program struct {
-	Name  string // headroom-node
-	About string // what it is for: "runs a node", the name goes before it
-	Start string // what a newcomer types first, a command a line
+	Name  string // such as headroom-node
+	About string // the rest of a sentence that starts with Name, such as "runs a node"
+	Start string // the first commands for a new user, one per line
 	Verbs []Verb
 	// VerbGroups sorts the verbs by task, with the main ones first. FlagGroups sorts the flags of
 	// each verb that has many, with the common ones first. Both may be incomplete.
 	VerbGroups, FlagGroups []Group
-	Kinds                  map[string]Kind // of values, by the word that stands for them: WORKLOAD, TYPE
-	// Hide takes out of an error's text what it must not repeat of the command
-	// line, such as passwords; may be nil.
+	Kinds                  map[string]Kind // the kinds of values, by placeholder, such as WORKLOAD
+	// Hide removes secrets of the command line, such as passwords, from an error's text. It may be nil.
 	Hide func(text string, line []string) string
 }
 
-// Verb is one command of a program.
+// Verb is one subcommand of a program.
 type Verb struct {
 	Name    string // "run", or two words: "certs init"
 	Args    string // the arguments it takes: "RUN [PLOT…]", "A|B"; see parseForm
-	Needs   string // flags that it does not go without, for the usage line
+	Needs   string // required flags, for the usage line
 	About   string // one line
-	Text    string // what else help and the manual page say; may be empty
+	Text    string // further text for the help and the manual page; may be empty
 	Example string // a whole command line, or several
 	// Saves is set if the verb keeps its results when its context ends. No signal that can be caught
 	// then ends the process first, and neither does a closed pipe.
 	Saves bool
-	// Make adds the verb's flags to f and returns what runs with their values.
+	// Make adds the verb's flags to f, and returns the function that runs the verb with their values.
 	Make func(f *pflag.FlagSet) Run
 }
 
-// Run carries out a verb.
+// Run executes a verb.
 type Run func(ctx context.Context, c *Call) error
 
-// Call is one command line, read.
+// Call is a parsed command line.
 type Call struct {
 	Line     []string // program, verb and the rest as given
 	Args     []string // the arguments without the flags
@@ -59,17 +58,16 @@ type Call struct {
 	Out, Err io.Writer
 }
 
-// Do carries out a command line, the program's name first. Code gives the exit
-// code of its error.
+// Do executes a command line, whose first word is the program's name. Code returns the exit code for its error.
 func (p *Program) Do(ctx context.Context, line []string, out, errOut io.Writer) error {
-	args := atHome(line[min(1, len(line)):])
+	args := expandTildes(line[min(1, len(line)):])
 	if len(args) == 0 {
 		p.help(errOut)
 		return Usagef("give a command")
 	}
 	switch args[0] {
-	case "__complete": // what the completion scripts ask
-		p.answer(out, args[1:])
+	case "__complete": // called by the completion scripts
+		p.writeCompletions(out, args[1:])
 		return nil
 	case "--version":
 		args = []string{"version"}
@@ -82,9 +80,11 @@ func (p *Program) Do(ctx context.Context, line []string, out, errOut io.Writer) 
 		p.help(out)
 		return nil
 	}
-	c, run, err := p.read(v, rest)
+	c, run, err := p.parse(v, rest)
 	if err == nil {
-		c.Line, c.Out, c.Err = slices.Concat([]string{line[0]}, strings.Fields(v.Name), rest), out, errOut
+		c.Line = slices.Concat([]string{line[0]}, strings.Fields(v.Name), rest)
+		c.Out = out
+		c.Err = errOut
 		if v.Saves {
 			var release func()
 			ctx, release = protect(ctx, errOut)
@@ -99,20 +99,20 @@ func (p *Program) Do(ctx context.Context, line []string, out, errOut io.Writer) 
 	return err
 }
 
-// read reads the flags and arguments of v.
-func (p *Program) read(v *Verb, args []string) (*Call, Run, error) {
+// parse parses the flags and arguments of v.
+func (p *Program) parse(v *Verb, args []string) (*Call, Run, error) {
 	f := Flags(v.Name)
 	run := v.Make(f)
 	if err := f.Parse(args); errors.Is(err, pflag.ErrHelp) {
 		return nil, nil, err
 	} else if err != nil {
-		return nil, nil, p.flagFault(v, f, err)
+		return nil, nil, p.flagError(v, f, err)
 	}
 	return &Call{Args: f.Args(), Flags: f}, run, p.checkArgs(v, f.Args())
 }
 
-// oneName is what a flag is called in every program. Its other name is accepted.
-var oneName = map[string]pflag.NormalizedName{"output": "out", "rf": "replication-factor"}
+// flagAliases maps alternative flag names to the name that all programs use.
+var flagAliases = map[string]pflag.NormalizedName{"output": "out", "rf": "replication-factor"}
 
 // Flags returns an empty set of flags for a verb.
 func Flags(verb string) *pflag.FlagSet {
@@ -121,7 +121,7 @@ func Flags(verb string) *pflag.FlagSet {
 	f.SetOutput(io.Discard) // an error is printed once, by Main
 	f.Usage = func() {}
 	f.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-		if one, ok := oneName[name]; ok {
+		if one, ok := flagAliases[name]; ok {
 			return one
 		}
 		return pflag.NormalizedName(name)
@@ -129,12 +129,12 @@ func Flags(verb string) *pflag.FlagSet {
 	return f
 }
 
-// find returns the verb that args call and args without its name. Flags may
-// stand before the verb, too. No verb and no error: help is asked for.
+// find returns the verb that args name, and args without that name. Flags may also precede the verb. It returns
+// neither a verb nor an error if args request help.
 func (p *Program) find(args []string) (*Verb, []string, error) {
 	for i := range args {
 		v := p.verb(args[i:])
-		if v == nil || i > 0 && !v.before(args[:i]) {
+		if v == nil || i > 0 && !v.onlyFlags(args[:i]) {
 			continue
 		}
 		return v, slices.Concat(args[:i], args[i+len(strings.Fields(v.Name)):]), nil
@@ -147,14 +147,14 @@ func (p *Program) find(args []string) (*Verb, []string, error) {
 		return nil, nil, Usagef("give a command, not only %s; see '%s --help'", args[0], p.Name)
 	}
 	if group := p.group(args[i]); len(group) > 0 {
-		return p.ofGroup(args[i:], group)
+		return p.findInGroup(args[i:], group)
 	}
 	return nil, nil, p.unknown(nil, "command", "", args[i], p.names())
 }
 
-// before reports whether args are flags of v alone: what follows them is the
-// verb, not the value of the last one.
-func (v *Verb) before(args []string) bool {
+// onlyFlags reports whether args are complete flags of v, so that the next word is the verb and not the value of the
+// last flag.
+func (v *Verb) onlyFlags(args []string) bool {
 	f := Flags(v.Name)
 	v.Make(f)
 	err := f.Parse(args)
@@ -184,12 +184,12 @@ func (p *Program) group(name string) []string {
 	return list
 }
 
-// ofGroup answers a first word without its second one.
-func (p *Program) ofGroup(args, group []string) (*Verb, []string, error) {
+// findInGroup handles the first word of a two-word verb that lacks a valid second word.
+func (p *Program) findInGroup(args, group []string) (*Verb, []string, error) {
 	if len(args) == 1 || slices.Contains([]string{"-h", "--help"}, args[1]) {
 		return p.verb([]string{"help"}), args[:1], nil
 	}
-	return nil, nil, Usagef("%s %s: want %s", args[0], args[1], either(group))
+	return nil, nil, Usagef("%s %s: want %s", args[0], args[1], orList(group))
 }
 
 // names lists the first words of all verbs.

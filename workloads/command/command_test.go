@@ -190,7 +190,7 @@ func TestCompletionKnowsWhatMayStandWhere(t *testing.T) {
 	f := func(want string, words ...string) {
 		t.Helper()
 		var out bytes.Buffer
-		sample().answer(&out, words)
+		sample().writeCompletions(&out, words)
 		var got []string
 		for l := range strings.Lines(out.String()) {
 			word, _, _ := strings.Cut(strings.TrimSpace(l), "\t")

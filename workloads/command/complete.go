@@ -10,8 +10,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// The scripts ask the program itself what may stand at the cursor, so they are
-// right for every version of it.
+// The scripts call the program itself for the completions, so they work with every version of it.
 var (
 	//go:embed completion.bash
 	bashScript string
@@ -35,9 +34,9 @@ func (p *Program) script(w io.Writer, shell string) error {
 	return err
 }
 
-// answer writes what may stand for the last of words: a line each, a tab before
-// what it means; then :files or :dirs, if paths may stand there, too.
-func (p *Program) answer(w io.Writer, words []string) {
+// writeCompletions writes the completions of the last word, one per line, each followed by a tab and a description. A
+// final line :files or :dirs means that paths are valid too.
+func (p *Program) writeCompletions(w io.Writer, words []string) {
 	if len(words) == 0 {
 		words = []string{""}
 	}
@@ -52,7 +51,7 @@ func (p *Program) answer(w io.Writer, words []string) {
 	}
 }
 
-// offer collects what may stand for cur.
+// offer collects the completions of the word cur.
 type offer struct {
 	cur   string
 	lines []string
@@ -65,7 +64,7 @@ func (o *offer) add(word, about string) {
 	}
 }
 
-// complete offers what may follow the words before.
+// complete offers the words that may follow before.
 func (p *Program) complete(o *offer, before []string) {
 	v, rest, _ := p.find(append(slices.Clone(before), ""))
 	switch {
@@ -80,9 +79,9 @@ func (p *Program) complete(o *offer, before []string) {
 	}
 }
 
-// flagsOnly reports whether words are flags that stand before the verb.
+// flagsOnly reports whether words are flags that precede the verb.
 func (p *Program) flagsOnly(words []string) bool {
-	return strings.HasPrefix(words[0], "-") && slices.ContainsFunc(p.Verbs, func(v Verb) bool { return v.before(words) })
+	return strings.HasPrefix(words[0], "-") && slices.ContainsFunc(p.Verbs, func(v Verb) bool { return v.onlyFlags(words) })
 }
 
 func (p *Program) offerVerbs(o *offer) {
@@ -90,7 +89,7 @@ func (p *Program) offerVerbs(o *offer) {
 		for _, v := range s.members {
 			first, second, _ := strings.Cut(v.Name, " ")
 			if second != "" {
-				v.About = either(p.group(first))
+				v.About = orList(p.group(first))
 			}
 			o.add(first, v.About)
 		}
@@ -117,7 +116,7 @@ func (p *Program) offerNames(o *offer, before []string) {
 func (p *Program) offerWords(o *offer, v *Verb, before []string) {
 	f := Flags(v.Name)
 	v.Make(f)
-	var open *pflag.Flag // waits for its value
+	var open *pflag.Flag // the flag whose value comes next
 	args, dashed := 0, false
 	for _, w := range before {
 		switch {
@@ -128,7 +127,7 @@ func (p *Program) offerWords(o *offer, v *Verb, before []string) {
 		case w == "--":
 			dashed = true
 		default:
-			open = waiting(f, w)
+			open = flagAwaitingValue(f, w)
 		}
 	}
 	if open != nil {
@@ -141,7 +140,7 @@ func (p *Program) offerWords(o *offer, v *Verb, before []string) {
 		}
 		return
 	}
-	if x := at(parseForm(v.Args), args); x != nil && !strings.HasPrefix(o.cur, "-") {
+	if x := argAt(parseForm(v.Args), args); x != nil && !strings.HasPrefix(o.cur, "-") {
 		p.offerKinds(o, x.names, "")
 	} else if !dashed {
 		for _, s := range p.flagSections(f) {
@@ -154,8 +153,8 @@ func (p *Program) offerWords(o *offer, v *Verb, before []string) {
 	}
 }
 
-// waiting returns the flag that w names if its value is the next word.
-func waiting(f *pflag.FlagSet, w string) *pflag.Flag {
+// flagAwaitingValue returns the flag that w names, if its value is the next word.
+func flagAwaitingValue(f *pflag.FlagSet, w string) *pflag.Flag {
 	var flag *pflag.Flag
 	if name, long := strings.CutPrefix(w, "--"); long {
 		flag = f.Lookup(name)
@@ -168,8 +167,8 @@ func waiting(f *pflag.FlagSet, w string) *pflag.Flag {
 	return flag
 }
 
-// offerValue offers values of a flag, each behind a prefix. In a list the value
-// after the last comma is completed.
+// offerValue offers the values of a flag, each preceded by prefix. In a list, it completes the value after the last
+// comma.
 func (p *Program) offerValue(o *offer, f *pflag.Flag, prefix string) {
 	name, _ := pflag.UnquoteUsage(f)
 	if f.Value.Type() == "bool" {
@@ -182,7 +181,7 @@ func (p *Program) offerValue(o *offer, f *pflag.Flag, prefix string) {
 	p.offerKinds(o, strings.Split(one, "|"), prefix)
 }
 
-// offerKinds offers what the names stand for.
+// offerKinds offers the values of the placeholders in names.
 func (p *Program) offerKinds(o *offer, names []string, prefix string) {
 	for _, n := range names {
 		k, known := p.kind(n)

@@ -36,7 +36,7 @@ func Missedf(format string, args ...any) error { return exit.Missedf(format, arg
 // Code is exit.Code.
 func Code(err error) int { return exit.Code(err) }
 
-// Main carries out a command line, prints its error, and returns the exit code.
+// Main executes a command line, prints its error, and returns the exit code.
 func (p *Program) Main(ctx context.Context, line []string, out, errOut io.Writer) int {
 	// quic-go would print its own warning about small UDP buffers, even for a single request.
 	// The node and the preflight check report them instead.
@@ -52,17 +52,17 @@ func (p *Program) Main(ctx context.Context, line []string, out, errOut io.Writer
 	return Code(err)
 }
 
-// flagFault words an error of pflag.
-func (p *Program) flagFault(v *Verb, f *pflag.FlagSet, err error) error {
-	var strange *pflag.NotExistError
+// flagError turns an error from pflag into a usage error.
+func (p *Program) flagError(v *Verb, f *pflag.FlagSet, err error) error {
+	var unknown *pflag.NotExistError
 	var invalid *pflag.InvalidValueError
 	switch {
-	case errors.As(err, &strange) && strange.GetSpecifiedShortnames() == "":
+	case errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() == "":
 		var names []string
 		f.VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
-		return p.unknown(v, "flag", "--", strange.GetSpecifiedName(), names)
-	case strange != nil: // pflag would repeat the rest of the word, as in -aPASSWORD
-		return p.see(v, fmt.Errorf("unknown flag %q", "-"+strange.GetSpecifiedName()))
+		return p.unknown(v, "flag", "--", unknown.GetSpecifiedName(), names)
+	case unknown != nil: // pflag would repeat the rest of the word, as in -aPASSWORD
+		return p.withHelpHint(v, fmt.Errorf("unknown flag %q", "-"+unknown.GetSpecifiedName()))
 	case errors.As(err, &invalid):
 		why := invalid.Unwrap().Error()
 		if strings.HasPrefix(why, "must be ") { // pflag's own kinds do not repeat the value
@@ -70,11 +70,10 @@ func (p *Program) flagFault(v *Verb, f *pflag.FlagSet, err error) error {
 		}
 		return Usagef("--%s: %s", invalid.GetFlag().Name, why)
 	}
-	return p.see(v, err)
+	return p.withHelpHint(v, err)
 }
 
-// unknown is the error for a name that is none of those known: it says which is
-// nearest, or where to look.
+// unknown returns the error for an unknown name. It suggests the nearest known name, or else points to the help.
 func (p *Program) unknown(v *Verb, what, dashes, got string, known []string) error {
 	near := strict.Nearest(got, known)
 	if i := slices.IndexFunc(known, func(k string) bool { return strings.HasPrefix(k, got) }); near == "" && i >= 0 && got != "" {
@@ -83,11 +82,11 @@ func (p *Program) unknown(v *Verb, what, dashes, got string, known []string) err
 	if near != "" {
 		return Usagef("unknown %s %q, did you mean %q?", what, dashes+got, dashes+near)
 	}
-	return p.see(v, fmt.Errorf("unknown %s %q", what, dashes+got))
+	return p.withHelpHint(v, fmt.Errorf("unknown %s %q", what, dashes+got))
 }
 
-// either lists words: "a, b or c".
-func either(words []string) string {
+// orList joins words as "a, b or c".
+func orList(words []string) string {
 	last := len(words) - 1
 	if last < 1 {
 		return strings.Join(words, "")

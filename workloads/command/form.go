@@ -8,49 +8,48 @@ import (
 	"strings"
 )
 
-// Kind is what a word in capitals stands for, in Args and as a flag's value.
-// FILE and DIR are known without a program's help.
+// Kind describes an upper-case placeholder in Args or in a flag's usage. FILE and DIR are predefined.
 type Kind struct {
-	Text  string             // what it is: "a folder that headroom-loadgen wrote"
-	Words func() []string    // the values that are known, if any are
-	Path  Path               // which paths it may be besides
-	Check func(string) error // refuses an argument before the verb begins; may be nil
+	Text  string             // a description, such as "a folder that headroom-loadgen wrote"
+	Words func() []string    // returns the known values; may be nil
+	Path  Path               // the kind of path that is also valid, if any
+	Check func(string) error // rejects an argument before the verb runs; may be nil
 }
 
-// Path says which paths may stand somewhere.
+// Path is a kind of path that completion offers.
 type Path string
 
-// What completion offers of the file system.
+// The kinds of path.
 const (
 	Files Path = ":files"
 	Dirs  Path = ":dirs"
 )
 
-// place is one argument of a verb, or with many any number of them.
-type place struct {
-	names    []string // alternatives: kinds in capitals, others as they stand
+// argSpec describes one positional argument of a verb, or with many set, any number of them.
+type argSpec struct {
+	names    []string // alternatives: upper-case placeholders, or literal words
 	optional bool
 	many     bool
 }
 
-// parseForm reads how arguments are written: "RUN [PLOT…]" is one RUN and any
+// parseForm parses Verb.Args: "RUN [PLOT…]" is one RUN and any
 // number of PLOTs, "RUN RUN…" at least two RUNs, "bash|zsh" one of two words.
-func parseForm(form string) []place {
-	var list []place
+func parseForm(form string) []argSpec {
+	var list []argSpec
 	for _, w := range strings.Fields(form) {
 		if w == "--" {
 			continue
 		}
 		name := strings.Trim(w, "[]")
-		p := place{optional: strings.HasPrefix(w, "["), many: strings.HasSuffix(name, "…")}
+		p := argSpec{optional: strings.HasPrefix(w, "["), many: strings.HasSuffix(name, "…")}
 		p.names = strings.Split(strings.TrimSuffix(name, "…"), "|")
 		list = append(list, p)
 	}
 	return list
 }
 
-// at returns the place of the argument i, nil beyond the last.
-func at(list []place, i int) *place {
+// argAt returns the argSpec for argument i, or nil if the verb takes fewer arguments.
+func argAt(list []argSpec, i int) *argSpec {
 	switch last := len(list) - 1; {
 	case i <= last:
 		return &list[i]
@@ -60,7 +59,7 @@ func at(list []place, i int) *place {
 	return nil
 }
 
-// checkArgs refuses a wrong number of arguments, and what their kinds refuse.
+// checkArgs checks the number of arguments, and each argument against its Kind.
 func (p *Program) checkArgs(v *Verb, args []string) error {
 	places := parseForm(v.Args)
 	least := 0
@@ -70,21 +69,21 @@ func (p *Program) checkArgs(v *Verb, args []string) error {
 		}
 	}
 	if len(places) == 0 && len(args) > 0 {
-		return p.see(v, fmt.Errorf("%q is not a flag, and %s takes no arguments", args[0], v.Name))
+		return p.withHelpHint(v, fmt.Errorf("%q is not a flag, and %s takes no arguments", args[0], v.Name))
 	}
-	if len(args) < least || len(args) > 0 && at(places, len(args)-1) == nil {
+	if len(args) < least || len(args) > 0 && argAt(places, len(args)-1) == nil {
 		given := "none"
 		if len(args) > 0 {
 			given = strconv.Itoa(len(args))
 		}
-		return p.see(v, fmt.Errorf("%s takes %s%s; %s given", v.Name, v.Args, strings.Join(p.whats(v, " (%[2]s)"), ""), given))
+		return p.withHelpHint(v, fmt.Errorf("%s takes %s%s; %s given", v.Name, v.Args, strings.Join(p.describeArgs(v, " (%[2]s)"), ""), given))
 	}
 	for i, a := range args {
-		names := at(places, i).names
+		names := argAt(places, i).names
 		kind, known := p.kind(names[0])
 		switch {
 		case !known && strings.ToLower(names[0]) == names[0] && !slices.Contains(names, a):
-			return Usagef("%s %s: want %s", v.Name, a, either(names))
+			return Usagef("%s %s: want %s", v.Name, a, orList(names))
 		case len(names) > 1 || kind.Check == nil:
 		default:
 			if err := kind.Check(a); err != nil {
@@ -95,8 +94,8 @@ func (p *Program) checkArgs(v *Verb, args []string) error {
 	return nil
 }
 
-// whats says what the arguments of v are, each in a format of name and text.
-func (p *Program) whats(v *Verb, format string) []string {
+// describeArgs describes each placeholder in v.Args, by applying format to its name and its description.
+func (p *Program) describeArgs(v *Verb, format string) []string {
 	var list []string
 	for _, x := range parseForm(v.Args) {
 		for _, n := range x.names {
@@ -112,10 +111,10 @@ func (k Kind) describe() string {
 	if k.Words == nil {
 		return k.Text
 	}
-	return k.Text + either(k.Words())
+	return k.Text + orList(k.Words())
 }
 
-// kind returns what a name stands for.
+// kind returns the Kind of a placeholder.
 func (p *Program) kind(name string) (Kind, bool) {
 	k, ok := p.Kinds[name]
 	switch {
@@ -131,7 +130,7 @@ func (p *Program) kind(name string) (Kind, bool) {
 	return Kind{}, false
 }
 
-// Exists is a Check of arguments that are paths: what says what to give.
+// Exists returns a Kind.Check that rejects a path that does not exist. what is a hint for the error message.
 func Exists(what string) func(string) error {
 	return func(path string) error {
 		if _, err := os.Stat(path); os.IsNotExist(err) {

@@ -21,23 +21,35 @@ func (p *Program) common() []Verb {
 		return func(*pflag.FlagSet) Run { return func(_ context.Context, c *Call) error { return run(c) } }
 	}
 	return []Verb{
-		{Name: "help", Args: "[COMMAND…]", About: "show help for the program or for one command", Example: p.Name + " help " + p.Verbs[0].Name, Make: plain(func(c *Call) error {
-			if len(c.Args) == 0 {
-				p.help(c.Out)
-				return nil
-			}
-			if len(p.group(c.Args[0])) > 0 && len(c.Args) == 1 {
-				return p.explainGroup(c.Out, c.Args[0])
-			}
-			v, _, err := p.find(c.Args)
-			if err == nil {
-				p.explain(c.Out, v)
-			}
-			return err
-		})},
-		{Name: "completion", Args: "bash|zsh|fish", About: "print a shell completion script", Text: completionText(p.Name),
-			Example: `eval "$(` + p.Name + ` completion bash)"`, Make: plain(func(c *Call) error { return p.script(c.Out, c.Args[0]) })},
-		{Name: "man", About: "print the manual page", Example: p.Name + " man > " + p.Name + ".1 && man ./" + p.Name + ".1", Make: plain(func(c *Call) error { return p.manual(c.Out) })},
+		{Name: "help", Args: "[COMMAND…]", About: "show help for the program or for one command",
+			Example: p.Name + " help " + p.Verbs[0].Name, Make: plain(func(c *Call) error {
+				if len(c.Args) == 0 {
+					p.help(c.Out)
+					return nil
+				}
+				if len(p.group(c.Args[0])) > 0 && len(c.Args) == 1 {
+					return p.explainGroup(c.Out, c.Args[0])
+				}
+				v, _, err := p.find(c.Args)
+				if err == nil {
+					p.explain(c.Out, v)
+				}
+				return err
+			})},
+		{
+			Name:    "completion",
+			Args:    "bash|zsh|fish",
+			About:   "print a shell completion script",
+			Text:    completionText(p.Name),
+			Example: `eval "$(` + p.Name + ` completion bash)"`,
+			Make:    plain(func(c *Call) error { return p.script(c.Out, c.Args[0]) }),
+		},
+		{
+			Name:    "man",
+			About:   "print the manual page",
+			Example: p.Name + " man > " + p.Name + ".1 && man ./" + p.Name + ".1",
+			Make:    plain(func(c *Call) error { return p.manual(c.Out) }),
+		},
 		{Name: "version", About: "print the version", Example: p.Name + " version", Make: plain(func(c *Call) error {
 			_, err := fmt.Fprintln(c.Out, p.Name, version.String(), runtime.Version(), runtime.GOOS+"/"+runtime.GOARCH)
 			return err
@@ -81,7 +93,7 @@ func (p *Program) usage(v *Verb, flags bool) string {
 	return text
 }
 
-// explain writes all about one verb.
+// explain writes the help for one verb.
 func (p *Program) explain(w io.Writer, v *Verb) {
 	f := Flags(v.Name)
 	v.Make(f)
@@ -89,7 +101,7 @@ func (p *Program) explain(w io.Writer, v *Verb) {
 	if v.Text != "" {
 		fmt.Fprintf(w, "\n%s\n", v.Text)
 	}
-	if what := p.whats(v, "%s: %s\n"); len(what) > 0 {
+	if what := p.describeArgs(v, "%s: %s\n"); len(what) > 0 {
 		fmt.Fprintf(w, "\n%s", strings.Join(what, ""))
 	}
 	fmt.Fprintf(w, "\nexample:\n%s", indent(v.Example))
@@ -103,7 +115,7 @@ func (p *Program) explain(w io.Writer, v *Verb) {
 	}
 }
 
-// explainGroup writes what the verbs of a group do.
+// explainGroup writes the help for the two-word verbs whose first word is name.
 func (p *Program) explainGroup(w io.Writer, name string) error {
 	for _, second := range p.group(name) {
 		v := p.verb([]string{name, second})
@@ -113,8 +125,8 @@ func (p *Program) explainGroup(w io.Writer, name string) error {
 	return err
 }
 
-// see adds to an error where the verb is explained, without one the program.
-func (p *Program) see(v *Verb, err error) error {
+// withHelpHint returns a usage error that points to the help for v, or for the program if v is nil.
+func (p *Program) withHelpHint(v *Verb, err error) error {
 	name := p.Name
 	if v != nil {
 		name += " " + v.Name

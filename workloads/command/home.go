@@ -7,24 +7,23 @@ import (
 	"strings"
 )
 
-// homes are the places of a word in which people write ~ and no shell puts their
-// home directory: behind the = of a flag, a kind of device, or a comma.
-var homes = regexp.MustCompile(`(^|[=:,])~(/|$)`)
+// tildes matches a ~ at the start of a word, or where shells do not expand it: after a flag's "=", a device prefix's
+// ":" or a comma.
+var tildes = regexp.MustCompile(`(^|[=:,])~(/|$)`)
 
-// atHome puts the home directory in place of each ~ that the shell left in a
-// command line. It leaves addresses alone, and all words where a directory is
-// called ~.
-func atHome(words []string) []string {
+// expandTildes replaces each ~ that the shell left in a command line with the home directory. It skips URLs, and does
+// nothing if the current directory has an entry called ~.
+func expandTildes(words []string) []string {
 	home, err := os.UserHomeDir()
-	if _, there := os.Stat("~"); err != nil || there == nil {
+	if _, statErr := os.Stat("~"); err != nil || statErr == nil {
 		return words
 	}
 	out := make([]string, len(words))
 	for i, w := range words {
 		out[i] = w
-		if !strings.Contains(w, "://") { // in a password anything may stand
-			out[i] = homes.ReplaceAllStringFunc(w, func(s string) string {
-				m := homes.FindStringSubmatch(s)
+		if !strings.Contains(w, "://") { // a URL's password may contain anything
+			out[i] = tildes.ReplaceAllStringFunc(w, func(s string) string {
+				m := tildes.FindStringSubmatch(s)
 				return m[1] + filepath.Clean(home) + m[2]
 			})
 		}

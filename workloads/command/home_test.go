@@ -12,13 +12,13 @@ func TestHomeIsPutWhereNoShellDoes(t *testing.T) {
 	given := []string{"--out=~/runs/a", "~/w.yaml", "~", "file:~/data", "--device=emulated:nvme:~/d", "a,~/b", "~bob/x", "a~/b", "--set=x=1", "redis://u:~/x@h"}
 	want := []string{"--out=/home/ada/runs/a", "/home/ada/w.yaml", "/home/ada", "file:/home/ada/data", "--device=emulated:nvme:/home/ada/d", "a,/home/ada/b",
 		"~bob/x", "a~/b", "--set=x=1", "redis://u:~/x@h"}
-	if got := atHome(given); !slices.Equal(got, want) {
-		t.Errorf("atHome gives\n%q, want\n%q", got, want)
+	if got := expandTildes(given); !slices.Equal(got, want) {
+		t.Errorf("expandTildes gives\n%q, want\n%q", got, want)
 	}
 	if err := os.Mkdir("~", 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if got := atHome(given); !slices.Equal(got, given) {
-		t.Errorf("beside a directory called ~ atHome gives %q", got)
+	if got := expandTildes(given); !slices.Equal(got, given) {
+		t.Errorf("beside a directory called ~ expandTildes gives %q", got)
 	}
 }

@@ -13,7 +13,8 @@ import (
 // manual writes the manual page, in the man macros of roff.
 func (p *Program) manual(w io.Writer) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, ".TH %s 1 \"\" \"Headroom %s\"\n.SH NAME\n%s \\- %s\n", strings.ToUpper(p.Name), version.Number, roff(p.Name), roff(p.About))
+	fmt.Fprintf(&b, ".TH %s 1 \"\" \"Headroom %s\"\n.SH NAME\n%s \\- %s\n",
+		strings.ToUpper(p.Name), version.Number, roff(p.Name), roff(p.About))
 	fmt.Fprintf(&b, ".SH SYNOPSIS\n.B %s\n.I COMMAND\n[flags]\n.SH DESCRIPTION\nStart here:\n%s", roff(p.Name), literal(p.Start))
 	for _, s := range p.verbSections() {
 		fmt.Fprintf(&b, ".SH %s\n", quoted(strings.ToUpper(s.title)))
@@ -34,7 +35,7 @@ func (p *Program) manualOf(b *strings.Builder, v *Verb) {
 	if v.Text != "" {
 		b.WriteString(literal(v.Text))
 	}
-	for _, what := range p.whats(v, "%s: %s") {
+	for _, what := range p.describeArgs(v, "%s: %s") {
 		fmt.Fprintf(b, ".PP\n%s\n", roff(what))
 	}
 	for _, s := range p.flagSections(f) {
@@ -53,24 +54,23 @@ func entry(f *pflag.Flag) string {
 	if f.Shorthand != "" {
 		head = "-" + f.Shorthand + ", " + head
 	}
-	return fmt.Sprintf(".TP\n.B %s\n%s\n", roff(strings.TrimSpace(head+" "+name)), roff(usage+byDefault(f)))
+	return fmt.Sprintf(".TP\n.B %s\n%s\n", roff(strings.TrimSpace(head+" "+name)), roff(usage+defaultNote(f)))
 }
 
-// byDefault tells a default that the text of the flag leaves out.
-func byDefault(f *pflag.Flag) string {
+// defaultNote returns a note on the flag's default, unless its usage text has one or the default is zero.
+func defaultNote(f *pflag.Flag) string {
 	if f.DefValue == "" || f.DefValue == "false" || f.DefValue == "0" || f.DefValue == "[]" || strings.Contains(f.Usage, "(default") {
 		return ""
 	}
 	return " (default " + f.DefValue + ")"
 }
 
-// literal is text whose lines stay as they are.
+// literal formats text so that its lines are not refilled.
 func literal(text string) string {
 	return ".PP\n.nf\n" + strings.ReplaceAll(roff(strings.TrimSpace(text)), "\n", "\n.br\n") + "\n.fi\n"
 }
 
-// roff keeps text from being read as requests: a backslash, a dash that would
-// become a hyphen, and a dot or quote that begins a line.
+// roff escapes backslashes, quotes, dashes (which would become hyphens), and a dot at the start of a line.
 func roff(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "\n.", "\n\\&.").Replace(text)
 	if strings.HasPrefix(text, ".") {

@@ -46,7 +46,8 @@ func protect(ctx context.Context, errOut io.Writer) (_ context.Context, release 
 				cancel()
 			case s == syscall.SIGHUP:
 			case time.Since(first) < saveGrace:
-				fmt.Fprintf(errOut, "saving the results; to quit without them, interrupt again in %v\n", (saveGrace - time.Since(first)).Round(time.Second))
+				fmt.Fprintf(errOut, "saving the results; to quit without them, interrupt again in %v\n",
+					(saveGrace - time.Since(first)).Round(time.Second))
 			default:
 				os.Exit(exit.Failed)
 			}

@@ -15,11 +15,11 @@ import (
 
 // value is a flag whose text a parser of package units reads.
 type value[T any] struct {
-	to    *T
-	text  string
-	parse func(string) (T, error)
-	kind  string // what help shows for the value
-	free  bool   // an empty text is allowed
+	to         *T
+	text       string
+	parse      func(string) (T, error)
+	kind       string // the placeholder that help shows for the value
+	allowEmpty bool   // an empty text is allowed
 }
 
 // String implements pflag.Value.
@@ -27,7 +27,8 @@ func (v *value[T]) String() string { return v.text }
 
 // Set implements pflag.Value.
 func (v *value[T]) Set(s string) (err error) {
-	if v.text = s; s == "" && v.free {
+	v.text = s
+	if s == "" && v.allowEmpty {
 		return nil
 	}
 	*v.to, err = v.parse(s)
@@ -40,13 +41,17 @@ func (v *value[T]) Type() string { return v.kind }
 // Var adds a flag that parse reads, such as units.ParseDuration. The default is
 // written as a user would write it; an empty one leaves to as it is.
 func Var[T any](f *pflag.FlagSet, to *T, name, byDefault, usage string, parse func(string) (T, error)) {
-	kind := map[reflect.Type]string{reflect.TypeFor[time.Duration](): "DURATION", reflect.TypeFor[units.Bytes](): "SIZE", reflect.TypeFor[units.Rate](): "RATE",
-		reflect.TypeFor[float64](): "PERCENT"}[reflect.TypeFor[T]()]
+	kind := map[reflect.Type]string{
+		reflect.TypeFor[time.Duration](): "DURATION",
+		reflect.TypeFor[units.Bytes]():   "SIZE",
+		reflect.TypeFor[units.Rate]():    "RATE",
+		reflect.TypeFor[float64]():       "PERCENT",
+	}[reflect.TypeFor[T]()]
 	add(f, &value[T]{to: to, parse: parse, kind: kind}, name, byDefault, usage)
 }
 
 func add[T any](f *pflag.FlagSet, v *value[T], name, byDefault, usage string) {
-	v.free = byDefault == ""
+	v.allowEmpty = byDefault == ""
 	if byDefault != "" {
 		if err := v.Set(byDefault); err != nil {
 			panic(fmt.Sprintf("command: default of --%s: %v", name, err))
@@ -55,7 +60,7 @@ func add[T any](f *pflag.FlagSet, v *value[T], name, byDefault, usage string) {
 	f.Var(v, name, usage)
 }
 
-// Between is parse for values from least to most only.
+// Between wraps parse so that it accepts only values from least to most.
 func Between[T cmp.Ordered](parse func(string) (T, error), least, most T) func(string) (T, error) {
 	return func(s string) (T, error) {
 		v, err := parse(s)
@@ -74,15 +79,14 @@ func Choice[T ~string](f *pflag.FlagSet, to *T, name string, byDefault T, usage 
 	}
 	one := func(s string) (T, error) {
 		if !slices.Contains(texts, s) {
-			return "", fmt.Errorf("%q: want %s", s, either(texts))
+			return "", fmt.Errorf("%q: want %s", s, orList(texts))
 		}
 		return T(s), nil
 	}
 	add(f, &value[T]{to: to, parse: one, kind: strings.Join(texts, "|")}, name, string(byDefault), usage)
 }
 
-// Percent reads a share of a whole, such as "66.7%" or the same without the
-// sign, from least to most percent. The value of 50% is 0.5.
+// Percent returns a parser for a percentage from least to most, such as "66.7%" or "66.7". The value of 50% is 0.5.
 func Percent(least, most float64) func(string) (float64, error) {
 	return func(s string) (float64, error) {
 		v, err := units.ParsePercent(s)
@@ -93,8 +97,7 @@ func Percent(least, most float64) func(string) (float64, error) {
 	}
 }
 
-// Count adds a flag for a whole number of at least 0, such as 1000, 1,000 or
-// 1k. Without it to stays as it is.
+// Count adds a flag for a non-negative integer, such as 1000, 1,000 or 1k. If the flag is absent, *to is unchanged.
 func Count(f *pflag.FlagSet, to *int, name, usage string) {
 	add(f, &value[int]{to: to, kind: "N", parse: func(s string) (int, error) {
 		n, err := units.ParseCount(s)

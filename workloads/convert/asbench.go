@@ -19,11 +19,11 @@ import (
 	"headroom/workloads/units"
 )
 
-// asStage is one stage of asbench; lines are those of its keys.
+// asStage is one stage of an asbench file.
 type asStage struct {
-	at    int // its line
-	line  map[string]int
-	value map[string]string
+	at    int               // the line on which the stage starts
+	line  map[string]int    // the line of each key
+	value map[string]string // the value of each key
 }
 
 // asbenchKeys are the keys of a stage (asbench 2.2).
@@ -36,11 +36,11 @@ type asbench struct {
 	file  string
 	w     *workloads.Workload
 	notes []Note
-	// What all stages share here, and the line that set it.
-	first, last int64 // keys
+	// All stages of a workload share these settings. Each field that ends in At is the line that set one.
+	first, last int64 // the key range
 	keysAt      int
 	sizeAt      int
-	n           int // the stage under way, from 1
+	n           int // number of the current stage, starting at 1
 	batchAt     int
 	ttlAt       int
 }
@@ -98,7 +98,8 @@ func parseStages(name string, b []byte) ([]asStage, error) {
 			if !single && key.Value != "udf" && asbenchKeys[key.Value] {
 				return f.Fault(v.GetToken(), "%s: want a single value", key.Value)
 			}
-			s.line[key.Value], s.value[key.Value] = key.Position.Line, strings.TrimSpace(value)
+			s.line[key.Value] = key.Position.Line
+			s.value[key.Value] = strings.TrimSpace(value)
 			return nil
 		})
 		if err != nil {
@@ -113,16 +114,15 @@ func (a *asbench) note(s *asStage, key string, kind Kind, format string, args ..
 	a.notes = append(a.notes, Note{Line: s.line[key], Key: key, Kind: kind, Text: fmt.Sprintf(format, args...)})
 }
 
-// earlier notes that the stages before this one say nothing of a key: asbench
-// takes what its command line says, which the file does not tell.
-func (a *asbench) earlier(s *asStage, key, usual string) {
+// noteEarlierStages adds a note if the earlier stages did not set key. For those, asbench uses the value from its
+// command line, which the file does not show.
+func (a *asbench) noteEarlierStages(s *asStage, key, usual string) {
 	if a.n > 1 {
 		a.note(s, key, Close, "applied to all stages; in asbench, earlier stages use the command line's value, %s by default", usual)
 	}
 }
 
-// number reads a whole number of at least 0, standard if the stage does not
-// give one. A time to live may be below.
+// number parses a non-negative integer, or returns standard if the stage lacks the key. A TTL may be negative.
 func (s *asStage) number(key string, standard int64) (int64, error) {
 	text, ok := s.value[key]
 	if !ok {
@@ -149,10 +149,10 @@ func (a *asbench) stage(s *asStage) error {
 	if n, err := s.number("stage", int64(a.n)); err != nil || n != int64(a.n) {
 		return fmt.Errorf("stage: %s, want %d: asbench runs stages that are numbered in order", text.Quote(s.value["stage"]), a.n)
 	}
-	if err := a.shared(s); err != nil {
+	if err := a.convertShared(s); err != nil {
 		return err
 	}
-	desc := plain(s.value["desc"])
+	desc := printable(s.value["desc"])
 	st := workloads.Stage{Name: desc[:min(len(desc), 100)], Factor: 1, RampTo: -1, RampToFactor: -1}
 	kind, args, more := strings.Cut(strings.ToUpper(s.value["workload"]), ",")
 	if more && strings.TrimSpace(args) == "" {
@@ -184,7 +184,8 @@ func (a *asbench) timing(s *asStage, st *workloads.Stage) error {
 	if err != nil {
 		return err
 	}
-	if st.Duration = time.Duration(seconds) * time.Second; seconds < 1 || seconds > 365*86400 {
+	st.Duration = time.Duration(seconds) * time.Second
+	if seconds < 1 || seconds > 365*86400 {
 		return fmt.Errorf("duration: %d s, want 1 second to a year", seconds)
 	}
 	tps, err := s.number("tps", 0)
@@ -195,7 +196,8 @@ func (a *asbench) timing(s *asStage, st *workloads.Stage) error {
 		st.Rate, st.Factor = units.Rate(tps), 0
 		a.note(s, "tps", Close, "asbench's rate falls when the target stalls; here the load is open loop, so requests queue up")
 	} else {
-		a.note(s, "stage", Flag, "--closed 16: the stage sets no tps, so asbench would run 16 unthrottled threads (-z); use --rate for a fixed rate")
+		a.note(s, "stage", Flag,
+			"--closed 16: the stage sets no tps, so asbench would run 16 unthrottled threads (-z); use --rate for a fixed rate")
 	}
 	pause, err := s.number("pause", 0)
 	if err != nil {
@@ -210,8 +212,8 @@ func (a *asbench) timing(s *asStage, st *workloads.Stage) error {
 	return nil
 }
 
-// percentages is how many may follow each kind of workload.
-var percentages = map[string]int{"I": 0, "DB": 0, "RU": 3, "RR": 3, "RUF": 4, "RUD": 4}
+// maxPercentages is the number of percentages that may follow each kind of workload.
+var maxPercentages = map[string]int{"I": 0, "DB": 0, "RU": 3, "RR": 3, "RUF": 4, "RUD": 4}
 
 // workload sets the mix: RU,r | RR,r | RUF,r,w | RUD,r,w | I | DB.
 func (a *asbench) workload(s *asStage, st *workloads.Stage, kind, args string) error {
@@ -226,7 +228,7 @@ func (a *asbench) workload(s *asStage, st *workloads.Stage, kind, args string) e
 		}
 		share = append(share, v)
 	}
-	if most, known := percentages[kind]; known && len(share) > most {
+	if most, known := maxPercentages[kind]; known && len(share) > most {
 		return fmt.Errorf("workload: %q has too many percentages", s.value["workload"])
 	}
 	if len(share) == 0 && (kind == "RUF" || kind == "RUD") {
@@ -259,7 +261,8 @@ func (a *asbench) workload(s *asStage, st *workloads.Stage, kind, args string) e
 		st.Mix[get], st.Mix[write], st.Mix[workloads.Delete] = share[0], share[1], 100-share[0]-share[1]
 		if kind == "RUF" {
 			st.Mix[workloads.Operate], st.Mix[workloads.Delete] = st.Mix[workloads.Delete], 0
-			a.note(s, "workload", Close, "the %v %% of Lua UDF calls become operate, which increments and reads a counter", st.Mix[workloads.Operate])
+			a.note(s, "workload", Close, "the %v %% of Lua UDF calls become operate, which increments and reads a counter",
+				st.Mix[workloads.Operate])
 		}
 	default:
 		return fmt.Errorf("workload: %q is none of I; RU,reads; RR,reads; RUF,reads,writes; RUD,reads,writes; DB", s.value["workload"])
@@ -278,9 +281,9 @@ func (a *asbench) batch(s *asStage) int64 {
 	return n
 }
 
-// shared takes the settings that hold for all stages here: keys, size, batch
-// size, time to live; and names what has no counterpart.
-func (a *asbench) shared(s *asStage) error {
+// convertShared converts the settings that all stages of a workload share: keys, size, batch size and TTL. It also
+// notes the settings that have no counterpart.
+func (a *asbench) convertShared(s *asStage) error {
 	from, err := s.number("key-start", 0)
 	if err != nil {
 		return err
@@ -294,8 +297,11 @@ func (a *asbench) shared(s *asStage) error {
 		case to <= from:
 			return fmt.Errorf("key-end %d is not above key-start %d", to, from)
 		case a.keysAt == 0:
-			a.keysAt, a.first, a.last, a.w.Records = s.at, from, to, to-from
-			a.earlier(s, either(s.value["key-end"] != "", "key-end", "key-start"), "a million keys (-k)")
+			a.keysAt = s.at
+			a.first = from
+			a.last = to
+			a.w.Records = to - from
+			a.noteEarlierStages(s, either(s.value["key-end"] != "", "key-end", "key-start"), "a million keys (-k)")
 			if from != 0 {
 				a.note(s, "key-start", Close, "keys begin at 0: %d records", to-from)
 			}
@@ -306,15 +312,15 @@ func (a *asbench) shared(s *asStage) error {
 	if err := a.objectSpec(s); err != nil {
 		return err
 	}
-	if err := a.limits(s); err != nil {
+	if err := a.convertBatchAndTTL(s); err != nil {
 		return err
 	}
-	a.leftovers(s)
+	a.noteUnsupported(s)
 	return nil
 }
 
-// limits takes batch sizes and times to live.
-func (a *asbench) limits(s *asStage) error {
+// convertBatchAndTTL converts the batch sizes and the TTL.
+func (a *asbench) convertBatchAndTTL(s *asStage) error {
 	for _, key := range []string{"batch-size", "batch-read-size", "batch-write-size"} {
 		n, err := s.number(key, 1)
 		if key == "batch-size" && s.value["batch-read-size"] != "" && s.value["batch-write-size"] != "" {
@@ -325,7 +331,8 @@ func (a *asbench) limits(s *asStage) error {
 			return err
 		case n <= 1:
 		case a.batchAt == 0:
-			a.batchAt, a.w.BatchSize = s.line[key], int(min(n, math.MaxInt32)) // other stages have single operations
+			a.batchAt = s.line[key]
+			a.w.BatchSize = int(min(n, math.MaxInt32)) // other stages have single operations
 		case n != int64(a.w.BatchSize):
 			return differs(key, a.batchAt)
 		}
@@ -340,8 +347,10 @@ func (a *asbench) limits(s *asStage) error {
 	case ttl < -2 || ttl > math.MaxUint32:
 		return fmt.Errorf("%s: %d, want -2 to %d", key, ttl, uint32(math.MaxUint32))
 	case a.ttlAt == 0:
-		if a.ttlAt, a.w.TTL = s.line[key], time.Duration(max(ttl, 0))*time.Second; ttl > 0 {
-			a.earlier(s, key, "that of the namespace (-e 0)")
+		a.ttlAt = s.line[key]
+		a.w.TTL = time.Duration(max(ttl, 0)) * time.Second
+		if ttl > 0 {
+			a.noteEarlierStages(s, key, "that of the namespace (-e 0)")
 		}
 	case time.Duration(max(ttl, 0))*time.Second != a.w.TTL:
 		return differs(key, a.ttlAt)
@@ -354,7 +363,8 @@ func (a *asbench) limits(s *asStage) error {
 
 // differs rejects a setting that changes between stages, which a workload cannot express.
 func differs(key string, line int) error {
-	return fmt.Errorf("%s: differs from line %d, but all stages of a workload share this setting; convert the stages as separate files", key, line)
+	return fmt.Errorf("%s: differs from line %d, but all stages of a workload share this setting; convert the stages as separate files",
+		key, line)
 }
 
 // objectSpec takes the value size from the stage's object specification.
@@ -368,8 +378,9 @@ func (a *asbench) objectSpec(s *asStage) error {
 	case err != nil:
 		return fmt.Errorf("object-spec: %w", err)
 	case a.sizeAt == 0:
-		a.sizeAt, a.w.ValueSize = s.line["object-spec"], workloads.FixedSize(size)
-		a.earlier(s, "object-spec", "an integer (-o I4)")
+		a.sizeAt = s.line["object-spec"]
+		a.w.ValueSize = workloads.FixedSize(size)
+		a.noteEarlierStages(s, "object-spec", "an integer (-o I4)")
 	case size != a.w.ValueSize.Max:
 		return differs("object-spec", a.sizeAt)
 	}
@@ -379,15 +390,20 @@ func (a *asbench) objectSpec(s *asStage) error {
 	return nil
 }
 
-// leftovers names what has no counterpart.
-func (a *asbench) leftovers(s *asStage) {
+// noteUnsupported adds a note for each key that has no counterpart.
+func (a *asbench) noteUnsupported(s *asStage) {
 	for _, key := range []string{"read-bins", "write-bins", "async", "random", "udf", "batch-delete-size"} {
 		if _, ok := s.value[key]; !ok {
 			continue
 		}
-		text := map[string]string{"read-bins": "records are read whole", "write-bins": "records are written whole",
-			"async": "operations are always asynchronous", "random": "values always differ", "udf": "there are no Lua functions",
-			"batch-delete-size": "deletes are single"}[key]
+		text := map[string]string{
+			"read-bins":         "records are read whole",
+			"write-bins":        "records are written whole",
+			"async":             "operations are always asynchronous",
+			"random":            "values always differ",
+			"udf":               "there are no Lua functions",
+			"batch-delete-size": "deletes are single",
+		}[key]
 		a.note(s, key, Dropped, "%s", text)
 	}
 	for _, key := range slices.Sorted(maps.Keys(s.value)) {

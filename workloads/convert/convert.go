@@ -19,7 +19,7 @@ import (
 	"headroom/workloads/text"
 )
 
-// Kind is what became of a line that is not in the workload exactly.
+// Kind classifies a line that was not converted exactly.
 type Kind string
 
 // The kinds of notes.
@@ -53,8 +53,8 @@ func (n Note) String() string {
 // MaxFile bounds an input: workloads are a few kilobytes.
 const MaxFile = 1 << 20
 
-// File converts a file as people saved it, by the ending of its name:
-// .properties is YCSB's, .yaml and .yml asbench's; without one its text tells.
+// File converts a file in any common text encoding. It chooses the format by the file's extension: .properties for
+// YCSB, .yaml or .yml for asbench. Without one of these, it goes by the contents.
 func File(name string, b []byte) (*workloads.Workload, []Note, error) {
 	if len(b) > MaxFile {
 		return nil, nil, fmt.Errorf("%s: %d bytes, want at most %d", name, len(b), MaxFile)
@@ -88,7 +88,7 @@ func File(name string, b []byte) (*workloads.Workload, []Note, error) {
 	return w, notes, nil
 }
 
-// base is what a conversion starts from.
+// base returns the workload from which a conversion starts.
 func base(name string) (*workloads.Workload, error) {
 	w, err := workloads.Load("ycsb-a")
 	if err != nil {
@@ -101,12 +101,12 @@ func base(name string) (*workloads.Workload, error) {
 
 // WorkloadName returns the name for a workload that is derived from the file at path.
 func WorkloadName(path string) string {
-	name := plain(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)))
+	name := printable(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)))
 	return cmp.Or(name[:min(len(name), 100)], "converted")
 }
 
-// plain leaves what can be printed in a comment or a name.
-func plain(s string) string {
+// printable shortens s and replaces all but printable ASCII, for use in a comment or a name.
+func printable(s string) string {
 	if len(s) > 400 {
 		s = s[:400] + "..."
 	}
@@ -121,9 +121,9 @@ func plain(s string) string {
 // YAML prints a converted workload with its notes on top.
 func YAML(from string, w *workloads.Workload, notes []Note) []byte {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# Converted from %s.\n", plain(filepath.Base(from)))
+	fmt.Fprintf(&b, "# Converted from %s.\n", printable(filepath.Base(from)))
 	for _, n := range notes {
-		fmt.Fprintf(&b, "# %s\n", plain(n.String()))
+		fmt.Fprintf(&b, "# %s\n", printable(n.String()))
 	}
 	b.Write(w.YAML())
 	return []byte(b.String())

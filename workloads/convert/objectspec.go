@@ -72,7 +72,8 @@ func (p *specParser) elements(depth int, pairs bool) (sum int64) {
 	for more := true; more && p.err == nil; more = p.take(",") {
 		times := int64(1)
 		if m := specRepeat.FindStringSubmatch(p.rest); m != nil {
-			times, p.rest = p.number(m[1]), p.rest[len(m[0]):]
+			times = p.number(m[1])
+			p.rest = p.rest[len(m[0]):]
 		}
 		size := p.value(depth)
 		if pairs && !p.take(":") {
@@ -107,7 +108,8 @@ func (p *specParser) value(depth int) int64 {
 
 func (p *specParser) scalar() int64 {
 	token := specScalar.FindString(p.rest)
-	switch p.rest = p.rest[len(token):]; {
+	p.rest = p.rest[len(token):]
+	switch {
 	case token == "":
 		p.fail("want I, D, b, S<n>, B<n>, a constant, a list or a map at %s", text.Quote(p.rest))
 		return 0

@@ -22,8 +22,7 @@ type property struct {
 	key, value string
 }
 
-// ycsb converts one file; value gives a property or YCSB's default and marks
-// it as used.
+// ycsb holds the state of the conversion of one file.
 type ycsb struct {
 	file  string
 	props map[string]property
@@ -32,8 +31,7 @@ type ycsb struct {
 	err   error
 }
 
-// Properties converts a workload of YCSB (CoreWorkload) or go-ycsb. YCSB's
-// defaults hold for what the file does not say.
+// Properties converts a workload of YCSB (CoreWorkload) or go-ycsb. YCSB's defaults apply to missing properties.
 func Properties(name string, text []byte) (*workloads.Workload, []Note, error) {
 	list, err := parseProperties(name, text)
 	if err != nil {
@@ -47,7 +45,7 @@ func Properties(name string, text []byte) (*workloads.Workload, []Note, error) {
 		return nil, nil, err
 	}
 	y := &ycsb{file: name, props: map[string]property{}, used: map[string]bool{}}
-	y.take(list)
+	y.addProperties(list)
 	if class := y.value("workload", "site.ycsb.workloads.CoreWorkload"); !strings.HasSuffix(class, "CoreWorkload") && class != "core" {
 		y.fail("workload", "%q: only CoreWorkload can be converted", class)
 		return nil, nil, y.err
@@ -73,9 +71,9 @@ func Properties(name string, text []byte) (*workloads.Workload, []Note, error) {
 	return w, y.notes, y.err
 }
 
-// take keeps the last of each property. One that differs from a known property
-// in case alone was meant to be it, though YCSB itself passes it over.
-func (y *ycsb) take(list []property) {
+// addProperties keeps the last value of each property. A name that differs from a known one only in case is treated
+// as that one, although YCSB ignores it.
+func (y *ycsb) addProperties(list []property) {
 	for i := range list {
 		p := &list[i]
 		if lower := strings.ToLower(p.key); lower != p.key && slices.Contains(known, lower) {
@@ -108,7 +106,10 @@ func (y *ycsb) value(key, standard string) string {
 	return standard
 }
 
-func (y *ycsb) given(key string) bool { _, ok := y.props[key]; return ok }
+func (y *ycsb) given(key string) bool {
+	_, ok := y.props[key]
+	return ok
+}
 
 // number reads a property that must be a number of at least 0.
 func (y *ycsb) number(key string, standard float64) float64 {
@@ -140,8 +141,8 @@ func (y *ycsb) count(key string, standard, least int64) int64 {
 	return n
 }
 
-// truth reads a boolean as Java does: "true" in any case, and all else is false.
-func (y *ycsb) truth(key string, standard bool) bool {
+// boolean parses a boolean as Java does: "true" in any case is true, and everything else is false.
+func (y *ycsb) boolean(key string, standard bool) bool {
 	v := y.value(key, strconv.FormatBool(standard))
 	if !strings.EqualFold(v, "true") && !strings.EqualFold(v, "false") {
 		y.note(key, Close, "YCSB takes %.40q for false", v)
@@ -149,7 +150,7 @@ func (y *ycsb) truth(key string, standard bool) bool {
 	return strings.EqualFold(v, "true")
 }
 
-// records takes the part of the records that this file loads and uses.
+// records converts the range of records that this file loads and uses.
 func (y *ycsb) records(w *workloads.Workload) {
 	all, start := y.count("recordcount", 0, 0), y.count("insertstart", 0, 0)
 	part := y.count("insertcount", max(all-start, 0), 0)
@@ -163,7 +164,8 @@ func (y *ycsb) records(w *workloads.Workload) {
 	}
 	w.Records = part
 	if y.given("insertstart") && start > 0 {
-		y.note("insertstart", Close, "the %d records from %d on are those from 0 on here; --shard I/N divides records among several generators", w.Records, start)
+		y.note("insertstart", Close, "the %d records from %d on are those from 0 on here; --shard I/N divides records among several generators",
+			w.Records, start)
 	}
 	if y.given("insertcount") && part != all {
 		y.note("insertcount", Close, "%d of the %d records of recordcount, which are loaded and used here", part, all)
@@ -176,9 +178,14 @@ func (y *ycsb) mix(w *workloads.Workload) {
 		key      string
 		op       workloads.Op
 		standard float64
-	}{{"readproportion", workloads.Get, 0.95}, {"updateproportion", workloads.Update, 0.05},
-		{"insertproportion", workloads.Insert, 0}, {"scanproportion", workloads.Scan, 0},
-		{"readmodifywriteproportion", workloads.ReadModifyWrite, 0}, {"deleteproportion", workloads.Delete, 0}}
+	}{
+		{"readproportion", workloads.Get, 0.95},
+		{"updateproportion", workloads.Update, 0.05},
+		{"insertproportion", workloads.Insert, 0},
+		{"scanproportion", workloads.Scan, 0},
+		{"readmodifywriteproportion", workloads.ReadModifyWrite, 0},
+		{"deleteproportion", workloads.Delete, 0},
+	}
 	sum := 0.0
 	for _, p := range weights {
 		w.Mix[p.op] = y.number(p.key, p.standard)
@@ -201,11 +208,13 @@ func (y *ycsb) keys(w *workloads.Workload) {
 		w.Keys.Distribution = d
 	case "hotspot":
 		w.Keys.Distribution = d
-		w.Keys.HotFraction, w.Keys.HotShare = y.number("hotspotdatafraction", 0.2), y.number("hotspotopnfraction", 0.8)
+		w.Keys.HotFraction = y.number("hotspotdatafraction", 0.2)
+		w.Keys.HotShare = y.number("hotspotopnfraction", 0.8)
 		y.note("requestdistribution", Close, "the hot keys are spread over the key space instead of being the first keys")
 	case "exponential":
 		w.Keys.Distribution = d
-		w.Keys.Percentile, w.Keys.Fraction = y.number("exponential.percentile", 95), y.number("exponential.frac", 0.8571428571)
+		w.Keys.Percentile = y.number("exponential.percentile", 95)
+		w.Keys.Fraction = y.number("exponential.frac", 0.8571428571)
 	default:
 		y.fail("requestdistribution", "%q is none of uniform, zipfian, latest, hotspot, sequential, exponential", d)
 	}
@@ -226,7 +235,8 @@ func (y *ycsb) sizes(w *workloads.Workload) {
 	switch {
 	case d == "constant":
 	case d != "uniform" && d != "zipfian":
-		y.fail("fieldlengthdistribution", "%.40q cannot be converted: use constant, uniform or zipfian, and then set value-size to histogram(SIZE:WEIGHT,…)", d)
+		y.fail("fieldlengthdistribution",
+			"%.40q cannot be converted: use constant, uniform or zipfian, and then set value-size to histogram(SIZE:WEIGHT,…)", d)
 	case least > length:
 		y.fail("minfieldlength", "%d is above the fieldlength of %d", least, length)
 	case y.err != nil:
@@ -234,20 +244,26 @@ func (y *ycsb) sizes(w *workloads.Workload) {
 		w.ValueSize = workloads.Size{Kind: d, Min: units.Bytes(max(least, 1)), Max: units.Bytes(length)}
 	default:
 		w.ValueSize = sumOfFields(int(fields), least, length, d == "zipfian")
-		y.note("fieldlengthdistribution", Close, "the %d fields of a record have equal lengths; the distribution of their total is a histogram with a mean of %.0f bytes",
+		y.note("fieldlengthdistribution", Close,
+			"the %d fields of a record have equal lengths; the distribution of their total is a histogram with a mean of %.0f bytes",
 			fields, w.ValueSize.Mean())
 	}
 }
 
 // fields makes the records hashes, and selects the operations on one field or on all of them.
 func (y *ycsb) fields(w *workloads.Workload) {
-	n, readAll, writeAll := y.count("fieldcount", 10, 1), y.truth("readallfields", true), y.truth("writeallfields", false)
-	if n > workloads.MaxFields || int64(w.ValueSize.Max) < n || int64(w.ValueSize.Max)+n*workloads.FieldOverhead > workloads.MaxValueSize {
-		y.note("fieldcount", Close, "a hash cannot hold these %d fields, so they are one value of %v that is read and written whole", n, w.ValueSize)
+	n := y.count("fieldcount", 10, 1)
+	readAll := y.boolean("readallfields", true)
+	writeAll := y.boolean("writeallfields", false)
+	if n > workloads.MaxFields || int64(w.ValueSize.Max) < n ||
+		int64(w.ValueSize.Max)+n*workloads.FieldOverhead > workloads.MaxValueSize {
+		y.note("fieldcount", Close, "a hash cannot hold these %d fields, so they are one value of %v that is read and written whole",
+			n, w.ValueSize)
 		return
 	}
 	w.Fields = int(n)
-	y.note("fieldcount", Flag, "--set fields=0 for plain values, which memcached needs; the %d fields are a hash in Redis and bins in Headroom and Aerospike", n)
+	y.note("fieldcount", Flag,
+		"--set fields=0 for plain values, which memcached needs; the %d fields are a hash in Redis and bins in Headroom and Aerospike", n)
 	if !readAll {
 		w.Mix[workloads.Get], w.Mix[workloads.GetField] = 0, w.Mix[workloads.Get]
 	}
@@ -271,8 +287,10 @@ const (
 // sumOfFields returns the distribution of the total length of so many fields, each from least
 // to most bytes long. It simulates records with a fixed seed; each bar is the mean of a quantile.
 func sumOfFields(fields int, least, most int64, zipfian bool) workloads.Size {
-	r, span := rand.New(rand.NewPCG(1, 1)), uint64(most-least+1)
-	zipf, perBar := keys.NewZipf(span, 0.99), max(1, fieldDraws/fields/sizeBars)
+	r := rand.New(rand.NewPCG(1, 1))
+	span := uint64(most - least + 1)
+	zipf := keys.NewZipf(span, 0.99)
+	perBar := max(1, fieldDraws/fields/sizeBars)
 	totals := make([]int64, sizeBars*perBar)
 	for i := range totals {
 		for range fields {
@@ -290,7 +308,8 @@ func sumOfFields(fields int, least, most int64, zipfian bool) workloads.Size {
 		for _, total := range quantile {
 			sum += float64(total)
 		}
-		if size.Max = units.Bytes(max(1, math.Round(sum/float64(perBar)))); len(size.Bars) == 0 || size.Bars[len(size.Bars)-1].Size != size.Max {
+		size.Max = units.Bytes(max(1, math.Round(sum/float64(perBar))))
+		if len(size.Bars) == 0 || size.Bars[len(size.Bars)-1].Size != size.Max {
 			size.Bars = append(size.Bars, workloads.Bar{Size: size.Max})
 		}
 		size.Bars[len(size.Bars)-1].Weight++
@@ -313,11 +332,14 @@ func (y *ycsb) scans(w *workloads.Workload) {
 	y.note("scanproportion", Close, "a scan reads records in the target's own order, not by key")
 }
 
-// flags names what belongs to the command line of a run.
+// flags adds notes for the properties that correspond to flags of a run.
 func (y *ycsb) flags() {
-	threads, target, seconds := y.count("threadcount", 1, 1), y.number("target", 0), y.count("maxexecutiontime", 0, 0)
+	threads := y.count("threadcount", 1, 1)
+	target := y.number("target", 0)
+	seconds := y.count("maxexecutiontime", 0, 0)
 	if target > 0 {
-		y.note("target", Flag, "--rate %s/s: unlike in YCSB, requests then do not wait for earlier responses", strconv.FormatFloat(target, 'f', -1, 64))
+		y.note("target", Flag, "--rate %s/s: unlike in YCSB, requests then do not wait for earlier responses",
+			strconv.FormatFloat(target, 'f', -1, 64))
 	}
 	if y.given("threadcount") {
 		y.note("threadcount", Flag, "--closed %d for the same closed loop, instead of --rate", threads)
@@ -367,8 +389,8 @@ func reasonOf(key string) string {
 	return "unknown property of YCSB's CoreWorkload"
 }
 
-// propertiesMax is far more than a workload has.
-const propertiesMax = 2000
+// maxProperties is far more than a workload has.
+const maxProperties = 2000
 
 // parseProperties reads Java's format: key=value, key: value or key value,
 // comments with # or !, continuation with a backslash.
@@ -395,15 +417,15 @@ func parseProperties(file string, b []byte) (list []property, err error) {
 		if value != "" && (value[0] == '=' || value[0] == ':') {
 			value = value[1:]
 		}
-		if list = append(list, property{at, line[:cut], strings.TrimSpace(value)}); len(list) > propertiesMax {
-			return nil, fmt.Errorf("%s:%d: more than %d properties; is this a YCSB workload?", file, at, propertiesMax)
+		list = append(list, property{at, line[:cut], strings.TrimSpace(value)})
+		if len(list) > maxProperties {
+			return nil, fmt.Errorf("%s:%d: more than %d properties; is this a YCSB workload?", file, at, maxProperties)
 		}
 	}
 	return list, nil
 }
 
-// continues reports an odd number of backslashes at the end: two are one that
-// is meant.
+// continues reports whether line ends in an odd number of backslashes. A pair is an escaped backslash.
 func continues(line string) bool {
 	return (len(line)-len(strings.TrimRight(line, `\`)))%2 == 1
 }

@@ -132,7 +132,7 @@ func Between(lo, hi float64, f func(float64) string) string {
 	return a + " to " + b
 }
 
-// Times formats a factor with as many digits as it is worth: 1.3 times, 229 times.
+// Times formats a factor, with a decimal only below 10: 1.3 times, 229 times.
 func Times(v float64) string {
 	if v >= 10 {
 		return Count(int64(math.Round(v))) + " times"

@@ -67,12 +67,15 @@ func (t *Table) columns() (list []column) {
 			if i == len(list) {
 				list = append(list, column{index: i})
 			}
-			c, s := &list[i], fmt.Sprint(cell)
+			c := &list[i]
+			s := fmt.Sprint(cell)
 			line, word := text.LongestLineLen(s), text.LongestLineLen(strings.ReplaceAll(s, " ", "\n"))
-			if c.width = max(c.width, line); r == 0 && line > minHeaderWrap {
+			c.width = max(c.width, line)
+			if r == 0 && line > minHeaderWrap {
 				line = word
 			}
-			c.cells, c.least = max(c.cells, line), max(c.least, word, min(line, minWrap))
+			c.cells = max(c.cells, line)
+			c.least = max(c.least, word, min(line, minWrap))
 		}
 	}
 	return list
@@ -105,7 +108,8 @@ func fit(columns []column) []column {
 
 func (t *Table) render(columns []column) string {
 	w := table.NewWriter()
-	w.Style().Options, w.Style().Format.Header = table.Options{}, text.FormatDefault
+	w.Style().Options = table.Options{}
+	w.Style().Format.Header = text.FormatDefault
 	w.SuppressTrailingSpaces()
 	var aligned []table.ColumnConfig
 	for i, c := range columns {

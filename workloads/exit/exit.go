@@ -26,7 +26,7 @@ func (e *codedError) Error() string { return e.err.Error() }
 
 func (e *codedError) Unwrap() error { return e.err }
 
-// Usage makes err an error in how the program was called; nil stays nil.
+// Usage marks err as wrong usage of the program. It returns nil for nil.
 func Usage(err error) error {
 	if err == nil {
 		return nil
@@ -34,11 +34,11 @@ func Usage(err error) error {
 	return &codedError{Wrong, err}
 }
 
-// Usagef is an error in how the program was called.
+// Usagef returns an error for wrong usage of the program.
 func Usagef(format string, args ...any) error { return Usage(fmt.Errorf(format, args...)) }
 
-// Missedf is the error of a command that was carried out and whose target was
-// not met. An empty one is reported by the exit code alone.
+// Missedf returns the error for a command that ran but missed its target. An empty message is reported by the exit
+// code alone.
 func Missedf(format string, args ...any) error {
 	return &codedError{Missed, fmt.Errorf(format, args...)}
 }

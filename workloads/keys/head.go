@@ -22,7 +22,8 @@ const minYCSBRecords = 1000
 
 // NewHead returns the head of a valid Spec, or nil if the distribution has none.
 func NewHead(s Spec) *Head {
-	mix, top := NewScramble(s.Records, s.Seed), max(1, s.Records/100)
+	mix := NewScramble(s.Records, s.Seed)
+	top := max(1, s.Records/100)
 	ranked := func(top uint64) func(key, _ uint64) bool {
 		return func(key, _ uint64) bool { return key < s.Records && mix.Unmap(key) < top }
 	}
@@ -55,8 +56,12 @@ func NewHead(s Spec) *Head {
 		z := newZoned(s.Zones, s.Records)
 		return &Head{"the first zone", below(z.ends[0]), fixed(z.cumul[0])}
 	case HotPartition, HotNode:
-		return &Head{"the hot keys", func(key, _ uint64) bool { _, ok := slices.BinarySearch(s.Hot, key); return ok },
-			func(n uint64) float64 { return s.HotShare + (1-s.HotShare)*float64(len(s.Hot))/float64(n) }}
+		isHot := func(key, _ uint64) bool {
+			_, ok := slices.BinarySearch(s.Hot, key)
+			return ok
+		}
+		share := func(n uint64) float64 { return s.HotShare + (1-s.HotShare)*float64(len(s.Hot))/float64(n) }
+		return &Head{"the hot keys", isHot, share}
 	}
 	return nil
 }

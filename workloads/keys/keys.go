@@ -17,22 +17,22 @@ import (
 	"strings"
 )
 
-// Chooser draws the next key number from [0, n), n > 0. Not safe for
-// concurrent use: each lane has its own Chooser and its own rand.
+// Chooser draws the next key number from [0, n), n > 0. It is not safe for concurrent use: each worker (lane) has its
+// own Chooser and its own rand.
 type Chooser interface {
 	Next(r *rand.Rand, n uint64) uint64
 }
 
 // The distributions.
 const (
-	Uniform      = "uniform"       // every record alike
+	Uniform      = "uniform"       // every record is equally likely
 	Zipfian      = "zipfian"       // exact, any exponent above zero, hot keys spread
 	YCSBZipfian  = "ycsb-zipfian"  // YCSB's, bit for bit: much milder than its exponent says
 	Latest       = "latest"        // zipfian from the newest record backwards
 	Hotspot      = "hotspot"       // hot-fraction of the keys get hot-share of the draws, spread
 	Exponential  = "exponential"   // YCSB's: percentile % of the draws hit the newest fraction of the keys
 	Zoned        = "zoned"         // fio's: SHARE:KEYS in percent, from the first key on
-	Sequential   = "sequential"    // one key after the other, over all lanes, then from the start
+	Sequential   = "sequential"    // all keys in order, across all lanes, repeatedly
 	HotPartition = "hot-partition" // hot-share of the draws hit keys of hot-partitions partitions
 	HotNode      = "hot-node"      // hot-share of the draws hit keys that one node masters
 )
@@ -42,8 +42,8 @@ var Distributions = []string{Uniform, Zipfian, YCSBZipfian, Latest, Hotspot, Exp
 
 // Limits of a Spec.
 const (
-	exponentMax = 10
-	zonesMax    = 64
+	maxExponent = 10
+	maxZones    = 64
 )
 
 // Zone is one part of a zoned distribution, both in percent.
@@ -64,7 +64,7 @@ type Spec struct {
 	Percentile, Fraction float64
 	// Zones of zoned; shares and keys each sum to 100.
 	Zones []Zone
-	// Hot are the keys of the hot partitions or node, ascending; see HotKeys.
+	// Hot lists the keys of the hot partitions or node in ascending order; see HotKeys.
 	Hot []uint64
 	// Records is the population when the load ends: zipfian, hotspot and zoned
 	// draw from these and not from later inserts, so that the hot keys stay the
@@ -72,11 +72,11 @@ type Spec struct {
 	Records uint64
 	// Seed picks which keys are hot.
 	Seed uint64
-	// Lane of Lanes this chooser is for (sequential); zero Lanes means one.
+	// Lane is this chooser's index among Lanes workers (sequential). Zero Lanes means one.
 	Lane, Lanes int
 }
 
-// Validate reports what New would refuse, Hot apart.
+// Validate returns the error that New would return, except that it does not check Hot.
 func (s *Spec) Validate() error {
 	share := func(name string, v float64) error {
 		if !(v > 0 && v < 1) {
@@ -91,8 +91,8 @@ func (s *Spec) Validate() error {
 	case Uniform, YCSBZipfian, Sequential:
 		return nil
 	case Zipfian, Latest:
-		if !(s.Exponent > 0 && s.Exponent <= exponentMax) {
-			return fmt.Errorf("exponent %v: want above 0 and at most %d", s.Exponent, exponentMax)
+		if !(s.Exponent > 0 && s.Exponent <= maxExponent) {
+			return fmt.Errorf("exponent %v: want above 0 and at most %d", s.Exponent, maxExponent)
 		}
 		return nil
 	case Hotspot:
@@ -117,8 +117,8 @@ func (s *Spec) Validate() error {
 }
 
 func checkZones(zones []Zone, records uint64) error {
-	if len(zones) == 0 || len(zones) > zonesMax {
-		return fmt.Errorf("zones: %d, want 1 to %d, such as 60:10,30:20,10:70", len(zones), zonesMax)
+	if len(zones) == 0 || len(zones) > maxZones {
+		return fmt.Errorf("zones: %d, want 1 to %d, such as 60:10,30:20,10:70", len(zones), maxZones)
 	}
 	var share, keys float64
 	for _, z := range zones {
@@ -128,7 +128,8 @@ func checkZones(zones []Zone, records uint64) error {
 		if uint64(z.Keys/100*float64(records)) == 0 {
 			return fmt.Errorf("zones: %v %% of %d records is less than one record", z.Keys, records)
 		}
-		share, keys = share+z.Share, keys+z.Keys
+		share = share + z.Share
+		keys = keys + z.Keys
 	}
 	if math.Abs(share-100) > 0.001 || math.Abs(keys-100) > 0.001 {
 		return fmt.Errorf("zones: shares sum to %.4g and keys to %.4g percent, want 100 each", share, keys)
@@ -158,7 +159,8 @@ func New(s Spec) (Chooser, error) {
 		return &sequential{at: uint64(s.Lane), by: uint64(max(s.Lanes, 1))}, nil
 	case HotPartition, HotNode:
 		if len(s.Hot) == 0 {
-			return nil, fmt.Errorf("keys: %s: none of the %d records is in the hot partitions or on the hot node", s.Distribution, s.Records)
+			return nil, fmt.Errorf("keys: %s: none of the %d records is in the hot partitions or on the hot node",
+				s.Distribution, s.Records)
 		}
 		return &hotList{hot: s.Hot, share: s.HotShare}, nil
 	}
@@ -211,8 +213,7 @@ func (h *hotspot) Next(r *rand.Rand, n uint64) uint64 {
 	return h.mix.Map(k) % n
 }
 
-// exponential counts back from the newest record; what would lie before the
-// first is drawn again, as in YCSB.
+// exponential counts back from the newest record. A draw that falls before the first record is repeated, as in YCSB.
 type exponential struct{ gamma float64 }
 
 func (e *exponential) Next(r *rand.Rand, n uint64) uint64 {
@@ -223,21 +224,23 @@ func (e *exponential) Next(r *rand.Rand, n uint64) uint64 {
 	}
 }
 
-// zoned draws a zone by its share, then one of its keys alike.
+// zoned draws a zone by its share, and then one of its keys uniformly.
 type zoned struct {
-	cumul []float64 // of shares, the last one 1
-	ends  []uint64  // behind the last key of each zone
+	cumul []float64 // cumulative shares; the last one is 1
+	ends  []uint64  // one past the last key of each zone
 }
 
 func newZoned(zones []Zone, records uint64) *zoned {
 	z := &zoned{}
 	var share, keys float64
 	for _, v := range zones {
-		share, keys = share+v.Share/100, keys+v.Keys/100
+		share = share + v.Share/100
+		keys = keys + v.Keys/100
 		z.cumul = append(z.cumul, share)
 		z.ends = append(z.ends, uint64(math.Round(keys*float64(records))))
 	}
-	z.cumul[len(zones)-1], z.ends[len(zones)-1] = 1, records
+	z.cumul[len(zones)-1] = 1
+	z.ends[len(zones)-1] = records
 	return z
 }
 
@@ -260,8 +263,8 @@ func (s *sequential) Next(_ *rand.Rand, n uint64) uint64 {
 	return k
 }
 
-// hotList gives share of the draws to the listed keys and the rest to all keys
-// alike, the listed ones included.
+// hotList gives share of the draws to the listed keys, and spreads the rest uniformly over all keys, the listed ones
+// included.
 type hotList struct {
 	hot   []uint64 // ascending
 	share float64
@@ -280,20 +283,21 @@ func (h *hotList) Next(r *rand.Rand, n uint64) uint64 {
 	return h.hot[r.IntN(hot)]
 }
 
-// Limits of HotKeys: a digest costs 0.4 us, so that the search ends within
-// two seconds; more hot keys than that are not told apart from all.
+// Limits of HotKeys. A digest costs 0.4 us, so the search ends within two seconds. A larger set of hot keys would be
+// indistinguishable from all keys.
 const (
-	hotScanMax = 4 << 20
-	hotKeysMax = 1 << 16
+	maxHotScan = 4 << 20
+	maxHotKeys = 1 << 16
 )
 
-// HotKeys returns the keys below records that pick says are in the hot place,
-// ascending, at most 65536 of the first 4 million.
+// HotKeys returns the keys below records for which pick is true, in ascending order. It returns at most 65536, from
+// the first 4 million.
 func HotKeys(records uint64, pick func(key uint64) bool) []uint64 {
 	var hot []uint64
-	for k := range min(records, hotScanMax) {
+	for k := range min(records, maxHotScan) {
 		if pick(k) {
-			if hot = append(hot, k); len(hot) == hotKeysMax {
+			hot = append(hot, k)
+			if len(hot) == maxHotKeys {
 				break
 			}
 		}

@@ -152,8 +152,8 @@ func TestHotKeysAreThoseOfThePlace(t *testing.T) {
 	if len(hot) != 100 || hot[0] != 4 || hot[99] != 994 {
 		t.Errorf("HotKeys = %v", hot)
 	}
-	if n := len(HotKeys(1<<30, func(uint64) bool { return true })); n != hotKeysMax {
-		t.Errorf("%d hot keys, want the limit of %d", n, hotKeysMax)
+	if n := len(HotKeys(1<<30, func(uint64) bool { return true })); n != maxHotKeys {
+		t.Errorf("%d hot keys, want the limit of %d", n, maxHotKeys)
 	}
 }
 

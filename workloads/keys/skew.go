@@ -5,9 +5,8 @@ import (
 	"slices"
 )
 
-// skewDraws is how often each record is drawn on average, twice: once to find
-// out which are hot, once to measure these. One pass for both would call some
-// records of a uniform distribution hot.
+// skewDraws is the mean number of draws per record in each of two passes. The first pass finds the hot records, and
+// the second measures them. A single pass would mistake some records of a uniform distribution for hot.
 const skewDraws = 50
 
 // Skew says how uneven a Chooser is: the share of the draws that hit the

@@ -27,8 +27,13 @@ type gray struct {
 func newGray(items uint64, theta, zeta float64) gray {
 	n := float64(items)
 	zeta2 := 1 + math.Pow(0.5, theta)
-	return gray{items: n, theta: theta, zeta: zeta, alpha: 1 / (1 - theta),
-		eta: (1 - math.Pow(2/n, 1-theta)) / (1 - zeta2/zeta)}
+	return gray{
+		items: n,
+		theta: theta,
+		zeta:  zeta,
+		alpha: 1 / (1 - theta),
+		eta:   (1 - math.Pow(2/n, 1-theta)) / (1 - zeta2/zeta),
+	}
 }
 
 // rank maps u in [0, 1) to a rank, 0 being the hottest.
@@ -43,8 +48,7 @@ func (g *gray) rank(u float64) uint64 {
 	return uint64(g.items * math.Pow(g.eta*u-g.eta+1, g.alpha))
 }
 
-// FNV64 is YCSB's hash of a number: FNV-1 over its eight bytes, lowest first,
-// xor before multiply, made non-negative as a Java long.
+// FNV64 is YCSB's hash of a number: FNV-1a over its eight bytes, lowest first, made non-negative as a Java long.
 func FNV64(v uint64) uint64 {
 	h := uint64(0xcbf29ce484222325)
 	for range 8 {

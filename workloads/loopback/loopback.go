@@ -32,7 +32,9 @@ func bare(host string) string {
 func Guard(next http.Handler, names ...string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !Is(r.Host) && !slices.ContainsFunc(names, func(n string) bool { return bare(n) == bare(r.Host) }) {
-			http.Error(w, "this server listens on loopback and accepts only loopback names in the Host header, such as localhost", http.StatusForbidden)
+			http.Error(w,
+				"this server listens on loopback and accepts only loopback names in the Host header, such as localhost",
+				http.StatusForbidden)
 			return
 		}
 		next.ServeHTTP(w, r)

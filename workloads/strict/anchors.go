@@ -91,12 +91,13 @@ func (e *expander) resolve(n ast.Node, root bool) (value, error) {
 }
 
 func (v *value) add(child value) {
-	v.weight, v.depth = v.weight+child.weight, max(v.depth, child.depth+1)
+	v.weight = v.weight + child.weight
+	v.depth = max(v.depth, child.depth+1)
 }
 
 func (e *expander) checkNesting(v value) error {
-	if v.depth > 2*depthMax {
-		return e.Fault(v.node.GetToken(), "aliases nest more than %d levels deep", 2*depthMax)
+	if v.depth > 2*maxDepth {
+		return e.Fault(v.node.GetToken(), "aliases nest more than %d levels deep", 2*maxDepth)
 	}
 	return nil
 }
@@ -105,9 +106,11 @@ func (e *expander) alias(n *ast.AliasNode) (value, error) {
 	name := n.Value.GetToken().Value
 	a, ok := e.anchors[name]
 	if !ok {
-		return value{}, e.Fault(n.GetToken(), "alias *%s: no complete anchor &%s precedes it; put text that begins with * in quotation marks", name, name)
+		return value{}, e.Fault(n.GetToken(), "alias *%s: no complete anchor &%s precedes it; put text that begins with * in quotation marks",
+			name, name)
 	}
-	if e.aliased += a.weight; e.aliased > maxAliased {
+	e.aliased += a.weight
+	if e.aliased > maxAliased {
 		return value{}, e.Fault(n.GetToken(), "alias *%s: aliases expand the file by more than %d values and bytes", name, maxAliased)
 	}
 	e.templates[a.top] = true
@@ -126,7 +129,8 @@ func (e *expander) mapping(m *ast.MappingNode, root bool) (value, error) {
 			return out, err
 		}
 		out.add(v)
-		if kv.Value = v.node; !kv.Key.IsMergeKey() {
+		kv.Value = v.node
+		if !kv.Key.IsMergeKey() {
 			own = append(own, kv)
 			continue
 		}
@@ -144,7 +148,8 @@ func (e *expander) mapping(m *ast.MappingNode, root bool) (value, error) {
 	m.Values = nil
 	for _, kv := range merged {
 		if key := kv.Key.GetToken().Value; !seen[key] {
-			seen[key], m.Values = true, append(m.Values, kv)
+			seen[key] = true
+			m.Values = append(m.Values, kv)
 		}
 	}
 	m.Values = append(m.Values, own...)

@@ -11,14 +11,14 @@ import (
 // and memory grow with the square of depth, keys of a block and empty lines.
 // The largest device profile has 64 rows of 1024 quantiles, four levels deep.
 const (
-	depthMax = 32
-	keysMax  = 2000
-	marksMax = 150_000 // what separates words: some 100 MB when parsed
-	emptyMax = 500     // in a row
-	sameMax  = 1000    // the same character in a row
+	maxDepth      = 32
+	maxKeys       = 2000
+	maxMarks      = 150_000 // token separators; that many take about 100 MB when parsed
+	maxEmptyLines = 500     // consecutive empty lines
+	maxRepeats    = 1000    // repetitions of one character
 )
 
-// tokenize splits a text into tokens, or refuses its shape.
+// tokenize splits a text into tokens, and rejects one that exceeds the limits.
 func (f *File) tokenize(b []byte) (token.Tokens, error) {
 	if err := f.checkMarks(b); err != nil {
 		return nil, err
@@ -28,28 +28,35 @@ func (f *File) tokenize(b []byte) (token.Tokens, error) {
 	s.Init(string(b))
 	for {
 		next, err := s.Scan()
-		if tokens.Add(next...); err != nil { // the last token says what, or the text ends
+		tokens.Add(next...)
+		if err != nil { // the text has ended, or the last token holds the error
 			return tokens, f.checkDepth(tokens)
 		}
 	}
 }
 
-// checkMarks counts line ends, commas, brackets, and ": " and "- ": without one
-// of them there is no further token.
+// checkMarks limits the token separators: line ends, commas, brackets, and spaces after a word. Every further token
+// needs one of them.
 func (f *File) checkMarks(b []byte) error {
-	marks, line, empty, blank, same := 0, 1, 0, true, 0
+	var marks, empty, same int
+	line, blank := 1, true
 	for i, c := range b {
-		if same++; i > 0 && c != b[i-1] {
+		same++
+		if i > 0 && c != b[i-1] {
 			same = 0
 		}
 		switch c {
 		case '\n':
-			if marks, line, empty = marks+1, line+1, empty+1; !blank {
+			marks++
+			line++
+			empty++
+			if !blank {
 				empty = 0
 			}
 			blank = true
 		case ',', '[', ']', '{', '}':
-			marks, blank = marks+1, false
+			marks++
+			blank = false
 		case ' ', '\t':
 			if i > 0 && b[i-1] != ' ' && b[i-1] != '\t' && b[i-1] != '\n' {
 				marks++
@@ -59,12 +66,12 @@ func (f *File) checkMarks(b []byte) error {
 		}
 		text := ""
 		switch {
-		case marks > marksMax:
-			text = fmt.Sprintf("more than %d YAML tokens", marksMax)
-		case empty > emptyMax:
-			text = fmt.Sprintf("more than %d empty lines in a row", emptyMax)
-		case same > sameMax:
-			text = fmt.Sprintf("more than %d times the character %q in a row", sameMax, c)
+		case marks > maxMarks:
+			text = fmt.Sprintf("more than %d YAML tokens", maxMarks)
+		case empty > maxEmptyLines:
+			text = fmt.Sprintf("more than %d empty lines in a row", maxEmptyLines)
+		case same > maxRepeats:
+			text = fmt.Sprintf("more than %d times the character %q in a row", maxRepeats, c)
 		default:
 			continue
 		}
@@ -102,12 +109,13 @@ func (f *File) checkDepth(tokens token.Tokens) error {
 				break
 			}
 			top := &open[len(open)-1]
-			if top.keys++; top.keys > keysMax {
-				return f.Fault(at, "more than %d keys in one block, which exceeds the limit; is this the right file?", keysMax)
+			top.keys++
+			if top.keys > maxKeys {
+				return f.Fault(at, "more than %d keys in one block, which exceeds the limit; is this the right file?", maxKeys)
 			}
 		}
-		if len(open)+flow > depthMax {
-			return f.Fault(at, "more than %d levels deep, which exceeds the limit; is this the right file?", depthMax)
+		if len(open)+flow > maxDepth {
+			return f.Fault(at, "more than %d levels deep, which exceeds the limit; is this the right file?", maxDepth)
 		}
 	}
 	return nil

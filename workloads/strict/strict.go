@@ -20,7 +20,7 @@ import (
 	"headroom/workloads/text"
 )
 
-// Error is a fault in a file, with its place; the first line and column are 1.
+// Error is an error at a position in a file. Lines and columns start at 1.
 type Error struct {
 	File         string
 	Line, Column int
@@ -30,7 +30,7 @@ type Error struct {
 // Error gives "file:line:column: text".
 func (e *Error) Error() string { return fmt.Sprintf("%s:%d:%d: %s", e.File, e.Line, e.Column, e.Text) }
 
-// File is a file under way.
+// File is a parsed YAML file.
 type File struct {
 	Name string   // for errors
 	Body ast.Node // nil when the file is empty
@@ -38,14 +38,14 @@ type File struct {
 	templates map[*token.Token]bool // top-level keys that hold an anchor; true if an alias uses it
 }
 
-// Kind is what a file is: for limits and errors.
+// Kind describes a type of file, for size limits and error messages.
 type Kind struct {
 	What  string // "a workload"
 	Limit int    // bytes
 }
 
-// Read parses b, decoded text, as one YAML document; name is for errors, which
-// are *Error where they have a place. Anchors, aliases and merge keys are expanded.
+// Read parses the decoded text b as one YAML document, and expands anchors, aliases and merge keys. name is the file
+// name for errors, which are of type *Error if they have a position.
 func Read(name string, b []byte, k Kind) (*File, error) {
 	if err := k.Fits(name, int64(len(b))); err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func Read(name string, b []byte, k Kind) (*File, error) {
 	return f, nil
 }
 
-// Fits reports a file that is too large to be read.
+// Fits returns an error if a file of that size is too large.
 func (k Kind) Fits(name string, size int64) error {
 	if size > int64(k.Limit) {
 		return fmt.Errorf("%s: %d bytes, %s has at most %d", name, size, k.What, k.Limit)
@@ -99,8 +99,8 @@ func (f *File) Fault(t *token.Token, format string, args ...any) *Error {
 // Set is called for a key of a block with its value.
 type Set func(key *token.Token, v ast.Node) error
 
-// Versioned reads the file's top block, in which "version: 1" must stand; set is
-// called for the other keys. what is what else the file holds, for errors.
+// Versioned reads the file's top block, which must contain "version: 1", and calls set for the other keys. what
+// describes the file's contents for errors.
 func (f *File) Versioned(what string, set Set) error {
 	if f.Body == nil {
 		return f.Fault(nil, "empty, want \"version: 1\" and the keys of %s", what)
@@ -122,8 +122,7 @@ func (f *File) Versioned(what string, set Set) error {
 	return err
 }
 
-// Label is how errors name a block: before what is wrong with the whole, and
-// before a key in it.
+// Label holds the prefixes of error messages about a block as a whole, and about one of its keys.
 type Label struct{ Block, Key string }
 
 // Block calls set for each key of a block, in the order of the file.
@@ -164,7 +163,7 @@ func Nearest(got string, candidates []string) string {
 	best, name := math.MaxInt, ""
 	for _, c := range candidates {
 		if most := max(len(c), len(got)); 2*(most-min(len(c), len(got))) > most {
-			continue // quickly: got may be a whole file
+			continue // skips the expensive distance, because got may be a whole file
 		}
 		if d := distance(got, c); d < best && 2*d <= max(len(c), len(got)) {
 			best, name = d, c

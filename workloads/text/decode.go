@@ -20,17 +20,17 @@ var marks = []struct {
 	{"\xef\xbb\xbf", nil},
 	{"\xff\xfe\x00\x00", utf32.UTF32(utf32.LittleEndian, utf32.IgnoreBOM)},
 	{"\x00\x00\xfe\xff", utf32.UTF32(utf32.BigEndian, utf32.IgnoreBOM)},
-	{"\xff\xfe", little},
-	{"\xfe\xff", big},
+	{"\xff\xfe", utf16LE},
+	{"\xfe\xff", utf16BE},
 }
 
 var (
-	little = unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)
-	big    = unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)
+	utf16LE = unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)
+	utf16BE = unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)
 )
 
-// others are files that people take for text, by their first bytes.
-var others = []struct{ begin, what string }{
+// nonText lists the signatures of files that users mistake for text.
+var nonText = []struct{ begin, what string }{
 	{"PK\x03\x04", "a spreadsheet or ZIP archive; save the sheet as CSV, or unpack the archive"},
 	{"\xd0\xcf\x11\xe0", "an old Office document; save it as CSV or plain text"},
 	{"\x1f\x8b", "compressed with gzip; unpack it first"},
@@ -44,7 +44,7 @@ var others = []struct{ begin, what string }{
 // with a mark, UTF-8 and UTF-16 without, and Windows-1252. An error is an
 // *Error without File. The result may share memory with b.
 func Decode(b []byte) ([]byte, error) {
-	for _, o := range others {
+	for _, o := range nonText {
 		if bytes.HasPrefix(b, []byte(o.begin)) {
 			return nil, &Error{Text: "this is not a text file: it is " + o.what}
 		}
@@ -54,9 +54,9 @@ func Decode(b []byte) ([]byte, error) {
 		return nil, err
 	}
 	if i := bytes.IndexByte(b, 0); i >= 0 {
-		return nil, fault(b, i, "NUL byte: the file is binary, or mixes two encodings (PowerShell's >> does that); save it as UTF-8")
+		return nil, errorAt(b, i, "NUL byte: the file is binary, or mixes two encodings (PowerShell's >> does that); save it as UTF-8")
 	}
-	return unfenced(plain(b)), nil
+	return stripFence(normalize(b)), nil
 }
 
 func toUTF8(b []byte) ([]byte, error) {
@@ -65,55 +65,56 @@ func toUTF8(b []byte) ([]byte, error) {
 		switch {
 		case !ok:
 		case m.of != nil:
-			return wide(rest, m.of)
+			return decodeWide(rest, m.of)
 		case !utf8.Valid(rest):
-			i := invalid(rest)
-			return nil, fault(rest, i, fmt.Sprintf("byte 0x%02X is not valid UTF-8, although the file has a UTF-8 byte-order mark; save it as UTF-8 again", rest[i]))
+			i := firstInvalid(rest)
+			return nil, errorAt(rest, i,
+				fmt.Sprintf("byte 0x%02X is not valid UTF-8, although the file has a UTF-8 byte-order mark; save it as UTF-8 again", rest[i]))
 		default:
 			return rest, nil
 		}
 	}
-	if e := unmarked(b); e != nil {
-		return wide(b, e)
+	if e := detectUTF16(b); e != nil {
+		return decodeWide(b, e)
 	}
 	if utf8.Valid(b) {
 		return b, nil
 	}
-	return western(b)
+	return decodeWindows1252(b)
 }
 
-// unmarked tells UTF-16 without a mark by its first character: that of every
-// format is ASCII, whose high byte is zero and low byte is not.
-func unmarked(b []byte) encoding.Encoding {
+// detectUTF16 recognizes UTF-16 without a byte-order mark by its first character. Every supported format starts with
+// an ASCII character, of which only the high byte is zero.
+func detectUTF16(b []byte) encoding.Encoding {
 	switch {
 	case len(b) < 2 || (b[0] == 0) == (b[1] == 0):
 		return nil
 	case b[1] == 0:
-		return little
+		return utf16LE
 	}
-	return big
+	return utf16BE
 }
 
-// wide decodes UTF-16 and UTF-32.
-func wide(b []byte, e encoding.Encoding) ([]byte, error) {
+// decodeWide decodes UTF-16 and UTF-32.
+func decodeWide(b []byte, e encoding.Encoding) ([]byte, error) {
 	out, err := e.NewDecoder().Bytes(b)
 	if err != nil {
 		return nil, &Error{Text: fmt.Sprintf("the file is invalid UTF-16 or UTF-32 (%v); save it as UTF-8", err)}
 	}
-	// The decoders write U+FFFD for half a character. U+0A0D is no character:
-	// it is the "\r\n" of 8-bit text that was appended to UTF-16.
+	// The decoders write U+FFFD for an incomplete character. U+0A0D is unassigned: it is the "\r\n" of 8-bit text
+	// that was appended to UTF-16.
 	if i := bytes.IndexAny(out, "\ufffd\u0a0d"); i >= 0 {
-		return nil, fault(out, i, "the file begins as UTF-16 or UTF-32 and continues in another encoding; save it as UTF-8")
+		return nil, errorAt(out, i, "the file begins as UTF-16 or UTF-32 and continues in another encoding; save it as UTF-8")
 	}
 	return out, nil
 }
 
-// western decodes Windows-1252, of which Latin-1 is a part. Text in another
-// 8-bit encoding has the same bytes, so that what is unlikely in a western
-// language is refused.
-func western(b []byte) ([]byte, error) {
+// decodeWindows1252 decodes Windows-1252, a superset of Latin-1. Other 8-bit encodings use the same bytes, so it
+// rejects sequences that are unlikely in a Western language.
+func decodeWindows1252(b []byte) ([]byte, error) {
 	const advice = "; save the file as UTF-8"
-	run, letters, mixed := 0, 0, multibyte(b) // in a row: bytes that are not ASCII, and letters among them
+	run, letters := 0, 0 // consecutive non-ASCII bytes, and the letters among them
+	mixed := multibyte(b)
 	for i, c := range b {
 		switch {
 		case c < 0x80:
@@ -127,14 +128,16 @@ func western(b []byte) ([]byte, error) {
 		switch {
 		case c < 0x80:
 		case mixed:
-			i = invalid(b)
-			return nil, fault(b, i, fmt.Sprintf("byte 0x%02X is not valid UTF-8, unlike the rest of the file"+advice, b[i]))
+			i = firstInvalid(b)
+			return nil, errorAt(b, i, fmt.Sprintf("byte 0x%02X is not valid UTF-8, unlike the rest of the file"+advice, b[i]))
 		case strings.IndexByte("\x81\x8d\x8f\x90\x9d", c) >= 0:
-			return nil, fault(b, i, fmt.Sprintf("byte 0x%02X is neither UTF-8 nor Windows-1252"+advice, c))
+			return nil, errorAt(b, i, fmt.Sprintf("byte 0x%02X is neither UTF-8 nor Windows-1252"+advice, c))
 		case letters == 3 || run == 4 && letters > 0:
-			return nil, fault(b, i, "several accented letters in a row: the file is in Cyrillic, Greek, Chinese or another encoding that cannot be detected"+advice)
+			return nil, errorAt(b, i,
+				"several accented letters in a row: the file is in Cyrillic, Greek, Chinese or another encoding that cannot be detected"+advice)
 		case between && strings.IndexByte("\x82\x83\x84\x86\x87\x88\x89\x8b\x93\x94\x98\x99\x9b", c) >= 0:
-			return nil, fault(b, i, fmt.Sprintf("byte 0x%02X within a word: the file is in a DOS code page or another encoding that cannot be detected"+advice, c))
+			return nil, errorAt(b, i,
+				fmt.Sprintf("byte 0x%02X within a word: the file is in a DOS code page or another encoding that cannot be detected"+advice, c))
 		}
 	}
 	return charmap.Windows1252.NewDecoder().Bytes(b)
@@ -154,8 +157,8 @@ func multibyte(b []byte) bool {
 	return false
 }
 
-// invalid returns the place of the first byte that is no UTF-8.
-func invalid(b []byte) int {
+// firstInvalid returns the offset of the first byte that is not valid UTF-8.
+func firstInvalid(b []byte) int {
 	for i := 0; i < len(b); {
 		r, n := utf8.DecodeRune(b[i:])
 		if r == utf8.RuneError && n == 1 {
@@ -166,7 +169,7 @@ func invalid(b []byte) int {
 	return len(b)
 }
 
-func fault(b []byte, at int, text string) *Error {
+func errorAt(b []byte, at int, text string) *Error {
 	lines := bytes.Count(b[:at], []byte("\n"))
 	if lines == 0 {
 		lines = bytes.Count(b[:at], []byte("\r"))
@@ -174,8 +177,8 @@ func fault(b []byte, at int, text string) *Error {
 	return &Error{Line: 1 + lines, Text: text}
 }
 
-// spelling is what editors and web pages write where parsers expect another
-// character: ends of lines, spaces that don't break, marks without a width.
+// spelling lists pairs of a sequence that editors and web pages produce and its plain replacement: line endings,
+// no-break spaces and zero-width characters.
 var (
 	spelling = []string{"\r\r\n", "\n", "\r\n", "\n", "\r", "\n",
 		"\u00a0", " ", "\u2007", " ", "\u202f", " ", "\u2009", " ", "\u200b", "", "\u2060", "", "\ufeff", ""}
@@ -185,9 +188,9 @@ var (
 // fence begins and ends a block of code in Markdown.
 var fence = []byte("```")
 
-// unfenced empties the lines of a fence around the whole text, which comes along
-// when a file is copied from a page. No format begins with one.
-func unfenced(b []byte) []byte {
+// stripFence removes a Markdown code fence around the whole text, which is often copied along from a web page. Line
+// numbers are preserved. No supported format starts with a fence.
+func stripFence(b []byte) []byte {
 	whole := bytes.TrimSpace(b)
 	first, last := bytes.IndexByte(whole, '\n'), bytes.LastIndexByte(whole, '\n')
 	if first < 0 || !bytes.HasPrefix(whole, fence) || !bytes.Equal(bytes.TrimSpace(whole[last:]), fence) {
@@ -197,8 +200,8 @@ func unfenced(b []byte) []byte {
 	return append(above, whole[first:last+1]...)
 }
 
-// plain also drops the Ctrl-Z that DOS commands put at the end of a file.
-func plain(b []byte) []byte {
+// normalize applies spelling, and drops the Ctrl-Z that DOS commands append to a file.
+func normalize(b []byte) []byte {
 	b = bytes.TrimRight(b, "\x1a")
 	for i := 0; i < len(spelling); i += 2 {
 		if bytes.Contains(b, []byte(spelling[i])) {

@@ -8,21 +8,20 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// lineMax bounds a line of a stream.
-const lineMax = 64 << 10
+// maxLine bounds a line of a stream.
+const maxLine = 64 << 10
 
-// Lines reads a text line by line, for files that are too large to be read at
-// once. The first bytes tell UTF-8 from UTF-16 and UTF-32, as for Decode; a
-// stream in another encoding comes as it is. A line longer than 64 KiB is
+// Lines reads a text line by line, for files that are too large to read at once. It detects UTF-16 and UTF-32 from
+// the first bytes, as Decode does, and passes any other encoding through unchanged. A line longer than 64 KiB yields
 // bufio.ErrTooLong.
-func Lines(r io.Reader) *bufio.Scanner { return LongLines(r, lineMax) }
+func Lines(r io.Reader) *bufio.Scanner { return LongLines(r, maxLine) }
 
 // LongLines is Lines for lines of up to limit bytes.
 func LongLines(r io.Reader, limit int) *bufio.Scanner {
-	in := bufio.NewReaderSize(r, lineMax)
-	start, _ := in.Peek(4) // fewer, or the error of the first read, come again
+	in := bufio.NewReaderSize(r, maxLine)
+	start, _ := in.Peek(4) // a short read or an error recurs at the next read
 	r = in
-	if e := unmarked(start); e != nil {
+	if e := detectUTF16(start); e != nil {
 		r = transform.NewReader(in, e.NewDecoder())
 	}
 	for _, m := range marks {

@@ -16,20 +16,17 @@ type Row struct {
 	Cells []string
 }
 
-// titleMax is how many rows may stand above the header.
-const titleMax = 20
+// maxTitleRows is the maximum number of rows above the header.
+const maxTitleRows = 20
 
-// separators of cells: a comma, what spreadsheets write where the comma is the
-// decimal mark, and what they put on the clipboard.
+// separators are the cell separators: the comma, the semicolon of locales with a decimal comma, and the tab that
+// spreadsheets put on the clipboard.
 var separators = []rune{',', ';', '\t'}
 
-// Table reads decoded text as the table that a spreadsheet saved. The header is
-// the first row with a cell called column, in lower or upper case; above may
-// stand titles. Empty rows, columns without a name at the end and lines that
-// begin with "#" are left out. The header comes first, in lower case and with "_"
-// for a space. A row of another length has a cell too many or too few: that is
-// the caller's to tell.
-// Errors are *Error without File.
+// Table parses decoded text as a table that a spreadsheet saved. The header is the first row with a cell named
+// column, in any case; title rows may precede it. Empty rows, unnamed trailing columns and lines that start with "#"
+// are omitted. The first row returned is the header, in lower case and with "_" for spaces. The caller must check
+// that the other rows have the header's length. Errors are of type *Error, without File.
 func Table(b []byte, column string) ([]Row, error) {
 	for _, sep := range separators {
 		rows, err := cells(b, sep)
@@ -37,20 +34,24 @@ func Table(b []byte, column string) ([]Row, error) {
 			return slices.ContainsFunc(r.Cells, func(c string) bool { return strings.EqualFold(c, column) })
 		})
 		switch {
-		case at < 0 || at > titleMax:
+		case at < 0 || at > maxTitleRows:
 			continue
 		case err != nil:
 			return nil, err
 		}
 		return trimmed(rows[at:], sep), nil
 	}
-	return nil, &Error{Text: fmt.Sprintf("no header: want a line with the names of the columns, %q among them, and commas between them", column)}
+	message := fmt.Sprintf("no header: want a line with the names of the columns, %q among them, and commas between them", column)
+	return nil, &Error{Text: message}
 }
 
-// cells splits b, up to the first fault.
+// cells splits b into rows, up to the first error.
 func cells(b []byte, sep rune) (rows []Row, err error) {
 	in := csv.NewReader(bytes.NewReader(b))
-	in.Comma, in.Comment, in.FieldsPerRecord, in.TrimLeadingSpace = sep, '#', -1, sep != '\t'
+	in.Comma = sep
+	in.Comment = '#'
+	in.FieldsPerRecord = -1
+	in.TrimLeadingSpace = sep != '\t'
 	for {
 		cells, err := in.Read()
 		if len(cells) == 0 {
@@ -90,7 +91,7 @@ func trimmed(rows []Row, sep rune) []Row {
 		}
 	}
 	if sep == ';' {
-		pointForComma(rows[1:])
+		convertDecimalCommas(rows[1:])
 	}
 	return rows
 }
@@ -100,10 +101,9 @@ const currency = `[\s\p{Zs}]*(\p{Sc}|US\$|USD|EUR|GBP|CHF)?[\s\p{Zs}]*`
 
 var decimalComma = regexp.MustCompile(`^` + currency + `-?[0-9.]*[0-9],[0-9]+` + currency + `$`)
 
-// pointForComma gives numbers their English form where the comma is the decimal
-// mark. A spreadsheet that separates cells with semicolons does that because it
-// is; one number with a comma shows it.
-func pointForComma(rows []Row) {
+// convertDecimalCommas converts numbers from a decimal comma to a decimal point, if any number has such a comma.
+// Spreadsheets separate cells with semicolons in locales that use it.
+func convertDecimalCommas(rows []Row) {
 	if !slices.ContainsFunc(rows, func(r Row) bool { return slices.ContainsFunc(r.Cells, decimalComma.MatchString) }) {
 		return
 	}

@@ -23,14 +23,14 @@ import (
 // Stdin is the path that means standard input.
 const Stdin = "-"
 
-// Error is a text that can't be read.
+// Error describes a text that cannot be read.
 type Error struct {
-	File string // empty: the caller knows
-	Line int    // the first is 1; zero: no certain one
+	File string // empty if the caller must supply it
+	Line int    // starts at 1; zero if unknown
 	Text string // what was found, and what to do
 }
 
-// Error gives "file:line: text" with what is known of the place.
+// Error returns "file:line: text", without the parts that are unknown.
 func (e *Error) Error() string {
 	place := e.File
 	switch {
@@ -42,7 +42,7 @@ func (e *Error) Error() string {
 	return strings.TrimPrefix(place+": "+e.Text, ": ")
 }
 
-// Name is how errors call the file at path: the path, or "standard input".
+// Name returns the name of path for error messages: the path itself, or "standard input".
 func Name(path string) string {
 	if path == Stdin {
 		return "standard input"
@@ -54,7 +54,7 @@ func Name(path string) string {
 // path is "-". It reads at most limit bytes and refuses a longer file. Errors
 // begin with the file's name; that of a missing file is fs.ErrNotExist.
 func Read(path string, limit int64) ([]byte, error) {
-	b, err := raw(path, limit)
+	b, err := readRaw(path, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -65,12 +65,12 @@ func Read(path string, limit int64) ([]byte, error) {
 	return b, err
 }
 
-func raw(path string, limit int64) ([]byte, error) {
+func readRaw(path string, limit int64) ([]byte, error) {
 	from := os.Stdin
 	if path != Stdin {
 		f, err := os.Open(path)
 		if err != nil {
-			return nil, named(path, err)
+			return nil, withFileName(path, err)
 		}
 		defer f.Close()
 		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Size() > limit {
@@ -80,7 +80,7 @@ func raw(path string, limit int64) ([]byte, error) {
 	}
 	b, err := io.ReadAll(io.LimitReader(from, limit+1))
 	if err != nil {
-		return nil, named(path, err)
+		return nil, withFileName(path, err)
 	}
 	if int64(len(b)) > limit {
 		return nil, tooLong(path, limit)
@@ -92,8 +92,8 @@ func tooLong(path string, limit int64) error {
 	return &Error{File: Name(path), Text: fmt.Sprintf("more than %s, the limit for this kind of file", size(limit))}
 }
 
-// named puts the file's name before the system's cause, without the call.
-func named(path string, err error) error {
+// withFileName prefixes a system error with the file's name, and drops the name of the system call.
+func withFileName(path string, err error) error {
 	if at := (*fs.PathError)(nil); errors.As(err, &at) {
 		err = at.Err
 	}
@@ -110,18 +110,18 @@ func size(n int64) string {
 	return fmt.Sprintf("%d bytes", n)
 }
 
-// quoteMax is the most of users' text that an error repeats, in characters.
-const quoteMax = 80
+// maxQuoted is the maximum number of characters of user input that an error repeats.
+const maxQuoted = 80
 
-// Quote puts text that people brought into an error: in quotation marks, and
-// cut where it is long.
+// Quote quotes user input for an error message, and truncates it if it is long.
 func Quote(s string) string {
-	if len(s) <= quoteMax {
+	if len(s) <= maxQuoted {
 		return strconv.Quote(s)
 	}
 	n := 0
 	for i := range s {
-		if n++; n > quoteMax {
+		n++
+		if n > maxQuoted {
 			return fmt.Sprintf("%q… (%d bytes)", s[:i], len(s))
 		}
 	}
@@ -135,7 +135,7 @@ var quoted = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 // one long line doesn't come back whole.
 func Brief(message string) string {
 	return quoted.ReplaceAllStringFunc(message, func(q string) string {
-		if len(q) <= 2+quoteMax {
+		if len(q) <= 2+maxQuoted {
 			return q
 		}
 		whole, err := strconv.Unquote(q)

@@ -11,19 +11,19 @@ import (
 	"headroom/workloads/text"
 )
 
-// longest is more than any quantity takes.
-const longest = 100
+// maxLength is more characters than any quantity needs.
+const maxLength = 100
 
-// figure is a number as it stood in a text.
-type figure struct {
+// numeral is a number as it was written.
+type numeral struct {
 	digits   string // in Go's form, without exponent
 	exponent int
-	// grouped is the other reading of a point before three digits, "1.500" as
-	// "1500"; empty when there is none.
+	// grouped is the alternative reading of a point before three digits, such as "1500" for "1.500". It is empty if
+	// there is none.
 	grouped string
 }
 
-// Ambiguous is a number with two readings.
+// ambiguous is the error for a number with two readings.
 type ambiguous struct{ text, one, other string }
 
 func (a *ambiguous) Error() string {
@@ -34,7 +34,7 @@ var errForm = errors.New("no number")
 
 // value is the number times 10^shift. Scaling by the exponent is exact where a
 // product would round: 1.1k is 1100.
-func (f figure) value(shift int) (float64, error) {
+func (f numeral) value(shift int) (float64, error) {
 	v, err := strconv.ParseFloat(f.digits+"e"+strconv.Itoa(f.exponent+shift), 64)
 	if err != nil || math.IsInf(v, 0) {
 		return 0, errForm
@@ -42,8 +42,8 @@ func (f figure) value(shift int) (float64, error) {
 	return v, nil
 }
 
-// definite refuses a figure with two readings; s is the whole text.
-func (f figure) definite(s, unit string) error {
+// checkUnambiguous returns an error if f has two readings. s is the whole text.
+func (f numeral) checkUnambiguous(s, unit string) error {
 	if f.grouped == "" {
 		return nil
 	}
@@ -51,9 +51,9 @@ func (f figure) definite(s, unit string) error {
 	return &ambiguous{text.Quote(s), short + unit, f.grouped + unit}
 }
 
-// tidy gives typographic signs their plain form: spaces of all kinds, the minus
-// and apostrophe of word processors, both letters mu.
-func tidy(s string) string {
+// normalize replaces typographic characters with plain ones: all kinds of spaces, the minus sign and apostrophe of
+// word processors, and both forms of the letter mu.
+func normalize(s string) string {
 	return strings.TrimSpace(strings.Map(func(r rune) rune {
 		switch {
 		case r == '\u00b5' || r == '\u03bc':
@@ -71,10 +71,9 @@ func tidy(s string) string {
 	}, s))
 }
 
-// cut takes the number off the front of a tidy text and returns what follows,
-// without spaces around it.
-func cut(s string) (f figure, rest string, err error) {
-	if len(s) > longest {
+// cut parses the number at the start of a normalized text, and returns the rest without surrounding spaces.
+func cut(s string) (f numeral, rest string, err error) {
+	if len(s) > maxLength {
 		return f, "", errForm
 	}
 	sign := ""
@@ -85,15 +84,17 @@ func cut(s string) (f figure, rest string, err error) {
 	for end < len(s) && (digit(s, end) || strings.IndexByte("._,'", s[end]) >= 0 || s[end] == ' ' && threeDigits(s, end+1)) {
 		end++
 	}
-	if f, err = plain(s[:end]); err != nil {
+	if f, err = parseDigits(s[:end]); err != nil {
 		return f, "", err
 	}
-	f.digits, s = sign+f.digits, s[end:]
+	f.digits = sign + f.digits
+	s = s[end:]
 	if n := exponent(s); n > 0 {
 		if f.exponent, err = strconv.Atoi(s[1:n]); err != nil {
 			return f, "", errForm
 		}
-		f.grouped, s = "", s[n:]
+		f.grouped = ""
+		s = s[n:]
 	}
 	return f, strings.TrimSpace(s), nil
 }
@@ -125,60 +126,61 @@ func exponent(s string) int {
 	return n
 }
 
-// plain tells the decimal mark of m from what groups its digits.
-func plain(m string) (figure, error) {
+// parseDigits parses m, distinguishing its decimal mark from separators of digit groups.
+func parseDigits(m string) (numeral, error) {
 	m = strings.ReplaceAll(m, "_", "")
 	for _, sep := range []string{" ", "'"} {
 		whole, part, _ := strings.Cut(m, ".")
 		if strings.Contains(m, sep) {
-			if !groups(whole, sep) || strings.Contains(part, sep) {
-				return figure{}, errForm
+			if !isGrouped(whole, sep) || strings.Contains(part, sep) {
+				return numeral{}, errForm
 			}
 			m = strings.ReplaceAll(m, sep, "")
 		}
 	}
 	last := strings.LastIndexAny(m, ".,")
 	if last < 0 {
-		return checked(figure{digits: m})
+		return checked(numeral{digits: m})
 	}
 	mark, other := m[last:last+1], "."
 	if mark == "." {
 		other = ","
 	}
-	whole, part, joined := m[:last], m[last+1:], strings.NewReplacer(".", "", ",", "").Replace(m)
+	whole, part := m[:last], m[last+1:]
+	joined := strings.NewReplacer(".", "", ",", "").Replace(m)
 	switch {
 	case strings.Contains(whole, other): // 1,000.5 and 1.000,5
-		if strings.Contains(whole, mark) || !groups(whole, other) {
-			return figure{}, errForm
+		if strings.Contains(whole, mark) || !isGrouped(whole, other) {
+			return numeral{}, errForm
 		}
-		return checked(figure{digits: strings.ReplaceAll(whole, other, "") + "." + part})
+		return checked(numeral{digits: strings.ReplaceAll(whole, other, "") + "." + part})
 	case strings.Contains(whole, mark): // 1,000,000
-		if !groups(m, mark) {
-			return figure{}, errForm
+		if !isGrouped(m, mark) {
+			return numeral{}, errForm
 		}
-		return checked(figure{digits: joined})
-	case mark == "." && groups(m, mark):
-		return checked(figure{digits: m, grouped: joined})
+		return checked(numeral{digits: joined})
+	case mark == "." && isGrouped(m, mark):
+		return checked(numeral{digits: m, grouped: joined})
 	case mark == ".":
-		return checked(figure{digits: m})
-	case groups(m, mark):
-		return checked(figure{digits: joined})
+		return checked(numeral{digits: m})
+	case isGrouped(m, mark):
+		return checked(numeral{digits: joined})
 	case whole != "" && part != "" && strings.Trim(joined, "0123456789") == "":
-		return figure{}, &ambiguous{text.Quote(m), whole + "." + part, joined}
+		return numeral{}, &ambiguous{text.Quote(m), whole + "." + part, joined}
 	}
-	return figure{}, errForm
+	return numeral{}, errForm
 }
 
-func checked(f figure) (figure, error) {
+func checked(f numeral) (numeral, error) {
 	if !strings.ContainsAny(f.digits, "0123456789") {
 		return f, errForm
 	}
 	return f, nil
 }
 
-// groups reports digits in threes, the first group one to three without a
-// leading zero: "1,000,000".
-func groups(s, sep string) bool {
+// isGrouped reports whether s consists of groups of three digits, such as "1,000,000". The first group has one to
+// three digits and no leading zero.
+func isGrouped(s, sep string) bool {
 	parts := strings.Split(s, sep)
 	if len(parts) < 2 || len(parts[0]) < 1 || len(parts[0]) > 3 || parts[0][0] == '0' {
 		return false

@@ -12,9 +12,8 @@ import (
 	"headroom/workloads/text"
 )
 
-// exact bounds values: beyond 2^53 whole numbers are not exact, and nothing
-// here is that large.
-const exact = 1 << 53
+// maxExact limits values. Beyond 2^53, a float64 cannot represent every integer, and no quantity here is that large.
+const maxExact = 1 << 53
 
 // powers are the scales of numbers as powers of ten.
 var powers = map[string]int{"": 0, "k": 3, "thousand": 3, "m": 6, "mn": 6, "mio": 6, "million": 6,
@@ -30,37 +29,37 @@ var (
 	speedForm = regexp.MustCompile(`^([kmgt]?)(?:b|bits?|be)?(?:/s|ps|/sec|/second| ?per second)?$`)
 )
 
-// wrong is the error for s, a quantity called what. Two readings are named;
-// else want says which forms are read.
-func wrong(what, s string, err error, want string) error {
+// parseError returns the error for s, a quantity called what. It names both readings of an ambiguous number, and
+// otherwise the accepted forms, want.
+func parseError(what, s string, err error, want string) error {
 	if a := (*ambiguous)(nil); errors.As(err, &a) {
 		return fmt.Errorf("%s %w", what, err)
 	}
 	return fmt.Errorf("%s %s: want %s", what, text.Quote(s), want)
 }
 
-// scaled reads a number and the unit that form matches; power gives the scale
-// from its groups. A figure with two readings is refused.
-func scaled(s string, form *regexp.Regexp, power func(groups []string) int) (v float64, groups []string, err error) {
-	f, unit, err := cut(tidy(s))
+// parseScaled parses a number followed by a unit that form matches. power returns the decimal exponent for the
+// submatches. An ambiguous number is rejected.
+func parseScaled(s string, form *regexp.Regexp, power func(groups []string) int) (v float64, groups []string, err error) {
+	f, unit, err := cut(normalize(s))
 	if err != nil {
 		return 0, nil, err
 	}
 	if groups = form.FindStringSubmatch(strings.ToLower(unit)); groups == nil {
 		return 0, nil, errForm
 	}
-	if err := f.definite(s, unit); err != nil {
+	if err := f.checkUnambiguous(s, unit); err != nil {
 		return 0, nil, err
 	}
-	if v, err = f.value(power(groups)); err == nil && !(v >= 0 && v <= exact) {
+	if v, err = f.value(power(groups)); err == nil && !(v >= 0 && v <= maxExact) {
 		err = errForm
 	}
 	return v, groups, err
 }
 
-func named(groups []string) int { return powers[groups[1]] }
+func namedPower(groups []string) int { return powers[groups[1]] }
 
-// order is how many thousands a prefix stands for.
+// order returns the power of 1000 that an SI prefix stands for.
 func order(prefix string) int {
 	if prefix == "" {
 		return 0
@@ -71,7 +70,7 @@ func order(prefix string) int {
 // ParseBytes reads "100B", "1KiB", "1.5 MiB", "2GB", "2G" or a bare number of
 // bytes.
 func ParseBytes(s string) (Bytes, error) {
-	v, unit, err := scaled(s, sizeForm, func(groups []string) int {
+	v, unit, err := parseScaled(s, sizeForm, func(groups []string) int {
 		if groups[2] == "i" {
 			return 0
 		}
@@ -80,8 +79,8 @@ func ParseBytes(s string) (Bytes, error) {
 	if err == nil && unit[2] == "i" {
 		v *= float64(uint64(1) << (10 * order(unit[1])))
 	}
-	if err != nil || v != math.Trunc(v) || v > exact {
-		return 0, wrong("size", s, err, "whole bytes such as 100B, 1KiB, 64MiB or 2GB")
+	if err != nil || v != math.Trunc(v) || v > maxExact {
+		return 0, parseError("size", s, err, "whole bytes such as 100B, 1KiB, 64MiB or 2GB")
 	}
 	return Bytes(v), nil
 }
@@ -96,16 +95,16 @@ const wantByteRate = "bytes per second above zero, such as 200MB/s or 1GiB/s"
 func ParseByteRate(s string) (Bytes, error) {
 	v, err := ParseByteRateOrZero(s)
 	if err == nil && v == 0 {
-		err = wrong("bandwidth", s, nil, wantByteRate)
+		err = parseError("bandwidth", s, nil, wantByteRate)
 	}
 	return v, err
 }
 
 // ParseByteRateOrZero is ParseByteRate where zero means none.
 func ParseByteRateOrZero(s string) (Bytes, error) {
-	v, err := ParseBytes(perSecond.ReplaceAllString(tidy(s), ""))
+	v, err := ParseBytes(perSecond.ReplaceAllString(normalize(s), ""))
 	if err != nil {
-		return 0, wrong("bandwidth", s, err, wantByteRate)
+		return 0, parseError("bandwidth", s, err, wantByteRate)
 	}
 	return v, nil
 }
@@ -115,7 +114,7 @@ func ParseByteRateOrZero(s string) (Bytes, error) {
 func ParseRate(s string) (Rate, error) {
 	v, err := ParseRateOrZero(s)
 	if err == nil && v == 0 {
-		err = wrong("rate", s, nil, wantRate)
+		err = parseError("rate", s, nil, wantRate)
 	}
 	return v, err
 }
@@ -124,16 +123,16 @@ const wantRate = "operations per second above zero, such as 500/s, 20k/s or 1.5M
 
 // ParseRateOrZero is ParseRate where zero means none.
 func ParseRateOrZero(s string) (Rate, error) {
-	v, unit, err := scaled(s, rateForm, named)
+	v, unit, err := parseScaled(s, rateForm, namedPower)
 	if err != nil {
-		return 0, wrong("rate", s, err, wantRate)
+		return 0, parseError("rate", s, err, wantRate)
 	}
 	every := lengthOf(unit[2])
 	switch {
 	case unit[2] == "":
 		every = 1e9
 	case unit[2] == "m" || every == 0: // 5/m could be a minute's or millions
-		return 0, wrong("rate", s, nil, wantRate)
+		return 0, parseError("rate", s, nil, wantRate)
 	}
 	return Rate(v / (every / 1e9)), nil
 }
@@ -143,41 +142,40 @@ var inBytes = regexp.MustCompile(`B(/|p|$)`)
 
 const wantBits = "bits per second above zero, such as 100Mb/s, 10Gb/s or 25Gbit/s"
 
-// ParseBits reads "10Gb/s", "100Mbit/s", "10Gbps" or a bare number of bits per
-// second. A capital B means bytes, and is refused. So is less than 1000: no
-// link is so slow, and "10" was meant to be more.
+// ParseBits reads "10Gb/s", "100Mbit/s", "10Gbps" or a bare number of bits per second. It rejects a capital B, which
+// means bytes. It also rejects values below 1000, because no link is that slow and the unit was probably forgotten.
 func ParseBits(s string) (Bits, error) {
 	v, err := ParseBitsOrZero(s)
 	if err == nil && v == 0 {
-		err = wrong("speed", s, nil, wantBits)
+		err = parseError("speed", s, nil, wantBits)
 	}
 	return v, err
 }
 
 // ParseBitsOrZero is ParseBits where zero means none.
 func ParseBitsOrZero(s string) (Bits, error) {
-	if inBytes.MatchString(tidy(s)) {
-		return 0, wrong("speed", s, nil, wantBits+"; a capital B means bytes, eight bits each")
+	if inBytes.MatchString(normalize(s)) {
+		return 0, parseError("speed", s, nil, wantBits+"; a capital B means bytes, eight bits each")
 	}
-	v, _, err := scaled(s, speedForm, named)
+	v, _, err := parseScaled(s, speedForm, namedPower)
 	if err != nil || v > 0 && v < 1000 {
-		return 0, wrong("speed", s, err, wantBits)
+		return 0, parseError("speed", s, err, wantBits)
 	}
 	return Bits(v), nil
 }
 
 // ParseCount reads a whole number: "1000", "100k", "1.5M", "2 billion", "2e9".
 func ParseCount(s string) (int64, error) {
-	v, _, err := scaled(s, countForm, named)
+	v, _, err := parseScaled(s, countForm, namedPower)
 	if err != nil || v != math.Trunc(v) {
-		return 0, wrong("count", s, err, "a whole number such as 1000, 100k or 5M")
+		return 0, parseError("count", s, err, "a whole number such as 1000, 100k or 5M")
 	}
 	return int64(v), nil
 }
 
 // ParseNumber reads a plain number, which may be below zero.
 func ParseNumber(s string) (float64, error) {
-	f, unit, err := cut(tidy(s))
+	f, unit, err := cut(normalize(s))
 	if err == nil && unit != "" {
 		err = errForm
 	}
@@ -186,35 +184,34 @@ func ParseNumber(s string) (float64, error) {
 		v, err = f.value(0)
 	}
 	if err != nil {
-		return 0, wrong("number", s, err, "one such as 12 or 1.5")
+		return 0, parseError("number", s, err, "one such as 12 or 1.5")
 	}
 	return v, nil
 }
 
-// ParseShare reads a part of a whole: "5%", "5 percent", "0.05" and "5" are all
-// 0.05. A bare number of at most 1 is the part itself, a greater one percent.
-// What is above 100 % is for the caller to judge.
+// ParseShare reads a fraction: "5%", "5 percent", "0.05" and "5" are all 0.05. A bare number of at most 1 is the
+// fraction itself, and a greater one is a percentage. The caller decides whether more than 100% is valid.
 func ParseShare(s string) (float64, error) {
 	v, _, err := share(s)
 	return v, err
 }
 
-// ParsePercent is ParseShare for keys in which a bare number was always
-// percent: there one of at most 1 has two readings, and is refused.
+// ParsePercent is ParseShare for keys whose bare numbers are percentages. There, a bare number of at most 1 is
+// ambiguous, and is rejected.
 func ParsePercent(s string) (float64, error) {
 	v, bare, err := share(s)
 	if err == nil && bare > 0 && bare <= 1 {
-		err = wrong("share", s, &ambiguous{text.Quote(s), fmt.Sprintf("%g%%", bare), fmt.Sprintf("%g%%", 100*bare)}, "")
+		err = parseError("share", s, &ambiguous{text.Quote(s), fmt.Sprintf("%g%%", bare), fmt.Sprintf("%g%%", 100*bare)}, "")
 	}
 	return v, err
 }
 
-// share also returns the number that stood without a sign, zero if it had one.
+// share implements ParseShare. bare is the number if it is at most 1 and has no percent sign, and otherwise zero.
 func share(s string) (v, bare float64, err error) {
 	const want = "a share such as 5% or 0.05"
-	f, unit, err := cut(tidy(s))
+	f, unit, err := cut(normalize(s))
 	if err != nil {
-		return 0, 0, wrong("share", s, err, want)
+		return 0, 0, parseError("share", s, err, want)
 	}
 	if v, err = f.value(0); err == nil && unit == "" && v <= 1 {
 		bare = v
@@ -226,17 +223,24 @@ func share(s string) (v, bare float64, err error) {
 	default:
 		err = errForm
 	}
-	if err != nil || !(v >= 0 && v <= exact) {
-		return 0, 0, wrong("share", s, err, want)
+	if err != nil || !(v >= 0 && v <= maxExact) {
+		return 0, 0, parseError("share", s, err, want)
 	}
 	return v, bare, nil
 }
 
 // lengths are the units of time in nanoseconds; a year is 365.25 days.
-var lengths = map[string]float64{"ns": 1, "nanosecond": 1, "us": 1e3, "usec": 1e3, "microsecond": 1e3, "ms": 1e6, "msec": 1e6, "millisecond": 1e6,
-	"s": 1e9, "sec": 1e9, "second": 1e9, "m": 60e9, "min": 60e9, "minute": 60e9, "h": 3600e9, "hr": 3600e9, "hour": 3600e9,
-	"d": 86400e9, "day": 86400e9, "w": 7 * 86400e9, "wk": 7 * 86400e9, "week": 7 * 86400e9,
-	"y": 365.25 * 86400e9, "yr": 365.25 * 86400e9, "year": 365.25 * 86400e9}
+var lengths = map[string]float64{
+	"ns": 1, "nanosecond": 1,
+	"us": 1e3, "usec": 1e3, "microsecond": 1e3,
+	"ms": 1e6, "msec": 1e6, "millisecond": 1e6,
+	"s": 1e9, "sec": 1e9, "second": 1e9,
+	"m": 60e9, "min": 60e9, "minute": 60e9,
+	"h": 3600e9, "hr": 3600e9, "hour": 3600e9,
+	"d": 86400e9, "day": 86400e9,
+	"w": 7 * 86400e9, "wk": 7 * 86400e9, "week": 7 * 86400e9,
+	"y": 365.25 * 86400e9, "yr": 365.25 * 86400e9, "year": 365.25 * 86400e9,
+}
 
 // lengthOf returns the length of a unit of time in nanoseconds, zero for none.
 func lengthOf(unit string) float64 {
@@ -250,11 +254,11 @@ func lengthOf(unit string) float64 {
 // terms calls add for each number of a duration with its unit in nanoseconds.
 func terms(s string, add func(v, unit float64)) error {
 	const want = "a number with a unit, such as 500ms, 30s, 10m or 2d"
-	rest := tidy(s)
+	rest := normalize(s)
 	for first := true; first || rest != ""; first = false {
 		f, after, err := cut(rest)
 		if err != nil {
-			return wrong("duration", s, err, want)
+			return parseError("duration", s, err, want)
 		}
 		end := strings.IndexFunc(after, func(r rune) bool { return !unicode.IsLetter(r) })
 		if end < 0 {
@@ -265,10 +269,10 @@ func terms(s string, add func(v, unit float64)) error {
 		length := lengthOf(unit)
 		switch {
 		case unit == "M":
-			return wrong("duration", s, &ambiguous{text.Quote(s), f.digits + " minutes", "months"}, want)
+			return parseError("duration", s, &ambiguous{text.Quote(s), f.digits + " minutes", "months"}, want)
 		case first && after == "" && v == 0 && err == nil:
-		case err != nil || length == 0 || !(v >= 0 && v <= exact):
-			return wrong("duration", s, errForm, want)
+		case err != nil || length == 0 || !(v >= 0 && v <= maxExact):
+			return parseError("duration", s, errForm, want)
 		}
 		add(v, length)
 		rest = strings.TrimSpace(after[end:])
@@ -284,12 +288,13 @@ func ParseSeconds(s string) (float64, error) {
 	return sum, err
 }
 
-// ParseDuration is ParseSeconds for what fits a time.Duration, 292 years.
+// ParseDuration is like ParseSeconds, but limited to the 292 years that fit a time.Duration.
 func ParseDuration(s string) (time.Duration, error) {
 	sum, ok := time.Duration(0), true
 	err := terms(s, func(v, unit float64) {
 		ns := math.Round(v * unit)
-		if ok = ok && ns < math.MaxInt64-float64(sum); ok {
+		ok = ok && ns < math.MaxInt64-float64(sum)
+		if ok {
 			sum += time.Duration(ns)
 		}
 	})
