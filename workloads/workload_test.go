@@ -263,7 +263,8 @@ func TestSharesAndRatesTakeEverySpelling(t *testing.T) {
 		if err == nil {
 			err = w.Validate()
 		}
-		if err != nil || w.Records != 2_000_000 || w.Mix[Get] != 95 || w.Mix[Update] != 5 || w.Keys.HotFraction != 0.2 || w.Stages[0].Duration != 10*time.Minute || w.Stages[0].Factor != 1.5 {
+		if err != nil || w.Records != 2_000_000 || w.Mix[Get] != 95 || w.Mix[Update] != 5 || w.Keys.HotFraction != 0.2 ||
+			w.Stages[0].Duration != 10*time.Minute || w.Stages[0].Factor != 1.5 {
 			t.Errorf("%v, %s", err, w.YAML())
 		}
 	}

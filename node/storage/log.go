@@ -297,7 +297,8 @@ func (l *log) loadState() (*state, error) {
 	}
 	s, err := decodeState(b)
 	if err != nil {
-		return nil, fmt.Errorf("%w (%s); restore the file, or remove it and the device files to start empty and be refilled by the other nodes", err, l.stateName())
+		return nil, fmt.Errorf("%w (%s); restore the file, or remove it and the device files to start empty and be refilled by the other nodes",
+			err, l.stateName())
 	}
 	return s, nil
 }

@@ -83,7 +83,7 @@ func (e *Engine) unlock(digests []record.Digest) {
 	}
 }
 
-// findLocked copies the entries of at most together records to found, and prefetches their
+// findLocked copies the entries of at most lookupBatch records to found, and prefetches their
 // bodies. The handle is zero for a record that does not exist.
 func (e *Engine) findLocked(digests []record.Digest, found *[lookupBatch]entry) {
 	var links [lookupBatch]*uint32 // the next link of each chain; nil once the search has ended

@@ -324,7 +324,8 @@ func (e *Engine) classifyGaps(v *volume, found map[uint32]scannedBlock) {
 		if f.head.seq < whole && !f.closed {
 			bad = max(bad, 1)
 		}
-		if bad > 0 && f.head.seq < whole && (f.overwritten || e.wasBeingOverwritten(v, n, f.findings, durableBelow[newest>>epochShift], newest)) {
+		if bad > 0 && f.head.seq < whole &&
+			(f.overwritten || e.wasBeingOverwritten(v, n, f.findings, durableBelow[newest>>epochShift], newest)) {
 			torn++ // the block was empty, as it was being overwritten
 			continue
 		}

@@ -89,7 +89,8 @@ func TestOneBadSectorIsDamagedRecordsAndNoDeadDevice(t *testing.T) {
 	}
 	for k := range lost {
 		if d := numbered(k); lost[k] {
-			if err := e.Put(&d, record.Meta{Version: versioned(3).Version, Generation: 1}, fmt.Appendf(make([]byte, 300), "%d", k)); err != nil {
+			if err := e.Put(&d, record.Meta{Version: versioned(3).Version, Generation: 1},
+				fmt.Appendf(make([]byte, 300), "%d", k)); err != nil {
 				t.Fatal(err)
 			}
 			lost[k] = false

@@ -54,19 +54,23 @@ type Conn struct {
 
 	mu         contention.Mutex // guards all below; no other lock is taken under it
 	isClosing  bool
-	overflowed bool           // a reply exceeded the send buffer's limit, so c is about to be closed
-	pending    []byte         // appended, not yet taken to be sent
-	spare      []byte         // the second buffer, swapped with pending
-	sending    bool           // a goroutine writes to the carrier, and owns spare
-	stuck      bool           // the kernel accepted only a part, so the flusher must wait for the peer
-	unsent     int            // bytes taken from pending that the carrier has not yet accepted
-	reserved   int            // bytes of responses that will follow
-	share      inflight.Share // the budget charged for pending, unsent and reserved
-	appends    int            // frames in pending
-	woken      bool           // a signal is in wake
-	space      chan struct{}  // closed when bytes were sent; nil if no goroutine waits
-	onSent     []func()       // to call when the pending frames are sent
-	onWritten  []func()       // to call when the frames that were taken are sent
+	overflowed bool // a reply exceeded the send buffer's limit, so c is about to be closed
+
+	// The send buffers.
+	pending  []byte         // appended, not yet taken to be sent
+	spare    []byte         // the second buffer, swapped with pending
+	sending  bool           // a goroutine writes to the carrier, and owns spare
+	stuck    bool           // the kernel accepted only a part, so the flusher must wait for the peer
+	unsent   int            // bytes taken from pending that the carrier has not yet accepted
+	reserved int            // bytes of responses that will follow
+	share    inflight.Share // the budget charged for pending, unsent and reserved
+	appends  int            // frames in pending
+
+	// Notifications.
+	woken     bool          // a signal is in wake
+	space     chan struct{} // closed when bytes were sent; nil if no goroutine waits
+	onSent    []func()      // to call when the pending frames are sent
+	onWritten []func()      // to call when the frames that were taken are sent
 }
 
 func newConn(h *host, hd Handler, by carrier, p Peer, accepted bool) *Conn {

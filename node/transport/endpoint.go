@@ -229,7 +229,7 @@ func (e *Endpoint) serve(via *udpSocket, qc *quic.Conn) {
 func (e *Endpoint) acceptQUIC(via *udpSocket, qc *quic.Conn) error {
 	ctx, cancel := context.WithTimeout(e.ctx, openTimeout)
 	defer cancel()
-	p, _ := purposeOf(qc.ConnectionState().TLS.NegotiatedProtocol) // serverTLS has refused unknown ones
+	p, _ := purposeOf(qc.ConnectionState().TLS.NegotiatedProtocol) // serverTLS has rejected unknown ones
 	s, err := qc.AcceptStream(ctx)
 	if err != nil {
 		return err

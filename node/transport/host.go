@@ -169,7 +169,7 @@ func (h *host) janitor() {
 }
 
 // close ends everything, and returns when no goroutine is left. before runs after
-// new work is refused and before connections are closed.
+// new work is rejected and before connections are closed.
 func (h *host) close(before func()) error {
 	h.mu.Lock()
 	first := !h.closed

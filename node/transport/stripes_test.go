@@ -97,7 +97,8 @@ func TestOneLostStripeIsDialedAgainAndTheOthersStay(t *testing.T) {
 		s := newStripedPair(t, p, [2]int{16, 16})
 		s.awaitStripes(t, 3)
 		one := s.eps[0]
-		first, kept, lost := awaitConn(t, s.meshes[0], 2, ClassReplication), one.Stripe(2, ClassReplication, 1), one.Stripe(2, ClassReplication, 2)
+		first := awaitConn(t, s.meshes[0], 2, ClassReplication)
+		kept, lost := one.Stripe(2, ClassReplication, 1), one.Stripe(2, ClassReplication, 2)
 		s.eps[1].Stripe(1, ClassReplication, 2).Close(nil)
 		eventually(t, "a new connection", func() bool { c := one.Stripe(2, ClassReplication, 2); return c != nil && c != lost })
 		s.awaitStripes(t, 3)
@@ -113,7 +114,8 @@ func TestTheSmallerNodeLimitsTheStripes(t *testing.T) {
 		s, want := newStripedPair(t, QUIC, cores), stripesFor(ClassReplication, min(cores[0], cores[1]), 1)-1
 		mustEcho(t, s.k, awaitConn(t, s.meshes[0], 2, ClassReplication), "plain")
 		s.awaitStripes(t, want)
-		_, err := s.eps[0].dial(testContext(t), s.peers[2], purpose{ClassReplication, stripesFor(ClassReplication, cores[1], 1)}, 2, handler{})
+		_, err := s.eps[0].dial(testContext(t), s.peers[2],
+			purpose{ClassReplication, stripesFor(ClassReplication, cores[1], 1)}, 2, handler{})
 		if !isDeclined(err) {
 			t.Errorf("cores %v: dial of one stripe too many = %v, want it declined", cores, err)
 		}

@@ -12,7 +12,7 @@
 // goroutine. The mutexes of Conn and link are never held together with another.
 //
 // Start reading at Conn (writer.go and reader.go) and carrier.go. Then read Endpoint for
-// listening, Mesh for connections between nodes, pulse.go for heartbeats, note.go, and Dialer
+// listening, Mesh for connections between nodes, heartbeat.go for heartbeats, note.go, and Dialer
 // for clients. stripes.go and sockets.go spread the work over the cores of a large machine.
 // progress.go and watcher.go detect hung connections.
 package transport
@@ -67,7 +67,7 @@ const (
 )
 
 // alpns are the protocol names of the classes (RFC 7301). An incompatible wire format
-// gets other numbers here, and nodes with different ones refuse each other.
+// gets other numbers here, and nodes with different ones reject each other.
 var alpns = [classes]string{"headroom-client/1", "headroom-node-ctl/1", "headroom-node-repl/1", "headroom-node-bulk/1"}
 
 // String gives "client", "control", "replication" or "bulk".

@@ -109,7 +109,8 @@ func TestAConnectionIsReplacedWhenThePathMTUFalls(t *testing.T) {
 }
 
 func TestAControlConnectionSurvivesTheSmallestPathMTU(t *testing.T) {
-	inPair(t, handler{frames: func(c *Conn, h wire.Header, payload []byte) { echo().frames(c, h, payload[:1]) }}, func(t *testing.T, p *pair) {
+	firstByte := handler{frames: func(c *Conn, h wire.Header, payload []byte) { echo().frames(c, h, payload[:1]) }}
+	inPair(t, firstByte, func(t *testing.T, p *pair) {
 		c := p.dial(purpose{class: ClassControl})
 		p.lose(p.two, initialPacketSize)
 		if _, err := p.caller.call(c, []byte(threePackets)); err != nil {

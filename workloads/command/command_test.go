@@ -126,7 +126,8 @@ func TestCommandLines(t *testing.T) {
 		t.Helper()
 		var o, e bytes.Buffer
 		got := sample().Main(t.Context(), append([]string{"prog"}, strings.Fields(line)...), &o, &e)
-		if got != code || !strings.Contains(o.String(), out) || !strings.Contains(e.String(), errOut) || (out == "") != (o.Len() == 0) || (errOut == "") != (e.Len() == 0) {
+		if got != code || !strings.Contains(o.String(), out) || !strings.Contains(e.String(), errOut) ||
+			(out == "") != (o.Len() == 0) || (errOut == "") != (e.Len() == 0) {
 			t.Errorf("%q: exit %d, stdout %q, stderr %q; want %d, %q, %q", line, got, o.String(), e.String(), code, out, errOut)
 		}
 	}
@@ -177,7 +178,8 @@ func TestTextOfTheManualPageIsNoRequest(t *testing.T) {
 	}
 	for l := range strings.Lines(out.String()) {
 		macro, _, _ := strings.Cut(strings.TrimSpace(l), " ")
-		if strings.HasPrefix(l, "'") || strings.HasPrefix(l, ".") && !slices.Contains([]string{".TH", ".SH", ".SS", ".PP", ".TP", ".B", ".I", ".nf", ".fi", ".br"}, macro) {
+		if strings.HasPrefix(l, "'") ||
+			strings.HasPrefix(l, ".") && !slices.Contains([]string{".TH", ".SH", ".SS", ".PP", ".TP", ".B", ".I", ".nf", ".fi", ".br"}, macro) {
 			t.Errorf("%q is read as a request", l)
 		}
 	}

@@ -76,7 +76,8 @@ func (p *Program) checkArgs(v *Verb, args []string) error {
 		if len(args) > 0 {
 			given = strconv.Itoa(len(args))
 		}
-		return p.withHelpHint(v, fmt.Errorf("%s takes %s%s; %s given", v.Name, v.Args, strings.Join(p.describeArgs(v, " (%[2]s)"), ""), given))
+		return p.withHelpHint(v, fmt.Errorf("%s takes %s%s; %s given",
+			v.Name, v.Args, strings.Join(p.describeArgs(v, " (%[2]s)"), ""), given))
 	}
 	for i, a := range args {
 		names := argAt(places, i).names

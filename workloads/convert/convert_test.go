@@ -138,8 +138,10 @@ func TestAsbenchStagesAreConverted(t *testing.T) {
 		t.Fatalf("%s\n%s", w.YAML(), notes)
 	}
 	read, pause, batches, udf := w.Stages[0], w.Stages[1], w.Stages[2], w.Stages[3]
-	if read.Rate != 5000 || read.Mix[workloads.Get] != 95 || read.Duration.Seconds() != 30 || pause.Duration.Seconds() != 5 || pause.Factor != 0 ||
-		batches.Mix[workloads.BatchGet] != 50 || batches.Mix[workloads.Delete] != 20 || udf.Mix[workloads.Operate] != 20 || udf.Factor != 1 {
+	if read.Rate != 5000 || read.Mix[workloads.Get] != 95 || read.Duration.Seconds() != 30 ||
+		pause.Duration.Seconds() != 5 || pause.Factor != 0 ||
+		batches.Mix[workloads.BatchGet] != 50 || batches.Mix[workloads.Delete] != 20 ||
+		udf.Mix[workloads.Operate] != 20 || udf.Factor != 1 {
 		t.Errorf("stages %+v", w.Stages)
 	}
 	for _, want := range []string{"line 22, udf: not converted", "(20 % of whole records)",

@@ -249,7 +249,8 @@ func TestYCSBZipfianIsAsMildAsYCSB(t *testing.T) {
 func TestBadSpecsAreRefused(t *testing.T) {
 	for _, s := range []Spec{{}, {Distribution: "gauss", Records: 1}, {Distribution: "zipfian", Records: 1},
 		{Distribution: "hotspot", Records: 10, HotFraction: 2, HotShare: .5},
-		{Distribution: Uniform}, {Distribution: Zipfian, Records: 9, Exponent: math.NaN()}, {Distribution: Exponential, Records: 9, Percentile: 100, Fraction: 1},
+		{Distribution: Uniform}, {Distribution: Zipfian, Records: 9, Exponent: math.NaN()},
+		{Distribution: Exponential, Records: 9, Percentile: 100, Fraction: 1},
 		{Distribution: Zoned, Records: 9}, {Distribution: Zoned, Records: 9, Zones: []Zone{{50, 50}, {40, 50}}},
 		{Distribution: Zoned, Records: 9, Zones: []Zone{{50, 1}, {50, 99}}}, {Distribution: HotNode, Records: 9, HotShare: .5}} {
 		if _, err := New(s); err == nil {

@@ -106,7 +106,8 @@ func (e *expander) alias(n *ast.AliasNode) (value, error) {
 	name := n.Value.GetToken().Value
 	a, ok := e.anchors[name]
 	if !ok {
-		return value{}, e.Fault(n.GetToken(), "alias *%s: no complete anchor &%s precedes it; put text that begins with * in quotation marks",
+		return value{}, e.Fault(n.GetToken(),
+			"alias *%s: no complete anchor &%s precedes it; put text that begins with * in quotation marks",
 			name, name)
 	}
 	e.aliased += a.weight

@@ -69,7 +69,8 @@ func toUTF8(b []byte) ([]byte, error) {
 		case !utf8.Valid(rest):
 			i := firstInvalid(rest)
 			return nil, errorAt(rest, i,
-				fmt.Sprintf("byte 0x%02X is not valid UTF-8, although the file has a UTF-8 byte-order mark; save it as UTF-8 again", rest[i]))
+				fmt.Sprintf(
+					"byte 0x%02X is not valid UTF-8, although the file has a UTF-8 byte-order mark; save it as UTF-8 again", rest[i]))
 		default:
 			return rest, nil
 		}
@@ -137,7 +138,8 @@ func decodeWindows1252(b []byte) ([]byte, error) {
 				"several accented letters in a row: the file is in Cyrillic, Greek, Chinese or another encoding that cannot be detected"+advice)
 		case between && strings.IndexByte("\x82\x83\x84\x86\x87\x88\x89\x8b\x93\x94\x98\x99\x9b", c) >= 0:
 			return nil, errorAt(b, i,
-				fmt.Sprintf("byte 0x%02X within a word: the file is in a DOS code page or another encoding that cannot be detected"+advice, c))
+				fmt.Sprintf(
+					"byte 0x%02X within a word: the file is in a DOS code page or another encoding that cannot be detected"+advice, c))
 		}
 	}
 	return charmap.Windows1252.NewDecoder().Bytes(b)

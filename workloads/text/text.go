@@ -51,7 +51,7 @@ func Name(path string) string {
 }
 
 // Read returns the decoded text of the file at path, or of standard input when
-// path is "-". It reads at most limit bytes and refuses a longer file. Errors
+// path is "-". It reads at most limit bytes and rejects a longer file. Errors
 // begin with the file's name; that of a missing file is fs.ErrNotExist.
 func Read(path string, limit int64) ([]byte, error) {
 	b, err := readRaw(path, limit)

@@ -110,7 +110,7 @@ func ParseByteRateOrZero(s string) (Bytes, error) {
 }
 
 // ParseRate reads "200/s", "20k/s", "20,000 ops/s", "1.5M per minute", or the
-// same without a time, which means each second. Zero is refused.
+// same without a time, which means each second. Zero is rejected.
 func ParseRate(s string) (Rate, error) {
 	v, err := ParseRateOrZero(s)
 	if err == nil && v == 0 {
@@ -281,7 +281,7 @@ func terms(s string, add func(v, unit float64)) error {
 }
 
 // ParseSeconds reads a duration of any length: "300ms", "1m30s", "1 h 30 min",
-// "2 days", "4y". Zero may stand alone; another bare number is refused.
+// "2 days", "4y". Zero may stand alone; another bare number is rejected.
 func ParseSeconds(s string) (float64, error) {
 	sum := 0.0
 	err := terms(s, func(v, unit float64) { sum += v * unit / 1e9 })

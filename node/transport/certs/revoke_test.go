@@ -81,7 +81,9 @@ func TestTheListOfRevokedCredentials(t *testing.T) {
 func TestAProcessKeepsAListOfItsOwn(t *testing.T) {
 	dir := t.TempDir()
 	ca, node, data := filepath.Join(dir, "ca"), filepath.Join(dir, "node"), filepath.Join(dir, "data")
-	for _, err := range []error{InitCA(ca), IssueNode(ca, node, 1, nil), IssueClient(ca, filepath.Join(dir, "ada"), "ada"), os.Mkdir(data, 0o700)} {
+	for _, err := range []error{
+		InitCA(ca), IssueNode(ca, node, 1, nil), IssueClient(ca, filepath.Join(dir, "ada"), "ada"), os.Mkdir(data, 0o700),
+	} {
 		if err != nil {
 			t.Fatal(err)
 		}
