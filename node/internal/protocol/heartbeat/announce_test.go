@@ -32,15 +32,15 @@ func addrOf(n cluster.NodeID) string { return "a" + string(rune('0'+n)) }
 func TestAQuietPulseSpellsOutNobody(t *testing.T) {
 	b, cs := trio(t)
 	c := cs[0]
-	p := c.pulseTo(b.now, c.find(2))
+	p := c.heartbeatTo(b.now, c.find(2))
 	if len(p.HearsBits)+len(p.DoubtBits)+len(p.Hears) != 0 || !p.Shared {
 		t.Errorf("a quiet pulse has %d+%d bytes and %v", len(p.HearsBits), len(p.DoubtBits), p.Hears)
 	}
 	if got := cs[1].find(1).hears; len(got) != 2 || got[0] != 2 || got[1] != 3 {
 		t.Errorf("node2 takes node1 to hear %v, want [2 3]", got)
 	}
-	c.find(3).doubted = true
-	if p := c.pulseTo(b.now, c.find(2)); len(p.DoubtBits) != 1 {
+	c.find(3).timedOut = true
+	if p := c.heartbeatTo(b.now, c.find(2)); len(p.DoubtBits) != 1 {
 		t.Errorf("a doubt is not told: %v", p.DoubtBits)
 	}
 }
@@ -51,9 +51,9 @@ func TestANodeThatDoubtsMeGetsNoLeaseOfMe(t *testing.T) {
 	if c.GrantedUntil(2, 1) <= b.now {
 		t.Fatal("node1 has granted nothing to begin with")
 	}
-	c.find(2).doubts = []cluster.NodeID{1}
+	c.find(2).suspects = []cluster.NodeID{1}
 	at := b.now
-	if m := c.pulseTo(b.now, c.find(2)); m.EchoInc != 0 || m.EchoSent != 0 {
+	if m := c.heartbeatTo(b.now, c.find(2)); m.EchoInc != 0 || m.EchoSent != 0 {
 		t.Errorf("node1 echoes a node that does not hear it: %d %v", m.EchoInc, m.EchoSent)
 	}
 	c.Receive(b.now.Add(50*time.Millisecond), &wire.Pulse{Cluster: 7, To: 1, Node: 2, Inc: 1, Addr: "a2", Seq: 99,
@@ -127,11 +127,11 @@ func TestADeadProcessIsNoBrokenLink(t *testing.T) {
 func TestSeveralRefusalsAtOnceMayBeAFirewall(t *testing.T) {
 	b, cs := trio(t)
 	c := cs[0]
-	for range probes {
+	for range maxRefusals {
 		c.Refused(b.now, 3)
 		b.now = b.now.Add(probeGap)
 	}
-	if c.lose(b.now, c.find(3), Refused); c.GrantedUntil(3, 1) != 0 {
+	if c.declareLost(b.now, c.find(3), Refused); c.GrantedUntil(3, 1) != 0 {
 		t.Error("one dead process is waited for")
 	}
 	c.Refused(b.now, 2)
@@ -154,7 +154,7 @@ func TestAStarvedNodeJudgesLater(t *testing.T) {
 	if got := c.timeout(p); got != 2*quiet {
 		t.Errorf("timeout %v after six late calls, want twice %v", got, quiet)
 	}
-	b.run(maxStrain * (easeBeats + 2) * 120 * time.Millisecond)
+	b.run(maxStrain * (easeRounds + 2) * 120 * time.Millisecond)
 	if got := c.timeout(p); got > quiet+quiet/4 {
 		t.Errorf("timeout still %v after a time without strain, want %v", got, quiet)
 	}
@@ -169,7 +169,7 @@ func TestAWrongAddressIsToldRarely(t *testing.T) {
 	told, loud := []cluster.Instant{}, 0
 	for now := cluster.Instant(1); now < cluster.Instant(15*time.Minute); now = now.Add(DefaultInterval) {
 		a.Receive(now, &wire.Pulse{Cluster: 7, Node: 2, Inc: 1, Sent: now, Addr: "wrong", Called: "a1", Ask: true}, "right")
-		for i := range cluster.Instant(probes) {
+		for i := range cluster.Instant(maxRefusals) {
 			a.Refused(now+i*cluster.Instant(probeGap), 2)
 		}
 		for _, e := range a.Take().Events {
@@ -183,9 +183,9 @@ func TestAWrongAddressIsToldRarely(t *testing.T) {
 				loud++
 			}
 		}
-		a.Tick(now + cluster.Instant(probes*probeGap))
+		a.Tick(now + cluster.Instant(maxRefusals*probeGap))
 	}
-	if len(told) != 2 || told[0] < cluster.Instant(unansweredAfter) || told[1].Sub(told[0]) < unansweredAgain || loud > 2 {
+	if len(told) != 2 || told[0] < cluster.Instant(unansweredAfter) || told[1].Sub(told[0]) < unansweredRepeat || loud > 2 {
 		t.Errorf("told at %v, and %d other events to be read, want two 10 minutes apart and two", told, loud)
 	}
 }

@@ -12,8 +12,8 @@ const (
 	// maxReadingAge is the longest round trip within which a heartbeat proves that its sender's
 	// clock is behind. It is small against Config.ClockTolerance.
 	maxReadingAge = 2 * time.Second
-	// clockNews is how far a peer's clock must move to be reported in Effects.ClocksChanged.
-	clockNews = time.Second
+	// clockChangeThreshold is how far a peer's clock must move to be reported in Effects.ClocksChanged.
+	clockChangeThreshold = time.Second
 )
 
 // shift returns the reading that a clock shows d later.
@@ -29,16 +29,17 @@ func shift(c wire.Clock, d time.Duration) wire.Clock {
 // holds no lease and the other nodes leave it out of Peers.
 func (c *Core) SetClock(now cluster.Instant, clock wire.Clock) {
 	before := c.clock
-	if c.clock = shift(clock, -time.Duration(now)); before.Withdrawn() == clock.Withdrawn() {
+	c.clock = shift(clock, -time.Duration(now))
+	if before.Withdrawn() == clock.Withdrawn() {
 		return
 	}
 	// The peers do not count their echoes of a withdrawn node's heartbeats as leases.
 	c.trustFrom = max(now, c.stamp+1)
 	for _, p := range c.peers {
 		p.leaseKey = cluster.ViewKey{}
-		p.ask = p.heard
+		p.wantResponse = p.heard
 	}
-	c.changed(now)
+	c.peersChanged(now)
 	c.flush(now)
 }
 
@@ -46,7 +47,11 @@ func (c *Core) SetClock(now cluster.Instant, clock wire.Clock) {
 func (c *Core) Clocks(now cluster.Instant, f func(m cluster.Member, clock wallclock.Peer)) {
 	for _, p := range c.peers {
 		if p.heard {
-			f(p.member, wallclock.Peer{Clock: shift(p.clock, time.Duration(now)), Member: !p.view.IsZero(), Pending: !p.clockRead && p.clock.Standing != wire.ClockUnknown})
+			f(p.member, wallclock.Peer{
+				Clock:   shift(p.clock, time.Duration(now)),
+				Member:  !p.view.IsZero(),
+				Pending: !p.clockRead && p.clock.Standing != wire.ClockUnknown,
+			})
 		}
 	}
 }
@@ -62,13 +67,15 @@ func (c *Core) readClock(now cluster.Instant, p *peer, m *wire.Pulse) {
 	read := shift(m.Clock, -time.Duration(now))
 	behind := c.clock.NodeMS-read.NodeMS > (c.cfg.ClockTolerance - maxReadingAge).Milliseconds()
 	recent := m.EchoInc == c.self.Inc && m.EchoSent >= c.resumedAt && now.Sub(m.EchoSent) <= maxReadingAge
-	if p.clock.Standing = read.Standing; recent || !behind {
+	p.clock.Standing = read.Standing
+	if recent || !behind {
 		p.clock, p.clockRead = read, true
 	} else {
-		p.ask = true // the response will echo a recent heartbeat
+		p.wantResponse = true // the response will echo a recent heartbeat
 		p.dueAt = min(p.dueAt, max(now, p.lastSent.Add(c.cfg.Interval/2)))
 	}
-	moved := max(abs(p.clock.NodeMS-before.NodeMS), abs(p.clock.MachineMS-before.MachineMS)) > clockNews.Milliseconds()
+	moved := max(abs(p.clock.NodeMS-before.NodeMS), abs(p.clock.MachineMS-before.MachineMS)) >
+		clockChangeThreshold.Milliseconds()
 	c.out.ClocksChanged = c.out.ClocksChanged || moved || p.clock.Standing != before.Standing
 	c.out.Changed = c.out.Changed || eligible != p.eligible()
 }

@@ -1,6 +1,9 @@
-// Package heartbeat is the failure detector. It sends heartbeats (called pulses in the code),
-// detects silent nodes and closed ports, and grants and holds read leases. Package membership
-// uses Peers to choose the members. This package opens no socket.
+// Package heartbeat is the failure detector. It sends heartbeats (wire.Pulse), detects silent nodes
+// and closed ports, and grants and holds read leases. Package membership uses Peers to choose the
+// members. This package opens no socket.
+//
+// A peer is "heard" from its first heartbeat until it is declared lost. It is "suspected" once it
+// has been silent for a timeout. Declaring it lost takes a second opinion, or more time.
 //
 // Invariant: a node's lease in a View expires before the other members can commit a View without
 // that node. A node holds a lease while every member echoes its heartbeats, in the same View and
@@ -8,7 +11,7 @@
 // freezes reports when the leases that it granted expire (GrantedUntil), and the proposer waits
 // until then.
 //
-// Start reading at Core, then Receive (receive.go) and Tick (judge.go).
+// Start reading at Core, then Receive (receive.go) and Tick (detect.go).
 package heartbeat
 
 import (
@@ -26,41 +29,40 @@ import (
 // a wide-area cluster scales all of them with one number.
 const (
 	DefaultInterval = 100 * time.Millisecond
-	// timeoutIntervals: 600 ms at the default interval survives one pause of
-	// 300 ms together with a lost pulse on either side of it.
+	// timeoutIntervals is the default timeout. At the default interval it is 600 ms, which
+	// tolerates a pause of 300 ms with a lost heartbeat before and after it.
 	timeoutIntervals = 6
-	// leaseIntervals must stay below timeoutIntervals: a node that falls
-	// silent has lost its lease before anybody judges it.
+	// leaseIntervals is the default lease. It must be below timeoutIntervals, so that a silent
+	// node's lease expires before any peer declares it lost.
 	leaseIntervals = 4
 	// maxStretch bounds the adaptive timeout to this multiple of the base.
 	maxStretch = 3
-	// maxStrain and easeBeats are this node's own health: each time it runs
-	// late its timeouts grow by a quarter, up to double. They shrink by a quarter
-	// with each easeBeats pulses on time. So a node that is starved of CPU is the
-	// last to judge others (Lifeguard's local health).
-	maxStrain = 4
-	easeBeats = 20
-	// minGap separates two pulses to one peer, however many reasons there
-	// are to send: it bounds the burst when many nodes arrive at once.
+	// Strain measures this node's own health, like Lifeguard's local health multiplier. Each time
+	// the node runs late, its timeouts grow by a quarter, up to maxStrain times. They shrink by a
+	// quarter after every easeRounds punctual heartbeats. A node that is starved of CPU is therefore
+	// the last to suspect others.
+	maxStrain  = 4
+	easeRounds = 20
+	// minGap is the minimum time between two heartbeats to one peer. It limits the burst when many
+	// nodes arrive at once.
 	minGap = 5 * time.Millisecond
-	// A port that refuses is probed every probeGap. After as many refusals as probes
-	// says it counts as closed: a firewall that reloads its rules, or a socket that is
-	// opened anew, takes less.
-	probeGap = 10 * time.Millisecond
-	probes   = 3
+	// A port that refuses a packet is probed every probeGap, and counts as closed after maxRefusals
+	// refusals. Reloading a firewall's rules or reopening a socket takes less time.
+	probeGap    = 10 * time.Millisecond
+	maxRefusals = 3
 	// maxPeers bounds known nodes, members or not.
 	maxPeers = 2 * cluster.MaxMembers
-	// Nodes and seeds that do not answer are called each interval for the first
-	// coldAfter intervals, then every coldIntervals.
-	coldIntervals = 5
-	coldAfter     = 30
-	// askAfter2 is the silence after which a peer is asked to answer at once, in
-	// half intervals. One lost pulse is shorter.
-	askAfter2 = 5
-	// A node that calls for unansweredAfter without hearing the answers is told
-	// to the operator, and again every unansweredAgain.
-	unansweredAfter = 5 * time.Second
-	unansweredAgain = 10 * time.Minute
+	// Unresponsive nodes and seeds are contacted in each of the first backoffAfter intervals, and
+	// then every backoffIntervals.
+	backoffIntervals = 5
+	backoffAfter     = 30
+	// probeAfterHalfIntervals is the silence after which a peer is asked for an immediate response.
+	// A single lost heartbeat causes a shorter silence.
+	probeAfterHalfIntervals = 5
+	// The operator is warned of a peer that has sent heartbeats for unansweredAfter without
+	// receiving any response. The warning is repeated every unansweredRepeat.
+	unansweredAfter  = 5 * time.Second
+	unansweredRepeat = 10 * time.Minute
 	// A node that was silent for forgetAfter and is no member of the View is
 	// forgotten.
 	forgetAfter = time.Hour
@@ -70,20 +72,26 @@ const (
 	lateAfter = 5 * time.Second
 )
 
-// Config is what a Core needs to know. The zero value of a duration means its
-// default.
+// Config configures a Core. A zero duration selects the default.
 type Config struct {
-	Self     cluster.Member
-	Cluster  uint64        // hash of the cluster's name
-	Interval time.Duration // between pulses; default DefaultInterval
-	Timeout  time.Duration // silence that makes a node doubted; default 6 intervals; stretched up to 3 times by observed jitter and loss
-	Lease    time.Duration // must be below Timeout; default 4 intervals
-	Seeds    []string      // addresses to call until their nodes are known
-	// Former are the members of the last View before this node restarted. They are
-	// called like seeds, and Closed tells which of them have ended.
-	Former   []cluster.Member
-	Announce bool       // make an announcement with each regular pulse, for a multicast group
-	Rand     *rand.Rand // required; spreads the pulses of nodes that started together
+	Self    cluster.Member
+	Cluster uint64 // hash of the cluster's name
+	// Interval is the time between heartbeats. The default is DefaultInterval.
+	Interval time.Duration
+	// Timeout is the silence after which a peer is suspected. The default is 6 intervals. Observed
+	// jitter and packet loss stretch it by a factor of up to 3.
+	Timeout time.Duration
+	// Lease is the duration of a lease. It must be below Timeout. The default is 4 intervals.
+	Lease time.Duration
+	// Seeds are the addresses to contact until their nodes are known.
+	Seeds []string
+	// Former are the members of the last View before this node restarted. They are contacted like
+	// seeds, and Closed reports which of them have exited.
+	Former []cluster.Member
+	// Announce adds an announcement for a multicast group to each round of heartbeats.
+	Announce bool
+	// Rand is required. It staggers the heartbeats of nodes that started together.
+	Rand *rand.Rand
 	// ClockTolerance is the largest difference between clocks that agree; zero:
 	// wallclock.DefaultTolerance.
 	ClockTolerance time.Duration
@@ -108,15 +116,15 @@ type Core struct {
 	view   *cluster.View // committed; nil before the first
 	frozen bool
 
-	peers     []*peer // sorted by node id
+	peers     []*peer // sorted by node ID
 	seeds     []*seed
-	beat      cluster.Instant // next regular pulse to everybody
-	beats     uint64
-	stamp     cluster.Instant // Sent of the newest pulse made; strictly grows
-	lastCall  cluster.Instant
-	strain    int             // how often this node was late recently, at most maxStrain
-	easeAt    uint64          // value of beats at which strain goes down by one
-	trustFrom cluster.Instant // echoes of pulses sent earlier grant no lease
+	nextRound cluster.Instant // when the next round of regular heartbeats is due
+	rounds    uint64          // the number of rounds so far
+	stamp     cluster.Instant // the Sent field of the newest heartbeat; strictly increasing
+	lastCall  cluster.Instant // when checkPause last ran
+	strain    int             // how often this node ran late recently, at most maxStrain
+	easeAt    uint64          // the value of rounds at which strain decreases by one
+	trustFrom cluster.Instant // echoes of heartbeats sent before this time grant no lease
 	resumedAt cluster.Instant // when the machine last resumed from a suspension
 	selfTwin  twin
 	clock     wire.Clock // this node's time at the monotonic clock's zero; see SetClock
@@ -125,86 +133,117 @@ type Core struct {
 	out Effects
 }
 
-// peer is what is known of one other node.
+// peer is this node's state for one other node.
 type peer struct {
-	member    cluster.Member  // in the newest incarnation heard; Inc zero: never heard. Addr is where to call it
-	at        string          // where that incarnation was heard
-	gone      bool            // this incarnation said goodbye: later pulses of it do not count
-	dead      bool            // lost by a goodbye or a refused port: no process holds a lease that this node granted
-	refused   bool            // lost by a refused port
-	heard     bool            // heard, and not judged lost since
-	called    string          // the seed address by which it called this node, told in the next pulse to it
-	seq       uint64          // of the newest numbered pulse heard, to count losses
-	sent      cluster.Instant // Sent of the newest pulse heard: orders pulses, and is echoed
-	heardAt   cluster.Instant // when that pulse came; leases granted count from here
-	quietFrom cluster.Instant // silence counts from here: heardAt, or the end of a later pause of this node
-	grantFrom cluster.Instant // heardAt when this node last sent it an echo, which may grant a lease
-	timing    timing
+	// member is the newest incarnation that was heard, and the address to which heartbeats are sent.
+	// Inc is zero if the peer was never heard.
+	member  cluster.Member
+	ownAddr string // the address that this incarnation itself advertised
+
+	liveness
+	peerReport
+	outbound
+
+	seq     uint64          // the highest sequence number received, for counting losses
+	sent    cluster.Instant // the Sent field of its newest heartbeat, which this node echoes
+	heardAt cluster.Instant // when that heartbeat arrived
+	timing  timing
+
+	// grantFrom is the start of the last lease that this node may have granted to the peer: the value
+	// of heardAt when this node last sent an echo.
+	grantFrom cluster.Instant
+	// The peer has granted this node a lease in the View leaseKey. It starts at leaseFrom, the send
+	// time of the newest heartbeat that the peer echoed in that View.
+	leaseKey  cluster.ViewKey
+	leaseFrom cluster.Instant
 
 	// clock is the peer's time at this node's monotonic zero. Its standing is that of the newest
 	// heartbeat. Its times are valid only if clockRead is set.
 	clock     wire.Clock
 	clockRead bool
 
-	announceSent cluster.Instant // Sent of its newest announcement
-	announcedAt  cluster.Instant // when that announcement came; zero: never
+	announceSent cluster.Instant // the Sent field of its newest announcement
+	announcedAt  cluster.Instant // when that announcement arrived, or zero
 
-	view    cluster.ViewKey // as it reports
-	frozen  bool
-	hears   []cluster.NodeID // as it reports, sorted
-	partial bool
-	quiet   cluster.ViewKey  // it hears exactly the members of this View and doubts none; zero: not so
-	doubts  []cluster.NodeID // as it reports, sorted
-	// deafFrom is since when the peer reports that it does not hear this node, or
-	// the end of a later pause of this node. Zero: the peer hears this node.
-	deafFrom cluster.Instant
-	deaf     bool // it did not hear this node for a whole timeout: a verdict
+	// These fields detect a peer that never receives this node's responses; see warnUnanswered.
+	hasEchoed    bool            // it has echoed a heartbeat of this process
+	firstHeardAt cluster.Instant // when it was first heard, or zero
+	wasLost      bool            // it has been declared lost at least once
+	warnedAt     cluster.Instant // when the operator was last warned
 
-	leaseKey  cluster.ViewKey // the View under which leaseFrom counts
-	leaseFrom cluster.Instant // send time of my newest pulse that it echoed under leaseKey
-
-	cut       cluster.Instant // when its newest pulse came that counts for nothing: see SetCut; zero: they count
-	doubted   bool            // silent beyond its timeout
-	refusals  int
-	refusedAt cluster.Instant // newest counted refusal
-
-	sendSeq  uint64
-	lastSent cluster.Instant
-	dueAt    cluster.Instant
-	ask      bool
-	misses   int // regular pulses without an answer, while not heard
-	shut     int // refused calls before it was ever heard, at most probes
-
-	answers  bool            // it has heard this node
-	firstAt  cluster.Instant // when it was heard first; zero: never
-	lost     bool            // it was judged lost at least once
-	warnedAt cluster.Instant // when the operator was last told that it hears no answer
-
-	introducedAt cluster.Instant // when a second process with its id was last told where it is
-	twinAddr     string          // address of that second process, told to the peer in the next pulse
-	rival        bool            // it takes another process for this node: see rivalled
+	// These fields handle duplicate node IDs.
+	introducedAt cluster.Instant // when a second process with the peer's ID was last sent the peer's address
+	twinAddr     string          // that process's address, to be sent to the peer in the next heartbeat
+	rival        bool            // the peer knows another process under this node's ID; see isDuplicate
 }
 
-// seed is a configured address, called until the node behind it is heard.
+// liveness is the failure detector's opinion of a peer, and the evidence for it.
+type liveness struct {
+	heard       bool // a heartbeat has arrived, and the peer has not been declared lost since
+	timedOut    bool // it has been silent for longer than its timeout
+	saidGoodbye bool // this incarnation said goodbye, so its later heartbeats are ignored
+	refused     bool // it was declared lost because its port is closed
+	// dead means that a goodbye or a closed port shows that the process has exited. No lease that this
+	// node granted to it can be in use.
+	dead bool
+
+	// silentSince is the start of the peer's silence: heardAt, or the end of a later pause of this node.
+	silentSince cluster.Instant
+	// cut is nonzero while the peer's heartbeats are ignored (see SetCut). It is the time of the cut,
+	// or of the last ignored heartbeat.
+	cut cluster.Instant
+
+	refusals      int             // packets that its port has refused since its last heartbeat
+	earlyRefusals int             // packets that its port refused before it was ever heard, at most maxRefusals
+	refusedAt     cluster.Instant // when the last refusal was counted
+	misses        int             // rounds of heartbeats without a response, while it is not heard
+}
+
+// peerReport is the state that a peer has reported in its heartbeats.
+type peerReport struct {
+	view     cluster.ViewKey
+	frozen   bool
+	hears    []cluster.NodeID // the nodes that it hears, sorted
+	partial  bool             // hears may be incomplete
+	suspects []cluster.NodeID // the nodes that it suspects, sorted
+	// steadyView, if nonzero, is a View of which the peer hears exactly the members and suspects none. It
+	// saves decoding the same report again.
+	steadyView cluster.ViewKey
+	// deafFrom is when the peer began to report that it does not hear this node, or the end of a later
+	// pause of this node. It is zero while the peer hears this node.
+	deafFrom cluster.Instant
+	deaf     bool // the peer has not heard this node for a whole timeout
+}
+
+// outbound is the state of the heartbeats that this node sends to a peer.
+type outbound struct {
+	sendSeq      uint64          // the sequence number of the last heartbeat
+	lastSent     cluster.Instant // when it was sent
+	dueAt        cluster.Instant // when the next heartbeat is due, or Never
+	wantResponse bool            // the next heartbeat requests an immediate response
+	seedAddr     string          // the seed address at which the peer reached this node, returned in the next heartbeat
+}
+
+// seed is a configured address, which is contacted until its node is heard.
 type seed struct {
-	addr   string         // of one node, or a name that stands for several, perhaps this one too
-	node   cluster.NodeID // that answered last; zero: none yet
-	misses int
+	addr   string         // one node's address, or a name for several nodes, possibly including this one
+	node   cluster.NodeID // the node that responded last, or zero
+	misses int            // rounds of heartbeats without a response
 	name   seedName
 }
 
 // twin is another process that uses this node's id.
 type twin struct {
-	sent  cluster.Instant // of its newest pulse, on its own clock
-	seen  int             // pulses with growing sent
-	asked cluster.Instant // when it was last called
-	until cluster.Instant // this process holds no lease until then, as the other is older; zero: no such process
+	sent        cluster.Instant // the Sent field of its newest heartbeat, on its own clock
+	seen        int             // the number of its heartbeats in which Sent increased
+	contactedAt cluster.Instant // when it was last contacted
+	yieldUntil  cluster.Instant // if nonzero, the twin is older, and this process holds no lease until then
 }
 
-// New returns a Core that starts calling its seeds at the first Tick.
+// New returns a Core that contacts its seeds at the first Tick.
 func New(now cluster.Instant, cfg Config) *Core {
 	cfg = cfg.withDefaults()
-	c := &Core{cfg: cfg, self: cfg.Self, beat: now, lastCall: now}
+	c := &Core{cfg: cfg, self: cfg.Self, nextRound: now, lastCall: now}
 	for _, a := range cfg.Seeds {
 		if a != "" && a != cfg.Self.Addr && len(a) <= wire.MaxAddr {
 			c.seeds = append(c.seeds, &seed{addr: a})
@@ -218,22 +257,21 @@ func New(now cluster.Instant, cfg Config) *Core {
 	return c
 }
 
-// Closed reports whether no process of node n lives at the address last known of
-// it: the port refuses packets, or the node said goodbye.
+// Closed reports whether node n is known not to run at its last known address, because the port
+// refuses packets or the node said goodbye.
 func (c *Core) Closed(n cluster.NodeID) bool {
 	p := c.find(n)
-	return p != nil && !p.heard && (p.dead || p.shut >= probes)
+	return p != nil && !p.heard && (p.dead || p.earlyRefusals >= maxRefusals)
 }
 
-// SetView tells the View that membership committed last (nil: none), and whether
-// the node is frozen between an acceptance and its commit. Call it after each call
-// of membership, before the messages of that call are sent. The other nodes hear
-// of a new View at once.
+// SetView sets the last committed View (nil if there is none), and whether the node is frozen
+// between an acceptance and its commit. Call it after each call to package membership, before
+// sending that call's messages. A new View is reported to the peers immediately.
 func (c *Core) SetView(now cluster.Instant, v *cluster.View, frozen bool) {
 	changed := keyOf(v) != keyOf(c.view)
 	if changed {
 		for _, p := range c.peers {
-			c.out.Changed = c.out.Changed || c.excused(p) // what Peers says of it depends on the View
+			c.out.Changed = c.out.Changed || c.inGracePeriod(p) // the peer's entry in Peers depends on the View
 		}
 	}
 	c.view, c.frozen = v, frozen
@@ -242,8 +280,8 @@ func (c *Core) SetView(now cluster.Instant, v *cluster.View, frozen bool) {
 	}
 	for _, p := range c.peers {
 		if p.heard {
-			p.due(now)
-			p.ask = true // the echo under the new View renews the lease
+			p.sendSoon(now)
+			p.wantResponse = true // the echo under the new View renews the lease
 		}
 	}
 	c.flush(now)
@@ -254,36 +292,38 @@ func (c *Core) SetView(now cluster.Instant, v *cluster.View, frozen bool) {
 // after. SetView ends the freeze.
 func (c *Core) Freeze() { c.frozen = true }
 
-// SetCut tells whether this node's connections to another one fail although pulses pass.
-// Then the pulses of that process count for nothing, and the link is broken. A new process
-// of the node begins without a cut.
+// SetCut sets whether this node's connections to node n fail although heartbeats pass. While n is
+// cut, its heartbeats are ignored, so the link counts as broken. The cut does not apply to a new
+// incarnation of n.
 func (c *Core) SetCut(now cluster.Instant, n cluster.NodeID, cut bool) {
 	if p := c.find(n); p != nil {
-		if p.cut = 0; cut {
+		p.cut = 0
+		if cut {
 			p.cut = now
 		}
 	}
 }
 
-// Exclude is SetCut for a process that must not be a member with this node. It counts as
-// lost at once.
+// Exclude is SetCut for a process that must not share a View with this node. The process is
+// declared lost immediately.
 func (c *Core) Exclude(now cluster.Instant, n cluster.NodeID, inc cluster.Incarnation) {
 	p := c.find(n)
 	if p == nil || p.member.Inc != inc {
 		return
 	}
-	if p.cut = now; p.heard {
-		c.lose(now, p, LinkBroken)
+	p.cut = now
+	if p.heard {
+		c.declareLost(now, p, LinkBroken)
 	}
 }
 
-// Lease is how long a lease of this node lasts.
+// Lease returns the duration of a lease.
 func (c *Core) Lease() time.Duration { return c.cfg.Lease }
 
 // Strain returns a number from 0 to 4 that rises while this node runs late, as for lack of CPU time.
 func (c *Core) Strain() int { return c.strain }
 
-// Cut lists the nodes that are cut, with the addresses last known.
+// Cut returns the nodes that are cut, with their last known addresses.
 func (c *Core) Cut() (list []cluster.Member) {
 	for _, p := range c.peers {
 		if p.cut != 0 {
@@ -293,50 +333,50 @@ func (c *Core) Cut() (list []cluster.Member) {
 	return list
 }
 
-// SetQuiesced tells whether the node wants to master nothing.
+// SetQuiesced sets whether the node asks to be the master of no partition.
 func (c *Core) SetQuiesced(now cluster.Instant, quiesced bool) {
 	if c.self.Quiesced != quiesced {
 		c.self.Quiesced = quiesced
-		c.tellAll(now)
+		c.notifyPeers(now)
 		c.flush(now)
 	}
 }
 
-// SetLeaving tells the others that this node was told to stop.
+// SetLeaving notifies the peers that this node is shutting down.
 func (c *Core) SetLeaving(now cluster.Instant) {
 	if !c.leaving {
 		c.leaving = true
-		c.tellAll(now)
+		c.notifyPeers(now)
 		c.flush(now)
 	}
 }
 
-// Goodbye makes the last pulses, by which the others drop this node at once. The
-// node must have stopped serving before.
+// Goodbye queues the final heartbeats, which make the peers drop this node immediately. The node
+// must already have stopped serving.
 func (c *Core) Goodbye(now cluster.Instant) {
 	for _, p := range c.peers {
 		if p.heard {
-			m := c.pulseTo(now, p)
+			m := c.heartbeatTo(now, p)
 			m.Goodbye, m.Leaving = true, true
 			c.out.Pulses = append(c.out.Pulses, Outgoing{Node: p.member.Node, Addr: p.member.Addr, Pulse: m})
 		}
 	}
 }
 
-// Peer is a node that is heard, and what it reports.
+// Peer is a node that is heard, with the state that it reports.
 type Peer struct {
 	Member  cluster.Member // as it describes itself; Quiesced also when it is leaving
 	View    cluster.ViewKey
 	Frozen  bool
-	Partial bool             // Hears may lack nodes
+	Partial bool             // Hears may be incomplete
 	Rival   bool             // it hears another process with this node's id instead of this one
 	Hears   []cluster.NodeID // sorted; do not change
 }
 
-// Peers returns every node that this node hears, in ascending order of id. Their
-// Hears tell whether they hear this node and each other. A member of the View that
-// has only just begun to report that it does not hear this node counts as hearing
-// it: see excused. Nodes whose clocks keep them out of service are left out.
+// Peers returns every node that this node hears, in ascending order of ID. The Hears lists show
+// whether they hear this node and each other. A member of the View that has only just stopped
+// hearing this node still counts as hearing it; see inGracePeriod. Nodes whose clocks keep them out
+// of service are omitted.
 func (c *Core) Peers() []Peer {
 	ps := make([]Peer, 0, len(c.peers))
 	for _, p := range c.peers {
@@ -344,17 +384,24 @@ func (c *Core) Peers() []Peer {
 			continue
 		}
 		hears := p.hears
-		if c.excused(p) {
+		if c.inGracePeriod(p) {
 			i, _ := slices.BinarySearch(hears, c.self.Node)
 			hears = slices.Insert(slices.Clone(hears), i, c.self.Node)
 		}
-		ps = append(ps, Peer{Member: p.member, View: p.view, Frozen: p.frozen, Partial: p.partial, Rival: p.rival, Hears: hears})
+		ps = append(ps, Peer{
+			Member:  p.member,
+			View:    p.view,
+			Frozen:  p.frozen,
+			Partial: p.partial,
+			Rival:   p.rival,
+			Hears:   hears,
+		})
 	}
 	return ps
 }
 
-// Link is a broken link: From does not hear To, although To lives. Another node
-// hears To, or To announces itself to the multicast group.
+// Link is a broken link: From does not hear To, although To is alive. The evidence is that another
+// node hears To, or that To announces itself to the multicast group.
 type Link struct{ From, To cluster.NodeID }
 
 // BrokenLinks lists all broken links that this node knows of, for the operator.
@@ -364,7 +411,7 @@ func (c *Core) BrokenLinks(now cluster.Instant) []Link {
 	var ls []Link
 	for _, p := range c.peers {
 		if !p.heard {
-			if p.member.Inc != 0 && (c.heardByOthers(p) || c.announces(now, p)) {
+			if p.member.Inc != 0 && (c.heardByOthers(p) || c.isAnnouncing(now, p)) {
 				ls = append(ls, Link{From: c.self.Node, To: p.member.Node})
 			}
 			continue
@@ -394,12 +441,15 @@ func (c *Core) heardByOthers(p *peer) bool {
 	return false
 }
 
-// LeaseUntil returns until when this node may answer reads as a member of v: zero
-// when it holds no lease, Never when it is the only member. A process that was told
-// of another process with its id holds no lease, not even alone. Compare the result
-// with the clock after the record is read.
+// LeaseUntil returns the time until which this node may serve reads as a member of v. It is zero if
+// the node holds no lease, and Never if it is the only member. A process that knows of a rival with
+// its ID holds no lease, even as the only member. Compare the result with the clock after reading
+// the record.
 func (c *Core) LeaseUntil(v *cluster.View) cluster.Instant {
-	if v == nil || c.view == nil || v.Key != c.view.Key || c.frozen || !v.Has(c.self.Node, c.self.Inc) || c.rivalled() || c.clock.Withdrawn() {
+	if v == nil || c.view == nil || v.Key != c.view.Key || !v.Has(c.self.Node, c.self.Inc) {
+		return 0
+	}
+	if c.frozen || c.isDuplicate() || c.clock.Withdrawn() {
 		return 0
 	}
 	until := cluster.Never
@@ -417,13 +467,13 @@ func (c *Core) LeaseUntil(v *cluster.View) cluster.Instant {
 	return until
 }
 
-// GrantedUntil returns until when node n in incarnation inc may hold a lease by an
-// echo of this node; zero: it holds none. The result is an upper bound, because n
-// sent the echoed pulse before this node heard it.
+// GrantedUntil returns when the lease that this node has granted to incarnation inc of node n
+// expires, or zero if there is none. The result is an upper bound, because n sent the echoed
+// heartbeat before this node received it.
 //
-// A node that reports that it does not hear this one, or doubts it, gets no echo.
-// So its lease has ended by the time that the broken link is judged, and the
-// members need not wait, frozen, for that lease.
+// A node that reports that it does not hear this node, or suspects it, gets no echo. Its lease has
+// therefore expired by the time the link is declared broken, and the frozen members need not wait
+// for it.
 func (c *Core) GrantedUntil(n cluster.NodeID, inc cluster.Incarnation) cluster.Instant {
 	p := c.find(n)
 	if p == nil || p.member.Inc != inc || p.dead || p.grantFrom == 0 {
@@ -432,8 +482,8 @@ func (c *Core) GrantedUntil(n cluster.NodeID, inc cluster.Incarnation) cluster.I
 	return p.grantFrom.Add(c.cfg.Lease)
 }
 
-// Effects is what a call wants done. Send the pulses in any order; then, if
-// Changed, give Peers to membership; then log the events.
+// Effects is the work that the caller must do: send the heartbeats in any order, then pass Peers to
+// membership if Changed is set, then log the events.
 type Effects struct {
 	Pulses []Outgoing
 	// Announce, if not nil, goes to the multicast group.
@@ -442,13 +492,13 @@ type Effects struct {
 	// ClocksChanged means that Clocks differs from the last Take by more than the passing of time.
 	ClocksChanged bool
 	Events        []Event
-	// DuplicateSelf is not empty when an older process uses this node's id:
-	// the address of that process. This process must refuse to serve.
+	// DuplicateSelf is the address of an older process that uses this node's ID, if there is one.
+	// This process must then not serve.
 	DuplicateSelf string
 }
 
-// Outgoing is a pulse to send to Addr. Node is zero for a seed not known yet;
-// otherwise a refusal of the port is reported with Refused(now, Node).
+// Outgoing is a heartbeat to send to Addr. Node is zero for a seed whose node is unknown. Otherwise
+// the caller reports a closed port with Refused(now, Node).
 type Outgoing struct {
 	Node  cluster.NodeID
 	Addr  string
@@ -460,32 +510,33 @@ type EventKind uint8
 
 // The events, for logs and counters.
 const (
-	Appeared   EventKind = iota + 1 // first pulse, or the first after Lost
+	Appeared   EventKind = iota + 1 // its first heartbeat, or the first since it was lost
 	Restarted                       // another incarnation took over
-	Silent                          // lost: nobody hears it
+	Silent                          // lost: no node hears it
 	LinkBroken                      // lost: others hear it, this node does not
-	Refused                         // lost: its port refuses, and a second member agrees
+	Refused                         // lost: its port is closed, and a second member agrees
 	Left                            // said goodbye
-	Paused                          // this node itself stood still; Node is its own
+	Paused                          // this node itself was paused; Node is its own ID
 	Rivalled                        // it reports another process with this node's id
-	Unanswered                      // it has called for some time, and never heard an answer sent to Addr
+	Unanswered                      // it keeps sending heartbeats, but never receives the responses sent to Addr
 )
 
-var eventNames = [...]string{"none", "appeared", "restarted", "silent", "link-broken", "refused", "left", "paused", "id-taken", "unanswered"}
+var eventNames = [...]string{
+	"none", "appeared", "restarted", "silent", "link-broken", "refused", "left", "paused", "id-taken", "unanswered",
+}
 
 // String gives the word used in logs.
 func (k EventKind) String() string { return eventNames[k] }
 
-// Event is one change of what this node hears.
+// Event is a change in the state of a peer, or a pause of this node.
 type Event struct {
 	Node    cluster.NodeID
 	Kind    EventKind
-	Silence time.Duration   // since its last pulse
-	Addr    string          // where the node wants to be called
-	View    cluster.ViewKey // the last one that it reported
-	// Again marks a node that was lost before and has never heard this one. Such a
-	// node advertises a wrong address: it calls, hears no answer, and is given up,
-	// again and again.
+	Silence time.Duration   // the time since its last heartbeat
+	Addr    string          // the address that it advertises
+	View    cluster.ViewKey // the last View that it reported
+	// Again marks a node that was lost before and has never heard this node. Such a node advertises
+	// a wrong address, so it repeatedly appears, gets no response, and is lost.
 	Again bool
 }
 
@@ -502,8 +553,15 @@ func (c *Core) Take() Effects {
 	return e
 }
 
-func (c *Core) event(now cluster.Instant, p *peer, k EventKind) {
-	c.out.Events = append(c.out.Events, Event{Node: p.member.Node, Kind: k, Silence: now.Sub(p.heardAt), Addr: p.member.Addr, View: p.view, Again: p.lost && !p.answers})
+func (c *Core) addEvent(now cluster.Instant, p *peer, k EventKind) {
+	c.out.Events = append(c.out.Events, Event{
+		Node:    p.member.Node,
+		Kind:    k,
+		Silence: now.Sub(p.heardAt),
+		Addr:    p.member.Addr,
+		View:    p.view,
+		Again:   p.wasLost && !p.hasEchoed,
+	})
 }
 
 func (c *Core) find(n cluster.NodeID) *peer {
@@ -517,7 +575,7 @@ func (c *Core) search(n cluster.NodeID) (int, bool) {
 	return slices.BinarySearchFunc(c.peers, n, func(p *peer, n cluster.NodeID) int { return cmp.Compare(p.member.Node, n) })
 }
 
-// add returns the peer n, made if it is new, or nil at the limit.
+// add returns the peer n, creating it if necessary. It returns nil if that would exceed maxPeers.
 func (c *Core) add(now cluster.Instant, n cluster.NodeID, addr string) *peer {
 	i, ok := c.search(n)
 	if ok {
@@ -526,21 +584,26 @@ func (c *Core) add(now cluster.Instant, n cluster.NodeID, addr string) *peer {
 	if len(c.peers) >= maxPeers {
 		return nil
 	}
-	p := &peer{member: cluster.Member{Node: n, Addr: addr}, heardAt: now, quietFrom: now, dueAt: cluster.Never, lastSent: now.Add(-time.Hour)}
+	p := &peer{
+		member:   cluster.Member{Node: n, Addr: addr},
+		heardAt:  now,
+		liveness: liveness{silentSince: now},
+		outbound: outbound{dueAt: cluster.Never, lastSent: now.Add(-time.Hour)},
+	}
 	c.peers = slices.Insert(c.peers, i, p)
 	return p
 }
 
-// due makes the next pulse to p leave at once, or as soon as minGap allows.
-func (p *peer) due(now cluster.Instant) {
+// sendSoon schedules the next heartbeat to p as early as minGap allows.
+func (p *peer) sendSoon(now cluster.Instant) {
 	p.dueAt = min(p.dueAt, max(now, p.lastSent.Add(minGap)))
 }
 
-// tellAll makes a pulse to every heard node due, as they act on what has changed.
-func (c *Core) tellAll(now cluster.Instant) {
+// notifyPeers schedules a heartbeat to every heard peer, so that it learns of a change immediately.
+func (c *Core) notifyPeers(now cluster.Instant) {
 	for _, p := range c.peers {
 		if p.heard {
-			p.due(now)
+			p.sendSoon(now)
 		}
 	}
 }

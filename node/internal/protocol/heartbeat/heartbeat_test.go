@@ -19,7 +19,7 @@ type bus struct {
 	cores []*Core
 	addrs []string
 	down  map[string]bool
-	mute  map[string]bool // address whose pulses get lost
+	mute  map[string]bool // address whose heartbeats get lost
 	dup   map[int]string
 	all   []Event
 }
@@ -35,7 +35,7 @@ func (b *bus) add(id cluster.NodeID, inc cluster.Incarnation, addr string, seeds
 	return c
 }
 
-// run advances in steps of 1 ms, delivering each step's pulses at the next.
+// run advances in steps of 1 ms, delivering each step's heartbeats at the next.
 func (b *bus) run(d time.Duration) {
 	for end := b.now.Add(d); b.now < end; b.now = b.now.Add(time.Millisecond) {
 		type flight struct {
@@ -107,7 +107,7 @@ func TestRefusedPortNeedsThreeProbesAndASecondMember(t *testing.T) {
 	b.add(2, 1, "a2", "a1", "a2", "a3")
 	b.add(3, 1, "a3", "a1", "a2", "a3")
 	b.run(time.Second)
-	for i := range 5 { // a forged refusal while the node's pulses still come
+	for i := range 5 { // a forged refusal while the node's heartbeats still come
 		a.Refused(b.now.Add(time.Duration(i)*11*time.Millisecond), 3)
 	}
 	b.now = b.now.Add(60 * time.Millisecond)
@@ -163,7 +163,8 @@ func TestYoungerOfTwoProcessesWithOneIDIsTold(t *testing.T) {
 		b.add(1, 2, "a1", "a2")
 		b.add(2, 1, "a2", "a1")
 		b.run(time.Second)
-		twin := New(0, Config{Self: cluster.Member{Node: 2, Inc: inc, Addr: "evil"}, Cluster: 7, Seeds: []string{"a1"}, Rand: rand.New(rand.NewPCG(9, 9))})
+		twin := New(0, Config{Self: cluster.Member{Node: 2, Inc: inc, Addr: "evil"}, Cluster: 7, Seeds: []string{"a1"},
+			Rand: rand.New(rand.NewPCG(9, 9))})
 		b.cores, b.addrs = append(b.cores, twin), append(b.addrs, "evil")
 		offset := b.now
 		for range 2000 { // the twin's clock starts at its own start
@@ -268,7 +269,7 @@ func TestForeignClusterAndSelfSeedAreDropped(t *testing.T) {
 			a.Receive(now, o.Pulse, "a1")
 		}
 	}
-	if most := coldAfter + 100/coldIntervals; len(a.Peers()) != 0 || a.Take().DuplicateSelf != "" || calls < 20 || calls > most {
+	if most := backoffAfter + 100/backoffIntervals; len(a.Peers()) != 0 || a.Take().DuplicateSelf != "" || calls < 20 || calls > most {
 		t.Errorf("%d calls in 100 intervals, want 20 to %d; peers %v", calls, most, a.Peers())
 	}
 }
@@ -299,7 +300,7 @@ func boolInt(b bool) int {
 	return 0
 }
 
-// A process that restarts within the detection time gets pulses that speak of
+// A process that restarts within the detection time gets heartbeats that speak of
 // a View which only its former self knew. It must not conclude from them that
 // its peers hear nobody, and form a cluster of its own.
 func TestPulseMeantForAFormerSelfTellsNothingOfWhoIsHeard(t *testing.T) {
@@ -314,17 +315,19 @@ func TestPulseMeantForAFormerSelfTellsNothingOfWhoIsHeard(t *testing.T) {
 	}
 }
 
-// A process that stood still finds pulses in its buffers that say that nobody
+// A process that stood still finds heartbeats in its buffers that say that nobody
 // hears it. They are a verdict only when those members go on to say so for as
 // long as makes silence one, counted from the end of the pause.
 func TestMembersThatHaveJustLostThisNodeCountAsHearingIt(t *testing.T) {
 	b := newBus(t)
 	c := b.add(2, 1, "two")
-	v := &cluster.View{Key: cluster.ViewKey{Counter: 1, Proposer: 2, Inc: 1}, Members: []cluster.Member{{Node: 2, Inc: 1}, {Node: 1, Inc: 1}}}
+	v := &cluster.View{Key: cluster.ViewKey{Counter: 1, Proposer: 2, Inc: 1},
+		Members: []cluster.Member{{Node: 2, Inc: 1}, {Node: 1, Inc: 1}}}
 	c.SetView(0, v, false)
 	says := func(at time.Duration, n cluster.NodeID, hears ...cluster.NodeID) {
 		now := cluster.Instant(at)
-		c.Receive(now, &wire.Pulse{Cluster: 7, To: 2, Node: n, Inc: 1, Addr: fmt.Sprint(n), Sent: now, View: v.Key, Hears: hears}, fmt.Sprint(n))
+		c.Receive(now, &wire.Pulse{Cluster: 7, To: 2, Node: n, Inc: 1, Addr: fmt.Sprint(n), Sent: now, View: v.Key,
+			Hears: hears}, fmt.Sprint(n))
 		c.Tick(now)
 	}
 	heardBy := func(n cluster.NodeID) bool {

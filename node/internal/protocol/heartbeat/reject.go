@@ -16,8 +16,8 @@ func (c *Core) SetOrigin(origin string) { c.origin = origin }
 func (c *Core) Reject(now cluster.Instant, m *wire.Pulse) (isSeed bool) {
 	c.checkPause(now)
 	defer c.flush(now)
-	if p := c.find(m.Node); p != nil && p.heard && p.member.Inc == m.Inc && p.at == m.Addr {
-		c.lose(now, p, LinkBroken)
+	if p := c.find(m.Node); p != nil && p.heard && p.member.Inc == m.Inc && p.ownAddr == m.Addr {
+		c.declareLost(now, p, LinkBroken)
 	}
 	if (m.Ask || m.Seq != 0) && m.Addr != "" { // a response has neither, so it gets no response
 		response := c.header(now)
