@@ -2,24 +2,24 @@ package lineage
 
 import "headroom/node/record"
 
-// Cause is what met the two versions of which one was discarded.
+// Cause is the activity that found a conflict and discarded a version.
 type Cause uint8
 
 // The causes.
 const (
-	Merge  Cause = iota // migration, which compares whole copies
+	Merge  Cause = iota // migration, which compares whole replicas
 	Access              // a read or write of the record
-	causes
+	numCauses
 )
 
-// maxRecent bounds either half of what a Discarded remembers: 4 MiB.
+// maxRecent bounds each of the two generations of versions that a Discarded remembers: 4 MiB.
 const maxRecent = 1 << 15
 
-// Discarded counts the versions that one node discarded. Migration and each
-// request may meet the same version: it counts once, as long as it is among the
-// last 32,768. The zero Discarded is ready for use.
+// Discarded counts the versions that one node has discarded. Migration and requests may find the
+// same version several times. It is counted once, as long as it is among the last 32,768. The zero
+// value is ready for use.
 type Discarded struct {
-	sums          [causes]uint64
+	counts        [numCauses]uint64
 	recent, older map[record.DigestVersion]struct{}
 }
 
@@ -35,9 +35,9 @@ func (n *Discarded) Add(d record.Digest, v record.Version, c Cause) bool {
 		n.recent, n.older = map[record.DigestVersion]struct{}{}, n.recent
 	}
 	n.recent[k] = struct{}{}
-	n.sums[c]++
+	n.counts[c]++
 	return true
 }
 
-// Of returns how many versions were counted by a cause.
-func (n *Discarded) Of(c Cause) uint64 { return n.sums[c] }
+// Of returns the number of versions that were counted with cause c.
+func (n *Discarded) Of(c Cause) uint64 { return n.counts[c] }

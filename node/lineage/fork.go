@@ -20,18 +20,18 @@ type Fork struct {
 // lastShared count as shared: the serving cluster has all writes that the outdated replica's node
 // had until then.
 func NewFork(outdated, serving Views, lastShared uint64) (f Fork) {
-	theirs, begin := serving.passes(), uint64(math.MaxUint64)
+	theirs, begin := serving.entries(), uint64(math.MaxUint64)
 	if len(theirs) > 0 {
 		begin = theirs[0].key.Counter
 	}
-	for _, p := range outdated.passes() {
+	for _, p := range outdated.entries() {
 		// A merged view may stem from an incomplete replica, so it is no proof for a replica that was there.
-		known := slices.ContainsFunc(theirs, func(o pass) bool { return o.key == p.key && (p.taken || !o.taken) })
+		known := slices.ContainsFunc(theirs, func(o viewEntry) bool { return o.key == p.key && (p.merged || !o.merged) })
 		known = known || p.key.Counter < begin && p.key.Counter <= lastShared
 		switch {
-		case p.taken && !known:
+		case p.merged && !known:
 			f.merged = append(f.merged, p.key.Counter)
-		case p.taken:
+		case p.merged:
 		case !known:
 			f.apart = append(f.apart, p.key.Counter)
 		case f.First == 0:

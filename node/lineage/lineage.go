@@ -17,18 +17,18 @@ package lineage
 
 import "headroom/node/cluster"
 
-// State says how complete a copy is.
+// State says how complete a replica is.
 type State uint8
 
 const (
-	// None is no copy at all.
+	// None means that there is no replica.
 	None State = iota
-	// Full is complete for the lineage of the View it is keyed with.
+	// Full has all records of the partition, as of the View in Copy.Key.
 	Full
 	// Subset receives that View's writes, but older records may be missing.
 	Subset
-	// Spare is contained in the Full copies of that View and receives no
-	// writes: a base for a delta, dropped once redundancy is complete.
+	// Spare is contained in the Full replicas of that View, and receives no writes. It can reduce
+	// the data that a later fill sends, and is dropped once all assigned replicas are Full.
 	Spare
 )
 
@@ -37,18 +37,19 @@ func (s State) String() string {
 	return [...]string{"none", "full", "subset", "spare", "invalid"}[min(s, Spare+1)]
 }
 
-// Copy is one member's copy of one partition. The zero Copy is no copy.
-// Copies compare with ==.
+// Copy is the state of one member's replica of one partition. The zero value means no replica. It
+// is comparable with ==.
 type Copy struct {
 	State State
 	Empty bool            // holds neither records nor tombstones
-	Key   cluster.ViewKey // the View for which State holds; zero with None only
+	Key   cluster.ViewKey // the View to which State refers; zero only if State is None
 }
 
-// HoldsRecords reports whether records could be lost with the copy.
+// HoldsRecords reports whether dropping the replica could lose records.
 func (c Copy) HoldsRecords() bool { return c.State != None && !c.Empty }
 
-// Torn reports whether the copy was found after a crash that may have taken a part.
+// Torn reports whether the replica was recovered after a crash that may have lost some of its
+// writes.
 func (c Copy) Torn() bool { return isApart(c.Key) }
 
 // SetAside returns the state of c after it is set aside: a Subset whose key names no node.
@@ -59,8 +60,8 @@ func (c Copy) SetAside() Copy {
 // IsSetAside reports whether the replica is too old to merge and waits for an operator's decision.
 func (c Copy) IsSetAside() bool { return c.State == Subset && c.Key.Proposer == apartBit }
 
-// KnowsMore orders Full copies: records before none, then the newer View, and of
-// two of one View the one that did not crash.
+// KnowsMore reports whether the Full replica c is a better master than another. It prefers a
+// replica with records, then the newer View, and within one View a replica that did not crash.
 func (c Copy) KnowsMore(than Copy) bool {
 	if c.Empty != than.Empty {
 		return than.Empty
@@ -71,8 +72,9 @@ func (c Copy) KnowsMore(than Copy) bool {
 	return than.Key.Less(c.Key)
 }
 
-// Fuller orders copies that are not complete: records before none, Full (of an
-// older View) before Subset before Spare, then the newer View.
+// Fuller reports whether c is more complete than another replica, where neither can serve. It
+// prefers a replica with records, then Full (of an older View) over Subset over Spare, then the
+// newer View.
 func (c Copy) Fuller(than Copy) bool {
 	switch {
 	case c.HoldsRecords() != than.HoldsRecords():
@@ -85,31 +87,32 @@ func (c Copy) Fuller(than Copy) bool {
 	return than.Key.Less(c.Key)
 }
 
-// apartBit marks the proposer of a key that Apart made. No node has such an id.
+// apartBit marks the proposer of a key that Apart returned. No node ID has this bit.
 const apartBit = 1 << 63
 
 func isApart(k cluster.ViewKey) bool { return k.Proposer&apartBit != 0 }
 
-// Apart is the key of a copy of View k that the node self finds in its life inc
-// after a crash, which may have taken what was not durable. No other copy
-// equals it, so whichever serves takes in the others; copies of k that did not
-// crash, and of any later View, are better, because counters grow strictly; and
-// it passes for k, so that it serves if nobody went on. It stays so however
-// often the node crashes.
+// Apart returns the key for a replica of View k that incarnation inc of node self recovers after a
+// crash, which may have lost writes that were not durable. The key has these properties, which
+// further crashes preserve:
+//   - It equals no other replica's key, so the replica that serves merges all the others.
+//   - KnowsMore prefers replicas of k that did not crash, and those of any later View, because
+//     counters strictly increase.
+//   - It counts as k, so the replica serves if there was no later View.
 func Apart(k cluster.ViewKey, self cluster.NodeID, inc cluster.Incarnation) cluster.ViewKey {
 	return cluster.ViewKey{Counter: k.Counter, Proposer: self | apartBit, Inc: inc}
 }
 
-// MayDiffer says that the copies of other members which equal a member's by their
-// Copy may all the same hold other records: they are compared before one of them
-// is trusted alone. It is a set of bits; zero: they are equal.
+// MayDiffer is a set of reasons why replicas with equal Copy values may still hold different
+// records. They must be compared before any one of them is trusted alone. Zero means that they are
+// identical.
 type MayDiffer uint8
 
 const (
-	// Uncompared: a member is lost that may have had writes in flight, or what a
-	// merge took in has not come to all of them, and nobody has compared them since.
+	// Uncompared means that a failed member may have had writes in flight, or that merged records
+	// have not reached all replicas, and that the replicas have not been compared since.
 	Uncompared MayDiffer = 1 << iota
-	// Writing: this member has stored writes that it knows not to be on all of them.
-	// It goes on with them, unless it is lost before the next master has them.
+	// Writing means that this member has stored writes that have not reached all replicas. It
+	// continues to replicate them, unless it fails before the next master has them.
 	Writing
 )

@@ -8,28 +8,30 @@ import (
 	"headroom/node/record"
 )
 
-// Sides are the lineages of the working master's copy and of one that it takes in.
+// Sides holds the lineages of the acting master's replica and of a replica that it merges.
 type Sides struct {
-	ours, theirs []pass
-	now          pass // the View in which they meet
-	met          bool // both went through an earlier one
+	ours, theirs []viewEntry
+	now          viewEntry // the View in which they are merged
+	related      bool      // the lineages have an earlier View in common
 }
 
-// NewSides returns the Sides of two copies in View k, whose master has ours and asks
-// the other copy about each record before it writes.
+// NewSides returns the Sides of two replicas in View k. The master has the lineage ours, and
+// queries the other replica for each record before writing it.
 func NewSides(ours, theirs Views, k cluster.ViewKey, members []cluster.Member) *Sides {
-	s := &Sides{ours: ours.passes(), theirs: theirs.passes(), now: passIn(k, members)}
-	s.met = slices.ContainsFunc(s.ours, func(p pass) bool {
-		return slices.ContainsFunc(s.theirs, func(o pass) bool { return o.key == p.key })
+	s := &Sides{ours: ours.entries(), theirs: theirs.entries(), now: newViewEntry(k, members)}
+	s.related = slices.ContainsFunc(s.ours, func(p viewEntry) bool {
+		return slices.ContainsFunc(s.theirs, func(o viewEntry) bool { return o.key == p.key })
 	})
 	return s
 }
 
-// Conflict reports whether two versions of one record were written on two sides
-// of a split, neither in the knowledge of the other: then the later one stays and
-// the other is discarded. If not, the newer one has replaced the other. When that is
-// not known, they conflict: what was written upon another version is later, and wins all
-// the same. Nil Sides are of copies that were never apart.
+// Conflict reports whether two versions of a record were written on different sides of a network
+// partition, neither with knowledge of the other. The later one then wins, and the other counts as
+// discarded. Otherwise the newer version simply replaced the older one.
+//
+// If the lineages cannot tell, the versions count as conflicting. That is safe, because a version
+// that replaced another is also the later one. A nil *Sides stands for replicas that were never
+// separated.
 func (s *Sides) Conflict(ours, theirs record.Version) bool {
 	switch {
 	case s == nil || ours.SameWrite(theirs) || planted.Is(planted.LineageIgnored) || s.now.wrote(ours):
@@ -40,23 +42,23 @@ func (s *Sides) Conflict(ours, theirs record.Version) bool {
 	return !s.knows(s.theirs, ours) && !(wasIn(s.ours, theirs) && wasIn(s.ours, ours))
 }
 
-// knows reports whether a copy had, or has taken in, all that was acknowledged in the
-// View in which v was written.
-func (s *Sides) knows(copy []pass, v record.Version) bool {
-	if s.met && uint64(v.Regime) < copy[0].key.Counter {
-		return true // from before all that lineages remember
+// knows reports whether a replica has received or merged every acknowledged write of the View in
+// which v was written.
+func (s *Sides) knows(copy []viewEntry, v record.Version) bool {
+	if s.related && uint64(v.Regime) < copy[0].key.Counter {
+		return true // v is older than the lineages reach back
 	}
-	return slices.ContainsFunc(copy, func(p pass) bool { return p.wrote(v) })
+	return slices.ContainsFunc(copy, func(p viewEntry) bool { return p.wrote(v) })
 }
 
-// wasIn reports whether a copy was there when v was written. If it was there for two
-// versions, whoever wrote the newer one knew the other. What it has taken in may have
-// come later.
-func wasIn(copy []pass, v record.Version) bool {
-	return slices.ContainsFunc(copy, func(p pass) bool { return p.wrote(v) && !p.taken })
+// wasIn reports whether a replica took part in the View in which v was written. If it did for two
+// versions, the newer one was written with knowledge of the other. Merged Views do not count,
+// because their records may have arrived later.
+func wasIn(copy []viewEntry, v record.Version) bool {
+	return slices.ContainsFunc(copy, func(p viewEntry) bool { return p.wrote(v) && !p.merged })
 }
 
-// wrote reports whether v was written in the pass's View.
-func (p pass) wrote(v record.Version) bool {
+// wrote reports whether v was written in the entry's View.
+func (p viewEntry) wrote(v record.Version) bool {
 	return p.key.Counter == uint64(v.Regime) && p.members&memberBit(v.Node) != 0
 }

@@ -10,99 +10,103 @@ import (
 // MaxViews bounds a lineage; older Views are forgotten.
 const MaxViews = 32
 
-// Views is the lineage of a copy: the Views that it went through, and those of copies
-// that it has taken in. It is an encoding, and so compares with ==; the empty one is
-// that of no copy.
+// Views is the lineage of a replica: the Views in which it took part, and those of the replicas
+// that it has merged. It is an encoded list, so it is comparable with ==. The empty lineage belongs
+// to no replica.
 type Views string
 
-// pass is one View of a lineage.
-type pass struct {
+// viewEntry is one View of a lineage.
+type viewEntry struct {
 	key     cluster.ViewKey
-	members uint64 // a bit for each, memberBit
-	taken   bool   // the copy was not there, but has taken in all that was acknowledged in the View
+	members uint64 // the memberBit of each member
+	merged  bool   // the replica was not in the View, but has merged all its acknowledged writes
 }
 
-// memberBit is one bit of 64 for a node. Views with one counter on two sides of
-// a split have no member in common, so the bit of a version's writer tells in
-// which of them it was written, but for clusters whose ids collide.
+// memberBit maps a node to one of 64 bits. Two Views with the same counter, on different sides of a
+// network partition, have no member in common. The bit of a version's writer therefore identifies
+// the View in which it was written, unless node IDs collide modulo 64.
 func memberBit(n cluster.NodeID) uint64 { return 1 << (n % 64) }
 
-func passIn(k cluster.ViewKey, members []cluster.Member) pass {
-	x := pass{key: k}
+func newViewEntry(k cluster.ViewKey, members []cluster.Member) viewEntry {
+	x := viewEntry{key: k}
 	for _, m := range members {
 		x.members |= memberBit(m.Node)
 	}
 	return x
 }
 
-// whole marks a View in the encoding of which a copy has everything. Earlier releases
-// also list others, of which a copy may have a part.
-const whole = 4
+// completeView marks an encoded View of which the replica has all writes. Earlier releases also
+// list Views of which it may have only some.
+const completeView = 4
 
-// passes decodes Views, which Valid has checked or this package has made.
-func (v Views) passes() []pass {
-	list := make([]pass, 0, MaxViews+1)
+// entries decodes v, which must have passed Valid or come from this package.
+func (v Views) entries() []viewEntry {
+	list := make([]viewEntry, 0, MaxViews+1)
 	in := wire.NewReader([]byte(v))
 	for in.Len() > 0 {
-		if p, part := readPass(&in); part == whole {
+		if p, part := readViewEntry(&in); part == completeView {
 			list = append(list, p)
 		}
 	}
 	return list
 }
 
-func readPass(in *wire.Reader) (p pass, part uint64) {
+func readViewEntry(in *wire.Reader) (p viewEntry, part uint64) {
 	x := in.Uvarint()
-	p.key = cluster.ViewKey{Counter: x >> 3, Proposer: cluster.NodeID(in.Uvarint()), Inc: cluster.Incarnation(in.Uvarint())}
+	p.key = cluster.ViewKey{
+		Counter:  x >> 3,
+		Proposer: cluster.NodeID(in.Uvarint()),
+		Inc:      cluster.Incarnation(in.Uvarint()),
+	}
 	p.members = in.Uvarint()
-	p.taken = in.Uvarint() != 0
+	p.merged = in.Uvarint() != 0
 	return p, x & 7
 }
 
-// encode encodes passes, which it sorts. A View in which the copy was counts more than
-// the same taken in.
-func encode(list []pass) Views {
-	slices.SortStableFunc(list, func(a, b pass) int { return a.key.Compare(b.key) })
-	list = slices.CompactFunc(list, func(a, b pass) bool { return a.key == b.key })
+// encode sorts the entries and encodes the newest MaxViews. Of several entries for one View, it
+// keeps the first, so callers list a replica's own entries before merged ones.
+func encode(list []viewEntry) Views {
+	slices.SortStableFunc(list, func(a, b viewEntry) int { return a.key.Compare(b.key) })
+	list = slices.CompactFunc(list, func(a, b viewEntry) bool { return a.key == b.key })
 	var b []byte
 	for _, p := range list[max(len(list)-MaxViews, 0):] {
-		b = wire.AppendUvarint(b, p.key.Counter<<3|whole)
+		b = wire.AppendUvarint(b, p.key.Counter<<3|completeView)
 		b = wire.AppendUvarint(b, uint64(p.key.Proposer))
 		b = wire.AppendUvarint(b, uint64(p.key.Inc))
 		b = wire.AppendUvarint(b, p.members)
 		b = append(b, 0)
-		if p.taken {
+		if p.merged {
 			b[len(b)-1] = 1
 		}
 	}
 	return Views(b)
 }
 
-// Then is the lineage of a copy that goes through a further View.
+// Then returns the lineage after the replica has taken part in one more View.
 func (v Views) Then(k cluster.ViewKey, members []cluster.Member) Views {
-	return encode(append(v.passes(), passIn(k, members)))
+	return encode(append(v.entries(), newViewEntry(k, members)))
 }
 
-// Absorb adds the Views of another copy, which this one has taken in.
+// Absorb returns the lineage after the replica has merged one with the lineage o.
 func (v Views) Absorb(o Views) Views {
-	theirs := o.passes()
+	theirs := o.entries()
 	for i := range theirs {
-		theirs[i].taken = true
+		theirs[i].merged = true
 	}
-	return encode(append(v.passes(), theirs...))
+	return encode(append(v.entries(), theirs...))
 }
 
-// MaxBytes is what Views take at most.
+// MaxBytes is the maximum length of a Views value.
 const MaxBytes = MaxViews * 5 * 10
 
-// Valid reports whether v is what this package encodes, or that of an earlier release.
+// Valid reports whether v is a lineage as this or an earlier release encodes it.
 func (v Views) Valid() bool {
 	in := wire.NewReader([]byte(v))
 	var last cluster.ViewKey
 	n := 0
 	for ; in.Len() > 0 && in.Err() == nil; n++ {
-		p, part := readPass(&in)
-		if part > whole || !last.Less(p.key) {
+		p, part := readViewEntry(&in)
+		if part > completeView || !last.Less(p.key) {
 			return false
 		}
 		last = p.key

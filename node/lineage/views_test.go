@@ -34,7 +34,8 @@ func conflicts(t *testing.T, ours, theirs Views) func(name string, a, b record.V
 
 func TestVersionsConflictIfNeitherCopyWentThroughTheViewOfTheOther(t *testing.T) {
 	// All until View 3; then 3 and 1 in 5, 2 alone in 5 and 6.
-	f := conflicts(t, through(view(1, 3, 2, 1), view(3, 3, 2, 1), view(5, 3, 1)), through(view(1, 3, 2, 1), view(3, 3, 2, 1), view(5, 2), view(6, 2)))
+	f := conflicts(t, through(view(1, 3, 2, 1), view(3, 3, 2, 1), view(5, 3, 1)),
+		through(view(1, 3, 2, 1), view(3, 3, 2, 1), view(5, 2), view(6, 2)))
 	f("each side wrote", version(5, 10, 1), version(6, 9, 2), true)
 	f("each side wrote in a View of the same counter", version(5, 10, 3), version(5, 11, 2), true)
 	f("theirs is from before", version(5, 10, 1), version(3, 9, 2), false)
@@ -88,8 +89,8 @@ func TestAWriteThatWasNotAcknowledgedIsNotKnownToWhoAbsorbedItsView(t *testing.T
 // An earlier release also lists Views of which a copy has a part, and since when.
 func TestALineageOfAnEarlierReleaseIsRead(t *testing.T) {
 	v := Views("\x08\x02\x01\x06\x00" + "\x11\x02\x01\x06\x00" + "\x1c\x02\x01\x06\x05") // few, some, all of Views 1, 2, 3
-	want := []pass{{key: cluster.ViewKey{Counter: 3, Proposer: 2, Inc: 1}, members: 6, taken: true}}
-	if got := v.passes(); !v.Valid() || !slices.Equal(got, want) {
+	want := []viewEntry{{key: cluster.ViewKey{Counter: 3, Proposer: 2, Inc: 1}, members: 6, merged: true}}
+	if got := v.entries(); !v.Valid() || !slices.Equal(got, want) {
 		t.Errorf("valid %v, %+v; want %+v", v.Valid(), got, want)
 	}
 }
@@ -99,7 +100,7 @@ func TestLineagesAreBoundedAndUnique(t *testing.T) {
 	for c := range uint64(3 * MaxViews) {
 		l = l.Then(view(c+1, 2, 1).Key, view(c+1, 2, 1).Members)
 	}
-	if n := len(l.passes()); n != MaxViews || !l.Valid() || len(l) > MaxBytes {
+	if n := len(l.entries()); n != MaxViews || !l.Valid() || len(l) > MaxBytes {
 		t.Errorf("%d Views in %d bytes, valid %v; want %d, the newest", n, len(l), l.Valid(), MaxViews)
 	}
 	for _, bad := range []Views{l + "\x01", l[:len(l)-1], l[5:] + l[:5], "\x0f\x01\x01\x01"} {

@@ -9,17 +9,17 @@ import (
 	"headroom/node/retention"
 )
 
-// MaxAbsence is how long two nodes may be apart and still merge what they hold.
-// Tombstones are kept a little longer. After that, a record that only one side has may
-// have been deleted on the other. So the replica that is not served is dropped or set aside: see
-// aside.go.
+// MaxAbsence is the longest time for which two nodes may be separated and still merge their
+// replicas. Tombstones are kept slightly longer. After that, a record that only one side has may
+// have been deleted on the other, so the replica that does not serve is dropped or set aside (see
+// aside.go).
 const MaxAbsence = retention.KeepDeletes
 
-// historyFull is membership's HistoryLen: a history of as many Views may have
-// forgotten older ones.
+// historyFull equals membership.HistoryLen. A history of this length may have lost older Views.
 const historyFull = 32
 
-// Absence says which members of a view have been apart for too long. Nil means that none have.
+// Absence records which members of a view have been separated for too long. Nil means that none
+// have.
 type Absence struct {
 	n     int
 	apart []bool // by pair of member indexes
@@ -31,10 +31,10 @@ type Absence struct {
 	ages *Ages // nil unless all members report a DataAge
 }
 
-// AbsenceOf compares the histories of all pairs of members. Two members have been apart since one
-// of them left the newest view that both were in. If a full history has no such view any more,
-// they parted before the oldest view in it. Otherwise they have never met. A member without a
-// report holds nothing.
+// AbsenceOf compares the histories of all pairs of members. Two members have been separated since
+// one of them left their newest common view. If they have no common view and a history is full,
+// they separated before the oldest view in it. Otherwise they have never met. A member without a
+// report has no data.
 func AbsenceOf(members []*MemberReport, limit time.Duration) *Absence {
 	seconds := uint32(limit / time.Second)
 	long := func(m *MemberReport) bool {
@@ -48,9 +48,9 @@ func AbsenceOf(members []*MemberReport, limit time.Duration) *Absence {
 		for j := range i {
 			if o := members[j]; m != nil && o != nil {
 				p := CommonAncestor(m.History, o.History)
-				apart := max(m.age(p), o.age(p))
+				apart := max(m.secondsSince(p), o.secondsSince(p))
 				if p.IsZero() {
-					apart = max(m.remembers(), o.remembers())
+					apart = max(m.historySpan(), o.historySpan())
 				}
 				far := apart > seconds
 				a.apart[i*a.n+j], a.apart[j*a.n+i] = far, far
@@ -89,7 +89,8 @@ func AbsenceIn(v *cluster.View, members []*MemberReport, limit time.Duration) *A
 		a = newAbsence(len(members))
 	}
 	for i, x := range all {
-		if a.service[i] = x.Service; overdue(x) {
+		a.service[i] = x.Service
+		if overdue(x) {
 			a.unmerged[i] = x.Returned
 		}
 		for j := range all {
@@ -99,25 +100,25 @@ func AbsenceIn(v *cluster.View, members []*MemberReport, limit time.Duration) *A
 	return a
 }
 
-// age is how many seconds ago the member left a View of its history.
-func (r *MemberReport) age(k cluster.ViewKey) uint32 {
+// secondsSince returns how many seconds ago the member left the View k of its history.
+func (r *MemberReport) secondsSince(k cluster.ViewKey) uint32 {
 	if i := slices.Index(r.History, k); i >= 0 && i < len(r.Ages) {
 		return r.Ages[i]
 	}
 	return 0
 }
 
-// remembers is how many seconds a full history reaches back. It is zero if nothing was
-// forgotten.
-func (r *MemberReport) remembers() uint32 {
+// historySpan returns how many seconds a full history reaches back. It is zero if the history is
+// not full.
+func (r *MemberReport) historySpan() uint32 {
 	if len(r.History) < historyFull || len(r.Ages) == 0 {
 		return 0
 	}
 	return slices.Max(r.Ages)
 }
 
-// of reports whether two members, by index, have been apart for too long.
-func (a *Absence) of(i, j uint16) bool { return a != nil && a.apart[int(i)*a.n+int(j)] }
+// separated reports whether two members, by index, have been separated for too long.
+func (a *Absence) separated(i, j uint16) bool { return a != nil && a.apart[int(i)*a.n+int(j)] }
 
 // tooOld reports whether the replica c of a member must not be merged into that of part.Master.
 func (a *Absence) tooOld(part *Part, member uint16, c lineage.Copy) bool {
@@ -130,7 +131,7 @@ func (a *Absence) tooOld(part *Part, member uint16, c lineage.Copy) bool {
 		}
 	}
 	unmerged := returned != 0 && (c.State == lineage.Subset || c.Key.Counter < returned)
-	return a.of(master, member) || unmerged || a.ages.tooOld(agedReplica{master, member, c.Key.Counter})
+	return a.separated(master, member) || unmerged || a.ages.tooOld(agedReplica{master, member, c.Key.Counter})
 }
 
 // preferLongerService chooses between sides that have been apart for too long, of which only one
@@ -143,21 +144,23 @@ func (b *planner) preferLongerService(pid int, row []uint16, s survey) survey {
 	if best == Nobody {
 		return s
 	}
-	if a.ages.predatesReturn(best, s.best) { // its side has lost already
+	if a.ages.predatesReturn(best, s.best) { // its side has already lost against the other side
 		side := b.survey(pid, row, func(m uint16) bool { return a.ages.returnedTogether(best, m) })
 		if side.master != Nobody && !a.ages.predatesReturn(side.master, side.best) {
 			return side
 		}
 	}
 	for _, m := range row {
-		if c := b.copies[m]; c.State == lineage.Full && (!c.Empty || a.ages != nil) && a.of(s.master, m) && a.service[m] > a.service[best] {
+		c := b.copies[m]
+		eligible := c.State == lineage.Full && (!c.Empty || a.ages != nil)
+		if eligible && a.separated(s.master, m) && a.service[m] > a.service[best] {
 			best = m
 		}
 	}
 	if best == s.master {
 		return s
 	}
-	if side := b.survey(pid, row, func(m uint16) bool { return a.of(best, m) }); side.master != Nobody {
+	if side := b.survey(pid, row, func(m uint16) bool { return a.separated(best, m) }); side.master != Nobody {
 		return side
 	}
 	return s

@@ -19,7 +19,7 @@ func TestMembersAreApartSinceTheirLastCommonView(t *testing.T) {
 	f := func(want bool, a, b *MemberReport) {
 		t.Helper()
 		for _, members := range [][]*MemberReport{{a, b}, {b, a}} {
-			if got := AbsenceOf(members, time.Minute).of(0, 1); got != want {
+			if got := AbsenceOf(members, time.Minute).separated(0, 1); got != want {
 				t.Errorf("%v and %v apart: %v, want %v", members[0], members[1], got, want)
 			}
 		}
@@ -37,7 +37,8 @@ func TestMembersAreApartSinceTheirLastCommonView(t *testing.T) {
 		}
 		return with(pairs...)
 	}
-	f(true, with(1, 0), full(100))                                          // what both were in is forgotten, and was left before all that is not
+	// what both were in is forgotten, and was left before all that is not
+	f(true, with(1, 0), full(100))
 	f(false, with(1, 0), full(59))                                          // it may have been a moment ago
 	f(true, with(1, 0, 100, 0), full(100))                                  // known, and too long ago
 	f(false, with(1, 0, 130, 0), full(100))                                 // known

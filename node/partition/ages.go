@@ -21,7 +21,7 @@ import (
 // as a rollback. It is less than the time by which tombstones outlast MaxAbsence.
 const RollbackMargin = 30 * time.Minute
 
-// DataAge tells how old a member's replicas are. Times are in seconds since the Unix epoch.
+// DataAge describes the age of a member's replicas. Times are in seconds since the Unix epoch.
 type DataAge struct {
 	Now uint32
 	// Served has an element for each view of MemberReport.History.
@@ -68,7 +68,8 @@ func appendDataAge(outer []byte, d *DataAge) []byte {
 	for _, at := range served {
 		b = wire.AppendU32(wire.AppendU32(b, at.Until), at.Settled)
 	}
-	views := slices.SortedStableFunc(slices.Values(d.LastViews), func(x, y LastView) int { return cmp.Compare(y.Counter, x.Counter) })
+	newestFirst := func(x, y LastView) int { return cmp.Compare(y.Counter, x.Counter) }
+	views := slices.SortedStableFunc(slices.Values(d.LastViews), newestFirst)
 	views = views[:min(len(views), maxDepartures)]
 	b = wire.AppendUvarint(b, uint64(len(views)))
 	for _, v := range views {
@@ -233,7 +234,7 @@ func (a *Ages) returnedTogether(i, j uint16) bool { return a.returned[i] == a.re
 func (a *Ages) keptTombstones(r agedReplica) bool {
 	master := a.members[r.master]
 	return slices.ContainsFunc(a.members[r.member].History, func(k cluster.ViewKey) bool {
-		return k.Counter <= r.counter && slices.Contains(master.History, k) && int64(master.age(k)) <= a.limit
+		return k.Counter <= r.counter && slices.Contains(master.History, k) && int64(master.secondsSince(k)) <= a.limit
 	})
 }
 
@@ -258,7 +259,8 @@ func (a *Absence) With(ages *Ages) *Absence {
 	}
 	matters := func(m *MemberReport) bool {
 		d := m.Settings.DataAge
-		return d.SetAside || d.RolledBack != 0 || slices.ContainsFunc(d.Served, func(s Served) bool { return ages.isOld(m, int64(s.Until)) })
+		isOld := func(s Served) bool { return ages.isOld(m, int64(s.Until)) }
+		return d.SetAside || d.RolledBack != 0 || slices.ContainsFunc(d.Served, isOld)
 	}
 	if a == nil && !slices.ContainsFunc(ages.members, matters) && slices.Max(ages.returned) == 0 {
 		return nil

@@ -43,7 +43,8 @@ func (b *planner) setAside(row []uint16, part *Part, s *survey) []uint16 {
 		}
 	}
 	if len(replicas) == 0 {
-		replicas, rest = []uint16{part.Master}, slices.DeleteFunc(rest, func(m uint16) bool { return m == part.Master })
+		replicas = []uint16{part.Master}
+		rest = slices.DeleteFunc(rest, func(m uint16) bool { return m == part.Master })
 	}
 	part.Final, part.Replicas = replicas[0], replicas
 	return slices.Concat(replicas, rest)

@@ -24,7 +24,8 @@ func TestDataAgeAndProvenanceSurviveTheWire(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		diff := cmp.Diff(want.Settings.DataAge, got.Settings.DataAge) + cmp.Diff(want.Namespaces[0].Provenance, got.Namespaces[0].Provenance)
+		diff := cmp.Diff(want.Settings.DataAge, got.Settings.DataAge) +
+			cmp.Diff(want.Namespaces[0].Provenance, got.Namespaces[0].Provenance)
 		if diff != "" {
 			t.Error(diff)
 		}
@@ -38,7 +39,8 @@ func TestReplicasAreSetAsideOnlyIfAllMembersReportTheirAge(t *testing.T) {
 	row := table.Row(pid)
 	members, reports := make([]*MemberReport, 3), make([]*Report, 3)
 	for i := range members {
-		members[i] = &MemberReport{History: []cluster.ViewKey{key(1), key(2)}, Ages: []uint32{900, 0}, Settings: &Settings{DataAge: &DataAge{}}}
+		members[i] = &MemberReport{History: []cluster.ViewKey{key(1), key(2)}, Ages: []uint32{900, 0},
+			Settings: &Settings{DataAge: &DataAge{}}}
 		reports[i] = &Report{}
 		reports[i].Established[pid] = key(2)
 	}
@@ -83,7 +85,8 @@ func TestViewsCountAsMergedOnlyWithoutAFork(t *testing.T) {
 	v := newView(2, nil)
 	v.Key = key(9)
 	member := func(service, merged uint64, history ...cluster.ViewKey) *MemberReport {
-		return &MemberReport{History: history, Settings: &Settings{Absences: &Absences{Service: service}, DataAge: &DataAge{Merged: merged}}}
+		return &MemberReport{History: history, Settings: &Settings{Absences: &Absences{Service: service},
+			DataAge: &DataAge{Merged: merged}}}
 	}
 	f := func(name string, other *MemberReport, want uint64, remembered ...LastView) {
 		t.Helper()

@@ -40,7 +40,7 @@ func (p *Pool) Assign(v *cluster.View, rf int) *Assignment {
 
 // candidates lists the active members for each partition, best first.
 type candidates struct {
-	rows          []uint16 // a row for each partition, stride apart, of which width entries count
+	rows          []uint16 // one row per partition; rows are stride apart, and width entries of each are used
 	stride, width int
 	member        []uint16 // the member index of each entry of a row, or Nobody
 }
@@ -80,5 +80,5 @@ func (a *Assignment) First(p int, members []uint16) uint16 {
 	return first
 }
 
-// Balance counts masters and copies.
+// Balance counts the masters and replicas of each member.
 func (a *Assignment) Balance() Balance { return balance(a.rank.members, a.Replicas) }

@@ -9,8 +9,9 @@ import (
 	"headroom/node/wire"
 )
 
-// appendColumn writes the values and then the packed index of each partition's. If that is
-// shorter, it writes a zero, the values and their places: see sparse.
+// appendColumn encodes one value per partition as a dictionary of the distinct values, followed by
+// a bit-packed index per partition. If the sparse form is shorter, it writes a zero, the dictionary
+// and the positions of the values instead; see encodeSparse.
 func appendColumn[T comparable](b []byte, column *[cluster.Partitions]T, put func([]byte, T) []byte) []byte {
 	var values []T // in order of first appearance; two to five in real reports
 	var indexes [cluster.Partitions]uint16
@@ -25,8 +26,8 @@ func appendColumn[T comparable](b []byte, column *[cluster.Partitions]T, put fun
 		}
 		indexes[pid] = uint16(i)
 	}
-	background, places := sparse(&indexes, len(values))
-	short := len(places)+1 < cluster.Partitions*width(len(values))/8
+	background, places := encodeSparse(&indexes, len(values))
+	short := len(places)+1 < cluster.Partitions*indexWidth(len(values))/8
 	if short {
 		b = append(b, 0)
 		toFront(values, background)
@@ -38,7 +39,7 @@ func appendColumn[T comparable](b []byte, column *[cluster.Partitions]T, put fun
 	if short {
 		return append(b, places...)
 	}
-	return pack(b, &indexes, width(len(values)))
+	return pack(b, &indexes, indexWidth(len(values)))
 }
 
 // readColumn reads what appendColumn wrote.
@@ -55,7 +56,7 @@ func readColumn[T comparable](in *wire.Reader, column *[cluster.Partitions]T, ge
 	var indexes [cluster.Partitions]uint16
 	if sparse {
 		readSparse(in, &indexes, n)
-	} else if used := unpack(in, &indexes, width(n)); used != n {
+	} else if used := unpack(in, &indexes, indexWidth(n)); used != n {
 		in.Fail("dictionary does not match its indexes")
 	}
 	if n == 0 {
@@ -76,9 +77,9 @@ func toFront[T any](list []T, i int) {
 	list[0] = first
 }
 
-// sparse encodes a column in which most partitions have one value, the background. For
-// each other value it counts the places, and lists them as gaps between them.
-func sparse(indexes *[cluster.Partitions]uint16, values int) (background int, places []byte) {
+// encodeSparse encodes a column in which most partitions have the same value, the background. For
+// every other value, it writes the number of its positions and the gaps between them.
+func encodeSparse(indexes *[cluster.Partitions]uint16, values int) (background int, places []byte) {
 	count, next, gaps := make([]int, values), make([]int, values), make([][]byte, values)
 	for pid, x := range indexes {
 		gaps[x] = wire.AppendUvarint(gaps[x], uint64(pid-next[x]))
@@ -94,7 +95,7 @@ func sparse(indexes *[cluster.Partitions]uint16, values int) (background int, pl
 	return background, places
 }
 
-// readSparse reads the places of all values but the background.
+// readSparse reads the positions of all values except the background.
 func readSparse(in *wire.Reader, indexes *[cluster.Partitions]uint16, values int) {
 	for i := 1; i < values && in.Err() == nil; i++ {
 		at := -1
@@ -110,8 +111,8 @@ func readSparse(in *wire.Reader, indexes *[cluster.Partitions]uint16, values int
 	}
 }
 
-// width is how many bits tell n values apart.
-func width(n int) int { return bits.Len(uint(max(n, 1) - 1)) }
+// indexWidth returns the number of bits needed to distinguish n values.
+func indexWidth(n int) int { return bits.Len(uint(max(n, 1) - 1)) }
 
 // pack appends the low w bits of each index, low bits first. 4096 indexes of
 // any width fill whole bytes.
@@ -129,8 +130,8 @@ func pack(b []byte, indexes *[cluster.Partitions]uint16, w int) []byte {
 	return b
 }
 
-// unpack reads what pack wrote, and returns how many different indexes it saw. It fails
-// unless they first appear in ascending order, which bounds every index.
+// unpack reads what pack wrote, and returns the number of distinct indexes. It fails unless the
+// indexes first appear in ascending order, which bounds every index.
 func unpack(in *wire.Reader, indexes *[cluster.Partitions]uint16, w int) int {
 	var acc uint64
 	have, used := 0, 0

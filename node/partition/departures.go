@@ -64,8 +64,8 @@ func (a *Absences) absentFor(id cluster.NodeID) uint32 {
 }
 
 // LongestServing returns the element with the largest Service, or an empty value if all are nil.
-// The members of a view continue with its departures. Those of other members are not reliable,
-// because a node that was away takes the others for absent.
+// The members of a view adopt its departures. Those of other members are unreliable, because a node
+// that was away regards the others as absent.
 func LongestServing(all []*Absences) *Absences {
 	var best *Absences
 	for _, a := range all {

@@ -57,7 +57,7 @@ func (r *MemberReport) dataAge() *DataAge {
 	return r.Settings.DataAge
 }
 
-// lastView returns what the member has reported about the node id.
+// lastView returns the member's LastView for the node id.
 func (r *MemberReport) lastView(id cluster.NodeID) (LastView, bool) {
 	list := r.dataAge().LastViews
 	if i := slices.IndexFunc(list, func(v LastView) bool { return v.Node == id }); i >= 0 {

@@ -7,34 +7,39 @@ import (
 	"headroom/node/cluster"
 )
 
-// masterSweeps bounds how often all members are gone through again after something
-// moved. One sweep is enough in equal racks. In odd rack layouts a second one finds a
-// master or two.
+// masterSweeps limits the passes over all members. One pass is enough with equal racks. With
+// irregular rack layouts, a second pass moves one or two more masters.
 const masterSweeps = 3
 
-// masters levels the masters of a placement. To make another replica the master moves
-// no data. It starts from the best ranked replica of each partition. Then it hands
-// partitions on, along shortest paths, from members with more masters to members with
-// at least two fewer. At each step it takes the partition that loses least rank. When
-// no such path is left, no other choice is more even.
-type masters struct {
-	pl    *placement
-	of    []uint16 // master of each partition
-	held  [][]int  // partitions per master
-	count []int    // masters per member
+// masterBalancer evens out the number of masters per member. Making another replica the master
+// moves no data. The balancer starts with the best-ranked replica of each partition. It then shifts
+// masterships along shortest paths, from a member to one that has at least two fewer. Each step
+// uses the partition that loses the least rank. When no such path remains, the distribution is as
+// even as possible.
+type masterBalancer struct {
+	pl       *placement
+	masterOf []uint16 // the master of each partition
+	held     [][]int  // by member: the partitions of which it is the master
+	count    []int    // by member: the number of those partitions
 
-	seen  []bool
-	via   []uint16 // the member before on the path
-	what  []int    // the partition that the member before hands over
-	loss  []int64
-	queue []uint16
+	// The state of the breadth-first search in relieve, by member.
+	seen   []bool
+	via    []uint16 // the previous member on the path
+	handed []int    // the partition that the previous member hands over
+	loss   []int64  // the rank that this partition loses by the handover
+	queue  []uint16
 }
 
-func newMasters(pl *placement) *masters {
-	ms := &masters{
-		pl: pl, of: make([]uint16, cluster.Partitions),
-		held: make([][]int, pl.n), count: make([]int, pl.n),
-		seen: make([]bool, pl.n), via: make([]uint16, pl.n), what: make([]int, pl.n), loss: make([]int64, pl.n),
+func newMasterBalancer(pl *placement) *masterBalancer {
+	ms := &masterBalancer{
+		pl:       pl,
+		masterOf: make([]uint16, cluster.Partitions),
+		held:     make([][]int, pl.n),
+		count:    make([]int, pl.n),
+		seen:     make([]bool, pl.n),
+		via:      make([]uint16, pl.n),
+		handed:   make([]int, pl.n),
+		loss:     make([]int64, pl.n),
 	}
 	for p := range cluster.Partitions {
 		set := pl.replicas(p)
@@ -49,13 +54,13 @@ func newMasters(pl *placement) *masters {
 	return ms
 }
 
-func (ms *masters) give(p int, m uint16) {
-	ms.of[p] = m
+func (ms *masterBalancer) give(p int, m uint16) {
+	ms.masterOf[p] = m
 	ms.held[m] = append(ms.held[m], p)
 	ms.count[m]++
 }
 
-func (ms *masters) take(p int, m uint16) {
+func (ms *masterBalancer) take(p int, m uint16) {
 	i := slices.Index(ms.held[m], p)
 	last := len(ms.held[m]) - 1
 	ms.held[m][i] = ms.held[m][last]
@@ -63,20 +68,20 @@ func (ms *masters) take(p int, m uint16) {
 	ms.count[m]--
 }
 
-// run levels and puts each master first in its replica set.
-func (ms *masters) run() {
+// run balances the masters, and moves each to the front of its replica set.
+func (ms *masterBalancer) run() {
 	for moved, sweep := true, 0; moved && sweep < masterSweeps; sweep++ {
 		moved = ms.sweep()
 	}
-	for p, m := range ms.of {
+	for p, m := range ms.masterOf {
 		set := ms.pl.replicas(p)
 		toFront(set, slices.Index(set, m))
 	}
 }
 
-// sweep relieves the member with the most masters until its count cannot go
-// down, then the next.
-func (ms *masters) sweep() bool {
+// sweep repeatedly relieves the member with the most masters, skipping those that cannot be
+// relieved. It reports whether any master moved.
+func (ms *masterBalancer) sweep() bool {
 	moved := false
 	done := make([]bool, ms.pl.n)
 	for {
@@ -101,9 +106,10 @@ func (ms *masters) sweep() bool {
 	}
 }
 
-// relieve hands on one master of from. It takes the shortest path that ends at a member
-// with at least two fewer, and of such members the one with the fewest.
-func (ms *masters) relieve(from uint16) bool {
+// relieve lowers from's number of masters by one, and reports whether it could. It uses the
+// shortest path to a member with at least two fewer masters, and among those the member with the
+// fewest.
+func (ms *masterBalancer) relieve(from uint16) bool {
 	clear(ms.seen)
 	ms.seen[from] = true
 	ms.queue = append(ms.queue[:0], from)
@@ -119,7 +125,7 @@ func (ms *masters) relieve(from uint16) bool {
 			}
 		}
 		if to != from {
-			ms.hand(from, to)
+			ms.shiftAlongPath(from, to)
 			return true
 		}
 		begin = end
@@ -127,9 +133,9 @@ func (ms *masters) relieve(from uint16) bool {
 	return false
 }
 
-// expand adds the members that m can hand a partition to and remembers the
-// cheapest for each.
-func (ms *masters) expand(m uint16) {
+// expand queues the members to which m can hand a partition, and records the cheapest partition for
+// each.
+func (ms *masterBalancer) expand(m uint16) {
 	first := len(ms.queue)
 	for _, p := range ms.held[m] {
 		for _, to := range ms.pl.replicas(p) {
@@ -143,15 +149,15 @@ func (ms *masters) expand(m uint16) {
 			} else if loss >= ms.loss[to] {
 				continue
 			}
-			ms.via[to], ms.what[to], ms.loss[to] = m, p, loss
+			ms.via[to], ms.handed[to], ms.loss[to] = m, p, loss
 		}
 	}
 }
 
-// hand shifts one partition along every step of the path.
-func (ms *masters) hand(from, to uint16) {
+// shiftAlongPath hands over one partition at every step of the path.
+func (ms *masterBalancer) shiftAlongPath(from, to uint16) {
 	for to != from {
-		p, m := ms.what[to], ms.via[to]
+		p, m := ms.handed[to], ms.via[to]
 		ms.take(p, m)
 		ms.give(p, to)
 		to = m

@@ -1,8 +1,8 @@
 // Package partition computes where each partition belongs, and which node serves it until it has
 // moved there. Both are pure functions of a View and its members' reports. Table is the final
 // placement: rendezvous hashing, balanced shares, rack awareness, and quiesced members last.
-// Plan describes the transition: the acting (working) master, the write set, and the replicas to
-// merge, fill and drop.
+// Plan describes the transition: the acting master, the write set, and the replicas to merge, fill
+// and drop.
 //
 // Invariant: the same View and reports give the same Table and Plan on every node, so no
 // coordination is needed. A Plan makes a member the acting master only if its replica is
@@ -23,18 +23,19 @@ import (
 // Nobody is the Master of a Part that no member can serve.
 const Nobody = ^uint16(0)
 
-// Report is what one member holds of one namespace. It is large (about
-// 290 KiB): pass it by pointer.
+// Report describes one member's replicas of one namespace, by partition. It is large (about 290
+// KiB), so pass it by pointer.
 type Report struct {
-	Copies      [cluster.Partitions]lineage.Copy
-	Established [cluster.Partitions]cluster.ViewKey   // newest View known to have had a Full copy; zero: never any data
-	Lineages    [cluster.Partitions]lineage.Views     // of each copy
+	Copies [cluster.Partitions]lineage.Copy
+	// Established is the newest View known to have had a Full replica. It is zero if the partition
+	// has never had data.
+	Established [cluster.Partitions]cluster.ViewKey
+	Lineages    [cluster.Partitions]lineage.Views     // the lineage of each replica
 	MayDiffer   [cluster.Partitions]lineage.MayDiffer // as of the last freeze
 }
 
-// CommonAncestor returns the newest key that is in both histories, or the
-// zero key: the View in which their holders last agreed. The order within the
-// histories does not matter.
+// CommonAncestor returns the newest View that is in both histories, or the zero key. The order
+// within the histories does not matter.
 func CommonAncestor(a, b []cluster.ViewKey) cluster.ViewKey {
 	var best cluster.ViewKey
 	for _, k := range a {

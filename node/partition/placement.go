@@ -11,30 +11,32 @@ import (
 // placement chooses the replicas of each partition among the active members, and
 // then the master among the replicas. The other replicas follow it by rank.
 //
-// Replicas are chosen by deferred acceptance: each partition takes the best
-// members of its row; a member with more than its share refuses those that
-// rank it lowest, which then take their next best. Who is refused depends
-// on scores only, not on the order of partitions, so a change of membership
-// ripples little: see TestMovementStaysNearTheLeast for the measured overhead.
+// Replicas are chosen by deferred acceptance (Gale-Shapley). Each partition takes the best members
+// of its row. A member with more than its share rejects the partitions that rank it lowest, and
+// those take their next best member. Rejections depend only on scores, not on the order of
+// partitions, so a membership change moves few extra replicas. TestMovementStaysNearTheLeast
+// measures how many.
 type placement struct {
 	rank   *ranking
 	order  candidates
-	n, rf  int // rf counts active members only
-	active int
-	racks  []int // dense number of the rack per member, or of the site if all members name one
-	sizes  []int // active members per rack, or site
-	inner  []int // dense number of the rack per member, if sites count; else nil
-	need   []int // need[l]: replicas that racks with up to l+1 copies each can take, at most rf
-	share  []int // per member: copies it may hold before it refuses
+	n, rf  int // the number of members, and of replicas per partition on active members
+	active int // the number of members that are not quiesced
+	// racks numbers each member's failure domain, starting at zero. The domain is the site if all
+	// members name one, and the rack otherwise. The methods say "rack" for both.
+	racks []int
+	sizes []int // by failure domain: the number of active members
+	inner []int // by member: the number of its rack if the domains are sites; otherwise nil
+	need  []int // need[l] is how many replicas fit with at most l+1 per rack, capped at rf
+	share []int // by member: how many replicas it accepts before it rejects partitions
 
 	// activeWitness is set if a witness is not quiesced, which an older release can announce. A
 	// partition may then get too few members, and the shortcuts would change the table.
 	activeWitness bool
 
-	chosen  []uint16 // rf per partition
-	copies  []int    // per member
-	holds   []bitset // per member: the partitions for which it is chosen
-	refused []bitset // per member: the partitions that it refused
+	chosen       []uint16 // rf member indexes for each partition
+	replicaCount []int    // by member: the number of its replicas
+	holds        []bitset // per member: the partitions for which it is chosen
+	rejected     []bitset // per member: the partitions that it rejected
 }
 
 // bitset is a set of partitions.
@@ -58,12 +60,20 @@ func (b *bitset) all(yield func(p int) bool) {
 func newPlacement(rank *ranking, order candidates, rf int) *placement {
 	n := len(rank.members)
 	pl := &placement{
-		rank: rank, order: order, n: n, rf: rf, active: rank.active,
-		share: make([]int, n), copies: make([]int, n),
-		chosen: make([]uint16, cluster.Partitions*rf),
-		holds:  make([]bitset, n), refused: make([]bitset, n),
+		rank:         rank,
+		order:        order,
+		n:            n,
+		rf:           rf,
+		active:       rank.active,
+		share:        make([]int, n),
+		replicaCount: make([]int, n),
+		chosen:       make([]uint16, cluster.Partitions*rf),
+		holds:        make([]bitset, n),
+		rejected:     make([]bitset, n),
 	}
-	pl.activeWitness = slices.ContainsFunc(rank.members, func(m cluster.Member) bool { return m.Rack.Witness() && !m.Quiesced })
+	pl.activeWitness = slices.ContainsFunc(rank.members, func(m cluster.Member) bool {
+		return m.Rack.Witness() && !m.Quiesced
+	})
 	pl.numberRacks()
 	for level := 1; len(pl.need) == 0 || pl.need[len(pl.need)-1] < rf; level++ {
 		sum := 0
@@ -76,17 +86,16 @@ func newPlacement(rank *ranking, order candidates, rf int) *placement {
 	return pl
 }
 
-// numberRacks gives each named rack and each active member without one a number. If
-// every member names its site, sites take the place of racks, and racks count within
-// them.
+// numberRacks numbers the racks. An active member without a rack is a rack of its own. If every
+// member names its site, sites take the place of racks, and racks count within each site.
 func (pl *placement) numberRacks() {
 	sited := !slices.ContainsFunc(pl.rank.members, func(m cluster.Member) bool { return m.Rack.Site() == 0 })
 	if !sited {
-		pl.racks, pl.sizes = pl.number(func(r cluster.RackID) uint32 { return uint32(r) })
+		pl.racks, pl.sizes = pl.groupMembers(func(r cluster.RackID) uint32 { return uint32(r) })
 		return
 	}
-	pl.racks, pl.sizes = pl.number(func(r cluster.RackID) uint32 { return uint32(r.Site()) })
-	pl.inner, _ = pl.number(func(r cluster.RackID) uint32 {
+	pl.racks, pl.sizes = pl.groupMembers(func(r cluster.RackID) uint32 { return uint32(r.Site()) })
+	pl.inner, _ = pl.groupMembers(func(r cluster.RackID) uint32 {
 		if r.Number() == 0 {
 			return 0
 		}
@@ -94,8 +103,9 @@ func (pl *placement) numberRacks() {
 	})
 }
 
-// number gives members of the same name the same number; zero names none.
-func (pl *placement) number(name func(r cluster.RackID) uint32) (of, sizes []int) {
+// groupMembers numbers the groups of active members that have the same name, and returns each
+// member's group and each group's size. A member whose name is zero is a group of its own.
+func (pl *placement) groupMembers(name func(r cluster.RackID) uint32) (of, sizes []int) {
 	names := make([]uint32, 0, pl.n)
 	of = make([]int, pl.n)
 	for i, m := range pl.rank.members {
@@ -117,9 +127,8 @@ func (pl *placement) number(name func(r cluster.RackID) uint32) (of, sizes []int
 	return of, sizes
 }
 
-// setShares divides the copies evenly among the active members, except where
-// the racks force a rack to more or bar it from as many: the others share what
-// is left.
+// setShares divides the replicas evenly among the active members. If the rack rule forces a rack to
+// take more or fewer than that, the other racks share the remainder.
 func (pl *placement) setShares() {
 	fixed, left, members := pl.forcedRacks()
 	for i, m := range pl.rank.members {
@@ -134,10 +143,10 @@ func (pl *placement) setShares() {
 	}
 }
 
-// forcedRacks returns the copies of each rack that cannot have an even share,
-// 0 for the others, and how many copies and members those others have. Racks
-// that are off by more, on the one side or the other, settle first, until the
-// rest can share evenly.
+// forcedRacks returns the number of replicas of each rack that cannot have an even share (zero for
+// the other racks), and the total replicas and members of the other racks. Each round fixes either
+// the racks above their maximum or those below their minimum, whichever deviate more in total,
+// until the rest can share evenly.
 func (pl *placement) forcedRacks() (fixed []int, left, members int) {
 	levels := len(pl.need)
 	fixed, left, members = make([]int, len(pl.sizes)), cluster.Partitions*pl.rf, pl.active
@@ -145,8 +154,8 @@ func (pl *placement) forcedRacks() (fixed []int, left, members int) {
 		var over, under int // scaled by members
 		for r, size := range pl.sizes {
 			if fixed[r] == 0 {
-				over += max(size*left-pl.rackMost(size, levels)*members, 0)
-				under += max(pl.rackMost(size, levels-1)*members-size*left, 0)
+				over += max(size*left-pl.rackCapacity(size, levels)*members, 0)
+				under += max(pl.rackCapacity(size, levels-1)*members-size*left, 0)
 			}
 		}
 		if over == 0 && under == 0 {
@@ -154,7 +163,7 @@ func (pl *placement) forcedRacks() (fixed []int, left, members int) {
 		}
 		evenLeft, evenMembers := left, members
 		for r, size := range pl.sizes {
-			most, least := pl.rackMost(size, levels), pl.rackMost(size, levels-1)
+			most, least := pl.rackCapacity(size, levels), pl.rackCapacity(size, levels-1)
 			switch {
 			case fixed[r] != 0:
 				continue
@@ -165,36 +174,40 @@ func (pl *placement) forcedRacks() (fixed []int, left, members int) {
 			default:
 				continue
 			}
-			left, members = left-fixed[r], members-size
+			left -= fixed[r]
+			members -= size
 		}
 	}
 }
 
-// rackMost is how many copies a rack of that many members holds if it takes
-// each partition up to level times.
-func (pl *placement) rackMost(size, level int) int { return min(size, level) * cluster.Partitions }
+// rackCapacity returns how many replicas a rack of size members holds if it takes up to level
+// replicas of each partition.
+func (pl *placement) rackCapacity(size, level int) int { return min(size, level) * cluster.Partitions }
 
 func (pl *placement) run() {
 	for p := range cluster.Partitions {
 		pl.choose(p)
 	}
-	pl.refuse()
-	pl.level()
-	newMasters(pl).run()
+	pl.rejectExcess()
+	pl.evenOut()
+	newMasterBalancer(pl).run()
 }
 
 func (pl *placement) replicas(p int) []uint16 { return pl.chosen[p*pl.rf : (p+1)*pl.rf] }
 
-// choose takes the best rf active members of the row that did not refuse p,
-// at most one per rack, then at most two, and so on; where refusals leave a
-// rack level short, refusing members are taken after all: racks come first.
+// choose takes the best rf active members of the row that have not rejected p: at most one per
+// rack, then at most two, and so on. The rack rule has priority, so if rejections leave a level
+// incomplete, members that rejected p are taken anyway.
 func (pl *placement) choose(p int) {
 	set, row := pl.replicas(p)[:0], pl.order.row(p)
 	for level, need := range pl.need {
 		for _, pass := range passes {
 			for i := 0; i < len(row) && len(set) < need; i++ {
 				m := pl.order.member[row[i]]
-				if m == Nobody || !pass.forced && pl.refused[m].has(p) || slices.Contains(set, m) || pl.inRack(set, m) > level || pass.apart && pl.besides(set, m) {
+				if m == Nobody || !pass.forced && pl.rejected[m].has(p) || slices.Contains(set, m) {
+					continue
+				}
+				if pl.inRack(set, m) > level || pass.apart && pl.sharesInnerRack(set, m) {
 					continue
 				}
 				set = append(set, m)
@@ -206,14 +219,14 @@ func (pl *placement) choose(p int) {
 	}
 }
 
-// hold and release count a copy of p on member m.
+// hold records a replica of p on member m, and release removes it.
 func (pl *placement) hold(p int, m uint16) {
-	pl.copies[m]++
+	pl.replicaCount[m]++
 	pl.holds[m].add(p)
 }
 
 func (pl *placement) release(p int, m uint16) {
-	pl.copies[m]--
+	pl.replicaCount[m]--
 	pl.holds[m].remove(p)
 }
 
@@ -232,18 +245,21 @@ func (pl *placement) heldBy(m uint16) iter.Seq[int] {
 	}
 }
 
-// pass is one way to go through the members that may take a copy.
+// pass is a filter for the members that may take a replica.
 type pass struct {
-	apart  bool // only those in other racks of a site than the copies so far
-	forced bool // also those that refused
+	apart  bool // only members whose rack within the site has no replica yet
+	forced bool // also members that rejected the partition
 }
 
-// passes are tried in this order. Without sites the first two take all.
+// passes are tried in this order. Without sites, the first two choose all replicas.
 var passes = []pass{{apart: true}, {apart: true, forced: true}, {}, {forced: true}}
 
-// besides reports whether sites count, and another of set is in m's rack.
-func (pl *placement) besides(set []uint16, m uint16) bool {
-	return pl.inner != nil && slices.ContainsFunc(set, func(o uint16) bool { return o != m && pl.inner[o] == pl.inner[m] })
+// sharesInnerRack reports whether the failure domains are sites and another member of set is in m's
+// rack.
+func (pl *placement) sharesInnerRack(set []uint16, m uint16) bool {
+	return pl.inner != nil && slices.ContainsFunc(set, func(o uint16) bool {
+		return o != m && pl.inner[o] == pl.inner[m]
+	})
 }
 
 // inRack counts the members of set in m's rack, or site.
@@ -257,43 +273,43 @@ func (pl *placement) inRack(set []uint16, m uint16) int {
 	return n
 }
 
-// refuseRounds bounds deferred acceptance. It ends before when fewer copies
-// than half the members are above their share: the last free places lie at the
-// end of long chains, and level finds them directly.
-const refuseRounds = 32
+// maxRejectRounds bounds deferred acceptance. It ends earlier once there are fewer excess replicas
+// than half the members: it would reach the last free slots only through long chains of rejections,
+// whereas evenOut finds them directly.
+const maxRejectRounds = 32
 
-// holding is one copy of a member, with what it loses by giving it up.
+// holding is one replica of a member. loss is the member's score for the partition.
 type holding struct {
 	loss int64
 	pid  int
 }
 
-// refuse lets every member with more than its share refuse the partitions
-// that rank it lowest, until few are too many or the rounds are over.
-func (pl *placement) refuse() {
+// rejectExcess lets every member with more than its share reject the partitions that rank it
+// lowest, until few excess replicas remain or maxRejectRounds is reached.
+func (pl *placement) rejectExcess() {
 	var list []holding
-	for range refuseRounds {
+	for range maxRejectRounds {
 		total := 0
-		for m, c := range pl.copies {
+		for m, c := range pl.replicaCount {
 			total += max(c-pl.share[m], 0)
 		}
 		if total*2 < pl.active {
 			return
 		}
 		var again bitset
-		for m, c := range pl.copies {
+		for m, c := range pl.replicaCount {
 			excess, scorer := c-pl.share[m], pl.rank.scorers[m]
 			if excess <= 0 {
 				continue
 			}
 			list = list[:0]
 			for p := range pl.heldBy(uint16(m)) {
-				if !pl.refused[m].has(p) {
+				if !pl.rejected[m].has(p) {
 					list = keepLeast(list, excess, holding{int64(scorer.score(p) &^ activeBit), p})
 				}
 			}
 			for _, h := range list {
-				pl.refused[m].add(h.pid)
+				pl.rejected[m].add(h.pid)
 				again.add(h.pid)
 			}
 		}
@@ -322,36 +338,37 @@ func keepLeast(list []holding, k int, h holding) []holding {
 	return list
 }
 
-// level moves the single copies that deferred acceptance left over: members
-// above their share shed, then the emptiest are fed, until two members differ
-// by at most one or the racks allow no more. Each move lowers the sum of
-// squared counts, so it ends; there is about one per member to do.
-func (pl *placement) level() {
+// evenOut moves the replicas that deferred acceptance left unbalanced, about one per member.
+// Members above their share shed replicas first. The emptiest members then receive replicas until
+// all counts differ by at most one, or the rack rule allows no more moves. Each move lowers the sum
+// of the squared counts, so the loop terminates.
+func (pl *placement) evenOut() {
 	for m := range pl.n {
-		for pl.copies[m] > pl.share[m] && pl.shed(uint16(m)) {
+		for pl.replicaCount[m] > pl.share[m] && pl.shed(uint16(m)) {
 		}
 	}
 	stuck := make([]bool, pl.n)
 	for {
 		to, most := -1, 0
-		for m, c := range pl.copies {
+		for m, c := range pl.replicaCount {
 			if pl.rank.members[m].Quiesced {
 				continue
 			}
 			most = max(most, c)
-			if !stuck[m] && (to < 0 || c < pl.copies[to]) {
+			if !stuck[m] && (to < 0 || c < pl.replicaCount[to]) {
 				to = m
 			}
 		}
-		if to < 0 || most-pl.copies[to] < 2 {
+		if to < 0 || most-pl.replicaCount[to] < 2 {
 			return
 		}
 		stuck[to] = !pl.feed(uint16(to))
 	}
 }
 
-// shed moves the copy that ranks from lowest to the best ranked member below
-// its share. It reports whether there was one.
+// shed moves one replica away from the member from: that of the partition which ranks the member
+// lowest. The replica goes to the best-ranked member below its share. shed reports whether such a
+// move exists.
 func (pl *placement) shed(from uint16) bool {
 	best, least := move{pid: -1}, uint64(0)
 	for p := range pl.heldBy(from) {
@@ -361,7 +378,7 @@ func (pl *placement) shed(from uint16) bool {
 		}
 		for _, entry := range pl.order.row(p) {
 			to := pl.order.member[entry]
-			if mv := (move{p, from, to}); to != Nobody && pl.copies[to] < pl.share[to] && pl.allowed(mv) {
+			if mv := (move{p, from, to}); to != Nobody && pl.replicaCount[to] < pl.share[to] && pl.allowed(mv) {
 				best, least = mv, score
 				break
 			}
@@ -370,8 +387,8 @@ func (pl *placement) shed(from uint16) bool {
 	return pl.apply(best)
 }
 
-// feed moves a copy to the member to from one with at least two more: of the
-// partition that ranks to highest. It reports whether there was one.
+// feed moves one replica to the member to, from a member with at least two more. It chooses the
+// partition that ranks the receiver highest, and reports whether such a move exists.
 func (pl *placement) feed(to uint16) bool {
 	if !pl.activeWitness && !pl.hasDonor(to) {
 		return false
@@ -384,7 +401,7 @@ func (pl *placement) feed(to uint16) bool {
 			continue
 		}
 		for _, from := range pl.replicas(p) {
-			if mv := (move{p, from, to}); pl.copies[from]-pl.copies[to] >= 2 && pl.allowed(mv) {
+			if mv := (move{p, from, to}); pl.replicaCount[from]-pl.replicaCount[to] >= 2 && pl.allowed(mv) {
 				best, most = mv, score
 			}
 		}
@@ -393,11 +410,11 @@ func (pl *placement) feed(to uint16) bool {
 }
 
 // hasDonor reports whether some member may be able to feed to. A rack that holds as many
-// copies as the rack rule allows can only move copies within itself.
+// replicas as the rack rule allows can only move replicas within itself.
 func (pl *placement) hasDonor(to uint16) bool {
 	rack, held, outside := pl.racks[to], 0, false
-	for m, c := range pl.copies {
-		richer := c-pl.copies[to] >= 2
+	for m, c := range pl.replicaCount {
+		richer := c-pl.replicaCount[to] >= 2
 		switch {
 		case pl.racks[m] != rack:
 			outside = outside || richer
@@ -407,7 +424,7 @@ func (pl *placement) hasDonor(to uint16) bool {
 			held += c
 		}
 	}
-	return outside && held < pl.rackMost(pl.sizes[rack], len(pl.need))
+	return outside && held < pl.rackCapacity(pl.sizes[rack], len(pl.need))
 }
 
 // move replaces one replica of a partition by another member.
@@ -420,7 +437,7 @@ type move struct {
 // rack rule.
 func (pl *placement) allowed(mv move) bool {
 	set := pl.replicas(mv.pid)
-	return !slices.Contains(set, mv.to) && (pl.besides(set, mv.from) || !pl.besides(set, mv.to)) &&
+	return !slices.Contains(set, mv.to) && (pl.sharesInnerRack(set, mv.from) || !pl.sharesInnerRack(set, mv.to)) &&
 		(pl.racks[mv.from] == pl.racks[mv.to] || pl.inRack(set, mv.to) < pl.inRack(set, mv.from))
 }
 
@@ -435,7 +452,7 @@ func (pl *placement) apply(mv move) bool {
 	return true
 }
 
-// loss is how much lower p ranks to than from.
+// loss returns by how much partition p scores the member to below the member from.
 func (pl *placement) loss(p int, from, to uint16) int64 {
 	return int64(pl.rank.score(p, from)&^activeBit) - int64(pl.rank.score(p, to)&^activeBit)
 }

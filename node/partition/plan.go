@@ -8,24 +8,25 @@ import (
 	"headroom/node/lineage"
 )
 
-// Plan says for one namespace and one View who serves each partition and what
-// must move. It is immutable; share it freely.
+// Plan says, for one namespace and one View, which member serves each partition and which replicas
+// must move. It is immutable and may be shared.
 type Plan struct {
-	Key   cluster.ViewKey // the View it is for
+	Key   cluster.ViewKey // the key of the View
 	Parts [cluster.Partitions]Part
-	// Revive says that the heirs of unavailable partitions declare their copies
-	// full: missing data is given up, by an operator or by configuration. The
-	// partitions are served from the next View on, which finds those copies.
+	// Revive means that the heirs of unavailable partitions declare their replicas Full, because an
+	// operator or the configuration accepts the data loss. The partitions are served from the next
+	// View on, which finds those replicas.
 	Revive bool
-	// Loss is of a strong namespace: of partitions without a complete copy.
+	// Loss describes the partitions of a strong-consistency namespace that have no complete
+	// replica.
 	Loss Loss
 	// SetAside counts the replicas that wait for an operator's decision.
 	SetAside SetAside
 
 	ages    *Ages            // nil unless some Part.Aside is set
-	members []cluster.Member // of the View
-	// lineages is what LineageAfter has answered: thousands of copies have the same
-	// few, and working each out anew took 15 ms of a commit.
+	members []cluster.Member // the members of the View
+	// lineages caches the results of LineageAfter. Thousands of replicas share a few lineages, and
+	// computing each separately takes 15 ms per commit.
 	lineages map[lineage.Views]lineage.Views
 }
 
@@ -33,34 +34,32 @@ type Plan struct {
 // indexes. Migration is done when Duplicates, Fill and Spares are empty and
 // Master is Final.
 type Part struct {
-	// Available is false when some View had the data and no member of this one holds it
-	// whole. Then nobody serves the partition, and copies keep their states. Only
-	// Final, Replicas, Established and Heir are set, and Master is Nobody.
+	// Available is false if the partition had data in some View, but no member of this View has a
+	// complete replica. No member then serves it, and the replicas keep their states. Only Final,
+	// Replicas, Established, Proven and Heir are set, and Master is Nobody.
 	Available bool
-	// Heir is the member with the fullest copy of an unavailable partition, or Final if
-	// nobody holds a record. If the missing data is given up, the partition starts from
-	// that copy.
+	// Heir is the member with the most complete replica of an unavailable partition, or Final if no
+	// member has a record. If the partition is revived, it starts from that replica.
 	Heir uint16
-	// Fresh means that nobody holds a single record. The replicas start Full and empty,
+	// Fresh means that no member has a record of the partition. The replicas start Full and empty,
 	// and nothing migrates.
 	Fresh  bool
-	Master uint16 // working master: serves from the commit until it hands over to Final
-	Final  uint16 // Replicas[0]
-	// Replicas is where the partition belongs, final master first. It aliases
-	// the Table.
+	Master uint16 // the acting master, which serves from the commit until it hands over to Final
+	Final  uint16 // the final master, Replicas[0]
+	// Replicas are the members to which the partition is assigned, final master first. The slice
+	// aliases the Table.
 	Replicas []uint16
-	// WriteSet is every member that a write goes to until migration is done. Master is
-	// first, then come the other Replicas in their order. While fewer than RF of these
-	// are in sync, members in sync outside Replicas follow, to make up for them. They are
-	// Spares, too.
+	// WriteSet lists the members that receive every write until migration is done: Master, then the
+	// other Replicas in order. If fewer than RF of these are in sync, in-sync members outside
+	// Replicas follow to make up the number. Those are also in Spares.
 	WriteSet []uint16
-	// Duplicates are members whose copies may hold records that the working master
-	// lacks, in row order. It absorbs them one by one, and asks them about each record
-	// until then. Then it fills every Full member of the write set with what it has
-	// absorbed, as the next View takes any of them for as complete as the others.
+	// Duplicates are the members whose replicas may hold records that the acting master lacks, in
+	// row order. The master merges them one at a time, and until then queries them for each record
+	// that it accesses. It then sends the merged records to every Full member of the write set,
+	// because the next View regards all of those as equally complete.
 	Duplicates []uint16
-	// Represented are members whose copies are equal to that of one of Duplicates. They
-	// need not be absorbed or asked. Copies that may differ all are Duplicates.
+	// Represented are the members whose replicas equal that of one of the Duplicates, and so need
+	// not be merged or queried. Replicas that may differ are all in Duplicates.
 	Represented []uint16
 	// Aside are members whose replicas have records, but are too old to merge or are set aside.
 	// They appear in no other list, so Replicas may differ from the Table. See Plan.Dispose.
@@ -70,41 +69,43 @@ type Part struct {
 	Forget []uint16
 	// Fill are the Replicas that are not Full yet.
 	Fill []uint16
-	// Spares are the holders outside Replicas other than Master. They drop their copies
-	// when redundancy is complete. A Master outside Replicas does so after its handoff.
-	// A fresh partition has no Spares: see Left.
+	// Spares are the members outside Replicas, other than Master, that have a replica. They drop it
+	// when all Replicas are Full. A Master outside Replicas does so after its handover. A fresh
+	// partition has no Spares; see Plan.Left.
 	Spares []uint16
-	// Established is the Plan's key. For an unavailable partition it is the newest that
-	// any member knew. A member keeps it as Report.Established once it knows that the
-	// working master has committed the View, and has stored it if it has devices.
+	// Established is the Plan's key or, for an unavailable partition, the newest established View
+	// that any member reported. A member adopts it as Report.Established once it knows that the
+	// acting master has committed the View and, if the master has devices, stored it.
 	Established cluster.ViewKey
-	// Proven is the newest that any member knew before the View. A member keeps Proven
-	// until it may keep Established. If it kept the Plan's key at once, a View of which
-	// only some members heard could demand copies that nobody has.
+	// Proven is the newest established View that any member reported. A member uses Proven until it
+	// may adopt Established. If it adopted the Plan's key immediately, a View that only some
+	// members learned of could require replicas that no node has.
 	Proven cluster.ViewKey
 
-	// Lineages are the reported lineages of the working master's copy and then of the
-	// Duplicates; nil if nothing is to be merged or filled.
+	// Lineages are the reported lineages of the acting master's replica and then of the Duplicates.
+	// It is nil if there is nothing to merge or fill.
 	Lineages []lineage.Views
 
-	// MayDiffer says that copies in sync with the working master may still hold other
-	// records than it. It compares them before anything else.
+	// MayDiffer means that replicas in sync with the acting master may still hold different
+	// records. The master compares them first.
 	MayDiffer bool
 
-	revived lineage.Copy // of a strong namespace: copies alike count as complete, as what they lack is given up
+	// revived is the best replica of a revived strong-consistency partition. Equally full replicas
+	// count as complete, because the loss of the missing writes is accepted.
+	revived lineage.Copy
 
-	best lineage.Copy // what the working master reported; copies equal to it are in sync with it
+	// best is the replica that the acting master reported. Equal replicas are in sync with it.
+	best lineage.Copy
 }
 
-// InSync reports whether a member that reported c is in sync with the working
-// master at the commit.
+// InSync reports whether a member that reported c is in sync with the acting master at the commit.
 func (p *Part) InSync(c lineage.Copy) bool {
 	return p.Available && c.State == lineage.Full && c == p.best
 }
 
-// NewPlan computes the plan of View v from the reports by member index. The placement t
-// must be of the same View. A member whose report is missing or nil holds and knows
-// nothing. absence tells which members have been apart for too long; nil: none.
+// NewPlan computes the plan of View v from the reports, which are by member index. The table t must
+// be for the same View. A missing or nil report means that the member has no replicas and no
+// history. absence may be nil if no members have been separated for too long.
 func NewPlan(absence *Absence, v *cluster.View, t *Table, reports []*Report) *Plan {
 	b := planner{key: v.Key, table: t, reports: reports, absence: absence, copies: make([]lineage.Copy, len(v.Members))}
 	for m, r := range reports[:min(len(reports), len(b.copies))] {
@@ -122,8 +123,8 @@ func NewPlan(absence *Absence, v *cluster.View, t *Table, reports []*Report) *Pl
 	return p
 }
 
-// planner carries what the plans of all partitions share. It cuts short lists from one
-// growing arena instead of allocating each.
+// planner holds the state that is shared while planning all partitions. It slices the short member
+// lists from one growing arena instead of allocating each.
 type planner struct {
 	key       cluster.ViewKey
 	table     *Table
@@ -131,20 +132,20 @@ type planner struct {
 	absence   *Absence
 	anyAside  bool           // some Part.Aside is set
 	strong    bool           // see NewStrongPlan
-	mayDiffer []uint16       // who reports so of any partition
-	copies    []lineage.Copy // of the partition at hand, by member
+	mayDiffer []uint16       // the members that report MayDiffer for any partition
+	copies    []lineage.Copy // by member: its replica of the partition being planned
 	arena     []uint16
 }
 
-// cut returns what was appended to the arena since mark, nil for nothing.
-func (b *planner) cut(mark int) []uint16 {
+// listSince returns the elements appended to the arena since mark, or nil if there are none.
+func (b *planner) listSince(mark int) []uint16 {
 	if mark == len(b.arena) {
 		return nil
 	}
 	return b.arena[mark:len(b.arena):len(b.arena)]
 }
 
-// pick lists the members of a part of the row whose copies are wanted.
+// pick returns the members of row for which wanted returns true.
 func (b *planner) pick(row []uint16, wanted func(m uint16, c lineage.Copy) bool) []uint16 {
 	mark := len(b.arena)
 	for _, m := range row {
@@ -152,11 +153,11 @@ func (b *planner) pick(row []uint16, wanted func(m uint16, c lineage.Copy) bool)
 			b.arena = append(b.arena, m)
 		}
 	}
-	return b.cut(mark)
+	return b.listSince(mark)
 }
 
-// load fetches what the members reported about pid and returns the newest
-// View in which it was established, by the members that are not ignored.
+// load fills b.copies with the reported replicas of partition pid. It returns the newest View in
+// which the partition was established, according to the members that are not ignored.
 func (b *planner) load(pid int, ignored func(m uint16) bool) cluster.ViewKey {
 	var newest cluster.ViewKey
 	for m, r := range b.reports[:min(len(b.reports), len(b.copies))] {
@@ -174,7 +175,7 @@ func (b *planner) load(pid int, ignored func(m uint16) bool) cluster.ViewKey {
 func (b *planner) plan(pid int, part *Part) {
 	row := b.table.Row(pid)
 	part.Master, part.Replicas = Nobody, b.table.Replicas(pid)
-	if len(part.Replicas) == 0 { // witnesses alone hold nothing
+	if len(part.Replicas) == 0 { // the View has only witnesses, which hold no replicas
 		part.Heir = Nobody
 		return
 	}
@@ -193,9 +194,11 @@ func (b *planner) plan(pid int, part *Part) {
 		part.Master, part.WriteSet, part.Established = part.Final, part.Replicas, b.key
 		return
 	}
-	part.Available, part.Master, part.Established, part.best = true, s.master, b.key, s.best
+	part.Available = true
+	part.Master, part.best = s.master, s.best
+	part.Established = b.key
 	if b.strong {
-		part.Master = b.writer(pid, row, &s)
+		part.Master = b.strongMaster(pid, row, &s)
 	}
 	if b.absence != nil && !planted.Is(planted.AbsenceForgotten) {
 		row = b.setAside(row, part, &s)
@@ -204,19 +207,21 @@ func (b *planner) plan(pid int, part *Part) {
 	part.MayDiffer = b.differs(pid, part, part.best)
 	part.Fill = b.pick(part.Replicas, func(_ uint16, c lineage.Copy) bool { return !part.InSync(c) })
 	part.WriteSet = b.writeSet(row, part)
-	if s.inSync != s.copies { // hardly ever
+	if s.inSync != s.copies { // rare
 		b.duplicates(pid, row, part)
 		part.Represented = b.pick(row, func(m uint16, c lineage.Copy) bool {
 			return c.State == lineage.Full && b.mergeable(part, c) && !slices.Contains(part.Duplicates, m)
 		})
 	}
-	part.Spares = b.pick(row[len(part.Replicas):], func(m uint16, c lineage.Copy) bool { return m != part.Master && c.State != lineage.None })
+	part.Spares = b.pick(row[len(part.Replicas):], func(m uint16, c lineage.Copy) bool {
+		return m != part.Master && c.State != lineage.None
+	})
 	if s.inSync != s.copies || len(part.Fill) > 0 {
 		part.Lineages = b.lineages(pid, part)
 	}
 }
 
-// lineages collects those that merging and filling need.
+// lineages returns the value of Part.Lineages.
 func (b *planner) lineages(pid int, part *Part) []lineage.Views {
 	list := make([]lineage.Views, 0, 1+len(part.Duplicates))
 	for _, m := range append([]uint16{part.Master}, part.Duplicates...) {
@@ -225,7 +230,8 @@ func (b *planner) lineages(pid int, part *Part) []lineage.Views {
 	return list
 }
 
-// forget leaves out the copies of those who were away for too long.
+// forget fills part.Forget with the members whose replicas are too old to merge, and removes those
+// replicas from the survey.
 func (b *planner) forget(row []uint16, part *Part, s *survey) {
 	part.Forget = b.pick(row, func(m uint16, c lineage.Copy) bool {
 		return c.State != lineage.None && !part.InSync(c) && b.absence.tooOld(part, m, c)
@@ -238,14 +244,14 @@ func (b *planner) forget(row []uint16, part *Part, s *survey) {
 	}
 }
 
-// survey is what the reports say about one partition.
+// survey summarizes the reports about one partition.
 type survey struct {
 	established cluster.ViewKey
-	master      uint16 // first in row order whose copy is best; Nobody without a candidate
+	master      uint16 // the first member in row order with the best replica, or Nobody
 	best        lineage.Copy
-	records     bool // somebody holds records, if only as a Spare
-	copies      int  // Full and Subset copies
-	inSync      int  // copies equal to best
+	records     bool // some member holds records, even if only in a Spare
+	copies      int  // the number of Full and Subset replicas
+	inSync      int  // the number of replicas equal to best
 }
 
 // survey finds the best replica of a partition. If ignored is not nil, it names the members that
@@ -258,7 +264,10 @@ func (b *planner) survey(pid int, row []uint16, ignored func(m uint16) bool) sur
 		if c.State == lineage.Full || c.State == lineage.Subset {
 			s.copies++
 		}
-		if c.State != lineage.Full || ignored != nil && ignored(m) || c.Key.Less(s.established) && !planted.Is(planted.OlderCopyServes) {
+		if c.State != lineage.Full || ignored != nil && ignored(m) {
+			continue
+		}
+		if c.Key.Less(s.established) && !planted.Is(planted.OlderCopyServes) {
 			continue
 		}
 		switch {
@@ -271,7 +280,7 @@ func (b *planner) survey(pid int, row []uint16, ignored func(m uint16) bool) sur
 	return s
 }
 
-// heir is the first of the row whose copy no other's is fuller than.
+// heir returns the first member of the row that has the most complete replica.
 func (b *planner) heir(row []uint16) uint16 {
 	heir := row[0]
 	for _, m := range row {
@@ -282,10 +291,9 @@ func (b *planner) heir(row []uint16) uint16 {
 	return heir
 }
 
-// writeSet aliases the row if it is just the replicas. Members in sync outside the
-// replica set stay in it until the fills are done, as far as they are needed for RF
-// Full copies. So a second failure meanwhile does not find the working master's copy to
-// be the only one.
+// writeSet returns the value of Part.WriteSet. In-sync members outside the replica set stay in the
+// write set until the fills are done, as far as they are needed for RF Full replicas. The acting
+// master's replica is therefore not the only complete one if a second failure occurs.
 func (b *planner) writeSet(row []uint16, part *Part) []uint16 {
 	lacking := len(part.Fill)
 	if lacking == 0 {
@@ -304,32 +312,32 @@ func (b *planner) writeSet(row []uint16, part *Part) []uint16 {
 			b.arena = append(b.arena, m)
 		}
 	}
-	return b.cut(mark)
+	return b.listSince(mark)
 }
 
-// duplicates takes each Subset with records, as two Subsets of one View can lack
-// different ones. Of equal Full copies with records it takes the first. If they may
-// differ it takes all, as a lost master may have left a write on one alone.
+// duplicates fills part.Duplicates. It takes every Subset with records, because two Subsets of one
+// View can lack different records. Of several equal Full replicas with records it takes the first,
+// unless they may differ: a failed master may have left a write on only one of them.
 func (b *planner) duplicates(pid int, row []uint16, part *Part) {
 	mark := len(b.arena)
 	for _, m := range row {
 		c := b.copies[m]
-		represented := c.State == lineage.Full && b.holds(b.arena[mark:], c) &&
+		represented := c.State == lineage.Full && b.anyHolds(b.arena[mark:], c) &&
 			(!b.differs(pid, part, c) || planted.Is(planted.RepresentedNotCompared))
 		if b.mergeable(part, c) && !represented {
 			b.arena = append(b.arena, m)
 		}
 	}
-	part.Duplicates = b.cut(mark)
+	part.Duplicates = b.listSince(mark)
 }
 
-// mergeable reports whether c may hold records that the working master lacks.
+// mergeable reports whether c may hold records that the acting master lacks.
 func (b *planner) mergeable(part *Part, c lineage.Copy) bool {
 	return (c.State == lineage.Full || c.State == lineage.Subset) && !c.Empty && !part.InSync(c)
 }
 
-// differs reports whether one of those that have exactly the copy c says that
-// these may differ. The working master runs what it has in flight again itself.
+// differs reports whether any member whose replica equals c has reported MayDiffer. The acting
+// master's own writes in flight do not count, because it replicates them again.
 func (b *planner) differs(pid int, part *Part, c lineage.Copy) bool {
 	for _, m := range b.mayDiffer {
 		u := b.reports[m].MayDiffer[pid]
@@ -343,15 +351,15 @@ func (b *planner) differs(pid int, part *Part, c lineage.Copy) bool {
 	return false
 }
 
-// holds reports whether one of members has exactly the copy c.
-func (b *planner) holds(members []uint16, c lineage.Copy) bool {
+// anyHolds reports whether the replica of one of the members equals c.
+func (b *planner) anyHolds(members []uint16, c lineage.Copy) bool {
 	return slices.ContainsFunc(members, func(m uint16) bool { return b.copies[m] == c })
 }
 
-// CopyAfter returns the state that the member's copy takes when the View is committed;
-// before must be what the member reported. A Full copy outside the replicas of a fresh
-// partition stays until the working master has committed the View, too: see Left. If
-// another View comes before that, the copy may be the last complete one.
+// CopyAfter returns the state of the member's replica once the View is committed. before must be
+// the state that the member reported. A Full replica outside the Replicas of a fresh partition is
+// kept until the acting master has also committed the View (see Left). If another View comes first,
+// it may be the last complete replica.
 func (p *Plan) CopyAfter(pid int, member uint16, before lineage.Copy) lineage.Copy {
 	part := &p.Parts[pid]
 	replica := slices.Contains(part.Replicas, member)
@@ -378,19 +386,18 @@ func (p *Plan) CopyAfter(pid int, member uint16, before lineage.Copy) lineage.Co
 	case part.InSync(before) || before.Empty:
 		return lineage.Copy{State: lineage.Spare, Empty: before.Empty, Key: p.Key}
 	}
-	return before // a duplicate or represented: kept until absorbed
+	return before // one of Duplicates or Represented, which is kept until it is merged
 }
 
-// Left reports whether the member may drop its copy c as soon as the working master has
-// committed the View: the partition is fresh, and elsewhere now.
+// Left reports whether the member may drop its replica c as soon as the acting master has committed
+// the View. That is the case if the partition is fresh and assigned to other members.
 func (p *Plan) Left(pid int, member uint16, c lineage.Copy) bool {
 	part := &p.Parts[pid]
 	return part.Fresh && c.State != lineage.None && !slices.Contains(part.Replicas, member)
 }
 
-// CopyAbsorbed returns the state of the member's copy c when the working master has all
-// that it holds. A copy outside the replicas becomes a Spare. Others become Full when they
-// are filled.
+// CopyAbsorbed returns the state of the member's replica c once the acting master has merged it. A
+// replica outside Replicas becomes a Spare. The others become Full when they are filled.
 func (p *Plan) CopyAbsorbed(pid int, member uint16, c lineage.Copy) lineage.Copy {
 	part := &p.Parts[pid]
 	if c.State == lineage.None || member == part.Master || slices.Contains(part.Replicas, member) {
@@ -399,9 +406,9 @@ func (p *Plan) CopyAbsorbed(pid int, member uint16, c lineage.Copy) lineage.Copy
 	return lineage.Copy{State: lineage.Spare, Empty: c.Empty, Key: p.Key}
 }
 
-// LineageAfter returns the lineage of the member's copy when the View is committed. The
-// member reported the copy before with the lineage of; after is what CopyAfter returned.
-// One goroutine at a time may call it, as it remembers its answers in the Plan.
+// LineageAfter returns the lineage of the member's replica once the View is committed. before and
+// of are the reported state and lineage, and after is the result of CopyAfter. It caches results in
+// the Plan, so it is not safe for concurrent use.
 func (p *Plan) LineageAfter(pid int, of lineage.Views, before, after lineage.Copy) lineage.Views {
 	part := &p.Parts[pid]
 	switch {
@@ -411,11 +418,12 @@ func (p *Plan) LineageAfter(pid int, of lineage.Views, before, after lineage.Cop
 		return ""
 	}
 	if after.Key != p.Key {
-		return of // a duplicate that gets no writes
+		return of // a duplicate that receives no writes
 	}
 	if after.State != lineage.Full && (before.State == lineage.None || before.State == lineage.Spare) {
-		if of = ""; len(part.Lineages) > 0 {
-			of = of.Absorb(part.Lineages[0]) // all that it will have comes from there
+		of = ""
+		if len(part.Lineages) > 0 {
+			of = of.Absorb(part.Lineages[0]) // all its records will come from the acting master
 		}
 	}
 	v, ok := p.lineages[of]
@@ -429,8 +437,8 @@ func (p *Plan) LineageAfter(pid int, of lineage.Views, before, after lineage.Cop
 	return v
 }
 
-// Sides are the lineages of the working master's copy, as it is now, and of
-// that of a duplicate, by its place in Duplicates.
+// Sides pairs ours, the current lineage of the acting master's replica, with the lineage of
+// Duplicates[duplicate].
 func (p *Plan) Sides(pid, duplicate int, ours lineage.Views) *lineage.Sides {
 	return lineage.NewSides(ours, p.Parts[pid].Lineages[1+duplicate], p.Key, p.members)
 }

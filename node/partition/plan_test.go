@@ -122,7 +122,8 @@ func TestPlanOfPartitionsInSync(t *testing.T) {
 	// The replicas moved by one: the first holder in the row serves until the final master is filled.
 	place{t, 2, 5, []lineage.Copy{no, full(5), full(5), no}}.is(want{master: 1, write: []int{1, 0, 2}, fill: []int{0}, spares: []int{2},
 		after: []lineage.Copy{empty(subset(9)), full(9), full(9), no}})
-	place{t, 2, 5, []lineage.Copy{no, no, full(5), full(5)}}.is(want{master: 2, write: []int{2, 0, 1, 3}, fill: []int{0, 1}, spares: []int{3},
+	place{t, 2, 5, []lineage.Copy{no, no, full(5), full(5)}}.is(want{master: 2, write: []int{2, 0, 1, 3},
+		fill: []int{0, 1}, spares: []int{3},
 		after: []lineage.Copy{empty(subset(9)), empty(subset(9)), full(9), full(9)}})
 	// The second replica is new: no handoff.
 	place{t, 2, 5, []lineage.Copy{full(5), no, no, full(5)}}.is(want{write: []int{0, 1, 3}, fill: []int{1}, spares: []int{3},
@@ -137,7 +138,8 @@ func TestPlanAbsorbsWhatTheMasterMayLack(t *testing.T) {
 	// Two sides of a split: the newer one serves, the other is absorbed through one holder.
 	place{t, 2, 6, []lineage.Copy{full(6), no, full(5), full(5)}}.is(want{write: []int{0, 1}, dup: []int{2}, repr: []int{3},
 		fill: []int{1}, spares: []int{2, 3}, after: []lineage.Copy{full(9), empty(subset(9)), full(5), full(5)}})
-	place{t, 2, 6, []lineage.Copy{full(5), full(5), full(6), full(6)}}.is(want{master: 2, write: []int{2, 0, 1, 3}, dup: []int{0}, repr: []int{1},
+	place{t, 2, 6, []lineage.Copy{full(5), full(5), full(6), full(6)}}.is(want{master: 2, write: []int{2, 0, 1, 3},
+		dup: []int{0}, repr: []int{1},
 		fill: []int{0, 1}, spares: []int{3}, after: []lineage.Copy{subset(9), subset(9), full(9), full(9)}})
 	// Each old version has its own representative.
 	place{t, 2, 6, []lineage.Copy{full(6), full(3), full(5), full(3)}}.is(want{write: []int{0, 1}, dup: []int{1, 2}, repr: []int{3},
@@ -190,7 +192,8 @@ func TestPlanAtOtherReplicationFactors(t *testing.T) {
 	place{t, 4, 5, []lineage.Copy{full(5), full(4), no, no}}.is(want{write: []int{0, 1, 2, 3}, dup: []int{1}, fill: []int{1, 2, 3},
 		after: []lineage.Copy{full(9), subset(9), empty(subset(9)), empty(subset(9))}})
 	place{t, 2, 5, []lineage.Copy{full(5)}}.is(want{write: []int{0}, after: []lineage.Copy{full(9)}})
-	place{t, 3, 5, []lineage.Copy{no, full(5)}}.is(want{master: 1, write: []int{1, 0}, fill: []int{0}, after: []lineage.Copy{empty(subset(9)), full(9)}})
+	place{t, 3, 5, []lineage.Copy{no, full(5)}}.is(want{master: 1, write: []int{1, 0}, fill: []int{0},
+		after: []lineage.Copy{empty(subset(9)), full(9)}})
 }
 
 func TestAbsorbedCopiesOutsideTheReplicasBecomeSpares(t *testing.T) {
@@ -310,8 +313,10 @@ func checkPart(t *testing.T, plan *Plan, pid int, reports []*Report) {
 			(is(part.Replicas) || uint16(m) == part.Master) && !is(part.WriteSet),
 			is(part.WriteSet) && !is(part.Replicas) && !part.InSync(before),
 			!part.Fresh && is(part.Spares) != (!is(part.Replicas) && uint16(m) != part.Master && after.State != lineage.None),
-			part.Fresh && (len(part.Spares) > 0 || plan.Left(pid, uint16(m), after) != (!is(part.Replicas) && before.State == lineage.Full)),
-			is(part.Duplicates) && (before.Empty || before.State == lineage.None || before.State == lineage.Spare || uint16(m) == part.Master),
+			part.Fresh && (len(part.Spares) > 0 ||
+				plan.Left(pid, uint16(m), after) != (!is(part.Replicas) && before.State == lineage.Full)),
+			is(part.Duplicates) && (before.Empty || before.State == lineage.None || before.State == lineage.Spare ||
+				uint16(m) == part.Master),
 			is(part.Represented) && (before.State != lineage.Full || is(part.Duplicates)):
 			t.Errorf("partition %d member %d: %+v -> %+v breaks %+v", pid, m, before, after, part)
 		}

@@ -2,21 +2,21 @@ package partition
 
 import "slices"
 
-// Policy is how a namespace is run in a View. Members may be configured differently by
-// mistake, or while a change is rolled out. What decides about placement must be the
-// same for all, so it is taken from the reports.
+// Policy is the configuration of a namespace in a View. Members may be configured differently, by
+// mistake or during a rollout. Settings that affect placement must be the same on all members, so
+// they are derived from the reports.
 type Policy struct {
 	RF        int    // replication factor; 0 if no member has the namespace
-	Revive    bool   // give up data of which no full copy is left
+	Revive    bool   // accept the data loss in partitions that have no Full replica left
 	Strong    bool   // some member has consistency: strong
-	MaxRecord uint32 // bytes of the largest record that all members can store; zero: not known
+	MaxRecord uint32 // the size of the largest record that all members can store; zero if unknown
 	Shipped   bool   // some member ships the namespace to another cluster
 }
 
-// PolicyOf takes the replication factor of the first member in succession order that has
-// the namespace, and the wish to revive of any. Missing data is given up automatically only
-// if all members are configured so; with members of older releases, if the first one is.
-// A nil report has no namespace.
+// PolicyOf returns the policy of a namespace. The replication factor is that of the first member in
+// succession order that has the namespace. Revive is set if an operator requested it on any member,
+// or if all members are configured to revive automatically. With members of older releases, the
+// first member's configuration decides that. A nil report has no namespace.
 func PolicyOf(members []*MemberReport, name string) (p Policy) {
 	firstFresh, allFresh, older := false, true, false
 	for _, m := range members {
@@ -27,8 +27,11 @@ func PolicyOf(members []*MemberReport, name string) (p Policy) {
 		if p.RF == 0 {
 			p.RF, firstFresh = n.RF, n.Fresh
 		}
-		allFresh, older = allFresh && n.Fresh, older || m.Settings == nil
-		p.Revive, p.Strong, p.Shipped = p.Revive || n.Revive, p.Strong || n.Standing != nil, p.Shipped || n.Shipped
+		allFresh = allFresh && n.Fresh
+		older = older || m.Settings == nil
+		p.Revive = p.Revive || n.Revive
+		p.Strong = p.Strong || n.Standing != nil
+		p.Shipped = p.Shipped || n.Shipped
 		if n.MaxRecord != 0 && (p.MaxRecord == 0 || n.MaxRecord < p.MaxRecord) {
 			p.MaxRecord = n.MaxRecord
 		}

@@ -51,7 +51,8 @@ func TestHeirIsTheFullestAndNewestCopy(t *testing.T) {
 	f(3, map[int]lineage.Copy{0: {State: lineage.Full, Empty: true, Key: key(9)}, 3: {State: lineage.Spare, Key: key(1)}})
 	f(2, map[int]lineage.Copy{1: {State: lineage.Subset, Key: key(9)}, 2: {State: lineage.Full, Key: key(3)}})
 	f(3, map[int]lineage.Copy{1: {State: lineage.Full, Key: key(3)}, 3: {State: lineage.Full, Key: key(8)}})
-	f(1, map[int]lineage.Copy{1: {State: lineage.Subset, Key: key(8)}, 2: {State: lineage.Subset, Key: key(8)}, 3: {State: lineage.Spare, Key: key(20)}})
+	f(1, map[int]lineage.Copy{1: {State: lineage.Subset, Key: key(8)}, 2: {State: lineage.Subset, Key: key(8)},
+		3: {State: lineage.Spare, Key: key(20)}})
 }
 
 func TestDifferentSettingsResolveToTheSaferOne(t *testing.T) {

@@ -7,8 +7,9 @@ import (
 	"headroom/node/wire"
 )
 
-// Provenance records where the replicas of a namespace may not follow from older ones. All fields
-// are view counters or sets that only grow, and the members of a view continue with their union.
+// Provenance records the views in which a namespace's replicas may have stopped descending from
+// older replicas. All fields are view counters or sets that only grow, and the members of a view
+// adopt their union.
 type Provenance struct {
 	// Founded is the last view in which all partitions may have started without a complete predecessor.
 	Founded uint64
@@ -36,7 +37,9 @@ func (p *Provenance) Started(pid int) uint64 {
 
 // Add extends p by o.
 func (p *Provenance) Add(o *Provenance) {
-	p.Founded, p.Revived, p.Deleted = max(p.Founded, o.Founded), max(p.Revived, o.Revived), max(p.Deleted, o.Deleted)
+	p.Founded = max(p.Founded, o.Founded)
+	p.Revived = max(p.Revived, o.Revived)
+	p.Deleted = max(p.Deleted, o.Deleted)
 	for i := range p.Partitions {
 		p.Partitions[i] |= o.Partitions[i]
 	}

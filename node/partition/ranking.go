@@ -44,7 +44,7 @@ func mix(x uint64) uint64 {
 
 const (
 	indexBits = 10      // MaxRanked members fit
-	activeBit = 1 << 63 // of a score: above every quiesced member
+	activeBit = 1 << 63 // set in the scores of active members, which therefore outrank all quiesced ones
 	indexMask = 1<<indexBits - 1
 	// bucketBits of a score choose its bucket. All active members share the top bit.
 	bucketBits = 7
@@ -71,9 +71,9 @@ func (r *ranking) fill(rows []uint16) {
 	}
 }
 
-// sortDescending sorts src into dst. Scores are uniform, so dealing them into buckets by
-// their top bits leaves next to nothing to the insertion sort. A comparison sort takes
-// twice as long for the table of 128 members, and all nodes wait for that.
+// sortDescending sorts src into dst. Scores are uniformly distributed, so a bucket sort by their
+// top bits leaves almost no work for the insertion sort. A comparison sort takes twice as long for
+// the table of 128 members, and all nodes wait for that table.
 func sortDescending(src, dst []uint64) {
 	if len(src) <= 24 { // an insertion sort without unpredictable branches
 		for i, s := range src {
@@ -84,7 +84,7 @@ func sortDescending(src, dst []uint64) {
 		}
 		return
 	}
-	deal(src, dst)
+	bucketSort(src, dst)
 	for i := 1; i < len(dst); i++ {
 		s, j := dst[i], i
 		for ; j > 0 && dst[j-1] < s; j-- {
@@ -94,8 +94,8 @@ func sortDescending(src, dst []uint64) {
 	}
 }
 
-// deal writes src to dst in buckets of equal top bits, in descending order.
-func deal(src, dst []uint64) {
+// bucketSort writes src to dst in buckets of equal top bits, in descending order.
+func bucketSort(src, dst []uint64) {
 	const last = 1<<bucketBits - 1
 	var at [last + 2]uint16 // where each bucket begins
 	for _, s := range src {

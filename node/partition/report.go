@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// MaxHistory bounds the View keys that a member reports. If each side of a split
-	// has seen more Views than this, they merge as if they had no common past. That
-	// counts too many conflicts, and loses nothing.
+	// MaxHistory bounds the View keys that a member reports. If each side of a network partition
+	// has seen more Views than this, the sides merge as if they had no common past. That overcounts
+	// conflicts, but loses no data.
 	MaxHistory = 32
 	// MaxNamespaces bounds the namespaces of a report. Each takes 290 KiB of memory, so
 	// a hostile report costs 10 MiB at most.
@@ -23,23 +23,22 @@ const (
 	MaxName = 63
 )
 
-// MemberReport is all that a member says about its data when it accepts a
-// View.
+// MemberReport is the description of its data that a member sends when it accepts a View.
 type MemberReport struct {
-	History    []cluster.ViewKey // Views it committed, oldest first; beyond MaxHistory nothing is sent
-	Ages       []uint32          // seconds since it left each of them, 0 if it has not; may be shorter: 0
+	History    []cluster.ViewKey // the Views that it committed, oldest first; only MaxHistory are sent
+	Ages       []uint32          // the seconds since it left each View; zero or missing if it has not
 	Namespaces []NamespaceReport // at most MaxNamespaces
 	Settings   *Settings         // nil: the member is of an older release
 }
 
-// NamespaceReport is the part of one namespace.
+// NamespaceReport is the part of a MemberReport about one namespace.
 type NamespaceReport struct {
 	Name   string // at most MaxName bytes
 	RF     int    // configured replication factor, 1 to cluster.MaxMembers
-	Fresh  bool   // configured: partitions of which no full copy is left start with what there is
-	Revive bool   // an operator said so, this once
-	// Standing is what the member knows of the votes of a strong namespace; nil: the
-	// namespace is not strong. Wish is an operator's command to change them; nil: none.
+	Fresh  bool   // configured to revive partitions without a Full replica automatically
+	Revive bool   // an operator has requested one revival
+	// Standing is the member's state of the roster, or nil unless the namespace has strong
+	// consistency. Wish is an operator's pending command to change the roster, or nil.
 	Standing *roster.Standing
 	Wish     *roster.Wish
 	// Truncation is the member's state of the namespace's truncations, which package member
@@ -64,11 +63,11 @@ type NamespaceReport struct {
 // Append appends the encoding of r to b and returns the extended slice. A nil Report is
 // sent as an empty one.
 //
-// Layout: history, then for each namespace its name, RF, flags, and three columns:
-// copies, established, and lineages of the copies. With flagMayDiffer a fourth follows.
-// A column is a dictionary of its values and where they are, in the shorter of two forms
-// (column.go). So the report of a settled member grows with what it holds, not with
-// 4096. Votes and settings follow as one more namespace: see votes.go.
+// The layout is the history, then for each namespace its name, RF, flags and three columns: Copies,
+// Established and Lineages. With flagMayDiffer, a fourth column follows. A column is a dictionary
+// of values and their positions, in the shorter of two forms (column.go). The report of a member in
+// a stable cluster therefore grows with the number of its replicas, not of all partitions. Rosters
+// and settings follow as one more namespace; see carrier.go.
 func (r *MemberReport) Append(b []byte) []byte {
 	history := r.History[:min(len(r.History), MaxHistory)]
 	b = wire.AppendUvarint(b, uint64(len(history)))
@@ -81,7 +80,7 @@ func (r *MemberReport) Append(b []byte) []byte {
 		b = wire.AppendUvarint(b, uint64(age))
 	}
 	list := r.Namespaces
-	if v := r.votes(); v != nil {
+	if v := r.carrier(); v != nil {
 		list = append(slices.Clone(list), *v)
 	}
 	b = wire.AppendUvarint(b, uint64(len(list)))
@@ -127,13 +126,13 @@ func ParseMemberReport(b []byte) (*MemberReport, error) {
 		if differ {
 			readColumn(&in, &n.Report.MayDiffer, readMayDiffer)
 		}
-		if n.Name == votesName {
-			r.setVotes(&in, n.Report)
+		if n.Name == carrierName {
+			r.readCarrier(&in, n.Report)
 		}
 		if in.Err() != nil {
 			break
 		}
-		if n.Name != votesName {
+		if n.Name != carrierName {
 			r.Namespaces = append(r.Namespaces, n)
 		}
 	}
@@ -174,7 +173,7 @@ func (n *NamespaceReport) setFlags(in *wire.Reader) (mayDiffer bool) {
 	return f&flagMayDiffer != 0
 }
 
-// mayDiffer reports whether the member says so of any partition: hardly ever.
+// mayDiffer reports whether MayDiffer is set for any partition, which is rare.
 func (r *Report) mayDiffer() bool { return r.MayDiffer != [cluster.Partitions]lineage.MayDiffer{} }
 
 func appendMayDiffer(b []byte, d lineage.MayDiffer) []byte { return append(b, byte(d)) }
@@ -189,7 +188,7 @@ func readMayDiffer(in *wire.Reader) lineage.MayDiffer {
 
 func appendLineage(b []byte, v lineage.Views) []byte { return wire.AppendString(b, string(v)) }
 
-// readLineage reads what appendLineage wrote, and nothing else.
+// readLineage reads what appendLineage wrote, and rejects an invalid lineage.
 func readLineage(in *wire.Reader) lineage.Views {
 	v := lineage.Views(in.String(lineage.MaxBytes))
 	if in.Err() == nil && !v.Valid() {

@@ -39,7 +39,8 @@ func randomReport(rng *rand.Rand) *MemberReport {
 	r := &MemberReport{}
 	for range rng.IntN(MaxHistory) {
 		r.Ages = append(r.Ages, rng.Uint32()>>rng.IntN(32))
-		r.History = append(r.History, cluster.ViewKey{Counter: rng.Uint64() >> rng.IntN(64), Proposer: cluster.NodeID(rng.Uint64()), Inc: cluster.Incarnation(rng.Uint32())})
+		r.History = append(r.History, cluster.ViewKey{Counter: rng.Uint64() >> rng.IntN(64),
+			Proposer: cluster.NodeID(rng.Uint64()), Inc: cluster.Incarnation(rng.Uint32())})
 	}
 	for i := range rng.IntN(3) {
 		keys := uint64(1) << rng.IntN(13)
@@ -130,7 +131,8 @@ func TestVotesFollowAsANamespaceOfTheirOwn(t *testing.T) {
 	for voters := range roster.MaxVoters {
 		bank.Standing, bank.Wish = &roster.Standing{Life: 7, Sealed: key(3)}, nil
 		for i := range voters {
-			bank.Standing.Seen = append(bank.Standing.Seen, roster.Seen{Voter: roster.Voter{Node: cluster.NodeID(1 + i), Life: 1 << 63}, Sealed: key(2)})
+			bank.Standing.Seen = append(bank.Standing.Seen,
+				roster.Seen{Voter: roster.Voter{Node: cluster.NodeID(1 + i), Life: 1 << 63}, Sealed: key(2)})
 			bank.Wish = &roster.Wish{ID: 5, Nodes: []cluster.NodeID{1, 2}}
 		}
 		b := r.Append(nil)

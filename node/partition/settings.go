@@ -56,7 +56,8 @@ func (r *MemberReport) readSettings(in *wire.Reader) {
 	}
 	for i := range r.Namespaces {
 		section := wire.NewReader(in.Bytes(in.Len()))
-		if readNamespaceSettings(&section, &r.Namespaces[i]); section.Err() != nil {
+		readNamespaceSettings(&section, &r.Namespaces[i])
+		if section.Err() != nil {
 			in.Fail("settings of a namespace are corrupt")
 		}
 	}

@@ -6,25 +6,29 @@ import (
 	"headroom/node/lineage"
 )
 
-// A strong namespace has no sides of a split: a partition is served in a View that
-// may open (package roster), from a copy that has every acknowledged write. Such a
-// copy is complete. All others are bases for a difference, and made equal.
+// A strong-consistency namespace never serves on two sides of a network partition. A partition is
+// served only in a View that has a quorum (package roster), from a "complete" replica: one that has
+// every acknowledged write. All other replicas count as Spares. They are overwritten, and only
+// reduce the data that a fill must send.
 //
-// Report.Established is the newest View known to be sealed in which the partition
-// was served. A copy's Key is the newest View that was committed with it as a
-// complete one. That View may have been sealed or not. If it was not, it has
-// answered nobody, and the copy is as good as it was before.
+// Report.Established is the newest View known to be sealed in which the partition was served. A
+// replica's Key is the newest committed View in which it was complete. That View need not have been
+// sealed. If it was not, it served no request, and the replica is as good as before.
 
-// Strong is what a View may do with a strong namespace.
+// Strong holds the inputs that NewStrongPlan needs in addition to the reports.
 type Strong struct {
-	Open bool // else every partition is unavailable, and nothing changes
-	// Revive starts partitions without a complete copy from the newest copies there are,
-	// or empty. The newest version of each record on them wins.
-	Revive   bool
-	ServedMS []int64 // by member index: until when its copies got every write, Unix milliseconds
+	// Open means that the View may serve. Otherwise every partition is unavailable, and no replica
+	// changes.
+	Open bool
+	// Revive restarts the partitions without a complete replica from their newest replicas, or
+	// empty. The newest version of each record on those replicas wins.
+	Revive bool
+	// ServedMS is, by member index, the Unix time in milliseconds until which the member's replicas
+	// received every write.
+	ServedMS []int64
 }
 
-// Distrust makes of a member's report one of copies that are bases for a difference.
+// Distrust turns all replicas of the report into Spares, and clears their history.
 func (r *Report) Distrust() {
 	for pid := range r.Copies {
 		if k := &r.Copies[pid]; k.State != lineage.None {
@@ -34,16 +38,15 @@ func (r *Report) Distrust() {
 	}
 }
 
-// Loss is what partitions without a complete copy have lost, or had when they were
-// revived.
+// Loss describes the partitions that have no complete replica, or had none when they were revived.
 type Loss struct {
 	Partitions int
-	Empty      int   // of these, nobody has any record
-	SinceMS    int64 // writes from then on may be missing, Unix milliseconds; zero: not known
-	Revived    bool  // the View has started them again all the same
+	Empty      int   // how many of them have no record on any member
+	SinceMS    int64 // the Unix time in milliseconds from which writes may be missing; zero if unknown
+	Revived    bool  // the View has revived them
 }
 
-// NewStrongPlan is NewPlan for a strong namespace. It changes the reports.
+// NewStrongPlan is NewPlan for a strong-consistency namespace. It modifies the reports.
 func NewStrongPlan(v *cluster.View, t *Table, reports []*Report, s Strong) *Plan {
 	p := &Plan{Key: v.Key, members: v.Members}
 	if !s.Open {
@@ -54,12 +57,12 @@ func NewStrongPlan(v *cluster.View, t *Table, reports []*Report, s Strong) *Plan
 	}
 	b := planner{key: v.Key, table: t, reports: reports, strong: true, copies: make([]lineage.Copy, len(v.Members))}
 	for pid := range p.Parts {
-		w := survivors(reports, pid)
+		w := surveyStrong(reports, pid)
 		if !w.served.IsZero() && !w.complete {
 			p.Loss.add(s.ServedMS, reports, pid, w.best)
 			w.revived, p.Loss.Revived = s.Revive, s.Revive
 		}
-		w.level(reports, pid)
+		w.normalize(reports, pid)
 		b.plan(pid, &p.Parts[pid])
 		if w.revived {
 			p.Parts[pid].revived, p.Parts[pid].Proven = w.best, w.served
@@ -68,20 +71,20 @@ func NewStrongPlan(v *cluster.View, t *Table, reports []*Report, s Strong) *Plan
 	return p
 }
 
-// worth is what the copies of a partition are worth.
-type worth struct {
+// strongSurvey summarizes the replicas of a strong-consistency partition.
+type strongSurvey struct {
 	served   cluster.ViewKey // the newest View known to be sealed in which the partition was served
-	complete bool            // somebody has a complete copy
-	best     lineage.Copy    // the fullest with records; None: there is none
-	revived  bool            // all that are as full count as complete
+	complete bool            // some member has a complete replica
+	best     lineage.Copy    // the most complete replica with records; its State is None if there is none
+	revived  bool            // the replicas that are as full as best count as complete
 }
 
-// alike reports whether c is as full as the fullest copy, by what is known of it.
-func alike(c, best lineage.Copy) bool {
+// equallyFull reports whether c is as complete as best, according to their states and Views.
+func equallyFull(c, best lineage.Copy) bool {
 	return c.HoldsRecords() && c.State == best.State && c.Key.Counter == best.Key.Counter
 }
 
-func survivors(reports []*Report, pid int) (w worth) {
+func surveyStrong(reports []*Report, pid int) (w strongSurvey) {
 	for _, r := range reports {
 		if r != nil && w.served.Less(r.Established[pid]) {
 			w.served = r.Established[pid]
@@ -92,7 +95,7 @@ func survivors(reports []*Report, pid int) (w worth) {
 			continue
 		}
 		c := r.Copies[pid]
-		w.complete = w.complete || complete(c, r.Established[pid], w.served)
+		w.complete = w.complete || isComplete(c, r.Established[pid], w.served)
 		if c.Fuller(w.best) {
 			w.best = c
 		}
@@ -100,22 +103,23 @@ func survivors(reports []*Report, pid int) (w worth) {
 	return w
 }
 
-// level makes the complete copies of a partition equal, as they differ by writes at
-// most that nobody was told of, and all others bases for a difference.
-func (w *worth) level(reports []*Report, pid int) {
+// normalize rewrites the reports so that all complete replicas of the partition are equal, and all
+// others are Spares. Complete replicas differ at most by unacknowledged writes.
+func (w *strongSurvey) normalize(reports []*Report, pid int) {
 	best := lineage.Copy{State: lineage.Full, Empty: true, Key: w.served}
 	if w.served.IsZero() {
-		best.Key = cluster.ViewKey{Counter: 1} // no copy is without a key
+		best.Key = cluster.ViewKey{Counter: 1} // every replica needs a nonzero key
 	}
 	counts := func(r *Report) bool {
 		if w.revived {
-			return alike(r.Copies[pid], w.best)
+			return equallyFull(r.Copies[pid], w.best)
 		}
-		return complete(r.Copies[pid], r.Established[pid], w.served)
+		return isComplete(r.Copies[pid], r.Established[pid], w.served)
 	}
 	full := make([]bool, len(reports))
 	for i, r := range reports {
-		if full[i] = r != nil && counts(r); full[i] {
+		full[i] = r != nil && counts(r)
+		if full[i] {
 			best.Empty = best.Empty && r.Copies[pid].Empty
 		}
 	}
@@ -141,7 +145,7 @@ func (l *Loss) add(served []int64, reports []*Report, pid int, best lineage.Copy
 	}
 	last := int64(0)
 	for m, r := range reports {
-		if r != nil && m < len(served) && alike(r.Copies[pid], best) {
+		if r != nil && m < len(served) && equallyFull(r.Copies[pid], best) {
 			last = max(last, served[m])
 		}
 	}
@@ -150,29 +154,30 @@ func (l *Loss) add(served []int64, reports []*Report, pid int, best lineage.Copy
 	}
 }
 
-// complete reports whether the copy c has every write that was acknowledged, where
-// its holder knows of the sealed View own, and somebody of the newest.
-func complete(c lineage.Copy, own, newest cluster.ViewKey) bool {
+// isComplete reports whether the replica c has every acknowledged write. own is the newest sealed
+// View that its member knows of, and newest is the newest that any member knows of.
+func isComplete(c lineage.Copy, own, newest cluster.ViewKey) bool {
 	if c.Torn() && !planted.Is(planted.TornCopyServes) {
 		return false
 	}
-	return c.State == lineage.Full && (c.Key == newest || own == newest && newest.Less(c.Key) || planted.Is(planted.OlderCopyServes))
+	current := c.Key == newest || own == newest && newest.Less(c.Key)
+	return c.State == lineage.Full && (current || planted.Is(planted.OlderCopyServes))
 }
 
-// whole is complete for a member's copy in this plan.
-func (part *Part) whole(c lineage.Copy, established cluster.ViewKey) bool {
+// countsAsComplete reports whether a member's replica is complete or was revived by this plan.
+func (part *Part) countsAsComplete(c lineage.Copy, established cluster.ViewKey) bool {
 	if part.revived.State != lineage.None {
-		return alike(c, part.revived)
+		return equallyFull(c, part.revived)
 	}
-	return complete(c, established, part.Proven)
+	return isComplete(c, established, part.Proven)
 }
 
-// strongBefore is what a member's copy counts as in the plan; established is what
-// the member reported.
+// strongBefore returns the state that the plan assumed for a member's replica c. established is the
+// View that the member reported.
 func (p *Plan) strongBefore(pid int, c lineage.Copy, established cluster.ViewKey) lineage.Copy {
 	part := &p.Parts[pid]
 	switch {
-	case part.whole(c, established):
+	case part.countsAsComplete(c, established):
 		return part.best
 	case c.State != lineage.None:
 		c.State = lineage.Spare
@@ -180,21 +185,21 @@ func (p *Plan) strongBefore(pid int, c lineage.Copy, established cluster.ViewKey
 	return c
 }
 
-// StrongCommitted returns the state of the member's copy when the View is committed,
-// but may not be sealed yet: a complete copy that the View does not need stays one.
+// StrongCommitted returns the state of the member's replica once the View is committed. The View
+// may not be sealed yet, so a complete replica stays complete even if the View does not need it.
 func (p *Plan) StrongCommitted(pid int, member uint16, c lineage.Copy, established cluster.ViewKey) lineage.Copy {
 	part := &p.Parts[pid]
 	if !part.Available {
 		return c
 	}
 	after := p.CopyAfter(pid, member, p.strongBefore(pid, c, established))
-	if after.State != lineage.Full && part.whole(c, established) {
+	if after.State != lineage.Full && part.countsAsComplete(c, established) {
 		return c
 	}
 	return after
 }
 
-// StrongSealed returns the state of the member's copy c when the View is sealed.
+// StrongSealed returns the state of the member's replica c once the View is sealed.
 func (p *Plan) StrongSealed(pid int, c lineage.Copy) lineage.Copy {
 	part := &p.Parts[pid]
 	if !part.Available || c.State != lineage.Full || c.Key == p.Key {
@@ -206,9 +211,9 @@ func (p *Plan) StrongSealed(pid int, c lineage.Copy) lineage.Copy {
 	return lineage.Copy{State: lineage.Spare, Empty: c.Empty, Key: p.Key}
 }
 
-// writer is the member that serves a partition of a strong namespace: the one that
-// has writes in flight if its copy is complete, so that it can end them itself.
-func (b *planner) writer(pid int, row []uint16, s *survey) uint16 {
+// strongMaster returns the acting master of a strong-consistency partition. It prefers a member
+// with a complete replica and writes in flight, so that this member can finish them.
+func (b *planner) strongMaster(pid int, row []uint16, s *survey) uint16 {
 	for _, m := range row {
 		if b.copies[m] == s.best && b.reports[m].MayDiffer[pid]&lineage.Writing != 0 {
 			return m

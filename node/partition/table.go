@@ -7,9 +7,8 @@ import (
 	"headroom/node/cluster"
 )
 
-// Table is the final placement of every partition for one View and one
-// replication factor: where copies belong once all migrations are done. It is
-// immutable; share it freely.
+// Table is the final placement of every partition for one View and one replication factor: where
+// the replicas belong once all migrations are done. It is immutable and may be shared.
 type Table struct {
 	members []cluster.Member
 	n, rf   int
@@ -21,12 +20,13 @@ type Table struct {
 // yet.
 const MaxRanked = 1 << indexBits
 
-// NewTable ranks the members of v for each partition by rendezvous hashing and
-// levels the result: copies in distinct racks as far as the racks allow, copies
-// and masters spread evenly within that, quiesced members last. rf is clamped
-// to 1 … len(v.Members), which are at most MaxRanked. When every member is
-// quiesced, none is: somebody has to serve. A witness never holds a copy. If every
-// member names its site, copies go to distinct sites first.
+// NewTable ranks the members of v for each partition by rendezvous hashing, and balances the
+// result. Replicas go to distinct racks as far as possible, or first to distinct sites if every
+// member names its site. Within that rule, replicas and masters are spread evenly. Quiesced members
+// come last, unless all members are quiesced: some member has to serve. A witness never holds a
+// replica.
+//
+// rf is clamped to between 1 and the number of members, which must not exceed MaxRanked.
 func NewTable(v *cluster.View, rf int) *Table {
 	n, witnesses := len(v.Members), 0
 	for i := range v.Members {
@@ -34,7 +34,7 @@ func NewTable(v *cluster.View, rf int) *Table {
 			witnesses++
 		}
 	}
-	t := &Table{members: placed(v.Members), n: n, rf: min(max(rf, 1), n-witnesses)}
+	t := &Table{members: effectiveMembers(v.Members), n: n, rf: min(max(rf, 1), n-witnesses)}
 	t.rows = make([]uint16, cluster.Partitions*n)
 	if t.rf == 0 {
 		return t
@@ -67,8 +67,9 @@ func (t *Table) arrange(a *Assignment) {
 	}
 }
 
-// placed returns the members as placement sees them.
-func placed(members []cluster.Member) []cluster.Member {
+// effectiveMembers returns the members for placement. If all are quiesced, only the witnesses stay
+// so.
+func effectiveMembers(members []cluster.Member) []cluster.Member {
 	if slices.ContainsFunc(members, func(m cluster.Member) bool { return !m.Quiesced }) {
 		return members
 	}
@@ -79,8 +80,8 @@ func placed(members []cluster.Member) []cluster.Member {
 	return members
 }
 
-// MastersAt returns t with the final master of each partition at a site, if one of its
-// replicas stands there.
+// MastersAt returns a table in which the final master of each partition is at the given site, if
+// the partition has a replica there.
 func (t *Table) MastersAt(site cluster.SiteID) *Table {
 	if site == 0 {
 		return t
@@ -89,7 +90,9 @@ func (t *Table) MastersAt(site cluster.SiteID) *Table {
 	moved.rows = slices.Clone(t.rows)
 	for p := range cluster.Partitions {
 		set := moved.Replicas(p)
-		i := slices.IndexFunc(set, func(m uint16) bool { return t.members[m].Rack.Site() == site && !t.members[m].Quiesced })
+		i := slices.IndexFunc(set, func(m uint16) bool {
+			return t.members[m].Rack.Site() == site && !t.members[m].Quiesced
+		})
 		if i > 0 {
 			toFront(set, i)
 		}
@@ -97,8 +100,8 @@ func (t *Table) MastersAt(site cluster.SiteID) *Table {
 	return &moved
 }
 
-// RF is the number of replicas of every partition: the factor asked for, or
-// the number of members if there are fewer.
+// RF returns the number of replicas of every partition: the requested factor, or the number of
+// members if that is smaller.
 func (t *Table) RF() int { return t.rf }
 
 // Row ranks all members for partition p, best first: the first RF hold its
@@ -106,16 +109,16 @@ func (t *Table) RF() int { return t.rf }
 // take over. The slice is read-only.
 func (t *Table) Row(p int) []uint16 { return t.rows[p*t.n : (p+1)*t.n : (p+1)*t.n] }
 
-// Replicas is Row cut to the replicas. The slice is read-only.
+// Replicas returns the first RF elements of Row(p). The slice is read-only.
 func (t *Table) Replicas(p int) []uint16 { return t.rows[p*t.n : p*t.n+t.rf : p*t.n+t.rf] }
 
 // Balance says how evenly a Table spreads over the members.
 type Balance struct {
 	Masters, Copies          []int // per member index
-	MasterSpread, CopySpread int   // greatest minus least, over members that are not quiesced
+	MasterSpread, CopySpread int   // the maximum minus the minimum, among members that are not quiesced
 }
 
-// Balance counts masters and copies.
+// Balance counts the masters and replicas of each member.
 func (t *Table) Balance() Balance { return balance(t.members, t.Replicas) }
 
 func balance(members []cluster.Member, replicas func(p int) []uint16) Balance {

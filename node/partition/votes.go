@@ -8,13 +8,13 @@ import (
 	"headroom/node/wire"
 )
 
-// Releases without strong namespaces refuse a report with a flag or bytes that they do
-// not know, and then take its sender for empty. That would fork the available namespaces
-// of a cluster that is being upgraded. But they pass over a namespace that they do not
-// have. So votes and settings travel as the established keys of one that no node has.
+// Releases without strong-consistency namespaces reject a report with unknown flags or bytes, and
+// then treat its sender as empty. That would fork the AP namespaces of a cluster during an upgrade.
+// Those releases do ignore namespaces that they do not have. Rosters and settings are therefore
+// packed into the Established keys of a pseudo-namespace, the carrier.
 
-// votesName is its name, longer than a namespace's can be.
-const votesName = "votes of the strong namespaces here"
+// carrierName is the carrier's name, which is longer than that of any real namespace.
+const carrierName = "votes of the strong namespaces here"
 
 const keyBytes = 24 // wire.AppendViewKey
 
@@ -22,11 +22,11 @@ const keyBytes = 24 // wire.AppendViewKey
 // holds.
 const MaxTruncationBytes = cluster.Partitions * keyBytes / 2
 
-// votes is the namespace that carries votes, truncations and settings, or nil. It holds two
-// lists, each ended by a zero. An entry of either begins with one plus the index of its
-// namespace. In the first, standing and wish follow. In the second, which earlier releases
-// ignore, Truncation follows as a byte string. The settings come last: see settings.go.
-func (r *MemberReport) votes() *NamespaceReport {
+// carrier returns the pseudo-namespace with the rosters, truncations and settings, or nil if there
+// are none. It holds two lists, each terminated by a zero. Every entry begins with its namespace's
+// index plus one. In the first list, Standing and Wish follow. In the second, which earlier
+// releases ignore, Truncation follows as a byte string. The settings come last; see settings.go.
+func (r *MemberReport) carrier() *NamespaceReport {
 	var b []byte
 	for i := range r.Namespaces {
 		if n := &r.Namespaces[i]; n.Standing != nil {
@@ -51,11 +51,11 @@ func (r *MemberReport) votes() *NamespaceReport {
 		in := wire.NewReader(b[i*keyBytes:])
 		x.Established[i] = in.ViewKey()
 	}
-	return &NamespaceReport{Name: votesName, RF: 1, Report: x}
+	return &NamespaceReport{Name: carrierName, RF: 1, Report: x}
 }
 
-// setVotes reads what votes returned into the namespaces before it.
-func (r *MemberReport) setVotes(in *wire.Reader, x *Report) {
+// readCarrier unpacks the carrier x into r, whose real namespaces must already have been read.
+func (r *MemberReport) readCarrier(in *wire.Reader, x *Report) {
 	b := make([]byte, 0, cluster.Partitions*keyBytes)
 	for i := range x.Established {
 		b = wire.AppendViewKey(b, x.Established[i])
@@ -76,7 +76,8 @@ func (r *MemberReport) setVotes(in *wire.Reader, x *Report) {
 		}
 		r.Namespaces[at-1].Truncation = bytes.Clone(votes.Bytes(MaxTruncationBytes))
 	}
-	if r.readSettings(&votes); votes.Err() != nil {
+	r.readSettings(&votes)
+	if votes.Err() != nil {
 		in.Fail("votes or settings are corrupt")
 	}
 }
