@@ -9,11 +9,11 @@ import (
 	"headroom/node/wire"
 )
 
-// queueWanted compares the versions of some records with those of a duplicate. It
-// queues the records that the duplicate has newer, or alone. Versions that conflict are
-// ordered by their stamps, as their regimes only tell which side counted more Views. A
-// conflict that our version wins is settled at once.
-func (c *Core) queueWanted(j *job, mine, theirs []wire.DigestVersion) {
+// queueMissing compares the versions of some local records with those of a duplicate, and queues
+// the records that only the duplicate has, or has in a newer version. Conflicting versions are
+// ordered by timestamp, because their regimes only show which side has had more Views. A conflict
+// that the local version wins needs no fetch.
+func (c *Core) queueMissing(j *job, mine, theirs []wire.DigestVersion) {
 	other := versions(mine)
 	for i := range theirs {
 		t := &theirs[i]
@@ -24,15 +24,15 @@ func (c *Core) queueWanted(j *job, mine, theirs []wire.DigestVersion) {
 			j.leg.queue = append(j.leg.queue, t.Digest)
 		case !conflict:
 		case t.Version.Beats(v):
-			j.leg.queue = append(j.leg.queue, t.Digest) // counted when it is here
+			j.leg.queue = append(j.leg.queue, t.Digest) // the conflict is counted when the record arrives
 		default:
-			c.outlive(j, lift{digest: t.Digest, ours: v, theirs: t.Version})
+			c.keepLocal(j, lift{digest: t.Digest, ours: v, theirs: t.Version})
 		}
 	}
 }
 
-// outlive lets our version of a record win.
-func (c *Core) outlive(j *job, l lift) {
+// keepLocal resolves a conflict that the local version wins. It schedules a lift if one is needed.
+func (c *Core) keepLocal(j *job, l lift) {
 	l.regime = l.theirs.Regime
 	if m, ok := c.store.Meta(&l.digest); ok && m.Version == l.ours {
 		l.regime = m.LiftFor(l.theirs, c.view.Key.Counter)
@@ -44,17 +44,17 @@ func (c *Core) outlive(j *job, l lift) {
 	}
 }
 
-// lift is a conflict that our version of a record wins only, or surely, when it
-// is given a higher regime; see record.Meta.LiftFor.
+// lift is a conflict in which the local version needs a higher regime to win on all replicas; see
+// record.Meta.LiftFor.
 type lift struct {
 	digest       record.Digest
 	ours, theirs record.Version
 	regime       uint32
 }
 
-// lift gives our version the regime, if it has not changed since, and counts the
-// other as discarded if ours has won.
-func (c *Core) lift(l lift, r wire.MigrateRecord, found bool) {
+// applyLift raises the regime of the local version, unless the record has changed. It counts the
+// other version as discarded if the local one has won.
+func (c *Core) applyLift(l lift, r wire.MigrateRecord, found bool) {
 	won := l.ours.Newer(l.theirs)
 	if found && r.Meta.Version == l.ours {
 		r.Meta.Raise(l.regime)
@@ -66,24 +66,25 @@ func (c *Core) lift(l lift, r wire.MigrateRecord, found bool) {
 	}
 }
 
-// Sides tells which versions of our copy and of a duplicate conflict. duplicate is a
-// place in Part.Duplicates. Call it after Commit. Transactions use the same Sides.
+// Sides returns the lineages that decide whether a local version conflicts with one of
+// Part.Duplicates[duplicate]. Call it after Commit. Transactions use the same Sides.
 func (c *Core) Sides(pid, duplicate int) *lineage.Sides {
 	return c.plan.Sides(pid, duplicate, c.report.Lineages[pid])
 }
 
-// discard tells of a version that lost a conflict.
+// discard reports a version that lost a conflict.
 func (c *Core) discard(d *record.Digest, loser record.Version) {
 	if c.cfg.Discarded != nil && !planted.Is(planted.ConflictNotCounted) {
 		c.cfg.Discarded(*d, loser)
 	}
 }
 
-// fetched stores the records that a duplicate sent in answer to j.asking.
-func (c *Core) fetched(j *job, m *wire.Migrate) bool {
-	asked := j.asking.Digests
+// storeFetched merges the records that a duplicate sent in response to j.request. It returns false
+// if the request must be repeated.
+func (c *Core) storeFetched(j *job, m *wire.Migrate) bool {
+	asked := j.request.Digests
 	n := len(asked)
-	if m.More { // a full message, cut after its last record
+	if m.More { // the message was full, so it covers the digests up to its last record
 		if len(m.Records) == 0 {
 			return false
 		}
@@ -98,23 +99,23 @@ func (c *Core) fetched(j *job, m *wire.Migrate) bool {
 		if r.Digest.Partition() != int(j.pid) {
 			return false
 		}
-		if err := c.absorb(j, r); err != nil {
+		if err := c.mergeRecord(j, r); err != nil {
 			return false
 		}
 		bytes += recordOverhead + len(r.Body)
 	}
 	j.leg.queue = j.leg.queue[n:]
-	c.moved(j, bytes)
+	c.countTransfer(j, bytes)
 	return true
 }
 
-// absorb takes in one record of a duplicate.
-func (c *Core) absorb(j *job, r *wire.MigrateRecord) error {
+// mergeRecord merges one record of a duplicate.
+func (c *Core) mergeRecord(j *job, r *wire.MigrateRecord) error {
 	old, existed := c.store.Meta(&r.Digest)
 	conflict := existed && j.leg.sides.Conflict(old.Version, r.Meta.Version)
 	if conflict {
-		if old.Version.Beats(r.Meta.Version) { // ours is another than when we asked
-			c.outlive(j, lift{digest: r.Digest, ours: old.Version, theirs: r.Meta.Version})
+		if old.Version.Beats(r.Meta.Version) { // the local record has changed since the comparison
+			c.keepLocal(j, lift{digest: r.Digest, ours: old.Version, theirs: r.Meta.Version})
 			return nil
 		}
 		r.Meta.Raise(r.Meta.LiftFor(old.Version, c.view.Key.Counter))

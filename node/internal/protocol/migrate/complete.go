@@ -7,8 +7,8 @@ import (
 	"headroom/node/lineage"
 )
 
-// Complete reports whether this node is a replica of an AP partition and has every record that
-// the master can serve. After a merge, a Full copy still lacks the records that the master absorbs.
+// Complete reports whether this node is a replica of an AP partition and has every record that the
+// master can serve. During a merge, even a Full replica lacks the records that the master merges.
 // It is complete once the master has filled it.
 //
 // The result becomes true in Commit, or with Effects.Complete.

@@ -10,10 +10,10 @@ import (
 	"headroom/node/wire"
 )
 
-// noteMayDiffer marks the partitions whose copies may differ although they count as
-// equal. That is so if the last master is not in v, as a write that it had in flight may
-// be on some copies only, or if a holder reports it. A master that stays repeats its
-// writes by itself.
+// noteMayDiffer marks the partitions whose replicas may differ although their states are equal.
+// That is the case if a member reports it, or if the last master is not in v: a write that it had
+// in flight may have reached only some replicas. A master that remains a member repeats its writes
+// itself.
 func (c *Core) noteMayDiffer(v *cluster.View, plan *partition.Plan) {
 	if planted.Is(planted.SurvivorsNotCompared) {
 		return
@@ -26,9 +26,9 @@ func (c *Core) noteMayDiffer(v *cluster.View, plan *partition.Plan) {
 	}
 }
 
-// tellMayDiffer puts into our report which of our copies may differ from those that
-// count as equal, by what this node knows itself.
-func (c *Core) tellMayDiffer(r *partition.Report, members []cluster.Member) {
+// reportMayDiffer marks in r the Full replicas that, as far as this node knows, may differ from
+// others with the same state.
+func (c *Core) reportMayDiffer(r *partition.Report, members []cluster.Member) {
 	lost := c.mastersLost(members)
 	for pid := range r.Copies {
 		if r.Copies[pid].State == lineage.Full && (c.mayDiffer[pid] || lost(pid)) {
@@ -37,35 +37,38 @@ func (c *Core) tellMayDiffer(r *partition.Report, members []cluster.Member) {
 	}
 }
 
-// mastersLost tells of each partition that is served whether its master will be
-// missing in a View of members.
+// mastersLost returns a function that reports whether the master of an available partition is
+// missing from members.
 func (c *Core) mastersLost(members []cluster.Member) func(pid int) bool {
 	if c.self == partition.Nobody {
 		return func(int) bool { return false }
 	}
 	gone := make([]bool, len(c.view.Members))
 	for i, m := range c.view.Members {
-		gone[i] = !slices.ContainsFunc(members, func(n cluster.Member) bool { return n.Node == m.Node && n.Inc == m.Inc })
+		gone[i] = !slices.ContainsFunc(members, func(n cluster.Member) bool {
+			return n.Node == m.Node && n.Inc == m.Inc
+		})
 	}
 	return func(pid int) bool {
 		part := &c.plan.Parts[pid]
-		return part.Available && (gone[part.Master] || gone[part.Final]) // Final may serve already, without our knowledge
+		// Final may have taken over without this node's knowledge.
+		return part.Available && (gone[part.Master] || gone[part.Final])
 	}
 }
 
-// noteMerge marks our copy if the partition has duplicates: the working master begins
-// to absorb them, and the copies in sync with its own are behind until it has filled
-// them. A copy that is not complete becomes equal by its fill.
-func (c *Core) noteMerge(pid int) {
+// markIfMerging marks the local replica as possibly different if the partition has duplicates. Once the
+// acting master starts to merge them, the in-sync replicas are behind until it has filled them. An
+// incomplete replica needs no mark, because it is filled anyway.
+func (c *Core) markIfMerging(pid int) {
 	part := &c.plan.Parts[pid]
-	full := c.report.Copies[pid].State == lineage.Full && !part.Fresh // which is empty everywhere
+	full := c.report.Copies[pid].State == lineage.Full && !part.Fresh // a fresh partition is empty on all members
 	c.mayDiffer[pid] = full && (c.mayDiffer[pid] || len(part.Duplicates) > 0)
 }
 
-// Compare lists the members in sync with this node, the working master, whose copies
-// may have records that ours lacks. They are absorbed before all duplicates, so that a
-// merge judges what this side holds. The newer version wins, as they have the same
-// lineage. Call it after Commit. Transactions ask these members first, too.
+// Compare returns the in-sync members whose replicas may have records that this node, the acting
+// master, lacks. They are merged before the duplicates, so that conflicts are resolved against all
+// records of this side. The newer version wins, because the lineages are equal. Call it after
+// Commit. Transactions also query these members first.
 func (c *Core) Compare(pid int) []uint16 {
 	if j := c.jobs[pid]; j != nil {
 		return j.compare
@@ -73,43 +76,43 @@ func (c *Core) Compare(pid int) []uint16 {
 	return nil
 }
 
-// compare makes the answer of Compare.
-func (c *Core) compare(pid int) []uint16 {
+// membersToCompare computes the result of Compare.
+func (c *Core) membersToCompare(pid int) []uint16 {
 	if !c.mayDiffer[pid] && !c.cfg.Strong {
 		return nil
 	}
 	return inSync(&c.plan.Parts[pid])
 }
 
-// inSync are the members beside the master whose copies count as equal to its.
+// inSync returns the members, other than the master, whose replicas are in sync with the master's.
 func inSync(part *partition.Part) []uint16 {
 	return slices.DeleteFunc(slices.Clone(part.WriteSet), func(m uint16) bool {
 		return m == part.Master || slices.Contains(part.Fill, m)
 	})
 }
 
-// compares reports whether j only compares copies in sync. That moves hardly any bytes.
-func (j *job) compares() bool { return len(j.compare) > 0 && len(j.part.Duplicates) == 0 }
+// comparesOnly reports whether j compares in-sync replicas and has no duplicates to merge. That
+// transfers very little data.
+func (j *job) comparesOnly() bool { return len(j.compare) > 0 && len(j.part.Duplicates) == 0 }
 
-// settles reports whether the copies in sync with the working master have to be filled,
-// too.
-func (j *job) settles() bool { return len(j.compare)+len(j.part.Duplicates) > 0 }
+// merges reports whether j merges any replica, so that the in-sync replicas must be filled too.
+func (j *job) merges() bool { return len(j.compare)+len(j.part.Duplicates) > 0 }
 
-// absorbed handles StepAbsorbed. To a duplicate it says that the working master has all
-// that our copy holds; to a member in sync, that all copies in sync are equal.
-func (c *Core) absorbed(from uint16, m *wire.Migrate) bool {
+// handleMerged handles StepAbsorbed. For a duplicate, the message means that the acting master has
+// all its records. For an in-sync member, it means that all in-sync replicas are identical.
+func (c *Core) handleMerged(from uint16, m *wire.Migrate) bool {
 	pid, part := int(m.Partition), &c.plan.Parts[m.Partition]
 	switch {
 	case slices.Contains(part.Duplicates, c.self) || slices.Contains(part.Represented, c.self):
 		before, of := c.report.Copies[pid], c.report.Lineages[pid]
 		c.setCopy(pid, c.plan.CopyAbsorbed(pid, c.self, before))
 		c.noteDemoted(pid, before, of)
-		c.noteAbsorbed(pid)
+		c.noteMerged(pid)
 	case slices.Contains(part.WriteSet, c.self):
 		c.mayDiffer[pid] = false
 	default:
 		return false
 	}
-	c.done(from, m)
+	c.acknowledge(from, m)
 	return true
 }

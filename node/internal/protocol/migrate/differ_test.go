@@ -86,9 +86,9 @@ func TestCopiesAreComparedBeforeAnyIsFilled(t *testing.T) {
 		for _, j := range n.core.jobs {
 			switch {
 			case j == nil:
-			case j.stage <= absorbing:
+			case j.stage <= merging:
 				t.Fatalf("partition %d waits to be compared while others are filled", j.pid)
-			case j.compares():
+			case j.comparesOnly():
 				compared++
 			}
 		}

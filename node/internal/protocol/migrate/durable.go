@@ -21,7 +21,8 @@ import (
 // hold a Full replica of that view or a later one. The partition is therefore available whenever
 // all nodes are members and have their devices.
 
-// demoted is a Full replica that the current view has demoted, until the view is established.
+// demoted remembers a Full replica that the current view has demoted, until the view is
+// established.
 type demoted struct {
 	key     cluster.ViewKey // the replica's key when it was Full; zero: there is no such replica
 	lineage lineage.Views   // its lineage at that time
@@ -32,13 +33,13 @@ type demoted struct {
 // announcement. Call it just before Commit.
 func (c *Core) SetStoring(members []bool) { c.storing = members }
 
-// announces reports whether a member announces that it has stored the view.
-func (c *Core) announces(member uint16) bool {
+// announcesStored reports whether a member announces that it has stored the view.
+func (c *Core) announcesStored(member uint16) bool {
 	return int(member) < len(c.storing) && c.storing[member] && !planted.Is(planted.EstablishedBeforeStored)
 }
 
-// Stored records that a member has stored the replica states of a view. It reports whether that
-// was news.
+// Stored records that a member has stored the replica states of a view. It reports whether that was
+// not known before.
 func (c *Core) Stored(view cluster.ViewKey, node cluster.NodeID) bool {
 	if c.view == nil || c.frozen || c.view.Key != view {
 		return false
@@ -48,11 +49,13 @@ func (c *Core) Stored(view cluster.ViewKey, node cluster.NodeID) bool {
 }
 
 // hasStoredView reports whether this node's devices have the replica states of the current view.
-func (c *Core) hasStoredView() bool { return c.cfg.Keeps && c.view != nil && c.kept >= c.committed }
+func (c *Core) hasStoredView() bool {
+	return c.cfg.Keeps && c.view != nil && c.persisted >= c.committed
+}
 
-// establish makes the current view count for the partitions of a master, and reports whether
-// that was news. The master may have acknowledged writes, so only replicas of this view are
-// complete from here on.
+// establish marks the current view as established for the partitions of a master, and reports
+// whether it was not before. The master may have acknowledged writes, so only replicas of this view
+// are complete from here on.
 func (c *Core) establish(master uint16) bool {
 	if c.established[master] || c.cfg.Strong {
 		return false
@@ -85,10 +88,11 @@ func (c *Core) establish(master uint16) bool {
 // just demoted it and it may be the only Full replica that survives a crash.
 func (c *Core) noteDemoted(pid int, before lineage.Copy, of lineage.Views) {
 	part, state := &c.plan.Parts[pid], c.report.Copies[pid].State
-	if before.State != lineage.Full || state != lineage.Subset && state != lineage.Spare || before.Key.Less(part.Proven) {
+	isDemoted := before.State == lineage.Full && (state == lineage.Subset || state == lineage.Spare)
+	if !isDemoted || before.Key.Less(part.Proven) {
 		return
 	}
-	if c.cfg.Keeps && c.announces(part.Master) && !c.established[part.Master] && !planted.Is(planted.DemotedBeforeStored) {
+	if c.cfg.Keeps && c.announcesStored(part.Master) && !c.established[part.Master] && !planted.Is(planted.DemotedBeforeStored) {
 		c.demoted[pid] = demoted{key: before.Key, lineage: of}
 	}
 }
@@ -121,10 +125,10 @@ func (c *Core) restoreDemoted(r *partition.Report) {
 	}
 }
 
-// mustSync reports whether the stage of j may leave merged records that a crash could still take.
+// mustSync reports whether the stage of j may leave merged records that a crash could still lose.
 // They may not have passed through j: requests merge records too, and so did jobs of earlier views.
 func (c *Core) mustSync(j *job) bool {
-	merges := j.stage == absorbing && len(j.part.Duplicates) > 0
+	merges := j.stage == merging && len(j.part.Duplicates) > 0
 	return merges && c.cfg.Keeps && !c.cfg.Strong && !planted.Is(planted.AbsorbedBeforeStored)
 }
 
@@ -139,7 +143,7 @@ func (c *Core) awaitSync(j *job) {
 
 // resumeSynced continues the jobs whose records are stored.
 func (c *Core) resumeSynced() {
-	n := slices.IndexFunc(c.syncing, func(j *job) bool { return j.syncAt > c.kept })
+	n := slices.IndexFunc(c.syncing, func(j *job) bool { return j.syncAt > c.persisted })
 	if n < 0 {
 		n = len(c.syncing)
 	}

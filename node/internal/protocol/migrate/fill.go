@@ -12,7 +12,7 @@ func (c *Core) sendScan(j *job) int {
 	if c.store.Waits() {
 		return c.listScan(l, int(j.pid))
 	}
-	most := c.scanMost(j)
+	most := c.scanLimit(j)
 	b := newBatch(most)
 	next, done := c.store.Scan(int(j.pid), l.cursor, most, b.add)
 	l.cursor, l.scan = next, !done
@@ -20,9 +20,9 @@ func (c *Core) sendScan(j *job) int {
 	return len(b.records)
 }
 
-// scanMost is how many records one slice reads: fewer if they are large, so
-// that a slice is about one message.
-func (c *Core) scanMost(j *job) int {
+// scanLimit returns the number of records in one slice of a scan. It is lower for large records, so
+// that a slice fills about one message.
+func (c *Core) scanLimit(j *job) int {
 	size := c.store.Partition(int(j.pid))
 	if size.Bytes <= 0 {
 		return sliceRecords
@@ -46,33 +46,35 @@ func (c *Core) fitSlice(j *job, records int) int {
 	return int(min(int64(records), max(c.sliceBytes/mean, 1)))
 }
 
-// batch collects records; their bodies share growing arrays that are never
-// written again.
+// batch collects records. Their bodies share append-only arrays.
 type batch struct {
 	records []wire.MigrateRecord
 	bodies  []byte
 	bytes   int
 }
 
-// newBatch returns a batch with room for some records. Arrays that grow to it
-// cost 260 bytes of garbage a record more (BenchmarkFill), and a node of one
-// processor answers late while it collects them.
+// newBatch returns a batch with capacity for the given number of records. Growing the arrays
+// instead creates 260 more bytes of garbage per record (BenchmarkFill), and collecting it delays
+// responses on a node with one CPU.
 func newBatch(records int) batch {
-	return batch{records: make([]wire.MigrateRecord, 0, records), bodies: make([]byte, 0, min(records*usualBody, wire.MaxRecordBytes))}
+	return batch{
+		records: make([]wire.MigrateRecord, 0, records),
+		bodies:  make([]byte, 0, min(records*typicalBodyBytes, wire.MaxRecordBytes)),
+	}
 }
 
-// usualBody is what a record's body is expected to take, in bytes.
-const usualBody = 128
+// typicalBodyBytes is the expected size of a record's body.
+const typicalBodyBytes = 128
 
 // add copies one record.
 func (b *batch) add(d *record.Digest, m *record.Meta, body []byte) {
 	at := len(b.bodies)
 	b.bodies = append(b.bodies, body...)
-	b.note(d, m, at)
+	b.addInPlace(d, m, at)
 }
 
-// note enters the record whose body is what bodies holds from at on.
-func (b *batch) note(d *record.Digest, m *record.Meta, at int) {
+// addInPlace adds a record whose body is already in b.bodies[at:].
+func (b *batch) addInPlace(d *record.Digest, m *record.Meta, at int) {
 	body := b.bodies[at:len(b.bodies):len(b.bodies)]
 	b.records = append(b.records, wire.MigrateRecord{Digest: *d, Meta: *m, Body: body})
 	b.bytes += recordOverhead + len(body)
@@ -100,17 +102,17 @@ func (c *Core) sendBatch(j *job, records []wire.MigrateRecord, size int) {
 	m := &wire.Migrate{Step: wire.StepRecords, Seq: l.seq, Records: records}
 	c.send(l.to, j.pid, m)
 	if len(l.unacked) == 0 {
-		c.arm(j)
+		c.resetTimer(j)
 	}
-	l.unacked = append(l.unacked, sent{m, size})
+	l.unacked = append(l.unacked, sentBatch{m, size})
 	l.bytes += size
 	c.peers[l.to].unacked += size
 	c.progress.RecordsSent += uint64(len(records))
-	c.moved(j, size)
+	c.countTransfer(j, size)
 }
 
-// applied frees what the receiver has acknowledged: all up to seq.
-func (c *Core) applied(j *job, from uint16, seq uint32) {
+// handleApplied releases the messages up to seq, which the receiver has acknowledged.
+func (c *Core) handleApplied(j *job, from uint16, seq uint32) {
 	l := &j.leg
 	if j.stage != filling || from != l.to {
 		return
@@ -126,8 +128,8 @@ func (c *Core) applied(j *job, from uint16, seq uint32) {
 	}
 	l.unacked = l.unacked[n:]
 	c.busy = true
-	if len(l.unacked) > 0 || j.asking != nil || l.blocked {
-		c.arm(j)
+	if len(l.unacked) > 0 || j.request != nil || l.blocked {
+		c.resetTimer(j)
 	} else {
 		j.timer = cluster.Never
 	}

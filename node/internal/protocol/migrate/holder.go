@@ -10,9 +10,9 @@ import (
 	"headroom/node/wire"
 )
 
-// question answers a step of the working master or of the final one. It returns false
-// if roles or states do not allow the step.
-func (c *Core) question(from uint16, m *wire.Migrate) bool {
+// handleRequest handles a request of the acting or the final master. It returns false if the
+// sender's role or the replica's state does not allow the request.
+func (c *Core) handleRequest(from uint16, m *wire.Migrate) bool {
 	part := &c.plan.Parts[m.Partition]
 	fromMaster := part.Available && from == part.Master && from != c.self
 	written := slices.Contains(part.WriteSet, c.self)
@@ -22,50 +22,51 @@ func (c *Core) question(from uint16, m *wire.Migrate) bool {
 	switch m.Step {
 	case wire.StepSummaryAsk, wire.StepListAsk, wire.StepFetch:
 		if fromMaster && (written || slices.Contains(part.Duplicates, c.self)) {
-			c.tell(from, m)
+			c.handleQuery(from, m)
 			return true
 		}
 	case wire.StepRecords:
-		return fromMaster && written && c.apply(from, m)
+		return fromMaster && written && c.applyRecords(from, m)
 	case wire.StepFilled:
-		return fromMaster && written && c.filled(from, m)
+		return fromMaster && written && c.handleFilled(from, m)
 	case wire.StepAbsorbed:
-		return fromMaster && c.absorbed(from, m)
+		return fromMaster && c.handleMerged(from, m)
 	case wire.StepHandoff:
 		return fromMaster && part.Final == c.self && c.takeOver(from, m)
 	case wire.StepMastered:
-		return part.Available && from == part.Final && from != c.self && c.mastered(from, m)
+		return part.Available && from == part.Final && from != c.self && c.handleMastered(from, m)
 	case wire.StepKeep:
-		return part.Available && from == part.Final && slices.Contains(part.Replicas, c.self) && c.keep(from, m)
+		return part.Available && from == part.Final && slices.Contains(part.Replicas, c.self) && c.handlePersist(from, m)
 	case wire.StepAllDone:
-		return part.Available && from == part.Final && !slices.Contains(part.Replicas, c.self) && c.allDone(from, m)
+		return part.Available && from == part.Final && !slices.Contains(part.Replicas, c.self) && c.handleAllDone(from, m)
 	}
 	return false
 }
 
-// done answers a step that changes state; the caller has made the change.
-func (c *Core) done(to uint16, m *wire.Migrate) {
+// acknowledge responds to a request whose state change the caller has made.
+func (c *Core) acknowledge(to uint16, m *wire.Migrate) {
 	c.send(to, m.Partition, &wire.Migrate{Step: wire.StepDone, Answers: m.Step, Seq: m.Seq})
 }
 
-// tell answers a question about what our copy holds.
-func (c *Core) tell(to uint16, m *wire.Migrate) {
+// handleQuery responds to a request for the bucket hashes, versions or records of the local
+// replica.
+func (c *Core) handleQuery(to uint16, m *wire.Migrate) {
 	switch m.Step {
 	case wire.StepSummaryAsk:
 		a := &wire.Migrate{Step: wire.StepSummary, Seq: m.Seq}
 		c.store.Summary(int(m.Partition), &a.Sums)
 		c.send(to, m.Partition, a)
 	case wire.StepListAsk:
-		c.list(to, m)
+		c.sendVersions(to, m)
 	case wire.StepFetch:
-		c.readAnswer(to, m)
+		c.handleFetch(to, m)
 	}
 }
 
-// list answers with as many of the sub-buckets asked for as fit, at least one;
-// the working master asks for the rest. A sub-bucket beyond wire.MaxList stays
-// unanswered: that is 4 billion records in the namespace.
-func (c *Core) list(to uint16, m *wire.Migrate) {
+// sendVersions responds with the versions of as many of the requested sub-buckets as fit, and at
+// least one. The acting master requests the rest again. A sub-bucket with more than wire.MaxList
+// versions gets no response, but that takes 4 billion records in the namespace.
+func (c *Core) sendVersions(to uint16, m *wire.Migrate) {
 	a := &wire.Migrate{Step: wire.StepList, Seq: m.Seq}
 	for rest := m.Buckets; rest != 0 && len(a.Versions) < listTarget; {
 		b := bits.TrailingZeros64(rest)
@@ -96,17 +97,17 @@ func (c *Core) WouldStore(from cluster.NodeID, m *wire.Migrate) bool {
 	}
 	part, i := &c.plan.Parts[pid], c.view.Index(from)
 	fromMaster := part.Available && i == int(part.Master) && part.Master != c.self && c.confirmed[i]
-	if !fromMaster || !slices.Contains(part.WriteSet, c.self) || m.Seq != c.got[pid]+1 {
+	if !fromMaster || !slices.Contains(part.WriteSet, c.self) || m.Seq != c.appliedSeq[pid]+1 {
 		return false
 	}
 	foreign := slices.ContainsFunc(m.Records, func(r wire.MigrateRecord) bool { return r.Digest.Partition() != pid })
-	return !foreign && c.intake[pid] != declined && !c.lacksRoom(pid, sizeOf(m.Records), 0)
+	return !foreign && c.intake[pid] != declined && !c.lacksSpace(pid, sizeOf(m.Records), 0)
 }
 
-// apply stores the records of a fill in the order they were sent: after a
-// lost message nothing is applied until it has come again.
-func (c *Core) apply(from uint16, m *wire.Migrate) bool {
-	got := &c.got[m.Partition]
+// applyRecords stores the records of a fill in the order in which they were sent. After a lost
+// message, it stores nothing until that message is resent.
+func (c *Core) applyRecords(from uint16, m *wire.Migrate) bool {
+	got := &c.appliedSeq[m.Partition]
 	anyOrder := planted.Is(planted.FillOutOfOrder) && m.Seq > *got
 	if m.Seq > *got+1 && !anyOrder {
 		return false
@@ -128,12 +129,16 @@ func (c *Core) apply(from uint16, m *wire.Migrate) bool {
 	return true
 }
 
-// filled makes our copy Full if every Records before it has been applied.
-func (c *Core) filled(from uint16, m *wire.Migrate) bool {
+// handleFilled makes the local replica Full if all preceding StepRecords messages have been
+// applied.
+func (c *Core) handleFilled(from uint16, m *wire.Migrate) bool {
 	pid := int(m.Partition)
 	k := c.report.Copies[pid]
-	missing := c.got[pid]+1 != m.Seq && !planted.Is(planted.FullTooSoon)
-	if missing || k.Key != c.view.Key || k.State == lineage.None || k.State == lineage.Spare || !lineage.Views(m.Lineage).Valid() {
+	missing := c.appliedSeq[pid]+1 != m.Seq && !planted.Is(planted.FullTooSoon)
+	if missing || k.Key != c.view.Key || k.State == lineage.None || k.State == lineage.Spare {
+		return false
+	}
+	if !lineage.Views(m.Lineage).Valid() {
 		return false
 	}
 	k.State = lineage.Full
@@ -142,7 +147,7 @@ func (c *Core) filled(from uint16, m *wire.Migrate) bool {
 	c.setCopy(pid, k)
 	c.wasFilled[pid] = true
 	c.out.Complete = append(c.out.Complete, m.Partition)
-	c.done(from, m)
+	c.acknowledge(from, m)
 	return true
 }
 
@@ -154,38 +159,38 @@ func (c *Core) takeOver(from uint16, m *wire.Migrate) bool {
 	}
 	if c.master[m.Partition] != c.self {
 		c.setMaster(m.Partition, c.self)
-		j := &job{pid: m.Partition, part: &c.plan.Parts[m.Partition], timer: cluster.Never, stage: handing}
-		c.start(j)
-		c.next(j)
+		j := &job{pid: m.Partition, part: &c.plan.Parts[m.Partition], timer: cluster.Never, stage: handingOver}
+		c.register(j)
+		c.nextStage(j)
 	}
-	c.done(from, m)
+	c.acknowledge(from, m)
 	return true
 }
 
-// mastered notes the new master. The old one also takes it as the answer to its
-// Handoff.
-func (c *Core) mastered(from uint16, m *wire.Migrate) bool {
+// handleMastered records the new master. The old master also takes the message as the response to
+// its StepHandoff.
+func (c *Core) handleMastered(from uint16, m *wire.Migrate) bool {
 	if c.plan.Parts[m.Partition].Master == c.self {
 		j := c.jobs[m.Partition]
-		if j != nil && j.stage != handing {
+		if j != nil && j.stage != handingOver {
 			return false
 		}
 		if j != nil {
 			c.setMaster(m.Partition, from)
-			c.next(j)
+			c.nextStage(j)
 		}
 	}
 	c.setMaster(m.Partition, from)
-	c.done(from, m)
+	c.acknowledge(from, m)
 	return true
 }
 
-// allDone drops our copy: all replicas are full.
-func (c *Core) allDone(from uint16, m *wire.Migrate) bool {
+// handleAllDone drops the local replica, because all assigned replicas are Full.
+func (c *Core) handleAllDone(from uint16, m *wire.Migrate) bool {
 	pid := int(m.Partition)
 	k := c.report.Copies[pid]
 	if c.plan.Parts[pid].Master == c.self && c.master[pid] != from {
-		return false // we still serve it
+		return false // this node still serves the partition
 	}
 	inSync := k.State == lineage.Full && k.Key == c.view.Key
 	if k.State != lineage.None && k.State != lineage.Spare && !inSync {
@@ -194,11 +199,11 @@ func (c *Core) allDone(from uint16, m *wire.Migrate) bool {
 	switch {
 	case k.State == lineage.None:
 	case c.cfg.Keeps && !planted.Is(planted.GoneBeforeKept):
-		c.dropLater(from, m)
+		c.dropWhenPersisted(from, m)
 		return true
 	default:
 		c.drop(pid)
 	}
-	c.done(from, m)
+	c.acknowledge(from, m)
 	return true
 }

@@ -11,96 +11,104 @@ import (
 	"headroom/node/wire"
 )
 
-// stage is how far a job is. A stage without targets is skipped.
+// stage is the phase that a job is in. A stage without targets is skipped.
 type stage uint8
 
 const (
-	absorbing stage = iota + 1 // take what each duplicate has and we lack
-	filling                    // make each replica Full
-	telling                    // Absorbed to duplicates and represented outside the replicas, and to those in sync
-	waiting                    // a replica is not filled yet: see wait.go
-	draining                   // wait for txn to end the writes in flight: master or write set change next
-	handing                    // Handoff to the final master
-	mastering                  // as the new master: Mastered to all members
-	keeping                    // as the final master: wait until all replicas have kept that they are Full
-	dropping                   // as the final master: AllDone to holders outside the replicas
-	over
+	merging     stage = iota + 1 // fetch the records that each duplicate has and this node lacks
+	filling                      // make each replica Full
+	notifying                    // send StepAbsorbed to the in-sync members, and to the merged ones that are not being filled
+	waiting                      // a fill is delayed or declined; see wait.go
+	draining                     // wait for txn to finish the writes in flight, before the master or write set changes
+	handingOver                  // send StepHandoff to the final master
+	announcing                   // as the new master, send StepMastered to all members
+	persisting                   // as the final master, wait until all replicas have persisted that they are Full
+	dropping                     // as the final master, send StepAllDone to the members that are no longer assigned
+	finished
 )
 
-// job is one partition that this node drives: as the working master from absorbing on,
-// or as the new master from mastering on.
+// job is the migration of one partition that this node drives: as the acting master from the
+// merging stage on, or as the new master from the announcing stage on.
 type job struct {
-	pid     uint16
-	part    *partition.Part
-	order   int // rank among the jobs of this View; comparisons first
-	stage   stage
-	targets []uint16 // of the stage
-	at      int      // absorbing, filling: the target under way
-	leg     leg      // and its state
-	// compare are members in sync that may have other records: they are absorbed first.
+	pid         uint16
+	part        *partition.Part
+	order       int // the priority among the jobs of this View; lower runs first
+	stage       stage
+	targets     []uint16 // the members that the stage deals with
+	targetIndex int      // while merging or filling, the index of the current target
+	leg         leg      // the exchange with that target
+	// compare lists the in-sync members that may have different records. They are merged first.
 	compare []uint16
 	// delayed are replicas whose fill waits for the fill delay, declined those without space.
 	delayed, declined []uint16
-	yields            bool // the partition is drained for the next View: see suspend
+	yields            bool // the partition is being drained so that the next View can move it; see suspend
 
-	syncAt uint64 // the value of Core.changes that must be stored before it goes on: see awaitSync
+	syncAt uint64 // the value of Core.changes that must be stored before the job continues; see awaitSync
 
-	seq    uint32
-	asking *wire.Migrate // the question under way, nil for none
-	await  []uint16      // who has not answered it
-	timer  cluster.Instant
-	wait   time.Duration
+	seq           uint32          // the sequence number of the last request
+	request       *wire.Migrate   // the request in flight, or nil
+	awaiting      []uint16        // the members that have not responded to it
+	timer         cluster.Instant // when the request is resent
+	retryInterval time.Duration   // the current retry interval
 
-	size int64 // bytes of one whole copy, as of the commit
-	left int64 // bytes still to move, estimated
+	size      int64 // the bytes of one whole replica at the commit
+	bytesLeft int64 // an estimate of the bytes that remain to be transferred
 }
 
-// newJob returns the job of pid if this node is the working master and has anything to do now.
+// newJob returns the job for partition pid if this node is its acting master and has work that can
+// start immediately.
 func (c *Core) newJob(pid int) *job {
 	part := &c.plan.Parts[pid]
 	if !part.Available || part.Fresh || part.Master != c.self {
 		return nil
 	}
-	j := &job{pid: uint16(pid), part: part, timer: cluster.Never, compare: c.compare(pid), delayed: c.delayedFills(pid)}
-	c.skip(j)
-	if j.stage == over {
+	j := &job{
+		pid:     uint16(pid),
+		part:    part,
+		timer:   cluster.Never,
+		compare: c.membersToCompare(pid),
+		delayed: c.delayedFills(pid),
+	}
+	c.selectNextStage(j)
+	if j.stage == finished {
 		return nil
 	}
 	size := c.store.Partition(pid)
 	j.size = size.Bytes + int64(size.Records)*recordOverhead
-	c.start(j)
+	c.register(j)
 	if j.stage == waiting {
 		c.suspend(j)
 		return nil
 	}
-	c.setLeft(j, j.size*int64(len(part.Duplicates)+len(c.fills(j))))
+	c.setBytesLeft(j, j.size*int64(len(part.Duplicates)+len(c.fillTargets(j))))
 	return j
 }
 
-// start makes j known; it does not run yet.
-func (c *Core) start(j *job) {
+// register records j without starting it.
+func (c *Core) register(j *job) {
 	c.jobs[j.pid] = j
 	c.progress.Partitions++
 }
 
-// skip moves j to its next stage that has targets.
-func (c *Core) skip(j *job) {
-	j.at, j.targets = 0, nil
-	for j.stage++; j.stage < over; j.stage++ {
-		if j.targets = c.targets(j); len(j.targets) > 0 {
+// selectNextStage moves j to its next stage that has targets.
+func (c *Core) selectNextStage(j *job) {
+	j.targetIndex, j.targets = 0, nil
+	for j.stage++; j.stage < finished; j.stage++ {
+		j.targets = c.targets(j)
+		if len(j.targets) > 0 {
 			return
 		}
 	}
 }
 
-// fills are the members to be filled: replicas that are not Full, or, after absorbing,
-// the whole write set, as even members in sync lack what was absorbed. Those in sync
-// come first and duplicates last. If a duplicate was Full before them, a View change
-// would leave copies that count as equal and are not.
-func (c *Core) fills(j *job) []uint16 {
+// fillTargets returns the members to fill. These are the replicas that are not Full or, after a
+// merge, the whole write set, because even in-sync members lack the merged records. In-sync members
+// come first and duplicates last. If a duplicate became Full before them, a View change would leave
+// replicas that have equal states but different records.
+func (c *Core) fillTargets(j *job) []uint16 {
 	part := j.part
 	notNow := func(m uint16) bool { return m == c.self || slices.Contains(j.delayed, m) }
-	if !j.settles() || planted.Is(planted.AbsorbedNotFilled) {
+	if !j.merges() || planted.Is(planted.AbsorbedNotFilled) {
 		return slices.DeleteFunc(slices.Clone(part.Fill), notNow)
 	}
 	all := slices.DeleteFunc(slices.Clone(part.WriteSet), notNow)
@@ -120,50 +128,50 @@ func fillRank(part *partition.Part, m uint16) int {
 
 func (c *Core) targets(j *job) []uint16 {
 	part := j.part
-	first := part.Master == c.self // else the new master
+	acting := part.Master == c.self // otherwise this node is the new master
 	switch {
-	case j.stage == absorbing && first:
+	case j.stage == merging && acting:
 		return slices.Concat(j.compare, part.Duplicates)
-	case j.stage == filling && first:
-		return c.fills(j)
-	case j.stage == telling && first:
-		return c.tells(j)
-	case j.stage == waiting && first:
+	case j.stage == filling && acting:
+		return c.fillTargets(j)
+	case j.stage == notifying && acting:
+		return c.mergeNoticeTargets(j)
+	case j.stage == waiting && acting:
 		return slices.Concat(j.delayed, j.declined)
-	case j.stage == draining && first && (part.Final != c.self || len(part.WriteSet) > len(part.Replicas)):
+	case j.stage == draining && acting && (part.Final != c.self || len(part.WriteSet) > len(part.Replicas)):
 		return []uint16{part.Final}
-	case j.stage == handing && first && part.Final != c.self:
+	case j.stage == handingOver && acting && part.Final != c.self:
 		return []uint16{part.Final}
-	case j.stage == mastering && !first:
-		return c.others()
-	case j.stage == keeping && part.Final == c.self && len(drops(part)) > 0 && !planted.Is(planted.DroppedBeforeKept):
+	case j.stage == announcing && !acting:
+		return c.otherMembers()
+	case j.stage == persisting && part.Final == c.self && len(dropTargets(part)) > 0 && !planted.Is(planted.DroppedBeforeKept):
 		return part.Replicas
 	case j.stage == dropping && part.Final == c.self:
-		return drops(part)
+		return dropTargets(part)
 	}
 	return nil
 }
 
-// tells are the members that learn that a merge is over.
-func (c *Core) tells(j *job) []uint16 {
+// mergeNoticeTargets returns the members that are notified when a merge has finished.
+func (c *Core) mergeNoticeTargets(j *job) []uint16 {
 	list := slices.DeleteFunc(slices.Concat(j.part.Duplicates, j.part.Represented),
 		func(m uint16) bool { return slices.Contains(j.part.Replicas, m) && !slices.Contains(j.delayed, m) })
-	if j.settles() {
+	if j.merges() {
 		list = append(list, inSync(j.part)...)
 	}
 	return list
 }
 
-// drops are the holders outside the replicas.
-func drops(part *partition.Part) []uint16 {
+// dropTargets returns the members that have a replica but are no longer assigned one.
+func dropTargets(part *partition.Part) []uint16 {
 	if slices.Contains(part.Replicas, part.Master) {
 		return part.Spares
 	}
 	return append(slices.Clone(part.Spares), part.Master)
 }
 
-// others are all members but this node.
-func (c *Core) others() []uint16 {
+// otherMembers returns all members except this node.
+func (c *Core) otherMembers() []uint16 {
 	var all []uint16
 	for i := range c.view.Members {
 		if uint16(i) != c.self {
@@ -173,56 +181,56 @@ func (c *Core) others() []uint16 {
 	return all
 }
 
-// next ends the stage of j and begins the one after.
-func (c *Core) next(j *job) {
+// nextStage ends the current stage of j and begins the next.
+func (c *Core) nextStage(j *job) {
 	if j.stage == c.resolvedAfter() {
 		c.out.Resolved = append(c.out.Resolved, j.pid)
 	}
 	unstored := c.mustSync(j)
-	c.skip(j)
+	c.selectNextStage(j)
 	if j.stage > filling {
 		c.mayDiffer[j.pid] = false
 	}
-	if j.stage < over && unstored {
+	if j.stage < finished && unstored {
 		c.awaitSync(j)
 		return
 	}
-	if j.stage == filling && j.compares() && j.order < c.ranks && !c.cfg.Strong {
+	if j.stage == filling && j.comparesOnly() && j.order < c.initialJobs && !c.cfg.Strong {
 		c.requeue(j)
 		return
 	}
-	c.begin(j)
+	c.beginStage(j)
 	c.busy = true
 }
 
-// begin starts the stage that j is in.
-func (c *Core) begin(j *job) {
-	j.asking, j.timer = nil, cluster.Never
+// beginStage starts the current stage of j.
+func (c *Core) beginStage(j *job) {
+	j.request, j.timer = nil, cluster.Never
 	switch j.stage {
-	case absorbing, filling:
+	case merging, filling:
 		c.beginLeg(j)
-	case telling:
-		c.ask(j, j.targets, &wire.Migrate{Step: wire.StepAbsorbed})
+	case notifying:
+		c.sendRequest(j, j.targets, &wire.Migrate{Step: wire.StepAbsorbed})
 	case waiting:
 		c.suspend(j)
 	case draining:
 		if planted.Is(planted.DrainSkipped) {
-			c.next(j)
+			c.nextStage(j)
 			return
 		}
 		c.out.Drain = append(c.out.Drain, j.pid)
-	case handing:
-		c.ask(j, j.targets, &wire.Migrate{Step: wire.StepHandoff})
-	case mastering:
+	case handingOver:
+		c.sendRequest(j, j.targets, &wire.Migrate{Step: wire.StepHandoff})
+	case announcing:
 		c.ending = append(c.ending, j)
-		c.ask(j, j.targets, &wire.Migrate{Step: wire.StepMastered})
-	case keeping:
+		c.sendRequest(j, j.targets, &wire.Migrate{Step: wire.StepMastered})
+	case persisting:
 		c.retire(j)
-		c.askKeep(j)
+		c.requestPersist(j)
 	case dropping:
 		c.retire(j)
-		c.ask(j, j.targets, &wire.Migrate{Step: wire.StepAllDone})
-	case over:
+		c.sendRequest(j, j.targets, &wire.Migrate{Step: wire.StepAllDone})
+	case finished:
 		c.finish(j)
 	}
 }
@@ -235,12 +243,12 @@ func (c *Core) finish(j *job) {
 		c.ending = c.ending[:last]
 	}
 	c.jobs[j.pid] = nil
-	c.setLeft(j, 0)
+	c.setBytesLeft(j, 0)
 	c.progress.Partitions--
 }
 
-// Drained answers Effects.Drain: no write of the partition is in flight, and new ones
-// wait.
+// Drained is the caller's response to Effects.Drain: no write to the partition is in flight, and
+// new writes are queued.
 func (c *Core) Drained(now cluster.Instant, pid int) {
 	c.now = max(c.now, now)
 	j := c.jobs[pid]
@@ -253,40 +261,40 @@ func (c *Core) Drained(now cluster.Instant, pid int) {
 	if j.part.Final == c.self { // no handoff: only the write set shrinks
 		c.out.Master = append(c.out.Master, Mastership{j.pid, c.cfg.Self})
 	}
-	c.next(j)
+	c.nextStage(j)
 }
 
-// ask puts a question to members and repeats it until all have answered.
-func (c *Core) ask(j *job, to []uint16, m *wire.Migrate) {
+// sendRequest sends m to the given members, and resends it until all have responded.
+func (c *Core) sendRequest(j *job, to []uint16, m *wire.Migrate) {
 	if m.Step != wire.StepFilled {
 		j.seq++
 		m.Seq = j.seq
 	}
-	j.asking, j.await = m, slices.Clone(to)
+	j.request, j.awaiting = m, slices.Clone(to)
 	for _, i := range to {
-		c.post(j, i, m)
+		c.deliver(j, i, m)
 	}
-	c.arm(j)
+	c.resetTimer(j)
 }
 
-// arm starts the repeat timer of j anew.
-func (c *Core) arm(j *job) {
-	j.wait = repeatFirst
+// resetTimer restarts the retry timer of j.
+func (c *Core) resetTimer(j *job) {
+	j.retryInterval = minRetryInterval
 	if j.leg.blocked && len(j.leg.rewrite) > 0 {
-		j.wait = rewriteWait
+		j.retryInterval = rewriteWait
 	}
-	j.timer = c.now.Add(j.wait)
+	j.timer = c.now.Add(j.retryInterval)
 	c.wake = min(c.wake, j.timer)
 }
 
-// repeats asks again what has not been answered in time.
-func (c *Core) repeats() {
+// retryOverdue resends the requests whose responses are overdue.
+func (c *Core) retryOverdue() {
 	c.wake = cluster.Never
 	n := 0
 	for _, list := range [2][]*job{c.active, c.ending} {
 		for _, j := range list {
-			if j.timer <= c.now && n < repeatsPerRun {
-				c.repeat(j)
+			if j.timer <= c.now && n < maxRetriesPerCall {
+				c.retry(j)
 				n++
 			}
 			c.wake = min(c.wake, j.timer)
@@ -294,15 +302,15 @@ func (c *Core) repeats() {
 	}
 }
 
-func (c *Core) repeat(j *job) {
+func (c *Core) retry(j *job) {
 	if j.leg.blocked {
 		j.leg.blocked, c.busy = false, true
-		if j.asking == nil && len(j.leg.unacked) == 0 {
+		if j.request == nil && len(j.leg.unacked) == 0 {
 			j.timer = cluster.Never
 			return
 		}
 		if len(j.leg.rewrite) > 0 { // nothing is overdue
-			j.timer = c.now.Add(repeatFirst)
+			j.timer = c.now.Add(minRetryInterval)
 			return
 		}
 	}
@@ -311,69 +319,69 @@ func (c *Core) repeat(j *job) {
 		c.limit.take(u.bytes)
 		c.send(j.leg.to, j.pid, u.m)
 	}
-	if j.asking != nil {
-		for _, i := range j.await {
-			c.post(j, i, j.asking)
+	if j.request != nil {
+		for _, i := range j.awaiting {
+			c.deliver(j, i, j.request)
 		}
 	}
-	j.wait = min(2*j.wait, repeatMost)
-	j.timer = c.now.Add(j.wait + time.Duration(c.cfg.Rand.Int64N(int64(j.wait/8))))
+	j.retryInterval = min(2*j.retryInterval, maxRetryInterval)
+	j.timer = c.now.Add(j.retryInterval + time.Duration(c.cfg.Rand.Int64N(int64(j.retryInterval/8))))
 }
 
-// answered takes an answer to the question under way. Answers to earlier questions say
-// nothing new.
-func (c *Core) answered(from uint16, m *wire.Migrate) {
+// handleResponse handles a response to the request in flight. It ignores responses to earlier
+// requests.
+func (c *Core) handleResponse(from uint16, m *wire.Migrate) {
 	j := c.jobs[m.Partition]
 	if j == nil {
 		return
 	}
 	if m.Step == wire.StepApplied {
-		c.applied(j, from, m.Seq)
+		c.handleApplied(j, from, m.Seq)
 		return
 	}
 	if m.Declines() {
 		c.fillDeclined(j, from)
 		return
 	}
-	i := slices.Index(j.await, from)
-	if i < 0 || j.asking == nil || m.Seq != j.asking.Seq || !c.take(j, m) {
+	i := slices.Index(j.awaiting, from)
+	if i < 0 || j.request == nil || m.Seq != j.request.Seq || !c.useResponse(j, m) {
 		return
 	}
-	j.await = slices.Delete(j.await, i, i+1)
+	j.awaiting = slices.Delete(j.awaiting, i, i+1)
 	c.busy = true
-	if len(j.await) > 0 {
+	if len(j.awaiting) > 0 {
 		return
 	}
-	j.asking, j.timer = nil, cluster.Never
+	j.request, j.timer = nil, cluster.Never
 	switch m.Answers {
 	case wire.StepFilled:
 		c.endLeg(j)
 	case wire.StepHandoff:
 		c.setMaster(j.pid, j.part.Final)
-		c.next(j)
+		c.nextStage(j)
 	case wire.StepAbsorbed, wire.StepMastered, wire.StepKeep, wire.StepAllDone:
-		c.next(j)
+		c.nextStage(j)
 	}
 }
 
-// take uses what an answer carries. It returns false if the question has to be asked
-// again.
-func (c *Core) take(j *job, m *wire.Migrate) bool {
-	q := j.asking.Step
+// useResponse processes the content of a response. It returns false if the request must be
+// repeated.
+func (c *Core) useResponse(j *job, m *wire.Migrate) bool {
+	q := j.request.Step
 	switch m.Step {
 	case wire.StepSummary:
-		return q == wire.StepSummaryAsk && c.compareSums(j, m)
+		return q == wire.StepSummaryAsk && c.compareHashes(j, m)
 	case wire.StepList:
 		return q == wire.StepListAsk && c.compareList(j, m)
 	case wire.StepRecords:
-		return q == wire.StepFetch && c.fetched(j, m)
+		return q == wire.StepFetch && c.storeFetched(j, m)
 	case wire.StepDone:
 		return q == m.Answers
 	}
 	return false
 }
 
-// setMaster records and reports a change of the working master.
+// setMaster records and reports a change of the acting master.
 func (c *Core) setMaster(pid, member uint16) {
 	if c.master[pid] != member {
 		c.master[pid] = member

@@ -8,26 +8,26 @@ import (
 	"headroom/node/wire"
 )
 
-// keep is a member that waits until this node's copy states are on its devices:
-// the final master of a partition, which may be this node itself. Before that a
-// power cut would take a copy back to what the devices say of it, and the copies
-// that were dropped because it was Full would be missing.
-type keep struct {
-	from    uint16
+// persistWaiter is a request whose response must wait until this node's replica states are on its
+// devices. The requester is the partition's final master, which may be this node. Without the wait,
+// a power failure could revert a replica to its stored state after other replicas were dropped
+// because it was Full.
+type persistWaiter struct {
+	from    uint16 // the final master
 	pid     uint16
-	seq     uint32
-	changes uint64 // that have to be kept
-	drop    bool   // it waits until this node's copy, which is kept as none, is dropped
+	seq     uint32 // the sequence number of its request
+	changes uint64 // the value of Core.changes that must be persisted
+	drop    bool   // the request is StepAllDone: drop the replica once its absence is persisted
 }
 
-// Changes counts the changes of the copy states: take it with Copies, and give
-// it to Kept when they are stored.
+// Changes returns the number of changes to the replica states. Read it together with the states,
+// and pass it to Kept once they are stored.
 func (c *Core) Changes() uint64 { return c.changes }
 
-// Kept tells that the copy states are stored, with what the copies held, as they
-// were when Changes returned changes.
+// Kept reports to the Core that the replica states and their records are stored, as of the time
+// when Changes returned changes.
 func (c *Core) Kept(changes uint64) {
-	c.kept = max(c.kept, changes)
+	c.persisted = max(c.persisted, changes)
 	if c.frozen || c.view == nil || c.self == partition.Nobody {
 		return
 	}
@@ -35,73 +35,74 @@ func (c *Core) Kept(changes uint64) {
 		c.establish(c.self)
 	}
 	c.resumeSynced()
-	waiting := c.keeps
-	c.keeps = nil
+	waiting := c.waiters
+	c.waiters = nil
 	for i := range waiting {
-		if k := &waiting[i]; k.changes <= c.kept {
-			c.keptAnswer(k)
+		if k := &waiting[i]; k.changes <= c.persisted {
+			c.finishWaiter(k)
 		} else {
-			c.keeps = append(c.keeps, *k)
+			c.waiters = append(c.waiters, *k)
 		}
 	}
 }
 
-func (c *Core) isKept() bool { return !c.cfg.Keeps || c.kept >= c.changes }
+func (c *Core) isPersisted() bool { return !c.cfg.Keeps || c.persisted >= c.changes }
 
-// askKeep asks the replicas whether they have kept that they are Full.
-func (c *Core) askKeep(j *job) {
+// requestPersist asks the assigned replicas to confirm that they have persisted their Full state.
+func (c *Core) requestPersist(j *job) {
 	to := j.targets
-	if c.isKept() {
+	if c.isPersisted() {
 		to = slices.DeleteFunc(slices.Clone(to), func(m uint16) bool { return m == c.self })
 	}
 	if len(to) == 0 {
-		c.next(j)
+		c.nextStage(j)
 		return
 	}
-	c.ask(j, to, &wire.Migrate{Step: wire.StepKeep})
+	c.sendRequest(j, to, &wire.Migrate{Step: wire.StepKeep})
 }
 
-// post sends a question of j; this node asks itself for Keep only.
-func (c *Core) post(j *job, to uint16, m *wire.Migrate) {
+// deliver sends a request of j to one member. The only request that a node sends to itself is
+// StepKeep.
+func (c *Core) deliver(j *job, to uint16, m *wire.Migrate) {
 	if to != c.self {
 		c.send(to, j.pid, m)
 		return
 	}
 	m.Partition = j.pid
-	c.keep(to, m)
+	c.handlePersist(to, m)
 }
 
-// keep answers as soon as it is kept that our copy is Full. There is one final
-// master of each partition, which bounds who waits.
-func (c *Core) keep(from uint16, m *wire.Migrate) bool {
+// handlePersist handles StepKeep. It responds as soon as the local replica's Full state is
+// persisted. Each partition has one final master, which bounds the number of waiters.
+func (c *Core) handlePersist(from uint16, m *wire.Migrate) bool {
 	if k := c.report.Copies[m.Partition]; k.State != lineage.Full || k.Key != c.view.Key {
 		return false
 	}
-	k := keep{from: from, pid: m.Partition, seq: m.Seq, changes: c.changes}
-	if c.isKept() {
-		c.keptAnswer(&k)
+	k := persistWaiter{from: from, pid: m.Partition, seq: m.Seq, changes: c.changes}
+	if c.isPersisted() {
+		c.finishWaiter(&k)
 		return true
 	}
 	c.out.Keep = true
-	if i := slices.IndexFunc(c.keeps, func(x keep) bool { return x.pid == k.pid && !x.drop }); i >= 0 {
-		c.keeps[i].seq = k.seq // asked again
+	if i := slices.IndexFunc(c.waiters, func(x persistWaiter) bool { return x.pid == k.pid && !x.drop }); i >= 0 {
+		c.waiters[i].seq = k.seq // a repeated request
 	} else {
-		c.keeps = append(c.keeps, k)
+		c.waiters = append(c.waiters, k)
 	}
 	return true
 }
 
-// dropLater drops our copy when it is kept that there is none, and answers then.
-// Until then it stays in the write set: were it found after a power cut by a
-// node that had said it was gone, it would lack what was written since.
-func (c *Core) dropLater(from uint16, m *wire.Migrate) {
-	if i := slices.IndexFunc(c.keeps, func(x keep) bool { return x.drop && x.pid == m.Partition }); i >= 0 {
-		c.keeps[i].seq = m.Seq // asked again
+// dropWhenPersisted drops the local replica and responds, but only once the devices record that the
+// replica is gone. Until then, the replica stays in the write set. Otherwise a power failure could
+// bring back a replica that has missed writes.
+func (c *Core) dropWhenPersisted(from uint16, m *wire.Migrate) {
+	if i := slices.IndexFunc(c.waiters, func(x persistWaiter) bool { return x.drop && x.pid == m.Partition }); i >= 0 {
+		c.waiters[i].seq = m.Seq // a repeated request
 		return
 	}
 	c.changes++
 	c.out.Keep = true
-	c.keeps = append(c.keeps, keep{from: from, pid: m.Partition, seq: m.Seq, changes: c.changes, drop: true})
+	c.waiters = append(c.waiters, persistWaiter{from: from, pid: m.Partition, seq: m.Seq, changes: c.changes, drop: true})
 }
 
 // EachLeaving calls f with each partition whose replica will be dropped as soon as its absence
@@ -111,14 +112,15 @@ func (c *Core) EachLeaving(f func(pid int)) {
 	if c.frozen {
 		return
 	}
-	for i := range c.keeps {
-		if c.keeps[i].drop {
-			f(int(c.keeps[i].pid))
+	for i := range c.waiters {
+		if c.waiters[i].drop {
+			f(int(c.waiters[i].pid))
 		}
 	}
 }
 
-func (c *Core) keptAnswer(k *keep) {
+// finishWaiter responds to a request whose changes are persisted.
+func (c *Core) finishWaiter(k *persistWaiter) {
 	if k.drop {
 		c.drop(int(k.pid))
 		c.send(k.from, k.pid, &wire.Migrate{Step: wire.StepDone, Answers: wire.StepAllDone, Seq: k.seq})
@@ -127,7 +129,7 @@ func (c *Core) keptAnswer(k *keep) {
 	m := &wire.Migrate{Step: wire.StepDone, Answers: wire.StepKeep, Seq: k.seq}
 	if k.from == c.self {
 		m.Partition = k.pid
-		c.answered(k.from, m)
+		c.handleResponse(k.from, m)
 		return
 	}
 	c.send(k.from, k.pid, m)

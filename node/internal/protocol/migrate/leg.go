@@ -9,72 +9,73 @@ import (
 	"headroom/node/wire"
 )
 
-// leg is the exchange with one target of absorbing or filling: compare
-// summaries, list the sub-buckets that differ piece by piece, and move what
-// one side lacks before listing on.
+// leg is the exchange with one target of the merging or filling stage. It compares the bucket
+// hashes, and lists the versions of the differing sub-buckets, a few at a time. It transfers the
+// missing records of each list before it requests the next.
 type leg struct {
-	to    uint16
-	mask  uint64          // sub-buckets that differ and are not yet compared
-	queue []record.Digest // filling: to send; absorbing: to fetch
+	to    uint16          // the target
+	mask  uint64          // the sub-buckets that differ and have not been listed yet
+	queue []record.Digest // the records to send (filling) or to fetch (merging)
 
-	sides *lineage.Sides // absorbing: which versions conflict; nil: none
-	lifts []lift         // absorbing: our records to be lifted once they are read
+	sides *lineage.Sides // while merging, decides which versions conflict; nil if none can
+	lifts []lift         // while merging, the local records that must be read and given a higher regime
 
-	read    uint64 // the Read under way; zero: none
-	blocked bool   // a device did not answer well: read again when the job's timer says so
+	read    uint64 // the ID of the Read in flight, or zero
+	blocked bool   // a read failed or a rewrite is pending; the job's timer resumes the leg
 
 	// Filling only.
-	rewrite []record.Digest // a strong namespace: the receiver has them newer than the master, or alone
+	rewrite []record.Digest // with strong consistency, records that only the receiver has, or has in a newer version
 	scan    bool            // the receiver is empty: send everything
-	cursor  uint64          // of the scan
-	seq     uint32          // of the last Records sent
-	unacked []sent          // in order of seq
-	bytes   int             // of unacked
+	cursor  uint64          // the position of the scan
+	seq     uint32          // the sequence number of the last StepRecords
+	unacked []sentBatch     // the unacknowledged messages, in order
+	bytes   int             // the total size of unacked
 }
 
-// sent is a Records message that the receiver has not acknowledged.
-type sent struct {
+// sentBatch is a Records message that the receiver has not acknowledged.
+type sentBatch struct {
 	m     *wire.Migrate
 	bytes int
 }
 
 // beginLeg starts with the target j.at.
 func (c *Core) beginLeg(j *job) {
-	j.leg = leg{to: j.targets[j.at]}
-	if d := j.at - len(j.compare); j.stage == absorbing && d >= 0 {
+	j.leg = leg{to: j.targets[j.targetIndex]}
+	if d := j.targetIndex - len(j.compare); j.stage == merging && d >= 0 {
 		j.leg.sides = c.Sides(int(j.pid), d)
 	}
 	c.peers[j.leg.to].active++
-	c.ask(j, []uint16{j.leg.to}, &wire.Migrate{Step: wire.StepSummaryAsk})
+	c.sendRequest(j, []uint16{j.leg.to}, &wire.Migrate{Step: wire.StepSummaryAsk})
 }
 
-// endLeg goes on to the next target or stage. What the next duplicate holds is
-// judged by a lineage that has this one.
+// endLeg continues with the next target or stage. It adds a merged duplicate's lineage to the local
+// one, which the merge of the next duplicate uses.
 func (c *Core) endLeg(j *job) {
-	if d := j.at - len(j.compare); j.stage == absorbing && d >= 0 && !planted.Is(planted.DuplicateNotRemembered) {
+	if d := j.targetIndex - len(j.compare); j.stage == merging && d >= 0 && !planted.Is(planted.DuplicateNotRemembered) {
 		c.report.Lineages[j.pid] = c.report.Lineages[j.pid].Absorb(j.part.Lineages[1+d])
 		c.changes++
 	}
 	p := &c.peers[j.leg.to]
 	p.active--
 	p.unacked -= j.leg.bytes
-	c.setLeft(j, j.size*int64(j.legsAfter()))
+	c.setBytesLeft(j, j.size*int64(j.legsAfter()))
 	j.leg = leg{}
-	if j.at++; j.at < len(j.targets) {
-		if c.cfg.Strong && c.settled(j) {
+	j.targetIndex++
+	if j.targetIndex < len(j.targets) {
+		if c.cfg.Strong && c.requeueIfResolved(j) {
 			return
 		}
 		c.beginLeg(j)
 		return
 	}
-	c.next(j)
+	c.nextStage(j)
 }
 
 // legsAfter counts the legs that follow the current one.
 func (j *job) legsAfter() int {
-	n := max(len(j.targets)-j.at-1, 0)
+	n := max(len(j.targets)-j.targetIndex-1, 0)
 	switch j.stage {
-	case absorbing:
+	case merging:
 		return n + max(len(j.part.Replicas)-1, 0)
 	case filling:
 		return n
@@ -86,13 +87,13 @@ func (j *job) legsAfter() int {
 // in records, zero if none can.
 func (c *Core) workOne() int {
 	for _, j := range c.active {
-		if j.asking != nil || j.stage != absorbing && j.stage != filling {
+		if j.request != nil || j.stage != merging && j.stage != filling {
 			continue
 		}
 		if j.leg.read != 0 || j.leg.blocked {
 			continue
 		}
-		if moves := j.leg.scan || len(j.leg.queue) > 0; moves && !c.mayMove(j) {
+		if moves := j.leg.scan || len(j.leg.queue) > 0; moves && !c.mayTransfer(j) {
 			continue
 		}
 		if c.wantsRead(j) && c.legReads >= c.cfg.Reads {
@@ -103,12 +104,12 @@ func (c *Core) workOne() int {
 	return 0
 }
 
-// mayMove reports whether budget and window let j move records now.
-func (c *Core) mayMove(j *job) bool {
-	return c.limit.open(c.now) && (j.stage == absorbing || c.peers[j.leg.to].unacked < c.cfg.Window)
+// mayTransfer reports whether the rate limit and the send window allow j to transfer records.
+func (c *Core) mayTransfer(j *job) bool {
+	return c.limit.allows(c.now) && (j.stage == merging || c.peers[j.leg.to].unacked < c.cfg.Window)
 }
 
-// advance does the next step of a leg that waits for no answer.
+// advance performs the next step of a leg that awaits no response, and returns its cost in records.
 func (c *Core) advance(j *job) int {
 	l := &j.leg
 	to := []uint16{l.to}
@@ -120,23 +121,23 @@ func (c *Core) advance(j *job) int {
 	case len(l.rewrite) > 0:
 		c.sendRewritten(j)
 	case len(l.queue) > 0:
-		c.ask(j, to, &wire.Migrate{Step: wire.StepFetch, Digests: l.queue[:min(len(l.queue), sliceRecords)]})
+		c.sendRequest(j, to, &wire.Migrate{Step: wire.StepFetch, Digests: l.queue[:min(len(l.queue), sliceRecords)]})
 	case len(l.lifts) > 0:
 		return c.readLifts(j)
 	case l.mask != 0:
-		c.ask(j, to, &wire.Migrate{Step: wire.StepListAsk, Buckets: l.mask})
+		c.sendRequest(j, to, &wire.Migrate{Step: wire.StepListAsk, Buckets: l.mask})
 	case j.stage == filling:
-		// Numbered as the Records after the last: the receiver takes it only if
-		// it has applied all before, so it need not wait for Applied.
-		c.ask(j, to, &wire.Migrate{Step: wire.StepFilled, Seq: l.seq + 1, Lineage: string(c.report.Lineages[j.pid])})
+		// StepFilled has the sequence number after the last StepRecords. The receiver accepts it
+		// only if it has applied all earlier messages, so there is no need to wait for StepApplied.
+		c.sendRequest(j, to, &wire.Migrate{Step: wire.StepFilled, Seq: l.seq + 1, Lineage: string(c.report.Lineages[j.pid])})
 	default:
 		c.endLeg(j)
 	}
 	return 1
 }
 
-// compareSums notes which sub-buckets differ.
-func (c *Core) compareSums(j *job, m *wire.Migrate) bool {
+// compareHashes records which sub-buckets differ.
+func (c *Core) compareHashes(j *job, m *wire.Migrate) bool {
 	var ours [wire.SubBuckets]uint64
 	c.store.Summary(int(j.pid), &ours)
 	empty := true
@@ -147,37 +148,37 @@ func (c *Core) compareSums(j *job, m *wire.Migrate) bool {
 		}
 	}
 	share := j.size * int64(bits.OnesCount64(j.leg.mask)) / wire.SubBuckets
-	c.setLeft(j, j.size*int64(j.legsAfter())+share)
+	c.setBytesLeft(j, j.size*int64(j.legsAfter())+share)
 	if j.stage == filling && empty && j.leg.mask != 0 {
 		j.leg.scan, j.leg.mask = true, 0
 	}
 	return true
 }
 
-// compareList queues what one side lacks in the sub-buckets of a list.
+// compareList queues the records that one side lacks in the listed sub-buckets.
 func (c *Core) compareList(j *job, m *wire.Migrate) bool {
 	covered := m.Buckets & j.leg.mask
 	if covered == 0 || covered != m.Buckets {
 		return false
 	}
-	c.mine = c.mine[:0]
+	c.localVersions = c.localVersions[:0]
 	for b := range wire.SubBuckets {
 		if covered>>b&1 != 0 {
-			c.mine = c.store.ListBucket(int(j.pid), b, c.mine)
+			c.localVersions = c.store.ListBucket(int(j.pid), b, c.localVersions)
 		}
 	}
 	j.leg.mask &^= covered
-	if j.stage == absorbing {
-		c.queueWanted(j, c.mine, m.Versions)
+	if j.stage == merging {
+		c.queueMissing(j, c.localVersions, m.Versions)
 	} else if c.cfg.Strong {
-		c.queueOther(j, c.mine, m.Versions)
+		c.queueStrong(j, c.localVersions, m.Versions)
 	} else {
-		j.leg.queue = appendNewer(j.leg.queue, c.mine, m.Versions)
+		j.leg.queue = appendNewer(j.leg.queue, c.localVersions, m.Versions)
 	}
 	return true
 }
 
-// appendNewer appends the digests of a that b lacks or has older.
+// appendNewer appends the digests of the records in a that b lacks or has in an older version.
 func appendNewer(dst []record.Digest, a, b []wire.DigestVersion) []record.Digest {
 	other := versions(b)
 	for i := range a {

@@ -172,7 +172,7 @@ func TestInterruptedMergeLosesNothing(t *testing.T) {
 			w.commit(1, 2, 3, 4)
 			w.settle(10 * time.Second)
 			w.check(1, 2, 3, 4)
-			// A working master that follows another does not know what that one counted.
+			// A acting master that follows another does not know what that one counted.
 			if got := w.conflicts(); got < want || got > want*3/2 {
 				t.Errorf("%d conflicts counted, want %d or somewhat more", got, want)
 			} else {

@@ -7,22 +7,26 @@ import (
 	"headroom/node/partition"
 )
 
-// enqueue orders the jobs: fewest full copies first, because the next crash
-// costs those, then those that end in a handoff, then the rest. Before any of
-// them come the comparisons, see requeue.
+// enqueue orders the jobs. Partitions with the fewest Full replicas come first, because another
+// crash would lose them. Among those, jobs that end in a handoff come first. Jobs that only compare
+// replicas precede all others; see requeue.
 func (c *Core) enqueue(jobs []*job) {
 	slices.SortFunc(jobs, func(a, b *job) int {
-		return cmp.Or(cmp.Compare(fullCopies(a.part), fullCopies(b.part)),
-			cmp.Compare(b2i(a.part.Final == c.self), b2i(b.part.Final == c.self)), cmp.Compare(a.pid, b.pid))
+		return cmp.Or(
+			cmp.Compare(fullReplicas(a.part), fullReplicas(b.part)),
+			cmp.Compare(b2i(a.part.Final == c.self), b2i(b.part.Final == c.self)),
+			cmp.Compare(a.pid, b.pid),
+		)
 	})
-	c.ranks = len(jobs)
+	c.initialJobs = len(jobs)
 	for _, first := range []bool{true, false} {
 		for i, j := range jobs {
-			if j.compares() != first {
+			if j.comparesOnly() != first {
 				continue
 			}
-			if j.order = i; !first {
-				j.order += c.ranks
+			j.order = i
+			if !first {
+				j.order += c.initialJobs
 			}
 			p := &c.peers[j.targets[0]]
 			p.waiting = append(p.waiting, j)
@@ -30,23 +34,26 @@ func (c *Core) enqueue(jobs []*job) {
 	}
 }
 
-// requeue lets j wait for its turn to fill. It was compared before all others
-// are filled, which may take hours: each request asks until then.
+// requeue gives j its normal priority once its comparison is done. Comparisons run before all
+// fills, which may take hours, because every client request must query the other replicas until
+// then.
 func (c *Core) requeue(j *job) {
 	c.deactivate(j)
-	j.order += c.ranks
+	j.order += c.initialJobs
 	c.queue(j)
 }
 
-// queue lets j wait until admit begins its stage.
+// queue queues j until admit begins its stage.
 func (c *Core) queue(j *job) {
 	p := &c.peers[j.targets[0]]
-	at, _ := slices.BinarySearchFunc(p.waiting, j.order, func(a *job, order int) int { return cmp.Compare(a.order, order) })
+	at, _ := slices.BinarySearchFunc(p.waiting, j.order, compareOrder)
 	p.waiting = slices.Insert(p.waiting, at, j)
 	c.busy = true
 }
 
-func fullCopies(p *partition.Part) int { return len(p.WriteSet) - len(p.Fill) }
+func compareOrder(j *job, order int) int { return cmp.Compare(j.order, order) }
+
+func fullReplicas(p *partition.Part) int { return len(p.WriteSet) - len(p.Fill) }
 
 func b2i(b bool) int {
 	if b {
@@ -55,17 +62,21 @@ func b2i(b bool) int {
 	return 0
 }
 
-// admit starts the most urgent waiting job for whose peer there is room, and
-// returns its cost, zero if there is none. A peer that has not committed the View yet
-// would not answer.
+// admit starts the most urgent queued job whose peer has a free slot. It returns the cost of that,
+// or zero if there is no such job. It skips peers that have not committed the View yet, because
+// they would not respond.
 func (c *Core) admit() int {
 	if len(c.active) >= c.cfg.MaxActive {
 		return 0
 	}
 	var best *peer
 	for i := range c.peers {
-		p, ready := &c.peers[i], c.confirmed[i] || uint16(i) == c.self || c.cfg.Strong
-		if ready && len(p.waiting) > 0 && p.active < activePerPeer && (best == nil || p.waiting[0].order < best.waiting[0].order) {
+		p := &c.peers[i]
+		ready := c.confirmed[i] || uint16(i) == c.self || c.cfg.Strong
+		if !ready || len(p.waiting) == 0 || p.active >= activePerPeer {
+			continue
+		}
+		if best == nil || p.waiting[0].order < best.waiting[0].order {
 			best = p
 		}
 	}
@@ -74,13 +85,13 @@ func (c *Core) admit() int {
 	}
 	j := best.waiting[0]
 	best.waiting = best.waiting[1:]
-	at, _ := slices.BinarySearchFunc(c.active, j.order, func(a *job, order int) int { return cmp.Compare(a.order, order) })
+	at, _ := slices.BinarySearchFunc(c.active, j.order, compareOrder)
 	c.active = slices.Insert(c.active, at, j)
-	c.begin(j)
+	c.beginStage(j)
 	return jobCost
 }
 
-// retire makes room for another job: only Keep and AllDone are left of j.
+// retire frees the migration slot of j, which has only StepKeep and StepAllDone left to send.
 func (c *Core) retire(j *job) {
 	c.deactivate(j)
 	if !slices.Contains(c.ending, j) {

@@ -6,30 +6,30 @@ import (
 	"headroom/node/cluster"
 )
 
-// burst is how much of a rate may be saved up while nothing moves: short, so
-// that the foreground never meets a train longer than this.
+// burst is the time for which an idle limiter accumulates tokens. It is short, so that client
+// requests never wait behind a longer burst of migration traffic.
 const burst = 5 * time.Millisecond
 
-// limiter is a token bucket that may go into debt: a batch is sent whole when there is
-// no debt. So a record larger than the burst still passes.
+// limiter is a token bucket that may go into debt. A whole batch may be sent whenever there is no
+// debt, so a record larger than the burst still passes.
 type limiter struct {
-	rate, tokens float64 // bytes a second, and bytes; rate 0: no limit
+	rate, tokens float64 // in bytes per second and in bytes; a zero rate means no limit
 	at           cluster.Instant
 }
 
 func (l *limiter) set(rate float64) {
 	l.rate = max(rate, 0)
-	l.tokens = min(l.tokens, l.most())
+	l.tokens = min(l.tokens, l.capacity())
 	if l.rate > 0 {
-		l.tokens = max(l.tokens, -l.rate) // a debt made at a higher rate: at most one second of this one
+		l.tokens = max(l.tokens, -l.rate) // repay a debt from a higher rate within one second
 	}
 }
 
-func (l *limiter) most() float64 { return l.rate * burst.Seconds() }
+func (l *limiter) capacity() float64 { return l.rate * burst.Seconds() }
 
-func (l *limiter) open(now cluster.Instant) bool {
+func (l *limiter) allows(now cluster.Instant) bool {
 	if now > l.at {
-		l.tokens = min(l.tokens+l.rate*now.Sub(l.at).Seconds(), l.most())
+		l.tokens = min(l.tokens+l.rate*now.Sub(l.at).Seconds(), l.capacity())
 		l.at = now
 	}
 	return l.rate == 0 || l.tokens >= 0
@@ -41,11 +41,11 @@ func (l *limiter) take(bytes int) {
 	}
 }
 
-// opens is when the debt will be over.
-func (l *limiter) opens(now cluster.Instant) cluster.Instant {
-	if l.open(now) {
+// allowedAt returns when the debt will be repaid.
+func (l *limiter) allowedAt(now cluster.Instant) cluster.Instant {
+	if l.allows(now) {
 		return now
 	}
-	// One nanosecond more than computed, so that rounding never leaves it shut.
+	// Add a nanosecond, so that rounding never leaves a debt.
 	return now.Add(time.Duration(-l.tokens/l.rate*1e9) + 1)
 }

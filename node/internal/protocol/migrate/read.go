@@ -9,23 +9,22 @@ import (
 	"headroom/node/wire"
 )
 
-// Read asks for records. If the Store may wait for a device, it is the caller's from Take
-// to Loaded, and read-only.
+// Read is a request to read records. If the Store may wait for a device, the caller performs it
+// between Take and Loaded, and must not modify it.
 type Read struct {
 	ID        uint64
 	Partition uint16
 	Digests   []record.Digest // at most 64, tried in this order
 }
 
-// Loaded is what a Read found.
+// Loaded is the result of a Read.
 type Loaded struct {
-	Records []wire.MigrateRecord // those that are there; one that cannot be read has Meta.Unreadable
-	Tried   int                  // how many digests that took; the rest is asked for again
+	Records []wire.MigrateRecord // the records that exist; an unreadable one has Meta.Unreadable set
+	Tried   int                  // how many digests were tried; the rest are requested again
 }
 
-// Load reads with get, which may wait for the device, until about one message
-// is full or over says that it took long enough. Call it outside the lock of
-// the Core's owner.
+// Load reads records with get, which may wait for a device. It stops when they fill about one
+// message, or when over reports that time is up. Call it outside the lock of the Core's owner.
 func (r *Read) Load(get func(d *record.Digest, dst []byte) (record.Meta, []byte, bool), over func() bool) Loaded {
 	b := newBatch(len(r.Digests))
 	for i := range r.Digests {
@@ -38,21 +37,21 @@ func (r *Read) Load(get func(d *record.Digest, dst []byte) (record.Meta, []byte,
 			continue
 		}
 		if len(b.records) > 0 && b.bytes+recordOverhead+len(bodies)-at > record.MaxSize {
-			return Loaded{b.records, i} // no frame takes both
+			return Loaded{b.records, i} // both would not fit in one frame
 		}
 		b.bodies = bodies
-		b.note(&r.Digests[i], &meta, at)
+		b.addInPlace(&r.Digests[i], &meta, at)
 	}
 	return Loaded{b.records, len(r.Digests)}
 }
 
-// errand is who waits for a Read: a leg, or the Fetch of another node.
-type errand struct {
-	job *job          // of the leg; nil: none
-	to  uint16        // who asked
-	ask *wire.Migrate // and what
+// pendingRead identifies what a Read is for: a leg, or another node's StepFetch.
+type pendingRead struct {
+	job     *job          // the leg's job, or nil for a fetch
+	to      uint16        // the member that sent the fetch
+	request *wire.Migrate // its request
 
-	bytes int // taken from the limit in advance
+	bytes int // the bytes charged to the rate limit in advance
 }
 
 // wantsRead reports whether the next step of a leg is a Read.
@@ -60,8 +59,8 @@ func (c *Core) wantsRead(j *job) bool {
 	return c.store.Waits() && (len(j.leg.lifts) > 0 || j.stage == filling && len(j.leg.queue) > 0)
 }
 
-// request has records read: at once if they are in memory.
-func (c *Core) request(e *errand, pid uint16, digests []record.Digest) {
+// startRead starts a Read. Records in memory are read immediately.
+func (c *Core) startRead(e *pendingRead, pid uint16, digests []record.Digest) {
 	c.nextRead++
 	c.reads[c.nextRead] = e
 	if e.job != nil {
@@ -79,18 +78,20 @@ func (c *Core) request(e *errand, pid uint16, digests []record.Digest) {
 // listScan queues the next records of the whole partition.
 func (c *Core) listScan(l *leg, pid int) int {
 	n := len(l.queue)
-	next, done := c.store.Each(pid, l.cursor, listTarget, func(d *record.Digest, _ *record.Meta) { l.queue = append(l.queue, *d) })
+	next, done := c.store.Each(pid, l.cursor, listTarget, func(d *record.Digest, _ *record.Meta) {
+		l.queue = append(l.queue, *d)
+	})
 	l.cursor, l.scan = next, !done
 	return 1 + (len(l.queue)-n)/16 // 16 entries cost what one record does
 }
 
-// readQueue has the next records that the receiver lacks read.
+// readQueue starts reading the next records that the receiver lacks.
 func (c *Core) readQueue(j *job) int {
 	n := c.fitSlice(j, min(len(j.leg.queue), sliceRecords))
 	return c.readLeg(j, j.leg.queue[:n:n])
 }
 
-// readLifts has the next of our records that need a lift read.
+// readLifts starts reading the next local records that need a higher regime.
 func (c *Core) readLifts(j *job) int {
 	var digests []record.Digest
 	for _, l := range j.leg.lifts[:min(len(j.leg.lifts), sliceRecords)] {
@@ -100,51 +101,51 @@ func (c *Core) readLifts(j *job) int {
 }
 
 func (c *Core) readLeg(j *job, digests []record.Digest) int {
-	e := &errand{job: j}
-	if j.stage == filling { // counted now, else all reads would start while the limit is open
+	e := &pendingRead{job: j}
+	if j.stage == filling { // charge in advance, or all reads would start before the limit applies
 		size := c.store.Partition(int(j.pid))
 		e.bytes = len(digests) * (int(size.Bytes/int64(max(size.Records, 1))) + recordOverhead)
 		c.limit.take(e.bytes)
 	}
-	c.request(e, j.pid, digests)
+	c.startRead(e, j.pid, digests)
 	if c.store.Waits() {
 		return 1
 	}
 	return len(digests)
 }
 
-// forgetReads voids all that is under way.
-func (c *Core) forgetReads() {
+// cancelReads abandons all reads in flight.
+func (c *Core) cancelReads() {
 	for _, e := range c.reads {
 		c.limit.take(-e.bytes)
 	}
-	c.reads, c.legReads = map[uint64]*errand{}, 0
+	c.reads, c.legReads = map[uint64]*pendingRead{}, 0
 }
 
-// readAnswer has the records of a Fetch read. A Fetch that is being answered,
-// or is one too many, is repeated by who asks.
-func (c *Core) readAnswer(to uint16, m *wire.Migrate) {
+// handleFetch starts reading the records of a StepFetch. It ignores a fetch that is already being
+// read or exceeds maxPendingFetches; the requester resends it.
+func (c *Core) handleFetch(to uint16, m *wire.Migrate) {
 	n := 0
 	for _, e := range c.reads {
 		if e.job == nil {
 			n++
-			if e.to == to && e.ask.Partition == m.Partition && e.ask.Seq == m.Seq {
+			if e.to == to && e.request.Partition == m.Partition && e.request.Seq == m.Seq {
 				return
 			}
 		}
 	}
-	if n >= maxAnswers || len(m.Digests) == 0 {
+	if n >= maxPendingFetches || len(m.Digests) == 0 {
 		return
 	}
 	ask := *m
 	ask.Digests = slices.Clone(m.Digests[:min(len(m.Digests), sliceRecords)])
 	ask.More = len(ask.Digests) < len(m.Digests)
-	c.request(&errand{to: to, ask: &ask}, m.Partition, ask.Digests)
+	c.startRead(&pendingRead{to: to, request: &ask}, m.Partition, ask.Digests)
 }
 
-// Loaded takes what a Read found. If nothing was tried, the records are read later. A
-// record that has changed since is left out: whoever changed it has sent it to the whole
-// write set. Reads of an earlier View are void.
+// Loaded handles the result of a Read. If no digest was tried, the records are read later. A record
+// that has changed since the read is skipped, because its writer has sent it to the whole write
+// set. Reads of an earlier View are ignored.
 func (c *Core) Loaded(now cluster.Instant, id uint64, got Loaded) {
 	e := c.reads[id]
 	if e == nil || c.frozen {
@@ -154,35 +155,35 @@ func (c *Core) Loaded(now cluster.Instant, id uint64, got Loaded) {
 	c.busy = true
 	delete(c.reads, id)
 	if e.job == nil {
-		c.answerLoaded(e, got)
+		c.respondToFetch(e, got)
 		return
 	}
 	j := e.job
 	c.legReads--
 	c.limit.take(-e.bytes)
 	j.leg.read = 0
-	var well bool
+	var progressed bool
 	if j.stage == filling {
-		well = c.sendLoaded(j, got)
+		progressed = c.sendLoaded(j, got)
 	} else {
-		well = c.liftLoaded(j, got)
+		progressed = c.liftLoaded(j, got)
 	}
-	if !well {
+	if !progressed {
 		j.leg.blocked = true
-		c.arm(j)
+		c.resetTimer(j)
 	}
 }
 
-// fate of a record that was read.
-type fate uint8
+// readOutcome classifies a record that was read.
+type readOutcome uint8
 
 const (
-	usable fate = iota
-	gone        // removed or replaced
-	failed      // the device did not answer well
+	usable readOutcome = iota
+	gone               // removed or replaced
+	failed             // the device returned an error
 )
 
-func (c *Core) fate(r *wire.MigrateRecord) fate {
+func (c *Core) classifyRead(r *wire.MigrateRecord) readOutcome {
 	m, ok := c.store.Meta(&r.Digest)
 	switch {
 	case !ok || m.Version != r.Meta.Version || m.Unreadable && planted.Is(planted.DamagedLeftOut):
@@ -193,9 +194,9 @@ func (c *Core) fate(r *wire.MigrateRecord) fate {
 	return usable
 }
 
-// sendLoaded sends the records that were read for the queue, and queues again
-// those that could not be read. False means that none could.
-func (c *Core) sendLoaded(j *job, got Loaded) (well bool) {
+// sendLoaded sends the records that were read for a fill, and queues those that failed again. It
+// returns false if it made no progress.
+func (c *Core) sendLoaded(j *job, got Loaded) (progressed bool) {
 	l := &j.leg
 	c.rewriteGone(j, l.queue[:got.Tried])
 	l.queue = l.queue[got.Tried:]
@@ -203,7 +204,7 @@ func (c *Core) sendLoaded(j *job, got Loaded) (well bool) {
 	bad := 0
 	for i := range got.Records {
 		r := &got.Records[i]
-		switch c.fate(r) {
+		switch c.classifyRead(r) {
 		case usable:
 			send = append(send, *r)
 		case failed:
@@ -215,9 +216,8 @@ func (c *Core) sendLoaded(j *job, got Loaded) (well bool) {
 	return got.Tried > 0 && (bad == 0 || len(send) > 0)
 }
 
-// liftLoaded lifts the records that were read. False means that none could be
-// read.
-func (c *Core) liftLoaded(j *job, got Loaded) (well bool) {
+// liftLoaded applies the lifts whose records were read. It returns false if it made no progress.
+func (c *Core) liftLoaded(j *job, got Loaded) (progressed bool) {
 	l := &j.leg
 	tried := l.lifts[:got.Tried]
 	l.lifts = l.lifts[got.Tried:]
@@ -225,28 +225,29 @@ func (c *Core) liftLoaded(j *job, got Loaded) (well bool) {
 	list := got.Records
 	for _, t := range tried {
 		r, f := wire.MigrateRecord{}, gone
-		if len(list) > 0 && list[0].Digest == t.digest { // both in the order asked for
-			r, f, list = list[0], c.fate(&list[0]), list[1:]
+		if len(list) > 0 && list[0].Digest == t.digest { // both lists are in the order of the request
+			r, f = list[0], c.classifyRead(&list[0])
+			list = list[1:]
 		}
 		if f == failed {
 			bad++
 			l.lifts = append(l.lifts, t)
 			continue
 		}
-		c.lift(t, r, f == usable)
+		c.applyLift(t, r, f == usable)
 	}
 	return got.Tried > 0 && bad < max(len(got.Records), 1)
 }
 
-// answerLoaded answers a Fetch. It leaves out records that changed meanwhile: the change
-// came from the working master, which asks. A record that cannot be read cuts the answer
-// short.
-func (c *Core) answerLoaded(e *errand, got Loaded) {
-	more := e.ask.More || got.Tried < len(e.ask.Digests)
+// respondToFetch sends the records that were read for a StepFetch. It omits records that have
+// changed since, because the change came from the requester, the acting master. The response ends
+// before a record that could not be read.
+func (c *Core) respondToFetch(e *pendingRead, got Loaded) {
+	more := e.request.More || got.Tried < len(e.request.Digests)
 	send := got.Records[:0]
 	for i := range got.Records {
 		r := &got.Records[i]
-		f := c.fate(r)
+		f := c.classifyRead(r)
 		if f == failed {
 			more = true
 			break
@@ -256,7 +257,7 @@ func (c *Core) answerLoaded(e *errand, got Loaded) {
 		}
 	}
 	if got.Tried == 0 || more && len(send) == 0 {
-		return // asked again
+		return // the requester will resend the fetch
 	}
-	c.send(e.to, e.ask.Partition, &wire.Migrate{Step: wire.StepRecords, Seq: e.ask.Seq, Records: send, More: more})
+	c.send(e.to, e.request.Partition, &wire.Migrate{Step: wire.StepRecords, Seq: e.request.Seq, Records: send, More: more})
 }

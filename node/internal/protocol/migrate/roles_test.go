@@ -35,7 +35,7 @@ func TestMessagesOutOfRoleChangeNothing(t *testing.T) {
 		for i, m := range c.view.Members {
 			for step := wire.StepFilled; step <= wire.StepDone; step++ {
 				if step == wire.StepAbsorbed && uint16(i) == part.Master {
-					continue // due, if early: the working master is trusted
+					continue // due, if early: the acting master is trusted
 				}
 				before, master := c.report.Copies[pid], c.master[pid]
 				if step == wire.StepMastered && uint16(i) == part.Final && part.Master != c.self {
@@ -72,7 +72,8 @@ func TestHubThatStillServesDoesNotDrop(t *testing.T) {
 				continue
 			}
 			tried++
-			c.Receive(w.now, c.view.Members[part.Final].Node, &wire.Migrate{View: c.view.Key, Partition: uint16(pid), Step: wire.StepAllDone, Seq: 1})
+			c.Receive(w.now, c.view.Members[part.Final].Node,
+				&wire.Migrate{View: c.view.Key, Partition: uint16(pid), Step: wire.StepAllDone, Seq: 1})
 			if c.report.Copies[pid].State != lineage.Full {
 				t.Fatalf("partition %d dropped by its working master", pid)
 			}
@@ -93,7 +94,7 @@ func TestMostEndangeredPartitionsGoFirst(t *testing.T) {
 	last := [3]int{}
 	for i := range c.peers {
 		for _, j := range c.peers[i].waiting {
-			at := [3]int{fullCopies(j.part), b2i(j.part.Final == c.self), int(j.pid)}
+			at := [3]int{fullReplicas(j.part), b2i(j.part.Final == c.self), int(j.pid)}
 			if slices.Compare(at[:], last[:]) < 0 {
 				t.Fatalf("partition %d (%v) waits behind %v", j.pid, at, last)
 			}
@@ -159,11 +160,11 @@ func TestLimiterAllowsItsRateAndOneBurst(t *testing.T) {
 		l.set(rate)
 		bytes, now := 0, cluster.Instant(0)
 		for end := cluster.Instant(10 * time.Second); now < end; {
-			if l.open(now) {
+			if l.allows(now) {
 				l.take(1000)
 				bytes += 1000
 			}
-			now = max(now+1, l.opens(now))
+			now = max(now+1, l.allowedAt(now))
 			if rate == 0 && bytes >= wantBytes {
 				return
 			}
@@ -210,17 +211,18 @@ func TestRewritingRepeatsNoRecords(t *testing.T) {
 	w.commit(1, 2)
 	c := w.nodes[0].core
 	c.cfg.Strong, c.out = true, Effects{}
-	j := &job{stage: filling, leg: leg{to: 1 - c.self, rewrite: make([]record.Digest, 1), unacked: []sent{{&wire.Migrate{Step: wire.StepRecords, Seq: 1}, 100}}}}
+	j := &job{stage: filling, leg: leg{to: 1 - c.self, rewrite: make([]record.Digest, 1),
+		unacked: []sentBatch{{&wire.Migrate{Step: wire.StepRecords, Seq: 1}, 100}}}}
 	for range 3 {
 		c.sendRewritten(j)
 		c.now = j.timer
-		if c.repeat(j); len(c.out.Sends) > 0 {
+		if c.retry(j); len(c.out.Sends) > 0 {
 			t.Fatal("records are sent again after the time between two looks at a rewritten one")
 		}
 	}
 	j.leg.rewrite = nil
 	c.now = j.timer
-	if c.repeat(j); len(c.out.Sends) != 1 {
+	if c.retry(j); len(c.out.Sends) != 1 {
 		t.Errorf("%d messages, want the records that were not acknowledged", len(c.out.Sends))
 	}
 }

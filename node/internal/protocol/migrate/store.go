@@ -5,12 +5,11 @@ import (
 	"headroom/node/wire"
 )
 
-// Store holds the records of the namespace. Bodies given to PutNewer are
-// copied by it, bodies it gives out are valid until the callback returns or
-// the buffer is reused.
+// Store holds the records of the namespace. PutNewer copies the body that it is given. A body that
+// the Store returns is valid until the callback returns or the buffer is reused.
 type Store interface {
-	// Waits reports whether Get may wait for a device. Then the Core calls
-	// neither Get nor Scan: it asks its caller for a Read.
+	// Waits reports whether Get may wait for a device. If so, the Core calls neither Get nor Scan,
+	// and returns a Read to its caller instead.
 	Waits() bool
 	// Get appends the body to dst.
 	Get(d *record.Digest, dst []byte) (record.Meta, []byte, bool)
@@ -18,26 +17,26 @@ type Store interface {
 	Meta(d *record.Digest) (record.Meta, bool)
 	// Each is Scan without bodies; it never waits.
 	Each(p int, cursor uint64, max int, fn func(d *record.Digest, m *record.Meta)) (next uint64, done bool)
-	// PutNewer stores the record unless a version as new is there; old is what
-	// was there before.
+	// PutNewer stores the record unless the stored version is at least as new. old is the previous
+	// metadata.
 	PutNewer(d *record.Digest, m record.Meta, body []byte) (applied bool, old record.Meta, existed bool, err error)
-	// Scan visits about max records of the partition, tombstones too, from
-	// cursor (zero: the start) on. It misses none that is there throughout. fn
-	// does not call the Store.
+	// Scan visits about max records of the partition, including tombstones, starting at cursor
+	// (zero for the beginning). It misses no record that exists throughout the scan. fn must not
+	// call the Store.
 	Scan(p int, cursor uint64, max int, fn func(d *record.Digest, m *record.Meta, body []byte)) (next uint64, done bool)
-	// Summary gives a hash of (digest, version) of each sub-bucket, zero for
-	// an empty one.
+	// Summary computes a hash of the digests and versions in each sub-bucket. The hash of an empty
+	// sub-bucket is zero.
 	Summary(p int, sums *[wire.SubBuckets]uint64)
 	// ListBucket appends the versions of one sub-bucket to dst.
 	ListBucket(p, bucket int, dst []wire.DigestVersion) []wire.DigestVersion
-	// Partition counts what the partition holds.
+	// Partition returns the size of the partition.
 	Partition(p int) Size
 	// Drop removes all records of the partition.
 	Drop(p int)
 }
 
-// Size is what one partition holds.
+// Size is the size of one partition.
 type Size struct {
 	Records int   // tombstones included
-	Bytes   int64 // of bodies
+	Bytes   int64 // the total size of the bodies
 }

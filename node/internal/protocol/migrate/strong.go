@@ -12,21 +12,22 @@ import (
 	"headroom/node/wire"
 )
 
-// A strong namespace differs in three ways.
+// Migration differs in three ways for a strong-consistency namespace.
 //
-// A View is committed first and opened later (Seal, Open). In between nothing moves.
+// A View is committed first, and sealed and opened later (Seal, Open). Nothing migrates in between.
 //
-// Copies in sync are compared in each View, before anybody is told what one of them
-// holds: a master that was lost may have left a write on some of them.
+// In every View, the in-sync replicas are compared before any client sees the records of just one
+// of them. A failed master may have left a write on only some replicas.
 //
-// A copy that is not complete is made equal to the master's, never merged. What it has
-// newer, or alone, came to no other complete copy. An engine does not go back to an
-// older version: a device could find the newer one again after a crash. So the master
-// writes its own state of such a record anew, with a version of this View, to all.
+// An incomplete replica is overwritten with the master's records, never merged. If it has a newer
+// version or an extra record, that write reached no complete replica. The storage engine cannot go
+// back to an older version, because recovery could find the newer one on the device again. The
+// master therefore rewrites its own state of such a record to all replicas, with a version of this
+// View.
 
-// LoadEstablished takes over, before the first Freeze, what an earlier process knew of
-// the Views in which partitions were served. What Load brought may be newer: a crash can
-// come between two files.
+// LoadEstablished restores the established Views that an earlier process persisted. Call it before
+// the first Freeze. It keeps newer Views from Load, because a crash can occur between the writes of
+// the two files.
 func (c *Core) LoadEstablished(r *partition.Report) {
 	for pid, k := range r.Established {
 		if c.report.Established[pid].Less(k) {
@@ -35,15 +36,14 @@ func (c *Core) LoadEstablished(r *partition.Report) {
 	}
 }
 
-// Distrust takes all copies for bases of a difference, and forgets in which Views
-// partitions were served: the data directory is an old one, or of another history. Call
-// it before Commit.
+// Distrust turns all replicas into Spares and forgets the established Views, because the data
+// directory is outdated or belongs to another history. Call it before Commit.
 func (c *Core) Distrust() {
 	c.report.Distrust()
 	c.changes++
 }
 
-// commitStrong moves one copy to its state in a View that is not sealed yet.
+// commitStrong moves one replica to its state in a View that is not sealed yet.
 func (c *Core) commitStrong(pid int) {
 	part := &c.plan.Parts[pid]
 	before, known := c.report.Copies[pid], c.report.Established[pid]
@@ -53,9 +53,9 @@ func (c *Core) commitStrong(pid int) {
 	}
 }
 
-// Seal tells that all members have committed the View. From here on this node takes
-// copies of earlier Views for incomplete. Keep what Copies says before others hear
-// of it, and then call Open when they have done so, too.
+// Seal reports to the Core that all members have committed the View. From then on, this node
+// regards replicas of earlier Views as incomplete. Persist the result of Copies before notifying
+// other members, and call Open when they have done the same.
 func (c *Core) Seal() {
 	for pid := range c.plan.Parts {
 		part := &c.plan.Parts[pid]
@@ -80,20 +80,20 @@ func (c *Core) Open(now cluster.Instant) {
 	}
 }
 
-// resolvedAfter is the stage after which the master alone can answer. In a strong
-// namespace that is when the copies in sync are equal: see settled.
+// resolvedAfter returns the stage after which the master can serve without querying other replicas.
+// With strong consistency, the in-sync replicas must first be identical; see requeueIfResolved.
 func (c *Core) resolvedAfter() stage {
 	if c.cfg.Strong {
 		return filling
 	}
-	return absorbing
+	return merging
 }
 
-// settled looks whether the copies in sync with the working master are equal, before the
-// first that is not complete is filled. Then the others are compared first, and j
-// waits for its turn to go on.
-func (c *Core) settled(j *job) bool {
-	if j.stage != filling || j.order >= c.ranks || fillRank(j.part, j.targets[j.at]) == 0 {
+// requeueIfResolved checks whether j has made all in-sync replicas identical and is about to fill
+// the first incomplete one. If so, it reports the partition as resolved, queues j behind the other
+// partitions' comparisons, and returns true.
+func (c *Core) requeueIfResolved(j *job) bool {
+	if j.stage != filling || j.order >= c.initialJobs || fillRank(j.part, j.targets[j.targetIndex]) == 0 {
 		return false
 	}
 	c.out.Resolved = append(c.out.Resolved, j.pid)
@@ -101,23 +101,23 @@ func (c *Core) settled(j *job) bool {
 	return true
 }
 
-// queueOther queues the records that the receiver lacks or has in an older version. Those
-// that it has newer, or alone, are rewritten first. Versions of this View came by
-// replication.
-func (c *Core) queueOther(j *job, mine, theirs []wire.DigestVersion) {
+// queueStrong queues the records that the receiver lacks or has in an older version. Records that
+// only the receiver has, or has in a newer version, are rewritten first, unless that version
+// belongs to this View and so arrived by replication.
+func (c *Core) queueStrong(j *job, mine, theirs []wire.DigestVersion) {
 	ours := versions(mine)
 	for i := range theirs {
 		t := &theirs[i]
 		v, ok := ours[t.Digest]
-		if (!ok || t.Version.Newer(v)) && c.earlier(t.Version) && !planted.Is(planted.MergedNotMadeEqual) {
+		if (!ok || t.Version.Newer(v)) && c.isOfEarlierView(t.Version) && !planted.Is(planted.MergedNotMadeEqual) {
 			j.leg.rewrite = append(j.leg.rewrite, t.Digest)
 		}
 	}
 	j.leg.queue = appendNewer(j.leg.queue, mine, theirs)
 }
 
-// rewriteGone has those of the queued records written anew that this node has no more: the
-// tombstone was due meanwhile. The receiver may have the record from before the delete.
+// rewriteGone schedules a rewrite of the queued records whose tombstones this node has since
+// removed. The receiver may still have the version from before the delete.
 func (c *Core) rewriteGone(j *job, queued []record.Digest) {
 	if !c.cfg.Strong {
 		return
@@ -129,20 +129,21 @@ func (c *Core) rewriteGone(j *job, queued []record.Digest) {
 	}
 }
 
-// earlier reports whether a version is of an earlier View than the present one.
-func (c *Core) earlier(v record.Version) bool { return uint64(v.Regime) < c.view.Key.Counter }
+// isOfEarlierView reports whether v was written in a View before the current one.
+func (c *Core) isOfEarlierView(v record.Version) bool { return uint64(v.Regime) < c.view.Key.Counter }
 
 const (
-	rewriteMost = 16                    // records rewritten at once: each is a write of this node
-	rewriteWait = 10 * time.Millisecond // until the next look whether they are
+	maxRewrites = 16                    // the records rewritten at once; each is a write on this node
+	rewriteWait = 10 * time.Millisecond // the interval at which their completion is checked
 )
 
-// sendRewritten queues the records that have been rewritten, and asks for the others.
+// sendRewritten queues the records that have been rewritten, and requests the rewrite of the
+// others.
 func (c *Core) sendRewritten(j *job) {
 	l := &j.leg
 	l.rewrite = slices.DeleteFunc(l.rewrite, func(d record.Digest) bool {
 		m, ok := c.store.Meta(&d)
-		done := ok && !c.earlier(m.Version)
+		done := ok && !c.isOfEarlierView(m.Version)
 		if done {
 			l.queue = append(l.queue, d)
 		}
@@ -151,7 +152,7 @@ func (c *Core) sendRewritten(j *job) {
 	if len(l.rewrite) == 0 {
 		return
 	}
-	c.out.Rewrite = append(c.out.Rewrite, l.rewrite[:min(len(l.rewrite), rewriteMost)]...)
+	c.out.Rewrite = append(c.out.Rewrite, l.rewrite[:min(len(l.rewrite), maxRewrites)]...)
 	l.blocked = true
-	c.arm(j)
+	c.resetTimer(j)
 }

@@ -8,15 +8,15 @@ import (
 	"headroom/node/partition"
 )
 
-// A job waits after its other fills if a replica cannot be filled: the fill is delayed, or
-// the replica has declined the copy (room.go). The working master keeps serving, and no
-// holder drops its copy. A delayed fill resumes in the same View, a declined one in the next.
+// A job waits after its other fills if a replica cannot be filled, because the fill is delayed or
+// the receiver has declined it (space.go). The acting master keeps serving, and no member drops its
+// replica. A delayed fill resumes in the same View, a declined one in the next.
 
 // StandIn reports whether a member is a replica of a partition only because other nodes
 // are absent.
 type StandIn func(pid int, member uint16) bool
 
-// SetStandIn sets the stand-in copies of the next View; nil means none. Call it just
+// SetStandIn sets the stand-in replicas of the next View; nil means none. Call it just
 // before Commit.
 func (c *Core) SetStandIn(f StandIn) { c.standIn = f }
 
@@ -24,15 +24,18 @@ func (c *Core) isStandIn(pid int, member uint16) bool {
 	return c.standIn != nil && c.standIn(pid, member)
 }
 
-// DelayFills postpones the fills of stand-in copies until the given time. Commit selects
+// DelayFills postpones the fills of stand-in replicas until the given time. Commit selects
 // the delayed fills, so a later call only moves their start.
-func (c *Core) DelayFills(until cluster.Instant) { c.delayUntil, c.busy = until, true }
+func (c *Core) DelayFills(until cluster.Instant) {
+	c.delayUntil = until
+	c.busy = true
+}
 
 // delayedFills lists the replicas whose fill is postponed. None is if only quiesced members,
-// which are about to stop, have a complete copy.
+// which are about to stop, have a complete replica.
 func (c *Core) delayedFills(pid int) (list []uint16) {
 	part := &c.plan.Parts[pid]
-	if c.now >= c.delayUntil || !c.activeHolder(part, part.Fill) {
+	if c.now >= c.delayUntil || !c.hasActiveReplica(part, part.Fill) {
 		return nil
 	}
 	for _, m := range part.Fill {
@@ -43,20 +46,22 @@ func (c *Core) delayedFills(pid int) (list []uint16) {
 	return list
 }
 
-// activeHolder reports whether a member that is not quiesced has a complete copy.
-func (c *Core) activeHolder(part *partition.Part, incomplete []uint16) bool {
-	return slices.ContainsFunc(part.WriteSet, func(m uint16) bool { return !c.view.Members[m].Quiesced && !slices.Contains(incomplete, m) })
+// hasActiveReplica reports whether a member that is not quiesced has a complete replica.
+func (c *Core) hasActiveReplica(part *partition.Part, incomplete []uint16) bool {
+	return slices.ContainsFunc(part.WriteSet, func(m uint16) bool {
+		return !c.view.Members[m].Quiesced && !slices.Contains(incomplete, m)
+	})
 }
 
 // suspend makes j wait. A waiting job never reaches the handoff, so a quiesced master yields
 // instead: it drains the partition and requests a View, which selects another master.
 func (c *Core) suspend(j *job) {
-	if c.view.Members[c.self].Quiesced && c.activeHolder(j.part, j.targets) {
+	if c.view.Members[c.self].Quiesced && c.hasActiveReplica(j.part, j.targets) {
 		j.yields = true
 		c.out.Drain = append(c.out.Drain, j.pid)
 	}
 	c.deactivate(j)
-	c.setLeft(j, 0)
+	c.setBytesLeft(j, 0)
 	c.countWaiting(j, 1)
 }
 
@@ -84,7 +89,7 @@ func (c *Core) resumeAt() cluster.Instant {
 }
 
 // resumeDelayed queues the delayed fills behind all other jobs, the partitions with the
-// fewest complete copies first.
+// fewest complete replicas first.
 func (c *Core) resumeDelayed() {
 	var due []*job
 	for _, j := range &c.jobs {
@@ -92,23 +97,27 @@ func (c *Core) resumeDelayed() {
 			due = append(due, j)
 		}
 	}
-	slices.SortStableFunc(due, func(a, b *job) int { return cmp.Compare(fullCopies(a.part), fullCopies(b.part)) })
+	slices.SortStableFunc(due, func(a, b *job) int { return cmp.Compare(fullReplicas(a.part), fullReplicas(b.part)) })
 	for i, j := range due {
 		c.countWaiting(j, -1)
-		j.stage, j.at, j.targets, j.delayed, j.order = filling, 0, j.delayed, nil, 2*c.ranks+i
-		c.setLeft(j, j.size*int64(len(j.targets)))
+		j.stage = filling
+		j.targets, j.targetIndex = j.delayed, 0
+		j.delayed = nil
+		j.order = 2*c.initialJobs + i
+		c.setBytesLeft(j, j.size*int64(len(j.targets)))
 		p := &c.peers[j.targets[0]]
 		p.waiting = append(p.waiting, j)
 	}
 }
 
-// fillDeclined handles a replica's notice that it has dropped its incomplete copy. A
+// fillDeclined handles a replica's notice that it has dropped its incomplete replica. A
 // replica whose fill has not begun repeats the notice when it does.
 func (c *Core) fillDeclined(j *job, from uint16) {
 	switch i := slices.Index(j.delayed, from); {
 	case j.stage == waiting && i >= 0:
 		c.countWaiting(j, -1)
-		j.delayed, j.declined = slices.Delete(j.delayed, i, i+1), append(j.declined, from)
+		j.delayed = slices.Delete(j.delayed, i, i+1)
+		j.declined = append(j.declined, from)
 		c.countWaiting(j, 1)
 	case j.stage == filling && j.leg.to == from && slices.Contains(c.active, j):
 		j.declined = append(j.declined, from)
@@ -117,7 +126,8 @@ func (c *Core) fillDeclined(j *job, from uint16) {
 			c.legReads--
 			c.limit.take(-e.bytes)
 		}
-		j.asking, j.timer, c.busy = nil, cluster.Never, true
+		j.request, j.timer = nil, cluster.Never
+		c.busy = true
 		c.endLeg(j)
 	}
 }

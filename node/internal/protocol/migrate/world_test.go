@@ -118,7 +118,8 @@ func (h *eventHeap) Pop() any {
 
 func newWorld(t *testing.T, seed uint64, nodes int) *world {
 	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 1)), last: map[pair]cluster.Instant{}, epoch: map[pair]int{},
-		delay: 2 * time.Millisecond, expect: map[record.Digest]record.Version{}, lastWrite: map[record.Digest]record.Version{}, sentRec: map[wire.Step]int{}, rf: 2}
+		delay: 2 * time.Millisecond, expect: map[record.Digest]record.Version{},
+		lastWrite: map[record.Digest]record.Version{}, sentRec: map[wire.Step]int{}, rf: 2}
 	for i := range nodes {
 		n := &node{id: cluster.NodeID(i + 1)}
 		w.nodes = append(w.nodes, n)
@@ -150,7 +151,9 @@ func (w *world) erase(n *node) {
 		w.t.Fatal(err)
 	}
 	n.pending, n.shrunk = false, map[uint16]cluster.ViewKey{}
-	n.core = New(Config{Self: n.id, Store: engineStore{n.engine, func() bool { return w.rng.Float64() < w.full }, &w.slow}, Rand: rand.New(rand.NewPCG(uint64(n.id), 2)),
+	n.core = New(Config{Self: n.id, Store: engineStore{n.engine, func() bool {
+		return w.rng.Float64() < w.full
+	}, &w.slow}, Rand: rand.New(rand.NewPCG(uint64(n.id), 2)),
 		Discarded: func(d record.Digest, v record.Version) { n.discarded.Add(d, v, lineage.Merge) }})
 }
 
@@ -266,7 +269,8 @@ func (w *world) checkEffects(n *node, e Effects) {
 		for _, o := range w.nodes {
 			c := o.core
 			j := c.jobs[x.Partition]
-			if o != n && x.Node == n.id && c.view != nil && c.view.Key == n.core.view.Key && c.master[x.Partition] == c.self && (j == nil || j.stage != handing) {
+			if o != n && x.Node == n.id && c.view != nil && c.view.Key == n.core.view.Key &&
+				c.master[x.Partition] == c.self && (j == nil || j.stage != handingOver) {
 				w.t.Fatalf("%v becomes master of %d while %v serves it", n.id, x.Partition, o.id)
 			}
 		}
@@ -274,7 +278,8 @@ func (w *world) checkEffects(n *node, e Effects) {
 	for _, pid := range e.Dropped {
 		for _, m := range n.core.plan.Parts[pid].Replicas {
 			o := w.nodes[n.core.view.Members[m].Node-1].core
-			if k := o.report.Copies[pid]; !n.core.plan.Parts[pid].Fresh && o.view != nil && o.view.Key == n.core.view.Key && k.State != lineage.Full {
+			if k := o.report.Copies[pid]; !n.core.plan.Parts[pid].Fresh && o.view != nil &&
+				o.view.Key == n.core.view.Key && k.State != lineage.Full {
 				w.t.Fatalf("%v drops its copy of %d while that of %v is %+v", n.id, pid, o.cfg.Self, k)
 			}
 		}
@@ -395,7 +400,8 @@ func (w *world) master(pid int, group []int) (*node, []*node) {
 		n := w.nodes[id-1]
 		c := n.core
 		j := c.jobs[pid]
-		if c.frozen || n.pending || c.view == nil || c.master[pid] != c.self || j != nil && (j.stage == draining || j.stage == handing) {
+		if c.frozen || n.pending || c.view == nil || c.master[pid] != c.self ||
+			j != nil && (j.stage == draining || j.stage == handingOver) {
 			continue
 		}
 		part := &c.plan.Parts[pid]
@@ -425,7 +431,7 @@ func (w *world) write(group []int, pid, i, size int, tombstone bool) bool {
 	}
 	c := n.core
 	d := digest(pid, i)
-	if j := c.jobs[pid]; j != nil && j.stage <= absorbing {
+	if j := c.jobs[pid]; j != nil && j.stage <= merging {
 		for _, m := range slices.Concat(j.compare, j.part.Duplicates) {
 			o := w.nodes[c.view.Members[m].Node-1]
 			if o.pending || o.core.view.Key != c.view.Key {
@@ -437,7 +443,8 @@ func (w *world) write(group []int, pid, i, size int, tombstone bool) bool {
 		}
 	}
 	w.stamp++
-	meta := record.Meta{Version: record.Version{Regime: uint32(c.view.Key.Counter), Stamp: w.stamp, Node: n.id}, Generation: 1, Tombstone: tombstone}
+	meta := record.Meta{Version: record.Version{Regime: uint32(c.view.Key.Counter), Stamp: w.stamp, Node: n.id},
+		Generation: 1, Tombstone: tombstone}
 	for _, o := range set {
 		body := make([]byte, size)
 		if _, _, _, err := o.engine.PutNewer(&d, meta, body); err != nil {
@@ -482,7 +489,8 @@ func (w *world) check(group ...int) {
 	// regimes may decide; nothing else may.
 	for d, v := range w.expect {
 		part := &c0.plan.Parts[d.Partition()]
-		if m, ok := w.nodes[c0.view.Members[part.Final].Node-1].engine.Meta(&d); part.Available && (!ok || !sameWrite(m.Version, v) && !sameWrite(m.Version, w.lastWrite[d])) {
+		m, ok := w.nodes[c0.view.Members[part.Final].Node-1].engine.Meta(&d)
+		if part.Available && (!ok || !sameWrite(m.Version, v) && !sameWrite(m.Version, w.lastWrite[d])) {
 			w.t.Fatalf("record %x of partition %d is %v %v, want %v", d[:4], d.Partition(), ok, m.Version, v)
 		}
 	}
