@@ -84,8 +84,10 @@ func TestANodeThatWasAwayForTooLongBringsNothingBack(t *testing.T) {
 func absences(seed uint64, log func(string)) (*Data, int, error) {
 	const most = 6 * time.Second
 	r := rand.New(rand.NewPCG(seed, 11))
-	d := NewData(Config{Nodes: 3 + r.IntN(3), Seed: seed, Log: log, Net: NetConfig{Refuse: true}}, DataConfig{Spaces: []SpaceConfig{{RF: 2 + r.IntN(2)}},
-		Keys: 400, Parts: 8, Mortal: 400, Skew: 200 * time.Millisecond, MaxAbsence: most, Horizon: most + 2*time.Second, ReapEvery: 300 * time.Millisecond})
+	d := NewData(Config{Nodes: 3 + r.IntN(3), Seed: seed, Log: log, Net: NetConfig{Refuse: true}},
+		DataConfig{Spaces: []SpaceConfig{{RF: 2 + r.IntN(2)}},
+			Keys: 400, Parts: 8, Mortal: 400, Skew: 200 * time.Millisecond, MaxAbsence: most, Horizon: most + 2*time.Second,
+			ReapEvery: 300 * time.Millisecond})
 	if err := beginLoad(d, r); err != nil {
 		return d, 0, err
 	}

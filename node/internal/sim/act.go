@@ -12,92 +12,95 @@ import (
 	"headroom/node/wire"
 )
 
-// verb is what an act does.
-type verb uint8
+// opKind is the kind of an operation.
+type opKind uint8
 
 const (
-	verbGet    verb = iota // all bins: also an item of a batch, or of a scan
-	verbHeader             // generation and expiry only
-	verbPut                // replaces the record: also an item of a batch
-	verbDelete
-	verbTouch // a new time to live
-	verbAdd   // operate: adds to a counter, appends to a log, and reads both
-	verbLose  // not an operation: the node that acknowledged alone has crashed
+	opGet    opKind = iota // reads all bins; also used for the items of a batch or a scan
+	opHeader               // reads only the generation and expiry
+	opPut                  // replaces the record; also used for the items of a batch
+	opDelete
+	opTouch       // sets a new time to live
+	opAdd         // operate: adds to a counter, appends to a log, and reads both
+	opMasterCrash // a pseudo-operation: a master that acknowledged writes alone has crashed
 )
 
-var verbNames = [...]string{"get", "header", "put", "delete", "touch", "add", "crash of the master"}
+var opKindNames = [...]string{"get", "header", "put", "delete", "touch", "add", "crash of the master"}
 
-// fate is how an act ended.
-type fate uint8
+// opOutcome is the outcome of an operation.
+type opOutcome uint8
 
 const (
-	fateDoubt    fate = iota // it may have had its effect, or may yet
-	fateDone                 // it had its effect, or saw the record
-	fateAbsent               // there was no record
-	fateMismatch             // the record had another generation than the one asked for
-	fateNone                 // it certainly had no effect
+	outcomeInDoubt  opOutcome = iota // it may have taken effect, or may still do so
+	outcomeDone                      // it took effect, or read the record
+	outcomeNotFound                  // there was no record
+	outcomeMismatch                  // the generation check failed
+	outcomeNoEffect                  // it certainly had no effect
 )
 
-var fateNames = [...]string{"in doubt", "done", "absent", "another generation", "none"}
+var outcomeNames = [...]string{"in doubt", "done", "absent", "another generation", "none"}
 
-// act is one operation on one key as its client saw it. model_test.go judges at the end
-// whether all acts on a key fit together.
-type act struct {
-	id         uint64
-	verb       verb
-	check      bool   // only if the record's generation is gen; zero: only if there is none
-	gen        uint16 // see check
-	ttl        uint32 // as in wire.Request
-	delta      int64  // of an add
-	start, end cluster.Instant
-	unsure     int  // how many of its sendings may have had an effect though they were not acknowledged
-	once       bool // its namespace is strong: a client never sends it again if it may have had an effect
-	fate       fate
-	saw        sight
-	loose      bool // a crash may lose it although it was acknowledged: its namespace commits to the master
+// operation is one operation on one key, as its client observed it. At the end of a run,
+// model_test.go checks that the operations on each key are consistent.
+type operation struct {
+	id              uint64
+	kind            opKind
+	check           bool   // the write is conditional on gen
+	gen             uint16 // the expected generation; zero means that the record must not exist
+	ttl             uint32 // as in wire.Request
+	delta           int64  // the increment of an add
+	start, end      cluster.Instant
+	inDoubtAttempts int  // how many unacknowledged attempts may have taken effect
+	once            bool // the namespace has strong consistency, so an in-doubt attempt is never retried
+	outcome         opOutcome
+	saw             observation
+	losable         bool // the namespace has commit: master, so a crash may lose an acknowledged write
 }
 
-// sight is what an act saw of the record, or left there. A get sees all of it, an add
-// sees counter and log, and the others see generation and expiry.
-type sight struct {
-	id     uint64 // of the put that made it; zero: an add did
+// observation is the record's state that an operation read or produced. A get observes all fields,
+// an add the counter and the log, and the others the generation and expiry.
+type observation struct {
+	id     uint64 // the ID of the put that created the record, or zero if an add did
 	n      int64
 	log    string
 	gen    uint16
 	expiry uint32
 }
 
-// String tells of an act in failures.
-func (a *act) String() string {
-	s := fmt.Sprintf("%s %d [%v, %v] %s", verbNames[a.verb], a.id, time.Duration(a.start), time.Duration(a.end), fateNames[a.fate])
+// String describes the operation for failure messages.
+func (a *operation) String() string {
+	s := fmt.Sprintf("%s %d [%v, %v] %s",
+		opKindNames[a.kind], a.id, time.Duration(a.start), time.Duration(a.end), outcomeNames[a.outcome])
 	if a.check {
 		s += fmt.Sprintf(" if generation %d", a.gen)
 	}
-	if a.unsure > 0 {
-		s += fmt.Sprintf(" with %d unsure sendings", a.unsure)
+	if a.inDoubtAttempts > 0 {
+		s += fmt.Sprintf(" with %d unsure sendings", a.inDoubtAttempts)
 	}
 	return s + fmt.Sprintf(" %+v", a.saw)
 }
 
-var verbKinds = [...]wire.Kind{wire.KindGet, wire.KindGetHeader, wire.KindPut, wire.KindDelete, wire.KindTouch, wire.KindOperate}
+var opFrameKinds = [...]wire.Kind{
+	wire.KindGet, wire.KindGetHeader, wire.KindPut, wire.KindDelete, wire.KindTouch, wire.KindOperate,
+}
 
-// newAct begins an act of a key.
-func (d *Data) newAct(k *key, v verb) *act {
+// newOperation adds an operation that starts at the current time to the history of k.
+func (d *Data) newOperation(k *key, v opKind) *operation {
 	d.writes++
-	a := &act{id: d.writes, verb: v, start: d.W.now, end: cluster.Never, ttl: wire.TTLNever, once: d.strong(k)}
-	k.acts = append(k.acts, a)
+	a := &operation{id: d.writes, kind: v, start: d.W.now, end: cluster.Never, ttl: wire.TTLNever, once: d.strong(k)}
+	k.operations = append(k.operations, a)
 	return a
 }
 
-// body is what a puts or operates with; nil if it carries nothing.
-func (a *act) body(pad int) []byte {
-	switch a.verb {
-	case verbPut:
+// body returns the request body of the operation, or nil if it has none.
+func (a *operation) body(pad int) []byte {
+	switch a.kind {
+	case opPut:
 		return body(a.id, pad)
-	case verbAdd:
+	case opAdd:
 		b, err := wire.AppendOps(nil, "", record.Value{}, []record.Op{
 			{Kind: record.OpAdd, Bin: "n", Value: record.Int(a.delta)},
-			{Kind: record.OpAppend, Bin: "log", Value: record.String(a.mark())},
+			{Kind: record.OpAppend, Bin: "log", Value: record.String(a.logEntry())},
 			{Kind: record.OpRead, Bin: "n"}, {Kind: record.OpRead, Bin: "log"}})
 		if err != nil {
 			panic("sim: invariant: four operations are valid: " + err.Error())
@@ -107,76 +110,85 @@ func (a *act) body(pad int) []byte {
 	return nil
 }
 
-// mark is what an add appends to the log.
-func (a *act) mark() string { return strconv.FormatUint(a.id, 36) + "," }
+// logEntry returns the string that an add appends to the log.
+func (a *operation) logEntry() string { return strconv.FormatUint(a.id, 36) + "," }
 
-// Act submits an act; done is called when its fate is known.
-func (c *Client) Act(k *key, a *act, done func()) {
-	kind := verbKinds[a.verb]
-	x := &call{Op: route.NewOp(route.Nature{Kind: kind, CheckGen: a.check || a.once, Strong: c.d.strong(k)}, a.start.Add(opTimeout)), kind: kind, key: k, act: a, body: a.body(c.pad()), start: a.start, done: done}
-	c.submit(x)
+// Execute submits an operation, and calls done when its outcome is known.
+func (c *Client) Execute(k *key, a *operation, done func()) {
+	kind := opFrameKinds[a.kind]
+	nature := route.Nature{Kind: kind, CheckGen: a.check || a.once, Strong: c.d.strong(k)}
+	c.submit(&call{
+		Op:        route.NewOp(nature, a.start.Add(opTimeout)),
+		kind:      kind,
+		key:       k,
+		operation: a,
+		body:      a.body(c.pad()),
+		start:     a.start,
+		done:      done,
+	})
 }
 
-// acted notes how an act ended. It reports whether the operation failed.
-func (d *Data) acted(a *act, st wire.Status, r *wire.Reply) (failed bool) {
+// recordOutcome records how an operation ended, and reports whether it failed.
+func (d *Data) recordOutcome(a *operation, st wire.Status, r *wire.Reply) (failed bool) {
 	a.end = d.W.now
 	d.Stats.Worst = max(d.Stats.Worst, a.end.Sub(a.start))
-	d.W.record("act", a.id, uint64(a.verb), uint64(st))
-	d.Stats.Verbs[a.verb]++
+	d.W.record("act", a.id, uint64(a.kind), uint64(st))
+	d.Stats.ByKind[a.kind]++
 	switch {
 	case st == wire.StatusOK:
-		a.fate, a.saw = fateDone, a.sightOf(r)
+		a.outcome, a.saw = outcomeDone, a.observe(r)
 	case st == wire.StatusNotFound:
-		a.fate = fateAbsent
+		a.outcome = outcomeNotFound
 		d.Stats.NotFound++
 	case st == wire.StatusGeneration:
-		a.fate = fateMismatch
+		a.outcome = outcomeMismatch
 		d.Stats.Mismatches++
 	case st == wire.StatusInDoubt:
 		d.Stats.InDoubt++
 		d.W.logf("%v is in doubt", a)
-		return !a.check && a.verb != verbAdd && !a.once // these no client may send again
+		// This is a failure only if the client was allowed to retry the operation.
+		return !a.check && a.kind != opAdd && !a.once
 	case st == wire.StatusStopWrites:
-		a.fate = fateNone
+		a.outcome = outcomeNoEffect
 		d.Stats.Stopped++
 		return false
 	case retryableOrTimeout(st):
-		a.fate = fateNone
+		a.outcome = outcomeNoEffect
 		d.Stats.Refused++
 		return true
 	default:
-		d.W.fail("%s ends as %v", verbNames[a.verb], st)
+		d.W.fail("%s ends as %v", opKindNames[a.kind], st)
 	}
-	if a.verb == verbGet || a.verb == verbHeader {
+	if a.kind == opGet || a.kind == opHeader {
 		d.Stats.Reads++
-	} else if a.fate == fateDone {
+	} else if a.outcome == outcomeDone {
 		d.Stats.Acked++
 	}
 	return false
 }
 
-// sightOf reads a reply.
-func (a *act) sightOf(r *wire.Reply) sight {
-	s := sight{gen: r.Generation, expiry: r.Expiry}
-	switch a.verb {
-	case verbGet:
-		s.contents(record.Bins(r.Bins))
-	case verbAdd:
+// observe extracts the observation from a reply.
+func (a *operation) observe(r *wire.Reply) observation {
+	s := observation{gen: r.Generation, expiry: r.Expiry}
+	switch a.kind {
+	case opGet:
+		s.addBins(record.Bins(r.Bins))
+	case opAdd:
 		bins, _ := wire.ParseResults(r.Bins)
 		for _, b := range bins {
-			s.take(b)
+			s.addBin(b)
 		}
 	}
 	return s
 }
 
-func (s *sight) contents(bins record.Bins) {
+func (s *observation) addBins(bins record.Bins) {
 	for b := range bins.All() {
-		s.take(b)
+		s.addBin(b)
 	}
 }
 
-func (s *sight) take(b record.Bin) {
+func (s *observation) addBin(b record.Bin) {
 	switch b.Name {
 	case "v":
 		id, _ := b.Value.Int()

@@ -33,7 +33,7 @@ func (t *timeline) resolve(d partition.Disposal) {
 			t.W.fail("resolve on node%d: %v", n.ID, err)
 		}
 		n.turn()
-		n.plan()
+		n.scheduleTick()
 	}
 	t.run(time.Second)
 }
@@ -167,7 +167,8 @@ func TestTheWritesOfTheLosingSideAreSetAside(t *testing.T) {
 		l.through = nil
 		l.startAll()
 		l.expectSetAside(written)
-		if got := n[0].proc.spaces[durableSpace].Committed().Plan.SetAside; slices.Max(append(got.Replicas, 0)) != 1 || got.UnderReplicated > 0 {
+		got := n[0].proc.spaces[durableSpace].Committed().Plan.SetAside
+		if slices.Max(append(got.Replicas, 0)) != 1 || got.UnderReplicated > 0 {
 			l.W.fail("set aside: %+v; want one replica, for which another node stands in", got)
 		}
 		l.resolve(partition.Merge)

@@ -8,55 +8,62 @@ import (
 	"headroom/node/wire"
 )
 
-// chunk is what one frame of a batch or scan carries. done gets the answer, or nil if
-// none will come.
+// chunk is one frame of a batch or scan. done receives the reply, or nil if none will arrive.
 type chunk struct{ done func(r *wire.Reply) }
 
-// submitTo sends a raw payload to one node, once; false: it is not connected.
+// submitTo sends a raw payload to one node, without retries. It returns false if the node is not
+// connected.
 func (c *Client) submitTo(r *remote, kind wire.Kind, payload []byte, deadline cluster.Instant, done func(r *wire.Reply)) bool {
 	l := r.link
 	if !l.carries(int(payload[0])) {
 		return false
 	}
-	x := &call{Op: route.NewOp(route.Nature{Kind: kind, Strong: c.d.cfg.Spaces[payload[0]].Strong}, deadline), kind: kind, chunk: &chunk{done}, start: c.d.W.now}
+	nature := route.Nature{Kind: kind, Strong: c.d.cfg.Spaces[payload[0]].Strong}
+	x := &call{Op: route.NewOp(nature, deadline), kind: kind, chunk: &chunk{done}, start: c.d.W.now}
 	x.Once = true
 	c.expireAt(deadline, x)
 	l.carry(x, payload)
 	return true
 }
 
-// batch is a batch call: package route's, sent in rounds.
+// batch drives a route.Batch, which is sent in rounds.
 type batch struct {
 	route.Batch
-	c        *Client
-	kind     wire.Kind
-	keys     []*key
-	acts     []*act
-	bodies   [][]byte
-	out      int // chunks under way
-	pauses   uint8
-	deadline cluster.Instant
-	done     func()
+	c          *Client
+	kind       wire.Kind
+	keys       []*key
+	operations []*operation
+	bodies     [][]byte
+	inFlight   int // the number of chunks in flight
+	pauses     uint8
+	deadline   cluster.Instant
+	done       func()
 }
 
-// Batch reads or writes many records of one namespace; done is called when the
-// fate of each is known.
+// Batch reads or writes many records of one namespace, and calls done when all outcomes are known.
 func (c *Client) Batch(kind wire.Kind, keys []*key, done func()) {
-	b := &batch{Batch: route.NewBatch(kind, len(keys)), c: c, kind: kind, keys: keys, deadline: c.d.W.now.Add(opTimeout), done: done}
-	verb := verbGet
+	b := &batch{
+		Batch:    route.NewBatch(kind, len(keys)),
+		c:        c,
+		kind:     kind,
+		keys:     keys,
+		deadline: c.d.W.now.Add(opTimeout),
+		done:     done,
+	}
+	op := opGet
 	if kind == wire.KindBatchPut {
-		verb = verbPut
+		op = opPut
 	}
 	for i, k := range keys {
-		a := c.d.newAct(k, verb)
-		b.acts, b.bodies = append(b.acts, a), append(b.bodies, a.body(c.pad()))
+		a := c.d.newOperation(k, op)
+		b.operations, b.bodies = append(b.operations, a), append(b.bodies, a.body(c.pad()))
 		b.Add(i)
 	}
 	c.running++
 	b.run()
 }
 
-// run sends a round, or ends.
+// run sends the next round, or finishes the batch.
 func (b *batch) run() {
 	w := b.c.d.W
 	if len(b.Left()) == 0 || w.now >= b.deadline {
@@ -71,61 +78,69 @@ func (b *batch) run() {
 		b.done()
 		return
 	}
-	chunks := b.Split(func(i int) cluster.NodeID { return b.c.master(b.keys[i]) }, func(i int) int { return len(b.bodies[i]) })
-	b.out = len(chunks) + 1
+	masterOf := func(i int) cluster.NodeID { return b.c.master(b.keys[i]) }
+	chunks := b.Split(masterOf, func(i int) int { return len(b.bodies[i]) })
+	b.inFlight = len(chunks) + 1
 	for _, c := range chunks {
-		if !b.c.submitTo(b.c.nodes[c.To], b.kind, b.encode(c.Items), b.deadline, func(r *wire.Reply) { b.absorb(c, r) }) {
+		onReply := func(r *wire.Reply) { b.handleReply(c, r) }
+		if !b.c.submitTo(b.c.nodes[c.To], b.kind, b.encode(c.Items), b.deadline, onReply) {
 			b.Unanswered(c, wire.StatusUnavailable, false)
-			b.back()
+			b.chunkDone()
 		}
 	}
-	b.back()
+	b.chunkDone()
 }
 
 func (b *batch) encode(items []int) []byte {
 	now := b.c.d.W.now
-	q := wire.Batch{Namespace: uint8(b.keys[0].space), View: b.c.atlas.Map().View.Tag(), SentMS: uint32(time.Duration(now).Milliseconds()),
-		DeadlineMS: wire.Patience(b.deadline.Sub(now)), TTL: wire.TTLNever}
+	q := wire.Batch{
+		Namespace:  uint8(b.keys[0].space),
+		View:       b.c.atlas.Map().View.Tag(),
+		SentMS:     uint32(time.Duration(now).Milliseconds()),
+		DeadlineMS: wire.Patience(b.deadline.Sub(now)),
+		TTL:        wire.TTLNever,
+	}
 	for _, i := range items {
 		q.Items = append(q.Items, wire.BatchItem{Digest: b.keys[i].digest, Body: b.bodies[i]})
 	}
 	return q.Append(nil, b.kind == wire.KindBatchPut)
 }
 
-// absorb takes in the answer to a chunk; nil: none will come.
-func (b *batch) absorb(c *route.Chunk, r *wire.Reply) {
+// handleReply handles the reply to a chunk. r is nil if no reply will arrive.
+func (b *batch) handleReply(c *route.Chunk, r *wire.Reply) {
 	strong := b.c.d.strong(b.keys[0])
 	if r == nil && strong && b.kind == wire.KindBatchPut {
 		b.Ended(c, wire.StatusInDoubt, b.settle)
-		b.back()
+		b.chunkDone()
 		return
 	}
 	if r == nil {
 		for _, i := range c.Items {
-			b.acts[i].unsure++
+			b.operations[i].inDoubtAttempts++
 		}
 		b.Unanswered(c, wire.StatusUnavailable, true)
-		b.back()
+		b.chunkDone()
 		return
 	}
 	if r.Status.Retryable() { // the node does not have the namespace
 		b.Unanswered(c, r.Status, false)
-		b.back()
+		b.chunkDone()
 		return
 	}
 	before := len(b.Left())
 	b.Answered(c, r.Bins, b.settle)
 	for _, i := range b.Left()[before:] {
 		if _, last := b.GivenUp(i); last == wire.StatusNotMaster && !strong {
-			b.acts[i].unsure++
+			b.operations[i].inDoubtAttempts++
 		}
 	}
-	b.back()
+	b.chunkDone()
 }
 
-// back notes that a chunk is back. The next round begins when all are.
-func (b *batch) back() {
-	if b.out--; b.out > 0 {
+// chunkDone counts a finished chunk. The next round begins when all have finished.
+func (b *batch) chunkDone() {
+	b.inFlight--
+	if b.inFlight > 0 {
 		return
 	}
 	if len(b.Left()) == 0 {
@@ -136,9 +151,9 @@ func (b *batch) back() {
 	b.pauses++
 }
 
-// settle gives an item its fate.
+// settle records the outcome of item i.
 func (b *batch) settle(i int, outcome wire.Status, r *wire.Reply) {
-	if b.c.d.acted(b.acts[i], outcome, r) {
+	if b.c.d.recordOutcome(b.operations[i], outcome, r) {
 		b.c.Failed++
 	}
 }

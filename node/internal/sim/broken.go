@@ -17,8 +17,8 @@ func (n *Node) Break(slot int, kind faulty.OpKind) {
 	}
 }
 
-// failing decides whether an operation meets a broken device.
-func (v *volume) failing(op faulty.Op) faulty.Fault {
+// injectFault returns an error fault if op is of a kind that fails on its device.
+func (v *volume) injectFault(op faulty.Op) faulty.Fault {
 	if kind, ok := v.broken[op.Path]; ok && kind == op.Kind {
 		v.refused++
 		return faulty.Error
@@ -26,7 +26,7 @@ func (v *volume) failing(op faulty.Op) faulty.Fault {
 	return faulty.None
 }
 
-// deviceFailed is called when the engine gives a device up.
+// deviceFailed is called when the engine marks a device as failed.
 func (s *space) deviceFailed(slot int, err error) {
 	switch {
 	case s.vol.dying != 0:
@@ -39,7 +39,7 @@ func (s *space) deviceFailed(slot int, err error) {
 	s.p.Post(func(cluster.Instant) { s.DeviceFailed(slot) })
 }
 
-// recordDamaged is called when the engine finds a record damaged.
+// recordDamaged is called when the engine finds a corrupt record.
 func (s *space) recordDamaged(d record.Digest) {
 	pid := d.Partition()
 	if !s.p.d.cfg.Breaks {

@@ -10,10 +10,12 @@ import (
 	"headroom/node/wire"
 )
 
-// checker holds what the invariants remember.
+// checker holds the state of the invariant checks.
 type checker struct {
 	commits map[cluster.ViewKey]*wire.Commit
-	told    map[[2]int]cluster.Instant // since when a member could tell a second process of the first, by hosts
+	// told records, by pair of hosts, since when a member could have notified a twin of the
+	// original process.
+	told map[[2]int]cluster.Instant
 }
 
 func newChecker() checker {
@@ -30,12 +32,13 @@ func (w *World) fail(format string, args ...any) {
 // checkCommit runs when a node adopts a View. It asserts that
 //   - one key always means the same members, in the same order, with the same reports;
 //   - the node adopts the ballot that it froze for last;
-//   - the counters of a node's keys grow through all its lives, as they are the
+//   - the counters of a node's keys increase across all its incarnations, because they are the
 //     regimes of its writes.
 func (w *World) checkCommit(n *Node, m *wire.Commit) {
 	if first := w.check.commits[m.View.Key]; first == nil {
 		w.check.commits[m.View.Key] = m
-	} else if !cluster.SameMembers(first.View.Members, m.View.Members) || !slices.EqualFunc(first.Payloads, m.Payloads, bytes.Equal) {
+	} else if !cluster.SameMembers(first.View.Members, m.View.Members) ||
+		!slices.EqualFunc(first.Payloads, m.Payloads, bytes.Equal) {
 		w.fail("key %v stands for two Views: %v and %v", m.View.Key, &first.View, &m.View)
 	}
 	if n.frozen != m.View.Key {
@@ -63,9 +66,9 @@ func (w *World) checkAll() {
 	w.checkTwins()
 }
 
-// checkLease asserts that m does not answer reads while a member of its View holds a
-// later one. If the later View has m, m had accepted it and was frozen. If not, m's
-// lease had ended.
+// checkLease asserts that m, which serves reads, has no member in its View that has committed a
+// later one. If the later View includes m, m must have accepted it and frozen. Otherwise m's lease
+// must have expired.
 func (w *World) checkLease(m *Node) {
 	v := m.View()
 	for _, q := range v.Members {
@@ -80,9 +83,9 @@ func (w *World) checkLease(m *Node) {
 	}
 }
 
-// checkPulse asserts that a node grants no lease after it has accepted a ballot. Pulses
-// of one instant have Sents some nanoseconds apart.
-func (w *World) checkPulse(n *Node, p *wire.Pulse) {
+// checkHeartbeat asserts that a node grants no lease after it has accepted a ballot. The Sent
+// fields of heartbeats from the same instant differ by a few nanoseconds.
+func (w *World) checkHeartbeat(n *Node, p *wire.Pulse) {
 	if v := n.View(); v != nil && v.Key.Less(n.frozen) && p.Sent > n.frozenAt.Add(time.Microsecond) && !p.Frozen {
 		w.fail("node%d grants a lease under %v although it has accepted %v", n.ID, p.View, n.frozen)
 	}
@@ -109,7 +112,7 @@ func (w *World) OneView() bool {
 	return up == 0 || len(first.Members) == up
 }
 
-// describe tells what every node holds, for failures.
+// describe returns the state of every node, for failure messages.
 func (w *World) describe() string {
 	var b bytes.Buffer
 	for _, n := range w.Nodes {
@@ -118,8 +121,8 @@ func (w *World) describe() string {
 			continue
 		}
 		p := n.proc.core.OwnProgress()
-		fmt.Fprintf(&b, "node%d.%d %v frozen=%v serves=%v paused=%v partitions left %d unavailable %d; ", n.ID, n.Inc, n.View(), n.Membership.Frozen(),
-			n.Serves(), n.Paused, p.Partitions, p.Unavailable)
+		fmt.Fprintf(&b, "node%d.%d %v frozen=%v serves=%v paused=%v partitions left %d unavailable %d; ",
+			n.ID, n.Inc, n.View(), n.Membership.Frozen(), n.Serves(), n.Paused, p.Partitions, p.Unavailable)
 	}
 	return b.String()
 }

@@ -13,26 +13,26 @@ import (
 	"headroom/node/wire"
 )
 
-// Client is one process of an application. Package route decides what it believes, whom
-// it asks, and when it repeats or gives up, as for package client. Each of its workers
-// does one operation after the other.
+// Client is one process of an application. As in package client, package route decides which map it
+// uses, where it sends a request, and when it retries. Each of its workers runs one operation at a
+// time.
 type Client struct {
 	d    *Data
-	ID   cluster.NodeID // names it in Network.Cut; above all nodes
+	ID   cluster.NodeID // identifies it in Network.Cut; higher than all node IDs
 	rand *rand.Rand
-	// Load is what its workers do while it is not zero.
+	// Load describes the operations of its workers. They are idle while it is zero.
 	Load Load
 
-	next     func() // work
-	atlas    route.Atlas
-	votes    route.Votes[*kept]
-	numbered uint64          // reads and questions
-	tended   cluster.Instant // when votes will be looked at; zero: no event will
-	nodes    map[cluster.NodeID]*remote
-	parked   []*call
-	running  int // operations not ended
-	overdue  []timeout
-	waits    bool // an event will look at overdue
+	next            func() // the method value c.work, allocated once
+	atlas           route.Atlas
+	votes           route.Votes[*unconfirmedReply]
+	lastNumber      uint64          // the last number given to a strong read or a request for votes
+	votesCheckAt    cluster.Instant // when tendVotes is scheduled to run, or zero
+	nodes           map[cluster.NodeID]*remote
+	parked          []*call
+	running         int // the number of unfinished operations
+	overdue         []timeout
+	expiryScheduled bool // expireAll is scheduled
 	// Failed counts operations that ended neither OK nor not found.
 	Failed int
 	// ReadZone is client.Config.ReadZone.
@@ -40,13 +40,13 @@ type Client struct {
 	nearby   route.Nearby
 }
 
-// Load is what each worker of a client does.
+// Load describes the operations of each worker of a client.
 type Load struct {
-	Writes, Deletes float64       // shares; the rest are gets
-	Pause           time.Duration // mean between two operations
-	From, To        int           // keys, To exclusive; zero: all
-	Pad             int           // about the bytes of a put beside its id; zero: at most 64
-	Mix             *Mix          // not nil: acts of all kinds instead of puts, deletes and gets
+	Writes, Deletes float64       // fractions of all operations; the rest are gets
+	Pause           time.Duration // the mean time between two operations
+	From, To        int           // the range of keys, excluding To; zero means all
+	Pad             int           // the approximate padding of a put in bytes; zero means at most 64
+	Mix             *Mix          // if set, replaces Writes and Deletes with operations of all kinds
 }
 
 // remote is a node as the client sees it.
@@ -55,26 +55,26 @@ type remote struct {
 	link     *link // nil while not connected
 	wasUp    bool
 	failures uint32
-	left     cluster.Instant // zero while it is a member
-	gone     bool            // dropped for good
+	left     cluster.Instant // when it disappeared from the map, or zero
+	gone     bool            // the client has stopped connecting to it
 }
 
-// call is one operation on its way.
+// call is a request in flight.
 type call struct {
 	route.Op
-	kind  wire.Kind
-	key   *key
-	write *write // of a put or delete
-	act   *act   // not nil: it is judged with the other acts on the key
-	chunk *chunk // not nil: it carries a batch or scan, sent to one node once
-	body  []byte
-	start cluster.Instant
-	done  func()
+	kind      wire.Kind
+	key       *key
+	write     *write     // set for a put or delete of Client.Do
+	operation *operation // set for an operation of Client.Execute
+	chunk     *chunk     // set for a part of a batch or scan, which is sent once
+	body      []byte
+	start     cluster.Instant
+	done      func()
 
-	link  *link
-	id    uint64
-	asks  bool // the client sees to it that the answer counts
-	ended bool
+	link           *link
+	id             uint64
+	clientConfirms bool // the client, not the master, has the voters confirm the reply
+	ended          bool
 }
 
 // opTimeout is how long a caller waits.
@@ -82,12 +82,17 @@ const opTimeout = 2 * time.Second
 
 // NewClient adds a client with some workers, which begin when Load is set.
 func (d *Data) NewClient(workers int) *Client {
-	c := &Client{d: d, ID: cluster.NodeID(1000 + len(d.Clients)), rand: rand.New(rand.NewPCG(d.rand.Uint64(), d.rand.Uint64())), nodes: map[cluster.NodeID]*remote{}}
+	c := &Client{
+		d:     d,
+		ID:    cluster.NodeID(1000 + len(d.Clients)),
+		rand:  rand.New(rand.NewPCG(d.rand.Uint64(), d.rand.Uint64())),
+		nodes: map[cluster.NodeID]*remote{},
+	}
 	c.next = c.work
 	if racks := d.cfg.ReadRacks; len(racks) > 0 {
 		c.ReadZone.Rack = racks[len(d.Clients)%len(racks)]
 	}
-	c.votes.Next, c.votes.Newest = c.number, c.newest
+	c.votes.Next, c.votes.Newest = c.nextNumber, c.newest
 	d.Clients = append(d.Clients, c)
 	for _, n := range d.W.Nodes {
 		c.join(n.ID)
@@ -112,7 +117,7 @@ func (c *Client) work() {
 	}
 	k := c.d.keys[c.Load.From+c.rand.IntN(to-c.Load.From)]
 	if c.Load.Mix != nil {
-		c.mixed(k, pause)
+		c.runMixed(k, pause)
 		return
 	}
 	switch x := c.rand.Float64(); {
@@ -128,7 +133,13 @@ func (c *Client) work() {
 // Do submits one operation; done is called when its outcome is in the history.
 func (c *Client) Do(kind wire.Kind, k *key, done func()) {
 	now := c.d.W.now
-	x := &call{Op: route.NewOp(route.Nature{Kind: kind, Strong: c.d.strong(k)}, now.Add(opTimeout)), kind: kind, key: k, start: now, done: done}
+	x := &call{
+		Op:    route.NewOp(route.Nature{Kind: kind, Strong: c.d.strong(k)}, now.Add(opTimeout)),
+		kind:  kind,
+		key:   k,
+		start: now,
+		done:  done,
+	}
 	if kind != wire.KindGet {
 		x.write = c.d.begin(k, kind == wire.KindDelete)
 		x.body = nil
@@ -139,7 +150,7 @@ func (c *Client) Do(kind wire.Kind, k *key, done func()) {
 	c.submit(x)
 }
 
-// submit sends an operation on its way. A read of a strong namespace gets a number.
+// submit starts a call. A strong-consistency read gets a number for route.Votes.
 func (c *Client) submit(x *call) {
 	if x.Strong && x.Reads() {
 		x.Number = c.votes.Next()
@@ -173,15 +184,14 @@ func (c *Client) offerReplicas(from cluster.NodeID, payload []byte) {
 	c.nearby = c.atlas.Nearby(c.ReadZone)
 }
 
-// doubted notes that a sending of the call may have had an effect.
-func (x *call) doubted() {
-	if x.act != nil {
-		x.act.unsure++
+// markInDoubt records that an attempt of the call may have taken effect.
+func (x *call) markInDoubt() {
+	if x.operation != nil {
+		x.operation.inDoubtAttempts++
 	}
 }
 
-// master names who serves a key's partition, as far as the client knows; zero:
-// nobody.
+// master returns the master of a key's partition according to the client's map, or zero.
 func (c *Client) master(k *key) cluster.NodeID { return c.masterOf(k.space, k.pid()) }
 
 func (c *Client) masterOf(space, pid int) cluster.NodeID {
@@ -218,9 +228,16 @@ func (c *Client) route(x *call) {
 
 func (c *Client) send(l *link, x *call) {
 	now := c.d.W.now
-	q := &wire.Request{Namespace: uint8(x.key.space), Digest: x.key.digest, TTL: wire.TTLNever, View: c.atlas.Map().View.Tag(), SentMS: uint32(time.Duration(now).Milliseconds()),
-		DeadlineMS: wire.Patience(x.Deadline.Sub(now)), Body: x.body}
-	if a := x.act; a != nil {
+	q := &wire.Request{
+		Namespace:  uint8(x.key.space),
+		Digest:     x.key.digest,
+		TTL:        wire.TTLNever,
+		View:       c.atlas.Map().View.Tag(),
+		SentMS:     uint32(time.Duration(now).Milliseconds()),
+		DeadlineMS: wire.Patience(x.Deadline.Sub(now)),
+		Body:       x.body,
+	}
+	if a := x.operation; a != nil {
 		q.TTL, q.CheckGen, q.Generation = a.ttl, a.check, a.gen
 	}
 	l.request(x, q)
@@ -267,8 +284,8 @@ func (c *Client) resend(x *call) {
 	}
 }
 
-// replied handles an answer of a node.
-func (c *Client) replied(l *link, id uint64, r *wire.Reply, view cluster.ViewKey) {
+// handleReply handles a node's reply.
+func (c *Client) handleReply(l *link, id uint64, r *wire.Reply, view cluster.ViewKey) {
 	x := l.take(id)
 	if x == nil || x.ended {
 		return
@@ -278,8 +295,9 @@ func (c *Client) replied(l *link, id uint64, r *wire.Reply, view cluster.ViewKey
 		x.chunk.done(r)
 		return
 	}
-	if r.Status == wire.StatusInDoubt || r.Status == wire.StatusNotMaster && !c.d.strong(x.key) { // which also answers a write that was superseded
-		x.doubted()
+	// StatusNotMaster is also the reply to a write that was applied and then superseded.
+	if r.Status == wire.StatusInDoubt || r.Status == wire.StatusNotMaster && !c.d.strong(x.key) {
+		x.markInDoubt()
 	}
 	switch x.Replied(r.Status, c.master(x.key)) {
 	case route.Resend:
@@ -291,9 +309,9 @@ func (c *Client) replied(l *link, id uint64, r *wire.Reply, view cluster.ViewKey
 	}
 }
 
-// lost handles a call whose node will not answer any more.
-func (c *Client) lost(x *call) {
-	x.doubted()
+// handleLost handles a call whose reply will never arrive.
+func (c *Client) handleLost(x *call) {
+	x.markInDoubt()
 	step := x.Lost()
 	switch {
 	case x.chunk != nil:
@@ -306,26 +324,27 @@ func (c *Client) lost(x *call) {
 	}
 }
 
-// timeout is when a call ends whatever has come.
+// timeout is the deadline of a call.
 type timeout struct {
 	at cluster.Instant
 	x  *call
 }
 
-// expireAt ends x at that time. One event waits for all calls whose times follow each
-// other, as nearly all calls are answered before.
+// expireAt ends x at the given time. Nearly all calls finish earlier, so calls with ascending
+// deadlines share one scheduled event.
 func (c *Client) expireAt(at cluster.Instant, x *call) {
 	if n := len(c.overdue); n > 0 && at < c.overdue[n-1].at {
 		c.d.W.at(at, func() { c.expire(x) })
 		return
 	}
-	if c.overdue = append(c.overdue, timeout{at, x}); !c.waits {
-		c.waits = true
+	c.overdue = append(c.overdue, timeout{at, x})
+	if !c.expiryScheduled {
+		c.expiryScheduled = true
 		c.d.W.at(at, c.expireAll)
 	}
 }
 
-// expireAll ends the calls whose time has come.
+// expireAll ends the calls whose deadline has passed.
 func (c *Client) expireAll() {
 	for len(c.overdue) > 0 && (c.overdue[0].x.ended || c.overdue[0].at <= c.d.W.now) {
 		x := c.overdue[0].x
@@ -333,7 +352,8 @@ func (c *Client) expireAll() {
 		c.overdue = c.overdue[1:]
 		c.expire(x)
 	}
-	if c.waits = len(c.overdue) > 0; c.waits {
+	c.expiryScheduled = len(c.overdue) > 0
+	if c.expiryScheduled {
 		c.d.W.at(c.overdue[0].at, c.expireAll)
 	}
 }
@@ -351,7 +371,7 @@ func (c *Client) expire(x *call) {
 	sent := !c.unpark(x) && x.link != nil
 	if sent {
 		x.link.take(x.id)
-		x.doubted()
+		x.markInDoubt()
 	}
 	x.Expired(sent)
 	c.finish(x, x.Failed(wire.StatusTimeout), &wire.Reply{}, cluster.ViewKey{})
@@ -360,8 +380,8 @@ func (c *Client) expire(x *call) {
 func (c *Client) finish(x *call, st wire.Status, r *wire.Reply, view cluster.ViewKey) {
 	x.ended = true
 	c.running--
-	if x.act != nil {
-		if c.d.acted(x.act, st, r) {
+	if x.operation != nil {
+		if c.d.recordOutcome(x.operation, st, r) {
 			c.Failed++
 		}
 		x.done()
@@ -370,7 +390,7 @@ func (c *Client) finish(x *call, st wire.Status, r *wire.Reply, view cluster.Vie
 	if st != wire.StatusOK && st != wire.StatusNotFound {
 		c.Failed++
 	}
-	c.d.ended(c, x, st, record.Bins(r.Bins), view)
+	c.d.finishCall(c, x, st, record.Bins(r.Bins), view)
 	if x.done != nil {
 		x.done()
 	}
@@ -397,13 +417,13 @@ func (c *Client) offer(from cluster.NodeID, m *wire.Map) {
 			c.d.W.After(route.Linger, func() { c.drop(r) })
 		}
 	}
-	c.tend()
+	c.reroute()
 }
 
 func (c *Client) ids() []cluster.NodeID { return slices.Sorted(maps.Keys(c.nodes)) }
 
-// tend moves calls that have a better place to go.
-func (c *Client) tend() {
+// reroute resends the calls that belong on another node according to the current map.
+func (c *Client) reroute() {
 	for _, id := range c.ids() {
 		r := c.nodes[id]
 		if r.link == nil {
@@ -416,7 +436,7 @@ func (c *Client) tend() {
 			}
 			return x.Misplaced(m, r.left != 0)
 		}) {
-			c.lost(x)
+			c.handleLost(x)
 		}
 	}
 	for _, x := range slices.Clone(c.parked) {
@@ -430,7 +450,7 @@ func (c *Client) tend() {
 func (c *Client) join(id cluster.NodeID) {
 	r := &remote{node: c.d.W.Node(id)}
 	c.nodes[id] = r
-	c.keep(r, route.RedialMin)
+	c.stayConnected(r, route.RedialMin)
 }
 
 // drop ends the connection of a node that left the map long enough ago.
@@ -444,11 +464,11 @@ func (c *Client) drop(r *remote) {
 		c.unlink(r)
 		l.lose()
 	}
-	c.seek()
+	c.redialIfIsolated()
 }
 
-// seek dials all nodes again when none is connected, as the SDK dials its seeds.
-func (c *Client) seek() {
+// redialIfIsolated dials all nodes again if none is connected, as the SDK dials its seeds.
+func (c *Client) redialIfIsolated() {
 	ids := c.ids()
 	if slices.ContainsFunc(ids, func(id cluster.NodeID) bool { return c.nodes[id].link != nil }) {
 		return
@@ -465,8 +485,8 @@ func (c *Client) unlink(r *remote) {
 	c.atlas.Forget(r.node.ID)
 }
 
-// keep tries to connect until it succeeds, and again when the link is lost.
-func (c *Client) keep(r *remote, pause time.Duration) {
+// stayConnected dials a node until it succeeds, and again whenever the link is lost.
+func (c *Client) stayConnected(r *remote, pause time.Duration) {
 	d := pause/2 + time.Duration(c.rand.Int64N(int64(pause/2)))
 	c.d.W.After(d, func() {
 		n := r.node
@@ -478,14 +498,14 @@ func (c *Client) keep(r *remote, pause time.Duration) {
 			l.ended = func() {
 				if !r.gone && r.link == l {
 					c.unlink(r)
-					c.keep(r, route.RedialMin)
-					c.seek()
+					c.stayConnected(r, route.RedialMin)
+					c.redialIfIsolated()
 				}
 			}
-			c.tend()
+			c.reroute()
 		default:
 			r.failures++
-			c.keep(r, min(2*pause, route.RedialMax))
+			c.stayConnected(r, min(2*pause, route.RedialMax))
 		}
 	})
 }

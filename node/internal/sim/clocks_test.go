@@ -255,8 +255,10 @@ func TestANodeWhoseIncarnationWentBackIsHeardAgain(t *testing.T) {
 // drift, and corrects it a few seconds later.
 func wrongClocks(seed uint64, strong bool) (d *Data, withdrawn int, err error) {
 	r := rand.New(rand.NewPCG(seed, 0xc10c))
-	space := SpaceConfig{RF: 2, Strong: strong, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10, CommitToDevice: true, Latency: 200 * time.Microsecond}}
-	d = NewData(Config{Nodes: 3 + r.IntN(2), Seed: seed, Net: NetConfig{Refuse: true}}, DataConfig{Spaces: []SpaceConfig{space}, Keys: 64, Parts: 8, Mortal: 20})
+	space := SpaceConfig{RF: 2, Strong: strong, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10,
+		CommitToDevice: true, Latency: 200 * time.Microsecond}}
+	d = NewData(Config{Nodes: 3 + r.IntN(2), Seed: seed, Net: NetConfig{Refuse: true}},
+		DataConfig{Spaces: []SpaceConfig{space}, Keys: 64, Parts: 8, Mortal: 20})
 	if err := beginLoad(d, r); err != nil {
 		return d, 0, err
 	}

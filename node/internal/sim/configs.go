@@ -8,30 +8,30 @@ import (
 	"headroom/node/storage"
 )
 
-// operated is how an operator has changed the configuration files of nodes.
-type operated struct {
-	lacks map[votesOf]bool // namespaces that a node does not have from its next start on
-	rf    map[votesOf]int  // replication factors that differ from SpaceConfig.RF
+// configChanges holds an operator's changes to the nodes' configuration files.
+type configChanges struct {
+	lacks map[nodeSpace]bool // namespaces that a node does not have from its next start on
+	rf    map[nodeSpace]int  // replication factors that differ from SpaceConfig.RF
 }
 
-// nodeFiles stands for a namespace in votesOf: the directory for the files of the node itself.
+// nodeFiles is the nodeSpace.space of the directory that holds the node's own files.
 const nodeFiles = -1
 
 // Configure adds a namespace to the configuration of a node, or removes it. It takes effect
 // at the node's next start. The devices of a removed namespace stay as they are.
 func (d *Data) Configure(n *Node, space int, has bool) {
 	if d.lacks == nil {
-		d.lacks = map[votesOf]bool{}
+		d.lacks = map[nodeSpace]bool{}
 	}
-	d.lacks[votesOf{n.ID, space}] = !has
+	d.lacks[nodeSpace{n.ID, space}] = !has
 }
 
 // SetRF changes the replication factor in the configuration of a node.
 func (d *Data) SetRF(n *Node, space, rf int) {
 	if d.rf == nil {
-		d.rf = map[votesOf]int{}
+		d.rf = map[nodeSpace]int{}
 	}
-	d.rf[votesOf{n.ID, space}] = rf
+	d.rf[nodeSpace{n.ID, space}] = rf
 }
 
 // absentSpace stands in for a namespace that a process does not have, so that observers need
@@ -39,8 +39,15 @@ func (d *Data) SetRF(n *Node, space, rf int) {
 func absentSpace(p *process, index int) *space {
 	s := &space{p: p, id: index}
 	s.store, _ = storage.Open(storage.Config{}) // always opens
-	idle := member.New(member.Config{Node: p.n.ID, Inc: p.inc, Host: p, Rand: p.n.newRand, Log: slog.New(slog.DiscardHandler)})
-	s.Space, _ = idle.Open(member.SpaceConfig{Name: spaceName(index), RF: 1, Store: s.store, Shards: 1}) // has no file to fail on
+	idle := member.New(member.Config{
+		Node: p.n.ID,
+		Inc:  p.inc,
+		Host: p,
+		Rand: p.n.newRand,
+		Log:  slog.New(slog.DiscardHandler),
+	})
+	// Open cannot fail, because the namespace has no files.
+	s.Space, _ = idle.Open(member.SpaceConfig{Name: spaceName(index), RF: 1, Store: s.store, Shards: 1})
 	return s
 }
 

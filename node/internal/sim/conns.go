@@ -8,42 +8,41 @@ import (
 	"headroom/node/wire"
 )
 
-// connOf names a connection from one process of another node. An answer to an earlier
-// process of that node finds none.
-type connOf struct {
+// inboundKey identifies a connection from one incarnation of another node. Replies to an earlier
+// incarnation are dropped.
+type inboundKey struct {
 	node cluster.NodeID
 	inc  cluster.Incarnation
 	channel
 }
 
-// answering is a member.Conn, but for Close, on which all answers go the same way. The
-// function is called with one after the other.
-type answering func(h wire.Header, m member.Message)
+// replier implements all of member.Conn except Close, by passing each reply to one function.
+type replier func(h wire.Header, m member.Message)
 
-func (a answering) Put(h wire.Header, m member.Message)    { a(h, m) }
-func (a answering) Reply(h wire.Header, m member.Message)  { a(h, m) }
-func (a answering) Answer(h wire.Header, m member.Message) { a(h, m) }
-func (a answering) ReplyAll(n int, answer func(i int) (wire.Header, member.Message)) {
+func (a replier) Put(h wire.Header, m member.Message)    { a(h, m) }
+func (a replier) Reply(h wire.Header, m member.Message)  { a(h, m) }
+func (a replier) Answer(h wire.Header, m member.Message) { a(h, m) }
+func (a replier) ReplyAll(n int, answer func(i int) (wire.Header, member.Message)) {
 	for i := range n {
 		a(answer(i))
 	}
 }
-func (answering) Waited() time.Duration { return 0 }
+func (replier) Waited() time.Duration { return 0 }
 
-// nodeConn is such a connection, as package member sees it.
+// nodeConn is the member.Conn of a connection from another node.
 type nodeConn struct {
-	answering
+	replier
 	p       *process
-	from    connOf
+	from    inboundKey
 	session member.Session
 }
 
-// receive takes in a frame of another node.
-func (p *process) receive(from connOf, kind wire.Kind, payload []byte) {
+// receive handles a frame from another node.
+func (p *process) receive(from inboundKey, kind wire.Kind, payload []byte) {
 	c := p.conns[from]
 	if c == nil {
 		c = &nodeConn{p: p, from: from, session: member.Session{Class: from.class, Peer: from.node, Stripe: from.stripe}}
-		c.answering = c.reply
+		c.replier = c.reply
 		p.conns[from] = c
 	}
 	h := wire.Header{Kind: kind}
@@ -59,7 +58,7 @@ func (p *process) receive(from connOf, kind wire.Kind, payload []byte) {
 	p.core.Drained(&c.session)
 	p.relayed = cluster.ViewKey{}
 	if from.class == member.Replication {
-		p.beat(true)
+		p.scheduleSweep(true)
 	}
 }
 
@@ -70,18 +69,18 @@ func (c *nodeConn) reply(h wire.Header, m member.Message) {
 	w := c.p.n.w
 	b := w.header(c.from.class, h)
 	if h.Kind == wire.KindReply {
-		b = wire.AppendViewKey(b, c.p.answers()) // for the observer
+		b = wire.AppendViewKey(b, c.p.replyView()) // for the observer
 	}
 	c.p.n.send(c.from.node, c.from.channel, h.Kind, w.encode(b, m))
 }
 
-// Close implements member.Conn: nodes send nothing that is refused.
+// Close implements member.Conn. It fails the run, because nodes never send invalid frames.
 func (c *nodeConn) Close(reason error) {
 	c.p.n.w.fail("node%d closes a connection of node%d: %v", c.p.n.ID, c.from.node, reason)
 }
 
-// answers is the View under which the answer was given that is being sent.
-func (p *process) answers() (k cluster.ViewKey) {
+// replyView returns the View in which the reply that is being sent was produced.
+func (p *process) replyView() (k cluster.ViewKey) {
 	if !p.relayed.IsZero() {
 		return p.relayed
 	}
@@ -91,7 +90,8 @@ func (p *process) answers() (k cluster.ViewKey) {
 	return k
 }
 
-// mapOf reads a map that goes to a client: each only once, as all get the same.
+// mapOf parses a partition map for a client. It caches the result, because all clients get the same
+// map.
 func (p *process) mapOf(m member.Message) *wire.Map {
 	if m != p.pushed || p.pushedMap == nil {
 		x := &wire.Map{}

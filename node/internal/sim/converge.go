@@ -15,9 +15,10 @@ import (
 	"headroom/node/wire"
 )
 
-// met ends the clients' connections to the process that had n's port before: the new
-// one answers what they send with a reset. A connection without a map keeps asking for it.
-func (d *Data) met(n *Node) {
+// resetClientLinks ends the clients' connections to n's previous process, because the new one
+// responds to their packets with a reset. That affects connections with calls in flight, and those
+// without a map, which keep requesting one.
+func (d *Data) resetClientLinks(n *Node) {
 	for _, c := range d.Clients {
 		r := c.nodes[n.ID]
 		if r == nil || r.link == nil || len(r.link.calls) == 0 && r.link.numbers != nil {
@@ -28,8 +29,8 @@ func (d *Data) met(n *Node) {
 	}
 }
 
-// Leave stops a node as SIGTERM does: it hands over, says goodbye, and ends
-// when it has nothing left or after limit.
+// Leave stops a node as SIGTERM does. The node hands over its partitions for at most limit, says
+// goodbye and exits.
 func (d *Data) Leave(n *Node, limit time.Duration) {
 	if !n.Up || n.Paused {
 		return
@@ -39,7 +40,7 @@ func (d *Data) Leave(n *Node, limit time.Duration) {
 	d.W.logf("node%d is leaving", n.ID)
 	n.proc.core.BeginLeaving()
 	n.turn()
-	n.plan()
+	n.scheduleTick()
 	d.leave(n.proc, d.W.now.Add(limit), 0)
 }
 
@@ -52,7 +53,7 @@ func (d *Data) leave(p *process, end cluster.Instant, said int) {
 		for _, s := range p.spaces {
 			s.leave()
 		}
-		d.closed(n)
+		d.closeClientLinks(n)
 	case said > 0 || d.W.now >= end || !n.Paused && (p.core.HandedOver() || p.core.AllQuiesced()):
 		if n.Paused {
 			d.W.After(member.LeavePoll, func() { d.leave(p, end, said) })
@@ -63,16 +64,16 @@ func (d *Data) leave(p *process, end cluster.Instant, said int) {
 		}
 		p.core.Goodbye(n.Now())
 		n.turn()
-		n.plan()
+		n.scheduleTick()
 		d.W.After(member.GoodbyeGap, func() { d.leave(p, end, said+1) })
 	default:
 		d.W.After(member.LeavePoll, func() { d.leave(p, end, said) })
 	}
 }
 
-// closed ends the clients' connections as a process does when it exits: its answers
-// still arrive.
-func (d *Data) closed(n *Node) {
+// closeClientLinks ends the clients' connections as an exiting process does: the replies already
+// sent still arrive.
+func (d *Data) closeClientLinks(n *Node) {
 	for _, c := range d.Clients {
 		if r := c.nodes[n.ID]; r != nil && r.link != nil {
 			l := r.link
@@ -81,8 +82,8 @@ func (d *Data) closed(n *Node) {
 	}
 }
 
-// checkAnswer asserts that no other node may answer for the partition under a later
-// View. The two sides of a split may, also for a moment after it.
+// checkAnswer asserts that no other node can serve the partition in a later View. The check is off
+// if both sides of a network partition may serve.
 func (d *Data) checkAnswer(s *space, pid int) {
 	n, v := s.p.n, s.p.view()
 	if d.OneSided {
@@ -93,13 +94,14 @@ func (d *Data) checkAnswer(s *space, pid int) {
 			continue
 		}
 		p := o.proc
-		if w := p.view(); v.Key.Less(w.Key) && w.Has(o.ID, p.inc) && p.core.Now().Lease > o.Now() && p.spaces[s.id].Serves(pid) {
+		w := p.view()
+		if v.Key.Less(w.Key) && w.Has(o.ID, p.inc) && p.core.Now().Lease > o.Now() && p.spaces[s.id].Serves(pid) {
 			d.W.fail("node%d answers for partition %d under %v while node%d serves it under %v", n.ID, pid, v, o.ID, w)
 		}
 	}
 }
 
-// checkMasters asserts that at most one node answers for a partition in one View.
+// checkMasters asserts that at most one node serves a partition in each View.
 func (d *Data) checkMasters() {
 	for space := range d.cfg.Spaces {
 		for _, pid := range d.pids {
@@ -123,8 +125,8 @@ func (d *Data) checkMaster(space, pid int) {
 	}
 }
 
-// CheckCopies asserts, once Settled, that every partition has one master,
-// equal Full copies on its replicas, and nothing anywhere else.
+// CheckCopies asserts that every partition has one master, that its replicas are Full and
+// identical, and that no other node has its records. Call it when Settled is true.
 func (d *Data) CheckCopies() error {
 	d.checkMasters()
 	for space := range d.cfg.Spaces {
@@ -143,17 +145,20 @@ func (d *Data) checkCopies(index, pid int) {
 		if s.Serves(pid) {
 			masters++
 		}
-		if d.checkCopy(s, pid); !contains(s.part(pid).Replicas, s.self()) {
+		d.checkCopy(s, pid)
+		if !contains(s.part(pid).Replicas, s.self()) {
 			continue
 		}
 		if first == nil {
 			first = s
 		}
-		if d.contents(first, pid) != d.contents(s, pid) {
-			d.W.fail("node%d and node%d hold different records under equal versions in partition %d: %s", first.p.n.ID, n.ID, pid, d.difference(first, s, pid))
+		if d.contentsHash(first, pid) != d.contentsHash(s, pid) {
+			d.W.fail("node%d and node%d hold different records under equal versions in partition %d: %s",
+				first.p.n.ID, n.ID, pid, d.difference(first, s, pid))
 		}
-		if d.versions(first, pid) != d.versions(s, pid) {
-			d.W.fail("node%d and node%d hold different copies of partition %d: %s", first.p.n.ID, n.ID, pid, d.difference(first, s, pid))
+		if d.versionsHash(first, pid) != d.versionsHash(s, pid) {
+			d.W.fail("node%d and node%d hold different copies of partition %d: %s",
+				first.p.n.ID, n.ID, pid, d.difference(first, s, pid))
 		}
 	}
 	if masters != 1 {
@@ -161,9 +166,9 @@ func (d *Data) checkCopies(index, pid int) {
 	}
 }
 
-// versions is a hash of all that a copy holds. In a strong namespace each copy forgets
-// its tombstones by itself.
-func (d *Data) versions(s *space, pid int) (sum uint64) {
+// versionsHash returns a hash of all versions in a replica. With strong consistency it omits
+// tombstones, because each replica removes them independently.
+func (d *Data) versionsHash(s *space, pid int) (sum uint64) {
 	if !d.cfg.Spaces[s.id].Strong {
 		return s.store.Partition(pid).Digest64
 	}
@@ -175,14 +180,14 @@ func (d *Data) versions(s *space, pid int) (sum uint64) {
 	return sum
 }
 
-// contents is a hash of the writes that a copy holds, whatever their versions.
-func (d *Data) contents(s *space, pid int) (sum uint64) {
+// contentsHash returns a hash of the writes in a replica, regardless of their versions.
+func (d *Data) contentsHash(s *space, pid int) (sum uint64) {
 	for _, k := range d.keys {
 		if k.pid() != pid || k.space != s.id {
 			continue
 		}
 		if m, b, ok := s.store.Get(&k.digest, nil); ok && !m.Tombstone {
-			sum = (sum ^ writeOf(b)) * 1099511628211
+			sum = (sum ^ writeID(b)) * 1099511628211
 		} else {
 			sum *= 1099511628211
 		}
@@ -190,28 +195,29 @@ func (d *Data) contents(s *space, pid int) (sum uint64) {
 	return sum
 }
 
-// checkCopy asserts that a node holds a copy of a partition if it is a replica, and
-// nothing of it otherwise.
+// checkCopy asserts that a node has a Full replica of a partition if it is assigned one, and no
+// records otherwise.
 func (d *Data) checkCopy(s *space, pid int) {
 	st, v := s.store.Partition(pid), s.p.view()
 	var k lineage.Copy
 	s.Copies(func(r *partition.Report) { k = r.Copies[pid] })
 	if !contains(s.part(pid).Replicas, s.self()) {
 		if !st.Empty() {
-			d.W.fail("node%d holds %d records of partition %d and is no replica under %v; its copy is %v", s.p.n.ID, st.Records+st.Tombstones, pid, v, k)
+			d.W.fail("node%d holds %d records of partition %d and is no replica under %v; its copy is %v",
+				s.p.n.ID, st.Records+st.Tombstones, pid, v, k)
 		}
 	} else if k.State != lineage.Full || k.Key != v.Key {
 		d.W.fail("node%d's copy of partition %d is %v under %v, want full", s.p.n.ID, pid, k, v)
 	}
 }
 
-// part is what the View of s means for a partition.
+// part returns the plan of a partition in the current View of s.
 func (s *space) part(pid int) *partition.Part { return &s.Committed().Plan.Parts[pid] }
 
 // self is the member index of s's node.
 func (s *space) self() uint16 { return uint16(s.p.view().Index(s.p.n.ID)) }
 
-// difference says which keys of pid two nodes hold in different versions.
+// difference lists the keys of partition pid whose metadata differs between two nodes.
 func (d *Data) difference(a, b *space, pid int) string {
 	var s bytes.Buffer
 	for _, k := range d.keys {
@@ -231,20 +237,20 @@ func contains(list []uint16, m uint16) bool { return slices.Contains(list, m) }
 
 // Fill writes every key once, and then waits until all are acknowledged.
 func (d *Data) Fill(c *Client) error {
-	return d.each(d.keys, 10*time.Second, func(k *key, ended func(ok bool)) {
+	return d.retryEach(d.keys, 10*time.Second, func(k *key, ended func(ok bool)) {
 		c.Do(wire.KindPut, k, func() { ended(k.writes[len(k.writes)-1].acked) })
 	})
 }
 
-// each does the same with some keys, again and again until it has succeeded with all.
-func (d *Data) each(keys []*key, limit time.Duration, do func(k *key, ended func(ok bool))) error {
+// retryEach runs do for every key, and retries until it has succeeded for all.
+func (d *Data) retryEach(keys []*key, limit time.Duration, do func(k *key, ended func(ok bool))) error {
 	left := len(keys)
 	var try func(k *key)
 	try = func(k *key) {
 		do(k, func(ok bool) {
 			if ok {
 				left--
-			} else { // often for want of room, or of a master: not at once
+			} else { // wait, because the usual causes are a lack of space or of a master
 				d.W.After(10*time.Millisecond, func() { try(k) })
 			}
 		})
@@ -266,7 +272,8 @@ func (d *Data) Stop() error {
 		}
 		return n
 	}
-	if err := d.Await("every operation ends", scanPatience+opTimeout+50*time.Millisecond, func() bool { return running() == 0 }); err != nil {
+	limit := scanPatience + opTimeout + 50*time.Millisecond
+	if err := d.Await("every operation ends", limit, func() bool { return running() == 0 }); err != nil {
 		return err
 	}
 	return d.Await("no node has a request left", opTimeout+time.Second, func() bool {
@@ -287,15 +294,14 @@ func (d *Data) Stop() error {
 	})
 }
 
-// ReadAll reads every key once. All answers must come, and are checked like those of
-// any read.
+// ReadAll reads every key once. All reads must succeed, and are checked like any other read.
 func (d *Data) ReadAll(c *Client) error {
 	return d.readAll(c, func(k *key, done func()) { c.Do(wire.KindGet, k, done) })
 }
 
 func (d *Data) readAll(c *Client, get func(k *key, done func())) error {
-	d.prompt = true
-	defer func() { d.prompt = false }()
+	d.noLateReads = true
+	defer func() { d.noLateReads = false }()
 	failed, left := c.Failed, len(d.keys)
 	for _, k := range d.keys {
 		get(k, func() { left-- })
@@ -309,28 +315,30 @@ func (d *Data) readAll(c *Client, get func(k *key, done func())) error {
 	return d.W.Err
 }
 
-// CheckLineage asserts that no acknowledged write lost against an older one that its
-// master had to know. What a key holds in the end is the latest, or was written on
-// another side of a split. A write that was sent more than once proves nothing, as it
-// may have been applied on two sides.
+// CheckLineage asserts that no acknowledged write lost against an older write that its master must
+// have known. The final value of a key is either the latest write or from another side of a network
+// partition. Writes that were sent more than once are skipped, because they may have been applied
+// on both sides.
 func (d *Data) CheckLineage() error {
-	clear(d.lines.memo)
+	clear(d.knowledge.memo)
 	for _, k := range d.keys {
-		final := d.final(k)
+		final := d.finalWrite(k)
 		if final == nil || !final.acked || final.sent > 1 {
 			continue
 		}
 		for _, y := range k.writes {
-			if y.acked && final.before(y) && (y.view == final.view || d.lines.known(d, k.space, k.slot, y.view)[final.view]) {
-				d.W.fail("key %d of partition %d ends as %v, though %v came after it on the same side", k.index, k.pid(), final, y)
+			if y.acked && final.before(y) &&
+				(y.view == final.view || d.knowledge.known(d, k.space, k.slot, y.view)[final.view]) {
+				d.W.fail("key %d of partition %d ends as %v, though %v came after it on the same side",
+					k.index, k.pid(), final, y)
 			}
 		}
 	}
 	return d.W.Err
 }
 
-// final is the write that a key's master holds; nil if it was deleted.
-func (d *Data) final(k *key) *write {
+// finalWrite returns the write that a key's master holds, or nil if there is no record.
+func (d *Data) finalWrite(k *key) *write {
 	s := d.server(k.space, k.pid())
 	if s == nil {
 		return nil
@@ -339,10 +347,10 @@ func (d *Data) final(k *key) *write {
 	if !ok || m.Tombstone {
 		return nil
 	}
-	return k.find(writeOf(b))
+	return k.find(writeID(b))
 }
 
-// server is the namespace on the node that serves a partition; nil: nobody does.
+// server returns the namespace of the node that serves a partition, or nil if no node does.
 func (d *Data) server(space, pid int) *space {
 	for n := range d.W.live() {
 		if s := n.proc.spaces[space]; s.Serves(pid) {
@@ -352,8 +360,8 @@ func (d *Data) server(space, pid int) *space {
 	return nil
 }
 
-// left is what a key's master holds.
-func (d *Data) left(k *key) (m record.Meta, ok bool) {
+// masterMeta returns a key's metadata on its master.
+func (d *Data) masterMeta(k *key) (m record.Meta, ok bool) {
 	if s := d.server(k.space, k.pid()); s != nil {
 		m, ok = s.store.Meta(&k.digest)
 	}

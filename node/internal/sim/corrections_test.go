@@ -63,7 +63,7 @@ func (t *timeline) truncateAll(space int) {
 		}
 	})
 	n.turn()
-	n.plan()
+	n.scheduleTick()
 	_ = t.Await("the truncation", 10*time.Second, func() bool { return done })
 	for _, x := range t.records {
 		if x.space == space {

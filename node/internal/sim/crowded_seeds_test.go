@@ -31,11 +31,14 @@ func crowdedWorld(seed uint64, log func(string), strong, ledger bool) (*Data, *r
 	r := rand.New(rand.NewPCG(seed, 0xf111))
 	s := SpaceConfig{RF: 2 + r.IntN(2), Strong: strong}
 	if r.IntN(3) == 0 {
-		s.DeviceConfig = DeviceConfig{Devices: 1, Blocks: 128, WriteBlock: 64 << 10, InMemory: true, CommitToDevice: r.IntN(2) == 0, Latency: 200 * time.Microsecond}
+		s.DeviceConfig = DeviceConfig{Devices: 1, Blocks: 128, WriteBlock: 64 << 10, InMemory: true,
+			CommitToDevice: r.IntN(2) == 0, Latency: 200 * time.Microsecond}
 	}
-	dc := DataConfig{Spaces: []SpaceConfig{s}, Keys: crowdedKeys, Parts: 64, Mortal: 4, Pad: crowdedPad, Shards: 1 + r.IntN(4), Torn: 0.05, Active: r.IntN(5),
+	dc := DataConfig{Spaces: []SpaceConfig{s}, Keys: crowdedKeys, Parts: 64, Mortal: 4, Pad: crowdedPad,
+		Shards: 1 + r.IntN(4), Torn: 0.05, Active: r.IntN(5),
 		FillDelay: []time.Duration{0, 300 * time.Millisecond, 2 * time.Second, time.Hour}[r.IntN(4)], Limits: map[cluster.NodeID]int64{}}
-	d := NewData(Config{Nodes: s.RF + 1 + r.IntN(2), Seed: seed, Log: log, Net: NetConfig{Batch: 0.5 * float64(r.IntN(2)), Refused: 0.03 * float64(r.IntN(2))}}, dc)
+	d := NewData(Config{Nodes: s.RF + 1 + r.IntN(2), Seed: seed, Log: log,
+		Net: NetConfig{Batch: 0.5 * float64(r.IntN(2)), Refused: 0.03 * float64(r.IntN(2))}}, dc)
 	d.Watch(*keyFlag)
 	if ledger {
 		d.ledger = newLedger(d)
@@ -181,7 +184,7 @@ func crowdedStrong(seed uint64, log func(string)) (*Data, int, error) {
 	plan := DefaultPlan
 	plan.Crash, plan.Restart, plan.Storm, plan.Leave, plan.Every = 0, 0, 0, 0, time.Second
 	faults, err := d.crowdedRounds(d.undivided, func() {
-		d.W.calm = false
+		d.W.recovered = false
 		if r.IntN(2) == 0 {
 			d.absence(r)
 			return
@@ -200,7 +203,8 @@ func crowdedStrong(seed uint64, log func(string)) (*Data, int, error) {
 // A node returns from a split with writes that only it has, and with no space to spare. It
 // may drop its incomplete copies only after the master has absorbed these writes.
 func TestAFullNodeKeepsWritesThatOnlyItHas(t *testing.T) {
-	d := NewData(Config{Nodes: 3, Seed: 1}, DataConfig{Spaces: []SpaceConfig{{RF: 3}}, Keys: 256, Parts: 8, Pad: 15 << 10, Rate: 2000, Active: 1})
+	d := NewData(Config{Nodes: 3, Seed: 1}, DataConfig{Spaces: []SpaceConfig{{RF: 3}}, Keys: 256, Parts: 8,
+		Pad: 15 << 10, Rate: 2000, Active: 1})
 	defer d.Close()
 	d.ledger, d.OneSided = newLedger(d), true
 	must := func(err error) {

@@ -27,7 +27,7 @@ func (d *Data) damagedAlone(n *Node, r *rand.Rand) {
 		return
 	}
 	mine := d.masteredBy(n)
-	if d.doAll(d.Clients[0], verbPut, mine) != nil {
+	if d.doAll(d.Clients[0], opPut, mine) != nil {
 		return
 	}
 	d.Leave(n, time.Second)
@@ -57,11 +57,11 @@ func (d *Data) damagedAlone(n *Node, r *rand.Rand) {
 	if d.Await("redundancy when all damage is known", 20*time.Second, d.repaired) != nil {
 		return
 	}
-	lost := slices.DeleteFunc(slices.Clone(mine), func(k *key) bool { m, _ := d.left(k); return !m.Unreadable })
+	lost := slices.DeleteFunc(slices.Clone(mine), func(k *key) bool { m, _ := d.masterMeta(k); return !m.Unreadable })
 	w.logf("%d of %d records are damaged for good", len(lost), len(mine))
 	d.readEach(mine) // an older version shows as a stale read
 	d.scanPast(lost)
-	_ = d.doAll(d.Clients[0], verbPut, lost)
+	_ = d.doAll(d.Clients[0], opPut, lost)
 }
 
 // scanPast scans everything, and demands to be told of the damaged keys and no others.
@@ -83,7 +83,7 @@ func (d *Data) scanPast(damaged []*key) {
 		return
 	}
 	for _, k := range damaged {
-		m, _ := d.left(k) // others may have written it since, or it has expired
+		m, _ := d.masterMeta(k) // others may have written it since, or it has expired
 		if !told[k] && m.Unreadable && m.Live(uint32(d.server(k.space, k.pid()).p.core.Now().WallMS/1000)) {
 			d.W.fail("no scan tells that key %d is damaged", k.index)
 		}
@@ -103,7 +103,7 @@ func onlyNewestDamaged(seed uint64) error {
 	if err := d.startTwoClients(); err != nil {
 		return err
 	}
-	if err := d.FillActs(d.Clients[0]); err != nil {
+	if err := d.FillRecorded(d.Clients[0]); err != nil {
 		return err
 	}
 	if err := d.Await("redundancy", 20*time.Second, d.Settled); err != nil {
@@ -117,7 +117,7 @@ func onlyNewestDamaged(seed uint64) error {
 func (d *Data) readEach(keys []*key) {
 	left := len(keys)
 	for _, k := range keys {
-		d.Clients[0].Act(k, d.newAct(k, verbGet), func() { left-- })
+		d.Clients[0].Execute(k, d.newOperation(k, opGet), func() { left-- })
 	}
 	_ = d.Await("every read ends", 2*opTimeout, func() bool { return left == 0 })
 }

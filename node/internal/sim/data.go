@@ -34,7 +34,7 @@ type DataConfig struct {
 	Parts  int           // partitions that have keys; the others stay empty [16]
 	Keys   int           // spread over Parts [160]
 	Mortal int           // how many of the keys are deleted, too [0]
-	Rate   float64       // of migrations in records a second, about [no limit]
+	Rate   float64       // the approximate migration rate in records per second [no limit]
 	Active int           // migrate.Config.MaxActive
 	Window int           // migrate.Config.Window
 	Skew   time.Duration // wall clocks of the nodes differ by up to this [0]
@@ -42,15 +42,15 @@ type DataConfig struct {
 	Parallel bool
 	// AnyClock lets nodes serve however far their clocks are apart, as nodes of older releases do.
 	AnyClock bool
-	// Torn is the probability that a read is torn apart: the record is read,
-	// and some time passes before lease and route are looked at.
+	// Torn is the probability that a read is interrupted between fetching the record and checking
+	// the lease and the mastership; see torn.go.
 	Torn  float64
-	Fresh bool // missing copies start from what is left
-	// Breaks: devices fail and records are damaged.
+	Fresh bool // revive partitions without a Full replica automatically
+	// Breaks allows failed devices and corrupt records.
 	Breaks bool
-	// ReapEvery is how often a node removes what has expired [never].
+	// ReapEvery is the interval at which a node removes expired records [never].
 	ReapEvery time.Duration
-	// Pad is how many bytes a value has beside its number; zero: drawn, below 64.
+	// Pad is the number of padding bytes in a value [random, below 64].
 	Pad int
 	// Limits are the memory limits of single nodes.
 	Limits map[cluster.NodeID]int64
@@ -74,49 +74,49 @@ func (c DataConfig) withDefaults() DataConfig {
 	return c
 }
 
-// Data holds the namespaces of a World, its clients, and all that the clients did and
-// were told. It observes all nodes at once, so no node may depend on it.
+// Data holds the namespaces of a World, its clients, and the history of their operations. It
+// observes all nodes at once, so no node may depend on it.
 type Data struct {
-	W        *World
-	cfg      DataConfig
-	rand     *rand.Rand
-	keys     []*key
-	pids     []int // partitions in play, ascending
-	meanings map[cluster.ViewKey]*viewplan.Cluster
-	operated // how an operator has changed the configuration of nodes
-	tables   []placed
-	Clients  []*Client
-	writes   uint64
-	// OneSided is set when the View of the two sides of a split may both
-	// acknowledge writes: then a read may be stale.
-	OneSided bool
-	prompt   bool // devices answer in time: the last reads must come
-	lines    *lines
-	media    []*media // by node and namespace, see mediaOf
-	votes    map[votesOf]*faulty.Dir
-	retired  uint64 // conflicts counted by nodes that are gone
-	watch    watch
-	ledger   *ledger // nil: nobody splits
-	linked   *linked // nil: the cluster is linked with no other
-	Stats    DataStats
+	W             *World
+	cfg           DataConfig
+	rand          *rand.Rand
+	keys          []*key
+	pids          []int // the partitions that have keys
+	meanings      map[cluster.ViewKey]*viewplan.Cluster
+	configChanges // how an operator has changed the configuration of nodes
+	tables        []cachedTable
+	Clients       []*Client
+	writes        uint64
+	// OneSided is set if both sides of a network partition may acknowledge writes, so that reads
+	// may be stale.
+	OneSided    bool
+	noLateReads bool // device reads are never late, because the final reads must succeed
+	knowledge   *knowledge
+	media       []*media // by node and namespace, see mediaOf
+	votes       map[nodeSpace]*faulty.Dir
+	retired     uint64 // the conflicts counted by processes that have exited
+	watch       watch
+	ledger      *ledger        // nil unless the run has network partitions
+	linked      *linkedCluster // nil unless the cluster is linked with another
+	Stats       DataStats
 }
 
-// DataStats counts what clients were told.
+// DataStats counts the outcomes that clients have observed.
 type DataStats struct {
 	Acked, Reads, NotFound, InDoubt, Refused int
-	Reaped                                   int           // records removed for good
-	Buried                                   int           // records that expired, of which a tombstone stays
-	Worst                                    time.Duration // of one operation
-	Discarded, Counted                       uint64        // puts that merges had to discard, and that were counted
-	Mismatches                               int           // writes refused because of the record's generation
-	Stopped                                  int           // writes refused for want of room
-	Verbs                                    [verbLose]int // acts that ended, by verb
-	ReplicaReads                             int           // reads that a replica served
-	Batches, Scans                           int           // that ended with every record answered
+	Reaped                                   int                // records removed completely
+	Buried                                   int                // expired records that left a tombstone
+	Worst                                    time.Duration      // the longest latency of an operation
+	Discarded, Counted                       uint64             // puts that merges discarded, and those that nodes counted
+	Mismatches                               int                // writes rejected by the generation check
+	Stopped                                  int                // writes rejected for lack of space
+	ByKind                                   [opMasterCrash]int // finished operations by kind
+	ReplicaReads                             int                // reads that a replica served
+	Batches, Scans                           int                // those that finished with a result for every record
 }
 
-// placed is the table for a list of members.
-type placed struct {
+// cachedTable is the partition table for a list of members.
+type cachedTable struct {
 	rf      int
 	members []cluster.Member
 	table   *partition.Table
@@ -124,7 +124,13 @@ type placed struct {
 
 // NewData returns a World whose nodes run the data plane.
 func NewData(cfg Config, dc DataConfig) *Data {
-	d := &Data{cfg: dc.withDefaults(), rand: rand.New(rand.NewPCG(cfg.Seed, 0xda7a)), meanings: map[cluster.ViewKey]*viewplan.Cluster{}, votes: map[votesOf]*faulty.Dir{}, lines: newLines()}
+	d := &Data{
+		cfg:       dc.withDefaults(),
+		rand:      rand.New(rand.NewPCG(cfg.Seed, 0xda7a)),
+		meanings:  map[cluster.ViewKey]*viewplan.Cluster{},
+		votes:     map[nodeSpace]*faulty.Dir{},
+		knowledge: newKnowledge(),
+	}
 	d.W = NewWorld(cfg)
 	d.W.data = d
 	for _, n := range d.W.Nodes {
@@ -167,7 +173,7 @@ func (d *Data) Start() error {
 	for _, n := range d.W.Nodes {
 		n.Start()
 	}
-	if err := d.found(); err != nil {
+	if err := d.setInitialRosters(); err != nil {
 		return err
 	}
 	return d.Await("all nodes serve", 10*time.Second, d.Settled)
@@ -201,20 +207,20 @@ func (d *Data) Settled() bool {
 	return true
 }
 
-// share finds what a View means, or has it computed: once for all nodes.
+// share returns the tables and plans of a View. They are computed once for all nodes.
 func (d *Data) share(c *wire.Commit, compute func() *viewplan.Cluster) *viewplan.Cluster {
 	if m := d.meanings[c.View.Key]; m != nil {
 		return m
 	}
 	m := compute()
 	d.meanings[c.View.Key] = m
-	d.lines.commits = append(d.lines.commits, c)
+	d.knowledge.commits = append(d.knowledge.commits, c)
 	d.watch.committed(d, c)
 	return m
 }
 
-// table places the partitions of a View, or finds the table of an earlier one with the
-// same nodes: placement depends on them alone, not on their incarnations.
+// table returns the partition table of a View. It reuses that of an earlier View with the same
+// nodes, because placement does not depend on incarnations.
 func (d *Data) table(v *cluster.View, rf int) *partition.Table {
 	for _, t := range d.tables {
 		if t.rf == rf && slices.EqualFunc(t.members, v.Members, func(a, b cluster.Member) bool {
@@ -224,7 +230,7 @@ func (d *Data) table(v *cluster.View, rf int) *partition.Table {
 		}
 	}
 	t := partition.NewTable(v, rf)
-	d.tables = append(d.tables, placed{rf, v.Members, t})
+	d.tables = append(d.tables, cachedTable{rf, v.Members, t})
 	return t
 }
 
@@ -239,17 +245,17 @@ func (d *Data) Conflicts() uint64 {
 	return sum
 }
 
-// usualRecord is about what a record of the load takes in a migration, in bytes.
-const usualRecord = 128
+// typicalRecordBytes is the approximate size of a record of the load in a migration.
+const typicalRecordBytes = 128
 
-// bodyHead is room for what a body has beside its padding.
-const bodyHead = 32
+// bodyOverhead bounds the size of a body without its padding.
+const bodyOverhead = 32
 
-// zeros are what bodies are padded with.
+// zeros is the source of padding.
 var zeros [1 << 20]byte
 
 func body(id uint64, pad int) []byte {
-	b, err := record.AppendBody(make([]byte, 0, pad+bodyHead), "", record.Value{}, []record.Bin{
+	b, err := record.AppendBody(make([]byte, 0, pad+bodyOverhead), "", record.Value{}, []record.Bin{
 		{Name: "v", Value: record.Int(int64(id))}, {Name: "pad", Value: record.Bytes(zeros[:pad])}})
 	if err != nil {
 		panic("sim: invariant: a body of two bins is valid: " + err.Error())
@@ -257,14 +263,14 @@ func body(id uint64, pad int) []byte {
 	return b
 }
 
-// writeOf is the id that body put into a record.
-func writeOf(b []byte) uint64 {
+// writeID returns the ID that body stored in a record.
+func writeID(b []byte) uint64 {
 	v, _ := record.Body(b).RawBins().Get("v")
 	id, _ := v.Int()
 	return uint64(id)
 }
 
-// retire takes what is left of a process that has ended.
+// retire collects the counters of a process that has ended, and releases its resources.
 func (d *Data) retire(p *process) {
 	for _, s := range p.spaces {
 		d.retired += s.conflicts()
@@ -273,7 +279,7 @@ func (d *Data) retire(p *process) {
 	p.close()
 }
 
-// Close gives back the memory of all nodes.
+// Close releases the memory of all nodes.
 func (d *Data) Close() {
 	for _, n := range d.W.Nodes {
 		if n.proc != nil {

@@ -166,8 +166,8 @@ func (d *Data) singleFault(r *rand.Rand) {
 // may fail because of that.
 func (d *Data) leaveAndReturn(n *Node, last time.Duration) {
 	d.W.note(FaultLeave)
-	d.prompt = true
-	defer func() { d.prompt = false }()
+	d.noLateReads = true
+	defer func() { d.noLateReads = false }()
 	if d.W.cfg.Seed&narrowSeed != 0 {
 		d.widenPaths()
 	}

@@ -121,14 +121,14 @@ func (d *Data) elect(parted uint64) {
 			}
 			best, winner = m, nil
 			if !m.Tombstone {
-				winner = k.find(writeOf(b))
+				winner = k.find(writeID(b))
 			}
 		}
 		if winner == nil { // a delete; which of them does not matter
 			winner = &write{absent: true, id: 1 << 60}
 			k.writes = append(k.writes, winner)
 		}
-		winner.start, winner.end, winner.acked, winner.none = d.W.now, d.W.now, true, false
+		winner.start, winner.end, winner.acked, winner.notApplied = d.W.now, d.W.now, true, false
 	}
 	_ = d.W.Run(time.Microsecond) // what is read from now on begins after that
 }

@@ -104,13 +104,13 @@ func lostWhileComparing(seed uint64) (takenBack bool, err error) {
 	_ = d.Await("redundancy after both crashes", 20*time.Second, d.Settled)
 	d.healClients()
 	err = d.judged()
-	return shown && d.final(k) != k.writes[len(k.writes)-1], err
+	return shown && d.finalWrite(k) != k.writes[len(k.writes)-1], err
 }
 
 // holds is the write of k that a node has.
 func (d *Data) holds(n *Node, k *key) *write {
 	_, b, _ := n.proc.spaces[k.space].store.Get(&k.digest, nil)
-	return k.find(writeOf(b))
+	return k.find(writeID(b))
 }
 
 // twoSided starts a World with a client for each of two sides, and fills it.
@@ -234,8 +234,8 @@ func mergeThatDidNotEnd(seed uint64) error {
 		d.W.fail("%d versions counted as discarded, want one", lost)
 	}
 	d.W.Net.HealAll()
-	if d.judged() == nil && d.final(k) != last {
-		d.W.fail("key %d ends as %v, want %v", k.index, d.final(k), last)
+	if d.judged() == nil && d.finalWrite(k) != last {
+		d.W.fail("key %d ends as %v, want %v", k.index, d.finalWrite(k), last)
 	}
 	return d.W.Err
 }

@@ -373,8 +373,8 @@ func lateReplica(seed uint64) error {
 	k := d.keys[0]
 	m, hold := d.master(k), true
 	d.W.Net.Hold = func(from, _ cluster.NodeID, k wire.Kind) bool { return hold && from == m.ID && k == wire.KindReplicate }
-	a := d.newAct(k, verbAdd)
-	d.Clients[0].Act(k, a, func() {})
+	a := d.newOperation(k, opAdd)
+	d.Clients[0].Execute(k, a, func() {})
 	_ = d.W.Run(20 * time.Millisecond) // errors show in W.Err
 	m.Crash(true)
 	d.W.step("a View without the master", d.W.OneView)
@@ -712,7 +712,7 @@ func meetingWithoutACopy(seed uint64) error {
 	if err := d.judged(); err != nil {
 		return err
 	}
-	if got, lost := d.final(k), d.Conflicts(); got != first || lost != 1 {
+	if got, lost := d.finalWrite(k), d.Conflicts(); got != first || lost != 1 {
 		d.W.fail("key %d ends as %v with %d versions counted as discarded, want %v and 1", k.index, got, lost, first)
 	}
 	return d.W.Err

@@ -14,31 +14,30 @@ import (
 // DeviceConfig puts a namespace's records on simulated devices. The zero value
 // keeps them in memory.
 type DeviceConfig struct {
-	Devices        int  // of each node; zero: none
-	Blocks         int  // write blocks of each
+	Devices        int  // per node; zero means none
+	Blocks         int  // write blocks per device
 	WriteBlock     int  // bytes
-	CommitToDevice bool // acknowledge what is synced
+	CommitToDevice bool // acknowledge a write only when it is synced
 	InMemory       bool // bodies are kept in memory, too
-	// Latency is the longest that a write with its sync takes, and a read that is not
-	// late.
+	// Latency is the longest duration of a write with its sync, and of a read that is not late.
 	Latency time.Duration
 }
 
 const (
 	deviceBlock = 512
-	// flushAge is storage's: how long a record may wait in a buffer that does
-	// not fill.
+	// flushAge equals that of package storage: how long a record may wait in a partly filled
+	// buffer.
 	flushAge = time.Second
-	// storeEvery and keepGap are those of package server: how often changed copy states
-	// are stored, and the least time between two stores.
+	// storeEvery and keepGap equal those of package server: the interval at which changed replica
+	// states are stored, and the minimum time between two stores.
 	storeEvery = time.Second
 	keepGap    = 100 * time.Millisecond
-	// defragMost bounds the blocks that one turn of a device's work empties.
-	defragMost = 8
+	// maxDefragBlocks bounds the blocks that one round of device work defragments.
+	maxDefragBlocks = 8
 )
 
-// media is what outlives the process of a node for one namespace: its devices,
-// and the directory of the small files beside them.
+// media is the persistent state of one namespace on a node: its devices, and the directory of its
+// metadata files.
 type media struct {
 	devices []*disk.Memory
 	dir     *faulty.Dir
@@ -56,8 +55,8 @@ func newDevice(c *DeviceConfig, slot int) *disk.Memory {
 	return disk.NewMemory("device"+string(rune('0'+slot)), int64(256<<10+c.Blocks*c.WriteBlock), deviceBlock)
 }
 
-// crashed is what the next process finds after a crash. keep decides of each block and
-// file that was not synced whether it is there; nil: none is.
+// crashed returns the media as the next process finds them after a crash. keep decides for each
+// unsynced block and file whether it survives. If keep is nil, none does.
 func (m *media) crashed(keep func() bool) *media {
 	c := &media{dir: m.dir.Crashed(keep)}
 	for _, d := range m.devices {
@@ -87,16 +86,16 @@ func (d *Data) setMedia(n cluster.NodeID, space int, m *media) {
 	d.media[int(n)*len(d.cfg.Spaces)+space] = m
 }
 
-// volume is the devices of a space in one life of its node, with the work that
-// package server and storage.Run do on goroutines of their own.
+// volume holds a namespace's devices during one incarnation of its node. It performs the work that
+// package server and storage.Run do in background goroutines.
 type volume struct {
 	*media
 	cfg      *DeviceConfig
 	rand     *rand.Rand
 	schedule *faulty.Schedule
-	dying    uint64          // the operation from which on the process is dead; zero: it lives
-	flushAt  cluster.Instant // the next turn of the devices' work
-	storeAt  cluster.Instant // of keepCopies
+	dying    uint64          // if nonzero, the number of the first operation that fails because the process has died
+	flushAt  cluster.Instant // when the devices are next flushed and defragmented
+	storeAt  cluster.Instant // when the replica states are next stored
 	fetches  int             // reads that wait for a device
 	shut     bool
 	broken   map[string]faulty.OpKind // devices whose operations of that kind fail, by path
@@ -107,16 +106,30 @@ type volume struct {
 func (s *space) openStore() {
 	c := storage.Config{MemoryLimit: cmp.Or(s.p.d.cfg.Limits[s.p.n.ID], s.p.d.cfg.Spaces[s.id].MemoryLimit)}
 	if m := s.p.d.mediaOf(s.p.n.ID, s.id); m != nil {
-		v := &volume{media: m, cfg: &s.p.d.cfg.Spaces[s.id].DeviceConfig, rand: s.p.n.newRand(), flushAt: cluster.Never, storeAt: s.p.n.Now().Add(storeEvery + s.p.n.syncLag())}
+		v := &volume{
+			media:   m,
+			cfg:     &s.p.d.cfg.Spaces[s.id].DeviceConfig,
+			rand:    s.p.n.newRand(),
+			flushAt: cluster.Never,
+			storeAt: s.p.n.Now().Add(storeEvery + s.p.n.syncLag()),
+		}
 		v.schedule = faulty.New(func(op faulty.Op) faulty.Fault {
 			if v.dying != 0 && op.N >= v.dying {
 				return faulty.Error
 			}
-			return v.failing(op)
+			return v.injectFault(op)
 		})
-		l := &storage.LogConfig{Name: spaceName(s.id), Node: uint64(s.p.n.ID), Dir: v.schedule.Dir(m.dir), WriteBlock: v.cfg.WriteBlock,
-			InMemory: v.cfg.InMemory, Serial: true, NewID: v.rand.Uint64,
-			Failed: s.deviceFailed, Damaged: s.recordDamaged}
+		l := &storage.LogConfig{
+			Name:       spaceName(s.id),
+			Node:       uint64(s.p.n.ID),
+			Dir:        v.schedule.Dir(m.dir),
+			WriteBlock: v.cfg.WriteBlock,
+			InMemory:   v.cfg.InMemory,
+			Serial:     true,
+			NewID:      v.rand.Uint64,
+			Failed:     s.deviceFailed,
+			Damaged:    s.recordDamaged,
+		}
 		for _, x := range m.devices {
 			l.Devices = append(l.Devices, v.schedule.Device(x))
 		}
@@ -131,36 +144,37 @@ func (s *space) openStore() {
 	s.store = store
 }
 
-// files is the directory of the small files as the process sees it.
+// files returns the directory of the metadata files, with faults injected.
 func (v *volume) files() disk.Dir { return v.schedule.Dir(v.dir) }
 
 // largeRecord is the size beyond which a record spans several pages of a device.
 const largeRecord = 8 << 10
 
-// checkRecovery asserts that what a crash tore is not taken for damage.
+// checkRecovery asserts that recovery does not mistake a torn write for corruption.
 func (s *space) checkRecovery() {
 	if s.vol == nil {
 		return
 	}
 	w, rec := s.p.d.W, s.store.Recovery()
 	// A crash that overwrites part of a free block may leave no whole new record, most often with
-	// large records. The engine cannot tell that from corruption, and compares the copies to be safe.
+	// large records. The engine cannot tell that from corruption, and compares the replicas to be safe.
 	ambiguous := s.p.d.cfg.Pad > largeRecord && !rec.Clean
 	if rec.Corrupt > rec.MaybeTorn && !s.p.d.cfg.Breaks && !ambiguous {
 		w.fail("node%d: a crash is taken for damage: %+v", s.p.n.ID, rec)
 	}
 	w.record("recovery", uint64(s.p.n.ID), uint64(rec.Records), uint64(rec.Torn), uint64(len(rec.LostPartitions)))
-	w.logf("node%d finds %d records, clean %v, torn %d, lost partitions %d", s.p.n.ID, s.store.Stats().Records, rec.Clean, rec.Torn, len(rec.LostPartitions))
+	w.logf("node%d finds %d records, clean %v, torn %d, lost partitions %d",
+		s.p.n.ID, s.store.Stats().Records, rec.Clean, rec.Torn, len(rec.LostPartitions))
 }
 
-// keepSoon plans the next store of the copies file.
+// keepSoon schedules an early store of the replica states.
 func (s *space) keepSoon() {
 	soon := time.Duration(s.vol.rand.Int64N(int64(keepGap))) + s.p.n.syncLag()
 	s.vol.storeAt = min(s.vol.storeAt, s.p.n.Now().Add(soon))
 }
 
-// workOn plans the devices' next turn if anything waits for it.
-func (s *space) workOn() {
+// scheduleFlush schedules a flush if the engine has data that is not durable.
+func (s *space) scheduleFlush() {
 	v := s.vol
 	if v == nil || v.flushAt != cluster.Never || s.store.Mark() <= s.store.DurableMark() {
 		return
@@ -172,20 +186,20 @@ func (s *space) workOn() {
 	v.flushAt = s.p.n.Now().Add(wait + s.p.n.syncLag())
 }
 
-// work is one turn of the devices' work and of keepCopies.
+// work flushes and defragments the devices, and stores the replica states, if these are due.
 func (s *space) work(now cluster.Instant) {
 	v := s.vol
 	if now >= v.flushAt {
 		v.flushAt = cluster.Never
-		_ = s.store.Flush() // an error gives the device up, and deviceFailed tells
-		for range defragMost {
+		_ = s.store.Flush() // deviceFailed reports any error
+		for range maxDefragBlocks {
 			if !s.store.Defragment() {
 				break
 			}
 			s.store.Write()
 		}
 		s.Release()
-		s.workOn()
+		s.scheduleFlush()
 	}
 	if now >= v.storeAt {
 		v.storeAt = now.Add(storeEvery + s.p.n.syncLag())
@@ -194,8 +208,8 @@ func (s *space) work(now cluster.Instant) {
 	}
 }
 
-// storeChanged stores the copy states if they have changed. Where a device has failed,
-// it tries again at the next turn.
+// storeChanged stores the replica states if they have changed. If a device has failed, the next
+// call tries again.
 func (s *space) storeChanged() {
 	if err := s.StoreCopies(); err != nil && s.vol.refused == 0 {
 		s.p.d.W.fail("node%d: copy states not stored: %v", s.p.n.ID, err)
@@ -216,9 +230,9 @@ func (s *space) leave() {
 	s.reopen(func() bool { return true })
 }
 
-// die leaves on the devices what a process leaves that ends at once, half of the time
-// in the middle of their work. Of what was not synced, nothing, all or any part is
-// there, as the machine may have died or only the process.
+// die leaves the devices as a sudden exit would, half of the time in the middle of a flush. None,
+// some or all of the unsynced data survives, because either the machine or only the process may
+// have died.
 func (s *space) die() {
 	v := s.vol
 	if v == nil || v.shut {
@@ -228,12 +242,12 @@ func (s *space) die() {
 	if v.rand.IntN(2) == 0 {
 		v.dying = v.schedule.Count() + 1 + uint64(v.rand.IntN(12))
 		if s.store.Flush() == nil && s.Committed() != nil {
-			_ = s.StoreCopies() // it fails in the middle, too
+			_ = s.StoreCopies() // this may be interrupted too
 		}
 	}
 	share := []float64{0, 0.5, 0.9, 1}[v.rand.IntN(4)]
 	s.reopen(func() bool { return v.rand.Float64() < share })
 }
 
-// reopen makes of the media what the next process will find.
+// reopen replaces the media with those that the next process will find.
 func (s *space) reopen(keep func() bool) { s.p.d.setMedia(s.p.n.ID, s.id, s.vol.crashed(keep)) }

@@ -54,8 +54,9 @@ func disks(seed uint64, log func(string)) (*Data, int, error) {
 
 func diskWorld(seed uint64, log func(string)) (*Data, *rand.Rand) {
 	return dataWorldOn(seed, log, func(r *rand.Rand, s *SpaceConfig) {
-		s.DeviceConfig = DeviceConfig{Devices: 1 + r.IntN(2), Blocks: 32 + r.IntN(64), WriteBlock: 4096 << r.IntN(3), CommitToDevice: r.IntN(3) > 0,
-			InMemory: r.IntN(3) == 0, Latency: time.Duration(float64(20*time.Microsecond) * pow10(r.Float64()*3))}
+		s.DeviceConfig = DeviceConfig{Devices: 1 + r.IntN(2), Blocks: 32 + r.IntN(64), WriteBlock: 4096 << r.IntN(3),
+			CommitToDevice: r.IntN(3) > 0,
+			InMemory:       r.IntN(3) == 0, Latency: time.Duration(float64(20*time.Microsecond) * pow10(r.Float64()*3))}
 	})
 }
 
@@ -87,7 +88,7 @@ func (d *Data) save(n *Node) saved {
 		}
 		s.media = append(s.media, m)
 		var votes *faulty.Dir
-		if now := d.votes[votesOf{n.ID, i}]; now != nil {
+		if now := d.votes[nodeSpace{n.ID, i}]; now != nil {
 			votes = now.Crashed(func() bool { return true })
 		}
 		s.votes = append(s.votes, votes)

@@ -5,7 +5,7 @@ import "headroom/node/cluster"
 // event is something that happens at an instant.
 type event struct {
 	at    cluster.Instant
-	order uint64 // of two at one instant the one that was scheduled first comes first
+	order uint64 // breaks ties, so that simultaneous events run in the order of scheduling
 	fn    func()
 }
 

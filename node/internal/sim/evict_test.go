@@ -145,8 +145,8 @@ func (r *cacheRun) live() map[int]bool {
 		for key, last := range r.last {
 			k := r.digest(key)
 			if m, b, ok := s.store.Get(&k, nil); ok && m.Live(sec) {
-				if keys[key] = true; writeOf(b) != last {
-					r.t.Fatalf("node%d has write %d of key %d, want %d (0: deleted)", s.p.n.ID, writeOf(b), key, last)
+				if keys[key] = true; writeID(b) != last {
+					r.t.Fatalf("node%d has write %d of key %d, want %d (0: deleted)", s.p.n.ID, writeID(b), key, last)
 				}
 			}
 		}
@@ -161,7 +161,8 @@ var cacheMedia = []struct {
 	SpaceConfig
 }{
 	{"memory", 8, SpaceConfig{RF: 2, MemoryLimit: cacheMemory}},
-	{"index", 8, SpaceConfig{RF: 2, MemoryLimit: cacheMemory * 3 / 4, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 256, WriteBlock: 16 << 10, Latency: time.Millisecond}}},
+	{"index", 8, SpaceConfig{RF: 2, MemoryLimit: cacheMemory * 3 / 4,
+		DeviceConfig: DeviceConfig{Devices: 1, Blocks: 256, WriteBlock: 16 << 10, Latency: time.Millisecond}}},
 	{"device", 160, SpaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 48, WriteBlock: 16 << 10, Latency: time.Millisecond}}},
 }
 

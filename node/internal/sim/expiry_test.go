@@ -13,7 +13,7 @@ import (
 
 // deed is one write of a record whose life is at stake.
 type deed struct {
-	verb verb
+	verb opKind
 	ttl  uint32
 	wait time.Duration // before it
 }
@@ -25,27 +25,27 @@ var ended = []struct {
 	first uint32 // time to live of what that copy holds
 	deeds []deed
 }{
-	{"put", wire.TTLNever, []deed{{verbPut, 1, 0}}},
-	{"put over what lives an hour", 3600, []deed{{verbPut, 1, 0}}},
-	{"touch", wire.TTLNever, []deed{{verbTouch, 1, 0}}},
-	{"operate", 3600, []deed{{verbAdd, 1, 0}}},
-	{"put and kept", wire.TTLNever, []deed{{verbPut, 2, 0}, {verbAdd, wire.TTLKeep, 0}}},
-	{"longer again", wire.TTLNever, []deed{{verbPut, 1, 0}, {verbPut, 3, 0}}},
-	{"longer, twice", 3600, []deed{{verbPut, 1, 0}, {verbTouch, 2, 0}, {verbPut, 3, 0}}},
-	{"put after a delete", wire.TTLNever, []deed{{verbDelete, 0, 0}, {verbPut, 2, 0}}},
-	{"put after it expired", wire.TTLNever, []deed{{verbPut, 1, 0}, {verbPut, 2, 4 * time.Second}}},
-	{"for ever in between", 3600, []deed{{verbPut, wire.TTLNever, 0}, {verbPut, 2, 0}}},
+	{"put", wire.TTLNever, []deed{{opPut, 1, 0}}},
+	{"put over what lives an hour", 3600, []deed{{opPut, 1, 0}}},
+	{"touch", wire.TTLNever, []deed{{opTouch, 1, 0}}},
+	{"operate", 3600, []deed{{opAdd, 1, 0}}},
+	{"put and kept", wire.TTLNever, []deed{{opPut, 2, 0}, {opAdd, wire.TTLKeep, 0}}},
+	{"longer again", wire.TTLNever, []deed{{opPut, 1, 0}, {opPut, 3, 0}}},
+	{"longer, twice", 3600, []deed{{opPut, 1, 0}, {opTouch, 2, 0}, {opPut, 3, 0}}},
+	{"put after a delete", wire.TTLNever, []deed{{opDelete, 0, 0}, {opPut, 2, 0}}},
+	{"put after it expired", wire.TTLNever, []deed{{opPut, 1, 0}, {opPut, 2, 4 * time.Second}}},
+	{"for ever in between", 3600, []deed{{opPut, wire.TTLNever, 0}, {opPut, 2, 0}}},
 }
 
-// do does one act and waits until it is done.
-func (d *Data) do(k *key, v verb, ttl uint32) { d.doBy(d.Clients[0], k, v, ttl) }
+// do does one operation and waits until it is done.
+func (d *Data) do(k *key, v opKind, ttl uint32) { d.doBy(d.Clients[0], k, v, ttl) }
 
-func (d *Data) doBy(c *Client, k *key, v verb, ttl uint32) {
-	a, over := d.newAct(k, v), false
+func (d *Data) doBy(c *Client, k *key, v opKind, ttl uint32) {
+	a, over := d.newOperation(k, v), false
 	a.ttl, a.delta = ttl, 1
-	c.Act(k, a, func() { over = true })
+	c.Execute(k, a, func() { over = true })
 	d.W.step("an act ends", func() bool { return over })
-	if a.fate != fateDone && d.W.Err == nil {
+	if a.outcome != outcomeDone && d.W.Err == nil {
 		d.W.fail("it was to be done: %v", a)
 	}
 }
@@ -59,7 +59,7 @@ func expiring(seed uint64, first uint32, dev DeviceConfig) (d *Data, k *key, awa
 	d.NewClient(0)
 	_ = d.W.Run(200 * time.Millisecond)
 	k = d.keys[0]
-	d.do(k, verbPut, first)
+	d.do(k, opPut, first)
 	_ = d.W.Run(2 * time.Second) // it is on devices, too
 	m := d.master(k)
 	for _, n := range d.W.Nodes {
@@ -78,8 +78,8 @@ func (d *Data) buried(k *key) error {
 	_ = d.W.Run(3 * time.Second)
 	if d.W.Err == nil && d.CheckCopies() == nil && d.CheckStores() == nil {
 		d.nowhere(k, func(m *record.Meta, sec uint32) bool { return !m.Live(sec) })
-		_ = d.ReadActs(d.Clients[0])
-		if a := k.acts[len(k.acts)-1]; a.fate != fateAbsent && d.W.Err == nil {
+		_ = d.ReadAllRecorded(d.Clients[0])
+		if a := k.operations[len(k.operations)-1]; a.outcome != outcomeNotFound && d.W.Err == nil {
 			d.W.fail("it had expired: %v", a)
 		}
 	}
@@ -166,7 +166,8 @@ func TestAFillReadBeforeDoesNotBringBackWhatExpired(t *testing.T) {
 	sent, hold := false, true
 	d.W.Net.Drop = func(_, to cluster.NodeID, kind wire.Kind, payload []byte) bool {
 		var m wire.Migrate
-		sent = sent || to == back.ID && kind == wire.KindMigrate && m.Parse(payload) == nil && m.Step == wire.StepRecords && int(m.Partition) == k.pid()
+		sent = sent || to == back.ID && kind == wire.KindMigrate && m.Parse(payload) == nil &&
+			m.Step == wire.StepRecords && int(m.Partition) == k.pid()
 		return false
 	}
 	d.W.Net.Hold = func(_, to cluster.NodeID, kind wire.Kind) bool {
@@ -176,7 +177,7 @@ func TestAFillReadBeforeDoesNotBringBackWhatExpired(t *testing.T) {
 	_ = d.W.Run(50 * time.Millisecond) // errors show in W.Err
 	back.Start()
 	d.W.step("the fill is on its way", func() bool { return sent })
-	d.do(k, verbPut, 1)
+	d.do(k, opPut, 1)
 	_ = d.W.Run(5 * time.Second)
 	hold = false
 	if err := d.buried(k); err != nil {
@@ -213,14 +214,14 @@ func outlived(seed uint64, taken, read bool) error {
 	if !taken {
 		winner, loser, goes = loser, winner, n[2:]
 	}
-	d.doBy(loser, k, verbPut, wire.TTLNever)
+	d.doBy(loser, k, opPut, wire.TTLNever)
 	_ = d.W.Run(10 * time.Millisecond)
 	if taken {
 		again(n[3], n[2], 1)
 	} else {
 		again(n[1], n[0], 2)
 	}
-	d.doBy(winner, k, verbPut, 4)
+	d.doBy(winner, k, opPut, 4)
 	if taken {
 		again(n[1], n[0], 3)
 	}
@@ -232,7 +233,7 @@ func outlived(seed uint64, taken, read bool) error {
 	d.W.Net.HealAll()
 	d.W.step("a View of three", func() bool { v := n[0].View(); return n[0].Serves() && v.Index(n[2].ID) >= 0 && len(v.Members) == 3 })
 	if read {
-		d.doBy(loser, k, verbGet, 0)
+		d.doBy(loser, k, opGet, 0)
 		d.setRate(0)
 	}
 	d.W.step("the conflict is settled", func() bool { return d.Conflicts() == 1 })
@@ -266,7 +267,7 @@ func TestWhatIsNotShortenedLeavesNoTombstone(t *testing.T) {
 	defer d.Close()
 	_ = d.W.Run(4 * time.Second) // errors show in W.Err
 	for i := range 20 {
-		d.do(k, []verb{verbPut, verbTouch, verbAdd}[i%3], 2+uint32(i/7))
+		d.do(k, []opKind{opPut, opTouch, opAdd}[i%3], 2+uint32(i/7))
 		_ = d.W.Run(300 * time.Millisecond)
 	}
 	_ = d.W.Run(8 * time.Second)
@@ -278,8 +279,8 @@ func TestWhatIsNotShortenedLeavesNoTombstone(t *testing.T) {
 		t.Errorf("%d tombstones of expired records and %d removed, want none and both copies", d.Stats.Buried, d.Stats.Reaped)
 	}
 	// The same record, given up early.
-	d.do(k, verbPut, 3600)
-	d.do(k, verbTouch, 1)
+	d.do(k, opPut, 3600)
+	d.do(k, opTouch, 1)
 	_ = d.W.Run(5 * time.Second)
 	if d.Stats.Buried != 2 {
 		t.Errorf("%d tombstones of a record whose life was shortened, want one on each copy", d.Stats.Buried)

@@ -33,12 +33,12 @@ const (
 	FaultClog    = "clogged paths"
 	FaultHang    = "hung connections"
 	FaultSwizzle = "swizzle-clog"
-	// Of the weather, counted as long as it lasts.
+	// These conditions last for a whole run; see countNetworkFaults.
 	FaultLoss      = "lost pulses"
 	FaultDuplicate = "pulses twice"
 	FaultLate      = "late pulses and frames"
 	FaultDrift     = "drifting clocks"
-	// Of nodes with devices.
+	// These faults apply to nodes with devices.
 	FaultWiped     = "wiped disk"
 	FaultStale     = "stale disk"
 	FaultPowerCut  = "power cut"
@@ -57,13 +57,16 @@ const (
 	FaultFillDelay = "delayed fill"
 )
 
-// faultKinds are all of them.
-var faultKinds = []string{FaultCrash, FaultRestart, FaultStorm, FaultPause, FaultSlow, FaultJump, FaultLeave, FaultOneWay, FaultBridge,
-	FaultRing, FaultSplit, FaultIsolate, FaultFlap, FaultClog, FaultHang, FaultWiped, FaultStale, FaultPowerCut, FaultRoster, FaultLateRead,
-	FaultDevice, FaultDamage, FaultNewest, FaultFull, FaultGivenUp, FaultWipedDir, FaultSwizzle, FaultLoss, FaultDuplicate, FaultLate, FaultDrift,
-	FaultNoRoom, FaultFillDelay, FaultCascade, FaultSlowSync, FaultHungSync, FaultNarrow}
+// faultKinds lists the kinds of faults.
+var faultKinds = []string{
+	FaultCrash, FaultRestart, FaultStorm, FaultPause, FaultSlow, FaultJump, FaultLeave, FaultOneWay, FaultBridge,
+	FaultRing, FaultSplit, FaultIsolate, FaultFlap, FaultClog, FaultHang, FaultWiped, FaultStale, FaultPowerCut,
+	FaultRoster, FaultLateRead, FaultDevice, FaultDamage, FaultNewest, FaultFull, FaultGivenUp, FaultWipedDir,
+	FaultSwizzle, FaultLoss, FaultDuplicate, FaultLate, FaultDrift, FaultNoRoom, FaultFillDelay, FaultCascade,
+	FaultSlowSync, FaultHungSync, FaultNarrow,
+}
 
-// maxDrift of a clock, in parts per million: twice what a bad quartz does.
+// maxDrift is the largest clock drift in parts per million, twice that of a bad crystal.
 const maxDrift = 200
 
 // note counts a fault that is happening.
@@ -72,14 +75,14 @@ func (w *World) note(kind string) {
 	w.record(kind)
 }
 
-// noteSplit counts a split if both sides have nodes.
+// noteSplit counts a network partition if both sides have nodes.
 func (w *World) noteSplit(a, b []*Node) {
 	if len(a) > 0 && len(b) > 0 {
 		w.note(FaultSplit)
 	}
 }
 
-// fired is how many faults happened.
+// fired returns the total number of faults so far.
 func (w *World) fired() (sum int) {
 	for _, n := range w.Fired {
 		sum += n
@@ -91,7 +94,7 @@ func (w *World) fired() (sum int) {
 var DefaultPlan = Plan{Crash: 4, Pause: 4, OneWay: 3, Split: 2, Isolate: 2, Flap: 1, Leave: 1,
 	Bridge: 1, Ring: 1, Clog: 2, Slow: 1, Jump: 1, Restart: 2, Storm: 1, Swizzle: 1, Hang: 2, Every: 900 * time.Millisecond}
 
-// RandomNet draws how bad the network is: half of the seeds a healthy one.
+// RandomNet returns random network conditions. Half of the seeds get a network without packet loss.
 func RandomNet(r *rand.Rand) NetConfig {
 	c := NetConfig{Refuse: r.IntN(2) == 0}
 	if r.IntN(2) == 0 {
@@ -113,8 +116,8 @@ func RandomNet(r *rand.Rand) NetConfig {
 	return c
 }
 
-// Schedule lets faults of the plan happen for d. Each fault undoes itself
-// within some seconds or is undone by Recover.
+// Schedule injects faults of the plan for the duration d. Each fault ends by itself within seconds,
+// or is ended by Recover.
 func (w *World) Schedule(p Plan, d time.Duration) {
 	for t := time.Duration(0); ; {
 		t += time.Duration(w.rand.Int64N(int64(2*p.Every))) + time.Millisecond
@@ -125,32 +128,47 @@ func (w *World) Schedule(p Plan, d time.Duration) {
 	}
 }
 
-// fault does one random fault.
+// fault injects one random fault.
 func (w *World) fault(p Plan) {
 	n := w.Nodes[w.rand.IntN(len(w.Nodes))]
-	// Times are spread over four decades: shorter than a pulse gap as well
-	// as longer than every timeout.
+	// Durations range from 5 ms to 5 s: from below a heartbeat interval to above every timeout.
 	last := time.Duration(float64(5*time.Millisecond) * pow10(w.rand.Float64()*3))
 	up, running := n.Up, n.Up && !n.Paused
 	kinds := []struct {
 		weight int
 		kind   string
-		able   bool // it will have an effect
+		able   bool // the fault will have an effect
 		do     func()
 	}{
-		{p.Crash, FaultCrash, up, func() { n.Crash(w.rand.IntN(3) == 0); w.After(last, n.Start) }},
-		{p.Pause, FaultPause, running, func() { n.Pause(); w.After(last, n.Resume) }},
+		{p.Crash, FaultCrash, up, func() {
+			n.Crash(w.rand.IntN(3) == 0)
+			w.After(last, n.Start)
+		}},
+		{p.Pause, FaultPause, running, func() {
+			n.Pause()
+			w.After(last, n.Resume)
+		}},
 		{p.OneWay, FaultOneWay, true, func() { w.cutFor(last, []*Node{n}, []*Node{w.other(n)}, false) }},
 		{p.Bridge, FaultBridge, true, func() { w.cutFor(last, []*Node{n}, []*Node{w.other(n)}, true) }},
-		{p.Ring, FaultRing, len(w.Nodes) > 3, func() { w.ring(last) }}, // of three, all hear each other
-		{p.Split, FaultSplit, false, func() { a, b := w.halves(); w.noteSplit(a, b); w.cutFor(last, a, b, true) }},
+		{p.Ring, FaultRing, len(w.Nodes) > 3, func() { w.ring(last) }}, // with three nodes, a ring is fully connected
+		{p.Split, FaultSplit, false, func() {
+			a, b := w.halves()
+			w.noteSplit(a, b)
+			w.cutFor(last, a, b, true)
+		}},
 		{p.Isolate, FaultIsolate, true, func() { w.cutFor(last, []*Node{n}, w.allBut(n), true) }},
 		{p.Flap, FaultFlap, true, func() { w.flap(n, w.other(n), 1+w.rand.IntN(8)) }},
-		{p.Leave, FaultLeave, running, func() { n.Leave(last / 4); w.After(last+time.Second, n.Start) }},
+		{p.Leave, FaultLeave, running, func() {
+			n.Leave(last / 4)
+			w.After(last+time.Second, n.Start)
+		}},
 		{p.Clog, FaultClog, true, func() { w.clog(last) }},
 		{p.Slow, FaultSlow, up, func() { w.slow(n, time.Duration(1+w.rand.IntN(100))*time.Millisecond, last) }},
 		{p.Jump, FaultJump, true, func() { w.jumpClock(n, w.rand.IntN(2) == 0) }},
-		{p.Restart, FaultRestart, up, func() { n.Crash(false); w.After(last/50, n.Start) }},
+		{p.Restart, FaultRestart, up, func() {
+			n.Crash(false)
+			w.After(last/50, n.Start)
+		}},
 		{p.Storm, FaultStorm, true, func() { w.storm(last / 10) }},
 		{p.Swizzle, FaultSwizzle, true, func() { w.swizzle(last) }},
 		{p.Hang, FaultHang, true, func() { w.hang(n, w.other(n), 2*last) }},
@@ -161,8 +179,9 @@ func (w *World) fault(p Plan) {
 	}
 	pick := w.rand.IntN(total)
 	for _, k := range kinds {
-		if pick -= k.weight; pick < 0 {
-			if k.able && k.kind != FaultSlow && k.kind != FaultJump { // these, and a split, note themselves
+		pick -= k.weight
+		if pick < 0 {
+			if k.able && k.kind != FaultSlow && k.kind != FaultJump { // these and FaultSplit count themselves
 				w.note(k.kind)
 			}
 			k.do()
@@ -171,10 +190,10 @@ func (w *World) fault(p Plan) {
 	}
 }
 
-// hang lets the connections between two nodes bring no frames, though heartbeats pass. Half
-// of the time new connections do not help.
+// hang stalls the connections between two nodes, while their heartbeats pass. Half of the time, new
+// connections fail too.
 func (w *World) hang(a, b *Node, d time.Duration) {
-	if w.calm {
+	if w.recovered {
 		return
 	}
 	w.logf("connections of node%d and node%d hang", a.ID, b.ID)
@@ -194,15 +213,15 @@ func (w *World) ring(d time.Duration) {
 	}
 }
 
-// clog holds back what a random set of paths carries. Each path clogs and clears at
-// instants of its own, so in any order.
+// clog delays the traffic on a random set of paths. Each path clogs and clears at its own random
+// times.
 func (w *World) clog(d time.Duration) {
 	for range 1 + w.rand.IntN(2*len(w.Nodes)) {
 		a := w.Nodes[w.rand.IntN(len(w.Nodes))]
 		path := [2]cluster.NodeID{a.ID, w.other(a).ID}
 		most := time.Duration(1+w.rand.IntN(400)) * time.Millisecond
 		w.After(time.Duration(w.rand.Int64N(int64(d))), func() {
-			if !w.calm {
+			if !w.recovered {
 				w.Net.clogged[path] = most
 				w.After(time.Duration(w.rand.Int64N(int64(d)))+time.Millisecond, func() { delete(w.Net.clogged, path) })
 			}
@@ -210,9 +229,8 @@ func (w *World) clog(d time.Duration) {
 	}
 }
 
-// swizzle clogs all paths of some nodes, one node after the other, and clears them in
-// another order. So what waited on one path arrives before what was sent earlier on
-// another.
+// swizzle clogs all paths of some nodes, one node at a time, and clears them in another order.
+// Traffic on one path can then overtake traffic that was sent earlier on another.
 func (w *World) swizzle(d time.Duration) {
 	some := w.rand.Perm(len(w.Nodes))[:2+w.rand.IntN(len(w.Nodes)-1)]
 	clear := w.rand.Perm(len(some))
@@ -224,11 +242,11 @@ func (w *World) swizzle(d time.Duration) {
 	}
 }
 
-// clogNode holds back what goes to and from a node by up to most; zero: no more.
+// clogNode delays the traffic to and from a node by up to most. Zero ends the delay.
 func (w *World) clogNode(n *Node, most time.Duration) {
 	for _, o := range w.allBut(n) {
 		for _, path := range [][2]cluster.NodeID{{n.ID, o.ID}, {o.ID, n.ID}} {
-			if most == 0 || w.calm {
+			if most == 0 || w.recovered {
 				delete(w.Net.clogged, path)
 			} else {
 				w.Net.clogged[path] = most
@@ -237,8 +255,8 @@ func (w *World) clogNode(n *Node, most time.Duration) {
 	}
 }
 
-// weather adds to what fired what the network and the clocks did all the time.
-func (w *World) weather() {
+// countNetworkFaults adds the lost, duplicated and late packets and the drifting clocks to Fired.
+func (w *World) countNetworkFaults() {
 	n := w.Net
 	w.Fired[FaultLoss] += n.lost
 	w.Fired[FaultDuplicate] += n.doubled
@@ -250,9 +268,9 @@ func (w *World) weather() {
 	}
 }
 
-// slow makes a node handle what it receives up to by later.
+// slow delays a node's handling of each message by up to by, for the duration d.
 func (w *World) slow(n *Node, by, d time.Duration) {
-	if w.calm {
+	if w.recovered {
 		return
 	}
 	w.note(FaultSlow)
@@ -261,8 +279,8 @@ func (w *World) slow(n *Node, by, d time.Duration) {
 	w.After(d, func() { n.slowBy = 0 })
 }
 
-// jumpClock sets a host's wall clock to another time, far away or near, and,
-// if back, right again some seconds later.
+// jumpClock steps a host's wall clock by between a second and a day. If back is set, it corrects
+// the clock a few seconds later.
 func (w *World) jumpClock(n *Node, back bool) {
 	w.note(FaultJump)
 	by := []time.Duration{time.Second, time.Minute, time.Hour, 24 * time.Hour}[w.rand.IntN(4)]
@@ -271,9 +289,10 @@ func (w *World) jumpClock(n *Node, back bool) {
 	}
 	w.logf("node%d: the wall clock jumps by %v", n.ID, by)
 	n.jumped += by
-	if inc := n.Inc; back {
+	if back {
+		inc := n.Inc
 		w.After(time.Duration(w.rand.Int64N(int64(5*time.Second))), func() {
-			if n.Inc == inc && !w.calm {
+			if n.Inc == inc && !w.recovered {
 				n.jumped -= by
 			}
 		})
@@ -284,7 +303,7 @@ func (w *World) jumpClock(n *Node, back bool) {
 func (w *World) storm(d time.Duration) {
 	for _, n := range w.Nodes {
 		w.After(time.Duration(w.rand.Int64N(int64(d))), func() {
-			if !w.calm {
+			if !w.recovered {
 				n.Crash(false)
 				w.After(time.Duration(w.rand.Int64N(int64(d))), n.Start)
 			}
@@ -340,7 +359,7 @@ func (w *World) cutFor(d time.Duration, a, b []*Node, both bool) {
 }
 
 func (w *World) cutOne(from, to cluster.NodeID, d time.Duration) {
-	if w.calm {
+	if w.recovered {
 		return
 	}
 	w.record("cut", uint64(from), uint64(to))
@@ -352,9 +371,9 @@ func (w *World) cutOne(from, to cluster.NodeID, d time.Duration) {
 	})
 }
 
-// flap cuts and heals a link several times, at rates about the timeouts.
+// flap cuts and heals a link several times, with periods close to the timeouts.
 func (w *World) flap(a, b *Node, times int) {
-	if times == 0 || w.calm {
+	if times == 0 || w.recovered {
 		return
 	}
 	d := time.Duration(20+w.rand.IntN(800)) * time.Millisecond
@@ -367,7 +386,7 @@ func (w *World) flap(a, b *Node, times int) {
 func (w *World) Recover() {
 	w.record("recover")
 	w.logf("all faults end")
-	w.calm = true
+	w.recovered = true
 	w.Net.HealAll()
 	w.Net.Quiet()
 	for _, n := range w.Nodes {

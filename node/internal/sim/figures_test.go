@@ -33,7 +33,8 @@ func TestFourNodesFormOneViewWithinASecond(t *testing.T) {
 		for i, n := range w.Nodes {
 			w.After(time.Duration(i)*50*time.Millisecond/3, n.Start)
 		}
-		if !w.RunUntil(w.Now().Add(5*time.Second), func() bool { return w.Nodes[3].Up && w.OneView() && len(w.Nodes[0].View().Members) == 4 }) {
+		if !w.RunUntil(w.Now().Add(5*time.Second),
+			func() bool { return w.Nodes[3].Up && w.OneView() && len(w.Nodes[0].View().Members) == 4 }) {
 			t.Fatalf("seed %d: %v %s", seed, w.Err, w.describe())
 		}
 		return w.Now().Sub(0)

@@ -144,7 +144,7 @@ func newTwoClusters(seed uint64, log func(string), e encounter) *twoClusters {
 	d := NewData(Config{Nodes: homes + cmp.Or(e.aways, 1+r.IntN(3)), Seed: seed, Log: log, Multicast: r.IntN(4) == 0 && !e.unicast,
 		Net: NetConfig{Refuse: true}},
 		DataConfig{Spaces: spaces, Shards: 1, Keys: 16, ReapEvery: retention.ReapLap})
-	d.prompt = true
+	d.noLateReads = true
 	m.timeline = &timeline{Data: d, r: r}
 	for i, at := range r.Perm(len(d.W.Nodes)) { // either cluster may have the principal
 		c := m.home
@@ -282,7 +282,7 @@ func (m *twoClusters) evict(c *camp) {
 		for _, n := range c.nodes {
 			n.proc.spaces[cacheSpace].Eviction.SetThreshold(weeksEvictUsed)
 			n.proc.spaces[cacheSpace].Eviction.Step()
-			n.plan()
+			n.scheduleTick()
 		}
 	}
 	m.run(2 * time.Second)
@@ -311,7 +311,7 @@ func (m *twoClusters) truncate(c *camp) {
 		}
 	})
 	n.turn()
-	n.plan()
+	n.scheduleTick()
 	_ = m.Await("the truncation", 10*time.Second, func() bool { return done })
 }
 
@@ -326,7 +326,7 @@ func (m *twoClusters) setRosterOf(c *camp) {
 		m.W.fail("no roster: %v", err)
 	}
 	principal.turn()
-	principal.plan()
+	principal.scheduleTick()
 	m.run(2 * time.Second)
 }
 
@@ -337,7 +337,7 @@ func (m *twoClusters) age(c *camp) {
 		for _, n := range c.nodes {
 			n.Membership.Recluster(n.Now())
 			n.turn()
-			n.plan()
+			n.scheduleTick()
 		}
 	}
 	m.idle(2 * day)
@@ -363,7 +363,7 @@ func (m *twoClusters) wipe(n *Node) {
 	for i := range m.cfg.Spaces {
 		m.wipeSpace(n, i)
 	}
-	delete(m.votes, votesOf{n.ID, nodeFiles})
+	delete(m.votes, nodeSpace{n.ID, nodeFiles})
 	n.Disk, n.newest = membership.State{}, cluster.ViewKey{}
 	n.Inc += 1 << 10
 }
@@ -373,12 +373,12 @@ func (m *twoClusters) wipeSpace(n *Node, space int) {
 	if m.devices {
 		m.setMedia(n.ID, space, newMedia(&m.cfg.Spaces[space].DeviceConfig))
 	}
-	delete(m.votes, votesOf{n.ID, space})
+	delete(m.votes, nodeSpace{n.ID, space})
 	m.removeFile(n, spaceName(space)+".origin")
 }
 
 func (m *twoClusters) removeFile(n *Node, name string) {
-	dir := m.votes[votesOf{n.ID, nodeFiles}]
+	dir := m.votes[nodeSpace{n.ID, nodeFiles}]
 	_ = dir.Remove(name) // it may not exist
 	_ = dir.Sync()
 }

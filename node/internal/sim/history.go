@@ -9,39 +9,40 @@ import (
 	"headroom/node/wire"
 )
 
-// key is one record and all that was ever written to it.
+// key is one record with the history of its operations.
 type key struct {
-	index  int
-	space  int // its namespace
-	slot   int // of its partition in Data.pids
-	digest record.Digest
-	mortal bool // may be deleted
-	writes []*write
-	reads  []read
-	acts   []*act
-	gen    uint16 // that an act saw last
+	index      int
+	space      int // the index of its namespace
+	slot       int // the index of its partition in Data.pids
+	digest     record.Digest
+	mortal     bool // may be deleted
+	writes     []*write
+	reads      []read
+	operations []*operation
+	gen        uint16 // the generation that an operation observed last
 
-	counted, inDoubt int // the first acts, which have ended, and how many of them in doubt
+	// The first counted operations have all ended, and inDoubt of them ended in doubt.
+	counted, inDoubt int
 }
 
 // read is a get that was answered, or a delete that found nothing.
 type read struct {
 	start, end cluster.Instant
-	id         uint64 // of the write that it saw; zero: absent
+	id         uint64 // the ID of the write that it returned, or zero for not found
 }
 
 func (k *key) pid() int { return k.digest.Partition() }
 
 // write is one put or delete as its client saw it.
 type write struct {
-	id     uint64
-	start  cluster.Instant
-	end    cluster.Instant // when it was acknowledged; Never: not, or not known
-	absent bool            // a delete, or the time before the first write
-	acked  bool
-	sent   int             // how often its client sent it
-	none   bool            // answered as certainly not applied
-	view   cluster.ViewKey // of the node that acknowledged it
+	id         uint64
+	start      cluster.Instant
+	end        cluster.Instant // when it was acknowledged, or Never
+	absent     bool            // it is a delete, or stands for the state before the first write
+	acked      bool
+	sent       int             // how often its client sent it
+	notApplied bool            // the reply said that it was certainly not applied
+	view       cluster.ViewKey // the View of the node that acknowledged it
 }
 
 // before reports whether w had been acknowledged when o began.
@@ -54,14 +55,15 @@ func (d *Data) begin(k *key, absent bool) *write {
 	return w
 }
 
-// ended notes the outcome of an operation, and checks what a read was told.
-func (d *Data) ended(c *Client, x *call, st wire.Status, bins record.Bins, view cluster.ViewKey) {
+// finishCall records the outcome of a call of Client.Do, and checks the result of a read.
+func (d *Data) finishCall(c *Client, x *call, st wire.Status, bins record.Bins, view cluster.ViewKey) {
 	now := d.W.now
 	took := now.Sub(x.start)
 	d.Stats.Worst = max(d.Stats.Worst, took)
 	d.W.record("op", uint64(x.kind), uint64(x.key.index), uint64(st))
 	if d.W.cfg.Log != nil && (took > time.Second || st == wire.StatusInDoubt) {
-		d.W.logf("client%d: %v of key %d in partition %d ends as %v after %v", c.ID, kindName(x.kind), x.key.index, x.key.pid(), st, took)
+		d.W.logf("client%d: %v of key %d in partition %d ends as %v after %v",
+			c.ID, kindName(x.kind), x.key.index, x.key.pid(), st, took)
 	}
 	d.watch.ended(d, c, x, st, view)
 	switch {
@@ -72,20 +74,20 @@ func (d *Data) ended(c *Client, x *call, st wire.Status, bins record.Bins, view 
 		d.Stats.NotFound++
 	case x.kind == wire.KindGet && st == wire.StatusOK, st == wire.StatusNotFound:
 		d.Stats.Reads++
-		d.read(x, st, bins, view)
+		d.checkRead(x, st, bins, view)
 		if x.write != nil {
-			x.write.none = true
+			x.write.notApplied = true
 		}
 	case st == wire.StatusOK:
 		d.Stats.Acked++
 		x.write.acked, x.write.end, x.write.view = true, now, view
 	case st == wire.StatusStopWrites:
 		d.Stats.Stopped++
-		x.write.none = true
+		x.write.notApplied = true
 	case retryableOrTimeout(st), st == wire.StatusNamespace && d.lacks != nil:
 		d.Stats.Refused++
 		if x.write != nil {
-			x.write.none = true
+			x.write.notApplied = true
 		}
 	default:
 		d.W.fail("%v of key %d ends as %v", kindName(x.kind), x.key.index, st)
@@ -104,15 +106,15 @@ func kindName(k wire.Kind) string {
 	return "delete"
 }
 
-// read judges an answer to a get, or a delete that found nothing.
-func (d *Data) read(x *call, st wire.Status, bins record.Bins, view cluster.ViewKey) {
+// checkRead checks the result of a get, or of a delete that found nothing.
+func (d *Data) checkRead(x *call, st wire.Status, bins record.Bins, view cluster.ViewKey) {
 	if x.AtReplica {
 		d.Stats.ReplicaReads++
 	}
 	if st == wire.StatusNotFound {
 		d.Stats.NotFound++
 		x.noteRead(d.W.now, 0)
-		d.readAbsent(x, view)
+		d.checkNotFound(x, view)
 		return
 	}
 	v, _ := bins.Get("v")
@@ -122,11 +124,12 @@ func (d *Data) read(x *call, st wire.Status, bins record.Bins, view cluster.View
 	switch {
 	case !ok || w == nil:
 		d.W.fail("key %d reads as a record that nobody wrote: %v", x.key.index, bins)
-	case w.none:
+	case w.notApplied:
 		d.W.fail("key %d reads as write %d, which was answered as not applied", x.key.index, w.id)
 	default:
-		if y := d.newer(x, w, view); y != nil {
-			d.W.fail("stale read of key %d in partition %d under %v: %v, though %v was acknowledged before the read began at %v", x.key.index, x.key.pid(), view, w, y, x.start)
+		if y := d.missedWrite(x, w, view); y != nil {
+			d.W.fail("stale read of key %d in partition %d under %v: %v, though %v was acknowledged before the read began at %v",
+				x.key.index, x.key.pid(), view, w, y, x.start)
 		}
 	}
 }
@@ -139,14 +142,14 @@ func (x *call) noteRead(now cluster.Instant, id uint64) {
 	}
 }
 
-// readAbsent checks an answer that there is no record: some delete must explain it.
-func (d *Data) readAbsent(x *call, view cluster.ViewKey) {
+// checkNotFound checks a result of not found. A delete or the initial state must explain it.
+func (d *Data) checkNotFound(x *call, view cluster.ViewKey) {
 	var last *write
 	for _, w := range x.key.writes {
-		if !w.absent || w.none || w == x.write || w.start > d.W.now {
+		if !w.absent || w.notApplied || w == x.write || w.start > d.W.now {
 			continue
 		}
-		if last = d.newer(x, w, view); last == nil {
+		if last = d.missedWrite(x, w, view); last == nil {
 			return
 		}
 	}
@@ -156,18 +159,19 @@ func (d *Data) readAbsent(x *call, view cluster.ViewKey) {
 	if d.OneSided && x.key.mortal {
 		return
 	}
-	d.W.fail("false not found of key %d in partition %d under %v: %v was acknowledged before the request of %v", x.key.index, x.key.pid(), view, last, x.start)
+	d.W.fail("false not found of key %d in partition %d under %v: %v was acknowledged before the request of %v",
+		x.key.index, x.key.pid(), view, last, x.start)
 }
 
-// newer returns an acknowledged write that the reader should have seen instead of w;
-// nil if w is a right answer. While both sides of a split answer, only writes count
-// that the reader's own View acknowledged, and none if w came late.
-func (d *Data) newer(x *call, w *write, view cluster.ViewKey) *write {
+// missedWrite returns an acknowledged write that the reader should have seen instead of w, or nil
+// if w is a correct result. While both sides of a network partition serve, only writes that the
+// reader's own View acknowledged count, and none do if w may have arrived late.
+func (d *Data) missedWrite(x *call, w *write, view cluster.ViewKey) *write {
 	for _, y := range x.key.writes {
 		if y == w || !y.acked || y.end >= x.start || !w.before(y) {
 			continue
 		}
-		if d.OneSided && y.id != 0 && w.id != 0 && (y.view != view || view.IsZero() || d.late(x.key, w, view)) {
+		if d.OneSided && y.id != 0 && w.id != 0 && (y.view != view || view.IsZero() || d.mayBeLate(x.key, w, view)) {
 			continue
 		}
 		return y
@@ -175,15 +179,15 @@ func (d *Data) newer(x *call, w *write, view cluster.ViewKey) *write {
 	return nil
 }
 
-// late reports whether a cut network may have delivered w to this View late, after its
-// client had sent it again and another side had acknowledged it. The master here knows
-// nothing of that side, and takes w as any other write.
-func (d *Data) late(k *key, w *write, view cluster.ViewKey) bool {
+// mayBeLate reports whether w may have reached this View late, after its client had resent it and
+// another side had acknowledged it. The master of this View knows nothing of that side, and treats
+// w as a new write.
+func (d *Data) mayBeLate(k *key, w *write, view cluster.ViewKey) bool {
 	if w.sent < 2 || w.view == view {
 		return false
 	}
-	clear(d.lines.memo)
-	return !d.lines.known(d, k.space, k.slot, view)[w.view]
+	clear(d.knowledge.memo)
+	return !d.knowledge.known(d, k.space, k.slot, view)[w.view]
 }
 
 func (k *key) find(id uint64) *write {
@@ -195,7 +199,7 @@ func (k *key) find(id uint64) *write {
 	return nil
 }
 
-// String tells of a write in failures.
+// String describes the write for failure messages.
 func (w *write) String() string {
 	what := "put"
 	if w.absent {

@@ -11,7 +11,7 @@ import (
 func hungConnections(seed uint64, how pathFault) error {
 	d := NewData(Config{Nodes: 4, Seed: seed}, DataConfig{Keys: 64, Parts: 16, Spaces: []SpaceConfig{{RF: 2}}})
 	defer d.Close()
-	if err := errors.Join(d.startTwoClients(), d.FillActs(d.Clients[0]), d.Await("redundancy", 5*time.Second, d.Settled)); err != nil {
+	if err := errors.Join(d.startTwoClients(), d.FillRecorded(d.Clients[0]), d.Await("redundancy", 5*time.Second, d.Settled)); err != nil {
 		return err
 	}
 	w := d.W
@@ -22,7 +22,7 @@ func hungConnections(seed uint64, how pathFault) error {
 		limit = 8 * time.Second
 	}
 	at := w.now
-	if err := d.FillActs(d.Clients[0]); err != nil {
+	if err := d.FillRecorded(d.Clients[0]); err != nil {
 		return err
 	}
 	if took := w.now.Sub(at); took < time.Second || took > limit {

@@ -8,82 +8,81 @@ import (
 	"headroom/node/record"
 )
 
-// ledger remembers which version each write replaced. So it knows which acknowledged
-// writes merges have discarded: those from which the record that is left does not
-// descend. It asserts
-//   - that each of them is counted, or a write that replaced it;
-//   - that a merge counts at most one version of a record for each copy that it takes
-//     in.
+// ledger records which version each write replaced. It therefore knows the acknowledged writes that
+// merges have discarded: those from which the final record does not descend. It asserts that each
+// of them, or a write that replaced it, is counted as a conflict, and that a merge counts at most
+// one version of a record per merged replica.
 //
-// It sees every change of every store, and shares nothing with the nodes.
+// It observes every change of every store, and shares no state with the nodes.
 type ledger struct {
 	d       *Data
-	records map[recordOf]*pedigree
+	records map[recordKey]*writeGraph
 }
 
-type recordOf struct {
+type recordKey struct {
 	space  int
 	digest record.Digest
 }
 
-// pedigree are the writes of one record.
-type pedigree struct {
-	versions map[ident]*descent
-	puts     map[uint64]*descent     // by the id in their bodies
+// writeGraph holds the writes of one record, and which replaced which.
+type writeGraph struct {
+	versions map[versionID]*writeNode
+	puts     map[uint64]*writeNode   // by the id in their bodies
 	merged   map[cluster.ViewKey]int // how many versions were counted in a View
 }
 
-// descent is one write. It is stored under several versions if its client sent it
-// again, or its master ran it again.
-type descent struct {
-	upon    []*descent
-	put     bool // not a delete, of which it is not known who was told
-	counted bool
+// writeNode is one write. It has several versions if its client resent it or its master executed it
+// again.
+type writeNode struct {
+	replaced []*writeNode
+	put      bool // false for a delete, whose acknowledgement the ledger cannot trace
+	counted  bool
 }
 
-// ident is what stays of a version when a merge lifts it.
-type ident struct {
+// versionID is the part of a version that stays the same when a merge raises its regime.
+type versionID struct {
 	stamp hlc.Stamp
 	node  cluster.NodeID
 }
 
-func identOf(v record.Version) ident { return ident{v.Stamp, v.Node} }
+func versionIDOf(v record.Version) versionID { return versionID{v.Stamp, v.Node} }
 
-func newLedger(d *Data) *ledger { return &ledger{d: d, records: map[recordOf]*pedigree{}} }
+func newLedger(d *Data) *ledger { return &ledger{d: d, records: map[recordKey]*writeGraph{}} }
 
-func (l *ledger) of(space int, d *record.Digest) *pedigree {
-	at := recordOf{space, *d}
+func (l *ledger) of(space int, d *record.Digest) *writeGraph {
+	at := recordKey{space, *d}
 	p := l.records[at]
 	if p == nil {
-		p = &pedigree{versions: map[ident]*descent{}, puts: map[uint64]*descent{}, merged: map[cluster.ViewKey]int{}}
+		p = &writeGraph{versions: map[versionID]*writeNode{}, puts: map[uint64]*writeNode{}, merged: map[cluster.ViewKey]int{}}
 		l.records[at] = p
 	}
 	return p
 }
 
-// stored notes that a store has v in place of old, written there or only copied.
+// stored records that a store has replaced old with v. written distinguishes an original write from
+// a replicated one.
 func (l *ledger) stored(s *space, d *record.Digest, written bool, old, v version) {
-	p, id := l.of(s.id, d), identOf(v.meta.Version)
+	p, id := l.of(s.id, d), versionIDOf(v.meta.Version)
 	x := p.versions[id]
 	if x == nil && !v.meta.Tombstone {
-		x = p.puts[writeOf(v.body)]
+		x = p.puts[writeID(v.body)]
 	}
 	if x == nil {
-		x = &descent{put: !v.meta.Tombstone}
+		x = &writeNode{put: !v.meta.Tombstone}
 	}
 	p.versions[id] = x
 	if !v.meta.Tombstone {
-		p.puts[writeOf(v.body)] = x
+		p.puts[writeID(v.body)] = x
 	}
-	if was := p.versions[identOf(old.meta.Version)]; written && old.ok && was != x {
-		x.upon = append(x.upon, was)
+	if was := p.versions[versionIDOf(old.meta.Version)]; written && old.ok && was != x {
+		x.replaced = append(x.replaced, was)
 	}
 }
 
-// counts notes that a node counts a version as discarded.
-func (l *ledger) counts(s *space, d *record.Digest, v record.Version) {
+// noteCounted records that a node has counted a version as discarded.
+func (l *ledger) noteCounted(s *space, d *record.Digest, v record.Version) {
 	p := l.of(s.id, d)
-	x := p.versions[identOf(v)]
+	x := p.versions[versionIDOf(v)]
 	if x == nil {
 		l.d.W.fail("node%d counts a version that nobody stored: %+v", s.p.n.ID, v)
 		return
@@ -93,38 +92,40 @@ func (l *ledger) counts(s *space, d *record.Digest, v record.Version) {
 		l.d.Stats.Counted++
 	}
 	key, most := s.Committed().View.Key, len(s.part(d.Partition()).Duplicates)
-	if p.merged[key]++; p.merged[key] > most {
-		l.d.W.fail("node%d counts %d versions of a record in one View, whose master takes in %d copies", s.p.n.ID, p.merged[key], most)
+	p.merged[key]++
+	if p.merged[key] > most {
+		l.d.W.fail("node%d counts %d versions of a record in one View, whose master takes in %d copies",
+			s.p.n.ID, p.merged[key], most)
 	}
 }
 
-// check asserts that what merges have discarded was counted, when all copies are
-// equal.
+// check asserts that the discarded writes were counted. Call it when all replicas are identical.
 func (l *ledger) check() {
 	for _, k := range l.d.keys {
 		p := l.of(k.space, &k.digest)
 		for _, w := range l.discarded(k, p) {
 			l.d.Stats.Discarded++
-			if !p.counts(p.puts[w.id]) {
-				l.d.W.fail("key %d of partition %d: %v was discarded, and neither it nor anything upon it is counted", k.index, k.pid(), w)
+			if !p.isCounted(p.puts[w.id]) {
+				l.d.W.fail("key %d of partition %d: %v was discarded, and neither it nor anything upon it is counted",
+					k.index, k.pid(), w)
 			}
 		}
 	}
 }
 
-// discarded lists the acknowledged writes of a key that merges have discarded. Of
-// several that replaced each other it lists the last.
-func (l *ledger) discarded(k *key, p *pedigree) []*write {
-	gone := map[*descent]bool{} // what is left was written upon it, or another that was discarded
-	if m, ok := l.d.left(k); ok {
-		p.versions[identOf(m.Version)].line(gone)
+// discarded returns the acknowledged writes of a key that merges have discarded. Of a chain of
+// writes that replaced each other, it returns only the last.
+func (l *ledger) discarded(k *key, p *writeGraph) []*write {
+	gone := map[*writeNode]bool{} // the ancestors of the final record and of discarded writes
+	if m, ok := l.d.masterMeta(k); ok {
+		p.versions[versionIDOf(m.Version)].addAncestors(gone)
 	}
 	list := slices.DeleteFunc(slices.Clone(k.writes), func(w *write) bool {
 		return !w.acked || w.absent || gone[p.puts[w.id]] || l.coalesced(k, p, w)
 	})
 	for _, w := range list {
-		for _, o := range p.puts[w.id].upon {
-			o.line(gone)
+		for _, o := range p.puts[w.id].replaced {
+			o.addAncestors(gone)
 		}
 	}
 	return slices.DeleteFunc(list, func(w *write) bool { return gone[p.puts[w.id]] })
@@ -132,33 +133,34 @@ func (l *ledger) discarded(k *key, p *pedigree) []*write {
 
 // coalesced reports whether no store ever had the acknowledged put w. Then a concurrent put that
 // was stored must have replaced it.
-func (l *ledger) coalesced(k *key, p *pedigree, w *write) bool {
+func (l *ledger) coalesced(k *key, p *writeGraph, w *write) bool {
 	if p.puts[w.id] != nil {
 		return false
 	}
-	if !slices.ContainsFunc(k.writes, func(o *write) bool { return p.puts[o.id] != nil && o.start <= w.end && !o.before(w) }) {
+	replaces := func(o *write) bool { return p.puts[o.id] != nil && o.start <= w.end && !o.before(w) }
+	if !slices.ContainsFunc(k.writes, replaces) {
 		l.d.W.fail("key %d of partition %d: %v was never stored, and no concurrent put replaced it", k.index, k.pid(), w)
 	}
 	return true
 }
 
-// line adds x and all that it descends from.
-func (x *descent) line(to map[*descent]bool) {
+// addAncestors adds x and all its ancestors to the set.
+func (x *writeNode) addAncestors(to map[*writeNode]bool) {
 	if to[x] {
 		return
 	}
 	to[x] = true
-	for _, o := range x.upon {
-		o.line(to)
+	for _, o := range x.replaced {
+		o.addAncestors(to)
 	}
 }
 
-// counts reports whether x or a write upon it is counted.
-func (p *pedigree) counts(x *descent) bool {
+// isCounted reports whether x or one of its descendants is counted.
+func (p *writeGraph) isCounted(x *writeNode) bool {
 	for _, y := range p.versions {
-		line := map[*descent]bool{}
+		line := map[*writeNode]bool{}
 		if y.counted {
-			y.line(line)
+			y.addAncestors(line)
 		}
 		if line[x] {
 			return true

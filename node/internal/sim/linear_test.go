@@ -74,7 +74,7 @@ func (k *key) history() []porcupine.Operation {
 		if w.acked {
 			again--
 		}
-		if t.may = true; w.id == 0 || w.none {
+		if t.may = true; w.id == 0 || w.notApplied {
 			continue
 		}
 		for range min(again, maxAgain) {

@@ -10,33 +10,33 @@ import (
 	"headroom/node/wire"
 )
 
-// lines tells which earlier writes a master must have known when it took a write: those
-// in the copies of the partition that came to its View. Two nodes may meet in a View in
-// which neither serves the partition, and then neither hears of the other's records.
+// knowledge computes which earlier writes a master must have known when it executed a write: those
+// in the replicas that its View's members brought along. Membership alone is not enough, because
+// two nodes may share a View in which neither serves the partition, and then exchange no records.
 //
-// It goes by the members' reports and by the plan made of them. So it tells what a
-// master ought to know, not what it does.
-type lines struct {
-	commits []*wire.Commit // that are not in views yet: most runs never ask
-	views   map[cluster.ViewKey]*meeting
-	next    map[cluster.ViewKey][]arrived // who came from a View to which other
-	memo    map[lineOf]viewSet
+// It uses only the members' reports and the resulting plan, so it says what a master should know,
+// not what it does know.
+type knowledge struct {
+	commits []*wire.Commit // commits not yet added to views, because most runs never need them
+	views   map[cluster.ViewKey]*viewReports
+	next    map[cluster.ViewKey][]viewMember // by View: where its members went next
+	memo    map[replicaKey]viewSet
 }
 
-// meeting is what came together in a View.
-type meeting struct {
+// viewReports holds the replicas that the members of a View reported.
+type viewReports struct {
 	view   *cluster.View
 	spaces []*viewplan.Namespace
-	copies [][][]lineage.Copy // by namespace, place in Data.pids, member
+	copies [][][]lineage.Copy // by namespace, index in Data.pids, and member
 }
 
-// arrived is a member of a View as it came there.
-type arrived struct {
-	at     *meeting
+// viewMember refers to one member's reports in a View.
+type viewMember struct {
+	at     *viewReports
 	member int
 }
 
-type lineOf struct {
+type replicaKey struct {
 	space, slot int
 	key         cluster.ViewKey
 }
@@ -49,12 +49,16 @@ func (s viewSet) add(o viewSet) {
 	}
 }
 
-func newLines() *lines {
-	return &lines{views: map[cluster.ViewKey]*meeting{}, next: map[cluster.ViewKey][]arrived{}, memo: map[lineOf]viewSet{}}
+func newKnowledge() *knowledge {
+	return &knowledge{
+		views: map[cluster.ViewKey]*viewReports{},
+		next:  map[cluster.ViewKey][]viewMember{},
+		memo:  map[replicaKey]viewSet{},
+	}
 }
 
-// met notes a View and what its members reported.
-func (l *lines) met(d *Data, c *wire.Commit) {
+// addView records a View and its members' reports.
+func (l *knowledge) addView(d *Data, c *wire.Commit) {
 	reports := make([]*partition.MemberReport, len(c.Payloads))
 	for i, p := range c.Payloads {
 		r, err := partition.ParseMemberReport(p)
@@ -64,7 +68,7 @@ func (l *lines) met(d *Data, c *wire.Commit) {
 		}
 		reports[i] = r
 	}
-	m := &meeting{view: &c.View, copies: make([][][]lineage.Copy, len(d.cfg.Spaces))}
+	m := &viewReports{view: &c.View, copies: make([][][]lineage.Copy, len(d.cfg.Spaces))}
 	for space := range d.cfg.Spaces {
 		m.spaces = append(m.spaces, d.meanings[c.View.Key].Spaces[spaceName(space)])
 		for _, pid := range d.pids {
@@ -81,17 +85,16 @@ func (l *lines) met(d *Data, c *wire.Commit) {
 	for i, r := range reports {
 		if len(r.History) > 0 {
 			last := slices.MaxFunc(r.History, cluster.ViewKey.Compare)
-			l.next[last] = append(l.next[last], arrived{m, i})
+			l.next[last] = append(l.next[last], viewMember{m, i})
 		}
 	}
 }
 
-// known lists the Views whose acknowledged writes the master of a write in View key had
-// to know. It had them itself, or asked the holders of copies that it had yet to
-// absorb.
-func (l *lines) known(d *Data, space, slot int, key cluster.ViewKey) viewSet {
+// known returns the Views whose acknowledged writes the master in View key must have known. It
+// either had them, or queried the replicas that it had not merged yet.
+func (l *knowledge) known(d *Data, space, slot int, key cluster.ViewKey) viewSet {
 	for _, c := range l.commits {
-		l.met(d, c)
+		l.addView(d, c)
 	}
 	l.commits = nil
 	m := l.views[key]
@@ -101,22 +104,22 @@ func (l *lines) known(d *Data, space, slot int, key cluster.ViewKey) viewSet {
 	set := viewSet{}
 	part := &m.spaces[space].Plan.Parts[d.pids[slot]]
 	for i, c := range m.copies[space][slot] {
-		if part.InSync(c) || m.absorbs(part, i) {
+		if part.InSync(c) || m.merges(part, i) {
 			set.add(l.held(d, space, slot, c))
 		}
 	}
 	return set
 }
 
-// absorbs reports whether the plan takes in what member i holds.
-func (m *meeting) absorbs(part *partition.Part, i int) bool {
+// merges reports whether the plan merges the replica of member i.
+func (m *viewReports) merges(part *partition.Part, i int) bool {
 	return contains(part.Duplicates, uint16(i)) || contains(part.Represented, uint16(i))
 }
 
-// held lists the Views whose acknowledged writes a copy holds, unless later writes
-// replaced them. A Subset surely holds those of its own View only, as older records may
-// be missing. A copy from which a crash may have taken records surely holds none.
-func (l *lines) held(d *Data, space, slot int, c lineage.Copy) viewSet {
+// held returns the Views whose acknowledged writes a replica is sure to hold, unless later writes
+// replaced them. For a Subset that is only its own View, because older records may be missing. For
+// a replica that may have lost records in a crash, it is none.
+func (l *knowledge) held(d *Data, space, slot int, c lineage.Copy) viewSet {
 	m := l.views[c.Key]
 	switch {
 	case m == nil || c.State != lineage.Full && c.State != lineage.Subset:
@@ -124,15 +127,15 @@ func (l *lines) held(d *Data, space, slot int, c lineage.Copy) viewSet {
 	case c.State == lineage.Subset:
 		return viewSet{c.Key: true}
 	}
-	at := lineOf{space, slot, c.Key}
+	at := replicaKey{space, slot, c.Key}
 	if set, ok := l.memo[at]; ok {
 		return set
 	}
 	set := viewSet{c.Key: true}
 	part := &m.spaces[space].Plan.Parts[d.pids[slot]]
-	absorbed := l.absorbed(part, m, space, slot)
+	absorbed := l.mergeFinished(part, m, space, slot)
 	for i, c := range m.copies[space][slot] {
-		if part.InSync(c) || absorbed && m.absorbs(part, i) {
+		if part.InSync(c) || absorbed && m.merges(part, i) {
 			set.add(l.held(d, space, slot, c))
 		}
 	}
@@ -140,14 +143,13 @@ func (l *lines) held(d *Data, space, slot int, c lineage.Copy) viewSet {
 	return set
 }
 
-// absorbed reports whether every Full copy of a View has what its duplicates held. The
-// holders of the duplicates are told so last, so the next report of one of them shows
-// it.
-func (l *lines) absorbed(part *partition.Part, m *meeting, space, slot int) bool {
+// mergeFinished reports whether every Full replica of a View has the records of its duplicates. The
+// duplicates' nodes are the last to be notified, so the next report of any of them shows it.
+func (l *knowledge) mergeFinished(part *partition.Part, m *viewReports, space, slot int) bool {
 	for _, a := range l.next[m.view.Key] {
 		who := a.at.view.Members[a.member]
 		i := m.view.Index(who.Node)
-		if i < 0 || m.view.Members[i].Inc != who.Inc || !m.absorbs(part, i) {
+		if i < 0 || m.view.Members[i].Inc != who.Inc || !m.merges(part, i) {
 			continue
 		}
 		c := a.at.copies[space][slot][a.member]

@@ -10,52 +10,59 @@ import (
 	"headroom/node/wire"
 )
 
-// link is the connection of a client to one process, and the member.Conn there. Frames
-// arrive in order each way, and late while the network is cut. None arrives once either
-// end has given the link up.
+// link is a client's connection to one process, and that process's member.Conn for it. Frames
+// arrive in order in each direction, and are delayed while the network is cut.
 type link struct {
-	answering
+	replier
 	c    *Client
 	to   *Node
 	inc  cluster.Incarnation
-	dead bool // the client has given it up or was told that it is lost
+	dead bool // the client has closed it, or has noticed its loss
 
 	began cluster.Instant
-	ended func() // called within noticed after it was lost
+	ended func() // called within maxNoticeDelay of the loss
 	up    pipe
 	down  pipe
 
 	numbers []uint8                // see route.Atlas.Numbers
 	voters  map[uint8]*wire.Voters // by the number of the namespace
-	session member.Session         // of the node at the other end
-	busy    bool                   // it is in the middle of a read, and what follows waits: see torn.go
+	session member.Session         // the node's state of the connection
+	busy    bool                   // a read is interrupted, and later frames wait; see torn.go
 	waiting []func()
-	key     *key // of the single-record request that the node handles
+	key     *key // the key of the single-record request that the node is handling
 
 	nextID uint64
 	calls  map[uint64]*call
-	order  []uint64 // ids of calls, ascending; answered ones are left out when walked
+	order  []uint64 // the IDs of calls, ascending; takeIf removes those that have finished
 }
 
-// noticed is how long it takes at most until a client acts on the loss of a link.
-const noticed = 5 * time.Millisecond
+// maxNoticeDelay is the longest time that a client takes to react to the loss of a link.
+const maxNoticeDelay = 5 * time.Millisecond
 
 // pipe is one direction of a link.
 type pipe struct {
 	flush func() // delivers what has arrived
-	queue []parcel
+	queue []delivery
 	last  cluster.Instant
 }
 
-type parcel struct {
+type delivery struct {
 	at cluster.Instant
 	fn func()
 }
 
 // dial starts a link to the process that runs on node n now.
 func dial(c *Client, n *Node) *link {
-	l := &link{c: c, to: n, inc: n.Inc, began: c.d.W.now, calls: map[uint64]*call{}, voters: map[uint8]*wire.Voters{}, session: member.Session{Class: member.Client}}
-	l.answering = l.reply
+	l := &link{
+		c:       c,
+		to:      n,
+		inc:     n.Inc,
+		began:   c.d.W.now,
+		calls:   map[uint64]*call{},
+		voters:  map[uint8]*wire.Voters{},
+		session: member.Session{Class: member.Client},
+	}
+	l.replier = l.reply
 	l.up.flush, l.down.flush = func() { l.flush(&l.up) }, func() { l.flush(&l.down) }
 	hello := wire.Hello{Protocol: wire.ProtocolV1}
 	h := wire.Header{Kind: wire.KindHello}
@@ -69,7 +76,7 @@ func dial(c *Client, n *Node) *link {
 // alive reports whether the process at the other end runs.
 func (l *link) alive() bool { return l.to.Up && l.to.Inc == l.inc }
 
-// ends returns which way a pipe leads.
+// ends returns the sender and the receiver of a pipe.
 func (l *link) ends(p *pipe) (from, to cluster.NodeID) {
 	if p == &l.up {
 		return l.c.ID, l.to.ID
@@ -86,7 +93,7 @@ func (l *link) send(p *pipe, fn func()) {
 		d += time.Duration(l.c.rand.Int64N(int64(cfg.SpikeMax)))
 	}
 	p.last = max(p.last, w.now.Add(d))
-	p.queue = append(p.queue, parcel{p.last, fn})
+	p.queue = append(p.queue, delivery{p.last, fn})
 	w.at(p.last, p.flush)
 }
 
@@ -112,7 +119,7 @@ func (l *link) flush(p *pipe) {
 			l.to.deliver(l, func() {
 				if l.to.Inc == l.inc {
 					fn()
-					l.to.plan()
+					l.to.scheduleTick()
 				}
 			})
 		case l.to.Up && !l.dead: // the new process on that port knows no such connection
@@ -141,14 +148,15 @@ func (l *link) carry(x *call, payload []byte) {
 	if x.kind == wire.KindScan {
 		h.Flags |= wire.FlagUnreadable
 	}
-	if x.asks = l.c.asks(x); x.asks {
+	x.clientConfirms = l.c.confirmsItself(x)
+	if x.clientConfirms {
 		h.Flags |= wire.FlagUnconfirmed
 	}
-	l.send(&l.up, func() { l.receive(x.key, h, payload) }) // also of a link that the client gave up since: it is on its way
+	// A frame in flight arrives even if the client closes the link in the meantime.
+	l.send(&l.up, func() { l.receive(x.key, h, payload) })
 }
 
-// receive hands a frame to the node. k is the record that a request for a single one is
-// about.
+// receive passes a frame to the node. k is the key of a single-record request.
 func (l *link) receive(k *key, h wire.Header, payload []byte) {
 	p := l.to.proc
 	take := func() {
@@ -156,20 +164,21 @@ func (l *link) receive(k *key, h wire.Header, payload []byte) {
 		p.core.Receive(l, &l.session, h, payload)
 		p.core.Drained(&l.session)
 	}
+	isRead := h.Kind == wire.KindGet || h.Kind == wire.KindGetHeader || h.Kind == wire.KindBatchGet
 	switch {
 	case !l.alive():
 	case l.busy:
 		l.waiting = append(l.waiting, func() { l.receive(k, h, payload) })
-	case (h.Kind == wire.KindGet || h.Kind == wire.KindGetHeader || h.Kind == wire.KindBatchGet) && p.d.rand.Float64() < p.d.cfg.Torn:
+	case isRead && p.d.rand.Float64() < p.d.cfg.Torn:
 		l.busy = true
-		p.torn(l, take, l.next)
+		p.runInterruptible(l, take, l.next)
 	default:
 		take()
 	}
-	p.beat(true)
+	p.scheduleSweep(true)
 }
 
-// next goes on with the frames that came during a read.
+// next handles the frames that arrived during an interrupted read.
 func (l *link) next() {
 	l.busy = false
 	for len(l.waiting) > 0 && !l.busy {
@@ -179,8 +188,7 @@ func (l *link) next() {
 	}
 }
 
-// Put implements member.Conn: the node answers for the record's partition from
-// what it holds.
+// Put implements member.Conn. The node is replying from its own replica, which checkAnswer checks.
 func (l *link) Put(h wire.Header, m member.Message) {
 	if l.alive() && h.Flags&wire.FlagUnconfirmed == 0 && h.Kind != wire.KindVoters {
 		l.c.d.checkAnswer(l.to.proc.spaces[l.key.space], l.key.pid())
@@ -200,13 +208,15 @@ func (l *link) reply(h wire.Header, m member.Message) {
 		})
 		return
 	}
-	r, b, view := &wire.Reply{}, l.c.d.W.encode(nil, m), l.to.proc.answers()
+	r := &wire.Reply{}
+	b := l.c.d.W.encode(nil, m)
+	view := l.to.proc.replyView()
 	if h.Kind == wire.KindReplicas {
 		l.send(&l.down, func() { l.c.offerReplicas(l.to.ID, b) })
 		return
 	}
 	if h.Kind == wire.KindVoters || h.Kind == wire.KindConfirmed {
-		l.send(&l.down, func() { l.vote(h, b) })
+		l.send(&l.down, func() { l.handleVote(h, b) })
 		return
 	}
 	if h.Kind != wire.KindReply {
@@ -216,14 +226,15 @@ func (l *link) reply(h wire.Header, m member.Message) {
 	}
 	l.send(&l.down, func() {
 		if h.Flags&wire.FlagUnconfirmed != 0 {
-			l.keep(&kept{l, h.ID, r, view})
+			l.holdReply(&unconfirmedReply{l, h.ID, r, view})
 			return
 		}
-		l.c.replied(l, h.ID, r, view)
+		l.c.handleReply(l, h.ID, r, view)
 	})
 }
 
-// Close implements member.Conn: clients send nothing that is refused.
+// Close implements member.Conn. Clients never send invalid frames, so any reason except a
+// renumbering of namespaces fails the run.
 func (l *link) Close(reason error) {
 	if errors.Is(reason, member.ErrRenumbered) {
 		l.send(&l.down, l.lose)
@@ -239,16 +250,16 @@ func (l *link) lose() {
 	}
 	l.dead = true
 	w := l.c.d.W
-	w.After(noticed-w.now.Sub(l.began)%noticed, l.ended)
+	w.After(maxNoticeDelay-w.now.Sub(l.began)%maxNoticeDelay, l.ended)
 	if l.alive() {
 		l.to.proc.core.Disconnected(l)
 	}
 	for _, x := range l.takeIf(func(*call) bool { return true }) {
-		l.c.lost(x)
+		l.c.handleLost(x)
 	}
 }
 
-// takeIf takes the calls in flight that match, in the order they were sent.
+// takeIf removes and returns the matching calls in flight, in the order in which they were sent.
 func (l *link) takeIf(match func(*call) bool) []*call {
 	var out []*call
 	kept := l.order[:0]

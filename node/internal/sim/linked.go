@@ -15,23 +15,23 @@ import (
 	"headroom/node/wire"
 )
 
-// Clusters ship their changes to each other. Each is a World of its own;
-// they run in turn, a step at a time, so that their clocks never differ by more.
+// Clusters is a set of clusters with cross-datacenter replication. Each is a World of its own. They
+// take turns to run for clustersStep, so their clocks never differ by more than that.
 type Clusters struct {
-	all  []*linked
+	all  []*linkedCluster
 	rand *rand.Rand
 	now  cluster.Instant
 	// Ships says which cluster ships to which, both by index.
 	Ships func(from, to int) bool
 	// Delay is how long a frame takes from one cluster to another, at least clustersStep.
 	Delay   time.Duration
-	Room    int    // of a link for changes that wait; zero: the default
-	TTL     uint32 // of what is written, in seconds; zero: for ever
+	Room    int    // a link's capacity for pending changes; zero means the default
+	TTL     uint32 // the TTL of writes in seconds; zero means no expiry
 	Expires bool   // records expire, so a key may be gone without a tombstone
 	cut     map[[2]int]bool
 	keys    []record.Digest
 	writes  uint64
-	// Frames counts what crossed between clusters.
+	// Frames counts the frames between clusters.
 	Frames map[wire.Kind]int
 	Acked  int
 }
@@ -39,8 +39,8 @@ type Clusters struct {
 // clustersStep is how far a cluster runs ahead of the others at most.
 const clustersStep = time.Millisecond
 
-// linked is one cluster among others.
-type linked struct {
+// linkedCluster is one element of Clusters.
+type linkedCluster struct {
 	*Data
 	s     *Clusters
 	index int
@@ -51,15 +51,26 @@ type linked struct {
 
 // NewClusters returns clusters that are down. cfg and dc describe each of them.
 func NewClusters(n int, cfg Config, dc DataConfig) *Clusters {
-	s := &Clusters{rand: rand.New(rand.NewPCG(cfg.Seed, 0x517e)), Delay: 5 * time.Millisecond, cut: map[[2]int]bool{}, Frames: map[wire.Kind]int{},
-		Ships: func(int, int) bool { return true }}
+	s := &Clusters{
+		rand:   rand.New(rand.NewPCG(cfg.Seed, 0x517e)),
+		Delay:  5 * time.Millisecond,
+		cut:    map[[2]int]bool{},
+		Frames: map[wire.Kind]int{},
+		Ships:  func(int, int) bool { return true },
+	}
 	for i := range n {
 		c, log := cfg, cfg.Log
 		c.Seed = cfg.Seed*31 + uint64(i)
 		if log != nil {
 			c.Log = func(line string) { log(fmt.Sprintf("cluster%d %s", i+1, line)) }
 		}
-		x := &linked{Data: NewData(c, dc), s: s, index: i, floor: map[record.Digest]record.Version{}, busy: map[record.Digest]bool{}}
+		x := &linkedCluster{
+			Data:  NewData(c, dc),
+			s:     s,
+			index: i,
+			floor: map[record.Digest]record.Version{},
+			busy:  map[record.Digest]bool{},
+		}
 		x.linked = x
 		if i > 0 { // all have the same keys
 			x.Data.keys, x.Data.pids = s.all[0].Data.keys, s.all[0].Data.pids
@@ -97,12 +108,11 @@ func (s *Clusters) Run(d time.Duration) error {
 	}
 }
 
-// Cut stops all frames from one cluster to another, and what answers them, or lets them
-// pass again.
+// Cut blocks or unblocks all frames from one cluster to another, and their replies.
 func (s *Clusters) Cut(from, to int, cut bool) { s.cut[[2]int{from, to}] = cut }
 
-// identity is what a node is told of its cluster.
-func (x *linked) identity() (number uint8, accepts []member.Accept) {
+// identity returns the cluster's number, and the clusters from which it accepts changes.
+func (x *linkedCluster) identity() (number uint8, accepts []member.Accept) {
 	if x == nil {
 		return 0, nil
 	}
@@ -115,45 +125,45 @@ func (x *linked) identity() (number uint8, accepts []member.Accept) {
 }
 
 // openLinks opens the links of a process.
-func (x *linked) openLinks(p *process) {
+func (x *linkedCluster) openLinks(p *process) {
 	if x == nil {
 		return
 	}
 	for _, to := range x.s.all {
 		if to != x && x.s.Ships(x.index, to.index) {
-			l := &farLink{p: p, from: x, to: to, spans: map[cluster.NodeID]*span{}}
+			l := &linkHost{p: p, from: x, to: to, conns: map[cluster.NodeID]*xdrConn{}}
 			l.core = p.core.OpenLink(xdrlink.Config{Name: fmt.Sprintf("cluster%d", to.index+1), Host: l, QueueSize: x.s.Room})
 			p.links = append(p.links, l)
 		}
 	}
 }
 
-// farLink is a Link of one process, with its machine.
-type farLink struct {
-	p        *process
-	from, to *linked
-	core     *xdrlink.Link
-	rest     cluster.Instant // no Turn before
-	turnAt   cluster.Instant
-	dialAt   cluster.Instant
-	spans    map[cluster.NodeID]*span
+// linkHost is an xdrlink.Link of one process, and its xdrlink.Host.
+type linkHost struct {
+	p         *process
+	from, to  *linkedCluster
+	core      *xdrlink.Link
+	notBefore cluster.Instant // the earliest time of the next Turn
+	turnAt    cluster.Instant
+	dialAt    cluster.Instant
+	conns     map[cluster.NodeID]*xdrConn
 }
 
-// Connect implements xdrlink.Host: a farLink dials all nodes anyway.
-func (l *farLink) Connect(map[cluster.NodeID]string) {}
+// Connect implements xdrlink.Host: a linkHost dials all nodes anyway.
+func (l *linkHost) Connect(map[cluster.NodeID]string) {}
 
-// Waited implements xdrlink.Host: processors are short for every other second.
-func (l *farLink) Waited() time.Duration {
+// Waited implements xdrlink.Host. It simulates a CPU shortage in every other second.
+func (l *linkHost) Waited() time.Duration {
 	now := time.Duration(l.p.n.Now())
 	return now/(2*time.Second)*time.Second + min(now%(2*time.Second), time.Second)
 }
 
 // Wake implements xdrlink.Host.
-func (l *farLink) Wake() { l.turnAt = min(l.turnAt, max(l.rest, l.p.n.Now())) }
+func (l *linkHost) Wake() { l.turnAt = min(l.turnAt, max(l.notBefore, l.p.n.Now())) }
 
 // Send implements xdrlink.Host.
-func (l *farLink) Send(to cluster.NodeID, h wire.Header, m member.Message) bool {
-	c := l.spans[to]
+func (l *linkHost) Send(to cluster.NodeID, h wire.Header, m member.Message) bool {
+	c := l.conns[to]
 	if c == nil || !l.p.alive() || l.p.n.w.Net.chance(l.p.n.w.Net.cfg.Refused) {
 		return false
 	}
@@ -161,16 +171,17 @@ func (l *farLink) Send(to cluster.NodeID, h wire.Header, m member.Message) bool 
 	return true
 }
 
-// dialEvery is how often a farLink tries to reach the nodes that it has no connection to.
+// dialEvery is how often a linkHost tries to reach the nodes that it has no connection to.
 const dialEvery = 200 * time.Millisecond
 
-func (l *farLink) tick(now cluster.Instant) {
+func (l *linkHost) tick(now cluster.Instant) {
 	if now >= l.dialAt {
 		l.dialAt = now.Add(dialEvery)
 		for _, n := range l.to.W.Nodes {
-			if l.spans[n.ID] == nil && n.Up && !l.from.s.cut[[2]int{l.from.index, l.to.index}] {
-				c := &span{l: l, to: n, inc: n.Inc, session: member.Session{Class: member.Client}}
-				c.answering, l.spans[n.ID] = c.reply, c
+			if l.conns[n.ID] == nil && n.Up && !l.from.s.cut[[2]int{l.from.index, l.to.index}] {
+				c := &xdrConn{l: l, to: n, inc: n.Inc, session: member.Session{Class: member.Client}}
+				c.replier = c.reply
+				l.conns[n.ID] = c
 				l.core.Opened(n.ID)
 			}
 		}
@@ -178,47 +189,47 @@ func (l *farLink) tick(now cluster.Instant) {
 	if now >= l.turnAt {
 		l.turnAt = cluster.Never
 		rest, next := l.core.Turn(now)
-		l.rest, l.turnAt = rest, min(l.turnAt, next, l.dialAt)
+		l.notBefore, l.turnAt = rest, min(l.turnAt, next, l.dialAt)
 	}
 }
 
-// span is a connection from a process of one cluster to one of another.
-type span struct {
-	answering
-	l       *farLink
+// xdrConn is a connection from a process of one cluster to a process of another.
+type xdrConn struct {
+	replier
+	l       *linkHost
 	to      *Node
 	inc     cluster.Incarnation
 	session member.Session
-	up      spanFrames
-	down    spanFrames
+	up      xdrPipe
+	down    xdrPipe
 	dead    bool
 }
 
-// spanFrames are on their way, in order.
-type spanFrames struct {
-	queue []spanFrame
+// xdrPipe holds the frames in flight in one direction, in order.
+type xdrPipe struct {
+	queue []xdrFrame
 	last  cluster.Instant
-	stuck cluster.Instant // since when the first finds the way cut; zero: it does not
+	stuck cluster.Instant // since when a cut has blocked the first frame, or zero
 }
 
-type spanFrame struct {
+type xdrFrame struct {
 	at      cluster.Instant
 	h       wire.Header
 	payload []byte
 }
 
-// send puts a frame on its way to the cluster that gets it.
-func (c *span) send(way *spanFrames, to *linked, h wire.Header, payload []byte) {
+// send queues a frame for the cluster to.
+func (c *xdrConn) send(way *xdrPipe, to *linkedCluster, h wire.Header, payload []byte) {
 	s := c.l.from.s
 	delay := s.Delay + time.Duration(s.rand.Int64N(int64(s.Delay)))
 	way.last = max(way.last, to.W.now, s.now.Add(clustersStep+delay))
-	way.queue = append(way.queue, spanFrame{way.last, h, payload})
+	way.queue = append(way.queue, xdrFrame{way.last, h, payload})
 	s.Frames[h.Kind]++
 	to.W.at(way.last, func() { c.arrive(way, to) })
 }
 
-// arrive delivers what is due at the cluster.
-func (c *span) arrive(way *spanFrames, to *linked) {
+// arrive delivers the frames that are due.
+func (c *xdrConn) arrive(way *xdrPipe, to *linkedCluster) {
 	if c.dead || len(way.queue) == 0 || way.queue[0].at > to.W.now {
 		return
 	}
@@ -245,7 +256,7 @@ func (c *span) arrive(way *spanFrames, to *linked) {
 	}
 }
 
-func (c *span) deliver(way *spanFrames, f spanFrame) {
+func (c *xdrConn) deliver(way *xdrPipe, f xdrFrame) {
 	n, take := c.to, func() { c.to.proc.core.Receive(c, &c.session, f.h, f.payload) }
 	if way == &c.down {
 		n = c.l.p.n
@@ -259,14 +270,14 @@ func (c *span) deliver(way *spanFrames, f spanFrame) {
 	n.deliver(c, func() {
 		if !c.dead && p.alive() {
 			take()
-			p.beat(true)
-			n.plan()
+			p.scheduleSweep(true)
+			n.scheduleTick()
 		}
 	})
 }
 
 // lose ends the connection at both sides.
-func (c *span) lose() {
+func (c *xdrConn) lose() {
 	if c.dead {
 		return
 	}
@@ -277,8 +288,8 @@ func (c *span) lose() {
 	if n := c.l.p.n; c.l.p.alive() {
 		n.w.After(0, func() {
 			n.deliver(c, func() {
-				if c.l.spans[c.to.ID] == c {
-					delete(c.l.spans, c.to.ID)
+				if c.l.conns[c.to.ID] == c {
+					delete(c.l.conns, c.to.ID)
 					c.l.core.Closed(c.to.ID)
 				}
 			})
@@ -286,18 +297,18 @@ func (c *span) lose() {
 	}
 }
 
-func (c *span) reply(h wire.Header, m member.Message) {
+func (c *xdrConn) reply(h wire.Header, m member.Message) {
 	if !c.dead && c.to.Up && c.to.Inc == c.inc {
 		c.send(&c.down, c.l.from, h, c.to.w.encode(nil, m))
 	}
 }
 
-// Close implements member.Conn: links send nothing that is refused.
-func (c *span) Close(reason error) {
+// Close implements member.Conn. It fails the run, because links never send invalid frames.
+func (c *xdrConn) Close(reason error) {
 	c.to.w.fail("node%d closes a link of cluster%d: %v", c.to.ID, c.l.from.index+1, reason)
 }
 
-// Write lets a client of a cluster write or delete a key, if none does.
+// Write writes or deletes a key in one cluster, unless a write to that key is in flight there.
 func (s *Clusters) Write(index int, d record.Digest, remove bool) {
 	x := s.all[index]
 	n := x.W.Nodes[s.rand.IntN(len(x.W.Nodes))]
@@ -306,20 +317,25 @@ func (s *Clusters) Write(index int, d record.Digest, remove bool) {
 	}
 	s.writes++
 	w := &linkedWrite{x: x, digest: d, id: s.writes, remove: remove}
-	q := &txn.Request{Kind: wire.KindPut, From: txn.Origin{Conn: w}, Request: wire.Request{Digest: d, TTL: cmp.Or(s.TTL, wire.TTLNever)}}
-	if q.Body = body(w.id, s.rand.IntN(64)); remove {
+	q := &txn.Request{
+		Kind:    wire.KindPut,
+		From:    txn.Origin{Conn: w},
+		Request: wire.Request{Digest: d, TTL: cmp.Or(s.TTL, wire.TTLNever)},
+	}
+	q.Body = body(w.id, s.rand.IntN(64))
+	if remove {
 		q.Kind, q.Body = wire.KindDelete, nil
 	}
 	x.busy[d] = true
 	x.W.After(opTimeout+time.Second, func() { w.end() }) // its node may be gone
 	n.proc.core.Ask(q)
-	n.proc.beat(true)
-	n.plan()
+	n.proc.scheduleSweep(true)
+	n.scheduleTick()
 }
 
 // linkedWrite is a write of a client.
 type linkedWrite struct {
-	x      *linked
+	x      *linkedCluster
 	digest record.Digest
 	id     uint64
 	remove bool
@@ -345,7 +361,7 @@ func (w *linkedWrite) Replied(_ uint64, r *wire.Reply) {
 	w.x.s.Acked++
 	for n := range w.x.W.live() {
 		m, b, ok := n.proc.spaces[0].store.Get(&w.digest, nil)
-		if ok && m.Tombstone == w.remove && (w.remove || writeOf(b) == w.id) {
+		if ok && m.Tombstone == w.remove && (w.remove || writeID(b) == w.id) {
 			if v := m.Version.Global(uint8(w.x.index + 1)); v.Later(w.x.floor[w.digest]) {
 				w.x.floor[w.digest] = v
 			}
@@ -353,13 +369,13 @@ func (w *linkedWrite) Replied(_ uint64, r *wire.Reply) {
 	}
 }
 
-// held is what a cluster has of a key.
-type held struct {
+// keyState is the state of a key in one cluster.
+type keyState struct {
 	version record.Version
 	id      uint64 // zero: a tombstone, an expired record, or nothing
 }
 
-func (x *linked) held(d *record.Digest) (h held) {
+func (x *linkedCluster) held(d *record.Digest) (h keyState) {
 	s := x.server(0, d.Partition())
 	if s == nil {
 		return h
@@ -367,14 +383,14 @@ func (x *linked) held(d *record.Digest) (h held) {
 	if m, b, ok := s.store.Get(d, nil); ok {
 		h.version = m.Version.Global(uint8(x.index + 1))
 		if m.Live(uint32(s.p.core.Now().WallMS / 1000)) {
-			h.id = writeOf(b)
+			h.id = writeID(b)
 		}
 	}
 	return h
 }
 
-// Check asserts that all clusters hold the same, and that nothing acknowledged has lost but
-// against something later.
+// Check asserts that all clusters have the same records, and that an acknowledged write has lost
+// only against a later one.
 func (s *Clusters) Check() error {
 	for i := range s.keys {
 		d := &s.keys[i]
@@ -385,10 +401,12 @@ func (s *Clusters) Check() error {
 				continue
 			}
 			if h != first {
-				return fmt.Errorf("key %d of partition %d: cluster1 has %+v, cluster%d has %+v", i, d.Partition(), first, x.index+1, h)
+				return fmt.Errorf("key %d of partition %d: cluster1 has %+v, cluster%d has %+v",
+					i, d.Partition(), first, x.index+1, h)
 			}
 			if x.floor[*d].Later(h.version) {
-				return fmt.Errorf("key %d of partition %d: %+v was acknowledged at cluster%d, and all have %+v", i, d.Partition(), x.floor[*d], x.index+1, h)
+				return fmt.Errorf("key %d of partition %d: %+v was acknowledged at cluster%d, and all have %+v",
+					i, d.Partition(), x.floor[*d], x.index+1, h)
 			}
 		}
 	}
@@ -397,14 +415,15 @@ func (s *Clusters) Check() error {
 
 // Quiet reports whether no link has anything to do.
 func (s *Clusters) Quiet() bool {
-	return !slices.ContainsFunc(s.all, func(x *linked) bool {
+	return !slices.ContainsFunc(s.all, func(x *linkedCluster) bool {
 		return !x.Settled() || slices.ContainsFunc(x.W.Nodes, func(n *Node) bool {
-			return n.Up && slices.ContainsFunc(n.proc.links, func(l *farLink) bool { return l.core.Lag() > 0 }) || n.Up && n.proc.spaces[0].Truncating()
+			lags := func(l *linkHost) bool { return l.core.Lag() > 0 }
+			return n.Up && (slices.ContainsFunc(n.proc.links, lags) || n.proc.spaces[0].Truncating())
 		})
 	})
 }
 
-// Close gives back the memory of all clusters.
+// Close releases the memory of all clusters.
 func (s *Clusters) Close() {
 	for _, x := range s.all {
 		x.Data.Close()

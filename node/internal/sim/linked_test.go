@@ -72,12 +72,12 @@ func (s *Clusters) describe() (text string) {
 }
 
 // whole reports whether all nodes are up and have nothing to migrate.
-func (x *linked) whole() bool {
+func (x *linkedCluster) whole() bool {
 	return x.Settled() && !slices.ContainsFunc(x.W.Nodes, func(n *Node) bool { return !n.Up || n.Paused })
 }
 
 // oneFault lets a node crash, pause or be slow for a while.
-func (x *linked) oneFault(r *rand.Rand) {
+func (x *linkedCluster) oneFault(r *rand.Rand) {
 	n, last := x.W.Nodes[r.IntN(len(x.W.Nodes))], time.Duration(20+r.IntN(1500))*time.Millisecond
 	switch r.IntN(4) {
 	case 0:
@@ -95,7 +95,8 @@ func (x *linked) oneFault(r *rand.Rand) {
 func runClusters(seed uint64, log func(string)) (*Clusters, error) {
 	r := rand.New(rand.NewPCG(seed, 77))
 	n := 2 + r.IntN(2)
-	s := NewClusters(n, Config{Nodes: 1 + r.IntN(3), Seed: seed, Log: log, Net: NetConfig{Refuse: true}}, DataConfig{Parts: 6, Keys: 40, Skew: 200 * time.Millisecond})
+	s := NewClusters(n, Config{Nodes: 1 + r.IntN(3), Seed: seed, Log: log, Net: NetConfig{Refuse: true}},
+		DataConfig{Parts: 6, Keys: 40, Skew: 200 * time.Millisecond})
 	s.Delay = time.Duration(1+r.IntN(40)) * time.Millisecond
 	switch r.IntN(3) {
 	case 0: // a ring; of two clusters both ways
@@ -113,7 +114,8 @@ func runClusters(seed uint64, log func(string)) (*Clusters, error) {
 		}
 		a, b := r.IntN(n), r.IntN(n)
 		s.Cut(a, b, true)
-		if err := s.load(time.Duration(500+r.IntN(2500))*time.Millisecond, time.Duration(1+r.IntN(8))*time.Millisecond, all...); err != nil {
+		if err := s.load(time.Duration(500+r.IntN(2500))*time.Millisecond, time.Duration(1+r.IntN(8))*time.Millisecond,
+			all...); err != nil {
 			return s, err
 		}
 		s.Cut(a, b, r.IntN(3) == 0)
@@ -208,7 +210,8 @@ func TestLinkedClusterIsGivenWhatItLost(t *testing.T) {
 // are on their way. No later write hides what became of them.
 func runLastWrites(seed uint64, log func(string)) (*Clusters, error) {
 	r := rand.New(rand.NewPCG(seed, 79))
-	s := NewClusters(2, Config{Nodes: 3, Seed: seed, Log: log, Net: NetConfig{Refuse: true, SlowFrame: 0.3}}, DataConfig{Parts: 6, Keys: 24})
+	s := NewClusters(2, Config{Nodes: 3, Seed: seed, Log: log, Net: NetConfig{Refuse: true, SlowFrame: 0.3}},
+		DataConfig{Parts: 6, Keys: 24})
 	s.Ships = func(from, _ int) bool { return from == 0 }
 	s.Delay = time.Duration(1+r.IntN(5)) * time.Millisecond
 	if err := s.Start(); err != nil {

@@ -11,7 +11,7 @@ import (
 func (d *Data) setRate(records float64) {
 	for _, n := range d.W.Nodes {
 		for _, s := range n.proc.spaces {
-			s.SetRate(records * usualRecord)
+			s.SetRate(records * typicalRecordBytes)
 		}
 	}
 }

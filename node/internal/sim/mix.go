@@ -7,28 +7,28 @@ import (
 	"headroom/node/wire"
 )
 
-// Mix is the shares of the acts that workers do; the rest are gets.
+// Mix gives the fraction of each kind of operation. The rest are gets.
 type Mix struct {
 	Header, Put, Delete, Touch, Add float64
 	Batch, Scan                     float64
-	Check                           float64 // of the writes that ask for the generation seen last
-	Mortal                          float64 // of the puts and touches that give the record a time to live
-	TTL                             uint32  // which is this many seconds at most
+	Check                           float64 // the fraction of writes that check the last observed generation
+	Mortal                          float64 // the fraction of writes that set a time to live
+	TTL                             uint32  // the longest such time in seconds
 }
 
-// batchMost bounds the records of one batch of the load.
-const batchMost = 12
+// maxBatchKeys bounds the records of one batch of the load.
+const maxBatchKeys = 12
 
-// doubtMost is how many writes of a record may be in doubt before it is only read. Each
-// may have had its effect at any time since, and doubles the time of the search for an
-// order: a dozen take minutes.
-const doubtMost = 8
+// maxInDoubt is the number of in-doubt writes after which a record is only read. Each may have
+// taken effect at any later time, and so doubles the time of the linearizability check. A dozen
+// take minutes.
+const maxInDoubt = 8
 
-// mixed does one operation of the client's mix; done is called when it ended.
-func (c *Client) mixed(k *key, done func()) {
+// runMixed runs one operation of the client's mix, and calls done when it has ended.
+func (c *Client) runMixed(k *key, done func()) {
 	m := c.Load.Mix
-	if k.doubts() >= doubtMost {
-		c.Act(k, c.d.newAct(k, verbGet), done)
+	if k.countInDoubt() >= maxInDoubt {
+		c.Execute(k, c.d.newOperation(k, opGet), done)
 		return
 	}
 	x := c.rand.Float64()
@@ -38,34 +38,34 @@ func (c *Client) mixed(k *key, done func()) {
 	}
 	switch {
 	case pick(m.Header):
-		c.Act(k, c.d.newAct(k, verbHeader), done)
+		c.Execute(k, c.d.newOperation(k, opHeader), done)
 	case pick(m.Put):
-		c.write(k, verbPut, done)
+		c.write(k, opPut, done)
 	case pick(m.Delete):
-		c.write(k, verbDelete, done)
+		c.write(k, opDelete, done)
 	case pick(m.Touch):
-		c.write(k, verbTouch, done)
+		c.write(k, opTouch, done)
 	case pick(m.Add):
-		c.write(k, verbAdd, done)
+		c.write(k, opAdd, done)
 	case pick(m.Batch):
 		c.batch(k, done)
 	case pick(m.Scan):
 		c.Scan(k.space, k.slot, 1+c.rand.IntN(16), done)
 	default:
-		c.Act(k, c.d.newAct(k, verbGet), done)
+		c.Execute(k, c.d.newOperation(k, opGet), done)
 	}
 }
 
-// doubts counts the acts on a key that ended in doubt.
-func (k *key) doubts() int {
-	for ; k.counted < len(k.acts) && k.acts[k.counted].end != cluster.Never; k.counted++ {
-		if k.acts[k.counted].fate == fateDoubt {
+// countInDoubt counts the operations on a key that ended in doubt.
+func (k *key) countInDoubt() int {
+	for ; k.counted < len(k.operations) && k.operations[k.counted].end != cluster.Never; k.counted++ {
+		if k.operations[k.counted].outcome == outcomeInDoubt {
 			k.inDoubt++
 		}
 	}
 	n := k.inDoubt
-	for _, a := range k.acts[k.counted:] { // behind one that has not ended
-		if a.fate == fateDoubt && a.end != cluster.Never {
+	for _, a := range k.operations[k.counted:] { // these follow an operation that has not ended
+		if a.outcome == outcomeInDoubt && a.end != cluster.Never {
 			n++
 		}
 	}
@@ -73,21 +73,21 @@ func (k *key) doubts() int {
 }
 
 // write does a single write of the mix.
-func (c *Client) write(k *key, v verb, done func()) {
+func (c *Client) write(k *key, v opKind, done func()) {
 	m := c.Load.Mix
-	a := c.d.newAct(k, v)
+	a := c.d.newOperation(k, v)
 	a.delta = 1 + c.rand.Int64N(1000)
-	if v == verbAdd {
+	if v == opAdd {
 		a.ttl = wire.TTLKeep
 	}
-	if v != verbTouch && c.rand.Float64() < m.Check {
+	if v != opTouch && c.rand.Float64() < m.Check {
 		a.check, a.gen = true, k.gen
 	}
-	if v != verbDelete && c.rand.Float64() < m.Mortal {
+	if v != opDelete && c.rand.Float64() < m.Mortal {
 		a.ttl = 1 + c.rand.Uint32N(m.TTL)
 	}
-	c.Act(k, a, func() {
-		if a.fate != fateDoubt {
+	c.Execute(k, a, func() {
+		if a.outcome != outcomeInDoubt {
 			k.gen = a.saw.gen
 		}
 		done()
@@ -101,7 +101,7 @@ func (c *Client) batch(k *key, done func()) {
 		kind = wire.KindBatchPut
 	}
 	keys := []*key{k}
-	for range c.rand.IntN(batchMost) {
+	for range c.rand.IntN(maxBatchKeys) {
 		o := c.d.keys[c.rand.IntN(len(c.d.keys))]
 		if o.space == k.space && !slices.Contains(keys, o) {
 			keys = append(keys, o)
@@ -120,19 +120,18 @@ func (c *Client) pad() int {
 	return c.rand.IntN(padDefault)
 }
 
-// FillActs puts every key once, and waits until all are acknowledged.
-func (d *Data) FillActs(c *Client) error { return d.doAll(c, verbPut, d.keys) }
+// FillRecorded puts every key once, and waits until all are acknowledged.
+func (d *Data) FillRecorded(c *Client) error { return d.doAll(c, opPut, d.keys) }
 
-// doAll does the same with each key once, and waits until all of it is
-// acknowledged.
-func (d *Data) doAll(c *Client, v verb, keys []*key) error {
-	return d.each(keys, 40*opTimeout, func(k *key, ended func(ok bool)) {
-		a := d.newAct(k, v)
-		c.Act(k, a, func() { ended(a.fate == fateDone || a.fate == fateAbsent) })
+// doAll runs one operation on each key, and retries until all have succeeded.
+func (d *Data) doAll(c *Client, v opKind, keys []*key) error {
+	return d.retryEach(keys, 40*opTimeout, func(k *key, ended func(ok bool)) {
+		a := d.newOperation(k, v)
+		c.Execute(k, a, func() { ended(a.outcome == outcomeDone || a.outcome == outcomeNotFound) })
 	})
 }
 
-// ReadActs is ReadAll by acts.
-func (d *Data) ReadActs(c *Client) error {
-	return d.readAll(c, func(k *key, done func()) { c.Act(k, d.newAct(k, verbGet), done) })
+// ReadAllRecorded is ReadAll with the reads recorded as operations.
+func (d *Data) ReadAllRecorded(c *Client) error {
+	return d.readAll(c, func(k *key, done func()) { c.Execute(k, d.newOperation(k, opGet), done) })
 }

@@ -48,24 +48,24 @@ func memoryOf(state any) memory {
 	return state.(memory)
 }
 
-// input is one act as the model sees it.
+// input is one operation as the model sees it.
 type input struct {
-	*act
+	*operation
 	may      bool // it may have had no effect
 	again    int  // or so many effects beyond one
 	lead     int64
 	from, to int64 // its time in milliseconds of the wall clock
 }
 
-// records is the model of a key under acts of all kinds. A write without a
-// certain fate, and each further sending of one that may be sent again, may
+// records is the model of a key under operations of all kinds. A write without a
+// certain outcome, and each further attempt of one that may be sent again, may
 // have had an effect or not. Clocks of nodes differ by up to lead, so that near
 // its expiry a record may be there or not.
 var records = porcupine.NondeterministicModel{
 	Init: func() []any { return []any{cell{}} },
 	Step: func(state, in, _ any) []any {
 		m, i := memoryOf(state), in.(input)
-		if i.verb == verbLose {
+		if i.kind == opMasterCrash {
 			return m.truncated()
 		}
 		var out []any
@@ -109,12 +109,12 @@ func (m memory) with(c cell, i input) memory {
 	if c == m.cell {
 		return m
 	}
-	if i.verb == verbGet || i.verb == verbHeader { // it narrowed down when the record expires
+	if i.kind == opGet || i.kind == opHeader { // it narrowed down when the record expires
 		m.cell = c
 		return m
 	}
 	switch {
-	case !i.loose:
+	case !i.losable:
 		m = memory{}
 	case m.depth < loseMost:
 		m.before[m.depth] = m.cell
@@ -138,34 +138,34 @@ func (c cell) mayBeDead(i input) bool {
 	return !c.live || c.hi != 0 && i.to+i.lead >= int64(c.lo)*1000
 }
 
-// after is what an act leaves of a record, and whether what it saw fits.
+// after is what an operation leaves of a record, and whether what it saw fits.
 func (c cell) after(i input) (cell, bool) {
 	if i.check && (c.live && c.gen != i.gen || !c.live && i.gen != 0) {
-		return c, i.fate == fateMismatch
+		return c, i.outcome == outcomeMismatch
 	}
-	if i.fate == fateMismatch {
+	if i.outcome == outcomeMismatch {
 		return c, false
 	}
-	exact := i.fate == fateDone && !i.may
-	switch i.verb {
-	case verbGet, verbHeader:
+	exact := i.outcome == outcomeDone && !i.may
+	switch i.kind {
+	case opGet, opHeader:
 		return c.seen(i)
-	case verbDelete:
-		if i.fate == fateAbsent && !i.may {
+	case opDelete:
+		if i.outcome == outcomeNotFound && !i.may {
 			return c, !c.live
 		}
 		if !c.live {
-			return c, i.may || i.unsure > 0
+			return c, i.may || i.inDoubtAttempts > 0
 		}
-		return cell{}, !exact || i.unsure > 0 || i.saw.gen == c.next()
-	case verbTouch:
-		if i.fate == fateAbsent && !i.may || !c.live {
-			return c, !c.live && (i.may || i.fate == fateAbsent)
+		return cell{}, !exact || i.inDoubtAttempts > 0 || i.saw.gen == c.next()
+	case opTouch:
+		if i.outcome == outcomeNotFound && !i.may || !c.live {
+			return c, !c.live && (i.may || i.outcome == outcomeNotFound)
 		}
-	case verbPut:
+	case opPut:
 		c = cell{live: c.live, gen: c.gen, lo: c.lo, hi: c.hi, id: i.id}
-	case verbAdd:
-		c.n, c.log = c.n+i.delta, c.log+i.mark()
+	case opAdd:
+		c.n, c.log = c.n+i.delta, c.log+i.logEntry()
 	}
 	c.gen = c.next()
 	c.live = true
@@ -173,7 +173,7 @@ func (c cell) after(i input) (cell, bool) {
 	if !exact {
 		return c, true
 	}
-	if i.verb == verbAdd && (i.saw.n != c.n || i.saw.log != c.log) || i.saw.gen != c.gen {
+	if i.kind == opAdd && (i.saw.n != c.n || i.saw.log != c.log) || i.saw.gen != c.gen {
 		return c, false
 	}
 	return c.narrowed(i.saw.expiry, !i.once)
@@ -181,10 +181,10 @@ func (c cell) after(i input) (cell, bool) {
 
 // seen is the record after a read of it.
 func (c cell) seen(i input) (cell, bool) {
-	if i.fate == fateAbsent {
+	if i.outcome == outcomeNotFound {
 		return c, !c.live
 	}
-	whole := i.verb == verbHeader || i.saw.id == c.id && i.saw.n == c.n && i.saw.log == c.log
+	whole := i.kind == opHeader || i.saw.id == c.id && i.saw.n == c.n && i.saw.log == c.log
 	if !c.live || !whole || i.saw.gen != c.gen {
 		return c, false
 	}
@@ -198,7 +198,7 @@ func (c cell) next() uint16 {
 	return 1
 }
 
-// expire gives the record the time to live that the act asked for.
+// expire gives the record the time to live that the operation asked for.
 func (c *cell) expire(i input) {
 	switch i.ttl {
 	case wire.TTLNever:
@@ -222,10 +222,10 @@ func (c cell) narrowed(expiry uint32, strict bool) (cell, bool) {
 	return c, true
 }
 
-// doubtFor is how long after its beginning an act in doubt may have its effect.
+// doubtFor is how long after its beginning an operation in doubt may have its effect.
 const doubtFor = 10 * time.Second
 
-// checkActs asserts that the acts on each key can be put in one order that
+// checkActs asserts that the operations on each key can be put in one order that
 // everything agrees with that clients were told.
 func (d *Data) checkActs() error {
 	model := records.ToModel()
@@ -242,40 +242,41 @@ func (d *Data) checkActs() error {
 
 func (k *key) tell() string {
 	var b strings.Builder
-	for _, a := range k.acts {
+	for _, a := range k.operations {
 		fmt.Fprintf(&b, "  %v\n", a)
 	}
 	return b.String()
 }
 
 func (d *Data) actsOf(k *key) []porcupine.Operation {
-	h := make([]porcupine.Operation, 0, len(k.acts))
+	h := make([]porcupine.Operation, 0, len(k.operations))
 	lead := d.cfg.Skew.Milliseconds() + 1000
-	add := func(a *act, may bool, end cluster.Instant, again int) {
-		i := input{act: a, may: may, again: again, lead: lead, from: (wallStart + int64(a.start)) / 1e6, to: (wallStart + int64(min(end, a.start.Add(doubtFor)))) / 1e6}
+	add := func(a *operation, may bool, end cluster.Instant, again int) {
+		i := input{operation: a, may: may, again: again, lead: lead, from: (wallStart + int64(a.start)) / 1e6,
+			to: (wallStart + int64(min(end, a.start.Add(doubtFor)))) / 1e6}
 		h = append(h, porcupine.Operation{ClientId: len(h), Input: i, Call: int64(a.start), Return: int64(end)})
 	}
-	for _, a := range k.acts {
-		writes := a.verb != verbGet && a.verb != verbHeader && a.verb != verbLose
-		again := a.unsure
-		if a.fate == fateDoubt {
+	for _, a := range k.operations {
+		writes := a.kind != opGet && a.kind != opHeader && a.kind != opMasterCrash
+		again := a.inDoubtAttempts
+		if a.outcome == outcomeInDoubt {
 			again = max(again, 1)
 		}
 		switch {
-		case a.fate == fateNone || !writes && a.fate == fateDoubt:
+		case a.outcome == outcomeNoEffect || !writes && a.outcome == outcomeInDoubt:
 			continue
-		case a.fate != fateDoubt:
+		case a.outcome != outcomeInDoubt:
 			add(a, false, a.end, 0)
 		}
-		once := a.check || a.verb == verbAdd || a.once
-		if !writes || once && a.fate != fateDoubt {
+		once := a.check || a.kind == opAdd || a.once
+		if !writes || once && a.outcome != outcomeInDoubt {
 			continue // sent again only after it certainly had no effect
 		}
 		if once {
 			again = 1
 		}
 		end := a.end
-		if a.fate == fateDoubt {
+		if a.outcome == outcomeInDoubt {
 			end = math.MaxInt64
 		}
 		for n := min(again, maxAgain); n > 0; n-- {

@@ -2,14 +2,13 @@ package sim
 
 import "headroom/node/wire"
 
-// announce sends a pulse to all other nodes, as a multicast group does. Cut and Reject
-// do not stop it, as a group may take another way than packets between two nodes.
-// CutGroup does.
+// announce sends a heartbeat to all other nodes, as a multicast group does. Only CutGroup blocks
+// it. Cut and Reject do not, because multicast may take another route than unicast.
 func (n *Node) announce(p *wire.Pulse) {
 	if p == nil {
 		return
 	}
-	n.w.checkPulse(n, p)
+	n.w.checkHeartbeat(n, p)
 	b := n.w.encode(nil, p)
 	for _, to := range n.w.Nodes {
 		if to == n || n.w.Net.chance(n.w.Net.cfg.Loss) {
@@ -17,7 +16,7 @@ func (n *Node) announce(p *wire.Pulse) {
 		}
 		n.w.After(n.w.Net.latency(), func() {
 			if to.Up && !n.w.Net.groupCut[n.ID] && !n.w.Net.groupCut[to.ID] {
-				to.deliver(datagrams, func() { to.receivePulse(b, n.addr()) })
+				to.deliver(datagrams, func() { to.receiveHeartbeat(b, n.addr()) })
 			}
 		})
 	}

@@ -39,7 +39,7 @@ func (d *Data) narrowPaths(r *rand.Rand, mayBlock bool) {
 // narrowPath lowers the MTU of one link. The simulator's frames are small, so the limits are as well.
 func (d *Data) narrowPath(r *rand.Rand, mayBlock bool) {
 	w := d.W
-	if w.calm || d.prompt { // no operation may fail at present
+	if w.recovered || d.noLateReads { // no operation may fail at present
 		return
 	}
 	pair := r.Perm(w.cfg.Nodes)
@@ -66,7 +66,7 @@ func (d *Data) widenPaths() {
 func failoverOnFaultyPaths(seed uint64, f pathFault) error {
 	d := NewData(Config{Nodes: 3, Seed: seed}, DataConfig{Keys: 64, Parts: 16, Spaces: []SpaceConfig{{RF: 2}}})
 	defer d.Close()
-	if err := errors.Join(d.startTwoClients(), d.FillActs(d.Clients[0]), d.Await("redundancy", 5*time.Second, d.Settled)); err != nil {
+	if err := errors.Join(d.startTwoClients(), d.FillRecorded(d.Clients[0]), d.Await("redundancy", 5*time.Second, d.Settled)); err != nil {
 		return err
 	}
 	w := d.W
@@ -77,7 +77,7 @@ func failoverOnFaultyPaths(seed uint64, f pathFault) error {
 	}
 	w.Node(3).Crash(false)
 	recovered := func() bool { return w.OneView() && d.Settled() }
-	if err := errors.Join(d.Await("redundancy on two nodes", 10*time.Second, recovered), d.FillActs(d.Clients[0])); err != nil {
+	if err := errors.Join(d.Await("redundancy on two nodes", 10*time.Second, recovered), d.FillRecorded(d.Clients[0])); err != nil {
 		return err
 	}
 	if len(w.Net.backoffs) == 0 {

@@ -15,19 +15,21 @@ import (
 // NetConfig says how the network behaves. The zero value of each field means
 // the default in brackets; a negative probability means none.
 type NetConfig struct {
-	Latency   time.Duration // one way, least [200 µs]
-	Jitter    time.Duration // mean of what is added, exponential [100 µs]
-	Loss      float64       // of pulses; frames are sent again and so delayed [0]
-	Duplicate float64       // of pulses [0]
-	Spike     float64       // probability that a pulse or frame is late by up to SpikeMax [0]
+	Latency   time.Duration // the minimum one-way latency [200 µs]
+	Jitter    time.Duration // the mean of an exponentially distributed extra latency [100 µs]
+	Loss      float64       // the loss rate; heartbeats are lost, and frames are delayed by retransmission [0]
+	Duplicate float64       // the probability that a heartbeat arrives twice [0]
+	Spike     float64       // probability that a heartbeat or frame is late by up to SpikeMax [0]
 	SpikeMax  time.Duration // [20 ms]
 	SlowFrame float64       // probability that a frame is late by up to 100 ms, which spreads rounds [0]
-	Refused   float64       // probability that a frame of the data plane is not taken for sending: its connection is down or full [0]
-	Batch     float64       // probability that a node waits for more events before it acts [0]
+	// Refused is the probability that a data plane frame cannot be sent, because its connection is
+	// down or full [0].
+	Refused float64
+	Batch   float64 // probability that a node waits for more events before it acts [0]
 	// Stripes is the number of connections for replication, and for migration, between two nodes [1].
 	Stripes int
-	// Refuse says that the host of a killed process answers that the port is closed.
-	// Without it the host is lost, too, and silent.
+	// Refuse makes the host of a killed process report the closed port. Otherwise the host is
+	// silent.
 	Refuse bool
 }
 
@@ -39,27 +41,27 @@ func (c NetConfig) withDefaults() NetConfig {
 }
 
 const (
-	// retransmit is by how much a frame is late if a packet of it was lost or its link
-	// was cut: about a QUIC probe timeout.
+	// retransmit is the delay of a frame after a lost packet or on a cut link: about one QUIC probe
+	// timeout.
 	retransmit = 15 * time.Millisecond
 	// slowFrameMax is as long as a phase of a round may take.
 	slowFrameMax = 100 * time.Millisecond
 	// connTimeout is how long a connection survives a cut link. Frames sent
 	// on it are lost when it breaks.
 	connTimeout = 1500 * time.Millisecond
-	// heldFor is how long a frame waits until Hold is asked again.
-	heldFor = time.Millisecond
+	// holdRetry is the interval at which Hold is called again for a held frame.
+	holdRetry = time.Millisecond
 )
 
-// Network carries pulses (lossy, unordered) and frames (in order per
+// Network carries heartbeats (lossy, unordered) and frames (in order per
 // connection, lost only with the connection).
 type Network struct {
 	w   *World
 	cfg NetConfig
 	cut map[[2]cluster.NodeID]bool // from, to
-	// clogged directions hold everything back by up to that long.
+	// clogged holds the longest extra delay of each clogged direction.
 	clogged map[[2]cluster.NodeID]time.Duration
-	// reject are directions in which a firewall answers pulses with "port
+	// reject are directions in which a firewall answers heartbeats with "port
 	// closed" and stops everything else.
 	reject map[[2]cluster.NodeID]bool
 	// faults holds the pairs of nodes whose connections stall. See hangs.go.
@@ -72,32 +74,32 @@ type Network struct {
 	groupCut map[cluster.NodeID]bool
 	// conns holds, per direction and class, when the last frame arrives.
 	conns map[connKey]*conn
-	// Hold, if not nil, is asked about each frame that is about to arrive. While it
-	// says so, the frame waits, and what follows it on its connection.
+	// Hold, if not nil, is called for each frame that is about to arrive. While it returns true,
+	// that frame and the later ones on its connection wait.
 	Hold func(from, to cluster.NodeID, kind wire.Kind) bool
-	// Drop, if not nil, says which frames are not taken for sending.
+	// Drop, if not nil, selects frames that cannot be sent.
 	Drop func(from, to cluster.NodeID, kind wire.Kind, payload []byte) bool
 	// Bytes and Pulses count what was sent.
 	Bytes, Pulses, Frames uint64
 
-	lost, doubled, late int // pulses; pulses and frames
+	lost, doubled, late int // lost and duplicated datagrams; late datagrams and frames
 	striped             int // frames sent on optional stripes
 }
 
 type connKey struct {
 	from, to int // hosts
-	channel      // frames of one arrive in the order they were sent, channels overtake each other
+	channel      // frames are ordered within a channel, but not between channels
 }
 
 type conn struct {
-	key            any    // its connKey, the stream of what it delivers
+	key            any    // its connKey, which identifies the stream for Node.deliver
 	arrive         func() // tries to deliver
 	fromInc, toInc cluster.Incarnation
-	queue, spare   []frame // spare: the queue's next memory
+	queue, spare   []frame // spare is a buffer that the queue reuses
 	busy           bool
-	again          bool // the front frame was lost, or waits at its sender: with the sender it is gone
+	heldAtSender   bool // the first frame is delayed at its sender, and is lost if the sender dies
 	last           cluster.Instant
-	stalledAt      cluster.Instant // first failed try of the frame in front; zero: none
+	stalledAt      cluster.Instant // when the first frame first found the link cut, or zero
 }
 
 type frame struct {
@@ -106,13 +108,22 @@ type frame struct {
 }
 
 func newNetwork(w *World, cfg NetConfig) *Network {
-	return &Network{w: w, cfg: cfg, cut: map[[2]cluster.NodeID]bool{}, reject: map[[2]cluster.NodeID]bool{},
-		clogged: map[[2]cluster.NodeID]time.Duration{}, faults: map[[2]cluster.NodeID]*pathFault{}, groupCut: map[cluster.NodeID]bool{},
-		conns: map[connKey]*conn{}, stripes: map[stripeOf]stripeState{},
-		stalls: map[flow]*stall{}, backoffs: map[flow]watchdog.Backoff{}}
+	return &Network{
+		w:        w,
+		cfg:      cfg,
+		cut:      map[[2]cluster.NodeID]bool{},
+		reject:   map[[2]cluster.NodeID]bool{},
+		clogged:  map[[2]cluster.NodeID]time.Duration{},
+		faults:   map[[2]cluster.NodeID]*pathFault{},
+		groupCut: map[cluster.NodeID]bool{},
+		conns:    map[connKey]*conn{},
+		stripes:  map[stripeOf]stripeState{},
+		stalls:   map[flow]*stall{},
+		backoffs: map[flow]watchdog.Backoff{},
+	}
 }
 
-// Cut stops what goes from one node to the other; the way back stays open.
+// Cut blocks the traffic from one node to another. The opposite direction stays open.
 func (n *Network) Cut(from, to cluster.NodeID) { n.cut[[2]cluster.NodeID{from, to}] = true }
 
 // Heal undoes Cut.
@@ -121,8 +132,7 @@ func (n *Network) Heal(from, to cluster.NodeID) {
 	delete(n.reject, [2]cluster.NodeID{from, to})
 }
 
-// Reject is Cut by a firewall that answers: the sender's port probes are
-// refused although the node lives.
+// Reject is Cut by a firewall that rejects packets, so that the port of a live node appears closed.
 func (n *Network) Reject(from, to cluster.NodeID) {
 	n.Cut(from, to)
 	n.reject[[2]cluster.NodeID{from, to}] = true
@@ -157,7 +167,7 @@ func (n *Network) latency() time.Duration {
 	return d
 }
 
-// lag is what a clogged direction adds.
+// lag returns the extra delay of a clogged direction.
 func (n *Network) lag(from, to cluster.NodeID) time.Duration {
 	if most := n.clogged[[2]cluster.NodeID{from, to}]; most > 0 {
 		return time.Duration(n.w.rand.Int64N(int64(most)))
@@ -167,14 +177,14 @@ func (n *Network) lag(from, to cluster.NodeID) time.Duration {
 
 func (n *Network) chance(p float64) bool { return p > 0 && n.w.rand.Float64() < p }
 
-// sendPulse sends a datagram to the node with address addr.
-func (n *Network) sendPulse(from *Node, to *Node, known cluster.NodeID, b []byte) {
+// sendHeartbeat sends a heartbeat. If known is nonzero, a closed port is reported under that ID.
+func (n *Network) sendHeartbeat(from *Node, to *Node, known cluster.NodeID, b []byte) {
 	n.Pulses++
 	n.Bytes += uint64(len(b))
 	n.datagram(from, to, func() { n.arrive(from, to, known, b) })
 }
 
-// datagram calls arrive when a datagram is there, which may be twice or never.
+// datagram calls arrive when a datagram is delivered, which may happen twice or never.
 func (n *Network) datagram(from, to *Node, arrive func()) {
 	copies := 1
 	if n.chance(n.cfg.Duplicate) {
@@ -191,16 +201,16 @@ func (n *Network) datagram(from, to *Node, arrive func()) {
 }
 
 func (n *Network) arrive(from, to *Node, known cluster.NodeID, b []byte) {
-	cut := n.IsCut(from.end(), to.end())
+	cut := n.IsCut(from.endpoint(), to.endpoint())
 	if to.Up && !cut {
-		if addr := from.addr(); to.prompt() {
-			to.receivePulse(b, addr)
+		if addr := from.addr(); to.deliversNow() {
+			to.receiveHeartbeat(b, addr)
 		} else {
-			to.deliver(datagrams, func() { to.receivePulse(b, addr) })
+			to.deliver(datagrams, func() { to.receiveHeartbeat(b, addr) })
 		}
 		return
 	}
-	closed := !cut && !to.Up && n.cfg.Refuse && !to.HostDown && !n.IsCut(to.end(), from.end())
+	closed := !cut && !to.Up && n.cfg.Refuse && !to.HostDown && !n.IsCut(to.endpoint(), from.endpoint())
 	if known != 0 && (closed || n.reject[[2]cluster.NodeID{from.ID, to.ID}]) {
 		n.w.After(n.latency(), func() {
 			if from.Up {
@@ -233,20 +243,20 @@ func (n *Network) sendFrame(from, to *Node, ch channel, kind wire.Kind, payload 
 	}
 }
 
-// next puts the front frame under way.
+// next schedules the arrival of the first queued frame.
 func (n *Network) next(k connKey, c *conn) {
 	c.busy = len(c.queue) > 0
 	if !c.busy {
 		return
 	}
 	d := n.latency() + n.lag(n.w.Nodes[k.from].ID, n.w.Nodes[k.to].ID)
-	c.again = false
+	c.heldAtSender = false
 	for i := 0; i < 5 && n.chance(n.cfg.Loss); i++ {
 		d += retransmit
-		c.again = true
+		c.heldAtSender = true
 	}
 	if n.chance(n.cfg.SlowFrame) {
-		c.again = true
+		c.heldAtSender = true
 		d += time.Duration(n.w.rand.Int64N(int64(slowFrameMax)))
 	}
 	// Frames follow each other without waiting for a round trip, and never overtake
@@ -257,8 +267,8 @@ func (n *Network) next(k connKey, c *conn) {
 func (n *Network) tryDeliver(k connKey, c *conn) {
 	from, to := n.w.Nodes[k.from], n.w.Nodes[k.to]
 	broken := n.conns[k] != c || !to.Up || to.Inc != c.toInc || from.Up && from.Inc != c.fromInc ||
-		c.again && !from.Up
-	if n.IsCut(from.end(), to.end()) && !broken {
+		c.heldAtSender && !from.Up
+	if n.IsCut(from.endpoint(), to.endpoint()) && !broken {
 		if c.stalledAt == 0 {
 			c.stalledAt = n.w.now
 		}
@@ -279,12 +289,12 @@ func (n *Network) tryDeliver(k connKey, c *conn) {
 		return
 	}
 	c.stalledAt = 0
-	// What waits behind the front frame was sent as well. It arrives together with it,
-	// as a window of packets does.
+	// The frames behind the first one were sent too, and arrive together with it, like a window of
+	// packets.
 	burst := c.queue
 	held := slices.IndexFunc(burst, func(f frame) bool { return n.Hold != nil && n.Hold(from.ID, to.ID, f.kind) })
 	if held == 0 {
-		n.w.After(heldFor, c.arrive)
+		n.w.After(holdRetry, c.arrive)
 		return
 	}
 	c.queue = c.spare[:0]
@@ -292,9 +302,9 @@ func (n *Network) tryDeliver(k connKey, c *conn) {
 		burst, c.queue = burst[:held], append(c.queue, burst[held:]...)
 	}
 	c.last = n.w.now
-	source := connOf{from.ID, c.fromInc, k.channel}
+	source := inboundKey{from.ID, c.fromInc, k.channel}
 	for _, f := range burst {
-		if to.prompt() {
+		if to.deliversNow() {
 			to.receiveFrame(source, f.kind, f.payload)
 		} else {
 			to.deliver(c.key, func() { to.receiveFrame(source, f.kind, f.payload) })

@@ -13,23 +13,22 @@ import (
 	"headroom/node/wire"
 )
 
-// Node is a host and what runs on it: one process after the other, and the disk
-// that outlives them.
+// Node is a host with its successive processes, and the disk that outlives them.
 type Node struct {
 	w    *World
 	ID   cluster.NodeID
-	host int // its place in World.Nodes and World.addrs
+	host int // its index in World.Nodes and World.addrs
 
 	Up       bool
 	Paused   bool
 	leaving  bool
-	HostDown bool // crashed with its host: the port does not even refuse
+	HostDown bool // the whole host has crashed, so the closed port is not reported
 	Inc      cluster.Incarnation
 	Started  cluster.Instant // world time; the node's clock counts from here
 
 	Heartbeat  *heartbeat.Core
 	Membership *membership.Core
-	proc       *process // the last one if none runs; nil before the first
+	proc       *process // the current or last process; nil before the first
 
 	Disk membership.State // survives crashes
 	// Seeds, if set, replaces the seeds of the World from the next Start on.
@@ -37,7 +36,7 @@ type Node struct {
 	// Drift is how much faster than true time the host's clock runs, in parts
 	// per million, at most maxDrift either way. Set it before Start.
 	Drift    int64
-	Interval time.Duration // of its heartbeats from the next Start on; zero: Config.Interval
+	Interval time.Duration // the heartbeat interval from the next Start on; zero means Config.Interval
 	Wall     time.Duration // how far the host's wall clock is ahead of the true time
 	jumped   time.Duration // what jumpClock has added to Wall; the next Start corrects it
 
@@ -45,19 +44,19 @@ type Node struct {
 	timesFail bool          // writes of member.TimesFile fail
 
 	pausedAt  cluster.Instant
-	suspended bool            // paused with all its clocks
-	inbox     []arrival       // while paused
-	slowBy    time.Duration   // what it receives it handles this much later, at most
-	slowUntil cluster.Instant // when the last of that is handled
-	dueAt     cluster.Instant // world time of the next tick; Never: none
-	ringsAt   cluster.Instant // world time of the next event that looks at dueAt; Never: none
-	rings     func()          // ring
-	frozen    cluster.ViewKey // the newest ballot accepted in this life
-	frozenAt  cluster.Instant // on its own clock
-	newest    cluster.ViewKey // ever committed, in all lives
-	// Lost counts verdicts by kind.
+	suspended bool            // the pause also stops its clocks
+	inbox     []arrival       // the messages that arrived during a pause
+	slowBy    time.Duration   // the longest delay before it handles a message
+	slowUntil cluster.Instant // when it handles the last delayed message
+	dueAt     cluster.Instant // the world time of the next tick, or Never
+	timerAt   cluster.Instant // the world time of the next scheduled onTimer, or Never
+	timerFunc func()          // the method value n.onTimer, allocated once
+	frozen    cluster.ViewKey // the newest ballot accepted in this incarnation
+	frozenAt  cluster.Instant // when it was accepted, on the node's own clock
+	newest    cluster.ViewKey // the newest View committed in any incarnation
+	// Lost counts the failure detector's events by kind.
 	Lost    map[heartbeat.EventKind]int
-	Commits []Committed   // of this life
+	Commits []Committed   // the commits of this incarnation
 	Froze   time.Duration // longest time from an acceptance to a commit
 }
 
@@ -68,7 +67,7 @@ type Committed struct {
 }
 
 // maxInbox bounds the datagrams and frames kept for a paused node, as socket
-// buffers do. Beyond it pulses get lost; frames are never dropped, as their
+// buffers do. Beyond it heartbeats get lost; frames are never dropped, as their
 // connection holds the sender back.
 const maxInbox = 4096
 
@@ -82,8 +81,8 @@ func (n *Node) Now() cluster.Instant {
 
 const ppm = 1_000_000
 
-// when is the world time at which the node's clock shows at, or a little later.
-func (n *Node) when(at cluster.Instant) cluster.Instant {
+// worldTime returns the world time at which the node's clock shows at, rounded up.
+func (n *Node) worldTime(at cluster.Instant) cluster.Instant {
 	d := int64(at - 1)
 	if n.Drift != 0 {
 		d = d/(ppm+n.Drift)*ppm + d%(ppm+n.Drift)*ppm/(ppm+n.Drift) + 2
@@ -98,16 +97,24 @@ func (n *Node) Start() {
 	}
 	n.Inc++
 	n.Up, n.Paused, n.HostDown, n.leaving = true, false, false, false
-	n.Started, n.inbox, n.Commits, n.frozen = n.w.now, nil, nil, cluster.ViewKey{}
+	n.Started = n.w.now
+	n.inbox, n.Commits = nil, nil
+	n.frozen = cluster.ViewKey{}
 	n.jumped = 0
 	n.Lost = map[heartbeat.EventKind]int{}
 	n.proc = newProcess(n)
-	n.proc.core.Join(member.Joining{Addr: n.addr(), Seeds: n.seeds(), Announce: n.w.cfg.Multicast, Interval: cmp.Or(n.Interval, n.w.cfg.Interval), State: n.Disk})
+	n.proc.core.Join(member.Joining{
+		Addr:     n.addr(),
+		Seeds:    n.seeds(),
+		Announce: n.w.cfg.Multicast,
+		Interval: cmp.Or(n.Interval, n.w.cfg.Interval),
+		State:    n.Disk,
+	})
 	n.Heartbeat, n.Membership = n.proc.core.Heartbeat(), n.proc.core.Membership()
 	n.w.record("start", uint64(n.ID), uint64(n.Inc))
 	n.w.logf("node%d starts, incarnation %d", n.ID, n.Inc)
 	n.turn()
-	n.plan()
+	n.scheduleTick()
 }
 
 func (n *Node) newRand() *rand.Rand {
@@ -129,7 +136,7 @@ func (n *Node) seeds() []string {
 	return s
 }
 
-// Crash kills the process; with host, its whole machine.
+// Crash kills the process and, if host is set, its whole machine.
 func (n *Node) Crash(host bool) {
 	if !n.Up {
 		return
@@ -151,7 +158,7 @@ func (n *Node) Pause() {
 	}
 }
 
-// Resume continues a paused process: what waited arrives at once.
+// Resume continues a paused process. All queued messages arrive at once.
 func (n *Node) Resume() {
 	if !n.Up || !n.Paused {
 		return
@@ -175,12 +182,11 @@ func (n *Node) Resume() {
 		}
 	}
 	n.turn()
-	n.plan()
+	n.scheduleTick()
 }
 
-// interleave orders what waited as a process does whose connections are read
-// by goroutines of their own: in order on each, in any order between them.
-// Half of the time its timers come first.
+// interleave shuffles the queued messages, keeping their order within each connection, as in a
+// process that has one goroutine per connection. Half of the time, the timers fire first.
 func (n *Node) interleave(waiting []arrival) []arrival {
 	if n.w.rand.IntN(2) == 0 {
 		n.tick()
@@ -215,7 +221,7 @@ func (n *Node) Leave(drain time.Duration) {
 	n.w.logf("node%d is leaving", n.ID)
 	n.proc.core.BeginLeaving()
 	n.turn()
-	n.plan()
+	n.scheduleTick()
 	inc := n.Inc
 	n.w.After(drain, func() {
 		if n.Up && n.Inc == inc && !n.Paused {
@@ -226,20 +232,20 @@ func (n *Node) Leave(drain time.Duration) {
 	})
 }
 
-// arrival is something that waits for a paused process. Those of one stream
-// keep their order.
+// arrival is a message that is queued for a paused process. Arrivals of one stream keep their
+// order.
 type arrival struct {
 	stream any
 	fn     func()
 }
 
-// datagrams is the stream of pulses, the only one that loses what is too much.
+// datagrams is the stream of heartbeats and notes, the only one that drops messages on overflow.
 const datagrams = "datagrams"
 
 // deliver runs fn in the process: now, or when it is resumed.
 func (n *Node) deliver(stream any, fn func()) {
 	if !n.Paused {
-		n.late(stream, fn)
+		n.runOrDelay(stream, fn)
 		return
 	}
 	if stream != datagrams || len(n.inbox) < maxInbox {
@@ -247,12 +253,12 @@ func (n *Node) deliver(stream any, fn func()) {
 	}
 }
 
-// prompt reports whether deliver runs what it is given at once. What arrives most often
-// asks first, and then needs no function.
-func (n *Node) prompt() bool { return !n.Paused && n.slowBy == 0 && n.w.now >= n.slowUntil }
+// deliversNow reports whether deliver would run its function immediately. Hot paths check this
+// first to avoid allocating a closure.
+func (n *Node) deliversNow() bool { return !n.Paused && n.slowBy == 0 && n.w.now >= n.slowUntil }
 
-// late runs fn, or, on a slow node, some time later: in order on each stream.
-func (n *Node) late(stream any, fn func()) {
+// runOrDelay runs fn immediately or, on a slow node, after a delay.
+func (n *Node) runOrDelay(stream any, fn func()) {
 	if n.slowBy == 0 && n.w.now >= n.slowUntil {
 		fn()
 		return
@@ -275,27 +281,27 @@ func (n *Node) late(stream any, fn func()) {
 	})
 }
 
-func (n *Node) receivePulse(b []byte, from string) {
+func (n *Node) receiveHeartbeat(b []byte, from string) {
 	p, err := wire.ParsePulse(b)
 	if err != nil {
 		n.w.fail("node%d: pulse does not parse: %v", n.ID, err)
 		return
 	}
 	n.w.record("pulse", uint64(n.ID), uint64(p.Node), p.Seq)
-	if n.proc.hear(p, from) {
-		n.settle()
+	if n.proc.receiveHeartbeat(p, from) {
+		n.turnSoon()
 	} else {
-		n.plan()
+		n.scheduleTick()
 	}
 }
 
 func (n *Node) refused(to cluster.NodeID) {
 	n.w.record("refused", uint64(n.ID), uint64(to))
 	n.proc.core.Refused(n.Now(), to)
-	n.settle()
+	n.turnSoon()
 }
 
-func (n *Node) receiveFrame(from connOf, kind wire.Kind, payload []byte) {
+func (n *Node) receiveFrame(from inboundKey, kind wire.Kind, payload []byte) {
 	n.w.record("frame", uint64(n.ID), uint64(from.node), uint64(kind))
 	n.proc.receive(from, kind, payload)
 	if n.w.OnFrame != nil {
@@ -305,17 +311,20 @@ func (n *Node) receiveFrame(from connOf, kind wire.Kind, payload []byte) {
 		n.step(from.class == member.Bulk)
 	}
 	if from.class == member.Control {
-		n.settle()
+		n.turnSoon()
 	} else {
-		n.plan()
+		n.scheduleTick()
 	}
 }
 
-// send sends a frame to another node, and reports whether its connection took
-// it. A reply to a forwarded request is taken: it goes back on the connection
-// of the request, and is lost only with that, which Broken tells.
+// send sends a frame to another node, and reports whether the connection accepted it.
+// NetConfig.Refused does not apply to the reply to a forwarded request, which returns on the
+// request's connection and is lost only with that connection.
 func (n *Node) send(to cluster.NodeID, ch channel, kind wire.Kind, payload []byte) bool {
-	if to < 1 || int(to) > n.w.cfg.Nodes || ch.class != member.Control && kind != wire.KindReply && n.w.Net.chance(n.w.Net.cfg.Refused) {
+	if to < 1 || int(to) > n.w.cfg.Nodes {
+		return false
+	}
+	if ch.class != member.Control && kind != wire.KindReply && n.w.Net.chance(n.w.Net.cfg.Refused) {
 		return false
 	}
 	if n.w.Net.Drop != nil && n.w.Net.Drop(n.ID, to, kind, payload) {
@@ -339,20 +348,19 @@ func (n *Node) froze(ballot cluster.ViewKey) {
 	n.frozen, n.frozenAt = ballot, n.Now()
 }
 
-// settle lets the control plane take its turn: at once, or when more has arrived,
-// as a node does that takes a burst of events from its queue before it acts on
-// them.
-func (n *Node) settle() {
+// turnSoon runs a turn of the control plane, either immediately or after a short delay. The delay
+// models a node that takes a burst of events from its queue before it acts on them.
+func (n *Node) turnSoon() {
 	if !n.w.Net.chance(n.w.Net.cfg.Batch) {
 		n.turn()
-		n.plan()
+		n.scheduleTick()
 		return
 	}
 	inc := n.Inc
 	n.w.After(time.Duration(n.w.rand.Int64N(int64(maxBatch))), func() {
 		if n.Up && n.Inc == inc && !n.Paused {
 			n.turn()
-			n.plan()
+			n.scheduleTick()
 		}
 	})
 }
@@ -360,7 +368,7 @@ func (n *Node) settle() {
 // maxBatch is how long effects wait at most in a batch.
 const maxBatch = 3 * time.Millisecond
 
-// turn is a turn of the control plane.
+// turn runs one turn of the control plane.
 func (n *Node) turn() {
 	if n.Up && n.w.Err == nil {
 		n.w.acted = true
@@ -378,7 +386,7 @@ func (n *Node) committed(c *wire.Commit) {
 	n.w.checkCommit(n, c)
 }
 
-func (n *Node) note(e heartbeat.Event) {
+func (n *Node) noteEvent(e heartbeat.Event) {
 	n.Lost[e.Kind]++
 	if n.w.OnEvent != nil {
 		n.w.OnEvent(n, e)
@@ -389,42 +397,43 @@ func (n *Node) note(e heartbeat.Event) {
 	}
 }
 
-func (n *Node) sendPulse(o *heartbeat.Outgoing) {
-	n.w.checkPulse(n, o.Pulse)
+func (n *Node) sendHeartbeat(o *heartbeat.Outgoing) {
+	n.w.checkHeartbeat(n, o.Pulse)
 	if i := slices.Index(n.w.addrs, o.Addr); i >= 0 {
-		n.w.Net.sendPulse(n, n.w.Nodes[i], o.Node, n.w.encode(nil, o.Pulse))
+		n.w.Net.sendHeartbeat(n, n.w.Nodes[i], o.Node, n.w.encode(nil, o.Pulse))
 	}
 }
 
-// plan ends an event: it looks at what that left, and schedules the next tick. Most
-// events only put the tick off. Then the event that was scheduled finds out by itself.
-func (n *Node) plan() {
+// scheduleTick finishes an event: it runs the checks and schedules the next tick. Most events only
+// postpone the tick. The timer is then left as it is, and rearms itself when it fires.
+func (n *Node) scheduleTick() {
 	if !n.Up || n.Paused {
 		return
 	}
-	n.proc.settled()
-	if n.dueAt = n.proc.deadline(); n.dueAt != cluster.Never {
-		n.dueAt = max(n.w.now, n.when(n.dueAt))
+	n.proc.afterEvent()
+	n.dueAt = n.proc.deadline()
+	if n.dueAt != cluster.Never {
+		n.dueAt = max(n.w.now, n.worldTime(n.dueAt))
 	}
-	n.ringAt(n.dueAt)
+	n.armTimer(n.dueAt)
 }
 
-// ringAt makes sure that ring is called at that time, or before.
-func (n *Node) ringAt(at cluster.Instant) {
-	if at < n.ringsAt {
-		n.ringsAt = at
-		n.w.at(at, n.rings)
+// armTimer ensures that onTimer is called no later than at.
+func (n *Node) armTimer(at cluster.Instant) {
+	if at < n.timerAt {
+		n.timerAt = at
+		n.w.at(at, n.timerFunc)
 	}
 }
 
-// ring ticks if the time has come.
-func (n *Node) ring() {
-	if n.ringsAt != n.w.now {
-		return // an earlier event came in between
+// onTimer runs a tick if one is due.
+func (n *Node) onTimer() {
+	if n.timerAt != n.w.now {
+		return // the timer was rearmed for an earlier time
 	}
-	n.ringsAt = cluster.Never
+	n.timerAt = cluster.Never
 	if n.dueAt > n.w.now {
-		n.ringAt(n.dueAt)
+		n.armTimer(n.dueAt)
 		return
 	}
 	n.tick()
@@ -432,13 +441,13 @@ func (n *Node) ring() {
 
 func (n *Node) tick() {
 	n.proc.tick(n.Now())
-	n.plan()
+	n.scheduleTick()
 }
 
-// Quiesce does what an operator's command of that name does to a node.
+// Quiesce performs the operator's command of that name.
 func (n *Node) Quiesce() { n.quiesce(true) }
 
-// Unquiesce ends it.
+// Unquiesce undoes Quiesce.
 func (n *Node) Unquiesce() { n.quiesce(false) }
 
 func (n *Node) quiesce(on bool) {
@@ -451,9 +460,9 @@ func (n *Node) quiesce(on bool) {
 	}
 	n.w.record(what, uint64(n.ID))
 	n.w.logf("node%d is %s", n.ID, what)
-	_, _ = n.proc.core.Quiesce(on) // refused: it has no working device, or leaves
+	_, _ = n.proc.core.Quiesce(on) // fails only if the node has no working device or is leaving
 	n.turn()
-	n.plan()
+	n.scheduleTick()
 }
 
 // View returns the View the node holds, or nil.
@@ -464,7 +473,7 @@ func (n *Node) View() *cluster.View {
 	return n.Membership.View()
 }
 
-// Serves reports whether the node may answer reads now: it has a View, is
+// Serves reports whether the node may serve reads now: it has a View, is
 // not frozen and holds a lease.
 func (n *Node) Serves() bool {
 	return n.Up && n.View() != nil && !n.Membership.Frozen() && n.Heartbeat.LeaseUntil(n.View()) > n.Now()

@@ -6,20 +6,20 @@ import (
 	"headroom/node/wire"
 )
 
-// noteConn answers notes with notes.
+// noteConn is a member.Conn that sends its replies as notes.
 type noteConn struct {
-	answering
+	replier
 	p  *process
 	to cluster.NodeID
 }
 
-// Close implements member.Conn: nodes send nothing that is refused.
+// Close implements member.Conn. It fails the run, because nodes never send invalid frames.
 func (c *noteConn) Close(reason error) {
 	c.p.n.w.fail("node%d refuses a note of node%d: %v", c.p.n.ID, c.to, reason)
 }
 
-// sendNote sends a frame as a datagram, which may be lost, come twice or late, also to
-// another process than the one that was meant.
+// sendNote sends a frame as a datagram. It may be lost, duplicated or delayed, and may reach a
+// later process than the intended one.
 func (p *process) sendNote(to cluster.NodeID, h wire.Header, m member.Message) bool {
 	if !p.alive() || to < 1 || int(to) > p.n.w.cfg.Nodes {
 		return false
@@ -27,11 +27,12 @@ func (p *process) sendNote(to cluster.NodeID, h wire.Header, m member.Message) b
 	b, from := p.n.w.encode(nil, m), p.n.ID
 	at := p.n.w.processOf(p.n, to)
 	p.n.w.Net.datagram(p.n, at, func() {
-		if at.Up && !p.n.w.Net.IsCut(p.n.end(), at.end()) {
+		if at.Up && !p.n.w.Net.IsCut(p.n.endpoint(), at.endpoint()) {
 			at.deliver(datagrams, func() {
-				at.proc.core.Note(&noteConn{func(h wire.Header, m member.Message) { at.proc.sendNote(from, h, m) }, at.proc, from}, from, h, b)
-				at.proc.beat(true)
-				at.plan()
+				reply := func(h wire.Header, m member.Message) { at.proc.sendNote(from, h, m) }
+				at.proc.core.Note(&noteConn{reply, at.proc, from}, from, h, b)
+				at.proc.scheduleSweep(true)
+				at.scheduleTick()
 			})
 		}
 	})

@@ -55,7 +55,7 @@ func rollingChanges(seed uint64, log func(string)) (*Data, int, error) {
 		return list
 	})
 	x := &roller{Data: d, r: r}
-	d.prompt = true // a late read of a device would count as a failure of the restart
+	d.noLateReads = true // a late read of a device would count as a failure of the restart
 	if err := x.begin(); err != nil {
 		return d, 0, err
 	}
@@ -103,7 +103,7 @@ func (x *roller) load(space int) Load {
 // holders counts the nodes that are configured with a namespace.
 func (x *roller) holders(space int) (count int) {
 	for _, n := range x.W.Nodes {
-		if !x.lacks[votesOf{n.ID, space}] {
+		if !x.lacks[nodeSpace{n.ID, space}] {
 			count++
 		}
 	}

@@ -17,9 +17,10 @@ type operatorRun struct {
 
 func startOperatorRun(t *testing.T, nodes int, spaces ...SpaceConfig) operatorRun {
 	t.Helper()
-	x := operatorRun{NewData(Config{Nodes: nodes, Seed: 1, Net: NetConfig{Refuse: true}}, DataConfig{Spaces: spaces, Keys: 48, Parts: 8}), t}
+	x := operatorRun{NewData(Config{Nodes: nodes, Seed: 1, Net: NetConfig{Refuse: true}},
+		DataConfig{Spaces: spaces, Keys: 48, Parts: 8}), t}
 	t.Cleanup(x.Close)
-	x.prompt = true
+	x.noLateReads = true
 	x.must(x.startTwoClients())
 	x.must(x.Fill(x.Clients[0]))
 	return x

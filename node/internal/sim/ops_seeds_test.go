@@ -62,7 +62,7 @@ func (d *Data) apart(n *Node, do func(from, to cluster.NodeID)) {
 	}
 }
 
-// beginActs is beginLoad for acts of all kinds.
+// beginActs is beginLoad for operations of all kinds.
 func beginActs(d *Data, r *rand.Rand) error {
 	if d.cfg.Skew <= time.Second {
 		d.cfg.ReapEvery = time.Duration(1+r.IntN(12)) * time.Second // production: a minute
@@ -70,7 +70,7 @@ func beginActs(d *Data, r *rand.Rand) error {
 	if err := d.startTwoClients(); err != nil {
 		return err
 	}
-	if err := d.FillActs(d.Clients[0]); err != nil {
+	if err := d.FillRecorded(d.Clients[0]); err != nil {
 		return err
 	}
 	for _, c := range d.Clients {
@@ -82,7 +82,8 @@ func beginActs(d *Data, r *rand.Rand) error {
 // randomMix draws what clients do. Records expire only where the nodes' clocks
 // tell about the same time.
 func randomMix(r *rand.Rand, d *Data) *Mix {
-	m := &Mix{Header: 0.1 * r.Float64(), Put: 0.1 + 0.2*r.Float64(), Delete: 0.1 * r.Float64(), Touch: 0.1 * r.Float64(), Add: 0.1 + 0.2*r.Float64(),
+	m := &Mix{Header: 0.1 * r.Float64(), Put: 0.1 + 0.2*r.Float64(), Delete: 0.1 * r.Float64(), Touch: 0.1 * r.Float64(),
+		Add:   0.1 + 0.2*r.Float64(),
 		Batch: 0.1 * r.Float64(), Scan: 0.05 * r.Float64(), Check: 0.5 * r.Float64()}
 	if d.cfg.ReapEvery > 0 {
 		m.Mortal, m.TTL = 0.3*r.Float64(), 1+r.Uint32N(5)
@@ -113,7 +114,7 @@ func (d *Data) judgeActs() error {
 	if err := d.CheckStores(); err != nil {
 		return err
 	}
-	if err := d.ReadActs(d.Clients[0]); err != nil {
+	if err := d.ReadAllRecorded(d.Clients[0]); err != nil {
 		return err
 	}
 	return d.checkActs()
@@ -191,9 +192,9 @@ func (d *Data) masteredBy(n *Node) []*key {
 // loses notes that the master of k crashed at that moment, and which writes may
 // be lost by that.
 func (d *Data) loses(k *key, at cluster.Instant) {
-	for _, a := range k.acts {
-		a.loose = a.loose || a.start <= at && a.end > at.Add(-loseWindow)
+	for _, a := range k.operations {
+		a.losable = a.losable || a.start <= at && a.end > at.Add(-loseWindow)
 	}
-	lost := d.newAct(k, verbLose)
-	lost.start, lost.end, lost.fate = at, d.W.now, fateDone
+	lost := d.newOperation(k, opMasterCrash)
+	lost.start, lost.end, lost.outcome = at, d.W.now, outcomeDone
 }

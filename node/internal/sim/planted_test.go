@@ -155,8 +155,10 @@ func repeat(out, args string) string {
 // to find it.
 func testFor(b planted.Bug) string {
 	switch b {
-	case planted.LinkTieByRegime, planted.LinkStampedAnew, planted.LinkEchoes, planted.LinkExpiryForgotten, planted.LinkLagIgnored, planted.LinkShipsUnsettled, planted.LinkMasterNotCompared,
-		planted.LinkFarViewIgnored, planted.LinkOverflowForgotten, planted.LinkChangeForgotten, planted.LinkLostForgotten, planted.LinkDeletesNotCompared:
+	case planted.LinkTieByRegime, planted.LinkStampedAnew, planted.LinkEchoes, planted.LinkExpiryForgotten,
+		planted.LinkLagIgnored, planted.LinkShipsUnsettled, planted.LinkMasterNotCompared,
+		planted.LinkFarViewIgnored, planted.LinkOverflowForgotten, planted.LinkChangeForgotten,
+		planted.LinkLostForgotten, planted.LinkDeletesNotCompared:
 		return "TestLinked.*"
 	case planted.DemotedBeforeStored:
 		return "TestADemotedReplicaOutlastsAMasterThatHasNotStoredTheView"

@@ -14,9 +14,9 @@ import (
 	"headroom/node/wire"
 )
 
-// process is one life of a node: package member, which holds every rule, and as
-// its Host a virtual machine. What runs on goroutines of its own in production
-// runs here at instants of its own.
+// process is one incarnation of a node. It holds the member.Node, which has all the protocol logic,
+// and implements its Host with a virtual machine. Work that has its own goroutine in production
+// runs here as scheduled events.
 type process struct {
 	n      *Node
 	d      *Data // nil: the node has no namespaces
@@ -25,24 +25,24 @@ type process struct {
 	spaces []*space         // by index in DataConfig.Spaces
 	opened []*space         // by member.Space.ID: without those that the node is configured to lack
 	budget *inflight.Budget // never exhausted; CheckStores looks for leaks
-	links  []*farLink       // to other clusters
+	links  []*linkHost      // to other clusters
 
 	turnAt  cluster.Instant // the control plane's next turn
 	migAt   cluster.Instant // the next turn of migrations
 	sweepAt cluster.Instant // Never while nothing is in flight
-	pushAt  cluster.Instant // the map goes to the clients
-	tellAt  cluster.Instant // the others are told of this node
-	reapAt  cluster.Instant // the reaper's next lap
+	pushAt  cluster.Instant // when the map is next pushed to the clients
+	tellAt  cluster.Instant // when the node next reports its progress to the others
+	reapAt  cluster.Instant // the reaper's next pass
 
 	posted    []func(now cluster.Instant)
 	delayed   []func() // complete the calls of Aside that Node.DelaySyncs has delayed
-	conns     map[connOf]*nodeConn
-	relayed   cluster.ViewKey     // under which the answer was given that is being relayed; else zero
+	conns     map[inboundKey]*nodeConn
+	relayed   cluster.ViewKey     // the View of the reply that is being relayed, or zero
 	pushed    member.Message      // the last map that went to a client
-	pushedMap *wire.Map           // what it says
+	pushedMap *wire.Map           // that map, parsed
 	tearing   func(struct{}) bool // see tear
-	reads     map[any]func()      // end those that are torn apart, by their connection
-	moved     bool                // a mastership changed since the last look at who masters what
+	reads     map[any]func()      // by connection: cancels an interrupted read
+	moved     bool                // a master has changed since the last checkMasters
 }
 
 // wallStart is the true time at the start of the world, in nanoseconds since the
@@ -54,9 +54,28 @@ func newProcess(n *Node) *process {
 	if n.proc != nil && d != nil {
 		d.retire(n.proc)
 	}
-	p := &process{n: n, d: d, inc: n.Inc, conns: map[connOf]*nodeConn{}, reads: map[any]func(){}, budget: inflight.New(1 << 40)}
-	p.migAt, p.sweepAt, p.pushAt, p.tellAt, p.reapAt = cluster.Never, cluster.Never, cluster.Never, cluster.Never, cluster.Never
-	cfg := member.Config{Node: n.ID, Inc: n.Inc, Cluster: "sim", Deadline: opTimeout, Host: p, Rand: n.newRand, Log: slog.New(logHandler{n: n})}
+	p := &process{
+		n:       n,
+		d:       d,
+		inc:     n.Inc,
+		conns:   map[inboundKey]*nodeConn{},
+		reads:   map[any]func(){},
+		budget:  inflight.New(1 << 40),
+		migAt:   cluster.Never,
+		sweepAt: cluster.Never,
+		pushAt:  cluster.Never,
+		tellAt:  cluster.Never,
+		reapAt:  cluster.Never,
+	}
+	cfg := member.Config{
+		Node:     n.ID,
+		Inc:      n.Inc,
+		Cluster:  "sim",
+		Deadline: opTimeout,
+		Host:     p,
+		Rand:     n.newRand,
+		Log:      slog.New(logHandler{n: n}),
+	}
 	if i := int(n.ID) - 1; i < len(n.w.cfg.Racks) {
 		cfg.Rack = n.w.cfg.Racks[i]
 	}
@@ -79,7 +98,7 @@ func newProcess(n *Node) *process {
 		if d.cfg.ReapEvery > 0 {
 			p.reapAt = n.Now().Add(d.cfg.ReapEvery)
 		}
-		d.met(n)
+		d.resetClientLinks(n)
 	}
 	return p
 }
@@ -98,13 +117,13 @@ func (p *process) Clocks() (cluster.Instant, int64) {
 
 func (p *process) SendPulse(o *heartbeat.Outgoing) {
 	if p.alive() {
-		p.n.sendPulse(o)
+		p.n.sendHeartbeat(o)
 	}
 }
 
 func (p *process) Announce(b *wire.Pulse) { p.n.announce(b) }
 
-// Connect implements member.Host: whoever sends is connected.
+// Connect implements member.Host. Simulated connections open on first use.
 func (p *process) Connect(map[cluster.NodeID]string) {}
 
 func (p *process) Send(to cluster.NodeID, c member.Class, h wire.Header, m member.Message) bool {
@@ -131,7 +150,7 @@ func (p *process) Reconnect(peer cluster.NodeID) { p.n.w.Net.reconnect(p.n.ID, p
 
 func (p *process) Persist(st *membership.State, durable bool) bool {
 	if !durable {
-		return true // what need not be there is not
+		return true // assume that an unsynced write is always lost
 	}
 	if !p.survivesStep() {
 		return false
@@ -149,7 +168,7 @@ func (p *process) KeepNow(s *member.Space) {
 	own.Release()
 }
 
-// Aside implements member.Host. Disks take a moment.
+// Aside implements member.Host. It runs f after the time that a file write takes.
 func (p *process) Aside(f func()) (await func()) {
 	once := sync.OnceFunc(f)
 	finish := func() {
@@ -159,19 +178,19 @@ func (p *process) Aside(f func()) (await func()) {
 		p.n.deliver(p, func() {
 			if p.alive() {
 				once()
-				p.n.plan()
+				p.n.scheduleTick()
 			}
 		})
 	}
-	p.n.w.After(asideFor+p.n.syncLag(), finish)
+	p.n.w.After(fileWriteTime+p.n.syncLag(), finish)
 	if p.n.syncDelay > 0 {
 		p.delayed = append(p.delayed, finish)
 	}
 	return once
 }
 
-// asideFor is how long a file takes to be stored.
-const asideFor = 2 * time.Millisecond
+// fileWriteTime is the time that storing a file takes.
+const fileWriteTime = 2 * time.Millisecond
 
 func (p *process) Fetch(s *member.Space, f member.Fetch) bool { return p.opened[s.ID()].fetch(f) }
 
@@ -181,7 +200,7 @@ func (p *process) Post(f func(now cluster.Instant)) bool {
 	return true
 }
 
-func (p *process) Wake(*member.Space) { p.migAt = min(p.migAt, p.n.Now().Add(p.slice())) }
+func (p *process) Wake(*member.Space) { p.migAt = min(p.migAt, p.n.Now().Add(p.yieldTime())) }
 
 func (p *process) PushMap(urgent bool) {
 	if p.d == nil {
@@ -191,12 +210,13 @@ func (p *process) PushMap(urgent bool) {
 	if urgent {
 		d = 0
 	}
-	p.pushAt, p.moved = min(p.pushAt, p.n.Now().Add(d)), true
+	p.pushAt = min(p.pushAt, p.n.Now().Add(d))
+	p.moved = true
 }
 
 func (p *process) Keep(s *member.Space) { p.opened[s.ID()].keepSoon() }
 
-func (p *process) Event(e *heartbeat.Event) { p.n.note(*e) }
+func (p *process) Event(e *heartbeat.Event) { p.n.noteEvent(*e) }
 
 func (p *process) Frozen(ballot cluster.ViewKey) { p.n.froze(ballot) }
 
@@ -206,7 +226,7 @@ func (p *process) Commit(c *wire.Commit) { p.n.committed(c) }
 func (p *process) Stop(reason string) {
 	p.n.w.After(0, func() {
 		if p.alive() {
-			p.n.duplicate(reason)
+			p.n.stopDuplicate(reason)
 		}
 	})
 }
@@ -214,7 +234,7 @@ func (p *process) Stop(reason string) {
 // Leave implements member.Host.
 func (p *process) Leave(reason string) {
 	p.n.w.After(0, func() {
-		if !p.n.w.rifts {
+		if !p.n.w.rostersConflict {
 			p.n.w.fail("node%d leaves: %s", p.n.ID, reason)
 		}
 		if p.alive() {
@@ -223,14 +243,14 @@ func (p *process) Leave(reason string) {
 	})
 }
 
-// hear takes in a pulse, and reports whether it needs a turn of the control plane
-// before the next one that is planned.
-func (p *process) hear(m *wire.Pulse, from string) bool {
+// receiveHeartbeat handles a heartbeat, and reports whether the control plane needs a turn before
+// the next scheduled one.
+func (p *process) receiveHeartbeat(m *wire.Pulse, from string) bool {
 	p.core.Awake(p.Clocks())
 	return p.core.Pulse(p.n.Now(), m, from) < p.turnAt
 }
 
-// turn is a turn of the control plane.
+// turn runs one turn of the control plane.
 func (p *process) turn() {
 	p.core.Awake(p.Clocks())
 	for len(p.posted) > 0 {
@@ -239,7 +259,7 @@ func (p *process) turn() {
 		f(p.n.Now())
 	}
 	p.turnAt = cluster.Never
-	p.turnAt = min(p.turnAt, p.core.Turn(p.n.Now())) // which may post
+	p.turnAt = min(p.turnAt, p.core.Turn(p.n.Now())) // Turn may call Post
 	if len(p.posted) > 0 {
 		p.turnAt = p.n.Now()
 	}
@@ -259,7 +279,7 @@ func (p *process) deadline() cluster.Instant {
 	return at
 }
 
-// tick does whatever production's loops would do now.
+// tick runs the work of production's background loops that is due.
 func (p *process) tick(now cluster.Instant) {
 	if now >= p.turnAt {
 		p.n.turn()
@@ -269,7 +289,7 @@ func (p *process) tick(now cluster.Instant) {
 	}
 	if now >= p.sweepAt {
 		p.sweepAt = cluster.Never
-		p.beat(p.core.Sweep())
+		p.scheduleSweep(p.core.Sweep())
 	}
 	for _, s := range p.spaces {
 		if s.vol != nil {
@@ -293,18 +313,18 @@ func (p *process) tick(now cluster.Instant) {
 	}
 }
 
-// settled looks, at the end of each event, at what it left.
-func (p *process) settled() {
+// afterEvent runs at the end of each event. It checks the masters and schedules flushes.
+func (p *process) afterEvent() {
 	if p.moved {
 		p.moved = false
 		p.d.checkMasters()
 	}
 	for _, s := range p.spaces {
-		s.workOn()
+		s.scheduleFlush()
 	}
 }
 
-// reap is a whole lap of the reaper at once.
+// reap runs a whole pass of the reaper at once.
 func (p *process) reap() {
 	for _, s := range p.spaces {
 		for _, pid := range p.d.pids {
@@ -316,8 +336,8 @@ func (p *process) reap() {
 	}
 }
 
-// beat keeps the sweep going while anything is in flight.
-func (p *process) beat(busy bool) {
+// scheduleSweep schedules the next sweep of the requests in flight, if busy is set.
+func (p *process) scheduleSweep(busy bool) {
 	if p.sweepAt == cluster.Never && busy {
 		p.sweepAt = p.n.Now().Add(member.SweepEvery)
 	}
@@ -330,7 +350,7 @@ func (p *process) migrate() {
 	for _, s := range p.spaces {
 		busy, deadline := s.TickMigration(now)
 		if busy {
-			deadline = now.Add(p.slice())
+			deadline = now.Add(p.yieldTime())
 		} else if deadline != cluster.Never {
 			deadline = max(deadline, now.Add(time.Millisecond))
 		}
@@ -338,8 +358,8 @@ func (p *process) migrate() {
 	}
 }
 
-// slice is how long other work goes first between two turns.
-func (p *process) slice() time.Duration {
+// yieldTime returns a random time for which other work runs between two turns.
+func (p *process) yieldTime() time.Duration {
 	return time.Duration(10+p.d.rand.IntN(200)) * time.Microsecond
 }
 
@@ -364,7 +384,10 @@ func (h logHandler) Enabled(_ context.Context, l slog.Level) bool {
 
 func (h logHandler) Handle(_ context.Context, r slog.Record) error {
 	text := r.Message
-	r.Attrs(func(a slog.Attr) bool { text += " " + a.String(); return true })
+	r.Attrs(func(a slog.Attr) bool {
+		text += " " + a.String()
+		return true
+	})
 	h.n.w.logf("node%d logs: %s", h.n.ID, text)
 	return nil
 }

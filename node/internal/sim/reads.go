@@ -7,58 +7,57 @@ import (
 )
 
 const (
-	// fetchMost bounds the reads that wait for the devices of a space. It is small, so
-	// that refusals are tested, too.
-	fetchMost = 12
-	// lateRead is the share of reads that take up to lateMost. That is longer than the
-	// deadline of some requests that wait for them, and than most Views last.
-	lateRead = 0.01
-	lateMost = 3 * time.Second
+	// maxFetches bounds the reads that wait for a namespace's devices. It is small, so that
+	// rejections are tested too.
+	maxFetches = 12
+	// lateRead is the fraction of reads that take up to maxReadDelay. That exceeds the deadline of
+	// some requests, and the lifetime of most Views.
+	lateRead     = 0.01
+	maxReadDelay = 3 * time.Second
 )
 
-// fetch reads the record at one moment and hands it over at a later one. So reads
-// overtake each other, and the world goes on in between. A process that has ended never
-// gets what it waited for.
+// fetch reads a record in one event and delivers it in a later one, so that reads overtake each
+// other and other events occur in between. The read is dropped if the process ends.
 func (s *space) fetch(f member.Fetch) bool {
 	v := s.vol
 	if v == nil {
 		s.fetchFromMemory(f)
 		return true
 	}
-	if v.fetches >= fetchMost {
+	if v.fetches >= maxFetches {
 		return false
 	}
 	v.fetches++
 	w := s.p.d.W
 	late := v.readTime()
-	if v.rand.Float64() < lateRead && !s.p.d.prompt {
+	if v.rand.Float64() < lateRead && !s.p.d.noLateReads {
 		w.note(FaultLateRead)
-		late += time.Duration(v.rand.Int64N(int64(lateMost)))
+		late += time.Duration(v.rand.Int64N(int64(maxReadDelay)))
 	}
 	w.After(v.readTime(), func() {
 		if !s.p.alive() {
 			return
 		}
 		f.Read()
-		w.After(late, func() { s.fetched(f) })
+		w.After(late, func() { s.finishFetch(f) })
 	})
 	return true
 }
 
 // fetchFromMemory runs a read of a parallel migration. Other events come between its two halves.
 func (s *space) fetchFromMemory(f member.Fetch) {
-	s.p.d.W.After(s.p.slice(), func() {
+	s.p.d.W.After(s.p.yieldTime(), func() {
 		if s.p.alive() {
 			f.Read()
-			s.p.d.W.After(s.p.slice(), func() { s.fetched(f) })
+			s.p.d.W.After(s.p.yieldTime(), func() { s.finishFetch(f) })
 		}
 	})
 }
 
 func (v *volume) readTime() time.Duration { return time.Duration(v.rand.Int64N(int64(v.cfg.Latency))) }
 
-// fetched hands over what was read, when the process runs.
-func (s *space) fetched(f member.Fetch) {
+// finishFetch delivers the result of a read as soon as the process is not paused.
+func (s *space) finishFetch(f member.Fetch) {
 	if !s.p.alive() {
 		return
 	}
@@ -67,7 +66,7 @@ func (s *space) fetched(f member.Fetch) {
 			s.vol.fetches--
 		}
 		f.Done()
-		s.p.beat(true)
-		s.p.n.plan()
+		s.p.scheduleSweep(true)
+		s.p.n.scheduleTick()
 	})
 }

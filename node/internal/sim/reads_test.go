@@ -58,7 +58,7 @@ func TestALateReadIsLookedAtAgain(t *testing.T) {
 	evict()
 	_ = d.W.Run(10 * time.Second)
 	now, b, _ := s.store.Get(k, nil)
-	if writeOf(b) != 77 || now.Generation != m.Generation+1 {
-		t.Errorf("the touched record is write %d of generation %d, want 77 of %d", writeOf(b), now.Generation, m.Generation+1)
+	if writeID(b) != 77 || now.Generation != m.Generation+1 {
+		t.Errorf("the touched record is write %d of generation %d, want 77 of %d", writeID(b), now.Generation, m.Generation+1)
 	}
 }

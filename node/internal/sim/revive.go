@@ -1,7 +1,6 @@
 package sim
 
-// Revive does what an operator's command of that name does, in all namespaces: it
-// is for the principal.
+// Revive performs the operator's command of that name in all namespaces. n must be the principal.
 func (d *Data) Revive(n *Node) {
 	if !n.Up {
 		return
@@ -14,16 +13,16 @@ func (d *Data) Revive(n *Node) {
 		}
 	}
 	n.turn()
-	n.plan()
+	n.scheduleTick()
 }
 
-// Unavailable is how many partitions nobody serves, as a node sees it.
+// Unavailable returns the number of unavailable partitions according to node n.
 func (d *Data) Unavailable(n *Node) int { return int(n.proc.core.OwnProgress().Unavailable) }
 
 // Kept counts the keys that the masters of their partitions hold.
 func (d *Data) Kept() (count int) {
 	for _, k := range d.keys {
-		if m, ok := d.left(k); ok && !m.Tombstone {
+		if m, ok := d.masterMeta(k); ok && !m.Tombstone {
 			count++
 		}
 	}

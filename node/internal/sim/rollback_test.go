@@ -25,7 +25,7 @@ type snapshot struct {
 }
 
 func (t *timeline) snapshot(n *Node) *snapshot {
-	files := t.votes[votesOf{n.ID, nodeFiles}].Crashed(func() bool { return true })
+	files := t.votes[nodeSpace{n.ID, nodeFiles}].Crashed(func() bool { return true })
 	return &snapshot{saved: t.save(n), files: files, state: n.Disk}
 }
 
@@ -37,7 +37,7 @@ func (t *timeline) rollBack(snapshots ...*snapshot) {
 		n.Crash(false)
 		t.unplug(n)
 		t.putBack(n, &s.saved, false)
-		t.votes[votesOf{n.ID, nodeFiles}], n.Disk = s.files.Crashed(nil), s.state
+		t.votes[nodeSpace{n.ID, nodeFiles}], n.Disk = s.files.Crashed(nil), s.state
 	}
 }
 
@@ -197,9 +197,12 @@ func TestPartitionsWhoseReplicasWereAllRolledBackAreUnavailable(t *testing.T) {
 		n[1].Start()
 		n[2].Start()
 		l.run(3 * time.Second)
-		served := slices.DeleteFunc(slices.Clone(l.records), func(x *expected) bool { return masterOf(l.Data, x.digest.Partition()) == nil })
+		served := slices.DeleteFunc(slices.Clone(l.records), func(x *expected) bool {
+			return masterOf(l.Data, x.digest.Partition()) == nil
+		})
 		l.audit(served)
-		if got := n[0].proc.spaces[durableSpace].Committed().RolledBack(); len(got) != 2 || len(served) == 0 || len(served) == len(l.records) {
+		got := n[0].proc.spaces[durableSpace].Committed().RolledBack()
+		if len(got) != 2 || len(served) == 0 || len(served) == len(l.records) {
 			t.Errorf("after %v, %d of %d records are served and %v count as rolled back; want some, and two nodes",
 				age, len(served), len(l.records), got)
 		}

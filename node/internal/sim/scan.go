@@ -9,24 +9,24 @@ import (
 	"headroom/node/wire"
 )
 
-// scanPatience is how long a scan goes on trying for a partition. Package
-// client waits for ever, or as long as its caller says.
+// scanPatience is the time for which a scan retries a partition. Package client retries until its
+// caller cancels.
 const scanPatience = 5 * opTimeout
 
-// partitionScan is a scan of one partition, by the pages of package route. It counts as
-// a get of each key of the partition: one that lives from beginning to end is visited,
-// and one that is not visited was absent at some moment.
+// partitionScan scans one partition with route.Pages. It is recorded as a get of each key of the
+// partition: a record that exists throughout the scan must be visited, so a key that is not visited
+// was absent at some moment.
 type partitionScan struct {
 	c       *Client
 	space   int
 	pid     int
 	slot    int
-	page    int // records of one
+	page    int // the records per page
 	begin   cluster.Instant
 	pages   route.Pages
 	keys    []*key // of the partition
 	visited map[*key]bool
-	damaged []*key // that no copy can give
+	damaged []*key // the keys that are corrupt on all replicas
 	pauses  uint8
 	done    func()
 }
@@ -34,36 +34,45 @@ type partitionScan struct {
 // Scan reads all keys of a partition, page records at a time.
 func (c *Client) Scan(space, slot, page int, done func()) *partitionScan {
 	c.running++
-	s := &partitionScan{c: c, space: space, pid: c.d.pids[slot], slot: slot, page: page, begin: c.d.W.now, visited: map[*key]bool{}, done: done}
+	s := &partitionScan{
+		c:       c,
+		space:   space,
+		pid:     c.d.pids[slot],
+		slot:    slot,
+		page:    page,
+		begin:   c.d.W.now,
+		visited: map[*key]bool{},
+		done:    done,
+	}
 	for _, k := range c.d.keys {
 		if k.space == space && k.slot == slot {
 			s.keys = append(s.keys, k)
 		}
 	}
-	s.ask()
+	s.requestPage()
 	return s
 }
 
-func (s *partitionScan) ask() {
+func (s *partitionScan) requestPage() {
 	w := s.c.d.W
-	if w.now.Sub(s.begin) > scanPatience { // what it has visited, it has seen; of the rest nothing is known
+	if w.now.Sub(s.begin) > scanPatience { // the visited keys are recorded, and nothing is known of the rest
 		s.end()
 		return
 	}
 	m := s.c.masterOf(s.space, s.pid)
 	q := wire.Scan{Namespace: uint8(s.space), Partition: uint16(s.pid), Cursor: s.pages.Cursor(m), Max: uint16(s.page)}
-	if m == 0 || !s.c.submitTo(s.c.nodes[m], wire.KindScan, q.Append(nil), w.now.Add(opTimeout), s.answered) {
-		s.again()
+	if m == 0 || !s.c.submitTo(s.c.nodes[m], wire.KindScan, q.Append(nil), w.now.Add(opTimeout), s.handlePage) {
+		s.retry()
 	}
 }
 
-func (s *partitionScan) again() {
-	s.c.d.W.After(route.Backoff(s.pauses), s.ask)
+func (s *partitionScan) retry() {
+	s.c.d.W.After(route.Backoff(s.pauses), s.requestPage)
 	s.pauses++
 }
 
-// answered takes in one page; nil: none came.
-func (s *partitionScan) answered(r *wire.Reply) {
+// handlePage handles one page. r is nil if no reply arrived.
+func (s *partitionScan) handlePage(r *wire.Reply) {
 	p := wire.ScanReply{Status: wire.StatusTimeout, Judged: true}
 	if r != nil && !r.Status.Retryable() {
 		if err := p.Parse(r.Bins); err != nil {
@@ -72,19 +81,20 @@ func (s *partitionScan) answered(r *wire.Reply) {
 		}
 	}
 	if counts, _ := s.pages.Answered(p.Status, p.Next); !counts {
-		s.again()
+		s.retry()
 		return
 	}
 	for i := range p.Items {
 		s.visit(&p.Items[i])
 	}
-	if s.pauses = 0; !p.Done {
-		s.ask()
+	s.pauses = 0
+	if !p.Done {
+		s.requestPage()
 		return
 	}
 	for _, k := range s.keys {
 		if !s.visited[k] {
-			s.saw(k, wire.StatusNotFound, &wire.Reply{})
+			s.recordGet(k, wire.StatusNotFound, &wire.Reply{})
 		}
 	}
 	s.c.d.Stats.Scans++
@@ -106,14 +116,15 @@ func (s *partitionScan) visit(it *wire.ScanItem) {
 		}
 		return
 	}
-	s.saw(k, wire.StatusOK, &wire.Reply{Generation: it.Generation, Expiry: it.Expiry, Bins: record.Body(it.Body).RawBins()})
+	bins := record.Body(it.Body).RawBins()
+	s.recordGet(k, wire.StatusOK, &wire.Reply{Generation: it.Generation, Expiry: it.Expiry, Bins: bins})
 }
 
-// saw notes what the scan found of a key, as a get that began with it.
-func (s *partitionScan) saw(k *key, st wire.Status, r *wire.Reply) {
-	a := s.c.d.newAct(k, verbGet)
+// recordGet records the scan's result for a key, as a get that started with the scan.
+func (s *partitionScan) recordGet(k *key, st wire.Status, r *wire.Reply) {
+	a := s.c.d.newOperation(k, opGet)
 	a.start = s.begin
-	s.c.d.acted(a, st, r)
+	s.c.d.recordOutcome(a, st, r)
 }
 
 func (s *partitionScan) end() {

@@ -10,7 +10,7 @@ import (
 	"headroom/node/storage"
 )
 
-// space is one namespace of one node in one life, with its engine and devices.
+// space is one namespace of one process, with its engine and devices.
 type space struct {
 	*member.Space
 	p     *process
@@ -24,15 +24,27 @@ func spaceName(i int) string { return "space" + strconv.Itoa(i) }
 // open opens the namespaces of a process.
 func (d *Data) open(p *process) {
 	for i, cfg := range d.cfg.Spaces {
-		if d.lacks[votesOf{p.n.ID, i}] {
+		if d.lacks[nodeSpace{p.n.ID, i}] {
 			p.spaces = append(p.spaces, absentSpace(p, i))
 			continue
 		}
 		s := &space{p: p, id: i}
 		s.openStore()
 		p.spaces, p.opened = append(p.spaces, s), append(p.opened, s)
-		c := member.SpaceConfig{Name: spaceName(i), RF: cmp.Or(d.rf[votesOf{p.n.ID, i}], cfg.RF), CommitMaster: cfg.CommitMaster, Fresh: d.cfg.Fresh, Store: watchedStore{s.store, s},
-			CommitToDevice: s.commits(), Shards: d.cfg.Shards, Parallel: d.cfg.Parallel, Rate: d.cfg.Rate * usualRecord, MaxActive: d.cfg.Active, Window: d.cfg.Window, Discarded: s.discarded}
+		c := member.SpaceConfig{
+			Name:           spaceName(i),
+			RF:             cmp.Or(d.rf[nodeSpace{p.n.ID, i}], cfg.RF),
+			CommitMaster:   cfg.CommitMaster,
+			Fresh:          d.cfg.Fresh,
+			Store:          watchedStore{s.store, s},
+			CommitToDevice: s.commits(),
+			Shards:         d.cfg.Shards,
+			Parallel:       d.cfg.Parallel,
+			Rate:           d.cfg.Rate * typicalRecordBytes,
+			MaxActive:      d.cfg.Active,
+			Window:         d.cfg.Window,
+			Discarded:      s.discarded,
+		}
 		if s.vol != nil {
 			c.Dir = s.vol.files()
 		}
@@ -50,11 +62,11 @@ func (d *Data) open(p *process) {
 	}
 }
 
-// discarded tells the observers of a version that the node counts.
+// discarded notifies the observers of a version that the node counts as discarded.
 func (s *space) discarded(digest record.Digest, v record.Version, _ lineage.Cause) {
 	d := s.p.d
 	if d.ledger != nil {
-		d.ledger.counts(s, &digest, v)
+		d.ledger.noteCounted(s, &digest, v)
 	}
 	if d.watches(&digest, s.id) {
 		d.W.logf("  node%d counts stamp %d node%d as discarded", s.p.n.ID, v.Stamp, v.Node)
@@ -64,8 +76,8 @@ func (s *space) discarded(digest record.Digest, v record.Version, _ lineage.Caus
 // conflicts is how many versions the node has counted as discarded.
 func (s *space) conflicts() uint64 { return s.Discarded(lineage.Merge) + s.Discarded(lineage.Access) }
 
-// watchedStore is a member.Store whose changes the observers see. A read may take its
-// time: see torn.go.
+// watchedStore is a member.Store that reports its changes to the observers. Its reads may be
+// interrupted; see torn.go.
 type watchedStore struct {
 	*storage.Engine
 	s *space
@@ -102,7 +114,7 @@ func (w watchedStore) PutNewer(d *record.Digest, m record.Meta, body []byte) (bo
 	return applied, old, existed, err
 }
 
-// before is what the store holds, if an observer wants to know.
+// before returns the stored version of a record, if the ledger needs it.
 func (w watchedStore) before(d *record.Digest) (v version) {
 	if w.s.p.d.ledger != nil {
 		v.meta, v.ok = w.Engine.Meta(d)

@@ -38,7 +38,8 @@ func putAll(t *testing.T, d *Data, kind wire.Kind, keys []*key) (refused int) {
 // lacks one. When records are deleted, writes go on.
 func TestWritesStopWhereAReplicaHasNoRoom(t *testing.T) {
 	const small = cluster.NodeID(1)
-	d := NewData(Config{Nodes: 3, Seed: 5}, DataConfig{Keys: 4500, Mortal: 4500, Pad: 4000, Limits: map[cluster.NodeID]int64{small: 8 << 20}})
+	d := NewData(Config{Nodes: 3, Seed: 5}, DataConfig{Keys: 4500, Mortal: 4500, Pad: 4000,
+		Limits: map[cluster.NodeID]int64{small: 8 << 20}})
 	defer d.Close()
 	if err := d.Start(); err != nil {
 		t.Fatal(err)

@@ -27,7 +27,8 @@ func brokenDisks(seed uint64, log func(string)) (*Data, int, error) {
 		return d, 0, err
 	}
 	faults := 0
-	for end := d.W.now.Add(atLeast); d.W.now < end || d.W.fired() == 0 && faults < 100; faults++ { // a device may fail in a way that shows in nothing
+	// a device may fail in a way that shows in nothing
+	for end := d.W.now.Add(atLeast); d.W.now < end || d.W.fired() == 0 && faults < 100; faults++ {
 		_ = d.W.Run(time.Duration(r.Int64N(int64(3 * time.Second))))
 		if err := d.Await("redundancy after the fault", 20*time.Second, d.Settled); err != nil {
 			return d, faults, err
@@ -201,7 +202,7 @@ func fullNodes(seed uint64, log func(string)) (*Data, int, error) {
 		for _, c := range d.Clients {
 			c.Load.Pad, c.Load.Mix.Put, c.Load.Mix.Delete = padDefault, 0.3, 0.3
 		}
-		if err := d.FillActs(d.Clients[0]); err != nil { // there is room for each again
+		if err := d.FillRecorded(d.Clients[0]); err != nil { // there is room for each again
 			return d, faults, err
 		}
 	}
@@ -236,7 +237,7 @@ func (d *Data) staysFull(r *rand.Rand, pad int, least time.Duration) {
 	if len(equal) < len(d.keys) {
 		w.note(FaultGivenUp)
 	}
-	_ = d.doAll(d.Clients[0], verbDelete, equal)
+	_ = d.doAll(d.Clients[0], opDelete, equal)
 	_ = w.Run(time.Second)
 	_ = d.Await("the copies are compared when there is room", 20*time.Second, func() bool { return d.Settled() && !d.wantsComparison() })
 	if d.Stop() == nil {

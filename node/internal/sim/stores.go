@@ -32,7 +32,8 @@ func (s *space) checkStore() {
 		records, tombstones = records+got.Records, tombstones+got.Tombstones
 	}
 	if st := s.store.Stats(); st.Records != records || st.Tombstones != tombstones {
-		s.p.d.W.fail("node%d: %d records and %d tombstones are in its partitions, its counters say %d and %d", s.p.n.ID, records, tombstones, st.Records, st.Tombstones)
+		s.p.d.W.fail("node%d: %d records and %d tombstones are in its partitions, its counters say %d and %d",
+			s.p.n.ID, records, tombstones, st.Records, st.Tombstones)
 	}
 	for _, v := range s.store.Devices() {
 		// checkRecovery has evaluated what the start found.
@@ -42,7 +43,7 @@ func (s *space) checkStore() {
 	}
 }
 
-// scan counts what a partition holds.
+// scan counts the records of a partition.
 func (s *space) scan(pid int) (st storage.PartitionStats) {
 	if s.store.Partition(pid).Empty() {
 		return s.store.Partition(pid)

@@ -45,7 +45,8 @@ func drawStripes(r *rand.Rand, cfg *Config, dc *DataConfig) {
 func (w *World) loseStripes(r *rand.Rand) {
 	w.After(time.Duration(r.Int64N(int64(2*time.Second))), func() {
 		pair := r.Perm(w.cfg.Nodes)
-		w.Net.loseStripe(w.Nodes[pair[0]], w.Nodes[pair[1]], 1+r.IntN(w.Net.cfg.Stripes-1), time.Duration(r.Int64N(int64(500*time.Millisecond))))
+		w.Net.loseStripe(w.Nodes[pair[0]], w.Nodes[pair[1]], 1+r.IntN(w.Net.cfg.Stripes-1),
+			time.Duration(r.Int64N(int64(500*time.Millisecond))))
 		w.loseStripes(r)
 	})
 }

@@ -14,11 +14,12 @@ import (
 
 // strongWorld is five nodes with a strong namespace under load.
 func strongWorld(seed uint64, rf, parts int) (*Data, error) {
-	d := NewData(Config{Nodes: 5, Seed: seed, Unchecked: true}, DataConfig{Spaces: []SpaceConfig{{RF: rf, Strong: true}}, Keys: 2 * parts, Parts: parts})
+	d := NewData(Config{Nodes: 5, Seed: seed, Unchecked: true},
+		DataConfig{Spaces: []SpaceConfig{{RF: rf, Strong: true}}, Keys: 2 * parts, Parts: parts})
 	if err := d.startTwoClients(); err != nil {
 		return d, err
 	}
-	if err := d.FillActs(d.Clients[0]); err != nil {
+	if err := d.FillRecorded(d.Clients[0]); err != nil {
 		return d, err
 	}
 	for _, c := range d.Clients {
@@ -87,7 +88,7 @@ func forgetful(seed uint64, old bool) error {
 	if err != nil {
 		return err
 	}
-	votes := votesOf{3, 0}
+	votes := nodeSpace{3, 0}
 	before := d.votes[votes].Crashed(func() bool { return true })
 	if !old {
 		before = faulty.NewDir()
@@ -131,7 +132,8 @@ func halfCommitted(seed uint64, wish bool) error {
 		d.groups([]cluster.NodeID{1, 2, 3, 4}, []cluster.NodeID{5})
 	}
 	was := w.Node(4).View().Key
-	if err := d.Await("a View comes to some of its members", 5*time.Second, func() bool { return w.Node(first).View().Key != was && w.Node(first+1).View().Key != was }); err != nil {
+	if err := d.Await("a View comes to some of its members", 5*time.Second,
+		func() bool { return w.Node(first).View().Key != was && w.Node(first+1).View().Key != was }); err != nil {
 		return err
 	}
 	_ = w.Run(100 * time.Millisecond)
@@ -199,14 +201,14 @@ func toldTooSoon(seed uint64) error {
 	}
 	keys := slices.Clone(d.keys)
 	for _, k := range keys {
-		c.Act(k, d.newAct(k, verbPut), func() {})
+		c.Execute(k, d.newOperation(k, opPut), func() {})
 	}
 	_ = w.Run(20 * time.Millisecond)
 	w.Node(3).Crash(false)
 	w.Net.Drop = func(_, _ cluster.NodeID, kind wire.Kind, _ []byte) bool { return kind == wire.KindMigrate }
 	_ = w.Run(time.Second)
 	for _, k := range keys {
-		c.Act(k, d.newAct(k, verbGet), func() {})
+		c.Execute(k, d.newOperation(k, opGet), func() {})
 	}
 	_ = w.Run(time.Second)
 	w.Node(2).Crash(false)
@@ -224,7 +226,7 @@ func torn(seed uint64) error {
 	if err := d.startTwoClients(); err != nil {
 		return err
 	}
-	if err := d.FillActs(d.Clients[0]); err != nil {
+	if err := d.FillRecorded(d.Clients[0]); err != nil {
 		return err
 	}
 	_ = d.W.Run(3 * time.Second) // all of that is synced; errors are in W.Err

@@ -33,7 +33,7 @@ func (d *Data) command(t *testing.T, do func(n *member.Node) (string, error)) {
 	for _, n := range d.W.Nodes {
 		if n.Up {
 			n.turn()
-			n.plan()
+			n.scheduleTick()
 		}
 	}
 }
@@ -48,13 +48,13 @@ func (d *Data) readable(t *testing.T) int {
 	found, left := 0, len(d.keys)
 	var read func(k *key)
 	read = func(k *key) {
-		a := d.newAct(k, verbGet)
-		d.Clients[0].Act(k, a, func() {
-			switch a.fate {
-			case fateDone:
+		a := d.newOperation(k, opGet)
+		d.Clients[0].Execute(k, a, func() {
+			switch a.outcome {
+			case outcomeDone:
 				found++
 				left--
-			case fateAbsent:
+			case outcomeNotFound:
 				left--
 			default:
 				read(k)
@@ -78,7 +78,7 @@ func disasterWorld(t *testing.T, space SpaceConfig, beside ...SpaceConfig) *Data
 	if err := d.startTwoClients(); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.FillActs(d.Clients[0]); err != nil {
+	if err := d.FillRecorded(d.Clients[0]); err != nil {
 		t.Fatal(err)
 	}
 	return d
@@ -117,7 +117,8 @@ func TestAllCrashInMemory(t *testing.T) {
 }
 
 func TestAllCrashWithoutCommitToDevice(t *testing.T) {
-	d := disasterWorld(t, SpaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10, Latency: time.Millisecond}})
+	d := disasterWorld(t, SpaceConfig{RF: 2, DeviceConfig: DeviceConfig{Devices: 1, Blocks: 64, WriteBlock: 16 << 10,
+		Latency: time.Millisecond}})
 	_ = d.W.Run(5 * time.Second) // all is synced; an error shows below
 	d.restart(t)
 	loss, err := d.commander().ReviveLoss(spaceName(0))
@@ -169,7 +170,7 @@ func TestAForcedRosterGoesOnWithoutTheMajority(t *testing.T) {
 
 func TestAForcedRosterBesideAMajorityEnds(t *testing.T) {
 	d := disasterWorld(t, SpaceConfig{RF: 3}, SpaceConfig{RF: 4})
-	d.W.rifts = true
+	d.W.rostersConflict = true
 	d.groups([]cluster.NodeID{1, 2}, []cluster.NodeID{3, 4, 5})
 	if err := d.alike(3, 4, 5); err != nil {
 		t.Fatal(err)
@@ -186,10 +187,10 @@ func TestAForcedRosterBesideAMajorityEnds(t *testing.T) {
 	written := map[*key]uint64{} // in the available namespace, and only on the smaller side
 	for _, k := range d.keys {
 		if k.space == 1 && (d.serves(d.W.Node(1), k) || d.serves(d.W.Node(2), k)) {
-			if err := d.doAll(d.Clients[0], verbPut, []*key{k}); err != nil {
+			if err := d.doAll(d.Clients[0], opPut, []*key{k}); err != nil {
 				t.Fatal(err)
 			}
-			written[k] = k.acts[len(k.acts)-1].id
+			written[k] = k.operations[len(k.operations)-1].id
 		}
 	}
 	d.W.Net.HealAll()
@@ -201,7 +202,7 @@ func TestAForcedRosterBesideAMajorityEnds(t *testing.T) {
 	}
 	lost := 0
 	for k, id := range written {
-		if k.acts[len(k.acts)-1].saw.id != id {
+		if k.operations[len(k.operations)-1].saw.id != id {
 			lost++
 		}
 	}

@@ -28,7 +28,7 @@ func TestAChangeOfTheRosterIsNeverForgotten(t *testing.T) {
 		n := d.W.Node(d.W.Node(5).View().Principal())
 		_, err = n.proc.core.SetRoster(spaceName(0), member.RosterChange{Nodes: want})
 		n.turn()
-		n.plan()
+		n.scheduleTick()
 		if err != nil {
 			refused++
 			continue

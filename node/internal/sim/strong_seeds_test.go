@@ -17,8 +17,9 @@ import (
 func strongFaults(seed uint64, log func(string)) (*Data, int, error) {
 	d, r := dataWorldOn(seed, log, func(r *rand.Rand, s *SpaceConfig) {
 		if s.Strong = true; r.IntN(2) == 0 {
-			s.DeviceConfig = DeviceConfig{Devices: 1 + r.IntN(2), Blocks: 48 + r.IntN(64), WriteBlock: 4096 << r.IntN(2), CommitToDevice: r.IntN(3) > 0,
-				InMemory: r.IntN(3) == 0, Latency: time.Duration(float64(20*time.Microsecond) * pow10(r.Float64()*2))}
+			s.DeviceConfig = DeviceConfig{Devices: 1 + r.IntN(2), Blocks: 48 + r.IntN(64), WriteBlock: 4096 << r.IntN(2),
+				CommitToDevice: r.IntN(3) > 0,
+				InMemory:       r.IntN(3) == 0, Latency: time.Duration(float64(20*time.Microsecond) * pow10(r.Float64()*2))}
 		}
 	})
 	d.W.cfg.Suspends, d.W.cfg.Unchecked = true, true       // no clock is trusted
@@ -34,7 +35,7 @@ func strongFaults(seed uint64, log func(string)) (*Data, int, error) {
 	faults := 0
 	var old saved
 	for end := d.W.now.Add(atLeast); d.W.now < end; faults++ {
-		d.W.calm = false
+		d.W.recovered = false
 		last := time.Duration(2+r.IntN(8)) * time.Second
 		d.W.Schedule(plan, last)
 		_ = d.W.Run(last + time.Duration(r.Int64N(int64(time.Second))))
@@ -42,7 +43,7 @@ func strongFaults(seed uint64, log func(string)) (*Data, int, error) {
 		if err := d.Await("redundancy after faults", 40*time.Second, d.undivided); err != nil {
 			return d, faults, err
 		}
-		d.W.calm = false
+		d.W.recovered = false
 		d.strongFault(r, &old)
 		if err := d.Await("redundancy after one fault", 40*time.Second, d.undivided); err != nil {
 			return d, faults, err
@@ -109,9 +110,9 @@ func (d *Data) putDisk(n *Node, old *saved) {
 		case d.cfg.Spaces[i].Devices > 0:
 			d.setMedia(n.ID, i, newMedia(&d.cfg.Spaces[i].DeviceConfig))
 		case old != nil:
-			d.votes[votesOf{n.ID, i}] = old.votes[i].Crashed(nil)
+			d.votes[nodeSpace{n.ID, i}] = old.votes[i].Crashed(nil)
 		default:
-			d.votes[votesOf{n.ID, i}] = faulty.NewDir()
+			d.votes[nodeSpace{n.ID, i}] = faulty.NewDir()
 		}
 	}
 }

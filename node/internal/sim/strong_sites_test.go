@@ -22,7 +22,7 @@ func TestTheLossOfASiteCostsNoAcknowledgedWrite(t *testing.T) {
 		if err := d.startTwoClients(); err != nil {
 			t.Fatal(err)
 		}
-		if err := d.FillActs(d.Clients[0]); err != nil {
+		if err := d.FillRecorded(d.Clients[0]); err != nil {
 			t.Fatal(err)
 		}
 		if n := d.W.Node(7).proc.spaces[0].store.Stats().Records; n != 0 {

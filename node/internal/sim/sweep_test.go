@@ -174,7 +174,7 @@ func (t *tally) one(h history) {
 	t.seeds++
 	t.events += r.w.Events
 	t.virtual += r.w.now.Sub(0)
-	r.w.weather()
+	r.w.countNetworkFaults()
 	for k, v := range r.w.Fired {
 		t.fired[k] += v
 	}
@@ -284,7 +284,8 @@ func TestSeeds(t *testing.T) {
 	}
 	cpu = processorTime() - cpu
 	t.Logf("%d histories, %.0f virtual seconds, %d operations, %d events in %v: %.0f virtual seconds per second of processor",
-		sum.seeds, sum.virtual.Seconds(), sum.ops, sum.events, time.Since(began).Round(time.Millisecond), sum.virtual.Seconds()/cpu.Seconds())
+		sum.seeds, sum.virtual.Seconds(), sum.ops, sum.events, time.Since(began).Round(time.Millisecond),
+		sum.virtual.Seconds()/cpu.Seconds())
 	t.Logf("faults: %s", describeFired(sum.fired))
 	t.Logf("%d versions discarded by merges, %d counted", sum.counted[0], sum.counted[1])
 	if *seedCount >= 200 && *strongCount != 0 && *scenarioFlag == "" && !*firstFailure {
@@ -419,7 +420,8 @@ func TestSameSeedGivesSameTrace(t *testing.T) {
 func BenchmarkFiveNodesUnderLoad(b *testing.B) {
 	b.Run("puts-gets", func(b *testing.B) { fiveNodes(b, Load{Writes: 0.3, Pause: 80 * time.Millisecond}) })
 	b.Run("all-kinds", func(b *testing.B) {
-		fiveNodes(b, Load{Pause: 80 * time.Millisecond, Mix: &Mix{Header: 0.05, Put: 0.15, Delete: 0.03, Touch: 0.02, Add: 0.1, Batch: 0.02, Scan: 0.01, Check: 0.2}})
+		fiveNodes(b, Load{Pause: 80 * time.Millisecond,
+			Mix: &Mix{Header: 0.05, Put: 0.15, Delete: 0.03, Touch: 0.02, Add: 0.1, Batch: 0.02, Scan: 0.01, Check: 0.2}})
 	})
 }
 

@@ -41,7 +41,7 @@ func (n *Node) DelaySyncs(d time.Duration) {
 			}
 		}
 	}
-	n.plan()
+	n.scheduleTick()
 }
 
 // syncLag returns the extra time that the node's next sync takes.

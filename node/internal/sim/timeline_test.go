@@ -87,7 +87,7 @@ func newTimeline(nodes int, seed uint64, log func(string), cacheLimit int64) *ti
 func startTimeline(cfg Config, spaces []SpaceConfig) *timeline {
 	cfg.Net.Refuse = true
 	d := NewData(cfg, DataConfig{Spaces: spaces, Shards: 1, ReapEvery: retention.ReapLap})
-	d.prompt = true
+	d.noLateReads = true
 	d.pids = slices.DeleteFunc(d.pids, func(pid int) bool { return pid == 0 }) // raid uses it
 	_ = d.Start()                                                              // errors of the timeline's methods are in W.Err
 	return &timeline{Data: d, r: rand.New(rand.NewPCG(cfg.Seed, 0xc10c))}
@@ -224,15 +224,16 @@ func (t *timeline) send(list []request) {
 			if q.kind == wire.KindPut {
 				r.Body = body(q.value, timelinePads[q.space])
 			}
-			n.proc.core.Ask(&txn.Request{Kind: q.kind, Request: r, Deadline: n.Now().Add(opTimeout), From: txn.Origin{Conn: replyFunc(func(r *wire.Reply) {
-				if waiting--; r.Status == wire.StatusBusy {
-					list = append(list, q)
-				} else {
-					q.done(r)
-				}
-			})}})
-			n.proc.beat(true)
-			n.plan()
+			n.proc.core.Ask(&txn.Request{Kind: q.kind, Request: r, Deadline: n.Now().Add(opTimeout),
+				From: txn.Origin{Conn: replyFunc(func(r *wire.Reply) {
+					if waiting--; r.Status == wire.StatusBusy {
+						list = append(list, q)
+					} else {
+						q.done(r)
+					}
+				})}})
+			n.proc.scheduleSweep(true)
+			n.scheduleTick()
 		}
 		_ = t.Await("replies", 10*time.Second, func() bool { t.run(10 * time.Millisecond); return waiting == 0 })
 	}
@@ -298,8 +299,8 @@ func (t *timeline) audit(records []*expected) (evicted []*expected) {
 			continue
 		}
 		list = append(list, request{expected: x, kind: wire.KindGet, done: func(r *wire.Reply) {
-			var got sight
-			got.contents(record.Bins(r.Bins))
+			var got observation
+			got.addBins(record.Bins(r.Bins))
 			found, now := r.Status == wire.StatusOK, t.W.now
 			switch t.checked++; {
 			case !found && r.Status != wire.StatusNotFound:

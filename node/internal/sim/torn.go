@@ -5,28 +5,27 @@ import (
 	"time"
 )
 
-// A goroutine that reads can lose the processor after it took a record and before it
-// looks at lease and route. The world goes on meanwhile. So a read here may be a
-// coroutine, and what follows it on its connection waits.
+// A goroutine can be preempted after it has fetched a record and before it checks the lease and the
+// mastership. To simulate that, a read can run as a coroutine that yields at this point. Later
+// frames on its connection wait for it.
 
-// gone ends a read whose process has ended.
-type gone struct{}
+// processExited is the panic value that unwinds a read whose process has ended.
+type processExited struct{}
 
-// tear lets the world go on for a while, if a read that is to be torn has just
-// taken its record.
+// tear yields to other events if the current read was chosen to be interrupted.
 func (p *process) tear() {
 	yield := p.tearing
 	p.tearing = nil
 	if yield != nil && !yield(struct{}{}) {
-		panic(gone{})
+		panic(processExited{})
 	}
 }
 
-// torn runs f, which may be torn apart once, and then calls done.
-func (p *process) torn(stream any, f, done func()) {
+// runInterruptible runs f, which tear may interrupt once, and then calls done.
+func (p *process) runInterruptible(stream any, f, done func()) {
 	next, stop := iter.Pull(func(yield func(struct{}) bool) {
 		defer func() {
-			if x := recover(); x != nil && x != any(gone{}) {
+			if x := recover(); x != nil && x != any(processExited{}) {
 				panic(x)
 			}
 		}()
@@ -47,8 +46,8 @@ func (p *process) torn(stream any, f, done func()) {
 			delete(p.reads, stream)
 			next()
 			done()
-			p.beat(true) // the read may have asked voters, which is repeated by the sweep
-			p.n.plan()
+			p.scheduleSweep(true) // the read may have asked voters, which is repeated by the sweep
+			p.n.scheduleTick()
 		})
 	})
 }

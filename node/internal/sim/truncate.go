@@ -1,7 +1,7 @@
 package sim
 
-// sweepTruncated runs the sweep of truncated records for a moment. It may stop early, so that
-// faults meet a sweep that is not finished.
+// sweepTruncated runs part of the sweep of truncated records. It may stop early, so that faults can
+// hit an unfinished sweep.
 func (s *space) sweepTruncated() {
 	if !s.Truncating() {
 		s.SweepTruncated() // stores that the sweep is complete
@@ -12,5 +12,5 @@ func (s *space) sweepTruncated() {
 			break
 		}
 	}
-	s.p.beat(true)
+	s.p.scheduleSweep(true)
 }

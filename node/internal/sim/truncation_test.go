@@ -27,7 +27,7 @@ type replyFunc func(r *wire.Reply)
 func (f replyFunc) Replied(_ uint64, r *wire.Reply) { f(r) }
 
 // anyNode returns a random node if it is running, else nil.
-func (x *linked) anyNode() *Node {
+func (x *linkedCluster) anyNode() *Node {
 	if n := x.W.Nodes[x.s.rand.IntN(len(x.W.Nodes))]; n.Up && !n.Paused {
 		return n
 	}
@@ -35,23 +35,23 @@ func (x *linked) anyNode() *Node {
 }
 
 // ask sends a request to a random node, and reports whether that node is running.
-func (x *linked) ask(kind wire.Kind, q wire.Request, reply replyFunc) bool {
+func (x *linkedCluster) ask(kind wire.Kind, q wire.Request, reply replyFunc) bool {
 	n := x.anyNode()
 	if n == nil {
 		return false
 	}
 	n.proc.core.Ask(&txn.Request{Kind: kind, Request: q, From: txn.Origin{Conn: reply}})
-	n.proc.beat(true)
-	n.plan()
+	n.proc.scheduleSweep(true)
+	n.scheduleTick()
 	return true
 }
 
 // truncate gives a node the operator's command.
-func (x *linked) truncate(n *Node, set string, done func(error)) {
+func (x *linkedCluster) truncate(n *Node, set string, done func(error)) {
 	x.W.note(actionTruncate)
 	n.proc.spaces[0].Truncate(set, 0, done)
 	n.turn()
-	n.plan()
+	n.scheduleTick()
 }
 
 // interval is when an operation ran. end is cluster.Never until it has been acknowledged.
@@ -59,7 +59,7 @@ type interval struct{ begin, end cluster.Instant }
 
 // counterLoad increments and reads counters, and truncates their sets.
 type counterLoad struct {
-	x           *linked
+	x           *linkedCluster
 	increments  [][]*interval // by key
 	truncations map[string][]*truncationRun
 	waitUntil   []cluster.Instant // by key: its last request may be in flight until then
@@ -105,7 +105,8 @@ func (c *counterLoad) access(key int, increment bool) {
 	kind, q := wire.KindGet, wire.Request{Digest: c.x.s.keys[key], TTL: wire.TTLNever}
 	if increment {
 		kind, c.increments[key] = wire.KindOperate, append(c.increments[key], at)
-		q.Body, _ = wire.AppendOps(nil, setOf(key), record.Value{}, []record.Op{{Kind: record.OpAdd, Bin: "v", Value: record.Int(1)}, {Kind: record.OpRead, Bin: "v"}})
+		q.Body, _ = wire.AppendOps(nil, setOf(key), record.Value{},
+			[]record.Op{{Kind: record.OpAdd, Bin: "v", Value: record.Int(1)}, {Kind: record.OpRead, Bin: "v"}})
 	}
 	c.waitUntil[key] = w.now.Add(opTimeout + time.Second)
 	sent := c.x.ask(kind, q, func(r *wire.Reply) {
@@ -183,10 +184,12 @@ func runTruncation(seed uint64, log func(string)) (*Clusters, error) {
 	r := rand.New(rand.NewPCG(seed, 80))
 	space := SpaceConfig{RF: 2, Strong: r.IntN(3) == 0}
 	if r.IntN(2) == 0 {
-		space.DeviceConfig = DeviceConfig{Devices: 1, Blocks: 96, WriteBlock: 4096, CommitToDevice: r.IntN(3) > 0, Latency: 200 * time.Microsecond}
+		space.DeviceConfig = DeviceConfig{Devices: 1, Blocks: 96, WriteBlock: 4096, CommitToDevice: r.IntN(3) > 0,
+			Latency: 200 * time.Microsecond}
 	}
 	s := NewClusters(1, Config{Nodes: 3 + r.IntN(2), Seed: seed, Log: log, Net: NetConfig{Refuse: true, SlowFrame: 0.1}},
-		DataConfig{Spaces: []SpaceConfig{space}, Parts: 6, Keys: 24, Skew: time.Second, ReapEvery: time.Duration(100+r.IntN(3000)) * time.Millisecond})
+		DataConfig{Spaces: []SpaceConfig{space}, Parts: 6, Keys: 24, Skew: time.Second,
+			ReapEvery: time.Duration(100+r.IntN(3000)) * time.Millisecond})
 	if err := s.Start(); err != nil {
 		return s, err
 	}
@@ -238,13 +241,13 @@ func runTruncation(seed uint64, log func(string)) (*Clusters, error) {
 	return s, x.CheckStores()
 }
 
-func (x *linked) crashFor(n *Node, d time.Duration) {
+func (x *linkedCluster) crashFor(n *Node, d time.Duration) {
 	n.Crash(false)
 	x.W.After(d, n.Start)
 }
 
 // powerCut crashes all nodes at once, if that loses no acknowledged write.
-func (x *linked) powerCut(durable bool) {
+func (x *linkedCluster) powerCut(durable bool) {
 	if !durable {
 		return
 	}
@@ -305,7 +308,7 @@ func runExpiryDuringCut(seed uint64, log func(string)) (*Clusters, error) {
 
 // actDuringCut lets the clients and the operator of one cluster act. For each acknowledged
 // truncation it adds the versions that were acknowledged before to truncated.
-func (s *Clusters) actDuringCut(r *rand.Rand, x *linked, truncated *[]map[record.Digest]record.Version) error {
+func (s *Clusters) actDuringCut(r *rand.Rand, x *linkedCluster, truncated *[]map[record.Digest]record.Version) error {
 	if x.whole() && r.IntN(2) == 0 {
 		x.oneFault(r)
 	}
@@ -314,7 +317,8 @@ func (s *Clusters) actDuringCut(r *rand.Rand, x *linked, truncated *[]map[record
 		return err
 	}
 	for range r.IntN(10) {
-		x.ask(wire.KindTouch, wire.Request{Digest: s.keys[r.IntN(len(s.keys))], TTL: []uint32{1, 2, wire.TTLNever}[r.IntN(3)]}, func(*wire.Reply) {})
+		x.ask(wire.KindTouch, wire.Request{Digest: s.keys[r.IntN(len(s.keys))],
+			TTL: []uint32{1, 2, wire.TTLNever}[r.IntN(3)]}, func(*wire.Reply) {})
 	}
 	if n := x.anyNode(); n != nil && r.IntN(4) == 0 {
 		before := maps.Clone(x.floor)

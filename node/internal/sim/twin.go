@@ -9,33 +9,31 @@ import (
 	"headroom/node/internal/protocol/heartbeat"
 )
 
-// twinLife is where the incarnations of a second process begin, far from those of the
-// first. In production random bits keep them apart.
-const twinLife = 1000
+// twinIncarnation is where the incarnations of a twin, a second process with a node's ID, begin. It
+// is far from those of the original. In production, random bits keep them apart.
+const twinIncarnation = 1000
 
-// twinEnd is where the names of second processes for Network.Cut begin: above
-// nodes and clients.
-const twinEnd = 5000
+// firstTwinEndpoint is the first ID for twins in Network.Cut, above those of nodes and clients.
+const firstTwinEndpoint = 5000
 
-// end names the process's host for Network.Cut: by its node's id, but for a
-// second process.
-func (n *Node) end() cluster.NodeID {
+// endpoint returns the ID of the host in Network.Cut. It is the node ID, except for a twin.
+func (n *Node) endpoint() cluster.NodeID {
 	if n.host < n.w.cfg.Nodes {
 		return n.ID
 	}
-	return twinEnd + cluster.NodeID(n.host)
+	return firstTwinEndpoint + cluster.NodeID(n.host)
 }
 
 // Twin adds a second process that was given the id of a node, on a host of its
 // own. It is down; Start it.
 func (w *World) Twin(id cluster.NodeID) *Node {
 	n := w.add(id, fmt.Sprintf("10.0.1.%d:3000", len(w.Nodes)+1))
-	n.Inc = twinLife
+	n.Inc = twinIncarnation
 	return n
 }
 
-// processOf is the process that n sends frames for that id to: the one whose
-// pulses it hears.
+// processOf returns the process to which n sends frames for the given ID: the one whose heartbeats
+// it hears.
 func (w *World) processOf(n *Node, id cluster.NodeID) *Node {
 	if len(w.Nodes) > w.cfg.Nodes {
 		peers := n.Heartbeat.Peers()
@@ -46,8 +44,8 @@ func (w *World) processOf(n *Node, id cluster.NodeID) *Node {
 	return w.Node(id)
 }
 
-// duplicate ends a process that was told that an older one has its id.
-func (n *Node) duplicate(reason string) {
+// stopDuplicate ends a process that has learned of an older one with its ID.
+func (n *Node) stopDuplicate(reason string) {
 	if len(n.w.Nodes) == n.w.cfg.Nodes {
 		n.w.fail("node%d stops, and there is no second process of its id: %s", n.ID, reason)
 	}
@@ -55,18 +53,18 @@ func (n *Node) duplicate(reason string) {
 	n.Crash(false)
 }
 
-// foundWithin is how long it takes at most until a second process hears of the first.
-// The two call each other as often as nodes that do not answer are called.
-const foundWithin = time.Second
+// maxTwinDiscovery is the longest time that a twin may take to learn of the original. The two
+// contact each other at the rate used for unresponsive nodes.
+const maxTwinDiscovery = time.Second
 
-// checkTwins asserts that no second process serves while it can reach a member that
-// hears the first. If it could from its start on, it must never serve; if the path came
-// later, not for long.
+// checkTwins asserts that no twin serves while it can reach a member that hears the original. If it
+// could from its start, it must never serve. If the path opened later, it must stop within
+// maxTwinDiscovery.
 func (w *World) checkTwins() {
 	for _, t := range w.Nodes[w.cfg.Nodes:] {
 		for _, m := range w.Nodes[:w.cfg.Nodes] {
 			path := [2]int{t.host, m.host}
-			if !w.couldTell(m, t) {
+			if !w.couldNotify(m, t) {
 				delete(w.check.told, path)
 				continue
 			}
@@ -75,16 +73,18 @@ func (w *World) checkTwins() {
 				since = w.now
 				w.check.told[path] = since
 			}
-			if always := since.Sub(t.Started) <= foundWithin/100; t.Serves() && (always || w.now.Sub(since) > foundWithin) {
-				w.fail("the second process of node%d serves in %v, though node%d, which it has reached since %v, hears the first", t.ID, t.View(), m.ID, since)
+			always := since.Sub(t.Started) <= maxTwinDiscovery/100
+			if t.Serves() && (always || w.now.Sub(since) > maxTwinDiscovery) {
+				w.fail("the second process of node%d serves in %v, though node%d, which it has reached since %v, hears the first",
+					t.ID, t.View(), m.ID, since)
 			}
 		}
 	}
 }
 
-// couldTell reports whether m, a member of the View of the first process with t's id,
-// can tell t of that process: m is it or hears it, and the path between m and t works.
-func (w *World) couldTell(m, t *Node) bool {
+// couldNotify reports whether m can notify the twin t of the original. That requires that m shares
+// a View with the original, is the original or hears it, and can reach t.
+func (w *World) couldNotify(m, t *Node) bool {
 	first := w.Node(t.ID)
 	for _, n := range []*Node{m, t, first} {
 		if !n.Up || n.Paused {
@@ -92,7 +92,7 @@ func (w *World) couldTell(m, t *Node) bool {
 		}
 	}
 	v := m.View()
-	if v == nil || !v.Has(first.ID, first.Inc) || w.Net.IsCut(m.end(), t.end()) || w.Net.IsCut(t.end(), m.end()) {
+	if v == nil || !v.Has(first.ID, first.Inc) || w.Net.IsCut(m.endpoint(), t.endpoint()) || w.Net.IsCut(t.endpoint(), m.endpoint()) {
 		return false
 	}
 	return m == first || slices.ContainsFunc(m.Heartbeat.Peers(), func(p heartbeat.Peer) bool {

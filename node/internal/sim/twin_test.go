@@ -31,16 +31,16 @@ func twinRun(seed uint64) (served bool, err error) {
 	t, open, alone := w.Twin(nodes[r.IntN(len(nodes))].ID), nodes[r.IntN(len(nodes))], r.IntN(3) == 0
 	for _, n := range nodes {
 		if alone || n != open && r.IntN(2) == 0 {
-			w.Net.Cut(n.end(), t.end())
-			w.Net.Cut(t.end(), n.end())
+			w.Net.Cut(n.endpoint(), t.endpoint())
+			w.Net.Cut(t.endpoint(), n.endpoint())
 		}
 	}
 	t.Start()
 	if alone {
 		_ = w.Run(time.Duration(300+r.IntN(5000)) * time.Millisecond)
 		served = t.Serves()
-		w.Net.Heal(open.end(), t.end())
-		w.Net.Heal(t.end(), open.end())
+		w.Net.Heal(open.endpoint(), t.endpoint())
+		w.Net.Heal(t.endpoint(), open.endpoint())
 	}
 	if o := nodes[r.IntN(len(nodes))]; r.IntN(2) == 0 { // shorter than what makes silence a verdict
 		at := time.Duration(r.IntN(1000)) * time.Millisecond
@@ -93,8 +93,8 @@ func twinStorm(seed uint64) error {
 	t, open := w.Twin(nodes[r.IntN(len(nodes))].ID), nodes[r.IntN(len(nodes))]
 	for _, n := range nodes {
 		if n != open && r.IntN(2) == 0 {
-			w.Net.Cut(n.end(), t.end())
-			w.Net.Cut(t.end(), n.end())
+			w.Net.Cut(n.endpoint(), t.endpoint())
+			w.Net.Cut(t.endpoint(), n.endpoint())
 		}
 	}
 	w.After(time.Duration(r.IntN(2000))*time.Millisecond, t.Start)

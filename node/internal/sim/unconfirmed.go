@@ -6,30 +6,33 @@ import (
 	"headroom/node/wire"
 )
 
-// kept is an answer of a strong namespace that does not count yet: see route.Votes.
-type kept struct {
+// unconfirmedReply is the reply to a strong-consistency read that the voters have not confirmed
+// yet; see route.Votes.
+type unconfirmedReply struct {
 	l    *link
 	id   uint64
 	r    *wire.Reply
 	view cluster.ViewKey
 }
 
-// number is for route.Votes.
-func (c *Client) number() uint64 {
-	c.numbered++
-	return c.numbered
+// nextNumber implements route.Votes.Next.
+func (c *Client) nextNumber() uint64 {
+	c.lastNumber++
+	return c.lastNumber
 }
 
-// asks decides for each sending of a read whether the client or the master sees to the votes.
-func (c *Client) asks(x *call) bool {
-	return x.Number != 0 && (x.kind == wire.KindGet || x.kind == wire.KindGetHeader) && route.Asks(c.d.W.now, c.votes.Resume, route.AskFrom) && c.rand.IntN(4) > 0
+// confirmsItself decides for each attempt of a read whether the client collects the votes, instead
+// of the master.
+func (c *Client) confirmsItself(x *call) bool {
+	isGet := x.kind == wire.KindGet || x.kind == wire.KindGetHeader
+	return x.Number != 0 && isGet && route.Asks(c.d.W.now, c.votes.Resume, route.AskFrom) && c.rand.IntN(4) > 0
 }
 
-// newest is for route.Votes.
+// newest implements route.Votes.Newest.
 func (c *Client) newest(to cluster.NodeID) (newest uint64) {
 	if r := c.nodes[to]; r != nil && r.link != nil {
 		for _, x := range r.link.calls {
-			if x.asks {
+			if x.clientConfirms {
 				newest = max(newest, x.Number)
 			}
 		}
@@ -37,8 +40,8 @@ func (c *Client) newest(to cluster.NodeID) (newest uint64) {
 	return newest
 }
 
-// vote takes what the node says of votes.
-func (l *link) vote(h wire.Header, payload []byte) {
+// handleVote handles a list of voters, or one voter's response.
+func (l *link) handleVote(h wire.Header, payload []byte) {
 	if h.Kind == wire.KindVoters {
 		v := &wire.Voters{}
 		if err := v.Parse(payload); err != nil {
@@ -50,20 +53,22 @@ func (l *link) vote(h wire.Header, payload []byte) {
 	r := wire.NewReader(payload)
 	count, again, ask := l.c.votes.Heard(l.c.d.W.now, l.to.ID, h.ID, r.Bool())
 	l.c.settle(count, ask)
-	l.c.again(again)
+	l.c.retryReads(again)
 }
 
-// keep takes an answer that does not count yet.
-func (l *link) keep(k *kept) {
+// holdReply keeps a reply until it is confirmed.
+func (l *link) holdReply(k *unconfirmedReply) {
 	x := l.calls[k.id]
 	if x == nil || !l.carries(x.key.space) {
 		return
 	}
-	count, ask := l.c.votes.Came(l.c.d.W.now, l.to.ID, []route.Answer[*kept]{{What: k, Number: x.Number, Voters: l.voters[l.numbers[l.c.indexOf(x.key.space)]]}})
+	voters := l.voters[l.numbers[l.c.indexOf(x.key.space)]]
+	answers := []route.Answer[*unconfirmedReply]{{What: k, Number: x.Number, Voters: voters}}
+	count, ask := l.c.votes.Came(l.c.d.W.now, l.to.ID, answers)
 	l.c.settle(count, ask)
 }
 
-func (c *Client) settle(count []route.Answer[*kept], ask []route.Question) {
+func (c *Client) settle(count []route.Answer[*unconfirmedReply], ask []route.Question) {
 	for _, q := range ask {
 		if r := c.nodes[q.To]; r != nil && r.link != nil {
 			l := r.link
@@ -73,28 +78,28 @@ func (c *Client) settle(count []route.Answer[*kept], ask []route.Question) {
 		}
 	}
 	for _, a := range count {
-		c.replied(a.What.l, a.What.id, a.What.r, a.What.view)
+		c.handleReply(a.What.l, a.What.id, a.What.r, a.What.view)
 	}
 	c.tendVotes()
 }
 
-// tendVotes sees to it that reads are sent again when no voter speaks.
+// tendVotes schedules the retry of the reads for which no voter responds.
 func (c *Client) tendVotes() {
 	at := c.votes.Deadline()
-	if c.tended != 0 || at == cluster.Never {
+	if c.votesCheckAt != 0 || at == cluster.Never {
 		return
 	}
-	c.tended = at
+	c.votesCheckAt = at
 	c.d.W.at(at, func() {
-		c.tended = 0
-		again, _ := c.votes.Overdue(c.d.W.now) // nobody is asked when it is time to send again
-		c.again(again)
+		c.votesCheckAt = 0
+		again, _ := c.votes.Overdue(c.d.W.now) // Overdue returns no requests for votes at this deadline
+		c.retryReads(again)
 		c.tendVotes()
 	})
 }
 
-// again sends reads again whose answers do not count.
-func (c *Client) again(list []route.Answer[*kept]) {
+// retryReads resends the reads whose replies could not be confirmed.
+func (c *Client) retryReads(list []route.Answer[*unconfirmedReply]) {
 	for _, a := range list {
 		if x := a.What.l.take(a.What.id); x != nil {
 			c.resend(x)

@@ -9,59 +9,59 @@ import (
 	"headroom/node/wire"
 )
 
-// Weather is how bad a network and its hosts are. No healthy node may be taken for dead
-// in it.
-type Weather struct {
-	Loss   float64       // of pulses
-	Jitter time.Duration // each pulse is late by up to this
-	Pause  time.Duration // each node stands still for so long
-	Every  time.Duration // once in each such span, at a random time
+// Conditions describes a bad network and stalling hosts, under which no healthy node may be
+// declared dead.
+type Conditions struct {
+	Loss   float64       // the fraction of heartbeats that are lost
+	Jitter time.Duration // the longest extra delay of a heartbeat
+	Pause  time.Duration // the length of each pause of a node
+	Every  time.Duration // the mean time between two pauses of a node
 }
 
-// Verdicts lets a cluster that shares a View run for d, and returns how many nodes were
-// given up. Thousands of hours are needed, so only heartbeat runs, and pulses are not
-// encoded. While nobody is given up, no View changes.
-func Verdicts(nodes int, seed uint64, d time.Duration, w Weather) (verdicts int) {
-	s := newStorm(nodes, seed, w)
+// FalsePositives runs a healthy cluster for the duration d, and returns how often a node was
+// declared dead. That takes thousands of simulated hours, so only package heartbeat runs, without
+// encoding its messages. The View never changes.
+func FalsePositives(nodes int, seed uint64, d time.Duration, w Conditions) (verdicts int) {
+	s := newDetectorCluster(nodes, seed, w)
 	if err := s.time.Run(d); err != nil {
-		panic(err) // a deadline that stays in the past; the rest of d would not be tried
+		panic(err) // a deadline stays in the past, so the rest of d would not be tested
 	}
-	return s.verdicts
+	return s.falsePositives
 }
 
-// storm is one such cluster.
-type storm struct {
-	Weather
-	rand     *rand.Rand
-	time     *World // without nodes of its own
-	nodes    []*exposed
-	verdicts int
+// detectorCluster is a cluster of failure detectors.
+type detectorCluster struct {
+	Conditions
+	rand           *rand.Rand
+	time           *World // provides only the clock and the event queue
+	nodes          []*detectorNode
+	falsePositives int
 }
 
-// exposed is a node in a storm.
-type exposed struct {
-	core   *heartbeat.Core
-	rings  cluster.Instant // the next event that looks whether a tick is due; Never: none
-	paused bool
-	inbox  []*wire.Pulse // while paused: some tens
+// detectorNode is a node of a detectorCluster.
+type detectorNode struct {
+	core    *heartbeat.Core
+	timerAt cluster.Instant // when onTimer is next scheduled, or Never
+	paused  bool
+	inbox   []*wire.Pulse // the heartbeats that arrived during a pause
 }
 
-func newStorm(nodes int, seed uint64, w Weather) *storm {
-	s := &storm{Weather: w, time: NewWorld(Config{}), rand: rand.New(rand.NewPCG(seed, 0xbad))}
+func newDetectorCluster(nodes int, seed uint64, w Conditions) *detectorCluster {
+	s := &detectorCluster{Conditions: w, time: NewWorld(Config{}), rand: rand.New(rand.NewPCG(seed, 0xbad))}
 	v := &cluster.View{Key: cluster.ViewKey{Counter: 1, Proposer: cluster.NodeID(nodes), Inc: 1}}
 	var seeds []string
 	for i := nodes; i >= 1; i-- {
-		v.Members = append(v.Members, cluster.Member{Node: cluster.NodeID(i), Inc: 1, Addr: stormAddr(i - 1)})
-		seeds = append(seeds, stormAddr(i-1))
+		v.Members = append(v.Members, cluster.Member{Node: cluster.NodeID(i), Inc: 1, Addr: detectorAddr(i - 1)})
+		seeds = append(seeds, detectorAddr(i-1))
 	}
 	for i := range nodes {
 		c := heartbeat.New(0, heartbeat.Config{Self: v.Members[nodes-1-i], Cluster: 1, Seeds: seeds,
 			Rand: rand.New(rand.NewPCG(s.rand.Uint64(), s.rand.Uint64()))})
 		c.SetView(0, v, false)
-		s.nodes = append(s.nodes, &exposed{core: c, rings: cluster.Never})
+		s.nodes = append(s.nodes, &detectorNode{core: c, timerAt: cluster.Never})
 	}
 	for _, n := range s.nodes {
-		s.settle(n)
+		s.applyEffects(n)
 		if s.Pause > 0 {
 			s.time.After(time.Duration(s.rand.Int64N(int64(s.Every-s.Pause))), func() { s.pause(n) })
 		}
@@ -69,10 +69,10 @@ func newStorm(nodes int, seed uint64, w Weather) *storm {
 	return s
 }
 
-func stormAddr(i int) string { return string(rune('a' + i)) }
+func detectorAddr(i int) string { return string(rune('a' + i)) }
 
-// pause lets a node stand still, and again about once in each span of Every.
-func (s *storm) pause(n *exposed) {
+// pause pauses a node, and schedules its next pause.
+func (s *detectorCluster) pause(n *detectorNode) {
 	n.paused = true
 	s.time.After(s.Pause, func() {
 		n.paused = false
@@ -81,13 +81,13 @@ func (s *storm) pause(n *exposed) {
 		}
 		n.inbox = n.inbox[:0]
 		n.core.Tick(s.time.now)
-		s.settle(n)
+		s.applyEffects(n)
 		s.time.After(s.Every/2+time.Duration(s.rand.Int64N(int64(s.Every))), func() { s.pause(n) })
 	})
 }
 
-// settle carries out a core's effects and plans its next tick.
-func (s *storm) settle(n *exposed) {
+// applyEffects carries out a core's effects and schedules its next tick.
+func (s *detectorCluster) applyEffects(n *detectorNode) {
 	out := n.core.Take()
 	for _, o := range out.Pulses {
 		if to := s.nodes[o.Addr[0]-'a']; to != n && s.rand.Float64() >= s.Loss {
@@ -98,42 +98,42 @@ func (s *storm) settle(n *exposed) {
 	for _, e := range out.Events {
 		switch e.Kind {
 		case heartbeat.Silent, heartbeat.LinkBroken, heartbeat.Refused:
-			s.verdicts++
+			s.falsePositives++
 		}
 	}
-	s.plan(n)
+	s.armTimer(n)
 }
 
-func (s *storm) arrive(to *exposed, p *wire.Pulse) {
+func (s *detectorCluster) arrive(to *detectorNode, p *wire.Pulse) {
 	if to.paused {
 		to.inbox = append(to.inbox, p)
 		return
 	}
 	to.core.Receive(s.time.now, p, "")
-	s.settle(to)
+	s.applyEffects(to)
 }
 
-// plan makes sure that ring is called when the next tick is due. Most pulses only put
-// the tick off. Then the event that was scheduled finds out by itself.
-func (s *storm) plan(n *exposed) {
-	if d := n.core.Deadline(); d < n.rings {
-		n.rings = d
-		s.time.After(d.Sub(s.time.now), func() { s.ring(n, d) })
+// armTimer ensures that onTimer is called when the next tick is due. Most heartbeats only postpone
+// the tick. The timer is then left as it is, and rearms itself when it fires.
+func (s *detectorCluster) armTimer(n *detectorNode) {
+	if d := n.core.Deadline(); d < n.timerAt {
+		n.timerAt = d
+		s.time.After(d.Sub(s.time.now), func() { s.onTimer(n, d) })
 	}
 }
 
-// ring is the event that was scheduled for the instant at.
-func (s *storm) ring(n *exposed, at cluster.Instant) {
-	if n.rings != at {
-		return // an earlier event came in between
+// onTimer is the event that was scheduled for the instant at.
+func (s *detectorCluster) onTimer(n *detectorNode, at cluster.Instant) {
+	if n.timerAt != at {
+		return // the timer was rearmed for an earlier time
 	}
-	n.rings = cluster.Never
+	n.timerAt = cluster.Never
 	switch {
 	case n.paused:
 	case n.core.Deadline() > s.time.now:
-		s.plan(n)
+		s.armTimer(n)
 	default:
 		n.core.Tick(s.time.now)
-		s.settle(n)
+		s.applyEffects(n)
 	}
 }

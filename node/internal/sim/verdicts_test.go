@@ -12,7 +12,7 @@ import (
 var nodeHours = flag.Int("node-hours", 4, "how many node-hours of bad weather must pass without a verdict")
 
 // stormy is what the issue of a false verdict is measured in.
-var stormy = Weather{Loss: 0.1, Jitter: 20 * time.Millisecond, Pause: 300 * time.Millisecond, Every: time.Minute}
+var stormy = Conditions{Loss: 0.1, Jitter: 20 * time.Millisecond, Pause: 300 * time.Millisecond, Every: time.Minute}
 
 const (
 	stormNodes = 4
@@ -31,7 +31,7 @@ func TestNoHealthyNodeIsGivenUpInBadWeather(t *testing.T) {
 				if seed > legs {
 					return
 				}
-				if v := Verdicts(stormNodes, uint64(seed), stormLeg, stormy); v > 0 {
+				if v := FalsePositives(stormNodes, uint64(seed), stormLeg, stormy); v > 0 {
 					verdicts.Add(int64(v))
 					t.Errorf("seed %d: %d nodes given up within %v; replay: Verdicts(%d, %d, %v, stormy)", seed, v, stormLeg, stormNodes, seed, stormLeg)
 				}
@@ -50,11 +50,11 @@ func TestTimeoutsFollowTheWeather(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
-	for _, w := range []Weather{
+	for _, w := range []Conditions{
 		{Loss: 0.1, Jitter: 150 * time.Millisecond, Pause: 450 * time.Millisecond, Every: time.Minute},
 		{Loss: 0.05, Jitter: 20 * time.Millisecond, Pause: 450 * time.Millisecond, Every: 10 * time.Second},
 	} {
-		if v := Verdicts(stormNodes, 1, time.Hour, w); v > 0 {
+		if v := FalsePositives(stormNodes, 1, time.Hour, w); v > 0 {
 			t.Errorf("%d healthy nodes are given up in %+v", v, w)
 		}
 	}
@@ -63,7 +63,7 @@ func TestTimeoutsFollowTheWeather(t *testing.T) {
 func TestABadEnoughWeatherIsNoticed(t *testing.T) {
 	worse := stormy
 	worse.Pause = 1500 * time.Millisecond
-	if v := Verdicts(stormNodes, 1, 5*time.Minute, worse); v == 0 {
+	if v := FalsePositives(stormNodes, 1, 5*time.Minute, worse); v == 0 {
 		t.Error("nobody is given up although each node stands still for 1.5 s each minute: this test proves nothing")
 	}
 }

@@ -10,16 +10,16 @@ import (
 	"headroom/node/internal/protocol/roster"
 )
 
-// votesOf names the directory in which a node keeps its votes for a namespace.
-type votesOf struct {
+// nodeSpace identifies one namespace of one node.
+type nodeSpace struct {
 	node  cluster.NodeID
 	space int
 }
 
-// votesDir is that directory as the next process finds it: without what the last one
-// had not synced.
+// votesDir returns the directory of a node's roster state as the next process finds it. Unsynced
+// changes of the last process may be lost.
 func (d *Data) votesDir(n *Node, space int) disk.Dir {
-	at := votesOf{n.ID, space}
+	at := nodeSpace{n.ID, space}
 	dir := faulty.NewDir()
 	if old := d.votes[at]; old != nil {
 		dir = old.Crashed(func() bool { return d.rand.IntN(2) == 0 })
@@ -28,12 +28,13 @@ func (d *Data) votesDir(n *Node, space int) disk.Dir {
 	return dir
 }
 
-// strong reports whether a key is in a strong namespace; nil: a batch or scan, no.
+// strong reports whether a key's namespace has strong consistency. It is false for nil, the key of
+// a batch or scan.
 func (d *Data) strong(k *key) bool { return k != nil && d.cfg.Spaces[k.space].Strong }
 
-// found does what an operator does with new strong namespaces: it names those who
-// vote, which are all nodes.
-func (d *Data) found() error {
+// setInitialRosters sets the roster of each strong-consistency namespace to all nodes, as an
+// operator would.
+func (d *Data) setInitialRosters() error {
 	for i := range d.cfg.Spaces {
 		if !d.cfg.Spaces[i].Strong {
 			continue
@@ -57,12 +58,12 @@ func votersOf(voters []roster.Voter) (list []cluster.NodeID) {
 	return list
 }
 
-// setRoster is an operator's command.
+// setRoster performs the operator's command that sets a roster.
 func (d *Data) setRoster(space int, nodes ...cluster.NodeID) {
 	principal := d.W.Node(d.W.Nodes[0].View().Principal())
 	if _, err := principal.proc.core.SetRoster(spaceName(space), member.RosterChange{Nodes: nodes}); err != nil {
 		d.W.fail("no roster: %v", err)
 	}
 	principal.turn()
-	principal.plan()
+	principal.scheduleTick()
 }

@@ -11,30 +11,28 @@ import (
 	"headroom/node/wire"
 )
 
-// watch prints the life of one key into the World's log: what its clients did,
-// what each store made of it, and the plan and the copies of its partition in
-// each View. It is the trace to read when a history is wrong.
+// watch logs the history of one key: the clients' operations, each store's changes, and the plan
+// and replicas of its partition in each View. It is the trace to read when a history check fails.
 type watch struct {
 	key  *key // nil: none
 	seen map[cluster.ViewKey]bool
 }
 
-// Watch makes the World's log tell of the key with that index; below zero: of
-// none.
+// Watch logs the history of the key with the given index. A negative index selects no key.
 func (d *Data) Watch(index int) {
 	if index >= 0 && index < len(d.keys) {
 		d.watch = watch{key: d.keys[index], seen: map[cluster.ViewKey]bool{}}
 	}
 }
 
-// version is what a store holds of a record.
+// version is the state of a record in a store.
 type version struct {
 	meta record.Meta
 	body []byte
 	ok   bool
 }
 
-// stored tells the observers what a node's store made of a version.
+// stored notifies the observers that a node's store was given a version.
 func (d *Data) stored(s *space, digest *record.Digest, how string, old, v version) {
 	if d.watches(digest, s.id) {
 		d.watch.stored(s, how, v.meta, v.body)
@@ -49,16 +47,17 @@ func (d *Data) watches(digest *record.Digest, space int) bool {
 	return k != nil && k.space == space && k.digest == *digest
 }
 
-// stored tells that a store holds another version of the key.
+// stored logs a change of the key in a store.
 func (w *watch) stored(s *space, how string, m record.Meta, body []byte) {
 	what := "a tombstone"
 	if !m.Tombstone {
-		what = fmt.Sprintf("write %d", writeOf(body))
+		what = fmt.Sprintf("write %d", writeID(body))
 	}
-	s.p.d.W.logf("  node%d %s %s, regime %d stamp %d node%d", s.p.n.ID, how, what, m.Version.Regime, m.Version.Stamp, m.Version.Node)
+	s.p.d.W.logf("  node%d %s %s, regime %d stamp %d node%d",
+		s.p.n.ID, how, what, m.Version.Regime, m.Version.Stamp, m.Version.Node)
 }
 
-// dropped tells that a store dropped the key's partition.
+// dropped logs that a store dropped the key's partition.
 func (w *watch) dropped(s *space, pid int) {
 	if w.key == nil || w.key.pid() != pid || w.key.space != s.id {
 		return
@@ -68,7 +67,7 @@ func (w *watch) dropped(s *space, pid int) {
 	}
 }
 
-// committed tells of the plan of the key's partition, once for each View.
+// committed logs the plan of the key's partition, once for each View.
 func (w *watch) committed(d *Data, m *wire.Commit) {
 	if w.key == nil || w.seen[m.View.Key] {
 		return
@@ -90,9 +89,9 @@ func (w *watch) committed(d *Data, m *wire.Commit) {
 	}
 	part := &c.Plan.Parts[pid]
 	names := func(list []uint16) string { return nodeNames(c.View, list) }
-	d.W.logf("  %v: available %v, master %s, final %s, writes to %s, duplicates %s, represented %s, fill %s, spares %s", m.View.Key,
-		part.Available, names([]uint16{part.Master}), names([]uint16{part.Final}), names(part.WriteSet), names(part.Duplicates), names(part.Represented),
-		names(part.Fill), names(part.Spares))
+	d.W.logf("  %v: available %v, master %s, final %s, writes to %s, duplicates %s, represented %s, fill %s, spares %s",
+		m.View.Key, part.Available, names([]uint16{part.Master}), names([]uint16{part.Final}),
+		names(part.WriteSet), names(part.Duplicates), names(part.Represented), names(part.Fill), names(part.Spares))
 }
 
 func describeCopy(c lineage.Copy) string {
@@ -120,7 +119,7 @@ func nodeNames(v *cluster.View, list []uint16) string {
 	return "[" + strings.Join(names, " ") + "]"
 }
 
-// ended tells what a client was told.
+// ended logs the outcome of a client's call.
 func (w *watch) ended(d *Data, c *Client, x *call, st wire.Status, view cluster.ViewKey) {
 	if x.key == w.key {
 		id := uint64(0)

@@ -49,7 +49,7 @@ func runWeeks(seed uint64, log func(string)) (*Data, int, error) {
 			if e := n.proc.spaces[cacheSpace].Eviction; !n.Paused {
 				e.SetThreshold(weeksEvictUsed)
 				e.Step()
-				n.plan()
+				n.scheduleTick()
 			}
 		}
 	}
@@ -215,7 +215,8 @@ func TestWeeksOfVirtualTime(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Logf("%v of virtual time, faults %v, %+v", d.W.now.Sub(0).Round(time.Hour), d.W.Fired, d.Stats)
-			if d.W.Fired[faultLongAbsence] == 0 || d.W.Fired[FaultNoRoom] == 0 || d.Stats.Reaped == 0 || d.Stats.InDoubt > d.Stats.Acked/100 {
+			if d.W.Fired[faultLongAbsence] == 0 || d.W.Fired[FaultNoRoom] == 0 || d.Stats.Reaped == 0 ||
+				d.Stats.InDoubt > d.Stats.Acked/100 {
 				t.Error("the run proves nothing")
 			}
 		})

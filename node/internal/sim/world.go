@@ -29,45 +29,45 @@ type Config struct {
 	Nodes     int
 	Seed      uint64
 	Net       NetConfig
-	Interval  time.Duration // heartbeat; zero: its default
+	Interval  time.Duration // the heartbeat interval; zero means the default
 	Seeds     int           // how many nodes every node has as seeds; zero: all
-	Multicast bool          // nodes announce themselves to all that no cut keeps them from
+	Multicast bool          // nodes announce themselves to a multicast group
 	NoSeeds   bool
 	// Unchecked leaves out the invariants that are checked after each event. They cost
 	// the square of the number of nodes, which matters where cost is measured.
 	Unchecked bool
-	// Suspends lets half of the pauses stop all clocks of the node, too, as when its
-	// machine is suspended. Leases are worth nothing then, so use Unchecked.
+	// Suspends makes half of the pauses stop the node's clocks too, as when its machine is
+	// suspended. Leases give no guarantee then, so set Unchecked.
 	Suspends bool
 	Racks    []cluster.RackID // by id − 1; missing: a rack of its own
-	Witness  cluster.NodeID   // votes and holds no copies; zero: none
-	// Log receives a line for each thing worth reading in a script; nil: none.
+	Witness  cluster.NodeID   // the node that votes but holds no replicas, or zero
+	// Log, if not nil, receives a line for each notable event.
 	Log func(line string)
 }
 
 // World is one simulated cluster. It is used by one goroutine.
 type World struct {
-	cfg   Config
-	now   cluster.Instant
-	rand  *rand.Rand
-	queue eventHeap
-	order uint64
-	Nodes []*Node // by id − 1; behind them the twins
-	addrs []string
-	Net   *Network
-	data  *Data // nil: nodes have no namespaces
-	check checker
-	trace uint64
-	frame []byte // where the next frame is encoded
-	head  []byte // and what comes before its payload
-	arena []byte // where the next frames will lie
-	still int    // events at the present instant
-	acted bool   // a control plane carried out effects since the last checkAll
-	calm  bool   // Recover was called: faults under way do nothing more
-	rifts bool   // nodes may stop because a roster was forced beside another
-	// OnEvent, if not nil, is told what heartbeat tells each node.
+	cfg             Config
+	now             cluster.Instant
+	rand            *rand.Rand
+	queue           eventHeap
+	order           uint64
+	Nodes           []*Node // by ID − 1, followed by the twins
+	addrs           []string
+	Net             *Network
+	data            *Data // nil: nodes have no namespaces
+	check           checker
+	trace           uint64
+	frame           []byte // the buffer in which frames are encoded
+	head            []byte // the buffer for frame headers
+	arena           []byte // the free memory for encoded frames
+	eventsNow       int    // the number of events at the current instant
+	acted           bool   // a control plane carried out effects since the last checkAll
+	recovered       bool   // Recover was called, so scheduled faults have no effect
+	rostersConflict bool   // nodes may leave because conflicting rosters were forced
+	// OnEvent, if not nil, is called for each event of a node's failure detector.
 	OnEvent func(n *Node, e heartbeat.Event)
-	// OnFrame, if not nil, is told the kind of each frame that a node has handled.
+	// OnFrame, if not nil, is called with the kind of each frame that a node has handled.
 	OnFrame func(k wire.Kind)
 	// onStep, if not nil, is called at each step of a view change or a migration: see Node.step.
 	onStep func(n *Node, migration bool)
@@ -81,7 +81,14 @@ type World struct {
 
 // NewWorld returns a World whose nodes are all down; Start them.
 func NewWorld(cfg Config) *World {
-	w := &World{cfg: cfg, rand: rand.New(rand.NewPCG(cfg.Seed, 0x5eed)), check: newChecker(), trace: fnvOffset, head: make([]byte, 0, 64), Fired: map[string]int{}}
+	w := &World{
+		cfg:   cfg,
+		rand:  rand.New(rand.NewPCG(cfg.Seed, 0x5eed)),
+		check: newChecker(),
+		trace: fnvOffset,
+		head:  make([]byte, 0, 64),
+		Fired: map[string]int{},
+	}
 	w.Net = newNetwork(w, cfg.Net.withDefaults())
 	for i := range cfg.Nodes {
 		w.add(cluster.NodeID(i+1), fmt.Sprintf("10.0.0.%d:3000", i+1))
@@ -91,8 +98,8 @@ func NewWorld(cfg Config) *World {
 
 // add adds a node that is down, on a host of its own.
 func (w *World) add(id cluster.NodeID, addr string) *Node {
-	n := &Node{w: w, ID: id, host: len(w.Nodes), dueAt: cluster.Never, ringsAt: cluster.Never}
-	n.rings = n.ring
+	n := &Node{w: w, ID: id, host: len(w.Nodes), dueAt: cluster.Never, timerAt: cluster.Never}
+	n.timerFunc = n.onTimer
 	w.addrs, w.Nodes = append(w.addrs, addr), append(w.Nodes, n)
 	return n
 }
@@ -123,8 +130,8 @@ func (w *World) at(t cluster.Instant, fn func()) {
 	w.queue.push(event{at: t, order: w.order, fn: fn})
 }
 
-// maxStill bounds the events at one instant: a burst is some hundreds.
-const maxStill = 100_000
+// maxEventsPerInstant detects a livelock. A legitimate burst has a few hundred events.
+const maxEventsPerInstant = 100_000
 
 // Run lets d of virtual time pass, or stops at the first violation, which it
 // returns.
@@ -134,18 +141,20 @@ func (w *World) Run(d time.Duration) error {
 	return w.Err
 }
 
-// RunUntil runs until done says so (true) or the instant end (false).
+// RunUntil runs until done returns true or the time reaches end, and reports whether done did.
 func (w *World) RunUntil(end cluster.Instant, done func() bool) bool {
 	for w.Err == nil && len(w.queue) > 0 && w.queue[0].at <= end {
 		e := w.queue.pop()
-		if w.Events++; e.at > w.now {
-			w.now, w.still = e.at, 0
+		w.Events++
+		if e.at > w.now {
+			w.now, w.eventsNow = e.at, 0
 		}
-		if w.still++; w.still > maxStill {
-			w.fail("time stands still: %d events at one instant; a Deadline stays in the past", maxStill)
+		w.eventsNow++
+		if w.eventsNow > maxEventsPerInstant {
+			w.fail("time stands still: %d events at one instant; a Deadline stays in the past", maxEventsPerInstant)
 		}
 		e.fn()
-		if w.acted && !w.cfg.Unchecked { // only control planes that act can break what it looks for
+		if w.acted && !w.cfg.Unchecked { // only a turn of a control plane can break these invariants
 			w.acted = false
 			w.checkAll()
 		}
@@ -182,22 +191,23 @@ const (
 
 func fnvWord(h, v uint64) uint64 {
 	h = (h ^ v) * fnvPrime
-	return h ^ h>>32 // else the high half of v would never reach the low one of h
+	return h ^ h>>32 // otherwise the high half of v would never affect the low half of h
 }
 
-// arenaSize is the memory for frames that is allocated at once: hundreds of them.
+// arenaSize is the size of one allocation for frames, enough for hundreds of them.
 const arenaSize = 16 << 10
 
-// header goes before the payload of frames that have one on the wire and need it. The
-// next call changes it.
+// header returns the prefix for the kinds of frames that need their flags and ID. The result is
+// valid until the next call.
 func (w *World) header(c member.Class, h wire.Header) []byte {
-	if w.head = w.head[:0]; c == member.Replication || h.Kind == wire.KindProgress {
+	w.head = w.head[:0]
+	if c == member.Replication || h.Kind == wire.KindProgress {
 		w.head = wire.AppendU64(append(w.head, h.Flags), h.ID)
 	}
 	return w.head
 }
 
-// encode returns the payload of a frame, behind head.
+// encode returns head followed by the encoding of m.
 func (w *World) encode(head []byte, m member.Message) []byte {
 	w.frame = m.Append(append(w.frame[:0], head...))
 	n := len(w.frame)
