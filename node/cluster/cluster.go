@@ -85,7 +85,7 @@ type Member struct {
 	Node     NodeID
 	Inc      Incarnation
 	Rack     RackID
-	Quiesced bool   // last in every succession row: masters nothing if it can be avoided
+	Quiesced bool   // the node ranks last for every partition, so it is a master only if unavoidable
 	Addr     string // host:port of its QUIC endpoint, as peers and clients reach it
 }
 
@@ -113,9 +113,9 @@ func (k ViewKey) Compare(o ViewKey) int {
 // Less reports whether k precedes o.
 func (k ViewKey) Less(o ViewKey) bool { return k.Compare(o) < 0 }
 
-// Tag folds the key into the eight bytes that a client's write carries: the
-// counter, then a hash of the rest. Tags of different Views are different but
-// for one chance in four billion, and compare by counter.
+// Tag folds the key into the eight bytes that a client's write carries: the counter, then a hash of
+// the rest. Tags are ordered by counter. Two Views with the same counter have the same tag with a
+// probability of one in four billion.
 func (k ViewKey) Tag() uint64 {
 	if k.IsZero() {
 		return 0

@@ -2,6 +2,6 @@
 
 package cluster
 
-// Partitions is 128 in long simulations. The rules are the same for each partition, and
-// half of the time of a simulation went into the tables of those without a key.
+// Partitions is 128 in long simulations. The rules are the same for each partition, and with 4096,
+// half of a simulation's time goes to the tables of partitions without keys.
 const Partitions = 128

@@ -4,17 +4,17 @@ package cluster
 // that no site is named.
 type SiteID uint8
 
-// A RackID above placed is made of these bits:
+// A RackID above structuredBit consists of these bits:
 //
 //	31 | 30      | 29 … 22 | 21 … 0
 //	1  | witness | site    | number of the rack
 //
-// Releases that do not know sites take it for the number of a rack, and so do all
-// others unless every member names a site. So tables agree during an upgrade.
+// Releases that do not know sites treat the whole value as a rack number. So do newer ones unless
+// every member names a site, so that all compute the same tables during an upgrade.
 const (
-	placed     RackID = 1 << 31
-	witnessBit RackID = 1 << 30
-	siteShift         = 22
+	structuredBit RackID = 1 << 31
+	witnessBit    RackID = 1 << 30
+	siteShift            = 22
 	// MaxSitedRack is the greatest number of a rack whose site is named.
 	MaxSitedRack = 1<<siteShift - 1
 )
@@ -25,29 +25,29 @@ func Place(site SiteID, rack RackID) RackID {
 	if site == 0 {
 		return rack
 	}
-	return placed | RackID(site)<<siteShift | rack&MaxSitedRack
+	return structuredBit | RackID(site)<<siteShift | rack&MaxSitedRack
 }
 
-// OfWitness returns r for a node that votes and holds no copies.
+// OfWitness returns r marked as belonging to a witness, a node that votes but holds no replicas.
 func (r RackID) OfWitness() RackID {
-	return placed | witnessBit | RackID(r.Site())<<siteShift | RackID(r.Number())&MaxSitedRack
+	return structuredBit | witnessBit | RackID(r.Site())<<siteShift | RackID(r.Number())&MaxSitedRack
 }
 
-// Site is where the rack stands, zero if that is not named.
+// Site returns the rack's site, or zero if none is named.
 func (r RackID) Site() SiteID {
-	if r <= placed {
+	if r <= structuredBit {
 		return 0
 	}
 	return SiteID(r >> siteShift)
 }
 
-// Number is the rack's number as it was configured; zero: none.
+// Number returns the configured number of the rack, or zero if there is none.
 func (r RackID) Number() uint32 {
-	if r <= placed {
+	if r <= structuredBit {
 		return uint32(r)
 	}
 	return uint32(r) & MaxSitedRack
 }
 
-// Witness reports whether the node votes and holds no copies.
-func (r RackID) Witness() bool { return r > placed && r&witnessBit != 0 }
+// Witness reports whether the node votes but holds no replicas.
+func (r RackID) Witness() bool { return r > structuredBit && r&witnessBit != 0 }

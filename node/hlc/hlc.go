@@ -34,7 +34,8 @@ const (
 
 // Next returns the smallest ordinary stamp after s.
 func (s Stamp) Next() Stamp {
-	if s++; s.IsReissued() {
+	s++
+	if s.IsReissued() {
 		return Stamp(s.Millis()+1) << 16
 	}
 	return s
@@ -64,8 +65,7 @@ func (s Stamp) Original() Stamp {
 	return Stamp(max(s.Millis()-age, 0)) << 16
 }
 
-// Clock hands out stamps. The zero Clock is ready. It is not safe for
-// concurrent use: one owner, or a lock beside it.
+// Clock issues stamps. The zero value is ready for use. It is not safe for concurrent use.
 type Clock struct{ last Stamp }
 
 // correctedMS is how far the wall clock must be set back for a Clock to follow it.

@@ -1,6 +1,6 @@
 package record
 
-// isCondition reports whether an op only says when the others may run.
+// isCondition reports whether an op is a precondition of the other ops.
 func (k OpKind) isCondition() bool { return k >= OpIfAbsent && k <= OpIfBefore }
 
 // Check evaluates the conditions in ops, and returns the error of the first one that fails:

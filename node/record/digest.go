@@ -50,15 +50,15 @@ func DigestOf(set string, keyType byte, key []byte) Digest {
 	h.ripemd.Write(h.in)
 	sum := h.ripemd.Sum(h.in[:0])
 	d := Digest(sum)
-	if cap(h.in) <= keptInput {
+	if cap(h.in) <= maxPooledInput {
 		hashers.Put(h)
 	}
 	return d
 }
 
-// keptInput bounds the buffer a pooled hasher may keep: a set and any sane
-// key, not the one odd megabyte.
-const keptInput = 4 << 10
+// maxPooledInput bounds the buffer that a pooled hasher keeps. It fits a set and any usual key, but
+// not a rare huge one.
+const maxPooledInput = 4 << 10
 
 // hasher is one hash state with the memory for its input and sum, which
 // would otherwise be allocated for every digest.
@@ -67,8 +67,7 @@ type hasher struct {
 	in     []byte
 }
 
-// hashers is a cache of hash states, not state: any of them gives the same
-// digests.
+// hashers pools hash states to avoid allocations.
 var hashers = sync.Pool{New: func() any {
 	return &hasher{ripemd: ripemd160.New(), in: make([]byte, 0, 128)}
 }}

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Flat encoding of a record's body: all but its Meta. It is what engines
-// store, replicas exchange and, from the bins on, what a read answers.
+// The flat encoding holds a record's body, which is everything except its Meta. Engines store it
+// and replicas exchange it. A read returns its bins section.
 //
 //	 0          1
 //	+----------+-------------+--------------------------------+---------------+
@@ -31,9 +31,9 @@ import (
 //	       bool        1 byte, 0 or 1
 //	       string, bytes, list, map, geojson, sketch  length uvarint, then that many bytes
 //
-// uvarints are in their shortest form. Names ascend so that the same content
-// has the same bytes, a doubled name shows in one pass, and a merge is one
-// pass. A 100-byte bin with a one-letter name and no set costs 5 bytes.
+// Uvarints are in their shortest form. Names are sorted, so that equal contents have equal bytes,
+// and so that one pass can find a duplicate name or merge two lists. A 100-byte bin with a
+// one-letter name and no set has 5 bytes of overhead.
 
 const (
 	headSet  = 0x3f // mask of the set's length
@@ -105,7 +105,7 @@ func AppendBins(dst []byte, bins []Bin) ([]byte, error) {
 	if count > MaxBins {
 		return dst, ErrBins
 	}
-	if contents(bins) > MaxSize {
+	if contentBytes(bins) > MaxSize {
 		return dst, ErrTooBig
 	}
 	b := binary.AppendUvarint(dst, uint64(count))

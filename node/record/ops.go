@@ -80,7 +80,7 @@ func Apply(body Body, ops []Op, dst []byte) (newBody []byte, results []Bin, chan
 		}
 		changed = true
 	}
-	if contents(results) > MaxSize {
+	if contentBytes(results) > MaxSize {
 		return dst, nil, false, ErrTooBig
 	}
 	if !changed {
@@ -117,8 +117,8 @@ func tooManyOps(ops []Op) bool {
 	return copying > MaxOps || len(ops) > MaxRequestOps
 }
 
-// contents returns the bytes of strings and byte strings in bins.
-func contents(bins []Bin) int {
+// contentBytes returns the total length of the strings and byte strings in bins.
+func contentBytes(bins []Bin) int {
 	n := 0
 	for i := range bins {
 		n += len(bins[i].Value.text)
@@ -126,7 +126,7 @@ func contents(bins []Bin) int {
 	return n
 }
 
-// readOp adds what one read gives.
+// readOp appends the result of one read.
 func readOp(results, bins []Bin, name string) ([]Bin, error) {
 	if len(name) > MaxBinName {
 		return nil, ErrBinName
@@ -144,7 +144,7 @@ func readOp(results, bins []Bin, name string) ([]Bin, error) {
 	return results, nil
 }
 
-// changeOp runs one op that is no read and returns the bins, in order still.
+// changeOp applies one op other than a read, and returns the bins, still sorted.
 func changeOp(bins []Bin, op *Op) ([]Bin, error) {
 	switch op.Kind {
 	case OpTouch, OpPrune:
@@ -181,7 +181,7 @@ func find(bins []Bin, name string) (int, bool) {
 	return slices.BinarySearchFunc(bins, name, func(b Bin, name string) int { return strings.Compare(b.Name, name) })
 }
 
-// combine gives the value of a bin that held old (absent: none) after op.
+// combine returns the result of applying op with the operand v to old, which may be absent.
 func combine(op OpKind, old, v Value) (Value, error) {
 	switch op {
 	case OpWrite:

@@ -134,8 +134,8 @@ func (v Version) Written() hlc.Stamp {
 // IsDamaged reports whether v has the form that Damaged returns.
 func (v Version) IsDamaged() bool { return v.Node&damagedNode == damagedNode }
 
-// damagedNode are the bits of a damaged version's node, the greatest there can be. The
-// others stay, as a lineage asks for them.
+// damagedNode is the mask that Damaged sets in Version.Node, to make it as large as possible. The
+// low six bits are kept, because lineages use them to identify the writer.
 const damagedNode = ^cluster.NodeID(63)
 
 // Meta is a record's metadata.

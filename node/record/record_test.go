@@ -33,7 +33,8 @@ func TestAVersionIsMarkedIfWhatItReplacesMayLiveLonger(t *testing.T) {
 
 func TestADamagedVersionIsNewerThanAllThatItReplacedAndOlderThanItself(t *testing.T) {
 	v := Version{Regime: 7, Stamp: 1000, Node: 3}
-	for _, before := range []Version{{Regime: 7, Stamp: 999, Node: 1<<63 - 1}, {Regime: 6, Stamp: 2000, Node: 3}, {Regime: 7, Stamp: 998, Node: 3}} {
+	for _, before := range []Version{{Regime: 7, Stamp: 999, Node: 1<<63 - 1}, {Regime: 6, Stamp: 2000, Node: 3},
+		{Regime: 7, Stamp: 998, Node: 3}} {
 		if d := v.Damaged(); !d.IsDamaged() || before.IsDamaged() || !v.Newer(d) || !d.Newer(before) {
 			t.Errorf("%+v, damaged as %+v, replaced %+v", v, d, before)
 		}
@@ -60,7 +61,8 @@ func TestTheWinnerOfAConflictIsLiftedToWinAndToBeMarked(t *testing.T) {
 	f(Meta{Version: Version{Regime: 9}, Expiry: 100}, 3, 9) // no regime is beyond the View's
 
 	good, later := Meta{Version: Version{Regime: 5, Stamp: 10}}, Version{Regime: 5, Stamp: 20}
-	if !later.Beats(good.Version) || good.Version.Beats(later) || !good.Version.Beats(later.Damaged()) || later.Damaged().Beats(good.Version) {
+	if !later.Beats(good.Version) || good.Version.Beats(later) || !good.Version.Beats(later.Damaged()) ||
+		later.Damaged().Beats(good.Version) {
 		t.Error("the later version must win, unless it is damaged")
 	}
 	if good.Lift(good.LiftFor(later.Damaged(), 9)); !good.Version.Newer(later.Damaged()) {

@@ -30,7 +30,7 @@ const (
 
 var kindNames = [kindEnd]string{"none", "int", "float", "string", "bytes", "bool", "list", "map", "geojson", "sketch"}
 
-// packed reports whether values of the kind are bytes that nobody looks into.
+// packed reports whether values of the kind are stored as opaque bytes.
 func (k Kind) packed() bool { return k >= KindList && k < kindEnd }
 
 // String returns the name of the kind, such as "int" or "bytes".
@@ -47,7 +47,7 @@ func (k Kind) String() string {
 type Value struct {
 	kind Kind
 	num  uint64 // int, float bits, or 0/1
-	text string // string, or the memory of bytes and of what is packed
+	text string // the contents of a string, a byte string or a packed kind
 }
 
 // Int returns a Value for a signed integer.
@@ -169,8 +169,8 @@ type Bin struct {
 // Clone returns a copy of b that shares no memory with it.
 func (b Bin) Clone() Bin { return Bin{Name: strings.Clone(b.Name), Value: b.Value.Clone()} }
 
-// viewString and viewBytes change the type without copying; whoever calls
-// keeps the memory unchanged while the other view is in use.
+// viewString and viewBytes convert without copying. The caller must not modify the memory while the
+// result is in use.
 func viewString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
 func viewBytes(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(s)) }

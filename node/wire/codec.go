@@ -6,8 +6,8 @@
 // and rejects trailing bytes. A decoded message therefore encodes to the same bytes, except for
 // one unused byte in record versions.
 //
-// README.md shows each layout. Start reading at Header, then pulse.go (heartbeats), view.go
-// (membership), data.go (replication) and request.go (clients).
+// README.md shows each layout. Start reading at Header, then pulse.go, view.go (membership),
+// data.go (replication) and request.go (clients).
 package wire
 
 import (
@@ -23,8 +23,8 @@ import (
 //	  u32      u8    u8     u16      u64
 const (
 	HeaderSize = 16
-	// MaxPayload bounds one frame: a 1 MiB record with its headroom, or a
-	// migration batch. Readers refuse a longer length before allocating.
+	// MaxPayload bounds one frame: a 1 MiB record with its headers, or a migration batch. Readers
+	// reject a longer length before allocating.
 	MaxPayload = 1<<20 + 64<<10
 )
 
@@ -33,7 +33,7 @@ type Header struct {
 	Length uint32 // payload bytes that follow
 	Kind   Kind
 	Flags  uint8
-	ID     uint64 // pairs a reply with its request; the sender's choice
+	ID     uint64 // chosen by the sender, to pair a reply with its request
 }
 
 // Kind says what a frame's payload is.
@@ -59,7 +59,12 @@ func PutLength(b []byte, at int) {
 // ParseHeader reads the header at the front of b, which must hold HeaderSize
 // bytes.
 func ParseHeader(b []byte) (Header, error) {
-	h := Header{Length: binary.LittleEndian.Uint32(b), Kind: Kind(b[4]), Flags: b[5], ID: binary.LittleEndian.Uint64(b[8:])}
+	h := Header{
+		Length: binary.LittleEndian.Uint32(b),
+		Kind:   Kind(b[4]),
+		Flags:  b[5],
+		ID:     binary.LittleEndian.Uint64(b[8:]),
+	}
 	if h.Length > MaxPayload {
 		return h, fmt.Errorf("%w: payload of %d bytes, limit %d", ErrFrame, h.Length, MaxPayload)
 	}
@@ -203,8 +208,8 @@ func (r *Reader) Done() error {
 	return r.err
 }
 
-// plain reads what appendPlain wrote. v is a pointer or a slice.
-func (r *Reader) plain(v any) {
+// readStruct reads what appendStruct wrote. v is a pointer or a slice.
+func (r *Reader) readStruct(v any) {
 	if p := r.take(binary.Size(v)); p != nil {
 		_, _ = binary.Decode(p, binary.LittleEndian, v) // p is as long as v
 	}
@@ -212,9 +217,9 @@ func (r *Reader) plain(v any) {
 
 // The append functions mirror Reader; each returns the extended slice.
 
-// appendPlain appends a struct of a fixed size, or a slice, as its fields stand there. It
-// is too slow for what is sent for each request.
-func appendPlain(b []byte, v any) []byte {
+// appendStruct appends a fixed-size struct or a slice, field by field. It uses reflection, which is
+// too slow for per-request messages.
+func appendStruct(b []byte, v any) []byte {
 	b, err := binary.Append(b, binary.LittleEndian, v)
 	if err != nil {
 		panic("wire: invariant: its size is fixed: " + err.Error())

@@ -2,7 +2,7 @@ package wire
 
 import "headroom/node/record"
 
-// Cutoffs tells another member all eviction cutoffs of a namespace that the sender knows.
+// Cutoffs carries all eviction cutoffs of a namespace that the sender knows to another member.
 type Cutoffs struct {
 	Namespace string
 	WantReply bool   // the sender has not heard that the receiver knows all of them

@@ -18,7 +18,7 @@ func AppendMeta(b []byte, m *record.Meta) []byte {
 	return append(b, metaFlags(m))
 }
 
-// Flags of a record's metadata, one at most.
+// Flags of a record's metadata. At most one is set.
 const (
 	metaTombstone = 1
 	metaShortens  = 2
@@ -75,10 +75,10 @@ func (r *Reader) versionAndExtra() (record.Version, uint8) {
 	return record.Version{Regime: r.U32(), Stamp: hlc.Stamp(r.U64()), Node: cluster.NodeID(r.U64())}, r.U8()
 }
 
-// Replicate carries one record from a master to a member of the write set,
-// to be applied if newer, fenced by the View. With KindAdopt it carries a
-// write that was in flight when its master lost the partition to the
-// receiver. Layout: view key 24 B, namespace u8, digest, meta, body.
+// Replicate carries one record from a master to a member of the write set, which applies it if it
+// is newer and the Views are equal. With KindAdopt, it passes a write that was in flight from a
+// partition's old master to the new one. Layout: view key (24 bytes), namespace u8, digest, meta,
+// body.
 type Replicate struct {
 	View      cluster.ViewKey
 	Namespace uint8
@@ -107,7 +107,7 @@ func (m *Replicate) Parse(p []byte) error {
 	return r.Done()
 }
 
-// Resolve asks a holder of a duplicate copy for one record. Layout: view key,
+// Resolve requests one record from a replica that has not been merged yet. Layout: view key,
 // namespace u8, digest.
 type Resolve struct {
 	View      cluster.ViewKey
@@ -153,60 +153,58 @@ func (m *Resolved) Parse(p []byte) error {
 	return r.Done()
 }
 
-// Step is one step of a partition's migration; see package migrate for the
-// conversation.
+// Step identifies a message of a partition's migration. Package migrate describes the protocol.
 type Step uint8
 
-// The steps, each a question or its answer. Here master is the working master.
+// The steps. Each is a request or a response, and "master" is the acting master.
 const (
-	StepSummaryAsk Step = iota + 1 // master -> holder
-	StepSummary                    // holder -> master: Sums
-	StepListAsk                    // master -> holder: Buckets
-	StepList                       // holder -> master: Versions, More
-	StepFetch                      // master -> holder: Digests
-	StepRecords                    // records, either way: Records; Seq is answered
-	StepApplied                    // answer to StepRecords: Seq
-	StepFilled                     // master -> replica: you are Full
-	StepAbsorbed                   // master -> holder: your copy is contained in the Full ones
-	StepHandoff                    // master -> final master: you are master
-	StepMastered                   // new master -> all members
-	StepAllDone                    // final master -> holders outside the replicas: drop
-	StepDone                       // answer to Filled, Absorbed, Handoff, Mastered, AllDone, Keep: Answers
-	StepKeep                       // final master -> replicas: is it on your devices that you are Full?
+	StepSummaryAsk Step = iota + 1 // master -> member: request the bucket hashes
+	StepSummary                    // member -> master: Sums
+	StepListAsk                    // master -> member: request the versions in Buckets
+	StepList                       // member -> master: Versions, More
+	StepFetch                      // master -> member: request the records in Digests
+	StepRecords                    // either direction: Records of a fill or a fetch
+	StepApplied                    // response to the StepRecords of a fill: Seq
+	StepFilled                     // master -> replica: the fill is complete, so the replica is Full
+	StepAbsorbed                   // master -> member: its replica has been merged
+	StepHandoff                    // master -> final master: take over the partition
+	StepMastered                   // new master -> all members: it has taken over
+	StepAllDone                    // final master -> unassigned members: drop the replica
+	StepDone                       // response to the step in Answers: Filled, Absorbed, Handoff, Mastered, AllDone or Keep
+	StepKeep                       // final master -> replicas: respond when the Full state is persisted
 	stepEnd
 )
 
 // Limits of migration messages.
 const (
-	SubBuckets     = 64        // summaries per partition
+	SubBuckets     = 64        // the bucket hashes per partition
 	MaxList        = 16 << 10  // (digest, version) pairs of one StepList: 656 KiB
 	MaxRecords     = 4096      // records of one StepRecords
 	MaxRecordBytes = 256 << 10 // target size of one StepRecords; one record may exceed it
 )
 
-// Migrate is one message about one partition in one View. Only the fields of
-// its Step travel.
+// Migrate is one message about one partition in one View. Only the fields of its Step are encoded.
 type Migrate struct {
 	View      cluster.ViewKey
 	Namespace uint8
 	Partition uint16
 	Step      Step
-	Seq       uint32             // pairs StepRecords with StepApplied, and every ask with its answer
-	Answers   Step               // StepDone: what it answers
+	Seq       uint32             // pairs a request with its response
+	Answers   Step               // StepDone: the step that it responds to
 	Sums      [SubBuckets]uint64 // StepSummary
 	Buckets   uint64             // StepListAsk: bit per sub-bucket; StepList: which ones it covers
 	Versions  []DigestVersion    // StepList
-	More      bool               // StepList, StepRecords (from holder): another message follows
+	More      bool               // StepList, and StepRecords of a fetch: the response is incomplete
 	Digests   []record.Digest    // StepFetch
 	Records   []MigrateRecord    // StepRecords
-	Lineage   string             // StepFilled: of the copy, lineage.Views
+	Lineage   string             // StepFilled: the replica's lineage.Views
 }
 
-// Declines reports whether m is a replica's notice that it has dropped its incomplete copy
+// Declines reports whether m is a member's notice that it has dropped its incomplete replica
 // for lack of space: a StepDone that answers StepRecords.
 func (m *Migrate) Declines() bool { return m.Step == StepDone && m.Answers == StepRecords }
 
-// DigestVersion is one line of a list: which version of a record a holder has.
+// DigestVersion is one entry of a list of the versions in a replica.
 type DigestVersion = record.DigestVersion
 
 // MigrateRecord is one record in transit.

@@ -40,9 +40,11 @@ func digestOf(n byte) (d record.Digest) {
 }
 
 var (
-	testKey   = cluster.ViewKey{Counter: 12, Proposer: 4, Inc: 3}
-	testMeta  = record.Meta{Version: record.Version{Regime: 12, Stamp: hlc.Stamp(5 << 16), Node: 4}, Generation: 7, Expiry: 99, Tombstone: true}
-	testShort = record.Meta{Version: record.Version{Regime: 12, Stamp: hlc.Stamp(5 << 16), Node: 4}, Generation: 7, Expiry: 99, Shortens: true}
+	testKey  = cluster.ViewKey{Counter: 12, Proposer: 4, Inc: 3}
+	testMeta = record.Meta{Version: record.Version{Regime: 12, Stamp: hlc.Stamp(5 << 16), Node: 4}, Generation: 7,
+		Expiry: 99, Tombstone: true}
+	testShort = record.Meta{Version: record.Version{Regime: 12, Stamp: hlc.Stamp(5 << 16), Node: 4}, Generation: 7,
+		Expiry: 99, Shortens: true}
 )
 
 func globalOf(m record.Meta) record.Meta {
@@ -58,12 +60,15 @@ func samples() []message {
 	}
 	m.Namespaces[0].Masters[9] = NoMaster
 	return []message{
-		&Request{Namespace: 1, Digest: digestOf(1), View: testKey.Tag(), SentMS: 1 << 31, DeadlineMS: 2000, TTL: TTLKeep, CheckGen: true, Generation: 3, Body: []byte("body")},
+		&Request{Namespace: 1, Digest: digestOf(1), View: testKey.Tag(), SentMS: 1 << 31, DeadlineMS: 2000, TTL: TTLKeep,
+			CheckGen: true, Generation: 3, Body: []byte("body")},
 		&Reply{Status: StatusGeneration, Generation: 4, Expiry: 5, Bins: []byte{1, 2, 3}},
-		&batchPut{Batch{Namespace: 1, View: 7, SentMS: 8, DeadlineMS: 9, TTL: 1, Items: []BatchItem{{digestOf(2), []byte("x")}, {digestOf(3), []byte{}}}}},
+		&batchPut{Batch{Namespace: 1, View: 7, SentMS: 8, DeadlineMS: 9, TTL: 1,
+			Items: []BatchItem{{digestOf(2), []byte("x")}, {digestOf(3), []byte{}}}}},
 		&batchGet{Batch{Items: []BatchItem{{Digest: digestOf(2)}}}},
 		&Scan{Namespace: 2, Partition: 4095, Cursor: 1 << 60, Max: 10, Set: "users"},
-		&ScanReply{Status: StatusOK, Next: 4, Done: true, Items: []ScanItem{{Digest: digestOf(5), Generation: 1, Expiry: 2, Body: []byte("b")}}},
+		&ScanReply{Status: StatusOK, Next: 4, Done: true,
+			Items: []ScanItem{{Digest: digestOf(5), Generation: 1, Expiry: 2, Body: []byte("b")}}},
 		&Hello{Protocol: ProtocolV1, Name: "loadgen"},
 		m,
 		&Replicate{View: testKey, Namespace: 1, Digest: digestOf(6), Meta: testMeta, Body: []byte("r")},
@@ -74,14 +79,17 @@ func samples() []message {
 		&Migrate{View: testKey, Namespace: 1, Partition: 7, Step: StepSummaryAsk, Seq: 9},
 		&Migrate{View: testKey, Partition: 7, Step: StepSummary, Seq: 9, Sums: [SubBuckets]uint64{1, 2, 3}},
 		&Migrate{View: testKey, Partition: 7, Step: StepListAsk, Buckets: 1<<63 | 5},
-		&Migrate{View: testKey, Partition: 7, Step: StepList, Buckets: 5, More: true, Versions: []DigestVersion{{Digest: digestOf(8), Version: testMeta.Version}}},
+		&Migrate{View: testKey, Partition: 7, Step: StepList, Buckets: 5, More: true,
+			Versions: []DigestVersion{{Digest: digestOf(8), Version: testMeta.Version}}},
 		&Migrate{View: testKey, Partition: 7, Step: StepFetch, Digests: []record.Digest{digestOf(9), digestOf(10)}},
-		&Migrate{View: testKey, Partition: 7, Step: StepRecords, Seq: 2, More: true, Records: []MigrateRecord{{digestOf(11), testMeta, []byte("m")}}},
+		&Migrate{View: testKey, Partition: 7, Step: StepRecords, Seq: 2, More: true,
+			Records: []MigrateRecord{{digestOf(11), testMeta, []byte("m")}}},
 		&Migrate{View: testKey, Partition: 7, Step: StepDone, Answers: StepFilled},
 		&Migrate{View: testKey, Partition: 7, Step: StepHandoff},
 		&LinkHello{Protocol: ProtocolV1, Number: 2, WallMS: 1 << 40, Cluster: "london"},
 		&LinkWelcome{Status: StatusNotAllowed, Number: 1, WallMS: 1 << 40, Namespaces: []string{"orders", "users"}},
-		&Ship{Namespace: 1, Records: []Shipment{{digestOf(12), globalOf(testMeta), []byte{}}, {digestOf(13), globalOf(testShort), []byte("s")}}},
+		&Ship{Namespace: 1, Records: []Shipment{{digestOf(12), globalOf(testMeta), []byte{}},
+			{digestOf(13), globalOf(testShort), []byte("s")}}},
 		&Sums{Namespace: 1, Partition: 4095, Second: 9, OldestMS: 1 << 40, Sums: [LinkBuckets]uint64{1, 2, 3}},
 		&Voters{Namespace: 1, View: testKey, Ask: []cluster.NodeID{2, 3}},
 		&Offer{Namespace: 1, Versions: []DigestVersion{{Digest: digestOf(8), Version: testMeta.Version.Global(7)}}},
@@ -237,7 +245,8 @@ func FuzzOps(f *testing.F) {
 // The bytes of a request and of a frame header are what other clients are
 // written against.
 func TestGoldenRequestBytes(t *testing.T) {
-	q := Request{Namespace: 1, Digest: digestOf(0x10), View: 0x0C00000001, SentMS: 3, DeadlineMS: 2000, TTL: TTLNever, CheckGen: true, Generation: 2, Body: []byte{0xAA}}
+	q := Request{Namespace: 1, Digest: digestOf(0x10), View: 0x0C00000001, SentMS: 3, DeadlineMS: 2000, TTL: TTLNever,
+		CheckGen: true, Generation: 2, Body: []byte{0xAA}}
 	b := AppendHeader(nil, Header{Kind: KindPut, ID: 9})
 	b = q.Append(b)
 	PutLength(b, 0)

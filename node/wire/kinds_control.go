@@ -1,7 +1,7 @@
 package wire
 
-// Kinds of the control plane: 1 to 31. A number is never reused for another
-// meaning, because two releases may talk to each other.
+// The kinds of the control plane are 1 to 31. A number is never reused with another meaning,
+// because nodes of different releases may communicate.
 const (
 	KindPulse    Kind = 1 // heartbeat datagram
 	KindPrepare  Kind = 2 // membership, see view.go

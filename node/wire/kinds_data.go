@@ -12,9 +12,9 @@ const (
 	KindResolved   Kind = 35 // Resolved
 	KindAdopt      Kind = 36 // Replicate, sent to a new master by the old -> KindReplicated
 
-	// KindConfirm asks whether the other node is still in a View: ViewKey -> KindConfirmed,
-	// Bool. Only strong namespaces need it. Both may come as datagrams. Clients ask, too: see
-	// FlagUnconfirmed.
+	// KindConfirm asks whether the other node is still in a View. Its payload is a ViewKey, and
+	// that of the response, KindConfirmed, is a Bool. Only strong-consistency namespaces need them.
+	// Both may be sent as datagrams. Clients send KindConfirm too; see FlagUnconfirmed.
 	KindConfirm   Kind = 37
 	KindConfirmed Kind = 38
 
@@ -23,7 +23,7 @@ const (
 
 	// Between nodes, control connections.
 	KindProgress    Kind = 41 // Progress
-	KindLosses      Kind = 42 // of older releases, as the next; not answered
+	KindLosses      Kind = 42 // sent only by older releases, like KindLossesKnown, and ignored
 	KindLossesKnown Kind = 43
 	KindSeal        Kind = 44 // Seal
 	KindCutoffs     Kind = 47 // Cutoffs; sent only to members whose reports have cutoffs
@@ -32,7 +32,7 @@ const (
 	KindHello      Kind = 64 // Hello; the node answers with KindMap and pushes it on change
 	KindMap        Kind = 65 // Map
 	KindReply      Kind = 66 // Reply
-	KindVoters     Kind = 67 // Voters, before the first reply with FlagUnconfirmed that they count for
+	KindVoters     Kind = 67 // Voters; precedes the replies with FlagUnconfirmed to which it applies
 	KindGet        Kind = 68 // Request
 	KindGetHeader  Kind = 69 // Request: everything but the bins
 	KindPut        Kind = 70 // Request with Body: replaces the record
@@ -44,7 +44,7 @@ const (
 	KindBatchReply Kind = 76
 	KindScan       Kind = 77 // Scan -> KindScanReply
 	KindScanReply  Kind = 78
-	KindAdmin      Kind = 79 // a command in words, see server.Admin* -> KindAdminReply, JSON
+	KindAdmin      Kind = 79 // a text command, see server.Admin* -> KindAdminReply, JSON
 	KindAdminReply Kind = 80
 )
 
@@ -52,32 +52,31 @@ const (
 // forwarded again.
 const FlagForwarded uint8 = 1
 
-// FlagStages on a request for records asks for the stages of its answer; on a
-// reply it says that the payload begins with them. A node that does not know it
-// answers with a plain reply, and a client gets only what it asked for. Another
-// layout of the stages takes another flag.
+// FlagStages on a request for records asks for its latency breakdown (Stages). On a reply, it means
+// that the payload begins with one. A node that does not know the flag sends a plain reply. A
+// different layout of Stages would need a new flag.
 const FlagStages uint8 = 2
 
-// FlagStamps on a scan asks for the stamp of each record; on its reply it says that
-// they are there. A node that does not know it answers with a plain reply.
+// FlagStamps on a scan asks for the timestamp of each record. On the reply, it means that they are
+// included. A node that does not know the flag sends a plain reply.
 const FlagStamps uint8 = 4
 
-// FlagOnce on a write promises that its client sends it again only if it was certainly
-// not applied. A strong namespace refuses writes without it, with StatusStrong.
+// FlagOnce on a write promises that the client retries it only if it was certainly not applied. A
+// strong-consistency namespace rejects writes without the flag, with StatusStrong.
 const FlagOnce uint8 = 8
 
-// FlagUnconfirmed on a get says that its client can ask the voters of a strong namespace
-// itself. On the reply it says that the client has to: see Voters. A node sets it on each Map
-// if it answers KindConfirm of clients.
+// FlagUnconfirmed on a get means that the client can ask the voters of a strong-consistency
+// namespace for confirmation itself. On the reply, it means that the client must do so; see Voters.
+// A node sets the flag on each Map if it responds to a client's KindConfirm.
 const FlagUnconfirmed uint8 = 16
 
-// FlagUnreadable on a scan asks for records that cannot be read, too, without their
-// contents; on its reply it says of each record whether it is one. Without it a page with
-// such a record is refused as unavailable. So it is by a node that does not know the flag.
+// FlagUnreadable on a scan asks to include unreadable records, without their contents. On the
+// reply, it means that each record says whether it is unreadable. Without the flag, or on a node
+// that does not know it, a page with such a record fails as unavailable.
 const FlagUnreadable uint8 = 32
 
-// Status is the outcome of a request. Three families matter to a caller:
-// done (OK, NotFound), failed and certainly not applied, and in doubt.
+// Status is the outcome of a request. For a caller, there are three classes: completed (OK,
+// NotFound), failed without effect, and in doubt.
 type Status uint8
 
 // The statuses. Retryable ones resolve by themselves within a view change;
@@ -85,7 +84,7 @@ type Status uint8
 const (
 	StatusOK           Status = iota
 	StatusNotFound            // no such record (a definite answer)
-	StatusUnavailable         // retryable: no member holds a full copy, or parked too long
+	StatusUnavailable         // retryable: no member has a Full replica, or the request was queued for too long
 	StatusNotMaster           // retryable: this node does not master the partition
 	StatusBusy                // retryable: too many requests wait for this record
 	StatusInDoubt             // the write may or may not take effect
@@ -93,22 +92,23 @@ const (
 	StatusGeneration          // the generation the caller asked for is not the record's
 	StatusTooBig              // record beyond 1 MiB
 	StatusBinType             // operation does not fit the bin's type
-	StatusStopWrites          // the node has no room; reads and deletes go on
+	StatusStopWrites          // the node has no free space; reads and deletes still work
 	StatusNamespace           // no such namespace
 	StatusBadRequest          // does not parse, or breaks a limit
-	StatusStaleView           // between nodes: message of another View; sender re-runs it
+	StatusStaleView           // between nodes: the message is of another View, and the sender must redo it
 	StatusShuttingDown        // retryable: the node is leaving
-	StatusExists              // there is a record, and the request wanted none
+	StatusExists              // the record exists, but the request required that it does not
 	StatusOtherKey            // another key is stored with the record
 	StatusNotAllowed          // the client's credentials do not allow it
 	StatusStrong              // the namespace is strong, and the write came without FlagOnce
 	statusCount
 )
 
-var statusNames = [statusCount]string{"ok", "not found", "unavailable", "not master", "busy", "in doubt", "timeout",
+var statusNames = [statusCount]string{
+	"ok", "not found", "unavailable", "not master", "busy", "in doubt", "timeout",
 	"generation mismatch", "record too big", "bin type mismatch", "stop writes", "unknown namespace", "bad request",
-	"stale view", "shutting down", "exists", "other key", "not allowed",
-	"strong namespace"}
+	"stale view", "shutting down", "exists", "other key", "not allowed", "strong namespace",
+}
 
 // String names the status.
 func (s Status) String() string {

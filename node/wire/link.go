@@ -6,8 +6,8 @@ import (
 	"headroom/node/record"
 )
 
-// Frames of a link, by which one cluster ships its changes to another. The shipping node
-// is a client of the other cluster, and gets its Map like any client.
+// The frames of a link, which ships one cluster's changes to another (XDR). The shipping node is a
+// client of the other cluster, and gets its Map like any client.
 const (
 	KindLinkHello   Kind = 81 // LinkHello -> KindLinkWelcome, once a second
 	KindLinkWelcome Kind = 82 // LinkWelcome
@@ -24,12 +24,12 @@ const (
 	MaxShip = 256
 	// MaxOffer bounds the versions of one Offer.
 	MaxOffer = 2048
-	// LinkBuckets is over how many sums the records of a partition are spread.
+	// LinkBuckets is the number of bucket hashes per partition.
 	LinkBuckets = 64
 )
 
-// LinkHello says who ships: protocol u16, number of the cluster u8, wall clock u64 (milliseconds since the
-// epoch), name of the cluster.
+// LinkHello identifies the shipping cluster. Layout: protocol u16, cluster number u8, wall clock
+// u64 (milliseconds since the epoch), cluster name.
 type LinkHello struct {
 	Protocol uint16
 	Number   uint8
@@ -50,8 +50,9 @@ func (h *LinkHello) Parse(p []byte) error {
 	return r.Done()
 }
 
-// LinkWelcome answers a LinkHello: status u8 (StatusOK, or StatusNotAllowed), number of the
-// cluster u8, wall clock u64, count and names of the namespaces that take what is shipped.
+// LinkWelcome is the response to a LinkHello. Layout: status u8 (StatusOK or StatusNotAllowed),
+// cluster number u8, wall clock u64, and the count and names of the namespaces that accept
+// shipments.
 type LinkWelcome struct {
 	Status     Status
 	Number     uint8
@@ -95,7 +96,7 @@ type Shipment struct {
 	Body   []byte // aliases the frame when parsed
 }
 
-// ShipmentSize is the most that a Shipment takes beside its body.
+// ShipmentSize is the maximum encoded size of a Shipment without its body.
 const ShipmentSize = 20 + 16 + 2 + 4 + 1 + 5
 
 // Append appends the payload to b.
@@ -139,9 +140,9 @@ func (r *Reader) global() record.Version {
 	return v
 }
 
-// Sums are those of a partition's records in the shipping cluster: namespace u8, partition
-// u16, second u32 by which records count as expired, milliseconds u64 before which
-// tombstones are left out, 64 sums.
+// Sums holds the bucket hashes of a partition in the shipping cluster. Layout: namespace u8,
+// partition u16, the Unix second u32 at which expiry is evaluated, the Unix milliseconds u64 before
+// which tombstones are omitted, and 64 hashes.
 type Sums struct {
 	Namespace uint8
 	Partition uint16
@@ -151,12 +152,12 @@ type Sums struct {
 }
 
 // Append appends the payload to b.
-func (s *Sums) Append(b []byte) []byte { return appendPlain(b, s) }
+func (s *Sums) Append(b []byte) []byte { return appendStruct(b, s) }
 
 // Parse reads the payload.
 func (s *Sums) Parse(p []byte) error {
 	r := NewReader(p)
-	r.plain(s)
+	r.readStruct(s)
 	if s.Partition >= cluster.Partitions {
 		r.Fail("partition beyond 4095")
 	}

@@ -2,10 +2,9 @@ package wire
 
 import "headroom/node/record"
 
-// AppendOps appends the body of an operate request: the record to make if
-// there is none (a flat body with set and key but no bins, as a byte string),
-// then per op its kind u8, the bin's name as a string, and its value as
-// record.AppendBin writes a bin named "v".
+// AppendOps appends the body of an operate request. It begins with the record to create if there is
+// none: a byte string that holds a flat body with set and key but no bins. Each op follows as its
+// kind u8, the bin's name as a string, and its value as record.AppendBin encodes a bin named "v".
 func AppendOps(b []byte, set string, key record.Value, ops []record.Op) ([]byte, error) {
 	head, err := record.AppendBody(nil, set, key, nil)
 	if err != nil {
@@ -43,9 +42,8 @@ func ParseOps(p []byte) (ops []record.Op, set string, key record.Value, err erro
 	return ops, set, key, r.Done()
 }
 
-// AppendResults appends the results of an operate as Reply.Bins carries them:
-// the bins one behind the other as record.AppendBin writes them, in the order
-// of the reads, absent bins with an absent value.
+// AppendResults appends the results of an operate in the form of Reply.Bins: one bin per read, in
+// order, each encoded by record.AppendBin. A missing bin has an absent value.
 func AppendResults(b []byte, bins []record.Bin) ([]byte, error) {
 	var err error
 	for _, bin := range bins {

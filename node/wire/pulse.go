@@ -4,15 +4,15 @@ import (
 	"headroom/node/cluster"
 )
 
-// Limits of a pulse. One pulse must fit a datagram that no path fragments
-// (1280 is the smallest IPv6 MTU), with room for the transport's signature.
+// Limits of a heartbeat. It must fit in a datagram that no path fragments (1280 bytes is the
+// smallest IPv6 MTU), including the transport's signature.
 const (
 	MaxPulse     = 1200
-	MinPulse     = 32  // a shorter datagram is not answered by every peer's QUIC stack
-	MaxAddr      = 120 // host:port; longer names do not occur in certificates we issue
-	MaxListed    = 64  // node ids spelled out in one list: 64*8 bytes = 512
-	MaxDoubted   = 16  // more doubts than this at once is a partition, which silence tells anyway
-	MaxEndpoints = 8   // endpoints gossiped in one pulse; the next pulse carries the next ones
+	MinPulse     = 32  // some QUIC stacks do not respond to shorter datagrams
+	MaxAddr      = 120 // the length of host:port; the certificates that Headroom issues have no longer names
+	MaxListed    = 64  // the node IDs in Pulse.Hears, which take 512 bytes
+	MaxDoubted   = 16  // more suspects at once mean a network partition, which timeouts detect anyway
+	MaxEndpoints = 8   // the endpoints in one heartbeat; the next heartbeat carries the rest
 	maxBitmap    = cluster.MaxMembers / 8
 )
 
@@ -27,43 +27,43 @@ const (
 	pulseKnown // all bits a receiver understands are below this one
 )
 
-// Pulse is the heartbeat from one node to one other. It is unicast, because
-// it echoes what the sender last heard of that destination; an announcement
-// (IsAnnouncement) echoes nothing and may go to many.
+// Pulse is a heartbeat from one node to another. It is unicast, because it echoes the last
+// heartbeat received from the destination. An announcement (see IsAnnouncement) echoes nothing, and
+// may be multicast.
 type Pulse struct {
-	Cluster uint64         // hash of the cluster's name; a foreign pulse is dropped
-	To      cluster.NodeID // zero when a seed is called whose name is unknown
+	Cluster uint64         // the hash of the cluster's name; heartbeats of other clusters are dropped
+	To      cluster.NodeID // zero when the destination is a seed whose node is unknown
 	Node    cluster.NodeID
 	Inc     cluster.Incarnation
 	Rack    cluster.RackID
 
-	Quiesced bool // masters nothing if it can be avoided
-	Leaving  bool // was told to stop; counts as quiesced
-	Goodbye  bool // the last pulse of a node that leaves: it serves nothing any more
-	Frozen   bool // accepted a ballot above View and awaits its commit: grants no lease
-	Ask      bool // please answer at once
-	Partial  bool // Hears was cut to its limit: nodes that it lacks may be heard
+	Quiesced bool // the sender avoids being a master
+	Leaving  bool // the sender is shutting down, and counts as quiesced
+	Goodbye  bool // this is a final heartbeat; the sender has stopped serving
+	Frozen   bool // the sender has accepted a ballot above View, and grants no lease until its commit
+	Ask      bool // the sender requests an immediate response
+	Partial  bool // Hears was truncated, so the sender may hear more nodes
 
-	Addr   string // where the sender wants to be called
-	Called string // in a call to a seed: the seed as configured; in its answer: the same
-	Seq    uint64 // grows by one with each pulse to this destination
+	Addr   string // the address that the sender advertises
+	Called string // the seed address to which the heartbeat was sent; the response repeats it
+	Seq    uint64 // increases by one with each heartbeat to this destination
 	Sent   cluster.Instant
 
-	EchoInc  cluster.Incarnation // the newest pulse heard of the destination: its incarnation
-	EchoSent cluster.Instant     // and its Sent, on the destination's clock
+	// EchoInc and EchoSent are the Inc and Sent of the newest heartbeat from the destination.
+	EchoInc  cluster.Incarnation
+	EchoSent cluster.Instant
 
 	View cluster.ViewKey // the View the sender has committed
 
-	// Shared says that the destination holds the same View, so that
-	// HearsBits and DoubtBits (bit i of byte i/8 for member i) speak of its
-	// members; Hears and Doubts then list only other nodes. Without a byte,
-	// all other members are heard, and none is doubted.
+	// Shared means that the destination has the same View. HearsBits and DoubtBits then describe
+	// its members (bit i%8 of byte i/8 for member i), and Hears and Doubts list only other nodes.
+	// Empty bitmaps mean that all other members are heard and none is suspected.
 	Shared    bool
 	HearsBits []byte
 	DoubtBits []byte
-	Hears     []cluster.NodeID // nodes the sender hears
-	Doubts    []cluster.NodeID // nodes it hears no more, or whose port refused a pulse
-	Known     []Endpoint       // where nodes are that the destination does not hear
+	Hears     []cluster.NodeID // the nodes whose heartbeats the sender receives
+	Doubts    []cluster.NodeID // the nodes that it suspects, because they are silent or their port is closed
+	Known     []Endpoint       // the addresses of nodes that the destination does not hear
 
 	// Origin is the sender's cluster as package origin encodes it, in at most MaxOrigin bytes. It is
 	// empty if Shared is set, or if the sender's release has no origins. It travels like Clock, as the
@@ -80,14 +80,14 @@ const originTag = "\xff"
 // MaxOrigin is the longest Pulse.Origin.
 const MaxOrigin = MaxAddr - len(originTag)
 
-// Endpoint tells where a node can be called.
+// Endpoint is the address of a node.
 type Endpoint struct {
 	Node cluster.NodeID
 	Addr string
 }
 
-// IsAnnouncement reports whether the pulse is for everybody, not for one node
-// or a seed.
+// IsAnnouncement reports whether the heartbeat is for all nodes, rather than for one node or a
+// seed.
 func (p *Pulse) IsAnnouncement() bool { return p.To == 0 && p.Called == "" }
 
 func (p *Pulse) flags() (f uint8) {
@@ -99,8 +99,8 @@ func (p *Pulse) flags() (f uint8) {
 	return f
 }
 
-// Append appends the encoded pulse to b. The caller keeps within the limits
-// above; ParsePulse refuses what exceeds them.
+// Append appends the encoded heartbeat to b. The caller must keep within the limits above, because
+// ParsePulse rejects a heartbeat that exceeds them.
 func (p *Pulse) Append(b []byte) []byte {
 	b = AppendU64(b, p.Cluster)
 	b = AppendU64(b, uint64(p.To))
@@ -147,20 +147,30 @@ func (p *Pulse) Append(b []byte) []byte {
 	return b
 }
 
-// ParsePulse decodes a pulse. Nothing in it aliases b.
+// ParsePulse decodes a heartbeat. The result does not alias b.
 func ParsePulse(b []byte) (*Pulse, error) {
 	r := NewReader(b)
 	if len(b) > MaxPulse {
 		r.Fail("heartbeat longer than a datagram")
 	}
-	p := &Pulse{Cluster: r.U64(), To: cluster.NodeID(r.U64()), Node: cluster.NodeID(r.U64()),
-		Inc: cluster.Incarnation(r.U64()), Rack: cluster.RackID(r.U32())}
+	p := &Pulse{
+		Cluster: r.U64(),
+		To:      cluster.NodeID(r.U64()),
+		Node:    cluster.NodeID(r.U64()),
+		Inc:     cluster.Incarnation(r.U64()),
+		Rack:    cluster.RackID(r.U32()),
+	}
 	f := r.U8()
 	if f >= pulseKnown {
 		r.Fail("unknown heartbeat flag")
 	}
-	p.Quiesced, p.Leaving, p.Goodbye = f&pulseQuiesced != 0, f&pulseLeaving != 0, f&pulseGoodbye != 0
-	p.Frozen, p.Ask, p.Partial, p.Shared = f&pulseFrozen != 0, f&pulseAsk != 0, f&pulsePartial != 0, f&pulseShared != 0
+	p.Quiesced = f&pulseQuiesced != 0
+	p.Leaving = f&pulseLeaving != 0
+	p.Goodbye = f&pulseGoodbye != 0
+	p.Frozen = f&pulseFrozen != 0
+	p.Ask = f&pulseAsk != 0
+	p.Partial = f&pulsePartial != 0
+	p.Shared = f&pulseShared != 0
 	p.Seq, p.Sent = r.U64(), readInstant(&r)
 	p.EchoInc, p.EchoSent = cluster.Incarnation(r.U64()), readInstant(&r)
 	p.View = r.ViewKey()
@@ -172,7 +182,8 @@ func ParsePulse(b []byte) (*Pulse, error) {
 	p.Hears, p.Doubts = readNodes(&r, MaxListed), readNodes(&r, MaxDoubted)
 	for left := r.Count(MaxEndpoints, 9); left > 0; left-- {
 		node, addr := cluster.NodeID(r.U64()), r.Bytes(MaxAddr)
-		if first := len(p.Known) == 0 && p.Origin == ""; first && node == p.Node && len(addr) > 1 && addr[0] == originTag[0] {
+		first := len(p.Known) == 0 && p.Origin == ""
+		if first && node == p.Node && len(addr) > 1 && addr[0] == originTag[0] {
 			p.Origin = string(addr[1:])
 			continue
 		}
@@ -207,7 +218,7 @@ func (p *Pulse) takeProof() {
 	}
 }
 
-// readInstant refuses times that would overflow when a duration is added.
+// readInstant reads a time, and rejects one that could overflow when a duration is added.
 func readInstant(r *Reader) cluster.Instant {
 	t := r.U64()
 	if t > 1<<62 {
@@ -218,7 +229,7 @@ func readInstant(r *Reader) cluster.Instant {
 }
 
 func appendNodes(b []byte, ids []cluster.NodeID) []byte {
-	return appendPlain(AppendUvarint(b, uint64(len(ids))), ids)
+	return appendStruct(AppendUvarint(b, uint64(len(ids))), ids)
 }
 
 func readNodes(r *Reader, limit int) []cluster.NodeID {
@@ -227,6 +238,6 @@ func readNodes(r *Reader, limit int) []cluster.NodeID {
 		return nil
 	}
 	ids := make([]cluster.NodeID, n)
-	r.plain(ids)
+	r.readStruct(ids)
 	return ids
 }

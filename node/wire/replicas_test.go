@@ -12,7 +12,8 @@ func FuzzReplicas(f *testing.F) {
 	m.Namespaces[1].Add(cluster.Partitions - 1)
 	b := m.Append(nil)
 	var got Replicas
-	if err := got.Parse(b); err != nil || !reflect.DeepEqual(got, m) || !got.Namespaces[1].Has(cluster.Partitions-1) || got.Namespaces[1].Has(0) {
+	if err := got.Parse(b); err != nil || !reflect.DeepEqual(got, m) || !got.Namespaces[1].Has(cluster.Partitions-1) ||
+		got.Namespaces[1].Has(0) {
 		f.Fatalf("round trip gave %+v, %v", got, err)
 	}
 	f.Add(b)

@@ -16,29 +16,30 @@ const (
 	MaxScan       = 4096   // records of one scan reply
 	MaxNamespaces = 32     // namespaces of a cluster; their index travels in a byte
 	MaxName       = 255    // cluster and client names
-	NoMaster      = 0xFFFF // Map.Masters entry: nobody serves the partition
+	NoMaster      = 0xFFFF // the Map.Masters entry of a partition that no node serves
 	ProtocolV1    = uint16(1)
 )
 
-// TTL values of a request beside plain seconds.
+// Special TTL values of a request. All other values are seconds.
 const (
 	TTLDefault uint32 = 0          // the namespace's default
 	TTLNever   uint32 = 0xFFFFFFFF // never expires
 	TTLKeep    uint32 = 0xFFFFFFFE // keep the record's expiry
 )
 
-// Request is a single-record request. Body is the flat record of a put, or AppendOps of
-// an operate, or the percentage of a read-touch; empty else.
+// Request is a single-record request. Body is the flat record of a put, the result of AppendOps for
+// an operate, the percentage of a read-touch, or otherwise empty.
 type Request struct {
 	Namespace uint8
 	Digest    record.Digest
-	// View is the Tag of the View by whose map the client sent the request; zero: not
-	// fenced. A master of a later View refuses a write with it. For while the request
-	// was on its way, or in the buffers of a paused node, the client may have sent it
-	// again elsewhere and gone on.
-	View       uint64
-	SentMS     uint32 // milliseconds on the sender's clock when it was sent, wrapping; shows the receiver how long it queued
-	DeadlineMS uint32 // milliseconds the caller still waits from then on; zero means the node's default
+	// View is the Tag of the View whose map the client used, or zero to disable fencing. A master
+	// in a later View rejects the write, because the client may have resent it elsewhere and moved
+	// on while the request was in flight or in the buffers of a paused node.
+	View uint64
+	// SentMS is the send time on the sender's clock, in milliseconds, and wraps around. It shows
+	// the receiver how long the request was queued.
+	SentMS     uint32
+	DeadlineMS uint32 // how long the caller waits from then on; zero means the node's default
 	TTL        uint32 // seconds, or TTLDefault, TTLNever, TTLKeep
 	CheckGen   bool   // apply only if the record's generation is Generation (zero: only if there is none)
 	Generation uint16
@@ -60,10 +61,9 @@ func (q *Request) ReadTouch(kind Kind) (percent uint8, ok bool) {
 	return q.Body[0], true
 }
 
-// Patience is the DeadlineMS of a request whose caller waits for as long as left, at least
-// one: zero would mean the node's default. It leaves out up to 50 ms for the way back. So
-// a caller hears of a request that waited in vain before it gives up, and knows that
-// nothing was applied.
+// Patience returns the DeadlineMS for a caller that will wait for the duration left. The result is
+// at least 1, because zero means the node's default. It reserves up to 50 ms for the reply, so that
+// the caller learns of a timeout on the node before its own, and knows that nothing was applied.
 func Patience(left time.Duration) uint32 {
 	left -= min(left/16, 50*time.Millisecond)
 	return uint32(max(1, min(left.Milliseconds(), 1<<31)))
@@ -107,7 +107,7 @@ type Reply struct {
 	Bins       []byte // aliases the frame when parsed
 }
 
-// ReplyHead is what a Reply takes beside its bins, in bytes.
+// ReplyHead is the encoded size of a Reply without its bins.
 const ReplyHead = 7
 
 // Append appends the payload to b.
@@ -236,7 +236,7 @@ type ScanReply struct {
 	Items   []ScanItem
 }
 
-// ScanItemSize is the most that a ScanItem takes beside its body.
+// ScanItemSize is the maximum encoded size of a ScanItem without its body.
 const ScanItemSize = 20 + 2 + 4 + 8 + 1 + 5
 
 // ScanItem is one scanned record.
@@ -245,7 +245,7 @@ type ScanItem struct {
 	Generation uint16
 	Expiry     uint32
 	Stamp      uint64 // see hlc.Stamp
-	Unreadable bool   // the record is there, and Body is not
+	Unreadable bool   // the record exists, but Body is missing
 	Body       []byte
 }
 
@@ -313,8 +313,8 @@ func (h *Hello) Parse(p []byte) error {
 	return r.Done()
 }
 
-// Map is the partition map that a node pushes to its clients: on Hello, on every View,
-// and on every change of a working master.
+// Map is the partition map that a node pushes to its clients: after Hello, for every View, and
+// whenever an acting master changes.
 type Map struct {
 	View       cluster.ViewKey
 	Generation uint64 // grows with every push of one node
@@ -365,12 +365,12 @@ func (m *Map) Append(b []byte) []byte {
 		n := &m.Namespaces[i]
 		b = AppendString(b, n.Name)
 		b = append(b, n.RF)
-		b = appendPlain(b, n.Masters[:])
+		b = appendStruct(b, n.Masters[:])
 	}
 	return b
 }
 
-// Parse reads the payload. Master indexes beyond Members are refused.
+// Parse reads the payload. It rejects master indexes beyond Members.
 func (m *Map) Parse(p []byte) error {
 	r := NewReader(p)
 	m.View = r.ViewKey()
@@ -385,7 +385,7 @@ func (m *Map) Parse(p []byte) error {
 		x := &m.Namespaces[i]
 		x.Name = r.String(record.MaxNamespace)
 		x.RF = r.U8()
-		r.plain(x.Masters[:])
+		r.readStruct(x.Masters[:])
 		if slices.ContainsFunc(x.Masters[:], func(i uint16) bool { return i != NoMaster && int(i) >= len(m.Members) }) {
 			r.Fail("map refers to an unlisted member")
 		}

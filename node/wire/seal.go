@@ -2,14 +2,14 @@ package wire
 
 import "headroom/node/cluster"
 
-// Seal is how far a member is with opening a View for strong namespaces.
+// Seal reports a member's progress in opening a View for strong-consistency namespaces.
 type Seal struct {
 	View  cluster.ViewKey
 	Stage SealStage
-	Ask   bool // the sender wants to know how far the receiver is
+	Ask   bool // the sender requests the receiver's stage
 }
 
-// SealStage is how far a member is. Each stage is stored before it is told.
+// SealStage is a member's progress. Each stage is persisted before it is reported.
 type SealStage uint8
 
 // The stages.

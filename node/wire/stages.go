@@ -2,26 +2,24 @@ package wire
 
 import "time"
 
-// Stages is where a node spent the time of one request, from reading it off
-// its connection to appending the reply. They follow each other and do not
-// overlap: their sum is the node's whole time. Those of a batch are the stages
-// of the record that was answered last; its Queue includes the records before
-// it.
+// Stages is the latency breakdown of one request on a node, from reading it off its connection to
+// appending the reply. The stages do not overlap, so their sum is the node's total time. For a
+// batch, they are those of the record that finished last, and Queue includes the records before it.
 type Stages struct {
-	Queue       time.Duration // read from the socket, behind earlier requests or waiting for one who reads devices
-	Admission   time.Duration // for the partition: its lock, an earlier write of the record, a View, a lease, duplicates
+	Queue       time.Duration // waiting behind earlier requests, or for a goroutine that reads devices
+	Admission   time.Duration // waiting for the partition's lock, an earlier write, a View, a lease or unmerged replicas
 	Storage     time.Duration // reading or writing the record
 	Replication time.Duration // until every other member of the write set had it
 	Durable     time.Duration // until the device had it, with commit-to-device
 	Reply       time.Duration // until the reply was in the send buffer
-	Forward     time.Duration // at a node that passed the request on, and on the way from there and back
+	Forward     time.Duration // on a node that forwarded the request, and on the network to and from the master
 }
 
 func (s *Stages) each() [7]*time.Duration {
 	return [7]*time.Duration{&s.Queue, &s.Admission, &s.Storage, &s.Replication, &s.Durable, &s.Reply, &s.Forward}
 }
 
-// Sum is all of it.
+// Sum returns the total of all stages.
 func (s *Stages) Sum() (sum time.Duration) {
 	for _, d := range s.each() {
 		sum += *d
@@ -29,7 +27,7 @@ func (s *Stages) Sum() (sum time.Duration) {
 	return sum
 }
 
-// Add adds the stages of a request that followed; the sum may go beyond an hour.
+// Add adds the stages of a subsequent request. The result may exceed an hour.
 func (s *Stages) Add(o *Stages) {
 	of := o.each()
 	for i, d := range s.each() {
@@ -45,8 +43,8 @@ func (s *Stages) Append(b []byte) []byte {
 	return b
 }
 
-// maxStage bounds a stage on the wire, an hour: far beyond any deadline, and
-// the sum of all cannot overflow.
+// maxStage bounds a stage on the wire. It is far beyond any deadline, and keeps the sum from
+// overflowing.
 const maxStage = time.Hour
 
 // StagesSize is how many bytes the stages take in front of a reply.

@@ -16,27 +16,27 @@ type ViewMessage interface {
 	Append(b []byte) []byte
 }
 
-// Prepare opens a round: will you be a member of a View of this key, and
-// accept no lower ballot from now on?
+// Prepare opens a round. It asks the receiver to be a member of a View with this ballot as its key,
+// and to reject lower ballots from now on.
 type Prepare struct {
 	Ballot  cluster.ViewKey
 	Members []cluster.Member // in succession order; includes sender and receiver
 }
 
-// Promise answers Prepare with yes. View and Fences are as in Accepted, but told before
-// anybody is frozen. So most of the wait for leases is over when the members freeze.
+// Promise is the positive response to Prepare. View and Fences are as in Accepted. They are sent
+// this early so that most of the wait for leases is over before the members freeze.
 type Promise struct {
 	Ballot cluster.ViewKey
 	View   cluster.ViewKey
 	Fences []Fence
 }
 
-// Nack refuses Prepare or Accept.
+// Nack rejects a Prepare or an Accept.
 type Nack struct {
-	Ballot   cluster.ViewKey // the refused one
+	Ballot   cluster.ViewKey // the rejected ballot
 	Promised cluster.ViewKey // the highest ballot the receiver has promised
-	// Outside says that the refusal is not about ballots: by what the receiver hears,
-	// the proposer cannot be a member with it.
+	// Outside means that the ballot is not the reason: the receiver's failure detector would leave
+	// the proposer out of the View.
 	Outside bool
 }
 
@@ -57,9 +57,9 @@ type Accepted struct {
 	Payload []byte // opaque to membership: the sender's partition versions
 }
 
-// Want asks the principal for another View of the same members, because the sender has
-// lost copies and has to report that.
-type Want struct{ View cluster.ViewKey } // that the sender holds
+// Want asks the principal for another View of the same members, for example because the sender must
+// report lost replicas.
+type Want struct{ View cluster.ViewKey } // the sender's current View
 
 // Kind implements ViewMessage.
 func (m *Want) Kind() Kind { return KindWant }
@@ -67,11 +67,11 @@ func (m *Want) Kind() Kind { return KindWant }
 // Append implements ViewMessage.
 func (m *Want) Append(b []byte) []byte { return AppendViewKey(b, m.View) }
 
-// Fence is how long a read lease may outlive the freeze that ends it.
+// Fence says how long a read lease may last after its grantor has frozen.
 type Fence struct {
 	Node cluster.NodeID
 	Inc  cluster.Incarnation
-	Wait time.Duration // from the sending of Accepted; zero: none
+	Wait time.Duration // counted from the sending of the message; zero means no lease
 }
 
 // Commit publishes the View and what every member reported.
@@ -92,8 +92,8 @@ const (
 	// commitPiece is the size of a piece: half a frame, so that other messages on the
 	// connection get their turn.
 	commitPiece = 512 << 10
-	// MaxCommitParts bounds what a receiver puts together: 32 MiB are 128
-	// members with 32 namespaces and 8 KiB each.
+	// MaxCommitParts bounds the commit that a receiver reassembles. Its 32 MiB suffice for 128
+	// members with 32 namespaces of 8 KiB each.
 	MaxCommitParts = 64
 )
 
@@ -167,7 +167,7 @@ func (m *Accepted) Append(b []byte) []byte {
 }
 
 func appendFences(b []byte, fences []Fence) []byte {
-	return appendPlain(AppendUvarint(b, uint64(len(fences))), fences)
+	return appendStruct(AppendUvarint(b, uint64(len(fences))), fences)
 }
 
 // Append implements ViewMessage: view, payloads.

@@ -30,8 +30,8 @@ const (
 	Limit = 20 * time.Second
 	// maxDoublings bounds the backoff to 4.8 s for nodes and 12.8 s for clients, both below Limit.
 	maxDoublings = 3
-	// backoffLasts is the time without a stall after which the backoff ends.
-	backoffLasts = time.Minute
+	// backoffExpiry is the time without a stall after which the backoff ends.
+	backoffExpiry = time.Minute
 )
 
 // Backoff doubles the patience after each stall. It outlives a connection: the caller passes it to
@@ -128,7 +128,7 @@ func (m *Monitor) startProbing(now time.Duration, b *Backoff) Action {
 	if m.silent < m.Patience<<b.doublings {
 		return Wait
 	}
-	b.doublings, b.until = min(b.doublings+1, maxDoublings), now+backoffLasts
+	b.doublings, b.until = min(b.doublings+1, maxDoublings), now+backoffExpiry
 	m.probedAt = m.silent
 	return Probe
 }
