@@ -55,7 +55,7 @@ func TestRulesStandInMemberAlone(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if filepath.Base(path) == "verdicts.go" {
+			if filepath.Base(path) == "falsepositives.go" {
 				continue // thousands of hours of heartbeats alone: no node is wired
 			}
 			for _, what := range ownRules(f) {
