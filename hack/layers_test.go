@@ -148,7 +148,7 @@ var layers = map[string][]string{
 	"planner/catalog":            {"workloads/strict", "workloads/text", "workloads/units"},
 	"planner/internal/pricelist": {"planner/catalog", "workloads/text"},
 	"planner/examples":           {},
-	"planner/model":              {"node/storage", "node/cluster", "node/record", "workloads/text"},
+	"planner/model":              {"node/record", "workloads/text"},
 	"planner/store":              {"planner/topology", "planner/topology/sharded", "planner/model", "planner/catalog", "planner/planfile", "planner/requirements", "loadgen/result"},
 	"planner/fit":                {"planner/store", "loadgen/result", "node/disk/profile", "planner/model", "workloads", "workloads/units", "planner/store/registry", "planner/internal/rig", "planner/topology"},
 	"planner/internal/verify":    {"planner/catalog", "loadgen/target...", "planner/requirements", "planner/store", "loadgen/experiment", "loadgen/pace", "loadgen/result", "loadgen/testbed", "node/disk/emulate", "node/disk/profile", "node/record", "planner/fit", "planner/model", "planner/plan", "workloads", "workloads/units", "loadgen/target", "planner/planfile", "planner/explain", "workloads/display", "planner/internal/rig", "planner/topology"},

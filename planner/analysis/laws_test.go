@@ -47,7 +47,7 @@ limits: {cpu: 90%%, device-iops: 90%%, device-bandwidth: 90%%}
 targets: {read-p99: %.0fus, write-p99: %.0fus}
 `, between(rng, 2, 5000), one(rng, "1", "1", "4", "32"), one(rng, "dram", "flash"), between(rng, 1e4, 3e7), between(rng, 10, 3000),
 		between(rng, 1e4, 5e5), between(rng, 10, 3e4), one(rng, "0", "0.7"), rng.IntN(2), racks, target(m.Read), target(m.Write))
-	if !s.Traits().Features.Flash && !s.Traits().Features.Snapshots {
+	if !s.Traits().Storage.Flash && !s.Traits().Storage.Snapshots {
 		text = strings.Replace(text, "storage: flash", "storage: dram", 1)
 	}
 	if !replicates(s) {

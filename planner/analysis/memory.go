@@ -47,7 +47,7 @@ type process struct {
 // MemoryBudget returns a safe data limit and container limit for the processes of today's cluster,
 // whose store is s. It returns nil unless the store forks to write snapshots.
 func MemoryBudget(s store.Store, r *requirements.Requirements) *planfile.MemoryBudget {
-	if s == nil || !s.Traits().Features.Snapshots {
+	if s == nil || !s.Traits().Storage.Snapshots {
 		return nil
 	}
 	t := &r.Today

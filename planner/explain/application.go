@@ -64,7 +64,7 @@ func observationWarnings(pl *plan.Planner) (list []planfile.Note) {
 func migrationWarnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 	t, title := &pl.Today, pl.Store.ID().Title()
 	changes := deployment(pl, best).Changes
-	if s := pl.TodayStore; s != nil && t.Copies > 1 && s.Traits().Features.SyncReplication && !pl.Store.Traits().Features.SyncReplication {
+	if s := pl.TodayStore; s != nil && t.Copies > 1 && s.Traits().Replication.Sync && !pl.Store.Traits().Replication.Sync {
 		changes = append(changes, "today a write waits for its replicas, but the planned replication is asynchronous: a failover can lose acknowledged writes")
 	}
 	if best.Layout.Copies < t.Copies {

@@ -51,9 +51,37 @@ func Calculate(s *plan.Shape, state planfile.State, resource planfile.Resource, 
 		w.divide(l.Use[state][resource]*limit, limit, display.Number)
 		return w
 	}
-	if s.Sharded() && resource != planfile.Cost {
-		return calculateShard(s, state, resource, d, k)
+	if resource == planfile.Cost {
+		return calculateCost(s, d, k)
 	}
+	c := calculator{shape: s, state: state, resource: resource, demand: d, machine: k, loads: l}
+	d.Describe(&c)
+	return c.result
+}
+
+// calculator is the plan.Describer that writes out one utilization.
+type calculator struct {
+	shape    *plan.Shape
+	state    planfile.State
+	resource planfile.Resource
+	demand   *plan.Demand
+	machine  *plan.Machine
+	loads    *plan.Loads
+
+	result Calculation
+}
+
+func (c *calculator) ProcessPerShard() {
+	c.result = calculateShard(c.shape, c.state, c.resource, c.demand, c.machine)
+}
+
+func (c *calculator) ProcessPerNode() {
+	c.result = calculateNode(c.shape, c.state, c.resource, c.demand, c.machine, c.loads)
+}
+
+// calculateNode is Calculate for a store with one process on each node.
+func calculateNode(s *plan.Shape, state planfile.State, resource planfile.Resource, d *plan.Demand, k *plan.Machine,
+	l *plan.Loads) Calculation {
 	spread := s.States[state]
 	spread.Stored = d.Stored(s, state)
 	sp, w := &spread, Calculation{}
@@ -91,15 +119,20 @@ func Calculate(s *plan.Shape, state planfile.State, resource planfile.Resource, 
 			take, model.WriteAmplification(l.Mark),
 			display.Bytes(l.Wear*k.Device), display.Bytes(k.Device))
 		w.divide(l.Wear, d.Limits.AllowedWear(k), func(v float64) string { return fmt.Sprintf("%.3g drive writes a day", v) })
-	case planfile.Cost:
-		b := d.Bill(&d.Stated, s.Layout, k)
-		w.say("%d nodes at $%.4g an hour at %.0f sites, and $%.2f an hour for traffic",
-			s.Nodes, k.Dollars+k.DiskDollars, d.Sites, b.Traffic()/planfile.HoursPerMonth)
-		if b.Licenses > 0 {
-			w.say("$%.2f an hour for licenses", b.Licenses/planfile.HoursPerMonth)
-		}
-		w.divide(b.USDPerMonth/planfile.HoursPerMonth, d.Budget, func(v float64) string { return fmt.Sprintf("$%.2f", v) })
 	}
+	return w
+}
+
+// calculateCost writes out the bill as a share of the budget.
+func calculateCost(s *plan.Shape, d *plan.Demand, k *plan.Machine) Calculation {
+	var w Calculation
+	b := d.Bill(&d.Stated, s.Layout, k)
+	w.say("%d nodes at $%.4g an hour at %.0f sites, and $%.2f an hour for traffic",
+		s.Nodes, k.Dollars+k.DiskDollars, d.Sites, b.Traffic()/planfile.HoursPerMonth)
+	if b.Licenses > 0 {
+		w.say("$%.2f an hour for licenses", b.Licenses/planfile.HoursPerMonth)
+	}
+	w.divide(b.USDPerMonth/planfile.HoursPerMonth, d.Budget, func(v float64) string { return fmt.Sprintf("$%.2f", v) })
 	return w
 }
 

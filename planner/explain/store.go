@@ -36,15 +36,15 @@ func storeLimits(pl *plan.Planner) []string {
 		list = append(list, fmt.Sprintf("the memory formula was checked against %s, not against version %s",
 			checked.Title(), s.ID().Version))
 	}
-	if r.Linked() && !traits.Test.XDR {
-		list = append(list, "replication between sites is sized with the costs of Headroom's XDR")
+	if caveat := s.ShippingCaveat(); r.Linked() && caveat != "" {
+		list = append(list, caveat)
 	}
 	if r.Application.Uses(requirements.Scripts) {
 		list = append(list, "the time in scripts is as observed; verify does not run them")
 	}
 	for i := range r.Namespaces {
 		switch n := &r.Namespaces[i]; {
-		case !traits.Features.Collections:
+		case !traits.API.Collections:
 		case n.Observed.Collections > 0 && plan.UsesObservedMemory(r, n, s):
 			list = append(list, fmt.Sprintf("%s: %s of the keys are collections, so the plan uses the observed memory per key and CPU time per command",
 				n.Name, display.Percent(n.Observed.Collections)))

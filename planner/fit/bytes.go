@@ -50,7 +50,7 @@ func (o *observation) observeRecordBytes(r *rig.Run, w *workloads.Workload, from
 	if used > 0 {
 		o.records = float64(w.Records)
 		o.recordBytes = used / (o.records * float64(o.copies))
-		o.modelBytes = model.ClusterIndexBytes(o.records)/o.records + float64(model.SlotBytes(body))
+		o.modelBytes = o.store.IndexBytes(o.records)/o.records + float64(o.store.Footprint(body).Memory)
 	}
 }
 

@@ -23,7 +23,7 @@ func (f *fitter) migration() {
 			continue
 		}
 		for _, m := range o.moves {
-			perSec := m.bytes / m.seconds / float64(body+model.MigratedBytes)
+			perSec := m.bytes / m.seconds / float64(body+o.store.Footprint(body).MigrationOverhead)
 			if o.device != nil {
 				o.migrated = append(o.migrated, perSec)
 				continue

@@ -59,7 +59,7 @@ const (
 func cpuPriors(runs []*observation) [terms]model.Triple {
 	p := model.Priors()
 	if len(runs) > 0 {
-		p = cmp.Or(runs[0].store.Traits().Test.Priors, runs[0].store.Defaults())
+		p = cmp.Or(runs[0].store.Priors(), runs[0].store.Defaults())
 	}
 	priors := [terms]model.Triple{deviceReadTerm: {P10: 2, P50: 12, P90: 50}, deviceWriteTerm: {P10: 0.5, P50: 3, P90: 30},
 		deviceWakeTerm: {P10: 5, P50: 30, P90: 100}, idleTerm: model.Point(p.IdleCPU).Widen(0.5)}

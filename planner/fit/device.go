@@ -143,7 +143,7 @@ func fromRuns(runs []*observation, d model.Device) (model.Device, error) {
 		}
 	}
 	d.ReadIOPS = max(d.ReadIOPS, top.io.Reads)
-	d.ReadBytes = max(d.ReadBytes, top.io.ReadBytes, top.io.Reads*model.ReadPages(int(top.value))*model.PageBytes)
+	d.ReadBytes = max(d.ReadBytes, top.io.ReadBytes, top.io.Reads*top.store.Footprint(int(top.value)).ReadPages*model.PageBytes)
 	d.Channels = max(d.Channels, int(math.Ceil(d.ReadIOPS*d.Read.Mean()/1e6))) // Little's law
 	return d, nil
 }

@@ -16,7 +16,13 @@ import (
 )
 
 func newFitter(t *testing.T, seen ...*observation) *fitter {
-	return &fitter{store: openStore(t, "headroom"), m: model.Priors(), r: &Report{}, seen: seen}
+	s := openStore(t, "headroom")
+	for _, o := range seen {
+		if o.store == nil {
+			o.store = s
+		}
+	}
+	return &fitter{store: s, m: model.Priors(), r: &Report{}, seen: seen}
 }
 
 // constantTimes returns a histogram of operations that all took the same time.
@@ -81,14 +87,13 @@ func TestWhichRunsShowCPUCosts(t *testing.T) {
 // 10 us and a standard deviation of 4 us. Every other cost is too small to matter.
 type readCostOnly struct{ store.Store }
 
-func (s readCostOnly) Traits() *store.Traits {
-	traits, m := new(*s.Store.Traits()), &model.Model{IdleCPU: 1e-6}
+func (s readCostOnly) Priors() *model.Model {
+	m := &model.Model{IdleCPU: 1e-6}
 	for _, cost := range m.CPUCosts() {
 		*cost = model.Between(1e-9, 2e-9, 3e-9)
 	}
 	m.ReadCPU = model.Between(10-4*1.2815516, 10, 10+4*1.2815516)
-	traits.Test.Priors = m
-	return traits
+	return m
 }
 
 // readRuns returns runs of one node with 100,000 reads/s, each of which took one of the times.

@@ -66,45 +66,11 @@ func TestEncodedSizeAtItsLimits(t *testing.T) {
 	f(Record{Value: 9, Tomb: true}, 0, nil)
 }
 
-func TestSizesInMemory(t *testing.T) {
-	for body, want := range map[int]int{1: 4, 125: 128, 128: 128, 129: 144, 1008: 1008, 1009: 1024, 1025: 1152, 2048: 2048,
-		2049: 2304} {
-		expect.Equal(t, fmt.Sprint("slot of ", body), SlotBytes(body), want)
-	}
-	// A table has 4 bytes for each bucket, at most two records for each, and 2^6 to 2^18 buckets.
-	for records, buckets := range map[int]int{1: 64, 128: 64, 129: 128, 1024: 512, 1025: 1024, 9e6: 1 << 18} {
-		expect.Equal(t, fmt.Sprint("index of ", records), IndexBytes(records), 44*records+4*buckets+24)
-	}
-	expect.Equal(t, "empty index", float64(IndexBytes(0))+ClusterIndexBytes(0), 0)
-	for mean, table := range map[float64]float64{
-		0.5:   256,
-		1500:  4096,
-		9e6:   4 << 18,
-		128.5: 256 + 256*0.5,      // half of the partitions have more than 128 records
-		1000:  2048 + 2048*.21924, // 1,024.5 is 0.7748 standard deviations above the mean
-	} {
-		overhead := ClusterIndexBytes(4096*mean)/4096 - 44*mean
-		near(t, fmt.Sprint("tables with a mean of ", mean), overhead, (1-math.Exp(-mean))*(table+24), 1e-5)
-	}
-}
-
 func TestFullestNodeByBlomsQuantile(t *testing.T) {
 	// The quantile 3.625/4.25 of the normal distribution is 1.04913, and 1.625/2.25 is 0.58946.
 	near(t, "four nodes", Fullest(400, 0.25, 4), 100+10*1.04913, 1e-5)
 	near(t, "two nodes", Fullest(200, 0.5, 2), 100+10*0.58946, 1e-5)
 	expect.Digits(t, "no spread", []float64{Fullest(400, 0.25, 1), Fullest(400, 1.5, 3), Fullest(0, 0.5, 3)}, []float64{100, 600, 0})
-}
-
-func TestSizesOnADevice(t *testing.T) {
-	expect.Equal(t, "bytes", [3]int{FlashBytes(0), FlashBytes(16), FlashBytes(17)}, [3]int{64, 80, 96})
-	const largest = 1<<20 - 128 - 64
-	expect.Equal(t, "fits", [2]bool{FitsWriteBlock(largest), FitsWriteBlock(largest + 1)}, [2]bool{true, false})
-	expect.Digits(t, "block share", []float64{BlockShare(400e3 - 64), BlockShare(1<<19 - 64), BlockShare(1<<20 - 64)},
-		[]float64{1048576 / 800e3, 2, 8.0 / 7})
-	expect.Digits(t, "pages", ReadPages(1040), 1+1088.0/4096)
-	const mib = 1 << 20
-	expect.Digits(t, "cache", []float64{CachedBytes(64*mib, mib), CachedBytes(1400*mib, 2*mib), CachedBytes(1<<40, mib)},
-		[]float64{1.5 * mib, 11 * mib, 32.5 * mib})
 }
 
 func TestLowWaterMarkAtItsEnds(t *testing.T) {

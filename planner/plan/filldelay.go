@@ -9,7 +9,7 @@ import "headroom/planner/planfile"
 // FillWait is how long a failed node's partitions wait before any copying starts: until the
 // delay ends or the node returns. With a single replica there is nothing to copy from.
 func (d *Demand) FillWait(copies int) float64 {
-	if copies < 2 || d.Req.Redundancy.FillDelay == 0 || !d.traits.Features.FillDelay {
+	if copies < 2 || d.Req.Redundancy.FillDelay == 0 || !d.traits.Replication.FillDelay {
 		return 0
 	}
 	return min(d.Req.Redundancy.FillDelay, d.Downtime)
@@ -18,7 +18,7 @@ func (d *Demand) FillWait(copies int) float64 {
 // ReturnsInTime reports whether a failed node is back before the delay ends.
 func (d *Demand) ReturnsInTime(copies int) bool {
 	delay := d.Req.Redundancy.FillDelay
-	return copies >= 2 && delay > 0 && d.Downtime <= delay && d.traits.Features.FillDelay
+	return copies >= 2 && delay > 0 && d.Downtime <= delay && d.traits.Replication.FillDelay
 }
 
 // Stored is the share of one replica of the data that the fullest node holds in a state. While a

@@ -100,7 +100,7 @@ func (d *Demand) delays(s *Shape, state planfile.State, k *Machine, l *Loads) de
 		batch = max(batch, d.clients.Pipeline*(read+k.DeviceCPU))
 	}
 	use, threads, replicas := l.Use[state][planfile.CPU]*d.Limits.CPU, d.server.queueThreads(k), float64(s.Copies-1)
-	if !d.traits.Features.SyncReplication || !k.latency.awaitsReplicas {
+	if !d.traits.Replication.Sync || !k.latency.awaitsReplicas {
 		replicas = 0
 	}
 	out := delays{cpu: model.NewQueue(threads, use).Behind(use, (k.Batch.Client+batch)*k.latency.variability)}

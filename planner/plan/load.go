@@ -125,7 +125,7 @@ func Resolve(r *requirements.Requirements, s store.Store, at pick, months float6
 	d.ZoneReads, d.zoneRoundTrip = r.Traffic.ZoneReads && !r.Redundancy.Strong, at(ZoneRoundTrip(r))
 	d.Ships, d.Sites = float64(XDRTargets(r)), float64(r.Redundancy.Sites)
 	d.clients = model.Clients{Connections: max(at(&r.Connections), 1), Pipeline: max(at(&r.Pipeline), 1)}
-	if d.traits.Features.ExclusiveConnections {
+	if d.traits.API.ExclusiveConnections {
 		d.clients.Connections = 0
 	}
 	l := &r.Limits
@@ -169,7 +169,7 @@ func (d *Demand) add(n *requirements.Namespace, at pick, months float64) (ops, t
 		body, slot, flash, pages = body+s.Share*float64(b), slot+s.Share*size.Memory, flash+s.Share*size.Flash, pages+s.Share*size.Pages
 	}
 	readSize, writeSize := body, body
-	if o := &n.Observed; d.traits.Features.Collections {
+	if o := &n.Observed; d.traits.API.Collections {
 		reads = at(&n.Reads) // an update is a single command
 		if UsesObservedMemory(d.Req, n, d.Store) {
 			slot = o.MemoryPerKey

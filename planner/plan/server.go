@@ -35,9 +35,24 @@ type serverModel interface {
 	testCores(t TestLoad, d *Demand, k Machine) float64
 	// sharding describes the processes of a feasible cluster, or returns nil if each node has one.
 	sharding(s *Shape, d *Demand, k *Machine) *planfile.Sharding
+	// describe calls the method of the Describer that belongs to this model.
+	describe(Describer)
 }
 
-// serverOf returns the server model of a store.
+// Describer has a method for each server model, because each model has its own arithmetic. A new model
+// adds a method, so that it cannot be left unexplained.
+type Describer interface {
+	ProcessPerNode()
+	ProcessPerShard()
+}
+
+// Describe calls the method of w that belongs to the server model of the demand's store.
+func (d *Demand) Describe(w Describer) { d.server.describe(w) }
+
+func (processPerNode) describe(w Describer)  { w.ProcessPerNode() }
+func (processPerShard) describe(w Describer) { w.ProcessPerShard() }
+
+// serverOf returns the server model of a store. It is the only place that chooses between the models.
 func serverOf(s store.Store) serverModel {
 	if sharder, ok := s.(store.Sharder); ok {
 		return processPerShard{sharder}

@@ -56,7 +56,7 @@ func (pl *Planner) Replicates() bool { return pl.Store.Topology().MaxCopies() > 
 // recordSize returns the size of a namespace's record with the given value size.
 func (d *Demand) recordSize(n *requirements.Namespace, value float64, at pick) store.Size {
 	r := n.Record(value, at)
-	if d.traits.Features.StoredKeys {
+	if d.traits.Storage.StoredKeys {
 		r.Key = n.KeyBytes(at)
 	}
 	return d.Store.RecordSize(r, n.ExpiringShare())
@@ -67,7 +67,7 @@ func (d *Demand) recordSize(n *requirements.Namespace, value float64, at pick) s
 func UsesObservedMemory(r *requirements.Requirements, n *requirements.Namespace, s store.Store) bool {
 	today := r.Today.Store
 	today.Version = cmp.Or(today.Version, s.Traits().DefaultVersion)
-	return s.Traits().Features.Collections && n.Observed.MemoryPerKey > 0 && (n.Observed.Collections > 0 || today == s.ID())
+	return s.Traits().API.Collections && n.Observed.MemoryPerKey > 0 && (n.Observed.Collections > 0 || today == s.ID())
 }
 
 // SimpleCommand is the execution time of GET or SET in seconds. The model's costs include it.
@@ -111,13 +111,14 @@ func (pl *Planner) rebuildRate(c *Choice) (rate float64) {
 	failover := pl.Model.Failover.P50
 	target := pl.Req.Targets.Rebuild - failover - pl.Base.FillWait(c.Layout.Copies)
 	s := pl.Shapes.Of(c.Layout)
+	overhead := float64(pl.Store.Footprint(0).MigrationOverhead)
 	for i := range planfile.NumStates {
 		seconds := c.Loads.Rebuild[i] - failover
 		if target > 0 {
 			seconds = min(seconds, target)
 		}
 		if seconds > 0 {
-			rate = max(rate, s.States[i].Send*(pl.Base.Body+pl.Base.Records*model.MigratedBytes)/seconds)
+			rate = max(rate, s.States[i].Send*(pl.Base.Body+pl.Base.Records*overhead)/seconds)
 		}
 	}
 	return rate

@@ -33,7 +33,7 @@ func awaitsReplicas(r *requirements.Requirements) bool {
 
 // writesAwaitReplicas reports whether some writes wait for a replica in the layout.
 func (pl *Planner) writesAwaitReplicas(l Layout) bool {
-	return awaitsReplicas(pl.Req) && l.Copies > 1 && pl.Store.Traits().Features.SyncReplication
+	return awaitsReplicas(pl.Req) && l.Copies > 1 && pl.Store.Traits().Replication.Sync
 }
 
 // zoneDelays returns the round trips between zones of a read and a write. The client is taken to
@@ -49,7 +49,7 @@ func (d *Demand) zoneDelays(l Layout, state planfile.State, awaitsReplicas bool)
 	switch {
 	case d.ZoneReads && l.Copies >= l.Racks && state == planfile.Healthy: // every zone has a replica
 		read = 0
-	case d.Req.Redundancy.Strong && d.traits.Features.Strong: // the master confirms its view with a quorum
+	case d.Req.Redundancy.Strong && d.traits.Replication.Strong: // the master confirms its view with a quorum
 		read += d.zoneRoundTrip
 	}
 	return read, write

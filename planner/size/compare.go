@@ -96,7 +96,7 @@ func (s *storage) perNode() *result.CurvePoint {
 func (j *job) requirementsOn(s *storage, rf int) *requirements.Requirements {
 	r := j.Requirements.Clone()
 	r.Redundancy.Copies = []int{rf}
-	if !j.store.Traits().Features.Flash {
+	if !j.store.Traits().Storage.Flash {
 		return r // the plan warns of namespaces on flash
 	}
 	someOnFlash := slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return n.Flash })

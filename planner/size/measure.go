@@ -189,7 +189,7 @@ func (j *job) steps(ctx context.Context) ([]step, error) {
 
 // deviceSteps lists the measurements of the device types and of the CPU time that a device adds.
 func (j *job) deviceSteps(ctx context.Context) (list []step, err error) {
-	if !j.store.Traits().Features.Flash {
+	if !j.store.Traits().Storage.Flash {
 		return nil, nil
 	}
 	if i := slices.IndexFunc(j.devices, (*storage).onRealDevice); i >= 0 {

@@ -53,7 +53,7 @@ func (j *job) whyInfeasible(ctx context.Context, s *storage) (string, error) {
 		return why, err
 	}
 	in.Requirements = withoutLoad(in.Requirements)
-	if in.Requirements.OnFlash() && !s.onDevice() && j.store.Traits().Features.Flash {
+	if in.Requirements.OnFlash() && !s.onDevice() && j.store.Traits().Storage.Flash {
 		return "commit-to-device needs a --device", nil
 	}
 	own := in

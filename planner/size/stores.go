@@ -91,7 +91,7 @@ func checkStores(ctx context.Context, cfg Config, stores []model.StoreID) (jobs 
 		if testable && bed.Traits().Installed { // cfg.NodeBinary is the server that ships with the toolkit
 			own.NodeBinary = ""
 		}
-		if testable && j.store.Traits().Features.Flash {
+		if testable && j.store.Traits().Storage.Flash {
 			usesDevices = true
 		} else {
 			own.Devices = []string{"dram"}

@@ -24,7 +24,7 @@ func Unserved(s Store, r *requirements.Requirements) []requirements.Feature {
 	if len(r.Application.Features) == 0 {
 		return nil
 	}
-	f := &s.Traits().Features
+	f := &s.Traits().API
 	if r.Today.Store.Name == s.ID().Name {
 		return r.Application.Except(slices.Concat(f.Serves, f.ServesOwn)...)
 	}

@@ -27,7 +27,7 @@ type pigeon struct{ store.BasicMeter }
 
 const pigeonSlot, pigeonIndex = 4096, 8
 
-var pigeonTraits = store.Traits{Product: store.Product{ConfigFile: "pigeon.ini"}, Features: store.Features{Snapshots: true}}
+var pigeonTraits = store.Traits{Product: store.Product{ConfigFile: "pigeon.ini"}, Storage: store.Storage{Snapshots: true}}
 
 func (pigeon) ID() model.StoreID                  { return model.StoreID{Name: "pigeon"} }
 func (pigeon) Traits() *store.Traits              { return &pigeonTraits }

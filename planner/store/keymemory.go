@@ -31,7 +31,7 @@ func KeyMemory(s Store, r model.Record, expiring, index float64) float64 {
 func checkHitRatio(s Store, r *requirements.Requirements) error {
 	switch c := r.Cache.Curve; {
 	case r.Targets.HitRatio == 0:
-	case !s.Traits().Features.Eviction:
+	case !s.Traits().Storage.Eviction:
 		return fmt.Errorf("%s does not evict the least recently used keys, so it cannot be sized for targets.hit-ratio", s.ID().Title())
 	case c != nil && r.CacheBytes() == 0:
 		return fmt.Errorf("with any amount of memory, at most %.1f%% of the reads in cache.trace hit, which is less than targets.hit-ratio: "+

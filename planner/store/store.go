@@ -29,7 +29,7 @@ type Store interface {
 	ID() model.StoreID
 	// Topology returns the rules by which the store distributes its data.
 	Topology() topology.Topology
-	// Traits returns the features, limits and test shape. The caller must not change them.
+	// Traits returns the features and limits. The caller must not change them.
 	Traits() *Traits
 	// Defaults returns a new model with the costs for plans without measurements.
 	Defaults() *model.Model
@@ -175,7 +175,7 @@ func CheckAll(s Store, r *requirements.Requirements) error {
 // warning about each.
 func Adapt(s Store, r *requirements.Requirements) *requirements.Requirements {
 	r = r.Clone()
-	f, title := s.Traits().Features, s.ID().Title()
+	f, title := s.Traits().Storage, s.ID().Title()
 	for i := range r.Namespaces {
 		n := &r.Namespaces[i]
 		toMemory := n.Flash && !f.Flash && f.Snapshots
@@ -198,14 +198,16 @@ func Adapt(s Store, r *requirements.Requirements) *requirements.Requirements {
 
 // Unfit returns the reason why no cluster of the store meets the requirements, or nil.
 func Unfit(s Store, r *requirements.Requirements) error {
-	switch f, title := &s.Traits().Features, s.ID().Title(); {
-	case !f.Flash && !f.Snapshots && r.OnFlash():
+	t, title := s.Traits(), s.ID().Title()
+	memoryOnly := !t.Storage.Flash && !t.Storage.Snapshots
+	switch {
+	case memoryOnly && r.OnFlash():
 		return fmt.Errorf("%s keeps all data in memory and cannot use devices: set storage=memory", title)
-	case !f.Flash && !f.Snapshots && r.Store.Forks():
+	case memoryOnly && r.Store.Forks():
 		return fmt.Errorf("%s cannot write its data to a disk: remove store.snapshots and store.aof", title)
-	case r.Redundancy.Strong && !f.Strong:
+	case r.Redundancy.Strong && !t.Replication.Strong:
 		return fmt.Errorf("%s %s and cannot provide redundancy.mode=sc", title, s.Topology().Wording().Replication)
-	case r.Redundancy.Strong && r.Linked() && !f.StrongXDR:
+	case r.Redundancy.Strong && r.Linked() && !t.Replication.StrongXDR:
 		return errors.New("XDR cannot ship a strong-consistency namespace: " +
 			"set redundancy.mode=ap, or remove xdr.targets and redundancy.sites")
 	}
@@ -216,11 +218,12 @@ func Unfit(s Store, r *requirements.Requirements) error {
 // of the store section, or an observation of commands. It returns true for all other keys.
 func Reads(s Store, key string) bool {
 	last := key[strings.LastIndex(key, ".")+1:]
-	switch f := &s.Traits().Features; {
+	switch {
 	case requirements.IsStoreKey(key):
-		return f.Tunable
+		_, configurable := s.(Sharder) // the store section describes the processes of shards
+		return configurable
 	case strings.HasPrefix(last, "observed-"), last == "collection-share", last == "hash-share":
-		return f.Collections
+		return s.Traits().API.Collections
 	}
 	return true
 }

@@ -20,6 +20,27 @@ type Meter interface {
 	// KeyMemory returns the memory per key of the servers that a run started, and the store's formula
 	// for keys of the given shape. Both are NaN if the run does not contain the measurement KeyBytes.
 	KeyMemory(r *result.Run, key model.Record) (measured, predicted float64)
+	// Footprint returns the space that a record of a run takes, given the size of its encoded body.
+	Footprint(body int) Footprint
+	// Priors returns a new model with the CPU costs from which fit starts. Their ranges must cover
+	// every test machine. Nil means the store's defaults.
+	Priors() *model.Model
+	// ShippingCaveat returns a clause that names the origin of the costs of replication between sites,
+	// or "" if they were measured on this store.
+	ShippingCaveat() string
+}
+
+// Footprint is the space that one record takes without its index entry, as the measurements
+// RecordBytes and RebuildProgress count it.
+type Footprint struct {
+	// Memory and Device are the bytes that the server allocates in memory or on a device.
+	Memory, Device int
+	// BlockFactor multiplies Device to include the unused ends of write blocks.
+	BlockFactor float64
+	// ReadPages is the mean number of device pages that a read touches.
+	ReadPages float64
+	// MigrationOverhead is the bytes that a rebuild sends in addition to the body.
+	MigrationOverhead int
 }
 
 // Measurement is a quantity that only some stores report. All stores report their CPU time.
@@ -71,6 +92,8 @@ type TestbedTraits struct {
 	// Installed reports that the user installs the server on each test machine. Otherwise hosts get a
 	// copy of this machine's program.
 	Installed bool
+	// SharedConnections reports that all workers of a load generator share one connection to a node.
+	SharedConnections bool
 	// UncountedBytes is the size of the packet headers that the servers leave out of their traffic.
 	UncountedBytes float64
 	// MemoryCaveat is a clause that names the memory which no test measures.
@@ -107,6 +130,19 @@ func (BasicMeter) Servers(r *result.Run) Servers {
 // KeyMemory returns NaN.
 func (BasicMeter) KeyMemory(*result.Run, model.Record) (measured, predicted float64) {
 	return math.NaN(), math.NaN()
+}
+
+// Footprint assumes that the store adds nothing to a body.
+func (BasicMeter) Footprint(body int) Footprint {
+	return Footprint{Memory: body, Device: body, BlockFactor: 1, ReadPages: 1 + float64(body)/model.PageBytes}
+}
+
+// Priors returns nil.
+func (BasicMeter) Priors() *model.Model { return nil }
+
+// ShippingCaveat names the store on which model.LinkCostOf was measured.
+func (BasicMeter) ShippingCaveat() string {
+	return "replication between sites is sized with the costs of Headroom's XDR"
 }
 
 // CommitsAll reports whether any namespace requires that all replicas have a write before it is acknowledged.

@@ -1,17 +1,15 @@
 package store
 
-import (
-	"headroom/planner/model"
-	"headroom/planner/requirements"
-)
+import "headroom/planner/requirements"
 
 // Traits are the facts about a store that do not depend on the requirements. A zero field means
 // that the store lacks the feature or the limit.
 type Traits struct {
 	Product
-	Features Features
-	Limits   Limits
-	Test     Test
+	Storage     Storage
+	Replication Replication
+	API         API
+	Limits      Limits
 }
 
 // Product holds the names and the terms under which a store is distributed.
@@ -44,18 +42,24 @@ const (
 	InfoCommand
 )
 
-// Features lists what a store supports.
-type Features struct {
-	Flash           bool // records can be kept on devices
-	SyncReplication bool // a write can wait for its replicas
-	Strong          bool // strong consistency
-	StrongXDR       bool // a strong-consistency namespace can be shipped to other clusters
-	FillDelay       bool // re-replication can be postponed
-	StoredKeys      bool // every record contains its key
-	Snapshots       bool // a forked process writes the records in memory to a disk
-	Eviction        bool // a full process can evict the least recently used keys
-	// Tunable reports that the store section of the requirements holds settings of this store.
-	Tunable bool
+// Storage lists the ways in which a store can keep its records.
+type Storage struct {
+	Flash      bool // records can be kept on devices
+	Snapshots  bool // a forked process writes the records in memory to a disk
+	Eviction   bool // a full process can evict the least recently used keys
+	StoredKeys bool // every record contains its key
+}
+
+// Replication lists the modes of replication that a store supports.
+type Replication struct {
+	Sync      bool // a write can wait for its replicas
+	Strong    bool // a namespace can be strongly consistent
+	StrongXDR bool // a strong-consistency namespace can be shipped to other clusters
+	FillDelay bool // re-replication can be postponed
+}
+
+// API describes the interface that a store offers to applications.
+type API struct {
 	// ExclusiveConnections reports that a connection carries one request at a time, so that requests
 	// share a batch only if the client sends them as one.
 	ExclusiveConnections bool
@@ -69,7 +73,8 @@ type Features struct {
 
 // Limits bound the clusters of a store.
 type Limits struct {
-	Nodes int // of a running cluster
+	// Nodes is the size of the largest cluster that can run.
+	Nodes int
 	// MemoryFill caps limits.memory if records are in memory.
 	MemoryFill float64
 	// DeviceFill is the default of limits.device. Zero leaves only the limit of defragmentation.
@@ -82,15 +87,4 @@ type Limits struct {
 	DataLimit string
 	// EmptyData is the bytes that a process without keys counts against that limit.
 	EmptyData float64
-}
-
-// Test describes how a store is measured.
-type Test struct {
-	// SharedConnections reports that all workers of a load generator share one connection to a node.
-	SharedConnections bool
-	// XDR reports that the costs of replication between sites were measured on this store.
-	XDR bool
-	// Priors holds the CPU costs from which fit starts. Their ranges must cover every test machine.
-	// Nil means the store's defaults.
-	Priors *model.Model
 }

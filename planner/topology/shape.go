@@ -25,9 +25,6 @@ type ShardRule struct {
 	Managed bool
 }
 
-// Sharded reports whether the layout has shards instead of partitions.
-func (l Layout) Sharded() bool { return l.Shards.VCPUs > 0 }
-
 // Scalable undoes Topology.Simpler, so that the layout uses its machines fully as the load grows.
 func (l Layout) Scalable() Layout {
 	if l.Shards.ForNodes > 0 {

@@ -23,7 +23,7 @@ func Load(ctx context.Context, r *requirements.Requirements, stores ...store.Sto
 		return err
 	}
 	for _, s := range stores {
-		if s.Traits().Features.Eviction {
+		if s.Traits().Storage.Eviction {
 			if err := load(ctx, r, s); err != nil {
 				return fmt.Errorf("cache.trace: %w", err)
 			}

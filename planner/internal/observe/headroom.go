@@ -15,6 +15,7 @@ import (
 	"headroom/node/record"
 	"headroom/planner/model"
 	"headroom/planner/requirements"
+	headroomstore "headroom/planner/store/headroom"
 )
 
 // status is the part of a node's headroom-status/1 document that is used here.
@@ -271,9 +272,9 @@ func headroomItem(r *client.Record, flash bool) item {
 // headroomBytes is what a record body takes on a Headroom node, without the index.
 func headroomBytes(body int, flash bool) float64 {
 	if flash {
-		return float64(model.FlashBytes(body))
+		return float64(headroomstore.Footprint(body).Device)
 	}
-	return float64(model.SlotBytes(body))
+	return float64(headroomstore.Footprint(body).Memory)
 }
 
 // kindOf names the types of a record's bins, such as "int+list".

@@ -105,14 +105,14 @@ func (o *options) inputs(needs ...*requirements.Requirements) ([]plan.Input, err
 		if err := checkRecords(s, needs); err != nil && len(stores) == 1 { // a comparison shows it as infeasible
 			return nil, command.Usage(err)
 		}
-		if o.profile != "" && s.Traits().Features.Flash {
+		if o.profile != "" && s.Traits().Storage.Flash {
 			if list[i].Model, err = cmp.Or(list[i].Model, s.Defaults()).WithDevice(o.profile); err != nil {
 				return nil, command.Usage(err)
 			}
 		}
 	}
 	o.warnUnusedSettings(stores, needs...)
-	if !slices.ContainsFunc(stores, func(s store.Store) bool { return s.Traits().Features.Flash }) {
+	if !slices.ContainsFunc(stores, func(s store.Store) bool { return s.Traits().Storage.Flash }) {
 		o.unused("the selected stores keep all data in memory", "device")
 	} else if !slices.ContainsFunc(needs, (*requirements.Requirements).OnFlash) {
 		o.unused("all records are in memory; add --set storage=flash to put them on the device", "device")

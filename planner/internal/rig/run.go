@@ -64,7 +64,7 @@ func (r *Run) Clients(primaries int) model.Clients {
 	if _, err := fmt.Sscan(setting, &connections); recorded && err != nil {
 		return model.Clients{Pipeline: 1} // each operation in flight has its own connection
 	}
-	if own, err := r.Store(); err == nil && own.Traits().Test.SharedConnections {
+	if r.sharesConnections() {
 		connections *= max(len(s.Merged), 1)
 	} else {
 		connections *= lanes
@@ -146,4 +146,14 @@ func (r *Run) BestSecond(op string) float64 {
 		}
 	}
 	return best
+}
+
+// sharesConnections reports whether all workers of a load generator used one connection to each node.
+func (r *Run) sharesConnections() bool {
+	s, err := r.Store()
+	if err != nil {
+		return false
+	}
+	bed, ok := s.Testbed()
+	return ok && bed.Traits().SharedConnections
 }

@@ -49,7 +49,9 @@ func newDataset(bodyBytes float64, maxRecords, maxBytes int64) dataset {
 	value := min(max(int(math.Round(bodyBytes)), minValue), maxValue)
 	value = max(value-(body(value)-value), minValue)
 	d := dataset{value: value, body: body(value)}
-	d.records = max(min(maxRecords, maxBytes/int64(model.FlashBytes(d.body))), minRecords)
+	const header, alignment = 64, 16 // a typical overhead, so that all stores get the same records
+	stored := (header + d.body + alignment - 1) / alignment * alignment
+	d.records = max(min(maxRecords, maxBytes/int64(stored)), minRecords)
 	return d
 }
 
@@ -98,7 +100,7 @@ func (v *verifier) spec(s setup) (*experiment.Spec, error) {
 // deviceSettings returns the settings of nodes that keep the records on a device.
 func (v *verifier) deviceSettings(d dataset) map[string]string {
 	block := v.blockBytes(d)
-	size := deviceSize(d.records*int64(model.FlashBytes(d.body)), block)
+	size := deviceSize(d.records*int64(v.store.Footprint(d.body).Device), block)
 	return map[string]string{
 		"device-size":      strconv.FormatInt(size, 10),
 		"write-block-size": strconv.FormatInt(block, 10),
@@ -110,7 +112,7 @@ func (v *verifier) deviceSettings(d dataset) map[string]string {
 // commitsAll reports whether any namespace acknowledges writes only after all replicas have them.
 func (v *verifier) commitsAll() bool {
 	r := v.Plan.Requirements
-	return v.store.Traits().Features.SyncReplication && (r.Redundancy.Strong || store.CommitsAll(r))
+	return v.store.Traits().Replication.Sync && (r.Redundancy.Strong || store.CommitsAll(r))
 }
 
 // blockBytes returns the write block size: the node's default on a real device, and the smallest
@@ -120,7 +122,7 @@ func (v *verifier) blockBytes(d dataset) int64 {
 	if v.storage.Profile != "" {
 		block = 128 << 10
 	}
-	return min(max(block, 2<<bits.Len(uint(model.FlashBytes(d.body)))), 8<<20)
+	return min(max(block, 2<<bits.Len(uint(v.store.Footprint(d.body).Device))), 8<<20)
 }
 
 // session is a rig.Session whose runs a Series can reuse.

@@ -155,7 +155,7 @@ func (v *verifier) deviceSession(readShare float64) (*session, dataset, error) {
 	if v.eval.Demand.SyncWrites {
 		records /= 10 // each one waits for the device
 	}
-	data := newDataset(v.eval.Demand.FlashRecordBytes-float64(model.FlashBytes(0)), records, bytes)
+	data := newDataset(v.eval.Demand.FlashRecordBytes-float64(v.store.Footprint(0).Device), records, bytes)
 	spec, err := v.spec(setup{TestCluster: v.rig.Group(1, 1), data: data, readShare: readShare, onDevice: true})
 	if err != nil {
 		return nil, data, err
@@ -176,7 +176,7 @@ func (v *verifier) runDeviceReads(ctx context.Context) ([]finding, error) {
 	}
 	list := []finding{v.evaluate(cost{
 		resource: deviceSpace, name: devicePerRecord, unit: "B", tolerance: bytesTolerance, exact: true, run: m.Dir,
-		planned:  compound(v.eval.Model.DeviceFactor, float64(model.FlashBytes(data.body))),
+		planned:  compound(v.eval.Model.DeviceFactor, float64(v.store.Footprint(data.body).Device)),
 		measured: m.UsedBytes(m.Summary.DurationSec) / float64(data.records),
 		set:      func(c *plan.Correction, ratio float64) { c.DeviceBytes = ratio },
 	})}
@@ -191,7 +191,7 @@ func (v *verifier) runDeviceReads(ctx context.Context) ([]finding, error) {
 		v.evaluate(cost{resource: deviceIO, name: "the number of device requests per read", tolerance: countTolerance, run: m.Dir,
 			planned: 1, measured: r.Reads / r.Operations, doubt: countDoubt(m), set: atLeast}),
 		v.evaluate(cost{resource: deviceIO, name: "device traffic per read", unit: "B", tolerance: countTolerance, run: m.Dir,
-			planned: model.ReadPages(data.body) * model.PageBytes, measured: r.ReadBytes / r.Operations,
+			planned: v.store.Footprint(data.body).ReadPages * model.PageBytes, measured: r.ReadBytes / r.Operations,
 			doubt: countDoubt(m), set: atLeast}),
 		v.throughputFinding(m, cost{name: "device read throughput", unit: "IOPS", measured: r.Reads, set: scale},
 			max(r.Reads/k.ReadIOPS, r.ReadBytes/k.ReadBytes)))
@@ -218,7 +218,8 @@ func (v *verifier) runDeviceWrites(ctx context.Context) ([]finding, error) {
 		return nil, err
 	}
 	k, r := &v.eval.Costs, m.DeviceRates()
-	planned := float64(model.FlashBytes(data.body)) * model.BlockShare(data.body) * model.WriteAmplification(v.lowWaterMark())
+	size := v.store.Footprint(data.body)
+	planned := float64(size.Device) * size.BlockFactor * model.WriteAmplification(v.lowWaterMark())
 	syncs := 0.0
 	if v.eval.Demand.SyncWrites {
 		planned, syncs = planned+model.PageBytes, r.Syncs
@@ -229,7 +230,7 @@ func (v *verifier) runDeviceWrites(ctx context.Context) ([]finding, error) {
 		// Defragmentation may lag in a short test, so only a count above the plan's is a cost.
 		v.evaluate(cost{resource: deviceIO, name: "device traffic per write", unit: "B", tolerance: deviceTolerance, run: m.Dir,
 			planned:  planned,
-			measured: float64(model.FlashBytes(data.body)) * m.WriteAmplification(v.blockBytes(data)),
+			measured: float64(size.Device) * m.WriteAmplification(v.blockBytes(data)),
 			set:      func(c *plan.Correction, ratio float64) { scale(c, max(ratio, 1)) }}),
 		v.throughputFinding(m, cost{name: "device write throughput", unit: "MB/s", measured: r.WriteBytes / 1e6, set: scale},
 			max(requests, r.ReadBytes/k.ReadBytes+r.WriteBytes/k.WriteBytes)),

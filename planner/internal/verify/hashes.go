@@ -42,7 +42,7 @@ func (h hashShape) describe() string {
 }
 
 // hasCollections reports whether the store changes fields in place, and plans use the observed sizes of its commands.
-func (v *verifier) hasCollections() bool { return v.store.Traits().Features.Collections }
+func (v *verifier) hasCollections() bool { return v.store.Traits().API.Collections }
 
 // fieldsOf returns the fields of a namespace's records, or zero if the tests use plain values for it.
 func (v *verifier) fieldsOf(n *requirements.Namespace) int {

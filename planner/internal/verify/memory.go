@@ -57,9 +57,10 @@ func (v *verifier) runRecordMemoryTest(ctx context.Context) ([]finding, error) {
 // the resident size of a node before it had any.
 func (v *verifier) memoryFindings(m *rig.Run, set setup) []finding {
 	records := float64(set.data.records)
+	perRecord := v.store.IndexBytes(records)/records + float64(v.store.Footprint(set.data.body).Memory)
 	list := []finding{v.evaluate(cost{
 		resource: memory, name: memoryPerRecord, unit: "B", tolerance: bytesTolerance, exact: true, run: m.Dir,
-		planned:  compound(v.eval.Model.MemoryFactor, model.ClusterIndexBytes(records)/records+float64(model.SlotBytes(set.data.body))),
+		planned:  compound(v.eval.Model.MemoryFactor, perRecord),
 		measured: m.UsedBytes(m.Summary.DurationSec) / records,
 		set:      func(c *plan.Correction, ratio float64) { c.Memory = ratio },
 	})}

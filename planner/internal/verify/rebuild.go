@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"headroom/planner/internal/rig"
-	"headroom/planner/model"
 	"headroom/planner/plan"
 	"headroom/planner/planfile"
 )
@@ -61,11 +60,12 @@ func (v *verifier) runRebuildTest(ctx context.Context) ([]finding, error) {
 
 func (v *verifier) rebuildFindings(m *rig.Run, set setup) []finding {
 	k, t, body := &v.eval.Costs, m.LargestTransfer(killAfter.Seconds()), float64(set.data.body)
-	records := t.Bytes / (body + model.MigratedBytes)
+	sent := body + float64(v.store.Footprint(set.data.body).MigrationOverhead)
+	records := t.Bytes / sent
 	capacity := min(k.MigrateBytes/body, k.MigrateRecords)
 	planned, limit := capacity, v.Plan.MigrateRate()
 	if limit > 0 { // the plan may rely on less than the capacity, and the test cannot show more
-		planned = min(capacity, limit/planfile.MigrateRateMargin/(body+model.MigratedBytes))
+		planned = min(capacity, limit/planfile.MigrateRateMargin/sent)
 	}
 	c := cost{resource: rebuild, name: rebuildRate, unit: "records/s", rate: true, tolerance: rebuildTolerance, run: m.Dir,
 		load: m.Summary.OfferedOpsPerSec, planned: planned, measured: records / (t.To - t.From),

@@ -252,7 +252,7 @@ func TestWidenRaisesTheErrorsThatWereFound(t *testing.T) {
 func timedRun(set setup, recordsPerSec, gapMS, others float64) *rig.Run {
 	r := &result.Run{Nodes: map[string][]result.NodeSample{}, Environment: result.Environment{Cores: 2}}
 	r.Summary.Faults = []result.Fault{{AtSec: 2, GapMS: &gapMS}}
-	backlog := int64(recordsPerSec * float64(set.data.body+model.MigratedBytes))
+	backlog := int64(recordsPerSec * float64(set.data.body+51))
 	for i, left := range []int64{0, 0, backlog, 0, 0} {
 		at := float64(i)
 		r.Nodes["node2"] = append(r.Nodes["node2"], result.NodeSample{Up: true, TSec: at, BytesLeft: left, CPUSec: 0.2 * at})

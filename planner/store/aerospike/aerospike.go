@@ -44,16 +44,22 @@ type server struct {
 
 // New returns a version of Aerospike.
 func New(version string) store.Store {
-	s := &server{id: model.StoreID{Name: Name, Version: cmp.Or(version, defaultVersion)}, traits: store.Traits{
-		Product: store.Product{DefaultVersion: defaultVersion, ConfigFile: Name + ".conf", Licensed: true},
-		Features: store.Features{Flash: true, SyncReplication: true, Strong: true, StrongXDR: true, FillDelay: true,
-			ExclusiveConnections: true,
-			Serves:               []requirements.Feature{requirements.Hashes, requirements.Queries, requirements.UDFs, requirements.Expressions},
-			ServesOwn:            []requirements.Feature{requirements.Transactions, requirements.LargeValues}},
-		Limits: store.Limits{Nodes: 256, MemoryFill: StopWritesFill, DeviceFill: deviceFill, MinMark: defaultMark},
-	}}
-	s.traits.Test.Priors = s.priors()
-	return s
+	return &server{
+		id: model.StoreID{Name: Name, Version: cmp.Or(version, defaultVersion)},
+		traits: store.Traits{
+			Product:     store.Product{DefaultVersion: defaultVersion, ConfigFile: Name + ".conf", Licensed: true},
+			Storage:     store.Storage{Flash: true},
+			Replication: store.Replication{Sync: true, Strong: true, StrongXDR: true, FillDelay: true},
+			API: store.API{
+				ExclusiveConnections: true,
+				Serves: []requirements.Feature{
+					requirements.Hashes, requirements.Queries, requirements.UDFs, requirements.Expressions,
+				},
+				ServesOwn: []requirements.Feature{requirements.Transactions, requirements.LargeValues},
+			},
+			Limits: store.Limits{Nodes: 256, MemoryFill: StopWritesFill, DeviceFill: deviceFill, MinMark: defaultMark},
+		},
+	}
 }
 
 func (s *server) ID() model.StoreID           { return s.id }
@@ -76,8 +82,8 @@ func (s *server) Defaults() *model.Model {
 	return m
 }
 
-// priors returns costs that also cover virtual machines with slow system calls.
-func (s *server) priors() *model.Model {
+// Priors returns costs that also cover virtual machines with slow system calls.
+func (s *server) Priors() *model.Model {
 	m, t := s.Defaults(), model.Between
 	m.ReadCPU, m.WriteCPU, m.ReplicaCPU = t(1.5, 3, 7), t(4, 9, 22), t(2.5, 5, 12)
 	m.BatchCPU, m.ReplicaBatchCPU = t(3.5, 9, 18), t(4, 10, 25)

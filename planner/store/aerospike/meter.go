@@ -10,3 +10,11 @@ func (s *server) Servers(r *result.Run) store.Servers {
 	servers.UnsampledDevice = r.NodeSetting("storage-engine") != "memory"
 	return servers
 }
+
+// Footprint adds a digest, metadata and a length to each migrated record. Their size was not measured,
+// and is assumed to be the same as in Headroom.
+func (s *server) Footprint(body int) store.Footprint {
+	f := s.BasicMeter.Footprint(body)
+	f.MigrationOverhead = 51
+	return f
+}

@@ -100,8 +100,8 @@ func writeDevice(b *strings.Builder, c *store.Cluster, n *requirements.Namespace
 		which = fmt.Sprintf("the machine's %.0f devices, separated by commas, or a file on each with device-size", c.Type.Devices)
 	}
 	fmt.Fprintf(b, "    device: DEVICE              # %s\n", which)
-	if body, _ := n.LargestRecord().BodyBytes(); !model.FitsWriteBlock(body) { // Check has accepted the record
-		fmt.Fprintf(b, "    write-block-size: %v\n", units.Bytes(model.LargeWriteBlock))
+	if body, _ := n.LargestRecord().BodyBytes(); !fitsWriteBlock(body) { // Check has accepted the record
+		fmt.Fprintf(b, "    write-block-size: %v\n", units.Bytes(largeWriteBlock))
 	}
 	if n.SyncWrite {
 		b.WriteString("    commit-to-device: true\n")

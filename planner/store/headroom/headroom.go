@@ -1,7 +1,7 @@
-// Package headroom describes Headroom's own node to the planner. The byte formulas are in package
-// model, whose tests compare them with the storage engine.
+// Package headroom describes Headroom's own node to the planner. Its tests compare the byte formulas
+// with the storage engine.
 //
-// Start reading at New, then retention.go and config.go.
+// Start reading at New, then bytes.go, retention.go and config.go.
 package headroom
 
 import (
@@ -26,15 +26,19 @@ type node struct {
 
 // New returns the store. All its versions have the same formulas.
 func New(string) store.Store {
-	priors := model.Priors()
-	priors.ReplicaKiBCPU = model.Between(1, 6, 20)
 	return &node{traits: store.Traits{
-		Product: store.Product{Description: "this toolkit's own key-value store", ConfigFile: "node.yaml",
-			Monitoring: store.MetricsEndpoints},
-		Features: store.Features{Flash: true, SyncReplication: true, Strong: true, FillDelay: true,
-			Serves: []requirements.Feature{requirements.Hashes}, ServesOwn: []requirements.Feature{requirements.LargeValues}},
+		Product: store.Product{
+			Description: "this toolkit's own key-value store",
+			ConfigFile:  "node.yaml",
+			Monitoring:  store.MetricsEndpoints,
+		},
+		Storage:     store.Storage{Flash: true},
+		Replication: store.Replication{Sync: true, Strong: true, FillDelay: true},
+		API: store.API{
+			Serves:    []requirements.Feature{requirements.Hashes},
+			ServesOwn: []requirements.Feature{requirements.LargeValues},
+		},
 		Limits: store.Limits{Nodes: cluster.MaxMembers, MinMark: model.MarkLeast, Sections: sections()},
-		Test:   store.Test{SharedConnections: true, XDR: true, Priors: priors},
 	}}
 }
 
@@ -59,10 +63,15 @@ func (*node) RecordSize(r model.Record, _ float64) store.Size {
 	if err != nil {
 		b = r.Value // a rare sample may exceed the limits, which Check tests at p90
 	}
-	return store.Size{Body: b, Memory: float64(model.SlotBytes(b)), Flash: float64(model.FlashBytes(b)) * model.BlockShare(b), Pages: model.ReadPages(b)}
+	return store.Size{
+		Body:   b,
+		Memory: float64(slotBytes(b)),
+		Flash:  float64(flashBytes(b)) * blockShare(b),
+		Pages:  readPages(b),
+	}
 }
 
-func (*node) IndexBytes(records float64) float64 { return model.ClusterIndexBytes(records) }
+func (*node) IndexBytes(records float64) float64 { return clusterIndexBytes(records) }
 
 func (*node) Guarantees(r *requirements.Requirements) []string {
 	return store.PartitionedGuarantees(r)

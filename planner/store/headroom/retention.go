@@ -6,7 +6,6 @@ import (
 	"math"
 
 	"headroom/node/retention"
-	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
 	"headroom/planner/store"
@@ -34,8 +33,8 @@ func (*node) DeadRecords(r *requirements.Requirements, n *requirements.Namespace
 	if r.Redundancy.Strong {
 		kept = retention.StrongTombstones.Seconds() + lap/2
 	}
-	d := store.Dead{Tombstones: t.Deletes * kept, TombstoneBytes: float64(model.FlashBytes(0)),
-		Scan: store.Scan{Block: model.WriteBlock, Step: retention.RaidStep.Seconds(), Pause: retention.RaidEvery.Seconds()}}
+	d := store.Dead{Tombstones: t.Deletes * kept, TombstoneBytes: float64(flashBytes(0)),
+		Scan: store.Scan{Block: writeBlock, Step: retention.RaidStep.Seconds(), Pause: retention.RaidEvery.Seconds()}}
 	if t.Deletes > 0 {
 		age := t.Records / max(t.Puts, t.Deletes) // of the version that a delete replaces
 		d.Waits = append(d.Waits, store.Wait{Rate: t.Deletes, Ahead: age + kept, Tombstone: true})

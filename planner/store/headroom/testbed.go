@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"headroom/loadgen/result"
+	"headroom/planner/model"
 	"headroom/planner/planfile"
 	"headroom/planner/requirements"
 	"headroom/planner/store"
@@ -24,10 +25,19 @@ func (s *node) Servers(r *result.Run) store.Servers {
 	return servers
 }
 
+func (*node) Priors() *model.Model {
+	m := model.Priors()
+	m.ReplicaKiBCPU = model.Between(1, 6, 20)
+	return m
+}
+
+// ShippingCaveat returns "", because the costs of XDR were measured on this store.
+func (*node) ShippingCaveat() string { return "" }
+
 // testServer implements store.Testbed.
 type testServer struct{}
 
-func (testServer) Traits() store.TestbedTraits { return store.TestbedTraits{} }
+func (testServer) Traits() store.TestbedTraits { return store.TestbedTraits{SharedConnections: true} }
 
 func (testServer) CostSettings() map[string]string { return nil }
 

@@ -43,9 +43,9 @@ func New(version string) store.Store {
 		traits: store.Traits{
 			Product: store.Product{DefaultVersion: defaultVersion, ConfigFile: "memcached.sh",
 				NewestManaged: map[string]string{"ElastiCache": defaultVersion}},
-			Features: store.Features{StoredKeys: true, Eviction: true,
-				Serves: []requirements.Feature{requirements.Eviction, requirements.LargeValues}},
-			Limits: store.Limits{DataLimit: "memory-limit"},
+			Storage: store.Storage{StoredKeys: true, Eviction: true},
+			API:     store.API{Serves: []requirements.Feature{requirements.Eviction, requirements.LargeValues}},
+			Limits:  store.Limits{DataLimit: "memory-limit"},
 		},
 	}
 }

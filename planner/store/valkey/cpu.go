@@ -23,9 +23,9 @@ func (s *server) Defaults() *model.Model {
 	return m
 }
 
-// priors returns costs that also cover virtual machines with slow system calls, on which
+// Priors returns costs that also cover virtual machines with slow system calls, on which
 // a local run measured 11.5 us for a GET without pipelining.
-func (s *server) priors() *model.Model {
+func (s *server) Priors() *model.Model {
 	m, t := s.Defaults(), model.Between
 	m.ReadCPU, m.WriteCPU, m.ReplicaCPU = t(0.6, 1.3, 2.5), t(1, 2.2, 4), t(0.8, 1.6, 3.5)
 	m.BatchCPU, m.ReplicaBatchCPU = t(3.5, 10, 18), t(4, 12, 25)

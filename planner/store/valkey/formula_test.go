@@ -141,7 +141,7 @@ func TestHashTablesDoubleWhenFull(t *testing.T) {
 func TestDefaultsOfEachVersion(t *testing.T) {
 	f := func(s store.Store, backlog, clusterKey float64, fieldTTLs bool) {
 		t.Helper()
-		sh, serves := s.(store.Sharder), slices.Contains(s.Traits().Features.Serves, requirements.FieldTTLs)
+		sh, serves := s.(store.Sharder), slices.Contains(s.Traits().API.Serves, requirements.FieldTTLs)
 		if sh.MinBacklog() != backlog || sh.ClusterKeyBytes() != clusterKey || serves != fieldTTLs {
 			t.Errorf("%s: backlog %g, %g bytes per key in a cluster, field TTLs %v; want %g, %g, %v",
 				s.ID(), sh.MinBacklog(), sh.ClusterKeyBytes(), serves, backlog, clusterKey, fieldTTLs)

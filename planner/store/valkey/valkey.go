@@ -32,6 +32,7 @@ var fieldTTLsSince = map[string]int{Name: 900, RedisName: 704}
 
 // server is one version of Valkey or Redis.
 type server struct {
+	store.BasicMeter
 	id      model.StoreID
 	release int // see store.Release
 	traits  store.Traits
@@ -66,15 +67,14 @@ func newServer(name, version, defaultVersion string) *server {
 		traits: store.Traits{
 			Product: store.Product{Family: RedisName, DefaultVersion: defaultVersion, ConfigFile: name + ".conf",
 				Monitoring: store.InfoCommand},
-			Features: store.Features{StoredKeys: true, Snapshots: true, Eviction: true, Collections: true, Tunable: true,
-				Serves: served, ServesOwn: []requirements.Feature{requirements.Modules}},
-			Limits: store.Limits{DataLimit: "maxmemory", EmptyData: 1 << 20},
+			Storage: store.Storage{StoredKeys: true, Snapshots: true, Eviction: true},
+			API:     store.API{Collections: true, Serves: served, ServesOwn: []requirements.Feature{requirements.Modules}},
+			Limits:  store.Limits{DataLimit: "maxmemory", EmptyData: 1 << 20},
 		},
 	}
 	if s.release >= fieldTTLsSince[name] {
-		s.traits.Features.Serves = append(slices.Clone(served), requirements.FieldTTLs)
+		s.traits.API.Serves = append(slices.Clone(served), requirements.FieldTTLs)
 	}
-	s.traits.Test.Priors = s.priors()
 	return s
 }
 

@@ -1,0 +1,69 @@
+package model
+
+import (
+	"errors"
+	"math"
+	"math/bits"
+
+	"headroom/node/record"
+)
+
+// PageBytes is the unit in which devices are read.
+const PageBytes = 4096
+
+// Record holds the properties of a record that determine its size. Sizes are in bytes.
+type Record struct {
+	Value   int  // the total size of all bins, which share it evenly; at least 0
+	Bins    int  // the number of bins; 0 means 1
+	BinName int  // the length of each bin's name; 0 means 1
+	Set     int  // the length of the set's name; 0 means no set
+	Key     int  // the length of the key; 0 means that the key is not stored
+	Tomb    bool // the record is a tombstone, which has no body
+}
+
+// BodyBytes returns the length that record.AppendBody would produce, without encoding the record.
+// Generated workloads use it to size their values. A record that exceeds a limit yields the error of
+// package record. For the size of a record in a store, see store.Store.RecordSize.
+func (r Record) BodyBytes() (int, error) {
+	if r.Tomb {
+		return 0, nil
+	}
+	nbins, name := max(r.Bins, 1), max(r.BinName, 1)
+	switch {
+	case r.Value < 0:
+		return 0, errors.New("model: a value below 0 bytes")
+	case r.Set > record.MaxSet:
+		return 0, record.ErrSet
+	case name > record.MaxBinName:
+		return 0, record.ErrBinName
+	case nbins > record.MaxBins:
+		return 0, record.ErrBins
+	}
+	n := 1 + r.Set + uvarint(nbins)
+	if r.Key > 0 {
+		n += 1 + uvarint(r.Key) + r.Key
+	}
+	each, more := r.Value/nbins, r.Value%nbins
+	n += nbins*(1+name) + r.Value + more*uvarint(each+1) + (nbins-more)*uvarint(each)
+	if n > record.MaxSize {
+		return 0, record.ErrTooBig
+	}
+	return n, nil
+}
+
+// uvarint returns the length of n as a base-128 varint.
+func uvarint(n int) int { return max((bits.Len(uint(n))+6)/7, 1) }
+
+// Fullest returns the expected number of records on the fullest node, if keys are placed at random and
+// each node is meant to hold the given share. The maximum of n independent normal deviates is near the
+// quantile (n - 0.375)/(n + 0.25) (Blom 1958). The counts have a fixed sum, which multiplies their
+// variance by n/(n - 1).
+func Fullest(records, share float64, nodes int) float64 {
+	mean := records * share
+	if nodes < 2 || share >= 1 || mean <= 0 {
+		return mean
+	}
+	p := (float64(nodes) - 0.375) / (float64(nodes) + 0.25)
+	variance := mean * (1 - share) * float64(nodes) / float64(nodes-1)
+	return mean + math.Sqrt(variance)*math.Sqrt2*math.Erfinv(2*p-1)
+}

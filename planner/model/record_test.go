@@ -1,0 +1,78 @@
+package model
+
+import (
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"headroom/node/record"
+)
+
+// encode makes the record that r describes with the node's own encoder.
+func encode(r Record) (record.Body, error) {
+	nbins, name := max(r.Bins, 1), max(r.BinName, 1)
+	var bins []record.Bin
+	for i := range nbins {
+		size := r.Value / nbins
+		if i < r.Value%nbins {
+			size++
+		}
+		label := strings.Repeat("x", name)
+		digits := []byte("0123456789abcdefghijklmnopqrstuvwxyz")
+		b := []byte(label)
+		b[0] = digits[i%len(digits)]
+		if name > 1 {
+			b[1] = digits[i/len(digits)%len(digits)]
+		}
+		bins = append(bins, record.Bin{Name: string(b), Value: record.Bytes(make([]byte, size))})
+	}
+	var key record.Value
+	if r.Key > 0 {
+		key = record.String(strings.Repeat("k", r.Key))
+	}
+	return record.AppendBody(nil, strings.Repeat("s", r.Set), key, bins)
+}
+
+func TestBodyBytesAreWhatTheEncoderWrites(t *testing.T) {
+	for _, value := range []int{0, 1, 10, 100, 127, 128, 1000, 16383, 16384, 100_000, 1 << 20, 8 << 20} {
+		for _, bins := range []int{1, 2, 7, 36} {
+			for _, r := range []Record{{Value: value, Bins: bins, BinName: 2}, {Value: value, Bins: bins, BinName: 15, Set: 63, Key: 20}, {Value: value, Bins: bins, BinName: 8, Set: 1, Key: 200}} {
+				body, err := encode(r)
+				got, gotErr := r.BodyBytes()
+				if !errors.Is(gotErr, err) && err != nil || (err == nil) != (gotErr == nil) || err == nil && got != len(body) {
+					t.Errorf("%+v: %d bytes, %v; the encoder makes %d, %v", r, got, gotErr, len(body), err)
+				}
+			}
+		}
+	}
+}
+
+func TestLimitsAreThoseOfTheRecord(t *testing.T) {
+	for _, c := range []struct {
+		r    Record
+		want error
+	}{{Record{Set: 64}, record.ErrSet}, {Record{BinName: 16}, record.ErrBinName}, {Record{Bins: 1025}, record.ErrBins}, {Record{Value: 8 << 20}, record.ErrTooBig}} {
+		if _, err := c.r.BodyBytes(); !errors.Is(err, c.want) {
+			t.Errorf("%+v: %v, want %v", c.r, err, c.want)
+		}
+	}
+}
+
+func TestFullestIsWhatRandomKeysGive(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 1))
+	for _, nodes := range []int{3, 5, 8} {
+		const records, rounds = 10_000, 300
+		sum := 0.0
+		for range rounds {
+			count := make([]float64, nodes)
+			for range records {
+				count[rng.IntN(nodes)]++
+			}
+			sum += slices.Max(count)
+		}
+		near(t, "records of the fullest node", Fullest(records, 1/float64(nodes), nodes), sum/rounds, 0.004)
+	}
+	near(t, "one node", Fullest(1000, 1, 1), 1000, 1e-9)
+}

@@ -1,0 +1,136 @@
+package headroom
+
+import (
+	"math"
+	"math/bits"
+
+	"headroom/node/cluster"
+	"headroom/node/storage"
+	"headroom/planner/model"
+	"headroom/planner/store"
+)
+
+// migrationOverhead is the bytes that migration sends with each body, and counts against its rate
+// limit: 20 for the digest, 27 for the metadata and 4 for the length.
+const migrationOverhead = 51
+
+func (*node) Footprint(body int) store.Footprint { return Footprint(body) }
+
+// Footprint returns the space that a record with a body of the given size takes on a node.
+func Footprint(body int) store.Footprint {
+	return store.Footprint{
+		Memory:            slotBytes(body),
+		Device:            flashBytes(body),
+		BlockFactor:       blockShare(body),
+		ReadPages:         readPages(body),
+		MigrationOverhead: migrationOverhead,
+	}
+}
+
+// The layout of the memory engine; see entries.go, index.go and slab.go in node/storage. The tests
+// compare it with a running engine.
+const (
+	indexEntryBytes = 44 // one record in the primary index
+	indexRowBytes   = 24 // the metadata shared by the records that one master wrote in one view
+	tableLoad       = 2  // the records per bucket above which a hash table doubles
+	tableMinBits    = 6
+	tableMaxBits    = 18
+)
+
+// slotBytes returns the memory that a body of n bytes occupies. The size classes are 4 bytes apart up
+// to 128 bytes and 16 bytes apart up to 1 KiB. Above that, there are eight for each doubling.
+func slotBytes(n int) int {
+	const fine, fineStep, small, step = 128, 4, 1 << 10, 16
+	if n <= fine {
+		return (n + fineStep - 1) / fineStep * fineStep
+	}
+	if n <= small {
+		return (n + step - 1) / step * step
+	}
+	eighth := 1 << (bits.Len(uint(n-1)) - 4)
+	return (n + eighth - 1) / eighth * eighth
+}
+
+// partitionIndexBytes returns the size of the primary index for one replica of a partition: an entry
+// for each record, the hash table, and one dictionary row.
+func partitionIndexBytes(records int) int {
+	if records <= 0 {
+		return 0
+	}
+	b := min(max(bits.Len(uint(records-1)/tableLoad), tableMinBits), tableMaxBits)
+	return records*indexEntryBytes + slotBytes(4<<b) + indexRowBytes
+}
+
+// clusterIndexBytes returns the expected size of the primary index for one replica of a namespace.
+// Records fall on partitions at random, so some partitions double their hash table before the average
+// partition does.
+func clusterIndexBytes(records float64) float64 {
+	if records <= 0 {
+		return 0
+	}
+	per := records / cluster.Partitions
+	table := 0.0
+	last := 0.0 // probability that the table has more than 2^b buckets
+	// No partition is 40 standard deviations above the mean: that probability underflows to zero.
+	most := per + 40*math.Sqrt(per)
+	for b := tableMaxBits; b >= tableMinBits && last < 1; b-- {
+		more := 1.0
+		if n := float64(int(tableLoad) << (b - 1)); b > tableMinBits {
+			if n > most {
+				continue
+			}
+			more = chanceAbove(per, n)
+		}
+		table += (more - last) * float64(slotBytes(4<<b))
+		last = more
+	}
+	return records*indexEntryBytes + cluster.Partitions*-math.Expm1(-per)*(table+indexRowBytes)
+}
+
+// chanceAbove returns the probability that a partition with the given mean has more than n records.
+func chanceAbove(mean, n float64) float64 {
+	return math.Erfc((n+0.5-mean)/math.Sqrt(2*mean)) / 2
+}
+
+// The layout of the flash engine; see format.go in node/storage.
+const (
+	flashHeader = 64  // precedes each body
+	flashUnit   = 16  // a record begins at a multiple of this
+	blockFrame  = 128 // the header and the trailer of a write block
+
+	// writeBlock is the default write-block-size. Plans configure largeWriteBlock for records that do
+	// not fit it.
+	writeBlock      = storage.DefaultWriteBlock
+	largeWriteBlock = 8 << 20
+)
+
+// fitsWriteBlock reports whether a body of n bytes fits a write block of the default size.
+func fitsWriteBlock(n int) bool { return flashBytes(n) <= writeBlock-blockFrame }
+
+// flashBytes returns the space that a body of n bytes takes in a write block.
+func flashBytes(n int) int { return (flashHeader + n + flashUnit - 1) / flashUnit * flashUnit }
+
+// readPages returns the mean number of pages that a read of a body of n bytes touches. For example,
+// one in four records of 1,104 bytes spans two pages.
+func readPages(n int) float64 {
+	return float64(flashBytes(n)+model.PageBytes-flashUnit) / model.PageBytes
+}
+
+// cachedBytes returns the bytes of records that the engine keeps in memory for a device: the most
+// recently flushed blocks, and the current block, which is half full on average. See volume.go in
+// node/storage.
+func cachedBytes(device, block int64) float64 {
+	const maxCache, deviceBytesPerCachedByte = 32 << 20, 128
+	return float64(max(min(maxCache, device/deviceBytesPerCachedByte)/block*block, block)) + float64(block)/2
+}
+
+// blockShare returns the device bytes for each byte of flashBytes(n). No record spans two write blocks,
+// so large records leave part of each block empty.
+func blockShare(n int) float64 {
+	span := flashBytes(n)
+	block := writeBlock
+	if !fitsWriteBlock(n) {
+		block = largeWriteBlock
+	}
+	return float64(block) / float64(max((block-blockFrame)/span, 1)*span)
+}

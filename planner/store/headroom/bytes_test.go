@@ -1,0 +1,167 @@
+package headroom
+
+import (
+	"fmt"
+	"math"
+	"testing"
+
+	"headroom/node/disk"
+	"headroom/node/disk/faulty"
+	"headroom/node/hlc"
+	"headroom/node/record"
+	"headroom/node/storage"
+	"headroom/planner/model"
+	"headroom/workloads/expect"
+)
+
+// encode returns the body of a record with one bin, which has a name of two bytes.
+func encode(valueBytes int) (record.Body, error) {
+	return record.AppendBody(nil, "", record.Value{}, []record.Bin{{Name: "00", Value: record.Bytes(make([]byte, valueBytes))}})
+}
+
+func near(t *testing.T, what string, got, want, tolerance float64) {
+	t.Helper()
+	if !(math.Abs(got-want) <= tolerance*math.Abs(want)) {
+		t.Errorf("%s = %.6g, want %.6g within %g", what, got, want, tolerance)
+	}
+}
+
+func TestMemoryIsWhatTheEngineUses(t *testing.T) {
+	for _, value := range []int{1, 100, 1000, 5000} {
+		e, err := storage.Open(storage.Config{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := model.Record{Value: value, BinName: 2}
+		body, err := encode(value)
+		if err != nil {
+			t.Fatal(err)
+		}
+		const n = 2000
+		counts := map[int]int{}
+		for i := range int64(n) {
+			d, err := record.NewDigest("", record.Int(i))
+			if err != nil {
+				t.Fatal(err)
+			}
+			counts[d.Partition()]++
+			m := record.Meta{Version: record.Version{Regime: 1, Stamp: hlc.Stamp(i + 1), Node: 1}, Generation: 1}
+			if err := e.Put(&d, m, body); err != nil {
+				t.Fatal(err)
+			}
+		}
+		index := 0
+		for _, c := range counts {
+			index += partitionIndexBytes(c)
+		}
+		size, _ := r.BodyBytes()
+		s := e.Stats()
+		if int64(index) != s.IndexBytes || int64(n*slotBytes(size)) != s.DataBytes {
+			t.Errorf("value %d: computed index %d and data %d, the engine uses %d and %d", value, index, n*slotBytes(size), s.IndexBytes, s.DataBytes)
+		}
+		if err := e.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestDeviceBytesAreWhatTheEngineUses(t *testing.T) {
+	for _, value := range []int{1, 100, 5000} {
+		e, err := storage.Open(storage.Config{Log: &storage.LogConfig{Name: "test", Node: 1, Serial: true, NewID: func() uint64 { return 7 },
+			Devices: []disk.Device{disk.NewMemory("device", 64<<20, 4096)}, Dir: faulty.NewDir()}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, err := encode(value)
+		if err != nil {
+			t.Fatal(err)
+		}
+		const n = 500
+		for i := range int64(n) {
+			d, err := record.NewDigest("", record.Int(i))
+			if err != nil {
+				t.Fatal(err)
+			}
+			m := record.Meta{Version: record.Version{Regime: 1, Stamp: hlc.Stamp(i + 1), Node: 1}, Generation: 1}
+			if err := e.Put(&d, m, body); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got, want := e.Devices()[0].UsedBytes, int64(n*flashBytes(len(body))); got != want {
+			t.Errorf("value %d: the engine uses %d bytes, computed %d", value, got, want)
+		}
+		if s := e.Stats(); s.DataBytes != 0 {
+			t.Errorf("value %d: %d bytes of bodies in memory beside the device", value, s.DataBytes)
+		}
+		if err := e.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestIndexOfAClusterIsTheSumOfItsPartitions(t *testing.T) {
+	for _, per := range []int{30, 200, 700, 1500, 100_000, 300_000} {
+		near(t, "index bytes", clusterIndexBytes(float64(per)*4096), float64(partitionIndexBytes(per))*4096, 0.001)
+	}
+	// Just below a doubling a quarter of the partitions are beyond it.
+	near(t, "index bytes at 1000", clusterIndexBytes(1000*4096), float64(1000*44+2048*1.22+24)*4096, 0.005)
+	if v := clusterIndexBytes(0); v != 0 || math.IsNaN(v) {
+		t.Errorf("no records take %g bytes", v)
+	}
+}
+
+func TestLargeRecordsLeaveBlocksEmpty(t *testing.T) {
+	if v := blockShare(100); v > 1.001 || v < 1 {
+		t.Errorf("a small record takes %g of its bytes", v)
+	}
+	near(t, "two of 400 KB in a block of 1 MiB", blockShare(400_000), 1<<20/float64(2*flashBytes(400_000)), 1e-9)
+}
+
+func TestReadsTouchThePagesOfTheirRecord(t *testing.T) {
+	for _, n := range []int{0, 100, 1039, 4000, 5000, 100_000} {
+		sum, offsets := 0, model.PageBytes/flashUnit
+		for i := range offsets {
+			sum += (i*flashUnit + flashBytes(n) + model.PageBytes - 1) / model.PageBytes
+		}
+		near(t, "pages of a read", readPages(n), float64(sum)/float64(offsets), 1e-9)
+	}
+}
+
+func TestADeviceLeavesItsLastBlocksInMemory(t *testing.T) {
+	near(t, "a small device", cachedBytes(34<<20, 128<<10), 2.5*(128<<10), 1e-9)
+	near(t, "a large one", cachedBytes(1<<40, 1<<20), 32.5*(1<<20), 1e-9)
+}
+
+func TestSizesInMemory(t *testing.T) {
+	for body, want := range map[int]int{1: 4, 125: 128, 128: 128, 129: 144, 1008: 1008, 1009: 1024, 1025: 1152, 2048: 2048,
+		2049: 2304} {
+		expect.Equal(t, fmt.Sprint("slot of ", body), slotBytes(body), want)
+	}
+	// A table has 4 bytes for each bucket, at most two records for each, and 2^6 to 2^18 buckets.
+	for records, buckets := range map[int]int{1: 64, 128: 64, 129: 128, 1024: 512, 1025: 1024, 9e6: 1 << 18} {
+		expect.Equal(t, fmt.Sprint("index of ", records), partitionIndexBytes(records), 44*records+4*buckets+24)
+	}
+	expect.Equal(t, "empty index", float64(partitionIndexBytes(0))+clusterIndexBytes(0), 0)
+	for mean, table := range map[float64]float64{
+		0.5:   256,
+		1500:  4096,
+		9e6:   4 << 18,
+		128.5: 256 + 256*0.5,      // half of the partitions have more than 128 records
+		1000:  2048 + 2048*.21924, // 1,024.5 is 0.7748 standard deviations above the mean
+	} {
+		overhead := clusterIndexBytes(4096*mean)/4096 - 44*mean
+		near(t, fmt.Sprint("tables with a mean of ", mean), overhead, (1-math.Exp(-mean))*(table+24), 1e-5)
+	}
+}
+
+func TestSizesOnADevice(t *testing.T) {
+	expect.Equal(t, "bytes", [3]int{flashBytes(0), flashBytes(16), flashBytes(17)}, [3]int{64, 80, 96})
+	const largest = 1<<20 - 128 - 64
+	expect.Equal(t, "fits", [2]bool{fitsWriteBlock(largest), fitsWriteBlock(largest + 1)}, [2]bool{true, false})
+	expect.Digits(t, "block share", []float64{blockShare(400e3 - 64), blockShare(1<<19 - 64), blockShare(1<<20 - 64)},
+		[]float64{1048576 / 800e3, 2, 8.0 / 7})
+	expect.Digits(t, "pages", readPages(1040), 1+1088.0/4096)
+	const mib = 1 << 20
+	expect.Digits(t, "cache", []float64{cachedBytes(64*mib, mib), cachedBytes(1400*mib, 2*mib), cachedBytes(1<<40, mib)},
+		[]float64{1.5 * mib, 11 * mib, 32.5 * mib})
+}
