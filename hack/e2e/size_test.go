@@ -120,9 +120,9 @@ func checkMeasurements(t *testing.T, p *planfile.Plan, dir string) {
 	if err != nil || m.StoreID().Name != p.Store.OrDefault().Name {
 		t.Fatalf("the model of %s: %+v, %v", p.Store.Title(), m, err)
 	}
-	defaults := m.Rests("read_cpu_us", "write_cpu_us")
+	defaults := m.UsesDefault("read_cpu_us", "write_cpu_us")
 	if p.Best().Sharding == nil {
-		defaults = m.RestsCPU() || m.Rests("request_bytes", "failover_s")
+		defaults = m.UsesDefaultCPU() || m.UsesDefault("request_bytes", "failover_s")
 	}
 	if !defaults {
 		return

@@ -184,14 +184,16 @@ func TestThePriceIsThatOfTheContract(t *testing.T) {
 	}
 	for price, want := range map[string]float64{"on-demand": 0.686, "reserved-1y": 0.4158, "reserved-3y": 0.2764, "spot": 0.2966} {
 		p := ofCatalog(t, twoBillion, "catalog.types=i4i.2xlarge", "catalog.price="+price)
-		if got := *p.Best().USDPerHour / float64(p.Best().Nodes); math.Abs(got-want) > 1e-4 || strings.Contains(p.Summary, "reserved for three years") != (price == "reserved-3y") {
+		if got := *p.Best().USDPerHour / float64(p.Best().Nodes); math.Abs(got-want) > 1e-4 ||
+			strings.Contains(p.Summary, "reserved for three years") != (price == "reserved-3y") {
 			t.Errorf("%s: $%g a node, want $%g", price, got, want)
 		}
 	}
 	// Where nobody published a price the one on demand says which is cheapest.
 	onDemand := ofCatalog(t, twoBillion, "catalog.types=L*s_v4").Best()
 	p := ofCatalog(t, twoBillion, "catalog.types=L*s_v4", "catalog.price=spot")
-	if best := p.Best(); best.USDPerHour != nil || best.Type != onDemand.Type || best.Nodes != onDemand.Nodes || !strings.Contains(p.Summary, "on demand it is") {
+	if best := p.Best(); best.USDPerHour != nil || best.Type != onDemand.Type || best.Nodes != onDemand.Nodes ||
+		!strings.Contains(p.Summary, "on demand it is") {
 		t.Errorf("%d x %s for %v: %s", best.Nodes, best.Type, best.USDPerHour, p.Summary)
 	}
 	if p := ofCatalog(t, twoBillion, "catalog.types=L8s_v4,c4-highmem-8-lssd", "catalog.price=spot"); !strings.Contains(p.Summary, "1 of 2 machine types without a published price") {

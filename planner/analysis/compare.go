@@ -27,7 +27,7 @@ func Compare(a, b *planfile.Plan) ([]planfile.Difference, error) {
 	}
 	add(planfile.DiffInput, "store", a.Store.Title(), b.Store.Title())
 	add(planfile.DiffInput, "model", a.Model.Name, b.Model.Name)
-	x, y := answerLines(a), answerLines(b)
+	x, y := recommendationLines(a), recommendationLines(b)
 	for i := range x {
 		add(planfile.DiffAnswer, x[i][0], x[i][1], y[i][1])
 	}
@@ -53,9 +53,9 @@ func fewestText(c *planfile.Candidate) string {
 	return fmt.Sprintf("%d nodes", c.Nodes)
 }
 
-// answerLines describes the recommendation as pairs of a name and a text. The names are always the
+// recommendationLines describes the recommendation as pairs of a name and a text. The names are always the
 // same.
-func answerLines(p *planfile.Plan) [][2]string {
+func recommendationLines(p *planfile.Plan) [][2]string {
 	names := []string{"answer", "nodes", "cost", "binding", "why not fewer", "probability", "rebuild", "a partition lost", "bytes per node"}
 	lines := make([][2]string, len(names))
 	for i, n := range names {
@@ -73,7 +73,8 @@ func answerLines(p *planfile.Plan) [][2]string {
 	} else if c.USDPerHour != nil {
 		set(2, "$%.2f an hour", *c.USDPerHour)
 	}
-	set(3, "%s in state %s at %s", planfile.ResourceName(c.Binding.Resource), planfile.StateName(c.Binding.State), display.Percent(*c.Binding.Utilisation))
+	set(3, "%s in state %s at %s", planfile.ResourceName(c.Binding.Resource), planfile.StateName(c.Binding.State),
+		display.Percent(*c.Binding.Utilisation))
 	set(4, "%s in state %s", planfile.ResourceName(c.WhyNotFewer.Resource), planfile.StateName(c.WhyNotFewer.State))
 	set(5, "%s", display.Odds(c.PFeasible))
 	if c.RebuildSec != nil {
@@ -87,11 +88,11 @@ func answerLines(p *planfile.Plan) [][2]string {
 }
 
 func compareRequirements(a, b *requirements.Requirements) ([]planfile.Difference, error) {
-	x, err := flat(a)
+	x, err := flattenRequirements(a)
 	if err != nil {
 		return nil, err
 	}
-	y, err := flat(b)
+	y, err := flattenRequirements(b)
 	if err != nil {
 		return nil, err
 	}
@@ -111,8 +112,8 @@ func compareRequirements(a, b *requirements.Requirements) ([]planfile.Difference
 	return list, nil
 }
 
-// flat returns the requirements as values by dotted key.
-func flat(r *requirements.Requirements) (map[string]string, error) {
+// flattenRequirements returns the values of the requirements by their dotted keys.
+func flattenRequirements(r *requirements.Requirements) (map[string]string, error) {
 	text, err := json.Marshal(r)
 	if err != nil {
 		return nil, err

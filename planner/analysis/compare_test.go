@@ -71,7 +71,7 @@ func TestCompareListsEachDifferenceWithBothValues(t *testing.T) {
 	add(planfile.DiffCandidate, "y, RF 3, 2 racks", "not feasible", "6 nodes")
 	wantSame(t, "differences", got, want)
 
-	for _, line := range answerLines(&planfile.Plan{}) {
+	for _, line := range recommendationLines(&planfile.Plan{}) {
 		wantSame(t, line[0]+" without a recommendation", line[1], "none")
 	}
 }

@@ -21,14 +21,14 @@ type Observed struct {
 	Namespaces  map[string]Seen
 }
 
-// Seen is one namespace of a running cluster.
+// Seen holds the measurements of one namespace of a running cluster.
 type Seen struct {
-	Records     float64 // the records of all replicas
-	ReadsPerSec float64
-	WritesPerS  float64 // at masters
-	MostBytes   float64 // index and data at the fullest node
-	Unavailable float64 // partitions
-	Migrating   float64 // partitions to migrate
+	Records      float64 // the records of all replicas
+	ReadsPerSec  float64
+	WritesPerS   float64 // the writes per second, counted at their masters
+	MaxNodeBytes float64 // the bytes of index and data on the fullest node
+	Unavailable  float64 // the number of unavailable partitions
+	Migrating    float64 // the number of partitions that remain to be migrated
 }
 
 // driftTolerance is the share by which a measurement may exceed the plan. The nodes of a small
@@ -48,9 +48,16 @@ func Drift(p *planfile.Plan, o Observed) ([]planfile.DriftLine, error) {
 	}
 	var list []planfile.DriftLine
 	add := func(what string, planned, found float64, over bool, format string, args ...any) {
-		list = append(list, planfile.DriftLine{What: what, Planned: planfile.Finite(planned), Found: planfile.Finite(found), Over: over, Text: fmt.Sprintf(format, args...)})
+		list = append(list, planfile.DriftLine{
+			What:    what,
+			Planned: planfile.Finite(planned),
+			Found:   planfile.Finite(found),
+			Over:    over,
+			Text:    fmt.Sprintf(format, args...),
+		})
 	}
-	add("nodes", float64(best.Nodes), float64(o.Members), o.Members < max(best.Nodes, o.Nodes), "%s", nodesText(best.Nodes, o.Members, o.Nodes))
+	add("nodes", float64(best.Nodes), float64(o.Members), o.Members < max(best.Nodes, o.Nodes), "%s",
+		nodesText(best.Nodes, o.Members, o.Nodes))
 	bytes, planned, records := 0.0, 0.0, 0.0
 	for i := range p.Requirements.Namespaces {
 		n := &p.Requirements.Namespaces[i]
@@ -60,34 +67,39 @@ func Drift(p *planfile.Plan, o Observed) ([]planfile.DriftLine, error) {
 			continue
 		}
 		d := plan.NamespaceDemand(p.Requirements, s, n)
-		bytes += seen.MostBytes
+		bytes += seen.MaxNodeBytes
 		found := seen.Records / float64(best.Copies)
-		planned, records = planned+d.Records, records+found
-		add(n.Name+" records", d.Records, found, beyond(found, d.Records), "%s", compared(found, d.Records, "records"))
-		add(n.Name+" reads", d.Reads, seen.ReadsPerSec, beyond(seen.ReadsPerSec, d.Reads), "%s", compared(seen.ReadsPerSec, d.Reads, "reads a second at the peak"))
-		add(n.Name+" writes", d.Writes, seen.WritesPerS, beyond(seen.WritesPerS, d.Writes), "%s", compared(seen.WritesPerS, d.Writes, "writes a second at the peak"))
+		planned += d.Records
+		records += found
+		add(n.Name+" records", d.Records, found, exceedsPlan(found, d.Records), "%s", describeShare(found, d.Records, "records"))
+		add(n.Name+" reads", d.Reads, seen.ReadsPerSec, exceedsPlan(seen.ReadsPerSec, d.Reads), "%s",
+			describeShare(seen.ReadsPerSec, d.Reads, "reads a second at the peak"))
+		add(n.Name+" writes", d.Writes, seen.WritesPerS, exceedsPlan(seen.WritesPerS, d.Writes), "%s",
+			describeShare(seen.WritesPerS, d.Writes, "writes a second at the peak"))
 		if seen.Unavailable > 0 {
 			add(n.Name+" unavailable", 0, seen.Unavailable, true, "%.0f partitions have no complete replica", seen.Unavailable)
 		}
 		if seen.Migrating > 0 {
-			add(n.Name+" migrating", 0, seen.Migrating, false, "%.0f partitions are being migrated, so the results per node are temporary", seen.Migrating)
+			add(n.Name+" migrating", 0, seen.Migrating, false,
+				"%.0f partitions are being migrated, so the results per node are temporary", seen.Migrating)
 		}
 	}
 	for name := range o.Namespaces {
-		if !slices.ContainsFunc(p.Requirements.Namespaces, func(n requirements.Namespace) bool { return n.Name == name }) && o.Namespaces[name].Records > 0 {
+		inPlan := slices.ContainsFunc(p.Requirements.Namespaces, func(n requirements.Namespace) bool { return n.Name == name })
+		if !inPlan && o.Namespaces[name].Records > 0 {
 			add(name, math.NaN(), o.Namespaces[name].Records, true, "namespace %q is not in the plan and holds records", name)
 		}
 	}
 	bytes += o.DeviceBytes
-	text := whyBytes(p, best, bytes)
+	text := describeBytes(p, best, bytes)
 	if each := bytes / records * planned / best.BytesPerNode; records > 0 && math.Abs(each-1) > driftTolerance {
 		text += fmt.Sprintf("; a record takes %.2g times the planned bytes", each)
 	}
-	add("bytes per node", best.BytesPerNode, bytes, beyond(bytes, best.BytesPerNode), "%s", text)
+	add("bytes per node", best.BytesPerNode, bytes, exceedsPlan(bytes, best.BytesPerNode), "%s", text)
 	return list, nil
 }
 
-func beyond(found, planned float64) bool { return found > planned*(1+driftTolerance) }
+func exceedsPlan(found, planned float64) bool { return found > planned*(1+driftTolerance) }
 
 func nodesText(planned, members, answered int) string {
 	text := fmt.Sprintf("%d planned, %d in the cluster", planned, members)
@@ -97,24 +109,26 @@ func nodesText(planned, members, answered int) string {
 	return text
 }
 
-// compared describes a measured value and its share of the planned one.
-func compared(found, planned float64, what string) string {
+// describeShare describes a measured value and its share of the planned one.
+func describeShare(found, planned float64, what string) string {
 	if planned <= 0 {
 		return fmt.Sprintf("%s, none planned", explain.Counted(display.Number(found), what))
 	}
-	return fmt.Sprintf("%s, %s of the %s planned", explain.Counted(display.Number(found), what), display.Percent(found/planned), display.Number(planned))
+	return fmt.Sprintf("%s, %s of the %s planned", explain.Counted(display.Number(found), what),
+		display.Percent(found/planned), display.Number(planned))
 }
 
-// whyBytes compares the bytes of the fullest node with the plan and with the limit.
-func whyBytes(p *planfile.Plan, best *planfile.Candidate, found float64) string {
-	text := compared(found, best.BytesPerNode, "bytes at the fullest node")
+// describeBytes compares the bytes of the fullest node with the plan and with the limit.
+func describeBytes(p *planfile.Plan, best *planfile.Candidate, found float64) string {
+	text := describeShare(found, best.BytesPerNode, "bytes at the fullest node")
 	for _, s := range best.States {
 		if s.State != planfile.Healthy.Key() || best.BytesPerNode <= 0 {
 			continue
 		}
 		for _, r := range []planfile.Resource{planfile.DeviceBytes, planfile.Memory, planfile.IndexMemory} {
 			if use := s.Resources[r.Key()]; use != nil {
-				text += fmt.Sprintf("; the plan has %s at %s of its limit, this is %s", r.Name(), display.Percent(*use), display.Percent(*use*found/best.BytesPerNode))
+				text += fmt.Sprintf("; the plan has %s at %s of its limit, this is %s", r.Name(), display.Percent(*use),
+					display.Percent(*use*found/best.BytesPerNode))
 				break
 			}
 		}

@@ -46,9 +46,9 @@ func TestDriftComparesEachMeasurementWithThePlan(t *testing.T) {
 			{State: planfile.Healthy.Key(), Resources: map[string]*float64{"memory": new(0.8), planfile.IndexMemory.Key(): new(0.1)}}}})
 	drift := func(change func(o *Observed, a *Seen)) []planfile.DriftLine {
 		t.Helper()
-		a := Seen{Records: 1.6e6, ReadsPerSec: 5e3, WritesPerS: 3e3, MostBytes: 500}
+		a := Seen{Records: 1.6e6, ReadsPerSec: 5e3, WritesPerS: 3e3, MaxNodeBytes: 500}
 		o := Observed{Nodes: 6, Members: 6, DeviceBytes: 1800,
-			Namespaces: map[string]Seen{"b": {Records: 2.4e6, MostBytes: 700}, "empty": {}}}
+			Namespaces: map[string]Seen{"b": {Records: 2.4e6, MaxNodeBytes: 700}, "empty": {}}}
 		change(&o, &a)
 		o.Namespaces["a"] = a
 		lines, err := Drift(p, o)

@@ -97,7 +97,11 @@ func TestNoSmallerClusterWouldDo(t *testing.T) {
 }
 
 func TestADipOfTheChanceIsExplained(t *testing.T) {
-	p := &planfile.Plan{Curve: []planfile.Chance{{Nodes: 99, PFeasible: 0.9}, {Nodes: 105, PFeasible: 0.899}, {Nodes: 111, PFeasible: 0.97}}}
+	p := &planfile.Plan{Curve: []planfile.Chance{
+		{Nodes: 99, PFeasible: 0.9},
+		{Nodes: 105, PFeasible: 0.899},
+		{Nodes: 111, PFeasible: 0.97},
+	}}
 	if note := explain.CurveNote(p); note != "" {
 		t.Errorf("a thousandth is explained: %q", note)
 	}
@@ -120,13 +124,13 @@ func TestTwoResourcesThatAreShortArePricedTogether(t *testing.T) {
 	for i := range d {
 		d[i][planfile.Memory], d[i][planfile.CPU] = 1.2, 0.5+float64(i)/10 // CPU up to 1.4
 	}
-	if _, ok := d.enough(0.9, planfile.Memory); ok {
+	if _, ok := d.growthNeeded(0.9, planfile.Memory); ok {
 		t.Error("memory alone is said to be enough, where CPU is short in four draws of ten")
 	}
 	if a, b, ok := d.pair(0.9, planfile.Memory, planfile.CPU); !ok || math.Abs(a-1.2) > 1e-9 || math.Abs(b-1.3) > 1e-9 {
 		t.Errorf("%g times the memory and %g times the CPU, want 1.2 and 1.3: nine draws of ten", a, b)
 	}
-	if v, ok := d.enough(0.5, planfile.Memory); !ok || math.Abs(v-1.2) > 1e-9 {
+	if v, ok := d.growthNeeded(0.5, planfile.Memory); !ok || math.Abs(v-1.2) > 1e-9 {
 		t.Errorf("%g times the memory for half of the draws, want 1.2 alone", v)
 	}
 }

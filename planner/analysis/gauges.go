@@ -23,8 +23,8 @@ type gauge struct {
 // usage returns the utilization in a state under a demand, whose loads are l.
 type usage func(d *plan.Demand, l *plan.Loads, state planfile.State) float64
 
-// unexplained is the ratio of a measurement to the model from which the difference is reported.
-const unexplained = 1.5
+// unexplainedRatio is the ratio of a measurement to the model's prediction above which the difference is reported.
+const unexplainedRatio = 1.5
 
 // gauges lists the resources whose capacity is known. A measured utilization takes precedence
 // over the model, which then only predicts how it changes.
@@ -33,14 +33,16 @@ func (c *current) gauges() []gauge {
 	now, _ := c.demand(0, 1)
 	var list []gauge
 	if t := &c.today; t.DataLimit > 0 && t.DataUsed > 0 {
-		list = append(list, gauge{planfile.DataLimit, cmp.Or(c.ownLimitName(), "configured data limit"), c.dataOrigin, func(d *plan.Demand, _ *plan.Loads, state planfile.State) float64 {
+		use := func(d *plan.Demand, _ *plan.Loads, state planfile.State) float64 {
 			return c.peakData() / t.DataLimit * d.Body / now.Body * c.stored(state)
-		}})
+		}
+		list = append(list, gauge{planfile.DataLimit, cmp.Or(c.ownLimitName(), "configured data limit"), c.dataOrigin, use})
 	}
 	list = append(list, c.memoryGauge(now))
 	if now.Flash > 0 && c.modeled {
 		k := &c.Kind
-		list = append(list, c.modelGauge(k.Devices > 0, planfile.DeviceBytes), c.modelGauge(k.Devices > 0 && k.ReadIOPS > 0 && k.WriteIOPS > 0, planfile.DeviceIOPS))
+		knowsIOPS := k.Devices > 0 && k.ReadIOPS > 0 && k.WriteIOPS > 0
+		list = append(list, c.modelGauge(k.Devices > 0, planfile.DeviceBytes), c.modelGauge(knowsIOPS, planfile.DeviceIOPS))
 	}
 	list = append(list, c.cpuGauge(&average), c.networkGauge(&average))
 	var unknown []string
@@ -50,7 +52,8 @@ func (c *current) gauges() []gauge {
 		}
 	}
 	if len(unknown) > 0 {
-		c.note(planfile.CodeNotEvaluated, "Not evaluated: %s. Set today.type to a machine type of the catalog.", strings.Join(unknown, ", "))
+		c.note(planfile.CodeNotEvaluated, "Not evaluated: %s. Set today.type to a machine type of the catalog.",
+			strings.Join(unknown, ", "))
 	}
 	return slices.DeleteFunc(list, func(g gauge) bool { return g.use == nil })
 }
@@ -118,8 +121,9 @@ func (c *current) memoryGauge(now *plan.Demand) gauge {
 	if have >= want {
 		g.origin = c.dataOrigin
 	}
-	if have > unexplained*want && have-want > noticeable {
-		c.note(planfile.CodeUnexplained, "The model explains %s of a server's %s of resident memory.", display.Bytes(want), display.Bytes(have))
+	if have > unexplainedRatio*want && have-want > noticeable {
+		c.note(planfile.CodeUnexplained, "The model explains %s of a server's %s of resident memory.", display.Bytes(want),
+			display.Bytes(have))
 	}
 	return g
 }
@@ -128,7 +132,7 @@ func (c *current) memoryGauge(now *plan.Demand) gauge {
 func (c *current) cpuGauge(average *plan.Average) gauge {
 	t, g := &c.today, c.modelGauge(c.KnowsCPULimit(), planfile.CPU)
 	g.origin = model.Measured
-	if c.Model.RestsCPU() {
+	if c.Model.UsesDefaultCPU() {
 		g.origin = model.Default
 	}
 	switch {
@@ -152,19 +156,21 @@ func (c *current) cpuGauge(average *plan.Average) gauge {
 // networkGauge scales the model's traffic to the measured one.
 func (c *current) networkGauge(average *plan.Average) gauge {
 	known := !math.IsInf(c.Machine.Network, 1)
-	g, measured := c.modelGauge(known, planfile.Network), c.today.NetworkUsed*float64(max(c.today.Processes, 1))
+	g := c.modelGauge(known, planfile.Network)
+	measured := c.today.NetworkUsed * float64(max(c.today.Processes, 1))
 	if measured == 0 {
 		return g
 	}
 	const noticeable = 1 << 20
-	if c.modeled && c.today.NetworkUsed > unexplained*average.Network+noticeable {
+	if c.modeled && c.today.NetworkUsed > unexplainedRatio*average.Network+noticeable {
 		c.note(planfile.CodeUnexplained, "The model explains %s of the %s a second that the busiest process sends or receives.",
 			display.Bytes(average.Network), display.Bytes(c.today.NetworkUsed))
 	}
 	switch modeled := g.use; {
 	case !known:
 	case modeled == nil || average.Network == 0:
-		g.origin, g.use = c.loadOrigin, proportional(measured/c.Machine.Network/average.Demand.Limits.Network, average)
+		g.origin = c.loadOrigin
+		g.use = proportional(measured/c.Machine.Network/average.Demand.Limits.Network, average)
 	default:
 		g.origin, g.use = c.loadOrigin, func(d *plan.Demand, l *plan.Loads, state planfile.State) float64 {
 			return modeled(d, l, state) * measured / average.Network

@@ -15,12 +15,12 @@ import (
 const (
 	quarters      = 8
 	quarterMonths = 3
-	// rivals is the number of machine types that may replace the recommended one. They are the
-	// cheapest for the current load, because growth raises all costs alike.
-	rivals = 12
-	// worthMoving is the highest cost of a replacement, relative to adding machines of the same
+	// maxRivals is the number of machine types that are considered as replacements for the recommended one. They are
+	// the cheapest for the current load, because growth raises all costs alike.
+	maxRivals = 12
+	// maxReplacementCost is the highest cost of a replacement, relative to adding machines of the same
 	// type. A smaller saving is not worth the risk of replacing a cluster.
-	worthMoving = 0.9
+	maxReplacementCost = 0.9
 )
 
 // growth follows the recommended cluster for some quarters beyond the planning horizon. It returns
@@ -63,19 +63,21 @@ func rivalCandidates(pl *plan.Planner, choices []plan.Choice) []*plan.Candidate 
 			continue
 		}
 		c.Machines = sync.OnceValue(func() []plan.Machine { return pl.Machines(c.Kind, pl.Samples) })
-		if list = append(list, c); len(list) == rivals {
+		list = append(list, c)
+		if len(list) == maxRivals {
 			break
 		}
 	}
 	return list
 }
 
-// nextStep finds the cheapest feasible cluster when at has become too small, and describes the change.
-// It returns nil if there is none.
+// nextStep finds the cheapest feasible cluster after the cluster at has become too small, and describes the change. It
+// returns nil if there is none.
 func nextStep(ctx context.Context, pl *plan.Planner, at *plan.Candidate, list []*plan.Candidate) (next *plan.Candidate, text string) {
 	had, limit := at.Layout.Nodes, math.Inf(1)
-	if pl.Extend(at, limit); at.Feasible {
-		limit = worthMoving*planfile.OrInf(planfile.Finite(at.Total()-at.Traffic)) + at.Traffic
+	pl.Extend(at, limit)
+	if at.Feasible {
+		limit = maxReplacementCost*planfile.OrInf(planfile.Finite(at.Total()-at.Traffic)) + at.Traffic
 	}
 	others := slices.DeleteFunc(slices.Clone(list), func(c *plan.Candidate) bool { return c == at })
 	plan.Each(ctx, others, func(c *plan.Candidate) { pl.Extend(c, limit) })

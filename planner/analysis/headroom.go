@@ -17,7 +17,7 @@ import (
 // current is the cluster that runs today, with its measurements.
 type current struct {
 	*plan.Current
-	today   requirements.Today // scaled to the requirements
+	today   requirements.Today // the measurements, scaled to the requirements
 	modeled bool               // the store is known, so the model describes the cluster
 	notes   []planfile.Note
 	// The origins of the measurements of data and of load: measured, or calculated if they were scaled.
@@ -38,7 +38,11 @@ func todayHeadroom(pl *plan.Planner, r *requirements.Requirements, memory *planf
 	if title == "" || t.Servers == 0 {
 		return nil
 	}
-	h := &planfile.Headroom{Store: t.Store, Cluster: fmt.Sprintf("%s on %s", title, display.Plural(t.Servers, "server")), Failure: explain.Nodes(max(r.Redundancy.FailNodes, 1))}
+	h := &planfile.Headroom{
+		Store:   t.Store,
+		Cluster: fmt.Sprintf("%s on %s", title, display.Plural(t.Servers, "server")),
+		Failure: explain.Nodes(max(r.Redundancy.FailNodes, 1)),
+	}
 	if t.Shards > 1 {
 		h.Cluster += fmt.Sprintf(", %d shards", t.Shards)
 	}
@@ -49,10 +53,12 @@ func todayHeadroom(pl *plan.Planner, r *requirements.Requirements, memory *planf
 	c := &current{Current: pl.Current(r), today: *t, modeled: pl.TodayStore != nil}
 	c.scaleMeasurements()
 	if c.Small {
-		c.note(planfile.CodeAssumed, "The servers are small, so a quarter of their memory is reserved for the system instead of limits.memory-reserve.")
+		c.note(planfile.CodeAssumed,
+			"The servers are small, so a quarter of their memory is reserved for the system instead of limits.memory-reserve.")
 	}
 	if c.Kind.Managed() {
-		c.note(planfile.CodeAssumed, "%s is assumed to reserve %s of a node's memory. For more data, choose a larger node type or add shards.",
+		c.note(planfile.CodeAssumed,
+			"%s is assumed to reserve %s of a node's memory. For more data, choose a larger node type or add shards.",
 			c.Kind.Service, display.Percent(plan.ZeroNaN(c.Kind.ReservedMemory)))
 	}
 	if text := c.Store.Topology().Wording().Existing; c.modeled && text != "" {
@@ -84,7 +90,9 @@ func (c *current) summarize(h *planfile.Headroom) {
 	first := slices.MinFunc(h.Resources, func(a, b planfile.ResourceHeadroom) int {
 		return cmp.Compare(planfile.OrInf(a.Months), planfile.OrInf(b.Months))
 	})
-	h.Bottleneck, h.Spare, h.Months = least.Name, least.Spare, first.Months
+	h.Bottleneck = least.Name
+	h.Spare = least.Spare
+	h.Months = first.Months
 	sooner := applyForecast(h)
 	h.Text = explain.Headroom(h, &least, &first, c.Req.Grows() && !sooner)
 	if i := slices.IndexFunc(h.Resources, func(r planfile.ResourceHeadroom) bool { return r.Resource == planfile.DataLimit }); i >= 0 &&
@@ -107,8 +115,12 @@ func (c *current) scaleMeasurements() {
 	data, rate := c.Req.Volume()
 	if f := data / t.MeasuredData; t.DataUsed+t.Resident > 0 && math.Abs(f-1) > rounding {
 		t.Resident = max(t.Resident+(f-1)*cmp.Or(t.DataUsed, t.Resident), 0)
-		t.DataUsed, t.DataPeak, t.Evicting, c.dataOrigin = f*t.DataUsed, f*t.DataPeak, t.Evicting && f > 1, planfile.Calculated
-		c.note(planfile.CodeScaled, "Scaled: the requirements have %s of data, but today.data-used was measured with %s.", display.Bytes(data), display.Bytes(t.MeasuredData))
+		t.DataUsed = f * t.DataUsed
+		t.DataPeak = f * t.DataPeak
+		t.Evicting = t.Evicting && f > 1
+		c.dataOrigin = planfile.Calculated
+		c.note(planfile.CodeScaled, "Scaled: the requirements have %s of data, but today.data-used was measured with %s.",
+			display.Bytes(data), display.Bytes(t.MeasuredData))
 	}
 	switch f := rate / t.MeasuredRate; {
 	case t.CPUUsed+t.NetworkUsed == 0 || rate == t.MeasuredRate:
@@ -116,12 +128,15 @@ func (c *current) scaleMeasurements() {
 		t.CPUUsed, t.NetworkUsed = 0, 0
 		c.note(planfile.CodeNotEvaluated, "Not used: today.cores-used was measured without load.")
 	case math.Abs(f-1) > rounding:
-		t.CPUUsed, t.NetworkUsed, c.loadOrigin = f*t.CPUUsed, f*t.NetworkUsed, planfile.Calculated
-		c.note(planfile.CodeScaled, "Scaled: the requirements have %s operations per second, but today.cores-used was measured with %s.", display.Number(rate), display.Number(t.MeasuredRate))
+		t.CPUUsed = f * t.CPUUsed
+		t.NetworkUsed = f * t.NetworkUsed
+		c.loadOrigin = planfile.Calculated
+		c.note(planfile.CodeScaled, "Scaled: the requirements have %s operations per second, but today.cores-used was measured with %s.",
+			display.Number(rate), display.Number(t.MeasuredRate))
 	}
 }
 
-// demand returns the demand after so many months, with data and rates multiplied by factor.
+// demand returns the demand after the given months of growth, with data and rates multiplied by factor.
 func (c *current) demand(months, factor float64) (*plan.Demand, *plan.Loads) {
 	d, l := plan.Resolve(c.Req, c.Store, plan.P50, months).Scaled(factor, factor), &plan.Loads{}
 	plan.EvaluateStates(c.Shape, &d, &c.Machine, l)

@@ -14,7 +14,8 @@ import (
 func (c *current) isCache() bool {
 	const most = 0.9
 	s := &c.Req.Store
-	evictable := s.EvictsAnyKey() || !slices.ContainsFunc(c.Req.Namespaces, func(n requirements.Namespace) bool { return n.ExpiringShare() < most })
+	rarelyExpires := func(n requirements.Namespace) bool { return n.ExpiringShare() < most }
+	evictable := s.EvictsAnyKey() || !slices.ContainsFunc(c.Req.Namespaces, rarelyExpires)
 	return c.today.Evicting || s.Policy != "" && c.today.DataLimit > 0 && c.today.RejectedWrites == 0 && (evictable || c.today.Watched == 0)
 }
 
@@ -24,7 +25,14 @@ func (c *current) health(h *planfile.Headroom, t requirements.Today) *planfile.H
 	if t.Watched == 0 && len(t.Unknown)+len(t.Faults) == 0 && t.RejectedWrites == 0 {
 		return nil
 	}
-	x := &planfile.Health{Status: planfile.Sound, Faults: t.Faults, RejectedPerSec: t.RejectedWrites, Cache: c.isCache(), EvictionsPerSec: t.Evictions, Fills: c.forecast(t)}
+	x := &planfile.Health{
+		Status:          planfile.Sound,
+		Faults:          t.Faults,
+		RejectedPerSec:  t.RejectedWrites,
+		Cache:           c.isCache(),
+		EvictionsPerSec: t.Evictions,
+		Fills:           c.forecast(t),
+	}
 	if ratio, ok := t.HitRatio(); ok {
 		x.HitRatio = &ratio
 	}
@@ -64,7 +72,13 @@ func (c *current) forecast(t requirements.Today) *planfile.Forecast {
 	if !ok {
 		return nil
 	}
-	return &planfile.Forecast{Name: name, EarliestSec: planfile.Finite(f.Earliest), LatestSec: planfile.Finite(f.Latest), WatchedSec: t.Watched, Short: f.Short}
+	return &planfile.Forecast{
+		Name:        name,
+		EarliestSec: planfile.Finite(f.Earliest),
+		LatestSec:   planfile.Finite(f.Latest),
+		WatchedSec:  t.Watched,
+		Short:       f.Short,
+	}
 }
 
 // applyForecast shortens the months until the data runs out of space, if it was seen to grow

@@ -16,7 +16,7 @@ func oneNamespace(t *testing.T, m *model.Model, sets ...string) *planfile.Plan {
 	t.Helper()
 	q := trial{question{sets: sets, text: "version: 1\nnamespaces: [{name: n, records: 1M, value-size: 500B, reads: 20k/s, writes: 5k/s}]\ndraws: 400\nmax-nodes: 40\n"}, m}
 	w, choices := q.search(t)
-	p := document(t.Context(), w, choices)
+	p := buildPlan(t.Context(), w, choices)
 	explain.Summarize(w, p, choices)
 	return p
 }
@@ -123,7 +123,10 @@ func TestCPUDependsOnClientsAndLoad(t *testing.T) {
 			t.Fatal(err)
 		}
 		cost := func(rate, connections, pipeline float64) float64 {
-			return e.Cores(plan.TestLoad{Nodes: 1, Copies: 1, Reads: rate, RecordBytes: 100, Clients: model.Clients{Connections: connections, Pipeline: pipeline}}) / rate
+			return e.Cores(plan.TestLoad{
+				Nodes: 1, Copies: 1, Reads: rate, RecordBytes: 100,
+				Clients: model.Clients{Connections: connections, Pipeline: pipeline},
+			}) / rate
 		}
 		light, busy, shared, pipelined := cost(2e3, 200, 1), cost(40e3, 200, 1), cost(40e3, 2, 1), cost(400e3, 200, 32)
 		if light < 2*busy || busy < 1.5*shared || busy < 3*pipelined {
@@ -137,9 +140,14 @@ func TestCPUDependsOnClientsAndLoad(t *testing.T) {
 
 func TestAModelWithoutBatchCostsIgnoresTheClientsAndSaysSo(t *testing.T) {
 	m := measured()
-	m.BatchCPU, m.ReplicaBatchCPU, m.WakeCPU, m.ReplicaWakeCPU, m.IdleCPU = model.Triple{}, model.Triple{}, model.Triple{}, model.Triple{}, 0
+	m.BatchCPU = model.Triple{}
+	m.ReplicaBatchCPU = model.Triple{}
+	m.WakeCPU = model.Triple{}
+	m.ReplicaWakeCPU = model.Triple{}
+	m.IdleCPU = 0
 	a, b := oneNamespace(t, m), oneNamespace(t, m, "pipeline=16")
-	if *a.Best().States[0].Resources["cpu"] != *b.Best().States[0].Resources["cpu"] || !strings.Contains(strings.Join(planfile.Texts(b.Warnings), ""), "no cost per batch") {
+	if *a.Best().States[0].Resources["cpu"] != *b.Best().States[0].Resources["cpu"] ||
+		!strings.Contains(strings.Join(planfile.Texts(b.Warnings), ""), "no cost per batch") {
 		t.Errorf("warnings %q\n%s", b.Warnings, b.Summary)
 	}
 }

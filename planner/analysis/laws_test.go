@@ -186,7 +186,7 @@ func TestARecommendationMeetsEveryTargetInEveryState(t *testing.T) {
 	t.Parallel()
 	forEveryStore(t, 3, func(t *testing.T, _ *rand.Rand, q trial) bool {
 		pl, choices := q.search(t)
-		p := document(t.Context(), pl, choices)
+		p := buildPlan(t.Context(), pl, choices)
 		best, r := p.Best(), p.Requirements
 		if best == nil {
 			return false
@@ -204,7 +204,8 @@ func TestARecommendationMeetsEveryTargetInEveryState(t *testing.T) {
 			}
 		}
 		for _, c := range p.Curve {
-			if c.Nodes < best.Nodes && c.PFeasible >= r.Probability || c.Nodes == best.Nodes && (c.PFeasible != best.PFeasible || c.PFeasible < r.Probability) {
+			if c.Nodes < best.Nodes && c.PFeasible >= r.Probability ||
+				c.Nodes == best.Nodes && (c.PFeasible != best.PFeasible || c.PFeasible < r.Probability) {
 				t.Errorf("%d nodes with probability %g are recommended, but the curve has %+v\n%v", best.Nodes, best.PFeasible, c, q)
 			}
 		}

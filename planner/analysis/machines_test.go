@@ -124,8 +124,11 @@ func TestAProfileOfAnotherDeviceNeverLiftsARate(t *testing.T) {
 		in := shippedInput(t, small, "", "storage=flash")
 		in.Model = model.Priors()
 		in.Model.Host.Type = one(rng, "", "i4i.large", "unknown")
-		in.Model.Devices = map[string]model.Device{"ssd": {Channels: 4096, Read: model.Lognormal(100, 0.5), Write: model.Lognormal(100, 0.5), Origin: model.Emulated,
-			ReadIOPS: between(rng, 1e4, 1e7), WriteIOPS: between(rng, 1e4, 1e7), ReadBytes: between(rng, 1e8, 1e10), WriteBytes: between(rng, 1e8, 1e10)}}
+		in.Model.Devices = map[string]model.Device{"ssd": {
+			Channels: 4096, Read: model.Lognormal(100, 0.5), Write: model.Lognormal(100, 0.5),
+			Origin: model.Emulated, ReadIOPS: between(rng, 1e4, 1e7), WriteIOPS: between(rng, 1e4, 1e7),
+			ReadBytes: between(rng, 1e8, 1e10), WriteBytes: between(rng, 1e8, 1e10),
+		}}
 		pl := mustPlanner(t, in)
 		for i := range pl.Listed {
 			listed, got := &pl.Listed[i], pl.DeviceLimits(&pl.Offered[i])
@@ -136,7 +139,8 @@ func TestAProfileOfAnotherDeviceNeverLiftsARate(t *testing.T) {
 			if got.ReadIOPS > listed.ReadIOPS || got.WriteIOPS > listed.WriteIOPS || got.ReadBytes > read || got.WriteBytes > write {
 				t.Fatalf("seed %d: %s has %+v", seed, listed.Name, got)
 			}
-			if changed := got.ReadIOPS < listed.ReadIOPS || got.WriteIOPS < listed.WriteIOPS || got.ReadBytes < read || got.WriteBytes < write; changed && got.Origin == model.Published {
+			if changed := got.ReadIOPS < listed.ReadIOPS || got.WriteIOPS < listed.WriteIOPS || got.ReadBytes < read ||
+				got.WriteBytes < write; changed && got.Origin == model.Published {
 				t.Fatalf("seed %d: the profile's rates on %s are called published", seed, listed.Name)
 			}
 		}
@@ -151,7 +155,8 @@ func TestPacketsLimitSmallRequestsUnlessTheyArePipelined(t *testing.T) {
 		in := shippedInput(t, cpuBound, store, "reads=300k/s", "writes=1k/s")
 		in.Types = kinds
 		p := mustMake(t, in)
-		if best := p.Best(); best.Binding.Resource != planfile.Packets.Key() || float64(best.Nodes-1) < 0.8*300e3/(50e3*0.6) || len(p.Working) == 0 {
+		if best := p.Best(); best.Binding.Resource != planfile.Packets.Key() ||
+			float64(best.Nodes-1) < 0.8*300e3/(50e3*0.6) || len(p.Working) == 0 {
 			t.Errorf("%s: %d nodes, limited by %s", store, best.Nodes, best.Binding.Resource)
 		}
 		if in.Requirements.Pipeline = model.Point(16); mustMake(t, in).Best().Nodes > 4 {
@@ -191,7 +196,8 @@ func TestEachProviderGetsTheClusterOfItsOwnPlan(t *testing.T) {
 	}
 	for _, o := range all.Providers {
 		own := mustMake(t, shippedInput(t, cpuBound, "", few, "pipeline=4", "catalog.provider="+o.Provider))
-		if best := own.Best(); best.Type != o.Type || best.Nodes != o.Nodes || best.Region != o.Region || own.Providers != nil || !strings.Contains(all.Summary, o.Region) {
+		if best := own.Best(); best.Type != o.Type || best.Nodes != o.Nodes || best.Region != o.Region ||
+			own.Providers != nil || !strings.Contains(all.Summary, o.Region) {
 			t.Errorf("%s: %d x %s, but beside the others %+v", o.Provider, best.Nodes, best.Type, o)
 		}
 	}
@@ -246,7 +252,8 @@ func TestNoClusterOfCloseCostHasFewerServers(t *testing.T) {
 			if least, _ := c.LeastCost(); c.Least == 0 || least > limit {
 				continue
 			}
-			if pl.Decide(c, plan.NoLimits(0)); best.Total() > limit || c.Feasible && c.Total() <= limit && c.Layout.Nodes < best.Layout.Nodes {
+			pl.Decide(c, plan.NoLimits(0))
+			if best.Total() > limit || c.Feasible && c.Total() <= limit && c.Layout.Nodes < best.Layout.Nodes {
 				t.Errorf("%v: %d x %s at %g, but %d x %s at %g", sets, best.Layout.Nodes, best.Kind.Name, best.Total(), c.Layout.Nodes, c.Kind.Name, c.Total())
 			}
 		}
@@ -270,7 +277,8 @@ catalog: {types: [r7g.*]}
 	own := mustMake(t, shippedInput(t, cache, "valkey", "catalog.types=cache.*", "redundancy.zones=1"))
 	best := own.Best()
 	kind, _ := catalog.Find(nil, best.Type)
-	if s := best.Sharding; best.Type != o.Type || best.Nodes != o.Nodes || s.Processes != 1 || s.Shards*2 > best.Nodes || s.MaxMemory != 0.75*kind.RAMBytes || s.DataBytes > 0.7*s.MaxMemory {
+	if s := best.Sharding; best.Type != o.Type || best.Nodes != o.Nodes || s.Processes != 1 || s.Shards*2 > best.Nodes ||
+		s.MaxMemory != 0.75*kind.RAMBytes || s.DataBytes > 0.7*s.MaxMemory {
 		t.Errorf("%d x %s with %+v, and as a compared option %+v", best.Nodes, best.Type, s, o)
 	}
 	within(t, "the price with Valkey", *best.USDPerHour, float64(best.Nodes)*kind.ForEngine("valkey").USDPerHour, 1e-9)
@@ -288,7 +296,8 @@ func TestLicensesAreBilledAndChangeTheChoice(t *testing.T) {
 		return mustMake(t, shippedInput(t, small, "", append(sets, "records=1G", "draws=100", "catalog.types=r7g.*")...))
 	}
 	free, perNode := with(), with("license.usd-per-node-month=$5000")
-	if b := perNode.Best(); b.Nodes >= free.Best().Nodes || b.Cost.Licenses != 5000*float64(b.Nodes) || b.Cost.USDPerMonth != b.Cost.Machines+b.Cost.Licenses {
+	if b := perNode.Best(); b.Nodes >= free.Best().Nodes || b.Cost.Licenses != 5000*float64(b.Nodes) ||
+		b.Cost.USDPerMonth != b.Cost.Machines+b.Cost.Licenses {
 		t.Errorf("%d nodes with a bill of %+v, and %d without a license", b.Nodes, b.Cost, free.Best().Nodes)
 	}
 	perTB := with("license.usd-per-tb-month=1000")
@@ -305,7 +314,8 @@ func TestStalePricesDependOnlyOnTheGivenDate(t *testing.T) {
 	for year, want := range map[int]bool{1: false, 2027: false, 2028: true} {
 		in := shippedInput(t, small, "", "catalog.types=r7g.large", "draws=100")
 		in.Now = time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
-		if got := slices.ContainsFunc(mustMake(t, in).Warnings, func(n planfile.Note) bool { return n.Code == planfile.CodeStalePrice }); got != want {
+		if got := slices.ContainsFunc(mustMake(t, in).Warnings,
+			func(n planfile.Note) bool { return n.Code == planfile.CodeStalePrice }); got != want {
 			t.Errorf("in %d the warning is %v", year, got)
 		}
 	}
@@ -326,7 +336,9 @@ func TestAPlanFileHoldsTheSpeedAndLimitsOfItsMachine(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, r := range []planfile.Resource{planfile.CPU, planfile.DeviceIOPS, planfile.DeviceBandwidth, planfile.Network, planfile.Packets} {
+		for _, r := range []planfile.Resource{
+			planfile.CPU, planfile.DeviceIOPS, planfile.DeviceBandwidth, planfile.Network, planfile.Packets,
+		} {
 			if got, want := e.HealthyUse(p.Best().Nodes, r), *p.Best().States[0].Resources[r.Key()]; math.Abs(got/want-1) > 1e-9 {
 				t.Errorf("%s, %s: %g from the file, but %g in the plan", kind, r.Name(), got, want)
 			}

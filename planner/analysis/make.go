@@ -29,7 +29,7 @@ func Make(ctx context.Context, input plan.Input) (*planfile.Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := document(ctx, pl, choices)
+	p := buildPlan(ctx, pl, choices)
 	if c := pl.SearchManaged(ctx); c != nil {
 		p.Managed = c.Offer()
 	}
@@ -45,11 +45,23 @@ func Make(ctx context.Context, input plan.Input) (*planfile.Plan, error) {
 	return p, ctx.Err()
 }
 
-// document builds a plan from the evaluated choices, which are sorted best first.
-func document(ctx context.Context, pl *plan.Planner, choices []plan.Choice) *planfile.Plan {
+// buildPlan builds a plan from the evaluated choices, which are sorted best first.
+func buildPlan(ctx context.Context, pl *plan.Planner, choices []plan.Choice) *planfile.Plan {
 	mo := pl.Model
-	p := &planfile.Plan{Format: planfile.Format, Requirements: pl.Req, Store: pl.Store.ID(), Guarantees: pl.Store.Guarantees(pl.Req), Conditions: explain.Conditions(pl),
-		Model: planfile.ModelRef{Name: mo.Name, Prior: mo.Prior, Runs: mo.Runs, PriorCPU: mo.RestsCPU(), PriorPace: mo.RestsPace()}}
+	p := &planfile.Plan{
+		Format:       planfile.Format,
+		Requirements: pl.Req,
+		Store:        pl.Store.ID(),
+		Guarantees:   pl.Store.Guarantees(pl.Req),
+		Conditions:   explain.Conditions(pl),
+		Model: planfile.ModelRef{
+			Name:      mo.Name,
+			Prior:     mo.Prior,
+			Runs:      mo.Runs,
+			PriorCPU:  mo.UsesDefaultCPU(),
+			PriorPace: mo.UsesDefaultRebuildRate(),
+		},
+	}
 	p.Unserved = store.Unserved(pl.Store, pl.Req)
 	for i := range choices {
 		c := pl.Result(&choices[i])
@@ -67,11 +79,13 @@ func document(ctx context.Context, pl *plan.Planner, choices []plan.Choice) *pla
 	case choices[0].Feasible:
 		best, p.Answer = &choices[0], new(0)
 		p.Cheapest, p.Providers = offers(choices)
-		priced = analyzeAnswer(ctx, pl, p, choices)
+		priced = analyzeRecommendation(ctx, pl, p, choices)
 	default:
 		priced = priceAssumptions(pl, &choices[0], nil)
 	}
-	p.Assumptions, p.Warnings, p.OnPaper = explain.Assumptions(pl, choices, priced), explain.Warnings(pl, best), explain.Untested(pl, best)
+	p.Assumptions = explain.Assumptions(pl, choices, priced)
+	p.Warnings = explain.Warnings(pl, best)
+	p.OnPaper = explain.Untested(pl, best)
 	return p
 }
 
@@ -95,9 +109,9 @@ func offers(choices []plan.Choice) (cheapest *planfile.Offer, providers []planfi
 	return cheapest, providers
 }
 
-// analyzeAnswer adds the results that are computed only for the recommended choice. It returns the
+// analyzeRecommendation adds the results that are computed only for the recommended choice. It returns the
 // cost of each assumption.
-func analyzeAnswer(ctx context.Context, pl *plan.Planner, p *planfile.Plan, choices []plan.Choice) []planfile.Assumption {
+func analyzeRecommendation(ctx context.Context, pl *plan.Planner, p *planfile.Plan, choices []plan.Choice) []planfile.Assumption {
 	c, best := &choices[0], p.Best()
 	kinds := pl.Machines(c.Kind, pl.Samples)
 	c.Probability = pl.Probability(c.Layout, kinds) // the search stops sampling early
@@ -107,19 +121,27 @@ func analyzeAnswer(ctx context.Context, pl *plan.Planner, p *planfile.Plan, choi
 	defer slow.Wait()
 	slow.Go(func() { p.Growth = growth(ctx, pl, choices) })
 	slow.Go(func() { p.TradeOffs = tradeOffs(ctx, pl, c) })
-	p.CostItems, p.CostExcluded, p.Instead = explain.BillItems(pl, c), explain.Exclusions(pl, c), instead(pl, best, c.Offer())
-	p.Shadow, p.Tornado, p.Full = shadow(pl, c, kinds), tornado(pl, c), timeToFull(pl, c, kinds)
-	p.Curve, p.LeastRegret = curve(pl, c, kinds)
-	p.Origins, p.Unevaluated, p.Basis, p.Working = explain.Origins(pl, c), explain.UnevaluatedTargets(pl), pl.Basis(c.Kind), explain.Arithmetic(pl, c)
+	p.CostItems = explain.BillItems(pl, c)
+	p.CostExcluded = explain.Exclusions(pl, c)
+	p.Instead = compareWithToday(pl, best, c.Offer())
+	p.Shadow = shadowPrices(pl, c, kinds)
+	p.Tornado = tornado(pl, c)
+	p.Full = timeToFull(pl, c, kinds)
+	p.Curve, p.LeastRegret = probabilityCurve(pl, c, kinds)
+	p.Origins = explain.Origins(pl, c)
+	p.Unevaluated = explain.UnevaluatedTargets(pl)
+	p.Basis = pl.Basis(c.Kind)
+	p.Working = explain.Arithmetic(pl, c)
 	deployment, cluster := explain.Deploy(pl, c)
-	if p.NodeConfig = deployment.Config; cluster.Sharding != nil {
+	p.NodeConfig = deployment.Config
+	if cluster.Sharding != nil {
 		best.Sharding.Placement, best.Sharding.Settings = cluster.Sharding.Placement, deployment.Settings
 	}
 	return priceAssumptions(pl, c, kinds)
 }
 
-// instead compares the recommendation with today's servers. It returns nil if they are unknown.
-func instead(pl *plan.Planner, best *planfile.Candidate, offer *planfile.Offer) *planfile.Instead {
+// compareWithToday compares the recommendation with today's servers. It returns nil if they are unknown.
+func compareWithToday(pl *plan.Planner, best *planfile.Candidate, offer *planfile.Offer) *planfile.Instead {
 	t, sites := &pl.Today, pl.Req.Redundancy.Sites
 	if t.Servers == 0 {
 		return nil
@@ -130,8 +152,10 @@ func instead(pl *plan.Planner, best *planfile.Candidate, offer *planfile.Offer) 
 		today = &planfile.Offer{Provider: k.Provider, Region: k.Region, Service: k.Service, Cluster: planfile.Cluster{Type: k.Name}}
 	}
 	if t.USD > 0 {
-		if out.USDPerHour = new(t.USD); best.USDPerHour != nil {
-			if regions = explain.Regions(offer, today); !today.InOtherRegion(offer) {
+		out.USDPerHour = new(t.USD)
+		if best.USDPerHour != nil {
+			regions = explain.Regions(offer, today)
+			if !today.InOtherRegion(offer) {
 				out.SavesUSD = new(t.USD - *best.USDPerHour*float64(sites))
 			}
 		}
@@ -168,7 +192,8 @@ func WhyTooDistant(input plan.Input) (string, error) {
 	for _, copies := range red.Copies {
 		for _, racks := range red.Racks {
 			l := plan.Layout{Copies: copies, Racks: racks, FailNodes: red.FailNodes, FailRacks: red.FailRacks}
-			if why = explain.Rejection(pl, nil, l, pl.RoundTripsTooLong(l)); why == "" {
+			why = explain.Rejection(pl, nil, l, pl.RoundTripsTooLong(l))
+			if why == "" {
 				return "", nil
 			}
 		}
@@ -195,7 +220,8 @@ func InputOf(p *planfile.Plan, dir string) (in plan.Input, err error) {
 		in.Model, in.FromBasis = p.Basis.Model, true
 	case !p.Model.Prior:
 		if in.Model, err = model.Load(filepath.Join(dir, planfile.ModelFile)); err != nil || in.Model.Name != p.Model.Name {
-			in.Model, err = nil, fmt.Errorf("the plan does not include its model %q: give it with --model", p.Model.Name)
+			in.Model = nil
+			err = fmt.Errorf("the plan does not include its model %q: give it with --model", p.Model.Name)
 		}
 	}
 	return in, err

@@ -36,8 +36,8 @@ type process struct {
 
 	data    float64
 	basis   planfile.DataBasis
-	origin  model.Origin // of data
-	perKey  float64      // bytes of memory
+	origin  model.Origin // the origin of data
+	perKey  float64      // the bytes of memory for each key
 	writes  float64      // per second, including evictions and expiries
 	written float64      // the mean bytes of a write
 	stream  float64      // bytes per second to replicas and the append-only file
@@ -57,7 +57,9 @@ func MemoryBudget(s store.Store, r *requirements.Requirements) *planfile.MemoryB
 		limit = p.data
 	}
 	b := p.budget(wholeMiB(limit))
-	b.Setting, b.CurrentLimit, b.Available = s.Traits().Limits.DataLimit, t.DataLimit, math.Floor(t.Memory/float64(max(t.Processes, 1))/mib)*mib
+	b.Setting = s.Traits().Limits.DataLimit
+	b.CurrentLimit = t.DataLimit
+	b.Available = math.Floor(t.Memory/float64(max(t.Processes, 1))/mib) * mib
 	if t.DataLimit > 0 {
 		b.CurrentContainer = p.budget(wholeMiB(t.DataLimit)).Container
 	}
@@ -84,7 +86,8 @@ func newProcess(s store.Store, r *requirements.Requirements) *process {
 		peak := n.PeakFactor.P50 * grown / shards
 		puts := (n.Writes.P50 + n.InsertRate.P50) * peak
 		p.writes += puts + (n.Updates.P50+n.Deletes.P50)*peak
-		growth, removals = max(growth, grown), removals+max(puts*n.ExpiringShare(), t.Evictions*peak/float64(len(r.Namespaces)))
+		growth = max(growth, grown)
+		removals += max(puts*n.ExpiringShare(), t.Evictions*peak/float64(len(r.Namespaces)))
 		if n.Observed.Collections > 0 { // a write changes only a part of a collection
 			p.written = cmp.Or(n.Observed.WriteBytes, p.written)
 		}
@@ -104,13 +107,16 @@ func newProcess(s store.Store, r *requirements.Requirements) *process {
 	case r.CacheBytes() > 0:
 		p.basis, p.data = planfile.ForHitRatio, r.CacheBytes()*growth/shards
 	case r.Store.Policy != "" && t.DataLimit > 0 && t.RejectedWrites == 0:
-		p.basis, p.data, p.origin = planfile.ForCache, t.DataLimit, model.Measured
+		p.basis = planfile.ForCache
+		p.data = t.DataLimit
+		p.origin = model.Measured
 	case peak == 0:
 		p.basis, p.data = planfile.ForStated, stated*growth/shards+s.Traits().Limits.EmptyData
 	case t.DataCeiling > peak:
 		p.basis, p.data = planfile.ForCeiling, t.DataCeiling*scale
 	default:
-		if p.basis, p.data = planfile.ForPeak, peak*scale; scale == 1 {
+		p.basis, p.data = planfile.ForPeak, peak*scale
+		if scale == 1 {
 			p.origin = model.Measured
 		}
 	}
@@ -127,13 +133,16 @@ func (p *process) budget(limit float64) *planfile.MemoryBudget {
 			estimate, origin = measured, model.Measured
 		}
 		item := planfile.MemoryItem{Use: use, Bytes: wholeMiB(estimate), Origin: origin}
-		b.Items, b.Container = append(b.Items, item), b.Container+item.Bytes
+		b.Items = append(b.Items, item)
+		b.Container += item.Bytes
 		return item.Bytes
 	}
 	data := add(planfile.UseData, min(p.data, limit), p.origin, 0)
 	add(planfile.UseSpare, limit-data, model.Default, 0)
 
-	unused, share, origin := max(t.Fragmentation-m.EmptyBytes, 0), minFragmentation, model.Default
+	unused := max(t.Fragmentation-m.EmptyBytes, 0)
+	share := minFragmentation
+	origin := model.Default
 	if t.DataUsed > 0 && unused/t.DataUsed > share {
 		share, origin = min(unused/t.DataUsed, maxFragmentation), planfile.Calculated
 	}
@@ -146,7 +155,8 @@ func (p *process) budget(limit float64) *planfile.MemoryBudget {
 	// A replica's buffer grows while it receives the snapshot, and as long again while it loads it.
 	add(planfile.UseBuffers, p.stream*2*b.ForkSec, planfile.Calculated, t.Buffers)
 	copied := resident * min(store.ForkShare(resident, p.writes*b.ForkSec, p.written)+forkError, 1)
-	if b.ForkCopy = wholeMiB(max(copied, t.Fork)); p.forks {
+	b.ForkCopy = wholeMiB(max(copied, t.Fork))
+	if p.forks {
 		add(planfile.UseFork, copied, planfile.Calculated, t.Fork)
 	} else {
 		add(planfile.UseFork, 0, planfile.Calculated, 0)

@@ -111,15 +111,19 @@ func TestTheEvaluatorReproducesThePlanFromItsFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for resource, c := range map[planfile.Resource]plan.Correction{planfile.CPU: {CPU: 2, MigrateCPU: 2}, planfile.Network: {Network: 2}, planfile.Memory: {Memory: 2, EmptyBytes: 2},
-		planfile.DeviceBytes: {DeviceBytes: 2}, planfile.DeviceIOPS: {DeviceRead: 2, DeviceWrite: 2}, planfile.Migration: {Rebuild: 2}} {
+	for resource, c := range map[planfile.Resource]plan.Correction{
+		planfile.CPU: {CPU: 2, MigrateCPU: 2}, planfile.Network: {Network: 2},
+		planfile.Memory: {Memory: 2, EmptyBytes: 2}, planfile.DeviceBytes: {DeviceBytes: 2},
+		planfile.DeviceIOPS: {DeviceRead: 2, DeviceWrite: 2}, planfile.Migration: {Rebuild: 2},
+	} {
 		want := 0.0
 		for _, s := range p.Best().States {
 			if v := s.Resources[resource.Key()]; v != nil {
 				want = max(want, *v)
 			}
 		}
-		if got, twice := e.Use(plan.Correction{}, resource), e.Use(c, resource); want == 0 || math.Abs(got/want-1) > 1e-6 || math.Abs(twice/want-2) > 0.02 {
+		if got, twice := e.Use(plan.Correction{}, resource), e.Use(c, resource); want == 0 || math.Abs(got/want-1) > 1e-6 ||
+			math.Abs(twice/want-2) > 0.02 {
 			t.Errorf("%s: %g, and %g at twice the cost; the plan has %g", resource.Key(), got, twice, want)
 		}
 	}

@@ -458,7 +458,8 @@ func TestTheConfiguredRateRebuildsARackInTime(t *testing.T) {
 		p := answer(t, flashy, append([]string{"a.records=1200M", "redundancy.racks=3", "targets.rebuild=1h"}, sets...)...)
 		rebuild := *p.Best().RebuildSec
 		// All nodes together restore at least one node's records, which take 1 KiB or more each.
-		if lost := 1200e6 * float64(p.Best().Copies) / float64(p.Best().Nodes) * 1000; p.MigrateRate()*float64(p.Best().Nodes)*rebuild < lost {
+		lost := 1200e6 * float64(p.Best().Copies) / float64(p.Best().Nodes) * 1000
+		if p.MigrateRate()*float64(p.Best().Nodes)*rebuild < lost {
 			t.Errorf("%v: %.0f B/s cannot move %.0f bytes in %.0f s", sets, p.MigrateRate(), lost, rebuild)
 		}
 		return p.MigrateRate() * float64(p.Best().Nodes)
@@ -509,7 +510,7 @@ func TestABudgetIsForAllSites(t *testing.T) {
 func TestDriftNamesWhatIsBeyondThePlan(t *testing.T) {
 	p := answer(t, strings.ReplaceAll(small, "name: a", "name: default"))
 	best := p.Best()
-	seen := Seen{Records: 2e6, ReadsPerSec: 9_000, WritesPerS: 1_500, MostBytes: best.BytesPerNode}
+	seen := Seen{Records: 2e6, ReadsPerSec: 9_000, WritesPerS: 1_500, MaxNodeBytes: best.BytesPerNode}
 	lines, err := Drift(p, Observed{Nodes: best.Nodes, Members: best.Nodes, Namespaces: map[string]Seen{"default": seen}})
 	if err != nil {
 		t.Fatal(err)
@@ -523,7 +524,8 @@ func TestDriftNamesWhatIsBeyondThePlan(t *testing.T) {
 		t.Errorf("beyond the plan:\n%s", d)
 	}
 	seen.Records /= 4
-	if lines, _ = Drift(p, Observed{Nodes: best.Nodes, Members: best.Nodes, Namespaces: map[string]Seen{"default": seen}}); !strings.Contains(lines[len(lines)-1].Text, "4 times the planned bytes") {
+	lines, _ = Drift(p, Observed{Nodes: best.Nodes, Members: best.Nodes, Namespaces: map[string]Seen{"default": seen}})
+	if !strings.Contains(lines[len(lines)-1].Text, "4 times the planned bytes") {
 		t.Errorf("a quarter of the records fill the nodes as planned, and nothing says why: %+v", lines)
 	}
 	lines, err = Drift(p, Observed{Nodes: 1, Members: best.Nodes - 1, Namespaces: map[string]Seen{"other": {Records: 1}}})
@@ -536,7 +538,8 @@ func TestReverseInvertsThePlan(t *testing.T) {
 	p := answer(t, flashy)
 	best := p.Best()
 	r := parse(t, flashy)
-	list, err := Reverse(t.Context(), plan.Input{Requirements: r, Types: types(t), Shapes: pool}, best.Type, best.Copies, best.Racks, []int{best.Nodes, best.Nodes - 1, 2 * best.Nodes})
+	list, err := Reverse(t.Context(), plan.Input{Requirements: r, Types: types(t), Shapes: pool}, best.Type, best.Copies,
+		best.Racks, []int{best.Nodes, best.Nodes - 1, 2 * best.Nodes})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -547,7 +550,8 @@ func TestReverseInvertsThePlan(t *testing.T) {
 		t.Fatal(err)
 	}
 	q := answer(t, flashy, "redundancy.replication-factor=choose", "targets.durability-nines=7").Best()
-	if list, err = Reverse(t.Context(), plan.Input{Requirements: r, Types: types(t), Shapes: pool}, q.Type, 0, 0, []int{q.Nodes}); err != nil || *list[0].Both < 1 || list[0].Copies < q.Copies {
+	if list, err = Reverse(t.Context(), plan.Input{Requirements: r, Types: types(t), Shapes: pool}, q.Type, 0, 0,
+		[]int{q.Nodes}); err != nil || *list[0].Both < 1 || list[0].Copies < q.Copies {
 		t.Errorf("a plan for %d nodes with RF %d, in reverse: %+v, %v", q.Nodes, q.Copies, list, err)
 	}
 	if _, err := Reverse(t.Context(), plan.Input{Requirements: r, Types: types(t), Shapes: pool}, "none", 2, 1, []int{5}); err == nil {

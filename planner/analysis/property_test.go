@@ -138,7 +138,7 @@ func TestHarderQuestionsNeverNeedFewerNodes(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 6))
 		q := randomQuestion(rng)
 		pl, choices := q.judged(t)
-		base := document(t.Context(), pl, choices)
+		base := buildPlan(t.Context(), pl, choices)
 		explain.Summarize(pl, base, choices)
 		if text, err := json.Marshal(base); err != nil || strings.Contains(string(text), "NaN") || base.Summary == "" {
 			t.Errorf("seed %d: %v, %q\n%s", seed, err, base.Summary, q.text)
@@ -202,7 +202,7 @@ func TestWhatASavingCostsIsEnough(t *testing.T) {
 		kind := types(t)[rng.IntN(3)]
 		q.kinds = []catalog.Type{kind}
 		pl, choices := q.judged(t)
-		base := document(t.Context(), pl, choices)
+		base := buildPlan(t.Context(), pl, choices)
 		if base.Answer == nil {
 			continue
 		}

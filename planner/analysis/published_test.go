@@ -50,7 +50,10 @@ func (b benchmark) replay(t *testing.T, m margins) (ratio float64, bottleneck st
 		t.Fatal(err)
 	}
 	machine, red := pl.Types[0], &r.Redundancy
-	s := pl.Shapes.Of(pl.LayoutOn(&machine, plan.Layout{Nodes: b.nodes, Copies: red.Copies[0], Racks: red.Racks[0], FailNodes: red.FailNodes, FailRacks: red.FailRacks}))
+	s := pl.Shapes.Of(pl.LayoutOn(&machine, plan.Layout{
+		Nodes: b.nodes, Copies: red.Copies[0], Racks: red.Racks[0], FailNodes: red.FailNodes,
+		FailRacks: red.FailRacks,
+	}))
 	k, samples := pl.MedianMachine(&machine), pl.Machines(&machine, pl.Samples)
 	if m == noMargins && machine.NetBurst > k.Network {
 		k.Network = machine.NetBurst

@@ -20,12 +20,12 @@ import (
 const (
 	remedySamples = 200
 	maxRemedies   = 3
-	// largeLooks bounds the clusters beyond ExactUpTo that are evaluated for one remedy.
-	largeLooks = 4
+	// maxLargeEvaluations bounds the clusters beyond ExactUpTo that are evaluated for one remedy.
+	maxLargeEvaluations = 4
 )
 
-// doublings is the largest number of times that a target or a link is doubled before it is dropped.
-const doublings = 12
+// maxDoublings is how often a target or a link's capacity is doubled in the search for a remedy.
+const maxDoublings = 12
 
 // change is a requirement with relaxed values, the strictest first.
 type change struct {
@@ -60,7 +60,7 @@ func possibleChanges(r *requirements.Requirements, maxCopies int) []change {
 	}
 	if r.Linked() && r.XDR.Link.P10 > 0 {
 		var values []string
-		for i := range doublings {
+		for i := range maxDoublings {
 			values = append(values, fmt.Sprintf("%gGbps", r.XDR.Link.P10*8/1e9*float64(int(2)<<i)))
 		}
 		add("xdr.link", values...)
@@ -80,12 +80,16 @@ func possibleChanges(r *requirements.Requirements, maxCopies int) []change {
 		key     string
 		seconds float64
 	}{
-		{"read-p99", g.ReadP99}, {"write-p99", g.WriteP99}, {"degraded-read-p99", g.DegradedReadP99}, {"degraded-write-p99", g.DegradedWriteP99},
-		{"rebuild", g.Rebuild}, {"unavailable-per-year", g.Unavailable},
+		{"read-p99", g.ReadP99},
+		{"write-p99", g.WriteP99},
+		{"degraded-read-p99", g.DegradedReadP99},
+		{"degraded-write-p99", g.DegradedWriteP99},
+		{"rebuild", g.Rebuild},
+		{"unavailable-per-year", g.Unavailable},
 	} {
 		if v := t.seconds; v > 0 {
 			var values []string
-			for i := range doublings {
+			for i := range maxDoublings {
 				values = append(values, requirements.FormatDuration(v*float64(int(2)<<i)))
 			}
 			add("targets."+t.key, append(values, "0s")...)
@@ -105,7 +109,7 @@ func shardChanges(s *requirements.Store) (list []change) {
 	}
 	if s.MaxShardSize > 0 {
 		var values []string
-		for i := range doublings {
+		for i := range maxDoublings {
 			values = append(values, strconv.FormatFloat(s.MaxShardSize*float64(int(2)<<i)/1e9, 'f', -1, 64)+"GB")
 		}
 		list = append(list, change{"store.max-shard-size", append(values, "0B")})
@@ -120,7 +124,7 @@ func remedies(ctx context.Context, pl *plan.Planner) []planfile.Remedy {
 	changes := slices.Concat(shardChanges(&pl.Req.Store), possibleChanges(pl.Req, pl.Store.Topology().MaxCopies()))
 	changes = slices.DeleteFunc(changes, func(c change) bool { return !store.Reads(pl.Store, c.key) })
 	for _, c := range changes {
-		if kept, best := ease(ctx, pl, []change{c}, 0); best != nil {
+		if kept, best := relaxLeast(ctx, pl, []change{c}, 0); best != nil {
 			list = append(list, newRemedy(best, []change{kept}))
 		}
 	}
@@ -146,7 +150,7 @@ func combinedRemedy(ctx context.Context, pl *plan.Planner, changes []change) []p
 	}
 	var best *plan.Candidate
 	for i := range changes {
-		changes[i], best = ease(ctx, pl, changes, i)
+		changes[i], best = relaxLeast(ctx, pl, changes, i)
 	}
 	if best == nil {
 		return nil
@@ -154,9 +158,9 @@ func combinedRemedy(ctx context.Context, pl *plan.Planner, changes []change) []p
 	return []planfile.Remedy{newRemedy(best, changes)}
 }
 
-// ease finds the strictest value of the i-th change that allows a plan, with the other changes at
-// their most relaxed. The candidate is nil if no value does.
-func ease(ctx context.Context, pl *plan.Planner, changes []change, i int) (change, *plan.Candidate) {
+// relaxLeast finds the strictest value of the i-th change that allows a plan, with the other changes at their most
+// relaxed. The candidate is nil if no value does.
+func relaxLeast(ctx context.Context, pl *plan.Planner, changes []change, i int) (change, *plan.Candidate) {
 	easiest := cheapest(ctx, pl, changes)
 	c := changes[i]
 	if easiest == nil {
@@ -215,7 +219,7 @@ func cheapest(ctx context.Context, pl *plan.Planner, changes []change) *plan.Can
 	plan.Each(ctx, list, w.Bound)
 	list = slices.DeleteFunc(list, func(c *plan.Candidate) bool { return c.Least == 0 })
 	least := func(c *plan.Candidate) float64 {
-		if usd, prices := c.LeastCost(); prices == plan.AskedFor {
+		if usd, prices := c.LeastCost(); prices == plan.RequestedPrices {
 			return usd
 		}
 		return math.Inf(1)
@@ -224,7 +228,7 @@ func cheapest(ctx context.Context, pl *plan.Planner, changes []change) *plan.Can
 	var best *plan.Candidate
 	limit, large := math.Inf(1), 0
 	for _, c := range list {
-		if ctx.Err() != nil || best != nil && least(c) >= limit || large == largeLooks {
+		if ctx.Err() != nil || best != nil && least(c) >= limit || large == maxLargeEvaluations {
 			break
 		}
 		if c.Least > plan.ExactUpTo {
@@ -232,7 +236,8 @@ func cheapest(ctx context.Context, pl *plan.Planner, changes []change) *plan.Can
 		}
 		c.Layout.Nodes = c.Least
 		w.Extend(c, limit)
-		if w.Provision(c); c.Feasible && (best == nil || c.Total() < limit) {
+		w.Provision(c)
+		if c.Feasible && (best == nil || c.Total() < limit) {
 			best, limit = c, planfile.OrInf(planfile.Finite(c.Total()))
 		}
 	}

@@ -16,7 +16,8 @@ func TestWhatNothingMeetsNamesTheCheapestChange(t *testing.T) {
 	f := func(want string, sets ...string) {
 		t.Helper()
 		p := answer(t, flashy, sets...)
-		if p.Answer != nil || len(p.Remedies) == 0 || !strings.HasPrefix(p.Remedies[0].Set, want) || !strings.Contains(p.Summary, p.Remedies[0].Set) {
+		if p.Answer != nil || len(p.Remedies) == 0 || !strings.HasPrefix(p.Remedies[0].Set, want) ||
+			!strings.Contains(p.Summary, p.Remedies[0].Set) {
 			t.Errorf("%v: %+v, want %s first\n%s", sets, p.Remedies, want, p.Summary)
 		}
 	}

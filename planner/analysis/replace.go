@@ -39,7 +39,7 @@ func Replace(ctx context.Context, input plan.Input, from, to planfile.Machines) 
 	}
 	slices.Reverse(leaving)
 	r.Steps = append(r.Steps, leaving[1:]...)
-	plan.Each(ctx, r.Steps, func(x *planfile.Mixture) { mix(pl, x, layout, sides) })
+	plan.Each(ctx, r.Steps, func(x *planfile.Mixture) { evaluateMixture(pl, x, layout, sides) })
 	r.Text = explain.ReplacementSteps(r)
 	return r, ctx.Err()
 }
@@ -60,7 +60,8 @@ func replaceLayout(pl *plan.Planner, from, to planfile.Machines) (best plan.Layo
 			continue
 		}
 		x := planfile.Mixture{New: to.Nodes}
-		if mix(pl, &x, l, both); planfile.OrInf(x.Times) > takes {
+		evaluateMixture(pl, &x, l, both)
+		if planfile.OrInf(x.Times) > takes {
 			best, sides, takes = l, both, planfile.OrInf(x.Times)
 		}
 	}
@@ -114,8 +115,8 @@ func stepsTo(n, racks int) func(yield func(int) bool) {
 	}
 }
 
-// mix computes the capacity of a mixture.
-func mix(pl *plan.Planner, x *planfile.Mixture, l plan.Layout, sides *[2]side) {
+// evaluateMixture sets the capacity and the price of a mixture of old and new machines.
+func evaluateMixture(pl *plan.Planner, x *planfile.Mixture, l plan.Layout, sides *[2]side) {
 	l.Nodes = x.Old + x.New
 	s, least, usd := pl.Shapes.Of(l), math.Inf(1), 0.0
 	for i, n := range [2]int{x.Old, x.New} {

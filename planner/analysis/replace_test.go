@@ -21,7 +21,8 @@ func TestAMixtureTakesWhatItsWeakerTypeDoes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if first, last := way.Steps[0], way.Steps[len(way.Steps)-1]; first.Old != 9 || first.New != 0 || last.Old != 0 || last.New != 7 || len(way.Steps) != 9+7+1 {
+	if first, last := way.Steps[0], way.Steps[len(way.Steps)-1]; first.Old != 9 || first.New != 0 || last.Old != 0 ||
+		last.New != 7 || len(way.Steps) != 9+7+1 {
 		t.Fatalf("%d steps from %+v to %+v", len(way.Steps), first, last)
 	}
 	alone := map[string][]planfile.Capacity{}

@@ -38,8 +38,9 @@ func Reverse(ctx context.Context, input plan.Input, kind string, copies, racks i
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
-			if l.Nodes = n; wrongSize(pl, l) != nil {
-				why = cmp.Or(why, wrongSize(pl, l))
+			l.Nodes = n
+			if checkNodeCount(pl, l) != nil {
+				why = cmp.Or(why, checkNodeCount(pl, l))
 				continue
 			}
 			if c := capacity(pl, t, l, kinds); best.Nodes == 0 || planfile.OrInf(c.Both) > planfile.OrInf(best.Both) {
@@ -54,8 +55,8 @@ func Reverse(ctx context.Context, input plan.Input, kind string, copies, racks i
 	return list, nil
 }
 
-// wrongSize returns an error if the layout's node count is not allowed.
-func wrongSize(pl *plan.Planner, l plan.Layout) error {
+// checkNodeCount returns an error if the layout's node count is not allowed.
+func checkNodeCount(pl *plan.Planner, l plan.Layout) error {
 	first, rule := pl.MinNodes(l)
 	if l.Nodes >= first && l.Nodes <= plan.MaxNodes && l.Nodes%l.Racks == 0 {
 		return nil
@@ -83,7 +84,8 @@ func reverseLayouts(pl *plan.Planner, t *catalog.Type, copies, racks int) ([]pla
 	var why error
 	for _, l.Copies = range tries {
 		if l.Copies < 1 || l.Copies > requirements.MaxCopies || l.Racks < 1 {
-			return nil, fmt.Errorf("RF %d in %d racks: want a replication factor of 1 to %d and at least one rack", l.Copies, l.Racks, requirements.MaxCopies)
+			return nil, fmt.Errorf("RF %d in %d racks: want a replication factor of 1 to %d and at least one rack",
+				l.Copies, l.Racks, requirements.MaxCopies)
 		}
 		if r := pl.Reject(t, l); r.Rule != "" {
 			why = cmp.Or(why, fmt.Errorf("%s, RF %d: %s", t.Name, l.Copies, explain.Rejection(pl, t, l, r)))
@@ -101,9 +103,17 @@ func capacity(pl *plan.Planner, t *catalog.Type, l plan.Layout, kinds []plan.Mac
 	s := pl.Shapes.Of(l)
 	k := pl.MedianMachine(t)
 	both := pl.LargestFactor(s, &k, kinds, 1, 1)
-	out := planfile.Capacity{Type: t.Name, Nodes: l.Nodes, Copies: l.Copies, Racks: l.Racks, USDPerHour: planfile.Finite(float64(l.Nodes) * t.USDPerHour),
-		Rates: planfile.Finite(pl.LargestFactor(s, &k, kinds, 0, 1)), Data: planfile.Finite(pl.LargestFactor(s, &k, kinds, 1, 0)), Both: planfile.Finite(both),
-		CopiesSpread: s.States[planfile.Healthy].Stored * float64(l.Nodes) / float64(l.Copies)}
+	out := planfile.Capacity{
+		Type:         t.Name,
+		Nodes:        l.Nodes,
+		Copies:       l.Copies,
+		Racks:        l.Racks,
+		USDPerHour:   planfile.Finite(float64(l.Nodes) * t.USDPerHour),
+		Rates:        planfile.Finite(pl.LargestFactor(s, &k, kinds, 0, 1)),
+		Data:         planfile.Finite(pl.LargestFactor(s, &k, kinds, 1, 0)),
+		Both:         planfile.Finite(both),
+		CopiesSpread: s.States[planfile.Healthy].Stored * float64(l.Nodes) / float64(l.Copies),
+	}
 	out.OneMore = s.LostUnits()
 	if shards := len(s.Placement); shards > 0 {
 		out.Note = display.Plural(shards, "shard")
@@ -116,7 +126,9 @@ func capacity(pl *plan.Planner, t *catalog.Type, l plan.Layout, kinds []plan.Mac
 	plan.Evaluate(s, 1, &d, &k, &at)
 	state, resource, use := at.Worst()
 	out.Binding = &planfile.Binding{State: state.Key(), Resource: resource.Key(), Utilisation: planfile.Finite(use)}
-	out.Records, out.ReadsPerSec, out.WritesPerS = d.Records, d.Reads, d.Writes
+	out.Records = d.Records
+	out.ReadsPerSec = d.Reads
+	out.WritesPerS = d.Writes
 	out.MTTDLYears = planfile.Finite(at.MTTDL / plan.SecondsPerYear)
 	if pl.Replicates() {
 		out.RebuildSec = planfile.Finite(at.Rebuild[planfile.RollingRestart])

@@ -12,22 +12,22 @@ import (
 	"headroom/planner/requirements"
 )
 
-// The loads and tolerances of the scenarios. The plan's own tolerance is added if it is another.
+// These are the loads and failure tolerances of the scenarios. The plan's own tolerance is added if it is not listed.
 var (
 	scenarioLoads      = []float64{1, 1.5, 2, 3}
 	scenarioTolerances = []planfile.Tolerance{{FailNodes: 1}, {FailNodes: 2}, {FailNodes: 1, FailRacks: 1}}
 )
 
-// scenarioSearch is the search for one load and tolerance, which answers all price types.
+// scenarioSearch is the search for one load and tolerance. It yields a result for every price type.
 type scenarioSearch struct {
 	planfile.Scenario
 	req     *requirements.Requirements
 	results []planfile.Scenario // one for each price type
 }
 
-// AddScenarios sets the Scenarios of p, which Make returned for input. Each is the answer that Make
-// gives for the changed requirements, without a budget. A price type is omitted if no scenario has
-// such a price. A plan without an answer gets no scenarios.
+// AddScenarios sets the Scenarios of p, which Make returned for input. Each is the recommendation that Make gives for
+// the changed requirements, without a budget. A price type is omitted if no scenario has such a price. A plan without a
+// recommendation gets no scenarios.
 func AddScenarios(ctx context.Context, input plan.Input, p *planfile.Plan) error {
 	if p.Answer == nil {
 		return nil
@@ -44,7 +44,8 @@ func AddScenarios(ctx context.Context, input plan.Input, p *planfile.Plan) error
 	budget := pl.Req.Budget.P50 * planfile.HoursPerMonth
 	for _, search := range searches {
 		for _, s := range search.results {
-			if s.Planned = s.Load == 1 && s.Tolerance == own && s.Price == pl.Req.Price; s.Planned {
+			s.Planned = s.Load == 1 && s.Tolerance == own && s.Price == pl.Req.Price
+			if s.Planned {
 				s.Answer = p.Summarize()
 			}
 			s.OverBudget = budget > 0 && s.USDPerMonth != nil && *s.USDPerMonth > budget*(1+plan.Tolerance)
@@ -97,7 +98,8 @@ func (s *scenarioSearch) run(ctx context.Context, pl *plan.Planner) {
 	for i, c := range pl.BestByPrice(ctx, catalog.Prices) {
 		result, r := pl.Result(&c), &s.results[i]
 		result.Reason = c.Kind.Name + ": " + explain.Reason(pl, &c)
-		if r.Answer = planfile.NewAnswer(&result, s.req.Redundancy.Sites); r.USDPerMonth != nil && c.Kind.StalePrice(r.Price, pl.Now) {
+		r.Answer = planfile.NewAnswer(&result, s.req.Redundancy.Sites)
+		if r.USDPerMonth != nil && c.Kind.StalePrice(r.Price, pl.Now) {
 			r.StalePrice = c.Kind.PriceDate(r.Price)
 		}
 	}
@@ -114,12 +116,13 @@ func scaleRates(r *requirements.Requirements, factor float64) {
 	}
 }
 
-// tolerate changes the tolerated failures. It raises the replication factor, up to maxCopies, and
-// the number of zones as far as they require. A cluster that spans zones only to survive the loss of
-// one moves into a single zone if it does not have to.
+// tolerate changes the tolerated failures. It raises the replication factor, up to maxCopies, and the number of zones
+// as far as those failures require. A cluster that spanned zones in order to survive a zone failure moves into a single
+// zone if t does not include one.
 func tolerate(red *requirements.Redundancy, t planfile.Tolerance, maxCopies int) {
 	atLeast := func(list []int, n int) []int {
-		if list = slices.DeleteFunc(slices.Clone(list), func(v int) bool { return v < n }); len(list) == 0 {
+		list = slices.DeleteFunc(slices.Clone(list), func(v int) bool { return v < n })
+		if len(list) == 0 {
 			return []int{n}
 		}
 		return list

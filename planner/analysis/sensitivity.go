@@ -10,11 +10,10 @@ import (
 	"headroom/planner/planfile"
 )
 
-// shadow returns the additional resources that would make the next smaller cluster feasible with
-// the required probability. It lists each resource that suffices alone, or else the first two that
-// suffice together. It returns nil if a structural rule or a latency target rules out the smaller
-// cluster, or if more than two resources are short.
-func shadow(pl *plan.Planner, c *plan.Choice, kinds []plan.Machine) []planfile.Shadow {
+// shadowPrices returns the additional resources that would make the next smaller cluster feasible with the required
+// probability. It lists each resource that suffices alone, or else the first two that suffice together. It returns nil
+// if a structural rule or a latency target rules out the smaller cluster, or if more than two resources are short.
+func shadowPrices(pl *plan.Planner, c *plan.Choice, kinds []plan.Machine) []planfile.Shadow {
 	if c.Fewer.Structural() {
 		return nil
 	}
@@ -22,12 +21,18 @@ func shadow(pl *plan.Planner, c *plan.Choice, kinds []plan.Machine) []planfile.S
 	var list []planfile.Shadow
 	add := func(r planfile.Resource, more float64, together bool) {
 		saves := c.Layout.Nodes - c.Fewer.Nodes
-		list = append(list, planfile.Shadow{Resource: r.Key(), More: more - 1, Amount: explain.ResourceAmount(pl, c.Kind, r, more-1), Saves: saves,
-			USD: savedUSD(c, saves), Together: together})
+		list = append(list, planfile.Shadow{
+			Resource: r.Key(),
+			More:     more - 1,
+			Amount:   explain.ResourceAmount(pl, c.Kind, r, more-1),
+			Saves:    saves,
+			USD:      savedUSD(c, saves),
+			Together: together,
+		})
 	}
-	short := slices.DeleteFunc(d.short(), planfile.Resource.IsLatency)
+	short := slices.DeleteFunc(d.overloaded(), planfile.Resource.IsLatency)
 	for _, r := range short {
-		if more, ok := d.enough(pl.Req.Probability, r); ok {
+		if more, ok := d.growthNeeded(pl.Req.Probability, r); ok {
 			add(r, more, false)
 		}
 	}
@@ -66,8 +71,8 @@ func fewerUses(pl *plan.Planner, c *plan.Choice, kinds []plan.Machine) sampledUs
 	return list
 }
 
-// short lists the resources that are over their limit in some sample.
-func (d sampledUses) short() []planfile.Resource {
+// overloaded lists the resources that are over their limit in some sample.
+func (d sampledUses) overloaded() []planfile.Resource {
 	var list []planfile.Resource
 	for r := range planfile.NumResources {
 		if slices.ContainsFunc(d, func(use [planfile.NumResources]float64) bool { return use[r] > 1+plan.Tolerance }) {
@@ -77,9 +82,9 @@ func (d sampledUses) short() []planfile.Resource {
 	return list
 }
 
-// enough returns the factor by which the resources must grow for a share of the samples to be
+// growthNeeded returns the factor by which the resources must grow for a share of the samples to be
 // feasible. It returns false if no factor is enough.
-func (d sampledUses) enough(share float64, resources ...planfile.Resource) (times float64, ok bool) {
+func (d sampledUses) growthNeeded(share float64, resources ...planfile.Resource) (times float64, ok bool) {
 	var list []float64
 	for i := range d {
 		most, others := 0.0, false
@@ -105,12 +110,12 @@ func (d sampledUses) enough(share float64, resources ...planfile.Resource) (time
 // pair returns the factors by which two resources must grow together. One gets the factor that
 // would suffice for both, and the other the smallest factor that then suffices.
 func (d sampledUses) pair(share float64, a, b planfile.Resource) (timesA, timesB float64, ok bool) {
-	alike, ok := d.enough(share, a, b)
+	alike, ok := d.growthNeeded(share, a, b)
 	if !ok {
 		return 0, 0, false
 	}
-	lessB, _ := d.capped(a, alike).enough(share, b)
-	lessA, _ := d.capped(b, alike).enough(share, a)
+	lessB, _ := d.capped(a, alike).growthNeeded(share, b)
+	lessA, _ := d.capped(b, alike).growthNeeded(share, a)
 	if lessA < lessB {
 		return lessA, alike, true
 	}
@@ -141,15 +146,15 @@ const (
 	regretShort = 1.25
 )
 
-// curve returns the probability of each node count around the recommended one, and the count with
-// the lowest expected regret.
-func curve(pl *plan.Planner, c *plan.Choice, kinds []plan.Machine) ([]planfile.Chance, *int) {
+// probabilityCurve returns the probability of meeting the requirements for each node count around the recommended one,
+// and the count with the lowest expected regret.
+func probabilityCurve(pl *plan.Planner, c *plan.Choice, kinds []plan.Machine) ([]planfile.Chance, *int) {
 	step := max(c.Layout.Racks, 1)
 	step *= max((c.Layout.Nodes+curveParts*step/2)/(curveParts*step), 1)
 	first, _ := pl.MinNodes(c.Layout)
 	var list []planfile.Chance
 	ok := [][]bool{}
-	prepare(pl, c.Layout, step)
+	precomputeShapes(pl, c.Layout, step)
 	begin := c.Layout.Nodes - curveBelow*step
 	for begin < first {
 		begin += step
@@ -162,7 +167,8 @@ func curve(pl *plan.Planner, c *plan.Choice, kinds []plan.Machine) ([]planfile.C
 		var at plan.Loads
 		for i := range row {
 			plan.Evaluate(s, 1, &pl.Samples.Demands[i], &kinds[i], &at)
-			if row[i] = at.Feasible(); row[i] {
+			row[i] = at.Feasible()
+			if row[i] {
 				good++
 			}
 		}
@@ -182,13 +188,14 @@ func curve(pl *plan.Planner, c *plan.Choice, kinds []plan.Machine) ([]planfile.C
 	return list, &list[best].Nodes
 }
 
-// prepare computes the shapes of a curve on all cores.
-func prepare(pl *plan.Planner, l plan.Layout, step int) {
+// precomputeShapes computes the shapes of a curve on all cores.
+func precomputeShapes(pl *plan.Planner, l plan.Layout, step int) {
 	var wg sync.WaitGroup
 	first, _ := pl.MinNodes(l)
 	for i := -curveBelow; i <= curveAbove; i++ {
 		at := l
-		if at.Nodes += i * step; at.Nodes >= first && at.Nodes <= plan.MaxNodes {
+		at.Nodes += i * step
+		if at.Nodes >= first && at.Nodes <= plan.MaxNodes {
 			wg.Go(func() { pl.Shapes.Of(at) })
 		}
 	}
@@ -241,7 +248,7 @@ func timeToFull(pl *plan.Planner, c *plan.Choice, kinds []plan.Machine) *planfil
 		return nil
 	}
 	s := pl.Shapes.Of(c.Layout.Scalable())
-	const few = 200 // samples are enough for a date
+	const few = 200 // this many samples are enough to estimate a date
 	var months []float64
 	for i := range min(few, len(kinds)) {
 		months = append(months, monthsUntilFull(pl, s, i, &kinds[i]))
@@ -283,11 +290,14 @@ func setLevel(pl *plan.Planner, out *planfile.Fewer, c *plan.Choice, kinds []pla
 		return
 	}
 	smaller.Nodes = f.Nodes
-	enough, over := sortedUses(pl, pl.Shapes.Of(c.Layout), kinds, f.State, f.Resource), sortedUses(pl, pl.Shapes.Of(smaller), kinds, f.State, f.Resource)
+	enough := sortedUses(pl, pl.Shapes.Of(c.Layout), kinds, f.State, f.Resource)
+	over := sortedUses(pl, pl.Shapes.Of(smaller), kinds, f.State, f.Resource)
 	widest := 0.0
 	for i := range enough {
 		if margin := min(1-enough[i], over[i]-1); margin > widest {
-			widest, out.Level, out.EnoughAt, out.FewerAt = margin, float64(i+1)/float64(len(enough)), planfile.Finite(enough[i]), planfile.Finite(over[i])
+			widest = margin
+			out.Level = float64(i+1) / float64(len(enough))
+			out.EnoughAt, out.FewerAt = planfile.Finite(enough[i]), planfile.Finite(over[i])
 		}
 	}
 }

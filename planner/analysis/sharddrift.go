@@ -20,13 +20,13 @@ type shardDrift struct {
 	best     *planfile.Candidate
 	planned  *requirements.Requirements
 	seen     *requirements.Requirements
-	today    *requirements.Today // of seen
-	evicting bool                // the processes make space for writes, so being full is normal
+	today    *requirements.Today // the today section of seen
+	evicting bool                // the processes evict keys to make space for writes, so being full is normal
 	lines    []planfile.DriftLine
 }
 
-// ShardDrift compares the observed requirements of a running cluster with the recommendation of p,
-// whose store s must be sharded. A data limit that fills up within so many seconds exceeds the plan.
+// ShardDrift compares the observed requirements of a running cluster with the recommendation of p, whose store s must
+// be sharded. A data limit that fills up in less than within seconds exceeds the plan.
 func ShardDrift(s store.Store, p *planfile.Plan, seen *requirements.Requirements, within float64) []planfile.DriftLine {
 	t := &seen.Today
 	d := &shardDrift{store: s, best: p.Best(), planned: p.Requirements, seen: seen, today: t,
@@ -41,7 +41,13 @@ func ShardDrift(s store.Store, p *planfile.Plan, seen *requirements.Requirements
 
 // add adds a line. A value is NaN if it does not apply or was not measured.
 func (d *shardDrift) add(what string, planned, found float64, over bool, format string, args ...any) {
-	d.lines = append(d.lines, planfile.DriftLine{What: what, Planned: planfile.Finite(planned), Found: planfile.Finite(found), Over: over, Text: fmt.Sprintf(format, args...)})
+	d.lines = append(d.lines, planfile.DriftLine{
+		What:    what,
+		Planned: planfile.Finite(planned),
+		Found:   planfile.Finite(found),
+		Over:    over,
+		Text:    fmt.Sprintf(format, args...),
+	})
 }
 
 // notMeasured adds a line and returns true if an aspect of the cluster is unknown.
@@ -88,13 +94,14 @@ func (d *shardDrift) load() {
 	_, reads, writes := totals(d.planned, func(n *requirements.Namespace) float64 { return n.PeakFactor.P50 })
 	foundKeys, foundReads, foundWrites := totals(d.seen, func(*requirements.Namespace) float64 { return 1 })
 	keys := shards.Keys * float64(shards.Shards)
-	d.add("keys", keys, foundKeys, !d.evicting && beyond(foundKeys, keys), "%s", compared(foundKeys, keys, "keys"))
+	d.add("keys", keys, foundKeys, !d.evicting && exceedsPlan(foundKeys, keys), "%s", describeShare(foundKeys, keys, "keys"))
 	if !d.notMeasured("rates", requirements.UnknownRates) {
-		d.add("reads", reads, foundReads, beyond(foundReads, reads), "%s", compared(foundReads, reads, "reads a second"))
-		d.add("writes", writes, foundWrites, beyond(foundWrites, writes), "%s", compared(foundWrites, writes, "writes a second"))
+		d.add("reads", reads, foundReads, exceedsPlan(foundReads, reads), "%s", describeShare(foundReads, reads, "reads a second"))
+		d.add("writes", writes, foundWrites, exceedsPlan(foundWrites, writes), "%s", describeShare(foundWrites, writes, "writes a second"))
 	}
 	if limit := d.planned.Limits.CPU.P50; !d.notMeasured("CPU", requirements.UnknownCPU) {
-		d.add("CPU", limit, t.CPUUsed, t.CPUUsed > limit, "the busiest process uses %s of a core; the limit is %s", display.Percent(t.CPUUsed), display.Percent(limit))
+		d.add("CPU", limit, t.CPUUsed, t.CPUUsed > limit, "the busiest process uses %s of a core; the limit is %s",
+			display.Percent(t.CPUUsed), display.Percent(limit))
 	}
 	if target := d.planned.Targets.HitRatio; target > 0 {
 		ratio, ok := t.HitRatio()
@@ -109,7 +116,9 @@ func (d *shardDrift) load() {
 }
 
 func (d *shardDrift) memory() {
-	t, shards, limits := d.today, d.best.Sharding, d.store.Traits().Limits
+	t := d.today
+	shards := d.best.Sharding
+	limits := d.store.Traits().Limits
 	if t.DataUsed == 0 {
 		d.add("bytes per shard", shards.DataBytes, math.NaN(), false, "not measured")
 		return
@@ -118,19 +127,21 @@ func (d *shardDrift) memory() {
 	if t.Copies > 1 {
 		planned += shards.BacklogBytes
 	}
-	d.add("bytes per shard", planned, t.DataUsed, !d.evicting && beyond(t.DataUsed-t.Buffers-idleSlack, planned),
-		"%s in the fullest process, %s of the %s planned", display.Bytes(t.DataUsed), display.Percent(t.DataUsed/planned), display.Bytes(planned))
+	d.add("bytes per shard", planned, t.DataUsed, !d.evicting && exceedsPlan(t.DataUsed-t.Buffers-idleSlack, planned),
+		"%s in the fullest process, %s of the %s planned", display.Bytes(t.DataUsed), display.Percent(t.DataUsed/planned),
+		display.Bytes(planned))
 	switch {
 	case t.DataLimit == 0:
 		d.add(limits.DataLimit, shards.MaxMemory, math.NaN(), false, "not set; the plan has %s", display.Bytes(shards.MaxMemory))
-	case beyond(planned, t.DataLimit):
+	case exceedsPlan(planned, t.DataLimit):
 		d.add(limits.DataLimit, shards.MaxMemory, t.DataLimit, true, "%s, less than the planned data", display.Bytes(t.DataLimit))
 	default:
 		d.add(limits.DataLimit, shards.MaxMemory, t.DataLimit, !d.evicting && t.DataUsed > planfile.NearlyFull*t.DataLimit,
 			"%s, of which %s is used", display.Bytes(t.DataLimit), display.Percent(t.DataUsed/t.DataLimit))
 	}
 	if memory := t.Memory / float64(max(t.Processes, 1)); memory > 0 && t.Resident > 0 {
-		d.add("resident memory", memory, t.Resident, t.Resident > planfile.NearlyFull*memory, "%s of the %s that a process has", display.Bytes(t.Resident), display.Bytes(memory))
+		d.add("resident memory", memory, t.Resident, t.Resident > planfile.NearlyFull*memory,
+			"%s of the %s that a process has", display.Bytes(t.Resident), display.Bytes(memory))
 	}
 }
 
@@ -149,6 +160,7 @@ func (d *shardDrift) timeUntilFull(within float64) {
 	case math.IsInf(f.Latest, 1):
 		d.add(what, within, math.NaN(), false, "no lasting growth was seen in %s", watched)
 	default:
-		d.add(what, within, f.Earliest, f.Earliest < within, "%s to %s, if the growth of the last %s continues", display.Seconds(f.Earliest), display.Seconds(f.Latest), watched)
+		d.add(what, within, f.Earliest, f.Earliest < within, "%s to %s, if the growth of the last %s continues",
+			display.Seconds(f.Earliest), display.Seconds(f.Latest), watched)
 	}
 }

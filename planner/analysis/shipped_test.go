@@ -13,7 +13,8 @@ import (
 // atLeast reports whether a machine has as much of everything as another, by
 // figures that are known equally well.
 func atLeast(a, b *catalog.Type) bool {
-	return a.Confidence == b.Confidence && a.VCPU >= b.VCPU && a.VCPUShare() >= b.VCPUShare() && a.RAMBytes >= b.RAMBytes && a.Bytes() >= b.Bytes() && a.ReadIOPS >= b.ReadIOPS &&
+	return a.Confidence == b.Confidence && a.VCPU >= b.VCPU && a.VCPUShare() >= b.VCPUShare() && a.RAMBytes >= b.RAMBytes &&
+		a.Bytes() >= b.Bytes() && a.ReadIOPS >= b.ReadIOPS &&
 		a.WriteIOPS >= b.WriteIOPS && a.NetBase >= b.NetBase && alike(a.ReadBytes, b.ReadBytes) && alike(a.WriteBytes, b.WriteBytes)
 }
 

@@ -16,7 +16,7 @@ import (
 	"headroom/planner/store/registry"
 )
 
-// Sites are places far from each other, with the round trips between them.
+// Sites describes geographically distant sites and the round-trip times between them.
 type Sites struct {
 	Names   []string              // the sites that hold data, sorted
 	Witness string                // a site that votes but holds no data, or empty
@@ -107,8 +107,8 @@ func (s *Sites) voters() []string {
 	return all
 }
 
-// majority returns the time that a master waits until a quorum has confirmed its role.
-func (s *Sites) majority(master string) float64 {
+// quorumDelay returns the time that a master waits until a quorum has confirmed its role.
+func (s *Sites) quorumDelay(master string) float64 {
 	all := s.voters()
 	slices.SortFunc(all, func(a, b string) int { return cmp.Compare(s.rtt(master, a), s.rtt(master, b)) })
 	for i := range all {
@@ -122,11 +122,11 @@ func (s *Sites) majority(master string) float64 {
 // Span plans two designs for several sites: one strongly consistent cluster that spans them all,
 // and one cluster at each site with XDR between them.
 func Span(ctx context.Context, input plan.Input, s *Sites) ([]planfile.Spanning, error) {
-	one, err := spanOne(ctx, input, s)
+	one, err := planStretched(ctx, input, s)
 	if err != nil {
 		return nil, err
 	}
-	linked, err := spanLinked(ctx, input, s)
+	linked, err := planLinked(ctx, input, s)
 	return []planfile.Spanning{one, linked}, err
 }
 
@@ -146,7 +146,10 @@ func planDesign(ctx context.Context, input plan.Input, out *planfile.Spanning, s
 		out.Why = p.Summary
 		return nil
 	}
-	out.Nodes, out.Type, out.Copies, out.USDPerHour = best.Nodes*sites, best.Type, best.Copies, best.USDPerHour
+	out.Nodes = best.Nodes * sites
+	out.Type = best.Type
+	out.Copies = best.Copies
+	out.USDPerHour = best.USDPerHour
 	if best.USDPerHour != nil {
 		usd := *best.USDPerHour * float64(sites)
 		out.USDPerHour, out.USDPerMonth = &usd, &best.Cost.USDPerMonth
@@ -154,8 +157,8 @@ func planDesign(ctx context.Context, input plan.Input, out *planfile.Spanning, s
 	return nil
 }
 
-// spanOne plans one cluster in which each site is a rack, and which tolerates the loss of a site.
-func spanOne(ctx context.Context, input plan.Input, s *Sites) (planfile.Spanning, error) {
+// planStretched plans one cluster in which each site is a rack, and which tolerates the loss of a site.
+func planStretched(ctx context.Context, input plan.Input, s *Sites) (planfile.Spanning, error) {
 	out, n := explain.StretchedDesign(), len(s.Names)
 	var copies []string
 	for _, c := range input.Requirements.Redundancy.Copies {
@@ -171,7 +174,8 @@ func spanOne(ctx context.Context, input plan.Input, s *Sites) (planfile.Spanning
 	for i := range input.Requirements.Namespaces {
 		input.Requirements.Namespaces[i].CommitAll = true // strong consistency requires it
 	}
-	err := planDesign(ctx, input, &out, 1, "redundancy.mode=sc", "redundancy.sites=1", "xdr.targets=0", fmt.Sprintf("redundancy.racks=%d", n), "redundancy.fail-racks=1",
+	err := planDesign(ctx, input, &out, 1, "redundancy.mode=sc", "redundancy.sites=1", "xdr.targets=0",
+		fmt.Sprintf("redundancy.racks=%d", n), "redundancy.fail-racks=1",
 		"redundancy.replication-factor="+strings.Join(copies, ","))
 	if err != nil || out.Nodes == 0 {
 		return out, err
@@ -179,11 +183,11 @@ func spanOne(ctx context.Context, input plan.Input, s *Sites) (planfile.Spanning
 	far := min(out.Copies, n) - 1 // replicas outside the master's site
 	for _, client := range s.Names {
 		for _, master := range s.Names {
-			out.Ways = append(out.Ways, s.way(client, master, far))
+			out.Ways = append(out.Ways, s.pathLatency(client, master, far))
 		}
 	}
 	for _, site := range s.voters() {
-		out.Losses = append(out.Losses, planfile.Loss{Site: site, Left: s.lose(site, out.Copies).String()})
+		out.Losses = append(out.Losses, planfile.Loss{Site: site, Left: s.siteLoss(site, out.Copies).String()})
 	}
 	// Each write goes to the other replicas' sites, and most client operations go to a master at
 	// another site.
@@ -194,9 +198,10 @@ func spanOne(ctx context.Context, input plan.Input, s *Sites) (planfile.Spanning
 	return out, nil
 }
 
-// way adds up the round trips of a read and a write.
-func (s *Sites) way(client, master string, far int) planfile.Way {
-	there, votes := s.rtt(client, master), s.majority(master)
+// pathLatency adds up the round trips of a read and a write from a client's site to a master's. far is the number of
+// replicas outside the master's site.
+func (s *Sites) pathLatency(client, master string, far int) planfile.Way {
+	there, votes := s.rtt(client, master), s.quorumDelay(master)
 	var others []float64
 	for _, o := range s.Names {
 		if o != master {
@@ -211,8 +216,8 @@ func (s *Sites) way(client, master string, far int) planfile.Way {
 	return planfile.Way{Client: client, Master: master, ReadMS: (there + votes) * 1000, WriteMS: (there + max(votes, copies)) * 1000}
 }
 
-// spanLinked plans one cluster at each site, which ships its writes to the others.
-func spanLinked(ctx context.Context, input plan.Input, s *Sites) (planfile.Spanning, error) {
+// planLinked plans one cluster at each site, which ships its writes to the others.
+func planLinked(ctx context.Context, input plan.Input, s *Sites) (planfile.Spanning, error) {
 	out, n := explain.LinkedDesign(s.Names, s.RTT), len(s.Names)
 	err := planDesign(ctx, input, &out, n, "redundancy.mode=ap", fmt.Sprintf("redundancy.sites=%d", n), fmt.Sprintf("xdr.targets=%d", n-1))
 	if err != nil || out.Nodes == 0 {
@@ -239,8 +244,14 @@ func setTraffic(out *planfile.Spanning, input plan.Input, sum func(d *plan.Deman
 	out.BytesPerMonth = sum(&mean, mo.RequestBytes.P50) * planfile.HoursPerMonth * 3600
 }
 
-// lose returns the effect of losing a site on a cluster that spans all sites.
-func (s *Sites) lose(site string, copies int) explain.SiteLoss {
+// siteLoss returns the effect of losing a site on a cluster that spans all sites.
+func (s *Sites) siteLoss(site string, copies int) explain.SiteLoss {
 	all := s.votes(s.voters())
-	return explain.SiteLoss{Votes: all, VotesLeft: all - s.votes([]string{site}), Witness: site == s.Witness, Copies: copies, Sites: len(s.Names)}
+	return explain.SiteLoss{
+		Votes:     all,
+		VotesLeft: all - s.votes([]string{site}),
+		Witness:   site == s.Witness,
+		Copies:    copies,
+		Sites:     len(s.Names),
+	}
 }

@@ -18,7 +18,7 @@ func TestDistancesAddUp(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if w := s.way(client, master, far); math.Abs(w.ReadMS-read) > 1e-9 || math.Abs(w.WriteMS-write) > 1e-9 {
+		if w := s.pathLatency(client, master, far); math.Abs(w.ReadMS-read) > 1e-9 || math.Abs(w.WriteMS-write) > 1e-9 {
 			t.Errorf("witness %q, %d copies elsewhere, %s to %s: %+v, want %g and %g", witness, far, client, master, w, read, write)
 		}
 	}
@@ -37,7 +37,7 @@ func TestWhatTheLossOfASiteLeaves(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := s.lose(lost, copies).String(); !strings.Contains(got, want) {
+		if got := s.siteLoss(lost, copies).String(); !strings.Contains(got, want) {
 			t.Errorf("%v without %s: %q, want %q", rtt, lost, got, want)
 		}
 	}
@@ -83,9 +83,9 @@ func TestAQuorumNeedsMoreThanHalfOfTheVotes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		wantSame(t, "time for a quorum", s.majority("a"), majority)
-		wantSame(t, "loss of "+lost, s.lose(lost, 2), want)
-		wantSame(t, "write without a remote replica, in ms", s.way("a", "a", 0).WriteMS, 1000*majority)
+		wantSame(t, "time for a quorum", s.quorumDelay("a"), majority)
+		wantSame(t, "loss of "+lost, s.siteLoss(lost, 2), want)
+		wantSame(t, "write without a remote replica, in ms", s.pathLatency("a", "a", 0).WriteMS, 1000*majority)
 	}
 	// A site has two votes and a witness has one.
 	f("", 0.02, "a", explain.SiteLoss{Votes: 8, VotesLeft: 6, Copies: 2, Sites: 4})

@@ -15,8 +15,7 @@ import (
 	"headroom/workloads/units"
 )
 
-// NewOption describes the answer of p, whose device type has the curve c. The caller sets
-// Measured and Plan.
+// NewOption describes the recommendation of p, whose device type has the curve c. The caller sets Measured and Plan.
 func NewOption(p *planfile.Plan, c *result.Curve) planfile.Option {
 	o := planfile.Option{Device: c.Name, Copies: p.Requirements.Redundancy.Copies[0], Origin: model.Measured}
 	o.Inconclusive, o.Flash = c.Best() == nil && c.Inconclusive(), p.Requirements.OnFlash()
@@ -33,9 +32,12 @@ func NewOption(p *planfile.Plan, c *result.Curve) planfile.Option {
 		}
 		return o
 	}
-	o.Type, o.Nodes, o.Extrapolated, o.Bottleneck = best.Type, best.Nodes, best.Transferred, best.Bottleneck()
+	o.Type = best.Type
+	o.Nodes = best.Nodes
+	o.Extrapolated = best.Transferred
+	o.Bottleneck = best.Bottleneck()
 	if d := best.Device; d != nil && o.Origin == model.Measured {
-		o.Origin = d.Origin // the catalog's, where that lists less than the profile
+		o.Origin = d.Origin // the catalog's origin, if the catalog lists lower rates than the profile
 	}
 	if d := best.Device; d != nil && p.Basis != nil {
 		_, profile := p.Basis.Model.PlanDevice()
@@ -79,8 +81,8 @@ func SetCapacity(ctx context.Context, o *planfile.Option, in plan.Input, p *plan
 	return nil
 }
 
-// FewestNodes returns the machine type that needs the fewest nodes, and of several the
-// cheapest. cheapest is the plan for in, and must have an answer.
+// FewestNodes returns the machine type that needs the fewest nodes, and the cheapest one in case of a tie. cheapest is
+// the plan for in, and must have a recommendation.
 func FewestNodes(ctx context.Context, in plan.Input, cheapest *planfile.Plan) (string, error) {
 	best := cheapest.Best()
 	if best.WhyNotFewer.Structural() {
@@ -99,12 +101,13 @@ func FewestNodes(ctx context.Context, in plan.Input, cheapest *planfile.Plan) (s
 	name, nodes := best.Type, best.Nodes
 	for _, c := range list {
 		if c.Least >= nodes || ctx.Err() != nil {
-			break // least is a lower bound
+			break // Least is a lower bound, and the list is sorted by it
 		}
 		if c.Least == 0 {
 			continue
 		}
-		if pl.Decide(c, plan.NoLimits(0)); c.Feasible && c.Layout.Nodes < nodes {
+		pl.Decide(c, plan.NoLimits(0))
+		if c.Feasible && c.Layout.Nodes < nodes {
 			name, nodes = c.Kind.Name, c.Layout.Nodes
 		}
 	}
@@ -114,8 +117,16 @@ func FewestNodes(ctx context.Context, in plan.Input, cheapest *planfile.Plan) (s
 // NewStoreResult summarizes a plan for a comparison of stores. The caller sets Kill and Plan.
 func NewStoreResult(p *planfile.Plan) planfile.StoreResult {
 	s := p.Store.OrDefault()
-	r := planfile.StoreResult{Store: s.Name, Version: s.Version, Origin: model.Measured, Outcome: planfile.NotChecked, OutcomeText: "The plan was not verified.",
-		Guarantees: p.Guarantees, Unserved: p.Unserved, Settings: map[string]string{}}
+	r := planfile.StoreResult{
+		Store:       s.Name,
+		Version:     s.Version,
+		Origin:      model.Measured,
+		Outcome:     planfile.NotChecked,
+		OutcomeText: "The plan was not verified.",
+		Guarantees:  p.Guarantees,
+		Unserved:    p.Unserved,
+		Settings:    map[string]string{},
+	}
 	for _, text := range explain.Unevaluated(p.Unevaluated) {
 		r.Notes = append(r.Notes, "Not evaluated: "+text)
 	}
@@ -123,14 +134,19 @@ func NewStoreResult(p *planfile.Plan) planfile.StoreResult {
 		r.Origin = model.Default
 	}
 	if v := p.Verification; v != nil {
-		r.Outcome, r.OutcomeText, r.Extrapolated = v.Outcome, v.Text, v.Extrapolated
+		r.Outcome = v.Outcome
+		r.OutcomeText = v.Text
+		r.Extrapolated = v.Extrapolated
 	}
 	best := p.Best()
 	if best == nil {
 		r.Reason = p.Summary
 		return r
 	}
-	r.Servers, r.Type, r.Copies, r.Bottleneck = best.Nodes, best.Type, best.Copies, best.Bottleneck()
+	r.Servers = best.Nodes
+	r.Type = best.Type
+	r.Copies = best.Copies
+	r.Bottleneck = best.Bottleneck()
 	if best.Cost != nil {
 		r.USDPerMonth = &best.Cost.USDPerMonth
 	}

@@ -62,7 +62,8 @@ func TestValkeyLayouts(t *testing.T) {
 			t.Errorf("%v: %d nodes, %d shards, bottleneck %s; want %d, %d, %s", sets, best.Nodes, s.Shards, best.Bottleneck(), nodes, shards, bottleneck)
 		}
 		placed, red := sharded.Placement{Servers: best.Nodes, Zones: best.Racks, Shards: s.Placement}, p.Requirements.Redundancy
-		if o := placed.After(sharded.Failure{Count: red.FailNodes}); !o.Survives() || o.Processes > 8 || !placed.After(sharded.Failure{Count: red.FailRacks, Zones: true}).Survives() {
+		if o := placed.After(sharded.Failure{Count: red.FailNodes}); !o.Survives() || o.Processes > 8 ||
+			!placed.After(sharded.Failure{Count: red.FailRacks, Zones: true}).Survives() {
 			t.Errorf("%v: the placement %v does not survive its failures with a vCPU for each process", sets, s.Placement)
 		}
 		if strings.Contains(p.NodeConfig, "cluster-enabled yes") != (shards > 1) || s.MaxMemory < s.DataBytes || s.MaxMemory*float64(s.Processes) > 60<<30 {
@@ -153,13 +154,17 @@ namespaces:
 func TestAerospikeFillsHalfOfADevice(t *testing.T) {
 	p := storePlan(t, "aerospike", "storage=flash", "records=1000M", "value-size=2000B")
 	// Two replicas of 2,080 bytes need 8.3 devices of 1 TB at 50 %, and one more may fail.
-	if best := p.Best(); best.Nodes != 10 || best.Bottleneck() != "device capacity" || !strings.Contains(strings.Join(planfile.Texts(p.Warnings), ""), "Enterprise") {
+	if best := p.Best(); best.Nodes != 10 || best.Bottleneck() != "device capacity" ||
+		!strings.Contains(strings.Join(planfile.Texts(p.Warnings), ""), "Enterprise") {
 		t.Errorf("%s %v", p.Summary, p.Warnings)
 	}
 }
 
 func TestAModelIsOnlyUsedForItsStore(t *testing.T) {
-	_, err := Make(t.Context(), plan.Input{Requirements: parse(t, small), Types: types(t), Model: model.Priors(), Store: model.StoreID{Name: "valkey"}})
+	_, err := Make(t.Context(), plan.Input{
+		Requirements: parse(t, small), Types: types(t), Model: model.Priors(),
+		Store: model.StoreID{Name: "valkey"},
+	})
 	if err == nil || !strings.Contains(err.Error(), "describes headroom") {
 		t.Errorf("error %v, want one that names the model's store", err)
 	}
@@ -182,7 +187,8 @@ func TestTodaysHeadroom(t *testing.T) {
 	}
 	_, flat := f(append(redis, "peak-factor=1")...)
 	within(t, "CPU at the measured rate against a limit of 60 %", *flat["cpu"].AfterFailure, 0.1/0.6, 1e-6)
-	if !h.Survives || h.Bottleneck != "maxmemory" || !strings.Contains(h.Text, "in 7 months") || !strings.Contains(strings.Join(planfile.Texts(h.Notes), ""), "Not evaluated: memory, network") {
+	if !h.Survives || h.Bottleneck != "maxmemory" || !strings.Contains(h.Text, "in 7 months") ||
+		!strings.Contains(strings.Join(planfile.Texts(h.Notes), ""), "Not evaluated: memory, network") {
 		t.Errorf("%+v", h)
 	}
 	if h, r = f(append(redis, "today.servers=1")...); h.Survives || r["cpu"].AfterFailure != nil || !strings.Contains(h.Text, "does not tolerate") {
@@ -225,7 +231,8 @@ func TestRandomRequirementsOfOtherStores(t *testing.T) {
 		}
 		feasible++
 		placed := sharded.Placement{Servers: best.Nodes, Zones: best.Racks, Shards: best.Sharding.Placement}
-		if !placed.After(sharded.Failure{Count: red.FailNodes}).Survives() || !placed.After(sharded.Failure{Count: red.FailRacks, Zones: true}).Survives() || len(placed.Shards) == 2 {
+		if !placed.After(sharded.Failure{Count: red.FailNodes}).Survives() ||
+			!placed.After(sharded.Failure{Count: red.FailRacks, Zones: true}).Survives() || len(placed.Shards) == 2 {
 			t.Errorf("%v: %+v does not survive its failures", sets, placed)
 		}
 	}
@@ -264,7 +271,8 @@ func TestMeasuredUseIsScaledToChangedRequirements(t *testing.T) {
 	data, cpu := p.Headroom.Resources[0], p.Headroom.Resources[1]
 	within(t, "maxmemory with ten times the records", *data.Healthy, 2.5, 1e-6)
 	within(t, "CPU with three times the load, against a limit of 60 %", *cpu.Healthy, 0.3, 1e-6)
-	if data.Origin != planfile.Calculated || cpu.Origin != planfile.Calculated || strings.Count(strings.Join(planfile.Texts(p.Headroom.Notes), ""), "Scaled") != 2 {
+	if data.Origin != planfile.Calculated || cpu.Origin != planfile.Calculated ||
+		strings.Count(strings.Join(planfile.Texts(p.Headroom.Notes), ""), "Scaled") != 2 {
 		t.Errorf("%+v", p.Headroom)
 	}
 }

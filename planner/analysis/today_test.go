@@ -38,7 +38,8 @@ func TestTheAnswerStandsBesideWhatRunsToday(t *testing.T) {
 	if err := r.Set("today.servers=3", "today.type=memry"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Make(context.Background(), plan.Input{Requirements: r, Types: types(t)}); err == nil || !strings.Contains(err.Error(), `did you mean "memory"`) {
+	if _, err := Make(context.Background(), plan.Input{Requirements: r, Types: types(t)}); err == nil ||
+		!strings.Contains(err.Error(), `did you mean "memory"`) {
 		t.Errorf("an unknown type: %v", err)
 	}
 }

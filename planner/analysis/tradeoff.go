@@ -19,7 +19,12 @@ const usualZones = 3
 // the table shows the risk of each; Misses names them instead.
 func tradeOffs(ctx context.Context, pl *plan.Planner, best *plan.Choice) []planfile.TradeOff {
 	zones := max(best.Layout.Racks, usualZones)
-	chosen := plan.Layout{Copies: best.Layout.Copies, Racks: best.Layout.Racks, FailNodes: best.Layout.FailNodes, FailRacks: best.Layout.FailRacks}
+	chosen := plan.Layout{
+		Copies:    best.Layout.Copies,
+		Racks:     best.Layout.Racks,
+		FailNodes: best.Layout.FailNodes,
+		FailRacks: best.Layout.FailRacks,
+	}
 	levels := []plan.Layout{
 		{Copies: 2, Racks: 1, FailNodes: 1}, {Copies: 3, Racks: 1, FailNodes: 1}, {Copies: 3, Racks: 1, FailNodes: 2},
 		{Copies: 2, Racks: zones, FailNodes: 1, FailRacks: 1}, {Copies: 3, Racks: zones, FailNodes: 1, FailRacks: 1},
@@ -66,13 +71,20 @@ func tradeOffs(ctx context.Context, pl *plan.Planner, best *plan.Choice) []planf
 
 func tradeOff(pl *plan.Planner, c *plan.Choice) planfile.TradeOff {
 	l := c.Layout
-	row := planfile.TradeOff{Tolerates: explain.Tolerated(c.Kind, l), FailNodes: l.FailNodes, FailRacks: l.FailRacks, Copies: l.Copies, Racks: l.Racks}
+	row := planfile.TradeOff{
+		Tolerates: explain.Tolerated(c.Kind, l),
+		FailNodes: l.FailNodes,
+		FailRacks: l.FailRacks,
+		Copies:    l.Copies,
+		Racks:     l.Racks,
+	}
 	if !c.Feasible {
 		row.Reason = explain.Reason(pl, c)
 		return row
 	}
 	row.Nodes, row.Cost = l.Nodes, pl.Bill(c)
-	row.MTTDLYears, row.Unavailable = planfile.Finite(c.Loads.MTTDL/plan.SecondsPerYear), planfile.Finite(c.Loads.Down)
+	row.MTTDLYears = planfile.Finite(c.Loads.MTTDL / plan.SecondsPerYear)
+	row.Unavailable = planfile.Finite(c.Loads.Down)
 	r := pl.Req
 	for _, check := range []struct {
 		key    string

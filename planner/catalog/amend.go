@@ -17,11 +17,11 @@ import (
 // columns that every machine needs, or lacks some columns and lists a type of base.
 func amends(rows []text.Row, base []Type) bool {
 	head := rows[0].Cells
-	if !slices.ContainsFunc(columns, func(c column) bool { return c.known && slices.Contains(head, c.name) }) {
+	if !slices.ContainsFunc(columns, func(c column) bool { return c.required && slices.Contains(head, c.name) }) {
 		return true
 	}
 	at := slices.Index(head, "type")
-	return checkWhole("", rows[0]) != nil &&
+	return checkRequiredColumns("", rows[0]) != nil &&
 		slices.ContainsFunc(rows[1:], func(r text.Row) bool { return at < len(r.Cells) && findType(base, r.Cells[at]) != nil })
 }
 
@@ -34,13 +34,13 @@ func findType(list []Type, name string) *Type {
 	return nil
 }
 
-// whole completes the rows that amend types of base. Figures without a column keep their
-// values, except that a file with any price makes the other prices unknown, because they are
-// for another region. Rows of unknown types are skipped with a warning, unless no row is left.
-func whole(file string, rows []text.Row, base []Type) (list []text.Row, warning string, err error) {
+// completeRows completes the rows that amend types of base. Values without a column are kept, except that a file with
+// any price makes the other prices unknown, because they are for another region. Rows of unknown types are skipped with
+// a warning, or cause an error if no row remains.
+func completeRows(file string, rows []text.Row, base []Type) (list []text.Row, warning string, err error) {
 	head := rows[0].Cells
 	priced := slices.ContainsFunc(columns, func(c column) bool { return c.price && slices.Contains(head, c.name) })
-	list = []text.Row{{Line: rows[0].Line, Cells: names()}}
+	list = []text.Row{{Line: rows[0].Line, Cells: columnNames()}}
 	var unknown []text.Row
 	for _, r := range rows[1:] {
 		if len(r.Cells) != len(head) {
@@ -58,9 +58,10 @@ func whole(file string, rows []text.Row, base []Type) (list []text.Row, warning 
 	const hint = "a type of your own needs a complete row, with vcpu, ram_gib and nvme_n"
 	line, name := unknown[0].Line, unknown[0].Cells[slices.Index(head, "type")]
 	if len(list) == 1 {
-		return nil, "", fmt.Errorf("%s:%d: no type %q to amend%s; %s", file, line, name, nearType(name, base), hint)
+		return nil, "", fmt.Errorf("%s:%d: no type %q to amend%s; %s", file, line, name, suggestType(name, base), hint)
 	}
-	return list, fmt.Sprintf("ignored %d of %d rows with unknown types, first %.64q in line %d%s; %s", len(unknown), len(rows)-1, name, line, nearType(name, base), hint), nil
+	return list, fmt.Sprintf("ignored %d of %d rows with unknown types, first %.64q in line %d%s; %s", len(unknown),
+		len(rows)-1, name, line, suggestType(name, base), hint), nil
 }
 
 // amended returns all cells of the type after a row of an amending file is applied. The row
@@ -72,8 +73,12 @@ func (t Type) amended(head, row []string, file string, priced bool) []string {
 		}
 		return ""
 	}
-	if t.Source += ", amended by " + file; priced {
-		t.Region, t.PricesDate, t.Reserved1YrDate, t.Reserved3YrDate = "", cmp.Or(given("date"), "undated"), "", ""
+	t.Source += ", amended by " + file
+	if priced {
+		t.Region = ""
+		t.PricesDate = cmp.Or(given("date"), "undated")
+		t.Reserved1YrDate = ""
+		t.Reserved3YrDate = ""
 	}
 	cells := []string{t.Name}
 	for _, c := range columns {
@@ -96,7 +101,7 @@ func (t Type) amended(head, row []string, file string, priced bool) []string {
 	return append(cells, cmp.Or(given("owned"), owned))
 }
 
-func nearType(name string, base []Type) string {
+func suggestType(name string, base []Type) string {
 	var all []string
 	for i := range base {
 		all = append(all, base[i].Name)

@@ -14,10 +14,10 @@ import (
 	"strings"
 )
 
-// Confidence grades a row by its weakest figure.
+// Confidence rates a row by its least reliable value.
 type Confidence string
 
-// The grades, best first. Measured is for rows made from own runs.
+// The confidence levels, best first. Measured is for rows that come from the user's own runs.
 const (
 	Measured  Confidence = "measured"
 	Published Confidence = "published"
@@ -27,39 +27,43 @@ const (
 
 var confidences = []Confidence{Measured, Published, Derived, Uncertain}
 
-// Type is one machine type. Unknown figures are NaN.
+// Type is one machine type. Unknown values are NaN.
 type Type struct {
-	Name            string
-	Provider        string  // the cloud that rents it out; empty: a machine that pays nothing for traffic
-	Region          string  // that the prices are for; empty: not stated
-	Service         string  // the managed service whose node it is, such as "ElastiCache"; empty: a plain machine
-	Engines         string  // the stores that the service runs; see EnginePrice
-	Processor       string  // a name in Processors, or any other text; see SetProcessor
-	Speed           float64 // of a vCPU as the row states it; see VCPUSpeed
-	VCPU            float64
-	Cores           float64 // physical cores; NaN or 0: as many as VCPU
-	RAMBytes        float64
-	ReservedMemory  float64 // the share of RAMBytes that a service keeps free of data
-	Devices         float64 // local devices
-	DeviceBytes     float64 // of each device
-	ReadIOPS        float64 // 4 KiB, all devices together
-	WriteIOPS       float64
-	ReadBytes       float64 // per second, all devices together
-	WriteBytes      float64
-	RatedOps        float64 // per second that all devices together sustain in the ACT test
-	Interference    float64 // between the reads and writes of the devices; see MixedUse
-	DiskIOPS        float64 // the machine's limit for all its network disks; NaN or 0: unknown
-	DiskBytes       float64 // the same in bytes per second
-	Volume          *Volume // the network disk that serves as its device; nil: none
-	DWPD            float64 // rated drive writes per day
-	Owned           bool    // the operator owns the devices and pays for their wear
-	NetBase         float64 // bytes per second each way, sustained
-	NetBurst        float64 // the same at most, for a short time or without a promise
-	NetPackets      float64 // per second each way; NaN or 0: unknown
-	USDPerHour      float64 // on demand
-	USDPerHour1Yr   float64 // reserved for one year
-	USDPerHour3Yr   float64 // reserved for three years
-	USDPerHourSpot  float64 // of spot machines, which the provider may take back at any time
+	Name           string
+	Provider       string  // the cloud provider; empty for a machine whose traffic is free
+	Region         string  // the region that the prices apply to; empty if not stated
+	Service        string  // the managed service, such as "ElastiCache"; empty for a plain machine
+	Engines        string  // the stores that the service runs; see EnginePrice
+	Processor      string  // a name in Processors, or any other text; see SetProcessor
+	Speed          float64 // the speed of a vCPU, if the row states it; see VCPUSpeed
+	VCPU           float64
+	Cores          float64 // physical cores; NaN or 0: as many as VCPU
+	RAMBytes       float64
+	ReservedMemory float64 // the share of RAMBytes that a service keeps free of data
+
+	Devices      float64 // the number of local devices
+	DeviceBytes  float64 // the capacity of each device
+	ReadIOPS     float64 // 4 KiB reads per second, of all devices together
+	WriteIOPS    float64
+	ReadBytes    float64 // bytes per second, of all devices together
+	WriteBytes   float64
+	RatedOps     float64 // operations per second that all devices together sustain in the ACT test
+	Interference float64 // how much reads and writes slow each other; see MixedUse
+	DiskIOPS     float64 // the machine's limit for all its network disks; NaN or 0: unknown
+	DiskBytes    float64 // the same in bytes per second
+	Volume       *Volume // the network disk that serves as its device; nil: none
+	DWPD         float64 // rated drive writes per day
+	Owned        bool    // the operator owns the devices and pays for their wear
+
+	NetBase    float64 // the sustained bandwidth in each direction, in bytes per second
+	NetBurst   float64 // the burst or best-effort bandwidth, in the same unit
+	NetPackets float64 // packets per second in each direction; NaN or 0 if unknown
+
+	USDPerHour     float64 // on demand
+	USDPerHour1Yr  float64 // reserved for one year
+	USDPerHour3Yr  float64 // reserved for three years
+	USDPerHourSpot float64 // for spot machines, which the provider may reclaim at any time
+
 	Confidence      Confidence
 	Source          string
 	Date            string // ISO date, or "undated"
@@ -68,16 +72,16 @@ type Type struct {
 	Reserved3YrDate string // the same for USDPerHour3Yr
 	OtherRegion     bool   // a later catalog has prices of its provider for another region
 	Note            string
-	File            string // the catalog it is from
-	Warning         string // about that catalog, such as columns that were ignored; empty: none
+	File            string // the catalog that lists the type
+	Warning         string // a warning about that catalog, such as ignored columns; may be empty
 
-	processor *Processor // that Processor names; nil: unknown
+	processor *Processor // the entry that Processor names; nil if unknown
 }
 
 // Bytes is the capacity of all devices together.
 func (t *Type) Bytes() float64 { return t.Devices * t.DeviceBytes }
 
-// renamed are types that their provider has given another name since.
+// renamed maps the former names of types to their current ones.
 var renamed = map[string]string{"z3-highmem-88": "z3-highmem-88-standardlssd"}
 
 // Match reports whether the type's name matches one of the patterns, in which

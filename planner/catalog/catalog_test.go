@@ -100,7 +100,8 @@ func TestFiguresOfAFamilyFitTogether(t *testing.T) {
 				t.Errorf("%s: %s has %g, the larger %s %g", c.name, last[f].Name, a, ty.Name, b)
 			}
 		}
-		if ty.WriteIOPS > ty.ReadIOPS || ty.NetBurst < ty.NetBase || ty.USDPerHour1Yr > ty.USDPerHour || ty.USDPerHour3Yr > ty.USDPerHour || ty.USDPerHour3Yr > ty.USDPerHour1Yr || ty.USDPerHourSpot > ty.USDPerHour {
+		if ty.WriteIOPS > ty.ReadIOPS || ty.NetBurst < ty.NetBase || ty.USDPerHour1Yr > ty.USDPerHour ||
+			ty.USDPerHour3Yr > ty.USDPerHour || ty.USDPerHour3Yr > ty.USDPerHour1Yr || ty.USDPerHourSpot > ty.USDPerHour {
 			t.Errorf("%s contradicts itself: %+v", ty.Name, ty)
 		}
 		last[f] = ty
@@ -239,7 +240,8 @@ func TestPriceListsMayHaveCurrencySignsAndExtraColumns(t *testing.T) {
 			t.Fatalf("%q: %v", text, err)
 		}
 		got := list[slices.IndexFunc(list, func(t Type) bool { return t.Name == "r6g.large" })]
-		if got.USDPerHour != 0.77 || got.Provider != "aws" || !strings.Contains(got.Warning, warning) || (warning == "") != (got.Warning == "") {
+		if got.USDPerHour != 0.77 || got.Provider != "aws" || !strings.Contains(got.Warning, warning) ||
+			(warning == "") != (got.Warning == "") {
 			t.Errorf("%q: price %g, provider %q, warning %q; want 0.77, aws, %q", text, got.USDPerHour, got.Provider, got.Warning, warning)
 		}
 	}

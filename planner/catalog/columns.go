@@ -6,21 +6,21 @@ import (
 	"slices"
 )
 
-// column binds a CSV column to a figure. Factors turn catalog units into
-// bytes and bytes per second.
+// column binds a CSV column to a numeric field of Type. factor converts the column's unit to the field's, such as GiB
+// to bytes.
 type column struct {
 	name     string
 	factor   float64
 	at       func(*Type) *float64
-	optional bool // the column may be missing; a cell may be empty in any
-	known    bool // a cell must not be empty
-	price    bool // one of those that belong together
+	optional bool // the column may be missing from the header
+	required bool // a cell must not be empty
+	price    bool // the column is a price; an amending file replaces all prices together
 }
 
 var columns = []column{
-	{name: "vcpu", factor: 1, at: func(t *Type) *float64 { return &t.VCPU }, known: true},
-	{name: "ram_gib", factor: 1 << 30, at: func(t *Type) *float64 { return &t.RAMBytes }, known: true},
-	{name: "nvme_n", factor: 1, at: func(t *Type) *float64 { return &t.Devices }, known: true},
+	{name: "vcpu", factor: 1, at: func(t *Type) *float64 { return &t.VCPU }, required: true},
+	{name: "ram_gib", factor: 1 << 30, at: func(t *Type) *float64 { return &t.RAMBytes }, required: true},
+	{name: "nvme_n", factor: 1, at: func(t *Type) *float64 { return &t.Devices }, required: true},
 	{name: "nvme_gb", factor: 1e9, at: func(t *Type) *float64 { return &t.DeviceBytes }},
 	{name: "read_iops", factor: 1, at: func(t *Type) *float64 { return &t.ReadIOPS }},
 	{name: "write_iops", factor: 1, at: func(t *Type) *float64 { return &t.WriteIOPS }},
@@ -64,8 +64,8 @@ var textColumns = []textColumn{
 	{name: "ri3y_date", at: func(t *Type) *string { return &t.Reserved3YrDate }, optional: true},
 }
 
-// names lists all columns.
-func names() []string {
+// columnNames lists all columns.
+func columnNames() []string {
 	all := []string{"type"}
 	for _, c := range columns {
 		all = append(all, c.name)
@@ -82,8 +82,7 @@ func isOptional(name string) bool {
 		slices.ContainsFunc(textColumns, func(c textColumn) bool { return c.name == name && c.optional })
 }
 
-// MarshalJSON gives the row by the names and in the units of its columns;
-// unknown figures are null.
+// MarshalJSON encodes the row with the names and units of the catalog's columns. Unknown values are null.
 func (t Type) MarshalJSON() ([]byte, error) {
 	if t.KnownSpeed() {
 		t.Speed = t.VCPUSpeed()
@@ -93,7 +92,8 @@ func (t Type) MarshalJSON() ([]byte, error) {
 		out[c.name] = *c.at(&t)
 	}
 	for _, c := range columns {
-		if out[c.name] = nil; !math.IsNaN(*c.at(&t)) {
+		out[c.name] = nil
+		if !math.IsNaN(*c.at(&t)) {
 			out[c.name] = *c.at(&t) / c.factor
 		}
 	}

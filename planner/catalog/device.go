@@ -45,8 +45,8 @@ func (t *Type) interference() float64 {
 	return max(1-reads-writes, 0) / math.Sqrt(reads*writes)
 }
 
-// Bandwidth returns the bytes per second that the devices read and write. Without a figure, a
-// device is taken to move its IOPS of 4 KiB.
+// Bandwidth returns the bytes per second that the devices read and write. If a bandwidth is unknown, it is assumed to
+// be the IOPS times 4 KiB.
 func (t *Type) Bandwidth() (read, write float64) {
 	or := func(bytes, iops float64) float64 {
 		if math.IsNaN(bytes) {

@@ -52,9 +52,19 @@ const (
 const perMiBps = 1e6 / mib
 
 var disks = []Disk{
-	{Name: "gp3", Provider: "aws", USDPerGiB: 0.08, IOPSTiers: []Tier{{3000, 0.005}}, USDPerMBps: 0.04 * perMiBps, FreeBytes: 125 * mib,
-		MinIOPS: 3000, MaxIOPS: 80_000, MaxBytes: 2000 * mib,
-		Source: "aws.amazon.com/ebs/pricing, as github.com/Netflix-Skunkworks/service-capacity-modeling and github.com/infracost/infracost carry it", Date: "2026-08-21"},
+	{
+		Name:       "gp3",
+		Provider:   "aws",
+		USDPerGiB:  0.08,
+		IOPSTiers:  []Tier{{3000, 0.005}},
+		USDPerMBps: 0.04 * perMiBps,
+		FreeBytes:  125 * mib,
+		MinIOPS:    3000,
+		MaxIOPS:    80_000,
+		MaxBytes:   2000 * mib,
+		Source:     "aws.amazon.com/ebs/pricing, as github.com/Netflix-Skunkworks/service-capacity-modeling and github.com/infracost/infracost carry it",
+		Date:       "2026-08-21",
+	},
 	{Name: "io2", Provider: "aws", USDPerGiB: 0.125, IOPSTiers: []Tier{{0, 0.065}, {32_000, 0.046}, {64_000, 0.032}},
 		MinIOPS: 100, MaxIOPS: 256_000, MaxBytes: 4000 * mib,
 		Source: "aws.amazon.com/ebs/pricing, as github.com/Netflix-Skunkworks/service-capacity-modeling carries it", Date: "2026-08-21"},
@@ -62,12 +72,31 @@ var disks = []Disk{
 		MinIOPS: 3000, MaxIOPS: 80_000, MaxBytes: 1200e6,
 		Source: "learn.microsoft.com/azure/virtual-machines/disks-types", Date: "2025-11-06",
 		Note: "its prices are estimates: capacity and IOPS as third parties quote them, throughput as for gp3"},
-	{Name: "ultra", Provider: "azure", USDPerGiB: 0.1197, IOPSTiers: []Tier{{0, 0.04964}}, USDPerMBps: 0.3495,
-		MinIOPS: 100, MaxIOPS: 400_000, MaxBytes: 10_000e6,
-		Source: "learn.microsoft.com/azure/virtual-machines/disks-types; prices as github.com/infracost/infracost carries them", Date: "2024-07-01"},
-	{Name: "hyperdisk-balanced", Provider: "gcp", USDPerGiB: 0.08, IOPSTiers: []Tier{{3000, 0.005}}, USDPerMBps: 0.04 * perMiBps, FreeBytes: 140 * mib,
-		MinIOPS: 3000, MaxIOPS: 160_000, MaxBytes: 2400 * mib,
-		Source: "docs.cloud.google.com/compute/docs/disks/hd-types/hyperdisk-balanced; cloud.google.com/compute/disks-image-pricing", Date: "2026-12-25"},
+	{
+		Name:       "ultra",
+		Provider:   "azure",
+		USDPerGiB:  0.1197,
+		IOPSTiers:  []Tier{{0, 0.04964}},
+		USDPerMBps: 0.3495,
+		MinIOPS:    100,
+		MaxIOPS:    400_000,
+		MaxBytes:   10_000e6,
+		Source:     "learn.microsoft.com/azure/virtual-machines/disks-types; prices as github.com/infracost/infracost carries them",
+		Date:       "2024-07-01",
+	},
+	{
+		Name:       "hyperdisk-balanced",
+		Provider:   "gcp",
+		USDPerGiB:  0.08,
+		IOPSTiers:  []Tier{{3000, 0.005}},
+		USDPerMBps: 0.04 * perMiBps,
+		FreeBytes:  140 * mib,
+		MinIOPS:    3000,
+		MaxIOPS:    160_000,
+		MaxBytes:   2400 * mib,
+		Source:     "docs.cloud.google.com/compute/docs/disks/hd-types/hyperdisk-balanced; cloud.google.com/compute/disks-image-pricing",
+		Date:       "2026-12-25",
+	},
 }
 
 // Disks lists the types of network disk.
@@ -133,7 +162,10 @@ func (t Type) Provision(bytes, iops, bytesPerSec float64) Type {
 	v.IOPS = min(math.Ceil(max(iops, d.MinIOPS, v.BytesPerSec/bytesPerIOPS)/100)*100, maxIOPS)
 	v.Bytes = min(math.Ceil(max(bytes, minVolumeBytes, v.IOPS/iopsPerGiB*gib)/gib)*gib, MaxVolumeBytes)
 	t.Volume, t.Devices, t.DeviceBytes = v, 1, v.Bytes
-	t.ReadIOPS, t.WriteIOPS, t.ReadBytes, t.WriteBytes = v.IOPS, v.IOPS, v.BytesPerSec, v.BytesPerSec
+	t.ReadIOPS = v.IOPS
+	t.WriteIOPS = v.IOPS
+	t.ReadBytes = v.BytesPerSec
+	t.WriteBytes = v.BytesPerSec
 	return t
 }
 

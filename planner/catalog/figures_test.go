@@ -54,7 +54,8 @@ func TestEveryDefaultRowHasAProcessorARegionAndADatedPrice(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, k := range list {
-		if _, err := time.Parse(time.DateOnly, k.PricesDate); err != nil || k.Generation() == 0 || k.Region == "" || k.OtherRegion || k.Warning != "" {
+		if _, err := time.Parse(time.DateOnly, k.PricesDate); err != nil || k.Generation() == 0 || k.Region == "" ||
+			k.OtherRegion || k.Warning != "" {
 			t.Errorf("%+v", k)
 		}
 	}
@@ -65,7 +66,8 @@ func TestRowsStateOrInheritTheirSpeed(t *testing.T) {
 	head := strings.TrimSuffix(good, "\n")
 	list := loadWith(t, head+",cores,processor,cpu_speed\nthreads"+rest+",2,AMD EPYC 7R13,\nstated"+rest+",2,Milan,1.5\nnew"+rest+",,Zen 9,\n")
 	for name, want := range map[string]float64{"threads": ThreadShare, "stated": 1.5, "new": 1} {
-		if k := find(t, list, name); math.Abs(k.VCPUSpeed()-want) > 1e-9 || k.KnownSpeed() != (name != "new") || !strings.Contains(k.Warning, `"Zen 9"`) {
+		if k := find(t, list, name); math.Abs(k.VCPUSpeed()-want) > 1e-9 || k.KnownSpeed() != (name != "new") ||
+			!strings.Contains(k.Warning, `"Zen 9"`) {
 			t.Errorf("%s: speed %g, want %g; warning %q", name, k.VCPUSpeed(), want, k.Warning)
 		}
 	}

@@ -45,8 +45,8 @@ var shipped = sync.OnceValue(func() map[string][]Type {
 	return all
 })
 
-// Default lists the embedded catalogs that are used when none is named: machines
-// that are there within minutes and paid for by the hour.
+// Default lists the embedded catalogs that are used when none is named. Their machines are available within minutes and
+// billed by the hour.
 func Default() []string { return append(Providers(), "elasticache") }
 
 // Find returns the named type from the list, or else from the embedded catalogs. It ignores case.
@@ -62,9 +62,9 @@ func Find(list []Type, name string) (t Type, found bool) {
 	return Type{}, false
 }
 
-// Load returns the types of the named catalogs: shipped names or files. Of two
-// rows with one name the later wins, so that a user's file overrides; a file may
-// also amend some figures of types before it.
+// Load returns the types of the named catalogs, each of which is a shipped name or a file. If two rows have the same
+// name, the later one wins, so a user's file overrides a shipped one. A file may also amend some values of earlier
+// types.
 func Load(list []string) ([]Type, error) {
 	var all []Type
 	index := map[string]int{}
@@ -78,7 +78,8 @@ func Load(list []string) ([]Type, error) {
 			if i, ok := index[t.Name]; ok {
 				all[i] = t
 			} else {
-				index[t.Name], all = len(all), append(all, t)
+				index[t.Name] = len(all)
+				all = append(all, t)
 			}
 		}
 	}

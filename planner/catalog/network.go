@@ -2,12 +2,12 @@ package catalog
 
 import "math"
 
-// Range is an uncertain figure: its 10th, 50th and 90th percentile.
+// Range is an uncertain value, given by its 10th, 50th and 90th percentiles.
 type Range struct{ P10, P50, P90 float64 }
 
-// leastPerVCPU is the sustained bandwidth per vCPU, in bytes per second, that a cloud machine is
-// likely to have at least. It is the median of the baselines that AWS publishes.
-const leastPerVCPU = 0.39e9 / 8
+// typicalPerVCPU is the sustained bandwidth per vCPU, in bytes per second, that a cloud machine is likely to reach or
+// exceed. It is the median of the baselines that AWS publishes.
+const typicalPerVCPU = 0.39e9 / 8
 
 // Baseline returns the sustained bandwidth in bytes per second. Azure and Google Cloud publish
 // only a ceiling, so their range reaches from a typical baseline up to it. For other machines, the
@@ -19,7 +19,7 @@ func (t *Type) Baseline() Range {
 	case t.Traffic() == nil:
 		return Range{0.17 * t.NetBurst, 0.4 * t.NetBurst, t.NetBurst}
 	}
-	least := min(leastPerVCPU*t.VCPU, t.NetBurst)
+	least := min(typicalPerVCPU*t.VCPU, t.NetBurst)
 	return Range{least, math.Sqrt(least * t.NetBurst), t.NetBurst}
 }
 
@@ -36,7 +36,7 @@ func (t *Type) Packets() Range {
 	typical := 250e3 * math.Pow(t.VCPU, 0.75)
 	// Network-optimized types allow more: c6gn.16xlarge has four times the usual baseline, and
 	// carried over 10 million (redis.io/blog/redis-architecture-13-years-later).
-	if usual := leastPerVCPU * t.VCPU; t.NetBase > usual {
+	if usual := typicalPerVCPU * t.VCPU; t.NetBase > usual {
 		typical *= math.Sqrt(t.NetBase / usual)
 	}
 	return Range{typical / 2, typical, typical * 2}

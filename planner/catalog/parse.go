@@ -21,7 +21,7 @@ const (
 	maxRows = 10_000
 )
 
-// Parse reads a catalog. Errors name file, line and column, and what to do.
+// Parse reads a catalog. An error names the file, the line and the column, and says how to correct it.
 func Parse(file string, r io.Reader) ([]Type, error) { return parse(file, r, nil) }
 
 // parse reads a catalog, which may amend types of base.
@@ -31,7 +31,7 @@ func parse(file string, r io.Reader, base []Type) ([]Type, error) {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	if len(bytes.TrimSpace(b)) == 0 {
-		return nil, fmt.Errorf("%s: empty, want a header line: %s", file, strings.Join(names(), ","))
+		return nil, fmt.Errorf("%s: empty, want a header line: %s", file, strings.Join(columnNames(), ","))
 	}
 	rows, err := text.Table(b, "type")
 	if at := (*text.Error)(nil); errors.As(err, &at) {
@@ -47,22 +47,23 @@ func parse(file string, r io.Reader, base []Type) ([]Type, error) {
 	notes := warnings(rows)
 	if base != nil && amends(rows, base) {
 		var skipped string
-		if rows, skipped, err = whole(file, rows, base); err != nil {
+		if rows, skipped, err = completeRows(file, rows, base); err != nil {
 			return nil, err
 		}
 		notes = append(notes, skipped, zeroPrice(rows))
 	}
 	warning := ""
-	if notes = slices.DeleteFunc(notes, func(n string) bool { return n == "" }); len(notes) > 0 {
+	notes = slices.DeleteFunc(notes, func(n string) bool { return n == "" })
+	if len(notes) > 0 {
 		warning = file + ": " + strings.Join(notes, "; ")
 	}
-	if err := checkWhole(file, rows[0]); err != nil {
+	if err := checkRequiredColumns(file, rows[0]); err != nil {
 		return nil, err
 	}
 	var types []Type
 	seen := map[string]bool{}
 	for _, r := range rows[1:] {
-		t, err := row(rows[0].Cells, r.Cells)
+		t, err := parseRow(rows[0].Cells, r.Cells)
 		if err != nil {
 			return nil, errors.New(text.Brief(fmt.Sprintf("%s:%d: %s", file, r.Line, err)))
 		}
@@ -88,7 +89,8 @@ func (t *Type) inherit(old *Type, head []string) {
 		t.Provider = old.Provider
 	}
 	if !slices.Contains(head, "processor") {
-		if t.SetProcessor(old.Processor); math.IsNaN(t.Cores) {
+		t.SetProcessor(old.Processor)
+		if math.IsNaN(t.Cores) {
 			t.Cores = t.VCPU * old.Cores / old.VCPU
 		}
 	}
@@ -98,13 +100,14 @@ func (t *Type) inherit(old *Type, head []string) {
 func checkColumns(file string, at text.Row) error {
 	head := at.Cells
 	for i, h := range head {
-		if slices.Contains(names(), h) && slices.Contains(head[:i], h) {
+		if slices.Contains(columnNames(), h) && slices.Contains(head[:i], h) {
 			return fmt.Errorf("%s:%d: column %q appears twice", file, at.Line, h)
 		}
 	}
 	extra := unknownColumns(head)
 	if extra != "" && !slices.ContainsFunc(columns, func(c column) bool { return slices.Contains(head, c.name) }) {
-		return fmt.Errorf("%s:%d: unknown column %s, and no column with a price or another number; the on-demand price is od_usd_h", file, at.Line, extra)
+		return fmt.Errorf("%s:%d: unknown column %s, and no column with a price or another number; the on-demand price is od_usd_h",
+			file, at.Line, extra)
 	}
 	return nil
 }
@@ -115,10 +118,10 @@ const maxNamed = 8
 // unknownColumns lists the columns that a catalog does not have, each with the known
 // column that it resembles. It returns "" if there are none.
 func unknownColumns(head []string) string {
-	missing := slices.DeleteFunc(names(), func(n string) bool { return slices.Contains(head, n) })
+	missing := slices.DeleteFunc(columnNames(), func(n string) bool { return slices.Contains(head, n) })
 	var list []string
 	for _, h := range head {
-		if slices.Contains(names(), h) {
+		if slices.Contains(columnNames(), h) {
 			continue
 		}
 		if len(list) == maxNamed {
@@ -171,21 +174,22 @@ func zeroPrice(rows []text.Row) string {
 			if !c.price {
 				continue
 			}
-			if v, err := price(r.Cells[slices.Index(rows[0].Cells, c.name)]); err == nil && v == 0 {
-				return fmt.Sprintf("line %d: %s is 0, so the machine is planned as free; leave the cell empty if it has no price", r.Line, c.name)
+			if v, err := parsePrice(r.Cells[slices.Index(rows[0].Cells, c.name)]); err == nil && v == 0 {
+				return fmt.Sprintf("line %d: %s is 0, so the machine is planned as free; leave the cell empty if it has no price",
+					r.Line, c.name)
 			}
 		}
 	}
 	return ""
 }
 
-// price reads an hourly price. It returns NaN if the cell says that there is none.
-func price(s string) (float64, error) {
+// parsePrice reads an hourly price. It returns NaN if the cell says that there is none.
+func parsePrice(s string) (float64, error) {
 	s, _ = cutCurrency(s)
 	if slices.Contains([]string{"N/A", "NA", "-", "–", "UNAVAILABLE"}, s) {
 		return math.NaN(), nil
 	}
-	v, err := figure(s, 1)
+	v, err := parseCell(s, 1)
 	if v >= 1000 && strings.Count(s, ",") == 1 && !strings.Contains(s, ".") {
 		return 0, fmt.Errorf("%q may be %s or %g an hour: write it as one of them", s, strings.Replace(s, ",", ".", 1), v)
 	}
@@ -233,9 +237,9 @@ func cutCurrency(s string) (number, currency string) {
 	return number, currency
 }
 
-// checkWhole wants every column that is not optional.
-func checkWhole(file string, at text.Row) error {
-	for _, n := range names() {
+// checkRequiredColumns returns an error if the header lacks a column that is not optional.
+func checkRequiredColumns(file string, at text.Row) error {
+	for _, n := range columnNames() {
 		if !isOptional(n) && !slices.Contains(at.Cells, n) {
 			hint := "add it, with empty cells where the value is unknown"
 			if extra := unknownColumns(at.Cells); extra != "" {
@@ -247,9 +251,10 @@ func checkWhole(file string, at text.Row) error {
 	return nil
 }
 
-func row(head, cells []string) (Type, error) {
+func parseRow(head, cells []string) (Type, error) {
 	if len(cells) != len(head) {
-		return Type{}, fmt.Errorf("wrong number of fields: %d, the header has %d: put text that holds a comma in quotation marks", len(cells), len(head))
+		return Type{}, fmt.Errorf("wrong number of fields: %d, the header has %d: put text that holds a comma in quotation marks",
+			len(cells), len(head))
 	}
 	cell := func(name string) string {
 		if i := slices.Index(head, name); i >= 0 {
@@ -272,14 +277,14 @@ func row(head, cells []string) (Type, error) {
 		return t, fmt.Errorf("%s: source and date are required (write \"undated\" if the date is unknown)", t.Name)
 	}
 	for _, c := range columns {
-		v, err := figure(cell(c.name), c.factor)
+		v, err := parseCell(cell(c.name), c.factor)
 		if c.price {
-			v, err = price(cell(c.name))
+			v, err = parsePrice(cell(c.name))
 		}
 		if err != nil {
 			return t, fmt.Errorf("%s: %s: %w", t.Name, c.name, err)
 		}
-		if c.known && math.IsNaN(v) {
+		if c.required && math.IsNaN(v) {
 			return t, fmt.Errorf("%s: %s is required but empty", t.Name, c.name)
 		}
 		*c.at(&t) = v
@@ -297,7 +302,7 @@ func row(head, cells []string) (Type, error) {
 	return t, nil
 }
 
-// check rejects figures that contradict each other or cannot be planned with.
+// check rejects values that contradict each other or that no plan can use.
 func (t *Type) check() error {
 	switch {
 	case t.VCPU < 1 || t.RAMBytes < 1<<30 && !t.Managed() || t.RAMBytes == 0:
@@ -319,10 +324,11 @@ func (t *Type) check() error {
 	return err
 }
 
-// mostFigure bounds a cell, so that no sum of a plan overflows.
-const mostFigure = 1e12
+// maxCell bounds the number in a cell, so that no sum in a plan overflows.
+const maxCell = 1e12
 
-func figure(s string, factor float64) (float64, error) {
+// parseCell parses a number and multiplies it by factor. It returns NaN for an empty cell.
+func parseCell(s string, factor float64) (float64, error) {
 	if s == "" {
 		return math.NaN(), nil
 	}
@@ -330,8 +336,8 @@ func figure(s string, factor float64) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if !(v >= 0 && v <= mostFigure) {
-		return 0, fmt.Errorf("%q is not a number of 0 to %g", s, float64(mostFigure))
+	if !(v >= 0 && v <= maxCell) {
+		return 0, fmt.Errorf("%q is not a number of 0 to %g", s, float64(maxCell))
 	}
 	return v * factor, nil
 }

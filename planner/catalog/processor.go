@@ -38,15 +38,15 @@ func scored(name string, year int, score float64, models string) Processor {
 		Source: "CoreMark on EC2, github.com/vantage-sh/ec2instances.info", Date: "2026-07-06"}
 }
 
-// xeon precedes the digit that names the generation of a Xeon Scalable.
-const xeon = `(Platinum|Gold|Silver) [4-9]`
+// xeonPrefix matches the part of a Xeon Scalable's model name before the digit of its generation.
+const xeonPrefix = `(Platinum|Gold|Silver) [4-9]`
 
 var processors = []Processor{
 	scored("Broadwell", 2016, 13500/ThreadShare, `E[57]-\d{4}\w? v4`),
-	scored("Skylake", 2017, 14500/ThreadShare, xeon+`[12]\d\d|Cascade ?Lake`),
-	scored("Ice Lake", 2021, 17100/ThreadShare, xeon+`3\d\d`),
-	scored("Sapphire Rapids", 2023, 23400/ThreadShare, xeon+`4\d\d`),
-	scored("Emerald Rapids", 2024, 22800/ThreadShare, xeon+`5\d\d`),
+	scored("Skylake", 2017, 14500/ThreadShare, xeonPrefix+`[12]\d\d|Cascade ?Lake`),
+	scored("Ice Lake", 2021, 17100/ThreadShare, xeonPrefix+`3\d\d`),
+	scored("Sapphire Rapids", 2023, 23400/ThreadShare, xeonPrefix+`4\d\d`),
+	scored("Emerald Rapids", 2024, 22800/ThreadShare, xeonPrefix+`5\d\d`),
 	scored("Granite Rapids", 2025, 23600/ThreadShare, `Xeon(\(R\))? 6\d{3}P`),
 	scored("Naples", 2018, 13100/ThreadShare, `EPYC 7\w\w1`),
 	scored("Rome", 2020, 18200/ThreadShare, `EPYC 7\w\w2`),
@@ -56,8 +56,20 @@ var processors = []Processor{
 	scored("Graviton2", 2020, 19600, `Neoverse.N1`),
 	scored("Graviton3", 2022, 25600, `Neoverse.V1`),
 	scored("Graviton4", 2024, 30400, `Neoverse.V2`),
-	{Name: "Axion", Year: 2024, Speed: 30400 / referenceScore, Source: "default estimate: as Graviton4, which also has Neoverse V2 cores", Date: "2026-07-06"},
-	{Name: "Cobalt 100", Year: 2024, Source: "no public score was found", Date: "2026-12-26", models: regexp.MustCompile(`(?i)Neoverse.N2`)},
+	{
+		Name:   "Axion",
+		Year:   2024,
+		Speed:  30400 / referenceScore,
+		Source: "default estimate: as Graviton4, which also has Neoverse V2 cores",
+		Date:   "2026-07-06",
+	},
+	{
+		Name:   "Cobalt 100",
+		Year:   2024,
+		Source: "no public score was found",
+		Date:   "2026-12-26",
+		models: regexp.MustCompile(`(?i)Neoverse.N2`),
+	},
 }
 
 // Processors lists the known processors.
@@ -120,7 +132,8 @@ func (t *Type) Generation() int {
 
 // SetProcessor sets the processor from its name or model name.
 func (t *Type) SetProcessor(name string) {
-	if t.Processor, t.processor = name, FindProcessor(name); t.processor != nil {
+	t.Processor, t.processor = name, FindProcessor(name)
+	if t.processor != nil {
 		t.Processor = t.processor.Name
 	}
 }

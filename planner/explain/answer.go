@@ -18,11 +18,13 @@ type Fact struct{ Label, Text, Detail string }
 // bottleneck and utilization. The capacity report and the comparisons of plans share them.
 func Facts(a *planfile.Answer) [4]Fact {
 	servers, cost := Fact{Label: "Servers", Text: "not feasible"}, Fact{Label: "Cost per month", Text: "none"}
-	bottleneck, use := Fact{Label: "Bottleneck", Text: "none"}, Fact{Label: "Highest utilization", Text: "none"}
+	bottleneck := Fact{Label: "Bottleneck", Text: "none"}
+	use := Fact{Label: "Highest utilization", Text: "none"}
 	if a.Nodes == 0 {
 		return [4]Fact{servers, cost, bottleneck, use}
 	}
-	servers.Text, servers.Detail = fmt.Sprintf("%d × %s", a.Servers, a.Type), fmt.Sprintf("replication factor %d", a.Copies)
+	servers.Text = fmt.Sprintf("%d × %s", a.Servers, a.Type)
+	servers.Detail = fmt.Sprintf("replication factor %d", a.Copies)
 	if a.Shards > 0 {
 		servers.Detail += ", " + ShardCount(a)
 	}
@@ -42,7 +44,8 @@ func Facts(a *planfile.Answer) [4]Fact {
 	}
 	if b := a.Binding; b != nil && b.Utilisation != nil {
 		name := planfile.ResourceName(b.Resource)
-		use.Text, use.Detail = display.Percent(*b.Utilisation)+" of the limit", name+", "+planfile.StateName(b.State)
+		use.Text = display.Percent(*b.Utilisation) + " of the limit"
+		use.Detail = name + ", " + planfile.StateName(b.State)
 		if a.Bottleneck != b.Resource && a.Bottleneck != planfile.Redundant.Key() {
 			// The medians and the Monte Carlo samples can be limited by different resources.
 			bottleneck.Text, bottleneck.Detail = name+" and "+bottleneck.Text, bottleneck.Text+" rules out fewer servers"

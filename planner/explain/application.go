@@ -50,7 +50,7 @@ func observationWarnings(pl *plan.Planner) (list []planfile.Note) {
 	}
 	if pl.CPUGap > 0 {
 		effect := "the plan uses the model, which was measured"
-		if pl.Model.RestsCPU() {
+		if pl.Model.UsesDefaultCPU() {
 			effect = "the plan raises its default costs by that factor"
 		}
 		warn(planfile.CodeUnexplained,

@@ -101,7 +101,7 @@ func calculateNode(s *plan.Shape, state planfile.State, resource planfile.Resour
 	case planfile.DeviceBytes:
 		limit := d.Limits.Device
 		if limit == 0 {
-			limit = model.FillReserve * model.MaxFill(model.MarkMost)
+			limit = model.FillReserve * model.MaxFill(model.MaxMark)
 		}
 		w.say("one replica on devices: %s; the fullest of %d nodes holds %.4g of it", display.Bytes(d.Flash), sp.Alive, sp.Stored)
 		w.say("limit: %s x %.3g, which leaves space for defragmentation", display.Bytes(k.Device), limit)
@@ -137,7 +137,9 @@ func calculateCost(s *plan.Shape, d *plan.Demand, k *plan.Machine) Calculation {
 }
 
 func (w *Calculation) device(resource planfile.Resource, serve, take, moves float64, d *plan.Demand, k *plan.Machine, mark float64) {
-	reads, written, syncs := serve*d.FlashReads, take*d.FlashBytes*model.WriteAmplification(mark), take*d.SyncWrites
+	reads := serve * d.FlashReads
+	written := take * d.FlashBytes * model.WriteAmplification(mark)
+	syncs := take * d.SyncWrites
 	w.say("the busiest node reads %s records a second from devices and writes %s a second, with a write amplification of %.3g at a low-water mark of %.0f%%",
 		display.Number(reads), display.Bytes(written), model.WriteAmplification(mark), mark*100)
 	if syncs > 0 {

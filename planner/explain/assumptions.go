@@ -21,7 +21,7 @@ func Assumptions(pl *plan.Planner, choices []plan.Choice, priced []planfile.Assu
 		list = append(list, planfile.Assumption{Text: fmt.Sprintf(format, args...), Prior: prior})
 	}
 	assumeCosts(pl, add)
-	add(mo.Rests("failover_s"), "failover takes %v s", mo.Failover)
+	add(mo.UsesDefault("failover_s"), "failover takes %v s", mo.Failover)
 	if !mo.Latency() && pl.Req.Targets.Percentiles() {
 		add(true, "the p99 targets were not evaluated: the model has no latency measurements")
 	}
@@ -62,18 +62,19 @@ func Assumptions(pl *plan.Planner, choices []plan.Choice, priced []planfile.Assu
 func assumeCosts(pl *plan.Planner, add func(bool, string, ...any)) {
 	mo := pl.Model
 	if !pl.Replicates() {
-		add(mo.Rests("read_cpu_us", "write_cpu_us", "per_kib_cpu_us"), "CPU time: %v us per read, %v us per write, plus %v us per KiB",
+		add(mo.UsesDefault("read_cpu_us", "write_cpu_us", "per_kib_cpu_us"),
+			"CPU time: %v us per read, %v us per write, plus %v us per KiB",
 			mo.ReadCPU, mo.WriteCPU, mo.PerKiBCPU)
 		assumeClients(pl, add)
 		return
 	}
-	add(mo.RestsCPU(), "CPU time: %v us per read, %v us per write on the master, %v us per write on a replica, plus %v us per KiB",
+	add(mo.UsesDefaultCPU(), "CPU time: %v us per read, %v us per write on the master, %v us per write on a replica, plus %v us per KiB",
 		mo.ReadCPU, mo.WriteCPU, mo.ReplicaCPU, mo.PerKiBCPU)
 	assumeClients(pl, add)
 	if mo.ReplicaKiBCPU.P50 > 0 {
-		add(mo.Rests("replica_per_kib_cpu_us"), "each KiB sent to a replica takes a further %v us of CPU time", mo.ReplicaKiBCPU)
+		add(mo.UsesDefault("replica_per_kib_cpu_us"), "each KiB sent to a replica takes a further %v us of CPU time", mo.ReplicaKiBCPU)
 	}
-	add(mo.RestsPace(), "a rebuild sends at most %v MB/s and %v thousand records/s from each server process",
+	add(mo.UsesDefaultRebuildRate(), "a rebuild sends at most %v MB/s and %v thousand records/s from each server process",
 		mo.MigrateBytes.Times(1e-6), mo.MigrateRecords.Times(1e-3))
 }
 
@@ -87,12 +88,12 @@ func assumeClients(pl *plan.Planner, add func(bool, string, ...any)) {
 	const batch = "each batch of requests takes a further %v us of CPU time"
 	const wake = "a batch that wakes an idle thread takes a further %v us"
 	if pl.Replicates() {
-		add(mo.Rests("batch_cpu_us", "replica_batch_cpu_us"), batch+", and each batch of replica writes %v us",
+		add(mo.UsesDefault("batch_cpu_us", "replica_batch_cpu_us"), batch+", and each batch of replica writes %v us",
 			mo.BatchCPU, mo.ReplicaBatchCPU)
-		add(mo.Rests("wake_cpu_us", "replica_wake_cpu_us"), wake+", or %v us with replica writes", mo.WakeCPU, mo.ReplicaWakeCPU)
+		add(mo.UsesDefault("wake_cpu_us", "replica_wake_cpu_us"), wake+", or %v us with replica writes", mo.WakeCPU, mo.ReplicaWakeCPU)
 	} else {
-		add(mo.Rests("batch_cpu_us"), batch, mo.BatchCPU)
-		add(mo.Rests("wake_cpu_us"), wake, mo.WakeCPU)
+		add(mo.UsesDefault("batch_cpu_us"), batch, mo.BatchCPU)
+		add(mo.UsesDefault("wake_cpu_us"), wake, mo.WakeCPU)
 	}
 	add(false, "each server process has %v client connections with a pipeline depth of %v", r.Connections, r.Pipeline)
 }
@@ -207,7 +208,7 @@ func PricedAssumption(pl *plan.Planner, t *catalog.Type, a planfile.Assumption) 
 			display.Odds(pl.Req.Probability) + " instead of 50%",
 		"redundancy.fail-nodes": "all targets must be met after the loss of " + Nodes(pl.Req.Redundancy.FailNodes),
 		"limits.device": "devices stay below the fill level of " +
-			display.Percent(model.MaxFill(model.MarkMost)) + " that defragmentation can sustain",
+			display.Percent(model.MaxFill(model.MaxMark)) + " that defragmentation can sustain",
 		"limits.memory":           "memory use is limited to " + display.Percent(l.Memory.P50),
 		"limits.device-iops":      "device load is limited to " + display.Percent(l.IOPS.P50) + " of the IOPS",
 		"limits.device-bandwidth": "device load is limited to " + display.Percent(l.Bandwidth.P50) + " of the bandwidth",

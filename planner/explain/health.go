@@ -10,11 +10,11 @@ import (
 	"headroom/workloads/display"
 )
 
-// goodHitRatio is the hit ratio from which more memory gains a cache little.
+// goodHitRatio is the hit ratio above which more memory brings a cache little benefit.
 const goodHitRatio = 0.95
 
-// Health sets the findings and the advice of an observed cluster. h.Text must describe its
-// headroom, and becomes all findings. memory may be nil.
+// Health sets the findings and the advice of an observed cluster. On entry, h.Text must describe the cluster's
+// headroom. On return, it holds all findings. memory may be nil.
 func Health(h *planfile.Headroom, r *requirements.Requirements, memory *planfile.MemoryBudget) {
 	x := h.Health
 	list := []string{statusText(h, &r.Today), forecastText(x, &r.Today), h.Text, cacheText(x)}

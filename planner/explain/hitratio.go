@@ -16,7 +16,7 @@ import (
 // Ratio formats a hit ratio, such as "93.4%".
 func Ratio(share float64) string { return fmt.Sprintf("%.1f%%", 100*share) }
 
-// RatioRange formats the hit ratio of a point, as a range if the trace is too short to tell.
+// RatioRange formats the hit ratio of a point, as a range if the trace is too short to determine it.
 func RatioRange(p model.HitPoint) string {
 	if p.Decided() {
 		return Ratio(p.Low)

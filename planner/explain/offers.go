@@ -198,8 +198,9 @@ func speedText(processor string, speed float64, known bool) string {
 func mixedLoadOrigin(t *catalog.Type) planfile.InputOrigin {
 	in := planfile.InputOrigin{Input: "device_mixed_load", Name: "slowdown of the devices under mixed load", Origin: model.Default}
 	if t.Rated() {
-		in.Name, in.Origin = fmt.Sprintf("sustained mixed load of the devices (ACT rating of %s operations/s)",
-			display.Thousands(t.RatedOps)), plan.DeviceOrigin(t)
+		in.Name = fmt.Sprintf("sustained mixed load of the devices (ACT rating of %s operations/s)",
+			display.Thousands(t.RatedOps))
+		in.Origin = plan.DeviceOrigin(t)
 	}
 	return in
 }

@@ -41,7 +41,7 @@ func Origins(pl *plan.Planner, c *plan.Choice) []planfile.InputOrigin {
 	}
 	for i := range list {
 		list[i].Origin = model.Measured
-		if mo.Rests(list[i].Input) {
+		if mo.UsesDefault(list[i].Input) {
 			list[i].Origin = model.Default
 		}
 	}
@@ -68,23 +68,23 @@ func Origins(pl *plan.Planner, c *plan.Choice) []planfile.InputOrigin {
 		Origin: plan.CatalogOrigin(c.Kind)})
 }
 
-// UnevaluatedTargets lists the latency targets whose result rests on a time that was not measured. Every
-// other target is always evaluated.
+// UnevaluatedTargets lists the latency targets whose result depends on a time that was not measured. Every other target
+// is always evaluated.
 func UnevaluatedTargets(pl *plan.Planner) []planfile.Unevaluated {
 	const noLatency = "the model has no latency measurements"
 	const noDevice = "the model has no device profile, so only the latency without the device was checked"
-	var read, write string // reasons
+	var read, write string // why each target was not evaluated
 	device, _ := pl.Model.PlanDevice()
 	switch mo := pl.Model; {
 	case !mo.Latency():
 		read, write = noLatency, noLatency
 	default:
-		if mo.Rests("read_us") {
+		if mo.UsesDefault("read_us") {
 			read = "the model has no read latency measurements"
 		} else if device == "" && pl.Base.FlashReads > 0 {
 			read = noDevice
 		}
-		if mo.Rests("write_us") {
+		if mo.UsesDefault("write_us") {
 			write = "the model has no write latency measurements"
 		} else if device == "" && pl.Base.SyncWrites > 0 {
 			write = noDevice
@@ -137,12 +137,12 @@ func Unevaluated(list []planfile.Unevaluated) []string {
 // calibrationText says how far the CPU costs were measured. It is empty if all were.
 func calibrationText(pl *plan.Planner) string {
 	mo := pl.Model
-	switch allDefaults := !slices.ContainsFunc(cpuInputs, func(f string) bool { return !mo.Rests(f) }); {
+	switch allDefaults := !slices.ContainsFunc(cpuInputs, func(f string) bool { return !mo.UsesDefault(f) }); {
 	case mo.Prior:
 		return "No benchmark was run: the plan uses default performance estimates. Run `size` or `fit` to calibrate them."
 	case allDefaults:
 		return "No CPU cost was measured: the model was fitted, but all its costs are still default estimates. Run `size` or `fit` with more varied runs to calibrate them."
-	case mo.RestsCPU():
+	case mo.UsesDefaultCPU():
 		return "Some CPU costs are still default estimates. Run `size` or `fit` with more varied runs to calibrate them."
 	}
 	return ""

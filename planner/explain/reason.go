@@ -92,7 +92,10 @@ func Rejection(pl *plan.Planner, t *catalog.Type, l plan.Layout, r plan.Reason) 
 
 // tooSlowText explains a latency target that no number of nodes can meet.
 func tooSlowText(pl *plan.Planner, r plan.Reason) string {
-	op, detail, latency, target := "read", "", display.Millis(r.Value*1e3), display.Millis(r.Target*1e3)
+	op := "read"
+	detail := ""
+	latency := display.Millis(r.Value * 1e3)
+	target := display.Millis(r.Target * 1e3)
 	if r.Resource == planfile.WriteLatency {
 		op = "write"
 	}
@@ -156,7 +159,9 @@ func noAnswer(p *planfile.Plan, choices []plan.Choice) string {
 	if len(choices) == 0 {
 		return "There is no machine type to choose from."
 	}
-	count, common, near := map[string]int{}, p.Candidates[0].Reason, plan.NearestMiss(choices)
+	count := map[string]int{}
+	common := p.Candidates[0].Reason
+	near := plan.NearestMiss(choices)
 	for i := range choices {
 		reason := p.Candidates[i].Reason
 		count[reason]++

@@ -49,7 +49,8 @@ func storeLimits(pl *plan.Planner) []string {
 			list = append(list, fmt.Sprintf("%s: %s of the keys are collections, so the plan uses the observed memory per key and CPU time per command",
 				n.Name, display.Percent(n.Observed.Collections)))
 		case n.Observed.Collections > 0 || n.Bins.P90 > 1:
-			list = append(list, n.Name+": the memory of hashes and other collections is an estimate; observe measures it on a running server")
+			list = append(list, n.Name+
+				": the memory of hashes and other collections is an estimate; observe measures it on a running server")
 		}
 	}
 	return list
@@ -80,7 +81,8 @@ func assumeShards(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...an
 	if pl.Req.Store.Forks() {
 		when = "a process writes a snapshot, which all processes may do at once"
 	}
-	add(pl.Model.RestsPace(), "fork reserve: copy-on-write duplicates %s of a shard while %s", display.Percent(s.ForkShare), when)
+	add(pl.Model.UsesDefaultRebuildRate(), "fork reserve: copy-on-write duplicates %s of a shard while %s",
+		display.Percent(s.ForkShare), when)
 	if s.Replicas > 0 {
 		add(false, "each process has a replication backlog of %s, and a full synchronization buffers %s of writes",
 			display.Bytes(s.BacklogBytes), display.Bytes(s.BufferBytes))

@@ -181,11 +181,11 @@ func sayLoss(pl *plan.Planner, s *pageBuilder, c *plan.Choice) {
 
 // sayRecovery describes the failover and the rebuild of a cluster with replicas, and its risk of data loss.
 func sayRecovery(pl *plan.Planner, s *pageBuilder, c *plan.Choice, words topology.Wording) {
-	copies, rebuildOrigin := c.Layout.Copies, defaultMark(pl.Model.RestsPace())
+	copies, rebuildOrigin := c.Layout.Copies, defaultMark(pl.Model.UsesDefaultRebuildRate())
 	if words.Recovery != nil {
 		s.say("%s", words.Recovery(topology.Recovery{
 			Copies:        copies,
-			Failover:      display.Seconds(pl.Model.Failover.P50) + defaultMark(pl.Model.Rests("failover_s")),
+			Failover:      display.Seconds(pl.Model.Failover.P50) + defaultMark(pl.Model.UsesDefault("failover_s")),
 			Downtime:      display.Seconds(pl.Base.Downtime),
 			Rebuild:       display.Seconds(c.Loads.Rebuild[planfile.RollingRestart] + pl.Base.FillWait(copies)),
 			RebuildOrigin: rebuildOrigin,

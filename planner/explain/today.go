@@ -35,8 +35,8 @@ func RunsOut(r *planfile.ResourceHeadroom) string {
 	return "in " + display.Plural(int(*r.Months), "month")
 }
 
-// Headroom summarizes the headroom of a cluster. The resource least has the least of it, and the
-// resource first is the first to run out.
+// Headroom summarizes the headroom of a cluster. least is the resource with the least headroom, and first is the one
+// that runs out first.
 func Headroom(h *planfile.Headroom, least, first *planfile.ResourceHeadroom, grows bool) string {
 	text := fmt.Sprintf("Today's cluster (%s) ", h.Cluster)
 	switch {
@@ -76,7 +76,9 @@ func FullCache(h *planfile.Headroom) string {
 
 // Instead compares the recommendation with today's servers.
 func Instead(x *planfile.Instead) string {
-	today, price, servers := display.Plural(x.Servers, "server"), "at an unknown price", "the same number of servers"
+	today := display.Plural(x.Servers, "server")
+	price := "at an unknown price"
+	servers := "the same number of servers"
 	if x.Type != "" {
 		today = fmt.Sprintf("%d x %s", x.Servers, x.Type)
 	}

@@ -22,7 +22,9 @@ func (o *observation) observeTraffic(r *rig.Run, from, to float64) {
 		return
 	}
 	// These are the planner's equations for the two directions, solved for the overhead.
-	reads, writes, replicas := o.readRate, o.writeRate, o.writeRate*float64(o.copies-1)
+	reads := o.readRate
+	writes := o.writeRate
+	replicas := o.writeRate * float64(o.copies-1)
 	sent := r.PerSecond(rig.SentBytes, from, to) - (reads+replicas)*float64(body)
 	received := r.PerSecond(rig.ReceivedBytes, from, to) - (writes+replicas)*float64(body)
 	o.requestBytes = max(sent/(reads+writes+replicas), received/(reads+2*writes+replicas))

@@ -28,7 +28,8 @@ func (f *fitter) migration() {
 				o.migrated = append(o.migrated, perSec)
 				continue
 			}
-			bytes, records = append(bytes, m.bytes/m.seconds), append(records, perSec)
+			bytes = append(bytes, m.bytes/m.seconds)
+			records = append(records, perSec)
 		}
 		gaps = append(gaps, o.gaps...)
 	}
@@ -53,8 +54,7 @@ func (f *fitter) migration() {
 	}
 }
 
-// fewSpread widens the range of a parameter with fewer than three observations, whose spread is
-// unknown.
+// fewSpread widens the range of a parameter with fewer than three observations, because their spread is unknown.
 const fewSpread = 0.3
 
 // tripleOf is the 10th, 50th and 90th percentile of observations.
@@ -120,7 +120,8 @@ func (f *fitter) compareWithRuns() {
 			leftErrs = append(leftErrs, math.Abs(e))
 		}
 		if e := f.latency(o, &fit); e != nil {
-			means, tails = append(means, e[0]), append(tails, e[1])
+			means = append(means, e[0])
+			tails = append(tails, e[1])
 		}
 		f.r.Runs = append(f.r.Runs, fit)
 	}
@@ -178,7 +179,9 @@ func (f *fitter) latency(o *observation, fit *RunFit) *[2]float64 {
 	servers, busy := int(max(o.nodeCores, 1)), o.cores/float64(o.nodes)
 	rate := o.ops / float64(o.nodes)
 	if o.shared {
-		servers, busy, rate = max(o.env.Cores, 1), o.cores+o.generator, o.ops
+		servers = max(o.env.Cores, 1)
+		busy = o.cores + o.generator
+		rate = o.ops
 		if o.host-busy/float64(servers) > maxOthersBusy {
 			return nil
 		}
@@ -190,7 +193,10 @@ func (f *fitter) latency(o *observation, fit *RunFit) *[2]float64 {
 	}
 	mean, p99 := f.m.Read.Mean()+wait.Chance*wait.Mean, model.NewPercentile(f.m.Read, 0.99).With(wait)
 	gotMean, gotP99 := h.Mean()/1e3, us(h, 99)
-	fit.Mean, fit.MeanModel, fit.P99, fit.P99Model = &gotMean, &mean, &gotP99, &p99
+	fit.Mean = &gotMean
+	fit.MeanModel = &mean
+	fit.P99 = &gotP99
+	fit.P99Model = &p99
 	if o == f.idle {
 		return nil
 	}

@@ -39,8 +39,8 @@ const (
 	// to estimate it. minNoise bounds the estimate, because a close fit of few runs is chance.
 	defaultNoise = 0.08
 	minNoise     = 0.02
-	// identifiedShare is how far runs with minNoise must narrow a term's prior for the term
-	// to count as measured. Terms that occur only in a fixed ratio do not get that far.
+	// identifiedShare is how much runs with minNoise must narrow a term's prior for the term to count as measured.
+	// Terms that occur only in a fixed ratio are not narrowed that much.
 	identifiedShare = 0.25
 	z90             = 1.2815515655446004
 	// minShare keeps a cost above zero, as a share of its prior's p10.
@@ -79,7 +79,9 @@ func (o *observation) features() [terms]float64 {
 	if o.device != nil {
 		x[deviceReadTerm], x[deviceWriteTerm] = o.readRate*min(o.readsPerGet, 1), o.writeRate+replicas
 	}
-	primaries, threads, tester := float64(o.primaries()), max(o.nodeCores, 1), o.store.Topology()
+	primaries := float64(o.primaries())
+	threads := max(o.nodeCores, 1)
+	tester := o.store.Topology()
 	t := model.Traffic{
 		Clients: o.clients, Reads: o.readRate / primaries, Writes: o.writeRate / primaries, DeviceReads: x[deviceReadTerm] / primaries,
 		Replicas: float64(o.copies - 1), Peers: float64(o.group().Nodes - 1), Threads: tester.ProcessCores(threads),
@@ -94,8 +96,8 @@ func (o *observation) features() [terms]float64 {
 	return x
 }
 
-// cpuRuns returns the runs that show the CPU costs. Runs on emulated devices are left out,
-// because their CPU time includes the emulator's, and so are those that sent their requests in bunches.
+// cpuRuns returns the runs that show the CPU costs. It omits runs on emulated devices, because their CPU time includes
+// the emulator's, and runs whose requests were sent in bursts.
 func cpuRuns(seen []*observation) []*observation {
 	return slices.DeleteFunc(slices.Clone(seen), func(o *observation) bool {
 		rate := o.ops / float64(o.nodes)
@@ -147,7 +149,7 @@ func regress(runs []*observation, priors [terms]model.Triple, sd func(*observati
 	solved := c.Factorize(a) && c.SolveVecTo(&mean, b) == nil && c.InverseTo(&cov) == nil
 	for i, p := range priors {
 		g.mean[i], g.sd[i] = p.P50, priorSD(p)
-		if solved { // else the numbers overflowed: nothing is identified
+		if solved { // otherwise the numbers overflowed, and no term is identified
 			g.mean[i], g.sd[i] = mean.AtVec(i)*priorSD(p), math.Sqrt(cov.At(i, i))*priorSD(p)
 		}
 	}
@@ -230,7 +232,7 @@ func (f *fitter) cpu() {
 		if !known[i] {
 			missing = append(missing, termFields[i])
 		}
-		// The costs that are known add up to the measured CPU time only with the others' estimates.
+		// The identified costs reproduce the measured CPU time only together with the estimates of the other terms.
 		if slices.Contains(known[:], true) && (known[i] || f.cpus.sd[i] < 0.99*priorSD(cpuPriors(f.loaded)[i])) {
 			mean, spread := f.cpus.mean[i], z90*f.cpus.sd[i]
 			*cost = model.Triple{P10: max(mean-spread, minShare*mean), P50: mean, P90: mean + spread}

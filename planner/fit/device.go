@@ -76,7 +76,9 @@ func (f *fitter) devices(refs []string) error {
 		return nil
 	}
 	for name, d := range all {
-		d.ReadCPU, d.WriteCPU, d.WakeCPU = f.deviceReadCPU, f.deviceWriteCPU, f.deviceWakeCPU
+		d.ReadCPU = f.deviceReadCPU
+		d.WriteCPU = f.deviceWriteCPU
+		d.WakeCPU = f.deviceWakeCPU
 		all[name] = d
 	}
 	f.m.Devices = all
@@ -149,7 +151,7 @@ func fromRuns(runs []*observation, d model.Device) (model.Device, error) {
 }
 
 const (
-	// minReadsPerGet is the least number of device reads per get of a run that exercised its device.
+	// minReadsPerGet is the fewest device reads per get with which a run counts as having exercised its device.
 	minReadsPerGet = 0.5
 	// saturatedUse is the utilization of the busiest resource at which an open loop is at its limit.
 	saturatedUse = 0.7
@@ -162,7 +164,8 @@ func (o *observation) describeDevice(d *model.Device) error {
 	if h == nil || h.TotalCount() == 0 || o.io.WriteBytesPerBusySec == 0 {
 		return errors.New("its runs have no gets, or did not write a block to it")
 	}
-	d.Origin, d.Source = model.Measured, "the highest rates that nodes reached on "+o.device.Spec+"; the device may do more"
+	d.Origin = model.Measured
+	d.Source = "the highest rates that nodes reached on " + o.device.Spec + "; the device may do more"
 	d.WriteBytes, d.WriteIOPS = o.io.WriteBytesPerBusySec, o.io.WriteBytesPerBusySec/blockBytes
 	// Nodes report mean times only, so the distributions have the shape of the gets' latency.
 	shape := distOf(h).Shape()
@@ -204,7 +207,8 @@ func profileDist(p *profile.Profile, op profile.Op, size int64) (model.Dist, err
 		if us <= 0 {
 			return model.Dist{}, fmt.Errorf("%v of %d bytes takes no time", op, size)
 		}
-		q, v = append(q, at), append(v, us)
+		q = append(q, at)
+		v = append(v, us)
 	}
 	return model.NewDist(q, v)
 }

@@ -25,7 +25,7 @@ import (
 	"headroom/planner/store/registry"
 )
 
-// maxRuns bounds a fit: a matrix of some hundred cells.
+// maxRuns bounds the runs of a fit. It allows a benchmark matrix of several hundred cells.
 const maxRuns = 4096
 
 // Config selects the inputs of a fit. At least one of Runs and Devices must be set.
@@ -38,7 +38,7 @@ type Config struct {
 	// Store selects the runs of one store. The default is Headroom if there are any of it, and
 	// otherwise the store of the first run.
 	Store string
-	Name  string // of the model; default "fitted"
+	Name  string // the name of the model; the default is "fitted"
 	Now   time.Time
 }
 
@@ -76,8 +76,8 @@ type Report struct {
 	// OthersCPU is the share of a shared machine that other processes used, as the median
 	// over the runs.
 	OthersCPU float64 `json:"others_cpu_share"`
-	// R2 is the share of the variance of CPU use that the model explains; 1 is
-	// all. Null below three runs.
+	// R2 is the share of the variance of CPU use that the model explains, from 0 to 1. It is null with fewer than three
+	// runs.
 	R2 *float64 `json:"r2"`
 	// LeftOut is the median relative error of the CPU use of runs that were left out of the fit.
 	// It is null if the fit needs every run.
@@ -96,12 +96,12 @@ type RunFit struct {
 	ID           string   `json:"id"`
 	Nodes        int      `json:"nodes"`
 	OpsPerSec    float64  `json:"ops_per_s"`
-	Utilisation  float64  `json:"utilisation"`   // of the busiest resource that was seen
-	CPU          *float64 `json:"cpu_cores"`     // of all nodes together
-	CPUPredicted *float64 `json:"cpu_predicted"` // by the fit
-	CPUError     *float64 `json:"cpu_error"`     // relative
+	Utilisation  float64  `json:"utilisation"`   // the utilization of the busiest measured resource
+	CPU          *float64 `json:"cpu_cores"`     // the cores that all nodes used together
+	CPUPredicted *float64 `json:"cpu_predicted"` // the cores that the fit predicts
+	CPUError     *float64 `json:"cpu_error"`     // the relative error of that prediction
 	LeftOutError *float64 `json:"left_out_error"`
-	Mean         *float64 `json:"mean_us"` // of reads' response time
+	Mean         *float64 `json:"mean_us"` // the mean response time of reads
 	MeanModel    *float64 `json:"mean_predicted_us"`
 	P99          *float64 `json:"p99_us"`
 	P99Model     *float64 `json:"p99_predicted_us"`
@@ -124,7 +124,9 @@ func Make(cfg Config) (*model.Model, *Report, error) {
 		return nil, nil, err
 	}
 	m := s.Defaults()
-	m.Name, m.Created, m.Prior = cmp.Or(cfg.Name, "fitted"), cfg.Now.UTC().Format(time.RFC3339), false
+	m.Name = cmp.Or(cfg.Name, "fitted")
+	m.Created = cfg.Now.UTC().Format(time.RFC3339)
+	m.Prior = false
 	if len(cfg.Runs) > 0 && len(seen) == 0 {
 		return nil, nil, fmt.Errorf("none of %d runs can be used:\n  %s", len(r.Skipped), indentedLines(r.Skipped))
 	}
@@ -198,7 +200,8 @@ func (f *fitter) scale() {
 	}
 	var n, x []float64
 	for nodes, ops := range best {
-		n, x = append(n, float64(nodes)), append(x, ops)
+		n = append(n, float64(nodes))
+		x = append(x, ops)
 	}
 	law, err := model.FitUSL(n, x)
 	if err != nil {

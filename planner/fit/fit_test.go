@@ -16,7 +16,9 @@ import (
 )
 
 // truth is what the synthetic nodes cost, in microseconds.
-var truth = struct{ read, write, replica, kib, replicaKiB, idle, batch, replicaBatch, wake, replicaWake float64 }{2, 4, 9, 1.5, 5, 7000, 22, 30, 60, 90}
+var truth = struct{ read, write, replica, kib, replicaKiB, idle, batch, replicaBatch, wake, replicaWake float64 }{
+	2, 4, 9, 1.5, 5, 7000, 22, 30, 60, 90,
+}
 
 // The CPU time that a device adds to a synthetic read, and to one that finds its core idle.
 const deviceReadUS, deviceWakeUS = 20, 55
@@ -53,13 +55,16 @@ func (s *synthetic) inFlight() int {
 // cores returns the CPU use of all nodes together.
 func (s *synthetic) cores() float64 {
 	extra, n := math.Min(1, float64(s.nodes-1)), float64(s.nodes)
-	t := model.Traffic{Clients: model.Clients{Connections: lanes, Pipeline: 1}, Reads: s.reads / n, Writes: s.write / n, Replicas: extra, Peers: n - 1, Threads: 1,
-		DeviceReads: s.deviceReads}
+	t := model.Traffic{
+		Clients: model.Clients{Connections: lanes, Pipeline: 1}, Reads: s.reads / n, Writes: s.write / n,
+		Replicas: extra, Peers: n - 1, Threads: 1, DeviceReads: s.deviceReads,
+	}
 	if s.closed {
 		t.Clients = model.ClosedLoop(lanes, s.inFlight(), s.nodes)
 	}
 	b, kib := t.Batches(), float64(s.value)/1024
-	work := t.Reads*truth.read + t.Writes*(truth.write+extra*(truth.replica+kib*truth.replicaKiB)) + (t.Reads+t.Writes*(1+extra))*kib*truth.kib +
+	work := t.Reads*truth.read + t.Writes*(truth.write+extra*(truth.replica+kib*truth.replicaKiB)) +
+		(t.Reads+t.Writes*(1+extra))*kib*truth.kib +
 		truth.idle + b.Client*truth.batch + b.Replica*truth.replicaBatch + t.DeviceReads*deviceReadUS
 	return n * model.Busy(work*1e-6, (b.Wakes*truth.wake+b.ReplicaWakes*truth.replicaWake+b.DeviceWakes*deviceWakeUS)*1e-6, 1)
 }
@@ -101,15 +106,20 @@ func (s *synthetic) save(t *testing.T, root string) string {
 		}
 		for n := range s.nodes {
 			if s.deviceReads > 0 {
-				w.Device(fmt.Sprintf("node%d", n+1), result.DeviceSample{TSec: float64(sec + 1), Device: "d", OverSec: 1, ReadsPerS: s.deviceReads, ReadUS: 300,
-					WritesPerS: 1, WriteBPerS: 1 << 20, WriteUS: 10_000})
+				w.Device(fmt.Sprintf("node%d", n+1), result.DeviceSample{
+					TSec: float64(sec + 1), Device: "d", OverSec: 1, ReadsPerS: s.deviceReads, ReadUS: 300,
+					WritesPerS: 1, WriteBPerS: 1 << 20, WriteUS: 10_000,
+				})
 			}
 			left := int64(0)
 			if s.kill && sec >= 9 {
 				left = int64(8e6 + 1e6*float64(n)) // 12 MB at the last of five
 			}
-			w.Node(fmt.Sprintf("node%d", n+1), result.NodeSample{TSec: float64(sec) + 0.5, Up: !(s.kill && n == 0 && sec > 8), Members: s.nodes, BytesLeft: left,
-				RSSBytes: -1, CPUPct: 100 * max(s.dear, 1) * s.cores() / float64(s.nodes) * (1 + s.noise*rng.NormFloat64())})
+			w.Node(fmt.Sprintf("node%d", n+1), result.NodeSample{
+				TSec: float64(sec) + 0.5, Up: !(s.kill && n == 0 && sec > 8), Members: s.nodes, BytesLeft: left,
+				RSSBytes: -1,
+				CPUPct:   100 * max(s.dear, 1) * s.cores() / float64(s.nodes) * (1 + s.noise*rng.NormFloat64()),
+			})
 		}
 	}
 	if s.change != nil {
@@ -128,8 +138,11 @@ func campaign(t *testing.T, noise float64) string {
 	for i, n := range []int{1, 3, 8} {
 		for j, mix := range []float64{0.05, 0.7} {
 			for k, rate := range []float64{2e3, 20e3, 50e3} {
-				s := synthetic{id: fmt.Sprintf("n%d-%d-%d", i, j, k), nodes: n, reads: rate * float64(n) * (1 - mix) * 0.6, write: rate * float64(n) * mix * 0.6,
-					value: []int{100, 1000, 4000}[(i+j+k)%3], noise: noise, closed: k > 0, pipeline: []int{0, 1, 32}[k]}
+				s := synthetic{
+					id: fmt.Sprintf("n%d-%d-%d", i, j, k), nodes: n, reads: rate * float64(n) * (1 - mix) * 0.6,
+					write: rate * float64(n) * mix * 0.6, value: []int{100, 1000, 4000}[(i+j+k)%3], noise: noise,
+					closed: k > 0, pipeline: []int{0, 1, 32}[k],
+				}
 				s.save(t, root)
 			}
 		}
@@ -150,9 +163,15 @@ func made(t *testing.T, cfg fit.Config) (*model.Model, *fit.Report) {
 func TestADeviceReadCostsMoreAtLightLoad(t *testing.T) {
 	root := campaign(t, 0)
 	for i, rate := range []float64{1000, 3000, 15_000} {
-		s := synthetic{id: fmt.Sprint("file", i), nodes: 1, reads: rate, deviceReads: rate, value: 1000, closed: i == 2, pipeline: 1, change: func(s *result.Summary) {
-			s.Device, s.Operations["get"] = &result.Device{Spec: "file"}, result.Operation{Count: int64(rate * seconds), OK: int64(rate * seconds)}
-		}}
+		s := synthetic{
+			id: fmt.Sprint("file", i), nodes: 1, reads: rate, deviceReads: rate, value: 1000, closed: i == 2,
+			pipeline: 1,
+			change: func(s *result.Summary) {
+				s.Device, s.Operations["get"] = &result.Device{Spec: "file"}, result.Operation{
+					Count: int64(rate * seconds), OK: int64(rate * seconds),
+				}
+			},
+		}
 		s.save(t, root)
 	}
 	m, _ := made(t, fit.Config{Runs: []string{root}})
@@ -167,8 +186,16 @@ func TestKnownCostsAreRecovered(t *testing.T) {
 		name string
 		got  model.Triple
 		want float64
-	}{{"read", m.ReadCPU, truth.read}, {"write", m.WriteCPU, truth.write}, {"replica", m.ReplicaCPU, truth.replica}, {"KiB", m.PerKiBCPU, truth.kib},
-		{"replicated KiB", m.ReplicaKiBCPU, truth.replicaKiB}, {"batch", m.BatchCPU, truth.batch}, {"replica batch", m.ReplicaBatchCPU, truth.replicaBatch}, {"wake-up", m.WakeCPU, truth.wake}} {
+	}{
+		{"read", m.ReadCPU, truth.read},
+		{"write", m.WriteCPU, truth.write},
+		{"replica", m.ReplicaCPU, truth.replica},
+		{"KiB", m.PerKiBCPU, truth.kib},
+		{"replicated KiB", m.ReplicaKiBCPU, truth.replicaKiB},
+		{"batch", m.BatchCPU, truth.batch},
+		{"replica batch", m.ReplicaBatchCPU, truth.replicaBatch},
+		{"wake-up", m.WakeCPU, truth.wake},
+	} {
 		spread := c.got.P90 - c.got.P10
 		if c.want < c.got.P10-spread || c.want > c.got.P90+spread || math.Abs(c.got.P50/c.want-1) > 0.35 {
 			t.Errorf("%s costs %v us by the fit, %g in truth", c.name, c.got, c.want)
@@ -180,7 +207,7 @@ func TestKnownCostsAreRecovered(t *testing.T) {
 	if r.LeftOut == nil || *r.LeftOut > 0.1 {
 		t.Errorf("a cluster size left out is not predicted: %s", r.Summary())
 	}
-	if m.Prior || !m.Latency() || m.Rests("read_cpu_us") {
+	if m.Prior || !m.Latency() || m.UsesDefault("read_cpu_us") {
 		t.Errorf("prior %v, latency %v, unmeasured %v", m.Prior, m.Latency(), m.Unmeasured)
 	}
 	if m.Measured.NodesLeast != 1 || m.Measured.NodesMost != 8 || m.Measured.ValueMost != 4000 {
@@ -209,7 +236,7 @@ func TestOneRunKeepsPriorsAndSaysSo(t *testing.T) {
 	s := synthetic{id: "one", nodes: 3, reads: 2000, write: 100, value: 100}
 	m, r := made(t, fit.Config{Runs: []string{s.save(t, t.TempDir())}})
 	for _, field := range []string{"per_kib_cpu_us", "migrate_bytes_per_s", "failover_s", "scale"} {
-		if !m.Rests(field) {
+		if !m.UsesDefault(field) {
 			t.Errorf("%s counts as measured after one run", field)
 		}
 	}
@@ -226,7 +253,7 @@ func TestKillsGiveTheRebuildAndTheGap(t *testing.T) {
 	if got, want := m.MigrateBytes.P50, 12e6/5; math.Abs(got/want-1) > 0.01 {
 		t.Errorf("%g bytes/s of a node, want %g: the one that sends most had 12 MB for 5 s", got, want)
 	}
-	if m.Failover.P50 != 0.14 || m.Rests("failover_s") {
+	if m.Failover.P50 != 0.14 || m.UsesDefault("failover_s") {
 		t.Errorf("failover %v", m.Failover)
 	}
 }
@@ -272,7 +299,10 @@ func TestRunsThatSayNothingAreNamed(t *testing.T) {
 	if _, _, err := fit.Make(fit.Config{Runs: []string{t.TempDir()}}); err == nil || !strings.Contains(err.Error(), "run folder") {
 		t.Errorf("an empty folder: %v", err)
 	}
-	for want, cfg := range map[string]fit.Config{"no run folder": {Runs: []string{filepath.Join(t.TempDir(), "none")}}, "nothing to fit": {}, "no device profile": {Devices: []string{"nope"}}} {
+	for want, cfg := range map[string]fit.Config{
+		"no run folder": {Runs: []string{filepath.Join(t.TempDir(), "none")}}, "nothing to fit": {},
+		"no device profile": {Devices: []string{"nope"}},
+	} {
 		if err := cfg.Check(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: error %v, want %q", cfg, err, want)
 		}
@@ -297,7 +327,7 @@ func TestRunsOnDevicesGiveNoQuietTimes(t *testing.T) {
 		s.Device = &result.Device{Spec: "emulated:nvme@20", Class: "nvme", Dilation: 20}
 	}}
 	m, r := made(t, fit.Config{Runs: []string{s.save(t, t.TempDir())}})
-	if m.Latency() || !m.Rests("migrate_bytes_per_s") || m.Rests("failover_s") {
+	if m.Latency() || !m.UsesDefault("migrate_bytes_per_s") || m.UsesDefault("failover_s") {
 		t.Errorf("latency %v, unmeasured %v, notes %q: want the failover alone", m.Latency(), m.Unmeasured, r.Notes)
 	}
 }
@@ -308,7 +338,7 @@ func TestABriefMigrationSaysNothingOfItsPace(t *testing.T) {
 		s.Faults[0].RedundancyRestoredSec = &back
 	}}
 	m, r := made(t, fit.Config{Runs: []string{s.save(t, t.TempDir())}})
-	if !m.Rests("migrate_bytes_per_s") || m.MigrateBytes != model.Priors().MigrateBytes {
+	if !m.UsesDefault("migrate_bytes_per_s") || m.MigrateBytes != model.Priors().MigrateBytes {
 		t.Errorf("%v of 0.4 s counts as measured; notes %q", m.MigrateBytes, r.Notes)
 	}
 }
@@ -316,7 +346,7 @@ func TestABriefMigrationSaysNothingOfItsPace(t *testing.T) {
 func TestOnlyARebuildThatNothingLimitedIsAMeasurement(t *testing.T) {
 	for rate, measured := range map[string]bool{"": false, "3MB": false, "1GiB": true} {
 		s := synthetic{id: "rate", nodes: 5, reads: 2000, write: 100, value: 100, kill: true, flags: map[string]string{"migrate-rate": rate}}
-		if m, r := made(t, fit.Config{Runs: []string{s.save(t, t.TempDir())}}); m.Rests("migrate_bytes_per_s") == measured {
+		if m, r := made(t, fit.Config{Runs: []string{s.save(t, t.TempDir())}}); m.UsesDefault("migrate_bytes_per_s") == measured {
 			t.Errorf("12 MB in 5 s with migrate-rate %q: measured is %v, want %v; notes %q", rate, !measured, measured, r.Notes)
 		}
 	}
@@ -327,7 +357,7 @@ func TestFitNamesTheRunsThatIdentifyEveryCPUCost(t *testing.T) {
 	idle := synthetic{id: "idle", nodes: 3, reads: 100, write: 10, value: 100}
 	idle.save(t, root)
 	m, r := made(t, fit.Config{Runs: []string{root}})
-	if m.ReadCPU != model.Priors().ReadCPU || !m.Rests("read_cpu_us") || len(r.Next) != len(fit.Probes())+1 {
+	if m.ReadCPU != model.Priors().ReadCPU || !m.UsesDefault("read_cpu_us") || len(r.Next) != len(fit.Probes())+1 {
 		t.Fatalf("read CPU %v, unmeasured %v, next %q", m.ReadCPU, m.Unmeasured, r.Next)
 	}
 	for _, p := range fit.Probes() {
@@ -348,9 +378,12 @@ func TestFitNamesTheRunsThatIdentifyEveryCPUCost(t *testing.T) {
 		s.save(t, root)
 	}
 	m, _ = made(t, fit.Config{Runs: []string{root}})
-	want := []float64{truth.read, truth.write, truth.replica, truth.kib, truth.replicaKiB, truth.batch, truth.replicaBatch, truth.wake, truth.replicaWake}
+	want := []float64{
+		truth.read, truth.write, truth.replica, truth.kib, truth.replicaKiB, truth.batch, truth.replicaBatch,
+		truth.wake, truth.replicaWake,
+	}
 	for i, cost := range m.CPUCosts() {
-		if m.RestsCPU() || math.Abs(cost.P50/want[i]-1) > 0.15 {
+		if m.UsesDefaultCPU() || math.Abs(cost.P50/want[i]-1) > 0.15 {
 			t.Errorf("after all probes, cost %d is %v, want %g; unmeasured %v", i, *cost, want[i], m.Unmeasured)
 		}
 	}
@@ -358,7 +391,7 @@ func TestFitNamesTheRunsThatIdentifyEveryCPUCost(t *testing.T) {
 
 func TestCostsThatOccurOnlyTogetherAreNotIdentified(t *testing.T) {
 	s := synthetic{id: "replicated", nodes: 2, write: 20e3, value: 100, closed: true}
-	if m, _ := made(t, fit.Config{Runs: []string{s.save(t, t.TempDir())}}); !m.Rests("write_cpu_us") || !m.Rests("replica_cpu_us") {
+	if m, _ := made(t, fit.Config{Runs: []string{s.save(t, t.TempDir())}}); !m.UsesDefault("write_cpu_us") || !m.UsesDefault("replica_cpu_us") {
 		t.Errorf("one run separates writes from replica writes: unmeasured %v", m.Unmeasured)
 	}
 }
@@ -366,20 +399,24 @@ func TestCostsThatOccurOnlyTogetherAreNotIdentified(t *testing.T) {
 func TestRunsOnARealDeviceSetItsLimits(t *testing.T) {
 	f := func(readsPerNode float64, closed bool) (*model.Model, *fit.Report) {
 		t.Helper()
-		s := synthetic{id: "file", nodes: 2, reads: 3000, value: 100, closed: closed, deviceReads: readsPerNode, change: func(s *result.Summary) {
-			s.Generator.LocalNodes = 2
-			s.Device, s.Operations["get"] = &result.Device{Spec: "file:/mnt/x", Dilation: 1}, result.Operation{OK: 3000 * seconds}
-		}}
+		s := synthetic{
+			id: "file", nodes: 2, reads: 3000, value: 100, closed: closed, deviceReads: readsPerNode,
+			change: func(s *result.Summary) {
+				s.Generator.LocalNodes = 2
+				s.Device, s.Operations["get"] = &result.Device{Spec: "file:/mnt/x", Dilation: 1}, result.Operation{OK: 3000 * seconds}
+			},
+		}
 		return made(t, fit.Config{Devices: []string{filepath.Dir(s.save(t, t.TempDir()))}})
 	}
 	m, _ := f(1400, true)
-	if name, d := m.PlanDevice(); name != "file:/mnt/x" || d.ReadIOPS != 2800 || d.Origin != model.Measured || math.Abs(d.WriteBytes/(1<<20/0.01)-1) > 0.01 {
+	if name, d := m.PlanDevice(); name != "file:/mnt/x" || d.ReadIOPS != 2800 || d.Origin != model.Measured ||
+		math.Abs(d.WriteBytes/(1<<20/0.01)-1) > 0.01 {
 		t.Errorf("device %s: %.0f IOPS, %.0f B/s of writes, %s; want 2800 and 1 MiB in 10 ms, measured", name, d.ReadIOPS, d.WriteBytes, d.Origin)
 	}
 	kill := synthetic{id: "kill", nodes: 5, reads: 2000, value: 100, kill: true, flags: unthrottled,
 		change: func(s *result.Summary) { s.Device = &result.Device{Spec: "nvme", Dilation: 1} }}
 	m, _ = made(t, fit.Config{Runs: []string{kill.save(t, t.TempDir())}, Devices: []string{"nvme"}})
-	if got := m.Devices["nvme"].MigrateRecords; got < 10e3 || got > 24e3 || !m.Rests("migrate_records_per_s") {
+	if got := m.Devices["nvme"].MigrateRecords; got < 10e3 || got > 24e3 || !m.UsesDefault("migrate_records_per_s") {
 		t.Errorf("12 MB of 100-byte records in 5 s from a device: %.0f records/s for it, %v for memory", got, m.MigrateRecords)
 	}
 	if m, r := f(10, true); len(m.Devices) > 0 || !strings.Contains(strings.Join(r.Notes, ""), "served from memory") {

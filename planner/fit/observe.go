@@ -39,13 +39,13 @@ type observation struct {
 	env    *result.Environment
 	nodes  int
 	copies int
-	value  float64 // mean bytes
+	value  float64 // the mean size of a value in bytes
 
 	readRate, writeRate float64 // per second, as the nodes saw them
 	ops                 float64 // per second, as the clients saw them
 	saturated           bool    // the load was a closed loop without think time
 	shared              bool    // nodes and generator share one host
-	lowerBound          bool    // the test rig limited or disturbed the run, so its rate is no limit of the nodes
+	lowerBound          bool    // the test rig limited or disturbed the run, so the nodes may be faster
 	clients             model.Clients
 
 	// bunching is the p90 of an open loop's scheduling lag in milliseconds. Late requests leave
@@ -86,7 +86,7 @@ const minRebuildSec = 0.5
 type move struct{ bytes, seconds float64 }
 
 const (
-	// minDistSamples is the number of operations of which ten exceed the p99.
+	// minDistSamples is the fewest operations that give a distribution: ten of them exceed the p99.
 	minDistSamples = 1000
 	// minSpanSec is the shortest fault-free period that is used, in seconds.
 	minSpanSec = 3.0
@@ -153,8 +153,8 @@ func observe(dir string) (*observation, error) {
 		return nil, errors.New("it is one shard of a distributed run; merge the shards first")
 	}
 	for _, v := range s.Verdicts {
-		// On a host that it shares with the nodes the generator is late by design. For local
-		// nodes that is only a warning.
+		// On a host that it shares with the nodes, the generator is expected to lag. For local nodes, that is only a
+		// warning.
 		if v.Level == result.Fail && (v.Rule != result.RuleGeneratorLimited || !s.Generator.SharedHost) {
 			return nil, fmt.Errorf("its verdict is %s: %s", result.RuleName(v.Rule), v.Text)
 		}
@@ -268,7 +268,9 @@ func (o *observation) operations(r *rig.Run, w *workloads.Workload, from, to flo
 	if span < 1 || o.ops == 0 {
 		return errors.New("no operation succeeded in its fault-free period")
 	}
-	o.readRate, o.writeRate, o.ops = o.readRate/span, o.writeRate/span, o.ops/span
+	o.readRate = o.readRate / span
+	o.writeRate = o.writeRate / span
+	o.ops = o.ops / span
 	timed := map[opKind][]workloads.Op{
 		reads:  {workloads.Get, workloads.GetField},
 		writes: {workloads.Put, workloads.Update, workloads.Insert},
@@ -311,10 +313,11 @@ func distOf(h *hdr.Histogram) model.Dist {
 	n := float64(h.TotalCount())
 	for _, at := range grid {
 		if at < 1 && at > 0.5 && n*(1-at) < 1 {
-			continue // beyond the samples: the maximum closes the table
+			continue // there are too few samples for this quantile, so the maximum ends the table
 		}
 		us := float64(h.ValueAtQuantile(at*100)) / 1e3
-		q, v = append(q, at), append(v, max(us, 0.001))
+		q = append(q, at)
+		v = append(v, max(us, 0.001))
 	}
 	d, err := model.NewDist(q, v)
 	if err != nil {
@@ -336,7 +339,8 @@ func (o *observation) usage(r *rig.Run, from, to float64) {
 		}
 		if len(list) > 0 {
 			known++
-			sum, o.busiest = sum+mean(list), max(o.busiest, mean(list))
+			sum += mean(list)
+			o.busiest = max(o.busiest, mean(list))
 		}
 	}
 	if exact := r.PerSecond(rig.CPUTime, from, to); exact > 0 {

@@ -103,7 +103,7 @@ func (f *fitter) suggest() {
 		storeFlag = " --store " + name
 	}
 	for _, p := range Probes() {
-		if !f.m.Rests(p.identifies...) || slices.ContainsFunc(f.loaded, p.covers) {
+		if !f.m.UsesDefault(p.identifies...) || slices.ContainsFunc(f.loaded, p.covers) {
 			continue
 		}
 		workload, size := "ycsb-c", SmallValue
@@ -124,9 +124,9 @@ func (f *fitter) suggest() {
 			workload+storeFlag, group.Nodes, clients, load, size, p.Name))
 	}
 	rebuilds := f.store.Offers(store.RebuildProgress)
-	if !rebuilds && f.m.Rests("read_us", "write_us") {
+	if !rebuilds && f.m.UsesDefault("read_us", "write_us") {
 		f.r.Next = append(f.r.Next, "headroom-loadgen run ycsb-a"+storeFlag+" --local-nodes 2 --rate 2k/s --duration 10s --out runs/idle")
-	} else if rebuilds && f.m.Rests("read_us", "write_us", "failover_s", "migrate_bytes_per_s") {
+	} else if rebuilds && f.m.UsesDefault("read_us", "write_us", "failover_s", "migrate_bytes_per_s") {
 		f.r.Next = append(f.r.Next, "headroom-loadgen run ycsb-a"+storeFlag+" --local-nodes 3 --rate 2k/s --duration 15s "+
 			"--set records=1M --set migrate-rate=1GiB --fault 'kill node3 @8s' --out runs/failover")
 	}

@@ -67,7 +67,7 @@ func cpuError(t *testing.T, e *plan.Evaluator, dir string) float64 {
 func TestRecordedProbesPredictOtherClientsAndLoads(t *testing.T) {
 	for _, store := range []string{"headroom", "valkey"} {
 		m, _ := made(t, fit.Config{Runs: []string{filepath.Join("testdata", store, "probes")}, Type: "recorded"})
-		if m.Rests("read_cpu_us", "write_cpu_us", "batch_cpu_us") || m.BatchCPU.P50 < 4*m.ReadCPU.P50 {
+		if m.UsesDefault("read_cpu_us", "write_cpu_us", "batch_cpu_us") || m.BatchCPU.P50 < 4*m.ReadCPU.P50 {
 			t.Errorf("%s: a read costs %v us and a batch %v us; unmeasured %v", store, m.ReadCPU, m.BatchCPU, m.Unmeasured)
 		}
 		others, _ := filepath.Glob(filepath.Join("testdata", store, "others", "*"))
@@ -86,7 +86,7 @@ func TestRecordedProbesPredictOtherClientsAndLoads(t *testing.T) {
 
 func TestRecordedRunsGiveLatencyAndAKnownError(t *testing.T) {
 	m, r := made(t, fit.Config{Runs: []string{"testdata/headroom/probes", "testdata/headroom/others"}})
-	if m.RestsCPU() || m.Rests("wake_cpu_us", "replica_wake_cpu_us", "request_bytes", "write_us") || len(r.Skipped) > 0 {
+	if m.UsesDefaultCPU() || m.UsesDefault("wake_cpu_us", "replica_wake_cpu_us", "request_bytes", "write_us") || len(r.Skipped) > 0 {
 		t.Errorf("unmeasured %v, skipped %q", m.Unmeasured, r.Skipped)
 	}
 	if r.LeftOut == nil || m.Errors.Throughput != *r.LeftOut || *r.LeftOut < 0.01 || *r.LeftOut > 0.25 {
@@ -101,14 +101,15 @@ func TestRecordedRunsGiveLatencyAndAKnownError(t *testing.T) {
 func TestARunThatSentBunchesDoesNotLowerTheCosts(t *testing.T) {
 	a, _ := made(t, fit.Config{Runs: []string{"testdata/headroom/probes"}})
 	b, _ := made(t, fit.Config{Runs: []string{"testdata/headroom/probes", "testdata/headroom/starved"}})
-	if len(b.Runs) != len(a.Runs)+1 || a.BatchCPU.String() != b.BatchCPU.String() || a.ReplicaWakeCPU.String() != b.ReplicaWakeCPU.String() {
+	if len(b.Runs) != len(a.Runs)+1 || a.BatchCPU.String() != b.BatchCPU.String() ||
+		a.ReplicaWakeCPU.String() != b.ReplicaWakeCPU.String() {
 		t.Errorf("a batch costs %v us and a replica's wake-up %v us; with the starved run %v and %v", a.BatchCPU, a.ReplicaWakeCPU, b.BatchCPU, b.ReplicaWakeCPU)
 	}
 }
 
 func TestPipelinedRunsAloneLeaveTheCostOfWakeUpsUnmeasured(t *testing.T) {
 	m, r := made(t, fit.Config{Runs: []string{"testdata/headroom/others/read-4-deep", "testdata/headroom/others/replica-4-deep"}})
-	if !m.Rests("batch_cpu_us") || !m.Rests("wake_cpu_us") || !m.Batching() || len(r.Next) < 4 {
+	if !m.UsesDefault("batch_cpu_us") || !m.UsesDefault("wake_cpu_us") || !m.Batching() || len(r.Next) < 4 {
 		t.Errorf("unmeasured %v, next %q", m.Unmeasured, r.Next)
 	}
 }

@@ -15,7 +15,10 @@ func TestATargetGivesTheSameCPUCostsAsLocalNodes(t *testing.T) {
 		t.Helper()
 		root := t.TempDir()
 		for i, load := range [][2]float64{{20_000, 100}, {100, 10_000}, {5000, 5000}} {
-			s := synthetic{id: fmt.Sprint("run", i), nodes: 3, reads: load[0], write: load[1], value: 100, closed: true, flags: flags, change: change}
+			s := synthetic{
+				id: fmt.Sprint("run", i), nodes: 3, reads: load[0], write: load[1], value: 100, closed: true,
+				flags: flags, change: change,
+			}
 			s.save(t, root)
 		}
 		m, _, err := fit.Make(fit.Config{Runs: []string{root}})
@@ -72,7 +75,7 @@ func TestEachStoreGetsAModelOfItsOwn(t *testing.T) {
 		}
 		if c.flag == "" {
 			headroomRead = pipelinedRead(m)
-		} else if ratio := pipelinedRead(m) / headroomRead; m.Rests("read_cpu_us") || ratio < 0.85 || ratio > 1.15 {
+		} else if ratio := pipelinedRead(m) / headroomRead; m.UsesDefault("read_cpu_us") || ratio < 0.85 || ratio > 1.15 {
 			t.Errorf("%s: a read costs %v us, but %v us in the same runs of Headroom", c.flag, m.ReadCPU, headroomRead)
 		}
 	}

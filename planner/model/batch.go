@@ -4,8 +4,10 @@ import "math"
 
 // Clients describes how requests reach one server process.
 type Clients struct {
-	Connections float64 // that send requests to the process; zero means that no two requests share one
-	Pipeline    float64 // requests that a client sends together on a connection; at least 1
+	// Connections is the number of connections to the process. Zero means that no two requests share one.
+	Connections float64
+	// Pipeline is the number of requests that a client sends together on a connection. It is at least 1.
+	Pipeline float64
 	// Queued reports a closed loop with so many requests in flight that no thread goes to sleep.
 	Queued bool
 }
@@ -30,15 +32,15 @@ func anyOf(p, n float64) float64 {
 // Traffic is the load on one server process. Rates are per second.
 type Traffic struct {
 	Clients
-	Reads, Writes float64 // that the process serves as the master
+	Reads, Writes float64 // the operations that the process serves as the master
 	DeviceReads   float64 // the reads that wait for a device
 	Replicas      float64 // other processes that each write is sent to
 	Peers         float64 // processes that the replica writes are spread over
-	Threads       float64 // that serve requests
+	Threads       float64 // the threads that serve requests
 }
 
 // Batches counts the events per second that cost CPU time regardless of the number of operations
-// in them. A batch is read, decrypted and answered together.
+// in them. The requests of a batch are read, decrypted and served together.
 type Batches struct {
 	Client, Replica float64 // batches from clients, and to replicas
 	// Wakes and ReplicaWakes count the batches that wake a thread if the process is otherwise idle.
@@ -61,22 +63,22 @@ func (t *Traffic) Batches() Batches {
 	if ops <= 0 {
 		return Batches{}
 	}
-	client, replica := merged(ops/max(t.Pipeline, 1), connectionWindow, t.Connections), 0.0
+	client, replica := groupRate(ops/max(t.Pipeline, 1), connectionWindow, t.Connections), 0.0
 	if t.Writes > 0 && t.Replicas > 0 {
 		// A client's batch causes one message to each peer that has a replica of one of its writes.
 		messages := client * t.Peers * anyOf(t.Writes/ops*min(t.Replicas/t.Peers, 1), ops/client)
-		replica = merged(messages, peerWindow, t.Peers)
+		replica = groupRate(messages, peerWindow, t.Peers)
 	}
 	if t.Queued {
 		return Batches{Client: client, Replica: replica}
 	}
-	return Batches{Client: client, Replica: replica, Wakes: merged(client+t.DeviceReads, wakeWindow, t.Threads),
-		ReplicaWakes: merged(replica, wakeWindow, t.Threads), DeviceWakes: merged(t.DeviceReads, wakeWindow, t.Threads)}
+	return Batches{Client: client, Replica: replica, Wakes: groupRate(client+t.DeviceReads, wakeWindow, t.Threads),
+		ReplicaWakes: groupRate(replica, wakeWindow, t.Threads), DeviceWakes: groupRate(t.DeviceReads, wakeWindow, t.Threads)}
 }
 
-// merged returns the rate of groups, if random events are spread over the channels and each group
-// takes in the events of the window after its first.
-func merged(rate, window, channels float64) float64 {
+// groupRate returns the rate of groups of events. Random events are spread over the channels, and a group includes all
+// events of its channel within the window after its first.
+func groupRate(rate, window, channels float64) float64 {
 	if channels <= 0 {
 		return rate
 	}

@@ -2,16 +2,15 @@ package model
 
 import "math"
 
-// Defragmentation of a log-structured device under uniform overwrite. A
-// block whose live share falls below the low-water mark m is read, and what
-// lives in it is written again.
+// This file models the defragmentation of a log-structured device under uniform overwrites. When the live share of a
+// block falls below the low-water mark m, the block is read and its live records are rewritten.
 
 // WriteAmplification is the bytes written to the device per byte of user
 // data, for a low-water mark 0 <= m < 1.
 func WriteAmplification(m float64) float64 { return 1 / (1 - m) }
 
-// MaxFill is the largest live share of the device at which blocks below the
-// low-water mark m turn up as fast as they are needed.
+// MaxFill returns the largest live share of the device at which blocks fall below the low-water mark m as fast as free
+// blocks are needed.
 func MaxFill(m float64) float64 {
 	if m <= 0 {
 		return 0
@@ -23,28 +22,26 @@ func MaxFill(m float64) float64 {
 // that are not overwritten uniformly.
 const FillReserve = 0.9
 
-// Low-water marks that a plan may choose: below a fifth blocks are hardly
-// ever worth it, above seven tenths each byte is written more than three
-// times.
+// MinMark and MaxMark bound the low-water mark that a plan may choose. Below 20 %, few blocks ever qualify for
+// defragmentation. Above 70 %, each byte is written more than three times.
 const (
-	MarkLeast = 0.20
-	MarkMost  = 0.70
+	MinMark = 0.20
+	MaxMark = 0.70
 )
 
-// LowWaterMark returns the smallest mark with which a device of the given
-// live fill keeps up, within FillReserve; ok is false if none does, and then
-// the mark is MarkMost.
+// LowWaterMark returns the smallest mark with which defragmentation keeps up on a device with the given live share,
+// allowing for FillReserve. If no mark does, it returns MaxMark and false.
 func LowWaterMark(fill float64) (mark float64, ok bool) {
-	if fill <= leastFill {
-		return MarkLeast, true
+	if fill <= fillAtMinMark {
+		return MinMark, true
 	}
-	if fill > mostFill {
-		return MarkMost, false
+	if fill > fillAtMaxMark {
+		return MaxMark, false
 	}
-	// The result is that of a bisection. An estimate of the root decides its steps without a
-	// logarithm, unless it is too close to tell.
+	// The result is that of a bisection. Comparing with an estimate of the root saves the logarithm in each step,
+	// unless the midpoint is too close to that estimate.
 	const tooClose = 1e-12
-	root, low, high := markAt(fill/FillReserve), MarkLeast, MarkMost
+	root, low, high := markAt(fill/FillReserve), MinMark, MaxMark
 	for range 30 {
 		mid := (low + high) / 2
 		if mid < root-tooClose || mid < root+tooClose && FillReserve*MaxFill(mid) < fill {
@@ -56,13 +53,13 @@ func LowWaterMark(fill float64) (mark float64, ok bool) {
 	return high, true
 }
 
-// The fills that a plan allows at MarkLeast and at MarkMost.
-var leastFill, mostFill = FillReserve * MaxFill(MarkLeast), FillReserve * MaxFill(MarkMost)
+// The fills that a plan allows at MinMark and at MaxMark.
+var fillAtMinMark, fillAtMaxMark = FillReserve * MaxFill(MinMark), FillReserve * MaxFill(MaxMark)
 
-// MostFill returns the largest live share of a device that a plan allows.
-func MostFill() float64 { return mostFill }
+// MaxPlannedFill returns the largest live share of a device that a plan allows.
+func MaxPlannedFill() float64 { return fillAtMaxMark }
 
-// markAt inverts MaxFill between MarkLeast and MarkMost, by Newton's method. MaxFill is the
+// markAt inverts MaxFill between MinMark and MaxMark, by Newton's method. MaxFill is the
 // logarithmic mean of m and 1, which is close to (2*sqrt(m) + (1+m)/2) / 3.
 func markAt(fill float64) float64 {
 	m := math.Sqrt(3+6*fill) - 2

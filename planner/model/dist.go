@@ -7,9 +7,8 @@ import (
 	"slices"
 )
 
-// Dist is a distribution of times, as measured: a table of quantiles. Between
-// two of them it is linear in the logarithm of time, so that a tail stays a
-// tail. The zero Dist is zero always.
+// Dist is a measured distribution of times, stored as a table of quantiles. Between two quantiles, the logarithm of the
+// time is interpolated linearly, which preserves the shape of the tail. The zero Dist always yields zero.
 type Dist struct {
 	q, v []float64 // ascending; q in [0, 1]
 }
@@ -17,9 +16,8 @@ type Dist struct {
 // maxQuantiles bounds a table read from a file.
 const maxQuantiles = 10_000
 
-// NewDist makes a Dist of quantiles: v[i] is the time that a share q[i] does
-// not exceed. It needs at least two, from below 1/2 to 0.99 or above, and
-// both lists ascending.
+// NewDist returns the Dist in which the quantile q[i] is the time v[i]. Both lists must be ascending and have at least
+// two elements. q must range from below 0.5 to at least 0.99.
 func NewDist(q, v []float64) (Dist, error) {
 	if len(q) != len(v) || len(q) < 2 || len(q) > maxQuantiles {
 		return Dist{}, fmt.Errorf("model: %d quantiles and %d times, want the same number, 2 to %d", len(q), len(v), maxQuantiles)
@@ -41,7 +39,7 @@ func NewDist(q, v []float64) (Dist, error) {
 // IsZero reports whether the Dist is the zero Dist.
 func (d Dist) IsZero() bool { return len(d.q) == 0 }
 
-// Quantile returns the time that a share p does not exceed.
+// Quantile returns the p-quantile.
 func (d Dist) Quantile(p float64) float64 {
 	if len(d.q) == 0 {
 		return 0
@@ -76,7 +74,7 @@ func (d Dist) Scale(k float64) Dist {
 	return Dist{q: d.q, v: v}
 }
 
-// Shape returns the distribution scaled to a mean of 1; the zero Dist stays.
+// Shape returns the distribution scaled to a mean of 1. It returns the zero Dist unchanged.
 func (d Dist) Shape() Dist {
 	if d.IsZero() {
 		return d
@@ -84,13 +82,12 @@ func (d Dist) Shape() Dist {
 	return d.Scale(1 / d.Mean())
 }
 
-// Exponential is the exponential distribution of that mean, in 0.1 % steps.
+// Exponential returns the exponential distribution with the given mean, tabulated in steps of 0.1 %.
 func Exponential(mean float64) Dist {
 	return tabulate(func(p float64) float64 { return -mean * math.Log1p(-p) })
 }
 
-// Lognormal is the log-normal distribution of that mean and squared
-// coefficient of variation.
+// Lognormal returns the log-normal distribution with the given mean and squared coefficient of variation.
 func Lognormal(mean, cs2 float64) Dist {
 	s := math.Sqrt(math.Log1p(cs2))
 	mu := math.Log(mean) - s*s/2
@@ -101,7 +98,8 @@ func Lognormal(mean, cs2 float64) Dist {
 func tabulate(f func(p float64) float64) Dist {
 	var d Dist
 	add := func(p float64) {
-		d.q, d.v = append(d.q, p), append(d.v, f(p))
+		d.q = append(d.q, p)
+		d.v = append(d.v, f(p))
 	}
 	for _, p := range []float64{1e-5, 1e-4} {
 		add(p)
@@ -115,7 +113,7 @@ func tabulate(f func(p float64) float64) Dist {
 	return d
 }
 
-// MarshalJSON gives [[quantile, time], …].
+// MarshalJSON encodes the table as [[quantile, time], …].
 func (d Dist) MarshalJSON() ([]byte, error) {
 	pairs := make([][2]float64, len(d.q))
 	for i := range d.q {
@@ -136,7 +134,8 @@ func (d *Dist) UnmarshalJSON(b []byte) error {
 	}
 	var q, v []float64
 	for _, p := range pairs {
-		q, v = append(q, p[0]), append(v, p[1])
+		q = append(q, p[0])
+		v = append(v, p[1])
 	}
 	got, err := NewDist(q, v)
 	*d = got

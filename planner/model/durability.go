@@ -9,21 +9,20 @@ import (
 // HoursPerYear is 365.25 days.
 const HoursPerYear = 8766
 
-// Repairs says whether failed copies are restored side by side or one after
-// the other.
+// Repairs says whether failed replicas are restored in parallel or one at a time.
 type Repairs bool
 
-// The two ways of repair.
+// The repair modes.
 const (
 	Parallel Repairs = false
 	Serial   Repairs = true
 )
 
-// ReplicaMTTDL is the mean time until all r copies of one partition are gone,
-// in the unit of mttf and mttr: a birth-death chain, exact.
+// ReplicaMTTDL returns the mean time until all r replicas of one partition are lost, in the unit of mttf and mttr. It
+// solves a birth-death chain exactly.
 func ReplicaMTTDL(r int, mttf, mttr float64, repairs Repairs) float64 {
 	lambda, mu := 1/mttf, 1/mttr
-	// T[k]: mean time from k live copies to k-1.
+	// next is the mean time from k live replicas to k-1.
 	next, sum := 1/(float64(r)*lambda), 1/(float64(r)*lambda)
 	for k := r - 1; k >= 1; k-- {
 		rate := mu
@@ -39,23 +38,24 @@ func ReplicaMTTDL(r int, mttf, mttr float64, repairs Repairs) float64 {
 // Cluster describes a cluster for its durability.
 type Cluster struct {
 	Nodes, Copies int
-	MTTF, MTTR    float64 // of a node, in one unit; MTTR until its copies exist again
+	MTTF, MTTR    float64 // a node's mean times to failure and until its replicas are restored, in the same unit
 	// Survives[f] is the probability that the loss of f random nodes loses no
 	// partition, zero beyond its end: see Survival and RandomSurvival.
 	Survives []float64
 }
 
-// MTTDL is the mean time until the first partition is lost, in the unit of
-// MTTF. Failed nodes are repaired side by side.
+// MTTDL returns the mean time until the first partition is lost, in the unit of MTTF. Failed nodes are repaired in
+// parallel.
 //
-// The chain counts failed nodes. It is solved from the top by the probability
-// of reaching loss before one node fewer has failed, a sum of positive terms:
-// elimination by expected times subtracts numbers that agree in all digits
-// when losses are rare.
+// The state of the Markov chain is the number of failed nodes. The chain is solved from the highest state down, using
+// the probability of losing data before the next lower state is reached. That is a sum of positive terms. Solving for
+// expected times directly would subtract nearly equal numbers when losses are rare.
 func (c Cluster) MTTDL() float64 {
 	lambda, mu := 1/c.MTTF, 1/c.MTTR
-	escape, stay := 0.0, 0.0 // from f+1: probability of loss before f; mean time until loss or f
-	top := c.Copies          // the first number of losses that certainly loses data
+	// Starting in state f+1, escape is the probability of losing data before reaching state f, and stay
+	// is the mean time until either happens.
+	escape, stay := 0.0, 0.0
+	top := c.Copies // the smallest number of failures that certainly loses data
 	for top < c.Nodes && c.survives(top) > 0 {
 		top++
 	}
@@ -69,8 +69,7 @@ func (c Cluster) MTTDL() float64 {
 	return (1/(float64(c.Nodes)*lambda) + (1-loss)*stay) / (loss + (1-loss)*escape)
 }
 
-// lossAt is the probability that the f-th loss loses data, given that f-1 did
-// not.
+// lossAt returns the probability that the f-th failure loses data, given that the first f-1 did not.
 func (c Cluster) lossAt(f int) float64 {
 	before, after := c.survives(f-1), c.survives(f)
 	if before <= 0 {
@@ -91,9 +90,8 @@ func (c Cluster) survives(f int) float64 {
 	return 0
 }
 
-// RandomSurvival is the probability that the loss of f = 0 … of n nodes loses
-// none of so many partitions whose copies lie on random nodes, as far as it is
-// above 1e-12.
+// RandomSurvival returns, for each number f of failed nodes out of n, the probability that no partition is lost if
+// replicas are placed at random. The list ends where the probability falls below 1e-12.
 func RandomSurvival(n, copies, partitions int) []float64 {
 	var list []float64
 	for f := 0; f < n; f++ {
@@ -106,7 +104,7 @@ func RandomSurvival(n, copies, partitions int) []float64 {
 	return list
 }
 
-// Choose is the number of ways to take k of n, as a float.
+// Choose returns the binomial coefficient of n and k.
 func Choose(n, k int) float64 {
 	if k < 0 || k > n {
 		return 0
@@ -118,9 +116,8 @@ func Choose(n, k int) float64 {
 	return v
 }
 
-// LossAtOnce is the probability that a partition has all its copies on failed
-// nodes when each of n nodes is down with probability p, independently, and
-// partitions have r copies at random (Kleppmann).
+// LossAtOnce returns the probability that some partition has all its replicas on failed nodes. Each of n nodes is down
+// independently with probability p, and each partition has r randomly placed replicas (Kleppmann).
 func LossAtOnce(n, r, partitions int, p float64) float64 {
 	sum := 0.0
 	for f := r; f <= n; f++ {
@@ -142,12 +139,12 @@ func lchoose(n, k int) float64 {
 	return a - b - c
 }
 
-// Bounds of Survival: sets of failed nodes are all tried up to survivalSets,
-// else survivalDraws are drawn. Only losses beyond the number of copies need
-// either; they weigh a repair time over a lifetime less than the first.
+// Survival enumerates all sets of failed nodes if there are at most survivalSets, and otherwise takes survivalSamples
+// random ones. That is needed only for more failures than replicas. Each further failure is rarer by the ratio of
+// repair time to lifetime, so an estimate suffices.
 const (
-	survivalSets  = 2_000
-	survivalDraws = 500
+	survivalSets    = 2_000
+	survivalSamples = 500
 )
 
 // Survival returns, for f = 0 … most, the share of the sets of f of n nodes
@@ -173,7 +170,7 @@ func Survival(n int, sets [][]uint16, most int, seed uint64) []float64 {
 		case Choose(n, f) <= survivalSets:
 			s[f] = surviveAll(n, f, byFirst, dead)
 		default:
-			s[f] = surviveDrawn(n, f, byFirst, dead, rng)
+			s[f] = surviveSampled(n, f, byFirst, dead, rng)
 		}
 		if s[f] < 1e-12 {
 			s[f] = 0
@@ -212,9 +209,9 @@ func surviveAll(n, f int, sets [][][]uint16, dead []bool) float64 {
 	}
 }
 
-func surviveDrawn(n, f int, sets [][][]uint16, dead []bool, rng *rand.Rand) float64 {
+func surviveSampled(n, f int, sets [][][]uint16, dead []bool, rng *rand.Rand) float64 {
 	good := 0
-	for range survivalDraws {
+	for range survivalSamples {
 		clear(dead)
 		for k := 0; k < f; {
 			if i := rng.IntN(n); !dead[i] {
@@ -226,11 +223,11 @@ func surviveDrawn(n, f int, sets [][][]uint16, dead []bool, rng *rand.Rand) floa
 			good++
 		}
 	}
-	return float64(good) / survivalDraws
+	return float64(good) / survivalSamples
 }
 
-// anyLost reports whether all members of a set are dead. A set can only be lost
-// with its first member, by which they are listed.
+// anyLost reports whether all members of any replica set are dead. The sets are indexed by their first member, so those
+// with a live first member are skipped.
 func anyLost(byFirst [][][]uint16, dead []bool) bool {
 	for first, sets := range byFirst {
 		if !dead[first] {

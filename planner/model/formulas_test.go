@@ -75,8 +75,8 @@ func TestFullestNodeByBlomsQuantile(t *testing.T) {
 
 func TestLowWaterMarkAtItsEnds(t *testing.T) {
 	least, most := 0.9*0.8/math.Log(5), 0.9*0.3/math.Log(1/0.7)
-	near(t, "highest fill", MostFill(), most, 1e-12)
-	for fill, want := range map[float64]string{0.1: "0.200 true", least + 1e-9: "0.200 true", MostFill(): "0.700 true",
+	near(t, "highest fill", MaxPlannedFill(), most, 1e-12)
+	for fill, want := range map[float64]string{0.1: "0.200 true", least + 1e-9: "0.200 true", MaxPlannedFill(): "0.700 true",
 		most + 1e-9: "0.700 false"} {
 		mark, ok := LowWaterMark(fill)
 		expect.Equal(t, fmt.Sprint("mark at ", fill), fmt.Sprintf("%.3f %v", mark, ok), want)

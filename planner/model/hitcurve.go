@@ -27,7 +27,7 @@ type HitPoint struct {
 	FromEmpty float64 `json:"hit_ratio_from_empty"`
 }
 
-// Decided reports whether the trace is long enough to tell the hit ratio within two points.
+// Decided reports whether the trace is long enough to determine the hit ratio within two percentage points.
 func (p HitPoint) Decided() bool { return p.High-p.Low <= 0.02 }
 
 // At interpolates the curve at a size in bytes.

@@ -60,7 +60,15 @@ func TestFitRefusesTooFewPoints(t *testing.T) {
 }
 
 func TestDefragmentationMeetsTheTable(t *testing.T) {
-	for _, c := range [][3]float64{{.2, 1.25, .497}, {.3, 1.429, .581}, {.4, 1.667, .655}, {.5, 2, .721}, {.6, 2.5, .783}, {.7, 3.333, .841}, {.75, 4, .869}} {
+	for _, c := range [][3]float64{
+		{.2, 1.25, .497},
+		{.3, 1.429, .581},
+		{.4, 1.667, .655},
+		{.5, 2, .721},
+		{.6, 2.5, .783},
+		{.7, 3.333, .841},
+		{.75, 4, .869},
+	} {
 		near(t, "WA", WriteAmplification(c[0]), c[1], 1e-3)
 		near(t, "u", MaxFill(c[0]), c[2], 1e-3)
 	}
@@ -75,11 +83,11 @@ func TestDefragmentationMeetsTheTable(t *testing.T) {
 func TestLowWaterMarkIsThatOfABisection(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for i := range 20_000 {
-		mark := MarkLeast + rng.Float64()*(MarkMost-MarkLeast)
+		mark := MinMark + rng.Float64()*(MaxMark-MinMark)
 		if i%2 == 0 { // a point that the bisection visits
 			mark, _ = LowWaterMark(FillReserve * MaxFill(mark))
 		}
-		fill, low, high := FillReserve*MaxFill(mark), MarkLeast, MarkMost
+		fill, low, high := FillReserve*MaxFill(mark), MinMark, MaxMark
 		for range 30 {
 			if mid := (low + high) / 2; FillReserve*MaxFill(mid) < fill {
 				low = mid

@@ -2,13 +2,15 @@ package model
 
 // LinkCost is the cost of shipping one record to another cluster.
 type LinkCost struct {
-	Ship, Take float64 // microseconds of CPU: of the cluster that ships, and of the other without its further copies
-	Bytes      float64 // on the wire
+	// Ship and Take are the microseconds of CPU time on the sending and on the receiving cluster. Take
+	// excludes the receiver's own replication.
+	Ship, Take float64
+	Bytes      float64 // the size on the wire
 }
 
-// measuredLinks are records of 100 B, 1 KiB and 10 KiB by the bytes of their body, as
-// measured over QUIC while a link caught up (hack/figures.sh links). A record that
-// travels alone costs more, which an idle cluster can afford.
+// measuredLinks holds the costs for values of 100 B, 1 KiB and 10 KiB, by the size of the record's body. They were
+// measured over QUIC while a link caught up (hack/figures.sh links). A record that is shipped alone costs more, but
+// then the cluster is idle.
 var measuredLinks = [...]struct {
 	body float64
 	cost LinkCost
@@ -18,8 +20,8 @@ var measuredLinks = [...]struct {
 	{10251, LinkCost{49, 57, 10750}},
 }
 
-// LinkCostOf returns the cost of a record with so many bytes of body, 0 for a delete: on
-// the line through the two nearest that were measured.
+// LinkCostOf returns the cost of a record with the given body size, which is 0 for a delete. It interpolates linearly
+// between the two nearest measurements.
 func LinkCostOf(body int) LinkCost {
 	x, i := float64(body), 1
 	for i < len(measuredLinks)-1 && x > measuredLinks[i].body {

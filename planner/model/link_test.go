@@ -14,7 +14,8 @@ func TestLinksCostWhatWasMeasured(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := LinkCostOf(body); math.Abs(got.Ship-ship) > 0.01*ship || math.Abs(got.Take-take) > 0.01*take || math.Abs(got.Bytes-bytes) > 0.01*bytes {
+		if got := LinkCostOf(body); math.Abs(got.Ship-ship) > 0.01*ship || math.Abs(got.Take-take) > 0.01*take ||
+			math.Abs(got.Bytes-bytes) > 0.01*bytes {
 			t.Errorf("a value of %d bytes: %+v, want %g us, %g us and %g bytes", value, got, ship, take, bytes)
 		}
 	}

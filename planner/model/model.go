@@ -25,12 +25,12 @@ type Model struct {
 	Format  string `json:"format"`
 	Name    string `json:"name"`
 	Created string `json:"created,omitempty"` // RFC 3339
-	// Store and StoreVersion name the database that the costs are of. An empty Store is Headroom.
+	// Store and StoreVersion name the database whose costs the model holds. An empty Store means Headroom.
 	Store        string `json:"store,omitempty"`
 	StoreVersion string `json:"store_version,omitempty"`
 
-	Prior bool     `json:"prior"`          // true: nothing here was measured on the machines planned for
-	Runs  []string `json:"runs,omitempty"` // ids of the runs it was fitted to
+	Prior bool     `json:"prior"`          // nothing in the model was measured on the planned machines
+	Runs  []string `json:"runs,omitempty"` // the IDs of the runs that it was fitted to
 	// Unmeasured names the fields below that the runs do not identify. They hold the defaults.
 	Unmeasured []string `json:"unmeasured,omitempty"`
 	Host       Host     `json:"host"`
@@ -58,14 +58,13 @@ type Model struct {
 	// speeds of the two processors.
 	Transfer Triple `json:"transfer"`
 
-	// Bytes on the network beside the record itself.
+	// RequestBytes is the network overhead of a message in addition to its record.
 	RequestBytes Triple `json:"request_bytes"`
 
-	// How fast one node sends migrated data at most.
+	// These are the highest rates at which one node sends migrated data.
 	MigrateBytes   Triple `json:"migrate_bytes_per_s"`
 	MigrateRecords Triple `json:"migrate_records_per_s"`
-	// Failover is the time without service of a partition whose master dies,
-	// in seconds.
+	// Failover is the seconds for which a partition is unavailable after its master fails.
 	Failover Triple `json:"failover_s"`
 	// EmptyBytes is the memory of a node without records.
 	EmptyBytes float64 `json:"empty_bytes"`
@@ -74,8 +73,8 @@ type Model struct {
 	MemoryFactor float64 `json:"memory_factor,omitempty"`
 	DeviceFactor float64 `json:"device_factor,omitempty"`
 
-	// Scale is the scalability law with Gamma 1; it was measured up to
-	// ScaleNodes nodes, 0: assumed.
+	// Scale is the scalability law with Gamma 1. It was measured with up to ScaleNodes nodes, or is assumed if that is
+	// zero.
 	Scale      USL `json:"scale"`
 	ScaleNodes int `json:"scale_nodes"`
 
@@ -89,8 +88,7 @@ type Model struct {
 	Devices map[string]Device `json:"devices,omitempty"`
 	Device  string            `json:"device,omitempty"`
 
-	// Errors are relative errors seen when plans were verified: they widen
-	// intervals.
+	// Errors are the relative errors that verifications found. They widen the ranges of a plan.
 	Errors Errors `json:"errors"`
 	// Measured is the range that the runs covered. A plan outside it reports an extrapolation.
 	Measured Range `json:"measured"`
@@ -98,7 +96,7 @@ type Model struct {
 
 // Host is the machine that a model was measured on.
 type Host struct {
-	Type  string `json:"type,omitempty"` // of the catalog, empty: none
+	Type  string `json:"type,omitempty"` // the machine type in the catalog; may be empty
 	CPU   string `json:"cpu,omitempty"`
 	Cores int    `json:"cores,omitempty"`
 	// Speed is derived from Type and CPU for each plan, so it is not part of the file.
@@ -114,7 +112,7 @@ type Speed struct {
 	Listed    bool // a catalog says whether its vCPUs are cores or threads
 }
 
-// Errors are relative errors, 0.1 is 10 %.
+// Errors holds relative errors. 0.1 means 10 %.
 type Errors struct {
 	Throughput float64 `json:"throughput"`
 	Mean       float64 `json:"mean"`
@@ -135,14 +133,14 @@ type Range struct {
 	Clients int `json:"clients,omitempty"`
 }
 
-// Rests reports whether any of the fields, named as in the file, holds a default estimate.
-func (m *Model) Rests(fields ...string) bool {
+// UsesDefault reports whether any of the fields, named as in the file, holds a default estimate.
+func (m *Model) UsesDefault(fields ...string) bool {
 	return m.Prior || slices.ContainsFunc(fields, func(f string) bool { return slices.Contains(m.Unmeasured, f) })
 }
 
-// RestsCPU reports whether any CPU cost of an operation is a default estimate.
-func (m *Model) RestsCPU() bool {
-	return m.Rests("read_cpu_us", "write_cpu_us", "replica_cpu_us", "per_kib_cpu_us", "batch_cpu_us", "replica_batch_cpu_us")
+// UsesDefaultCPU reports whether any CPU cost of an operation is a default estimate.
+func (m *Model) UsesDefaultCPU() bool {
+	return m.UsesDefault("read_cpu_us", "write_cpu_us", "replica_cpu_us", "per_kib_cpu_us", "batch_cpu_us", "replica_batch_cpu_us")
 }
 
 // Batching reports whether the model has a cost per batch, so that the clients' behavior matters.
@@ -150,7 +148,10 @@ func (m *Model) Batching() bool { return m.BatchCPU.P50 > 0 }
 
 // CPUCosts returns the uncertain CPU costs of serving requests. The pointers point into m.
 func (m *Model) CPUCosts() []*Triple {
-	return []*Triple{&m.ReadCPU, &m.WriteCPU, &m.ReplicaCPU, &m.PerKiBCPU, &m.ReplicaKiBCPU, &m.BatchCPU, &m.ReplicaBatchCPU, &m.WakeCPU, &m.ReplicaWakeCPU}
+	return []*Triple{
+		&m.ReadCPU, &m.WriteCPU, &m.ReplicaCPU, &m.PerKiBCPU, &m.ReplicaKiBCPU, &m.BatchCPU,
+		&m.ReplicaBatchCPU, &m.WakeCPU, &m.ReplicaWakeCPU,
+	}
 }
 
 // ScaleCPU returns a copy of the model in which serving requests takes k times the CPU time.
@@ -162,14 +163,18 @@ func (m *Model) ScaleCPU(k float64) *Model {
 	c.IdleCPU *= k
 	c.Devices = maps.Clone(m.Devices)
 	for name, d := range c.Devices {
-		d.ReadCPU, d.WriteCPU, d.WakeCPU = d.ReadCPU*k, d.WriteCPU*k, d.WakeCPU*k
+		d.ReadCPU *= k
+		d.WriteCPU *= k
+		d.WakeCPU *= k
 		c.Devices[name] = d
 	}
 	return &c
 }
 
-// RestsPace reports whether the rebuild rate is a default estimate.
-func (m *Model) RestsPace() bool { return m.Rests("migrate_bytes_per_s", "migrate_records_per_s") }
+// UsesDefaultRebuildRate reports whether the rebuild rate is a default estimate.
+func (m *Model) UsesDefaultRebuildRate() bool {
+	return m.UsesDefault("migrate_bytes_per_s", "migrate_records_per_s")
+}
 
 // Latency reports whether the model predicts percentiles.
 func (m *Model) Latency() bool { return !m.Prior && !m.Read.IsZero() && !m.Write.IsZero() }
@@ -196,10 +201,9 @@ func Priors() *Model {
 		Transfer:      Triple{0.65, 1, 1.55},
 		// QUIC, UDP and IP headers, the frame and its fixed fields.
 		RequestBytes: Triple{90, 130, 200},
-		// 1 million records of 100 bytes at RF 2 on four nodes: full
-		// redundancy 7.9 s after a kill, 21,000 records/s per survivor on a
-		// machine with two cores for everything. A machine with a core or
-		// more for it alone does more.
+		// With 1 million records of 100 bytes at RF 2 on four nodes, redundancy was complete 7.9 s after a kill. That
+		// is 21,000 records/s for each survivor, with all nodes sharing two cores. A node with a core of its own is
+		// faster.
 		MigrateBytes:   Triple{50e6, 100e6, 200e6},
 		MigrateRecords: Triple{20e3, 40e3, 100e3},
 		Failover:       Triple{0.1, 0.15, 0.6},
@@ -265,20 +269,26 @@ func (m *Model) Validate() error {
 	if err := m.validateDevices(); err != nil {
 		return err
 	}
-	return m.contradiction()
+	return m.checkConsistency()
 }
 
-// worstError is the relative error of its own runs beyond which a model is
-// not used: it describes something else.
-const worstError = 1.0
+// maxError is the largest relative error that a model may have on its own runs. Beyond it, the model is rejected,
+// because it does not describe them.
+const maxError = 1.0
 
-func (m *Model) contradiction() error {
+func (m *Model) checkConsistency() error {
 	e := m.Errors
-	for name, v := range map[string]float64{"throughput": e.Throughput, "mean": e.Mean, "p99": e.P99, "rebuild": e.Rebuild, "bytes": e.Bytes} {
+	for name, v := range map[string]float64{
+		"throughput": e.Throughput,
+		"mean":       e.Mean,
+		"p99":        e.P99,
+		"rebuild":    e.Rebuild,
+		"bytes":      e.Bytes,
+	} {
 		if !(v >= 0) || math.IsInf(v, 0) {
 			return fmt.Errorf("errors.%s: %g, want a relative error of at least 0", name, v)
 		}
-		if v > worstError {
+		if v > maxError {
 			return fmt.Errorf("errors.%s: the model is contradicted by its own runs, with an error of %.0f%%: fit it to runs of one configuration, or measure again", name, v*100)
 		}
 	}
@@ -286,18 +296,30 @@ func (m *Model) contradiction() error {
 		return fmt.Errorf("read_us and write_us: one is missing, want both or none")
 	}
 	if !m.Read.IsZero() && m.Read.Mean() < m.ReadCPU.P10*0.5 {
-		return fmt.Errorf("read_us: the mean read takes %.3g us, but %.3g us of CPU at least: the model is contradicted by its own runs", m.Read.Mean(), m.ReadCPU.P10)
+		return fmt.Errorf("read_us: the mean read takes %.3g us, but %.3g us of CPU at least: the model is contradicted by its own runs",
+			m.Read.Mean(), m.ReadCPU.P10)
 	}
 	return nil
 }
 
-// triples returns the uncertain figures by their name in the file.
+// triples returns the uncertain parameters by their name in the file.
 func (m *Model) triples() map[string]*Triple {
 	return map[string]*Triple{
-		"read_cpu_us": &m.ReadCPU, "write_cpu_us": &m.WriteCPU, "replica_cpu_us": &m.ReplicaCPU, "per_kib_cpu_us": &m.PerKiBCPU,
-		"replica_per_kib_cpu_us": &m.ReplicaKiBCPU, "migrate_cpu_us": &m.MigrateCPU, "transfer": &m.Transfer, "request_bytes": &m.RequestBytes,
-		"migrate_bytes_per_s": &m.MigrateBytes, "migrate_records_per_s": &m.MigrateRecords, "failover_s": &m.Failover,
-		"batch_cpu_us": &m.BatchCPU, "replica_batch_cpu_us": &m.ReplicaBatchCPU, "wake_cpu_us": &m.WakeCPU, "replica_wake_cpu_us": &m.ReplicaWakeCPU,
+		"read_cpu_us":            &m.ReadCPU,
+		"write_cpu_us":           &m.WriteCPU,
+		"replica_cpu_us":         &m.ReplicaCPU,
+		"per_kib_cpu_us":         &m.PerKiBCPU,
+		"replica_per_kib_cpu_us": &m.ReplicaKiBCPU,
+		"migrate_cpu_us":         &m.MigrateCPU,
+		"transfer":               &m.Transfer,
+		"request_bytes":          &m.RequestBytes,
+		"migrate_bytes_per_s":    &m.MigrateBytes,
+		"migrate_records_per_s":  &m.MigrateRecords,
+		"failover_s":             &m.Failover,
+		"batch_cpu_us":           &m.BatchCPU,
+		"replica_batch_cpu_us":   &m.ReplicaBatchCPU,
+		"wake_cpu_us":            &m.WakeCPU,
+		"replica_wake_cpu_us":    &m.ReplicaWakeCPU,
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 
 // Wait is a time in a queue. It is zero for most requests, and exponential for the others.
 type Wait struct {
-	Chance float64 // that a request waits
-	Mean   float64 // of the requests that wait; infinite if the queue is overloaded
+	Chance float64 // the probability that a request waits
+	Mean   float64 // the mean time of the requests that wait; infinite if the queue is overloaded
 }
 
 // Queue is a group of servers with one queue and Poisson arrivals (M/G/c).
@@ -44,10 +44,10 @@ type Percentile struct {
 const (
 	chanceSteps = 29
 	meanSteps   = 37
-	leastMean   = 1.0 / 512
+	minMean     = 1.0 / 512
 )
 
-var leastChance = stepValue(1 - chanceSteps)
+var minChance = stepValue(1 - chanceSteps)
 
 func stepValue(step int) float64 { return math.Exp2(float64(step) / 2) }
 
@@ -58,11 +58,11 @@ func NewPercentile(d Dist, q float64) *Percentile {
 	for i, edge := range cellEdges {
 		times[i] = d.Quantile(edge)
 	}
-	base := newWaited(times, 1).quantile(q, 0)
+	base := newWaitedTime(times, 1).quantile(q, 0)
 	for j := range p.delay[0] {
-		w := newWaited(times, p.idle*leastMean*stepValue(j))
+		w := newWaitedTime(times, p.idle*minMean*stepValue(j))
 		for i := range p.delay {
-			p.delay[i][j] = w.quantile(q, leastChance*stepValue(i)) - base
+			p.delay[i][j] = w.quantile(q, minChance*stepValue(i)) - base
 		}
 	}
 	return p
@@ -79,8 +79,8 @@ func (p *Percentile) With(waits ...Wait) float64 {
 		if math.IsInf(w.Mean, 1) {
 			return w.Mean
 		}
-		i, i0, i1 := locate(w.Chance/leastChance, chanceSteps)
-		j, j0, j1 := locate(w.Mean/(p.idle*leastMean), meanSteps)
+		i, i0, i1 := locate(w.Chance/minChance, chanceSteps)
+		j, j0, j1 := locate(w.Mean/(p.idle*minMean), meanSteps)
 		sum += i0*(j0*p.delay[i][j]+j1*p.delay[i][j+1]) + i1*(j0*p.delay[i+1][j]+j1*p.delay[i+1][j+1])
 	}
 	return sum
@@ -92,7 +92,8 @@ func locate(x float64, steps int) (step int, own, next float64) {
 	if !(x > 1) {
 		return 0, x, 0
 	}
-	if step = int(2 * math.Log2(x)); step >= steps-1 {
+	step = int(2 * math.Log2(x))
+	if step >= steps-1 {
 		return steps - 2, 0, x / stepValue(steps-1)
 	}
 	next = (x/stepValue(step) - 1) / (math.Sqrt2 - 1)
@@ -108,19 +109,20 @@ var cellEdges = func() []float64 {
 	return append(edges, 1)
 }()
 
-// waited is the distribution of a time plus an exponential wait that may or may not happen.
-type waited struct {
+// waitedTime is the distribution of a time plus an exponential wait that occurs with some probability.
+type waitedTime struct {
 	times []float64 // the time's quantiles at cellEdges; the time is uniform within each cell
-	mean  float64   // of the wait
+	mean  float64   // the mean of the wait
 	// waiting holds, for each of times, the probability that the time is over but the wait is not.
 	waiting []float64
 }
 
-func newWaited(times []float64, mean float64) waited {
-	w, waiting := waited{times, mean, make([]float64, len(times))}, 0.0
+func newWaitedTime(times []float64, mean float64) waitedTime {
+	w, waiting := waitedTime{times, mean, make([]float64, len(times))}, 0.0
 	for i := 1; i < len(times); i++ {
 		width, share := (times[i]-times[i-1])/mean, cellEdges[i]-cellEdges[i-1]
-		if waiting += share; width > 0 {
+		waiting += share
+		if width > 0 {
 			ended := -math.Expm1(-width)
 			waiting = (waiting-share)*(1-ended) + share*ended/width
 		}
@@ -130,7 +132,7 @@ func newWaited(times []float64, mean float64) waited {
 }
 
 // quantile returns the quantile q, if the wait happens with the given chance.
-func (w waited) quantile(q, chance float64) float64 {
+func (w waitedTime) quantile(q, chance float64) float64 {
 	times, tail := w.times, 1.0
 	for i := 1; i < len(times); i++ {
 		next := 1 - cellEdges[i] + chance*w.waiting[i]
@@ -177,7 +179,7 @@ func (d Dist) Plus(other Dist) Dist {
 const stallFactor = 10
 
 // Residual describes how long a server remains busy with a job that an arrival finds in service.
-// Stalls are kept apart, because a short measurement has too few of them to tell their rate.
+// Stalls are kept separate, because a short measurement has too few of them to determine their rate.
 type Residual struct {
 	Regular float64 // the mean remaining time, with the stalls cut off
 	Stall   float64 // the same for the parts that were cut off; zero without stalls
@@ -191,8 +193,10 @@ func (d Dist) Residual() Residual {
 	var regular, regularSquare, stall, stallSquare float64
 	for _, c := range d.cells() {
 		kept, cut := min(c.time, limit), max(c.time-limit, 0)
-		regular, regularSquare = regular+c.share*kept, regularSquare+c.share*kept*kept
-		stall, stallSquare = stall+c.share*cut, stallSquare+c.share*cut*cut
+		regular += c.share * kept
+		regularSquare += c.share * kept * kept
+		stall += c.share * cut
+		stallSquare += c.share * cut * cut
 	}
 	var r Residual
 	if regular > 0 {

@@ -38,7 +38,11 @@ func encode(r Record) (record.Body, error) {
 func TestBodyBytesAreWhatTheEncoderWrites(t *testing.T) {
 	for _, value := range []int{0, 1, 10, 100, 127, 128, 1000, 16383, 16384, 100_000, 1 << 20, 8 << 20} {
 		for _, bins := range []int{1, 2, 7, 36} {
-			for _, r := range []Record{{Value: value, Bins: bins, BinName: 2}, {Value: value, Bins: bins, BinName: 15, Set: 63, Key: 20}, {Value: value, Bins: bins, BinName: 8, Set: 1, Key: 200}} {
+			for _, r := range []Record{
+				{Value: value, Bins: bins, BinName: 2},
+				{Value: value, Bins: bins, BinName: 15, Set: 63, Key: 20},
+				{Value: value, Bins: bins, BinName: 8, Set: 1, Key: 200},
+			} {
 				body, err := encode(r)
 				got, gotErr := r.BodyBytes()
 				if !errors.Is(gotErr, err) && err != nil || (err == nil) != (gotErr == nil) || err == nil && got != len(body) {
@@ -53,7 +57,12 @@ func TestLimitsAreThoseOfTheRecord(t *testing.T) {
 	for _, c := range []struct {
 		r    Record
 		want error
-	}{{Record{Set: 64}, record.ErrSet}, {Record{BinName: 16}, record.ErrBinName}, {Record{Bins: 1025}, record.ErrBins}, {Record{Value: 8 << 20}, record.ErrTooBig}} {
+	}{
+		{Record{Set: 64}, record.ErrSet},
+		{Record{BinName: 16}, record.ErrBinName},
+		{Record{Bins: 1025}, record.ErrBins},
+		{Record{Value: 8 << 20}, record.ErrTooBig},
+	} {
 		if _, err := c.r.BodyBytes(); !errors.Is(err, c.want) {
 			t.Errorf("%+v: %v, want %v", c.r, err, c.want)
 		}

@@ -33,22 +33,20 @@ func (t Triple) Check() error {
 	return nil
 }
 
-// z90 is the standard normal 90th percentile: how far p10 and p90 lie from
-// p50.
+// z90 is the 90th percentile of the standard normal distribution.
 const z90 = 1.2815515655446004
 
-// zMost limits samples to 2.5 standard deviations. More extreme values would reflect only the
+// maxDeviate limits samples to 2.5 standard deviations. More extreme values would reflect only the
 // assumed distribution.
-const zMost = 2.5
+const maxDeviate = 2.5
 
-// At returns the value at the standard normal deviate z: P50 at 0, P10 and
-// P90 at -1.28 and 1.28, log-normal between and beyond on each side, linear
-// where a percentile is zero. It is never below zero.
+// At returns the value at the standard normal deviate z. That is P50 at 0, and P10 and P90 at -1.28 and 1.28. Each side
+// of the median is log-normal, or linear if one of its percentiles is zero. The result is never negative.
 func (t Triple) At(z float64) float64 {
 	if !t.Uncertain() {
 		return t.P50
 	}
-	z = min(max(z, -zMost), zMost)
+	z = min(max(z, -maxDeviate), maxDeviate)
 	edge, s := t.P90, z/z90
 	if z < 0 {
 		edge, s = t.P10, -z/z90
@@ -71,7 +69,7 @@ func (t Triple) Widen(e float64) Triple {
 	return Triple{t.P10 / (1 + e), t.P50, t.P90 * (1 + e)}
 }
 
-// String gives "5" or "[4, 5, 7]".
+// String returns a text such as "5" or "[4, 5, 7]".
 func (t Triple) String() string {
 	if !t.Uncertain() {
 		return fmt.Sprintf("%.4g", t.P50)
@@ -79,7 +77,7 @@ func (t Triple) String() string {
 	return fmt.Sprintf("[%.4g, %.4g, %.4g]", t.P10, t.P50, t.P90)
 }
 
-// MarshalJSON gives a number for a point, else an array of the percentiles.
+// MarshalJSON encodes an exact value as a number, and any other as an array of the percentiles.
 func (t Triple) MarshalJSON() ([]byte, error) {
 	if !t.Uncertain() {
 		return json.Marshal(t.P50)

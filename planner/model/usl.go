@@ -5,9 +5,9 @@ import (
 	"math"
 )
 
-// USL is the universal scalability law: X(N) = Gamma*N / (1 + Alpha*(N-1) +
-// Beta*N*(N-1)). Alpha is the share of work that is serial, Beta the cost of
-// agreement between pairs. The zero USL scales linearly with Gamma 0.
+// USL is the universal scalability law: X(N) = Gamma*N / (1 + Alpha*(N-1) + Beta*N*(N-1)). Alpha is the share of the
+// work that is serial, and Beta the cost of coherence between pairs of nodes. With both zero, throughput scales
+// linearly.
 type USL struct {
 	Gamma float64 `json:"gamma"` // throughput of one node
 	Alpha float64 `json:"alpha"`
@@ -22,8 +22,7 @@ func (u USL) Efficiency(n float64) float64 {
 	return 1 / (1 + u.Alpha*(n-1) + u.Beta*n*(n-1))
 }
 
-// Peak is the number of nodes of the greatest throughput, +Inf if there is
-// none.
+// Peak returns the number of nodes with the highest throughput, or +Inf if throughput has no maximum.
 func (u USL) Peak() float64 {
 	if u.Beta <= 0 {
 		return math.Inf(1)
@@ -31,9 +30,8 @@ func (u USL) Peak() float64 {
 	return math.Sqrt(max(1-u.Alpha, 0) / u.Beta)
 }
 
-// FitUSL fits the law to throughputs x at n nodes by non-linear least squares
-// (Levenberg and Marquardt), Alpha and Beta at least 0. It wants three
-// different n at least.
+// FitUSL fits the law to the throughputs x at n nodes by non-linear least squares (Levenberg-Marquardt). Alpha and Beta
+// are kept at 0 or above. It needs at least three different node counts.
 func FitUSL(n, x []float64) (USL, error) {
 	if err := checkUSL(n, x); err != nil {
 		return USL{}, err
@@ -42,11 +40,11 @@ func FitUSL(n, x []float64) (USL, error) {
 	for i := range n {
 		best[0] = max(best[0], x[i]/n[i])
 	}
-	sum, damp := residual(best, n, x), 1e-3
+	sum, damp := squaredError(best, n, x), 1e-3
 	for range 500 {
 		next, ok := stepUSL(best, n, x, damp)
 		if ok {
-			if s := residual(next, n, x); s < sum {
+			if s := squaredError(next, n, x); s < sum {
 				gain := (sum - s) / (sum + 1e-300)
 				best, sum, damp = next, s, max(damp/5, 1e-12)
 				if gain < 1e-14 {
@@ -55,7 +53,8 @@ func FitUSL(n, x []float64) (USL, error) {
 				continue
 			}
 		}
-		if damp *= 4; damp > 1e12 {
+		damp *= 4
+		if damp > 1e12 {
 			break
 		}
 	}
@@ -74,12 +73,13 @@ func checkUSL(n, x []float64) error {
 		distinct[n[i]] = true
 	}
 	if len(distinct) < 3 {
-		return fmt.Errorf("model: %d different node counts, a scalability law has three coefficients: measure at least three", len(distinct))
+		return fmt.Errorf("model: %d different node counts, a scalability law has three coefficients: measure at least three",
+			len(distinct))
 	}
 	return nil
 }
 
-func residual(p [3]float64, n, x []float64) float64 {
+func squaredError(p [3]float64, n, x []float64) float64 {
 	sum := 0.0
 	for i := range n {
 		d := x[i] - USL{p[0], p[1], p[2]}.At(n[i])
@@ -88,8 +88,7 @@ func residual(p [3]float64, n, x []float64) float64 {
 	return sum
 }
 
-// stepUSL solves (JᵀJ + damp*diag) d = Jᵀr and returns p+d, cut to the
-// allowed range.
+// stepUSL solves (JᵀJ + damp*diag) d = Jᵀr and returns p+d, clamped to the allowed range.
 func stepUSL(p [3]float64, n, x []float64, damp float64) ([3]float64, bool) {
 	var a [3][4]float64
 	for i := range n {

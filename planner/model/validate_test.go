@@ -107,12 +107,12 @@ func TestWhichCostsAreDefaults(t *testing.T) {
 	for field, want := range map[string][2]bool{"wake_cpu_us": {}, "per_kib_cpu_us": {true, false},
 		"migrate_records_per_s": {false, true}} {
 		m := &Model{Unmeasured: []string{"scale", field}}
-		expect.Equal(t, "CPU and rebuild rate without "+field, [2]bool{m.RestsCPU(), m.RestsPace()}, want)
+		expect.Equal(t, "CPU and rebuild rate without "+field, [2]bool{m.UsesDefaultCPU(), m.UsesDefaultRebuildRate()}, want)
 	}
 	m := measuredModel(t)
 	expect.Equal(t, "latency and batching", [3]bool{m.Latency(), m.Batching(), new(Model).Batching()}, [3]bool{true, true, false})
 	m.Prior = true
-	expect.Equal(t, "defaults and latency of a prior", [2]bool{m.RestsPace(), m.Latency()}, [2]bool{true, false})
+	expect.Equal(t, "defaults and latency of a prior", [2]bool{m.UsesDefaultRebuildRate(), m.Latency()}, [2]bool{true, false})
 	m = &Model{WriteCPU: Between(1, 2, 3), ReadCPU: Point(4), Failover: Between(5, 6, 7)}
 	expect.Equal(t, "uncertain", fmt.Sprint(m.Uncertain()), "[{model.failover_s [5, 6, 7]} {model.write_cpu_us [1, 2, 3]}]")
 }

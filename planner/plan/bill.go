@@ -15,27 +15,31 @@ const GiB = 1 << 30
 type flow struct {
 	ops, opBytes       float64 // client operations and the records in them
 	writes, writeBytes float64 // operations that are replicated, and their records
-	reads, readBytes   float64 // of ops, those that a replica could serve, and their records
+	reads, readBytes   float64 // the operations that a replica could serve, and their records
 	shipped            float64 // bytes on the wire to one XDR target
 }
 
 // add adds another flow, multiplied by a factor.
 func (f *flow) add(o flow, factor float64) {
-	f.ops, f.opBytes = f.ops+o.ops*factor, f.opBytes+o.opBytes*factor
-	f.writes, f.writeBytes = f.writes+o.writes*factor, f.writeBytes+o.writeBytes*factor
-	f.reads, f.readBytes = f.reads+o.reads*factor, f.readBytes+o.readBytes*factor
+	f.ops += o.ops * factor
+	f.opBytes += o.opBytes * factor
+	f.writes += o.writes * factor
+	f.writeBytes += o.writeBytes * factor
+	f.reads += o.reads * factor
+	f.readBytes += o.readBytes * factor
 	f.shipped += o.shipped * factor
 }
 
 // transfer is the traffic that a provider may bill, in GiB a month at all sites.
 type transfer struct {
 	Replication, Clients, XDR float64
-	Avoidable                 float64 // of clients with reads from masters, the part that reads from the own zone avoid
+	// Avoidable is the client traffic that is saved if clients read from a replica in their own zone.
+	Avoidable float64
 }
 
-// Transfer returns the billable traffic of a layout. Clients are spread evenly over the zones.
-// They send every operation to the partition's master, except for reads from their own zone. Every site replicates every write within
-// itself, while one site serves it and ships it.
+// Transfer returns the billable traffic of a layout. Clients are spread evenly over the zones. They send every
+// operation to the partition's master, except for reads from their own zone. One site serves and ships each write, and
+// every site replicates it internally.
 func (d *Demand) Transfer(f *flow, l Layout, k *Machine) transfer {
 	const month = planfile.HoursPerMonth * 3600.0 / GiB
 	zones := float64(max(l.Racks, 1))
@@ -116,12 +120,13 @@ func (pl *Planner) PriceTraffic(c *Choice, f *flow) {
 	none := c.Layout
 	none.Nodes = 0
 	b := pl.Base.Bill(f, none, &k)
-	if c.Traffic, c.Sites = (b.Traffic()+b.Licenses)/planfile.HoursPerMonth, pl.Base.Sites; !k.Managed {
+	c.Traffic, c.Sites = (b.Traffic()+b.Licenses)/planfile.HoursPerMonth, pl.Base.Sites
+	if !k.Managed {
 		c.license = pl.Req.License.PerNode / planfile.HoursPerMonth
 	}
 }
 
-// nodePrice is the dollars per hour that one more node at each site adds to the bill.
+// nodePrice returns the dollars per hour that one more node at each site adds to the bill.
 func (c *Choice) nodePrice() float64 {
 	return (c.Kind.USDPerHour + DiskPrice(c.Kind) + c.license) * c.Sites
 }

@@ -21,8 +21,16 @@ func realTable(l Layout) (*partition.Table, *cluster.View) {
 
 // The share of replicas in another zone than the master's agrees with the node's placement.
 func TestRemoteReplicasAreThoseOfTheRealTable(t *testing.T) {
-	for _, l := range []Layout{{Nodes: 12, Copies: 2, Racks: 3}, {Nodes: 12, Copies: 3, Racks: 3}, {Nodes: 24, Copies: 3, Racks: 2}, {Nodes: 24, Copies: 4, Racks: 3}, {Nodes: 24, Copies: 4, Racks: 2},
-		{Nodes: 24, Copies: 5, Racks: 3}, {Nodes: 24, Copies: 5, Racks: 2}, {Nodes: 6, Copies: 4, Racks: 3}} {
+	for _, l := range []Layout{
+		{Nodes: 12, Copies: 2, Racks: 3},
+		{Nodes: 12, Copies: 3, Racks: 3},
+		{Nodes: 24, Copies: 3, Racks: 2},
+		{Nodes: 24, Copies: 4, Racks: 3},
+		{Nodes: 24, Copies: 4, Racks: 2},
+		{Nodes: 24, Copies: 5, Racks: 3},
+		{Nodes: 24, Copies: 5, Racks: 2},
+		{Nodes: 6, Copies: 4, Racks: 3},
+	} {
 		table, view := realTable(l)
 		remote := 0.0
 		for p := range cluster.Partitions {
@@ -33,7 +41,7 @@ func TestRemoteReplicasAreThoseOfTheRealTable(t *testing.T) {
 				}
 			}
 		}
-		d := Demand{Sites: 1}
+		d := Demand{siteDemand: siteDemand{Sites: 1}}
 		got := d.Transfer(&flow{writeBytes: GiB / (planfile.HoursPerMonth * 3600.0)}, l, &Machine{}).Replication
 		if math.Abs(got/remote-1) > 0.05 {
 			t.Errorf("%+v: %.3f remote replicas, the table has %.3f", l, got, remote)
@@ -43,7 +51,12 @@ func TestRemoteReplicasAreThoseOfTheRealTable(t *testing.T) {
 
 // The saving is that of the node's placement: a read stays in its zone if any replica is there.
 func TestZoneReadsArePricedByTheRealTable(t *testing.T) {
-	for _, l := range []Layout{{Nodes: 12, Copies: 1, Racks: 3}, {Nodes: 12, Copies: 2, Racks: 3}, {Nodes: 12, Copies: 3, Racks: 3}, {Nodes: 12, Copies: 3, Racks: 2}} {
+	for _, l := range []Layout{
+		{Nodes: 12, Copies: 1, Racks: 3},
+		{Nodes: 12, Copies: 2, Racks: 3},
+		{Nodes: 12, Copies: 3, Racks: 3},
+		{Nodes: 12, Copies: 3, Racks: 2},
+	} {
 		table, view := realTable(l)
 		want := 1.0
 		for p := range cluster.Partitions {
@@ -54,7 +67,7 @@ func TestZoneReadsArePricedByTheRealTable(t *testing.T) {
 			want -= float64(len(zones)) / float64(l.Racks) / cluster.Partitions
 		}
 		const one = GiB / (planfile.HoursPerMonth * 3600.0)
-		d := Demand{Sites: 1, ZoneReads: true}
+		d := Demand{siteDemand: siteDemand{Sites: 1, ZoneReads: true}}
 		if got := d.Transfer(&flow{opBytes: one, readBytes: one}, l, &Machine{}).Clients; math.Abs(got-want) > 0.01 {
 			t.Errorf("%+v: %.3f of the reads leave their zone, the table has %.3f", l, got, want)
 		}
@@ -80,7 +93,7 @@ func checkBill(t *testing.T, f *fixture, nodes int, want planfile.Bill) {
 	equal(t, "Total", c.Total(), total/730)
 	equal(t, "TotalOnDemand", c.TotalOnDemand(), total/730)
 	equal(t, "Cluster().USDPerMonth", *c.Cluster().USDPerMonth, total)
-	least, _ := (&Candidate{Choice: *c, Least: nodes, leastDisk: want.Disks / 730 / float64(nodes)}).LeastCost()
+	least, _ := (&Candidate{Choice: *c, Least: nodes, minDiskPrice: want.Disks / 730 / float64(nodes)}).LeastCost()
 	equal(t, "LeastCost", least, total/730)
 }
 

@@ -41,18 +41,29 @@ func (d *Demand) NodeCPU(l Layout, serve, take float64, k *Machine) (c CPUUse) {
 	return c
 }
 
-// set is NodeCPU without the copies of large values, which dominate the Monte Carlo samples.
+// set implements NodeCPU without copying large structs, which would dominate the time of a Monte Carlo sample.
 func (c *CPUUse) set(d *Demand, l *Layout, serve, take float64, k *Machine) {
 	var t model.Traffic
-	t.Clients, t.Reads, t.Writes, t.DeviceReads = d.clients, serve*d.Reads, serve*d.Writes, serve*d.FlashReads
-	t.Replicas, t.Peers, t.Threads = float64(min(l.Copies, l.Nodes)-1), float64(l.Nodes-1), k.VCPU
+	t.Clients = d.clients
+	t.Reads = serve * d.Reads
+	t.Writes = serve * d.Writes
+	t.DeviceReads = serve * d.FlashReads
+	t.Replicas = float64(min(l.Copies, l.Nodes) - 1)
+	t.Peers = float64(l.Nodes - 1)
+	t.Threads = k.VCPU
 	c.Count = t.Batches()
 	replica := max(take-serve, 0)
-	c.Reads, c.Writes, c.Replicas = t.Reads*k.ReadCPU+t.DeviceReads*k.DeviceCPU, t.Writes*k.WriteCPU, replica*d.Writes*k.ReplicaCPU
-	c.Data = (d.ReadBytes*serve+d.WriteBytes*take)*k.perByteCPU + take*d.flashWrites*k.deviceWriteCPU + replica*d.WriteBytes*k.replicaByteCPU
-	c.Shipping, c.Batches, c.Waking = serve*d.shipping(k), c.Count.Client*k.Batch.Client+c.Count.Replica*k.Batch.Replica, 0
+	c.Reads = t.Reads*k.ReadCPU + t.DeviceReads*k.DeviceCPU
+	c.Writes = t.Writes * k.WriteCPU
+	c.Replicas = replica * d.Writes * k.ReplicaCPU
+	c.Data = (d.ReadBytes*serve+d.WriteBytes*take)*k.perByteCPU + take*d.flashWrites*k.deviceWriteCPU +
+		replica*d.WriteBytes*k.replicaByteCPU
+	c.Shipping = serve * d.shipping(k)
+	c.Batches = c.Count.Client*k.Batch.Client + c.Count.Replica*k.Batch.Replica
+	c.Waking = 0
 	work := c.Total()
-	c.Waking = k.Batch.busy(work, c.Count.Wakes*k.Batch.wake+c.Count.ReplicaWakes*k.Batch.replicaWake+c.Count.DeviceWakes*k.Batch.deviceWake, k.VCPU) - work
+	wake := c.Count.Wakes*k.Batch.wake + c.Count.ReplicaWakes*k.Batch.replicaWake + c.Count.DeviceWakes*k.Batch.deviceWake
+	c.Waking = k.Batch.busy(work, wake, k.VCPU) - work
 }
 
 // shardCPU holds the cores that the processes of one shard use.
@@ -66,8 +77,17 @@ type shardCPU struct {
 // shardCPU returns the CPU use of a shard with the given share of the load. Sender and receiver
 // each pay half for a batch of replica writes.
 func (d *Demand) shardCPU(copies int, share float64, k *Machine) shardCPU {
-	replicas, p, threads := float64(copies-1), &d.process, float64(d.threads(k))
-	t := model.Traffic{Clients: d.clients, Reads: share * d.Reads, Writes: share * d.Writes, Replicas: replicas, Peers: replicas, Threads: 1}
+	replicas := float64(copies - 1)
+	p := &d.process
+	threads := float64(d.threads(k))
+	t := model.Traffic{
+		Clients:  d.clients,
+		Reads:    share * d.Reads,
+		Writes:   share * d.Writes,
+		Replicas: replicas,
+		Peers:    replicas,
+		Threads:  1,
+	}
 	n, b := t.Batches(), &k.Batch
 	stream, perByte := n.Replica*b.Replica/2, k.perByteCPU*p.ByteFactor
 	commands, batches := t.Reads*k.ReadCPU+t.Writes*k.WriteCPU, n.Client*b.Client+stream
@@ -109,7 +129,7 @@ func (k *Machine) sharing(mean float64) float64 {
 // process, and Nodes/Copies of them are primaries.
 type TestLoad struct {
 	Nodes, Copies int
-	Threads       float64 // of one node; zero means one
+	Threads       float64 // the threads of one node; zero means one
 	Reads, Writes float64 // per second, of the whole cluster
 	RecordBytes   float64 // encoded size of a record
 	OnDevice      bool
@@ -120,9 +140,16 @@ type TestLoad struct {
 // Cores returns the cores that the plan's costs predict for all nodes of a test cluster together.
 // They include batches, wake-ups and idle work, so they are comparable with measured CPU time.
 func (e *Evaluator) Cores(t TestLoad) float64 {
-	d := Demand{clients: t.Clients, Reads: t.Reads, Writes: t.Writes, ReadBytes: t.Reads * t.RecordBytes, WriteBytes: t.Writes * t.RecordBytes}
+	d := Demand{
+		clients:    t.Clients,
+		Reads:      t.Reads,
+		Writes:     t.Writes,
+		ReadBytes:  t.Reads * t.RecordBytes,
+		WriteBytes: t.Writes * t.RecordBytes,
+	}
 	if t.Hashes {
-		d.commandReads, d.commandWrites = t.Reads*e.d.commandReads/max(e.d.Reads, 1), t.Writes*e.d.commandWrites/max(e.d.Writes, 1)
+		d.commandReads = t.Reads * e.d.commandReads / max(e.d.Reads, 1)
+		d.commandWrites = t.Writes * e.d.commandWrites / max(e.d.Writes, 1)
 	}
 	if t.OnDevice {
 		d.FlashReads, d.flashWrites = t.Reads, t.Writes

@@ -137,7 +137,7 @@ func TestDeadRecordsWaitForAScanOfTheDevice(t *testing.T) {
 		d.waits = []wait{{store.Wait{Rate: 10, Ahead: 1e5, Tombstone: true}, 64},
 			{store.Wait{Rate: 30, Ahead: math.Inf(1), Moved: true}, 1000}}
 		d = d.Scaled(2, 1)
-		on := d.On(s, &Machine{Device: device})
+		on := d.On(s, &Machine{deviceCapacity: deviceCapacity{Device: device}})
 		tombstones, expired := 2*10*tombstoneWait, 2*30*0.2*(scan+period/2) // defragmentation moves 20%
 		equal(t, "Waiting", on.Waiting, tombstones+expired)
 		equal(t, "Records", on.Records, 2e6+tombstones+expired)
@@ -146,7 +146,7 @@ func TestDeadRecordsWaitForAScanOfTheDevice(t *testing.T) {
 		equal(t, "Body", on.Body, 900*(2e6+expired))
 
 		var l Loads
-		EvaluateStates(s, &d, &Machine{Device: device, RAM: 1}, &l)
+		EvaluateStates(s, &d, &Machine{deviceCapacity: deviceCapacity{Device: device}, RAM: 1}, &l)
 		equal(t, "bytes on a node's device", l.onDevice, 0.4*(2e9+64*tombstones+1000*expired))
 		if d.On(s, &Machine{}) != &d || d.Waiting != 0 {
 			t.Error("records wait on a machine without devices")
@@ -161,9 +161,12 @@ func TestDeadRecordsWaitForAScanOfTheDevice(t *testing.T) {
 func TestVolumeHoldsTheDeadRecordsThatItsSizeCauses(t *testing.T) {
 	// A scan takes 1 s for each MB, and a record waits for one and a half scans. Each byte of the volume
 	// therefore keeps 0.15 bytes of dead records. A node has 40% of the data, on half of its volume.
-	d := Demand{Req: &requirements.Requirements{}, Flash: 1e9, flashAverage: 1, waitScale: 1, Limits: Limits{Device: 0.5},
-		scan:  store.Scan{Block: 1e6, Step: 1},
-		waits: []wait{{store.Wait{Rate: 100, Ahead: math.Inf(1)}, 1000}}}
+	d := Demand{
+		Req: &requirements.Requirements{}, Limits: Limits{Device: 0.5},
+		flashDemand: flashDemand{Flash: 1e9, flashAverage: 1, waitScale: 1,
+			scan:  store.Scan{Block: 1e6, Step: 1},
+			waits: []wait{{store.Wait{Rate: 100, Ahead: math.Inf(1)}, 1000}}},
+	}
 	s := &Shape{}
 	s.States[planfile.Healthy] = Spread{Writes: 0.3, Stored: 0.3}
 	s.States[planfile.Restored].Stored = 0.4
@@ -214,7 +217,7 @@ func TestSamplesCoverEachSliceOnce(t *testing.T) {
 func TestSamplingStopsFarFromTheTarget(t *testing.T) {
 	// The standard deviation of 900 samples at 90% is one percentage point.
 	for share, want := range map[float64]bool{0.869: true, 0.871: false, 0.9: false, 0.939: false, 0.941: true} {
-		if got := decided(share, 900, 0.9); got != want {
+		if got := isDecided(share, 900, 0.9); got != want {
 			t.Errorf("decided(%g, 900, 0.9) = %v, want %v", share, got, want)
 		}
 	}

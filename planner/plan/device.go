@@ -51,8 +51,13 @@ func (pl *Planner) DeviceLimits(t *catalog.Type) *planfile.DeviceLimits {
 	l := &planfile.DeviceLimits{Origin: DeviceOrigin(t), Source: t.Source, Interference: k.Interference, Devices: t.Devices,
 		ReadIOPS: k.ReadIOPS, WriteIOPS: k.WriteIOPS, ReadBytes: k.ReadBytes, WriteBytes: k.WriteBytes}
 	name, d := pl.Model.PlanDevice()
-	if n := t.Devices; name != "" && (t.ReadIOPS == d.ReadIOPS*n || t.WriteIOPS == d.WriteIOPS*n || t.ReadBytes == d.ReadBytes*n || t.WriteBytes == d.WriteBytes*n) {
-		l.Profile, l.Origin, l.Source = name, cmp.Or(d.Origin, model.Default), d.Source
+	n := t.Devices
+	fromProfile := t.ReadIOPS == d.ReadIOPS*n || t.WriteIOPS == d.WriteIOPS*n ||
+		t.ReadBytes == d.ReadBytes*n || t.WriteBytes == d.WriteBytes*n
+	if name != "" && fromProfile {
+		l.Profile = name
+		l.Origin = cmp.Or(d.Origin, model.Default)
+		l.Source = d.Source
 		l.Extrapolated, l.LowerBound = t.Name != pl.Model.Host.Type, d.LowerBound
 	}
 	return l
@@ -67,7 +72,7 @@ func DeviceOrigin(t *catalog.Type) model.Origin {
 	return CatalogOrigin(t)
 }
 
-// CatalogOrigin returns the origin of a catalog row's figures.
+// CatalogOrigin returns the origin of a catalog row's values.
 func CatalogOrigin(t *catalog.Type) model.Origin {
 	switch t.Confidence {
 	case catalog.Measured:

@@ -16,8 +16,8 @@ import (
 	"headroom/planner/topology"
 )
 
-// Evaluator repeats the arithmetic of a plan's answer with measured costs in place of the
-// model's. Every uncertain input is at its median.
+// Evaluator repeats the calculation of a plan's recommendation with measured costs in place of the model's. Every
+// uncertain input is at its median.
 type Evaluator struct {
 	Store  store.Store
 	Model  *model.Model
@@ -39,18 +39,18 @@ type Costs struct {
 	ReplicaByteCPU                float64 // added by each byte that is sent to a replica
 	MigrateCPU                    float64 // per migrated record, in addition to PerByteCPU
 	RequestBytes                  float64 // network bytes of a message beyond the record
-	MigrateBytes, MigrateRecords  float64 // per second, that one node can send
+	MigrateBytes, MigrateRecords  float64 // the bytes and records per second that one node can send
 	Failover                      float64
 	EmptyBytes                    float64 // memory of a node without records
 
 	// The rates of one device, per second. They are zero if no namespace is on flash.
 	ReadIOPS, WriteIOPS, ReadBytes, WriteBytes float64
-	BlockBytes                                 float64 // of a large transfer that count as one device request
+	BlockBytes                                 float64 // the bytes of a large transfer that count as one device request
 }
 
 // PeakLoad is the planned peak load at the planning horizon.
 type PeakLoad struct {
-	Records          float64       // of one replica
+	Records          float64       // the records of one replica
 	RecordBytes      float64       // mean encoded size of a stored record
 	OpBytes          float64       // mean encoded size of the record in an operation
 	Reads, Writes    float64       // per second, of the whole cluster
@@ -59,13 +59,13 @@ type PeakLoad struct {
 	FlashRecordBytes float64       // mean size of a record on a device; zero without flash
 	SyncWrites       bool          // some writes wait for the device
 	Serve            float64       // share of all operations that the busiest node serves in the worst state
-	VCPU             float64       // of one node
-	Devices          float64       // of one node
-	Clients          model.Clients // of one server process
+	VCPU             float64       // the vCPUs of one node
+	Devices          float64       // the devices of one node
+	Clients          model.Clients // the clients of one server process
 }
 
-// NewEvaluator returns the evaluator of a plan's answer. Plans without a Basis take their
-// machine from the catalogs and their costs from m, or from the defaults if m is nil.
+// NewEvaluator returns the evaluator of a plan's recommendation. Plans without a Basis take their machine from the
+// catalogs and their costs from m, or from the defaults if m is nil.
 func NewEvaluator(p *planfile.Plan, m *model.Model) (*Evaluator, error) {
 	best := p.Best()
 	if best == nil {
@@ -100,11 +100,11 @@ func NewEvaluator(p *planfile.Plan, m *model.Model) (*Evaluator, error) {
 	return e, nil
 }
 
-// machineAndModel returns the machine type and the model of a plan's answer.
+// machineAndModel returns the machine type and the model of a plan's recommendation.
 func machineAndModel(p *planfile.Plan, m *model.Model) (*catalog.Type, *model.Model, error) {
 	best, b := p.Best(), p.Basis
 	if b == nil || b.Model == nil {
-		types, err := offer(p.Requirements, nil)
+		types, err := availableTypes(p.Requirements, nil)
 		if err != nil {
 			return nil, nil, fmt.Errorf("the plan's catalog: %w", err)
 		}
@@ -114,15 +114,32 @@ func machineAndModel(p *planfile.Plan, m *model.Model) (*catalog.Type, *model.Mo
 		}
 		return &types[i], cmp.Or(m, model.Priors()), nil
 	}
-	t := &catalog.Type{Name: best.Type, Provider: best.Provider, Volume: best.Volume, VCPU: b.VCPU, Cores: b.Cores, RAMBytes: b.RAMBytes, NetBase: b.NetworkBytes, DWPD: math.NaN(), Confidence: catalog.Measured,
-		Speed: b.Speed, NetPackets: cmp.Or(b.Packets, math.Inf(1)), Service: b.Service, ReservedMemory: b.ReservedMemory}
+	t := &catalog.Type{
+		Name:           best.Type,
+		Provider:       best.Provider,
+		Volume:         best.Volume,
+		VCPU:           b.VCPU,
+		Cores:          b.Cores,
+		RAMBytes:       b.RAMBytes,
+		NetBase:        b.NetworkBytes,
+		DWPD:           math.NaN(),
+		Confidence:     catalog.Measured,
+		Speed:          b.Speed,
+		NetPackets:     cmp.Or(b.Packets, math.Inf(1)),
+		Service:        b.Service,
+		ReservedMemory: b.ReservedMemory,
+	}
 	if b.Speed == 0 && t.Hyperthreaded() {
 		t.Speed = 0.6 // the share of a core that files without a speed were planned with
 	}
 	if d := best.Device; d != nil && d.Devices > 0 {
 		t.Devices, t.DeviceBytes = d.Devices, b.DeviceBytes/d.Devices
-		t.ReadIOPS, t.WriteIOPS, t.ReadBytes, t.WriteBytes = d.ReadIOPS, d.WriteIOPS, d.ReadBytes, d.WriteBytes
-		if t.Interference = d.Interference; d.WriteBytes == d.WriteIOPS*IOUnit && len(b.Model.Devices) == 0 {
+		t.ReadIOPS = d.ReadIOPS
+		t.WriteIOPS = d.WriteIOPS
+		t.ReadBytes = d.ReadBytes
+		t.WriteBytes = d.WriteBytes
+		t.Interference = d.Interference
+		if d.WriteBytes == d.WriteIOPS*IOUnit && len(b.Model.Devices) == 0 {
 			t.WriteBytes = math.NaN() // the catalog had no bandwidth
 		}
 	}
@@ -136,12 +153,14 @@ func (e *Evaluator) matchStates(best *planfile.Candidate) {
 	Evaluate(e.shapes.Of(e.layout), 1, &e.d, &e.k, &l)
 	var c Correction
 	for _, s := range best.States {
-		if v := s.Resources[planfile.CPU.Key()]; v != nil && s.State == planfile.Healthy.Key() && l.Use[planfile.Healthy][planfile.CPU] > 0 {
-			c.CPU = *v / l.Use[planfile.Healthy][planfile.CPU]
+		healthy := l.Use[planfile.Healthy][planfile.CPU]
+		if v := s.Resources[planfile.CPU.Key()]; v != nil && s.State == planfile.Healthy.Key() && healthy > 0 {
+			c.CPU = *v / healthy
 			c.MigrateCPU = c.CPU
 		}
-		if v := s.RebuildSec; v != nil && s.State == planfile.RollingRestart.Key() && min(*v, l.Rebuild[planfile.RollingRestart]) > e.k.failover {
-			c.Rebuild = (*v - e.k.failover) / (l.Rebuild[planfile.RollingRestart] - e.k.failover)
+		rebuild := l.Rebuild[planfile.RollingRestart]
+		if v := s.RebuildSec; v != nil && s.State == planfile.RollingRestart.Key() && min(*v, rebuild) > e.k.failover {
+			c.Rebuild = (*v - e.k.failover) / (rebuild - e.k.failover)
 		}
 	}
 	c.Apply(&e.d, &e.k)
@@ -149,10 +168,22 @@ func (e *Evaluator) matchStates(best *planfile.Candidate) {
 
 func (e *Evaluator) describe(t *catalog.Type) {
 	d, k := &e.d, &e.k
-	e.Costs = Costs{ReadCPU: k.ReadCPU, WriteCPU: k.WriteCPU, ReplicaCPU: k.ReplicaCPU, DeviceReadCPU: k.DeviceCPU, PerByteCPU: k.perByteCPU,
-		DeviceWriteCPU: k.deviceWriteCPU, ReplicaByteCPU: k.replicaByteCPU,
-		MigrateCPU: k.migrateCPU, RequestBytes: k.RequestBytes, MigrateBytes: k.migrateBytes, MigrateRecords: k.migrateRate(d), Failover: k.failover, EmptyBytes: k.Empty,
-		BlockBytes: k.BlockBytes}
+	e.Costs = Costs{
+		ReadCPU:        k.ReadCPU,
+		WriteCPU:       k.WriteCPU,
+		ReplicaCPU:     k.ReplicaCPU,
+		DeviceReadCPU:  k.DeviceCPU,
+		PerByteCPU:     k.perByteCPU,
+		DeviceWriteCPU: k.deviceWriteCPU,
+		ReplicaByteCPU: k.replicaByteCPU,
+		MigrateCPU:     k.migrateCPU,
+		RequestBytes:   k.RequestBytes,
+		MigrateBytes:   k.migrateBytes,
+		MigrateRecords: k.migrateRate(d),
+		Failover:       k.failover,
+		EmptyBytes:     k.Empty,
+		BlockBytes:     k.BlockBytes,
+	}
 	e.Demand = PeakLoad{Records: d.Records, RecordBytes: d.Body / d.Records, Reads: d.Reads, Writes: d.Writes, FlashReads: d.FlashReads,
 		FlashWrites: d.FlashBytes, SyncWrites: d.SyncWrites > 0, VCPU: k.VCPU, Devices: t.Devices, Clients: d.clients}
 	e.Demand.OpBytes = e.Demand.RecordBytes
@@ -161,7 +192,10 @@ func (e *Evaluator) describe(t *catalog.Type) {
 	}
 	if c := &e.Costs; d.flashRecords > 0 && t.Devices > 0 {
 		e.Demand.FlashRecordBytes = d.Flash / d.flashRecords
-		c.ReadIOPS, c.WriteIOPS, c.ReadBytes, c.WriteBytes = k.ReadIOPS/t.Devices, k.WriteIOPS/t.Devices, k.ReadBytes/t.Devices, k.WriteBytes/t.Devices
+		c.ReadIOPS = k.ReadIOPS / t.Devices
+		c.WriteIOPS = k.WriteIOPS / t.Devices
+		c.ReadBytes = k.ReadBytes / t.Devices
+		c.WriteBytes = k.WriteBytes / t.Devices
 	}
 	for _, sp := range e.shapes.Of(e.layout).States {
 		if serve, _ := d.Work(&sp); sp.Used {
@@ -197,7 +231,8 @@ func (c Correction) Apply(d *Demand, k *Machine) {
 	// Operations and migration share the cost per byte. Each factor must change only its own total.
 	body := d.Body / max(d.Records, 1)
 	migrated := k.migrateCPU + k.perByteCPU*body
-	scale(c.CPU, &k.ReadCPU, &k.WriteCPU, &k.ReplicaCPU, &k.perByteCPU, &k.DeviceCPU, &k.deviceWriteCPU, &k.replicaByteCPU, &d.commandReads, &d.commandWrites,
+	scale(c.CPU, &k.ReadCPU, &k.WriteCPU, &k.ReplicaCPU, &k.perByteCPU, &k.DeviceCPU, &k.deviceWriteCPU, &k.replicaByteCPU,
+		&d.commandReads, &d.commandWrites,
 		&k.Batch.Client, &k.Batch.Replica, &k.Batch.wake, &k.Batch.replicaWake, &k.Batch.deviceWake, &k.Batch.idle, &k.Batch.corrected)
 	scale(c.MigrateCPU, &migrated)
 	k.migrateCPU = migrated - k.perByteCPU*body

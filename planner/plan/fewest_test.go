@@ -7,14 +7,14 @@ func TestSmallestIsTheEdgeOfWhatIsFeasible(t *testing.T) {
 		for first := step; first < 20; first += step {
 			for edge := first; edge < 700; edge += 7 {
 				tried := 0
-				n, found := smallest(first, 640, step, func(n int) bool {
+				n, found := smallestPassing(first, 640, step, func(n int) bool {
 					if tried++; n < first || n > 640 || (n-first)%step != 0 {
 						t.Fatalf("from %d by %d: tried %d", first, step, n)
 					}
 					return n >= edge
 				})
 				want := first + (edge-first+step-1)/step*step
-				if found != (want <= 640) || found && n != want || tried > 64/step+strides*4 {
+				if found != (want <= 640) || found && n != want || tried > 64/step+strideDivisor*4 {
 					t.Fatalf("from %d by %d, feasible from %d: %d, %v after %d tries", first, step, edge, n, found, tried)
 				}
 			}
@@ -24,7 +24,7 @@ func TestSmallestIsTheEdgeOfWhatIsFeasible(t *testing.T) {
 
 // Where feasibility comes and goes, small clusters are found all the same.
 func TestSmallestTriesEachSmallNumber(t *testing.T) {
-	if n, found := smallest(3, 1000, 1, func(n int) bool { return n == 41 }); n != 41 || !found {
+	if n, found := smallestPassing(3, 1000, 1, func(n int) bool { return n == 41 }); n != 41 || !found {
 		t.Errorf("found %d, %v", n, found)
 	}
 }

@@ -29,7 +29,7 @@ type latencyModel struct {
 	// read and write are the percentiles on an idle node, including its device if any request of
 	// that kind needs one. Each is computed on first use.
 	read, write [NumPercentiles]func() *model.Percentile
-	variability float64 // of the CPU time of requests
+	variability float64 // the variability of the CPU time of requests; see model.Dist.Variability
 
 	deviceRead, deviceWrite model.Residual // zero if no device is used or described
 	channelsPerIOPS         float64
@@ -60,7 +60,9 @@ func newLatencyModel(r *requirements.Requirements, m *model.Model) *latencyModel
 		read:  prepare(m.Read, some(func(n requirements.Namespace) bool { return n.Flash && n.Reads.P90+n.Updates.P90 > 0 })),
 		write: prepare(m.Write, some(func(n requirements.Namespace) bool { return n.SyncWrite }))}
 	if onDevice {
-		t.deviceRead, t.deviceWrite, t.channelsPerIOPS = deviceTime.Residual(), dev.Write.Scale(1e-6).Residual(), float64(dev.Channels)/dev.ReadIOPS
+		t.deviceRead = deviceTime.Residual()
+		t.deviceWrite = dev.Write.Scale(1e-6).Residual()
+		t.channelsPerIOPS = float64(dev.Channels) / dev.ReadIOPS
 	}
 	return t
 }
@@ -80,13 +82,13 @@ type latencySample struct {
 // delays are the times that a loaded cluster adds to the latency of an idle node.
 type delays struct {
 	cpu, replicas model.Wait
-	device        [4]model.Wait // behind reads, writes and the stalls of each
+	device        [4]model.Wait // the waits behind reads, behind writes, and behind the stalls of each
 	read, write   float64       // fixed times: round trips between zones, and the rest of a pipeline
 }
 
 // delays returns the delays at the busiest node in one state, whose utilization is in l.
 func (d *Demand) delays(s *Shape, state planfile.State, k *Machine, l *Loads) delays {
-	// The longest kind of batch stands for all, so that adding cheap requests never shortens a wait.
+	// All batches are assumed to be as long as the longest kind, so that adding cheap requests never shortens a wait.
 	var read, write, batch float64
 	if d.Reads > 0 {
 		read = k.ReadCPU + d.largestOp*k.perByteCPU + d.commandReads/d.Reads
@@ -99,14 +101,17 @@ func (d *Demand) delays(s *Shape, state planfile.State, k *Machine, l *Loads) de
 	if d.FlashReads > 0 {
 		batch = max(batch, d.clients.Pipeline*(read+k.DeviceCPU))
 	}
-	use, threads, replicas := l.Use[state][planfile.CPU]*d.Limits.CPU, d.server.queueThreads(k), float64(s.Copies-1)
+	use := l.Use[state][planfile.CPU] * d.Limits.CPU
+	threads := d.server.queueThreads(k)
+	replicas := float64(s.Copies - 1)
 	if !d.traits.Replication.Sync || !k.latency.awaitsReplicas {
 		replicas = 0
 	}
 	out := delays{cpu: model.NewQueue(threads, use).Behind(use, (k.Batch.Client+batch)*k.latency.variability)}
 	out.replicas = model.Wait{Chance: min(replicas*out.cpu.Chance, 1), Mean: out.cpu.Mean}
 	out.read, out.write = d.zoneDelays(s.Layout, state, replicas > 0)
-	out.read, out.write = out.read+(d.clients.Pipeline-1)*read, out.write+(d.clients.Pipeline-1)*write
+	out.read += (d.clients.Pipeline - 1) * read
+	out.write += (d.clients.Pipeline - 1) * write
 	if k.latency.channelsPerIOPS > 0 && d.FlashReads+d.SyncWrites > 0 {
 		out.device = d.deviceWaits(&s.States[state], state, k, l)
 	}
@@ -119,11 +124,13 @@ func (d *Demand) deviceWaits(sp *Spread, state planfile.State, k *Machine, l *Lo
 	serve, _ := d.Work(sp)
 	use, t := &l.Use[state], k.latency
 	reads, _ := DeviceUse(serve, 0, d, k, l.Mark)
-	readUse, otherUse := busy(reads[0], reads[1]), busy(use[planfile.DeviceIOPS]-reads[0], use[planfile.DeviceBandwidth]-reads[1])
+	readUse := busy(reads[0], reads[1])
+	otherUse := busy(use[planfile.DeviceIOPS]-reads[0], use[planfile.DeviceBandwidth]-reads[1])
 	q := model.NewQueue(t.channelsPerIOPS*k.ReadIOPS, busy(use[planfile.DeviceIOPS], use[planfile.DeviceBandwidth]))
 	waits[0], waits[1] = q.Behind(readUse, t.deviceRead.Regular), q.Behind(otherUse, t.deviceWrite.Regular)
 	if t.stalls {
-		waits[2], waits[3] = q.Behind(readUse*t.deviceRead.StallUse, t.deviceRead.Stall), q.Behind(otherUse*t.deviceWrite.StallUse, t.deviceWrite.Stall)
+		waits[2] = q.Behind(readUse*t.deviceRead.StallUse, t.deviceRead.Stall)
+		waits[3] = q.Behind(otherUse*t.deviceWrite.StallUse, t.deviceWrite.Stall)
 	}
 	return waits
 }
@@ -146,7 +153,8 @@ func (d *Demand) Latency(s *Shape, state planfile.State, percentile int, k *Mach
 // p99Targets returns the targets of a state; zero means none.
 func (d *Demand) p99Targets(state planfile.State) (read, write float64) {
 	t := &d.Req.Targets
-	if read, write = t.ReadP99, t.WriteP99; state != planfile.Healthy {
+	read, write = t.ReadP99, t.WriteP99
+	if state != planfile.Healthy {
 		read, write = cmp.Or(t.DegradedReadP99, read), cmp.Or(t.DegradedWriteP99, write)
 	}
 	if d.Reads == 0 {
@@ -166,13 +174,14 @@ func EvaluateLatency(s *Shape, d *Demand, k *Machine, l *Loads) {
 	for i := range planfile.NumStates {
 		if readTarget, writeTarget := d.p99Targets(i); s.States[i].Used && readTarget+writeTarget > 0 {
 			read, write := d.Latency(s, i, p99, k, l)
-			l.Use[i][planfile.ReadLatency], l.Use[i][planfile.WriteLatency] = against(read, readTarget), against(write, writeTarget)
+			l.Use[i][planfile.ReadLatency] = shareOfTarget(read, readTarget)
+			l.Use[i][planfile.WriteLatency] = shareOfTarget(write, writeTarget)
 		}
 	}
 }
 
-// against returns v as a share of target, or 0 if there is no target.
-func against(v, target float64) float64 {
+// shareOfTarget returns v as a share of target, or 0 if there is no target.
+func shareOfTarget(v, target float64) float64 {
 	if target <= 0 {
 		return 0
 	}

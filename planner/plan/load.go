@@ -14,53 +14,71 @@ import (
 // Demand is the data and load of the whole cluster for one sample of the uncertain inputs. Sizes
 // are bytes of one replica, and rates are at the peak.
 type Demand struct {
-	Records    float64 // live and expired ones, and tombstones
-	Index      float64 // bytes of the primary index
-	Memory     float64 // bytes of bodies in memory
-	Flash      float64 // bytes on devices
-	Body       float64 // bytes of bodies, as they are sent
-	Reads      float64 // per second
-	Writes     float64 // per second, each copied to the replicas
-	ReadBytes  float64 // per second
-	WriteBytes float64
-	hottest    float64 // share of all operations on one record
-	clients    model.Clients
-	largestOp  float64 // the mean bytes of an operation, in the namespace with the largest
-
-	flashRecords  float64 // records of one replica on devices
-	flashPages    float64 // pages that one read of each of them would touch
-	FlashReads    float64 // device reads per second
-	flashWrites   float64 // records written to a device per second, by one replica
-	FlashTouched  float64 // pages that these touch, per second
-	FlashBytes    float64 // bytes per second of records written to a device
-	flashAverage  float64 // the same at the average rate, which determines wear
-	SyncWrites    float64 // flushes per second
-	Limits        Limits
-	Req           *requirements.Requirements
-	mttf          float64
-	rackMTTF      float64
-	Downtime      float64
-	Budget        float64
-	ZoneReads     bool           // clients read from a replica in their own zone
-	zoneRoundTrip float64        // seconds
-	Ships         float64        // other clusters that each write is sent to
-	Linked        model.LinkCost // the cost per second of shipping to one of them
-	Sites         float64        // the number of sites in the bill
-
-	Stated, Grown flow // the average load at the stated rates, and after growth
-
+	Req      *requirements.Requirements
 	Store    store.Store
 	traits   *store.Traits
 	topology topology.Topology
 	server   serverModel
+
+	Records float64 // live records, expired records and tombstones
+	Index   float64 // bytes of the primary index
+	Memory  float64 // bytes of bodies in memory
+	Body    float64 // bytes of bodies, as they are sent
+
+	Reads      float64 // reads per second
+	Writes     float64 // writes per second, each copied to the replicas
+	ReadBytes  float64 // bytes read per second
+	WriteBytes float64 // bytes written per second
+	hottest    float64 // the share of all operations on the most popular record
+	largestOp  float64 // the largest mean size of an operation in any namespace
+	clients    model.Clients
+	// commandReads and commandWrites are the cores that commands on collections need beyond GET and SET.
+	commandReads, commandWrites float64
+
+	Stated, Grown flow // the average load at the stated rates, and after growth
+
+	Limits Limits
+	Budget float64 // dollars per hour; zero means no limit
+
+	flashDemand
 	shardDemand
+	failureRates
+	siteDemand
+}
 
-	commandReads, commandWrites float64 // cores that commands on collections need beyond GET and SET
+// flashDemand is the part of a Demand that concerns the namespaces on devices.
+type flashDemand struct {
+	Flash        float64 // bytes on devices
+	flashRecords float64 // records on devices
+	flashPages   float64 // the pages touched if each of those records is read once
+	FlashReads   float64 // device reads per second
+	FlashTouched float64 // pages that those reads touch per second
+	flashWrites  float64 // records that one replica writes to devices per second
+	FlashBytes   float64 // bytes that one replica writes to devices per second
+	flashAverage float64 // the same at the average rate, which determines wear
+	SyncWrites   float64 // flushes per second
 
-	waits     []wait     // dead records whose number depends on the machine: see On
-	scan      store.Scan // frees them
-	waitScale float64    // multiplies their rates
-	Waiting   float64    // their number, which On has added to records
+	// waits are the dead records that stay on a device until a scan frees them. Their number depends
+	// on the machine; see Demand.On.
+	waits     []wait
+	scan      store.Scan
+	waitScale float64 // multiplies the rates of waits
+	Waiting   float64 // the number of waiting records that On has added to Records
+}
+
+// failureRates describes how often nodes and racks fail, and for how long. Times are in seconds.
+type failureRates struct {
+	mttf, rackMTTF float64 // the mean times to failure of a node and of a rack
+	Downtime       float64 // the time until a failed node returns or is replaced
+}
+
+// siteDemand is the part of a Demand that concerns other zones and sites.
+type siteDemand struct {
+	ZoneReads     bool           // clients read from a replica in their own zone
+	zoneRoundTrip float64        // the seconds of a round trip between zones
+	Ships         float64        // the number of other clusters that each write is sent to
+	Linked        model.LinkCost // the cost per second of shipping to one of them
+	Sites         float64        // the number of sites in the bill
 }
 
 // shardDemand is the part of a Demand that only processPerShard uses. Demand.Index then holds the
@@ -106,8 +124,15 @@ const SecondsPerYear = model.HoursPerYear * 3600
 const IOUnit = model.PageBytes
 
 func newDemand(r *requirements.Requirements, s store.Store) Demand {
-	return Demand{Req: r, Store: s, traits: s.Traits(), topology: s.Topology(), server: serverOf(s), waitScale: 1,
-		shardDemand: shardDemand{tableScale: 1}}
+	return Demand{
+		Req:         r,
+		Store:       s,
+		traits:      s.Traits(),
+		topology:    s.Topology(),
+		server:      serverOf(s),
+		flashDemand: flashDemand{waitScale: 1},
+		shardDemand: shardDemand{tableScale: 1},
+	}
 }
 
 // NamespaceDemand returns the data and rates of one namespace at the planning horizon, with every
@@ -121,7 +146,10 @@ func NamespaceDemand(r *requirements.Requirements, s store.Store, n *requirement
 // Resolve computes the demand of the requirements for one sample, after the given months of growth.
 func Resolve(r *requirements.Requirements, s store.Store, at pick, months float64) Demand {
 	d, red := newDemand(r, s), &r.Redundancy
-	d.mttf, d.rackMTTF, d.Downtime, d.Budget = at(&red.NodeMTTF), at(&red.RackMTTF), at(&red.Downtime), at(&r.Budget)
+	d.mttf = at(&red.NodeMTTF)
+	d.rackMTTF = at(&red.RackMTTF)
+	d.Downtime = at(&red.Downtime)
+	d.Budget = at(&r.Budget)
 	d.ZoneReads, d.zoneRoundTrip = r.Traffic.ZoneReads && !r.Redundancy.Strong, at(ZoneRoundTrip(r))
 	d.Ships, d.Sites = float64(XDRTargets(r)), float64(r.Redundancy.Sites)
 	d.clients = model.Clients{Connections: max(at(&r.Connections), 1), Pipeline: max(at(&r.Pipeline), 1)}
@@ -129,11 +157,21 @@ func Resolve(r *requirements.Requirements, s store.Store, at pick, months float6
 		d.clients.Connections = 0
 	}
 	l := &r.Limits
-	d.Limits = Limits{at(&l.Memory), at(&l.MemoryReserve), at(&l.Device), at(&l.IOPS), at(&l.Bandwidth), at(&l.CPU), at(&l.Network), at(&l.DWPD)}
+	d.Limits = Limits{
+		Memory:    at(&l.Memory),
+		Reserve:   at(&l.MemoryReserve),
+		Device:    at(&l.Device),
+		IOPS:      at(&l.IOPS),
+		Bandwidth: at(&l.Bandwidth),
+		CPU:       at(&l.CPU),
+		Network:   at(&l.Network),
+		dwpd:      at(&l.DWPD),
+	}
 	hot, total := 0.0, 0.0
 	for i := range r.Namespaces {
 		ops, top := d.add(&r.Namespaces[i], at, months)
-		hot, total = max(hot, top*ops), total+ops
+		hot = max(hot, top*ops)
+		total += ops
 	}
 	if total > 0 {
 		d.hottest = hot / total
@@ -158,15 +196,18 @@ func (d *Demand) add(n *requirements.Namespace, at pick, months float64) (ops, t
 	reads := at(&n.Reads) + at(&n.Updates)
 	puts := at(&n.Writes) + inserts + at(&n.Updates)
 
-	body, slot, flash, pages := 0.0, 0.0, 0.0, 0.0 // of the mean record
-	d.link(0, deletes*peak)
+	body, slot, flash, pages := 0.0, 0.0, 0.0, 0.0 // the sizes of the mean record
+	d.addShipped(0, deletes*peak)
 	average := flow{ops: at(&n.Reads) + puts + deletes, writes: puts + deletes, shipped: deletes * model.LinkCostOf(0).Bytes}
 	for _, s := range n.Sizes(at) {
 		size := d.recordSize(n, s.Bytes, at)
 		b := size.Body
-		d.link(b, s.Share*puts*peak)
+		d.addShipped(b, s.Share*puts*peak)
 		average.shipped += s.Share * puts * model.LinkCostOf(b).Bytes
-		body, slot, flash, pages = body+s.Share*float64(b), slot+s.Share*size.Memory, flash+s.Share*size.Flash, pages+s.Share*size.Pages
+		body += s.Share * float64(b)
+		slot += s.Share * size.Memory
+		flash += s.Share * size.Flash
+		pages += s.Share * size.Pages
 	}
 	readSize, writeSize := body, body
 	if o := &n.Observed; d.traits.API.Collections {
@@ -231,8 +272,8 @@ func (d *Demand) addFlash(n *requirements.Namespace, size store.Size, dead store
 	}
 }
 
-// link adds writes per second of the given body size to the load of one XDR target.
-func (d *Demand) link(body int, writes float64) {
+// addShipped adds writes per second of the given body size to the load of one XDR target.
+func (d *Demand) addShipped(body int, writes float64) {
 	c := model.LinkCostOf(body)
 	d.Linked.Ship += writes * c.Ship
 	d.Linked.Take += writes * c.Take
@@ -264,44 +305,65 @@ func hottestShare(exponent, n float64) float64 {
 
 // Machine holds the capacity and unit costs of one node, for one sample of the uncertain inputs.
 type Machine struct {
-	VCPU, RAM                      float64
-	Device, ReadIOPS, WriteIOPS    float64
-	ReadBytes, WriteBytes          float64 // of the devices, per second
-	Network, dwpd, Dollars         float64
-	ReadCPU, WriteCPU              float64 // seconds per operation
-	ReplicaCPU, perByteCPU         float64
-	migrateCPU                     float64
-	Batch                          batchCosts
-	latency                        latencySample
-	DeviceCPU                      float64 // seconds that a device read adds
-	deviceWriteCPU, replicaByteCPU float64 // seconds that a device write and a replicated byte add
-	BlockBytes                     float64 // bytes of a large transfer that count as one device request
-	RequestBytes                   float64
-	migrateBytes, migrateHz        float64
-	deviceMigrateHz                float64 // records per second that a rebuild reads from a device; zero: no limit
-	failover, Empty                float64
-	Scale                          model.USL
-	slower                         float64 // its CPU time as a multiple of the reference machine's
-	owned                          bool    // the user owns its devices and pays for their wear
+	VCPU     float64
+	RAM      float64 // bytes of memory
+	Empty    float64 // bytes of memory that a server without records uses
+	Managed  bool    // the machine is a node of a managed service
+	Reserved float64 // bytes of RAM that the service keeps for forks and buffers
+	Scale    model.USL
+	latency  latencySample
 
-	Interference float64 // between the reads and writes of its devices; see catalog.MixedUse
-	Packets      float64 // per second in each direction
-	Managed      bool    // it is a node of a managed service
-	Reserved     float64 // bytes of RAM that the service keeps for forks and buffers
+	Network      float64 // bytes per second in each direction
+	Packets      float64 // packets per second in each direction
+	flow         float64 // bytes per second of one network flow
+	RequestBytes float64 // the network overhead of one message
 
+	failover                float64 // the failover time in seconds
+	migrateBytes, migrateHz float64 // the bytes and records per second that a rebuild can send
+	deviceMigrateHz         float64 // the records per second that it can read from a device; zero means no limit
+
+	Dollars, DiskDollars float64 // the price per hour of the machine and of its network disk
+	ZonePrice, XDRPrice  float64 // dollars per GiB of traffic
+
+	cpuCosts
+	deviceCapacity
+}
+
+// cpuCosts holds the CPU times of a Machine in seconds.
+type cpuCosts struct {
+	ReadCPU, WriteCPU, ReplicaCPU float64 // the time of one operation, without its batch
+	perByteCPU, replicaByteCPU    float64 // the time for each byte, and the extra time for each replicated byte
+	DeviceCPU, deviceWriteCPU     float64 // the extra time of a device read and of a device write
+	migrateCPU                    float64 // the time for each migrated record
+	Batch                         batchCosts
+
+	// slower is the machine's CPU time as a multiple of the reference machine's.
+	slower float64
 	// alone is the CPU time of a thread that has a core to itself, relative to the costs above.
-	alone   float64
-	devices float64 // their number
-	iops    float64 // the factor on the rates of the devices in this sample
-	flow    float64 // bytes per second of one network flow
+	alone float64
+}
 
-	DiskDollars         float64 // per hour, of its network disk
-	ZonePrice, XDRPrice float64 // dollars per GiB
-	unsized             bool    // its network disk is not provisioned yet
+// deviceCapacity describes all devices of a Machine together.
+type deviceCapacity struct {
+	devices               float64 // the number of devices
+	Device                float64 // their capacity in bytes
+	ReadIOPS, WriteIOPS   float64
+	ReadBytes, WriteBytes float64 // bytes per second
+	iops                  float64 // the factor that this sample applies to all four rates
+	Interference          float64 // how much reads and writes slow each other; see catalog.MixedUse
+	BlockBytes            float64 // the bytes of a large transfer that count as one device request
+	dwpd                  float64 // the rated drive writes per day
+	owned                 bool    // the user owns the devices and pays for their wear
+	unsized               bool    // the network disk is not provisioned yet
 }
 
 // confidenceSpread is the ratio of p90 to p50 for the device rates of a catalog row.
-var confidenceSpread = map[catalog.Confidence]float64{catalog.Measured: 1.02, catalog.Published: 1.03, catalog.Derived: 1.1, catalog.Uncertain: 1.3}
+var confidenceSpread = map[catalog.Confidence]float64{
+	catalog.Measured:  1.02,
+	catalog.Published: 1.03,
+	catalog.Derived:   1.1,
+	catalog.Uncertain: 1.3,
+}
 
 // unratedSpread multiplies the interference of a device without a rating. Its p90 is the m5d drive.
 var unratedSpread = model.Triple{P10: 0.7, P50: 1, P90: 1.6}
@@ -318,13 +380,36 @@ func resolveMachine(t *catalog.Type, m *model.Model, at pick, z deviates, cpuErr
 	slower := op / cmp.Or(m.Host.Speed.VCPU, 1)
 	spread := confidenceSpread[t.Confidence]
 	k := Machine{
-		VCPU: t.VCPU, RAM: t.RAMBytes, iops: model.Triple{P10: 1 / spread, P50: 1, P90: spread}.At(z.iops), Interference: t.Interference,
-		Network: model.Triple(t.Baseline()).At(z.network), Packets: model.Triple(t.Packets()).At(z.packets),
-		Managed: t.Managed(), Reserved: t.RAMBytes - t.MaxMemory(), dwpd: t.DWPD, Dollars: t.USDPerHour,
-		ReadCPU: at(&m.ReadCPU) * cpu, WriteCPU: at(&m.WriteCPU) * cpu, ReplicaCPU: at(&m.ReplicaCPU) * cpu,
-		perByteCPU: at(&m.PerKiBCPU) * cpu / 1024, migrateCPU: at(&m.MigrateCPU) * cpu,
-		RequestBytes: at(&m.RequestBytes), migrateBytes: at(&m.MigrateBytes), migrateHz: at(&m.MigrateRecords),
-		failover: at(&m.Failover), Empty: m.EmptyBytes, Scale: m.Scale, slower: slower, owned: t.Owned,
+		VCPU:         t.VCPU,
+		RAM:          t.RAMBytes,
+		Empty:        m.EmptyBytes,
+		Managed:      t.Managed(),
+		Reserved:     t.RAMBytes - t.MaxMemory(),
+		Scale:        m.Scale,
+		Network:      model.Triple(t.Baseline()).At(z.network),
+		Packets:      model.Triple(t.Packets()).At(z.packets),
+		flow:         t.FlowBytes(),
+		RequestBytes: at(&m.RequestBytes),
+		failover:     at(&m.Failover),
+		migrateBytes: at(&m.MigrateBytes),
+		migrateHz:    at(&m.MigrateRecords),
+		Dollars:      t.USDPerHour,
+		cpuCosts: cpuCosts{
+			ReadCPU:        at(&m.ReadCPU) * cpu,
+			WriteCPU:       at(&m.WriteCPU) * cpu,
+			ReplicaCPU:     at(&m.ReplicaCPU) * cpu,
+			perByteCPU:     at(&m.PerKiBCPU) * cpu / 1024,
+			replicaByteCPU: at(&m.ReplicaKiBCPU) * cpu / 1024,
+			migrateCPU:     at(&m.MigrateCPU) * cpu,
+			slower:         slower,
+			alone:          1,
+		},
+		deviceCapacity: deviceCapacity{
+			iops:         model.Triple{P10: 1 / spread, P50: 1, P90: spread}.At(z.iops),
+			Interference: t.Interference,
+			dwpd:         t.DWPD,
+			owned:        t.Owned,
+		},
 	}
 	if t.Interference > 0 && !t.Rated() {
 		k.Interference *= unratedSpread.At(-z.iops)
@@ -335,8 +420,7 @@ func resolveMachine(t *catalog.Type, m *model.Model, at pick, z deviates, cpuErr
 		k.DeviceCPU, k.Batch.deviceWake = d.ReadCPU*kernel, d.WakeCPU*kernel
 		k.deviceWriteCPU, k.deviceMigrateHz = d.WriteCPU*cpu, d.MigrateRecords
 	}
-	k.replicaByteCPU = at(&m.ReplicaKiBCPU) * cpu / 1024
-	if k.alone, k.flow = 1, t.FlowBytes(); t.Machine() != m.Host.Type {
+	if t.Machine() != m.Host.Type {
 		k.alone = t.VCPUShare()
 	}
 	k.setDevices(t)
@@ -346,14 +430,20 @@ func resolveMachine(t *catalog.Type, m *model.Model, at pick, z deviates, cpuErr
 // setDevices gives the machine the devices or the volume of a type.
 func (k *Machine) setDevices(t *catalog.Type) {
 	readBytes, writeBytes := t.Bandwidth()
-	k.ReadIOPS, k.WriteIOPS, k.ReadBytes, k.WriteBytes = t.ReadIOPS*k.iops, t.WriteIOPS*k.iops, readBytes*k.iops, writeBytes*k.iops
-	// IOPS are in units of 4 KiB. If the bandwidth is known too, it limits the write blocks, and
-	// each counts as the single request that it is.
-	if k.BlockBytes = deviceBlock; math.IsNaN(t.WriteBytes) {
+	k.ReadIOPS = t.ReadIOPS * k.iops
+	k.WriteIOPS = t.WriteIOPS * k.iops
+	k.ReadBytes = readBytes * k.iops
+	k.WriteBytes = writeBytes * k.iops
+	// IOPS are in units of 4 KiB. If the bandwidth is known too, the bandwidth limits large writes, and each write
+	// block counts as one request.
+	k.BlockBytes = deviceBlock
+	if math.IsNaN(t.WriteBytes) {
 		k.BlockBytes = IOUnit
 	}
 	if t.Volume != nil {
-		k.BlockBytes, k.DiskDollars, k.unsized = catalog.MaxRequestBytes, DiskPrice(t), t.Volume.Unsized
+		k.BlockBytes = catalog.MaxRequestBytes
+		k.DiskDollars = DiskPrice(t)
+		k.unsized = t.Volume.Unsized
 	}
 	if t.Devices > 0 {
 		k.Device, k.devices = t.Bytes(), t.Devices

@@ -36,8 +36,10 @@ func TestShippingCostsWhatWasMeasured(t *testing.T) {
 	var with, without Loads
 	EvaluateStates(shape, &d, &k, &with)
 	EvaluateStates(shape, &alone, &k, &without)
-	f("more CPU of each of four nodes", with.Use[planfile.Healthy][planfile.CPU]-without.Use[planfile.Healthy][planfile.CPU], writes*clusters*8.1e-6/4/(k.VCPU*d.Limits.CPU))
-	f("more network", with.Use[planfile.Healthy][planfile.Network]-without.Use[planfile.Healthy][planfile.Network], writes*clusters*1128.0/4/(k.Network*d.Limits.Network))
+	f("more CPU of each of four nodes", with.Use[planfile.Healthy][planfile.CPU]-without.Use[planfile.Healthy][planfile.CPU],
+		writes*clusters*8.1e-6/4/(k.VCPU*d.Limits.CPU))
+	f("more network", with.Use[planfile.Healthy][planfile.Network]-without.Use[planfile.Healthy][planfile.Network],
+		writes*clusters*1128.0/4/(k.Network*d.Limits.Network))
 }
 
 // TestStrongPartitionsWantVotes: three nodes of which each is down a hundredth of

@@ -29,7 +29,7 @@ func (processPerNode) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {
 		d = &on
 	}
 	evaluateBudget(s, d, k, l)
-	l.Mark = deviceMark(d, k, d.MostStored(s)*d.Flash)
+	l.Mark = deviceMark(d, k, d.MaxStored(s)*d.Flash)
 	var clients clientLoad
 	if d.usesDevices(k) {
 		clients.perByte[0], clients.perByte[1] = d.migrationDeviceUse(k, l.Mark)
@@ -44,7 +44,7 @@ func (processPerNode) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {
 	l.stored, l.onDevice = h.Stored*(d.Index+d.Memory+d.Flash), h.Stored*d.Flash
 	if k.Device > 0 {
 		l.Wear = h.Writes * d.flashAverage * model.WriteAmplification(l.Mark) * 86400 / k.Device
-		l.Use[planfile.Healthy][planfile.Endurance] = against(l.Wear, d.Limits.AllowedWear(k))
+		l.Use[planfile.Healthy][planfile.Endurance] = shareOfTarget(l.Wear, d.Limits.AllowedWear(k))
 	}
 }
 
@@ -89,7 +89,7 @@ func (processPerNode) sharding(*Shape, *Demand, *Machine) *planfile.Sharding { r
 // state.
 func deviceMark(d *Demand, k *Machine, bytes float64) float64 {
 	if !d.usesDevices(k) {
-		return model.MarkLeast
+		return model.MinMark
 	}
 	mark, _ := model.LowWaterMark(bytes / k.Device)
 	return max(mark, d.traits.Limits.MinMark)
@@ -98,16 +98,17 @@ func deviceMark(d *Demand, k *Machine, bytes float64) float64 {
 // clientLoad is the load that client requests put on the busiest node. It does not depend on a
 // rebuild, so the states before and during one share it.
 type clientLoad struct {
-	alive           int     // of the spread that it describes, or zero
-	masters, writes float64 // the same
+	// These are the fields of the Spread for which the load was computed. alive is zero before that.
+	alive           int
+	masters, writes float64
 
-	cpu, cores      float64    // used and allowed
+	cpu, cores      float64    // the cores in use, and the cores allowed
 	network         float64    // bytes per second in the busier direction
 	packets, serial float64    // utilizations
 	quiet, perByte  [2]float64 // see DeviceUse
 }
 
-// update makes c describe a spread.
+// update recomputes c for a spread, unless it is already up to date.
 func (c *clientLoad) update(s *Shape, sp *Spread, d *Demand, k *Machine, mark float64) {
 	if c.alive > 0 && c.alive == sp.Alive && c.masters == sp.Masters && c.writes == sp.Writes {
 		return
@@ -128,14 +129,16 @@ func (c *clientLoad) update(s *Shape, sp *Spread, d *Demand, k *Machine, mark fl
 }
 
 func evaluateState(s *Shape, state planfile.State, d *Demand, k *Machine, c *clientLoad, l *Loads) {
-	sp, stored, use := &s.States[state], d.Stored(s, state), &l.Use[state]
+	sp := &s.States[state]
+	stored := d.Stored(s, state)
+	use := &l.Use[state]
 	memory := d.Usable(k) * d.Limits.Memory
 	index := stored*d.Index + k.Empty
 	use[planfile.IndexMemory] = utilization(index, memory)
 	if d.Memory > 0 {
 		use[planfile.Memory] = utilization(index+stored*d.Memory, memory)
 	}
-	l.hold = max(l.hold, stored*(d.Index+d.Memory+d.Flash))
+	l.maxStored = max(l.maxStored, stored*(d.Index+d.Memory+d.Flash))
 	if sp.Unavailable > 0 {
 		use[planfile.Redundant] = 1 + float64(sp.Unavailable)
 	}
@@ -147,13 +150,14 @@ func evaluateState(s *Shape, state planfile.State, d *Demand, k *Machine, c *cli
 			left.device = min(left.device, (1-c.quiet[i])/c.perByte[i])
 		}
 	}
-	rate := migrate(sp, d, k, left, d.FillWait(s.Copies), &l.Rebuild[state], &use[planfile.Migration])
+	rate := migrationRate(sp, d, k, left, d.FillWait(s.Copies), &l.Rebuild[state], &use[planfile.Migration])
 	l.Moves[state] = rate
 	use[planfile.CPU] = utilization(c.cpu+rate*PerMigratedByte(d, k), c.cores)
 	use[planfile.Packets], use[planfile.Serial] = c.packets, c.serial
 	use[planfile.Network] = utilization(c.network+rate, pipe)
 	if d.Flash > 0 {
 		use[planfile.DeviceBytes] = deviceFill(stored, d, k)
-		use[planfile.DeviceIOPS], use[planfile.DeviceBandwidth] = c.quiet[0]+rate*c.perByte[0], c.quiet[1]+rate*c.perByte[1]
+		use[planfile.DeviceIOPS] = c.quiet[0] + rate*c.perByte[0]
+		use[planfile.DeviceBandwidth] = c.quiet[1] + rate*c.perByte[1]
 	}
 }

@@ -32,8 +32,8 @@ type Planner struct {
 	*Inputs
 	Samples *Samples
 	Base    Demand          // with every input at its median
-	Shapes  topology.Shapes // of the store's topology
-	cache   *Shapes         // of all topologies
+	Shapes  topology.Shapes // the shapes of the store's topology
+	cache   *Shapes         // the shapes of all topologies
 
 	Listed  []catalog.Type     // all machine types, as the catalogs list them
 	Offered []catalog.Type     // the same with the rates of the model's device profile
@@ -58,7 +58,7 @@ func New(input Input) (*Planner, error) {
 	if err := r.Validate(); err != nil {
 		return nil, err
 	}
-	listed, err := offer(r, input.Types)
+	listed, err := availableTypes(r, input.Types)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +75,8 @@ func New(input Input) (*Planner, error) {
 		}
 	}
 	r.License = r.License.For(s.ID().Name)
-	if mo = new(*mo); !input.FromBasis {
+	mo = new(*mo)
+	if !input.FromBasis {
 		mo = widened(mo)
 	}
 	mo.Host.Speed = placeHost(mo, listed, s)
@@ -109,7 +110,8 @@ func (pl *Planner) Variant(change func(*requirements.Requirements), known ...str
 	}
 	w := *pl
 	w.machines = nil
-	if w.Inputs = NewInputs(r, pl.Store, pl.Model); len(w.Vars) != len(pl.Vars) { // a range became a single value
+	w.Inputs = NewInputs(r, pl.Store, pl.Model)
+	if len(w.Vars) != len(pl.Vars) { // a range became a single value
 		w.Samples = w.sample()
 	} else {
 		w.Samples = &Samples{Points: pl.fix(pl.Samples.Points, known)}

@@ -16,7 +16,7 @@ const CloseCost = 0.05
 // the type, and otherwise the on-demand prices.
 func (c *Choice) RankedCost() (usd float64, list int) {
 	if usd := c.Total(); !math.IsNaN(usd) {
-		return usd, AskedFor
+		return usd, RequestedPrices
 	}
 	return c.TotalOnDemand(), onDemand
 }
@@ -90,7 +90,8 @@ func (pl *Planner) prefer(list []Choice) {
 	var best []int
 	for _, name := range providers {
 		i := pl.preferred(list, groups[name], &list[groups[name][0]])
-		list[i].Preferred, best = true, append(best, i)
+		list[i].Preferred = true
+		best = append(best, i)
 	}
 	i := pl.preferred(list, best, &list[0])
 	first := list[i]

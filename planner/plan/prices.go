@@ -65,8 +65,8 @@ func (pl *Planner) reprice(list []*Candidate, price catalog.Price) {
 	}
 }
 
-// decideWinner evaluates the bounded candidates of one provider, lowest bound first, until no other
-// one can be recommended. It abandons a candidate as soon as that needs too many nodes to win.
+// decideWinner evaluates the bounded candidates of one provider, lowest bound first, until no other one can be
+// recommended. It abandons a candidate as soon as the candidate needs too many nodes to win.
 func (pl *Planner) decideWinner(ctx context.Context, list []*Candidate) {
 	var open, rivals []*Candidate
 	for _, c := range list {
@@ -77,52 +77,57 @@ func (pl *Planner) decideWinner(ctx context.Context, list []*Candidate) {
 		}
 	}
 	for len(open) > 0 && ctx.Err() == nil {
-		i := slices.Index(open, slices.MinFunc(open, byLeastCost))
+		i := slices.Index(open, slices.MinFunc(open, compareCostBounds))
 		c := open[i]
 		open = slices.Delete(open, i, i+1)
-		if c.giveUpAt = pl.mostUseful(c, rivals); c.giveUpAt < c.Least || c.giveUpAt <= c.failedAt {
+		c.abandonAt = pl.maxUsefulNodes(c, rivals)
+		if c.abandonAt < c.Least || c.abandonAt <= c.failedAt {
 			continue
 		}
 		if !c.sampled { // the higher bound may let others go first
-			if pl.BoundSampled(c); !c.sampled || c.Least == 0 {
+			pl.BoundSampled(c)
+			if !c.sampled || c.Least == 0 {
 				continue
 			}
-			if len(rivals) > 0 { // the first rival is urgent, because it limits all other searches
+			if len(rivals) > 0 { // without a rival, evaluate c at once: its cost limits all other searches
 				open = append(open, c)
 				continue
 			}
 		}
-		if pl.findCluster(c); c.priced() {
+		pl.findCluster(c)
+		if c.priced() {
 			rivals = append(rivals, c)
 		}
 	}
 }
 
-// mostUseful returns the most nodes with which a candidate may still be preferred to the rivals, or
+// maxUsefulNodes returns the most nodes with which a candidate may still be preferred to the rivals, or
 // 0 if it cannot be.
-func (pl *Planner) mostUseful(c *Candidate, rivals []*Candidate) int {
+func (pl *Planner) maxUsefulNodes(c *Candidate, rivals []*Candidate) int {
 	least, list := c.LeastCost()
 	switch {
 	case least == 0 || len(rivals) == 0: // a candidate without a price has no bound
 		return math.MaxInt
-	case beaten(c.Least, least, list, rivals):
+	case isBeaten(c.Least, least, list, rivals):
 		return 0
 	}
-	k, step, most := pl.MedianMachine(c.Kind), max(c.Layout.Racks, 1), c.Least
+	k := pl.MedianMachine(c.Kind)
+	step := max(c.Layout.Racks, 1)
+	most := c.Least
 	for n := c.Least + step; n <= pl.Req.MaxNodes; n += step {
-		if machines, _ := c.costWith(n, 0); beaten(n, machines, list, rivals) {
+		if machines, _ := c.costWith(n, 0); isBeaten(n, machines, list, rivals) {
 			break
 		}
-		if usd, _ := c.costWith(n, pl.leastDiskPrice(c, n, &k)); !beaten(n, usd, list, rivals) {
+		if usd, _ := c.costWith(n, pl.minDiskPrice(c, n, &k)); !isBeaten(n, usd, list, rivals) {
 			most = n // more nodes can cost less, because they need less spare space on their disks
 		}
 	}
 	return most
 }
 
-// beaten reports whether one of the rivals is preferred to a cluster of so many nodes that costs usd
-// in a price list, whichever other clusters are found.
-func beaten(nodes int, usd float64, list int, rivals []*Candidate) bool {
+// isBeaten reports whether one of the rivals is preferred to a cluster with the given nodes that costs usd in a price
+// list, regardless of which other clusters are found.
+func isBeaten(nodes int, usd float64, list int, rivals []*Candidate) bool {
 	return slices.ContainsFunc(rivals, func(r *Candidate) bool {
 		cost, prices := r.RankedCost()
 		if prices != list {

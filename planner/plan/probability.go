@@ -16,8 +16,8 @@ const (
 	farAbove   = 4
 )
 
-// decided reports whether a share of the first n samples is far enough from target to stop.
-func decided(share float64, n int, target float64) bool {
+// isDecided reports whether a share of the first n samples is far enough from target to stop.
+func isDecided(share float64, n int, target float64) bool {
 	off := (share - target) / math.Sqrt(target*(1-target)/float64(n))
 	return off < -farBelow || off > farAbove
 }
@@ -42,7 +42,8 @@ func probability(s *Shape, losses float64, d *Samples, k []Machine, target float
 			l.count(&over)
 		}
 		if n := i + 1; n == look && target > 0 {
-			if p = float64(good) / float64(n); decided(p, n, target) {
+			p = float64(good) / float64(n)
+			if isDecided(p, n, target) {
 				return p, over
 			}
 			look *= 2
@@ -53,7 +54,8 @@ func probability(s *Shape, losses float64, d *Samples, k []Machine, target float
 
 // evaluateSample reports whether a shape is feasible in one sample.
 func evaluateSample(s *Shape, losses float64, d *Demand, k *Machine, l *Loads) bool {
-	if EvaluateStates(s, d, k, l); !l.Feasible() {
+	EvaluateStates(s, d, k, l)
+	if !l.Feasible() {
 		return false
 	}
 	if t := &d.Req.Targets; t.Durability > 0 || t.Unavailable > 0 {
@@ -66,10 +68,10 @@ func evaluateSample(s *Shape, losses float64, d *Demand, k *Machine, l *Loads) b
 	return l.Feasible()
 }
 
-// sampler estimates probabilities for the successive node counts of one search. Most counts fail in
-// the samples in which the previous count failed. It therefore evaluates those first, and takes the
-// others to pass. That gives an upper bound, which decides the count if it is below the target.
-// The zero sampler always evaluates all samples.
+// sampler estimates probabilities for the successive node counts of one search. Most counts fail in the samples in
+// which the previous count failed. The sampler therefore evaluates those first, and assumes that the others pass. That
+// gives an upper bound, which rejects the count if it is below the target. The zero sampler always evaluates all
+// samples.
 type sampler struct {
 	screens bool   // an upper bound may be returned
 	bounded bool   // an upper bound has been returned
@@ -85,7 +87,8 @@ func (m *sampler) probability(pl *Planner, s *Shape, losses float64, kinds []Mac
 		return probability(s, losses, pl.Samples, kinds, target, m.passed)
 	}
 	assumed := slices.Clone(m.passed)
-	if p, over = probability(s, losses, pl.Samples, kinds, target, m.passed); p < target {
+	p, over = probability(s, losses, pl.Samples, kinds, target, m.passed)
+	if p < target {
 		m.bounded = true
 		return p, over
 	}

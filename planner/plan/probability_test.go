@@ -27,10 +27,10 @@ func TestScreeningChangesNoDecision(t *testing.T) {
 	t.Parallel()
 	pl := examplePlanner(t, "fraud", "draws=400", "catalog.types=r6gd.2xlarge")
 	c := pl.Candidates()[0]
-	screening, accepted := screeningTrial(), 0
+	screening, accepted := newScreeningState(), 0
 	for c.Layout.Nodes = 8; c.Layout.Nodes < 24; c.Layout.Nodes++ {
 		s := pl.Shapes.Of(c.Layout)
-		want, wantOver := newTrial().probability(pl, s, 1, c.Machines())
+		want, wantOver := newSearchState().probability(pl, s, 1, c.Machines())
 		got, gotOver := screening.probability(pl, s, 1, c.Machines())
 		if want < pl.Req.Probability && got < pl.Req.Probability {
 			continue

@@ -24,7 +24,7 @@ const (
 // processor model. Without a type, each of its vCPUs is taken to be a whole core.
 func placeHost(m *model.Model, types []catalog.Type, s store.Store) model.Speed {
 	t, found := catalog.Find(types, m.Host.Type)
-	if !found && m.Host.CPU == "" && m.Rests("read_cpu_us") {
+	if !found && m.Host.CPU == "" && m.UsesDefault("read_cpu_us") {
 		return model.Speed{} // default costs
 	}
 	if !t.KnownSpeed() {

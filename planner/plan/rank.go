@@ -14,43 +14,43 @@ const (
 	// farCost is the margin within which runners-up are evaluated, as a share of the machines
 	// and disks of the cheapest feasible cluster so far.
 	farCost = 0.5
-	// Up to many combinations, every cluster of at most ExactUpTo nodes is evaluated. Among
-	// more, the margin applies to those clusters only, until runnersUp are feasible. A
-	// candidate that may be the cheapest is always evaluated.
-	many      = 200
-	runnersUp = 16
-	// notableLooks bounds the candidates that are evaluated for each notable option.
-	notableLooks = 12
+	// With at most maxExhaustive combinations, every cluster of at most ExactUpTo nodes is evaluated. With more, only
+	// those within the margin are, and only until runnersUp are feasible. A candidate that may be the cheapest is
+	// always evaluated.
+	maxExhaustive = 200
+	runnersUp     = 16
+	// maxNotableEvaluations bounds the candidates that are evaluated for each notable option.
+	maxNotableEvaluations = 12
 )
 
 // The price lists by which clusters are compared: the requested one, and on-demand prices for
 // the types that it lacks.
 const (
-	AskedFor = iota
+	RequestedPrices = iota
 	onDemand
 	priceLists
 )
 
 // LeastCost is a lower bound of the candidate's bill in dollars per hour, and the price list
 // that it uses. It is zero if the price is unknown, so that the candidate is evaluated.
-func (c *Candidate) LeastCost() (usd float64, list int) { return c.costWith(c.Least, c.leastDisk) }
+func (c *Candidate) LeastCost() (usd float64, list int) { return c.costWith(c.Least, c.minDiskPrice) }
 
 // costWith is LeastCost for a number of nodes and the dollars per hour of each node's disk.
 func (c *Candidate) costWith(nodes int, disk float64) (usd float64, list int) {
-	price, list := c.Kind.USDPerHour, AskedFor
+	price, list := c.Kind.USDPerHour, RequestedPrices
 	if math.IsNaN(price) {
 		price, list = c.onDemand, onDemand
 	}
 	return ZeroNaN(float64(nodes)*(price+disk+c.license)*c.Sites + c.Traffic), list
 }
 
-func byLeastCost(a, b *Candidate) int {
+func compareCostBounds(a, b *Candidate) int {
 	x, listX := a.LeastCost()
 	y, listY := b.LeastCost()
 	return cmp.Or(cmp.Compare(listX, listY), cmp.Compare(x, y))
 }
 
-// TotalOnDemand is total with the machines at their on-demand price.
+// TotalOnDemand is Total with the machines at their on-demand price.
 func (c *Choice) TotalOnDemand() float64 {
 	return float64(c.Layout.Nodes)*(c.onDemand+DiskPrice(c.Kind)+c.license)*c.Sites + c.Traffic
 }
@@ -59,14 +59,14 @@ func (c *Choice) TotalOnDemand() float64 {
 // are dollars per hour, for each price list.
 type costLimits struct {
 	best, far [priceLists]float64 // the lowest bill so far, and that bill with the margin
-	feasible  int                 // candidates so far
-	few       bool                // there are at most many combinations
+	feasible  int                 // the number of feasible candidates so far
+	few       bool                // there are at most maxExhaustive combinations
 }
 
-// NoLimits returns the limits at the start of a search among so many combinations.
+// NoLimits returns the limits at the start of a search among the given number of combinations.
 func NoLimits(combinations int) costLimits {
 	none := [priceLists]float64{math.Inf(1), math.Inf(1)}
-	return costLimits{best: none, far: none, few: combinations <= many}
+	return costLimits{best: none, far: none, few: combinations <= maxExhaustive}
 }
 
 // tighten lowers the limits by an evaluated candidate. Free machines set no limit.
@@ -93,7 +93,8 @@ func (pl *Planner) tooExpensive(c *Candidate, limits costLimits) bool {
 	case !limits.few && (!small || limits.feasible >= runnersUp):
 		limit = limits.best[list]
 	}
-	if c.TooExpensive = least > limit; c.TooExpensive {
+	c.TooExpensive = least > limit
+	if c.TooExpensive {
 		c.Layout.Nodes = c.Least
 		c.Reason = Reason{Rule: planfile.RuleTooExpensive, Nodes: c.Least, Value: least, OnDemand: list == onDemand}
 	}
@@ -114,7 +115,7 @@ func (pl *Planner) decideNotable(ctx context.Context, list []*Candidate) {
 	Each(ctx, providers, func(g *[]*Candidate) { pl.decideProvider(ctx, *g) })
 	pl.decideBest(ctx, list, func(c *Candidate) rank {
 		usd, prices := c.LeastCost()
-		return rank{float64(c.Layout.Nodes), float64(prices), usd} // a skipped candidate has its least nodes
+		return rank{float64(c.Layout.Nodes), float64(prices), usd} // a skipped candidate has its lower bound as its node count
 	})
 }
 
@@ -139,7 +140,7 @@ func (r rank) compare(o rank) int { return slices.Compare(r[:], o[:]) }
 // rank of a skipped candidate must be a lower bound.
 func (pl *Planner) decideBest(ctx context.Context, list []*Candidate, rankOf func(*Candidate) rank) {
 	rest := slices.Clone(list)
-	for looks := 0; looks < notableLooks && ctx.Err() == nil; {
+	for looks := 0; looks < maxNotableEvaluations && ctx.Err() == nil; {
 		rest = slices.DeleteFunc(rest, func(c *Candidate) bool { return !c.Feasible && !c.TooExpensive })
 		if len(rest) == 0 {
 			return

@@ -13,23 +13,47 @@ import (
 func (pl *Planner) Result(c *Choice) planfile.Candidate {
 	t := c.Kind
 	out := planfile.Candidate{
-		Type: t.Name, Nodes: c.Layout.Nodes, Copies: c.Layout.Copies, Racks: c.Layout.Racks, USDPerHour: planfile.Finite(c.cost()),
-		Feasible: c.Feasible, Rule: c.Reason.Rule, TooDear: c.TooExpensive, PFeasible: c.Probability, Confidence: string(t.Confidence), Source: t.Source,
-		Date: t.Date, Note: t.Note, Provider: t.Provider, Region: t.Region, Transferred: t.Machine() != pl.Model.Host.Type, Device: pl.DeviceLimits(t),
+		Type:        t.Name,
+		Nodes:       c.Layout.Nodes,
+		Copies:      c.Layout.Copies,
+		Racks:       c.Layout.Racks,
+		USDPerHour:  planfile.Finite(c.cost()),
+		Feasible:    c.Feasible,
+		Rule:        c.Reason.Rule,
+		TooDear:     c.TooExpensive,
+		PFeasible:   c.Probability,
+		Confidence:  string(t.Confidence),
+		Source:      t.Source,
+		Date:        t.Date,
+		Note:        t.Note,
+		Provider:    t.Provider,
+		Region:      t.Region,
+		Transferred: t.Machine() != pl.Model.Host.Type,
+		Device:      pl.DeviceLimits(t),
 	}
 	if c.Layout.Nodes == 0 {
 		return out // a rule rejected it before any evaluation
 	}
 	state, resource, use := c.Loads.Worst()
 	out.Binding = &planfile.Binding{State: state.Key(), Resource: resource.Key(), Utilisation: planfile.Finite(use)}
-	out.BytesPerNode, out.DeviceBytesPerNode, out.DriveWrites = c.Loads.stored, c.Loads.onDevice, c.Loads.Wear
+	out.BytesPerNode = c.Loads.stored
+	out.DeviceBytesPerNode = c.Loads.onDevice
+	out.DriveWrites = c.Loads.Wear
 	if !c.Feasible {
 		return out
 	}
-	out.Cost, out.Volume, out.Sharding = pl.Bill(c), t.Volume, pl.Sharding(c)
+	out.Cost = pl.Bill(c)
+	out.Volume = t.Volume
+	out.Sharding = pl.Sharding(c)
 	f := &c.Fewer
-	out.WhyNotFewer = &planfile.Fewer{Nodes: f.Nodes, Rule: f.Rule, State: f.State.Key(), Resource: f.Resource.Key(), Utilisation: planfile.Finite(f.Use),
-		Failing: max(1-f.P, math.SmallestNonzeroFloat64)}
+	out.WhyNotFewer = &planfile.Fewer{
+		Nodes:       f.Nodes,
+		Rule:        f.Rule,
+		State:       f.State.Key(),
+		Resource:    f.Resource.Key(),
+		Utilisation: planfile.Finite(f.Use),
+		Failing:     max(1-f.P, math.SmallestNonzeroFloat64),
+	}
 	if f.Structural() {
 		out.WhyNotFewer.State, out.WhyNotFewer.Resource = planfile.Structure, "nodes"
 	}
@@ -40,7 +64,8 @@ func (pl *Planner) Result(c *Choice) planfile.Candidate {
 	if pl.Replicates() {
 		out.RebuildSec = planfile.Finite(rebuild)
 	}
-	out.MTTDLYears, out.Unavailable = planfile.Finite(c.Loads.MTTDL/SecondsPerYear), planfile.Finite(c.Loads.Down)
+	out.MTTDLYears = planfile.Finite(c.Loads.MTTDL / SecondsPerYear)
+	out.Unavailable = planfile.Finite(c.Loads.Down)
 	if pl.Base.Flash > 0 {
 		out.LowWaterMark = planfile.Finite(math.Ceil(c.Loads.Mark*100) / 100)
 	}
@@ -54,13 +79,19 @@ func (pl *Planner) Result(c *Choice) planfile.Candidate {
 }
 
 func (pl *Planner) stateLoad(c *Choice, s *Shape, i planfile.State) planfile.StateLoad {
-	out := planfile.StateLoad{State: i.Key(), Nodes: s.States[i].Alive, Resources: map[string]*float64{}, Unavailable: s.States[i].Unavailable}
+	out := planfile.StateLoad{
+		State:       i.Key(),
+		Nodes:       s.States[i].Alive,
+		Resources:   map[string]*float64{},
+		Unavailable: s.States[i].Unavailable,
+	}
 	for r := range planfile.NumResources {
 		v := c.Loads.Use[i][r]
 		if v == 0 {
 			continue
 		}
-		if out.Resources[r.Key()] = planfile.Finite(v); math.IsInf(v, 0) {
+		out.Resources[r.Key()] = planfile.Finite(v)
+		if math.IsInf(v, 0) {
 			out.Infinite = append(out.Infinite, r.Key())
 		}
 	}
@@ -115,8 +146,17 @@ func (pl *Planner) Basis(t *catalog.Type) *planfile.Basis {
 	k := pl.MedianMachine(t)
 	m := *pl.Model
 	m.Transfer, m.Host.Speed = m.Transfer.Times(cmp.Or(m.Host.Speed.VCPU, 1)), model.Speed{}
-	b := &planfile.Basis{Model: &m, VCPU: k.VCPU, Cores: ZeroNaN(t.Cores), RAMBytes: k.RAM, DeviceBytes: ZeroNaN(k.Device), NetworkBytes: k.Network,
-		Speed: t.VCPUSpeed(), Service: t.Service, ReservedMemory: ZeroNaN(t.ReservedMemory)}
+	b := &planfile.Basis{
+		Model:          &m,
+		VCPU:           k.VCPU,
+		Cores:          ZeroNaN(t.Cores),
+		RAMBytes:       k.RAM,
+		DeviceBytes:    ZeroNaN(k.Device),
+		NetworkBytes:   k.Network,
+		Speed:          t.VCPUSpeed(),
+		Service:        t.Service,
+		ReservedMemory: ZeroNaN(t.ReservedMemory),
+	}
 	if !math.IsInf(k.Packets, 0) {
 		b.Packets = k.Packets
 	}

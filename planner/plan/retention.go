@@ -40,10 +40,10 @@ func (d *Demand) waitsOn(k *Machine) bool { return len(d.waits) > 0 && k.Device 
 func (d *Demand) addWaiting(s *Shape, k *Machine) {
 	size := k.Device
 	if k.unsized {
-		size = d.volumeBytes(s, model.MarkLeast)
+		size = d.volumeBytes(s, model.MinMark)
 	}
 	// Dead records fill the device, which raises the low-water mark that they depend on.
-	share := d.MostStored(s) / size
+	share := d.MaxStored(s) / size
 	mark, _ := model.LowWaterMark(share * d.Flash)
 	_, _, onDevice := d.countWaiting(s, size, mark)
 	mark, _ = model.LowWaterMark(share * (d.Flash + onDevice))
@@ -67,7 +67,8 @@ func (d *Demand) countWaiting(s *Shape, size, mark float64) (all, expired, onDev
 		if w.Moved {
 			n *= mark
 		}
-		all, onDevice = all+n, onDevice+n*w.onDevice
+		all += n
+		onDevice += n * w.onDevice
 		if !w.Tombstone {
 			expired += n
 		}

@@ -121,10 +121,14 @@ func (pl *Planner) RoundTripsTooLong(l Layout) Reason {
 // r.State. It returns the zero Reason if neither does.
 func (d *Demand) checkLatency(r Reason, read, write, share float64) Reason {
 	switch readTarget, writeTarget := d.p99Targets(r.State); {
-	case against(read, readTarget) > share:
-		r.Resource, r.Value, r.Target = planfile.ReadLatency, read, readTarget
-	case against(write, writeTarget) > share:
-		r.Resource, r.Value, r.Target = planfile.WriteLatency, write, writeTarget
+	case shareOfTarget(read, readTarget) > share:
+		r.Resource = planfile.ReadLatency
+		r.Value = read
+		r.Target = readTarget
+	case shareOfTarget(write, writeTarget) > share:
+		r.Resource = planfile.WriteLatency
+		r.Value = write
+		r.Target = writeTarget
 	default:
 		return Reason{}
 	}

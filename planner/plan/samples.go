@@ -70,7 +70,9 @@ func (in *Inputs) demand(z Point) Demand { return in.DemandAfter(z, in.Req.Horiz
 func (in *Inputs) DemandAfter(z Point, months float64) Demand {
 	at := in.pick(z)
 	d, factor := in.Resolve(at, months), at(&in.Errors.Memory)
-	d.Index, d.Memory, d.tableScale = d.Index*factor, d.Memory*factor, d.tableScale*factor
+	d.Index *= factor
+	d.Memory *= factor
+	d.tableScale *= factor
 	return d
 }
 
@@ -128,11 +130,11 @@ type Samples struct {
 	Demands []Demand
 
 	once   sync.Once   // guards the computation of values
-	values [][]float64 // of the uncertain inputs at each point
+	values [][]float64 // the values of the uncertain inputs at each point
 }
 
-// sample returns the samples. Those of an input depend only on its name, so the same question always
-// has the same answer, and two plans differ only by their inputs.
+// sample returns the Monte Carlo samples. Those of an input depend only on its name, so results are reproducible, and
+// two plans differ only by their inputs.
 func (in *Inputs) sample() *Samples {
 	n := in.Req.Draws
 	d := &Samples{Points: make([]Point, n), Demands: make([]Demand, n)}
@@ -198,9 +200,8 @@ type modelErrors struct {
 	stalls model.Triple
 }
 
-// stallDeviate selects 2.3 % of the samples: the stalls of a profile lower the probability of a
-// cluster that they would break, but decide its size only if the required probability is higher
-// than that leaves.
+// stallDeviate selects 2.3 % of the samples. The stalls of a profile therefore lower the probability of a cluster that
+// they would overload, but affect its size only if the required probability exceeds 97.7 %.
 const stallDeviate = 2
 
 func newModelErrors(m *model.Model, t *latencyModel) modelErrors {

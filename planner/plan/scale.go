@@ -12,11 +12,17 @@ const MaxFactor = 1e6
 
 // Scaled returns the demand with data and rates multiplied.
 func (d Demand) Scaled(data, rates float64) Demand {
-	for _, v := range []*float64{&d.waitScale, &d.Records, &d.Index, &d.Memory, &d.Flash, &d.Body, &d.flashRecords, &d.flashPages, &d.tableKeys, &d.expiringKeys} {
+	for _, v := range []*float64{
+		&d.waitScale, &d.Records, &d.Index, &d.Memory, &d.Flash, &d.Body, &d.flashRecords, &d.flashPages,
+		&d.tableKeys, &d.expiringKeys,
+	} {
 		*v *= data
 	}
-	for _, v := range []*float64{&d.Reads, &d.Writes, &d.ReadBytes, &d.WriteBytes, &d.FlashReads, &d.flashWrites, &d.FlashTouched, &d.FlashBytes, &d.flashAverage, &d.SyncWrites,
-		&d.Linked.Ship, &d.Linked.Take, &d.Linked.Bytes, &d.commandReads, &d.commandWrites} {
+	for _, v := range []*float64{
+		&d.Reads, &d.Writes, &d.ReadBytes, &d.WriteBytes, &d.FlashReads, &d.flashWrites, &d.FlashTouched,
+		&d.FlashBytes, &d.flashAverage, &d.SyncWrites, &d.Linked.Ship, &d.Linked.Take, &d.Linked.Bytes,
+		&d.commandReads, &d.commandWrites,
+	} {
 		*v *= rates
 	}
 	d.Stated.add(d.Stated, rates-1)
@@ -30,13 +36,15 @@ func (pl *Planner) LargestFactor(s *Shape, k *Machine, kinds []Machine, data, ra
 		grow := func(weight float64) float64 { return 1 + (x-1)*weight }
 		var l Loads
 		base := pl.Base.Scaled(grow(data), grow(rates))
-		if Evaluate(s, 1, &base, k, &l); !l.Feasible() {
+		Evaluate(s, 1, &base, k, &l)
+		if !l.Feasible() {
 			return false
 		}
 		good, need := 0, pl.Req.Probability*float64(len(kinds))
 		for i := range kinds {
 			d := pl.Samples.Demands[i].Scaled(grow(data), grow(rates))
-			if Evaluate(s, 1, &d, &kinds[i], &l); l.Feasible() {
+			Evaluate(s, 1, &d, &kinds[i], &l)
+			if l.Feasible() {
 				good++
 			}
 			if float64(good+len(kinds)-1-i) < need {
@@ -50,7 +58,8 @@ func (pl *Planner) LargestFactor(s *Shape, k *Machine, kinds []Machine, data, ra
 		return 0
 	}
 	for fits(high) {
-		if low, high = high, high*4; high > MaxFactor {
+		low, high = high, high*4
+		if high > MaxFactor {
 			return math.Inf(1)
 		}
 	}
@@ -70,9 +79,10 @@ func (pl *Planner) FewestAt(c *Choice, z Point) int {
 	l := c.Layout.Scalable()
 	first, _ := pl.MinNodes(l)
 	var at Loads
-	n, _ := smallest(first, pl.Req.MaxNodes, max(l.Racks, 1), func(n int) bool {
+	n, _ := smallestPassing(first, pl.Req.MaxNodes, max(l.Racks, 1), func(n int) bool {
 		l.Nodes = n
-		if Evaluate(pl.Shapes.Even(l), firstMiss, &d, &k, &at); !at.Feasible() {
+		Evaluate(pl.Shapes.Even(l), initialLossFactor, &d, &k, &at)
+		if !at.Feasible() {
 			return false
 		}
 		Evaluate(pl.Shapes.Of(l), 1, &d, &k, &at)
@@ -85,7 +95,7 @@ func (pl *Planner) FewestAt(c *Choice, z Point) int {
 func (pl *Planner) Enough(c *Candidate, nodes int) bool {
 	c.Layout.Nodes = nodes
 	k := pl.MedianMachine(c.Kind)
-	return pl.attempt(&c.Choice, &k, c.Machines, newTrial()).short <= 0
+	return pl.attempt(&c.Choice, &k, c.Machines, newSearchState()).shortfall <= 0
 }
 
 // Extend finds the fewest nodes with which c is feasible within the given dollars per hour. It
@@ -97,18 +107,21 @@ func (pl *Planner) Extend(c *Candidate, dollars float64) {
 	if most := max(dollars-c.Traffic, 0) / c.nodePrice(); most < float64(last) {
 		last = int(most)
 	}
-	k, step, t := pl.MedianMachine(c.Kind), max(c.Layout.Racks, 1), screeningTrial()
-	n, found := smallest(before, last, step, func(n int) bool {
+	k := pl.MedianMachine(c.Kind)
+	step := max(c.Layout.Racks, 1)
+	t := newScreeningState()
+	n, found := smallestPassing(before, last, step, func(n int) bool {
 		c.Layout.Nodes = n
-		return pl.attemptEvenSampled(&c.Choice, &k, c.Machines, t).short <= 0
+		return pl.attemptEvenSampled(&c.Choice, &k, c.Machines, t).shortfall <= 0
 	})
 	if found {
-		n, found = smallest(n, last, step, func(n int) bool {
-			c.Layout.Nodes, t.missed = n, firstMiss
-			return pl.attempt(&c.Choice, &k, c.Machines, t).short <= 0
+		n, found = smallestPassing(n, last, step, func(n int) bool {
+			c.Layout.Nodes, t.lossFactor = n, initialLossFactor
+			return pl.attempt(&c.Choice, &k, c.Machines, t).shortfall <= 0
 		})
 	}
-	if c.Feasible = found; !found {
+	c.Feasible = found
+	if !found {
 		n = before
 	}
 	c.Layout.Nodes = n
@@ -116,12 +129,14 @@ func (pl *Planner) Extend(c *Candidate, dollars float64) {
 
 // FewestBelow returns the fewest nodes of a type that are feasible, if that is fewer than l.Nodes.
 func (pl *Planner) FewestBelow(t *catalog.Type, l Layout) (n int, found bool) {
-	c, k, trial := Choice{Kind: t, Layout: l}, pl.MedianMachine(t), screeningTrial()
+	c := Choice{Kind: t, Layout: l}
+	k := pl.MedianMachine(t)
+	trial := newScreeningState()
 	kinds := sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })
 	first, _ := pl.MinNodes(l)
 	step := max(l.Racks, 1)
-	return smallest(first, l.Nodes-step, step, func(n int) bool {
+	return smallestPassing(first, l.Nodes-step, step, func(n int) bool {
 		c.Layout.Nodes = n
-		return pl.attempt(&c, &k, kinds, trial).short <= 0
+		return pl.attempt(&c, &k, kinds, trial).shortfall <= 0
 	})
 }

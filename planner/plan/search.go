@@ -49,15 +49,15 @@ func (f *fewer) Structural() bool { return f.Minimum > 0 }
 // depend on the number of cores, so that every machine computes the same plan.
 const searchBatch = 4
 
-// Search evaluates every type with every replication factor and number of racks, on all cores.
-// An estimate with perfectly even placement gives the least that each may cost. Then real
-// partition tables decide the candidates, cheapest estimate first, until the rest are too
-// expensive to matter. The result is sorted best first. Search stops early if ctx ends.
+// Search evaluates every type with every replication factor and number of racks, on all cores. A perfectly even
+// placement gives a lower bound of each candidate's cost. The candidates are then evaluated with real placements,
+// lowest bound first, until the rest are too expensive to matter. The result is sorted best first. Search stops early
+// if ctx ends.
 func (pl *Planner) Search(ctx context.Context) ([]Choice, error) {
 	list := pl.Candidates()
 	Each(ctx, list, pl.Bound)
 	sorted := slices.Clone(list)
-	slices.SortStableFunc(sorted, byLeastCost)
+	slices.SortStableFunc(sorted, compareCostBounds)
 	limits := NoLimits(len(list))
 	sorted = slices.DeleteFunc(sorted, func(c *Candidate) bool { return c.Least == 0 })
 	for next := 0; next < len(sorted); {
@@ -113,16 +113,16 @@ func Each[T any](ctx context.Context, list []*T, f func(*T)) {
 // Candidate is a Choice with the intermediate results of its evaluation.
 type Candidate struct {
 	Choice
-	Machines  func() []Machine // returns the machine of every sample
-	Least     int              // a lower bound of the node count, or 0 if no count is enough
-	sampled   bool             // the bound includes the samples, not only the medians
-	done      bool             // real placements were evaluated
-	leastDisk float64          // a lower bound of the dollars per hour for a node's network disk
-	fewer     func() fewer     // computes Fewer; nil if that is done
+	Machines     func() []Machine // returns the machine of every sample
+	Least        int              // a lower bound of the node count, or 0 if no count is enough
+	sampled      bool             // the bound includes the samples, not only the medians
+	done         bool             // real placements were evaluated
+	minDiskPrice float64          // a lower bound of the dollars per hour for a node's network disk
+	fewer        func() fewer     // computes Fewer; nil if that is done
 
 	// A search is abandoned when it fails with giveUpAt nodes or more, unless that is zero. It then
 	// sets failedAt to that count, and can be repeated with a higher giveUpAt.
-	giveUpAt, failedAt int
+	abandonAt, failedAt int
 }
 
 // Candidates returns one unevaluated candidate for each machine type, replication factor and number
@@ -150,7 +150,9 @@ func (pl *Planner) Candidates() []*Candidate {
 // NewCandidate returns an unevaluated candidate.
 func (pl *Planner) NewCandidate(t *catalog.Type, l Layout) *Candidate {
 	c := &Candidate{Machines: sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })}
-	c.Kind, c.Layout, c.onDemand = t, pl.LayoutOn(t, l), pl.onDemand(t)
+	c.Kind = t
+	c.Layout = pl.LayoutOn(t, l)
+	c.onDemand = pl.onDemand(t)
 	pl.PriceTraffic(&c.Choice, &pl.Base.Stated)
 	return c
 }
@@ -176,8 +178,9 @@ func (pl *Planner) evaluateFewer(c *Choice, kinds []Machine) fewer {
 	passed := make([]bool, len(kinds))
 	p, over := probability(s, 1, pl.Samples, kinds, 0, passed)
 	f := fewer{Nodes: l.Nodes, Rule: planfile.RuleOverLimit, P: p}
-	if f.State, f.Resource, f.Use = at.Worst(); f.Use <= 1+Tolerance {
-		f.State, f.Resource = mostOver(&over)
+	f.State, f.Resource, f.Use = at.Worst()
+	if f.Use <= 1+Tolerance {
+		f.State, f.Resource = commonestOverload(&over)
 		f.Rule, f.Use = planfile.RuleImprobable, pl.medianOver(s, kinds, passed, f.State, f.Resource)
 	}
 	return f

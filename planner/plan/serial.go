@@ -39,12 +39,17 @@ func (d *Demand) BusiestSection(s *Shape, sp *Spread, cpu *CPUUse, k *Machine) S
 			need = take * d.flashWrites * perMicrosecond
 		case store.ReplicaBytes:
 			if replicas > 0 { // each replica of the hottest record gets all of its writes
-				need, limit = (pair*(1-d.hottest)+d.hottest)*(d.WriteBytes+d.Writes*k.RequestBytes), k.flow*d.Limits.Network
+				need = (pair*(1-d.hottest) + d.hottest) * (d.WriteBytes + d.Writes*k.RequestBytes)
+				limit = k.flow * d.Limits.Network
 			}
 		}
 		need, count := need*section.Cost, section.Instances(node)
-		if use := against(need, count*limit); use > busiest.Use {
-			busiest.Section, busiest.Need, busiest.Capacity, busiest.Count, busiest.Use = section, need, count*limit, count, use
+		if use := shareOfTarget(need, count*limit); use > busiest.Use {
+			busiest.Section = section
+			busiest.Need = need
+			busiest.Capacity = count * limit
+			busiest.Count = count
+			busiest.Use = use
 		}
 	}
 	return busiest

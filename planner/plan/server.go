@@ -26,7 +26,7 @@ type serverModel interface {
 	queueThreads(k *Machine) float64
 	// vcpusNeeded implements VCPUsNeeded.
 	vcpusNeeded(s *Shape, d *Demand, k *Machine, use float64) float64
-	// knowsCPULimit reports whether the figures of a type determine the CPU limit of a process.
+	// knowsCPULimit reports whether the specifications of a type determine the CPU limit of a process.
 	knowsCPULimit(t *catalog.Type) bool
 	// busiestProcess returns the cores that the busiest process of a healthy cluster uses, and the
 	// part of them that is the observed time in commands.

@@ -69,7 +69,7 @@ type shardLoad struct {
 	PrimaryCPU      float64  // cores that the primaries of all shards use together
 	ReplicaCPU      float64  // the same for one replica of each shard
 	Busiest         float64  // the share of operations on the shard with the hottest key
-	busiest         shardCPU // of that shard
+	busiest         shardCPU // the CPU use of that shard
 }
 
 // syncDelay is the default repl-diskless-sync-delay in seconds.
@@ -158,12 +158,12 @@ func (processPerShard) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {
 		}
 		if sp.Send > 0 {
 			l.Rebuild[i] = syncDelay + p.syncTime
-			use[planfile.Migration] = against(l.Rebuild[i], d.Req.Targets.Rebuild)
+			use[planfile.Migration] = shareOfTarget(l.Rebuild[i], d.Req.Targets.Rebuild)
 		}
 	}
-	l.Use[planfile.Healthy][planfile.ShardSize] = against(p.Largest(), d.Req.Store.MaxShardSize)
+	l.Use[planfile.Healthy][planfile.ShardSize] = shareOfTarget(p.Largest(), d.Req.Store.MaxShardSize)
 	l.stored = s.States[planfile.Healthy].Stored / s.ShardShare * p.Data
-	l.hold = l.stored
+	l.maxStored = l.stored
 }
 
 func (processPerShard) sharding(s *Shape, d *Demand, k *Machine) *planfile.Sharding {

@@ -13,15 +13,15 @@ import (
 // Loads holds the utilization of every resource in every state, where 1 is the limit. It is 0 for a
 // resource that a state does not use.
 type Loads struct {
-	Use     [planfile.NumStates][planfile.NumResources]float64
-	Mark    float64                     // low-water mark of the devices
-	Rebuild [planfile.NumStates]float64 // seconds until redundancy is complete, without the fill delay
-	MTTDL   float64                     // seconds
-	Down    float64                     // seconds per year that a partition is unavailable
-	Wear    float64                     // drive writes per day on the fullest node
-	Moves   [planfile.NumStates]float64 // bytes per second of migration that the rebuild target requires
-	stored  float64                     // bytes of index and data on the fullest node of the healthy cluster
-	hold    float64                     // the same in the worst state
+	Use       [planfile.NumStates][planfile.NumResources]float64
+	Mark      float64                     // low-water mark of the devices
+	Rebuild   [planfile.NumStates]float64 // seconds until redundancy is complete, without the fill delay
+	MTTDL     float64                     // seconds
+	Down      float64                     // seconds per year that a partition is unavailable
+	Wear      float64                     // drive writes per day on the fullest node
+	Moves     [planfile.NumStates]float64 // bytes per second of migration that the rebuild target requires
+	stored    float64                     // bytes of index and data on the fullest node of the healthy cluster
+	maxStored float64                     // the same in the worst state
 
 	onDevice float64 // the part of stored that is on devices
 }
@@ -127,13 +127,13 @@ func PerMigratedByte(d *Demand, k *Machine) float64 {
 // the node's throttle never closes completely.
 const minMigrationShare = 0.02
 
-// migrate returns the bytes per second that the busiest node must move to meet the rebuild target.
-// Without a target it returns 0, and migration uses only spare capacity. It sets rebuild to the
-// duration at the full spare capacity. A node's migration rate limits only sending, which reads
-// record by record. CPU, network and devices limit both sending and receiving, and the busiest
-// receiver is not the busiest sender. wait is the time before copying starts, and counts against
-// the target.
-func migrate(sp *Spread, d *Demand, k *Machine, left spare, wait float64, rebuild, use *float64) float64 {
+// migrationRate returns the bytes per second that the busiest node must move to meet the rebuild target. Without a
+// target it returns 0, and migration uses only spare capacity. It sets rebuild to the duration when all spare capacity
+// is used. wait is the time before copying starts, and counts against the target.
+//
+// A node's migration rate limits only sending, which reads record by record. CPU, network and devices limit both
+// sending and receiving, and the busiest receiver is not the busiest sender.
+func migrationRate(sp *Spread, d *Demand, k *Machine, left spare, wait float64, rebuild, use *float64) float64 {
 	bytes, sends := max(sp.Fill, sp.Send)*d.Body, sp.Send*d.Body
 	if sends <= 0 {
 		return 0
@@ -163,7 +163,7 @@ func (k *Machine) migrateRate(d *Demand) float64 {
 
 // deviceFill returns the utilization of the device capacity by a share of the data.
 func deviceFill(stored float64, d *Demand, k *Machine) float64 {
-	return utilization(stored*d.Flash, k.Device*cmp.Or(d.Limits.Device, model.MostFill()))
+	return utilization(stored*d.Flash, k.Device*cmp.Or(d.Limits.Device, model.MaxPlannedFill()))
 }
 
 // DeviceUse returns the utilization of a node's device IOPS and bandwidth, by client requests and
@@ -171,7 +171,7 @@ func deviceFill(stored float64, d *Demand, k *Machine) float64 {
 // Writes go in large blocks, and defragmentation reads one whole block for each that is written.
 func DeviceUse(serve, take float64, d *Demand, k *Machine, mark float64) (quiet, perByte [2]float64) {
 	if !d.usesDevices(k) {
-		return quiet, perByte // without a device its bytes are over their limit
+		return quiet, perByte // a machine without a device already fails the limit on device bytes
 	}
 	quiet[0], quiet[1] = d.clientDeviceUse(serve, take, k, mark)
 	perByte[0], perByte[1] = d.migrationDeviceUse(k, mark)
@@ -196,8 +196,9 @@ type deviceWork struct{ reads, pages, bytes, syncs float64 }
 
 func (d *Demand) deviceUse(w deviceWork, k *Machine, mark float64) (iops, bandwidth float64) {
 	written := w.bytes * model.WriteAmplification(mark)
-	return catalog.MixedUse((w.reads+written/k.BlockBytes)/k.ReadIOPS, (written/k.BlockBytes+w.syncs)/k.WriteIOPS, k.Interference) / d.Limits.IOPS,
-		catalog.MixedUse((w.pages*IOUnit+written)/k.ReadBytes, (written+w.syncs*IOUnit)/k.WriteBytes, k.Interference) / d.Limits.Bandwidth
+	iops = catalog.MixedUse((w.reads+written/k.BlockBytes)/k.ReadIOPS, (written/k.BlockBytes+w.syncs)/k.WriteIOPS, k.Interference)
+	bandwidth = catalog.MixedUse((w.pages*IOUnit+written)/k.ReadBytes, (written+w.syncs*IOUnit)/k.WriteBytes, k.Interference)
+	return iops / d.Limits.IOPS, bandwidth / d.Limits.Bandwidth
 }
 
 // utilization returns use divided by capacity, or +Inf if there is no capacity.
@@ -222,8 +223,8 @@ func evaluateReliability(s *Shape, losses float64, d *Demand, k *Machine, l *Loa
 		l.MTTDL = 1 / (1/l.MTTDL + rackLoss(s)*float64(s.Racks)/d.rackMTTF)
 	}
 	l.Use[planfile.Healthy][planfile.Durability] = DurabilityUse(l.MTTDL, d.Req.Targets.Durability) * losses
-	// A node failure stops its masters during the failover. A partition whose replicas are all down
-	// waits for the first node that returns.
+	// After a node failure, the partitions that the node mastered are unavailable during the failover. A partition
+	// whose replicas are all down is unavailable until the first of them returns.
 	failures := float64(s.Nodes) * SecondsPerYear / d.mttf
 	l.Down = failures / float64(s.Nodes) * k.failover
 	away := d.Downtime / (d.Downtime + d.mttf)
@@ -237,29 +238,29 @@ func evaluateReliability(s *Shape, losses float64, d *Demand, k *Machine, l *Loa
 	}
 }
 
-// A durability target is first checked with random placement, before any table is computed. Real
-// placement differs by a factor that hardly depends on the node count, because racks exclude up to
-// nine of ten node sets. The loss probability of an even shape is therefore multiplied by firstMiss
-// or, once a real table was evaluated, by missSlack times that table's factor. Both are small
-// enough to keep it a lower bound.
+// A durability target is first checked with random placement, before any table is computed. Real placement differs by a
+// factor that hardly depends on the node count, because racks exclude up to nine of ten node sets. The loss probability
+// of an even shape is therefore multiplied by initialLossFactor or, once a real table was evaluated, by lossFactorSlack
+// times that table's factor. Both are small enough to keep it a lower bound.
 const (
-	firstMiss = 0.1
-	missSlack = 0.7
+	initialLossFactor = 0.1
+	lossFactorSlack   = 0.7
 )
 
-// missFactor returns the factor for the next node count: the loss probability of a real shape,
+// evenLossFactor returns the factor for the next node count: the loss probability of a real shape,
 // whose loads are l, relative to that of the even shape.
-func missFactor(low *Shape, d *Demand, k *Machine, l *Loads) float64 {
+func evenLossFactor(low *Shape, d *Demand, k *Machine, l *Loads) float64 {
 	if d.Req.Targets.Durability <= 0 {
-		return firstMiss
+		return initialLossFactor
 	}
 	var random Loads
 	Evaluate(low, 1, d, k, &random)
-	real, even := l.Use[planfile.Healthy][planfile.Durability], random.Use[planfile.Healthy][planfile.Durability]
+	real := l.Use[planfile.Healthy][planfile.Durability]
+	even := random.Use[planfile.Healthy][planfile.Durability]
 	if real > 0 && even > 0 {
-		return real / even * missSlack
+		return real / even * lossFactorSlack
 	}
-	return firstMiss
+	return initialLossFactor
 }
 
 // rackLoss is 1 if the loss of a rack loses a partition, else 0.

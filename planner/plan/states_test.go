@@ -54,7 +54,7 @@ func TestStatesOfRecordsInMemory(t *testing.T) {
 	equal(t, "rebuild time", l.Rebuild[rebuilding], 4+16e9/50e6)
 	equal(t, "migration rate", l.Moves[rebuilding], rate)
 	equal(t, "bytes when healthy", l.stored, 0.63*103.2e9)
-	equal(t, "bytes in the worst state", l.hold, 0.78*103.2e9)
+	equal(t, "bytes in the worst state", l.maxStored, 0.78*103.2e9)
 }
 
 func TestStatesOfSpecialLoads(t *testing.T) {
@@ -122,7 +122,8 @@ func TestStatesOfRecordsOnFlash(t *testing.T) {
 	l = f.loads(skewedShape())
 	within(t, "low-water mark", l.Mark, 0.6, 1e-6)
 	equal(t, "capacity within limits.device", l.Use[rebuilding][planfile.DeviceBytes], fill/0.75)
-	equal(t, "capacity up to a mark of 70%", deviceFill(0.5, &Demand{Flash: 100}, &Machine{Device: 400}),
+	equal(t, "capacity up to a mark of 70%", deviceFill(0.5, &Demand{flashDemand: flashDemand{Flash: 100}},
+		&Machine{deviceCapacity: deviceCapacity{Device: 400}}),
 		0.125/(0.9*0.3/math.Log(1/0.7)))
 }
 
@@ -164,8 +165,8 @@ func TestRebuildRunsAtTheSlowestResource(t *testing.T) {
 
 	// Only a quarter of the records is read from the device.
 	k := Machine{migrateHz: 100e3, deviceMigrateHz: 10e3}
-	equal(t, "records per second", k.migrateRate(&Demand{Records: 8e6, flashRecords: 2e6}), 40e3)
-	equal(t, "records per second, mostly from memory", k.migrateRate(&Demand{Records: 8e6, flashRecords: 2e5}), 100e3)
+	equal(t, "records per second", k.migrateRate(&Demand{Records: 8e6, flashDemand: flashDemand{flashRecords: 2e6}}), 40e3)
+	equal(t, "records per second, mostly from memory", k.migrateRate(&Demand{Records: 8e6, flashDemand: flashDemand{flashRecords: 2e5}}), 100e3)
 }
 
 func TestFillDelay(t *testing.T) {
@@ -175,7 +176,7 @@ func TestFillDelay(t *testing.T) {
 		l := fx.loads(skewedShape())
 		equal(t, "share of the migration rate", l.Use[rebuilding][planfile.Migration], 16e9/(1000-wait)/50e6)
 		equal(t, "rebuild time", l.Rebuild[rebuilding], 324)
-		equal(t, "bytes of the fullest node", l.hold, stored*103.2e9)
+		equal(t, "bytes of the fullest node", l.maxStored, stored*103.2e9)
 		if d, _ := fx.medians(); d.FillWait(1) != 0 || d.ReturnsInTime(1) || d.FillWait(2) != wait ||
 			d.ReturnsInTime(2) != (stored < 0.78) {
 			t.Errorf("a delay of %s must apply from two replicas on", delay)
@@ -352,7 +353,7 @@ func TestARebuildLastsUntilTheBusiestSenderIsDone(t *testing.T) {
 		t.Helper()
 		d.Req.Targets.Rebuild = target
 		var time, use float64
-		rate := migrate(&sp, &d, &k, left, 0, &time, &use)
+		rate := migrationRate(&sp, &d, &k, left, 0, &time, &use)
 		if math.Abs(time-wantTime) > 1e-6 || math.Abs(use-wantUse) > 1e-9 || math.Abs(rate-wantRate) > 1e-3 {
 			t.Errorf("%s: %g s, %g of its pace, %g bytes/s; want %g, %g, %g", what, time, use, rate, wantTime, wantUse, wantRate)
 		}

@@ -86,10 +86,21 @@ func (d *Demand) applyStoreLimits() {
 func (pl *Planner) StoreCluster(c *Choice) *store.Cluster {
 	k, s := pl.MedianMachine(c.Kind), pl.Shapes.Of(c.Layout)
 	usage := func(d *Demand) store.Usage { return store.Usage{Index: d.Index, Memory: d.Memory, Flash: d.Flash} }
-	out := &store.Cluster{Requirements: pl.Req, Model: pl.Model, Type: c.Kind, Nodes: s.Nodes, Copies: s.Copies, Racks: s.Racks,
-		Total: usage(pl.Base.On(s, &k)), Memory: pl.Base.Usable(&k), Mark: c.Loads.Mark, MigrateRate: pl.rebuildRate(c), Sharding: pl.Sharding(c)}
+	out := &store.Cluster{
+		Requirements: pl.Req,
+		Model:        pl.Model,
+		Type:         c.Kind,
+		Nodes:        s.Nodes,
+		Copies:       s.Copies,
+		Racks:        s.Racks,
+		Total:        usage(pl.Base.On(s, &k)),
+		Memory:       pl.Base.Usable(&k),
+		Mark:         c.Loads.Mark,
+		MigrateRate:  pl.rebuildRate(c),
+		Sharding:     pl.Sharding(c),
+	}
 	if out.Total.Flash > 0 {
-		out.DeviceFill = pl.Base.MostStored(s) * out.Total.Flash / k.Device
+		out.DeviceFill = pl.Base.MaxStored(s) * out.Total.Flash / k.Device
 	}
 	if out.Sharding != nil {
 		out.Sharding.Placement = s.Placement

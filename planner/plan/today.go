@@ -32,7 +32,14 @@ func (pl *Planner) Current(r *requirements.Requirements) *Current {
 	r = store.Adapt(s, r)
 	r.Horizon, r.Targets.Rebuild, r.Redundancy.FillDelay = 0, 0, 0
 	nan := math.NaN()
-	c := &Current{Kind: catalog.Type{VCPU: cmp.Or(t.VCPU, nan), RAMBytes: cmp.Or(t.Memory, nan), NetBase: nan, NetBurst: nan, DWPD: nan, Confidence: catalog.Measured}}
+	c := &Current{Kind: catalog.Type{
+		VCPU:       cmp.Or(t.VCPU, nan),
+		RAMBytes:   cmp.Or(t.Memory, nan),
+		NetBase:    nan,
+		NetBurst:   nan,
+		DWPD:       nan,
+		Confidence: catalog.Measured,
+	}}
 	if pl.TodayType != nil {
 		c.Kind = *pl.TodayType
 	}
@@ -51,7 +58,7 @@ func (pl *Planner) Current(r *requirements.Requirements) *Current {
 	return c
 }
 
-// Average is the modeled use at the average rates.
+// Average is the modeled resource use at the average rates.
 type Average struct {
 	Demand   Demand
 	Cores    float64 // of the busiest process
@@ -66,7 +73,9 @@ func (c *Current) Average(factor float64) Average {
 		r.Namespaces[i].PeakFactor, r.Namespaces[i].Observed.DataPeak = model.Point(1), 0
 	}
 	a := Average{Demand: Resolve(r, c.Store, P50, 0).Scaled(1, factor)}
-	d, k, healthy := &a.Demand, &c.Machine, &c.Shape.States[planfile.Healthy]
+	d := &a.Demand
+	k := &c.Machine
+	healthy := &c.Shape.States[planfile.Healthy]
 	in, out := d.networkLoad(c.Shape, healthy, k)
 	a.Network = max(in, out)
 	a.Cores, a.Commands = d.server.busiestProcess(c.Shape, d, k)
@@ -96,7 +105,7 @@ func (pl *Planner) applyMeasuredCPU() {
 	a := pl.Current(pl.Req).Average(cmp.Or(t.MeasuredRate, rate) / rate)
 	if gap := (t.CPUUsed - a.Commands) / (a.Cores - a.Commands); gap > minGap {
 		pl.CPUGap = min(gap, maxGap)
-		if pl.Model.RestsCPU() {
+		if pl.Model.UsesDefaultCPU() {
 			pl.Inputs = NewInputs(pl.Req, pl.Store, pl.Model.ScaleCPU(pl.CPUGap))
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"headroom/workloads/strict"
 )
 
-// offer returns the types, or those of the catalogs that the requirements name.
-func offer(r *requirements.Requirements, types []catalog.Type) ([]catalog.Type, error) {
+// availableTypes returns types or, if that is nil, the types of the catalogs that the requirements name.
+func availableTypes(r *requirements.Requirements, types []catalog.Type) ([]catalog.Type, error) {
 	if types != nil {
 		return types, nil
 	}
@@ -49,7 +49,8 @@ func (pl *Planner) selectTypes() error {
 		}
 		_, runs := t.EnginePrice(pl.Store.ID().Name)
 		t = t.ForEngine(pl.Store.ID().Name)
-		switch t.USDPerHour = t.Price(r.Price); {
+		t.USDPerHour = t.Price(r.Price)
+		switch {
 		case len(r.Types) > 0 && t.Match(r.Types), len(r.Types) == 0 && !t.Managed() && !t.OtherRegion:
 			pl.Types = append(pl.Types, t)
 		case compare && t.Managed() && runs && !t.OtherRegion:
@@ -83,7 +84,8 @@ func (pl *Planner) provider(types []catalog.Type) (string, error) {
 	case want == "" || want == requirements.AllProviders:
 		return "", nil
 	case !slices.Contains(known, want):
-		return "", fmt.Errorf("catalog.provider: the catalogs have no machine of %q; want one of %s", want, strings.Join(append(known, requirements.AllProviders), ", "))
+		return "", fmt.Errorf("catalog.provider: the catalogs have no machine of %q; want one of %s", want,
+			strings.Join(append(known, requirements.AllProviders), ", "))
 	}
 	return pl.Req.Provider, nil
 }
@@ -96,7 +98,7 @@ func typeNames(types []catalog.Type) []string {
 	return names
 }
 
-// typeHint helps with the name of a type that is not among names.
+// typeHint returns a suggestion for a type name that is not among names.
 func typeHint(name string, names []string) string {
 	const few = 20
 	if len(names) <= few {

@@ -11,8 +11,8 @@ import (
 	"headroom/planner/planfile"
 )
 
-// The search finds the fewest nodes of a diskless machine with the largest network disk that
-// the machine can use. provision then shrinks the disk to what that many nodes need.
+// The search finds the fewest nodes of a diskless machine with the largest network disk that the machine can use.
+// Provision then shrinks the disk to the size that those nodes need.
 
 const (
 	// rebuildMargin is the IOPS and throughput that are provisioned, as a multiple of what the
@@ -42,14 +42,15 @@ func (pl *Planner) Provision(c *Candidate) {
 	}{{usual, rebuildMargin}, {most, rebuildMargin}, {most, 4}, {most, math.Inf(1)}} {
 		for _, t := range volumes(c.Kind, try.needs(), try.margin) {
 			sized := *c
-			sized.Kind, sized.Machines = &t, sync.OnceValue(func() []Machine { return withVolume(kinds, unsized, &t) })
+			sized.Kind = &t
+			sized.Machines = sync.OnceValue(func() []Machine { return withVolume(kinds, unsized, &t) })
 			k := pl.MedianMachine(&t)
-			a := pl.attempt(&sized.Choice, &k, sized.Machines, newTrial())
-			if a.short <= 0 {
+			a := pl.attempt(&sized.Choice, &k, sized.Machines, newSearchState())
+			if a.shortfall <= 0 {
 				*c = sized
 				return
 			}
-			if last.nodes == 0 || a.short < last.short {
+			if last.nodes == 0 || a.shortfall < last.shortfall {
 				last = a
 			}
 		}
@@ -58,8 +59,8 @@ func (pl *Planner) Provision(c *Candidate) {
 	pl.fail(&c.Choice, &last)
 }
 
-// volumeShare is the share of the samples that a volume is sized for at first. Size, IOPS and
-// throughput each take a part of the samples that may fail.
+// volumeShare returns the share of the samples that a volume is sized for at first. It is higher than the required
+// probability, because size, IOPS and throughput can each fail in different samples.
 func (pl *Planner) volumeShare() float64 { return 1 - (1-pl.Req.Probability)/4 }
 
 // sampledDiskPrice is leastDiskPrice with the samples: the price of the volume that Provision would
@@ -82,7 +83,7 @@ func (pl *Planner) volumeNeeds(c *Candidate, s *Shape, share float64) []volumeNe
 	var list []volumeNeed
 	demands, kinds := pl.Samples.Demands, c.Machines()
 	sizes := make([]float64, len(demands))
-	for _, mark := range []float64{usualMark, model.MarkLeast} {
+	for _, mark := range []float64{usualMark, model.MinMark} {
 		for i := range demands {
 			sizes[i] = demands[i].volumeBytes(s, mark)
 		}
@@ -94,7 +95,8 @@ func (pl *Planner) volumeNeeds(c *Candidate, s *Shape, share float64) []volumeNe
 			k := kinds[i]
 			k.setDevices(&t)
 			EvaluateStates(s, &demands[i], &k, &l)
-			iops, bandwidth = append(iops, l.Highest(planfile.DeviceIOPS)*t.ReadIOPS), append(bandwidth, l.Highest(planfile.DeviceBandwidth)*t.ReadBytes)
+			iops = append(iops, l.Highest(planfile.DeviceIOPS)*t.ReadIOPS)
+			bandwidth = append(bandwidth, l.Highest(planfile.DeviceBandwidth)*t.ReadBytes)
 		}
 		list = append(list, volumeNeed{size, max(quantile(iops, share), 1), max(quantile(bandwidth, share), 1)})
 	}
@@ -124,7 +126,7 @@ func withVolume(dst, src []Machine, t *catalog.Type) []Machine {
 // larger volume keeps more dead records, so the size is found by iteration.
 func (d *Demand) volumeBytes(s *Shape, mark float64) float64 {
 	const rounds = 8
-	perByte := d.MostStored(s) / volumeFill(d, mark)
+	perByte := d.MaxStored(s) / volumeFill(d, mark)
 	size := perByte * d.Flash
 	for i := 0; i < rounds && len(d.waits) > 0; i++ {
 		_, _, dead := d.countWaiting(s, size, mark)
@@ -138,9 +140,9 @@ func volumeFill(d *Demand, mark float64) float64 {
 	return min(cmp.Or(d.Limits.Device, 1), model.FillReserve*model.MaxFill(mark))
 }
 
-// leastDiskPrice estimates the dollars per hour of one node's volume from below, for a
+// minDiskPrice estimates the dollars per hour of one node's volume from below, for a
 // candidate with the given number of nodes.
-func (pl *Planner) leastDiskPrice(c *Candidate, nodes int, k *Machine) float64 {
+func (pl *Planner) minDiskPrice(c *Candidate, nodes int, k *Machine) float64 {
 	if c.Kind.Volume == nil || nodes == 0 {
 		return 0
 	}
@@ -149,13 +151,13 @@ func (pl *Planner) leastDiskPrice(c *Candidate, nodes int, k *Machine) float64 {
 	s := pl.Shapes.Even(layout)
 	var l Loads
 	EvaluateStates(s, &pl.Base, k, &l)
-	t := c.Kind.Provision(pl.Base.MostStored(s)*pl.Base.Flash/volumeFill(&pl.Base, usualMark),
+	t := c.Kind.Provision(pl.Base.MaxStored(s)*pl.Base.Flash/volumeFill(&pl.Base, usualMark),
 		l.Highest(planfile.DeviceIOPS)*k.ReadIOPS*rebuildMargin, l.Highest(planfile.DeviceBandwidth)*k.ReadBytes*rebuildMargin)
 	return DiskPrice(&t)
 }
 
-// MostStored is the largest share of one replica that a node holds in any state.
-func (d *Demand) MostStored(s *Shape) float64 {
+// MaxStored is the largest share of one replica that a node holds in any state.
+func (d *Demand) MaxStored(s *Shape) float64 {
 	fullest := planfile.Healthy
 	for i := range planfile.NumStates {
 		if s.States[i].Stored > s.States[fullest].Stored {

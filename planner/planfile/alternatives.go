@@ -6,7 +6,7 @@ type Cluster struct {
 	Nodes       int      `json:"nodes"`
 	Copies      int      `json:"rf"`
 	Racks       int      `json:"racks"`
-	USDPerHour  *float64 `json:"usd_per_hour"`  // of the machines at one site; null: unknown
+	USDPerHour  *float64 `json:"usd_per_hour"`  // the price of the machines at one site; null if unknown
 	USDPerMonth *float64 `json:"usd_per_month"` // the whole bill; null: unknown
 }
 
@@ -41,7 +41,7 @@ type TradeOff struct {
 	Chosen    bool   `json:"chosen,omitempty"` // this row is the recommendation
 
 	Nodes  int    `json:"nodes"`            // 0: no number of nodes is enough
-	Reason string `json:"reason,omitempty"` // why not
+	Reason string `json:"reason,omitempty"` // why no number of nodes is enough
 	Cost   *Bill  `json:"cost,omitempty"`
 
 	// The risk from independent node failures. The loss of a zone is not part of these

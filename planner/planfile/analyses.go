@@ -76,9 +76,9 @@ type Loss struct {
 // Spanning is one multi-site design with its cost.
 type Spanning struct {
 	Name       string   `json:"name"`
-	Nodes      int      `json:"nodes"` // at all sites
+	Nodes      int      `json:"nodes"` // the nodes at all sites together
 	Type       string   `json:"type"`
-	Copies     int      `json:"rf"` // of each cluster
+	Copies     int      `json:"rf"` // the replication factor of each cluster
 	USDPerHour *float64 `json:"usd_per_hour"`
 	// USDPerMonth is the whole bill, with traffic between the sites at the XDR price.
 	USDPerMonth *float64 `json:"usd_per_month"`

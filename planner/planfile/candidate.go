@@ -11,7 +11,7 @@ type Candidate struct {
 	Nodes      int      `json:"nodes"`
 	Copies     int      `json:"rf"`
 	Racks      int      `json:"racks"`        // 1 if there are no racks
-	USDPerHour *float64 `json:"usd_per_hour"` // of the machines at one site
+	USDPerHour *float64 `json:"usd_per_hour"` // the price of the machines at one site
 	// Cost is the whole bill. It is nil if the candidate is infeasible or has no price.
 	Cost *Bill `json:"cost,omitempty"`
 	// Sharding is the layout of a feasible Valkey or Redis cluster, and nil for other stores.
@@ -19,25 +19,25 @@ type Candidate struct {
 	// Volume is the network disk of each node, whose name ends Type. It is nil without one.
 	Volume   *catalog.Volume `json:"volume,omitempty"`
 	Provider string          `json:"provider,omitempty"`
-	Region   string          `json:"region,omitempty"` // of the prices
+	Region   string          `json:"region,omitempty"` // the region that the prices apply to
 	Feasible bool            `json:"feasible"`
 	Reason   string          `json:"reason,omitempty"` // why it is not feasible
 	Rule     Rule            `json:"rule,omitempty"`   // the same as a code
-	// TooDear candidates were not evaluated, because even their lowest estimate costs
-	// more than the answer.
+	// TooDear reports that the candidate was not evaluated, because even the lower bound of its cost exceeds that of
+	// the recommendation.
 	TooDear bool `json:"too_dear,omitempty"`
 
 	Binding     *Binding    `json:"binding"`
 	WhyNotFewer *Fewer      `json:"why_not_fewer"`
 	States      []StateLoad `json:"states,omitempty"`
 
-	BytesPerNode       float64  `json:"bytes_per_node"`                  // the fullest node, index and records, healthy
+	BytesPerNode       float64  `json:"bytes_per_node"`                  // index and records on the fullest healthy node
 	DeviceBytesPerNode float64  `json:"device_bytes_per_node,omitempty"` // the part of it on devices
-	RebuildSec         *float64 `json:"rebuild_s"`                       // after the loss of fail-nodes nodes
-	MTTDLYears         *float64 `json:"mttdl_years"`                     // until the first partition is lost
+	RebuildSec         *float64 `json:"rebuild_s"`                       // the rebuild time after fail-nodes nodes fail
+	MTTDLYears         *float64 `json:"mttdl_years"`                     // the mean time until the first partition is lost
 	Unavailable        *float64 `json:"unavailable_s_per_year"`
 	PFeasible          float64  `json:"p_feasible"`
-	LowWaterMark       *float64 `json:"low_water_mark"` // of defragmentation; null without devices
+	LowWaterMark       *float64 `json:"low_water_mark"` // the defragmentation threshold; null without devices
 	// DriveWrites is the number of drive writes per day on the fullest node, or 0 without devices.
 	// It is limited by the endurance resource if the user owns the devices.
 	DriveWrites float64 `json:"drive_writes_per_day,omitempty"`
@@ -45,7 +45,7 @@ type Candidate struct {
 	// Device holds the device rates and their origin. It is nil if no namespace is on flash.
 	Device *DeviceLimits `json:"device,omitempty"`
 
-	Confidence  string `json:"confidence"` // of the catalog row
+	Confidence  string `json:"confidence"` // the confidence level of the catalog row
 	Source      string `json:"source"`
 	Date        string `json:"date"`
 	Note        string `json:"note,omitempty"`
@@ -107,7 +107,7 @@ type StateLoad struct {
 	Resources   map[string]*float64 `json:"resources"`
 	Unavailable int                 `json:"unavailable_partitions"`
 	RebuildSec  *float64            `json:"rebuild_s,omitempty"`
-	P50         *float64            `json:"p50_ms"` // of reads
+	P50         *float64            `json:"p50_ms"` // the median latency of reads
 	P99         *float64            `json:"p99_ms"`
 	P999        *float64            `json:"p99_9_ms"`
 	WriteP50    *float64            `json:"write_p50_ms"`
@@ -143,7 +143,7 @@ type DeviceLimits struct {
 // largest shard, at the planning horizon and with every input at its median.
 type Sharding struct {
 	Shards   int `json:"shards"`   // 1 means one primary without cluster mode, with Sentinel for failover
-	Replicas int `json:"replicas"` // of each shard, besides its primary
+	Replicas int `json:"replicas"` // the replicas of each shard, besides its primary
 	// Processes is the largest number of server processes on one machine.
 	Processes int `json:"processes_per_node"`
 	// Threads is the number of threads of a process that serve clients, if there are several.
@@ -154,7 +154,7 @@ type Sharding struct {
 	DataBytes    float64 `json:"data_bytes"`
 	BacklogBytes float64 `json:"backlog_bytes"`
 	BufferBytes  float64 `json:"sync_buffer_bytes"` // the writes that queue up during a full synchronization
-	ForkShare    float64 `json:"fork_share"`        // of DataBytes, copied while a forked child runs
+	ForkShare    float64 `json:"fork_share"`        // the share of DataBytes that is copied while a forked child runs
 	MaxMemory    float64 `json:"maxmemory_bytes"`
 
 	// The following fields are set for the recommendation only.

@@ -48,7 +48,7 @@ type StoreResult struct {
 	Shards      int                    `json:"shards,omitempty"` // primaries of Valkey or Redis
 	Bottleneck  string                 `json:"bottleneck,omitempty"`
 	USDPerMonth *float64               `json:"usd_per_month"`
-	Origin      model.Origin           `json:"origin"` // of the CPU costs
+	Origin      model.Origin           `json:"origin"` // the origin of the CPU costs
 
 	// Outcome and OutcomeText are those of the plan's verification.
 	Outcome     Verdict `json:"outcome"`

@@ -6,7 +6,7 @@ import "headroom/planner/model"
 // limits, such as maxmemory, of all primaries.
 type HitRatio struct {
 	model.HitCurve
-	Store model.StoreID    `json:"store"` // whose memory the sizes are
+	Store model.StoreID    `json:"store"` // the store whose memory formula gives the sizes
 	Trace model.TraceFacts `json:"trace"`
 	// Today is the curve at the size of today's cluster, and Measured is the hit ratio that was
 	// measured there or in the trace. Either is null if it is unknown.

@@ -65,7 +65,7 @@ type Option struct {
 	Type   string `json:"type"`
 	Copies int    `json:"rf"`
 	Nodes  int    `json:"nodes"`            // zero if no number of nodes is enough
-	Reason string `json:"reason,omitempty"` // why not
+	Reason string `json:"reason,omitempty"` // why no number of nodes is enough
 
 	// Measured is the device type's highest measured rate within the latency targets, for one
 	// node. It is null if no rate met them.
@@ -94,7 +94,7 @@ type Option struct {
 // Coverage shows that a cluster carries its load after a failure: Servers times
 // OpsPerSecPerServer is at least LoadOpsPerSec.
 type Coverage struct {
-	Servers int `json:"servers"` // that are up in the worst failure scenario
+	Servers int `json:"servers"` // the servers that are up in the worst failure scenario
 	// OpsPerSecPerServer is the predicted load that each of them can serve while all limits and
 	// targets hold with the required probability.
 	OpsPerSecPerServer float64 `json:"ops_per_s_per_server"`

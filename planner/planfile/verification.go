@@ -141,7 +141,7 @@ type Compared struct {
 	Unit      string   `json:"unit"`
 	Predicted *float64 `json:"predicted"`
 	Measured  *float64 `json:"measured"`
-	Error     *float64 `json:"error"` // of the prediction, relative to what was measured
+	Error     *float64 `json:"error"` // the error of the prediction, relative to the measurement
 	// OpsPerSec is the load of the test cluster, or zero if the value does not depend on it.
 	OpsPerSec float64 `json:"ops_per_s,omitempty"`
 	// Higher reports a cost that exceeds the planned one by more than the measurement error and

@@ -27,22 +27,22 @@ type Feature string
 // The features that an application can depend on.
 const (
 	Hashes         Feature = "hashes"
-	FieldTTLs      Feature = "field-ttls" // of single fields of a hash
+	FieldTTLs      Feature = "field-ttls" // TTLs on single fields of a hash
 	Lists          Feature = "lists"
 	Sets           Feature = "sets"
 	SortedSets     Feature = "sorted-sets"
 	Streams        Feature = "streams"
-	Bitmaps        Feature = "bitmaps" // and HyperLogLog
+	Bitmaps        Feature = "bitmaps" // includes HyperLogLog
 	Scripts        Feature = "scripts"
 	Transactions   Feature = "transactions"
 	PubSub         Feature = "pub-sub"
 	KeyspaceEvents Feature = "keyspace-events"
 	Modules        Feature = "modules"
-	Queries        Feature = "queries" // on secondary indexes
+	Queries        Feature = "queries" // queries on secondary indexes
 	UDFs           Feature = "udfs"
 	Expressions    Feature = "expressions"
-	LargeValues    Feature = "large-values"   // above 1 MiB
-	Eviction       Feature = "eviction"       // of keys that have no TTL
+	LargeValues    Feature = "large-values"   // values above 1 MiB
+	Eviction       Feature = "eviction"       // eviction of keys that have no TTL
 	OtherCommands  Feature = "other-commands" // Redis commands that are not classified or could not be observed
 )
 
@@ -58,7 +58,9 @@ func (a *Application) Except(served ...Feature) []Feature {
 }
 
 func (a Application) clone() Application {
-	a.Features, a.Modules, a.CrossSlot = slices.Clone(a.Features), slices.Clone(a.Modules), slices.Clone(a.CrossSlot)
+	a.Features = slices.Clone(a.Features)
+	a.Modules = slices.Clone(a.Modules)
+	a.CrossSlot = slices.Clone(a.CrossSlot)
 	return a
 }
 
@@ -75,10 +77,10 @@ var applicationFields = optional(
 	enumList("application.features", allFeatures, func(r *Requirements) *[]Feature { return &r.Application.Features }),
 	nameList("application.modules", func(r *Requirements) *[]string { return &r.Application.Modules }),
 	nameList("application.cross-slot", func(r *Requirements) *[]string { return &r.Application.CrossSlot }),
-	single("application.largest-key", size, 1e15, func(r *Requirements) *float64 { return &r.Application.LargestKey }),
+	floatField("application.largest-key", size, 1e15, func(r *Requirements) *float64 { return &r.Application.LargestKey }),
 )
 
-// enumList is a list of distinct words, each of which is one of the allowed ones.
+// enumList returns a field that holds a list of distinct words, each of which must be allowed.
 func enumList[T ~string](name string, allowed []T, at func(*Requirements) *[]T) field[Requirements] {
 	return checkedList(name, at, func(word T) error {
 		if !slices.Contains(allowed, word) {
@@ -98,23 +100,28 @@ func nameList(name string, at func(*Requirements) *[]string) field[Requirements]
 }
 
 func checkedList[T ~string](name string, at func(*Requirements) *[]T, check func(T) error) field[Requirements] {
-	return field[Requirements]{name: name, get: func(r *Requirements) string { return Join(*at(r)) }, set: func(r *Requirements, s string) error {
-		var list []T
-		for text := range strings.SplitSeq(s, ",") {
-			word := T(strings.TrimSpace(text))
-			if word == "" || slices.Contains(list, word) {
-				continue
+	return field[Requirements]{
+		name: name,
+		get:  func(r *Requirements) string { return Join(*at(r)) },
+		set: func(r *Requirements, s string) error {
+			var list []T
+			for text := range strings.SplitSeq(s, ",") {
+				word := T(strings.TrimSpace(text))
+				if word == "" || slices.Contains(list, word) {
+					continue
+				}
+				if err := check(word); err != nil {
+					return err
+				}
+				list = append(list, word)
+				if len(list) > MaxNames {
+					return fmt.Errorf("want at most %d entries", MaxNames)
+				}
 			}
-			if err := check(word); err != nil {
-				return err
-			}
-			if list = append(list, word); len(list) > MaxNames {
-				return fmt.Errorf("want at most %d entries", MaxNames)
-			}
-		}
-		*at(r) = list
-		return nil
-	}}
+			*at(r) = list
+			return nil
+		},
+	}
 }
 
 // Join returns a list of words as it is written in a file, without the brackets.

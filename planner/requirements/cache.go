@@ -36,15 +36,19 @@ type TraceCurve struct {
 }
 
 var cacheFields = optional(
-	field[Requirements]{name: "cache.trace", get: func(r *Requirements) string { return r.Cache.Trace }, set: func(r *Requirements, s string) error {
-		const maxPath = 4096
-		if len(s) > maxPath {
-			return fmt.Errorf("%d characters, want at most %d", len(s), maxPath)
-		}
-		r.Cache.Trace = s
-		return nil
-	}},
-	single("targets.hit-ratio", fraction, 1, func(r *Requirements) *float64 { return &r.Targets.HitRatio }),
+	field[Requirements]{
+		name: "cache.trace",
+		get:  func(r *Requirements) string { return r.Cache.Trace },
+		set: func(r *Requirements, s string) error {
+			const maxPath = 4096
+			if len(s) > maxPath {
+				return fmt.Errorf("%d characters, want at most %d", len(s), maxPath)
+			}
+			r.Cache.Trace = s
+			return nil
+		},
+	},
+	floatField("targets.hit-ratio", fraction, 1, func(r *Requirements) *float64 { return &r.Targets.HitRatio }),
 )
 
 // CheckCache reports a hit ratio target without a trace. It is not part of Validate, so that a
@@ -88,7 +92,11 @@ func (r *Requirements) SizeForHitRatio() {
 		records := (n.Records.P50 + n.InsertRate.P50*n.TTL.P50) * (bytes - c.EmptyBytes) / c.StatedBytes
 		n.Records = model.Point(min(float64(int64(records)+1), 1e13))
 		add := func(rate model.Triple, share float64) {
-			n.Writes = model.Triple{P10: n.Writes.P10 + share*rate.P10, P50: n.Writes.P50 + share*rate.P50, P90: n.Writes.P90 + share*rate.P90}
+			n.Writes = model.Triple{
+				P10: n.Writes.P10 + share*rate.P10,
+				P50: n.Writes.P50 + share*rate.P50,
+				P90: n.Writes.P90 + share*rate.P90,
+			}
 		}
 		add(n.InsertRate, 1)
 		add(n.Reads, moreMisses)

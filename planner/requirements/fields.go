@@ -18,12 +18,12 @@ import (
 
 // number is the form and range of a numeric field.
 type number struct {
-	kind        kind
-	least, most float64
+	kind      kind
+	low, high float64
 }
 
-// field is one key of the requirements: a number with percentiles (num), or a
-// text with its own form (get and set).
+// field is one key of the requirements. It is either a number with percentiles, accessed through num, or a text with
+// its own syntax, accessed through get and set.
 type field[T any] struct {
 	name string
 	number
@@ -51,12 +51,12 @@ func (f *field[T]) setText(to *T, s string) error {
 	if f.num == nil {
 		return f.set(to, s)
 	}
-	t, err := f.kind.triple(s)
+	t, err := f.kind.parseTriple(s)
 	if err != nil {
 		return err
 	}
-	if t.P10 < f.least || t.P90 > f.most {
-		return fmt.Errorf("%s: want %s to %s", s, f.kind.short(f.least), f.kind.short(f.most))
+	if t.P10 < f.low || t.P90 > f.high {
+		return fmt.Errorf("%s: want %s to %s", s, f.kind.formatBound(f.low), f.kind.formatBound(f.high))
 	}
 	*f.num(to) = t
 	return nil
@@ -87,13 +87,13 @@ func (f *field[T]) ambiguity(s string) string {
 	return ""
 }
 
-// synonyms are other names of keys. A cloud's availability zones are its racks.
+// synonyms maps alternative names of keys to the canonical ones. A cloud's availability zones are its racks.
 var synonyms = map[string]string{"redundancy.zones": "redundancy.racks", "redundancy.fail-zones": "redundancy.fail-racks"}
 
 // canonical returns the name under which a key is in the tables of fields.
 func canonical(key string) string { return cmp.Or(synonyms[key], key) }
 
-// value is the field for JSON: a text that setText reads, or three.
+// value returns the field's JSON value: a text that setText reads, or three texts for an uncertain number.
 func (f *field[T]) value(of *T) any {
 	if f.num == nil {
 		return f.get(of)
@@ -105,33 +105,42 @@ func (f *field[T]) value(of *T) any {
 	return []string{f.kind.print(t.P10), f.kind.print(t.P50), f.kind.print(t.P90)}
 }
 
+// numericField returns a field that holds an uncertain number in the given range.
+func numericField[T any](name string, k kind, least, most float64, at func(*T) *model.Triple) field[T] {
+	return field[T]{name: name, number: number{k, least, most}, num: at}
+}
+
+// choiceField returns a field that holds one of two words, of which yes stands for true.
+func choiceField[T any](name, no, yes string, at func(*T) *bool) field[T] {
+	return field[T]{
+		name: name,
+		get:  func(of *T) string { return either(*at(of), yes, no) },
+		set:  func(of *T, s string) error { return parseChoice(at(of), s, no, yes) },
+	}
+}
+
 var namespaceFields = slices.Concat([]field[Namespace]{
-	{name: "storage", get: func(n *Namespace) string { return either(n.Flash, "flash", "dram") }, set: func(n *Namespace, s string) error {
-		return choose(&n.Flash, s, "dram", "flash")
-	}},
-	{name: "commit", get: func(n *Namespace) string { return either(n.CommitAll, "all", "master") }, set: func(n *Namespace, s string) error {
-		return choose(&n.CommitAll, s, "master", "all")
-	}},
-	{name: "commit-to-device", get: func(n *Namespace) string { return either(n.SyncWrite, "true", "false") }, set: func(n *Namespace, s string) error {
-		return choose(&n.SyncWrite, s, "false", "true")
-	}},
-	{name: "records", number: number{count, 0, 1e13}, num: func(n *Namespace) *model.Triple { return &n.Records }},
-	{name: "insert-rate", number: number{rate, 0, 1e9}, num: func(n *Namespace) *model.Triple { return &n.InsertRate }},
-	{name: "ttl", number: number{seconds, 0, 100 * secondsPerYear}, num: func(n *Namespace) *model.Triple { return &n.TTL }},
-	{name: "value-size", number: number{size, 1, 1e15}, num: func(n *Namespace) *model.Triple { return &n.ValueBytes }},
+	choiceField("storage", "dram", "flash", func(n *Namespace) *bool { return &n.Flash }),
+	choiceField("commit", "master", "all", func(n *Namespace) *bool { return &n.CommitAll }),
+	choiceField("commit-to-device", "false", "true", func(n *Namespace) *bool { return &n.SyncWrite }),
+	numericField("records", count, 0, 1e13, func(n *Namespace) *model.Triple { return &n.Records }),
+	numericField("insert-rate", rate, 0, 1e9, func(n *Namespace) *model.Triple { return &n.InsertRate }),
+	numericField("ttl", seconds, 0, 100*secondsPerYear, func(n *Namespace) *model.Triple { return &n.TTL }),
+	numericField("value-size", size, 1, 1e15, func(n *Namespace) *model.Triple { return &n.ValueBytes }),
 	{name: "value-sizes", get: printSizes, set: parseSizes},
-	{name: "bins", number: number{count, 1, 1e6}, num: func(n *Namespace) *model.Triple { return &n.Bins }},
-	{name: "bin-name-bytes", number: number{count, 1, 1e6}, num: func(n *Namespace) *model.Triple { return &n.BinName }},
-	{name: "set-bytes", number: number{count, 0, 1e6}, num: func(n *Namespace) *model.Triple { return &n.SetName }},
-	{name: "key-bytes", number: number{count, 0, 1e6}, num: func(n *Namespace) *model.Triple { return &n.Key }},
-	{name: "reads", number: number{rate, 0, 1e10}, num: func(n *Namespace) *model.Triple { return &n.Reads }},
-	{name: "writes", number: number{rate, 0, 1e10}, num: func(n *Namespace) *model.Triple { return &n.Writes }},
-	{name: "updates", number: number{rate, 0, 1e10}, num: func(n *Namespace) *model.Triple { return &n.Updates }},
-	{name: "deletes", number: number{rate, 0, 1e10}, num: func(n *Namespace) *model.Triple { return &n.Deletes }},
-	{name: "keep-deletes", number: number{seconds, 0, retention.MaxKeepDeletes.Seconds()}, num: func(n *Namespace) *model.Triple { return &n.KeepDeletes }},
-	{name: "peak-factor", number: number{plain, 1, 1000}, num: func(n *Namespace) *model.Triple { return &n.PeakFactor }},
-	{name: "growth-per-month", number: number{fraction, 0, 10}, num: func(n *Namespace) *model.Triple { return &n.Growth }},
-	{name: "zipf", number: number{plain, 0, 3}, num: func(n *Namespace) *model.Triple { return &n.Zipf }},
+	numericField("bins", count, 1, 1e6, func(n *Namespace) *model.Triple { return &n.Bins }),
+	numericField("bin-name-bytes", count, 1, 1e6, func(n *Namespace) *model.Triple { return &n.BinName }),
+	numericField("set-bytes", count, 0, 1e6, func(n *Namespace) *model.Triple { return &n.SetName }),
+	numericField("key-bytes", count, 0, 1e6, func(n *Namespace) *model.Triple { return &n.Key }),
+	numericField("reads", rate, 0, 1e10, func(n *Namespace) *model.Triple { return &n.Reads }),
+	numericField("writes", rate, 0, 1e10, func(n *Namespace) *model.Triple { return &n.Writes }),
+	numericField("updates", rate, 0, 1e10, func(n *Namespace) *model.Triple { return &n.Updates }),
+	numericField("deletes", rate, 0, 1e10, func(n *Namespace) *model.Triple { return &n.Deletes }),
+	numericField("keep-deletes", seconds, 0, retention.MaxKeepDeletes.Seconds(),
+		func(n *Namespace) *model.Triple { return &n.KeepDeletes }),
+	numericField("peak-factor", plain, 1, 1000, func(n *Namespace) *model.Triple { return &n.PeakFactor }),
+	numericField("growth-per-month", fraction, 0, 10, func(n *Namespace) *model.Triple { return &n.Growth }),
+	numericField("zipf", plain, 0, 3, func(n *Namespace) *model.Triple { return &n.Zipf }),
 }, observedFields, peakFields)
 
 var topFields = slices.Concat([]field[Requirements]{
@@ -142,59 +151,66 @@ var topFields = slices.Concat([]field[Requirements]{
 		r.Name = s
 		return nil
 	}},
-	{name: "connections", number: number{count, 1, 1e7}, num: func(r *Requirements) *model.Triple { return &r.Connections }},
-	{name: "pipeline", number: number{plain, 1, 1e5}, num: func(r *Requirements) *model.Triple { return &r.Pipeline }},
-	{name: "redundancy.replication-factor", get: func(r *Requirements) string { return printInts(r.Redundancy.Copies) }, set: func(r *Requirements, s string) (err error) {
-		if s == "choose" {
-			s = "1,2,3,4"
-		}
-		r.Redundancy.Copies, err = parseInts(s)
-		return err
-	}},
-	{name: "redundancy.mode", get: func(r *Requirements) string { return either(r.Redundancy.Strong, "sc", "ap") }, set: func(r *Requirements, s string) error {
-		return choose(&r.Redundancy.Strong, s, "ap", "sc")
-	}},
-	whole("redundancy.fail-nodes", func(r *Requirements) *int { return &r.Redundancy.FailNodes }),
-	whole("redundancy.fail-racks", func(r *Requirements) *int { return &r.Redundancy.FailRacks }),
-	{name: "redundancy.racks", get: func(r *Requirements) string { return printInts(r.Redundancy.Racks) }, set: func(r *Requirements, s string) (err error) {
-		r.Redundancy.Racks, err = parseInts(s)
-		return err
-	}},
-	whole("redundancy.sites", func(r *Requirements) *int { return &r.Redundancy.Sites }),
-	{name: "redundancy.node-mttf", number: number{seconds, 3600, 1e6 * secondsPerYear}, num: func(r *Requirements) *model.Triple { return &r.Redundancy.NodeMTTF }},
-	{name: "redundancy.rack-mttf", number: number{seconds, 0, 1e6 * secondsPerYear}, num: func(r *Requirements) *model.Triple { return &r.Redundancy.RackMTTF }},
-	{name: "redundancy.node-downtime", number: number{seconds, 0, secondsPerYear}, num: func(r *Requirements) *model.Triple { return &r.Redundancy.Downtime }},
-	{name: "redundancy.zone-round-trip", number: number{seconds, 0, 10}, num: func(r *Requirements) *model.Triple { return &r.Redundancy.ZoneRoundTrip }},
-	single("redundancy.migrate-fill-delay", seconds, 24*3600, func(r *Requirements) *float64 { return &r.Redundancy.FillDelay }),
+	numericField("connections", count, 1, 1e7, func(r *Requirements) *model.Triple { return &r.Connections }),
+	numericField("pipeline", plain, 1, 1e5, func(r *Requirements) *model.Triple { return &r.Pipeline }),
+	{
+		name: "redundancy.replication-factor",
+		get:  func(r *Requirements) string { return printInts(r.Redundancy.Copies) },
+		set: func(r *Requirements, s string) (err error) {
+			if s == "choose" {
+				s = "1,2,3,4"
+			}
+			r.Redundancy.Copies, err = parseInts(s)
+			return err
+		},
+	},
+	choiceField("redundancy.mode", "ap", "sc", func(r *Requirements) *bool { return &r.Redundancy.Strong }),
+	countField("redundancy.fail-nodes", func(r *Requirements) *int { return &r.Redundancy.FailNodes }),
+	countField("redundancy.fail-racks", func(r *Requirements) *int { return &r.Redundancy.FailRacks }),
+	{
+		name: "redundancy.racks",
+		get:  func(r *Requirements) string { return printInts(r.Redundancy.Racks) },
+		set: func(r *Requirements, s string) (err error) {
+			r.Redundancy.Racks, err = parseInts(s)
+			return err
+		},
+	},
+	countField("redundancy.sites", func(r *Requirements) *int { return &r.Redundancy.Sites }),
+	numericField("redundancy.node-mttf", seconds, 3600, 1e6*secondsPerYear,
+		func(r *Requirements) *model.Triple { return &r.Redundancy.NodeMTTF }),
+	numericField("redundancy.rack-mttf", seconds, 0, 1e6*secondsPerYear,
+		func(r *Requirements) *model.Triple { return &r.Redundancy.RackMTTF }),
+	numericField("redundancy.node-downtime", seconds, 0, secondsPerYear,
+		func(r *Requirements) *model.Triple { return &r.Redundancy.Downtime }),
+	numericField("redundancy.zone-round-trip", seconds, 0, 10, func(r *Requirements) *model.Triple { return &r.Redundancy.ZoneRoundTrip }),
+	floatField("redundancy.migrate-fill-delay", seconds, 24*3600, func(r *Requirements) *float64 { return &r.Redundancy.FillDelay }),
 
-	single("targets.read-p99", seconds, 3600, func(r *Requirements) *float64 { return &r.Targets.ReadP99 }),
-	single("targets.write-p99", seconds, 3600, func(r *Requirements) *float64 { return &r.Targets.WriteP99 }),
-	single("targets.degraded-read-p99", seconds, 3600, func(r *Requirements) *float64 { return &r.Targets.DegradedReadP99 }),
-	single("targets.degraded-write-p99", seconds, 3600, func(r *Requirements) *float64 { return &r.Targets.DegradedWriteP99 }),
-	single("targets.rebuild", seconds, secondsPerYear, func(r *Requirements) *float64 { return &r.Targets.Rebuild }),
-	single("targets.durability-nines", plain, 30, func(r *Requirements) *float64 { return &r.Targets.Durability }),
-	single("targets.unavailable-per-year", seconds, secondsPerYear, func(r *Requirements) *float64 { return &r.Targets.Unavailable }),
+	floatField("targets.read-p99", seconds, 3600, func(r *Requirements) *float64 { return &r.Targets.ReadP99 }),
+	floatField("targets.write-p99", seconds, 3600, func(r *Requirements) *float64 { return &r.Targets.WriteP99 }),
+	floatField("targets.degraded-read-p99", seconds, 3600, func(r *Requirements) *float64 { return &r.Targets.DegradedReadP99 }),
+	floatField("targets.degraded-write-p99", seconds, 3600, func(r *Requirements) *float64 { return &r.Targets.DegradedWriteP99 }),
+	floatField("targets.rebuild", seconds, secondsPerYear, func(r *Requirements) *float64 { return &r.Targets.Rebuild }),
+	floatField("targets.durability-nines", plain, 30, func(r *Requirements) *float64 { return &r.Targets.Durability }),
+	floatField("targets.unavailable-per-year", seconds, secondsPerYear, func(r *Requirements) *float64 { return &r.Targets.Unavailable }),
 
-	{name: "limits.memory", number: number{fraction, 0.01, 1}, num: func(r *Requirements) *model.Triple { return &r.Limits.Memory }},
-	{name: "limits.memory-reserve", number: number{size, 0, 1e13}, num: func(r *Requirements) *model.Triple { return &r.Limits.MemoryReserve }},
-	{name: "limits.device", number: number{fraction, 0, 1}, num: func(r *Requirements) *model.Triple { return &r.Limits.Device }},
-	{name: "limits.device-iops", number: number{fraction, 0.01, 1}, num: func(r *Requirements) *model.Triple { return &r.Limits.IOPS }},
-	{name: "limits.device-bandwidth", number: number{fraction, 0.01, 1}, num: func(r *Requirements) *model.Triple { return &r.Limits.Bandwidth }},
-	{name: "limits.cpu", number: number{fraction, 0.01, 1}, num: func(r *Requirements) *model.Triple { return &r.Limits.CPU }},
-	{name: "limits.network", number: number{fraction, 0.01, 1}, num: func(r *Requirements) *model.Triple { return &r.Limits.Network }},
-	{name: "limits.drive-writes-per-day", number: number{plain, 0, 1000}, num: func(r *Requirements) *model.Triple { return &r.Limits.DWPD }},
+	numericField("limits.memory", fraction, 0.01, 1, func(r *Requirements) *model.Triple { return &r.Limits.Memory }),
+	numericField("limits.memory-reserve", size, 0, 1e13, func(r *Requirements) *model.Triple { return &r.Limits.MemoryReserve }),
+	numericField("limits.device", fraction, 0, 1, func(r *Requirements) *model.Triple { return &r.Limits.Device }),
+	numericField("limits.device-iops", fraction, 0.01, 1, func(r *Requirements) *model.Triple { return &r.Limits.IOPS }),
+	numericField("limits.device-bandwidth", fraction, 0.01, 1, func(r *Requirements) *model.Triple { return &r.Limits.Bandwidth }),
+	numericField("limits.cpu", fraction, 0.01, 1, func(r *Requirements) *model.Triple { return &r.Limits.CPU }),
+	numericField("limits.network", fraction, 0.01, 1, func(r *Requirements) *model.Triple { return &r.Limits.Network }),
+	numericField("limits.drive-writes-per-day", plain, 0, 1000, func(r *Requirements) *model.Triple { return &r.Limits.DWPD }),
 
-	whole("xdr.targets", func(r *Requirements) *int { return &r.XDR.Targets }),
-	{name: "xdr.link", number: number{bitrate, 0, 1e12}, num: func(r *Requirements) *model.Triple { return &r.XDR.Link }},
-	{name: "xdr.outage", number: number{seconds, 0, secondsPerYear}, num: func(r *Requirements) *model.Triple { return &r.XDR.Outage }},
+	countField("xdr.targets", func(r *Requirements) *int { return &r.XDR.Targets }),
+	numericField("xdr.link", bitrate, 0, 1e12, func(r *Requirements) *model.Triple { return &r.XDR.Link }),
+	numericField("xdr.outage", seconds, 0, secondsPerYear, func(r *Requirements) *model.Triple { return &r.XDR.Outage }),
 
 	trafficPrice("traffic.cross-zone-usd-per-gb", func(r *Requirements) **float64 { return &r.Traffic.CrossZone }),
 	trafficPrice("traffic.xdr-usd-per-gb", func(r *Requirements) **float64 { return &r.Traffic.XDR }),
-	{name: "traffic.read-from", get: func(r *Requirements) string { return either(r.Traffic.ZoneReads, "zone", "master") }, set: func(r *Requirements, s string) error {
-		return choose(&r.Traffic.ZoneReads, s, "master", "zone")
-	}},
+	choiceField("traffic.read-from", "master", "zone", func(r *Requirements) *bool { return &r.Traffic.ZoneReads }),
 
-	bounded("today.servers", 0, serversMost, func(r *Requirements) *int { return &r.Today.Servers }),
+	intField("today.servers", 0, maxServers, func(r *Requirements) *int { return &r.Today.Servers }),
 	{name: "today.type", get: func(r *Requirements) string { return r.Today.Type }, set: func(r *Requirements, s string) error {
 		if len(s) > 64 {
 			return fmt.Errorf("%d characters, want at most 64", len(s))
@@ -202,7 +218,7 @@ var topFields = slices.Concat([]field[Requirements]{
 		r.Today.Type = s
 		return nil
 	}},
-	single("today.usd-per-hour", dollars, 1e9, func(r *Requirements) *float64 { return &r.Today.USD }),
+	floatField("today.usd-per-hour", dollars, 1e9, func(r *Requirements) *float64 { return &r.Today.USD }),
 
 	wordList("catalog.files", func(r *Requirements) *[]string { return &r.Catalogs }),
 	wordList("catalog.types", func(r *Requirements) *[]string { return &r.Types }),
@@ -213,21 +229,25 @@ var topFields = slices.Concat([]field[Requirements]{
 		r.Price = catalog.Price(s)
 		return nil
 	}},
-	{name: "budget-usd-per-hour", number: number{dollars, 0, 1e9}, num: func(r *Requirements) *model.Triple { return &r.Budget }},
-	single("horizon-months", plain, 600, func(r *Requirements) *float64 { return &r.Horizon }),
-	single("probability", fraction, 0.999, func(r *Requirements) *float64 { return &r.Probability }),
-	bounded("draws", 100, 100_000, func(r *Requirements) *int { return &r.Draws }),
-	{name: "seed", get: func(r *Requirements) string { return strconv.FormatUint(r.Seed, 10) }, set: func(r *Requirements, s string) (err error) {
-		if r.Seed, err = strconv.ParseUint(strings.TrimSpace(s), 10, 64); err != nil {
-			err = fmt.Errorf("%q: want a whole number", s)
-		}
-		return err
-	}},
-	bounded("max-nodes", 1, MaxNodes, func(r *Requirements) *int { return &r.MaxNodes }),
+	numericField("budget-usd-per-hour", dollars, 0, 1e9, func(r *Requirements) *model.Triple { return &r.Budget }),
+	floatField("horizon-months", plain, 600, func(r *Requirements) *float64 { return &r.Horizon }),
+	floatField("probability", fraction, 0.999, func(r *Requirements) *float64 { return &r.Probability }),
+	intField("draws", 100, 100_000, func(r *Requirements) *int { return &r.Draws }),
+	{
+		name: "seed",
+		get:  func(r *Requirements) string { return strconv.FormatUint(r.Seed, 10) },
+		set: func(r *Requirements, s string) (err error) {
+			if r.Seed, err = strconv.ParseUint(strings.TrimSpace(s), 10, 64); err != nil {
+				err = fmt.Errorf("%q: want a whole number", s)
+			}
+			return err
+		},
+	},
+	intField("max-nodes", 1, MaxNodes, func(r *Requirements) *int { return &r.MaxNodes }),
 }, priceFields, storeFields, guaranteeFields, measurementFields, applicationFields, cacheFields)
 
-// serversMost bounds what runs today.
-const serversMost = 100_000
+// maxServers bounds the servers and the processes of today's cluster.
+const maxServers = 100_000
 
 func either(yes bool, a, b string) string {
 	if yes {
@@ -236,8 +256,8 @@ func either(yes bool, a, b string) string {
 	return b
 }
 
-// choose sets to for one of two words.
-func choose(to *bool, s, no, yes string) error {
+// parseChoice parses one of two words, and sets *to to whether it was the word yes.
+func parseChoice(to *bool, s, no, yes string) error {
 	if !strings.EqualFold(s, no) && !strings.EqualFold(s, yes) {
 		return fmt.Errorf("%q: want %s or %s", s, no, yes)
 	}
@@ -245,23 +265,29 @@ func choose(to *bool, s, no, yes string) error {
 	return nil
 }
 
-func whole(name string, at func(*Requirements) *int) field[Requirements] {
-	return bounded(name, 0, MaxNodes, at)
+// countField returns a field that holds an integer from 0 to MaxNodes.
+func countField(name string, at func(*Requirements) *int) field[Requirements] {
+	return intField(name, 0, MaxNodes, at)
 }
 
-func bounded(name string, least, most int, at func(*Requirements) *int) field[Requirements] {
-	return field[Requirements]{name: name, get: func(r *Requirements) string { return strconv.Itoa(*at(r)) }, set: func(r *Requirements, s string) error {
-		n, err := units.ParseCount(s)
-		if err != nil || n < int64(least) || n > int64(most) {
-			return fmt.Errorf("%q: want a whole number of %d to %d", s, least, most)
-		}
-		*at(r) = int(n)
-		return nil
-	}}
+// intField returns a field that holds an integer in the given range.
+func intField(name string, least, most int, at func(*Requirements) *int) field[Requirements] {
+	return field[Requirements]{
+		name: name,
+		get:  func(r *Requirements) string { return strconv.Itoa(*at(r)) },
+		set: func(r *Requirements, s string) error {
+			n, err := units.ParseCount(s)
+			if err != nil || n < int64(least) || n > int64(most) {
+				return fmt.Errorf("%q: want a whole number of %d to %d", s, least, most)
+			}
+			*at(r) = int(n)
+			return nil
+		},
+	}
 }
 
-// single is a number without percentiles: a target is a decision.
-func single[T any](name string, k kind, most float64, at func(*T) *float64) field[T] {
+// floatField returns a field that holds a number without percentiles, such as a target, which is never uncertain.
+func floatField[T any](name string, k kind, most float64, at func(*T) *float64) field[T] {
 	return field[T]{name: name, get: func(r *T) string { return k.print(*at(r)) }, set: func(r *T, s string) error {
 		v, err := k.parse(s)
 		if err != nil {
@@ -275,7 +301,7 @@ func single[T any](name string, k kind, most float64, at func(*T) *float64) fiel
 	}}
 }
 
-// trafficPrice is a price in US dollars, or "provider" for that of the machine's provider.
+// trafficPrice returns a field that holds a price in US dollars, or "provider" for the price of the machine's provider.
 func trafficPrice(name string, at func(*Requirements) **float64) field[Requirements] {
 	const provider, most = "provider", 1000
 	get := func(r *Requirements) string {
@@ -299,15 +325,20 @@ func trafficPrice(name string, at func(*Requirements) **float64) field[Requireme
 }
 
 func wordList(name string, at func(*Requirements) *[]string) field[Requirements] {
-	return field[Requirements]{name: name, get: func(r *Requirements) string { return strings.Join(*at(r), ",") }, set: func(r *Requirements, s string) error {
-		*at(r) = nil
-		for w := range strings.SplitSeq(s, ",") {
-			if w = strings.TrimSpace(w); w != "" {
-				*at(r) = append(*at(r), w)
+	return field[Requirements]{
+		name: name,
+		get:  func(r *Requirements) string { return strings.Join(*at(r), ",") },
+		set: func(r *Requirements, s string) error {
+			*at(r) = nil
+			for w := range strings.SplitSeq(s, ",") {
+				w = strings.TrimSpace(w)
+				if w != "" {
+					*at(r) = append(*at(r), w)
+				}
 			}
-		}
-		return nil
-	}}
+			return nil
+		},
+	}
 }
 
 func parseInts(s string) ([]int, error) {
@@ -353,7 +384,8 @@ func parseSizes(n *Namespace, s string) error {
 		if err != nil || w < 0 || v < 1 || len(list) == maxSizes {
 			return fmt.Errorf("%q: want at most %d sizes of at least 1 byte with shares of at least 0", part, maxSizes)
 		}
-		list, sum = append(list, SizeShare{v, w}), sum+w
+		list = append(list, SizeShare{v, w})
+		sum += w
 	}
 	if sum <= 0 {
 		return fmt.Errorf("%q: the shares sum to 0", s)
@@ -373,7 +405,7 @@ func printSizes(n *Namespace) string {
 	return strings.Join(b, ",")
 }
 
-// hint names the key whose last part is key, or else the nearest one.
+// hint returns a suggestion for an unknown key: the key with the same last part, or else the most similar one.
 func (r *Requirements) hint(key string) string {
 	all := slices.Sorted(maps.Keys(synonyms))
 	for _, f := range topFields {

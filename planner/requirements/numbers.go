@@ -52,7 +52,7 @@ func (k kind) parse(s string) (float64, error) {
 	return units.ParseNumber(s)
 }
 
-// print gives a text that parse reads back exactly.
+// print returns a text that parse reads back exactly.
 func (k kind) print(v float64) string {
 	text := strconv.FormatFloat(v, 'f', -1, 64)
 	switch k {
@@ -78,25 +78,25 @@ func (k kind) print(v float64) string {
 	return text
 }
 
-// short gives a bound for people.
-func (k kind) short(v float64) string {
+// formatBound formats the bound of a range for an error message.
+func (k kind) formatBound(v float64) string {
 	if k == size {
 		return units.Bytes(v).Human()
 	}
 	return k.print(v)
 }
 
-// triple reads a number, or three with commas: p10, p50, p90.
-func (k kind) triple(s string) (model.Triple, error) {
+// parseTriple reads a number, or three with commas: p10, p50, p90.
+func (k kind) parseTriple(s string) (model.Triple, error) {
 	if strings.Contains(s, ", ") {
-		return k.numbers(strings.Split(s, ", "))
+		return k.parseNumbers(strings.Split(s, ", "))
 	}
 	parts := strings.Split(s, ",")
-	one, err := k.numbers([]string{s})
+	one, err := k.parseNumbers([]string{s})
 	if len(parts) < 3 || len(parts) > 3 && err == nil { // 20,000 and 1,5
 		return one, err
 	}
-	three, err3 := k.numbers(parts)
+	three, err3 := k.parseNumbers(parts)
 	switch {
 	case err == nil && err3 == nil: // 1,200,300
 		return one, fmt.Errorf("%q is ambiguous: write one number without commas, or three numbers with a space after each comma", s)
@@ -106,8 +106,8 @@ func (k kind) triple(s string) (model.Triple, error) {
 	return three, err3
 }
 
-// numbers reads one number or three.
-func (k kind) numbers(parts []string) (model.Triple, error) {
+// parseNumbers reads one number or three.
+func (k kind) parseNumbers(parts []string) (model.Triple, error) {
 	s := strings.Join(parts, ",")
 	if len(parts) != 1 && len(parts) != 3 {
 		return model.Triple{}, fmt.Errorf("%q: want one number, or three: p10, p50, p90", s)

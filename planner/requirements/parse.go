@@ -16,10 +16,10 @@ import (
 	"headroom/workloads/text"
 )
 
-// Error is a fault in a requirements file, with its place.
+// Error is an error in a requirements file, with its position.
 type Error = strict.Error
 
-// fileKind bounds a requirements file: every key of 32 namespaces is 20 KB.
+// fileKind bounds the size of a requirements file. One that sets every key of 32 namespaces has 20 KB.
 var fileKind = strict.Kind{What: "a requirements file", Limit: 1 << 20}
 
 // Load reads requirements: a shipped example by its name, a file, or "-" for
@@ -37,8 +37,7 @@ func Load(name string) (*Requirements, error) {
 	return Parse(text.Name(name), b)
 }
 
-// Parse reads a requirements file, name is for errors, and validates it.
-// Errors of a key are *Error.
+// Parse parses and validates a requirements file. name appears in error messages. An error in a key is an *Error.
 func Parse(name string, b []byte) (*Requirements, error) {
 	return parseAndCheck(name, b, (*Requirements).Validate)
 }
@@ -65,7 +64,7 @@ type walker struct {
 	r *Requirements
 }
 
-// sections are the prefixes of dotted keys, blocks in a file.
+// sections lists the prefixes of dotted keys. Each is a block in the file.
 var sections = []string{"redundancy", "targets", "limits", "xdr", "traffic", "store", "application", "today", "cache", "catalog", "license"}
 
 func (w *walker) top(key *token.Token, v ast.Node) error {
@@ -121,7 +120,7 @@ func (w *walker) namespaces(v ast.Node) error {
 func setNode[T any](w *walker, to *T, fields []field[T], prefix string, key *token.Token, v ast.Node) error {
 	i := slices.IndexFunc(fields, func(f field[T]) bool { return f.name == canonical(prefix+key.Value) })
 	if i < 0 {
-		return w.Fault(key, "unknown key %q%s", key.Value, nearest(fields, prefix, key.Value))
+		return w.Fault(key, "unknown key %q%s", key.Value, suggestKey(fields, prefix, key.Value))
 	}
 	s, err := nodeText(v)
 	if err == nil {
@@ -136,9 +135,9 @@ func setNode[T any](w *walker, to *T, fields []field[T], prefix string, key *tok
 	return nil
 }
 
-// nearest names the key that was meant, first one that is right but in the
-// wrong place: a common slip.
-func nearest[T any](fields []field[T], prefix, key string) string {
+// suggestKey returns a suggestion for an unknown key. It first looks for a valid key in the wrong block, which is a
+// common mistake.
+func suggestKey[T any](fields []field[T], prefix, key string) string {
 	if synonyms["redundancy."+key] != "" {
 		return fmt.Sprintf("; %q belongs below \"redundancy:\"", key)
 	}
@@ -198,7 +197,8 @@ func nodeText(n ast.Node) (string, error) {
 		if !ok {
 			return "", errors.New("want single values")
 		}
-		keys, values = append(keys, it.Key().GetToken().Value), append(values, s)
+		keys = append(keys, it.Key().GetToken().Value)
+		values = append(values, s)
 	}
 	return mapText(keys, values)
 }
@@ -239,7 +239,7 @@ func mapText(keys, values []string) (string, error) {
 	return strings.Join(out, ", "), nil
 }
 
-// MarshalJSON gives an object that Parse reads back, as JSON is YAML.
+// MarshalJSON returns an object that Parse reads back, because JSON is valid YAML.
 func (r *Requirements) MarshalJSON() ([]byte, error) {
 	out := map[string]any{"version": 1}
 	for _, f := range topFields {

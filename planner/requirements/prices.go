@@ -30,12 +30,12 @@ func (l License) Priced() bool { return l.PerNode+l.PerTB > 0 }
 
 var priceFields = optional(
 	shortText("catalog.provider", catalog.ProviderName, func(r *Requirements) *string { return &r.Provider }),
-	single("license.usd-per-node-month", dollars, 1e9, func(r *Requirements) *float64 { return &r.License.PerNode }),
-	single("license.usd-per-tb-month", dollars, 1e9, func(r *Requirements) *float64 { return &r.License.PerTB }),
+	floatField("license.usd-per-node-month", dollars, 1e9, func(r *Requirements) *float64 { return &r.License.PerNode }),
+	floatField("license.usd-per-tb-month", dollars, 1e9, func(r *Requirements) *float64 { return &r.License.PerTB }),
 	shortText("license.store", strings.ToLower, func(r *Requirements) *string { return &r.License.Store }),
 )
 
-// shortText is a name that is stored in its normal form.
+// shortText returns a field that holds a short name, which is normalized when it is set.
 func shortText(name string, normal func(string) string, at func(*Requirements) *string) field[Requirements] {
 	const maxLength = 64
 	return field[Requirements]{name: name, get: func(r *Requirements) string { return *at(r) }, set: func(r *Requirements, s string) error {

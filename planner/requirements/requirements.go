@@ -48,10 +48,10 @@ type Requirements struct {
 	Provider string // the only cloud to consider, or AllProviders; empty: that of today's type, if any
 	License  License
 
-	Budget      model.Triple // USD per hour for the whole bill, 0: none
-	Horizon     float64      // months of growth that the plan must carry
-	Probability float64      // that the plan must be feasible with
-	Draws       int          // of the Monte-Carlo
+	Budget      model.Triple // US dollars per hour for the whole bill; zero means no limit
+	Horizon     float64      // the months of growth that the plan must cover
+	Probability float64      // the required probability of meeting the requirements
+	Draws       int          // the number of Monte Carlo samples
 	Seed        uint64       // accepted for files of earlier releases; plans do not depend on it
 	MaxNodes    int
 
@@ -60,32 +60,32 @@ type Requirements struct {
 	Warnings []string
 }
 
-// Namespace is the data and the load of one namespace. Rates are per second
-// and averages: PeakFactor times as much must be carried.
+// Namespace is the data and the load of one namespace. Rates are averages per second. The cluster must sustain
+// PeakFactor times those rates.
 type Namespace struct {
 	Name      string
-	Flash     bool // records on devices, else in memory
-	CommitAll bool // a write waits for all copies
-	SyncWrite bool // and for the device (commit-to-device)
+	Flash     bool // records are on devices instead of in memory
+	CommitAll bool // a write waits for all replicas
+	SyncWrite bool // a write waits for the device (commit-to-device)
 
 	Records    model.Triple
-	InsertRate model.Triple // with TTL: another way to say Records, and writes
+	InsertRate model.Triple // new records per second; multiplied by TTL, it replaces Records
 	TTL        model.Triple // seconds
 	ValueBytes model.Triple
 	ValueSizes []SizeShare // a distribution instead of ValueBytes
 	Bins       model.Triple
 	BinName    model.Triple // bytes of a bin's name
-	SetName    model.Triple
+	SetName    model.Triple // bytes of the set's name
 	Key        model.Triple // bytes of a stored key
 
 	Reads       model.Triple
-	Writes      model.Triple // whole records
-	Updates     model.Triple // a part of a record: read and write
+	Writes      model.Triple // writes of whole records
+	Updates     model.Triple // updates of a part of a record, which cost a read and a write
 	Deletes     model.Triple
 	KeepDeletes model.Triple // seconds that the node remembers a delete; 0: the node's default
 	PeakFactor  model.Triple
-	Growth      model.Triple // per month, 0.03 is 3 %, of records and rates
-	Zipf        model.Triple // exponent of the popularity of keys, 0: uniform
+	Growth      model.Triple // monthly growth of records and rates; 0.03 is 3 %
+	Zipf        model.Triple // the exponent of the key popularity; zero means uniform
 
 	HotKey   float64 // the share of the operations on the most popular record, if Zipf gives less
 	Expiring float64 // the share of records with a TTL; zero means all if TTL is set, and otherwise none
@@ -108,7 +108,7 @@ type Redundancy struct {
 	Sites     int
 	NodeMTTF  model.Triple // seconds
 	RackMTTF  model.Triple // seconds, 0: racks do not fail
-	Downtime  model.Triple // seconds that a failed node is away
+	Downtime  model.Triple // seconds until a failed node returns or is replaced
 	FillDelay float64      // the nodes' migrate-fill-delay, in seconds
 	// ZoneRoundTrip is the time, in seconds, that a round trip between two racks or zones adds.
 	// Zero means that it is not known.
@@ -117,15 +117,15 @@ type Redundancy struct {
 
 // Targets are the service levels to meet. Zero means no target. Times are in seconds.
 type Targets struct {
-	ReadP99, WriteP99                 float64 // healthy
-	DegradedReadP99, DegradedWriteP99 float64 // in every other state; 0: as healthy
-	Rebuild                           float64 // full redundancy after a loss
-	Durability                        float64 // nines of a year without loss of a partition
-	Unavailable                       float64 // of a year, per partition
+	ReadP99, WriteP99                 float64 // in the healthy state
+	DegradedReadP99, DegradedWriteP99 float64 // in every other state; zero means the same as when healthy
+	Rebuild                           float64 // the time from a failure until redundancy is complete
+	Durability                        float64 // the probability of losing no partition in a year, in nines
+	Unavailable                       float64 // the downtime of a partition per year
 	HitRatio                          float64 // the share of reads that find their key in a cache
 }
 
-// Percentiles reports whether there is a target for one.
+// Percentiles reports whether any latency percentile has a target.
 func (t *Targets) Percentiles() bool {
 	return max(t.ReadP99, t.WriteP99, t.DegradedReadP99, t.DegradedWriteP99) > 0
 }
@@ -134,14 +134,13 @@ func (t *Targets) Percentiles() bool {
 type Limits struct {
 	Memory        model.Triple
 	MemoryReserve model.Triple // bytes for the system
-	Device        model.Triple // 0: chosen with the low-water mark
+	Device        model.Triple // zero leaves only the limit that defragmentation sets
 	IOPS          model.Triple
 	Bandwidth     model.Triple
 	CPU           model.Triple
 	Network       model.Triple
-	// DWPD is how many drive writes a day devices bear that have no rating. Zero:
-	// those of rented machines are not judged by their wear, which their owner
-	// bears; those that are owned bear ratedDWPD.
+	// DWPD is the allowed drive writes per day for devices without a rating. If it is zero, the wear of rented machines
+	// is ignored, because the provider pays for it, and owned devices get a default rating.
 	DWPD model.Triple
 }
 
@@ -149,7 +148,7 @@ type Limits struct {
 type XDR struct {
 	Targets int
 	Link    model.Triple // bytes per second
-	Outage  model.Triple // seconds of a lost link to be caught up with
+	Outage  model.Triple // the seconds of a link outage from which XDR must catch up
 }
 
 // Traffic overrides the provider's prices for network traffic, in US dollars per GiB.
@@ -159,12 +158,12 @@ type Traffic struct {
 	XDR       *float64 // to other clusters
 	// ZoneReads says that clients read from a replica in their own zone, if there is one.
 	ZoneReads bool
-	// RacksAreRegions bills traffic between racks at the XDR price. It is no key of the file.
+	// RacksAreRegions bills traffic between racks at the XDR price. It is not a key of the file.
 	RacksAreRegions bool
 }
 
-// MaxNodes is the largest cluster that can be planned. A running cluster has at
-// most cluster.MaxMembers nodes, and a larger plan says so.
+// MaxNodes is the largest cluster that can be planned. A running cluster has at most cluster.MaxMembers nodes, and a
+// plan for more contains a warning.
 const MaxNodes = 1000
 
 // maxNamespaces bounds the work of a plan, and maxName the length of a namespace's name. A store
@@ -177,8 +176,7 @@ func Defaults() Requirements {
 		Redundancy: Redundancy{Copies: []int{2}, FailNodes: 1, Racks: []int{1}, Sites: 1,
 			NodeMTTF: model.Point(4 * 8766 * 3600), Downtime: model.Point(3600)},
 		Limits: Limits{
-			// The conservative set to begin with: a third to two fifths of each
-			// resource is left for what the averages hide.
+			// These conservative defaults leave 30 to 40 % of each resource for the bursts that averages hide.
 			Memory: model.Point(0.7), MemoryReserve: model.Point(4 << 30), IOPS: model.Point(0.6), Bandwidth: model.Point(0.6),
 			CPU: model.Point(0.6), Network: model.Point(0.6),
 		},
@@ -191,25 +189,31 @@ func Defaults() Requirements {
 }
 
 func namespaceDefaults() Namespace {
-	return Namespace{CommitAll: true, ValueBytes: model.Point(100), Bins: model.Point(1), BinName: model.Point(2), PeakFactor: model.Point(1)}
+	return Namespace{
+		CommitAll:  true,
+		ValueBytes: model.Point(100),
+		Bins:       model.Point(1),
+		BinName:    model.Point(2),
+		PeakFactor: model.Point(1),
+	}
 }
 
 // MaxCopies is the node's greatest replication factor.
 const MaxCopies = 16
 
-// Validate reports the first thing that makes the requirements unusable,
-// beginning with its key.
+// Validate returns the first error in the requirements. The message begins with the key concerned.
 func (r *Requirements) Validate() error {
 	if err := r.validateStored(); err != nil {
 		return err
 	}
 	if i := slices.IndexFunc(r.Namespaces, func(n Namespace) bool { return !n.CommitAll }); i >= 0 && r.Redundancy.Strong {
-		return fmt.Errorf("namespace %q: commit: master is incompatible with redundancy.mode: sc, in which a write waits for all replicas; set commit: all", r.Namespaces[i].Name)
+		return fmt.Errorf("namespace %q: commit: master is incompatible with redundancy.mode: sc, in which a write waits for all replicas; set commit: all",
+			r.Namespaces[i].Name)
 	}
 	return nil
 }
 
-// validateStored is the part of Validate that the requirements in every stored plan pass.
+// validateStored makes the checks of Validate that plans of all earlier releases also pass.
 func (r *Requirements) validateStored() error {
 	if len(r.Namespaces) == 0 {
 		return errors.New("namespaces: missing, want at least one entry that begins with \"- name: …\"")
@@ -255,7 +259,8 @@ func (d *Redundancy) validate(maxNodes int) error {
 	case d.FailNodes > maxFailures:
 		return fmt.Errorf("redundancy.fail-nodes: %d, want at most %d", d.FailNodes, maxFailures)
 	case d.FailRacks < 0 || d.FailRacks >= slices.Max(d.Racks):
-		return fmt.Errorf("redundancy.fail-racks: %d of %d racks: at least one must remain; set redundancy.racks or redundancy.zones", d.FailRacks, slices.Max(d.Racks))
+		return fmt.Errorf("redundancy.fail-racks: %d of %d racks: at least one must remain; set redundancy.racks or redundancy.zones",
+			d.FailRacks, slices.Max(d.Racks))
 	case d.Sites < 1:
 		return fmt.Errorf("redundancy.sites: %d, want at least 1", d.Sites)
 	}
@@ -334,8 +339,8 @@ func (r *Requirements) checkNumbers() error {
 		if err := t.Check(); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
-		if t.P10 < f.least || t.P90 > f.most {
-			return fmt.Errorf("%s: %v, want %s to %s", name, t, f.kind.print(f.least), f.kind.print(f.most))
+		if t.P10 < f.low || t.P90 > f.high {
+			return fmt.Errorf("%s: %v, want %s to %s", name, t, f.kind.print(f.low), f.kind.print(f.high))
 		}
 		return nil
 	}
@@ -358,8 +363,7 @@ func (r *Requirements) checkNumbers() error {
 	return nil
 }
 
-// Uncertain lists the numbers that are not points, in the order of the file.
-// The pointers are into r.
+// Uncertain lists the numbers that are given as ranges, in the order of the file. The pointers point into r.
 func (r *Requirements) Uncertain() []model.Named {
 	var list []model.Named
 	for i := range r.Namespaces {

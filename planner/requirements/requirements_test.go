@@ -73,7 +73,8 @@ func TestTheExampleOfEveryKeyHasTheDefaults(t *testing.T) {
 }
 
 func TestNumbersTakeUnitsAndPercentiles(t *testing.T) {
-	r := parse(t, `{version: 1, namespaces: [{name: a, records: [1M, 2M, 4M], reads: {p10: 1k/s, p50: 2k/s, p90: 3k/s}, value-sizes: {100B: 1, 1KiB: 3}, growth-per-month: 5%, ttl: 2d}],
+	r := parse(t, `{version: 1, namespaces: [{name: a, records: [1M, 2M, 4M], reads: {p10: 1k/s, p50: 2k/s, p90: 3k/s},
+  value-sizes: {100B: 1, 1KiB: 3}, growth-per-month: 5%, ttl: 2d}],
 		redundancy: {node-mttf: 4y, racks: [1, 3]}, xdr: {link: 10Gbps}}`)
 	n := r.Namespaces[0]
 	if n.Records.P90 != 4e6 || n.Reads.P10 != 1000 || n.Growth.P50 != 0.05 || n.TTL.P50 != 172800 {
@@ -213,7 +214,8 @@ func TestSpellingDoesNotChangeRequirements(t *testing.T) {
 			"\n  reads: " + pick("10k/s", "10000", "\"10,000/s\"", "10 kops/s", "600k per min") + "\n  ttl: " + pick("36h", "1.5 days", "1 d 12 h", "2160 min") +
 			"\n  value-size: " + pick("1KiB", "1 Ki", "1024") + "\n  growth-per-month: " + pick("5%", "0.05", "5", "5 %") + "\n"
 		q := parse(t, text)
-		if n := q.Namespaces[0]; n.Records.P50 != 2e7 || n.Reads.P50 != 1e4 || n.TTL.P50 != 129600 || n.ValueBytes.P50 != 1024 || n.Growth.P50 != 0.05 {
+		if n := q.Namespaces[0]; n.Records.P50 != 2e7 || n.Reads.P50 != 1e4 || n.TTL.P50 != 129600 ||
+			n.ValueBytes.P50 != 1024 || n.Growth.P50 != 0.05 {
 			t.Fatalf("%s%+v", text, n)
 		}
 	}

@@ -37,7 +37,7 @@ type Store struct {
 	Save           string // the schedule of snapshots, as in the directive save; empty means the default
 	AOF            string // appendfsync: no, everysec or always; empty means no append-only file
 	KeyspaceEvents string // notify-keyspace-events
-	Databases      int    // zero means the default of 16
+	Databases      int    // the number of databases; zero means the default of 16
 	MinReplicas    int    // min-replicas-to-write
 
 	IOThreads int  // threads of each process, including the main thread; zero means one
@@ -119,27 +119,28 @@ func (n *Namespace) forgetObservedSizes(key string) bool {
 }
 
 var observedFields = []field[Namespace]{
-	single("expiring-share", fraction, 1, func(n *Namespace) *float64 { return &n.Expiring }),
-	single("collection-share", fraction, 1, func(n *Namespace) *float64 { return &n.Observed.Collections }),
-	single("hash-share", fraction, 1, func(n *Namespace) *float64 { return &n.Observed.Hashes }),
-	single("observed-memory-per-key", size, 1e12, func(n *Namespace) *float64 { return &n.Observed.MemoryPerKey }),
-	single("observed-read-cpu", seconds, 3600, func(n *Namespace) *float64 { return &n.Observed.ReadCPU }),
-	single("observed-write-cpu", seconds, 3600, func(n *Namespace) *float64 { return &n.Observed.WriteCPU }),
-	single("observed-read-size", size, 1e12, func(n *Namespace) *float64 { return &n.Observed.ReadBytes }),
-	single("observed-write-size", size, 1e12, func(n *Namespace) *float64 { return &n.Observed.WriteBytes }),
+	floatField("expiring-share", fraction, 1, func(n *Namespace) *float64 { return &n.Expiring }),
+	floatField("collection-share", fraction, 1, func(n *Namespace) *float64 { return &n.Observed.Collections }),
+	floatField("hash-share", fraction, 1, func(n *Namespace) *float64 { return &n.Observed.Hashes }),
+	floatField("observed-memory-per-key", size, 1e12, func(n *Namespace) *float64 { return &n.Observed.MemoryPerKey }),
+	floatField("observed-read-cpu", seconds, 3600, func(n *Namespace) *float64 { return &n.Observed.ReadCPU }),
+	floatField("observed-write-cpu", seconds, 3600, func(n *Namespace) *float64 { return &n.Observed.WriteCPU }),
+	floatField("observed-read-size", size, 1e12, func(n *Namespace) *float64 { return &n.Observed.ReadBytes }),
+	floatField("observed-write-size", size, 1e12, func(n *Namespace) *float64 { return &n.Observed.WriteBytes }),
 }
 
 var peakFields = optional(
-	single("hot-key-share", fraction, 1, func(n *Namespace) *float64 { return &n.HotKey }),
-	single("data-peak-factor", plain, MaxDataPeak, func(n *Namespace) *float64 { return &n.Observed.DataPeak }),
-	single("observed-hot-share", fraction, 1, func(n *Namespace) *float64 { return &n.Observed.HotShare }),
+	floatField("hot-key-share", fraction, 1, func(n *Namespace) *float64 { return &n.HotKey }),
+	floatField("data-peak-factor", plain, MaxDataPeak, func(n *Namespace) *float64 { return &n.Observed.DataPeak }),
+	floatField("observed-hot-share", fraction, 1, func(n *Namespace) *float64 { return &n.Observed.HotShare }),
 )
 
 // MaxDataPeak bounds data-peak-factor. It is large, because a queue can be nearly empty.
 const MaxDataPeak = 1e9
 
 var guaranteeFields = optional(
-	pattern("store.save", SavePattern, `pairs of seconds and changes, such as "3600 1 300 100"`, func(r *Requirements) *string { return &r.Store.Save }),
+	patternField("store.save", SavePattern, `pairs of seconds and changes, such as "3600 1 300 100"`,
+		func(r *Requirements) *string { return &r.Store.Save }),
 	field[Requirements]{name: "store.aof", get: func(r *Requirements) string { return cmp.Or(r.Store.AOF, "off") },
 		set: func(r *Requirements, s string) error {
 			if !slices.Contains([]string{"off", "no", "everysec", "always"}, s) {
@@ -148,18 +149,19 @@ var guaranteeFields = optional(
 			r.Store.AOF = either(s == "off", "", s)
 			return nil
 		}},
-	pattern("store.notify-keyspace-events", EventsPattern, "event classes, such as Ex", func(r *Requirements) *string { return &r.Store.KeyspaceEvents }),
-	bounded("store.io-threads", 0, 128, func(r *Requirements) *int { return &r.Store.IOThreads }),
-	boolean("store.tls", func(r *Requirements) *bool { return &r.Store.TLS }),
-	bounded("store.databases", 0, 1<<20, func(r *Requirements) *int { return &r.Store.Databases }),
-	bounded("store.min-replicas-to-write", 0, MaxCopies, func(r *Requirements) *int { return &r.Store.MinReplicas }),
+	patternField("store.notify-keyspace-events", EventsPattern, "event classes, such as Ex",
+		func(r *Requirements) *string { return &r.Store.KeyspaceEvents }),
+	intField("store.io-threads", 0, 128, func(r *Requirements) *int { return &r.Store.IOThreads }),
+	boolField("store.tls", func(r *Requirements) *bool { return &r.Store.TLS }),
+	intField("store.databases", 0, 1<<20, func(r *Requirements) *int { return &r.Store.Databases }),
+	intField("store.min-replicas-to-write", 0, MaxCopies, func(r *Requirements) *int { return &r.Store.MinReplicas }),
 )
 
 var storeFields = []field[Requirements]{
-	bounded("store.shards", 0, MaxShards, func(r *Requirements) *int { return &r.Store.Shards }),
-	single("store.max-shard-size", size, 1e15, func(r *Requirements) *float64 { return &r.Store.MaxShardSize }),
-	single("store.node-timeout", seconds, 3600, func(r *Requirements) *float64 { return &r.Store.NodeTimeout }),
-	boolean("store.snapshots", func(r *Requirements) *bool { return &r.Store.Snapshots }),
+	intField("store.shards", 0, MaxShards, func(r *Requirements) *int { return &r.Store.Shards }),
+	floatField("store.max-shard-size", size, 1e15, func(r *Requirements) *float64 { return &r.Store.MaxShardSize }),
+	floatField("store.node-timeout", seconds, 3600, func(r *Requirements) *float64 { return &r.Store.NodeTimeout }),
+	boolField("store.snapshots", func(r *Requirements) *bool { return &r.Store.Snapshots }),
 	{name: "store.maxmemory-policy", get: func(r *Requirements) string { return r.Store.MaxMemoryPolicy() },
 		set: func(r *Requirements, s string) error {
 			if s != "noeviction" && !IsEvictionPolicy(s) {
@@ -171,22 +173,23 @@ var storeFields = []field[Requirements]{
 
 	{name: "today.store", get: func(r *Requirements) string { return either(r.Today.Store.Name == "", "", r.Today.Store.String()) },
 		set: func(r *Requirements, s string) (err error) {
-			if r.Today.Store = (model.StoreID{}); s != "" {
+			r.Today.Store = (model.StoreID{})
+			if s != "" {
 				r.Today.Store, err = model.ParseStoreID(s)
 			}
 			return err
 		}},
-	bounded("today.replication-factor", 0, MaxCopies, func(r *Requirements) *int { return &r.Today.Copies }),
-	bounded("today.shards", 0, maxSlots, func(r *Requirements) *int { return &r.Today.Shards }),
-	boolean("today.single-point-of-failure", func(r *Requirements) *bool { return &r.Today.Fragile }),
-	single("today.vcpus", plain, 1e5, func(r *Requirements) *float64 { return &r.Today.VCPU }),
-	single("today.memory", size, 1e15, func(r *Requirements) *float64 { return &r.Today.Memory }),
-	single("today.data-limit", size, 1e18, func(r *Requirements) *float64 { return &r.Today.DataLimit }),
-	single("today.data-used", size, 1e18, func(r *Requirements) *float64 { return &r.Today.DataUsed }),
-	single("today.cores-used", plain, 1e5, func(r *Requirements) *float64 { return &r.Today.CPUUsed }),
-	single("today.measured-data", size, 1e30, func(r *Requirements) *float64 { return &r.Today.MeasuredData }),
-	single("today.measured-rate", rate, 1e30, func(r *Requirements) *float64 { return &r.Today.MeasuredRate }),
-	boolean("today.evicting", func(r *Requirements) *bool { return &r.Today.Evicting }),
+	intField("today.replication-factor", 0, MaxCopies, func(r *Requirements) *int { return &r.Today.Copies }),
+	intField("today.shards", 0, maxSlots, func(r *Requirements) *int { return &r.Today.Shards }),
+	boolField("today.single-point-of-failure", func(r *Requirements) *bool { return &r.Today.Fragile }),
+	floatField("today.vcpus", plain, 1e5, func(r *Requirements) *float64 { return &r.Today.VCPU }),
+	floatField("today.memory", size, 1e15, func(r *Requirements) *float64 { return &r.Today.Memory }),
+	floatField("today.data-limit", size, 1e18, func(r *Requirements) *float64 { return &r.Today.DataLimit }),
+	floatField("today.data-used", size, 1e18, func(r *Requirements) *float64 { return &r.Today.DataUsed }),
+	floatField("today.cores-used", plain, 1e5, func(r *Requirements) *float64 { return &r.Today.CPUUsed }),
+	floatField("today.measured-data", size, 1e30, func(r *Requirements) *float64 { return &r.Today.MeasuredData }),
+	floatField("today.measured-rate", rate, 1e30, func(r *Requirements) *float64 { return &r.Today.MeasuredRate }),
+	boolField("today.evicting", func(r *Requirements) *bool { return &r.Today.Evicting }),
 }
 
 // IsStoreKey reports whether key is in the store section, rather than in a namespace of that name.
@@ -194,9 +197,8 @@ func IsStoreKey(key string) bool {
 	return strings.HasPrefix(key, "store.") && slices.ContainsFunc(topFields, func(f field[Requirements]) bool { return f.name == key })
 }
 
-func boolean(name string, at func(*Requirements) *bool) field[Requirements] {
-	return field[Requirements]{name: name, get: func(r *Requirements) string { return either(*at(r), "true", "false") },
-		set: func(r *Requirements, s string) error { return choose(at(r), s, "false", "true") }}
+func boolField(name string, at func(*Requirements) *bool) field[Requirements] {
+	return choiceField(name, "false", "true", at)
 }
 
 // FixedShards returns the number of shards that the requirements demand, or zero if the planner may choose.
@@ -209,7 +211,8 @@ func (r *Requirements) FixedShards() int {
 
 func (s *Store) validate() error {
 	if s.Shards > 1 && s.Shards < MinClusterShards {
-		return fmt.Errorf("store.shards: %d, want 1 or at least %d: a cluster needs a majority of its primaries for failover", s.Shards, MinClusterShards)
+		return fmt.Errorf("store.shards: %d, want 1 or at least %d: a cluster needs a majority of its primaries for failover",
+			s.Shards, MinClusterShards)
 	}
 	if s.NodeTimeout < 0.001 {
 		return fmt.Errorf("store.node-timeout: %gs, want at least 1ms", s.NodeTimeout)

@@ -66,7 +66,7 @@ const (
 	WritesStopped       Fault = "writes-stopped"
 	Unavailable         Fault = "unavailable" // some slots or partitions are not served
 	ServerDown          Fault = "server-down"
-	Restarted           Fault = "restarted" // or its statistics were reset
+	Restarted           Fault = "restarted" // the server restarted, or its statistics were reset
 	ReplicaDown         Fault = "replica-down"
 	PersistenceFailing  Fault = "persistence-failing"
 	ConnectionsRejected Fault = "connections-rejected"
@@ -93,7 +93,7 @@ type Unknown string
 // The aspects that can be unknown.
 const (
 	UnknownTopology    Unknown = "topology" // some servers or namespaces were not seen
-	UnknownReplicas    Unknown = "replicas" // their load
+	UnknownReplicas    Unknown = "replicas" // the load of some replicas was not seen
 	UnknownRates       Unknown = "rates"
 	UnknownCommands    Unknown = "commands"
 	UnknownKeySlots    Unknown = "key-slots" // whether one command accesses several hash slots
@@ -178,42 +178,43 @@ func (t Today) clone() Today {
 }
 
 var measurementFields = optional(
-	pattern("today.system", regexp.MustCompile(`^[\w .-]{0,64}$`), "a name such as memcached 1.6", func(r *Requirements) *string { return &r.Today.System }),
-	bounded("today.processes", 0, serversMost, func(r *Requirements) *int { return &r.Today.Processes }),
-	single("today.data-peak", size, 1e18, func(r *Requirements) *float64 { return &r.Today.DataPeak }),
+	patternField("today.system", regexp.MustCompile(`^[\w .-]{0,64}$`), "a name such as memcached 1.6",
+		func(r *Requirements) *string { return &r.Today.System }),
+	intField("today.processes", 0, maxServers, func(r *Requirements) *int { return &r.Today.Processes }),
+	floatField("today.data-peak", size, 1e18, func(r *Requirements) *float64 { return &r.Today.DataPeak }),
 	growthField("today.data-growth-per-hour"),
-	single("today.data-ceiling", size, 1e18, func(r *Requirements) *float64 { return &r.Today.DataCeiling }),
-	single("today.resident", size, 1e18, func(r *Requirements) *float64 { return &r.Today.Resident }),
-	single("today.script-memory", size, 1e18, func(r *Requirements) *float64 { return &r.Today.ScriptMemory }),
-	single("today.fragmentation", size, 1e18, func(r *Requirements) *float64 { return &r.Today.Fragmentation }),
-	single("today.buffers", size, 1e18, func(r *Requirements) *float64 { return &r.Today.Buffers }),
-	single("today.fork-copied", size, 1e18, func(r *Requirements) *float64 { return &r.Today.Fork }),
-	single("today.fork-time", seconds, secondsPerYear, func(r *Requirements) *float64 { return &r.Today.ForkTime }),
-	single("today.network-bytes-per-second", size, 1e13, func(r *Requirements) *float64 { return &r.Today.NetworkUsed }),
-	single("today.watched", seconds, secondsPerYear, func(r *Requirements) *float64 { return &r.Today.Watched }),
-	single("today.hits", rate, 1e12, func(r *Requirements) *float64 { return &r.Today.Hits }),
-	single("today.misses", rate, 1e12, func(r *Requirements) *float64 { return &r.Today.Misses }),
-	single("today.evictions", rate, 1e12, func(r *Requirements) *float64 { return &r.Today.Evictions }),
-	single("today.rejected-writes", rate, 1e12, func(r *Requirements) *float64 { return &r.Today.RejectedWrites }),
+	floatField("today.data-ceiling", size, 1e18, func(r *Requirements) *float64 { return &r.Today.DataCeiling }),
+	floatField("today.resident", size, 1e18, func(r *Requirements) *float64 { return &r.Today.Resident }),
+	floatField("today.script-memory", size, 1e18, func(r *Requirements) *float64 { return &r.Today.ScriptMemory }),
+	floatField("today.fragmentation", size, 1e18, func(r *Requirements) *float64 { return &r.Today.Fragmentation }),
+	floatField("today.buffers", size, 1e18, func(r *Requirements) *float64 { return &r.Today.Buffers }),
+	floatField("today.fork-copied", size, 1e18, func(r *Requirements) *float64 { return &r.Today.Fork }),
+	floatField("today.fork-time", seconds, secondsPerYear, func(r *Requirements) *float64 { return &r.Today.ForkTime }),
+	floatField("today.network-bytes-per-second", size, 1e13, func(r *Requirements) *float64 { return &r.Today.NetworkUsed }),
+	floatField("today.watched", seconds, secondsPerYear, func(r *Requirements) *float64 { return &r.Today.Watched }),
+	floatField("today.hits", rate, 1e12, func(r *Requirements) *float64 { return &r.Today.Hits }),
+	floatField("today.misses", rate, 1e12, func(r *Requirements) *float64 { return &r.Today.Misses }),
+	floatField("today.evictions", rate, 1e12, func(r *Requirements) *float64 { return &r.Today.Evictions }),
+	floatField("today.rejected-writes", rate, 1e12, func(r *Requirements) *float64 { return &r.Today.RejectedWrites }),
 	enumList("today.faults", allFaults, func(r *Requirements) *[]Fault { return &r.Today.Faults }),
 	enumList("today.unknown", allUnknowns, func(r *Requirements) *[]Unknown { return &r.Today.Unknown }),
 )
 
-// growthField is a range that describes today's cluster only. It is not a numeric field, because
-// a plan draws samples of those.
+// growthField returns the field for the range of today's data growth. It is not a numeric field, because the Monte
+// Carlo analysis would sample it.
 func growthField(name string) field[Requirements] {
 	get := func(r *Requirements) string {
 		g := r.Today.DataGrowth
 		return fmt.Sprintf("%s, %s, %s", size.print(g.P10), size.print(g.P50), size.print(g.P90))
 	}
 	return field[Requirements]{name: name, get: get, set: func(r *Requirements, s string) (err error) {
-		r.Today.DataGrowth, err = size.triple(s)
+		r.Today.DataGrowth, err = size.parseTriple(s)
 		return err
 	}}
 }
 
-// pattern is a text that must match a regular expression. want describes the expression.
-func pattern(name string, valid *regexp.Regexp, want string, at func(*Requirements) *string) field[Requirements] {
+// patternField returns a field whose text must match a regular expression. want describes the expression.
+func patternField(name string, valid *regexp.Regexp, want string, at func(*Requirements) *string) field[Requirements] {
 	return field[Requirements]{name: name, get: func(r *Requirements) string { return *at(r) }, set: func(r *Requirements, s string) error {
 		if !valid.MatchString(s) {
 			return fmt.Errorf("%q: want %s", s, want)

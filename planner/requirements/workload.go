@@ -63,7 +63,9 @@ func (r *Requirements) Workload() (*workloads.Workload, error) {
 		if read+write == 0 {
 			read, write = 1e-6, 1e-6 // requirements without load get an even mix
 		}
-		reads, total, zipf = reads+read, total+read+write, zipf+n.Zipf.P50*(read+write)
+		reads += read
+		total = total + read + write
+		zipf += n.Zipf.P50 * (read + write)
 		for _, s := range n.Sizes(func(t *model.Triple) float64 { return t.P50 }) {
 			sizes[storedSize(n, s.Bytes)] += s.Share * (read + write)
 		}
@@ -73,7 +75,8 @@ func (r *Requirements) Workload() (*workloads.Workload, error) {
 	}
 	w.SetReadShare(reads / total)
 	keys := [][2]string{{"keys.distribution", "uniform"}}
-	if zipf /= total; zipf >= 0.01 {
+	zipf /= total
+	if zipf >= 0.01 {
 		keys = [][2]string{{"keys.distribution", "zipfian"}, {"keys.exponent", fmt.Sprintf("%.3g", zipf)}}
 	}
 	for _, kv := range append(keys, [2]string{"value-size", histogram(sizes, total)}) {
@@ -113,9 +116,12 @@ const minValue = 40
 // histogram formats value sizes with their weights as a workloads.Size. Of too many sizes
 // it keeps the most frequent.
 func histogram(sizes map[units.Bytes]float64, total float64) string {
-	list := slices.SortedFunc(maps.Keys(sizes), func(a, b units.Bytes) int { return cmp.Or(cmp.Compare(sizes[b], sizes[a]), cmp.Compare(a, b)) })
+	list := slices.SortedFunc(maps.Keys(sizes), func(a, b units.Bytes) int {
+		return cmp.Or(cmp.Compare(sizes[b], sizes[a]), cmp.Compare(a, b))
+	})
 	list = slices.DeleteFunc(list[:min(len(list), maxBars)], func(b units.Bytes) bool { return sizes[b]/total < 1e-6 })
-	if slices.Sort(list); len(list) == 1 {
+	slices.Sort(list)
+	if len(list) == 1 {
 		return fmt.Sprintf("%dB", list[0])
 	}
 	var bars []string

@@ -21,7 +21,7 @@ import (
 type option struct {
 	device *storage
 	plan   *planfile.Plan
-	input  plan.Input // of plan
+	input  plan.Input // the input from which plan was computed
 	row    planfile.Option
 }
 

@@ -83,7 +83,9 @@ func (j *job) restrictToMeasured(r *requirements.Requirements, s *storage) error
 	if len(r.Catalogs) == 0 { // the other catalogs describe today.type
 		r.Catalogs = catalog.Default()
 	}
-	r.Catalogs, r.Types, r.Price = append(r.Catalogs, path), []string{thisMachine}, catalog.OnDemand
+	r.Catalogs = append(r.Catalogs, path)
+	r.Types = []string{thisMachine}
+	r.Price = catalog.OnDemand
 	const header = "type,vcpu,ram_gib,nvme_n,nvme_gb,read_iops,write_iops,net_base_gbps,net_burst_gbps,od_usd_h,confidence,source,date\n"
 	row := fmt.Sprintf("%s,%d,%.6g,%d,%s,,,%s,%s,%s,measured,headroom-planner size,%s\n",
 		thisMachine, j.host.Cores, float64(j.host.MemBytes)/(1<<30), devices, gb, base, burst, price,

@@ -31,7 +31,7 @@ import (
 type effort struct {
 	phase  time.Duration // measured phase of each run
 	rounds int           // repetitions of the CPU runs
-	data   units.Bytes   // on each node
+	data   units.Bytes   // the data on each node
 	// A run that the test rig limited is repeated up to repeats times. Outside the interleaved
 	// rounds, all repeats together take at most repeatTime.
 	repeats    int
@@ -286,7 +286,9 @@ func (j *job) spec(t trial) (*experiment.Spec, error) {
 	if rate > 0 {
 		spec.Profile = pace.Steady(rate)
 	}
-	spec.Warmup, spec.Duration, spec.Deadline = warmup, j.effort.phase, slowDeadline
+	spec.Warmup = warmup
+	spec.Duration = j.effort.phase
+	spec.Deadline = slowDeadline
 	study.SizeForDevice(spec, t.data)
 	return spec, nil
 }
@@ -421,7 +423,9 @@ func (j *job) killOne(o *experiment.Spec) {
 	o.NodeFlags["replication-factor"], o.NodeFlags["migrate-rate"] = "2", "1GiB"
 	o.Workload.Records += o.Workload.Records / 2 // two replicas instead of three
 	rate := min(lightRate, float64(loadRate/o.Workload.ValueSize.Max))
-	o.Closed, o.Clients, o.Profile = 0, 0, pace.Steady(units.Rate(rate))
+	o.Closed = 0
+	o.Clients = 0
+	o.Profile = pace.Steady(units.Rate(rate))
 	o.Duration, o.ReadBack = (killAt + j.effort.phase).Truncate(time.Second), 2*time.Second
 	rig.Kill(o, killAt, 3)
 }

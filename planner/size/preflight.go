@@ -77,7 +77,10 @@ func (j *job) idealMachine(s *storage) catalog.Type {
 		USDPerHour: usd, USDPerHour1Yr: usd, USDPerHour3Yr: usd, USDPerHourSpot: usd, Confidence: catalog.Measured}
 	if s.onDevice() {
 		t.Devices, t.DeviceBytes = 1, s.capacity
-		t.ReadIOPS, t.WriteIOPS, t.ReadBytes, t.WriteBytes = unlimited, unlimited, unlimited, unlimited
+		t.ReadIOPS = unlimited
+		t.WriteIOPS = unlimited
+		t.ReadBytes = unlimited
+		t.WriteBytes = unlimited
 	}
 	return t
 }
@@ -90,7 +93,11 @@ func withoutLoad(r *requirements.Requirements) *requirements.Requirements {
 		if n.InsertRate.P50 > 0 {
 			n.Records = model.Point(max(n.InsertRate.P10*n.TTL.P10, 1))
 		}
-		n.Reads, n.Writes, n.Updates, n.Deletes, n.InsertRate = none, none, none, none, none
+		n.Reads = none
+		n.Writes = none
+		n.Updates = none
+		n.Deletes = none
+		n.InsertRate = none
 	}
 	return r
 }

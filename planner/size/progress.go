@@ -14,7 +14,7 @@ type Progress struct {
 // the completed steps took.
 type tracker struct {
 	report  func(Progress)
-	lengths []time.Duration // nominal, of all steps; zero for a step that is reused
+	lengths []time.Duration // the nominal length of each step; zero for a step that is reused
 	step    int             // the steps begun so far
 	began   time.Time
 	// ends is the estimated end of the job when the current step began, and later the part of that

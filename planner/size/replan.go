@@ -36,7 +36,8 @@ func (j *job) recommend(ctx context.Context, m *model.Model, v verifier) (*model
 		}
 		best, err := j.compare(ctx, m)
 		if err == nil && best.plan.Answer == nil && j.latencyInDoubt(m) {
-			m, notes = withoutLatency(m), append(notes, ignoredLatency)
+			m = withoutLatency(m)
+			notes = append(notes, ignoredLatency)
 			j.notes = append(j.notes, ignoredLatency)
 			best, err = j.compare(ctx, m)
 		}
@@ -56,7 +57,8 @@ func (j *job) recommend(ctx context.Context, m *model.Model, v verifier) (*model
 			return m, nil // the verification names the costs that remain higher
 		}
 		j.progress.last("planning again with "+explain.CostsText(rows), j.effort.planning+j.verifyingTime())
-		m, raised = next, append(raised, rows...)
+		m = next
+		raised = append(raised, rows...)
 		if err := os.RemoveAll(filepath.Join(j.Dir, plansDir)); err != nil { // the options may change
 			return nil, err
 		}

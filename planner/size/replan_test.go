@@ -48,7 +48,8 @@ func TestAHigherCostIsPlannedWith(t *testing.T) {
 			t.Fatal(err)
 		}
 		s, first := j.devices[0], fitted(t)
-		j.progress, s.curve = &tracker{}, &result.Curve{Name: s.label, Device: &s.Device, Nodes: 2, Points: []result.CurvePoint{{OpsPerSec: 5000, Holds: true}}}
+		j.progress = &tracker{}
+		s.curve = &result.Curve{Name: s.label, Device: &s.Device, Nodes: 2, Points: []result.CurvePoint{{OpsPerSec: 5000, Holds: true}}}
 		last, err := j.recommend(t.Context(), first, v)
 		saved, err2 := model.Load(filepath.Join(j.Dir, planfile.ModelFile))
 		if err := errors.Join(err, err2); err != nil {
@@ -64,7 +65,8 @@ func TestAHigherCostIsPlannedWith(t *testing.T) {
 		if c := p.Verification; (c == nil) != (v.err != nil) || c != nil && len(c.ReplannedWith) != plans-1 {
 			t.Errorf("verification: %+v", c)
 		}
-		if notes := strings.Join(planfile.Texts(p.Sizing.Notes), "\n"); !strings.Contains(notes, note) || strings.Count(notes, "Planned again") != min(plans-1, 1) {
+		if notes := strings.Join(planfile.Texts(p.Sizing.Notes), "\n"); !strings.Contains(notes, note) ||
+			strings.Count(notes, "Planned again") != min(plans-1, 1) {
 			t.Errorf("want %q in the notes: %s", note, notes)
 		}
 	}

@@ -102,8 +102,8 @@ type job struct {
 	best          *option // the recommendation, once it is known
 }
 
-// Run carries out the job. It checks its inputs before the first measurement; errors of that
-// check have exit code 2. A job without a feasible or with a refuted plan is not an error.
+// Run runs the job. It checks its inputs before the first measurement, and errors of that check have exit code 2. It is
+// not an error if no plan is feasible or the plan is refuted.
 func Run(ctx context.Context, cfg Config) (*Result, error) {
 	j, err := prepare(ctx, cfg)
 	if err != nil {

@@ -144,13 +144,19 @@ func TestADisturbedStepIsRepeatedAndThenReported(t *testing.T) {
 			return "", nil
 		}}
 	}
-	steps := []step{disturbed("never", time.Second, 0), disturbed("once", time.Second, 1), disturbed("always", time.Second, 9), disturbed("long", quick.repeatTime, 1)}
+	steps := []step{
+		disturbed("never", time.Second, 0), disturbed("once", time.Second, 1),
+		disturbed("always", time.Second, 9), disturbed("long", quick.repeatTime, 1),
+	}
 	for range 2 { // the second job reuses the steps, and must report the same
 		j, err := prepare(t.Context(), cfg)
 		if err := cmp.Or(err, j.runSteps(t.Context(), steps, nil)); err != nil {
 			t.Fatal(err)
 		}
-		if want := []planfile.Disturbance{{Step: "always", Cause: result.BySteal}, {Step: "long", Cause: result.BySteal}}; !slices.Equal(j.disturbed, want) {
+		if want := []planfile.Disturbance{
+			{Step: "always", Cause: result.BySteal},
+			{Step: "long", Cause: result.BySteal},
+		}; !slices.Equal(j.disturbed, want) {
 			t.Errorf("disturbed steps: %v, want %v", j.disturbed, want)
 		}
 		if want := map[string]int{"never": 1, "once": 2, "always": 2, "long": 1}; !maps.Equal(runs, want) {
@@ -169,7 +175,7 @@ func TestUnusableRunsGiveADisturbedResultInsteadOfNone(t *testing.T) {
 			t.Fatal(err)
 		}
 		m, err := j.fit([]step{{name: "a"}}, nil)
-		if err != nil || !m.Prior && !m.RestsCPU() || len(j.disturbed) != 1 || !strings.Contains(j.notes[len(j.notes)-1].Text, "default CPU costs") {
+		if err != nil || !m.Prior && !m.UsesDefaultCPU() || len(j.disturbed) != 1 || !strings.Contains(j.notes[len(j.notes)-1].Text, "default CPU costs") {
 			t.Errorf("%s: error %v, disturbances %v, notes %q", device, err, j.disturbed, j.notes)
 		}
 	}
@@ -202,7 +208,10 @@ func TestMeasurementsDecideTheComparison(t *testing.T) {
 	j.host.Cores, j.host.MemBytes = 4, 32<<30
 	compare := func(nvmeHolds bool) (*planfile.Sizing, map[string]int) {
 		for _, s := range j.devices {
-			s.curve = &result.Curve{Name: s.label, Device: &s.Device, Nodes: 2, Points: []result.CurvePoint{{OpsPerSec: 5000, Holds: nvmeHolds || s.Profile != "nvme"}}}
+			s.curve = &result.Curve{
+				Name: s.label, Device: &s.Device, Nodes: 2,
+				Points: []result.CurvePoint{{OpsPerSec: 5000, Holds: nvmeHolds || s.Profile != "nvme"}},
+			}
 		}
 		best, err := j.compare(t.Context(), fitted(t))
 		if err != nil {
@@ -213,7 +222,8 @@ func TestMeasurementsDecideTheComparison(t *testing.T) {
 			if o.Extrapolated == (o.Type == thisMachine) && o.Nodes > 0 {
 				t.Errorf("%s: extrapolated = %v", o.Type, o.Extrapolated)
 			}
-			if c := o.Coverage; o.Nodes > 0 && (c.Servers != o.Nodes-1 || c.LoadOpsPerSec != 21_000 || float64(c.Servers)*c.OpsPerSecPerServer < 21_000) {
+			if c := o.Coverage; o.Nodes > 0 &&
+				(c.Servers != o.Nodes-1 || c.LoadOpsPerSec != 21_000 || float64(c.Servers)*c.OpsPerSecPerServer < 21_000) {
 				t.Errorf("%d x %s covers %+v", o.Nodes, o.Type, c)
 			}
 			if o.Type == thisMachine {
@@ -231,7 +241,8 @@ func TestMeasurementsDecideTheComparison(t *testing.T) {
 		t.Errorf("cheapest: %+v", o)
 	}
 	s, _ = compare(false)
-	if cheapest, fewest := s.Options[*s.Cheapest], s.Options[*s.Fewest]; cheapest.Device == "emulated:nvme@1" || fewest.Nodes != 3 || fewest.Device != "dram" || cheapest.Nodes <= 3 {
+	if cheapest, fewest := s.Options[*s.Cheapest], s.Options[*s.Fewest]; cheapest.Device == "emulated:nvme@1" ||
+		fewest.Nodes != 3 || fewest.Device != "dram" || cheapest.Nodes <= 3 {
 		t.Errorf("after nvme missed the latency target: cheapest %+v, fewest %+v", cheapest, fewest)
 	}
 }

@@ -27,9 +27,9 @@ const (
 
 // step is one measurement.
 type step struct {
-	name   string // of its folder
+	name   string // the name of its folder
 	text   string
-	length time.Duration // nominal
+	length time.Duration // the nominal duration
 	inputs any           // everything that the result depends on, apart from the machine
 	// run measures once. It returns the cause if the measurement was disturbed.
 	run func(ctx context.Context, dir string) (result.Interference, error)
@@ -114,8 +114,8 @@ func (j *job) runStep(ctx context.Context, s *step, repeatTime *time.Duration) e
 	}
 }
 
-// excuse returns a disturbance instead of the error of a failed run if other work keeps this
-// machine busy. The fit skips such a run. An error with another cause also ends the rounds.
+// excuse returns a disturbance instead of the error of a failed run if other work keeps this machine busy. The fit
+// skips such a run. If the error has another cause, it will also end the rounds.
 func (j *job) excuse(ctx context.Context, err error) (result.Interference, error) {
 	for _, cpus := range [][]int{j.cpus.Nodes, j.cpus.Generator} {
 		before := testbed.ReadCPUs(cpus, 0)

@@ -21,7 +21,8 @@ func TestADisturbedDeviceBenchmarkDoesNotLimitCatalogTypes(t *testing.T) {
 	}
 	j.host.Cores, j.host.MemBytes = 4, 32<<30
 	s := j.devices[0]
-	s.capacity, s.curve = 1e12, &result.Curve{Name: s.label, Device: &s.Device, Nodes: 2, Points: []result.CurvePoint{{OpsPerSec: 5000, Holds: true}}}
+	s.capacity = 1e12
+	s.curve = &result.Curve{Name: s.label, Device: &s.Device, Nodes: 2, Points: []result.CurvePoint{{OpsPerSec: 5000, Holds: true}}}
 	compare := func() (own, listed planfile.Option, best *option) {
 		m := fitted(t)
 		m.Devices = map[string]model.Device{s.modelName(): m.Devices["cloud-network"]}
@@ -35,11 +36,13 @@ func TestADisturbedDeviceBenchmarkDoesNotLimitCatalogTypes(t *testing.T) {
 		t.Errorf("undisturbed: %+v and %+v", own, listed)
 	}
 	dir := j.dirOf(profilePrefix + s.slug())
-	if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, disturbedFile), []byte(result.BySteal), 0o644)); err != nil {
+	if err := errors.Join(os.MkdirAll(dir, 0o755),
+		os.WriteFile(filepath.Join(dir, disturbedFile), []byte(result.BySteal), 0o644)); err != nil {
 		t.Fatal(err)
 	}
 	own, listed, best := compare()
-	if !own.LowerBound || own.Nodes < 12 || listed.LowerBound || !listed.CatalogLimits || listed.Nodes != 3 || j.verifyConfig(best).Device != "" {
+	if !own.LowerBound || own.Nodes < 12 || listed.LowerBound || !listed.CatalogLimits || listed.Nodes != 3 ||
+		j.verifyConfig(best).Device != "" {
 		t.Errorf("disturbed: %+v and %+v", own, listed)
 	}
 	if !strings.Contains(best.plan.Summary, "from the catalog") {

@@ -56,7 +56,7 @@ func Compare(ctx context.Context, cfg Config, stores []model.StoreID, m *model.M
 	return c, c.Write(filepath.Join(cfg.Dir, planfile.ComparisonFile))
 }
 
-// sizeStore carries out the job of one store of a comparison.
+// sizeStore runs the job of one store of a comparison.
 func (j *job) sizeStore(ctx context.Context, s model.StoreID, m *model.Model) (*planfile.Plan, *planfile.KillTest, error) {
 	if err := claim(j.Dir); err != nil {
 		return nil, nil, err
@@ -135,7 +135,7 @@ func (j *job) planOnly(ctx context.Context, s model.StoreID, m *model.Model) (*p
 	return p, errors.Join(err, p.Write(filepath.Join(j.Dir, planfile.PlanFile)))
 }
 
-// runAndKill carries out the job and then the kill test of its recommendation, if there is one.
+// runAndKill runs the job and then the kill test of its recommendation, if there is one.
 func (j *job) runAndKill(ctx context.Context) (*planfile.Plan, *planfile.KillTest, error) {
 	r, err := j.run(ctx)
 	if err != nil {
@@ -183,7 +183,8 @@ func (c *Comparison) add(j *job, p *planfile.Plan, kill *planfile.KillTest) {
 			}
 		}
 	}
-	c.Stores, c.Plans = append(c.Stores, r), append(c.Plans, p)
+	c.Stores = append(c.Stores, r)
+	c.Plans = append(c.Plans, p)
 }
 
 // conclude ranks the stores and adds the headroom of today's cluster.

@@ -9,7 +9,7 @@ import (
 
 // UnservedError reports that a store lacks features that the application depends on.
 type UnservedError struct {
-	Title    string // of the store
+	Title    string // the name of the store
 	Features []requirements.Feature
 }
 

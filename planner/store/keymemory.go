@@ -9,7 +9,7 @@ import (
 	"headroom/planner/topology/sharded"
 )
 
-// IndexBytesPerKey returns the share of one key in the index of a server with so many keys.
+// IndexBytesPerKey returns the index size per key of a server with the given number of keys.
 func IndexBytesPerKey(s Store, keys float64) float64 {
 	keys = max(keys, 1)
 	if sharder, ok := s.(Sharder); ok {
@@ -40,19 +40,19 @@ func checkHitRatio(s Store, r *requirements.Requirements) error {
 	return nil
 }
 
-// ProcessMemory predicts the memory that so many keys of one shape take in one process of a
-// cluster with the given number of shards.
+// ProcessMemory predicts the memory that the given number of keys of one shape take in one process of a cluster with
+// the given number of shards.
 func ProcessMemory(s Sharder, r model.Record, expiring, keys float64, shards int) float64 {
 	each, slots := s.RecordSize(r, expiring).Memory, 0
 	if shards > 1 {
-		each, slots = each+s.ClusterKeyBytes(), sharded.ShardSlots(s.Slots(), shards)
+		each += s.ClusterKeyBytes()
+		slots = sharded.ShardSlots(s.Slots(), shards)
 	}
 	return keys*each + s.TableBytes(keys, slots) + s.TableBytes(keys*expiring, slots)
 }
 
-// ForkShare returns the share of a process's memory that copy-on-write duplicates when so many
-// uniformly distributed writes happen while a forked child runs. A write touches about two pages,
-// or more for a large value.
+// ForkShare returns the share of a process's memory that copy-on-write duplicates if the given number of uniformly
+// distributed writes happen while a forked child runs. A write touches about two pages, or more for a large value.
 func ForkShare(memory, writes, valueBytes float64) float64 {
 	const page = 4096
 	if memory <= 0 {

@@ -38,7 +38,7 @@ type Store interface {
 
 	// RecordSize returns the mean size of a record. expiring is the share of records with a TTL.
 	RecordSize(r model.Record, expiring float64) Size
-	// IndexBytes returns the memory of the index for one replica of so many records.
+	// IndexBytes returns the memory of the index for one replica of the given number of records.
 	IndexBytes(records float64) float64
 	// DeadRecords counts the deleted and expired records that a namespace holds in the steady state.
 	DeadRecords(*requirements.Requirements, *requirements.Namespace, Turnover) Dead
@@ -57,9 +57,8 @@ type Sharder interface {
 	Store
 	// Slots returns the number of hash slots of a cluster.
 	Slots() int
-	// TableBytes returns the size of one hash table of a process with so many keys. slots is the
-	// number of hash slots that the process owns, or 0 if it is the only primary. Keys with a TTL
-	// are also in a second table.
+	// TableBytes returns the size of one hash table of a process with the given number of keys. slots is the number of
+	// hash slots that the process owns, or 0 if it is the only primary. Keys with a TTL are also in a second table.
 	TableBytes(keys float64, slots int) float64
 	// TablePerSlot reports whether the tables of a cluster are divided by hash slot, so that their
 	// total size does not depend on the number of shards.
@@ -76,9 +75,9 @@ type Sharder interface {
 
 // Size is the size of a record in bytes.
 type Size struct {
-	Body          int     // as it is sent
-	Memory, Flash float64 // as it is stored, without the index
-	Pages         float64 // that a read from a device touches
+	Body          int     // the encoded size, as it is sent
+	Memory, Flash float64 // the stored size in memory and on a device, without the index
+	Pages         float64 // the mean number of pages that a read from a device touches
 }
 
 // Turnover holds the live records of a namespace, their TTL in seconds, and the average writes

@@ -78,7 +78,7 @@ type Testbed interface {
 	CostSettings() map[string]string
 	// CommitSettings returns the settings for the strictest commit level of the requirements.
 	CommitSettings(r *requirements.Requirements, onDevice bool) map[string]string
-	// PlannedSettings returns the settings of a plan's cluster for a test with so many replicas.
+	// PlannedSettings returns the settings of a plan's cluster for a test with the given replication factor.
 	PlannedSettings(p *planfile.Plan, planned *planfile.Candidate, copies int) map[string]string
 	// FailoverWait returns the seconds that a test must allow for a slow failover, or zero if a
 	// failover takes less than a second.

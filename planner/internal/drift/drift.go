@@ -31,7 +31,7 @@ type Config struct {
 	System *observe.Config
 	// Interval is how long rates and growth are measured.
 	Interval time.Duration
-	// Within is how far ahead a data limit that fills up counts as exceeding the plan.
+	// Within is the time horizon: a data limit that will be reached within it exceeds the plan.
 	Within time.Duration
 }
 

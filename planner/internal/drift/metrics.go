@@ -73,12 +73,14 @@ func readCluster(ctx context.Context, urls []string) ([]*reading, error) {
 			return nil, exit.Usagef("--metrics: %s and %s reach the same node: list each node once, by its own address and not through a load balancer", other, u)
 		}
 		byNode[r.node], members = u, max(members, r.members())
-		if list = append(list, r); r.cluster() != "" && list[0].cluster() != "" && r.cluster() != list[0].cluster() {
+		list = append(list, r)
+		if r.cluster() != "" && list[0].cluster() != "" && r.cluster() != list[0].cluster() {
 			return nil, exit.Usagef("--metrics: %s and %s are nodes of different clusters", list[0].url, u)
 		}
 	}
 	if len(list) < members {
-		return nil, exit.Usagef("the cluster has %d members, but --metrics names only %d: list all of them, or the totals would be too low", members, len(list))
+		return nil, exit.Usagef("the cluster has %d members, but --metrics names only %d: list all of them, or the totals would be too low",
+			members, len(list))
 	}
 	return list, nil
 }
@@ -95,7 +97,8 @@ func readNode(ctx context.Context, from string) (*reading, error) {
 	if r.families["headroom_view_members"] == nil {
 		return nil, errors.New("not the metrics of a Headroom node: no headroom_view_members")
 	}
-	if r.node = r.label("headroom_node_info", "node_id"); r.node == "" {
+	r.node = r.label("headroom_node_info", "node_id")
+	if r.node == "" {
 		r.node = identifyOldNode(ctx, r)
 	}
 	return r, nil
@@ -158,7 +161,7 @@ func addUp(first, second []*reading) (analysis.Observed, error) {
 			s.Records += r.value("headroom_records", name, "live") + r.value("headroom_records", name, "tombstone")
 			s.ReadsPerSec += rate("read")
 			s.WritesPerS += rate("write")
-			s.MostBytes = max(s.MostBytes, r.value("headroom_memory_used_bytes", name, ""))
+			s.MaxNodeBytes = max(s.MaxNodeBytes, r.value("headroom_memory_used_bytes", name, ""))
 			s.Unavailable = max(s.Unavailable, r.value("headroom_partitions_unavailable", name, ""))
 			s.Migrating += r.value("headroom_migrate_partitions_left", name, "")
 			o.Namespaces[name] = s

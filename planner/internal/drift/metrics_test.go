@@ -48,7 +48,8 @@ func TestOnlyACompleteClusterIsAddedUp(t *testing.T) {
 			urls = append(urls, s.URL+"/metrics")
 		}
 		seen, err := readNodes(t.Context(), urls, 0)
-		if exit.Code(err) != wantCode || err != nil && !strings.Contains(err.Error(), says) || err == nil && seen.Namespaces["a"].Records != 300 {
+		if exit.Code(err) != wantCode || err != nil && !strings.Contains(err.Error(), says) ||
+			err == nil && seen.Namespaces["a"].Records != 300 {
 			t.Errorf("got %+v, %v; want exit code %d and %q", seen, err, wantCode, says)
 		}
 	}
@@ -117,7 +118,8 @@ func TestMetricsOfAllNodesAreAddedUp(t *testing.T) {
 	}
 	o, err := addUp(first, second)
 	a := o.Namespaces["a"]
-	if err != nil || o.Nodes != 2 || o.Members != 2 || a.Records != 2000 || a.ReadsPerSec != 40 || a.WritesPerS != 0 || a.MostBytes != 5e6 || o.DeviceBytes != 7e6 {
+	if err != nil || o.Nodes != 2 || o.Members != 2 || a.Records != 2000 || a.ReadsPerSec != 40 || a.WritesPerS != 0 ||
+		a.MaxNodeBytes != 5e6 || o.DeviceBytes != 7e6 {
 		t.Errorf("%+v, %v", o, err)
 	}
 	for path, want := range map[string]string{"/other": "not the metrics of a Headroom node", "/none": "404"} {

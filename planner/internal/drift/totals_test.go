@@ -43,8 +43,8 @@ func TestTotalsAndMaximaOfUnequalNodes(t *testing.T) {
 		readingAt(t, 7, 3, 2, 900)} // 30, 60 and 0 reads/s
 	got, err := addUp(first, second)
 	want := analysis.Observed{Nodes: 3, Members: 2, DeviceBytes: 28, Namespaces: map[string]analysis.Seen{
-		"a": {Records: 7 * 120, ReadsPerSec: 90, WritesPerS: 30, MostBytes: 20e3, Unavailable: 8, Migrating: 21},
-		"b": {Records: 7 * 1200, ReadsPerSec: 900, WritesPerS: 300, MostBytes: 200e3, Unavailable: 80, Migrating: 210}}}
+		"a": {Records: 7 * 120, ReadsPerSec: 90, WritesPerS: 30, MaxNodeBytes: 20e3, Unavailable: 8, Migrating: 21},
+		"b": {Records: 7 * 1200, ReadsPerSec: 900, WritesPerS: 300, MaxNodeBytes: 200e3, Unavailable: 80, Migrating: 210}}}
 	if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}

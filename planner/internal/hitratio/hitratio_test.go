@@ -250,7 +250,8 @@ func TestExpiredKeysNeedNoMemoryAndLeaveNoDoubt(t *testing.T) {
 	f := func(ttl int) *model.HitCurve {
 		var requests []request
 		for i := range 3000 { // each key misses, is stored, and is read once more
-			requests = append(requests, request{10*i + 1, i, 0, 0, "get"}, request{10*i + 2, i, 1000, ttl, "set"}, request{10*i + 3, i, 1000, 0, "get"})
+			requests = append(requests, request{10*i + 1, i, 0, 0, "get"}, request{10*i + 2, i, 1000, ttl, "set"},
+				request{10*i + 3, i, 1000, 0, "get"})
 		}
 		return compute(t, index(t, requests), Options{})
 	}

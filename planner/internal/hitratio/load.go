@@ -42,7 +42,7 @@ func load(ctx context.Context, r *requirements.Requirements, s store.Store) erro
 	info := &t.Info
 	opts := storeOptions(s, cmp.Or(int(info.MeanKeyBytes), r.Namespaces[0].KeyBytes(plan.P50)), info.Keys)
 	if today := &r.Today; today.Store.Name == s.ID().Name {
-		// Buffers count against the limit too, except those of a passing synchronization.
+		// Buffers count against the limit too, except the temporary ones of a synchronization.
 		opts.EmptyBytes = (opts.EmptyBytes + min(today.Buffers, today.DataUsed/2)) * float64(max(today.Shards, 1))
 	}
 	if info.Format == trace.FormatCapture && info.ServerCounted { // only then are the keys at the start known
@@ -58,7 +58,13 @@ func load(ctx context.Context, r *requirements.Requirements, s store.Store) erro
 	for _, c := range info.Skipped {
 		facts.Skipped += c.Count
 	}
-	r.Cache.Curve = &requirements.TraceCurve{HitCurve: *curve, Store: s.ID(), Trace: facts, EmptyBytes: opts.EmptyBytes, StatedBytes: plan.StatedBytes(s, r)}
+	r.Cache.Curve = &requirements.TraceCurve{
+		HitCurve:    *curve,
+		Store:       s.ID(),
+		Trace:       facts,
+		EmptyBytes:  opts.EmptyBytes,
+		StatedBytes: plan.StatedBytes(s, r),
+	}
 	return nil
 }
 

@@ -76,15 +76,15 @@ type key struct {
 type simulator struct {
 	Options
 	trace    *trace.Trace
-	share    float64 // of the keys that are sampled
+	share    float64 // the share of the keys that is sampled
 	keys     map[uint32]*key
 	stack    stack
 	expiring expiryHeap
 	warm     bool // the warm-up has ended
 
-	all, measured readCount // in the whole trace, and after the warm-up
-	fromEmpty     histogram // of all reads
-	low, high     histogram // of the measured reads
+	all, measured readCount // the reads of the whole trace, and those after the warm-up
+	fromEmpty     histogram // the hits among all reads; see model.HitPoint
+	low, high     histogram // the certain and the possible hits among the measured reads
 }
 
 // readCount counts all reads, and those of the sampled keys.
@@ -128,7 +128,8 @@ func (s *simulator) sampled(number uint32) bool {
 }
 
 func (c *readCount) add(sampled bool) {
-	if c.total++; sampled {
+	c.total++
+	if sampled {
 		c.sampled++
 	}
 }
@@ -136,7 +137,8 @@ func (c *readCount) add(sampled bool) {
 func (s *simulator) apply(r *trace.Request) error {
 	reads, sampled := r.Op == workloads.Get || r.Op == workloads.GetField, s.sampled(r.Key)
 	if reads {
-		if s.all.add(sampled); s.warm {
+		s.all.add(sampled)
+		if s.warm {
 			s.measured.add(sampled)
 		}
 	}
@@ -149,7 +151,8 @@ func (s *simulator) apply(r *trace.Request) error {
 	k, seen := s.keys[r.Key]
 	if !seen {
 		k = &key{}
-		if s.keys[r.Key] = k; int64(r.Key) < s.trace.Info.Preloaded {
+		s.keys[r.Key] = k
+		if int64(r.Key) < s.trace.Info.Preloaded {
 			if err := s.preload(k, r, reads); err != nil || reads {
 				return err
 			}
@@ -170,13 +173,15 @@ func (s *simulator) size(depth int64) float64 { return s.EmptyBytes + float64(de
 // key, preload also counts that read.
 func (s *simulator) preload(k *key, r *trace.Request, reads bool) error {
 	put, err := s.trace.Preload(uint64(r.Key))
-	if k.known = true; err != nil || put.TTL > 0 && put.TTL <= r.At {
+	k.known = true
+	if err != nil || put.TTL > 0 && put.TTL <= r.At {
 		return err
 	}
 	// The key was last used before the trace began, so it lies below the whole stack.
 	least := s.size(s.stack.total)
 	if reads && s.warm {
-		if s.high.add(least, 1); least < s.SourceLimit {
+		s.high.add(least, 1)
+		if least < s.SourceLimit {
 			s.low.add(max(least, s.SourceUsed), 1)
 		}
 	}
@@ -187,12 +192,14 @@ func (s *simulator) preload(k *key, r *trace.Request, reads bool) error {
 func (s *simulator) read(k *key) {
 	if !k.live {
 		if !k.known && s.warm {
-			k.earlyReads, k.earlySize = k.earlyReads+1, cmp.Or(k.earlySize, s.size(s.stack.total))
+			k.earlyReads++
+			k.earlySize = cmp.Or(k.earlySize, s.size(s.stack.total))
 		}
 		return
 	}
 	size := s.size(s.stack.depth(k))
-	if s.fromEmpty.add(size, 1); s.warm {
+	s.fromEmpty.add(size, 1)
+	if s.warm {
 		s.low.add(size, 1)
 		s.high.add(size, 1)
 	}
@@ -244,7 +251,8 @@ func (s *simulator) setExpiry(k *key, r *trace.Request) {
 	if k.expiry > 0 {
 		heap.Remove(&s.expiring, k.heapIndex)
 	}
-	if k.expiry = 0; r.TTL > 0 {
+	k.expiry = 0
+	if r.TTL > 0 {
 		k.expiry = r.At + r.TTL
 		heap.Push(&s.expiring, k)
 	}
@@ -273,7 +281,8 @@ func (k *key) value() Value {
 	v := Value{Bytes: k.bytes, Expires: k.expiry > 0}
 	for _, size := range k.fields {
 		if size > 0 {
-			v.Bytes, v.Fields = v.Bytes+int(size), v.Fields+1
+			v.Bytes += int(size)
+			v.Fields++
 		}
 	}
 	return v
@@ -291,7 +300,9 @@ func (s *simulator) curve() *model.HitCurve {
 	for i := bucket(s.EmptyBytes); i <= last; i++ {
 		p := model.HitPoint{Bytes: limit(i)}
 		if p.Bytes > s.EmptyBytes {
-			p.Low, p.High, p.FromEmpty = ratio(s.low, i, s.measured), ratio(s.high, i, s.measured), ratio(s.fromEmpty, i, s.all)
+			p.Low = ratio(s.low, i, s.measured)
+			p.High = ratio(s.high, i, s.measured)
+			p.FromEmpty = ratio(s.fromEmpty, i, s.all)
 		}
 		c.Points = append(c.Points, p)
 	}

@@ -41,7 +41,8 @@ func (s *stack) push(k *key, bytes int64) {
 	for left := bytes; left > 0 && len(s.gaps) > 0; {
 		top := s.gaps[0]
 		filled := min(left, s.slots[top].bytes)
-		if s.resize(top, -filled); s.slots[top].bytes == 0 {
+		s.resize(top, -filled)
+		if s.slots[top].bytes == 0 {
 			heap.Pop(&s.gaps)
 		}
 		left -= filled
@@ -75,7 +76,8 @@ func (s *stack) compact() {
 		case n > 0 && kept[n-1].key == nil:
 			kept[n-1].bytes += sl.bytes
 		default:
-			s.gaps, kept = append(s.gaps, n), append(kept, sl)
+			s.gaps = append(s.gaps, n)
+			kept = append(kept, sl)
 		}
 	}
 	heap.Init(&s.gaps)

@@ -17,7 +17,7 @@ import (
 	aerostore "headroom/planner/store/aerospike"
 )
 
-// aerospikeCluster is what is used of *aerospike.Target.
+// aerospikeCluster holds the methods of *aerospike.Target that this package uses.
 type aerospikeCluster interface {
 	Servers() []string
 	ServerInfo(ctx context.Context, addr string, commands ...string) (map[string]string, error)
@@ -67,8 +67,8 @@ func (a *aerospikeNamespace) observe(ctx context.Context, cfg *Config) (*Seen, e
 		space.warn("The cluster is rebalancing, so the number of records may be too low.")
 	}
 	if bytes := a.sum("sindex_used_bytes"); bytes > 0 {
-		space.warn("Secondary indexes take %s, which plans do not include.", human(bytes))
-		seen.depend(requirements.Queries)
+		space.warn("Secondary indexes take %s, which plans do not include.", formatBytes(bytes))
+		seen.addDependency(requirements.Queries)
 	}
 	a.describeSettings(seen, &space)
 	a.sample(ctx, &space)
@@ -104,13 +104,15 @@ func (a *aerospikeNamespace) describeSettings(seen *Seen, space *Space) {
 	first := a.nodes[0]
 	space.SyncWrite = space.Flash && first["storage-engine.commit-to-device"] == "true"
 	if space.Flash || first["storage-engine"] == "pmem" || first["storage-engine.file[0]"]+first["storage-engine.device[0]"] != "" {
-		seen.keepDurable(space.SyncWrite)
+		seen.setDurable(space.SyncWrite)
 	}
-	if sum(first, "storage-engine.evict-used-pct", "evict-sys-memory-pct", "evict-indexes-memory-pct", "high-water-memory-pct", "high-water-disk-pct", "evicted_objects") > 0 {
+	evicts := sum(first, "storage-engine.evict-used-pct", "evict-sys-memory-pct", "evict-indexes-memory-pct",
+		"high-water-memory-pct", "high-water-disk-pct", "evicted_objects") > 0
+	if evicts {
 		seen.Settings.Policy = expiryPolicy
 	}
 	if float64(len(a.nodes)) < seen.Servers.Value {
-		seen.unknown(requirements.UnknownTopology)
+		seen.markUnknown(requirements.UnknownTopology)
 	}
 }
 
@@ -142,10 +144,11 @@ func (a *aerospikeNamespace) readStatistics(ctx context.Context, seen *Seen) err
 		if err != nil {
 			failure = fmt.Errorf("%s: %w", addr, err)
 			seen.warn("Node %s does not respond (%v). Its records are estimated from the others.", addr, err)
-			seen.fault(requirements.ServerDown)
+			seen.addFault(requirements.ServerDown)
 			continue
 		}
-		stats, names := serverstats.ParseAerospikeInfo(responses["namespace/"+a.name]), responses["namespaces"]
+		stats := serverstats.ParseAerospikeInfo(responses["namespace/"+a.name])
+		names := responses["namespaces"]
 		if _, ok := stats["master_objects"]; !ok {
 			failure = fmt.Errorf("the cluster has no namespace %q; it has %s", a.name, strings.ReplaceAll(names, ";", ", "))
 			if strings.Contains(";"+names+";", ";"+a.name+";") || strings.HasPrefix(names, "ERROR") {
@@ -153,13 +156,16 @@ func (a *aerospikeNamespace) readStatistics(ctx context.Context, seen *Seen) err
 			}
 			continue
 		}
-		a.nodes, a.headroom = append(a.nodes, stats), responses["edition"] == "Headroom"
-		if seen.Today.Store = named(aerostore.Name, responses["build"]); a.headroom {
+		a.nodes = append(a.nodes, stats)
+		a.headroom = responses["edition"] == "Headroom"
+		seen.Today.Store = storeID(aerostore.Name, responses["build"])
+		if a.headroom {
 			seen.Today.Store = model.StoreID{Name: model.DefaultStore}
 		}
 		if others := strings.Count(strings.Trim(names, "; \n"), ";"); others > 0 && len(a.nodes) == 1 {
-			seen.unknown(requirements.UnknownTopology)
-			seen.warn("The cluster has %s that share its servers and are not observed. Observe each, and list them all under \"namespaces\".", plural(others, "other namespace"))
+			seen.markUnknown(requirements.UnknownTopology)
+			seen.warn("The cluster has %s that share its servers and are not observed. Observe each, and list them all under \"namespaces\".",
+				plural(others, "other namespace"))
 		}
 		if n := sum(serverstats.ParseAerospikeInfo(responses["statistics"]), "client_connections"); n > seen.Clients.Connections.Value {
 			seen.Clients.Connections = Number{n, "client_connections of the node with the most"}
@@ -191,7 +197,8 @@ func aerospikeCounts(space string, t serverstats.Table) counts {
 	add := func(v float64, kind class, name string) { c[counter{space, kind, name}] += v }
 	depend := func(v float64, f requirements.Feature) { add(v, feature, string(f)) }
 	outcomes := func(prefix string) float64 {
-		return sum(t, prefix+"_success", prefix+"_complete", prefix+"_not_found", prefix+"_filtered_out", prefix+"_error", prefix+"_timeout", prefix+"_abort")
+		return sum(t, prefix+"_success", prefix+"_complete", prefix+"_not_found", prefix+"_filtered_out", prefix+"_error",
+			prefix+"_timeout", prefix+"_abort")
 	}
 	// A proxied request is counted by the node that executes it, under from_proxy.
 	for _, origin := range []string{"client", "batch_sub", "from_proxy", "from_proxy_batch_sub", "udf_sub", "ops_sub"} {

@@ -82,7 +82,9 @@ func (r *recorded) Sample(_ context.Context, q aerospike.SampleRequest) (list []
 func (r *recorded) observe(t *testing.T, namespace string) (seen *Seen, err error) {
 	synctest.Test(t, func(t *testing.T) {
 		r.began = time.Now()
-		seen, err = (&aerospikeNamespace{cluster: r, name: namespace}).observe(t.Context(), &Config{Target: target.Spec{Addrs: r.Servers()}, Watch: 20 * time.Second})
+		seen, err = (&aerospikeNamespace{cluster: r, name: namespace}).observe(t.Context(), &Config{
+			Target: target.Spec{Addrs: r.Servers()}, Watch: 20 * time.Second,
+		})
 	})
 	return seen, err
 }

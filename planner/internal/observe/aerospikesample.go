@@ -17,7 +17,7 @@ import (
 // maxSets is how many sets are sampled separately, those with the most bytes first.
 const maxSets = 16
 
-// aerospikeSet is a set, or the rest of a namespace, with its replicas and their bytes.
+// aerospikeSet counts the records of a set, or of the rest of a namespace, including all replicas.
 type aerospikeSet struct {
 	name           string // empty for the rest
 	objects, bytes float64
@@ -28,7 +28,8 @@ func (a *aerospikeNamespace) dataBytes(t serverstats.Table) float64 {
 	if a.headroom {
 		return sum(t, "record_bytes")
 	}
-	return cmp.Or(sum(t, "data_used_bytes"), sum(t, "device_used_bytes", "device_data_bytes", "pmem_used_bytes")) // the others before version 7
+	// Servers before version 7 do not report data_used_bytes.
+	return cmp.Or(sum(t, "data_used_bytes"), sum(t, "device_used_bytes", "device_data_bytes", "pmem_used_bytes"))
 }
 
 // strata splits the namespace into its largest sets and the rest.
@@ -42,10 +43,13 @@ func (a *aerospikeNamespace) strata() []aerospikeSet {
 			byName[t["set"]] = aerospikeSet{t["set"], s.objects + sum(t, "objects"), s.bytes + a.dataBytes(t)}
 		}
 	}
-	list := slices.SortedFunc(maps.Values(byName), func(a, b aerospikeSet) int { return cmp.Or(cmp.Compare(b.bytes, a.bytes), cmp.Compare(a.name, b.name)) })
+	list := slices.SortedFunc(maps.Values(byName), func(a, b aerospikeSet) int {
+		return cmp.Or(cmp.Compare(b.bytes, a.bytes), cmp.Compare(a.name, b.name))
+	})
 	list = list[:min(len(list), maxSets)]
 	for _, s := range list {
-		rest.objects, rest.bytes = rest.objects-s.objects, rest.bytes-s.bytes
+		rest.objects -= s.objects
+		rest.bytes -= s.bytes
 	}
 	if rest.objects > 0 {
 		list = append(list, rest)
@@ -68,14 +72,16 @@ func (a *aerospikeNamespace) sample(ctx context.Context, space *Space) {
 	scanned := 0
 	for _, set := range strata {
 		var r Remarks
-		s, complete, err := samplePartitions(ctx, set.objects*share, sampleTime/time.Duration(min(len(strata), 4)), a.scanner(set, strata, space.Flash))
+		s, complete, err := samplePartitions(ctx, set.objects*share, sampleTime/time.Duration(min(len(strata), 4)),
+			a.scanner(set, strata, space.Flash))
 		if err != nil {
 			r.warn("Some records could not be read: %v.", err)
 		}
-		if scanned += len(s); len(s) == 0 {
+		scanned += len(s)
+		if len(s) == 0 {
 			s = sample{{weight: 1, stored: aerospikeHeader, ttl: unknownTTL, unsized: true}}
 		}
-		s.standFor(set.objects * share)
+		s.scaleTo(set.objects * share)
 		t := total{bytes: set.bytes * share / ratio, name: "data_used_bytes"}
 		if ratio < 1 { // the ratio is a moving average over all sets
 			t.slack = t.bytes / 2
@@ -120,9 +126,11 @@ func (a *aerospikeNamespace) item(r *aerospike.SampledRecord, flash bool) item {
 	stored := aerospikeHeader + min(it.set, 1) + it.set + 2*min(it.key, 1) + it.key + 4*min(it.ttl, 1)
 	var kinds []string
 	for _, b := range r.Bins {
-		it.names, it.value = it.names+float64(b.NameBytes), it.value+float64(b.ValueBytes)
+		it.names += float64(b.NameBytes)
+		it.value += float64(b.ValueBytes)
 		kinds = append(kinds, b.Type)
-		switch stored += float64(1 + b.NameBytes + 1); b.Type {
+		stored += float64(1 + b.NameBytes + 1)
+		switch b.Type {
 		case "int": // a length, and then 1 to 8 bytes
 			stored += 1 + 4
 		case "float", "bool":

@@ -12,19 +12,19 @@ import (
 // Fewer calls are more likely an operator's.
 const minCalls = 10
 
-// depend records that the application needs a feature.
-func (s *Seen) depend(f requirements.Feature) {
-	s.Application.Features = with(s.Application.Features, f)
+// addDependency records that the application needs a feature.
+func (s *Seen) addDependency(f requirements.Feature) {
+	s.Application.Features = addWord(s.Application.Features, f)
 }
 
-// fault records a failure of the observed cluster.
-func (s *Seen) fault(f requirements.Fault) { s.Today.Faults = with(s.Today.Faults, f) }
+// addFault records a failure of the observed cluster.
+func (s *Seen) addFault(f requirements.Fault) { s.Today.Faults = addWord(s.Today.Faults, f) }
 
-// unknown records an aspect that could not be observed.
-func (s *Seen) unknown(u requirements.Unknown) { s.Today.Unknown = with(s.Today.Unknown, u) }
+// markUnknown records an aspect that could not be observed.
+func (s *Seen) markUnknown(u requirements.Unknown) { s.Today.Unknown = addWord(s.Today.Unknown, u) }
 
-// with adds a word to a sorted set, unless the word is invalid in a requirements file or the set is full.
-func with[T ~string](set []T, word T) []T {
+// addWord adds a word to a sorted set, unless the word is invalid in a requirements file or the set is full.
+func addWord[T ~string](set []T, word T) []T {
 	i, found := slices.BinarySearch(set, word)
 	if found || len(set) == requirements.MaxNames || !requirements.IsName(string(word)) {
 		return set
@@ -32,8 +32,8 @@ func with[T ~string](set []T, word T) []T {
 	return slices.Insert(set, i, word)
 }
 
-// inUse returns the counters that rose during the watch, and those that had minCalls before it.
-// It notes the features that are left out.
+// inUse returns the counters that increased during the watch, and those that had reached minCalls before it. It adds a
+// note about the features that are omitted as too rare.
 func (s *Seen) inUse(rates, totals counts) counts {
 	used, rare := counts{}, map[string]bool{}
 	for k, v := range rates {
@@ -51,7 +51,8 @@ func (s *Seen) inUse(rates, totals counts) counts {
 		}
 	}
 	if len(rare) > 0 {
-		s.note("Called fewer than %d times and not during the watch, so not taken as a dependency: %s.", minCalls, strings.Join(slices.Sorted(maps.Keys(rare)), ", "))
+		s.note("Called fewer than %d times and not during the watch, so not taken as a dependency: %s.", minCalls,
+			strings.Join(slices.Sorted(maps.Keys(rare)), ", "))
 	}
 	return used
 }
@@ -61,9 +62,9 @@ func (s *Seen) dependOn(used counts) {
 	for k := range used {
 		switch k.class {
 		case feature:
-			s.depend(requirements.Feature(k.name))
+			s.addDependency(requirements.Feature(k.name))
 		case module:
-			s.Application.Modules = with(s.Application.Modules, k.name)
+			s.Application.Modules = addWord(s.Application.Modules, k.name)
 		}
 	}
 }
@@ -71,9 +72,9 @@ func (s *Seen) dependOn(used counts) {
 // expiryPolicy is the maxmemory-policy that evicts as Aerospike and Headroom do.
 const expiryPolicy = "volatile-ttl"
 
-// keepDurable records that writes reach a device, at once if sync is set. A store that keeps its
-// data in memory needs an append-only file for that.
-func (s *Seen) keepDurable(sync bool) {
+// setDurable records that today's writes are persisted, synchronously if sync is set. A store that keeps its data in
+// memory needs an append-only file for that.
+func (s *Seen) setDurable(sync bool) {
 	if s.Settings.AOF != "always" {
 		s.Settings.AOF = "everysec"
 	}
@@ -87,14 +88,15 @@ func (s *Seen) finish() {
 	for i := range s.Spaces {
 		space := &s.Spaces[i]
 		if space.hasLargeValues {
-			s.depend(requirements.LargeValues)
+			s.addDependency(requirements.LargeValues)
 		}
 		switch {
-		case s.Settings.Policy == "" || space.Expiring >= mostKeys:
+		case s.Settings.Policy == "" || space.Expiring >= allExpireShare:
 		case s.Settings.EvictsAnyKey() && (s.Today.Evicting || s.hasEvicted):
-			s.depend(requirements.Eviction)
+			s.addDependency(requirements.Eviction)
 		case !s.Settings.EvictsAnyKey() && s.Today.DataLimit > 0 && s.Today.DataUsed > s.Today.DataLimit/2:
-			space.warn("Only keys with a TTL can be evicted, and %.3g %% have one. When the others fill the memory, writes are rejected.", 100*space.Expiring)
+			space.warn("Only keys with a TTL can be evicted, and %.3g %% have one. When the others fill the memory, writes are rejected.",
+				100*space.Expiring)
 		}
 	}
 	if s.hasEvicted {
@@ -108,7 +110,8 @@ func (s *Seen) warnOfFaults() {
 	var first Remarks
 	t := &s.Today
 	if t.RejectedWrites > 0 {
-		first.warn("The servers reject %s writes a second. They count as load, but the records are only those that were accepted.", rate(t.RejectedWrites))
+		first.warn("The servers reject %s writes a second. They count as load, but the records are only those that were accepted.",
+			rate(t.RejectedWrites))
 	}
 	for _, f := range t.Faults {
 		if f != requirements.WritesStopped || t.RejectedWrites == 0 {

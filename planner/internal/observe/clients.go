@@ -2,7 +2,7 @@ package observe
 
 // Clients describes how applications use the observed servers. A zero value is unknown.
 type Clients struct {
-	Connections Number // to one server process
+	Connections Number // client connections to one server process
 	Pipeline    Number // operations that arrive together on one connection
 }
 
@@ -31,7 +31,8 @@ const maxPipeline = 1e5
 
 // clients writes the keys that describe the clients, or a note about those that are unknown.
 func (w *writer) clients(c Clients) {
-	if w.number("connections", c.Connections, ""); c.Connections.Value == 0 {
+	w.number("connections", c.Connections, "")
+	if c.Connections.Value == 0 {
 		w.line("# connections: 500", "not measured, so this default applies: client connections to each server")
 	}
 	if c.Pipeline.Value > 0 {

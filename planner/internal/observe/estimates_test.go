@@ -62,7 +62,7 @@ func TestRatesAndGaugesOfEachProcess(t *testing.T) {
 		w := watcher{servers: func() []string { return []string{"1", "22"} }, read: func(name string) (snapshot, error) {
 			s, n := time.Since(began).Seconds(), float64(len(name))
 			return snapshot{counts{reads: n * s * s, {"a", update, ""}: 3 * s, {"a", remove, ""}: 5 * s},
-				gauges{used: 100 - math.Abs(s-4), buffers: 50 - s, cores: s, spins: s == 2}}, nil
+				gauges{used: 100 - math.Abs(s-4), buffers: 50 - s, cores: s, busyWaits: s == 2}}, nil
 		}}
 		if err := w.watch(t.Context(), 10*time.Second, seen); err != nil {
 			t.Fatal(err)
@@ -72,7 +72,7 @@ func TestRatesAndGaugesOfEachProcess(t *testing.T) {
 		expect.Digits(t, "load", []float64{l.Reads, l.Writes, l.Updates, l.Deletes, l.Peak, seen.Today.Watched, w.totals()[reads]},
 			[]float64{30, 0, 6, 10, (45 + 16.0) / (30 + 16), 10, 300})
 		expect.Digits(t, "process", []float64{p.rates[reads], p.used, p.peak, p.buffers, p.cores}, []float64{20, 94, 100, 50, 5})
-		expect.Equal(t, "spins", p.spins, true)
+		expect.Equal(t, "spins", p.busyWaits, true)
 	})
 }
 
@@ -81,7 +81,7 @@ func TestTodayDescribesTheWorstProcess(t *testing.T) {
 		{gauges: gauges{host: "a", used: 900, limit: 2000, resident: 50e6, fragmentation: 1, buffers: 70, forkSeconds: 3},
 			rates: counts{cpuTime: 0.9, workTime: 0.1, bytesReceived: 800, bytesSent: 10, hits: 30, misses: 4, evictions: 1}},
 		{gauges: gauges{host: "a", used: 600, limit: 1000, peak: 1500, resident: 90e6, fragmentation: 7e6, scripts: 1 << 20,
-			forkCopied: 40, spins: true},
+			forkCopied: 40, busyWaits: true},
 			rates: counts{cpuTime: 1, workTime: 0.5, bytesSent: 700, hits: 50, misses: 2, rejections: 6, refusedConns: 0.1}},
 		{gauges: gauges{host: "b", used: 990, limit: 1000, replica: true, resident: 60e6, cores: 0.2}, rates: counts{bytesSent: 0}},
 	}

@@ -52,7 +52,7 @@ type statusNamespace struct {
 	Evicted     float64 `json:"evicted"`
 	StopWrites  bool    `json:"stop_writes"`
 	Unavailable int     `json:"unavailable_partitions"`
-	FilledPct   float64 `json:"filled_pct"` // of the threshold at which writes stop
+	FilledPct   float64 `json:"filled_pct"` // percent of the threshold at which writes stop
 	MemoryBytes float64 `json:"memory_used_bytes"`
 	Limits      struct {
 		EvictUsedPct int `json:"evict_used_pct"`
@@ -63,8 +63,8 @@ type statusNamespace struct {
 	Deletes     float64  `json:"deletes"`
 }
 
-// onFlash reports whether a namespace is on devices. One in memory has a single entry among
-// them, with a path of its own.
+// onFlash reports whether a namespace is stored on devices. The status lists an in-memory namespace as one device with
+// the path "memory:NAME".
 func (s *status) onFlash(namespace string) bool {
 	for _, d := range s.Devices {
 		if d.Path == "memory:"+namespace {
@@ -84,7 +84,8 @@ func (s *status) snapshot(tracked string) snapshot {
 		c[bytesSent], c[bytesReceived] = s.Network.Sent, s.Network.Received
 	}
 	for _, ns := range s.Namespaces {
-		c[counter{ns.Name, read, ""}], c[counter{ns.Name, write, ""}] = ns.Reads, ns.Writes-ns.Updates-ns.Deletes
+		c[counter{ns.Name, read, ""}] = ns.Reads
+		c[counter{ns.Name, write, ""}] = ns.Writes - ns.Updates - ns.Deletes
 		c[counter{ns.Name, update, ""}], c[counter{ns.Name, remove, ""}] = ns.Updates, ns.Deletes
 		c[evictions] += ns.Evicted
 		if ns.StopWrites {
@@ -96,7 +97,10 @@ func (s *status) snapshot(tracked string) snapshot {
 		if ns.Name != tracked {
 			continue
 		}
-		if g.used, g.keys, g.evicted = ns.MemoryBytes, ns.Records, ns.Evicted > 0; s.onFlash(ns.Name) && ns.RecordBytes != nil {
+		g.used = ns.MemoryBytes
+		g.keys = ns.Records
+		g.evicted = ns.Evicted > 0
+		if s.onFlash(ns.Name) && ns.RecordBytes != nil {
 			g.used = *ns.RecordBytes
 		}
 		if ns.FilledPct > 0 {
@@ -121,7 +125,7 @@ func (s *Seen) describeNodes(nodes []*status) *Space {
 				fullest, filled = &s.Spaces[i], ns.FilledPct
 			}
 			if s.Spaces[i].Flash {
-				s.keepDurable(false)
+				s.setDurable(false)
 			}
 			if ns.Limits.EvictUsedPct > 0 {
 				s.Settings.Policy = expiryPolicy
@@ -134,7 +138,7 @@ func (s *Seen) describeNodes(nodes []*status) *Space {
 	return fullest
 }
 
-func askStatus(ctx context.Context, asker *headroom.StatusClient, addr string) (*status, error) {
+func fetchStatus(ctx context.Context, asker *headroom.StatusClient, addr string) (*status, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	text, err := asker.Ask(ctx, addr)
@@ -155,7 +159,7 @@ func observeHeadroom(ctx context.Context, cfg *Config) (*Seen, error) {
 		return nil, err
 	}
 	defer asker.Close()
-	seed, err := askStatus(ctx, asker, cfg.Target.Addrs[0])
+	seed, err := fetchStatus(ctx, asker, cfg.Target.Addrs[0])
 	if err != nil {
 		return nil, err
 	}
@@ -164,12 +168,13 @@ func observeHeadroom(ctx context.Context, cfg *Config) (*Seen, error) {
 	var addrs []string
 	var nodes []*status
 	for _, m := range seed.Members {
-		if s, err := askStatus(ctx, asker, m.Addr); err != nil {
+		if s, err := fetchStatus(ctx, asker, m.Addr); err != nil {
 			seen.warn("Node %s does not respond (%v). Its records are estimated from the others, and its load is missing.", m.Addr, err)
-			seen.fault(requirements.ServerDown)
-			seen.unknown(requirements.UnknownTopology)
+			seen.addFault(requirements.ServerDown)
+			seen.markUnknown(requirements.UnknownTopology)
 		} else {
-			addrs, nodes = append(addrs, m.Addr), append(nodes, s)
+			addrs = append(addrs, m.Addr)
+			nodes = append(nodes, s)
 		}
 	}
 	if len(nodes) == 0 {
@@ -178,7 +183,12 @@ func observeHeadroom(ctx context.Context, cfg *Config) (*Seen, error) {
 	if !seed.Redundant {
 		seen.warn("The cluster is rebalancing, so the number of records may be too low.")
 	}
-	c, err := client.Dial(ctx, client.Config{Seeds: addrs, Credentials: headroom.ClientCredentials(cfg.Headroom.Credentials), Insecure: cfg.Headroom.Insecure, Name: "observe"})
+	c, err := client.Dial(ctx, client.Config{
+		Seeds:       addrs,
+		Credentials: headroom.ClientCredentials(cfg.Headroom.Credentials),
+		Insecure:    cfg.Headroom.Insecure,
+		Name:        "observe",
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -191,7 +201,7 @@ func observeHeadroom(ctx context.Context, cfg *Config) (*Seen, error) {
 	}
 	fullest := seen.describeNodes(nodes)
 	w := watcher{servers: func() []string { return addrs }, read: func(addr string) (snapshot, error) {
-		s, err := askStatus(ctx, asker, addr)
+		s, err := fetchStatus(ctx, asker, addr)
 		if err != nil {
 			return snapshot{}, err
 		}
@@ -219,7 +229,8 @@ func (s *Seen) addHeadroomSpace(ctx context.Context, c *client.Client, ns status
 			if x.Name != ns.Name {
 				continue
 			}
-			replicas, reported = replicas+x.Records, reported && x.RecordBytes != nil
+			replicas += x.Records
+			reported = reported && x.RecordBytes != nil
 			if reported {
 				bytes += *x.RecordBytes
 			}
@@ -230,19 +241,24 @@ func (s *Seen) addHeadroomSpace(ctx context.Context, c *client.Client, ns status
 		return
 	}
 	share := s.Servers.Value / float64(len(nodes)) / min(ns.RF, s.Servers.Value)
-	space := Space{Name: ns.Name, Flash: flash, Records: Number{replicas * share, fmt.Sprintf("the replicas on all nodes / replication factor %.0f", ns.RF)}}
+	space := Space{
+		Name:    ns.Name,
+		Flash:   flash,
+		Records: Number{replicas * share, fmt.Sprintf("the replicas on all nodes / replication factor %.0f", ns.RF)},
+	}
 	if !reported {
 		bytes = 0
 		space.warn("A node runs an older release, which counts updates and deletes as writes.")
 	}
-	records, complete, err := samplePartitions(ctx, space.Records.Value, sampleTime, func(ctx context.Context, first, n, limit int) (part sample, err error) {
+	scan := func(ctx context.Context, first, n, limit int) (part sample, err error) {
 		err = c.Scan(ctx, "", func(r client.Record) error {
 			part = append(part, headroomItem(&r, flash))
 			return nil
 		}, client.WithNamespace(ns.Name), client.WithPartitions(first, n), client.WithLimit(limit),
 			client.WithUnreadable(0, func(client.Record) error { return nil })) // a sample can skip corrupt records
 		return part, err
-	})
+	}
+	records, complete, err := samplePartitions(ctx, space.Records.Value, sampleTime, scan)
 	if err != nil {
 		space.warn("Some records could not be read: %v.", err)
 	}
@@ -250,7 +266,7 @@ func (s *Seen) addHeadroomSpace(ctx context.Context, c *client.Client, ns status
 	if len(records) == 0 {
 		records, from = sample{{weight: 1, ttl: unknownTTL, unsized: true}}, "the server's total"
 	}
-	records.standFor(space.Records.Value)
+	records.scaleTo(space.Records.Value)
 	records.reconcile(total{bytes: bytes * share, name: "record_bytes of its status"}, complete, &space.Remarks).describe(&space, from)
 	s.Copies, s.Strong = Number{max(s.Copies.Value, ns.RF), "as configured"}, s.Strong || ns.Mode == "strong"
 	s.Spaces = append(s.Spaces, space)
@@ -260,7 +276,9 @@ func headroomItem(r *client.Record, flash bool) item {
 	it := item{weight: 1, set: float64(len(r.Set)), key: valueBytes(r.Key), ttl: secondsLeft(r.Expiry)}
 	var kinds []string
 	for b := range r.Bins.All() {
-		it.bins, it.names, it.value = it.bins+1, it.names+float64(len(b.Name)), it.value+valueBytes(b.Value)
+		it.bins++
+		it.names += float64(len(b.Name))
+		it.value += valueBytes(b.Value)
 		kinds = append(kinds, b.Value.Kind().String())
 	}
 	it.kind = kindOf(kinds)
@@ -269,7 +287,7 @@ func headroomItem(r *client.Record, flash bool) item {
 	return it
 }
 
-// headroomBytes is what a record body takes on a Headroom node, without the index.
+// headroomBytes returns the space that a record body takes on a Headroom node, without the index.
 func headroomBytes(body int, flash bool) float64 {
 	if flash {
 		return float64(headroomstore.Footprint(body).Device)

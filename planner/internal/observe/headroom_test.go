@@ -17,7 +17,10 @@ import (
 // bin is a key-ordered map, and another has a skewed size.
 func startNode(t *testing.T, ns server.NamespaceConfig) (n *server.Node, c *client.Client, valueBytes float64) {
 	t.Helper()
-	n, err := server.Start(t.Context(), server.Config{Listen: "127.0.0.1:0", HTTP: "off", Insecure: true, ClientProtocol: "127.0.0.1:0", DataDir: t.TempDir(), Namespaces: []server.NamespaceConfig{ns}})
+	n, err := server.Start(t.Context(), server.Config{
+		Listen: "127.0.0.1:0", HTTP: "off", Insecure: true, ClientProtocol: "127.0.0.1:0",
+		DataDir: t.TempDir(), Namespaces: []server.NamespaceConfig{ns},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +58,10 @@ func TestHeadroomWithSkewedContents(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")
 	}
-	for name, ns := range map[string]server.NamespaceConfig{"memory": {Name: "default"}, "device": {Name: "default", Devices: []string{filepath.Join(t.TempDir(), "a.dev")}, DeviceSize: 128 << 20}} {
+	for name, ns := range map[string]server.NamespaceConfig{
+		"memory": {Name: "default"},
+		"device": {Name: "default", Devices: []string{filepath.Join(t.TempDir(), "a.dev")}, DeviceSize: 128 << 20},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			node, c, want := startNode(t, ns)
@@ -89,11 +95,12 @@ func testKindsOfWrites(t *testing.T, n *server.Node, c *client.Client) {
 	if err := c.Delete(t.Context(), key); err != nil {
 		t.Fatal(err)
 	}
-	s, err := askStatus(t.Context(), asker, n.Addr())
+	s, err := fetchStatus(t.Context(), asker, n.Addr())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := s.snapshot("").counts; got[counter{"default", write, ""}] < 40_000 || got[counter{"default", update, ""}] != 2 || got[counter{"default", remove, ""}] != 1 {
+	if got := s.snapshot("").counts; got[counter{"default", write, ""}] < 40_000 ||
+		got[counter{"default", update, ""}] != 2 || got[counter{"default", remove, ""}] != 1 {
 		t.Errorf("counts %v, want 40,000 writes, 2 updates and 1 delete", got)
 	}
 }

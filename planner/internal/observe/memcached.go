@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// dumpItems is how many items of each slab class are listed. The server holds a lock
-	// meanwhile, for about 0.1 ms.
+	// dumpItems is how many items of each slab class are listed. The server holds a lock while it lists them, for about
+	// 0.1 ms.
 	dumpItems = 200
-	// itemHeader is what memcached stores with key and value: a header of 48 bytes, 8 for CAS,
-	// and the terminators of both. It is 4 more if the client sets flags.
+	// itemHeader is the bytes that memcached stores in addition to key and value: a header of 48 bytes, 8 for CAS, and
+	// both terminators. An item with client flags takes 4 more.
 	itemHeader = 48 + 8 + 1 + 2
 )
 
@@ -47,9 +47,15 @@ func observeMemcached(ctx context.Context, cfg *Config) (*Seen, error) {
 		return nil, errors.New("there are no items: nothing to plan for")
 	}
 	s := sampleMemcached(c, stats, &space)
-	s.standFor(space.Records.Value)
-	s.reconcile(total{bytes: sum(stats, "bytes"), name: "bytes of its stats"}, true, &space.Remarks).describe(&space, "the items and bytes of each slab class")
-	seen := &Seen{Name: "memcached " + cfg.Target.Addrs[0], Spaces: []Space{space}, Servers: Number{1, "the server that was observed"}, Copies: Number{1, "memcached does not replicate"}}
+	s.scaleTo(space.Records.Value)
+	reported := total{bytes: sum(stats, "bytes"), name: "bytes of its stats"}
+	s.reconcile(reported, true, &space.Remarks).describe(&space, "the items and bytes of each slab class")
+	seen := &Seen{
+		Name:    "memcached " + cfg.Target.Addrs[0],
+		Spaces:  []Space{space},
+		Servers: Number{1, "the server that was observed"},
+		Copies:  Number{1, "memcached does not replicate"},
+	}
 	seen.Clients.Connections = Number{max(sum(stats, "curr_connections")-1, 0), "curr_connections of its stats"}
 	seen.note("memcached servers are independent. If there are several, multiply records, rates and servers by their number.")
 	seen.describeMemcached(c, stats)
@@ -64,7 +70,8 @@ func observeMemcached(ctx context.Context, cfg *Config) (*Seen, error) {
 			c = again[0]
 		}
 		t, err := c.Stats("")
-		if lost = err != nil; lost {
+		lost = err != nil
+		if lost {
 			return snapshot{}, err
 		}
 		slabs, _ := c.Stats("slabs") // optional
@@ -145,7 +152,7 @@ func sampleMemcached(c *memcached.Console, stats serverstats.Table, space *Space
 			unlisted = append(unlisted, item{weight: n, value: max(each-itemHeader, 1), stored: each, ttl: unknownTTL})
 			continue
 		}
-		listed.standFor(n)
+		listed.scaleTo(n)
 		if bytes > 0 {
 			gap := bytes - listed.stored()
 			listed.scaleValues(gap, total{bytes: bytes})
@@ -164,7 +171,8 @@ func sampleMemcached(c *memcached.Console, stats serverstats.Table, space *Space
 			unlisted[i].value = max(unlisted[i].value-key, 1)
 		}
 	}
-	if s = append(s, unlisted...); len(s) == 0 {
+	s = append(s, unlisted...)
+	if len(s) == 0 {
 		return sample{{weight: 1, stored: itemHeader, ttl: unknownTTL, unsized: true}}
 	}
 	return s

@@ -35,15 +35,15 @@ type Config struct {
 
 // Seen is the result of an observation.
 type Seen struct {
-	Name    string // of the requirements
+	Name    string // the name of the resulting requirements
 	Servers Number // machines that the system runs on
 	Copies  Number // replication factor; zero: unknown
 	Strong  bool   // a namespace has strong consistency
 	Fragile string // why the loss of one server causes an outage; empty if it does not
 	Clients Clients
 
-	// These sections of the requirements are written as they are. Servers, Copies and Fragile
-	// take the place of the fields of Today with those names.
+	// These sections are written to the requirements unchanged, except that Servers, Copies and Fragile above replace
+	// the fields of Today with the same names.
 	Today       requirements.Today
 	Application requirements.Application
 	Settings    requirements.Store
@@ -93,7 +93,7 @@ type Space struct {
 	Flash     bool // on devices
 	SyncWrite bool // a write waits for the device
 	Records   Number
-	Sizes     []Size // of values; empty: unknown
+	Sizes     []Size // the distribution of value sizes; empty if unknown
 	From      string // the source of Sizes
 	// These are means per record, or zero if unknown.
 	Bins, BinNameBytes, SetBytes, KeyBytes Number
@@ -105,8 +105,8 @@ type Space struct {
 	Remarks
 
 	longestTTL, typicalTTL float64 // seconds, of the records that expire
-	memory                 float64 // bytes that the records take; zero: the memory use of the servers
-	hasLargeValues         bool    // some exceed the size limit of a record
+	memory                 float64 // the memory of the records in bytes; if zero, the servers' memory use applies
+	hasLargeValues         bool    // some values exceed the size limit of a Headroom record
 }
 
 // Size is a class of values: their size in bytes, and their share of the records.
@@ -115,7 +115,7 @@ type Size struct{ Bytes, Share float64 }
 // Load is the operations per second on the records of a namespace.
 type Load struct {
 	Reads, Writes, Updates, Deletes float64
-	Peak                            float64 // factor over the average
+	Peak                            float64 // the peak rate as a multiple of the average
 	From                            string  // the source of the rates
 	PeakBy                          string  // the source of Peak; empty: not measured
 }
@@ -144,7 +144,8 @@ func observeSource(ctx context.Context, cfg Config) (*Seen, error) {
 	case "quic":
 		return observeHeadroom(ctx, &cfg)
 	}
-	return nil, fmt.Errorf("%s cannot be observed: want redis://, memcached://, aerospike://, quic:// or the http:// address of a Prometheus server", cfg.Target.Scheme)
+	return nil, fmt.Errorf("%s cannot be observed: want redis://, memcached://, aerospike://, quic:// or the http:// address of a Prometheus server",
+		cfg.Target.Scheme)
 }
 
 const (
@@ -154,7 +155,7 @@ const (
 	requestTimeout = 5 * time.Second
 	// sampleTime bounds the sampling of one namespace.
 	sampleTime = 20 * time.Second
-	// samplePause follows each request for records, so that the server's clients go first.
+	// samplePause follows each request for records, to limit the impact on the server's other clients.
 	samplePause = 2 * time.Millisecond
 )
 
@@ -182,7 +183,7 @@ func sum(t serverstats.Table, keys ...string) (total float64) {
 	return total
 }
 
-// number reads a statistic. Anything but a non-negative number is zero.
+// number parses a statistic. It returns zero unless the text is a non-negative number.
 func number(text string) float64 { return sum(serverstats.Table{"": text}, "") }
 
 func plural(n int, noun string) string {

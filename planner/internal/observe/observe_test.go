@@ -23,7 +23,8 @@ func near(t *testing.T, what string, got, want, off float64) {
 }
 
 // watchSpace watches servers of one namespace. read gets the seconds since the start.
-func watchSpace(ctx context.Context, long time.Duration, servers []string, read func(server string, seconds float64) (counts, error)) (*Seen, error) {
+func watchSpace(ctx context.Context, long time.Duration, servers []string,
+	read func(server string, seconds float64) (counts, error)) (*Seen, error) {
 	seen, began := &Seen{Spaces: []Space{{Name: "a"}, {Name: "idle"}}}, time.Now()
 	w := watcher{servers: func() []string { return servers }, read: func(server string) (snapshot, error) {
 		time.Sleep(50 * time.Millisecond) // the response takes time
@@ -48,7 +49,10 @@ func warnings(s *Seen) string { return strings.Join(s.AllWarnings(), "\n") }
 func TestRatesAreThoseBetweenTheReadings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		seen, err := watchSpace(t.Context(), 30*time.Second, []string{"x"}, func(_ string, s float64) (counts, error) {
-			return counts{{"a", read, ""}: 7e6 + 1000*s + 1000*min(max(s-10, 0), 5), {"a", write, ""}: 100 * s, {"a", feature, "scripts"}: 3 * s, {"a", unmodelled, "old"}: 9}, nil
+			return counts{
+				{"a", read, ""}: 7e6 + 1000*s + 1000*min(max(s-10, 0), 5), {"a", write, ""}: 100 * s,
+				{"a", feature, "scripts"}: 3 * s, {"a", unmodelled, "old"}: 9,
+			}, nil
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -117,7 +121,7 @@ func TestRequirementsKeepTheTotalOfAnySample(t *testing.T) {
 			s = append(s, item{weight: 1 + r.Float64()*50, value: bytes, stored: bytes + 10, bins: 3, names: 12, key: 20})
 		}
 		space := Space{Name: "a", Records: Number{math.Round(1e3 + 1e8*r.Float64()), "a test"}}
-		s.standFor(space.Records.Value)
+		s.scaleTo(space.Records.Value)
 		want := s.values() * math.Exp(r.NormFloat64())
 		s.reconcile(total{bytes: want + 10*space.Records.Value, name: "bytes"}, r.IntN(2) == 0, &space.Remarks).describe(&space, "a test")
 		n := &needs(t, &Seen{Spaces: []Space{space}}).Namespaces[0]

@@ -22,9 +22,9 @@ const (
 // scanner reads at most limit records of n partitions, starting with partition first.
 type scanner func(ctx context.Context, first, n, limit int) (sample, error)
 
-// samplePartitions reads random ranges of partitions. Partitions are hashes of the keys, so this
-// is a uniform sample of the given number of records. complete reports that it has all of them.
-// If requests failed, the result is the rest of the sample and the last error.
+// samplePartitions reads random ranges of partitions of a data set with the given number of records. Keys are hashed to
+// partitions, so the sample is uniform. complete reports that it contains every record. If some requests fail, it
+// returns the records of the others and the last error.
 func samplePartitions(ctx context.Context, records float64, within time.Duration, scan scanner) (s sample, complete bool, err error) {
 	width := 256
 	for width > 1 && float64(width)*records/cluster.Partitions > scanLimit/2 {
@@ -33,17 +33,20 @@ func samplePartitions(ctx context.Context, records float64, within time.Duration
 	complete = true
 	end, bytes, failures := time.Now().Add(within), 0.0, 0
 	for _, i := range rand.Perm(cluster.Partitions / width) {
-		if len(s) >= scanRecords || bytes > scanBytes || time.Now().After(end) || failures >= maxScanFailures || pause(ctx, samplePause) != nil {
+		enough := len(s) >= scanRecords || bytes > scanBytes || time.Now().After(end)
+		if enough || failures >= maxScanFailures || pause(ctx, samplePause) != nil {
 			return s, false, err
 		}
 		request, cancel := context.WithTimeout(ctx, requestTimeout)
 		part, failure := scan(request, i*width, width, scanLimit)
 		cancel()
 		if failure != nil {
-			err, failures = failure, failures+1
+			err = failure
+			failures++
 		}
 		complete = complete && failure == nil && len(part) < scanLimit
-		s, bytes = append(s, part...), bytes+part.values()
+		s = append(s, part...)
+		bytes += part.values()
 	}
 	return s, complete, err
 }

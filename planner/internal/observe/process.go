@@ -14,25 +14,25 @@ import (
 type gauges struct {
 	instance string // changes when the process restarts
 	host     string
-	replica  bool // its data repeats that of another process
+	replica  bool // it replicates the data of another process
 	loading  bool // it is reading its data set, so its growth means nothing
 
-	used, limit, peak                float64 // the limit applies to used
+	used, limit, peak                float64 // the memory in use, the limit on it, and the highest use
 	data                             float64 // the memory without buffers, if it differs from used
 	resident, fragmentation, buffers float64
 	scripts                          float64 // the part of fragmentation that the Lua interpreters hold
-	forkCopied, forkSeconds          float64
+	forkCopied, forkSeconds          float64 // the bytes that the last fork copied, and its duration
 	keys, expiring                   float64
-	evicted                          bool    // since it started
-	spins                            bool    // it polls while it waits for its I/O threads
-	cores                            float64 // in use, from a server that has no counter of CPU time
+	evicted                          bool    // it has evicted keys since it started
+	busyWaits                        bool    // it busy-waits for its I/O threads
+	cores                            float64 // the cores in use, if the server has no counter of CPU time
 	faults                           []requirements.Fault
 }
 
 // The counters of class cost that any source may report.
 var (
-	cpuTime       = costCounter("cpu")  // seconds, of the threads that execute commands
-	workTime      = costCounter("work") // an estimate of cpuTime without spinning
+	cpuTime       = costCounter("cpu")  // CPU seconds of the threads that execute commands
+	workTime      = costCounter("work") // an estimate of cpuTime without busy-waiting
 	bytesReceived = costCounter("in")
 	bytesSent     = costCounter("out")
 	hits          = costCounter("hits")
@@ -48,12 +48,12 @@ func costCounter(name string) counter { return counter{class: cost, name: name} 
 
 // process is one server process over the whole observation.
 type process struct {
-	gauges        // the last ones, with the highest peak and buffers
+	gauges        // the last reading, with the highest peak and buffers of all readings
 	rates  counts // per second
 	growth growth
 }
 
-// growth is the rise per second of a process's gauges.
+// growth is the increase per second of a process's gauges.
 type growth struct {
 	known          bool
 	bytes          model.Triple
@@ -67,10 +67,10 @@ const (
 	keyNoise = 5
 	// minPeak and minPeakShare are by how much a peak must exceed today's use to be planned for.
 	minPeak, minPeakShare = 16 << 20, 0.1
-	// full is the share of its limit from which a process counts as full.
-	full = 0.9
-	// soon is the time in seconds within which a full server causes a warning.
-	soon = 30 * 24 * 3600
+	// fullShare is the share of its memory limit at which a process counts as full.
+	fullShare = 0.9
+	// warnWithin is the horizon in seconds for the warning that a server will become full.
+	warnWithin = 30 * 24 * 3600
 )
 
 // growthOf returns the trend of a series of gauges. The number of keys is exact, so it shows a
@@ -101,14 +101,14 @@ func growthOf(series []reading) (g growth) {
 // cpu returns the cores that the process uses for its load, and whether it reports them.
 func (p *process) cpu() (float64, bool) {
 	cores, ok := p.rates[cpuTime]
-	if work, estimated := p.rates[workTime]; p.spins && estimated {
+	if work, estimated := p.rates[workTime]; p.busyWaits && estimated {
 		cores = min(cores, work)
 	}
 	return cmp.Or(cores, p.cores), ok || p.cores > 0
 }
 
-// fullness orders processes by the share of their limit, and otherwise by their size.
-func fullness(a, b process) int {
+// compareFullness orders processes by the share of their limit that they use, and then by their size.
+func compareFullness(a, b process) int {
 	share := func(p *process) float64 { return p.used / cmp.Or(p.limit, math.Inf(1)) }
 	return cmp.Or(cmp.Compare(share(&a), share(&b)), cmp.Compare(a.used, b.used))
 }
@@ -121,7 +121,7 @@ func (s *Seen) describeProcesses(list []process, space *Space) {
 		total.add(list[i].rates, 1)
 		s.hasEvicted = s.hasEvicted || list[i].evicted
 		for _, f := range list[i].faults {
-			s.fault(f)
+			s.addFault(f)
 		}
 	}
 	s.describeOutcomes(total)
@@ -131,8 +131,10 @@ func (s *Seen) describeProcesses(list []process, space *Space) {
 	if len(primaries) == 0 {
 		return
 	}
-	fullest, t := slices.MaxFunc(primaries, fullness), &s.Today
-	t.DataUsed, t.DataLimit, t.DataPeak = fullest.used, fullest.limit, fullest.highest()
+	fullest, t := slices.MaxFunc(primaries, compareFullness), &s.Today
+	t.DataUsed = fullest.used
+	t.DataLimit = fullest.limit
+	t.DataPeak = fullest.peakUse()
 	t.Evicting = t.RejectedWrites == 0 && t.Evictions > 0 && s.Settings.Policy != "" || s.isFullCache(&fullest, space)
 	s.describeGrowth(primaries, &fullest, space)
 	s.describePeak(primaries, space)
@@ -141,28 +143,32 @@ func (s *Seen) describeProcesses(list []process, space *Space) {
 // isFullCache reports whether a process is at its limit, has evicted keys and can evict more.
 func (s *Seen) isFullCache(p *process, space *Space) bool {
 	can := s.Settings.EvictsAnyKey() || s.Settings.Policy != "" && space.Expiring > 0
-	return can && p.evicted && p.limit > 0 && p.used >= full*p.limit && s.Today.RejectedWrites == 0
+	return can && p.evicted && p.limit > 0 && p.used >= fullShare*p.limit && s.Today.RejectedWrites == 0
 }
 
-// highest returns the peak use. A peak above the limit is from buffers or from an earlier limit.
-func (p *process) highest() float64 {
+// peakUse returns the highest memory use, capped at the limit. A higher peak was caused by buffers, or by an earlier
+// limit.
+func (p *process) peakUse() float64 {
 	return max(min(p.peak, cmp.Or(p.limit, p.peak)), p.used)
 }
 
 // describeOutcomes records the hits, evictions and rejections among the rates of all processes.
 func (s *Seen) describeOutcomes(rates counts) {
 	t := &s.Today
-	t.Hits, t.Misses, t.Evictions, t.RejectedWrites = rates[hits], rates[misses], rates[evictions], rates[rejections]
+	t.Hits = rates[hits]
+	t.Misses = rates[misses]
+	t.Evictions = rates[evictions]
+	t.RejectedWrites = rates[rejections]
 	for c, aspect := range map[counter]requirements.Unknown{hits: requirements.UnknownHits, rejections: requirements.UnknownRejections} {
 		if _, ok := rates[c]; !ok {
-			s.unknown(aspect)
+			s.markUnknown(aspect)
 		}
 	}
 	if t.RejectedWrites > 0 {
-		s.fault(requirements.WritesStopped)
+		s.addFault(requirements.WritesStopped)
 	}
 	if rates[refusedConns] > 0 {
-		s.fault(requirements.ConnectionsRejected)
+		s.addFault(requirements.ConnectionsRejected)
 	}
 }
 
@@ -172,13 +178,14 @@ func (s *Seen) describeBusiest(list []process) {
 		p := &list[i]
 		cores, ok := p.cpu()
 		if !ok {
-			s.unknown(requirements.UnknownCPU)
+			s.markUnknown(requirements.UnknownCPU)
 		}
 		if _, ok := p.rates[bytesSent]; !ok {
-			s.unknown(requirements.UnknownNetwork)
+			s.markUnknown(requirements.UnknownNetwork)
 		}
-		t.CPUUsed, t.NetworkUsed = max(t.CPUUsed, cores), max(t.NetworkUsed, p.rates[bytesReceived], p.rates[bytesSent])
-		spins = spins || p.spins
+		t.CPUUsed = max(t.CPUUsed, cores)
+		t.NetworkUsed = max(t.NetworkUsed, p.rates[bytesReceived], p.rates[bytesSent])
+		spins = spins || p.busyWaits
 	}
 	if spins {
 		s.note("The servers have I/O threads and poll while they wait, so cores-used counts only their active time, or an estimate of it.")
@@ -190,7 +197,9 @@ func (s *Seen) describeResident(list []process) {
 	for i := range list {
 		p := &list[i]
 		if p.resident > t.Resident {
-			t.Resident, t.Fragmentation, t.ScriptMemory = p.resident, p.fragmentation, 0
+			t.Resident = p.resident
+			t.Fragmentation = p.fragmentation
+			t.ScriptMemory = 0
 			if p.scripts >= 1<<20 { // an idle interpreter takes some tens of KiB
 				t.ScriptMemory = p.scripts
 			}
@@ -203,9 +212,10 @@ func (s *Seen) describeResident(list []process) {
 	}
 	const noticeable = 64 << 20
 	if t.Resident == 0 {
-		s.unknown(requirements.UnknownResident)
+		s.markUnknown(requirements.UnknownResident)
 	} else if t.Fragmentation > noticeable && t.Fragmentation > t.Resident/3 && !t.HeldByScripts() {
-		s.warn("A process has %s of resident memory, of which %s is fragmentation. New values may not fit into those gaps.", human(t.Resident), human(t.Fragmentation))
+		s.warn("A process has %s of resident memory, of which %s is fragmentation. New values may not fit into those gaps.",
+			formatBytes(t.Resident), formatBytes(t.Fragmentation))
 	}
 }
 
@@ -213,7 +223,7 @@ func (s *Seen) describeResident(list []process) {
 // growth is scaled so that it gives the time of that one.
 func (s *Seen) describeGrowth(primaries []process, fullest *process, space *Space) {
 	if !fullest.growth.known || fullest.used == 0 {
-		s.unknown(requirements.UnknownGrowth)
+		s.markUnknown(requirements.UnknownGrowth)
 		return
 	}
 	t, rise := &s.Today, fullest.growth.bytes
@@ -229,11 +239,13 @@ func (s *Seen) describeGrowth(primaries []process, fullest *process, space *Spac
 			extra *= factor
 		}
 	}
-	if t.DataGrowth = scaled(rise, 3600); ends {
+	t.DataGrowth = scaled(rise, 3600)
+	if ends {
 		t.DataCeiling = t.DataBase() + extra*rise.P90/rise.P50
 	}
-	if f, ok := t.TimeUntilFull(); ok && f.Latest < soon && f.Latest > 0 && !t.Evicting {
-		s.warn("The data grows by %s an hour. At that rate, a server is full in %s to %s.", human(t.DataGrowth.P50), display.Seconds(f.Earliest), display.Seconds(f.Latest))
+	if f, ok := t.TimeUntilFull(); ok && f.Latest < warnWithin && f.Latest > 0 && !t.Evicting {
+		s.warn("The data grows by %s an hour. At that rate, a server is full in %s to %s.", formatBytes(t.DataGrowth.P50),
+			display.Seconds(f.Earliest), display.Seconds(f.Latest))
 	}
 }
 
@@ -262,17 +274,24 @@ func (s *Seen) describePeak(primaries []process, space *Space) {
 		if s.Settings.Policy != "" && p.limit > 0 {
 			extra = min(extra, max(p.limit-p.used, 0))
 		}
-		used, past, future = used+p.used, past+p.highest()-p.used, future+extra
+		used += p.used
+		past = past + p.peakUse() - p.used
+		future += extra
 	}
 	extra := max(past, future)
 	if extra < max(minPeak, minPeakShare*used) || used == 0 {
 		return
 	}
-	space.DataPeak = Number{min(1+extra/cmp.Or(space.memory, used), requirements.MaxDataPeak), "the peak of the memory use; remove it if that peak will not return"}
+	space.DataPeak = Number{
+		min(1+extra/cmp.Or(space.memory, used), requirements.MaxDataPeak),
+		"the peak of the memory use; remove it if that peak will not return",
+	}
 	if past >= future {
-		s.warn("The data takes %s now and took %s at its peak. Plans are sized for the peak (data-peak-factor).", human(used), human(used+extra))
+		s.warn("The data takes %s now and took %s at its peak. Plans are sized for the peak (data-peak-factor).",
+			formatBytes(used), formatBytes(used+extra))
 		return
 	}
 	space.DataPeak.From = "new keys times their TTL"
-	s.warn("The data takes %s now. New keys times their TTL will take it to %s. Plans are sized for that (data-peak-factor).", human(used), human(used+extra))
+	s.warn("The data takes %s now. New keys times their TTL will take it to %s. Plans are sized for that (data-peak-factor).",
+		formatBytes(used), formatBytes(used+extra))
 }

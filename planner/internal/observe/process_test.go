@@ -91,7 +91,10 @@ func TestNewKeysTimesTheirTTLIsPlannedFor(t *testing.T) {
 func TestTheBusiestAndTheFirstFullProcessDecide(t *testing.T) {
 	server := func(used, growth, cores, resident float64) func(float64) snapshot {
 		return func(s float64) snapshot {
-			return snapshot{counts{cpuTime: cores * s, bytesSent: 1e6 * cores * s, bytesReceived: 0}, gauges{used: used + growth*s, limit: 1e9, resident: resident}}
+			return snapshot{
+				counts{cpuTime: cores * s, bytesSent: 1e6 * cores * s, bytesReceived: 0},
+				gauges{used: used + growth*s, limit: 1e9, resident: resident},
+			}
 		}
 	}
 	r, _ := watchProcesses(t, Space{}, server(8e8, 0, 0.1, 9e8), server(1e8, 1e6, 0.1, 2e8), server(1e8, 0, 0.7, 2e9))
@@ -106,7 +109,9 @@ func TestTheBusiestAndTheFirstFullProcessDecide(t *testing.T) {
 
 func TestSpinningIsNotLoad(t *testing.T) {
 	for spins, want := range map[bool]float64{true: 0.2, false: 1} {
-		r, _ := watchProcesses(t, Space{}, func(s float64) snapshot { return snapshot{counts{cpuTime: s, workTime: 0.2 * s}, gauges{spins: spins}} })
+		r, _ := watchProcesses(t, Space{}, func(s float64) snapshot {
+			return snapshot{counts{cpuTime: s, workTime: 0.2 * s}, gauges{busyWaits: spins}}
+		})
 		near(t, "cores", r.Today.CPUUsed, want, 0.01)
 	}
 }
@@ -132,7 +137,7 @@ func TestIOThreadsDoNotChangeTheCounterOfCPUTime(t *testing.T) {
 	info := serverstats.ParseRedisInfo("used_cpu_sys_main_thread:1\nused_cpu_user_main_thread:2\nused_active_time_main_thread:9")
 	before := redisCosts(info)[cpuTime]
 	info["io_threaded_reads_processed"] = "1"
-	if after := redisCosts(info)[cpuTime]; before != 3 || after != 3 || !redisGauges(info).spins {
-		t.Errorf("CPU time %v, then %v; spins: %v", before, after, redisGauges(info).spins)
+	if after := redisCosts(info)[cpuTime]; before != 3 || after != 3 || !redisGauges(info).busyWaits {
+		t.Errorf("CPU time %v, then %v; spins: %v", before, after, redisGauges(info).busyWaits)
 	}
 }

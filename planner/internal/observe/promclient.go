@@ -42,7 +42,7 @@ type series struct {
 	points []point // instead of value, from a range query
 }
 
-// promClient runs queries. After an error it returns empty results, and keeps that error.
+// promClient runs queries. It keeps the first error, and returns empty results after it.
 type promClient struct {
 	*Prometheus
 	http *http.Client
@@ -50,7 +50,13 @@ type promClient struct {
 }
 
 func (p *Prometheus) client() *promClient {
-	return &promClient{Prometheus: p, http: &http.Client{Timeout: promTimeout, Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: p.TLS}}}
+	return &promClient{
+		Prometheus: p,
+		http: &http.Client{
+			Timeout:   promTimeout,
+			Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: p.TLS},
+		},
+	}
 }
 
 // value returns the result of a query with at most one series, or 0.

@@ -27,7 +27,7 @@ const (
 	maxName, maxPeakFactor = 100, 1000
 )
 
-// systemLabels tell systems apart. Other labels, such as pod, differ within one system.
+// systemLabels are the labels that distinguish systems. Other labels, such as pod, differ within one system.
 var systemLabels = []string{"job", "cluster", "namespace", "service", "app", "release", "env", "environment", "region", "team"}
 
 // system is a group of servers that hold one data set.
@@ -50,16 +50,19 @@ func (p *Prometheus) observe(ctx context.Context) (*Seen, error) {
 	case c.err != nil:
 		return nil, c.err
 	case len(systems) == 0:
-		return nil, fmt.Errorf("it has no keys in redis_db_keys{%s} or memcached_current_items{%[1]s}: does it scrape the system's exporter?", p.Selector)
+		return nil, fmt.Errorf("it has no keys in redis_db_keys{%s} or memcached_current_items{%[1]s}: "+
+			"does it scrape the system's exporter?", p.Selector)
 	case len(systems) == 1:
 		seen, err := c.describe(ctx, systems[0])
 		return seen, cmp.Or(c.err, err)
 	}
 	var list strings.Builder
 	for _, s := range systems[:min(len(systems), maxListed)] {
-		fmt.Fprintf(&list, "\n  --selector '%s'   %s, %.0f records on %s", strings.ReplaceAll(s.selector, "'", `'\''`), s.system, s.records, plural(len(s.instances), "master"))
+		fmt.Fprintf(&list, "\n  --selector '%s'   %s, %.0f records on %s", strings.ReplaceAll(s.selector, "'", `'\''`),
+			s.system, s.records, plural(len(s.instances), "master"))
 	}
-	return nil, fmt.Errorf("several systems match; choose one of these %d, or name the shards of one system as in instance=~\"a|b\":%s", len(systems), list.String())
+	return nil, fmt.Errorf("several systems match; choose one of these %d, or name the shards of one system as in instance=~\"a|b\":%s",
+		len(systems), list.String())
 }
 
 // systemOf returns the matchers for those of a server's labels that name its system.
@@ -111,20 +114,25 @@ func (p *promClient) describe(ctx context.Context, s *system) (*Seen, error) {
 	seen.Servers = Number{p.value(ctx, "count("+s.server+")"), "the servers that are scraped"}
 	space, isRedis := &seen.Spaces[0], s.exporter == &redisExporter
 	instances := slices.Sorted(maps.Keys(s.instances))
-	seen.note("The records are those of %s: %s.", plural(len(instances), "instance"), strings.Join(instances[:min(len(instances), maxListed)], ", "))
+	seen.note("The records are those of %s: %s.", plural(len(instances), "instance"),
+		strings.Join(instances[:min(len(instances), maxListed)], ", "))
 	if !isRedis {
-		seen.Today.System, seen.Settings.Policy, seen.Copies = s.system, memcachedPolicy, Number{1, "memcached does not replicate"}
+		seen.Today.System = s.system
+		seen.Settings.Policy = memcachedPolicy
+		seen.Copies = Number{1, "memcached does not replicate"}
 	} else if err := p.describeRedis(ctx, s, seen, space); err != nil {
 		return nil, err
 	}
-	if down := len(p.query(ctx, s.down+" or up{$sel} == 0 and on (job, instance) "+fmt.Sprintf("last_over_time(%s[1d])", s.server))); down > 0 {
-		seen.fault(requirements.ServerDown)
-		seen.unknown(requirements.UnknownTopology)
+	recentlyUp := fmt.Sprintf("last_over_time(%s[1d])", s.server)
+	if down := len(p.query(ctx, s.down+" or up{$sel} == 0 and on (job, instance) "+recentlyUp)); down > 0 {
+		seen.addFault(requirements.ServerDown)
+		seen.markUnknown(requirements.UnknownTopology)
 		seen.warn("The records of %s that cannot be scraped are not counted.", plural(down, "server"))
 	}
 	seen.Clients.Connections = Number{p.value(ctx, overHistory("max", "avg("+s.connections+")")), "of one server, at the peak"}
 	long := max(time.Duration(p.value(ctx, overHistory("count", "sum("+s.exporter.records+")")))*step, step)
-	if seen.Today.Watched = long.Seconds(); long < day {
+	seen.Today.Watched = long.Seconds()
+	if long < day {
 		seen.warn("There are only %v of history. The daily peak may be higher.", long)
 	}
 	servers := p.processes(ctx, s.exporter, long)
@@ -144,7 +152,8 @@ func (p *promClient) describe(ctx context.Context, s *system) (*Seen, error) {
 func (p *promClient) describeRecords(ctx context.Context, s *system) Space {
 	space := Space{Name: s.system, Records: Number{s.records, "as last scraped"}}
 	bytes := p.value(ctx, "sum("+s.bytes+")")
-	sample{{weight: s.records, value: max(bytes/s.records-s.overhead, 1), ttl: unknownTTL, unsized: bytes == 0}}.describe(&space, "memory / records")
+	mean := item{weight: s.records, value: max(bytes/s.records-s.overhead, 1), ttl: unknownTTL, unsized: bytes == 0}
+	sample{mean}.describe(&space, "memory / records")
 	space.hasLargeValues = false // the mean includes the memory of an empty server
 	space.warn("The size distribution and the largest key are not measured, and the mean includes keys and the server's overhead. Observe the servers directly for those.")
 	if s.expiring != "" {
@@ -161,7 +170,8 @@ func (p *promClient) describeLoad(ctx context.Context, e *exporter, seen *Seen, 
 	rates := counts{{space.Name, write, ""}: rejected}
 	var planned, parts []string
 	if e.reads != "" {
-		rates[counter{space.Name, read, ""}], parts = p.value(ctx, overHistory("avg", e.reads)), []string{"(" + e.reads + " or vector(0))"}
+		rates[counter{space.Name, read, ""}] = p.value(ctx, overHistory("avg", e.reads))
+		parts = []string{"(" + e.reads + " or vector(0))"}
 	}
 	commands := map[string]float64{}
 	for _, s := range p.query(ctx, overHistory("sum", fmt.Sprintf("sum by (%s) (%s)", e.commandLabel, fmt.Sprintf(e.calls, "")))) {
@@ -179,7 +189,8 @@ func (p *promClient) describeLoad(ctx context.Context, e *exporter, seen *Seen, 
 	rates[roleChanges] = commands["slaveof"] + commands["replicaof"]
 	for _, name := range slices.Sorted(maps.Keys(commands)) {
 		u := e.classify(name)
-		if u.count(rates, space.Name, name, commands[name]); u.class.planned() {
+		u.count(rates, space.Name, name, commands[name])
+		if u.class.planned() {
 			planned = append(planned, regexp.QuoteMeta(name))
 		}
 	}

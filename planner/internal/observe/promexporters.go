@@ -5,11 +5,11 @@ type exporter struct {
 	system string
 	// These have a series for each primary, or for each of its databases. expiring is optional.
 	records, expiring, bytes, connections string
-	server                                string // a series for each server
-	down                                  string // a series for each server that the exporter cannot reach
-	overhead                              float64
-	reads                                 string // one series, optional
-	calls, commandLabel                   string // the rates of commands; %s is for a further matcher
+	server                                string  // a series for each server
+	down                                  string  // a series for each server that the exporter cannot reach
+	overhead                              float64 // the bytes per record that the query bytes counts in addition to the value
+	reads                                 string  // the rate of reads as a single series; optional
+	calls, commandLabel                   string  // the rates of commands, with %s for an extra matcher, and the label that names them
 	classify                              func(command string) usage
 
 	// These have a series for each server, and are optional.
@@ -38,7 +38,8 @@ var redisExporter = exporter{system: "redis",
 	buffers:    `{__name__=~"redis_mem_(clients_normal|clients_slaves|aof_buffer_bytes|replication_backlog_bytes)",$sel}`,
 	forkCopied: `redis_rdb_last_cow_size_bytes{$sel} > redis_aof_last_cow_size_bytes{$sel} or redis_aof_last_cow_size_bytes{$sel} or redis_rdb_last_cow_size_bytes{$sel}`,
 	rates: map[counter]string{
-		cpuTime: promRate("redis_cpu_sys_main_thread_seconds_total", "") + " + " + promRate("redis_cpu_user_main_thread_seconds_total", "") +
+		cpuTime: promRate("redis_cpu_sys_main_thread_seconds_total", "") + " + " +
+			promRate("redis_cpu_user_main_thread_seconds_total", "") +
 			" or " + promRate("redis_cpu_sys_seconds_total", "") + " + " + promRate("redis_cpu_user_seconds_total", ""),
 		bytesReceived: promRate("redis_net_input_bytes_total", ""), bytesSent: promRate("redis_net_output_bytes_total", ""),
 		replicaBytes: promRate("redis_net_repl_output_bytes_total", ""), infoCalls: promRate("redis_commands_total", `cmd="info",`),
@@ -55,7 +56,15 @@ var memcachedExporter = exporter{system: "memcached",
 	server: `memcached_current_items{$sel}`, down: `memcached_up{$sel} == 0`,
 	overhead: itemHeader, calls: `rate(memcached_commands_total{%s$sel}[$step])`, commandLabel: "command",
 	classify: func(name string) usage {
-		c, ok := map[string]class{"get": read, "set": write, "cas": write, "incr": update, "decr": update, "touch": update, "delete": remove}[name]
+		c, ok := map[string]class{
+			"get":    read,
+			"set":    write,
+			"cas":    write,
+			"incr":   update,
+			"decr":   update,
+			"touch":  update,
+			"delete": remove,
+		}[name]
 		if !ok {
 			c = unmodelled
 		}
@@ -64,7 +73,8 @@ var memcachedExporter = exporter{system: "memcached",
 
 	used: `memcached_current_bytes{$sel}`, limit: `memcached_limit_bytes{$sel}`, resident: `memcached_process_resident_memory_bytes{$sel}`,
 	rates: map[counter]string{
-		cpuTime:       promRate("memcached_process_user_cpu_seconds_total", "") + " + " + promRate("memcached_process_system_cpu_seconds_total", ""),
+		cpuTime: promRate("memcached_process_user_cpu_seconds_total", "") + " + " +
+			promRate("memcached_process_system_cpu_seconds_total", ""),
 		bytesReceived: promRate("memcached_read_bytes_total", ""), bytesSent: promRate("memcached_written_bytes_total", ""),
 		hits:      promRate("memcached_commands_total", `command="get",status="hit",`),
 		misses:    promRate("memcached_commands_total", `command="get",status="miss",`),

@@ -66,8 +66,8 @@ func (p *promClient) processes(ctx context.Context, e *exporter, long time.Durat
 // as that of a command before its first call.
 func steps(long time.Duration) float64 { return max(float64(long/step), 1) }
 
-// growth sets the trend of each server's memory: that of the daily peaks if there are enough days.
-// A server that has just passed all earlier peaks is judged by its last hour.
+// growth sets the trend of each server's memory, from the daily peaks if the history has enough days. If a server has
+// just exceeded all its earlier peaks, the trend of its last hour applies if that is steeper.
 func (p *promClient) growth(ctx context.Context, e *exporter, servers promProcesses, long time.Duration) {
 	every := day
 	if long < minPoints*day {

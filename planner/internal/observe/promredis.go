@@ -69,7 +69,8 @@ func (p *promClient) describeRedis(ctx context.Context, s *system, seen *Seen, s
 		}
 	}
 	if shards := p.value(ctx, "max(redis_cluster_size{$sel})"); shards > primaries && p.err == nil {
-		return fmt.Errorf("the cluster has %.0f shards, but only %.0f of their primaries are scraped and selected: widen --selector, or observe the cluster directly", shards, primaries)
+		return fmt.Errorf("the cluster has %.0f shards, but only %.0f of their primaries are scraped and selected: widen --selector, or observe the cluster directly",
+			shards, primaries)
 	}
 	p.describeReplicas(ctx, s, seen)
 	t.Memory = p.value(ctx, "min(redis_total_system_memory_bytes{$sel})")
@@ -77,7 +78,7 @@ func (p *promClient) describeRedis(ctx context.Context, s *system, seen *Seen, s
 		requirements.Unavailable:        "redis_cluster_state{$sel} == 0",
 		requirements.PersistenceFailing: "redis_rdb_last_bgsave_status{$sel} == 0 or redis_aof_last_write_status{$sel} == 0"} {
 		if len(p.query(ctx, query)) > 0 {
-			seen.fault(fault)
+			seen.addFault(fault)
 		}
 	}
 	config := serverstats.Table{}
@@ -101,8 +102,9 @@ func (p *promClient) describeReplicas(ctx context.Context, s *system, seen *Seen
 		replicas = max(replicas, float64(len(p.replicasOf(ctx, primary))))
 	}
 	if selected := seen.Servers.Value - primaries; replicas > selected {
-		seen.unknown(requirements.UnknownReplicas)
-		seen.warn("The primaries have %.0f replicas, but only %.0f are scraped and selected. The reads that the others serve are not counted.", replicas, selected)
+		seen.markUnknown(requirements.UnknownReplicas)
+		seen.warn("The primaries have %.0f replicas, but only %.0f are scraped and selected. The reads that the others serve are not counted.",
+			replicas, selected)
 		seen.Servers = Number{primaries + replicas, "the primaries and their replicas"}
 	}
 	seen.Copies = Number{min(float64(int(seen.Servers.Value/primaries)), requirements.MaxCopies), "servers per master"}
@@ -135,7 +137,8 @@ func (p *promClient) describeRedisCosts(ctx context.Context, seen *Seen, servers
 			u.countTime(to.rates, s.labels["cmd"], 1e6*s.value/steps(long))
 		}
 	}
-	p.each(ctx, servers, byInstance(overHistory("max", "redis_io_threads_active{$sel}")), func(s *process, active float64) { s.spins = active > 0 })
+	p.each(ctx, servers, byInstance(overHistory("max", "redis_io_threads_active{$sel}")),
+		func(s *process, active float64) { s.busyWaits = active > 0 })
 	for _, s := range servers { // an operation is at most two socket calls
 		s.rates[workTime] = (s.rates[readTime]+s.rates[writeTime])/1e6 + 2*socketCall*rates.planned(space.Name)/float64(seen.Today.Shards)
 	}

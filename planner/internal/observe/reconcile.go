@@ -12,23 +12,23 @@ const (
 	maxReweight = 5
 )
 
-// total is a server's own figure for the bytes of the records that a sample stands for.
+// total is the size that the server itself reports for the records that a sample represents.
 type total struct {
 	bytes float64 // zero: unknown
-	name  string  // of the statistic
+	name  string  // the name of the statistic
 	// slack is by how many bytes the total may differ from the sum of item.stored over all
 	// records. If it is zero the total is exact, and the sample is always fitted to it.
 	slack float64
 }
 
-// explains reports whether so many stored bytes agree with the total.
+// explains reports whether the given number of stored bytes agrees with the total, within its tolerance.
 func (t total) explains(stored float64) bool {
 	return math.Abs(t.bytes-stored) <= max(tolerance*t.bytes, t.slack)
 }
 
-// reconcile compares the sample with the total, adjusts it, and reports both in r. complete
-// means that every record was measured, so that a difference cannot be unseen records. A sample
-// that only has unsized items must give their overhead in item.stored.
+// reconcile compares the sample with the server's total, adjusts the sample, and describes both in r. complete means
+// that every record was measured, so unseen records cannot explain a difference. If all items are unsized, their
+// item.stored must hold the overhead of a record.
 func (s sample) reconcile(t total, complete bool, r *Remarks) sample {
 	if t.bytes <= 0 {
 		r.warn("The server reports no total (%s), so the sample is not checked. It may miss a few large records.", t.name)
@@ -39,7 +39,7 @@ func (s sample) reconcile(t total, complete bool, r *Remarks) sample {
 	}
 	stored := s.stored()
 	gap := t.bytes - stored
-	says := fmt.Sprintf("The sample explains %s of the %s that the server reports (%s)", human(stored), human(t.bytes), t.name)
+	says := fmt.Sprintf("The sample explains %s of the %s that the server reports (%s)", formatBytes(stored), formatBytes(t.bytes), t.name)
 	switch agrees := t.explains(stored); {
 	case agrees && t.slack > 0:
 		r.note("%s. The server's own overhead can account for the difference.", says)
@@ -57,13 +57,13 @@ func (s sample) reconcile(t total, complete bool, r *Remarks) sample {
 		r.warn("%s. The value sizes are scaled to match that total.", says)
 	default:
 		s = s.addLarge(gap)
-		r.warn("%s. The other %s are planned as large records that the sample missed.", says, human(gap))
+		r.warn("%s. The other %s are planned as large records that the sample missed.", says, formatBytes(gap))
 	}
 	return s
 }
 
-// sizeUnsized gives the records that could not be measured an equal part of the bytes that the
-// others leave of the total. It reports whether that settles the comparison.
+// sizeUnsized divides the unexplained part of the total equally among the records that could not be measured. It
+// reports whether it did so, in which case no difference remains to reconcile.
 func (s sample) sizeUnsized(t total, r *Remarks) bool {
 	unsized := s.where(func(it *item) bool { return it.unsized }).records()
 	gap := t.bytes - s.stored()
@@ -73,11 +73,12 @@ func (s sample) sizeUnsized(t total, r *Remarks) bool {
 	for i := range s {
 		if it := &s[i]; it.unsized {
 			it.value = max(gap/unsized, 1)
-			it.stored, it.unsized = it.stored+it.value, false
+			it.stored += it.value
+			it.unsized = false
 		}
 	}
 	r.warn("About %.0f records could not be measured. They share the %s that the sample does not explain of %s (%s), which may include overhead.",
-		math.Ceil(unsized), human(max(gap, 0)), human(t.bytes), t.name)
+		math.Ceil(unsized), formatBytes(max(gap, 0)), formatBytes(t.bytes), t.name)
 	return true
 }
 
@@ -115,6 +116,6 @@ func (s sample) addLarge(gap float64) sample {
 	records := s.records()
 	extra := max(pieceBytes/2, 100*gap/records) // at most 1 % of the records change
 	large := item{weight: gap / extra, value: s.values()/records + extra, stored: s.stored()/records + extra, ttl: unknownTTL}
-	s.standFor(records - large.weight)
+	s.scaleTo(records - large.weight)
 	return append(s, large)
 }

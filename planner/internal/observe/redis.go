@@ -33,7 +33,7 @@ type redisSystem struct {
 	keyspace
 }
 
-// redis observes a server or a cluster.
+// observeRedis observes a single server or a cluster.
 func observeRedis(ctx context.Context, cfg *Config) (*Seen, error) {
 	r := &redisSystem{cfg: cfg, seen: &Seen{Name: "redis " + cfg.Target.Addrs[0], Spaces: []Space{{Name: "redis"}}}}
 	defer func() {
@@ -58,7 +58,7 @@ func observeRedis(ctx context.Context, cfg *Config) (*Seen, error) {
 	if len(r.primaries[0].info) == 0 {
 		space.Records.From = "DBSIZE"
 		seen.warn("Rates, commands, memory, replicas and other databases are not measured, because the server rejects INFO. Add reads and writes by hand.")
-		seen.unknown(requirements.UnknownTopology)
+		seen.markUnknown(requirements.UnknownTopology)
 		seen.unknownCommands()
 	} else if err := r.watch(ctx); err != nil {
 		return nil, err
@@ -134,8 +134,9 @@ func (r *redisSystem) connectReplicas(ctx context.Context) {
 	wg.Wait()
 	r.replicas = slices.DeleteFunc(servers, func(s *redisServer) bool { return s == nil })
 	if missing := len(addrs) - len(r.replicas); missing > 0 {
-		r.seen.unknown(requirements.UnknownReplicas)
-		r.seen.warn("%d of %s could not be observed at the address that the primary lists. The reads that they serve are not counted.", missing, plural(len(addrs), "replica"))
+		r.seen.markUnknown(requirements.UnknownReplicas)
+		r.seen.warn("%d of %s could not be observed at the address that the primary lists. The reads that they serve are not counted.",
+			missing, plural(len(addrs), "replica"))
 	}
 }
 
@@ -164,15 +165,16 @@ func (r *redisSystem) checkCluster() error {
 		return nil
 	}
 	if info["cluster_state"] != "ok" || sum(info, "cluster_slots_ok") < valkey.Slots {
-		r.seen.fault(requirements.Unavailable)
+		r.seen.addFault(requirements.Unavailable)
 	}
 	listed := len(r.primaries)
 	for _, p := range r.primaries {
 		listed += len(redisReplicas(p.info))
 	}
 	if known := sum(info, "cluster_known_nodes"); known > float64(listed) {
-		r.seen.unknown(requirements.UnknownTopology)
-		r.seen.warn("The cluster knows %.0f nodes, but only %d serve slots or replicate. The others are down or empty, and are not counted.", known, listed)
+		r.seen.markUnknown(requirements.UnknownTopology)
+		r.seen.warn("The cluster knows %.0f nodes, but only %d serve slots or replicate. The others are down or empty, and are not counted.",
+			known, listed)
 	}
 	return nil
 }
@@ -202,7 +204,9 @@ func (r *redisSystem) sampleKeys(ctx context.Context) error {
 
 // watch measures the rates, the processes and the commands that the application depends on.
 func (r *redisSystem) watch(ctx context.Context) error {
-	seen, space, known := r.seen, &r.seen.Spaces[0], map[string]usage{}
+	seen := r.seen
+	space := &r.seen.Spaces[0]
+	known := map[string]usage{}
 	if err := seen.discountSentinels(r.primaries, known); err != nil {
 		return err
 	}
@@ -211,7 +215,10 @@ func (r *redisSystem) watch(ctx context.Context) error {
 		servers[s.Addr] = s
 	}
 	addrs := slices.Sorted(maps.Keys(servers))
-	w := watcher{servers: func() []string { return addrs }, read: func(addr string) (snapshot, error) { return r.read(ctx, servers[addr], known) }}
+	w := watcher{
+		servers: func() []string { return addrs },
+		read:    func(addr string) (snapshot, error) { return r.read(ctx, servers[addr], known) },
+	}
 	if err := w.watch(ctx, r.cfg.Watch, seen); err != nil {
 		return err
 	}
@@ -220,7 +227,8 @@ func (r *redisSystem) watch(ctx context.Context) error {
 	discountFailovers(totals)
 	used := seen.inUse(rates, totals)
 	seen.dependOn(used)
-	if !slices.ContainsFunc(slices.Collect(maps.Keys(r.primaries[0].info)), func(key string) bool { return strings.HasPrefix(key, "cmdstat_") }) {
+	isCommandStat := func(key string) bool { return strings.HasPrefix(key, "cmdstat_") }
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(r.primaries[0].info)), isCommandStat) {
 		seen.warn("Writes, updates, deletes and the commands in use are not measured, because INFO has no commandstats. Add them by hand.")
 		seen.unknownCommands()
 	}
@@ -251,16 +259,16 @@ func (r *redisSystem) read(ctx context.Context, s *redisServer, known map[string
 
 // unknownCommands records that the application may use any command.
 func (s *Seen) unknownCommands() {
-	s.unknown(requirements.UnknownCommands)
-	s.unknown(requirements.UnknownRates)
-	s.unknown(requirements.UnknownKeySlots)
-	s.depend(requirements.OtherCommands)
+	s.markUnknown(requirements.UnknownCommands)
+	s.markUnknown(requirements.UnknownRates)
+	s.markUnknown(requirements.UnknownKeySlots)
+	s.addDependency(requirements.OtherCommands)
 }
 
 // redisStore returns the store that INFO, or the labels of its exporter, describe.
 func redisStore(info serverstats.Table) model.StoreID {
 	if info["valkey_version"] != "" {
-		return named(valkey.Name, info["valkey_version"])
+		return storeID(valkey.Name, info["valkey_version"])
 	}
-	return named(valkey.RedisName, info["redis_version"])
+	return storeID(valkey.RedisName, info["redis_version"])
 }

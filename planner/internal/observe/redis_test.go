@@ -100,7 +100,7 @@ func TestAScanGoesOnWhileOneKeyDominatesTheEstimate(t *testing.T) {
 	k := keyspace{databases: []*database{db}, memory: total{bytes: 200_000, slack: 1000}}
 	f := func(want bool, why string) {
 		t.Helper()
-		if k.settled() != want {
+		if k.hasConverged() != want {
 			t.Errorf("settled() = %v when %s", !want, why)
 		}
 	}
@@ -152,7 +152,7 @@ func TestRedisCommandsThatAreDeniedAreNotMissingKeys(t *testing.T) {
 
 func TestRedisOperationsOfEachKind(t *testing.T) {
 	onRedisAndValkey(t, func(r *realRedis) {
-		s, known := &redisServer{Console: r.admin, denied: map[string]error{}, works: map[string]bool{}}, map[string]usage{}
+		s, known := &redisServer{Console: r.admin, denied: map[string]error{}, accepted: map[string]bool{}}, map[string]usage{}
 		f := func(want counts, commands ...string) {
 			r.Helper()
 			before := r.counts(s, known)
@@ -220,7 +220,7 @@ func TestRedisConnectionsAndPipelineAreMeasured(t *testing.T) {
 			clients = append(clients, list[0])
 		}
 		for _, depth := range []int{1, 8} {
-			s := &redisServer{Console: r.admin, denied: map[string]error{}, works: map[string]bool{}}
+			s := &redisServer{Console: r.admin, denied: map[string]error{}, accepted: map[string]bool{}}
 			before := r.counts(s, known)
 			for i := range 500 {
 				if _, err := clients[i%len(clients)].Do(slices.Repeat([][]string{{"GET", "key"}}, depth)...); err != nil {
@@ -247,10 +247,15 @@ func TestRedisCostsPerOperation(t *testing.T) {
 			t.Errorf("costs %+v, want %+v", space.Costs, want)
 		}
 	}
-	f(Load{Reads: 1000, Updates: 100}, counts{cpuTime: 0.3, readTime: 20_000, writeTime: 500, bytesReceived: 48_000, bytesSent: 520_000, replicaBytes: 10_000, infoCalls: 2},
+	f(Load{Reads: 1000, Updates: 100}, counts{
+		cpuTime: 0.3, readTime: 20_000, writeTime: 500, bytesReceived: 48_000, bytesSent: 520_000,
+		replicaBytes: 10_000, infoCalls: 2,
+	},
 		Costs{ReadCPU: 20, WriteCPU: 5, ReadBytes: 500, WriteBytes: 80})
 	// A script that only writes: its time and its responses belong to the writes.
-	f(Load{Updates: 100}, counts{cpuTime: 0.3, readTime: 20_000, writeTime: 500, bytesReceived: 1000, bytesSent: 9000}, Costs{WriteCPU: 205, WriteBytes: 90})
+	f(Load{Updates: 100}, counts{
+		cpuTime: 0.3, readTime: 20_000, writeTime: 500, bytesReceived: 1000, bytesSent: 9000,
+	}, Costs{WriteCPU: 205, WriteBytes: 90})
 	// The server waited for the processor during its commands.
 	f(Load{Reads: 1000}, counts{cpuTime: 0.25, readTime: 500_000}, Costs{ReadCPU: 250})
 }

@@ -17,10 +17,10 @@ func (s *Seen) dependOnTypes(all sample) {
 		switch kind, _, _ := strings.Cut(all[i].kind, " "); {
 		case kind == "" || kind == "string" || kind == "unknown":
 		case typeFeatures[kind] != "":
-			s.depend(typeFeatures[kind])
+			s.addDependency(typeFeatures[kind])
 		default:
-			s.depend(requirements.Modules)
-			s.Application.Modules = with(s.Application.Modules, kind)
+			s.addDependency(requirements.Modules)
+			s.Application.Modules = addWord(s.Application.Modules, kind)
 		}
 	}
 }
@@ -29,7 +29,7 @@ func (s *Seen) dependOnTypes(all sample) {
 func (k *keyspace) dependOnFieldTTLs(s *Seen) {
 	for _, db := range k.databases {
 		if sum(redisDatabases(db.server.info)[db.number], "subexpiry", "keys_with_volatile_items") > 0 { // Redis, Valkey
-			s.depend(requirements.FieldTTLs)
+			s.addDependency(requirements.FieldTTLs)
 		}
 	}
 }
@@ -47,7 +47,7 @@ func hashTag(key string) string {
 func (s *Seen) useDatabase(number int) {
 	const defaultDatabases = 16
 	if number > 0 {
-		s.Application.CrossSlot = with(s.Application.CrossSlot, "databases")
+		s.Application.CrossSlot = addWord(s.Application.CrossSlot, "databases")
 	}
 	if number >= defaultDatabases {
 		s.Settings.Databases = max(s.Settings.Databases, number+1)
@@ -58,13 +58,17 @@ func (s *Seen) useDatabase(number int) {
 // It sets k.tagged.
 func (k *keyspace) describeSlots(s *Seen) {
 	const noticeable = 1 << 20
-	groups, largest, tagged, complete := map[string]float64{}, 0.0, 0.0, true
+	groups := map[string]float64{}
+	largest := 0.0
+	tagged := 0.0
+	complete := true
 	for _, db := range k.databases {
 		s.useDatabase(db.number)
 		each := db.keys / float64(max(len(db.found), 1))
 		for _, key := range db.found {
 			if tag := hashTag(key.name); tag != "" {
-				groups[tag], tagged = groups[tag]+each*key.stored, tagged+each
+				groups[tag] += each * key.stored
+				tagged += each
 				largest = max(largest, groups[tag])
 			}
 		}
@@ -72,12 +76,13 @@ func (k *keyspace) describeSlots(s *Seen) {
 	}
 	if gap := k.memory.bytes - k.estimate(); !complete && gap > largest && !k.memory.explains(k.estimate()) {
 		largest = gap
-		s.warn("The sample does not explain %s. That may be a single key, so application.largest-key is set to it.", human(gap))
+		s.warn("The sample does not explain %s. That may be a single key, so application.largest-key is set to it.", formatBytes(gap))
 	}
 	if k.memory.bytes > 0 { // MEMORY USAGE extrapolates from a few elements, and may exceed the total
 		largest = min(largest, k.memory.bytes+k.memory.slack)
 	}
-	if k.tagged = tagged >= k.keys/2; largest >= noticeable {
+	k.tagged = tagged >= k.keys/2
+	if largest >= noticeable {
 		s.Application.LargestKey = largest
 	}
 }
@@ -99,13 +104,13 @@ func (s *Seen) describeCrossSlot(used, rates counts, tagged bool) {
 		names = append(names, "EVAL")
 	}
 	if tagged && len(names) > 0 || a.Uses(requirements.Scripts) && !slices.Contains(names, "EVAL") || a.Uses(requirements.OtherCommands) {
-		s.unknown(requirements.UnknownKeySlots)
+		s.markUnknown(requirements.UnknownKeySlots)
 	}
 	if tagged {
 		return // the application chooses its slots
 	}
 	for _, name := range names {
-		a.CrossSlot = with(a.CrossSlot, name)
+		a.CrossSlot = addWord(a.CrossSlot, name)
 	}
 }
 
@@ -135,7 +140,7 @@ func (s *redisServer) sentinels() (float64, error) {
 	if sum(s.info, "pubsub_channels") == 0 {
 		return 0, nil
 	}
-	r, err := s.ask([]string{"PUBSUB", "NUMSUB", sentinelChannel})
+	r, err := s.request([]string{"PUBSUB", "NUMSUB", sentinelChannel})
 	if err != nil {
 		return 0, err
 	}
@@ -148,8 +153,8 @@ func (s *redisServer) sentinels() (float64, error) {
 	return float64(strings.Count(r[0].Text, " name=sentinel-")), nil
 }
 
-// discountSentinels makes publish/subscribe administrative traffic if Sentinels explain all of it,
-// and otherwise records any current subscription as a dependency.
+// discountSentinels classifies publish/subscribe commands as administrative if Sentinels explain all of that traffic.
+// Otherwise it records any current subscription as a dependency.
 func (s *Seen) discountSentinels(primaries []*redisServer, known map[string]usage) error {
 	const margin = 2.5 // a replica gets each message directly and from its primary, and may have been promoted
 	monitored, own := false, false
@@ -159,7 +164,7 @@ func (s *Seen) discountSentinels(primaries []*redisServer, known map[string]usag
 			return err
 		}
 		if sum(p.info, "pubsub_channels", "pubsub_patterns", "pubsubshard_channels") > min(n, 1) {
-			s.depend(requirements.PubSub)
+			s.addDependency(requirements.PubSub)
 			own = true
 		}
 		monitored = monitored || n > 0
@@ -176,7 +181,8 @@ func (s *Seen) discountSentinels(primaries []*redisServer, known map[string]usag
 func discountFailovers(c counts) {
 	const rounding = 1e-9
 	k := counter{"redis", feature, string(requirements.Transactions)}
-	if c[k] -= c[roleChanges]; c[k] < rounding {
+	c[k] -= c[roleChanges]
+	if c[k] < rounding {
 		delete(c, k)
 	}
 }

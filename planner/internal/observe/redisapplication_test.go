@@ -123,7 +123,8 @@ func TestGuaranteesAreRecordedOrAssumed(t *testing.T) {
 		r.do("SET", "a", "1")
 		r.do("CONFIG", "SET", "appendonly", "yes", "appendfsync", "no", "save", "900 1", "notify-keyspace-events", "Ex")
 		got, text := r.observe("redis://" + r.addr)
-		if s := got.Store; s.AOF != "no" || s.Save != "900 1" || !s.Snapshots || len(s.KeyspaceEvents) != 2 || !got.OnFlash() || len(got.Today.Unknown) > 1 {
+		if s := got.Store; s.AOF != "no" || s.Save != "900 1" || !s.Snapshots || len(s.KeyspaceEvents) != 2 ||
+			!got.OnFlash() || len(got.Today.Unknown) > 1 {
 			r.Errorf("want the settings of the server:\n%s", text)
 		}
 		r.do("CONFIG", "SET", "save", "")
@@ -131,7 +132,8 @@ func TestGuaranteesAreRecordedOrAssumed(t *testing.T) {
 		if s := got.Store; s.AOF != "always" || !s.Snapshots || !got.Today.IsUnknown(requirements.UnknownPersistence) {
 			r.Errorf("want the strongest settings, marked as unknown:\n%s", text)
 		}
-		if got, text = r.observe(r.without("info")); !got.Application.Uses(requirements.OtherCommands) || !got.Today.IsUnknown(requirements.UnknownRates) {
+		got, text = r.observe(r.without("info"))
+		if !got.Application.Uses(requirements.OtherCommands) || !got.Today.IsUnknown(requirements.UnknownRates) {
 			r.Errorf("want unknown commands and rates:\n%s", text)
 		}
 	})
@@ -143,7 +145,8 @@ func TestRejectedWritesAreLoadAndNotEviction(t *testing.T) {
 		r.fill(6000, 1000, "'set','index'..i,v")
 		r.do("CONFIG", "SET", "maxmemory-policy", "volatile-lru", "maxmemory", "4mb")
 		got := r.during("SET", "new", "value")
-		if t := got.Today; t.Evicting || t.RejectedWrites == 0 || got.Namespaces[0].Writes.P50 != t.RejectedWrites || !slices.Contains(t.Faults, requirements.WritesStopped) {
+		if t := got.Today; t.Evicting || t.RejectedWrites == 0 || got.Namespaces[0].Writes.P50 != t.RejectedWrites ||
+			!slices.Contains(t.Faults, requirements.WritesStopped) {
 			r.Errorf("%+v with %v writes", t, got.Namespaces[0].Writes)
 		}
 	})
@@ -192,7 +195,8 @@ func TestReplicasAreObservedAndSentinelIsNoDependency(t *testing.T) {
 		}
 		for _, denied := range []string{"", "pubsub"} {
 			replica.without(denied) // users are not replicated
-			if got, text := r.observe(r.without(denied)); requirements.Join(got.Application.Features) != "sorted-sets" || got.Today.IsUnknown(requirements.UnknownReplicas) {
+			if got, text := r.observe(r.without(denied)); requirements.Join(got.Application.Features) != "sorted-sets" ||
+				got.Today.IsUnknown(requirements.UnknownReplicas) {
 				r.Errorf("without %q, want only the replica's sorted sets:\n%s", denied, text)
 			}
 		}

@@ -14,9 +14,9 @@ type usage struct {
 	// class is write, update or remove for a command that changes a key, and unmodelled for one
 	// that is only listed. Reads are ignored here, because the server counts them by key.
 	class   class
-	feature requirements.Feature // that the command needs, if any
+	feature requirements.Feature // the feature that the command needs, if any
 	admin   bool                 // it accesses no keys and is not load
-	spans   bool                 // it exists to access several keys
+	spans   bool                 // its purpose is to access several keys
 	ttlOnly bool                 // it only changes the TTL of a key
 }
 
@@ -26,42 +26,43 @@ var redisCommands = []struct {
 	class   class
 	feature requirements.Feature
 }{
-	{whole(`p?setex|set|setnx|getset|mset|msetnx|msetex|restore|copy`), write, ""},
-	{whole(`del|unlink|getdel`), remove, ""},
-	{whole(`(incr|decr)(by|byfloat)?|append|setrange|getex|p?expire(at)?|persist|rename(nx)?|move`), update, ""},
-	{whole(`m?get|getrange|substr|strlen|exists|p?ttl|p?expiretime|type|touch|dump`), ignored, ""},
-	{whole(`h(m?set|setnx|incrby|incrbyfloat|del)`), update, requirements.Hashes},
-	{whole(`h(m?get|getall|exists|len|keys|vals|strlen|scan|randfield)`), ignored, requirements.Hashes},
-	{whole(`b?z(add|incrby|rem.*|m?pop.*|.*store)|geoadd`), update, requirements.SortedSets},
-	{whole(`z.*|geo.*`), ignored, requirements.SortedSets},
-	{whole(`eval.*|fcall.*`), ignored, requirements.Scripts}, // the server counts the commands of a script
-	{whole(`b?[lr](push|m?pop|move).*|l(insert|rem|set|trim)`), update, requirements.Lists},
-	{whole(`l(range|index|len|pos)`), ignored, requirements.Lists},
-	{whole(`s(add|rem|pop|move|(inter|union|diff)store)`), update, requirements.Sets},
-	{whole(`s(members|m?ismember|card|randmember|inter.*|union|diff|scan)`), ignored, requirements.Sets},
-	{whole(`x(add|del|trim|ack|(auto)?claim|readgroup)`), update, requirements.Streams},
-	{whole(`x.*`), ignored, requirements.Streams},
-	{whole(`setbit|bitop|bitfield|pfadd|pfmerge`), update, requirements.Bitmaps},
-	{whole(`getbit|bit.*|pfcount`), ignored, requirements.Bitmaps},
-	{whole(`s?publish`), update, requirements.PubSub}, // a message is replicated like a write
-	{whole(`[ps]?subscribe`), ignored, requirements.PubSub},
-	{whole(`exec`), ignored, requirements.Transactions},
-	{whole(`sort(_ro)?|lcs`), ignored, requirements.OtherCommands},
-	{whole(`scan|keys|randomkey|flush(all|db)|swapdb`), unmodelled, ""},
+	{anchored(`p?setex|set|setnx|getset|mset|msetnx|msetex|restore|copy`), write, ""},
+	{anchored(`del|unlink|getdel`), remove, ""},
+	{anchored(`(incr|decr)(by|byfloat)?|append|setrange|getex|p?expire(at)?|persist|rename(nx)?|move`), update, ""},
+	{anchored(`m?get|getrange|substr|strlen|exists|p?ttl|p?expiretime|type|touch|dump`), ignored, ""},
+	{anchored(`h(m?set|setnx|incrby|incrbyfloat|del)`), update, requirements.Hashes},
+	{anchored(`h(m?get|getall|exists|len|keys|vals|strlen|scan|randfield)`), ignored, requirements.Hashes},
+	{anchored(`b?z(add|incrby|rem.*|m?pop.*|.*store)|geoadd`), update, requirements.SortedSets},
+	{anchored(`z.*|geo.*`), ignored, requirements.SortedSets},
+	{anchored(`eval.*|fcall.*`), ignored, requirements.Scripts}, // the server counts the commands of a script
+	{anchored(`b?[lr](push|m?pop|move).*|l(insert|rem|set|trim)`), update, requirements.Lists},
+	{anchored(`l(range|index|len|pos)`), ignored, requirements.Lists},
+	{anchored(`s(add|rem|pop|move|(inter|union|diff)store)`), update, requirements.Sets},
+	{anchored(`s(members|m?ismember|card|randmember|inter.*|union|diff|scan)`), ignored, requirements.Sets},
+	{anchored(`x(add|del|trim|ack|(auto)?claim|readgroup)`), update, requirements.Streams},
+	{anchored(`x.*`), ignored, requirements.Streams},
+	{anchored(`setbit|bitop|bitfield|pfadd|pfmerge`), update, requirements.Bitmaps},
+	{anchored(`getbit|bit.*|pfcount`), ignored, requirements.Bitmaps},
+	{anchored(`s?publish`), update, requirements.PubSub}, // a message is replicated like a write
+	{anchored(`[ps]?subscribe`), ignored, requirements.PubSub},
+	{anchored(`exec`), ignored, requirements.Transactions},
+	{anchored(`sort(_ro)?|lcs`), ignored, requirements.OtherCommands},
+	{anchored(`scan|keys|randomkey|flush(all|db)|swapdb`), unmodelled, ""},
 }
 
 var (
 	// adminCommands matches the commands that access no keys, and those that move keys between shards.
-	adminCommands = whole(`acl|asking|auth|bg.*|client|cluster|command|commandlog|config|dbsize|debug|discard|echo|failover|function|hello|info|lastsave|` +
-		`latency|lolwut|memory|migrate|module|monitor|multi|object|pf(debug|selftest)|ping|p?sync|pubsub|quit|readonly|readwrite|replconf|` +
-		`(replica|slave)of|reset|restore-asking|role|save|script|select|shutdown|slowlog|time|[ps]?unsubscribe|(un)?watch|wait.*|post|host_?:?`)
-	// spanningCommands matches the commands that exist to access several keys.
-	spanningCommands = whole(`mget|mset.*|rename(nx)?|copy|move|swapdb|lcs|b?rpoplpush|b?lmove|b?[lz]mpop|smove|[sz](inter|union|diff).*|` +
+	adminCommands = anchored(`acl|asking|auth|bg.*|client|cluster|command|commandlog|config|dbsize|debug|discard|echo|` +
+		`failover|function|hello|info|lastsave|latency|lolwut|memory|migrate|module|monitor|multi|object|` +
+		`pf(debug|selftest)|ping|p?sync|pubsub|quit|readonly|readwrite|replconf|(replica|slave)of|reset|` +
+		`restore-asking|role|save|script|select|shutdown|slowlog|time|[ps]?unsubscribe|(un)?watch|wait.*|post|host_?:?`)
+	// spanningCommands matches the commands whose purpose is to access several keys.
+	spanningCommands = anchored(`mget|mset.*|rename(nx)?|copy|move|swapdb|lcs|b?rpoplpush|b?lmove|b?[lz]mpop|smove|[sz](inter|union|diff).*|` +
 		`zrangestore|geosearchstore|bitop|pfmerge|b[lr]pop|bzpop.*`)
-	ttlCommands = whole(`p?expire(at)?|persist`)
+	ttlCommands = anchored(`p?expire(at)?|persist`)
 )
 
-func whole(pattern string) *regexp.Regexp { return regexp.MustCompile(`^(` + pattern + `)$`) }
+func anchored(pattern string) *regexp.Regexp { return regexp.MustCompile(`^(` + pattern + `)$`) }
 
 // classifyRedis returns how a command is counted, and whether it is a known one. An unknown
 // command is listed as not modelled.
@@ -72,7 +73,12 @@ func classifyRedis(name string) (usage, bool) {
 	}
 	for _, c := range redisCommands {
 		if c.pattern.MatchString(name) {
-			return usage{class: c.class, feature: c.feature, spans: spanningCommands.MatchString(name), ttlOnly: ttlCommands.MatchString(name)}, true
+			return usage{
+				class:   c.class,
+				feature: c.feature,
+				spans:   spanningCommands.MatchString(name),
+				ttlOnly: ttlCommands.MatchString(name),
+			}, true
 		}
 	}
 	if adminCommands.MatchString(name) {
@@ -126,7 +132,7 @@ func (s *redisServer) classify(name string) (usage, error) {
 	if ok {
 		return u, nil
 	}
-	r, err := s.ask([]string{"COMMAND", "INFO", name})
+	r, err := s.request([]string{"COMMAND", "INFO", name})
 	switch {
 	case err != nil:
 	case slices.Contains(r[0].Words(), "write"):
@@ -150,7 +156,9 @@ type batchCounter struct {
 func (b *batchCounter) addExtraKeys(c counts, info serverstats.Table) {
 	was := *b
 	b.saved, b.changes = info["rdb_last_save_time"], sum(info, "rdb_changes_since_last_save")
-	b.msets, b.dels, b.updates = calls(info, "mset", "msetnx"), calls(info, "del", "unlink"), c[counter{"redis", update, ""}]
+	b.msets = calls(info, "mset", "msetnx")
+	b.dels = calls(info, "del", "unlink")
+	b.updates = c[counter{"redis", update, ""}]
 	b.calls = c[counter{"redis", write, ""}] + c[counter{"redis", remove, ""}]
 	extra := max(b.changes-was.changes-(b.calls-was.calls), 0)
 	switch {

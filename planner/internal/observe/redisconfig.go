@@ -22,7 +22,7 @@ func (s *redisServer) readConfig() (serverstats.Table, error) {
 	for _, name := range redisSettings {
 		commands = append(commands, []string{"CONFIG", "GET", name})
 	}
-	replies, err := s.ask(commands...)
+	replies, err := s.request(commands...)
 	config := serverstats.Table{}
 	for _, r := range replies {
 		if words := r.Words(); len(words) == 2 {
@@ -37,7 +37,8 @@ func (s *redisServer) readConfig() (serverstats.Table, error) {
 func (s *Seen) keepSettings(config serverstats.Table, aof bool) {
 	c := &s.Settings
 	save, known := config["save"]
-	if c.Snapshots = c.Snapshots || save != "" || !known; requirements.SavePattern.MatchString(save) {
+	c.Snapshots = c.Snapshots || save != "" || !known
+	if requirements.SavePattern.MatchString(save) {
 		c.Save = cmp.Or(c.Save, save)
 	}
 	if aof || config["appendonly"] == "yes" {
@@ -48,11 +49,11 @@ func (s *Seen) keepSettings(config serverstats.Table, aof bool) {
 		c.AOF = syncOrder[max(rank, slices.Index(syncOrder, c.AOF))]
 	}
 	if !known {
-		s.unknown(requirements.UnknownPersistence)
+		s.markUnknown(requirements.UnknownPersistence)
 	}
 	if events := config["notify-keyspace-events"]; strings.ContainsAny(events, "KE") && requirements.EventsPattern.MatchString(events) {
 		c.KeyspaceEvents = events
-		s.depend(requirements.KeyspaceEvents)
+		s.addDependency(requirements.KeyspaceEvents)
 	}
 	c.MinReplicas = max(c.MinReplicas, int(min(sum(config, "min-replicas-to-write"), requirements.MaxCopies)))
 	if s.Today.Shards > 1 {
@@ -60,8 +61,8 @@ func (s *Seen) keepSettings(config serverstats.Table, aof bool) {
 	}
 }
 
-// finishSettings applies the persistence to the namespace, and reports what was assumed. why
-// says why the configuration may be unknown.
+// finishSettings applies the persistence settings to the namespace, and warns if they were assumed. why is the reason
+// to give if the configuration is unknown.
 func (s *Seen) finishSettings(space *Space, why string) {
 	c := &s.Settings
 	space.Flash, space.SyncWrite = c.AOF != "", c.AOF == "always"
@@ -103,7 +104,8 @@ func (s *Seen) describeRedis(primaries, replicas []*redisServer, space *Space) e
 func (s *Seen) describeRedisLayout(primaries []*redisServer) {
 	onHost, replicas := map[string]int{}, 0
 	for _, p := range primaries {
-		if onHost[p.host]++; len(primaries) > 1 && 2*onHost[p.host] >= len(primaries) {
+		onHost[p.host]++
+		if len(primaries) > 1 && 2*onHost[p.host] >= len(primaries) {
 			s.Fragile = "one server runs half of the primaries or more"
 		}
 	}
@@ -112,9 +114,11 @@ func (s *Seen) describeRedisLayout(primaries []*redisServer) {
 		remote := false
 		for _, r := range redisReplicas(p.info) {
 			if r["state"] != "online" {
-				s.fault(requirements.ReplicaDown)
+				s.addFault(requirements.ReplicaDown)
 			}
-			hosts[r["ip"]], replicas, remote = 1, replicas+1, remote || r["state"] == "online" && r["ip"] != p.host
+			hosts[r["ip"]] = 1
+			replicas++
+			remote = remote || r["state"] == "online" && r["ip"] != p.host
 		}
 		if !remote {
 			s.Fragile = "a primary has no replica on another server"

@@ -39,7 +39,8 @@ func (s *Space) setCosts(list []process, infoBytes float64) {
 			waiting = max(waiting, (r+w)/1e6/cores)
 			r, w = r*1e6*cores/(r+w), w*1e6*cores/(r+w)
 		}
-		reading, writing = reading+r, writing+w
+		reading += r
+		writing += w
 		if out, ok := p.rates[bytesSent]; ok {
 			p.rates[bytesSent] = max(out-p.rates[infoCalls]*infoBytes, 0)
 		}
@@ -48,7 +49,9 @@ func (s *Space) setCosts(list []process, infoBytes float64) {
 	if waiting > 3 {
 		s.warn("Commands take %.0f times their CPU time, so a server waits for its processor or is throttled. Plans use the CPU time.", waiting)
 	}
-	c, reads, writes := &s.Costs, s.Load.Reads, s.Load.Writes+s.Load.Updates+s.Load.Deletes
+	c := &s.Costs
+	reads := s.Load.Reads
+	writes := s.Load.Writes + s.Load.Updates + s.Load.Deletes
 	received = max(received-reads*(readRequest+s.KeyBytes.Value), 0)
 	if reads < writes/100 { // scripts, pops and messages cause most of the time and the responses
 		reading, writing, received, sent = 0, reading+writing, max(received, sent), 0
@@ -77,12 +80,15 @@ func (s *Space) setHotShare(list []process) {
 	for i := range list {
 		if p := &list[i]; !p.replica {
 			ops := p.rates.planned(s.Name)
-			shards, total, busiest = shards+1, total+ops, max(busiest, ops)
+			shards++
+			total += ops
+			busiest = max(busiest, ops)
 		}
 	}
 	if shards > 1 && total >= minRate && busiest > uneven*total/shards {
 		s.Costs.HotShare = min((busiest/total-1/shards)/(1-1/shards), 1)
-		s.warn("The busiest of %.0f shards serves %.0f %% of the operations. Plans assume that more shards do not spread the excess.", shards, 100*busiest/total)
+		s.warn("The busiest of %.0f shards serves %.0f %% of the operations. Plans assume that more shards do not spread the excess.",
+			shards, 100*busiest/total)
 	}
 }
 
@@ -107,8 +113,10 @@ func (k *keyspace) setMemoryPerKey(all sample, space *Space, seen *Seen) {
 	c.Collections = min(collections.records()/all.records(), 1)
 	c.Hashes = min(collections.where(func(it *item) bool { return it.kind == "hash" && it.names > 0 }).records()/all.records(), 1)
 	total := Number{k.memory.bytes / space.Records.Value, k.memory.name + ", per key; remove it if you change the sizes"}
-	if space.memory = k.memory.bytes; k.memory.bytes < smallDataSet { // the server's own overhead would distort the total
-		if space.memory = all.stored(); c.Collections > 0 {
+	space.memory = k.memory.bytes
+	if k.memory.bytes < smallDataSet { // the server's own overhead would distort the total
+		space.memory = all.stored()
+		if c.Collections > 0 {
 			c.MemoryPerKey = Number{all.stored() / space.Records.Value, "MEMORY USAGE of the sample; remove it if you change the sizes"}
 		}
 		return

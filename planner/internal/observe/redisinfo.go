@@ -49,13 +49,24 @@ func (s *redisServer) snapshot(known map[string]usage) (snapshot, error) {
 
 // redisCosts returns the counters in INFO that do not depend on the kind of command.
 func redisCosts(info serverstats.Table) counts {
-	c := counts{socketReads: sum(info, "total_reads_processed"), infoCalls: calls(info, "info"), roleChanges: calls(info, "slaveof", "replicaof"),
-		replicaBytes: sum(info, "total_net_repl_output_bytes")}
-	for k, key := range map[counter]string{hits: "keyspace_hits", misses: "keyspace_misses", evictions: "evicted_keys", expirations: "expired_keys",
-		bytesReceived: "total_net_input_bytes", bytesSent: "total_net_output_bytes", refusedConns: "rejected_connections"} {
+	c := counts{
+		socketReads:  sum(info, "total_reads_processed"),
+		infoCalls:    calls(info, "info"),
+		roleChanges:  calls(info, "slaveof", "replicaof"),
+		replicaBytes: sum(info, "total_net_repl_output_bytes"),
+	}
+	for k, key := range map[counter]string{
+		hits:          "keyspace_hits",
+		misses:        "keyspace_misses",
+		evictions:     "evicted_keys",
+		expirations:   "expired_keys",
+		bytesReceived: "total_net_input_bytes",
+		bytesSent:     "total_net_output_bytes",
+		refusedConns:  "rejected_connections",
+	} {
 		c.set(k, info, key)
 	}
-	c.set(cpuTime, info, "used_cpu_sys", "used_cpu_user") // all that there is before version 6.2
+	c.set(cpuTime, info, "used_cpu_sys", "used_cpu_user") // the only counters before version 6.2
 	c.set(cpuTime, info, "used_cpu_sys_main_thread", "used_cpu_user_main_thread")
 	if _, ok := info["total_error_replies"]; ok { // since version 6.2
 		c[rejections] = 0
@@ -81,11 +92,12 @@ func redisGauges(info serverstats.Table) gauges {
 		resident: sum(info, "used_memory_rss"), buffers: redisBuffers(info),
 		forkCopied:  max(sum(info, "rdb_last_cow_size"), sum(info, "aof_last_cow_size")),
 		forkSeconds: max(sum(info, "rdb_last_bgsave_time_sec"), sum(info, "aof_last_rewrite_time_sec")),
-		evicted:     sum(info, "evicted_keys") > 0, spins: hasIOThreads(info)}
+		evicted:     sum(info, "evicted_keys") > 0, busyWaits: hasIOThreads(info)}
 	g.fragmentation, g.data = max(g.resident-allocated, 0), max(allocated-g.buffers, 0)
 	g.scripts = min(cmp.Or(sum(info, "used_memory_vm_total"), sum(info, "used_memory_lua")), g.fragmentation)
 	for _, db := range redisDatabases(info) {
-		g.keys, g.expiring = g.keys+sum(db, "keys"), g.expiring+sum(db, "expires")
+		g.keys += sum(db, "keys")
+		g.expiring += sum(db, "expires")
 	}
 	failed := func(key string) bool { return info[key] == "err" }
 	if failed("rdb_last_bgsave_status") || failed("aof_last_write_status") || failed("aof_last_bgrewrite_status") {

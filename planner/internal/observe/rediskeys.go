@@ -18,8 +18,8 @@ import (
 const (
 	// pageKeys is how many keys one round trip lists or measures. The server needs about 1 ms.
 	pageKeys = 500
-	// enoughKeys are measured if there are so many. Beyond that the scan continues only while the
-	// estimate is not settled, up to maxKeys and maxKeyBytes.
+	// The scan measures at least enoughKeys keys, if there are that many. It then continues until the estimate has
+	// converged, but for at most maxKeys keys and maxKeyBytes of key names.
 	enoughKeys, maxKeys, maxKeyBytes = 250_000, 2_000_000, 128 << 20
 	// settledShare is the part of the estimate that may be uncertain when the scan stops early.
 	settledShare = 0.02
@@ -48,10 +48,10 @@ type database struct {
 	server   *redisServer
 	number   int
 	keys     float64
-	overhead float64 // bytes per key, beside MEMORY USAGE
+	overhead float64 // the bytes per key that MEMORY USAGE omits
 	cursor   string
 	done     bool // no more keys can be listed
-	complete bool // because all were
+	complete bool // all keys were listed
 	found    []foundKey
 	stored   float64 // the sum over found
 	largest  float64 // the maximum over found
@@ -65,7 +65,8 @@ type foundKey struct {
 // addServer reads the size of each database of a server, and the memory that they take.
 func (k *keyspace) addServer(s *redisServer) error {
 	info := s.info
-	if _, err := s.Do([]string{"CLIENT", "NO-TOUCH", "ON"}); err != nil { // before version 7.2, inspecting a key counts as using it
+	// Before version 7.2, which added this command, inspecting a key counts as using it.
+	if _, err := s.Do([]string{"CLIENT", "NO-TOUCH", "ON"}); err != nil {
 		return err
 	}
 	before := len(k.databases)
@@ -73,7 +74,7 @@ func (k *keyspace) addServer(s *redisServer) error {
 		k.addDatabase(s, n, sum(t, "keys"), sum(t, "expires"))
 	}
 	if len(k.databases) == before {
-		r, err := s.ask([]string{"DBSIZE"})
+		r, err := s.request([]string{"DBSIZE"})
 		if err != nil {
 			return err
 		}
@@ -102,7 +103,13 @@ func redisDatabases(info serverstats.Table) map[int]serverstats.Table {
 
 func (k *keyspace) addDatabase(s *redisServer, number int, keys, expiring float64) {
 	if keys > 0 {
-		k.databases = append(k.databases, &database{server: s, number: number, keys: keys, overhead: bucketBytes + expiryBytes*expiring/keys, cursor: "0"})
+		k.databases = append(k.databases, &database{
+			server:   s,
+			number:   number,
+			keys:     keys,
+			overhead: bucketBytes + expiryBytes*expiring/keys,
+			cursor:   "0",
+		})
 		k.keys += keys
 		k.memory.slack += keySlack * (keys + expiring)
 	}
@@ -122,18 +129,21 @@ func (k *keyspace) sample(ctx context.Context, space *Space, seen *Seen) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", db.server.Addr, err)
 		}
-		if inspected += len(s); len(s) == 0 && !db.complete && len(db.found) == 0 {
+		inspected += len(s)
+		if len(s) == 0 && !db.complete && len(db.found) == 0 {
 			s = sample{{weight: db.keys, stored: db.overhead + keyHeader, ttl: unknownTTL, unsized: true}}
 			space.warn("The keys of database %d cannot be listed: the server rejects SELECT, or both SCAN and RANDOMKEY.", db.number)
 		}
-		all, complete = append(all, s...), complete && db.complete
+		all = append(all, s...)
+		complete = complete && db.complete
 	}
 	if len(all) == 0 {
 		return errors.New("the keys went away while they were sampled; observe it again when it has some")
 	}
 	all = all.reconcile(k.memory, complete, &space.Remarks)
 	if unsized := all.where(func(it *item) bool { return it.unsized }); len(unsized) > 0 {
-		space.warn("About %.0f keys could not be measured, because the server rejects MEMORY USAGE and the commands of their type. They are planned like the others.", unsized.records())
+		space.warn("About %.0f keys could not be measured, because the server rejects MEMORY USAGE and the commands of their type. They are planned like the others.",
+			unsized.records())
 	}
 	all.describe(space, fmt.Sprintf("%d keys measured, %d inspected", measured, inspected))
 	k.setMemoryPerKey(all, space, seen)
@@ -154,22 +164,23 @@ func (k *keyspace) measure(ctx context.Context) (measured int, err error) {
 				return 0, fmt.Errorf("%s: %w", db.server.Addr, err)
 			}
 			for _, key := range found {
-				measured, nameBytes = measured+1, nameBytes+len(key.name)
+				measured++
+				nameBytes += len(key.name)
 			}
 		}
 		if err := pause(ctx, samplePause); err != nil {
 			return 0, err
 		}
-		if measured >= enoughKeys && k.settled() || measured >= maxKeys || nameBytes > maxKeyBytes || time.Now().After(end) {
+		if measured >= enoughKeys && k.hasConverged() || measured >= maxKeys || nameBytes > maxKeyBytes || time.Now().After(end) {
 			break
 		}
 	}
 	return measured, nil
 }
 
-// settled reports whether more keys would hardly change the estimate: it agrees with the
-// server's memory, and no single key of an unfinished database has much weight in it.
-func (k *keyspace) settled() bool {
+// hasConverged reports whether more keys would hardly change the estimate: it agrees with the server's memory, and no
+// single key of an unfinished database has much weight in it.
+func (k *keyspace) hasConverged() bool {
 	estimate := k.estimate()
 	for _, db := range k.databases {
 		if !db.done && db.largest*db.keys > settledShare*estimate*float64(len(db.found)) {
@@ -179,7 +190,7 @@ func (k *keyspace) settled() bool {
 	return k.memory.bytes == 0 || math.Abs(k.memory.bytes-estimate) <= max(settledShare*k.memory.bytes, k.memory.slack)
 }
 
-// estimate returns the memory of all keys, judging by those measured so far.
+// estimate extrapolates the memory of all keys from those measured so far.
 func (k *keyspace) estimate() (bytes float64) {
 	for _, db := range k.databases {
 		bytes += db.keys * db.stored / float64(max(len(db.found), 1))
@@ -199,7 +210,8 @@ func (db *database) measurePage() ([]foundKey, error) {
 	found, err := db.server.measure(names)
 	for i := range found {
 		found[i].stored += db.overhead
-		db.stored, db.largest = db.stored+found[i].stored, max(db.largest, found[i].stored)
+		db.stored += found[i].stored
+		db.largest = max(db.largest, found[i].stored)
 	}
 	db.found = append(db.found, found...)
 	return found, err
@@ -211,15 +223,17 @@ func (db *database) list() (names []string, err error) {
 		db.done = true
 		return nil, err
 	}
-	r, err := db.server.ask([]string{"SCAN", db.cursor, "COUNT", strconv.Itoa(pageKeys)})
+	r, err := db.server.request([]string{"SCAN", db.cursor, "COUNT", strconv.Itoa(pageKeys)})
 	if err != nil {
 		return nil, err
 	}
 	if words := r[0].Words(); len(words) >= 2 { // the cursor, the list, its keys
-		db.cursor, db.done, db.complete = words[0], words[0] == "0", words[0] == "0"
+		db.cursor = words[0]
+		db.done = words[0] == "0"
+		db.complete = words[0] == "0"
 		return words[2:], nil
 	}
-	if r, err = db.server.ask(slices.Repeat([][]string{{"RANDOMKEY"}}, pageKeys)...); err != nil {
+	if r, err = db.server.request(slices.Repeat([][]string{{"RANDOMKEY"}}, pageKeys)...); err != nil {
 		return nil, err
 	}
 	for _, key := range r {
@@ -231,8 +245,8 @@ func (db *database) list() (names []string, err error) {
 	return names, nil
 }
 
-// inspectSome inspects a weighted subset of the measured keys. Half of the sample is spread by
-// bytes and half by number, given those of all databases. Large keys are always in it.
+// inspectSome inspects a weighted subset of the measured keys. Half of the subset is selected in proportion to size and
+// half uniformly. allKeys and allBytes are the totals of all databases. Large keys are always selected.
 func (db *database) inspectSome(ctx context.Context, allKeys, allBytes float64) (s sample, err error) {
 	if ok, err := db.server.use(db.number); !ok || len(db.found) == 0 {
 		return nil, err
@@ -244,8 +258,11 @@ func (db *database) inspectSome(ctx context.Context, allKeys, allBytes float64) 
 	var weights []float64
 	for _, key := range db.found {
 		p := min(1, max(each*inspectKeys/2*(key.stored/allBytes+1/allKeys), 20/float64(len(db.found))))
-		if due += p; due >= 1 {
-			due, chosen, weights = due-1, append(chosen, key.name), append(weights, each/p)
+		due += p
+		if due >= 1 {
+			due--
+			chosen = append(chosen, key.name)
+			weights = append(weights, each/p)
 		}
 	}
 	for names := range slices.Chunk(chosen, pageKeys/5) {
@@ -255,7 +272,8 @@ func (db *database) inspectSome(ctx context.Context, allKeys, allBytes float64) 
 		}
 		for i, it := range items {
 			if it.weight > 0 {
-				it.weight, it.stored = weights[i], it.stored+db.overhead
+				it.weight = weights[i]
+				it.stored += db.overhead
 				s = append(s, it)
 			}
 		}

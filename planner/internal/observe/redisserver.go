@@ -13,25 +13,25 @@ import (
 type redisServer struct {
 	*redis.Console
 	host      string
-	info      serverstats.Table // before the sample; empty if the server rejects INFO
+	info      serverstats.Table // as read before sampling; empty if the server rejects INFO
 	db        int               // the selected database
-	denied    map[string]error  // by command: it was rejected and has never worked
-	works     map[string]bool   // by command
+	denied    map[string]error  // the error of each command that was rejected and has never succeeded
+	accepted  map[string]bool   // the commands that the server has accepted
 	batch     batchCounter
-	infoBytes float64 // of the last response to INFO
+	infoBytes float64 // the size of the last response to INFO
 	lost      bool    // the connection failed
 }
 
 // newRedisServer reads the INFO of a server.
 func newRedisServer(c *redis.Console, db int) (s *redisServer, err error) {
-	s = &redisServer{Console: c, host: c.Host(), db: db, denied: map[string]error{}, works: map[string]bool{}}
+	s = &redisServer{Console: c, host: c.Host(), db: db, denied: map[string]error{}, accepted: map[string]bool{}}
 	s.info, _, err = s.readInfo()
 	return s, err
 }
 
-// readInfo returns all sections of INFO. refusal is set if the server rejects the command.
+// readInfo returns all sections of INFO. rejection is set if the server rejects the command.
 func (s *redisServer) readInfo() (info serverstats.Table, refusal, err error) {
-	r, err := s.ask([]string{"INFO", "all"})
+	r, err := s.request([]string{"INFO", "all"})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -39,9 +39,9 @@ func (s *redisServer) readInfo() (info serverstats.Table, refusal, err error) {
 	return serverstats.ParseRedisInfo(r[0].Text), r[0].Err, nil
 }
 
-// ask sends commands in one round trip. A command that the server rejects has Reply.Err set,
-// and is not sent again unless it has worked before. The error is that of the connection.
-func (s *redisServer) ask(commands ...[]string) ([]redis.Reply, error) {
+// request sends commands in one round trip. A command that the server rejects has Reply.Err set, and is not sent again
+// unless it has succeeded before. The returned error is a failure of the connection.
+func (s *redisServer) request(commands ...[]string) ([]redis.Reply, error) {
 	return s.send(s.Do, commands)
 }
 
@@ -55,11 +55,11 @@ func (s *redisServer) send(via func(...[]string) ([]redis.Reply, error), command
 	for i, c := range commands {
 		if replies[i].Err = s.denied[c[0]]; replies[i].Err == nil {
 			replies[i], got = got[0], got[1:]
-			s.works[c[0]] = s.works[c[0]] || !rejectsCommand(replies[i].Err)
+			s.accepted[c[0]] = s.accepted[c[0]] || !rejectsCommand(replies[i].Err)
 		}
 	}
 	for i, c := range commands {
-		if !s.works[c[0]] {
+		if !s.accepted[c[0]] {
 			s.denied[c[0]] = replies[i].Err
 		}
 	}
@@ -76,7 +76,7 @@ func (s *redisServer) use(db int) (bool, error) {
 	if db == s.db {
 		return true, nil
 	}
-	r, err := s.ask([]string{"SELECT", strconv.Itoa(db)})
+	r, err := s.request([]string{"SELECT", strconv.Itoa(db)})
 	if err != nil || r[0].Err != nil {
 		return false, err
 	}

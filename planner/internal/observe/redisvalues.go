@@ -11,20 +11,20 @@ import (
 )
 
 const (
-	// keyHeader and elementHeader estimate the memory of a key and of an element of a collection
-	// beside their contents, where the server rejects MEMORY USAGE.
+	// keyHeader and elementHeader estimate the memory overhead of a key and of an element of a collection. They are
+	// used if the server rejects MEMORY USAGE.
 	keyHeader, elementHeader = 56, 8
 	// largeElement is the size from which elements are not fetched: the memory of their
 	// collection is then nearly all contents.
 	largeElement = 64 << 10
-	// listRanges is at how many places a long list is sampled.
+	// listRanges is the number of positions at which a long list is sampled.
 	listRanges = 8
 )
 
 // redisLength names the command that returns the bytes or the elements of a value of each type.
 var redisLength = map[string]string{"string": "STRLEN", "hash": "HLEN", "list": "LLEN", "set": "SCARD", "zset": "ZCARD"}
 
-// redisValue is what is known of a key while it is inspected.
+// redisValue collects the facts about a key while it is inspected.
 type redisValue struct {
 	name, kind     string
 	gone           bool
@@ -39,7 +39,7 @@ func (s *redisServer) measure(names []string) (found []foundKey, err error) {
 	for _, name := range names {
 		commands = append(commands, []string{"MEMORY", "USAGE", name})
 	}
-	replies, err := s.ask(commands...)
+	replies, err := s.request(commands...)
 	if err != nil {
 		return nil, err
 	}
@@ -71,11 +71,11 @@ func (s *redisServer) inspect(names []string) ([]item, error) {
 		ask   func(*redisValue) [][]string
 		learn func(*redisValue, []redis.Reply)
 	}{
-		{s.Do, (*redisValue).askType, (*redisValue).learnType},
-		{s.Do, (*redisValue).askTTL, (*redisValue).learnTTL},
-		{s.Do, (*redisValue).askLength, (*redisValue).learnLength},
-		{s.DoSizes, (*redisValue).askElements, (*redisValue).learnElements},
-		{s.DoSizes, (*redisValue).askScan, (*redisValue).learnScan},
+		{s.Do, (*redisValue).typeCommands, (*redisValue).parseType},
+		{s.Do, (*redisValue).ttlCommands, (*redisValue).parseTTL},
+		{s.Do, (*redisValue).lengthCommands, (*redisValue).parseLength},
+		{s.DoSizes, (*redisValue).elementCommands, (*redisValue).parseElements},
+		{s.DoSizes, (*redisValue).scanCommands, (*redisValue).parseScan},
 	} {
 		var commands [][]string
 		ends := make([]int, len(values)+1)
@@ -102,11 +102,11 @@ func (s *redisServer) inspect(names []string) ([]item, error) {
 	return items, nil
 }
 
-func (v *redisValue) askType() [][]string {
+func (v *redisValue) typeCommands() [][]string {
 	return [][]string{{"TYPE", v.name}, {"PTTL", v.name}, {"MEMORY", "USAGE", v.name, "SAMPLES", "32"}}
 }
 
-func (v *redisValue) learnType(r []redis.Reply) {
+func (v *redisValue) parseType(r []redis.Reply) {
 	v.kind, v.gone = r[0].Text, r[0].Text == "none"
 	v.setTTL(r[1], 0.001)
 	if bytes, ok := integer(r[2]); ok {
@@ -114,14 +114,14 @@ func (v *redisValue) learnType(r []redis.Reply) {
 	}
 }
 
-func (v *redisValue) askTTL() [][]string {
+func (v *redisValue) ttlCommands() [][]string {
 	if v.ttl != unknownTTL {
 		return nil
 	}
 	return [][]string{{"TTL", v.name}}
 }
 
-func (v *redisValue) learnTTL(r []redis.Reply) { v.setTTL(r[0], 1) }
+func (v *redisValue) parseTTL(r []redis.Reply) { v.setTTL(r[0], 1) }
 
 func (v *redisValue) setTTL(r redis.Reply, unit float64) {
 	switch left, ok := integer(r); {
@@ -145,24 +145,26 @@ func (v *redisValue) possibleKinds() []string {
 	return []string{v.kind}
 }
 
-func (v *redisValue) askLength() (commands [][]string) {
+func (v *redisValue) lengthCommands() (commands [][]string) {
 	for _, kind := range v.possibleKinds() {
 		commands = append(commands, []string{redisLength[kind], v.name})
 	}
 	return commands
 }
 
-func (v *redisValue) learnLength(r []redis.Reply) {
+func (v *redisValue) parseLength(r []redis.Reply) {
 	for i, kind := range v.possibleKinds() {
 		if n, ok := integer(r[i]); ok {
-			v.kind, v.length, v.gone = kind, n, n == 0 && kind != "string"
+			v.kind = kind
+			v.length = n
+			v.gone = n == 0 && kind != "string"
 			return
 		}
 	}
 }
 
-// wanted returns how many elements of a collection to fetch: more of a larger one.
-func (v *redisValue) wanted() int {
+// elementsToFetch returns how many elements of a collection to sample. The number grows with the collection.
+func (v *redisValue) elementsToFetch() int {
 	switch each := v.memory / v.length; {
 	case v.kind == "string" || v.length <= 0 || each > largeElement:
 		return 0
@@ -173,8 +175,8 @@ func (v *redisValue) wanted() int {
 	}
 }
 
-func (v *redisValue) askElements() (commands [][]string) {
-	n := v.wanted()
+func (v *redisValue) elementCommands() (commands [][]string) {
+	n := v.elementsToFetch()
 	switch {
 	case n == 0:
 		return nil
@@ -195,22 +197,22 @@ func (v *redisValue) askElements() (commands [][]string) {
 	return commands
 }
 
-func (v *redisValue) learnElements(replies []redis.Reply) {
+func (v *redisValue) parseElements(replies []redis.Reply) {
 	for _, r := range replies {
 		v.elements = append(v.elements, r.Sizes()...)
 	}
 }
 
-// askScan is the fallback for hashes before version 6.2, and for rejected commands.
-func (v *redisValue) askScan() [][]string {
+// scanCommands is the fallback for hashes before version 6.2, and for rejected commands.
+func (v *redisValue) scanCommands() [][]string {
 	command := map[string]string{"hash": "HSCAN", "set": "SSCAN"}[v.kind]
-	if len(v.elements) > 0 || v.wanted() == 0 || command == "" {
+	if len(v.elements) > 0 || v.elementsToFetch() == 0 || command == "" {
 		return nil
 	}
-	return [][]string{{command, v.name, "0", "COUNT", strconv.Itoa(v.wanted())}}
+	return [][]string{{command, v.name, "0", "COUNT", strconv.Itoa(v.elementsToFetch())}}
 }
 
-func (v *redisValue) learnScan(r []redis.Reply) {
+func (v *redisValue) parseScan(r []redis.Reply) {
 	if sizes := r[0].Sizes(); len(sizes) > 0 {
 		v.elements = sizes[1:] // the first is the cursor
 	}
@@ -226,7 +228,8 @@ func (v *redisValue) item() item {
 	var sums [2]float64 // of the elements at even and at odd positions
 	longestField := 0
 	for i, size := range v.elements {
-		if sums[i%2] += float64(size); i%2 == 0 {
+		sums[i%2] += float64(size)
+		if i%2 == 0 {
 			longestField = max(longestField, size)
 		}
 	}
@@ -235,11 +238,14 @@ func (v *redisValue) item() item {
 	case v.kind == "string" && v.length >= 0:
 		it.value, elements = v.length, 0
 	case len(v.elements) == 0 && v.memory >= 0:
-		it.value, it.kind = max(v.memory-it.key-keyHeader, 1), it.kind+" (sized by MEMORY USAGE)"
+		it.value = max(v.memory-it.key-keyHeader, 1)
+		it.kind += " (sized by MEMORY USAGE)"
 	case len(v.elements) == 0:
 		it.unsized, elements = true, 0
 	case v.kind == "hash" && v.length <= record.MaxBins && longestField <= record.MaxBinName:
-		it.bins, it.names, it.value = v.length, 2*scale*sums[0], 2*scale*sums[1]
+		it.bins = v.length
+		it.names = 2 * scale * sums[0]
+		it.value = 2 * scale * sums[1]
 	case v.kind == "hash":
 		it.value = 2 * scale * (sums[0] + sums[1])
 	case v.kind == "zset":
@@ -247,7 +253,8 @@ func (v *redisValue) item() item {
 	default:
 		it.value = scale * (sums[0] + sums[1])
 	}
-	if it.stored = v.memory; v.memory < 0 {
+	it.stored = v.memory
+	if v.memory < 0 {
 		it.stored = keyHeader + it.key + it.names + it.value + elementHeader*elements
 	}
 	return it

@@ -16,12 +16,12 @@ import (
 const (
 	// maxClasses bounds the classes of the size distribution in the requirements.
 	maxClasses = 12
-	// pieceBytes bounds the pieces into which a value is split that no record can hold.
+	// pieceBytes is the largest piece of a value that is split because it exceeds the record limit.
 	pieceBytes = record.MaxSize / 2
 	// blockOverhead is kept free in a record, so that it fits the default write block.
 	blockOverhead = 1024
-	// mostKeys is the share of expiring records from which all are taken to expire.
-	mostKeys = 0.99
+	// allExpireShare is the share of expiring records at which all records are assumed to expire.
+	allExpireShare = 0.99
 )
 
 // Special values of item.ttl.
@@ -32,11 +32,11 @@ const (
 
 // item is a sampled record. Sizes are in bytes.
 type item struct {
-	weight float64 // the number of records that it stands for
-	value  float64 // of all bins together
+	weight float64 // the number of records that the item represents
+	value  float64 // the total size of all bins' values
 	stored float64 // its part of the server's total
-	bins   float64 // zero: unknown
-	names  float64 // of all bins together
+	bins   float64 // the number of bins; zero if unknown
+	names  float64 // the total length of all bins' names
 	set    float64
 	key    float64
 	ttl    float64 // seconds left, neverExpires or unknownTTL
@@ -48,7 +48,7 @@ type item struct {
 // sample is a weighted sample of records.
 type sample []item
 
-// sum returns the total of f over all records that the sample stands for.
+// sum returns the total of f over all records that the sample represents.
 func (s sample) sum(f func(*item) float64) (total float64) {
 	for i := range s {
 		total += s[i].weight * f(&s[i])
@@ -60,8 +60,8 @@ func (s sample) records() float64 { return s.sum(func(*item) float64 { return 1 
 func (s sample) stored() float64  { return s.sum(func(it *item) float64 { return it.stored }) }
 func (s sample) values() float64  { return s.sum(func(it *item) float64 { return it.value }) }
 
-// standFor scales the weights so that the sample stands for n records.
-func (s sample) standFor(n float64) {
+// scaleTo scales the weights so that the sample represents n records.
+func (s sample) scaleTo(n float64) {
 	factor := n / s.records()
 	for i := range s {
 		s[i].weight *= factor
@@ -83,10 +83,10 @@ func (s sample) describe(to *Space, from string) {
 		to.warn("The size of the values is not measured. Set value-size: the plan assumes 100 bytes otherwise.")
 		return
 	}
-	sized.standFor(to.Records.Value)
+	sized.scaleTo(to.Records.Value)
 	sized.splitLarge(to)
 	to.Sizes = sized.classes()
-	to.From = fmt.Sprintf("%s: %.0f bytes on average, %s in all", from, sized.values()/sized.records(), human(sized.values()))
+	to.From = fmt.Sprintf("%s: %.0f bytes on average, %s in all", from, sized.values()/sized.records(), formatBytes(sized.values()))
 }
 
 func (s sample) describeShape(to *Space) {
@@ -98,9 +98,11 @@ func (s sample) describeShape(to *Space) {
 	mean := func(f func(*item) float64) float64 { return known.sum(f) / known.records() }
 	bins := mean(func(it *item) float64 { return it.bins })
 	to.Bins = Number{math.Round(bins), "mean of the sample"}
-	to.BinNameBytes = Number{math.Round(min(mean(func(it *item) float64 { return it.names })/to.Bins.Value, record.MaxBinName)), "mean of the sample"}
+	nameBytes := mean(func(it *item) float64 { return it.names }) / to.Bins.Value
+	to.BinNameBytes = Number{math.Round(min(nameBytes, record.MaxBinName)), "mean of the sample"}
 	to.SetBytes = Number{math.Round(mean(func(it *item) float64 { return it.set })), "mean of the sample"}
-	to.KeyBytes = Number{math.Round(min(mean(func(it *item) float64 { return it.key }), pieceBytes/2)), "mean of the sample; 0 if keys need not be stored"}
+	keyBytes := mean(func(it *item) float64 { return it.key })
+	to.KeyBytes = Number{math.Round(min(keyBytes, pieceBytes/2)), "mean of the sample; 0 if keys need not be stored"}
 	if to.Bins.Value > record.MaxBins {
 		to.warn("Records have %.0f bins on average. Headroom allows %d.", bins, record.MaxBins)
 		to.Bins.Value = record.MaxBins
@@ -117,16 +119,21 @@ func (s sample) describeTTL(to *Space) {
 		return
 	}
 	slices.SortFunc(expiring, func(a, b item) int { return cmp.Compare(a.ttl, b.ttl) })
-	longest, half, median := expiring[len(expiring)-1].ttl, expiring.records()/2, 0.0
+	longest := expiring[len(expiring)-1].ttl
+	half := expiring.records() / 2
+	median := 0.0
 	for _, it := range expiring {
-		if median, half = it.ttl, half-it.weight; half <= 0 {
+		median = it.ttl
+		half -= it.weight
+		if half <= 0 {
 			break
 		}
 	}
-	const maxTTL = 99 * 365 * 24 * 3600 // what the requirements accept
+	const maxTTL = 99 * 365 * 24 * 3600 // the largest TTL that requirements accept
 	share := expiring.records() / known.records()
 	to.longestTTL, to.typicalTTL = longest, min(longest, 2*median) // a record has half of its TTL left on average
-	if to.Expiring = min(share, 1); share >= mostKeys {
+	to.Expiring = min(share, 1)
+	if share >= allExpireShare {
 		to.TTL = Number{min(longest, maxTTL), "the longest that a sampled record had left"}
 	}
 	seconds := func(v float64) time.Duration { return time.Duration(math.Ceil(min(v, maxTTL))) * time.Second }
@@ -157,14 +164,17 @@ func (s sample) splitLarge(to *Space) {
 	for i := range s {
 		if it := &s[i]; it.value > limit {
 			n := math.Ceil(it.value / pieceBytes)
-			large, bytes, pieces = large+it.weight, bytes+it.weight*it.value, pieces+it.weight*n
+			large += it.weight
+			bytes += it.weight * it.value
+			pieces += it.weight * n
 			it.weight, it.value = it.weight*n, it.value/n
 		}
 	}
-	if to.hasLargeValues = large > 0; to.hasLargeValues {
+	to.hasLargeValues = large > 0
+	if to.hasLargeValues {
 		to.Records = Number{to.Records.Value + pieces - large, to.Records.From + ", with large values split"}
 		to.warn("Values larger than Headroom's record limit of 1 MiB: about %.0f, with %s in all. Their bytes are listed as %.0f records.",
-			max(large, 1), human(bytes), max(pieces, 2))
+			max(large, 1), formatBytes(bytes), max(pieces, 2))
 	}
 }
 
@@ -181,7 +191,8 @@ func (s sample) classes() []Size {
 	for len(list) > 0 {
 		c, end := Size{}, list[0].Bytes*width
 		for ; len(list) > 0 && list[0].Bytes <= end; list = list[1:] {
-			c.Bytes, c.Share = c.Bytes+list[0].Bytes*list[0].Share, c.Share+list[0].Share
+			c.Bytes += list[0].Bytes * list[0].Share
+			c.Share += list[0].Share
 		}
 		c = Size{math.Round(c.Bytes / c.Share), c.Share / total}
 		if n := len(out); n > 0 && out[n-1].Bytes == c.Bytes {
@@ -193,4 +204,4 @@ func (s sample) classes() []Size {
 	return out
 }
 
-func human(bytes float64) string { return units.Bytes(bytes).Human() }
+func formatBytes(bytes float64) string { return units.Bytes(bytes).Human() }

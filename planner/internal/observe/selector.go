@@ -33,7 +33,8 @@ func ParseSelector(text string) (s Selector, err error) {
 				return s, fmt.Errorf("%s: %w", m[3], err)
 			}
 		}
-		s.matchers, rest = append(s.matchers, matcher{m[1], m[2], value}), rest[len(m[0]):]
+		s.matchers = append(s.matchers, matcher{m[1], m[2], value})
+		rest = rest[len(m[0]):]
 	}
 	return s, nil
 }

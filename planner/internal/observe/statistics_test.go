@@ -43,7 +43,7 @@ func TestGaugesAndCountersOfRedis(t *testing.T) {
 	expect.Digits(t, "gauges", []float64{g.used, g.limit, g.peak, g.resident, g.buffers, g.data, g.fragmentation, g.scripts,
 		g.forkCopied, g.forkSeconds,
 		g.keys, g.expiring}, []float64{9700, 9700, 12000, 15000, 31, 9969, 5000, 70, 60, 7, 42, 9})
-	expect.Equal(t, "evicted, spins and faults", fmt.Sprint(g.evicted, g.spins, g.faults), "true false []")
+	expect.Equal(t, "evicted, spins and faults", fmt.Sprint(g.evicted, g.busyWaits, g.faults), "true false []")
 	wantCounts(t, redisCosts(info), counts{hits: 21, misses: 22, evictions: 23, expirations: 24, bytesReceived: 25,
 		bytesSent: 26, refusedConns: 27,
 		replicaBytes: 28, socketReads: 29, cpuTime: 3.5, rejections: 123, infoCalls: 31, roleChanges: 3})
@@ -161,7 +161,7 @@ func TestSizeOfARedisValueFromItsElements(t *testing.T) {
 	f("stream", -1, 1000, nil, 1, 0, 1000-4-56, 1000)
 	for _, c := range [][3]float64{{5, 500, 5}, {1000, 10e3, 42}, {1e6, 1e7, 2000}, {64, 64 << 12, 8}, {2, 1<<17 + 2, 0},
 		{5000, -1, 21}, {1e6, -1, 256}} {
-		expect.Equal(t, fmt.Sprint("elements to fetch of ", c), (&redisValue{length: c[0], memory: c[1]}).wanted(), int(c[2]))
+		expect.Equal(t, fmt.Sprint("elements to fetch of ", c), (&redisValue{length: c[0], memory: c[1]}).elementsToFetch(), int(c[2]))
 	}
 }
 
@@ -179,7 +179,7 @@ func TestEstimateOfAKeyspace(t *testing.T) {
 	for c, want := range map[[2]float64]bool{{20e3, 0}: true, {20001, 0}: false, {1, 10.2e6}: true, {1, 10.21e6}: false,
 		{1, 9.8e6}: false} {
 		a.largest, k.memory.bytes = c[0], c[1]
-		expect.Equal(t, fmt.Sprint("settled with the largest key and total ", c), k.settled(), want)
+		expect.Equal(t, fmt.Sprint("settled with the largest key and total ", c), k.hasConverged(), want)
 	}
 	a.found[0], a.found[1] = foundKey{"{tag}1", 70e3}, foundKey{"x{tag}2", 50e3}
 	for total, largest := range map[float64]float64{10e6: 1.2e6, 14e6: 4e6, 1.1e6: 1.1e6 + 16*1450, 1e6: 0} {

@@ -16,11 +16,11 @@ type Costs struct {
 	MemoryPerKey          Number
 	ReadCPU, WriteCPU     float64 // microseconds per operation
 	ReadBytes, WriteBytes float64
-	HotShare              float64 // of the operations, that the busiest shard has beyond an even share
+	HotShare              float64 // the share of all operations that the busiest shard serves beyond an even share
 }
 
-// named returns a store with the leading numbers of a server's version string.
-func named(name, version string) model.StoreID {
+// storeID returns the ID of a store, with the leading numbers of a server's version string.
+func storeID(name, version string) model.StoreID {
 	version, _, _ = strings.Cut(version, "-")
 	if s, err := model.ParseStoreID(name + "@" + version); err == nil {
 		return s
@@ -68,7 +68,8 @@ func (w *writer) memory(t *requirements.Today) {
 	}
 	if g := t.DataGrowth; g.P90 > 0 {
 		bytes := func(v float64) float64 { return math.Ceil(min(v, 1e15)) }
-		w.line(fmt.Sprintf("  data-growth-per-hour: [%.0fB, %.0fB, %.0fB]", bytes(g.P10), bytes(g.P50), bytes(g.P90)), "low, likely and high")
+		w.line(fmt.Sprintf("  data-growth-per-hour: [%.0fB, %.0fB, %.0fB]", bytes(g.P10), bytes(g.P50), bytes(g.P90)),
+			"low, likely and high")
 	}
 	w.number("  data-ceiling", Number{min(t.DataCeiling, 1e15), "where that growth ends, because the new keys expire"}, "B")
 	w.number("  resident", Number{t.Resident, "of the largest process"}, "B")

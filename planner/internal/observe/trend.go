@@ -41,11 +41,14 @@ func fitLine(points []point) (slope, stdErr float64) {
 	n := float64(len(points))
 	var meanAt, meanValue, xx, xy, yy float64
 	for _, p := range points {
-		meanAt, meanValue = meanAt+p.at/n, meanValue+(p.value-points[0].value)/n
+		meanAt += p.at / n
+		meanValue += (p.value - points[0].value) / n
 	}
 	for _, p := range points {
 		x, y := p.at-meanAt, p.value-points[0].value-meanValue
-		xx, xy, yy = xx+x*x, xy+x*y, yy+y*y
+		xx += x * x
+		xy += x * y
+		yy += y * y
 	}
 	slope = xy / xx
 	return slope, math.Sqrt(max(yy-slope*xy, 0) / max(n-2, 1) / xx)

@@ -17,7 +17,7 @@ import (
 const (
 	// tick is the time between two readings of a system's counters.
 	tick = time.Second
-	// peakTicks are averaged for the peak, because a single second is mostly noise.
+	// peakTicks is the number of ticks over which the peak is averaged, because a single second is mostly noise.
 	peakTicks = 5
 	// maxReadings bounds the series of a server's gauges.
 	maxReadings = 2048
@@ -110,22 +110,25 @@ type watcher struct {
 	servers func() []string
 	read    func(server string) (snapshot, error)
 
-	last    map[string]reading
-	series  map[string][]reading // by server: its gauges since it last started
-	total   map[string]counts    // by server: its counts during the intervals that count
-	seconds float64
-	ticks   int                // number of those intervals
-	recent  []counts           // rates of the last peakTicks of them
-	peak    map[string]float64 // by namespace
-	trouble map[string]error   // by server
+	last     map[string]reading
+	series   map[string][]reading // by server: its gauges since it last started
+	total    map[string]counts    // by server: its counts during the valid intervals
+	seconds  float64              // the total length of the valid intervals
+	ticks    int                  // the number of valid intervals
+	recent   []counts             // the rates of the last peakTicks valid intervals
+	peak     map[string]float64   // by namespace: the highest operation rate
+	failures map[string]error     // by server: why its counters are incomplete
 }
 
 var errRestarted = errors.New("its counters decreased, because it was restarted or its statistics were reset")
 
-// watch reads the servers for the given time and sets the load of each namespace. An interval
-// in which a server fails, joins or restarts is left out.
+// watch reads the servers for the given time and sets the load of each namespace. An interval in which a server fails,
+// joins or restarts is invalid, and is omitted.
 func (w *watcher) watch(ctx context.Context, long time.Duration, seen *Seen) error {
-	w.series, w.total, w.peak, w.trouble = map[string][]reading{}, map[string]counts{}, map[string]float64{}, map[string]error{}
+	w.series = map[string][]reading{}
+	w.total = map[string]counts{}
+	w.peak = map[string]float64{}
+	w.failures = map[string]error{}
 	clock := time.NewTicker(max(min(tick, long/minPoints), time.Millisecond))
 	defer clock.Stop()
 	began := time.Now()
@@ -140,7 +143,7 @@ func (w *watcher) watch(ctx context.Context, long time.Duration, seen *Seen) err
 		w.step(now.Sub(last).Seconds())
 		last = now
 	}
-	if err := w.reportTrouble(seen); err != nil {
+	if err := w.reportFailures(seen); err != nil {
 		return err
 	}
 	seen.Today.Watched = w.seconds
@@ -156,18 +159,18 @@ func (w *watcher) watch(ctx context.Context, long time.Duration, seen *Seen) err
 	return nil
 }
 
-// reportTrouble reports the servers that failed. It returns an error if no interval counts.
-func (w *watcher) reportTrouble(seen *Seen) error {
-	for _, server := range slices.Sorted(maps.Keys(w.trouble)) {
+// reportFailures reports the servers that failed. It returns an error if no interval was valid.
+func (w *watcher) reportFailures(seen *Seen) error {
+	for _, server := range slices.Sorted(maps.Keys(w.failures)) {
 		if w.ticks == 0 {
-			return fmt.Errorf("no rates could be measured: %s: %w; observe it again", server, w.trouble[server])
+			return fmt.Errorf("no rates could be measured: %s: %w; observe it again", server, w.failures[server])
 		}
-		seen.warn("The counters of %s are incomplete, so the rates may be too low: %v.", server, w.trouble[server])
+		seen.warn("The counters of %s are incomplete, so the rates may be too low: %v.", server, w.failures[server])
 		if _, responds := w.last[server]; !responds {
-			seen.fault(requirements.ServerDown)
-			seen.unknown(requirements.UnknownTopology)
-		} else if errors.Is(w.trouble[server], errRestarted) {
-			seen.fault(requirements.Restarted)
+			seen.addFault(requirements.ServerDown)
+			seen.markUnknown(requirements.UnknownTopology)
+		} else if errors.Is(w.failures[server], errRestarted) {
+			seen.addFault(requirements.Restarted)
 		}
 	}
 	if w.ticks == 0 {
@@ -176,7 +179,7 @@ func (w *watcher) reportTrouble(seen *Seen) error {
 	return nil
 }
 
-// rates returns the mean rates of all servers together, over the intervals that count.
+// rates returns the mean rates of all servers together, over the valid intervals.
 func (w *watcher) rates() counts {
 	rates := counts{}
 	for _, total := range w.total {
@@ -202,39 +205,44 @@ func (w *watcher) processes() (list []process) {
 		p.rates.add(w.total[server], 1/w.seconds)
 		p.cores = 0
 		for i := range series {
-			p.spins = p.spins || series[i].spins
-			p.peak, p.buffers, p.cores = max(p.peak, series[i].used), max(p.buffers, series[i].buffers), p.cores+series[i].cores/float64(len(series))
+			p.busyWaits = p.busyWaits || series[i].busyWaits
+			p.peak = max(p.peak, series[i].used)
+			p.buffers = max(p.buffers, series[i].buffers)
+			p.cores += series[i].cores / float64(len(series))
 		}
 		list = append(list, p)
 	}
 	return list
 }
 
-// step reads all servers, so many seconds after the previous step.
+// step reads all servers. seconds is the time since the previous step.
 func (w *watcher) step(seconds float64) {
-	now, rates, whole := map[string]reading{}, map[string]counts{}, true
+	now := map[string]reading{}
+	rates := map[string]counts{}
+	whole := true
 	for _, server := range w.servers() {
 		asked := time.Now()
 		s, err := w.read(server)
 		if err != nil {
-			w.trouble[server] = cmp.Or(w.trouble[server], err)
+			w.failures[server] = cmp.Or(w.failures[server], err)
 			continue
 		}
 		r := reading{asked.Add(time.Since(asked) / 2), s}
 		before, known := w.last[server]
 		var ok bool
 		if rates[server], ok = r.since(&before); !ok {
-			w.trouble[server] = errRestarted
+			w.failures[server] = errRestarted
 		}
 		now[server], whole = r, whole && known && ok
 		w.record(server, r)
 	}
 	for server := range w.last {
 		if _, ok := now[server]; !ok {
-			w.trouble[server], whole = cmp.Or(w.trouble[server], errors.New("it left the cluster")), false
+			w.failures[server], whole = cmp.Or(w.failures[server], errors.New("it left the cluster")), false
 		}
 	}
-	if w.last = now; whole && len(now) > 0 {
+	w.last = now
+	if whole && len(now) > 0 {
 		w.count(rates, seconds)
 	}
 }
@@ -243,7 +251,7 @@ func (w *watcher) step(seconds float64) {
 func (w *watcher) record(server string, r reading) {
 	series := w.series[server]
 	if n := len(series); n > 0 && series[n-1].instance != r.instance {
-		series, w.trouble[server] = nil, errRestarted
+		series, w.failures[server] = nil, errRestarted
 	} else if n > 0 && series[n-1].loading {
 		series = nil
 	}
@@ -266,8 +274,10 @@ func (w *watcher) count(byServer map[string]counts, seconds float64) {
 		w.total[server].add(r, seconds)
 		rates.add(r, 1)
 	}
-	w.seconds, w.ticks = w.seconds+seconds, w.ticks+1
-	if w.recent = append(w.recent, rates); len(w.recent) < peakTicks {
+	w.seconds += seconds
+	w.ticks++
+	w.recent = append(w.recent, rates)
+	if len(w.recent) < peakTicks {
 		return
 	}
 	mean := counts{}

@@ -11,8 +11,8 @@ import (
 	"headroom/planner/requirements"
 )
 
-// column is where the comments begin.
-const column = 34
+// commentColumn is the column at which comments begin.
+const commentColumn = 34
 
 // Requirements returns the observation as a requirements file for the planner. Each number is
 // followed by its source.
@@ -83,7 +83,7 @@ func (w *writer) remarks(indent string, r Remarks) {
 // line writes a line with an optional comment.
 func (w *writer) line(text, comment string) {
 	if comment != "" {
-		text = fmt.Sprintf("%-*s # %s", column, text, oneLine(comment))
+		text = fmt.Sprintf("%-*s # %s", commentColumn, text, oneLine(comment))
 	}
 	w.WriteString(text + "\n")
 }
@@ -160,8 +160,8 @@ func rate(v float64) string {
 	return fmt.Sprintf("%.2f", max(v, 0.01))
 }
 
-// significant formats v with about so many significant digits, without an exponent and, for
-// the reason given at rate, never with three decimals.
+// significant formats v with about the given number of significant digits. The result has no exponent and never has
+// three decimals; see rate.
 func significant(v float64, digits int) string {
 	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(v, 'g', digits, 64), 64)
 	text := strconv.FormatFloat(rounded, 'f', -1, 64)

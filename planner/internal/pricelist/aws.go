@@ -42,7 +42,8 @@ func (l *List) match(p *product) (k priceKey, ok bool) {
 		prefix, _, _ := strings.Cut(p.UsageType, "NodeUsage")
 		ok = prefix == strings.ToUpper(prefix)
 	} else {
-		ok = p.OperatingSystem == "Linux" && is(p.Tenancy, "Shared") && is(p.PreInstalledSw, "NA") && is(p.CapacityStatus, "Used") && is(p.MarketOption, "OnDemand")
+		ok = p.OperatingSystem == "Linux" && is(p.Tenancy, "Shared") && is(p.PreInstalledSw, "NA") &&
+			is(p.CapacityStatus, "Used") && is(p.MarketOption, "OnDemand")
 	}
 	if ok {
 		k.kind = l.find("aws", p.InstanceType, p.RegionCode, p.Location)
@@ -102,7 +103,8 @@ func (l *List) addRate(k priceKey, r *rate) error {
 
 // describe takes the service or the date of a file from an entry of its preamble.
 func (l *List) describe(key, value string) error {
-	switch l.source = "AWS Price List"; key {
+	l.source = "AWS Price List"
+	switch key {
 	case "offercode":
 		if value != "AmazonEC2" && value != "AmazonElastiCache" {
 			return fmt.Errorf("this is the price list of %.64q, want AmazonEC2 or AmazonElastiCache", value)
@@ -166,14 +168,30 @@ func (l *List) readCSV(items *itemReader) error {
 			}
 			return ""
 		}
-		k, ok := l.match(&product{InstanceType: cell("instancetype"), RegionCode: cell("regioncode"), Location: cell("location"), LocationType: cell("locationtype"),
-			UsageType: cell("usagetype"), OperatingSystem: cell("operatingsystem"), Tenancy: cell("tenancy"), PreInstalledSw: cell("preinstalledsw"),
-			CapacityStatus: cell("capacitystatus"), MarketOption: cell("marketoption"), CacheEngine: cell("cacheengine")})
+		k, ok := l.match(&product{
+			InstanceType:    cell("instancetype"),
+			RegionCode:      cell("regioncode"),
+			Location:        cell("location"),
+			LocationType:    cell("locationtype"),
+			UsageType:       cell("usagetype"),
+			OperatingSystem: cell("operatingsystem"),
+			Tenancy:         cell("tenancy"),
+			PreInstalledSw:  cell("preinstalledsw"),
+			CapacityStatus:  cell("capacitystatus"),
+			MarketOption:    cell("marketoption"),
+			CacheEngine:     cell("cacheengine"),
+		})
 		if !ok {
 			continue
 		}
-		err = l.addRate(k, &rate{offer: cell("sku") + "." + cell("offertermcode"), term: cell("termtype"), unit: cell("unit"), amount: cell("priceperunit"),
-			currency: cell("currency"), terms: terms{cell("leasecontractlength"), cell("purchaseoption"), cell("offeringclass")}})
+		err = l.addRate(k, &rate{
+			offer:    cell("sku") + "." + cell("offertermcode"),
+			term:     cell("termtype"),
+			unit:     cell("unit"),
+			amount:   cell("priceperunit"),
+			currency: cell("currency"),
+			terms:    terms{cell("leasecontractlength"), cell("purchaseoption"), cell("offeringclass")},
+		})
 		if err != nil {
 			line, _ := in.FieldPos(0)
 			return fmt.Errorf("line %d: %w", line, err)
@@ -236,7 +254,14 @@ func (f *offerFile) readOffers(w *walker, term, sku string) error {
 	for code, offer := range offers {
 		for _, d := range offer.PriceDimensions {
 			for currency, amount := range d.PricePerUnit {
-				if err := f.list.addRate(k, &rate{offer: code, term: term, unit: d.Unit, amount: amount, currency: currency, terms: offer.TermAttributes}); err != nil {
+				if err := f.list.addRate(k, &rate{
+					offer:    code,
+					term:     term,
+					unit:     d.Unit,
+					amount:   amount,
+					currency: currency,
+					terms:    offer.TermAttributes,
+				}); err != nil {
 					return err
 				}
 			}

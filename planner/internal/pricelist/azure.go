@@ -43,7 +43,8 @@ func (l *List) readAzure(w *walker) error {
 // addAzure records the price of a Linux machine that applies today. The same size is also sold with
 // Windows, as a Cloud Service, for development and at low priority.
 func (l *List) addAzure(it *azureItem) error {
-	product, today := strings.ToLower(strings.ReplaceAll(it.ProductName, " ", "")), l.cfg.Now.Format(time.DateOnly)
+	product := strings.ToLower(strings.ReplaceAll(it.ProductName, " ", ""))
+	today := l.cfg.Now.Format(time.DateOnly)
 	day := func(s string) string { return s[:min(len(s), len(time.DateOnly))] }
 	if it.ServiceName != "Virtual Machines" || it.ArmRegionName == "" || strings.Contains(it.SkuName, "Low Priority") ||
 		strings.Contains(product, "windows") || strings.Contains(product, "cloudservices") ||

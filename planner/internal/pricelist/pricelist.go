@@ -93,7 +93,13 @@ type price struct {
 // New returns an empty list.
 func New(cfg Config) *List {
 	cfg.Payment = cmp.Or(cfg.Payment, AllUpfront)
-	l := &List{cfg: cfg, known: map[string]*catalog.Type{}, prices: map[priceKey]*price{}, regions: map[string]bool{}, unknown: map[string]bool{}}
+	l := &List{
+		cfg:     cfg,
+		known:   map[string]*catalog.Type{},
+		prices:  map[priceKey]*price{},
+		regions: map[string]bool{},
+		unknown: map[string]bool{},
+	}
 	for i := range cfg.Types {
 		t := &cfg.Types[i]
 		l.known[t.Provider+" "+strings.ToLower(t.Name)] = t
@@ -123,12 +129,14 @@ func (l *List) Read(ctx context.Context, r io.Reader) error {
 		return err
 	}
 	items := &itemReader{ctx: ctx, r: in}
-	if start = bytes.TrimSpace(start); bytes.HasPrefix(start, []byte("{")) || bytes.HasPrefix(start, []byte("[")) {
+	start = bytes.TrimSpace(start)
+	if bytes.HasPrefix(start, []byte("{")) || bytes.HasPrefix(start, []byte("[")) {
 		err = l.readJSON(newWalker(items))
 	} else {
 		err = l.readCSV(items)
 	}
-	if err = cmp.Or(ctx.Err(), err); errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, csv.ErrQuote) || errors.Is(err, csv.ErrFieldCount) {
+	if err = cmp.Or(ctx.Err(), err); errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, csv.ErrQuote) ||
+		errors.Is(err, csv.ErrFieldCount) {
 		return fmt.Errorf("the file is cut off or corrupt; download it again: %w", err)
 	}
 	return err
@@ -230,11 +238,13 @@ func (l *List) row(t *catalog.Type, engines []string, counts map[catalog.Price]i
 			continue
 		}
 		counts[by]++
-		cells, found = append(cells, strconv.FormatFloat(p.usdPerHour, 'f', 6, 64)), cmp.Or(found, p)
+		cells = append(cells, strconv.FormatFloat(p.usdPerHour, 'f', 6, 64))
+		found = cmp.Or(found, p)
 	}
 	factors := engines[0]
 	for _, engine := range engines[1:] {
-		if a, b := l.prices[priceKey{t, engines[0], catalog.OnDemand}], l.prices[priceKey{t, engine, catalog.OnDemand}]; a != nil && b != nil {
+		if a, b := l.prices[priceKey{t, engines[0], catalog.OnDemand}],
+			l.prices[priceKey{t, engine, catalog.OnDemand}]; a != nil && b != nil {
 			factors += fmt.Sprintf(" %s=%.4g", engine, b.usdPerHour/a.usdPerHour)
 		}
 	}

@@ -233,7 +233,12 @@ func TestAzurePagesMayBeJoinedInAnyWay(t *testing.T) {
 	page := func(items string) string {
 		return `{"BillingCurrency":"USD","Items":[` + items + `],"NextPageLink":null,"Count":8}`
 	}
-	for _, files := range [][]string{{page(first), page(second)}, {page(first) + "\n" + page(second)}, {"[" + first + "," + second + "]"}, {"[" + page(first) + "," + page(second) + "]"}} {
+	for _, files := range [][]string{
+		{page(first), page(second)},
+		{page(first) + "\n" + page(second)},
+		{"[" + first + "," + second + "]"},
+		{"[" + page(first) + "," + page(second) + "]"},
+	} {
 		types, _, err := imported(t, Config{Region: "brazilsouth"}, files...)
 		if err != nil {
 			t.Fatal(err)

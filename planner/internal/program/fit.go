@@ -59,8 +59,9 @@ func noteUnknownType(name string, r *fit.Report) error {
 		return err
 	}
 	if name != "" && !slices.ContainsFunc(types, func(t catalog.Type) bool { return t.Name == name }) {
-		r.Notes = append(r.Notes, fmt.Sprintf("no shipped catalog has the type %s: pass its catalog to plan with --catalog, or the costs are treated as extrapolated for every type",
-			name))
+		note := "no shipped catalog has the type %s: pass its catalog to plan with --catalog, " +
+			"or the costs are treated as extrapolated for every type"
+		r.Notes = append(r.Notes, fmt.Sprintf(note, name))
 	}
 	return nil
 }
@@ -82,7 +83,7 @@ func printFit(out io.Writer, m *model.Model, r *fit.Report) {
 	t.AppendHeader(table.Row{"parameter", "value [p10, p50, p90]", "origin"})
 	for _, n := range m.Uncertain() {
 		name := strings.TrimPrefix(n.Name, "model.")
-		t.AppendRow(table.Row{name, n.Value.String(), originName(m.Rests(name))})
+		t.AppendRow(table.Row{name, n.Value.String(), originName(m.UsesDefault(name))})
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.Devices)) {
 		d := m.Devices[name]
@@ -96,9 +97,9 @@ func printFit(out io.Writer, m *model.Model, r *fit.Report) {
 	}
 	if m.Latency() {
 		t.AppendRow(table.Row{"idle read latency",
-			fmt.Sprintf("p50 %.4g us, p99 %.4g us", m.Read.Quantile(0.5), m.Read.Quantile(0.99)), originName(m.Rests("read_us"))})
+			fmt.Sprintf("p50 %.4g us, p99 %.4g us", m.Read.Quantile(0.5), m.Read.Quantile(0.99)), originName(m.UsesDefault("read_us"))})
 		t.AppendRow(table.Row{"idle write latency",
-			fmt.Sprintf("p50 %.4g us, p99 %.4g us", m.Write.Quantile(0.5), m.Write.Quantile(0.99)), originName(m.Rests("write_us"))})
+			fmt.Sprintf("p50 %.4g us, p99 %.4g us", m.Write.Quantile(0.5), m.Write.Quantile(0.99)), originName(m.UsesDefault("write_us"))})
 	}
 	fmt.Fprintf(out, "%s\n", t.Render())
 	for _, n := range r.Notes {

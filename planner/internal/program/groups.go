@@ -15,5 +15,6 @@ var flagGroups = []command.Group{
 	{Title: "prices and models", Names: "provider type price catalog model"},
 	{Title: "other machines", Names: "hosts kubernetes pods image link-speed"},
 	{Title: "authentication and TLS",
-		Names: "credentials insecure target-user target-password-file target-sentinel-user target-sentinel-password-file target-tls target-ca target-server-name target-cert target-key"},
+		Names: "credentials insecure target-user target-password-file target-sentinel-user target-sentinel-password-file " +
+			"target-tls target-ca target-server-name target-cert target-key"},
 }

@@ -15,7 +15,7 @@ import (
 func (o *options) loadCurve(ctx context.Context, r *requirements.Requirements) error {
 	var stores []store.Store
 	for _, name := range slices.Concat([]string{r.Today.Store.String()}, o.stores, registry.Names()) {
-		if id, err := registry.Parse(name); err == nil { // planning reports an error
+		if id, err := registry.Parse(name); err == nil { // the error of an invalid name is reported later, by planning
 			s, _ := registry.Open(id)
 			stores = append(stores, s)
 		}

@@ -20,58 +20,86 @@ import (
 	"headroom/workloads/units"
 )
 
-// options are the flags of all commands; each registers those it reads.
+// options holds the arguments and flags of a command. Each command registers only the flags that it reads.
 type options struct {
-	hosts    string
-	args     []string
-	flags    *pflag.FlagSet
-	stderr   io.Writer
-	warned   map[string]bool // warnings that were printed
-	model    string
-	models   []string // the model files of a command that plans, one for each store
-	stores   []string
-	catalog  []string
-	provider string
-	set      []string
-	json     bool
-	output   string
-	all      bool
-	verbose  bool
-	explain  bool
-	nodes    []int
-	kind     string
-	racks    int
-	copies   int
-	rtt      map[string]float64 // the round trips between sites, in seconds
-	witness  string
-	from     planfile.Machines
-	to       planfile.Machines
+	args   []string
+	flags  *pflag.FlagSet
+	stderr io.Writer
+	warned map[string]bool // the warnings that were printed
+
+	// Several commands have these flags, each with its own meaning.
+	model   string // --model of a command that takes a single file
+	kind    string // --type
+	profile string // --device
 
 	stored       *plan.Input      // the input of the plan that the argument names, or nil
 	storedErr    error            // why stored lacks the model of the plan
 	storedAnswer *planfile.Answer // the recommendation of that plan
 
-	kubernetes host.KubernetesFlags
+	inputOptions
+	outputOptions
+	clusterOptions
+	measureOptions
+	fitOptions
+	targetOptions
+}
 
-	metrics  []string
-	interval time.Duration
-	within   time.Duration
+// inputOptions select and change the inputs of a plan.
+type inputOptions struct {
+	models   []string // the model files, one for each store
+	stores   []string
+	catalog  []string
+	provider string
+	set      []string
+}
+
+// outputOptions select what a command prints or writes.
+type outputOptions struct {
+	json    bool
+	output  string
+	all     bool
+	verbose bool
+	explain bool
+}
+
+// clusterOptions describe the clusters that reverse, fleet, replace and sites evaluate.
+type clusterOptions struct {
+	nodes    []int
+	racks    int
+	copies   int
+	from, to planfile.Machines
+	rtt      map[string]float64 // the round trips between sites, in seconds
+	witness  string
+}
+
+// measureOptions control the tests of verify, and the machines on which verify and size run theirs.
+type measureOptions struct {
+	hosts       string
+	kubernetes  host.KubernetesFlags
+	dir         string
+	rate        units.Rate
+	phase       time.Duration
+	quickVerify bool
+	only        []string
+}
+
+// fitOptions are the flags that only fit has.
+type fitOptions struct {
 	devices  []string
 	name     string
 	fitStore string
-	dir      string
-	rate     units.Rate
-	phase    time.Duration
-	profile  string
+}
 
-	quickVerify bool
-	only        []string
-
-	watch       time.Duration
+// targetOptions select the running system that observe and drift read, and say how to read it.
+type targetOptions struct {
+	metrics     []string
 	selector    string
 	login       login.Flags
 	credentials string
 	insecure    bool
+	watch       time.Duration
+	interval    time.Duration
+	within      time.Duration
 }
 
 // verb returns a command that registers the given flags and then calls run.

@@ -25,7 +25,7 @@ var (
 	errDrift   = command.Missedf("the cluster exceeds its plan")
 )
 
-// Main carries out the command line of the process and returns its exit code.
+// Main runs the command line of the process and returns its exit code.
 func Main() int { return program().Main(command.Interrupted(), os.Args, os.Stdout, os.Stderr) }
 
 // inputError turns the error of a computation into a usage error, because all its inputs come from the

@@ -91,9 +91,11 @@ func (o *options) inputs(needs ...*requirements.Requirements) ([]plan.Input, err
 			return nil, command.Usagef("the model %s describes %s, which --store does not list", path, name)
 		}
 	}
-	for i := range list { // a plan that the argument names supplies what the flags leave open
+	for i := range list { // a plan file in the argument supplies the store and model that no flag sets
 		if in, from := &list[i], o.stored; from != nil && in.Model == nil && (in.Store.Name == "" || in.Store.Name == from.Store.Name) {
-			in.Store, in.Model, in.FromBasis = cmp.Or(in.Store, from.Store), from.Model, from.FromBasis
+			in.Store = cmp.Or(in.Store, from.Store)
+			in.Model = from.Model
+			in.FromBasis = from.FromBasis
 			ids[i] = in.Store
 		}
 	}
@@ -170,7 +172,8 @@ func (o *options) compareStores(ctx context.Context, r *requirements.Requirement
 			}
 			result.Plan = filepath.Base(path)
 		}
-		plans, c.Stores = append(plans, p), append(c.Stores, result)
+		plans = append(plans, p)
+		c.Stores = append(c.Stores, result)
 	}
 	// Prefer the plan of today's store, whose model may be fitted.
 	today := plans[max(slices.IndexFunc(plans, func(p *planfile.Plan) bool { return p.Store.Name == r.Today.Store.Name }), 0)].Headroom

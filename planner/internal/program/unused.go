@@ -18,8 +18,7 @@ import (
 	"headroom/planner/store/registry"
 )
 
-// unused warns that those of the named flags that the command line sets have no effect. It
-// does nothing if why is empty.
+// unused warns that the named flags have no effect, if the command line sets them. It does nothing if why is empty.
 func (o *options) unused(why string, names ...string) {
 	for _, name := range names {
 		if why != "" && o.flags.Changed(name) {
@@ -94,7 +93,7 @@ func (o *options) warnUnusedCatalogs(r *requirements.Requirements, more ...strin
 	}
 }
 
-// checkWritable reports a file that could not be written after a measurement.
+// checkWritable returns an error if a file cannot be written, so that a command fails before it measures.
 func checkWritable(path string) error {
 	info, err := os.Stat(path)
 	switch {

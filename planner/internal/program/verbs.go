@@ -53,7 +53,9 @@ func verbs() []command.Verb {
 			Example: "headroom-planner plan sessions --provider aws -o plan.json",
 			Make:    verb(runPlan, jsonFlag, catalogFlag, providerFlag, inputFlags, storeFlag, planFlags)},
 		{Name: "observe", Args: "TARGET", About: "measure a running system, without changing it, and write its requirements",
-			Text:    "TARGET is redis://HOST:PORT (also a Redis Cluster), memcached://HOST:PORT, aerospike://HOST:PORT/NAMESPACE, quic://HOST:PORT (Headroom) or the http:// address of a Prometheus server. Prometheus takes --target-user and --target-password-file; a password without a user is sent as a bearer token.",
+			Text: "TARGET is redis://HOST:PORT (also a Redis Cluster), memcached://HOST:PORT, " +
+				"aerospike://HOST:PORT/NAMESPACE, quic://HOST:PORT (Headroom) or the http:// address of a Prometheus server. " +
+				"Prometheus takes --target-user and --target-password-file; a password without a user is sent as a bearer token.",
 			Example: "headroom-planner observe redis://10.0.0.1:6379 --watch 1m -o needs.yaml", Make: verb(runObserve, observeFlags)},
 		{Name: "fit", Args: "[RUN…]", About: "fit a performance model to run folders and device profiles, and report its errors",
 			Example: "headroom-planner fit runs/* --type i4i.xlarge -o model.json", Make: verb(runFit, jsonFlag, fitFlags)},
@@ -100,7 +102,7 @@ func verbs() []command.Verb {
 
 // typeNames lists the machine types of the default catalogs.
 func typeNames() []string {
-	types, _ := catalog.Load(catalog.Default()) // nothing to offer without them
+	types, _ := catalog.Load(catalog.Default()) // on an error there are no names to complete
 	var names []string
 	for i := range types {
 		names = append(names, types[i].Name)

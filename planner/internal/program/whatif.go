@@ -68,7 +68,9 @@ func (o *options) plansBeforeAndAfter(ctx context.Context, before, after *requir
 		if o.storedErr != nil {
 			return nil, command.Usagef("cannot compare with another store: %v", o.storedErr)
 		}
-		in.Store, in.Model, in.FromBasis = from.Store, from.Model, from.FromBasis
+		in.Store = from.Store
+		in.Model = from.Model
+		in.FromBasis = from.FromBasis
 	}
 	in.Requirements = before
 	first, err := o.plan(ctx, in)
@@ -105,7 +107,9 @@ func (o *options) requirementsOrPlan(ctx context.Context) (*requirements.Require
 	if err != nil && (in.Requirements == nil || len(o.models) == 0) {
 		return nil, command.Usagef("%s: %v", path, err)
 	}
-	o.stored, o.storedErr, o.storedAnswer = &in, err, new(p.Summarize())
+	o.stored = &in
+	o.storedErr = err
+	o.storedAnswer = new(p.Summarize())
 	return in.Requirements, cmp.Or(o.selectCatalogs(in.Requirements), o.loadCurve(ctx, in.Requirements))
 }
 

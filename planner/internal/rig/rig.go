@@ -80,7 +80,9 @@ type Cluster struct {
 // yet and does not read its writes back. Local nodes and the load generator get disjoint cores.
 func (r *Rig) Spec(w *workloads.Workload, c Cluster) (*experiment.Spec, error) {
 	spec := experiment.NewSpec(w)
-	spec.Command, spec.Store, spec.Binary = r.Command, r.name, r.Binary
+	spec.Command = r.Command
+	spec.Store = r.name
+	spec.Binary = r.Binary
 	spec.Pin, spec.ReadBack = true, 0
 	if err := spec.UseNodes(r.Hosts, c.Nodes); err != nil {
 		return nil, err
@@ -111,7 +113,7 @@ func Kill(spec *experiment.Spec, at time.Duration, nodes ...int) {
 	}
 }
 
-// Measure carries out an experiment on a cluster of its own, and opens its run folder dir.
+// Measure runs an experiment on a cluster of its own, and opens its run folder dir.
 func Measure(ctx context.Context, spec *experiment.Spec, dir string) (*Run, error) {
 	spec.Dir = dir
 	r, err := experiment.Run(ctx, spec, experiment.Quiet{})

@@ -61,7 +61,7 @@ type setup struct {
 	data      dataset
 	readShare float64
 	onDevice  bool
-	threads   int // of each node; zero means the default
+	threads   int // the threads of each node; zero means the default
 }
 
 // readShare returns the share of reads in the planned load.
@@ -158,7 +158,7 @@ func (s *session) measure(ctx context.Context, name string, rate float64, length
 	})
 }
 
-// runOnce carries out an experiment that has its own cluster, at a constant rate.
+// runOnce runs an experiment on a cluster of its own, at a constant rate.
 func (v *verifier) runOnce(ctx context.Context, name string, spec *experiment.Spec, rate float64) (*rig.Run, error) {
 	return v.measured(name, fmt.Sprint(conditions(spec), rate), func(dir string) (*rig.Run, error) {
 		spec.Profile = pace.Steady(units.Rate(rate))

@@ -47,9 +47,9 @@ func (v *verifier) onRealDevice() bool { return v.onFlash() && strings.HasPrefix
 
 func (v *verifier) lowWaterMark() float64 {
 	if m := v.best.LowWaterMark; m != nil {
-		return min(max(*m, model.MarkLeast), model.MarkMost)
+		return min(max(*m, model.MinMark), model.MaxMark)
 	}
-	return model.MarkLeast
+	return model.MinMark
 }
 
 // maxDeviceData returns the most bytes of records that a test keeps on one node's device.
@@ -123,7 +123,8 @@ func (v *verifier) deviceTests() (list []test) {
 	length := startup + warmup + v.saturationPhase()
 	reads := test{"measuring device reads", []string{deviceIO, deviceSpace}, length, v.runDeviceReads}
 	if v.emulatedReadTarget() != nil {
-		reads.resources, reads.length = append(reads.resources, latency), length+warmup+v.Phase
+		reads.resources = append(reads.resources, latency)
+		reads.length = length + warmup + v.Phase
 	}
 	list = append(list, reads)
 	if v.eval.Demand.FlashWrites > 0 {
@@ -160,7 +161,9 @@ func (v *verifier) deviceSession(readShare float64) (*session, dataset, error) {
 	if err != nil {
 		return nil, data, err
 	}
-	spec.Clients, spec.Closed, spec.Deadline = fit.ClientsPerCore, deviceClients, deviceDeadline
+	spec.Clients = fit.ClientsPerCore
+	spec.Closed = deviceClients
+	spec.Deadline = deviceDeadline
 	return v.newSession(spec), data, nil
 }
 
@@ -185,7 +188,7 @@ func (v *verifier) runDeviceReads(ctx context.Context) ([]finding, error) {
 		return list, nil
 	}
 	scale := func(c *plan.Correction, ratio float64) { c.DeviceRead = compound(c.DeviceRead, ratio) }
-	// A read from the node's cache needs no request, so only a count above the plan's is a cost.
+	// A read from the node's cache needs no request, so the plan is corrected only for a higher count.
 	atLeast := func(c *plan.Correction, ratio float64) { scale(c, max(ratio, 1)) }
 	list = append(list,
 		v.evaluate(cost{resource: deviceIO, name: "the number of device requests per read", tolerance: countTolerance, run: m.Dir,
@@ -222,12 +225,13 @@ func (v *verifier) runDeviceWrites(ctx context.Context) ([]finding, error) {
 	planned := float64(size.Device) * size.BlockFactor * model.WriteAmplification(v.lowWaterMark())
 	syncs := 0.0
 	if v.eval.Demand.SyncWrites {
-		planned, syncs = planned+model.PageBytes, r.Syncs
+		planned += model.PageBytes
+		syncs = r.Syncs
 	}
 	scale := func(c *plan.Correction, ratio float64) { c.DeviceWrite = compound(c.DeviceWrite, ratio) }
 	requests := r.ReadBytes/k.BlockBytes/k.ReadIOPS + (r.WriteBytes/k.BlockBytes+syncs)/k.WriteIOPS
 	return []finding{
-		// Defragmentation may lag in a short test, so only a count above the plan's is a cost.
+		// Defragmentation may lag in a short test, so the plan is corrected only for a higher count.
 		v.evaluate(cost{resource: deviceIO, name: "device traffic per write", unit: "B", tolerance: deviceTolerance, run: m.Dir,
 			planned:  planned,
 			measured: float64(size.Device) * m.WriteAmplification(v.blockBytes(data)),
@@ -261,12 +265,17 @@ func (v *verifier) throughputFinding(m *rig.Run, c cost, plannedUse float64) fin
 		f.notChecked("name a directory on the device, or a profile, with --device")
 		return f
 	}
-	c.resource, c.rate, c.tolerance, c.run, c.planned = deviceIO, true, deviceTolerance, m.Dir, c.measured/plannedUse
+	c.resource = deviceIO
+	c.rate = true
+	c.tolerance = deviceTolerance
+	c.run = m.Dir
+	c.planned = c.measured / plannedUse
 	busy := m.DeviceRates().Busy
 	if v.storage.Profile != "" {
 		// The emulator accounts for its time exactly, even if this machine cannot saturate it.
 		c.measured *= v.storage.Dilation / busy
-		c.gap, c.how = "the device was emulated", fmt.Sprintf(" on %s, converted to real time", v.storage.Spec)
+		c.gap = "the device was emulated"
+		c.how = fmt.Sprintf(" on %s, converted to real time", v.storage.Spec)
 		return v.evaluate(c)
 	}
 	c.how, c.doubt = " on "+v.storage.Spec, m.Disturbance(0, m.Summary.DurationSec)

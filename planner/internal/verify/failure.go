@@ -36,7 +36,7 @@ const (
 
 // failure is a set of nodes that are killed at the same instant.
 type failure struct {
-	name  string // of the run folder
+	name  string // the name of the run folder
 	text  string
 	nodes []int
 	racks int // whole racks that the nodes make up
@@ -140,7 +140,9 @@ func (v *verifier) runFailureTest(ctx context.Context, f failure) ([]finding, er
 		return nil, err
 	}
 	spec.Duration = v.failureDuration()
-	spec.Audit, spec.ReadBack, spec.Settle = true, readBackTimeout, settleTimeout
+	spec.Audit = true
+	spec.ReadBack = readBackTimeout
+	spec.Settle = settleTimeout
 	spec.Pin = false // the test measures no rate, and its many nodes need every core
 	rig.Kill(spec, killAfter, f.nodes...)
 	m, err := v.runOnce(ctx, f.name, spec, v.failureRate)

@@ -17,7 +17,7 @@ const (
 	maxTestFields = 1_000_000
 	// maxHashBytes bounds the data of a test with collections.
 	maxHashBytes = 64 << 20
-	// minHashShare of a namespace's keys must be hashes for a test with hashes to stand for it.
+	// minHashShare is the share of a namespace's keys that must be hashes for a test with hashes to represent it.
 	minHashShare = 0.9
 )
 
@@ -140,7 +140,8 @@ func (v *verifier) loadShape() hashShape {
 // would be too small for the audit, and at least half of its writes are to one field.
 func (v *verifier) auditedShape(d dataset) hashShape {
 	h := v.busiestShape()
-	h.fields, h.fieldWrites = min(h.fields, max(d.value/(minValue+workloads.FieldOverhead), 2)), max(h.fieldWrites, 0.5)
+	h.fields = min(h.fields, max(d.value/(minValue+workloads.FieldOverhead), 2))
+	h.fieldWrites = max(h.fieldWrites, 0.5)
 	return h
 }
 

@@ -20,15 +20,20 @@ func TestTheTestsUseThePlannedFieldsAndOperations(t *testing.T) {
 	f := func(p *planfile.Plan, fields int, mix string, untested bool) {
 		t.Helper()
 		v := newTestVerifier(t, Config{Plan: p, NodeBinary: fakeNode})
-		spec, err := v.spec(setup{TestCluster: topology.TestCluster{Nodes: 1, Copies: 1}, readShare: 0.5, data: v.withFields(newDataset(v.eval.Demand.OpBytes, 1000, 1<<20), v.loadShape(), 1)})
+		spec, err := v.spec(setup{
+			TestCluster: topology.TestCluster{Nodes: 1, Copies: 1}, readShare: 0.5,
+			data: v.withFields(newDataset(v.eval.Demand.OpBytes, 1000, 1<<20), v.loadShape(), 1),
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if w := spec.Workload; w.Validate() != nil || w.Fields != fields || w.MixText() != mix || v.untestedCollections(cpu) != untested || v.untestedCollections(memory) != untested {
+		if w := spec.Workload; w.Validate() != nil || w.Fields != fields || w.MixText() != mix ||
+			v.untestedCollections(cpu) != untested || v.untestedCollections(memory) != untested {
 			t.Errorf("want %d fields, %s and untested %v:\n%s", fields, mix, untested, w.YAML())
 		}
 		d := newDataset(v.eval.Demand.RecordBytes, 1000, 1<<20)
-		if d = v.withFields(d, v.auditedShape(d), minValue); (d.fields > 0) != (fields > 0) || d.value < d.fields*minValue || fields > 0 && d.mix(0.9)[workloads.Update] < 4.9 {
+		d = v.withFields(d, v.auditedShape(d), minValue)
+		if (d.fields > 0) != (fields > 0) || d.value < d.fields*minValue || fields > 0 && d.mix(0.9)[workloads.Update] < 4.9 {
 			t.Errorf("the failure test cannot audit writes to single fields: %+v", d)
 		}
 	}

@@ -66,7 +66,9 @@ func (v *verifier) newKillRun(w workloads.Workload) (*killRun, error) {
 		w.Mix = [workloads.Ops]float64{workloads.Get: maxKillReads, workloads.Put: 100 - maxKillReads}
 	}
 	spec.Workload, spec.Duration = &w, healthy
-	spec.Audit, spec.ReadBack, spec.Settle = true, readBackTimeout, settleTimeout
+	spec.Audit = true
+	spec.ReadBack = readBackTimeout
+	spec.Settle = settleTimeout
 	if set.Copies > 1 {
 		rig.Kill(spec, healthy, 1)
 		spec.Duration += v.recovery() + time.Second

@@ -49,10 +49,10 @@ func (v *verifier) latencyTargets() (list []latencyTarget) {
 
 // latencyRuns are the runs that a latency target is checked on.
 type latencyRuns struct {
-	nearest   *rig.Run // whose load is nearest to the planned one
-	light     *rig.Run // without queueing; it may be the same run
+	nearest   *rig.Run // the run whose load is nearest to the planned one
+	light     *rig.Run // a run without queueing; it may be the same run
 	atPlanned bool     // nearest served the planned load
-	dilation  float64  // times are divided by it
+	dilation  float64  // the time dilation of an emulated device; times are divided by it
 }
 
 func (r latencyRuns) millis(us float64) float64 { return us / 1e3 / r.dilation }
@@ -82,7 +82,9 @@ func (v *verifier) latencyFindings(runs latencyRuns, onDevice bool) (list []find
 // at a light load misses it by far. The test does not have the planned network, so it never confirms
 // a target.
 func latencyFinding(t latencyTarget, r latencyRuns) finding {
-	target, p99, load := 1e3*t.seconds, r.p99(t), r.nearest.OpsPerSec()*r.dilation
+	target := 1e3 * t.seconds
+	p99 := r.p99(t)
+	load := r.nearest.OpsPerSec() * r.dilation
 	f := finding{resource: latency, name: t.name, verdict: planfile.NotChecked, run: r.nearest.Dir,
 		gap:  "latency was measured without the planned network",
 		rows: []planfile.Compared{compared(t.name, "ms", t.planned, p99)}}
@@ -93,7 +95,8 @@ func latencyFinding(t latencyTarget, r latencyRuns) finding {
 		f.text = fmt.Sprintf("%s could not be measured at %.0f operations/s, because too few operations succeeded", t.name, load)
 	}
 	if p99 <= target && r.atPlanned {
-		f.verdict, f.text = planfile.Consistent, f.text+", at the planned load per core"
+		f.verdict = planfile.Consistent
+		f.text += ", at the planned load per core"
 		return f
 	}
 	best, doubt := r.millis(r.light.BestSecond(t.op)), r.light.Contention(0, r.light.Summary.DurationSec)

@@ -48,7 +48,8 @@ func (v *verifier) loadTest() test {
 	t := test{text: "measuring CPU time and network bytes at the planned load per core", resources: []string{cpu, network},
 		length: startup + v.saturationPhase() + v.Phase + 2*warmup, run: v.runLoadTest}
 	if v.Plan.Requirements.Targets.Percentiles() {
-		t.resources, t.length = append(t.resources, latency), t.length+v.Phase+warmup
+		t.resources = append(t.resources, latency)
+		t.length = t.length + v.Phase + warmup
 	}
 	return t
 }
@@ -91,7 +92,8 @@ func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 	if runs.saturated, err = s.saturate(ctx, "load-saturated"); err != nil {
 		return nil, err
 	}
-	highest, withLatency := runs.saturated.OpsPerSec(), v.Plan.Requirements.Targets.Percentiles() && v.selected(latency)
+	highest := runs.saturated.OpsPerSec()
+	withLatency := v.Plan.Requirements.Targets.Percentiles() && v.selected(latency)
 	rate := max(min(runs.plannedRate(), reachable*highest), minRate)
 	if runs.plannedRate() <= highest || withLatency {
 		if runs.offered, err = s.offer(ctx, "load-planned", rate); err != nil {
@@ -181,7 +183,8 @@ func (v *verifier) cpuCost(r *loadRuns, m *rig.Run) cost {
 		c.gap = "the CPU test reached the planned load per core only at saturation"
 	}
 	if v.onFlash() && !set.onDevice {
-		c.gap, c.how = cmp.Or(c.gap, withoutDevices), c.how+", with memory in place of the devices"
+		c.gap = cmp.Or(c.gap, withoutDevices)
+		c.how += ", with memory in place of the devices"
 	}
 	c.planned = 1e6 * cores / rate
 	c.disturbance = m.Disturbance(0, m.Summary.DurationSec)
@@ -196,7 +199,8 @@ func (v *verifier) cpuCost(r *loadRuns, m *rig.Run) cost {
 func (v *verifier) networkFinding(m *rig.Run, set setup) finding {
 	reads, copies := m.ReadShare(), float64(set.Copies)
 	header := v.eval.Costs.RequestBytes
-	read, written := set.data.bytesPer(set.data.fieldReads)+header, set.data.bytesPer(set.data.fieldWrites)+header
+	read := set.data.bytesPer(set.data.fieldReads) + header
+	written := set.data.bytesPer(set.data.fieldWrites) + header
 	plannedOut := reads*read + (1-reads)*(header+(copies-1)*written)
 	plannedIn := header + (1-reads)*copies*written
 	out := m.PerOperation(rig.SentBytes)

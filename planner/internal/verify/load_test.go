@@ -29,8 +29,10 @@ func loadRun(opsPerSec int64, cpuRatio float64) *rig.Run {
 // roundRuns returns the runs of roundVerifier's load test. Each of the two test nodes gets the load
 // of a core of the busiest node: 120,000/s * 0.2 / 4 = 6,000/s.
 func roundRuns(saturated, offered *rig.Run) *loadRuns {
-	return &loadRuns{setup: setup{TestCluster: topology.TestCluster{Nodes: 2, Copies: 2}, data: dataset{body: 1006}}, serving: 2, perCore: 6000,
-		saturated: saturated, offered: offered}
+	return &loadRuns{
+		setup:   setup{TestCluster: topology.TestCluster{Nodes: 2, Copies: 2}, data: dataset{body: 1006}},
+		serving: 2, perCore: 6000, saturated: saturated, offered: offered,
+	}
 }
 
 func TestLoadTestOffersThePlannedLoadPerCore(t *testing.T) {

@@ -59,7 +59,9 @@ func (v *verifier) runRebuildTest(ctx context.Context) ([]finding, error) {
 }
 
 func (v *verifier) rebuildFindings(m *rig.Run, set setup) []finding {
-	k, t, body := &v.eval.Costs, m.LargestTransfer(killAfter.Seconds()), float64(set.data.body)
+	k := &v.eval.Costs
+	t := m.LargestTransfer(killAfter.Seconds())
+	body := float64(set.data.body)
 	sent := body + float64(v.store.Footprint(set.data.body).MigrationOverhead)
 	records := t.Bytes / sent
 	capacity := min(k.MigrateBytes/body, k.MigrateRecords)

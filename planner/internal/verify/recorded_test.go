@@ -159,7 +159,8 @@ func keepEssentials(m *rig.Run, dir string) error {
 		for _, name := range names {
 			text, err2 := os.ReadFile(filepath.Join(m.Dir, name))
 			text = tempDir.ReplaceAll(text, nil)
-			err = errors.Join(err, err2, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755), os.WriteFile(filepath.Join(dir, name), text, 0o644))
+			err = errors.Join(err, err2, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755),
+				os.WriteFile(filepath.Join(dir, name), text, 0o644))
 		}
 	}
 	return err

@@ -17,8 +17,8 @@ import (
 // conditions are the same for the next plan. The zero value is ready to use.
 type Series struct {
 	runs   map[runKey]*rig.Run
-	plans  int       // verified so far
-	higher []finding // of the last plan
+	plans  int       // the number of plans verified so far
+	higher []finding // the findings of the last plan whose cost was higher than planned
 }
 
 // runKey identifies a run by the name of its folder and by everything that its result depends on.
@@ -37,7 +37,8 @@ func (s *Series) Run(ctx context.Context, cfg Config) (*planfile.Verification, e
 		return nil, err
 	}
 	v.obtain = func(key runKey, run func() (*rig.Run, error)) (m *rig.Run, err error) {
-		if m = s.runs[key]; m != nil {
+		m = s.runs[key]
+		if m != nil {
 			return m, nil
 		}
 		if m, err = run(); err == nil {

@@ -74,10 +74,10 @@ type finding struct {
 	exact    bool   // the result does not depend on timing
 	run      string
 	rows     []planfile.Compared
-	// correct enters the measured cost into the plan's arithmetic. It is nil for no cost.
+	// correct applies the measured cost to the plan's calculation. It is nil if the finding is not a cost.
 	correct func(*plan.Correction)
-	// raise enters the measured cost into a model. It is nil unless the cost is higher than planned,
-	// by more than the measurement error and any disturbance explain.
+	// raise applies the measured cost to a model. It is nil unless the cost is higher than planned, by more than the
+	// measurement error and any disturbance explain.
 	raise func(*model.Model)
 	// confirms names what was measured and agrees with the plan. gap says why the measurement does
 	// not show the planned capacity. Either may be empty.
@@ -86,7 +86,9 @@ type finding struct {
 
 // notChecked sets the verdict to NotChecked, and appends the reason to the text.
 func (f *finding) notChecked(reason string) {
-	f.verdict, f.reason, f.text = planfile.NotChecked, reason, f.text+"; "+reason
+	f.verdict = planfile.NotChecked
+	f.reason = reason
+	f.text = f.text + "; " + reason
 }
 
 // cost is a measured unit cost that replaces the planned one.
@@ -98,7 +100,7 @@ type cost struct {
 	// tolerance is the ratio of measured to planned cost that measurement error can explain.
 	tolerance float64
 	set       func(c *plan.Correction, ratio float64)
-	// raise enters the cost into a model. The default applies the correction of set.
+	// raise applies the cost to a model. The default applies the correction of set.
 	raise func(*model.Model)
 	// gap, if not empty, names the substitute that keeps the measurement from confirming the plan.
 	gap string
@@ -178,13 +180,14 @@ func (v *verifier) evaluate(c cost) finding {
 		f.text += over
 		f.notChecked("inconclusive, because " + cmp.Or(c.doubt, c.excuse))
 	default:
-		f.verdict, f.text = planfile.Refuted, f.text+over
+		f.verdict = planfile.Refuted
+		f.text += over
 	}
 	v.scope(&f, &c, correction)
 	return f
 }
 
-// weakest returns the verdict that claims least.
+// weakest returns the verdict that gives the plan the least support.
 func weakest(a, b planfile.Verdict) planfile.Verdict {
 	order := []planfile.Verdict{planfile.Refuted, planfile.NotChecked, planfile.Consistent, planfile.Confirmed}
 	return order[min(slices.Index(order, a), slices.Index(order, b))]
@@ -264,7 +267,9 @@ func (v *verifier) check(r resource, findings []finding, correction plan.Correct
 		c.Planned = planfile.Finite(use)
 	}
 	if len(findings) == 0 {
-		c.Verdict, c.Text, c.Reason = planfile.NotChecked, v.whyNotChecked(r.key), v.whyNotChecked(r.key)
+		c.Verdict = planfile.NotChecked
+		c.Text = v.whyNotChecked(r.key)
+		c.Reason = v.whyNotChecked(r.key)
 		return c
 	}
 	var texts []string
@@ -371,7 +376,8 @@ func headline(checks []planfile.Check) (planfile.Verdict, string) {
 	if len(bottlenecks) == 0 && busiest != "" {
 		text = "no check refutes the plan" + busiest
 	} else if len(bottlenecks) == 0 {
-		outcome, text = planfile.NotChecked, "no check refutes the plan, but verify cannot measure its bottleneck"
+		outcome = planfile.NotChecked
+		text = "no check refutes the plan, but verify cannot measure its bottleneck"
 	}
 	if len(unchecked) > 0 {
 		text += ". Not checked: " + strings.Join(unchecked, ", ")

@@ -77,10 +77,10 @@ type verifier struct {
 	rig         *rig.Rig
 	best        *planfile.Candidate
 	eval        *plan.Evaluator
-	storage     experiment.Storage // of the device test
+	storage     experiment.Storage // the storage of the device test
 	card        *planfile.Verification
 	failureRate float64 // operations per second during the planned failures
-	suffix      string  // of the run folders' names, while a test is repeated
+	suffix      string  // appended to the names of run folders while a test is repeated
 	// pinnedCores is the number of cores that local nodes get, or zero if they cannot be pinned.
 	pinnedCores int
 	// otherMachine says how the machine of the runs differs from the planned type, if it does.
@@ -92,7 +92,7 @@ type verifier struct {
 // test is one cluster that is started and measured.
 type test struct {
 	text      string
-	resources []string // that its findings are about
+	resources []string // the resources that its findings are about
 	length    time.Duration
 	run       func(context.Context) ([]finding, error)
 }
@@ -221,7 +221,7 @@ func Run(ctx context.Context, cfg Config) (*planfile.Verification, error) {
 	return new(Series).Run(ctx, cfg)
 }
 
-// run carries out the tests and fills in v.card.
+// run runs the tests and fills in v.card.
 func (v *verifier) run(ctx context.Context) (findings []finding, err error) {
 	if err := v.prepare(); err != nil {
 		return nil, err

@@ -84,7 +84,8 @@ func TestACostRefutesOnlyBeyondItsToleranceAndItsLimit(t *testing.T) {
 	f(tight, cpuTimes(math.NaN()), planfile.NotChecked)
 	f(tight, cpuTimes(0), planfile.NotChecked)
 	full := newTestVerifier(t, Config{Plan: makePlan(t, "a.records=500M", "a.reads=1k/s")})
-	full.Plan.Basis.RAMBytes = 4<<30 + (full.Plan.Basis.RAMBytes-4<<30)*full.eval.Use(plan.Correction{}, planfile.Memory) // exactly at its limit
+	// The memory is exactly at its limit.
+	full.Plan.Basis.RAMBytes = 4<<30 + (full.Plan.Basis.RAMBytes-4<<30)*full.eval.Use(plan.Correction{}, planfile.Memory)
 	f(newTestVerifier(t, Config{Plan: full.Plan}), cost{resource: memory, planned: 18, measured: 65, tolerance: eventTolerance,
 		set: func(c *plan.Correction, ratio float64) { c.EmptyBytes = ratio }}, planfile.Confirmed)
 	doubted, emulated := cpuTimes(3), cpuTimes(1)
@@ -127,7 +128,10 @@ func TestAnInconclusiveOverloadIsNotHiddenByAConfirmedBottleneck(t *testing.T) {
 func TestTheOutcomeTellsTheBusiestResourceFromTheBottleneck(t *testing.T) {
 	v := newTestVerifier(t, Config{Plan: makePlan(t)})
 	v.best.WhyNotFewer.State, v.best.WhyNotFewer.Resource = planfile.Structure, ""
-	v.conclude([]finding{{resource: redundancy, verdict: planfile.Confirmed}, {resource: cpu, verdict: planfile.NotChecked, text: "CPU time is 9 us; the machine was busy", reason: "the machine was busy"}})
+	v.conclude([]finding{
+		{resource: redundancy, verdict: planfile.Confirmed},
+		{resource: cpu, verdict: planfile.NotChecked, text: "CPU time is 9 us; the machine was busy", reason: "the machine was busy"},
+	})
 	want := "Bottleneck: redundancy (confirmed by measurement). Busiest resource: CPU (not checked: the machine was busy). Not checked: CPU, memory"
 	if v.card.Outcome != planfile.NotChecked || !strings.Contains(v.card.Text, want) {
 		t.Errorf("%s: %s", v.card.Outcome, v.card.Text)
@@ -185,7 +189,10 @@ func TestAFailureTestRefutesLossAndUnavailability(t *testing.T) {
 	v := newTestVerifier(t, Config{Plan: makePlan(t)})
 	f := func(want planfile.Verdict, change func(*result.Run)) {
 		t.Helper()
-		r := &result.Run{Series: []result.SeriesRow{{TSec: 2, Failed: 50}, {TSec: 5, OK: 1000}}, Nodes: map[string][]result.NodeSample{"node2": {{Up: true}}}}
+		r := &result.Run{
+			Series: []result.SeriesRow{{TSec: 2, Failed: 50}, {TSec: 5, OK: 1000}},
+			Nodes:  map[string][]result.NodeSample{"node2": {{Up: true}}},
+		}
 		r.Summary.Faults = []result.Fault{{RedundancyRestoredSec: new(float64)}}
 		r.Summary.DurationSec, r.Generator = 6, []result.GeneratorSample{{TSec: 4, HostCPUPct: 10}}
 		change(r)

@@ -71,11 +71,17 @@ func (s *server) Topology() topology.Topology { return partitioned.Topology{} }
 // migrations are estimates.
 func (s *server) Defaults() *model.Model {
 	m, t := model.Priors(), model.Between
-	m.Store, m.StoreVersion, m.ReplicaKiBCPU = Name, s.id.Version, model.Triple{}
-	m.ReadCPU, m.WriteCPU, m.ReplicaCPU = t(0.7, 1.1, 2), t(2, 4, 10), t(4, 7, 14)
+	m.Store = Name
+	m.StoreVersion = s.id.Version
+	m.ReplicaKiBCPU = model.Triple{}
+	m.ReadCPU = t(0.7, 1.1, 2)
+	m.WriteCPU = t(2, 4, 10)
+	m.ReplicaCPU = t(4, 7, 14)
 	m.BatchCPU, m.ReplicaBatchCPU = t(2, 2.7, 4.5), t(3, 6, 14)
 	m.WakeCPU, m.ReplicaWakeCPU = t(5, 12, 25), t(10, 24, 50)
-	m.PerKiBCPU, m.MigrateCPU, m.RequestBytes = t(0.2, 0.5, 1.5), t(4, 10, 25), t(100, 130, 180)
+	m.PerKiBCPU = t(0.2, 0.5, 1.5)
+	m.MigrateCPU = t(4, 10, 25)
+	m.RequestBytes = t(100, 130, 180)
 	m.MigrateBytes, m.MigrateRecords = t(50e6, 100e6, 200e6), t(20e3, 40e3, 100e3)
 	// Detection takes 10 heartbeats of 150 ms, and membership changes are batched every 1.8 s.
 	m.Failover, m.EmptyBytes = t(1.5, 2.4, 3.3), 1<<30 // the first index stage
@@ -85,9 +91,13 @@ func (s *server) Defaults() *model.Model {
 // Priors returns costs that also cover virtual machines with slow system calls.
 func (s *server) Priors() *model.Model {
 	m, t := s.Defaults(), model.Between
-	m.ReadCPU, m.WriteCPU, m.ReplicaCPU = t(1.5, 3, 7), t(4, 9, 22), t(2.5, 5, 12)
+	m.ReadCPU = t(1.5, 3, 7)
+	m.WriteCPU = t(4, 9, 22)
+	m.ReplicaCPU = t(2.5, 5, 12)
 	m.BatchCPU, m.ReplicaBatchCPU = t(3.5, 9, 18), t(4, 10, 25)
-	m.WakeCPU, m.ReplicaWakeCPU, m.ReplicaKiBCPU = t(8, 25, 60), t(16, 50, 120), t(1, 6, 20)
+	m.WakeCPU = t(8, 25, 60)
+	m.ReplicaWakeCPU = t(16, 50, 120)
+	m.ReplicaKiBCPU = t(1, 6, 20)
 	return m
 }
 

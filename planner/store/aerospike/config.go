@@ -28,7 +28,8 @@ func (s *server) Deploy(c *store.Cluster) store.Deployment {
 		s.writeNamespace(&b, c, i)
 	}
 	d := store.Deployment{Config: b.String(), Changes: store.PartitionedChanges(c.Requirements)}
-	if r := c.Requirements; !r.Redundancy.Strong && slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return n.SyncWrite }) {
+	r := c.Requirements
+	if !r.Redundancy.Strong && slices.ContainsFunc(r.Namespaces, func(n requirements.Namespace) bool { return n.SyncWrite }) {
 		d.Warnings = append(d.Warnings, "Aerospike supports commit-to-device only with redundancy.mode=sc: the devices are sized for it, but the configuration does not set it")
 	}
 	if c.Requirements.License.Priced() {
@@ -48,8 +49,9 @@ func editionWarning(c *store.Cluster) string {
 	r := c.Requirements
 	text := fmt.Sprintf("this plan needs Aerospike Enterprise Edition, whose license is not in the cost: the Community Edition is limited to %d nodes and %g TB, "+
 		"without rack awareness, strong consistency, XDR or migrate-fill-delay", maxNodes, maxBytes/1e12)
+	needsFeatures := c.Racks > 1 || r.Redundancy.Strong || r.Linked() || r.Redundancy.FillDelay > 0
 	switch {
-	case (c.Total.Memory+c.Total.Flash)*float64(c.Copies) > maxBytes || c.Racks > 1 || r.Redundancy.Strong || r.Linked() || r.Redundancy.FillDelay > 0:
+	case (c.Total.Memory+c.Total.Flash)*float64(c.Copies) > maxBytes || needsFeatures:
 		return text
 	case c.Nodes > maxNodes:
 		return text + fmt.Sprintf("; the data fits that edition, so add --set max-nodes=%d for the best plan without a license", maxNodes)
@@ -121,9 +123,11 @@ func writeDevice(b *strings.Builder, c *store.Cluster, i int) {
 	share := c.Namespaces[i].Flash / all
 	bytes := share * c.Type.DeviceBytes
 	if parts := math.Ceil(bytes / maxDevice); parts > 1 || share < 1 {
-		which = fmt.Sprintf("on each of the node's devices, %s of %s (the limit is 2 TiB); one line for each", display.Plural(int(parts), "partition"), display.Bytes(bytes/parts))
+		which = fmt.Sprintf("on each of the node's devices, %s of %s (the limit is 2 TiB); one line for each",
+			display.Plural(int(parts), "partition"), display.Bytes(bytes/parts))
 	}
-	fmt.Fprintf(b, "    storage-engine device {\n        device DEVICE    # %s\n        defrag-lwm-pct %.0f\n", which, math.Ceil(100*c.Mark))
+	fmt.Fprintf(b, "    storage-engine device {\n        device DEVICE    # %s\n        defrag-lwm-pct %.0f\n", which,
+		math.Ceil(100*c.Mark))
 	if n := &c.Requirements.Namespaces[i]; n.SyncWrite && c.Requirements.Redundancy.Strong {
 		b.WriteString("        commit-to-device true\n")
 	}

@@ -38,7 +38,7 @@ func New(string) store.Store {
 			Serves:    []requirements.Feature{requirements.Hashes},
 			ServesOwn: []requirements.Feature{requirements.LargeValues},
 		},
-		Limits: store.Limits{Nodes: cluster.MaxMembers, MinMark: model.MarkLeast, Sections: sections()},
+		Limits: store.Limits{Nodes: cluster.MaxMembers, MinMark: model.MinMark, Sections: sections()},
 	}}
 }
 

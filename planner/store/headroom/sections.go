@@ -20,10 +20,21 @@ func sections() []store.Section {
 	}
 	return []store.Section{
 		{Name: "the busiest goroutine", Path: store.ReplicatedWrites, Cost: 0.02, Instances: one},
-		{Name: "the replication connections to the busiest peer", Path: store.ReplicatedWrites, Cost: 0.26, PerPeer: true, Instances: stripes},
+		{
+			Name:      "the replication connections to the busiest peer",
+			Path:      store.ReplicatedWrites,
+			Cost:      0.26,
+			PerPeer:   true,
+			Instances: stripes,
+		},
 		{Name: "the network flow to the busiest peer", Path: store.ReplicaBytes, Cost: 1, Instances: one},
 		{Name: "the readers of the UDP port", Path: store.AllRequests, Cost: 0.08, Instances: sockets},
 		{Name: "the readers of the devices", Path: store.DeviceReads, Cost: 12.5, Instances: readers},
-		{Name: "the write locks of the devices", Path: store.DeviceWrites, Cost: 1.45, Instances: func(n store.Node) float64 { return n.Devices }},
+		{
+			Name:      "the write locks of the devices",
+			Path:      store.DeviceWrites,
+			Cost:      1.45,
+			Instances: func(n store.Node) float64 { return n.Devices },
+		},
 	}
 }

@@ -61,11 +61,19 @@ func (s *server) Topology() topology.Topology { return hashed.Topology{} }
 func (s *server) Defaults() *model.Model {
 	m, t := model.Priors(), model.Between
 	m.Store, m.StoreVersion = Name, s.id.Version
-	m.ReadCPU, m.WriteCPU, m.PerKiBCPU = t(0.65, 0.85, 2.4), t(0.9, 1.15, 3.2), t(0.2, 0.4, 1)
-	m.BatchCPU, m.WakeCPU, m.IdleCPU = t(3.4, 4.2, 5.3), t(5, 12, 25), 3000
-	m.RequestBytes, m.Failover, m.EmptyBytes = t(70, 100, 150), t(1, 5, 30), 5e6
+	m.ReadCPU = t(0.65, 0.85, 2.4)
+	m.WriteCPU = t(0.9, 1.15, 3.2)
+	m.PerKiBCPU = t(0.2, 0.4, 1)
+	m.BatchCPU = t(3.4, 4.2, 5.3)
+	m.WakeCPU = t(5, 12, 25)
+	m.IdleCPU = 3000
+	m.RequestBytes = t(70, 100, 150)
+	m.Failover = t(1, 5, 30)
+	m.EmptyBytes = 5e6
 	// A valid model has costs of replication and rebuilds. They are never applied, so they get no range.
-	m.ReplicaKiBCPU, m.ReplicaBatchCPU, m.ReplicaWakeCPU = model.Triple{}, model.Triple{}, model.Triple{}
+	m.ReplicaKiBCPU = model.Triple{}
+	m.ReplicaBatchCPU = model.Triple{}
+	m.ReplicaWakeCPU = model.Triple{}
 	for _, unused := range []*model.Triple{&m.ReplicaCPU, &m.MigrateCPU, &m.MigrateBytes, &m.MigrateRecords} {
 		*unused = model.Point(unused.P50)
 	}

@@ -44,7 +44,10 @@ func TestEachStoreHasItsOwnLimits(t *testing.T) {
 		}
 	}
 	sized := func(bytes float64) requirements.Namespace {
-		return requirements.Namespace{Name: "a", ValueSizes: []requirements.SizeShare{{Bytes: bytes, Share: 0.01}, {Bytes: 100, Share: 0.99}}}
+		return requirements.Namespace{
+			Name:       "a",
+			ValueSizes: []requirements.SizeShare{{Bytes: bytes, Share: 0.01}, {Bytes: 100, Share: 0.99}},
+		}
 	}
 	f(sized(1e6), "headroom", "valkey", "redis", "aerospike", "memcached")
 	f(sized(2<<20), "valkey", "redis", "aerospike", "memcached")

@@ -17,12 +17,14 @@ func (s *server) Deploy(c *store.Cluster) store.Deployment {
 	r, sh := c.Requirements, c.Sharding
 	d := store.Deployment{Settings: append(settings(sh, r), s.clientSettings(sh, r)...), Changes: s.changes(c)}
 	if want, got := s.Process(&r.Store).Threads, max(sh.Threads, 1); got < want {
-		d.Warnings = append(d.Warnings, fmt.Sprintf("store.io-threads is %d, but the plan uses %d, the number of vCPUs of %s; select larger types with catalog.types", want, got, c.Type.Name))
+		d.Warnings = append(d.Warnings, fmt.Sprintf("store.io-threads is %d, but the plan uses %d, the number of vCPUs of %s; select larger types with catalog.types",
+			want, got, c.Type.Name))
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "# %s for each process; give each its own port and dir\n", s.traits.ConfigFile)
 	if c.Type.Managed() {
-		fmt.Fprintf(&b, "# %s takes no such file, and derives maxmemory from the node type. Set the parameters that it offers.\n", c.Type.Service)
+		fmt.Fprintf(&b, "# %s takes no such file, and derives maxmemory from the node type. Set the parameters that it offers.\n",
+			c.Type.Service)
 	}
 	for _, setting := range d.Settings {
 		fmt.Fprintf(&b, "%s %s\n", setting.Name, setting.Value)
@@ -35,10 +37,12 @@ func (s *server) Deploy(c *store.Cluster) store.Deployment {
 	}
 	if n := sentinels(c); sh.Shards == 1 && sh.Replicas > 0 {
 		fmt.Fprintf(&b, "# On each replica: replicaof PRIMARY PORT\n# Run %d Sentinels on different machines, spread over the zones, with:\n", n)
-		fmt.Fprintf(&b, "#   sentinel monitor main PRIMARY PORT %d\n#   sentinel down-after-milliseconds main %.0f\n", n/2+1, r.Store.NodeTimeout*1000)
+		fmt.Fprintf(&b, "#   sentinel monitor main PRIMARY PORT %d\n#   sentinel down-after-milliseconds main %.0f\n",
+			n/2+1, r.Store.NodeTimeout*1000)
 		if n > c.Nodes {
 			d.Excluded = []string{fmt.Sprintf("a host for %d of the %d Sentinels, such as a client machine", n-c.Nodes, n)}
-			d.Failover = []string{fmt.Sprintf("Automatic failover needs %d Sentinels on different machines, so run %d of them on other hosts, such as clients.", n, n-c.Nodes)}
+			d.Failover = []string{fmt.Sprintf("Automatic failover needs %d Sentinels on different machines, so run %d of them on other hosts, such as clients.",
+				n, n-c.Nodes)}
 		}
 	}
 	if sh.Replicas > 0 && !r.Store.Forks() {

@@ -13,11 +13,19 @@ import (
 // differences between machines, which Transfer covers.
 func (s *server) Defaults() *model.Model {
 	m, t := model.Priors(), model.Between
-	m.Store, m.StoreVersion, m.ReplicaKiBCPU = s.id.Name, s.id.Version, model.Triple{}
-	m.ReadCPU, m.WriteCPU, m.ReplicaCPU = t(0.65, 0.85, 1.2), t(0.9, 1.15, 1.6), t(0.7, 1, 1.8)
+	m.Store = s.id.Name
+	m.StoreVersion = s.id.Version
+	m.ReplicaKiBCPU = model.Triple{}
+	m.ReadCPU = t(0.65, 0.85, 1.2)
+	m.WriteCPU = t(0.9, 1.15, 1.6)
+	m.ReplicaCPU = t(0.7, 1, 1.8)
 	m.BatchCPU, m.ReplicaBatchCPU = t(3.4, 4.2, 5.3), t(3, 6, 14)
-	m.WakeCPU, m.ReplicaWakeCPU, m.IdleCPU = t(5, 12, 25), t(5, 12, 25), 3000
-	m.PerKiBCPU, m.MigrateCPU, m.RequestBytes = t(0.2, 0.4, 1), t(1, 2, 5), t(70, 100, 150)
+	m.WakeCPU = t(5, 12, 25)
+	m.ReplicaWakeCPU = t(5, 12, 25)
+	m.IdleCPU = 3000
+	m.PerKiBCPU = t(0.2, 0.4, 1)
+	m.MigrateCPU = t(1, 2, 5)
+	m.RequestBytes = t(70, 100, 150)
 	m.MigrateBytes, m.MigrateRecords = t(50e6, 100e6, 250e6), t(200e3, 500e3, 1e6)
 	m.Failover, m.EmptyBytes = sharded.FailoverTime(requirements.DefaultNodeTimeout), 12e6
 	return m
@@ -27,7 +35,9 @@ func (s *server) Defaults() *model.Model {
 // a local run measured 11.5 us for a GET without pipelining.
 func (s *server) Priors() *model.Model {
 	m, t := s.Defaults(), model.Between
-	m.ReadCPU, m.WriteCPU, m.ReplicaCPU = t(0.6, 1.3, 2.5), t(1, 2.2, 4), t(0.8, 1.6, 3.5)
+	m.ReadCPU = t(0.6, 1.3, 2.5)
+	m.WriteCPU = t(1, 2.2, 4)
+	m.ReplicaCPU = t(0.8, 1.6, 3.5)
 	m.BatchCPU, m.ReplicaBatchCPU = t(3.5, 10, 18), t(4, 12, 25)
 	m.WakeCPU, m.ReplicaWakeCPU = t(8, 25, 60), t(8, 25, 60)
 	m.PerKiBCPU, m.ReplicaKiBCPU = t(0.2, 0.5, 1.5), t(0.2, 1.5, 6)

@@ -23,9 +23,12 @@ const (
 )
 
 // served lists the features that need no module.
-var served = []requirements.Feature{requirements.Hashes, requirements.Lists, requirements.Sets, requirements.SortedSets, requirements.Streams,
-	requirements.Bitmaps, requirements.Scripts, requirements.Transactions, requirements.PubSub, requirements.KeyspaceEvents,
-	requirements.LargeValues, requirements.Eviction, requirements.OtherCommands}
+var served = []requirements.Feature{
+	requirements.Hashes, requirements.Lists, requirements.Sets, requirements.SortedSets,
+	requirements.Streams, requirements.Bitmaps, requirements.Scripts, requirements.Transactions,
+	requirements.PubSub, requirements.KeyspaceEvents, requirements.LargeValues, requirements.Eviction,
+	requirements.OtherCommands,
+}
 
 // fieldTTLsSince holds the first releases with HEXPIRE.
 var fieldTTLsSince = map[string]int{Name: 900, RedisName: 704}
@@ -110,7 +113,11 @@ func (s *server) DeadRecords(_ *requirements.Requirements, n *requirements.Names
 func (s *server) Guarantees(r *requirements.Requirements) []string {
 	durability := store.MemoryGuarantee
 	if r.Store.AOF != "" {
-		lost := map[string]string{"always": "no acknowledged write", "everysec": "about a second of writes", "no": "the writes that the kernel has not flushed"}
+		lost := map[string]string{
+			"always":   "no acknowledged write",
+			"everysec": "about a second of writes",
+			"no":       "the writes that the kernel has not flushed",
+		}
 		durability = "If all replicas of a shard stop at once, the append-only file loses " + lost[r.Store.AOF] + "."
 	} else if r.Store.Snapshots {
 		durability = "If all replicas of a shard stop at once, the writes since the last snapshot are lost."

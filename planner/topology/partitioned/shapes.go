@@ -89,8 +89,12 @@ func worsen(s *topology.Spread, o topology.Spread) {
 		return
 	}
 	s.Alive, s.Pair = min(s.Alive, o.Alive), max(s.Pair, o.Pair)
-	s.Masters, s.Writes, s.Stored = max(s.Masters, o.Masters), max(s.Writes, o.Writes), max(s.Stored, o.Stored)
-	s.Fill, s.Send, s.Unavailable = max(s.Fill, o.Fill), max(s.Send, o.Send), max(s.Unavailable, o.Unavailable)
+	s.Masters = max(s.Masters, o.Masters)
+	s.Writes = max(s.Writes, o.Writes)
+	s.Stored = max(s.Stored, o.Stored)
+	s.Fill = max(s.Fill, o.Fill)
+	s.Send = max(s.Send, o.Send)
+	s.Unavailable = max(s.Unavailable, o.Unavailable)
 }
 
 // evenShape returns the shape of a perfectly even placement of whole partitions.
@@ -122,7 +126,13 @@ func evenSpread(l topology.Layout, alive, lost int) topology.Spread {
 	// The busiest node has at least the mean, rounded up.
 	busiest := func(partitions int) float64 { return float64((partitions+alive-1)/alive) / cluster.Partitions }
 	replicas := cluster.Partitions * min(l.Copies, alive)
-	s := topology.Spread{Used: true, Alive: alive, Masters: busiest(cluster.Partitions), Writes: busiest(replicas), Stored: busiest(replicas)}
+	s := topology.Spread{
+		Used:    true,
+		Alive:   alive,
+		Masters: busiest(cluster.Partitions),
+		Writes:  busiest(replicas),
+		Stored:  busiest(replicas),
+	}
 	if lost > 0 {
 		surviving := cluster.Partitions*l.Copies - lost*(cluster.Partitions*l.Copies/l.Nodes)
 		s.Fill = busiest(max(replicas-surviving, 0))

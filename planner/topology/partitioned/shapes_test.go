@@ -90,7 +90,13 @@ func TestEvenShapeIsNeverWorseThanTheRealOne(t *testing.T) {
 			if a.Used != b.Used || a.Alive != b.Alive && a.Used {
 				t.Errorf("%+v, %s: even %+v, real %+v", l, i.Key(), a, b)
 			}
-			for _, pair := range [][2]float64{{a.Masters, b.Masters}, {a.Writes, b.Writes}, {a.Stored, b.Stored}, {a.Fill, b.Fill}, {a.Send, b.Send}} {
+			for _, pair := range [][2]float64{
+				{a.Masters, b.Masters},
+				{a.Writes, b.Writes},
+				{a.Stored, b.Stored},
+				{a.Fill, b.Fill},
+				{a.Send, b.Send},
+			} {
 				if pair[0] > pair[1]+1e-12 {
 					t.Errorf("%+v, %s: the even spread %+v is above the real %+v", l, i.Key(), a, b)
 				}

@@ -127,7 +127,9 @@ func (t *tables) without(dead []int, graceful bool) aftermath {
 		return aftermath{none, none, none}
 	}
 	next, survivor := t.pool.Assign(t.view(dead), t.copies), t.survivorIndexes(dead)
-	masters, kept, stored := make([]int, alive), make([]int, alive), make([]int, alive)
+	masters := make([]int, alive)
+	kept := make([]int, alive)
+	stored := make([]int, alive)
 	fill, send := make([]int, alive), make([]int, alive)
 	acting := make([]uint16, cluster.Partitions)
 	var holders []uint16 // the surviving replicas of a partition
@@ -201,7 +203,8 @@ func busiestPair(a *partition.Assignment, n int, acting []uint16) float64 {
 
 // replicaSets returns the distinct sets of nodes that share a partition, each sorted.
 func replicaSets(a *partition.Assignment) [][]uint16 {
-	sets, flat := make([][]uint16, cluster.Partitions), make([]uint16, 0, cluster.Partitions*len(a.Replicas(0)))
+	sets := make([][]uint16, cluster.Partitions)
+	flat := make([]uint16, 0, cluster.Partitions*len(a.Replicas(0)))
 	for p := range sets {
 		first := len(flat)
 		flat = append(flat, a.Replicas(p)...)

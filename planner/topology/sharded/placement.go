@@ -116,7 +116,9 @@ func (p Placement) After(f Failure) Outcome {
 		processes, primaries int
 		promoted, syncs      map[int]int // by the domain whose loss causes them
 	}
-	servers, voters, shardsByDomains := make([]tally, p.Servers), map[int]int{}, map[string]int{}
+	servers := make([]tally, p.Servers)
+	voters := map[int]int{}
+	shardsByDomains := map[string]int{}
 	for i := range servers {
 		servers[i].promoted, servers[i].syncs = map[int]int{}, map[int]int{}
 	}

@@ -20,7 +20,8 @@ func place(l topology.Layout) Placement {
 	}
 	for shards := most; shards >= MinClusterShards && l.Nodes > 2*l.FailNodes; shards-- {
 		p := Place(l.Nodes, l.Racks, shards, l.Copies)
-		nodes, zones := p.After(Failure{Count: l.FailNodes}), p.After(Failure{Count: l.FailRacks, Zones: true})
+		nodes := p.After(Failure{Count: l.FailNodes})
+		zones := p.After(Failure{Count: l.FailRacks, Zones: true})
 		if nodes.Processes <= l.Shards.VCPUs && nodes.Survives() && zones.Survives() {
 			return p
 		}

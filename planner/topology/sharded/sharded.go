@@ -100,7 +100,7 @@ func (Topology) Simpler(s *topology.Shape) []topology.Layout {
 
 // Failover returns the model's time if that was measured, and otherwise FailoverTime.
 func (Topology) Failover(r *requirements.Requirements, m *model.Model) model.Triple {
-	if m.Rests("failover_s") {
+	if m.UsesDefault("failover_s") {
 		return FailoverTime(r.Store.NodeTimeout)
 	}
 	return m.Failover
