@@ -177,7 +177,7 @@ func TestLittlesLawIsTestedWithEnoughSamples(t *testing.T) {
 	f := func(seconds time.Duration, samples int64, inFlight float64, want *float64) {
 		t.Helper()
 		r := Report{Duration: seconds * time.Second, Busy: 4 * seconds * time.Second, InFlightSamples: samples, InFlightMean: inFlight}
-		expect.Deep(t, fmt.Sprint(samples, inFlight), r.little(), want)
+		expect.Deep(t, fmt.Sprint(samples, inFlight), r.littleResidual(), want)
 	}
 	f(2, 1000, 5, new(0.2))
 	f(2, 1000, 1, new(-0.75))

@@ -14,21 +14,21 @@ import (
 	"headroom/workloads"
 )
 
-// findingsMax bounds the findings kept for events.csv: the counters are
-// complete, the list is for the first look.
-const findingsMax = 1000
+// maxFindings bounds the findings that are listed in events.csv. The counters include all findings;
+// the list only gives examples.
+const maxFindings = 1000
 
-// audit counts findings over all lanes and phases. Safe for concurrent use.
+// audit counts consistency violations over all lanes and phases. It is safe for concurrent use.
 type audit struct {
-	enabled bool
-	why     string // why not
-	writer  uint32
-	clock   pace.Clock
-	deletes bool
-	table   *table
-	ttl     time.Duration            // of records, zero: they do not expire
-	linear  *linearizability.Sampler // of the run under way, may be nil
-	evicted evictions
+	enabled        bool
+	disabledReason string // why the audit is disabled
+	writer         uint32
+	clock          pace.Clock
+	deletes        bool
+	table          *table
+	ttl            time.Duration            // the TTL of the records; zero if they do not expire
+	histories      *linearizability.Sampler // records key histories during the current run; may be nil
+	evicted        evictions
 
 	workload    *workloads.Workload
 	records     *population
@@ -37,19 +37,25 @@ type audit struct {
 	increments  bool // the workload has increments, and they are audited
 	counterKeys bool // the target stores counters under separate keys
 
+	auditCounters
+
+	mu         sync.Mutex        // guards all below
+	listed     int               // the number of findings listed so far, at most maxFindings
+	fresh      []Finding         // the findings since the last takeFindings
+	evictedWhy string            // why the target's eviction count is unknown
+	ambiguous  map[uint64]uint32 // the sequences that recordAmbiguous has recorded, by key
+}
+
+// auditCounters are the totals from which audit.summary is made.
+type auditCounters struct {
 	acked, inDoubt                        atomic.Int64
 	lost, stale, corrupt, falseNotFound   atomic.Int64
 	keysWritten, readBack, readBackFailed atomic.Int64
 	staleAgeMaxMS                         atomic.Int64
-	gone, missed                          atomic.Int64 // records that were evicted, reads that therefore found none
+	gone, missed                          atomic.Int64 // evicted records, and reads that missed because of eviction
 	lostIncrements, uncheckedIncrements   atomic.Int64
 	lateWrites                            atomic.Int64 // reads that only a write in doubt explains
 	expired                               atomic.Int64 // reads that found no record after its TTL
-	mu                                    sync.Mutex   // guards all below
-	listed                                int
-	fresh                                 []Finding
-	evictedWhy                            string
-	unsure                                map[uint64]uint32 // by key: see saw
 }
 
 // Finding is one violation that the audit saw.
@@ -58,8 +64,8 @@ type Finding struct {
 	Text string
 }
 
-// expiryMargin is how much earlier than its time a record may be gone: times
-// to live are whole seconds, and clocks differ.
+// expiryMargin is how long before its TTL ends a record may already be gone, because TTLs are whole
+// seconds and clocks differ.
 const expiryMargin = 2 * time.Second
 
 // mayBeGone reports whether a record acknowledged at ackedMS may have expired.
@@ -67,18 +73,18 @@ func (a *audit) mayBeGone(ackedMS uint32, now time.Duration) bool {
 	return a.ttl > 0 && now-time.Duration(ackedMS)*time.Millisecond > a.ttl-expiryMargin
 }
 
-// check judges one completed read of key; before is the key's entry when the
-// read was submitted, beforeMS when its last write was acknowledged.
-func (a *audit) check(key uint64, before entry, beforeMS uint32, r *target.Result) finding {
+// check audits one completed read of key. before is the key's entry when the read was submitted,
+// and beforeMS is when its last write was acknowledged.
+func (a *audit) check(key uint64, before entry, beforeMS uint32, r *target.Result) violation {
 	if !a.enabled || r.Outcome != target.OK && r.Outcome != target.NotFound {
-		return fine
+		return noViolation
 	}
 	found := r.Outcome == target.OK
 	if !found && a.ttl > 0 && a.mayBeGone(beforeMS, a.clock.Now()) {
 		if before.acked() > 0 && !before.is(goneBits) {
 			a.expired.Add(1)
 		}
-		return fine
+		return noViolation
 	}
 	var h header
 	if found {
@@ -89,21 +95,21 @@ func (a *audit) check(key uint64, before entry, beforeMS uint32, r *target.Resul
 		if h.writer != a.writer || !a.table.audits(key) { // an earlier run's value is older than all of ours
 			h.seq = 0
 		}
-		if judge(before, before, true, h.seq, a.deletes) == fine {
-			return fine // later writes only allow more, so the key's entry need not be fetched again
+		if classifyRead(before, before, true, h.seq, a.deletes) == noViolation {
+			return noViolation // later writes only allow more, so the key's entry need not be fetched again
 		}
 	}
 	after, _ := a.table.load(key)
-	f := judge(before, after, found, h.seq, a.deletes)
-	if (f == falseNotFound || f == stale && h.seq > 0) && a.table.late(key, after, h.seq) {
+	f := classifyRead(before, after, found, h.seq, a.deletes)
+	if (f == falseNotFound || f == stale && h.seq > 0) && a.table.explainedByLateWrite(key, after, h.seq) {
 		a.lateWrites.Add(1)
-		return fine
+		return noViolation
 	}
 	return f
 }
 
-// count counts and lists a finding of a read in the run.
-func (a *audit) count(f finding, key uint64, before entry, beforeMS uint32, r *target.Result, now time.Duration) {
+// countViolation counts and lists a violation that a read revealed during the run.
+func (a *audit) countViolation(f violation, key uint64, before entry, beforeMS uint32, r *target.Result, now time.Duration) {
 	switch f {
 	case stale:
 		a.stale.Add(1)
@@ -112,38 +118,39 @@ func (a *audit) count(f finding, key uint64, before entry, beforeMS uint32, r *t
 			old = a.staleAgeMaxMS.Load()
 		}
 		h, _ := parse(r.Value)
-		a.list(now, fmt.Sprintf("stale read: %s has write %d, intended %d ms before; write %d was acknowledged %d ms before", a.table.describe(key),
-			h.seq, time.Since(time.Unix(0, h.intended)).Milliseconds(), before.acked(), age))
+		a.addFinding(now, fmt.Sprintf("stale read: %s has write %d, intended %d ms before; write %d was acknowledged %d ms before",
+			a.table.describe(key), h.seq, time.Since(time.Unix(0, h.intended)).Milliseconds(), before.acked(), age))
 	case corrupt:
 		a.corrupt.Add(1)
-		a.list(now, fmt.Sprintf("corrupt value: %s, %d bytes", a.table.describe(key), len(r.Value)))
+		a.addFinding(now, fmt.Sprintf("corrupt value: %s, %d bytes", a.table.describe(key), len(r.Value)))
 	case falseNotFound:
-		text := fmt.Sprintf("false not found: %s, write %d was acknowledged %d ms before", a.table.describe(key), before.acked(), now.Milliseconds()-int64(beforeMS))
+		text := fmt.Sprintf("false not found: %s, write %d was acknowledged %d ms before",
+			a.table.describe(key), before.acked(), now.Milliseconds()-int64(beforeMS))
 		if !a.evicted.hold(false, Finding{now, text}) {
 			a.falseNotFound.Add(1)
-			a.list(now, text)
+			a.addFinding(now, text)
 		}
 	}
 }
 
-// countBack counts and lists what the final read-back found: an older value or
-// none means that the last acknowledged write is lost.
-func (a *audit) countBack(f finding, key uint64, before entry, now time.Duration) {
+// countReadBack counts and lists a violation that the final read-back revealed. An older value, or
+// none, means that the last acknowledged write is lost.
+func (a *audit) countReadBack(f violation, key uint64, before entry, now time.Duration) {
 	switch f {
 	case stale, falseNotFound:
 		text := fmt.Sprintf("lost write: %s, acknowledged write %d is gone", a.table.describe(key), before.acked())
 		if f == stale || !a.evicted.hold(true, Finding{now, text}) {
 			a.lost.Add(1)
-			a.list(now, text)
+			a.addFinding(now, text)
 		}
 	case corrupt:
 		a.corrupt.Add(1)
-		a.list(now, fmt.Sprintf("corrupt value: %s at the final read-back", a.table.describe(key)))
+		a.addFinding(now, fmt.Sprintf("corrupt value: %s at the final read-back", a.table.describe(key)))
 	}
 }
 
-// findingNotLinear names a key whose history has no possible order, and operations that
-// contradict each other, if they are known.
+// findingNotLinear returns the finding for a key whose history is not linearizable. ops describes
+// the operations that contradict each other, and may be empty.
 func findingNotLinear(key, ops string) string {
 	if ops != "" {
 		ops = ": " + ops
@@ -151,10 +158,10 @@ func findingNotLinear(key, ops string) string {
 	return fmt.Sprintf("not linearizable: the answers about %s fit no order of its operations%s", key, ops)
 }
 
-func (a *audit) list(now time.Duration, text string) {
+func (a *audit) addFinding(now time.Duration, text string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.listed < findingsMax {
+	if a.listed < maxFindings {
 		a.listed++
 		a.fresh = append(a.fresh, Finding{At: now, Text: text})
 	}
@@ -169,8 +176,8 @@ func (a *audit) takeFindings() []Finding {
 	return out
 }
 
-// wrote counts the end of a write or delete and tells the table.
-func (a *audit) wrote(key uint64, w write, out target.Outcome, now time.Duration) {
+// endWrite counts the outcome of a write or delete and records it in the table.
+func (a *audit) endWrite(key uint64, w write, out target.Outcome, now time.Duration) {
 	if a.enabled && !w.audited {
 		return
 	}
@@ -183,7 +190,7 @@ func (a *audit) wrote(key uint64, w write, out target.Outcome, now time.Duration
 	a.table.end(key, w, out, uint32(now.Milliseconds()))
 }
 
-// summary returns the counts so far. It may ask the target what it evicted.
+// summary returns the counts so far. It may query the target's eviction count.
 func (a *audit) summary() result.Audit {
 	s := a.evicted.settle()
 	a.missed.Add(s.missed)
@@ -194,7 +201,7 @@ func (a *audit) summary() result.Audit {
 	a.uncheckedIncrements.Add(s.evictedIncrements)
 	lostIncrements := a.lostIncrements.Load()
 	for _, f := range s.texts {
-		a.list(f.At, f.Text)
+		a.addFinding(f.At, f.Text)
 	}
 	if s.why != "" {
 		a.mu.Lock()
@@ -204,11 +211,25 @@ func (a *audit) summary() result.Audit {
 	a.mu.Lock()
 	why := a.evictedWhy
 	a.mu.Unlock()
-	return result.Audit{Enabled: a.enabled, EvictedWhy: why, Why: a.why, AcknowledgedWrites: a.acked.Load(), Lost: a.lost.Load() + lostIncrements,
-		LostIncrements: lostIncrements, NotChecked: a.notChecked(),
-		StaleReads: a.stale.Load(), Corrupt: a.corrupt.Load(), FalseNotFound: a.falseNotFound.Load(),
-		InDoubtWrites: a.inDoubt.Load(), KeysWritten: a.keysWritten.Load(), ReadBack: a.readBack.Load(),
-		ReadBackFailed: a.readBackFailed.Load(), Evicted: a.gone.Load(), EvictedReads: a.missed.Load(), StaleAgeMaxMS: float64(a.staleAgeMaxMS.Load())}
+	return result.Audit{
+		Enabled:            a.enabled,
+		EvictedWhy:         why,
+		Why:                a.disabledReason,
+		AcknowledgedWrites: a.acked.Load(),
+		Lost:               a.lost.Load() + lostIncrements,
+		LostIncrements:     lostIncrements,
+		NotChecked:         a.notChecked(),
+		StaleReads:         a.stale.Load(),
+		Corrupt:            a.corrupt.Load(),
+		FalseNotFound:      a.falseNotFound.Load(),
+		InDoubtWrites:      a.inDoubt.Load(),
+		KeysWritten:        a.keysWritten.Load(),
+		ReadBack:           a.readBack.Load(),
+		ReadBackFailed:     a.readBackFailed.Load(),
+		Evicted:            a.gone.Load(),
+		EvictedReads:       a.missed.Load(),
+		StaleAgeMaxMS:      float64(a.staleAgeMaxMS.Load()),
+	}
 }
 
 // notChecked lists what the audit could not check so far.
@@ -222,20 +243,25 @@ func (a *audit) notChecked() string {
 			list = append(list, fmt.Sprintf(format, args...))
 		}
 	}
-	whose, limit := "TTL", maxTracked*a.table.stride/a.table.fields
+	ttlName := "TTL"
+	limit := maxTracked * a.table.stride / a.table.fields
 	unit := "key"
 	if a.table.fields > 1 {
 		unit = "field"
 	}
 	if a.defaultTTL {
-		whose = "server's default TTL"
+		ttlName = "server's default TTL"
 	}
-	note(a.table.stride > 1, "loss or staleness outside a sample of 1 %s in %d (a full audit covers up to %d records)", unit, a.table.stride, MaxAuditedRecords/a.table.fields)
+	note(a.table.stride > 1, "loss or staleness outside a sample of 1 %s in %d (a full audit covers up to %d records)",
+		unit, a.table.stride, MaxAuditedRecords/a.table.fields)
 	note(a.records.next.Load() > limit, "loss or staleness of keys inserted from number %d on", limit)
 	note(a.preloaded, "loss of records that this run did not write")
-	note(a.expired.Load() > 0, "%d reads of records that may have expired (%s of %v)", a.expired.Load(), whose, a.ttl)
-	note(a.uncheckedIncrements.Load() > 0, "%d increments of counters that may have been replaced, deleted, expired or evicted", a.uncheckedIncrements.Load())
-	note(a.lateWrites.Load() > 0, "%d reads that found an older write or delete which had ended in doubt, and may have been applied late", a.lateWrites.Load())
+	note(a.expired.Load() > 0, "%d reads of records that may have expired (%s of %v)", a.expired.Load(), ttlName, a.ttl)
+	note(a.uncheckedIncrements.Load() > 0,
+		"%d increments of counters that may have been replaced, deleted, expired or evicted", a.uncheckedIncrements.Load())
+	note(a.lateWrites.Load() > 0,
+		"%d reads that found an older write or delete which had ended in doubt, and may have been applied late",
+		a.lateWrites.Load())
 	note(a.ttl > 0, "linearizability, because records expire")
 	note(a.workload.Issues(workloads.Scan), "the records that scans return")
 	note(a.workload.Issues(workloads.Touch), "whether touch renews the TTL")

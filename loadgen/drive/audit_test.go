@@ -48,7 +48,8 @@ func TestOverlappingWritesGiveNoFalseFinding(t *testing.T) {
 				open = slices.Delete(open, i, i+1)
 			}
 			e, _ := tab.load(0)
-			if f := judge(e, e, current.seq > 0 && !current.del, current.seq, true); f != fine || e.is(busyBit) != (len(open) > 0) {
+			f := classifyRead(e, e, current.seq > 0 && !current.del, current.seq, true)
+			if f != noViolation || e.is(busyBit) != (len(open) > 0) {
 				t.Fatalf("seed %d: finding %d for %+v with entry %#x and %d writes in flight", seed, f, current, e, len(open))
 			}
 		}
@@ -64,7 +65,7 @@ func TestAKeyThatIsNeverIdleIsStillAudited(t *testing.T) {
 			open = open[1:]
 		}
 	}
-	if e, _ := tab.load(0); judge(e, e, true, 950, false) != stale || judge(e, e, false, 0, false) != falseNotFound {
+	if e, _ := tab.load(0); classifyRead(e, e, true, 950, false) != stale || classifyRead(e, e, false, 0, false) != falseNotFound {
 		t.Errorf("after 990 acknowledged writes, 10 at a time, a read may return write %d", e.acked())
 	}
 }
@@ -151,7 +152,8 @@ func TestAHotKeyReceivesItsShare(t *testing.T) {
 			if share := float64(hottest) / float64(all); share < 0.87 || share > 0.93 {
 				t.Errorf("%s: the hot key received %.3f of the operations, want 0.9", mix, share)
 			}
-			if a := s.Audit; a.Lost+a.StaleReads+a.Corrupt+a.FalseNotFound != 0 || a.Linear != nil && a.Linear.Violations > 0 || verdictText(s, "DELIVERED") != "" {
+			if a := s.Audit; a.Lost+a.StaleReads+a.Corrupt+a.FalseNotFound != 0 ||
+				a.Linear != nil && a.Linear.Violations > 0 || verdictText(s, "DELIVERED") != "" {
 				t.Errorf("%s: findings on a correct store: %v", mix, s.Verdicts)
 			}
 		}
@@ -279,7 +281,8 @@ func TestASampledAuditFindsLossAndSaysThatItSampled(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := runOps(t, d, fake, 3000, nil)
-	if a := s.Audit; a.Lost+a.StaleReads+a.Corrupt+a.FalseNotFound != 0 || uint64(a.ReadBack) != (d.Keys()+9)/10 || !strings.Contains(a.NotChecked, "1 key in 10") {
+	if a := s.Audit; a.Lost+a.StaleReads+a.Corrupt+a.FalseNotFound != 0 ||
+		uint64(a.ReadBack) != (d.Keys()+9)/10 || !strings.Contains(a.NotChecked, "1 key in 10") {
 		t.Errorf("%d keys: %+v", d.Keys(), a)
 	}
 	for k := range uint64(100) {
@@ -296,10 +299,10 @@ func TestAWriteInDoubtMayBeAppliedLate(t *testing.T) {
 	for _, out := range []target.Outcome{target.InDoubt, target.Failed, target.OK} {
 		w := d.table.begin(7, false)
 		values[out] = d.filler.put(make([]byte, 100), header{writer: d.audit.writer, seq: w.seq, key: 7})
-		d.audit.wrote(7, w, out, 0)
+		d.audit.endWrite(7, w, out, 0)
 	}
 	before, _ := d.table.load(7)
-	for out, want := range map[target.Outcome]finding{target.InDoubt: fine, target.Failed: stale, target.OK: fine} {
+	for out, want := range map[target.Outcome]violation{target.InDoubt: noViolation, target.Failed: stale, target.OK: noViolation} {
 		if got := d.audit.check(7, before, 0, &target.Result{Outcome: target.OK, Value: values[out]}); got != want {
 			t.Errorf("read of the write with outcome %d: finding %d, want %d", out, got, want)
 		}

@@ -14,10 +14,10 @@ import (
 // item is one record of a batch, or one field of a hash, in flight.
 type item struct {
 	key      uint64
-	before   entry // see slot
+	before   entry // see slot.before
 	beforeMS uint32
 	write           // zero for a read
-	size     uint32 // of a field that is written
+	size     uint32 // the size of a field that is written
 	counter  bool   // the field is a counter, which only a replay has
 	ended    bool
 }
@@ -42,7 +42,7 @@ func (l *lane) chooseBatch(s *slot, n uint64) {
 	s.key = s.batch[0].key
 }
 
-// prepareBatch makes l.op the request of the slot's batch.
+// prepareBatch fills l.op with the request for the slot's batch.
 func (l *lane) prepareBatch(s *slot) {
 	b, w := &l.batch, l.d.cfg.Workload
 	b.keys, b.values = b.keys[:0], b.values[:0]
@@ -57,32 +57,33 @@ func (l *lane) prepareBatch(s *slot) {
 		it := &s.batch[i]
 		b.keys = append(b.keys, it.key)
 		if it.seq == 0 {
-			l.look(it.key)
+			l.updateHistory(it.key)
 			it.before, it.beforeMS = l.d.table.load(it.key)
 			continue
 		}
-		b.values = append(b.values, l.d.filler.put(b.bufs[i*int(w.ValueSize.Max):], header{writer: l.d.audit.writer, seq: it.seq,
-			key: it.key, intended: l.d.clock.Wall(s.intended).UnixNano()}))
+		h := header{writer: l.d.audit.writer, seq: it.seq, key: it.key, intended: l.d.clock.Wall(s.intended).UnixNano()}
+		b.values = append(b.values, l.d.filler.put(b.bufs[i*int(w.ValueSize.Max):], h))
 	}
-	if l.op.Keys, l.op.Values = b.keys, b.values; len(b.values) > 0 {
+	l.op.Keys, l.op.Values = b.keys, b.values
+	if len(b.values) > 0 {
 		s.size = len(b.values[0])
 	}
 }
 
-// item ends one record of a batch that was submitted at sent.
-func (a *audit) item(it *item, r *target.Result, sent, now time.Duration) {
+// endItem audits the result for one record of a batch that was submitted at sent.
+func (a *audit) endItem(it *item, r *target.Result, sent, now time.Duration) {
 	if it.ended {
 		return
 	}
 	it.ended = true
 	if it.seq > 0 {
-		a.wrote(it.key, it.write, r.Outcome, now)
-		a.sawWrite(it.key, linearizability.Op{Call: sent, Return: now, Sequence: it.seq}, r.Outcome)
+		a.endWrite(it.key, it.write, r.Outcome, now)
+		a.recordWrite(it.key, linearizability.Op{Call: sent, Return: now, Sequence: it.seq}, r.Outcome)
 		return
 	}
-	a.sawRead(it.key, sent, now, r)
-	if f := a.check(it.key, it.before, it.beforeMS, r); f != fine {
-		a.count(f, it.key, it.before, it.beforeMS, r, now)
+	a.recordRead(it.key, sent, now, r)
+	if f := a.check(it.key, it.before, it.beforeMS, r); f != noViolation {
+		a.countViolation(f, it.key, it.before, it.beforeMS, r, now)
 	}
 }
 
@@ -91,20 +92,30 @@ func (a *audit) endBatch(batch []item, out target.Outcome, sent, now time.Durati
 	for i := range batch {
 		if it := &batch[i]; it.seq > 0 && !it.ended {
 			it.ended = true
-			a.wrote(it.key, it.write, out, now)
-			a.sawWrite(it.key, linearizability.Op{Call: sent, Return: now, Deleted: it.del, Sequence: it.seq}, out)
+			a.endWrite(it.key, it.write, out, now)
+			a.recordWrite(it.key, linearizability.Op{Call: sent, Return: now, Deleted: it.del, Sequence: it.seq}, out)
 		}
 	}
 }
 
-// kindsOf lists what a workload's operation asks of the target.
-var kindsOf = [workloads.Ops][]target.Kind{workloads.Get: {target.Read}, workloads.Put: {target.Write}, workloads.Update: {target.Write},
-	workloads.ReadModifyWrite: {target.Read, target.Write}, workloads.Insert: {target.Write}, workloads.Scan: {target.Scan},
-	workloads.Delete: {target.Delete}, workloads.Operate: {target.Operate}, workloads.Touch: {target.Touch},
-	workloads.BatchGet: {target.BatchRead}, workloads.BatchPut: {target.BatchWrite}, workloads.GetField: {target.ReadFields}}
+// kindsOf lists the requests that each operation of a workload sends to the target.
+var kindsOf = [workloads.Ops][]target.Kind{
+	workloads.Get:             {target.Read},
+	workloads.Put:             {target.Write},
+	workloads.Update:          {target.Write},
+	workloads.ReadModifyWrite: {target.Read, target.Write},
+	workloads.Insert:          {target.Write},
+	workloads.Scan:            {target.Scan},
+	workloads.Delete:          {target.Delete},
+	workloads.Operate:         {target.Operate},
+	workloads.Touch:           {target.Touch},
+	workloads.BatchGet:        {target.BatchRead},
+	workloads.BatchPut:        {target.BatchWrite},
+	workloads.GetField:        {target.ReadFields},
+}
 
-// suits reports the first operation of w that t cannot do.
-func suits(w *workloads.Workload, t target.Target) error {
+// checkSupported returns an error for the first operation of w that t does not support.
+func checkSupported(w *workloads.Workload, t target.Target) error {
 	r, limited := t.(target.Refuser)
 	if !limited {
 		return nil
@@ -125,14 +136,15 @@ func suits(w *workloads.Workload, t target.Target) error {
 	return nil
 }
 
-// hotKeys finds the keys of the places that a placed distribution heats.
+// hotKeys returns the keys in the hot partitions or on the hot node, if the key distribution has any.
 func hotKeys(w *workloads.Workload, t target.Target, seed uint64) ([]uint64, error) {
 	if !w.Keys.Placed() {
 		return nil, nil
 	}
 	p, ok := t.(target.Placer)
 	if !ok {
-		return nil, fmt.Errorf("keys.distribution %s needs a target that reports record placement: a Headroom cluster", w.Keys.Distribution)
+		return nil, fmt.Errorf("keys.distribution %s needs a target that reports record placement: a Headroom cluster",
+			w.Keys.Distribution)
 	}
 	pick := func(key uint64) bool { return p.Node(key) == w.Keys.HotNode-1 }
 	if n := p.Nodes(); w.Keys.Distribution == keys.HotNode && w.Keys.HotNode > n {

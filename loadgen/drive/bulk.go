@@ -11,38 +11,37 @@ import (
 )
 
 const (
-	// bulkInFlight is the pipeline depth of Load and ReadBack over all lanes:
-	// a few round trips of every node, far below a queue that would time out.
+	// bulkInFlight is the pipeline depth of Load and ReadBack over all lanes. It covers a few round
+	// trips to every node, and is far below the queue length at which requests would time out.
 	bulkInFlight = 256
-	// Load writes in batches where the target is faster so: of loadBytes at most, and
-	// batchesInFlight over all lanes. They grow while the target ends them in a small part
-	// of their deadline, see sized.
+	// Load writes in batches if that is faster for the target. A batch has at most loadBytes, and at
+	// most batchesInFlight are in flight over all lanes. Batches grow as long as they complete in a
+	// small part of their deadline; see adjustBatchSize.
 	loadBytes       = 256 << 10
 	batchesInFlight = 16
-	// bulkGiveUp ends a bulk phase in which nothing succeeded for so long: four
-	// nodes re-form their cluster in a tenth of it.
-	bulkGiveUp = 30 * time.Second
-	// refusedGiveUp ends it when the target says something that no further try
-	// mends; at once if nothing had succeeded before. A second covers the moment
-	// in which a replica takes over from its master.
-	refusedGiveUp = time.Second
-	// retryAfter spaces the attempts on one key.
+	// bulkTimeout ends a bulk phase in which nothing has succeeded for this long. Four nodes re-form
+	// their cluster in a tenth of that time.
+	bulkTimeout = 30 * time.Second
+	// rejectedTimeout replaces bulkTimeout after an error that a retry cannot fix. If nothing has
+	// succeeded yet, the phase ends at once. One second covers the failover from a master to a replica.
+	rejectedTimeout = time.Second
+	// retryAfter is the delay between attempts on one key.
 	retryAfter = 20 * time.Millisecond
 )
 
-// BulkProgress is how far Load or ReadBack is.
+// BulkProgress is the progress of Load or ReadBack.
 type BulkProgress struct {
 	Done, Total int64
 	Left        time.Duration // estimated from the rate so far
 }
 
-// job is what a bulk phase does with each of its keys.
+// job supplies the keys and requests of a bulk phase, and handles the responses.
 type job interface {
 	// next returns the next key of a lane, false when there is none.
 	next(lane int) (key uint64, ok bool)
 	// prepare fills op (Token and Budget are set). Any earlier attempt has ended.
 	prepare(op *target.Op, it *bulkItem, buf []byte)
-	// done ends an attempt; false means the key is to be tried again.
+	// done handles the result of an attempt. It returns false if the key must be retried.
 	done(it *bulkItem, r *target.Result) bool
 }
 
@@ -52,7 +51,7 @@ type bulkItem struct {
 	write
 	before  entry
 	ackedMS uint32
-	fields  []item // of a hash that is written
+	fields  []item // the fields of a hash that is written
 	ended   bool
 }
 
@@ -63,7 +62,7 @@ type bulkSlot []bulkItem
 type bulk struct {
 	d               *Driver
 	job             job
-	batch           int // keys of one operation at most
+	batch           int // the maximum number of keys in one operation
 	lanes, inFlight int
 
 	mu       sync.Mutex // guards all below
@@ -73,21 +72,21 @@ type bulk struct {
 }
 
 type bulkLane struct {
-	b       *bulk
-	i       int
-	door    target.Lane
-	op      target.Op // reused, so that a load allocates nothing per record
-	buf     []byte    // for the values of one operation
-	keys    []uint64  // of a batch
-	values  [][]byte
-	wake    chan struct{}
-	batches int        // in flight at most
-	mu      sync.Mutex // guards all below
-	slots   []bulkSlot
-	sent    []time.Duration // when the slots' operations were
-	size    int             // keys of the next operation
-	free    []uint32
-	retry   []retry // ascending by at: every retry waits equally long
+	b          *bulk
+	i          int
+	targetLane target.Lane
+	op         target.Op // reused, so that a load allocates nothing per record
+	buf        []byte    // for the values of one operation
+	keys       []uint64  // reused for the keys of each batch
+	values     [][]byte
+	wake       chan struct{}
+	batches    int        // the maximum number of batches in flight
+	mu         sync.Mutex // guards all below
+	slots      []bulkSlot
+	sent       []time.Duration // when the operation in each slot was submitted
+	size       int             // the number of keys in the next operation
+	free       []uint32
+	retry      []retry // ascending by at: every retry waits equally long
 }
 
 type retry struct {
@@ -95,8 +94,8 @@ type retry struct {
 	at  time.Duration
 }
 
-// bulk runs j over all lanes, with so many keys in an operation, until its keys are
-// done, ctx ends or nothing succeeds for bulkGiveUp.
+// bulk runs j on all lanes, with up to batch keys per operation. It returns when all keys are done,
+// ctx ends, or nothing has succeeded for bulkTimeout.
 func (d *Driver) bulk(ctx context.Context, j job, batch int, total int64, progress func(BulkProgress)) error {
 	b := &bulk{d: d, job: j, batch: batch, lanes: d.cfg.Lanes, inFlight: bulkInFlight, lastGood: d.clock.Now()}
 	_, loading := j.(*loadJob)
@@ -122,7 +121,7 @@ func (d *Driver) bulk(ctx context.Context, j job, batch int, total int64, progre
 		}
 		wg.Go(func() {
 			l.run(ctx)
-			l.door.Close()
+			l.targetLane.Close()
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			if loading {
@@ -131,7 +130,10 @@ func (d *Driver) bulk(ctx context.Context, j job, batch int, total int64, progre
 		})
 	}
 	done := make(chan struct{})
-	go func() { wg.Wait(); close(done) }()
+	go func() {
+		wg.Wait()
+		close(done)
+	}()
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -141,7 +143,7 @@ func (d *Driver) bulk(ctx context.Context, j job, batch int, total int64, progre
 			return context.Cause(ctx)
 		case <-tick.C:
 			b.report(began, total, progress)
-			if err := b.stuck(); err != nil {
+			if err := b.checkStalled(); err != nil {
 				cancel(err)
 			}
 		}
@@ -161,36 +163,45 @@ func (b *bulk) report(began time.Duration, total int64, progress func(BulkProgre
 	progress(p)
 }
 
-func (b *bulk) stuck() error {
+// checkStalled returns an error if the phase has made no progress for too long.
+func (b *bulk) checkStalled() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	idle := b.d.clock.Now() - b.lastGood
-	if no := (*target.Refusal)(nil); errors.As(b.lastErr, &no) && (b.done == 0 || idle > refusedGiveUp) {
+	if target.IsRefusal(b.lastErr) && (b.done == 0 || idle > rejectedTimeout) {
 		return b.lastErr
 	}
-	if idle < bulkGiveUp {
+	if idle < bulkTimeout {
 		return nil
 	}
 	if b.lastErr == nil {
 		b.lastErr = errors.New("no answer")
 	}
-	return fmt.Errorf("the target completed nothing for %v: %w", bulkGiveUp, b.lastErr)
+	return fmt.Errorf("the target completed nothing for %v: %w", bulkTimeout, b.lastErr)
 }
 
 func (b *bulk) newLane(i int) (*bulkLane, error) {
 	n := share(b.inFlight, i, b.lanes)
-	l := &bulkLane{b: b, i: i, slots: make([]bulkSlot, n), sent: make([]time.Duration, n), size: max(1, min(b.batch, int(b.d.loadSize.Load()))),
-		batches: share(batchesInFlight, i, b.lanes), buf: make([]byte, b.batch*int(b.d.cfg.Workload.ValueSize.Max)), wake: make(chan struct{}, 1)}
+	l := &bulkLane{
+		b:       b,
+		i:       i,
+		slots:   make([]bulkSlot, n),
+		sent:    make([]time.Duration, n),
+		size:    max(1, min(b.batch, int(b.d.loadSize.Load()))),
+		batches: share(batchesInFlight, i, b.lanes),
+		buf:     make([]byte, b.batch*int(b.d.cfg.Workload.ValueSize.Max)),
+		wake:    make(chan struct{}, 1),
+	}
 	for s := range l.slots {
 		l.free = append(l.free, uint32(s))
 	}
 	var err error
-	l.door, err = b.d.cfg.Target.NewLane(n, l.complete)
+	l.targetLane, err = b.d.cfg.Target.NewLane(n, l.complete)
 	return l, err
 }
 
-// run submits keys until all are done and nothing is in flight. When ctx ends
-// it stops submitting and leaves the rest to the door's Close.
+// run submits keys until all are done and nothing is in flight. When ctx ends it stops submitting;
+// closing the target's lane then completes the operations in flight.
 func (l *bulkLane) run(ctx context.Context) {
 	exhausted := false
 	idle := time.NewTicker(retryAfter)
@@ -201,24 +212,24 @@ func (l *bulkLane) run(ctx context.Context) {
 		case takeDone:
 			return
 		case takeWait:
-			l.door.Flush()
+			l.targetLane.Flush()
 			select {
 			case <-l.wake:
 			case <-idle.C:
 			}
 			continue
 		}
-		if err := l.door.Submit(l.prepare(slot)); err != nil {
+		if err := l.targetLane.Submit(l.prepare(slot)); err != nil {
 			if errors.Is(err, target.ErrFull) {
-				err = nil // no fault of anybody's: it is tried again
+				err = nil // back pressure is not an error, and the keys are retried
 			}
 			l.complete(&target.Result{Token: uint64(slot), Outcome: target.Failed, Err: err})
 		}
 	}
-	l.door.Flush()
+	l.targetLane.Flush()
 }
 
-// prepare makes the operation of a slot.
+// prepare builds the request for the keys in a slot.
 func (l *bulkLane) prepare(slot uint32) *target.Op {
 	s, size := l.slots[slot], int(l.b.d.cfg.Workload.ValueSize.Max)
 	op := &l.op
@@ -232,7 +243,8 @@ func (l *bulkLane) prepare(slot uint32) *target.Op {
 		l.b.job.prepare(op, &s[i], l.buf[i*size:])
 		l.keys, l.values = append(l.keys, s[i].key), append(l.values, op.Value)
 	}
-	op.Kind, op.Value, op.Keys, op.Values = target.BatchWrite, nil, l.keys, l.values
+	op.Kind, op.Value = target.BatchWrite, nil
+	op.Keys, op.Values = l.keys, l.values
 	return op
 }
 
@@ -242,7 +254,7 @@ const (
 	takeDone
 )
 
-// take fills a slot with the next keys to submit, or tells what else to do.
+// take fills a slot with the next keys to submit, or reports that the caller must wait or is done.
 func (l *bulkLane) take(exhausted *bool) (slot uint32, state int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -258,7 +270,8 @@ func (l *bulkLane) take(exhausted *bool) (slot uint32, state int) {
 		}
 		s = append(s, bulkItem{key: key})
 	}
-	l.slots[slot], l.sent[slot] = s, l.b.d.clock.Now()
+	l.slots[slot] = s
+	l.sent[slot] = l.b.d.clock.Now()
 	switch {
 	case len(s) > 0:
 		l.free = l.free[:len(l.free)-1]
@@ -294,7 +307,7 @@ func (l *bulkLane) complete(r *target.Result) {
 		l.end(&s[i], r)
 	}
 	l.mu.Lock()
-	l.sized(len(s), l.b.d.clock.Now()-l.sent[r.Token], r.Outcome)
+	l.adjustBatchSize(len(s), l.b.d.clock.Now()-l.sent[r.Token], r.Outcome)
 	l.free = append(l.free, uint32(r.Token))
 	l.mu.Unlock()
 	select {
@@ -303,10 +316,10 @@ func (l *bulkLane) complete(r *target.Result) {
 	}
 }
 
-// sized learns from an operation how many keys the next may have: twice as many while
-// that stays far from the deadline, half as many if it comes near. A slow device would
-// end no large batch in time.
-func (l *bulkLane) sized(keys int, took time.Duration, out target.Outcome) {
+// adjustBatchSize sets the size of the next batch from the outcome of one with this many keys. It
+// doubles the size while batches stay far from the deadline, and halves it if one comes close or
+// fails. A slow device would complete no large batch in time.
+func (l *bulkLane) adjustBatchSize(keys int, took time.Duration, out target.Outcome) {
 	switch limit := l.b.d.cfg.Deadline / 4; {
 	case took > limit || out > target.NotFound:
 		l.size = min(l.size, max(1, keys/2))

@@ -30,7 +30,7 @@ func (l refusingLane) Submit(op *target.Op) error {
 func (refusingLane) Flush()       {}
 func (refusingLane) Close() error { return nil }
 
-// TestALoadThatIsRefusedEndsAtOnce and not after bulkGiveUp.
+// TestALoadThatIsRefusedEndsAtOnce and not after bulkTimeout.
 func TestALoadThatIsRefusedEndsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, err := New(Config{Workload: mixOf(t, "update:100"), Target: refusing{}, Closed: 1})
@@ -38,7 +38,7 @@ func TestALoadThatIsRefusedEndsAtOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		began := time.Now()
-		if err := d.Load(t.Context(), nil); !errors.Is(err, errRefused) || time.Since(began) > bulkGiveUp/3 {
+		if err := d.Load(t.Context(), nil); !errors.Is(err, errRefused) || time.Since(began) > bulkTimeout/3 {
 			t.Errorf("Load gives %v after %v", err, time.Since(began))
 		}
 	})

@@ -7,7 +7,7 @@ import "headroom/loadgen/target"
 
 // useBursts enables this if the loop and the target allow it.
 func (l *lane) useBursts() {
-	if b, ok := l.door.(target.Burster); ok && l.sched == nil && l.d.cfg.Think == 0 {
+	if b, ok := l.targetLane.(target.Burster); ok && l.sched == nil && l.d.cfg.Think == 0 {
 		l.bursts = true
 		b.AfterBurst(l.afterBurst)
 	}
@@ -16,7 +16,7 @@ func (l *lane) useBursts() {
 // deferWakeLocked reports whether afterBurst will take the place of waking the lane for r. In a
 // long burst the lane is woken anyway, so that the target does not run out of requests.
 func (l *lane) deferWakeLocked(r *target.Result) bool {
-	if !l.bursts || !r.InBurst || l.wakeOn != onAnything || l.deferred == batchMax {
+	if !l.bursts || !r.InBurst || l.wakeOn != onAnything || l.deferred == maxIssueBatch {
 		return false
 	}
 	l.deferred++
@@ -35,7 +35,7 @@ func (l *lane) afterBurst() {
 	if l.issuing.TryLock() {
 		l.resume()
 		full := !l.issueDue(l.d.clock.Now())
-		l.door.Flush()
+		l.targetLane.Flush()
 		l.issuing.Unlock()
 		if full {
 			return

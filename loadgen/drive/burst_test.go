@@ -17,7 +17,7 @@ type bursting struct {
 	*targettest.Fake
 	fromBursts atomic.Int64 // operations that were submitted from within AfterBurst's function
 	enough     func()       // called when they reach wantFromBursts
-	// long reports that a burst may exceed batchMax. That wakes the lane, which may then submit all
+	// long reports that a burst may exceed maxIssueBatch. That wakes the lane, which may then submit all
 	// operations itself, so the run ends after a number of bursts instead.
 	long   bool
 	bursts atomic.Int64
@@ -86,7 +86,7 @@ func (l *burstingLane) Close() error {
 
 func TestAClosedLoopRefillsItsSlotsAfterEachBurst(t *testing.T) {
 	for _, name := range []string{"ycsb-a", "ycsb-f"} {
-		for _, closed := range []int{1, 7, batchMax, 3 * batchMax} {
+		for _, closed := range []int{1, 7, maxIssueBatch, 3 * maxIssueBatch} {
 			w, err := workloads.Load(name)
 			if err != nil {
 				t.Fatal(err)
@@ -94,7 +94,7 @@ func TestAClosedLoopRefillsItsSlotsAfterEachBurst(t *testing.T) {
 			w.Records = 100
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
-			to := &bursting{Fake: targettest.NewFake(), enough: stop, long: closed > batchMax}
+			to := &bursting{Fake: targettest.NewFake(), enough: stop, long: closed > maxIssueBatch}
 			d, err := New(Config{Workload: w, Target: to, Closed: closed, Lanes: 1, Duration: time.Minute, Deadline: time.Minute})
 			if err == nil {
 				err = d.Load(t.Context(), nil)
@@ -106,7 +106,8 @@ func TestAClosedLoopRefillsItsSlotsAfterEachBurst(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if a := d.Audit(); r.All.Failed+r.All.InDoubt+r.LateResults > 0 || r.InFlightPeak > closed || a.StaleReads+a.Corrupt+a.FalseNotFound > 0 {
+			if a := d.Audit(); r.All.Failed+r.All.InDoubt+r.LateResults > 0 || r.InFlightPeak > closed ||
+				a.StaleReads+a.Corrupt+a.FalseNotFound > 0 {
 				t.Errorf("%s, %d clients: %d in flight, errors %v, audit %+v", name, closed, r.InFlightPeak, d.Errors(), a)
 			}
 			if got := to.fromBursts.Load(); got < wantFromBursts && !to.long {

@@ -18,30 +18,30 @@ const (
 	// inFlightEvery is how often the operations in flight are counted, for Little's
 	// law: 6000 times in 30 s, at the price of one uncontended lock per lane.
 	inFlightEvery = 5 * time.Millisecond
-	// secondEvery is how soon the end of a second is noticed.
+	// secondEvery is how often the collector checks whether a second has ended.
 	secondEvery = 5 * time.Millisecond
 )
 
-// collector takes the lanes' intervals once a second.
+// collector merges the lanes' statistics once a second, and builds the Report from them.
 type collector struct {
-	d        *Driver
-	r        *Report
-	w        window
-	sink     Sink
-	progress func(Progress)
-	sum      *interval // of the measured phase
-	second   *interval // scratch
-	all      cell      // scratch: the second over all operations
-	total    cell      // of the measured phase over all operations
-	slo      []SLOCount
-	cpuFrom  time.Duration
-	cpuSet   bool
-	lastLook time.Duration      // the sampling goroutine's
-	timeline result.TimelineRow // of the current second
-	sums     LanesSecond        // of the measured phase; what only a second has is zero
+	d            *Driver
+	r            *Report
+	w            window
+	sink         Sink
+	progress     func(Progress)
+	sum          *interval // the measured phase so far, by operation
+	second       *interval // the current second, by operation
+	all          cell      // the current second, over all operations
+	total        cell      // the measured phase so far, over all operations
+	slo          []SLOCount
+	cpuFrom      time.Duration
+	cpuSet       bool
+	lastSampleAt time.Duration      // the time of the last in-flight sample; owned by the sampling goroutine
+	timeline     result.TimelineRow // the row of the current second
+	sums         LanesSecond        // the lanes' counters over the measured phase so far
 
-	mu     sync.Mutex  // guards looked
-	looked LanesSecond // what was sampled since the last tick
+	mu       sync.Mutex  // guards inFlight
+	inFlight LanesSecond // the in-flight samples since the last tick
 }
 
 func newCollector(d *Driver, r *Report, w window) *collector {
@@ -53,9 +53,9 @@ func newCollector(d *Driver, r *Report, w window) *collector {
 	return c
 }
 
-// collect ticks at the full seconds of the measured phase until done.
+// collect calls tick at the end of each second of the run, until done is closed.
 func (c *collector) collect(done <-chan struct{}) {
-	stopSampling := c.sampleInFlight()
+	stopSampling := c.startSampling()
 	soon := time.NewTicker(secondEvery)
 	defer soon.Stop()
 	k := -int(c.w.measured-c.w.start) / int(time.Second)
@@ -73,7 +73,7 @@ func (c *collector) collect(done <-chan struct{}) {
 		case <-soon.C:
 			c.notePause(now, c.d.clock.Now())
 		case <-done:
-			stopSampling() // else the last samples were of no second
+			stopSampling() // later samples would belong to no second
 			c.closeSeconds(k, now)
 			return
 		}
@@ -94,13 +94,13 @@ func (c *collector) closeSeconds(k int, slept time.Duration) {
 	c.tick(k)
 }
 
-// sampleInFlight looks at random instants until the function that it returns is
-// called. It has a timer of its own: the runtime's timers go off when a lane's
-// does and would see the operations that it has just sent.
-func (c *collector) sampleInFlight() (stop func()) {
+// startSampling samples the number of operations in flight at random times, until stop is called.
+// It uses its own timer, because the runtime's timers fire together with a lane's, and would then
+// always see the operations that the lane has just sent.
+func (c *collector) startSampling() (stop func()) {
 	alarm, err := timer.New()
 	if err != nil {
-		return func() {} // nothing is known of what is in flight
+		return func() {} // the run has no in-flight samples
 	}
 	r := rand.New(rand.NewPCG(c.d.stream, 0x1177))
 	var ended atomic.Bool
@@ -110,7 +110,7 @@ func (c *collector) sampleInFlight() (stop func()) {
 			if alarm.Arm(time.Duration((0.5+r.Float64())*float64(inFlightEvery))) != nil || alarm.Wait() != nil {
 				return
 			}
-			c.look(c.d.clock.Now())
+			c.sampleInFlight(c.d.clock.Now())
 		}
 	})
 	return func() {
@@ -120,26 +120,26 @@ func (c *collector) sampleInFlight() (stop func()) {
 	}
 }
 
-// look takes a sample of what is in flight. It counts for the time since the
-// one before: where the process is starved of CPU some phases have fewer.
-func (c *collector) look(now time.Duration) {
-	if now >= c.w.measured && now < c.w.end && c.lastLook >= c.w.measured {
-		dt, n := (now - c.lastLook).Seconds(), c.busy()
+// startSampling takes one sample of the number of operations in flight. The sample is weighted by
+// the time since the previous one, because samples are sparser while the process is starved of CPU.
+func (c *collector) sampleInFlight(now time.Duration) {
+	if now >= c.w.measured && now < c.w.end && c.lastSampleAt >= c.w.measured {
+		dt, n := (now - c.lastSampleAt).Seconds(), c.busy()
 		c.mu.Lock()
-		c.looked.InFlightSec += float64(n) * dt
-		c.looked.LookedSec += dt
-		c.looked.Looks++
+		c.inFlight.InFlightSec += float64(n) * dt
+		c.inFlight.LookedSec += dt
+		c.inFlight.Looks++
 		c.mu.Unlock()
 	}
-	c.lastLook = now
+	c.lastSampleAt = now
 }
 
-// lanesSecond closes a second of what the lanes and the sampling counted, and
-// adds it to the sums of the measured phase.
-func (c *collector) lanesSecond(k int, s LanesSecond) LanesSecond {
+// addInFlightSamples returns the counters s of second k with the in-flight samples added. It also
+// adds the result to the sums of the measured phase.
+func (c *collector) addInFlightSamples(k int, s LanesSecond) LanesSecond {
 	c.mu.Lock()
-	s.InFlightSec, s.LookedSec, s.Looks = c.looked.InFlightSec, c.looked.LookedSec, c.looked.Looks
-	c.looked = LanesSecond{}
+	s.InFlightSec, s.LookedSec, s.Looks = c.inFlight.InFlightSec, c.inFlight.LookedSec, c.inFlight.Looks
+	c.inFlight = LanesSecond{}
 	c.mu.Unlock()
 	if k < 0 {
 		return s
@@ -176,46 +176,60 @@ func (c *collector) tick(k int) {
 		c.timeline.Add(&n.timeline)
 		for op, cell := range c.second {
 			if cell != nil {
-				v[op].times[lateness].addTo(l.late1)
+				v[op].times[lateness].addTo(l.lag)
 				v[op].addTo(cell)
 			}
 		}
 		l.returnInterval(v)
 	}
-	c.keepTimeline(k)
+	c.saveTimeline(k)
 	c.all.reset()
 	firstRow := len(c.r.Series)
 	for op, cell := range c.second {
 		if cell == nil || k < 0 {
-			continue // a late tick of the warm-up may find operations of second 0: they stay for it
+			continue // a late tick of the warm-up may find operations of second 0, which are kept for it
 		}
-		c.keep(k, workloads.Op(op).String(), cell)
+		c.saveSecond(k, workloads.Op(op).String(), cell)
 		c.all.add(cell)
 		c.sum[op].add(cell)
 		cell.reset()
 	}
-	c.keepAll(k)
+	c.saveSecondTotal(k)
 	second.Target = c.all.busy
-	second = c.lanesSecond(k, second)
+	second = c.addInFlightSamples(k, second)
 	c.total.add(&c.all)
 	if c.progress == nil {
 		return
 	}
 	at, all := c.d.clock.Now(), &c.all
-	c.progress(Progress{Second: k, Elapsed: at - c.w.measured, Left: max(0, c.w.end-at), OK: all.ok, Failed: all.failed,
-		InDoubt: all.inDoubt, P50US: all.micros(response, .5), P99US: all.micros(response, .99), InFlight: c.busy(),
-		Audit: c.d.audit.summary(), Findings: c.d.audit.takeFindings(), Errors: c.d.Errors(), SLO: c.slo, Lanes: second, Series: c.r.Series[firstRow:]})
+	c.progress(Progress{
+		Second:   k,
+		Elapsed:  at - c.w.measured,
+		Left:     max(0, c.w.end-at),
+		OK:       all.ok,
+		Failed:   all.failed,
+		InDoubt:  all.inDoubt,
+		P50US:    all.micros(response, .5),
+		P99US:    all.micros(response, .99),
+		InFlight: c.busy(),
+		Audit:    c.d.audit.summary(),
+		Findings: c.d.audit.takeFindings(),
+		Errors:   c.d.Errors(),
+		SLO:      c.slo,
+		Lanes:    second,
+		Series:   c.r.Series[firstRow:],
+	})
 }
 
-// keep writes one operation's second to the sink, the series and the blocks.
-func (c *collector) keep(k int, op string, cell *cell) {
+// saveSecond writes second k of one operation to the sink, the series and the blocks.
+func (c *collector) saveSecond(k int, op string, cell *cell) {
 	empty := cell.ok+cell.infinite() == 0
 	if k < 0 || empty && c.w.measured+time.Duration(k)*time.Second >= c.w.end {
 		return
 	}
 	c.r.Series = append(c.r.Series, cell.row(k, op))
 	c.block(op).Add(k, cell.hist[response], cell.infinite())
-	c.count(op, cell)
+	c.countSLO(op, cell)
 	if c.sink == nil {
 		return
 	}
@@ -228,13 +242,13 @@ func (c *collector) keep(k int, op string, cell *cell) {
 	}
 }
 
-// keepAll does the same for all operations together, which have no log.
-func (c *collector) keepAll(k int) {
+// saveSecondTotal is saveSecond for all operations together, which have no histogram log.
+func (c *collector) saveSecondTotal(k int) {
 	if k < 0 || c.all.ok+c.all.infinite() == 0 && c.w.measured+time.Duration(k)*time.Second >= c.w.end {
 		return
 	}
 	c.block(AllOps).Add(k, c.all.hist[response], c.all.infinite())
-	c.count(AllOps, &c.all)
+	c.countSLO(AllOps, &c.all)
 	if c.w.measured+time.Duration(k+1)*time.Second <= c.w.end { // a full second
 		c.r.Seconds = append(c.r.Seconds, runstats.Second{Rate: float64(c.all.ok),
 			P99US: c.all.micros(response, .99)})
@@ -248,8 +262,8 @@ func (c *collector) block(op string) *runstats.Blocks {
 	return c.r.Blocks[op]
 }
 
-// count counts what was beyond the limits that are for op.
-func (c *collector) count(op string, cell *cell) {
+// countSLO counts the operations in cell that exceed each latency limit of op.
+func (c *collector) countSLO(op string, cell *cell) {
 	for i, limit := range c.d.cfg.SLO {
 		if limit.Op == op {
 			c.slo[i].Samples += cell.hist[response].TotalCount() + cell.infinite()
@@ -272,12 +286,17 @@ func (c *collector) finish() {
 			r.Interrupted = true
 			r.Duration = min(r.Duration, max(0, l.window.end-c.w.measured))
 		}
-		r.LateResults += l.late
-		r.LaneLateness = append(r.LaneLateness, result.Summarize(l.late1, 0))
+		r.LateResults += l.lateResults
+		r.LaneLateness = append(r.LaneLateness, result.Summarize(l.lag, 0))
 	}
-	r.Queued, r.InFlightPeak, r.Shed, r.InFlightSamples, r.Busy = c.sums.Queued, c.sums.InFlightPeak, c.sums.Shed, c.sums.Looks, c.sums.Target
-	r.Seconds = r.Seconds[:min(len(r.Seconds), int(r.Duration/time.Second))] // what came after a stop is no second of the run
-	r.Meters = []result.Meter{{Name: result.MeterMeasured, To: int64(r.Duration)}, {Name: result.MeterCPU, From: int64(c.cpuFrom), To: int64(cpu)}}
+	r.Queued, r.Shed = c.sums.Queued, c.sums.Shed
+	r.InFlightPeak, r.InFlightSamples = c.sums.InFlightPeak, c.sums.Looks
+	r.Busy = c.sums.Target
+	r.Seconds = r.Seconds[:min(len(r.Seconds), int(r.Duration/time.Second))] // drop the seconds after a stop
+	r.Meters = []result.Meter{
+		{Name: result.MeterMeasured, To: int64(r.Duration)},
+		{Name: result.MeterCPU, From: int64(c.cpuFrom), To: int64(cpu)},
+	}
 	seconds := int((r.Duration + time.Second - 1) / time.Second)
 	for op, cell := range c.sum {
 		if cell == nil {
@@ -288,7 +307,7 @@ func (c *collector) finish() {
 		sum.Response.Boot95 = c.block(name).Percentiles(0, seconds+1).Boot95
 		r.Operations[name] = sum
 		r.Achieved += cell.ok
-		c.offered(op, name)
+		c.addOffered(op, name)
 	}
 	r.All = c.total.operation()
 	r.All.Response.Boot95 = c.block(AllOps).Percentiles(0, seconds+1).Boot95
@@ -297,8 +316,8 @@ func (c *collector) finish() {
 	}
 }
 
-// offered adds the lanes' counts of arrivals to the series.
-func (c *collector) offered(op int, name string) {
+// addOffered adds the lanes' counts of arrivals to the series.
+func (c *collector) addOffered(op int, name string) {
 	for i := range c.r.Series {
 		s := &c.r.Series[i]
 		if s.Op != name {

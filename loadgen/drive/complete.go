@@ -9,23 +9,23 @@ import (
 )
 
 // complete is the target's callback: it ends an operation, or the read of a
-// read-modify-write. Any goroutine.
+// read-modify-write. Any goroutine may call it.
 func (l *lane) complete(r *target.Result) {
 	now := l.d.clock.Now()
 	i := uint32(r.Token)
 	l.mu.Lock()
 	s := &l.slots[i]
 	if s.gen != uint32(r.Token>>32) || s.stage == idle {
-		l.late++
+		l.lateResults++
 		l.mu.Unlock()
 		return
 	}
 	if r.More {
 		it := &s.batch[r.Item]
 		if !it.ended && it.seq == 0 {
-			l.deliveredReadLocked(s, it, r.Outcome, len(r.Value), now)
+			l.countReadLocked(s, it, r.Outcome, len(r.Value), now)
 		}
-		l.d.audit.item(it, r, s.sent, now)
+		l.d.audit.endItem(it, r, s.sent, now)
 		l.mu.Unlock()
 		return
 	}
@@ -35,7 +35,7 @@ func (l *lane) complete(r *target.Result) {
 	wake := l.endLocked(i, s, r, now) && !l.deferWakeLocked(r)
 	sleeping := l.wakeOn
 	if wake {
-		l.wakeOn = awake // once is enough
+		l.wakeOn = awake // later completions need not wake the lane again
 	}
 	l.mu.Unlock()
 	switch {
@@ -46,21 +46,20 @@ func (l *lane) complete(r *target.Result) {
 	}
 }
 
-// endLocked ends the slot's request and reports whether the lane is to be
-// woken.
+// endLocked ends the slot's request and reports whether the caller must wake the lane.
 func (l *lane) endLocked(i uint32, s *slot, r *target.Result, now time.Duration) (wake bool) {
 	a := l.d.audit
 	out := r.Outcome
 	if s.sample != nil {
 		s.sample.add(r.Stages)
 	}
-	if reads := s.kind.ReadsOne() || s.stage == reading; reads && l.found != nil {
+	if reads := s.kind.ReadsOne() || s.stage == reading; reads && l.fieldResults != nil {
 		l.endFieldReadsLocked(s, r, now)
 	} else if reads {
-		a.sawRead(s.key, s.sent, now, r)
-		l.deliveredReadLocked(s, &item{key: s.key, before: s.before, beforeMS: s.beforeMS}, out, len(r.Value), now)
-		if f := a.check(s.key, s.before, s.beforeMS, r); f != fine {
-			a.count(f, s.key, s.before, s.beforeMS, r, now)
+		a.recordRead(s.key, s.sent, now, r)
+		l.countReadLocked(s, &item{key: s.key, before: s.before, beforeMS: s.beforeMS}, out, len(r.Value), now)
+		if f := a.check(s.key, s.before, s.beforeMS, r); f != noViolation {
+			a.countViolation(f, s.key, s.before, s.beforeMS, r, now)
 		}
 	}
 	if out == target.InDoubt && (s.stage == reading || s.kind.ReadsOne() || s.kind == workloads.BatchGet) {
@@ -68,47 +67,49 @@ func (l *lane) endLocked(i uint32, s *slot, r *target.Result, now time.Duration)
 	}
 	answered := out == target.OK || out == target.NotFound
 	if s.stage == reading && answered {
-		s.stage, s.notFound = read, out == target.NotFound
-		l.again = append(l.again, i)
+		s.stage = read
+		s.notFound = out == target.NotFound
+		l.resumable = append(l.resumable, i)
 		return l.wakeOn != awake
 	}
 	a.endBatch(s.batch, out, s.sent, now)
 	if s.seq > 0 {
-		a.wrote(s.key, s.write, out, now)
-		a.sawWrite(s.key, linearizability.Op{Call: s.sent, Return: now, Deleted: s.kind == workloads.Delete, Sequence: s.seq, Site: r.Site}, out)
+		a.endWrite(s.key, s.write, out, now)
+		op := linearizability.Op{Call: s.sent, Return: now, Deleted: s.kind == workloads.Delete, Sequence: s.seq, Site: r.Site}
+		a.recordWrite(s.key, op, out)
 	}
 	switch s.kind {
 	case workloads.Insert:
 		l.d.records.inserted(s.key)
 	case workloads.Operate:
-		a.incremented(s.key, s.increment, r, now)
+		a.endIncrement(s.key, s.increment, r, now)
 	}
 	if answered {
-		l.deliveredLocked(s, r)
+		l.countDeliveredLocked(s, r)
 	}
 	if s.notFound && answered {
 		out = target.NotFound
 	}
-	if s.sample != nil && l.measures(s) {
-		l.now[s.kind].asked++
-		if l.d.waterfall.keep(s, answered, now) {
-			l.now[s.kind].answered++
+	if s.sample != nil && l.isMeasured(s) {
+		l.current[s.kind].asked++
+		if l.d.waterfall.record(s, answered, now) {
+			l.current[s.kind].answered++
 		}
 	}
 	l.recordLocked(s, out, now, r.Site)
 	s.stage, s.sample = idle, nil
 	if think := l.d.cfg.Think; think > 0 {
-		l.resting.add(rest{slot: i, until: now + think})
+		l.thinking.add(thinkPause{slot: i, until: now + think})
 	} else {
 		l.free = append(l.free, i)
 	}
-	l.doneN++
-	l.leaveLocked(s.key)
-	return l.wakeOn == onAnything || l.wakeOn == onRead && len(l.again) > 0
+	l.completions++
+	l.releaseKeyLocked(s.key)
+	return l.wakeOn == onAnything || l.wakeOn == onRead && len(l.resumable) > 0
 }
 
-// recordLocked adds a finished operation, which a node at a site answered, to the
-// interval and the gaps.
+// recordLocked adds a finished operation to the lane's statistics. site is the site of the node
+// that responded.
 func (l *lane) recordLocked(s *slot, out target.Outcome, now time.Duration, site int) {
 	resp := now - s.intended
 	failed, inDoubt := out == target.Failed, out == target.InDoubt
@@ -129,11 +130,11 @@ func (l *lane) recordLocked(s *slot, out target.Outcome, now time.Duration, site
 	case s.held:
 		late = heldBack
 	}
-	l.now[s.kind].record(out, resp, now-s.sent, late)
+	l.current[s.kind].record(out, resp, now-s.sent, late)
 }
 
-// sweep gives up operations that the target should have completed long ago.
-func (l *lane) sweep(now time.Duration) {
+// abandonOverdue ends the operations that the target should have completed long ago.
+func (l *lane) abandonOverdue(now time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	limit := now - l.d.cfg.Deadline - abandonAfter
@@ -156,8 +157,8 @@ func (l *lane) sweep(now time.Duration) {
 func (l *lane) swap() (*laneInterval, laneSecond) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	full, second := l.now, l.second
-	l.now, l.spare = l.spare, nil
+	full, second := l.current, l.second
+	l.current, l.spare = l.spare, nil
 	l.second = laneSecond{peak: l.busyLocked()}
 	return full, second
 }

@@ -12,33 +12,34 @@ import (
 	"headroom/workloads/units"
 )
 
-// couldRecords bounds the keys of a Could, whose audit table costs 13 bytes
-// each.
+// couldRecords bounds the number of keys that Could uses. Each takes 13 bytes in the audit table.
 const couldRecords = 1 << 20
 
-// Capacity is what a generator can do.
+// Capacity is the maximum throughput of a generator.
 type Capacity struct {
 	Rate units.Rate
-	// PerOp is the CPU time of one operation: unlike Rate it is the same on a
-	// machine that others use, too.
+	// PerOp is the CPU time of one operation. Unlike Rate, it does not depend on other load on the machine.
 	PerOp time.Duration
-	// Rate is Sent operations in Took.
+	// Sent is the number of operations, and Took the time, from which Rate was computed.
 	Sent int64
 	Took time.Duration
 }
 
-// Could measures what the generator of cfg would send to a target that takes no
-// time, each of its lanes with arrivals always due: schedule, choice, value,
-// histograms and audit table are paid, only the target's client is not. It
-// takes length and leaves cfg's target alone.
+// Could measures how fast the generator of cfg can send to a null target when arrivals are always
+// due. That includes the cost of the schedule, key choice, values, histograms and audit table, but
+// not of the target's client. Could runs for length and does not use cfg.Target.
 func Could(cfg Config, length time.Duration) (Capacity, error) {
 	w := *cfg.Workload
 	w.Records = min(w.Records, couldRecords)
-	if w.Keys.Placed() { // a null target has no places; the choice costs as much
+	if w.Keys.Placed() { // a null target has no record placement; a hotspot costs as much to draw from
 		w.Keys.Distribution = keys.Hotspot
 	}
-	cfg.Workload, cfg.Target, cfg.NoAudit, cfg.Faults, cfg.SLO = &w, target.Null{}, true, nil, nil
-	cfg.Profile, cfg.Trace, cfg.Closed, cfg.Think, cfg.Rate, cfg.Precise = pace.Steady(1e9), nil, 0, 0, 0, false
+	cfg.Workload, cfg.Target = &w, target.Null{}
+	cfg.NoAudit, cfg.Precise = true, false
+	cfg.Faults, cfg.SLO = nil, nil
+	cfg.Profile = pace.Steady(1e9)
+	cfg.Rate, cfg.Trace = 0, nil
+	cfg.Closed, cfg.Think = 0, 0
 	d, err := New(cfg)
 	if err != nil {
 		return Capacity{}, err
@@ -64,11 +65,16 @@ func Could(cfg Config, length time.Duration) (Capacity, error) {
 			for now := d.clock.Now(); now < start+length; now = d.clock.Now() {
 				l.issueDue(now)
 			}
-			sent.Add(int64(l.doneN))
+			sent.Add(int64(l.completions))
 		})
 	}
 	wg.Wait()
 	n := max(1, sent.Load())
 	took := d.clock.Now() - start
-	return Capacity{Rate: units.Rate(float64(n) / took.Seconds()), PerOp: (cpuTime() - cpu) / time.Duration(n), Sent: n, Took: took}, nil
+	return Capacity{
+		Rate:  units.Rate(float64(n) / took.Seconds()),
+		PerOp: (cpuTime() - cpu) / time.Duration(n),
+		Sent:  n,
+		Took:  took,
+	}, nil
 }

@@ -13,7 +13,7 @@ import (
 type counter struct {
 	count   uint32 // the baseline plus the increments acknowledged since
 	highest uint32 // the highest value that an increment returned
-	version uint32 // of the record when the baseline was set; see counterVersion
+	version uint32 // the record's version when the baseline was set; see counterVersion
 	epoch   uint32 // counts baselines; zero: there is none
 }
 
@@ -34,7 +34,7 @@ func (a *audit) counterVersion(key uint64) (version uint32, stable bool) {
 	}
 	e, ackedMS := a.table.load(key)
 	expiring := a.ttl > 0 && (e.acked() == 0 || a.mayBeGone(ackedMS, a.clock.Now()))
-	return e.submitted(), !e.is(busyBit|lateBit) && e.submitted() < seqMax && !expiring
+	return e.submitted(), !e.is(busyBit|lateBit) && e.submitted() < maxSeq && !expiring
 }
 
 // counterOf returns the state of key's counter, which is zero if it was never incremented.
@@ -59,8 +59,8 @@ func (a *audit) beginIncrement(key uint64) increment {
 	return inc
 }
 
-// incremented checks the value that an increment returned. An increment counts as a write.
-func (a *audit) incremented(key uint64, inc increment, r *target.Result, now time.Duration) {
+// endIncrement checks the value that an increment returned. An increment counts as a write.
+func (a *audit) endIncrement(key uint64, inc increment, r *target.Result, now time.Duration) {
 	switch {
 	case !a.increments || !a.table.audits(key):
 	case r.Outcome == target.InDoubt:
@@ -77,22 +77,28 @@ func (a *audit) incremented(key uint64, inc increment, r *target.Result, now tim
 // before the operation was submitted. added is what the operation itself added. It returns
 // false if nothing can be concluded from the value.
 func (a *audit) checkCounter(key uint64, inc increment, value int64, added uint32, now time.Duration) bool {
-	if version, stable := a.counterVersion(key); !stable || !inc.stable || version != inc.version || value >= math.MaxUint32 {
+	version, stable := a.counterVersion(key)
+	if !stable || !inc.stable || version != inc.version || value >= math.MaxUint32 {
 		return false
 	}
 	i, _ := a.table.index(key)
-	c, s := &lazily(&a.table.counters[i/chunkLen])[i%chunkLen], &a.table.stripes[i%numStripes]
-	v, want, lost := uint32(value), inc.before.floor()+added, uint32(0)
+	c := &loadOrAlloc(&a.table.counters[i/chunkLen])[i%chunkLen]
+	s := &a.table.stripes[i%numStripes]
+	v, want := uint32(value), inc.before.floor()+added
+	var lost uint32
 	baseline := counter{count: v, highest: v, version: inc.version}
 	s.mu.Lock()
-	switch baseline.epoch = c.epoch + 1; {
+	baseline.epoch = c.epoch + 1
+	switch {
 	case c.epoch == 0 || c.version != inc.version:
 		*c = baseline
 	case c.epoch != inc.before.epoch: // concurrent with the baseline, which may include it
 	case v < want:
-		*c, lost = baseline, want-v
+		*c = baseline
+		lost = want - v
 	default:
-		c.count, c.highest = c.count+added, max(c.highest, v)
+		c.count += added
+		c.highest = max(c.highest, v)
 	}
 	s.mu.Unlock()
 	if lost == 0 {
@@ -101,7 +107,7 @@ func (a *audit) checkCounter(key uint64, inc increment, value int64, added uint3
 	f := Finding{now, fmt.Sprintf("lost increments: the counter of key %d is %d, want at least %d", key, v, want)}
 	if !a.evicted.holdIncrements(int64(lost), f) {
 		a.lostIncrements.Add(int64(lost))
-		a.list(f.At, f.Text)
+		a.addFinding(f.At, f.Text)
 	}
 	return true
 }

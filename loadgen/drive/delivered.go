@@ -33,7 +33,9 @@ type tally struct {
 
 // event adds an event that happened or not, and should happen with probability p.
 func (t *tally) event(happened bool, p float64) {
-	t.n, t.want, t.variance = t.n+1, t.want+p, t.variance+p*(1-p)
+	t.n++
+	t.want += p
+	t.variance += p * (1 - p)
 	if happened {
 		t.got++
 	}
@@ -41,7 +43,10 @@ func (t *tally) event(happened bool, p float64) {
 
 // value adds a value drawn from a distribution with the given moments.
 func (t *tally) value(v int, m moments) {
-	t.n, t.got, t.want, t.variance = t.n+1, t.got+float64(v), t.want+m.mean, t.variance+m.variance
+	t.n++
+	t.got += float64(v)
+	t.want += m.mean
+	t.variance += m.variance
 }
 
 // moments are the mean and variance of a distribution.
@@ -57,7 +62,10 @@ func sizeMoments(size *workloads.Size) moments {
 }
 
 func (t *tally) add(o tally) {
-	t.n, t.got, t.want, t.variance = t.n+o.n, t.got+o.got, t.want+o.want, t.variance+o.variance
+	t.n += o.n
+	t.got += o.got
+	t.want += o.want
+	t.variance += o.variance
 }
 
 // delivery describes the operations of the measured phase that succeeded.
@@ -74,26 +82,27 @@ type skewSample struct {
 	taken, hot bool
 }
 
-// classify samples whether key, chosen from n records, is in the head of the distribution.
-func (l *lane) classify(key, n uint64, intended time.Duration) skewSample {
+// classifyKey samples whether key, chosen from n records, is in the head of the distribution.
+func (l *lane) classifyKey(key, n uint64, intended time.Duration) skewSample {
 	head := l.d.head
 	if head == nil || intended < l.window.measured {
 		return skewSample{}
 	}
-	if l.classified++; l.classified > skewAll && l.classified%skewEvery != 0 {
+	l.classified++
+	if l.classified > skewAll && l.classified%skewEvery != 0 {
 		return skewSample{}
 	}
 	return skewSample{share: head.Share(n), taken: true, hot: head.Contains(key, n)}
 }
 
-// measures reports whether the operation belongs to the measured phase.
-func (l *lane) measures(s *slot) bool {
+// isMeasured reports whether the operation belongs to the measured phase.
+func (l *lane) isMeasured(s *slot) bool {
 	return s.intended >= l.window.measured && s.intended < l.window.end
 }
 
-// deliveredLocked counts an operation that the target answered.
-func (l *lane) deliveredLocked(s *slot, r *target.Result) {
-	if !l.measures(s) {
+// countDeliveredLocked counts an operation to which the target has responded.
+func (l *lane) countDeliveredLocked(s *slot, r *target.Result) {
+	if !l.isMeasured(s) {
 		return
 	}
 	t := &l.delivery
@@ -115,13 +124,15 @@ func (l *lane) deliveredLocked(s *slot, r *target.Result) {
 	}
 }
 
-// deliveredReadLocked counts one record that a read found or did not find. A miss that the
+// countReadLocked counts one record that a read found or did not find. A miss that the
 // workload's own deletes or TTL explain is intended.
-func (l *lane) deliveredReadLocked(s *slot, it *item, out target.Outcome, size int, now time.Duration) {
-	if !l.measures(s) || out != target.OK && out != target.NotFound {
+func (l *lane) countReadLocked(s *slot, it *item, out target.Outcome, size int, now time.Duration) {
+	if !l.isMeasured(s) || out != target.OK && out != target.NotFound {
 		return
 	}
-	a, found, want := l.d.audit, out == target.OK, 1.0
+	a := l.d.audit
+	found := out == target.OK
+	want := 1.0
 	if found {
 		l.delivery.readSize.value(size, l.d.size)
 	}
@@ -129,7 +140,8 @@ func (l *lane) deliveredReadLocked(s *slot, it *item, out target.Outcome, size i
 		if !a.table.audits(it.key) {
 			return
 		}
-		if after, _ := a.table.load(it.key); !found && (mayBeDeleted(it.before, after, a.deletes) || expires && a.mayBeGone(it.beforeMS, now)) {
+		after, _ := a.table.load(it.key)
+		if !found && (mayBeDeleted(it.before, after, a.deletes) || expires && a.mayBeGone(it.beforeMS, now)) {
 			want = 0
 		}
 	}
@@ -156,8 +168,15 @@ func (d *Driver) delivered(lanes []*lane) (list []result.Delivered) {
 		n, off := float64(t.n), math.Abs(t.got-t.want)
 		// A few events are never significant, however rare they should be.
 		significant := off > deliveredSigmas*math.Sqrt(max(t.variance, 1))
-		list = append(list, result.Delivered{Aspect: aspect, Of: of, Unit: unit, Intended: t.want / n, Delivered: t.got / n, Samples: t.n,
-			Differs: significant && off > tolerance*t.want})
+		list = append(list, result.Delivered{
+			Aspect:    aspect,
+			Of:        of,
+			Unit:      unit,
+			Intended:  t.want / n,
+			Delivered: t.got / n,
+			Samples:   t.n,
+			Differs:   significant && off > tolerance*t.want,
+		})
 	}
 	for op := range workloads.Ops {
 		if d.cfg.Workload.Issues(op) {
@@ -180,7 +199,9 @@ func (d *Driver) delivered(lanes []*lane) (list []result.Delivered) {
 // tallyMix adds the delivered operations of each stage, beside the shares that the stage intends.
 func (l *lane) tallyMix(sum *[workloads.Ops]tally) {
 	for i := range l.stages {
-		m, n, below := &l.stages[i], int64(0), 0.0
+		m := &l.stages[i]
+		var n int64
+		var below float64
 		for _, count := range m.delivered {
 			n += count
 		}
@@ -192,33 +213,37 @@ func (l *lane) tallyMix(sum *[workloads.Ops]tally) {
 	}
 }
 
-// missesOnly warns if most reads found nothing although the hit ratio does not differ from the
+// checkLowHitRatio warns if most reads found nothing although the hit ratio does not differ from the
 // workload, which happens when the workload's own TTL or deletes have emptied the data set.
-func (v *verdicts) missesOnly() bool {
+func (v *verdicts) checkLowHitRatio() bool {
 	ratio, reads := v.s.Hits()
-	if reads == 0 || ratio >= lowHitRatio || v.s.Replay != nil ||
-		slices.ContainsFunc(v.s.Delivered, func(d result.Delivered) bool { return d.Aspect == result.AspectHitRatio && d.Differs }) {
+	hitRatioDiffers := func(d result.Delivered) bool { return d.Aspect == result.AspectHitRatio && d.Differs }
+	if reads == 0 || ratio >= lowHitRatio || v.s.Replay != nil || slices.ContainsFunc(v.s.Delivered, hitRatioDiffers) {
 		return false
 	}
-	v.add(result.RuleDelivered, result.Warn, "the hit ratio is low: %s; misses cost less than hits, so check the workload's ttl and deletes", v.s.DescribeHits())
+	v.add(result.RuleDelivered, result.Warn,
+		"the hit ratio is low: %s; misses cost less than hits, so check the workload's ttl and deletes", v.s.DescribeHits())
 	return true
 }
 
-// delivered warns about each difference between the delivered load and the workload.
-func (v *verdicts) delivered() {
+// checkDelivered warns about each difference between the delivered load and the workload.
+func (v *verdicts) checkDelivered() {
 	var aspects []string
-	differs := v.missesOnly()
+	differs := v.checkLowHitRatio()
 	for _, x := range v.s.Delivered {
-		if aspects = append(aspects, x.Aspect); !x.Differs {
+		aspects = append(aspects, x.Aspect)
+		if !x.Differs {
 			continue
 		}
+		differs = true
 		hint := ""
-		if differs = true; x.Aspect == result.AspectHitRatio {
+		if x.Aspect == result.AspectHitRatio {
 			hint = "; records have expired, were evicted or are lost, and misses cost less than hits"
 		}
 		v.add(result.RuleDelivered, result.Warn, "%s differs from the workload: %v%s", x.Aspect, x, hint)
 	}
 	if !differs && len(aspects) > 0 {
-		v.add(result.RuleDelivered, result.Info, "no significant difference from the workload in %s", strings.Join(slices.Compact(aspects), ", "))
+		v.add(result.RuleDelivered, result.Info, "no significant difference from the workload in %s",
+			strings.Join(slices.Compact(aspects), ", "))
 	}
 }

@@ -38,19 +38,18 @@ import (
 // Defaults and limits of Config.
 const (
 	DefaultDeadline = 2 * time.Second
-	// inFlightMin and inFlightMax bound the default in-flight limit: enough to
-	// keep every intended start of one deadline at the configured rate, but
-	// not more slots than 8 MB.
-	inFlightMin = 1024
-	inFlightMax = 1 << 16
+	// minDefaultInFlight and maxDefaultInFlight bound the default in-flight limit. The default covers
+	// all arrivals of one deadline at the configured rate, but takes at most 8 MB of slots.
+	minDefaultInFlight = 1024
+	maxDefaultInFlight = 1 << 16
 	// MaxLanes bounds goroutines and histograms (about 1 MB per lane and operation).
 	MaxLanes = 256
 	// MaxClosed bounds the clients of a closed loop.
 	MaxClosed = 1 << 16
 	// MaxInFlight bounds Config.InFlight: some 100 MB of slots.
 	MaxInFlight = 1 << 20
-	// MaxPhase bounds warm-up and measured phase: what is kept of each second is
-	// in memory, of 30 days 1 GB.
+	// MaxPhase bounds the warm-up and the measured phase. The statistics of every second stay in
+	// memory, which takes 1 GB for 30 days.
 	MaxPhase = 30 * 24 * time.Hour
 	// maxAudited bounds the time from New to the end of an audited Run. The audit stores times
 	// as 32-bit milliseconds, which wrap after 49.7 days; the rest is left for the read-back.
@@ -64,15 +63,14 @@ type Arrivals string
 const (
 	ArrivePoisson  Arrivals = "poisson"
 	ArriveConstant Arrivals = "constant"
-	ArriveTrace    Arrivals = "trace"  // by Config.Trace
-	ArriveReplay   Arrivals = "replay" // by Config.Replay
-	ArriveClosed   Arrivals = "closed" // by Config.Closed: when an answer is there
+	ArriveTrace    Arrivals = "trace"  // at the times in Config.Trace
+	ArriveReplay   Arrivals = "replay" // at the times of the requests in Config.Replay
+	ArriveClosed   Arrivals = "closed" // whenever one of the Config.Closed clients has its response
 )
 
-// Config is one load test. The zero value of a field with a default means the
-// default.
+// Config describes one load test. Where a field has a default, its zero value selects it.
 type Config struct {
-	Workload *workloads.Workload // valid
+	Workload *workloads.Workload // must be valid
 	Target   target.Target
 	// Rate is the open loop's arrival rate over all lanes; zero means a closed
 	// loop of Closed operations in flight.
@@ -82,49 +80,49 @@ type Config struct {
 	// Burst is the number of operations that a lane starts together at each Poisson arrival. The
 	// rate counts operations. Zero means one.
 	Burst int
-	// Profile is a rate that changes over time, instead of Rate; its time zero
-	// is the start of the measured phase, and its first rate holds in the warm-up.
+	// Profile replaces Rate with a rate that changes over time. Its time zero is the start of the
+	// measured phase, and its first rate also applies during the warm-up.
 	Profile *pace.Profile
-	// Trace is intended starts of an open loop, ascending, instead of Rate; its
-	// time zero is the start of the warm-up. It is shared, not copied.
+	// Trace replaces Rate with the intended start times of an open loop, in ascending order. Its
+	// time zero is the start of the warm-up. The slice is shared, not copied.
 	Trace []time.Duration
 	// Replay supplies all requests from a trace, instead of Rate and the workload's distributions.
 	Replay *Replay
-	// Think is how long a closed client rests between an answer and its next
-	// operation, which is then intended for the end of the rest.
+	// Think is how long a closed-loop client pauses between a response and its next operation. The
+	// intended start of that operation is the end of the pause.
 	Think time.Duration
-	// Precise lets each lane hold a thread and spin before an arrival: 0.1 us of
-	// lateness at the median instead of about 50, for a core per lane.
+	// Precise locks each lane to a thread that spins before each arrival. That lowers the median
+	// scheduling lag from about 50 us to 0.1 us, and costs one core per lane.
 	Precise bool
-	// Awake keeps the machine's cores from sleeping during a Run, where the
-	// kernel lets it (pace.KeepAwake): not for a target on the same machine, which
-	// would answer sooner than it does by itself.
+	// Awake keeps the machine's cores out of sleep states during a Run, if the kernel allows it (see
+	// pace.KeepAwake). Do not use it with a target on the same machine, which would then respond
+	// faster than it normally does.
 	Awake bool
 	Lanes int // default GOMAXPROCS
 	// InFlight limits the operations in flight over all lanes; further
 	// arrivals wait inside the generator and keep their intended start.
-	// Default: 1.5 deadlines of the rate, 1024 to 65536.
+	// The default is the arrivals of 1.5 deadlines, but at least 1024 and at most 65536.
 	InFlight int
-	Deadline time.Duration // of each operation, default DefaultDeadline
-	Warmup   time.Duration // driven like the rest, not measured
-	Duration time.Duration // of the measured phase
-	Seed     uint64        // of arrivals, keys and values
+	Deadline time.Duration // the timeout of each operation; default DefaultDeadline
+	Warmup   time.Duration // the length of the phase that has the same load but is not measured
+	Duration time.Duration // the length of the measured phase
+	Seed     uint64        // determines the arrivals, keys and values
 	NoAudit  bool
 	// Writer marks the values of this run; it must differ between runs on the
-	// same target. Default: from the clock.
+	// same target. The default is derived from the clock.
 	Writer uint32
-	// Faults are the planned instants of faults after the start of the
-	// measured phase; gaps are recorded around them only.
+	// Faults lists the times of the planned faults, relative to the start of the measured phase.
+	// Gaps are recorded only around these times.
 	Faults []time.Duration
-	// Waterfall is of how many operations of a kind one is asked where its time
-	// went; zero: about a hundred a second, from one in 10 to one in 1000;
-	// NoWaterfall: none.
+	// Waterfall requests the latency breakdown of one in this many operations of each kind. Zero
+	// samples about a hundred per second, but between one in 10 and one in 1000. NoWaterfall
+	// samples none.
 	Waterfall int
-	// SLO are limits of which Progress and Report count the operations beyond.
+	// SLO lists latency limits. Progress and Report count the operations that exceed each of them.
 	SLO []result.Limit
 }
 
-// open reports whether arrivals are independent of answers.
+// open reports whether the load is an open loop, whose arrivals do not depend on responses.
 func (c *Config) open() bool { return c.Profile != nil || c.Trace != nil || c.Replay != nil }
 
 func (c Config) withDefaults() Config {
@@ -152,7 +150,7 @@ func (c Config) withDefaults() Config {
 		c.Arrivals = ArriveClosed
 	}
 	if c.InFlight == 0 {
-		c.InFlight = max(inFlightMin, min(inFlightMax, int(1.5*c.peak()*c.Deadline.Seconds())))
+		c.InFlight = max(minDefaultInFlight, min(maxDefaultInFlight, int(1.5*c.peak()*c.Deadline.Seconds())))
 	}
 	if c.Writer == 0 {
 		c.Writer = uint32(mix(uint64(time.Now().UnixNano()))) | 1
@@ -160,7 +158,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// peak is the highest rate of an open loop; of a trace, its mean.
+// peak returns the highest rate of an open loop, or the mean rate of a trace or replay.
 func (c *Config) peak() float64 {
 	if c.Replay != nil {
 		return float64(c.Replay.Rate())
@@ -171,14 +169,16 @@ func (c *Config) peak() float64 {
 	return float64(c.Profile.Peak())
 }
 
-// Validate reports the first field that cannot be.
+// Validate returns an error for the first invalid field.
 func (c *Config) Validate() error {
 	loads := 0
-	for _, given := range []bool{c.Rate > 0 && c.Profile == nil, c.Profile != nil, c.Trace != nil, c.Replay != nil, c.Closed > 0} {
+	hasRate := c.Rate > 0 && c.Profile == nil
+	for _, given := range []bool{hasRate, c.Profile != nil, c.Trace != nil, c.Replay != nil, c.Closed > 0} {
 		if given {
 			loads++
 		}
 	}
+	knownArrivals := c.Arrivals == "" || c.Arrivals == ArrivePoisson || c.Arrivals == ArriveConstant
 	switch {
 	case c.Workload == nil || c.Target == nil:
 		return errors.New("drive: no workload or no target")
@@ -192,7 +192,7 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("drive: %d closed clients, want 1 to %d", c.Closed, MaxClosed)
 	case c.Lanes < 0 || c.Lanes > MaxLanes:
 		return fmt.Errorf("drive: %d lanes, want 1 to %d", c.Lanes, MaxLanes)
-	case c.Arrivals != "" && c.Arrivals != ArrivePoisson && c.Arrivals != ArriveConstant && loads == 1 && (c.Rate > 0 || c.Profile != nil):
+	case !knownArrivals && loads == 1 && (c.Rate > 0 || c.Profile != nil):
 		return fmt.Errorf("drive: unknown arrivals %q, want %s or %s", c.Arrivals, ArrivePoisson, ArriveConstant)
 	case c.Waterfall < NoWaterfall:
 		return fmt.Errorf("drive: one operation in %d sampled", c.Waterfall)
@@ -210,21 +210,21 @@ func (c *Config) Validate() error {
 func CheckAuditedLength(length time.Duration) error {
 	const day = 24 * time.Hour
 	if length > maxAudited {
-		return fmt.Errorf("the test would last %.1f days, and the audit covers at most %d; shorten it, or give --audit=false", float64(length)/float64(day), maxAudited/day)
+		return fmt.Errorf("the test would last %.1f days, and the audit covers at most %d; shorten it, or give --audit=false",
+			float64(length)/float64(day), maxAudited/day)
 	}
 	return nil
 }
 
-// Driver runs the phases of one load test, in the order Load, Run (several
-// times if wanted), ReadBack. The phases are called by one goroutine; Snapshot
-// by any.
+// Driver runs the phases of one load test: Load, then Run any number of times, then ReadBack.
+// Only one goroutine may call the phases.
 type Driver struct {
 	cfg     Config
 	clock   pace.Clock
 	table   *table
 	records population
-	head    *keys.Head // of the key distribution; may be nil
-	size    moments    // of the value size
+	head    *keys.Head // the most popular keys of the distribution; may be nil
+	size    moments    // the mean and variance of the value size
 	// loadSize is the batch size that the last load reached; the next one starts with it.
 	loadSize atomic.Int64
 	audit    *audit
@@ -233,11 +233,11 @@ type Driver struct {
 
 	preloadTook time.Duration // zero unless ExpirePreloaded is due
 
-	waterfall *waterfall // of the Run under way
+	waterfall *waterfall // the latency breakdowns of the current Run
 
 	errs   errorCounts
-	lanes  int    // as given, 0 for the default
-	stream uint64 // of arrivals and choices of the runs to come
+	lanes  int    // Config.Lanes before defaults were applied
+	stream uint64 // seeds the arrivals and the choices of operations and keys in later runs
 }
 
 var errAbandoned = errors.New("the target never completed the operation")
@@ -249,61 +249,99 @@ func New(cfg Config) (*Driver, error) {
 	}
 	lanes := cfg.Lanes
 	cfg = cfg.withDefaults()
-	d := &Driver{waterfall: &waterfall{}, lanes: lanes, stream: cfg.Seed, cfg: cfg, clock: pace.NewClock(), table: newHashTable(cfg.Workload.Records, max(1, cfg.Workload.Fields)),
-		filler: newFiller(cfg.Workload, cfg.Seed), size: sizeMoments(&cfg.Workload.ValueSize)}
+	d := &Driver{
+		waterfall: &waterfall{},
+		lanes:     lanes,
+		stream:    cfg.Seed,
+		cfg:       cfg,
+		clock:     pace.NewClock(),
+		table:     newHashTable(cfg.Workload.Records, max(1, cfg.Workload.Fields)),
+		filler:    newFiller(cfg.Workload, cfg.Seed),
+		size:      sizeMoments(&cfg.Workload.ValueSize),
+	}
 	d.records.reset(0)
-	d.audit = &audit{clock: d.clock, enabled: !cfg.NoAudit, writer: cfg.Writer, table: d.table, deletes: cfg.Workload.Issues(workloads.Delete),
-		ttl: cfg.Workload.TTL, workload: cfg.Workload, records: &d.records}
-	_, d.audit.counterKeys = cfg.Target.(target.CounterKeys)
-	d.audit.evicted.of, _ = cfg.Target.(target.Evicter)
-	d.audit.evicted.extraFields = int64(d.table.fields) - 1
-	switch w := cfg.Workload; {
-	case cfg.Replay != nil:
-		d.audit.enabled, d.audit.why = false, "not available for a replay, whose values have the sizes and TTLs of the trace"
-	case cfg.NoAudit:
-		d.audit.why = "switched off"
-	case w.Fields > 0 && int(w.ValueSize.Min) < w.Fields*headerSize:
-		d.audit.enabled, d.audit.why = false, fmt.Sprintf("value-size %v leaves each of the %d fields less than the %d bytes of the audit's header",
-			w.ValueSize, w.Fields, headerSize)
-	case w.ValueSize.Min < headerSize:
-		d.audit.enabled, d.audit.why = false, fmt.Sprintf("value-size %v goes below the %d bytes of the audit's header",
-			w.ValueSize, headerSize)
-	}
-	if !d.audit.enabled {
-		d.table.stride = 0
-	}
-	d.audit.increments = d.audit.enabled && cfg.Workload.Issues(workloads.Operate)
-	var err error
-	if err = suits(cfg.Workload, cfg.Target); err == nil {
+	d.initAudit()
+	err := checkSupported(cfg.Workload, cfg.Target)
+	if err == nil {
 		d.hot, err = hotKeys(cfg.Workload, cfg.Target, cfg.Seed)
 	}
 	d.head = cfg.Workload.Head(d.place(0, 1))
 	return d, err
 }
 
+// initAudit creates the audit, and disables it with a reason if this load cannot be audited.
+func (d *Driver) initAudit() {
+	cfg := &d.cfg
+	d.audit = &audit{
+		clock:    d.clock,
+		enabled:  !cfg.NoAudit,
+		writer:   cfg.Writer,
+		table:    d.table,
+		deletes:  cfg.Workload.Issues(workloads.Delete),
+		ttl:      cfg.Workload.TTL,
+		workload: cfg.Workload,
+		records:  &d.records,
+	}
+	_, d.audit.counterKeys = cfg.Target.(target.CounterKeys)
+	d.audit.evicted.evicter, _ = cfg.Target.(target.Evicter)
+	d.audit.evicted.extraFields = int64(d.table.fields) - 1
+	switch w := cfg.Workload; {
+	case cfg.Replay != nil:
+		d.audit.enabled = false
+		d.audit.disabledReason = "not available for a replay, whose values have the sizes and TTLs of the trace"
+	case cfg.NoAudit:
+		d.audit.disabledReason = "switched off"
+	case w.Fields > 0 && int(w.ValueSize.Min) < w.Fields*headerSize:
+		d.audit.enabled = false
+		d.audit.disabledReason = fmt.Sprintf("value-size %v leaves each of the %d fields less than the %d bytes of the audit's header",
+			w.ValueSize, w.Fields, headerSize)
+	case w.ValueSize.Min < headerSize:
+		d.audit.enabled = false
+		d.audit.disabledReason = fmt.Sprintf("value-size %v goes below the %d bytes of the audit's header",
+			w.ValueSize, headerSize)
+	}
+	if !d.audit.enabled {
+		d.table.stride = 0
+	}
+	d.audit.increments = d.audit.enabled && cfg.Workload.Issues(workloads.Operate)
+}
+
 // Config returns the configuration with its defaults filled in.
 func (d *Driver) Config() Config { return d.cfg }
 
-// Clock is the clock of the driver's instants.
+// Clock returns the clock to which all of the driver's times refer.
 func (d *Driver) Clock() pace.Clock { return d.clock }
 
-// newLane makes lane i of n for the window.
+// newLane creates lane i of n for a run in the given time window.
 func (d *Driver) newLane(i, n int, w window) (*lane, error) {
 	capacity := share(d.cfg.InFlight, i, n)
-	l := &lane{d: d, window: w, held: -1, next: w.start, buf: make([]byte, d.cfg.Workload.ValueSize.Max),
-		slots: make([]slot, capacity), free: make([]uint32, 0, capacity), again: make([]uint32, 0, capacity),
-		now: newLaneInterval(d.cfg.Workload), spare: newLaneInterval(d.cfg.Workload),
-		late1: result.NewHistogram(), pick: rand.New(rand.NewPCG(d.stream, uint64(2*i))), wake: make(chan struct{}, 1), tick: time.NewTicker(wakeMax)}
+	l := &lane{
+		d:         d,
+		window:    w,
+		heldKind:  -1,
+		next:      w.start,
+		buf:       make([]byte, d.cfg.Workload.ValueSize.Max),
+		slots:     make([]slot, capacity),
+		free:      make([]uint32, 0, capacity),
+		resumable: make([]uint32, 0, capacity),
+		current:   newLaneInterval(d.cfg.Workload),
+		spare:     newLaneInterval(d.cfg.Workload),
+		lag:       result.NewHistogram(),
+		rng:       rand.New(rand.NewPCG(d.stream, uint64(2*i))),
+		wake:      make(chan struct{}, 1),
+		tick:      time.NewTicker(maxSleep),
+	}
 	if n := d.cfg.Workload.Fields; n > 0 && d.cfg.Replay == nil {
-		l.found = make([]target.Result, n)
+		l.fieldResults = make([]target.Result, n)
 	}
 	for s := range l.slots {
 		l.free = append(l.free, uint32(s))
 	}
-	l.stages, l.writes = d.mixes(w.end-w.measured), uint32(mix(d.stream+uint64(i)))
+	l.stages = d.mixes(w.end - w.measured)
+	l.writes = uint32(mix(d.stream + uint64(i)))
 	l.mixes = l.stages
-	for op := range l.now {
-		if l.now[op] != nil {
+	for op := range l.current {
+		if l.current[op] != nil {
 			l.offered[op] = make([]uint32, int((w.end-w.measured)/time.Second)+1)
 		}
 	}
@@ -321,7 +359,7 @@ func (d *Driver) newLane(i, n int, w window) (*lane, error) {
 		l.advance()
 	}
 	if d.cfg.Think > 0 {
-		l.resting.ring = make([]rest, capacity)
+		l.thinking.ring = make([]thinkPause, capacity)
 	}
 	var err error
 	if l.chooser, err = d.cfg.Workload.Chooser(d.place(i, n)); err != nil {
@@ -330,16 +368,16 @@ func (d *Driver) newLane(i, n int, w window) (*lane, error) {
 	if l.timer, err = timer.New(); err != nil {
 		return nil, err
 	}
-	if l.door, err = d.cfg.Target.NewLane(capacity, l.complete); err != nil {
+	if l.targetLane, err = d.cfg.Target.NewLane(capacity, l.complete); err != nil {
 		l.timer.Close()
 		return nil, err
 	}
 	l.useBursts()
-	l.sites = newSites(l.door, w, d.cfg.Faults)
+	l.sites = newSites(l.targetLane, w, d.cfg.Faults)
 	return l, nil
 }
 
-// schedule makes lane i's part of the arrivals, of n, with a warm-up of lead.
+// schedule returns the arrivals of lane i of n. lead is the length of the warm-up.
 func (d *Driver) schedule(i, n int, lead time.Duration) pace.Schedule {
 	switch d.cfg.Arrivals {
 	case ArriveTrace:
@@ -347,7 +385,7 @@ func (d *Driver) schedule(i, n int, lead time.Duration) pace.Schedule {
 	case ArriveConstant:
 		return pace.NewConstant(d.cfg.Profile.After(lead), i, n)
 	}
-	// Its own stream, so that the same seed gives the same arrivals for every workload.
+	// Arrivals have their own random stream, so that a seed gives the same ones for every workload.
 	r := rand.New(rand.NewPCG(d.stream, uint64(2*i+1)))
 	if size := d.cfg.Burst; size > 1 {
 		return pace.NewBursts(pace.NewPoisson(d.cfg.Profile.After(lead), n*size, r), size)
@@ -355,12 +393,12 @@ func (d *Driver) schedule(i, n int, lead time.Duration) pace.Schedule {
 	return pace.NewPoisson(d.cfg.Profile.After(lead), n, r)
 }
 
-// place is lane i of n to a chooser of keys.
+// place describes lane i of n to a key chooser.
 func (d *Driver) place(i, n int) workloads.Place {
 	return workloads.Place{Seed: d.cfg.Seed, Lane: i, Lanes: n, Hot: d.hot}
 }
 
-// share is part i of n when total is split as evenly as it goes, at least 1.
+// share splits total into n parts as evenly as possible and returns part i, but at least 1.
 func share(total, i, n int) int {
 	s := total / n
 	if i < total%n {
@@ -375,8 +413,8 @@ type errorCounts struct {
 	counts map[string]int64
 }
 
-// errorKindsMax bounds the texts kept: errors may carry addresses and numbers.
-const errorKindsMax = 64
+// maxErrorKinds bounds the number of distinct error texts, which may contain addresses and numbers.
+const maxErrorKinds = 64
 
 func (e *errorCounts) note(err error) {
 	text := err.Error()
@@ -385,7 +423,7 @@ func (e *errorCounts) note(err error) {
 	if e.counts == nil {
 		e.counts = map[string]int64{}
 	}
-	if _, known := e.counts[text]; !known && len(e.counts) >= errorKindsMax {
+	if _, known := e.counts[text]; !known && len(e.counts) >= maxErrorKinds {
 		text = "other errors"
 	}
 	e.counts[text]++
@@ -405,26 +443,28 @@ func (d *Driver) Errors() map[string]int64 {
 // Audit returns the audit's counts so far.
 func (d *Driver) Audit() result.Audit { return d.audit.summary() }
 
-// Findings returns the violations listed since the last call, at most 1000 in
-// a driver's life; Run passes those of its time to its progress function.
+// Findings returns the violations found since the last call. A driver lists at most 1000 in all.
+// Violations found during a Run go to its progress function instead.
 func (d *Driver) Findings() []Finding { return d.audit.takeFindings() }
 
-// SetRate changes the driver to an open loop of the given rate for the runs to
-// come. A replay changes its speed so that its mean rate is the given one.
+// SetRate makes later runs an open loop with the given rate. A replay changes its speed so that
+// its mean rate is the given one.
 func (d *Driver) SetRate(rate units.Rate) {
 	r := d.cfg.Replay
 	if r == nil {
 		d.SetProfile(pace.Steady(rate))
 		return
 	}
-	d.cfg.Replay, d.cfg.InFlight = &Replay{Trace: r.Trace, Speed: float64(rate / r.Trace.Rate()), Loop: r.Loop}, 0
+	d.cfg.Replay = &Replay{Trace: r.Trace, Speed: float64(rate / r.Trace.Rate()), Loop: r.Loop}
+	d.cfg.InFlight = 0
 	d.cfg = d.cfg.withDefaults()
 }
 
-// SetProfile changes the driver to an open loop of the given profile for the
-// runs to come.
+// SetProfile makes later runs an open loop with the given profile.
 func (d *Driver) SetProfile(p *pace.Profile) {
-	d.cfg.Rate, d.cfg.Closed, d.cfg.InFlight, d.cfg.Think, d.cfg.Trace = 0, 0, 0, 0, nil
+	d.cfg.Rate, d.cfg.Trace = 0, nil
+	d.cfg.Closed, d.cfg.Think = 0, 0
+	d.cfg.InFlight = 0
 	d.cfg.Profile, d.cfg.Replay = p, nil
 	if d.cfg.Arrivals != ArriveConstant {
 		d.cfg.Arrivals = ArrivePoisson
@@ -433,34 +473,35 @@ func (d *Driver) SetProfile(p *pace.Profile) {
 	d.cfg = d.cfg.withDefaults()
 }
 
-// SetClosed changes the driver to a closed loop of n operations in flight for the runs to come.
+// SetClosed makes later runs a closed loop with n operations in flight.
 func (d *Driver) SetClosed(n int) {
 	d.cfg.Rate, d.cfg.Profile, d.cfg.Trace, d.cfg.Replay = 0, nil, nil, nil
 	d.cfg.Closed, d.cfg.Lanes = n, d.lanes
 	d.cfg = d.cfg.withDefaults()
 }
 
-// SetPhases changes the lengths of warm-up and measured phase and the planned
-// faults for the runs to come.
+// SetPhases sets the length of the warm-up, the length of the measured phase and the planned
+// faults of later runs.
 func (d *Driver) SetPhases(warmup, duration time.Duration, faults []time.Duration) {
 	d.cfg.Warmup, d.cfg.Duration, d.cfg.Faults = warmup, duration, faults
 }
 
-// SetSeed changes the arrivals and choices of the runs to come. Keys keep their
-// heat, which comes from the first seed.
+// SetSeed reseeds the arrivals and the choices of operations and keys in later runs. The
+// popularity of each key does not change: it comes from Config.Seed.
 func (d *Driver) SetSeed(seed uint64) { d.stream = seed }
 
-// Seed returns the seed of the runs to come.
+// Seed returns the seed of the next run.
 func (d *Driver) Seed() uint64 { return d.stream }
 
-// Calibrate runs a closed loop of the given number of clients for a short time
-// and returns the rate at which operations succeeded, and those operations. The driver's own load is
-// as before afterwards.
+// Calibrate runs a closed loop with the given number of clients for a short time, and returns the
+// rate and the number of successful operations. It restores the driver's configuration afterwards.
 func (d *Driver) Calibrate(ctx context.Context, clients int, length time.Duration) (Capacity, error) {
 	saved := d.cfg
 	defer func() { d.cfg = saved }()
-	d.cfg.Rate, d.cfg.Profile, d.cfg.Trace, d.cfg.Closed, d.cfg.Think = 0, nil, nil, clients, 0
-	d.cfg.InFlight, d.cfg.Faults, d.cfg.Lanes, d.cfg.Replay = 0, nil, d.lanes, nil
+	d.cfg.Rate, d.cfg.Profile, d.cfg.Trace, d.cfg.Replay = 0, nil, nil, nil
+	d.cfg.Closed, d.cfg.Think = clients, 0
+	d.cfg.Lanes, d.cfg.InFlight = d.lanes, 0
+	d.cfg.Faults = nil
 	// The first third warms up connections and code.
 	d.cfg.Warmup, d.cfg.Duration = length/3, length-length/3
 	d.cfg = d.cfg.withDefaults()

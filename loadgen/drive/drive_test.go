@@ -196,10 +196,10 @@ func TestRareSamplesCountForTheirTime(t *testing.T) {
 			l.free = make([]uint32, 8)
 		}
 		if !quiet || at%(40*time.Millisecond) == 0 {
-			c.look(at)
+			c.sampleInFlight(at)
 		}
 	}
-	if mean := c.looked.InFlightSec / c.looked.LookedSec; math.Abs(mean-1.6) > 0.05 {
+	if mean := c.inFlight.InFlightSec / c.inFlight.LookedSec; math.Abs(mean-1.6) > 0.05 {
 		t.Errorf("%.2f in flight, want 1.6", mean)
 	}
 }
@@ -207,13 +207,13 @@ func TestRareSamplesCountForTheirTime(t *testing.T) {
 func TestInFlightAgreesWithLittlesLaw(t *testing.T) {
 	s := result.Summary{Generator: result.Generator{InFlightMean: 10}}
 	r := &Report{InFlightMean: 10, InFlightSamples: 2000, Duration: 10 * time.Second, Busy: 100 * time.Second}
-	if l := r.little(); l == nil || math.Abs(*l) > 1e-9 {
-		t.Errorf("10 in flight at 100/s of 100 ms: residual %v, want 0", value(r.little()))
+	if l := r.littleResidual(); l == nil || math.Abs(*l) > 1e-9 {
+		t.Errorf("10 in flight at 100/s of 100 ms: residual %v, want 0", value(r.littleResidual()))
 	}
 	r.Busy = 50 * time.Second
-	s.Generator.LittleResidual = r.little()
-	if l := r.little(); l == nil || math.Abs(*l-0.5) > 1e-9 {
-		t.Errorf("10 in flight at 100/s of 50 ms: residual %v, want 0.5", value(r.little()))
+	s.Generator.LittleResidual = r.littleResidual()
+	if l := r.littleResidual(); l == nil || math.Abs(*l-0.5) > 1e-9 {
+		t.Errorf("10 in flight at 100/s of 50 ms: residual %v, want 0.5", value(r.littleResidual()))
 	}
 	found := false
 	for _, v := range Verdicts(&s, nil) {
@@ -222,10 +222,10 @@ func TestInFlightAgreesWithLittlesLaw(t *testing.T) {
 	if !found {
 		t.Error("a residual of one half is no finding")
 	}
-	if r.InFlightSamples = 10; r.little() != nil {
+	if r.InFlightSamples = 10; r.littleResidual() != nil {
 		t.Error("ten samples are enough to accuse the measurement")
 	}
-	if r.InFlightSamples = 1600; r.little() != nil {
+	if r.InFlightSamples = 1600; r.littleResidual() != nil {
 		t.Error("1,600 samples of 2,000 are enough to accuse the measurement: a starved one looks when it has nothing to do")
 	}
 }
@@ -506,7 +506,7 @@ func TestATargetThatGoesAwayIsSaidToBeGone(t *testing.T) {
 	f := func(want float64, ok ...int64) {
 		t.Helper()
 		r := Report{Series: series(ok...), Offered: 50, Duration: time.Duration(len(ok)) * time.Second}
-		if got := value(r.nothingFrom()); got != want {
+		if got := value(r.silentFrom()); got != want {
 			t.Errorf("successes %v: nothing from %v on, want %v", ok, got, want)
 		}
 	}

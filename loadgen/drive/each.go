@@ -12,12 +12,12 @@ import (
 // Pass is one operation on each of a sequence of keys, outside the measurement and the audit.
 type Pass struct {
 	Op    target.Op             // without Key, Token and Budget
-	Count uint64                // of keys
+	Count uint64                // the number of keys
 	Key   func(i uint64) uint64 // returns key i of Count; may be called concurrently
 	// Visit, unless it is nil, receives the final response for each key. Calls do not overlap.
 	Visit    func(key uint64, r *target.Result)
 	Progress func(BulkProgress) // may be nil
-	// Depth, if it is positive, limits the pass to one worker with so many operations in flight.
+	// Depth, if it is positive, limits the pass to one worker with this many operations in flight.
 	Depth int
 }
 
@@ -71,7 +71,8 @@ func (j *passJob) done(it *bulkItem, r *target.Result) bool {
 	if r.Outcome != target.OK && r.Outcome != target.NotFound && !r.Foreign {
 		return false
 	}
-	if delete(j.mistyped, it.key); j.Visit != nil {
+	delete(j.mistyped, it.key)
+	if j.Visit != nil {
 		j.Visit(it.key, r)
 	}
 	return true

@@ -8,64 +8,63 @@ import (
 	"headroom/loadgen/target"
 )
 
-// evictedWithin is how long the target may take to say what it evicted.
-const evictedWithin = 250 * time.Millisecond
+// evictionQueryTimeout is the timeout of a query for the target's eviction count.
+const evictionQueryTimeout = 250 * time.Millisecond
 
-// evictions tells the records that a cache removed to make room from those that
-// it lost. What was not found waits until the target has been asked how many it
-// evicted by then: once a second at most, and never by a lane. Safe for
-// concurrent use.
+// evictions distinguishes records that a cache evicted from records that it lost. Misses stay
+// pending until settle has queried the target's eviction count, which happens at most once a second
+// during a run, and never on a lane. It is safe for concurrent use.
 type evictions struct {
-	of target.Evicter // nil: the target never evicts
+	evicter target.Evicter // nil: the target never evicts
 	// extraFields is how many fields of an evicted record the audit misses beyond the first.
 	extraFields int64
 
 	mu         sync.Mutex // guards all below
-	reads      int64      // that found no record in the run, since the last settle
-	back       int64      // records that the final read-back did not find, likewise
-	increments int64      // missing from counters, likewise
-	texts      []Finding  // of all three
+	reads      int64      // pending reads that found no record during the run
+	missing    int64      // pending records that the final read-back did not find
+	increments int64      // pending increments that are missing from counters
+	texts      []Finding  // the findings for all three
 
-	asking sync.Mutex // guards all below; taken before mu
-	begun  bool
-	base   int64  // evicted before the driver's first phase
-	gone   int64  // records that were settled as evicted
-	why    string // the last question had no answer
+	queryMu sync.Mutex // guards all below; taken before mu
+	begun   bool
+	base    int64  // the target's eviction count before the driver's first phase
+	gone    int64  // the number of records that settle has attributed to eviction
+	why     string // the error of the last query, or empty
 }
 
-// begin notes what was evicted before; the first call counts.
+// begin records the target's initial eviction count. Only the first call has an effect.
 func (e *evictions) begin() {
-	if e.of == nil {
+	if e.evicter == nil {
 		return
 	}
-	e.asking.Lock()
-	defer e.asking.Unlock()
+	e.queryMu.Lock()
+	defer e.queryMu.Unlock()
 	if !e.begun {
 		e.begun = true
-		e.base, _ = e.ask() // after an error the count since the target's start has to do
+		e.base, _ = e.query() // after an error, all evictions since the target started are counted
 	}
 }
 
-func (e *evictions) ask() (int64, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), evictedWithin)
+func (e *evictions) query() (int64, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), evictionQueryTimeout)
 	defer cancel()
-	return e.of.Evicted(ctx)
+	return e.evicter.Evicted(ctx)
 }
 
-// hold keeps a missing record until the next settle. False: the target never
-// evicts.
+// hold keeps a missing record pending until the next settle. It returns false, and does nothing, if
+// the target never evicts. atEnd says that the final read-back missed the record.
 func (e *evictions) hold(atEnd bool, f Finding) bool {
-	if e.of == nil {
+	if e.evicter == nil {
 		return false
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if atEnd {
-		e.back++
+		e.missing++
 	} else {
 		e.reads++
 	}
-	if len(e.texts) < findingsMax {
+	if len(e.texts) < maxFindings {
 		e.texts = append(e.texts, f)
 	}
 	return true
@@ -73,47 +72,49 @@ func (e *evictions) hold(atEnd bool, f Finding) bool {
 
 // holdIncrements is hold for n increments that a counter lacks.
 func (e *evictions) holdIncrements(n int64, f Finding) bool {
-	if e.of == nil {
+	if e.evicter == nil {
 		return false
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.increments += n; len(e.texts) < findingsMax {
+	e.increments += n
+	if len(e.texts) < maxFindings {
 		e.texts = append(e.texts, f)
 	}
 	return true
 }
 
-// settled is what became of the missing records.
+// settled divides the pending misses into evictions and violations.
 type settled struct {
 	missed, falseNotFound             int64 // reads
 	gone, lost                        int64 // records
 	evictedIncrements, lostIncrements int64
 	texts                             []Finding
-	why                               string // nothing is known of evictions
+	why                               string // why the eviction count is unknown, or empty
 }
 
-// settle asks the target, if anything waits. Of the records that the read-back
-// misses no more are evicted than the target says.
+// settle resolves the pending misses, if there are any, with the target's eviction count. Records
+// that the read-back missed count as evicted up to that number, and beyond it as lost.
 func (e *evictions) settle() (s settled) {
-	if e.of == nil {
+	if e.evicter == nil {
 		return s
 	}
-	e.asking.Lock()
-	defer e.asking.Unlock()
+	e.queryMu.Lock()
+	defer e.queryMu.Unlock()
 	e.mu.Lock()
-	reads, back, increments, texts := e.reads, e.back, e.increments, e.texts
-	e.reads, e.back, e.increments, e.texts = 0, 0, 0, nil
+	reads, back, increments, texts := e.reads, e.missing, e.increments, e.texts
+	e.reads, e.missing, e.increments, e.texts = 0, 0, 0, nil
 	e.mu.Unlock()
 	if reads+back+increments == 0 {
 		return s
 	}
-	n, err := e.ask()
-	if n < e.base { // the target was started anew and counts from zero
+	n, err := e.query()
+	if n < e.base { // the target has restarted and counts from zero
 		e.base = 0
 	}
 	n -= e.base
-	if e.why = ""; err != nil {
+	e.why = ""
+	if err != nil {
 		n, e.why = 0, err.Error()
 	}
 	s.why = e.why

@@ -46,7 +46,7 @@ func fieldSize(size, field, fields int) int {
 // chooseFields lists the fields that the slot's operation reads or writes, and registers the
 // writes with the audit. A read-modify-write lists all fields for its read, then the one to write.
 func (l *lane) chooseFields(s *slot) {
-	n := len(l.found)
+	n := len(l.fieldResults)
 	switch s.kind {
 	case workloads.Get, workloads.ReadModifyWrite:
 		for i := range n {
@@ -62,32 +62,34 @@ func (l *lane) chooseFields(s *slot) {
 	}
 	switch s.kind {
 	case workloads.GetField:
-		s.batch = append(s.batch, item{key: fieldID(s.key, l.pick.IntN(n))})
+		s.batch = append(s.batch, item{key: fieldID(s.key, l.rng.IntN(n))})
 	case workloads.Update, workloads.ReadModifyWrite:
-		id := fieldID(s.key, l.pick.IntN(n))
+		id := fieldID(s.key, l.rng.IntN(n))
 		s.batch = append(s.batch, item{key: id, write: l.beginWrite(id, false)})
 	}
 }
 
-// prepareFields makes l.op the next request for the fields that chooseFields listed.
+// prepareFields fills l.op with the next request for the fields that chooseFields listed.
 func (l *lane) prepareFields(s *slot) {
-	o, n := &l.op, len(l.found)
+	o, n := &l.op, len(l.fieldResults)
 	switch {
 	case s.kind == workloads.Delete:
 		o.Kind = target.Delete
 	case s.stage == reading || s.kind.ReadsOne():
 		for i := range s.batch[:min(n, len(s.batch))] {
 			it := &s.batch[i]
-			l.look(it.key)
+			l.updateHistory(it.key)
 			it.before, it.beforeMS = l.d.table.load(it.key)
 		}
-		if o.Kind = target.ReadHash; s.kind == workloads.GetField {
+		o.Kind = target.ReadHash
+		if s.kind == workloads.GetField {
 			l.batch.fields = append(l.batch.fields[:0], target.Field{Number: uint16(s.batch[0].key >> fieldShift)})
 			o.Kind, o.Fields = target.ReadFields, l.batch.fields
 		}
 	default:
 		written := s.batch
-		if o.Kind = target.WriteHash; s.kind == workloads.Update || s.kind == workloads.ReadModifyWrite {
+		o.Kind = target.WriteHash
+		if s.kind == workloads.Update || s.kind == workloads.ReadModifyWrite {
 			o.Kind, written = target.WriteFields, s.batch[len(s.batch)-1:]
 		}
 		h := header{writer: l.d.audit.writer, intended: l.d.clock.Wall(s.intended).UnixNano()}
@@ -97,7 +99,7 @@ func (l *lane) prepareFields(s *slot) {
 	}
 }
 
-// sizeFields draws the size of a record with so many fields, and gives each item its share.
+// sizeFields draws the size of a record with this many fields, and gives each item its share.
 func (f *filler) sizeFields(items []item, fields int) (size int) {
 	size = f.sizeOf(header{key: items[0].key, seq: items[0].seq})
 	for i := range items {
@@ -110,10 +112,12 @@ func (f *filler) sizeFields(items []item, fields int) (size int) {
 func (f *filler) putFields(list []target.Field, buf []byte, h header, items []item) []target.Field {
 	for i := range items {
 		it := &items[i]
-		if h.key = it.key; it.seq > 0 { // a replay has one sequence for the whole request
+		h.key = it.key
+		if it.seq > 0 { // a replay has one sequence for the whole request
 			h.seq = it.seq
 		}
-		list = append(list, target.Field{Number: uint16(it.key >> fieldShift), Counter: it.counter, Value: f.putSized(buf[:it.size], h)})
+		value := f.putSized(buf[:it.size], h)
+		list = append(list, target.Field{Number: uint16(it.key >> fieldShift), Counter: it.counter, Value: value})
 		buf = buf[it.size:]
 	}
 	return list
@@ -137,18 +141,19 @@ func splitFields(found []target.Result, r *target.Result) {
 
 // endFieldReadsLocked audits each field that the slot's read has requested.
 func (l *lane) endFieldReadsLocked(s *slot, r *target.Result, now time.Duration) {
-	first, size := &s.batch[0], len(r.Value)*len(l.found)
+	first := &s.batch[0]
+	size := len(r.Value) * len(l.fieldResults)
 	if s.kind == workloads.GetField {
-		l.d.audit.item(first, r, s.sent, now)
+		l.d.audit.endItem(first, r, s.sent, now)
 	} else {
-		splitFields(l.found, r)
-		for i := range l.found {
-			l.d.audit.item(&s.batch[i], &l.found[i], s.sent, now)
-			size += len(l.found[i].Value)
+		splitFields(l.fieldResults, r)
+		for i := range l.fieldResults {
+			l.d.audit.endItem(&s.batch[i], &l.fieldResults[i], s.sent, now)
+			size += len(l.fieldResults[i].Value)
 		}
-		size = size * len(l.found) / max(1, len(r.Fields)) // an update of a deleted record leaves one field
+		size = size * len(l.fieldResults) / max(1, len(r.Fields)) // an update of a deleted record leaves one field
 	}
-	l.deliveredReadLocked(s, first, r.Outcome, size, now)
+	l.countReadLocked(s, first, r.Outcome, size, now)
 }
 
 // prepareHash makes op the write that loads a whole hash.
@@ -161,5 +166,6 @@ func (j *loadJob) prepareHash(op *target.Op, it *bulkItem, buf []byte) {
 	}
 	j.d.filler.sizeFields(it.fields, n)
 	op.Kind, op.TTL = target.WriteHash, j.ttl
-	op.Fields = j.d.filler.putFields(op.Fields, buf, header{writer: j.d.audit.writer, intended: time.Now().UnixNano()}, it.fields)
+	h := header{writer: j.d.audit.writer, intended: time.Now().UnixNano()}
+	op.Fields = j.d.filler.putFields(op.Fields, buf, h, it.fields)
 }

@@ -27,7 +27,7 @@ func auditKey(a *audit, key uint64, history string) (entry, uint32) {
 		}
 		w := inFlight[0]
 		inFlight = inFlight[1:]
-		a.wrote(key, w, map[rune]target.Outcome{'+': target.OK, '-': target.Failed, '?': target.InDoubt}[step],
+		a.endWrite(key, w, map[rune]target.Outcome{'+': target.OK, '-': target.Failed, '?': target.InDoubt}[step],
 			100*msec*time.Duration(w.seq))
 	}
 	return a.table.load(key)
@@ -67,17 +67,19 @@ func TestAReadIsCheckedAgainstTheHistoryOfItsKey(t *testing.T) {
 		a, got := newAudit(), ""
 		before, ms := auditKey(a, 5, history)
 		for seq := range uint32(len(want)) {
-			got += map[finding]string{fine: ".", falseNotFound: "n", stale: "s", corrupt: "c"}[a.check(5, before, ms, responseWith(5, seq))]
+			marks := map[violation]string{noViolation: ".", falseNotFound: "n", stale: "s", corrupt: "c"}
+			got += marks[a.check(5, before, ms, responseWith(5, seq))]
 		}
 		expect.Deep(t, "findings after "+history, got, want)
 	}
 	a := newAudit()
 	before, _ := auditKey(a, 5, "w+")
 	expect.Deep(t, "another key's value", a.check(5, before, 0, responseWith(6, 1)), corrupt)
-	expect.Deep(t, "a failed read", a.check(5, before, 0, &target.Result{Outcome: target.Failed}), fine)
+	expect.Deep(t, "a failed read", a.check(5, before, 0, &target.Result{Outcome: target.Failed}), noViolation)
 	auditKey(a, 5, "w+")
 	expect.Deep(t, "writes that overlap the read",
-		[]finding{a.check(5, before, 0, responseWith(5, 1)), a.check(5, before, 0, responseWith(5, 2))}, []finding{fine, fine})
+		[]violation{a.check(5, before, 0, responseWith(5, 1)), a.check(5, before, 0, responseWith(5, 2))},
+		[]violation{noViolation, noViolation})
 	a.writer++
 	expect.Deep(t, "an earlier run's value", a.check(5, before, 0, responseWith(5, 1)), stale)
 }
@@ -85,13 +87,13 @@ func TestAReadIsCheckedAgainstTheHistoryOfItsKey(t *testing.T) {
 func TestEachFindingHasItsOwnCounter(t *testing.T) {
 	a := newAudit()
 	before, ms := auditKey(a, 5, "w+w+w?w-w+")
-	for f, n := range map[finding]int{stale: 2, corrupt: 4, falseNotFound: 5, fine: 1} {
+	for f, n := range map[violation]int{stale: 2, corrupt: 4, falseNotFound: 5, noViolation: 1} {
 		for i := range n {
-			a.count(f, 5, before, ms, responseWith(5, 1), 1200*msec-time.Duration(i)*msec)
-			a.countBack(f, 5, before, 0)
+			a.countViolation(f, 5, before, ms, responseWith(5, 1), 1200*msec-time.Duration(i)*msec)
+			a.countReadBack(f, 5, before, 0)
 		}
 	}
-	a.checkBack(5, before, ms, responseWith(5, 2), 0)
+	a.checkReadBack(5, before, ms, responseWith(5, 2), 0)
 	expect.Deep(t, "audit", a.summary(), result.Audit{Enabled: true, AcknowledgedWrites: 3, InDoubtWrites: 1, StaleReads: 2, Corrupt: 2 * 4,
 		FalseNotFound: 5, Lost: 2 + 5 + 1, ReadBack: 1, StaleAgeMaxMS: 1200 - 500})
 	expect.Deep(t, "listed findings", []int{len(a.takeFindings()), len(a.takeFindings())}, []int{23, 0})
@@ -106,10 +108,10 @@ func TestACounterMustNotFallBelowItsAcknowledgedIncrements(t *testing.T) {
 		a := newAudit()
 		a.increments, a.counterKeys = true, true
 		for _, v := range values {
-			a.incremented(5, a.beginIncrement(5), &target.Result{Outcome: target.OK, Count: v}, 0)
+			a.endIncrement(5, a.beginIncrement(5), &target.Result{Outcome: target.OK, Count: v}, 0)
 		}
-		a.incremented(5, a.beginIncrement(5), &target.Result{Outcome: target.InDoubt}, 0)
-		a.incremented(5, a.beginIncrement(5), &target.Result{Outcome: target.Failed, Count: 1}, 0)
+		a.endIncrement(5, a.beginIncrement(5), &target.Result{Outcome: target.InDoubt}, 0)
+		a.endIncrement(5, a.beginIncrement(5), &target.Result{Outcome: target.Failed, Count: 1}, 0)
 		expect.Deep(t, fmt.Sprint(values), a.summary(),
 			result.Audit{Enabled: true, AcknowledgedWrites: int64(len(values)), InDoubtWrites: 1, Lost: lost, LostIncrements: lost})
 	}
@@ -127,15 +129,15 @@ func (n *evictionCount) Evicted(context.Context) (int64, error) { return int64(*
 
 func TestNoMoreRecordsAreExcusedThanWereEvicted(t *testing.T) {
 	a, evicted := newAudit(), evictionCount(100)
-	a.evicted.of = &evicted
+	a.evicted.evicter = &evicted
 	a.evicted.begin()
 	f := func(total evictionCount, want ...int64) {
 		t.Helper()
 		evicted = total
 		for range 5 {
-			a.countBack(falseNotFound, 5, 0, 0)
+			a.countReadBack(falseNotFound, 5, 0, 0)
 		}
-		a.count(falseNotFound, 5, 0, 0, nil, 0)
+		a.countViolation(falseNotFound, 5, 0, 0, nil, 0)
 		s := a.summary()
 		expect.Deep(t, "evicted, lost, evicted reads and false not-founds",
 			[]int64{s.Evicted, s.Lost, s.EvictedReads, s.FalseNotFound}, want)

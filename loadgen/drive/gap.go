@@ -8,9 +8,9 @@ import (
 	"headroom/loadgen/result"
 )
 
-// The window of a fault (design: definition of gap_ms), and how far around a
-// planned fault the per-millisecond record reaches: an injection that comes
-// up to a second early or late is still covered.
+// The gap of a fault (gap_ms) covers the operations intended from gapBefore before the fault to
+// gapAfter after it. The per-millisecond records reach gapSlack further in both directions, so that
+// they also cover a fault that is injected earlier or later than planned.
 const (
 	gapBefore = time.Second
 	gapAfter  = 5 * time.Second
@@ -20,35 +20,35 @@ const (
 // InGapWindow reports whether an operation intended at this time after a fault counts for its gap.
 func InGapWindow(after time.Duration) bool { return after >= -gapBefore && after < gapAfter }
 
-// instant is what happened to the operations intended in one millisecond.
-type instant struct {
-	worstUS         uint32 // longest response, a failed one counting its deadline
+// gapBucket summarizes the operations intended in one millisecond.
+type gapBucket struct {
+	worstUS         uint32 // the longest response time; a failure counts as at least its deadline
 	failed, inDoubt uint16
 	seen            bool
 }
 
-// gaps records response times per millisecond of intended start, for the
-// seconds around planned faults only. One per lane, under the lane's lock.
+// gaps records response times per millisecond of intended start, but only for the seconds around
+// planned faults. Each lane has one, guarded by lane.mu.
 type gaps struct {
-	seconds [][]instant // nil where nothing is planned
+	seconds [][]gapBucket // nil for seconds that are not near a planned fault
 }
 
-// newGaps covers the given planned instants of a run of length end.
+// newGaps returns the gaps for faults at the planned times in a run of length end.
 func newGaps(planned []time.Duration, end time.Duration) gaps {
-	g := gaps{seconds: make([][]instant, int(end/time.Second)+2)}
+	g := gaps{seconds: make([][]gapBucket, int(end/time.Second)+2)}
 	for _, at := range planned {
 		from := max(0, at-gapBefore-gapSlack)
 		to := min(end, at+gapAfter+gapSlack)
 		for s := from / time.Second; s <= to/time.Second; s++ {
 			if g.seconds[s] == nil {
-				g.seconds[s] = make([]instant, 1000)
+				g.seconds[s] = make([]gapBucket, 1000)
 			}
 		}
 	}
 	return g
 }
 
-func (g *gaps) at(intended time.Duration) *instant {
+func (g *gaps) at(intended time.Duration) *gapBucket {
 	ms := intended.Milliseconds()
 	if s := ms / 1000; ms >= 0 && s < int64(len(g.seconds)) && g.seconds[s] != nil {
 		return &g.seconds[s][ms%1000]
@@ -72,10 +72,9 @@ func (g *gaps) record(intended, response time.Duration, failed, inDoubt bool) {
 	}
 }
 
-// WaitsAround returns what became of the operations intended in each millisecond
-// of the windows around the given instants of the measured phase, in order of
-// time; milliseconds without an operation are left out. GapAround is made of
-// the same.
+// WaitsAround returns the per-millisecond data from which GapAround is computed, for faults at the
+// given times of the measured phase. The list is in order of time, and omits milliseconds in which
+// no operation was intended.
 func (r *Report) WaitsAround(faults []time.Duration) (list []result.Wait) {
 	if len(r.lanes) == 0 {
 		return nil
@@ -108,17 +107,16 @@ func (r *Report) WaitsAround(faults []time.Duration) (list []result.Wait) {
 	return list
 }
 
-// Gap is what the operations intended from 1 s before to 5 s after a fault
-// went through.
+// Gap summarizes the operations intended from 1 s before to 5 s after a fault.
 type Gap struct {
-	// Worst is the longest completion - intended start; Known is false when no
-	// operation was intended in the window or it was not recorded.
+	// Worst is the longest time from intended start to completion. Known is false if no operation
+	// was intended in the window, or if the window was not recorded.
 	Worst           time.Duration
 	Known           bool
 	Failed, InDoubt int64
 }
 
-// add widens o by the lane's record around the fault at at.
+// add merges the lane's records around a fault at the given time into o.
 func (g *gaps) add(o *Gap, at time.Duration) {
 	at = at.Truncate(time.Millisecond)
 	for t := at - gapBefore; t < at+gapAfter; t += time.Millisecond {

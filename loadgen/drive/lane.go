@@ -17,27 +17,28 @@ import (
 )
 
 const (
-	// batchMax is how many operations a lane submits before it flushes and
-	// looks at the clock, the stop flag and finished reads again.
-	batchMax = 64
-	// wakeMin is the least a lane sleeps: below it the timer costs more CPU
-	// than the lateness is worth (100 % of a core at 100,000 wakes a second).
-	wakeMin = 50 * time.Microsecond
-	// wakeMax bounds how long a lane does not notice a stop.
-	wakeMax = 100 * time.Millisecond
-	// abandonAfter is how long after its deadline an operation that the target
-	// never completed is given up. A target that does this has a bug.
+	// maxIssueBatch is how many operations a lane submits before it flushes and checks the clock, the
+	// stop flag and finished reads again.
+	maxIssueBatch = 64
+	// minSleep is a lane's shortest sleep. Shorter sleeps cost more CPU than the lower scheduling
+	// lag is worth: 100,000 wake-ups per second take a whole core.
+	minSleep = 50 * time.Microsecond
+	// maxSleep is a lane's longest sleep, and so bounds how long it takes to notice a stop.
+	maxSleep = 100 * time.Millisecond
+	// abandonAfter is how long after its deadline the lane abandons an operation that the target has
+	// not completed. Only a target with a bug causes this.
 	abandonAfter = time.Second
 	sweepEvery   = 250 * time.Millisecond
 )
 
+// stage is the progress of the operation in a slot.
 type stage uint8
 
 const (
 	idle     stage = iota
 	inFlight       // the last or only request of the operation is at the target
 	reading        // a read-modify-write's read is at the target
-	read           // its read is answered, its write not yet submitted
+	read           // a read-modify-write's read has returned, and its write is not yet submitted
 	queued         // a replayed operation waits for earlier ones on its key
 )
 
@@ -49,105 +50,104 @@ type slot struct {
 	beforeMS       uint32 // when its last write was acknowledged
 	write                 // zero unless the operation writes or deletes one record
 	increment      increment
-	mix            *stageMix // from which the kind was drawn
+	mix            *stageMix // the mix from which kind was drawn
 	skew           skewSample
-	size           int           // of the value written, or the first one of a batch
-	ttl            time.Duration // of a write or touch
+	size           int           // the size of the value written, or of the first value of a batch
+	ttl            time.Duration // the TTL of a write or touch
 	behind         uint32        // the slot that is queued after this one; see keyQueue
-	gen            uint32        // counts the uses, so that a late result is known as such
+	gen            uint32        // counts the uses of the slot, to detect the result of an earlier use
 	kind           workloads.Op
-	request        target.Kind // of a replay
-	keepTTL        bool        // of a replay
+	request        target.Kind // the request that a replay sends
+	keepTTL        bool        // a replayed request leaves the record's TTL unchanged
 	stage          stage
 	notFound       bool
-	held           bool    // it could not start when it was due, because too many operations were in flight
-	batch          []item  // of a batch or the fields of a hash; its memory goes with the slot
-	sample         *sample // nil unless its stages are asked for
+	held           bool    // the start was delayed by the in-flight limit, or by an earlier operation on the key
+	batch          []item  // the records of a batch or the fields of a hash; reused with the slot
+	sample         *sample // nil unless a latency breakdown was requested
 }
 
-// What may wake a sleeping lane.
+// The values of lane.wakeOn, which says which events wake the lane.
 const (
 	awake      = iota
-	onRead     // a read-modify-write can go on
+	onRead     // the lane waits for an arrival: wake it when a slot can be resumed
 	onAnything // any completion: the lane is blocked
 )
 
-// lane issues its share of the load on one goroutine. Completions come on
-// others. Lock order: lane.issuing, lane.mu, audit.mu. The target is never called
-// under the last two.
+// lane issues its share of the load on one goroutine. Completions arrive on other goroutines.
+// The lock order is lane.issuing, lane.mu, audit.mu. The target is never called while one of the
+// last two is held.
 type lane struct {
-	d      *Driver
-	door   target.Lane
-	bursts bool // see useBursts
+	d          *Driver
+	targetLane target.Lane
+	bursts     bool // see useBursts
 
 	// issuing guards the fields from here to mu. The lane's goroutine releases it only in
 	// sleepBlocked, so that afterBurst can issue operations meanwhile.
-	issuing sync.Mutex
-	ahead   keyBuffer
-	timer   *timer.Timer
-	sched   pace.Schedule // nil in closed loop
-	replay  *replayer     // nil unless sched replays a trace
-	chooser keys.Chooser
-	pick    *rand.Rand // kinds, keys, scan lengths
-	mixes   []stageMix // the present one first; the issuing goroutine's
-	stages  []stageMix // all mixes
-	window  window
-	op      target.Op // scratch of the issuing goroutine
-	buf     []byte
-	batch   batchScratch
-	found   []target.Result // one for each field of the workload's records, guarded by mu; nil without fields
-	next    time.Duration   // intended start of the next arrival
-	held    int             // kind of an operation that could not start yet, or -1
-	heldKey uint64          // 1 + the key of an operation that could not start, or 0
-	sample  *sample         // of the held operation
-	stopped bool            // a stop was noticed and the window's end moved
-	wake    chan struct{}   // capacity 1: wakes a lane that sleeps without the timer
-	tick    *time.Ticker    // of wakeMax: bounds such a sleep
-	offered [workloads.Ops][]uint32
+	issuing      sync.Mutex
+	ahead        keyBuffer
+	timer        *timer.Timer
+	sched        pace.Schedule // nil in closed loop
+	replay       *replayer     // nil unless sched replays a trace
+	chooser      keys.Chooser
+	rng          *rand.Rand // kinds, keys, scan lengths
+	mixes        []stageMix // the suffix of stages that starts with the current mix
+	stages       []stageMix // the operation mix of each stage of the workload
+	window       window
+	op           target.Op // reused for each request
+	buf          []byte
+	batch        batchScratch
+	fieldResults []target.Result // one for each field of the workload's records, guarded by mu; nil without fields
+	next         time.Duration   // intended start of the next arrival
+	heldKind     int             // kind of an operation that could not start yet, or -1
+	heldKey      uint64          // 1 + the key of an operation that could not start, or 0
+	sample       *sample         // the latency breakdown of the operation that could not start, or nil
+	stopped      bool            // a stop was noticed and the window's end moved
+	wake         chan struct{}   // capacity 1: wakes a lane that sleeps without the timer
+	tick         *time.Ticker    // ends such a sleep every maxSleep
+	offered      [workloads.Ops][]uint32
 
 	sinceSample [workloads.Ops]int
-	classified  uint64 // measured operations; see classify
-	writes      uint32 // to keys that are not audited
+	classified  uint64 // counts the measured operations offered to classifyKey
+	writes      uint32 // supplies the sequence numbers of writes to keys that are not audited
 
-	freeAt  time.Duration  // arrivals due before it were held back
-	precise *pace.Precise  // nil: the timer
-	late1   *hdr.Histogram // lateness of all operations; the collector's
+	unblockedAt time.Duration  // when the lane was last unblocked; arrivals due earlier were held back
+	precise     *pace.Precise  // nil if the lane sleeps on timer
+	lag         *hdr.Histogram // the scheduling lag of all operations; owned by the collector
 
-	mu       sync.Mutex // guards all below
-	slots    []slot
-	free     []uint32
-	again    []uint32 // slots for resume: in stage read, or queued and now first in line
-	resting  rests    // closed clients that think
-	doneN    uint64   // completions so far
-	wakeOn   int
-	deferred int // completions that afterBurst will act on
-	second   laneSecond
-	now      *laneInterval // being recorded into
-	spare    *laneInterval // empty, for the next swap
-	delivery delivery
-	gaps     gaps
-	sites    sites
-	late     int64 // results of operations already given up
+	mu          sync.Mutex // guards all below
+	slots       []slot
+	free        []uint32
+	resumable   []uint32   // slots for resume: in stage read, or queued and now first in line
+	thinking    thinkQueue // closed-loop clients in their think time
+	completions uint64     // the number of operations completed so far
+	wakeOn      int
+	deferred    int // completions that afterBurst will act on
+	second      laneSecond
+	current     *laneInterval // receives the latencies of the current second
+	spare       *laneInterval // empty, for the next swap
+	delivery    delivery
+	gaps        gaps
+	sites       sites
+	lateResults int64 // the number of results for operations that were already abandoned
 }
 
-// laneSecond is what a lane counts anew every second.
+// laneSecond holds a lane's counters for one second.
 type laneSecond struct {
-	peak   int   // the most in flight
+	peak   int   // the highest number of operations in flight
 	queued int64 // times that the in-flight limit or ErrFull held arrivals back
 	shed   int64 // arrivals that never started
 
 	timeline result.TimelineRow
 }
 
-// window is the time of a run on the driver's clock: arrivals from start on,
-// measured from measured on, ending before end.
+// window holds the times of a run on the driver's clock. Arrivals lie in [start, end), and those in
+// [measured, end) are measured.
 type window struct {
 	start, measured, end time.Duration
 }
 
-// run issues operations until the window ends, which a stop moves to now, then
-// waits for the rest. What could not start within a deadline after the end
-// never does.
+// run issues operations until the window ends, then waits for those in flight. Setting stop ends
+// the window at once. Arrivals that cannot start within one deadline after the end are shed.
 func (l *lane) run(stop *atomic.Bool) {
 	if l.d.cfg.Precise {
 		l.precise = pace.NewPrecise(l.d.clock)
@@ -158,7 +158,7 @@ func (l *lane) run(stop *atomic.Bool) {
 	for {
 		now := l.d.clock.Now()
 		l.mu.Lock()
-		seen := l.doneN
+		seen := l.completions
 		l.mu.Unlock()
 		l.resume()
 		if stop.Load() && !l.stopped {
@@ -172,19 +172,19 @@ func (l *lane) run(stop *atomic.Bool) {
 		if !blocked {
 			blocked = !l.issueDue(now)
 		}
-		l.door.Flush()
+		l.targetLane.Flush()
 		if now-lastSweep > sweepEvery {
 			lastSweep = now
-			l.sweep(now)
+			l.abandonOverdue(now)
 		}
-		if (overrun || l.exhausted()) && l.quiet() {
+		if (overrun || l.exhausted()) && l.drained() {
 			l.shed()
 			return
 		}
 		if blocked || l.exhausted() {
 			l.sleepBlocked(seen)
 			if l.sched != nil && l.next < l.window.end {
-				l.freeAt = l.d.clock.Now()
+				l.unblockedAt = l.d.clock.Now()
 			}
 		} else if l.next > now {
 			l.sleepUntil(l.next, now)
@@ -195,12 +195,12 @@ func (l *lane) run(stop *atomic.Bool) {
 // exhausted reports that every arrival of the window was issued.
 func (l *lane) exhausted() bool { return l.next >= l.window.end }
 
-// issueDue issues what is due at now, at most a batch. It returns false when
-// something is due and cannot start before a completion.
+// issueDue issues the operations that are due at now, at most maxIssueBatch. It returns false if an
+// operation is due but cannot start until another one completes.
 func (l *lane) issueDue(now time.Duration) bool {
-	for range batchMax {
+	for range maxIssueBatch {
 		if l.sched == nil {
-			l.next = l.ready(now)
+			l.next = l.nextClosedStart(now)
 		}
 		if l.next > now || l.next >= l.window.end {
 			return true
@@ -214,7 +214,8 @@ func (l *lane) issueDue(now time.Duration) bool {
 			}
 			return false
 		}
-		if now = sent; l.sched != nil {
+		now = sent
+		if l.sched != nil {
 			l.advance()
 		}
 	}
@@ -228,59 +229,58 @@ func (l *lane) advance() {
 	}
 }
 
-// ready gives the intended start of a closed loop's next operation: now, or
-// with a think time the end of the earliest rest, whose slot becomes free. With
-// all clients at the target it is now, too, and the operation finds no slot.
-func (l *lane) ready(now time.Duration) time.Duration {
+// nextClosedStart returns the intended start of a closed loop's next operation. Without think time
+// it is now. Otherwise it is the end of the earliest pause, whose slot is freed once that time has
+// come. If all clients are waiting for the target, it is now, and the operation finds no free slot.
+func (l *lane) nextClosedStart(now time.Duration) time.Duration {
 	if l.d.cfg.Think == 0 {
 		return now
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.free) > 0 { // not yet used once, or its operation could not start
+	if len(l.free) > 0 { // the slot was never used, or its operation could not start
 		return min(l.next, now)
 	}
-	r, ok := l.resting.first()
+	r, ok := l.thinking.first()
 	if !ok {
 		return now
 	}
 	if r.until <= now {
-		l.resting.drop()
+		l.thinking.drop()
 		l.free = append(l.free, r.slot)
 	}
 	return r.until
 }
 
-// sleepUntil waits for the next arrival or an answered read.
+// sleepUntil waits until the next arrival, or until a slot can be resumed.
 func (l *lane) sleepUntil(next, now time.Duration) {
 	if l.precise != nil {
 		l.precise.Until(next)
 		return
 	}
-	if l.timer.Arm(min(max(next-now, wakeMin), wakeMax)) != nil {
+	if l.timer.Arm(min(max(next-now, minSleep), maxSleep)) != nil {
 		return
 	}
-	// The timer is armed before wakeOn is set: a callback that sees wakeOn
-	// arms it to go off at once, and nothing replaces that.
+	// The timer is armed before wakeOn is set. A completion that sees wakeOn re-arms the timer to
+	// fire at once, and this order ensures that the lane does not overwrite that.
 	l.mu.Lock()
-	if len(l.again) > 0 {
+	if len(l.resumable) > 0 {
 		l.mu.Unlock()
 		return
 	}
 	l.wakeOn = onRead
 	l.mu.Unlock()
-	_ = l.timer.Wait() // fails only when closed, which nobody does before run returns
+	_ = l.timer.Wait() // fails only if the timer is closed, which happens after run returns
 	l.mu.Lock()
 	l.wakeOn = awake
 	l.mu.Unlock()
 }
 
-// sleepBlocked waits for any completion after the first seen ones. It goes
-// through a channel instead of the timer: the goroutine that completes hands
-// over within a microsecond and without a system call.
+// sleepBlocked waits until more than seen operations have completed. It uses a channel instead of
+// the timer, because a channel wakes the lane within a microsecond and without a system call.
 func (l *lane) sleepBlocked(seen uint64) {
 	l.mu.Lock()
-	if len(l.again) > 0 || l.doneN != seen {
+	if len(l.resumable) > 0 || l.completions != seen {
 		l.mu.Unlock()
 		return
 	}
@@ -297,19 +297,18 @@ func (l *lane) sleepBlocked(seen uint64) {
 	l.mu.Unlock()
 }
 
-// quiet reports that nothing is in flight.
-func (l *lane) quiet() bool {
+// drained reports whether no operation is in flight.
+func (l *lane) drained() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.busyLocked() == 0
 }
 
 // busyLocked counts the operations in flight.
-func (l *lane) busyLocked() int { return len(l.slots) - len(l.free) - l.resting.n }
+func (l *lane) busyLocked() int { return len(l.slots) - len(l.free) - l.thinking.n }
 
-// draw picks the kind of the operation intended at the given instant by the
-// mix of its stage.
-func (l *lane) draw(intended time.Duration) workloads.Op {
+// drawKind picks the kind of an operation from the mix that applies at its intended start.
+func (l *lane) drawKind(intended time.Duration) workloads.Op {
 	if l.replay != nil {
 		return l.replay.request.Op
 	}
@@ -317,7 +316,7 @@ func (l *lane) draw(intended time.Duration) workloads.Op {
 		l.mixes = l.mixes[1:]
 	}
 	m := &l.mixes[0]
-	u := l.pick.Float64() * 100
+	u := l.rng.Float64() * 100
 	for op := range workloads.Ops {
 		if u < m.cumul[op] {
 			return op
@@ -326,8 +325,8 @@ func (l *lane) draw(intended time.Duration) workloads.Op {
 	return m.last
 }
 
-// issue starts one operation intended at the given instant. ok is false when
-// it cannot start before some completion; then it is tried again first.
+// issue starts one operation with the given intended start. ok is false if the operation cannot
+// start until another one completes; the next call then retries it.
 func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 	l.mu.Lock()
 	if len(l.free) == 0 {
@@ -339,40 +338,49 @@ func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 	l.second.peak = max(l.second.peak, l.busyLocked())
 	gen, batch := l.slots[i].gen+1, l.slots[i].batch[:0]
 	l.mu.Unlock()
-	if l.held < 0 {
-		l.held = int(l.draw(intended))
-		l.count(workloads.Op(l.held), intended)
-		l.sample = l.sampling(workloads.Op(l.held))
+	if l.heldKind < 0 {
+		l.heldKind = int(l.drawKind(intended))
+		l.countOffered(workloads.Op(l.heldKind), intended)
+		l.sample = l.maybeSample(workloads.Op(l.heldKind))
 	}
-	s := slot{kind: workloads.Op(l.held), intended: intended, gen: gen, stage: inFlight, batch: batch, sample: l.sample, held: intended < l.freeAt,
-		mix: &l.mixes[0], ttl: l.d.cfg.Workload.TTL}
+	s := slot{
+		kind:     workloads.Op(l.heldKind),
+		intended: intended,
+		gen:      gen,
+		stage:    inFlight,
+		batch:    batch,
+		sample:   l.sample,
+		held:     intended < l.unblockedAt,
+		mix:      &l.mixes[0],
+		ttl:      l.d.cfg.Workload.TTL,
+	}
 	if s.kind == workloads.ReadModifyWrite {
 		s.stage = reading
 	}
-	l.choose(&s)
+	l.chooseKey(&s)
 	l.prepare(i, &s)
 	s.sent = l.d.clock.Now()
 	l.mu.Lock()
 	l.slots[i] = s
-	first := l.enterLocked(i)
+	first := l.acquireKeyLocked(i)
 	l.mu.Unlock()
 	var err error
 	if first {
-		err = l.door.Submit(&l.op)
+		err = l.targetLane.Submit(&l.op)
 	}
 	if err == target.ErrFull {
-		l.unwrite(&s)
+		l.withdrawWrites(&s)
 		l.release(i)
 		return 0, false
 	} else if err != nil {
-		l.refuse(err)
+		l.failRejected(err)
 	}
-	l.held, l.heldKey, l.sample = -1, 0, nil
+	l.heldKind, l.heldKey, l.sample = -1, 0, nil
 	return s.sent, true
 }
 
-// count counts an arrival as offered in the second of its intended start.
-func (l *lane) count(kind workloads.Op, intended time.Duration) {
+// countOffered counts an arrival as offered in the second of its intended start.
+func (l *lane) countOffered(kind workloads.Op, intended time.Duration) {
 	if t := intended - l.window.measured; t >= 0 {
 		if s := int(t / time.Second); s < len(l.offered[kind]) {
 			l.offered[kind][s]++
@@ -380,9 +388,9 @@ func (l *lane) count(kind workloads.Op, intended time.Duration) {
 	}
 }
 
-// choose picks the slot's key and registers a write with the audit. An operation that the
+// chooseKey picks the slot's key and registers a write with the audit. An operation that the
 // target did not accept keeps its key.
-func (l *lane) choose(s *slot) {
+func (l *lane) chooseKey(s *slot) {
 	n := l.d.records.size.Load()
 	switch {
 	case l.replay != nil:
@@ -397,9 +405,9 @@ func (l *lane) choose(s *slot) {
 		s.key = l.nextKey(n)
 	}
 	if s.kind != workloads.Insert && l.replay == nil {
-		s.skew = l.classify(s.key, n, s.intended)
+		s.skew = l.classifyKey(s.key, n, s.intended)
 	}
-	if l.found != nil {
+	if l.fieldResults != nil {
 		l.chooseFields(s)
 		return
 	}
@@ -416,52 +424,52 @@ func (l *lane) beginWrite(key uint64, del bool) write {
 	w := l.d.table.begin(key, del)
 	if !w.audited { // the sequence still decides the size and content of the value
 		l.writes++
-		w.seq = 1 + l.writes%seqMax
+		w.seq = 1 + l.writes%maxSeq
 	}
-	if s := l.d.audit.linear; w.overlaps && s.Sampled(key) {
+	if s := l.d.audit.histories; w.overlaps && s.Sampled(key) {
 		s.Close(key, l.d.clock.Now(), w.seq-1)
 	}
 	return w
 }
 
-// unwrite withdraws the writes of an operation that was never sent.
-func (l *lane) unwrite(s *slot) {
+// withdrawWrites withdraws the writes of an operation that was never sent.
+func (l *lane) withdrawWrites(s *slot) {
 	if s.seq > 0 {
-		l.d.audit.wrote(s.key, s.write, target.Failed, s.sent)
+		l.d.audit.endWrite(s.key, s.write, target.Failed, s.sent)
 	}
 	for i := range s.batch {
 		if it := &s.batch[i]; it.seq > 0 {
-			l.d.audit.wrote(it.key, it.write, target.Failed, s.sent)
+			l.d.audit.endWrite(it.key, it.write, target.Failed, s.sent)
 		}
 	}
 	l.heldKey = s.key + 1
 }
 
-// release gives back slot i, which was not submitted.
+// release frees slot i, whose operation was not submitted.
 func (l *lane) release(i uint32) {
 	l.mu.Lock()
 	l.slots[i].stage = idle
-	l.leaveLocked(l.slots[i].key)
+	l.releaseKeyLocked(l.slots[i].key)
 	l.free = append(l.free, i)
 	l.mu.Unlock()
 }
 
-// prepare makes l.op the slot's next request: its read, or else its only
-// request or the write that follows the read.
+// prepare fills l.op with the slot's next request. A read-modify-write has two requests, and every
+// other operation has one.
 func (l *lane) prepare(i uint32, s *slot) {
 	o := &l.op
 	*o = target.Op{Key: s.key, Token: uint64(s.gen)<<32 | uint64(i), Budget: l.d.cfg.Deadline, Sample: s.sample != nil}
 	switch {
 	case l.replay != nil:
 		l.prepareReplay(s)
-	case l.found != nil && len(s.batch) > 0:
+	case l.fieldResults != nil && len(s.batch) > 0:
 		l.prepareFields(s)
 	case s.stage == reading || s.kind == workloads.Get:
 		o.Kind = target.Read
-		l.look(s.key)
+		l.updateHistory(s.key)
 		s.before, s.beforeMS = l.d.table.load(s.key)
 	case s.kind == workloads.Scan:
-		o.Kind, o.ScanLen = target.Scan, 1+l.pick.IntN(l.d.cfg.Workload.ScanLength)
+		o.Kind, o.ScanLen = target.Scan, 1+l.rng.IntN(l.d.cfg.Workload.ScanLength)
 	case s.kind == workloads.Delete:
 		o.Kind = target.Delete
 	case s.kind == workloads.Operate:
@@ -473,7 +481,8 @@ func (l *lane) prepare(i uint32, s *slot) {
 	default:
 		h := header{writer: l.d.audit.writer, seq: s.seq, key: s.key, intended: l.d.clock.Wall(s.intended).UnixNano()}
 		s.size = l.d.filler.sizeOf(h)
-		o.Kind, o.TTL, o.Value = target.Write, s.ttl, l.d.filler.putSized(l.buf[:s.size], h)
+		o.Kind, o.TTL = target.Write, s.ttl
+		o.Value = l.d.filler.putSized(l.buf[:s.size], h)
 	}
 }
 
@@ -482,43 +491,44 @@ func (l *lane) prepare(i uint32, s *slot) {
 func (l *lane) resume() {
 	for {
 		l.mu.Lock()
-		if len(l.again) == 0 {
+		if len(l.resumable) == 0 {
 			l.mu.Unlock()
 			return
 		}
-		i := l.again[len(l.again)-1]
-		l.again = l.again[:len(l.again)-1]
+		i := l.resumable[len(l.resumable)-1]
+		l.resumable = l.resumable[:len(l.resumable)-1]
 		s := &l.slots[i]
 		waited := s.stage
-		if s.stage = inFlight; waited == queued && !l.dequeueLocked(i, s) {
+		s.stage = inFlight
+		if waited == queued && !l.dequeueLocked(i, s) {
 			l.mu.Unlock()
 			continue
 		}
 		l.prepare(i, s)
 		l.mu.Unlock()
-		err := l.door.Submit(&l.op)
+		err := l.targetLane.Submit(&l.op)
 		if err == target.ErrFull {
 			l.mu.Lock()
 			s.stage = waited
-			l.again = append(l.again, i)
+			l.resumable = append(l.resumable, i)
 			l.mu.Unlock()
 			return
 		}
 		if err != nil {
-			l.refuse(err)
+			l.failRejected(err)
 		}
 	}
 }
 
-// refuse ends the operation of l.op, which a closed target did not take.
-func (l *lane) refuse(err error) {
+// failRejected fails the operation in l.op, which a closed target has rejected.
+func (l *lane) failRejected(err error) {
 	l.complete(&target.Result{Token: l.op.Token, Outcome: target.Failed, Err: err})
 }
 
 // shed counts the arrivals that were due and never started as failed: they are
 // part of the offered load.
 func (l *lane) shed() {
-	if l.heldKey > 0 && workloads.Op(l.held) == workloads.Insert {
+	if l.heldKey > 0 && workloads.Op(l.heldKind) == workloads.Insert {
 		l.d.records.inserted(l.heldKey - 1)
 	}
 	if l.sched == nil {
@@ -527,12 +537,12 @@ func (l *lane) shed() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for ; l.next < l.window.end; l.advance() {
-		kind := workloads.Op(l.held)
-		if l.held < 0 {
-			kind = l.draw(l.next)
-			l.count(kind, l.next)
+		kind := workloads.Op(l.heldKind)
+		if l.heldKind < 0 {
+			kind = l.drawKind(l.next)
+			l.countOffered(kind, l.next)
 		}
-		l.held = -1
+		l.heldKind = -1
 		l.recordLocked(&slot{kind: kind, intended: l.next, sent: -1}, target.Failed, l.next, 0)
 		l.second.shed++
 	}

@@ -26,7 +26,9 @@ func (d *Driver) Load(ctx context.Context, progress func(BulkProgress)) error {
 
 // LoadFrom is Load for a target that already holds the records below from. Unless checkpoint
 // is nil, it is called from time to time with the number of records that are complete.
-func (d *Driver) LoadFrom(ctx context.Context, from uint64, progress func(BulkProgress), checkpoint func(loaded uint64) error) error {
+func (d *Driver) LoadFrom(
+	ctx context.Context, from uint64, progress func(BulkProgress), checkpoint func(loaded uint64) error,
+) error {
 	d.audit.evicted.begin()
 	n := uint64(d.cfg.Workload.Records)
 	d.records.reset(n)
@@ -42,14 +44,16 @@ func (d *Driver) LoadFrom(ctx context.Context, from uint64, progress func(BulkPr
 		to := min(n, from+step)
 		err = d.loadRange(ctx, from, to, d.cfg.Workload.TTL, func(p BulkProgress) {
 			done := int64(from) + p.Done
-			if p = (BulkProgress{Done: done, Total: int64(n)}); done > int64(resumed) {
+			p = BulkProgress{Done: done, Total: int64(n)}
+			if done > int64(resumed) {
 				p.Left = time.Duration(float64(d.clock.Now()-began) / float64(done-int64(resumed)) * float64(p.Total-done))
 			}
 			if progress != nil {
 				progress(p)
 			}
 		})
-		if from = to; err == nil && checkpoint != nil {
+		from = to
+		if err == nil && checkpoint != nil {
 			err = checkpoint(to)
 		}
 	}
@@ -131,7 +135,7 @@ func (d *Driver) loadBatch() int {
 	return max(1, min(b.LoadBatch(), loadBytes/int(max(1, d.cfg.Workload.ValueSize.Max))))
 }
 
-// loadJob writes a range of keys per lane; at is touched by its lane only.
+// loadJob writes one range of keys per lane. Only lane i uses at[i].
 type loadJob struct {
 	d       *Driver
 	ttl     time.Duration
@@ -154,16 +158,17 @@ func (j *loadJob) prepare(op *target.Op, it *bulkItem, buf []byte) {
 	}
 	it.write = j.d.table.begin(it.key, false)
 	op.Kind, op.TTL = target.Write, j.ttl
-	op.Value = j.d.filler.put(buf, header{writer: j.d.audit.writer, seq: it.seq, key: it.key, intended: time.Now().UnixNano()})
+	h := header{writer: j.d.audit.writer, seq: it.seq, key: it.key, intended: time.Now().UnixNano()}
+	op.Value = j.d.filler.put(buf, h)
 }
 
 func (j *loadJob) done(it *bulkItem, r *target.Result) bool {
 	now := j.d.clock.Now()
 	for i := range it.fields {
-		j.d.audit.wrote(it.fields[i].key, it.fields[i].write, r.Outcome, now)
+		j.d.audit.endWrite(it.fields[i].key, it.fields[i].write, r.Outcome, now)
 	}
 	if len(it.fields) == 0 {
-		j.d.audit.wrote(it.key, it.write, r.Outcome, now)
+		j.d.audit.endWrite(it.key, it.write, r.Outcome, now)
 	}
 	if r.Err != nil {
 		j.d.errs.note(r.Err)

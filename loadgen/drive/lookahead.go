@@ -21,14 +21,14 @@ func (l *lane) nextKey(n uint64) uint64 {
 	b := &l.ahead
 	if len(b.left) == 0 {
 		if l.d.cfg.Workload.Issues(workloads.Insert) {
-			return l.chooser.Next(l.pick, n)
+			return l.chooser.Next(l.rng, n)
 		}
 		b.left = b.keys[:]
 		for i := range b.left {
-			b.left[i] = l.chooser.Next(l.pick, n)
+			b.left[i] = l.chooser.Next(l.rng, n)
 		}
 		l.d.table.prefetch(&b.keys)
-		if p, ok := l.door.(target.Prefetcher); ok {
+		if p, ok := l.targetLane.(target.Prefetcher); ok {
 			p.Prefetch(b.left)
 		}
 	}

@@ -24,16 +24,16 @@ func (d *Driver) ReadBack(ctx context.Context, budget time.Duration, progress fu
 	if d.audit.increments && d.audit.counterKeys {
 		kinds = []target.Kind{target.ReadCounter, kinds[0]}
 	}
-	var jobs []*backJob
+	var jobs []*readBackJob
 	total := int64(0)
 	for _, kind := range kinds {
-		j := &backJob{d: d, kind: kind, n: n, mix: keys.NewScramble(n, d.cfg.Seed)}
+		j := &readBackJob{d: d, kind: kind, n: n, mix: keys.NewScramble(n, d.cfg.Seed)}
 		for i := range n {
 			id := d.table.id(i)
 			if written, _ := j.written(id); written {
 				total++
 			}
-			if leads, _ := j.leads(id); leads {
+			if leads, _ := j.isFirstField(id); leads {
 				j.total++
 			}
 		}
@@ -53,8 +53,8 @@ func (d *Driver) ReadBack(ctx context.Context, budget time.Duration, progress fu
 	return nil
 }
 
-// backJob reads records or counter keys. It hands out keys in two passes over the table.
-type backJob struct {
+// readBackJob reads records or counter keys. It hands out keys in two passes over the table.
+type readBackJob struct {
 	d        *Driver
 	kind     target.Kind
 	n        uint64 // positions in the table
@@ -67,13 +67,13 @@ type backJob struct {
 }
 
 // readsCounters reports whether the job's responses carry counters.
-func (j *backJob) readsCounters() bool {
+func (j *readBackJob) readsCounters() bool {
 	return j.d.audit.increments && j.d.audit.counterKeys == (j.kind == target.ReadCounter)
 }
 
 // written reports whether the job has anything to check at key, and whether the key changed
 // after the load.
-func (j *backJob) written(key uint64) (written, changed bool) {
+func (j *readBackJob) written(key uint64) (written, changed bool) {
 	if j.readsCounters() && j.d.table.counterOf(key).epoch > 0 {
 		return true, true
 	}
@@ -81,9 +81,9 @@ func (j *backJob) written(key uint64) (written, changed bool) {
 	return j.kind != target.ReadCounter && e.acked() > 0, e.submitted() > 1
 }
 
-// leads reports whether id is the first of its record's fields that the job has to check, so
-// that each record is read once, and whether any of the fields changed after the load.
-func (j *backJob) leads(id uint64) (leads, changed bool) {
+// isFirstField reports whether id is the first of its record's fields that the job has to check, so
+// that each record is read once. It also reports whether any of the fields changed after the load.
+func (j *readBackJob) isFirstField(id uint64) (leads, changed bool) {
 	if leads, changed = j.written(id); !leads {
 		return false, false
 	}
@@ -99,25 +99,26 @@ func (j *backJob) leads(id uint64) (leads, changed bool) {
 	return true, changed
 }
 
-func (j *backJob) next(int) (uint64, bool) {
+func (j *readBackJob) next(int) (uint64, bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for j.at < 2*j.n && j.d.clock.Now() < j.deadline {
-		id, first := j.d.table.id(j.mix.Map(j.at%j.n)), j.at < j.n
+		id := j.d.table.id(j.mix.Map(j.at % j.n))
+		first := j.at < j.n // the first pass reads the changed keys
 		j.at++
-		if leads, changed := j.leads(id); leads && changed == first {
+		if leads, changed := j.isFirstField(id); leads && changed == first {
 			return id & keyMask, true
 		}
 	}
 	return 0, false
 }
 
-func (j *backJob) prepare(op *target.Op, it *bulkItem, _ []byte) {
+func (j *readBackJob) prepare(op *target.Op, it *bulkItem, _ []byte) {
 	it.before, it.ackedMS = j.d.table.load(it.key)
 	op.Kind = j.kind
 }
 
-func (j *backJob) done(it *bulkItem, r *target.Result) bool {
+func (j *readBackJob) done(it *bulkItem, r *target.Result) bool {
 	a, now := j.d.audit, j.d.clock.Now()
 	if r.Outcome != target.OK && r.Outcome != target.NotFound {
 		if now < j.deadline {
@@ -135,7 +136,7 @@ func (j *backJob) done(it *bulkItem, r *target.Result) bool {
 	case target.ReadCounter:
 		a.readBack.Add(1)
 	case target.Read:
-		a.checkBack(it.key, it.before, it.ackedMS, r, now)
+		a.checkReadBack(it.key, it.before, it.ackedMS, r, now)
 	default:
 		found := make([]target.Result, j.d.table.fields)
 		splitFields(found, r)
@@ -143,16 +144,16 @@ func (j *backJob) done(it *bulkItem, r *target.Result) bool {
 			id := fieldID(it.key, i)
 			if written, _ := j.written(id); written {
 				before, ackedMS := j.d.table.load(id) // no write is in flight
-				a.checkBack(id, before, ackedMS, &found[i], now)
+				a.checkReadBack(id, before, ackedMS, &found[i], now)
 			}
 		}
 	}
 	return true
 }
 
-// checkBack audits the final read of a value or field.
-func (a *audit) checkBack(id uint64, before entry, ackedMS uint32, r *target.Result, now time.Duration) {
+// checkReadBack audits the final read of a value or field.
+func (a *audit) checkReadBack(id uint64, before entry, ackedMS uint32, r *target.Result, now time.Duration) {
 	a.readBack.Add(1)
-	a.saw(id, before, r)
-	a.countBack(a.check(id, before, ackedMS, r), id, before, now)
+	a.recordAmbiguous(id, before, r)
+	a.countReadBack(a.check(id, before, ackedMS, r), id, before, now)
 }

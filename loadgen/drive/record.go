@@ -15,7 +15,7 @@ type counts struct {
 	ok, failed, inDoubt, notFound int64
 	beyond                        int64         // completed, but after result.MaxLatency
 	busy                          time.Duration // the time at the target, whatever the outcome
-	// asked is the number of sampled operations that ended, and answered of those with known stages.
+	// asked counts the sampled operations that ended, and answered those whose stages the target reported.
 	asked, answered int64
 }
 
@@ -40,6 +40,7 @@ type cell struct {
 	hist [len(result.Kinds)]*hdr.Histogram // in the order of result.Kinds
 }
 
+// The indexes of cell.hist.
 const (
 	response = iota
 	service
@@ -83,20 +84,39 @@ func (c *cell) reset() {
 
 // operation summarises c for run.json.
 func (c *cell) operation() result.Operation {
-	return result.Operation{Count: c.ok + c.failed + c.inDoubt, OK: c.ok, Failed: c.failed, InDoubt: c.inDoubt,
-		NotFound: c.notFound, Response: result.Summarize(c.hist[response], c.infinite()),
-		Service: result.Summarize(c.hist[service], c.failed+c.inDoubt), Lateness: result.Summarize(c.hist[lateness], 0)}
+	return result.Operation{
+		Count:    c.ok + c.failed + c.inDoubt,
+		OK:       c.ok,
+		Failed:   c.failed,
+		InDoubt:  c.inDoubt,
+		NotFound: c.notFound,
+		Response: result.Summarize(c.hist[response], c.infinite()),
+		Service:  result.Summarize(c.hist[service], c.failed+c.inDoubt),
+		Lateness: result.Summarize(c.hist[lateness], 0),
+	}
 }
 
-// row is c as the line of second t of series.csv, offered still missing.
+// row returns c as the row of series.csv for second t. The caller fills in Offered.
 func (c *cell) row(t int, op string) result.SeriesRow {
-	return result.SeriesRow{TSec: t, Op: op, OK: c.ok, Failed: c.failed, InDoubt: c.inDoubt, NotFound: c.notFound,
-		ResponseP50US: c.micros(response, .5), ResponseP90US: c.micros(response, .9), ResponseP99US: c.micros(response, .99),
-		ResponseMaxUS: c.micros(response, 1), ServiceP99US: c.micros(service, .99), LatenessP99US: c.micros(lateness, .99),
-		StagesAsked: c.asked, StagesAnswered: c.answered}
+	return result.SeriesRow{
+		TSec:           t,
+		Op:             op,
+		OK:             c.ok,
+		Failed:         c.failed,
+		InDoubt:        c.inDoubt,
+		NotFound:       c.notFound,
+		ResponseP50US:  c.micros(response, .5),
+		ResponseP90US:  c.micros(response, .9),
+		ResponseP99US:  c.micros(response, .99),
+		ResponseMaxUS:  c.micros(response, 1),
+		ServiceP99US:   c.micros(service, .99),
+		LatenessP99US:  c.micros(lateness, .99),
+		StagesAsked:    c.asked,
+		StagesAnswered: c.answered,
+	}
 }
 
-// micros is a percentile in microseconds, NaN without samples.
+// micros returns quantile p of one histogram in microseconds, or NaN if it has no samples.
 func (c *cell) micros(kind int, p float64) float64 {
 	infinite := c.infinite()
 	if kind == lateness {

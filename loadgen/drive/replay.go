@@ -65,7 +65,8 @@ func (q *keyQueue) admits(kind workloads.Op) bool {
 }
 
 func (q *keyQueue) start(kind workloads.Op) {
-	q.inFlight, q.writing = q.inFlight+1, !kind.ReadsOne()
+	q.inFlight++
+	q.writing = !kind.ReadsOne()
 }
 
 func (d *Driver) newReplayer(lane, lanes int) *replayer {
@@ -95,19 +96,36 @@ func (r *Replay) scaleTTL(ttl time.Duration) time.Duration {
 
 // requestKinds maps the shape and the operation of a request to the target's operation.
 var requestKinds = [...][workloads.Ops]target.Kind{
-	trace.Value: {workloads.Get: target.Read, workloads.Put: target.Write, workloads.Delete: target.Delete, workloads.Operate: target.Operate,
-		workloads.Touch: target.Touch},
-	trace.Counter: {workloads.Get: target.ReadCounter, workloads.Put: target.WriteCounter, workloads.Delete: target.DeleteCounter,
-		workloads.Operate: target.Operate, workloads.Touch: target.TouchCounter},
-	trace.Hash: {workloads.Get: target.ReadHash, workloads.GetField: target.ReadFields, workloads.Put: target.WriteFields,
-		workloads.Update: target.WriteFields, workloads.Operate: target.IncrementField},
+	trace.Value: {
+		workloads.Get:     target.Read,
+		workloads.Put:     target.Write,
+		workloads.Delete:  target.Delete,
+		workloads.Operate: target.Operate,
+		workloads.Touch:   target.Touch,
+	},
+	trace.Counter: {
+		workloads.Get:     target.ReadCounter,
+		workloads.Put:     target.WriteCounter,
+		workloads.Delete:  target.DeleteCounter,
+		workloads.Operate: target.Operate,
+		workloads.Touch:   target.TouchCounter,
+	},
+	trace.Hash: {
+		workloads.Get:      target.ReadHash,
+		workloads.GetField: target.ReadFields,
+		workloads.Put:      target.WriteFields,
+		workloads.Update:   target.WriteFields,
+		workloads.Operate:  target.IncrementField,
+	},
 }
 
 // fill gives a slot the key, size, TTL and fields of the next request.
 func (r *replayer) fill(s *slot) {
 	q := &r.request
-	s.key, s.size, s.ttl, s.keepTTL = uint64(q.Key), int(q.Size), r.scaleTTL(q.TTL), q.KeepTTL
-	if s.request = requestKinds[q.Shape][q.Op]; q.Remove {
+	s.key, s.size = uint64(q.Key), int(q.Size)
+	s.ttl, s.keepTTL = r.scaleTTL(q.TTL), q.KeepTTL
+	s.request = requestKinds[q.Shape][q.Op]
+	if q.Remove {
 		s.request = target.DeleteFields
 	}
 	if q.Op == workloads.Touch && s.ttl == 0 && !q.KeepTTL {
@@ -123,7 +141,7 @@ func appendFields(items []item, q *trace.Request) []item {
 	return items
 }
 
-// prepareReplay makes l.op the request that fill has put into the slot.
+// prepareReplay fills l.op with the request that fill has put into the slot.
 func (l *lane) prepareReplay(s *slot) {
 	o := &l.op
 	o.Kind, o.TTL, o.KeepTTL = s.request, s.ttl, s.keepTTL
@@ -139,9 +157,9 @@ func (l *lane) prepareReplay(s *slot) {
 	o.Fields = l.batch.fields
 }
 
-// enterLocked reports whether slot i may be submitted now. If not, the slot waits for the
+// acquireKeyLocked reports whether slot i may be submitted now. If not, the slot waits for the
 // earlier operations on its key.
-func (l *lane) enterLocked(i uint32) bool {
+func (l *lane) acquireKeyLocked(i uint32) bool {
 	if l.replay == nil || l.replay.order == nil {
 		return true
 	}
@@ -155,23 +173,25 @@ func (l *lane) enterLocked(i uint32) bool {
 		} else {
 			l.slots[q.tail].behind = i
 		}
-		q.tail, q.waiting = i, q.waiting+1
+		q.tail = i
+		q.waiting++
 		s.stage, s.held = queued, true
 	}
 	l.replay.order[s.key] = q
 	return s.stage != queued
 }
 
-// leaveLocked ends an operation on key, and passes the operations that may follow it to resume.
-func (l *lane) leaveLocked(key uint64) {
+// releaseKeyLocked ends an operation on key, and passes the operations that may follow it to resume.
+func (l *lane) releaseKeyLocked(key uint64) {
 	if l.replay == nil || l.replay.order == nil {
 		return
 	}
 	q := l.replay.order[key]
-	for q.inFlight--; q.waiting > 0 && q.admits(l.slots[q.head].kind); q.waiting-- {
+	q.inFlight--
+	for ; q.waiting > 0 && q.admits(l.slots[q.head].kind); q.waiting-- {
 		s := &l.slots[q.head]
 		q.start(s.kind)
-		l.again = append(l.again, q.head)
+		l.resumable = append(l.resumable, q.head)
 		q.head = s.behind
 	}
 	if q.inFlight == 0 {
@@ -187,7 +207,8 @@ func (l *lane) leaveLocked(key uint64) {
 func (l *lane) dequeueLocked(i uint32, s *slot) bool {
 	now := l.d.clock.Now()
 	waited := now - s.sent
-	if s.sent = now; waited < l.d.cfg.Deadline {
+	s.sent = now
+	if waited < l.d.cfg.Deadline {
 		return true
 	}
 	l.d.errs.note(errWaitedForKey)
@@ -211,7 +232,8 @@ func (d *Driver) Preload(ctx context.Context, progress func(BulkProgress)) error
 // repeated, in which such keys would be missing from all later passes.
 func (d *Driver) ExpirePreloaded(ctx context.Context) error {
 	took := d.preloadTook
-	if d.preloadTook = 0; took == 0 || d.cfg.Replay.Loop || d.cfg.Replay.Trace.Info.Expiring == 0 {
+	d.preloadTook = 0
+	if took == 0 || d.cfg.Replay.Loop || d.cfg.Replay.Trace.Info.Expiring == 0 {
 		return nil
 	}
 	info := &d.cfg.Replay.Trace.Info
@@ -223,7 +245,8 @@ func (d *Driver) ExpirePreloaded(ctx context.Context) error {
 }
 
 func (d *Driver) runPreload(ctx context.Context, j *preloadJob, batch int, total int64, progress func(BulkProgress)) error {
-	if j.d = d; d.cfg.Workload.Issues(workloads.Operate) { // a batch cannot write counters
+	j.d = d
+	if d.cfg.Workload.Issues(workloads.Operate) { // a batch cannot write counters
 		batch = 1
 	}
 	err := d.bulk(ctx, j, batch, total, progress)
@@ -264,10 +287,12 @@ func (j *preloadJob) next(int) (uint64, bool) {
 }
 
 func (j *preloadJob) prepare(op *target.Op, it *bulkItem, buf []byte) {
-	q, h := j.request(it.key), header{writer: j.d.audit.writer, seq: 1, key: it.key, intended: time.Now().UnixNano()}
+	q := j.request(it.key)
+	h := header{writer: j.d.audit.writer, seq: 1, key: it.key, intended: time.Now().UnixNano()}
 	switch {
 	case j.start > 0:
-		if op.Kind = target.Touch; q.Shape == trace.Counter {
+		op.Kind = target.Touch
+		if q.Shape == trace.Counter {
 			op.Kind = target.TouchCounter
 		}
 		op.TTL = j.d.cfg.Replay.scaleTTL(q.TTL) + max(0, j.start-j.d.clock.Now())
@@ -287,12 +312,17 @@ func (j *preloadJob) done(_ *bulkItem, r *target.Result) bool {
 // maxHitRatioGap is by how much the hit ratio of a replay may differ from that of its trace.
 const maxHitRatioGap = 0.02
 
-// replayed warns if a replay has not reproduced the hit ratio of the traced system.
-func (v *verdicts) replayed() {
+// checkReplay warns if a replay has not reproduced the hit ratio of the traced system.
+func (v *verdicts) checkReplay() {
 	r := v.s.Replay
-	if r == nil || r.HitRatio == nil || r.Trace.HitRatio == nil || math.Abs(*r.HitRatio-*r.Trace.HitRatio) <= maxHitRatioGap {
+	if r == nil || r.HitRatio == nil || r.Trace.HitRatio == nil {
 		return
 	}
-	v.add(result.RuleReplay, result.Warn, "the hit ratio is %.1f %% in the replay and %.1f %% in the whole trace, so the load is not the original one; "+
-		"usual causes are evictions at the source or the target, and a replay that covers a part of the trace or repeats it", 100**r.HitRatio, 100**r.Trace.HitRatio)
+	if math.Abs(*r.HitRatio-*r.Trace.HitRatio) <= maxHitRatioGap {
+		return
+	}
+	v.add(result.RuleReplay, result.Warn,
+		"the hit ratio is %.1f %% in the replay and %.1f %% in the whole trace, so the load is not the original one; "+
+			"usual causes are evictions at the source or the target, and a replay that covers a part of the trace or repeats it",
+		100**r.HitRatio, 100**r.Trace.HitRatio)
 }

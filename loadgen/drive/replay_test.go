@@ -67,7 +67,8 @@ func replayInto(t *testing.T, s *shuffler, content string, deadline time.Duratio
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := New(Config{Workload: w, Target: s, Replay: &Replay{Trace: tr, Speed: 100}, Lanes: 2, Duration: time.Second, Deadline: deadline})
+	d, err := New(Config{Workload: w, Target: s, Replay: &Replay{Trace: tr, Speed: 100},
+		Lanes: 2, Duration: time.Second, Deadline: deadline})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,33 +2,33 @@ package drive
 
 import "time"
 
-// rest is the pause of a closed client, which holds a slot meanwhile.
-type rest struct {
+// thinkPause is the think time of a closed-loop client, which keeps its slot meanwhile.
+type thinkPause struct {
 	slot  uint32
 	until time.Duration
 }
 
-// rests are pauses in order of their ends, which is the order of their begins
-// since all are equally long: a ring of as many places as there are slots.
-type rests struct {
-	ring    []rest
+// thinkQueue holds pauses in the order in which they end. All are equally long, so it is a FIFO: a
+// ring buffer with one entry per slot.
+type thinkQueue struct {
+	ring    []thinkPause
 	head, n int
 }
 
-func (r *rests) add(x rest) {
+func (r *thinkQueue) add(x thinkPause) {
 	r.ring[(r.head+r.n)%len(r.ring)] = x
 	r.n++
 }
 
-// first is the one that ends first; false when nobody rests.
-func (r *rests) first() (rest, bool) {
+// first returns the pause that ends first, or false if the queue is empty.
+func (r *thinkQueue) first() (thinkPause, bool) {
 	if r.n == 0 {
-		return rest{}, false
+		return thinkPause{}, false
 	}
 	return r.ring[r.head], true
 }
 
-func (r *rests) drop() {
+func (r *thinkQueue) drop() {
 	r.head = (r.head + 1) % len(r.ring)
 	r.n--
 }

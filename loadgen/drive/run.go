@@ -14,54 +14,54 @@ import (
 	"headroom/loadgen/runstats"
 )
 
-// Sink takes what a Run produces while it runs; *result.Writer is one. Its
-// methods are called by one goroutine.
+// Sink receives the histograms of a Run as they are produced. *result.Writer implements it. Only
+// one goroutine calls its methods.
 type Sink interface {
 	// Interval is called once per second, operation and kind of the measured phase.
 	Interval(op string, kind result.Kind, h *hdr.Histogram, from, to time.Time)
 }
 
-// Progress is what a Run has done so far, once a second.
+// Progress describes the state of a Run. It is reported once a second.
 type Progress struct {
-	// Second is the second of the measured phase that ended, negative in the
-	// warm-up; beyond the end only stragglers come in.
+	// Second is the second of the measured phase that has just ended. It is negative during the
+	// warm-up. Seconds after the end of the phase contain only stragglers.
 	Second  int
 	Elapsed time.Duration // since the start of the measured phase, negative before
 	Left    time.Duration
-	// Of the last second, all operations together. P99US is NaN without any
-	// and +Inf when failed operations reach it; of the warm-up, nothing is known.
+	// The counts and percentiles cover all operations of the last second. P99US is NaN if there were
+	// none, and +Inf if the percentile falls on a failed one. Warm-up operations are not included.
 	OK, Failed, InDoubt int64
 	P50US, P99US        float64
 	InFlight            int
 	Audit               result.Audit
-	Findings            []Finding        // new ones
+	Findings            []Finding        // the violations found since the last report
 	Errors              map[string]int64 // how often each error has occurred so far
 	// SLO counts, per Config.SLO, the operations of the measured phase so far.
 	SLO []SLOCount
-	// Lanes is what the lanes counted in the second.
+	// Lanes holds the lanes' counters for the last second.
 	Lanes LanesSecond
 	// Series has the second's row of each operation, without Offered. It is valid during the call.
 	Series []result.SeriesRow
 }
 
-// LanesSecond is what all lanes together counted in a second.
+// LanesSecond holds the counters of all lanes for one second.
 type LanesSecond struct {
-	InFlightPeak int   // sum of the lanes' highest
-	Queued       int64 // times that arrivals were held back
-	Shed         int64 // arrivals that never started
-	InFlightSec  float64
-	LookedSec    float64       // InFlightSec was sampled over these seconds
-	Looks        int64         // in so many samples
-	Target       time.Duration // that the operations which ended were at the target
+	InFlightPeak int           // the sum of each lane's peak number of operations in flight
+	Queued       int64         // the number of times that arrivals were held back
+	Shed         int64         // the number of arrivals that never started
+	InFlightSec  float64       // the sampled number of operations in flight, integrated over time
+	LookedSec    float64       // the seconds that the samples of InFlightSec cover
+	Looks        int64         // the number of those samples
+	Target       time.Duration // the total service time of the operations that ended
 }
 
-// SLOCount is how many of the operations that a limit is for were beyond it,
-// and how many would have been by service time alone.
+// SLOCount counts the operations to which a latency limit applies (Samples), those whose response
+// time exceeded it (Beyond), and those whose service time alone did (ByService).
 type SLOCount struct{ Samples, Beyond, ByService int64 }
 
-// Report is what a Run measured.
+// Report holds the measurements of a Run.
 type Report struct {
-	// MeasuredFrom is on the driver's clock; Wall is the same instant.
+	// MeasuredFrom is the start of the measured phase on the driver's clock, and Wall on the wall clock.
 	MeasuredFrom time.Duration
 	Wall         time.Time
 	Duration     time.Duration // measured; shorter than planned when Interrupted
@@ -72,27 +72,26 @@ type Report struct {
 	// Offered counts the arrivals intended in the measured phase (in a closed
 	// loop, the submissions), Achieved those of them that ended OK.
 	Offered, Achieved int64
-	Shed              int64 // of the offered, never started
+	Shed              int64 // offered operations that never started
 	Queued            int64
 	InFlightPeak      int
-	LateResults       int64 // answers to operations that had been given up
+	LateResults       int64 // responses to operations that had already been abandoned
 	CPU               time.Duration
 	SLO               []SLOCount // per Config.SLO
-	// All is every operation together; LaneLateness is per lane.
+	// All summarizes all operations together. LaneLateness is the scheduling lag of each lane.
 	All          result.Operation
 	LaneLateness []result.Percentiles
-	CoresAwake   bool // Config.Awake was possible
-	// InFlightMean is sampled every inFlightEvery; Busy is how long all completed
-	// operations, failed ones included, were at the target.
+	CoresAwake   bool // Config.Awake was set and took effect
+	// InFlightMean is sampled every inFlightEvery. Busy is the total service time of all completed
+	// operations, including failed ones.
 	InFlightMean    float64
 	InFlightSamples int64
 	Busy            time.Duration
-	// Blocks are the seconds of the measured phase by operation, under AllOps all
-	// together; Seconds are those, too.
+	// Blocks holds the per-second statistics of the measured phase by operation, and under AllOps
+	// for all operations together. Seconds holds the total rate and p99 of each full second.
 	Blocks  map[string]*runstats.Blocks
 	Seconds []runstats.Second
-	// Stages says where sampled operations, StageSamples, spent their time; nil
-	// when none was sampled.
+	// Stages summarizes the latency breakdowns in StageSamples. It is nil if no operation was sampled.
 	Stages       *result.Stages
 	StageSamples []result.StageSample
 	// Meters and Histories are for the run folder; Summarize completes them.
@@ -101,11 +100,11 @@ type Report struct {
 	lanes     []*lane
 }
 
-// LaneLogs returns the lateness of each lane in the measured phase. They stay the
-// Report's.
+// LaneLogs returns each lane's histogram of scheduling lag in the measured phase. The Report still
+// owns the histograms.
 func (r *Report) LaneLogs() (list []*hdr.Histogram) {
 	for _, l := range r.lanes {
-		list = append(list, l.late1)
+		list = append(list, l.lag)
 	}
 	return list
 }
@@ -113,9 +112,8 @@ func (r *Report) LaneLogs() (list []*hdr.Histogram) {
 // AllOps is the key of all operations together in Report.Blocks.
 const AllOps = ""
 
-// GapAround returns what the operations around a fault at the instant at of
-// the measured phase went through. Only planned faults (Config.Faults) are
-// covered, within 2 s of their plan.
+// GapAround returns the effect of a fault on the operations around it. at is relative to the start
+// of the measured phase, and must be within 2 s of a time in Config.Faults.
 func (r *Report) GapAround(at time.Duration) Gap {
 	var g Gap
 	for _, l := range r.lanes {
@@ -124,9 +122,8 @@ func (r *Report) GapAround(at time.Duration) Gap {
 	return g
 }
 
-// Run drives the warm-up and the measured phase. When ctx ends early, what was
-// measured so far is reported and Interrupted is set: that is no error. sink
-// and progress may be nil; progress must be quick.
+// Run drives the warm-up and the measured phase. If ctx ends early, Run reports the measurements so
+// far with Interrupted set, and no error. sink and progress may be nil; progress must be quick.
 func (d *Driver) Run(ctx context.Context, sink Sink, progress func(Progress)) (*Report, error) {
 	d.audit.evicted.begin()
 	start := d.clock.Now()
@@ -138,7 +135,7 @@ func (d *Driver) Run(ctx context.Context, sink Sink, progress func(Progress)) (*
 	defer r.closeLanes()
 	d.waterfall = d.newWaterfall(w.measured, d.cfg.Duration)
 	if d.cfg.Awake {
-		if awake, err := pace.KeepAwake(); err == nil { // without, the lateness is what it is, and measured
+		if awake, err := pace.KeepAwake(); err == nil { // optional: the scheduling lag is measured either way
 			defer awake.Close()
 			r.CoresAwake = true
 		}
@@ -151,7 +148,7 @@ func (d *Driver) Run(ctx context.Context, sink Sink, progress func(Progress)) (*
 		r.lanes = append(r.lanes, l)
 	}
 	var err error
-	if d.audit.linear, err = d.sampler(); err != nil {
+	if d.audit.histories, err = d.newHistorySampler(); err != nil {
 		return nil, err
 	}
 	var stop atomic.Bool
@@ -161,7 +158,10 @@ func (d *Driver) Run(ctx context.Context, sink Sink, progress func(Progress)) (*
 		wg.Go(func() { l.run(&stop) })
 	}
 	done := make(chan struct{})
-	go func() { wg.Wait(); close(done) }()
+	go func() {
+		wg.Wait()
+		close(done)
+	}()
 	c := newCollector(d, r, w)
 	c.sink, c.progress = sink, progress
 	c.collect(done)
@@ -176,7 +176,7 @@ func (d *Driver) Run(ctx context.Context, sink Sink, progress func(Progress)) (*
 
 func (r *Report) closeLanes() {
 	for _, l := range r.lanes {
-		l.door.Close() // its error concerns operations that were completed or counted already
+		l.targetLane.Close() // its error concerns operations that were completed or counted already
 		l.timer.Close()
 		l.tick.Stop()
 	}

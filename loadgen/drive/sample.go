@@ -15,18 +15,19 @@ import (
 )
 
 const (
-	// linearKeys are sampled as they are asked for, so that hot keys are among them.
+	// linearKeys is the number of keys whose histories are checked for linearizability. They are
+	// drawn from the workload's distribution, so that hot keys are among them.
 	linearKeys = 64
-	// linearWindows is how often in a run a key's history is recorded anew, so
-	// that the whole of the run is covered.
+	// linearWindows is how often a key's history starts anew during a run, so that the histories
+	// cover the whole run.
 	linearWindows = 20
-	// linearBudget bounds the judging at the end of a run.
+	// linearBudget bounds the time for checking the histories at the end of a run.
 	linearBudget = 5 * time.Second
 )
 
-// sampler picks the keys of a run whose histories are judged. Records that
-// expire are not a register; without an audit nothing is.
-func (d *Driver) sampler() (*linearizability.Sampler, error) {
+// newHistorySampler picks the keys whose histories a run checks. It returns nil if the audit is
+// off, or if records expire and so do not behave like registers.
+func (d *Driver) newHistorySampler() (*linearizability.Sampler, error) {
 	if !d.audit.enabled || d.audit.ttl > 0 {
 		return nil, nil
 	}
@@ -50,59 +51,64 @@ func (d *Driver) sampler() (*linearizability.Sampler, error) {
 	return linearizability.New(keys, max(time.Second, d.cfg.Duration/linearWindows)), nil
 }
 
-// look lets the history of a key begin or end before a read is submitted.
-func (l *lane) look(key uint64) {
-	if s := l.d.audit.linear; s.Sampled(key) {
+// updateHistory gives the sampler a chance to begin or end key's history before a read is submitted.
+func (l *lane) updateHistory(key uint64) {
+	if s := l.d.audit.histories; s.Sampled(key) {
 		s.Look(key, l.d.clock.Now, func() linearizability.State {
 			e, _ := l.d.table.load(key)
-			return linearizability.State{Submitted: e.submitted(), Certain: !e.is(busyBit|doubtBit) && e.submitted() < seqMax}
+			return linearizability.State{Submitted: e.submitted(), Certain: !e.is(busyBit|doubtBit) && e.submitted() < maxSeq}
 		})
 	}
 }
 
-// sawRead adds an answered read to the history of its key.
-func (a *audit) sawRead(key uint64, sent, now time.Duration, r *target.Result) {
-	if !a.linear.Sampled(key) {
+// recordRead adds a completed read to the history of its key.
+func (a *audit) recordRead(key uint64, sent, now time.Duration, r *target.Result) {
+	if !a.histories.Sampled(key) {
 		return
 	}
 	e, _ := a.table.load(key) // a write that is applied late may belong to no recorded history
 	switch r.Outcome {
 	case target.NotFound:
-		if !a.table.late(key, e, 0) {
-			a.linear.Record(key, linearizability.Op{Call: sent, Return: now, Site: r.Site})
+		if !a.table.explainedByLateWrite(key, e, 0) {
+			a.histories.Record(key, linearizability.Op{Call: sent, Return: now, Site: r.Site})
 		}
 	case target.OK:
-		if h, ok := parse(r.Value); ok && h.writer == a.writer && h.key == key && !a.table.late(key, e, h.seq) {
-			a.linear.Record(key, linearizability.Op{Call: sent, Return: now, Sequence: h.seq, Site: r.Site})
+		if h, ok := parse(r.Value); ok && h.writer == a.writer && h.key == key && !a.table.explainedByLateWrite(key, e, h.seq) {
+			a.histories.Record(key, linearizability.Op{Call: sent, Return: now, Sequence: h.seq, Site: r.Site})
 		}
 	}
 }
 
-// sawWrite adds a write that was or may have been applied.
-func (a *audit) sawWrite(key uint64, o linearizability.Op, out target.Outcome) {
-	if out == target.Failed || !a.linear.Sampled(key) {
+// recordWrite adds a write to the history of its key, unless the write was certainly not applied.
+func (a *audit) recordWrite(key uint64, o linearizability.Op, out target.Outcome) {
+	if out == target.Failed || !a.histories.Sampled(key) {
 		return
 	}
-	if o.Write = true; out == target.InDoubt {
+	o.Write = true
+	if out == target.InDoubt {
 		o.Return = linearizability.Never
 	}
-	a.linear.Record(key, o)
+	a.histories.Record(key, o)
 }
 
-// judge has the recorded histories judged, once.
-func (d *Driver) judge(r *Report) *result.Linearity {
-	if d.audit.linear == nil {
+// checkLinearizability checks the recorded histories and discards them.
+func (d *Driver) checkLinearizability(r *Report) *result.Linearity {
+	if d.audit.histories == nil {
 		return nil
 	}
-	if d.Audit().EvictedReads > 0 { // no register: its value goes without a write
-		d.audit.linear = nil
+	if d.Audit().EvictedReads > 0 { // eviction removes a value without a write, which a register cannot do
+		d.audit.histories = nil
 		return nil
 	}
-	v := d.audit.linear.Check(linearBudget)
-	d.audit.linear = nil
+	v := d.audit.histories.Check(linearBudget)
+	d.audit.histories = nil
 	for _, j := range v.Judged {
-		r.Histories = append(r.Histories, result.History{TSec: (j.From - r.MeasuredFrom).Seconds(), Key: j.Key, Operations: j.Operations,
-			Verdict: historyWords[j.Outcome]})
+		r.Histories = append(r.Histories, result.History{
+			TSec:       (j.From - r.MeasuredFrom).Seconds(),
+			Key:        j.Key,
+			Operations: j.Operations,
+			Verdict:    historyOutcomes[j.Outcome],
+		})
 	}
 	p, ok := d.cfg.Target.(target.Linearizable)
 	first := ""
@@ -110,25 +116,35 @@ func (d *Driver) judge(r *Report) *result.Linearity {
 		key := d.table.describe(id)
 		if i == 0 {
 			first = linearizability.Tell(v.First, r.MeasuredFrom)
-			d.audit.list(d.clock.Now(), findingNotLinear(key, first))
+			d.audit.addFinding(d.clock.Now(), findingNotLinear(key, first))
 			first = fmt.Sprintf("%s: %s", key, first)
 			continue
 		}
-		d.audit.list(d.clock.Now(), findingNotLinear(key, ""))
+		d.audit.addFinding(d.clock.Now(), findingNotLinear(key, ""))
 	}
-	return &result.Linearity{First: first, Promised: ok && p.Linearizable(), Keys: v.Keys, Windows: v.Windows, Operations: v.Operations,
-		Violations: v.Violations, Undecided: v.Undecided}
+	return &result.Linearity{
+		First:      first,
+		Promised:   ok && p.Linearizable(),
+		Keys:       v.Keys,
+		Windows:    v.Windows,
+		Operations: v.Operations,
+		Violations: v.Violations,
+		Undecided:  v.Undecided,
+	}
 }
 
-// historyWords are the outcomes of histories as histories.csv has them.
-var historyWords = map[linearizability.Outcome]string{linearizability.Fits: result.HistoryFits, linearizability.Violates: result.HistoryViolates,
-	linearizability.Undecided: result.HistoryUndecided}
+// historyOutcomes maps the outcome of a check to its name in histories.csv.
+var historyOutcomes = map[linearizability.Outcome]string{
+	linearizability.Fits:      result.HistoryFits,
+	linearizability.Violates:  result.HistoryViolates,
+	linearizability.Undecided: result.HistoryUndecided,
+}
 
-// costRounds is how often the audit's work is repeated to be timed: 2 ms.
+// costRounds is the number of reads and of writes that auditCost times. They take about 2 ms.
 const costRounds = 2000
 
-// auditCost times what the audit does for costRounds reads and as many writes of
-// a value of the mean size, on an idle lane's memory.
+// auditCost measures the CPU time for auditing costRounds reads and as many writes of a value of
+// the mean size. It uses a scratch table.
 func (d *Driver) auditCost() (read, write time.Duration) {
 	if !d.audit.enabled {
 		return 0, 0
@@ -138,22 +154,22 @@ func (d *Driver) auditCost() (read, write time.Duration) {
 	scratch := audit{enabled: true, writer: d.audit.writer, table: newTable(1)}
 	const key = 7
 	h := header{writer: d.audit.writer, key: key}
-	lazily(&scratch.table.chunks[0])
-	runtime.LockOSThread() // its processor time tells the same on a busy machine
+	loadOrAlloc(&scratch.table.chunks[0])
+	runtime.LockOSThread() // a thread's CPU time does not depend on other load on the machine
 	defer runtime.UnlockOSThread()
 	began := threadTime()
 	for range costRounds {
 		w := scratch.table.begin(key, false)
 		h.seq = w.seq
 		stamp(buf, h)
-		scratch.wrote(key, w, target.OK, 0)
+		scratch.endWrite(key, w, target.OK, 0)
 	}
 	write = threadTime() - began
 	r := target.Result{Outcome: target.OK, Value: buf}
 	began = threadTime()
 	for range costRounds {
 		before, _ := scratch.table.load(key)
-		if scratch.check(key, before, 0, &r) != fine {
+		if scratch.check(key, before, 0, &r) != noViolation {
 			panic("drive: the audit rejects its own value")
 		}
 	}
@@ -169,8 +185,8 @@ func threadTime() time.Duration {
 	return time.Duration(t.Nano())
 }
 
-// costs writes into s what auditing its operations took.
-func (d *Driver) costs(r *Report, s *result.Summary) {
+// reportAuditCost estimates the CPU cost of auditing the run's operations, and stores it in s and r.
+func (d *Driver) reportAuditCost(r *Report, s *result.Summary) {
 	if !d.audit.enabled {
 		return
 	}
@@ -200,8 +216,15 @@ func (d *Driver) costs(r *Report, s *result.Summary) {
 	if s.DurationSec > 0 {
 		a.CostCPUPct = 100 * (float64(reads)*a.CostReadNS + float64(writes)*a.CostWriteNS) / 1e9 / s.DurationSec
 	}
-	for name, n := range map[string]int64{result.MeterAuditRead: int64(read), result.MeterAuditReads: costRounds, result.MeterAuditWrite: int64(write),
-		result.MeterAuditWrites: costRounds, result.MeterReads: reads, result.MeterWrites: writes} {
+	meters := map[string]int64{
+		result.MeterAuditRead:   int64(read),
+		result.MeterAuditReads:  costRounds,
+		result.MeterAuditWrite:  int64(write),
+		result.MeterAuditWrites: costRounds,
+		result.MeterReads:       reads,
+		result.MeterWrites:      writes,
+	}
+	for name, n := range meters {
 		r.Meters = append(r.Meters, result.Meter{Name: name, To: n})
 	}
 }

@@ -50,7 +50,8 @@ func (s *samples) addTo(h *hdr.Histogram) {
 }
 
 func (s *samples) reset() {
-	if s.list = s.list[:0]; s.rest != nil && s.rest.TotalCount() > 0 {
+	s.list = s.list[:0]
+	if s.rest != nil && s.rest.TotalCount() > 0 {
 		s.rest.Reset()
 	}
 }

@@ -15,10 +15,10 @@ const (
 	pausedShare = 0.10
 )
 
-// nothingFrom returns the second from which the target answered nothing until the end, or nil.
+// silentFrom returns the second from which no operation succeeded until the end, or nil.
 // Seconds without a success count against the target only if the generator was running, and if an
 // operation that it sent has failed.
-func (r *Report) nothingFrom() *float64 {
+func (r *Report) silentFrom() *float64 {
 	first := 0
 	for _, row := range r.Series {
 		if row.OK > 0 {
@@ -60,8 +60,9 @@ func PauseVerdicts(s *result.Summary, timeline []result.TimelineRow) []result.Ve
 	}
 	v, level := &verdicts{s: s}, result.Warn
 	if sum.Seconds() > pausedShare*s.DurationSec {
-		level = v.level()
+		level = v.limitedLevel()
 	}
-	v.add(result.RuleGeneratorLimited, level, "the generator was stopped or starved of CPU for %.1f of %.1f s", sum.Seconds(), s.DurationSec)
+	v.add(result.RuleGeneratorLimited, level, "the generator was stopped or starved of CPU for %.1f of %.1f s",
+		sum.Seconds(), s.DurationSec)
 	return v.list
 }

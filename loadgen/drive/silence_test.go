@@ -27,7 +27,7 @@ func TestTheTargetIsNotBlamedForSilenceThatTheGeneratorCaused(t *testing.T) {
 	} {
 		r := Report{Duration: 8 * time.Second, Offered: 100, Shed: c.shed, Timeline: c.timeline,
 			Series: []result.SeriesRow{{TSec: 0, OK: 9, Failed: 5}, {TSec: 1, OK: 9}, {TSec: 9, Failed: c.failed}}}
-		if got := value(r.nothingFrom()); got != c.want {
+		if got := value(r.silentFrom()); got != c.want {
 			t.Errorf("%s: nothing from second %v, want %v", name, got, c.want)
 		}
 	}

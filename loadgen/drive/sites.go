@@ -13,33 +13,32 @@ import (
 	"headroom/workloads"
 )
 
-// SiteLead is how long before the first planned fault the latencies between sites end:
-// what begins later may feel it.
+// SiteLead is how long before the first planned fault the recording of latencies between sites
+// ends. The fault may affect operations that start later.
 const SiteLead = time.Second
 
-// sites is what a lane records when its client stands at one of several sites. It is
-// under the lane's lock.
+// sites holds a lane's statistics in a run with several sites. It is guarded by lane.mu.
 type sites struct {
-	here    int           // 0: there are none
-	until   time.Duration // of the measured phase: latencies of what is intended before
-	seconds []siteSecond  // by intended start
+	here    int           // the site of the lane's client; zero if the run has no sites
+	until   time.Duration // latencies are recorded for operations intended before this time of the measured phase
+	seconds []siteSecond  // indexed by the second of the intended start
 	at      map[siteOp]*hdr.Histogram
 }
 
 type siteSecond struct {
 	ok, failed, inDoubt uint32
-	worst, slowest      time.Duration // the longest wait, and the longest that ended with an answer
+	worst, slowest      time.Duration // the longest response time of all operations, and of successful ones
 }
 
-// siteOp is operations of a kind that nodes of a site answered.
+// siteOp identifies the operations of one kind that the nodes of one site served.
 type siteOp struct {
 	node int
 	op   workloads.Op
 }
 
-// newSites makes what a lane with the given door records in the window.
-func newSites(door target.Lane, w window, faults []time.Duration) (s sites) {
-	if d, ok := door.(target.Sited); ok {
+// newSites returns the site statistics of a lane that submits to targetLane during the window.
+func newSites(targetLane target.Lane, w window, faults []time.Duration) (s sites) {
+	if d, ok := targetLane.(target.Sited); ok {
 		s.here = d.Site()
 	}
 	if s.here == 0 {
@@ -50,13 +49,14 @@ func newSites(door target.Lane, w window, faults []time.Duration) (s sites) {
 	for _, at := range faults {
 		s.until = min(s.until, at-SiteLead)
 	}
-	s.seconds, s.at = make([]siteSecond, length/time.Second+1), map[siteOp]*hdr.Histogram{}
+	s.seconds = make([]siteSecond, length/time.Second+1)
+	s.at = map[siteOp]*hdr.Histogram{}
 	return s
 }
 
-// record notes an operation intended at a time of the measured phase. node is the site
-// of the node that answered, wait the response time, of a failed one at least its
-// deadline.
+// record adds an operation. intended is relative to the start of the measured phase, and node is
+// the site of the node that responded. wait is the response time, which for a failed operation is
+// at least its deadline.
 func (s *sites) record(op workloads.Op, node int, out target.Outcome, intended, wait time.Duration) {
 	if s.here == 0 {
 		return
@@ -77,14 +77,14 @@ func (s *sites) record(op workloads.Op, node int, out target.Outcome, intended, 
 				h = result.NewHistogram()
 				s.at[siteOp{node, op}] = h
 			}
-			_ = h.RecordValue(int64(wait)) // minutes are beyond every deadline
+			_ = h.RecordValue(int64(wait)) // the histogram's range of minutes exceeds every deadline
 		}
 	}
 }
 
-// Sites returns how long clients of each site waited for nodes of each site until the
-// first fault, with the histograms, and what became of each site's operations second by
-// second. All are empty where clients stand at one place.
+// Sites returns the latencies from the clients of each site to the nodes of each site before the
+// first fault, their histograms, and the per-second outcomes of each site's operations. All three
+// are empty if the run has no sites.
 func (r *Report) Sites() (list []result.SiteLatency, logs []*hdr.Histogram, seconds []result.SiteSecond) {
 	type key struct {
 		client int
@@ -120,7 +120,12 @@ func (r *Report) Sites() (list []result.SiteLatency, logs []*hdr.Histogram, seco
 		return cmp.Or(cmp.Compare(a.client, b.client), cmp.Compare(a.node, b.node), cmp.Compare(a.op, b.op))
 	})
 	for _, k := range order {
-		list = append(list, result.SiteLatency{Client: k.client, Node: k.node, Op: k.op.String(), Response: result.Summarize(sum[k], 0)})
+		list = append(list, result.SiteLatency{
+			Client:   k.client,
+			Node:     k.node,
+			Op:       k.op.String(),
+			Response: result.Summarize(sum[k], 0),
+		})
 		logs = append(logs, sum[k])
 	}
 	for _, c := range count {

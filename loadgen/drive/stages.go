@@ -9,24 +9,24 @@ import (
 	"headroom/workloads/units"
 )
 
-// stageMix is the shares of operations from an instant of the measured phase on.
+// stageMix is the operation mix that applies from a given time of the measured phase.
 type stageMix struct {
 	from  time.Duration
-	cumul [workloads.Ops]float64 // percent, up to and with each operation
-	last  workloads.Op           // with a share: what rounding leaves over
+	cumul [workloads.Ops]float64 // the cumulative share in percent, up to and including each operation
+	last  workloads.Op           // the last operation with a share, which gets the rounding remainder
 	// delivered counts the measured operations that succeeded; guarded by the lane's mutex.
 	delivered [workloads.Ops]int64
 }
 
-// mixes lists the mixes of a measured phase, in order; the first holds in the
-// warm-up, too.
+// mixes lists the mixes of a measured phase in order. The first one also applies to the warm-up.
 func (d *Driver) mixes(length time.Duration) []stageMix {
 	var list []stageMix
 	for _, s := range d.cfg.Workload.Segments(1, length) {
 		m, sum := stageMix{from: s.From}, 0.0
 		for op, part := range s.Mix {
 			sum += part
-			if m.cumul[op] = sum; part > 0 {
+			m.cumul[op] = sum
+			if part > 0 {
 				m.last = workloads.Op(op)
 			}
 		}
@@ -35,9 +35,8 @@ func (d *Driver) mixes(length time.Duration) []stageMix {
 	return list
 }
 
-// StagesProfile is the offered rate of a workload with stages when the run's
-// rate is rate and its measured phase as long as length; without stages it is
-// that rate throughout.
+// StagesProfile returns the offered rate over time for the stages of w, given the run's rate and
+// the length of its measured phase. Without stages, the rate is constant.
 func StagesProfile(w *workloads.Workload, rate units.Rate, length time.Duration) *pace.Profile {
 	if len(w.Stages) == 0 {
 		return pace.Steady(rate)

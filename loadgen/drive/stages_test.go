@@ -66,7 +66,8 @@ func TestATraceIsDrivenAsRecorded(t *testing.T) {
 	for i := range 100 {
 		times = append(times, time.Duration(i)*3*time.Millisecond)
 	}
-	r, _ := run(t, Config{Workload: mixOf(t, "get:100"), Target: targettest.NewFake(), Trace: times, Warmup: 99 * time.Millisecond, Duration: 300 * time.Millisecond})
+	r, _ := run(t, Config{Workload: mixOf(t, "get:100"), Target: targettest.NewFake(), Trace: times,
+		Warmup: 99 * time.Millisecond, Duration: 300 * time.Millisecond})
 	if r.Offered != 67 || r.Achieved != 67 { // those from 99 ms to 297 ms
 		t.Errorf("%d offered, %d achieved, want 67 each", r.Offered, r.Achieved)
 	}

@@ -22,9 +22,9 @@ type entry uint64
 
 const (
 	seqBits = 28
-	// seqMax is the last sequence of a key. Later writes all carry it, so the audit cannot
+	// maxSeq is the last sequence of a key. Later writes all carry it, so the audit cannot
 	// tell them apart.
-	seqMax = 1<<seqBits - 1
+	maxSeq = 1<<seqBits - 1
 
 	busyBit        entry = 1 << 56
 	busyDeleteBit  entry = 1 << 57
@@ -35,8 +35,8 @@ const (
 	goneBits             = deletedBit | busyDeleteBit | doubtDeleteBit
 )
 
-func (e entry) acked() uint32     { return uint32(e & seqMax) }
-func (e entry) submitted() uint32 { return uint32(e >> seqBits & seqMax) }
+func (e entry) acked() uint32     { return uint32(e & maxSeq) }
+func (e entry) submitted() uint32 { return uint32(e >> seqBits & maxSeq) }
 func (e entry) is(b entry) bool   { return e&b != 0 }
 
 const (
@@ -113,12 +113,13 @@ type write struct {
 // newTable returns the table for a data set of the given size.
 func newTable(records int64) *table { return newHashTable(records, 1) }
 
-// newHashTable is newTable for records with so many fields.
+// newHashTable is newTable for records with the given number of fields.
 func newHashTable(records int64, fields int) *table {
 	t := &table{fields: uint64(fields), stride: uint64((records*int64(fields) + MaxAuditedRecords - 1) / MaxAuditedRecords)}
 	for divisor := uint64(2); divisor <= t.fields; divisor++ {
 		if t.stride%divisor == 0 && t.fields%divisor == 0 { // the sample would miss some fields of every record
-			t.stride, divisor = t.stride+1, 1
+			t.stride++
+			divisor = 1 // check the new stride from the start
 		}
 	}
 	return t
@@ -156,8 +157,8 @@ func (t *table) positions(n uint64) uint64 {
 	return min(maxTracked, (n*t.fields+t.stride-1)/t.stride)
 }
 
-// lazily returns the value at p, allocating it on first use.
-func lazily[T any](p *atomic.Pointer[T]) *T {
+// loadOrAlloc returns the value at p, allocating it on first use.
+func loadOrAlloc[T any](p *atomic.Pointer[T]) *T {
 	if c := p.Load(); c != nil {
 		return c
 	}
@@ -204,17 +205,17 @@ func (t *table) begin(key uint64, del bool) write {
 	if !ok {
 		return write{seq: 1, del: del}
 	}
-	e, _ := lazily(&t.chunks[i/chunkLen]).at(i)
+	e, _ := loadOrAlloc(&t.chunks[i/chunkLen]).at(i)
 	s := &t.stripes[i%numStripes]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := entry(e.Load())
-	seq := min(old.submitted()+1, seqMax)
+	seq := min(old.submitted()+1, maxSeq)
 	w := write{seq: seq, floor: seq, del: del, audited: true, overlaps: old.is(busyBit)}
 	if w.overlaps {
 		s.joinLocked(key, old, &w)
 	}
-	now := old&^(seqMax<<seqBits) | entry(seq)<<seqBits | busyBit
+	now := old&^(maxSeq<<seqBits) | entry(seq)<<seqBits | busyBit
 	if del {
 		now |= busyDeleteBit
 	}
@@ -252,7 +253,7 @@ func (t *table) end(key uint64, w write, out target.Outcome, nowMS uint32) {
 	if !ok {
 		return
 	}
-	state, acked := lazily(&t.chunks[i/chunkLen]).at(i)
+	state, acked := loadOrAlloc(&t.chunks[i/chunkLen]).at(i)
 	s := &t.stripes[i%numStripes]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -260,7 +261,7 @@ func (t *table) end(key uint64, w write, out target.Outcome, nowMS uint32) {
 	o, overlapped := s.overlaps[key]
 	switch out {
 	case target.OK, target.NotFound:
-		e = e&^seqMax | entry(max(e.acked(), w.floor))
+		e = e&^maxSeq | entry(max(e.acked(), w.floor))
 		if w.floor > o.lastDelete {
 			e &^= goneBits
 		}
@@ -272,10 +273,12 @@ func (t *table) end(key uint64, w write, out target.Outcome, nowMS uint32) {
 		}
 		acked.Store(nowMS)
 	case target.InDoubt:
-		e, o.lastDoubt = e|doubtBit|lateBit, max(o.lastDoubt, w.seq)
+		e |= doubtBit | lateBit
+		o.lastDoubt = max(o.lastDoubt, w.seq)
 		d := doubt{key, w.seq}
 		if w.del {
-			e, d.seq = e|doubtDeleteBit, 0
+			e |= doubtDeleteBit
+			d.seq = 0
 		}
 		if s.doubts == nil {
 			s.doubts = map[doubt]struct{}{}
@@ -295,10 +298,10 @@ func (t *table) end(key uint64, w write, out target.Outcome, nowMS uint32) {
 	state.Store(uint64(e))
 }
 
-// late reports whether a write in doubt explains that a read of key found the given sequence,
-// zero for no record, after later writes were acknowledged. A request that timed out may still
-// be in a socket buffer or queue. e is the key's entry.
-func (t *table) late(key uint64, e entry, seq uint32) bool {
+// explainedByLateWrite reports whether a write in doubt explains that a read of key found the given
+// sequence (zero for no record) after later writes were acknowledged. A request that timed out may
+// still be in a socket buffer or queue, and take effect later. e is the key's entry.
+func (t *table) explainedByLateWrite(key uint64, e entry, seq uint32) bool {
 	if !e.is(lateBit) || seq >= e.acked() {
 		return false
 	}
@@ -319,7 +322,7 @@ type population struct {
 	ended map[uint64]struct{} // inserts that ended before an earlier one
 }
 
-// reset takes the first n keys as present.
+// reset sets the population to the first n keys.
 func (p *population) reset(n uint64) {
 	p.next.Store(n)
 	p.size.Store(n)
@@ -344,19 +347,19 @@ func (p *population) inserted(key uint64) {
 	p.size.Store(n)
 }
 
-// finding is what a read says about the target.
-type finding uint8
+// violation is the kind of consistency violation that a read reveals, if any.
+type violation uint8
 
 const (
-	fine finding = iota
+	noViolation violation = iota
 	stale
 	corrupt
 	falseNotFound
 )
 
-// judge compares the result of a read with the key's entry when the read was submitted
+// classifyRead compares the result of a read with the key's entry when the read was submitted
 // (before) and when it ended (now). deletes reports whether the workload has any.
-func judge(before, now entry, found bool, seq uint32, deletes bool) finding {
+func classifyRead(before, now entry, found bool, seq uint32, deletes bool) violation {
 	if found {
 		switch {
 		case seq > now.submitted():
@@ -364,10 +367,10 @@ func judge(before, now entry, found bool, seq uint32, deletes bool) finding {
 		case seq < before.acked():
 			return stale
 		}
-		return fine
+		return noViolation
 	}
 	if before.acked() == 0 || mayBeDeleted(before, now, deletes) {
-		return fine
+		return noViolation
 	}
 	return falseNotFound
 }

@@ -13,7 +13,8 @@ func (l *lane) recordTimelineLocked(s *slot, out target.Outcome, now time.Durati
 	if sent < 0 { // never sent
 		sent = s.intended
 	}
-	row, op := &l.second.timeline, result.Span{At: sent - l.window.measured, Length: now - sent}
+	row := &l.second.timeline
+	op := result.Span{At: sent - l.window.measured, Length: now - sent}
 	row.Operations++
 	if op.Length > row.Slowest.Length {
 		row.Slowest = op
@@ -37,16 +38,16 @@ func (l *lane) recordTimelineLocked(s *slot, out target.Outcome, now time.Durati
 	row.Add(&one)
 }
 
-// notePause records that the collector, which wakes every secondEvery, slept from from to
-// to. A long sleep means that this process was stopped or starved of CPU.
+// notePause records one sleep of the collector, which should wake every secondEvery. A much longer
+// sleep means that this process was stopped or starved of CPU.
 func (c *collector) notePause(from, to time.Duration) {
 	if late := to - from - secondEvery; late > c.timeline.Pause.Length {
 		c.timeline.Pause = result.Span{At: to - late - c.w.measured, Length: late}
 	}
 }
 
-// keepTimeline closes second k. A late tick of the warm-up leaves its operations to second 0.
-func (c *collector) keepTimeline(k int) {
+// saveTimeline closes second k. A late tick of the warm-up leaves its operations to second 0.
+func (c *collector) saveTimeline(k int) {
 	if k < 0 {
 		if c.timeline.Pause.End() <= 0 {
 			c.timeline.Pause = result.Span{}

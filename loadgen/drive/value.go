@@ -22,10 +22,9 @@ import (
 //	36  4  CRC-32C of all other bytes of the value
 //	40     filler: per block of 4 KiB first random bytes, then one word repeated
 //
-// Size and filler are functions of key and sequence. The share of random bytes
-// gives the workload's compression ratio; the word, with which the random bytes
-// are combined too, differs from value to value, so that no value helps to
-// compress another.
+// The size and the filler are functions of the key and the sequence. The share of random bytes
+// yields the workload's compression ratio. The repeated word is also XORed into the random bytes,
+// and differs between values, so that no value helps to compress another.
 const (
 	headerSize = 40
 	crcAt      = 36
@@ -35,15 +34,16 @@ const (
 	// largest value by poolSpare, so that no value repeats itself, and is otherwise small enough to
 	// stay in the processor's cache.
 	poolSpare, maxPool = 16 << 10, 4 << 20
-	// What zstd makes of the header among its like (measured: checksum, low
-	// bytes of time, key and sequence), and of the seam of a block's two parts.
+	// headerDense is the measured size of a header that zstd compresses together with other headers:
+	// the checksum and the low bytes of the time, key and sequence remain. seamDense is the compressed
+	// size of the boundary between the two parts of a block.
 	headerDense = 14
 	seamDense   = 3
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// header is what a value says about itself.
+// header identifies the write that produced a value.
 type header struct {
 	writer   uint32
 	seq      uint32
@@ -51,7 +51,7 @@ type header struct {
 	intended int64
 }
 
-// filler makes values; read-only once made.
+// filler generates values. It does not change after newFiller.
 type filler struct {
 	pool  []byte
 	size  workloads.Size
@@ -59,7 +59,11 @@ type filler struct {
 }
 
 func newFiller(w *workloads.Workload, seed uint64) *filler {
-	f := &filler{pool: make([]byte, min(maxPool, w.ValueSize.Max&^7+poolSpare)), size: w.ValueSize, ratio: w.CompressionRatio}
+	f := &filler{
+		pool:  make([]byte, min(maxPool, w.ValueSize.Max&^7+poolSpare)),
+		size:  w.ValueSize,
+		ratio: w.CompressionRatio,
+	}
 	rng := rand.NewPCG(seed, 0x6a09e667f3bcc908)
 	for i := 0; i+8 <= len(f.pool); i += 8 {
 		binary.LittleEndian.PutUint64(f.pool[i:], rng.Uint64())
@@ -67,9 +71,9 @@ func newFiller(w *workloads.Workload, seed uint64) *filler {
 	return f
 }
 
-// put writes the value for h into buf, which has room for the largest, and
-// returns it. A value shorter than the header cannot be audited; it begins
-// with a tag of its key, so that Generated recognises it.
+// put writes the value for h into buf, which must fit the largest value, and returns it. A value
+// shorter than the header cannot be audited. It begins with a tag derived from its key, so that
+// Generated recognises it.
 func (f *filler) put(buf []byte, h header) []byte { return f.putSized(buf[:f.sizeOf(h)], h) }
 
 // word returns the number from which the size and the filler of a value are derived.
@@ -122,7 +126,7 @@ func stamp(buf []byte, h header) {
 	le.PutUint32(buf[crcAt:], checksum(buf))
 }
 
-// fill writes filler of which dense bytes in all do not compress.
+// fill fills buf with data that compresses to about dense bytes.
 func (f *filler) fill(buf []byte, word uint64, dense float64) {
 	share := 1.0
 	if f.ratio > 1 {
@@ -142,7 +146,7 @@ func (f *filler) fill(buf []byte, word uint64, dense float64) {
 	}
 }
 
-// repeat fills dst with word again and again.
+// repeat fills dst with copies of word.
 func repeat(dst []byte, word uint64) {
 	var first [32]byte
 	for i := 0; i < len(first); i += 8 {
@@ -153,8 +157,7 @@ func repeat(dst []byte, word uint64) {
 	}
 }
 
-// parse returns the header of a value; ok is false when any byte is not as it
-// was written.
+// parse returns the header of a value. ok is false if the value is corrupt.
 func parse(buf []byte) (h header, ok bool) {
 	if len(buf) < headerSize {
 		return h, false
@@ -163,8 +166,12 @@ func parse(buf []byte) (h header, ok bool) {
 	if le.Uint32(buf) != valueMagic || int(le.Uint32(buf[4:])) != len(buf) || le.Uint32(buf[crcAt:]) != checksum(buf) {
 		return h, false
 	}
-	return header{writer: le.Uint32(buf[8:]), seq: le.Uint32(buf[12:]), key: le.Uint64(buf[16:]),
-		intended: int64(le.Uint64(buf[24:]))}, true
+	return header{
+		writer:   le.Uint32(buf[8:]),
+		seq:      le.Uint32(buf[12:]),
+		key:      le.Uint64(buf[16:]),
+		intended: int64(le.Uint64(buf[24:])),
+	}, true
 }
 
 func checksum(buf []byte) uint32 {

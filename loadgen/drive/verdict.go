@@ -10,34 +10,37 @@ import (
 	"headroom/loadgen/target"
 )
 
-// Shares at which a verdict is spoken.
+// Thresholds of the verdicts.
 const (
-	latenessShare  = 0.10 // of response p99 (loadgen methodology, self-check)
-	achievedShare  = 0.99
-	ownCPUShare    = 0.80 // of GOMAXPROCS
-	stealPctMax    = 1.0
-	latenessFloor  = 50.0   // us: below it the timer's own error is no finding
-	nullLateness   = 1000.0 // us: of p99, into a target that takes no time; ten times it fails the run
-	littleMax      = 0.05   // of the greater (the self-check's)
-	littleSamples  = 1000
-	littleShare    = 0.9 // of the samples that a process that gets its CPU takes
-	failuresListed = 3
+	maxLagShare       = 0.10   // the highest p99 of scheduling lag, as a share of the response p99
+	minAchievedShare  = 0.99   // the lowest achieved rate, as a share of the offered rate
+	maxCPUShare       = 0.80   // the highest CPU usage of the generator, as a share of GOMAXPROCS
+	maxStealPct       = 1.0    // the highest CPU steal time, in percent
+	lagFloorUS        = 50.0   // scheduling lag up to this many us is the timer's own error, and is not reported
+	maxNullLagUS      = 1000.0 // the highest p99 of lag against a null target, in us; ten times as much fails the run
+	maxLittleResidual = 0.05   // the highest deviation from Little's law; see Report.littleResidual
+	minLittleSamples  = 1000   // the fewest in-flight samples for checking Little's law
+	minSampleShare    = 0.9    // the lowest share of the planned in-flight samples; fewer mean CPU starvation
+	maxErrorsListed   = 3      // the number of error texts in a verdict
 )
 
-// CouldShare is how many times the offered rate a generator must be able to send
-// to a null target to be believed (the methodology's self-check).
+// CouldShare is the lowest ratio of a generator's rate against a null target to the offered rate.
+// Below it, the generator may have limited the results.
 const CouldShare = 1.5
 
 // Summarize fills the measured part of s: rates, operations, audit, generator.
 func (d *Driver) Summarize(r *Report, s *result.Summary) {
 	s.Format, s.MeasuredFrom = result.Format, r.Wall
 	s.Workload = result.Workload{Name: d.cfg.Workload.Name, SHA256: d.cfg.Workload.SHA256()}
-	s.Loop, s.Schedule = "open", d.words()
+	s.Loop = "open"
+	s.Schedule = d.describeLoad()
 	if !d.cfg.open() {
 		s.Loop = "closed"
 	}
-	s.DurationSec, s.Interrupted, s.Operations, s.Audit = r.Duration.Seconds(), r.Interrupted, r.Operations, d.Audit()
-	s.All, s.Stages, s.Delivered = r.All, r.Stages, d.delivered(r.lanes)
+	s.DurationSec, s.Interrupted = r.Duration.Seconds(), r.Interrupted
+	s.Operations, s.All, s.Stages = r.Operations, r.All, r.Stages
+	s.Audit = d.Audit()
+	s.Delivered = d.delivered(r.lanes)
 	if replay := d.cfg.Replay; replay != nil { // the workload only summarizes the trace
 		s.Delivered, s.Replay = nil, replay.Describe()
 		if _, null := d.cfg.Target.(target.Null); !null {
@@ -47,27 +50,33 @@ func (d *Driver) Summarize(r *Report, s *result.Summary) {
 	for i, x := range s.Delivered {
 		r.Meters = append(r.Meters, x.Meters(i)...)
 	}
-	s.Audit.Linear = d.judge(r)
-	d.costs(r, s)
+	s.Audit.Linear = d.checkLinearizability(r)
+	d.reportAuditCost(r, s)
 	g := &s.Generator
 	if s.DurationSec > 0 {
 		s.OfferedOpsPerSec = float64(r.Offered) / s.DurationSec
 		s.AchievedOpsPerSec = float64(r.Achieved) / s.DurationSec
 		g.CPUPct = 100 * r.CPU.Seconds() / s.DurationSec
 	}
-	s.GoodputOpsPerSec, s.NothingFromSec = s.AchievedOpsPerSec, r.nothingFrom()
+	s.GoodputOpsPerSec = s.AchievedOpsPerSec
+	s.NothingFromSec = r.silentFrom()
 	for i, limit := range d.cfg.SLO {
-		s.SLO = append(s.SLO, testOf(limit, r.SLO[i]))
+		s.SLO = append(s.SLO, testLimit(limit, r.SLO[i]))
 		if good := r.SLO[i].Samples - r.SLO[i].Beyond; limit.Op == AllOps && s.DurationSec > 0 {
 			s.GoodputOpsPerSec = min(s.GoodputOpsPerSec, float64(good)/s.DurationSec)
 		}
 	}
-	g.Lanes, g.Seed, g.Arrivals, g.Precise = d.cfg.Lanes, d.stream, string(d.cfg.Arrivals), d.cfg.Precise
-	g.CoresAwake = r.CoresAwake
-	g.InFlightMax, g.InFlightPeak, g.Queued, g.Shed = d.cfg.InFlight, r.InFlightPeak, r.Queued, r.Shed
-	g.WarmupSec, g.LoadedRecs = d.cfg.Warmup.Seconds(), d.cfg.Workload.Records
+	g.Lanes, g.Seed = d.cfg.Lanes, d.stream
+	g.Arrivals = string(d.cfg.Arrivals)
+	g.Precise, g.CoresAwake = d.cfg.Precise, r.CoresAwake
+	g.InFlightMax, g.InFlightPeak = d.cfg.InFlight, r.InFlightPeak
+	g.Queued, g.Shed = r.Queued, r.Shed
+	g.WarmupSec = d.cfg.Warmup.Seconds()
+	g.LoadedRecs = d.cfg.Workload.Records
 	g.DeadlineMS, g.ThinkMS = millis(d.cfg.Deadline), millis(d.cfg.Think)
-	g.Lateness, g.InFlightMean, g.InFlightSamples, g.LittleResidual = r.All.Lateness, r.InFlightMean, r.InFlightSamples, r.little()
+	g.Lateness = r.All.Lateness
+	g.InFlightMean, g.InFlightSamples = r.InFlightMean, r.InFlightSamples
+	g.LittleResidual = r.littleResidual()
 	for _, l := range r.LaneLateness {
 		if l.P99 != nil && (g.WorstLaneLatenessUS == nil || *l.P99 > *g.WorstLaneLatenessUS) {
 			g.WorstLaneLatenessUS = l.P99
@@ -82,13 +91,13 @@ func (d *Driver) Summarize(r *Report, s *result.Summary) {
 // Tests evaluates each limit with its counts.
 func Tests(limits []result.Limit, counts []SLOCount) (list []result.LimitTest) {
 	for i, limit := range limits {
-		list = append(list, testOf(limit, counts[i]))
+		list = append(list, testLimit(limit, counts[i]))
 	}
 	return list
 }
 
-// testOf says what became of a limit, by the share of operations beyond it.
-func testOf(limit result.Limit, n SLOCount) result.LimitTest {
+// testLimit evaluates a latency limit by the share of operations that exceeded it.
+func testLimit(limit result.Limit, n SLOCount) result.LimitTest {
 	t := result.LimitTest{Limit: limit, Samples: n.Samples, Beyond: n.Beyond, Outcome: result.Holds}
 	switch {
 	case n.Samples == 0:
@@ -99,8 +108,8 @@ func testOf(limit result.Limit, n SLOCount) result.LimitTest {
 	return t
 }
 
-// words says what load was offered.
-func (d *Driver) words() string {
+// describeLoad describes the offered load for the summary.
+func (d *Driver) describeLoad() string {
 	switch {
 	case d.cfg.Replay != nil:
 		return fmt.Sprintf("replay of %s at a mean of %v", d.cfg.Replay.Trace.Info.File, d.cfg.Replay.Rate())
@@ -116,11 +125,11 @@ func (d *Driver) words() string {
 
 func millis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// little compares what was counted in flight with rate times mean service time,
-// as a share of the greater; nil where the counting is too coarse, or was
-// starved and therefore not at random instants.
-func (r *Report) little() *float64 {
-	least := max(littleSamples, littleShare*r.Duration.Seconds()/inFlightEvery.Seconds())
+// littleResidual checks Little's law. It returns the sampled mean of operations in flight minus
+// rate times mean service time, as a share of the greater of the two. It returns nil if the samples
+// are too coarse, or if CPU starvation kept them from being taken at random times.
+func (r *Report) littleResidual() *float64 {
+	least := max(minLittleSamples, minSampleShare*r.Duration.Seconds()/inFlightEvery.Seconds())
 	if r.InFlightMean < 1 || float64(r.InFlightSamples) < least || r.Duration <= 0 {
 		return nil
 	}
@@ -129,31 +138,34 @@ func (r *Report) little() *float64 {
 	return &residual
 }
 
-// Verdicts judges a finished summary by the methodology's rules. errors are
-// the driver's error texts.
+// Verdicts evaluates a finished summary against the rules in package result. errors counts the
+// driver's errors by text.
 func Verdicts(s *result.Summary, errors map[string]int64) []result.Verdict {
 	v := &verdicts{s: s, list: []result.Verdict{}}
-	v.empty()
-	v.audit()
-	v.delivered()
-	v.replayed()
-	v.slo()
-	v.generator(max(1, s.Generator.GOMAXPROCS))
-	v.self()
+	v.checkEmpty()
+	v.checkAudit()
+	v.checkDelivered()
+	v.checkReplay()
+	v.checkSLO()
+	v.checkGenerator(max(1, s.Generator.GOMAXPROCS))
+	v.checkMeasurement()
 	if s.Loop == "closed" {
-		v.add(result.RuleClosedLoop, result.Warn, "each of the %d clients waits for a response before its next request, so latency is understated (coordinated omission)",
+		v.add(result.RuleClosedLoop, result.Warn,
+			"each of the %d clients waits for a response before its next request, so latency is understated (coordinated omission)",
 			s.Generator.InFlightMax)
 	}
-	v.gone()
-	v.failures(errors)
-	v.samples()
-	v.steady()
+	v.checkTargetAlive()
+	v.checkFailures(errors)
+	v.checkSampleSizes()
+	v.checkSteadyState()
 	if n := s.Generator.LocalNodes; n > 0 {
-		v.add(result.RuleInterference, result.Warn, "the generator shares this host with %s: separate machines would perform at least as well", Nodes(n))
+		v.add(result.RuleInterference, result.Warn,
+			"the generator shares this host with %s: separate machines would perform at least as well", Nodes(n))
 	} else if s.Generator.SharedHost {
-		v.add(result.RuleInterference, result.Warn, "the generator shares this host with the target: separate machines would perform at least as well")
+		v.add(result.RuleInterference, result.Warn,
+			"the generator shares this host with the target: separate machines would perform at least as well")
 	}
-	if s.Generator.StealPct > stealPctMax {
+	if s.Generator.StealPct > maxStealPct {
 		v.add(result.RuleInterference, result.Warn, "the hypervisor stole %.1f %% of the CPU", s.Generator.StealPct)
 	}
 	if s.Interrupted {
@@ -162,6 +174,7 @@ func Verdicts(s *result.Summary, errors map[string]int64) []result.Verdict {
 	return v.list
 }
 
+// verdicts collects the verdicts on one summary.
 type verdicts struct {
 	s    *result.Summary
 	list []result.Verdict
@@ -171,8 +184,8 @@ func (v *verdicts) add(rule result.Rule, level result.Level, format string, args
 	v.list = append(v.list, result.Verdict{Rule: rule, Level: level, Text: fmt.Sprintf(format, args...)})
 }
 
-// slo says which limits were held.
-func (v *verdicts) slo() {
+// checkSLO reports whether each latency limit was met.
+func (v *verdicts) checkSLO() {
 	for _, t := range v.s.SLO {
 		name := t.Limit.Percentile
 		if t.Limit.Op != "" {
@@ -183,68 +196,76 @@ func (v *verdicts) slo() {
 		case result.Fails:
 			level, word = result.Fail, "missed"
 		case result.Undecided:
-			if level, word = result.Fail, "not tested"; v.s.Interrupted {
+			level, word = result.Fail, "not tested"
+			if v.s.Interrupted {
 				word = "not tested over the whole duration"
 			}
 		}
-		v.add(result.RuleSLO, level, "%s <= %.4g ms %s: %d of %d operations were slower, %d allowed", name, t.Limit.LatencyUS/1000, word, t.Beyond,
-			t.Samples, t.Limit.Allowed(t.Samples))
+		v.add(result.RuleSLO, level, "%s <= %.4g ms %s: %d of %d operations were slower, %d allowed",
+			name, t.Limit.LatencyUS/1000, word, t.Beyond, t.Samples, t.Limit.Allowed(t.Samples))
 	}
 }
 
-// steady says what part of the run was steady (rule R5). Faults and schedules
-// make a run unsteady on purpose.
-func (v *verdicts) steady() {
+// checkSteadyState reports which part of the run was steady. Faults and rate schedules make a run
+// unsteady on purpose.
+func (v *verdicts) checkSteadyState() {
 	s := &v.s.Steady
-	meant := len(v.s.Faults) > 0 || v.s.Loop == "open" && s.Why == result.ScheduleChanges
+	onPurpose := len(v.s.Faults) > 0 || v.s.Loop == "open" && s.Why == result.ScheduleChanges
 	switch {
 	case s.Rule == "":
-		v.add(result.RuleSteadyState, result.Info, "the first %g s were warm-up; no steady-state test was made", v.s.Generator.WarmupSec)
+		v.add(result.RuleSteadyState, result.Info, "the first %g s were warm-up; no steady-state test was made",
+			v.s.Generator.WarmupSec)
 	case s.Reached && s.FromSec > 0:
-		v.add(result.RuleSteadyState, result.Warn, "steady from %.0f s to %.0f s only; use the results of that period", s.FromSec, s.ToSec)
+		v.add(result.RuleSteadyState, result.Warn, "steady from %.0f s to %.0f s only; use the results of that period",
+			s.FromSec, s.ToSec)
 	case s.Reached:
-		v.add(result.RuleSteadyState, result.Info, "steady from %.0f s to %.0f s, after %g s of warm-up", s.FromSec, s.ToSec, v.s.Generator.WarmupSec)
-	case meant:
+		v.add(result.RuleSteadyState, result.Info, "steady from %.0f s to %.0f s, after %g s of warm-up",
+			s.FromSec, s.ToSec, v.s.Generator.WarmupSec)
+	case onPurpose:
 		v.add(result.RuleSteadyState, result.Info, "steady state was not tested: %s", s.Why)
 	default:
 		v.add(result.RuleSteadyState, result.Warn, "the run reached no steady state: %s", s.Why)
 	}
 }
 
-// self says what disturbed the generator's own figures.
-func (v *verdicts) self() {
+// checkMeasurement reports conditions that make the generator's own measurements unreliable.
+func (v *verdicts) checkMeasurement() {
 	g := &v.s.Generator
-	if l := g.LittleResidual; l != nil && len(v.s.Faults) == 0 && !v.s.Interrupted && !v.failing() && (*l > littleMax || *l < -littleMax) {
-		v.add(result.RuleInFlightMismatch, result.Warn, "in flight %.1f on average, %+.0f %% from rate times service time: the two disagree, one is measured wrongly "+
-			"or the sampling was starved", g.InFlightMean, 100**l)
+	undisturbed := len(v.s.Faults) == 0 && !v.s.Interrupted && !v.manyFailed()
+	if l := g.LittleResidual; l != nil && undisturbed && (*l > maxLittleResidual || *l < -maxLittleResidual) {
+		v.add(result.RuleInFlightMismatch, result.Warn,
+			"in flight %.1f on average, %+.0f %% from rate times service time: the two disagree, one is measured wrongly "+
+				"or the sampling was starved", g.InFlightMean, 100**l)
 	}
 	if g.WallStepMS > 0 {
-		v.add(result.RuleClock, result.Warn, "the wall clock was set by %.0f ms during the run: latencies and t_s are on the monotonic clock and unharmed, "+
-			"absolute times are not", g.WallStepMS)
+		v.add(result.RuleClock, result.Warn,
+			"the wall clock was set by %.0f ms during the run: latencies and t_s are on the monotonic clock and unharmed, "+
+				"absolute times are not", g.WallStepMS)
 	}
 	if c := g.CouldOverOffered; c != nil && *c < CouldShare && v.s.Target != "null" {
-		v.add(result.RuleGeneratorLimited, v.level(), "this generator sends %.0f operations/s to a null target, %.2f times what was offered; "+
-			"want %.1f: lower the rate or shard the load (--shard)", g.CouldOpsPerSec, *c, CouldShare)
+		v.add(result.RuleGeneratorLimited, v.limitedLevel(),
+			"this generator sends %.0f operations/s to a null target, %.2f times what was offered; "+
+				"want %.1f: lower the rate or shard the load (--shard)", g.CouldOpsPerSec, *c, CouldShare)
 	}
 }
 
-// failing reports that more than a hundredth of the operations failed: what is
-// in flight at the end of the measured phase is then not what it was before.
-func (v *verdicts) failing() bool {
+// manyFailed reports whether more than 1 % of the operations failed. The number in flight at the
+// end of the measured phase then differs from that at its start, so Little's law does not apply.
+func (v *verdicts) manyFailed() bool {
 	a := &v.s.All
 	return 100*(a.Failed+a.InDoubt) > a.Count
 }
 
-// level of what the generator limited: on a host that it shares with the nodes
-// both compete for the same CPU, so that it warns only.
-func (v *verdicts) level() result.Level {
+// limitedLevel returns the level of a verdict that the generator limited the run. It is only a
+// warning if the generator shares its host with the nodes, because they compete for the same CPU.
+func (v *verdicts) limitedLevel() result.Level {
 	if v.s.Generator.LocalNodes > 0 {
 		return result.Warn
 	}
 	return result.Fail
 }
 
-func (v *verdicts) audit() {
+func (v *verdicts) checkAudit() {
 	a := v.s.Audit
 	if !a.Enabled {
 		v.add(result.RuleAudit, result.Info, "no audit: %s", a.Why)
@@ -258,13 +279,16 @@ func (v *verdicts) audit() {
 	} else if a.ReadBack < a.KeysWritten {
 		part = fmt.Sprintf(" (%d of %d written keys were read back)", a.ReadBack, a.KeysWritten)
 	}
-	v.linear(a.Linear)
+	v.checkLinearizable(a.Linear)
 	if a.Evicted+a.EvictedReads > 0 {
-		v.add(result.RuleEvicted, result.Warn, "the target evicted records to make room: %d of those written were gone at the final read-back, and %d reads found none. "+
-			"A cache does so; none of them counts as lost. For figures without misses give it more memory, or load fewer records", a.Evicted, a.EvictedReads)
+		v.add(result.RuleEvicted, result.Warn,
+			"the target evicted records to make room: %d of those written were gone at the final read-back, and %d reads found none. "+
+				"A cache does so; none of them counts as lost. For figures without misses give it more memory, or load fewer records",
+			a.Evicted, a.EvictedReads)
 	}
 	if a.CostCPUPct > 0 {
-		part += fmt.Sprintf("; auditing took %.0f ns a read and %.0f ns a write, %.2g %% of a core", a.CostReadNS, a.CostWriteNS, a.CostCPUPct)
+		part += fmt.Sprintf("; auditing took %.0f ns a read and %.0f ns a write, %.2g %% of a core",
+			a.CostReadNS, a.CostWriteNS, a.CostCPUPct)
 	}
 	if a.NotChecked != "" {
 		defer v.add(result.RuleNotAudited, result.Info, "not checked: %s", a.NotChecked)
@@ -274,7 +298,8 @@ func (v *verdicts) audit() {
 		if !a.LossChecked() {
 			lost = ""
 		}
-		v.add(result.RuleAudit, result.Info, "%d acknowledged writes%s; no stale read, no corrupt value, no false not-found%s", a.AcknowledgedWrites, lost, part)
+		v.add(result.RuleAudit, result.Info, "%d acknowledged writes%s; no stale read, no corrupt value, no false not-found%s",
+			a.AcknowledgedWrites, lost, part)
 		return
 	}
 	if a.LostIncrements > 0 {
@@ -283,70 +308,78 @@ func (v *verdicts) audit() {
 	if a.EvictedWhy != "" {
 		part += fmt.Sprintf("; the target may have evicted some of them and does not say how many (%s)", a.EvictedWhy)
 	}
-	v.add(result.RuleAudit, result.Fail, "INVALID: of %d acknowledged writes %d were lost; %d stale reads, %d corrupt values, %d false not-founds%s",
+	v.add(result.RuleAudit, result.Fail,
+		"INVALID: of %d acknowledged writes %d were lost; %d stale reads, %d corrupt values, %d false not-founds%s",
 		a.AcknowledgedWrites, a.Lost, a.StaleReads, a.Corrupt, a.FalseNotFound, part)
 }
 
-// linear says whether the sampled histories have an order. It fails the run
-// only where the target promises that they have.
-func (v *verdicts) linear(l *result.Linearity) {
+// checkLinearizable reports whether the sampled histories are linearizable. A violation fails the
+// run only if the target promises linearizability.
+func (v *verdicts) checkLinearizable(l *result.Linearity) {
 	switch {
 	case l == nil || l.Windows == 0:
 	case l.Violations > 0 && l.Promised:
-		v.add(result.RuleLinearizable, result.Fail, "INVALID: %d of %d sampled key histories are not linearizable; %s", l.Violations, l.Windows, l.First)
+		v.add(result.RuleLinearizable, result.Fail, "INVALID: %d of %d sampled key histories are not linearizable; %s",
+			l.Violations, l.Windows, l.First)
 	case l.Violations > 0:
-		v.add(result.RuleLinearizable, result.Warn, "%d of %d sampled key histories are not linearizable, which this target does not promise; %s",
+		v.add(result.RuleLinearizable, result.Warn,
+			"%d of %d sampled key histories are not linearizable, which this target does not promise; %s",
 			l.Violations, l.Windows, l.First)
 	default:
 		undecided := ""
 		if l.Undecided > 0 {
 			undecided = fmt.Sprintf(", except %d that could not be checked in time", l.Undecided)
 		}
-		v.add(result.RuleLinearizable, result.Info, "%d operations on %d sampled keys are linearizable (%d histories%s)", l.Operations, l.Keys, l.Windows, undecided)
+		v.add(result.RuleLinearizable, result.Info, "%d operations on %d sampled keys are linearizable (%d histories%s)",
+			l.Operations, l.Keys, l.Windows, undecided)
 	}
 }
 
-// generator says whether the generator was the limit. On a host shared with
-// the nodes both compete for the same CPU, so that it warns only.
-func (v *verdicts) generator(procs int) {
+// checkGenerator reports whether the generator, which may use procs cores, was the bottleneck.
+func (v *verdicts) checkGenerator(procs int) {
 	null := v.s.Target == "null"
 	deadline := 1000 * v.s.Generator.DeadlineMS
-	for _, name := range v.operations() {
+	for _, name := range v.operationNames() {
 		op := v.s.Operations[name]
 		late, resp := op.Lateness.P99, op.Response.P99
 		if resp == nil && slices.Contains(op.Response.Infinite, "p99") {
-			resp = &deadline // the least that an infinite one waited
+			resp = &deadline // a failed operation counts as having waited at least this long
 		}
 		switch {
 		case late == nil || resp == nil || v.s.Loop == "closed":
-		case null && *late > nullLateness:
+		case null && *late > maxNullLagUS:
 			level := result.Warn
-			if *late > 10*nullLateness {
+			if *late > 10*maxNullLagUS {
 				level = result.Fail
 			}
-			v.add(result.RuleGeneratorLimited, level, "%s: scheduling lag has a p99 of %s against a null target", name, span(*late))
-		case !null && *late > latenessFloor && *late > latenessShare**resp:
-			v.add(result.RuleGeneratorLimited, v.level(), "%s: the generator's scheduling lag has a p99 of %s, which is %.0f %% of the response p99 of %s", name,
-				span(*late), 100**late / *resp, span(*resp))
+			v.add(result.RuleGeneratorLimited, level, "%s: scheduling lag has a p99 of %s against a null target", name, formatMicros(*late))
+		case !null && *late > lagFloorUS && *late > maxLagShare**resp:
+			v.add(result.RuleGeneratorLimited, v.limitedLevel(),
+				"%s: the generator's scheduling lag has a p99 of %s, which is %.0f %% of the response p99 of %s",
+				name, formatMicros(*late), 100**late / *resp, formatMicros(*resp))
 		}
 	}
 	worst, p99 := v.s.Generator.WorstLaneLatenessUS, v.s.All.Response.P99
 	all := v.s.Generator.Lateness.P99
-	if worst != nil && p99 != nil && all != nil && v.s.Loop == "open" && *worst > latenessFloor && *worst > 2**all && *worst > latenessShare**p99 && !null {
-		v.add(result.RuleGeneratorLimited, v.level(), "one of %d workers was starved: its scheduling lag has a p99 of %s, against %s overall", v.s.Generator.Lanes,
-			span(*worst), span(*all))
+	applies := worst != nil && p99 != nil && all != nil && v.s.Loop == "open" && !null
+	if applies && *worst > lagFloorUS && *worst > 2**all && *worst > maxLagShare**p99 {
+		v.add(result.RuleGeneratorLimited, v.limitedLevel(),
+			"one of %d workers was starved: its scheduling lag has a p99 of %s, against %s overall",
+			v.s.Generator.Lanes, formatMicros(*worst), formatMicros(*all))
 	}
-	if cpu := v.s.Generator.CPUPct; cpu > 100*ownCPUShare*float64(procs) && !null {
-		v.add(result.RuleGeneratorLimited, v.level(), "the generator used %.0f %% of a core, of %d it may use", cpu, procs)
+	if cpu := v.s.Generator.CPUPct; cpu > 100*maxCPUShare*float64(procs) && !null {
+		v.add(result.RuleGeneratorLimited, v.limitedLevel(), "the generator used %.0f %% of a core, of %d it may use", cpu, procs)
 	}
 	offered, achieved := v.s.OfferedOpsPerSec, v.s.AchievedOpsPerSec
-	if v.s.Loop == "open" && null && achieved < achievedShare*offered {
+	if v.s.Loop == "open" && null && achieved < minAchievedShare*offered {
 		v.add(result.RuleGeneratorLimited, result.Fail, "sent %.0f of %.0f operations/s to a null target", achieved, offered)
-	} else if v.s.Loop == "open" && achieved < achievedShare*offered {
-		v.add(result.RuleGoodput, result.Warn, "achieved %.0f of %.0f offered operations/s (%.1f %%)", achieved, offered, 100*achieved/offered)
+	} else if v.s.Loop == "open" && achieved < minAchievedShare*offered {
+		v.add(result.RuleGoodput, result.Warn, "achieved %.0f of %.0f offered operations/s (%.1f %%)",
+			achieved, offered, 100*achieved/offered)
 	}
 	if g := &v.s.Generator; g.Shed > 0 && g.Queued == 0 && v.s.Loop == "open" {
-		v.add(result.RuleGeneratorLimited, v.level(), "%d arrivals were never sent, because the workers did not get enough CPU time", g.Shed)
+		v.add(result.RuleGeneratorLimited, v.limitedLevel(),
+			"%d arrivals were never sent, because the workers did not get enough CPU time", g.Shed)
 	}
 	if q := v.s.Generator.Queued; q > 0 && v.s.Loop == "open" {
 		v.add(result.RuleInFlight, result.Info, "the limit of %d operations in flight delayed arrivals %d times; "+
@@ -354,7 +387,7 @@ func (v *verdicts) generator(procs int) {
 	}
 }
 
-// Nodes counts nodes in words.
+// Nodes formats a number of nodes, such as "1 node" or "3 nodes".
 func Nodes(n int) string {
 	if n == 1 {
 		return "1 node"
@@ -362,11 +395,13 @@ func Nodes(n int) string {
 	return fmt.Sprintf("%d nodes", n)
 }
 
-// dotted lists percentiles as a reader knows them: p99.9 for p99_9.
-func dotted(names []string) string { return strings.ReplaceAll(strings.Join(names, ", "), "_", ".") }
+// formatPercentiles joins the names of percentiles for display, with p99.9 for p99_9.
+func formatPercentiles(names []string) string {
+	return strings.ReplaceAll(strings.Join(names, ", "), "_", ".")
+}
 
-// span prints a time given in microseconds with three digits.
-func span(us float64) string {
+// formatMicros formats a duration in microseconds with three significant digits.
+func formatMicros(us float64) string {
 	switch {
 	case us < 1000:
 		return fmt.Sprintf("%.0f us", us)
@@ -376,7 +411,7 @@ func span(us float64) string {
 	return fmt.Sprintf("%.3g s", us/1e6)
 }
 
-func (v *verdicts) failures(errors map[string]int64) {
+func (v *verdicts) checkFailures(errors map[string]int64) {
 	var failed, doubt int64
 	for _, op := range v.s.Operations {
 		failed += op.Failed
@@ -393,12 +428,13 @@ func (v *verdicts) failures(errors map[string]int64) {
 	for i, text := range texts {
 		texts[i] = fmt.Sprintf("%d x %s", errors[text], text)
 	}
-	v.add(result.RuleGoodput, result.Warn, "%d operations failed and %d are in doubt; they count as infinitely slow (whole run: %s)", failed, doubt,
-		strings.Join(texts[:min(len(texts), failuresListed)], "; "))
+	v.add(result.RuleGoodput, result.Warn,
+		"%d operations failed and %d are in doubt; they count as infinitely slow (whole run: %s)",
+		failed, doubt, strings.Join(texts[:min(len(texts), maxErrorsListed)], "; "))
 }
 
-// empty says that nothing was measured, or that nothing worked.
-func (v *verdicts) empty() {
+// checkEmpty reports a run in which no operation was measured, or none succeeded.
+func (v *verdicts) checkEmpty() {
 	switch all := &v.s.All; {
 	case all.Count == 0:
 		v.add(result.RuleEmpty, result.Fail, "no operation was due in the measured phase of %.1f s", v.s.DurationSec)
@@ -407,35 +443,39 @@ func (v *verdicts) empty() {
 	}
 }
 
-// gone says that the target went away. Where faults were injected that may be
-// what was wanted.
-func (v *verdicts) gone() {
-	level, a := result.Fail, &v.s.Audit
+// checkTargetAlive reports that the target stopped responding. With injected faults that may be
+// intended, so it is then only a warning.
+func (v *verdicts) checkTargetAlive() {
+	a := &v.s.Audit
+	level := result.Fail
 	if len(v.s.Faults) > 0 {
 		level = result.Warn
 	}
 	switch from := v.s.NothingFromSec; {
 	case from != nil:
-		v.add(result.RuleTarget, level, "nothing succeeded from second %.0f to the end: the target stopped or was unreachable", *from)
+		v.add(result.RuleTarget, level,
+			"nothing succeeded from second %.0f to the end: the target stopped or was unreachable", *from)
 	case a.Enabled && a.ReadBack == 0 && a.ReadBackFailed > 0:
-		v.add(result.RuleTarget, level, "no record could be read back after the measured phase: the target stopped or was unreachable")
+		v.add(result.RuleTarget, level,
+			"no record could be read back after the measured phase: the target stopped or was unreachable")
 	}
 }
 
-func (v *verdicts) samples() {
-	for _, name := range v.operations() {
+func (v *verdicts) checkSampleSizes() {
+	for _, name := range v.operationNames() {
 		p := v.s.Operations[name].Response
 		if len(p.Unsupported) > 0 {
-			v.add(result.RuleSampleSize, result.Info, "%s: %d samples are too few for %s", name, p.Samples, dotted(p.Unsupported))
+			v.add(result.RuleSampleSize, result.Info, "%s: %d samples are too few for %s",
+				name, p.Samples, formatPercentiles(p.Unsupported))
 		}
 		if len(p.Wide) > 0 {
 			v.add(result.RuleSampleSize, result.Info, "%s: with %d samples, %s has a wide confidence interval",
-				name, p.Samples, dotted(p.Wide))
+				name, p.Samples, formatPercentiles(p.Wide))
 		}
 	}
 }
 
-func (v *verdicts) operations() []string {
+func (v *verdicts) operationNames() []string {
 	var names []string
 	for name := range v.s.Operations {
 		names = append(names, name)

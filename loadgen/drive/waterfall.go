@@ -13,39 +13,37 @@ import (
 const (
 	// NoWaterfall as Config.Waterfall samples nothing.
 	NoWaterfall = -1
-	// waterfallRate is how many operations of each kind are sampled a second
-	// when Config.Waterfall leaves it open: 500 in five seconds, enough for the
-	// row of p99.
+	// waterfallRate is how many operations of each kind are sampled per second if Config.Waterfall
+	// is zero. That gives 500 samples in five seconds, enough for the breakdown of p99.
 	waterfallRate = 100
-	// waterfallFew and waterfallMany bound what that makes of a rate: of 10 to
-	// 1000 operations one is sampled. A sample costs about a microsecond of the
-	// generator and as much of the node.
-	waterfallFew, waterfallMany = 10, 1000
-	// waterfallKeep bounds the samples kept of one kind, about a megabyte of
-	// stages.csv; beyond it every second is left out.
-	waterfallKeep = 8192
+	// minWaterfallEvery and maxWaterfallEvery bound the resulting sampling interval: between one in 10 and one
+	// in 1000 operations. A sample costs the generator and the node about a microsecond each.
+	minWaterfallEvery, maxWaterfallEvery = 10, 1000
+	// maxWaterfallSamples bounds the samples kept for one kind of operation, to about a megabyte of
+	// stages.csv. When it is reached, every other sample is dropped.
+	maxWaterfallSamples = 8192
 )
 
-// sample is an operation whose stages are asked for.
+// sample collects the latency breakdown of one sampled operation.
 type sample struct {
-	stages   target.Stages // of its requests together
-	asked    int           // requests
-	answered int           // requests whose stages are known
+	stages   target.Stages // the sum over the operation's requests
+	asked    int           // the number of requests
+	answered int           // the number of requests whose stages the target reported
 }
 
 // waterfall gathers the sampled operations of one Run.
 type waterfall struct {
-	every  [workloads.Ops]int // one in so many of each kind; 0: none
+	every  [workloads.Ops]int // the sampling interval of each kind, in operations; zero samples none
 	opened time.Duration      // start of the measured phase
 
-	mu    sync.Mutex // guards all below; taken after a lane's
-	kinds [workloads.Ops]sampled
+	mu    sync.Mutex // guards all below; taken after lane.mu
+	kinds [workloads.Ops]sampleSet
 }
 
-// sampled is what was kept of one kind.
-type sampled struct {
+// sampleSet holds the samples of one kind of operation.
+type sampleSet struct {
 	asked, answered int64
-	stride          int64 // one in so many answered ones is kept
+	stride          int64 // one in this many complete samples is kept
 	list            []result.StageSample
 }
 
@@ -62,20 +60,20 @@ func (d *Driver) newWaterfall(opened, length time.Duration) *waterfall {
 		if !d.cfg.Workload.Issues(op) || !slices.ContainsFunc(kindsOf[op], stager.Sampled) {
 			continue
 		}
-		if w.every[op] = d.cfg.Waterfall; w.every[op] == 0 {
+		w.every[op] = d.cfg.Waterfall
+		if w.every[op] == 0 {
 			w.every[op] = waterfallEvery(d.cfg.peakRate() * mix.share(op) / 100)
 		}
 	}
 	return w
 }
 
-// waterfallEvery is of how many operations one is sampled at a rate, zero when
-// that is not known.
+// waterfallEvery returns the sampling interval, in operations, for a rate. A rate of zero is unknown.
 func waterfallEvery(rate float64) int {
 	if rate <= 0 {
-		return waterfallMany
+		return maxWaterfallEvery
 	}
-	return min(max(int(rate/waterfallRate), waterfallFew), waterfallMany)
+	return min(max(int(rate/waterfallRate), minWaterfallEvery), maxWaterfallEvery)
 }
 
 // peakRate is the highest rate of an open loop, zero for a closed one.
@@ -86,7 +84,7 @@ func (c *Config) peakRate() float64 {
 	return c.peak()
 }
 
-// share is an operation's part of the mix, percent.
+// share returns an operation's share of the mix in percent.
 func (m *stageMix) share(op workloads.Op) float64 {
 	if op == 0 {
 		return m.cumul[0]
@@ -94,8 +92,8 @@ func (m *stageMix) share(op workloads.Op) float64 {
 	return m.cumul[op] - m.cumul[op-1]
 }
 
-// sampling decides whether the lane's next operation of a kind is sampled.
-func (l *lane) sampling(kind workloads.Op) *sample {
+// maybeSample returns a new sample if the lane's next operation of this kind is sampled, or nil.
+func (l *lane) maybeSample(kind workloads.Op) *sample {
 	every := l.d.waterfall.every[kind]
 	if every == 0 {
 		return nil
@@ -108,7 +106,7 @@ func (l *lane) sampling(kind workloads.Op) *sample {
 	return &sample{}
 }
 
-// add takes in the stages of one request; nil when the target did not tell.
+// add adds the stages of one request. t is nil if the target did not report them.
 func (s *sample) add(t *target.Stages) {
 	s.asked++
 	if t == nil {
@@ -121,9 +119,9 @@ func (s *sample) add(t *target.Stages) {
 	}
 }
 
-// keep adds an operation that has ended; answered says how. It reports whether
-// the stages are known.
-func (w *waterfall) keep(s *slot, answered bool, now time.Duration) bool {
+// record adds a sampled operation that has ended. answered says whether the target responded. record
+// reports whether the stages of all the operation's requests are known.
+func (w *waterfall) record(s *slot, answered bool, now time.Duration) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	k := &w.kinds[s.kind]
@@ -132,7 +130,8 @@ func (w *waterfall) keep(s *slot, answered bool, now time.Duration) bool {
 		return false
 	}
 	k.answered++
-	if k.stride = max(k.stride, 1); k.answered%k.stride != 0 {
+	k.stride = max(k.stride, 1)
+	if k.answered%k.stride != 0 {
 		return true
 	}
 	x := result.StageSample{TSec: (s.intended - w.opened).Seconds(), Op: s.kind.String(), Node: s.sample.stages.Node,
@@ -141,14 +140,15 @@ func (w *waterfall) keep(s *slot, answered bool, now time.Duration) bool {
 	for i, d := range s.sample.stages.D {
 		x.StagesUS[1+i] = micros(d)
 	}
-	if k.list = append(k.list, x); len(k.list) >= waterfallKeep {
+	k.list = append(k.list, x)
+	if len(k.list) >= maxWaterfallSamples {
 		k.thin()
 	}
 	return true
 }
 
-// thin leaves out every second sample, and of those to come.
-func (k *sampled) thin() {
+// thin drops every other sample, and halves the share of later samples that are kept.
+func (k *sampleSet) thin() {
 	for i := range len(k.list) / 2 {
 		k.list[i] = k.list[2*i+1]
 	}
@@ -158,7 +158,7 @@ func (k *sampled) thin() {
 
 func micros(d time.Duration) float64 { return float64(d) / 1000 }
 
-// report gives the samples and what they say, by kind; nil when none was asked.
+// report returns the samples and their summary for each kind. Both are nil if nothing was sampled.
 func (w *waterfall) report() ([]result.StageSample, *result.Stages) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

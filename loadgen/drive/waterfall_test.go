@@ -44,7 +44,8 @@ func TestSampledOperationsTellTheirStages(t *testing.T) {
 	requests := map[string]float64{"get": 1, "update": 1, "read-modify-write": 2}
 	for _, s := range r.StageSamples {
 		const storage = 1 + int(target.StageStorage)
-		if s.Node != "node2" || math.Abs(s.StagesUS[storage]-0.002*requests[s.Op]) > 1e-9 || s.StagesUS[0] > s.ResponseUS || s.TSec < 0 || s.TSec > 0.3 {
+		if s.Node != "node2" || math.Abs(s.StagesUS[storage]-0.002*requests[s.Op]) > 1e-9 ||
+			s.StagesUS[0] > s.ResponseUS || s.TSec < 0 || s.TSec > 0.3 {
 			t.Fatalf("sample %+v", s)
 		}
 	}
@@ -58,7 +59,12 @@ func TestStagesHaveOneNameEach(t *testing.T) {
 	if len(result.StageNames) != 1+int(target.NumStages) {
 		t.Fatalf("%d names for lateness and %d stages", len(result.StageNames), target.NumStages)
 	}
-	for stage, want := range map[target.Stage]string{target.StageWait: "wait", target.StageAdmission: "admission", target.StageForward: "forward", target.StageReceive: "receive"} {
+	for stage, want := range map[target.Stage]string{
+		target.StageWait:      "wait",
+		target.StageAdmission: "admission",
+		target.StageForward:   "forward",
+		target.StageReceive:   "receive",
+	} {
 		if got := result.StageNames[1+stage]; got != want {
 			t.Errorf("stage %d is called %q, want %q", stage, got, want)
 		}
@@ -68,13 +74,13 @@ func TestStagesHaveOneNameEach(t *testing.T) {
 func TestSamplesStayBoundedAndEven(t *testing.T) {
 	w := &waterfall{}
 	x := &sample{asked: 1, answered: 1}
-	const n = 5*waterfallKeep + 3
+	const n = 5*maxWaterfallSamples + 3
 	for i := range n {
-		w.keep(&slot{kind: workloads.Get, sample: x, intended: time.Duration(i), sent: time.Duration(i)}, true, time.Duration(2*i))
+		w.record(&slot{kind: workloads.Get, sample: x, intended: time.Duration(i), sent: time.Duration(i)}, true, time.Duration(2*i))
 	}
 	list, s := w.report()
 	get := s.Operations["get"]
-	if get.Answered != n || int(get.Samples) != len(list) || len(list) >= waterfallKeep || len(list) < waterfallKeep/2 {
+	if get.Answered != n || int(get.Samples) != len(list) || len(list) >= maxWaterfallSamples || len(list) < maxWaterfallSamples/2 {
 		t.Fatalf("%d samples kept, %+v", len(list), get)
 	}
 	step := list[1].TSec - list[0].TSec
@@ -104,7 +110,7 @@ func TestALateTickOfTheWarmUpLosesNoOperation(t *testing.T) {
 	r.lanes = []*lane{l}
 	defer r.closeLanes()
 	c := newCollector(d, r, w)
-	l.now[workloads.Get].record(target.OK, time.Millisecond, time.Millisecond, 0) // of second 0
+	l.current[workloads.Get].record(target.OK, time.Millisecond, time.Millisecond, 0) // of second 0
 	c.tick(-1)
 	c.tick(0)
 	c.finish()
