@@ -58,7 +58,8 @@ func (r *Result) AddBin(name string, value []byte, isBytes, isInt bool) (ours bo
 		return false
 	}
 	f.Value = value
-	r.Outcome, r.Fields = OK, append(r.Fields, f)
+	r.Outcome = OK
+	r.Fields = append(r.Fields, f)
 	return true
 }
 

@@ -30,7 +30,7 @@ type Limit struct {
 	Used, Max int64  // bytes
 	// Reserve is the part of the configured limit that is left for connection buffers. Max excludes it.
 	Reserve int64
-	Effect  string // of exceeding Max: Evicts, StopsWrites or ExhaustsMemory
+	Effect  string // what happens beyond Max: Evicts, StopsWrites or ExhaustsMemory
 	// Neighbors counts the records of other namespaces that are subject to the limit.
 	Neighbors int64
 	// Need estimates by how many bytes Used grows when the cluster receives d.
@@ -48,7 +48,7 @@ const (
 type Demand struct {
 	Records  float64
 	Sizes    []int // equally likely sizes of their values
-	Fields   int   // of each record, which share its value; zero for a plain value
+	Fields   int   // the number of fields that share a record's value; zero for a plain value
 	Counters float64
 	Expires  bool // the records have a TTL
 }
@@ -94,9 +94,11 @@ const (
 // eviction is off.
 func (l Limit) At(name string, total int64, stopPct, evictPct float64) Limit {
 	pct := stopPct
-	if l.Effect = StopsWrites; evictPct > 0 && evictPct < stopPct {
+	l.Effect = StopsWrites
+	if evictPct > 0 && evictPct < stopPct {
 		pct, l.Effect = evictPct, Evicts
 	}
-	l.Name, l.Max = fmt.Sprintf("%.0f %% of %s", pct, name), int64(float64(total)*pct/100)
+	l.Name = fmt.Sprintf("%.0f %% of %s", pct, name)
+	l.Max = int64(float64(total) * pct / 100)
 	return l
 }

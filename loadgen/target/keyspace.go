@@ -41,13 +41,15 @@ func (k KeySpace) String() string { return string(cmp.Or(k, DefaultKeySpace)) }
 func (s *Spec) SetKeySpace(name string) error {
 	extra := "._-"
 	if s.KeyPrefix {
-		name, extra = strings.TrimSuffix(name, ":"), extra+":"
+		name = strings.TrimSuffix(name, ":")
+		extra += ":"
 	}
 	invalid := func(r rune) bool {
 		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune(extra, r))
 	}
 	if name == "" || len(name) > maxKeySpace || strings.ContainsFunc(name, invalid) || name[0] == '-' {
-		return fmt.Errorf("%.60q: want 1 to %d letters, digits or characters of %q, not starting with a dash", name, maxKeySpace, extra)
+		return fmt.Errorf("%.60q: want 1 to %d letters, digits or characters of %q, not starting with a dash",
+			name, maxKeySpace, extra)
 	}
 	s.KeySpace = KeySpace(name)
 	return nil
@@ -95,8 +97,8 @@ func (k KeySpace) AppendName(b []byte, key uint64, kind Kind) []byte {
 
 // NameLen is the length of the key that AppendName appends.
 func (k KeySpace) NameLen(key uint64, kind Kind) int {
-	var room [96]byte
-	return len(k.AppendName(room[:0], key, kind))
+	var buf [96]byte
+	return len(k.AppendName(buf[:0], key, kind))
 }
 
 // MaxTTLSeconds is the highest number that the Headroom and Aerospike protocols take for a TTL. The

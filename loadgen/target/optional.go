@@ -17,17 +17,17 @@ type Stage uint8
 // The stages, from Submit to the end, in the order in which they happen. They
 // do not overlap; their sum is the operation's time at the target.
 const (
-	StageWait        Stage = iota // in the client, for a node to send it to; earlier attempts
+	StageWait        Stage = iota // in the client, waiting for a node to send to; includes earlier attempts
 	StageSend                     // in the client's send buffer
 	StageQueue                    // at the node, behind earlier requests
-	StageAdmission                // at the node, for the partition: a lock, another write of the record, a View, a lease
+	StageAdmission                // at the node, waiting for a lock, another write of the record, a view or a lease
 	StageStorage                  // reading or writing the record
 	StageReplication              // until every replica has the record
-	StageDurable                  // until the device has it, if the write waits for that
-	StageForward                  // at a node that passed the request on
+	StageDurable                  // until the record is on the device, if the write waits for that
+	StageForward                  // at a node that forwarded the request
 	StageReply                    // until the reply is in the node's send buffer
-	StageNetwork                  // between the two processes, there and back
-	StageReceive                  // in the client, behind earlier answers
+	StageNetwork                  // between the two processes, in both directions
+	StageReceive                  // in the client, behind earlier responses
 	NumStages
 )
 

@@ -101,7 +101,8 @@ func (s *Spec) ParseQuery(query, usage string, extra map[string]*string) error {
 	for key, values := range values {
 		switch {
 		case key == "connections":
-			if s.Connections, err = strconv.Atoi(values[0]); err != nil || s.Connections < 1 || s.Connections > maxConnections {
+			s.Connections, err = strconv.Atoi(values[0])
+			if err != nil || s.Connections < 1 || s.Connections > maxConnections {
 				return fmt.Errorf("connections %q, want 1 to %d", values[0], maxConnections)
 			}
 		case extra[key] != nil && values[0] != "":

@@ -97,7 +97,9 @@ func (o *Op) CopyFrom(op *Op) {
 		f.Value = append(o.Fields[i].Value[:0], f.Value...)
 		o.Fields[i] = f
 	}
-	o.Value, o.Keys, o.Values = append(value[:0], op.Value...), append(keys[:0], op.Keys...), values[:0]
+	o.Value = append(value[:0], op.Value...)
+	o.Keys = append(keys[:0], op.Keys...)
+	o.Values = values[:0]
 	for _, v := range op.Values {
 		o.AddValue(v)
 	}

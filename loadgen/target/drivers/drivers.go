@@ -52,14 +52,16 @@ func parse(text string) (spec target.Spec, err error) {
 		return target.Spec{Scheme: null}, nil
 	}
 	if address.HasSecretSetting(text) {
-		return spec, errors.New("a password cannot be a setting of the address: give --target-password-file, or for a Sentinel --target-sentinel-password-file")
+		return spec, errors.New("a password cannot be a setting of the address: " +
+			"give --target-password-file, or for a Sentinel --target-sentinel-password-file")
 	}
 	list := all(headroom.Config{})
 	scheme, rest, _ := strings.Cut(text, ":")
 	scheme = strings.ToLower(scheme)
 	for _, d := range list {
 		if hosts, isURL := strings.CutPrefix(rest, "//"); slices.Contains(d.Schemes, scheme) && (isURL || d.Local) {
-			if spec.Scheme = d.Schemes[0]; !d.Local {
+			spec.Scheme = d.Schemes[0]
+			if !d.Local {
 				rest = hosts
 			}
 			err = d.Parse(&spec, scheme, rest)

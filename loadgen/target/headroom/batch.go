@@ -46,8 +46,8 @@ func (s *stageSum) options(list ...client.Option) []client.Option {
 	return list
 }
 
-// ended adds the stages of the call that has just returned.
-func (s *stageSum) ended() {
+// addCall adds the stages of the call that has just returned.
+func (s *stageSum) addCall() {
 	if !s.wanted {
 		return
 	}
@@ -69,13 +69,19 @@ func (l *lane) scan(ctx context.Context, op *target.Op, r *target.Result, s *sta
 	first, left := digest.Partition(), op.ScanLen
 	for look := target.MaxScanPartitions; look > 0 && left > 0; {
 		n := min(look, cluster.Partitions-first)
-		err := l.client.Scan(ctx, l.h.set, func(client.Record) error { left--; r.Count++; return nil },
+		count := func(client.Record) error {
+			left--
+			r.Count++
+			return nil
+		}
+		err := l.client.Scan(ctx, l.h.set, count,
 			s.options(client.WithPartitions(first, n), client.WithNamespace(l.h.name), client.WithLimit(left))...)
-		s.ended()
+		s.addCall()
 		if err != nil {
 			return err
 		}
-		look, first = look-n, 0
+		look -= n
+		first = 0
 	}
 	return nil
 }
@@ -86,8 +92,8 @@ func (l *lane) batchRead(ctx context.Context, op *target.Op, r *target.Result, s
 		keys[i] = client.Key{Set: l.h.set, Value: record.Int(int64(k))}
 	}
 	list, err := l.client.BatchGet(ctx, keys, s.options(client.WithNamespace(l.h.name))...)
-	s.ended()
-	l.items(list, err, r, func(i int, item *target.Result) {
+	s.addCall()
+	l.reportItems(list, err, r, func(i int, item *target.Result) {
 		if item.Outcome == target.OK {
 			setBins(item, list[i].Record.Bins)
 		}
@@ -105,13 +111,13 @@ func (l *lane) batchWrite(ctx context.Context, op *target.Op, r *target.Result, 
 		opts = append(opts, client.WithTTL(op.TTL))
 	}
 	list, err := l.client.BatchPut(ctx, records, opts...)
-	s.ended()
-	l.items(list, err, r, func(int, *target.Result) {})
+	s.addCall()
+	l.reportItems(list, err, r, func(int, *target.Result) {})
 }
 
-// items reports each record of a batch and leaves the worst outcome in r. A non-nil err means that the
+// reportItems reports each record of a batch and leaves the worst outcome in r. A non-nil err means that the
 // batch was not sent.
-func (l *lane) items(list []client.Result, err error, r *target.Result, refine func(int, *target.Result)) {
+func (l *lane) reportItems(list []client.Result, err error, r *target.Result, refine func(int, *target.Result)) {
 	if err != nil {
 		r.Outcome, r.Err = target.Failed, err
 		return

@@ -25,7 +25,9 @@ func appendFieldOps(ops []record.Op, op *target.Op) []record.Op {
 		case target.DeleteFields:
 			ops = append(ops, record.Op{Kind: record.OpWrite, Bin: bin.Name})
 		case target.IncrementField:
-			ops = append(ops, record.Op{Kind: record.OpAdd, Bin: bin.Name, Value: record.Int(1)}, record.Op{Kind: record.OpRead, Bin: bin.Name})
+			ops = append(ops,
+				record.Op{Kind: record.OpAdd, Bin: bin.Name, Value: record.Int(1)},
+				record.Op{Kind: record.OpRead, Bin: bin.Name})
 		}
 	}
 	if op.Kind == target.DeleteFields {

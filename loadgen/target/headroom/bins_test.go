@@ -11,7 +11,13 @@ import (
 
 func TestOnlyValueAcceptsOnlyAValidRecordWithJustTheValueBin(t *testing.T) {
 	value := record.Bin{Name: target.ValueBin, Value: record.Bytes([]byte("value"))}
-	for i, list := range [][]record.Bin{{value}, {}, {{Name: "other", Value: value.Value}}, {{Name: value.Name, Value: record.Int(1)}}, {value, {Name: "z", Value: record.Int(1)}}} {
+	for i, list := range [][]record.Bin{
+		{value},
+		{},
+		{{Name: "other", Value: value.Value}},
+		{{Name: value.Name, Value: record.Int(1)}},
+		{value, {Name: "z", Value: record.Int(1)}},
+	} {
 		whole, err := record.AppendBins(nil, list)
 		if err != nil {
 			t.Fatal(err)

@@ -19,8 +19,8 @@ type digestCache struct {
 }
 
 type keyDigest struct {
-	key atomic.Uint64 // the key plus one, zero if the entry is free, or filling while d is being written
-	d   record.Digest // does not change once key is there
+	key atomic.Uint64 // the key plus one; zero if the entry is free; filling while d is being written
+	d   record.Digest // does not change once key is set
 }
 
 const filling = ^uint64(0)

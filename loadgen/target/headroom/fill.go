@@ -21,8 +21,8 @@ const (
 	fillWorkers = 8
 	// maxFillRecords limits a fill to 8 GiB. Capacity tests should use small devices.
 	maxFillRecords = 8 << 30 / fillValue
-	// fillRefused consecutive rejections end a fill. After fewer, another device may still have space.
-	fillRefused = 64
+	// maxFillRejections consecutive rejections end a fill. After fewer, another device may still have space.
+	maxFillRejections = 64
 	// fillRetry is how long a worker waits when a node says that it is busy.
 	fillRetry = 5 * time.Millisecond
 )
@@ -37,7 +37,12 @@ type Filler struct {
 
 // NewFiller connects to the nodes at seeds.
 func NewFiller(ctx context.Context, seeds []string, credentials, namespace string) (*Filler, error) {
-	c, err := client.Dial(ctx, client.Config{Seeds: seeds, Credentials: ClientCredentials(credentials), Namespace: namespace, Name: "fill"})
+	c, err := client.Dial(ctx, client.Config{
+		Seeds:       seeds,
+		Credentials: ClientCredentials(credentials),
+		Namespace:   namespace,
+		Name:        "fill",
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +69,7 @@ func (f *Filler) Fill(ctx context.Context, node string) error {
 	var refused, written atomic.Int64
 	err := f.each(ctx, f.next, f.next+maxFillRecords, func(k client.Key) (more bool, err error) {
 		if node != "all" {
-			if ours, err := f.masters(node, k); err != nil || !ours {
+			if ours, err := f.isMaster(node, k); err != nil || !ours {
 				return err == nil, err
 			}
 		}
@@ -75,7 +80,7 @@ func (f *Filler) Fill(ctx context.Context, node string) error {
 			refused.Store(0)
 			return true, nil
 		case errors.Is(err, client.ErrStopWrites):
-			return refused.Add(1) < fillRefused, nil
+			return refused.Add(1) < maxFillRejections, nil
 		case errors.Is(err, client.ErrBusy):
 			return pause(ctx, fillRetry), nil
 		}
@@ -87,8 +92,8 @@ func (f *Filler) Fill(ctx context.Context, node string) error {
 	return err
 }
 
-// masters reports whether a node, by name, masters the record.
-func (f *Filler) masters(node string, k client.Key) (bool, error) {
+// isMaster reports whether the named node is the master of the record.
+func (f *Filler) isMaster(node string, k client.Key) (bool, error) {
 	d, err := k.Digest()
 	if err != nil {
 		return false, err

@@ -30,15 +30,21 @@ import (
 // Driver returns the driver for quic://. It connects with cfg, and takes the addresses and the key
 // space from the Spec unless cfg has seeds.
 func Driver(cfg Config) target.Driver {
-	return target.Driver{Schemes: []string{"quic"}, Forms: []string{"[quic://]HOST:PORT,… (Headroom)"}, Parse: parse,
+	return target.Driver{
+		Schemes: []string{"quic"},
+		Forms:   []string{"[quic://]HOST:PORT,… (Headroom)"},
+		Parse:   parse,
 		Open: func(ctx context.Context, s *target.Spec) (target.Target, error) {
 			cfg := cfg
 			if len(cfg.Seeds) == 0 {
-				cfg.Seeds, cfg.Set = s.Addrs, cmp.Or(cfg.Set, s.KeySpace.String())
+				cfg.Seeds = s.Addrs
+				cfg.Set = cmp.Or(cfg.Set, s.KeySpace.String())
 			}
-			cfg.Connections, cfg.Transport = cmp.Or(s.Connections, cfg.Connections), transport.Protocol(s.Transport)
+			cfg.Connections = cmp.Or(s.Connections, cfg.Connections)
+			cfg.Transport = transport.Protocol(s.Transport)
 			return Dial(ctx, cfg)
-		}}
+		},
+	}
 }
 
 func parse(s *target.Spec, _, text string) error {
@@ -49,8 +55,8 @@ func parse(s *target.Spec, _, text string) error {
 	for a := range strings.SplitSeq(text, ",") {
 		s.Addrs = append(s.Addrs, strings.TrimSuffix(strings.TrimPrefix(a, "quic://"), "/"))
 	}
-	err := cmp.Or(target.CheckAddrs(s.Addrs),
-		s.ParseQuery(settings, "connections=N (to each node) or transport=quic|tcp|auto", map[string]*string{"transport": &s.Transport}))
+	const usage = "connections=N (to each node) or transport=quic|tcp|auto"
+	err := cmp.Or(target.CheckAddrs(s.Addrs), s.ParseQuery(settings, usage, map[string]*string{"transport": &s.Transport}))
 	if err != nil {
 		return err
 	}
@@ -67,7 +73,7 @@ type Config struct {
 	Set         string // the set of all keys; may be empty
 	InFlight    int    // limit per connection, default the client's
 	Transport   transport.Protocol
-	Connections int // to each node, shared by the lanes; default one per core
+	Connections int // the number of connections to each node, shared by the lanes; default one per core
 	ReadFrom    ReadFrom
 	Sites       *ClientSites // nil unless sites are simulated
 }
@@ -156,13 +162,15 @@ func (h *Target) dialClients(ctx context.Context) error {
 		})
 	}
 	wg.Wait()
-	h.client, h.clients = all[0].Client, slices.DeleteFunc(all, func(s *session) bool { return s == nil })
+	h.client = all[0].Client
+	h.clients = slices.DeleteFunc(all, func(s *session) bool { return s == nil })
 	return cmp.Or(errs...)
 }
 
 // dialClient connects client i.
 func (h *Target) dialClient(ctx context.Context, i int) (*session, error) {
-	cfg, s := &h.cfg, new(session)
+	cfg := &h.cfg
+	s := new(session)
 	if h.sites != nil {
 		s.site = i + 1
 	}
@@ -170,8 +178,18 @@ func (h *Target) dialClient(ctx context.Context, i int) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.Client, err = client.Dial(ctx, client.Config{PacketConn: sock, Seeds: cfg.Seeds, Credentials: cfg.Credentials, Insecure: cfg.Insecure, Name: "loadgen",
-		Namespace: cfg.Namespace, MaxInFlight: cfg.InFlight, Transport: cfg.Transport, ReadZone: cfg.ReadFrom.zoneOf(i), AfterDone: s.afterDone})
+	s.Client, err = client.Dial(ctx, client.Config{
+		PacketConn:  sock,
+		Seeds:       cfg.Seeds,
+		Credentials: cfg.Credentials,
+		Insecure:    cfg.Insecure,
+		Name:        "loadgen",
+		Namespace:   cfg.Namespace,
+		MaxInFlight: cfg.InFlight,
+		Transport:   cfg.Transport,
+		ReadZone:    cfg.ReadFrom.zoneOf(i),
+		AfterDone:   s.afterDone,
+	})
 	if err != nil {
 		return nil, err
 	}

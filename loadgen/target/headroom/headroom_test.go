@@ -173,7 +173,10 @@ func TestDigestsKeptAreThoseOfTheirKeys(t *testing.T) {
 	for range 4 {
 		wg.Go(func() {
 			for range 3 {
-				for _, key := range []uint64{0, 1, digestCacheSize, digestCacheSize + 1, 2 * digestCacheSize, math.MaxUint64 - 2, math.MaxUint64 - 1, math.MaxUint64} {
+				for _, key := range []uint64{
+					0, 1, digestCacheSize, digestCacheSize + 1, 2 * digestCacheSize,
+					math.MaxUint64 - 2, math.MaxUint64 - 1, math.MaxUint64,
+				} {
 					got, err := k.of("set", key)
 					want, _ := record.NewDigest("set", record.Int(int64(key)))
 					if err != nil || got != want {

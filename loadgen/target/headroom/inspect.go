@@ -18,7 +18,7 @@ const (
 	deviceHeader  = 64  // the header of a record on a device
 	bucketSize    = 8   // a record's share of its partition's hash table
 	minTableSize  = 256 // the smallest hash table of a partition
-	memoryStopPct = 90  // of memory-limit
+	memoryStopPct = 90  // the percentage of memory-limit at which a node stops writes
 )
 
 // storageStatus is the part of a node's status that describes its storage.
@@ -76,7 +76,8 @@ func (h *Target) Inspect(ctx context.Context) (in target.Inspection, err error) 
 		}
 		if i := slices.IndexFunc(s.Namespaces, func(ns namespaceStatus) bool { return ns.Name == h.name }); i >= 0 {
 			ns := &s.Namespaces[i]
-			records, partitions = records+float64(ns.Records), partitions+float64(ns.Copies[s.Node])
+			records += float64(ns.Records)
+			partitions += float64(ns.Copies[s.Node])
 			s.inspect(ns, len(h.set), &in)
 		}
 	}
@@ -111,9 +112,11 @@ func (s *storageStatus) inspect(ns *namespaceStatus, setLen int, in *target.Insp
 	share := partitions / cluster.Partitions
 	inMemory := func(d target.Demand) int64 {
 		have := float64(ns.Records)
-		need := share*d.Records*(target.IndexEntrySize+bucketSize) + minTableSize*(min(partitions, have+share*d.Records)-min(partitions, have))
+		newTables := min(partitions, have+share*d.Records) - min(partitions, have)
+		need := share*d.Records*(target.IndexEntrySize+bucketSize) + minTableSize*newTables
 		if limits.DataInMemory {
-			need += share * (d.Counters*target.CounterBinSize + d.Bytes(func(value int) int { return slotSize(bodyOverhead + setLen + value) }))
+			bodies := d.Bytes(func(value int) int { return slotSize(bodyOverhead + setLen + value) })
+			need += share * (d.Counters*target.CounterBinSize + bodies)
 		}
 		return int64(need)
 	}
@@ -121,10 +124,17 @@ func (s *storageStatus) inspect(ns *namespaceStatus, setLen int, in *target.Insp
 		l := target.Limit{Server: s.Node, Used: limits.MemoryUsed, Need: inMemory}
 		in.Limits = append(in.Limits, l.At("memory-limit", limits.MemoryLimit, memoryStopPct, limits.EvictPct))
 	}
-	machine := target.Limit{Server: s.Node, Name: "machine memory", Effect: target.ExhaustsMemory, Max: s.Process.Memory, Need: inMemory}
+	machine := target.Limit{
+		Server: s.Node,
+		Name:   "machine memory",
+		Effect: target.ExhaustsMemory,
+		Max:    s.Process.Memory,
+		Need:   inMemory,
+	}
 	for i := range s.Namespaces {
 		other := &s.Namespaces[i]
-		if machine.Used += s.limitsOf(other).MemoryUsed; other != ns {
+		machine.Used += s.limitsOf(other).MemoryUsed
+		if other != ns {
 			machine.Neighbors += other.Records
 		}
 	}
@@ -132,7 +142,8 @@ func (s *storageStatus) inspect(ns *namespaceStatus, setLen int, in *target.Insp
 		in.Limits = append(in.Limits, machine)
 	}
 	devices := slices.DeleteFunc(slices.Clone(s.Devices), func(d deviceStatus) bool {
-		return strings.HasPrefix(d.Path, "memory:") || d.State == "failed" || d.Size == 0 || d.Namespace != ns.Name && (d.Namespace != "" || limits.DataInMemory)
+		otherNamespace := d.Namespace != ns.Name && (d.Namespace != "" || limits.DataInMemory)
+		return strings.HasPrefix(d.Path, "memory:") || d.State == "failed" || d.Size == 0 || otherNamespace
 	})
 	for _, d := range devices {
 		l := target.Limit{Server: s.Node, Used: d.Used, Need: func(d target.Demand) int64 {

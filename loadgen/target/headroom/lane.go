@@ -42,7 +42,8 @@ func (s *session) afterDone() {
 
 // NewLane implements target.Target.
 func (h *Target) NewLane(inFlight int, complete func(*target.Result)) (target.Lane, error) {
-	l := &lane{h: h, client: h.clients[int(h.lanes.Add(1)-1)%len(h.clients)], complete: complete, limit: inFlight + spareCalls}
+	s := h.clients[int(h.lanes.Add(1)-1)%len(h.clients)]
+	l := &lane{h: h, client: s, complete: complete, limit: inFlight + spareCalls}
 	l.workers = target.NewWorkers(min(inFlight, target.MaxWorkers), complete, l.executeMulti)
 	return l, nil
 }
@@ -96,7 +97,8 @@ func (l *lane) release(c *call) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.free = append(l.free, c)
-	if l.active--; l.active == 0 && l.drain != nil {
+	l.active--
+	if l.active == 0 && l.drain != nil {
 		close(l.drain)
 	}
 }
@@ -106,7 +108,8 @@ func (l *lane) AfterBurst(f func()) {
 	s := l.client
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l.afterBurst, s.lanes = f, append(slices.Clip(s.lanes), l)
+	l.afterBurst = f
+	s.lanes = append(slices.Clip(s.lanes), l)
 }
 
 // Prefetch implements target.Prefetcher.
@@ -169,7 +172,8 @@ func (c *call) fill(op *target.Op, digest record.Digest) (err error) {
 			c.Kind = wire.KindGet
 			break
 		}
-		if c.Kind, c.TTL = wire.KindOperate, wire.TTLKeep; op.Kind == target.WriteFields {
+		c.Kind, c.TTL = wire.KindOperate, wire.TTLKeep
+		if op.Kind == target.WriteFields {
 			c.TTL = wireTTL(op)
 		}
 		c.ops = appendFieldOps(c.ops[:0], op)
@@ -239,9 +243,22 @@ func (c *call) done(*client.Call) {
 // convertStages converts the stages that the client reports.
 func convertStages(s *client.Stages) target.Stages {
 	n := &s.Node
-	return target.Stages{Node: s.From.String(), D: [target.NumStages]time.Duration{target.StageWait: s.Wait, target.StageSend: s.Send, target.StageQueue: n.Queue,
-		target.StageAdmission: n.Admission, target.StageStorage: n.Storage, target.StageReplication: n.Replication, target.StageDurable: n.Durable,
-		target.StageForward: n.Forward, target.StageReply: n.Reply, target.StageNetwork: s.Network, target.StageReceive: s.Receive}}
+	return target.Stages{
+		Node: s.From.String(),
+		D: [target.NumStages]time.Duration{
+			target.StageWait:        s.Wait,
+			target.StageSend:        s.Send,
+			target.StageQueue:       n.Queue,
+			target.StageAdmission:   n.Admission,
+			target.StageStorage:     n.Storage,
+			target.StageReplication: n.Replication,
+			target.StageDurable:     n.Durable,
+			target.StageForward:     n.Forward,
+			target.StageReply:       n.Reply,
+			target.StageNetwork:     s.Network,
+			target.StageReceive:     s.Receive,
+		},
+	}
 }
 
 // outcome maps the client's errors, which are unwrapped in a Call.

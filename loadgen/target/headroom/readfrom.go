@@ -12,14 +12,15 @@ import (
 
 // ReadFrom says where Headroom clients read. The zero value reads from masters.
 type ReadFrom struct {
-	Zone    client.Zone // of all clients
+	Zone    client.Zone // the zone in which all clients read
 	OwnSite bool        // each client reads at the simulated site where it runs
 }
 
 // Set parses "master", "local", "rack2", "site1" or "site1/rack2". With String and Type, it makes
 // ReadFrom a flag value.
 func (r *ReadFrom) Set(s string) error {
-	if *r = (ReadFrom{OwnSite: s == "local"}); s == "master" || r.OwnSite {
+	*r = ReadFrom{OwnSite: s == "local"}
+	if s == "master" || r.OwnSite {
 		return nil
 	}
 	for part := range strings.SplitSeq(s, "/") {

@@ -22,14 +22,20 @@ import (
 
 // Driver returns the driver for device:PATH.
 func Driver() target.Driver {
-	return target.Driver{Schemes: []string{"device"}, Forms: []string{"device:PATH[?size=SIZE]"}, Local: true, Parse: parse,
-		Open: func(_ context.Context, s *target.Spec) (target.Target, error) { return Open(s.Device) }}
+	return target.Driver{
+		Schemes: []string{"device"},
+		Forms:   []string{"device:PATH[?size=SIZE]"},
+		Local:   true,
+		Parse:   parse,
+		Open:    func(_ context.Context, s *target.Spec) (target.Target, error) { return Open(s.Device) },
+	}
 }
 
 func parse(s *target.Spec, _, text string) error {
 	path, query, _ := strings.Cut(text, "?")
 	values, err := url.ParseQuery(query)
-	if s.Device.Path = path; err != nil || path == "" || strings.HasPrefix(path, "//") {
+	s.Device.Path = path
+	if err != nil || path == "" || strings.HasPrefix(path, "//") {
 		return errors.New("want device:PATH, or device:PATH?size=1GiB")
 	}
 	for key, v := range values {
@@ -92,9 +98,10 @@ func Open(cfg target.DeviceConfig) (*Target, error) {
 	block := int64(d.BlockSize())
 	slot := (int64(cfg.Value) + headerSize + block - 1) / block * block
 	t := &Target{dev: d, slot: slot, capacity: uint64(d.Size() / slot)}
-	t.bufs.New = func() any { b := disk.Aligned(int(slot)); return &b }
+	t.bufs.New = func() any { return new(disk.Aligned(int(slot))) }
 	if t.capacity == 0 {
-		return nil, errors.Join(fmt.Errorf("device %s of %d bytes is too small for one record of %d", cfg.Path, d.Size(), slot), d.Close())
+		err := fmt.Errorf("device %s of %d bytes is too small for one record of %d", cfg.Path, d.Size(), slot)
+		return nil, errors.Join(err, d.Close())
 	}
 	return t, nil
 }
@@ -117,7 +124,12 @@ func (d *Target) Emulated() *emulate.Report {
 
 // Use returns the usage since Open.
 func (d *Target) Use() Usage {
-	u := Usage{Reads: d.reads.Load(), Writes: d.writes.Load(), ReadTime: time.Duration(d.readNS.Load()), WriteTime: time.Duration(d.writeNS.Load())}
+	u := Usage{
+		Reads:     d.reads.Load(),
+		Writes:    d.writes.Load(),
+		ReadTime:  time.Duration(d.readNS.Load()),
+		WriteTime: time.Duration(d.writeNS.Load()),
+	}
 	if b, ok := d.dev.(interface{ BusyUS() map[string]uint64 }); ok {
 		u.Busy = b.BusyUS()
 	}

@@ -50,7 +50,8 @@ func TestADeviceKeepsWhatWasWritten(t *testing.T) {
 	if r := rec.Do(t, target.Op{Kind: target.Read, Key: 7, Token: 2001}); r.Outcome != target.NotFound {
 		t.Errorf("a deleted record reads as %d", r.Outcome)
 	}
-	if r := rec.Do(t, target.Op{Kind: target.Write, Key: 128, Value: []byte("x"), Token: 2002}); r.Outcome != target.Failed || !strings.Contains(r.Err.Error(), "full") {
+	if r := rec.Do(t, target.Op{Kind: target.Write, Key: 128, Value: []byte("x"), Token: 2002}); r.Outcome != target.Failed ||
+		!strings.Contains(r.Err.Error(), "full") {
 		t.Errorf("a record behind the end: %d %v", r.Outcome, r.Err)
 	}
 	if r := rec.Do(t, target.Op{Kind: target.Write, Key: 1, Value: make([]byte, 9000), Token: 2003}); r.Outcome != target.Failed {
