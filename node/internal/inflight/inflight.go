@@ -41,7 +41,9 @@ func New(limit int64) *Budget {
 }
 
 func (q *queue) init(below int64) {
-	q.below, q.head, q.freed = below, make(chan struct{}, 1), make(chan struct{}, 1)
+	q.below = below
+	q.head = make(chan struct{}, 1)
+	q.freed = make(chan struct{}, 1)
 }
 
 func (b *Budget) queueFor(size int) *queue {
@@ -115,7 +117,7 @@ func (b *Budget) Wait(size, charge int, done <-chan struct{}) bool {
 	return true
 }
 
-// Reject counts a request that was refused because it could not wait.
+// Reject counts a request that was rejected because it could not wait.
 func (b *Budget) Reject() {
 	if b != nil {
 		b.rejected.Add(1)
@@ -128,7 +130,7 @@ type Stats struct {
 	Delayed, Rejected uint64
 }
 
-// Stats returns the current figures.
+// Stats returns the current usage and counters.
 func (b *Budget) Stats() Stats {
 	if b == nil {
 		return Stats{}
@@ -145,7 +147,8 @@ type Share struct{ charged int }
 
 // Set records that the holder now has that many bytes.
 func (s *Share) Set(b *Budget, bytes int) {
-	if bytes &^= step - 1; bytes != s.charged {
+	bytes &^= step - 1
+	if bytes != s.charged {
 		b.Add(bytes - s.charged)
 		s.charged = bytes
 	}

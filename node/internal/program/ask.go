@@ -17,28 +17,28 @@ import (
 	"headroom/workloads/command"
 )
 
-// askFlags are what every command needs that asks a running node.
-type askFlags struct {
+// adminFlags holds the flags of the subcommands that send admin commands to a running node.
+type adminFlags struct {
 	*adminclient.Flags
 	json bool
 }
 
-func newAskFlags(f *pflag.FlagSet) *askFlags {
-	a := &askFlags{Flags: adminclient.New(f)}
+func newAdminFlags(f *pflag.FlagSet) *adminFlags {
+	a := &adminFlags{Flags: adminclient.New(f)}
 	f.BoolVar(&a.json, "json", false, "print the result as JSON")
 	return a
 }
 
-// askVerb makes a command that asks a running node and has no flags of its own.
-func askVerb(run func(*askFlags, io.Writer) error) func(*pflag.FlagSet) command.Run {
+// adminVerb builds a subcommand that queries a running node and has no flags of its own.
+func adminVerb(run func(*adminFlags, io.Writer) error) func(*pflag.FlagSet) command.Run {
 	return func(f *pflag.FlagSet) command.Run {
-		a := newAskFlags(f)
+		a := newAdminFlags(f)
 		return func(_ context.Context, c *command.Call) error { return run(a, c.Out) }
 	}
 }
 
-// status prints the cluster as one node sees it.
-func status(a *askFlags, stdout io.Writer) error {
+// showStatus prints the cluster as one node sees it.
+func showStatus(a *adminFlags, stdout io.Writer) error {
 	var s server.Status
 	if err := a.Ask(server.AdminStatus, &s); err != nil {
 		return err
@@ -52,8 +52,8 @@ func status(a *askFlags, stdout io.Writer) error {
 	return nil
 }
 
-// safeToStop answers with its exit code: 0 yes, 3 no.
-func safeToStop(a *askFlags, stdout io.Writer) error {
+// safeToStop prints whether the node can be stopped. The exit code is 0 if it can, and 3 if not.
+func safeToStop(a *adminFlags, stdout io.Writer) error {
 	var s stopAnswer
 	if err := a.Ask(server.AdminSafeToStop, &s); err != nil {
 		return err
@@ -77,7 +77,7 @@ func safeToStop(a *askFlags, stdout io.Writer) error {
 	return nil
 }
 
-// printStatus writes the status for people.
+// printStatus writes the status in human-readable form.
 func printStatus(w io.Writer, s *server.Status) {
 	fmt.Fprintf(w, "%s in cluster %s at %s: %s", s.Node, s.ClusterName, s.Addr, s.State)
 	if s.Insecure {
@@ -101,7 +101,8 @@ func printStatus(w io.Writer, s *server.Status) {
 		fmt.Fprintln(w, "revocation list:", s.RevocationError)
 	}
 	if s.State == "waiting" {
-		fmt.Fprintln(w, "waiting: this node serves no requests until the other members confirm it; check for broken links below, and whether the others still list it as a member")
+		fmt.Fprintln(w,
+			"waiting: this node serves no requests until the other members confirm it; check for broken links below, and whether the others still list it as a member")
 	}
 	if s.ClusterKey == "" {
 		fmt.Fprintln(w, "no view yet: looking for other nodes")
@@ -110,7 +111,7 @@ func printStatus(w io.Writer, s *server.Status) {
 	redundancy := "full redundancy"
 	switch {
 	case s.Redundant:
-		redundancy = fewer(s, redundancy)
+		redundancy = describeMissingReplicas(s, redundancy)
 	case s.PartsLeft == 0 && hasSetAside(s):
 		redundancy = "UNDER-REPLICATED while replicas are set aside"
 	case s.PartsLeft == 0:
@@ -177,23 +178,29 @@ func addressWidth(members []server.StatusMember) int {
 	return width
 }
 
-// fewer says so when the cluster has fewer nodes than a namespace wants copies:
-// nothing is left to copy then, and yet a node less may be data less.
-func fewer(s *server.Status, otherwise string) string {
+// describeMissingReplicas reports a namespace that has fewer nodes than replicas, or that is
+// unavailable because members lack it. No migrations remain in those cases, yet the cluster is not
+// redundant. It returns otherwise if there is no such namespace.
+func describeMissingReplicas(s *server.Status, otherwise string) string {
 	for _, ns := range s.Namespaces {
 		n := len(s.Members) - len(ns.Lacking)
 		if len(ns.Lacking) > 0 && ns.Unavailable > 0 && (ns.Strong == nil || ns.Strong.Roster != nil) {
 			return fmt.Sprintf("%d partitions of namespace %s are unavailable", ns.Unavailable, ns.Name)
 		}
 		if ns.RF > n {
-			return fmt.Sprintf("only %d of %d replicas of namespace %s: it needs %d nodes, but there %s %d", n, ns.RF, ns.Name, ns.RF, map[bool]string{true: "is", false: "are"}[n == 1], n)
+			verb := "are"
+			if n == 1 {
+				verb = "is"
+			}
+			return fmt.Sprintf("only %d of %d replicas of namespace %s: it needs %d nodes, but there %s %d",
+				n, ns.RF, ns.Name, ns.RF, verb, n)
 		}
 	}
 	return otherwise
 }
 
-// printDevice writes a device with its class, the ground for it, and for an
-// emulated one how many times slower than its model it is run.
+// printDevice writes a device's class with the evidence for it, its state and its usage. For an
+// emulated device it adds the time dilation.
 func printDevice(w io.Writer, d *server.StatusDevice) {
 	fmt.Fprintf(w, "device %s: class %s", d.Path, d.Class)
 	if d.ClassWhy != "" {
@@ -222,7 +229,7 @@ func printDevice(w io.Writer, d *server.StatusDevice) {
 	}
 }
 
-// latencyText is empty where nothing was sampled.
+// latencyText formats the percentiles of l. It returns "" if there are no samples.
 func latencyText(what string, l *server.StatusLatency) string {
 	if l.P50US == nil {
 		return ""
@@ -235,7 +242,8 @@ func latencyText(what string, l *server.StatusLatency) string {
 }
 
 func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
-	fmt.Fprintf(w, "\nnamespace %s: replication factor %d, commit %s, %d records and %d tombstones on this node\n", n.Name, n.RF, n.Commit, n.Records-n.DeadRecords, n.Tombstones)
+	fmt.Fprintf(w, "\nnamespace %s: replication factor %d, commit %s, %d records and %d tombstones on this node\n",
+		n.Name, n.RF, n.Commit, n.Records-n.DeadRecords, n.Tombstones)
 	if n.DeadRecords > 0 {
 		fmt.Fprintf(w, "  %d more records have expired or are evicted, and still take space\n", n.DeadRecords)
 	}
@@ -246,7 +254,9 @@ func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
 		fmt.Fprintln(w, "  not configured on", strings.Join(n.Lacking, ", "))
 	}
 	if n.Damaged > 0 {
-		fmt.Fprintf(w, "  CORRUPT: %d records cannot be read; the log lists them; overwrite or delete those that no replica repairs\n", n.Damaged)
+		fmt.Fprintf(w,
+			"  CORRUPT: %d records cannot be read; the log lists them; overwrite or delete those that no replica repairs\n",
+			n.Damaged)
 	}
 	if n.Strong != nil {
 		fmt.Fprintln(w, "  strong:", strongText(n))
@@ -264,9 +274,11 @@ func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
 	case n.Migrations.PartitionsLeft == 0:
 		fmt.Fprintln(w, "  migrations driven by this node: none")
 	case n.Migrations.ETAS != nil:
-		fmt.Fprintf(w, "  migrations driven by this node: %d partitions, %.1f MB left, about %.0f s\n", n.Migrations.PartitionsLeft, float64(n.Migrations.BytesLeft)/1e6, *n.Migrations.ETAS)
+		fmt.Fprintf(w, "  migrations driven by this node: %d partitions, %.1f MB left, about %.0f s\n",
+			n.Migrations.PartitionsLeft, float64(n.Migrations.BytesLeft)/1e6, *n.Migrations.ETAS)
 	default:
-		fmt.Fprintf(w, "  migrations driven by this node: %d partitions, %.1f MB left\n", n.Migrations.PartitionsLeft, float64(n.Migrations.BytesLeft)/1e6)
+		fmt.Fprintf(w, "  migrations driven by this node: %d partitions, %.1f MB left\n",
+			n.Migrations.PartitionsLeft, float64(n.Migrations.BytesLeft)/1e6)
 	}
 	printWaiting(w, &n.Migrations)
 	if n.Unavailable > 0 && n.Strong != nil {
@@ -275,7 +287,9 @@ func printNamespace(w io.Writer, s *server.Status, n *server.StatusNamespace) {
 			fmt.Fprintf(w, "  run `headroom-node revive --namespace %s` to see which data is missing\n", n.Name)
 		}
 	} else if n.Unavailable > 0 {
-		fmt.Fprintf(w, "  UNAVAILABLE: %d partitions; start a node that holds them, or accept the data loss with `headroom-node revive --namespace %s`\n", n.Unavailable, n.Name)
+		fmt.Fprintf(w,
+			"  UNAVAILABLE: %d partitions; start a node that holds them, or accept the data loss with `headroom-node revive --namespace %s`\n",
+			n.Unavailable, n.Name)
 	}
 	if len(n.Awaited) > 0 {
 		fmt.Fprintf(w, "  %s may have newer records: this node stopped first\n", strings.Join(n.Awaited, ", "))

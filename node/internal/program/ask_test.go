@@ -15,7 +15,8 @@ func TestStatusSaysWhatIsWrong(t *testing.T) {
 		Devices: []server.StatusDevice{{Path: "orders.dev", Class: "nvme", ClassWhy: "reads take 52µs", State: "stop-writes", UsedBytes: 3e6, SizeBytes: 4e6, Corrupt: 2},
 			{Path: "emulated:hdd:x", Class: "hdd", State: "failed", Error: "input/output error", Emulation: &emulate.Report{Dilation: 20}}},
 		BrokenLinks: []string{"node1 does not hear node4"},
-		Namespaces: []server.StatusNamespace{{Name: "orders", Unavailable: 7, ConflictsDiscarded: 5, Conflicts: server.StatusConflicts{Merge: 3, Access: 2},
+		Namespaces: []server.StatusNamespace{{Name: "orders",
+			Unavailable: 7, ConflictsDiscarded: 5, Conflicts: server.StatusConflicts{Merge: 3, Access: 2},
 			Balance: server.StatusBalance{Note: "2 racks for 3 copies: copies share a rack"}}}}
 	s.Process.Version = "0.4.0+g1a2b3c4"
 	var out bytes.Buffer

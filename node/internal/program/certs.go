@@ -43,7 +43,7 @@ func certsNode(f *pflag.FlagSet) command.Run {
 			return command.Usagef("certs node needs --node-id and --out")
 		}
 		err = certs.IssueNode(*ca, *out, n, strings.FieldsFunc(*hosts, func(r rune) bool { return r == ',' }))
-		return issued(*out, c, err)
+		return reportIssued(*out, c, err)
 	}
 }
 
@@ -64,11 +64,11 @@ func certsClient(f *pflag.FlagSet) command.Run {
 		if err != nil {
 			return command.Usage(err)
 		}
-		return issued(*out, c, certs.IssueLimited(*ca, *out, *name, limits))
+		return reportIssued(*out, c, certs.IssueLimited(*ca, *out, *name, limits))
 	}
 }
 
-// certsLink makes what another cluster ships its changes with.
+// certsLink issues the credentials with which another cluster ships its changes to this one.
 func certsLink(f *pflag.FlagSet) command.Run {
 	ca := caFlag(f)
 	number := f.Uint8("cluster-number", 0, "cluster `NUMBER` of the source cluster, which will ship to this one")
@@ -77,7 +77,7 @@ func certsLink(f *pflag.FlagSet) command.Run {
 		if *number == 0 || *out == "" {
 			return command.Usagef("certs link needs --cluster-number and --out")
 		}
-		return issued(*out, c, certs.IssueLimited(*ca, *out, fmt.Sprintf("cluster%d", *number), certs.Limits{Link: *number}))
+		return reportIssued(*out, c, certs.IssueLimited(*ca, *out, fmt.Sprintf("cluster%d", *number), certs.Limits{Link: *number}))
 	}
 }
 
@@ -85,7 +85,7 @@ func certsRevoke(f *pflag.FlagSet) command.Run {
 	name := f.String("name", "", "revoke all certificates of the client `NAME`, including those issued later")
 	serial := f.String("serial", "", "revoke the certificate with the serial number `HEX`")
 	undo := f.Bool("undo", false, "undo a revocation in the running cluster")
-	a := newAskFlags(f)
+	a := newAdminFlags(f)
 	return func(_ context.Context, c *command.Call) error {
 		if (*name == "") == (*serial == "") {
 			return command.Usagef("certs revoke needs --name or --serial")
@@ -101,17 +101,19 @@ func certsRevoke(f *pflag.FlagSet) command.Run {
 		case *undo && len(c.Args) > 0:
 			return command.Usagef("to undo, delete the line %q from the file \"revoked\" in %s", r, c.Args[0])
 		case *undo:
-			return a.tellAll(server.AdminAllow+" "+string(r), c.Out)
+			return a.executeOnAll(server.AdminAllow+" "+string(r), c.Out)
 		case len(c.Args) == 0 && a.RevokedBy(r):
 			return a.revokeOwn(r, c)
 		case len(c.Args) == 0:
-			return a.tellAll(server.AdminRevoke+" "+string(r), c.Out)
+			return a.executeOnAll(server.AdminRevoke+" "+string(r), c.Out)
 		}
 		for _, dir := range c.Args {
 			if err := certs.Revoke(dir, r); err != nil {
 				return err
 			}
-			if _, err := fmt.Fprintf(c.Out, "%s revoked in %s: the node that uses this directory and its cluster reject it within seconds\n", r, dir); err != nil {
+			if _, err := fmt.Fprintf(c.Out,
+				"%s revoked in %s: the node that uses this directory and its cluster reject it within seconds\n", r,
+				dir); err != nil {
 				return err
 			}
 		}
@@ -121,9 +123,9 @@ func certsRevoke(f *pflag.FlagSet) command.Run {
 
 // revokeOwn revokes the credentials that the command itself uses. A node then closes the connection
 // instead of responding, so success means that the node rejects a new connection.
-func (a *askFlags) revokeOwn(r certs.Revocation, c *command.Call) error {
+func (a *adminFlags) revokeOwn(r certs.Revocation, c *command.Call) error {
 	err := a.forEachMember(func(node string) error {
-		err := a.tell(server.AdminRevoke+" "+string(r), c.Out)
+		err := a.execute(server.AdminRevoke+" "+string(r), c.Out)
 		if err == nil || !errors.Is(a.Ask(server.AdminClock, new(server.Clock)), adminclient.ErrRejected) {
 			return err
 		}
@@ -135,9 +137,9 @@ func (a *askFlags) revokeOwn(r certs.Revocation, c *command.Call) error {
 	return err
 }
 
-// issued reports the result of issuing credentials to dir. It warns if the authority has shortened
+// reportIssued reports the result of issuing credentials to dir. It warns if the authority has shortened
 // their lifetime.
-func issued(dir string, c *command.Call, err error) error {
+func reportIssued(dir string, c *command.Call, err error) error {
 	if err != nil {
 		return err
 	}
@@ -146,7 +148,9 @@ func issued(dir string, c *command.Call, err error) error {
 		return err
 	}
 	if e := creds.Expiry(); e.ByCA {
-		fmt.Fprintf(c.Err, "warning: the certificate expires with its certificate authority on %s; replace the authority with `headroom-node certs rotate` before then\n", e.At.Format(time.DateOnly))
+		fmt.Fprintf(c.Err,
+			"warning: the certificate expires with its certificate authority on %s; replace the authority with `headroom-node certs rotate` before then\n",
+			e.At.Format(time.DateOnly))
 	}
 	_, err = fmt.Fprintf(c.Out, "credentials written to %s: copy the directory to the machine that needs it, and keep it private\n", dir)
 	return err
@@ -178,7 +182,9 @@ func certsRetire(f *pflag.FlagSet) command.Run {
 		if err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(c.Out, "earlier authorities removed from %s: %d; copy that file to every node, client and XDR link\n", filepath.Join(*ca, "ca.crt"), removed)
+		_, err = fmt.Fprintf(c.Out,
+			"earlier authorities removed from %s: %d; copy that file to every node, client and XDR link\n",
+			filepath.Join(*ca, "ca.crt"), removed)
 		return err
 	}
 }

@@ -16,28 +16,28 @@ import (
 	"headroom/workloads/units"
 )
 
-// tell sends a command that changes something and prints the outcome.
-func (a *askFlags) tell(question string, stdout io.Writer) error {
-	o, err := a.order(question)
+// execute sends an admin command that changes something, and prints the outcome.
+func (a *adminFlags) execute(request string, stdout io.Writer) error {
+	o, err := a.send(request)
 	if err != nil {
 		return err
 	}
 	return a.printOutcome(&o.Outcome, stdout)
 }
 
-// orderFor is how long a command waits for a cluster that is changing its View.
-const orderFor = 10 * time.Second
+// viewChangeWait is how long a command waits for a cluster that is changing its View.
+const viewChangeWait = 10 * time.Second
 
-// order sends a command to the node that can carry it out, and again while the cluster
-// is changing its View. Only AdminLoss is answered with more than an Outcome.
-func (a *askFlags) order(question string) (server.Loss, error) {
-	end := time.Now().Add(orderFor)
-	for asked := 0; ; asked++ {
-		if asked > 1 { // the second time another node does it
+// send sends an admin command. It follows a redirect to the principal, and retries during a view
+// change. Only AdminLoss fills in more of the result than its Outcome.
+func (a *adminFlags) send(request string) (server.Loss, error) {
+	end := time.Now().Add(viewChangeWait)
+	for attempt := 0; ; attempt++ {
+		if attempt > 1 { // the second attempt usually follows a redirect, and needs no pause
 			time.Sleep(waitPoll)
 		}
 		var o server.Loss
-		if err := a.Ask(question, &o); err != nil {
+		if err := a.Ask(request, &o); err != nil {
 			return o, err
 		}
 		switch {
@@ -51,7 +51,7 @@ func (a *askFlags) order(question string) (server.Loss, error) {
 	}
 }
 
-func (a *askFlags) printOutcome(o *server.Outcome, stdout io.Writer) error {
+func (a *adminFlags) printOutcome(o *server.Outcome, stdout io.Writer) error {
 	if a.json {
 		return json.NewEncoder(stdout).Encode(o)
 	}
@@ -59,14 +59,16 @@ func (a *askFlags) printOutcome(o *server.Outcome, stdout io.Writer) error {
 	return nil
 }
 
-// waitPoll is how often --wait asks.
+// waitPoll is the polling interval of the commands that wait.
 const waitPoll = 200 * time.Millisecond
 
 // quiesceVerb takes a node out of service without stopping it.
 func quiesceVerb(f *pflag.FlagSet) command.Run {
-	a := newAskFlags(f)
+	a := newAdminFlags(f)
 	var wait time.Duration
-	command.Var(f, &wait, "wait", "", "how long to wait until the node is safe to stop; exit 3 on timeout (default: do not wait)", units.ParseDuration)
+	command.Var(f, &wait, "wait", "",
+		"how long to wait until the node is safe to stop; exit 3 on timeout (default: do not wait)",
+		units.ParseDuration)
 	unlessAlone := f.Bool("unless-alone", false, "do nothing if the cluster has no other node, instead of waiting for one to join")
 	return func(_ context.Context, c *command.Call) error {
 		if *unlessAlone {
@@ -79,16 +81,16 @@ func quiesceVerb(f *pflag.FlagSet) command.Run {
 				return err
 			}
 		}
-		if err := a.tell(server.AdminQuiesce, c.Out); err != nil {
+		if err := a.execute(server.AdminQuiesce, c.Out); err != nil {
 			return err
 		}
-		return a.await(wait, c.Out)
+		return a.awaitSafeToStop(wait, c.Out)
 	}
 }
 
-// await asks until the node may be stopped, for at most wait. It gives up at once if the whole
-// cluster is quiesced, but waits for a second node to join one that was alone.
-func (a *askFlags) await(wait time.Duration, stdout io.Writer) error {
+// awaitSafeToStop polls until the node may be stopped, for at most wait. It fails at once if the
+// whole cluster is quiesced, but waits for a second node to join one that was alone.
+func (a *adminFlags) awaitSafeToStop(wait time.Duration, stdout io.Writer) error {
 	hadPeers := false
 	for end := time.Now().Add(wait); wait > 0; time.Sleep(waitPoll) {
 		var s stopAnswer
@@ -100,7 +102,8 @@ func (a *askFlags) await(wait time.Duration, stdout io.Writer) error {
 			printSafe(stdout, &s)
 			return nil
 		}
-		if hadPeers = hadPeers || s.Members > 1; hadPeers && s.AllQuiesced {
+		hadPeers = hadPeers || s.Members > 1
+		if hadPeers && s.AllQuiesced {
 			fmt.Fprintln(stdout, "not safe to stop:", s.Reason)
 			return errNotMet
 		}
@@ -112,33 +115,33 @@ func (a *askFlags) await(wait time.Duration, stdout io.Writer) error {
 	return nil
 }
 
-// reviveVerb gives up the missing data of a namespace.
+// reviveVerb makes a namespace's unavailable partitions available, accepting the loss of data.
 func reviveVerb(f *pflag.FlagSet) command.Run {
-	a := newAskFlags(f)
+	a := newAdminFlags(f)
 	name := f.String("namespace", "", "`NAME` of the namespace (required)")
 	accept := f.Bool("accept-loss", false, "confirm the data loss; without this flag, a strong-consistency namespace only reports it")
 	return func(_ context.Context, c *command.Call) error {
 		if *name == "" {
 			return command.Usagef("revive needs --namespace, because it permanently accepts the loss of data")
 		}
-		_, _, err := a.strong(*name)
+		_, _, err := a.findStrong(*name)
 		switch {
-		case err != nil: // no strong namespace, or the node says what is wrong
+		case err != nil: // an AP namespace, or an error that the revive command reports too
 			return a.revive(server.AdminRevive, *name, c.Out)
 		case *accept:
 			return a.revive(server.AdminAcceptLoss, *name, c.Out)
 		}
-		return a.loss(*name, c.Out)
+		return a.showLoss(*name, c.Out)
 	}
 }
 
-// revive gives up what is missing, and waits until every partition is served.
-func (a *askFlags) revive(verb, name string, out io.Writer) error {
-	o, err := a.order(verb + " " + name)
+// revive sends AdminRevive or AdminAcceptLoss, and waits until every partition is served.
+func (a *adminFlags) revive(verb, name string, out io.Writer) error {
+	o, err := a.send(verb + " " + name)
 	if err != nil {
 		return err
 	}
-	for end := time.Now().Add(orderFor); ; time.Sleep(waitPoll) {
+	for end := time.Now().Add(viewChangeWait); ; time.Sleep(waitPoll) {
 		var s server.Status
 		if err := a.Ask(server.AdminStatus, &s); err != nil {
 			return err
@@ -150,7 +153,8 @@ func (a *askFlags) revive(verb, name string, out io.Writer) error {
 		case s.Namespaces[i].Unavailable == 0 && (s.Namespaces[i].Strong == nil || s.Namespaces[i].Strong.Open):
 			return a.printOutcome(&o.Outcome, out)
 		case time.Now().After(end):
-			return fmt.Errorf("%s %s, but after %v, %d partitions are still unavailable: see headroom-node status", o.Node, o.Done, orderFor, s.Namespaces[i].Unavailable)
+			return fmt.Errorf("%s %s, but after %v, %d partitions are still unavailable: see headroom-node status",
+				o.Node, o.Done, viewChangeWait, s.Namespaces[i].Unavailable)
 		}
 	}
 }

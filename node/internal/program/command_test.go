@@ -28,7 +28,7 @@ func running(t *testing.T) (addr, credentials string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg.Admin = newLive(g, cfg, level).admin
+	cfg.Admin = newLiveConfig(g, cfg, level).admin
 	n, err := server.Start(context.Background(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -150,12 +150,12 @@ func TestACommandOutlastsAChangeOfTheView(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { n.Close() })
-	a := newAskFlags(pflag.NewFlagSet("x", pflag.ContinueOnError))
+	a := newAdminFlags(pflag.NewFlagSet("x", pflag.ContinueOnError))
 	a.Addr, a.Credentials = n.Addr(), dir+"/certs"
-	if o, err := a.order("later"); err != nil || o.Done != "is done" || requests.Load() != 3 {
+	if o, err := a.send("later"); err != nil || o.Done != "is done" || requests.Load() != 3 {
 		t.Errorf("%+v, %v after %d times; want it done the third time", o, err, requests.Load())
 	}
-	if _, err := a.order("never"); err == nil || requests.Load() != 4 {
+	if _, err := a.send("never"); err == nil || requests.Load() != 4 {
 		t.Errorf("%v after %d times; want a refusal the fourth time", err, requests.Load())
 	}
 }

@@ -15,20 +15,20 @@ import (
 	"headroom/workloads/text"
 )
 
-// kind bounds a configuration file: every key of 32 namespaces is 10 KB.
-var kind = strict.Kind{What: "a configuration", Limit: 1 << 20}
+// configKind limits the size of a configuration file. All keys of 32 namespaces take 10 KB.
+var configKind = strict.Kind{What: "a configuration", Limit: 1 << 20}
 
-// readFile adds what a configuration file says to c. It is strict: an unknown
-// or repeated key is an error with file, line, column and the nearest key.
+// readFile applies a configuration file to c. An unknown or repeated key is an error that gives the
+// file, line and column, and suggests the most similar key.
 func readFile(path string, c *server.Config) error {
-	b, err := text.Read(path, int64(kind.Limit))
+	b, err := text.Read(path, int64(configKind.Limit))
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("file %s does not exist: --config takes a YAML file with the same keys as the flags", path)
 	}
 	if err != nil {
 		return err
 	}
-	file, err := strict.Read(text.Name(path), b, kind)
+	file, err := strict.Read(text.Name(path), b, configKind)
 	if err != nil || file.Body == nil {
 		return err // an empty file: all defaults
 	}
@@ -42,33 +42,34 @@ type configFile struct {
 }
 
 func (f *configFile) topKey(key *token.Token, v ast.Node) (err error) {
-	below := namespaceSettings.inFile()
+	namespaceKeys := namespaceSettings.keysInFile()
 	switch {
 	case key.Value == "namespaces":
-		f.c.Namespaces, err = blocks(f, key, v, namespaceSettings, func(n *server.NamespaceConfig) bool { return n.Name != "" })
+		f.c.Namespaces, err = readBlocks(f, key, v, namespaceSettings, func(n *server.NamespaceConfig) bool { return n.Name != "" })
 	case key.Value == "xdr":
-		f.c.Links, err = blocks(f, key, v, linkSettings, nil)
+		f.c.Links, err = readBlocks(f, key, v, linkSettings, nil)
 	case key.Value == "xdr-accept":
-		f.c.Accepts, err = blocks(f, key, v, acceptSettings, nil)
-	case slices.Contains(below, key.Value):
+		f.c.Accepts, err = readBlocks(f, key, v, acceptSettings, nil)
+	case slices.Contains(namespaceKeys, key.Value):
 		err = f.Fault(key, "%s is a namespace key: put it under \"namespaces:\", after \"- name: …\"", key.Value)
 	case nodeSettings.find(key.Value) == nil:
-		err = f.unknown(key, slices.Concat(nodeSettings.inFile(), below, []string{"namespaces", "xdr", "xdr-accept"}))
+		err = f.unknown(key, slices.Concat(nodeSettings.keysInFile(), namespaceKeys, []string{"namespaces", "xdr", "xdr-accept"}))
 	default:
-		err = set(f, f.c, nodeSettings, key, v)
+		err = setKey(f, f.c, nodeSettings, key, v)
 	}
 	return err
 }
 
-// blocks reads a list of blocks; named reports whether one has its name, nil: it needs none.
-func blocks[T any](f *configFile, key *token.Token, v ast.Node, known settings[T], named func(*T) bool) (all []T, err error) {
+// readBlocks reads a list of blocks. named reports whether a block has a name; it is nil if the
+// blocks need none.
+func readBlocks[T any](f *configFile, key *token.Token, v ast.Node, known settings[T], named func(*T) bool) (all []T, err error) {
 	list, ok := v.(*ast.SequenceNode)
 	if !ok {
-		return nil, f.Fault(v.GetToken(), "%s: expected a list, such as \"- %s: …\"", key.Value, known.inFile()[0])
+		return nil, f.Fault(v.GetToken(), "%s: expected a list, such as \"- %s: …\"", key.Value, known.keysInFile()[0])
 	}
 	for _, item := range list.Values {
 		var one T
-		err := f.Block(item, strict.Label{}, func(key *token.Token, v ast.Node) error { return set(f, &one, known, key, v) })
+		err := f.Block(item, strict.Label{}, func(key *token.Token, v ast.Node) error { return setKey(f, &one, known, key, v) })
 		if err != nil {
 			return nil, err
 		}
@@ -80,11 +81,11 @@ func blocks[T any](f *configFile, key *token.Token, v ast.Node, known settings[T
 	return all, nil
 }
 
-// set sets a key of a block.
-func set[T any](f *configFile, to *T, known settings[T], key *token.Token, v ast.Node) error {
+// setKey applies one key of a block to the struct to.
+func setKey[T any](f *configFile, to *T, known settings[T], key *token.Token, v ast.Node) error {
 	s := known.find(key.Value)
 	if s == nil {
-		return f.unknown(key, known.inFile())
+		return f.unknown(key, known.keysInFile())
 	}
 	values := []ast.Node{v}
 	if list, ok := v.(*ast.SequenceNode); ok && strings.HasSuffix(s.kind, "…") {

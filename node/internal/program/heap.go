@@ -45,7 +45,8 @@ func limitHeap(ctx context.Context, s *server.Status) {
 	}
 	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"},
 		{Name: "/gc/scan/total:bytes"}, {Name: "/gc/cycles/total:gc-cycles"}}
-	percent, cycles := maxGCPercent, uint64(0)
+	percent := maxGCPercent
+	var cycles uint64
 	t := time.NewTicker(time.Second)
 	defer t.Stop()
 	for current := int64(0); ; {

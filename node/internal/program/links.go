@@ -12,8 +12,8 @@ import (
 	"headroom/workloads/command"
 )
 
-// links prints the links of all members: each ships the partitions that it masters.
-func links(a *askFlags, stdout io.Writer) error {
+// showLinks prints the links of all members: each ships the partitions that it masters.
+func showLinks(a *adminFlags, stdout io.Writer) error {
 	var first server.Status
 	if err := a.Ask(server.AdminStatus, &first); err != nil {
 		return err
@@ -31,7 +31,8 @@ func links(a *askFlags, stdout io.Writer) error {
 			errs = append(errs, fmt.Errorf("%s: %w", m.Node, err))
 			continue
 		}
-		all[s.Node], order = s.Links, append(order, s.Node)
+		all[s.Node] = s.Links
+		order = append(order, s.Node)
 	}
 	if a.json {
 		return errors.Join(append(errs, json.NewEncoder(stdout).Encode(all))...)
@@ -39,19 +40,23 @@ func links(a *askFlags, stdout io.Writer) error {
 	if !slices.ContainsFunc(order, func(node string) bool { return len(all[node]) > 0 }) {
 		return errors.Join(append(errs, command.Missedf("this cluster has no XDR links: add xdr to the configuration"))...)
 	}
-	fmt.Fprintf(stdout, "%-16s %-20s %-16s %-8s %10s %9s %11s %12s\n", "link", "node", "namespace", "state", "lag", "waiting", "partitions", "shipped")
+	fmt.Fprintf(stdout, "%-16s %-20s %-16s %-8s %10s %9s %11s %12s\n", "link", "node", "namespace", "state", "lag",
+		"waiting", "partitions", "shipped")
 	for _, node := range order {
 		for _, l := range all[node] {
 			for _, x := range l.Namespaces {
 				lag := time.Duration(x.LagMS) * time.Millisecond
-				fmt.Fprintf(stdout, "%-16s %-20s %-16s %-8s %10v %9d %11d %12d\n", l.Name, node, x.Name, l.State, lag, x.Waiting, x.Behind, x.Shipped)
+				fmt.Fprintf(stdout, "%-16s %-20s %-16s %-8s %10v %9d %11d %12d\n",
+					l.Name, node, x.Name, l.State, lag, x.Waiting, x.Behind, x.Shipped)
 			}
 			if l.Why != "" {
 				fmt.Fprintf(stdout, "  %s\n", l.Why)
 			}
 		}
 		if len(all[node]) == 0 {
-			fmt.Fprintf(stdout, "  %s has no XDR link: changes to the partitions that it masters wait until it runs this version with the same xdr settings as the others\n", node)
+			fmt.Fprintf(stdout,
+				"  %s has no XDR link: changes to the partitions that it masters wait until it runs this version with the same xdr settings as the others\n",
+				node)
 		}
 	}
 	return errors.Join(errs...)

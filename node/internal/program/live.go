@@ -22,47 +22,47 @@ import (
 // liveKeys are the settings that can change while a node runs.
 var liveKeys = []string{"log-level", "migrate-rate", "migrate-fill-delay", "memory-limit", "evict-used"}
 
-// The admin commands of this file; a change follows setCommand.
+// The admin commands that the program adds to the node's. setCommand takes a settingChange as JSON.
 const (
 	setCommand    = "set"
 	reloadCommand = "reload"
 )
 
-// change is what set asks a node for.
-type change struct {
+// settingChange is the argument of setCommand.
+type settingChange struct {
 	Namespace string `json:"namespace,omitempty"` // empty: all
 	Key       string `json:"key"`
 	Value     string `json:"value"`
 }
 
-// live holds the settings of a running node.
-type live struct {
-	given *given
-	level *slog.LevelVar
+// liveConfig holds the settings of a running node.
+type liveConfig struct {
+	source *configSource
+	level  *slog.LevelVar
 
-	mu   sync.Mutex        // guards all below
-	file server.Config     // as file and flags said at the start
-	now  server.Config     // with what was set since
-	set  map[string]string // that, as text
+	mu        sync.Mutex        // guards all below
+	initial   server.Config     // the configuration from the file and the flags at startup
+	current   server.Config     // the current configuration, including runtime overrides
+	overrides map[string]string // the runtime overrides as text
 }
 
-func newLive(g *given, cfg server.Config, level slog.Level) *live {
-	l := &live{given: g, level: new(slog.LevelVar), file: cfg, now: cfg, set: map[string]string{}}
+func newLiveConfig(g *configSource, cfg server.Config, level slog.Level) *liveConfig {
+	l := &liveConfig{source: g, level: new(slog.LevelVar), initial: cfg, current: cfg, overrides: map[string]string{}}
 	l.level.Set(level)
 	return l
 }
 
-// admin answers set and reload; it fits server.Config.Admin.
-func (l *live) admin(n *server.Node, name, argument string) any {
+// admin handles set and reload. It has the signature of server.Config.Admin.
+func (l *liveConfig) admin(n *server.Node, name, argument string) any {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	o := server.Outcome{Node: n.ID().String()}
 	var err error
 	switch name {
 	case setCommand:
-		var c change
+		var c settingChange
 		if err = json.Unmarshal([]byte(argument), &c); err == nil {
-			o.Done, err = l.change(n, &c)
+			o.Done, err = l.applyChange(n, &c)
 		}
 	case reloadCommand:
 		o.Done, err = l.reload(n)
@@ -75,12 +75,15 @@ func (l *live) admin(n *server.Node, name, argument string) any {
 	return o
 }
 
-// change applies one setting.
-func (l *live) change(n *server.Node, c *change) (string, error) {
+// applyChange applies one setting.
+func (l *liveConfig) applyChange(n *server.Node, c *settingChange) (string, error) {
 	if !slices.Contains(liveKeys, c.Key) {
-		return "", fmt.Errorf("%s cannot be changed at runtime (only %s can): change it in the configuration file and restart", c.Key, strings.Join(liveKeys, ", "))
+		return "", fmt.Errorf("%s cannot be changed at runtime (only %s can): change it in the configuration file and restart",
+			c.Key, strings.Join(liveKeys, ", "))
 	}
-	next, set, name := l.now, maps.Clone(l.set), c.Key
+	next := l.current
+	set := maps.Clone(l.overrides)
+	name := c.Key
 	level := l.level.Level()
 	var err error
 	switch {
@@ -103,7 +106,7 @@ func (l *live) change(n *server.Node, c *change) (string, error) {
 		}
 		if c.Namespace != "" {
 			name = c.Namespace + "." + c.Key
-		} else { // it replaces what was set for one of them
+		} else { // a value for all namespaces replaces their individual overrides
 			maps.DeleteFunc(set, func(k, _ string) bool { return strings.HasSuffix(k, "."+c.Key) })
 		}
 	default:
@@ -117,13 +120,13 @@ func (l *live) change(n *server.Node, c *change) (string, error) {
 		return "", err
 	}
 	l.level.Set(level)
-	l.now, l.set = next, set
+	l.current, l.overrides = next, set
 	return fmt.Sprintf("set %s to %s until it restarts", name, c.Value), nil
 }
 
-// reload reads the configuration file again, and forgets what was set.
-func (l *live) reload(n *server.Node) (string, error) {
-	cfg, level, err := l.given.configure()
+// reload rereads the configuration file and discards the runtime overrides.
+func (l *liveConfig) reload(n *server.Node) (string, error) {
+	cfg, level, err := l.source.configure()
 	if err != nil {
 		return "", err
 	}
@@ -131,16 +134,16 @@ func (l *live) reload(n *server.Node) (string, error) {
 		return "", err
 	}
 	done := "reloaded its configuration"
-	if !reflect.DeepEqual(still(cfg), still(l.file)) {
+	if !reflect.DeepEqual(staticPart(cfg), staticPart(l.initial)) {
 		done += fmt.Sprintf("; changes to keys other than %s need a restart", strings.Join(liveKeys, ", "))
 	}
 	l.level.Set(level)
-	l.now, l.set = cfg, map[string]string{}
+	l.current, l.overrides = cfg, map[string]string{}
 	return done, nil
 }
 
-// still is the part of a configuration that cannot change while a node runs.
-func still(cfg server.Config) server.Config {
+// staticPart returns cfg without the settings that can change at runtime.
+func staticPart(cfg server.Config) server.Config {
 	cfg.MigrateRate, cfg.MigrateFillDelay = 0, 0
 	cfg.Namespaces = slices.Clone(cfg.Namespaces)
 	for i := range cfg.Namespaces {
@@ -149,29 +152,30 @@ func still(cfg server.Config) server.Config {
 	return cfg
 }
 
-// everywhere adds --all: to tell a command to every member.
-func everywhere(f *pflag.FlagSet, a *askFlags) func(question string, out io.Writer) error {
+// allNodesFlag adds --all. The result executes an admin command on one node or, with the flag, on
+// every member.
+func allNodesFlag(f *pflag.FlagSet, a *adminFlags) func(request string, out io.Writer) error {
 	all := f.Bool("all", false, "apply to all nodes of the cluster")
-	return func(question string, out io.Writer) error {
+	return func(request string, out io.Writer) error {
 		if !*all {
-			return a.tell(question, out)
+			return a.execute(request, out)
 		}
-		return a.tellAll(question, out)
+		return a.executeOnAll(request, out)
 	}
 }
 
-// tellAll tells a command to every member. The error names those that did not hear it.
-func (a *askFlags) tellAll(question string, out io.Writer) error {
-	return a.forEachMember(func(string) error { return a.tell(question, out) })
+// executeOnAll executes an admin command on every member. The error names those on which it failed.
+func (a *adminFlags) executeOnAll(request string, out io.Writer) error {
+	return a.forEachMember(func(string) error { return a.execute(request, out) })
 }
 
 // forEachMember points a at each member of the cluster in turn, and calls f with the member's name.
-func (a *askFlags) forEachMember(f func(node string) error) error {
+func (a *adminFlags) forEachMember(f func(node string) error) error {
 	var s server.Status
 	if err := a.Ask(server.AdminStatus, &s); err != nil {
 		return err
 	}
-	if len(s.Members) == 0 { // it has not found others yet
+	if len(s.Members) == 0 { // the node has no View yet
 		return f(s.Node)
 	}
 	var errs []error
@@ -185,20 +189,20 @@ func (a *askFlags) forEachMember(f func(node string) error) error {
 }
 
 func setVerb(f *pflag.FlagSet) command.Run {
-	a := newAskFlags(f)
+	a := newAdminFlags(f)
 	namespace := f.String("namespace", "", "`NAME` of the namespace to change (default: all)")
-	tell := everywhere(f, a)
+	execute := allNodesFlag(f, a)
 	return func(_ context.Context, c *command.Call) error {
 		for _, arg := range c.Args {
 			key, value, ok := strings.Cut(arg, "=")
 			if !ok {
 				return command.Usagef("%q: expected KEY=VALUE", arg)
 			}
-			b, err := json.Marshal(change{Namespace: *namespace, Key: key, Value: value})
+			b, err := json.Marshal(settingChange{Namespace: *namespace, Key: key, Value: value})
 			if err != nil {
 				return err
 			}
-			if err := tell(setCommand+" "+string(b), c.Out); err != nil {
+			if err := execute(setCommand+" "+string(b), c.Out); err != nil {
 				return err
 			}
 		}
@@ -207,7 +211,7 @@ func setVerb(f *pflag.FlagSet) command.Run {
 }
 
 func reloadVerb(f *pflag.FlagSet) command.Run {
-	a := newAskFlags(f)
-	tell := everywhere(f, a)
-	return func(_ context.Context, c *command.Call) error { return tell(reloadCommand, c.Out) }
+	a := newAdminFlags(f)
+	execute := allNodesFlag(f, a)
+	return func(_ context.Context, c *command.Call) error { return execute(reloadCommand, c.Out) }
 }

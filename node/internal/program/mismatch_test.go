@@ -21,7 +21,7 @@ func TestEveryKeyHasARuleForMismatches(t *testing.T) {
 		}
 	}
 	for prefix, keys := range map[string][]string{
-		"": nodeSettings.inFile(), "namespaces.": namespaceSettings.inFile(), "xdr.": linkSettings.inFile(), "xdr-accept.": acceptSettings.inFile(),
+		"": nodeSettings.keysInFile(), "namespaces.": namespaceSettings.keysInFile(), "xdr.": linkSettings.keysInFile(), "xdr-accept.": acceptSettings.keysInFile(),
 	} {
 		for _, key := range keys {
 			if !rows[prefix+key] {

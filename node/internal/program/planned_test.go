@@ -80,7 +80,8 @@ type plannedLoad struct {
 func drawLoad(s scenario, seed uint64) *plannedLoad {
 	rng := rand.New(rand.NewPCG(seed, uint64(len(s.name))))
 	between := func(low, high float64) float64 { return low * math.Pow(high/low, rng.Float64()) }
-	l := &plannedLoad{scenario: s, rng: rng, records: 2500 + rng.IntN(1500), bins: 1 + rng.IntN(12), binName: 2 + rng.IntN(13), set: rng.IntN(30), key: rng.IntN(2) * (12 + rng.IntN(60))}
+	l := &plannedLoad{scenario: s, rng: rng, records: 2500 + rng.IntN(1500), bins: 1 + rng.IntN(12),
+		binName: 2 + rng.IntN(13), set: rng.IntN(30), key: rng.IntN(2) * (12 + rng.IntN(60))}
 	size := between(30, 3000)
 	switch {
 	case s.flash && (s.updates || s.deletes > 0):
@@ -125,7 +126,8 @@ namespaces:
 redundancy: {replication-factor: 1, fail-nodes: 0, mode: %s}
 xdr: {targets: %d}
 draws: 100
-`, []string{"dram", "flash"}[either[l.flash]], population, l.sizes[0], l.sizes[1]+1, l.bins, l.binName, l.set, l.key, []string{"ap", "sc"}[either[l.strong]], either[l.xdr])
+`, []string{"dram", "flash"}[either[l.flash]], population, l.sizes[0], l.sizes[1]+1,
+		l.bins, l.binName, l.set, l.key, []string{"ap", "sc"}[either[l.strong]], either[l.xdr])
 }
 
 func (l *plannedLoad) plan(t *testing.T) *planfile.Plan {
@@ -154,9 +156,11 @@ func (l *plannedLoad) start(t *testing.T, config string) (*server.Node, *client.
 	}
 	network := &simnet.Simnet{Router: &simnet.PerfectRouter{}}
 	endpoint := func(host byte) net.PacketConn {
-		return network.NewEndpoint(&net.UDPAddr{IP: net.IPv4(10, 0, 0, host), Port: 4300}, simnet.NodeBiDiLinkSettings{Latency: 50 * time.Microsecond})
+		return network.NewEndpoint(&net.UDPAddr{IP: net.IPv4(10, 0, 0, host), Port: 4300},
+			simnet.NodeBiDiLinkSettings{Latency: 50 * time.Microsecond})
 	}
-	cfg := server.Config{Node: 1, Listen: "10.0.0.1:4300", HTTP: "off", Insecure: true, DataDir: dir, PacketConn: endpoint(1), HeartbeatInterval: time.Second}
+	cfg := server.Config{Node: 1, Listen: "10.0.0.1:4300",
+		HTTP: "off", Insecure: true, DataDir: dir, PacketConn: endpoint(1), HeartbeatInterval: time.Second}
 	clientConn := endpoint(2)
 	if err := readFile(file, &cfg); err != nil {
 		t.Fatalf("%v\n%s", err, config)

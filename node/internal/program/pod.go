@@ -16,15 +16,20 @@ import (
 
 func initPodVerb(f *pflag.FlagSet) command.Run {
 	// The default directory of credentials lets commands in the pod work without flags.
-	cfg := pod.Config{Credentials: filepath.Join(adminclient.DataDir, "certs"), Out: filepath.Join(adminclient.DataDir, "node.yaml"), ServiceAccount: pod.ServiceAccountDir,
-		API: net.JoinHostPort(os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT"))}
+	cfg := pod.Config{
+		Credentials:    filepath.Join(adminclient.DataDir, "certs"),
+		Out:            filepath.Join(adminclient.DataDir, "node.yaml"),
+		ServiceAccount: pod.ServiceAccountDir,
+		API:            net.JoinHostPort(os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT")),
+	}
 	ca := caFlag(f)
 	f.StringVar(&cfg.Name, "pod", "", "`NAME` of the pod; ordinal 0 becomes node1")
 	f.StringVar(&cfg.Config, "config", "", "configuration `FILE` of all nodes")
 	f.StringSliceVar(&cfg.Zones, "zones", nil, "`NAME,…` of the zones, which become racks 1, 2, …")
 	f.StringVar(&cfg.Machine, "machine", "", "`NAME` of the Kubernetes node whose zone label is read")
 	return func(ctx context.Context, c *command.Call) error {
-		if cfg.CA = *ca; cfg.Name == "" || cfg.Config == "" || len(cfg.Zones) > 0 && cfg.Machine == "" {
+		cfg.CA = *ca
+		if cfg.Name == "" || cfg.Config == "" || len(cfg.Zones) > 0 && cfg.Machine == "" {
 			return command.Usagef("init-pod needs --pod and --config, and with --zones also --machine")
 		}
 		id, rack, err := pod.Prepare(ctx, cfg)

@@ -19,10 +19,10 @@ import (
 	"headroom/workloads/command"
 )
 
-// errNotMet marks a stated target that was not met; the answer is on stdout.
+// errNotMet causes exit code 3. It has no text, because the result is already on stdout.
 var errNotMet = command.Missedf("")
 
-// Main carries out the command line of the process and returns its exit code.
+// Main runs the command line of the process and returns its exit code.
 func Main() int { return program().Main(context.Background(), os.Args, os.Stdout, os.Stderr) }
 
 // program is the table of the node's commands.
@@ -39,57 +39,177 @@ headroom-node check --config node.yaml         # validate a configuration file`,
 		},
 		VerbGroups: verbGroups,
 		FlagGroups: flagGroups,
-		Verbs: slices.Concat([]command.Verb{
-			{Name: "run", About: "run a node; SIGTERM or Ctrl-C hands its partitions over and stops it",
-				Example: "headroom-node run --listen 10.0.0.2:4300 --seed 10.0.0.1:4300 --credentials node2 --namespace users --device users.dev", Make: runVerb},
-			{Name: "check", About: "validate a configuration without starting a node", Example: "headroom-node check --config node.yaml", Make: checkVerb},
-			{Name: "status", About: "show the cluster as one node sees it", Example: "headroom-node status --addr 10.0.0.2:4300 --credentials ada", Make: askVerb(status)},
-			{Name: "links", About: "show the state and lag of cross-datacenter replication (XDR)", Example: "headroom-node links --addr 10.0.0.2:4300 --credentials ada", Make: askVerb(links)},
-			{Name: "safe-to-stop", About: "check whether the node can be stopped safely; exit 3 if not", Example: "headroom-node safe-to-stop && systemctl stop headroom-node", Make: askVerb(safeToStop)},
-			{Name: "quiesce", About: "hand the node's partitions over to other nodes before maintenance", Example: "headroom-node quiesce --wait 5m", Make: quiesceVerb},
-			{Name: "unquiesce", About: "let a quiesced node take partitions again", Example: "headroom-node unquiesce", Make: askVerb(func(a *askFlags, out io.Writer) error { return a.tell(server.AdminUnquiesce, out) })},
-			{Name: "set", Args: "KEY=VALUE…", About: "change a setting of a running node: " + strings.Join(liveKeys, ", "),
-				Text:    "The change lasts until the node restarts or reloads its configuration. status lists such overrides.",
-				Example: "headroom-node set migrate-rate=50MiB/s log-level=debug --all", Make: setVerb},
-			{Name: "reload", About: "make a running node reload its configuration file", Example: "headroom-node reload --all", Make: reloadVerb},
-			{Name: "revive", Needs: "--namespace NAME", About: "make partitions without a complete replica available again, accepting data loss",
-				Text:    "For a strong-consistency namespace, revive only reports the possible loss unless you pass --accept-loss.",
-				Example: "headroom-node revive --namespace users", Make: reviveVerb},
-			{Name: "resolve", Needs: "--namespace NAME --merge|--drop", About: "merge or drop the replicas that a node has set aside",
-				Text:    "A node sets a replica aside if it is too old to merge and may hold the only copy of a record. status lists such nodes.",
-				Example: "headroom-node resolve --namespace users --merge --addr 10.0.0.2:4300 --credentials admin", Make: resolveVerb},
-			{Name: "roster set", Needs: "--nodes all|ID,…", About: "set the voting nodes of a strong-consistency namespace",
-				Text:    "The namespace serves requests while a majority of these nodes is connected. A change needs a majority of both the old and the new roster, and fails no request.",
-				Example: "headroom-node roster set --namespace bank --nodes all\nheadroom-node roster set --namespace bank --nodes 1,2,4 --dry-run", Make: rosterSetVerb},
-			{Name: "roster", About: "show the voters of a strong-consistency namespace, and how many may fail", Example: "headroom-node roster --namespace bank", Make: rosterVerb},
-			{Name: "init-pod", Needs: "--pod NAME --config FILE", About: "write the credentials and configuration of a Kubernetes pod's node",
-				Text:    "The init container of the Helm chart runs this command. It writes to the directory headroom-data.",
-				Example: "headroom-node init-pod --pod headroom-0 --ca /ca --config /config/node.yaml", Make: initPodVerb},
-			{Name: "certs init", About: "create a certificate authority and the cluster secret; keep them offline", Example: "headroom-node certs init --ca headroom-ca", Make: certsInit},
-			{Name: "certs node", Needs: "--node-id ID --out DIR", About: "create the credentials of a node",
-				Text:    "Copy DIR to the node's machine, and start the node with --credentials DIR.",
-				Example: "headroom-node certs node --ca headroom-ca --node-id 2 --out node2", Make: certsNode},
-			{Name: "certs client", Needs: "--name NAME --out DIR", About: "create the credentials of a client application, operator or load generator",
-				Example: "headroom-node certs client --ca headroom-ca --name ada --out ada", Make: certsClient},
-			{Name: "certs link", Needs: "--cluster-number NUMBER --out DIR", About: "create the credentials that let another cluster ship its changes to this one (XDR)",
-				Text:    "The credentials permit only shipping. Copy DIR to each node of the other cluster, and set it as the credentials of its xdr link.",
-				Example: "headroom-node certs link --ca headroom-ca --cluster-number 2 --out from-london", Make: certsLink},
-			{Name: "certs rotate", Needs: "--out DIR", About: "create the successor of a certificate authority",
-				Text:    "The new ca.crt lists both authorities, so that the cluster keeps serving while you replace the certificates.",
-				Example: "headroom-node certs rotate --ca headroom-ca --out new-ca", Make: certsRotate},
-			{Name: "certs retire", About: "end a rotation: remove the earlier certificate authorities from ca.crt",
-				Example: "headroom-node certs retire --ca new-ca", Make: certsRetire},
-			{Name: "certs revoke", Args: "[DIR…]", About: "revoke a client's credentials on all nodes",
-				Text: `The nodes pass the revocation on to nodes that are down or join later.
-With DIR, a node's credentials directory, the revocation is written there, and that node passes it on.`,
-				Example: `headroom-node certs revoke --name ada --addr 10.0.0.2:4300 --credentials admin
-headroom-node certs revoke --name ada --undo --addr 10.0.0.2:4300 --credentials admin`, Make: certsRevoke},
-		}, console.Verbs(), recordcmd.Verbs(), backup.Verbs()),
+		Verbs:      slices.Concat(nodeVerbs(), clusterVerbs(), certsVerbs(), console.Verbs(), recordcmd.Verbs(), backup.Verbs()),
 	}
 }
 
-// wrongConfig makes a configuration that cannot run wrong usage.
-func wrongConfig(err error) error {
+// nodeVerbs returns the subcommands that run, inspect and maintain a node.
+func nodeVerbs() []command.Verb {
+	return []command.Verb{
+		{
+			Name:    "run",
+			About:   "run a node; SIGTERM or Ctrl-C hands its partitions over and stops it",
+			Example: "headroom-node run --listen 10.0.0.2:4300 --seed 10.0.0.1:4300 --credentials node2 --namespace users --device users.dev",
+			Make:    runVerb,
+		},
+		{
+			Name:    "check",
+			About:   "validate a configuration without starting a node",
+			Example: "headroom-node check --config node.yaml",
+			Make:    checkVerb,
+		},
+		{
+			Name:    "status",
+			About:   "show the cluster as one node sees it",
+			Example: "headroom-node status --addr 10.0.0.2:4300 --credentials ada",
+			Make:    adminVerb(showStatus),
+		},
+		{
+			Name:    "links",
+			About:   "show the state and lag of cross-datacenter replication (XDR)",
+			Example: "headroom-node links --addr 10.0.0.2:4300 --credentials ada",
+			Make:    adminVerb(showLinks),
+		},
+		{
+			Name:    "safe-to-stop",
+			About:   "check whether the node can be stopped safely; exit 3 if not",
+			Example: "headroom-node safe-to-stop && systemctl stop headroom-node",
+			Make:    adminVerb(safeToStop),
+		},
+		{
+			Name:    "quiesce",
+			About:   "hand the node's partitions over to other nodes before maintenance",
+			Example: "headroom-node quiesce --wait 5m",
+			Make:    quiesceVerb,
+		},
+		{
+			Name:    "unquiesce",
+			About:   "let a quiesced node take partitions again",
+			Example: "headroom-node unquiesce",
+			Make:    adminVerb(func(a *adminFlags, out io.Writer) error { return a.execute(server.AdminUnquiesce, out) }),
+		},
+		{
+			Name:    "set",
+			Args:    "KEY=VALUE…",
+			About:   "change a setting of a running node: " + strings.Join(liveKeys, ", "),
+			Text:    "The change lasts until the node restarts or reloads its configuration. status lists such overrides.",
+			Example: "headroom-node set migrate-rate=50MiB/s log-level=debug --all",
+			Make:    setVerb,
+		},
+		{
+			Name:    "reload",
+			About:   "make a running node reload its configuration file",
+			Example: "headroom-node reload --all",
+			Make:    reloadVerb,
+		},
+	}
+}
+
+// clusterVerbs returns the subcommands for recovery, rosters and Kubernetes.
+func clusterVerbs() []command.Verb {
+	return []command.Verb{
+		{
+			Name:    "revive",
+			Needs:   "--namespace NAME",
+			About:   "make partitions without a complete replica available again, accepting data loss",
+			Text:    "For a strong-consistency namespace, revive only reports the possible loss unless you pass --accept-loss.",
+			Example: "headroom-node revive --namespace users",
+			Make:    reviveVerb,
+		},
+		{
+			Name:    "resolve",
+			Needs:   "--namespace NAME --merge|--drop",
+			About:   "merge or drop the replicas that a node has set aside",
+			Text:    "A node sets a replica aside if it is too old to merge and may hold the only copy of a record. status lists such nodes.",
+			Example: "headroom-node resolve --namespace users --merge --addr 10.0.0.2:4300 --credentials admin",
+			Make:    resolveVerb,
+		},
+		{
+			Name:    "roster set",
+			Needs:   "--nodes all|ID,…",
+			About:   "set the voting nodes of a strong-consistency namespace",
+			Text:    "The namespace serves requests while a majority of these nodes is connected. A change needs a majority of both the old and the new roster, and fails no request.",
+			Example: "headroom-node roster set --namespace bank --nodes all\nheadroom-node roster set --namespace bank --nodes 1,2,4 --dry-run",
+			Make:    rosterSetVerb,
+		},
+		{
+			Name:    "roster",
+			About:   "show the voters of a strong-consistency namespace, and how many may fail",
+			Example: "headroom-node roster --namespace bank",
+			Make:    rosterVerb,
+		},
+		{
+			Name:    "init-pod",
+			Needs:   "--pod NAME --config FILE",
+			About:   "write the credentials and configuration of a Kubernetes pod's node",
+			Text:    "The init container of the Helm chart runs this command. It writes to the directory headroom-data.",
+			Example: "headroom-node init-pod --pod headroom-0 --ca /ca --config /config/node.yaml",
+			Make:    initPodVerb,
+		},
+	}
+}
+
+// certsVerbs returns the subcommands that manage credentials.
+func certsVerbs() []command.Verb {
+	return []command.Verb{
+		{
+			Name:    "certs init",
+			About:   "create a certificate authority and the cluster secret; keep them offline",
+			Example: "headroom-node certs init --ca headroom-ca",
+			Make:    certsInit,
+		},
+		{
+			Name:    "certs node",
+			Needs:   "--node-id ID --out DIR",
+			About:   "create the credentials of a node",
+			Text:    "Copy DIR to the node's machine, and start the node with --credentials DIR.",
+			Example: "headroom-node certs node --ca headroom-ca --node-id 2 --out node2",
+			Make:    certsNode,
+		},
+		{
+			Name:    "certs client",
+			Needs:   "--name NAME --out DIR",
+			About:   "create the credentials of a client application, operator or load generator",
+			Example: "headroom-node certs client --ca headroom-ca --name ada --out ada",
+			Make:    certsClient,
+		},
+		{
+			Name:    "certs link",
+			Needs:   "--cluster-number NUMBER --out DIR",
+			About:   "create the credentials that let another cluster ship its changes to this one (XDR)",
+			Text:    "The credentials permit only shipping. Copy DIR to each node of the other cluster, and set it as the credentials of its xdr link.",
+			Example: "headroom-node certs link --ca headroom-ca --cluster-number 2 --out from-london",
+			Make:    certsLink,
+		},
+		{
+			Name:    "certs rotate",
+			Needs:   "--out DIR",
+			About:   "create the successor of a certificate authority",
+			Text:    "The new ca.crt lists both authorities, so that the cluster keeps serving while you replace the certificates.",
+			Example: "headroom-node certs rotate --ca headroom-ca --out new-ca",
+			Make:    certsRotate,
+		},
+		{
+			Name:    "certs retire",
+			About:   "end a rotation: remove the earlier certificate authorities from ca.crt",
+			Example: "headroom-node certs retire --ca new-ca",
+			Make:    certsRetire,
+		},
+		{
+			Name:  "certs revoke",
+			Args:  "[DIR…]",
+			About: "revoke a client's credentials on all nodes",
+			Text: `The nodes pass the revocation on to nodes that are down or join later.
+With DIR, a node's credentials directory, the revocation is written there, and that node passes it on.`,
+			Example: `headroom-node certs revoke --name ada --addr 10.0.0.2:4300 --credentials admin
+headroom-node certs revoke --name ada --undo --addr 10.0.0.2:4300 --credentials admin`,
+			Make: certsRevoke,
+		},
+	}
+}
+
+// usageIfConfigError turns an error that wraps server.ErrConfig into a usage error (exit code 2).
+func usageIfConfigError(err error) error {
 	if !errors.Is(err, server.ErrConfig) {
 		return err
 	}

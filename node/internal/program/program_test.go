@@ -56,7 +56,8 @@ namespaces:
 	if cfg.Node != 3 || cfg.ClusterName != "prod" || len(cfg.Seeds) != 2 || cfg.Rack != 8 || !cfg.Insecure || len(cfg.Namespaces) != 2 {
 		t.Errorf("configured %+v", cfg)
 	}
-	want := server.NamespaceConfig{Name: "users", ReplicationFactor: 3, CommitMaster: true, DefaultTTL: 3600, MemoryLimit: 2 << 30, MissingFresh: true}
+	want := server.NamespaceConfig{Name: "users",
+		ReplicationFactor: 3, CommitMaster: true, DefaultTTL: 3600, MemoryLimit: 2 << 30, MissingFresh: true}
 	if !reflect.DeepEqual(cfg.Namespaces[0], want) {
 		t.Errorf("namespace %+v, want %+v", cfg.Namespaces[0], want)
 	}

@@ -16,7 +16,7 @@ import (
 
 // resolveVerb merges or drops the replicas that a node has set aside.
 func resolveVerb(f *pflag.FlagSet) command.Run {
-	a := newAskFlags(f)
+	a := newAdminFlags(f)
 	name := f.String("namespace", "", "`NAME` of the namespace (required)")
 	merge := f.Bool("merge", false, "merge the records by last-write-wins; records that were deleted meanwhile can come back")
 	drop := f.Bool("drop", false, "erase the records permanently")
@@ -28,7 +28,7 @@ func resolveVerb(f *pflag.FlagSet) command.Run {
 		if *drop {
 			action = server.ResolveDrop
 		}
-		o, err := a.order(server.AdminResolve + " " + action + " " + *name)
+		o, err := a.send(server.AdminResolve + " " + action + " " + *name)
 		if err != nil {
 			return err
 		}
@@ -38,8 +38,8 @@ func resolveVerb(f *pflag.FlagSet) command.Run {
 
 // awaitResolved waits until the node has no replica of the namespace set aside. It prints the
 // outcome, and the other members that still have some.
-func (a *askFlags) awaitResolved(o *server.Outcome, name string, out io.Writer) error {
-	for end := time.Now().Add(orderFor); time.Now().Before(end); time.Sleep(waitPoll) {
+func (a *adminFlags) awaitResolved(o *server.Outcome, name string, out io.Writer) error {
+	for end := time.Now().Add(viewChangeWait); time.Now().Before(end); time.Sleep(waitPoll) {
 		var s server.Status
 		if err := a.Ask(server.AdminStatus, &s); err != nil {
 			return err
@@ -58,7 +58,7 @@ func (a *askFlags) awaitResolved(o *server.Outcome, name string, out io.Writer) 
 		}
 		return err
 	}
-	return fmt.Errorf("%s %s, but has not begun after %v: see headroom-node status", o.Node, o.Done, orderFor)
+	return fmt.Errorf("%s %s, but has not begun after %v: see headroom-node status", o.Node, o.Done, viewChangeWait)
 }
 
 // printSetAside writes the replicas of a namespace that are out of service because of their age.

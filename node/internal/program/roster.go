@@ -18,17 +18,17 @@ import (
 	"headroom/workloads/units"
 )
 
-// strongFlag names a strong namespace.
+// strongFlag adds the flag that selects a strong-consistency namespace.
 func strongFlag(f *pflag.FlagSet) *string {
 	return f.String("namespace", "", "`NAME` of the strong-consistency namespace; optional if there is only one")
 }
 
-// rosterVerb shows who votes for a strong namespace.
+// rosterVerb shows the voters of a strong-consistency namespace.
 func rosterVerb(f *pflag.FlagSet) command.Run {
-	a := newAskFlags(f)
+	a := newAdminFlags(f)
 	name := strongFlag(f)
 	return func(_ context.Context, c *command.Call) error {
-		s, ns, err := a.strong(*name)
+		s, ns, err := a.findStrong(*name)
 		if err != nil {
 			return err
 		}
@@ -40,8 +40,9 @@ func rosterVerb(f *pflag.FlagSet) command.Run {
 	}
 }
 
-// strong finds a strong namespace in what the node says; an empty name: the only one.
-func (a *askFlags) strong(name string) (*server.Status, *server.StatusNamespace, error) {
+// findStrong fetches the node's status and finds a strong-consistency namespace in it. An empty
+// name selects the only one.
+func (a *adminFlags) findStrong(name string) (*server.Status, *server.StatusNamespace, error) {
 	var s server.Status
 	if err := a.Ask(server.AdminStatus, &s); err != nil {
 		return nil, nil, err
@@ -67,17 +68,20 @@ func (a *askFlags) strong(name string) (*server.Status, *server.StatusNamespace,
 	case len(strong) == 0:
 		return nil, nil, errors.New("this node has no strong-consistency namespace: configure one with consistency: strong")
 	case len(strong) > 1:
-		return nil, nil, command.Usagef("there are several strong-consistency namespaces; choose one with --namespace: %s", strings.Join(strong, " or "))
+		return nil, nil, command.Usagef("there are several strong-consistency namespaces; choose one with --namespace: %s",
+			strings.Join(strong, " or "))
 	}
-	return a.strong(strong[0])
+	return a.findStrong(strong[0])
 }
 
-// printRoster writes who votes, who is here, and what a loss would mean.
+// printRoster writes the voters, their states, and how many of them may fail.
 func printRoster(w io.Writer, s *server.Status, ns *server.StatusNamespace) {
 	t := ns.Strong
-	fmt.Fprintf(w, "namespace %s: %s\n", ns.Name, openText(t))
+	fmt.Fprintf(w, "namespace %s: %s\n", ns.Name, availabilityText(t))
 	if t.Roster == nil {
-		fmt.Fprintf(w, "no roster yet. When all nodes are up, set one with:\n  headroom-node roster set --namespace %s --nodes all\n", ns.Name)
+		fmt.Fprintf(w,
+			"no roster yet. When all nodes are up, set one with:\n  headroom-node roster set --namespace %s --nodes all\n",
+			ns.Name)
 		return
 	}
 	fmt.Fprintf(w, "roster %d: %d of %d votes present, %d needed for a quorum\n", t.Roster.Number, t.Votes, len(t.Roster.Nodes), t.Needed)
@@ -117,15 +121,17 @@ func printRoster(w io.Writer, s *server.Status, ns *server.StatusNamespace) {
 		}
 	}
 	if t.Open {
-		fmt.Fprintln(w, "\n"+spareText(t))
+		fmt.Fprintln(w, "\n"+faultToleranceText(t))
 	}
 	if t.Open && ns.Unavailable > 0 {
-		fmt.Fprintf(w, "%d partitions are unavailable: run headroom-node revive --namespace %s to see which data is missing\n", ns.Unavailable, ns.Name)
+		fmt.Fprintf(w,
+			"%d partitions are unavailable: run headroom-node revive --namespace %s to see which data is missing\n",
+			ns.Unavailable, ns.Name)
 	}
 }
 
-// openText says whether a strong namespace answers.
-func openText(t *server.StatusStrong) string {
+// availabilityText says whether a strong-consistency namespace is available, and since when.
+func availabilityText(t *server.StatusStrong) string {
 	since := ""
 	if t.ChangedMS != 0 {
 		since = " since " + time.UnixMilli(t.ChangedMS).Format("15:04:05")
@@ -139,8 +145,8 @@ func openText(t *server.StatusStrong) string {
 	return "available" + since
 }
 
-// spareText says how many voters may be lost.
-func spareText(t *server.StatusStrong) string {
+// faultToleranceText says how many voters may fail without the loss of the quorum.
+func faultToleranceText(t *server.StatusStrong) string {
 	spare, casting := t.Votes-t.Needed, ""
 	if len(t.Roster.Nodes)%2 == 0 {
 		casting = fmt.Sprintf(", or %d if %s remains", spare+1, t.Roster.Casting)
@@ -156,12 +162,13 @@ func spareText(t *server.StatusStrong) string {
 	return "It loses its quorum if one of these voters fails."
 }
 
-// rosterSetVerb changes who votes for a strong namespace.
+// rosterSetVerb changes the voters of a strong-consistency namespace.
 func rosterSetVerb(f *pflag.FlagSet) command.Run {
-	a := newAskFlags(f)
+	a := newAdminFlags(f)
 	name := strongFlag(f)
 	nodes := f.String("nodes", "", "`ID,…` of up to 9 voting nodes, or all for the current members")
-	casting := f.String("casting", "", "`ID` of the tie-breaker, which decides when exactly half of the votes are present (default: a witness, otherwise the lowest ID)")
+	casting := f.String("casting", "",
+		"`ID` of the tie-breaker, which decides when exactly half of the votes are present (default: a witness, otherwise the lowest ID)")
 	mastersAt := f.Uint8("masters-at", 0, "place the masters at this `SITE` if possible (default: at all sites)")
 	force := f.Bool("force", false, "replace a roster whose majority is permanently lost; writes that only those nodes had are lost")
 	dry := f.Bool("dry-run", false, "show the result without changing the roster")
@@ -170,7 +177,7 @@ func rosterSetVerb(f *pflag.FlagSet) command.Run {
 	return func(_ context.Context, c *command.Call) error {
 		change := server.RosterChange{MastersAt: *mastersAt, Force: *force, DryRun: *dry}
 		var err error
-		if change.Nodes, err = nodeIDs(*nodes); err != nil {
+		if change.Nodes, err = parseNodeIDs(*nodes); err != nil {
 			return command.Usage(err)
 		}
 		if *casting != "" {
@@ -178,7 +185,7 @@ func rosterSetVerb(f *pflag.FlagSet) command.Run {
 				return command.Usagef("--casting: %v", err)
 			}
 		}
-		_, ns, err := a.strong(*name)
+		_, ns, err := a.findStrong(*name)
 		if err != nil {
 			return err
 		}
@@ -187,12 +194,12 @@ func rosterSetVerb(f *pflag.FlagSet) command.Run {
 	}
 }
 
-// nodeIDs reads the nodes of a roster; none: all members.
-func nodeIDs(text string) (list []cluster.NodeID, err error) {
+// parseNodeIDs parses the value of --nodes. It returns nil for "all".
+func parseNodeIDs(text string) (list []cluster.NodeID, err error) {
 	if text == "all" {
 		return nil, nil
 	}
-	for _, t := range items(text) {
+	for _, t := range splitList(text) {
 		id, err := cluster.ParseNodeID(t)
 		if err != nil {
 			return nil, fmt.Errorf("--nodes: %w", err)
@@ -205,13 +212,13 @@ func nodeIDs(text string) (list []cluster.NodeID, err error) {
 	return list, nil
 }
 
-// setRoster gives the command and waits until the change is in force or refused.
-func (a *askFlags) setRoster(change server.RosterChange, old *server.StatusRoster, wait time.Duration, out io.Writer) error {
+// setRoster sends the change, and waits until it has taken effect or is rejected.
+func (a *adminFlags) setRoster(change server.RosterChange, old *server.StatusRoster, wait time.Duration, out io.Writer) error {
 	b, err := json.Marshal(change)
 	if err != nil {
 		return err
 	}
-	o, err := a.order(server.AdminRoster + " " + string(b))
+	o, err := a.send(server.AdminRoster + " " + string(b))
 	if err != nil {
 		return err
 	}
@@ -219,7 +226,7 @@ func (a *askFlags) setRoster(change server.RosterChange, old *server.StatusRoste
 		return a.printOutcome(&o.Outcome, out)
 	}
 	for end := time.Now().Add(wait); wait > 0; time.Sleep(waitPoll) {
-		s, ns, err := a.strong(change.Namespace)
+		s, ns, err := a.findStrong(change.Namespace)
 		switch {
 		case err != nil:
 			return err
@@ -232,23 +239,23 @@ func (a *askFlags) setRoster(change server.RosterChange, old *server.StatusRoste
 		case ns.Strong.Open && ns.Strong.Why != "":
 			return fmt.Errorf("the roster was not changed: %s", ns.Strong.Why)
 		case time.Now().After(end):
-			return fmt.Errorf("the roster has not taken effect after %v: the namespace is %s", wait, openText(ns.Strong))
+			return fmt.Errorf("the roster has not taken effect after %v: the namespace is %s", wait, availabilityText(ns.Strong))
 		}
 	}
 	return a.printOutcome(&o.Outcome, out)
 }
 
-// loss says what a revive would give up.
-func (a *askFlags) loss(name string, out io.Writer) error {
-	l, err := a.order(server.AdminLoss + " " + name)
+// showLoss prints the data that a revive would lose.
+func (a *adminFlags) showLoss(name string, out io.Writer) error {
+	l, err := a.send(server.AdminLoss + " " + name)
 	if err != nil {
 		return err
 	}
 	return a.printLoss(&l, name, out)
 }
 
-// printLoss ends with errNotMet if anything would be given up: nothing was revived.
-func (a *askFlags) printLoss(l *server.Loss, name string, out io.Writer) error {
+// printLoss prints l. It returns errNotMet if data would be lost, because nothing was revived.
+func (a *adminFlags) printLoss(l *server.Loss, name string, out io.Writer) error {
 	switch {
 	case a.json:
 		if err := json.NewEncoder(out).Encode(l); err != nil || l.Partitions == 0 {
@@ -260,11 +267,13 @@ func (a *askFlags) printLoss(l *server.Loss, name string, out io.Writer) error {
 		return nil
 	}
 	fmt.Fprintln(out, lossText(name, l))
-	fmt.Fprintf(out, "Start the missing nodes if you can. To accept the loss permanently, run:\n  headroom-node revive --namespace %s --accept-loss\n", name)
+	fmt.Fprintf(out,
+		"Start the missing nodes if you can. To accept the loss permanently, run:\n  headroom-node revive --namespace %s --accept-loss\n",
+		name)
 	return errNotMet
 }
 
-// lossText says which partitions have no complete copy, and what is lost with them.
+// lossText says how many partitions have no complete replica, and which of their data is lost.
 func lossText(name string, l *server.Loss) string {
 	text := fmt.Sprintf("%d partitions of %s have no complete replica.", l.Partitions, name)
 	if l.Empty > 0 {
@@ -279,10 +288,10 @@ func lossText(name string, l *server.Loss) string {
 	return text + " Partitions that still have data may lack the writes acknowledged since " + time.UnixMilli(l.SinceMS).Format("2006-01-02 15:04:05") + "."
 }
 
-// strongText is the line of a strong namespace in the status.
+// strongText returns the status line of a strong-consistency namespace.
 func strongText(n *server.StatusNamespace) string {
 	t := n.Strong
-	text := openText(t)
+	text := availabilityText(t)
 	if t.Roster == nil {
 		return text + "; set the voters with: headroom-node roster set --namespace " + n.Name + " --nodes all"
 	}

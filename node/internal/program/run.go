@@ -21,7 +21,7 @@ import (
 	"headroom/workloads/command"
 )
 
-// runVerb runs one node until SIGTERM or SIGINT, or until it cannot go on.
+// runVerb runs one node until SIGTERM or SIGINT, or until the node fails.
 func runVerb(f *pflag.FlagSet) command.Run {
 	g := configFlags(f)
 	return func(_ context.Context, c *command.Call) error {
@@ -30,7 +30,7 @@ func runVerb(f *pflag.FlagSet) command.Run {
 		if err != nil {
 			return err
 		}
-		l := newLive(g, cfg, level)
+		l := newLiveConfig(g, cfg, level)
 		cfg.Admin = l.admin
 		if cfg.Cores, err = coresFromEnv(); err != nil {
 			return err
@@ -53,17 +53,19 @@ func coresFromEnv() (int, error) {
 	return int(cores), nil
 }
 
-func run(ctx context.Context, cfg server.Config, stdout io.Writer, plain bool) error {
+// run runs a node until ctx ends or the node fails. If showHints is set, it prints firstRunHints.
+func run(ctx context.Context, cfg server.Config, stdout io.Writer, showHints bool) error {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(maxGCPercent)
 	}
 	cfg.Pages = console.New
 	n, err := server.Start(ctx, cfg)
 	if err != nil {
-		return wrongConfig(err)
+		return usageIfConfigError(err)
 	}
 	if have := n.Status().Network.ReceiveBuffer; have > 0 && have < health.UDPBufferWanted {
-		cfg.Log.Warn("the UDP receive buffer is small, so bursts may be dropped; set net.core.rmem_max and net.core.wmem_max to 7500000 on the machine", "bytes", have)
+		cfg.Log.Warn("the UDP receive buffer is small, so bursts may be dropped; set net.core.rmem_max and net.core.wmem_max to 7500000 on the machine",
+			"bytes", have)
 	}
 	running, stop := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -71,8 +73,8 @@ func run(ctx context.Context, cfg server.Config, stdout io.Writer, plain bool) e
 	defer stop()
 	wg.Go(func() { limitHeap(running, n.Status()) })
 	fmt.Fprintf(stdout, "%v listens on %s, http on %s\n", n.ID(), n.Addr(), cmp.Or(n.HTTPAddr(), "no port"))
-	if plain {
-		fmt.Fprintf(stdout, next, n.Addr(), cfg.DataDir, n.HTTPAddr())
+	if showHints {
+		fmt.Fprintf(stdout, firstRunHints, n.Addr(), cfg.DataDir, n.HTTPAddr())
 	}
 	select {
 	case err := <-n.Failed():
@@ -85,8 +87,8 @@ func run(ctx context.Context, cfg server.Config, stdout io.Writer, plain bool) e
 	return nil
 }
 
-// next is the first screen of a node that was started without a flag.
-const next = `
+// firstRunHints is printed by a node that was started without flags.
+const firstRunHints = `
 This is a single-node cluster on loopback, with records in memory. Next, in another terminal in this directory:
   headroom-node status                                     show the state of the cluster
   http://%-49[3]s open the web console
@@ -99,7 +101,7 @@ Ctrl-C stops the node.
 
 `
 
-// checkVerb reads a configuration as run does and starts nothing.
+// checkVerb validates a configuration as run does, without starting a node.
 func checkVerb(f *pflag.FlagSet) command.Run {
 	g := configFlags(f)
 	return func(_ context.Context, c *command.Call) error {
@@ -111,23 +113,23 @@ func checkVerb(f *pflag.FlagSet) command.Run {
 			return err
 		}
 		if err := server.Check(cfg); err != nil {
-			return command.Usage(wrongConfig(err))
+			return command.Usage(usageIfConfigError(err))
 		}
 		_, err = fmt.Fprintln(c.Out, "the configuration is valid")
 		return err
 	}
 }
 
-// given is a configuration as the command line gives it.
-type given struct {
+// configSource holds the flags from which the configuration is built, at startup and on reload.
+type configSource struct {
 	flags  *pflag.FlagSet
 	config string
 	level  slog.Level
 }
 
 // configFlags adds a flag for each key of the configuration.
-func configFlags(f *pflag.FlagSet) *given {
-	g := &given{flags: f}
+func configFlags(f *pflag.FlagSet) *configSource {
+	g := &configSource{flags: f}
 	f.StringVar(&g.config, "config", "", "YAML `FILE` with the same keys as these flags; namespaces are a list under namespaces:")
 	command.Var(f, &g.level, "log-level", "info", "minimum `LEVEL` of log messages: debug, info, warn or error", logLevel)
 	for _, s := range nodeSettings {
@@ -147,11 +149,11 @@ func logLevel(s string) (l slog.Level, err error) {
 	return l, err
 }
 
-// configure reads the file, if any, and then the flags, which win.
-func (g *given) configure() (server.Config, slog.Level, error) {
+// configure reads the configuration file, if any, and then applies the flags, which take precedence.
+func (g *configSource) configure() (server.Config, slog.Level, error) {
 	var cfg server.Config
 	if g.config != "" {
-		if err := readFile(atHome(g.config), &cfg); err != nil {
+		if err := readFile(expandHome(g.config), &cfg); err != nil {
 			return cfg, g.level, command.Usage(err)
 		}
 	}
@@ -164,7 +166,7 @@ func (g *given) configure() (server.Config, slog.Level, error) {
 	return cfg, g.level, nil
 }
 
-// flagText is the pflag.Value as given, checked when it is applied.
+// flagText is a pflag.Value that keeps its text. applyFlags parses the text later.
 type flagText struct{ text, kind string }
 
 func (f *flagText) String() string { return f.text }
@@ -177,7 +179,7 @@ func (f *flagText) Set(s string) error {
 	return nil
 }
 
-// Type implements pflag.Value: what --help shows for the value.
+// Type implements pflag.Value. It returns the placeholder that --help shows.
 func (f *flagText) Type() string { return f.kind }
 
 func applyFlags(flags *pflag.FlagSet, cfg *server.Config) error {

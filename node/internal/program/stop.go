@@ -9,15 +9,15 @@ import (
 	"headroom/node/server"
 )
 
-// stopAnswer is the output of safe-to-stop: the node's answer, and what the command adds to it.
+// stopAnswer is the output of safe-to-stop: the node's response, and the command's own warnings.
 type stopAnswer struct {
 	server.SafeToStop
-	// Warnings name the namespaces whose copies on this node do not fit on the other nodes.
+	// Warnings name the namespaces whose replicas on this node do not fit on the other nodes.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// stopWarnings checks whether the other nodes have space for the copies of the addressed one.
-func (a *askFlags) stopWarnings() []string {
+// stopWarnings checks whether the other nodes have space for the replicas of the node at a.Addr.
+func (a *adminFlags) stopWarnings() []string {
 	var self server.Clock
 	if a.Ask(server.AdminClock, &self) != nil {
 		return []string{notChecked}
@@ -29,7 +29,7 @@ func (a *askFlags) stopWarnings() []string {
 	defer p.Close()
 	round := p.Round(context.Background())
 	list := health.StopWarnings(round, self.Node)
-	for _, l := range round.Looks {
+	for _, l := range round.Responses {
 		if l.Status == nil && isMember(round, l.Node) {
 			return append(list, notChecked+": "+l.Node+" did not respond")
 		}
@@ -40,7 +40,7 @@ func (a *askFlags) stopWarnings() []string {
 const notChecked = "the free space of the other nodes was not checked"
 
 func isMember(r health.Round, node string) bool {
-	for _, l := range r.Looks {
+	for _, l := range r.Responses {
 		if l.Status == nil {
 			continue
 		}
@@ -60,13 +60,15 @@ func printSafe(w io.Writer, s *stopAnswer) {
 	}
 }
 
-// printWaiting writes why migrations of a namespace wait.
+// printWaiting writes why the migrations of a namespace are postponed.
 func printWaiting(w io.Writer, m *server.StatusMigrations) {
 	if m.Delayed > 0 {
 		fmt.Fprintf(w, "  migrate-fill-delay: %d partitions mastered by this node wait another %.0f s\n", m.Delayed, m.DelayLeftS)
 	}
 	if m.NoRoom > 0 {
-		fmt.Fprintf(w, "  NO SPACE: %d partitions mastered by this node do not fit on their replicas; start the missing node, or add capacity\n", m.NoRoom)
+		fmt.Fprintf(w,
+			"  NO SPACE: %d partitions mastered by this node do not fit on their replicas; start the missing node, or add capacity\n",
+			m.NoRoom)
 	}
 	if m.Declined > 0 {
 		fmt.Fprintf(w, "  NO SPACE: this node has declined %d replicas, so that writes can continue\n", m.Declined)

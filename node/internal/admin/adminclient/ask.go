@@ -25,19 +25,18 @@ import (
 	"headroom/workloads/units"
 )
 
-// DataDir is where a node that is not told otherwise keeps itself, below the
-// folder in which it was started.
+// DataDir is a node's default data-dir, relative to its working directory.
 const DataDir = "headroom-data"
 
 // ErrRejected is wrapped by the error for a node that rejects the credentials.
 var ErrRejected = errors.New("does not accept the certificates")
 
-// Flags are what every command needs that talks to a running node.
+// Flags holds the connection flags of the commands that talk to a running node.
 type Flags struct {
 	Addr        string // host:port of the node
 	Credentials string // directory of certificates, unless Insecure
 	Insecure    bool
-	Timeout     time.Duration // of one question
+	Timeout     time.Duration // limit on each request
 }
 
 // New adds the flags to f.
@@ -50,18 +49,26 @@ func New(f *pflag.FlagSet) *Flags {
 	return a
 }
 
-// Client connects to the cluster of the node, for calls on records of a
-// namespace.
+// Client returns an SDK client for a namespace of the node's cluster.
 func (a *Flags) Client(ctx context.Context, namespace string) (*client.Client, error) {
 	var clock server.Clock
-	if err := a.Ask(server.AdminClock, &clock); err != nil { // tells more of what is wrong than a client that goes on trying
+	// An admin command explains a failure better than a client, which keeps retrying.
+	if err := a.Ask(server.AdminClock, &clock); err != nil {
 		return nil, err
 	}
-	creds, err := a.load()
+	creds, err := a.loadCredentials()
 	if err != nil {
 		return nil, err
 	}
-	c, err := client.Dial(ctx, client.Config{Seeds: []string{a.Addr}, Identity: creds, Insecure: a.Insecure, Name: "headroom-node", Namespace: namespace, Timeout: a.Timeout, DialTimeout: a.Timeout})
+	c, err := client.Dial(ctx, client.Config{
+		Seeds:       []string{a.Addr},
+		Identity:    creds,
+		Insecure:    a.Insecure,
+		Name:        "headroom-node",
+		Namespace:   namespace,
+		Timeout:     a.Timeout,
+		DialTimeout: a.Timeout,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -78,14 +85,14 @@ func (a *Flags) Client(ctx context.Context, namespace string) (*client.Client, e
 	return c, nil
 }
 
-// Ask sends one admin command and decodes the answer into v.
-func (a *Flags) Ask(question string, v any) error {
+// Ask sends one admin command and decodes the response into v.
+func (a *Flags) Ask(request string, v any) error {
 	if err := server.CheckAddr("--addr", a.Addr); err != nil {
 		return command.Usage(err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), a.Timeout)
 	defer cancel()
-	creds, err := a.load()
+	creds, err := a.loadCredentials()
 	if err != nil {
 		return err
 	}
@@ -96,17 +103,17 @@ func (a *Flags) Ask(question string, v any) error {
 	defer d.Close()
 	l, err := dial(ctx, d, a.Addr)
 	if err != nil {
-		return a.unreached(ctx, err)
+		return a.explainDialError(ctx, err)
 	}
-	err = l.ask(ctx, question, v)
+	err = l.call(ctx, request, v)
 	if ctx.Err() != nil {
 		return fmt.Errorf("%s did not respond within %v", a.Addr, a.Timeout)
 	}
 	return err
 }
 
-// unreached says what to do about a node that could not be asked.
-func (a *Flags) unreached(ctx context.Context, err error) error {
+// explainDialError describes why the node could not be reached, and what to do.
+func (a *Flags) explainDialError(ctx context.Context, err error) error {
 	var idle *quic.IdleTimeoutError
 	var invalid x509.CertificateInvalidError
 	switch {
@@ -115,27 +122,29 @@ func (a *Flags) unreached(ctx context.Context, err error) error {
 		if invalid.Cert.IsCA {
 			remedy = "replace its authority with `headroom-node certs rotate`"
 		}
-		return fmt.Errorf("the certificate of the node at %s expired on %s: %s", a.Addr, invalid.Cert.NotAfter.Format(time.DateOnly), remedy)
+		return fmt.Errorf("the certificate of the node at %s expired on %s: %s",
+			a.Addr, invalid.Cert.NotAfter.Format(time.DateOnly), remedy)
 	case ctx.Err() != nil || errors.As(err, &idle):
 		return fmt.Errorf("%s did not respond within %v: is a node running there?", a.Addr, a.Timeout)
 	case errors.Is(err, transport.ErrPeer) && a.Insecure:
 		return fmt.Errorf("the node at %s requires certificates: replace --insecure with --credentials DIR", a.Addr)
 	case errors.Is(err, transport.ErrPeer):
 		return fmt.Errorf("the node at %s %w in %s: pass those of its cluster with --credentials "+
-			"(a loopback node keeps them in data-dir/certs), or --insecure if the node runs that way; if they worked before, they are revoked or expired", a.Addr, ErrRejected, a.Credentials)
+			"(a loopback node keeps them in data-dir/certs), or --insecure if the node runs that way; "+
+			"if they worked before, they are revoked or expired", a.Addr, ErrRejected, a.Credentials)
 	}
 	return fmt.Errorf("ask %s: %w", a.Addr, err)
 }
 
 // RevokedBy reports whether r revokes the credentials in use.
 func (a *Flags) RevokedBy(r certs.Revocation) bool {
-	creds, err := a.load()
+	creds, err := a.loadCredentials()
 	return err == nil && creds.RevokedBy(string(r))
 }
 
-// load finds a client's credentials in the directory itself or, for a
+// loadCredentials finds a client's credentials in the directory itself or, for a
 // development cluster, in the client directory below it.
-func (a *Flags) load() (certs.Credentials, error) {
+func (a *Flags) loadCredentials() (certs.Credentials, error) {
 	if a.Insecure {
 		return certs.Credentials{}, nil
 	}

@@ -21,7 +21,7 @@ func TestANodeOfAnotherClusterIsToldFromASilentOne(t *testing.T) {
 		"does not accept the certificates":      {Flags{Credentials: "ada"}, refused},
 		"replace --insecure with --credentials": {Flags{Insecure: true}, refused},
 	} {
-		if err := c.a.unreached(context.Background(), c.err); !strings.Contains(err.Error(), want) {
+		if err := c.a.explainDialError(context.Background(), c.err); !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: %v, want %q in it", c.err, err, want)
 		}
 	}

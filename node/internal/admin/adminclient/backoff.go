@@ -9,8 +9,8 @@ import (
 	"headroom/node/server"
 )
 
-// Bulk work runs for a share of the time. Like the rate of migration (node/server/throttle.go),
-// the share shrinks while foreground requests are slower than in quiet times, and grows otherwise.
+// Bulk work runs for a share of the time. Like the migration rate in package throttle, the share
+// shrinks while foreground requests are slower than their baseline, and grows otherwise.
 const (
 	probeEvery   = 100 * time.Millisecond
 	probeTimeout = time.Second
@@ -25,14 +25,14 @@ const (
 	// A node with fewer foreground requests per second than idleRate counts as idle, so that
 	// health checks do not slow the work down.
 	idleRate = 10
-	// A latency is raised if it exceeds that of quiet times by half, plus latencySlack.
+	// A latency counts as raised if it exceeds its baseline by half, plus latencySlack.
 	latencySlack = 300 * time.Microsecond
 )
 
-// reading is one answer of a node.
+// reading is a node's response to one probe.
 type reading struct {
 	server.Foreground
-	counted   bool // false: the node's release does not count foreground requests
+	counted   bool // false if the node's release does not count foreground requests
 	roundTrip time.Duration
 }
 
@@ -44,15 +44,20 @@ type backoff struct {
 	share float64
 	last  reading
 	rate  float64 // foreground requests per second, averaged over about a second
-	// quiet is the round trip, read latency and write latency without the work; zero: unknown.
-	quiet [3]time.Duration
+	// baseline holds the round-trip time, read latency and write latency without the bulk work.
+	// An unknown value is zero.
+	baseline [3]time.Duration
 }
 
 // newBackoff starts from readings taken before the work began.
 func newBackoff(before []reading) *backoff {
 	b := &backoff{share: 1, last: before[len(before)-1]}
 	slices.SortFunc(before, func(x, y reading) int { return int(x.roundTrip - y.roundTrip) })
-	b.quiet = [...]time.Duration{before[len(before)/2].roundTrip, mean(server.Timed{}, b.last.Reads), mean(server.Timed{}, b.last.Writes)}
+	b.baseline = [...]time.Duration{
+		before[len(before)/2].roundTrip,
+		mean(server.Timed{}, b.last.Reads),
+		mean(server.Timed{}, b.last.Writes),
+	}
 	return b
 }
 
@@ -70,13 +75,14 @@ func (b *backoff) observe(r reading) float64 {
 	b.rate += (float64(requests)/(probeEvery+r.roundTrip).Seconds() - b.rate) / 10
 	raised := false
 	for i, now := range [...]time.Duration{r.roundTrip, mean(b.last.Reads, r.Reads), mean(b.last.Writes, r.Writes)} {
-		quiet := &b.quiet[i]
-		raised = raised || now > *quiet+*quiet/2+latencySlack
+		base := &b.baseline[i]
+		raised = raised || now > *base+*base/2+latencySlack
 		if b.share == minShare && now > 0 { // the work is nearly paused, so this is the node's own latency
-			*quiet += (now - *quiet) / 16
+			*base += (now - *base) / 16
 		}
 	}
-	switch b.last = r; {
+	b.last = r
+	switch {
 	case r.counted && b.rate < idleRate:
 		b.share = 1
 	case raised:
@@ -96,7 +102,10 @@ func (p *Pace) follow(probes []probe) (stop func()) {
 	for i, read := range probes {
 		wg.Go(func() { p.poll(ctx, i, read, ready) })
 	}
-	stop = func() { cancel(); wg.Wait() }
+	stop = func() {
+		cancel()
+		wg.Wait()
+	}
 	timeout := time.After(baselineWait)
 	for range probes {
 		select {
@@ -108,8 +117,8 @@ func (p *Pace) follow(probes []probe) (stop func()) {
 	return stop
 }
 
-// poll keeps the share of node i up to date until ctx ends. A node that does not answer keeps
-// no share, so a lost node does not slow down the work on the others.
+// poll keeps the share of node i up to date until ctx ends. A node that does not respond imposes
+// no limit, so that a lost node does not slow down the work on the others.
 func (p *Pace) poll(ctx context.Context, i int, read probe, ready chan<- struct{}) {
 	var before []reading
 	for len(before) < baselineProbes {

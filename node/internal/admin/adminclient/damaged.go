@@ -10,25 +10,26 @@ import (
 )
 
 const (
-	// RepairWait is how long commands wait in the end for records that were damaged on all
-	// nodes at hand. Another copy repairs one within seconds, and a node that was
-	// restarted is back by then.
+	// RepairWait is how long a command waits at its end for records that were corrupt on all
+	// reachable nodes. Another replica repairs such a record within seconds, and a restarted node
+	// has returned by then.
 	RepairWait = 10 * time.Second
-	// namesMost bounds the records that Damaged names.
-	namesMost = 100
+	// maxListed limits the number of records that ReportCorrupt lists.
+	maxListed = 100
 )
 
-// Damaged names records on w that a command left out, as no node can read them, and
-// returns the error that the command ends with. n is how many there are, and list has the
-// first of them. Nil if there are none.
-func Damaged(w io.Writer, n int64, list []record.Digest) error {
+// ReportCorrupt lists on w the records that a command skipped because no node can read them, and
+// returns the command's error. n is their number, and list holds the first of them. It returns nil
+// if n is zero.
+func ReportCorrupt(w io.Writer, n int64, list []record.Digest) error {
 	if n == 0 {
 		return nil
 	}
-	list = list[:min(len(list), namesMost)]
+	list = list[:min(len(list), maxListed)]
 	for _, d := range list {
 		fmt.Fprintf(w, "skipped: digest:%x\n", d[:])
 	}
-	return command.Missedf("%d records were skipped because they are corrupt on all nodes; the first %d are listed above, and the nodes' logs list all. "+
+	return command.Missedf("%d records were skipped because they are corrupt on all nodes; "+
+		"the first %d are listed above, and the nodes' logs list all. "+
 		"Overwrite them, or delete them with: headroom-node delete digest:…", n, len(list))
 }

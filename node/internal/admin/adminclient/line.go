@@ -10,30 +10,30 @@ import (
 	"headroom/node/wire"
 )
 
-// line is a connection to one node, for questions in words, and its transport.Handler.
-type line struct {
+// conn is a connection for admin commands to one node. It implements transport.Handler.
+type adminConn struct {
 	addr string
 	conn *transport.Conn
 
-	mu    sync.Mutex // guards all below
-	last  uint64
-	waits map[uint64]chan []byte // by the id of the question
+	mu    sync.Mutex             // guards all below
+	last  uint64                 // the ID of the last request
+	waits map[uint64]chan []byte // the requests that await a response, by ID
 }
 
-func dial(ctx context.Context, d *transport.Dialer, addr string) (*line, error) {
-	l := &line{addr: addr, waits: map[uint64]chan []byte{}}
+func dial(ctx context.Context, d *transport.Dialer, addr string) (*adminConn, error) {
+	l := &adminConn{addr: addr, waits: map[uint64]chan []byte{}}
 	var err error
 	l.conn, err = d.Dial(ctx, addr, l)
 	return l, err
 }
 
-func (l *line) Opened(*transport.Conn) {}
+func (l *adminConn) Opened(*transport.Conn) {}
 
-func (l *line) Drained(*transport.Conn) {}
+func (l *adminConn) Drained(*transport.Conn) {}
 
-func (l *line) Closed(*transport.Conn, error) {}
+func (l *adminConn) Closed(*transport.Conn, error) {}
 
-func (l *line) Frames(_ *transport.Conn, h wire.Header, payload []byte) {
+func (l *adminConn) Frames(_ *transport.Conn, h wire.Header, payload []byte) {
 	if h.Kind != wire.KindAdminReply {
 		return
 	}
@@ -41,12 +41,12 @@ func (l *line) Frames(_ *transport.Conn, h wire.Header, payload []byte) {
 	defer l.mu.Unlock()
 	if w := l.waits[h.ID]; w != nil {
 		delete(l.waits, h.ID)
-		w <- append([]byte(nil), payload...) // room for the one answer
+		w <- append([]byte(nil), payload...) // does not block: w has capacity 1
 	}
 }
 
-// ask sends an admin command and decodes the answer into v.
-func (l *line) ask(ctx context.Context, question string, v any) error {
+// call sends an admin command and decodes the response into v.
+func (l *adminConn) call(ctx context.Context, request string, v any) error {
 	w := make(chan []byte, 1)
 	l.mu.Lock()
 	l.last++
@@ -58,8 +58,8 @@ func (l *line) ask(ctx context.Context, question string, v any) error {
 		delete(l.waits, id)
 		l.mu.Unlock()
 	}()
-	b := wire.AppendHeader(nil, wire.Header{Kind: wire.KindAdmin, Length: uint32(len(question)), ID: id})
-	if err := l.conn.Send(append(b, question...)); err != nil {
+	b := wire.AppendHeader(nil, wire.Header{Kind: wire.KindAdmin, Length: uint32(len(request)), ID: id})
+	if err := l.conn.Send(append(b, request...)); err != nil {
 		return fmt.Errorf("ask %s: %w", l.addr, err)
 	}
 	select {

@@ -14,24 +14,26 @@ import (
 	"headroom/workloads/units"
 )
 
-// maxRest bounds one pause, after a step that took long for another reason.
-const maxRest = 5 * time.Second
+// maxPause limits the pause after a step that was slow for an unrelated reason.
+const maxPause = 5 * time.Second
 
 // Pace throttles bulk work. With a fixed rate it limits the bytes per second of all callers
 // together. Otherwise it pauses between steps while a node reports rising foreground latency.
 type Pace struct {
-	perByte float64 // nanoseconds; zero: no fixed rate
-	stop    func()  // ends the polling; nil: there is none
+	perByte float64 // nanoseconds per byte; zero without a fixed rate
+	stop    func()  // ends the polling; nil if the nodes are not polled
 
 	mu     sync.Mutex // guards all below
-	next   time.Time  // when all that was taken so far is due
+	next   time.Time  // when the fixed rate allows the next step
 	shares []float64  // for each node, the share of the time that it lets the work run
 }
 
-// RateFlag adds the flag that Pace wants.
+// RateFlag adds --rate, whose value is the argument of Flags.Pace.
 func RateFlag(f *pflag.FlagSet) *units.Bytes {
 	rate := units.Bytes(-1)
-	command.Var(f, &rate, "rate", "", "limit in bytes per second, 0 for none (default: full speed, backing off when the latency of other clients rises)", units.ParseByteRateOrZero)
+	command.Var(f, &rate, "rate", "",
+		"limit in bytes per second, 0 for none (default: full speed, backing off when the latency of other clients rises)",
+		units.ParseByteRateOrZero)
 	return &rate
 }
 
@@ -42,7 +44,7 @@ func (a *Flags) Pace(db *client.Client, bytesPerSecond int64) (*Pace, error) {
 	if bytesPerSecond >= 0 {
 		return p, nil
 	}
-	creds, err := a.load()
+	creds, err := a.loadCredentials()
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +57,10 @@ func (a *Flags) Pace(db *client.Client, bytesPerSecond int64) (*Pace, error) {
 		probes = append(probes, nodeProbe(d, m.Addr))
 	}
 	stop := p.follow(probes)
-	p.stop = func() { stop(); d.Close() }
+	p.stop = func() {
+		stop()
+		d.Close()
+	}
 	return p, nil
 }
 
@@ -77,7 +82,7 @@ func (p *Pace) Close() {
 // nodeProbe polls the node at addr over a connection of its own, so that the round trip does
 // not include the bulk work's queue.
 func nodeProbe(d *transport.Dialer, addr string) probe {
-	var l *line
+	var l *adminConn
 	return func(ctx context.Context) (r reading, err error) {
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
@@ -93,7 +98,7 @@ func nodeProbe(d *transport.Dialer, addr string) probe {
 			server.Foreground
 			Error string `json:"error"`
 		}
-		if err = l.ask(ctx, server.AdminForeground, &answer); err != nil {
+		if err = l.call(ctx, server.AdminForeground, &answer); err != nil {
 			l.conn.Close(err)
 			l = nil
 		}
@@ -101,8 +106,8 @@ func nodeProbe(d *transport.Dialer, addr string) probe {
 	}
 }
 
-// Take waits until the next step is due, after one of n bytes that took the time worked.
-// Nothing is saved up for later.
+// Take accounts for a step of n bytes that took the time worked, and waits until the next step is
+// due. Idle time earns no credit for a later burst.
 func (p *Pace) Take(ctx context.Context, n int, worked time.Duration) error {
 	p.mu.Lock()
 	share := 1.0
@@ -113,7 +118,7 @@ func (p *Pace) Take(ctx context.Context, n int, worked time.Duration) error {
 	if p.next.Before(now) {
 		p.next = now
 	}
-	wait := p.next.Sub(now) + min(time.Duration(float64(worked)*(1/share-1)), maxRest)
+	wait := p.next.Sub(now) + min(time.Duration(float64(worked)*(1/share-1)), maxPause)
 	p.next = p.next.Add(time.Duration(float64(n) * p.perByte))
 	p.mu.Unlock()
 	return Sleep(ctx, wait)

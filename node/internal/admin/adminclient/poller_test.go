@@ -20,21 +20,21 @@ func TestANodeThatIsGoneForLongIsForgotten(t *testing.T) {
 	}
 	p := NewPoller(d, n.Addr())
 	defer p.Close()
-	if r := p.Round(t.Context()); len(r.Looks) != 1 {
+	if r := p.Round(t.Context()); len(r.Responses) != 1 {
 		t.Fatalf("%+v", r)
 	}
 	// Another node has the address of the one that is gone, so that one is silent.
 	gone := func(name string, ago time.Duration) {
-		p.nodes[name] = &polled{Look: health.Look{Node: name, Addr: n.Addr()}, member: time.Now().Add(-ago)}
+		p.nodes[name] = &polledNode{Response: health.Response{Node: name, Addr: n.Addr()}, lastMember: time.Now().Add(-ago)}
 	}
-	gone("node4", remembered/2)
-	gone("node5", 2*remembered)
+	gone("node4", forgetAfter/2)
+	gone("node5", 2*forgetAfter)
 	ended := make(chan health.Round, 1)
 	go func() { ended <- p.Round(t.Context()) }()
 	select {
 	case r := <-ended:
-		if len(r.Looks) != 2 || r.Looks[1].Node != "node4" {
-			t.Errorf("%+v", r.Looks)
+		if len(r.Responses) != 2 || r.Responses[1].Node != "node4" {
+			t.Errorf("%+v", r.Responses)
 		}
 	case <-time.After(time.Minute):
 		t.Fatal("the round does not end")

@@ -47,8 +47,8 @@ headroom-node restore sunday --check    # verify the backup without restoring it
 	}
 }
 
-// workersFor is how many slices are read or written at once: one for each node, as the
-// partitions of a slice lie on all of them.
+// workersFor returns the number of slices to process concurrently. It is one per node, because the
+// partitions of a slice are spread over all nodes.
 func workersFor(db *client.Client) int { return min(len(db.Members()), 32) }
 
 func backupVerb(f *pflag.FlagSet) command.Run {
@@ -98,17 +98,17 @@ func backupVerb(f *pflag.FlagSet) command.Run {
 		if err != nil {
 			return err
 		}
-		return adminclient.Damaged(c.Err, j.m.Unreadable, list)
+		return adminclient.ReportCorrupt(c.Err, j.m.Unreadable, list)
 	}
 }
 
-// progress is how far a long command is, as a part and in words.
+// progress is the progress of a long command, as a fraction and as text.
 type progress struct {
 	done, all int64
 	text      string
 }
 
-// left says how long the rest will take, if it goes on as it did since it was at from.
+// left estimates the remaining time, from the progress made in the time since from.
 func (p progress) left(from progress, since time.Duration) string {
 	if p.done <= from.done {
 		return ""
@@ -123,11 +123,11 @@ func (p progress) left(from progress, since time.Duration) string {
 	return fmt.Sprintf(", about %.0f h left", s/3600)
 }
 
-// reportEvery is how often a long command says how far it is.
+// reportEvery is the interval between progress lines.
 const reportEvery = 10 * time.Second
 
-// settled is when a command has found its pace. The estimate of the time left starts there.
-const settled = 2 * time.Second
+// warmUp is the initial period that the estimate of the remaining time ignores.
+const warmUp = 2 * time.Second
 
 // report prints a progress line each reportEvery, until stop is called.
 func report(w io.Writer, now func() progress) (stop func()) {
@@ -136,7 +136,7 @@ func report(w io.Writer, now func() progress) (stop func()) {
 		defer close(ended)
 		t := time.NewTicker(reportEvery)
 		defer t.Stop()
-		start := time.After(settled)
+		start := time.After(warmUp)
 		var began time.Time
 		var from progress
 		for {
@@ -151,11 +151,14 @@ func report(w io.Writer, now func() progress) (stop func()) {
 			}
 		}
 	}()
-	return func() { close(quit); <-ended }
+	return func() {
+		close(quit)
+		<-ended
+	}
 }
 
-// prepare makes the directory, or goes on in one that an interrupted backup left. It
-// stays locked until unlock is called.
+// prepare creates the directory, or resumes an interrupted backup in it. The directory stays locked
+// until unlock is called.
 func (j *job) prepare(namespace string) (unlock func(), err error) {
 	if j.since != "" {
 		if j.earlier, err = open(j.since); err != nil {
@@ -183,23 +186,31 @@ func (j *job) prepare(namespace string) (unlock func(), err error) {
 	return func() { lock.Close() }, nil
 }
 
-// begin reads the manifest of an interrupted backup, or makes one.
+// begin reads the manifest of an interrupted backup, or creates a new one.
 func (j *job) begin(namespace string) error {
 	list, err := os.ReadDir(j.dir)
 	if err != nil {
 		return err
 	}
-	j.m = &manifest{Format: Format, ID: rand.Text(), Cluster: j.db.Map().Cluster, Namespace: namespace, Began: time.Now().UTC(), Files: []file{}}
+	j.m = &manifest{
+		Format:    Format,
+		ID:        rand.Text(),
+		Cluster:   j.db.Map().Cluster,
+		Namespace: namespace,
+		Began:     time.Now().UTC(),
+		Files:     []file{},
+	}
 	if j.earlier != nil {
 		j.m.Since = j.earlier.ID
 	}
-	if !slices.ContainsFunc(list, func(e fs.DirEntry) bool { return e.Name() != partName+".tmp" }) { // empty, or interrupted right here
-		return j.m.save(j.dir, partName)
+	// The directory is empty, or an earlier run was interrupted during this first save.
+	if !slices.ContainsFunc(list, func(e fs.DirEntry) bool { return e.Name() != unfinishedName+".tmp" }) {
+		return j.m.save(j.dir, unfinishedName)
 	}
-	if _, err := os.Stat(filepath.Join(j.dir, wholeName)); err == nil {
+	if _, err := os.Stat(filepath.Join(j.dir, manifestName)); err == nil {
 		return command.Usagef("%s holds a finished backup: choose another directory", j.dir)
 	}
-	m, err := load(j.dir, partName)
+	m, err := load(j.dir, unfinishedName)
 	if errors.Is(err, fs.ErrNotExist) {
 		return command.Usagef("%s is not empty and holds no backup: choose another directory", j.dir)
 	}
@@ -207,7 +218,8 @@ func (j *job) begin(namespace string) error {
 		return err
 	}
 	if m.Cluster != j.m.Cluster || m.Namespace != namespace || m.Since != j.m.Since {
-		return command.Usagef("%s holds a different, unfinished backup, of namespace %s in cluster %s: choose another directory, or use the same --namespace and --since", j.dir, m.Namespace, m.Cluster)
+		return command.Usagef("%s holds a different, unfinished backup, of namespace %s in cluster %s: choose another directory, or use the same --namespace and --since",
+			j.dir, m.Namespace, m.Cluster)
 	}
 	j.m = m
 	return nil
@@ -228,11 +240,12 @@ func restoreVerb(f *pflag.FlagSet) command.Run {
 		all := slices.Collect(indexes(sliceCount))
 		if *check {
 			ignore := func(*entry) error { return nil }
-			err := each(ctx, all, 2, func(_ context.Context, i int) error {
+			err := forEachParallel(ctx, all, 2, func(_ context.Context, i int) error {
 				return chain.slice(i, visitor{ignore, ignore, func() error { return nil }})
 			})
 			if err == nil {
-				_, err = fmt.Fprintf(c.Out, "%s is intact: %d records%s\n", chain.dirs[0], chain.list[0].Records, chain.list[0].without())
+				_, err = fmt.Fprintf(c.Out, "%s is intact: %d records%s\n",
+					chain.dirs[0], chain.list[0].Records, chain.list[0].skippedText())
 			}
 			return err
 		}
@@ -256,12 +269,12 @@ func restoreVerb(f *pflag.FlagSet) command.Run {
 			done, all := r.tally.sum(), chain.list[0].Records
 			return progress{done, all, fmt.Sprintf("%d of %d records", done, all)}
 		})
-		err = each(ctx, all, workersFor(db), func(ctx context.Context, i int) error { return r.slice(ctx, chain, i) })
+		err = forEachParallel(ctx, all, workersFor(db), func(ctx context.Context, i int) error { return r.slice(ctx, chain, i) })
 		stop()
 		if err != nil {
 			return fmt.Errorf("the restore is incomplete; run the same command again: %w (%v)", err, &r.tally)
 		}
-		_, err = fmt.Fprintf(c.Out, "%v%s\n", &r.tally, chain.list[0].without())
+		_, err = fmt.Fprintf(c.Out, "%v%s\n", &r.tally, chain.list[0].skippedText())
 		return err
 	}
 }

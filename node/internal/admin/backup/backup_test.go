@@ -110,7 +110,8 @@ func TestRestoredIsWhatWasBackedUp(t *testing.T) {
 	other := open1(t)
 	other.call(0, "302 records written, 0 already present", "restore", dir)
 	other.same(before)
-	if r, err := other.db.Get(t.Context(), client.Key{Set: "s", Value: record.Int(301)}); err != nil || r.Expiry < uint32(time.Now().Unix())+3500 || r.Expiry > uint32(time.Now().Unix())+3601 {
+	if r, err := other.db.Get(t.Context(), client.Key{Set: "s", Value: record.Int(301)}); err != nil ||
+		r.Expiry < uint32(time.Now().Unix())+3500 || r.Expiry > uint32(time.Now().Unix())+3601 {
 		t.Errorf("expires at %d: %v", r.Expiry, err)
 	}
 	other.call(0, "0 records written, 302 already present", "restore", dir)
@@ -184,7 +185,7 @@ func TestAnUnfinishedBackupGoesOn(t *testing.T) {
 		s.put(i, record.Int(i))
 	}
 	// As if it had been interrupted while it began.
-	if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(filepath.Join(dir, partName+".tmp"), []byte("{"), 0o600)); err != nil {
+	if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(filepath.Join(dir, unfinishedName+".tmp"), []byte("{"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	s.call(0, "100 records", "backup", "-o", dir)
@@ -198,12 +199,12 @@ func TestAnUnfinishedBackupGoesOn(t *testing.T) {
 	for _, f := range whole.Files[3:] {
 		m.add(f)
 	}
-	for _, name := range []string{wholeName, sliceName(0), sliceName(1), sliceName(2)} {
+	for _, name := range []string{manifestName, sliceName(0), sliceName(1), sliceName(2)} {
 		if err := os.Remove(filepath.Join(dir, name)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := m.save(dir, partName); err != nil {
+	if err := m.save(dir, unfinishedName); err != nil {
 		t.Fatal(err)
 	}
 	s.call(1, "is incomplete", "restore", dir)
@@ -215,7 +216,7 @@ func TestAnUnfinishedBackupGoesOn(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.call(1, "is incomplete", "backup", "-o", dir)
-	if m, err = load(dir, partName); err != nil || len(m.Files) != sliceCount-1 {
+	if m, err = load(dir, unfinishedName); err != nil || len(m.Files) != sliceCount-1 {
 		t.Errorf("%d files are listed, want all but one (%v)", len(m.Files), err)
 	}
 	if err := os.Remove(last); err != nil {

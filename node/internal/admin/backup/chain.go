@@ -9,17 +9,17 @@ import (
 	"headroom/node/record"
 )
 
-// chain is a backup and those before it that have what it does not, newest first.
+// chain is a backup followed by the earlier backups that it is based on, newest first.
 type chain struct {
 	dirs []string
 	list []*manifest
 }
 
-// openChain orders the backups that a command line names. One that is missing, or
-// belongs to another chain, is an error.
+// openChain orders the backups in dirs. It is an error if a base is missing, or if a backup belongs
+// to another chain.
 func openChain(dirs []string) (*chain, error) {
 	byID, dirOf := map[string]*manifest{}, map[string]string{}
-	older := map[string]bool{} // ids of those that another one continues
+	older := map[string]bool{} // the IDs of the backups that are the base of another
 	var named []*manifest
 	for _, dir := range dirs {
 		m, err := open(dir)
@@ -30,11 +30,13 @@ func openChain(dirs []string) (*chain, error) {
 			return nil, fmt.Errorf("%s and %s are the same backup: list it once", dirOf[m.ID], dir)
 		}
 		byID[m.ID], dirOf[m.ID] = m, dir
-		older[m.Since], named = true, append(named, m)
+		older[m.Since] = true
+		named = append(named, m)
 	}
 	for _, m := range named {
 		if m.Since != "" && byID[m.Since] == nil {
-			return nil, fmt.Errorf("%s is an incremental backup, and its base (id %s) is missing: add the base's directory to the command", dirOf[m.ID], m.Since)
+			return nil, fmt.Errorf("%s is an incremental backup, and its base (id %s) is missing: add the base's directory to the command",
+				dirOf[m.ID], m.Since)
 		}
 	}
 	c := &chain{}
@@ -54,12 +56,12 @@ func openChain(dirs []string) (*chain, error) {
 		m = byID[m.Since]
 		c.list = append(c.list, m)
 		if len(c.list) > len(dirs) {
-			return nil, fmt.Errorf("%w: the incremental backup chain contains a cycle", ErrDamaged)
+			return nil, fmt.Errorf("%w: the incremental backup chain contains a cycle", ErrCorrupt)
 		}
 	}
 }
 
-// visitor takes the contents of a chain.
+// visitor receives the contents of a chain.
 type visitor struct {
 	// record is called for each record as the newest backup has it, with its body.
 	record func(*entry) error
@@ -94,14 +96,14 @@ func (c *chain) slice(i int, v visitor) error {
 	return nil
 }
 
-// visitPartition visits partition p, at which all readers stand. The newest backup comes first.
+// visitPartition visits partition p, at which all readers are positioned. The newest backup is first.
 func visitPartition(readers []*reader, p int, v visitor) error {
-	wanted := map[record.Digest]known{} // their bodies are in an earlier backup
-	listed := map[record.Digest]bool{}  // by a later backup than the one being read
+	wanted := map[record.Digest]version{} // records whose bodies are in an earlier backup
+	listed := map[record.Digest]bool{}    // records in a later backup than the one being read
 	var deleted []entry
 	for k, r := range readers {
 		err := r.partition(p, func(e *entry) error {
-			if k > 0 && !listed[e.Digest] && !readers[0].of.mayOmit(e.Digest) {
+			if k > 0 && !listed[e.Digest] && !readers[0].info.mayOmit(e.Digest) {
 				deleted = append(deleted, entry{Digest: e.Digest, Stamp: e.Stamp})
 			}
 			if k+1 < len(readers) {
@@ -110,8 +112,8 @@ func visitPartition(readers []*reader, p int, v visitor) error {
 			is, ok := wanted[e.Digest]
 			switch {
 			case k == 0 && e.Earlier:
-				wanted[e.Digest] = knownOf(e)
-			case k == 0, ok && !e.Earlier && is == knownOf(e):
+				wanted[e.Digest] = versionOf(e)
+			case k == 0, ok && !e.Earlier && is == versionOf(e):
 				delete(wanted, e.Digest)
 				return v.record(e)
 			}
@@ -122,7 +124,7 @@ func visitPartition(readers []*reader, p int, v visitor) error {
 		}
 	}
 	if len(wanted) > 0 {
-		return fmt.Errorf("%w: partition %d lacks %d records that an earlier backup should have", ErrDamaged, p, len(wanted))
+		return fmt.Errorf("%w: partition %d lacks %d records that an earlier backup should have", ErrCorrupt, p, len(wanted))
 	}
 	for i := range deleted {
 		if err := v.deleted(&deleted[i]); err != nil {

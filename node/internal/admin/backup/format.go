@@ -9,19 +9,19 @@ import (
 	"headroom/node/record"
 )
 
-// A file of records is magic and blocks; README.md shows the bytes.
+// A record file consists of magic followed by blocks. README.md describes the layout.
 const (
 	magic      = "HDRBKP\x01\n" // the seventh byte is the version
 	headerSize = 16
-	// blockSize is where a block ends; its last record may go beyond it.
+	// blockSize is the size at which a block is closed. Its last record may extend beyond it.
 	blockSize = 1 << 20
-	// entrySize is the most that an entry takes beside its body.
+	// entrySize is the maximum size of an entry without its body.
 	entrySize = 20 + 8 + 4 + 2 + 5
 	maxBlock  = blockSize + record.MaxSize + entrySize
 )
 
-// ErrDamaged is the error of a file that is not as it was written.
-var ErrDamaged = errors.New("backup: corrupt")
+// ErrCorrupt is wrapped by the error for a backup file that differs from what was written.
+var ErrCorrupt = errors.New("backup: corrupt")
 
 // castagnoli is CRC-32C, for which processors have an instruction.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -30,7 +30,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 type entry struct {
 	Digest     record.Digest
 	Stamp      uint64
-	Expiry     uint32 // seconds since the Unix epoch; zero never
+	Expiry     uint32 // seconds since the Unix epoch; zero if the record never expires
 	Generation uint16
 	Earlier    bool // unchanged: an earlier backup has the body
 	Body       []byte
@@ -38,13 +38,13 @@ type entry struct {
 
 // header precedes the entries of a block.
 type header struct {
-	Length    uint32 // of the entries
+	Length    uint32 // the size of the entries in bytes
 	Partition uint16
-	Last      bool // of its partition
+	Last      bool // whether this is the last block of its partition
 	Count     uint32
 }
 
-// appendEntry appends the layout of e to b.
+// appendEntry appends the encoding of e to b.
 func appendEntry(b []byte, e *entry) []byte {
 	b = append(b, e.Digest[:]...)
 	b = binary.LittleEndian.AppendUint64(b, e.Stamp)
@@ -57,7 +57,7 @@ func appendEntry(b []byte, e *entry) []byte {
 	return append(b, e.Body...)
 }
 
-// finishBlock fills in the header of a block: b is headerSize bytes and the entries.
+// finishBlock fills in the header of the block b, in which headerSize bytes precede the entries.
 func finishBlock(b []byte, h header) {
 	le := binary.LittleEndian
 	le.PutUint32(b, uint32(len(b)-headerSize))
@@ -70,13 +70,12 @@ func finishBlock(b []byte, h header) {
 	le.PutUint32(b[4:], crc32.Checksum(b[8:], castagnoli))
 }
 
-// parseHeader reads the header of a block. What it says is not checked yet, but for
-// the length.
+// parseHeader decodes the header of a block. It validates only the length.
 func parseHeader(b []byte) (header, error) {
 	le := binary.LittleEndian
 	h := header{Length: le.Uint32(b), Partition: le.Uint16(b[8:]), Last: b[10] == 1, Count: le.Uint32(b[12:])}
 	if h.Length > maxBlock {
-		return h, fmt.Errorf("%w: invalid block size of %d bytes", ErrDamaged, h.Length)
+		return h, fmt.Errorf("%w: invalid block size of %d bytes", ErrCorrupt, h.Length)
 	}
 	return h, nil
 }
@@ -89,7 +88,7 @@ func parseBlock(b []byte, f func(*entry) error) error {
 		return err
 	}
 	if int(h.Length) != len(b)-headerSize || crc32.Checksum(b[8:], castagnoli) != binary.LittleEndian.Uint32(b[4:]) {
-		return fmt.Errorf("%w: block checksum mismatch", ErrDamaged)
+		return fmt.Errorf("%w: block checksum mismatch", ErrCorrupt)
 	}
 	rest, count := b[headerSize:], uint32(0)
 	for ; len(rest) > 0; count++ {
@@ -98,14 +97,14 @@ func parseBlock(b []byte, f func(*entry) error) error {
 			return err
 		}
 		if e.Digest.Partition() != int(h.Partition) {
-			return fmt.Errorf("%w: a record of partition %d is in a block of partition %d", ErrDamaged, e.Digest.Partition(), h.Partition)
+			return fmt.Errorf("%w: a record of partition %d is in a block of partition %d", ErrCorrupt, e.Digest.Partition(), h.Partition)
 		}
 		if err := f(&e); err != nil {
 			return err
 		}
 	}
 	if count != h.Count {
-		return fmt.Errorf("%w: a block holds %d records, but its header says %d", ErrDamaged, count, h.Count)
+		return fmt.Errorf("%w: a block holds %d records, but its header says %d", ErrCorrupt, count, h.Count)
 	}
 	return nil
 }
@@ -113,22 +112,25 @@ func parseBlock(b []byte, f func(*entry) error) error {
 // parseEntry takes one entry off the front of b.
 func parseEntry(b []byte, e *entry) (rest []byte, err error) {
 	if len(b) < 35 {
-		return nil, fmt.Errorf("%w: truncated record", ErrDamaged)
+		return nil, fmt.Errorf("%w: truncated record", ErrCorrupt)
 	}
 	le := binary.LittleEndian
-	e.Digest, e.Stamp, e.Expiry, e.Generation = record.Digest(b[:20]), le.Uint64(b[20:]), le.Uint32(b[28:]), le.Uint16(b[32:])
+	e.Digest = record.Digest(b[:20])
+	e.Stamp = le.Uint64(b[20:])
+	e.Expiry = le.Uint32(b[28:])
+	e.Generation = le.Uint16(b[32:])
 	n, w := binary.Uvarint(b[34:])
 	b = b[34+max(w, 0):]
 	switch {
 	case w <= 0 || n > uint64(len(b))+1:
-		return nil, fmt.Errorf("%w: truncated record", ErrDamaged)
+		return nil, fmt.Errorf("%w: truncated record", ErrCorrupt)
 	case n == 0:
 		e.Earlier = true
 		return b, nil
 	}
 	e.Body = b[:n-1]
 	if err := record.Body(e.Body).Validate(); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
+		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	return b[n-1:], nil
 }

@@ -21,7 +21,8 @@ func TestBlocksAreReadAsWritten(t *testing.T) {
 	if err := parseBlock(sample(), func(e *entry) error { got = append(got, *e); return nil }); err != nil {
 		t.Fatal(err)
 	}
-	if len(got) != 3 || got[0].Stamp != 1<<40 || got[0].Expiry != 9 || got[0].Generation != 3 || record.Body(got[0].Body).Set() != "s" || !got[1].Earlier || got[2].Earlier || len(got[2].Body) != 0 {
+	if len(got) != 3 || got[0].Stamp != 1<<40 || got[0].Expiry != 9 || got[0].Generation != 3 ||
+		record.Body(got[0].Body).Set() != "s" || !got[1].Earlier || got[2].Earlier || len(got[2].Body) != 0 {
 		t.Errorf("%+v", got)
 	}
 }

@@ -18,15 +18,15 @@ const Format = "headroom-backup/1"
 
 // A backup directory holds the manifest under one of these names.
 const (
-	wholeName = "backup.json"
-	partName  = "unfinished.json" // until all files are there
+	manifestName   = "backup.json"
+	unfinishedName = "unfinished.json" // until all files are complete
 )
 
 const (
-	// slices is the number of files of records; each has the same number of partitions.
+	// sliceCount is the number of record files. Each holds a slice of perSlice consecutive partitions.
 	sliceCount = 256
 	perSlice   = cluster.Partitions / sliceCount
-	// maxManifest bounds what is read: 256 files take 40 KB.
+	// maxManifest limits the size of a manifest that is read. The entries of 256 files take 40 KB.
 	maxManifest = 1 << 20
 )
 
@@ -37,33 +37,33 @@ type manifest struct {
 	Cluster    string     `json:"cluster"`
 	Namespace  string     `json:"namespace"`
 	Began      time.Time  `json:"began"`
-	Ended      *time.Time `json:"ended"`           // null: unfinished
-	Since      string     `json:"since,omitempty"` // id of the earlier backup that has what did not change
-	Records    int64      `json:"records"`         // all that there were
-	Unchanged  int64      `json:"unchanged"`       // of them, in the earlier backup
-	Unreadable int64      `json:"unreadable"`      // that are missing, as all their copies are damaged
-	Bytes      int64      `json:"bytes"`           // of all files
-	Files      []file     `json:"files"`           // that are whole
+	Ended      *time.Time `json:"ended"`           // null while the backup is unfinished
+	Since      string     `json:"since,omitempty"` // ID of the base backup, which has the unchanged records
+	Records    int64      `json:"records"`         // all records, including unchanged ones
+	Unchanged  int64      `json:"unchanged"`       // records whose bodies are in an earlier backup
+	Unreadable int64      `json:"unreadable"`      // records skipped because all their replicas are corrupt
+	Bytes      int64      `json:"bytes"`           // total size of the files
+	Files      []file     `json:"files"`           // the complete files
 }
 
 // file is one file of records.
 type file struct {
 	Name       string   `json:"name"`
-	Slice      int      `json:"slice"` // partitions 16 x slice and the 15 behind it
+	Slice      int      `json:"slice"` // the file holds 16 partitions, starting at 16*Slice
 	Records    int64    `json:"records"`
 	Unchanged  int64    `json:"unchanged"`
 	Unreadable int64    `json:"unreadable,omitempty"`
-	Digests    []string `json:"unreadable_digests,omitempty"` // of the first of them
+	Digests    []string `json:"unreadable_digests,omitempty"` // the first maxDigests unreadable records
 	Bytes      int64    `json:"bytes"`
 	CRC32C     uint32   `json:"crc32c"`
 }
 
-// digestsMost bounds file.Digests, so that a manifest stays below maxManifest.
-const digestsMost = 64
+// maxDigests bounds file.Digests, so that a manifest stays below maxManifest.
+const maxDigests = 64
 
 func sliceName(i int) string { return fmt.Sprintf("%03d.records", i) }
 
-// has reports whether the file of a slice is there.
+// has reports whether the file of a slice is complete.
 func (m *manifest) has(slice int) bool {
 	return slices.ContainsFunc(m.Files, func(f file) bool { return f.Slice == slice })
 }
@@ -88,7 +88,7 @@ func (m *manifest) drop(slice map[int]bool) {
 	}
 }
 
-// save writes the manifest whole, or not at all.
+// save writes the manifest atomically.
 func (m *manifest) save(dir, name string) error {
 	b, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {
@@ -97,7 +97,7 @@ func (m *manifest) save(dir, name string) error {
 	return replaceFile(filepath.Join(dir, name), append(b, '\n'))
 }
 
-// replaceFile writes a file that is there whole after a crash, or not at all.
+// replaceFile writes a file atomically: a crash leaves either the old or the new contents.
 func replaceFile(path string, b []byte) error {
 	f, err := os.Create(path + ".tmp")
 	if err != nil {
@@ -111,7 +111,7 @@ func replaceFile(path string, b []byte) error {
 	return os.Rename(path+".tmp", path)
 }
 
-// syncDir makes renames in a directory last.
+// syncDir makes the renames in a directory durable.
 func syncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
@@ -126,7 +126,7 @@ func load(dir, name string) (*manifest, error) {
 	if st, err := os.Stat(path); err != nil {
 		return nil, err
 	} else if st.Size() > maxManifest {
-		return nil, fmt.Errorf("%w: %s has %d bytes", ErrDamaged, path, st.Size())
+		return nil, fmt.Errorf("%w: %s has %d bytes", ErrCorrupt, path, st.Size())
 	}
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -134,7 +134,7 @@ func load(dir, name string) (*manifest, error) {
 	}
 	m := &manifest{}
 	if err := json.Unmarshal(b, m); err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", ErrDamaged, path, err)
+		return nil, fmt.Errorf("%w: %s: %w", ErrCorrupt, path, err)
 	}
 	if m.Format != Format {
 		return nil, fmt.Errorf("%s has the format %q, but this program reads %s", path, m.Format, Format)
@@ -142,27 +142,27 @@ func load(dir, name string) (*manifest, error) {
 	seen := map[int]bool{}
 	for _, f := range m.Files {
 		if f.Slice < 0 || f.Slice >= sliceCount || f.Name != sliceName(f.Slice) || seen[f.Slice] {
-			return nil, fmt.Errorf("%w: %s lists an invalid file %q", ErrDamaged, path, f.Name)
+			return nil, fmt.Errorf("%w: %s lists an invalid file %q", ErrCorrupt, path, f.Name)
 		}
 		seen[f.Slice] = true
 	}
 	return m, nil
 }
 
-// open reads the manifest of a finished backup and looks whether its files are there.
+// open reads the manifest of a finished backup, and checks that its files exist and have their sizes.
 func open(dir string) (*manifest, error) {
-	m, err := load(dir, wholeName)
+	m, err := load(dir, manifestName)
 	if errors.Is(err, fs.ErrNotExist) {
-		if _, part := os.Stat(filepath.Join(dir, partName)); part == nil {
+		if _, part := os.Stat(filepath.Join(dir, unfinishedName)); part == nil {
 			return nil, fmt.Errorf("the backup in %s is incomplete: run headroom-node backup again with the same directory", dir)
 		}
-		return nil, fmt.Errorf("there is no backup in %s: it has no %s", dir, wholeName)
+		return nil, fmt.Errorf("there is no backup in %s: it has no %s", dir, manifestName)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if len(m.Files) != sliceCount {
-		return nil, fmt.Errorf("%w: %s lists %d files, expected %d", ErrDamaged, filepath.Join(dir, wholeName), len(m.Files), sliceCount)
+		return nil, fmt.Errorf("%w: %s lists %d files, expected %d", ErrCorrupt, filepath.Join(dir, manifestName), len(m.Files), sliceCount)
 	}
 	for _, f := range m.Files {
 		st, err := os.Stat(filepath.Join(dir, f.Name))
@@ -170,7 +170,7 @@ func open(dir string) (*manifest, error) {
 			return nil, err
 		}
 		if st.Size() != f.Bytes {
-			return nil, fmt.Errorf("%w: %s has %d bytes, expected %d", ErrDamaged, filepath.Join(dir, f.Name), st.Size(), f.Bytes)
+			return nil, fmt.Errorf("%w: %s has %d bytes, expected %d", ErrCorrupt, filepath.Join(dir, f.Name), st.Size(), f.Bytes)
 		}
 	}
 	return m, nil

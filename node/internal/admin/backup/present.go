@@ -9,55 +9,57 @@ import (
 	"headroom/node/record"
 )
 
-// present holds the records that the cluster has in one partition.
-type present struct {
+// partitionIndex describes the records that the cluster has in one partition.
+type partitionIndex struct {
 	db   *client.Client
-	pid  int // -1: none yet
-	have map[record.Digest]held
+	pid  int // the partition; -1 before the first load
+	have map[record.Digest]liveRecord
 }
 
-// held is a record of the cluster. The zero value stands for none.
-type held struct {
+// liveRecord describes a record in the cluster. The zero value means that there is none.
+type liveRecord struct {
 	stamp      uint64
 	generation uint16
 	expiry     uint32
-	sum        uint64 // of its body
-	damaged    bool   // on all nodes, so there is no sum
+	sum        uint64 // the checksum of the body
+	corrupt    bool   // the record is corrupt on all nodes, so sum is unknown
 }
 
 var ecma = crc64.MakeTable(crc64.ECMA)
 
 func sumOf(body []byte) uint64 { return crc64.Checksum(body, ecma) }
 
-// expirySlack is by how many seconds a restored expiry may differ, as it travels as a TTL.
+// expirySlack is the number of seconds by which a restored expiry may differ, because it is sent as a TTL.
 const expirySlack = 2
 
 // equals reports whether the record has the contents and the expiry of e.
-func (h *held) equals(e *entry) bool {
+func (h *liveRecord) equals(e *entry) bool {
 	late := int64(h.expiry) - int64(e.Expiry)
-	return h.generation != 0 && !h.damaged && h.sum == sumOf(e.Body) && max(late, -late) <= expirySlack
+	return h.generation != 0 && !h.corrupt && h.sum == sumOf(e.Body) && max(late, -late) <= expirySlack
 }
 
 // newerThan reports whether the record was first written after stamp. A record that an earlier
 // restore had to reissue counts with its original write time.
-func (h *held) newerThan(stamp uint64) bool { return uint64(hlc.Stamp(h.stamp).Original()) > stamp }
+func (h *liveRecord) newerThan(stamp uint64) bool {
+	return uint64(hlc.Stamp(h.stamp).Original()) > stamp
+}
 
 // load reads the records of a partition, unless it has them already.
-func (p *present) load(ctx context.Context, pid int) error {
+func (p *partitionIndex) load(ctx context.Context, pid int) error {
 	if pid == p.pid {
 		return nil
 	}
-	p.pid, p.have = -1, map[record.Digest]held{}
+	p.pid, p.have = -1, map[record.Digest]liveRecord{}
 	var body []byte
 	err := p.db.Scan(ctx, "", func(r client.Record) error {
 		var err error
 		if body, err = record.AppendBody(body[:0], r.Set, r.Key, binsOf(&r)); err != nil {
 			return err
 		}
-		p.have[r.Digest] = held{stamp: r.Stamp, generation: r.Generation, expiry: r.Expiry, sum: sumOf(body)}
+		p.have[r.Digest] = liveRecord{stamp: r.Stamp, generation: r.Generation, expiry: r.Expiry, sum: sumOf(body)}
 		return nil
 	}, client.WithPartitions(pid, 1), client.WithStamps(), client.WithUnreadable(0, func(r client.Record) error {
-		p.have[r.Digest] = held{stamp: r.Stamp, generation: r.Generation, damaged: true}
+		p.have[r.Digest] = liveRecord{stamp: r.Stamp, generation: r.Generation, corrupt: true}
 		return nil
 	}))
 	if err == nil {

@@ -16,16 +16,16 @@ import (
 	"headroom/node/wire"
 )
 
-// tally counts what became of the records of a restore.
+// tally counts the records of a restore by outcome.
 type tally struct {
-	written   atomic.Int64 // there was none, or an older one
-	same      atomic.Int64 // were there already
-	newer     atomic.Int64 // kept
-	damaged   atomic.Int64 // of newer
-	expired   atomic.Int64
-	deleted   atomic.Int64 // from the cluster, because the backup says that they were deleted or have expired
-	undeleted atomic.Int64 // kept although the backup says so, because the cluster has a newer version
-	restamped atomic.Int64 // of written: by a node that cannot keep the original write time
+	written   atomic.Int64 // the cluster had no version, or an older one
+	same      atomic.Int64 // the cluster already had this version
+	newer     atomic.Int64 // the cluster's newer version was kept
+	corrupt   atomic.Int64 // the subset of newer that is corrupt on all nodes
+	expired   atomic.Int64 // the record has expired since the backup
+	deleted   atomic.Int64 // removed from the cluster, because the backup has it as deleted or expired
+	undeleted atomic.Int64 // deleted in the backup, but the cluster's newer version was kept
+	restamped atomic.Int64 // the subset of written whose master could not keep the original write time
 }
 
 func (t *tally) sum() int64 {
@@ -35,11 +35,12 @@ func (t *tally) sum() int64 {
 // String returns the summary that restore prints.
 func (t *tally) String() string {
 	newer := t.newer.Load() + t.undeleted.Load()
-	text := fmt.Sprintf("%d records written, %d already present, %d newer ones kept, %d had expired", t.written.Load(), t.same.Load(), newer, t.expired.Load())
+	text := fmt.Sprintf("%d records written, %d already present, %d newer ones kept, %d had expired",
+		t.written.Load(), t.same.Load(), newer, t.expired.Load())
 	if n := t.deleted.Load(); n > 0 {
 		text += fmt.Sprintf(", %d deleted", n)
 	}
-	if n := t.damaged.Load(); n > 0 {
+	if n := t.corrupt.Load(); n > 0 {
 		text += fmt.Sprintf("; %d of those kept are corrupt on all nodes", n)
 	}
 	if newer > 0 {
@@ -55,12 +56,12 @@ func (t *tally) String() string {
 type restorer struct {
 	db        *client.Client
 	namespace uint8
-	replace   bool // newer records, too
+	replace   bool // also overwrite newer records
 	pace      *adminclient.Pace
 	tally     tally
 }
 
-// change is what a restore has to do to one record.
+// change is the action that a restore takes for one record.
 type change struct {
 	entry
 	kind changeKind
@@ -74,13 +75,13 @@ const (
 	changeExpire            // it has expired since the backup, and older versions must not outlive it
 )
 
-// atOnce is how many writes of one slice are in flight.
-const atOnce = 32
+// writeWindow is the number of concurrent writes per slice.
+const writeWindow = 32
 
 // slice restores the records of one slice.
 func (r *restorer) slice(ctx context.Context, c *chain, i int) error {
 	var block []change
-	there := &present{db: r.db, pid: -1}
+	index := &partitionIndex{db: r.db, pid: -1}
 	add := func(kind changeKind) func(*entry) error {
 		return func(e *entry) error {
 			block = append(block, change{*e, kind})
@@ -95,7 +96,7 @@ func (r *restorer) slice(ctx context.Context, c *chain, i int) error {
 		for i := range block {
 			bytes += len(block[i].Body) + entrySize
 		}
-		err := r.apply(ctx, there, block)
+		err := r.apply(ctx, index, block)
 		block = block[:0]
 		return cmp.Or(err, r.pace.Take(ctx, bytes, time.Since(began)))
 	}})
@@ -103,16 +104,16 @@ func (r *restorer) slice(ctx context.Context, c *chain, i int) error {
 
 // apply carries out the changes of one partition. It first creates the records that are absent,
 // and reads the cluster's records only if any change is left.
-func (r *restorer) apply(ctx context.Context, there *present, block []change) error {
+func (r *restorer) apply(ctx context.Context, index *partitionIndex, block []change) error {
 	all, done := slices.Collect(indexes(len(block))), make([]bool, len(block))
-	err := each(ctx, all, atOnce, func(ctx context.Context, i int) (err error) {
+	err := forEachParallel(ctx, all, writeWindow, func(ctx context.Context, i int) (err error) {
 		c := &block[i]
 		if c.kind == changePut && c.Expiry != 0 && int64(c.Expiry) <= time.Now().Unix() {
 			c.kind = changeExpire
 			r.tally.expired.Add(1)
 		}
 		if c.kind == changePut {
-			done[i], err = r.write(ctx, c, &held{})
+			done[i], err = r.write(ctx, c, &liveRecord{})
 		}
 		return err
 	})
@@ -120,15 +121,15 @@ func (r *restorer) apply(ctx context.Context, there *present, block []change) er
 	if err != nil || len(left) == 0 {
 		return err
 	}
-	if err := there.load(ctx, block[0].Digest.Partition()); err != nil {
+	if err := index.load(ctx, block[0].Digest.Partition()); err != nil {
 		return err
 	}
-	return each(ctx, left, atOnce, func(ctx context.Context, i int) error {
+	return forEachParallel(ctx, left, writeWindow, func(ctx context.Context, i int) error {
 		c := &block[i]
 		if c.kind == changePut {
-			return r.overwrite(ctx, c, there.have[c.Digest])
+			return r.overwrite(ctx, c, index.have[c.Digest])
 		}
-		return r.remove(ctx, c, there.have[c.Digest])
+		return r.remove(ctx, c, index.have[c.Digest])
 	})
 }
 
@@ -143,7 +144,7 @@ func indexes(n int) func(func(int) bool) {
 }
 
 // overwrite writes a record in place of was, unless that is newer.
-func (r *restorer) overwrite(ctx context.Context, c *change, was held) error {
+func (r *restorer) overwrite(ctx context.Context, c *change, was liveRecord) error {
 	expect := &was // has generation zero if the record was written or deleted since the scan
 	switch same := was.equals(&c.entry) && was.stamp >= c.Stamp; {
 	case same && r.replace && was.stamp == c.Stamp: // a write would only change its write time
@@ -154,9 +155,10 @@ func (r *restorer) overwrite(ctx context.Context, c *change, was held) error {
 	case same:
 		r.tally.same.Add(1)
 		return nil
-	case was.newerThan(c.Stamp), was.stamp == c.Stamp && !was.damaged:
-		if r.tally.newer.Add(1); was.damaged {
-			r.tally.damaged.Add(1)
+	case was.newerThan(c.Stamp), was.stamp == c.Stamp && !was.corrupt:
+		r.tally.newer.Add(1)
+		if was.corrupt {
+			r.tally.corrupt.Add(1)
 		}
 		return nil
 	}
@@ -168,7 +170,7 @@ func (r *restorer) overwrite(ctx context.Context, c *change, was held) error {
 }
 
 // remove deletes was, unless it is newer than the last version that the backups know.
-func (r *restorer) remove(ctx context.Context, c *change, was held) (err error) {
+func (r *restorer) remove(ctx context.Context, c *change, was liveRecord) (err error) {
 	removed := false
 	switch {
 	case was.generation == 0:
@@ -186,14 +188,22 @@ func (r *restorer) remove(ctx context.Context, c *change, was held) (err error) 
 
 // write sends one change. Unless expect is nil, the change applies only if the cluster's record
 // still has that generation, zero for none. write reports whether it applied.
-func (r *restorer) write(ctx context.Context, c *change, expect *held) (applied bool, err error) {
-	call := &client.Call{Kind: wire.KindDelete, Namespace: r.namespace, Digest: c.Digest, TTL: wire.TTLNever, Body: wire.AppendRestored(nil, hlc.Stamp(c.Stamp), nil)}
+func (r *restorer) write(ctx context.Context, c *change, expect *liveRecord) (applied bool, err error) {
+	call := &client.Call{
+		Kind:      wire.KindDelete,
+		Namespace: r.namespace,
+		Digest:    c.Digest,
+		TTL:       wire.TTLNever,
+		Body:      wire.AppendRestored(nil, hlc.Stamp(c.Stamp), nil),
+	}
 	if expect != nil {
 		call.CheckGen, call.Generation = true, expect.generation
 	}
 	count := &r.tally.deleted
 	if c.kind == changePut {
-		call.Kind, call.Body, count = wire.KindPut, append(call.Body, c.Body...), &r.tally.written
+		call.Kind = wire.KindPut
+		call.Body = append(call.Body, c.Body...)
+		count = &r.tally.written
 		if c.Expiry != 0 {
 			// The margin keeps a node whose clock is ahead from rejecting the latest possible expiry.
 			const latest = record.MaxExpiry - 60
@@ -201,7 +211,8 @@ func (r *restorer) write(ctx context.Context, c *change, expect *held) (applied 
 		}
 	}
 	err = r.submit(ctx, call)
-	if c.kind == changePut && (errors.Is(err, client.ErrBadRequest) || errors.Is(err, client.ErrTooBig)) { // the master does not know the prefix
+	// A master of an older release rejects the prefix that carries the write time.
+	if c.kind == changePut && (errors.Is(err, client.ErrBadRequest) || errors.Is(err, client.ErrTooBig)) {
 		call.Body = c.Body
 		if err = r.submit(ctx, call); err == nil {
 			r.tally.restamped.Add(1)
@@ -217,21 +228,20 @@ func (r *restorer) write(ctx context.Context, c *change, expect *held) (applied 
 	return true, nil
 }
 
-// putPatience bounds the attempts to write one record: a change of the View takes
-// much less.
-const putPatience = time.Minute
+// retryTimeout limits the attempts to write one record. A view change takes much less time.
+const retryTimeout = time.Minute
 
-// submit sends a call until it ends with a definite answer.
+// submit sends a call, and retries it after transient errors.
 func (r *restorer) submit(ctx context.Context, call *client.Call) error {
 	done := make(chan struct{}, 1)
 	call.Done = func(*client.Call) { done <- struct{}{} }
-	for end := time.Now().Add(putPatience); ; {
+	for end := time.Now().Add(retryTimeout); ; {
 		err := r.db.Submit(call)
 		if err == nil {
 			<-done // a call ends by its own deadline
 			err = call.Err
 		}
-		if !passing(err) || time.Now().After(end) {
+		if !isTransient(err) || time.Now().After(end) {
 			return err
 		}
 		if err := adminclient.Sleep(ctx, 50*time.Millisecond); err != nil {
@@ -240,8 +250,9 @@ func (r *restorer) submit(ctx context.Context, call *client.Call) error {
 	}
 }
 
-// passing reports whether a write may succeed when it is sent again. One in doubt
-// may have been applied; then the next attempt finds the record there.
-func passing(err error) bool {
-	return errors.Is(err, client.ErrInDoubt) || errors.Is(err, client.ErrTimeout) || errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrBusy)
+// isTransient reports whether a write may succeed when it is sent again. A write in doubt may have
+// been applied, in which case the next attempt finds the record.
+func isTransient(err error) bool {
+	return errors.Is(err, client.ErrInDoubt) || errors.Is(err, client.ErrTimeout) ||
+		errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrBusy)
 }

@@ -14,7 +14,8 @@ import (
 func (s *site) stamps() map[record.Digest]uint64 {
 	s.Helper()
 	all := map[record.Digest]uint64{}
-	if err := s.db.Scan(s.Context(), "", func(r client.Record) error { all[r.Digest] = r.Stamp; return nil }, client.WithStamps()); err != nil {
+	if err := s.db.Scan(s.Context(), "",
+		func(r client.Record) error { all[r.Digest] = r.Stamp; return nil }, client.WithStamps()); err != nil {
 		s.Fatal(err)
 	}
 	return all

@@ -10,7 +10,7 @@ import (
 	"headroom/node/record"
 )
 
-// run writes all files, and once more those that lack records that can be read by then.
+// run writes all files. It then rewrites those that skipped a corrupt record that has been repaired.
 func (j *job) run(ctx context.Context, workers int) error {
 	if err := j.write(ctx, workers); err != nil {
 		return err
@@ -21,7 +21,7 @@ func (j *job) run(ctx context.Context, workers int) error {
 	}
 	j.mu.Lock()
 	j.m.drop(repaired)
-	err = j.m.save(j.dir, partName) // before a file becomes another than it lists
+	err = j.m.save(j.dir, unfinishedName) // the manifest must not list a file that is being replaced
 	j.mu.Unlock()
 	if err != nil {
 		return err
@@ -29,7 +29,7 @@ func (j *job) run(ctx context.Context, workers int) error {
 	return j.write(ctx, workers)
 }
 
-// repaired lists the slices whose files lack a record that is not damaged any more.
+// repaired returns the slices whose files skipped a record that has since been repaired.
 func (j *job) repaired(ctx context.Context) (slices map[int]bool, err error) {
 	list, err := j.m.digests()
 	if err != nil || len(list) == 0 {
@@ -37,7 +37,10 @@ func (j *job) repaired(ctx context.Context) (slices map[int]bool, err error) {
 	}
 	damaged := map[record.Digest]bool{}
 	err = j.db.Scan(ctx, "", func(client.Record) error { return nil }, client.WithDigests(list),
-		client.WithUnreadable(adminclient.RepairWait, func(r client.Record) error { damaged[r.Digest] = true; return nil }))
+		client.WithUnreadable(adminclient.RepairWait, func(r client.Record) error {
+			damaged[r.Digest] = true
+			return nil
+		}))
 	slices = map[int]bool{}
 	for _, d := range list {
 		if !damaged[d] {
@@ -47,21 +50,22 @@ func (j *job) repaired(ctx context.Context) (slices map[int]bool, err error) {
 	return slices, err
 }
 
-// miss notes a record that is left out.
-func (w *writer) miss(d record.Digest) {
-	if w.of.Unreadable++; len(w.of.Digests) < digestsMost {
-		w.of.Digests = append(w.of.Digests, hex.EncodeToString(d[:]))
+// noteSkipped counts a corrupt record that the file omits.
+func (w *writer) noteSkipped(d record.Digest) {
+	w.info.Unreadable++
+	if len(w.info.Digests) < maxDigests {
+		w.info.Digests = append(w.info.Digests, hex.EncodeToString(d[:]))
 	}
 }
 
-// digests are those of records that are left out, as far as the files' lists go.
+// digests returns the digests of the skipped records that the manifest lists.
 func (m *manifest) digests() (list []record.Digest, err error) {
 	for i := range m.Files {
 		for _, s := range m.Files[i].Digests {
 			var d record.Digest
 			b, err := hex.DecodeString(s)
 			if err != nil || copy(d[:], b) != len(b) || len(b) != len(d) {
-				return nil, fmt.Errorf("%w: the manifest lists an invalid digest %q", ErrDamaged, s)
+				return nil, fmt.Errorf("%w: the manifest lists an invalid digest %q", ErrCorrupt, s)
 			}
 			list = append(list, d)
 		}
@@ -69,8 +73,8 @@ func (m *manifest) digests() (list []record.Digest, err error) {
 	return list, nil
 }
 
-// without says in words what is not in the backup.
-func (m *manifest) without() string {
+// skippedText describes the records that the backup skipped, or is empty.
+func (m *manifest) skippedText() string {
 	if m.Unreadable == 0 {
 		return ""
 	}

@@ -28,7 +28,8 @@ func newWorn(t *testing.T) *worn {
 
 func (w *worn) start(t *testing.T) {
 	t.Helper()
-	w.site, w.stop = openOn(t, w.dir, server.NamespaceConfig{Name: client.DefaultNamespace, Devices: []string{w.device}, DeviceSize: 64 << 20})
+	w.site, w.stop = openOn(t, w.dir,
+		server.NamespaceConfig{Name: client.DefaultNamespace, Devices: []string{w.device}, DeviceSize: 64 << 20})
 }
 
 func text(key int64, round string) string { return fmt.Sprintf("record %04d, %s", key, round) }

@@ -15,7 +15,7 @@ import (
 	"headroom/node/record"
 )
 
-// job is a backup under way.
+// job is a backup in progress.
 type job struct {
 	db      *client.Client
 	dir     string
@@ -23,24 +23,23 @@ type job struct {
 	earlier *manifest
 	pace    *adminclient.Pace
 
-	mu     sync.Mutex // guards all below
-	m      *manifest
-	listed time.Time // when m was saved last
+	mu      sync.Mutex // guards all below
+	m       *manifest
+	savedAt time.Time // when m was saved last
 }
 
-// listEvery is how often the list of files that are whole is saved while a backup is under
-// way. An interrupted backup writes those that came since then once more.
-const listEvery = time.Second
+// saveEvery is the interval at which a running backup saves its manifest. A resumed backup rewrites
+// the files that were completed after the last save.
+const saveEvery = time.Second
 
-// maxRescans bounds how often a partition is read from its start, because its
-// master changed.
+// maxRescans limits how often the scan of a partition restarts because its master changed.
 const maxRescans = 100
 
-// errTwice ends a scan that came to a record again: another master gives the
-// partition from its start.
+// errTwice ends a scan that returns a record a second time. That happens when a new master starts
+// the partition from its beginning.
 var errTwice = errors.New("a record was visited twice")
 
-// write writes the files that are not there yet, some side by side.
+// write writes the missing files, with the given number of workers.
 func (j *job) write(ctx context.Context, workers int) error {
 	var todo []int
 	for i := range sliceCount {
@@ -48,26 +47,26 @@ func (j *job) write(ctx context.Context, workers int) error {
 			todo = append(todo, i)
 		}
 	}
-	err := each(ctx, todo, workers, j.slice)
+	err := forEachParallel(ctx, todo, workers, j.slice)
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if listed := j.listLocked(); err == nil {
+	if listed := j.saveManifestLocked(); err == nil {
 		err = listed
 	}
 	return err
 }
 
-// listLocked saves the list of files that are whole.
-func (j *job) listLocked() error {
-	if err := syncDir(j.dir); err != nil { // files are there before the list says so
+// saveManifestLocked saves the manifest with the files that are complete.
+func (j *job) saveManifestLocked() error {
+	if err := syncDir(j.dir); err != nil { // files must be durable before the manifest lists them
 		return err
 	}
-	j.listed = time.Now()
-	return j.m.save(j.dir, partName)
+	j.savedAt = time.Now()
+	return j.m.save(j.dir, unfinishedName)
 }
 
-// each calls f for all of list, some side by side, until one fails.
-func each[T any](ctx context.Context, list []T, workers int, f func(context.Context, T) error) error {
+// forEachParallel calls f for each element of list, in up to workers goroutines, until a call fails.
+func forEachParallel[T any](ctx context.Context, list []T, workers int, f func(context.Context, T) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	next := make(chan T)
@@ -95,14 +94,14 @@ func each[T any](ctx context.Context, list []T, workers int, f func(context.Cont
 	return context.Cause(ctx)
 }
 
-// slice writes the file of one slice and lists it.
+// slice writes the file of one slice and adds it to the manifest.
 func (j *job) slice(ctx context.Context, i int) (err error) {
 	path := filepath.Join(j.dir, sliceName(i))
 	f, err := os.Create(path + ".tmp")
 	if err != nil {
 		return err
 	}
-	w := &writer{f: f, pace: j.pace, of: file{Name: sliceName(i), Slice: i}}
+	w := &writer{f: f, pace: j.pace, info: file{Name: sliceName(i), Slice: i}}
 	defer func() {
 		if err != nil {
 			f.Close()
@@ -137,27 +136,27 @@ func (j *job) slice(ctx context.Context, i int) (err error) {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.m.add(w.of)
-	if time.Since(j.listed) < listEvery {
+	j.m.add(w.info)
+	if time.Since(j.savedAt) < saveEvery {
 		return nil
 	}
-	return j.listLocked()
+	return j.saveManifestLocked()
 }
 
 // partition writes the records of partition p. old, unless nil, is at the same
 // partition of the earlier backup.
 func (j *job) partition(ctx context.Context, w *writer, p int, old *reader) error {
-	known := map[record.Digest]known{}
+	known := map[record.Digest]version{}
 	if old != nil {
 		err := old.partition(p, func(e *entry) error {
-			known[e.Digest] = knownOf(e)
+			known[e.Digest] = versionOf(e)
 			return nil
 		}, nil)
 		if err != nil {
 			return err
 		}
 	}
-	start := w.of
+	start := w.info
 	for range maxRescans {
 		if err := j.scan(ctx, w, p, known); !errors.Is(err, errTwice) {
 			return err
@@ -169,17 +168,17 @@ func (j *job) partition(ctx context.Context, w *writer, p int, old *reader) erro
 	return fmt.Errorf("partition %d: its master changed %d times", p, maxRescans)
 }
 
-// known is what tells one content of a record from another.
-type known struct {
+// version identifies one version of a record.
+type version struct {
 	stamp      uint64
 	expiry     uint32
 	generation uint16
 }
 
-func knownOf(e *entry) known { return known{e.Stamp, e.Expiry, e.Generation} }
+func versionOf(e *entry) version { return version{e.Stamp, e.Expiry, e.Generation} }
 
-func (j *job) scan(ctx context.Context, w *writer, p int, earlier map[record.Digest]known) error {
-	w.asked = time.Now()
+func (j *job) scan(ctx context.Context, w *writer, p int, earlier map[record.Digest]version) error {
+	w.blockStart = time.Now()
 	seen := map[record.Digest]struct{}{}
 	var e entry
 	visit := func(r client.Record, readable bool) error {
@@ -188,12 +187,12 @@ func (j *job) scan(ctx context.Context, w *writer, p int, earlier map[record.Dig
 		}
 		seen[r.Digest] = struct{}{}
 		e = entry{Digest: r.Digest, Stamp: r.Stamp, Expiry: r.Expiry, Generation: r.Generation, Body: e.Body[:0]}
-		if was, ok := earlier[r.Digest]; ok && was == knownOf(&e) {
-			e.Earlier = true // also if the cluster has lost it since
+		if was, ok := earlier[r.Digest]; ok && was == versionOf(&e) {
+			e.Earlier = true // even if the record has become unreadable since
 			return w.add(ctx, p, &e)
 		}
 		if !readable {
-			w.miss(r.Digest)
+			w.noteSkipped(r.Digest)
 			return nil
 		}
 		var err error
@@ -219,18 +218,17 @@ func binsOf(r *client.Record) (list []record.Bin) {
 
 // writer writes the file of one slice.
 type writer struct {
-	f     *os.File
-	pace  *adminclient.Pace
-	of    file      // as far as it is written
-	b     []byte    // the present block, room for its header included
-	count uint32    // of its entries
-	asked time.Time // since when nodes work for the block
+	f          *os.File
+	pace       *adminclient.Pace
+	info       file      // the manifest entry for the bytes written so far
+	b          []byte    // the current block, including the space for its header
+	count      uint32    // the number of entries in b
+	blockStart time.Time // when the nodes began to work on the current block
 }
 
-// rewind takes back what was written since the file was as to says, between two
-// partitions.
+// rewind truncates the file to the state to, which must be at a partition boundary.
 func (w *writer) rewind(to file) error {
-	w.b, w.count, w.of = w.b[:0], 0, to
+	w.b, w.count, w.info = w.b[:0], 0, to
 	if err := w.f.Truncate(to.Bytes); err != nil {
 		return err
 	}
@@ -240,8 +238,8 @@ func (w *writer) rewind(to file) error {
 
 func (w *writer) write(b []byte) error {
 	_, err := w.f.Write(b)
-	w.of.CRC32C = crc32.Update(w.of.CRC32C, castagnoli, b)
-	w.of.Bytes += int64(len(b))
+	w.info.CRC32C = crc32.Update(w.info.CRC32C, castagnoli, b)
+	w.info.Bytes += int64(len(b))
 	return err
 }
 
@@ -251,9 +249,9 @@ func (w *writer) add(ctx context.Context, p int, e *entry) error {
 	}
 	w.b = appendEntry(w.b, e)
 	w.count++
-	w.of.Records++
+	w.info.Records++
 	if e.Earlier {
-		w.of.Unchanged++
+		w.info.Unchanged++
 	}
 	if len(w.b) < blockSize {
 		return nil
@@ -261,28 +259,28 @@ func (w *writer) add(ctx context.Context, p int, e *entry) error {
 	return w.flush(ctx, p, false)
 }
 
-// flush writes the block, an empty one if it is the last of an empty partition.
+// flush writes the current block. The block is empty if it only marks the end of a partition.
 func (w *writer) flush(ctx context.Context, p int, last bool) error {
 	if len(w.b) == 0 {
 		w.b = append(w.b, make([]byte, headerSize)...)
 	}
 	finishBlock(w.b, header{Partition: uint16(p), Last: last, Count: w.count})
-	worked := time.Since(w.asked)
+	worked := time.Since(w.blockStart)
 	err := w.write(w.b)
 	if err == nil {
 		err = w.pace.Take(ctx, len(w.b), worked)
 	}
-	w.asked = time.Now()
+	w.blockStart = time.Now()
 	w.b, w.count = w.b[:0], 0
 	return err
 }
 
-// finish gives the manifest its last name.
+// finish saves the manifest under its final name.
 func (j *job) finish() error {
 	now := time.Now().UTC()
 	j.m.Ended = &now
-	if err := j.m.save(j.dir, wholeName); err != nil {
+	if err := j.m.save(j.dir, manifestName); err != nil {
 		return err
 	}
-	return errors.Join(os.Remove(filepath.Join(j.dir, partName)), syncDir(j.dir))
+	return errors.Join(os.Remove(filepath.Join(j.dir, unfinishedName)), syncDir(j.dir))
 }

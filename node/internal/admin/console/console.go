@@ -21,36 +21,37 @@ import (
 )
 
 const (
-	// fresh is how long an answer serves further browsers.
-	fresh = 250 * time.Millisecond
-	// window is how far back rates look.
-	window = 5 * time.Second
-	// idle is how long the connections to the other nodes are kept when nobody looks.
-	idle = 15 * time.Second
+	// cacheFor is how long the result of a round is reused for further requests.
+	cacheFor = 250 * time.Millisecond
+	// rateWindow is the period over which rates are computed.
+	rateWindow = 5 * time.Second
+	// idleTimeout is how long the connections to the other nodes stay open without a request.
+	idleTimeout = 15 * time.Second
 )
 
 //go:embed page.html
 var page []byte
 
-// Pages are the pages of one node: / and the document /cluster that it shows.
+// Pages serves a node's web console: the page at /, and the JSON document at /cluster that it shows.
 type Pages struct {
 	node *server.Node
 	mux  *http.ServeMux
 
-	mu     sync.Mutex // guards all below; held while the nodes are asked
-	poller *adminclient.Poller
-	rounds []health.Round // of the last window
-	answer []byte         // JSON of the last one
-	unused *time.Timer    // closes the poller
-	closed bool
+	mu        sync.Mutex // guards all below; held while the nodes are polled
+	poller    *adminclient.Poller
+	rounds    []health.Round // the rounds of the last rateWindow
+	cached    []byte         // the cached document
+	idleTimer *time.Timer    // closes the poller after idleTimeout
+	closed    bool
 }
 
-// New makes the pages of a node. They fit server.Config.Pages.
+// New returns the console of a node. It has the signature of server.Config.Pages.
 func New(n *server.Node) http.Handler {
 	p := &Pages{node: n, mux: http.NewServeMux()}
 	p.mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
-		w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src 'self'; img-src data:; frame-ancestors 'none'")
+		w.Header().Set("Content-Security-Policy",
+			"default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src 'self'; img-src data:; frame-ancestors 'none'")
 		_, _ = w.Write(page) // fails when the browser has gone
 	})
 	p.mux.HandleFunc("GET /cluster", func(w http.ResponseWriter, r *http.Request) {
@@ -61,7 +62,7 @@ func New(n *server.Node) http.Handler {
 		}
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
-		_, _ = w.Write(b) // likewise
+		_, _ = w.Write(b) // fails when the browser has gone
 	})
 	return p
 }
@@ -74,30 +75,30 @@ func (p *Pages) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed = true
-	return p.restLocked()
+	return p.closePollerLocked()
 }
 
-func (p *Pages) restLocked() error {
+func (p *Pages) closePollerLocked() error {
 	if p.poller == nil {
 		return nil
 	}
-	p.unused.Stop()
+	p.idleTimer.Stop()
 	err := p.poller.Close()
-	p.poller, p.rounds, p.answer = nil, nil, nil
+	p.poller, p.rounds, p.cached = nil, nil, nil
 	return err
 }
 
-// rest closes the connections after a while without a look.
-func (p *Pages) rest() {
+// closeIfIdle closes the connections if no request has arrived for idleTimeout.
+func (p *Pages) closeIfIdle() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.rounds) > 0 && time.Since(p.rounds[len(p.rounds)-1].At) < idle {
-		return // somebody looked meanwhile
+	if len(p.rounds) > 0 && time.Since(p.rounds[len(p.rounds)-1].At) < idleTimeout {
+		return // a request arrived after the timer expired
 	}
-	_ = p.restLocked() // nothing is waited for
+	_ = p.closePollerLocked() // no request is in flight
 }
 
-// cluster asks all nodes, unless that was just done.
+// cluster returns the document. It polls all nodes, unless the last round is recent.
 func (p *Pages) cluster(ctx context.Context) ([]byte, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -110,22 +111,22 @@ func (p *Pages) cluster(ctx context.Context) ([]byte, error) {
 			return nil, err
 		}
 		p.poller = adminclient.NewPoller(d, p.node.Addr())
-		p.unused = time.AfterFunc(idle, p.rest)
+		p.idleTimer = time.AfterFunc(idleTimeout, p.closeIfIdle)
 	}
-	if n := len(p.rounds); n > 0 && time.Since(p.rounds[n-1].At) < fresh {
-		return p.answer, nil
+	if n := len(p.rounds); n > 0 && time.Since(p.rounds[n-1].At) < cacheFor {
+		return p.cached, nil
 	}
-	now := p.poller.Round(context.WithoutCancel(ctx)) // others wait for it, too
+	now := p.poller.Round(context.WithoutCancel(ctx)) // other requests wait for this round too
 	p.rounds = append(p.rounds, now)
-	for len(p.rounds) > 2 && now.At.Sub(p.rounds[1].At) >= window {
+	for len(p.rounds) > 2 && now.At.Sub(p.rounds[1].At) >= rateWindow {
 		p.rounds = p.rounds[1:]
 	}
-	p.unused.Reset(idle)
+	p.idleTimer.Reset(idleTimeout)
 	var before health.Round
 	if len(p.rounds) > 1 {
 		before = p.rounds[0]
 	}
 	var err error
-	p.answer, err = json.Marshal(health.Examine(before, now))
-	return p.answer, err
+	p.cached, err = json.Marshal(health.Examine(before, now))
+	return p.cached, err
 }

@@ -40,7 +40,8 @@ func TestEveryNodeShowsItsCluster(t *testing.T) {
 	get("/none", 404)
 	get("/healthz", 200)
 	var c health.Cluster
-	if err := json.Unmarshal([]byte(get("/cluster", 200)), &c); err != nil || c.Format != "headroom-cluster/1" || len(c.Nodes) != 1 || c.Nodes[0].Node != "node3" || c.Nodes[0].Cores == 0 {
+	if err := json.Unmarshal([]byte(get("/cluster", 200)), &c); err != nil || c.Format != "headroom-cluster/1" ||
+		len(c.Nodes) != 1 || c.Nodes[0].Node != "node3" || c.Nodes[0].Cores == 0 {
 		t.Errorf("%+v, %v", c, err)
 	}
 

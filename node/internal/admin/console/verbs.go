@@ -25,14 +25,19 @@ func Verbs() []command.Verb {
 	return []command.Verb{
 		{Name: "diagnose", About: "check all nodes and report problems with their remedies; exit 3 if there are any",
 			Example: "headroom-node diagnose --addr 10.0.0.2:4300 --credentials ada", Make: diagnoseVerb},
-		{Name: "top", About: "show a live dashboard of the cluster in the terminal, until Ctrl-C", Example: "headroom-node top", Make: topVerb},
+		{
+			Name:    "top",
+			About:   "show a live dashboard of the cluster in the terminal, until Ctrl-C",
+			Example: "headroom-node top",
+			Make:    topVerb,
+		},
 	}
 }
 
 func diagnoseVerb(f *pflag.FlagSet) command.Run {
 	a := adminclient.New(f)
 	asJSON := f.Bool("json", false, "print the result as JSON")
-	var length time.Duration // between two questions: long enough for a slow device to show
+	var length time.Duration // between the two rounds; the default is long enough to reveal a slow device
 	command.Var(f, &length, "for", "5s", "how long to observe the cluster", command.Between(units.ParseDuration, time.Second, time.Hour))
 	return func(_ context.Context, c *command.Call) error {
 		ctx := command.Interrupted()
@@ -63,7 +68,7 @@ func diagnoseVerb(f *pflag.FlagSet) command.Run {
 	}
 }
 
-// sleep reports whether d has passed before ctx ended.
+// sleep waits for d. It reports false if ctx ends first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -105,11 +110,11 @@ func topVerb(f *pflag.FlagSet) command.Run {
 		for sleep(ctx, time.Second) {
 			now := p.Round(ctx)
 			text := render(health.Examine(before, now))
-			if !screen { // once, for a pipe
+			if !screen { // print only once to a pipe
 				_, err := io.WriteString(c.Out, text)
 				return err
 			}
-			// Home, each line cleared to its end, and all below.
+			// Move the cursor home, clear the rest of each line, and clear the screen below.
 			fmt.Fprint(c.Out, "\x1b[H"+strings.ReplaceAll(text, "\n", "\x1b[K\n")+"\x1b[J")
 			before = now
 		}
@@ -137,7 +142,8 @@ func render(c *health.Cluster) string {
 	t := table.NewWriter()
 	t.SetStyle(table.StyleLight)
 	t.Style().Options = table.OptionsNoBordersAndSeparators
-	t.AppendHeader(table.Row{"node", "rack", "state", "reads/s", "writes/s", "p99 read", "p99 write", "cores", "records", "to migrate", "storage"})
+	t.AppendHeader(table.Row{"node", "rack", "state", "reads/s", "writes/s", "p99 read", "p99 write", "cores",
+		"records", "to migrate", "storage"})
 	for _, n := range c.Nodes {
 		if n.State == "silent" || n.State == "stopped" {
 			t.AppendRow(table.Row{n.Node, n.Rack, n.State + fmt.Sprintf(" %.0f s", n.SilentS)})
@@ -154,11 +160,12 @@ func render(c *health.Cluster) string {
 			}
 			stores = append(stores, text)
 		}
-		t.AppendRow(table.Row{n.Node, n.Rack, n.State, fmt.Sprintf("%.0f", n.ReadsS), fmt.Sprintf("%.0f", n.WritesS), micros(n.ReadP99US), micros(n.WriteP99US),
+		t.AppendRow(table.Row{n.Node, n.Rack, n.State, fmt.Sprintf("%.0f", n.ReadsS), fmt.Sprintf("%.0f", n.WritesS),
+			micros(n.ReadP99US), micros(n.WriteP99US),
 			fmt.Sprintf("%.1f", n.CPU), n.Records, n.PartsLeft, strings.Join(stores, ", ")})
 	}
 	b.WriteString(t.Render() + "\n\n")
-	_ = printFindings(&b, c) // a Builder takes everything
+	_ = printFindings(&b, c) // writing to a Builder cannot fail
 	return b.String()
 }
 

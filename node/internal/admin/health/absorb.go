@@ -8,21 +8,22 @@ import (
 	"headroom/node/server"
 )
 
-// shortfall is a namespace whose copies on one node do not fit on the other nodes.
+// shortfall describes a namespace whose replicas on one node do not fit on the other nodes.
 type shortfall struct {
 	namespace string
 	lost      string  // the node that would be gone
 	fullest   string  // the node that would exceed its limit by most
-	filledPct float64 // of its stop-writes limit, if it took its share
+	filledPct float64 // that node's usage after it took its share, in percent of its stop-writes limit
 }
 
 func (s *shortfall) evidence() string {
-	return fmt.Sprintf("without %s, %s would need %.0f %% of its stop-writes limit; re-replication pauses at %.0f %%", s.lost, s.fullest, s.filledPct, server.StandInPct)
+	return fmt.Sprintf("without %s, %s would need %.0f %% of its stop-writes limit; re-replication pauses at %.0f %%",
+		s.lost, s.fullest, s.filledPct, server.StandInPct)
 }
 
 // shortfalls estimates, for each namespace, the usage of the other nodes after they have
-// re-replicated the copies of one. It skips namespaces that make space by eviction.
-func shortfalls(now *Round, lost *Look) (list []shortfall) {
+// re-replicated the replicas of a lost one. It skips namespaces that free space by eviction.
+func shortfalls(now *Round, lost *Response) (list []shortfall) {
 	for i := range lost.Status.Namespaces {
 		ns := &lost.Status.Namespaces[i]
 		heirs := heirsOf(lost.Node, lost.Status.Members, ns.RF)
@@ -44,7 +45,7 @@ func shortfalls(now *Round, lost *Look) (list []shortfall) {
 	return list
 }
 
-func namespaceOf(l *Look, name string) *server.StatusNamespace {
+func namespaceOf(l *Response, name string) *server.StatusNamespace {
 	if l == nil {
 		return nil
 	}
@@ -54,9 +55,9 @@ func namespaceOf(l *Look, name string) *server.StatusNamespace {
 	return nil
 }
 
-// heirsOf lists the nodes that take over the copies of a lost node. If every rack or site
-// must hold a replica, these are the other nodes of its own. There are none if the other
-// nodes hold every partition already.
+// heirsOf lists the nodes that take over the replicas of a lost node. If every rack or site must
+// hold a replica, these are the other nodes of the same rack or site. There are none if the other
+// nodes already hold every partition.
 func heirsOf(lost string, members []server.StatusMember, rf int) []string {
 	sited := !slices.ContainsFunc(members, func(m server.StatusMember) bool { return m.Site == 0 })
 	var others []string
@@ -72,7 +73,8 @@ func heirsOf(lost string, members []server.StatusMember, rf int) []string {
 		case m.Node == lost:
 			own = group
 		case !m.Quiesced && !m.Witness:
-			others, groups[group] = append(others, m.Node), append(groups[group], m.Node)
+			others = append(others, m.Node)
+			groups[group] = append(groups[group], m.Node)
 		}
 	}
 	switch {
@@ -87,7 +89,7 @@ func heirsOf(lost string, members []server.StatusMember, rf int) []string {
 // cannotAbsorb finds namespaces that would stay under-replicated after the loss of a node.
 func cannotAbsorb(_, now *Round) (list []Finding) {
 	worst := map[string]shortfall{}
-	for l := range now.answers() {
+	for l := range now.responding() {
 		if l.Status.PartsLeft > 0 { // usage is changing
 			continue
 		}
@@ -99,9 +101,14 @@ func cannotAbsorb(_, now *Round) (list []Finding) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(worst)) {
 		s := worst[name]
-		list = append(list, Finding{weight: 38, Cause: "cannot-absorb-node", Node: s.lost, Evidence: s.evidence(),
-			Text: fmt.Sprintf("namespace %s cannot absorb the loss of a node: it would stay under-replicated until the node returns", name),
-			Next: "add a node, or raise memory-limit or device-size; set migrate-fill-delay so that short restarts move no data"})
+		list = append(list, Finding{
+			weight:   38,
+			Cause:    "cannot-absorb-node",
+			Node:     s.lost,
+			Evidence: s.evidence(),
+			Text:     fmt.Sprintf("namespace %s cannot absorb the loss of a node: it would stay under-replicated until the node returns", name),
+			Next:     "add a node, or raise memory-limit or device-size; set migrate-fill-delay so that short restarts move no data",
+		})
 	}
 	return list
 }
@@ -135,7 +142,9 @@ func waitingByNamespace(now *Round) map[string]server.StatusMigrations {
 		for i := range l.Status.Namespaces {
 			ns := &l.Status.Namespaces[i]
 			m, sum := &ns.Migrations, sums[ns.Name]
-			sum.Delayed, sum.NoRoom, sum.UnderReplicated = sum.Delayed+m.Delayed, sum.NoRoom+m.NoRoom, sum.UnderReplicated+m.UnderReplicated
+			sum.Delayed += m.Delayed
+			sum.NoRoom += m.NoRoom
+			sum.UnderReplicated += m.UnderReplicated
 			sum.DelayLeftS = max(sum.DelayLeftS, m.DelayLeftS)
 			sums[ns.Name] = sum
 		}
@@ -151,13 +160,15 @@ func waitingFills(_, now *Round) (list []Finding) {
 		f := Finding{layer: layerData, Evidence: fmt.Sprintf("%d of them are under-replicated", m.UnderReplicated)}
 		switch {
 		case m.NoRoom > 0:
-			f.weight, f.Cause, f.Text = 52, "no-room", fmt.Sprintf("%d partitions of namespace %s cannot be copied: the nodes have no space for them", m.NoRoom, name)
+			f.weight, f.Cause = 52, "no-room"
+			f.Text = fmt.Sprintf("%d partitions of namespace %s cannot be copied: the nodes have no space for them", m.NoRoom, name)
 			f.Next = now.startDownNodes(", ") + "add a node, or raise memory-limit or device-size; writes continue"
 			if m.UnderReplicated > 0 {
 				f.weight = 85
 			}
 		case m.Delayed > 0:
-			f.weight, f.Cause, f.Text = 35, "fill-delay", fmt.Sprintf("%d partitions of namespace %s wait another %.0f s for a node to return", m.Delayed, name, m.DelayLeftS)
+			f.weight, f.Cause = 35, "fill-delay"
+			f.Text = fmt.Sprintf("%d partitions of namespace %s wait another %.0f s for a node to return", m.Delayed, name, m.DelayLeftS)
 			f.Next = "start or unquiesce the node; if it will not return: headroom-node set migrate-fill-delay=0s --all"
 		default:
 			continue

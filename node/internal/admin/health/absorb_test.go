@@ -18,7 +18,7 @@ func filledCluster(rf int, filledPct float64, racks ...uint32) Round {
 	}
 	r := Round{At: noon}
 	for _, m := range members {
-		r.Looks = append(r.Looks, Look{Node: m.Node, At: noon, Status: &server.Status{Node: m.Node, State: "serving", Members: members,
+		r.Responses = append(r.Responses, Response{Node: m.Node, At: noon, Status: &server.Status{Node: m.Node, State: "serving", Members: members,
 			Namespaces: []server.StatusNamespace{{Name: "orders", RF: rf, FilledPct: filledPct, Copies: copies}}}})
 	}
 	return r
@@ -47,7 +47,7 @@ func TestAClusterThatCannotAbsorbANodeIsReported(t *testing.T) {
 func TestWaitingFillsAreReported(t *testing.T) {
 	for cause, m := range map[string]server.StatusMigrations{"no-room": {NoRoom: 5, UnderReplicated: 5}, "fill-delay": {Delayed: 5, UnderReplicated: 5}} {
 		r := filledCluster(2, 10, 0, 0)
-		s := r.Looks[0].Status
+		s := r.Responses[0].Status
 		s.Namespaces[0].Migrations, s.PartsLeft, s.Waiting = m, 5, cause
 		if !hasCause(r, cause) || hasCause(r, "under-replicated") {
 			t.Errorf("%s: findings %+v", cause, Examine(Round{}, r).Findings)

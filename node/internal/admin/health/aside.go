@@ -10,7 +10,7 @@ import (
 
 // setAside finds replicas that wait for an operator to merge or drop them.
 func setAside(before, now *Round) []Finding {
-	return each(before, now, func(_, l *Look) (list []Finding) {
+	return forEachNode(before, now, func(_, l *Response) (list []Finding) {
 		for i := range l.Status.Namespaces {
 			ns := &l.Status.Namespaces[i]
 			own := slices.IndexFunc(ns.SetAside, func(a server.StatusSetAside) bool { return a.Node == l.Node })
@@ -18,11 +18,15 @@ func setAside(before, now *Round) []Finding {
 				continue
 			}
 			a := &ns.SetAside[own]
-			list = append(list, Finding{weight: 90, Cause: "set-aside", Node: l.Node,
+			list = append(list, Finding{
+				weight: 90,
+				Cause:  "set-aside",
+				Node:   l.Node,
 				Text: fmt.Sprintf("%s has set aside %d replicas of namespace %s: clients cannot read their %d records",
 					l.Node, a.Partitions, ns.Name, a.Records),
 				Evidence: "they were apart from the serving replicas for more than 24 hours, and may hold the only copy of some records",
-				Next:     a.Advice(ns.Name)})
+				Next:     a.Advice(ns.Name),
+			})
 		}
 		return list
 	})
@@ -31,7 +35,7 @@ func setAside(before, now *Round) []Finding {
 // rolledBack finds partitions that are unavailable because their replicas come from snapshots.
 func rolledBack(_, now *Round) (list []Finding) {
 	seen := map[string]bool{}
-	for l := range now.answers() {
+	for l := range now.responding() {
 		for i := range l.Status.Namespaces {
 			ns := &l.Status.Namespaces[i]
 			if len(ns.RolledBack) == 0 || seen[ns.Name] {
@@ -43,11 +47,16 @@ func rolledBack(_, now *Round) (list []Finding) {
 				next += "; only to continue with the old data, including records that were deleted since, " +
 					"run: headroom-node revive --namespace " + ns.Name
 			}
-			list = append(list, Finding{weight: 95, layer: layerDevice, Cause: "rolled-back", Node: ns.RolledBack[0],
+			list = append(list, Finding{
+				weight: 95,
+				layer:  layerDevice,
+				Cause:  "rolled-back",
+				Node:   ns.RolledBack[0],
 				Text: fmt.Sprintf("the files of %s were rolled back, so their replicas of namespace %s are incomplete",
 					strings.Join(ns.RolledBack, ", "), ns.Name),
 				Evidence: "other members served together with them later than their files say",
-				Next:     next})
+				Next:     next,
+			})
 		}
 	}
 	return list

@@ -19,7 +19,7 @@ func (r *Round) downNodes() (nodes []string, shortest time.Duration) {
 	down := map[string]time.Duration{}
 	for l := range r.inService() {
 		for node, seconds := range l.Status.AbsentS {
-			if !r.isRunning(&Look{Node: node}) {
+			if !r.isRunning(&Response{Node: node}) {
 				down[node] = max(down[node], time.Duration(seconds)*time.Second)
 			}
 		}
@@ -29,8 +29,8 @@ func (r *Round) downNodes() (nodes []string, shortest time.Duration) {
 			}
 		}
 	}
-	for i := range r.Looks {
-		l := &r.Looks[i]
+	for i := range r.Responses {
+		l := &r.Responses[i]
 		down[l.Node] = r.At.Sub(l.At)
 		if r.isRunning(l) {
 			delete(down, l.Node)
@@ -45,7 +45,7 @@ func (r *Round) downNodes() (nodes []string, shortest time.Duration) {
 // expectsNodes reports whether a node is likely to return with its replicas: it has a stateFault,
 // or went down within rebootTime.
 func (r *Round) expectsNodes() bool {
-	for l := range r.answers() {
+	for l := range r.responding() {
 		if _, faulty := stateFaults[l.Status.State]; faulty {
 			return true
 		}
@@ -71,16 +71,21 @@ func unavailable(_, now *Round) (list []Finding) {
 			if len(ns.Awaited) > 0 {
 				evidence[ns.Name] = l.Node + " stopped before " + strings.Join(ns.Awaited, ", ") + ", which may have newer records"
 			}
-			if ns.Strong == nil || ns.Strong.Open { // else see voteless
+			if ns.Strong == nil || ns.Strong.Open { // otherwise lostQuorums reports the namespace
 				worst[ns.Name] = max(worst[ns.Name], ns.Unavailable)
 			}
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(worst)) {
 		if n := worst[name]; n > 0 {
-			list = append(list, Finding{weight: 99, layer: layerData, Cause: "unavailable",
+			list = append(list, Finding{
+				weight:   99,
+				layer:    layerData,
+				Cause:    "unavailable",
 				Text:     fmt.Sprintf("%d partitions of namespace %s cannot be read or written: no member has a complete replica", n, name),
-				Evidence: evidence[name], Next: unavailableRemedy(now, name)})
+				Evidence: evidence[name],
+				Next:     unavailableRemedy(now, name),
+			})
 		}
 	}
 	return list
@@ -104,9 +109,9 @@ func unavailableRemedy(now *Round, namespace string) string {
 		"only if the replicas are permanently lost, " + revive
 }
 
-// voteless finds strong-consistency namespaces that have no quorum, or would lose it with one more
+// lostQuorums finds strong-consistency namespaces that have no quorum, or would lose it with one more
 // node.
-func voteless(before, now *Round) (list []Finding) {
+func lostQuorums(before, now *Round) (list []Finding) {
 	seen := map[string]bool{}
 	for l := range now.inService() {
 		for i := range l.Status.Namespaces {
@@ -127,10 +132,15 @@ func voteless(before, now *Round) (list []Finding) {
 }
 
 // describeVotes evaluates the votes of a strong-consistency namespace as one node sees them.
-func describeVotes(now *Round, l *Look, ns *server.StatusNamespace) (f Finding, ok bool) {
+func describeVotes(now *Round, l *Response, ns *server.StatusNamespace) (f Finding, ok bool) {
 	t := ns.Strong
-	f = Finding{weight: 98, layer: layerData, Cause: "no-majority", Node: l.Node,
-		Text: fmt.Sprintf("strong-consistency namespace %s is unavailable on %s: %s", ns.Name, l.Node, t.Why)}
+	f = Finding{
+		weight: 98,
+		layer:  layerData,
+		Cause:  "no-majority",
+		Node:   l.Node,
+		Text:   fmt.Sprintf("strong-consistency namespace %s is unavailable on %s: %s", ns.Name, l.Node, t.Why),
+	}
 	if t.Roster == nil {
 		f.Cause, f.Evidence = "no-roster", "it has no roster yet"
 		f.Next = "when all nodes are members: headroom-node roster set --namespace " + ns.Name + " --nodes all"
@@ -166,7 +176,7 @@ func describeVotes(now *Round, l *Look, ns *server.StatusNamespace) (f Finding, 
 
 // hasRoster reports whether any node knows a roster of the namespace.
 func (r *Round) hasRoster(namespace string) bool {
-	for l := range r.answers() {
+	for l := range r.responding() {
 		if ns := namespaceOf(l, namespace); ns != nil && ns.Strong != nil && ns.Strong.Roster != nil {
 			return true
 		}
@@ -176,23 +186,33 @@ func (r *Round) hasRoster(namespace string) bool {
 
 // failedDevices finds devices that have failed, or have returned corrupt records.
 func failedDevices(_, now *Round) (list []Finding) {
-	for l := range now.answers() {
+	for l := range now.responding() {
 		for _, d := range l.Status.Devices {
 			switch {
 			case d.Error != "":
-				f := Finding{weight: 95, layer: layerDevice, Cause: "failed-device", Node: l.Node, Evidence: d.Error,
-					Text: fmt.Sprintf("device %s of %s failed", d.Path, l.Node),
-					Next: "replace the device and restart the node; its records are re-replicated automatically"}
+				f := Finding{
+					weight:   95,
+					layer:    layerDevice,
+					Cause:    "failed-device",
+					Node:     l.Node,
+					Evidence: d.Error,
+					Text:     fmt.Sprintf("device %s of %s failed", d.Path, l.Node),
+					Next:     "replace the device and restart the node; its records are re-replicated automatically",
+				}
 				if now.hasUnavailable(d.Namespace) {
 					f.Next = "keep the device, which may hold the only replica of some records: " +
 						"repair it, or else replace it, and restart the node"
 				}
 				list = append(list, f)
 			case d.Corrupt > 0:
-				list = append(list, Finding{weight: 55, Cause: "damaged-records", Node: l.Node,
+				list = append(list, Finding{
+					weight:   55,
+					Cause:    "damaged-records",
+					Node:     l.Node,
 					Text:     fmt.Sprintf("device %s of %s returned corrupt records", d.Path, l.Node),
 					Evidence: fmt.Sprintf("%d since the node started", d.Corrupt),
-					Next:     "replace the device soon; the records are repaired from other replicas"})
+					Next:     "replace the device soon; the records are repaired from other replicas",
+				})
 			}
 		}
 	}
@@ -218,8 +238,14 @@ func xdrLinks(before, now *Round) (list []Finding) {
 				continue
 			}
 			seen[x.Name] = true
-			f := Finding{weight: 72, Cause: "xdr-link", Node: l.Node, Text: fmt.Sprintf("XDR link %s of %s is down", x.Name, l.Node),
-				Evidence: x.Why, Next: "check the remote cluster and the network to it; the link catches up by itself"}
+			f := Finding{
+				weight:   72,
+				Cause:    "xdr-link",
+				Node:     l.Node,
+				Text:     fmt.Sprintf("XDR link %s of %s is down", x.Name, l.Node),
+				Evidence: x.Why,
+				Next:     "check the remote cluster and the network to it; the link catches up by itself",
+			}
 			if x.State == "refused" {
 				f.Next = "correct xdr-accept in the remote cluster, or the link's credentials; the link catches up by itself"
 			}

@@ -14,14 +14,19 @@ func (r *Round) isBlocked(a, b string) bool {
 
 // blockedLinks finds the pairs of nodes that exchange heartbeats but cannot connect.
 func blockedLinks(_, now *Round) (list []Finding) {
-	for a := range now.answers() {
-		for b := range now.answers() {
+	for a := range now.responding() {
+		for b := range now.responding() {
 			if a.Node >= b.Node || !now.isBlocked(a.Node, b.Node) {
 				continue
 			}
-			list = append(list, Finding{weight: 91, layer: layerLink, nodes: []string{a.Node, b.Node}, Cause: "blocked-link",
-				Text: fmt.Sprintf("%s and %s cannot connect, although their heartbeats pass", a.Node, b.Node),
-				Next: "check that the path MTU between the two is at least 1280 bytes, and that no firewall drops large UDP packets"})
+			list = append(list, Finding{
+				weight: 91,
+				layer:  layerLink,
+				nodes:  []string{a.Node, b.Node},
+				Cause:  "blocked-link",
+				Text:   fmt.Sprintf("%s and %s cannot connect, although their heartbeats pass", a.Node, b.Node),
+				Next:   "check that the path MTU between the two is at least 1280 bytes, and that no firewall drops large UDP packets",
+			})
 		}
 	}
 	return list
@@ -29,7 +34,7 @@ func blockedLinks(_, now *Round) (list []Finding) {
 
 // hungConnections finds the nodes that have recently closed a hung connection.
 func hungConnections(before, now *Round) []Finding {
-	return each(before, now, func(_, l *Look) []Finding {
+	return forEachNode(before, now, func(_, l *Response) []Finding {
 		var hangs []string
 		for _, h := range l.Status.Hangs {
 			hangs = append(hangs, fmt.Sprintf("%d with %s (%s), last %.0f s ago", h.Count, h.Peer, h.Class, h.AgoS))
@@ -37,8 +42,13 @@ func hungConnections(before, now *Round) []Finding {
 		if len(hangs) == 0 {
 			return nil
 		}
-		return []Finding{{weight: 40, Cause: "hung-connection", Node: l.Node, Evidence: strings.Join(hangs, "; "),
-			Text: fmt.Sprintf("connections of %s hung and were closed; probably the path MTU fell, or a firewall or NAT dropped them", l.Node),
-			Next: "they are replaced automatically; if this repeats, check the tunnels, firewalls and routes to those peers"}}
+		return []Finding{{
+			weight:   40,
+			Cause:    "hung-connection",
+			Node:     l.Node,
+			Evidence: strings.Join(hangs, "; "),
+			Text:     fmt.Sprintf("connections of %s hung and were closed; probably the path MTU fell, or a firewall or NAT dropped them", l.Node),
+			Next:     "they are replaced automatically; if this repeats, check the tunnels, firewalls and routes to those peers",
+		}}
 	})
 }

@@ -14,7 +14,7 @@ import (
 // Finding is one problem, with its remedy.
 type Finding struct {
 	Urgency  string `json:"urgency"` // now, soon, note
-	Cause    string `json:"cause"`   // a name for scripts: slow-device, silent-node, …
+	Cause    string `json:"cause"`   // an identifier for scripts, such as slow-device or silent-node
 	Node     string `json:"node,omitempty"`
 	Text     string `json:"text"`
 	Evidence string `json:"evidence,omitempty"`
@@ -26,43 +26,51 @@ type Finding struct {
 	keepsRemedy bool     // Next is valid whatever caused this finding of layerData
 }
 
-// causes lists the checks. Each gives its findings a weight, and a layer if they can explain
+// checks lists the checks. Each gives its findings a weight, and a layer if they can explain
 // other findings or be explained by them.
-var causes = []func(before, now *Round) []Finding{
+var checks = []func(before, now *Round) []Finding{
 	foreignNodes, unreachedSeeds,
-	outOfService, hungDataDirs, duplicateIDs, rejectedNodes, excluded, certificates, silent, failedDevices, rolledBack,
-	blockedLinks, links, apart, notServing,
-	unavailable, voteless, copying, waitingFills, setAside,
-	full, lossy, hungConnections, slowDevices, starved, clocks, hotKeys, revoked, revocationErrors, udp, rejecting, uneven, differing, cannotAbsorb, xdrLinks,
+	outOfService, hungDataDirs, duplicateIDs, rejectedNodes, excluded, certificates, silentNodes, failedDevices, rolledBack,
+	blockedLinks, brokenLinks, networkPartitions, notServing,
+	unavailable, lostQuorums, underReplicated, waitingFills, setAside,
+	fullNamespaces, lossyLinks, hungConnections, slowDevices, cpuStarvation, clockSkew, hotKeys,
+	differingRevocations, revocationErrors, smallUDPBuffers, rejectedConnections, unevenUsage, differingNodes, cannotAbsorb, xdrLinks,
 }
 
 func examine(before, now Round) []Finding {
 	var list []Finding
-	for _, f := range causes {
+	for _, f := range checks {
 		list = append(list, f(&before, &now)...)
 	}
 	return order(list)
 }
 
-// each calls f for the nodes that answered, with their answer of the round before;
-// was is nil if there is none.
-func each(before, now *Round, f func(was, l *Look) []Finding) (list []Finding) {
-	for l := range now.answers() {
+// forEachNode calls f for each node that responded, and collects the findings. was is the node's
+// response in the previous round, or nil.
+func forEachNode(before, now *Round, f func(was, l *Response) []Finding) (list []Finding) {
+	for l := range now.responding() {
 		list = append(list, f(before.of(l.Node), l)...)
 	}
 	return list
 }
 
-func full(before, now *Round) []Finding {
-	return each(before, now, func(was, l *Look) (list []Finding) {
+// fullNamespaces finds namespaces that are full or nearly full, or whose eviction is stalled.
+func fullNamespaces(before, now *Round) []Finding {
+	return forEachNode(before, now, func(was, l *Response) (list []Finding) {
 		for i := range l.Status.Namespaces {
 			ns := &l.Status.Namespaces[i]
 			used := fmt.Sprintf("%.0f %% used", ns.UsedPct)
 			if when, ok := fullAt(was, l, i); ok {
 				used += "; at the current growth rate, writes stop on " + when.Format("2 January 2006, 15:04 MST")
 			}
-			f := Finding{weight: 50, Cause: "nearly-full", Node: l.Node, Text: fmt.Sprintf("namespace %s is nearly full on %s: writes will stop", ns.Name, l.Node), Evidence: used,
-				Next: "add a node, raise memory-limit with `headroom-node set`, or raise device-size and restart"}
+			f := Finding{
+				weight:   50,
+				Cause:    "nearly-full",
+				Node:     l.Node,
+				Text:     fmt.Sprintf("namespace %s is nearly full on %s: writes will stop", ns.Name, l.Node),
+				Evidence: used,
+				Next:     "add a node, raise memory-limit with `headroom-node set`, or raise device-size and restart",
+			}
 			stopped := ns.StopWrites || ns.Capacity == "stopped" || rejectsEarly(namespaceOf(was, ns.Name), ns)
 			if ns.Eviction == "stalled" {
 				stalled := f
@@ -100,12 +108,12 @@ func rejectsEarly(was, ns *server.StatusNamespace) bool {
 }
 
 // fullAt extrapolates when writes to a namespace will stop.
-func fullAt(was, l *Look, ns int) (time.Time, bool) {
-	t := spent(was, l)
+func fullAt(was, l *Response, ns int) (time.Time, bool) {
+	t := secondsBetween(was, l)
 	if t == 0 || ns >= len(was.Status.Namespaces) {
 		return time.Time{}, false
 	}
-	is := l.Status.Namespaces[ns].FilledPct // zero of an older release
+	is := l.Status.Namespaces[ns].FilledPct // an older release reports zero
 	grown := is - was.Status.Namespaces[ns].FilledPct
 	left := (100 - is) / grown * t
 	if grown <= 0 || left < 0 || left > 10*365*86400 {
@@ -114,10 +122,10 @@ func fullAt(was, l *Look, ns int) (time.Time, bool) {
 	return l.At.Add(time.Duration(left * float64(time.Second))), true
 }
 
-// lossy finds links on which heartbeats get lost.
-func lossy(before, now *Round) []Finding {
-	return each(before, now, func(was, l *Look) (list []Finding) {
-		if spent(was, l) == 0 || was.Vitals == nil || l.Vitals == nil {
+// lossyLinks finds links on which heartbeats get lost.
+func lossyLinks(before, now *Round) []Finding {
+	return forEachNode(before, now, func(was, l *Response) (list []Finding) {
+		if secondsBetween(was, l) == 0 || was.Vitals == nil || l.Vitals == nil {
 			return nil
 		}
 		for _, x := range l.Vitals.Links {
@@ -126,12 +134,19 @@ func lossy(before, now *Round) []Finding {
 				continue
 			}
 			y := was.Vitals.Links[i]
-			sent, lost := x.Sent-y.Sent, int64(x.Sent-y.Sent)-int64(x.Heard-y.Heard)
-			if lost < fewLost || float64(lost) < lostShare*float64(sent) {
+			sent := x.Sent - y.Sent
+			lost := int64(sent) - int64(x.Heard-y.Heard)
+			if lost < minLost || float64(lost) < lostShare*float64(sent) {
 				continue
 			}
-			list = append(list, Finding{weight: 75, Cause: "lossy-link", Node: l.Node, Text: fmt.Sprintf("packets from %s to %s are being lost", x.From, l.Node),
-				Evidence: fmt.Sprintf("%d of the last %d heartbeats", lost, sent), Next: "check the network cards, cables and switches between the two"})
+			list = append(list, Finding{
+				weight:   75,
+				Cause:    "lossy-link",
+				Node:     l.Node,
+				Text:     fmt.Sprintf("packets from %s to %s are being lost", x.From, l.Node),
+				Evidence: fmt.Sprintf("%d of the last %d heartbeats", lost, sent),
+				Next:     "check the network cards, cables and switches between the two",
+			})
 		}
 		return list
 	})
@@ -139,21 +154,26 @@ func lossy(before, now *Round) []Finding {
 
 // hotKeys finds records that take a large share of a node's requests.
 func hotKeys(before, now *Round) []Finding {
-	return each(before, now, func(was, l *Look) (list []Finding) {
-		if spent(was, l) == 0 || l.Vitals == nil {
+	return forEachNode(before, now, func(was, l *Response) (list []Finding) {
+		if secondsBetween(was, l) == 0 || l.Vitals == nil {
 			return nil
 		}
 		r0, w0 := operations(was.Status)
 		r1, w1 := operations(l.Status)
-		rate := float64(r1+w1-r0-w0) / spent(was, l)
+		rate := float64(r1+w1-r0-w0) / secondsBetween(was, l)
 		for _, h := range l.Vitals.Hottest {
 			share := float64(h.Requests) / float64(max(h.Samples, 1))
 			if h.Samples < hotSamples || share < hotShare || rate < hotRate {
 				continue
 			}
-			list = append(list, Finding{weight: 58, Cause: "hot-key", Node: l.Node, Text: fmt.Sprintf("hot key: one record receives %.0f %% of the requests to %s", 100*share, l.Node),
+			list = append(list, Finding{
+				weight:   58,
+				Cause:    "hot-key",
+				Node:     l.Node,
+				Text:     fmt.Sprintf("hot key: one record receives %.0f %% of the requests to %s", 100*share, l.Node),
 				Evidence: fmt.Sprintf("%d of the last %d sampled, at %.0f requests a second", h.Requests, h.Samples, rate),
-				Next:     "headroom-node get digest:" + h.Digest + " --namespace " + h.Namespace + " shows the record; cache it in the clients, or spread it over several keys"})
+				Next:     "headroom-node get digest:" + h.Digest + " --namespace " + h.Namespace + " shows the record; cache it in the clients, or spread it over several keys",
+			})
 		}
 		return list
 	})
@@ -161,13 +181,19 @@ func hotKeys(before, now *Round) []Finding {
 
 // certificates finds certificates and certificate authorities that have expired or expire soon.
 func certificates(before, now *Round) []Finding {
-	return each(before, now, func(_, l *Look) []Finding {
+	return forEachNode(before, now, func(_, l *Response) []Finding {
 		when, expired := l.Status.CertificateExpiry(now.At)
 		if when == "" {
 			return nil
 		}
 		what, remedy := l.Status.CertificateAdvice()
-		f := Finding{weight: 54, Cause: "certificate", Node: l.Node, Text: fmt.Sprintf("%s of %s %s", what, l.Node, when), Next: remedy}
+		f := Finding{
+			weight: 54,
+			Cause:  "certificate",
+			Node:   l.Node,
+			Text:   fmt.Sprintf("%s of %s %s", what, l.Node, when),
+			Next:   remedy,
+		}
 		if expired {
 			f.weight, f.Evidence = 96, "new connections fail"
 		}
@@ -180,53 +206,68 @@ func certificates(before, now *Round) []Finding {
 
 // revocationErrors finds nodes that cannot read or store all revocations.
 func revocationErrors(before, now *Round) []Finding {
-	return each(before, now, func(_, l *Look) []Finding {
+	return forEachNode(before, now, func(_, l *Response) []Finding {
 		if l.Status.RevocationError == "" {
 			return nil
 		}
-		return []Finding{{weight: 61, Cause: "revocation-file", Node: l.Node, Text: l.Node + " cannot read or store all revocations", Evidence: l.Status.RevocationError,
-			Next: "correct the file: an invalid line revokes nothing, and keeps the node from starting again"}}
+		return []Finding{{
+			weight:   61,
+			Cause:    "revocation-file",
+			Node:     l.Node,
+			Text:     l.Node + " cannot read or store all revocations",
+			Evidence: l.Status.RevocationError,
+			Next:     "correct the file: an invalid line revokes nothing, and keeps the node from starting again",
+		}}
 	})
 }
 
-// Limits of what is normal.
+// The thresholds of the checks.
 const (
-	fewLost      = 3
-	lostShare    = 0.05
-	hotSamples   = 200
-	hotShare     = 0.2
-	hotRate      = 500.0 // requests a second of the node, below which no key is hot
-	slowest      = 10.0  // times the middle of the other devices
-	slowLeast    = 0.005 // seconds a request takes, at least, to be called slow
-	fewRequests  = 10
-	clockLimit   = 250 * time.Millisecond
-	unevenPoints = 25.0 // percentage points between the fullest and the emptiest node
+	// A link is lossy if it loses at least minLost heartbeats, and lostShare of those sent.
+	minLost   = 3
+	lostShare = 0.05
+	// A key is hot if it has hotShare of at least hotSamples samples, on a node that handles at
+	// least hotRate requests per second.
+	hotSamples = 200
+	hotShare   = 0.2
+	hotRate    = 500.0
+	// A device is slow if, over at least minRequests requests, its mean latency exceeds both
+	// slowFactor times the median device's and minSlowSeconds.
+	slowFactor     = 10.0
+	minSlowSeconds = 0.005
+	minRequests    = 10
+	// clockLimit is the smallest clock difference that is reported.
+	clockLimit = 250 * time.Millisecond
+	// unevenPoints is the smallest reported difference in usage between nodes, in percentage points.
+	unevenPoints = 25.0
 )
 
 // UDPBufferWanted is the smallest UDP receive buffer that causes no warning, in bytes.
 const UDPBufferWanted = 4 << 20
 
-// speed is how long a request to a device took between two rounds.
-type speed struct {
+// deviceLatency is the mean duration of a device's requests between two rounds.
+type deviceLatency struct {
 	node, path string
 	seconds    float64
 }
 
+// slowDevices finds devices that are much slower than the median device.
 func slowDevices(before, now *Round) (list []Finding) {
-	var all []speed
-	each(before, now, func(was, l *Look) []Finding {
-		if spent(was, l) == 0 {
+	var all []deviceLatency
+	forEachNode(before, now, func(was, l *Response) []Finding {
+		if secondsBetween(was, l) == 0 {
 			return nil
 		}
 		for i, d := range l.Status.Devices {
-			if i >= len(was.Status.Devices) || d.Load == nil || was.Status.Devices[i].Load == nil || was.Status.Devices[i].Path != d.Path {
+			if i >= len(was.Status.Devices) || d.Load == nil ||
+				was.Status.Devices[i].Load == nil || was.Status.Devices[i].Path != d.Path {
 				continue
 			}
 			b := was.Status.Devices[i].Load
 			n := d.Load.Reads + d.Load.Writes + d.Load.Syncs - b.Reads - b.Writes - b.Syncs
 			us := d.Load.ReadUS + d.Load.WriteUS + d.Load.SyncUS - b.ReadUS - b.WriteUS - b.SyncUS
-			if n >= fewRequests {
-				all = append(all, speed{l.Node, d.Path, float64(us) / float64(n) / 1e6})
+			if n >= minRequests {
+				all = append(all, deviceLatency{l.Node, d.Path, float64(us) / float64(n) / 1e6})
 			}
 		}
 		return nil
@@ -234,47 +275,61 @@ func slowDevices(before, now *Round) (list []Finding) {
 	if len(all) < 2 {
 		return nil
 	}
-	slices.SortFunc(all, func(a, b speed) int { return cmp.Compare(a.seconds, b.seconds) })
-	middle := all[(len(all)-1)/2].seconds
+	slices.SortFunc(all, func(a, b deviceLatency) int { return cmp.Compare(a.seconds, b.seconds) })
+	median := all[(len(all)-1)/2].seconds
 	for _, s := range all {
-		if s.seconds > slowLeast && s.seconds > slowest*middle {
-			list = append(list, Finding{weight: 80, Cause: "slow-device", Node: s.node, Text: fmt.Sprintf("device %s of %s is slow", s.path, s.node),
-				Evidence: fmt.Sprintf("a request takes %.1f ms, compared with %.1f ms on the median device", 1000*s.seconds, 1000*middle), Next: "it may be failing: check its SMART data and replace it; quiesce the node until then"})
+		if s.seconds > minSlowSeconds && s.seconds > slowFactor*median {
+			list = append(list, Finding{
+				weight:   80,
+				Cause:    "slow-device",
+				Node:     s.node,
+				Text:     fmt.Sprintf("device %s of %s is slow", s.path, s.node),
+				Evidence: fmt.Sprintf("a request takes %.1f ms, compared with %.1f ms on the median device", 1000*s.seconds, 1000*median),
+				Next:     "it may be failing: check its SMART data and replace it; quiesce the node until then",
+			})
 		}
 	}
 	return list
 }
 
-// starved finds nodes whose threads wait for a processor longer than they have one.
-func starved(before, now *Round) []Finding {
-	return each(before, now, func(was, l *Look) []Finding {
-		t := spent(was, l)
+// cpuStarvation finds nodes whose threads wait for a CPU longer than they run.
+func cpuStarvation(before, now *Round) []Finding {
+	return forEachNode(before, now, func(was, l *Response) []Finding {
+		t := secondsBetween(was, l)
 		if t == 0 || was.Vitals == nil || l.Vitals == nil {
 			return nil
 		}
-		waited, used := (l.Vitals.CPUWaitedS-was.Vitals.CPUWaitedS)/t, (l.Vitals.CPUS-was.Vitals.CPUS)/t
+		waited := (l.Vitals.CPUWaitedS - was.Vitals.CPUWaitedS) / t
+		used := (l.Vitals.CPUS - was.Vitals.CPUS) / t
 		if waited < 0.5 || waited < used {
 			return nil
 		}
-		return []Finding{{weight: 70, Cause: "cpu", Node: l.Node, Text: fmt.Sprintf("%s is short of CPU", l.Node),
-			Evidence: fmt.Sprintf("per second, its threads ran for %.2f s and waited %.2f s for a core; it may use %.3g cores", used, waited, l.Status.Process.Cores),
-			Next:     "check what else runs on " + l.Addr + ", or raise the CPU limit of its control group"}}
+		return []Finding{{
+			weight: 70,
+			Cause:  "cpu",
+			Node:   l.Node,
+			Text:   fmt.Sprintf("%s is short of CPU", l.Node),
+			Evidence: fmt.Sprintf("per second, its threads ran for %.2f s and waited %.2f s for a core; it may use %.3g cores",
+				used, waited, l.Status.Process.Cores),
+			Next: "check what else runs on " + l.Addr + ", or raise the CPU limit of its control group",
+		}}
 	})
 }
 
-func clocks(_, now *Round) []Finding {
-	told := slices.DeleteFunc(slices.Clone(now.Looks), func(l Look) bool { return l.Vitals == nil })
-	if len(told) == 0 {
+// clockSkew finds the two clocks that are furthest apart, if they differ by clockLimit or more.
+func clockSkew(_, now *Round) []Finding {
+	looks := slices.DeleteFunc(slices.Clone(now.Responses), func(l Response) bool { return l.Vitals == nil })
+	if len(looks) == 0 {
 		return nil
 	}
-	slices.SortStableFunc(told, func(a, b Look) int { return cmp.Compare(a.Ahead, b.Ahead) })
-	first, last := told[0], told[len(told)-1]
-	if last.Ahead-first.Ahead-(last.Trip+first.Trip)/2 < clockLimit {
+	slices.SortStableFunc(looks, func(a, b Response) int { return cmp.Compare(a.Ahead, b.Ahead) })
+	first, last := looks[0], looks[len(looks)-1]
+	if last.Ahead-first.Ahead-(last.RoundTrip+first.RoundTrip)/2 < clockLimit {
 		return nil
 	}
 	// The wrong clock is the one further from the median, which includes this machine's clock.
 	offsets := []time.Duration{0}
-	for _, l := range told {
+	for _, l := range looks {
 		offsets = append(offsets, l.Ahead)
 	}
 	slices.Sort(offsets)
@@ -282,22 +337,27 @@ func clocks(_, now *Round) []Finding {
 	if median := offsets[len(offsets)/2]; median-first.Ahead > last.Ahead-median {
 		wrong, other = first, last
 	}
-	return []Finding{{weight: 60, Cause: "clocks", Node: wrong.Node,
+	return []Finding{{
+		weight: 60,
+		Cause:  "clocks",
+		Node:   wrong.Node,
 		Text: fmt.Sprintf("the clocks of %s and %s are %v apart",
 			wrong.Node, other.Node, (last.Ahead - first.Ahead).Round(time.Millisecond)),
-		Next: "run an NTP client on every machine, because last-write-wins depends on these clocks"}}
+		Next: "run an NTP client on every machine, because last-write-wins depends on these clocks",
+	}}
 }
 
-// rejecting finds the nodes that reject connections.
-func rejecting(before, now *Round) []Finding {
-	return each(before, now, func(was, l *Look) []Finding {
+// rejectedConnections finds the nodes that reject connections.
+func rejectedConnections(before, now *Round) []Finding {
+	return forEachNode(before, now, func(was, l *Response) []Finding {
 		n := l.Status.Network
 		f := Finding{weight: 68, Node: l.Node, Evidence: fmt.Sprintf("%d rejected since the node started", n.RejectedConns)}
 		switch {
 		case n.ExhaustedFileLimit > 0:
-			f.Cause, f.Text = "open-files", fmt.Sprintf("%s rejects TCP connections: its limit on open files is %d", l.Node, n.ExhaustedFileLimit)
+			f.Cause = "open-files"
+			f.Text = fmt.Sprintf("%s rejects TCP connections: its limit on open files is %d", l.Node, n.ExhaustedFileLimit)
 			f.Next = "raise the limit of the running process with prlimit --nofile, and LimitNOFILE= in its systemd unit"
-		case spent(was, l) > 0 && n.RejectedConns > was.Status.Network.RejectedConns:
+		case secondsBetween(was, l) > 0 && n.RejectedConns > was.Status.Network.RejectedConns:
 			f.Cause, f.Text = "connection-limit", fmt.Sprintf("%s rejects connections: it has the maximum number of clients", l.Node)
 			f.Next = "use one SDK client for each application process"
 		default:
@@ -307,26 +367,34 @@ func rejecting(before, now *Round) []Finding {
 	})
 }
 
-func udp(before, now *Round) []Finding {
-	return each(before, now, func(was, l *Look) []Finding {
+// smallUDPBuffers finds nodes that drop datagrams because their receive buffer is too small.
+func smallUDPBuffers(before, now *Round) []Finding {
+	return forEachNode(before, now, func(was, l *Response) []Finding {
 		n := l.Status.Network
-		if n.ReceiveBuffer == 0 || n.ReceiveBuffer >= UDPBufferWanted || spent(was, l) == 0 || n.Dropped <= was.Status.Network.Dropped {
+		if n.ReceiveBuffer == 0 || n.ReceiveBuffer >= UDPBufferWanted || secondsBetween(was, l) == 0 ||
+			n.Dropped <= was.Status.Network.Dropped {
 			return nil
 		}
-		return []Finding{{weight: 65, Cause: "udp-buffers", Node: l.Node, Text: fmt.Sprintf("the UDP buffers of %s are too small: it loses packets", l.Node),
-			Evidence: fmt.Sprintf("%d packets dropped, %d of them recently, with a buffer of %d KiB", n.Dropped, n.Dropped-was.Status.Network.Dropped, n.ReceiveBuffer>>10),
-			Next:     "install hack/deploy/90-headroom.conf as /etc/sysctl.d/90-headroom.conf, run sysctl --system, and restart the node"}}
+		return []Finding{{
+			weight: 65,
+			Cause:  "udp-buffers",
+			Node:   l.Node,
+			Text:   fmt.Sprintf("the UDP buffers of %s are too small: it loses packets", l.Node),
+			Evidence: fmt.Sprintf("%d packets dropped, %d of them recently, with a buffer of %d KiB",
+				n.Dropped, n.Dropped-was.Status.Network.Dropped, n.ReceiveBuffer>>10),
+			Next: "install hack/deploy/90-headroom.conf as /etc/sysctl.d/90-headroom.conf, run sysctl --system, and restart the node",
+		}}
 	})
 }
 
-// uneven finds one node that is much fuller than another.
-func uneven(_, now *Round) (list []Finding) {
+// unevenUsage finds one node that is much fuller than another.
+func unevenUsage(_, now *Round) (list []Finding) {
 	type part struct {
 		node string
 		used float64
 	}
 	spaces := map[string][]part{}
-	for l := range now.answers() {
+	for l := range now.responding() {
 		if l.Status.PartsLeft == 0 && !l.Status.Quiesced {
 			for _, ns := range l.Status.Namespaces {
 				spaces[ns.Name] = append(spaces[ns.Name], part{l.Node, ns.UsedPct})
@@ -338,18 +406,24 @@ func uneven(_, now *Round) (list []Finding) {
 		slices.SortFunc(all, func(a, b part) int { return cmp.Compare(a.used, b.used) })
 		least, top := all[0], all[len(all)-1]
 		if top.used-least.used >= unevenPoints {
-			list = append(list, Finding{weight: 40, Cause: "uneven", Node: top.node, Text: fmt.Sprintf("%s is much fuller than %s in namespace %s", top.node, least.node, name),
-				Evidence: fmt.Sprintf("%.0f %% and %.0f %% used", top.used, least.used), Next: "give all nodes the same memory-limit and device-size: each gets an equal share of the partitions"})
+			list = append(list, Finding{
+				weight:   40,
+				Cause:    "uneven",
+				Node:     top.node,
+				Text:     fmt.Sprintf("%s is much fuller than %s in namespace %s", top.node, least.node, name),
+				Evidence: fmt.Sprintf("%.0f %% and %.0f %% used", top.used, least.used),
+				Next:     "give all nodes the same memory-limit and device-size: each gets an equal share of the partitions",
+			})
 		}
 	}
 	return list
 }
 
-// revoked finds nodes that refuse other clients than the rest.
-func revoked(_, now *Round) []Finding {
+// differingRevocations finds nodes whose revocation lists differ.
+func differingRevocations(_, now *Round) []Finding {
 	lists := map[string][]string{}
-	for _, l := range now.Looks {
-		if l.Vitals != nil && l.Vitals.Revoked != "" { // of an older release
+	for _, l := range now.Responses {
+		if l.Vitals != nil && l.Vitals.Revoked != "" { // an older release reports none
 			count, _, _ := strings.Cut(l.Vitals.Revoked, ":")
 			lists[l.Vitals.Revoked] = append(lists[l.Vitals.Revoked], l.Node+" with "+count)
 		}
@@ -357,26 +431,38 @@ func revoked(_, now *Round) []Finding {
 	if len(lists) < 2 {
 		return nil
 	}
-	return []Finding{{weight: 57, Cause: "revocations", Text: "the nodes have different lists of revoked credentials", Evidence: sides(lists, ", ", "; "),
-		Next: "upgrade all nodes, which then exchange their lists; until then, repeat headroom-node certs revoke"}}
+	return []Finding{{
+		weight:   57,
+		Cause:    "revocations",
+		Text:     "the nodes have different lists of revoked credentials",
+		Evidence: joinGroups(lists, ", ", "; "),
+		Next:     "upgrade all nodes, which then exchange their lists; until then, repeat headroom-node certs revoke",
+	}}
 }
 
 // excluded finds nodes that keep another one out because of its configuration.
 func excluded(before, now *Round) []Finding {
-	return each(before, now, func(_, l *Look) (list []Finding) {
+	return forEachNode(before, now, func(_, l *Response) (list []Finding) {
 		for _, why := range l.Status.Excluded {
-			list = append(list, Finding{weight: 93, layer: layerNode, nodes: []string{l.Node}, Cause: "excluded", Node: l.Node,
-				Text: l.Node + " has excluded a node whose configuration conflicts with its own", Evidence: why,
-				Next: "stop the other node, correct its configuration or upgrade it, and start it again"})
+			list = append(list, Finding{
+				weight:   93,
+				layer:    layerNode,
+				nodes:    []string{l.Node},
+				Cause:    "excluded",
+				Node:     l.Node,
+				Text:     l.Node + " has excluded a node whose configuration conflicts with its own",
+				Evidence: why,
+				Next:     "stop the other node, correct its configuration or upgrade it, and start it again",
+			})
 		}
 		return list
 	})
 }
 
-// differing finds nodes of other versions, or with other namespaces.
-func differing(_, now *Round) (list []Finding) {
+// differingNodes finds nodes of other versions, or with other namespaces.
+func differingNodes(_, now *Round) (list []Finding) {
 	versions, spaces := map[string][]string{}, map[string][]string{}
-	for l := range now.answers() {
+	for l := range now.responding() {
 		version := "an older release"
 		if l.Vitals != nil {
 			version = l.Vitals.Version
@@ -390,16 +476,28 @@ func differing(_, now *Round) (list []Finding) {
 		spaces[text] = append(spaces[text], l.Node)
 	}
 	if len(spaces) > 1 {
-		list = append(list, Finding{weight: 45, Cause: "namespaces", Text: "the nodes are configured with different namespaces", Evidence: said(spaces), Next: "give all nodes the same namespaces, and restart them one by one"})
+		list = append(list, Finding{
+			weight:   45,
+			Cause:    "namespaces",
+			Text:     "the nodes are configured with different namespaces",
+			Evidence: describeGroups(spaces),
+			Next:     "give all nodes the same namespaces, and restart them one by one",
+		})
 	}
 	if len(versions) > 1 {
-		list = append(list, Finding{weight: 25, Cause: "versions", Text: "the nodes run different versions", Evidence: said(versions), Next: "finish the upgrade"})
+		list = append(list, Finding{
+			weight:   25,
+			Cause:    "versions",
+			Text:     "the nodes run different versions",
+			Evidence: describeGroups(versions),
+			Next:     "finish the upgrade",
+		})
 	}
 	return list
 }
 
-// said lists what each group of nodes has.
-func said(groups map[string][]string) string {
+// describeGroups lists each group of nodes, followed by its key.
+func describeGroups(groups map[string][]string) string {
 	var list []string
 	for what, nodes := range groups {
 		list = append(list, strings.Join(nodes, ", ")+": "+what)
@@ -408,8 +506,8 @@ func said(groups map[string][]string) string {
 	return strings.Join(list, "; ")
 }
 
-// sides lists groups of nodes, with one word within a group and another between two.
-func sides(groups map[string][]string, within, between string) string {
+// joinGroups joins the nodes of each group with within, and the groups with between.
+func joinGroups(groups map[string][]string, within, between string) string {
 	var list []string
 	for _, nodes := range groups {
 		list = append(list, strings.Join(nodes, within))
@@ -418,38 +516,49 @@ func sides(groups map[string][]string, within, between string) string {
 	return strings.Join(list, between)
 }
 
-// copying finds partitions with fewer copies than they should have.
-func copying(before, now *Round) []Finding {
-	var worst, was *Look
+// underReplicated finds partitions that have too few replicas.
+func underReplicated(before, now *Round) []Finding {
+	var worst, was *Response
 	for l := range now.inService() {
 		if l.Status.PartsLeft > 0 && (worst == nil || l.Status.PartsLeft > worst.Status.PartsLeft) {
 			worst, was = l, before.of(l.Node)
 		}
 	}
 	if worst == nil {
-		return fewNodes(now)
+		return tooFewNodes(now)
 	}
 	s := worst.Status
 	if s.Waiting != "" {
 		return nil // see waitingFills
 	}
-	f := Finding{weight: 35, layer: layerData, keepsRemedy: true, Cause: "under-replicated",
-		Text:     fmt.Sprintf("%d partitions are under-replicated and are being copied", s.PartsLeft),
-		Evidence: fmt.Sprintf("%.1f MB left", float64(s.BytesLeft)/1e6), Next: "do not stop another node until headroom-node safe-to-stop succeeds"}
-	if spent(was, worst) >= 5 && was.Status.PartsLeft == s.PartsLeft && was.Status.BytesLeft == s.BytesLeft {
+	f := Finding{
+		weight:      35,
+		layer:       layerData,
+		keepsRemedy: true,
+		Cause:       "under-replicated",
+		Text:        fmt.Sprintf("%d partitions are under-replicated and are being copied", s.PartsLeft),
+		Evidence:    fmt.Sprintf("%.1f MB left", float64(s.BytesLeft)/1e6),
+		Next:        "do not stop another node until headroom-node safe-to-stop succeeds",
+	}
+	if secondsBetween(was, worst) >= 5 && was.Status.PartsLeft == s.PartsLeft && was.Status.BytesLeft == s.BytesLeft {
 		f.weight, f.Text = 62, fmt.Sprintf("%d partitions are under-replicated, and migration is making no progress", s.PartsLeft)
 		f.keepsRemedy, f.Next = false, "check the other findings for full or failed devices and broken links, and read the nodes' logs"
 	}
 	return []Finding{f}
 }
 
-// fewNodes finds namespaces that want more copies than there are nodes.
-func fewNodes(now *Round) []Finding {
+// tooFewNodes finds namespaces whose replication factor exceeds the number of nodes.
+func tooFewNodes(now *Round) []Finding {
 	for l := range now.inService() {
 		for _, ns := range l.Status.Namespaces {
-			if n := len(l.Status.Members); n > 1 && ns.RF > n { // a single node is a choice
-				return []Finding{{weight: 32, layer: layerData, Cause: "under-replicated", Next: now.startDownNodes(", or ") + "add nodes",
-					Text: fmt.Sprintf("namespace %s has replication factor %d, but there are only %d nodes", ns.Name, ns.RF, n)}}
+			if n := len(l.Status.Members); n > 1 && ns.RF > n { // a single node is taken to be deliberate
+				return []Finding{{
+					weight: 32,
+					layer:  layerData,
+					Cause:  "under-replicated",
+					Next:   now.startDownNodes(", or ") + "add nodes",
+					Text:   fmt.Sprintf("namespace %s has replication factor %d, but there are only %d nodes", ns.Name, ns.RF, n),
+				}}
 			}
 		}
 	}

@@ -5,11 +5,19 @@ import "fmt"
 // foreignNodes finds nodes that reach each other, but belong to clusters that cannot be merged.
 func foreignNodes(_, now *Round) (list []Finding) {
 	seen := map[string]bool{} // by address, because the IDs of two clusters may overlap
-	for l := range now.answers() {
+	for l := range now.responding() {
 		if foreign := l.Status.Foreign; l.Status.State == "rejected" && len(foreign) > 0 {
-			list = append(list, Finding{weight: 93, layer: layerNode, nodes: []string{l.Node}, Cause: "other-cluster", Node: l.Node,
-				Text:     fmt.Sprintf("%s cannot join: it has the data of another cluster than %s at %s", l.Node, foreign[0].Node, foreign[0].Addr),
-				Evidence: describeConflict(l, foreign[0].Why), Next: foreign[0].Remedy})
+			list = append(list, Finding{
+				weight: 93,
+				layer:  layerNode,
+				nodes:  []string{l.Node},
+				Cause:  "other-cluster",
+				Node:   l.Node,
+				Text: fmt.Sprintf("%s cannot join: it has the data of another cluster than %s at %s",
+					l.Node, foreign[0].Node, foreign[0].Addr),
+				Evidence: describeConflict(l, foreign[0].Why),
+				Next:     foreign[0].Remedy,
+			})
 			seen[l.Status.Addr] = true
 		}
 	}
@@ -19,9 +27,15 @@ func foreignNodes(_, now *Round) (list []Finding) {
 				continue
 			}
 			seen[f.Addr] = true
-			x := Finding{weight: 93, layer: layerNode, Cause: "other-cluster", Node: f.Node,
+			x := Finding{
+				weight:   93,
+				layer:    layerNode,
+				Cause:    "other-cluster",
+				Node:     f.Node,
 				Text:     fmt.Sprintf("%s at %s and %s belong to different clusters, which cannot merge", f.Node, f.Addr, l.Node),
-				Evidence: describeConflict(l, f.Why), Next: f.Remedy}
+				Evidence: describeConflict(l, f.Why),
+				Next:     f.Remedy,
+			}
 			if !hasMember(l.Status, f.Node) {
 				x.nodes = []string{f.Node}
 			}
@@ -35,16 +49,23 @@ func foreignNodes(_, now *Round) (list []Finding) {
 func unreachedSeeds(_, now *Round) (list []Finding) {
 	for l := range now.inService() {
 		if l.Status.AwaitsSeeds {
-			list = append(list, Finding{weight: 91, layer: layerLink, nodes: []string{l.Node}, Cause: "unreached-seeds", Node: l.Node,
-				Text: l.Node + " has not found its cluster, and serves none of that cluster's records", Evidence: l.Status.Problem,
-				Next: "check that a seed is running and reachable over UDP, with the same cluster-name and CA"})
+			list = append(list, Finding{
+				weight:   91,
+				layer:    layerLink,
+				nodes:    []string{l.Node},
+				Cause:    "unreached-seeds",
+				Node:     l.Node,
+				Text:     l.Node + " has not found its cluster, and serves none of that cluster's records",
+				Evidence: l.Status.Problem,
+				Next:     "check that a seed is running and reachable over UDP, with the same cluster-name and CA",
+			})
 		}
 	}
 	return list
 }
 
 // describeConflict includes the node's records, so that an operator can tell which side has the data.
-func describeConflict(l *Look, why string) string {
+func describeConflict(l *Response, why string) string {
 	var records uint64
 	for i := range l.Status.Namespaces {
 		records += l.Status.Namespaces[i].Records

@@ -13,18 +13,18 @@ func TestANodeOfAnotherClusterIsNamedOnceAndFirst(t *testing.T) {
 		before, now := rounds()
 		for _, r := range []*Round{&before, &now} {
 			for i := range 2 {
-				s := r.Looks[i].Status
+				s := r.Responses[i].Status
 				s.Members = s.Members[:2]
 				s.Foreign = []server.StatusForeign{{Node: "node3", Addr: "node3:4300", Why: "evictions", Remedy: "wipe it"}}
 			}
-			s := r.Looks[2].Status
+			s := r.Responses[2].Status
 			s.State, s.ClusterKey, s.Addr, s.Members = "rejected", "", "node3:4300", nil
 			s.Foreign = []server.StatusForeign{{Node: "node1", Addr: "node1:4300", Why: "evictions", Remedy: "wipe it"}}
-			for _, l := range r.Looks {
+			for _, l := range r.Responses {
 				l.Status.Namespaces[0].Records = 37
 			}
 			if !asked {
-				r.Looks = r.Looks[:2]
+				r.Responses = r.Responses[:2]
 			}
 		}
 		list := slices.DeleteFunc(Examine(before, now).Findings, func(f Finding) bool { return f.Urgency != "now" })

@@ -5,7 +5,7 @@
 // Rates and changes are computed from two rounds of responses, so the same rounds always give
 // the same findings.
 //
-// Start reading at Examine, then the list of causes in findings.go.
+// Start reading at Examine, then the list of checks in findings.go.
 package health
 
 import (
@@ -15,39 +15,39 @@ import (
 	"headroom/node/server"
 )
 
-// Look is what one node answered in a round.
-type Look struct {
-	Node   string
-	Addr   string
-	Rack   uint32
-	At     time.Time      // when it answered, or for the last time
-	Status *server.Status // nil: no answer in this round
-	Vitals *server.Vitals // nil: no answer, or an older release
-	Ahead  time.Duration  // its clock minus the asker's, give or take half of Trip
-	Trip   time.Duration  // from question to answer
-	Left   bool           // it said goodbye before it fell silent
+// Response is the result of polling one node in a round.
+type Response struct {
+	Node      string
+	Addr      string
+	Rack      uint32
+	At        time.Time      // when the node last responded
+	Status    *server.Status // nil if it did not respond in this round
+	Vitals    *server.Vitals // nil if it did not respond, or runs an older release
+	Ahead     time.Duration  // its clock minus the poller's, accurate to half of RoundTrip
+	RoundTrip time.Duration  // the round-trip time of the request for Vitals
+	Left      bool           // whether it announced its shutdown before it fell silent
 }
 
-// Round is what all nodes answered at one time, sorted by node.
+// Round holds the results of polling all nodes once, sorted by node.
 type Round struct {
-	At    time.Time
-	Looks []Look
+	At        time.Time
+	Responses []Response
 }
 
-// answers are the looks at nodes that answered in the round.
-func (r *Round) answers() iter.Seq[*Look] {
-	return func(yield func(*Look) bool) {
-		for i := range r.Looks {
-			if r.Looks[i].Status != nil && !yield(&r.Looks[i]) {
+// responding yields the nodes that responded in the round.
+func (r *Round) responding() iter.Seq[*Response] {
+	return func(yield func(*Response) bool) {
+		for i := range r.Responses {
+			if r.Responses[i].Status != nil && !yield(&r.Responses[i]) {
 				return
 			}
 		}
 	}
 }
 
-// of returns the answer of a node in the round; nil if there is none.
-func (r *Round) of(node string) *Look {
-	for l := range r.answers() {
+// of returns a node's response in the round, or nil.
+func (r *Round) of(node string) *Response {
+	for l := range r.responding() {
 		if l.Node == node {
 			return l
 		}
@@ -55,8 +55,8 @@ func (r *Round) of(node string) *Look {
 	return nil
 }
 
-// Cluster is the document of the console, headroom-cluster/1: fields are added,
-// never renamed.
+// Cluster is the console's JSON document, in the format headroom-cluster/1. Fields may be added but
+// are never renamed.
 type Cluster struct {
 	Format    string    `json:"format"`
 	Name      string    `json:"cluster"`
@@ -64,30 +64,30 @@ type Cluster struct {
 	Members   int       `json:"members"`
 	ReadsS    float64   `json:"reads_per_s"`
 	WritesS   float64   `json:"writes_per_s"`
-	PartsLeft uint32    `json:"partitions_left"` // to copy, of all nodes
+	PartsLeft uint32    `json:"partitions_left"` // partitions left to migrate in the whole cluster
 	BytesLeft uint64    `json:"bytes_left"`
-	ETAS      *float64  `json:"eta_s"` // null: nothing to copy, or unknown
+	ETAS      *float64  `json:"eta_s"` // estimated seconds remaining; null if unknown or nothing is left
 	Nodes     []Node    `json:"nodes"`
 	Findings  []Finding `json:"findings"`
 	Latency   Latency   `json:"latency"`
 }
 
-// Node is a line of the table.
+// Node is one row of the table of nodes.
 type Node struct {
 	Node       string    `json:"node"`
 	Addr       string    `json:"addr"`
 	Rack       uint32    `json:"rack"`
-	State      string    `json:"state"` // of the node's status; silent, stopped
+	State      string    `json:"state"` // server.Status.State, or quiesced, silent or stopped
 	SilentS    float64   `json:"silent_s"`
 	ReadsS     float64   `json:"reads_per_s"`
 	WritesS    float64   `json:"writes_per_s"`
 	ReadP99US  *float64  `json:"read_p99_us"`
 	WriteP99US *float64  `json:"write_p99_us"`
-	CPU        float64   `json:"cpu_cores"` // used
+	CPU        float64   `json:"cpu_cores"` // cores in use
 	Cores      float64   `json:"cores"`
-	Masters    int       `json:"masters"` // partitions, of all namespaces
+	Masters    int       `json:"masters"` // partitions that it masters, in all namespaces
 	Records    uint64    `json:"records"`
-	PartsLeft  int       `json:"partitions_left"` // that it has to copy
+	PartsLeft  int       `json:"partitions_left"` // partitions that it has yet to migrate
 	UptimeS    float64   `json:"uptime_s"`
 	Devices    []Storage `json:"devices"`
 }
@@ -98,15 +98,14 @@ type Storage struct {
 	State     string `json:"state"`
 	UsedBytes int64  `json:"used_bytes"`
 	SizeBytes int64  `json:"size_bytes"` // 0: bounded by the machine's memory only
-	Errors    uint64 `json:"errors"`     // damaged records and places
+	Errors    uint64 `json:"errors"`     // corrupt records and regions
 }
 
-// Examine compares two rounds; before may be the zero Round, and then there are no
-// rates yet.
+// Examine compares two rounds. If before is the zero Round, all rates are zero.
 func Examine(before, now Round) *Cluster {
 	c := &Cluster{Format: "headroom-cluster/1", UnixMS: now.At.UnixMilli(), Nodes: []Node{}, Findings: examine(before, now)}
-	for i := range now.Looks {
-		l := &now.Looks[i]
+	for i := range now.Responses {
+		l := &now.Responses[i]
 		n := describe(before.of(l.Node), l, now.At)
 		c.ReadsS += n.ReadsS
 		c.WritesS += n.WritesS
@@ -118,8 +117,9 @@ func Examine(before, now Round) *Cluster {
 				c.Members, c.PartsLeft, c.BytesLeft = len(s.Members), s.PartsLeft, s.BytesLeft
 			}
 			for k := range s.Namespaces {
-				if eta := s.Namespaces[k].Migrations.ETAS; eta != nil && s.Namespaces[k].Migrations.PartitionsLeft > 0 && (c.ETAS == nil || *eta > *c.ETAS) {
-					c.ETAS = eta
+				m := &s.Namespaces[k].Migrations
+				if m.ETAS != nil && m.PartitionsLeft > 0 && (c.ETAS == nil || *m.ETAS > *c.ETAS) {
+					c.ETAS = m.ETAS
 				}
 			}
 		}
@@ -127,7 +127,7 @@ func Examine(before, now Round) *Cluster {
 	return c
 }
 
-func describe(was, l *Look, now time.Time) Node {
+func describe(was, l *Response, now time.Time) Node {
 	n := Node{Node: l.Node, Addr: l.Addr, Rack: l.Rack, Devices: []Storage{}}
 	s := l.Status
 	if s == nil {
@@ -146,12 +146,14 @@ func describe(was, l *Look, now time.Time) Node {
 		n.Masters += ns.Masters[l.Node]
 		n.Records += ns.Records
 		n.PartsLeft += ns.Migrations.PartitionsLeft
-		n.ReadP99US, n.WriteP99US = most(n.ReadP99US, ns.ReadLatency.P99US), most(n.WriteP99US, ns.WriteLatency.P99US)
+		n.ReadP99US = maxOptional(n.ReadP99US, ns.ReadLatency.P99US)
+		n.WriteP99US = maxOptional(n.WriteP99US, ns.WriteLatency.P99US)
 	}
 	for _, d := range s.Devices {
-		n.Devices = append(n.Devices, Storage{Path: d.Path, State: d.State, UsedBytes: d.UsedBytes, SizeBytes: d.SizeBytes, Errors: d.Corrupt})
+		n.Devices = append(n.Devices,
+			Storage{Path: d.Path, State: d.State, UsedBytes: d.UsedBytes, SizeBytes: d.SizeBytes, Errors: d.Corrupt})
 	}
-	if t := spent(was, l); t > 0 {
+	if t := secondsBetween(was, l); t > 0 {
 		r0, w0 := operations(was.Status)
 		r1, w1 := operations(s)
 		n.ReadsS, n.WritesS = rate(r0, r1, t), rate(w0, w1, t)
@@ -162,16 +164,16 @@ func describe(was, l *Look, now time.Time) Node {
 	return n
 }
 
-func most(a, b *float64) *float64 {
+func maxOptional(a, b *float64) *float64 {
 	if a == nil || b != nil && *b > *a {
 		return b
 	}
 	return a
 }
 
-// spent returns the seconds between two answers of one process; 0 if they cannot be
+// secondsBetween returns the time between two responses of one process, or 0 if they cannot be
 // compared.
-func spent(was, l *Look) float64 {
+func secondsBetween(was, l *Response) float64 {
 	if was == nil || was.Status == nil || l.Status == nil || was.Status.Incarnation != l.Status.Incarnation {
 		return 0
 	}

@@ -18,15 +18,18 @@ func rounds() (before, now Round) {
 		for i := range 3 {
 			name := fmt.Sprintf("node%d", i+1)
 			s := &server.Status{Node: name, ClusterName: "shop", ClusterKey: "3.node1.1", State: "serving", Incarnation: 1, Redundant: true,
-				Process:    server.StatusProcess{Cores: 4},
-				Network:    server.StatusNetwork{ReceiveBuffer: 200 << 10, Dropped: 7},
-				Namespaces: []server.StatusNamespace{{Name: "orders", RF: 2, UsedPct: 40 + float64(n)/1e4, Capacity: "roomy", Reads: 1000 * n, Writes: 100 * n}},
-				Devices:    []server.StatusDevice{{Path: "orders.dev", State: "ok", Load: &server.StatusLoad{Reads: n, ReadUS: 100 * n}}}}
+				Process: server.StatusProcess{Cores: 4},
+				Network: server.StatusNetwork{ReceiveBuffer: 200 << 10, Dropped: 7},
+				Namespaces: []server.StatusNamespace{{Name: "orders",
+					RF: 2, UsedPct: 40 + float64(n)/1e4, Capacity: "roomy", Reads: 1000 * n, Writes: 100 * n}},
+				Devices: []server.StatusDevice{{Path: "orders.dev", State: "ok", Load: &server.StatusLoad{Reads: n, ReadUS: 100 * n}}}}
 			for k := range 3 {
 				s.Members = append(s.Members, server.StatusMember{Node: fmt.Sprintf("node%d", k+1), Up: true})
 			}
-			r.Looks = append(r.Looks, Look{Node: name, Addr: name + ":4300", At: at, Status: s, Trip: time.Millisecond,
-				Vitals: &server.Vitals{Node: name, Version: "v1", Revoked: "0", CPUS: float64(n) / 100, Links: []server.VitalsLink{{From: "node1", Sent: n, Heard: n}},
+			r.Responses = append(r.Responses, Response{Node: name, Addr: name + ":4300", At: at, Status: s, RoundTrip: time.Millisecond,
+				Vitals: &server.Vitals{Node: name, Version: "v1",
+					Revoked: "0", CPUS: float64(n) / 100,
+					Links:   []server.VitalsLink{{From: "node1", Sent: n, Heard: n}},
 					Hottest: []server.VitalsRecord{{Namespace: "orders", Digest: "00", Requests: 5, Samples: 500}}}})
 		}
 		return r
@@ -50,50 +53,54 @@ func TestAHealthyClusterHasNoFindings(t *testing.T) {
 
 // Each trouble is planted in one of the nodes, and named first.
 func TestPlantedTroubleIsNamedFirst(t *testing.T) {
-	for cause, plant := range map[string]func(before, now *Look){
-		"unavailable": func(_, l *Look) { l.Status.Namespaces[0].Unavailable = 3 },
-		"no-roster":   func(_, l *Look) { l.Status.Namespaces[0].Strong = &server.StatusStrong{Why: "no roster"} },
-		"no-majority": func(b, l *Look) {
-			l.Status.Namespaces[0].Strong = &server.StatusStrong{Why: "no majority: 1 of 3", Votes: 1, Needed: 2, Roster: &server.StatusRoster{Nodes: []string{"node2", "node8", "node9"}}}
+	for cause, plant := range map[string]func(before, now *Response){
+		"unavailable": func(_, l *Response) { l.Status.Namespaces[0].Unavailable = 3 },
+		"no-roster":   func(_, l *Response) { l.Status.Namespaces[0].Strong = &server.StatusStrong{Why: "no roster"} },
+		"no-majority": func(b, l *Response) {
+			l.Status.Namespaces[0].Strong = &server.StatusStrong{Why: "no majority: 1 of 3",
+				Votes: 1, Needed: 2, Roster: &server.StatusRoster{Nodes: []string{"node2", "node8", "node9"}}}
 			b.Status.Namespaces[0].Strong = l.Status.Namespaces[0].Strong
 		},
-		"last-vote": func(_, l *Look) {
-			l.Status.Namespaces[0].Strong = &server.StatusStrong{Open: true, Votes: 2, Needed: 2, Roster: &server.StatusRoster{Nodes: []string{"node1", "node2", "node9"}}}
+		"last-vote": func(_, l *Response) {
+			l.Status.Namespaces[0].Strong = &server.StatusStrong{Open: true, Votes: 2, Needed: 2,
+				Roster: &server.StatusRoster{Nodes: []string{"node1", "node2", "node9"}}}
 		},
-		"failed-device": func(_, l *Look) { l.Status.Devices[0].Error = "input/output error" },
-		"set-aside": func(_, l *Look) {
+		"failed-device": func(_, l *Response) { l.Status.Devices[0].Error = "input/output error" },
+		"set-aside": func(_, l *Response) {
 			l.Status.Namespaces[0].SetAside = []server.StatusSetAside{{Node: "node2", Addr: "node2:4300", Partitions: 3, Records: 9}}
 		},
-		"rolled-back": func(_, l *Look) {
+		"rolled-back": func(_, l *Response) {
 			l.Status.Namespaces[0].RolledBack, l.Status.Namespaces[0].Unavailable = []string{"node2"}, 3
 		},
-		"damaged-records":  func(_, l *Look) { l.Status.Devices[0].Corrupt = 1 },
-		"slow-device":      func(_, l *Look) { l.Status.Devices[0].Load.ReadUS += 100 * 20_000 },
-		"cpu":              func(_, l *Look) { l.Vitals.CPUWaitedS = 20 },
-		"broken-link":      func(_, l *Look) { l.Status.LinkFaults = []server.StatusLink{{From: "node2", To: "node1"}} },
-		"lossy-link":       func(_, l *Look) { l.Vitals.Links[0].Heard -= 10 },
-		"clocks":           func(_, l *Look) { l.Ahead = time.Second },
-		"hot-key":          func(_, l *Look) { l.Vitals.Hottest[0].Requests = 300 },
-		"revocations":      func(_, l *Look) { l.Vitals.Revoked = "1:ab" },
-		"certificate":      func(_, l *Look) { l.Status.CertEndsS = noon.Unix() + 20*86400 },
-		"revocation-file":  func(_, l *Look) { l.Status.RevocationError = "line 1" },
-		"uneven":           func(_, l *Look) { l.Status.Namespaces[0].UsedPct = 70 },
-		"nearly-full":      func(_, l *Look) { l.Status.Namespaces[0].Capacity, l.Status.Namespaces[0].UsedPct = "nearly full", 60 },
-		"full":             func(_, l *Look) { l.Status.Namespaces[0].StopWrites = true },
-		"open-files":       func(_, l *Look) { l.Status.Network.ExhaustedFileLimit = 1024 },
-		"connection-limit": func(_, l *Look) { l.Status.Network.RejectedConns++ },
-		"udp-buffers":      func(_, l *Look) { l.Status.Network.Dropped += 100 },
-		"excluded":         func(_, l *Look) { l.Status.Excluded = []string{"cluster-number is 1 here and 2 on node4"} },
-		"versions":         func(_, l *Look) { l.Vitals.Version = "v2" },
-		"namespaces":       func(_, l *Look) { l.Status.Namespaces[0].RF = 1 },
-		"under-replicated": func(_, l *Look) { l.Status.PartsLeft, l.Status.BytesLeft = 5, 1e6 },
-		"silent-node":      func(_, l *Look) { l.Status, l.Vitals, l.At = nil, nil, noon.Add(3*time.Second) },
-		"stopped-node":     func(_, l *Look) { l.Status, l.Vitals, l.At, l.Left = nil, nil, noon, true },
-		"not-serving":      func(b, l *Look) { b.Status.State, l.Status.State = "waiting", "waiting" },
-		"split":            func(b, l *Look) { b.Status.ClusterKey, l.Status.ClusterKey = "4.node2.1", "4.node2.1" },
+		"damaged-records": func(_, l *Response) { l.Status.Devices[0].Corrupt = 1 },
+		"slow-device":     func(_, l *Response) { l.Status.Devices[0].Load.ReadUS += 100 * 20_000 },
+		"cpu":             func(_, l *Response) { l.Vitals.CPUWaitedS = 20 },
+		"broken-link":     func(_, l *Response) { l.Status.LinkFaults = []server.StatusLink{{From: "node2", To: "node1"}} },
+		"lossy-link":      func(_, l *Response) { l.Vitals.Links[0].Heard -= 10 },
+		"clocks":          func(_, l *Response) { l.Ahead = time.Second },
+		"hot-key":         func(_, l *Response) { l.Vitals.Hottest[0].Requests = 300 },
+		"revocations":     func(_, l *Response) { l.Vitals.Revoked = "1:ab" },
+		"certificate":     func(_, l *Response) { l.Status.CertEndsS = noon.Unix() + 20*86400 },
+		"revocation-file": func(_, l *Response) { l.Status.RevocationError = "line 1" },
+		"uneven":          func(_, l *Response) { l.Status.Namespaces[0].UsedPct = 70 },
+		"nearly-full": func(_, l *Response) {
+			l.Status.Namespaces[0].Capacity, l.Status.Namespaces[0].UsedPct = "nearly full", 60
+		},
+		"full":             func(_, l *Response) { l.Status.Namespaces[0].StopWrites = true },
+		"open-files":       func(_, l *Response) { l.Status.Network.ExhaustedFileLimit = 1024 },
+		"connection-limit": func(_, l *Response) { l.Status.Network.RejectedConns++ },
+		"udp-buffers":      func(_, l *Response) { l.Status.Network.Dropped += 100 },
+		"excluded":         func(_, l *Response) { l.Status.Excluded = []string{"cluster-number is 1 here and 2 on node4"} },
+		"versions":         func(_, l *Response) { l.Vitals.Version = "v2" },
+		"namespaces":       func(_, l *Response) { l.Status.Namespaces[0].RF = 1 },
+		"under-replicated": func(_, l *Response) { l.Status.PartsLeft, l.Status.BytesLeft = 5, 1e6 },
+		"silent-node":      func(_, l *Response) { l.Status, l.Vitals, l.At = nil, nil, noon.Add(3*time.Second) },
+		"stopped-node":     func(_, l *Response) { l.Status, l.Vitals, l.At, l.Left = nil, nil, noon, true },
+		"not-serving":      func(b, l *Response) { b.Status.State, l.Status.State = "waiting", "waiting" },
+		"split":            func(b, l *Response) { b.Status.ClusterKey, l.Status.ClusterKey = "4.node2.1", "4.node2.1" },
 	} {
 		before, now := rounds()
-		plant(&before.Looks[1], &now.Looks[1])
+		plant(&before.Responses[1], &now.Responses[1])
 		c := Examine(before, now)
 		if len(c.Findings) == 0 || c.Findings[0].Cause != cause || c.Findings[0].Next == "" || c.Findings[0].Urgency == "" {
 			t.Errorf("%s: %+v", cause, c.Findings)
@@ -107,8 +114,8 @@ func TestPlantedTroubleIsNamedFirst(t *testing.T) {
 
 func TestTheDateWhenANodeIsFullIsTold(t *testing.T) {
 	before, now := rounds()
-	l := &now.Looks[0]
-	before.Looks[0].Status.Namespaces[0].FilledPct = 89.9999
+	l := &now.Responses[0]
+	before.Responses[0].Status.Namespaces[0].FilledPct = 89.9999
 	l.Status.Namespaces[0].FilledPct, l.Status.Namespaces[0].Capacity = 90, "nearly full"
 	f := Examine(before, now).Findings[0]
 	if want := "writes stop on 8 January 2026, 06:53 UTC"; !strings.Contains(f.Evidence, want) { // 10 points at 0.0001 in 5 s
@@ -118,7 +125,7 @@ func TestTheDateWhenANodeIsFullIsTold(t *testing.T) {
 
 func TestAnExpiredCertificateIsUrgent(t *testing.T) {
 	before, now := rounds()
-	now.Looks[1].Status.CertEndsS = now.At.Unix() - 1
+	now.Responses[1].Status.CertEndsS = now.At.Unix() - 1
 	if f := Examine(before, now).Findings[0]; f.Urgency != "now" || !strings.Contains(f.Text, "expired on") {
 		t.Errorf("%+v", f)
 	}
@@ -126,7 +133,7 @@ func TestAnExpiredCertificateIsUrgent(t *testing.T) {
 
 func TestARevokedNodeIsNotBlamedOnTheNetwork(t *testing.T) {
 	before, now := rounds()
-	for _, s := range []*server.Status{before.Looks[1].Status, now.Looks[1].Status} {
+	for _, s := range []*server.Status{before.Responses[1].Status, now.Responses[1].Status} {
 		s.State, s.ClusterKey, s.LinkFaults = "revoked", "1.node2.1", []server.StatusLink{{From: "node2", To: "node1"}}
 	}
 	if list := Examine(before, now).Findings; len(list) != 1 || !strings.Contains(list[0].Text, "its certificate is revoked") {

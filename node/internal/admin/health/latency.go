@@ -12,8 +12,8 @@ type Latency struct {
 }
 
 // add adds the requests that one process sampled between two responses.
-func (h *Latency) add(was, now *Look) {
-	if spent(was, now) <= 0 || len(now.Status.LatencyBoundsUS) == 0 || len(was.Status.Namespaces) != len(now.Status.Namespaces) {
+func (h *Latency) add(was, now *Response) {
+	if secondsBetween(was, now) <= 0 || len(now.Status.LatencyBoundsUS) == 0 || len(was.Status.Namespaces) != len(now.Status.Namespaces) {
 		return
 	}
 	if h.BoundsUS == nil {

@@ -9,12 +9,13 @@ import (
 )
 
 func TestLatencyAddsTheNewSamplesOfAllNodes(t *testing.T) {
-	look := func(node string, second int64, incarnation uint64, reads ...uint64) Look {
-		return Look{Node: node, At: time.Unix(second, 0), Status: &server.Status{Incarnation: incarnation, LatencyBoundsUS: []int64{100},
-			Namespaces: []server.StatusNamespace{{ReadHistogram: server.StatusHistogram{Counts: reads}}}}}
+	look := func(node string, second int64, incarnation uint64, reads ...uint64) Response {
+		return Response{Node: node, At: time.Unix(second, 0),
+			Status: &server.Status{Incarnation: incarnation, LatencyBoundsUS: []int64{100},
+				Namespaces: []server.StatusNamespace{{ReadHistogram: server.StatusHistogram{Counts: reads}}}}}
 	}
-	before := Round{Looks: []Look{look("node1", 1, 1, 10, 1), look("node2", 1, 1, 20, 0), look("node3", 1, 1, 5, 5)}}
-	now := Round{Looks: []Look{look("node1", 2, 1, 13, 2), look("node2", 2, 1, 24, 0), look("node3", 2, 2, 90, 90)}} // node3 has restarted
+	before := Round{Responses: []Response{look("node1", 1, 1, 10, 1), look("node2", 1, 1, 20, 0), look("node3", 1, 1, 5, 5)}}
+	now := Round{Responses: []Response{look("node1", 2, 1, 13, 2), look("node2", 2, 1, 24, 0), look("node3", 2, 2, 90, 90)}} // node3 has restarted
 	if got, want := Examine(before, now).Latency.Reads, []uint64{7, 1}; !slices.Equal(got, want) {
 		t.Errorf("reads %v, want %v", got, want)
 	}

@@ -29,9 +29,9 @@ var stateFaults = map[string]stateFault{
 
 // inService yields the responses of the nodes that have no stateFault. The others report the view
 // and the partitions as they were when the fault began.
-func (r *Round) inService() iter.Seq[*Look] {
-	return func(yield func(*Look) bool) {
-		for l := range r.answers() {
+func (r *Round) inService() iter.Seq[*Response] {
+	return func(yield func(*Response) bool) {
+		for l := range r.responding() {
 			if _, faulty := stateFaults[l.Status.State]; !faulty && !yield(l) {
 				return
 			}
@@ -42,7 +42,7 @@ func (r *Round) inService() iter.Seq[*Look] {
 // outOfService finds the nodes that have a stateFault. If clocks dispute each other, the one that
 // is furthest from this machine's clock comes first.
 func outOfService(_, now *Round) (list []Finding) {
-	looks := slices.SortedStableFunc(now.answers(), func(a, b *Look) int {
+	looks := slices.SortedStableFunc(now.responding(), func(a, b *Response) int {
 		return cmp.Compare(b.Ahead.Abs().Truncate(time.Second), a.Ahead.Abs().Truncate(time.Second))
 	})
 	for _, l := range looks {
@@ -54,8 +54,16 @@ func outOfService(_, now *Round) (list []Finding) {
 			fault.why = "its clock disagrees with others, and is " + describeOffset(l.Ahead.Round(time.Second)) + " this machine's"
 			fault.remedy = "correct the clock that is wrong, and run an NTP client on every machine"
 		}
-		list = append(list, Finding{weight: 90, layer: layerNode, nodes: []string{l.Node}, Cause: "not-serving", Node: l.Node,
-			Text: l.Node + " is running but not serving: " + fault.why, Evidence: l.Status.Problem, Next: fault.remedy})
+		list = append(list, Finding{
+			weight:   90,
+			layer:    layerNode,
+			nodes:    []string{l.Node},
+			Cause:    "not-serving",
+			Node:     l.Node,
+			Text:     l.Node + " is running but not serving: " + fault.why,
+			Evidence: l.Status.Problem,
+			Next:     fault.remedy,
+		})
 	}
 	return list
 }
@@ -71,9 +79,16 @@ func describeOffset(ahead time.Duration) string {
 func hungDataDirs(_, now *Round) (list []Finding) {
 	for l := range now.inService() {
 		if l.Status.DataDirError != "" {
-			list = append(list, Finding{weight: 90, layer: layerNode, nodes: []string{l.Node}, Cause: "data-dir", Node: l.Node,
-				Text: "the data-dir of " + l.Node + " does not respond", Evidence: l.Status.DataDirError,
-				Next: "repair the file system of data-dir; otherwise the node stops serving at the next view change"})
+			list = append(list, Finding{
+				weight:   90,
+				layer:    layerNode,
+				nodes:    []string{l.Node},
+				Cause:    "data-dir",
+				Node:     l.Node,
+				Text:     "the data-dir of " + l.Node + " does not respond",
+				Evidence: l.Status.DataDirError,
+				Next:     "repair the file system of data-dir; otherwise the node stops serving at the next view change",
+			})
 		}
 	}
 	return list
@@ -85,10 +100,16 @@ func duplicateIDs(_, now *Round) (list []Finding) {
 	for x := range now.heartbeats() {
 		if x.Duplicates[0] != "" && !seen[x.From] {
 			seen[x.From] = true
-			list = append(list, Finding{weight: 90, layer: layerNode, nodes: []string{x.From}, Cause: "duplicate-id", Node: x.From,
+			list = append(list, Finding{
+				weight:   90,
+				layer:    layerNode,
+				nodes:    []string{x.From},
+				Cause:    "duplicate-id",
+				Node:     x.From,
 				Text:     "two processes use the node ID of " + x.From,
 				Evidence: "both sent heartbeats in the last minute, from " + strings.Join(x.Duplicates[:], " and "),
-				Next:     stateFaults["duplicate"].remedy + "; the process that started later exits"})
+				Next:     stateFaults["duplicate"].remedy + "; the process that started later exits",
+			})
 		}
 	}
 	return list
@@ -101,9 +122,16 @@ func rejectedNodes(_, now *Round) (list []Finding) {
 		for _, node := range slices.Sorted(maps.Keys(l.Status.Rejected)) {
 			if !seen[node] && now.of(node) == nil {
 				seen[node] = true
-				list = append(list, Finding{weight: 90, layer: layerNode, nodes: []string{node}, Cause: "rejected-node", Node: node,
-					Text: node + " cannot join the cluster, and has exited", Evidence: l.Node + " reports: " + l.Status.Rejected[node],
-					Next: "resolve the conflict, which the node's log describes, and start it again"})
+				list = append(list, Finding{
+					weight:   90,
+					layer:    layerNode,
+					nodes:    []string{node},
+					Cause:    "rejected-node",
+					Node:     node,
+					Text:     node + " cannot join the cluster, and has exited",
+					Evidence: l.Node + " reports: " + l.Status.Rejected[node],
+					Next:     "resolve the conflict, which the node's log describes, and start it again",
+				})
 			}
 		}
 	}
@@ -113,7 +141,7 @@ func rejectedNodes(_, now *Round) (list []Finding) {
 // heartbeats yields each node's record of the heartbeats from each other node.
 func (r *Round) heartbeats() iter.Seq[*server.VitalsLink] {
 	return func(yield func(*server.VitalsLink) bool) {
-		for l := range r.answers() {
+		for l := range r.responding() {
 			for i := 0; l.Vitals != nil && i < len(l.Vitals.Links); i++ {
 				if !yield(&l.Vitals.Links[i]) {
 					return
@@ -144,10 +172,10 @@ const (
 	wrongClockOffset = 5 * time.Second
 )
 
-// silent finds the nodes that did not respond.
-func silent(before, now *Round) (list []Finding) {
-	for i := range now.Looks {
-		if l := &now.Looks[i]; l.Status == nil && now.At.Sub(l.At) >= silence {
+// silentNodes finds the nodes that did not respond.
+func silentNodes(before, now *Round) (list []Finding) {
+	for i := range now.Responses {
+		if l := &now.Responses[i]; l.Status == nil && now.At.Sub(l.At) >= silence {
 			list = append(list, describeSilence(before, now, l))
 		}
 	}
@@ -156,18 +184,26 @@ func silent(before, now *Round) (list []Finding) {
 
 // describeSilence uses the heartbeats that other nodes receive to distinguish a node that is down
 // from one that only this machine cannot connect to.
-func describeSilence(before, now *Round, l *Look) Finding {
+func describeSilence(before, now *Round, l *Response) Finding {
 	gone := now.At.Sub(l.At)
-	f := Finding{weight: 93, layer: layerAbsent, nodes: []string{l.Node}, Cause: "silent-node", Node: l.Node,
-		Text: l.Node + " does not respond", Evidence: "it last responded " + ago(gone),
-		Next: "check the node's process and log, the machine " + l.Addr + ", and the network to it"}
+	f := Finding{
+		weight:   93,
+		layer:    layerAbsent,
+		nodes:    []string{l.Node},
+		Cause:    "silent-node",
+		Node:     l.Node,
+		Text:     l.Node + " does not respond",
+		Evidence: "it last responded " + ago(gone),
+		Next:     "check the node's process and log, the machine " + l.Addr + ", and the network to it",
+	}
 	beat := now.lastHeartbeat(l.Node)
 	switch {
 	case l.Left:
 		f.weight, f.Cause, f.Text = 20, "stopped-node", l.Node+" was stopped"
 		f.Evidence, f.Next = "it shut down cleanly "+ago(gone), "start it again when its machine is ready"
 	case !now.isRunning(l), before.of(l.Node) != nil: // its last heartbeats may still be recent
-	case beat.Withdrawn && math.Abs(beat.ClockOffsetS) >= wrongClockOffset.Seconds(): // it may take all certificates for invalid
+	case beat.Withdrawn && math.Abs(beat.ClockOffsetS) >= wrongClockOffset.Seconds():
+		// With a wrong clock, the node may consider all certificates invalid.
 		offset := time.Duration(beat.ClockOffsetS) * time.Second
 		f.layer, f.Cause, f.Text = layerNode, "not-serving", l.Node+" is running but not serving: its clock is wrong"
 		f.Evidence, f.Next = "its heartbeats show a clock that is "+describeOffset(offset)+" another node's", clockRemedy
@@ -175,7 +211,7 @@ func describeSilence(before, now *Round, l *Look) Finding {
 		f.layer, f.Text = layerNode, l.Node+" is running, but does not respond to this machine"
 		f.Evidence = "other nodes receive its heartbeats"
 		f.Next = "check the firewalls between this machine and " + l.Addr + ", and the node's log for certificate errors"
-		if now.isMemberEverywhere(l.Node) { // it explains nothing in the cluster
+		if now.isMemberEverywhere(l.Node) { // the fault explains no other finding
 			f.layer = layerNone
 		}
 	}
@@ -183,7 +219,7 @@ func describeSilence(before, now *Round, l *Look) Finding {
 }
 
 // isRunning reports whether a node responded, or other nodes still receive its heartbeats.
-func (r *Round) isRunning(l *Look) bool {
+func (r *Round) isRunning(l *Response) bool {
 	if l.Status != nil {
 		return true
 	}
@@ -211,12 +247,12 @@ func ago(d time.Duration) string {
 	return d.Round(time.Second).String() + " ago"
 }
 
-// apart finds running nodes that disagree about the members. The finding is about the nodes
+// networkPartitions finds running nodes that disagree about the members. The finding is about the nodes
 // outside the largest group.
-func apart(before, now *Round) []Finding {
+func networkPartitions(before, now *Round) []Finding {
 	views := map[string][]string{}
 	for l := range now.inService() {
-		if was := before.of(l.Node); was != nil && was.Status.ClusterKey == l.Status.ClusterKey { // not just being changed
+		if was := before.of(l.Node); was != nil && was.Status.ClusterKey == l.Status.ClusterKey { // the view is stable
 			views[l.Status.ClusterKey] = append(views[l.Status.ClusterKey], l.Node)
 		}
 	}
@@ -224,9 +260,15 @@ func apart(before, now *Round) []Finding {
 		return nil
 	}
 	groups := slices.SortedFunc(maps.Values(views), func(a, b []string) int { return cmp.Or(len(b)-len(a), slices.Compare(a, b)) })
-	return []Finding{{weight: 92, layer: layerView, nodes: slices.Concat(groups[1:]...), Cause: "split",
+	return []Finding{{
+		weight:   92,
+		layer:    layerView,
+		nodes:    slices.Concat(groups[1:]...),
+		Cause:    "split",
 		Text:     "network partition: the nodes disagree about the cluster's membership",
-		Evidence: sides(views, " and ", "; separated from "), Next: "check the network between them; the sides rejoin automatically"}}
+		Evidence: joinGroups(views, " and ", "; separated from "),
+		Next:     "check the network between them; the sides rejoin automatically",
+	}}
 }
 
 // waitsForOthers explains the states in which a node needs the other nodes before it can serve.
@@ -243,23 +285,36 @@ func notServing(before, now *Round) (list []Finding) {
 		if s.State == "serving" || s.State == "leaving" || was == nil || was.Status.State != s.State {
 			continue
 		}
-		list = append(list, Finding{weight: 90, layer: layerView, nodes: []string{l.Node}, Cause: "not-serving", Node: l.Node,
+		list = append(list, Finding{
+			weight:   90,
+			layer:    layerView,
+			nodes:    []string{l.Node},
+			Cause:    "not-serving",
+			Node:     l.Node,
 			Text:     l.Node + " is running but not serving: " + cmp.Or(waitsForOthers[s.State], s.State),
-			Evidence: cmp.Or(s.Problem, "its state is "+s.State), Next: "headroom-node status --addr " + l.Addr})
+			Evidence: cmp.Or(s.Problem, "its state is "+s.State),
+			Next:     "headroom-node status --addr " + l.Addr,
+		})
 	}
 	return list
 }
 
-// links finds broken links between running nodes.
-func links(_, now *Round) (list []Finding) {
+// brokenLinks finds broken links between running nodes.
+func brokenLinks(_, now *Round) (list []Finding) {
 	seen := map[server.StatusLink]bool{}
 	for l := range now.inService() {
 		for _, f := range l.Status.LinkFaults {
 			if !seen[f] && !now.isBlocked(f.From, f.To) {
 				seen[f] = true
-				list = append(list, Finding{weight: 91, layer: layerLink, nodes: []string{f.From, f.To}, Cause: "broken-link", Node: f.From,
-					Text: fmt.Sprintf("%s receives no heartbeats from %s, although both are running", f.From, f.To),
-					Next: "check the firewalls, routes and network cards between the two: UDP must pass in both directions"})
+				list = append(list, Finding{
+					weight: 91,
+					layer:  layerLink,
+					nodes:  []string{f.From, f.To},
+					Cause:  "broken-link",
+					Node:   f.From,
+					Text:   fmt.Sprintf("%s receives no heartbeats from %s, although both are running", f.From, f.To),
+					Next:   "check the firewalls, routes and network cards between the two: UDP must pass in both directions",
+				})
 			}
 		}
 	}

@@ -11,7 +11,7 @@ import (
 // mute removes the responses of node3, which last responded some time ago.
 func mute(before, now *Round, ago time.Duration) {
 	for _, r := range []*Round{before, now} {
-		r.Looks[2] = Look{Node: "node3", At: now.At.Add(-ago)}
+		r.Responses[2] = Response{Node: "node3", At: now.At.Add(-ago)}
 	}
 }
 
@@ -19,12 +19,12 @@ func TestReviveIsMentionedOnlyAfterALongAbsence(t *testing.T) {
 	for ago, want := range map[time.Duration]bool{time.Minute: false, time.Hour: true} {
 		before, now := rounds()
 		mute(&before, &now, ago)
-		now.Looks[0].Status.Namespaces[0].Unavailable = 5
+		now.Responses[0].Status.Namespaces[0].Unavailable = 5
 		list := Examine(before, now).Findings
 		if len(list) != 2 || list[0].Cause != "silent-node" || strings.Contains(list[1].Next, "revive") != want {
 			t.Errorf("after %v: %+v", ago, list)
 		}
-		now.Looks[0].Status.Namespaces[0].RolledBack = []string{"node1"}
+		now.Responses[0].Status.Namespaces[0].RolledBack = []string{"node1"}
 		if f := Examine(before, now).Findings[1]; f.Cause != "rolled-back" || strings.Contains(f.Next, "revive") != want {
 			t.Errorf("with a rolled-back node, after %v: %+v", ago, f)
 		}
@@ -36,7 +36,7 @@ func TestReviveIsMentionedOnlyAfterALongAbsence(t *testing.T) {
 func TestFormerMembersAreNamedInsteadOfRevive(t *testing.T) {
 	for seconds, wantRevive := range map[float64]bool{30: false, 3600: true} {
 		before, now := rounds()
-		s := now.Looks[0].Status
+		s := now.Responses[0].Status
 		s.Namespaces[0].Unavailable, s.AbsentS = 5, map[string]float64{"node7": seconds, "node8": seconds}
 		f := Examine(before, now).Findings[0]
 		if !strings.HasPrefix(f.Next, "start node7, node8") || strings.Contains(f.Next, "revive") != wantRevive {
@@ -48,7 +48,7 @@ func TestFormerMembersAreNamedInsteadOfRevive(t *testing.T) {
 func TestAWrongClockIsFoundInTheHeartbeatsOfANodeThatDoesNotRespond(t *testing.T) {
 	before, now := rounds()
 	mute(&before, &now, time.Minute)
-	l := &now.Looks[0]
+	l := &now.Responses[0]
 	l.Vitals.Links = append(l.Vitals.Links, server.VitalsLink{From: "node3", SilentS: 0.1, Withdrawn: true, ClockOffsetS: -3600})
 	l.Status.LinkFaults = []server.StatusLink{{From: "node1", To: "node3"}}
 	list := Examine(before, now).Findings
@@ -59,7 +59,7 @@ func TestAWrongClockIsFoundInTheHeartbeatsOfANodeThatDoesNotRespond(t *testing.T
 
 func TestAClockThatIsBehindIsBlamed(t *testing.T) {
 	before, now := rounds()
-	now.Looks[1].Ahead = -time.Second
+	now.Responses[1].Ahead = -time.Second
 	if list := Examine(before, now).Findings; len(list) != 1 || list[0].Node != "node2" {
 		t.Errorf("%+v", list)
 	}
@@ -67,8 +67,8 @@ func TestAClockThatIsBehindIsBlamed(t *testing.T) {
 
 func TestAFaultHidesNoUnrelatedFault(t *testing.T) {
 	before, now := rounds()
-	now.Looks[2].Status.State = "wrong-clock"
-	now.Looks[0].Status.LinkFaults = []server.StatusLink{{From: "node1", To: "node2"}}
+	now.Responses[2].Status.State = "wrong-clock"
+	now.Responses[0].Status.LinkFaults = []server.StatusLink{{From: "node1", To: "node2"}}
 	if list := Examine(before, now).Findings; len(list) != 2 || list[0].Node != "node3" || list[1].Cause != "broken-link" {
 		t.Errorf("%+v", list)
 	}
@@ -77,8 +77,8 @@ func TestAFaultHidesNoUnrelatedFault(t *testing.T) {
 func TestNoFirstRosterIsAdvisedWhileANodeKnowsOne(t *testing.T) {
 	before, now := rounds()
 	roster := &server.StatusRoster{Nodes: []string{"node1"}}
-	now.Looks[0].Status.Namespaces[0].Strong = &server.StatusStrong{Open: true, Votes: 1, Needed: 1, Roster: roster}
-	now.Looks[1].Status.Namespaces[0].Strong = &server.StatusStrong{Why: "no roster"}
+	now.Responses[0].Status.Namespaces[0].Strong = &server.StatusStrong{Open: true, Votes: 1, Needed: 1, Roster: roster}
+	now.Responses[1].Status.Namespaces[0].Strong = &server.StatusStrong{Why: "no roster"}
 	if list := Examine(before, now).Findings; len(list) != 0 {
 		t.Errorf("%+v", list)
 	}

@@ -1,7 +1,7 @@
 // Package pod prepares a node's Kubernetes pod, in the init container of the Helm chart. It
 // issues the node's certificate and derives its rack from the zone of its machine.
 //
-// The invariant to know: the output holds neither the key of the certificate authority nor the
+// Invariant: the output holds neither the key of the certificate authority nor the
 // service account's token. The node's container mounts only the output.
 //
 // Start reading at Prepare.
@@ -41,7 +41,7 @@ const (
 
 // Config describes one pod of a StatefulSet.
 type Config struct {
-	Name        string // of the pod; it ends in the ordinal
+	Name        string // name of the pod, which ends in its ordinal
 	CA          string // directory of the certificate authority
 	Credentials string // directory to create
 	// Config is the configuration file of all nodes. Out becomes a copy of it, with the rack.
@@ -71,7 +71,8 @@ func Prepare(ctx context.Context, c Config) (id cluster.NodeID, rack int, err er
 			return 0, 0, fmt.Errorf("read the zone of machine %s: %w", c.Machine, err)
 		}
 		if rack = slices.Index(c.Zones, zone) + 1; rack == 0 {
-			return 0, 0, fmt.Errorf("machine %s has the label %s=%q, want one of %s", c.Machine, ZoneLabel, zone, strings.Join(c.Zones, ", "))
+			return 0, 0, fmt.Errorf("machine %s has the label %s=%q, want one of %s",
+				c.Machine, ZoneLabel, zone, strings.Join(c.Zones, ", "))
 		}
 		text = fmt.Appendf(text, "\nrack: %d\n", rack)
 	}
@@ -102,7 +103,10 @@ func (c *Config) zone(ctx context.Context) (string, error) {
 		return "", err
 	}
 	req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
-	client := http.Client{Timeout: apiTimeout, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true}}
+	client := http.Client{
+		Timeout:   apiTimeout,
+		Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true},
+	}
 	resp, err := client.Do(req)
 	if err != nil {
 		return "", err

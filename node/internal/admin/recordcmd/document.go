@@ -19,11 +19,11 @@ import (
 // Format names the document of one record.
 const Format = "headroom-record/1"
 
-// document is a record as get and scan print it, one a line, and put reads it.
+// document is the JSON form of a record. get and scan print one per line, and put reads them.
 type document struct {
 	Format     string           `json:"format"`
 	Set        string           `json:"set"`
-	Key        *value           `json:"key,omitempty"` // if it is known: a scan finds only keys that were stored
+	Key        *value           `json:"key,omitempty"` // nil if unknown; a scan returns only stored keys
 	Digest     string           `json:"digest"`
 	Generation uint16           `json:"generation"`
 	Expires    *time.Time       `json:"expires"` // null: never
@@ -48,7 +48,14 @@ func (n *rawName) UnmarshalText(text []byte) error {
 }
 
 func describe(r *client.Record) *document {
-	d := &document{Format: Format, Set: r.Set, Digest: hex.EncodeToString(r.Digest[:]), Generation: r.Generation, Bins: map[string]value{}, RawBins: map[rawName]value{}}
+	d := &document{
+		Format:     Format,
+		Set:        r.Set,
+		Digest:     hex.EncodeToString(r.Digest[:]),
+		Generation: r.Generation,
+		Bins:       map[string]value{},
+		RawBins:    map[rawName]value{},
+	}
 	if !utf8.ValidString(r.Set) {
 		d.Set, d.RawSet = "", []byte(r.Set)
 	}
@@ -134,7 +141,7 @@ func (d *document) bins() []record.Bin {
 	return list
 }
 
-// ttl says how long the record still lives, and whether it does.
+// ttl returns the record's remaining lifetime, and whether it has not expired.
 func (d *document) ttl(now time.Time) (left time.Duration, lives bool) {
 	if d.Expires == nil {
 		return 0, true

@@ -88,9 +88,9 @@ func (p *put) write(ctx context.Context, db *client.Client, object []byte) (wrot
 // splitter cuts a stream into JSON objects, however they are laid out: one or several on a
 // line, indented over many lines, or as the items of arrays.
 type splitter struct {
-	line    int  // of the last object or error, counted from 0
-	pending int  // line breaks inside the last object
-	inArray bool // between the brackets of an array of objects
+	line    int  // the line of the last object or error, counted from 0
+	pending int  // the number of line breaks inside the last object
+	inArray bool // whether the position is inside an array of objects
 }
 
 // next is a bufio.SplitFunc.
@@ -135,7 +135,8 @@ func objectLength(b []byte) int {
 		case c == '{':
 			depth++
 		case c == '}':
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				return i + 1
 			}
 		}

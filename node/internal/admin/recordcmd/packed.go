@@ -20,9 +20,9 @@ var (
 
 // tree is a value whose lists and maps are decoded.
 type tree struct {
-	leaf  record.Value // if kind is KindNone
+	leaf  record.Value // the value, if kind is KindNone
 	kind  record.Kind  // KindList, KindMap or KindNone
-	items []tree       // of a list; of a map, keys and values alternate
+	items []tree       // the elements of a list, or the alternating keys and values of a map
 }
 
 // Aerospike clients write strings, bytes and GeoJSON inside a list or map as MessagePack
@@ -187,7 +187,8 @@ func (u *unpacker) items(kind record.Kind, n uint64, depth int) tree {
 	if n > 0 && len(u.rest) > 0 && u.rest[0] == 0xc7 { // the order marker: an extension as the first item or key
 		u.take(1)
 		u.take(u.uint(1) + 1)
-		if n--; kind == record.KindMap {
+		n--
+		if kind == record.KindMap {
 			u.take(1) // its value, nil
 			n--
 		}

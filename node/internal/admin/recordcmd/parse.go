@@ -61,7 +61,8 @@ func parseTree(d *json.Decoder, depth int) (t tree, err error) {
 		if depth > 3*maxDepth+1 {
 			return t, errDepth
 		}
-		if t.kind = record.KindList; x == '{' {
+		t.kind = record.KindList
+		if x == '{' {
 			t.kind = record.KindMap
 		}
 		for d.More() {

@@ -51,22 +51,22 @@ headroom-node scan > all.jsonl`, Make: scanVerb},
 	}
 }
 
-// place says where records are.
-type place struct {
+// location holds the flags that select a node, a namespace and a set.
+type location struct {
 	*adminclient.Flags
 	namespace, set string
 }
 
-func placeFlags(f *pflag.FlagSet) *place {
-	p := &place{}
+func locationFlags(f *pflag.FlagSet) *location {
+	p := &location{}
 	f.StringVar(&p.namespace, "namespace", client.DefaultNamespace, "`NAME` of the namespace")
 	f.StringVar(&p.set, "set", "", "`NAME` of the set")
 	p.Flags = adminclient.New(f)
 	return p
 }
 
-// key reads KEY.
-func (p *place) key(arg string) (client.Key, error) {
+// key parses the argument KEY.
+func (p *location) key(arg string) (client.Key, error) {
 	if digits, ok := strings.CutPrefix(arg, "digest:"); ok {
 		k, err := digestKey(p.set, digits)
 		return k, command.Usage(err)
@@ -79,8 +79,8 @@ func (p *place) key(arg string) (client.Key, error) {
 	return k, command.Usage(err)
 }
 
-// one carries out f on the record of the first argument.
-func (p *place) one(ctx context.Context, c *command.Call, f func(*client.Client, client.Key) error) error {
+// withRecord calls f with a client and the key in the first argument.
+func (p *location) withRecord(ctx context.Context, c *command.Call, f func(*client.Client, client.Key) error) error {
 	k, err := p.key(c.Args[0])
 	if err != nil {
 		return err
@@ -98,9 +98,9 @@ func (p *place) one(ctx context.Context, c *command.Call, f func(*client.Client,
 }
 
 func getVerb(f *pflag.FlagSet) command.Run {
-	p := placeFlags(f)
+	p := locationFlags(f)
 	return func(ctx context.Context, c *command.Call) error {
-		return p.one(ctx, c, func(db *client.Client, k client.Key) error {
+		return p.withRecord(ctx, c, func(db *client.Client, k client.Key) error {
 			r, err := read(ctx, db, k)
 			if err != nil {
 				return err
@@ -112,8 +112,7 @@ func getVerb(f *pflag.FlagSet) command.Run {
 
 var errFound = errors.New("found")
 
-// read gets a record. A digest alone does not tell the record's set and key, and a scan
-// finds them.
+// read gets a record. For a bare digest it uses a scan, which also returns the set and the key.
 func read(ctx context.Context, db *client.Client, k client.Key) (r client.Record, err error) {
 	if !k.Value.IsNil() {
 		return db.Get(ctx, k)
@@ -144,9 +143,9 @@ func printRecord(w io.Writer, r *client.Record) error {
 }
 
 func deleteVerb(f *pflag.FlagSet) command.Run {
-	p := placeFlags(f)
+	p := locationFlags(f)
 	return func(ctx context.Context, c *command.Call) error {
-		return p.one(ctx, c, func(db *client.Client, k client.Key) error {
+		return p.withRecord(ctx, c, func(db *client.Client, k client.Key) error {
 			err := db.Delete(ctx, k)
 			if err == nil {
 				_, err = fmt.Fprintln(c.Out, "deleted")
@@ -156,11 +155,11 @@ func deleteVerb(f *pflag.FlagSet) command.Run {
 	}
 }
 
-// scanStep is how many partitions are read between two rests.
+// scanStep is the number of partitions that are read between two pauses.
 const scanStep = 16
 
 func scanVerb(f *pflag.FlagSet) command.Run {
-	p := placeFlags(f)
+	p := locationFlags(f)
 	limit := 0
 	command.Count(f, &limit, "limit", "maximum number of records (default: all)")
 	rate := adminclient.RateFlag(f)
@@ -180,15 +179,20 @@ func scanVerb(f *pflag.FlagSet) command.Run {
 		if err = errors.Join(err, out.Flush()); err != nil {
 			return err
 		}
-		return adminclient.Damaged(c.Err, int64(len(damaged)), damaged)
+		return adminclient.ReportCorrupt(c.Err, int64(len(damaged)), damaged)
 	}
 }
 
-// scan prints the records of the set, at most limit unless that is zero. damaged are those
-// that it came by and no node can read.
-func (p *place) scan(ctx context.Context, db *client.Client, out io.Writer, limit int, pace *adminclient.Pace) (damaged []record.Digest, err error) {
+// scan prints the records of the set, at most limit unless that is zero. It returns the records
+// that it skipped because no node can read them.
+func (p *location) scan(
+	ctx context.Context, db *client.Client, out io.Writer, limit int, pace *adminclient.Pace,
+) (damaged []record.Digest, err error) {
 	seen := 0
-	note := func(r client.Record) error { damaged = append(damaged, r.Digest); return nil }
+	note := func(r client.Record) error {
+		damaged = append(damaged, r.Digest)
+		return nil
+	}
 	for first := 0; first < cluster.Partitions && (limit == 0 || seen < limit); first += scanStep {
 		asked, bytes := time.Now(), 0
 		err := db.Scan(ctx, p.set, func(r client.Record) error {
@@ -213,9 +217,9 @@ func (p *place) scan(ctx context.Context, db *client.Client, out io.Writer, limi
 	return damaged, err
 }
 
-// put is what the command line of put says.
+// put holds the flags of the subcommand put.
 type put struct {
-	*place
+	*location
 	flags *pflag.FlagSet
 	ttl   string
 	from  string
@@ -224,7 +228,7 @@ type put struct {
 }
 
 func putVerb(f *pflag.FlagSet) command.Run {
-	p := &put{place: placeFlags(f), flags: f, gen: -1}
+	p := &put{location: locationFlags(f), flags: f, gen: -1}
 	f.StringVar(&p.ttl, "ttl", "", "time to live: a `DURATION`, or never (default: the namespace's default-ttl; with --merge, unchanged)")
 	f.BoolVar(&p.merge, "merge", false, "change only the given bins and keep the others")
 	command.Count(f, &p.gen, "generation", "write only if the record has this generation; 0 writes only if the record does not exist")
@@ -258,12 +262,12 @@ func (p *put) run(ctx context.Context, c *command.Call) error {
 		}
 		bins = append(bins, record.Bin{Name: name, Value: v})
 	}
-	return p.one(ctx, c, func(db *client.Client, k client.Key) error {
+	return p.withRecord(ctx, c, func(db *client.Client, k client.Key) error {
 		if k.Value.IsNil() && !p.merge {
 			return command.Usagef("put digest:… needs --merge, because a new record needs its set and key")
 		}
 		if p.merge {
-			_, err = db.Operate(ctx, k, writes(bins), opts...)
+			_, err = db.Operate(ctx, k, writeOps(bins), opts...)
 		} else {
 			err = db.Put(ctx, k, bins, opts...)
 		}
@@ -274,8 +278,8 @@ func (p *put) run(ctx context.Context, c *command.Call) error {
 	})
 }
 
-// writes are the operations that set the bins and leave others.
-func writes(bins []record.Bin) []record.Op {
+// writeOps returns the operations that set the given bins and keep all others.
+func writeOps(bins []record.Bin) []record.Op {
 	ops := make([]record.Op, len(bins))
 	for i, b := range bins {
 		ops[i] = record.Op{Kind: record.OpWrite, Bin: b.Name, Value: b.Value}

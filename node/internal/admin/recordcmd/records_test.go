@@ -23,7 +23,8 @@ func caller(t *testing.T) func(code int, want, line string, args ...string) stri
 	return f
 }
 
-func callerOn(t *testing.T, dir string, spaces ...server.NamespaceConfig) (f func(code int, want, line string, args ...string) string, stop func()) {
+func callerOn(t *testing.T, dir string, spaces ...server.NamespaceConfig) (f func(code int, want, line string, args ...string) string,
+	stop func()) {
 	t.Helper()
 	n, err := server.Start(t.Context(), server.Config{Node: 3, Listen: "127.0.0.1:0", HTTP: "off", DataDir: dir, Namespaces: spaces})
 	if err != nil {
@@ -135,8 +136,10 @@ func TestATTLOfACenturyIsRejectedAndKeepsTheRecord(t *testing.T) {
 }
 
 func TestValuesKeepTheirTypeInJSON(t *testing.T) {
-	for _, v := range []record.Value{{}, record.Int(math.MinInt64), record.Int(12), record.Float(12), record.Float(-0.5), record.Float(1e300), record.Float(math.Inf(-1)),
-		record.String("a<b\"\n"), record.String("\xff"), record.String(""), record.Bytes(nil), record.Bytes([]byte{0, 255}), record.Bool(true), record.Bool(false)} {
+	for _, v := range []record.Value{{}, record.Int(math.MinInt64), record.Int(12), record.Float(12),
+		record.Float(-0.5), record.Float(1e300), record.Float(math.Inf(-1)),
+		record.String("a<b\"\n"), record.String("\xff"), record.String(""), record.Bytes(nil), record.Bytes([]byte{0,
+			255}), record.Bool(true), record.Bool(false)} {
 		text, err := json.Marshal(value{v})
 		var got value
 		if err == nil {

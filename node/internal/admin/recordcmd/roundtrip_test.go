@@ -92,7 +92,8 @@ func (x *tools) contents() map[record.Digest]string {
 func clientBins() as.BinMap {
 	point := as.NewGeoJSONValue(`{"type": "Point", "coordinates": [1, 2]}`)
 	return as.BinMap{"int": math.MinInt64, "float": 2.0, "text": "a <b>\u00a0\n\"}", "bytes": []byte{0, 255}, "bool": true, "geo": point, "hll": as.NewHLLValue([]byte{0, 4, 0, 1}),
-		"list":  []any{nil, true, -33, 128, 1 << 16, 1 << 40, -1 << 20, 1.5, "", strings.Repeat("x", 40), strings.Repeat("y", 70_000), []byte{1}, []any{[]any{}}, point},
+		"list": []any{nil, true, -33, 128, 1 << 16, 1 << 40, -1 << 20, 1.5, "",
+			strings.Repeat("x", 40), strings.Repeat("y", 70_000), []byte{1}, []any{[]any{}}, point},
 		"map":   map[any]any{"name": "Ada"},
 		"keys":  map[any]any{7: map[any]any{"bytes": "AP8="}},
 		"empty": map[any]any{}}
@@ -104,7 +105,8 @@ func TestEveryValueSurvivesEveryTool(t *testing.T) {
 	if err := x.other.Put(nil, key, clientBins()); err != nil {
 		t.Fatal(err)
 	}
-	odd := []record.Bin{{Name: "nan", Value: record.Float(math.Float64frombits(0x7ff8 << 48))}, {Name: "zero", Value: record.Float(math.Copysign(0, -1))},
+	odd := []record.Bin{{Name: "nan", Value: record.Float(math.Float64frombits(0x7ff8 << 48))},
+		{Name: "zero", Value: record.Float(math.Copysign(0, -1))},
 		{Name: "\xff", Value: record.String("\x80")}, {Name: "cells", Value: record.Packed(record.KindGeoJSON, []byte{0, 0, 1, 9})},
 		{Name: "ordered", Value: record.Packed(record.KindMap, []byte{0x82, 0xc7, 0, 1, 0xc0, 0xa2, 3, 'a', 1})},
 		{Name: "garbage", Value: record.Packed(record.KindList, []byte{0xdd, 0xff, 0xff, 0xff, 0xff})},
