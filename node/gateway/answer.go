@@ -6,7 +6,7 @@ import (
 	"headroom/node/wire"
 )
 
-// appendAnswer appends the answer to q, for which the node found r, without a frame.
+// appendAnswer appends the response to q, given the node's reply r. It adds no frame header.
 func appendAnswer(out []byte, q *message.Request, r *wire.Reply) []byte {
 	h := message.Head{Result: resultOf(r.Status), Timeout: q.Timeout}
 	if h.Result != message.OK {
@@ -28,7 +28,7 @@ func appendAnswer(out []byte, q *message.Request, r *wire.Reply) []byte {
 	return out
 }
 
-// appendBins appends the bins that a read asks for, and counts them.
+// appendBins appends the bins that a read requests, and returns their number.
 func appendBins(out []byte, q *message.Request, bins record.Bins) ([]byte, int) {
 	n := 0
 	if q.Ops == 0 || q.Info1&message.AllBins != 0 {
@@ -39,9 +39,9 @@ func appendBins(out []byte, q *message.Request, bins record.Bins) ([]byte, int) 
 		return out, n
 	}
 	q.Each(func(op *message.Op) bool {
-		v, ok := bins.Get(view(op.Name))
+		v, ok := bins.Get(asString(op.Name))
 		if ok || q.Info2&message.RespondToAll != 0 {
-			out = appendBin(out, view(op.Name), v)
+			out = appendBin(out, asString(op.Name), v)
 			n++
 		}
 		return true
@@ -49,13 +49,14 @@ func appendBins(out []byte, q *message.Request, bins record.Bins) ([]byte, int) 
 	return out, n
 }
 
-// appendResults appends what the ops of a write gave, and counts it. Asked for an answer
-// to every op, it puts an absent value where an op gives none.
+// appendResults appends the results of a write's ops, and returns their number. If the client
+// requested a response to every op, it adds a null for each op that has no result.
 func appendResults(out []byte, q *message.Request, results []byte) ([]byte, int) {
 	n := 0
-	next := func(skip bool) {
+	next := func(skipNull bool) {
 		b, rest, err := record.ReadBin(results)
-		if results = rest; err == nil && !(skip && b.Value.IsNil()) {
+		results = rest
+		if err == nil && !(skipNull && b.Value.IsNil()) {
 			out = appendBin(out, b.Name, b.Value)
 			n++
 		}
@@ -70,7 +71,7 @@ func appendResults(out []byte, q *message.Request, results []byte) ([]byte, int)
 		if op.Kind == message.OpRead && len(op.Name) > 0 {
 			next(false)
 		} else if len(op.Name) > 0 {
-			out = appendBin(out, view(op.Name), record.Value{})
+			out = appendBin(out, asString(op.Name), record.Value{})
 			n++
 		}
 		return true

@@ -8,17 +8,17 @@ import (
 	"headroom/node/wire"
 )
 
-// item is a record of a batch that the node is asked for.
+// item is a batch entry that must be submitted to the node.
 type item struct {
 	q message.Request
-	ask
+	nodeRequest
 }
 
-// batch answers a batch. What lies in memory here is answered in passing, the rest is
-// asked all at once.
+// batch handles a batch. It serves reads from local memory as it parses them, and then submits the
+// other items to the node together.
 func (w *worker) batch(q *message.Request) error {
 	if q.Batch == nil || q.Old || q.Filter != nil {
-		w.end(message.Unsupported)
+		w.emptyStream(message.Unsupported)
 		return nil
 	}
 	b, err := message.ParseBatch(q)
@@ -26,7 +26,7 @@ func (w *worker) batch(q *message.Request) error {
 		return err
 	}
 	if b.Count > message.MaxBatch {
-		w.end(message.BatchTooLarge)
+		w.emptyStream(message.BatchTooLarge)
 		return nil
 	}
 	start := len(w.out)
@@ -34,19 +34,19 @@ func (w *worker) batch(q *message.Request) error {
 	s.begin()
 	w.items, w.body = w.items[:0], w.body[:0]
 	var it message.Request
-	writes := false // an earlier item waits to write, perhaps the record of a later read
+	writes := false // an earlier item is a pending write, which a later read may have to see
 	for range b.Count {
 		if err := b.Next(&it); err != nil {
 			return err
 		}
-		if !writes && w.quickItem(&it) {
-			if err := s.more(); err != nil {
+		if !writes && w.serveItemFromMemory(&it) {
+			if err := s.sendIfFull(); err != nil {
 				w.out = w.out[:start]
 				return err
 			}
 			continue
 		}
-		if !w.may {
+		if !w.mayBlock {
 			w.out = w.out[:start]
 			return errWait
 		}
@@ -60,16 +60,16 @@ func (w *worker) batch(q *message.Request) error {
 		writes = writes || a.writes()
 	}
 	if err = b.Done(); err == nil {
-		err = w.askItems(&s, q.Timeout)
+		err = w.submitItems(&s, q.Timeout)
 	}
 	if err == nil {
-		s.last(message.OK)
+		s.finish(message.OK)
 	}
 	return err
 }
 
-// quickItem is quick for an item of a batch.
-func (w *worker) quickItem(q *message.Request) bool {
+// serveItemFromMemory is serveFromMemory for an item of a batch.
+func (w *worker) serveItemFromMemory(q *message.Request) bool {
 	r, ok := w.lookup(q)
 	if ok {
 		w.appendReply(q, &r)
@@ -77,23 +77,23 @@ func (w *worker) quickItem(q *message.Request) bool {
 	return ok
 }
 
-// askAtOnce bounds the answers to a batch that are in memory: each may have 1 MiB.
-const askAtOnce = 128
+// maxConcurrentItems limits the replies to a batch that are in memory at once. Each may take 1 MiB.
+const maxConcurrentItems = 128
 
-// askItems asks the node for w.items, and again for those that nobody serves at the
-// moment, until timeoutMS have passed.
-func (w *worker) askItems(s *stream, timeoutMS uint32) error {
-	end := time.Now().Add(allowed(timeoutMS))
+// submitItems executes w.items. It retries those that are temporarily unavailable, until timeoutMS
+// have passed.
+func (w *worker) submitItems(s *stream, timeoutMS uint32) error {
+	end := time.Now().Add(effectiveTimeout(timeoutMS))
 	for todo := w.items; len(todo) > 0; {
-		now := independent(todo[:min(len(todo), askAtOnce)])
-		again, err := w.askSome(s, now, end)
+		round := independent(todo[:min(len(todo), maxConcurrentItems)])
+		again, err := w.submitRound(s, round, end)
 		if err != nil {
 			return err
 		}
-		if again == len(now) {
+		if again == len(round) {
 			time.Sleep(retryEvery)
 		}
-		todo = todo[len(now)-again:] // askSome has put those to the end
+		todo = todo[len(round)-again:] // submitRound has moved the items to retry to the end of the round
 	}
 	return nil
 }
@@ -106,7 +106,8 @@ func independent(items []item) []item {
 	}
 	for i := range items {
 		for j := range i {
-			if a, b := &items[i].ask, &items[j].ask; a.Digest[0] == b.Digest[0] && a.Digest == b.Digest && (a.writes() || b.writes()) {
+			if a, b := &items[i].nodeRequest, &items[j].nodeRequest; a.Digest[0] == b.Digest[0] &&
+				a.Digest == b.Digest && (a.writes() || b.writes()) {
 				return items[:i]
 			}
 		}
@@ -115,19 +116,19 @@ func independent(items []item) []item {
 }
 
 // writes reports whether the request can change its record.
-func (a *ask) writes() bool { return a.kind != wire.KindGet && a.kind != wire.KindGetHeader }
+func (a *nodeRequest) writes() bool { return a.kind != wire.KindGet && a.kind != wire.KindGetHeader }
 
-// askSome asks for some items and answers them, but for those to ask again, which it
-// moves to the end.
-func (w *worker) askSome(s *stream, items []item, end time.Time) (again int, err error) {
+// submitRound executes the items concurrently and appends their responses. It moves the items that
+// must be retried to the end, and returns their number.
+func (w *worker) submitRound(s *stream, items []item, end time.Time) (again int, err error) {
 	left := time.Until(end)
 	id := w.inbox.expect(len(items))
 	for i := range items {
-		if i > 0 && w.g.cfg.Budget.Exceeded(int(w.inbox.charged.Load())) { // it goes in a later round
+		if i > 0 && w.g.cfg.Budget.Exceeded(int(w.inbox.charged.Load())) { // defer the item to a later round
 			w.inbox.Replied(id+uint64(i), &wire.Reply{Status: wire.StatusBusy})
 			continue
 		}
-		a := &items[i].ask
+		a := &items[i].nodeRequest
 		a.DeadlineMS = uint32(max(1, left.Milliseconds()))
 		w.g.node.Ask(a.kind, &a.Request, &w.inbox, id+uint64(i))
 	}
@@ -144,34 +145,37 @@ func (w *worker) askSome(s *stream, items []item, end time.Time) (again int, err
 			continue
 		}
 		w.appendReply(&items[i].q, &r)
-		if err := s.more(); err != nil {
+		if err := s.sendIfFull(); err != nil {
 			return 0, err
 		}
 	}
 	return again, nil
 }
 
-// stream is an answer of many records, in one frame or several.
+// stream is a response with many records, in one or more frames.
 type stream struct {
 	w  *worker
-	at int // where its frame begins in w.out
+	at int // the offset of the current frame in w.out
 }
 
-func (s *stream) begin() { s.at, s.w.out = len(s.w.out), message.Begin(s.w.out) }
+func (s *stream) begin() {
+	s.at = len(s.w.out)
+	s.w.out = message.Begin(s.w.out)
+}
 
-// more sends what there is if that is enough for a frame.
-func (s *stream) more() error {
+// sendIfFull sends the current frame if it has reached flushAt.
+func (s *stream) sendIfFull() error {
 	w := s.w
 	if len(w.out)-s.at < flushAt {
 		return nil
 	}
-	if !w.may {
+	if !w.mayBlock {
 		return errWait
 	}
 	return s.send()
 }
 
-// send sends the records that there are, and begins another frame.
+// send sends the current frame, unless it is empty, and begins the next.
 func (s *stream) send() error {
 	w := s.w
 	if len(w.out)-s.at == message.FrameSize {
@@ -185,16 +189,16 @@ func (s *stream) send() error {
 	return nil
 }
 
-// last ends the stream with its result.
-func (s *stream) last(res message.Result) {
+// finish ends the stream with its result.
+func (s *stream) finish(res message.Result) {
 	h := message.Head{Info3: message.Last, Result: res}
 	s.w.out = h.Append(s.w.out)
 	message.End(s.w.out, s.at, message.TypeRecord)
 }
 
-// end is a stream that has a result and no records.
-func (w *worker) end(res message.Result) {
+// emptyStream appends a stream that has a result and no records.
+func (w *worker) emptyStream(res message.Result) {
 	s := stream{w: w}
 	s.begin()
-	s.last(res)
+	s.finish(res)
 }

@@ -13,18 +13,19 @@ import (
 	"headroom/node/internal/inflight"
 )
 
-// conn is a client's connection. While it is served it belongs to one goroutine.
+// conn is a client's connection. One goroutine at a time serves it.
 type conn struct {
-	g    *Gateway
-	user string   // who has logged in
-	nc   net.Conn // nil: polled
-	sock socket   // if polled
-	kept []byte   // the beginning of a request, between two reads of a polled connection
+	g       *Gateway
+	user    string   // the user who has logged in, or empty
+	nc      net.Conn // nil if an event loop polls the connection
+	sock    socket   // used only if nc is nil
+	partial []byte   // an incomplete request, kept between two reads of a polled connection
 
-	pauses int32 // of this process, when a request was read last; 0: none was
+	pauses int32 // the value of Gateway.pauses when a request was last read; 0 before the first
 
-	seen  atomic.Int64 // when a request was read last, in seconds since the start
-	stuck atomic.Int64 // since when a request lacks its end, or an answer is not taken; 0: neither
+	// Both times are values of Gateway.clock.
+	lastActive atomic.Int64 // when a request was last read or a response written
+	stuckSince atomic.Int64 // since when a request has been incomplete or a write blocked; 0 if neither
 }
 
 var errHandshake = fmt.Errorf("%w: no TLS handshake", message.ErrFormat)
@@ -34,10 +35,10 @@ const (
 	largeRead = 64 << 10
 )
 
-// mayAsk reports whether the client may do more than log in.
-func (c *conn) mayAsk() bool { return len(c.g.logins.users) == 0 || c.user != "" }
+// isAuthorized reports whether the client may do more than log in.
+func (c *conn) isAuthorized() bool { return len(c.g.logins.users) == 0 || c.user != "" }
 
-// local is the address that the client has dialled.
+// local returns the address that the client dialed.
 func (c *conn) local() string {
 	if c.nc != nil {
 		return c.nc.LocalAddr().String()
@@ -45,51 +46,51 @@ func (c *conn) local() string {
 	return c.sock.local()
 }
 
-// clock is in seconds since the start, and never zero.
+// clock returns the seconds since the start plus one, so that it is never zero.
 func (g *Gateway) clock() int64 { return int64(time.Since(g.began)/time.Second) + 1 }
 
 func (c *conn) overdue(now int64) bool {
-	stuck := c.stuck.Load()
-	return now-c.seen.Load() > int64(idleTimeout/time.Second) || stuck != 0 && now-stuck > int64(slowTimeout/time.Second)
+	stuck := c.stuckSince.Load()
+	return now-c.lastActive.Load() > int64(idleTimeout/time.Second) || stuck != 0 && now-stuck > int64(slowTimeout/time.Second)
 }
 
-// errOld ends a connection whose request has waited in its buffer, as this process was
-// stopped or did not get to it: the client that got no answer has perhaps written again
-// elsewhere, and gone on. The protocol does not tell when a request was sent, so the
-// system is asked when it came.
-var errOld = errors.New("request expired")
+// errStale closes a connection whose request waited in the socket buffer while this process was
+// paused or overloaded. The client may have timed out and written the record elsewhere since. The
+// protocol does not say when a request was sent, so the kernel's time of arrival is used.
+var errStale = errors.New("request expired")
 
-// fresh notes that a request was read, unless it is old. It looks at the first one of a
-// connection, which may have come before the connection was accepted, and after a pause
-// of this process.
-func (c *conn) fresh() error {
+// checkAge records that a request was read, and returns errStale if it may be too old. It checks
+// only after a pause of this process, and at the first request of a connection, which may have
+// arrived before the connection was accepted.
+func (c *conn) checkAge() error {
 	now := time.Since(c.g.began)
-	c.seen.Store(int64(now/time.Second) + 1)
+	c.lastActive.Store(int64(now/time.Second) + 1)
 	pauses := c.g.pauses.Load()
-	if c.pauses == pauses && int64(now)-c.g.beat.Load() < int64(pausedAfter) {
+	if c.pauses == pauses && int64(now)-c.g.lastTick.Load() < int64(pausedAfter) {
 		return nil
 	}
 	first := c.pauses == 0
 	c.pauses = pauses
-	if c.nc != nil && first || c.nc == nil && c.sock.age() < oldAfter {
-		return nil // with TLS, nothing comes before the handshake
+	if c.nc != nil && first || c.nc == nil && c.sock.age() < staleAfter {
+		return nil // with TLS, no request can arrive before the handshake
 	}
-	return errOld
+	return errStale
 }
 
 // open begins to serve a connection.
 func (g *Gateway) open(nc net.Conn) {
 	c := &conn{g: g}
-	c.seen.Store(g.clock())
+	c.lastActive.Store(g.clock())
 	if g.poller != nil {
 		if err := g.poller.adopt(c, nc); err != nil {
 			g.stats.Refused.Add(1)
 		}
 		return
 	}
-	if c.nc = nc; g.cfg.TLS != nil {
+	c.nc = nc
+	if g.cfg.TLS != nil {
 		c.nc = tls.Server(nc, g.cfg.TLS)
-		c.stuck.Store(g.clock()) // until the handshake is over
+		c.stuckSince.Store(g.clock()) // until the handshake is over
 	}
 	if g.add(c) {
 		g.wg.Go(func() {
@@ -104,7 +105,7 @@ func (g *Gateway) open(nc net.Conn) {
 	}
 }
 
-// add reports false if the Gateway is closing.
+// add registers a connection. It reports false if the Gateway is closing.
 func (g *Gateway) add(c *conn) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -115,7 +116,7 @@ func (g *Gateway) add(c *conn) bool {
 	return true
 }
 
-// shut ends a connection from any goroutine: whoever serves it notices and closes it.
+// shut ends a connection from any goroutine. The goroutine that serves it notices and closes it.
 func (c *conn) shut() {
 	if c.nc != nil {
 		c.nc.Close()
@@ -124,20 +125,20 @@ func (c *conn) shut() {
 	}
 }
 
-// close ends a connection that the caller serves, because of err.
+// close closes a connection that the caller serves. err is the reason.
 func (c *conn) close(err error) {
 	if errors.Is(err, message.ErrFormat) {
 		c.g.stats.Malformed.Add(1)
 		c.g.log.Debug("rejected a client's message", "err", err)
 	}
-	if errors.Is(err, errOld) {
+	if errors.Is(err, errStale) {
 		c.g.stats.Slow.Add(1)
 	}
 	c.g.mu.Lock()
 	delete(c.g.conns, c)
 	c.g.mu.Unlock()
-	c.g.buffered.Add(-int64(cap(c.kept)))
-	c.kept = nil
+	c.g.buffered.Add(-int64(cap(c.partial)))
+	c.partial = nil
 	if c.nc != nil {
 		c.nc.Close()
 	} else {
@@ -159,18 +160,18 @@ func (c *conn) Write(b []byte) (int, error) {
 	return c.sock.Write(b)
 }
 
-// run serves the connection in a goroutine, where it may wait: until it is closed or,
-// if it is polled, until there is nothing left to do. in is what was read, and w has
-// answers that are not sent yet; both may be nil.
+// run serves the connection in its own goroutine, which may block. It returns when the connection is
+// closed or, if it is polled, idle. in holds unprocessed input, and w holds unsent responses; both
+// may be nil.
 func (c *conn) run(w *worker, in []byte) {
 	if w == nil {
 		w = c.g.worker(c)
 	}
-	held := 0 // of in, in Gateway.buffered
+	held := 0 // the bytes of in that are counted in Gateway.buffered
 	defer func() { c.g.buffered.Add(-int64(held)) }()
 	for {
-		w.may = true
-		rest, err := w.answer(in)
+		w.mayBlock = true
+		rest, err := w.handleInput(in)
 		if err == nil || len(w.out) > 0 {
 			err = errors.Join(err, w.flush())
 		}
@@ -186,13 +187,13 @@ func (c *conn) run(w *worker, in []byte) {
 		if len(in) == 0 {
 			w.release()
 			w = nil
-			c.stuck.Store(0)
+			c.stuckSince.Store(0)
 			if c.nc == nil && c.sock.release() {
 				return
 			}
 			in = nil // an idle connection keeps no buffer
-		} else if c.stuck.Load() == 0 {
-			c.stuck.Store(c.g.clock())
+		} else if c.stuckSince.Load() == 0 {
+			c.stuckSince.Store(c.g.clock())
 		}
 		if w != nil {
 			in, err = w.admitLarge(in)
@@ -205,12 +206,13 @@ func (c *conn) run(w *worker, in []byte) {
 			size = 0 // the budget counts it
 		}
 		c.g.buffered.Add(int64(size - held))
-		if held = size; err == nil && c.g.buffered.Load() > maxBuffered {
+		held = size
+		if err == nil && c.g.buffered.Load() > maxBuffered {
 			c.g.stats.Refused.Add(1)
 			err = errors.New("too many unfinished requests")
 		}
 		if err == nil {
-			err = c.fresh()
+			err = c.checkAge()
 		}
 		if err != nil {
 			if w != nil {
@@ -225,7 +227,7 @@ func (c *conn) run(w *worker, in []byte) {
 	}
 }
 
-// fill reads more. The buffer grows with what has come, not with what was announced.
+// fill reads more input. The buffer grows with the bytes received, not with the declared size.
 func (c *conn) fill(in []byte) ([]byte, error) {
 	if cap(in)-len(in) < smallRead/2 {
 		grown := make([]byte, len(in), max(2*cap(in), smallRead))
@@ -242,39 +244,41 @@ func (c *conn) fill(in []byte) ([]byte, error) {
 	return in[:len(in)+n], err
 }
 
-// worker gets a worker for c.
+// worker takes a worker for c from the pool.
 func (g *Gateway) worker(c *conn) *worker {
 	w := g.workers.Get().(*worker)
-	w.c, w.asked = c, false
+	w.c, w.submitted = c, false
 	return w
 }
 
-// release gives the worker back.
+// release returns the worker to the pool, unless its buffers have grown too large.
 func (w *worker) release() {
 	w.uncharge()
-	w.inbox.expect(0) // late answers are ignored
-	w.c, w.may, w.out = nil, false, w.out[:0]
+	w.inbox.expect(0) // ignore late replies
+	w.c = nil
+	w.mayBlock = false
+	w.out = w.out[:0]
 	w.q = message.Request{}
 	clear(w.items)
-	if cap(w.out)+cap(w.body)+cap(w.found)+w.inbox.size() <= keptMemory {
+	if cap(w.out)+cap(w.body)+cap(w.found)+w.inbox.size() <= maxPooledBytes {
 		w.g.workers.Put(w)
 	}
 }
 
-// flush sends what was answered.
+// flush sends the pending responses.
 func (w *worker) flush() error {
 	if len(w.out) == 0 {
 		return nil
 	}
-	if w.c.stuck.Load() == 0 {
-		w.c.stuck.Store(w.g.clock())
+	if w.c.stuckSince.Load() == 0 {
+		w.c.stuckSince.Store(w.g.clock())
 	}
 	var share inflight.Share
 	share.Set(w.g.cfg.Budget, len(w.out)+cap(w.found))
 	_, err := w.c.Write(w.out)
 	share.Set(w.g.cfg.Budget, 0)
 	w.out = w.out[:0]
-	w.c.stuck.Store(0)
-	w.c.seen.Store(w.g.clock())
+	w.c.stuckSince.Store(0)
+	w.c.lastActive.Store(w.g.clock())
 	return err
 }

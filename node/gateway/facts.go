@@ -7,25 +7,26 @@ import (
 	"strings"
 )
 
-// facts are the parts of the answers to clients' polls that change with the cluster
-// only. They are made once for each change, as every client asks every second.
-type facts struct {
+// snapshot holds the parts of the responses to clients' polls that change only with the cluster.
+// They are encoded in advance, because every client polls every second.
+type snapshot struct {
 	*Cluster
-	partitions int // generation of replicas; -1: not ready
-	peers      int // generation of the lists of peers
-	replicas   string
-	clear, tls string // lists of peers
+	partitions int    // the generation of replicas; -1 if the node is not ready
+	peers      int    // the generation of the peer lists
+	replicas   string // the value of the info name "replicas"
+	clear, tls string // the lists of peers without and with TLS
 }
 
-// Refresh looks at the cluster again. It need be called only when masters have moved.
+// Refresh updates the Gateway's view of the cluster. Callers need it only when masters have moved,
+// because the Gateway also refreshes periodically.
 func (g *Gateway) Refresh() {
 	if g == nil {
 		return
 	}
 	g.refreshing.Lock()
 	defer g.refreshing.Unlock()
-	c, old := g.node.Cluster(), g.facts.Load()
-	f := &facts{Cluster: c, partitions: -1, replicas: replicas(c), clear: peers(c, false), tls: peers(c, true)}
+	c, old := g.node.Cluster(), g.snapshot.Load()
+	f := &snapshot{Cluster: c, partitions: -1, replicas: encodeReplicas(c), clear: encodePeers(c, false), tls: encodePeers(c, true)}
 	if old != nil {
 		f.peers = old.peers
 		if f.clear != old.clear || f.tls != old.tls {
@@ -39,13 +40,13 @@ func (g *Gateway) Refresh() {
 		}
 		f.partitions = g.generation
 	}
-	g.facts.Store(f)
+	g.snapshot.Store(f)
 }
 
-// replicas is the answer to the info name replicas (partition_parser.go): for each
-// namespace its regime, the number of copies, and a bitmap of the partitions of which
-// this node has the first copy, the second, and so on.
-func replicas(c *Cluster) string {
+// encodeReplicas returns the value of the info name "replicas" (partition_parser.go). For each
+// namespace it has the regime, the replication factor, and one bitmap per replica position of the
+// partitions that this node holds in that position.
+func encodeReplicas(c *Cluster) string {
 	var b strings.Builder
 	for i := range c.Spaces {
 		s := &c.Spaces[i]
@@ -61,9 +62,9 @@ func replicas(c *Cluster) string {
 	return b.String()
 }
 
-// peers lists the other members whose Gateways speak TLS, or those that do not
-// (peers_parser.go). The generation goes before it.
-func peers(c *Cluster, tls bool) string {
+// encodePeers lists the other members whose Gateways use TLS, or those that do not
+// (peers_parser.go). The caller prepends the generation.
+func encodePeers(c *Cluster, tls bool) string {
 	var b strings.Builder
 	b.WriteString(",3000,[")
 	n := 0
@@ -71,10 +72,11 @@ func peers(c *Cluster, tls bool) string {
 		if p.TLS != tls {
 			continue
 		}
-		if n++; n > 1 {
+		n++
+		if n > 1 {
 			b.WriteByte(',')
 		}
-		name := "" // that the certificate must have: the host of the address
+		name := "" // the name that the peer's certificate must have
 		if tls {
 			name, _, _ = net.SplitHostPort(p.Addr)
 		}

@@ -10,7 +10,7 @@
 // connections and serves in-memory records directly. A request that must wait gets its own
 // goroutine, and so does every TLS connection.
 //
-// Start reading at Start, then worker.answer, worker.single and worker.translate. Package
+// Start reading at Start, then worker.handleInput, worker.single and worker.translate. Package
 // message has the layouts.
 package gateway
 
@@ -27,54 +27,53 @@ import (
 	"headroom/node/internal/inflight"
 )
 
-// Config of a Gateway. Listen, Node and Log are needed.
+// Config configures a Gateway. Listen, Node and Log are required.
 type Config struct {
 	Listen string // HOST:PORT
 	Node   Node
-	TLS    *tls.Config       // nil: none
-	Users  map[string]string // passwords; empty: nobody logs in
+	TLS    *tls.Config       // nil disables TLS
+	Users  map[string]string // maps user names to passwords; if empty, no login is required
 	Log    *slog.Logger
-	// MaxConns bounds the connections; zero: defaultConns. A further one is closed.
+	// MaxConns limits the open connections; further ones are closed. Zero means defaultConns.
 	MaxConns int
 	// Files rejects connections when file descriptors are short. It may be nil.
 	Files *fdlimit.Guard
-	// Budget is the node's limit of bytes in flight; nil: there is none.
+	// Budget is the node's limit on bytes in flight. Nil means no limit.
 	Budget *inflight.Budget
-	// Version is told to clients that ask for it.
+	// Version is reported to clients that request it.
 	Version string
 	// Timed receives the latency of each sampled request. It may be nil.
 	Timed func(space int, write bool, d time.Duration)
 }
 
 const (
-	defaultConns = 15_000 // as servers of this protocol (proto-fd-max)
+	defaultConns = 15_000 // the default of Aerospike's proto-fd-max
 	// idleTimeout is longer than the 55 s for which clients keep a connection.
 	idleTimeout = 5 * time.Minute
-	// refreshEvery is how often the Gateway looks for news that it is not told, such as
-	// the Gateways of other members.
+	// refreshEvery is the interval at which the Gateway polls for changes of which it is not
+	// notified, such as the addresses of other members' Gateways.
 	refreshEvery = 200 * time.Millisecond
-	// slowTimeout is for the rest of a request that has begun, and for an answer to be
-	// taken.
+	// slowTimeout limits the time to receive the rest of a request, and to write a response.
 	slowTimeout = 10 * time.Second
-	// pausedAfter is how long a beat of 200 ms may take before the process counts as
-	// stopped meanwhile, and oldAfter how long a request may then have waited. Clients
-	// give up after a second, as a rule.
+	// The process counts as paused if two ticks of refreshEvery are more than pausedAfter apart.
+	// A request is then dropped if it has waited for staleAfter. Clients usually time out after
+	// one second.
 	pausedAfter = 500 * time.Millisecond
-	oldAfter    = 500 * time.Millisecond
-	// TendInterval is how often clients look where the partitions are.
+	staleAfter  = 500 * time.Millisecond
+	// TendInterval is the interval at which clients poll the partition map.
 	TendInterval = time.Second
-	// maxBuffered bounds the memory of all requests that have not come whole.
+	// maxBuffered limits the memory of all incomplete requests.
 	maxBuffered = 256 << 20
 )
 
-// Stats counts what happened since the start.
+// Stats holds the counters since the start.
 type Stats struct {
 	Accepted  atomic.Uint64 // connections
 	Requests  atomic.Uint64
 	Malformed atomic.Uint64 // connections closed because of a message that does not parse
-	Refused   atomic.Uint64 // connections beyond the limit, or requests beyond the memory for them
-	Slow      atomic.Uint64 // connections closed because they were idle or slow, or asked before a pause
-	Logins    atomic.Uint64 // refused
+	Refused   atomic.Uint64 // connections or requests rejected because of the connection or memory limit
+	Slow      atomic.Uint64 // connections closed because they were idle or slow, or had a stale request
+	Logins    atomic.Uint64 // rejected logins
 }
 
 // Gateway serves clients until Close.
@@ -86,19 +85,19 @@ type Gateway struct {
 	stats Stats
 	began time.Time
 
-	facts        atomic.Pointer[facts]
-	refreshing   sync.Mutex // guards the next two
-	generation   int
-	lastReplicas string
+	snapshot     atomic.Pointer[snapshot]
+	refreshing   sync.Mutex // guards generation and lastReplicas
+	generation   int        // increases with each change of lastReplicas
+	lastReplicas string     // the last value of snapshot.replicas while the node was a member
 
-	beat   atomic.Int64 // of sweep, in nanoseconds since the start
-	pauses atomic.Int32 // of this process, and one
+	lastTick atomic.Int64 // the time of sweep's last tick, in nanoseconds since the start
+	pauses   atomic.Int32 // one more than the number of pauses of this process
 
-	buffered atomic.Int64 // bytes of requests that have not come whole
+	buffered atomic.Int64 // the bytes of incomplete requests
 	workers  sync.Pool
 	logins   logins
-	latency  latencies // of requests
-	poller   *poller   // nil: each connection has a goroutine
+	latency  latencies
+	poller   *poller // nil if each connection has a goroutine
 
 	mu    sync.Mutex // guards conns
 	conns map[*conn]struct{}
@@ -107,7 +106,7 @@ type Gateway struct {
 	wg    sync.WaitGroup
 }
 
-// Start listens and returns. The Node must be ready for calls.
+// Start starts a Gateway and returns once it is listening. cfg.Node must be ready for calls.
 func Start(cfg Config) (*Gateway, error) {
 	if cfg.MaxConns == 0 {
 		cfg.MaxConns = defaultConns
@@ -117,7 +116,15 @@ func Start(cfg Config) (*Gateway, error) {
 		return nil, err
 	}
 	ln = fdlimit.Listener{TCPListener: ln.(*net.TCPListener), Guard: cfg.Files}
-	g := &Gateway{cfg: cfg, node: cfg.Node, log: cfg.Log, ln: ln, began: time.Now(), conns: map[*conn]struct{}{}, done: make(chan struct{})}
+	g := &Gateway{
+		cfg:   cfg,
+		node:  cfg.Node,
+		log:   cfg.Log,
+		ln:    ln,
+		began: time.Now(),
+		conns: map[*conn]struct{}{},
+		done:  make(chan struct{}),
+	}
 	g.workers.New = func() any { return newWorker(g) }
 	g.pauses.Store(1)
 	g.logins.start(cfg.Users)
@@ -142,7 +149,7 @@ func (g *Gateway) TLS() bool { return g.cfg.TLS != nil }
 // Stats returns the counters.
 func (g *Gateway) Stats() *Stats { return &g.stats }
 
-// Conns is how many connections are open.
+// Conns returns the number of open connections.
 func (g *Gateway) Conns() int {
 	if g == nil {
 		return 0
@@ -152,8 +159,8 @@ func (g *Gateway) Conns() int {
 	return len(g.conns)
 }
 
-// Close ends all connections and returns when nothing runs any more. A nil Gateway has
-// none.
+// Close closes all connections and waits for the Gateway's goroutines to exit. It does nothing on
+// a nil Gateway.
 func (g *Gateway) Close() {
 	if g == nil {
 		return
@@ -181,14 +188,14 @@ func (g *Gateway) closing() bool {
 	}
 }
 
-// accept takes connections until the Gateway closes.
+// accept accepts connections until the Gateway closes.
 func (g *Gateway) accept() {
 	for {
 		nc, err := g.ln.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil { // as a rule too many open files
+		if err != nil { // usually too many open files
 			g.stats.Refused.Add(1)
 			time.Sleep(10 * time.Millisecond)
 			continue
@@ -206,7 +213,8 @@ func (g *Gateway) accept() {
 	}
 }
 
-// sweep looks at the cluster and, each second, closes connections that are idle or slow.
+// sweep periodically detects pauses of the process and calls Refresh. Once a second it closes the
+// connections that are idle or slow.
 func (g *Gateway) sweep() {
 	last := int64(0)
 	t := time.NewTicker(refreshEvery)
@@ -216,7 +224,7 @@ func (g *Gateway) sweep() {
 		case <-g.done:
 			return
 		case <-t.C:
-			if beat := int64(time.Since(g.began)); beat-g.beat.Swap(beat) > int64(pausedAfter) {
+			if beat := int64(time.Since(g.began)); beat-g.lastTick.Swap(beat) > int64(pausedAfter) {
 				g.pauses.Add(1)
 			}
 			g.Refresh()
@@ -237,9 +245,9 @@ func (g *Gateway) sweep() {
 	}
 }
 
-// space is the place of a namespace in Cluster.Spaces, -1 if there is none.
+// space returns the index of a namespace in Cluster.Spaces, or -1.
 func (g *Gateway) space(name []byte) int {
-	spaces := g.facts.Load().Spaces
+	spaces := g.snapshot.Load().Spaces
 	for i := range spaces {
 		if spaces[i].Name == string(name) {
 			return i
@@ -248,5 +256,5 @@ func (g *Gateway) space(name []byte) int {
 	return -1
 }
 
-// masters is the bitmap of the partitions that this node serves.
-func (g *Gateway) masters(space int) *[512]byte { return &g.facts.Load().Spaces[space].Owned[0] }
+// masters returns the bitmap of the partitions that this node masters.
+func (g *Gateway) masters(space int) *[512]byte { return &g.snapshot.Load().Spaces[space].Owned[0] }

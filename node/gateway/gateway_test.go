@@ -156,7 +156,7 @@ func TestAnswersNobodyTakesAreBounded(t *testing.T) {
 	}
 	w := newWorker(g)
 	w.c = &conn{g: g}
-	if rest, err := w.answer(in); err != errWait || len(rest) == 0 || len(w.out) > flushAt+2*size {
+	if rest, err := w.handleInput(in); err != errWait || len(rest) == 0 || len(w.out) > flushAt+2*size {
 		t.Errorf("%d bytes of answers are kept, %d of requests are left, %v", len(w.out), len(rest), err)
 	}
 	c := dial(t, g)
@@ -220,10 +220,10 @@ func TestConnectionsAreLimited(t *testing.T) {
 
 func TestOverdueConnectionsAreFound(t *testing.T) {
 	c := &conn{}
-	c.seen.Store(100)
+	c.lastActive.Store(100)
 	f := func(now, stuck int64, want bool) {
 		t.Helper()
-		c.stuck.Store(stuck)
+		c.stuckSince.Store(stuck)
 		if got := c.overdue(now); got != want {
 			t.Errorf("at %d s, stuck since %d: %v, want %v", now, stuck, got, want)
 		}
@@ -245,7 +245,7 @@ func TestAGetDoesNotAllocate(t *testing.T) {
 	w, in := getter(t)
 	n := testing.AllocsPerRun(1000, func() {
 		w.out = w.out[:0]
-		if _, err := w.answer(in); err != nil || len(w.out) < 100 {
+		if _, err := w.handleInput(in); err != nil || len(w.out) < 100 {
 			t.Error(err)
 		}
 	})
@@ -259,7 +259,7 @@ func BenchmarkGet(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		w.out = w.out[:0]
-		if _, err := w.answer(in); err != nil {
+		if _, err := w.handleInput(in); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -9,27 +9,26 @@ import (
 	"headroom/node/wire"
 )
 
-// inbox gathers the answers to what a worker asked the node. It implements Caller.
+// inbox collects the node's replies to a worker's requests. It implements Caller.
 type inbox struct {
-	mu      sync.Mutex // guards all below
-	round   uint32     // tells answers apart from late ones to earlier questions
+	mu      sync.Mutex // guards round, replies and left
+	round   uint32     // the high half of the request IDs; identifies late replies to earlier rounds
 	replies []reply
-	left    int
+	left    int // the number of replies that are still expected
 
 	budget  *inflight.Budget
-	charged atomic.Int64  // bytes of large answers in this round
-	all     chan struct{} // capacity 1: the last answer is there
+	charged atomic.Int64  // the bytes of this round's large replies, which are charged to budget
+	all     chan struct{} // capacity 1: signals that the last reply has arrived
 }
 
-// reply is an answer with memory of its own, which is used again.
+// reply is a copy of a wire.Reply. Its buffer is reused in later rounds.
 type reply struct {
 	wire.Reply
 	bins []byte
 	done bool
 }
 
-// expect begins a round of n questions and returns the id of the first; the others
-// follow.
+// expect begins a round of n requests. It returns the first of their consecutive IDs.
 func (b *inbox) expect(n int) (id uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -46,14 +45,15 @@ func (b *inbox) expect(n int) (id uint64) {
 	}
 	b.left = n
 	select {
-	case <-b.all: // of a round that nobody waited for
+	case <-b.all: // left over from an abandoned round
 	default:
 	}
 	return uint64(b.round) << 32
 }
 
 func (b *inbox) answeredLocked() {
-	if b.left--; b.left == 0 {
+	b.left--
+	if b.left == 0 {
 		select {
 		case b.all <- struct{}{}:
 		default:
@@ -78,7 +78,7 @@ func (b *inbox) Replied(id uint64, r *wire.Reply) {
 	b.answeredLocked()
 }
 
-// size is how much memory the answers hold.
+// size returns the memory that the replies hold.
 func (b *inbox) size() (n int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -88,8 +88,7 @@ func (b *inbox) size() (n int) {
 	return n
 }
 
-// wait reports whether all answers are there, for which it waits at most limit, and not
-// beyond done.
+// wait reports whether all replies have arrived. It waits for at most limit, or until done is closed.
 func (b *inbox) wait(limit time.Duration, done <-chan struct{}) bool {
 	select {
 	case <-b.all:

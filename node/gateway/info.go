@@ -11,38 +11,39 @@ import (
 )
 
 const (
-	// build is a level of the protocol, not a version of this program: clients derive from
-	// it what they may ask (internal/version/version.go). From 8 on they take it that there
-	// are transactions of several records.
+	// build is a protocol level, not a version of this program. Clients derive the available
+	// features from it (internal/version/version.go), and assume multi-record transactions from 8 on.
 	build = "7.2.0.0"
 	// maxNames bounds the names in one info message.
 	maxNames = 256
 )
 
-// defaults are the names that an empty info message stands for.
-var defaults = []byte("node\nbuild\ncluster-name\nnamespaces\nstatistics\n")
+// defaultInfoNames are the names that an empty info message requests.
+var defaultInfoNames = []byte("node\nbuild\ncluster-name\nnamespaces\nstatistics\n")
 
-// info answers an info message: for each name a line of the name, a tab and the value.
-// Strangers get the error alone: by a line that is nothing else, clients know that they
-// must log in. They would take an error after a name for a value, and try again and again.
+// info handles an info message. For each name it responds with a line of the name, a tab and the
+// value. A client that has not logged in gets a line with only the error, which makes it log in.
+// It would take an error after a name for a value, and retry forever.
 func (w *worker) info(b []byte) error {
 	at := len(w.out)
 	w.out = message.Begin(w.out)
-	if !w.c.mayAsk() {
+	if !w.c.isAuthorized() {
 		w.out = append(w.out, "ERROR:80:not authenticated\n"...)
 		message.End(w.out, at, message.TypeInfo)
 		return nil
 	}
 	if len(b) == 0 {
-		b = defaults
+		b = defaultInfoNames
 	}
 	names := 0
 	for len(b) > 0 {
 		line, rest, _ := bytes.Cut(b, []byte{'\n'})
-		if b = rest; len(line) == 0 {
+		b = rest
+		if len(line) == 0 {
 			continue
 		}
-		if names++; names > maxNames {
+		names++
+		if names > maxNames {
 			return fmt.Errorf("%w: more than %d names", message.ErrFormat, maxNames)
 		}
 		w.out = append(append(w.out, line...), '\t')
@@ -52,10 +53,9 @@ func (w *worker) info(b []byte) error {
 	return nil
 }
 
-// appendInfo appends the value of an info name. The first ones are those that clients
-// poll.
+// appendInfo appends the value of an info name. The switch handles the names that clients poll.
 func (g *Gateway) appendInfo(out []byte, c *conn, name string) []byte {
-	f := g.facts.Load()
+	f := g.snapshot.Load()
 	switch name {
 	case "node":
 		return append(out, f.Node...)
@@ -78,8 +78,8 @@ func (g *Gateway) appendInfo(out []byte, c *conn, name string) []byte {
 	}
 	verb, rest, _ := strings.Cut(name, ":")
 	verb, of, _ := strings.Cut(verb, "/")
-	if say := infos[verb]; say != nil {
-		return append(out, say(g, of, arguments(rest))...)
+	if handle := infoHandlers[verb]; handle != nil {
+		return append(out, handle(g, of, parseArguments(rest))...)
 	}
 	for _, u := range unsupportedInfos {
 		if strings.HasPrefix(verb, u.prefix) {
@@ -90,12 +90,12 @@ func (g *Gateway) appendInfo(out []byte, c *conn, name string) []byte {
 }
 
 // unsupportedInfos are the families of info commands for features that the node lacks. The
-// commands that list indexes and UDFs are in infos, and return empty lists.
+// commands that list indexes and UDFs are in infoHandlers, and return empty lists.
 var unsupportedInfos = []struct{ prefix, feature string }{
 	{"sindex", "secondary indexes"}, {"udf-", "user-defined functions"}, {"xdr-set-filter", "XDR filters"},
 }
 
-// appendService appends the address that the client has dialled, which it looks for.
+// appendService appends the address that the client dialed, which the client expects to find.
 func (g *Gateway) appendService(out []byte, c *conn, tls bool) []byte {
 	if tls != g.TLS() {
 		return out
@@ -103,8 +103,8 @@ func (g *Gateway) appendService(out []byte, c *conn, tls bool) []byte {
 	return append(out, c.local()...)
 }
 
-// arguments are those of an info name: key=value;key=value.
-func arguments(s string) map[string]string {
+// parseArguments parses the arguments of an info name, in the form key=value;key=value.
+func parseArguments(s string) map[string]string {
 	m := map[string]string{}
 	for pair := range strings.SplitSeq(s, ";") {
 		k, v, _ := strings.Cut(pair, "=")
@@ -113,9 +113,9 @@ func arguments(s string) map[string]string {
 	return m
 }
 
-// infos are the info names that people and tools ask for. of is what follows a slash.
-var infos = map[string]func(g *Gateway, of string, args map[string]string) string{
-	"cluster-name": func(g *Gateway, _ string, _ map[string]string) string { return g.facts.Load().Name },
+// infoHandlers holds the info names that operators and tools use. of is the text after a slash.
+var infoHandlers = map[string]func(g *Gateway, of string, args map[string]string) string{
+	"cluster-name": func(g *Gateway, _ string, _ map[string]string) string { return g.snapshot.Load().Name },
 	"version":      func(g *Gateway, _ string, _ map[string]string) string { return "Headroom " + g.cfg.Version },
 	"edition":      func(*Gateway, string, map[string]string) string { return "Headroom" },
 	"features": func(*Gateway, string, map[string]string) string {
@@ -136,7 +136,7 @@ var infos = map[string]func(g *Gateway, of string, args map[string]string) strin
 }
 
 func (g *Gateway) racks(string, map[string]string) string {
-	f := g.facts.Load()
+	f := g.snapshot.Load()
 	var list []string
 	for i := range f.Spaces {
 		list = append(list, fmt.Sprintf("%s:%d", f.Spaces[i].Name, f.Rack))
@@ -146,13 +146,13 @@ func (g *Gateway) racks(string, map[string]string) string {
 
 func (g *Gateway) namespaces(string, map[string]string) string {
 	var list []string
-	for _, s := range g.facts.Load().Spaces {
+	for _, s := range g.snapshot.Load().Spaces {
 		list = append(list, s.Name)
 	}
 	return strings.Join(list, ";")
 }
 
-// pairs joins keys and values as statistics are written.
+// pairs formats alternating keys and values as key=value;key=value.
 func pairs(kv ...any) string {
 	var b strings.Builder
 	for i := 0; i < len(kv); i += 2 {
@@ -164,13 +164,13 @@ func pairs(kv ...any) string {
 	return b.String()
 }
 
-// namespace has the figures of one namespace, under the names that tools look for.
+// namespace returns the statistics of one namespace, under the names that tools expect.
 func (g *Gateway) namespace(name string, _ map[string]string) string {
 	i := g.space([]byte(name))
 	if i < 0 {
 		return "ERROR:20:no such namespace"
 	}
-	f, s := g.node.Figures(i), &g.facts.Load().Spaces[i]
+	f, s := g.node.Figures(i), &g.snapshot.Load().Spaces[i]
 	free, engine := 100, "memory"
 	if f.LimitBytes > 0 {
 		free = int(100 - 100*f.UsedBytes/f.LimitBytes)
@@ -178,28 +178,61 @@ func (g *Gateway) namespace(name string, _ map[string]string) string {
 	if f.OnDevices {
 		engine = "device"
 	}
-	return pairs("ns_cluster_size", g.facts.Load().Size, "effective_replication_factor", len(s.Owned), "replication-factor", f.Copies,
-		"objects", f.Records, "master_objects", f.Mastered, "prole_objects", f.Records-min(f.Records, f.Mastered), "tombstones", f.Tombstones, "evicted_objects", f.Evicted, "expired_objects", 0,
-		"default-ttl", s.DefaultTTL, "nsup-period", nsupPeriod, "allow-ttl-without-nsup", true, "strong-consistency", s.Strong,
-		"storage-engine", engine, "data_used_bytes", f.UsedBytes, "data_total_bytes", f.LimitBytes, "data_avail_pct", free,
-		"memory_used_bytes", f.UsedBytes, "memory-size", f.LimitBytes, "memory_free_pct", free,
-		"stop_writes", f.StopWrites, "hwm_breached", false, "clock_skew_stop_writes", false, "unavailable_partitions", f.Unavailable, "dead_partitions", 0,
-		"migrate_tx_partitions_remaining", f.PartitionsLeft, "migrate_rx_partitions_remaining", 0,
-		"client_read_success", f.Reads, "client_write_success", f.Writes, "client_delete_success", f.Deletes, "record_bytes", f.RecordBytes)
+	return pairs(
+		"ns_cluster_size", g.snapshot.Load().Size,
+		"effective_replication_factor", len(s.Owned),
+		"replication-factor", f.Copies,
+		"objects", f.Records,
+		"master_objects", f.Mastered,
+		"prole_objects", f.Records-min(f.Records, f.Mastered),
+		"tombstones", f.Tombstones,
+		"evicted_objects", f.Evicted,
+		"expired_objects", 0,
+		"default-ttl", s.DefaultTTL,
+		"nsup-period", nsupPeriod,
+		"allow-ttl-without-nsup", true,
+		"strong-consistency", s.Strong,
+		"storage-engine", engine,
+		"data_used_bytes", f.UsedBytes,
+		"data_total_bytes", f.LimitBytes,
+		"data_avail_pct", free,
+		"memory_used_bytes", f.UsedBytes,
+		"memory-size", f.LimitBytes,
+		"memory_free_pct", free,
+		"stop_writes", f.StopWrites,
+		"hwm_breached", false,
+		"clock_skew_stop_writes", false,
+		"unavailable_partitions", f.Unavailable,
+		"dead_partitions", 0,
+		"migrate_tx_partitions_remaining", f.PartitionsLeft,
+		"migrate_rx_partitions_remaining", 0,
+		"client_read_success", f.Reads,
+		"client_write_success", f.Writes,
+		"client_delete_success", f.Deletes,
+		"record_bytes", f.RecordBytes,
+	)
 }
 
-// nsupPeriod is how often servers of this protocol look for expired records, in seconds.
-// Here none is ever returned, which clients may rely on with any value but zero.
+// nsupPeriod is reported as the interval, in seconds, at which expired records are removed. Any
+// value but zero tells clients that records expire. The node never returns an expired record.
 const nsupPeriod = 120
 
 func (g *Gateway) statistics(string, map[string]string) string {
-	f := g.facts.Load()
+	f := g.snapshot.Load()
 	var records uint64
 	for i := range f.Spaces {
 		records += g.node.Figures(i).Records
 	}
-	return pairs("cluster_size", f.Size, "cluster_integrity", f.Member, "cluster_key", f.Key, "uptime", int(time.Since(g.began).Seconds()),
-		"objects", records, "client_connections", g.Conns(), "client_connections_opened", g.stats.Accepted.Load(), "info_complete", g.stats.Requests.Load())
+	return pairs(
+		"cluster_size", f.Size,
+		"cluster_integrity", f.Member,
+		"cluster_key", f.Key,
+		"uptime", int(time.Since(g.began).Seconds()),
+		"objects", records,
+		"client_connections", g.Conns(),
+		"client_connections_opened", g.stats.Accepted.Load(),
+		"info_complete", g.stats.Requests.Load(),
+	)
 }
 
 // sets is empty, as the node does not count the records of each set.
@@ -212,7 +245,7 @@ func (g *Gateway) truncate(_ string, args map[string]string) string {
 	if space < 0 {
 		return "ERROR:20:no such namespace"
 	}
-	if !g.facts.Load().Member {
+	if !g.snapshot.Load().Member {
 		return "ERROR:11:this node has not joined a cluster yet"
 	}
 	var before int64

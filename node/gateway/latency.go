@@ -11,24 +11,25 @@ import (
 )
 
 const (
-	// timedEvery requests of a worker one is timed.
+	// A worker times one in timedEvery requests.
 	timedEvery = 32
-	// latencyWindow is what a histogram covers.
+	// latencyWindow is the period that one histogram covers.
 	latencyWindow = 10 * time.Second
-	latencySteps  = 17 // over 1 ms, 2 ms, 4 ms, … 65 s
+	latencySteps  = 17 // the thresholds are 1 ms, 2 ms, 4 ms, … 65 s
 )
 
-// latencies are how long requests took lately, for each namespace and kind.
+// latencies holds recent latency histograms, for each namespace and kind of request.
 type latencies struct {
-	mu    sync.Mutex // guards all below
-	of    map[string]*window
-	since time.Time
+	mu    sync.Mutex         // guards all below
+	of    map[string]*window // by histogram name, such as "{users}-read"
+	since time.Time          // the start of the current period
 }
 
-// window counts the timed requests of the present period and of the last one.
-type window struct{ now, last [latencySteps + 1]uint64 } // by bits of the milliseconds
+// window counts the timed requests of the current and the previous period. The index of a bucket
+// is the bit length of the latency in milliseconds.
+type window struct{ now, last [latencySteps + 1]uint64 }
 
-func (l *latencies) turnLocked(now time.Time) {
+func (l *latencies) rotateLocked(now time.Time) {
 	if now.Sub(l.since) < latencyWindow {
 		return
 	}
@@ -41,7 +42,7 @@ func (l *latencies) turnLocked(now time.Time) {
 func (l *latencies) add(name string, d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.turnLocked(time.Now())
+	l.rotateLocked(time.Now())
 	w := l.of[name]
 	if w == nil {
 		if l.of == nil {
@@ -53,8 +54,8 @@ func (l *latencies) add(name string, d time.Duration) {
 	w.now[min(bits.Len64(uint64(d.Milliseconds())), latencySteps)]++
 }
 
-// timed notes how long a request took.
-func (g *Gateway) timed(q *message.Request, d time.Duration) {
+// recordLatency records the latency of a sampled request.
+func (g *Gateway) recordLatency(q *message.Request, d time.Duration) {
 	kind := "read"
 	if q.Info2&(message.Write|message.Delete) != 0 {
 		kind = "write"
@@ -69,15 +70,15 @@ func (g *Gateway) timed(q *message.Request, d time.Duration) {
 	}
 }
 
-// latencies is the answer to the info name of that word: for each namespace and kind the
-// operations a second, and the percentage that took longer than 1 ms, 2 ms, 4 ms, ….
+// latencies returns the value of the info name "latencies". For each namespace and kind, it has the
+// operations per second and the percentages that took longer than 1 ms, 2 ms, 4 ms and so on.
 func (g *Gateway) latencies(string, map[string]string) string {
 	l := &g.latency
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.turnLocked(time.Now())
+	l.rotateLocked(time.Now())
 	var list []string
-	for _, s := range g.facts.Load().Spaces {
+	for _, s := range g.snapshot.Load().Spaces {
 		for _, kind := range []string{"read", "write"} {
 			name := "{" + s.Name + "}-" + kind
 			w := l.of[name]
@@ -91,7 +92,7 @@ func (g *Gateway) latencies(string, map[string]string) string {
 	return strings.Join(list, ";")
 }
 
-// String has the rate and the percentages of the last full period.
+// String formats the rate and the percentages of the last complete period.
 func (w *window) String() string {
 	var all uint64
 	for _, n := range w.last {

@@ -14,20 +14,20 @@ import (
 	"headroom/node/gateway/message"
 )
 
-// hashPrefix begins every password that clients send: bcrypt with a cost of 10 and a salt
-// that all of them have (admin_command.go).
+// hashPrefix begins every password hash that clients send. They all use bcrypt with a cost of 10
+// and the same salt (admin_command.go).
 const hashPrefix = "$2a$10$7EqJtq98hPqEX7fNZaFWoO"
 
 // sessionSeconds is how long a client uses a token before it logs in again.
 const sessionSeconds = 24 * 3600
 
-// logins knows who may log in.
+// logins authenticates users.
 type logins struct {
-	users map[string]string // passwords
-	key   [32]byte          // of the tokens that this Gateway gives
+	users map[string]string // maps user names to passwords
+	key   [32]byte          // the HMAC key of this Gateway's session tokens
 
-	mu     sync.Mutex        // guards hashes; held while one is made, which takes some 50 ms
-	hashes map[string]string // that were found to be right
+	mu     sync.Mutex        // guards hashes; held during a bcrypt comparison, which takes about 50 ms
+	hashes map[string]string // the verified password hash of each user
 }
 
 func (l *logins) start(users map[string]string) {
@@ -35,9 +35,9 @@ func (l *logins) start(users map[string]string) {
 	rand.Read(l.key[:]) // never fails
 }
 
-// right reports whether hash is that of the user's password. The protocol makes the hash
-// stand for the password, so that it is as secret; hence TLS.
-func (l *logins) right(user, hash string) bool {
+// verify reports whether hash matches the user's password. The hash is enough to log in, so it is as
+// secret as the password and needs TLS to protect it.
+func (l *logins) verify(user, hash string) bool {
 	password, known := l.users[user]
 	if !known || !strings.HasPrefix(hash, hashPrefix) {
 		return false
@@ -54,14 +54,14 @@ func (l *logins) right(user, hash string) bool {
 	return true
 }
 
-// token stands for a user who has logged in, until this process ends.
+// token returns the session token of a user. It is valid until this process exits.
 func (l *logins) token(user string) []byte {
 	m := hmac.New(sha256.New, l.key[:])
 	m.Write([]byte(user))
 	return m.Sum(nil)
 }
 
-// login answers a message about users.
+// login handles a login or authentication message.
 func (w *worker) login(b []byte) error {
 	m, err := message.ParseLogin(b)
 	if err != nil {
@@ -73,11 +73,11 @@ func (w *worker) login(b []byte) error {
 	switch {
 	case len(l.users) == 0:
 		res = message.NoSecurity
-	case m.Command == message.CommandLogin && l.right(m.User, m.Credential):
+	case m.Command == message.CommandLogin && l.verify(m.User, m.Credential):
 		ttl := binary.BigEndian.AppendUint32(nil, sessionSeconds)
 		fields = [][]byte{message.LoginToken: l.token(m.User), message.LoginTTL: ttl}
 	case m.Command == message.CommandAuthenticate && hmac.Equal(m.Token, l.token(m.User)) && l.users[m.User] != "",
-		m.Command == message.CommandAuthenticate && m.Token == nil && l.right(m.User, m.Credential):
+		m.Command == message.CommandAuthenticate && m.Token == nil && l.verify(m.User, m.Credential):
 	case m.Command == message.CommandLogin || m.Command == message.CommandAuthenticate:
 		res = message.BadCredential
 		w.g.stats.Logins.Add(1)

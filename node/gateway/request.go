@@ -8,16 +8,16 @@ import (
 	"headroom/node/wire"
 )
 
-// ask is a request translated for the node.
-type ask struct {
+// nodeRequest is a client's request, translated for the node.
+type nodeRequest struct {
 	kind  wire.Kind
 	space int
 	wire.Request
 }
 
-// translate finds out what q wants of the node. The body it makes is appended to
-// w.body. Results other than OK are the answer.
-func (w *worker) translate(q *message.Request) (a ask, res message.Result) {
+// translate converts q into a request for the node, whose body it appends to w.body. A result other
+// than OK is the response to the client.
+func (w *worker) translate(q *message.Request) (a nodeRequest, res message.Result) {
 	if a.space = w.g.space(q.Namespace); a.space < 0 {
 		return a, message.NoNamespace
 	}
@@ -27,13 +27,16 @@ func (w *worker) translate(q *message.Request) (a ask, res message.Result) {
 	if unsupported(q) {
 		return a, message.Unsupported
 	}
-	a.Namespace, a.Digest, a.TTL, a.DeadlineMS = uint8(a.space), record.Digest(q.Digest), q.TTL, q.Timeout
+	a.Namespace = uint8(a.space)
+	a.Digest = record.Digest(q.Digest)
+	a.TTL = q.TTL
+	a.DeadlineMS = q.Timeout
 	if q.Info2&(message.Write|message.Delete) == 0 {
 		a.kind, a.TTL = wire.KindGet, 0
 		if q.Info1&message.NoBins != 0 {
 			a.kind = wire.KindGetHeader
 		}
-		return a, readable(q)
+		return a, checkReadOps(q)
 	}
 	if len(q.Set) > record.MaxSet {
 		return a, message.Parameter
@@ -44,7 +47,7 @@ func (w *worker) translate(q *message.Request) (a ask, res message.Result) {
 		}
 		a.CheckGen, a.Generation = true, uint16(q.Generation)
 	}
-	return a, w.write(q, &a)
+	return a, w.translateWrite(q, &a)
 }
 
 // unsupported reports whether a request for one record needs a feature that the node lacks.
@@ -52,8 +55,8 @@ func unsupported(q *message.Request) bool {
 	return q.Filter != nil || q.Index || q.Function || q.Txn || q.Old
 }
 
-// readable refuses ops that a read does not have.
-func readable(q *message.Request) message.Result {
+// checkReadOps returns OK if all ops of q are valid reads.
+func checkReadOps(q *message.Request) message.Result {
 	res := message.OK
 	q.Each(func(op *message.Op) bool {
 		if op.Kind != message.OpRead {
@@ -66,8 +69,8 @@ func readable(q *message.Request) message.Result {
 	return res
 }
 
-// write translates a request that changes a record.
-func (w *worker) write(q *message.Request, a *ask) message.Result {
+// translateWrite translates a request that changes a record.
+func (w *worker) translateWrite(q *message.Request, a *nodeRequest) message.Result {
 	var key record.Value
 	if q.Key != nil {
 		var ok bool
@@ -79,7 +82,7 @@ func (w *worker) write(q *message.Request, a *ask) message.Result {
 		a.kind = wire.KindDelete
 		return message.OK
 	}
-	c := changes{ops: w.ops[:0]}
+	c := opList{ops: w.ops[:0]}
 	c.conditions(q, key)
 	q.Each(c.add)
 	w.ops = c.ops
@@ -89,9 +92,10 @@ func (w *worker) write(q *message.Request, a *ask) message.Result {
 	case len(c.ops) > record.MaxRequestOps:
 		return message.Parameter
 	case q.Info2&message.Delete != 0:
-		c.ops, c.prune = append(c.ops, record.Op{Kind: record.OpClear}), true
+		c.ops = append(c.ops, record.Op{Kind: record.OpClear})
+		c.prune = true
 	}
-	if !c.makes { // there must be a record then
+	if !c.creates { // the record must already exist
 		c.ops = append(c.ops, record.Op{Kind: record.OpIfThere})
 	}
 	if c.prune {
@@ -99,39 +103,40 @@ func (w *worker) write(q *message.Request, a *ask) message.Result {
 	}
 	at := len(w.body)
 	var err error
-	if c.replaces(q) {
+	if c.isPlainPut(q) {
 		a.kind = wire.KindPut
 		w.bins = w.bins[:0]
 		for _, op := range c.ops[1:] {
 			w.bins = append(w.bins, record.Bin{Name: op.Bin, Value: op.Value})
 		}
-		w.body, err = record.AppendBody(w.body, view(q.Set), key, w.bins)
+		w.body, err = record.AppendBody(w.body, asString(q.Set), key, w.bins)
 	} else {
 		a.kind = wire.KindOperate
-		w.body, err = wire.AppendOps(w.body, view(q.Set), key, c.ops)
+		w.body, err = wire.AppendOps(w.body, asString(q.Set), key, c.ops)
 	}
 	if err != nil {
-		return refusal(err)
+		return resultOfError(err)
 	}
-	w.ops, a.Body = c.ops, w.body[at:]
+	w.ops = c.ops
+	a.Body = w.body[at:]
 	return message.OK
 }
 
-// changes are the ops of a request, translated one by one.
-type changes struct {
-	ops    []record.Op
-	writes int  // ops that set a bin
-	others int  // ops of other kinds
-	makes  bool // one of them makes a record if there is none
-	all    bool // all bins are read by one of them
-	reads  byte // Info1
-	prune  bool // the record is deleted if no bin is left
-	res    message.Result
+// opList accumulates the translated ops of a write.
+type opList struct {
+	ops      []record.Op
+	writes   int            // the number of ops that set a bin
+	others   int            // the number of other ops and conditions
+	creates  bool           // an op creates the record if it does not exist
+	readsAll bool           // an op reads all bins
+	info1    byte           // the request's Info1 flags
+	prune    bool           // the record is deleted if no bin is left
+	res      message.Result // the first error
 }
 
-// conditions translates what must hold of the record, and its key.
-func (c *changes) conditions(q *message.Request, key record.Value) {
-	c.reads = q.Info1
+// conditions translates the request's preconditions, its replace mode and its key.
+func (c *opList) conditions(q *message.Request, key record.Value) {
+	c.info1 = q.Info1
 	add := func(kind record.OpKind, v record.Value) { c.ops = append(c.ops, record.Op{Kind: kind, Value: v}) }
 	if q.Info2&message.GenerationGreater != 0 {
 		add(record.OpIfGeneration, record.Int(int64(q.Generation)))
@@ -152,26 +157,28 @@ func (c *changes) conditions(q *message.Request, key record.Value) {
 	}
 }
 
-// replaces reports whether the request is a put as the node has it: it needs nothing of
-// the record that it replaces.
-func (c *changes) replaces(q *message.Request) bool {
-	return q.Info3&message.CreateOrReplace != 0 && c.others == 0 && c.makes && !c.prune && c.ops[0].Kind == record.OpClear && len(c.ops) == c.writes+1
+// isPlainPut reports whether the request can be sent as a put, because it does not depend on the
+// record that it replaces.
+func (c *opList) isPlainPut(q *message.Request) bool {
+	return q.Info3&message.CreateOrReplace != 0 && c.others == 0 && c.creates && !c.prune &&
+		c.ops[0].Kind == record.OpClear && len(c.ops) == c.writes+1
 }
 
 // add translates one op. It reports false after an error.
-func (c *changes) add(op *message.Op) bool {
+func (c *opList) add(op *message.Op) bool {
 	if len(op.Name) > record.MaxBinName {
 		c.res = message.BinName
 		return false
 	}
 	v, ok := valueOf(op.Particle, op.Value)
-	out := record.Op{Bin: view(op.Name), Value: v}
+	out := record.Op{Bin: asString(op.Name), Value: v}
 	switch op.Kind {
 	case message.OpRead:
 		return c.read(out.Bin)
 	case message.OpWrite:
 		out.Kind = record.OpWrite
-		if c.writes++; v.IsNil() {
+		c.writes++
+		if v.IsNil() {
 			c.prune = true
 		}
 	case message.OpAdd:
@@ -183,7 +190,8 @@ func (c *changes) add(op *message.Op) bool {
 	case message.OpTouch:
 		out = record.Op{Kind: record.OpTouch}
 	case message.OpDelete:
-		out, c.prune = record.Op{Kind: record.OpClear}, true
+		out = record.Op{Kind: record.OpClear}
+		c.prune = true
 	default:
 		c.res = message.Unsupported
 		return false
@@ -195,28 +203,28 @@ func (c *changes) add(op *message.Op) bool {
 	if out.Kind != record.OpWrite {
 		c.others++
 	}
-	c.makes = c.makes || !v.IsNil()
+	c.creates = c.creates || !v.IsNil()
 	c.ops = append(c.ops, out)
 	return true
 }
 
-func (c *changes) read(bin string) bool {
+func (c *opList) read(bin string) bool {
 	c.others++
 	switch {
 	case bin != "":
-		if c.reads&message.AllBins != 0 { // these include it
+		if c.info1&message.AllBins != 0 { // the read of all bins includes this one
 			return true
 		}
-	case c.reads&message.AllBins == 0 || c.all: // asks for the head only, or again
+	case c.info1&message.AllBins == 0 || c.readsAll: // a read of only the header, or a repeated read of all bins
 		return true
 	}
-	c.all = c.all || bin == ""
+	c.readsAll = c.readsAll || bin == ""
 	c.ops = append(c.ops, record.Op{Kind: record.OpRead, Bin: bin})
 	return true
 }
 
-// refusal is the result for a record that breaks a rule of its own.
-func refusal(err error) message.Result {
+// resultOfError returns the result for a record that violates a limit of package record.
+func resultOfError(err error) message.Result {
 	switch {
 	case errors.Is(err, record.ErrTooBig):
 		return message.TooBig
@@ -226,18 +234,28 @@ func refusal(err error) message.Result {
 	return message.Parameter
 }
 
-// results pairs the node's outcomes with the protocol's.
+// results maps the node's statuses to the protocol's results.
 var results = map[wire.Status]message.Result{
-	wire.StatusOK: message.OK, wire.StatusNotFound: message.NotFound, wire.StatusUnavailable: message.Unavailable,
-	wire.StatusNotMaster: message.Unavailable, wire.StatusShuttingDown: message.Unavailable, wire.StatusBusy: message.Busy,
-	wire.StatusInDoubt: message.Timeout, wire.StatusTimeout: message.Timeout, wire.StatusGeneration: message.Generation,
-	wire.StatusTooBig: message.TooBig, wire.StatusBinType: message.BinType, wire.StatusStopWrites: message.NoRoom,
-	wire.StatusNamespace: message.NoNamespace, wire.StatusBadRequest: message.Parameter, wire.StatusExists: message.Exists,
-	wire.StatusOtherKey: message.OtherKey,
+	wire.StatusOK:           message.OK,
+	wire.StatusNotFound:     message.NotFound,
+	wire.StatusUnavailable:  message.Unavailable,
+	wire.StatusNotMaster:    message.Unavailable,
+	wire.StatusShuttingDown: message.Unavailable,
+	wire.StatusBusy:         message.Busy,
+	wire.StatusInDoubt:      message.Timeout,
+	wire.StatusTimeout:      message.Timeout,
+	wire.StatusGeneration:   message.Generation,
+	wire.StatusTooBig:       message.TooBig,
+	wire.StatusBinType:      message.BinType,
+	wire.StatusStopWrites:   message.NoRoom,
+	wire.StatusNamespace:    message.NoNamespace,
+	wire.StatusBadRequest:   message.Parameter,
+	wire.StatusExists:       message.Exists,
+	wire.StatusOtherKey:     message.OtherKey,
 }
 
 func resultOf(s wire.Status) message.Result {
-	if s == wire.StatusOK { // of most
+	if s == wire.StatusOK { // the common case needs no map lookup
 		return message.OK
 	}
 	if r, ok := results[s]; ok {

@@ -16,7 +16,7 @@ import (
 // scanPage is how many records are read at a time.
 const scanPage = 512
 
-// scan is a scan under way.
+// scan is the state of a scan in progress.
 type scan struct {
 	stream
 	q     *message.Request
@@ -26,18 +26,18 @@ type scan struct {
 	sent  uint64
 }
 
-// scan answers with the records of some partitions, in the order of Digest.Place. The
-// client goes on after the last digest that it has.
+// scan responds with the records of the requested partitions, in the order of Digest.Place. A
+// client resumes a scan after the last digest that it received.
 func (w *worker) scan(q *message.Request) error {
 	space := w.g.space(q.Namespace)
 	switch {
 	case space < 0:
-		w.end(message.NoNamespace)
+		w.emptyStream(message.NoNamespace)
 		return nil
-	case q.Filter != nil || q.Index || q.Function || q.Txn || readable(q) != message.OK:
-		w.end(message.Unsupported)
+	case q.Filter != nil || q.Index || q.Function || q.Txn || checkReadOps(q) != message.OK:
+		w.emptyStream(message.Unsupported)
 		return nil
-	case !w.may:
+	case !w.mayBlock:
 		return errWait
 	}
 	s := scan{stream: stream{w: w}, q: q, space: space, left: q.MaxRecords, began: time.Now()}
@@ -47,13 +47,13 @@ func (w *worker) scan(q *message.Request) error {
 	s.begin()
 	err := s.partitions()
 	if err == nil {
-		s.last(message.OK)
+		s.finish(message.OK)
 	}
 	return err
 }
 
 func (s *scan) partitions() error {
-	whole := s.q.Partitions == nil && s.q.Digests == nil // of older clients: all that this node serves
+	whole := s.q.Partitions == nil && s.q.Digests == nil // older clients scan all that this node masters
 	if whole {
 		owned := s.w.g.masters(s.space)
 		for pid := range cluster.Partitions {
@@ -81,14 +81,14 @@ func (s *scan) partitions() error {
 	return nil
 }
 
-// partition sends the records of a partition that come after a digest; nil: all.
+// partition sends the records of a partition that follow the digest after, or all if it is nil.
 func (s *scan) partition(pid int, after *record.Digest) error {
 	q := wire.Scan{Namespace: uint8(s.space), Partition: uint16(pid), Set: string(s.q.Set)}
 	if after != nil {
 		q.Cursor = uint64(after.Place())
 	}
 	page := uint64(scanPage)
-	if s.q.Rate > 0 { // at most those of a second
+	if s.q.Rate > 0 { // a page holds at most one second's records
 		page = min(page, uint64(s.q.Rate))
 	}
 	for s.left > 0 && !s.w.g.closing() {
@@ -99,16 +99,16 @@ func (s *scan) partition(pid int, after *record.Digest) error {
 		case wire.StatusBusy: // a write is in flight
 			time.Sleep(time.Millisecond)
 			continue
-		default: // the client asks again where the partition is by then
+		default: // the client retries the partition at its new master
 			h := message.Head{Info3: message.PartitionDone, Result: message.Unavailable, Generation: uint32(pid)}
 			s.w.out = h.Append(s.w.out)
-			return s.more()
+			return s.sendIfFull()
 		}
-		slices.SortFunc(r.Items, func(a, b wire.ScanItem) int { return inOrder(&a.Digest, &b.Digest) })
+		slices.SortFunc(r.Items, func(a, b wire.ScanItem) int { return compareScanOrder(&a.Digest, &b.Digest) })
 		for i := range r.Items {
-			if it := &r.Items[i]; s.left > 0 && (after == nil || inOrder(&it.Digest, after) > 0) {
+			if it := &r.Items[i]; s.left > 0 && (after == nil || compareScanOrder(&it.Digest, after) > 0) {
 				s.record(it)
-				if err := s.more(); err != nil {
+				if err := s.sendIfFull(); err != nil {
 					return err
 				}
 			}
@@ -121,8 +121,8 @@ func (s *scan) partition(pid int, after *record.Digest) error {
 	return nil
 }
 
-// inOrder compares the places of two records of a partition in a scan.
-func inOrder(a, b *record.Digest) int {
+// compareScanOrder compares the positions of two records of a partition in a scan.
+func compareScanOrder(a, b *record.Digest) int {
 	if c := cmp.Compare(a.Place(), b.Place()); c != 0 {
 		return c
 	}
@@ -159,8 +159,8 @@ func (s *scan) record(it *wire.ScanItem) {
 	s.w.out = out
 }
 
-// pace keeps to the records a second that the client wants. It sends what there is
-// before it waits.
+// pace enforces the client's limit on records per second. It sends the pending records before it
+// waits.
 func (s *scan) pace() error {
 	if s.q.Rate == 0 {
 		return nil

@@ -15,43 +15,43 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// socket is the TCP socket of a polled connection. The runtime's poller does not know
-// of it, nor of the loop, as it would wake a thread for each request besides.
+// socket is the TCP socket of a polled connection. Neither it nor its loop is registered with the
+// Go runtime's poller, which would wake an additional thread for each request.
 type socket struct {
 	loop  *loop
-	slot  int32
-	owned atomic.Bool   // by a goroutine or the loop
-	ready chan struct{} // capacity 1: something happened while a goroutine owned it
+	slot  int32         // the connection's index in loop.conns
+	owned atomic.Bool   // set while the loop or a goroutine serves the connection
+	ready chan struct{} // capacity 1: an event occurred while a goroutine owned the socket
 
-	mu sync.Mutex // guards fd against its end
-	fd int        // -1: closed
+	mu sync.Mutex // keeps shut from using fd while it is being closed
+	fd int        // -1 after close
 }
 
-// poller watches the polled connections, in some loops.
+// poller distributes the polled connections over several event loops.
 type poller struct {
 	loops []*loop
 	next  atomic.Uint32
 	wg    sync.WaitGroup
 }
 
-// loop is one goroutine that watches connections and answers what lies in memory.
+// loop is an epoll event loop. Its goroutine serves the requests that need not wait.
 type loop struct {
 	g  *Gateway
-	fd int // of the epoll instance
-	// end is an eventfd that ends the loop.
+	fd int // the epoll instance
+	// end is an eventfd that stops the loop.
 	end int
 	in  [largeRead]byte
 	w   *worker
 
 	mu    sync.Mutex // guards all below
-	conns []*conn    // by slot
-	free  []int32
+	conns []*conn    // indexed by slot; nil for a free slot
+	free  []int32    // the free slots
 }
 
 func newPoller(g *Gateway) (*poller, error) {
 	p := &poller{}
-	// One for two processors: the requests that come together are answered together, and
-	// what answers them has to run, too.
+	// One loop per two processors lets each loop batch the requests that arrive together, and
+	// leaves CPU time for the rest of the node.
 	for range (runtime.GOMAXPROCS(0) + 1) / 2 {
 		l, err := newLoop(g)
 		if err != nil {
@@ -73,7 +73,7 @@ func newLoop(g *Gateway) (*loop, error) {
 	}
 	end, err := unix.Eventfd(0, unix.EFD_CLOEXEC)
 	if err == nil {
-		err = unix.EpollCtl(fd, unix.EPOLL_CTL_ADD, end, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: theEnd})
+		err = unix.EpollCtl(fd, unix.EPOLL_CTL_ADD, end, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: stopSlot})
 	}
 	if err != nil {
 		unix.Close(fd)
@@ -82,8 +82,8 @@ func newLoop(g *Gateway) (*loop, error) {
 	return &loop{g: g, fd: fd, end: end, w: newWorker(g)}, nil
 }
 
-// theEnd is what events have as their slot when the loop is to end.
-const theEnd = -1
+// stopSlot is the slot of the event that stops a loop.
+const stopSlot = -1
 
 func (p *poller) close() {
 	if p == nil {
@@ -105,7 +105,7 @@ func (p *poller) close() {
 	}
 }
 
-// free gives the loops' descriptors back, when nobody can use them any more.
+// free closes the loops' descriptors. No goroutine may use them any more.
 func (p *poller) free() {
 	if p == nil {
 		return
@@ -116,9 +116,9 @@ func (p *poller) free() {
 	}
 }
 
-// adopt takes the socket of nc over and begins to watch it.
+// adopt takes over the socket of nc and begins to poll it.
 func (p *poller) adopt(c *conn, nc net.Conn) error {
-	defer nc.Close() // its descriptor; the socket lives on in a second one
+	defer nc.Close() // the duplicated descriptor keeps the socket open
 	raw, err := nc.(*net.TCPConn).SyscallConn()
 	if err != nil {
 		return err
@@ -132,7 +132,9 @@ func (p *poller) adopt(c *conn, nc net.Conn) error {
 		return unix.EMFILE
 	}
 	l := p.loops[int(p.next.Add(1))%len(p.loops)]
-	c.sock.loop, c.sock.fd, c.sock.ready = l, fd, make(chan struct{}, 1)
+	c.sock.loop = l
+	c.sock.fd = fd
+	c.sock.ready = make(chan struct{}, 1)
 	l.mu.Lock()
 	if n := len(l.free); n > 0 {
 		c.sock.slot, l.free = l.free[n-1], l.free[:n-1]
@@ -153,48 +155,47 @@ func (p *poller) adopt(c *conn, nc net.Conn) error {
 	return err
 }
 
-// tries is how often the loop looks for requests before it sleeps: for some 10 µs, which
-// is what it takes to wake it, most of it paid by the client.
-const tries = 32
+// spinPolls is the number of non-blocking polls before a loop sleeps. They take about 10 µs, which
+// is also the cost of a wakeup, most of which the client pays.
+const spinPolls = 32
 
-// run serves the loop's connections until the loop is to end.
+// run serves the loop's connections until the loop is stopped.
 func (l *loop) run() {
 	events := make([]unix.EpollEvent, 128)
 	conns := make([]*conn, len(events))
 	for {
 		n := 0
-		for try := 0; n == 0 && try < tries; try++ {
-			n = ready(l.fd, events)
+		for try := 0; n == 0 && try < spinPolls; try++ {
+			n = pollEvents(l.fd, events)
 		}
 		if n == 0 {
-			n, _ = unix.EpollWait(l.fd, events, -1) // an error is a signal
+			n, _ = unix.EpollWait(l.fd, events, -1) // fails only when a signal interrupts it
 		}
 		l.mu.Lock()
 		for i := range max(n, 0) {
 			slot := events[i].Fd
-			if slot == theEnd {
+			if slot == stopSlot {
 				l.mu.Unlock()
 				return
 			}
-			conns[i] = l.conns[slot] // nil: closed meanwhile
+			conns[i] = l.conns[slot] // nil if it has been closed since the event
 		}
 		l.mu.Unlock()
 		for i := range max(n, 0) {
 			if c := conns[i]; c != nil {
-				l.happened(c, events[i].Events)
+				l.handleEvent(c, events[i].Events)
 			}
 			conns[i] = nil
 		}
 	}
 }
 
-// happened serves a connection on which something happened, or tells the goroutine that
-// has it.
-func (l *loop) happened(c *conn, events uint32) {
+// handleEvent serves a connection that has an event, or notifies the goroutine that owns it.
+func (l *loop) handleEvent(c *conn, events uint32) {
 	if !c.sock.take() {
 		return
 	}
-	if events&^unix.EPOLLOUT == 0 { // there is room to write, which nobody waits for
+	if events&^unix.EPOLLOUT == 0 { // the socket is writable, but no write is pending
 		c.sock.owned.Store(false)
 		return
 	}
@@ -202,10 +203,10 @@ func (l *loop) happened(c *conn, events uint32) {
 	}
 }
 
-// serve reads once, and answers what can be answered at once. It reports whether to go
-// on reading.
+// serve reads once and handles the requests that need not wait. It hands the connection to a
+// goroutine if one must wait. It reports whether the caller should read again.
 func (l *loop) serve(c *conn, events uint32) (again bool) {
-	had := copy(l.in[:], c.kept)
+	had := copy(l.in[:], c.partial)
 	n, err := read(c.sock.fd, l.in[had:])
 	if n <= 0 {
 		if err == unix.EAGAIN {
@@ -215,13 +216,13 @@ func (l *loop) serve(c *conn, events uint32) (again bool) {
 		c.close(io.EOF)
 		return false
 	}
-	if err := c.fresh(); err != nil {
+	if err := c.checkAge(); err != nil {
 		c.close(err)
 		return false
 	}
 	in, w := l.in[:had+n], l.w
 	w.c = c
-	rest, err := w.answer(in)
+	rest, err := w.handleInput(in)
 	if err == nil && len(w.out) > 0 {
 		sent, werr := write(c.sock.fd, w.out)
 		w.out = w.out[:copy(w.out, w.out[max(sent, 0):])]
@@ -252,31 +253,31 @@ func (l *loop) serve(c *conn, events uint32) (again bool) {
 	return false
 }
 
-// keep stores the beginning of a request until the rest of it comes.
+// keep stores an incomplete request until the rest arrives.
 func (l *loop) keep(c *conn, rest []byte) {
-	if len(rest) == 0 && c.kept == nil {
+	if len(rest) == 0 && c.partial == nil {
 		return
 	}
-	l.g.buffered.Add(int64(len(rest) - cap(c.kept)))
+	l.g.buffered.Add(int64(len(rest) - cap(c.partial)))
 	if len(rest) == 0 {
-		c.kept = nil
-		c.stuck.Store(0)
+		c.partial = nil
+		c.stuckSince.Store(0)
 		return
 	}
-	c.kept = append(make([]byte, 0, len(rest)), rest...)
-	if c.stuck.Load() == 0 {
-		c.stuck.Store(l.g.clock())
+	c.partial = append(make([]byte, 0, len(rest)), rest...)
+	if c.stuckSince.Load() == 0 {
+		c.stuckSince.Store(l.g.clock())
 	}
 }
 
-// flushOnce sends what there is to say before a connection is closed.
+// flushOnce tries to send the pending responses without blocking, before a connection is closed.
 func (w *worker) flushOnce() {
 	_, _ = write(w.c.sock.fd, w.out)
 	w.out = w.out[:0]
 }
 
-// take makes the caller the owner. If a goroutine owns the socket, it is told that
-// something happened, and take reports false.
+// take makes the caller the owner. If a goroutine already owns the socket, take notifies it of the
+// event and reports false.
 func (s *socket) take() bool {
 	for !s.owned.CompareAndSwap(false, true) {
 		select {
@@ -290,14 +291,14 @@ func (s *socket) take() bool {
 	return true
 }
 
-// release gives the socket back to its loop. It reports false if something happened
-// meanwhile, which the caller has to look after.
+// release returns the socket to its loop. It reports false if an event occurred meanwhile, in which
+// case the caller is still the owner and must handle the event.
 func (s *socket) release() bool {
 	s.owned.Store(false)
 	select {
 	case <-s.ready:
 	default:
-		if !s.loop.g.closing() { // else no loop would look after it
+		if !s.loop.g.closing() { // otherwise the loop may have stopped
 			return true
 		}
 	}
@@ -321,7 +322,7 @@ func (s *socket) Read(b []byte) (int, error) {
 	}
 }
 
-// Write waits until all of b is on its way.
+// Write blocks until the kernel has accepted all of b.
 func (s *socket) Write(b []byte) (sent int, err error) {
 	for sent < len(b) {
 		n, err := write(s.fd, b[sent:])
@@ -336,7 +337,7 @@ func (s *socket) Write(b []byte) (sent int, err error) {
 	return sent, nil
 }
 
-// shut makes reads and writes fail. The loop hears of it, and tells who waits.
+// shut makes reads and writes fail. The resulting event wakes a blocked owner.
 func (s *socket) shut() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -356,7 +357,7 @@ func (s *socket) close() {
 	s.fd = -1
 }
 
-// age is how long ago the last bytes came.
+// age returns the time since the socket last received data.
 func (s *socket) age() time.Duration {
 	info, err := unix.GetsockoptTCPInfo(s.fd, unix.IPPROTO_TCP, unix.TCP_INFO)
 	if err != nil {
@@ -379,10 +380,11 @@ func (s *socket) local() string {
 	return ""
 }
 
-// These calls never wait, so the runtime need not hear of them.
+// The following system calls never block, so they bypass the runtime's scheduler.
 
-func ready(epoll int, events []unix.EpollEvent) int {
-	n, _, errno := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(epoll), uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)), 0, 0, 0)
+func pollEvents(epoll int, events []unix.EpollEvent) int {
+	n, _, errno := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(epoll), uintptr(unsafe.Pointer(&events[0])),
+		uintptr(len(events)), 0, 0, 0)
 	if errno != 0 {
 		return 0
 	}

@@ -31,24 +31,24 @@ func TestRequestsFromBeforeAPauseAreRefused(t *testing.T) {
 		}
 		defer own.sock.owned.Store(false)
 		before()
-		return own.fresh()
+		return own.checkAge()
 	}
 	if err := fresh(func() {}); err != nil {
 		t.Errorf("without a pause: %v", err)
 	}
-	time.Sleep(oldAfter + 50*time.Millisecond)
+	time.Sleep(staleAfter + 50*time.Millisecond)
 	if err := fresh(func() {}); err != nil {
 		t.Errorf("old bytes without a pause: %v", err)
 	}
-	if err := fresh(func() { g.pauses.Add(1) }); !errors.Is(err, errOld) {
-		t.Errorf("old bytes after a pause: %v, want %v", err, errOld)
+	if err := fresh(func() { g.pauses.Add(1) }); !errors.Is(err, errStale) {
+		t.Errorf("old bytes after a pause: %v, want %v", err, errStale)
 	}
 	c.Write(get(nil, record.Digest{1}))
 	if got := value(t, c); got != "x" {
 		t.Errorf("a new request is answered with %q", got)
 	}
-	time.Sleep(oldAfter + 50*time.Millisecond)
-	if err := fresh(func() { own.pauses = 0 }); !errors.Is(err, errOld) {
-		t.Errorf("old bytes on a new connection: %v, want %v", err, errOld)
+	time.Sleep(staleAfter + 50*time.Millisecond)
+	if err := fresh(func() { own.pauses = 0 }); !errors.Is(err, errStale) {
+		t.Errorf("old bytes on a new connection: %v, want %v", err, errStale)
 	}
 }

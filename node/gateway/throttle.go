@@ -9,14 +9,14 @@ import (
 	"headroom/node/internal/inflight"
 )
 
-// admit waits until the node's in-flight budget admits a request, and charges it. It gives up
-// after oldAfter: the client may have timed out by then and written the record elsewhere.
+// admit waits until the node's in-flight budget admits a request, and charges it. It fails after
+// staleAfter, because the client may have timed out by then and written the record elsewhere.
 func (g *Gateway) admit(size, charge int) bool {
 	if !g.cfg.Budget.Blocks(size) {
 		g.cfg.Budget.Add(charge)
 		return true
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), oldAfter)
+	ctx, cancel := context.WithTimeout(context.Background(), staleAfter)
 	defer cancel()
 	if g.cfg.Budget.Wait(size, charge, ctx.Done()) {
 		return true
@@ -25,17 +25,18 @@ func (g *Gateway) admit(size, charge int) bool {
 	return false
 }
 
-// admitted handles a complete frame if the budget allows it. Polls and logins never wait.
-func (w *worker) admitted(kind byte, b []byte) error {
-	waits := !w.asked && w.charged == 0 && (kind == message.TypeRecord || kind == message.TypeCompressed) && w.g.cfg.Budget.Blocks(0)
+// handleIfAdmitted handles a complete frame if the budget allows it. Polls and logins never wait.
+func (w *worker) handleIfAdmitted(kind byte, b []byte) error {
+	isRequest := kind == message.TypeRecord || kind == message.TypeCompressed
+	waits := !w.submitted && w.charged == 0 && isRequest && w.g.cfg.Budget.Blocks(0)
 	switch {
-	case waits && !w.may:
+	case waits && !w.mayBlock:
 		return errWait
 	case waits && !w.g.admit(0, 0):
-		w.end(message.Overload)
+		w.emptyStream(message.Overload)
 		return nil
 	}
-	err := w.frame(kind, b)
+	err := w.handleFrame(kind, b)
 	if err != errWait {
 		w.uncharge()
 	}
@@ -72,6 +73,6 @@ func (w *worker) admitLarge(in []byte) ([]byte, error) {
 	if _, err := io.CopyN(io.Discard, w.c, int64(total-len(in))); err != nil {
 		return nil, err
 	}
-	w.end(message.Overload)
+	w.emptyStream(message.Overload)
 	return nil, w.flush()
 }

@@ -9,13 +9,18 @@ import (
 	"headroom/node/record"
 )
 
-// kinds pairs the kinds of packed values with their particle types.
-var kinds = [...]struct {
+// packedKinds pairs the kinds of packed values with their particle types.
+var packedKinds = [...]struct {
 	kind     record.Kind
 	particle byte
-}{{record.KindList, message.List}, {record.KindMap, message.Map}, {record.KindGeoJSON, message.GeoJSON}, {record.KindSketch, message.HLL}}
+}{
+	{record.KindList, message.List},
+	{record.KindMap, message.Map},
+	{record.KindGeoJSON, message.GeoJSON},
+	{record.KindSketch, message.HLL},
+}
 
-// valueOf is the value that a particle stands for, absent for null. It aliases b.
+// valueOf decodes a particle. Null yields the nil value. The result aliases b.
 func valueOf(particle byte, b []byte) (v record.Value, ok bool) {
 	switch particle {
 	case message.Null:
@@ -31,13 +36,13 @@ func valueOf(particle byte, b []byte) (v record.Value, ok bool) {
 		}
 		return v, false
 	case message.String:
-		return record.String(view(b)), true
+		return record.String(asString(b)), true
 	case message.Blob:
 		return record.Bytes(b), true
 	case message.Bool:
 		return record.Bool(len(b) == 1 && b[0] != 0), len(b) == 1
 	}
-	for _, k := range kinds {
+	for _, k := range packedKinds {
 		if k.particle == particle {
 			return record.Packed(k.kind, b), true
 		}
@@ -45,10 +50,10 @@ func valueOf(particle byte, b []byte) (v record.Value, ok bool) {
 	return v, false
 }
 
-// view is b as a string without copying. Whoever calls keeps b unchanged meanwhile.
-func view(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+// asString returns b as a string without copying. b must not change while the string is in use.
+func asString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
-// appendBin appends a bin as an op of an answer.
+// appendBin appends a bin as an op of a response.
 func appendBin(out []byte, name string, v record.Value) []byte {
 	switch v.Kind() {
 	case record.KindNone:
@@ -73,7 +78,7 @@ func appendBin(out []byte, name string, v record.Value) []byte {
 		return append(message.AppendOp(out, message.Bool, name, 1), b)
 	}
 	b, _ := v.Packed()
-	for _, k := range kinds {
+	for _, k := range packedKinds {
 		if k.kind == v.Kind() {
 			return append(message.AppendOp(out, k.particle, name, len(b)), b...)
 		}
@@ -81,7 +86,7 @@ func appendBin(out []byte, name string, v record.Value) []byte {
 	return message.AppendOp(out, message.Null, name, 0)
 }
 
-// keyOf is a key as a field has it: its type, then its particle.
+// keyOf decodes a key field, which holds a particle type followed by the particle.
 func keyOf(b []byte) (v record.Value, ok bool) {
 	if len(b) == 0 {
 		return v, false
@@ -107,7 +112,7 @@ func appendKey(out []byte, v record.Value) []byte {
 		return appendTyped(out, message.String, s)
 	}
 	k, _ := v.Bytes()
-	return appendTyped(out, message.Blob, view(k))
+	return appendTyped(out, message.Blob, asString(k))
 }
 
 func appendTyped(out []byte, particle byte, s string) []byte {

@@ -11,44 +11,44 @@ import (
 	"headroom/node/wire"
 )
 
-// worker answers the requests of one connection at a time. Its memory is used again.
+// worker handles the requests of one connection at a time. Workers are pooled with their buffers.
 type worker struct {
-	g     *Gateway
-	c     *conn
-	may   bool // wait for the node; else errWait
-	out   []byte
-	found []byte // scratch: a record read
-	body  []byte // scratch: the bodies of what is asked
-	q     message.Request
-	ops   []record.Op
-	bins  []record.Bin
-	items []item
-	inbox inbox
-	seen  uint32    // counts single-record requests from a random start, so that short connections are sampled too
-	began time.Time // of the present one, if it is timed
-	asked bool      // the request at the front was asked already
+	g         *Gateway
+	c         *conn
+	mayBlock  bool   // whether the worker may block; an event loop's worker returns errWait instead
+	out       []byte // the responses that have not been sent yet
+	found     []byte // scratch space for a record that Lookup reads
+	body      []byte // scratch space for the bodies of translated requests
+	q         message.Request
+	ops       []record.Op
+	bins      []record.Bin
+	items     []item
+	inbox     inbox
+	seen      uint32    // counts single-record requests from a random start, so that short connections are sampled too
+	began     time.Time // when the current request began, if it is timed
+	submitted bool      // the current request has already been submitted to the node
 
-	charged int // bytes of the budget that the present request holds
+	charged int // the bytes of the budget that the current request holds
 }
 
-// errWait says that a request cannot be answered without waiting. It is at the front of
-// what answer returns.
+// errWait means that a request cannot be completed without blocking. That request is the first in
+// the input that handleInput returns.
 var errWait = errors.New("gateway: the response is not ready")
 
 const (
-	// flushAt is how much of a long answer is gathered before it is sent.
+	// flushAt is the size at which pending output is sent, even in the middle of a response.
 	flushAt = 256 << 10
-	// maxStranger bounds the messages of clients that have to log in first.
-	maxStranger = 4 << 10
-	// keptMemory is how much a worker keeps for the next request.
-	keptMemory = 1 << 20
-	// patience is how long a request may take that names no time, or too long a one.
-	patience    = time.Second
-	maxPatience = time.Minute
-	// grace is how long after that the node's own verdict is waited for.
+	// maxBeforeLogin limits the size of a message from a client that has yet to log in.
+	maxBeforeLogin = 4 << 10
+	// maxPooledBytes limits the buffers of a worker that is returned to the pool.
+	maxPooledBytes = 1 << 20
+	// defaultTimeout applies to a request without a timeout, and maxTimeout caps all others.
+	defaultTimeout = time.Second
+	maxTimeout     = time.Minute
+	// grace is the additional time that a worker waits for the node to report a timeout itself.
 	grace = 2 * time.Second
-	// retryEvery is the pause before a request is asked again that no node serves at the
-	// moment. A View changes within some 100 ms.
+	// retryEvery is the pause before the retry of a request whose partition is temporarily
+	// unavailable. A view change takes about 100 ms.
 	retryEvery = 10 * time.Millisecond
 )
 
@@ -56,12 +56,12 @@ func newWorker(g *Gateway) *worker {
 	return &worker{g: g, seen: rand.Uint32(), inbox: inbox{all: make(chan struct{}, 1), budget: g.cfg.Budget}}
 }
 
-// answer answers the requests that in holds whole, in order, and appends the answers to
-// w.out. It returns the rest. Errors but errWait end the connection.
-func (w *worker) answer(in []byte) (rest []byte, err error) {
+// handleInput handles the complete requests in the input, in order, and appends the responses to
+// w.out. It returns the remaining input. Any error except errWait ends the connection.
+func (w *worker) handleInput(in []byte) (rest []byte, err error) {
 	for len(in) >= message.FrameSize {
-		if len(w.out) >= flushAt { // the client asks without waiting for answers
-			if !w.may {
+		if len(w.out) >= flushAt { // the client pipelines its requests
+			if !w.mayBlock {
 				return in, errWait
 			}
 			if err := w.flush(); err != nil {
@@ -72,25 +72,25 @@ func (w *worker) answer(in []byte) (rest []byte, err error) {
 		if err != nil {
 			return in, err
 		}
-		if f.Size > maxStranger && !w.c.mayAsk() {
+		if f.Size > maxBeforeLogin && !w.c.isAuthorized() {
 			return in, fmt.Errorf("%w: %d bytes before a login", message.ErrFormat, f.Size)
 		}
 		end := message.FrameSize + f.Size
 		if len(in) < end {
 			break
 		}
-		if err := w.admitted(f.Type, in[message.FrameSize:end:end]); err != nil {
+		if err := w.handleIfAdmitted(f.Type, in[message.FrameSize:end:end]); err != nil {
 			return in, err
 		}
-		w.asked = false
+		w.submitted = false
 		w.g.stats.Requests.Add(1)
 		in = in[end:]
 	}
 	return in, nil
 }
 
-func (w *worker) frame(kind byte, b []byte) error {
-	if kind != message.TypeRecord && !w.may { // rare, and some take long
+func (w *worker) handleFrame(kind byte, b []byte) error {
+	if kind != message.TypeRecord && !w.mayBlock { // other types are rare, and some take long
 		return errWait
 	}
 	switch {
@@ -98,7 +98,7 @@ func (w *worker) frame(kind byte, b []byte) error {
 		return w.info(b)
 	case kind == message.TypeLogin:
 		return w.login(b)
-	case !w.c.mayAsk():
+	case !w.c.isAuthorized():
 		w.fail(message.NotLoggedIn)
 		return nil
 	case kind == message.TypeCompressed:
@@ -118,15 +118,15 @@ func (w *worker) frame(kind byte, b []byte) error {
 		return w.batch(q)
 	case q.Digest == nil && q.Info2 == 0:
 		return w.scan(q)
-	case q.Digest == nil: // a job in the background, or of a script
-		w.end(message.Unsupported)
+	case q.Digest == nil: // a background job or a UDF
+		w.emptyStream(message.Unsupported)
 		return nil
 	default:
 		return w.single(q)
 	}
 }
 
-// fail answers a message with a result alone.
+// fail appends a response that has only a result code.
 func (w *worker) fail(res message.Result) {
 	at := len(w.out)
 	h := message.Head{Result: res}
@@ -134,15 +134,16 @@ func (w *worker) fail(res message.Result) {
 	message.End(w.out, at, message.TypeRecord)
 }
 
-// single answers a request for one record, and times some of them.
+// single handles a single-record request, and times a sample of them.
 func (w *worker) single(q *message.Request) error {
-	if !w.asked { // else this goes on with the request
+	if !w.submitted { // otherwise this call resumes the request
 		w.began = time.Time{}
-		if w.seen++; w.seen*0x9E3779B9 < 1<<32/timedEvery { // aperiodic, so that no pattern of requests is missed
+		w.seen++
+		if w.seen*0x9E3779B9 < 1<<32/timedEvery { // aperiodic, so that no pattern of requests is missed
 			w.began = time.Now()
 		}
 	}
-	if !w.quick(q) {
+	if !w.serveFromMemory(q) {
 		w.body = w.body[:0]
 		a, res := w.translate(q)
 		if res != message.OK {
@@ -156,22 +157,22 @@ func (w *worker) single(q *message.Request) error {
 		w.reply(q, r)
 	}
 	if !w.began.IsZero() {
-		w.g.timed(q, time.Since(w.began))
+		w.g.recordLatency(q, time.Since(w.began))
 	}
 	return nil
 }
 
-// reply appends the answer to q as a message of its own.
+// reply appends the response to q in a frame of its own.
 func (w *worker) reply(q *message.Request, r *wire.Reply) {
 	at := len(w.out)
-	q.Timeout = 0 // where a batch has the item's index
+	q.Timeout = 0 // only a batch response uses this field, for the item's index
 	w.out = message.Begin(w.out)
 	w.appendReply(q, r)
 	message.End(w.out, at, message.TypeRecord)
 }
 
-// quick answers a get from memory, if that is all it takes.
-func (w *worker) quick(q *message.Request) bool {
+// serveFromMemory responds to a get from local memory, and reports whether that was possible.
+func (w *worker) serveFromMemory(q *message.Request) bool {
 	r, ok := w.lookup(q)
 	if ok {
 		w.reply(q, &r)
@@ -181,7 +182,7 @@ func (w *worker) quick(q *message.Request) bool {
 
 // lookup finds the record of a get in memory.
 func (w *worker) lookup(q *message.Request) (r wire.Reply, ok bool) {
-	if q.Info2&(message.Write|message.Delete) != 0 || q.Digest == nil || unsupported(q) || readable(q) != message.OK {
+	if q.Info2&(message.Write|message.Delete) != 0 || q.Digest == nil || unsupported(q) || checkReadOps(q) != message.OK {
 		return r, false
 	}
 	space := w.g.space(q.Namespace)
@@ -193,47 +194,51 @@ func (w *worker) lookup(q *message.Request) (r wire.Reply, ok bool) {
 	return r, ok
 }
 
-// appendReply appends the answer to q to w.out, without a frame. Every answer about one record
-// passes here, whether it came from memory, a device or another node, so that read-touch
-// works on all of them. The read does not wait for the touch.
+// appendReply appends the response to q to w.out, without a frame header. Every response about one
+// record passes through it, whether it came from memory, a device or another node, so that
+// read-touch works for all of them. The read does not wait for the touch.
 func (w *worker) appendReply(q *message.Request, r *wire.Reply) {
 	w.out = appendAnswer(w.out, q, r)
-	percent := q.TTL // of a read: 1 to 100, or another value for no read-touch
+	percent := q.TTL // in a read, 1 to 100 requests a read-touch
 	if percent < 1 || percent > 100 || q.Info2&(message.Write|message.Delete) != 0 || r.Status != wire.StatusOK || r.Expiry == 0 {
 		return
 	}
-	touch := wire.Request{Namespace: uint8(w.g.space(q.Namespace)), Digest: record.Digest(q.Digest), DeadlineMS: uint32(patience.Milliseconds())}
+	touch := wire.Request{
+		Namespace:  uint8(w.g.space(q.Namespace)),
+		Digest:     record.Digest(q.Digest),
+		DeadlineMS: uint32(defaultTimeout.Milliseconds()),
+	}
 	touch.SetReadTouch(uint8(percent))
 	w.g.node.Ask(wire.KindTouch, &touch, discard{}, 0)
 }
 
-// discard is a Caller that ignores the answer.
+// discard is a Caller that ignores the reply.
 type discard struct{}
 
 func (discard) Replied(uint64, *wire.Reply) {}
 
-// allowed is how long a request may take that names so many milliseconds.
-func allowed(timeoutMS uint32) time.Duration {
+// effectiveTimeout returns the time allowed for a request with the given timeout.
+func effectiveTimeout(timeoutMS uint32) time.Duration {
 	if timeoutMS == 0 {
-		return patience
+		return defaultTimeout
 	}
-	return min(time.Duration(timeoutMS)*time.Millisecond, maxPatience)
+	return min(time.Duration(timeoutMS)*time.Millisecond, maxTimeout)
 }
 
-// await asks the node, again if nobody serves the record at the moment, and waits for
-// the answer, which is valid until the next question.
-func (w *worker) await(a *ask) (*wire.Reply, error) {
-	left := allowed(a.DeadlineMS)
+// await submits a request to the node and waits for the reply, which is valid until the next
+// request. It retries while the partition is temporarily unavailable.
+func (w *worker) await(a *nodeRequest) (*wire.Reply, error) {
+	left := effectiveTimeout(a.DeadlineMS)
 	end := time.Now().Add(left)
 	for {
-		if !w.asked {
+		if !w.submitted {
 			a.DeadlineMS = uint32(max(1, left.Milliseconds()))
 			id := w.inbox.expect(1)
-			w.asked = true
+			w.submitted = true
 			w.g.node.Ask(a.kind, &a.Request, &w.inbox, id)
 		}
 		if !w.inbox.wait(0, nil) {
-			if !w.may {
+			if !w.mayBlock {
 				return nil, errWait
 			}
 			if !w.inbox.wait(left+grace, w.g.done) {
@@ -241,11 +246,12 @@ func (w *worker) await(a *ask) (*wire.Reply, error) {
 			}
 		}
 		r := &w.inbox.replies[0].Reply
-		if left = time.Until(end); !r.Status.Retryable() || r.Status == wire.StatusBusy || left <= retryEvery {
+		left = time.Until(end)
+		if !r.Status.Retryable() || r.Status == wire.StatusBusy || left <= retryEvery {
 			return r, nil
 		}
-		w.asked = false
-		if !w.may {
+		w.submitted = false
+		if !w.mayBlock {
 			return nil, errWait
 		}
 		time.Sleep(retryEvery)

@@ -2,27 +2,26 @@ package message
 
 import "encoding/binary"
 
-// MaxBatch bounds the records of a batch, as servers do by default
-// (batch-max-requests).
+// MaxBatch limits the records of a batch. It is the default of Aerospike's batch-max-requests.
 const MaxBatch = 5000
 
 // Flags of an item of a batch (command.go).
 const (
-	itemRepeat     = 1 // namespace, set and ops are those of the item before
+	itemRepeat     = 1 // the item has the namespace, set and ops of the previous one
 	itemInfo       = 2
 	itemGeneration = 4
 	itemTTL        = 8
 	itemInfo4      = 16
 )
 
-// Batch walks the items of Fields.Batch.
+// Batch iterates over the items of Fields.Batch.
 type Batch struct {
-	Count int // of items in all
+	Count int // the total number of items
 	rest  []byte
 	top   Head
 }
 
-// ParseBatch begins with the batch of r.
+// ParseBatch returns an iterator over the batch of r.
 func ParseBatch(r *Request) (b Batch, err error) {
 	if len(r.Batch) < 5 {
 		return b, malformed("truncated batch")
@@ -34,19 +33,21 @@ func ParseBatch(r *Request) (b Batch, err error) {
 	return Batch{Count: int(n), rest: r.Batch[5:], top: r.Head}, nil
 }
 
-// Next reads the next item into q, which must be what the last call left there. The
-// item's index goes to q.Timeout, where the answer has it.
+// Next reads the next item into q, which must be unchanged since the previous call. It stores the
+// item's index in q.Timeout, the field in which the response carries it.
 func (b *Batch) Next(q *Request) error {
 	p := b.rest
 	if len(p) < 25 {
 		return malformed("truncated batch item")
 	}
 	index, digest, flags := binary.BigEndian.Uint32(p), p[4:24], p[24]
-	if p = p[25:]; flags&itemRepeat != 0 {
+	p = p[25:]
+	if flags&itemRepeat != 0 {
 		if q.Digest == nil {
 			return malformed("the first batch item is marked as a repeat")
 		}
-		q.Digest, q.Timeout, b.rest = digest, index, p
+		q.Digest, q.Timeout = digest, index
+		b.rest = p
 		return nil
 	}
 	h := Head{Info1: b.top.Info1 &^ BatchOfAny, Info2: b.top.Info2, Info3: b.top.Info3, Timeout: index}

@@ -9,8 +9,8 @@ import (
 	"github.com/klauspost/compress/zlib"
 )
 
-// Inflate returns the record message in a compressed one: its size with the frame's
-// header u64, then a zlib stream of the whole frame (command.go).
+// Inflate returns the record message inside a compressed message. That consists of the uncompressed
+// size, including the frame header, as a u64, and a zlib stream of the whole frame (command.go).
 func Inflate(b []byte) ([]byte, error) {
 	if len(b) < 8 {
 		return nil, malformed("truncated compressed message")
@@ -23,7 +23,7 @@ func Inflate(b []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrFormat, err)
 	}
-	var out bytes.Buffer // grows with what comes, not with what was announced
+	var out bytes.Buffer // grows with the actual data, not with the declared size
 	if _, err = io.Copy(&out, io.LimitReader(z, int64(size)+1)); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrFormat, err)
 	}

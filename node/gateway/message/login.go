@@ -2,7 +2,7 @@ package message
 
 import "encoding/binary"
 
-// Commands of a message about users, and their fields (admin_command.go).
+// Commands of an authentication message, and their fields (admin_command.go).
 const (
 	CommandAuthenticate = 0
 	CommandLogin        = 20
@@ -13,10 +13,11 @@ const (
 	LoginTTL        = 6 // seconds, u32
 )
 
-// loginHead precedes the fields: result at 1, command at 2, number of fields at 3.
+// loginHead is the size of the header before the fields. Byte 1 is the result, byte 2 the command,
+// and byte 3 the number of fields.
 const loginHead = 16
 
-// Login is a message about users.
+// Login is an authentication message.
 type Login struct {
 	Command    byte
 	User       string
@@ -24,7 +25,7 @@ type Login struct {
 	Token      []byte // from an earlier login
 }
 
-// ParseLogin reads a message about users.
+// ParseLogin parses an authentication message.
 func ParseLogin(b []byte) (m Login, err error) {
 	if len(b) < loginHead {
 		return m, malformed("truncated login")
@@ -52,7 +53,7 @@ func ParseLogin(b []byte) (m Login, err error) {
 	return m, nil
 }
 
-// AppendLogin appends an answer with its frame; fields are by number, nil for none.
+// AppendLogin appends a framed response. fields is indexed by field type; nil entries are omitted.
 func AppendLogin(b []byte, res Result, fields [][]byte) []byte {
 	at := len(b)
 	b = append(Begin(b), make([]byte, loginHead)...)

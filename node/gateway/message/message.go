@@ -26,15 +26,15 @@ const (
 )
 
 const (
-	version   = 2 // of the protocol (command.go)
+	version   = 2 // the protocol version (command.go)
 	FrameSize = 8 // before each frame: version u8, type u8, size u48
 	HeadSize  = 22
 	fieldSize = 5 // length u32, type u8
 	opSize    = 8 // length u32, op u8, particle u8, version u8, length of the name u8
 )
 
-// MaxFrame bounds a request. The largest record has 1 MiB, and a batch of writes
-// brings several.
+// MaxFrame limits the size of a request. The largest record has 1 MiB, and a batch of writes can
+// hold several.
 const MaxFrame = 16 << 20
 
 // ErrFormat is wrapped by every error of a message that does not parse.
@@ -42,7 +42,7 @@ var ErrFormat = errors.New("malformed message")
 
 func malformed(what string) error { return fmt.Errorf("%w: %s", ErrFormat, what) }
 
-// Frame is what precedes each message.
+// Frame is the header that precedes each message.
 type Frame struct {
 	Type byte
 	Size int // bytes that follow
@@ -63,7 +63,7 @@ func ParseFrame(b []byte) (Frame, error) {
 	return f, nil
 }
 
-// Begin appends room for a frame's header; End fills it in when all follows.
+// Begin appends space for a frame header, which End fills in after the message has been appended.
 func Begin(b []byte) []byte { return append(b, 0, 0, 0, 0, 0, 0, 0, 0) }
 
 // End completes the frame that began at b[at].
@@ -96,9 +96,9 @@ const (
 type Head struct {
 	Info1, Info2, Info3, Info4 byte
 	Result                     Result
-	Generation                 uint32 // in the end marker of a partition: its number
-	TTL                        uint32 // in an answer: when the record expires, see Expiry
-	Timeout                    uint32 // milliseconds; in an answer to a batch: the item's index
+	Generation                 uint32 // in the end marker of a partition: the partition's ID
+	TTL                        uint32 // in a response: when the record expires, see Expiry
+	Timeout                    uint32 // milliseconds; in a response to a batch: the item's index
 	Fields, Ops                uint16
 }
 
@@ -128,7 +128,7 @@ func PutOps(b []byte, at, ops int) { binary.BigEndian.PutUint16(b[at+20:], uint1
 // Unix epoch (types/epoc.go).
 const epoch = 1262304000
 
-// Expiry converts seconds since the Unix epoch; zero is never on both sides.
+// Expiry converts seconds since the Unix epoch to the protocol's epoch. Zero means never in both.
 func Expiry(unix uint32) uint32 {
 	if unix <= epoch {
 		return 0
@@ -148,7 +148,7 @@ const (
 	FieldMaxRecords  = 13
 	FieldIndexRange  = 22
 	FieldFunction    = 31
-	FieldScanOptions = 8 // of clients before partition scans
+	FieldScanOptions = 8 // sent only by clients that predate partition scans
 	FieldBatch       = 41
 	FieldBatchOld    = 42
 	FieldFilter      = 43

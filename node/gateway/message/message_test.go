@@ -30,7 +30,8 @@ func TestARequestIsReadWhole(t *testing.T) {
 	if err := r.Parse(sample()); err != nil {
 		t.Fatal(err)
 	}
-	if string(r.Namespace) != "test" || string(r.Set) != "users" || !bytes.Equal(r.Digest, digest) || r.Generation != 7 || r.TTL != 60 || r.Timeout != 1000 || r.Info2 != Write {
+	if string(r.Namespace) != "test" || string(r.Set) != "users" || !bytes.Equal(r.Digest, digest) ||
+		r.Generation != 7 || r.TTL != 60 || r.Timeout != 1000 || r.Info2 != Write {
 		t.Errorf("request = %+v", r)
 	}
 	var got []string
@@ -110,7 +111,8 @@ func TestABatchIsReadItemByItem(t *testing.T) {
 		{"test", Head{Info1: Read | AllBins, TTL: 9, Timeout: 5, Fields: 1}},
 		{"other", Head{Info2: Write, Generation: 3, TTL: 8, Timeout: 2, Fields: 1, Ops: 1}},
 	} {
-		if err := b.Next(&it); err != nil || it.Head != want.Head || string(it.Namespace) != want.namespace || !bytes.Equal(it.Digest, digest) {
+		if err := b.Next(&it); err != nil || it.Head != want.Head || string(it.Namespace) != want.namespace ||
+			!bytes.Equal(it.Digest, digest) {
 			t.Errorf("item %+v of %q, %v, want %+v", it.Head, it.Namespace, err, want)
 		}
 	}
@@ -128,7 +130,8 @@ func TestABatchEndsWithTheMessage(t *testing.T) {
 	items := bytes.Clone(r.Batch)
 	field := AppendField(nil, FieldBatch, items)
 	binary.BigEndian.PutUint32(field, uint32(len(items)+1+30))
-	if err := r.Parse(build(Head{Info1: BatchOfAny, Fields: 2}, AppendField(nil, FieldFilter, "expression"), field)); err != nil || !bytes.Equal(r.Batch, items) || r.Filter == nil {
+	if err := r.Parse(build(Head{Info1: BatchOfAny, Fields: 2}, AppendField(nil, FieldFilter, "expression"),
+		field)); err != nil || !bytes.Equal(r.Batch, items) || r.Filter == nil {
 		t.Errorf("%v, %d bytes of a batch, want %d", err, len(r.Batch), len(items))
 	}
 }
@@ -146,7 +149,8 @@ func TestACompressedMessageIsBoundedByWhatItSays(t *testing.T) {
 	if got, err := Inflate(squeeze(len(plain), plain)); err != nil || !bytes.Equal(got, sample()) {
 		t.Errorf("Inflate = %d bytes, %v", len(got), err)
 	}
-	for _, bad := range [][]byte{nil, squeeze(len(plain)-1, plain), squeeze(len(plain)+1, plain), squeeze(100, make([]byte, 1<<20)), squeeze(MaxFrame*2, plain)} {
+	for _, bad := range [][]byte{nil, squeeze(len(plain)-1, plain), squeeze(len(plain)+1, plain),
+		squeeze(100, make([]byte, 1<<20)), squeeze(MaxFrame*2, plain)} {
 		if _, err := Inflate(bad); !errors.Is(err, ErrFormat) {
 			t.Errorf("Inflate of %d bytes: %v, want ErrFormat", len(bad), err)
 		}

@@ -2,8 +2,8 @@ package message
 
 import "encoding/binary"
 
-// Fields are those of a request, as far as anybody looks at them. Their slices alias
-// the message. Those with a flag are only seen, as they ask for what there is not.
+// Fields holds the fields of a request that the gateway uses. The slices alias the message. The
+// booleans record only the presence of a field, because its feature is unsupported.
 type Fields struct {
 	Namespace, Set []byte
 	Key            []byte // particle type u8, then the key
@@ -12,12 +12,12 @@ type Fields struct {
 	Digests        []byte // 20 bytes each
 	Batch          []byte
 	MaxRecords     uint64
-	Rate           uint32 // records a second
+	Rate           uint32 // records per second
 	Filter         []byte
-	Index          bool // asks for a secondary index
-	Function       bool // runs a script
-	Txn            bool // belongs to a transaction of several records
-	Old            bool // a form that only clients of long ago send
+	Index          bool // the request uses a secondary index
+	Function       bool // the request calls a UDF
+	Txn            bool // the request belongs to a multi-record transaction
+	Old            bool // the request has an obsolete form
 }
 
 // Request is a record message from a client. Set it up with Parse only.
@@ -51,7 +51,7 @@ func (f *Fields) parse(b []byte, count int) (rest []byte, err error) {
 			return nil, malformed("truncated field")
 		}
 		size := int(binary.BigEndian.Uint32(b))
-		if b[4] == FieldBatch { // the last one; the client for Go counts a filter before it twice (command.go)
+		if b[4] == FieldBatch { // always last; the Go client counts a preceding filter twice in its size (command.go)
 			size = min(size, len(b)-4)
 		}
 		if size < 1 || size > len(b)-4 {

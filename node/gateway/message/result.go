@@ -3,7 +3,7 @@ package message
 // Result is the outcome of a request (types/result_code.go).
 type Result byte
 
-// The results that a node gives.
+// The results that a node returns.
 const (
 	OK            Result = 0
 	ServerError   Result = 1
@@ -13,7 +13,7 @@ const (
 	Exists        Result = 5
 	NoRoom        Result = 8
 	Timeout       Result = 9
-	Unavailable   Result = 11 // of a partition, here and now
+	Unavailable   Result = 11 // this node cannot serve the partition at the moment
 	BinType       Result = 12
 	TooBig        Result = 13
 	Busy          Result = 14
