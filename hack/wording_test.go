@@ -49,7 +49,8 @@ func wordingMatches(f *ast.File) (found []ast.Node) {
 		}
 		field, ok := subject.(*ast.SelectorExpr)
 		isMessage := ok && slices.Contains(messages, field.Sel.Name)
-		if text := literal(pattern); prose.MatchString(text) && !slices.Contains(notMessages, text) || isMessage && strings.Trim(text, ".\n") != "" {
+		if text := literal(pattern); prose.MatchString(text) && !slices.Contains(notMessages, text) ||
+			isMessage && strings.Trim(text, ".\n") != "" {
 			found = append(found, n)
 		}
 	}

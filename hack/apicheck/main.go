@@ -67,7 +67,11 @@ func run() error {
 
 // load returns the packages below dir that match pattern, by import path.
 func load(dir, pattern string) (map[string]*types.Package, error) {
-	list, err := packages.Load(&packages.Config{Dir: dir, Mode: packages.NeedName | packages.NeedTypes, BuildFlags: []string{"-trimpath", "-buildvcs=false"}}, pattern)
+	list, err := packages.Load(&packages.Config{
+		Dir:        dir,
+		Mode:       packages.NeedName | packages.NeedTypes,
+		BuildFlags: []string{"-trimpath", "-buildvcs=false"},
+	}, pattern)
 	if err != nil {
 		return nil, err
 	}

@@ -21,8 +21,10 @@ type seen struct {
 	Width    int               `json:"width"` // that the page wants
 }
 
-const look = `({state: document.getElementById("state").textContent, findings: [...document.querySelectorAll(".finding b")].map(e => e.textContent),
-	nodes: Object.fromEntries([...document.querySelectorAll("article")].map(e => [e.dataset.node, e.dataset.state])), width: document.documentElement.scrollWidth})`
+const look = `({state: document.getElementById("state").textContent,
+	findings: [...document.querySelectorAll(".finding b")].map(e => e.textContent),
+	nodes: Object.fromEntries([...document.querySelectorAll("article")].map(e => [e.dataset.node, e.dataset.state])),
+	width: document.documentElement.scrollWidth})`
 
 // await looks at the page until ok, and returns how long that took.
 func (b *tab) await(t *testing.T, what string, limit time.Duration, ok func(seen) bool) time.Duration {
@@ -82,7 +84,8 @@ func TestTheConsoleSaysThatANodeDied(t *testing.T) {
 	})
 	t.Logf("the page says so after %v", took.Round(time.Millisecond))
 	b.shot(t, "killed")
-	if out, code := command(t, time.Minute, program("node"), "diagnose", "--for", "1s", "--addr", c.Addrs()[3], "--credentials", c.Credentials()); code != 3 || !strings.HasPrefix(out, "now   node3 does not respond") {
+	if out, code := command(t, time.Minute, program("node"), "diagnose", "--for", "1s",
+		"--addr", c.Addrs()[3], "--credentials", c.Credentials()); code != 3 || !strings.HasPrefix(out, "now   node3 does not respond") {
 		t.Errorf("diagnose: exit code %d: %s", code, out)
 	}
 	if _, err := c.Inject(ctx, testbed.Fault{Action: testbed.Restart, Node: "node3"}, nil); err != nil {

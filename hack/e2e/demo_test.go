@@ -42,7 +42,8 @@ func runDemo(t *testing.T, dir, name string) *demoRun {
 	script, out := filepath.Join(root, "hack", "demo.sh"), filepath.Join(root, "out", "demo")
 	source, err := os.ReadFile("../demo.sh")
 	bin, err2 := filepath.Abs(filepath.Dir(program("planner")))
-	if err := errors.Join(err, err2, os.MkdirAll(filepath.Dir(script), 0o755), os.WriteFile(script, source, 0o644), os.Symlink(bin, filepath.Join(root, "bin"))); err != nil {
+	if err := errors.Join(err, err2, os.MkdirAll(filepath.Dir(script), 0o755), os.WriteFile(script, source, 0o644),
+		os.Symlink(bin, filepath.Join(root, "bin"))); err != nil {
 		t.Fatal(err)
 	}
 	began := time.Now()
@@ -52,7 +53,15 @@ func runDemo(t *testing.T, dir, name string) *demoRun {
 	if code != 0 || err != nil || err2 != nil {
 		t.Fatalf("demo %s: exit code %d, %v, %v\n%s", name, code, err, err2, text)
 	}
-	r := &demoRun{name: name, root: root, plan: p, took: time.Since(began).Round(time.Second), text: text, report: string(report), sizing: p.Sizing}
+	r := &demoRun{
+		name:   name,
+		root:   root,
+		plan:   p,
+		took:   time.Since(began).Round(time.Second),
+		text:   text,
+		report: string(report),
+		sizing: p.Sizing,
+	}
 	if i := p.Sizing.Recommended; i != nil {
 		r.answer = p.Sizing.Options[*i]
 	}
@@ -168,7 +177,8 @@ func insideShare(runs []*demoRun, name string) float64 {
 				continue
 			}
 			pairs++
-			if value, e := a.estimates()[name], b.estimates()[name]; value != nil && e != nil && e.Low <= value.Value && value.Value <= e.High {
+			if value, e := a.estimates()[name], b.estimates()[name]; value != nil && e != nil &&
+				e.Low <= value.Value && value.Value <= e.High {
 				inside++
 			}
 		}

@@ -62,7 +62,8 @@ func TestPodsOfAFakeKubectl(t *testing.T) {
 			"--", "--rate", "200/s", "--warmup", "0s", "--duration", "2s", "--deadline", "10s", "--set", "records=500")
 		var m result.Matrix
 		readDocument(t, filepath.Join(out, "matrix.json"), &m)
-		if nodes, _ := os.ReadFile(filepath.Join(dir, "nodes")); len(m.Cells) != 1 || m.Cells[0].State != result.CellDone || string(nodes) != "2\n" {
+		if nodes, _ := os.ReadFile(filepath.Join(dir, "nodes")); len(m.Cells) != 1 ||
+			m.Cells[0].State != result.CellDone || string(nodes) != "2\n" {
 			t.Errorf("cells %+v with %q pods, want one that is done with 2", m.Cells, nodes)
 		}
 	})

@@ -26,7 +26,8 @@ func TestVerifyTestsTheHashesOfAValkeyPlan(t *testing.T) {
 				t.Fatal(err)
 			}
 			s := &run.Summary
-			audited = audited || len(s.Faults) > 0 && s.Audit.Enabled && s.Audit.Corrupt == 0 && s.Operations["update"].OK > 0 && strings.Contains(run.Workload, "fields: 20")
+			audited = audited || len(s.Faults) > 0 && s.Audit.Enabled && s.Audit.Corrupt == 0 &&
+				s.Operations["update"].OK > 0 && strings.Contains(run.Workload, "fields: 20")
 		}
 	}
 	if !audited {

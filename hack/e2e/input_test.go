@@ -181,7 +181,8 @@ func (b *bad) unknownNamespace(t *testing.T) {
 	out, code := command(t, time.Minute, program("loadgen"), "run", "ycsb-b", "--target", "quic://"+b.c.Addrs()[0], "--namespace", "nowhere",
 		"--credentials", filepath.Join(b.c.Credentials(), "client"), "--rate", "10/s", "--duration", "1s", "--out", filepath.Join(b.dir, "run"))
 	says(t, out, code, "nowhere")
-	err := dial(t.Context(), t, b.c).Put(t.Context(), client.Key{Value: record.Int(1)}, []record.Bin{{Name: "n", Value: record.Int(1)}}, client.WithNamespace("nowhere"))
+	err := dial(t.Context(), t, b.c).Put(t.Context(), client.Key{Value: record.Int(1)},
+		[]record.Bin{{Name: "n", Value: record.Int(1)}}, client.WithNamespace("nowhere"))
 	if !errors.Is(err, client.ErrNoNamespace) {
 		t.Errorf("Put to an unknown namespace = %v, want %v", err, client.ErrNoNamespace)
 	}

@@ -91,7 +91,13 @@ func newLinked(t *testing.T, earlier string) (m *machines, clusters [2]*linkClus
 		}
 	}
 	for i := range clusters {
-		x := &linkCluster{m: m, number: i + 1, nodes: []int{2*i + 1, 2*i + 2}, last: map[int]linkWrite{}, earlier: map[int]string{2*i + 2: earlier}}
+		x := &linkCluster{
+			m:       m,
+			number:  i + 1,
+			nodes:   []int{2*i + 1, 2*i + 2},
+			last:    map[int]linkWrite{},
+			earlier: map[int]string{2*i + 2: earlier},
+		}
 		clusters[i] = x
 		if err := os.Mkdir(x.dir(""), 0o700); err != nil {
 			t.Fatal(err)
@@ -223,7 +229,8 @@ type linksOf map[string][]struct {
 // links asks a cluster how far its links are. current says that every node's link is.
 func (x *linkCluster) links(t *testing.T, from int) (l linksOf, lagMS int64, current bool) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "ip", "netns", "exec", x.m.name(from), program("node"), "links", "--json", "--addr", fmt.Sprintf("%s:%d", addrOf(from), port), "--credentials", x.dir("client"))
+	cmd := exec.CommandContext(t.Context(), "ip", "netns", "exec", x.m.name(from), program("node"),
+		"links", "--json", "--addr", fmt.Sprintf("%s:%d", addrOf(from), port), "--credentials", x.dir("client"))
 	out, err := cmd.Output()
 	if err != nil || json.Unmarshal(out, &l) != nil {
 		return l, 0, false

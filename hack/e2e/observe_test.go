@@ -48,7 +48,13 @@ func TestObserveFindsWhatIsThere(t *testing.T) {
 		return []string{"-u", "nobody", "-l", "127.0.0.1", "-p", port, "-U", "0", "-m", "256"}
 	})
 	node := func(t *testing.T, namespace string, flags map[string]string) *testbed.Cluster {
-		c, err := testbed.Start(t.Context(), testbed.Config{Nodes: 1, Binary: program("node"), Dir: scratch(t), Namespace: namespace, Flags: flags})
+		c, err := testbed.Start(t.Context(), testbed.Config{
+			Nodes:     1,
+			Binary:    program("node"),
+			Dir:       scratch(t),
+			Namespace: namespace,
+			Flags:     flags,
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

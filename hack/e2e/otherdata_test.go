@@ -142,7 +142,8 @@ func occupiedNode(t *testing.T, aerospike bool) occupied {
 	t.Cleanup(func() { cluster.Close() })
 	c := dial(t.Context(), t, cluster)
 	put := func(set string, key record.Value, value string) {
-		if err := c.Put(t.Context(), client.Key{Set: set, Value: key}, []record.Bin{{Name: "v", Value: record.Bytes([]byte(value))}}); err != nil {
+		if err := c.Put(t.Context(), client.Key{Set: set, Value: key},
+			[]record.Bin{{Name: "v", Value: record.Bytes([]byte(value))}}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -148,7 +148,8 @@ func TestAPausedServerIsAnOutage(t *testing.T) {
 
 // scrapeUntil returns the first metrics that contain want, or the last ones after a minute.
 func scrapeUntil(t *testing.T, addr, want string) (text string) {
-	for end := time.Now().Add(time.Minute); time.Now().Before(end) && !strings.Contains(text, want) && sleep(t.Context(), 200*time.Millisecond) == nil; {
+	for end := time.Now().Add(time.Minute); time.Now().Before(end) && !strings.Contains(text, want) &&
+		sleep(t.Context(), 200*time.Millisecond) == nil; {
 		if r, err := http.Get("http://" + addr + "/metrics"); err == nil {
 			body, _ := io.ReadAll(r.Body)
 			r.Body.Close()
@@ -180,7 +181,8 @@ func TestAKilledRedisClusterMasterIsAnOutage(t *testing.T) {
 		})
 	}
 	run := loadWithFault(t, "redis://"+addrs[0], fmt.Sprint("kill -9 ", pid))
-	if o := outage.Longest(run.Summary.Outages.List); !o.Ongoing || !strings.Contains(outage.Cause(o), "stopped responding") || len(run.Summary.Servers) != 3 {
+	if o := outage.Longest(run.Summary.Outages.List); !o.Ongoing || !strings.Contains(outage.Cause(o), "stopped responding") ||
+		len(run.Summary.Servers) != 3 {
 		t.Errorf("outage %+v, servers %+v", o, run.Summary.Servers)
 	}
 }

@@ -75,7 +75,9 @@ func rawPercentile(t *testing.T, dir string, from, to int) float64 {
 type chosen struct{ Choice, P99 string }
 
 const readChosen = `(async () => { const c = document.querySelector(".chooser"); for (let i = 0; i < 2000; i++) {
-  const cell = c.querySelector("td[data-label=p99]"); if (!c.hidden && cell && cell.textContent !== %q) return {Choice: c.querySelector(".choice").textContent, P99: cell.textContent};
+  const cell = c.querySelector("td[data-label=p99]");
+  if (!c.hidden && cell && cell.textContent !== %q)
+    return {Choice: c.querySelector(".choice").textContent, P99: cell.textContent};
   await new Promise(r => setTimeout(r, 25)); } return {Choice: "never", P99: ""}; })()`
 
 func TestAStretchOfTimeShowsTheRawPercentile(t *testing.T) {
@@ -86,15 +88,19 @@ func TestAStretchOfTimeShowsTheRawPercentile(t *testing.T) {
 	for _, width := range []int{1200, 390} {
 		b.resize(t, width)
 		b.navigate(t, page)
-		box := eval[struct{ X, Y, W, H, Left, Right, To float64 }](t, b, `(() => { const s = [...document.querySelectorAll("#plot-latency svg")].find(s => s.getBoundingClientRect().width > 0); s.scrollIntoView({block: "center"});
+		box := eval[struct{ X, Y, W, H, Left, Right, To float64 }](t, b,
+			`(() => { const s = [...document.querySelectorAll("#plot-latency svg")].find(s => s.getBoundingClientRect().width > 0);
+			s.scrollIntoView({block: "center"});
 			const r = s.getBoundingClientRect(), f = s.dataset.frame.split(" ").map(Number), k = r.width / s.viewBox.baseVal.width;
 			return {X: r.left, Y: r.top, W: r.width, H: r.height, Left: r.left + f[0]*k, Right: r.left + f[1]*k, To: f[5]}; })()`)
 		at := func(s float64) float64 { return box.Left + s/box.To*(box.Right-box.Left) }
 		y, last := box.Y+box.H/2, ""
 		for _, w := range [][2]int{{12, 20}, {30, 37}} {
 			from, to := at(float64(w[0])+0.5), at(float64(w[1])-0.5)
-			b.do(t, chromedp.MouseEvent("mousePressed", from, y, chromedp.ButtonLeft, chromedp.ClickCount(1)), chromedp.MouseEvent("mouseMoved", (from+to)/2, y, chromedp.ButtonLeft),
-				chromedp.MouseEvent("mouseMoved", to, y, chromedp.ButtonLeft), chromedp.MouseEvent("mouseReleased", to, y, chromedp.ButtonLeft, chromedp.ClickCount(1)))
+			b.do(t, chromedp.MouseEvent("mousePressed", from, y, chromedp.ButtonLeft, chromedp.ClickCount(1)),
+				chromedp.MouseEvent("mouseMoved", (from+to)/2, y, chromedp.ButtonLeft),
+				chromedp.MouseEvent("mouseMoved", to, y, chromedp.ButtonLeft),
+				chromedp.MouseEvent("mouseReleased", to, y, chromedp.ButtonLeft, chromedp.ClickCount(1)))
 			got := eval[chosen](t, b, fmt.Sprintf(readChosen, last))
 			want := display.Micros(rawPercentile(t, dir, w[0], w[1]) / 1e3)
 			if !strings.Contains(got.Choice, fmt.Sprintf("from %d s to %d s", w[0], w[1])) || got.P99 != want {
@@ -128,7 +134,8 @@ func TestSeriesAreSwitchedOffAndValuesShown(t *testing.T) {
 		t.Errorf("%d parts of p99 were hidden by a click, %d after the second; want some and none", hidden, shown)
 	}
 	text := eval[string](t, b, `(() => { const s = document.querySelector("#plot-latency .wide svg"), r = s.getBoundingClientRect();
-		s.dispatchEvent(new PointerEvent("pointermove", {clientX: r.left + r.width / 2, clientY: r.top + 50})); return document.querySelector("#plot-latency .readout").textContent; })()`)
+		s.dispatchEvent(new PointerEvent("pointermove", {clientX: r.left + r.width / 2, clientY: r.top + 50}));
+		return document.querySelector("#plot-latency .readout").textContent; })()`)
 	if !strings.Contains(text, "second ") || !strings.Contains(text, "ms") {
 		t.Errorf("a pointer in the middle of the figure shows %q", text)
 	}
@@ -140,12 +147,24 @@ func kneeFolder(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	at := func(v float64) *float64 { return &v }
-	k := &result.Knee{Study: result.Study{Format: result.KneeFormat, ID: "knee-1"}, SLO: []result.Limit{{Percentile: "p99", P: 0.99, LatencyUS: 2000}},
-		AnswerOpsPerSec: at(2000), LowOpsPerSec: at(2000), HighOpsPerSec: at(3000)}
+	k := &result.Knee{
+		Study:           result.Study{Format: result.KneeFormat, ID: "knee-1"},
+		SLO:             []result.Limit{{Percentile: "p99", P: 0.99, LatencyUS: 2000}},
+		AnswerOpsPerSec: at(2000),
+		LowOpsPerSec:    at(2000),
+		HighOpsPerSec:   at(3000),
+	}
 	for i, outcome := range []result.Outcome{result.Holds, result.Holds, result.Fails} {
 		rate := float64(i+1) * 1000
-		k.Probes = append(k.Probes, result.Probe{N: i + 1, OfferedOpsPerSec: rate, AchievedOpsPerSec: rate, Outcome: outcome, Why: "made up",
-			Response: result.Percentiles{P50: at(rate / 10), P99: at(rate)}, Use: []result.Use{{Resource: "node-cpu", Node: "node1", Utilisation: rate / 3000}}})
+		k.Probes = append(k.Probes, result.Probe{
+			N:                 i + 1,
+			OfferedOpsPerSec:  rate,
+			AchievedOpsPerSec: rate,
+			Outcome:           outcome,
+			Why:               "made up",
+			Response:          result.Percentiles{P50: at(rate / 10), P99: at(rate)},
+			Use:               []result.Use{{Resource: "node-cpu", Node: "node1", Utilisation: rate / 3000}},
+		})
 	}
 	if err := result.WriteStudy(dir, result.KneeFile, k); err != nil {
 		t.Fatal(err)
@@ -159,15 +178,18 @@ func TestPagesAreWholeWithoutScriptsAndWiderThanNoScreen(t *testing.T) {
 	pages := map[string]string{"run": report(t, "html", dir), "compare": report(t, "compare", dir, dir), "trend": report(t, "trend", dir, dir, dir),
 		"knee": report(t, "html", kneeFolder(t)), "plan": report(t, "html", filepath.Join("..", "..", "reports", "capacity", "testdata", "plan.json"))}
 	b := openTab(t, 1200)
-	if _, err := chromedp.Call(b.ctx, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true}); err != nil {
+	if _, err := chromedp.Call(b.ctx, emulation.SetScriptExecutionDisabled,
+		emulation.SetScriptExecutionDisabledParams{Value: true}); err != nil {
 		t.Fatal(err)
 	}
 	for name, page := range pages {
 		for _, width := range []int{390, 1200} {
 			b.resize(t, width)
 			b.navigate(t, page)
-			r := eval[struct{ Overflow, Figures, Tables float64 }](t, b, `({Overflow: document.documentElement.scrollWidth - document.documentElement.clientWidth,
-				Figures: [...document.querySelectorAll("svg.chart")].filter(s => s.getBoundingClientRect().height > 50).length, Tables: document.querySelectorAll("table").length})`)
+			r := eval[struct{ Overflow, Figures, Tables float64 }](t, b,
+				`({Overflow: document.documentElement.scrollWidth - document.documentElement.clientWidth,
+				Figures: [...document.querySelectorAll("svg.chart")].filter(s => s.getBoundingClientRect().height > 50).length,
+				Tables: document.querySelectorAll("table").length})`)
 			if r.Overflow > 0 || r.Figures < 2 || r.Tables < 1 {
 				t.Errorf("%s at %d: %g pixels wider than the screen, %g figures, %g tables", name, width, r.Overflow, r.Figures, r.Tables)
 			}

@@ -207,7 +207,12 @@ func (r *region) dial(t *testing.T, namespace string) *client.Client {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	c, err := client.Dial(ctx, client.Config{Seeds: r.addrs, Credentials: filepath.Join(r.dir, "client"), Namespace: namespace, Timeout: patience})
+	c, err := client.Dial(ctx, client.Config{
+		Seeds:       r.addrs,
+		Credentials: filepath.Join(r.dir, "client"),
+		Namespace:   namespace,
+		Timeout:     patience,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -36,8 +36,11 @@ func TestHostsOverSSH(t *testing.T) {
 	for _, s := range []struct {
 		name string
 		run  func(*testing.T)
-	}{{"preflight", l.preflight}, {"faults", l.faults}, {"cut", l.cut}, {"valkey", l.valkey}, {"knee", l.knee}, {"overload", l.overload}, {"matrix", l.matrix}, {"keep", l.keep}, {"interrupt", l.interrupt},
-		{"killed controller", l.killedController}, {"lost generator", l.lostGenerator}, {"lost connection", l.lostConnection}} {
+	}{
+		{"preflight", l.preflight}, {"faults", l.faults}, {"cut", l.cut}, {"valkey", l.valkey},
+		{"knee", l.knee}, {"overload", l.overload}, {"matrix", l.matrix}, {"keep", l.keep}, {"interrupt", l.interrupt},
+		{"killed controller", l.killedController}, {"lost generator", l.lostGenerator}, {"lost connection", l.lostConnection},
+	} {
 		if !t.Run(s.name, func(t *testing.T) {
 			s.run(t)
 			l.await(t, "the clean-up", 2*time.Minute, func() bool { return len(l.leftovers()) == 0 })
@@ -120,7 +123,8 @@ func (l *sshLab) faults(t *testing.T) {
 	}
 	var hosts result.Hosts
 	readDocument(t, filepath.Join(dir, result.HostsFile), &hosts)
-	if len(hosts.Hosts) != 5 || slices.ContainsFunc(hosts.Hosts, func(h result.Host) bool { return h.CPUPct == nil || h.Hardware.Cores == 0 }) {
+	if len(hosts.Hosts) != 5 ||
+		slices.ContainsFunc(hosts.Hosts, func(h result.Host) bool { return h.CPUPct == nil || h.Hardware.Cores == 0 }) {
 		t.Errorf("hosts.json: %+v, want the CPU and the hardware of 5 hosts", hosts)
 	}
 	if log, err := os.ReadFile(filepath.Join(dir, "nodes", "node3.log")); len(log) == 0 {

@@ -62,7 +62,8 @@ func checkStoredFiles(t *testing.T, c release.Commit) {
 	}
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write(metrics) }))
 	defer node.Close()
-	if out, code := command(t, time.Minute, program("planner"), "drift", file("plan.json"), "--metrics", node.URL+"/metrics", "--interval", "1s"); code != 0 && code != 3 || !strings.Contains(out, "profiles") {
+	if out, code := command(t, time.Minute, program("planner"), "drift", file("plan.json"),
+		"--metrics", node.URL+"/metrics", "--interval", "1s"); code != 0 && code != 3 || !strings.Contains(out, "profiles") {
 		t.Errorf("drift: exit code %d:\n%s", code, out)
 	}
 }

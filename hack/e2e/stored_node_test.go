@@ -74,7 +74,8 @@ func TestStoredTruncationsAndDataSetsOpen(t *testing.T) {
 
 func checkStoredNode(t *testing.T, c release.Commit) {
 	dir := unpacked(t, archiveOf(c, "node"), func(dir string) { writeNode(t, c, dir) })
-	for _, end := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM, syscall.SIGKILL} { // later starts open what the current version wrote
+	// Later starts open what the current version wrote.
+	for _, end := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM, syscall.SIGKILL} {
 		n := startSingleNode(t, program("node"), dir)
 		for _, r := range storedRecords() {
 			if err := r.check(t.Context(), n.Client); err != nil {

@@ -85,7 +85,12 @@ type storedRecord struct {
 // block, and all that can happen to a record.
 func storedRecords() (out []storedRecord) {
 	for i := range 200 {
-		r := storedRecord{key: client.Key{Set: []string{"", "users", "größe"}[i%3], Value: record.Int(int64(i))}, writes: 1 + i%3, expires: i%10 == 1, deleted: i%17 == 3}
+		r := storedRecord{
+			key:     client.Key{Set: []string{"", "users", "größe"}[i%3], Value: record.Int(int64(i))},
+			writes:  1 + i%3,
+			expires: i%10 == 1,
+			deleted: i%17 == 3,
+		}
 		switch i % 4 {
 		case 1:
 			r.key.Value = record.String(fmt.Sprintf("key-%d", i))
@@ -96,8 +101,13 @@ func storedRecords() (out []storedRecord) {
 		if i%50 == 7 {
 			size = 60_000
 		}
-		r.bins = []record.Bin{{Name: "n", Value: record.Int(-int64(i))}, {Name: "f", Value: record.Float(float64(i) / 7)}, {Name: "b", Value: record.Bool(i%2 == 0)},
-			{Name: "s", Value: record.String(strings.Repeat(fmt.Sprintf("%d ü ", i), 1+i%5))}, {Name: "raw", Value: record.Bytes(bytes.Repeat([]byte{byte(i), 0, 1}, size/3))}}
+		r.bins = []record.Bin{
+			{Name: "n", Value: record.Int(-int64(i))},
+			{Name: "f", Value: record.Float(float64(i) / 7)},
+			{Name: "b", Value: record.Bool(i%2 == 0)},
+			{Name: "s", Value: record.String(strings.Repeat(fmt.Sprintf("%d ü ", i), 1+i%5))},
+			{Name: "raw", Value: record.Bytes(bytes.Repeat([]byte{byte(i), 0, 1}, size/3))},
+		}
 		out = append(out, r)
 	}
 	return out

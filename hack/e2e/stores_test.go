@@ -54,7 +54,8 @@ func checkFailover(t *testing.T, dir, product string, nodes int) {
 	promoted := false
 	for name, samples := range r.Nodes {
 		first := samples[slices.IndexFunc(samples, func(n result.NodeSample) bool { return n.Up })]
-		promoted = promoted || name != "node1" && slices.ContainsFunc(samples, func(n result.NodeSample) bool { return n.Masters > first.Masters })
+		promoted = promoted ||
+			name != "node1" && slices.ContainsFunc(samples, func(n result.NodeSample) bool { return n.Masters > first.Masters })
 	}
 	if !promoted {
 		t.Error("no node took over slots")
@@ -183,7 +184,8 @@ func TestVerifyConfirmsTheMemoryOfAValkeyPlan(t *testing.T) {
 		t.Fatalf("the plan is not a memory-bound cluster: %+v, %+v", best.WhyNotFewer, best.Sharding)
 	}
 	card, check := r.verify(p, "memory", "--only", "redundancy")
-	if check.Verdict != planfile.Confirmed || card.Outcome == planfile.Confirmed || len(card.Extrapolated) == 0 || len(card.Trials) != 1 || card.Trials[0].Killed != 1 {
+	if check.Verdict != planfile.Confirmed || card.Outcome == planfile.Confirmed || len(card.Extrapolated) == 0 ||
+		len(card.Trials) != 1 || card.Trials[0].Killed != 1 {
 		t.Errorf("memory is %s and the plan is %s, want confirmed memory, a kill and an extrapolated capacity: %+v", check.Verdict, card.Outcome, card)
 	}
 	if e := card.Compared[0].Error; e == nil || *e < -0.05 || *e > 0.05 {

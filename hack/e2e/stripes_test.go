@@ -109,7 +109,8 @@ func awaitReplicationConns(t *testing.T, addrs []string, want int) {
 		poll(t, fmt.Sprintf("%d replication connections", want), func() error {
 			out, _ := command(t, time.Minute, program("node"), "status", "--addr", addr, "--insecure", "--json")
 			var s server.Status
-			if json.Unmarshal([]byte(out), &s) != nil || len(s.Members) != 2 || s.Members[0].ReplicationConns+s.Members[1].ReplicationConns != want || s.Namespaces[0].Migrations.PartitionsLeft > 0 {
+			if json.Unmarshal([]byte(out), &s) != nil || len(s.Members) != 2 ||
+				s.Members[0].ReplicationConns+s.Members[1].ReplicationConns != want || s.Namespaces[0].Migrations.PartitionsLeft > 0 {
 				return fmt.Errorf("node%d has the members %+v", i+1, s.Members)
 			}
 			return nil

@@ -123,7 +123,8 @@ func threeNodesOneGateway(t *testing.T, others string) (nodes []*exec.Cmd, addrs
 	t.Helper()
 	dir, addrs, gateway := scratch(t), []string{freeAddr(t), freeAddr(t), freeAddr(t)}, freeAddr(t)
 	for i, addr := range addrs {
-		args := []string{"run", "--node-id", fmt.Sprint(i + 1), "--listen", addr, "--http", "off", "--insecure", "--seed", strings.Join(addrs, ","), "--data-dir", filepath.Join(dir, fmt.Sprint(i))}
+		args := []string{"run", "--node-id", fmt.Sprint(i + 1), "--listen", addr, "--http", "off",
+			"--insecure", "--seed", strings.Join(addrs, ","), "--data-dir", filepath.Join(dir, fmt.Sprint(i))}
 		path := others
 		if i == 0 {
 			path, args = program("node"), append(args, "--client-protocol", gateway)

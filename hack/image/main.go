@@ -48,11 +48,18 @@ func write(dir, arch, tag, out string) error {
 	if err != nil {
 		return err
 	}
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(files)), nil }, tarball.WithCompressedCaching)
+	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) {
+		return io.NopCloser(bytes.NewReader(files)), nil
+	}, tarball.WithCompressedCaching)
 	if err != nil {
 		return err
 	}
-	img, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{OS: "linux", Architecture: arch, RootFS: v1.RootFS{Type: "layers"}, Config: settings(ref.TagStr())})
+	img, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{
+		OS:           "linux",
+		Architecture: arch,
+		RootFS:       v1.RootFS{Type: "layers"},
+		Config:       settings(ref.TagStr()),
+	})
 	if err != nil {
 		return err
 	}
@@ -70,10 +77,15 @@ func settings(version string) v1.Config {
 		Volumes:      map[string]struct{}{"/data": {}},
 		ExposedPorts: map[string]struct{}{"4300/udp": {}, "4300/tcp": {}, "9300/tcp": {}},
 		StopSignal:   "SIGTERM",
-		Healthcheck:  &v1.HealthConfig{Test: []string{"CMD", "headroom-node", "status"}, Interval: 10 * time.Second, Timeout: 5 * time.Second, StartPeriod: 30 * time.Second},
-		Entrypoint:   []string{"headroom-node"},
-		Cmd:          []string{"run", "--http", "0.0.0.0:9300"},
-		Labels:       map[string]string{"org.opencontainers.image.version": version, "org.opencontainers.image.licenses": "Apache-2.0"},
+		Healthcheck: &v1.HealthConfig{
+			Test:        []string{"CMD", "headroom-node", "status"},
+			Interval:    10 * time.Second,
+			Timeout:     5 * time.Second,
+			StartPeriod: 30 * time.Second,
+		},
+		Entrypoint: []string{"headroom-node"},
+		Cmd:        []string{"run", "--http", "0.0.0.0:9300"},
+		Labels:     map[string]string{"org.opencontainers.image.version": version, "org.opencontainers.image.licenses": "Apache-2.0"},
 	}
 }
 

@@ -139,7 +139,8 @@ func check(t *testing.T, where, query string, known map[string]map[string]bool) 
 
 func TestPrometheusUnderstandsTheRules(t *testing.T) {
 	known := scraped(t)
-	groups, errs := rulefmt.Parse(read(t, "alerts.yaml"), false, model.LegacyValidation, parser.NewParser(parser.Options{}), slog.New(slog.DiscardHandler))
+	groups, errs := rulefmt.Parse(read(t, "alerts.yaml"), false, model.LegacyValidation,
+		parser.NewParser(parser.Options{}), slog.New(slog.DiscardHandler))
 	for _, err := range errs {
 		t.Error(err)
 	}

@@ -50,7 +50,8 @@ func cost(name string, f func() (n uint64)) {
 
 func attack(rate int, length time.Duration) uint64 {
 	target := vegeta.NewStaticTargeter(vegeta.Target{Method: http.MethodGet, URL: "http://127.0.0.1:9/"})
-	a := vegeta.NewAttacker(vegeta.Client(&http.Client{Transport: answer{}}), vegeta.Workers(uint64(runtime.GOMAXPROCS(0))), vegeta.MaxWorkers(64))
+	a := vegeta.NewAttacker(vegeta.Client(&http.Client{Transport: answer{}}),
+		vegeta.Workers(uint64(runtime.GOMAXPROCS(0))), vegeta.MaxWorkers(64))
 	n := uint64(0)
 	for range a.Attack(target, vegeta.Rate{Freq: rate, Per: time.Second}, length, "null") {
 		n++
