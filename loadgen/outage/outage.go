@@ -163,7 +163,8 @@ func (d *detector) disturbed(r result.TimelineRow) bool {
 
 // paused returns how long the generator was paused during s.
 func (d *detector) paused(s result.Span) (sum time.Duration) {
-	from, _ := slices.BinarySearchFunc(d.Timeline, int(s.At/time.Second)-maxPauseSeconds, func(r result.TimelineRow, t int) int { return cmp.Compare(r.TSec, t) })
+	from, _ := slices.BinarySearchFunc(d.Timeline, int(s.At/time.Second)-maxPauseSeconds,
+		func(r result.TimelineRow, t int) int { return cmp.Compare(r.TSec, t) })
 	for _, r := range d.Timeline[from:] {
 		if time.Duration(r.TSec-1)*time.Second > s.End() {
 			break

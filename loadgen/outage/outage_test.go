@@ -15,7 +15,11 @@ const ms = time.Millisecond
 func quiet() Input {
 	in := Input{Summary: &result.Summary{Loop: "open", DurationSec: 20, OfferedOpsPerSec: 1000}}
 	for t := range 20 {
-		in.Timeline = append(in.Timeline, result.TimelineRow{TSec: t, Operations: 1000, Slowest: result.Span{At: time.Duration(t) * time.Second, Length: 2 * ms}})
+		in.Timeline = append(in.Timeline, result.TimelineRow{
+			TSec:       t,
+			Operations: 1000,
+			Slowest:    result.Span{At: time.Duration(t) * time.Second, Length: 2 * ms},
+		})
 		in.Series = append(in.Series, result.SeriesRow{TSec: t, Op: "get", OK: 1000, ResponseP50US: 200})
 	}
 	return in
@@ -28,7 +32,13 @@ func (in Input) fail(from, to time.Duration, n int64) {
 
 // stall makes n operations wait from from until to.
 func (in Input) stall(from, to time.Duration, n int64) {
-	in.Timeline[to/time.Second].Add(&result.TimelineRow{Stalled: n, First: from, LastStalled: to, Ended: to, Slowest: result.Span{At: from, Length: to - from}})
+	in.Timeline[to/time.Second].Add(&result.TimelineRow{
+		Stalled:     n,
+		First:       from,
+		LastStalled: to,
+		Ended:       to,
+		Slowest:     result.Span{At: from, Length: to - from},
+	})
 }
 
 func spans(found *result.Outages) (list [][2]time.Duration) {
@@ -98,7 +108,12 @@ func TestAFailoverWithoutErrorsIsFoundByTheTopology(t *testing.T) {
 			survivor.ViewKey, survivor.Members = "c", 3
 		}
 		in.Nodes["node1"] = append(in.Nodes["node1"], survivor)
-		in.Nodes["node3"] = append(in.Nodes["node3"], result.NodeSample{TSec: float64(i), Up: i < 8 || i >= 15, ViewKey: survivor.ViewKey, Members: 3})
+		in.Nodes["node3"] = append(in.Nodes["node3"], result.NodeSample{
+			TSec:    float64(i),
+			Up:      i < 8 || i >= 15,
+			ViewKey: survivor.ViewKey,
+			Members: 3,
+		})
 	}
 	found := Detect(in)
 	if got, want := spans(found), [][2]time.Duration{{7300 * ms, 180 * ms}}; !slices.Equal(got, want) {

@@ -117,7 +117,11 @@ func Capture(ctx context.Context, sources []Source, opts CaptureOptions, out io.
 		c.Requests, c.Skipped, c.Incomplete = c.Requests+r.requests, c.Skipped+r.skipped, cmp.Or(c.Incomplete, r.err)
 		c.Warnings = append(c.Warnings, r.warnings...)
 		hits, misses := r.after.hits-r.before.hits, r.after.misses-r.before.misses // negative after CONFIG RESETSTAT
-		reads = readCounts{reads.hits + hits, reads.misses + misses, reads.counted && r.before.counted && r.after.counted && min(hits, misses) >= 0}
+		reads = readCounts{
+			reads.hits + hits,
+			reads.misses + misses,
+			reads.counted && r.before.counted && r.after.counted && min(hits, misses) >= 0,
+		}
 	}
 	totals := [][2]any{{totalHits, reads.hits}, {totalMisses, reads.misses}}
 	if c.Incomplete = cmp.Or(c.Incomplete, changed); c.Incomplete != nil {

@@ -67,7 +67,12 @@ func captureScript(t *testing.T, commands ...string) (Captured, string) {
 	}
 	defer stop()
 	var out strings.Builder
-	got, err := Capture(ctx, []Source{{Name: "s", Monitor: s, Query: s.query}}, CaptureOptions{Duration: time.Hour, LookUp: true, Started: started, Check: func() error { return nil }}, &out)
+	got, err := Capture(ctx, []Source{{Name: "s", Monitor: s, Query: s.query}}, CaptureOptions{
+		Duration: time.Hour,
+		LookUp:   true,
+		Started:  started,
+		Check:    func() error { return nil },
+	}, &out)
 	if err != nil || strings.Contains(out.String(), "secret") {
 		t.Fatalf("%+v, %v:\n%s", got, err, &out)
 	}

@@ -87,7 +87,8 @@ type access struct {
 }
 
 func (a *access) append(b []byte) []byte {
-	b = appendNumbers(le.AppendUint64(b, a.hash), int64(a.op), int64(a.options), a.at.Microseconds(), a.ttl.Microseconds(), a.size-unknownSize)
+	b = appendNumbers(le.AppendUint64(b, a.hash), int64(a.op), int64(a.options), a.at.Microseconds(),
+		a.ttl.Microseconds(), a.size-unknownSize)
 	for _, f := range a.fields {
 		b = appendNumbers(b, int64(f.id), int64(f.size))
 	}

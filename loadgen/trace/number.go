@@ -86,7 +86,11 @@ func (p *partition) simulate(ctx context.Context, s *simulator, emit func(*Reque
 }
 
 func (x *indexer) sizeRules() sizeRules {
-	s := sizeRules{value: cmp.Or(x.valueSize.mean(), defaultSize), field: cmp.Or(x.fieldSize.mean(), defaultSize), limit: workloads.MaxValueSize}
+	s := sizeRules{
+		value: cmp.Or(x.valueSize.mean(), defaultSize),
+		field: cmp.Or(x.fieldSize.mean(), defaultSize),
+		limit: workloads.MaxValueSize,
+	}
 	if x.hashes {
 		s.limit -= workloads.MaxFields * workloads.FieldOverhead
 	}

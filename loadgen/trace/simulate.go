@@ -187,5 +187,8 @@ func (g *guesser) exists(k *keyState) bool {
 func (g *guesser) calibrated(least, most int64) guesser {
 	want := float64(max(0, min(max(g.reads[0], least), most)))
 	first := min(want, float64(g.reads[0]))
-	return guesser{counted: true, missing: [2]float64{first / float64(max(g.reads[0], 1)), min(1, (want-first)/float64(max(g.reads[1], 1)))}}
+	return guesser{
+		counted: true,
+		missing: [2]float64{first / float64(max(g.reads[0], 1)), min(1, (want-first)/float64(max(g.reads[1], 1)))},
+	}
 }

@@ -104,11 +104,13 @@ func TestGuessesMatchTheMissesThatTheServerCounted(t *testing.T) {
 	b.WriteString("1.5,get,none,3,,,GET,,\n1.5,size,none,3,0,,,,\n")
 	for _, misses := range []int64{0, 300, 1000} {
 		info := read(t, fmt.Sprintf("%s%s2,total,hits,,%d,,,,\n2,total,misses,,%d,,,,\n", captureHeader, &b, 2000-misses, misses+1)).Info
-		if d := info.Deviations; info.Preloaded != 1000-misses || d.GuessedReads != 1000 || d.GuessedMisses != misses || *info.HitRatio != float64(2000-misses)/2001 {
+		if d := info.Deviations; info.Preloaded != 1000-misses || d.GuessedReads != 1000 ||
+			d.GuessedMisses != misses || *info.HitRatio != float64(2000-misses)/2001 {
 			t.Errorf("%d misses: %+v", misses, info)
 		}
 	}
-	if info := read(t, captureHeader+b.String()).Info; info.Preloaded != 0 || info.Deviations.GuessedMisses != 1000 || info.HitRatio != nil {
+	if info := read(t, captureHeader+b.String()).Info; info.Preloaded != 0 || info.Deviations.GuessedMisses != 1000 ||
+		info.HitRatio != nil {
 		t.Errorf("without a count: %+v", info)
 	}
 }

@@ -137,7 +137,14 @@ type Cursor struct {
 
 // Cursor returns the requests whose key modulo parts is part. With loop set, the trace repeats.
 func (t *Trace) Cursor(part, parts int, loop bool) *Cursor {
-	return &Cursor{t: t, part: uint32(part), parts: uint32(parts), loop: loop, in: t.requests.reader(0, t.requests.size), left: t.Info.Requests}
+	return &Cursor{
+		t:     t,
+		part:  uint32(part),
+		parts: uint32(parts),
+		loop:  loop,
+		in:    t.requests.reader(0, t.requests.size),
+		left:  t.Info.Requests,
+	}
 }
 
 // Next returns the next request, or false at the end and after an error. Its fields are valid

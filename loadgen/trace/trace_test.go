@@ -145,7 +145,8 @@ func TestAMalformedLineIsReportedWithItsNumber(t *testing.T) {
 	f := func(content string, line int, want string) {
 		t.Helper()
 		_, err := Read(t.Context(), "t", strings.NewReader(content), Options{})
-		if at, ok := errors.AsType[*text.Error](err); !ok || at.Line != line || !strings.Contains(at.Text, want) || strings.Contains(at.Text, "hunter2") {
+		if at, ok := errors.AsType[*text.Error](err); !ok || at.Line != line || !strings.Contains(at.Text, want) ||
+			strings.Contains(at.Text, "hunter2") {
 			t.Errorf("got %.300v, want line %d: %s", err, line, want)
 		}
 	}

@@ -97,11 +97,17 @@ func Open(ctx context.Context, cfg Config) (*Set, error) {
 		return nil, err
 	}
 	s := &Set{cfg: cfg, io: io, sizes: w.ValueSize.Quantiles(sizeQuantiles)}
-	err = io.Each(ctx, drive.Pass{Op: target.Op{Kind: target.Read}, Count: 1, Depth: 1, Key: from(target.ManifestKey), Visit: func(_ uint64, r *target.Result) {
-		if exists(r) && (r.Foreign || json.Unmarshal(r.Value, &s.stored) != nil || s.stored.Format != manifestFormat) {
-			s.stored, s.occupied = manifest{}, true
-		}
-	}})
+	err = io.Each(ctx, drive.Pass{
+		Op:    target.Op{Kind: target.Read},
+		Count: 1,
+		Depth: 1,
+		Key:   from(target.ManifestKey),
+		Visit: func(_ uint64, r *target.Result) {
+			if exists(r) && (r.Foreign || json.Unmarshal(r.Value, &s.stored) != nil || s.stored.Format != manifestFormat) {
+				s.stored, s.occupied = manifest{}, true
+			}
+		},
+	})
 	if err != nil {
 		return nil, fmt.Errorf("read the manifest in %s: %w", cfg.Spec.DescribeKeySpace(), err)
 	}
@@ -136,7 +142,13 @@ func exists(r *target.Result) bool { return r.Outcome == target.OK || r.Foreign 
 
 func (s *Set) shape() shape {
 	w := s.cfg.Workload
-	return shape{Records: w.Records, ValueSize: w.ValueSize.String(), CompressionRatio: w.CompressionRatio, TTLSec: w.TTL.Seconds(), Fields: w.Fields}
+	return shape{
+		Records:          w.Records,
+		ValueSize:        w.ValueSize.String(),
+		CompressionRatio: w.CompressionRatio,
+		TTLSec:           w.TTL.Seconds(),
+		Fields:           w.Fields,
+	}
 }
 
 // save stores m as the manifest unless it is stored already.
@@ -150,7 +162,11 @@ func (s *Set) save(ctx context.Context, m manifest) error {
 func (s *Set) write(ctx context.Context, m manifest) error {
 	text, err := json.Marshal(m)
 	if err == nil {
-		err = s.each(ctx, drive.Pass{Op: target.Op{Kind: target.Write, Value: text, TTL: target.NoExpiry}, Count: 1, Key: from(target.ManifestKey)})
+		err = s.each(ctx, drive.Pass{
+			Op:    target.Op{Kind: target.Write, Value: text, TTL: target.NoExpiry},
+			Count: 1,
+			Key:   from(target.ManifestKey),
+		})
 	}
 	if err != nil {
 		return fmt.Errorf("write the manifest in %s: %w", s.cfg.Spec.DescribeKeySpace(), err)

@@ -33,8 +33,11 @@ func newStore() *store {
 }
 
 func (s *store) Inspect(context.Context) (target.Inspection, error) {
-	return target.Inspection{Records: s.records, Limits: []target.Limit{{Server: "fake", Name: "limit", Effect: s.effect, Used: 100 * s.records, Max: s.limit, Reserve: s.reserve,
-		Need: func(d target.Demand) int64 { return int64(d.Records) * int64(d.Sizes[0]) }}}}, nil
+	return target.Inspection{
+		Records: s.records,
+		Limits: []target.Limit{{Server: "fake", Name: "limit", Effect: s.effect, Used: 100 * s.records, Max: s.limit, Reserve: s.reserve,
+			Need: func(d target.Demand) int64 { return int64(d.Records) * int64(d.Sizes[0]) }}},
+	}, nil
 }
 
 // open returns the data set of so many records of 100 bytes, and a driver for it.

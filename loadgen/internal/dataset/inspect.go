@@ -120,9 +120,15 @@ func (s *Set) claim(ctx context.Context, loaded uint64) error {
 	if inserts > 0 {
 		inserts += inserts/10 + spareInserts
 	}
-	m := manifest{Format: manifestFormat, shape: s.shape(), Loaded: loaded, Shards: s.cfg.Shards, Largest: s.io.Config().Workload.ValueSize.String(),
+	m := manifest{
+		Format:   manifestFormat,
+		shape:    s.shape(),
+		Loaded:   loaded,
+		Shards:   s.cfg.Shards,
+		Largest:  s.io.Config().Workload.ValueSize.String(),
 		Extent:   max(s.stored.Extent, uint64(w.Records)+uint64(min(inserts, float64(max(w.Records, minInsertsChecked))))),
-		Counters: s.stored.Counters || w.Issues(workloads.Operate)}
+		Counters: s.stored.Counters || w.Issues(workloads.Operate),
+	}
 	in, unknown := s.inspect(ctx)
 	c := &census{records: int64(loaded), bytes: int64(float64(loaded) * w.ValueSize.Mean())}
 	if s.depth = pipelineDepth(in); unknown == nil && in.Records > 0 {
@@ -207,7 +213,13 @@ func (s *Set) inspect(ctx context.Context) (target.Inspection, error) {
 
 // demand returns the demand of so many new records and counters.
 func (s *Set) demand(records, counters float64) target.Demand {
-	return target.Demand{Records: capacityMargin * records, Sizes: s.sizes, Fields: s.cfg.Workload.Fields, Counters: capacityMargin * counters, Expires: s.cfg.Workload.TTL > 0}
+	return target.Demand{
+		Records:  capacityMargin * records,
+		Sizes:    s.sizes,
+		Fields:   s.cfg.Workload.Fields,
+		Counters: capacityMargin * counters,
+		Expires:  s.cfg.Workload.TTL > 0,
+	}
 }
 
 // checkCapacity refuses a load that would exceed a limit to which other data is subject, or

@@ -45,11 +45,13 @@ func TestACTSlicesAreDifferencesOfCumulativeCounts(t *testing.T) {
 	if first.Reads != 10_000 || first.Over[0] != 0.10 || first.Over[1] != 0.01 || !first.Passed {
 		t.Errorf("first slice %+v", first)
 	}
-	if second.FromSec != 10 || second.ToSec != 20 || second.Reads != 10_000 || second.Over[1] != 0.08 || second.Passed || a.Worst(limits) != 1 || a.Passed() {
+	if second.FromSec != 10 || second.ToSec != 20 || second.Reads != 10_000 || second.Over[1] != 0.08 ||
+		second.Passed || a.Worst(limits) != 1 || a.Passed() {
 		t.Errorf("second slice %+v", second)
 	}
 	us := strings.Replace(strings.ReplaceAll(actText, "(02:", "(11:"), "histograms: no", "histograms: yes", 1)
-	if a, err := ImportACT([]byte(us), 10*time.Second, limits[:1]); err != nil || a.Unit != time.Microsecond || a.Slices[0].Over[0] != 0.01 {
+	if a, err := ImportACT([]byte(us), 10*time.Second, limits[:1]); err != nil || a.Unit != time.Microsecond ||
+		a.Slices[0].Over[0] != 0.01 {
 		t.Errorf("in microseconds bucket 11 is above 1.024 ms: %+v, %v", a, err)
 	}
 }
@@ -72,7 +74,8 @@ func TestALogGivesWhatACTsOwnTableGives(t *testing.T) {
 		for i, s := range log.Slices {
 			of := table.Slices[i]
 			for k := range s.Over {
-				if math.Abs(s.Over[k]-of.Over[k]) > 0.00005+1e-9 || s.Passed != of.Passed || s.FromSec != of.FromSec || s.ToSec != of.ToSec {
+				if math.Abs(s.Over[k]-of.Over[k]) > 0.00005+1e-9 || s.Passed != of.Passed ||
+					s.FromSec != of.FromSec || s.ToSec != of.ToSec {
 					t.Errorf("%s: %+v, want %+v", name, s, of)
 				}
 			}
@@ -87,7 +90,8 @@ func TestARunThatCouldNotKeepUpHasFailed(t *testing.T) {
 			t.Errorf("%s: %+v, %v; want %q", name, a, err, want)
 		}
 	}
-	if a, err := ImportACT(readTestdata(t, "act-index.log"), time.Second, []Limit{{time.Millisecond, 0.5}}); err != nil || !a.Passed() || a.Slices[0].Reads != 1100 {
+	if a, err := ImportACT(readTestdata(t, "act-index.log"), time.Second, []Limit{{time.Millisecond, 0.5}}); err != nil ||
+		!a.Passed() || a.Slices[0].Reads != 1100 {
 		t.Errorf("act_index: %+v, %v", a, err)
 	}
 }
@@ -127,7 +131,8 @@ func TestWhatACTDoesNotTellIsNoFigure(t *testing.T) {
 	refused("  large-block-reads\n  %>(ms)\nslice 1 8 64\n 1 0.0 0.0 0.0\n", "not of reads")
 	refused("  reads\n  %>(ms)\nslice 1 2\n 1 0.0 0.0\n", "no column for 8ms")
 	refused("  reads\n  %>(ms)\nslice 1 8 64\n 1 0.0 101 0.0\n", "line 4")
-	if _, err := ImportACT([]byte(body), time.Second, []Limit{{3 * time.Millisecond, 0.1}}); err == nil || !strings.Contains(err.Error(), "4ms") {
+	if _, err := ImportACT([]byte(body), time.Second, []Limit{{3 * time.Millisecond, 0.1}}); err == nil ||
+		!strings.Contains(err.Error(), "4ms") {
 		t.Errorf("a limit between two buckets: %v", err)
 	}
 }
@@ -160,7 +165,8 @@ func TestSlicesOfAnyLog(t *testing.T) {
 		for _, s := range a.Slices {
 			to := min(from+step, reports)
 			reads, over := fast[to]+slow[to]-fast[from]-slow[from], slow[to]-slow[from]
-			if s.FromSec != int64(from)*interval || s.ToSec != int64(to)*interval || s.Reads != reads || math.Abs(s.Over[0]-float64(over)/float64(reads)) > 1e-12 || s.Partial != (to-from < step) {
+			if s.FromSec != int64(from)*interval || s.ToSec != int64(to)*interval || s.Reads != reads ||
+				math.Abs(s.Over[0]-float64(over)/float64(reads)) > 1e-12 || s.Partial != (to-from < step) {
 				t.Fatalf("seed %d: %+v, want reports %d to %d with %d of %d reads beyond", seed, s, from, to, over, reads)
 			}
 			from = to

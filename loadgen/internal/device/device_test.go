@@ -47,13 +47,21 @@ func TestLimitsParseAndPrint(t *testing.T) {
 
 func TestAQuickDevicePassesAndEveryRequestIsCounted(t *testing.T) {
 	seconds := 0
-	r, err := Run(context.Background(), Config{Device: disk.NewMemory("m", 16<<20, 4096), Load: func() Load { l := act(600); l.Align = 4096; return l }(),
-		Duration: 2 * time.Second, Slice: time.Second, Limits: []Limit{{time.Minute, 0.01}}, Seed: 1, Second: func(Second) { seconds++ }})
+	r, err := Run(context.Background(), Config{
+		Device:   disk.NewMemory("m", 16<<20, 4096),
+		Load:     func() Load { l := act(600); l.Align = 4096; return l }(),
+		Duration: 2 * time.Second,
+		Slice:    time.Second,
+		Limits:   []Limit{{time.Minute, 0.01}},
+		Seed:     1,
+		Second:   func(Second) { seconds++ },
+	})
 	if err != nil || !r.Passed || r.Stopped || seconds != 2 || len(r.Slices) != 2 {
 		t.Fatalf("%+v, %v; %d seconds", r, err, seconds)
 	}
 	reads := r.Operations[Reads]
-	if reads.Count != reads.OK || math.Abs(float64(reads.Count)-800) > 6*math.Sqrt(800) || r.Slices[0].Kinds[0].Count+r.Slices[1].Kinds[0].Count != reads.Count {
+	if reads.Count != reads.OK || math.Abs(float64(reads.Count)-800) > 6*math.Sqrt(800) ||
+		r.Slices[0].Kinds[0].Count+r.Slices[1].Kinds[0].Count != reads.Count {
 		t.Errorf("%d reads of about 800; slices %+v", reads.Count, r.Slices)
 	}
 }

@@ -67,7 +67,8 @@ func (f *fioFit) service(op profile.Op) error {
 			continue
 		}
 		measured, count = true, max(count, row.Latency.Count)
-		if have := best[row.Size]; row.Latency.Count >= fio.Few && len(row.Latency.Quantiles) > 0 && (have == nil || row.Depth < have.Depth) {
+		if have := best[row.Size]; row.Latency.Count >= fio.Few && len(row.Latency.Quantiles) > 0 &&
+			(have == nil || row.Depth < have.Depth) {
 			best[row.Size] = row
 		}
 	}

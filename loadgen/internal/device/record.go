@@ -76,7 +76,12 @@ type counts struct {
 }
 
 func newCounts(limits int) counts {
-	return counts{over: make([]int64, limits), response: result.NewHistogram(), service: result.NewHistogram(), lateness: result.NewHistogram()}
+	return counts{
+		over:     make([]int64, limits),
+		response: result.NewHistogram(),
+		service:  result.NewHistogram(),
+		lateness: result.NewHistogram(),
+	}
 }
 
 func (c *counts) add(d *counts) {
@@ -236,7 +241,8 @@ func (r *recorder) closeSlice() {
 
 // report judges the run. cause is why its context ended early, or nil.
 func (r *recorder) report(cause error) *Report {
-	if len(r.slices) == 0 && r.seconds > 0 || r.seconds > 0 && r.slices[len(r.slices)-1].TSec+r.slices[len(r.slices)-1].Seconds < r.seconds {
+	if len(r.slices) == 0 && r.seconds > 0 ||
+		r.seconds > 0 && r.slices[len(r.slices)-1].TSec+r.slices[len(r.slices)-1].Seconds < r.seconds {
 		r.closeSlice() // a last one, shorter
 	}
 	rep := &Report{Clock: r.clock, From: r.cfg.Warmup, Seconds: r.seconds, Operations: map[string]result.Operation{}, Slices: r.slices,

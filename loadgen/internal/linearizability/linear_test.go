@@ -128,7 +128,8 @@ func simulate(seed uint64, lies float64) Verdict {
 func TestTheOperationsOfAViolationAreNamed(t *testing.T) {
 	ops := []op{}
 	for i := range time.Duration(50) { // all is well for a while
-		ops = append(ops, op{at: 10 * i, end: 10*i + 2, write: true, seq: 5 + uint32(i)}, op{at: 10*i + 3, end: 10*i + 4, seq: 5 + uint32(i)})
+		ops = append(ops, op{at: 10 * i, end: 10*i + 2, write: true, seq: 5 + uint32(i)},
+			op{at: 10*i + 3, end: 10*i + 4, seq: 5 + uint32(i)})
 	}
 	ops = append(ops, op{at: 600, end: 610, write: true, seq: 55}, op{at: 620, end: 630, seq: 54}, op{at: 640, end: 650, seq: 55})
 	v := judge(State{Submitted: 4, Certain: true}, ops...)

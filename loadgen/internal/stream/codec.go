@@ -66,7 +66,8 @@ func HungUp(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, sy
 
 // EachReply calls read once for a single request, or n times for a batch, whose records it passes to
 // item.
-func EachReply(kind target.Kind, n int, buf []byte, r *target.Result, item func(*target.Result), read func([]byte, *target.Result) ([]byte, error)) ([]byte, error) {
+func EachReply(kind target.Kind, n int, buf []byte, r *target.Result, item func(*target.Result),
+	read func([]byte, *target.Result) ([]byte, error)) ([]byte, error) {
 	if kind != target.BatchRead && kind != target.BatchWrite && kind != BatchExpiring {
 		return read(buf, r)
 	}

@@ -52,7 +52,12 @@ func (s *Server) Connect(ctx context.Context, _ string) (*Conn, error) {
 		return nil, err
 	}
 	defer context.AfterFunc(ctx, func() { conn.Close() })() // interrupts the login
-	c := &Conn{Conn: conn, Addr: s.Spec.Addrs[0], RW: bufio.NewReadWriter(bufio.NewReader(conn), bufio.NewWriter(conn)), Codec: s.Protocol.NewCodec()}
+	c := &Conn{
+		Conn:  conn,
+		Addr:  s.Spec.Addrs[0],
+		RW:    bufio.NewReadWriter(bufio.NewReader(conn), bufio.NewWriter(conn)),
+		Codec: s.Protocol.NewCodec(),
+	}
 	if err = c.StartQuery(); err == nil {
 		err = c.Codec.Hello(c.RW)
 	}

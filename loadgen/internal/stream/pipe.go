@@ -72,8 +72,16 @@ type pipe struct {
 }
 
 func newPipe(s *Server, limit int, complete func(*target.Result)) *pipe {
-	p := &pipe{codec: s.Protocol.NewCodec(), dial: s.Dial, proxy: s.Proxy, complete: complete, base: time.Now(), ring: make([]pending, limit),
-		done: make(chan struct{}), kick: make(chan struct{}, 1)}
+	p := &pipe{
+		codec:    s.Protocol.NewCodec(),
+		dial:     s.Dial,
+		proxy:    s.Proxy,
+		complete: complete,
+		base:     time.Now(),
+		ring:     make([]pending, limit),
+		done:     make(chan struct{}),
+		kick:     make(chan struct{}, 1),
+	}
 	go p.run()
 	return p
 }

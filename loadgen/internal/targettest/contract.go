@@ -141,7 +141,11 @@ func CheckKinds(t *testing.T, to target.Target) {
 	for _, r := range d.Items[token] {
 		items[r.Item] = fmt.Sprint(r.Outcome, string(r.Value))
 	}
-	if want := map[int]string{0: fmt.Sprint(target.OK, "e"), 1: fmt.Sprint(target.NotFound, ""), 2: fmt.Sprint(target.OK, "a")}; fmt.Sprint(items) != fmt.Sprint(want) {
+	if want := map[int]string{
+		0: fmt.Sprint(target.OK, "e"),
+		1: fmt.Sprint(target.NotFound, ""),
+		2: fmt.Sprint(target.OK, "a"),
+	}; fmt.Sprint(items) != fmt.Sprint(want) {
 		t.Errorf("batch read gave %v, want %v", items, want)
 	}
 	f(target.Op{Kind: target.Delete, Key: 7}, target.OK, "")

@@ -57,7 +57,12 @@ type fakeLane struct {
 
 // NewFake returns an empty store.
 func NewFake() *Fake {
-	return &Fake{now: map[uint64][]byte{}, previous: map[uint64][]byte{}, counters: map[uint64]int64{}, hashes: map[uint64]map[uint16][2][]byte{}}
+	return &Fake{
+		now:      map[uint64][]byte{},
+		previous: map[uint64][]byte{},
+		counters: map[uint64]int64{},
+		hashes:   map[uint64]map[uint16][2][]byte{},
+	}
 }
 
 // NewLane implements target.Target.

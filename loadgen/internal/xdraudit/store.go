@@ -14,7 +14,12 @@ type Cluster struct{ c *client.Client }
 
 // Dial connects to the cluster with nodes at seeds.
 func Dial(ctx context.Context, seeds []string, credentials, namespace string) (*Cluster, error) {
-	c, err := client.Dial(ctx, client.Config{Seeds: seeds, Credentials: headroom.ClientCredentials(credentials), Namespace: namespace, Name: "linked"})
+	c, err := client.Dial(ctx, client.Config{
+		Seeds:       seeds,
+		Credentials: headroom.ClientCredentials(credentials),
+		Namespace:   namespace,
+		Name:        "linked",
+	})
 	if err != nil {
 		return nil, err
 	}

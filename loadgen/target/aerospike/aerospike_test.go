@@ -113,7 +113,8 @@ func TestAerospikeOutcomesAreThoseOfItsClient(t *testing.T) {
 		t.Helper()
 		token++
 		op.Token = token
-		if r := d.Do(t, op); r.Outcome != outcome || string(r.Value) != value || (r.Err == nil) != (outcome == target.OK || outcome == target.NotFound) {
+		if r := d.Do(t, op); r.Outcome != outcome || string(r.Value) != value ||
+			(r.Err == nil) != (outcome == target.OK || outcome == target.NotFound) {
 			t.Errorf("kind %d: outcome %d, value %q, %v; want %d and %q", op.Kind, r.Outcome, r.Value, r.Err, outcome, value)
 		}
 	}

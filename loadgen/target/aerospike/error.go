@@ -32,7 +32,8 @@ var noConnectionCodes = []types.ResultCode{types.NO_AVAILABLE_CONNECTIONS_TO_NOD
 func neverSent(err error) bool {
 	for first := true; err != nil; first = false {
 		e, ok := err.(*as.AerospikeError)
-		if err = errors.Unwrap(err); !ok || !slices.Contains(noConnectionCodes, e.ResultCode) && !(first && e.ResultCode == types.TIMEOUT && err != nil) {
+		if err = errors.Unwrap(err); !ok ||
+			!slices.Contains(noConnectionCodes, e.ResultCode) && !(first && e.ResultCode == types.TIMEOUT && err != nil) {
 			return false
 		}
 	}

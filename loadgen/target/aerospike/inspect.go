@@ -84,7 +84,9 @@ func inspect(tables []map[string]string, setLen int) (in target.Inspection) {
 		share := min(1, float64(max(1, s.Number("effective_replication_factor")))/float64(len(tables)))
 		index := func(d target.Demand) int64 { return int64(share * d.Records * target.IndexEntrySize) }
 		data := func(d target.Demand) int64 {
-			return int64(share * (d.Counters*target.CounterBinSize + d.Bytes(func(value int) int { return (recordOverhead + setLen + value + 15) &^ 15 })))
+			return int64(share * (d.Counters*target.CounterBinSize + d.Bytes(func(value int) int {
+				return (recordOverhead + setLen + value + 15) &^ 15
+			})))
 		}
 		add := func(name string, used, total, stopPct, evictPct int64, need func(target.Demand) int64) {
 			if total > 0 {

@@ -141,7 +141,8 @@ func anyAnswered(list []as.BatchRecordIfc) bool {
 // scan reads records, starting at the partition of the key.
 func (l *lane) scan(op *target.Op, key *as.Key, r *target.Result) as.Error {
 	first := key.PartitionId()
-	set, err := l.a.store.ScanPartitions(scanPolicy(op), as.NewPartitionFilterByRange(first, min(target.MaxScanPartitions, partitions-first)),
+	set, err := l.a.store.ScanPartitions(scanPolicy(op),
+		as.NewPartitionFilterByRange(first, min(target.MaxScanPartitions, partitions-first)),
 		l.a.namespace, l.a.set.String())
 	if err != nil {
 		return err

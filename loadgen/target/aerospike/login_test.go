@@ -204,7 +204,12 @@ func TestAerospikeTakesALogin(t *testing.T) {
 // TestAnAerospikeWithoutSecurityLetsALoginIn: the client goes on without it.
 func TestAnAerospikeWithoutSecurityLetsALoginIn(t *testing.T) {
 	s := newAeroServer(t)
-	to, err := Dial(t.Context(), &target.Spec{Addrs: []string{s.ln.Addr().String()}, User: "ada", Password: address.NewSecret("secret"), Namespace: "test"})
+	to, err := Dial(t.Context(), &target.Spec{
+		Addrs:     []string{s.ln.Addr().String()},
+		User:      "ada",
+		Password:  address.NewSecret("secret"),
+		Namespace: "test",
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

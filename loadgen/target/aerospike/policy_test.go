@@ -50,7 +50,9 @@ func TestAerospikeDoesNotKeepTheDialDeadlineAsItsTimeout(t *testing.T) {
 func TestAnAerospikeBatchReadSurvivesALostConnection(t *testing.T) {
 	s := newAeroServer(t)
 	d := targettest.NewRecorder(t, dialAero(t, s), 8)
-	if r := d.Do(t, target.Op{Token: 1, Kind: target.BatchWrite, Keys: []uint64{1, 2}, Values: [][]byte{{'a'}, {'b'}}}); r.Outcome != target.OK {
+	if r := d.Do(t, target.Op{
+		Token: 1, Kind: target.BatchWrite, Keys: []uint64{1, 2}, Values: [][]byte{{'a'}, {'b'}},
+	}); r.Outcome != target.OK {
 		t.Fatal(r.Err)
 	}
 	s.mu.Lock()

@@ -393,7 +393,11 @@ func TestTheOfficialClientTalksToAServer(t *testing.T) {
 	for _, r := range d.Items[token] {
 		items[r.Item] = fmt.Sprint(r.Outcome, string(r.Value))
 	}
-	if want := map[int]string{0: fmt.Sprint(target.OK, "c"), 1: fmt.Sprint(target.NotFound, ""), 2: fmt.Sprint(target.OK, "a")}; fmt.Sprint(items) != fmt.Sprint(want) {
+	if want := map[int]string{
+		0: fmt.Sprint(target.OK, "c"),
+		1: fmt.Sprint(target.NotFound, ""),
+		2: fmt.Sprint(target.OK, "a"),
+	}; fmt.Sprint(items) != fmt.Sprint(want) {
 		t.Errorf("batch read gave %v, want %v", items, want)
 	}
 	do(target.Op{Kind: target.Scan, Key: 2, ScanLen: 2}, target.OK)
@@ -457,7 +461,8 @@ func TestTheClientsPoolHoldsNoOperationBack(t *testing.T) {
 	doors := []*targettest.Recorder{targettest.NewRecorder(t, a, each), targettest.NewRecorder(t, a, each)}
 	for token := range uint64(each) {
 		for _, d := range doors {
-			if err := d.Submit(&target.Op{Kind: target.Write, Key: token, Value: []byte("x"), Token: token, Budget: time.Minute}); err != nil {
+			if err := d.Submit(&target.Op{Kind: target.Write, Key: token, Value: []byte("x"),
+				Token: token, Budget: time.Minute}); err != nil {
 				t.Fatalf("operation %d: %v", token, err)
 			}
 		}
@@ -482,7 +487,8 @@ func TestAnAerospikeErrorNamesItsCause(t *testing.T) {
 		s.mu.Unlock()
 		for i, kind := range []target.Kind{target.Read, target.Write} {
 			r := d.Do(t, target.Op{Kind: kind, Key: 1, Value: []byte("x"), Token: uint64(code)*2 + uint64(i)})
-			if no := (*target.Refusal)(nil); r.Outcome != target.Failed || !strings.Contains(r.Err.Error(), want) || errors.As(r.Err, &no) != refusal {
+			if no := (*target.Refusal)(nil); r.Outcome != target.Failed || !strings.Contains(r.Err.Error(), want) ||
+				errors.As(r.Err, &no) != refusal {
 				t.Errorf("result %d of kind %d: outcome %d, %v; want %q", code, kind, r.Outcome, r.Err, want)
 			}
 		}

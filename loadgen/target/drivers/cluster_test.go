@@ -105,7 +105,8 @@ func TestKeysHaveTheirSlots(t *testing.T) {
 			t.Errorf("slot of %s is %d, want %d", key, got, want)
 		}
 	}
-	if stream.SlotOf(target.DefaultKeySpace, target.Read, 17) != stream.SlotOfName([]byte("headroom:17")) || stream.SlotOf(target.DefaultKeySpace, target.Operate, 17) != stream.SlotOfName([]byte("headroom:17:n")) {
+	if stream.SlotOf(target.DefaultKeySpace, target.Read, 17) != stream.SlotOfName([]byte("headroom:17")) ||
+		stream.SlotOf(target.DefaultKeySpace, target.Operate, 17) != stream.SlotOfName([]byte("headroom:17:n")) {
 		t.Error("a record's slot is not that of its key")
 	}
 }
@@ -218,7 +219,8 @@ func TestANodeThatIsGoneFailsItsOperationsOnly(t *testing.T) {
 			t.Errorf("key %d of node %d ends as %d, %v", k, c.owner[stream.SlotOf(target.DefaultKeySpace, target.Read, k)], r.Outcome, r.Err)
 		}
 	}
-	if r := d.Do(t, target.Op{Kind: target.BatchRead, Keys: []uint64{1, 2, 3, 4, 5, 6, 7, 8}, Token: 200, Budget: 50 * time.Millisecond}); r.Outcome != target.Failed {
+	if r := d.Do(t, target.Op{Kind: target.BatchRead, Keys: []uint64{1, 2, 3, 4, 5, 6, 7, 8}, Token: 200,
+		Budget: 50 * time.Millisecond}); r.Outcome != target.Failed {
 		t.Errorf("a batch over both nodes ends as %d, %v", r.Outcome, r.Err)
 	}
 }
@@ -259,8 +261,11 @@ func TestWhatWaitsForADeadMasterGoesToItsSuccessor(t *testing.T) {
 		}
 	}
 	keys := []uint64{1, 2, 3, 4, 5, 6, 7, 8}
-	for _, op := range []target.Op{{Kind: target.Write, Key: 1, Value: []byte("y"), Token: 100}, {Kind: target.Write, Key: 2, Value: []byte("y"), Token: 101},
-		{Kind: target.BatchRead, Keys: keys, Token: 102}} {
+	for _, op := range []target.Op{
+		{Kind: target.Write, Key: 1, Value: []byte("y"), Token: 100},
+		{Kind: target.Write, Key: 2, Value: []byte("y"), Token: 101},
+		{Kind: target.BatchRead, Keys: keys, Token: 102},
+	} {
 		op.Budget = time.Minute
 		if err := d.Submit(&op); err != nil {
 			t.Fatal(err)

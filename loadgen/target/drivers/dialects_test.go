@@ -69,7 +69,8 @@ func TestMemcachedTakesALoginByToken(t *testing.T) {
 			targettest.CheckKinds(t, to)
 			return
 		}
-		if no := (*target.Refusal)(nil); err == nil || !errors.As(err, &no) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "wrong") {
+		if no := (*target.Refusal)(nil); err == nil || !errors.As(err, &no) || !strings.Contains(err.Error(), want) ||
+			strings.Contains(err.Error(), "wrong") {
 			t.Errorf("login %q gives %v, want %q", login, err, want)
 		}
 	}
@@ -98,7 +99,8 @@ func TestWhatNoFurtherTryMendsIsARefusal(t *testing.T) {
 		s.refuse["SET"] = text
 		s.mu.Unlock()
 		r := d.Do(t, target.Op{Kind: target.Write, Key: 1, Token: token, Value: []byte("x")})
-		if no := (*target.Refusal)(nil); r.Outcome != target.Failed || errors.As(r.Err, &no) != refusal || !strings.Contains(r.Err.Error(), want) {
+		if no := (*target.Refusal)(nil); r.Outcome != target.Failed || errors.As(r.Err, &no) != refusal ||
+			!strings.Contains(r.Err.Error(), want) {
 			t.Errorf("%s: outcome %d, %v; want %q", text, r.Outcome, r.Err, want)
 		}
 	}

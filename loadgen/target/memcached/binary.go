@@ -106,7 +106,8 @@ func appendBinarySet(b []byte, names target.KeySpace, op *target.Op, key uint64,
 }
 
 // Decode implements stream.Codec.
-func (c *binaryCodec) Decode(in *bufio.Reader, kind target.Kind, n int, buf []byte, r *target.Result, item func(*target.Result)) ([]byte, error) {
+func (c *binaryCodec) Decode(in *bufio.Reader, kind target.Kind, n int, buf []byte, r *target.Result,
+	item func(*target.Result)) ([]byte, error) {
 	return stream.EachReply(kind, n, buf, r, item, func(buf []byte, r *target.Result) ([]byte, error) { return c.decodeOne(in, buf, r) })
 }
 

@@ -77,7 +77,8 @@ func appendClassicSet(b []byte, names target.KeySpace, op *target.Op, key uint64
 }
 
 // Decode implements stream.Codec.
-func (c classicCodec) Decode(in *bufio.Reader, kind target.Kind, n int, buf []byte, r *target.Result, item func(*target.Result)) ([]byte, error) {
+func (c classicCodec) Decode(in *bufio.Reader, kind target.Kind, n int, buf []byte, r *target.Result,
+	item func(*target.Result)) ([]byte, error) {
 	return stream.EachReply(kind, n, buf, r, item, func(buf []byte, r *target.Result) ([]byte, error) {
 		if kind == target.Operate { // the reply to add matters only if it is an error
 			if buf, err := c.decodeOne(in, buf, r); err != nil || r.Outcome == target.Failed && r.Err != errNotStored {

@@ -43,8 +43,14 @@ func TestRequestsAreCutWhereTheyEnd(t *testing.T) {
 	for _, c := range []stream.Codec{metaCodec{l}, classicCodec{login: l}, &binaryCodec{login: l}} {
 		var all []byte
 		var ends []int
-		for _, op := range []target.Op{{Kind: target.Write, Key: 7, Value: value}, {Kind: target.Read, Key: 7}, {Kind: target.Operate, Key: 1}, {Kind: target.Touch, Key: 99},
-			{Kind: target.Write, Key: 8, Value: value, TTL: time.Hour}, {Kind: target.Delete, Key: 7}} {
+		for _, op := range []target.Op{
+			{Kind: target.Write, Key: 7, Value: value},
+			{Kind: target.Read, Key: 7},
+			{Kind: target.Operate, Key: 1},
+			{Kind: target.Touch, Key: 99},
+			{Kind: target.Write, Key: 8, Value: value, TTL: time.Hour},
+			{Kind: target.Delete, Key: 7},
+		} {
 			all = c.Encode(all, &op)
 			ends = append(ends, len(all))
 		}

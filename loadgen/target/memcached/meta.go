@@ -91,7 +91,8 @@ func appendMetaSet(b []byte, names target.KeySpace, op *target.Op, key uint64, v
 }
 
 // Decode implements stream.Codec.
-func (c metaCodec) Decode(in *bufio.Reader, kind target.Kind, n int, buf []byte, r *target.Result, item func(*target.Result)) ([]byte, error) {
+func (c metaCodec) Decode(in *bufio.Reader, kind target.Kind, n int, buf []byte, r *target.Result,
+	item func(*target.Result)) ([]byte, error) {
 	return stream.EachReply(kind, n, buf, r, item, func(buf []byte, r *target.Result) ([]byte, error) { return c.decodeOne(in, buf, r) })
 }
 

@@ -120,7 +120,9 @@ func (c *codec) Decode(in *bufio.Reader, kind target.Kind, n int, buf []byte, r 
 	case kind == target.BatchRead && !c.unbatched:
 		return c.decodeArray(in, n, buf, r, item)
 	case kind == stream.BatchExpiring, c.unbatched && (kind == target.BatchRead || kind == target.BatchWrite):
-		return stream.EachReply(kind, n, buf, r, item, func(buf []byte, r *target.Result) ([]byte, error) { return c.decodeOne(in, target.Write, buf, r) })
+		return stream.EachReply(kind, n, buf, r, item, func(buf []byte, r *target.Result) ([]byte, error) {
+			return c.decodeOne(in, target.Write, buf, r)
+		})
 	}
 	return c.decodeOne(in, kind, buf, r)
 }
@@ -143,7 +145,8 @@ func (c *codec) decodeOne(in *bufio.Reader, kind target.Kind, buf []byte, r *tar
 		if kind == target.Operate {
 			n, _ := stream.ParseUint(line[1:])
 			r.Count = int64(n)
-		} else if string(line) == ":0" && (kind == target.Delete || kind == target.DeleteCounter || kind == target.DeleteFields || kind == target.Touch || kind == target.TouchCounter) {
+		} else if string(line) == ":0" && (kind == target.Delete || kind == target.DeleteCounter ||
+			kind == target.DeleteFields || kind == target.Touch || kind == target.TouchCounter) {
 			r.Outcome = target.NotFound
 		}
 	case '$':

@@ -13,8 +13,14 @@ import (
 
 // A cluster node that imports a slot needs ASKING before each of the two commands.
 func TestARedirectedWriteToAHashStillSetsItsTTL(t *testing.T) {
-	c, write := &codec{protocol: protocol{Spec: new(target.Spec)}}, &target.Op{Kind: target.WriteFields, Fields: []target.Field{{Value: []byte("v")}}, TTL: time.Hour}
-	if request := string(c.Encode(c.Encode(c.Encode(nil, &target.Op{Kind: stream.Asking}), write), write)); strings.Count(request, "ASKING") != 2 {
+	c := &codec{protocol: protocol{Spec: new(target.Spec)}}
+	write := &target.Op{
+		Kind:   target.WriteFields,
+		Fields: []target.Field{{Value: []byte("v")}},
+		TTL:    time.Hour,
+	}
+	request := string(c.Encode(c.Encode(c.Encode(nil, &target.Op{Kind: stream.Asking}), write), write))
+	if strings.Count(request, "ASKING") != 2 {
 		t.Errorf("want ASKING before the HSET and the PEXPIRE of the first write only: %q", request)
 	}
 	in := bufio.NewReader(strings.NewReader(":1\r\n+OK\r\n:1\r\n" + ":0\r\n:1\r\n" + ":0\r\n-ERR no\r\n" + "-ERR no\r\n:0\r\n"))

@@ -141,7 +141,8 @@ func TestALaterDocumentCounts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprintf("%.0f", r.Rows[0].Rate); got != rate || !strings.Contains(strings.Join(r.Notes, "; "), note) || (note == "") != (len(r.Notes) == 0) {
+		if got := fmt.Sprintf("%.0f", r.Rows[0].Rate); got != rate || !strings.Contains(strings.Join(r.Notes, "; "), note) ||
+			(note == "") != (len(r.Notes) == 0) {
 			t.Errorf("%s requests a second with notes %q, want %s with %q", got, r.Notes, rate, note)
 		}
 	}
@@ -214,7 +215,8 @@ func TestJobsAddUpInEveryVersion(t *testing.T) {
 		}
 		row := r.Rows[0]
 		i := slices.IndexFunc(row.Latency.Quantiles, func(q Quantile) bool { return q.Q == 0.99 })
-		if len(r.Rows) != 1 || row.Size != size || math.Abs(row.Rate-rate) > 0.01 || i < 0 || math.Abs(row.Bandwidth/rate/float64(size)-1) > 0.01 {
+		if len(r.Rows) != 1 || row.Size != size || math.Abs(row.Rate-rate) > 0.01 || i < 0 ||
+			math.Abs(row.Bandwidth/rate/float64(size)-1) > 0.01 {
 			t.Fatalf("seed %d, fio %s: %+v, want %.1f requests a second of %d", seed, version, r.Rows, rate, size)
 		}
 		if q := row.Latency.Quantiles[i]; q.Low != time.Duration(lowest) || q.High != time.Duration(highest) {

@@ -99,7 +99,13 @@ func (t *times) read(unit float64) (*latencies, error) {
 		return nil, fmt.Errorf("latencies of %v to %v with a mean of %v are not a plausible measurement", t.Min, t.Max, t.Mean)
 	}
 	least, most := float64(t.Min), float64(t.Max)
-	l := &latencies{min: least * unit, max: most * unit, mean: float64(t.Mean) * unit, percentiles: map[float64]float64{}, bins: map[float64]float64{}}
+	l := &latencies{
+		min:         least * unit,
+		max:         most * unit,
+		mean:        float64(t.Mean) * unit,
+		percentiles: map[float64]float64{},
+		bins:        map[float64]float64{},
+	}
 	// A percentile is the middle of a bin that is 1/64 wide, and a whole
 	// number of units: it may lie that much outside of what was seen.
 	inside := func(v float64) bool { return v >= least*0.98-1 && v <= most*1.02+1 }
