@@ -3,17 +3,22 @@ package hack
 import (
 	"go/ast"
 	"go/parser"
+	"go/scanner"
 	"go/token"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 )
 
-// Limits of the house style: a file that does not fit is two ideas, a
-// function that does not fit a screen hides its branches.
+// A longer file usually has two jobs, and a longer function does not fit on a screen.
 const (
 	maxFileLines     = 800
 	maxFunctionLines = 70
+	maxColumns       = 140
+	tabColumns       = 4
 )
 
 func TestFilesAndFunctionsFit(t *testing.T) {
@@ -37,6 +42,61 @@ func TestFilesAndFunctionsFit(t *testing.T) {
 			}
 		}
 	})
+}
+
+// wideLines returns the numbers of the lines that exceed maxColumns. The contents of string literals
+// do not count, so that a message can stay on one line and be found by a search.
+func wideLines(source string) (numbers []int) {
+	file := token.NewFileSet().AddFile("", -1, len(source))
+	var s scanner.Scanner
+	s.Init(file, []byte(source), nil, 0)
+	var code strings.Builder
+	copied := 0
+	for pos, kind, text := s.Scan(); kind != token.EOF; pos, kind, text = s.Scan() {
+		if kind == token.STRING {
+			start := file.Offset(pos)
+			code.WriteString(source[copied:start] + `"` + strings.Repeat("\n", strings.Count(text, "\n")) + `"`)
+			copied = start + len(text)
+		}
+	}
+	code.WriteString(source[copied:])
+	for i, line := range strings.Split(code.String(), "\n") {
+		if utf8.RuneCountInString(line)+strings.Count(line, "\t")*(tabColumns-1) > maxColumns {
+			numbers = append(numbers, i+1)
+		}
+	}
+	return numbers
+}
+
+func TestLinesFit(t *testing.T) {
+	eachFile(t, func(path string) {
+		source, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range wideLines(string(source)) {
+			t.Errorf("%s:%d exceeds %d columns, not counting string literals", path, n, maxColumns)
+		}
+	})
+}
+
+func TestWideLinesAreFound(t *testing.T) {
+	f := func(source string, want ...int) {
+		t.Helper()
+		if got := wideLines(source); !slices.Equal(got, want) {
+			t.Errorf("wideLines(%q) = %v, want %v", source, got, want)
+		}
+	}
+	x := func(n int) string { return strings.Repeat("x", n) }
+	f(x(140))
+	f(x(141), 1)
+	f("\t" + x(136))
+	f("\n\t"+x(137), 2)
+	f("// " + strings.Repeat("µ", 137))
+	f(`// "`+x(140)+`"`, 1)
+	f(`f("` + x(200) + `")`)
+	f(x(137)+`("a")`, 1)
+	f("s := `\n"+x(200)+"\n`\n"+x(141), 4)
 }
 
 func TestEveryPackageSaysWhatItIs(t *testing.T) {
