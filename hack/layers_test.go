@@ -1,6 +1,5 @@
-// Package hack holds the rules of the house as tests: which package may
-// import which, and how code is laid out. It ships nothing. Start reading at
-// layers.
+// Package hack enforces the project's conventions with tests: which package may import which, and
+// how code is laid out. It is not part of any program. Start reading at layers.
 package hack
 
 import (
@@ -15,7 +14,7 @@ import (
 
 // layers is the dependency table: a package of this module may import the
 // listed ones and no others. "..." allows a whole tree. Test files are free.
-// A package that is not listed fails the test: say here where it belongs.
+// A package that is not listed fails the test: add it in its layer.
 var layers = map[string][]string{
 	// values
 	"node/cluster":          {},
@@ -26,24 +25,44 @@ var layers = map[string][]string{
 	"node/record":           {"node/cluster", "node/hlc"},
 	"node/wire":             {"node/cluster", "node/hlc", "node/record"},
 	// cores
-	"node/internal/protocol/watchdog":   {},
-	"node/internal/protocol/wallclock":  {"node/cluster", "node/wire", "node/internal/planted"},
-	"node/internal/protocol/heartbeat":  {"node/cluster", "node/internal/protocol/wallclock", "node/wire", "node/internal/planted"},
-	"node/internal/protocol/membership": {"node/cluster", "node/wire", "node/internal/planted"},
-	"node/lineage":                      {"node/cluster", "node/record", "node/wire", "node/internal/planted"},
-	"node/internal/protocol/origin":     {"node/wire", "node/internal/planted"},
-	"node/internal/protocol/roster":     {"node/cluster", "node/wire", "node/internal/planted"},
-	"node/partition":                    {"node/cluster", "node/record", "node/wire", "node/lineage", "node/internal/protocol/roster", "node/internal/planted", "node/retention"},
-	"node/internal/protocol/migrate":    {"node/cluster", "node/hlc", "node/record", "node/wire", "node/lineage", "node/partition", "node/internal/planted"},
-	"node/internal/protocol/txn":        {"node/cluster", "node/hlc", "node/record", "node/wire", "node/lineage", "node/internal/planted"},
-	"node/internal/protocol/xdr":        {"node/client/route", "node/storage", "node/cluster", "node/record", "node/wire", "node/internal/planted"},
-	"node/internal/protocol/evict":      {"node/cluster", "node/hlc", "node/record", "node/wire", "node/partition", "node/storage", "node/internal/protocol/migrate", "node/internal/planted"},
-	"node/internal/protocol/truncate":   {"node/cluster", "node/hlc", "node/record", "node/wire", "node/partition", "node/internal/planted"},
-	"node/internal/protocol/absence":    {"node/cluster", "node/wire", "node/lineage", "node/partition", "node/internal/planted"},
-	"node/internal/protocol/barrier":    {"node/cluster", "node/internal/protocol/roster", "node/internal/planted"},
-	"node/internal/protocol/seal":       {"node/cluster", "node/wire", "node/internal/planted"},
-	"node/internal/protocol/viewplan": {"node/cluster", "node/wire", "node/lineage", "node/partition", "node/storage",
-		"node/internal/protocol/evict", "node/internal/protocol/origin", "node/internal/protocol/roster", "node/internal/protocol/truncate"},
+	"node/internal/protocol/watchdog":  {},
+	"node/internal/protocol/wallclock": {"node/cluster", "node/internal/planted", "node/wire"},
+	"node/internal/protocol/heartbeat": {
+		"node/cluster", "node/internal/planted", "node/internal/protocol/wallclock", "node/wire",
+	},
+	"node/internal/protocol/membership": {"node/cluster", "node/internal/planted", "node/wire"},
+	"node/lineage":                      {"node/cluster", "node/internal/planted", "node/record", "node/wire"},
+	"node/internal/protocol/origin":     {"node/internal/planted", "node/wire"},
+	"node/internal/protocol/roster":     {"node/cluster", "node/internal/planted", "node/wire"},
+	"node/partition": {
+		"node/cluster", "node/internal/planted", "node/internal/protocol/roster", "node/lineage", "node/record",
+		"node/retention", "node/wire",
+	},
+	"node/internal/protocol/migrate": {
+		"node/cluster", "node/hlc", "node/internal/planted", "node/lineage", "node/partition", "node/record", "node/wire",
+	},
+	"node/internal/protocol/txn": {
+		"node/cluster", "node/hlc", "node/internal/planted", "node/lineage", "node/record", "node/wire",
+	},
+	"node/internal/protocol/xdr": {
+		"node/client/route", "node/cluster", "node/internal/planted", "node/record", "node/storage", "node/wire",
+	},
+	"node/internal/protocol/evict": {
+		"node/cluster", "node/hlc", "node/internal/planted", "node/internal/protocol/migrate", "node/partition",
+		"node/record", "node/storage", "node/wire",
+	},
+	"node/internal/protocol/truncate": {
+		"node/cluster", "node/hlc", "node/internal/planted", "node/partition", "node/record", "node/wire",
+	},
+	"node/internal/protocol/absence": {
+		"node/cluster", "node/internal/planted", "node/lineage", "node/partition", "node/wire",
+	},
+	"node/internal/protocol/barrier": {"node/cluster", "node/internal/planted", "node/internal/protocol/roster"},
+	"node/internal/protocol/seal":    {"node/cluster", "node/internal/planted", "node/wire"},
+	"node/internal/protocol/viewplan": {
+		"node/cluster", "node/internal/protocol/evict", "node/internal/protocol/origin", "node/internal/protocol/roster",
+		"node/internal/protocol/truncate", "node/lineage", "node/partition", "node/storage", "node/wire",
+	},
 	// I/O
 	"node/linux":             {}, // any package may import it, like golang.org/x/sys/unix
 	"node/internal/fdlimit":  {},
@@ -57,42 +76,74 @@ var layers = map[string][]string{
 	"node/disk/class":        {"node/disk"},
 	"node/disk/emulate":      {"node/disk", "node/disk/profile", "node/timer", "workloads/units"},
 	"node/disk/faulty":       {"node/disk"}, // for tests
-	"node/storage":           {"node/cluster", "node/hlc", "node/record", "node/disk", "node/disk/ring", "node/internal/planted", "node/contention"},
-	"node/transport":         {"node/cluster", "node/internal/fdlimit", "node/internal/inflight", "node/contention", "node/sizing", "node/internal/protocol/watchdog", "node/wire", "node/transport/certs"},
-	"node/transport/certs":   {"node/cluster"},
-	"node/client/route":      {"node/cluster", "node/record", "node/wire", "node/internal/planted"}, // what a client decides, without I/O
-	"node/client":            {"node/client/route", "node/cluster", "node/hlc", "node/record", "node/wire", "node/transport", "node/transport/certs"},
+	"node/storage": {
+		"node/cluster", "node/contention", "node/disk", "node/disk/ring", "node/hlc", "node/internal/planted",
+		"node/record",
+	},
+	"node/transport": {
+		"node/cluster", "node/contention", "node/internal/fdlimit", "node/internal/inflight",
+		"node/internal/protocol/watchdog", "node/sizing", "node/transport/certs", "node/wire",
+	},
+	"node/transport/certs": {"node/cluster"},
+	// routing, without I/O
+	"node/client/route": {
+		"node/cluster", "node/internal/planted", "node/record", "node/wire",
+	},
+	"node/client": {
+		"node/client/route", "node/cluster", "node/hlc", "node/record", "node/transport", "node/transport/certs",
+		"node/wire",
+	},
 	// clients of another protocol
 	"node/gateway/message": {},
-	"node/gateway":         {"node/cluster", "node/internal/fdlimit", "node/internal/inflight", "node/record", "node/wire", "node/gateway/message"},
+	"node/gateway": {
+		"node/cluster", "node/gateway/message", "node/internal/fdlimit", "node/internal/inflight", "node/record",
+		"node/wire",
+	},
 	// the whole node, without I/O
-	"node/internal/xdrlink": {"node/cluster", "node/record", "node/wire", "node/storage", "node/internal/protocol/xdr", "node/internal/protocol/txn", "node/internal/planted"},
-	"node/internal/member": {"node/internal/xdrlink", "node/internal/protocol/...", "node/cluster", "node/hlc", "node/record", "node/wire", "node/lineage",
-		"node/partition", "node/retention", "node/storage", "node/disk", "node/contention", "node/client/route",
-		"node/internal/inflight", "node/internal/planted"},
+	"node/internal/xdrlink": {
+		"node/cluster", "node/internal/planted", "node/internal/protocol/txn", "node/internal/protocol/xdr", "node/record",
+		"node/storage", "node/wire",
+	},
+	"node/internal/member": {
+		"node/client/route", "node/cluster", "node/contention", "node/disk", "node/hlc", "node/internal/inflight",
+		"node/internal/planted", "node/internal/protocol/...", "node/internal/xdrlink", "node/lineage", "node/partition",
+		"node/record", "node/retention", "node/storage", "node/wire",
+	},
 	// parts of node/server
 	"node/internal/throttle":    {"node/cluster", "node/timer"},
 	"node/internal/machine":     {},
 	"node/internal/readlimit":   {},
 	"node/internal/devicecheck": {"node/disk/emulate", "node/storage", "workloads/units"},
 	"node/internal/nodemeta":    {"node/cluster", "node/disk", "node/wire"},
-	// who gives it a machine, and a virtual one: see rules_test.go
+	// run member on a real and a virtual machine: see rules_test.go
 	"node/server":       {"node/...", "workloads/loopback", "workloads/units"},
 	"node/internal/sim": {"node/..."},
 	// the commands that talk to a running node
-	"node/internal/admin/adminclient": {"node/internal/admin/health", "node/client", "node/record", "node/server", "node/transport", "node/transport/certs", "node/wire", "workloads/command", "workloads/units"},
-	"node/internal/admin/pod":         {"node/cluster", "node/transport/certs"}, // the init container of the Helm chart
-	"node/internal/admin/health":      {"node/server"},
-	"node/internal/admin/console":     {"node/internal/admin/adminclient", "node/internal/admin/health", "node/server", "workloads/command", "workloads/units"},
-	"node/internal/admin/backup":      {"node/internal/admin/adminclient", "node/client", "node/cluster", "node/hlc", "node/record", "node/wire", "workloads/command", "workloads/units"},
-	"node/internal/admin/recordcmd":   {"node/internal/admin/adminclient", "node/client", "node/cluster", "node/record", "workloads/command", "workloads/text", "workloads/units"},
-	"node/internal/program":           {"node/...", "workloads/..."},
+	"node/internal/admin/adminclient": {
+		"node/client", "node/internal/admin/health", "node/record", "node/server", "node/transport",
+		"node/transport/certs", "node/wire", "workloads/command", "workloads/units",
+	},
+	"node/internal/admin/pod":    {"node/cluster", "node/transport/certs"}, // the init container of the Helm chart
+	"node/internal/admin/health": {"node/server"},
+	"node/internal/admin/console": {
+		"node/internal/admin/adminclient", "node/internal/admin/health", "node/server", "workloads/command",
+		"workloads/units",
+	},
+	"node/internal/admin/backup": {
+		"node/client", "node/cluster", "node/hlc", "node/internal/admin/adminclient", "node/record", "node/wire",
+		"workloads/command", "workloads/units",
+	},
+	"node/internal/admin/recordcmd": {
+		"node/client", "node/cluster", "node/internal/admin/adminclient", "node/record", "workloads/command",
+		"workloads/text", "workloads/units",
+	},
+	"node/internal/program": {"node/...", "workloads/..."},
 
 	"workloads":        {"workloads/..."},
-	"workloads/text":   {}, // what people bring, decoded
+	"workloads/text":   {}, // decodes user input
 	"workloads/expect": {}, // for tests
 	"workloads/units":  {"workloads/text"},
-	"workloads/strict": {"workloads/text"}, // YAML with places
+	"workloads/strict": {"workloads/text"}, // YAML errors with line and column
 	"workloads/keys":   {},
 	"workloads/exit":   {},
 	// numbers and durations for people
@@ -106,18 +157,21 @@ var layers = map[string][]string{
 	// the formats of other tools
 	"workloads/convert": {"workloads", "workloads/..."},
 
-	"loadgen/address": {}, // passwords in it are hidden
+	"loadgen/address": {}, // hides passwords
 
 	// the driver interface, the drivers and their registry
 	"loadgen/target":              {"loadgen/address"},
 	"loadgen/internal/stream":     {"loadgen/target"},
 	"loadgen/internal/targettest": {"loadgen/target"},
-	"loadgen/target/redis":        {"loadgen/address", "loadgen/target", "loadgen/internal/stream"},
-	"loadgen/target/memcached":    {"loadgen/target", "loadgen/internal/stream"},
-	"loadgen/target/aerospike":    {"loadgen/target", "loadgen/internal/stream"},
+	"loadgen/target/redis":        {"loadgen/address", "loadgen/internal/stream", "loadgen/target"},
+	"loadgen/target/memcached":    {"loadgen/internal/stream", "loadgen/target"},
+	"loadgen/target/aerospike":    {"loadgen/internal/stream", "loadgen/target"},
 	"loadgen/target/rawdevice":    {"loadgen/target", "node/disk", "node/disk/emulate", "workloads/units"},
-	"loadgen/target/headroom":     {"loadgen/target", "node/client", "node/cluster", "node/record", "node/wire", "node/transport", "node/transport/certs"},
-	"loadgen/target/drivers":      {"loadgen/address", "loadgen/target..."},
+	"loadgen/target/headroom": {
+		"loadgen/target", "node/client", "node/cluster", "node/record", "node/transport", "node/transport/certs",
+		"node/wire",
+	},
+	"loadgen/target/drivers": {"loadgen/address", "loadgen/target..."},
 
 	"loadgen/internal/linearizability": {},
 	"loadgen/internal/live":            {"workloads/units"},
@@ -126,73 +180,181 @@ var layers = map[string][]string{
 	"loadgen/login":                    {"loadgen/address", "loadgen/target", "workloads/text"},
 	"loadgen/outage":                   {"loadgen/result"},
 	"loadgen/internal/metrics":         {"loadgen/result"},
-	"loadgen/serverstats":              {"loadgen/result", "loadgen/target...", "loadgen/internal/stream"},
+	"loadgen/serverstats":              {"loadgen/internal/stream", "loadgen/result", "loadgen/target..."},
 	"loadgen/runstats":                 {"loadgen/result"},
 	"loadgen/rounds":                   {"loadgen/result", "workloads/units"},
 	"loadgen/internal/ratesearch":      {"loadgen/result"},
 	"loadgen/trace":                    {"loadgen/result", "workloads", "workloads/..."},
-	"loadgen/drive":                    {"loadgen/trace", "loadgen/internal/linearizability", "loadgen/pace", "loadgen/result", "loadgen/runstats", "loadgen/target", "node/timer", "workloads", "workloads/..."},
-	"loadgen/internal/dataset":         {"loadgen/drive", "loadgen/result", "loadgen/target", "workloads", "workloads/..."},
-	"loadgen/internal/xdraudit":        {"loadgen/result", "loadgen/target...", "node/client", "node/record"},
-	"loadgen/relay":                    {"loadgen/result", "node/timer"},
-	"loadgen/host":                     {"loadgen/result", "node/disk/class", "workloads/strict", "workloads/text", "workloads/units"},
-	"loadgen/testbed":                  {"loadgen/host", "loadgen/target...", "node/cluster", "loadgen/relay", "loadgen/result", "node/cgroup", "node/transport/certs", "workloads", "workloads/...", "loadgen/serverstats"},
-	"loadgen/internal/device/fio":      {"workloads/units"}, // fio's output
-	"loadgen/internal/device":          {"loadgen/internal/device/fio", "loadgen/pace", "loadgen/result", "node/disk", "node/disk/profile", "node/timer", "workloads/units"},
-	"loadgen/experiment":               {"loadgen/host", "loadgen/internal/merge", "workloads/keys", "loadgen/address", "loadgen/internal/dataset", "loadgen/internal/device", "loadgen/drive", "loadgen/internal/xdraudit", "loadgen/pace", "loadgen/runstats", "loadgen/result", "loadgen/target...", "loadgen/testbed", "node/disk", "node/disk/...", "workloads", "workloads/exit", "workloads/strict", "workloads/units", "loadgen/outage", "loadgen/internal/metrics", "loadgen/serverstats"},
-	"loadgen/internal/qualify":         {"loadgen/address", "loadgen/internal/device", "loadgen/result", "loadgen/internal/ratesearch", "loadgen/testbed", "node/disk", "node/disk/...", "workloads/exit", "workloads/units"},
-	"loadgen/study":                    {"loadgen/address", "loadgen/drive", "loadgen/experiment", "loadgen/pace", "loadgen/runstats", "loadgen/result", "loadgen/rounds", "loadgen/internal/ratesearch", "loadgen/target...", "loadgen/testbed", "workloads/exit", "workloads/units", "workloads/text", "workloads", "loadgen/outage"},
-	"loadgen/internal/merge":           {"loadgen/drive", "loadgen/runstats", "loadgen/result", "workloads/exit", "loadgen/outage"},
-	"loadgen/internal/program":         {"loadgen/...", "planner/requirements", "workloads", "workloads/...", "node/cgroup", "node/transport/certs", "node/disk", "node/disk/..."},
+	"loadgen/drive": {
+		"loadgen/internal/linearizability", "loadgen/pace", "loadgen/result", "loadgen/runstats", "loadgen/target",
+		"loadgen/trace", "node/timer", "workloads", "workloads/...",
+	},
+	"loadgen/internal/dataset":  {"loadgen/drive", "loadgen/result", "loadgen/target", "workloads", "workloads/..."},
+	"loadgen/internal/xdraudit": {"loadgen/result", "loadgen/target...", "node/client", "node/record"},
+	"loadgen/relay":             {"loadgen/result", "node/timer"},
+	"loadgen/host": {
+		"loadgen/result", "node/disk/class", "workloads/strict", "workloads/text", "workloads/units",
+	},
+	"loadgen/testbed": {
+		"loadgen/host", "loadgen/relay", "loadgen/result", "loadgen/serverstats", "loadgen/target...", "node/cgroup",
+		"node/cluster", "node/transport/certs", "workloads", "workloads/...",
+	},
+	"loadgen/internal/device/fio": {"workloads/units"}, // fio's output
+	"loadgen/internal/device": {
+		"loadgen/internal/device/fio", "loadgen/pace", "loadgen/result", "node/disk", "node/disk/profile", "node/timer",
+		"workloads/units",
+	},
+	"loadgen/experiment": {
+		"loadgen/address", "loadgen/drive", "loadgen/host", "loadgen/internal/dataset", "loadgen/internal/device",
+		"loadgen/internal/merge", "loadgen/internal/metrics", "loadgen/internal/xdraudit", "loadgen/outage",
+		"loadgen/pace", "loadgen/result", "loadgen/runstats", "loadgen/serverstats", "loadgen/target...",
+		"loadgen/testbed", "node/disk", "node/disk/...", "workloads", "workloads/exit", "workloads/keys",
+		"workloads/strict", "workloads/units",
+	},
+	"loadgen/internal/qualify": {
+		"loadgen/address", "loadgen/internal/device", "loadgen/internal/ratesearch", "loadgen/result", "loadgen/testbed",
+		"node/disk", "node/disk/...", "workloads/exit", "workloads/units",
+	},
+	"loadgen/study": {
+		"loadgen/address", "loadgen/drive", "loadgen/experiment", "loadgen/internal/ratesearch", "loadgen/outage",
+		"loadgen/pace", "loadgen/result", "loadgen/rounds", "loadgen/runstats", "loadgen/target...", "loadgen/testbed",
+		"workloads", "workloads/exit", "workloads/text", "workloads/units",
+	},
+	"loadgen/internal/merge": {
+		"loadgen/drive", "loadgen/outage", "loadgen/result", "loadgen/runstats", "workloads/exit",
+	},
+	"loadgen/internal/program": {
+		"loadgen/...", "node/cgroup", "node/disk", "node/disk/...", "node/transport/certs", "planner/requirements",
+		"workloads", "workloads/...",
+	},
 
 	"planner/catalog":            {"workloads/strict", "workloads/text", "workloads/units"},
 	"planner/internal/pricelist": {"planner/catalog", "workloads/text"},
 	"planner/examples":           {},
 	"planner/model":              {"node/record", "workloads/text"},
-	"planner/store":              {"planner/topology", "planner/topology/sharded", "planner/model", "planner/catalog", "planner/planfile", "planner/requirements", "loadgen/result"},
-	"planner/fit":                {"planner/store", "loadgen/result", "node/disk/profile", "planner/model", "workloads", "workloads/units", "planner/store/registry", "planner/internal/rig", "planner/topology"},
-	"planner/internal/verify":    {"planner/catalog", "loadgen/target...", "planner/requirements", "planner/store", "loadgen/experiment", "loadgen/pace", "loadgen/result", "loadgen/testbed", "node/disk/emulate", "node/disk/profile", "node/record", "planner/fit", "planner/model", "planner/plan", "workloads", "workloads/units", "loadgen/target", "planner/planfile", "planner/explain", "workloads/display", "planner/internal/rig", "planner/topology"},
-	"planner/plan":               {"planner/topology", "planner/planfile", "planner/store", "node/cluster", "planner/catalog", "planner/model", "planner/requirements", "workloads/strict", "planner/store/registry"},
-	"planner/internal/observe":   {"planner/requirements", "planner/store", "loadgen/address", "loadgen/serverstats", "loadgen/target...", "node/client", "node/cluster", "node/record", "planner/model", "workloads/display", "workloads/units", "loadgen/target", "planner/store/..."},
-	"planner/requirements":       {"workloads", "node/cluster", "node/retention", "planner/catalog", "planner/examples", "planner/model", "workloads/strict", "workloads/text", "workloads/units"},
+	"planner/store": {
+		"loadgen/result", "planner/catalog", "planner/model", "planner/planfile", "planner/requirements",
+		"planner/topology", "planner/topology/sharded",
+	},
+	"planner/fit": {
+		"loadgen/result", "node/disk/profile", "planner/internal/rig", "planner/model", "planner/store",
+		"planner/store/registry", "planner/topology", "workloads", "workloads/units",
+	},
+	"planner/internal/verify": {
+		"loadgen/experiment", "loadgen/pace", "loadgen/result", "loadgen/target...", "loadgen/testbed",
+		"node/disk/emulate", "node/disk/profile", "node/record", "planner/catalog", "planner/explain", "planner/fit",
+		"planner/internal/rig", "planner/model", "planner/plan", "planner/planfile", "planner/requirements",
+		"planner/store", "planner/topology", "workloads", "workloads/display", "workloads/units",
+	},
+	"planner/plan": {
+		"node/cluster", "planner/catalog", "planner/model", "planner/planfile", "planner/requirements", "planner/store",
+		"planner/store/registry", "planner/topology", "workloads/strict",
+	},
+	"planner/internal/observe": {
+		"loadgen/address", "loadgen/serverstats", "loadgen/target...", "node/client", "node/cluster", "node/record",
+		"planner/model", "planner/requirements", "planner/store", "planner/store/...", "workloads/display",
+		"workloads/units",
+	},
+	"planner/requirements": {
+		"node/cluster", "node/retention", "planner/catalog", "planner/examples", "planner/model", "workloads",
+		"workloads/strict", "workloads/text", "workloads/units",
+	},
 	// the stores: see stores_test.go
-	"planner/topology":         {"planner/model", "planner/planfile", "planner/requirements"},
-	"planner/topology/hashed":  {"planner/topology", "planner/model", "planner/planfile", "planner/requirements"},
-	"planner/topology/sharded": {"planner/topology", "planner/model", "planner/planfile", "planner/requirements", "workloads/display"},
-	"planner/topology/partitioned": {"planner/topology", "planner/model", "planner/planfile", "planner/requirements", "workloads/display",
-		"node/cluster", "node/partition"},
+	"planner/topology":        {"planner/model", "planner/planfile", "planner/requirements"},
+	"planner/topology/hashed": {"planner/model", "planner/planfile", "planner/requirements", "planner/topology"},
+	"planner/topology/sharded": {
+		"planner/model", "planner/planfile", "planner/requirements", "planner/topology", "workloads/display",
+	},
+	"planner/topology/partitioned": {
+		"node/cluster", "node/partition", "planner/model", "planner/planfile", "planner/requirements", "planner/topology",
+		"workloads/display",
+	},
 
-	"planner/store/headroom":  {"planner/topology", "planner/topology/partitioned", "planner/store", "planner/model", "planner/planfile", "planner/requirements", "node/cluster", "node/record", "node/retention", "node/sizing", "node/storage", "workloads/display", "workloads/units", "loadgen/result"},
-	"planner/store/valkey":    {"planner/topology", "planner/topology/sharded", "planner/store", "planner/model", "planner/planfile", "planner/requirements", "workloads/display", "loadgen/result"},
-	"planner/store/aerospike": {"planner/topology", "planner/topology/partitioned", "planner/store", "planner/model", "planner/planfile", "planner/requirements", "workloads/display", "loadgen/result"},
-	"planner/store/memcached": {"planner/topology", "planner/topology/hashed", "planner/store", "planner/model", "planner/planfile",
-		"planner/requirements"},
-	"planner/store/registry": {"planner/store", "planner/store/...", "planner/model"},
+	"planner/store/headroom": {
+		"loadgen/result", "node/cluster", "node/record", "node/retention", "node/sizing", "node/storage", "planner/model",
+		"planner/planfile", "planner/requirements", "planner/store", "planner/topology", "planner/topology/partitioned",
+		"workloads/display", "workloads/units",
+	},
+	"planner/store/valkey": {
+		"loadgen/result", "planner/model", "planner/planfile", "planner/requirements", "planner/store", "planner/topology",
+		"planner/topology/sharded", "workloads/display",
+	},
+	"planner/store/aerospike": {
+		"loadgen/result", "planner/model", "planner/planfile", "planner/requirements", "planner/store", "planner/topology",
+		"planner/topology/partitioned", "workloads/display",
+	},
+	"planner/store/memcached": {
+		"planner/model", "planner/planfile", "planner/requirements", "planner/store", "planner/topology",
+		"planner/topology/hashed",
+	},
+	"planner/store/registry": {"planner/model", "planner/store", "planner/store/..."},
 
-	"planner/internal/rig": {"loadgen/experiment", "loadgen/result", "loadgen/testbed", "planner/model", "planner/store",
-		"planner/store/registry", "planner/topology", "workloads", "workloads/display", "workloads/units"},
+	"planner/internal/rig": {
+		"loadgen/experiment", "loadgen/result", "loadgen/testbed", "planner/model", "planner/store",
+		"planner/store/registry", "planner/topology", "workloads", "workloads/display", "workloads/units",
+	},
 
-	"planner/size":              {"loadgen/...", "node/disk", "node/disk/...", "planner/...", "workloads", "workloads/exit", "workloads/units", "workloads/display"},
-	"planner/internal/program":  {"loadgen/host", "loadgen/testbed", "planner/...", "loadgen/experiment", "reports/capacity", "reports/page", "loadgen/address", "loadgen/login", "loadgen/target...", "node/disk/profile", "workloads/...", "loadgen/target"},
-	"planner/planfile":          {"loadgen/result", "planner/catalog", "planner/model", "planner/requirements", "workloads/text", "workloads/units"},
-	"planner/explain":           {"planner/topology...", "planner/plan", "planner/planfile", "planner/store", "planner/catalog", "planner/model", "planner/requirements", "workloads/display", "workloads/units", "planner/store/registry"},
-	"planner/internal/hitratio": {"loadgen/trace", "planner/model", "planner/plan", "planner/requirements", "planner/store", "workloads"},
-	"planner/internal/drift":    {"planner/analysis", "planner/internal/observe", "planner/planfile", "planner/requirements", "planner/store", "planner/store/registry", "workloads/exit"},
-	"planner/analysis":          {"planner/explain", "planner/plan", "planner/planfile", "planner/store", "loadgen/result", "node/cluster", "planner/catalog", "planner/model", "planner/requirements", "workloads/display", "workloads/units", "planner/store/registry"},
+	"planner/size": {
+		"loadgen/...", "node/disk", "node/disk/...", "planner/...", "workloads", "workloads/display", "workloads/exit",
+		"workloads/units",
+	},
+	"planner/internal/program": {
+		"loadgen/address", "loadgen/experiment", "loadgen/host", "loadgen/login", "loadgen/target...", "loadgen/testbed",
+		"node/disk/profile", "planner/...", "reports/capacity", "reports/page", "workloads/...",
+	},
+	"planner/planfile": {
+		"loadgen/result", "planner/catalog", "planner/model", "planner/requirements", "workloads/text", "workloads/units",
+	},
+	"planner/explain": {
+		"planner/catalog", "planner/model", "planner/plan", "planner/planfile", "planner/requirements", "planner/store",
+		"planner/store/registry", "planner/topology...", "workloads/display", "workloads/units",
+	},
+	"planner/internal/hitratio": {
+		"loadgen/trace", "planner/model", "planner/plan", "planner/requirements", "planner/store", "workloads",
+	},
+	"planner/internal/drift": {
+		"planner/analysis", "planner/internal/observe", "planner/planfile", "planner/requirements", "planner/store",
+		"planner/store/registry", "workloads/exit",
+	},
+	"planner/analysis": {
+		"loadgen/result", "node/cluster", "planner/catalog", "planner/explain", "planner/model", "planner/plan",
+		"planner/planfile", "planner/requirements", "planner/store", "planner/store/registry", "workloads/display",
+		"workloads/units",
+	},
 
-	"reports/internal/hlog":       {"loadgen/result"},
-	"reports/internal/stats":      {"workloads/display", "loadgen/result", "reports/internal/hlog"},
-	"reports/internal/chart":      {},
-	"reports/page":                {"workloads/display", "reports/internal/chart", "workloads/text"},
-	"reports/internal/runs":       {"workloads/display", "loadgen/result", "reports/internal/stats", "reports/internal/chart", "reports/page", "loadgen/outage"},
-	"reports/internal/studies":    {"workloads/display", "loadgen/result", "reports/internal/stats", "reports/internal/chart", "reports/page", "reports/internal/runs", "reports/internal/curves"},
-	"reports/internal/curves":     {"loadgen/result", "reports/internal/chart", "reports/page"},
-	"reports/internal/diff":       {"workloads/display", "loadgen/result", "reports/internal/hlog", "reports/internal/stats", "reports/internal/chart", "reports/page"},
-	"reports/recompute":           {"loadgen/runstats", "loadgen/result", "reports/internal/hlog", "reports/internal/stats", "loadgen/outage"}, // proof: the same statistics, else nothing is compared
-	"reports/internal/serve":      {"workloads/display", "loadgen/address", "loadgen/result", "reports/internal/stats", "reports/page", "workloads/loopback", "workloads/text"},
-	"reports/capacity":            {"planner/store/registry", "loadgen/result", "reports/internal/curves", "planner/planfile", "planner/explain", "planner/catalog", "workloads/display", "planner/model", "reports/internal/chart", "reports/page", "workloads/text", "workloads/units", "planner/store"}, // the plan file's types
+	"reports/internal/hlog":  {"loadgen/result"},
+	"reports/internal/stats": {"loadgen/result", "reports/internal/hlog", "workloads/display"},
+	"reports/internal/chart": {},
+	"reports/page":           {"reports/internal/chart", "workloads/display", "workloads/text"},
+	"reports/internal/runs": {
+		"loadgen/outage", "loadgen/result", "reports/internal/chart", "reports/internal/stats", "reports/page",
+		"workloads/display",
+	},
+	"reports/internal/studies": {
+		"loadgen/result", "reports/internal/chart", "reports/internal/curves", "reports/internal/runs",
+		"reports/internal/stats", "reports/page", "workloads/display",
+	},
+	"reports/internal/curves": {"loadgen/result", "reports/internal/chart", "reports/page"},
+	"reports/internal/diff": {
+		"loadgen/result", "reports/internal/chart", "reports/internal/hlog", "reports/internal/stats", "reports/page",
+		"workloads/display",
+	},
+	// must use the same statistics as the run
+	"reports/recompute": {
+		"loadgen/outage", "loadgen/result", "loadgen/runstats", "reports/internal/hlog", "reports/internal/stats",
+	},
+	"reports/internal/serve": {
+		"loadgen/address", "loadgen/result", "reports/internal/stats", "reports/page", "workloads/display",
+		"workloads/loopback", "workloads/text",
+	},
+	// the plan file's types
+	"reports/capacity": {
+		"loadgen/result", "planner/catalog", "planner/explain", "planner/model", "planner/planfile", "planner/store",
+		"planner/store/registry", "reports/internal/chart", "reports/internal/curves", "reports/page", "workloads/display",
+		"workloads/text", "workloads/units",
+	},
 	"reports/internal/reporttest": {"reports/internal/chart", "reports/page"},
-	"reports/sample":              {"loadgen/runstats", "loadgen/result", "loadgen/outage"},
+	"reports/sample":              {"loadgen/outage", "loadgen/result", "loadgen/runstats"},
 	"reports/internal/program":    {"loadgen/result", "planner/planfile", "reports/...", "workloads/..."},
 
 	"hack":          {},
@@ -200,7 +362,7 @@ var layers = map[string][]string{
 	"hack/nullsink": {},                                           // a module of its own
 	"hack/compat":   {"node/gateway", "node/record", "node/wire"}, // likewise
 
-	"hack/rig":        {"loadgen/...", "workloads", "workloads/...", "node/client"},
+	"hack/rig":        {"loadgen/...", "node/client", "workloads", "workloads/..."},
 	"hack/browser":    {},
 	"hack/screenshot": {"hack/browser"},
 	"hack/image":      {}, // a module of its own
@@ -212,11 +374,13 @@ var layers = map[string][]string{
 	"hack/release":    {}, // source and programs of released commits
 	"hack/apicheck":   {"hack/release"},
 	"hack/stored":     {}, // data of earlier versions
-	"hack/e2e":        {"workloads", "hack/pages", "hack/rig", "loadgen/...", "node/client", "node/record"},
+	"hack/e2e":        {"hack/pages", "hack/rig", "loadgen/...", "node/client", "node/record", "workloads"},
 
 	"hack/bench/sdkbench": {"node/client", "node/record", "node/wire"},
-	"hack/bench": {"hack/rig", "hack/release", "loadgen/...", "planner/...", "workloads", "workloads/...",
-		"node/client", "node/disk", "node/hlc", "node/record", "node/contention", "node/storage", "node/timer"},
+	"hack/bench": {
+		"hack/release", "hack/rig", "loadgen/...", "node/client", "node/contention", "node/disk", "node/hlc",
+		"node/record", "node/storage", "node/timer", "planner/...", "workloads", "workloads/...",
+	},
 
 	// Main packages, each twice: `go build ./node` makes node, `go install` wants the full name.
 	"node":                     {"node/internal/program"},
