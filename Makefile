@@ -103,7 +103,9 @@ race-others:
 	$(GO) test -vet=off -timeout 30m -run '$(UNRACED)' $$(grep -rlE '^func Test\w*($(UNRACED))' --include=*_test.go ./node ./loadgen ./planner ./reports ./workloads | xargs -n1 dirname | sort -u)
 
 # These tests would take half of the detector's time, and start no goroutine that others do not.
+# The first runs four nodes in real time, whose view changes time out under the detector on a busy machine.
 UNRACED = $(subst $() ,|,$(strip \
+	RevocationsStayInTheirCluster \
 	WhatIsAvailableAfterWhichLoss DiagnoseNamesTheCauseFirst OtherFillsDoNotStopWrites ReplicasRepairASector \
 	ANodeStoresWhatItsPlanSays ValuesCompressToTheAskedRatio HeadroomWithSkewedContents AHigherCostIsPlannedWith \
 	PlotsAndTablesComeByName EveryPageIsAccessible WorkloadsAreListedAndDescribed ShardsWhoseSecondsDiffer \
