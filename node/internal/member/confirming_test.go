@@ -2,6 +2,7 @@ package member
 
 import (
 	"testing"
+	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/internal/protocol/barrier"
@@ -43,6 +44,26 @@ func TestAConfirmationIsForOneView(t *testing.T) {
 	c.hold(term, func(ok bool) { refused = !ok })
 	if !refused || len(h.ids) > 0 {
 		t.Errorf("refused %v after %d questions, want true and none", refused, len(h.ids))
+	}
+}
+
+func TestAnUnansweredRoundIsResentAndThenNamesItsVoters(t *testing.T) {
+	h, s := openBarrier()
+	c := &s.votes.barrier
+	term := c.term.Load()
+	c.hold(term, func(bool) {})
+	first := len(h.to)
+	h.now = h.now.Add(time.Second)
+	if busy := c.tick(); !busy || len(h.to) <= first {
+		t.Fatalf("busy %v with %d queries, %d of them before the tick; want true and a resent query", busy, len(h.to), first)
+	}
+	c.receive(h.to[first], h.ids[first], true)
+	if view, voters := c.voters(term); view.Counter != 7 || len(voters) == 0 {
+		t.Errorf("voters %v in view %v, want some in view 7", voters, view)
+	}
+	c.close()
+	if _, voters := c.voters(term); voters != nil {
+		t.Errorf("voters %v after the term has ended, want none", voters)
 	}
 }
 

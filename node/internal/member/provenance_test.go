@@ -5,9 +5,11 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"headroom/node/cluster"
 	"headroom/node/disk/faulty"
+	"headroom/node/internal/protocol/absence"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/partition"
 	"headroom/node/storage"
@@ -47,6 +49,10 @@ func TestAProvenanceFromBeforeADowngradeIsNotTrusted(t *testing.T) {
 	// The data ages: no rollback, no served view, and node 1 with its last view.
 	times := append(wire.AppendU64(slices.Clone(old), 0), 0, 1)
 	times = wire.AppendU64(wire.AppendU64(wire.AppendU64(times, 1), 9), 0)
-	f("this release", times, stored)
+	tracker := absence.New(1, time.Hour)
+	if _, err := tracker.Decode(times); err != nil {
+		t.Fatal(err)
+	}
+	f("this release", tracker.Encode(0), stored)
 	f("release 0.4", old, partition.Provenance{Founded: 9, Deleted: 9})
 }
