@@ -120,7 +120,7 @@ type shipment struct {
 const maxParallelReads = 8
 
 // readAhead reads the first of items, or the first several if they may be on a device. usual is the
-// average size of the frame's records so remote, and room is the space left in the frame.
+// average size of the frame's records so far, and room is the space left in the frame.
 func (x *Shipper) readAhead(items []xdr.Item, number uint8, usual, room int) []shipment {
 	list := x.ahead[:1]
 	if x.ns.OnDevices && usual > 0 {

@@ -123,8 +123,10 @@ func (w *Sweep) advance(pid int) (examined int, progress bool) {
 	}
 	examined = len(p.found)
 	sec := w.ns.ExpirySecond()
+	var digest record.Digest // escapes to the heap, once for all records
 	p.found = slices.DeleteFunc(p.found, func(r victim) bool {
-		m, ok := w.store.Meta(&r.Digest)
+		digest = r.Digest
+		m, ok := w.store.Meta(&digest)
 		return !ok || !m.Live(sec) || m.Version != r.Version // the reaper removes expired records
 	})
 	if len(p.found) == 0 && !p.searched {
@@ -161,11 +163,11 @@ func (w *Sweep) search(pid int, p *pass) (examined int, ok bool) {
 		}
 	})
 	var body []byte
-	for _, c := range candidates {
+	for i, c := range candidates {
 		mark := marks.Covering(c.Version, nil)
 		if mark == nil {
 			var m record.Meta
-			m, body, _ = w.store.Get(&c.Digest, body[:0])
+			m, body, _ = w.store.Get(&candidates[i].Digest, body[:0])
 			if m.Failed() {
 				return examined, false
 			}
