@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	// readTries is how often a record is read before it counts as unread.
+	// readTries is the number of attempts to read a record before it counts as unread.
 	readTries = 3
-	// examplesMax bounds the findings that are told one by one.
+	// examplesMax limits the findings that are reported individually.
 	examplesMax = 20
 )
 
-// Audit reads every record that Run wrote at both clusters, which must be quiet,
-// and compares. examples names the first findings.
+// Audit reads every record that Run wrote from both clusters and compares the values. The clusters must be
+// quiescent. examples describes the first findings.
 func (l *Load) Audit(ctx context.Context) (sum result.LinkedRecords, examples []string) {
 	var mu sync.Mutex // guards sum and examples
 	var wg sync.WaitGroup
@@ -47,7 +47,7 @@ func (l *Load) Audit(ctx context.Context) (sum result.LinkedRecords, examples []
 	return sum, examples
 }
 
-// count counts a finding and names it; nothing for a fine one.
+// count adds f to sum and returns its description, or "" if f is fine.
 func count(sum *result.LinkedRecords, f finding) string {
 	switch f {
 	case differs:
@@ -63,7 +63,7 @@ func count(sum *result.LinkedRecords, f finding) string {
 	return ""
 }
 
-// read asks both clusters for a record.
+// read returns the value of a record at each cluster.
 func (l *Load) read(ctx context.Context, key int) (answers [2]string, err error) {
 	for c, s := range l.stores {
 		for range readTries {
@@ -88,7 +88,7 @@ func name(value string) string {
 	return value
 }
 
-// String says what a write did and when.
+// String returns the written value and the time at which the write ended.
 func (w write) String() string {
 	if w.began.IsZero() {
 		return "none"
@@ -100,8 +100,7 @@ func (w write) String() string {
 	return what + " at " + w.ended.Format("15:04:05.000")
 }
 
-// Markers returns the markers that were written at a cluster, 0 or 1, from an
-// instant on.
+// Markers returns the markers that cluster 0 or 1 acknowledged at or after from.
 func (l *Load) Markers(cluster int, from time.Time) (list []Marker) {
 	m := &l.lags[cluster]
 	m.mu.Lock()

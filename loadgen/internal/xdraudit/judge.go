@@ -6,23 +6,23 @@ import (
 	"time"
 )
 
-// write is a write or, without a value, a delete.
+// write is one write of a record. An empty value means a delete.
 type write struct {
 	value string
 	began time.Time
-	ended time.Time // when it had taken effect, if at all
+	ended time.Time // the latest time at which the write can have taken effect
 }
 
-// history is what one cluster did with a record.
+// history summarizes the writes of one record at one cluster.
 type history struct {
-	acked    int64   // writes acknowledged
-	inDoubt  int64   // writes in doubt
-	last     write   // the last acknowledged one; its began is zero without any
-	doubts   []write // those in doubt since
-	overflow bool    // there were more: nothing can be said
+	acked    int64   // number of acknowledged writes
+	inDoubt  int64   // number of writes in doubt
+	last     write   // the last acknowledged write; last.began is zero if there is none
+	doubts   []write // the writes after last that may have taken effect
+	overflow bool    // doubts exceeded doubtsMax, so the expected value is unknown
 }
 
-// note takes in the end of a write.
+// note records a write that completed with err.
 func (h *history) note(w write, err error) {
 	switch {
 	case err == nil:
@@ -30,14 +30,14 @@ func (h *history) note(w write, err error) {
 		h.last, h.doubts, h.overflow = w, nil, false
 	case errors.Is(err, ErrInDoubt):
 		h.inDoubt++
-		w.ended = w.ended.Add(opTimeout) // a node may carry it out after nobody waits any more
+		w.ended = w.ended.Add(opTimeout) // a node may still apply the write after the client has timed out
 		h.doubt(w)
 	case errors.Is(err, ErrNothing):
 		h.doubt(w)
 	}
 }
 
-// doubt notes a write that may have had an effect.
+// doubt records a write that may have taken effect.
 func (h *history) doubt(w write) {
 	if len(h.doubts) == doubtsMax {
 		h.overflow = true
@@ -46,23 +46,23 @@ func (h *history) doubt(w write) {
 	h.doubts = append(h.doubts, w)
 }
 
-// finding is what the audit says of a record.
+// finding is the result of auditing one record.
 type finding uint8
 
 const (
 	fine        finding = iota
-	differs             // the clusters answer differently
-	lost                // the answer is an older version than the last one
-	resurrected         // the last operation was a delete, and there is a record
+	differs             // the clusters return different values
+	lost                // the value is older than the last acknowledged write
+	resurrected         // the last operation was a delete, but the record exists
 )
 
-// slack is by how much the order of two writes may differ from that of their
-// stamps: nodes on one machine share its clock, and stamps are never set back.
+// slack is how far apart two writes can be and still get timestamps in the opposite order. It is small
+// because nodes on one machine share a clock, and timestamps never go backwards.
 const slack = 20 * time.Millisecond
 
-// judge compares what the clusters answer after quiet with what each did last. No
-// version may stand that had taken effect before the other cluster's last
-// acknowledged write began; of two at the same time, and of those in doubt, any may.
+// judge checks the values that the quiescent clusters return against the last writes at each cluster. A write
+// must not survive if it took effect before the other cluster's last acknowledged write began. Among
+// concurrent writes and writes in doubt, any one may survive.
 func judge(a, b *history, answers [2]string) finding {
 	if answers[0] != answers[1] {
 		return differs

@@ -20,13 +20,13 @@ import (
 )
 
 const (
-	// Keys are written at both clusters, by writers that have their own, at rate
-	// writes a second at each. A key so gets a write every two seconds: often enough
-	// for conflicts, seldom enough for most last writes to stand alone.
+	// Keys is the number of records, which are written at both clusters. At each cluster, the writers own
+	// disjoint keys and together issue rate writes per second. With one write per key every two seconds,
+	// conflicts occur, but most final writes have no concurrent write.
 	Keys    = 1000
 	writers = 10
 	rate    = 250
-	// deletePct of the writes are deletes.
+	// deletePct is the percentage of writes that are deletes.
 	deletePct = 20
 	// opTimeout is longer than a cluster takes to agree on a View without a node.
 	opTimeout = 5 * time.Second
@@ -34,35 +34,35 @@ const (
 	doubtsMax = 64
 )
 
-// Errors of a Store's writes; any other one means that nothing was applied.
+// Errors returned by a Store's writes. Any other error means that the write was not applied.
 var (
-	// ErrInDoubt: it may have taken effect, or may yet.
+	// ErrInDoubt means that the write may have taken effect, or may still do so.
 	ErrInDoubt = errors.New("linked: in doubt")
-	// ErrNothing: a delete found no record. The client may have sent it twice, and the
-	// first one may have deleted the record.
+	// ErrNothing means that a delete found no record. The client may have sent the delete twice, so the first
+	// attempt may have deleted the record.
 	ErrNothing = errors.New("linked: nothing to delete")
 )
 
-// Store is one of the clusters. Records are named by set and number; an empty
-// value is that of no record. It is used by several goroutines.
+// Store is one of the two clusters. A record is identified by its set and key. An empty value means that the
+// record does not exist. A Store must be safe for concurrent use.
 type Store interface {
 	Get(ctx context.Context, set string, key int) (value string, err error)
 	Put(ctx context.Context, set string, key int, value string) error
 	Delete(ctx context.Context, set string, key int) error
 }
 
-// The sets of the records; no workload uses them.
+// The sets that hold the audit's records. No workload uses them.
 const (
 	setWritten = "headroom-linked"
 	setMarkers = "headroom-markers"
 )
 
-// Load writes at both clusters. Run comes first, then Audit.
+// Load writes the same records at both clusters. Call Run first, then Audit.
 type Load struct {
 	stores  [2]Store
 	seed    uint64
-	written [2][]history // by cluster and key; a writer's alone until Run has returned
-	lags    [2]markers   // of what was written at that cluster
+	written [2][]history // by cluster and key; only the key's writer may use an entry until Run returns
+	lags    [2]markers   // by the cluster at which the markers are written
 }
 
 // New returns a Load; seed decides which keys are written and deleted.
@@ -75,9 +75,8 @@ func New(stores [2]Store, seed uint64) *Load {
 	return l
 }
 
-// Run writes until ctx ends, and returns when every write has ended and every
-// marker has arrived, or has not for markerWait. It waits for markers no longer
-// than patience lasts.
+// Run writes until ctx is done. It returns when all writes have completed and all markers have been
+// replicated. It stops waiting for markers after markerWait, or when patience is done.
 func (l *Load) Run(ctx, patience context.Context) {
 	var wg sync.WaitGroup
 	for c := range l.stores {
@@ -90,7 +89,7 @@ func (l *Load) Run(ctx, patience context.Context) {
 	wg.Wait()
 }
 
-// write is writer w of cluster c.
+// write runs writer w of cluster c until ctx is done.
 func (l *Load) write(ctx context.Context, c, w int) {
 	r := rand.New(rand.NewPCG(l.seed, uint64(c*writers+w)))
 	tick := time.NewTicker(time.Second * writers / rate)
@@ -109,7 +108,7 @@ func (l *Load) write(ctx context.Context, c, w int) {
 	}
 }
 
-// writeOne writes or deletes a record and notes what became of it.
+// writeOne writes a record, or deletes it if value is empty, and records the outcome.
 func (l *Load) writeOne(c, key int, value string) {
 	ctx, cancel := context.WithTimeout(context.Background(), opTimeout)
 	defer cancel()

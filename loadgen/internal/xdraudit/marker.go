@@ -10,32 +10,32 @@ import (
 const (
 	// markerEvery is how often a marker is written at each cluster.
 	markerEvery = 100 * time.Millisecond
-	// markerKeys are written in turn: a key that is written often is shipped less
-	// often than it is written.
+	// markerKeys is the number of keys that the markers cycle through. A single key would not do, because XDR
+	// does not ship every write of a frequently written key.
 	markerKeys = 1 << 16
-	// markersMax bounds the markers of a run: a day has fewer.
+	// markersMax limits the markers of a run. It is enough for more than a day.
 	markersMax = 1 << 20
-	// markerWait is how long after the load the last markers may take.
+	// markerWait is how long to wait for the last markers after the load has stopped.
 	markerWait = 30 * time.Second
-	// A marker is looked for every markerPoll, less often as it gets older: a cut
-	// link needs no thousand questions a second.
+	// The polling interval for a marker grows with its age from markerPoll to markerPollMax, so that a broken
+	// link does not cause a thousand reads per second.
 	markerPoll    = time.Millisecond
 	markerPollMax = 50 * time.Millisecond
 )
 
-// Marker is a record that was written at one cluster and looked for at the other.
+// Marker is a record that is written at one cluster and polled at the other to measure the replication lag.
 type Marker struct {
 	At  time.Time     // when its write was acknowledged
-	Lag time.Duration // from then until the other cluster had it; negative: it never had
+	Lag time.Duration // from At until it was seen at the other cluster; negative if it has not been seen
 }
 
-// markers are those of one direction.
+// markers holds the markers of one direction of replication.
 type markers struct {
-	first int // its keys begin there, so that the directions share none
+	first int // the first key; the two directions use disjoint ranges
 
 	mu   sync.Mutex // guards all below
-	list []Marker   // Lag is negative until it has arrived
-	over bool       // no more are written
+	list []Marker   // Lag is negative until the marker has arrived
+	over bool       // write has returned, so list is complete
 }
 
 func markerValue(i int) string { return fmt.Sprintf("marker-%09d", i) }
@@ -59,7 +59,7 @@ func (m *markers) write(ctx context.Context, here Store) {
 		err := here.Put(put, setMarkers, m.first+i%markerKeys, markerValue(i))
 		cancel()
 		if err != nil {
-			continue // the same one again
+			continue // retry the same marker
 		}
 		m.mu.Lock()
 		m.list = append(m.list, Marker{At: time.Now(), Lag: -1})
@@ -68,8 +68,8 @@ func (m *markers) write(ctx context.Context, here Store) {
 	}
 }
 
-// await looks for the markers at the other cluster, in order. After ctx has ended
-// it waits for the last ones, at most markerWait, and no longer than patience lasts.
+// await polls the other cluster for the markers, in order. After ctx is done, it waits at most markerWait for
+// the remaining markers. It returns early when patience is done.
 func (m *markers) await(ctx, patience context.Context, there Store) {
 	late, cancel := context.WithCancel(patience)
 	defer cancel()
@@ -103,7 +103,7 @@ func (m *markers) await(ctx, patience context.Context, there Store) {
 	}
 }
 
-// arrived reports whether a cluster has marker i, or a later one of its key.
+// arrived reports whether a cluster has marker i, or a later marker with the same key.
 func (m *markers) arrived(ctx context.Context, there Store, i int) bool {
 	ctx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()

@@ -9,10 +9,10 @@ import (
 	"headroom/node/record"
 )
 
-// Cluster is a Store of real nodes.
+// Cluster is a Store backed by a Headroom cluster.
 type Cluster struct{ c *client.Client }
 
-// Dial connects to the cluster with nodes at seeds.
+// Dial connects to a cluster through the given seed addresses.
 func Dial(ctx context.Context, seeds []string, credentials, namespace string) (*Cluster, error) {
 	c, err := client.Dial(ctx, client.Config{
 		Seeds:       seeds,
@@ -26,7 +26,7 @@ func Dial(ctx context.Context, seeds []string, credentials, namespace string) (*
 	return &Cluster{c}, nil
 }
 
-// Close ends the connections.
+// Close closes the connections.
 func (s *Cluster) Close() error { return s.c.Close() }
 
 func keyOf(set string, key int) client.Key {
