@@ -13,23 +13,22 @@ type Op struct {
 	Call, Return time.Duration // Return is Never for a write in doubt
 	Write        bool
 	Deleted      bool   // the write is a delete
-	Sequence     uint32 // zero: a read that found nothing
-	Site         int    // of the node that answered; zero: there are none
+	Sequence     uint32 // sequence number written or read; zero for a read that found no record
+	Site         int    // site of the responding node; zero if the run has no sites
 }
 
 // Never is the Return of a write that may be applied at any time.
 const Never = time.Duration(math.MaxInt64)
 
-// least are operations of a window without any possible order of which none can be left
-// out, so that a reader sees at once what is wrong. It takes at most about left, and
-// then gives more of them than needed.
+// least shrinks a non-linearizable window to a minimal counterexample, so that the violation is easy to see.
+// It stops after about the duration left, in which case the result may not be minimal.
 func (w *window) least(left time.Duration) []Op {
 	end := time.Now().Add(left)
 	kept := slices.Clone(w.events)
 	slices.SortFunc(kept, func(a, b event) int { return int(a.call - b.call) })
 	for i := len(kept) - 1; i >= 0 && time.Now().Before(end); i-- {
 		if kept[i].write && slices.ContainsFunc(kept, func(e event) bool { return !e.write && e.value == kept[i].value }) {
-			continue // without it the reads of its value would be wrong alone
+			continue // without this write, the reads of its value would be a spurious violation
 		}
 		try := *w
 		try.events = slices.Delete(slices.Clone(kept), i, i+1)
@@ -44,7 +43,7 @@ func (w *window) least(left time.Duration) []Op {
 	return list
 }
 
-// String names the operation with its times since zero of the clock.
+// String describes the operation, with its times in seconds since the start of the clock.
 func (o *Op) String() string {
 	what := fmt.Sprintf("read of write %d", o.Sequence)
 	switch {
@@ -64,8 +63,7 @@ func (o *Op) String() string {
 	return fmt.Sprintf("%s from %.4f to %.4f s", what, o.Call.Seconds(), o.Return.Seconds())
 }
 
-// Tell names operations, with times after since. Beyond ten it says how many more there
-// are.
+// Tell describes the first ten operations, with times relative to since, and states how many it omitted.
 func Tell(ops []Op, since time.Duration) string {
 	var list []string
 	for _, o := range ops[:min(len(ops), 10)] {

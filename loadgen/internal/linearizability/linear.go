@@ -25,18 +25,19 @@ import (
 )
 
 const (
-	// windowOps closes a window: the judge's memory grows with the square of it.
+	// windowOps is the number of operations after which a window is closed. The checker's memory use is
+	// quadratic in it.
 	windowOps = 300
-	// operationsMax bounds what a run keeps: 10 MB, judged within seconds.
+	// operationsMax limits the operations recorded in a run. They take 10 MB and are checked in seconds.
 	operationsMax = 200_000
-	// absent is the state of a record that does not exist, unknown that at the
-	// start of a window; sequences begin at 1.
+	// absent is the state of a record that does not exist, and unknown is the state at the start of a window.
+	// Neither collides with a sequence number, because those start at 1.
 	absent  = 0
 	unknown = -1
 )
 
-// State is what is known of a key at one instant: the sequence of the last
-// write submitted, and whether that and all before have a certain end.
+// State is a snapshot of the writes to a key. Submitted is the sequence number of the last submitted write.
+// Certain reports that this write and all earlier ones have completed with a known outcome.
 type State struct {
 	Submitted uint32
 	Certain   bool
@@ -45,24 +46,23 @@ type State struct {
 // event is one finished operation of a key.
 type event struct {
 	call, ret time.Duration
-	value     int64 // sequence, or absent
+	value     int64 // sequence number, or absent
 	seq       uint32
 	write     bool
 	site      int
 }
 
-// window is a stretch of a key's history.
+// window is a contiguous part of a key's history. Each window is checked independently.
 type window struct {
-	from, to       time.Duration // to is zero while open
-	after, through uint32        // sequences of the writes that belong to it: after < s <= through
+	from, to       time.Duration // to is zero while the window is open
+	after, through uint32        // the window's writes have sequence numbers s with after < s <= through
 	events         []event
 }
 
-// Sampler records the histories of the keys it was made for. Safe for
-// concurrent use.
+// Sampler records the histories of a fixed set of keys. It is safe for concurrent use.
 type Sampler struct {
 	every time.Duration
-	bloom [1 << 10]bool // of the keys: almost all others are told by one look
+	bloom [1 << 10]bool // Bloom filter that rules out most unsampled keys without a map lookup
 	index map[uint64]*history
 
 	mu    sync.Mutex // guards all below and the histories
@@ -71,8 +71,8 @@ type Sampler struct {
 
 type history struct{ windows []*window }
 
-// New returns a Sampler of the given keys, whose windows begin at least every
-// apart.
+// New returns a Sampler for the given keys. every is the minimum time between the starts of two windows of a
+// key.
 func New(keys []uint64, every time.Duration) *Sampler {
 	s := &Sampler{every: every, index: map[uint64]*history{}}
 	for _, k := range keys {
@@ -91,8 +91,8 @@ func (s *Sampler) Sampled(key uint64) bool {
 	return ok
 }
 
-// Look opens or closes a window of a sampled key if it is time. It is called
-// now and then, before a read is submitted; state must be read when called.
+// Look opens or closes a window of a sampled key when that is due. Call it periodically, before submitting a
+// read. state must return the key's state at the time that it is called, not a cached one.
 func (s *Sampler) Look(key uint64, now func() time.Duration, state func() State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,7 +101,7 @@ func (s *Sampler) Look(key uint64, now func() time.Duration, state func() State)
 		w := h.windows[n-1]
 		switch {
 		case w.to == 0 && len(w.events) >= windowOps:
-			w.to = now() // before the state: a later write is not in it
+			w.to = now() // read the clock first, so that through covers every write submitted before w.to
 			w.through = state().Submitted
 			return
 		case w.to == 0 || now() < w.from+s.every:
@@ -111,15 +111,15 @@ func (s *Sampler) Look(key uint64, now func() time.Duration, state func() State)
 	if s.total >= operationsMax {
 		return
 	}
-	// The state first: whatever was submitted up to it has ended before from.
+	// Read the state before the clock, so that every write up to st.Submitted has completed before from.
 	if st := state(); st.Certain {
 		h.windows = append(h.windows, &window{from: now(), after: st.Submitted, through: math.MaxUint32})
 	}
 }
 
-// Close ends the open window of a sampled key with the write of sequence through. The caller
-// does so before it submits a write that overlaps another: the cost of checking a history
-// grows exponentially with the number of concurrent writes.
+// Close ends the open window of a sampled key. through is the sequence number of the window's last write.
+// Call Close before submitting a write that overlaps another: the cost of checking a history grows
+// exponentially with the number of concurrent writes.
 func (s *Sampler) Close(key uint64, now time.Duration, through uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,9 +129,8 @@ func (s *Sampler) Close(key uint64, now time.Duration, through uint32) {
 	}
 }
 
-// Record adds an operation on a sampled key: a read that was answered, or a write or
-// delete that was acknowledged or is in doubt. One that certainly failed is not to be
-// recorded.
+// Record adds an operation on a sampled key: a completed read, or a write or delete that was acknowledged or
+// is in doubt. Do not record an operation that definitely failed.
 func (s *Sampler) Record(key uint64, o Op) {
 	e := event{call: o.Call, ret: o.Return, value: int64(o.Sequence), seq: o.Sequence, write: o.Write, site: o.Site}
 	if o.Deleted {
@@ -144,7 +143,7 @@ func (s *Sampler) add(key uint64, e event, seq uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.total >= operationsMax+windowOps*len(s.index) {
-		return // open windows were let run on beyond the limit; reads only are missing from here on
+		return // hard limit, which allows the open windows to fill up after operationsMax is reached
 	}
 	list := s.index[key].windows
 	for i := len(list) - 1; i >= 0 && i >= len(list)-2; i-- {
@@ -161,36 +160,36 @@ func (s *Sampler) add(key uint64, e event, seq uint32) {
 	}
 }
 
-// Verdict is what Check found.
+// Verdict is the result of Check.
 type Verdict struct {
 	Keys, Windows, Operations int
-	Violations                int // windows without any possible order
-	Undecided                 int // not judged within the time
+	Violations                int // windows that are not linearizable
+	Undecided                 int // windows whose check ran out of time
 	Violated                  []uint64
 	First                     []Op     // operations of the first violation that contradict each other
-	Judged                    []Judged // windows, by key and time
+	Judged                    []Judged // all windows, ordered by key and time
 }
 
-// Judged is one window.
+// Judged is the result of checking one window.
 type Judged struct {
 	Key        uint64
-	From       time.Duration // of its begin
+	From       time.Duration // start of the window
 	Operations int
 	Outcome    Outcome
 }
 
-// Outcome is what became of a window.
+// Outcome says whether a window is linearizable.
 type Outcome int
 
-// The outcomes.
+// A window is linearizable (Fits), is not linearizable (Violates), or was not checked in time (Undecided).
 const (
 	Fits Outcome = iota
 	Violates
 	Undecided
 )
 
-// Check judges all windows and takes at most about budget for it. Nothing may
-// be recorded meanwhile or afterwards.
+// Check checks all windows, taking at most about budget. The caller must not record operations during or
+// after the call.
 func (s *Sampler) Check(budget time.Duration) (v Verdict) {
 	deadline := time.Now().Add(budget)
 	s.mu.Lock()
@@ -222,7 +221,7 @@ func (s *Sampler) Check(budget time.Duration) (v Verdict) {
 	return v
 }
 
-// judge takes at most about left for a window.
+// judge checks the window for linearizability. It returns Undecided after about the duration left.
 func (w *window) judge(left time.Duration) Outcome {
 	if left <= 0 {
 		return Undecided
@@ -236,9 +235,8 @@ func (w *window) judge(left time.Duration) Outcome {
 	return Fits
 }
 
-// operations is the window in porcupine's terms. A read of a write that was
-// submitted after the window's end constrains nothing that is in it, and neither
-// does a miss that a delete after the window's end could explain.
+// operations converts the window to porcupine's format. It omits the reads that do not constrain the window:
+// reads of a write submitted after the window ended, and misses that a later delete could explain.
 func (w *window) operations() []porcupine.Operation {
 	list := make([]porcupine.Operation, 0, len(w.events))
 	for _, e := range w.events {
@@ -250,8 +248,8 @@ func (w *window) operations() []porcupine.Operation {
 	return list
 }
 
-// register is one record: a read gives what the last write wrote. The first
-// operation of a window may find anything.
+// register models a record as a read/write register: a read returns the value of the last write. The initial
+// value is unknown, so a read that comes first in a window may return any value.
 var register = porcupine.Model{
 	Init: func() any { return int64(unknown) },
 	Step: func(state, write, value any) (bool, any) {
