@@ -10,16 +10,17 @@ import (
 )
 
 const (
-	// cleanWindow is how many keys are read before the generator's own among them are deleted.
+	// cleanWindow is the number of keys that Clean reads before it deletes the generator's data among them.
 	cleanWindow = 100_000
-	// cleanGap is how many keys in a row beyond the known extent must be free for Clean to end.
+	// Clean ends after cleanGap consecutive keys beyond the known extent that hold none of the generator's
+	// data.
 	cleanGap = 10_000
 )
 
 // Removed is the result of Clean.
 type Removed struct {
 	Records, Counters int64
-	Kept              int64 // keys of the generator's form that hold other data
+	Kept              int64 // keys named like the generator's that hold other data
 	Checked           uint64
 	Manifest          bool
 }
@@ -27,7 +28,7 @@ type Removed struct {
 // Exists reports whether the key space has a manifest.
 func (s *Set) Exists() bool { return s.stored.Format != "" }
 
-// Shards returns into how many shards the load of this data set was divided, or zero.
+// Shards returns the number of shards that loaded this data set, or zero if the load was not sharded.
 func (s *Set) Shards() int { return s.stored.Shards }
 
 // Clean deletes the generator's records, counters and manifest. It reads each key first and
@@ -61,7 +62,7 @@ func (s *Set) Clean(ctx context.Context) (r Removed, err error) {
 	return r, err
 }
 
-// cleanRange deletes the generator's data under n keys from first on.
+// cleanRange deletes the generator's data under the n keys that start at first.
 func (s *Set) cleanRange(ctx context.Context, first, n uint64, c *census, r *Removed) error {
 	s.limitPipeline(ctx)
 	var records, counters []uint64

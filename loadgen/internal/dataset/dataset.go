@@ -2,9 +2,9 @@
 // inspects the target, loads, reuses and removes the records, and stops a run that is about
 // to fill the target. It does not generate the measured load; package drive does.
 //
-// The invariant to know: a key is written only after it was read and found to be free or
-// the generator's own, and deleted only after its content was recognised. There are two exceptions:
-// inserts beyond the number that the run expected, and a reused data set, which is sampled.
+// Invariant: a key is written only after a read has shown that it is free or holds the generator's data, and
+// deleted only after its content was recognised. There are two exceptions: inserts beyond the number that the
+// run expected, and a reused data set, which is only sampled.
 //
 // Start reading at Set.Load.
 package dataset
@@ -29,7 +29,7 @@ const (
 	manifestFormat = "headroom-data-set/1"
 	// sampleSize is how many records are read to check a data set before it is reused.
 	sampleSize = 10_000
-	// maxMissing is the part of the sample that may be missing in a data set that is reused.
+	// maxMissing is the largest fraction of the sample that may be missing from a reused data set.
 	maxMissing = 0.01
 )
 
@@ -38,7 +38,7 @@ type Config struct {
 	Spec     *target.Spec  // names the key space
 	Target   target.Target // opened from Spec
 	Workload *workloads.Workload
-	Shards   int // of the whole load; zero if it is not sharded
+	Shards   int // number of shards of the whole load; zero if it is not sharded
 	// Operations is how many operations the runs are expected to issue. Their inserts and
 	// counters need space too.
 	Operations     float64
@@ -52,8 +52,8 @@ type Config struct {
 type manifest struct {
 	Format string `json:"format"`
 	shape
-	Loaded   uint64 `json:"loaded"`             // all records below it were written
-	Extent   uint64 `json:"extent"`             // keys below it may be in use
+	Loaded   uint64 `json:"loaded"`             // all records with lower keys have been written
+	Extent   uint64 `json:"extent"`             // all lower keys may be in use
 	Counters bool   `json:"counters,omitempty"` // a workload with increments has used the data set
 	Shards   int    `json:"shards,omitempty"`
 	// Largest is the value size with the largest mean of all loads so far. It limits the reads
@@ -74,16 +74,16 @@ type shape struct {
 type Set struct {
 	cfg      Config
 	io       *drive.Driver // for reads and writes outside the measurement
-	stored   manifest      // as in the target; zero if there is none
+	stored   manifest      // the manifest stored in the target; zero if there is none
 	occupied bool          // other data is stored under the manifest's key
-	depth    int           // of each pass; see limitPipeline
-	claimed  bool          // the key space was checked for writing
+	depth    int           // pipeline depth of each pass; see limitPipeline
+	claimed  bool          // claim has found the key space safe to write to
 	sizes    []int         // quantiles of the value size
 	other    int64         // records that are not the generator's, at the last inspection
-	earlier  census        // of the key space before the load
-	writing  time.Duration // that the last load spent writing
+	earlier  census        // contents of the key space before the load
+	writing  time.Duration // time that the last load spent writing
 	guarded  bool          // Watch has other data to protect
-	warning  string        // about the capacity check
+	warning  string        // warning from the capacity check, or empty
 }
 
 // Open reads the manifest of the key space. It writes nothing.
@@ -126,7 +126,8 @@ func (s *Set) each(ctx context.Context, p drive.Pass) error {
 	return s.io.Each(ctx, p)
 }
 
-// readKind returns the read that most records of the key space need. A pass finds the others too.
+// readKind returns the kind of read that suits most records of the key space. A pass also finds records of
+// the other type.
 func (s *Set) readKind() target.Kind {
 	if s.stored.Fields > 0 {
 		return target.ReadHash
@@ -134,7 +135,7 @@ func (s *Set) readKind() target.Kind {
 	return target.Read
 }
 
-// from returns the keys of a pass that starts at first.
+// from returns a drive.Pass.Key function for consecutive keys that start at first.
 func from(first uint64) func(uint64) uint64 { return func(i uint64) uint64 { return first + i } }
 
 // exists reports whether a read found anything at all.
@@ -228,8 +229,9 @@ func (s *Set) Load(ctx context.Context, d *drive.Driver, resume bool) (int64, er
 	return s.cfg.Workload.Records - int64(loaded), err
 }
 
-// clearForHashes deletes the records of an earlier run from first on, where keys have types. A write
-// to a Redis hash replaces neither a string nor other fields and their TTL.
+// clearForHashes deletes the records of an earlier run, starting at key first, if the workload writes hashes
+// and the target has typed keys. A write to a Redis hash replaces neither a string nor other fields and their
+// TTL.
 func (s *Set) clearForHashes(ctx context.Context, first uint64) error {
 	w := s.cfg.Workload
 	if _, typed := s.cfg.Target.(target.CounterKeys); !typed || w.Fields == 0 || s.earlier.records+s.earlier.foreign <= int64(first) {
@@ -334,11 +336,11 @@ func (s *Set) sample(ctx context.Context, end uint64) (missing, n uint64, err er
 			missing++
 		}
 	}})
-	c.counters = 0 // of deleted records
+	c.counters = 0 // counters left by deleted records are not foreign data
 	return missing, n, errors.Join(err, s.refuseForeign(&c))
 }
 
-// Verdicts states what the runs of d leave on the target and what could not be checked.
+// Verdicts reports the data that the runs of d leave on the target, and any warning from the capacity check.
 // clean is the command that removes the data.
 func (s *Set) Verdicts(d *drive.Driver, clean string) (list []result.Verdict) {
 	if s.warning != "" {

@@ -16,25 +16,25 @@ import (
 )
 
 const (
-	// sizeQuantiles represent the distribution of value sizes in the capacity estimate.
+	// sizeQuantiles is the number of quantiles that represent the value sizes in the capacity estimate.
 	sizeQuantiles = 1000
 	// capacityMargin covers the error of the estimate and the uneven spread of keys.
 	capacityMargin = 1.03
-	// minInsertsChecked keys beyond the records, or as many as there are records, are read at
-	// most before a run with inserts.
+	// Before a run with inserts, at most max(records, minInsertsChecked) keys beyond the last record are
+	// checked for other data.
 	minInsertsChecked = 1_000_000
-	// spareInserts more keys, and a tenth, are read because the number of inserts is random.
+	// The number of inserts is random, so the expected number is increased by 10 % plus spareInserts.
 	spareInserts   = 1000
 	inspectTimeout = 10 * time.Second
 	// watchInterval is how often the usage of a target with other data is polled.
 	watchInterval = 250 * time.Millisecond
-	// watchAhead is for how many intervals of inserts there must be space.
+	// watchAhead is the number of polling intervals whose inserts must fit in the free space.
 	watchAhead = 4
 	// shallowDepth is how many operations are in flight on a server that has no space for buffers.
 	shallowDepth = 16
 )
 
-// ownership is what a key holds.
+// ownership classifies the content of a key.
 type ownership int
 
 const (
@@ -44,10 +44,10 @@ const (
 	foreign
 )
 
-// census counts what a range of keys holds.
+// census counts the keys of a range by their content.
 type census struct {
 	records, bytes, counters, foreign int64
-	foreignKey                        uint64 // the first one, as an example
+	foreignKey                        uint64 // the first key found with other data, for error messages
 	foreignKind                       target.Kind
 	recordEnd                         uint64 // one more than the highest key of a record
 	lastCounter                       uint64 // the highest key of a counter
@@ -211,7 +211,7 @@ func (s *Set) inspect(ctx context.Context) (target.Inspection, error) {
 	return t.Inspect(ctx)
 }
 
-// demand returns the demand of so many new records and counters.
+// demand returns the space requirement of the given numbers of new records and counters, with a margin.
 func (s *Set) demand(records, counters float64) target.Demand {
 	return target.Demand{
 		Records:  capacityMargin * records,
@@ -222,8 +222,8 @@ func (s *Set) demand(records, counters float64) target.Demand {
 	}
 }
 
-// checkCapacity refuses a load that would exceed a limit to which other data is subject, or
-// exhaust a machine's memory.
+// checkCapacity rejects a load that would exceed a limit shared with other data, or exhaust a machine's
+// memory.
 func (s *Set) checkCapacity(in target.Inspection, c *census) error {
 	w := s.cfg.Workload
 	own := c.records + c.counters
@@ -260,7 +260,7 @@ func (s *Set) checkCapacity(in target.Inspection, c *census) error {
 	return nil
 }
 
-// describeUse states the use of a limit as it is configured, and the reserve within it.
+// describeUse describes the usage of a limit, its configured size, and the part of it that is reserved.
 func describeUse(l target.Limit) string {
 	text := fmt.Sprintf("%s of %s are in use (%s)", human(l.Used), human(l.Max+l.Reserve), l.Name)
 	if l.Reserve > 0 {
@@ -271,9 +271,9 @@ func describeUse(l target.Limit) string {
 
 func human(bytes int64) string { return units.Bytes(bytes).Human() }
 
-// Watch accompanies a run of d. It keeps the manifest ahead of the inserts, and cancels the
-// returned context before they fill a target that holds other data. The caller must call stop
-// after the run; it returns the reason for the cancellation, if there was one.
+// Watch monitors a run of d. It extends the manifest's key range as records are inserted, and cancels the
+// returned context before the inserts fill a target that holds other data. The caller must call stop after
+// the run; it returns the reason for the cancellation, if there was one.
 func (s *Set) Watch(ctx context.Context, d *drive.Driver) (_ context.Context, stop func() error) {
 	if !s.cfg.Workload.Issues(workloads.Insert) && !s.cfg.Workload.Issues(workloads.Operate) && d.Config().Replay == nil {
 		return ctx, func() error { return nil }
@@ -313,8 +313,8 @@ func (s *Set) watch(ctx context.Context, d *drive.Driver, loading bool) (_ conte
 	}
 }
 
-// checkGrowth returns an error if the next inserts, at the highest rate so far, would
-// exceed a limit to which other data is subject.
+// checkGrowth returns an error if the next inserts would exceed a limit shared with other data. inserted is
+// the highest number of inserts per watchInterval so far.
 func (s *Set) checkGrowth(ctx context.Context, inserted float64) error {
 	if !s.guarded {
 		return nil
