@@ -28,8 +28,9 @@ type RequestSplitter interface {
 	RequestLen(buf []byte) int
 }
 
-// Only codecs see these kinds. BatchExpiring is a BatchWrite with a TTL, and HashExpiring is a write
-// to a hash that a second command gives its TTL. Asking precedes a redirected request.
+// Only codecs see these kinds. BatchExpiring is a BatchWrite with a TTL. HashExpiring is a write to a hash,
+// followed by a command that sets its TTL. Asking is the ASKING command that precedes a request after an ASK
+// redirect.
 const (
 	BatchExpiring target.Kind = 200 + iota
 	HashExpiring
@@ -47,7 +48,7 @@ var CounterStart = []byte("1")
 // ErrReadOnly matches the error of a replica that rejects a write.
 var ErrReadOnly = errors.New("the server is a replica")
 
-// Redirect is the error with which a node of a cluster names the node that has a key's slot.
+// Redirect is a MOVED or ASK error, with which a cluster node points to the node that serves a key's slot.
 type Redirect struct {
 	Ask  bool   // the redirect applies only to this request
 	Addr string // host:port; an empty host means that of the responding node
@@ -84,7 +85,7 @@ func EachReply(kind target.Kind, n int, buf []byte, r *target.Result, item func(
 	return buf, nil
 }
 
-// finishResult completes a decoded reply of Redis or memcached with Count and Foreign.
+// finishResult sets Count and Foreign in a decoded reply from Redis or memcached.
 func finishResult(r *target.Result, kind target.Kind) {
 	r.Foreign = r.Foreign || r.WrongType()
 	if kind != target.Operate && kind != target.ReadCounter || r.Outcome != target.OK || r.Count > 0 {
@@ -121,7 +122,8 @@ func ParseUint(b []byte) (int, bool) {
 	return v, true
 }
 
-// MaxReply bounds a value in a reply: twice the largest that is ever written.
+// MaxReply limits the size in bytes of a value in a reply. It is twice the largest value that the generator
+// writes.
 const MaxReply = 2 << 20
 
 // ReadValue reads n bytes and the end of the line into buf.

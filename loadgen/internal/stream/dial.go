@@ -16,8 +16,8 @@ import (
 const (
 	// dialStagger is the delay after which the next address is tried concurrently (RFC 8305, section 5).
 	dialStagger = 250 * time.Millisecond
-	// handshakeTimeout limits the TLS handshake. A server without TLS may wait forever for the end of what
-	// it takes for a request.
+	// handshakeTimeout limits the TLS handshake. A server without TLS may mistake the ClientHello for an
+	// incomplete request and wait forever.
 	handshakeTimeout = 3 * time.Second
 	// maxAddresses bounds the addresses of one name that are tried.
 	maxAddresses = 32
@@ -148,8 +148,8 @@ func tlsError(err error) error {
 	return fmt.Errorf("TLS: %w", err)
 }
 
-// probeTimeout is how long each of several servers may take to respond at first, so that a seed
-// that is down does not use up the caller's deadline.
+// probeTimeout limits the first contact with each of several servers, so that a seed that is down does not
+// use up the caller's deadline.
 const probeTimeout = 5 * time.Second
 
 // EachAddr calls f concurrently with the index of each address, and returns the errors by index.

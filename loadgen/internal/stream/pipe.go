@@ -29,10 +29,10 @@ const (
 // pending is a request that awaits its reply.
 type pending struct {
 	token    uint64
-	start    uint64 // offset of its first byte in all that was ever queued
+	start    uint64 // offset of the request in the stream of all bytes ever queued
 	deadline time.Duration
-	size     int // bytes of the request
-	n        int // records of a batch
+	size     int // encoded length in bytes
+	n        int // number of records in a batch
 	kind     target.Kind
 	expired  bool // the request has timed out, and a late reply is dropped
 }
@@ -62,10 +62,10 @@ type pipe struct {
 	expired int    // the number of requests, starting at head, that have timed out
 	out     []byte // queued, not yet handed to the kernel
 	spare   []byte
-	queued  uint64 // bytes ever queued; out ends there
+	queued  uint64 // total bytes ever queued, which is the stream offset of the end of out
 	sent    uint64 // bytes handed to the kernel or dropped
 	writing bool
-	conn    *sender // nil while there is none
+	conn    *sender // nil while disconnected
 	lastErr error
 	closing bool
 	silent  bool // requests were pending at the last call of stalled, and no reply came since
@@ -86,7 +86,7 @@ func newPipe(s *Server, limit int, complete func(*target.Result)) *pipe {
 	return p
 }
 
-// submit queues first, unless it is nil, and op right behind it.
+// submit queues op. If first is not nil, it is queued immediately before op.
 func (p *pipe) submit(first, op *target.Op) error {
 	now := time.Since(p.base)
 	p.mu.Lock()
@@ -134,7 +134,7 @@ func (p *pipe) flush() {
 		if n == len(buf) && !c.backlog {
 			continue
 		}
-		if n < len(buf) && p.conn == c { // the kernel is full: the rest goes first next time
+		if n < len(buf) && p.conn == c { // the socket buffer is full: put the rest back at the front of the queue
 			p.sent -= uint64(len(buf) - n)
 			p.out = append(append(make([]byte, 0, len(buf)-n+len(p.out)), buf[n:]...), p.out...)
 		}
@@ -222,7 +222,7 @@ func (p *pipe) disconnect(err error) {
 	for {
 		p.mu.Lock()
 		if p.count == 0 || p.ring[p.head].start >= p.sent {
-			p.expired = 0 // what is left was never written
+			p.expired = 0 // the remaining requests were never written
 			p.mu.Unlock()
 			return
 		}
@@ -271,10 +271,10 @@ func (p *pipe) expire() (giveUp bool) {
 		}
 		gone, written, err := *e, p.conn != nil, errOverdue
 		if written {
-			e.expired = true // it keeps its place: a reply may still come
+			e.expired = true // keep the request in the ring, because its reply may still arrive
 			p.expired++
 		} else {
-			// Never written: it leaves the buffer and is certainly not executed.
+			// The request was never written. Removing it from the buffer guarantees that it is not executed.
 			p.out = p.out[e.size:]
 			p.sent += uint64(e.size)
 			p.popLocked()
@@ -359,7 +359,7 @@ func (p *pipe) read(in *bufio.Reader) {
 	began, demoted := time.Now(), false
 	for {
 		if in.Buffered() == 0 {
-			p.flush() // what the kernel did not take before
+			p.flush() // retry the bytes that did not fit in the socket buffer
 		}
 		if _, err := in.Peek(1); err != nil {
 			p.setError(err)
@@ -420,7 +420,7 @@ func (p *pipe) setError(err error) {
 	switch {
 	case errors.Is(err, io.EOF):
 		err = errors.New("the connection was closed by the other side")
-	case errors.As(err, &op): // without addresses: errors are counted by their text
+	case errors.As(err, &op): // drop the addresses, because errors are grouped by their text
 		err = fmt.Errorf("%s: %w", op.Op, op.Err)
 	}
 	p.mu.Lock()

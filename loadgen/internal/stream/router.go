@@ -32,9 +32,9 @@ type Router struct {
 	lanes []*routerLane
 }
 
-// Shard returns the target for the independent servers at s.Addrs, given the error of connecting to
-// each. Several servers get equal ranges of hash slots in the sorted order of their addresses, so
-// that a key is on the same server however the list is ordered.
+// Shard returns the target for the independent servers at s.Addrs. errs[i] is the error from connecting to
+// servers[i]. The servers get equal ranges of hash slots in the sorted order of their addresses, so a key
+// maps to the same server regardless of the order of the list.
 func Shard(s *target.Spec, servers []*Server, errs []error) (target.Target, error) {
 	if len(servers) == 1 {
 		return servers[0], errs[0]

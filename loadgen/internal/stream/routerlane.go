@@ -9,7 +9,7 @@ import (
 	"headroom/loadgen/target"
 )
 
-// MaxRedirects bounds how often one operation is redirected: a slot that is being moved costs two.
+// MaxRedirects limits the redirects of one operation. A slot that is being migrated causes two.
 const MaxRedirects = 5
 
 // routerLane sends each operation to its server. It keeps a copy of each operation in flight, in order
@@ -26,7 +26,7 @@ type routerLane struct {
 	requests []*request
 	free     []uint32
 	held     []heldRequest
-	busy     int // operations in flight, a batch is one
+	busy     int // operations in flight; a batch counts as one
 	closed   bool
 }
 
@@ -215,7 +215,7 @@ func (l *routerLane) onResult(r *target.Result) {
 	l.mu.Lock()
 	at := uint32(r.Token)
 	if int(at) >= len(l.requests) || l.requests[at].op.Token != r.Token {
-		l.mu.Unlock() // ASKING, or an operation that has timed out
+		l.mu.Unlock() // the reply to ASKING, or to an operation that has timed out
 		return
 	}
 	t := l.requests[at]
@@ -259,7 +259,7 @@ func (l *routerLane) partLocked(t *request, out *target.Result) {
 	out.Token = b.token
 	single := t.op.Kind == target.Read || t.op.Kind == target.Write // a redirected record
 	if _, sentOn := out.Err.(*Redirect); (sentOn || l.router.holds(out.Err)) && whole && !single {
-		out.Outcome, out.Err = target.OK, nil // each of its records has ended, or will, by itself
+		out.Outcome, out.Err = target.OK, nil // each record of this part completes individually
 	}
 	if out.More || single {
 		out.Item, out.More = t.items[out.Item], true
@@ -285,8 +285,8 @@ func (l *routerLane) partLocked(t *request, out *target.Result) {
 	}
 }
 
-// followLocked sends a request to the node that a redirect names. It reports false if the
-// request ends here.
+// followLocked sends a request to the node that a redirect names. It returns false if the request was not
+// resent, in which case the caller must complete it.
 func (l *routerLane) followLocked(t *request, r *target.Result, to *Redirect) bool {
 	addr := WithHost(to.Addr, t.addr)
 	if !to.Ask {
@@ -295,7 +295,8 @@ func (l *routerLane) followLocked(t *request, r *target.Result, to *Redirect) bo
 	return l.retryLocked(t, r, func(t *request) error { return l.sendLocked(t, addr, to.Ask) })
 }
 
-// holdLocked keeps a request for releaseHeld. It reports false if the request ends here.
+// holdLocked keeps a request for releaseHeld. It returns false if the request cannot be retried, in which
+// case the caller must complete it.
 func (l *routerLane) holdLocked(t *request, r *target.Result) bool {
 	l.router.Refresh("")
 	return l.retryLocked(t, r, func(one *request) error {

@@ -18,7 +18,7 @@ import (
 	"headroom/loadgen/target"
 )
 
-// Protocol is what a Server needs to know about the software that it talks to.
+// Protocol is the part of a Server that is specific to the server software.
 type Protocol interface {
 	target.Refuser
 	// NewCodec returns the codec for one connection.
@@ -29,7 +29,8 @@ type Protocol interface {
 	Describe() (dialect, batch string)
 	// Evicted returns the number of records that the server has evicted since its start.
 	Evicted(*bufio.ReadWriter) (int64, error)
-	// Inspect returns the limits of a server that receives a share of the keys of keyLen bytes.
+	// Inspect returns the limits of a server. share is the fraction of all keys that the server receives, and
+	// keyLen is the length of a key in bytes.
 	Inspect(c *Conn, keyLen int, share float64) (target.Inspection, error)
 }
 
@@ -38,7 +39,8 @@ type Server struct {
 	common
 	Spec     *target.Spec // has exactly one address
 	Protocol Protocol
-	// Proxy reports that the server closes the connection at commands without a key, as twemproxy does.
+	// Proxy reports that the server is a proxy such as twemproxy, which closes the connection when it
+	// receives a command without a key.
 	Proxy bool
 }
 
@@ -176,7 +178,8 @@ type serverLane struct {
 // Submit implements target.Lane.
 func (l *serverLane) Submit(op *target.Op) error { return l.submitAfter(nil, op) }
 
-// submitAfter queues first, unless it is nil, and op on the next connection that is not full.
+// submitAfter queues op on the next connection that is not full. If first is not nil, it is queued
+// immediately before op.
 func (l *serverLane) submitAfter(first, op *target.Op) error {
 	if err := l.protocol.CheckTTL(op.TTL); err != nil {
 		return err

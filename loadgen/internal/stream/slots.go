@@ -15,7 +15,7 @@ type SlotMap struct {
 	Owner [Slots]int16 // an index into Nodes, or -1
 	// The remaining fields are empty unless the map comes from CLUSTER SLOTS.
 	Replicas  []string          // host:port
-	IDs       []string          // of the masters
+	IDs       []string          // node IDs of the masters
 	Hostnames map[string]string // announced host names, by host:port
 }
 
@@ -27,7 +27,7 @@ func (m *SlotMap) Node(slot uint16) string {
 	return ""
 }
 
-// WithHost returns addr, with the host of from if addr has none.
+// WithHost returns addr. If its host is empty or "?", the host of the address from is substituted.
 func WithHost(addr, from string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil || host != "" && host != "?" {

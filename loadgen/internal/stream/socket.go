@@ -10,14 +10,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// socket is the TCP connection that Dial returns, or that lies under its TLS connection. It is an
-// ordinary net.Conn until newSender takes it over.
+// socket is the TCP connection that Dial returns, either directly or wrapped in TLS. It is an ordinary
+// net.Conn until newSender takes it over.
 type socket struct {
 	net.Conn
 	raw  syscall.RawConn
 	idle func() // if not nil, called whenever Read is about to block
 
-	// The functions that raw calls are fields, because closures would be allocated for every call.
+	// The callbacks for raw are stored in fields to avoid allocating a closure on every call.
 	tryRead, tryWrite func(fd uintptr) bool
 	reading, writing  transfer
 
