@@ -116,7 +116,7 @@ func CheckKinds(t *testing.T, to target.Target) {
 	f(target.Op{Kind: target.Touch, Key: 7, TTL: time.Hour}, target.OK, "")
 	f(target.Op{Kind: target.Operate, Key: 7}, target.OK, "*")
 	f(target.Op{Kind: target.Operate, Key: 7}, target.OK, "*")
-	f(target.Op{Kind: target.Read, Key: 7}, target.OK, string(v)) // the counter is beside the value
+	f(target.Op{Kind: target.Read, Key: 7}, target.OK, string(v)) // the increments left the value unchanged
 	count := func(kind target.Kind, want int64) {
 		t.Helper()
 		token++
@@ -255,7 +255,7 @@ func CheckExpiry(t *testing.T, to target.Target, expires func(key uint64, kind t
 	step(target.Op{Kind: target.IncrementField, Key: 12, Fields: []target.Field{{Counter: true}}}, true)
 }
 
-// RecordExpires returns the argument of CheckExpiry for a target with one TTL per record.
+// RecordExpires returns the expires function of CheckExpiry for a target with one TTL per record.
 func RecordExpires(t *testing.T, e target.Expirer) func(uint64, target.Kind) bool {
 	return func(key uint64, _ target.Kind) bool {
 		at, found, err := e.Expiry(t.Context(), key)
@@ -295,8 +295,8 @@ func Certificate(t *testing.T) (pair tls.Certificate, crt, key string) {
 	return pair, crt, key
 }
 
-// CheckBursts tests a target whose lanes are Bursters. It runs a closed loop that submits only from
-// the function given to AfterBurst, and therefore stops if one call of it is missing.
+// CheckBursts tests a target whose lanes implement target.Burster. It runs a closed loop that submits only
+// from the AfterBurst callback, so the loop hangs if the lane omits a call.
 func CheckBursts(t *testing.T, to target.Target) {
 	const inFlight, total = 8, 400
 	var due, completed atomic.Int64

@@ -13,7 +13,7 @@ import (
 	"headroom/loadgen/target"
 )
 
-// fakeQueue bounds the operations waiting inside a Fake lane's stall.
+// fakeQueue limits the operations that one lane of a Fake queues during a stall.
 const fakeQueue = 1 << 16
 
 // ErrInjected is the error of every operation that a Fake fails on purpose.
@@ -26,12 +26,12 @@ type Fate uint8
 const (
 	Good       Fate = iota
 	LoseWrite       // acknowledge a write without storing it
-	StaleRead       // answer with the value before the last write
-	FlipByte        // answer with one byte of the value flipped
-	HideRecord      // answer "not found"
-	FailIt          // end as Failed, not executed
-	DoubtIt         // execute a write, then end as InDoubt
-	DoubtLost       // end as InDoubt, not executed
+	StaleRead       // return the value from before the last write
+	FlipByte        // return the value with one bit flipped
+	HideRecord      // return "not found"
+	FailIt          // complete as Failed without executing
+	DoubtIt         // execute a write, then complete as InDoubt
+	DoubtLost       // complete as InDoubt without executing
 )
 
 // Fake is an in-memory target that completes operations inside Submit. If Judge is set, it decides the
