@@ -19,22 +19,22 @@ import (
 )
 
 const (
-	// blocksMax bounds a Blocks: when it is full, neighbours are merged, so that
-	// an hour has blocks of 15 to 30 s.
+	// blocksMax limits the number of blocks. When it is reached, adjacent blocks are merged, so a run of an
+	// hour has blocks of 15 to 30 s.
 	blocksMax = 240
-	// bootMin is the least number of blocks that a bootstrap makes sense of.
+	// bootMin is the minimum number of blocks for a meaningful bootstrap.
 	bootMin = 10
-	// resamples of a bootstrap: the ends of a 95 % interval are then known to
-	// within a percent of their rank.
+	// resamples is the number of bootstrap resamples. With 500, the ranks of the bounds of a 95 % interval
+	// are accurate to about one percent.
 	resamples = 500
 )
 
-// bar is a count of equal latencies in nanoseconds.
+// bar is a histogram bucket: a latency in nanoseconds and the number of its samples.
 type bar struct{ ns, count int64 }
 
-// block is what was measured in some seconds.
+// block is the latency histogram of one or more consecutive seconds.
 type block struct {
-	bars     []bar // ascending
+	bars     []bar // in ascending order of latency
 	infinite int64
 }
 
@@ -46,18 +46,18 @@ func (b *block) samples() int64 {
 	return n
 }
 
-// Blocks are the response times of one operation in consecutive blocks of
-// equal length. The zero value is empty, with blocks of a second.
+// Blocks holds the response times of one kind of operation in consecutive time blocks of equal length. The
+// zero value is empty and has one-second blocks.
 type Blocks struct {
-	length int // seconds, 0 means 1
+	length int // block length in seconds; 0 means 1
 	list   []block
 }
 
-// Length is the seconds of each block.
+// Length returns the length of each block in seconds.
 func (b *Blocks) Length() int { return max(1, b.length) }
 
-// Add adds the histogram of second sec, 0 and up; infinite counts the operations
-// that are infinitely slow.
+// Add adds the histogram of second sec, counted from 0. It ignores negative seconds. infinite is the number
+// of operations whose latency counts as infinite.
 func (b *Blocks) Add(sec int, h *hdr.Histogram, infinite int64) {
 	if sec < 0 {
 		return
@@ -73,8 +73,8 @@ func (b *Blocks) Add(sec int, h *hdr.Histogram, infinite int64) {
 	b.add(sec, bars, infinite)
 }
 
-// AddCounts is Add for latencies that are counted already: each yields them in
-// nanoseconds, the highest of their bucket, ascending.
+// AddCounts is like Add, but takes the histogram as an iterator. each yields the upper bound of a bucket in
+// nanoseconds and its count, in ascending order of latency.
 func (b *Blocks) AddCounts(sec int, each iter.Seq2[int64, int64], infinite int64) {
 	if sec < 0 {
 		return
@@ -99,7 +99,7 @@ func (b *Blocks) add(sec int, bars []bar, infinite int64) {
 	to.bars = mergeBars(to.bars, bars)
 }
 
-// fold merges neighbours.
+// fold merges adjacent pairs of blocks, which doubles the block length.
 func (b *Blocks) fold() {
 	var out []block
 	for i := 0; i < len(b.list); i += 2 {
@@ -135,15 +135,15 @@ func mergeBars(a, b []bar) []bar {
 	return append(append(out, a...), b...)
 }
 
-// Percentiles summarises the seconds [from, to), rounded outwards to blocks,
-// with block-bootstrap intervals.
+// Percentiles summarises the seconds [from, to), extended to whole blocks. The result includes
+// block-bootstrap confidence intervals.
 func (b *Blocks) Percentiles(from, to int) result.Percentiles {
 	part := b.part(from, to)
 	h, infinite := result.NewHistogram(), int64(0)
 	for i := range part {
 		infinite += part[i].infinite
 		for _, x := range part[i].bars {
-			_ = h.RecordValues(x.ns, x.count) // it came from a histogram of this shape
+			_ = h.RecordValues(x.ns, x.count) // cannot fail: the value came from a histogram with the same range
 		}
 	}
 	out := result.Summarize(h, infinite)
@@ -151,7 +151,8 @@ func (b *Blocks) Percentiles(from, to int) result.Percentiles {
 	return out
 }
 
-// Beyond counts the operations of [from, to) and those of them slower than ns.
+// Beyond returns the number of operations in the seconds [from, to), extended to whole blocks, and how many
+// of them took longer than ns nanoseconds.
 func (b *Blocks) Beyond(from, to int, ns float64) (samples, beyond int64) {
 	for _, x := range b.part(from, to) {
 		samples += x.samples()
@@ -171,14 +172,14 @@ func (b *Blocks) part(from, to int) []block {
 	return b.list[lo:max(lo, hi)]
 }
 
-// named are the percentiles that get an interval.
+// named lists the percentiles that get a confidence interval.
 var named = []struct {
 	name string
 	p    float64
 }{{"p50", 0.5}, {"p90", 0.9}, {"p99", 0.99}, {"p99_9", 0.999}}
 
-// boot resamples whole blocks with replacement and returns 95 % intervals of
-// those percentiles of p that have a value; an infinite end is nil.
+// boot resamples whole blocks with replacement and returns 95 % confidence intervals for the percentiles that
+// have a finite value in p. An infinite bound is nil.
 func boot(blocks []block, p *result.Percentiles) map[string][2]*float64 {
 	if len(blocks) < bootMin {
 		return nil
@@ -186,7 +187,7 @@ func boot(blocks []block, p *result.Percentiles) map[string][2]*float64 {
 	values, counts := table(blocks)
 	r := rand.New(rand.NewPCG(uint64(p.Samples), 0xb007)) // the same run gives the same intervals
 	ends := make([][]float64, len(named))
-	sum := make([]int64, len(values)+1) // the last: infinite
+	sum := make([]int64, len(values)+1) // the last element counts infinite latencies
 	for range resamples {
 		clear(sum)
 		for range blocks {
@@ -213,7 +214,8 @@ func boot(blocks []block, p *result.Percentiles) map[string][2]*float64 {
 	return out
 }
 
-// table lays the blocks out over their distinct values, infinity last.
+// table returns the distinct latencies of all blocks in ascending order, and one row of counts per block.
+// Each row has an extra last column for infinite latencies.
 func table(blocks []block) (values []int64, counts [][]int64) {
 	seen := map[int64]bool{}
 	for i := range blocks {
@@ -240,7 +242,8 @@ func table(blocks []block) (values []int64, counts [][]int64) {
 	return values, counts
 }
 
-// at is the value of the given rank among counted values, from 1.
+// at returns the value with the given 1-based rank, where values[i] occurs counts[i] times. It returns +Inf
+// if the rank lies beyond the finite values.
 func at(values, counts []int64, rank int64) float64 {
 	for i, c := range counts {
 		if rank -= c; rank <= 0 && i < len(values) {

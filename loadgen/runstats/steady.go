@@ -8,29 +8,29 @@ import (
 )
 
 const (
-	// steadyMin is the least seconds that are judged: with fewer, a drift and
-	// noise look alike.
+	// steadyMin is the minimum number of seconds to evaluate. With fewer, drift cannot be distinguished from
+	// noise.
 	steadyMin = 10
-	// driftT is the t value from which a slope is no accident (about 0.3 % of
-	// runs without drift), and the two drifts how much of one, over the part, is
-	// worth a word.
+	// driftT is the t statistic above which a slope is significant (about 0.3 % false positives). driftRate
+	// and driftTail are the relative changes of the rate and of p99, over the evaluated interval, above which
+	// a significant slope counts as drift.
 	driftT    = 3.0
 	driftRate = 0.05
 	driftTail = 0.25
 )
 
-// SteadyRule says in words what Steady does.
+// SteadyRule describes the method of Steady for the reader of a result.
 const SteadyRule = "MSER on each second's rate and log p99: the cut is where the error of the rest's mean is least, at most half; " +
 	"then no slope with |t| > 3 that moves the rate by 5 % or p99 by 25 % over the rest, and no second in which 1 % of the operations failed unless all are such"
 
-// Second is one second of a run, all operations together.
+// Second summarises one second of a run over all kinds of operation.
 type Second struct {
 	Rate  float64 // operations that succeeded
-	P99US float64 // NaN when nothing completed, +Inf when failed operations reach it
+	P99US float64 // in µs; NaN if no operation completed, +Inf if the p99 falls among the failed operations
 }
 
-// Steady finds the steady part of the seconds of a run; to ends it before the
-// first fault. It fills From, To, Reached and Why.
+// Steady finds the steady-state interval in list[:to], where to is the second of the first fault. It sets
+// Rule, FromSec, ToSec, Reached and Why in the result.
 func Steady(list []Second, to int) result.Steady {
 	list = list[:min(max(to, 0), len(list))]
 	s := result.Steady{Rule: SteadyRule, ToSec: float64(len(list))}
@@ -64,8 +64,8 @@ func Steady(list []Second, to int) result.Steady {
 	return s
 }
 
-// failing counts the seconds whose p99 is infinite, or in which nothing
-// succeeded although ten operations or more do in the mean.
+// failing counts the seconds whose p99 is infinite. If the mean rate is at least ten operations per second,
+// it also counts the seconds in which no operation succeeded.
 func failing(list []Second) (n int) {
 	all := 0.0
 	for _, x := range list {
@@ -79,8 +79,8 @@ func failing(list []Second) (n int) {
 	return n
 }
 
-// logTail is the logarithm of each second's p99; a second with an infinite one
-// counts as twice the worst finite, one without any as the median of the run.
+// logTail returns the logarithm of each second's p99. An infinite p99 is replaced by twice the largest finite
+// one, and a missing p99 by the geometric mean of the finite ones.
 func logTail(list []Second) []float64 {
 	worst, sum, n := 1.0, 0.0, 0.0
 	for _, x := range list {
@@ -102,9 +102,9 @@ func logTail(list []Second) []float64 {
 	return out
 }
 
-// mser returns how many leading values to cut so that the squared error of the
-// rest's mean, var/(n-d), is least (White 1997), looking at the first half. The
-// cut must gain a tenth, so that noise alone cuts nothing.
+// mser returns the number d of leading values to discard as warm-up, by the marginal standard error rule
+// (White 1997). It minimises var/(n-d), the squared standard error of the mean of the remaining values, for d
+// up to n/2. A cut must reduce that error by more than 10 %, so that noise alone does not cause one.
 func mser(y []float64) int {
 	best, cut := math.Inf(1), 0
 	for d := 0; d <= len(y)/2; d++ {
@@ -124,8 +124,8 @@ func mser(y []float64) int {
 	return cut
 }
 
-// drift fits a line and returns how far it moves over y, and the t value of its
-// slope.
+// drift fits a least-squares line to y. It returns the line's change from the first to the last value, and
+// the t statistic of its slope.
 func drift(y []float64) (over, t float64) {
 	n := float64(len(y))
 	if n < 5 {

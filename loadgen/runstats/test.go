@@ -7,29 +7,27 @@ import (
 )
 
 const (
-	// testZ is the critical value of each look: with about ten looks it keeps
-	// the chance of any wrong decision near 1 % (Pocock's constant for ten looks
-	// at 1 %, two-sided, is 3.12).
+	// testZ is the critical value of each interim analysis, or look. With about ten looks, the overall
+	// probability of a wrong decision is near 1 % (Pocock's constant for ten looks at 1 %, two-sided, is
+	// 3.12).
 	testZ = 3.12
-	// expectMin is how many operations beyond the limit must be expected at the
-	// limit before the normal approximation is trusted.
+	// expectMin is the minimum expected number of operations over the limit, n*Allowed, for the normal
+	// approximation to be valid.
 	expectMin = 10
-	// looksMin is the least number of seconds before a decision that a limit
-	// holds: what is still in flight could be the slow part. A failure may be seen a
-	// second earlier.
+	// looksMin is the minimum number of seconds before deciding that a limit holds, because the operations
+	// still in flight may be the slow ones. A failure can be decided one second earlier.
 	looksMin = 4
 )
 
-// Test decides by the seconds of a probe whether the share of operations beyond
-// a limit is above what its percentile allows. Seconds vary more than
-// independent operations would; the excess is estimated and widens the test.
-// The zero value has seen nothing.
+// Test is a sequential test of whether the fraction of operations over a latency limit exceeds Allowed. Its
+// samples are the seconds of a probe. Their counts vary more than they would for independent operations, so
+// Test estimates this overdispersion and scales the variance by it. The zero value has no samples.
 type Test struct {
-	Allowed float64 // 1 - p
+	Allowed float64 // fraction of operations that may exceed the limit: 1 - p for a limit on quantile p
 	n, k    []float64
 }
 
-// Add adds a second in which n operations ended, k of them beyond the limit.
+// Add adds a second in which n operations completed, k of which exceeded the limit.
 func (t *Test) Add(n, k int64) {
 	if n > 0 {
 		t.n, t.k = append(t.n, float64(n)), append(t.k, float64(k))
@@ -56,8 +54,8 @@ func (t *Test) Decide() result.Outcome {
 	return result.Undecided
 }
 
-// excess is the variance of the seconds' counts beyond the limit over that of
-// independent operations with the same share, at least 1.
+// excess returns the overdispersion factor, which is at least 1. It is the variance of the per-second counts
+// over the limit, divided by the binomial variance for the given share.
 func (t *Test) excess(share float64) float64 {
 	if len(t.n) < 3 || share <= 0 || share >= 1 {
 		return 1
