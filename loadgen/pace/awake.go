@@ -5,19 +5,18 @@ import (
 	"os"
 )
 
-// awakePath is the kernel's file for how long a core may take to wake (its
-// documentation: Documentation/power/pm_qos_interface.rst). What is written
-// holds while the file is open; cyclictest does the same.
+// awakePath is the kernel's interface for limiting the wake-up latency of cores (see
+// Documentation/power/pm_qos_interface.rst). A limit applies for as long as the file is open. cyclictest uses
+// the same mechanism.
 const awakePath = "/dev/cpu_dma_latency"
 
-// Awake keeps the cores of this machine from going to sleep. A timer that has
-// to wake a sleeping core of a virtual machine waits for the hypervisor, some
-// 100 us. Cores that are kept awake spin in the kernel when nothing is to be
-// done: that takes no time from any process, but power.
+// Awake keeps the cores of this machine out of sleep states. On a virtual machine, a timer that has to wake a
+// sleeping core waits about 100 us for the hypervisor. Cores that are kept awake spin in the kernel while
+// idle, which uses power but takes no CPU time from any process.
 type Awake struct{ file *os.File }
 
-// KeepAwake keeps the cores awake until Close. It needs root and a kernel with
-// the file; otherwise the error says what is missing and nothing has changed.
+// KeepAwake keeps the cores awake until Close. It requires root and a kernel with /dev/cpu_dma_latency. If it
+// returns an error, it has changed nothing.
 func KeepAwake() (*Awake, error) {
 	f, err := os.OpenFile(awakePath, os.O_WRONLY, 0)
 	if err != nil {

@@ -2,14 +2,14 @@ package pace
 
 import "time"
 
-// Bursts repeats each arrival of a schedule, as a client does that pipelines its requests.
+// Bursts repeats each arrival of a schedule, to model a client that pipelines its requests.
 type Bursts struct {
 	starts     Schedule
 	size, left int
 	at         time.Duration
 }
 
-// NewBursts returns a schedule with size arrivals for each one of starts.
+// NewBursts returns a schedule with size simultaneous arrivals for each arrival of starts.
 func NewBursts(starts Schedule, size int) *Bursts { return &Bursts{starts: starts, size: size} }
 
 // Next implements Schedule.

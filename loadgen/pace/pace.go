@@ -19,39 +19,37 @@ type Clock struct{ base time.Time }
 // NewClock starts a clock.
 func NewClock() Clock { return Clock{base: time.Now()} }
 
-// Now is the time since the start.
+// Now returns the time since the clock started.
 func (c Clock) Now() time.Duration { return time.Since(c.base) }
 
-// Wall is the wall-clock time of an instant of this clock, assuming that the
-// wall clock was not set since.
+// Wall converts a reading of this clock to wall-clock time. It assumes that the wall clock has not been set
+// since c started.
 func (c Clock) Wall(at time.Duration) time.Time { return c.base.Add(at) }
 
-// Since is the instant of a wall-clock time.
+// Since converts a wall-clock time to a reading of this clock. It is the inverse of Wall.
 func (c Clock) Since(t time.Time) time.Duration { return t.Sub(c.base) }
 
-// Never is the arrival after the last one.
+// Never is the time that a Schedule returns after its last arrival.
 const Never = time.Duration(math.MaxInt64)
 
-// Schedule yields the intended starts of one lane, ascending, from zero on,
-// then Never for good.
+// Schedule yields the intended start times of the operations of one lane (worker), in ascending order and
+// counted from zero. After the last arrival, Next always returns Never.
 type Schedule interface {
 	Next() time.Duration
 }
 
-// Poisson is a Poisson process: independent users. Lanes that each run one are
-// together one of the whole rate (superposition). Where the rate changes over
-// time, arrivals of a process of rate one are mapped through the inverse of the
-// profile's count, which is exact.
+// Poisson is a Poisson arrival process, which models independent users. The superposition of the lanes'
+// processes is a Poisson process with the total rate. For a time-varying rate, the arrivals of a unit-rate
+// process are mapped through the inverse of the profile's cumulative count, which is exact.
 type Poisson struct {
-	at    float64 // arrivals of all lanes expected so far
+	at    float64 // cumulative expected arrivals of all lanes at the time of the last arrival
 	lanes float64
 	c     cursor
 	r     *rand.Rand
 }
 
-// NewPoisson returns one of lanes processes that are p together. The random
-// stream should be used for nothing else, so that the same seed gives the same
-// arrivals whatever the workload is.
+// NewPoisson returns the process of one lane, whose rate is that of p divided by lanes. r should not be used
+// for anything else, so that the same seed gives the same arrivals for every workload.
 func NewPoisson(p *Profile, lanes int, r *rand.Rand) *Poisson {
 	return &Poisson{lanes: float64(lanes), c: cursor{p: p}, r: r}
 }
@@ -62,14 +60,13 @@ func (p *Poisson) Next() time.Duration {
 	return p.c.when(p.at)
 }
 
-// Constant is evenly spaced arrivals over all lanes, of which this lane takes
-// every lanes-th.
+// Constant is one lane's share of evenly spaced arrivals, which are dealt round-robin to the lanes.
 type Constant struct {
 	i, by uint64
 	c     cursor
 }
 
-// NewConstant returns lane's part (0 <= lane < lanes) of p.
+// NewConstant returns the given lane's share of p. It requires 0 <= lane < lanes.
 func NewConstant(p *Profile, lane, lanes int) *Constant {
 	return &Constant{i: uint64(lane), by: uint64(lanes), c: cursor{p: p}}
 }
@@ -81,13 +78,14 @@ func (c *Constant) Next() time.Duration {
 	return at
 }
 
-// Trace replays recorded arrivals, of which this lane takes every lanes-th.
+// Trace is one lane's share of recorded arrivals, which are dealt round-robin to the lanes.
 type Trace struct {
 	times []time.Duration
 	i, by int
 }
 
-// NewTrace returns lane's part of times, which are ascending and shared.
+// NewTrace returns the given lane's share of times, which must be in ascending order. The slice is not
+// copied.
 func NewTrace(times []time.Duration, lane, lanes int) *Trace {
 	return &Trace{times: times, i: lane, by: lanes}
 }

@@ -8,28 +8,27 @@ import (
 )
 
 const (
-	// spinFor is how long before the instant a Precise waiter begins to spin:
-	// nanosleep of a locked thread is up to 60 us late.
+	// spinFor is how long before the deadline Precise starts to spin. On a locked thread, nanosleep returns
+	// up to 60 us late.
 	spinFor = 60 * time.Microsecond
-	// sliceMax bounds one sleep, because nothing can wake it early.
+	// sliceMax limits the length of one sleep, because another goroutine cannot interrupt it.
 	sliceMax = 200 * time.Microsecond
 )
 
-// Precise waits by nanosleep and a spin, 0.1 us late at the median, at the
-// price of one core per lane. It holds its goroutine's thread.
+// Precise waits with nanosleep followed by a spin loop. It is 0.1 us late at the median, but costs one core
+// per lane. It locks its goroutine to an OS thread.
 type Precise struct{ clock Clock }
 
 // NewPrecise locks the calling goroutine to its thread until Close.
 func NewPrecise(c Clock) *Precise {
 	runtime.LockOSThread()
-	// A slack of 1 ns for this thread; where it is refused the default of 50 us
-	// only makes the spin longer.
+	// Set this thread's timer slack to 1 ns. A failure is not fatal: the default of 50 us then applies.
 	_ = linux.MinimizeTimerSlack()
 	return &Precise{clock: c}
 }
 
-// Until waits for the instant at, but not longer than about 200 us, so that the
-// caller can look at other things.
+// Until waits until the clock reaches at, but returns early after about 200 us so that the caller can do
+// other work.
 func (p *Precise) Until(at time.Duration) {
 	left := at - p.clock.Now()
 	if left > spinFor {
@@ -42,5 +41,5 @@ func (p *Precise) Until(at time.Duration) {
 	}
 }
 
-// Close gives the thread back.
+// Close unlocks the goroutine from its thread.
 func (p *Precise) Close() { runtime.UnlockOSThread() }

@@ -11,47 +11,48 @@ import (
 )
 
 const (
-	// sineParts cuts a period of a sine into straight lines: with 256 the rate is
-	// at most 0.008 % of the amplitude off.
+	// sineParts is the number of linear segments that approximate one period of a sine. With 256, the error
+	// is at most 0.008 % of the amplitude.
 	sineParts = 256
 	// stepsMax bounds the steps of a profile.
 	stepsMax = 1000
-	// periodMin keeps a sine above what lanes can follow.
+	// periodMin is the shortest period of a sine. The lanes cannot follow faster changes.
 	periodMin = 100 * time.Millisecond
 )
 
-// Profile is a rate over time: straight lines, after the last of which its end
-// rate stays, or all of which repeat. Read-only once made.
+// Profile is a piecewise linear rate over time. After the last segment, either the final rate continues or
+// the whole profile repeats. A Profile is immutable.
 type Profile struct {
 	lines []line
 	cycle bool
-	// length and count are those of all lines.
+	// length is the total duration of the segments in seconds, and count is their expected number of
+	// arrivals.
 	length, count float64
-	// lead holds the first rate for so long before the first line.
+	// lead is the number of seconds before the first segment, during which the initial rate applies.
 	lead float64
 	text string
 }
 
-// line is a rate that changes linearly; times in seconds.
+// line is a segment in which the rate changes linearly. Times are in seconds.
 type line struct {
-	at, from, slope float64 // begins at, with the rate from
-	count           float64 // arrivals before it
+	at, from, slope float64 // start time, initial rate, and change of the rate per second
+	count           float64 // expected arrivals before the segment
 }
 
-// Steady is a profile of one rate, which must be above zero.
+// Steady returns a profile with a constant rate, which must be positive.
 func Steady(rate units.Rate) *Profile {
 	return build(rate.String(), false, []Piece{{time.Second, float64(rate), float64(rate)}})
 }
 
-// Piece is a part of a profile: for Length the rate goes evenly from From to To,
-// in operations per second.
+// Piece is a segment of a profile. Over Length, the rate changes linearly from From to To, in operations per
+// second.
 type Piece struct {
 	Length   time.Duration
 	From, To float64
 }
 
-// Lines is a profile of pieces in a row, each longer than zero; text says in
-// words what it is. The last rate stays.
+// Lines returns a profile of consecutive pieces, each of which must have a positive length. The final rate
+// continues after the last piece. text is the description that String returns.
 func Lines(text string, pieces []Piece) *Profile { return build(text, false, pieces) }
 
 func build(text string, cycle bool, pieces []Piece) *Profile {
@@ -68,7 +69,7 @@ func build(text string, cycle bool, pieces []Piece) *Profile {
 	return p
 }
 
-// profileForms is what ParseProfile reads.
+// profileForms describes the syntax of ParseProfile for error messages.
 const profileForms = "a rate such as 20k/s, 'ramp 1k/s 20k/s 60s' (from, to, in), 'steps 1k/s,5k/s,2k/s 10s' (each so long) or " +
 	"'sine 10k/s 5k/s 30s' (mean, swing, period)"
 
@@ -99,7 +100,7 @@ func ParseProfile(s string) (*Profile, error) {
 	return p, nil
 }
 
-// withUnits joins a number with the words of its unit: "20 k/s" is one.
+// withUnits joins each number with the unit that follows it, so that "20 k/s" becomes one word.
 func withUnits(words []string) []string {
 	var out []string
 	for _, w := range words {
@@ -113,7 +114,7 @@ func withUnits(words []string) []string {
 	return out
 }
 
-// figures reads rates (zero allowed) and, last, a duration above zero.
+// figures parses a list of rates, which may be zero, followed by a positive duration.
 func figures(words []string) (rates []float64, length time.Duration, err error) {
 	for _, w := range words[:len(words)-1] {
 		rate := units.Rate(0)
@@ -185,7 +186,7 @@ func sine(words []string) (*Profile, error) {
 	return build(fmt.Sprintf("sine of %v +- %v every %v", units.Rate(mean), units.Rate(swing), period), true, pieces), nil
 }
 
-// Part returns 1/n of p: what each of n generators offers.
+// Part returns p with its rates divided by n, which is the load that each of n generators offers.
 func (p *Profile) Part(n int) *Profile {
 	out := *p
 	out.lines = append([]line(nil), p.lines...)
@@ -200,17 +201,17 @@ func (p *Profile) Part(n int) *Profile {
 	return &out
 }
 
-// After returns p begun later, with its first rate until then: the warm-up.
+// After returns p delayed by a warm-up of length lead, during which the initial rate applies.
 func (p *Profile) After(lead time.Duration) *Profile {
 	out := *p
 	out.lead += lead.Seconds()
 	return &out
 }
 
-// String says what p offers in words.
+// String returns a description of p.
 func (p *Profile) String() string { return p.text }
 
-// Peak is the highest rate.
+// Peak returns the highest rate.
 func (p *Profile) Peak() units.Rate {
 	peak := 0.0
 	for i, l := range p.lines {
@@ -223,7 +224,7 @@ func (p *Profile) Peak() units.Rate {
 	return units.Rate(peak)
 }
 
-// Mean is the mean rate of the first d.
+// Mean returns the mean rate from time zero to d, or the peak rate if d is not positive.
 func (p *Profile) Mean(d time.Duration) units.Rate {
 	if d <= 0 {
 		return p.Peak()
@@ -241,7 +242,7 @@ func (p *Profile) Flat() bool {
 	return true
 }
 
-// expected is the number of arrivals before t seconds, lead included.
+// expected returns the expected number of arrivals in the first t seconds, including the lead.
 func (p *Profile) expected(t float64) float64 {
 	before := min(t, p.lead) * p.lines[0].from
 	if t -= p.lead; t <= 0 {
@@ -263,15 +264,15 @@ func (p *Profile) expected(t float64) float64 {
 	return before + l.count + l.from*t + l.slope*t*t/2
 }
 
-// cursor inverts a profile's count for ascending arguments.
+// cursor maps cumulative arrival counts of a profile to times. The counts must be passed in ascending order.
 type cursor struct {
 	p    *Profile
 	line int
-	// base is the time and the count at which the present cycle began.
+	// baseTime and baseCount are the time and the cumulative count at the start of the current cycle.
 	baseTime, baseCount float64
 }
 
-// when returns the instant at which n arrivals are expected to have come.
+// when returns the time at which the expected number of arrivals reaches n.
 func (c *cursor) when(n float64) time.Duration {
 	p := c.p
 	first := p.lines[0].from
@@ -292,14 +293,14 @@ func (c *cursor) when(n float64) time.Duration {
 	}
 	l := &p.lines[c.line]
 	n -= l.count
-	// n = from t + slope t^2/2, solved without cancellation. max: the end of a
-	// falling line is a rounding error from an imaginary root.
+	// Solve n = from*t + slope*t^2/2 for t in a form that avoids catastrophic cancellation. At the end of a
+	// falling segment, rounding can make the discriminant negative, so it is clamped to zero.
 	t := 0.0
 	if n > 0 {
 		t = 2 * n / (l.from + math.Sqrt(max(0, l.from*l.from+2*l.slope*n)))
 	}
 	at := (p.lead + c.baseTime + l.at + t) * 1e9
-	if !(at < math.MaxInt64) { // a rate of zero for good
+	if !(at < math.MaxInt64) { // the rate stays at zero forever
 		return Never
 	}
 	return time.Duration(at)

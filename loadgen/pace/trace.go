@@ -13,18 +13,18 @@ import (
 	"headroom/workloads/text"
 )
 
-// TraceMax bounds the arrivals of a trace: 20 million are 160 MB.
+// TraceMax limits the arrivals of a trace. 20 million arrivals take 160 MB.
 const TraceMax = 20_000_000
 
-// ReadTrace reads intended starts: one a line, seconds since the start of the
-// trace with decimals, ascending; what follows the first comma, semicolon or
-// blank is ignored, and so are empty lines, those that begin with '#', and one
-// with the names of columns above the first start. name is used in errors.
+// ReadTrace reads intended start times, one per line, in ascending order. Each is a decimal number of seconds
+// since the start of the trace. Only the first column is used; columns are separated by commas, semicolons or
+// white space. Empty lines, lines that begin with '#', and one header line before the first time are ignored.
+// name is used in errors.
 func ReadTrace(name string, r io.Reader) ([]time.Duration, error) {
 	var out []time.Duration
 	lines := text.Lines(r)
 	n := 0
-	var head error // of the line that may name the columns
+	var head error // parse error of the line that is assumed to be the header
 	for lines.Scan() {
 		n++
 		line := strings.TrimSpace(lines.Text())
@@ -67,8 +67,7 @@ func ReadTrace(name string, r io.Reader) ([]time.Duration, error) {
 	return out, nil
 }
 
-// firstCell returns what stands before the first separator. Where semicolons
-// separate, a comma is the decimal mark.
+// firstCell returns the first column of a line. In a semicolon-separated line, a comma is the decimal mark.
 func firstCell(line string) (string, error) {
 	if first, _, ok := strings.Cut(line, ";"); ok && first != "" {
 		return strings.Replace(strings.TrimSpace(first), ",", ".", 1), nil
