@@ -20,19 +20,17 @@ import (
 	"headroom/workloads/text"
 )
 
-// Variables that hold the login at a target where no flag and no address does.
+// Environment variables that supply the credentials for a target if neither a flag nor the address does.
 const (
 	UserVariable             = "HEADROOM_TARGET_USER"
 	PasswordVariable         = "HEADROOM_TARGET_PASSWORD"
 	SentinelPasswordVariable = "HEADROOM_TARGET_SENTINEL_PASSWORD"
 )
 
-// passwordMax bounds a password in bytes: the longest tokens of clouds have two
-// thousand.
+// passwordMax limits the length of a password in bytes. The longest cloud access tokens have about 2,000.
 const passwordMax = 8 << 10
 
-// Flags are what the command line says of who logs in at a target of another
-// make, and of TLS.
+// Flags holds the authentication and TLS flags for a third-party target.
 type Flags struct {
 	user, passwordFile                 string
 	sentinelUser, sentinelPasswordFile string
@@ -41,7 +39,7 @@ type Flags struct {
 	flags                              *pflag.FlagSet
 }
 
-// names are those of Flags.
+// names lists the flags that Add registers.
 var names = []string{"target-user", "target-password-file", "target-sentinel-user", "target-sentinel-password-file",
 	"target-tls", "target-ca", "target-server-name", "target-cert", "target-key"}
 
@@ -59,7 +57,7 @@ func (l *Flags) Add(f *pflag.FlagSet) {
 	f.StringVar(&l.files.Key, "target-key", "", "`FILE` (PEM) with the private key of the client certificate")
 }
 
-// Refuse is an error when there is no other make of target to log in at.
+// Refuse returns an error if any of the flags was set. Call it when there is no third-party target.
 func (l *Flags) Refuse() error {
 	for _, name := range names {
 		if l.flags.Changed(name) {
@@ -69,7 +67,7 @@ func (l *Flags) Refuse() error {
 	return nil
 }
 
-// Apply completes spec by the flags and the environment.
+// Apply calls Fill if spec is a third-party target, and Refuse otherwise.
 func (l *Flags) Apply(spec *target.Spec, insecure bool) error {
 	if !spec.ThirdParty {
 		return l.Refuse()
@@ -95,7 +93,8 @@ func (l *Flags) Fill(spec *target.Spec, insecure bool) error {
 	return nil
 }
 
-// who finds user and password: flags before the address before the environment.
+// who sets the user and the password of spec from the flags or the address, or else from the environment. A
+// flag that conflicts with the address is an error.
 func (l *Flags) who(spec *target.Spec) error {
 	switch {
 	case l.user != "" && spec.User != "" && l.user != spec.User:
@@ -140,8 +139,7 @@ func (l *Flags) sentinel(spec *target.Spec) (err error) {
 	return nil
 }
 
-// readPassword reads a file that holds a password and perhaps the end of its
-// line.
+// readPassword reads a file that contains a password and an optional trailing newline.
 func readPassword(path string) (string, error) {
 	b, err := text.Read(path, passwordMax)
 	if err != nil {
