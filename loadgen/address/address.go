@@ -11,15 +11,15 @@ import (
 	"strconv"
 )
 
-// Hidden stands where a password was.
+// Hidden is the placeholder that replaces a password.
 const Hidden = "***"
 
-// Secret is a text that cannot be printed. The zero value is empty.
+// Secret is a string that is masked when it is printed or marshalled. The zero value is empty.
 type Secret struct {
-	text *string // a pointer: fmt prints the fields of a struct without asking it
+	text *string // a pointer, because fmt bypasses the methods of a Secret in an unexported field
 }
 
-// NewSecret hides text.
+// NewSecret returns a Secret that holds text.
 func NewSecret(text string) Secret {
 	if text == "" {
 		return Secret{}
@@ -27,7 +27,7 @@ func NewSecret(text string) Secret {
 	return Secret{text: &text}
 }
 
-// Reveal returns the text, for whom it is meant.
+// Reveal returns the unmasked text.
 func (s Secret) Reveal() string {
 	if s.text == nil {
 		return ""
@@ -35,7 +35,7 @@ func (s Secret) Reveal() string {
 	return *s.text
 }
 
-// Empty reports that there is no secret.
+// Empty reports whether the secret is empty.
 func (s Secret) Empty() bool { return s.text == nil }
 
 // String implements fmt.Stringer.
@@ -52,18 +52,18 @@ func (s Secret) Format(f fmt.State, _ rune) { fmt.Fprint(f, s.String()) }
 // MarshalText implements encoding.TextMarshaler.
 func (s Secret) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// Address is the text of a target as it was given.
+// Address is a target's address as the user gave it. It prints with its secrets masked.
 type Address struct {
 	shown string
 	whole Secret
 }
 
-// New takes the text of a target.
+// New returns the Address for text.
 func New(text string) Address {
 	return Address{shown: mask(text, addressSecrets(text)), whole: NewSecret(text)}
 }
 
-// Reveal returns the text as it was given.
+// Reveal returns the original address, including its secrets.
 func (a Address) Reveal() string { return a.whole.Reveal() }
 
 // String returns the text with its password masked.
@@ -81,8 +81,8 @@ func (a Address) Format(f fmt.State, verb rune) {
 // MarshalText implements encoding.TextMarshaler.
 func (a Address) MarshalText() ([]byte, error) { return []byte(a.shown), nil }
 
-// Words are a command line in a document. Whatever they held, what is written
-// and what is read of it is masked.
+// Words is a command line that is stored in a JSON document. Its secrets are masked both when it is
+// marshalled and when it is unmarshalled.
 type Words []string
 
 // MarshalJSON implements json.Marshaler.
@@ -103,7 +103,7 @@ func (w *Words) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// Text is a target in a document, masked as Words are.
+// Text is a target's address that is stored in a document. Like Words, it is masked in both directions.
 type Text string
 
 // MarshalText implements encoding.TextMarshaler.

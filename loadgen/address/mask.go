@@ -19,8 +19,8 @@ var (
 		`(?:^|[,;/#\s])[\w.-]*(?:pass|passwd|password|pwd|secret|token|auth)=`)
 	// nextSetting matches the start of another setting, which ends a secret one.
 	nextSetting = regexp.MustCompile(`&[A-Za-z_-]+=`)
-	// bareLogin matches an address without a scheme that has a login: "password@host:port" or
-	// "user:password@host". A device such as "emulated:nvme@4" and an image digest are not.
+	// bareLogin matches an address with credentials but no scheme: "password@host:port" or
+	// "user:password@host". It does not match a device such as "emulated:nvme@4" or an image digest.
 	bareLogin = regexp.MustCompile(`^\S+@[^@/\s]+:[0-9]+([/?,][^@]*)?$|^[^:/@=\s]*:.*@[A-Za-z\[][^@/:\s]*([/?][^@]*)?$|^[^:/@=\s]*:.*@[0-9]+(\.[0-9]+){3}([/?][^@]*)?$`)
 	// badPort matches "user:password" in a URL that lacks the "@host".
 	badPort = regexp.MustCompile(`^[^:/?\[,]*:[0-9]*[^0-9,/?:][^,]*$`)
@@ -110,7 +110,7 @@ func mask(text string, spans []span) string {
 	return text
 }
 
-// Mask returns a word of a command line without the secrets in it.
+// Mask returns a word of a command line with its secrets replaced by Hidden.
 func Mask(word string) string { return mask(word, wordSecrets("", word)) }
 
 // MaskAll masks each word of a command line.
@@ -145,7 +145,7 @@ func Hide(text string, words []string) string {
 	return text
 }
 
-// recognizedLen is how much of the start of a longer secret identifies it.
+// recognizedLen is the length of the prefix that is enough to recognize a longer secret.
 const recognizedLen = 12
 
 // replaceStart replaces each spelling of a secret in text, also where its end has been cut off.
