@@ -17,13 +17,14 @@ import (
 )
 
 const (
-	// minShare of the operations of a second must be affected. Fewer are isolated errors.
+	// minShare is the fraction of a second's operations that must be affected for an outage. Fewer count as
+	// isolated errors.
 	minShare = 0.01
-	// slowFactor times the target's usual latency is a stall, if that is more than
-	// result.StallAfter. A target that is always slow has no outage.
+	// A wait counts as a stall from slowFactor times the target's usual latency, but at least
+	// result.StallAfter. A target that is always slow therefore has no outage.
 	slowFactor = 10
-	// Affected operations belong to one outage unless minGap, and the time in which
-	// gapOperations are due, pass between them.
+	// Affected operations belong to the same outage unless the gap between them exceeds both minGap and the
+	// time in which gapOperations operations are due.
 	minGap        = time.Second
 	gapOperations = 20
 	// maxOutages bounds the list; the last entry covers all later outages.
@@ -32,7 +33,7 @@ const (
 
 // Input is the part of a run folder that Detect reads.
 type Input struct {
-	Summary  *result.Summary // its loop, duration and offered rate
+	Summary  *result.Summary // only the loop type, the duration and the offered rate are used
 	Timeline []result.TimelineRow
 	Series   []result.SeriesRow
 	Nodes    map[string][]result.NodeSample
@@ -40,7 +41,7 @@ type Input struct {
 
 // episode is an outage under construction.
 type episode struct {
-	result.TimelineRow // the sum of its seconds
+	result.TimelineRow // the sum of the outage's timeline rows
 	topology           []string
 }
 
@@ -57,7 +58,7 @@ func (e *episode) span() result.Span {
 type detector struct {
 	Input
 	stall    time.Duration
-	spacing  time.Duration // in which gapOperations are due
+	spacing  time.Duration // time in which gapOperations operations are due
 	duration time.Duration
 }
 
@@ -81,8 +82,8 @@ func Detect(in Input) *result.Outages {
 	return out
 }
 
-// stallThreshold scales with the usual latency of the slowest kind of operation, which is
-// its median in its best second.
+// stallThreshold returns the wait that counts as a stall. It scales with the usual latency of the slowest
+// kind of operation, defined as the lowest of its per-second medians.
 func stallThreshold(series []result.SeriesRow) time.Duration {
 	best := map[string]float64{}
 	for _, r := range series {
@@ -154,8 +155,8 @@ func (d *detector) withoutFalseStalls(i int) result.TimelineRow {
 	return r
 }
 
-// disturbed reports whether a second is part of an outage. A blocked client of a closed
-// loop sends nothing, so there a single long wait counts.
+// disturbed reports whether a second is part of an outage. In a closed loop, a blocked client sends nothing
+// more, so a single long wait is enough.
 func (d *detector) disturbed(r result.TimelineRow) bool {
 	blocked := d.Summary.Loop == "closed" && r.Slowest.Length >= d.stall
 	return r.Affected() > 0 && (blocked || float64(r.Affected()) >= minShare*float64(r.Operations))
@@ -174,7 +175,7 @@ func (d *detector) paused(s result.Span) (sum time.Duration) {
 	return sum
 }
 
-// maxPauseSeconds is how far before an interval a pause that reaches into it can start.
+// maxPauseSeconds is how far paused searches back for a pause that extends into the interval.
 const maxPauseSeconds = 600
 
 func (d *detector) describe(e *episode) result.Outage {

@@ -43,7 +43,8 @@ func topologyChanges(nodes map[string][]result.NodeSample, duration time.Duratio
 	return list[:min(len(list), maxChanges)]
 }
 
-// describeChange compares the first two samples; it returns "" if nothing was lost.
+// describeChange describes the change between the first two samples. It returns "" if there is no change that
+// could interrupt service.
 func describeChange(name string, samples []result.NodeSample) string {
 	was, now := samples[0], samples[1]
 	if !was.Up {
@@ -89,8 +90,8 @@ func (e *episode) note(what string) {
 	}
 }
 
-// slowestNear returns the slowest operation around a change that no operation failed in.
-// Its wait is the failover time as the client saw it.
+// slowestNear returns the slowest operation around a topology change during which no operation failed. Its
+// latency is the failover time that the client observed.
 func slowestNear(rows []result.TimelineRow, at time.Duration) result.Span {
 	slowest := result.Span{At: at}
 	for _, r := range rows {

@@ -9,7 +9,7 @@ import (
 	"headroom/loadgen/result"
 )
 
-// Longest returns the longest outage of a list that is not empty.
+// Longest returns the longest outage in list, which must not be empty.
 func Longest(list []result.Outage) result.Outage {
 	longest := list[0]
 	for _, o := range list {
@@ -51,7 +51,7 @@ func Verdicts(s *result.Summary) []result.Verdict {
 	return []result.Verdict{{Rule: result.RuleOutage, Level: result.Warn, Text: text}}
 }
 
-// Duration prints how long an outage lasted.
+// Duration formats the length of an outage.
 func Duration(o result.Outage) string {
 	text := fmt.Sprintf("%.2f s", o.DurationSec)
 	if o.DurationSec < 1 {
@@ -75,7 +75,8 @@ func Effect(o result.Outage) string {
 	return text
 }
 
-// Cause lists what was observed besides the operations; it may be empty.
+// Cause lists the topology changes and the generator's pause during an outage. It returns "" if there were
+// none.
 func Cause(o result.Outage) string {
 	notes := slices.Clone(o.Topology)
 	if o.GeneratorPauseMS > 0 {
