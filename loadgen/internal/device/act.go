@@ -11,37 +11,37 @@ import (
 	"time"
 )
 
-// ACT is what act_storage or act_index measured, judged by limits.
+// ACT holds the results of act_storage or act_index, evaluated against latency limits.
 type ACT struct {
-	Unit time.Duration // of the histograms: microsecond or millisecond
-	// Slices follow each other. The last may be Partial.
+	Unit time.Duration // unit of the histograms: a microsecond or a millisecond
+	// Slices are consecutive. The last one may be Partial.
 	Slices []ACTSlice
-	// Stopped is what ACT said when it gave up: the run failed, whatever the
-	// slices say. It is empty for a run that kept up.
+	// Stopped is the message with which ACT aborted. If it is set, the run failed regardless of the slices.
+	// It is empty if ACT sustained the load.
 	Stopped string
-	Notes   []string // sentences about what a reader must know
+	Notes   []string // caveats about the results, as sentences for the user
 
-	config map[string]float64 // the numbers in the log's configuration that Profile needs
-	reads  actCounts          // of the whole run
+	config map[string]float64 // the values from the log's configuration that Profile needs
+	reads  actCounts          // read histogram of the whole run
 }
 
-// ACTSlice is what happened between two reports.
+// ACTSlice holds the results for the interval between two of ACT's reports.
 type ACTSlice struct {
 	FromSec, ToSec int64
-	Reads          int64     // zero when a table of percentages is all there is
-	Over           []float64 // share of reads beyond each limit
-	Partial        bool      // shorter than a slice, and not judged
+	Reads          int64     // zero if imported from a table, which has only percentages
+	Over           []float64 // fraction of reads that exceeded each limit
+	Partial        bool      // shorter than a full slice, so it neither passes nor fails
 	Passed         bool
 }
 
-// ACTSliceTime is the length of the slices by which ACT certifies a device.
+// ACTSliceTime is the slice length that ACT uses to certify a device.
 const ACTSliceTime = time.Hour
 
-// actBuckets is the most a histogram of ACT has: powers of two of 64 bits.
+// actBuckets is the maximum number of buckets in an ACT histogram: one per power of two in 64 bits.
 const actBuckets = 64
 
-// actCounts is a histogram of ACT: bucket 0 counts what took up to one unit,
-// bucket n what took above 2^(n-1) to 2^n.
+// actCounts is an ACT histogram. Bucket 0 counts latencies of up to one unit, and bucket n those above
+// 2^(n-1) and up to 2^n units.
 type actCounts [actBuckets]int64
 
 func (c *actCounts) sum() (n int64) {
@@ -59,9 +59,8 @@ var (
 	actHead      = regexp.MustCompile(`^(ACT version|Aerospike act|.*CONFIGURATION$|report-interval-sec|test-duration-sec)`)
 )
 
-// ImportACT reads ACT's log, or the table that its act_latency.py makes of one,
-// and judges each slice by limits. The limits must lie on boundaries of ACT's
-// histograms: 1, 2, 4 … ms.
+// ImportACT parses ACT's log, or the table that act_latency.py produces from it, and checks each slice
+// against limits. The limits must lie on bucket boundaries of ACT's histograms: 1, 2, 4 … ms.
 func ImportACT(text []byte, slice time.Duration, limits []Limit) (*ACT, error) {
 	for _, l := range limits {
 		if _, err := l.bucket(time.Microsecond); err != nil {
@@ -85,27 +84,27 @@ func ImportACT(text []byte, slice time.Duration, limits []Limit) (*ACT, error) {
 	return r.finish(limits)
 }
 
-// actReader follows a log: its histograms count from the start of the run.
+// actReader parses a log line by line. The log's histograms are cumulative from the start of the run.
 type actReader struct {
 	ACT
-	slice    int64 // seconds
+	slice    int64 // slice length in seconds
 	head     bool  // the log begins with the configuration
-	duration int64 // that was asked for; zero if not known
+	duration int64 // configured test duration in seconds; zero if unknown
 	seconds  []span
 
-	at      int64 // seconds of the report that is being read
-	began   int   // its line; zero before the first
-	reading bool  // the lines that follow belong to the reads
-	total   int64 // reads that the report announces, -1 if it does not
+	at      int64 // time of the current report, in seconds
+	began   int   // line on which the current report starts; zero before the first report
+	reading bool  // the following lines belong to the read histogram
+	total   int64 // total reads stated in the current report; -1 if it states none
 	now     actCounts
-	last    actCounts // of the last whole report
+	last    actCounts // histogram of the last complete report
 	lastAt  int64
-	base    actCounts // at the beginning of the slice
+	base    actCounts // histogram at the start of the current slice
 	baseAt  int64
-	whole   int // whole reports
+	whole   int // number of complete reports
 }
 
-// span is a slice that was not judged yet.
+// span is a slice that has not yet been checked against the limits.
 type span struct {
 	from, to int64
 	reads    actCounts
@@ -137,7 +136,7 @@ func (r *actReader) line(line string, number int) error {
 		if r.reading = strings.EqualFold(m[1], "reads"); r.reading {
 			r.total = -1
 			if m[2] != "" {
-				r.total, _ = strconv.ParseInt(m[2], 10, 64) // digits; beyond 64 bits the buckets will differ
+				r.total, _ = strconv.ParseInt(m[2], 10, 64) // on overflow, the total will not match the buckets
 			}
 			r.named(line)
 		}
@@ -145,7 +144,7 @@ func (r *actReader) line(line string, number int) error {
 	return nil
 }
 
-// configuration reads what stands above the first report.
+// configuration parses a line that precedes the first report.
 func (r *actReader) configuration(line string) error {
 	r.head = r.head || actHead.MatchString(line)
 	key, value, _ := strings.Cut(line, ":")
@@ -162,12 +161,12 @@ func (r *actReader) configuration(line string) error {
 			r.config[key] = v
 		}
 	case "test-duration-sec":
-		r.duration, _ = strconv.ParseInt(value, 10, 64) // zero: not known
+		r.duration, _ = strconv.ParseInt(value, 10, 64) // zero means unknown
 	}
 	return nil
 }
 
-// named notes the unit in a histogram's headline, which old versions print.
+// named sets r.Unit from a histogram's heading, where old versions print the unit.
 func (r *actReader) named(line string) {
 	switch {
 	case strings.HasSuffix(line, "usec") || strings.HasSuffix(line, "us"):
@@ -192,17 +191,17 @@ func (r *actReader) buckets(line string) error {
 	return nil
 }
 
-// report takes in the report that ends here.
+// report validates and records the report that has just ended.
 func (r *actReader) report() error {
 	if r.began == 0 || r.total < 0 && r.now.sum() == 0 {
-		return nil // none, or one without reads
+		return nil // no report yet, or a report without reads
 	}
 	if r.total >= 0 && r.now.sum() != r.total {
 		return fmt.Errorf("the report after %d s in line %d announces %d reads and lists %d: lines are missing; give the whole log", r.at, r.began, r.total, r.now.sum())
 	}
 	if r.whole++; r.whole == 1 && r.at > r.slice {
-		// The beginning of the log is missing: what the first report actCounts
-		// happened at an unknown time before it.
+		// The start of the log is missing, so the reads that the first report counts happened at unknown
+		// times.
 		r.Notes = append(r.Notes, fmt.Sprintf("the log begins after %d s of the run: slices are counted from there", r.at))
 		r.base, r.baseAt = r.now, r.at
 	}
@@ -218,7 +217,7 @@ func (r *actReader) report() error {
 	return nil
 }
 
-// cut ends a slice at the last report.
+// cut ends the current slice at the last complete report.
 func (r *actReader) cut(partial bool) {
 	s := span{from: r.baseAt, to: r.lastAt, partial: partial, reads: r.last}
 	for i := range s.reads {
@@ -228,7 +227,7 @@ func (r *actReader) cut(partial bool) {
 	r.base, r.baseAt = r.last, r.lastAt
 }
 
-// finish judges the slices.
+// finish checks the slices against limits and returns the result.
 func (r *actReader) finish(limits []Limit) (*ACT, error) {
 	if err := r.report(); err != nil {
 		r.Notes = append(r.Notes, fmt.Sprintf("the report after %d s is cut off and does not count", r.at))
@@ -265,9 +264,9 @@ func (r *actReader) finish(limits []Limit) (*ACT, error) {
 	return &r.ACT, nil
 }
 
-// unit finds out what a bucket means. Only a log without its head leaves that
-// open, and there a read within one unit decides: no device answers in a
-// microsecond.
+// unit determines the histograms' unit if the log did not state it. A log with its header defaults to
+// milliseconds. Without the header, any read in bucket 0 implies milliseconds, because no device responds
+// within a microsecond.
 func (r *actReader) unit() error {
 	if r.Unit == 0 && (r.head || r.last[0] > 0 || r.whole == 0) {
 		r.Unit = time.Millisecond
@@ -279,7 +278,7 @@ func (r *actReader) unit() error {
 	return nil
 }
 
-// judge finds the share of reads beyond each limit.
+// judge computes the fraction of reads that exceeded each limit, and whether the slice passed.
 func (s *span) judge(unit time.Duration, limits []Limit) (ACTSlice, error) {
 	out := ACTSlice{FromSec: s.from, ToSec: s.to, Reads: s.reads.sum(), Partial: s.partial}
 	if out.Reads == 0 {
@@ -307,8 +306,8 @@ func (s *ACTSlice) judge(limits []Limit) {
 	}
 }
 
-// bucket returns the first bucket that lies beyond the limit. In microseconds
-// ACT's 1 ms is 1,024 us, and its 1 s 1,048,576.
+// bucket returns the first bucket above the limit. It allows 5 % of slack, because in microsecond histograms
+// the boundary for 1 ms is 1,024 us, and that for 1 s is 1,048,576 us.
 func (l Limit) bucket(unit time.Duration) (int, error) {
 	for i := range actBuckets - 1 {
 		if end := unit << i; end >= l.Over {
@@ -321,8 +320,8 @@ func (l Limit) bucket(unit time.Duration) (int, error) {
 	return 0, fmt.Errorf("--limit %v: ACT's buckets are powers of two (1ms, 2ms, 4ms, 8ms …); give one of them", l)
 }
 
-// Worst returns the index of the judged slice that comes nearest to its
-// limits, or -1 if there is none.
+// Worst returns the index of the complete slice with the highest ratio of slow reads to those that a limit
+// allows, or -1 if there is no complete slice.
 func (a *ACT) Worst(limits []Limit) int {
 	worst, most := -1, -1.0
 	for i := range a.Slices {
@@ -335,7 +334,8 @@ func (a *ACT) Worst(limits []Limit) int {
 	return worst
 }
 
-// Passed says whether ACT kept up and every slice held the limits.
+// Passed reports whether ACT sustained the load, at least one slice is complete, and every complete slice met
+// the limits.
 func (a *ACT) Passed() bool {
 	return a.Stopped == "" && slices.ContainsFunc(a.Slices, func(s ACTSlice) bool { return !s.Partial }) &&
 		!slices.ContainsFunc(a.Slices, func(s ACTSlice) bool { return !s.Partial && !s.Passed })
@@ -344,5 +344,5 @@ func (a *ACT) Passed() bool {
 // TooFewThreads reports whether ACT stopped because its own threads could not send the load.
 func (a *ACT) TooFewThreads() bool { return strings.Contains(a.Stopped, "requested load") }
 
-// clip shortens a line for a message.
+// clip truncates a line for use in a message.
 func clip(s string) string { return cut(s, 100) }

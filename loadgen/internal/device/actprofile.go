@@ -34,7 +34,7 @@ func (a *ACT) Profile() (*profile.Profile, error) {
 	p.Bandwidth.Total = math.Ceil((small*smallBytes + large*c["large-block-op-kbytes"]*1024) / devices)
 	points := a.readQuantiles()
 	p.Service = []profile.Service{{Op: profile.Read, Size: page, Points: points}, {Op: profile.Write, Size: page, Points: points}}
-	// Twice the mean concurrency (Little's law) leaves the caps as the only limit.
+	// With twice the mean concurrency (Little's law), only the IOPS and bandwidth caps limit throughput.
 	p.Channels = int(min(math.Ceil(2*p.IOPS.Total*p.Mean(profile.Read, page).Seconds()), profile.MaxChannels))
 	if err := p.Validate(); err != nil {
 		return nil, fmt.Errorf("cannot create a device profile from ACT's results: %w", err)
@@ -42,8 +42,8 @@ func (a *ACT) Profile() (*profile.Profile, error) {
 	return p, nil
 }
 
-// readQuantiles converts the histogram of reads. Its first bucket has no lower bound, and is
-// taken to begin at a tenth of the unit.
+// readQuantiles converts the read histogram to the quantiles of a profile. The first bucket has no lower
+// bound, so it is assumed to start at a tenth of the unit.
 func (a *ACT) readQuantiles() (points []profile.Point) {
 	end := func(bucket int) time.Duration {
 		return time.Duration(min(math.Ldexp(float64(a.Unit), bucket), float64(profile.MaxTime)))
@@ -60,7 +60,7 @@ func (a *ACT) readQuantiles() (points []profile.Point) {
 			}
 		}
 		seen += n
-		// Quantiles are rounded to what a profile file prints.
+		// Round to the precision of a profile file.
 		if q := math.Round(float64(seen)/total*1e6) / 1e6; q > points[len(points)-1].Q {
 			points = append(points, profile.Point{Q: q, Time: end(i)})
 		}

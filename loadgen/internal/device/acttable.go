@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// The table of act_latency.py: a line of histogram names, one of units, one of
-// thresholds, then a line a slice.
+// These match the output of act_latency.py. Its table has a line of histogram names, a line of units and a
+// line of thresholds, followed by one line per slice.
 //
 //	        reads
 //	        %>(ms)
@@ -22,13 +22,13 @@ var (
 	actTableTime = regexp.MustCompile(`act_latency\.py.*\s(?:-t|--slice)[ =](\d+)|time slices of (\d+) seconds`)
 )
 
-// actColumn is a threshold of the first histogram of reads.
+// actColumn is a threshold column of the table's first read histogram.
 type actColumn struct {
-	index int // among the fields of a line
+	index int // position among the fields of a line
 	over  time.Duration
 }
 
-// importACTTable reads the percentages of a table.
+// importACTTable parses the table of act_latency.py and checks each slice against limits.
 func importACTTable(text []byte, slice time.Duration, limits []Limit) (*ACT, error) {
 	a := &ACT{Unit: time.Millisecond}
 	seconds := int64(slice / time.Second)
@@ -57,7 +57,7 @@ func importACTTable(text []byte, slice time.Duration, limits []Limit) (*ACT, err
 		}
 		n, err := strconv.ParseInt(fields[0], 10, 32)
 		if err != nil {
-			continue // the rule, avg and max
+			continue // the separator line, or the avg or max row
 		}
 		s := ACTSlice{FromSec: (n - 1) * seconds, ToSec: n * seconds}
 		for _, c := range columns {
@@ -80,8 +80,8 @@ func importACTTable(text []byte, slice time.Duration, limits []Limit) (*ACT, err
 	return a, nil
 }
 
-// histogramOfReads returns which histogram of the table counts: "reads", or
-// "trans", as old versions call the reads with their wait.
+// histogramOfReads returns the index of the table's read histogram. It is named "reads", or "trans" in old
+// versions, where it includes the queueing time.
 func histogramOfReads(names string) (int, error) {
 	list := strings.Fields(names)
 	for i, name := range list {
@@ -95,15 +95,15 @@ func histogramOfReads(names string) (int, error) {
 	return 0, nil
 }
 
-// actColumns finds the column of each limit. Thresholds ascend inside a
-// histogram, so a lower one begins the next.
+// actColumns finds the column of each limit in the histogram with index skip. Thresholds increase within a
+// histogram, so one that does not increase starts the next histogram.
 func actColumns(head []string, skip int, unit time.Duration, limits []Limit) ([]actColumn, error) {
 	var all []actColumn
 	last, histogram := int64(0), 0
 	for i, f := range head {
 		n, err := strconv.ParseInt(f, 10, 32)
 		if err != nil {
-			continue // "slice", and "rate" with -x
+			continue // the heading "slice", or "rate" with -x
 		}
 		if n <= last {
 			histogram++

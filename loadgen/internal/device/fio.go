@@ -14,24 +14,24 @@ import (
 	"headroom/workloads/units"
 )
 
-// step is the share of the slower requests after which a profile takes the next
-// point of a fine distribution: 115 points down to one request in 100,000.
+// step controls how a histogram is reduced to the points of a profile. Each point covers at least this
+// fraction of the requests above the previous point, which gives 115 points down to one request in 100,000.
 const step = 0.1
 
-// fioFit collects a profile from the rows of a run.
+// fioFit builds a profile from the rows of a fio run.
 type fioFit struct {
 	p     *profile.Profile
 	run   *fio.Run
-	used  map[profile.Op][]*fio.Row // that the service times are of
+	used  map[profile.Op][]*fio.Row // the rows from which the service times were taken
 	notes []string
 }
 
-// fioOps are the requests of a profile, by fio's names.
+// fioOps maps fio's request types to those of a profile.
 var fioOps = map[string]profile.Op{fio.Read: profile.Read, fio.Write: profile.Write, fio.Sync: profile.Sync}
 
-// FromFio fits a profile to what fio measured: service times from the jobs
-// with the fewest requests in flight, rates and bandwidths from the fastest,
-// channels = rate x service time. A rate is that of the smallest requests.
+// FromFio fits a profile to the results of fio. It takes service times from the jobs with the lowest queue
+// depth, and rates and bandwidths from the fastest jobs. Rates are those of the smallest request size. The
+// number of channels is rate x service time.
 func FromFio(run *fio.Run) (*profile.Profile, error) {
 	f := fioFit{p: &profile.Profile{Name: "fio-import", Channels: 1}, run: run, used: map[profile.Op][]*fio.Row{}}
 	for _, op := range []profile.Op{profile.Read, profile.Write, profile.Sync} {
@@ -57,7 +57,7 @@ func (f *fioFit) note(format string, args ...any) {
 	f.notes = append(f.notes, fmt.Sprintf(format, args...))
 }
 
-// service adds a row of service times for each size of one kind of request.
+// service adds to the profile the service times of op, one entry per request size.
 func (f *fioFit) service(op profile.Op) error {
 	best := map[int64]*fio.Row{}
 	measured, count := false, 0.0
@@ -93,7 +93,7 @@ func (f *fioFit) service(op profile.Op) error {
 	return nil
 }
 
-// remark notes what makes service times less than exact.
+// remark adds a note for each reason why the service times from row are approximate.
 func (f *fioFit) remark(op profile.Op, row *fio.Row) {
 	what := op.String()
 	if row.Size > 0 {
@@ -113,7 +113,7 @@ func (f *fioFit) remark(op profile.Op, row *fio.Row) {
 	}
 }
 
-// assume fills in a direction that was not measured, and says so.
+// assume copies the service times of like to op if op was not measured, and adds a note about it.
 func (f *fioFit) assume(op, like profile.Op) {
 	if len(f.used[op]) > 0 {
 		return
@@ -130,8 +130,8 @@ func (f *fioFit) assume(op, like profile.Op) {
 	})
 }
 
-// rates finds the highest rate of the smallest requests, the highest bandwidth
-// of jobs that ran together, and the channels that the rates need.
+// rates sets the profile's IOPS to the highest rate of the smallest requests, its bandwidth to the highest
+// total of concurrent jobs, and its channels to the number that those rates require.
 func (f *fioFit) rates() {
 	p := f.p
 	iops := map[profile.Op]*float64{profile.Read: &p.IOPS.Read, profile.Write: &p.IOPS.Write}
@@ -159,8 +159,8 @@ func (f *fioFit) rates() {
 	}
 }
 
-// fioPoints are the quantiles of a profile. They ascend, and a quantile that is
-// known only as a range counts with its upper end.
+// fioPoints converts l to the quantiles of a profile, in ascending order. For a quantile that is known only
+// as a range, it uses the upper bound.
 func fioPoints(l *fio.Latency) []profile.Point {
 	list := []profile.Point{{Q: 0, Time: l.Min}, {Q: 1, Time: l.Max}}
 	for _, q := range l.Quantiles {
@@ -197,8 +197,7 @@ func cut(s string, most int) string {
 	return strings.ToValidUTF8(s[:most-3], "") + "..."
 }
 
-// FioLatency writes a quantile of fio's rows for people: a time, a range, or a
-// gap.
+// FioLatency formats the quantile q of l for display: as a duration, as a range, or as "-" if it is unknown.
 func FioLatency(l *fio.Latency, q float64) string {
 	i := slices.IndexFunc(l.Quantiles, func(x fio.Quantile) bool { return math.Abs(x.Q-q) < 1e-9 })
 	switch {

@@ -18,20 +18,20 @@ import (
 	"headroom/workloads/units"
 )
 
-// Steps of a fit: long enough for a p99 of a turning disk's flushes at queue
-// depth 1 (a hundred a second), 11 s in all.
+// Durations of Measure's steps at queue depth 1 and at higher depths. They are long enough for a p99 of a
+// hard disk's flushes at queue depth 1 (100 per second). All steps together take up to 12.5 s.
 const (
 	fitAlone = time.Second
 	fitDepth = 1500 * time.Millisecond
 )
 
-// depths of the sweep that finds how many small reads a device serves at once.
+// depths lists the queue depths that are tried to find how many small reads a device serves concurrently.
 var depths = []int{4, 16, 64}
 
-// Measure fits a profile to a device: service times at queue depth 1, the
-// highest rates and bandwidths at depth, and channels = rate x service time.
-// Name and capacity are the caller's to fill in. It writes all over the device
-// and blocks for about 11 s.
+// Measure fits a profile to a device. It measures service times at queue depth 1, and peak rates and
+// bandwidths at higher depths. The number of channels is rate x service time. The caller must set the
+// profile's name and capacity. Measure overwrites data anywhere on the device and blocks for up to about
+// 12.5 s.
 func Measure(ctx context.Context, d disk.Device, l Load, say func(string)) (*profile.Profile, error) {
 	m := &meter{ctx: ctx, d: d, say: say}
 	p := &profile.Profile{Channels: 1}
@@ -66,12 +66,12 @@ func Measure(ctx context.Context, d disk.Device, l Load, say func(string)) (*pro
 	return p, nil
 }
 
-// channels is Little's law: what is in service at the highest rate.
+// channels returns the number of requests in service at the given rate and service time, by Little's law.
 func channels(rate, seconds float64) int {
 	return min(max(int(math.Round(rate*seconds)), 1), profile.MaxChannels)
 }
 
-// meter drives closed loops; the first error sticks and ends the rest.
+// meter runs closed-loop measurements. After the first error, it skips the remaining ones.
 type meter struct {
 	ctx context.Context
 	d   disk.Device
@@ -79,8 +79,8 @@ type meter struct {
 	err error
 }
 
-// closed keeps depth requests in flight for so long and returns their service
-// times and their rate per second.
+// closed keeps depth requests in flight for the duration length. It returns their service times and their
+// rate per second.
 func (m *meter) closed(op profile.Op, size, depth int, length time.Duration) (*hdr.Histogram, float64) {
 	all := result.NewHistogram()
 	if m.err != nil || m.ctx.Err() != nil {
@@ -122,7 +122,7 @@ func (m *meter) loop(op profile.Op, size int, id uint64, until time.Time, h *hdr
 		buf[i] = byte(rng.Uint32())
 	}
 	for time.Now().Before(until) && m.ctx.Err() == nil {
-		if op == profile.Sync { // of something that was written
+		if op == profile.Sync { // give the sync something to flush
 			if err := m.d.WriteAt(buf[:m.d.BlockSize()], 0); err != nil {
 				return err
 			}
@@ -148,7 +148,7 @@ func (m *meter) loop(op profile.Op, size int, id uint64, until time.Time, h *hdr
 	return nil
 }
 
-// points turns measured times into the quantiles that so many support.
+// points converts a histogram to the quantiles of a profile, omitting those for which it has too few samples.
 func points(h *hdr.Histogram) []profile.Point {
 	n := h.TotalCount()
 	var list []profile.Point

@@ -14,17 +14,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// looked is how much of either end of a block device is searched for data,
-// and of samples in between: every file system and partition table begins or
-// ends there.
+// looked is the number of bytes that are checked for data at each end of a block device, where every file
+// system and partition table leaves some. samples is the number of intervals at which the rest is sampled.
 const (
 	looked  = 1 << 20
 	samples = 64
 )
 
-// Guard refuses a path whose contents a qualification would destroy: anything
-// mounted or in use always, anything that holds data unless overwrite. It
-// reports whether the path has to be created.
+// Guard returns an error if testing path would destroy its contents. It always rejects a device that is
+// mounted or in use, and rejects a file or device that holds data unless overwrite is set. It reports whether
+// path must be created.
 func Guard(path string, overwrite bool) (create bool, err error) {
 	info, err := os.Stat(path)
 	switch {
@@ -54,8 +53,8 @@ func Guard(path string, overwrite bool) (create bool, err error) {
 	return false, empty(path)
 }
 
-// inUse says what a block device is used for, "" for nothing that is seen.
-// Opening it exclusively is the last guard, and the kernel's.
+// inUse describes how a block device is in use, or returns "" if it detects no use. The kernel makes the
+// final check when the device is opened exclusively.
 func inUse(path string) string {
 	real, err := filepath.EvalSymlinks(path)
 	if err != nil {
@@ -82,7 +81,8 @@ func inUse(path string) string {
 	return ""
 }
 
-// listed returns the second word of the line of a file whose first is word.
+// listed finds the line of file whose first field is word, and returns its second field, or "" if there is
+// none.
 func listed(file, word string) string {
 	f, err := os.Open(file)
 	if err != nil {
@@ -98,8 +98,8 @@ func listed(file, word string) string {
 	return ""
 }
 
-// empty returns nil when a block device looks unused: both ends and samples
-// between them are zeros.
+// empty returns nil if a block device appears unused: both ends, and samples between them, contain only
+// zeros.
 func empty(path string) error {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_EXCL, 0)
 	if errors.Is(err, unix.EBUSY) {

@@ -19,31 +19,31 @@ import (
 	"headroom/workloads/units"
 )
 
-// Kinds of requests, as they are named in files and output.
+// Request types, as named in files and output.
 const (
 	Reads       = "read"
 	BlockWrites = "block-write"
 	BlockReads  = "block-read"
 )
 
-// kinds in the order of printing.
+// kinds lists the request types in output order.
 var kinds = [...]string{Reads, BlockWrites, BlockReads}
 
-// Kinds returns the names of the three streams of requests.
+// Kinds returns the names of the three request types, in output order.
 func Kinds() []string { return kinds[:] }
 
-// Load is what records are read and written, and how an engine keeps them.
+// Load describes a workload of record reads and writes, and how the storage engine lays out the records.
 type Load struct {
-	Rate      float64 // record reads and writes per second together
-	ReadShare float64 // of Rate, 0 to 1
-	Record    int     // bytes of a record on the device
-	Block     int     // bytes of a write block, at most 8 MiB
-	LowWater  float64 // share of live bytes below which a block is defragmented, 0 to below 1
-	Align     int     // unit of reads: the device's block size
+	Rate      float64 // record reads plus writes per second
+	ReadShare float64 // fraction of Rate that is reads, 0 to 1
+	Record    int     // size of a record on the device, in bytes
+	Block     int     // size of a write block in bytes, at most 8 MiB
+	LowWater  float64 // fraction of live bytes below which a block is defragmented, 0 to below 0.95
+	Align     int     // the device's block size; reads are multiples of it
 }
 
-// One unit of ACT ("1x"): 2,000 reads and 1,000 writes of 1.5 KiB a second on
-// a device, defragmented at 50 %.
+// These define ACT's unit of load ("1x"): 2,000 reads and 1,000 writes of 1.5 KiB per second per device, with
+// defragmentation at 50 %.
 const (
 	ACTRate      = 3000.0
 	ACTReadShare = 2.0 / 3
@@ -52,7 +52,7 @@ const (
 	ACTLowWater  = 0.5
 )
 
-// Validate reports the first thing that makes no load.
+// Validate returns an error for the first invalid field of l.
 func (l *Load) Validate() error {
 	switch {
 	case !(l.Rate > 0) || l.Rate > 10e6:
@@ -69,13 +69,12 @@ func (l *Load) Validate() error {
 	return nil
 }
 
-// ReadSize is the size of a small read: the record's, in whole units.
+// ReadSize returns the size of a small read: the record size, rounded up to a multiple of Align.
 func (l *Load) ReadSize() int { return (l.Record + l.Align - 1) / l.Align * l.Align }
 
-// Rates returns the requests per second of each of Kinds. A block holds whole
-// records of 16-byte units; 1/(1 - low-water mark) blocks are written for each
-// block of records, because what a defragmented block still holds is written
-// again, and as many are read.
+// Rates returns the requests per second for each of Kinds. A block holds whole records, each padded to a
+// multiple of 16 bytes. Defragmentation rewrites a block's live records, so each block of new records causes
+// 1/(1 - LowWater) block writes, and as many block reads.
 func (l *Load) Rates() [3]float64 {
 	stored := (l.Record + 15) / 16 * 16
 	perBlock := max(l.Block/stored, 1)
@@ -83,28 +82,28 @@ func (l *Load) Rates() [3]float64 {
 	return [3]float64{l.Rate * l.ReadShare, blocks, blocks}
 }
 
-// X is the load in units of ACT, which says something only for ACT's mix.
+// X returns the load as a multiple of ACT's "1x". The result is meaningful only for ACT's workload mix.
 func (l *Load) X() float64 { return l.Rate / ACTRate }
 
-// Limit is a share of small reads that may take longer than a time, in every
-// slice.
+// Limit is a latency requirement: in every slice, the fraction of small reads that take longer than Over must
+// be below Share.
 type Limit struct {
 	Over  time.Duration
 	Share float64
 }
 
-// ACTLimits are those of ACT: in every slice fewer than 5 % above 1 ms, 1 %
-// above 8 ms, 0.1 % above 64 ms.
+// ACTLimits returns ACT's limits: in every slice, fewer than 5 % of reads exceed 1 ms, fewer than 1 % exceed
+// 8 ms, and fewer than 0.1 % exceed 64 ms.
 func ACTLimits() []Limit {
 	return []Limit{{time.Millisecond, 0.05}, {8 * time.Millisecond, 0.01}, {64 * time.Millisecond, 0.001}}
 }
 
-// String prints the limit as ParseLimit reads it.
+// String formats the limit in the syntax of ParseLimit.
 func (l Limit) String() string {
 	return strconv.FormatFloat(100*l.Share, 'g', 6, 64) + "%>" + l.Over.String()
 }
 
-// ParseLimit reads "5%>1ms": fewer than 5 % above 1 ms.
+// ParseLimit parses a limit such as "5%>1ms", which means that fewer than 5 % of reads exceed 1 ms.
 func ParseLimit(text string) (Limit, error) {
 	percent, over, ok := strings.Cut(strings.ReplaceAll(text, " ", ""), "%>")
 	v, err := units.ParseNumber(percent)

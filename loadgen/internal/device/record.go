@@ -14,30 +14,30 @@ import (
 	"headroom/loadgen/result"
 )
 
-// Second is a second of a run, for a run folder. The histograms are valid
-// during the call.
+// Second holds the results of one second of a run, to be written to the run folder. Its histograms are valid
+// only during the call of Config.Second.
 type Second struct {
-	T        int // from the start of the measured phase
+	T        int // seconds since the start of the measured phase
 	From, To time.Time
 	Kinds    [3]SecondOf
 }
 
-// SecondOf is one kind of request in a second.
+// SecondOf holds one second's results for one request type.
 type SecondOf struct {
 	Offered, OK, Failed         int64
 	Response, Service, Lateness *hdr.Histogram
 }
 
-// Slice is a stretch of the measured phase. The worst one decides.
+// Slice holds the results of one interval of the measured phase. A run passes only if its worst slice does.
 type Slice struct {
 	TSec    int        `json:"t_s"`
 	Seconds int        `json:"seconds"`
 	Kinds   [3]SliceOf `json:"kinds"`
-	Over    []float64  `json:"over"` // share of small reads beyond each limit
+	Over    []float64  `json:"over"` // fraction of small reads that exceeded each limit
 	Passed  bool       `json:"passed"`
 }
 
-// SliceOf is one kind of request in a slice.
+// SliceOf holds one slice's results for one request type.
 type SliceOf struct {
 	Kind   string             `json:"kind"`
 	Count  int64              `json:"count"`
@@ -45,30 +45,29 @@ type SliceOf struct {
 	P      result.Percentiles `json:"response_us"`
 }
 
-// Report is what a run found.
+// Report holds the results of a run.
 type Report struct {
 	Clock      pace.Clock
 	From       time.Duration // start of the measured phase
 	Seconds    int
 	Operations map[string]result.Operation
-	All        result.Operation // the kinds together
+	All        result.Operation // all request types combined
 	Offered    [3]int64
 	Slices     []Slice
-	Worst      int    // of Slices, -1 without any
-	Passed     bool   // every slice within every limit, and nothing fell behind
-	Why        string // why not
-	Stopped    bool   // ended before its duration
-	// LateSelf says that the generator itself was late: its lateness p99 is
-	// above 50 us and a tenth of the reads' p99, so that a failure may be its
-	// own.
+	Worst      int    // index into Slices; -1 if there are none
+	Passed     bool   // the run completed, every slice met every limit, and no request failed
+	Why        string // the reason if Passed is false
+	Stopped    bool   // the run ended early
+	// LateSelf reports that the generator itself may have caused a failure: the p99 of its scheduling lag
+	// exceeds both 50 us and a tenth of the p99 read latency.
 	LateSelf   bool
 	FirstError error
 }
 
-// lateFloor is the lateness that a good timer has anyway.
+// lateFloor is the scheduling lag that even a good timer has.
 const lateFloor = 50 * time.Microsecond
 
-// counts is one kind over some time.
+// counts holds the statistics of one request type over an interval.
 type counts struct {
 	offered, ok, failed         int64
 	over                        []int64
@@ -108,17 +107,17 @@ func (c *counts) reset() {
 	c.lateness.Reset()
 }
 
-// recorder gathers what the workers see, second by second.
+// recorder collects the workers' results, second by second.
 type recorder struct {
 	cfg   *Config
 	clock pace.Clock
-	over  atomic.Bool // the run has ended: what is still queued is dropped
+	over  atomic.Bool // the run has ended, so workers drop queued requests
 
 	mu    sync.Mutex // guards all below
 	now   [3]counts
 	first error
 
-	// The goroutine of tick owns these.
+	// Only the goroutine that calls tick uses these fields.
 	slice, total [3]counts
 	slices       []Slice
 	seconds      int
@@ -160,13 +159,12 @@ func (r *recorder) record(kind int, intended, sent, done, late time.Duration, er
 	keep(c.service, done-sent)
 }
 
-// keep records d; beyond what a histogram holds counts as that.
+// keep records d in h, clamped to the histogram's range.
 func keep(h *hdr.Histogram, d time.Duration) {
 	_ = h.RecordValue(int64(min(max(d, 0), result.MaxLatency))) // clamped: cannot fail
 }
 
-// tick closes the measured seconds one after the other, all but the last, and
-// returns at the end of the run.
+// tick records each measured second as it ends, except for the last one. It returns at the end of the run.
 func (r *recorder) tick(ctx context.Context) {
 	spare := [3]counts{}
 	for k := range spare {
@@ -195,10 +193,10 @@ func (r *recorder) tick(ctx context.Context) {
 	}
 }
 
-// last files the last second, when the workers have ended.
+// last records the final second. The workers must have exited.
 func (r *recorder) last() { r.second(r.cfg.Warmup+r.cfg.Duration-time.Second, &r.now) }
 
-// second files a second that has ended.
+// second passes a completed second to cfg.Second and adds it to the current slice.
 func (r *recorder) second(from time.Duration, got *[3]counts) {
 	s := Second{T: r.seconds, From: r.clock.Wall(from), To: r.clock.Wall(from + time.Second)}
 	for k := range got {
@@ -215,13 +213,13 @@ func (r *recorder) second(from time.Duration, got *[3]counts) {
 	}
 }
 
-// closeSlice judges the slice that has ended.
+// closeSlice ends the current slice and checks it against the limits.
 func (r *recorder) closeSlice() {
 	began := 0
 	if n := len(r.slices); n > 0 {
 		began = r.slices[n-1].TSec + r.slices[n-1].Seconds
 	}
-	// A slice in which no read ended has not passed: all of them wait.
+	// A slice in which no read completed fails, because all its reads are stalled.
 	s := Slice{TSec: began, Seconds: r.seconds - began, Over: []float64{}, Passed: r.slice[0].offered > 0 || r.cfg.Load.ReadShare == 0}
 	for k := range kinds {
 		c := &r.slice[k]
@@ -239,11 +237,11 @@ func (r *recorder) closeSlice() {
 	}
 }
 
-// report judges the run. cause is why its context ended early, or nil.
+// report evaluates the run. cause is the reason why its context ended early, or nil.
 func (r *recorder) report(cause error) *Report {
 	if len(r.slices) == 0 && r.seconds > 0 ||
 		r.seconds > 0 && r.slices[len(r.slices)-1].TSec+r.slices[len(r.slices)-1].Seconds < r.seconds {
-		r.closeSlice() // a last one, shorter
+		r.closeSlice() // the final, shorter slice
 	}
 	rep := &Report{Clock: r.clock, From: r.cfg.Warmup, Seconds: r.seconds, Operations: map[string]result.Operation{}, Slices: r.slices,
 		Worst: -1, Passed: r.seconds > 0, Stopped: cause != nil, FirstError: r.first}
@@ -283,14 +281,15 @@ func (r *recorder) report(cause error) *Report {
 	return rep
 }
 
-// burden is how near a slice comes to its limits: 1 is at one of them.
+// burden returns a score by which slices are ranked: the highest ratio of slow reads to those that a limit
+// allows. At 1, the slice has reached a limit.
 func (r *recorder) burden(s *Slice) float64 {
 	b := 0.0
 	for i, l := range r.cfg.Limits {
 		b = max(b, s.Over[i]/l.Share)
 	}
 	if p := s.Kinds[0].P.P99; p != nil && b == 0 {
-		b = *p * 1e-12 // nothing beyond a limit: the slower p99
+		b = *p * 1e-12 // no read exceeded a limit, so rank by p99
 	}
 	return b
 }

@@ -18,27 +18,26 @@ import (
 )
 
 const (
-	// readers and movers are how many small reads, and how many requests for
-	// blocks of each kind, are at the device at most. Beyond them requests
-	// wait in order, and their wait counts.
+	// readers is the maximum number of small reads in flight, and movers the maximum for each type of block
+	// request. Further requests wait in a FIFO queue, and the wait counts toward their latency.
 	readers = 128
 	movers  = 16
-	// queueMax is how many requests wait before a dispatcher waits as well;
-	// the intended starts go on.
+	// queueMax is the number of queued requests at which a dispatcher blocks. Blocking does not shift the
+	// intended start times.
 	queueMax = 4096
-	// lagMax is how far a stream may fall behind before the device has failed
-	// the rate and the run ends (ACT's max-lag).
+	// lagMax is how far a stream may fall behind its schedule (ACT's max-lag). Beyond it, the device has
+	// failed to sustain the rate and the run ends.
 	lagMax = 10 * time.Second
 )
 
 // errLag ends a run whose device fell lagMax behind.
 var errLag = fmt.Errorf("the device fell %v behind the load", lagMax)
 
-// Config of a run.
+// Config configures a run.
 type Config struct {
-	Device   disk.Device // filled with data before
+	Device   disk.Device // must already be filled with data
 	Load     Load
-	Warmup   time.Duration // driven and not counted
+	Warmup   time.Duration // time under load before measurement starts
 	Duration time.Duration
 	Slice    time.Duration // a whole number of seconds
 	Limits   []Limit
@@ -47,9 +46,9 @@ type Config struct {
 	Second func(Second)
 }
 
-// Run drives the device and returns what it did. It blocks for Warmup and
-// Duration, or until ctx ends or the device falls too far behind; what was
-// measured until then is returned. The error says what could not be started.
+// Run applies the load to the device and returns the results. It blocks for Warmup plus Duration. If ctx ends
+// or the device falls too far behind, it returns early with the results so far. It returns an error only if
+// the run cannot start.
 func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if err := cfg.Load.Validate(); err != nil {
 		return nil, err
@@ -80,8 +79,8 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	}
 	r.tick(ctx)
 	cause := context.Cause(ctx)
-	// What is still at the device counts: a device that hangs at the end of
-	// the run must not look quick. A dead one is given up.
+	// Wait for outstanding requests and count them, so that a device that hangs at the end of the run does
+	// not look fast. Requests that are still queued after lagMax are dropped.
 	limit := time.AfterFunc(lagMax, func() { r.over.Store(true) })
 	defer limit.Stop()
 	if cause != nil {
@@ -94,8 +93,8 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	return r.report(cause), nil
 }
 
-// stream is one kind of request: a dispatcher that keeps the intended starts,
-// and workers that carry them out.
+// stream generates one type of request. Its dispatcher queues each request at the intended start time, and
+// its workers execute the requests.
 type stream struct {
 	cfg    *Config
 	kind   int
@@ -106,11 +105,11 @@ type stream struct {
 	busy   atomic.Int64
 }
 
-// request is one arrival; late is how late the dispatcher was for it.
+// request is one scheduled I/O. late is the dispatcher's scheduling lag for it.
 type request struct {
 	intended time.Duration
 	late     time.Duration
-	waits    bool // all workers were busy: what follows is the device's matter
+	waits    bool // all workers were busy, so any further delay is attributed to the device
 }
 
 func (s *stream) workers() int {
@@ -120,11 +119,11 @@ func (s *stream) workers() int {
 	return movers
 }
 
-// dispatch hands out the arrivals of a Poisson process until ctx ends.
+// dispatch queues requests with Poisson arrivals until the run or ctx ends.
 func (s *stream) dispatch(ctx context.Context, alarm *timer.Timer, rate float64) {
 	defer close(s.queue)
 	defer alarm.Close()
-	stop := context.AfterFunc(ctx, func() { _ = alarm.Arm(0) }) // it wakes Wait; a closed one needs none
+	stop := context.AfterFunc(ctx, func() { _ = alarm.Arm(0) }) // wakes Wait; a closed timer needs no wakeup
 	defer stop()
 	arrivals := pace.NewPoisson(pace.Steady(units.Rate(rate)), 1, rand.New(rand.NewPCG(s.cfg.Seed, uint64(s.kind))))
 	end := s.cfg.Warmup + s.cfg.Duration
@@ -150,8 +149,7 @@ func (s *stream) dispatch(ctx context.Context, alarm *timer.Timer, rate float64)
 	}
 }
 
-// work carries out requests until the dispatcher has ended and the queue is
-// empty or the run is over.
+// work executes requests until the queue is closed and empty. Once the run is over, it discards them instead.
 func (s *stream) work(id uint64) {
 	l, d := &s.cfg.Load, s.cfg.Device
 	rng := rand.New(rand.NewPCG(s.cfg.Seed+1, uint64(s.kind)<<32|id))
@@ -161,7 +159,7 @@ func (s *stream) work(id uint64) {
 	}
 	buf := disk.Aligned(size)
 	for i := range buf {
-		buf[i] = byte(rng.Uint32()) // incompressible, so that no drive makes it less
+		buf[i] = byte(rng.Uint32()) // incompressible, so that a compressing drive gains nothing
 	}
 	places := d.Size() / int64(size)
 	for r := range s.queue {
@@ -178,8 +176,8 @@ func (s *stream) work(id uint64) {
 		}
 		done := s.clock.Now()
 		s.busy.Add(-1)
-		// Between dispatch and start the generator is late only if a worker
-		// was free: otherwise the request waited for the device.
+		// The time from dispatch to start counts as scheduling lag only if a worker was free. Otherwise the
+		// request was waiting for the device.
 		late := r.late
 		if !r.waits {
 			late = sent - r.intended
@@ -191,12 +189,12 @@ func (s *stream) work(id uint64) {
 	}
 }
 
-// schedulers is GOMAXPROCS of a process that drives a device directly. A read that blocks occupies
-// its scheduler, so there must be more schedulers than cores.
+// schedulers is the minimum GOMAXPROCS for a process that drives a device directly. A blocking read occupies
+// its scheduler (a runtime P), so there must be more schedulers than cores.
 const schedulers = 32
 
-// RaiseSchedulers prepares this process for driving a device, unless the environment sets
-// GOMAXPROCS. It returns a function that undoes the change.
+// RaiseSchedulers raises GOMAXPROCS for driving a device, unless the environment sets it. It returns a
+// function that undoes the change.
 func RaiseSchedulers() (restore func()) {
 	if os.Getenv("GOMAXPROCS") != "" {
 		return func() {}

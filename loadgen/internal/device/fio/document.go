@@ -10,20 +10,21 @@ import (
 	"strings"
 )
 
-// document is the part of fio's JSON output that is used. A figure that may be
-// missing is a pointer.
+// document is the subset of fio's JSON output that this package uses. A field is a pointer if its absence
+// matters.
 type document struct {
 	Version string  `json:"fio version"`
 	Global  options `json:"global options"`
 	Jobs    []job   `json:"jobs"`
-	Clients []job   `json:"client_stats"` // in place of jobs with --client
+	Clients []job   `json:"client_stats"` // replaces Jobs when fio runs with --client
 }
 
-// options are those of a job file; wrappers of fio write some as numbers.
+// options holds the options of a job file. The values are untyped because wrappers of fio write some as
+// numbers.
 type options map[string]any
 
-// number reads what other programs make of fio's numbers, too: text, and null
-// for one that is none.
+// number is a JSON number. It also accepts the forms that other programs convert fio's numbers to: a quoted
+// string, or null for NaN and infinity.
 type number float64
 
 func (n *number) UnmarshalJSON(text []byte) error {
@@ -42,27 +43,27 @@ func (n *number) UnmarshalJSON(text []byte) error {
 type job struct {
 	Name    string            `json:"jobname"`
 	Group   *number           `json:"groupid"`
-	Start   number            `json:"job_start"`   // ms; from 3.37 on
+	Start   number            `json:"job_start"`   // ms; since fio 3.37
 	Runtime number            `json:"job_runtime"` // ms
 	Error   number            `json:"error"`
-	Failed  number            `json:"total_err"`   // with continue_on_error
-	First   number            `json:"first_error"` // of them
+	Failed  number            `json:"total_err"`   // number of failed requests, with continue_on_error
+	First   number            `json:"first_error"` // errno of the first failed request
 	Options options           `json:"job options"`
 	Read    side              `json:"read"`
 	Write   side              `json:"write"`
 	Trim    side              `json:"trim"`
-	Mixed   side              `json:"mixed"` // all three as one, with unified_rw_reporting
+	Mixed   side              `json:"mixed"` // reads, writes and trims combined, with unified_rw_reporting
 	Sync    side              `json:"sync"`
-	Levels  map[string]number `json:"iodepth_level"` // percent of requests by how many were in flight
+	Levels  map[string]number `json:"iodepth_level"` // percentage of requests at each queue depth
 }
 
-// side is one direction of a job. Times are in microseconds up to fio 2.21 and
-// in nanoseconds from 2.99 on, under names of their own.
+// side holds a job's results for one I/O direction. Latencies are in microseconds up to fio 2.21, and in
+// nanoseconds, under different keys, since 2.99.
 type side struct {
 	Bytes     number  `json:"io_bytes"`  // KiB in versions without io_kbytes
-	KBytes    *number `json:"io_kbytes"` // from 2.21 on
+	KBytes    *number `json:"io_kbytes"` // since fio 2.21
 	BW        number  `json:"bw"`        // KiB/s
-	BWBytes   *number `json:"bw_bytes"`  // from 3.5 on
+	BWBytes   *number `json:"bw_bytes"`  // since fio 3.5
 	IOPS      number  `json:"iops"`
 	Runtime   number  `json:"runtime"` // ms
 	Total     number  `json:"total_ios"`
@@ -80,8 +81,8 @@ type times struct {
 	Bins        map[string]number `json:"bins"`
 }
 
-// group names the jobs that fio started together. Without a number, those are
-// the processes of one job.
+// group returns an identifier that is shared by the jobs that fio started together. If the output has no
+// group ID, the processes of one job form a group.
 func (j *job) group() string {
 	if j.Group == nil {
 		return j.Name
@@ -89,7 +90,7 @@ func (j *job) group() string {
 	return fmt.Sprint(*j.Group)
 }
 
-// option returns a job's option, or the one of all jobs.
+// option returns the value of a job's option, falling back to the global options.
 func (d *document) option(j *job, name string) string {
 	for _, o := range []options{j.Options, d.Global} {
 		if v, ok := o[name]; ok && v != nil {
@@ -107,8 +108,8 @@ func (d *document) number(j *job, name string, byDefault int64) int64 {
 	return n
 }
 
-// depth is how many requests a process kept in flight. An engine without
-// asynchronous requests has one, whatever iodepth says.
+// depth returns the number of requests that one process kept in flight. A synchronous I/O engine has a depth
+// of 1, regardless of iodepth.
 func (d *document) depth(j *job) int64 {
 	if j.Levels["1"] >= 99 {
 		return 1
@@ -116,8 +117,8 @@ func (d *document) depth(j *job) int64 {
 	return d.number(j, "iodepth", 1)
 }
 
-// sides returns the directions of a job. Reads and writes that fio reported as
-// one are told apart only if the job had no more than one of them.
+// sides returns a job's results by I/O direction. If fio reported the directions combined, sides fails unless
+// the job only read or only wrote.
 func (j *job) sides(d *document) (map[string]*side, error) {
 	out := map[string]*side{Read: &j.Read, Write: &j.Write, Trim: &j.Trim}
 	if !j.Mixed.active() || j.Read.active() || j.Write.active() || j.Trim.active() {
@@ -134,7 +135,7 @@ func (j *job) sides(d *document) (map[string]*side, error) {
 	return out, nil
 }
 
-// bytes is what was moved.
+// bytes returns the number of bytes transferred.
 func (s *side) bytes() float64 {
 	if s.KBytes == nil {
 		return float64(s.Bytes) * 1024
@@ -162,8 +163,9 @@ func (s *side) rates() (iops, bandwidth float64, err error) {
 	return iops, bandwidth, nil
 }
 
-// size is what a request moved. The option says it when the figures agree,
-// else it is their mean over several sizes.
+// size returns the request size in bytes, given the result of blockSize. It returns option if the measured
+// mean is within 2 % of it. Otherwise it returns the mean, and mixed reports whether the requests had several
+// sizes.
 func (s *side) size(option int64) (size int64, mixed bool) {
 	mean := 0.0
 	if iops, bw, err := s.rates(); s.Total > 0 && s.Bytes > 0 {
@@ -181,9 +183,9 @@ func (s *side) size(option int64) (size int64, mixed bool) {
 	return int64(min(mean, 1<<40)), option != 0
 }
 
-// blockSize reads the option bs for a direction: "4k", or "4k,64k" for reads
-// and the others. It returns zero when no option says, and -1 for several
-// sizes.
+// blockSize parses the bs option for one I/O direction. The option is either one size, "4k", or separate
+// sizes for reads and the other directions, "4k,64k". blockSize returns zero if the option is not set, and -1
+// if the job uses several sizes.
 func (d *document) blockSize(j *job, op string) int64 {
 	if d.option(j, "bssplit")+d.option(j, "bsrange")+d.option(j, "blocksize_range") != "" {
 		return -1

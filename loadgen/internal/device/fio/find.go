@@ -11,9 +11,9 @@ import (
 	"slices"
 )
 
-// Limits on the search for documents: on how many braces before the mark of one
-// are tried, and on how often the text is read in all. fio's own output needs
-// one of each.
+// These limit the search for documents. tries is how many opening braces before a mark are tried as the start
+// of its document. effort bounds the total bytes parsed, as a multiple of the text's length. Unmodified fio
+// output needs 1 of each.
 const (
 	tries  = 1000
 	effort = 8
@@ -21,7 +21,7 @@ const (
 
 var (
 	mark = []byte(`"fio version"`)
-	// Old versions print C's names for a division by zero, and Python its own.
+	// Old versions of fio print nan or inf after a division by zero, and Python prints NaN or Infinity.
 	notNumber = regexp.MustCompile(`(:\s*)-?(nan|inf|NaN|Infinity)\b`)
 )
 
@@ -29,17 +29,16 @@ func has(text []byte, words ...string) bool {
 	return slices.ContainsFunc(words, func(w string) bool { return bytes.Contains(text, []byte(w)) })
 }
 
-// finder looks for documents of fio among other text.
+// finder searches text for fio's JSON documents, skipping anything else.
 type finder struct {
 	text   []byte
 	last   *document
-	others int // runs before the last
-	cut    int // line of a document without an end
-	left   int // bytes that may be read yet
+	others int // number of runs before the last one
+	cut    int // line on which a truncated document starts; zero if there is none
+	left   int // remaining budget of bytes to parse
 }
 
-// find returns the last whole document of fio in the text, and notes on the
-// others.
+// find returns the last complete fio document in text, and notes about the documents that it ignored.
 func find(text []byte) (*document, []string, error) {
 	f := finder{text: text, left: effort * len(text)}
 	if has(text, ": nan", ": -nan", ": inf", ": -inf", "NaN", "Infinity") {
@@ -69,9 +68,9 @@ func find(text []byte) (*document, []string, error) {
 	return f.last, notes, nil
 }
 
-// around reads the document whose mark is at m, and returns where it ends. fio
-// writes the mark first; other programs sort the keys, so that the document may
-// begin at any brace from the given one on.
+// around parses the document whose mark is at offset m, and returns the offset of its end. fio writes the
+// mark as the first key, but other programs sort the keys, so the document may start at any opening brace
+// between from and m.
 func (f *finder) around(from, m int) (end int, err error) {
 	if head := bytes.TrimRight(f.text[from:m], " \t\r\n"); bytes.HasSuffix(head, []byte("{")) {
 		from += len(head) - 1
@@ -110,8 +109,7 @@ func (f *finder) around(from, m int) (end int, err error) {
 
 func (f *finder) line(at int) int { return 1 + bytes.Count(f.text[:at], []byte("\n")) }
 
-// decode reads the JSON object at the beginning of the text and returns how
-// many bytes it looked at.
+// decode parses the JSON object at the start of text. It also returns the number of bytes that it examined.
 func decode(text []byte) (*document, int, error) {
 	d := &document{}
 	dec := json.NewDecoder(bytes.NewReader(text))
@@ -121,7 +119,7 @@ func decode(text []byte) (*document, int, error) {
 	switch {
 	case errors.As(err, &syntax):
 		return nil, int(syntax.Offset), err
-	case errors.As(err, &kind): // valid JSON; fio's only if it says so
+	case errors.As(err, &kind): // valid JSON, which is an error only if it has a fio version
 		if d.Version == "" {
 			return d, int(dec.InputOffset()), nil
 		}
@@ -132,7 +130,7 @@ func decode(text []byte) (*document, int, error) {
 	return d, int(dec.InputOffset()), nil
 }
 
-// missing says why the text has no document.
+// missing returns an error that explains why text contains no document.
 func missing(text []byte, cut int) error {
 	const do = "run fio with --output-format=json+ --output=FILE and import FILE"
 	switch {
@@ -148,7 +146,7 @@ func missing(text []byte, cut int) error {
 	return errors.New("there is no JSON output of fio in it (an object with \"fio version\"): " + do)
 }
 
-// sameRun says whether two documents are states of the same jobs.
+// sameRun reports whether two documents are snapshots of the same jobs.
 func (d *document) sameRun(other *document) bool {
 	same := reflect.DeepEqual(d.Global, other.Global) && len(d.Jobs) == len(other.Jobs) && len(d.Clients) == len(other.Clients)
 	for i := range d.Jobs {

@@ -23,30 +23,29 @@ import (
 	"headroom/workloads/units"
 )
 
-// Run is what one run of fio measured.
+// Run holds the results of one run of fio.
 type Run struct {
 	Version string
 	// Rows are sorted by Group, Op and Size.
 	Rows []Row
-	// Notes are sentences about what a reader of the figures must know.
+	// Notes are caveats about the results, as sentences for the user.
 	Notes []string
 }
 
-// Row is what jobs that ran at the same time measured of one kind of request
-// at one size.
+// Row holds the combined results of concurrent jobs for one request type and size.
 type Row struct {
-	Group     int    // rows of one group ran at the same time, those of others before or after
+	Group     int    // rows of the same group ran concurrently; different groups ran in sequence
 	Op        string // Read, Write, Trim or Sync
-	Size      int64  // bytes of a request, zero for Sync
+	Size      int64  // request size in bytes; zero for Sync
 	Mixed     bool   // the requests had several sizes, and Size is their mean
-	Jobs      int    // processes that made them
-	Depth     int64  // requests in flight, of all jobs together
+	Jobs      int    // number of processes that issued the requests
+	Depth     int64  // requests in flight, summed over the jobs
 	Rate      float64
 	Bandwidth float64 // bytes per second
 	Latency   Latency
 }
 
-// Names of the kinds of requests.
+// Request types, the values of Row.Op.
 const (
 	Read  = "read"
 	Write = "write"
@@ -54,20 +53,20 @@ const (
 	Sync  = "sync"
 )
 
-// Few requests support no percentile of interest: one of 100 is beyond p99.
+// Few is the minimum number of requests for useful percentiles: with 100 requests, one lies above p99.
 const Few = 100
 
 // maxJobs bounds the processes of one run; fio itself starts at most 4096.
 const maxJobs = 4096
 
-// run collects the parts of a Run while its jobs are read.
+// run accumulates a Run while its jobs are parsed.
 type run struct {
 	Run
 	parts map[key][]part
 	depth map[key]int64
 }
 
-// key names the row that a part belongs to.
+// key identifies the row that a part belongs to.
 type key struct {
 	group int
 	op    string
@@ -75,9 +74,8 @@ type key struct {
 	mixed bool
 }
 
-// Parse reads fio's output, which may stand among other text. If the text
-// holds several documents, such as those of --status-interval, the last
-// counts.
+// Parse parses fio's output, which may be surrounded by other text. If text contains several documents, as
+// with --status-interval, Parse uses the last one.
 func Parse(text []byte) (*Run, error) {
 	d, notes, err := find(text)
 	if err != nil {
@@ -101,8 +99,8 @@ func Parse(text []byte) (*Run, error) {
 	return &r.Run, nil
 }
 
-// jobs returns the jobs whose figures count: in client mode fio repeats the
-// sum of all clients as one more job.
+// jobs returns the jobs to include in the results. It omits the extra job in which fio, in client mode,
+// reports the sum of all clients.
 func (d *document) jobs() ([]job, error) {
 	jobs := d.Jobs
 	if len(jobs) == 0 {
@@ -122,8 +120,8 @@ func (d *document) jobs() ([]job, error) {
 	return jobs, nil
 }
 
-// phases numbers what ran at the same time: jobs whose starts lie in the first
-// half of the run of the first of them.
+// phases returns a phase number for each job; jobs that ran concurrently have the same number. A job belongs
+// to a phase if the first half of its runtime overlaps that of the phase's first job.
 func phases(d *document, jobs []job) []int {
 	if slices.ContainsFunc(jobs, func(j job) bool { return j.Start == 0 }) {
 		return groups(d, jobs)
@@ -141,9 +139,9 @@ func phases(d *document, jobs []job) []int {
 	return out
 }
 
-// groups stands in for phases when fio does not tell the starts. fio counts a
-// new group for each job that waits for the ones before it (stonewall);
-// wait_for and startdelay make a job wait inside its group.
+// groups is the fallback for phases when fio reports no start times. fio starts a new group at each job that
+// waits for the previous ones (stonewall). A job with wait_for or startdelay waits within its group, so those
+// options also separate phases.
 func groups(d *document, jobs []job) []int {
 	var seen []string
 	out := make([]int, len(jobs))
@@ -158,8 +156,8 @@ func groups(d *document, jobs []job) []int {
 	return out
 }
 
-// processes is how many processes an entry stands for: all of numjobs when it
-// is the only one of its group, as with group_reporting, else one.
+// processes returns the number of processes that jobs[i] represents. That is numjobs if the entry is the only
+// one in its group, as with group_reporting, and otherwise 1.
 func processes(d *document, jobs []job, i int) int {
 	entries := 0
 	for k := range jobs {
@@ -173,7 +171,7 @@ func processes(d *document, jobs []job, i int) int {
 	return int(d.number(&jobs[i], "numjobs", 1))
 }
 
-// job takes in one entry of the document.
+// job adds the results of one job entry to r.
 func (r *run) job(d *document, j *job, group, procs int) error {
 	if j.Failed > 0 {
 		r.note("%v requests of job %q failed (%v) and are not included in the results", j.Failed, j.Name, syscall.Errno(j.First))
@@ -220,7 +218,7 @@ func (r *run) note(format string, args ...any) {
 	}
 }
 
-// rows sums the parts of jobs that did the same at the same time.
+// rows builds r.Rows by summing the parts of concurrent jobs with the same request type and size.
 func (r *run) rows() {
 	keys := slices.SortedFunc(maps.Keys(r.parts), func(a, b key) int {
 		return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(order(a.op), order(b.op)), cmp.Compare(a.size, b.size))
@@ -250,8 +248,7 @@ func (r *run) rows() {
 
 func order(op string) int { return slices.Index([]string{Read, Write, Trim, Sync}, op) }
 
-// nanoseconds converts a latency of fio, which may be any number, to a
-// duration.
+// nanoseconds converts a latency from fio's output to a duration, clamping values that are out of range.
 func nanoseconds(ns float64) time.Duration {
 	return time.Duration(min(max(ns, 0), math.MaxInt64/2))
 }

@@ -11,55 +11,55 @@ import (
 	"time"
 )
 
-// Latency is how long requests took.
+// Latency is a distribution of request latencies.
 type Latency struct {
 	// Of is Completion or Total, and empty when fio recorded no latencies.
 	Of             string
 	Min, Max, Mean time.Duration
-	Count          float64 // requests
-	// Quantiles ascend. A quantile with less than one request beyond it is left
-	// out. There are none when fio recorded no percentiles.
+	Count          float64 // number of requests
+	// Quantiles are in ascending order. A quantile with less than one request above it is omitted. The list
+	// is empty if fio recorded no percentiles.
 	Quantiles []Quantile
-	// Bins count requests by time, ascending, when fio printed them (json+)
-	// for every job.
+	// Bins is the latency histogram, in ascending order. It is nil unless fio printed one (json+) for every
+	// job.
 	Bins []Bin
 }
 
-// What a latency is measured from.
+// Kinds of latency, the values of Latency.Of.
 const (
-	Completion = "completion" // from the submission to the completion
-	Total      = "total"      // from before the submission to the completion
+	Completion = "completion" // from submission to completion (fio's clat)
+	Total      = "total"      // also includes the time to submit (fio's lat)
 )
 
-// Quantile says that a share Q of the requests took at most Low to High. The
-// two differ when the percentiles of several jobs are all that is known: that
-// of their sum lies between the lowest and the highest.
+// Quantile states that the Q-quantile of the latency lies between Low and High. The two differ if only
+// per-job percentiles are known: the combined percentile then lies between the lowest and the highest of
+// them.
 type Quantile struct {
 	Q         float64
 	Low, High time.Duration
 }
 
-// Exact says that the quantile is known.
+// Exact reports whether the quantile is a single value rather than a range.
 func (q Quantile) Exact() bool { return q.Low == q.High }
 
-// Bin is a number of requests that took about At.
+// Bin is a histogram bucket: Count requests had a latency of about At.
 type Bin struct {
 	At    time.Duration
 	Count float64
 }
 
-// standard are the percentiles that fio prints unless told otherwise.
+// standard lists the percentiles that fio prints by default.
 var standard = []float64{1, 5, 10, 20, 30, 40, 50, 60, 70, 80, 90, 95, 99, 99.5, 99.9, 99.95, 99.99}
 
-// part is what one job measured of one kind of request.
+// part holds one job's results for one request type.
 type part struct {
 	jobs             int
 	rate, bandwidth  float64
 	count            float64
-	completion, both *latencies // both: submission and completion
+	completion, both *latencies // both is the total latency: submission plus completion
 }
 
-// latencies are the times of one job, in nanoseconds.
+// latencies holds the latency statistics of one job, in nanoseconds.
 type latencies struct {
 	min, max, mean float64
 	percentiles    map[float64]float64
@@ -68,7 +68,7 @@ type latencies struct {
 
 func (l *latencies) known() bool { return l != nil && len(l.percentiles)+len(l.bins) > 0 }
 
-// part reads the figures of one direction of a job.
+// part extracts the rates and latencies of one I/O direction of a job.
 func (s *side) part() (p part, err error) {
 	if p.rate, p.bandwidth, err = s.rates(); err != nil {
 		return p, err
@@ -84,13 +84,14 @@ func (s *side) part() (p part, err error) {
 	return p, errors.Join(err, err2)
 }
 
-// flushes reads the section on fsync, which has a count and latencies only.
+// flushes extracts the results of the fsync section, which has only a count and latencies.
 func (s *side) flushes() (part, bool) {
 	l, err := s.Lat.read(1)
 	return part{count: float64(s.Total), completion: l}, err == nil && l.known() && s.Total > 0
 }
 
-// read converts to nanoseconds. It returns nil when nothing was recorded.
+// read validates t and converts it to nanoseconds, given the nanoseconds per unit. It returns nil if fio
+// recorded nothing.
 func (t *times) read(unit float64) (*latencies, error) {
 	if t == nil || t.Max == 0 {
 		return nil, nil
@@ -106,14 +107,14 @@ func (t *times) read(unit float64) (*latencies, error) {
 		percentiles: map[float64]float64{},
 		bins:        map[float64]float64{},
 	}
-	// A percentile is the middle of a bin that is 1/64 wide, and a whole
-	// number of units: it may lie that much outside of what was seen.
+	// fio reports a percentile as the midpoint of a bin with a relative width of 1/64, rounded to whole
+	// units. It may therefore lie that far outside the observed minimum and maximum.
 	inside := func(v float64) bool { return v >= least*0.98-1 && v <= most*1.02+1 }
 	for name, v := range t.Percentiles {
 		p, err := strconv.ParseFloat(name, 64)
 		switch {
 		case err != nil || p <= 0 || p >= 100:
-			continue // old versions fill the list with "0.00"
+			continue // old versions pad the list with "0.00"
 		case !inside(float64(v)):
 			return nil, fmt.Errorf("a p%g of %v among latencies of %v to %v is not a plausible measurement", p, v, t.Min, t.Max)
 		}
@@ -127,7 +128,7 @@ func (t *times) read(unit float64) (*latencies, error) {
 		last = l.percentiles[p]
 	}
 	if _, indexed := t.Bins["FIO_IO_U_PLAT_BITS"]; indexed {
-		return l, nil // up to 2.20 bins are named by their place, not by their time
+		return l, nil // up to fio 2.20, bins are keyed by index rather than by latency
 	}
 	for name, n := range t.Bins {
 		if n == 0 {
@@ -142,8 +143,8 @@ func (t *times) read(unit float64) (*latencies, error) {
 	return l, nil
 }
 
-// merge sums the latencies of jobs. Total latency serves when a job has no
-// percentiles of completion.
+// merge combines the latencies of several jobs. It falls back to total latency if a job has no percentiles of
+// completion latency.
 func merge(parts []part) Latency {
 	pick := func(f func(*part) *latencies) (list []*latencies, known bool) {
 		known = true
@@ -181,7 +182,7 @@ func merge(parts []part) Latency {
 	return out
 }
 
-// binned adds up the bins, or returns nil if a job has none.
+// binned sums the jobs' histograms. It returns nil if any job has none.
 func binned(list []*latencies) []Bin {
 	sum := map[float64]float64{}
 	for _, l := range list {
@@ -199,7 +200,8 @@ func binned(list []*latencies) []Bin {
 	return out
 }
 
-// exact computes percentiles as fio does: the first bin that reaches the share.
+// exact computes percentiles from a histogram as fio does: each is the first bin at which the cumulative
+// count reaches the percentile.
 func exact(bins []Bin, list []*latencies) []Quantile {
 	want := slices.Clone(standard)
 	for _, l := range list {
@@ -222,8 +224,8 @@ func exact(bins []Bin, list []*latencies) []Quantile {
 	return out
 }
 
-// between returns the percentiles that all jobs have, from the lowest of them
-// to the highest.
+// between returns the percentiles that every job reported, each as a range from the lowest job's value to the
+// highest.
 func between(list []*latencies) []Quantile {
 	var out []Quantile
 	for _, p := range slices.Sorted(maps.Keys(list[0].percentiles)) {
