@@ -67,7 +67,7 @@ type Target struct {
 	policy    *as.ClientPolicy
 	namespace string
 	set       target.KeySpace
-	workers   int                                                // the limit per lane, which the connection pool can serve
+	workers   int                                                // maximum workers per lane, sized to fit the connection pool
 	tables    func(context.Context) ([]map[string]string, error) // returns each node's namespace statistics
 	loadBatch int                                                // see LoadBatch
 
@@ -117,13 +117,14 @@ func Dial(ctx context.Context, cfg *target.Spec) (*Target, error) {
 	if !slices.ContainsFunc(c.GetNodes(), func(n *as.Node) bool { return !n.SupportsBatchAny() }) {
 		a.loadBatch = 256
 	}
-	a.connect = func() { _, _ = c.WarmUp(1) } // an error shows at the first operation
+	a.connect = func() { _, _ = c.WarmUp(1) } // the first operation reports any error
 	a.tables = func(ctx context.Context) ([]map[string]string, error) { return namespaceStats(ctx, c, namespace) }
 	return a, nil
 }
 
-// connect discovers the cluster. The client allows discovery only policy.Timeout,
-// which a distant cluster or a login can exceed. Each timeout doubles it, until ctx ends.
+// connect discovers the cluster. The client limits discovery to policy.Timeout, which a distant cluster or a
+// login can exceed. After each timeout, connect doubles policy.Timeout and retries, while ctx leaves enough
+// time.
 func connect(ctx context.Context, policy *as.ClientPolicy, hosts []*as.Host) (*as.Client, as.Error) {
 	deadline, _ := ctx.Deadline()
 	for {
@@ -136,7 +137,8 @@ func connect(ctx context.Context, policy *as.ClientPolicy, hosts []*as.Host) (*a
 	}
 }
 
-// prepare opens a connection to each node for a new worker, unless a closed lane has left some.
+// prepare opens a connection to each node for a new worker, unless the pool has spare ones from a closed
+// lane.
 func (a *Target) prepare() {
 	a.mu.Lock()
 	a.serving++
@@ -148,7 +150,7 @@ func (a *Target) prepare() {
 	}
 }
 
-// LoadBatch implements target.Batcher. Servers before 6.0 take no batches of writes.
+// LoadBatch implements target.Batcher. Servers before 6.0 do not support batch writes.
 func (a *Target) LoadBatch() int { return a.loadBatch }
 
 // Connections implements target.Connector. The client opens connections on demand, so the result is

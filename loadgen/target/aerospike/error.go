@@ -24,7 +24,7 @@ func outcomeOf(err as.Error) (target.Outcome, error) {
 	return target.Failed, wrapError(err)
 }
 
-// noConnectionCodes are the results of a client that found no connection.
+// noConnectionCodes are the result codes with which the client reports that it could not get a connection.
 var noConnectionCodes = []types.ResultCode{types.NO_AVAILABLE_CONNECTIONS_TO_NODE, types.INVALID_NODE_ERROR, types.SERVER_NOT_AVAILABLE}
 
 // neverSent reports whether the client timed out while it waited for a connection. The client marks
@@ -42,7 +42,7 @@ func neverSent(err error) bool {
 
 func wrapError(err error) error { return fmt.Errorf("aerospike: %w", rootCause(err)) }
 
-// refusals describes the results that a retry does not fix.
+// refusals maps the result codes of permanent errors to their explanations.
 var refusals = map[types.ResultCode]string{
 	types.INVALID_NAMESPACE:      "the cluster has no such namespace",
 	types.INVALID_USER:           "unknown user",

@@ -12,7 +12,7 @@ import (
 	"headroom/loadgen/target"
 )
 
-// recordOverhead bounds what a stored record takes beside its value and set name.
+// recordOverhead is an upper bound on the bytes of a stored record, excluding its value and set name.
 const recordOverhead = 48
 
 // Servers returns the addresses of the nodes that the client currently knows.
@@ -75,8 +75,8 @@ func (a *Target) Inspect(ctx context.Context) (target.Inspection, error) {
 	return inspect(tables, len(a.set.String())), nil
 }
 
-// inspect reads each node's namespace statistics, under the names of server 7 and
-// later or those of earlier servers.
+// inspect derives the record count and capacity limits from each node's namespace statistics. It accepts both
+// the statistic names of server 7 and later and those of earlier servers.
 func inspect(tables []map[string]string, setLen int) (in target.Inspection) {
 	for i, table := range tables {
 		s, limits := target.Statistics(table), len(in.Limits)
@@ -142,11 +142,11 @@ func namespaceStats(ctx context.Context, c *as.Client, namespace string) ([]map[
 	return list, nil
 }
 
-// SampleRequest names the records that Sample reads.
+// SampleRequest selects the records that Sample reads.
 type SampleRequest struct {
-	Set               string // empty: all sets
-	First, Partitions int    // a range of partitions
-	Limit             int    // records
+	Set               string // empty means all sets
+	First, Partitions int    // the first partition and the number of partitions
+	Limit             int    // maximum number of records
 }
 
 // SampledRecord describes a record without its contents.
@@ -160,10 +160,10 @@ type SampledRecord struct {
 // SampledBin describes a bin without its contents.
 type SampledBin struct {
 	NameBytes, ValueBytes int
-	Type                  string // as record.Kind names it, or "other"
+	Type                  string // the name of a record.Kind, or "other"
 }
 
-// Sample reads some records. After an error it returns those that it has read.
+// Sample scans the records that q selects. On error, it also returns the records that it has read.
 func (a *Target) Sample(ctx context.Context, q SampleRequest) (list []SampledRecord, err error) {
 	p := as.NewScanPolicy()
 	p.MaxRecords, p.MaxRetries = int64(q.Limit), 2
@@ -219,5 +219,5 @@ func describeValue(v any) (bytes int, kind string) {
 		}
 		return len(v.Data), "list"
 	}
-	return 0, "other" // a blob of another language, which the client drops
+	return 0, "other" // a blob serialized by another language's client, which the Go client drops
 }

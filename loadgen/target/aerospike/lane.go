@@ -203,7 +203,7 @@ func (l *lane) executeHash(op *target.Op, key *as.Key, r *target.Result) as.Erro
 	return s.PutBins(p, key, bins...)
 }
 
-// setBins fills in the result of a read. A record without a value or fields is not found.
+// setBins fills in the result of a read. A record with neither a value nor fields counts as not found.
 func setBins(r *target.Result, rec *as.Record) {
 	r.Outcome = target.NotFound
 	for name, v := range rec.Bins {

@@ -22,8 +22,8 @@ const (
 	// scans. Writes are never retried, which is its default too.
 	readRetries = 2
 	scanRetries = 5
-	// maxPoolSize bounds the connections to a node, of all lanes. A server
-	// takes 15,000 by default (proto-fd-max).
+	// maxPoolSize bounds the connections to one node, across all lanes. A server accepts 15,000 by default
+	// (proto-fd-max).
 	maxPoolSize = 15_000
 	// maxOpening limits how many connections the client opens at a time. Each waiting
 	// operation requests one every millisecond, and opening thousands delays all of them.
@@ -33,9 +33,9 @@ const (
 	idleTimeout = 55 * time.Second
 )
 
-// clientPolicy returns the client policy. It removes two defaults that would hide the
-// servers from the load: a pool smaller than the operations in flight, and a circuit
-// breaker that fails operations without sending them.
+// clientPolicy returns the client policy. It overrides two defaults that would keep load from reaching the
+// servers: a pool smaller than the number of operations in flight, and a circuit breaker that fails
+// operations without sending them.
 func clientPolicy(cfg *target.Spec) *as.ClientPolicy {
 	p := as.NewClientPolicy()
 	p.User, p.Password, p.TlsConfig = cfg.User, cfg.Password.Reveal(), cfg.TLS
@@ -50,9 +50,8 @@ func clientPolicy(cfg *target.Spec) *as.ClientPolicy {
 	return p
 }
 
-// allowRetries limits a read to its budget, and each attempt to half of it. If one attempt
-// could take the whole budget, a read from a paused node would never be retried on a
-// replica.
+// allowRetries limits a read to its time budget, and each attempt to half of it. If one attempt could take
+// the whole budget, a read from a paused node would never be retried on a replica.
 func allowRetries(p *as.BasePolicy, budget time.Duration, retries int) {
 	p.TotalTimeout, p.SocketTimeout, p.MaxRetries = budget, budget/2, retries
 }
@@ -90,7 +89,7 @@ func batchPolicy(op *target.Op) *as.BatchPolicy {
 	return p
 }
 
-// retryConcurrency bounds the single reads with which one batch is retried.
+// retryConcurrency bounds the concurrent single-record reads that retry one batch.
 const retryConcurrency = 64
 
 func batchPutPolicy(op *target.Op) *as.BatchWritePolicy {
@@ -127,9 +126,9 @@ func (a *Target) Settings() map[string]string {
 	}
 }
 
-// retryUnanswered reads the keys of a batch that got no response, one by one. The client's
-// own retry of a batch does not reach a replica when a node dies: it gives up if a
-// connection fails while it awaits the response. Its single reads do.
+// retryUnanswered retries the keys of a batch that got no response, as single-record reads, which fail over
+// to a replica when a node dies. The client's own batch retry does not: it stops if a connection fails while
+// it awaits the response.
 func (a *Target) retryUnanswered(list []as.BatchRecordIfc, deadline time.Time) {
 	slots := make(chan struct{}, retryConcurrency)
 	var wg sync.WaitGroup

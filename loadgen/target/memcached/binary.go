@@ -10,7 +10,7 @@ import (
 	"headroom/loadgen/target"
 )
 
-// Numbers of memcached's binary protocol.
+// Constants of memcached's binary protocol: magic bytes, the header length, opcodes and status codes.
 const (
 	binaryRequest, binaryResponse = 0x80, 0x81
 	binaryHead                    = 24
@@ -28,7 +28,7 @@ type binaryCodec struct {
 	head  [binaryHead]byte // the header of the current reply
 }
 
-// Hello logs in by SASL's PLAIN (RFC 4616).
+// Hello logs in with the SASL PLAIN mechanism (RFC 4616).
 func (c *binaryCodec) Hello(rw *bufio.ReadWriter) error {
 	b := appendBinaryHead(nil, binaryAuth, len("PLAIN"), 0, 2+len(c.login.Spec.User)+len(c.login.Spec.Password.Reveal()))
 	b = append(b, "PLAIN\x00"+c.login.Spec.User+"\x00"+c.login.Spec.Password.Reveal()...)
@@ -48,13 +48,13 @@ func (c *binaryCodec) Hello(rw *bufio.ReadWriter) error {
 	return r.Err
 }
 
-// appendBinaryHead appends the head of a request.
+// appendBinaryHead appends a request header. key, extras and value are lengths in bytes.
 func appendBinaryHead(b []byte, op byte, key, extras, value int) []byte {
 	b = append(b, binaryRequest, op)
 	b = binary.BigEndian.AppendUint16(b, uint16(key))
 	b = append(b, byte(extras), 0, 0, 0)
 	b = binary.BigEndian.AppendUint32(b, uint32(key+extras+value))
-	return append(b, make([]byte, 12)...) // opaque and cas
+	return append(b, make([]byte, 12)...) // the opaque and CAS fields
 }
 
 // Encode implements stream.Codec.
@@ -138,7 +138,8 @@ func (c *binaryCodec) decodeOne(in *bufio.Reader, buf []byte, r *target.Result) 
 	return buf, nil
 }
 
-// body reads a reply without its extras into buf. The first key bytes of the result are the key.
+// body reads a reply and returns its key and value in buf, discarding the extras. key is the length of the
+// key.
 func (c *binaryCodec) body(in *bufio.Reader, buf []byte) (_ []byte, key int, status uint16, err error) {
 	if _, err := io.ReadFull(in, c.head[:]); err != nil {
 		return buf, 0, 0, err

@@ -94,8 +94,8 @@ func (p *protocol) CheckTTL(ttl time.Duration) error {
 	return nil
 }
 
-// maxRelativeTTL is the longest TTL that memcached takes as a duration. It takes a higher
-// number for a Unix time, which must fit into 31 bits.
+// maxRelativeTTL is the longest TTL that memcached interprets as a duration. It interprets a larger number as
+// a Unix time, which must fit in 31 bits.
 const maxRelativeTTL = 30 * 24 * time.Hour
 
 var errTTL = errors.New("the TTL ends after 2038-01-19, the latest expiry in memcached: use a shorter TTL, or none")
@@ -112,8 +112,8 @@ func expiry(ttl time.Duration) uint32 {
 	return target.TTLSeconds(ttl)
 }
 
-// probe repeats its command to exceed 24 bytes. A server that requires SASL reads that many before it
-// closes the connection.
+// probe is the request with which detect starts. It repeats the command to exceed 24 bytes, because a server
+// that requires SASL reads that many before it closes the connection.
 const probe = "version\r\nversion\r\nversion\r\n"
 
 // detect finds out which dialect the server speaks.
@@ -172,8 +172,8 @@ func (p *protocol) detectProxy(ctx context.Context, s *stream.Server) error {
 	return err
 }
 
-// classicGet checks that the server responds to a get. The request is longer than the 24 bytes
-// for which a server with SASL waits.
+// classicGet checks that the server responds to a get. The request is longer than the 24 bytes that a server
+// with SASL waits for.
 func (p *protocol) classicGet(rw *bufio.ReadWriter) error {
 	line, err := query(rw, "get "+p.login.Spec.KeySpace.String()+":probe-for-a-proxy\r\n")
 	if err == nil && line != "END" && !strings.HasPrefix(line, "SERVER_ERROR") {
@@ -225,7 +225,8 @@ func (l login) given() bool { return l.Spec.User != "" || !l.Spec.Password.Empty
 // errLogin reports a wrong user or password.
 var errLogin = &target.Refusal{Text: "memcached: invalid user name or password"}
 
-// logIn authenticates at a server with -Y, which expects a set of any key to "user password".
+// logIn authenticates with a server that runs with -Y. Such a server expects a set command with any key and
+// the value "user password".
 func (l login) logIn(rw *bufio.ReadWriter) error {
 	if !l.given() {
 		return nil
@@ -249,7 +250,7 @@ const (
 	adviceLarge = " (the value is larger than the limit of -I, by default 1 MiB: raise it, or load smaller values)"
 )
 
-// parseError explains an error line.
+// parseError converts an error reply to an error, and adds advice to permanent ones.
 func parseError(line []byte) error {
 	switch text := string(line); {
 	case strings.Contains(text, "out of memory"):

@@ -65,8 +65,8 @@ func (c metaCodec) Encode(b []byte, op *target.Op) []byte {
 // part of a TLS record beyond its buffer until the next record arrives.
 func (metaCodec) RequestLen(buf []byte) int { return textRequestLen(buf, "ms ", 2) }
 
-// textRequestLen returns the length of the first line of buf. If the line starts with word, it adds
-// the length of the following value, which is the line's field number at.
+// textRequestLen returns the length of the first request in buf. That is the first line, plus the following
+// data block if the line starts with word. at is the index of the line's field that gives the block's length.
 func textRequestLen(buf []byte, word string, at int) int {
 	end := bytes.IndexByte(buf, '\n') + 1
 	if end == 0 {
@@ -96,8 +96,7 @@ func (c metaCodec) Decode(in *bufio.Reader, kind target.Kind, n int, buf []byte,
 	return stream.EachReply(kind, n, buf, r, item, func(buf []byte, r *target.Result) ([]byte, error) { return c.decodeOne(in, buf, r) })
 }
 
-// decodeOne reads one reply: VA with a value, HD done, EN and NF not found, NS not
-// stored, or an error.
+// decodeOne reads one reply: VA (a value), HD (success), EN or NF (not found), NS (not stored), or an error.
 func (metaCodec) decodeOne(in *bufio.Reader, buf []byte, r *target.Result) ([]byte, error) {
 	line, err := stream.ReadLine(in)
 	if err != nil {

@@ -20,12 +20,12 @@ import (
 // cluster is a router whose slots can move: a Redis Cluster, or a primary behind Sentinels.
 type cluster struct {
 	stream.Router
-	// sentinels are the Sentinels that are polled, starting with the one that named the primary.
+	// sentinels lists the Sentinels that are polled, starting with the one that first reported the primary.
 	sentinels []string
 	// source is the node that sent the latest map. It is queried before the others, because a
 	// node that does not respond delays a failover by a timeout. Only refresh uses it.
 	source string
-	ctx    context.Context // ends the goroutines in wg, which outlive any call
+	ctx    context.Context // stops the background goroutines in wg
 	cancel context.CancelFunc
 
 	mu         sync.Mutex // guards all below
@@ -57,8 +57,8 @@ func (c *cluster) newNode(addr string) *stream.Server {
 	return newServer(specFor(c.Spec, addr, c.Slots.Load().Hostnames[addr]), true)
 }
 
-// specFor returns the spec of one server, which base may not name. announced is the server's own
-// host name, if it is known.
+// specFor returns the spec of the server at addr, which need not be listed in base. announced is the host
+// name that the server announces, if known.
 func specFor(base *target.Spec, addr, announced string) *target.Spec {
 	s := stream.SpecAt(base, addr)
 	if s.TLS != nil && !slices.Contains(base.Addrs, addr) {
@@ -100,9 +100,9 @@ func (c *cluster) checkPrimaries(ctx context.Context) error {
 // slotsInterval is the shortest interval between requests for the slot map.
 const slotsInterval = 100 * time.Millisecond
 
-// refresh updates the slot map of a cluster in the background. It queries the node at addr first,
-// if there is one, and repeats for as long as requests wait for a node, because another node may
-// take over. Behind Sentinels, which are polled anyway, it only resends the waiting requests.
+// refresh updates the slot map of a cluster in the background. It queries the node at addr first, unless addr
+// is empty. It repeats while requests are waiting for a node, because another node may take over. With
+// Sentinels, which are polled anyway, it only resends the waiting requests.
 func (c *cluster) refresh(addr string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -150,7 +150,7 @@ func (c *cluster) watchStalls() {
 	}
 }
 
-// fetchSlotsFromAny takes the slot map from the first node that responds. Stalled nodes come last,
+// fetchSlotsFromAny updates the slot map from the first node that responds. It tries stalled nodes last,
 // because each costs a timeout.
 func (c *cluster) fetchSlotsFromAny(first string) {
 	c.mu.Lock()
@@ -169,7 +169,7 @@ func (c *cluster) fetchSlotsFromAny(first string) {
 	}
 }
 
-// fetchSlots takes the slot map from one node.
+// fetchSlots updates the slot map from the node at addr.
 func (c *cluster) fetchSlots(addr string) error {
 	ctx, cancel := context.WithTimeout(c.ctx, stream.OpenTimeout)
 	defer cancel()
@@ -195,7 +195,8 @@ func sameCluster(m, other *stream.SlotMap) bool {
 	return slices.ContainsFunc(m.IDs, func(id string) bool { return slices.Contains(other.IDs, id) })
 }
 
-// addNode parses one node of a range: host, port, ID and metadata. It returns the address.
+// addNode parses a node entry of a slot range (host, port, ID and metadata), records its host name in m, and
+// returns its address.
 func addNode(m *stream.SlotMap, node []respReply, from string) string {
 	addr := stream.WithHost(net.JoinHostPort(node[0].text, node[1].text), from)
 	if len(node) > 3 && node[3].field("hostname") != "" {
@@ -204,8 +205,9 @@ func addNode(m *stream.SlotMap, node []respReply, from string) string {
 	return addr
 }
 
-// parseSlots parses the reply to CLUSTER SLOTS, which lists the first slot, the last slot, the master
-// and the replicas of each range. A node without a host has that of from, the queried node.
+// parseSlots parses the reply to CLUSTER SLOTS, which lists the first slot, the last slot, the master and the
+// replicas of each range. from is the address of the queried node; its host is used for entries that have
+// none.
 func parseSlots(r respReply, from string) (*stream.SlotMap, error) {
 	m := &stream.SlotMap{Hostnames: map[string]string{}}
 	for i := range m.Owner {
@@ -242,13 +244,13 @@ func parseSlots(r respReply, from string) (*stream.SlotMap, error) {
 	return m, nil
 }
 
-// discoveredTLS returns the configuration for a server that a cluster or a Sentinel has named.
-// Its certificate may be for its own host, for the host name that it announces, if any, or for the
-// whole deployment: for base.ServerName or else the seed.
+// discoveredTLS returns the TLS configuration for a server that was discovered through a cluster or a
+// Sentinel. The server's certificate may match its host, the host name that it announces, or the name of the
+// whole deployment, which is base.ServerName or else seed.
 func discoveredTLS(base *tls.Config, host, announced, seed string) *tls.Config {
 	cfg, shared := base.Clone(), cmp.Or(base.ServerName, seed)
 	names := []string{host, cmp.Or(announced, host), shared}
-	if cfg.ServerName == "" { // it is sent as SNI, which cannot be an IP address
+	if cfg.ServerName == "" { // ServerName is sent as SNI, which cannot be an IP address
 		cfg.ServerName = names[max(0, slices.IndexFunc(names, func(name string) bool { return net.ParseIP(name) == nil }))]
 	}
 	if base.InsecureSkipVerify {
@@ -256,7 +258,7 @@ func discoveredTLS(base *tls.Config, host, announced, seed string) *tls.Config {
 	}
 	cfg.InsecureSkipVerify = true // crypto/tls checks a single name; VerifyConnection replaces it
 	cfg.VerifyConnection = func(state tls.ConnectionState) error {
-		chain := state.PeerCertificates // never empty at a client
+		chain := state.PeerCertificates // never empty on the client side
 		options := x509.VerifyOptions{Roots: base.RootCAs, Intermediates: x509.NewCertPool(),
 			DNSName: names[max(0, slices.IndexFunc(names, func(name string) bool { return chain[0].VerifyHostname(name) == nil }))]}
 		for _, c := range chain[1:] {

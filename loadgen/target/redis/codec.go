@@ -70,7 +70,7 @@ func (c *codec) Encode(b []byte, op *target.Op) []byte {
 			b = c.appendKey(b, k, op.Kind)
 		}
 	case target.BatchWrite:
-		if op.TTL > 0 || c.unbatched { // MSET cannot give a time to live
+		if op.TTL > 0 || c.unbatched { // MSET cannot set a TTL
 			for i, k := range op.Keys {
 				b = c.appendSet(b, op, k, op.Values[i])
 			}

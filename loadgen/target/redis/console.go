@@ -37,7 +37,7 @@ type Reply struct {
 // WrongType reports whether the command's key holds another type than the command needs.
 func (r *Reply) WrongType() bool { return r.Err == target.ErrWrongType }
 
-// Words lists all texts of a reply that is a list, and of those within it.
+// Words returns the text of every element of an array reply, including those of nested arrays.
 func (r *Reply) Words() []string { return words(nil, r.list) }
 
 func words(all []string, list []respReply) []string {
@@ -47,7 +47,7 @@ func words(all []string, list []respReply) []string {
 	return all
 }
 
-// Sizes lists the sizes of all strings in a reply that is a list, and in the lists within it.
+// Sizes returns the length of every bulk string in an array reply, including those in nested arrays.
 func (r *Reply) Sizes() []int { return sizes(nil, r.list) }
 
 func sizes(all []int, list []respReply) []int {
@@ -123,7 +123,7 @@ func Commands(ctx context.Context, addr, password string, commands ...[]string) 
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	c := NewConsole(&stream.Conn{Conn: conn, Addr: addr, RW: bufio.NewReadWriter(bufio.NewReader(conn), bufio.NewWriter(conn))})
-	replies, err := c.Do([]string{"AUTH", password}) // a server limits the size of requests before the login
+	replies, err := c.Do([]string{"AUTH", password}) // sent alone: a server limits request sizes before login
 	if err != nil {
 		return nil, err
 	}
@@ -133,8 +133,8 @@ func Commands(ctx context.Context, addr, password string, commands ...[]string) 
 	return c.Do(commands...)
 }
 
-// Connect connects to one server with the login of s, whether or not s names that server. It
-// discovers no others. The context applies only to connecting.
+// Connect connects to the server at addr with the credentials of s, which need not list that server. It does
+// not discover other servers. The context applies only to connecting.
 func Connect(ctx context.Context, s *target.Spec, addr string) (*Console, error) {
 	c, err := newServer(specFor(s, addr, ""), true).Connect(ctx, addr)
 	if err != nil {

@@ -39,7 +39,7 @@ var errorAdvice = map[replyClass]string{
 // replyError is an error reply. A permanent one wraps a Refusal.
 type replyError struct {
 	class     replyClass
-	text      string // the server's words, followed by advice
+	text      string // the server's message, followed by advice
 	permanent bool
 }
 

@@ -11,8 +11,8 @@ import (
 	"headroom/loadgen/target"
 )
 
-// maxHashReply bounds the bytes that are kept of a reply with the fields of a hash. Independent
-// writes of fields can make a hash larger than any record, but not by this much.
+// maxHashReply bounds the bytes that are kept from a reply that lists a hash's fields. Separate field writes
+// can make a hash larger than any record, but not this large.
 const maxHashReply = 64 << 20
 
 // encodeHash appends the request for an operation on a hash. asked reports that ASKING precedes it.
@@ -42,7 +42,7 @@ func (c *codec) encodeHash(b []byte, op *target.Op, asked bool) []byte {
 	if !stream.RenewsHashTTL(op) {
 		return b
 	}
-	if asked { // ASKING holds for one command only
+	if asked { // ASKING applies to one command only
 		b = append(b, askingCommand...)
 	}
 	return c.appendTouch(b, op)
@@ -69,14 +69,14 @@ func (c *codec) decodeHashExpiring(in *bufio.Reader, buf []byte, r *target.Resul
 	if err != nil {
 		return buf, err
 	}
-	if next, _ := in.Peek(1); string(next) == "+" { // the reply to ASKING; an error comes again below
+	if next, _ := in.Peek(1); string(next) == "+" { // the reply to ASKING; decodeOne reports a read error
 		if _, err := stream.ReadLine(in); err != nil {
 			return buf, err
 		}
 	}
 	var expire target.Result
 	buf, err = c.decodeOne(in, target.Write, buf, &expire)
-	if r.Outcome == target.OK && expire.Outcome != target.OK { // the error is not wrapped, so that no redirection repeats the write
+	if r.Outcome == target.OK && expire.Outcome != target.OK { // the error is not wrapped, so a redirect cannot repeat the write
 		r.Outcome, r.Err = target.InDoubt, fmt.Errorf("the fields were written without their TTL: %v", expire.Err)
 	}
 	return buf, err
@@ -122,8 +122,8 @@ func (c *codec) decodeFields(in *bufio.Reader, kind target.Kind, buf []byte, r *
 	return buf, nil
 }
 
-// appendElement reads one string of an array and appends it to buf. The value is nil for a nil
-// element, and empty for one that is too large to be the generator's.
+// appendElement reads one string of an array and appends it to buf. The value is nil for a nil element, and
+// empty for an element that is too large to have been written by the generator.
 func appendElement(in *bufio.Reader, buf []byte) (_, value []byte, err error) {
 	line, err := stream.ReadLine(in)
 	if err != nil || string(line) == "$-1" {

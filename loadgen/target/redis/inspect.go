@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// entrySize is the object header, the dictionary entry and the buckets of one key while
-	// the table is being resized. A key with a TTL has expirySize more, in a second table.
+	// entrySize is the bytes per key for the object header, the dictionary entry and the hash buckets, while
+	// the table is being resized. A key with a TTL needs expirySize more, in a second table.
 	entrySize, expirySize = 16 + 32 + 24, 32 + 24
-	// fieldSize bounds what a field costs in the table of a hash, beside the allocation of its value.
+	// fieldSize is an upper bound on the bytes per hash field, excluding the allocation of its value.
 	fieldSize = 80
 	// stringOverhead bounds the header and terminator of a string.
 	stringOverhead = 10
-	// The buffers of connections count as used memory. A twentieth of the limit, within these
-	// bounds, is left for them, and room for bufferedValues values in transit.
+	// Connection buffers count as used memory. Inspect reserves a twentieth of the limit for them, within
+	// these bounds, plus space for bufferedValues values in transit.
 	minReserve, maxReserve = 512 << 10, 64 << 20
 	bufferedValues         = 64
 )

@@ -43,15 +43,15 @@ func parse(s *target.Spec, scheme, text string) error {
 	return s.ParseQuery(settings, "connections=N (per lane) or sentinel=NAME", map[string]*string{"sentinel": &s.Sentinel})
 }
 
-// redirectProbes is how many keys are read to detect a cluster that denies CLUSTER SLOTS. One
-// of two nodes owns all of them with a probability of 2^-16.
+// redirectProbes is the number of keys that are read to detect a cluster that denies CLUSTER SLOTS. In a
+// cluster of two nodes, the probability that the probed node owns them all is 2^-16.
 const redirectProbes = 16
 
 // Dial connects to Redis or Valkey (RESP 2). The addresses may be those of Sentinels, seed
 // nodes of one cluster, or independent servers or proxies, over which the keys are sharded.
 //
-// Records are strings. A batch is one MGET or MSET, or SETs in one write if records expire.
-// Operate is an INCR of a key beside the record.
+// Records are strings. A batch is one MGET or MSET, or pipelined SETs if the records have a TTL. Operate is
+// an INCR of a separate counter key.
 func Dial(ctx context.Context, cfg *target.Spec) (target.Target, error) {
 	if cfg.Sentinel != "" {
 		return dialSentinel(ctx, cfg)
@@ -88,8 +88,8 @@ func newServer(s *target.Spec, unbatched bool) *stream.Server {
 // protocol implements stream.Protocol.
 type protocol struct {
 	Spec *target.Spec
-	// unbatched sends a batch as single commands in one write. The records of a cluster's node
-	// are in many slots, which MGET and MSET may not mix.
+	// unbatched sends a batch as pipelined single-key commands. A cluster node's records are spread over many
+	// slots, and one MGET or MSET cannot span slots.
 	unbatched bool
 }
 
@@ -170,7 +170,7 @@ func logIn(rw *bufio.ReadWriter, cfg *target.Spec) error {
 	if cfg.User == "" || !cfg.Password.Empty() {
 		return authenticate(rw, cfg.User, cfg.Password)
 	}
-	// redis-cli reads redis://WORD@host as a password. WORD may also be a user without one.
+	// redis-cli treats WORD in redis://WORD@host as a password, but it may also be a user without a password.
 	err := authenticate(rw, "", address.NewSecret(cfg.User))
 	if target.IsRefusal(err) && authenticate(rw, cfg.User, cfg.Password) == nil {
 		return nil

@@ -9,7 +9,7 @@ import (
 	"headroom/loadgen/internal/stream"
 )
 
-// These limit the reply to an administrative command. maxItems allows the slot map of 1,000 nodes with
+// These limit the reply to an administrative command. maxItems is enough for the slot map of 1,000 nodes with
 // replicas.
 const (
 	maxDepth = 16 // the reply to COMMAND INFO has 9 levels
@@ -19,8 +19,8 @@ const (
 
 // respReply is the reply to an administrative command. Operations have their own decoder.
 type respReply struct {
-	text string // of a string or a number
-	size int    // of a bulk string, even if its text was discarded; -1 for other replies
+	text string // the value of a string or a number
+	size int    // length of a bulk string, even if its text was discarded; -1 for other replies
 	list []respReply
 	err  error // the server's error reply
 }
@@ -55,8 +55,8 @@ func appendCommand(b []byte, words []string) []byte {
 	return b
 }
 
-// readReply reads one reply of at most depth levels and room items. Unless keep is set, it discards
-// bulk strings, which may then have any size.
+// readReply reads one reply with at most depth levels of nesting and *room items, and decrements *room for
+// each item. Unless keep is set, it discards bulk strings, which may then have any size.
 func readReply(in *bufio.Reader, depth int, room *int, keep bool) (r respReply, err error) {
 	r.size = -1
 	line, err := stream.ReadLine(in)

@@ -14,16 +14,16 @@ import (
 )
 
 const (
-	// sentinelInterval is the interval at which each Sentinel is polled. A Sentinel names the new
-	// primary before it publishes +switch-master, so polling follows a failover sooner than a
-	// subscription does.
+	// sentinelInterval is the interval at which each Sentinel is polled. A Sentinel returns the new primary's
+	// address before it publishes +switch-master, so polling detects a failover sooner than a subscription
+	// does.
 	sentinelInterval = 20 * time.Millisecond
 	// maxSentinels bounds the Sentinels that are polled; deployments have three or five.
 	maxSentinels = 16
 )
 
-// dialSentinel connects to the primary that a Sentinel names, and follows its failovers. To the
-// client, it is a cluster in which one node has all slots.
+// dialSentinel connects to the primary that a Sentinel reports, and follows failovers. The deployment is
+// modeled as a cluster in which one node owns all slots.
 func dialSentinel(ctx context.Context, cfg *target.Spec) (target.Target, error) {
 	c := newCluster(cfg, &stream.SlotMap{})
 	primaries, peers := make([]string, len(cfg.Addrs)), make([][]string, len(cfg.Addrs))
@@ -53,8 +53,9 @@ func dialSentinel(ctx context.Context, cfg *target.Spec) (target.Target, error) 
 	return c, nil
 }
 
-// querySentinel logs in on a new connection and returns the address of the primary. A Sentinel
-// without credentials of its own gets those of the primary only if it asks for some.
+// querySentinel logs in on a new connection and returns the address of the primary. If no Sentinel
+// credentials are configured, it sends the primary's credentials, but only if the Sentinel requires
+// authentication.
 func (c *cluster) querySentinel(rw *bufio.ReadWriter) (string, error) {
 	own := c.Spec.SentinelLogin
 	err := authenticate(rw, own.User, own.Password)
@@ -98,8 +99,8 @@ func (c *cluster) otherSentinels(rw *bufio.ReadWriter) (addrs []string) {
 	return addrs
 }
 
-// confirmPrimary logs in at addr and checks that it is not a replica, as it is when a Sentinel's
-// information is out of date. A server that denies ROLE is believed.
+// confirmPrimary logs in at addr and checks that the server is not a replica, which it may be if a Sentinel's
+// information is stale. A server that denies ROLE is assumed to be the primary.
 func (c *cluster) confirmPrimary(ctx context.Context, addr string) error {
 	s := c.Server(addr)
 	err := s.Exchange(ctx, func(rw *bufio.ReadWriter) error {
@@ -118,8 +119,8 @@ func (c *cluster) confirmPrimary(ctx context.Context, addr string) error {
 	return nil
 }
 
-// followSentinel polls one Sentinel until the target is closed. It switches only when that
-// Sentinel's response changes from known, so a Sentinel that lags cannot undo a switch.
+// followSentinel polls one Sentinel until the target is closed. known is the last primary that this Sentinel
+// reported. Only a change from known causes a switch, so a lagging Sentinel cannot undo one.
 func (c *cluster) followSentinel(addr, known string) {
 	for open := true; open; open = c.pause(stream.MaxRedial) {
 		known = c.pollSentinel(addr, known)
@@ -139,7 +140,7 @@ func (c *cluster) pollSentinel(addr, known string) string {
 	defer context.AfterFunc(c.ctx, func() { conn.Close() })()
 	rw := bufio.NewReadWriter(bufio.NewReader(conn), bufio.NewWriter(conn))
 	for ask := c.querySentinel; ; ask = c.namedPrimary {
-		_ = conn.SetDeadline(time.Now().Add(stream.OpenTimeout)) // an error shows at the request
+		_ = conn.SetDeadline(time.Now().Add(stream.OpenTimeout)) // the request reports any error
 		primary, err := ask(rw)
 		if err != nil || primary != known && c.switchTo(primary) != nil {
 			return known

@@ -16,12 +16,12 @@ import (
 // need not close any connection, so only a query reveals it. It is not safe for concurrent use.
 type PrimaryWatch struct {
 	cluster *cluster        // closed, so that it keeps its first slot map; nil for a single server
-	named   []string        // the primary that each of cluster.sentinels named first
-	primary map[string]bool // by address: the server has reported the role of a primary
+	named   []string        // the first primary that each of cluster.sentinels reported
+	primary map[string]bool // whether the server at each address has reported that it is a primary
 }
 
-// WatchPrimaries notes the current primaries. Call it before Consoles, so that Check also detects
-// a failover between the two calls. The watch keeps no connection open.
+// WatchPrimaries records the current primaries. Call it before Consoles, so that Check also detects a
+// failover between the two calls. The watch keeps no connection open.
 func WatchPrimaries(ctx context.Context, s *target.Spec) (*PrimaryWatch, error) {
 	t, err := Dial(ctx, s)
 	if err != nil {
@@ -49,7 +49,8 @@ func (w *PrimaryWatch) Check(ctx context.Context, consoles []*Console) error {
 	return w.checkSentinels(ctx, consoles[0].Addr)
 }
 
-// checkRole uses HELLO, which no ACL can deny. Servers before Redis 6 have only ROLE.
+// checkRole returns errDemoted if c's server has changed from primary to replica. It uses HELLO, which no ACL
+// can deny, and falls back to ROLE for servers before Redis 6.
 func (w *PrimaryWatch) checkRole(c *Console) error {
 	replies, err := c.Do([]string{"HELLO", "2"})
 	if err != nil {
@@ -94,8 +95,9 @@ func (w *PrimaryWatch) checkSlots(c *Console) error {
 	return nil
 }
 
-// checkSentinels queries all Sentinels, because the one that leads a failover names the new primary
-// first. Only a change of a Sentinel's response counts, so one that is out of date causes no error.
+// checkSentinels returns an error if a Sentinel reports a new primary. It queries them all, because the one
+// that leads a failover reports it first. Only a change in a Sentinel's response counts, so a stale Sentinel
+// causes no error.
 func (w *PrimaryWatch) checkSentinels(ctx context.Context, primary string) error {
 	c, named := w.cluster, make([]string, len(w.named))
 	errs := stream.EachAddr(ctx, c.sentinels, func(ctx context.Context, i int) error {
@@ -107,7 +109,7 @@ func (w *PrimaryWatch) checkSentinels(ctx context.Context, primary string) error
 	if !slices.Contains(errs, nil) {
 		return fmt.Errorf("no Sentinel confirms the primary: %s: %w", c.sentinels[0], errs[0])
 	}
-	w.named[0] = cmp.Or(w.named[0], primary) // the first Sentinel named it for the consoles
+	w.named[0] = cmp.Or(w.named[0], primary) // the consoles got this address from the first Sentinel
 	for i, addr := range named {
 		if w.named[i] = cmp.Or(w.named[i], addr); addr != "" && addr != primary && addr != w.named[i] {
 			return fmt.Errorf("the Sentinel %s names a new primary, %s", c.sentinels[i], addr)
