@@ -20,10 +20,10 @@ import (
 
 const (
 	captureHeader = "# headroom-capture/2\ntime,op,key_hash,key_size,size,ttl,command,options,fields\n"
-	// skipOp marks a row for a command that is not replayed, and totalOp a figure about the whole
-	// capture. The name of either takes the place of the hash.
+	// skipOp marks the row of a command that is not replayed, and totalOp that of a statistic of the whole
+	// capture. In both, the key_hash column holds the name of the command or statistic.
 	skipOp, totalOp = "skip", "total"
-	// The totals: the reads that the servers counted, and whether the capture ended early.
+	// Names of the statistics: the servers' counts of hits and misses, and whether the capture ended early.
 	totalHits, totalMisses, totalIncomplete = "hits", "misses", "incomplete"
 	// MaxCapture bounds the duration of a capture.
 	MaxCapture = time.Hour
@@ -32,7 +32,7 @@ const (
 	maxLag = 5 * time.Second
 	// drainTimeout bounds the wait for the backlog at the end of a capture.
 	drainTimeout = 2 * maxLag
-	// checkInterval separates the calls of CaptureOptions.Check.
+	// checkInterval is the interval between calls of CaptureOptions.Check.
 	checkInterval = 500 * time.Millisecond
 )
 
@@ -41,24 +41,24 @@ type Source struct {
 	Name string
 	// Monitor delivers the output of MONITOR. Closing it must interrupt a read.
 	Monitor io.ReadCloser
-	// Query sends commands over a second connection, in database 0 at first, and returns the
-	// reply to each.
+	// Query sends commands over a second connection and returns the reply to each. The connection must start
+	// in database 0.
 	Query func(commands ...[]string) ([]Reply, error)
 }
 
 // Reply is a server's reply to one command.
 type Reply struct {
-	Text  string   // of a string or a number
-	Words []string // of a list, in which a nested list is an empty word followed by its own words
-	// Failed is set for any error. Refused adds that the command is not permitted or not known,
-	// and WrongType that the key has another type.
+	Text  string   // the value of a string or a number
+	Words []string // the elements of an array; a nested array is an empty word followed by its elements
+	// Failed is set for any error. In addition, Refused is set if the command is unknown or not permitted,
+	// and WrongType if the key has another type.
 	Failed, Refused, WrongType bool
 }
 
 // CaptureOptions control a capture.
 type CaptureOptions struct {
 	Duration time.Duration
-	LookUp   bool   // request the size, TTL and fields of the keys that existed before
+	LookUp   bool   // query the size, TTL and fields of keys that existed before the capture
 	Started  func() // called when all servers are being recorded
 	// Check returns an error if the sources may have stopped receiving all traffic, as after a
 	// failover. It is called periodically, and once more after the last request is recorded.
@@ -69,14 +69,14 @@ type CaptureOptions struct {
 type Captured struct {
 	Requests, Skipped int64
 	Duration          time.Duration
-	// Incomplete, unless it is nil, is the reason why the capture ended early or may lack requests.
+	// Incomplete, if not nil, is the reason why the capture ended early or may lack requests.
 	Incomplete error
 	Warnings   []string
 }
 
-// Capture records the sources until the duration has passed or ctx ends, closes them, and
-// writes the requests to out in the order of time. Keys and field names are replaced by their HMAC
-// under a random secret that is not stored, so a guessed key cannot be checked against the file.
+// Capture records the sources until the duration has passed or ctx ends, closes them, and writes the requests
+// to out in chronological order. Keys and field names are replaced by their HMAC under a random secret that
+// is not stored, so a guessed key cannot be checked against the file.
 func Capture(ctx context.Context, sources []Source, opts CaptureOptions, out io.Writer) (c Captured, err error) {
 	secret, seen, start := []byte(rand.Text()), make([]atomic.Uint64, seenKeys), time.Now()
 	var recorders []*recorder
@@ -150,14 +150,14 @@ func checkUntilDone(ctx context.Context, check func() error) error {
 	}
 }
 
-// phase is how far a recorder has read the output of MONITOR. The recorder marks the start of
-// each phase by a PING, which the server shows in order with all other commands.
+// phase is a recorder's progress through the output of MONITOR. The recorder marks the start of each phase
+// with a PING, which MONITOR shows in order with all other commands.
 type phase int
 
 const (
 	starting  phase = iota
 	recording       // the requests of other clients are recorded
-	closing         // only the last lookups are awaited
+	closing         // the recorder only waits for the last lookups
 	closed
 )
 
@@ -167,10 +167,10 @@ type recorder struct {
 	opts   CaptureOptions
 	start  time.Time
 	mac    hash.Hash
-	seen   []atomic.Uint64 // shared by all recorders, indexed by the key's hash
-	rows   *spool          // the time in 8 bytes, then the rest of the row as a line
+	seen   []atomic.Uint64 // cache of key hashes that need no lookup; shared by all recorders
+	rows   *spool          // each row is an 8-byte time, followed by the other columns as a line
 	parser monitorParser
-	token  string // starts the argument of each PING
+	token  string // prefix of the argument of each marker PING
 	self   string // the address of the Query connection, as the server sees it
 	phase  phase
 
@@ -179,18 +179,18 @@ type recorder struct {
 
 	queued      []lookup
 	queuedCost  int
-	lookupDB    int64                // selected on the Query connection
+	lookupDB    int64                // the database selected on the Query connection
 	pending     map[pendingKey]event // results of lookups that MONITOR has not shown yet
 	pendingSize int
 	refused     map[string]bool // commands that the server does not permit
 
 	requests, skipped int64
-	before, after     readCounts // of the other clients
+	before, after     readCounts // the other clients' reads, at the start and at the end
 	warnings          []string
 	err               error
 
 	mu       sync.Mutex // guards all below, and calls of Query
-	own      readCounts // of the lookups
+	own      readCounts // the hits and misses of the recorder's own lookups
 	queryErr error
 }
 
@@ -220,12 +220,13 @@ func (r *recorder) run(ctx context.Context, stopAll func()) {
 	if wg.Wait(); stopped && err != nil {
 		err = cmp.Or(stopErr, err)
 	}
-	if err != nil && r.phase < closing { // later, only some lookups are lost
+	if err != nil && r.phase < closing { // after closing begins, an error loses only some lookups
 		r.err = fmt.Errorf("%s: %w", r.Name, err)
 	}
 }
 
-// mark starts a phase, and returns the server's counts of the other clients' reads up to then.
+// mark sends the PING that starts phase p. It returns the server's hit and miss counts so far, excluding the
+// recorder's own lookups.
 func (r *recorder) mark(p phase) (readCounts, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -239,7 +240,7 @@ func (r *recorder) mark(p phase) (readCounts, error) {
 	return readCounts{c.hits - r.own.hits, c.misses - r.own.misses, c.counted}, nil
 }
 
-// queryLocked is Query on a connection that is of no use after its first error.
+// queryLocked calls Query. The connection is unusable after an error, so later calls return the same error.
 func (r *recorder) queryLocked(commands ...[]string) (replies []Reply, _ error) {
 	if r.queryErr == nil {
 		replies, r.queryErr = r.Query(commands...)
@@ -282,7 +283,7 @@ func (r *recorder) record() error {
 	return nil
 }
 
-// handle takes in one command that the server has executed.
+// handle processes one command from the output of MONITOR.
 func (r *recorder) handle(row *row) (err error) {
 	switch args := r.parser.args; {
 	case row.command == "PING" && len(args) == 2 && bytes.HasPrefix(args[1], []byte(r.token)):
@@ -295,7 +296,7 @@ func (r *recorder) handle(row *row) (err error) {
 		r.showLookup(row)
 	case r.phase == recording:
 		r.add(row)
-	default: // the trace does not have this change, so the lookup would misstate the key
+	default: // this command is not recorded, so drop any lookup that would reflect its write
 		for _, e := range row.events {
 			if h := r.hash(row.db, e.key); !e.op.reads() {
 				r.dropPending(pendingKey{h, opSize})
@@ -306,7 +307,7 @@ func (r *recorder) handle(row *row) (err error) {
 	return err
 }
 
-// readLine appends the next line to b. Of a line longer than maxLine it keeps only a little more.
+// readLine appends the next line to b. It truncates a longer line shortly after maxLine bytes.
 func readLine(in *bufio.Reader, b []byte) ([]byte, error) {
 	for {
 		part, err := in.ReadSlice('\n')
@@ -368,13 +369,13 @@ func (r *recorder) hash(db int64, key []byte) uint64 {
 	r.mac.Reset()
 	r.mac.Write(le.AppendUint64(b[:0], uint64(db)))
 	r.mac.Write(key)
-	return le.Uint64(r.mac.Sum(b[:0])) | 1<<63 // never zero, and no database number
+	return le.Uint64(r.mac.Sum(b[:0])) | 1<<63 // the top bit keeps it distinct from zero and from database numbers
 }
 
-// fieldID returns the hash of a field's name. The same name has another hash in each key.
+// fieldID returns the hash of a field's name. The same name hashes differently in different keys.
 func (r *recorder) fieldID(key uint64, name []byte) uint32 { return uint32(r.hash(int64(key), name)) }
 
-// merge writes the rows of all recorders in the order of time.
+// merge writes the rows of all recorders in chronological order.
 func merge(recorders []*recorder, to io.Writer) error {
 	out := bufio.NewWriter(to)
 	_, _ = out.WriteString(captureHeader) // Flush reports the error
@@ -400,7 +401,7 @@ func merge(recorders []*recorder, to io.Writer) error {
 		if earliest == nil {
 			return out.Flush()
 		}
-		_, _ = earliest.Discard(8) // they are buffered
+		_, _ = earliest.Discard(8) // cannot fail after Peek
 		rest, err := earliest.ReadBytes('\n')
 		if err != nil {
 			return spoolError(err)

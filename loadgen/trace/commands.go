@@ -8,8 +8,8 @@ import (
 	"headroom/workloads"
 )
 
-// translate adds the requests that a Redis command on strings or hashes stands for. It adds none
-// for other commands, or for arguments that the server rejects.
+// translate adds to r the events for a Redis string or hash command. It adds none for other commands, or for
+// arguments that the server would reject.
 func (r *row) translate(args [][]byte) {
 	if len(args) == 0 {
 		return
@@ -125,8 +125,8 @@ type setOptions struct {
 	get, persist bool
 }
 
-// parseOptions returns false if the server rejects the options. A time in the past gives the
-// shortest TTL.
+// parseOptions parses the options of SET or GETEX, and returns false if the server would reject them. An
+// expiry time in the past becomes the minimum TTL, 1 ms.
 func (r *row) parseOptions(args [][]byte) (o setOptions, ok bool) {
 	for i := 0; i < len(args); i++ {
 		switch name := commandName(args[i]); name {
@@ -134,7 +134,7 @@ func (r *row) parseOptions(args [][]byte) (o setOptions, ok bool) {
 			o.options |= ifAbsent
 		case "XX":
 			o.options |= ifPresent
-		case "IFEQ", "IFNE", "IFDEQ", "IFDNE": // the comparison is taken to succeed
+		case "IFEQ", "IFNE", "IFDEQ", "IFDNE": // the comparison is assumed to succeed
 			o.options, i = o.options|similar, i+1
 		case "KEEPTTL":
 			o.options |= keepTTL
@@ -158,8 +158,8 @@ func (r *row) parseOptions(args [][]byte) (o setOptions, ok bool) {
 	return o, true
 }
 
-// ttl reads the argument of a command or option whose name starts with P for milliseconds, and
-// ends with AT for a Unix time.
+// ttl parses the expiry argument of the named command or option. The argument is in milliseconds if name
+// starts with P, and is a Unix time if name ends with AT.
 func (r *row) ttl(name string, arg []byte) (ttl time.Duration, ok bool) {
 	n, err := strconv.ParseInt(string(arg), 10, 64)
 	unit := time.Second

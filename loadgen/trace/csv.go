@@ -36,7 +36,7 @@ var (
 	}()
 )
 
-// lookUpOp finds an operation in any case, and returns its usual spelling.
+// lookUpOp finds an operation by name, ignoring case. It also returns the canonical spelling.
 func lookUpOp(ops map[string]eventKind, field []byte) (string, eventKind, error) {
 	if op, ok := ops[string(field)]; ok {
 		return string(field), op, nil
@@ -49,7 +49,7 @@ func lookUpOp(ops map[string]eventKind, field []byte) (string, eventKind, error)
 	return "", 0, fmt.Errorf("unknown operation %s: want one of %s", text.Quote(string(field)), strings.Join(slices.Sorted(maps.Keys(ops)), ", "))
 }
 
-// separators are those that spreadsheets write.
+// separators lists the field separators that spreadsheets write.
 const separators = ",;\t"
 
 // splitter splits lines into fields, which are valid until the next call.
@@ -204,7 +204,7 @@ func (t *table) parse(line []byte, r *row) error {
 	return err
 }
 
-// parseCaptured reads the columns that only a capture has. Those of format 1 lack them.
+// parseCaptured parses the columns that only a capture has. Captures in format version 1 lack them.
 func (t *table) parseCaptured(cells [][]byte, r *row, e *event) error {
 	cell := func(column int) []byte {
 		if column < 0 {
@@ -252,7 +252,7 @@ func (t *table) parseNumbers(fields [][]byte, e *event) (err error) {
 		}
 	}
 	if t.keySize >= 0 {
-		e.keySize, _ = parseCount("key_size", fields[t.keySize], math.MaxInt32) // it is only reported
+		e.keySize, _ = parseCount("key_size", fields[t.keySize], math.MaxInt32) // used only in reports, so errors are ignored
 	}
 	if t.ttl >= 0 && len(fields[t.ttl]) > 0 {
 		if e.ttl, err = parseSeconds("ttl", fields[t.ttl]); err != nil {

@@ -19,7 +19,7 @@ const (
 	opPutFields
 	opDeleteFields
 	opOperateField
-	// The last kinds are not requests. They are a capture's lookups of a string and of a hash.
+	// The remaining kinds are not requests, but the lookups that a capture makes of a string and of a hash.
 	opSize
 	opFields
 )
@@ -39,8 +39,8 @@ func (k eventKind) needsFields() bool { return k >= opGetFields && k <= opOperat
 type options uint16
 
 const (
-	ifAbsent  options = 1 << iota // of the key, or of the field of a hash
-	ifPresent                     // of the key
+	ifAbsent  options = 1 << iota // the key, or the hash field, must not exist
+	ifPresent                     // the key must exist
 	ifNoTTL
 	ifTTL
 	ifLonger
@@ -48,8 +48,8 @@ const (
 	keepTTL
 	noTTL     // a lookup found that the key does not expire
 	partial   // the event has more fields than it lists
-	similar   // the operation only resembles the source's command
-	continued // the event belongs to the command of the previous one
+	similar   // the operation only approximates the source's command
+	continued // the event comes from the same command as the previous event
 
 	conditions = ifAbsent | ifPresent | ifNoTTL | ifTTL | ifLonger | ifShorter
 )
@@ -66,23 +66,23 @@ type event struct {
 	options options
 	key     []byte // valid until the next line is parsed
 	keySize int64  // zero if the source does not state it
-	size    int64  // of the value; for a read or lookup, 0 is a miss and unknownSize is possible
+	size    int64  // value size; for a read or lookup, 0 means a miss, and it may be unknownSize
 	ttl     time.Duration
 	fields  []eventField
-	repeats int64 // further identical requests
+	repeats int64 // number of additional identical requests
 }
 
 // eventField is a field of a hash that an event names.
 type eventField struct {
 	name []byte // valid until the next line is parsed
 	id   uint32 // the hash of the name
-	size int32  // of the value, for a write or lookup
+	size int32  // value size, for a write or lookup
 }
 
-// access is an event in the temporary file of a partition.
+// access is an event as stored in the temporary file of a partition.
 type access struct {
 	event
-	hash uint64 // of the key
+	hash uint64 // hash of the key
 	at   time.Duration
 }
 
@@ -95,7 +95,7 @@ func (a *access) append(b []byte) []byte {
 	return b
 }
 
-// decode reuses the memory of a.fields.
+// decode is the inverse of append. It reuses the memory of a.fields.
 func (a *access) decode(b []byte) {
 	n := numbers(b[8:])
 	a.hash, a.op, a.options = le.Uint64(b), eventKind(n.next()), options(n.next())
@@ -105,7 +105,7 @@ func (a *access) decode(b []byte) {
 	}
 }
 
-// appendNumbers appends numbers that are not negative as varints.
+// appendNumbers appends non-negative numbers as varints.
 func appendNumbers(b []byte, list ...int64) []byte {
 	for _, n := range list {
 		b = binary.AppendUvarint(b, uint64(n))

@@ -19,23 +19,24 @@ import (
 )
 
 const (
-	// Keys are numbered one hash partition at a time, so memory holds only that share of them.
+	// Keys are numbered one hash partition at a time, so only one partition's keys are in memory at once.
 	partitions = 256
 	// MaxKeys bounds the distinct keys of a trace, and thus the memory for one partition to
 	// about 500 MB.
 	MaxKeys = 1_000_000_000
-	// maxBackwards is how far a timestamp may lie before its predecessors. Traces that were
-	// merged from several servers are slightly out of order.
+	// maxBackwards is how far a timestamp may precede those of earlier rows. Traces that were merged from
+	// several servers are slightly out of order.
 	maxBackwards = 10 * time.Minute
 	// maxCommands bounds the command names that are counted separately.
 	maxCommands = 500
-	// maxTTLs bounds the distinct TTLs that are counted exactly. As many more are counted in seconds.
+	// maxTTLs bounds the distinct TTLs that are counted exactly. Up to maxTTLs more are counted after
+	// rounding up to whole seconds.
 	maxTTLs = 1 << 16
 	// defaultSize is the size of preloaded values in a trace that states no size at all.
 	defaultSize = 100
 	// untimedGap separates the requests of a trace without timestamps.
 	untimedGap = time.Millisecond
-	// checkEvery rows, indexing reports progress and checks for cancellation.
+	// checkEvery is the number of rows between progress reports and checks for cancellation.
 	checkEvery = 1 << 16
 	// orderBytes is the size of a request in indexer.order: its time and its key's partition.
 	orderBytes = 9
@@ -58,15 +59,15 @@ type indexer struct {
 	*Trace
 	opts                          Options
 	parts                         [partitions]*spool
-	order                         *spool // of orderBytes for each request
+	order                         *spool // one entry of orderBytes per request, in trace order
 	first, last                   time.Duration
-	fractional                    bool // a timestamp is not a whole second
-	hashes                        bool // a request addresses a hash
+	fractional                    bool // some timestamp is not a whole second
+	hashes                        bool // some request addresses a hash
 	commands, skipped             map[string]int64
 	valueSize, fieldSize, keySize average
 	reads, hits, knownReads       int64
-	server                        readCounts // during a capture
-	others                        uint32     // keys that are not preloaded
+	server                        readCounts // the servers' hits and misses during a capture
+	others                        uint32     // number of keys that are not preloaded
 }
 
 // average is the mean of the sizes that a trace states.
@@ -96,7 +97,7 @@ func Open(ctx context.Context, path string, opts Options) (*Trace, error) {
 	return Read(ctx, path, f, opts)
 }
 
-// Read is Open for a reader. The name is used in errors.
+// Read is like Open, but reads the trace from in. The name is used in errors.
 func Read(ctx context.Context, name string, in io.Reader, opts Options) (_ *Trace, err error) {
 	r, err := newReader(name, in)
 	if err != nil {
@@ -167,7 +168,7 @@ func (x *indexer) scan(ctx context.Context, r *reader) error {
 	}
 }
 
-// addTotal takes in a figure about a whole capture. It ignores those that it does not know.
+// addTotal records a statistic of the whole capture. It ignores unknown statistics.
 func (x *indexer) addTotal(r *row) {
 	switch r.total {
 	case totalHits:
@@ -211,14 +212,15 @@ func (x *indexer) add(r *row) (err error) {
 	return nil
 }
 
-// measure brings the sizes of an event that occurs n times into the generator's range.
+// measure clamps the sizes of an event that occurs n times to the generator's range, and adds them to the
+// statistics.
 func (x *indexer) measure(e *event, n int64) {
 	if e.size > workloads.MaxValueSize {
-		if e.size = workloads.MaxValueSize + 1; e.op != opPut { // the simulator counts the puts
+		if e.size = workloads.MaxValueSize + 1; e.op != opPut { // the simulator counts truncated puts
 			x.Info.Truncated += n
 		}
 	}
-	empty := e.op == opPut && e.size == 0 // an empty value could not identify itself to the clean command
+	empty := e.op == opPut && e.size == 0 // replayed as 1 byte: the clean command cannot recognize an empty value
 	switch e.op {
 	case opPut:
 		e.size = max(e.size, 1)
@@ -241,7 +243,7 @@ func (x *indexer) measure(e *event, n int64) {
 	x.hashes = x.hashes || e.op.onHash()
 }
 
-// count counts a request that occurs n times.
+// count updates the statistics for a request that occurs n times.
 func (x *indexer) count(r *row, e *event, n int64) {
 	d := &x.Info.Deviations
 	if e.options.has(continued) {
@@ -274,7 +276,7 @@ func countCommand(counts map[string]int64, name string, n int64) {
 	counts[name] += n
 }
 
-// describe completes what is known after the scan.
+// describe fills in the trace's length and the parts of Info that are known after the scan.
 func (x *indexer) describe() {
 	sorted := func(counts map[string]int64) (list result.Commands) {
 		for _, name := range slices.Sorted(maps.Keys(counts)) {
@@ -337,8 +339,8 @@ func (x *indexer) finish(ctx context.Context, requests *[partitions]*bufio.Reade
 // spreader spaces the requests that share a whole-second timestamp evenly over that second.
 // Sending them all at once would measure bursts that the source did not have.
 type spreader struct {
-	ahead       *bufio.Reader // at the first request of the next second
-	done, count int64         // of the current second
+	ahead       *bufio.Reader // positioned at the first request of the next second
+	done, count int64         // requests placed so far, and in total, in the current second
 }
 
 // offset returns the position of the next request within its second.
@@ -348,7 +350,7 @@ func (s *spreader) offset(second time.Duration) time.Duration {
 			if b, err := s.ahead.Peek(orderBytes); err != nil || time.Duration(le.Uint64(b)) != second {
 				break
 			}
-			_, _ = s.ahead.Discard(orderBytes) // they are buffered
+			_, _ = s.ahead.Discard(orderBytes) // cannot fail after Peek
 		}
 	}
 	s.done++

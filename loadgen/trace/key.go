@@ -36,54 +36,55 @@ func (op eventKind) keyType() keyType {
 	return noType
 }
 
-// keyState is what the trace reveals about one key. learn fills it in from all accesses to the
-// key; a simulator then follows the key through the same accesses.
+// keyState is the inferred state of one key. learn fills it in from all accesses to the key; a simulator then
+// updates it while going through the same accesses again.
 type keyState struct {
 	requests   int64
-	earlyReads int64         // before the first change
+	earlyReads int64         // reads before the first change
 	expiry     time.Duration // since the start of the trace; zero means none
 	hash       *hashState    // nil unless an access treats the key as a hash
 	number     uint32
-	initial    int32 // size of the value at the start; zero if it is not known
+	initial    int32 // size of the value at the start of the trace; zero if unknown
 	written    int32 // size of the first value written
 	largest    int32
 	start      presence
 
 	needed      bool    // an access before the first change depends on whether the key exists
-	changed     bool    // it was written, incremented or deleted
-	replaced    bool    // it was written or deleted as a whole
-	retimed     bool    // its TTL may have been changed
-	expiryKnown bool    // a lookup found the TTL that it had at the start
+	changed     bool    // the key was written, incremented or deleted
+	replaced    bool    // the key was written or deleted as a whole
+	retimed     bool    // the key's TTL may have been changed
+	expiryKnown bool    // a lookup found the key's initial TTL
 	refilled    bool    // the first change was a write, as after a miss in a cache
-	late        bool    // its lookup came after a change
-	counter     bool    // it is incremented
-	startsHash  bool    // it is used as a hash before it is replaced
-	plain       bool    // it is used as a plain value or a counter
-	live        bool    // it exists at the simulator's time
-	reset       bool    // its next request is the first one, and its type changes during the trace
-	stored      keyType // of the record that the target may hold at the simulator's time
+	late        bool    // the key's lookup came after a change
+	counter     bool    // the trace increments the key
+	startsHash  bool    // the key is used as a hash before it is replaced
+	plain       bool    // the key is used as a plain value or a counter
+	live        bool    // the key exists at the current simulated time
+	reset       bool    // the key's type changes during the trace, and its first request is still to come
+	stored      keyType // type of the record that the target may hold at the current simulated time
 }
 
 // hashState holds the fields of a key.
 type hashState struct {
-	numbers  map[uint32]uint16 // by the field's ID
+	numbers  map[uint32]uint16 // maps a field's ID to its index in fields
 	fields   []fieldState
 	readAll  bool  // all fields were read before the first change
 	complete bool  // a lookup listed all fields
-	limit    int32 // on the size of a field, so that the hash fits into a record
-	live     int   // fields that exist at the simulator's time
+	limit    int32 // maximum size of a field, so that the hash fits into a record
+	live     int   // number of fields that exist at the current simulated time
 }
 
-// fieldState is keyState for a field.
+// fieldState is the equivalent of keyState for one field of a hash.
 type fieldState struct {
-	request                   int64 // the last one that listed the field
+	request                   int64 // serial number of the last request that listed the field
 	initial, written, largest int32
 	start                     presence
 	needed, changed, counter  bool
 	live                      bool
 }
 
-// find returns the number of a field, and false if it shares that number with another field.
+// find returns the number of a field, adding the field if it is new. If the hash already has
+// workloads.MaxFields fields, a new field shares the number of another, and own is false.
 func (h *hashState) find(id uint32) (number uint16, own bool) {
 	if n, ok := h.numbers[id]; ok {
 		return n, true
@@ -104,7 +105,7 @@ func (h *hashState) field(id uint32) *fieldState {
 	return &h.fields[n]
 }
 
-// learn takes in the next access to the key.
+// learn updates k with the next access to the key.
 func (k *keyState) learn(a *access) {
 	if a.op.onHash() {
 		if k.hash == nil {
@@ -139,13 +140,13 @@ func (k *keyState) learn(a *access) {
 	}
 }
 
-// learnSize takes in the response to a read or lookup of the unchanged key.
+// learnSize infers the key's initial presence and size from a read or lookup that precedes any change.
 func (k *keyState) learnSize(a *access) {
 	switch {
 	case k.start == present && k.initial > 0:
 	case a.size == 0 && k.start == unknown:
 		k.start = absent
-	case a.size > 0 && a.op.onHash(), a.size == unknownSize && a.op.isLookup(): // the latter has another type
+	case a.size > 0 && a.op.onHash(), a.size == unknownSize && a.op.isLookup(): // a lookup without a size found another type
 		k.start = present
 	case a.size > 0:
 		k.start, k.initial = present, int32(a.size)
@@ -167,7 +168,8 @@ func (k *keyState) learnFields(a *access) {
 	}
 }
 
-// learnLookup takes from a lookup whatever the requests before it cannot have caused.
+// learnLookup infers the key's initial state from a lookup, ignoring anything that earlier requests may have
+// changed.
 func (k *keyState) learnLookup(a *access) {
 	if k.late = k.late || k.changed; !k.changed {
 		k.learnSize(a)
@@ -193,11 +195,12 @@ func (k *keyState) learnLookup(a *access) {
 	}
 }
 
-// guessed reports whether the trace reads the key without showing whether it existed.
+// guessed reports whether the key's initial presence must be guessed: the trace reads the key but does not
+// show whether it existed.
 func (k *keyState) guessed() bool { return k.start == unknown && k.earlyReads > 0 }
 
-// settle completes the key's state at the start of the trace, given whether it exists then.
-// It reports whether it has assumed a size.
+// settle finalizes the key's initial state, given whether the key exists at the start of the trace. It
+// reports whether it had to assume a size.
 func (k *keyState) settle(exists bool, sizes sizeRules) (assumed bool) {
 	k.live, k.counter, k.changed = exists, k.counter && k.hash == nil, false
 	if !exists {
@@ -224,10 +227,10 @@ func (k *keyState) settle(exists bool, sizes sizeRules) (assumed bool) {
 	return assumed
 }
 
-// sizeRules gives the sizes that are assumed for a value and a field, and the largest record.
+// sizeRules holds the sizes to assume for a value and a field of unknown size, and the maximum record size.
 type sizeRules struct{ value, field, limit int32 }
 
-// settle is keyState.settle for the fields.
+// settle finalizes the initial state of the fields, as keyState.settle does for the key.
 func (h *hashState) settle(exists bool, sizes sizeRules) (assumed bool) {
 	assume := func(f *fieldState) {
 		f.start, f.initial, assumed = present, cmp.Or(f.written, sizes.field), assumed || !f.counter
@@ -258,8 +261,8 @@ func (h *hashState) settle(exists bool, sizes sizeRules) (assumed bool) {
 	return assumed
 }
 
-// preload returns the write that gives the key its state at the start. Its TTL is the time in the
-// trace at which the key expires.
+// preload returns the write that gives the key its initial state. The write's TTL is the key's expiry time,
+// measured from the start of the trace.
 func (k *keyState) preload() Request {
 	r := Request{Op: workloads.Put, Shape: k.shape(k.startsHash), TTL: k.expiry, Size: uint32(k.initial)}
 	for i := 0; k.startsHash && i < len(k.hash.fields); i++ {

@@ -15,11 +15,11 @@ const (
 	lookupBatch, hashLookupCost = 1000, 20
 	// seenKeys is the size of the cache of keys that need no lookup: 32 MiB.
 	seenKeys = 1 << 22
-	// maxPending bounds the lookups and their fields that MONITOR has not shown yet.
+	// maxPending bounds the lookups that MONITOR has not shown yet. Each of their fields also counts as one.
 	maxPending = 1 << 20
 )
 
-// lookup asks the server for the state of a key, because MONITOR does not show responses.
+// lookup is a query for the state of a key. It is needed because MONITOR does not show responses.
 type lookup struct {
 	db   int64
 	key  string
@@ -33,7 +33,7 @@ type pendingKey struct {
 	op   eventKind
 }
 
-// lookupCommands are the last command of each kind of lookup.
+// lookupCommands maps each kind of lookup to the last command that it sends.
 var lookupCommands = map[eventKind]string{opSize: "STRLEN", opFields: "HSCAN"}
 
 // considerLookup queues a lookup if e is the first request for its key and depends on the key's state.
@@ -69,7 +69,7 @@ func (r *recorder) lookUp() {
 	list, withTTL := r.queued, !r.refused["PTTL"]
 	r.queued, r.queuedCost = r.queued[:0], 0
 	var commands [][]string
-	ends := make([]int, len(list)) // of each lookup's commands
+	ends := make([]int, len(list)) // index in commands at which each lookup's commands end
 	for i, l := range list {
 		if l.db != r.lookupDB {
 			commands, r.lookupDB = append(commands, []string{"SELECT", strconv.FormatInt(l.db, 10)}), l.db
@@ -145,8 +145,8 @@ func (r *recorder) lookupResultLocked(l lookup, ttl, content Reply) (e event, ok
 	return e, !content.Failed || content.WrongType
 }
 
-// showLookup writes the result of a lookup where MONITOR shows it, so that it is in order with
-// the writes to its key.
+// showLookup writes the result of a lookup when its command appears in the output of MONITOR, so that the
+// result is ordered correctly relative to the writes to its key.
 func (r *recorder) showLookup(row *row) {
 	for op, command := range lookupCommands {
 		if args := r.parser.args; row.command == command && len(args) > 1 {

@@ -16,7 +16,7 @@ var errMonitorLine = errors.New(`want a line of MONITOR output: SECONDS [DB CLIE
 
 // monitorParser parses the output of MONITOR. It decodes the arguments in place.
 type monitorParser struct {
-	args   [][]byte // of the last line, starting with the command
+	args   [][]byte // the last line's command and its arguments
 	client []byte   // the address that sent the last line's command
 }
 
@@ -86,12 +86,13 @@ func unquote(b []byte) (arg, rest []byte, err error) {
 }
 
 const (
-	maxArguments   = 1 << 20 // a command with more is skipped
+	maxArguments   = 1 << 20 // a command with more arguments is skipped
 	maxCommandName = 32
 	otherCommand   = "OTHER"
 )
 
-// commandName returns the name of a command in upper case. It keeps nothing that could be data.
+// commandName returns the name of a command in upper case. It returns otherCommand if b does not look like a
+// command name, because b might then be user data.
 func commandName(b []byte) string {
 	invalid := func(c rune) bool {
 		return !(c|0x20 >= 'a' && c|0x20 <= 'z' || c >= '0' && c <= '9' || c == '.' || c == '_')

@@ -13,15 +13,15 @@ import (
 const (
 	// preloadedBit marks the number of a key to preload, until the final numbers are known.
 	preloadedBit = 1 << 31
-	// maxUnexplained is the share of the server's reads that a capture may lack, for the
-	// server's hit ratio to be that of the trace.
+	// maxUnexplained is how much the server's read count may differ from the trace's, as a fraction of the
+	// latter. Beyond it, the server's hit ratio is not attributed to the trace.
 	maxUnexplained = 0.02
 )
 
 // partition holds the keys of one hash partition in memory.
 type partition struct {
 	spool *spool
-	end   int64 // of the accesses in spool; the requests follow them
+	end   int64 // offset in spool at which the accesses end and the requests begin
 	index map[uint64]int32
 	keys  []keyState
 }
@@ -44,7 +44,7 @@ func (p *partition) each(ctx context.Context, visit func(*access) error) error {
 	}
 }
 
-// learn reads what the accesses in s reveal about their keys.
+// learn reads the accesses in s and returns a partition with the inferred state of their keys.
 func (x *indexer) learn(ctx context.Context, s *spool) (*partition, error) {
 	p, fields := &partition{spool: s, end: s.size, index: map[uint64]int32{}}, 0
 	if err := s.flush(); err != nil {
@@ -73,7 +73,7 @@ func (k *keyState) fields() int {
 	return len(k.hash.fields)
 }
 
-// simulate passes the request for each access to emit. The keys must be settled.
+// simulate calls emit with the request for each access. Every key must have been through keyState.settle.
 func (p *partition) simulate(ctx context.Context, s *simulator, emit func(*Request)) error {
 	var r Request
 	return p.each(ctx, func(a *access) error {
@@ -97,8 +97,8 @@ func (x *indexer) sizeRules() sizeRules {
 	return s
 }
 
-// calibrate returns a guesser with which the trace has as many misses as the server counted.
-// It finds the misses that need no guess by a simulation in which all guessed keys exist.
+// calibrate returns a guesser that makes the trace miss as often as the server did. To count the misses that
+// do not depend on a guess, it simulates the trace with all guessed keys present.
 func (x *indexer) calibrate(ctx context.Context) (guesser, error) {
 	if !x.server.counted {
 		return guesser{missing: [2]float64{1, 0}}, nil
@@ -120,8 +120,8 @@ func (x *indexer) calibrate(ctx context.Context) (guesser, error) {
 			return g, err
 		}
 	}
-	// The server also counts the reads of commands that are skipped. It counts a hit where the key
-	// exists, even if the field does not.
+	// The server's counts include the reads of skipped commands. The server counts a hit if the key exists,
+	// even if the field does not.
 	all := x.server.hits + x.server.misses
 	others := max(0, all-x.reads)
 	if tolerated := int64(maxUnexplained * float64(x.reads)); all > 0 && max(all-x.reads, x.reads-all) <= tolerated {
@@ -130,7 +130,7 @@ func (x *indexer) calibrate(ctx context.Context) (guesser, error) {
 	return g.calibrated(x.server.misses-others-s.misses, x.server.misses-s.misses), nil
 }
 
-// number numbers the keys of each partition, and returns a reader of each partition's requests.
+// number assigns numbers to the keys of each partition, and returns a reader of each partition's requests.
 func (x *indexer) number(ctx context.Context) (requests *[partitions]*bufio.Reader, err error) {
 	g, err := x.calibrate(ctx)
 	if err != nil {

@@ -2,8 +2,8 @@
 // of Redis MONITOR, and the Twitter and Meta cache traces. It opens no connection and sends no
 // load; package drive replays a Trace.
 //
-// The invariant to know: requests and per-key state are kept in temporary files, never as a
-// whole in memory, and no key or value of the source is ever written anywhere.
+// Invariant: requests and per-key state are kept in temporary files and are never all in memory at once, and
+// no key or value of the source is ever written anywhere.
 //
 // Start reading at Open, then Capture.
 package trace
@@ -39,9 +39,10 @@ const (
 	maxLine = 64 << 20
 	// maxRow bounds a line of the CSV formats.
 	maxRow = 64 << 10
-	// maxTitleLines may precede a header row or MONITOR output, such as the OK of redis-cli.
+	// maxTitleLines bounds the lines that are searched for a header or a first row. Other text, such as the
+	// OK of redis-cli, may come first.
 	maxTitleLines = 20
-	// maxZstdWindow is what the zstd tool decodes by default.
+	// maxZstdWindow is the largest window that the zstd tool decodes by default.
 	maxZstdWindow = 128 << 20
 	// unknownSize is the size of a read whose response the trace does not record.
 	unknownSize = -1
@@ -54,10 +55,10 @@ var ErrUnknownFormat = errors.New("not a trace: want a file of 'headroom-loadgen
 // row is one parsed line. A command without events is not replayed.
 type row struct {
 	at      time.Duration // on the source's clock
-	command string        // as the source names it; empty for a lookup
+	command string        // the command's name in the source; empty for a lookup
 	db      int64
 	events  []event
-	// total, unless it is empty, names a figure about the whole capture, which the row states in count.
+	// total, if not empty, is the name of a statistic of the whole capture, and count is its value.
 	total string
 	count int64
 }
@@ -82,7 +83,7 @@ func newReader(name string, in io.Reader) (*reader, error) {
 	r := &reader{name: name, timed: true, close: func() {}}
 	buffered := bufio.NewReaderSize(in, 64<<10)
 	in = buffered
-	switch magic, _ := buffered.Peek(4); { // an error comes again with the first read
+	switch magic, _ := buffered.Peek(4); { // the first read reports any error
 	case bytes.HasPrefix(magic, []byte("\x1f\x8b")):
 		z, err := gzip.NewReader(buffered)
 		if err != nil {
@@ -131,7 +132,7 @@ func (k *errorKeeper) Read(b []byte) (int, error) {
 
 // detect reads up to the first line that identifies a format.
 func (r *reader) detect() error {
-	var title error // about the first line that was passed over, if it may be a malformed row
+	var title error // error for the first skipped line that looks like a malformed row
 	for range maxTitleLines {
 		line, err := r.nextLine()
 		if err == io.EOF {
@@ -226,8 +227,8 @@ func (r *reader) fault(err error) error {
 	return &text.Error{File: r.name, Line: r.line, Text: err.Error()}
 }
 
-// hashKey returns the identity of a key in a database. It is the same in every run, so a key
-// gets the same record number each time.
+// hashKey returns the hash that identifies a key in a database. The hash is deterministic, so a key gets the
+// same record number in every run.
 func hashKey(db int64, key []byte) uint64 {
 	h := fnv.New64a()
 	h.Write(key)

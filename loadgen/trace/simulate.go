@@ -7,15 +7,15 @@ import (
 	"headroom/workloads"
 )
 
-// simulator follows the existence and expiry of keys through a trace, as the source server did.
+// simulator tracks the existence and expiry of keys through a trace, reproducing the source server's state.
 // It turns each access into a request that has the same effect on any target.
 type simulator struct {
-	limit         int32 // on the size of a value
-	unconditional bool  // the target has no touch, so a write whose condition fails is still a write
+	limit         int32 // maximum size of a value
+	unconditional bool  // the target does not support touch, so writes are replayed even if their condition fails
 
-	serial      int64 // counts the requests
+	serial      int64 // sequence number of the current request
 	misses      int64 // reads of a key that does not exist
-	fieldMisses int64 // reads of a hash that has none of the fields
+	fieldMisses int64 // reads of a hash that has none of the requested fields
 	truncated   int64
 	deviations  result.Deviations
 }
@@ -32,7 +32,8 @@ func (s *simulator) apply(k *keyState, a *access, r *Request) {
 	}
 	*r = Request{Key: k.number, Op: replayedAs[a.op], Shape: k.shape(a.op.onHash()), TTL: a.ttl, Fields: r.Fields[:0]}
 	r.reset, k.reset = k.reset, false
-	// The source's key of the other type has expired or was evicted. The target may still have it.
+	// The key's type changed, so the source must have expired or evicted the old record. The target may still
+	// have it.
 	if t := a.op.keyType(); t != noType && k.stored != noType && t != k.stored && a.op != opPut {
 		k.remove()
 		r.clear, k.stored = true, noType
@@ -81,7 +82,7 @@ func (s *simulator) apply(k *keyState, a *access, r *Request) {
 	}
 }
 
-// takesEffect evaluates the conditions of an access.
+// takesEffect reports whether the conditions of an access, such as NX or XX, are met.
 func (s *simulator) takesEffect(k *keyState, a *access) bool {
 	if s.unconditional {
 		s.deviations.Similar++
@@ -102,7 +103,8 @@ func (s *simulator) takesEffect(k *keyState, a *access) bool {
 	return !fails
 }
 
-// applyFields lists the fields of an access in r, each once. It reports whether any of them existed.
+// applyFields applies an access to its hash fields and adds them to r.Fields, without duplicates. It reports
+// whether any of them existed.
 func (s *simulator) applyFields(k *keyState, a *access, r *Request) (found bool) {
 	h, merged, truncated := k.hash, a.options.has(partial), false
 	for _, e := range a.fields {
@@ -150,14 +152,15 @@ func (k *keyState) expireAfter(now, ttl time.Duration) {
 // remaining returns the key's TTL, or zero if it has none.
 func (k *keyState) remaining(now time.Duration) time.Duration { return max(0, k.expiry-now) }
 
-// guesser decides whether the keys existed that a trace reads without showing the response. Keys
-// that were written next form one class, and the other keys a second one.
+// guesser decides whether a key existed at the start, for keys that the trace reads without recording the
+// response. Class 0 holds the keys whose first change was a write, which suggests a cache miss followed by a
+// refill. Class 1 holds the others.
 type guesser struct {
-	reads   [2]int64   // of the guessed keys in each class
-	missing [2]float64 // the share of these reads that is to miss
-	owed    [2]float64 // misses that are due and were not assigned yet
-	// counted is set if the server counted its misses. Without that count, only a lookup that came
-	// too late suggests a miss.
+	reads   [2]int64   // reads of the guessed keys, per class
+	missing [2]float64 // fraction of those reads that should miss
+	owed    [2]float64 // misses that have accrued but are not yet assigned to a key
+	// counted is set if the server counted its misses. Otherwise a refilled key is in class 0 only if its
+	// lookup came after the write.
 	counted bool
 }
 
@@ -168,7 +171,7 @@ func (g *guesser) class(k *keyState) int {
 	return 1
 }
 
-// exists decides about the next key.
+// exists reports whether k existed at the start of the trace, guessing if the trace does not show it.
 func (g *guesser) exists(k *keyState) bool {
 	if !k.guessed() {
 		return k.start == present || k.start == unknown && k.needed
@@ -182,8 +185,8 @@ func (g *guesser) exists(k *keyState) bool {
 	return true
 }
 
-// calibrated returns a guesser that makes from least to most of the reads miss that g has seen.
-// Within these bounds, it makes the reads of the first class miss.
+// calibrated returns a guesser that turns between least and most of the reads that g has seen into misses.
+// Within those bounds, it makes exactly the reads of class 0 miss.
 func (g *guesser) calibrated(least, most int64) guesser {
 	want := float64(max(0, min(max(g.reads[0], least), most)))
 	first := min(want, float64(g.reads[0]))

@@ -7,12 +7,12 @@ import (
 	"os"
 )
 
-// spoolBuffer is small because an index has a spool for each partition. It holds a record
-// with workloads.MaxFields fields.
+// spoolBuffer is a spool's buffer size. It is small because an index has a spool for each partition, but
+// large enough for a record with workloads.MaxFields fields.
 const spoolBuffer = 16 << 10
 
-// spool is a temporary file that is appended to and read back. It has no name, so it
-// disappears however the process ends. A write error is reported by flush.
+// spool is a temporary file that is appended to and read back. It is unlinked at once, so it disappears even
+// if the process crashes. A write error is reported by flush.
 type spool struct {
 	file *os.File
 	out  *bufio.Writer
@@ -44,7 +44,7 @@ func (s *spool) write(b []byte) {
 	s.size, s.buf = s.size+int64(len(b)), b
 }
 
-// writeRecord writes b for nextRecord. It must be shorter than spoolBuffer.
+// writeRecord writes b with a length prefix, for nextRecord to read. b must be shorter than spoolBuffer.
 func (s *spool) writeRecord(b []byte) {
 	_, _ = s.out.Write(le.AppendUint16(s.out.AvailableBuffer(), uint16(len(b))))
 	s.size += 2
@@ -84,6 +84,6 @@ func take(in *bufio.Reader, n int) ([]byte, error) {
 	if err != nil {
 		return nil, spoolError(err)
 	}
-	_, _ = in.Discard(n) // they are buffered
+	_, _ = in.Discard(n) // cannot fail after Peek
 	return b, nil
 }

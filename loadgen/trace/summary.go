@@ -15,21 +15,21 @@ import (
 )
 
 const (
-	// sizeClasses bounds the bars of a summary's histogram of value sizes.
+	// sizeClasses bounds the buckets in a summary's histogram of value sizes.
 	sizeClasses = 32
-	// Below minExponent, keys count as uniformly distributed.
+	// These bound the fitted Zipf exponent. Below minExponent, keys count as uniformly distributed.
 	minExponent, maxExponent = 0.05, 5
 )
 
 // keyStats summarizes the keys of a trace. Sizes are at most workloads.MaxValueSize, which
 // bounds the maps.
 type keyStats struct {
-	first   map[int32]int64 // keys by the size of their first value, if they ever have one
-	largest map[int32]int64 // keys by the size of their largest value, at least 1
+	first   map[int32]int64 // key count by size of the first value; omits keys that never have one
+	largest map[int32]int64 // key count by size of the largest value, which is at least 1
 	pairs   float64         // ordered pairs of requests for the same key
 	hottest int64           // requests for the most popular key
 	hashes  int64           // keys that are hashes
-	fields  int64           // of all hashes
+	fields  int64           // total number of fields in all hashes
 }
 
 func newKeyStats() keyStats { return keyStats{first: map[int32]int64{}, largest: map[int32]int64{}} }
@@ -68,18 +68,18 @@ func (t *Trace) Summary(name string) (*workloads.Workload, error) {
 	return w, w.Validate()
 }
 
-// Footprint returns a workload that covers the space of a replay: it has the largest value of
-// each key. The capacity checks and the generator's buffers are sized by it.
+// Footprint returns a workload that needs as much space as a replay, because it uses the largest value of
+// each key. It determines the capacity checks and the size of the generator's buffers.
 func (t *Trace) Footprint(name string) (*workloads.Workload, error) {
 	ops := t.ops
-	if t.Info.Deviations.RetypedKeys > 0 { // a Cursor adds these
+	if t.Info.Deviations.RetypedKeys > 0 { // a Cursor inserts deletes and puts for these keys
 		ops[workloads.Delete], ops[workloads.Put] = max(ops[workloads.Delete], 1), max(ops[workloads.Put], 1)
 	}
 	w, err := t.workload(name, t.keys.largest, ops)
 	if err != nil {
 		return nil, err
 	}
-	// The last bar is only the mean of its class.
+	// The histogram's last bucket holds only the mean of its sizes, so set the true maximum.
 	w.ValueSize.Max = units.Bytes(slices.Max(slices.Collect(maps.Keys(t.keys.largest))))
 	if t.keys.hashes > 0 {
 		w.Fields = max(1, int((t.keys.fields+t.Info.Keys-1)/t.Info.Keys))
@@ -103,7 +103,7 @@ func (t *Trace) workload(name string, sizes map[int32]int64, ops [workloads.Ops]
 	return w, nil
 }
 
-// mixOf returns the shares of the operations in percent. No operation is rounded away.
+// mixOf returns the percentage of each operation. An operation that occurs is never rounded to zero.
 func mixOf(ops [workloads.Ops]int64) (mix [workloads.Ops]float64) {
 	const whole = 100_000
 	var parts [workloads.Ops]float64
@@ -139,8 +139,8 @@ func (t *Trace) commonTTL() (common time.Duration) {
 
 func wholeSeconds(d time.Duration) time.Duration { return (d + time.Second - 1).Truncate(time.Second) }
 
-// RoundedTTLs counts the requests whose TTL, at the given speed, becomes over a tenth longer on a
-// target that rounds TTLs up to whole seconds.
+// RoundedTTLs returns the number of requests whose TTL, at the given replay speed, grows by more than 10 % on
+// a target that rounds TTLs up to whole seconds.
 func (t *Trace) RoundedTTLs(speed float64) (n int64) {
 	for ttl, count := range t.ttls {
 		if seconds := ttl.Seconds() / speed; math.Ceil(seconds) > 1.1*seconds {
@@ -150,8 +150,8 @@ func (t *Trace) RoundedTTLs(speed float64) (n int64) {
 	return n
 }
 
-// histogram formats counts by size as a workloads.Size. If there are too many sizes, it merges
-// them into logarithmic classes and keeps the mean of each.
+// histogram formats counts by size as a workloads.Size. If there are too many sizes, it merges them into
+// logarithmic buckets and keeps the mean of each.
 func histogram(counts map[int32]int64) string {
 	sizes := slices.Sorted(maps.Keys(counts))
 	if len(sizes) <= 1 {

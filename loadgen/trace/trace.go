@@ -19,18 +19,18 @@ type Trace struct {
 
 	length   time.Duration
 	ops      [workloads.Ops]int64
-	requests *spool // of records
-	// preloads holds a request for each key to preload, and preloadEnds the offset of its end.
+	requests *spool // encoded Requests, in trace order
+	// preloads holds one request for each key to preload, and preloadEnds the offset at which each ends.
 	preloads, preloadEnds *spool
 	keys                  keyStats
-	ttls                  map[time.Duration]int64 // of the puts and touches
+	ttls                  map[time.Duration]int64 // number of puts and touches with each TTL
 }
 
 // Shape is the kind of data that a request addresses.
 type Shape uint8
 
-// The shapes. All requests for a key that the trace increments address its Counter. A delete or
-// touch of a hash has the shape Value.
+// The shapes of a request. If the trace increments a key, all requests for that key have the shape Counter. A
+// delete or touch of a hash has the shape Value.
 const (
 	Value Shape = iota
 	Counter
@@ -40,24 +40,25 @@ const (
 // Request is one operation on one key.
 type Request struct {
 	At time.Duration // since the start of the trace
-	// TTL is that of a put or touch; zero means none. With KeepTTL, it is the time that the key has left.
+	// TTL is the time to live that a put or touch sets; zero means none. With KeepTTL, it is the key's
+	// remaining time to live.
 	TTL     time.Duration
-	Fields  []Field // of a Hash; none for a get of all fields
+	Fields  []Field // the fields of a Hash that are addressed; empty for a get of all fields
 	Key     uint32
-	Size    uint32 // of the value of a put, from 1 to workloads.MaxValueSize
+	Size    uint32 // value size of a put, from 1 to workloads.MaxValueSize
 	Op      workloads.Op
 	Shape   Shape
 	KeepTTL bool // the request leaves the key's expiry as it is
 	Remove  bool // the update deletes its fields
 
 	// These flags make a Cursor insert requests before this one.
-	reset bool // in a repeated trace, the key must first get back its initial state
+	reset bool // when the trace loops, the key must first be restored to its initial state
 	clear bool // the key must first be deleted, because it may have the other type
 }
 
 // Field is a field of a hash that a request names. The fields of each key are numbered from 0.
 type Field struct {
-	Size    uint32 // of the value that is written
+	Size    uint32 // size of the value written
 	Number  uint16
 	Counter bool // the trace increments the field
 }
@@ -80,7 +81,7 @@ func (r *Request) append(b []byte) []byte {
 	return b
 }
 
-// decode reuses the memory of r.Fields.
+// decode is the inverse of append. It reuses the memory of r.Fields.
 func (r *Request) decode(b []byte) {
 	n := numbers(b[4:])
 	r.Key, r.At, r.TTL, r.Size = le.Uint32(b), time.Duration(n.next()), time.Duration(n.next())*time.Microsecond, uint32(n.next())
@@ -106,10 +107,10 @@ func (t *Trace) Length() time.Duration { return t.length }
 // Rate returns the mean request rate.
 func (t *Trace) Rate() units.Rate { return units.Rate(float64(t.Info.Requests) / t.length.Seconds()) }
 
-// Preload returns the put that loads a key below Info.Preloaded. Its TTL is the time in the trace
-// at which the key expires.
+// Preload returns the put that loads key, which must be below Info.Preloaded. The put's TTL is the key's
+// expiry time, measured from the start of the trace.
 func (t *Trace) Preload(key uint64) (r Request, err error) {
-	var ends [16]byte // of the previous request and of this one
+	var ends [16]byte // end offsets of the previous request and of this one
 	if _, err := t.preloadEnds.file.ReadAt(ends[:], 8*int64(key)); err != nil {
 		return r, spoolError(err)
 	}
@@ -128,14 +129,14 @@ type Cursor struct {
 	part, parts uint32
 	loop, found bool
 	in          *bufio.Reader
-	left        int64         // requests in this pass
-	offset      time.Duration // of this pass
+	left        int64         // requests remaining in this pass
+	offset      time.Duration // start time of this pass
 	request     Request
-	pending     []Request // to return before the next one is read
+	pending     []Request // requests to return before the next one is read
 	err         error
 }
 
-// Cursor returns the requests whose key modulo parts is part. With loop set, the trace repeats.
+// Cursor returns a cursor over the requests for which key % parts == part. If loop is set, the trace repeats.
 func (t *Trace) Cursor(part, parts int, loop bool) *Cursor {
 	return &Cursor{
 		t:     t,
@@ -147,8 +148,8 @@ func (t *Trace) Cursor(part, parts int, loop bool) *Cursor {
 	}
 }
 
-// Next returns the next request, or false at the end and after an error. Its fields are valid
-// until the next call.
+// Next returns the next request, or false at the end or after an error. The request's Fields are valid until
+// the next call.
 func (c *Cursor) Next() (Request, bool) {
 	for c.err == nil {
 		if len(c.pending) > 0 {
@@ -178,8 +179,8 @@ func (c *Cursor) Next() (Request, bool) {
 	return Request{}, false
 }
 
-// withRightType returns r after the requests that give its key the type that r expects, whatever
-// an earlier pass or run has left there.
+// withRightType returns r preceded by the requests that give its key the type that r expects, regardless of
+// the state that an earlier pass or run left on the target.
 func (t *Trace) withRightType(r Request) ([]Request, error) {
 	remove := Request{At: r.At, Key: r.Key, Op: workloads.Delete}
 	if r.clear || int64(r.Key) >= t.Info.Preloaded {
