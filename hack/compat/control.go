@@ -9,7 +9,7 @@ import (
 	"headroom/node/wire"
 )
 
-// nothing is a node that keeps no record and says status to everything.
+// nothing is a stub node that stores no records and responds to every request with the same status.
 type nothing struct{ status wire.Status }
 
 // Lookup implements gateway.Node.
@@ -40,8 +40,8 @@ func (nothing) Figures(int) gateway.Figures { return gateway.Figures{} }
 // Truncate implements gateway.Node.
 func (nothing) Truncate(int, string, int64) error { return nil }
 
-// runControl writes down what passes against a node that does nothing: one that says yes
-// to everything, or one that never finds anything.
+// runControl writes to control.txt the specs that pass against either of two stub nodes: one that always
+// responds OK, and one that always responds "not found".
 func runControl(dir string) error {
 	var list []string
 	for _, status := range []wire.Status{wire.StatusOK, wire.StatusNotFound} {

@@ -1,14 +1,12 @@
-// Command compat runs the test suite of the official Aerospike client for Go against three
-// nodes, and compares what passes with specs.txt. That file lists the specs that must
-// pass. It has none of control.txt: those pass even against a gateway whose node does
-// nothing, so they prove nothing.
+// Command compat runs the test suite of the official Aerospike Go client against three nodes, and checks that
+// every spec listed in specs.txt passes. That file excludes the specs in control.txt, which pass even against
+// a gateway with a stub node and therefore prove nothing.
 //
-//	go run . --nodes ../../bin/headroom-node     fails if a listed spec fails or is gone
-//	go run . --control                           writes control.txt anew
-//	go run . --nodes … --rewrite                 writes specs.txt anew
+//	go run . --nodes ../../bin/headroom-node     fails if a listed spec fails or is missing
+//	go run . --control                           regenerates control.txt
+//	go run . --nodes … --rewrite                 regenerates specs.txt
 //
-// It is a module of its own, as the client's tests bring libraries that Headroom has no
-// use for.
+// It is a separate module, because the client's tests depend on libraries that Headroom does not need.
 package main
 
 import (
@@ -24,7 +22,7 @@ import (
 	"time"
 )
 
-// client is the client whose tests run.
+// client is the module path of the client under test.
 const client = "github.com/aerospike/aerospike-client-go/v8"
 
 // files are the test files that run: those about records, batches, scans and queries.
@@ -128,10 +126,10 @@ func prepare(dir string) error {
 	return build.Run()
 }
 
-// suiteLimit is far beyond what the suite needs.
+// suiteLimit is the timeout of the test suite, which normally needs much less time.
 const suiteLimit = 10 * time.Minute
 
-// suite runs the tests against hosts and returns the specs that passed, and all.
+// suite runs the client's tests against hosts. It returns the names of the passing specs and of all specs.
 func suite(dir, hosts, name string) (passed, all []string, err error) {
 	report := filepath.Join(dir, "report.json")
 	args := []string{"-hosts", hosts, "-n", "test", "-test.run", "^TestAerospike$", "-test.timeout", suiteLimit.String(),
@@ -151,8 +149,8 @@ func suite(dir, hosts, name string) (passed, all []string, err error) {
 	return readReport(report)
 }
 
-// readReport lists the specs of the files that ran. Some have the same name; these get a
-// number.
+// readReport parses a Ginkgo JSON report and returns the specs of the selected files. A duplicate name gets a
+// numeric suffix.
 func readReport(path string) (passed, all []string, err error) {
 	b, err := os.ReadFile(path)
 	if err != nil {

@@ -10,13 +10,12 @@ import (
 	"time"
 )
 
-// startNodes starts three nodes on loopback and waits until clients of each know the
-// others.
+// startNodes starts three nodes on loopback and waits until each reports the other two as peers to clients.
 func startNodes(dir, program string) (hosts string, stop func(), err error) {
 	var nodes []*exec.Cmd
 	stop = func() {
 		for _, c := range nodes {
-			_ = c.Process.Kill() // fails if it has ended
+			_ = c.Process.Kill() // fails only if the process has already exited
 			_ = c.Wait()
 		}
 	}
@@ -42,7 +41,7 @@ func startNodes(dir, program string) (hosts string, stop func(), err error) {
 		}
 		nodes = append(nodes, c)
 		list = append(list, ports[3+i])
-		if i == 0 { // it makes the certificates
+		if i == 0 { // the first node creates the certificates
 			if err := await(func() bool { _, err := os.Stat(filepath.Join(certs, "client", "client.key")); return err == nil }); err != nil {
 				return "", nil, err
 			}
@@ -58,12 +57,12 @@ func startNodes(dir, program string) (hosts string, stop func(), err error) {
 	return strings.Join(list, ","), stop, nil
 }
 
-// freePorts finds ports that nobody uses at the moment.
+// freePorts returns n loopback addresses whose ports are currently unused.
 func freePorts(n int) (list []string) {
 	for range n {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
-			panic(err) // loopback always has one
+			panic(err) // loopback always has a free port
 		}
 		defer l.Close()
 		list = append(list, l.Addr().String())
@@ -81,7 +80,8 @@ func await(done func() bool) error {
 	return fmt.Errorf("the nodes were not ready after 30 s")
 }
 
-// ask asks a node for an info name; empty if it does not answer.
+// ask sends an Aerospike info request for name and returns the raw response, or "" if the node does not
+// respond.
 func ask(host, name string) string {
 	c, err := net.DialTimeout("tcp", host, time.Second)
 	if err != nil {
@@ -91,6 +91,6 @@ func ask(host, name string) string {
 	c.SetDeadline(time.Now().Add(time.Second))
 	fmt.Fprintf(c, "\x02\x01\x00\x00\x00\x00\x00%c%s\n", len(name)+1, name)
 	b := make([]byte, 4096)
-	n, _ := c.Read(b) // empty after an error
+	n, _ := c.Read(b) // n is zero after an error
 	return string(b[:n])
 }

@@ -1,8 +1,8 @@
 // Command image writes the container image as a tar archive, without a Docker daemon. The
 // archive is accepted by docker load, podman load, ctr images import, crane push and skopeo.
 //
-// The image has the same contents and settings as that of hack/deploy/Dockerfile. The same
-// programs always give the same archive.
+// The image has the same contents and settings as the one built from hack/deploy/Dockerfile. The output is
+// reproducible: identical binaries give an identical archive.
 package main
 
 import (

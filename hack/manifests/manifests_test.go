@@ -1,6 +1,6 @@
-// Package manifests checks the files of hack/deploy with the libraries of those who
-// read them: Kubernetes' types, Prometheus' rules and queries. It is a module of its
-// own, so that these libraries are no part of the project:
+// Package manifests validates the files in hack/deploy with the libraries of their consumers: the Kubernetes
+// API types, and the Prometheus rule and query parsers. It is a separate module, so that these libraries are
+// not dependencies of the project:
 //
 //	cd hack/manifests && go test .
 package manifests
@@ -72,7 +72,7 @@ func TestKubernetesKnowsEveryFieldOfTheChart(t *testing.T) {
 	}
 }
 
-// scraped is what a node with a device tells: the labels of each metric.
+// scraped starts a node with a device, scrapes it, and returns the label names of each metric.
 func scraped(t *testing.T) map[string]map[string]bool {
 	t.Helper()
 	dir := t.TempDir()
@@ -82,7 +82,7 @@ func scraped(t *testing.T) map[string]map[string]bool {
 		t.Fatal(err)
 	}
 	defer n.Close()
-	for n.Status().State != "serving" { // some metrics come with the first View
+	for n.Status().State != "serving" { // some metrics appear only after the first view
 		time.Sleep(10 * time.Millisecond)
 	}
 	r, err := http.Get("http://" + n.HTTPAddr() + "/metrics")
@@ -110,7 +110,7 @@ func scraped(t *testing.T) map[string]map[string]bool {
 	return all
 }
 
-// check parses a query and looks up its metrics and their labels.
+// check parses a PromQL query and fails the test if it uses a metric or label that is not in known.
 func check(t *testing.T, where, query string, known map[string]map[string]bool) {
 	t.Helper()
 	query = strings.ReplaceAll(query, "$__rate_interval", "1m")

@@ -1,8 +1,7 @@
-// Command nullsink measures what two other load generators of this ecosystem
-// make of a target that takes no time, as `make bench` does with ours: vegeta
-// (an attack whose HTTP transport answers at once) and fortio (its periodic
-// runner around an empty function). It is a module of its own, so that nothing
-// of theirs gets into this project. Start reading at main.
+// Command nullsink measures the overhead of two other Go load generators against a null target, as `make
+// bench` does for ours. It runs vegeta with an HTTP transport that responds immediately, and fortio's
+// periodic runner with an empty function. It is a separate module, so that neither becomes a dependency of
+// the project. Start reading at main.
 package main
 
 import (
@@ -34,7 +33,8 @@ type nothing struct{}
 // Run implements periodic.Runnable.
 func (nothing) Run(context.Context, periodic.ThreadID) (bool, string) { return true, "" }
 
-// cost runs f and prints what one of its n operations took and allocated.
+// cost runs f, which returns its number of operations, and prints the throughput and the allocations per
+// operation.
 func cost(name string, f func() (n uint64)) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)

@@ -27,16 +27,16 @@ import (
 
 // Page is one Markdown file.
 type Page struct {
-	Path   string // from the root of the repository, with slashes
+	Path   string // slash-separated, relative to the repository root
 	Text   string
 	Blocks []Block
 }
 
 // Block is a fenced block.
 type Block struct {
-	Line  int // of its first line of text, from 1
+	Line  int // line number of the first line of Text, starting at 1
 	Lang  string
-	Marks []string // what follows the language
+	Marks []string // words after the language on the opening fence
 	Text  string
 }
 
@@ -69,7 +69,7 @@ func Read(root string) ([]Page, error) {
 	return list, err
 }
 
-// Parse reads one page.
+// Parse parses the text of one page.
 func Parse(path, text string) Page {
 	p := Page{Path: path, Text: text}
 	var open *Block
@@ -96,10 +96,10 @@ func Parse(path, text string) Page {
 // Shell reports whether the block holds shell commands.
 func (b *Block) Shell() bool { return b.Lang == "sh" || b.Lang == "console" }
 
-// Has reports whether the block has that mark.
+// Has reports whether the block has the given mark.
 func (b *Block) Has(mark string) bool { return slices.Contains(b.Marks, mark) }
 
-// Value returns what follows key= among the marks, or "".
+// Value returns the value of the block's key=value mark, or "" if there is none.
 func (b *Block) Value(key string) string {
 	for _, m := range b.Marks {
 		if v, ok := strings.CutPrefix(m, key+"="); ok {
@@ -140,7 +140,7 @@ func (b *Block) Commands() []Command {
 
 var codeSpan = regexp.MustCompile("`([^`\n]+)`")
 
-// Spans lists what stands between backticks in the text around the blocks.
+// Spans returns the inline code spans outside the fenced blocks.
 func (p *Page) Spans() []Command {
 	var list []Command
 	p.prose(func(line int, text string) {
@@ -164,8 +164,8 @@ func (p *Page) Links() []Command {
 	return list
 }
 
-// Anchors lists the names by which links reach the page's headings: lower
-// case, without punctuation, spaces as hyphens.
+// Anchors returns the link anchors of the page's headings: lowercase, without punctuation, and with hyphens
+// for spaces.
 func (p *Page) Anchors() []string {
 	var list []string
 	p.prose(func(_ int, text string) {
@@ -202,13 +202,13 @@ func (p *Page) prose(f func(line int, text string)) {
 
 // Invocation is a call of one of the project's programs within a command line.
 type Invocation struct {
-	Program string   // "node" of headroom-node
-	Args    []string // the verb first, quotes removed
+	Program string   // name without the prefix: "node" for headroom-node
+	Args    []string // subcommand and its arguments, with quotes removed
 }
 
 var program = regexp.MustCompile(`^(?:\S*/)?headroom-(node|loadgen|planner|reports)$`)
 
-// Invocations finds the project's programs in a command line.
+// Invocations returns the calls of the project's programs in a command line.
 func Invocations(line string) []Invocation {
 	var list []Invocation
 	inside := false
@@ -228,8 +228,9 @@ func Invocations(line string) []Invocation {
 	return list
 }
 
-// words splits a command line as a shell does, as far as pages need it: quotes
-// join, an unquoted # ends the line, operators stand alone.
+// words splits a command line by the subset of shell syntax that the pages use. Quotes group words, and an
+// unquoted # at the start of a word ends the line. A semicolon is always a separate word; other operators
+// need spaces around them.
 func words(line string) []string {
 	var list []string
 	var word strings.Builder

@@ -23,7 +23,7 @@ func (l *Looks) Sample(s testbed.Sample) {
 	l.nodes[s.Node] = s
 }
 
-// Node is the latest sample of a node.
+// Node returns the latest sample of the named node, and whether there is one.
 func (l *Looks) Node(name string) (testbed.Sample, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

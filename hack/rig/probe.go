@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	probeInFlight = 4096            // at least two seconds at the rates of the tests
-	probeBudget   = 2 * time.Second // deadline of an operation, as the load generator's default
+	probeInFlight = 4096            // enough for at least two seconds of operations at the rates that the tests use
+	probeBudget   = 2 * time.Second // deadline of each operation, equal to the load generator's default
 	probeLongest  = 30 * time.Minute
 )
 
-// Probe is a foreground load of half reads, half writes at a constant rate that
-// stores the response time of every operation by its intended start. A time window
-// therefore covers the operations that were due in it, not those that completed in it.
+// Probe is a foreground load of half reads and half writes at a constant rate. It records each operation's
+// response time under its scheduled start time. A time window therefore covers the operations that were
+// scheduled in it, not those that completed in it.
 type Probe struct {
 	began    time.Time
 	interval time.Duration
@@ -28,7 +28,7 @@ type Probe struct {
 	done     chan struct{}
 }
 
-// Probe starts a probe over the loaded records; size is that of the values it writes.
+// Probe starts a probe over the loaded records. It writes values of size bytes.
 func (r *Rig) Probe(ctx context.Context, perSecond, size int) (*Probe, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	p := &Probe{began: time.Now(), interval: time.Second / time.Duration(perSecond), cancel: cancel, done: make(chan struct{})}
@@ -69,7 +69,7 @@ func (p *Probe) drive(ctx context.Context, lane target.Lane, records uint64, val
 
 func (p *Probe) ended(r *target.Result) { p.end(int(r.Token), r.Outcome == target.OK) }
 
-// end notes the end of operation n; a failed one is as slow as its deadline.
+// end records the response time of operation n. A failed operation counts as taking at least probeBudget.
 func (p *Probe) end(n int, ok bool) {
 	took := time.Since(p.began.Add(time.Duration(n) * p.interval))
 	if !ok {
@@ -79,17 +79,17 @@ func (p *Probe) end(n int, ok bool) {
 	p.response[n].Store(int64(max(took, 1)))
 }
 
-// Stop ends the probe.
+// Stop ends the probe and waits for its goroutine to exit.
 func (p *Probe) Stop() {
 	p.cancel()
 	<-p.done
 }
 
-// Failed counts the operations that failed or are in doubt.
+// Failed returns the number of operations that failed or are in doubt.
 func (p *Probe) Failed() int64 { return p.failed.Load() }
 
-// P99 is the 99th percentile of the operations intended between two instants,
-// and how many there were.
+// P99 returns the 99th percentile response time of the completed operations that were scheduled between from
+// and to, and the number of those operations.
 func (p *Probe) P99(from, to time.Time) (time.Duration, int) {
 	first, last := max(0, int(from.Sub(p.began)/p.interval)), min(len(p.response), int(to.Sub(p.began)/p.interval))
 	var all []int64

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// PID finds the process of a node that this process started.
+// PID returns the process ID of a node that this process started.
 func (r *Rig) PID(node string) (int, error) {
 	return pidOf(filepath.Join(r.dir, node))
 }

@@ -2,7 +2,8 @@
 // the load runs in the background until it is stopped, and the caller injects faults
 // directly instead of by a schedule. It writes no run folder and evaluates nothing.
 //
-// Close ends everything that a rig started. After Keep it leaves the nodes' logs and data.
+// Close stops everything that a rig started. It also removes the nodes' logs and data, unless Keep was
+// called.
 //
 // Start reading at Rig.
 package rig
@@ -25,9 +26,9 @@ import (
 )
 
 const (
-	// warmup is the start of a load, which is not measured.
+	// warmup is the duration of the unmeasured phase at the start of a load.
 	warmup = time.Second
-	// DefaultLongest bounds a load that the caller does not stop.
+	// DefaultLongest is the default maximum duration of a load that the caller does not stop.
 	DefaultLongest = 20 * time.Minute
 )
 
@@ -38,7 +39,7 @@ type Config struct {
 	Flags   map[string]string // flags of every node
 	Device  *string           // prefix of each node's device files; nil keeps the records in memory
 	Devices int               // device files per node, default 1
-	Odd     map[string]string // prefixes of single files; see testbed.Config.DeviceAt
+	Odd     map[string]string // prefixes that override Device for individual files; see testbed.Config.DeviceAt
 
 	// These fields are passed on to testbed.Config.
 	Schedulers int
@@ -57,17 +58,17 @@ type Config struct {
 	Deadline time.Duration // deadline of each operation, default drive.DefaultDeadline
 }
 
-// Rig is a cluster under load. Its methods are called by one goroutine.
+// Rig is a cluster under load. Its methods are not safe for concurrent use.
 type Rig struct {
 	*experiment.Session
-	Began time.Time // just before the first process was started
+	Began time.Time // time just before the first process was started
 	Looks *Looks
 
 	cfg    Config
 	dir    string
 	kept   bool
 	random *rand.Rand
-	load   *load // nil when none runs
+	load   *load // nil when no load is running
 	faults []Fault
 }
 
@@ -76,7 +77,7 @@ type Fault struct {
 	Action testbed.Action
 	Node   string
 	Wall   time.Time
-	at     time.Duration // on the driver's clock
+	at     time.Duration // injection time on the driver's clock
 }
 
 type load struct {
@@ -86,8 +87,7 @@ type load struct {
 	err    error
 }
 
-// Start starts the nodes and connects to them. It returns when all are in one
-// View.
+// Start starts the nodes and connects to them. It returns when all nodes are in the same view.
 func Start(ctx context.Context, cfg Config) (*Rig, error) {
 	if cfg.Longest == 0 {
 		cfg.Longest = DefaultLongest
@@ -131,8 +131,8 @@ func (r *Rig) start(ctx context.Context) error {
 	if err := r.Connect(ctx); err != nil {
 		return err
 	}
-	// The driver records gaps only around planned faults. Planning one for each second covers
-	// the whole run, and costs 12 bytes per millisecond and worker.
+	// The driver records service gaps only around planned faults. Planning one fault per second covers the
+	// whole run, and costs 12 bytes per millisecond per worker.
 	var planned []time.Duration
 	for t := time.Duration(0); t < cfg.Longest; t += time.Second {
 		planned = append(planned, t)
@@ -154,13 +154,13 @@ func workload(set []string) (*workloads.Workload, error) {
 	return w, w.Validate()
 }
 
-// Dir holds the nodes' logs and data.
+// Dir returns the directory that holds the nodes' logs and data.
 func (r *Rig) Dir() string { return r.dir }
 
-// Keep leaves Dir behind when the rig is closed, as evidence.
+// Keep prevents Close from removing Dir, so that a failure can be investigated.
 func (r *Rig) Keep() { r.kept = true }
 
-// Close ends everything.
+// Close stops the load and the nodes, and removes Dir unless Keep was called.
 func (r *Rig) Close() {
 	if r.load != nil {
 		r.load.cancel()
@@ -177,7 +177,7 @@ func (r *Rig) Close() {
 // Load writes all records once.
 func (r *Rig) Load(ctx context.Context) error { return r.Driver.Load(ctx, nil) }
 
-// Go begins the load; Stop ends it. It returns when the measured phase has begun.
+// Go starts the load in the background and returns when the measured phase has begun. Stop ends the load.
 func (r *Rig) Go(ctx context.Context) error {
 	if r.load != nil {
 		return errors.New("the load runs already")
@@ -203,7 +203,7 @@ func (r *Rig) Go(ctx context.Context) error {
 	return nil
 }
 
-// Stop ends the load and returns what it measured.
+// Stop ends the load and returns its measurements.
 func (r *Rig) Stop() (*drive.Report, error) {
 	if r.load == nil {
 		return nil, errors.New("no load runs")
@@ -215,7 +215,7 @@ func (r *Rig) Stop() (*drive.Report, error) {
 	return l.report, l.err
 }
 
-// Do injects a fault now: node is node1, …, all or random.
+// Do injects a fault immediately. The node is a name such as "node1", or "all" or "random".
 func (r *Rig) Do(ctx context.Context, a testbed.Action, node string) (Fault, error) {
 	var at time.Duration
 	if r.Driver != nil {
@@ -247,10 +247,10 @@ func (r *Rig) Observed(f Fault) testbed.Observed {
 	return testbed.Observed{}
 }
 
-// ErrNoRedundancy is returned by AwaitRedundancy when its time is up.
+// ErrNoRedundancy is returned by AwaitRedundancy when it times out.
 var ErrNoRedundancy = errors.New("redundancy was not restored")
 
-// AwaitRedundancy waits until redundancy is back after every fault so far.
+// AwaitRedundancy waits up to limit until full redundancy is restored after every fault injected so far.
 func (r *Rig) AwaitRedundancy(ctx context.Context, limit time.Duration) error {
 	began := time.Now()
 	tick := time.NewTicker(50 * time.Millisecond)

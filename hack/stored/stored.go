@@ -1,9 +1,8 @@
-// Package stored packs what a program left on disk into one small file, and
-// unpacks it again: data of an earlier version that tests open with today's
-// code.
+// Package stored packs a program's data directory into a compressed archive, and unpacks it again. Tests use
+// the archives to check that the current code opens data written by earlier versions.
 //
-// The invariant to know: Unpack gives every file its old name, size and bytes;
-// zeros become holes.
+// Invariant: Unpack restores the name, size and contents of every file. Pages of zeros become holes in a
+// sparse file.
 //
 // Start reading at Unpack.
 package stored
@@ -21,10 +20,10 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// Limits on an archive, against a damaged one.
+// These limits guard against a corrupt archive.
 const (
 	maxFiles = 1000
-	maxSize  = 64 << 20 // of a file
+	maxSize  = 64 << 20 // bytes per file
 	page     = 4096
 )
 
