@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// An alert or a panel on a metric that does not exist is silent for ever.
+// An alert or a panel that uses a nonexistent metric reports no error; it just never fires or shows data.
 func TestRulesAndDashboardNameMetricsThatExist(t *testing.T) {
 	known := metrics(t)
 	for _, name := range []string{"hack/deploy/alerts.yaml", "hack/deploy/dashboard.json"} {

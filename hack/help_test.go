@@ -7,8 +7,8 @@ import (
 	"headroom/hack/pages"
 )
 
-// TestEveryCommandHasAnExampleThatParses reads the help of each command of each
-// program as a page is read.
+// TestEveryCommandHasAnExampleThatParses checks the examples in the help of every subcommand in the same way
+// as the commands in the documentation.
 func TestEveryCommandHasAnExampleThatParses(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: run make test FULL=1")

@@ -12,19 +12,19 @@ import (
 	"testing"
 )
 
-// layers is the dependency table: a package of this module may import the
-// listed ones and no others. "..." allows a whole tree. Test files are free.
-// A package that is not listed fails the test: add it in its layer.
+// layers is the dependency table: a package of this module may import the listed packages and no others. A
+// "..." suffix allows a whole tree. Test files are exempt. A package that is not listed fails the test: add
+// it to its layer.
 var layers = map[string][]string{
-	// values
+	// value types
 	"node/cluster":          {},
-	"node/internal/planted": {}, // bugs, in builds with that tag only
+	"node/internal/planted": {}, // injected bugs, active only with the build tag "planted"
 	"node/retention":        {},
 	"node/sizing":           {},
 	"node/hlc":              {},
 	"node/record":           {"node/cluster", "node/hlc"},
 	"node/wire":             {"node/cluster", "node/hlc", "node/record"},
-	// cores
+	// deterministic protocol cores
 	"node/internal/protocol/watchdog":  {},
 	"node/internal/protocol/wallclock": {"node/cluster", "node/internal/planted", "node/wire"},
 	"node/internal/protocol/heartbeat": {
@@ -93,7 +93,7 @@ var layers = map[string][]string{
 		"node/client/route", "node/cluster", "node/hlc", "node/record", "node/transport", "node/transport/certs",
 		"node/wire",
 	},
-	// clients of another protocol
+	// the gateway for Aerospike clients
 	"node/gateway/message": {},
 	"node/gateway": {
 		"node/cluster", "node/gateway/message", "node/internal/fdlimit", "node/internal/inflight", "node/record",
@@ -115,7 +115,7 @@ var layers = map[string][]string{
 	"node/internal/readlimit":   {},
 	"node/internal/devicecheck": {"node/disk/emulate", "node/storage", "workloads/units"},
 	"node/internal/nodemeta":    {"node/cluster", "node/disk", "node/wire"},
-	// run member on a real and a virtual machine: see rules_test.go
+	// these run member on a real and on a simulated machine: see rules_test.go
 	"node/server":       {"node/...", "workloads/loopback", "workloads/units"},
 	"node/internal/sim": {"node/..."},
 	// the commands that talk to a running node
@@ -146,13 +146,13 @@ var layers = map[string][]string{
 	"workloads/strict": {"workloads/text"}, // YAML errors with line and column
 	"workloads/keys":   {},
 	"workloads/exit":   {},
-	// numbers and durations for people
+	// human-readable numbers and durations
 	"workloads/display": {"workloads/units"},
 	// the release number and the commit; any package may import it
 	"workloads/version": {},
 	// the Host check of HTTP servers on loopback
 	"workloads/loopback": {},
-	// what the four programs share on the command line
+	// command-line code shared by the four programs
 	"workloads/command": {"workloads/exit", "workloads/strict", "workloads/text", "workloads/units"},
 	// the formats of other tools
 	"workloads/convert": {"workloads", "workloads/..."},
@@ -382,7 +382,8 @@ var layers = map[string][]string{
 		"node/record", "node/storage", "node/timer", "planner/...", "workloads", "workloads/...",
 	},
 
-	// Main packages, each twice: `go build ./node` makes node, `go install` wants the full name.
+	// Each program has two main packages: `go build ./node` produces a binary named node, while `go install`
+	// needs a directory with the full name.
 	"node":                     {"node/internal/program"},
 	"node/headroom-node":       {"node/internal/program"},
 	"loadgen":                  {"loadgen/internal/program"},
@@ -395,7 +396,7 @@ var layers = map[string][]string{
 
 const module = "headroom/"
 
-// imports returns the module's packages and what their non-test files import.
+// imports returns the module's packages, each with the imports of its non-test files.
 func imports(t *testing.T) map[string]map[string]bool {
 	t.Helper()
 	all := map[string]map[string]bool{}

@@ -86,7 +86,7 @@ var programDir = sync.OnceValues(func() (string, error) {
 var removePrograms = func() {}
 
 func TestMain(m *testing.M) {
-	os.Setenv("SOURCE_DATE_EPOCH", "1798243200") // 2026-12-26: the planner warns of prices by their age
+	os.Setenv("SOURCE_DATE_EPOCH", "1798243200") // 2026-12-26: fixed, because the planner warns about old prices
 	code := m.Run()
 	removePrograms()
 	os.Exit(code)
@@ -105,9 +105,8 @@ func call(t *testing.T, program string, args ...string) (string, error) {
 	return string(out), err
 }
 
-// TestCommandsOfPagesParse asks each program whether it knows the verbs and
-// flags that a page gives it: with --help at the end it reads them and does
-// nothing.
+// TestCommandsOfPagesParse checks that the programs accept the subcommands and flags used in the
+// documentation. It appends --help, so that a program parses its arguments without running the command.
 func TestCommandsOfPagesParse(t *testing.T) {
 	checked := 0
 	for _, p := range readPages(t) {
@@ -136,7 +135,7 @@ func TestAWrongCommandIsNoticed(t *testing.T) {
 	}
 }
 
-// checkMarks fails for a block that does not say how it is tested, or names a script that does
+// checkMarks fails the test if a block has no mark that says how it is tested, or names a script that does
 // not run it.
 func checkMarks(t *testing.T, p *pages.Page, b *pages.Block) {
 	t.Helper()
@@ -192,7 +191,7 @@ func checkCommand(t *testing.T, line string) error {
 	for _, c := range pages.Invocations(line) {
 		args := c.Args
 		if strings.ContainsAny(line, "…") || slices.ContainsFunc(args, func(a string) bool { return strings.Contains(a, "|") }) {
-			args = args[:min(len(args), 1)] // a form, not a command
+			args = args[:min(len(args), 1)] // a usage synopsis: check only the subcommand
 		}
 		if len(args) == 0 {
 			continue
@@ -200,7 +199,7 @@ func checkCommand(t *testing.T, line string) error {
 		for i, a := range args {
 			args[i] = strings.ReplaceAll(a, "$i", "1")
 		}
-		if i := slices.Index(args, "--"); i > 0 { // matrix: what follows is for run
+		if i := slices.Index(args, "--"); i > 0 { // matrix passes the arguments after "--" to run
 			if err := parses(t, c.Program, append([]string{"run", "ycsb-a"}, args[i+1:]...)); err != nil {
 				return err
 			}
@@ -213,7 +212,7 @@ func checkCommand(t *testing.T, line string) error {
 	return checkOther(t, line)
 }
 
-var parsed = map[string]bool{} // calls that are known to be right
+var parsed = map[string]bool{} // caches the invocations that parsed successfully
 
 func parses(t *testing.T, program string, args []string) error {
 	t.Helper()
@@ -234,7 +233,7 @@ var (
 	goTest     = regexp.MustCompile(`^go test (?:-\S+ )*\./(\S+)(?:.* -run '?([\w|]+))?`)
 )
 
-// checkOther looks for the targets, files and tests that a page names.
+// checkOther checks that the make targets, files and tests named in a command line exist.
 func checkOther(t *testing.T, line string) error {
 	t.Helper()
 	if m := makeTarget.FindStringSubmatch(line); m != nil && !strings.Contains(page(t, "Makefile"), "\n"+m[1]+":") {
@@ -271,8 +270,8 @@ func checkOther(t *testing.T, line string) error {
 
 var functions = regexp.MustCompile("`([\\w/]+\\.go)`: ((?:`\\w+`(?:, )?)+)")
 
-// TestFunctionsOfPagesExist checks what a page says is in a file: `a/b.go`:
-// `this`, `that`.
+// TestFunctionsOfPagesExist checks references of the form "`a/b.go`: `f`, `T`" in the documentation: the file
+// must declare each function or type.
 func TestFunctionsOfPagesExist(t *testing.T) {
 	found := 0
 	for _, p := range readPages(t) {
@@ -293,7 +292,7 @@ func TestFunctionsOfPagesExist(t *testing.T) {
 
 var verb = regexp.MustCompile(`(?m)^\s+(?:headroom-\w+ )?([a-z][a-z|-]+)(?:\s|$)`)
 
-// verbs lists the commands that a program's help names.
+// verbs returns the subcommands listed in a program's help.
 func verbs(t *testing.T, program string) (list []string) {
 	t.Helper()
 	help, err := call(t, program, "--help")
@@ -315,7 +314,8 @@ var (
 	metricName = regexp.MustCompile(`"(headroom_[a-z0-9_]+)"`)
 )
 
-// TestPagesNameAllThereIs looks for every verb, key and metric in its page.
+// TestPagesNameAllThereIs checks that every subcommand, configuration key and metric is documented on its
+// page.
 func TestPagesNameAllThereIs(t *testing.T) {
 	named := func(file, what string, least int, names []string) {
 		t.Helper()

@@ -19,7 +19,7 @@ var pureCores = []string{
 	"node/cluster", "node/hlc", "node/record", "node/wire",
 }
 
-// impureImports are the packages that a core must not import, each with the packages below it.
+// impureImports lists the packages that a core must not import, including their subpackages.
 var impureImports = []string{"context", "crypto/rand", "io", "log", "net", "os", "runtime", "sync", "syscall", "golang.org/x/sys"}
 
 // impureNames reports, for packages that a core may import, which of their names it must not use.
@@ -29,7 +29,7 @@ var impureNames = map[string]func(name string) bool{
 	},
 	"math/rand":    usesGlobalSource,
 	"math/rand/v2": usesGlobalSource,
-	"headroom/node/storage": func(name string) bool { // only its plain values are allowed
+	"headroom/node/storage": func(name string) bool { // only its plain value types are allowed
 		return !slices.Contains([]string{"Cutoff", "Cutoffs", "ParseCutoffs", "AnyExpiry", "Usage", "Fingerprint"}, name)
 	},
 }
@@ -47,7 +47,7 @@ func impurities(t *testing.T, path string, source any) (found []string) {
 		t.Fatal(err)
 	}
 	report := func(n ast.Node, what string) { found = append(found, fmt.Sprint(files.Position(n.Pos()), ": ", what)) }
-	restricted := map[string]func(string) bool{} // by the name that the file gives the package
+	restricted := map[string]func(string) bool{} // keyed by the package's local name in this file
 	for _, spec := range f.Imports {
 		imported, _ := strconv.Unquote(spec.Path.Value) // the parser has checked it
 		name := filepath.Base(strings.TrimSuffix(imported, "/v2"))
@@ -83,7 +83,7 @@ func TestCoresArePure(t *testing.T) {
 		}
 		for _, path := range slices.DeleteFunc(paths, func(p string) bool { return strings.HasSuffix(p, "_test.go") }) {
 			for _, text := range impurities(t, path, nil) {
-				if pkg != "node/record" || !strings.HasSuffix(text, "imports sync") { // it keeps hash states in a pool
+				if pkg != "node/record" || !strings.HasSuffix(text, "imports sync") { // node/record keeps hash states in a sync.Pool
 					t.Error(text)
 				}
 			}

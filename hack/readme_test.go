@@ -27,7 +27,7 @@ func between(t *testing.T, text, begin, end string) string {
 // TestTheReadmeShowsARealPlan compares the README's sample output with the beginning of the plan for
 // its requirements.
 func TestTheReadmeShowsARealPlan(t *testing.T) {
-	t.Setenv("SOURCE_DATE_EPOCH", "1798243200") // the prices are not yet a year old
+	t.Setenv("SOURCE_DATE_EPOCH", "1798243200") // fix the date so that the prices are less than a year old
 	readme, file := page(t, "README.md"), filepath.Join(t.TempDir(), "needs.yaml")
 	if err := os.WriteFile(file, []byte(between(t, readme, "```yaml file=needs.yaml\n", "```")), 0o644); err != nil {
 		t.Fatal(err)

@@ -10,18 +10,17 @@ import (
 	"testing"
 )
 
-// What a node does stands once, in node/internal/member. node/server gives it a machine
-// and node/internal/sim a virtual one; neither may have a rule of the protocol of its own,
-// for then the simulator would prove another node than the one that runs.
+// A node's behavior is implemented once, in node/internal/member. node/server runs it on a real machine and
+// node/internal/sim on a simulated one. Neither may contain protocol logic of its own, or the simulator would
+// test different code than runs in production.
 
-// cores are the packages of rules. Whoever makes one wires it, and only
-// node/internal/member does.
+// cores lists the protocol packages that only node/internal/member may instantiate and wire together.
 var cores = []string{"heartbeat", "membership", "migrate", "txn"}
 
-// ruleFrames are the messages that only node/internal/member reads and answers.
+// ruleFrames lists the messages that only node/internal/member may handle.
 var ruleFrames = []string{"Replicate", "Resolve", "Resolved", "Migrate", "Progress", "Prepare", "Promise", "Accept", "Accepted"}
 
-// ownRules lists what a file of server or sim does that is node/internal/member's alone.
+// ownRules describes each construct in a file of server or sim that is reserved for node/internal/member.
 func ownRules(f *ast.File) (list []string) {
 	ast.Inspect(f, func(n ast.Node) bool {
 		s, ok := n.(*ast.SelectorExpr)
@@ -56,7 +55,7 @@ func TestRulesStandInMemberAlone(t *testing.T) {
 				t.Fatal(err)
 			}
 			if filepath.Base(path) == "falsepositives.go" {
-				continue // thousands of hours of heartbeats alone: no node is wired
+				continue // simulates thousands of hours of heartbeats only, without a full node
 			}
 			for _, what := range ownRules(f) {
 				t.Errorf("%s %s; that belongs to node/internal/member", path, what)

@@ -14,14 +14,14 @@ import (
 	"headroom/planner/store/registry"
 )
 
-// knowsStores matches the files that may ask which store they have: the store packages with their
-// registry, and the code that speaks one store's protocol or starts its server.
+// knowsStores matches the files that may depend on a specific store: the store packages and their registry,
+// and the code that implements one store's protocol or starts its server.
 var knowsStores = regexp.MustCompile(`^(planner/store/\w+/|planner/internal/observe/|loadgen/target/|loadgen/serverstats/|loadgen/testbed/(headroom|valkey)|hack/)`)
 
-// storeNames finds the expressions that stand for the name of a store.
+// storeNames finds the expressions that evaluate to the name of a store.
 type storeNames struct {
 	names     []string
-	constants map[string]bool // as package.Name
+	constants map[string]bool // keyed by package.Name
 }
 
 // collect adds the constants and variables of a file that hold a store's name, and reports whether
@@ -62,8 +62,8 @@ func (s *storeNames) is(f *ast.File, e ast.Expr) bool {
 
 var comparingFunc = regexp.MustCompile(`^(Equal|EqualFold|Compare|Contains|HasPrefix|HasSuffix|Index)$`)
 
-// comparisons returns the places at which a file compares something with a store's name, or looks
-// something up by one.
+// comparisons returns the positions at which a file compares a value with a store's name, or uses the name as
+// a key.
 func (s *storeNames) comparisons(f *ast.File) (list []token.Pos) {
 	ast.Inspect(f, func(n ast.Node) bool {
 		var operands []ast.Expr
@@ -95,7 +95,7 @@ func (s *storeNames) comparisons(f *ast.File) (list []token.Pos) {
 
 func newStoreNames(files ...*ast.File) *storeNames {
 	s := &storeNames{registry.Names(), map[string]bool{}}
-	for again := true; again; { // a constant may be defined by another
+	for again := true; again; { // repeat, because a constant may be defined in terms of another
 		again = false
 		for _, f := range files {
 			again = s.collect(f) || again

@@ -13,7 +13,8 @@ import (
 	"unicode/utf8"
 )
 
-// A longer file usually has two jobs, and a longer function does not fit on a screen.
+// A file over the limit usually has two responsibilities, and a function over the limit does not fit on a
+// screen.
 const (
 	maxFileLines     = 800
 	maxFunctionLines = 70

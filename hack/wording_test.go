@@ -40,8 +40,9 @@ var (
 	messages = []string{"Text", "Reason", "Summary", "About", "Why", "Error", "text", "reason"}
 )
 
-// wordingMatches returns the expressions of a file that depend on the wording of a message: a
-// search for or a comparison with prose, or with any word if the subject is a message.
+// wordingMatches returns the expressions in a file that depend on the wording of a message. These are
+// searches and comparisons whose pattern is prose, or whose subject is a message and whose pattern is any
+// word.
 func wordingMatches(f *ast.File) (found []ast.Node) {
 	check := func(n ast.Node, subject, pattern ast.Expr) {
 		if call, ok := subject.(*ast.CallExpr); ok {
@@ -145,7 +146,7 @@ func TestTheSearchWritesNoSentences(t *testing.T) {
 			case *ast.FuncDecl:
 				if r := n.Type.Results; r != nil {
 					last, ok := r.List[len(r.List)-1].Type.(*ast.Ident)
-					return (!ok || last.Name != "error") && n.Name.Name != "typeHint" // part of an error
+					return (!ok || last.Name != "error") && n.Name.Name != "typeHint" // typeHint builds part of an error message
 				}
 			case *ast.BasicLit:
 				if prose.MatchString(literal(n)) {

@@ -17,7 +17,7 @@ import (
 	"headroom/workloads"
 )
 
-// The smallest valid files of the kinds of which pages show excerpts.
+// These minimal valid files complete the excerpts shown in the documentation.
 const (
 	smallestRequirements = "{version: 1, namespaces: [{name: a, records: 1M, value-size: 1kB, reads: 1k/s, writes: 1k/s}]}"
 	smallestWorkload     = "{version: 1, name: a, records: 1k, value-size: 1kB}"
@@ -43,7 +43,8 @@ func parserOf[T any](parse func(name string, text []byte) (T, error)) func(*test
 	}
 }
 
-// excerptOf returns a parser that completes a block without a version by the keys of whole.
+// excerptOf returns a parser that treats a block without a version key as an excerpt, and fills in its
+// missing keys from whole.
 func excerptOf(whole string, parse func(*testing.T, []byte) error) func(*testing.T, []byte) error {
 	return func(t *testing.T, text []byte) error {
 		var base, excerpt map[string]any
@@ -58,8 +59,8 @@ func excerptOf(whole string, parse func(*testing.T, []byte) error) func(*testing
 	}
 }
 
-// overlay returns top with the keys that only base has. Each item of a list is completed by the
-// first item of the list in base.
+// overlay adds to top the keys that only base has, and returns top. Each item of a list takes its missing
+// keys from the first item of the corresponding list in base.
 func overlay(base, top any) any {
 	switch top := top.(type) {
 	case map[string]any:
@@ -103,7 +104,7 @@ func checkNodeConfig(t *testing.T, text []byte) error {
 	return nil
 }
 
-// yamlKind returns the kind of file that text is, or the objections of all parsers.
+// yamlKind returns the kind of the first parser that accepts text, or else the errors of all parsers.
 func yamlKind(t *testing.T, text string) (string, error) {
 	var errs []error
 	for _, k := range yamlKinds {
