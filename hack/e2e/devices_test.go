@@ -16,8 +16,8 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// onDevices is a loaded cluster of three nodes with two device files each. odd
-// names single files that are another kind of device, by testbed.Config.DeviceAt.
+// onDevices starts three nodes under load, with two device files each. odd overrides the kind of device for
+// individual files; see testbed.Config.DeviceAt.
 func onDevices(t *testing.T, odd map[string]string, flags map[string]string) *rig.Rig {
 	t.Helper()
 	needsLong(t)
@@ -29,7 +29,7 @@ func onDevices(t *testing.T, odd map[string]string, flags map[string]string) *ri
 		Rate: 1000, Seed: 1, Set: []string{"records", "10k", "value-size", "1KiB"}})
 }
 
-// page is what a node answers at a path of its HTTP address.
+// page returns the body of an HTTP GET of path from a node. It fails the test unless the status is 200.
 func page(t *testing.T, r *rig.Rig, node, path string) string {
 	t.Helper()
 	b, code := ask(t, r, node, path)
@@ -39,7 +39,7 @@ func page(t *testing.T, r *rig.Rig, node, path string) string {
 	return b
 }
 
-// ask is page with whatever status there is.
+// ask is like page, but accepts any status code and returns it.
 func ask(t *testing.T, r *rig.Rig, node, path string) (string, int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), settleLimit)
@@ -60,7 +60,7 @@ func ask(t *testing.T, r *rig.Rig, node, path string) (string, int) {
 	return string(b), resp.StatusCode
 }
 
-// deviceState is a device as a node's status tells of it.
+// deviceState is a device's entry in a node's status.
 type deviceState struct {
 	Path    string `json:"path"`
 	State   string `json:"state"`
@@ -79,7 +79,7 @@ func devicesOf(t *testing.T, r *rig.Rig, node string) []deviceState {
 	return s.Devices
 }
 
-// until waits for what a scenario brings about, at most the time of redundancy.
+// until polls ok until it returns true. It fails the test after the timeout redundant.
 func until(t *testing.T, r *rig.Rig, what string, ok func() bool) {
 	t.Helper()
 	for end := time.Now().Add(redundant); !ok(); {
@@ -90,8 +90,8 @@ func until(t *testing.T, r *rig.Rig, what string, ok func() bool) {
 	}
 }
 
-// failed waits for the device of a path to be given up for a reason that says
-// why, and checks that everything names it and the node lives.
+// failed waits until the device at path is marked failed, with an error that contains why. It checks that
+// /readyz and /metrics name the device, and that the node stays ready and its other device healthy.
 func failed(t *testing.T, r *rig.Rig, node, path, why string) {
 	t.Helper()
 	var d deviceState
@@ -107,7 +107,7 @@ func failed(t *testing.T, r *rig.Rig, node, path, why string) {
 	if !strings.Contains(d.Error, why) {
 		t.Errorf("the device failed with %q, want %q", d.Error, why)
 	}
-	until(t, r, "/readyz says ready and names the device", func() bool { // the View that follows freezes the node for a moment
+	until(t, r, "/readyz says ready and names the device", func() bool { // the view change briefly freezes the node
 		ready, code := ask(t, r, node, "/readyz")
 		return code == http.StatusOK && strings.HasPrefix(ready, "ready") && strings.Contains(ready, path)
 	})
@@ -141,8 +141,8 @@ func TestARemovedDeviceIsGivenUp(t *testing.T) {
 	finish(t, r, nil)
 }
 
-// profileOf writes the profile of a quick device with a further line, and
-// returns the prefix of a device of it.
+// profileOf writes the profile of a fast device with one additional line, and returns the path prefix that
+// emulates a device with that profile.
 func profileOf(t *testing.T, line string) string {
 	t.Helper()
 	path := filepath.Join(scratch(t), "odd.yaml")
@@ -169,8 +169,8 @@ func TestADeviceThatDiesIsGivenUp(t *testing.T) {
 	finish(t, r, nil)
 }
 
-// A node whose only devices failed holds nothing, and everything that it
-// mastered goes on elsewhere.
+// A node whose devices have all failed holds no replicas, and other nodes take over the partitions that it
+// was master of.
 func TestANodeWithoutADeviceHandsOver(t *testing.T) {
 	r := onDevices(t, nil, nil)
 	f := do(t, r, testbed.FailDevice, "node2")
@@ -205,7 +205,8 @@ func TestFlippedBytesAreCountedAndRepaired(t *testing.T) {
 	finish(t, r, nil)
 }
 
-// powerLoops is how often all processes are killed at once.
+// powerLoops is the number of kill-and-restart rounds. Every third round kills one random node, and the
+// others kill all nodes at once.
 const powerLoops = 10
 
 func TestKilledNodesKeepWhatTheyAcknowledged(t *testing.T) {

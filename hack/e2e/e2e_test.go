@@ -28,7 +28,7 @@ import (
 	"headroom/node/client"
 )
 
-// scratch is a directory that is kept when the test fails.
+// scratch returns a temporary directory that is kept if the test fails.
 func scratch(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "headroom-e2e-")
@@ -45,8 +45,8 @@ func scratch(t *testing.T) string {
 	return dir
 }
 
-// command runs a program to its end and returns its output and exit code. The limit only ends a
-// hang. It is extended for a slow machine, where a plan can take ten times as long as usual.
+// command runs a program until it exits, and returns its output and exit code. The limit only guards against
+// a hang. It is extended for slow machines, where a plan can take ten times as long as usual.
 func command(t *testing.T, limit time.Duration, name string, args ...string) (string, int) {
 	t.Helper()
 	limit += 4 * time.Minute
@@ -64,7 +64,7 @@ func command(t *testing.T, limit time.Duration, name string, args ...string) (st
 	return string(out), cmd.ProcessState.ExitCode()
 }
 
-// dial returns a client of c with time enough for two starved nodes to agree again.
+// dial returns a client of c whose timeouts are long enough for CPU-starved nodes to agree on a view again.
 func dial(ctx context.Context, t *testing.T, c *testbed.Cluster) *client.Client {
 	t.Helper()
 	cl, err := client.Dial(ctx, client.Config{Seeds: c.Addrs(), Credentials: filepath.Join(c.Credentials(), "client"),
@@ -76,14 +76,14 @@ func dial(ctx context.Context, t *testing.T, c *testbed.Cluster) *client.Client 
 	return cl
 }
 
-// smallDisk mounts a file system in memory of so many bytes, for which it wants root.
+// smallDisk mounts a tmpfs of the given size. It skips the test if the mount fails, as it does without root.
 func smallDisk(t *testing.T, size string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	if err := syscall.Mount("headroom-e2e", dir, "tmpfs", 0, "size="+size); err != nil {
 		t.Skipf("mount: %v", err)
 	}
-	t.Cleanup(func() { syscall.Unmount(dir, syscall.MNT_DETACH) }) // the kernel holds the ring of a killed node for a while
+	t.Cleanup(func() { syscall.Unmount(dir, syscall.MNT_DETACH) }) // a killed node's io_uring keeps the mount busy for a while
 	return dir
 }
 
@@ -142,8 +142,7 @@ func TestARunSurvivesAKill(t *testing.T) {
 	recomputed(t, run)
 }
 
-// recomputed fails the test unless every number of a run follows from its raw
-// files.
+// recomputed fails the test unless every result of a run can be recomputed from its raw files.
 func recomputed(t *testing.T, run string) {
 	t.Helper()
 	out, code := command(t, time.Minute, program("reports"), "verify", run)
@@ -152,7 +151,7 @@ func recomputed(t *testing.T, run string) {
 	}
 }
 
-// selfContained checks that a page refers to nothing outside itself.
+// selfContained checks that an HTML page refers to no external resources.
 func selfContained(t *testing.T, path string) {
 	t.Helper()
 	text, err := os.ReadFile(path)
@@ -203,8 +202,8 @@ func scenarioWithDeadline(t *testing.T, deadline time.Duration) *rig.Rig {
 	return underLoad(t, cfg)
 }
 
-// underLoad is a rig with its records and a load that runs; what it wrote is
-// kept if the test fails.
+// underLoad starts a rig, loads its records and starts the background load. The nodes' logs and data are kept
+// if the test fails.
 func underLoad(t *testing.T, cfg rig.Config) *rig.Rig {
 	t.Helper()
 	r, err := rig.Start(t.Context(), cfg)
@@ -228,8 +227,7 @@ func underLoad(t *testing.T, cfg rig.Config) *rig.Rig {
 	return r
 }
 
-// wait lets a scenario go on for a while: it drives real processes, which have
-// no clock to advance.
+// wait sleeps for d. The tests drive real processes, so there is no fake clock to advance.
 func wait(t *testing.T, d time.Duration) {
 	t.Helper()
 	if err := rig.Sleep(t.Context(), d); err != nil {
@@ -237,8 +235,8 @@ func wait(t *testing.T, d time.Duration) {
 	}
 }
 
-// redundant is how long a scenario waits for full redundancy: figures say how
-// long it takes, this only ends a hang.
+// redundant is the timeout for restoring full redundancy. It only guards against a hang; the actual recovery
+// time is reported separately.
 const redundant = 4 * time.Minute
 
 func do(t *testing.T, r *rig.Rig, a testbed.Action, node string) rig.Fault {
@@ -257,7 +255,7 @@ func awaitRedundancy(t *testing.T, r *rig.Rig) {
 	}
 }
 
-// status is what each node says of itself, for a failure.
+// status returns the status output of every node, for use in a failure message.
 func status(t *testing.T, r *rig.Rig) string {
 	t.Helper()
 	var b strings.Builder
@@ -268,15 +266,15 @@ func status(t *testing.T, r *rig.Rig) string {
 	return b.String()
 }
 
-// finish ends the load, reads everything back, checks the audit, and logs
-// what each fault cost. It returns how many operations failed or are in doubt.
+// finish stops the load, reads all written keys back, checks the audit, and logs the impact of each fault. It
+// returns the numbers of failed and in-doubt operations.
 func finish(t *testing.T, r *rig.Rig, faults []rig.Fault) (failed, inDoubt int64) {
 	t.Helper()
 	_, failed, inDoubt = finishReport(t, r, faults)
 	return failed, inDoubt
 }
 
-// finishReport is finish that also returns what was measured.
+// finishReport is like finish, but also returns the driver's report.
 func finishReport(t *testing.T, r *rig.Rig, faults []rig.Fault) (report *drive.Report, failed, inDoubt int64) {
 	t.Helper()
 	report, err := r.Stop()

@@ -22,8 +22,8 @@ import (
 	"headroom/node/record"
 )
 
-// TestBadInputIsRefusedAndTheNodesGoOn gives two nodes everything the issue
-// names as bad input, and asks after each whether they still serve.
+// TestBadInputIsRefusedAndTheNodesGoOn gives a two-node cluster several kinds of bad input, and checks after
+// each that both nodes still serve requests.
 func TestBadInputIsRefusedAndTheNodesGoOn(t *testing.T) {
 	b := &bad{dir: scratch(t)}
 	var err error
@@ -47,18 +47,17 @@ func TestBadInputIsRefusedAndTheNodesGoOn(t *testing.T) {
 type bad struct {
 	dir string
 	c   *testbed.Cluster
-	n   int64 // writes so far
+	n   int64 // number of writes so far
 }
 
-// run starts headroom-node run with further flags and waits for its end.
+// run runs "headroom-node run" with additional flags until it exits, and returns its output and exit code.
 func (b *bad) run(t *testing.T, args ...string) (string, int) {
 	t.Helper()
 	data := filepath.Join(b.dir, "extra-"+strconv.FormatInt(rand.Int64(), 36))
 	return command(t, time.Minute, program("node"), append([]string{"run", "--http", "off", "--data-dir", data}, args...)...)
 }
 
-// says fails unless the output has every one of the texts and the exit code is
-// not 0.
+// says fails the test unless the exit code is nonzero and the output contains every string in want.
 func says(t *testing.T, out string, code int, want ...string) {
 	t.Helper()
 	t.Logf("exit code %d: %s", code, strings.TrimSpace(out))
@@ -72,12 +71,12 @@ func says(t *testing.T, out string, code int, want ...string) {
 	}
 }
 
-// settleLimit is how long two starved nodes may need to agree again: bad input
-// that harmed one would harm it for good.
+// settleLimit is the time that two CPU-starved nodes may need to agree on a view again. A long limit hides no
+// bug, because damage from bad input would be permanent.
 const settleLimit = 2 * time.Minute
 
-// settled waits until both nodes serve in one View of two, and fails with what
-// they say instead.
+// settled waits until both nodes are serving in a view of two members. On timeout, it fails the test with the
+// status of a node that is not.
 func (b *bad) settled(t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), settleLimit)
@@ -102,14 +101,14 @@ func (b *bad) settled(t *testing.T) {
 	}
 }
 
-// goesOn checks that both nodes are in one View and serve reads and writes. A
-// machine that is busy with other tests may cost them a View in between, which
-// is not what is asked here: they may take settleLimit.
+// goesOn checks that both nodes are in one view and serve reads and writes. On a machine that is busy with
+// other tests, the nodes may lose their view temporarily. That is not under test, so they get settleLimit to
+// recover.
 func (b *bad) goesOn(t *testing.T) {
 	t.Helper()
 	b.settled(t)
 	c := dial(t.Context(), t, b.c)
-	for range 64 { // both nodes master some of them
+	for range 64 { // enough keys that each node is master of some
 		b.n++
 		key := client.Key{Value: record.Int(b.n)}
 		if err := c.Put(t.Context(), key, []record.Bin{{Name: "n", Value: record.Int(b.n)}}); err != nil {
@@ -139,7 +138,7 @@ func (b *bad) status(t *testing.T, addr string) nodeStatus {
 	return s
 }
 
-// freeAddr is a loopback address whose port is free, and the test's alone.
+// freeAddr returns a loopback address with a free port, which is reserved for this test.
 func freeAddr(t *testing.T) string {
 	t.Helper()
 	list, free, err := testbed.FreeAddrs(1)
@@ -201,7 +200,7 @@ func (b *bad) tooBig(t *testing.T) {
 	t.Log(err)
 }
 
-// extra is a further node process that the test watches.
+// extra is an additional node process whose log the test watches.
 type extra struct {
 	cmd  *exec.Cmd
 	log  string
@@ -223,13 +222,13 @@ func (b *bad) extra(t *testing.T, args ...string) *extra {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		e.cmd.Process.Kill() // it may have ended
+		e.cmd.Process.Kill() // it may have exited already
 		e.cmd.Wait()
 	})
 	return e
 }
 
-// says waits until the node's log has one of the texts.
+// says waits until the node's log contains one of the given strings.
 func (e *extra) says(t *testing.T, any ...string) {
 	t.Helper()
 	var text []byte
@@ -255,14 +254,14 @@ func (b *bad) duplicate(t *testing.T) {
 
 func (b *bad) wrongCertificate(t *testing.T) {
 	before := b.dropped(t)
-	e := b.extra(t, "--node-id", "7") // with an authority of its own
+	e := b.extra(t, "--node-id", "7") // without --credentials, it creates its own CA
 	b.drops(t, before, "a node with a wrong certificate")
 	out, code := command(t, time.Minute, program("node"), "status", "--addr", b.c.Addrs()[0], "--credentials", filepath.Join(e.log+".data", "certs"))
 	says(t, out, code, "certificate")
 }
 
-// garbage sends datagrams of every length: random ones, and ones that begin
-// like QUIC's or a pulse's.
+// garbage sends random datagrams of 1 to 1500 bytes. Some have a first byte that resembles a QUIC packet or a
+// heartbeat.
 func (b *bad) garbage(t *testing.T) {
 	before := b.dropped(t)
 	r := rand.New(rand.NewPCG(1, 2))
@@ -277,19 +276,19 @@ func (b *bad) garbage(t *testing.T) {
 				p[i] = byte(r.Uint32())
 			}
 			if n%3 == 1 {
-				p[0] = 0xc3 // a long header
+				p[0] = 0xc3 // QUIC long header
 			}
 			if n%3 == 2 {
-				p[0] &= 0x3f // neither
+				p[0] &= 0x3f // neither a long nor a short QUIC header
 			}
-			conn.Write(p) // a full socket buffer drops it: that is fine too
+			conn.Write(p) // a datagram lost to a full socket buffer does not matter
 		}
 		conn.Close()
 	}
 	b.drops(t, before, "the garbage")
 }
 
-// drops waits until the nodes have dropped more than before.
+// drops waits until the nodes' count of dropped datagrams exceeds before.
 func (b *bad) drops(t *testing.T, before float64, what string) {
 	t.Helper()
 	for began := time.Now(); b.dropped(t) <= before; wait(t, 100*time.Millisecond) {
@@ -299,7 +298,7 @@ func (b *bad) drops(t *testing.T, before float64, what string) {
 	}
 }
 
-// dropped sums what the nodes say they dropped.
+// dropped returns the sum of headroom_dropped_total over all nodes.
 func (b *bad) dropped(t *testing.T) (sum float64) {
 	t.Helper()
 	for _, name := range b.c.Names() {

@@ -21,26 +21,26 @@ import (
 	"headroom/node/record"
 )
 
-// Machines 1 and 2 are one cluster, 3 and 4 another. Each has its own authority, ships its
-// changes to the other, and is written by a client of its own.
+// Machines 1 and 2 form one cluster, and machines 3 and 4 another. Each cluster has its own CA and its own
+// client, and replicates its changes to the other through XDR.
 const (
 	linkedKeys    = 20_000
-	linkedRate    = 2500 // writes a second at each cluster
+	linkedRate    = 2500 // writes per second to each cluster
 	linkedWorkers = 16
 )
 
-// linkCluster is one of the two, with its client.
+// linkCluster is one of the two clusters, with its client.
 type linkCluster struct {
 	m       *machines
 	number  int
 	nodes   []int
-	earlier map[int]string // nodes that run another program than this tree's
+	earlier map[int]string // by node: the path of an older binary to run, if any
 	c       *client.Client
 
 	mu    sync.Mutex        // guards last
 	last  map[int]linkWrite // by key: the last write that was acknowledged, or is in doubt
 	acked atomic.Int64
-	slow  atomic.Int64 // milliseconds, the longest write
+	slow  atomic.Int64 // longest write latency, in milliseconds
 }
 
 type linkWrite struct {
@@ -78,8 +78,8 @@ func (x *linkCluster) start(t *testing.T, n int) *exec.Cmd {
 	return cmd
 }
 
-// newLinked starts two clusters that ship to each other. The second node of each runs the
-// earlier program, if one is given.
+// newLinked starts two clusters that replicate to each other. If earlier is not empty, the second node of
+// each cluster runs that older binary.
 func newLinked(t *testing.T, earlier string) (m *machines, clusters [2]*linkCluster) {
 	m = newMachines(t, nodesOfSplit)
 	run := func(dir string, args ...string) {
@@ -147,8 +147,8 @@ xdr-accept:
 
 func linkedKey(i int) client.Key { return client.Key{Set: "linked", Value: record.Int(int64(i))} }
 
-// write lets workers write and delete keys at a steady rate until ctx ends. Each worker has
-// keys of its own; the other cluster writes the same.
+// write starts workers that write and delete keys at a steady rate until ctx ends. The workers of one cluster
+// use disjoint keys, but both clusters write the same keys.
 func (x *linkCluster) write(ctx context.Context, wg *sync.WaitGroup) {
 	for w := range linkedWorkers {
 		wg.Go(func() {
@@ -167,7 +167,7 @@ func (x *linkCluster) write(ctx context.Context, wg *sync.WaitGroup) {
 	}
 }
 
-// sentAgainAfter is less than a client waits before it sends a delete again.
+// sentAgainAfter is a lower bound on the time that a client waits before it retries a delete.
 const sentAgainAfter = 100 * time.Millisecond
 
 func (x *linkCluster) writeOne(key int, value string, remove bool) {
@@ -186,7 +186,7 @@ func (x *linkCluster) writeOne(key int, value string, remove bool) {
 		if w.ended.Sub(w.began) < sentAgainAfter {
 			return
 		}
-		err = nil // the first try may have deleted it, and a node that was killed took the answer along
+		err = nil // the first attempt may have deleted the record, and its response been lost with a killed node
 		w.doubt = true
 	}
 	w.doubt = w.doubt || err != nil
@@ -198,7 +198,7 @@ func (x *linkCluster) writeOne(key int, value string, remove bool) {
 	}
 }
 
-// read is what the cluster answers for a key: a value, or nothing.
+// read returns the cluster's value for a key, or "" if the record does not exist.
 func (x *linkCluster) read(t *testing.T, key int) string {
 	ctx, cancel := context.WithTimeout(t.Context(), settleLimit)
 	defer cancel()
@@ -226,7 +226,8 @@ type linksOf map[string][]struct {
 	} `json:"namespaces"`
 }
 
-// links asks a cluster how far its links are. current says that every node's link is.
+// links queries the state of a cluster's XDR links through the node on machine from. It also returns the
+// largest lag, and whether every link is in the state "current".
 func (x *linkCluster) links(t *testing.T, from int) (l linksOf, lagMS int64, current bool) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "ip", "netns", "exec", x.m.name(from), program("node"),
@@ -281,8 +282,9 @@ func awaitCurrent(t *testing.T, clusters [2]*linkCluster) time.Duration {
 	}
 }
 
-// audit reads every key at both clusters. Both must answer the same: the last write of one
-// of them, or one in doubt. Of two writes the later must have won, if they did not overlap.
+// audit reads every key from both clusters, which must return the same value. That value must be the last
+// write to one of the clusters, unless a last write is in doubt. If the two writes did not overlap in time,
+// the later one must have won.
 func audit(t *testing.T, clusters [2]*linkCluster) {
 	t.Helper()
 	a, b := clusters[0], clusters[1]
@@ -314,7 +316,7 @@ func explained(v string, a, b linkWrite) bool {
 		return true
 	}
 	is := func(w linkWrite) bool { return !w.began.IsZero() && (w.remove && v == "" || !w.remove && v == w.value) }
-	const slack = 20 * time.Millisecond // stamps are taken by clocks of one machine
+	const slack = 20 * time.Millisecond // small, because all timestamps come from one machine's clock
 	switch {
 	case is(a) && is(b):
 		return true
@@ -364,7 +366,8 @@ func TestTwoClustersKeepEachOtherUpToDate(t *testing.T) {
 	audit(t, clusters)
 }
 
-// lag writes markers here and looks for them there.
+// lag measures the replication lag for the duration last, by writing marker records to x and polling for them
+// in the other cluster. It returns the percentiles as text.
 func (x *linkCluster) lag(t *testing.T, there *linkCluster, last time.Duration) string {
 	t.Helper()
 	var all []time.Duration

@@ -13,8 +13,8 @@ import (
 	"headroom/hack/release"
 )
 
-// TestLinksDuringARollingUpgrade lets one node of each cluster run a version that knows no
-// links. What such a node masters, here or there, waits until it is upgraded.
+// TestLinksDuringARollingUpgrade runs a release without XDR on one node of each cluster. A record is not
+// shipped while such a node is its master in either cluster, and must be shipped after the upgrade.
 func TestLinksDuringARollingUpgrade(t *testing.T) {
 	needsLong(t)
 	m, clusters := newLinked(t, releasedProgram(t, release.First, "node"))
@@ -56,7 +56,7 @@ func TestLinksDuringARollingUpgrade(t *testing.T) {
 	audit(t, clusters)
 }
 
-// says is what a command prints when it asks a node.
+// says runs a headroom-node subcommand against a node and returns its output.
 func (x *linkCluster) says(t *testing.T, node int, command string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "ip", "netns", "exec", x.m.name(node), program("node"), command,

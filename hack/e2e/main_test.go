@@ -41,10 +41,10 @@ var longest = []string{
 
 func TestMain(m *testing.M) {
 	if script := os.Getenv(networkShell); script != "" {
-		fmt.Fprintln(os.Stderr, "e2e:", beShell(script)) // it returns only with an error
+		fmt.Fprintln(os.Stderr, "e2e:", beShell(script)) // beShell returns only on error
 		os.Exit(1)
 	}
-	os.Setenv("SOURCE_DATE_EPOCH", "1798243200") // 2026-12-26: the planner warns of prices by their age
+	os.Setenv("SOURCE_DATE_EPOCH", "1798243200") // 2026-12-26: fixed, because the planner warns about old prices
 	flag.Parse()
 	*long = *long || *quiet
 	code, err := runTests(m)

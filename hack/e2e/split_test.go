@@ -16,21 +16,19 @@ import (
 	"headroom/node/record"
 )
 
-// The split test has two sides with a client each, and three kinds of keys:
-// shared ones, which both sides write while they are apart and nobody else,
-// and those of either side, which it alone writes all the time. So every
-// acknowledged write that a merge discards is known: it is the older of two on
-// a shared key.
+// The split test partitions the network into two sides with one client each. Shared keys are written by both
+// sides, but only during the partition. Each side also has its own keys, which only that side writes,
+// throughout the test. The test therefore knows every acknowledged write that a merge discards: it is the
+// older of two writes to a shared key.
 const (
 	sharedKeys   = 600
 	ownKeys      = 300 // per side
 	workersASide = 50
-	opTimeout    = 400 * time.Millisecond // a third of the partitions is on the other side
+	opTimeout    = 400 * time.Millisecond // short, because a third of the data partitions are on the other side
 	splitFor     = 10 * time.Second
 )
 
-// value is what a record holds: who wrote it, and its number of that writer
-// on that key.
+// value is the content of a record: the side that wrote it, and that side's sequence number for the key.
 type value struct {
 	side string
 	seq  int64
@@ -51,11 +49,11 @@ func valueOf(r *client.Record) (v value, err error) {
 	return v, nil
 }
 
-// writes is what one side knows of its writes to one key.
+// writes tracks one side's writes to one key.
 type writes struct {
 	sent, acked int64
-	ackedAt     time.Time // wall clock of both sides is one here
-	maybe       bool      // a write while apart is in doubt
+	ackedAt     time.Time // comparable across sides, which share one wall clock in this test
+	maybe       bool      // a write is in doubt
 	cutting     bool      // a write was in flight while the network was cut
 }
 
@@ -65,29 +63,29 @@ type side struct {
 	c       *client.Client
 	members []int
 
-	mu     sync.Mutex // guards all below
+	mu     sync.Mutex // guards the fields below
 	shared [sharedKeys]writes
 	own    [ownKeys]writes
-	after  [sharedKeys]value // what reads after the merge gave
+	after  [sharedKeys]value // first value read for each shared key after the merge
 	finds  map[string]int
 	notes  []string
 	ops    map[string]int
 }
 
-// apart is the course of the test as the workers see it.
+// apart holds the test's options and its current phase, which the workers follow.
 type apart struct {
 	phase atomic.Int32
-	calm  bool          // nobody writes while the network is cut, so that no write is ambiguous
+	calm  bool          // pause writes while the cut takes effect, so that no write is ambiguous
 	late  time.Duration // minimum delay before node 2 can reach node 4 again; zero heals all links at once
 	sides [2]*side
 }
 
 const (
-	together int32 = iota // before the cut, and from the heal on
-	cutting               // the cut is made, the Views are not there yet
-	divided               // each side is in a View of its own: shared keys are written
-	healing               // shared keys are no longer written
-	merged                // both clients see one View of four
+	together int32 = iota // before the network is cut
+	cutting               // the network is being cut, and the sides have not formed their own views yet
+	divided               // each side has its own view, and writes the shared keys
+	healing               // writes to the shared keys have stopped
+	merged                // both clients see one view of four nodes
 	over
 )
 
@@ -106,7 +104,7 @@ func (s *side) ownKey(i int) client.Key {
 	return client.Key{Set: "split", Value: record.String(fmt.Sprintf("%s%d", s.name, i))}
 }
 
-// write writes the next value of a key of this worker and notes what became of it.
+// write writes the next value of one of this worker's keys and records the outcome in w.
 func (s *side) write(ctx context.Context, a *apart, key client.Key, w *writes) {
 	s.mu.Lock()
 	w.sent++
@@ -133,7 +131,7 @@ func (s *side) write(ctx context.Context, a *apart, key client.Key, w *writes) {
 	}
 }
 
-// read reads a key and returns its value, and false if it could not be read.
+// read returns the value of a key, and whether the read succeeded.
 func (s *side) read(ctx context.Context, key client.Key) (value, bool) {
 	ctx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
@@ -157,8 +155,8 @@ func (s *side) read(ctx context.Context, key client.Key) (value, bool) {
 	return v, true
 }
 
-// fresh reads a key that this side alone writes now; a value older than what
-// was acknowledged before the read began is stale.
+// fresh reads a key that only this side can currently change. It reports a stale read if the value is older
+// than the last write acknowledged before the read began.
 func (s *side) fresh(ctx context.Context, key client.Key, w *writes) {
 	s.mu.Lock()
 	acked := w.acked
@@ -174,8 +172,8 @@ func (s *side) fresh(ctx context.Context, key client.Key, w *writes) {
 	}
 }
 
-// settledRead reads a shared key after the merge: nobody writes it any more, so
-// all reads on both sides must give one value.
+// settledRead reads a shared key after the merge. Writes to the key have stopped, so all reads on both sides
+// must return the same value.
 func (s *side) settledRead(ctx context.Context, a *apart, i int) {
 	v, ok := s.read(ctx, sharedKey(i))
 	if !ok {
@@ -196,7 +194,7 @@ func (s *side) settledRead(ctx context.Context, a *apart, i int) {
 	}
 }
 
-// work is one worker: it owns the keys i with i mod workersASide = id.
+// work runs one worker, which owns every key i with i % workersASide == id.
 func (s *side) work(ctx context.Context, a *apart, id int) {
 	r := rand.New(rand.NewPCG(uint64(id), uint64(len(s.name))<<8|uint64(s.name[0])))
 	pick := func(n int) int { return r.IntN(n/workersASide)*workersASide + id }
@@ -242,7 +240,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// sees waits until the side's client routes by a View of n members.
+// sees waits until the side's client has a view of n members.
 func (s *side) sees(t *testing.T, n int, limit time.Duration) {
 	t.Helper()
 	began := time.Now()
@@ -286,8 +284,9 @@ func TestASplitThatHealsInTwoViewsIsNotCountedTooLow(t *testing.T) {
 	split(t, &apart{calm: true, late: 1500 * time.Millisecond})
 }
 
-// Writes in flight at the cut may end on both sides: the count has an interval
-// then, and what matters is that nothing is lost, stale or not found.
+// A write that is in flight when the network is cut may be applied on both sides, so the expected conflict
+// count is a range. The test mainly checks that no write is lost, and that no read is stale or falsely "not
+// found".
 func TestASplitUnderWritesLosesNothing(t *testing.T) { split(t, &apart{}) }
 
 // copiesOfSplit is the default replication factor.
@@ -334,13 +333,12 @@ func split(t *testing.T, a *apart) {
 	judge(t, m, a)
 }
 
-// course cuts the network, lets both sides write, heals it and waits for the
-// merge.
+// course partitions the network, lets both sides write, heals the partition and waits for the merge.
 func course(t *testing.T, m *machines, a *apart) {
 	t.Helper()
 	a.phase.Store(cutting)
 	if a.calm {
-		wait(t, 2*opTimeout) // what was in flight has ended
+		wait(t, 2*opTimeout) // let in-flight operations finish
 	}
 	began := time.Now()
 	m.side(t, "right")
@@ -351,7 +349,7 @@ func course(t *testing.T, m *machines, a *apart) {
 	a.phase.Store(divided)
 	wait(t, splitFor)
 	a.phase.Store(healing)
-	wait(t, 2*opTimeout) // what was in flight on shared keys has ended
+	wait(t, 2*opTimeout) // let in-flight writes to shared keys finish
 	began = time.Now()
 	m.heal(t, a.late)
 	for _, s := range a.sides {
@@ -364,14 +362,14 @@ func course(t *testing.T, m *machines, a *apart) {
 	wait(t, 2*time.Second)
 }
 
-// verdict counts what became of the writes made while apart.
+// verdict counts the outcomes of the writes made during the network partition.
 type verdict struct {
 	both, atLeast, atMost, olderWon, wonByA, lost int
 
-	olderBy time.Duration // by how much at most a write that won was acknowledged earlier
+	olderBy time.Duration // largest margin by which a winning write was acknowledged before the losing one
 }
 
-// judge reads everything back and compares it with what was acknowledged.
+// judge reads all keys back and compares them with the acknowledged writes.
 func judge(t *testing.T, m *machines, a *apart) {
 	t.Helper()
 	var v verdict
@@ -393,10 +391,10 @@ func judge(t *testing.T, m *machines, a *apart) {
 	got := int(m.conflicts(t))
 	t.Logf("%d keys were written and acknowledged on both sides; the older write won on %d, side A's on %d; conflicts_discarded %d, want %d to %d",
 		v.both, v.olderWon, v.wonByA, got, v.atLeast, v.atMost)
-	if v.olderBy > opTimeout { // what was acknowledged later by less may have been stamped earlier
+	if v.olderBy > opTimeout { // within opTimeout, the write acknowledged later may have the earlier timestamp
 		t.Errorf("a write won against one that was acknowledged %v later", v.olderBy)
 	}
-	if m.inSteps() { // each merge may count a record once for each copy that it takes in
+	if m.inSteps() { // each merge may count a record once per replica that it reconciles
 		v.atMost *= copiesOfSplit
 	}
 	if got < v.atLeast || got > v.atMost {
@@ -446,7 +444,7 @@ func (v *verdict) sharedKey(t *testing.T, a *apart, i int) {
 			v.lost++
 		}
 	}
-	if wrote == 1 && final.side != "both" { // nothing acknowledged stood against it
+	if wrote == 1 && final.side != "both" { // only one side has an acknowledged write
 		for _, s := range a.sides {
 			if w := &s.shared[i]; w.acked > 0 && final.side != s.name && might == 1 {
 				v.lost++
@@ -465,7 +463,7 @@ func (v *verdict) sharedKey(t *testing.T, a *apart, i int) {
 		wA, wB := a.sides[0].shared[i].ackedAt, a.sides[1].shared[i].ackedAt
 		if by := wB.Sub(wA); final.side == "A" && by > 0 || final.side == "B" && by < 0 {
 			v.olderWon++
-			if !a.sides[0].shared[i].maybe && !a.sides[1].shared[i].maybe { // what won may be later than it was acknowledged
+			if !a.sides[0].shared[i].maybe && !a.sides[1].shared[i].maybe { // an in-doubt write may have won, and be later than ackedAt
 				v.olderBy = max(v.olderBy, by.Abs())
 			}
 		}
@@ -479,8 +477,8 @@ func (v *verdict) ownKey(t *testing.T, s *side, i int) {
 		v.lost++
 		t.Logf("lost: %s%d is %v, acknowledged %d", s.name, i, final, w.acked)
 	}
-	// A write that was in flight when the network was cut may have ended on the
-	// other side while its repetition was acknowledged here.
+	// A write that was in flight when the network was cut may have been applied on the other side, while its
+	// retry was acknowledged on this side.
 	if w.cutting {
 		v.atMost++
 	}

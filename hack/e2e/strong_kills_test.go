@@ -13,13 +13,14 @@ import (
 	"headroom/node/client"
 )
 
-// killsSlack is what a busy machine may add to the time without an answer.
+// killsSlack is the extra failover time allowed for a busy machine.
 const killsSlack = 250 * time.Millisecond
 
-// After a kill a strong namespace answers reads again nearly as soon as an available one.
+// After a node is killed, a strong-consistency namespace resumes serving reads nearly as fast as an AP
+// namespace.
 func TestAccuracyOfStrongFailoverTime(t *testing.T) {
 	accuracy(t)
-	longest := map[string]time.Duration{} // read around a kill, in the median
+	longest := map[string]time.Duration{} // by consistency: the median over the kills of the longest read
 	for _, consistency := range []string{"available", "strong"} {
 		t.Run(consistency, func(t *testing.T) {
 			r := strongRig(t, rig.Config{Nodes: 3, Rate: 200, Flags: map[string]string{"consistency": consistency}})
@@ -44,7 +45,8 @@ func TestAccuracyOfStrongFailoverTime(t *testing.T) {
 	}
 }
 
-// longestRead reads all the time, and keeps how long the longest read took.
+// longestRead reads continuously until stop is called, and keeps the longest read latency in most, in
+// nanoseconds.
 func longestRead(t *testing.T, c *client.Client) (most *atomic.Int64, stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
@@ -53,7 +55,7 @@ func longestRead(t *testing.T, c *client.Client) (most *atomic.Int64, stop func(
 		wg.Go(func() {
 			for ctx.Err() == nil {
 				began := time.Now()
-				_, _ = c.Get(ctx, registerKey(i)) // that there is none is an answer, too
+				_, _ = c.Get(ctx, registerKey(i)) // "not found" also counts as a response
 				for took := int64(time.Since(began)); ctx.Err() == nil; {
 					if old := most.Load(); took <= old || most.CompareAndSwap(old, took) {
 						break

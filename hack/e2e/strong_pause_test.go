@@ -13,8 +13,8 @@ import (
 	"headroom/node/client"
 )
 
-// Clients on all nodes write and read while a master stands still for a minute. They are
-// patient, so what they had asked it is answered when it goes on.
+// Clients on all nodes read and write while a master is paused for a minute. Their timeout exceeds the pause,
+// so the requests that they sent to that master are still pending when it resumes.
 func TestAMasterThatStoodStillForAMinuteMisleadsNobody(t *testing.T) {
 	r := strongRig(t, rig.Config{Nodes: 3, Rate: 500})
 	var sides []*strongSide

@@ -9,8 +9,8 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// All nodes are killed at once under writes, and started again. Nobody revives anything:
-// what was acknowledged is there, and the answers before and after fit one order.
+// All nodes are killed at once under write load, and then restarted. Without any manual revive, every
+// acknowledged write must survive, and the history across the restart must be linearizable.
 func TestAStrongNamespaceOnDevicesSurvivesTheKillOfAllNodes(t *testing.T) {
 	r := strongRig(t, rig.Config{Nodes: 4, Device: new(string), Flags: map[string]string{"device-size": "96MiB", "commit-to-device": "true"}, Rate: 500})
 	kill := do(t, r, testbed.Kill, "all")

@@ -17,7 +17,8 @@ import (
 	"headroom/node/record"
 )
 
-// strongRig is a cluster with a strong namespace of two copies under load.
+// strongRig starts a cluster under load, by default with a strong-consistency namespace and replication
+// factor 2.
 func strongRig(t *testing.T, cfg rig.Config) *rig.Rig {
 	t.Helper()
 	needsLong(t)
@@ -28,8 +29,8 @@ func strongRig(t *testing.T, cfg rig.Config) *rig.Rig {
 	return underLoad(t, cfg)
 }
 
-// linearizable ends the load and fails the test unless every answer fits one order. It
-// returns how many operations failed or are in doubt.
+// linearizable stops the load and fails the test unless the recorded history is linearizable. It returns the
+// numbers of failed and in-doubt operations.
 func linearizable(t *testing.T, r *rig.Rig, faults []rig.Fault) (failed, inDoubt int64) {
 	t.Helper()
 	report, failed, inDoubt := finishReport(t, r, faults)
@@ -68,11 +69,11 @@ func TestAnyNodeOfAStrongNamespaceMayBeKilled(t *testing.T) {
 	linearizable(t, r, faults)
 }
 
-// register is a record with writers on both sides of a split. Its value is the number of
-// the last write that took effect, so each answer tells how old it is.
+// register tracks a record that clients on both sides of a network partition write. The record's value is the
+// sequence number of the last applied write, so a stale read is recognizable.
 type register struct {
-	mu    sync.Mutex // held while one of the writers writes: their writes have an order
-	last  int64      // write sent
+	mu    sync.Mutex // held during a write, so that the writes are totally ordered
+	last  int64      // sequence number of the last write sent
 	acked atomic.Int64
 }
 
@@ -82,13 +83,13 @@ func registerKey(i int) client.Key {
 	return client.Key{Set: "strong", Value: record.Int(int64(i))}
 }
 
-// strongSide is the client on one side.
+// strongSide is the client on one side of a network partition, with its operation counts.
 type strongSide struct {
 	name                    string
 	c                       *client.Client
-	patience                time.Duration // with each operation
+	patience                time.Duration // timeout of each operation
 	written, read           atomic.Int64
-	apartWritten, apartRead atomic.Int64 // during the split
+	apartWritten, apartRead atomic.Int64 // successful operations during the network partition
 	stale, doubt, other     atomic.Int64
 }
 
@@ -106,8 +107,8 @@ func (s *strongSide) work(ctx context.Context, seed uint64, keys []register, apa
 	}
 }
 
-// write writes the next number of a record, by generation. So a write in doubt takes
-// effect before the next one, or never.
+// write writes the record's next sequence number, conditional on the record's generation. An in-doubt write
+// therefore takes effect before the next write, or never.
 func (s *strongSide) write(ctx context.Context, key client.Key, k *register, apart *atomic.Bool) {
 	if !k.mu.TryLock() {
 		return
@@ -155,8 +156,8 @@ func (s *strongSide) look(ctx context.Context, key client.Key, k *register, apar
 	}
 }
 
-// Five nodes are cut into two and three, with clients that write and read the same
-// records on both sides.
+// The network partitions five nodes into groups of two and three. Clients on both sides read and write the
+// same records.
 func TestOneSideOfASplitAnswersForAStrongNamespace(t *testing.T) {
 	needsLong(t)
 	m := newMachines(t, 5, "--consistency", "strong")
@@ -177,7 +178,7 @@ func TestOneSideOfASplitAnswersForAStrongNamespace(t *testing.T) {
 		}
 	}
 	wait(t, 2*time.Second)
-	m.side(t, "right") // machines 3 to 5
+	m.side(t, "right") // isolates machines 3 to 5 from the others
 	wait(t, 3*time.Second)
 	apart.Store(true)
 	wait(t, 5*time.Second)

@@ -95,7 +95,7 @@ const (
 // modelWriter is the only writer of a set, so it knows what the set must contain.
 type modelWriter struct {
 	namespace, set string
-	want           map[int64]int64 // the bin "n" by key; read only after finish
+	want           map[int64]int64 // expected value of the bin "n" by key; other goroutines may read it only after finish
 	operations     int
 	cancel         context.CancelFunc
 	done           chan error
@@ -127,7 +127,7 @@ func (w *modelWriter) finish(t *testing.T) {
 	t.Logf("%s.%s: %d operations", w.namespace, w.set, w.operations)
 }
 
-// check compares the set with what was acknowledged.
+// check compares the contents of the set with the acknowledged writes.
 func (w *modelWriter) check(t *testing.T, where string, c *client.Client) {
 	t.Helper()
 	got := map[int64]int64{}
@@ -171,8 +171,8 @@ func startCounters(t *testing.T, r *region, namespace, set string) *modelWriter 
 	return w
 }
 
-// startOldWriter feeds records to "put --from -" of a released program, which is a client of
-// that release that stays connected. The program exits at the first write that fails.
+// startOldWriter pipes records into "put --from -" of a released binary, which thus acts as a long-lived
+// client of that release. The process exits at the first failed write.
 func startOldWriter(t *testing.T, tool string, r *region, namespace string) *modelWriter {
 	t.Helper()
 	w := &modelWriter{namespace: namespace, set: "old-" + namespace}

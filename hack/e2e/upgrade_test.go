@@ -20,12 +20,12 @@ import (
 // machine, even a healthy cluster takes longer than the default of 2 s for some.
 const patience = 30 * time.Second
 
-// upgrade is a cluster under load whose nodes start the program that a link
-// points to at that moment.
+// upgrade is a cluster under load whose nodes are started through a symbolic link, so that the test can
+// switch the binary between restarts.
 type upgrade struct {
 	*rig.Rig
 	link     string
-	old, new string // programs
+	old, new string // paths of the two binaries
 	faults   []rig.Fault
 }
 
@@ -43,7 +43,7 @@ func beforeUpgrade(t *testing.T, from release.Commit, device *string) *upgrade {
 	return u
 }
 
-// install makes nodes that start from now on run a program.
+// install points the symbolic link at path, so that nodes started afterwards run that binary.
 func (u *upgrade) install(t *testing.T, path string) {
 	t.Helper()
 	next := u.link + ".next"
@@ -55,8 +55,8 @@ func (u *upgrade) install(t *testing.T, path string) {
 	}
 }
 
-// replace stops a node when that is safe, starts a program in its place, on the
-// same data, and waits until the next node may follow.
+// replace stops a node once that is safe, restarts it on the same data with the binary at path, and waits for
+// full redundancy.
 func (u *upgrade) replace(t *testing.T, node, path string) {
 	t.Helper()
 	u.safeToStop(t, node)
@@ -73,7 +73,7 @@ func (u *upgrade) replace(t *testing.T, node, path string) {
 	}
 }
 
-// safeToStop waits for a node's own word, as an operator does.
+// safeToStop polls "headroom-node safe-to-stop" until it succeeds for the node, as an operator would.
 func (u *upgrade) safeToStop(t *testing.T, node string) {
 	t.Helper()
 	said := ""
@@ -93,8 +93,8 @@ func (u *upgrade) safeToStop(t *testing.T, node string) {
 	}
 }
 
-// oneView waits until all nodes say the same View of so many members, with
-// nothing left to migrate.
+// oneView waits until all nodes report the same view with the given number of members, and no pending
+// migrations.
 func (u *upgrade) oneView(t *testing.T, members int) {
 	t.Helper()
 	until(t, u.Rig, fmt.Sprintf("one View of %d nodes", members), func() bool {
@@ -117,8 +117,7 @@ func (u *upgrade) oneView(t *testing.T, members int) {
 	})
 }
 
-// nothingFailed ends the load and wants every operation done and every write
-// there.
+// nothingFailed stops the load and checks that every operation succeeded and no write was lost.
 func (u *upgrade) nothingFailed(t *testing.T) {
 	t.Helper()
 	if failed, doubt := finish(t, u.Rig, u.faults); failed+doubt != 0 {
@@ -168,7 +167,7 @@ func joinAndLeave(t *testing.T, from release.Commit) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { cmd.Process.Kill() }) // it may have ended
+	t.Cleanup(func() { cmd.Process.Kill() }) // it may have exited already
 	u.oneView(t, 5)
 	wait(t, 3*time.Second)
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
