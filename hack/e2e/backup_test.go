@@ -17,8 +17,8 @@ import (
 	"headroom/node/record"
 )
 
-// shop is a cluster of three nodes on devices. The one bin of each record says
-// in which round it was written.
+// shop is a cluster of three nodes with devices. Each record has one bin, which holds the number of the round
+// that wrote it.
 type shop struct {
 	*testbed.Cluster
 	ctx context.Context
@@ -47,7 +47,7 @@ func (s *shop) inject(t *testing.T, a testbed.Action, node string) {
 	}
 }
 
-// each calls f for each record with a client of its own.
+// each connects a new client and calls f with it for the key of every record.
 func (s *shop) each(t *testing.T, f func(c *client.Client, k client.Key) error) {
 	t.Helper()
 	c := dial(s.ctx, t, s.Cluster)
@@ -65,7 +65,7 @@ func (s *shop) write(t *testing.T, round int64) {
 	})
 }
 
-// safe waits until a node may be stopped, as an operator does.
+// safe polls "headroom-node safe-to-stop" until it succeeds for node i, as an operator would.
 func (s *shop) safe(t *testing.T, i int) {
 	t.Helper()
 	for s.ctx.Err() == nil {
@@ -77,7 +77,7 @@ func (s *shop) safe(t *testing.T, i int) {
 	t.Fatalf("%s may never be stopped", s.Names()[i])
 }
 
-// copyFiles copies what a node keeps from one directory to another.
+// copyFiles copies a node's files from one directory to another.
 func (s *shop) copyFiles(t *testing.T, node, from, to string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(from, node+"*"))
@@ -95,8 +95,8 @@ func (s *shop) copyFiles(t *testing.T, node, from, to string) {
 	}
 }
 
-// TestCopiesOfStoppedNodesAreABackup follows the file-level backup in node/docs/backup.md:
-// nodes are copied one after the other while the others serve.
+// TestCopiesOfStoppedNodesAreABackup follows the file-level backup procedure in node/docs/backup.md: the
+// nodes are stopped and copied one at a time, while the others keep serving.
 func TestCopiesOfStoppedNodesAreABackup(t *testing.T) {
 	s := openShop(t)
 	backup := t.TempDir()
@@ -109,7 +109,7 @@ func TestCopiesOfStoppedNodesAreABackup(t *testing.T) {
 		s.inject(t, testbed.Restart, name)
 	}
 	s.safe(t, 0)
-	s.each(t, func(c *client.Client, k client.Key) error { return c.Delete(s.ctx, k) }) // the mistake
+	s.each(t, func(c *client.Client, k client.Key) error { return c.Delete(s.ctx, k) }) // the operator error to recover from
 
 	s.inject(t, testbed.Term, "all")
 	for _, name := range s.Names() {
@@ -136,14 +136,14 @@ func TestCopiesOfStoppedNodesAreABackup(t *testing.T) {
 		return nil
 	})
 	t.Logf("records by the round that came back: %v", rounds)
-	// Of two holders at least one was copied after the second round.
+	// At least one of each record's two replicas was copied after the second round of writes.
 	if rounds[0]+rounds[1] > 0 {
 		t.Errorf("%d of %d records are gone, %d are older than their last copy", rounds[0], shopRecords, rounds[1])
 	}
 }
 
-// revive tells the nodes to start from what there is, as soon as they are one
-// cluster.
+// revive waits until the nodes have formed one cluster, and then runs "headroom-node revive", which makes
+// them serve the data that they have.
 func (s *shop) revive(t *testing.T) {
 	t.Helper()
 	for said := ""; ; wait(t, 200*time.Millisecond) {
@@ -163,7 +163,7 @@ func (s *shop) revive(t *testing.T) {
 	}
 }
 
-// awaitEnd waits until a node that was told to stop has.
+// awaitEnd waits until a stopping node has exited and released its lock file.
 func (s *shop) awaitEnd(t *testing.T, name string) {
 	t.Helper()
 	lock := filepath.Join(s.Dir(), name, "lock")

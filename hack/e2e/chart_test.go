@@ -69,7 +69,7 @@ func TestTheChartGuidesThroughGrowingTheVolumes(t *testing.T) {
 	helm := func(args ...string) (string, int) {
 		return command(t, 2*time.Minute, "helm", append([]string{"--namespace=lab", "upgrade", "--install", "headroom", chartDir}, args...)...)
 	}
-	for range 2 { // the API server respells this size, which must not count as a change
+	for range 2 { // the API server normalizes this size, which must not count as a change
 		if out, code := helm("--set=replicas=2,persistence.size=9.9Gi"); code != 0 {
 			t.Fatal(out)
 		}

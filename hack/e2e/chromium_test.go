@@ -122,7 +122,7 @@ func (b *tab) clean(t *testing.T, page string) {
 	}
 }
 
-// poll calls f until it succeeds, for at most 30 seconds.
+// poll calls f until it succeeds, for at most two minutes.
 func poll(t *testing.T, what string, f func() error) {
 	t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)

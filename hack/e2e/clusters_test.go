@@ -11,8 +11,8 @@ import (
 	"headroom/loadgen/result"
 )
 
-// TestTwoClustersEndUpEqual writes at both of two linked clusters while the link is
-// cut and a node of the second one killed.
+// TestTwoClustersEndUpEqual writes to two clusters that replicate to each other, while the XDR link is cut
+// and later a node of the second cluster is killed.
 func TestTwoClustersEndUpEqual(t *testing.T) {
 	needsLong(t)
 	dir := scratch(t)
@@ -41,7 +41,7 @@ func TestTwoClustersEndUpEqual(t *testing.T) {
 		if x.Cut == 0 || x.Markers == 0 || x.Missing != 0 {
 			t.Errorf("the markers do not show the cut: %+v", x)
 		}
-		if x.Cut < 45 || x.Markers < 50 { // ten a second, and the cut lasts 6 s
+		if x.Cut < 45 || x.Markers < 50 { // ten markers per second, and the cut lasts 6 s
 			missedTarget(t, "too few markers: %+v", x)
 		}
 	}

@@ -19,11 +19,12 @@ import (
 	"headroom/hack/pages"
 )
 
-// networkShell tells this test binary to be a shell in a network of its own.
+// networkShell names the environment variable that makes this test binary run a shell script instead of
+// tests, in a separate network namespace.
 const networkShell = "HEADROOM_NETWORK_SHELL"
 
-// beShell brings the loopback device of a new network up, gives it the addresses
-// 10.0.0.0/8 that pages use, and becomes the shell that runs a script.
+// beShell brings up the loopback device of a new network namespace and assigns it 10.0.0.0/8, which the
+// documentation uses. It then replaces this process with a shell that runs script.
 func beShell(script string) error {
 	if err := isolate.LoopbackUp(); err != nil {
 		return err
@@ -45,8 +46,8 @@ func beShell(script string) error {
 	return syscall.Exec("/bin/bash", []string{"bash", script}, os.Environ())
 }
 
-// TestCommandsOfPagesRun types what the pages say: each page's marked blocks in
-// order, in an empty directory, in a network in which all ports are free.
+// TestCommandsOfPagesRun runs the marked shell blocks of each documentation page in order. Each page gets an
+// empty directory and a network namespace in which all ports are free.
 func TestCommandsOfPagesRun(t *testing.T) {
 	list, err := pages.Read(filepath.Join("..", ".."))
 	if err != nil {
@@ -68,7 +69,7 @@ func TestCommandsOfPagesRun(t *testing.T) {
 }
 
 func runPage(t *testing.T, p *pages.Page, script string) {
-	t.Parallel() // each has a network of its own, and no figure is judged
+	t.Parallel() // each page has its own network namespace, and no timing is asserted
 	dir := scratch(t)
 	if err := os.Symlink(bin, filepath.Join(dir, "bin")); err != nil {
 		t.Fatal(err)
@@ -113,9 +114,8 @@ func runScript(t *testing.T, dir string, p *pages.Page, script string) {
 	}
 }
 
-// prelude of a page's script. A command may say that a target was missed (exit
-// code 3). What serves until it is stopped goes on in the background; the script
-// waits for its first words.
+// prelude starts the script of every page. It accepts exit code 3, which reports a missed target. Servers run
+// in the background, and the script waits for their first output.
 const prelude = `set -o pipefail
 servers=()
 finish() { code=$?; for p in "${servers[@]}"; do kill "$p" 2>/dev/null; done; wait; exit $code; }
@@ -132,7 +132,8 @@ speaks() {
 }
 `
 
-// pageScript writes the script that types the commands of a page.
+// pageScript returns a script that runs the blocks of a page that are marked run, and with whole also those
+// marked e2e.
 func pageScript(p *pages.Page, whole bool) string {
 	var s strings.Builder
 	s.WriteString(prelude)

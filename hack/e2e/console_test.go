@@ -13,12 +13,12 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// seen is what the console's page shows.
+// seen is a snapshot of the console's page.
 type seen struct {
 	State    string            `json:"state"`
 	Findings []string          `json:"findings"`
 	Nodes    map[string]string `json:"nodes"` // state by name
-	Width    int               `json:"width"` // that the page wants
+	Width    int               `json:"width"` // scroll width of the page, in CSS pixels
 }
 
 const look = `({state: document.getElementById("state").textContent,
@@ -26,7 +26,7 @@ const look = `({state: document.getElementById("state").textContent,
 	nodes: Object.fromEntries([...document.querySelectorAll("article")].map(e => [e.dataset.node, e.dataset.state])),
 	width: document.documentElement.scrollWidth})`
 
-// await looks at the page until ok, and returns how long that took.
+// await polls the page until ok returns true, and returns how long that took.
 func (b *tab) await(t *testing.T, what string, limit time.Duration, ok func(seen) bool) time.Duration {
 	t.Helper()
 	began := time.Now()
@@ -43,7 +43,7 @@ func (b *tab) await(t *testing.T, what string, limit time.Duration, ok func(seen
 	}
 }
 
-// shot keeps a picture of the page in $SHOTS, to look at.
+// shot saves a screenshot in the directory $SHOTS, if set, for manual inspection.
 func (b *tab) shot(t *testing.T, name string) {
 	t.Helper()
 	dir := os.Getenv("SHOTS")
@@ -59,7 +59,7 @@ func (b *tab) shot(t *testing.T, name string) {
 	}
 }
 
-// TestTheConsoleSaysThatANodeDied watches four nodes in a browser as wide as a phone.
+// TestTheConsoleSaysThatANodeDied watches the console of a four-node cluster in a phone-sized browser window.
 func TestTheConsoleSaysThatANodeDied(t *testing.T) {
 	const phone = 390
 	b := openTab(t, phone)

@@ -9,7 +9,7 @@ import (
 	"headroom/loadgen/result"
 )
 
-// The rules whose verdicts a test may expect to be of level fail.
+// A test may allow these rules to produce a verdict of level fail.
 const (
 	generatorLimited = "GENERATOR-LIMITED" // a busy machine delayed the generator of a remote target
 	auditFailed      = "AUDIT"

@@ -16,7 +16,7 @@ func TestRandomKillsLoseNothing(t *testing.T) {
 	var faults []rig.Fault
 	for range kills {
 		kill := do(t, r, testbed.Kill, "random")
-		awaitRedundancy(t, r) // on three nodes, without anyone asking
+		awaitRedundancy(t, r) // the three survivors must restore it automatically
 		start := do(t, r, testbed.Restart, kill.Node)
 		awaitRedundancy(t, r)
 		faults = append(faults, kill, start)
@@ -24,8 +24,8 @@ func TestRandomKillsLoseNothing(t *testing.T) {
 	finish(t, r, faults)
 }
 
-// A node that is back before its death was noticed comes back empty: it must
-// not be taken for its old self.
+// A node that restarts before its failure is detected comes back empty. The cluster must not mistake it for
+// its previous incarnation.
 func TestAKillWithAnImmediateRestartLosesNothing(t *testing.T) {
 	r := scenario(t)
 	var faults []rig.Fault
@@ -76,7 +76,7 @@ func TestAPausedNodeServesNothingStale(t *testing.T) {
 	finish(t, r, faults)
 }
 
-// Short pauses end around the default failure timeout, where a lease or a view might be misjudged.
+// The pauses end near the default failure timeout, where mistakes about a lease or a view are most likely.
 func TestShortPausesServeNothingStale(t *testing.T) {
 	needsLong(t)
 	cfg := inMemory()

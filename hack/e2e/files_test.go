@@ -16,8 +16,8 @@ import (
 	"headroom/node/record"
 )
 
-// Every listener gets more connections than the node has descriptors. The loss of a node then makes
-// the others store a new view.
+// Every listener receives more connections than the node's file descriptor limit. The loss of a node then
+// forces the others to write a new view to disk.
 func TestIdleConnectionsLeaveANodeItsFileDescriptors(t *testing.T) {
 	needsLong(t)
 	const limit, records = 128, 200

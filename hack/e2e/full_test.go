@@ -18,7 +18,7 @@ import (
 
 func TestAFullFileSystemStopsWritesAndNothingElse(t *testing.T) {
 	needsLong(t)
-	dir := smallDisk(t, "72m") // room for one node and little else
+	dir := smallDisk(t, "72m") // space for one node and little else
 	c := startOne(t, dir)
 	defer c.Close()
 	fillUp(t, filepath.Join(dir, "ballast"))
@@ -28,12 +28,12 @@ func TestAFullFileSystemStopsWritesAndNothingElse(t *testing.T) {
 	cl := dial(ctx, t, c)
 	value := []record.Bin{{Name: "v", Value: record.Bytes(make([]byte, 60<<10))}}
 	stored := putUntilStopped(ctx, t, cl, value)
-	for n := range stored { // reads go on
+	for n := range stored { // reads still work
 		if _, err := cl.Get(ctx, numberKey(t, n)); err != nil {
 			t.Fatalf("read %d of %d on the full device: %v", n, stored, err)
 		}
 	}
-	// A restart writes metadata: there is no room but what was set aside.
+	// A restart writes metadata, for which only the reserved space is left.
 	if _, err := c.Inject(ctx, testbed.Fault{Action: testbed.Kill, Node: "node1"}, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func TestAFullFileSystemStopsWritesAndNothingElse(t *testing.T) {
 			t.Fatalf("read %d of %d after a restart on the full file system: %v; status %+v %v", n, stored, err, s, serr)
 		}
 	}
-	for n := range stored { // deletes go on, and defragmentation makes room
+	for n := range stored { // deletes still work, and defragmentation frees space
 		if n%2 == 0 {
 			if err := cl.Delete(ctx, numberKey(t, n)); err != nil {
 				t.Fatalf("delete %d: %v", n, err)
@@ -84,7 +84,7 @@ func startOne(t *testing.T, dir string) *testbed.Cluster {
 	return c
 }
 
-// fillUp takes all the room there is.
+// fillUp writes to path until the file system is full.
 func fillUp(t *testing.T, path string) {
 	t.Helper()
 	f, err := os.Create(path)
@@ -109,8 +109,8 @@ func numberKey(t *testing.T, n int) client.Key {
 	return k
 }
 
-// putUntilStopped writes records until the node refuses them, and checks how it
-// says so.
+// putUntilStopped writes records until the node rejects a write, checks the error, and returns the number of
+// records stored.
 func putUntilStopped(ctx context.Context, t *testing.T, cl *client.Client, value []record.Bin) (stored int) {
 	t.Helper()
 	for n := 0; n < 5000; {

@@ -288,7 +288,7 @@ func (b *bad) garbage(t *testing.T) {
 	b.drops(t, before, "the garbage")
 }
 
-// drops waits until the nodes' count of dropped datagrams exceeds before.
+// drops waits until the nodes' headroom_dropped_total exceeds before.
 func (b *bad) drops(t *testing.T, before float64, what string) {
 	t.Helper()
 	for began := time.Now(); b.dropped(t) <= before; wait(t, 100*time.Millisecond) {

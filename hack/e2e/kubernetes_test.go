@@ -193,7 +193,7 @@ func TestKubernetesKeepsACluster(t *testing.T) {
 	if m == nil {
 		t.Fatal("the output does not say how to reach and remove the cluster")
 	}
-	time.Sleep(2 * host.Lease) // an agent that is not kept has ended by now
+	time.Sleep(2 * host.Lease) // without --keep, the agents would have exited by now
 	wantTexts(t, n.kubectl(t, "exec", m[3], "--", "headroom-node", "status", "--addr", m[1], "--credentials", m[4], "--timeout", "1m"), "node1")
 	n.kubectl(t, strings.Fields(m[5])...)
 	n.await(t, "the removal", func() bool { return n.objects(t) == "" })

@@ -18,13 +18,13 @@ import (
 	"headroom/node/client"
 )
 
-// machines are network namespaces on one switch that can be cut in two: some
-// with a node each, and two more for clients of the two sides.
+// machines is a set of network namespaces on one switch that can be partitioned in two. There is one
+// namespace per node, and one for the client of each side.
 type machines struct {
 	dir   string
 	tag   string
 	nodes int
-	flags []string // of every node
+	flags []string // flags of every node
 	procs []*exec.Cmd
 }
 
@@ -33,8 +33,8 @@ const (
 	port         = 4300
 )
 
-// clientA is the machine for a client on the side of machines 1 and 2, clientB that on
-// the side of the others.
+// clientA returns the machine of the client on the side of machines 1 and 2. clientB returns the machine of
+// the client on the other side.
 func (m *machines) clientA() int { return m.nodes + 1 }
 func (m *machines) clientB() int { return m.nodes + 2 }
 
@@ -42,8 +42,8 @@ func addrOf(n int) string { return fmt.Sprintf("10.78.0.%d", n) }
 
 func (m *machines) name(n int) string { return fmt.Sprintf("%s-%d", m.tag, n) }
 
-// newMachines makes the namespaces or skips the test. The host's own network is
-// not touched; the namespaces go when the test ends.
+// newMachines creates the network namespaces, or skips the test if it cannot. It leaves the host's network
+// unchanged, and removes the namespaces when the test ends.
 func newMachines(t *testing.T, nodes int, flags ...string) *machines {
 	t.Helper()
 	if os.Getuid() != 0 {
@@ -84,8 +84,8 @@ func (m *machines) plug(t *testing.T, n int, bridge string) {
 	m.ip(t, "-n", m.tag+"-sw", "link", "set", fmt.Sprintf("p%d", n), "master", bridge, "up")
 }
 
-// side puts the machines from 3 on, and the second client's, on a bridge: "right" cuts,
-// "left" heals.
+// side attaches machines 3 and higher, except clientA, to a bridge. The bridge "right" partitions the
+// network, and "left" heals it.
 func (m *machines) side(t *testing.T, bridge string) {
 	t.Helper()
 	for n := 3; n <= m.clientB(); n++ {
@@ -120,7 +120,7 @@ func (m *machines) heal(t *testing.T, late time.Duration) {
 
 func (m *machines) remove() {
 	for _, p := range m.procs {
-		p.Process.Kill() // it may have ended
+		p.Process.Kill() // it may have exited already
 		p.Wait()
 	}
 	for n := 1; n <= m.clientB(); n++ {
@@ -163,7 +163,7 @@ func (m *machines) startNodes(t *testing.T) {
 	}
 }
 
-// command gives a command to the node on machine n, on that machine.
+// command runs a headroom-node subcommand on machine n, against that machine's node.
 func (m *machines) command(t *testing.T, n int, args ...string) {
 	t.Helper()
 	line := append([]string{"netns", "exec", m.name(n), program("node")}, args...)
@@ -185,7 +185,7 @@ func (m *machines) dial(t *testing.T, name string, machine int, members ...int) 
 	return c
 }
 
-// status asks the node on machine n, on that machine.
+// status returns the status of the node on machine n, queried from that machine.
 func (m *machines) status(t *testing.T, n int) (nodeStatus, error) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "ip", "netns", "exec", m.name(n), program("node"), "status", "--json",
@@ -198,8 +198,7 @@ func (m *machines) status(t *testing.T, n int) (nodeStatus, error) {
 	return s, json.Unmarshal(out, &s)
 }
 
-// await waits until all nodes are in one View of that many members and have
-// nothing left to migrate.
+// await waits until all nodes are in one view and have no pending migrations, in three consecutive polls.
 func (m *machines) await(t *testing.T, limit time.Duration) {
 	t.Helper()
 	began := time.Now()
@@ -247,8 +246,8 @@ func (m *machines) conflicts(t *testing.T) (sum int64) {
 	return sum
 }
 
-// socket opens a UDP socket on machine n: a socket stays in the namespace in
-// which it was made, whichever thread uses it.
+// socket opens a UDP socket on machine n. A socket stays in the network namespace in which it was created,
+// regardless of which thread uses it.
 func (m *machines) socket(t *testing.T, n int) net.PacketConn {
 	t.Helper()
 	runtime.LockOSThread()

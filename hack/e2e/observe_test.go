@@ -15,9 +15,9 @@ import (
 	"headroom/planner/requirements"
 )
 
-// TestObserveFindsWhatIsThere looks at a real Redis and memcached, and at a node by
-// both of its protocols, with known records under a known load. What is not
-// installed is skipped.
+// TestObserveFindsWhatIsThere runs "headroom-planner observe" against a real Redis, a real memcached, and a
+// Headroom node through both of its protocols. Each has known records and a known load. Servers that are not
+// installed are skipped.
 func TestObserveFindsWhatIsThere(t *testing.T) {
 	needsLong(t)
 	f := func(scheme, name string, args func(port string) []string) {
@@ -33,7 +33,7 @@ func TestObserveFindsWhatIsThere(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer func() { _ = server.Process.Kill(); _ = server.Wait() }()
-			for range 600 { // until it listens
+			for range 600 { // wait until the server listens
 				if c, err := net.Dial("tcp", addr); err == nil {
 					c.Close()
 					break
@@ -72,8 +72,8 @@ func TestObserveFindsWhatIsThere(t *testing.T) {
 	})
 }
 
-// observed loads a target with 30,000 records and 2,000 operations a second, and
-// compares what is found with that.
+// observed loads a target with 30,000 records and 2,000 operations per second, and checks that observe
+// reports this workload.
 func observed(t *testing.T, dir, target string, login ...string) {
 	t.Helper()
 	const records, bytes, rate, writes = 30_000, 500.0, 2000.0, 0.3
@@ -85,7 +85,7 @@ func observed(t *testing.T, dir, target string, login ...string) {
 		t.Fatal(err)
 	}
 	defer func() { _ = load.Process.Kill(); _ = load.Wait() }()
-	// The first get follows the last record of the load.
+	// The first get is sent only after all records are loaded.
 	served := regexp.MustCompile(`(?m)^headroom_loadgen_operations_total\{op="get",outcome="ok"\} [1-9]`)
 	poll(t, "all records are loaded and the workload has begun", func() error {
 		if text := scrapeUntil(t, metrics, `op="get"`); !served.MatchString(text) {
@@ -105,7 +105,7 @@ func observed(t *testing.T, dir, target string, login ...string) {
 	for _, s := range n.ValueSizes {
 		mean += s.Bytes * s.Share
 	}
-	if n.Records.P50 != records+1 { // with the manifest
+	if n.Records.P50 != records+1 { // plus the manifest record
 		t.Errorf("%v records, want %d", n.Records, records+1)
 	}
 	// The mean of a log-normal distribution is its median times exp(sigma^2/2): 441 B * 1.133 = 500 B.

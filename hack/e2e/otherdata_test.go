@@ -24,8 +24,8 @@ import (
 
 // occupied is a running server with little memory that holds a user's data.
 type occupied struct {
-	flags   []string                 // that select it as the target
-	scans   bool                     // it supports ycsb-e
+	flags   []string                 // flags that select the server as the target
+	scans   bool                     // whether it supports the scans of ycsb-e
 	dump    func() map[string]string // returns all of its data
 	collide func()                   // stores the user's data under the generator's key 7
 }
@@ -34,7 +34,7 @@ const userRecords = 500
 
 func userValue(i int) string { return fmt.Sprintf("user value %0200d", i) }
 
-// lookalikes resemble the generator's keys without being any.
+// lookalikes are user keys that resemble the generator's keys.
 var lookalikes = []string{"7", "headroom", "headroom:", "headroom:config", "headroom:007", "headroom:7:x", "headroom2:7"}
 
 // startOwnServer starts an installed server on a free port and returns its address.
@@ -183,8 +183,9 @@ func onOccupiedServers(t *testing.T, test func(*testing.T, occupied)) {
 	}
 }
 
-// loadgen runs a command against the server. It checks the output and that the command failed
-// or not. Exit code 3 is no failure here: a busy machine may limit the generator.
+// loadgen runs a headroom-loadgen command line against the server. It checks that the output contains want,
+// and that the command fails if and only if fails is set. Exit code 3 counts as success, because a busy
+// machine may limit the generator.
 func (s *occupied) loadgen(t *testing.T, fails bool, want, line string) {
 	t.Helper()
 	out, code := command(t, 3*time.Minute, program("loadgen"), append(strings.Fields(line), s.flags...)...)
@@ -252,7 +253,7 @@ func TestALoadThatWouldFillTheServerIsRefusedOrStopped(t *testing.T) {
 		s.loadgen(t, true, "--ignore-capacity", "run ycsb-c --set records=50k"+briefly+filepath.Join(scratch(t), "run"))
 		s.holds(t, original)
 		s.loadgen(t, true, "refusing to write", "run ycsb-d --set records=100 --rate 10k/s --duration 10m"+out)
-		// A closed loop has no rate from which its inserts could be known.
+		// A closed loop has no fixed rate, so its number of inserts cannot be predicted.
 		s.loadgen(t, true, "stopped to protect", "run ycsb-d --set records=10 --set value-size=32KiB --set mix=touch:99.5,insert:0.5 --closed 16 --think 1ms "+
 			"--warmup 0s --duration 150s --deadline 20s"+out)
 		s.loadgen(t, false, "removed", "clean")

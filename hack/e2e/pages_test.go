@@ -142,7 +142,7 @@ func TestSeriesAreSwitchedOffAndValuesShown(t *testing.T) {
 	b.clean(t, page)
 }
 
-// kneeFolder writes the document of a search with made-up probes.
+// kneeFolder writes the result of a rate search with synthetic probes, and returns its directory.
 func kneeFolder(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()

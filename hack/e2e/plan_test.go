@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// TestTheNodeTakesWhatAPlanConfigures has the node check the file that the
-// planner writes for each of its examples, with a device filled in.
+// TestTheNodeTakesWhatAPlanConfigures checks that the node accepts the configuration that the planner
+// generates for each of its examples, once the device placeholder is filled in.
 func TestTheNodeTakesWhatAPlanConfigures(t *testing.T) {
 	dir := scratch(t)
 	placeholder := regexp.MustCompile(`(?m)^(\s+)device: DEVICE .*$`)

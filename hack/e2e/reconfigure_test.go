@@ -18,8 +18,8 @@ import (
 	"headroom/node/record"
 )
 
-// edit replaces texts, given in pairs, in the configuration file of node n. In the new ones,
-// # is the node.
+// edit applies pairs of old and new text to the configuration file of node n. In the new text, # is replaced
+// by the node number.
 func (r *region) edit(t *testing.T, n int, pairs ...string) {
 	t.Helper()
 	path := filepath.Join(r.dir, fmt.Sprintf("node%d.yaml", n+1))
@@ -129,8 +129,8 @@ func startAerospikeWriter(t *testing.T, addr, namespace string) *modelWriter {
 	return w
 }
 
-// twoNodes starts the second region with two nodes of a program and one record. The first
-// region, to which it ships, stays down.
+// twoNodes starts the second region with two nodes of the given binary, and writes one record. The first
+// region, its XDR destination, stays down.
 func twoNodes(t *testing.T, path string) *region {
 	t.Helper()
 	r := newRegions(t, path, scratch(t), [2]int{1, 2})[1]
@@ -141,7 +141,7 @@ func twoNodes(t *testing.T, path string) *region {
 	return r
 }
 
-// saying accepts an output that contains a text.
+// saying returns a predicate that reports whether an output contains text.
 func saying(text string) func(string) bool {
 	return func(out string) bool { return strings.Contains(out, text) }
 }
@@ -171,7 +171,7 @@ func TestNamespacesDoNotChangeBesideAnOlderRelease(t *testing.T) {
 	r.refusesToJoin(t, 0, "upgrade all nodes before adding or removing a namespace")
 	r.await(t, 1, saying(`"balance":100`), "get", "1", "--namespace", "orders")
 
-	// The other way round: the older node comes back, and the running one keeps it out.
+	// Now the reverse case: the older node restarts, and the running node rejects it.
 	r.stop(t, 1)
 	r.start(t, 1, current)
 	r.start(t, 0, current)
@@ -207,7 +207,7 @@ func TestTheFirstNodeBackWaitsForTheLastOneOut(t *testing.T) {
 	}
 	r.await(t, 1, nil, "revive", "--namespace", "orders")
 	r.await(t, 1, saying(`"balance":100`), "get", "1", "--namespace", "orders")
-	r.start(t, 0, node) // it was not gone for good after all: the later write wins
+	r.start(t, 0, node) // the node returns after all, and the later write wins
 	r.awaitSettled(t)
 	r.await(t, 1, saying(`"balance":0`), "get", "1", "--namespace", "orders")
 }

@@ -25,12 +25,12 @@ type region struct {
 	procs  []*exec.Cmd // nil: the node is stopped
 }
 
-// regionLimit only ends a hang. A restart takes seconds, but rebalancing yields to other work, so
+// regionLimit only guards against a hang. A restart takes seconds, but rebalancing yields to other work, so
 // it can take minutes on a busy machine.
 const regionLimit = 5 * time.Minute
 
-// regionNamespaces are the namespaces of each region; # is the node. Region 2 has fewer, so
-// "orders" has a different position in the two lists.
+// regionNamespaces holds the namespace configuration of each region, with # as a placeholder for the node
+// number. Region 2 has fewer namespaces, so "orders" has a different position in the two lists.
 var regionNamespaces = [2]string{`
   - {name: bank, consistency: strong, commit-to-device: true, device: bank#.dev, device-size: 16MiB, write-block-size: 128KiB}
   - {name: cache}
@@ -115,7 +115,7 @@ func (r *region) start(t *testing.T, n int, path string) {
 	r.procs[n] = cmd
 }
 
-// stop shuts node n down in order.
+// stop shuts node n down gracefully.
 func (r *region) stop(t *testing.T, n int) {
 	t.Helper()
 	cmd := r.procs[n]
@@ -170,7 +170,7 @@ func (r *region) await(t *testing.T, n int, ok func(out string) bool, args ...st
 	}
 }
 
-// awaitSettled waits until all nodes serve in one cluster and none migrates.
+// awaitSettled waits until all nodes are serving in one cluster and have no pending migrations.
 func (r *region) awaitSettled(t *testing.T) {
 	t.Helper()
 	for n := range r.addrs {

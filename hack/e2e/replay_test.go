@@ -48,8 +48,8 @@ func (c redisConsole) do(words ...string) *redis.Reply {
 	return &replies[0]
 }
 
-// captureDuring runs load and one more get while a capture records the server. The capture has
-// caught up when it looks up the size of that last key, which is in a database of its own.
+// captureDuring runs load and one final get while a capture records the server. The key of that get is in a
+// separate database. Once the capture looks up that key's size, it has processed all earlier commands.
 func captureDuring(t *testing.T, c redisConsole, file string, load func()) {
 	capture := exec.CommandContext(t.Context(), program("loadgen"), "capture", "redis://"+c.Addr, "--duration", "5m", "-o", file)
 	stderr, err := capture.StderrPipe()

@@ -28,7 +28,7 @@ func nodesInMemory(ctx context.Context, t *testing.T, nodes int) (*testbed.Clust
 	return c, dial(ctx, t, c)
 }
 
-// roundOf reads in which round a record was written.
+// roundOf returns the number of the round that last wrote record i.
 func roundOf(ctx context.Context, t *testing.T, cl *client.Client, i int) int64 {
 	t.Helper()
 	r, err := cl.Get(ctx, numberKey(t, i))
@@ -40,9 +40,9 @@ func roundOf(ctx context.Context, t *testing.T, cl *client.Client, i int) int64 
 	return n
 }
 
-// TestABackupUnderWritesAndKillsIsRestored backs up three nodes while half of the
-// records are written, one node is killed and so is the backup, and restores into a
-// cluster of two.
+// TestABackupUnderWritesAndKillsIsRestored backs up three nodes while half of the records are being
+// rewritten. It kills one node and the backup process along the way, and then restores into a two-node
+// cluster.
 func TestABackupUnderWritesAndKillsIsRestored(t *testing.T) {
 	needsLong(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
@@ -62,7 +62,7 @@ func TestABackupUnderWritesAndKillsIsRestored(t *testing.T) {
 
 	var stop atomic.Bool
 	var wg sync.WaitGroup
-	wg.Go(func() { // the even ones change all the time
+	wg.Go(func() { // continuously rewrite the even-numbered records
 		for n := int64(2); !stop.Load(); n++ {
 			for i := 0; i < records && !stop.Load(); i += 2 {
 				if err := write(i, n); err != nil {

@@ -17,8 +17,8 @@ defaults:
   options: [{name: interactive, default: "true"}, {name: dry-run, default: server}, {name: cascade, default: orphan}]
 `
 
-// The test acts as the controllers and the kubelet until the pods are running. The run then fails,
-// because the pods have no machine to exec into, and cleans up.
+// The test acts as the controllers and the kubelet until the pods are running. The run then fails, because
+// the pods have no machine to exec into, and must clean up.
 func TestTheShippedRoleSufficesAndAKubercDoesNotStopTheCleanUp(t *testing.T) {
 	a := startAPIServer(t)
 	a.kubectl("", "apply", "--filename=../deploy/benchmark-role.yaml")

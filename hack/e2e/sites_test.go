@@ -12,8 +12,8 @@ import (
 	"headroom/loadgen/testbed"
 )
 
-// TestASiteIsCutOff loads three sites 5 ms apart and cuts one off: with a strong
-// namespace only the others go on, with an available one all do.
+// TestASiteIsCutOff puts load on three sites that are 5 ms apart, and isolates one. With a strong-consistency
+// namespace only the other two keep serving; with an AP namespace all three do.
 func TestASiteIsCutOff(t *testing.T) {
 	needsLong(t)
 	for _, consistency := range []string{"strong", "available"} {
@@ -42,13 +42,13 @@ func cutASite(t *testing.T, consistency string) {
 	if s == nil || len(s.Sites) != 3 || len(s.Latency) != 18 || len(s.Cuts) != 1 || len(s.Cuts[0].Cost) != 3 {
 		t.Fatalf("sites.json: %+v", s)
 	}
-	for _, x := range s.Latency { // a round trip to the master, if it is elsewhere
+	for _, x := range s.Latency { // a master at another site costs a round trip
 		if x.Response.P50 != nil && x.Client != x.Node && *x.Response.P50 < 10e3 {
 			t.Errorf("%s from site %d at site %d took %.1f ms, less than the way", x.Op, x.Client, x.Node, *x.Response.P50/1e3)
 		}
 	}
 	for _, x := range s.Cuts[0].Cost {
-		if x.Client != 2 && (x.OK < 2200 || x.SlowestMS > 1900) { // of 200 a second for 12 s; a lost node costs 600 ms
+		if x.Client != 2 && (x.OK < 2200 || x.SlowestMS > 1900) { // 200/s for 12 s, less 600 ms for a failover
 			missedTarget(t, "clients at site %d were answered %d times while site 2 was cut off, after %.0f ms at most", x.Client, x.OK, x.SlowestMS)
 		}
 	}

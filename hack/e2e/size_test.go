@@ -19,8 +19,8 @@ import (
 	"headroom/planner/size"
 )
 
-// TestSizeTakesAnObservedRedisAndResumes follows the whole journey: observe a Redis under load,
-// compare stores for it, interrupt that, and resume it.
+// TestSizeTakesAnObservedRedisAndResumes covers the whole workflow: it observes a Redis under load, starts a
+// comparison of stores for that workload, interrupts the comparison, and resumes it.
 func TestSizeTakesAnObservedRedisAndResumes(t *testing.T) {
 	needsLong(t)
 	dir := scratch(t)
@@ -67,7 +67,8 @@ func TestSizeTakesAnObservedRedisAndResumes(t *testing.T) {
 	}
 }
 
-// TestAccuracyOfSize also asserts the times that a busy machine can keep from being measured.
+// TestAccuracyOfSize repeats the sizing test and also asserts the timings, which a busy machine may fail to
+// measure.
 func TestAccuracyOfSize(t *testing.T) {
 	accuracy(t)
 	TestSizeTakesAnObservedRedisAndResumes(t)
@@ -127,7 +128,7 @@ func checkMeasurements(t *testing.T, p *planfile.Plan, dir string) {
 	if !defaults {
 		return
 	}
-	// Only a disturbance excuses a default cost, and the result must state both.
+	// A cost may stay at its default only if the run was disturbed, and the result must report both facts.
 	notes := strings.Join(planfile.Texts(p.Sizing.Notes), "\n")
 	if !p.Sizing.Disturbed || !strings.Contains(notes, "left at the default") && !strings.Contains(notes, "default CPU costs") {
 		t.Errorf("%v were not measured; disturbed: %v; notes:\n%s", m.Unmeasured, p.Sizing.Disturbed, notes)

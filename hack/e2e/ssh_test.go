@@ -137,8 +137,8 @@ func (l *sshLab) faults(t *testing.T) {
 	}
 }
 
-// cut checks on another host that no packet of an isolated node arrives, also if a generator
-// shares the node's host.
+// cut checks from another host that no packet of an isolated node arrives, even if a generator shares the
+// node's host.
 func (l *sshLab) cut(t *testing.T) {
 	nft := func(script string) string {
 		out, err := l.on("db2", "nft", script).CombinedOutput()
@@ -194,7 +194,7 @@ func (l *sshLab) matrix(t *testing.T) {
 	}
 }
 
-// keep also checks the hosts' keys, and uses the kept cluster as a --target.
+// keep tests --keep: it checks each host's private key, and uses the kept cluster as a --target.
 func (l *sshLab) keep(t *testing.T) {
 	short := []string{"--rate", "200/s", "--warmup", "0s", "--duration", "2s"}
 	wantTexts(t, l.measure(t, l.args("run", "kept", append(short, "--keep")...)...), "headroom-loadgen hosts clean '")

@@ -48,7 +48,7 @@ func startSingleNode(t *testing.T, program, dir string) *singleNode {
 }
 
 func (n *singleNode) end(s syscall.Signal) {
-	_ = n.process.Process.Signal(s) // it may have ended
+	_ = n.process.Process.Signal(s) // it may have exited already
 	_ = n.process.Wait()
 }
 

@@ -22,7 +22,8 @@ func regionRecords() []storedRecord {
 	return list
 }
 
-// checkRecords compares a namespace with the list. Restored records have new generations.
+// checkRecords compares a namespace with regionRecords. Pass false for generations after a restore, which
+// assigns new ones.
 func checkRecords(t *testing.T, where string, c *client.Client, generations bool) {
 	t.Helper()
 	for _, r := range regionRecords() {
@@ -52,7 +53,7 @@ func checkStoredRegions(t *testing.T, c release.Commit) {
 		b.start(t, 0, program("node"))
 		a.awaitSettled(t)
 		b.awaitSettled(t)
-		checkRecords(t, "the strong namespace", a.dial(t, "bank"), true) // it answers only if the roster was read
+		checkRecords(t, "the strong namespace", a.dial(t, "bank"), true) // it serves only if the roster was read
 		checkRecords(t, "region 1", a.dial(t, "orders"), true)
 		a.awaitShipped(t)
 		checkRecords(t, "region 2", b.dial(t, "orders"), false)
@@ -86,7 +87,7 @@ func writeRegions(t *testing.T, old, dir string) {
 	write(bank, list, false)
 	write(bank, list, true)
 	write(orders, list[:150], false)
-	for _, r := range list { // the full backup has them, the incremental one deletes them
+	for _, r := range list { // these are in the full backup, and deleted by the incremental one
 		if r.deleted {
 			r.deleted = false
 			write(orders, []storedRecord{r}, false)

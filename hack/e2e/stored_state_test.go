@@ -23,7 +23,7 @@ import (
 // is revoked, and the revocation of "pardoned" was undone. The node was killed last.
 const (
 	cacheRecords = 600
-	// cacheValueBytes makes the records fill 35 % of the device, which evicts from 25 % on.
+	// cacheValueBytes makes the records fill 35 % of the device; eviction starts at 25 %.
 	cacheValueBytes = 10_000
 	evictionSetting = ", evict-used: 25"
 	// cacheKeysFile lists the keys that the release still served.
@@ -90,9 +90,9 @@ func cacheKeys(t *testing.T, r *region) (keys []int64) {
 	return keys
 }
 
-// checkAbsences checks that the node carries the start of node 2's absence and the cluster's time
-// in service over into the next file that it writes. No status reports them, and they change the
-// node's behaviour only after 24 hours.
+// checkAbsences checks that the node preserves two values when it rewrites node.times: the start of node 2's
+// absence, and the cluster's time in service. It reads the file because no status reports them, and they
+// affect the node's behavior only after 24 hours.
 func checkAbsences(t *testing.T, path string, stored nodeTimes) {
 	if stored.departedMS[2] == 0 {
 		t.Fatalf("the release stored the absences %v, want that of node 2", stored.departedMS)
@@ -152,8 +152,9 @@ func readTimes(t *testing.T, path string) nodeTimes {
 	return times
 }
 
-// checkRevocations checks that the stored revocations apply to new certificates, and that their
-// versions survive a change of the list. Without those, another node could reverse the undo.
+// checkRevocations checks that the stored revocations apply to new certificates, and that their version
+// numbers survive a change of the list. Without the versions, another node could reinstate a revocation that
+// was undone.
 func checkRevocations(t *testing.T, r *region, path, stored string) {
 	for name, want := range map[string]string{"former": "does not accept the certificates", "pardoned": "node1 in cluster"} {
 		r.certs(t, program("node"), "client", "--name", name, "--out", name)

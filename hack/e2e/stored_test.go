@@ -17,8 +17,8 @@ import (
 	"headroom/node/record"
 )
 
-// storedNodes are the ways in which a node of the earlier commit ended, with
-// its flags beside those of storedNode.
+// storedNodes describes the archived nodes of the first release: the signal that stopped each, its number of
+// devices, and the flags that it needs in addition to those set by storedNode.
 var storedNodes = map[string]struct {
 	end     syscall.Signal
 	devices int
@@ -28,11 +28,11 @@ var storedNodes = map[string]struct {
 	"killed": {syscall.SIGKILL, 2, []string{"--commit-to-device=true"}},
 }
 
-// storedDir has their archives; package storage reads them, too.
+// storedDir holds the archives of storedNodes, which the tests of package storage also read.
 var storedDir = filepath.Join("..", "..", "node", "storage", "testdata")
 
-// storedNode runs a node on the data in dir and returns a client of it, and
-// what ends both.
+// storedNode starts a node on the data in dir. It returns a client, and a function that closes the client and
+// stops the node with a signal.
 func storedNode(t *testing.T, program, dir, kind string) (*client.Client, func(syscall.Signal)) {
 	t.Helper()
 	n, addr := storedNodes[kind], freeAddr(t)
@@ -72,17 +72,17 @@ func storedNode(t *testing.T, program, dir, kind string) (*client.Client, func(s
 	}
 }
 
-// storedRecord is a record as it was written last.
+// storedRecord is the expected final state of a record.
 type storedRecord struct {
 	key     client.Key
 	bins    []record.Bin
-	writes  int // its generation
+	writes  int // number of writes, and thus the expected generation
 	expires bool
 	deleted bool
 }
 
-// storedRecords have every kind of key and value, sizes of up to half a write
-// block, and all that can happen to a record.
+// storedRecords returns records with every kind of key and value, and sizes of up to half a write block. Some
+// are overwritten, have a TTL or are deleted.
 func storedRecords() (out []storedRecord) {
 	for i := range 200 {
 		r := storedRecord{
@@ -113,7 +113,7 @@ func storedRecords() (out []storedRecord) {
 	return out
 }
 
-// write brings a record into its state.
+// write performs the operations that produce the record's expected state.
 func (r *storedRecord) write(ctx context.Context, c *client.Client) error {
 	opts := []client.Option{client.WithStoredKey()}
 	if r.expires {
@@ -134,7 +134,7 @@ func (r *storedRecord) write(ctx context.Context, c *client.Client) error {
 	return nil
 }
 
-// check reports what differs in a record that was read back.
+// check reads the record and returns an error if it differs from the expected state.
 func (r *storedRecord) check(ctx context.Context, c *client.Client) error {
 	got, err := c.Get(ctx, r.key)
 	switch {
@@ -186,7 +186,7 @@ func TestStoredDevicesOfTheFirstReleaseOpen(t *testing.T) {
 				t.Fatal(err)
 			}
 			end(syscall.SIGTERM)
-			c, end = storedNode(t, program("node"), dir, kind) // what today's node made of the data is whole as well
+			c, end = storedNode(t, program("node"), dir, kind) // the data must also be intact after the current version has written to it
 			if err := c.Delete(t.Context(), extra); err != nil {
 				t.Errorf("the record written before the restart: %v", err)
 			}

@@ -13,8 +13,8 @@ import (
 	"headroom/node/record"
 )
 
-// With four processors, a device has two read streams. Each must deliver every response to the
-// right request, also the last ones, which no later response pushes out of the send buffer.
+// With four processors, a device has two read streams. Each must deliver every response to the right request.
+// That includes the final responses, which no later response flushes out of the send buffer.
 func TestConcurrentReadsFromADeviceReturnTheirOwnRecords(t *testing.T) {
 	const records, clients, readersEach = 2400, 3, 50
 	c, err := testbed.Start(t.Context(), testbed.Config{Nodes: 1, Binary: program("node"), Dir: scratch(t), Device: new(string), Schedulers: 4,

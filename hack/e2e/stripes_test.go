@@ -26,7 +26,7 @@ type connectionFilter struct {
 	*net.UDPConn
 	from string // the source whose connections are watched
 
-	mu         sync.Mutex      // guards all below
+	mu         sync.Mutex      // guards the fields below
 	bytes      map[[4]byte]int // by connection ID
 	victim     *[4]byte
 	handshakes int // packets with a long header since the victim was chosen

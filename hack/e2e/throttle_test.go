@@ -82,7 +82,7 @@ func TestAccuracyOfTheThrottleUnderLoad(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer p.Stop()
-		wait(t, 5*time.Second) // the nodes forget the latency of the bulk load
+		wait(t, 5*time.Second) // let the bulk load age out of the nodes' latency statistics
 		began := time.Now()
 		wait(t, 5*time.Second)
 		before, _ := p.P99(began, time.Now())

@@ -19,8 +19,8 @@ import (
 	"headroom/node/record"
 )
 
-// TestATruncateIsAPointInTimeAndOutlivesItsNode fills a set with counters, truncates it with an
-// Aerospike client, kills the node that acknowledged that, and increments 200 counters at once.
+// TestATruncateIsAPointInTimeAndOutlivesItsNode fills a set with counters and truncates it with an Aerospike
+// client. It then kills the node that acknowledged the truncate, and immediately increments 200 counters.
 func TestATruncateIsAPointInTimeAndOutlivesItsNode(t *testing.T) {
 	needsLong(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)

@@ -17,8 +17,8 @@ import (
 
 const tutorialPage = "planner/docs/tutorial.md"
 
-// TestTheTutorialLeadsFromAServerToAReport compares Valkey with a store that is only calculated.
-// Measuring Headroom would double its time, and repeat TestTheDemoSizesACluster.
+// TestTheTutorialLeadsFromAServerToAReport compares Valkey with a store that is estimated, not measured.
+// Measuring Headroom would double the test's run time, and duplicate TestTheDemoSizesACluster.
 func TestTheTutorialLeadsFromAServerToAReport(t *testing.T) {
 	needsLong(t)
 	followTutorial(t, "aerospike")
@@ -99,7 +99,7 @@ func editYAML(t *testing.T, file, patch string) {
 	}
 }
 
-// mergeYAML merges mappings by key, and lists of one entry by that entry.
+// mergeYAML merges mappings key by key. If both values are single-element lists, it merges their elements.
 func mergeYAML(old, changes any) any {
 	switch changes := changes.(type) {
 	case map[string]any:

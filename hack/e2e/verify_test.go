@@ -93,7 +93,7 @@ func (r *verifyRig) verify(p *planfile.Plan, resource string, flags ...string) (
 	return card, check
 }
 
-// measure returns a value that a verification measures, as a stand-in for fitting it.
+// measure returns the named value as measured by a verification. Tests use it instead of fitting a model.
 func (r *verifyRig) measure(p *planfile.Plan, resource, name string) float64 {
 	r.Helper()
 	card, check := r.verify(p, resource)
@@ -125,7 +125,8 @@ func (r *verifyRig) bestSecond(p *planfile.Plan, op string) float64 {
 	return best
 }
 
-// skipIfBusy skips a test whose true value is a timing from a run on an overloaded machine.
+// skipIfBusy skips the test if the run in dir overloaded the machine, so that its timings cannot serve as
+// ground truth.
 func (r *verifyRig) skipIfBusy(dir string) {
 	r.Helper()
 	run, err := result.Open(dir)
@@ -137,7 +138,7 @@ func (r *verifyRig) skipIfBusy(dir string) {
 	}
 }
 
-// passes verifies a plan of the true model.
+// passes checks that verification does not refute a plan made from an accurate model.
 func (r *verifyRig) passes(p *planfile.Plan, resource string, flags ...string) {
 	r.Helper()
 	if _, c := r.verify(p, resource, flags...); c.Verdict == planfile.Refuted {
@@ -147,7 +148,8 @@ func (r *verifyRig) passes(p *planfile.Plan, resource string, flags ...string) {
 
 var busyMachine = regexp.MustCompile("other programs used|disturbed the run|shared a machine|shared a core")
 
-// refutes verifies a plan of a false model. On a busy machine, a timing may be inconclusive.
+// refutes checks that verification refutes a plan made from a wrong model. It skips the test if a busy
+// machine makes a timing inconclusive.
 func (r *verifyRig) refutes(p *planfile.Plan, resource string, flags ...string) {
 	r.Helper()
 	switch _, c := r.verify(p, resource, flags...); {
@@ -158,7 +160,7 @@ func (r *verifyRig) refutes(p *planfile.Plan, resource string, flags ...string) 
 	}
 }
 
-// third makes an input three times too favourable while f runs.
+// third divides a model input by three while f runs, which makes the model too optimistic.
 func third(input *model.Triple, f func()) {
 	was := *input
 	*input = was.Times(1.0 / 3)
@@ -276,7 +278,7 @@ func TestAccuracyVerifyRefutesAFalseLatency(t *testing.T) {
 	}
 }
 
-// withDevice gives the model a shipped device profile, as fit --device does, after a change.
+// withDevice adds a built-in device profile to the model, as fit --device does, after applying change to it.
 func (r *verifyRig) withDevice(name string, change func(*model.Device)) {
 	r.Helper()
 	m, _, err := fit.Make(fit.Config{Devices: []string{name}})

@@ -71,7 +71,7 @@ func TestTheSelectorsOfTheCapacityReportShowWhatPlanComputes(t *testing.T) {
 	wantTexts(t, eval[string](t, b, fmt.Sprintf(download, "what-if.csv")), "Load,Survives,Price,Servers,Per month")
 	b.clean(t, page)
 
-	// Print and a browser without scripts show the table instead of the selectors.
+	// In print, and with JavaScript disabled, the page shows the table instead of the selectors.
 	const shown = `[".selector", "#table-what-if", "#table-requirements"].map(s => document.querySelector(s).checkVisibility())`
 	emulate := func(media string, scripts bool) []bool {
 		t.Helper()
