@@ -107,7 +107,7 @@ func (w *Workload) validateStages() error {
 		if err := s.validate(); err != nil {
 			return fmt.Errorf("stage %d %s: %w", i+1, s.Name, err)
 		}
-		busy = busy || s.Rate+s.RampTo > 0 || s.Factor > 0 || s.RampToFactor > 0
+		busy = busy || s.Rate > 0 || s.RampTo > 0 || s.Factor > 0 || s.RampToFactor > 0
 	}
 	if !busy {
 		return errors.New("stages: all stages are pauses")

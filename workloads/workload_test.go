@@ -140,6 +140,31 @@ func TestValuesThatCannotBeAreRefused(t *testing.T) {
 	f("mix", "get:-100,scan:200", "want a share of 0 to 100")
 }
 
+func TestOnlyStagesWithoutAnyLoadAreRejectedAsPauses(t *testing.T) {
+	f := func(stage string, wantPause bool) {
+		t.Helper()
+		text := "version: 1\nname: a\nrecords: 10\nmix: {get: 100}\nstages:\n- {duration: 10s, " + stage + "}\n"
+		w, err := Parse("a.yaml", []byte(text))
+		if err == nil {
+			err = w.Validate()
+		}
+		switch {
+		case wantPause && (err == nil || !strings.Contains(err.Error(), "all stages are pauses")):
+			t.Errorf("%s: got %v, want an error about pauses", stage, err)
+		case !wantPause && err != nil:
+			t.Errorf("%s: %v", stage, err)
+		}
+	}
+	f("rate: 1/s", false)
+	f("rate: 0.5/s", false)
+	f("rate: 1/s, ramp-to: 0/s", false)
+	f("rate: 0/s, ramp-to: 1/s", false)
+	f("factor: 0, ramp-to-factor: 0.5", false)
+	f("rate: 0/s", true)
+	f("rate: 0/s, ramp-to: 0/s", true)
+	f("factor: 0", true)
+}
+
 func TestSegmentsCoverTheMeasuredPhase(t *testing.T) {
 	w, err := Parse("w.yaml", []byte(`version: 1
 name: stages
