@@ -237,8 +237,11 @@ func (w *Workload) Validate() error {
 	if err := w.validateFields(); err != nil {
 		return err
 	}
-	if w.Keys.Distribution == keys.HotPartition && w.Keys.HotPartitions < 1 || w.Keys.Distribution == keys.HotNode && w.Keys.HotNode < 1 {
-		return fmt.Errorf("keys.%ss: want 1 or more", w.Keys.Distribution)
+	if w.Keys.Distribution == keys.HotPartition && w.Keys.HotPartitions < 1 {
+		return errors.New("keys.hot-partitions: want 1 or more")
+	}
+	if w.Keys.Distribution == keys.HotNode && w.Keys.HotNode < 1 {
+		return errors.New("keys.hot-node: want 1 or more")
 	}
 	spec := w.keySpec(Place{})
 	if err := spec.Validate(); err != nil {

@@ -246,6 +246,22 @@ func TestSizesMatchTheirDistribution(t *testing.T) {
 	}
 }
 
+func TestTheErrorForNoHotKeysNamesTheSetting(t *testing.T) {
+	for distribution, key := range map[string]string{"hot-partition": "keys.hot-partitions", "hot-node": "keys.hot-node"} {
+		w, err := Load("ycsb-a")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(w.Set("keys.distribution", distribution), w.Set(key, "0")); err != nil {
+			t.Fatal(err)
+		}
+		want := key + ": want 1 or more"
+		if err := w.Validate(); err == nil || err.Error() != want {
+			t.Errorf("%s=0: got %v, want %q", key, err, want)
+		}
+	}
+}
+
 func TestLoadReadsFilesAndListsNames(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "mine.yaml")
 	if err := os.WriteFile(path, []byte("version: 1\nname: mine\nmix:\n  get: 100\n"), 0o600); err != nil {
