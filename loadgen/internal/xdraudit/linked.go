@@ -37,10 +37,10 @@ const (
 // Errors returned by a Store's writes. Any other error means that the write was not applied.
 var (
 	// ErrInDoubt means that the write may have taken effect, or may still do so.
-	ErrInDoubt = errors.New("linked: in doubt")
+	ErrInDoubt = errors.New("xdraudit: in doubt")
 	// ErrNothing means that a delete found no record. The client may have sent the delete twice, so the first
 	// attempt may have deleted the record.
-	ErrNothing = errors.New("linked: nothing to delete")
+	ErrNothing = errors.New("xdraudit: nothing to delete")
 )
 
 // Store is one of the two clusters. A record is identified by its set and key. An empty value means that the

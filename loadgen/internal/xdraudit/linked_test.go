@@ -12,6 +12,14 @@ import (
 	"time"
 )
 
+func TestErrorsStartWithThePackageName(t *testing.T) {
+	for _, err := range []error{ErrInDoubt, ErrNothing} {
+		if !strings.HasPrefix(err.Error(), "xdraudit: ") {
+			t.Errorf("%q does not start with the package name", err)
+		}
+	}
+}
+
 func TestJudgeTellsLossFromConflict(t *testing.T) {
 	zero := time.Now()
 	at := func(ms int) time.Time { return zero.Add(time.Duration(ms) * time.Millisecond) }
