@@ -87,8 +87,8 @@ func (v Views) Then(k cluster.ViewKey, members []cluster.Member) Views {
 	return encode(append(v.entries(), newViewEntry(k, members)))
 }
 
-// Absorb returns the lineage after the replica has merged one with the lineage o.
-func (v Views) Absorb(o Views) Views {
+// Merge returns the lineage after the replica has merged one with the lineage o.
+func (v Views) Merge(o Views) Views {
 	theirs := o.entries()
 	for i := range theirs {
 		theirs[i].merged = true

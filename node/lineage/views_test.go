@@ -58,13 +58,13 @@ func TestAWriteOfTheViewThatMergesKnowsWhatTheOtherCopyHolds(t *testing.T) {
 // of the time before that 4 never saw.
 func TestWhatACopyHasTakenInWasNotKnownToTheWritersBefore(t *testing.T) {
 	side := through(view(1, 4, 3, 2, 1), view(2, 4, 2))
-	ours := side.Absorb(through(view(1, 4, 3, 2, 1), view(2, 3, 1))).Then(view(3, 4, 3, 1).Key, view(3, 4, 3, 1).Members)
+	ours := side.Merge(through(view(1, 4, 3, 2, 1), view(2, 3, 1))).Then(view(3, 4, 3, 1).Key, view(3, 4, 3, 1).Members)
 	conflicts(t, ours, side)("taken in, and written by 2 before", version(2, 10, 1), version(2, 20, 2), true)
 }
 
 func TestAbsorbedCopiesAreKnown(t *testing.T) {
 	theirs := through(view(3, 3, 2, 1), view(6, 2))
-	f := conflicts(t, through(view(3, 3, 2, 1), view(5, 3, 1), view(7, 3, 2, 1)).Absorb(theirs), theirs)
+	f := conflicts(t, through(view(3, 3, 2, 1), view(5, 3, 1), view(7, 3, 2, 1)).Merge(theirs), theirs)
 	f("lifted", version(6, 35, 1), version(6, 30, 2), false)
 	f("written after the merge", version(7, 25, 3), version(6, 30, 2), false)
 }
@@ -81,7 +81,7 @@ func TestAWriteThatWasNotAcknowledgedIsNotKnownToWhoAbsorbedItsView(t *testing.T
 	// 1 and 2 in View 6, or 7, wrote on 1 alone; then 3 absorbed 2, and meets 1.
 	for _, counter := range []uint64{6, 7} {
 		side := through(view(3, 3, 2, 1), view(counter, 2, 1))
-		ours := through(view(3, 3, 2, 1), view(6, 3), view(8, 3, 2)).Absorb(side)
+		ours := through(view(3, 3, 2, 1), view(6, 3), view(8, 3, 2)).Merge(side)
 		conflicts(t, ours, side)("not acknowledged", version(6, 20, 3), version(uint32(counter), 30, 1), true)
 	}
 }

@@ -141,12 +141,12 @@ func (a *Absence) tooOld(part *Part, member uint16, c lineage.Copy) bool {
 // records aside.
 func (b *planner) preferLongerService(pid int, row []uint16, s survey) survey {
 	a, best := b.absence, s.master
-	if best == Nobody {
+	if best == NoMember {
 		return s
 	}
 	if a.ages.predatesReturn(best, s.best) { // its side has already lost against the other side
 		side := b.survey(pid, row, func(m uint16) bool { return a.ages.returnedTogether(best, m) })
-		if side.master != Nobody && !a.ages.predatesReturn(side.master, side.best) {
+		if side.master != NoMember && !a.ages.predatesReturn(side.master, side.best) {
 			return side
 		}
 	}
@@ -160,7 +160,7 @@ func (b *planner) preferLongerService(pid int, row []uint16, s survey) survey {
 	if best == s.master {
 		return s
 	}
-	if side := b.survey(pid, row, func(m uint16) bool { return a.separated(best, m) }); side.master != Nobody {
+	if side := b.survey(pid, row, func(m uint16) bool { return a.separated(best, m) }); side.master != NoMember {
 		return side
 	}
 	return s

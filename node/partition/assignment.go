@@ -26,7 +26,7 @@ func (p *Pool) Assign(v *cluster.View, rf int) *Assignment {
 	order := candidates{rows: p.rows, stride: len(p.nodes), width: len(p.nodes), member: make([]uint16, len(p.nodes))}
 	found := 0
 	for i, node := range p.nodes { // both lists are sorted
-		order.member[i] = Nobody
+		order.member[i] = NoMember
 		if found < len(v.Members) && v.Members[found].Node == node.Node {
 			order.member[i] = uint16(found)
 			found++
@@ -42,7 +42,7 @@ func (p *Pool) Assign(v *cluster.View, rf int) *Assignment {
 type candidates struct {
 	rows          []uint16 // one row per partition; rows are stride apart, and width entries of each are used
 	stride, width int
-	member        []uint16 // the member index of each entry of a row, or Nobody
+	member        []uint16 // the member index of each entry of a row, or NoMember
 }
 
 func (c *candidates) row(p int) []uint16 { return c.rows[p*c.stride : p*c.stride+c.width] }
@@ -64,16 +64,16 @@ func assign(r *ranking, order candidates, rf int) *Assignment {
 // Replicas returns the replicas of partition p, the final master first. The slice is read-only.
 func (a *Assignment) Replicas(p int) []uint16 { return a.chosen[p*a.rf : (p+1)*a.rf : (p+1)*a.rf] }
 
-// First returns the one of the members that comes first in the Table's Row(p), or Nobody if there is none.
+// First returns the one of the members that comes first in the Table's Row(p), or NoMember if there is none.
 func (a *Assignment) First(p int, members []uint16) uint16 {
 	for _, m := range a.Replicas(p) {
 		if slices.Contains(members, m) {
 			return m
 		}
 	}
-	first := Nobody
+	first := NoMember
 	for _, m := range members {
-		if first == Nobody || a.rank.score(p, m) > a.rank.score(p, first) {
+		if first == NoMember || a.rank.score(p, m) > a.rank.score(p, first) {
 			first = m
 		}
 	}

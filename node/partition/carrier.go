@@ -24,13 +24,13 @@ const MaxTruncationBytes = cluster.Partitions * keyBytes / 2
 
 // carrier returns the pseudo-namespace with the rosters, truncations and settings, or nil if there
 // are none. It holds two lists, each terminated by a zero. Every entry begins with its namespace's
-// index plus one. In the first list, Standing and Wish follow. In the second, which earlier
+// index plus one. In the first list, Standing and Request follow. In the second, which earlier
 // releases ignore, Truncation follows as a byte string. The settings come last; see settings.go.
 func (r *MemberReport) carrier() *NamespaceReport {
 	var b []byte
 	for i := range r.Namespaces {
 		if n := &r.Namespaces[i]; n.Standing != nil {
-			b = roster.AppendWish(n.Standing.Append(wire.AppendUvarint(b, uint64(1+i))), n.Wish)
+			b = roster.AppendChangeRequest(n.Standing.Append(wire.AppendUvarint(b, uint64(1+i))), n.Request)
 		}
 	}
 	b = append(b, 0)
@@ -67,7 +67,7 @@ func (r *MemberReport) readCarrier(in *wire.Reader, x *Report) {
 			return
 		}
 		n := &r.Namespaces[at-1]
-		n.Standing, n.Wish = roster.Read(&votes), roster.ReadWish(&votes)
+		n.Standing, n.Request = roster.Read(&votes), roster.ReadChangeRequest(&votes)
 	}
 	for at := votes.Uvarint(); at != 0 && votes.Err() == nil; at = votes.Uvarint() {
 		if at > uint64(len(r.Namespaces)) {

@@ -23,17 +23,17 @@ type Absences struct {
 	// Returned is the counter of the view in which the member returned from an absence, while it
 	// has replicas that are not merged yet; else it is zero. Unmerged is the start of that absence.
 	Returned uint64
-	Unmerged Parting
+	Unmerged AbsenceStart
 }
 
 // Departure says since when a node has been absent.
 type Departure struct {
 	Node cluster.NodeID
-	Parting
+	AbsenceStart
 }
 
-// Parting is the moment from which a replica has missed deletes.
-type Parting struct {
+// AbsenceStart is the moment from which a replica has missed deletes.
+type AbsenceStart struct {
 	// Age is the number of seconds since that moment.
 	Age uint32
 	// Grace is the number of seconds for which the cluster still keeps the tombstones of those
@@ -42,7 +42,7 @@ type Parting struct {
 }
 
 // Counted returns the age that is compared with MaxAbsence: zero during the grace period.
-func (p Parting) Counted() uint32 {
+func (p AbsenceStart) Counted() uint32 {
 	if p.Grace > 0 {
 		return 0
 	}
@@ -80,23 +80,23 @@ func (a *Absences) append(b []byte) []byte {
 	b = a.Unmerged.append(wire.AppendUvarint(wire.AppendUvarint(b, a.Service), a.Returned))
 	b = wire.AppendUvarint(b, uint64(len(a.Departed)))
 	for _, d := range a.Departed {
-		b = d.Parting.append(wire.AppendUvarint(b, uint64(d.Node)))
+		b = d.AbsenceStart.append(wire.AppendUvarint(b, uint64(d.Node)))
 	}
 	return b
 }
 
 func readAbsences(in *wire.Reader) *Absences {
-	a := &Absences{Service: in.Uvarint(), Returned: in.Uvarint(), Unmerged: readParting(in)}
+	a := &Absences{Service: in.Uvarint(), Returned: in.Uvarint(), Unmerged: readAbsenceStart(in)}
 	for range in.Count(maxDepartures, 3) {
-		a.Departed = append(a.Departed, Departure{cluster.NodeID(in.Uvarint()), readParting(in)})
+		a.Departed = append(a.Departed, Departure{cluster.NodeID(in.Uvarint()), readAbsenceStart(in)})
 	}
 	return a
 }
 
-func (p Parting) append(b []byte) []byte {
+func (p AbsenceStart) append(b []byte) []byte {
 	return wire.AppendUvarint(wire.AppendUvarint(b, uint64(p.Age)), uint64(p.Grace))
 }
 
-func readParting(in *wire.Reader) Parting {
-	return Parting{Age: uint32(min(in.Uvarint(), math.MaxUint32)), Grace: uint32(min(in.Uvarint(), math.MaxUint32))}
+func readAbsenceStart(in *wire.Reader) AbsenceStart {
+	return AbsenceStart{Age: uint32(min(in.Uvarint(), math.MaxUint32)), Grace: uint32(min(in.Uvarint(), math.MaxUint32))}
 }

@@ -166,7 +166,7 @@ func (v *modelView) absorb(pid int, part *Part, d uint16) {
 func (v *modelView) absorbed(pid int, members []uint16) {
 	for _, m := range members {
 		c := &v.nodes[m].report.Copies[pid]
-		*c = v.plan.CopyAbsorbed(pid, m, *c)
+		*c = v.plan.CopyAfterMerge(pid, m, *c)
 	}
 }
 

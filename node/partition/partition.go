@@ -20,8 +20,8 @@ import (
 	"headroom/node/lineage"
 )
 
-// Nobody is the Master of a Part that no member can serve.
-const Nobody = ^uint16(0)
+// NoMember is the Master of a Part that no member can serve.
+const NoMember = ^uint16(0)
 
 // Report describes one member's replicas of one namespace, by partition. It is large (about 290
 // KiB), so pass it by pointer.

@@ -204,7 +204,7 @@ func (pl *placement) choose(p int) {
 		for _, pass := range passes {
 			for i := 0; i < len(row) && len(set) < need; i++ {
 				m := pl.order.member[row[i]]
-				if m == Nobody || !pass.forced && pl.rejected[m].has(p) || slices.Contains(set, m) {
+				if m == NoMember || !pass.forced && pl.rejected[m].has(p) || slices.Contains(set, m) {
 					continue
 				}
 				if pl.inRack(set, m) > level || pass.apart && pl.sharesInnerRack(set, m) {
@@ -378,7 +378,7 @@ func (pl *placement) shed(from uint16) bool {
 		}
 		for _, entry := range pl.order.row(p) {
 			to := pl.order.member[entry]
-			if mv := (move{p, from, to}); to != Nobody && pl.replicaCount[to] < pl.share[to] && pl.allowed(mv) {
+			if mv := (move{p, from, to}); to != NoMember && pl.replicaCount[to] < pl.share[to] && pl.allowed(mv) {
 				best, least = mv, score
 				break
 			}

@@ -36,11 +36,11 @@ type Plan struct {
 type Part struct {
 	// Available is false if the partition had data in some View, but no member of this View has a
 	// complete replica. No member then serves it, and the replicas keep their states. Only Final,
-	// Replicas, Established, Proven and Heir are set, and Master is Nobody.
+	// Replicas, Established, Proven and BestReplica are set, and Master is NoMember.
 	Available bool
-	// Heir is the member with the most complete replica of an unavailable partition, or Final if no
+	// BestReplica is the member with the most complete replica of an unavailable partition, or Final if no
 	// member has a record. If the partition is revived, it starts from that replica.
-	Heir uint16
+	BestReplica uint16
 	// Fresh means that no member has a record of the partition. The replicas start Full and empty,
 	// and nothing migrates.
 	Fresh  bool
@@ -174,9 +174,9 @@ func (b *planner) load(pid int, ignored func(m uint16) bool) cluster.ViewKey {
 
 func (b *planner) plan(pid int, part *Part) {
 	row := b.table.Row(pid)
-	part.Master, part.Replicas = Nobody, b.table.Replicas(pid)
+	part.Master, part.Replicas = NoMember, b.table.Replicas(pid)
 	if len(part.Replicas) == 0 { // the View has only witnesses, which hold no replicas
-		part.Heir = Nobody
+		part.BestReplica = NoMember
 		return
 	}
 	part.Final = row[0]
@@ -186,8 +186,8 @@ func (b *planner) plan(pid int, part *Part) {
 	}
 	part.Proven = s.established
 	switch {
-	case s.master == Nobody && (!s.established.IsZero() && !planted.Is(planted.MissingStartsFresh) || s.records):
-		part.Established, part.Heir = s.established, b.heir(row)
+	case s.master == NoMember && (!s.established.IsZero() && !planted.Is(planted.MissingStartsFresh) || s.records):
+		part.Established, part.BestReplica = s.established, b.heir(row)
 		return
 	case !s.records:
 		part.Available, part.Fresh = true, true
@@ -247,7 +247,7 @@ func (b *planner) forget(row []uint16, part *Part, s *survey) {
 // survey summarizes the reports about one partition.
 type survey struct {
 	established cluster.ViewKey
-	master      uint16 // the first member in row order with the best replica, or Nobody
+	master      uint16 // the first member in row order with the best replica, or NoMember
 	best        lineage.Copy
 	records     bool // some member holds records, even if only in a Spare
 	copies      int  // the number of Full and Subset replicas
@@ -257,7 +257,7 @@ type survey struct {
 // survey finds the best replica of a partition. If ignored is not nil, it names the members that
 // cannot be chosen and whose knowledge of newer views does not count.
 func (b *planner) survey(pid int, row []uint16, ignored func(m uint16) bool) survey {
-	s := survey{master: Nobody, established: b.load(pid, ignored)}
+	s := survey{master: NoMember, established: b.load(pid, ignored)}
 	for _, m := range row {
 		c := b.copies[m]
 		s.records = s.records || c.HoldsRecords()
@@ -271,7 +271,7 @@ func (b *planner) survey(pid int, row []uint16, ignored func(m uint16) bool) sur
 			continue
 		}
 		switch {
-		case s.master == Nobody || c.KnowsMore(s.best):
+		case s.master == NoMember || c.KnowsMore(s.best):
 			s.master, s.best, s.inSync = m, c, 1
 		case c == s.best:
 			s.inSync++
@@ -396,9 +396,9 @@ func (p *Plan) Left(pid int, member uint16, c lineage.Copy) bool {
 	return part.Fresh && c.State != lineage.None && !slices.Contains(part.Replicas, member)
 }
 
-// CopyAbsorbed returns the state of the member's replica c once the acting master has merged it. A
+// CopyAfterMerge returns the state of the member's replica c once the acting master has merged it. A
 // replica outside Replicas becomes a Spare. The others become Full when they are filled.
-func (p *Plan) CopyAbsorbed(pid int, member uint16, c lineage.Copy) lineage.Copy {
+func (p *Plan) CopyAfterMerge(pid int, member uint16, c lineage.Copy) lineage.Copy {
 	part := &p.Parts[pid]
 	if c.State == lineage.None || member == part.Master || slices.Contains(part.Replicas, member) {
 		return c
@@ -423,7 +423,7 @@ func (p *Plan) LineageAfter(pid int, of lineage.Views, before, after lineage.Cop
 	if after.State != lineage.Full && (before.State == lineage.None || before.State == lineage.Spare) {
 		of = ""
 		if len(part.Lineages) > 0 {
-			of = of.Absorb(part.Lineages[0]) // all its records will come from the acting master
+			of = of.Merge(part.Lineages[0]) // all its records will come from the acting master
 		}
 	}
 	v, ok := p.lineages[of]

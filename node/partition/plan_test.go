@@ -209,8 +209,8 @@ func TestAbsorbedCopiesOutsideTheReplicasBecomeSpares(t *testing.T) {
 	plan := NewPlan(nil, v, tab, reports)
 	f := func(position int, in, want lineage.Copy) {
 		t.Helper()
-		if got := plan.CopyAbsorbed(testPid, row[position], in); got != want {
-			t.Errorf("CopyAbsorbed of position %d, %+v = %+v, want %+v", position, in, got, want)
+		if got := plan.CopyAfterMerge(testPid, row[position], in); got != want {
+			t.Errorf("CopyAfterMerge of position %d, %+v = %+v, want %+v", position, in, got, want)
 		}
 	}
 	f(0, full(9), full(9))
@@ -293,7 +293,7 @@ func checkPart(t *testing.T, plan *Plan, pid int, reports []*Report) {
 	t.Helper()
 	part := &plan.Parts[pid]
 	if !part.Available {
-		if part.Master != Nobody || len(part.WriteSet)+len(part.Fill)+len(part.Duplicates)+len(part.Spares) != 0 {
+		if part.Master != NoMember || len(part.WriteSet)+len(part.Fill)+len(part.Duplicates)+len(part.Spares) != 0 {
 			t.Errorf("partition %d is unavailable with %+v", pid, part)
 		}
 		return

@@ -39,11 +39,11 @@ func TestHeirIsTheFullestAndNewestCopy(t *testing.T) {
 			reports[row[at]].Copies[pid] = c
 		}
 		part := &NewPlan(nil, v, tab, reports).Parts[pid]
-		if part.Available || part.Master != Nobody {
+		if part.Available || part.Master != NoMember {
 			t.Fatalf("%v: available without a full copy", copies)
 		}
-		if part.Heir != row[want] {
-			t.Errorf("%v: heir %d, want the member at place %d of %v", copies, part.Heir, want, row)
+		if part.BestReplica != row[want] {
+			t.Errorf("%v: heir %d, want the member at place %d of %v", copies, part.BestReplica, want, row)
 		}
 	}
 	f(0, nil)

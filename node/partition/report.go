@@ -38,9 +38,9 @@ type NamespaceReport struct {
 	Fresh  bool   // configured to revive partitions without a Full replica automatically
 	Revive bool   // an operator has requested one revival
 	// Standing is the member's state of the roster, or nil unless the namespace has strong
-	// consistency. Wish is an operator's pending command to change the roster, or nil.
+	// consistency. Request is an operator's pending command to change the roster, or nil.
 	Standing *roster.Standing
-	Wish     *roster.Wish
+	Request  *roster.ChangeRequest
 	// Truncation is the member's state of the namespace's truncations, which package member
 	// encodes; nil: its release does not know truncations.
 	Truncation []byte

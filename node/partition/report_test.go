@@ -129,11 +129,11 @@ func TestVotesFollowAsANamespaceOfTheirOwn(t *testing.T) {
 	plain := r.Append(nil)
 	bank := &r.Namespaces[1]
 	for voters := range roster.MaxVoters {
-		bank.Standing, bank.Wish = &roster.Standing{Life: 7, Sealed: key(3)}, nil
+		bank.Standing, bank.Request = &roster.Standing{Life: 7, Sealed: key(3)}, nil
 		for i := range voters {
 			bank.Standing.Seen = append(bank.Standing.Seen,
 				roster.Seen{Voter: roster.Voter{Node: cluster.NodeID(1 + i), Life: 1 << 63}, Sealed: key(2)})
-			bank.Wish = &roster.Wish{ID: 5, Nodes: []cluster.NodeID{1, 2}}
+			bank.Request = &roster.ChangeRequest{ID: 5, Nodes: []cluster.NodeID{1, 2}}
 		}
 		b := r.Append(nil)
 		if got, err := ParseMemberReport(b); err != nil || !reflect.DeepEqual(got.Namespaces, r.Namespaces) {
@@ -226,7 +226,7 @@ func BenchmarkMemberReport(b *testing.B) {
 func randomLineage(rng *rand.Rand, views uint64) (v lineage.Views) {
 	for range rng.IntN(3) {
 		k := key(1 + rng.Uint64N(views))
-		v = v.Absorb(lineage.Views("").Then(k, []cluster.Member{{Node: k.Proposer}}))
+		v = v.Merge(lineage.Views("").Then(k, []cluster.Member{{Node: k.Proposer}}))
 	}
 	return v
 }

@@ -51,7 +51,7 @@ func NewStrongPlan(v *cluster.View, t *Table, reports []*Report, s Strong) *Plan
 	p := &Plan{Key: v.Key, members: v.Members}
 	if !s.Open {
 		for pid := range p.Parts {
-			p.Parts[pid].Master, p.Parts[pid].Replicas = Nobody, t.Replicas(pid)
+			p.Parts[pid].Master, p.Parts[pid].Replicas = NoMember, t.Replicas(pid)
 		}
 		return p
 	}

@@ -164,7 +164,7 @@ func (h host) Event(e *heartbeat.Event) {
 		}
 	case heartbeat.Appeared:
 		n.mesh.Hurry(e.Node)
-	case heartbeat.Rivalled:
+	case heartbeat.DuplicateID:
 		n.log.Warn("another process uses this node's ID; waiting until it exits", "says", e.Node.String())
 	}
 }

@@ -87,7 +87,7 @@ func (l *shipper) describe(st *xdrlink.State) StatusShipping {
 			Name:         x.Name,
 			Accepted:     x.Accepted,
 			LagMS:        x.Lag.Milliseconds(),
-			Waiting:      x.Waiting + x.UnderWay,
+			Waiting:      x.Waiting + x.InFlight,
 			Behind:       x.Behind,
 			Shipped:      x.Shipped,
 			ShippedBytes: x.Bytes,

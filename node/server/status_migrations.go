@@ -27,7 +27,7 @@ func waitingReason(sum *member.Progress) string {
 
 func (n *Node) statusMigrations(p *migrate.Progress) StatusMigrations {
 	s := StatusMigrations{PartitionsLeft: p.Partitions + p.UnderReplicated, BytesLeft: p.BytesLeft, BytesMoved: p.BytesMoved,
-		Delayed: p.Delayed, NoRoom: p.NoRoom, UnderReplicated: p.UnderReplicated, Declined: p.Declined}
+		Delayed: p.Delayed, NoRoom: p.NoSpace, UnderReplicated: p.UnderReplicated, Declined: p.Declined}
 	if p.Delayed > 0 {
 		s.DelayLeftS = n.core.FillDelayLeft().Seconds()
 	}

@@ -107,11 +107,11 @@ func (ns *namespace) statusStrong() *StatusStrong {
 		ConfirmUS: uint64(t.Confirm.Time.Microseconds()),
 		Refused:   t.Confirm.Refused,
 	}
-	for _, x := range t.Strangers {
+	for _, x := range t.InvalidVoters {
 		s.Strangers = append(s.Strangers, StatusStranger{x.Node.String(), x.Why})
 	}
 	if t.Roster.Exists() {
-		s.Roster = &StatusRoster{Number: t.Roster.Number, Casting: t.Roster.Casting.String(), MastersAt: uint8(t.Roster.MastersAt)}
+		s.Roster = &StatusRoster{Number: t.Roster.Number, Casting: t.Roster.TieBreaker.String(), MastersAt: uint8(t.Roster.MastersAt)}
 		for _, v := range t.Roster.Voters {
 			s.Roster.Nodes = append(s.Roster.Nodes, v.Node.String())
 		}

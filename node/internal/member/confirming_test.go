@@ -22,7 +22,7 @@ func (h *asked) Send(to cluster.NodeID, _ Class, head wire.Header, _ Message) bo
 	return true
 }
 
-var threeVoters = &roster.Roster{Number: 1, Voters: []roster.Voter{{Node: 1}, {Node: 2}, {Node: 3}}, Casting: 1}
+var threeVoters = &roster.Roster{Number: 1, Voters: []roster.Voter{{Node: 1}, {Node: 2}, {Node: 3}}, TieBreaker: 1}
 
 // openBarrier returns a strong namespace on node 1, in a View of three voters.
 func openBarrier() (*asked, *Space) {

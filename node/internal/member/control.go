@@ -187,7 +187,7 @@ func (n *Node) settle(now cluster.Instant) {
 		ms := n.ctl.ms.Take()
 		n.carryOutMembership(now, &ms)
 		n.carryOutHeartbeat(&hb)
-		if len(hb.Pulses) == 0 && len(hb.Events) == 0 && !hb.Changed && !hb.ClocksChanged &&
+		if len(hb.Heartbeats) == 0 && len(hb.Events) == 0 && !hb.Changed && !hb.ClocksChanged &&
 			ms.Persist == nil && ms.Commit == nil && len(ms.Send) == 0 {
 			return
 		}
@@ -254,8 +254,8 @@ func (n *Node) confirm(peers []heartbeat.Peer) {
 }
 
 func (n *Node) carryOutHeartbeat(e *heartbeat.Effects) {
-	for i := range e.Pulses {
-		n.host.SendPulse(&e.Pulses[i])
+	for i := range e.Heartbeats {
+		n.host.SendPulse(&e.Heartbeats[i])
 	}
 	if e.Announce != nil {
 		n.host.Announce(e.Announce)

@@ -77,7 +77,7 @@ func (s *Space) StoreCopies() error {
 	}
 	k.mark = mark
 	announced := s.Progress().Stored
-	s.migrate(func(core *migrate.Core) { core.Kept(mark) })
+	s.migrate(func(core *migrate.Core) { core.Persisted(mark) })
 	s.n.host.Wake(s)
 	if !announced && !s.n.OwnProgress().View.IsZero() {
 		s.n.TellOthers()

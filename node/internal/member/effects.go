@@ -103,7 +103,7 @@ func (s *Space) carryOutMigrationLocked() {
 	if out.WantView && !s.yielded.Swap(true) {
 		s.n.host.Post(func(cluster.Instant) {}) // a Turn follows
 	}
-	if out.Keep {
+	if out.Persist {
 		s.n.host.Keep(s)
 	}
 	for _, pid := range out.Drain {

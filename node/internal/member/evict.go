@@ -104,7 +104,7 @@ func (e *Eviction) Step() time.Duration {
 // updateFills tells the core about the replicas that this node lacks, if they matter to it.
 func (e *Eviction) updateFills(c *viewplan.Namespace) {
 	f := evict.Fills{Declined: e.s.declined.Load()}
-	if !f.Declined && !e.core.MakesRoom() {
+	if !f.Declined && !e.core.IsFreeingSpace() {
 		return
 	}
 	self := uint16(c.View.Index(e.s.n.id))

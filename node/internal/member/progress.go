@@ -103,12 +103,12 @@ func (n *Node) OwnProgress() Progress {
 		}
 		p.View = com.View.Key
 		if com.Removing { // its missing replicas must not block the rolling restart
-			m.UnderReplicated, m.Delayed, m.NoRoom = 0, 0, 0
+			m.UnderReplicated, m.Delayed, m.NoSpace = 0, 0, 0
 		}
 		p.Partitions += uint32(m.Partitions + m.UnderReplicated)
 		p.Moving = p.Moving || m.Partitions > 0
 		p.Delayed = p.Delayed || m.Delayed > 0
-		p.Declined = p.Declined || m.NoRoom > 0
+		p.Declined = p.Declined || m.NoSpace > 0
 		if !s.hasNoRoster() && len(com.Lacking) == 0 { // members without the namespace may have the missing replicas
 			p.Unavailable += uint32(m.Unavailable)
 		}

@@ -66,7 +66,7 @@ func (n *Node) checkReach(now cluster.Instant) {
 		}
 		misses[id] = r.misses[id] + 1
 		needed := max(minMisses, r.cuts[id].misses)
-		if misses[id] >= min(needed*(1+n.ctl.hb.Strain()), maxMisses) && !planted.Is(planted.UnreachedIsMember) {
+		if misses[id] >= min(needed*(1+n.ctl.hb.HealthScore()), maxMisses) && !planted.Is(planted.UnreachedIsMember) {
 			n.cutLink(now, id, min(2*needed, maxMisses))
 		}
 	}

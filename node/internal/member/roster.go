@@ -44,12 +44,12 @@ func (n *Node) SetRoster(name string, c RosterChange) (string, error) {
 	case c.Casting != 0 && !slices.Contains(c.Nodes, c.Casting):
 		return "", fmt.Errorf("the tie-breaker (--casting) must be in the roster, and %v is not", c.Casting)
 	}
-	w := &roster.Wish{ID: s.newLife(), Nodes: c.Nodes, Casting: c.Casting, MastersAt: c.MastersAt, Force: c.Force}
+	w := &roster.ChangeRequest{ID: s.newLife(), Nodes: c.Nodes, TieBreaker: c.Casting, MastersAt: c.MastersAt, Force: c.Force}
 	now := s.votes.shown.Load()
 	if now == nil {
 		return "", ErrChanging
 	}
-	r := roster.Judge(now.expecting(n.id, w))
+	r := roster.Decide(now.expecting(n.id, w))
 	switch {
 	case r.Refused != "":
 		return "", errors.New(r.Refused)
@@ -97,7 +97,7 @@ func describe(r *roster.Roster) string {
 	}
 	s := fmt.Sprintf("%s, %d of %d votes needed", strings.Join(list, " "), r.Needed(), len(r.Voters))
 	if len(r.Voters)%2 == 0 {
-		s += fmt.Sprintf(", or half if they include %v", r.Casting)
+		s += fmt.Sprintf(", or half if they include %v", r.TieBreaker)
 	}
 	return s
 }

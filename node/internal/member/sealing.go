@@ -39,7 +39,7 @@ func (n *Node) beginSealing(k cluster.ViewKey) {
 // opening returns the strong namespaces that the current View may serve.
 func (n *Node) opening() (list []*Space) {
 	for _, s := range n.spaces {
-		if s.votes != nil && s.votes.current != nil && s.votes.current.Ruling.Open {
+		if s.votes != nil && s.votes.current != nil && s.votes.current.Decision.Open {
 			list = append(list, s)
 		}
 	}
@@ -128,7 +128,7 @@ func (n *Node) openStrong() {
 			}
 		}
 		v.opened = c.View.Key
-		v.barrier.open(c.View.Key, c.Ruling.InForce(), c.Ruling.Voters(c.Voting))
+		v.barrier.open(c.View.Key, c.Decision.InForce(), c.Decision.Voters(c.Voting))
 		s.openSpace()
 		s.decided()
 		if v.wish != nil {

@@ -63,8 +63,8 @@ func (n *Node) WhyNoRecords() string {
 			return ""
 		}
 		switch {
-		case c.Ruling != nil && !c.Ruling.Open:
-			why = "namespace " + s.cfg.Name + " is unavailable: " + c.Ruling.Why
+		case c.Decision != nil && !c.Decision.Open:
+			why = "namespace " + s.cfg.Name + " is unavailable: " + c.Decision.Why
 		case slices.ContainsFunc(c.Plan.Parts[:], func(p partition.Part) bool { return !p.Available }):
 			why = "namespace " + s.cfg.Name + " has no available partition with records; see headroom-node diagnose"
 		}

@@ -203,18 +203,18 @@ func (n *Node) Open(c SpaceConfig) (*Space, error) {
 func (s *Space) newCores() {
 	n, c := s.n, &s.cfg
 	s.mig.core = migrate.New(migrate.Config{
-		Self:      n.id,
-		Namespace: s.id,
-		Store:     copies{records{s.store, s}},
-		Rand:      n.cfg.Rand(),
-		Rate:      c.Rate,
-		MaxActive: c.MaxActive,
-		Window:    c.Window,
-		Reads:     c.Reads,
-		Keeps:     c.Dir != nil,
-		Strong:    c.Votes != nil,
-		Discarded: s.discards(lineage.Merge),
-		Fullness:  c.Store.Fullness,
+		Self:       n.id,
+		Namespace:  s.id,
+		Store:      copies{records{s.store, s}},
+		Rand:       n.cfg.Rand(),
+		Rate:       c.Rate,
+		MaxActive:  c.MaxActive,
+		Window:     c.Window,
+		Reads:      c.Reads,
+		Persistent: c.Dir != nil,
+		Strong:     c.Votes != nil,
+		Discarded:  s.discards(lineage.Merge),
+		Fullness:   c.Store.Fullness,
 	})
 	for i := range s.shards {
 		s.shards[i].core = txn.New(txn.Config{

@@ -141,7 +141,7 @@ func (n *Node) FillDelayLeft() time.Duration {
 func (s *Space) checkReplicaSpace(pid int) {
 	c := s.Committed()
 	if c != nil && len(c.Plan.Parts[pid].Fill) > 0 && s.store.Fullness(pid, 0) > migrate.StandInLimit {
-		s.migrate(func(core *migrate.Core) { core.CheckRoom(pid) })
+		s.migrate(func(core *migrate.Core) { core.CheckSpace(pid) })
 	}
 }
 

@@ -12,13 +12,13 @@ import (
 
 // Strong is the status of a strong namespace.
 type Strong struct {
-	Open      bool
-	Why       string // why it is not open or, if it is, why the last roster change was rejected
-	ChangedMS int64  // when Open last changed, in Unix milliseconds
-	Roster    roster.Roster
-	Votes     int // the roster's votes that are present in this View
-	Needed    int
-	Strangers []roster.Stranger // members in the roster whose vote does not count
+	Open          bool
+	Why           string // why it is not open or, if it is, why the last roster change was rejected
+	ChangedMS     int64  // when Open last changed, in Unix milliseconds
+	Roster        roster.Roster
+	Votes         int // the roster's votes that are present in this View
+	Needed        int
+	InvalidVoters []roster.InvalidVoter // members in the roster whose vote does not count
 
 	Served, NoCopy int   // numbers of partitions
 	LossMS         int64 // when data loss was last accepted, in Unix milliseconds; zero if never
@@ -38,7 +38,7 @@ type shown struct {
 	why       string
 	changedMS int64
 	view      cluster.ViewKey
-	ruling    *roster.Ruling
+	ruling    *roster.Decision
 	members   []roster.Member
 	standing  roster.Standing
 }
@@ -53,23 +53,23 @@ func (s *Space) show(open bool, why string) {
 	}
 	if c := v.current; c != nil {
 		x.view = c.View.Key
-		x.ruling = c.Ruling
+		x.ruling = c.Decision
 		x.members = c.Voting
 	}
 	v.shown.Store(x)
 }
 
 // expecting predicts the members' reports in the next View, if self requests the roster change w.
-func (x *shown) expecting(self cluster.NodeID, w *roster.Wish) []roster.Member {
+func (x *shown) expecting(self cluster.NodeID, w *roster.ChangeRequest) []roster.Member {
 	list := x.members
 	if x.ruling.Open {
 		list = x.ruling.After(x.view, x.members)
 	}
 	out := make([]roster.Member, len(list))
 	for i, m := range list {
-		m.Wish = nil
+		m.Request = nil
 		if m.Node == self {
-			m.Wish = w
+			m.Request = w
 		}
 		out[i] = m
 	}
@@ -88,10 +88,10 @@ func (s *Space) Strong() *Strong {
 	}
 	r := x.ruling.InForce()
 	t := &Strong{Open: x.open, Why: x.why, ChangedMS: x.changedMS, Roster: *r, Votes: x.ruling.Votes(x.members, r), Needed: r.Needed(),
-		Strangers: x.ruling.Strangers(x.members), LossMS: x.standing.LossMS, Confirm: s.votes.barrier.stats()}
+		InvalidVoters: x.ruling.InvalidVoters(x.members), LossMS: x.standing.LossMS, Confirm: s.votes.barrier.stats()}
 	if c := s.Committed(); c != nil {
 		for pid := range c.Plan.Parts {
-			if c.Plan.Parts[pid].Master == partition.Nobody {
+			if c.Plan.Parts[pid].Master == partition.NoMember {
 				t.NoCopy++
 			}
 		}

@@ -59,7 +59,7 @@ func (n *Node) commit(c *wire.Commit) {
 func (n *Node) commitSpaces(m *viewplan.Cluster) {
 	for _, s := range n.spaces {
 		c, before := m.Spaces[s.cfg.Name], s.Progress().Forgotten
-		if r := c.Ruling; r != nil && r.Open && r.IsOld(n.id) {
+		if r := c.Decision; r != nil && r.Open && r.IsOld(n.id) {
 			s.migrate((*migrate.Core).Distrust)
 		}
 		s.commitTruncation(&c.Truncation)

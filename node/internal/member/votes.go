@@ -20,8 +20,8 @@ import (
 // shown, barrier and seen.
 type votes struct {
 	standing roster.Standing
-	wish     *roster.Wish // an operator's roster change, until a View decides it
-	refused  string       // why the last roster change was rejected
+	wish     *roster.ChangeRequest // an operator's roster change, until a View decides it
+	refused  string                // why the last roster change was rejected
 	current  *viewplan.Namespace
 	opened   cluster.ViewKey // the last View that was opened on this node
 	shown    atomic.Pointer[shown]
@@ -37,7 +37,7 @@ func (s *Space) loadVotes() error {
 	if s.cfg.Votes == nil {
 		return nil
 	}
-	b, err := disk.ReadFile(s.cfg.Votes, s.votesName(), roster.FileMost)
+	b, err := disk.ReadFile(s.cfg.Votes, s.votesName(), roster.MaxFileSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		s.votes.standing.Life = s.newLife()
 		s.mig.core.Distrust()
@@ -52,7 +52,7 @@ func (s *Space) loadVotes() error {
 	}
 	m, err := partition.ParseMemberReport(copies)
 	if err != nil || len(m.Namespaces) != 1 {
-		return fmt.Errorf("%s: %w", s.votesName(), errors.Join(roster.ErrDamaged, err))
+		return fmt.Errorf("%s: %w", s.votesName(), errors.Join(roster.ErrCorrupt, err))
 	}
 	s.votes.standing = *st
 	s.mig.core.LoadEstablished(m.Namespaces[0].Report)
@@ -94,7 +94,7 @@ func (v *votes) report(r *partition.NamespaceReport) {
 	if v != nil {
 		st := v.standing
 		st.Served = v.opened
-		r.Standing, r.Wish = &st, v.wish
+		r.Standing, r.Request = &st, v.wish
 	}
 }
 
@@ -106,7 +106,7 @@ func (s *Space) committedStrong(c *viewplan.Namespace) {
 	if s.votes == nil {
 		return
 	}
-	v, r := s.votes, c.Ruling
+	v, r := s.votes, c.Decision
 	v.current = c
 	v.standing.Commit(c.View.Key, c.Voting, r)
 	if r.Next.Exists() && len(r.Next.Former) > len(r.Roster.Former) || c.Plan.Loss.Revived {
@@ -141,7 +141,7 @@ func (s *Space) leaveDivergedCluster() {
 	if s.n.leaving.Load() {
 		return
 	}
-	why := "namespace " + s.cfg.Name + ": " + s.votes.current.Ruling.Rift +
+	why := "namespace " + s.cfg.Name + ": " + s.votes.current.Decision.Conflict +
 		"; to join the others and discard the writes that only this node has, remove " + s.votesName() + " from its data directory"
 	s.n.log.Error("this node is handing its partitions over and stopping", "why", why)
 	s.n.BeginLeaving()
@@ -151,7 +151,7 @@ func (s *Space) leaveDivergedCluster() {
 // decided checks whether the View has applied or rejected the operator's roster change. A change
 // that arrived after this node's report waits for the next View.
 func (s *Space) decided() {
-	v, r := s.votes, s.votes.current.Ruling
+	v, r := s.votes, s.votes.current.Decision
 	switch {
 	case v.wish == nil:
 	case r.Decided != v.wish.ID:

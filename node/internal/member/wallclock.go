@@ -63,7 +63,7 @@ func (n *Node) checkClock(now cluster.Instant) {
 	})
 	before := n.Clock()
 	if t := k.vouched.Swap(nil); t != nil {
-		k.core.Vouch(t)
+		k.core.NoteAgreement(t)
 	}
 	k.core.Check(at, wallclock.Input{MachineMS: wall / 1e6, Member: n.view.Load() != nil, Peers: k.peers})
 	k.publish()

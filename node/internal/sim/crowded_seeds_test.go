@@ -82,7 +82,7 @@ func (d *Data) watchSpace(w *spaceWatch) {
 			d.W.fail("writes stopped although no record grew: node%d is at %.2f of its limit", s.p.n.ID, s.store.Fullness(0, 0))
 		}
 		p := s.Progress()
-		if p.NoRoom > 0 && d.W.Fired[FaultNoRoom] == 0 {
+		if p.NoSpace > 0 && d.W.Fired[FaultNoRoom] == 0 {
 			d.W.note(FaultNoRoom)
 		}
 		if p.Delayed > 0 && d.W.Fired[FaultFillDelay] == 0 {

@@ -141,7 +141,7 @@ func (s *dataScript) command(f []string) {
 		d.Revive(w.Node(cluster.NodeID(number(s.t, f[1]))))
 	case "kept":
 		n := w.Node(cluster.NodeID(number(s.t, f[1])))
-		s.log("%d partitions unavailable; %d of %d keys served", d.Unavailable(n), d.Kept(), len(d.keys))
+		s.log("%d partitions unavailable; %d of %d keys served", d.Unavailable(n), d.KeysServed(), len(d.keys))
 	case "owners":
 		s.owners()
 	case "handed-over":

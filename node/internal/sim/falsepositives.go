@@ -89,7 +89,7 @@ func (s *detectorCluster) pause(n *detectorNode) {
 // applyEffects carries out a core's effects and schedules its next tick.
 func (s *detectorCluster) applyEffects(n *detectorNode) {
 	out := n.core.Take()
-	for _, o := range out.Pulses {
+	for _, o := range out.Heartbeats {
 		if to := s.nodes[o.Addr[0]-'a']; to != n && s.rand.Float64() >= s.Loss {
 			p := o.Pulse
 			s.time.After(200*time.Microsecond+time.Duration(s.rand.Int64N(int64(s.Jitter)+1)), func() { s.arrive(to, p) })

@@ -79,8 +79,8 @@ type Network struct {
 	Hold func(from, to cluster.NodeID, kind wire.Kind) bool
 	// Drop, if not nil, selects frames that cannot be sent.
 	Drop func(from, to cluster.NodeID, kind wire.Kind, payload []byte) bool
-	// Bytes and Pulses count what was sent.
-	Bytes, Pulses, Frames uint64
+	// Bytes and Heartbeats count what was sent.
+	Bytes, Heartbeats, Frames uint64
 
 	lost, doubled, late int // lost and duplicated datagrams; late datagrams and frames
 	striped             int // frames sent on optional stripes
@@ -179,7 +179,7 @@ func (n *Network) chance(p float64) bool { return p > 0 && n.w.rand.Float64() < 
 
 // sendHeartbeat sends a heartbeat. If known is nonzero, a closed port is reported under that ID.
 func (n *Network) sendHeartbeat(from *Node, to *Node, known cluster.NodeID, b []byte) {
-	n.Pulses++
+	n.Heartbeats++
 	n.Bytes += uint64(len(b))
 	n.datagram(from, to, func() { n.arrive(from, to, known, b) })
 }

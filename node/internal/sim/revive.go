@@ -19,8 +19,8 @@ func (d *Data) Revive(n *Node) {
 // Unavailable returns the number of unavailable partitions according to node n.
 func (d *Data) Unavailable(n *Node) int { return int(n.proc.core.OwnProgress().Unavailable) }
 
-// Kept counts the keys that the masters of their partitions hold.
-func (d *Data) Kept() (count int) {
+// KeysServed counts the keys that the masters of their partitions hold.
+func (d *Data) KeysServed() (count int) {
 	for _, k := range d.keys {
 		if m, ok := d.masterMeta(k); ok && !m.Tombstone {
 			count++

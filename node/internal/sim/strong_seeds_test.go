@@ -59,7 +59,7 @@ func (d *Data) undivided() bool {
 	}
 	for _, n := range d.W.Nodes {
 		for _, s := range n.proc.spaces {
-			if t := s.Strong(); !t.Open || len(t.Strangers) > 0 {
+			if t := s.Strong(); !t.Open || len(t.InvalidVoters) > 0 {
 				return false
 			}
 		}

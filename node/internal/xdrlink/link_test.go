@@ -78,13 +78,13 @@ func TestALinkPassesDamagedRecords(t *testing.T) {
 		if err := q.store.Put(&d, record.Meta{Generation: 1, Version: v}, nil); err != nil {
 			t.Fatal(err)
 		}
-		q.x.core.Noted(q.now, &d, false)
+		q.x.core.NoteWrite(q.now, &d, false)
 	}
 	for range 50 {
 		l.Turn(q.now)
 		q.now = q.now.Add(retryInterval)
 	}
-	if s := q.x.core.State(q.now); s.Waiting+s.UnderWay+s.Behind > 0 || s.Confirmed != 1 {
+	if s := q.x.core.State(q.now); s.Waiting+s.InFlight+s.Behind > 0 || s.Confirmed != 1 {
 		t.Errorf("%+v, want one record confirmed and nothing left", s)
 	}
 }
@@ -100,7 +100,7 @@ func TestATurnOfALinkEnds(t *testing.T) {
 		if err := q.store.Put(&d, m, nil); err != nil {
 			t.Fatal(err)
 		}
-		q.x.core.Noted(q.now, &d, false)
+		q.x.core.NoteWrite(q.now, &d, false)
 	}
 	for range frames {
 		began := q.now

@@ -75,7 +75,7 @@ func (x *Shipper) ship(now cluster.Instant, b *xdr.Batch) {
 		}
 		if size > 0 && size+len(s.Body)+wire.ShipmentSize > xdr.FrameBytes { // the record starts the next frame
 			x.mu.Lock()
-			x.core.Back(b.Items[i:])
+			x.core.Requeue(b.Items[i:])
 			x.mu.Unlock()
 			break
 		}
@@ -179,7 +179,7 @@ func (x *Shipper) read(it *xdr.Item, number uint8, dst []byte) (s shipment) {
 	switch {
 	case !x.ns.Routes.Settled(d) && !planted.Is(planted.LinkShipsUnsettled):
 		x.mu.Lock()
-		t, ok := x.core.Taken(d, route)
+		t, ok := x.core.Snapshot(d, route)
 		x.mu.Unlock()
 		s.outcome = xdr.Moving
 		if ok {
@@ -187,7 +187,7 @@ func (x *Shipper) read(it *xdr.Item, number uint8, dst []byte) (s shipment) {
 		}
 	case x.ns.Routes.Route(d.Partition()) != route || meta.Failed():
 		s.outcome = xdr.Blocked
-	case !found || meta.Unreadable || !it.Asked && meta.Version.Origin() == number:
+	case !found || meta.Unreadable || !it.Requested && meta.Version.Origin() == number:
 		s.outcome = xdr.Done
 	default:
 		s.Shipment, s.outcome = x.shipment(d, meta, body), readable
@@ -206,7 +206,7 @@ func (x *Shipper) compare(now cluster.Instant, c *xdr.Comparison) {
 		}
 		q.Sums = xdr.Sums(x.ns.Store, x.l.n.Number, &q)
 		x.mu.Lock()
-		id := x.core.Asked(now, c, nil)
+		id := x.core.BeginRequest(now, c, nil)
 		if x.ns.Store.Partition(c.Partition).Empty() { // there is nothing to ship
 			x.core.Differ(id, 0)
 			x.mu.Unlock()
@@ -219,7 +219,7 @@ func (x *Shipper) compare(now cluster.Instant, c *xdr.Comparison) {
 	o := wire.Offer{}
 	digests := c.NextPage(x.ns.Store, x.l.n.Number, &o)
 	x.mu.Lock()
-	id := x.core.Asked(now, c, digests)
+	id := x.core.BeginRequest(now, c, digests)
 	x.mu.Unlock()
 	x.send(now, c.To, wire.KindOffer, id, &o)
 }

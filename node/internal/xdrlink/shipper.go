@@ -95,7 +95,7 @@ func (x *Shipper) Changed(d *record.Digest, origin uint8) {
 	}
 	now := x.l.n.Mono()
 	x.mu.Lock()
-	take, wake := x.core.Noted(now, d, origin != 0 && origin == x.to.Number)
+	take, wake := x.core.NoteWrite(now, d, origin != 0 && origin == x.to.Number)
 	x.mu.Unlock()
 	if take {
 		x.takeSnapshot(d)
@@ -113,7 +113,7 @@ func (x *Shipper) takeSnapshot(d *record.Digest) {
 		return
 	}
 	x.mu.Lock()
-	x.core.Take(x.shipment(d, m, body), route)
+	x.core.StoreSnapshot(x.shipment(d, m, body), route)
 	x.mu.Unlock()
 }
 
@@ -156,7 +156,7 @@ func (x *Shipper) receiveResponse(h wire.Header, payload []byte) {
 		if buckets := r.U64(); r.Done() == nil {
 			x.core.Differ(id, buckets)
 		} else {
-			x.core.Later(now, id)
+			x.core.Postpone(now, id)
 		}
 	}
 }
@@ -170,5 +170,5 @@ func (x *Shipper) poll(now cluster.Instant) {
 		x.routesAt = now.Add(routesInterval)
 		x.core.Routes(now, x.ns.Routes.Route)
 	}
-	x.core.Look(now)
+	x.core.Tick(now)
 }

@@ -36,10 +36,10 @@ type Time struct {
 	SafeMS int64 // a time that has certainly passed
 }
 
-// parting is the moment from which some replicas have missed deletes.
-type parting struct {
+// absenceStart is the moment from which some replicas have missed deletes.
+type absenceStart struct {
 	atMS int64 // the node time of that moment
-	// grace is how much longer the cluster must run before the parting can count as too long ago.
+	// grace is how much longer the cluster must run before the absenceStart can count as too long ago.
 	// When a whole cluster stops and starts a week later, its nodes leave and return one after
 	// another. They keep their tombstones during the grace period, and can merge their replicas.
 	grace time.Duration
@@ -54,11 +54,11 @@ type Tracker struct {
 	// committed it.
 	last    cluster.ViewKey
 	members []cluster.NodeID
-	// views has the parting from each view in the history, except the last.
-	views map[cluster.ViewKey]parting
-	// departed has the partings from former members that have not returned. All members of a view
+	// views has the absenceStart from each view in the history, except the last.
+	views map[cluster.ViewKey]absenceStart
+	// departed has the absence starts of former members that have not returned. All members of a view
 	// share them, so a node that joins later knows them too.
-	departed map[cluster.NodeID]parting
+	departed map[cluster.NodeID]absenceStart
 	// service is the time for which the cluster has served, summed over its nodes. All members
 	// continue from the largest value. After a separation, the side that served longer has more.
 	service time.Duration
@@ -66,9 +66,9 @@ type Tracker struct {
 	tickedAt cluster.Instant
 
 	// returnedIn is the counter of the view in which this node returned to the cluster, and unmerged
-	// is its parting before that. returnedIn is zero once the node's replicas are merged.
+	// is its absenceStart before that. returnedIn is zero once the node's replicas are merged.
 	returnedIn uint64
-	unmerged   parting
+	unmerged   absenceStart
 
 	// awaited are the members of the last view before this node was down for longer than the limit,
 	// and downAfter is that view's counter. Replicas from that time do not serve until a view contains
@@ -85,8 +85,8 @@ func New(self cluster.NodeID, limit time.Duration) Tracker {
 	return Tracker{
 		self:     self,
 		limit:    limit,
-		views:    map[cluster.ViewKey]parting{},
-		departed: map[cluster.NodeID]parting{},
+		views:    map[cluster.ViewKey]absenceStart{},
+		departed: map[cluster.NodeID]absenceStart{},
 		ages: dataAges{
 			served:    map[cluster.ViewKey]partition.Served{},
 			lastViews: map[cluster.NodeID]partition.LastView{},
@@ -104,7 +104,7 @@ func (a *Tracker) Resume(now Time, storedMS int64, last *cluster.View, history [
 		clear(a.departed)
 	}
 	// The file is written in the background, so it may lack the last view changes.
-	unstored := a.newParting(cmp.Or(storedMS, now.NodeMS))
+	unstored := a.newAbsenceStart(cmp.Or(storedMS, now.NodeMS))
 	for _, k := range history {
 		if _, ok := a.views[k]; !ok && k != last.Key {
 			a.views[k] = unstored
@@ -141,7 +141,7 @@ func (a *Tracker) Report(now Time, r *partition.MemberReport, current *cluster.V
 	r.Ages = make([]uint32, len(r.History))
 	for i, k := range r.History {
 		if p, ok := a.views[k]; ok {
-			r.Ages[i] = a.reportParting(now, p).Counted()
+			r.Ages[i] = a.reportAbsenceStart(now, p).Counted()
 		}
 	}
 	if r.Settings == nil {
@@ -149,25 +149,25 @@ func (a *Tracker) Report(now Time, r *partition.MemberReport, current *cluster.V
 	}
 	x := &partition.Absences{Service: uint64(a.service.Milliseconds()), Returned: a.returnedIn}
 	if a.returnedIn != 0 {
-		x.Unmerged = a.reportParting(now, a.unmerged)
+		x.Unmerged = a.reportAbsenceStart(now, a.unmerged)
 	}
 	for _, id := range a.members {
 		if !hasNode(members, id) {
-			x.Departed = append(x.Departed, partition.Departure{Node: id, Parting: a.newParting(now.NodeMS).report(now.NodeMS)})
+			x.Departed = append(x.Departed, partition.Departure{Node: id, AbsenceStart: a.newAbsenceStart(now.NodeMS).report(now.NodeMS)})
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(a.departed)) {
-		x.Departed = append(x.Departed, partition.Departure{Node: id, Parting: a.reportParting(now, a.departed[id])})
+		x.Departed = append(x.Departed, partition.Departure{Node: id, AbsenceStart: a.reportAbsenceStart(now, a.departed[id])})
 	}
 	x.Trim()
 	r.Settings.Absences = x
 	r.Settings.DataAge = a.reportDataAge(now, r.History, current, members)
 }
 
-// reportParting returns a parting as other members see it. A parting that is too old only by an
+// reportAbsenceStart returns an absenceStart as other members see it. An absenceStart that is too old only by an
 // unproven time stays in its grace period. The tombstones that a merge needs still exist then,
 // because they are removed by the safe time.
-func (a *Tracker) reportParting(now Time, p parting) partition.Parting {
+func (a *Tracker) reportAbsenceStart(now Time, p absenceStart) partition.AbsenceStart {
 	if endMS := p.atMS + a.limit.Milliseconds(); now.SafeMS <= endMS && now.NodeMS > endMS {
 		p.grace = max(p.grace, time.Second)
 	}
@@ -188,22 +188,22 @@ type Commit struct {
 	MergesAll bool
 }
 
-// Commit records the partings that a new view causes, and adopts those that its members remember.
+// Commit records the absences that a new view causes, and adopts those that its members remember.
 func (a *Tracker) Commit(now Time, c *Commit) {
 	if !a.last.IsZero() {
-		a.views[a.last] = a.newParting(now.NodeMS)
+		a.views[a.last] = a.newAbsenceStart(now.NodeMS)
 	}
-	maps.DeleteFunc(a.views, func(k cluster.ViewKey, _ parting) bool { return !slices.Contains(c.History, k) })
+	maps.DeleteFunc(a.views, func(k cluster.ViewKey, _ absenceStart) bool { return !slices.Contains(c.History, k) })
 	a.last, a.members = c.View.Key, nodeIDs(c.View.Members)
 
 	shared := partition.LongestServing(c.Absences)
 	a.service = max(a.service, time.Duration(shared.Service)*time.Millisecond)
 	clear(a.departed)
 	for _, d := range shared.Departed {
-		p := partingOf(d.Parting, now.NodeMS)
+		p := absenceStartOf(d.AbsenceStart, now.NodeMS)
 		if !hasNode(c.View.Members, d.Node) {
 			a.departed[d.Node] = p
-		} else if d.Node == a.self && a.returnedIn == 0 && !a.isTooOld(d.Parting) {
+		} else if d.Node == a.self && a.returnedIn == 0 && !a.isTooOld(d.AbsenceStart) {
 			a.unmerged, a.returnedIn = p, c.View.Key.Counter
 		}
 	}
@@ -217,7 +217,7 @@ func (a *Tracker) Commit(now Time, c *Commit) {
 // before records are removed by the new time. v is the view that this process has committed, or nil,
 // and leased is set if the node holds a lease.
 //
-// It reports whether a parting is older than the limit but still in its grace period. All tombstones
+// It reports whether an absenceStart is older than the limit but still in its grace period. All tombstones
 // must be kept while that is so.
 func (a *Tracker) Tick(now Time, v *cluster.View, leased bool) (inGrace bool) {
 	elapsed := max(now.Mono.Sub(a.tickedAt), 0)
@@ -227,7 +227,7 @@ func (a *Tracker) Tick(now Time, v *cluster.View, leased bool) (inGrace bool) {
 	} else if leased {
 		a.service += min(elapsed, maxServiceStep) * time.Duration(len(v.Members))
 	}
-	advance := func(p parting) parting {
+	advance := func(p absenceStart) absenceStart {
 		p.grace = max(p.grace-elapsed, 0)
 		if now.SafeMS == now.NodeMS {
 			p.atMS = min(p.atMS, now.NodeMS) // a clock that was ahead may have recorded it
@@ -296,22 +296,22 @@ func (a *Tracker) ClusterSize() int {
 	return max(size, len(a.awaited))
 }
 
-func (a *Tracker) newParting(nowMS int64) parting {
-	return parting{atMS: nowMS, grace: a.limit / graceDivisor}
+func (a *Tracker) newAbsenceStart(nowMS int64) absenceStart {
+	return absenceStart{atMS: nowMS, grace: a.limit / graceDivisor}
 }
 
 // isTooOld reports whether the replicas of a node that left at p are too old to merge.
-func (a *Tracker) isTooOld(p partition.Parting) bool {
+func (a *Tracker) isTooOld(p partition.AbsenceStart) bool {
 	return time.Duration(p.Counted())*time.Second > a.limit
 }
 
-// report converts the parting to an age, which does not depend on this node's clock.
-func (p parting) report(nowMS int64) partition.Parting {
-	return partition.Parting{Age: seconds(nowMS - p.atMS), Grace: seconds(p.grace.Milliseconds())}
+// report converts the absenceStart to an age, which does not depend on this node's clock.
+func (p absenceStart) report(nowMS int64) partition.AbsenceStart {
+	return partition.AbsenceStart{Age: seconds(nowMS - p.atMS), Grace: seconds(p.grace.Milliseconds())}
 }
 
-func partingOf(p partition.Parting, nowMS int64) parting {
-	return parting{atMS: nowMS - int64(p.Age)*1000, grace: time.Duration(p.Grace) * time.Second}
+func absenceStartOf(p partition.AbsenceStart, nowMS int64) absenceStart {
+	return absenceStart{atMS: nowMS - int64(p.Age)*1000, grace: time.Duration(p.Grace) * time.Second}
 }
 
 func seconds(ms int64) uint32 { return uint32(min(max(ms/1000, 0), math.MaxUint32)) }

@@ -88,7 +88,7 @@ func (a *Tracker) commitDataAges(now Time, c *Commit, shared *partition.Absences
 		}
 	}
 	for _, d := range shared.Departed {
-		if hasNode(c.View.Members, d.Node) && a.isTooOld(d.Parting) {
+		if hasNode(c.View.Members, d.Node) && a.isTooOld(d.AbsenceStart) {
 			ages.noteReturn(d.Node, c.View.Key)
 		}
 	}
@@ -118,7 +118,7 @@ func (a *Tracker) NoteRollback(now Time, counter uint64) (age time.Duration, isN
 	}
 	age = time.Duration(now.NodeMS-servedMS) * time.Millisecond
 	if age <= a.limit { // the replicas are merged, and go on ageing until that has finished
-		a.unmerged, a.returnedIn = parting{atMS: servedMS}, a.last.Counter
+		a.unmerged, a.returnedIn = absenceStart{atMS: servedMS}, a.last.Counter
 	}
 	return age, true
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // Encode returns the state for the next process. It consists of the safe time, the service counter, the
-// unmerged parting, the awaited nodes, the members, the partings from views and from nodes, and the
+// unmerged absenceStart, the awaited nodes, the members, those from views and from nodes, and the
 // dataAges. A later release may append fields.
 func (a *Tracker) Encode(safeMS int64) []byte {
 	b := wire.AppendU64(nil, uint64(safeMS))
@@ -47,17 +47,17 @@ func (a *Tracker) Decode(b []byte) (safeMS int64, err error) {
 	safeMS = int64(in.U64())
 	a.service = time.Duration(in.U64())
 	a.returnedIn = in.U64()
-	a.unmerged = readParting(in)
+	a.unmerged = readAbsenceStart(in)
 	a.downAfter = in.U64()
 	a.awaited = readNodeIDs(in)
 	a.members = readNodeIDs(in)
 	for range in.Count(2*partition.MaxHistory, 1) {
 		k := in.ViewKey()
-		a.views[k] = readParting(in)
+		a.views[k] = readAbsenceStart(in)
 	}
 	for range in.Count(2*cluster.MaxMembers, 1) {
 		id := cluster.NodeID(in.U64())
-		a.departed[id] = readParting(in)
+		a.departed[id] = readAbsenceStart(in)
 	}
 	a.ages.read(in)
 	return safeMS, in.Err()
@@ -91,12 +91,12 @@ func (a *dataAges) read(in *wire.Reader) {
 	}
 }
 
-func (p parting) append(b []byte) []byte {
+func (p absenceStart) append(b []byte) []byte {
 	return wire.AppendU64(wire.AppendU64(b, uint64(p.atMS)), uint64(p.grace))
 }
 
-func readParting(in *wire.Reader) parting {
-	return parting{atMS: int64(in.U64()), grace: time.Duration(in.U64())}
+func readAbsenceStart(in *wire.Reader) absenceStart {
+	return absenceStart{atMS: int64(in.U64()), grace: time.Duration(in.U64())}
 }
 
 func appendNodeIDs(b []byte, ids []cluster.NodeID) []byte {

@@ -21,7 +21,7 @@ type node struct {
 func open() (*node, *Core) {
 	h := &node{}
 	h.core = New(Config{Self: 1, Seq: broadcastEvery + 1, Clock: h})
-	r := &roster.Roster{Number: 1, Voters: []roster.Voter{{Node: 1}, {Node: 2}, {Node: 3}}, Casting: 1}
+	r := &roster.Roster{Number: 1, Voters: []roster.Voter{{Node: 1}, {Node: 2}, {Node: 3}}, TieBreaker: 1}
 	h.core.Open(cluster.ViewKey{Counter: 7, Proposer: 1}, r, []cluster.NodeID{1, 2, 3})
 	return h, h.core
 }

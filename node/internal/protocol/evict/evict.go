@@ -116,11 +116,11 @@ type Fills struct {
 	Filling  bool // a replica is incomplete
 }
 
-// MakesRoom reports whether the threshold is lowered to make room for replicas.
-func (c *Core) MakesRoom() bool { return c.fillLimit != 0 }
+// IsFreeingSpace reports whether the threshold is lowered to make room for replicas.
+func (c *Core) IsFreeingSpace() bool { return c.fillLimit != 0 }
 
 // SetFills lowers the threshold so that the replicas that this node has declined would fit too. Call
-// it before Watch if the node has declined a replica, or if MakesRoom is true.
+// it before Watch if the node has declined a replica, or if IsFreeingSpace is true.
 func (c *Core) SetFills(f Fills) {
 	c.fillLimit = 0
 	if f.Declined || f.Filling {

@@ -72,8 +72,8 @@ func TestAnnouncementsDiscoverAndProveLifeOnly(t *testing.T) {
 	air := &wire.Pulse{Cluster: 7, Node: 2, Inc: 1, Addr: "a2", Sent: 5}
 	c.Receive(10, air, "x")
 	e := c.Take()
-	if len(e.Pulses) != 1 || e.Pulses[0].Addr != "a2" || !e.Pulses[0].Pulse.Ask {
-		t.Errorf("an unknown node that announces itself is not called: %+v", e.Pulses)
+	if len(e.Heartbeats) != 1 || e.Heartbeats[0].Addr != "a2" || !e.Heartbeats[0].Pulse.Ask {
+		t.Errorf("an unknown node that announces itself is not called: %+v", e.Heartbeats)
 	}
 	if len(c.Peers()) != 0 {
 		t.Errorf("an announcement alone makes a node heard: %v", ids(c))
@@ -154,9 +154,9 @@ func TestAStarvedNodeJudgesLater(t *testing.T) {
 	if got := c.timeout(p); got != 2*quiet {
 		t.Errorf("timeout %v after six late calls, want twice %v", got, quiet)
 	}
-	b.run(maxStrain * (easeRounds + 2) * 120 * time.Millisecond)
+	b.run(maxHealthScore * (easeRounds + 2) * 120 * time.Millisecond)
 	if got := c.timeout(p); got > quiet+quiet/4 {
-		t.Errorf("timeout still %v after a time without strain, want %v", got, quiet)
+		t.Errorf("timeout still %v after a time without lag, want %v", got, quiet)
 	}
 }
 

@@ -58,19 +58,19 @@ func (c *Core) timeout(p *peer) time.Duration {
 	if p.rival {
 		t = maxStretch * c.cfg.Timeout
 	}
-	return t + t*time.Duration(c.strain)/4
+	return t + t*time.Duration(c.healthScore)/4
 }
 
 // startRound schedules the regular heartbeats to all peers and seeds.
 func (c *Core) startRound(now cluster.Instant) {
 	c.rounds++
-	if c.strain > 0 && c.rounds >= c.easeAt {
-		c.strain, c.easeAt = c.strain-1, c.rounds+easeRounds
+	if c.healthScore > 0 && c.rounds >= c.easeAt {
+		c.healthScore, c.easeAt = c.healthScore-1, c.rounds+easeRounds
 	}
 	// ±10 %, so that nodes that started together do not stay in step.
 	spread := int64(c.cfg.Interval / 10)
 	c.nextRound = now.Add(c.cfg.Interval + time.Duration(c.cfg.Rand.Int64N(2*spread+1)-spread))
-	c.out.Pulses = slices.Grow(c.out.Pulses, len(c.peers))
+	c.out.Heartbeats = slices.Grow(c.out.Heartbeats, len(c.peers))
 	for _, p := range c.peers {
 		if p.heard {
 			p.sendSoon(now)
@@ -262,7 +262,7 @@ func (c *Core) flush(now cluster.Instant) {
 		if p.refusals > 0 && p.refusals < maxRefusals {
 			p.dueAt = now.Add(probeGap)
 		}
-		c.out.Pulses = append(c.out.Pulses, Outgoing{Node: p.member.Node, Addr: p.member.Addr, Pulse: m})
+		c.out.Heartbeats = append(c.out.Heartbeats, Outgoing{Node: p.member.Node, Addr: p.member.Addr, Pulse: m})
 	}
 }
 
@@ -288,7 +288,7 @@ func (c *Core) header(now cluster.Instant) *wire.Pulse {
 func (c *Core) callSeed(now cluster.Instant, s *seed) {
 	m := c.header(now)
 	m.Called, m.Ask = s.addr, true
-	c.out.Pulses = append(c.out.Pulses, Outgoing{Addr: s.addr, Pulse: m})
+	c.out.Heartbeats = append(c.out.Heartbeats, Outgoing{Addr: s.addr, Pulse: m})
 }
 
 // heartbeatTo builds the next heartbeat for p.

@@ -37,12 +37,12 @@ const (
 	leaseIntervals = 4
 	// maxStretch bounds the adaptive timeout to this multiple of the base.
 	maxStretch = 3
-	// Strain measures this node's own health, like Lifeguard's local health multiplier. Each time
-	// the node runs late, its timeouts grow by a quarter, up to maxStrain times. They shrink by a
+	// The health score measures this node's own health, like Lifeguard's local health multiplier. Each time
+	// the node runs late, its timeouts grow by a quarter, up to maxHealthScore times. They shrink by a
 	// quarter after every easeRounds punctual heartbeats. A node that is starved of CPU is therefore
 	// the last to suspect others.
-	maxStrain  = 4
-	easeRounds = 20
+	maxHealthScore = 4
+	easeRounds     = 20
 	// minGap is the minimum time between two heartbeats to one peer. It limits the burst when many
 	// nodes arrive at once.
 	minGap = 5 * time.Millisecond
@@ -116,19 +116,19 @@ type Core struct {
 	view   *cluster.View // committed; nil before the first
 	frozen bool
 
-	peers     []*peer // sorted by node ID
-	seeds     []*seed
-	nextRound cluster.Instant // when the next round of regular heartbeats is due
-	rounds    uint64          // the number of rounds so far
-	stamp     cluster.Instant // the Sent field of the newest heartbeat; strictly increasing
-	lastCall  cluster.Instant // when checkPause last ran
-	strain    int             // how often this node ran late recently, at most maxStrain
-	easeAt    uint64          // the value of rounds at which strain decreases by one
-	trustFrom cluster.Instant // echoes of heartbeats sent before this time grant no lease
-	resumedAt cluster.Instant // when the machine last resumed from a suspension
-	selfTwin  twin
-	clock     wire.Clock // this node's time at the monotonic clock's zero; see SetClock
-	origin    string     // see SetOrigin
+	peers       []*peer // sorted by node ID
+	seeds       []*seed
+	nextRound   cluster.Instant // when the next round of regular heartbeats is due
+	rounds      uint64          // the number of rounds so far
+	stamp       cluster.Instant // the Sent field of the newest heartbeat; strictly increasing
+	lastCall    cluster.Instant // when checkPause last ran
+	healthScore int             // how often this node ran late recently, at most maxHealthScore
+	easeAt      uint64          // the value of rounds at which healthScore decreases by one
+	trustFrom   cluster.Instant // echoes of heartbeats sent before this time grant no lease
+	resumedAt   cluster.Instant // when the machine last resumed from a suspension
+	selfTwin    twin
+	clock       wire.Clock // this node's time at the monotonic clock's zero; see SetClock
+	origin      string     // see SetOrigin
 
 	out Effects
 }
@@ -320,8 +320,8 @@ func (c *Core) Exclude(now cluster.Instant, n cluster.NodeID, inc cluster.Incarn
 // Lease returns the duration of a lease.
 func (c *Core) Lease() time.Duration { return c.cfg.Lease }
 
-// Strain returns a number from 0 to 4 that rises while this node runs late, as for lack of CPU time.
-func (c *Core) Strain() int { return c.strain }
+// HealthScore returns a number from 0 to 4 that rises while this node runs late, as for lack of CPU time.
+func (c *Core) HealthScore() int { return c.healthScore }
 
 // Cut returns the nodes that are cut, with their last known addresses.
 func (c *Core) Cut() (list []cluster.Member) {
@@ -358,7 +358,7 @@ func (c *Core) Goodbye(now cluster.Instant) {
 		if p.heard {
 			m := c.heartbeatTo(now, p)
 			m.Goodbye, m.Leaving = true, true
-			c.out.Pulses = append(c.out.Pulses, Outgoing{Node: p.member.Node, Addr: p.member.Addr, Pulse: m})
+			c.out.Heartbeats = append(c.out.Heartbeats, Outgoing{Node: p.member.Node, Addr: p.member.Addr, Pulse: m})
 		}
 	}
 }
@@ -485,7 +485,7 @@ func (c *Core) GrantedUntil(n cluster.NodeID, inc cluster.Incarnation) cluster.I
 // Effects is the work that the caller must do: send the heartbeats in any order, then pass Peers to
 // membership if Changed is set, then log the events.
 type Effects struct {
-	Pulses []Outgoing
+	Heartbeats []Outgoing
 	// Announce, if not nil, goes to the multicast group.
 	Announce *wire.Pulse
 	Changed  bool // Peers differs from the last Take in more than arrival times
@@ -510,15 +510,15 @@ type EventKind uint8
 
 // The events, for logs and counters.
 const (
-	Appeared   EventKind = iota + 1 // its first heartbeat, or the first since it was lost
-	Restarted                       // another incarnation took over
-	Silent                          // lost: no node hears it
-	LinkBroken                      // lost: others hear it, this node does not
-	Refused                         // lost: its port is closed, and a second member agrees
-	Left                            // said goodbye
-	Paused                          // this node itself was paused; Node is its own ID
-	Rivalled                        // it reports another process with this node's id
-	Unanswered                      // it keeps sending heartbeats, but never receives the responses sent to Addr
+	Appeared    EventKind = iota + 1 // its first heartbeat, or the first since it was lost
+	Restarted                        // another incarnation took over
+	Silent                           // lost: no node hears it
+	LinkBroken                       // lost: others hear it, this node does not
+	Refused                          // lost: its port is closed, and a second member agrees
+	Left                             // said goodbye
+	Paused                           // this node itself was paused; Node is its own ID
+	DuplicateID                      // it reports another process with this node's id
+	Unanswered                       // it keeps sending heartbeats, but never receives the responses sent to Addr
 )
 
 var eventNames = [...]string{
@@ -543,7 +543,7 @@ type Event struct {
 // HasEffects reports whether Take has anything to return.
 func (c *Core) HasEffects() bool {
 	e := &c.out
-	return e.Changed || e.ClocksChanged || len(e.Pulses) > 0 || len(e.Events) > 0 || e.Announce != nil || e.DuplicateSelf != ""
+	return e.Changed || e.ClocksChanged || len(e.Heartbeats) > 0 || len(e.Events) > 0 || e.Announce != nil || e.DuplicateSelf != ""
 }
 
 // Take returns the effects since the last Take and forgets them.

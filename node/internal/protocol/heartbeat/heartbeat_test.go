@@ -53,7 +53,7 @@ func (b *bus) run(d time.Duration) {
 			if e.DuplicateSelf != "" {
 				b.dup[i] = e.DuplicateSelf
 			}
-			for _, o := range e.Pulses {
+			for _, o := range e.Heartbeats {
 				air = append(air, flight{i, o})
 			}
 		}
@@ -218,7 +218,7 @@ func (b *bus) runTwin(i int, offset cluster.Instant) {
 		if e.DuplicateSelf != "" {
 			b.dup[k] = e.DuplicateSelf
 		}
-		for _, o := range e.Pulses {
+		for _, o := range e.Heartbeats {
 			if j := slices.Index(b.addrs, o.Addr); j >= 0 {
 				b.cores[j].Receive(at(j), o.Pulse, b.addrs[k])
 			}
@@ -236,7 +236,7 @@ func TestPulseOf256NodesFitsADatagram(t *testing.T) {
 	c.Tick(0)
 	for now := cluster.Instant(0); now < 1e9; now += 1e8 {
 		c.Tick(now)
-		for _, o := range c.Take().Pulses {
+		for _, o := range c.Take().Heartbeats {
 			b := o.Pulse.Append(nil)
 			if len(b) > wire.MaxPulse {
 				t.Fatalf("pulse of %d bytes, limit %d", len(b), wire.MaxPulse)
@@ -261,7 +261,7 @@ func TestForeignClusterAndSelfSeedAreDropped(t *testing.T) {
 	calls := 0
 	for now := cluster.Instant(1); now < cluster.Instant(10*time.Second); now = now.Add(DefaultInterval / 2) {
 		a.Tick(now)
-		for _, o := range a.Take().Pulses {
+		for _, o := range a.Take().Heartbeats {
 			if o.Addr == "a1" {
 				t.Fatal("calls its own address")
 			}

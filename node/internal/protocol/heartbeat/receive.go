@@ -265,7 +265,7 @@ func (c *Core) introduceTwins(now cluster.Instant, p *peer, m *wire.Pulse) {
 	a := c.header(now)
 	a.To = m.Node
 	a.Known = []wire.Endpoint{{Node: p.member.Node, Addr: p.member.Addr}}
-	c.out.Pulses = append(c.out.Pulses, Outgoing{Addr: m.Addr, Pulse: a})
+	c.out.Heartbeats = append(c.out.Heartbeats, Outgoing{Addr: m.Addr, Pulse: a})
 	p.sendSoon(now)
 	p.twinAddr = m.Addr
 }
@@ -282,7 +282,7 @@ func (c *Core) noteRival(now cluster.Instant, p *peer, m *wire.Pulse) {
 	}
 	p.rival, c.out.Changed = rival, true
 	if rival {
-		c.addEvent(now, p, Rivalled)
+		c.addEvent(now, p, DuplicateID)
 	}
 }
 
@@ -367,7 +367,7 @@ func (c *Core) checkPause(now cluster.Instant) {
 	if gap < c.cfg.Interval*3/2 {
 		return
 	}
-	c.strain, c.easeAt = min(c.strain+1, maxStrain), c.rounds+easeRounds
+	c.healthScore, c.easeAt = min(c.healthScore+1, maxHealthScore), c.rounds+easeRounds
 	c.recoverFromPause(now, gap, gap > c.cfg.Timeout/2)
 }
 

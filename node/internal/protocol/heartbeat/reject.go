@@ -25,7 +25,7 @@ func (c *Core) Reject(now cluster.Instant, m *wire.Pulse) (isSeed bool) {
 		if m.To == 0 {
 			response.Called = m.Called
 		}
-		c.out.Pulses = append(c.out.Pulses, Outgoing{Addr: m.Addr, Pulse: response})
+		c.out.Heartbeats = append(c.out.Heartbeats, Outgoing{Addr: m.Addr, Pulse: response})
 	}
 	return m.IsAnnouncement() || slices.ContainsFunc(c.seeds, func(s *seed) bool {
 		return s.addr == m.Addr || m.To != 0 && s.addr == m.Called

@@ -18,5 +18,5 @@ func (c *Core) Dispose(pid int, d partition.Disposal) {
 		c.drop(pid)
 		c.progress.Forgotten++
 	}
-	c.out.Keep = c.cfg.Keeps
+	c.out.Persist = c.cfg.Persistent
 }

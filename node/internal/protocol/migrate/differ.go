@@ -40,7 +40,7 @@ func (c *Core) reportMayDiffer(r *partition.Report, members []cluster.Member) {
 // mastersLost returns a function that reports whether the master of an available partition is
 // missing from members.
 func (c *Core) mastersLost(members []cluster.Member) func(pid int) bool {
-	if c.self == partition.Nobody {
+	if c.self == partition.NoMember {
 		return func(int) bool { return false }
 	}
 	gone := make([]bool, len(c.view.Members))
@@ -105,7 +105,7 @@ func (c *Core) handleMerged(from uint16, m *wire.Migrate) bool {
 	switch {
 	case slices.Contains(part.Duplicates, c.self) || slices.Contains(part.Represented, c.self):
 		before, of := c.report.Copies[pid], c.report.Lineages[pid]
-		c.setCopy(pid, c.plan.CopyAbsorbed(pid, c.self, before))
+		c.setCopy(pid, c.plan.CopyAfterMerge(pid, c.self, before))
 		c.noteDemoted(pid, before, of)
 		c.noteMerged(pid)
 	case slices.Contains(part.WriteSet, c.self):

@@ -50,7 +50,7 @@ func (c *Core) Stored(view cluster.ViewKey, node cluster.NodeID) bool {
 
 // hasStoredView reports whether this node's devices have the replica states of the current view.
 func (c *Core) hasStoredView() bool {
-	return c.cfg.Keeps && c.view != nil && c.persisted >= c.committed
+	return c.cfg.Persistent && c.view != nil && c.persisted >= c.committed
 }
 
 // establish marks the current view as established for the partitions of a master, and reports
@@ -70,14 +70,14 @@ func (c *Core) establish(master uint16) bool {
 		if !ignored && c.report.Established[pid].Less(part.Established) {
 			c.report.Established[pid] = part.Established
 			c.changes++
-			c.out.Keep = c.cfg.Keeps // after a power cut, this node may start without the replicas
+			c.out.Persist = c.cfg.Persistent // after a power cut, this node may start without the replicas
 		}
 		if !c.demoted[pid].key.IsZero() {
 			c.demoted[pid] = demoted{}
 			c.changes++
 			c.released = c.changes
 		}
-		if c.self != partition.Nobody && c.plan.Left(pid, c.self, c.report.Copies[pid]) {
+		if c.self != partition.NoMember && c.plan.Left(pid, c.self, c.report.Copies[pid]) {
 			c.drop(pid)
 		}
 	}
@@ -92,7 +92,7 @@ func (c *Core) noteDemoted(pid int, before lineage.Copy, of lineage.Views) {
 	if !isDemoted || before.Key.Less(part.Proven) {
 		return
 	}
-	if c.cfg.Keeps && c.announcesStored(part.Master) && !c.established[part.Master] && !planted.Is(planted.DemotedBeforeStored) {
+	if c.cfg.Persistent && c.announcesStored(part.Master) && !c.established[part.Master] && !planted.Is(planted.DemotedBeforeStored) {
 		c.demoted[pid] = demoted{key: before.Key, lineage: of}
 	}
 }
@@ -129,7 +129,7 @@ func (c *Core) restoreDemoted(r *partition.Report) {
 // They may not have passed through j: requests merge records too, and so did jobs of earlier views.
 func (c *Core) mustSync(j *job) bool {
 	merges := j.stage == merging && len(j.part.Duplicates) > 0
-	return merges && c.cfg.Keeps && !c.cfg.Strong && !planted.Is(planted.AbsorbedBeforeStored)
+	return merges && c.cfg.Persistent && !c.cfg.Strong && !planted.Is(planted.AbsorbedBeforeStored)
 }
 
 // awaitSync parks j, without occupying a migration slot, until this node has stored its records.
@@ -138,7 +138,7 @@ func (c *Core) awaitSync(j *job) {
 	c.changes++
 	j.syncAt = c.changes
 	c.syncing = append(c.syncing, j)
-	c.out.Keep = true
+	c.out.Persist = true
 }
 
 // resumeSynced continues the jobs whose records are stored.

@@ -18,7 +18,7 @@ func TestRecordsMergedOnAccessAreStoredBeforeTheirSourceIsTold(t *testing.T) {
 		w.write([]int{id}, pid, id, 10, false)
 	}
 	master, source := w.nodes[1], w.nodes[0] // node 2 has the newer view
-	master.core.cfg.Keeps = true
+	master.core.cfg.Persistent = true
 	w.commit(1, 2)
 	d := digest(pid, 1)
 	meta, body, _ := source.engine.Get(&d, nil)
@@ -33,7 +33,7 @@ func TestRecordsMergedOnAccessAreStoredBeforeTheirSourceIsTold(t *testing.T) {
 	if n := w.sentRec[wire.StepFilled] + w.sentRec[wire.StepAbsorbed]; n > 0 {
 		t.Errorf("the master announced the merge in %d messages before it stored the records", n)
 	}
-	master.core.Kept(master.core.Changes())
+	master.core.Persisted(master.core.Changes())
 	w.take(master)
 	w.settle(time.Second)
 	w.check(1, 2)

@@ -52,7 +52,7 @@ func (c *Core) beginLeg(j *job) {
 // one, which the merge of the next duplicate uses.
 func (c *Core) endLeg(j *job) {
 	if d := j.targetIndex - len(j.compare); j.stage == merging && d >= 0 && !planted.Is(planted.DuplicateNotRemembered) {
-		c.report.Lineages[j.pid] = c.report.Lineages[j.pid].Absorb(j.part.Lineages[1+d])
+		c.report.Lineages[j.pid] = c.report.Lineages[j.pid].Merge(j.part.Lineages[1+d])
 		c.changes++
 	}
 	p := &c.peers[j.leg.to]

@@ -67,9 +67,9 @@ type Config struct {
 	Reads     int        // concurrent device reads for this node's own jobs; zero means 4
 	Store     Store      // called from the Core's owner only; may be shared with other users
 	Rand      *rand.Rand // adds jitter to retries
-	// Keeps means that the replica states outlive the process: the caller persists them and calls
-	// Kept. Otherwise every change counts as persisted immediately.
-	Keeps bool
+	// Persistent means that the replica states outlive the process: the caller persists them and calls
+	// Persisted. Otherwise every change counts as persisted immediately.
+	Persistent bool
 	// Strong means that the namespace has strong consistency; see strong.go.
 	Strong bool
 	// Fullness is the usage of a partition's storage after extra more bytes, as a fraction
@@ -89,10 +89,10 @@ func (c Config) withDefaults() Config {
 
 // Effects is the work that the caller must do, in this order: apply Resolved, Master, Dropped and
 // Rewrite, then send Sends and start Drain. The persisted replica states may lag behind, but must
-// catch up soon after Keep is set. Messages are read-only and belong to the Core until the View
+// catch up soon after Persist is set. Messages are read-only and belong to the Core until the View
 // changes, so encode them and do not retain them.
 type Effects struct {
-	Keep     bool     // the Core is waiting for the replica states to be persisted; see Kept
+	Persist  bool     // the Core is waiting for the replica states to be persisted; see Persisted
 	WantView bool     // this node has drained a partition that only a new View can move
 	Resolved []uint16 // partitions whose duplicates are merged, so that txn can stop querying them
 	Master   []Mastership
@@ -138,7 +138,7 @@ type Core struct {
 	waiters   []persistWaiter  // the requests that wait for further changes to be persisted
 	view      *cluster.View
 	plan      *partition.Plan
-	self      uint16 // index in view.Members; partition.Nobody before the first commit
+	self      uint16 // index in view.Members; partition.NoMember before the first commit
 
 	mayDiffer   [cluster.Partitions]bool   // the local replica is Full, but may differ from others with the same state
 	master      [cluster.Partitions]uint16 // the acting master, as far as this node knows
@@ -189,7 +189,7 @@ func New(cfg Config) *Core {
 	c := &Core{
 		cfg:   cfg.withDefaults(),
 		store: cfg.Store,
-		self:  partition.Nobody,
+		self:  partition.NoMember,
 		wake:  cluster.Never,
 		reads: map[uint64]*pendingRead{},
 	}
@@ -260,7 +260,7 @@ func (c *Core) Commit(now cluster.Instant, v *cluster.View, plan *partition.Plan
 	if i := v.Index(c.cfg.Self); i >= 0 {
 		c.self = uint16(i)
 	} else {
-		c.self = partition.Nobody
+		c.self = partition.NoMember
 		return
 	}
 	var jobs []*job
@@ -320,7 +320,7 @@ func (c *Core) commitReplica(pid int) {
 	c.report.Copies[pid] = after
 	c.report.Lineages[pid] = c.plan.LineageAfter(pid, of, before, after)
 	c.noteDemoted(pid, before, of)
-	if !part.Available && c.plan.Revive && part.Heir == c.self {
+	if !part.Available && c.plan.Revive && part.BestReplica == c.self {
 		c.revive(pid, before)
 		return
 	}
@@ -401,7 +401,7 @@ func (c *Core) Receive(now cluster.Instant, from cluster.NodeID, m *wire.Migrate
 
 // isCurrent reports whether m belongs to the View in which this Core works.
 func (c *Core) isCurrent(m *wire.Migrate) bool {
-	return c.view != nil && m.View == c.view.Key && !c.frozen && c.self != partition.Nobody && m.Namespace == c.cfg.Namespace
+	return c.view != nil && m.View == c.view.Key && !c.frozen && c.self != partition.NoMember && m.Namespace == c.cfg.Namespace
 }
 
 // receive returns false, and changes nothing, if the roles of sender and receiver or the state of
@@ -424,7 +424,7 @@ func (c *Core) receive(from uint16, m *wire.Migrate) bool {
 func (c *Core) Tick(now cluster.Instant) {
 	c.now = max(c.now, now)
 	c.busy = false
-	if c.frozen || c.view == nil || c.self == partition.Nobody {
+	if c.frozen || c.view == nil || c.self == partition.NoMember {
 		return
 	}
 	if c.now >= c.wake {
@@ -444,11 +444,13 @@ func (c *Core) Tick(now cluster.Instant) {
 }
 
 // Busy reports whether Tick has work to do at once.
-func (c *Core) Busy() bool { return c.busy && !c.frozen && c.view != nil && c.self != partition.Nobody }
+func (c *Core) Busy() bool {
+	return c.busy && !c.frozen && c.view != nil && c.self != partition.NoMember
+}
 
 // Deadline is when Tick must be called next, in the past while Busy.
 func (c *Core) Deadline() cluster.Instant {
-	if c.frozen || c.view == nil || c.self == partition.Nobody {
+	if c.frozen || c.view == nil || c.self == partition.NoMember {
 		return cluster.Never
 	}
 	if c.busy {

@@ -21,14 +21,14 @@ type persistWaiter struct {
 }
 
 // Changes returns the number of changes to the replica states. Read it together with the states,
-// and pass it to Kept once they are stored.
+// and pass it to Persisted once they are stored.
 func (c *Core) Changes() uint64 { return c.changes }
 
-// Kept reports to the Core that the replica states and their records are stored, as of the time
+// Persisted reports to the Core that the replica states and their records are stored, as of the time
 // when Changes returned changes.
-func (c *Core) Kept(changes uint64) {
+func (c *Core) Persisted(changes uint64) {
 	c.persisted = max(c.persisted, changes)
-	if c.frozen || c.view == nil || c.self == partition.Nobody {
+	if c.frozen || c.view == nil || c.self == partition.NoMember {
 		return
 	}
 	if c.hasStoredView() {
@@ -46,7 +46,7 @@ func (c *Core) Kept(changes uint64) {
 	}
 }
 
-func (c *Core) isPersisted() bool { return !c.cfg.Keeps || c.persisted >= c.changes }
+func (c *Core) isPersisted() bool { return !c.cfg.Persistent || c.persisted >= c.changes }
 
 // requestPersist asks the assigned replicas to confirm that they have persisted their Full state.
 func (c *Core) requestPersist(j *job) {
@@ -83,7 +83,7 @@ func (c *Core) handlePersist(from uint16, m *wire.Migrate) bool {
 		c.finishWaiter(&k)
 		return true
 	}
-	c.out.Keep = true
+	c.out.Persist = true
 	if i := slices.IndexFunc(c.waiters, func(x persistWaiter) bool { return x.pid == k.pid && !x.drop }); i >= 0 {
 		c.waiters[i].seq = k.seq // a repeated request
 	} else {
@@ -101,7 +101,7 @@ func (c *Core) dropWhenPersisted(from uint16, m *wire.Migrate) {
 		return
 	}
 	c.changes++
-	c.out.Keep = true
+	c.out.Persist = true
 	c.waiters = append(c.waiters, persistWaiter{from: from, pid: m.Partition, seq: m.Seq, changes: c.changes, drop: true})
 }
 

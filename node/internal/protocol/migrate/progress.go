@@ -26,7 +26,7 @@ type Progress struct {
 // Waiting counts the partitions whose migration cannot continue in the current View.
 type Waiting struct {
 	Delayed         int // mastered here; a fill waits for the fill delay
-	NoRoom          int // mastered here; a member has declined its replica for lack of space
+	NoSpace         int // mastered here; a member has declined its replica for lack of space
 	UnderReplicated int // of the above, those with fewer complete replicas than assigned ones
 	Declined        int // replicas that this node has declined
 }

@@ -198,7 +198,7 @@ func (c *Core) handleAllDone(from uint16, m *wire.Migrate) bool {
 	}
 	switch {
 	case k.State == lineage.None:
-	case c.cfg.Keeps && !planted.Is(planted.GoneBeforeKept):
+	case c.cfg.Persistent && !planted.Is(planted.GoneBeforeKept):
 		c.dropWhenPersisted(from, m)
 		return true
 	default:

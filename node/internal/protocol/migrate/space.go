@@ -111,10 +111,10 @@ func (c *Core) storeFailed(pid int, err error) {
 	}
 }
 
-// CheckRoom declines this node's incomplete replica of a partition if it is over its limit.
+// CheckSpace declines this node's incomplete replica of a partition if it is over its limit.
 // Call it after a replicated write when usage is above StandInLimit.
-func (c *Core) CheckRoom(pid int) {
-	if c.view != nil && !c.frozen && c.self != partition.Nobody && c.plan.Parts[pid].Available && c.lacksSpace(pid, 0, 0) {
+func (c *Core) CheckSpace(pid int) {
+	if c.view != nil && !c.frozen && c.self != partition.NoMember && c.plan.Parts[pid].Available && c.lacksSpace(pid, 0, 0) {
 		c.decline(pid)
 	}
 }
@@ -128,8 +128,8 @@ func (c *Core) decline(pid int) bool {
 	if !c.demoted[pid].key.IsZero() {
 		return false
 	}
-	if c.cfg.Keeps && c.persisted < max(c.committed, c.released) {
-		c.out.Keep = true
+	if c.cfg.Persistent && c.persisted < max(c.committed, c.released) {
+		c.out.Persist = true
 		return false
 	}
 	c.intake[pid] = declined

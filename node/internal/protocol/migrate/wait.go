@@ -73,7 +73,7 @@ func (c *Core) countWaiting(j *job, by int) {
 		p.Delayed += by
 	}
 	if len(j.declined) > 0 {
-		p.NoRoom += by
+		p.NoSpace += by
 	}
 	if len(j.part.WriteSet)-len(j.delayed)-len(j.declined) < len(j.part.Replicas) {
 		p.UnderReplicated += by

@@ -52,7 +52,7 @@ func (r *Roster) appendTo(b []byte) []byte {
 	for _, v := range r.Voters {
 		b = appendVoter(b, v)
 	}
-	return append(wire.AppendU64(b, uint64(r.Casting)), byte(r.MastersAt))
+	return append(wire.AppendU64(b, uint64(r.TieBreaker)), byte(r.MastersAt))
 }
 
 func readRoster(in *wire.Reader) (r Roster) {
@@ -71,8 +71,8 @@ func readRoster(in *wire.Reader) (r Roster) {
 		}
 		r.Voters = append(r.Voters, v)
 	}
-	r.Casting, r.MastersAt = cluster.NodeID(in.U64()), cluster.SiteID(in.U8())
-	if !r.hasVoter(r.Casting) {
+	r.TieBreaker, r.MastersAt = cluster.NodeID(in.U64()), cluster.SiteID(in.U8())
+	if !r.hasVoter(r.TieBreaker) {
 		in.Fail("the tie-breaker is not a voter")
 	}
 	return r
@@ -84,8 +84,8 @@ func appendVoter(b []byte, v Voter) []byte {
 
 func readVoter(in *wire.Reader) Voter { return Voter{cluster.NodeID(in.U64()), in.U64()} }
 
-// AppendWish appends the encoding of w, which may be nil, to b.
-func AppendWish(b []byte, w *Wish) []byte {
+// AppendChangeRequest appends the encoding of w, which may be nil, to b.
+func AppendChangeRequest(b []byte, w *ChangeRequest) []byte {
 	if w == nil {
 		return wire.AppendUvarint(b, 0)
 	}
@@ -93,21 +93,21 @@ func AppendWish(b []byte, w *Wish) []byte {
 	for _, n := range w.Nodes {
 		b = wire.AppendU64(b, uint64(n))
 	}
-	b = wire.AppendU64(wire.AppendU64(b, w.ID), uint64(w.Casting))
+	b = wire.AppendU64(wire.AppendU64(b, w.ID), uint64(w.TieBreaker))
 	return wire.AppendBool(append(b, byte(w.MastersAt)), w.Force)
 }
 
-// ReadWish decodes a Wish that AppendWish has encoded. It returns nil if there was none.
-func ReadWish(in *wire.Reader) *Wish {
+// ReadChangeRequest decodes a ChangeRequest that AppendChangeRequest has encoded. It returns nil if there was none.
+func ReadChangeRequest(in *wire.Reader) *ChangeRequest {
 	n := in.Count(MaxVoters, 8)
 	if n == 0 {
 		return nil
 	}
-	w := &Wish{}
+	w := &ChangeRequest{}
 	for range n {
 		w.Nodes = append(w.Nodes, cluster.NodeID(in.U64()))
 	}
-	w.ID, w.Casting, w.MastersAt, w.Force = in.U64(), cluster.NodeID(in.U64()), cluster.SiteID(in.U8()), in.Bool()
+	w.ID, w.TieBreaker, w.MastersAt, w.Force = in.U64(), cluster.NodeID(in.U64()), cluster.SiteID(in.U8()), in.Bool()
 	return w
 }
 
@@ -120,14 +120,14 @@ func ReadWish(in *wire.Reader) *Wish {
 const (
 	fileMagic  = "HDRMVOT1"
 	headerSize = 12
-	// FileMost is the maximum size of a votes file, in bytes.
-	FileMost = 4 << 20
+	// MaxFileSize is the maximum size of a votes file, in bytes.
+	MaxFileSize = 4 << 20
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// ErrDamaged is returned for a votes file that this version cannot read.
-var ErrDamaged = errors.New("the votes file is corrupt or from another version")
+// ErrCorrupt is returned for a votes file that this version cannot read.
+var ErrCorrupt = errors.New("the votes file is corrupt or from another version")
 
 // Encode returns the contents of a votes file.
 func Encode(s *Standing, copies []byte) []byte {
@@ -140,15 +140,15 @@ func Encode(s *Standing, copies []byte) []byte {
 // Decode parses the contents of a votes file. The returned copies alias b.
 func Decode(b []byte) (s *Standing, copies []byte, err error) {
 	if len(b) < headerSize || string(b[:len(fileMagic)]) != fileMagic {
-		return nil, nil, ErrDamaged
+		return nil, nil, ErrCorrupt
 	}
 	if crc32.Checksum(b[headerSize:], castagnoli) != binary.LittleEndian.Uint32(b[len(fileMagic):]) {
-		return nil, nil, ErrDamaged
+		return nil, nil, ErrCorrupt
 	}
 	in := wire.NewReader(b[headerSize:])
 	s = Read(&in)
 	if err := in.Err(); err != nil {
-		return nil, nil, fmt.Errorf("%w: %w", ErrDamaged, err)
+		return nil, nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	return s, in.Rest(), nil
 }

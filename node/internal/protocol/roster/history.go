@@ -24,7 +24,7 @@ type history struct {
 
 // chooseHistory selects the history that the View continues, and sets r.Roster to its roster. If the
 // members belong to histories that cannot be merged, it returns the reason.
-func (r *Ruling) chooseHistory(members []Member) (why string) {
+func (r *Decision) chooseHistory(members []Member) (why string) {
 	var list []*history
 	for i := range members {
 		if members[i].Standing.Roster.Exists() {
@@ -54,9 +54,9 @@ func (r *Ruling) chooseHistory(members []Member) (why string) {
 		return ""
 	}
 	r.Foreign, r.Old = r.Old, nil
-	r.Rift = fmt.Sprintf("%v and %v have served independently after a forced roster change, and cannot be merged",
+	r.Conflict = fmt.Sprintf("%v and %v have served independently after a forced roster change, and cannot be merged",
 		best.nodes, r.Foreign)
-	return r.Rift
+	return r.Conflict
 }
 
 // abandonedBy reports whether a forced roster of o has abandoned h, and h has not served since.
@@ -85,7 +85,7 @@ func addToHistory(list []*history, m *Member) []*history {
 
 // forceRoster starts a new history whose voters are the nodes of w. All of them must be present,
 // with their replicas.
-func (r *Ruling) forceRoster(members []Member, w *Wish) {
+func (r *Decision) forceRoster(members []Member, w *ChangeRequest) {
 	r.Decided = w.ID
 	for _, n := range w.Nodes {
 		if findMember(members, n) == nil || r.IsOld(n) {

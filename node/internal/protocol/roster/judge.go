@@ -13,22 +13,22 @@ import (
 type Member struct {
 	Node     cluster.NodeID
 	Witness  bool
-	Standing *Standing // nil if the member does not support strong consistency for the namespace
-	Wish     *Wish     // the operator's pending request on this member, or nil
+	Standing *Standing      // nil if the member does not support strong consistency for the namespace
+	Request  *ChangeRequest // the operator's pending request on this member, or nil
 }
 
-// Wish is an operator's request to make Nodes the voters.
-type Wish struct {
-	ID        uint64 // random and non-zero; it becomes the epoch of a first or forced roster
-	Nodes     []cluster.NodeID
-	Casting   cluster.NodeID // the tie-breaker; zero selects a witness, or else the lowest ID
-	MastersAt cluster.SiteID
-	Force     bool // start a new history if the current roster has no majority; see forceRoster
+// ChangeRequest is an operator's request to make Nodes the voters.
+type ChangeRequest struct {
+	ID         uint64 // random and non-zero; it becomes the epoch of a first or forced roster
+	Nodes      []cluster.NodeID
+	TieBreaker cluster.NodeID // the tie-breaker; zero selects a witness, or else the lowest ID
+	MastersAt  cluster.SiteID
+	Force      bool // start a new history if the current roster has no majority; see forceRoster
 }
 
-// Ruling is the decision on whether a View may serve a strong-consistency namespace, and with which
-// roster. Every member computes the same Ruling from the same reports.
-type Ruling struct {
+// Decision states whether a View may serve a strong-consistency namespace, and with which
+// roster. Every member computes the same Decision from the same reports.
+type Decision struct {
 	Open   bool   // the View has a majority, and may serve once it is sealed
 	Why    string // the reason if Open is false
 	Roster Roster // the roster in force when the View begins
@@ -38,16 +38,16 @@ type Ruling struct {
 	// history. They have no vote, and must generate a new Standing.Life.
 	Old []cluster.NodeID
 	// Foreign lists the members of a history that cannot be merged with this one. They must leave
-	// the cluster. Rift describes that conflict.
-	Foreign []cluster.NodeID
-	Rift    string
+	// the cluster. Conflict describes the two histories.
+	Foreign  []cluster.NodeID
+	Conflict string
 
-	Decided uint64 // the ID of the Wish that this View has evaluated, or zero
-	Refused string // the reason if that Wish was rejected
+	Decided uint64 // the ID of the ChangeRequest that this View has evaluated, or zero
+	Refused string // the reason if that ChangeRequest was rejected
 }
 
 // InForce returns the roster that applies once the View is sealed.
-func (r *Ruling) InForce() *Roster {
+func (r *Decision) InForce() *Roster {
 	if r.Next.Exists() {
 		return &r.Next
 	}
@@ -55,10 +55,10 @@ func (r *Ruling) InForce() *Roster {
 }
 
 // IsOld reports whether n is listed in Old.
-func (r *Ruling) IsOld(n cluster.NodeID) bool { return slices.Contains(r.Old, n) }
+func (r *Decision) IsOld(n cluster.NodeID) bool { return slices.Contains(r.Old, n) }
 
 // Voters returns the members that have a vote once the View is sealed.
-func (r *Ruling) Voters(members []Member) (list []cluster.NodeID) {
+func (r *Decision) Voters(members []Member) (list []cluster.NodeID) {
 	for _, v := range r.InForce().Voters {
 		if r.canVote(members, v) {
 			list = append(list, v.Node)
@@ -67,15 +67,15 @@ func (r *Ruling) Voters(members []Member) (list []cluster.NodeID) {
 	return list
 }
 
-// Judge returns the Ruling for a View with the given members.
+// Decide returns the Decision for a View with the given members.
 //
 // Roster changes use a joint quorum. The View that agrees on the next roster has a majority of both
 // the old and the new roster, and all its members persist the new roster before any of them seals
 // the View. Every later majority of the old roster therefore learns of the new one. Views need both
 // majorities until the new roster is known to be in force.
-func Judge(members []Member) *Ruling {
-	r := &Ruling{}
-	w := firstWish(members)
+func Decide(members []Member) *Decision {
+	r := &Decision{}
+	w := firstRequest(members)
 	if i := slices.IndexFunc(members, func(m Member) bool { return m.Standing == nil }); i >= 0 {
 		r.Why = fmt.Sprintf("%v does not support strong consistency for this namespace", members[i].Node)
 		if w != nil {
@@ -91,7 +91,7 @@ func Judge(members []Member) *Ruling {
 	case w == nil:
 	case r.Next.By == w.ID:
 		r.Decided = w.ID
-	case !r.Open && w.Force && r.Rift == "":
+	case !r.Open && w.Force && r.Conflict == "":
 		r.forceRoster(members, w)
 	case !r.Open:
 		r.Decided, r.Refused = w.ID, r.Why
@@ -100,7 +100,7 @@ func Judge(members []Member) *Ruling {
 }
 
 // evaluateQuorum sets Open. If the View has a quorum and no roster change is pending, it may start one.
-func (r *Ruling) evaluateQuorum(members []Member) {
+func (r *Decision) evaluateQuorum(members []Member) {
 	r.findPendingRoster(members)
 	if !r.Roster.Exists() && !r.Next.Exists() {
 		r.createFirstRoster(members)
@@ -118,7 +118,7 @@ func (r *Ruling) evaluateQuorum(members []Member) {
 
 // findPendingRoster sets r.Next if an earlier View has agreed on a successor of the roster in force.
 // If several Views have, the newest View wins.
-func (r *Ruling) findPendingRoster(members []Member) {
+func (r *Decision) findPendingRoster(members []Member) {
 	var by cluster.ViewKey
 	for i := range members {
 		s := members[i].Standing
@@ -130,9 +130,9 @@ func (r *Ruling) findPendingRoster(members []Member) {
 
 // createFirstRoster creates the namespace's first roster, if an operator has requested it and all its
 // voters are present.
-func (r *Ruling) createFirstRoster(members []Member) {
+func (r *Decision) createFirstRoster(members []Member) {
 	r.Why = "no roster"
-	w := firstWish(members)
+	w := firstRequest(members)
 	if w == nil {
 		return
 	}
@@ -147,14 +147,14 @@ func (r *Ruling) createFirstRoster(members []Member) {
 
 // planRosterChange sets r.Next to the roster that an operator has requested. Without a request, it
 // readmits the voters that have returned with a new data directory.
-func (r *Ruling) planRosterChange(members []Member) {
-	if w := firstWish(members); w != nil {
+func (r *Decision) planRosterChange(members []Member) {
+	if w := firstRequest(members); w != nil {
 		r.Decided = w.ID
 		next, missing := r.buildRoster(members, w)
 		switch {
 		case missing != 0:
 			r.Refused = fmt.Sprintf("%v is absent", missing)
-		case slices.Equal(next.Voters, r.Roster.Voters) && next.Casting == r.Roster.Casting && next.MastersAt == r.Roster.MastersAt:
+		case slices.Equal(next.Voters, r.Roster.Voters) && next.TieBreaker == r.Roster.TieBreaker && next.MastersAt == r.Roster.MastersAt:
 			// The requested roster is already in force.
 		case !r.hasMajority(members, &next):
 			r.Refused = "a majority of the new roster is not present"
@@ -175,10 +175,10 @@ func (r *Ruling) planRosterChange(members []Member) {
 	}
 }
 
-// firstWish returns the first valid Wish among the members' reports. Any others wait for a later View.
-func firstWish(members []Member) *Wish {
+// firstRequest returns the first valid ChangeRequest among the members' reports. Any others wait for a later View.
+func firstRequest(members []Member) *ChangeRequest {
 	for i := range members {
-		if w := members[i].Wish; w != nil && len(w.Nodes) > 0 && len(w.Nodes) <= MaxVoters {
+		if w := members[i].Request; w != nil && len(w.Nodes) > 0 && len(w.Nodes) <= MaxVoters {
 			return w
 		}
 	}
@@ -187,15 +187,15 @@ func firstWish(members []Member) *Wish {
 
 // buildRoster returns the roster that w requests. An absent voter keeps its Life from the current
 // roster. If a node of w is absent and not in the current roster either, it is returned as missing.
-func (r *Ruling) buildRoster(members []Member, w *Wish) (next Roster, missing cluster.NodeID) {
+func (r *Decision) buildRoster(members []Member, w *ChangeRequest) (next Roster, missing cluster.NodeID) {
 	var voters []Voter
-	casting := w.Casting
+	tieBreaker := w.TieBreaker
 	for _, n := range w.Nodes {
 		v := Voter{Node: n}
 		if m := findMember(members, n); m != nil {
 			v.Life = m.Standing.Life
-			if casting == 0 && m.Witness {
-				casting = n
+			if tieBreaker == 0 && m.Witness {
+				tieBreaker = n
 			}
 		} else if i := slices.IndexFunc(r.Roster.Voters, func(v Voter) bool { return v.Node == n }); i >= 0 {
 			v = r.Roster.Voters[i]
@@ -205,7 +205,7 @@ func (r *Ruling) buildRoster(members []Member, w *Wish) (next Roster, missing cl
 		voters = append(voters, v)
 	}
 	from := r.Roster
-	from.Casting, from.MastersAt = casting, w.MastersAt
+	from.TieBreaker, from.MastersAt = tieBreaker, w.MastersAt
 	next = from.successor(voters)
 	next.By = w.ID
 	return next, missing
@@ -220,7 +220,7 @@ func findMember(members []Member, n cluster.NodeID) *Member {
 
 // findOutdated adds to r.Old the members that report an older sealed View than another member has
 // seen them seal. Their data directories are outdated copies.
-func (r *Ruling) findOutdated(members []Member) {
+func (r *Decision) findOutdated(members []Member) {
 	for _, m := range members {
 		voter := Voter{m.Node, m.Standing.Life}
 		isLater := func(x Seen) bool { return x.Voter == voter && m.Standing.Sealed.Less(x.Sealed) }
@@ -232,18 +232,18 @@ func (r *Ruling) findOutdated(members []Member) {
 }
 
 // hasMajority reports whether the members are a majority of x. It returns true if x does not exist.
-func (r *Ruling) hasMajority(members []Member, x *Roster) bool {
+func (r *Decision) hasMajority(members []Member, x *Roster) bool {
 	return !x.Exists() || x.Majority(func(v Voter) bool { return r.canVote(members, v) })
 }
 
 // canVote reports whether v is present with the data directory that was admitted, and is not in Old.
-func (r *Ruling) canVote(members []Member, v Voter) bool {
+func (r *Decision) canVote(members []Member, v Voter) bool {
 	m := findMember(members, v.Node)
 	return m != nil && (m.Standing.Life == v.Life || planted.Is(planted.VotesByID)) && !r.IsOld(v.Node)
 }
 
 // Votes returns the number of voters of x that are present and can vote.
-func (r *Ruling) Votes(members []Member, x *Roster) (have int) {
+func (r *Decision) Votes(members []Member, x *Roster) (have int) {
 	for _, v := range x.Voters {
 		if r.canVote(members, v) {
 			have++
@@ -253,7 +253,7 @@ func (r *Ruling) Votes(members []Member, x *Roster) (have int) {
 }
 
 // After returns a copy of members, with the Standings that they will have once View k is sealed.
-func (r *Ruling) After(k cluster.ViewKey, members []Member) []Member {
+func (r *Decision) After(k cluster.ViewKey, members []Member) []Member {
 	out := slices.Clone(members)
 	for i := range out {
 		s := *out[i].Standing
@@ -269,29 +269,29 @@ func (r *Ruling) After(k cluster.ViewKey, members []Member) []Member {
 	return out
 }
 
-// Stranger is a member that is in the roster, but whose vote does not count.
-type Stranger struct {
+// InvalidVoter is a member that is in the roster, but whose vote does not count.
+type InvalidVoter struct {
 	Node cluster.NodeID
 	Why  string
 }
 
-// Strangers lists the members of the roster in force that are present but cannot vote.
-func (r *Ruling) Strangers(members []Member) (list []Stranger) {
+// InvalidVoters lists the members of the roster in force that are present but cannot vote.
+func (r *Decision) InvalidVoters(members []Member) (list []InvalidVoter) {
 	for _, v := range r.InForce().Voters {
 		m := findMember(members, v.Node)
 		switch {
 		case m == nil || r.canVote(members, v):
 		case r.IsOld(v.Node):
-			list = append(list, Stranger{v.Node, "its data directory is an outdated copy, or predates a forced roster"})
+			list = append(list, InvalidVoter{v.Node, "its data directory is an outdated copy, or predates a forced roster"})
 		default:
-			list = append(list, Stranger{v.Node, "its data directory is not the one that was admitted to the roster"})
+			list = append(list, InvalidVoter{v.Node, "its data directory is not the one that was admitted to the roster"})
 		}
 	}
 	return list
 }
 
 // describeMissingVotes gives the vote count of each roster that lacks a majority.
-func (r *Ruling) describeMissingVotes(members []Member) string {
+func (r *Decision) describeMissingVotes(members []Member) string {
 	var list []string
 	for _, x := range []*Roster{&r.Roster, &r.Next} {
 		if !r.hasMajority(members, x) {

@@ -5,7 +5,7 @@
 // A vote belongs to a data directory, not to a node ID. A node that has lost its directory has
 // forgotten its earlier votes, so it cannot vote until a majority of the others readmits it.
 //
-// The package has no I/O and no clock. It evaluates a View from its members' reports (Judge),
+// The package has no I/O and no clock. It evaluates a View from its members' reports (Decide),
 // and updates and encodes each voter's state (Standing).
 //
 // A View with a majority goes through three stages. Each member persists that it has committed
@@ -15,7 +15,7 @@
 // Invariant: if two Views were opened in sequence, the later one has a member that has persisted
 // the earlier one.
 //
-// Start reading at Roster, then Standing, then Judge, then history.go.
+// Start reading at Roster, then Standing, then Decide, then history.go.
 package roster
 
 import (
@@ -35,13 +35,13 @@ const maxFormer = 8
 
 // Roster is a list of voters. The zero value means that there is no roster.
 type Roster struct {
-	Epoch     uint64         // the random ID of the history; set by the first roster and by each forced one
-	Former    []Past         // the epochs that forced rosters have abandoned, newest first, at most maxFormer
-	Number    uint64         // incremented with each change; zero if there is no roster
-	By        uint64         // the ID of the Wish that created this roster; zero for an automatic change
-	Voters    []Voter        // ascending by Node, at most MaxVoters
-	Casting   cluster.NodeID // the tie-breaker, which decides if exactly half of the voters are present
-	MastersAt cluster.SiteID // the preferred site for masters; zero for no preference
+	Epoch      uint64         // the random ID of the history; set by the first roster and by each forced one
+	Former     []Past         // the epochs that forced rosters have abandoned, newest first, at most maxFormer
+	Number     uint64         // incremented with each change; zero if there is no roster
+	By         uint64         // the ID of the ChangeRequest that created this roster; zero for an automatic change
+	Voters     []Voter        // ascending by Node, at most MaxVoters
+	TieBreaker cluster.NodeID // the tie-breaker, which decides if exactly half of the voters are present
+	MastersAt  cluster.SiteID // the preferred site for masters; zero for no preference
 }
 
 // Past is an epoch that a forced roster has abandoned. Sealed is the newest sealed View known to the
@@ -66,8 +66,8 @@ func (r *Roster) successor(voters []Voter) Roster {
 	n.Voters = slices.Clone(voters)
 	slices.SortFunc(n.Voters, func(a, b Voter) int { return cmp.Compare(a.Node, b.Node) })
 	n.Voters = slices.CompactFunc(n.Voters, func(a, b Voter) bool { return a.Node == b.Node })
-	if !n.hasVoter(n.Casting) && len(n.Voters) > 0 {
-		n.Casting = n.Voters[0].Node
+	if !n.hasVoter(n.TieBreaker) && len(n.Voters) > 0 {
+		n.TieBreaker = n.Voters[0].Node
 	}
 	return n
 }
@@ -82,14 +82,14 @@ func (r *Roster) hasVoter(n cluster.NodeID) bool {
 // Majority reports whether the voters for which present returns true are a majority: more than
 // half, or exactly half including the tie-breaker.
 func (r *Roster) Majority(present func(v Voter) bool) bool {
-	votes, casting := 0, false
+	votes, tieBreaker := 0, false
 	for _, v := range r.Voters {
 		if present(v) {
 			votes++
-			casting = casting || v.Node == r.Casting
+			tieBreaker = tieBreaker || v.Node == r.TieBreaker
 		}
 	}
-	return 2*votes > len(r.Voters) || 2*votes == len(r.Voters) && (casting || planted.Is(planted.HalfIsMajority))
+	return 2*votes > len(r.Voters) || 2*votes == len(r.Voters) && (tieBreaker || planted.Is(planted.HalfIsMajority))
 }
 
 // Needed returns the number of votes that is a majority even without the tie-breaker.

@@ -19,8 +19,8 @@ func voters(n int) (list []Voter) {
 }
 
 // firstRoster returns the first roster of an epoch.
-func firstRoster(epoch uint64, voters []Voter, casting cluster.NodeID) Roster {
-	r := (&Roster{Casting: casting}).successor(voters)
+func firstRoster(epoch uint64, voters []Voter, tieBreaker cluster.NodeID) Roster {
+	r := (&Roster{TieBreaker: tieBreaker}).successor(voters)
 	r.Epoch = epoch
 	return r
 }
@@ -74,9 +74,9 @@ func (w *world) tryView() {
 		return
 	}
 	if w.rand.IntN(3) == 0 {
-		members[w.rand.IntN(len(members))].Wish = w.randomWish()
+		members[w.rand.IntN(len(members))].Request = w.randomRequest()
 	}
-	r := Judge(members)
+	r := Decide(members)
 	if !r.Open || w.opened.Counter > 0 && !r.Roster.Exists() {
 		return // a second first roster would start a second history
 	}
@@ -98,7 +98,7 @@ func (w *world) newestKnown(members []Member) (k cluster.ViewKey) {
 }
 
 // install makes the members commit, seal and open the View, and may stop at a random step.
-func (w *world) install(k cluster.ViewKey, members []Member, r *Ruling) {
+func (w *world) install(k cluster.ViewKey, members []Member, r *Decision) {
 	stop := w.rand.IntN(6 * len(members)) // about two thirds of the Views complete
 	known := w.newestKnown(members)
 	for _, m := range members {
@@ -131,8 +131,8 @@ func (w *world) install(k cluster.ViewKey, members []Member, r *Ruling) {
 	}
 }
 
-func (w *world) randomWish() *Wish {
-	x := &Wish{ID: w.rand.Uint64()}
+func (w *world) randomRequest() *ChangeRequest {
+	x := &ChangeRequest{ID: w.rand.Uint64()}
 	for i := range w.nodes {
 		if w.rand.IntN(2) == 0 {
 			x.Nodes = append(x.Nodes, cluster.NodeID(i+1))
@@ -190,7 +190,7 @@ func TestAnOldDirectoryHasNoVote(t *testing.T) {
 	counter := uint64(0)
 	open := func(ms []Member) {
 		counter++
-		k, r := cluster.ViewKey{Counter: counter, Proposer: 1, Inc: 1}, Judge(ms)
+		k, r := cluster.ViewKey{Counter: counter, Proposer: 1, Inc: 1}, Decide(ms)
 		if !r.Open {
 			t.Fatalf("View %d does not open: %s", counter, r.Why)
 		}
@@ -210,38 +210,38 @@ func TestAnOldDirectoryHasNoVote(t *testing.T) {
 		nodes[i].Life = uint64(i + 1)
 	}
 	ms := members(0, 1, 2)
-	ms[0].Wish = &Wish{ID: 7, Nodes: []cluster.NodeID{1, 2, 3}}
+	ms[0].Request = &ChangeRequest{ID: 7, Nodes: []cluster.NodeID{1, 2, 3}}
 	open(ms)
 	old := nodes[2]
 	open(members(0, 1, 2))
 	nodes[2] = old
-	if r := Judge(members(0, 2)); r.Open || len(r.Old) != 1 || r.Old[0] != 3 {
+	if r := Decide(members(0, 2)); r.Open || len(r.Old) != 1 || r.Old[0] != 3 {
 		t.Errorf("a View with one vote and one old directory: %+v", r)
 	}
-	if r := Judge(members(0, 1, 2)); !r.Open || len(r.Old) != 1 {
+	if r := Decide(members(0, 1, 2)); !r.Open || len(r.Old) != 1 {
 		t.Errorf("a View with two votes and one old directory: %+v", r)
 	}
 	nodes[2] = Standing{Life: 9}
-	if r := Judge(members(1, 2)); r.Open {
+	if r := Decide(members(1, 2)); r.Open {
 		t.Errorf("a View with one vote and one lost directory opens: %+v", r)
 	}
 	open(members(0, 1, 2))
-	if r := Judge(members(1, 2)); !r.Open {
+	if r := Decide(members(1, 2)); !r.Open {
 		t.Errorf("the new directory was not taken in: %+v", r)
 	}
 }
 
 func TestTheFirstRosterNeedsAnOperatorAndAllVoters(t *testing.T) {
 	ms := []Member{{Node: 1, Standing: &Standing{Life: 1}}, {Node: 2, Standing: &Standing{Life: 2}}}
-	if r := Judge(ms); r.Open || r.Why != "no roster" {
+	if r := Decide(ms); r.Open || r.Why != "no roster" {
 		t.Errorf("without a wish: %+v", r)
 	}
-	ms[0].Wish = &Wish{ID: 3, Nodes: []cluster.NodeID{1, 2, 3}}
-	if r := Judge(ms); r.Open || r.Why != "no roster: node3 is absent" {
+	ms[0].Request = &ChangeRequest{ID: 3, Nodes: []cluster.NodeID{1, 2, 3}}
+	if r := Decide(ms); r.Open || r.Why != "no roster: node3 is absent" {
 		t.Errorf("with a voter missing: %+v", r)
 	}
 	ms[1].Standing = nil
-	if r := Judge(ms); r.Open || r.Why != "node2 does not support strong consistency for this namespace" {
+	if r := Decide(ms); r.Open || r.Why != "node2 does not support strong consistency for this namespace" {
 		t.Errorf("with a member of an older release: %+v", r)
 	}
 }
@@ -274,8 +274,8 @@ func TestARosterOfAnyNodesCanBeRead(t *testing.T) {
 	for i, id := range ids {
 		ms[i] = Member{Node: id, Standing: &Standing{Life: uint64(id)}}
 	}
-	ms[0].Wish = &Wish{ID: 1, Nodes: ids}
-	r := Judge(ms)
+	ms[0].Request = &ChangeRequest{ID: 1, Nodes: ids}
+	r := Decide(ms)
 	s := ms[0].Standing
 	s.Commit(cluster.ViewKey{Counter: 1, Proposer: 3, Inc: 1}, ms, r)
 	got, _, err := Decode(Encode(s, nil))
@@ -306,8 +306,8 @@ func TestAHistoryThatServedAfterAForcedRosterIsNotDiscarded(t *testing.T) {
 		list[i] = Member{Node: cluster.NodeID(i + 1), Standing: s}
 	}
 	side := slices.Clone(list[:2])
-	side[0].Wish = &Wish{ID: 9, Nodes: []cluster.NodeID{1, 2}, Force: true}
-	r := Judge(side)
+	side[0].Request = &ChangeRequest{ID: 9, Nodes: []cluster.NodeID{1, 2}, Force: true}
+	r := Decide(side)
 	if !r.Open || r.Next.Epoch != 9 {
 		t.Fatalf("two of five, by force: %+v", r)
 	}
@@ -316,13 +316,13 @@ func TestAHistoryThatServedAfterAForcedRosterIsNotDiscarded(t *testing.T) {
 		side[i].Standing.Seal(key(6))
 		side[i].Standing.Served = key(6)
 	}
-	if r := Judge(list); !r.Open || len(r.Old) != 3 || r.Roster.Epoch != 9 {
+	if r := Decide(list); !r.Open || len(r.Old) != 3 || r.Roster.Epoch != 9 {
 		t.Errorf("the others were cut off and have not served: %+v", r)
 	}
 	for _, m := range list[2:] {
 		m.Standing.Sealed, m.Standing.Served = key(7), key(7)
 	}
-	if r := Judge(list); r.Open || r.Rift == "" || !slices.Equal(r.Foreign, []cluster.NodeID{1, 2}) {
+	if r := Decide(list); r.Open || r.Conflict == "" || !slices.Equal(r.Foreign, []cluster.NodeID{1, 2}) {
 		t.Errorf("the others have served: %+v", r)
 	}
 }
@@ -335,7 +335,7 @@ func TestTheRosterThatWasSealedLastIsInForce(t *testing.T) {
 		list := make([]Member, 2)
 		list[order[0]] = Member{Node: 2, Standing: &Standing{Life: 102, Roster: lost, Sealed: cluster.ViewKey{Counter: 9}}}
 		list[order[1]] = Member{Node: 3, Standing: &Standing{Life: 103, Roster: good, Sealed: cluster.ViewKey{Counter: 11}}}
-		if r := Judge(list); !slices.Equal(r.Roster.Voters, good.Voters) {
+		if r := Decide(list); !slices.Equal(r.Roster.Voters, good.Voters) {
 			t.Errorf("in force is %+v, want that of View 11", r.Roster)
 		}
 	}

@@ -33,9 +33,9 @@ type Seen struct {
 	Sealed cluster.ViewKey
 }
 
-// Commit records that View k was committed with the ruling r. The caller must persist the Standing
+// Commit records that View k was committed with the decision r. The caller must persist the Standing
 // before it notifies other nodes.
-func (s *Standing) Commit(k cluster.ViewKey, members []Member, r *Ruling) {
+func (s *Standing) Commit(k cluster.ViewKey, members []Member, r *Decision) {
 	if !r.Open {
 		return
 	}

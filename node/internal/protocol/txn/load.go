@@ -57,10 +57,10 @@ func (c *Core) requestLoad(o *op) {
 	c.out.Loads = append(c.out.Loads, Load{ID: o.id, Digest: o.req.Digest})
 }
 
-// loadForPeer requests a Load for another node's query. It ignores the query if MaxAsked is reached, or
+// loadForPeer requests a Load for another node's query. It ignores the query if MaxPeerQueries is reached, or
 // if the same query already has a Load. The sender repeats a query until it gets a response.
 func (c *Core) loadForPeer(from Origin, m *wire.Resolve) {
-	if c.peerQueryOrigins[from] || len(c.peerQueries) >= MaxAsked {
+	if c.peerQueryOrigins[from] || len(c.peerQueries) >= MaxPeerQueries {
 		return
 	}
 	c.nextID++

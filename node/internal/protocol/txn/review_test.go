@@ -205,8 +205,8 @@ func TestAnAbandonedWriteReportsTheReplicaThatLacksIt(t *testing.T) {
 	if w.status(id) != wire.StatusInDoubt || !slices.Equal(named, []cluster.NodeID{1}) || took < retryInDoubtFor {
 		t.Errorf("after %v status %v, lacking %v; want in doubt, and node 1 after %v", took, w.status(id), named, retryInDoubtFor)
 	}
-	if again := refuses(); len(again) > 0 || w.nodes[3].core.Stats().GivenUp != 1 {
-		t.Errorf("given up %d times, then %v", w.nodes[3].core.Stats().GivenUp, again)
+	if again := refuses(); len(again) > 0 || w.nodes[3].core.Stats().Abandoned != 1 {
+		t.Errorf("given up %d times, then %v", w.nodes[3].core.Stats().Abandoned, again)
 	}
 }
 

@@ -35,9 +35,9 @@ const (
 	MaxHeld = 8192
 	// MaxReaders limits the reads that wait for writes in flight.
 	MaxReaders = 8192
-	// MaxAsked limits the queries from other nodes that wait for a device. Further queries are
+	// MaxPeerQueries limits the queries from other nodes that wait for a device. Further queries are
 	// dropped, and their senders repeat them.
-	MaxAsked = 1024
+	MaxPeerQueries = 1024
 	// maxOps is the number of ops above which overdue writes are abandoned without waiting for
 	// retryInDoubtFor, and no further record is reconciled.
 	maxOps = 8192
@@ -206,7 +206,7 @@ type Stats struct {
 	Parked, Forwarded       uint64
 	InDoubt                 uint64
 	Stopped                 uint64 // writes rejected because a replica has stopped writes
-	GivenUp                 uint64 // in-doubt writes abandoned before all replicas had them; see Lacking
+	Abandoned               uint64 // in-doubt writes abandoned before all replicas had them; see Lacking
 }
 
 // Duplicate is an unmerged replica: it may hold records that the acting master lacks.

@@ -349,7 +349,7 @@ func (c *Core) reportLacking(o *op) {
 	if len(o.pending) == 0 {
 		o.pending = append(o.pending, c.cfg.Self)
 	}
-	c.stats.GivenUp++
+	c.stats.Abandoned++
 	for _, n := range o.pending {
 		c.out.Lacking = append(c.out.Lacking, Lacking{o.req.Digest.Partition(), n})
 	}

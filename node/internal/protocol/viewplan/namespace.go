@@ -24,10 +24,10 @@ type Namespace struct {
 	// namespace was removed from the configuration of one of them.
 	Lacking  []cluster.NodeID
 	Removing bool
-	// Ruling and Voting are set for a strong namespace. Voting holds the members' reports, and
-	// Ruling what the View may do given those reports.
-	Ruling *roster.Ruling
-	Voting []roster.Member
+	// Decision and Voting are set for a strong namespace. Voting holds the members' reports, and
+	// Decision what the View may do given those reports.
+	Decision *roster.Decision
+	Voting   []roster.Member
 
 	Truncation truncate.Outcome
 	Eviction   evict.Reported
@@ -71,7 +71,7 @@ func (m *Cluster) planNamespace(cfg Config, all []*partition.MemberReport, name 
 	} else {
 		c.planAP(cfg, members, reports, name)
 	}
-	c.Truncation = truncate.Decide(c.View, members, name, c.Ruling != nil && !c.Ruling.Open)
+	c.Truncation = truncate.Decide(c.View, members, name, c.Decision != nil && !c.Decision.Open)
 	c.Eviction = evict.MergeReports(members, name)
 	return c
 }
@@ -129,7 +129,7 @@ func (c *Namespace) planAP(cfg Config, members []*partition.MemberReport, report
 	slices.Sort(c.blockedBy)
 }
 
-// planStrong computes the ruling and the plan of a strong namespace.
+// planStrong computes the decision and the plan of a strong namespace.
 func (c *Namespace) planStrong(members []*partition.MemberReport, reports []*partition.Report, name string) {
 	v := c.View
 	list := make([]roster.Member, len(members))
@@ -138,20 +138,20 @@ func (c *Namespace) planStrong(members []*partition.MemberReport, reports []*par
 		list[i].Node = v.Members[i].Node
 		list[i].Witness = v.Members[i].Rack.Witness()
 		if r := m.Namespace(name); r != nil {
-			list[i].Standing, list[i].Wish = r.Standing, r.Wish
+			list[i].Standing, list[i].Request = r.Standing, r.Request
 			if r.Standing != nil {
 				served[i] = r.Standing.ServedMS
 			}
 		}
 	}
-	ruling := roster.Judge(list)
+	decision := roster.Decide(list)
 	for i := range reports {
-		if ruling.IsOld(v.Members[i].Node) && reports[i] != nil {
+		if decision.IsOld(v.Members[i].Node) && reports[i] != nil {
 			reports[i].Distrust()
 		}
 	}
-	c.Table = c.Table.MastersAt(ruling.InForce().MastersAt)
-	c.Ruling = ruling
+	c.Table = c.Table.MastersAt(decision.InForce().MastersAt)
+	c.Decision = decision
 	c.Voting = list
-	c.Plan = partition.NewStrongPlan(v, c.Table, reports, partition.Strong{Open: ruling.Open, Revive: c.Policy.Revive, ServedMS: served})
+	c.Plan = partition.NewStrongPlan(v, c.Table, reports, partition.Strong{Open: decision.Open, Revive: c.Policy.Revive, ServedMS: served})
 }

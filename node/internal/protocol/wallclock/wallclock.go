@@ -180,14 +180,14 @@ func (t *Times) FloorMS(now cluster.Instant) int64 { return t.floorMS + millis(n
 func (t *Times) IsProven() bool { return t.floorMS == t.originMS }
 
 // Agrees reports whether the stamp of a record that another node has just written agrees with the
-// node time. If so, the caller passes t to Core.Vouch before the next Check.
+// node time. If so, the caller passes t to Core.NoteAgreement before the next Check.
 func (t *Times) Agrees(now cluster.Instant, stampMS int64) bool {
 	return duration(stampMS-t.NowMS(now)).Abs() <= t.tolerance
 }
 
-// Vouch records that a stamp has agreed with t. That proves the node time, unless it has stepped
+// NoteAgreement records that a stamp has agreed with t. That proves the node time, unless it has stepped
 // since. Nodes of older releases give no other evidence of their clocks.
-func (c *Core) Vouch(t *Times) { c.vouched = c.vouched || t.steps == c.steps }
+func (c *Core) NoteAgreement(t *Times) { c.vouched = c.vouched || t.steps == c.steps }
 
 // Check follows the machine clock and compares the node time with the peers' clocks. Call it every
 // CheckEvery, and whenever a peer's clock or the set of peers changes.

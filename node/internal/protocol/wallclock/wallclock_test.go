@@ -162,7 +162,7 @@ func TestAmongOlderReleasesOnlyAStampMakesTheTimeTrusted(t *testing.T) {
 			t.Errorf("off by %v: %+v, want a node that serves and removes nothing", off, m.State())
 		}
 		if !m.IsProven() && m.Agrees(now, trueMS(now)) {
-			m.Vouch(&m.Times)
+			m.NoteAgreement(&m.Times)
 		}
 		if m.check(now, older, older); (m.SafeMS(now) >= epochMS) != (off == 0) {
 			t.Errorf("off by %v: after a peer's stamp %+v", off, m.State())
@@ -224,7 +224,7 @@ func TestAStampFromBeforeAStepProvesNothing(t *testing.T) {
 	if c.NowMS(0) == startMS {
 		t.Fatal("the step was not accepted")
 	}
-	c.Vouch(&before)
+	c.NoteAgreement(&before)
 	if c.vouched {
 		t.Error("a stamp that agreed with the time before the step vouches for the time after it")
 	}

@@ -78,9 +78,9 @@ func (c *Core) NextComparison(now cluster.Instant) *Comparison {
 	return x
 }
 
-// Asked records that the next request of a comparison is being sent: the bucket hashes, or the versions
+// BeginRequest records that the next request of a comparison is being sent: the bucket hashes, or the versions
 // of the offered records. It returns the request ID that the response must carry.
-func (c *Core) Asked(now cluster.Instant, x *Comparison, offered []record.Digest) (id uint64) {
+func (c *Core) BeginRequest(now cluster.Instant, x *Comparison, offered []record.Digest) (id uint64) {
 	return c.addRequest(&request{to: x.To, sentAt: now, offered: offered, comparison: x})
 }
 
@@ -99,8 +99,8 @@ func (c *Core) Differ(id uint64, buckets uint64) {
 	c.offers = append(c.offers, x)
 }
 
-// Later handles the response of a node that cannot compare the partition at the moment.
-func (c *Core) Later(now cluster.Instant, id uint64) {
+// Postpone handles the response of a node that cannot compare the partition at the moment.
+func (c *Core) Postpone(now cluster.Instant, id uint64) {
 	if r := c.matchResponse(id, true); r != nil {
 		c.backOff(now, &c.parts[r.comparison.Partition])
 		c.restartComparison(r.comparison)
@@ -110,7 +110,7 @@ func (c *Core) Later(now cluster.Instant, id uint64) {
 // Wanted handles the response to an offer. StatusOK means that the remote node needs that record.
 func (c *Core) Wanted(now cluster.Instant, id uint64, statuses []wire.Status) {
 	if r := c.requests[id]; r != nil && len(statuses) != len(r.offered) {
-		c.Later(now, id)
+		c.Postpone(now, id)
 		return
 	}
 	r := c.matchResponse(id, true)

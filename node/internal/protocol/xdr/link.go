@@ -40,9 +40,9 @@ const (
 	// responseTimeout is how long a request may go without a response before it counts as lost. The
 	// remote node responds to a write within 2 s.
 	responseTimeout = 15 * time.Second
-	// Lap is the period in which the routine background comparison covers all partitions.
-	Lap     = time.Hour
-	lapStep = Lap / cluster.Partitions
+	// ComparisonPeriod is the period in which the routine background comparison covers all partitions.
+	ComparisonPeriod = time.Hour
+	comparisonStep   = ComparisonPeriod / cluster.Partitions
 )
 
 // partitionState is the replication state of one partition.
@@ -66,11 +66,11 @@ type change struct {
 	digest         record.Digest
 	inFlight       bool            // Next has returned the change; otherwise it is in its partition's queue
 	requested      bool            // a comparison found the record missing, so it is shipped whatever its origin
-	hot            bool            // a write was in flight when the record was read; see Noted
+	hot            bool            // a write was in flight when the record was read; see NoteWrite
 	since          cluster.Instant // the time of the oldest unacknowledged write
 	changedAgainAt cluster.Instant // the time of the first write while inFlight; zero if there was none
 	next           *change         // the next change in the queue
-	snapshot       *snapshot       // the copy that Take has stored, or nil
+	snapshot       *snapshot       // the copy that StoreSnapshot has stored, or nil
 }
 
 // request is a message to the remote cluster that awaits its response. It is either a shipment of
@@ -147,7 +147,7 @@ func New(capacity int, m Marks) *Core {
 	}
 }
 
-// Marks is a set of records for which the caller may skip Noted. A record is marked while its change
+// Marks is a set of records for which the caller may skip NoteWrite. A record is marked while its change
 // is queued and has not been read for shipping, so the shipment will include any further write. An
 // implementation may forget marks.
 type Marks interface {
@@ -155,12 +155,12 @@ type Marks interface {
 	Clear(d *record.Digest)
 }
 
-// Noted records that a write of the record has just completed on all replicas. fromRemote means that
+// NoteWrite records that a write of the record has just completed on all replicas. fromRemote means that
 // the version came from the remote cluster, which therefore has it.
 //
-// If take is true, the caller must pass the record to Take before its next write begins. The record
+// If take is true, the caller must pass the record to StoreSnapshot before its next write begins. The record
 // is hot: a write was in flight when it was read for shipping. wake is true if the queues were empty.
-func (c *Core) Noted(now cluster.Instant, d *record.Digest, fromRemote bool) (take, wake bool) {
+func (c *Core) NoteWrite(now cluster.Instant, d *record.Digest, fromRemote bool) (take, wake bool) {
 	k := c.changes[*d]
 	switch {
 	case c.declined || k == nil && fromRemote:
@@ -177,7 +177,7 @@ func (c *Core) Noted(now cluster.Instant, d *record.Digest, fromRemote bool) (ta
 	return k.hot || hadSnapshot, false
 }
 
-// maxSnapshots limits the records that Take keeps in memory, to at most 64 MiB.
+// maxSnapshots limits the records that StoreSnapshot keeps in memory, to at most 64 MiB.
 const maxSnapshots = 64
 
 // snapshot is a copy of a hot record, read between two of its writes.
@@ -186,20 +186,20 @@ type snapshot struct {
 	route uint64 // the route of the record's partition at that time
 }
 
-// Take keeps a snapshot of a hot record until it is sent. route is the current route of its partition.
-func (c *Core) Take(s wire.Shipment, route uint64) {
+// StoreSnapshot keeps a snapshot of a hot record until it is sent. route is the current route of its partition.
+func (c *Core) StoreSnapshot(s wire.Shipment, route uint64) {
 	if k := c.changes[s.Digest]; k != nil && c.snapshots < maxSnapshots {
 		c.dropSnapshot(k)
 		k.hot = false
 		k.snapshot = &snapshot{s, route}
 		c.snapshots++
-		c.marks.Clear(&k.digest) // the next write must reach Noted, to invalidate the snapshot
+		c.marks.Clear(&k.digest) // the next write must reach NoteWrite, to invalidate the snapshot
 	}
 }
 
-// Taken returns the snapshot of a record, if there is one and its partition's route is unchanged. The
+// Snapshot returns the snapshot of a record, if there is one and its partition's route is unchanged. The
 // snapshot is kept until Sent, because it may not fit into the current frame.
-func (c *Core) Taken(d *record.Digest, route uint64) (s wire.Shipment, ok bool) {
+func (c *Core) Snapshot(d *record.Digest, route uint64) (s wire.Shipment, ok bool) {
 	k := c.changes[*d]
 	if k == nil || k.snapshot == nil || k.snapshot.route != route {
 		return s, false
@@ -342,11 +342,11 @@ func (c *Core) Routes(now cluster.Instant, route func(pid int) uint64) {
 	}
 }
 
-// Look does the periodic work: it schedules the routine comparisons, one partition at a time, and
-// expires the requests that have no response. Call it at least every lapStep.
-func (c *Core) Look(now cluster.Instant) {
+// Tick does the periodic work: it schedules the routine comparisons, one partition at a time, and
+// expires the requests that have no response. Call it at least every comparisonStep.
+func (c *Core) Tick(now cluster.Instant) {
 	if !c.remoteView.IsZero() && now >= c.lapAt {
-		c.lapAt = max(c.lapAt.Add(lapStep), now)
+		c.lapAt = max(c.lapAt.Add(comparisonStep), now)
 		c.scheduleComparison(c.lap, 0)
 		c.lap = (c.lap + 1) % cluster.Partitions
 	}
@@ -390,7 +390,7 @@ func (c *Core) Decline(now cluster.Instant, declined bool) {
 func (c *Core) Masters(now cluster.Instant, view cluster.ViewKey, master func(pid int) cluster.NodeID) {
 	viewChanged := view != c.remoteView && (c.remoteView.IsZero() || !planted.Is(planted.LinkFarViewIgnored))
 	if c.remoteView.IsZero() {
-		c.lapAt = now.Add(lapStep)
+		c.lapAt = now.Add(comparisonStep)
 	}
 	c.remoteView = view
 	for pid := range c.parts {
@@ -429,14 +429,14 @@ func (c *Core) Busy() bool {
 // State describes the progress of a Core.
 type State struct {
 	Counts
-	Waiting, UnderWay int           // records that are queued, and records in flight
+	Waiting, InFlight int           // records that are queued, and records in flight
 	Behind            int           // partitions that need a comparison because changes may be missing
 	Lag               time.Duration // the age of the oldest change that the remote cluster may lack, or zero
 }
 
 // State returns the Core's current progress.
 func (c *Core) State(now cluster.Instant) State {
-	s := State{Counts: c.counts, Waiting: c.waiting, UnderWay: len(c.changes) - c.waiting}
+	s := State{Counts: c.counts, Waiting: c.waiting, InFlight: len(c.changes) - c.waiting}
 	oldest := now
 	for pid := range c.parts {
 		p := &c.parts[pid]

@@ -45,7 +45,7 @@ func newSyncedCore(t *testing.T, room int) *Core {
 // compareAll runs all scheduled comparisons, finds no differences, and returns how many there were.
 func (c *Core) compareAll(now cluster.Instant) (n int) {
 	for x := c.NextComparison(now); x != nil; x = c.NextComparison(now) {
-		c.Differ(c.Asked(now, x, nil), 0)
+		c.Differ(c.BeginRequest(now, x, nil), 0)
 		n++
 	}
 	return n
@@ -65,7 +65,7 @@ func (c *Core) ship(now cluster.Instant) (id uint64, sent []record.Digest) {
 
 func TestAChangeIsShippedUntilItIsConfirmed(t *testing.T) {
 	c, d := newSyncedCore(t, 0), digest(5)
-	if _, wake := c.Noted(10*ms, &d, false); !wake {
+	if _, wake := c.NoteWrite(10*ms, &d, false); !wake {
 		t.Error("the first change wakes nobody")
 	}
 	id, sent := c.ship(11 * ms)
@@ -88,13 +88,13 @@ func TestAChangeIsShippedUntilItIsConfirmed(t *testing.T) {
 	if id, sent = c.ship(300 * ms); len(sent) != 1 {
 		t.Fatal("not sent again after its connection was lost")
 	}
-	c.Noted(301*ms, &d, false)
+	c.NoteWrite(301*ms, &d, false)
 	c.Shipped(302*ms, id, []wire.Status{wire.StatusOK})
 	if id, sent = c.ship(303 * ms); len(sent) != 1 {
 		t.Fatal("a change while it was under way is not sent")
 	}
 	c.Shipped(304*ms, id, []wire.Status{wire.StatusExists})
-	if s := c.State(400 * ms); s.Lag != 0 || s.Waiting+s.UnderWay != 0 || s.Confirmed != 2 || s.Older != 1 || s.Full != 1 {
+	if s := c.State(400 * ms); s.Lag != 0 || s.Waiting+s.InFlight != 0 || s.Confirmed != 2 || s.Older != 1 || s.Full != 1 {
 		t.Errorf("in the end %+v", s)
 	}
 }
@@ -103,7 +103,7 @@ func TestTheLagIsThatOfTheOldestChange(t *testing.T) {
 	c := newSyncedCore(t, 0)
 	for i, n := range []int{6, 5, 5 + cluster.Partitions, 5 + 2*cluster.Partitions} { // the last three share a partition
 		d := digest(n)
-		c.Noted(cluster.Instant(10+i)*ms, &d, false)
+		c.NoteWrite(cluster.Instant(10+i)*ms, &d, false)
 	}
 	lag := func(when string, since cluster.Instant) {
 		t.Helper()
@@ -125,7 +125,7 @@ func TestTheLagIsThatOfTheOldestChange(t *testing.T) {
 
 func TestUnsentRequestsAreRetriedAfterADelay(t *testing.T) {
 	c, d := newSyncedCore(t, 0), digest(5)
-	c.Noted(ms, &d, false)
+	c.NoteWrite(ms, &d, false)
 	b, _ := c.Next(ms)
 	c.Unsent(ms, c.Sent(ms, b.To, b.Items, 100))
 	if _, ok := c.Next(ms); ok {
@@ -135,7 +135,7 @@ func TestUnsentRequestsAreRetriedAfterADelay(t *testing.T) {
 		t.Error("they are not sent later")
 	}
 	c.Masters(20*ms, cluster.ViewKey{Counter: 2}, func(int) cluster.NodeID { return remoteID })
-	c.Unsent(20*ms, c.Asked(20*ms, c.NextComparison(20*ms), nil))
+	c.Unsent(20*ms, c.BeginRequest(20*ms, c.NextComparison(20*ms), nil))
 	if x := c.NextComparison(20 * ms); x != nil {
 		t.Error("the next comparison is to be sent at once")
 	}
@@ -147,13 +147,13 @@ func TestUnsentRequestsAreRetriedAfterADelay(t *testing.T) {
 // A faulty remote node may send a response of the wrong kind.
 func TestResponsesOfTheWrongKindAreIgnored(t *testing.T) {
 	c, d := newSyncedCore(t, 0), digest(5)
-	c.Noted(ms, &d, false)
+	c.NoteWrite(ms, &d, false)
 	id, _ := c.ship(ms)
 	c.Wanted(2*ms, id, nil)
 	c.Differ(id, 1)
-	c.Later(2*ms, id)
+	c.Postpone(2*ms, id)
 	c.Masters(3*ms, cluster.ViewKey{Counter: 2}, func(int) cluster.NodeID { return remoteID })
-	c.Shipped(4*ms, c.Asked(3*ms, c.NextComparison(3*ms), nil), []wire.Status{wire.StatusOK})
+	c.Shipped(4*ms, c.BeginRequest(3*ms, c.NextComparison(3*ms), nil), []wire.Status{wire.StatusOK})
 	c.expireRequests(cluster.Instant(time.Minute))
 	if _, sent := c.ship(cluster.Instant(time.Minute)); len(sent) != 1 {
 		t.Error("a change is forgotten that nobody has confirmed")
@@ -167,7 +167,7 @@ func TestOverflowedChangesAreFoundByComparing(t *testing.T) {
 	c := newSyncedCore(t, 10)
 	for i := range 12 {
 		d := digest(i)
-		c.Noted(10*ms, &d, false)
+		c.NoteWrite(10*ms, &d, false)
 	}
 	if s := c.State(20 * ms); s.Waiting != 10 || s.Behind != 2 || s.Lag != 10*time.Millisecond {
 		t.Fatalf("with room for 10 of 12 changes: %+v", s)
@@ -178,13 +178,13 @@ func TestOverflowedChangesAreFoundByComparing(t *testing.T) {
 	id, sent := c.ship(20 * ms)
 	c.Shipped(21*ms, id, make([]wire.Status, len(sent)))
 	x := c.NextComparison(22 * ms)
-	c.Differ(c.Asked(22*ms, x, nil), 1<<3)
+	c.Differ(c.BeginRequest(22*ms, x, nil), 1<<3)
 	if x = c.NextComparison(23 * ms); x == nil || x.Buckets != 1<<3 {
 		t.Fatalf("goes on with %+v, want the bucket that differs", x)
 	}
 	lost := digest(x.Partition)
 	x.Last = true
-	c.Wanted(24*ms, c.Asked(23*ms, x, []record.Digest{lost, digest(99)}), []wire.Status{wire.StatusOK, wire.StatusExists})
+	c.Wanted(24*ms, c.BeginRequest(23*ms, x, []record.Digest{lost, digest(99)}), []wire.Status{wire.StatusOK, wire.StatusExists})
 	if _, sent := c.ship(25 * ms); len(sent) != 1 || sent[0] != lost {
 		t.Errorf("ships %v, want %v", sent, lost)
 	}
@@ -209,7 +209,7 @@ func TestViewChangesOnEitherSideCompare(t *testing.T) {
 		t.Errorf("%d partitions are compared, want the one that began anew", n)
 	}
 	d := digest(2)
-	c.Noted(5*ms, &d, false)
+	c.NoteWrite(5*ms, &d, false)
 	if _, sent := c.ship(6 * ms); sent != nil {
 		t.Error("ships from a partition that another node serves")
 	}
@@ -220,33 +220,33 @@ func TestViewChangesOnEitherSideCompare(t *testing.T) {
 
 func TestAHotRecordIsShippedFromASnapshot(t *testing.T) {
 	c, d := newSyncedCore(t, 0), digest(9)
-	c.Noted(ms, &d, false)
+	c.NoteWrite(ms, &d, false)
 	b, ok := c.Next(2 * ms)
 	if !ok || b.Items[0].Digest != d {
 		t.Fatal("not sent")
 	}
 	c.Settle(2*ms, &b.Items[0], Moving)
-	if take, _ := c.Noted(3*ms, &d, false); !take {
+	if take, _ := c.NoteWrite(3*ms, &d, false); !take {
 		t.Fatal("nobody is asked for the record when its write has ended")
 	}
-	c.Take(wire.Shipment{Digest: d, Body: []byte("x")}, 1)
-	if _, ok := c.Taken(&d, 3); ok {
+	c.StoreSnapshot(wire.Shipment{Digest: d, Body: []byte("x")}, 1)
+	if _, ok := c.Snapshot(&d, 3); ok {
 		t.Error("a record that was taken before a View change counts after it")
 	}
-	c.Take(wire.Shipment{Digest: d, Body: []byte("old")}, 1)
-	if take, _ := c.Noted(4*ms, &d, false); !take {
+	c.StoreSnapshot(wire.Shipment{Digest: d, Body: []byte("old")}, 1)
+	if take, _ := c.NoteWrite(4*ms, &d, false); !take {
 		t.Error("a record that was taken is not taken again when it has changed")
 	}
-	if _, ok := c.Taken(&d, 1); ok {
+	if _, ok := c.Snapshot(&d, 1); ok {
 		t.Error("a record that was taken counts after it has changed")
 	}
-	c.Take(wire.Shipment{Digest: d, Body: []byte("y")}, 1)
+	c.StoreSnapshot(wire.Shipment{Digest: d, Body: []byte("y")}, 1)
 	for range 2 { // the record does not fit into the first frame
 		b, _ = c.Next(10 * ms)
-		if s, ok := c.Taken(&d, 1); !ok || string(s.Body) != "y" {
+		if s, ok := c.Snapshot(&d, 1); !ok || string(s.Body) != "y" {
 			t.Errorf("got %q, %v", s.Body, ok)
 		}
-		c.Back(b.Items)
+		c.Requeue(b.Items)
 	}
 	if _, sent := c.ship(11 * ms); len(sent) != 1 || c.snapshots != 0 {
 		t.Errorf("%d records are sent and %d kept, want one and none", len(sent), c.snapshots)
@@ -257,8 +257,8 @@ func TestEveryLapComparesAllPartitions(t *testing.T) {
 	const lookEvery = 100 * time.Millisecond
 	c := newSyncedCore(t, 0)
 	n := 0
-	for now := cluster.Instant(lookEvery); now < cluster.Instant(Lap); now = now.Add(lookEvery) {
-		c.Look(now)
+	for now := cluster.Instant(lookEvery); now < cluster.Instant(ComparisonPeriod); now = now.Add(lookEvery) {
+		c.Tick(now)
 		n += c.compareAll(now)
 		if lag := c.State(now).Lag; lag != 0 {
 			t.Fatalf("lag %v by a routine comparison", lag)
@@ -274,7 +274,7 @@ func BenchmarkNoted(b *testing.B) {
 	i := 0
 	for b.Loop() {
 		d := digest(i % 100_000)
-		c.Noted(1, &d, false)
+		c.NoteWrite(1, &d, false)
 		i++
 	}
 }
@@ -283,7 +283,7 @@ func TestABatchRoughlyFillsAFrame(t *testing.T) {
 	c := newSyncedCore(t, 0)
 	for i := range 1000 {
 		d := digest(i)
-		c.Noted(ms, &d, false)
+		c.NoteWrite(ms, &d, false)
 	}
 	for i := range 10 {
 		b, _ := c.Next(ms)
@@ -303,7 +303,7 @@ func TestABatchRoughlyFillsAFrame(t *testing.T) {
 func TestFramesInFlightAreCountedOnce(t *testing.T) {
 	c := newSyncedCore(t, 0)
 	d := digest(1)
-	c.Noted(10*ms, &d, false)
+	c.NoteWrite(10*ms, &d, false)
 	b, _ := c.Next(11 * ms)
 	c.Down(11*ms, remoteID)
 	id := c.Sent(11*ms, b.To, b.Items, 100)
@@ -312,7 +312,7 @@ func TestFramesInFlightAreCountedOnce(t *testing.T) {
 	frames := 0
 	for i := range 2 * maxFramesInFlight {
 		d := digest(i)
-		c.Noted(13*ms, &d, false)
+		c.NoteWrite(13*ms, &d, false)
 		if _, sent := c.ship(13 * ms); sent != nil {
 			frames++
 		}
@@ -331,7 +331,7 @@ func TestAChangeIsMarkedUntilARecordIsToBeRead(t *testing.T) {
 		}
 	}
 	waits("nothing has changed", false)
-	c.Noted(10*ms, &d, false)
+	c.NoteWrite(10*ms, &d, false)
 	waits("a change waits", true)
 	b, _ := c.Next(11 * ms)
 	waits("the record is to be read", false)
@@ -339,17 +339,17 @@ func TestAChangeIsMarkedUntilARecordIsToBeRead(t *testing.T) {
 	waits("it is to be read again", true)
 	b, _ = c.Next(200 * ms)
 	c.Settle(200*ms, &b.Items[0], Moving)
-	waits("Noted has to ask for it", false)
-	c.Noted(202*ms, &d, false)
-	c.Take(wire.Shipment{Digest: d}, 1)
+	waits("NoteWrite has to ask for it", false)
+	c.NoteWrite(202*ms, &d, false)
+	c.StoreSnapshot(wire.Shipment{Digest: d}, 1)
 	b, _ = c.Next(203 * ms)
-	c.Noted(203*ms, &d, false)
-	c.Back(b.Items)
-	c.Take(wire.Shipment{Digest: d}, 1)
+	c.NoteWrite(203*ms, &d, false)
+	c.Requeue(b.Items)
+	c.StoreSnapshot(wire.Shipment{Digest: d}, 1)
 	waits("it was taken", false)
 
 	d = digest(6)
-	c.Noted(10*ms, &d, false)
+	c.NoteWrite(10*ms, &d, false)
 	c.Decline(10*ms, true)
 	waits("the other cluster wants nothing", false)
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // Batch is a list of records to ship to one remote node. The caller reads the records. It then calls
-// Settle for each that it does not send, Back for those that do not fit the frame, and Sent for the rest.
+// Settle for each that it does not send, Requeue for those that do not fit the frame, and Sent for the rest.
 type Batch struct {
 	To    cluster.NodeID
 	Items []Item
@@ -19,9 +19,9 @@ type Batch struct {
 
 // Item is one record of a Batch.
 type Item struct {
-	Digest record.Digest
-	Asked  bool // the remote cluster has requested the record, so it is shipped even if it was written there
-	change *change
+	Digest    record.Digest
+	Requested bool // the remote cluster has requested the record, so it is shipped even if it was written there
+	change    *change
 }
 
 // FrameBytes limits the total size of the records in a frame. A larger record gets a frame of its own.
@@ -93,8 +93,8 @@ func (c *Core) allFull() bool {
 	return len(c.nodes) > 0
 }
 
-// Back requeues the last items of a Batch, which did not fit into the frame. They are shipped next.
-func (c *Core) Back(items []Item) {
+// Requeue puts back the last items of a Batch, which did not fit into the frame. They are shipped next.
+func (c *Core) Requeue(items []Item) {
 	if c.declined {
 		for i := range items {
 			c.removeChange(items[i].change)

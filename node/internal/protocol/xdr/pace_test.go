@@ -41,7 +41,7 @@ func (c *loadedLink) run(d time.Duration, cpuShort bool, rtt time.Duration) (r r
 		for range c.rate {
 			c.writes++
 			if x := digest(c.writes % c.keys); !c.isMarked(&x) {
-				c.Noted(c.now, &x, false)
+				c.NoteWrite(c.now, &x, false)
 			}
 		}
 		for len(inFlight) > 0 && c.now >= inFlight[0].at {
@@ -52,7 +52,7 @@ func (c *loadedLink) run(d time.Duration, cpuShort bool, rtt time.Duration) (r r
 			continue
 		}
 		r.lag = max(r.lag, c.State(c.now).Lag)
-		c.Look(c.now)
+		c.Tick(c.now)
 		turn = c.now.Add(c.Pace(c.now, cpuShort))
 		for id, sent := c.ship(c.now); sent != nil; id, sent = c.ship(c.now) {
 			inFlight = append(inFlight, frame{id, len(sent), c.now.Add(rtt)})
