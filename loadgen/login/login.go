@@ -27,20 +27,20 @@ const (
 	SentinelPasswordVariable = "HEADROOM_TARGET_SENTINEL_PASSWORD"
 )
 
-// passwordMax limits the length of a password in bytes. The longest cloud access tokens have about 2,000.
-const passwordMax = 8 << 10
+// maxPasswordLen limits the length of a password in bytes. The longest cloud access tokens have about 2,000.
+const maxPasswordLen = 8 << 10
 
 // Flags holds the authentication and TLS flags for a third-party target.
 type Flags struct {
 	user, passwordFile                 string
 	sentinelUser, sentinelPasswordFile string
 	tls                                bool
-	files                              target.TLSFiles
+	tlsFiles                           target.TLSFiles
 	flags                              *pflag.FlagSet
 }
 
-// names lists the flags that Add registers.
-var names = []string{"target-user", "target-password-file", "target-sentinel-user", "target-sentinel-password-file",
+// flagNames lists the flags that Add registers.
+var flagNames = []string{"target-user", "target-password-file", "target-sentinel-user", "target-sentinel-password-file",
 	"target-tls", "target-ca", "target-server-name", "target-cert", "target-key"}
 
 // Add registers the flags.
@@ -51,15 +51,16 @@ func (l *Flags) Add(f *pflag.FlagSet) {
 	f.StringVar(&l.sentinelUser, "target-sentinel-user", "", "`USER` name for the Sentinels, if they have users of their own")
 	f.StringVar(&l.sentinelPasswordFile, "target-sentinel-password-file", "", "`FILE` with the Sentinels' password, if it differs from the primary's (or "+SentinelPasswordVariable+")")
 	f.BoolVar(&l.tls, "target-tls", false, "connect to Redis, memcached or Aerospike over TLS")
-	f.StringVar(&l.files.CA, "target-ca", "", "`FILE` (PEM) of the authority that signed the server's certificate (default the system's)")
-	f.StringVar(&l.files.ServerName, "target-server-name", "", "`NAME` in the server's certificate, if it differs from the host name")
-	f.StringVar(&l.files.Cert, "target-cert", "", "`FILE` (PEM) with the client certificate")
-	f.StringVar(&l.files.Key, "target-key", "", "`FILE` (PEM) with the private key of the client certificate")
+	f.StringVar(&l.tlsFiles.CA, "target-ca", "",
+		"`FILE` (PEM) of the authority that signed the server's certificate (default the system's)")
+	f.StringVar(&l.tlsFiles.ServerName, "target-server-name", "", "`NAME` in the server's certificate, if it differs from the host name")
+	f.StringVar(&l.tlsFiles.Cert, "target-cert", "", "`FILE` (PEM) with the client certificate")
+	f.StringVar(&l.tlsFiles.Key, "target-key", "", "`FILE` (PEM) with the private key of the client certificate")
 }
 
 // Refuse returns an error if any of the flags was set. Call it when there is no third-party target.
 func (l *Flags) Refuse() error {
-	for _, name := range names {
+	for _, name := range flagNames {
 		if l.flags.Changed(name) {
 			return fmt.Errorf("--%s applies only to redis://, memcached:// and aerospike:// targets", name)
 		}
@@ -77,25 +78,25 @@ func (l *Flags) Apply(spec *target.Spec, insecure bool) error {
 
 // Fill sets the user, the password and the TLS configuration of spec, whatever its scheme.
 func (l *Flags) Fill(spec *target.Spec, insecure bool) error {
-	if err := l.who(spec); err != nil {
+	if err := l.setCredentials(spec); err != nil {
 		return err
 	}
-	if err := l.sentinel(spec); err != nil {
+	if err := l.setSentinelCredentials(spec); err != nil {
 		return err
 	}
-	if l.tls || spec.TLS != nil || l.files != (target.TLSFiles{}) {
-		l.files.Insecure = insecure
+	if l.tls || spec.TLS != nil || l.tlsFiles != (target.TLSFiles{}) {
+		l.tlsFiles.Insecure = insecure
 		var err error
-		if spec.TLS, err = l.files.Load(); err != nil {
+		if spec.TLS, err = l.tlsFiles.Load(); err != nil {
 			return fmt.Errorf("TLS of the target: %w", err)
 		}
 	}
 	return nil
 }
 
-// who sets the user and the password of spec from the flags or the address, or else from the environment. A
+// setCredentials sets the user and the password of spec from the flags or the address, or else from the environment. A
 // flag that conflicts with the address is an error.
-func (l *Flags) who(spec *target.Spec) error {
+func (l *Flags) setCredentials(spec *target.Spec) error {
 	switch {
 	case l.user != "" && spec.User != "" && l.user != spec.User:
 		return errors.New("--target-user, but the target's address has another user: give one")
@@ -121,8 +122,8 @@ func (l *Flags) who(spec *target.Spec) error {
 	return nil
 }
 
-// sentinel sets the Sentinels' own credentials.
-func (l *Flags) sentinel(spec *target.Spec) (err error) {
+// setSentinelCredentials sets the Sentinels' own credentials.
+func (l *Flags) setSentinelCredentials(spec *target.Spec) (err error) {
 	if spec.Sentinel == "" {
 		if l.sentinelUser+l.sentinelPasswordFile != "" {
 			return errors.New("--target-sentinel-user and --target-sentinel-password-file need a target with ?sentinel=NAME")
@@ -141,7 +142,7 @@ func (l *Flags) sentinel(spec *target.Spec) (err error) {
 
 // readPassword reads a file that contains a password and an optional trailing newline.
 func readPassword(path string) (string, error) {
-	b, err := text.Read(path, passwordMax)
+	b, err := text.Read(path, maxPasswordLen)
 	if err != nil {
 		return "", err
 	}

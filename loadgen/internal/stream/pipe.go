@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// pipeTick is the interval between deadline checks. It is a hundredth of the usual deadline.
-	pipeTick = 10 * time.Millisecond
+	// deadlineCheckInterval is the interval between deadline checks. It is a hundredth of the usual deadline.
+	deadlineCheckInterval = 10 * time.Millisecond
 	// minRedial and MaxRedial bound the backoff between connection attempts.
 	minRedial = 10 * time.Millisecond
 	MaxRedial = 200 * time.Millisecond
@@ -26,15 +26,15 @@ const (
 	pipeReadSize   = 64 << 10
 )
 
-// pending is a request that awaits its reply.
-type pending struct {
-	token    uint64
-	start    uint64 // offset of the request in the stream of all bytes ever queued
-	deadline time.Duration
-	size     int // encoded length in bytes
-	n        int // number of records in a batch
-	kind     target.Kind
-	expired  bool // the request has timed out, and a late reply is dropped
+// pendingRequest is a request that awaits its reply.
+type pendingRequest struct {
+	token        uint64
+	streamOffset uint64 // offset of the request in the stream of all bytes ever queued
+	deadline     time.Duration
+	size         int // encoded length in bytes
+	batchLen     int // number of records in a batch
+	kind         target.Kind
+	expired      bool // the request has timed out, and a late reply is dropped
 }
 
 // pipe is a pipelined connection that reconnects by itself. Submit appends to a buffer, flush writes
@@ -51,24 +51,24 @@ type pipe struct {
 	// afterBurst is set before the first submit, and may be nil. Only the reader uses inBurst.
 	afterBurst func()
 	inBurst    bool
-	base       time.Time
+	epoch      time.Time
 	done       chan struct{} // closed when run has returned
-	kick       chan struct{} // capacity 1: wakes up run
+	wake       chan struct{} // capacity 1: wakes up run
 
-	mu      sync.Mutex // guards all below; complete is never called under it
-	ring    []pending
-	head    int
-	count   int
-	expired int    // the number of requests, starting at head, that have timed out
-	out     []byte // queued, not yet handed to the kernel
-	spare   []byte
-	queued  uint64 // total bytes ever queued, which is the stream offset of the end of out
-	sent    uint64 // bytes handed to the kernel or dropped
-	writing bool
-	conn    *sender // nil while disconnected
-	lastErr error
-	closing bool
-	silent  bool // requests were pending at the last call of stalled, and no reply came since
+	mu                sync.Mutex // guards all below; complete is never called under it
+	ring              []pendingRequest
+	head              int
+	count             int
+	numExpired        int    // the number of requests, starting at head, that have timed out
+	unsent            []byte // queued, not yet handed to the kernel
+	spareBuf          []byte
+	bytesQueued       uint64 // total bytes ever queued, which is the stream offset of the end of unsent
+	bytesSent         uint64 // bytes handed to the kernel or dropped
+	writing           bool
+	conn              *sender // nil while disconnected
+	lastErr           error
+	closing           bool
+	noReplySinceCheck bool // requests were pending at the last call of stalled, and no reply came since
 }
 
 func newPipe(s *Server, limit int, complete func(*target.Result)) *pipe {
@@ -77,10 +77,10 @@ func newPipe(s *Server, limit int, complete func(*target.Result)) *pipe {
 		dial:     s.Dial,
 		proxy:    s.Proxy,
 		complete: complete,
-		base:     time.Now(),
-		ring:     make([]pending, limit),
+		epoch:    time.Now(),
+		ring:     make([]pendingRequest, limit),
 		done:     make(chan struct{}),
-		kick:     make(chan struct{}, 1),
+		wake:     make(chan struct{}, 1),
 	}
 	go p.run()
 	return p
@@ -88,13 +88,13 @@ func newPipe(s *Server, limit int, complete func(*target.Result)) *pipe {
 
 // submit queues op. If first is not nil, it is queued immediately before op.
 func (p *pipe) submit(first, op *target.Op) error {
-	now := time.Since(p.base)
+	now := time.Since(p.epoch)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case p.closing:
 		return target.ErrClosed
-	case p.count+1 >= len(p.ring) && (first != nil || p.count == len(p.ring)) || len(p.out) > maxQueuedBytes:
+	case p.count+1 >= len(p.ring) && (first != nil || p.count == len(p.ring)) || len(p.unsent) > maxQueuedBytes:
 		return target.ErrFull
 	}
 	if first != nil {
@@ -105,38 +105,38 @@ func (p *pipe) submit(first, op *target.Op) error {
 }
 
 func (p *pipe) queueLocked(op *target.Op, now time.Duration) {
-	at := len(p.out)
-	p.out = p.codec.Encode(p.out, op)
-	size := len(p.out) - at
+	at := len(p.unsent)
+	p.unsent = p.codec.Encode(p.unsent, op)
+	size := len(p.unsent) - at
 	kind := op.Kind
 	if kind == target.BatchWrite && op.TTL > 0 {
 		kind = BatchExpiring
 	} else if RenewsHashTTL(op) {
 		kind = HashExpiring
 	}
-	p.ring[(p.head+p.count)%len(p.ring)] = pending{token: op.Token, kind: kind, n: len(op.Keys), deadline: now + op.Budget,
-		start: p.queued, size: size}
-	p.queued += uint64(size)
+	p.ring[(p.head+p.count)%len(p.ring)] = pendingRequest{token: op.Token, kind: kind, batchLen: len(op.Keys), deadline: now + op.Budget,
+		streamOffset: p.bytesQueued, size: size}
+	p.bytesQueued += uint64(size)
 	p.count++
 }
 
 // flush writes as much of the buffer as the kernel accepts.
 func (p *pipe) flush() {
 	p.mu.Lock()
-	for !p.writing && p.conn != nil && (len(p.out) > 0 || p.conn.backlog) {
-		c, buf := p.conn, p.out
-		p.writing, p.out = true, p.spare[:0]
-		p.sent += uint64(len(buf)) // from now on in doubt if the connection breaks
+	for !p.writing && p.conn != nil && (len(p.unsent) > 0 || p.conn.hasBacklog) {
+		c, buf := p.conn, p.unsent
+		p.writing, p.unsent = true, p.spareBuf[:0]
+		p.bytesSent += uint64(len(buf)) // from now on in doubt if the connection breaks
 		p.mu.Unlock()
 		n := c.write(buf)
 		p.mu.Lock()
-		p.writing, p.spare = false, buf[:0]
-		if n == len(buf) && !c.backlog {
+		p.writing, p.spareBuf = false, buf[:0]
+		if n == len(buf) && !c.hasBacklog {
 			continue
 		}
 		if n < len(buf) && p.conn == c { // the socket buffer is full: put the rest back at the front of the queue
-			p.sent -= uint64(len(buf) - n)
-			p.out = append(append(make([]byte, 0, len(buf)-n+len(p.out)), buf[n:]...), p.out...)
+			p.bytesSent -= uint64(len(buf) - n)
+			p.unsent = append(append(make([]byte, 0, len(buf)-n+len(p.unsent)), buf[n:]...), p.unsent...)
 		}
 		break
 	}
@@ -146,29 +146,29 @@ func (p *pipe) flush() {
 // run keeps reconnecting until the pipe is closed and empty.
 func (p *pipe) run() {
 	defer close(p.done)
-	tick := time.NewTicker(pipeTick)
+	tick := time.NewTicker(deadlineCheckInterval)
 	defer tick.Stop()
 	pause, next := minRedial, time.Duration(0)
 	for !p.drained() {
-		p.expire()
-		if time.Since(p.base) >= next {
-			err := p.session(tick)
+		p.expireOverdue()
+		if time.Since(p.epoch) >= next {
+			err := p.connectAndServe(tick)
 			if err == nil {
 				pause = minRedial
 			}
 			p.disconnect(err)
-			next = time.Since(p.base) + pause
+			next = time.Since(p.epoch) + pause
 			pause = min(2*pause, MaxRedial)
 		}
 		select {
 		case <-tick.C:
-		case <-p.kick:
+		case <-p.wake:
 		}
 	}
 }
 
-// session connects and serves the connection until it ends. It returns nil if the login succeeded.
-func (p *pipe) session(tick *time.Ticker) error {
+// connectAndServe connects and serves the connection until it ends. It returns nil if the login succeeded.
+func (p *pipe) connectAndServe(tick *time.Ticker) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	c, err := p.dial(ctx)
@@ -190,7 +190,7 @@ func (p *pipe) session(tick *time.Ticker) error {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		p.read(in)
+		p.readReplies(in)
 		p.endBurst()
 	}()
 	for {
@@ -198,9 +198,9 @@ func (p *pipe) session(tick *time.Ticker) error {
 		case <-ended:
 			return nil
 		case <-tick.C:
-		case <-p.kick:
+		case <-p.wake:
 		}
-		if p.expire() || p.drained() {
+		if p.expireOverdue() || p.drained() {
 			c.Close()
 			<-ended
 			return nil
@@ -221,17 +221,17 @@ func (p *pipe) disconnect(err error) {
 	p.mu.Unlock()
 	for {
 		p.mu.Lock()
-		if p.count == 0 || p.ring[p.head].start >= p.sent {
-			p.expired = 0 // the remaining requests were never written
+		if p.count == 0 || p.ring[p.head].streamOffset >= p.bytesSent {
+			p.numExpired = 0 // the remaining requests were never written
 			p.mu.Unlock()
 			return
 		}
 		e := p.ring[p.head]
 		p.popLocked()
 		// The rest of a partly written request must not start the next connection.
-		if end := e.start + uint64(e.size); end > p.sent {
-			p.out = p.out[end-p.sent:]
-			p.sent = end
+		if end := e.streamOffset + uint64(e.size); end > p.bytesSent {
+			p.unsent = p.unsent[end-p.bytesSent:]
+			p.bytesSent = end
 		}
 		err := p.lastErr
 		p.mu.Unlock()
@@ -242,7 +242,7 @@ func (p *pipe) disconnect(err error) {
 }
 
 // fail completes a request that has no reply.
-func (p *pipe) fail(e pending, written bool, err error) {
+func (p *pipe) fail(e pendingRequest, written bool, err error) {
 	r := target.Result{Token: e.token, Outcome: target.Failed, Err: err}
 	if written && !e.kind.ReadOnly() {
 		r.Outcome = target.InDoubt
@@ -252,18 +252,18 @@ func (p *pipe) fail(e pending, written bool, err error) {
 
 var errOverdue = errors.New("no reply within the deadline")
 
-// expire completes the overdue requests. It reports whether the connection must be closed because
+// expireOverdue completes the overdue requests. It reports whether the connection must be closed because
 // replies have been missing for too long.
-func (p *pipe) expire() (giveUp bool) {
-	now := time.Since(p.base)
+func (p *pipe) expireOverdue() (giveUp bool) {
+	now := time.Since(p.epoch)
 	for {
 		p.mu.Lock()
-		if p.expired == p.count {
+		if p.numExpired == p.count {
 			giveUp = p.timedOutLocked(now)
 			p.mu.Unlock()
 			return giveUp
 		}
-		e := &p.ring[(p.head+p.expired)%len(p.ring)]
+		e := &p.ring[(p.head+p.numExpired)%len(p.ring)]
 		if e.deadline > now {
 			giveUp = p.timedOutLocked(now)
 			p.mu.Unlock()
@@ -272,11 +272,11 @@ func (p *pipe) expire() (giveUp bool) {
 		gone, written, err := *e, p.conn != nil, errOverdue
 		if written {
 			e.expired = true // keep the request in the ring, because its reply may still arrive
-			p.expired++
+			p.numExpired++
 		} else {
 			// The request was never written. Removing it from the buffer guarantees that it is not executed.
-			p.out = p.out[e.size:]
-			p.sent += uint64(e.size)
+			p.unsent = p.unsent[e.size:]
+			p.bytesSent += uint64(e.size)
 			p.popLocked()
 			if p.lastErr != nil {
 				err = p.lastErr
@@ -288,7 +288,7 @@ func (p *pipe) expire() (giveUp bool) {
 }
 
 func (p *pipe) timedOutLocked(now time.Duration) bool {
-	return p.conn != nil && p.expired > 0 && now-p.ring[p.head].deadline > maxOverdue
+	return p.conn != nil && p.numExpired > 0 && now-p.ring[p.head].deadline > maxOverdue
 }
 
 // connected reports whether there is a connection at the moment.
@@ -298,8 +298,8 @@ func (p *pipe) connected() bool {
 	return p.conn != nil
 }
 
-// waiting reports whether requests wait for a connection.
-func (p *pipe) waiting() bool {
+// waitsForConnection reports whether requests wait for a connection.
+func (p *pipe) waitsForConnection() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.conn == nil && p.count > 0
@@ -309,22 +309,22 @@ func (p *pipe) waiting() bool {
 func (p *pipe) stalled() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	stalled := p.silent && p.count > 0
-	p.silent = p.count > 0
+	stalled := p.noReplySinceCheck && p.count > 0
+	p.noReplySinceCheck = p.count > 0
 	return stalled
 }
 
-// recall fails the unsent requests with err, unless the pipe is connected.
-func (p *pipe) recall(err error) {
+// failUnsent fails the unsent requests with err, unless the pipe is connected.
+func (p *pipe) failUnsent(err error) {
 	for {
 		p.mu.Lock()
-		if p.conn != nil || p.count == 0 || p.ring[p.head].start < p.sent { // disconnect completes the written requests
+		if p.conn != nil || p.count == 0 || p.ring[p.head].streamOffset < p.bytesSent { // disconnect completes the written requests
 			p.mu.Unlock()
 			return
 		}
 		e := p.ring[p.head]
-		p.out = p.out[e.size:]
-		p.sent += uint64(e.size)
+		p.unsent = p.unsent[e.size:]
+		p.bytesSent += uint64(e.size)
 		p.popLocked()
 		p.mu.Unlock()
 		p.fail(e, false, err)
@@ -336,15 +336,15 @@ func (p *pipe) popLocked() {
 		p.head = 0
 	}
 	p.count--
-	if p.expired > 0 {
-		p.expired--
+	if p.numExpired > 0 {
+		p.numExpired--
 	}
 }
 
-// read completes requests as their replies come, until the connection ends.
-func (p *pipe) read(in *bufio.Reader) {
+// readReplies completes requests as their replies come, until the connection ends.
+func (p *pipe) readReplies(in *bufio.Reader) {
 	var buf []byte
-	var e pending
+	var e pendingRequest
 	var r target.Result // declared once, because it escapes
 	item := p.complete
 	if p.proxy {
@@ -375,7 +375,7 @@ func (p *pipe) read(in *bufio.Reader) {
 		p.mu.Unlock()
 		r = target.Result{Token: e.token}
 		var err error
-		if buf, err = p.codec.Decode(in, e.kind, e.n, buf, &r, item); err != nil {
+		if buf, err = p.codec.Decode(in, e.kind, e.batchLen, buf, &r, item); err != nil {
 			p.setError(err)
 			return
 		}
@@ -385,7 +385,7 @@ func (p *pipe) read(in *bufio.Reader) {
 		p.mu.Lock()
 		expired := p.ring[p.head].expired
 		p.popLocked()
-		p.silent = false
+		p.noReplySinceCheck = false
 		reconnect := demoted && p.count == 0
 		if reconnect {
 			p.conn = nil
@@ -431,12 +431,12 @@ func (p *pipe) setError(err error) {
 func (p *pipe) drained() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.closing && p.count == p.expired
+	return p.closing && p.count == p.numExpired
 }
 
 func (p *pipe) wakeUp() {
 	select {
-	case p.kick <- struct{}{}:
+	case p.wake <- struct{}{}:
 	default:
 	}
 }

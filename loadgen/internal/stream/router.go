@@ -17,7 +17,7 @@ import (
 // Sentinels, or independent servers. An operation goes to the owner of its slot and follows
 // redirects from there. The driver keeps Slots up to date.
 type Router struct {
-	common
+	baseTarget
 	Spec  *target.Spec
 	Slots atomic.Pointer[SlotMap]
 	// Server returns the server at an address.
@@ -114,7 +114,7 @@ func (c *Router) Inspect(ctx context.Context) (all target.Inspection, err error)
 
 // NewLane implements target.Target.
 func (c *Router) NewLane(inFlight int, complete func(*target.Result)) (target.Lane, error) {
-	l := &routerLane{router: c, complete: complete, limit: inFlight, servers: map[string]*serverLane{}}
+	l := &routerLane{router: c, complete: complete, maxInFlight: inFlight, servers: map[string]*serverLane{}}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lanes = append(c.lanes, l)
@@ -131,7 +131,7 @@ func (c *Router) openLanes() []*routerLane {
 // any request still waits.
 func (c *Router) Resend() (waiting bool) {
 	for _, l := range c.openLanes() {
-		waiting = l.recall(c.Slots.Load()) || waiting
+		waiting = l.reroute(c.Slots.Load()) || waiting
 	}
 	return waiting
 }
@@ -152,8 +152,8 @@ func (c *Router) Stalled() (addrs []string) {
 	return addrs
 }
 
-// holds reports whether a request that failed with err waits for a new primary.
-func (c *Router) holds(err error) bool {
+// shouldHold reports whether a request that failed with err waits for a new primary.
+func (c *Router) shouldHold(err error) bool {
 	return err != nil && c.HoldReadOnly && errors.Is(err, ErrReadOnly)
 }
 
@@ -170,12 +170,12 @@ func (l *routerLane) releaseHeld() (waiting bool) {
 	l.mu.Lock()
 	primary, held := l.router.Slots.Load().Node(0), len(l.held)
 	l.held = slices.DeleteFunc(l.held, func(h heldRequest) bool {
-		alive := !l.closed && time.Now().Before(h.until)
+		alive := !l.closed && time.Now().Before(h.deadline)
 		if alive && h.addr == primary {
 			return false
 		}
 		if !alive || l.sendLocked(h.request, primary, false) != nil {
-			h.hops = MaxRedirects // onResult must not hold it again
+			h.redirects = MaxRedirects // onResult must not hold it again
 			failed = append(failed, target.Result{Token: h.op.Token, Outcome: target.Failed, Err: h.err})
 		}
 		return true

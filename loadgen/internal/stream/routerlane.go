@@ -15,33 +15,33 @@ const MaxRedirects = 5
 // routerLane sends each operation to its server. It keeps a copy of each operation in flight, in order
 // to resend it when a slot has moved.
 type routerLane struct {
-	router   *Router
-	complete func(*target.Result)
-	limit    int
-	// recalling is held by recall, so that Close can wait for its completions.
-	recalling sync.Mutex
+	router      *Router
+	complete    func(*target.Result)
+	maxInFlight int
+	// rerouteMu is held by reroute, so that Close can wait for its completions.
+	rerouteMu sync.Mutex
 
 	mu       sync.Mutex // guards all below; taken before a pipe's own lock, and not held while complete is called
 	servers  map[string]*serverLane
 	requests []*request
 	free     []uint32
 	held     []heldRequest
-	busy     int // operations in flight; a batch counts as one
+	inFlight int // operations in flight; a batch counts as one
 	closed   bool
 }
 
 // request is an operation in flight, one server's part of a batch, or a redirected record of a batch.
 // The batch itself is a request that is never sent.
 type request struct {
-	op    target.Op // a deep copy, whose Token identifies the request
-	token uint64    // the token of the submitted operation
-	until time.Time
-	hops  int
-	addr  string
-	batch *request // the batch that the request belongs to, or nil
-	items []int    // the index in the batch of each record
-	left  int      // the number of parts of a batch that are in flight
-	end   target.Result
+	op           target.Op // a deep copy, whose Token identifies the request
+	token        uint64    // the token of the submitted operation
+	deadline     time.Time
+	redirects    int
+	addr         string
+	batch        *request // the batch that the request belongs to, or nil
+	batchIndexes []int    // the index in the batch of each record
+	pendingParts int      // the number of parts of a batch that are in flight
+	result       target.Result
 }
 
 // newRequestLocked returns a request with a new token.
@@ -68,7 +68,7 @@ func (l *routerLane) serverLocked(addr string) *serverLane {
 	d := l.servers[addr]
 	if d == nil {
 		// Redirected records of batches are requests of their own.
-		d = l.router.Server(addr).newLane(2*l.limit+64, l.onResult)
+		d = l.router.Server(addr).newLane(2*l.maxInFlight+64, l.onResult)
 		l.servers[addr] = d
 	}
 	return d
@@ -81,7 +81,7 @@ func (l *routerLane) sendLocked(t *request, addr string, ask bool) error {
 	if t.addr = addr; addr == "" {
 		return errNoNode
 	}
-	if t.op.Budget = time.Until(t.until); t.op.Budget <= 0 {
+	if t.op.Budget = time.Until(t.deadline); t.op.Budget <= 0 {
 		return errOverdue
 	}
 	var first *target.Op
@@ -95,14 +95,14 @@ func (l *routerLane) sendLocked(t *request, addr string, ask bool) error {
 	return d.submitAfter(first, &t.op)
 }
 
-// errRecalled fails requests that waited for a server that has lost its slots.
-var errRecalled = errors.New("redis: the slot's node is gone")
+// errRerouted fails requests that waited for a server that has lost its slots.
+var errRerouted = errors.New("redis: the slot's node is gone")
 
-// recall resends the requests that wait for servers that are not in m. It reports whether any request
+// reroute resends the requests that wait for servers that are not in m. It reports whether any request
 // still waits.
-func (l *routerLane) recall(m *SlotMap) (waiting bool) {
-	l.recalling.Lock()
-	defer l.recalling.Unlock()
+func (l *routerLane) reroute(m *SlotMap) (waiting bool) {
+	l.rerouteMu.Lock()
+	defer l.rerouteMu.Unlock()
 	waiting = l.releaseHeld()
 	l.mu.Lock()
 	var gone []*pipe
@@ -110,14 +110,14 @@ func (l *routerLane) recall(m *SlotMap) (waiting bool) {
 		for _, p := range d.pipes {
 			if !slices.Contains(m.Nodes, addr) {
 				gone = append(gone, p)
-			} else if p.waiting() {
+			} else if p.waitsForConnection() {
 				waiting = true
 			}
 		}
 	}
 	l.mu.Unlock()
 	for _, p := range gone {
-		p.recall(errRecalled)
+		p.failUnsent(errRerouted)
 	}
 	return waiting
 }
@@ -130,7 +130,7 @@ func (l *routerLane) resendLocked(t *request) (*serverLane, bool) {
 		key = t.op.Keys[0]
 	}
 	addr := l.router.Slots.Load().Node(SlotOf(l.router.Spec.KeySpace, t.op.Kind, key))
-	if t.hops++; t.hops > MaxRedirects || l.closed || l.sendLocked(t, addr, false) != nil {
+	if t.redirects++; t.redirects > MaxRedirects || l.closed || l.sendLocked(t, addr, false) != nil {
 		return nil, false
 	}
 	return l.servers[addr], true
@@ -139,7 +139,7 @@ func (l *routerLane) resendLocked(t *request) (*serverLane, bool) {
 // Submit implements target.Lane.
 func (l *routerLane) Submit(op *target.Op) error {
 	l.mu.Lock()
-	if l.closed || l.busy >= l.limit {
+	if l.closed || l.inFlight >= l.maxInFlight {
 		defer l.mu.Unlock()
 		if l.closed {
 			return target.ErrClosed
@@ -151,11 +151,11 @@ func (l *routerLane) Submit(op *target.Op) error {
 		unsent = l.sendBatchLocked(op)
 	} else {
 		t := l.newRequestLocked()
-		l.setLocked(t, op)
+		l.initRequestLocked(t, op)
 		if unsent = l.sendLocked(t, l.router.Slots.Load().Node(SlotOf(l.router.Spec.KeySpace, op.Kind, op.Key)), false); unsent != nil {
 			l.freeLocked(t)
 		} else {
-			l.busy++
+			l.inFlight++
 		}
 	}
 	l.mu.Unlock()
@@ -167,18 +167,18 @@ func (l *routerLane) Submit(op *target.Op) error {
 	return nil
 }
 
-// setLocked initializes t with a copy of op.
-func (l *routerLane) setLocked(t *request, op *target.Op) {
+// initRequestLocked initializes t with a copy of op.
+func (l *routerLane) initRequestLocked(t *request, op *target.Op) {
 	token := t.op.Token
 	t.op.CopyFrom(op)
-	t.op.Token, t.token, t.hops, t.items = token, op.Token, 0, t.items[:0]
-	t.until = time.Now().Add(op.Budget)
+	t.op.Token, t.token, t.redirects, t.batchIndexes = token, op.Token, 0, t.batchIndexes[:0]
+	t.deadline = time.Now().Add(op.Budget)
 }
 
 // sendBatchLocked sends each server its part of a batch. It returns an error if no part was sent.
 func (l *routerLane) sendBatchLocked(op *target.Op) error {
 	b := l.newRequestLocked()
-	b.token, b.left, b.end = op.Token, 0, target.Result{Token: op.Token, Outcome: target.OK}
+	b.token, b.pendingParts, b.result = op.Token, 0, target.Result{Token: op.Token, Outcome: target.OK}
 	m := l.router.Slots.Load()
 	parts := map[string]*request{}
 	for i, key := range op.Keys {
@@ -186,27 +186,27 @@ func (l *routerLane) sendBatchLocked(op *target.Op) error {
 		t := parts[addr]
 		if t == nil {
 			t = l.newRequestLocked()
-			l.setLocked(t, &target.Op{Kind: op.Kind, TTL: op.TTL, Budget: op.Budget})
+			l.initRequestLocked(t, &target.Op{Kind: op.Kind, TTL: op.TTL, Budget: op.Budget})
 			t.batch, parts[addr] = b, t
-			b.left++
+			b.pendingParts++
 		}
-		t.items, t.op.Keys = append(t.items, i), append(t.op.Keys, key)
+		t.batchIndexes, t.op.Keys = append(t.batchIndexes, i), append(t.op.Keys, key)
 		if op.Kind == target.BatchWrite {
 			t.op.AddValue(op.Values[i])
 		}
 	}
 	for addr, t := range parts {
 		if err := l.sendLocked(t, addr, false); err != nil {
-			b.end.Merge(&target.Result{Outcome: target.Failed, Err: err})
+			b.result.Merge(&target.Result{Outcome: target.Failed, Err: err})
 			l.freeLocked(t)
-			b.left--
+			b.pendingParts--
 		}
 	}
-	if b.left == 0 {
+	if b.pendingParts == 0 {
 		l.freeLocked(b)
-		return b.end.Err
+		return b.result.Err
 	}
-	l.busy++
+	l.inFlight++
 	return nil
 }
 
@@ -219,7 +219,7 @@ func (l *routerLane) onResult(r *target.Result) {
 		return
 	}
 	t := l.requests[at]
-	if r.Err == errRecalled {
+	if r.Err == errRerouted {
 		if server, ok := l.resendLocked(t); ok {
 			l.mu.Unlock()
 			server.Flush()
@@ -231,11 +231,11 @@ func (l *routerLane) onResult(r *target.Result) {
 		errors.As(r.Err, &to)
 	}
 	switch {
-	case to != nil && l.followLocked(t, r, to):
+	case to != nil && l.followRedirectLocked(t, r, to):
 		l.mu.Unlock()
 		l.Flush()
 		return
-	case l.router.holds(r.Err) && l.holdLocked(t, r):
+	case l.router.shouldHold(r.Err) && l.holdLocked(t, r):
 		l.mu.Unlock()
 		return
 	case to == nil && r.Outcome > target.NotFound && !r.More:
@@ -245,36 +245,36 @@ func (l *routerLane) onResult(r *target.Result) {
 	out.Token, out.Stages, out.InBurst = t.token, nil, false
 	if t.batch == nil {
 		l.freeLocked(t)
-		l.busy--
+		l.inFlight--
 		l.mu.Unlock()
 		l.complete(&out)
 		return
 	}
-	l.partLocked(t, &out)
+	l.completePartLocked(t, &out)
 }
 
-// partLocked handles the result of a part of a batch, or of one of its records. It releases l.mu.
-func (l *routerLane) partLocked(t *request, out *target.Result) {
+// completePartLocked handles the result of a part of a batch, or of one of its records. It releases l.mu.
+func (l *routerLane) completePartLocked(t *request, out *target.Result) {
 	b, whole := t.batch, !out.More
 	out.Token = b.token
 	single := t.op.Kind == target.Read || t.op.Kind == target.Write // a redirected record
-	if _, sentOn := out.Err.(*Redirect); (sentOn || l.router.holds(out.Err)) && whole && !single {
+	if _, sentOn := out.Err.(*Redirect); (sentOn || l.router.shouldHold(out.Err)) && whole && !single {
 		out.Outcome, out.Err = target.OK, nil // each record of this part completes individually
 	}
 	if out.More || single {
-		out.Item, out.More = t.items[out.Item], true
+		out.Item, out.More = t.batchIndexes[out.Item], true
 	}
-	b.end.Merge(out)
+	b.result.Merge(out)
 	report, last := out.More, false
 	if whole {
 		l.freeLocked(t)
-		b.left--
-		last = b.left == 0
+		b.pendingParts--
+		last = b.pendingParts == 0
 	}
-	end := b.end
+	end := b.result
 	if last {
 		l.freeLocked(b)
-		l.busy--
+		l.inFlight--
 	}
 	l.mu.Unlock()
 	if report {
@@ -285,9 +285,9 @@ func (l *routerLane) partLocked(t *request, out *target.Result) {
 	}
 }
 
-// followLocked sends a request to the node that a redirect names. It returns false if the request was not
+// followRedirectLocked sends a request to the node that a redirect names. It returns false if the request was not
 // resent, in which case the caller must complete it.
-func (l *routerLane) followLocked(t *request, r *target.Result, to *Redirect) bool {
+func (l *routerLane) followRedirectLocked(t *request, r *target.Result, to *Redirect) bool {
 	addr := WithHost(to.Addr, t.addr)
 	if !to.Ask {
 		l.router.Refresh(addr)
@@ -308,28 +308,28 @@ func (l *routerLane) holdLocked(t *request, r *target.Result) bool {
 // retryLocked passes a request that was not executed to send, and reports whether that succeeded.
 // A record of a batch becomes a request of its own.
 func (l *routerLane) retryLocked(t *request, r *target.Result, send func(*request) error) bool {
-	if t.hops >= MaxRedirects || l.closed {
+	if t.redirects >= MaxRedirects || l.closed {
 		return false
 	}
 	if !r.More {
 		if t.op.Kind == target.BatchRead || t.op.Kind == target.BatchWrite {
 			return false // its records were redirected individually
 		}
-		t.hops++
+		t.redirects++
 		return send(t) == nil
 	}
 	one := l.newRequestLocked()
-	op := target.Op{Kind: target.Read, Key: t.op.Keys[r.Item], TTL: t.op.TTL, Budget: time.Until(t.until)}
+	op := target.Op{Kind: target.Read, Key: t.op.Keys[r.Item], TTL: t.op.TTL, Budget: time.Until(t.deadline)}
 	if t.op.Kind == target.BatchWrite {
 		op.Kind, op.Value = target.Write, t.op.Values[r.Item]
 	}
-	l.setLocked(one, &op)
-	one.hops, one.batch, one.items = t.hops+1, t.batch, append(one.items, t.items[r.Item])
+	l.initRequestLocked(one, &op)
+	one.redirects, one.batch, one.batchIndexes = t.redirects+1, t.batch, append(one.batchIndexes, t.batchIndexes[r.Item])
 	if send(one) != nil {
 		l.freeLocked(one)
 		return false
 	}
-	t.batch.left++
+	t.batch.pendingParts++
 	return true
 }
 
@@ -359,6 +359,6 @@ func (l *routerLane) Close() error {
 	for _, d := range servers {
 		_ = d.Close()
 	}
-	l.recall(l.router.Slots.Load()) // fails the held requests
+	l.reroute(l.router.Slots.Load()) // fails the held requests
 	return nil
 }

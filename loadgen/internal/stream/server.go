@@ -36,7 +36,7 @@ type Protocol interface {
 
 // Server is the target for one server. Its lanes have pipelined connections of their own.
 type Server struct {
-	common
+	baseTarget
 	Spec     *target.Spec // has exactly one address
 	Protocol Protocol
 	// Proxy reports that the server is a proxy such as twemproxy, which closes the connection when it
@@ -128,17 +128,17 @@ func (s *Server) Settings() map[string]string {
 	}
 }
 
-// common implements the features that Server and Router have in common.
-type common struct{}
+// baseTarget implements the features that Server and Router have in common.
+type baseTarget struct{}
 
 // CounterKeys implements target.CounterKeys.
-func (common) CounterKeys() {}
+func (baseTarget) CounterKeys() {}
 
 // MaxReplyBytes implements target.ReplyBuffer. It is half of the smallest Limit.Reserve of Redis.
-func (common) MaxReplyBytes() int { return 256 << 10 }
+func (baseTarget) MaxReplyBytes() int { return 256 << 10 }
 
 // Close implements target.Target. Only lanes have connections.
-func (common) Close() error { return nil }
+func (baseTarget) Close() error { return nil }
 
 // Refuse implements target.Refuser.
 func (s *Server) Refuse(k target.Kind) error { return s.Protocol.Refuse(k) }

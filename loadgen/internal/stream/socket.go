@@ -14,19 +14,19 @@ import (
 // net.Conn until newSender takes it over.
 type socket struct {
 	net.Conn
-	raw  syscall.RawConn
-	idle func() // if not nil, called whenever Read is about to block
+	raw    syscall.RawConn
+	onIdle func() // if not nil, called whenever Read is about to block
 
 	// The callbacks for raw are stored in fields to avoid allocating a closure on every call.
 	tryRead, tryWrite func(fd uintptr) bool
-	reading, writing  transfer
+	reading, writing  ioCall
 
 	mu        sync.Mutex // guards encrypted; package tls also writes while it reads
 	encrypted []byte     // the output of package tls that the kernel has not taken
 }
 
-// transfer is the argument and the result of tryRead or tryWrite.
-type transfer struct {
+// ioCall is the argument and the result of tryRead or tryWrite.
+type ioCall struct {
 	buf []byte
 	n   int
 	err error
@@ -41,7 +41,7 @@ func newSocket(c net.Conn) (*socket, error) {
 			r.n, r.err = rawRead(fd, r.buf)
 		}
 		if r.err == unix.EAGAIN {
-			s.idle()
+			s.onIdle()
 		}
 		return r.err != unix.EAGAIN
 	}
@@ -57,7 +57,7 @@ func newSocket(c net.Conn) (*socket, error) {
 }
 
 func (s *socket) Read(b []byte) (int, error) {
-	if s.idle == nil {
+	if s.onIdle == nil {
 		return s.Conn.Read(b)
 	}
 	s.reading.buf = b
@@ -75,7 +75,7 @@ func (s *socket) Read(b []byte) (int, error) {
 // Write collects the output of package tls for the sender, because a TLS connection has no
 // non-blocking write.
 func (s *socket) Write(b []byte) (int, error) {
-	if s.idle == nil {
+	if s.onIdle == nil {
 		return s.Conn.Write(b)
 	}
 	s.mu.Lock()
@@ -86,7 +86,7 @@ func (s *socket) Write(b []byte) (int, error) {
 
 // writeNow returns the number of bytes that the kernel took without blocking.
 func (s *socket) writeNow(buf []byte) int {
-	s.writing = transfer{buf: buf}
+	s.writing = ioCall{buf: buf}
 	_ = s.raw.Write(s.tryWrite) // fails only on a closed connection
 	return s.writing.n
 }
@@ -96,8 +96,8 @@ type sender struct {
 	sock  *socket
 	tls   *tls.Conn       // nil for a plain connection
 	split RequestSplitter // may be nil
-	// backlog reports that encrypted bytes wait for the next write, which may be empty.
-	backlog bool
+	// hasBacklog reports that encrypted bytes wait for the next write, which may be empty.
+	hasBacklog bool
 }
 
 // newSender takes over a connection from Dial. From now on, its reader calls idle before it blocks.
@@ -108,7 +108,7 @@ func newSender(c net.Conn, codec Codec, idle func()) *sender {
 		c = s.tls.NetConn()
 	}
 	s.sock = c.(*socket)
-	s.sock.idle = idle
+	s.sock.onIdle = idle
 	return s
 }
 
@@ -117,7 +117,7 @@ func (s *sender) write(buf []byte) int {
 	if s.tls == nil {
 		return s.sock.writeNow(buf)
 	}
-	if s.backlog && !s.push() {
+	if s.hasBacklog && !s.flushEncrypted() {
 		return 0
 	}
 	for rest := buf; len(rest) > 0; {
@@ -128,17 +128,17 @@ func (s *sender) write(buf []byte) int {
 		_, _ = s.tls.Write(rest[:n]) // fails only on a closed connection
 		rest = rest[n:]
 	}
-	s.push()
+	s.flushEncrypted()
 	return len(buf)
 }
 
-// push writes the encrypted bytes, and reports whether the kernel took them all.
-func (s *sender) push() bool {
+// flushEncrypted writes the encrypted bytes, and reports whether the kernel took them all.
+func (s *sender) flushEncrypted() bool {
 	sock := s.sock
 	sock.mu.Lock()
 	defer sock.mu.Unlock()
 	rest := sock.encrypted[sock.writeNow(sock.encrypted):]
 	sock.encrypted = append(sock.encrypted[:0], rest...)
-	s.backlog = len(rest) > 0
-	return !s.backlog
+	s.hasBacklog = len(rest) > 0
+	return !s.hasBacklog
 }

@@ -24,11 +24,11 @@ import (
 
 // Driver returns the driver for aerospike://.
 func Driver() target.Driver {
-	return target.Driver{Schemes: []string{"aerospike"}, Forms: []string{"aerospike://[USER@]HOST:PORT/NAMESPACE"}, Parse: parse,
+	return target.Driver{Schemes: []string{"aerospike"}, Forms: []string{"aerospike://[USER@]HOST:PORT/NAMESPACE"}, Parse: parseSpec,
 		Open: func(ctx context.Context, s *target.Spec) (target.Target, error) { return Dial(ctx, s) }}
 }
 
-func parse(s *target.Spec, _, text string) error {
+func parseSpec(s *target.Spec, _, text string) error {
 	path, settings, err := s.ParseURL(text, "3000")
 	if s.Namespace = path; err == nil && path == "" {
 		err = errors.New("want a namespace, aerospike://HOST:PORT/NAMESPACE")
@@ -37,8 +37,8 @@ func parse(s *target.Spec, _, text string) error {
 }
 
 const (
-	// partitions is fixed by the protocol.
-	partitions = 4096
+	// numPartitions is fixed by the protocol.
+	numPartitions = 4096
 	// maxWorkers limits the operations that a lane has in flight, each of which needs a goroutine and a
 	// connection. It allows 80,000 operations per second at a latency of 50 ms.
 	maxWorkers = 4096
@@ -46,8 +46,8 @@ const (
 	spareFiles = 64
 )
 
-// store is the subset of *as.Client that the driver uses.
-type store interface {
+// clientAPI is the subset of *as.Client that the driver uses.
+type clientAPI interface {
 	Get(*as.BasePolicy, *as.Key, ...string) (*as.Record, as.Error)
 	PutBins(*as.WritePolicy, *as.Key, ...*as.Bin) as.Error
 	Delete(*as.WritePolicy, *as.Key) (bool, as.Error)
@@ -62,19 +62,19 @@ type store interface {
 // flight holds a goroutine and a connection, and allocates. The generator therefore needs a few
 // microseconds more per operation than with the other drivers.
 type Target struct {
-	store     store
-	client    *as.Client // the same as store; nil if store is a fake
-	policy    *as.ClientPolicy
-	namespace string
-	set       target.KeySpace
-	workers   int                                                // maximum workers per lane, sized to fit the connection pool
-	tables    func(context.Context) ([]map[string]string, error) // returns each node's namespace statistics
-	loadBatch int                                                // see LoadBatch
+	api            clientAPI
+	client         *as.Client // the same as api; nil if api is a fake
+	policy         *as.ClientPolicy
+	namespace      string
+	set            target.KeySpace
+	workersPerLane int                                                // maximum workers per lane, sized to fit the connection pool
+	fetchStats     func(context.Context) ([]map[string]string, error) // returns each node's namespace statistics
+	loadBatch      int                                                // see LoadBatch
 
-	connect func()     // opens a connection to each node; may be nil
-	mu      sync.Mutex // guards all below
-	serving int        // the number of workers in all lanes
-	opened  int        // the number of connections per node that were opened for workers
+	openConns     func()     // opens a connection to each node; may be nil
+	mu            sync.Mutex // guards all below
+	activeWorkers int        // the number of workers in all lanes
+	openedConns   int        // the number of connections per node that were opened for workers
 }
 
 // Dial connects to a cluster. The context applies only to connecting.
@@ -112,13 +112,13 @@ func Dial(ctx context.Context, cfg *target.Spec) (*Target, error) {
 	default:
 		return nil, wrapError(err)
 	}
-	a := &Target{store: c, client: c, policy: policy, namespace: namespace, set: cfg.KeySpace,
-		workers: max(1, min(maxWorkers, policy.ConnectionQueueSize/runtime.GOMAXPROCS(0)))}
+	a := &Target{api: c, client: c, policy: policy, namespace: namespace, set: cfg.KeySpace,
+		workersPerLane: max(1, min(maxWorkers, policy.ConnectionQueueSize/runtime.GOMAXPROCS(0)))}
 	if !slices.ContainsFunc(c.GetNodes(), func(n *as.Node) bool { return !n.SupportsBatchAny() }) {
 		a.loadBatch = 256
 	}
-	a.connect = func() { _, _ = c.WarmUp(1) } // the first operation reports any error
-	a.tables = func(ctx context.Context) ([]map[string]string, error) { return namespaceStats(ctx, c, namespace) }
+	a.openConns = func() { _, _ = c.WarmUp(1) } // the first operation reports any error
+	a.fetchStats = func(ctx context.Context) ([]map[string]string, error) { return namespaceStats(ctx, c, namespace) }
 	return a, nil
 }
 
@@ -137,16 +137,16 @@ func connect(ctx context.Context, policy *as.ClientPolicy, hosts []*as.Host) (*a
 	}
 }
 
-// prepare opens a connection to each node for a new worker, unless the pool has spare ones from a closed
+// prepareWorker opens a connection to each node for a new worker, unless the pool has spare ones from a closed
 // lane.
-func (a *Target) prepare() {
+func (a *Target) prepareWorker() {
 	a.mu.Lock()
-	a.serving++
-	more := a.serving > a.opened
-	a.opened = max(a.opened, a.serving)
+	a.activeWorkers++
+	more := a.activeWorkers > a.openedConns
+	a.openedConns = max(a.openedConns, a.activeWorkers)
 	a.mu.Unlock()
-	if more && a.connect != nil {
-		a.connect()
+	if more && a.openConns != nil {
+		a.openConns()
 	}
 }
 
@@ -158,19 +158,19 @@ func (a *Target) LoadBatch() int { return a.loadBatch }
 func (a *Target) Connections(inFlight int) int { return min(inFlight, spareFiles) }
 
 // Close implements target.Target.
-func (a *Target) Close() error { a.store.Close(); return nil }
+func (a *Target) Close() error { a.api.Close(); return nil }
 
-func (a *Target) key(k uint64) (*as.Key, as.Error) {
+func (a *Target) newKey(k uint64) (*as.Key, as.Error) {
 	return as.NewKey(a.namespace, a.set.String(), int64(k))
 }
 
 // Expiry implements target.Expirer.
 func (a *Target) Expiry(_ context.Context, key uint64) (at time.Time, found bool, err error) {
-	k, aerr := a.key(key)
+	k, aerr := a.newKey(key)
 	if aerr != nil {
 		return at, false, wrapError(aerr)
 	}
-	rec, aerr := a.store.Get(as.NewPolicy(), k)
+	rec, aerr := a.api.Get(as.NewPolicy(), k)
 	if aerr != nil {
 		_, err = outcomeOf(aerr)
 		return at, false, err

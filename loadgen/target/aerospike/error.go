@@ -42,8 +42,8 @@ func neverSent(err error) bool {
 
 func wrapError(err error) error { return fmt.Errorf("aerospike: %w", rootCause(err)) }
 
-// refusals maps the result codes of permanent errors to their explanations.
-var refusals = map[types.ResultCode]string{
+// permanentErrors maps the result codes of permanent errors to their explanations.
+var permanentErrors = map[types.ResultCode]string{
 	types.INVALID_NAMESPACE:      "the cluster has no such namespace",
 	types.INVALID_USER:           "unknown user",
 	types.INVALID_PASSWORD:       "the password is wrong",
@@ -63,7 +63,7 @@ func rootCause(err error) error {
 	for e := err; e != nil; e = errors.Unwrap(e) {
 		switch e := e.(type) {
 		case *as.AerospikeError:
-			if why, ok := refusals[e.ResultCode]; ok {
+			if why, ok := permanentErrors[e.ResultCode]; ok {
 				return &target.Refusal{Text: types.ResultCodeToString(e.ResultCode) + ": " + why}
 			}
 			switch e.ResultCode {

@@ -53,7 +53,7 @@ func (a *Target) ServerInfo(ctx context.Context, addr string, commands ...string
 
 // Evicted implements target.Evicter.
 func (a *Target) Evicted(ctx context.Context) (sum int64, err error) {
-	list, err := a.tables(ctx)
+	list, err := a.fetchStats(ctx)
 	for _, table := range list {
 		if text, ok := table["evicted_objects"]; ok {
 			n, err := strconv.ParseInt(text, 10, 64)
@@ -68,7 +68,7 @@ func (a *Target) Evicted(ctx context.Context) (sum int64, err error) {
 
 // Inspect implements target.Inspector.
 func (a *Target) Inspect(ctx context.Context) (target.Inspection, error) {
-	tables, err := a.tables(ctx)
+	tables, err := a.fetchStats(ctx)
 	if err != nil {
 		return target.Inspection{}, err
 	}
@@ -171,7 +171,7 @@ func (a *Target) Sample(ctx context.Context, q SampleRequest) (list []SampledRec
 	if deadline, ok := ctx.Deadline(); ok {
 		p.TotalTimeout = time.Until(deadline)
 	}
-	set, failure := a.store.ScanPartitions(p, as.NewPartitionFilterByRange(q.First, q.Partitions), a.namespace, q.Set)
+	set, failure := a.api.ScanPartitions(p, as.NewPartitionFilterByRange(q.First, q.Partitions), a.namespace, q.Set)
 	if failure != nil {
 		return nil, wrapError(failure)
 	}

@@ -12,32 +12,32 @@ import (
 
 // NewLane implements target.Target.
 func (a *Target) NewLane(inFlight int, complete func(*target.Result)) (target.Lane, error) {
-	l := &lane{a: a, complete: complete}
-	l.Workers = target.NewWorkers(min(inFlight, a.workers), complete, l.do)
-	l.Prepare = a.prepare
+	l := &lane{target: a, complete: complete}
+	l.Workers = target.NewWorkers(min(inFlight, a.workersPerLane), complete, l.do)
+	l.Prepare = a.prepareWorker
 	return l, nil
 }
 
 type lane struct {
 	*target.Workers
-	a        *Target
-	complete func(*target.Result)
-	released int // workers that Close has subtracted from a.serving
+	target          *Target
+	complete        func(*target.Result)
+	releasedWorkers int // workers that Close has subtracted from Target.activeWorkers
 }
 
 // Close implements target.Lane.
 func (l *lane) Close() error {
 	err := l.Workers.Close()
-	l.a.mu.Lock()
-	defer l.a.mu.Unlock()
-	l.a.serving -= l.Started() - l.released
-	l.released = l.Started()
+	l.target.mu.Lock()
+	defer l.target.mu.Unlock()
+	l.target.activeWorkers -= l.Started() - l.releasedWorkers
+	l.releasedWorkers = l.Started()
 	return err
 }
 
 // do executes op on a worker's goroutine.
 func (l *lane) do(op *target.Op, r *target.Result) {
-	key, err := l.a.key(op.Key)
+	key, err := l.target.newKey(op.Key)
 	if err == nil {
 		err = l.execute(op, key, r)
 	}
@@ -47,7 +47,7 @@ func (l *lane) do(op *target.Op, r *target.Result) {
 }
 
 func (l *lane) execute(op *target.Op, key *as.Key, r *target.Result) as.Error {
-	s := l.a.store
+	s := l.target.api
 	switch op.Kind {
 	case target.Read, target.ReadCounter, target.ReadHash:
 		rec, err := s.Get(readPolicy(op), key)
@@ -79,18 +79,18 @@ func (l *lane) execute(op *target.Op, key *as.Key, r *target.Result) as.Error {
 		}
 		return err
 	case target.Scan:
-		return l.scan(op, key, r)
+		return l.executeScan(op, key, r)
 	case target.BatchRead, target.BatchWrite:
-		return l.batch(op, r)
+		return l.executeBatch(op, r)
 	}
 	return nil
 }
 
-// batch sends one BatchOperate and reports each of its records.
-func (l *lane) batch(op *target.Op, r *target.Result) as.Error {
+// executeBatch sends one BatchOperate and reports each of its records.
+func (l *lane) executeBatch(op *target.Op, r *target.Result) as.Error {
 	list := make([]as.BatchRecordIfc, len(op.Keys))
 	for i, k := range op.Keys {
-		key, err := l.a.key(k)
+		key, err := l.target.newKey(k)
 		if err != nil {
 			return err
 		}
@@ -101,11 +101,11 @@ func (l *lane) batch(op *target.Op, r *target.Result) as.Error {
 		list[i] = as.NewBatchWrite(batchPutPolicy(op), key, as.PutOp(as.NewBin(target.ValueBin, op.Values[i])))
 	}
 	deadline := time.Now().Add(op.Budget)
-	err := l.a.store.BatchOperate(batchPolicy(op), list)
+	err := l.target.api.BatchOperate(batchPolicy(op), list)
 	if err != nil && op.Kind == target.BatchRead {
-		l.a.retryUnanswered(list, deadline)
+		l.target.retryKeysWithoutResponse(list, deadline)
 	}
-	if err != nil && !anyAnswered(list) {
+	if err != nil && !anyResponded(list) {
 		return err
 	}
 	for i, b := range list {
@@ -129,7 +129,7 @@ func (l *lane) batch(op *target.Op, r *target.Result) as.Error {
 	return nil
 }
 
-func anyAnswered(list []as.BatchRecordIfc) bool {
+func anyResponded(list []as.BatchRecordIfc) bool {
 	for _, b := range list {
 		if code := b.BatchRec().ResultCode; code == types.OK || code == types.KEY_NOT_FOUND_ERROR {
 			return true
@@ -138,12 +138,12 @@ func anyAnswered(list []as.BatchRecordIfc) bool {
 	return false
 }
 
-// scan reads records, starting at the partition of the key.
-func (l *lane) scan(op *target.Op, key *as.Key, r *target.Result) as.Error {
+// executeScan reads records, starting at the partition of the key.
+func (l *lane) executeScan(op *target.Op, key *as.Key, r *target.Result) as.Error {
 	first := key.PartitionId()
-	set, err := l.a.store.ScanPartitions(scanPolicy(op),
-		as.NewPartitionFilterByRange(first, min(target.MaxScanPartitions, partitions-first)),
-		l.a.namespace, l.a.set.String())
+	set, err := l.target.api.ScanPartitions(scanPolicy(op),
+		as.NewPartitionFilterByRange(first, min(target.MaxScanPartitions, numPartitions-first)),
+		l.target.namespace, l.target.set.String())
 	if err != nil {
 		return err
 	}
@@ -156,8 +156,8 @@ func (l *lane) scan(op *target.Op, key *as.Key, r *target.Result) as.Error {
 	return nil
 }
 
-// expiration converts a TTL to seconds. Zero selects the namespace's default.
-func expiration(ttl time.Duration) uint32 {
+// ttlToExpiration converts a TTL to seconds. Zero selects the namespace's default.
+func ttlToExpiration(ttl time.Duration) uint32 {
 	if ttl == target.NoExpiry {
 		return as.TTLDontExpire
 	}
@@ -166,7 +166,7 @@ func expiration(ttl time.Duration) uint32 {
 
 // executeHash executes an operation on some or all bins of an Aerospike record.
 func (l *lane) executeHash(op *target.Op, key *as.Key, r *target.Result) as.Error {
-	s := l.a.store
+	s := l.target.api
 	names, bins := make([]string, len(op.Fields)), make([]*as.Bin, len(op.Fields))
 	for i := range op.Fields {
 		f := &op.Fields[i]

@@ -149,7 +149,7 @@ func TestAerospikeTakesALogin(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), loginLimit)
 		defer cancel()
 		var spec target.Spec
-		if err := parse(&spec, "", login+s.ln.Addr().String()+"/test"); err != nil {
+		if err := parseSpec(&spec, "", login+s.ln.Addr().String()+"/test"); err != nil {
 			t.Fatal(err)
 		}
 		return Dial(ctx, &spec)
@@ -192,7 +192,7 @@ func TestAerospikeTakesALogin(t *testing.T) {
 	}
 	sec.expired = sec.session // the server has forgotten the session
 	s.mu.Unlock()
-	to.(*Target).connect()
+	to.(*Target).openConns()
 	write(2)
 	s.mu.Lock()
 	defer s.mu.Unlock()

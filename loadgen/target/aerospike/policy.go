@@ -25,9 +25,9 @@ const (
 	// maxPoolSize bounds the connections to one node, across all lanes. A server accepts 15,000 by default
 	// (proto-fd-max).
 	maxPoolSize = 15_000
-	// maxOpening limits how many connections the client opens at a time. Each waiting
+	// maxConcurrentDials limits how many connections the client opens at a time. Each waiting
 	// operation requests one every millisecond, and opening thousands delays all of them.
-	maxOpening = 16
+	maxConcurrentDials = 16
 	// idleTimeout is below the minute after which servers close idle connections
 	// (proto-fd-idle-ms).
 	idleTimeout = 55 * time.Second
@@ -46,7 +46,7 @@ func clientPolicy(cfg *target.Spec) *as.ClientPolicy {
 		p.ConnectionQueueSize = max(spareFiles, int(files.Cur)-spareFiles)
 	}
 	p.MaxErrorRate = 0
-	p.OpeningConnectionThreshold, p.IdleTimeout = maxOpening, idleTimeout
+	p.OpeningConnectionThreshold, p.IdleTimeout = maxConcurrentDials, idleTimeout
 	return p
 }
 
@@ -63,7 +63,7 @@ func readPolicy(op *target.Op) *as.BasePolicy {
 }
 
 func writePolicy(op *target.Op, ttl time.Duration) *as.WritePolicy {
-	p := as.NewWritePolicy(0, expiration(ttl))
+	p := as.NewWritePolicy(0, ttlToExpiration(ttl))
 	if op.KeepTTL {
 		p.Expiration = as.TTLDontUpdate
 	}
@@ -94,7 +94,7 @@ const retryConcurrency = 64
 
 func batchPutPolicy(op *target.Op) *as.BatchWritePolicy {
 	p := as.NewBatchWritePolicy()
-	p.Expiration, p.RecordExistsAction = expiration(op.TTL), as.REPLACE
+	p.Expiration, p.RecordExistsAction = ttlToExpiration(op.TTL), as.REPLACE
 	return p
 }
 
@@ -126,10 +126,10 @@ func (a *Target) Settings() map[string]string {
 	}
 }
 
-// retryUnanswered retries the keys of a batch that got no response, as single-record reads, which fail over
+// retryKeysWithoutResponse retries the keys of a batch that got no response, as single-record reads, which fail over
 // to a replica when a node dies. The client's own batch retry does not: it stops if a connection fails while
 // it awaits the response.
-func (a *Target) retryUnanswered(list []as.BatchRecordIfc, deadline time.Time) {
+func (a *Target) retryKeysWithoutResponse(list []as.BatchRecordIfc, deadline time.Time) {
 	slots := make(chan struct{}, retryConcurrency)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -145,7 +145,7 @@ func (a *Target) retryUnanswered(list []as.BatchRecordIfc, deadline time.Time) {
 		}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			record, err := a.store.Get(readPolicy(&target.Op{Budget: left}), rec.Key, b.(*as.BatchRead).BinNames...)
+			record, err := a.api.Get(readPolicy(&target.Op{Budget: left}), rec.Key, b.(*as.BatchRead).BinNames...)
 			if err == nil {
 				rec.ResultCode, rec.Record = types.OK, record
 			} else if err.Matches(types.KEY_NOT_FOUND_ERROR) {

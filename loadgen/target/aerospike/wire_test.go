@@ -158,7 +158,7 @@ func (s *aeroServer) cuts(kind byte) bool {
 
 // info answers names on lines with "name\tvalue" lines.
 func (s *aeroServer) info(names string) []byte {
-	all := make([]byte, partitions/8)
+	all := make([]byte, numPartitions/8)
 	for i := range all {
 		all[i] = 0xff
 	}
@@ -306,7 +306,7 @@ func (s *aeroServer) scanLocked(ids []byte, most int) []byte {
 	for ; len(ids) > 0; ids = ids[2:] {
 		id := binary.LittleEndian.Uint16(ids)
 		for digest, rec := range s.recs {
-			if binary.LittleEndian.Uint16([]byte(digest))%partitions != id || most == 0 {
+			if binary.LittleEndian.Uint16([]byte(digest))%numPartitions != id || most == 0 {
 				continue
 			}
 			most--

@@ -12,25 +12,25 @@ import (
 
 // Constants of memcached's binary protocol: magic bytes, the header length, opcodes and status codes.
 const (
-	binaryRequest, binaryResponse = 0x80, 0x81
-	binaryHead                    = 24
+	magicRequest, magicResponse = 0x80, 0x81
+	binaryHeaderLen             = 24
 
-	binaryGet, binarySet, binaryDelete, binaryIncr = 0x00, 0x01, 0x04, 0x05
-	binaryStat, binaryTouch, binaryAuth            = 0x10, 0x1c, 0x21
+	opcodeGet, opcodeSet, opcodeDelete, opcodeIncr = 0x00, 0x01, 0x04, 0x05
+	opcodeStat, opcodeTouch, opcodeAuth            = 0x10, 0x1c, 0x21
 
-	binaryOK, binaryMissing, binaryLarge = 0x00, 0x01, 0x03
-	binaryUnauthenticated, binaryFull    = 0x20, 0x82
+	statusOK, statusNotFound, statusTooLarge = 0x00, 0x01, 0x03
+	statusAuthError, statusOutOfMemory       = 0x20, 0x82
 )
 
 // binaryCodec speaks the binary protocol, the only one that a server with -S accepts.
 type binaryCodec struct {
-	login login
-	head  [binaryHead]byte // the header of the current reply
+	login  login
+	header [binaryHeaderLen]byte // the header of the current reply
 }
 
 // Hello logs in with the SASL PLAIN mechanism (RFC 4616).
 func (c *binaryCodec) Hello(rw *bufio.ReadWriter) error {
-	b := appendBinaryHead(nil, binaryAuth, len("PLAIN"), 0, 2+len(c.login.Spec.User)+len(c.login.Spec.Password.Reveal()))
+	b := appendBinaryHeader(nil, opcodeAuth, len("PLAIN"), 0, 2+len(c.login.Spec.User)+len(c.login.Spec.Password.Reveal()))
 	b = append(b, "PLAIN\x00"+c.login.Spec.User+"\x00"+c.login.Spec.Password.Reveal()...)
 	if _, err := rw.Write(b); err != nil {
 		return err
@@ -48,9 +48,9 @@ func (c *binaryCodec) Hello(rw *bufio.ReadWriter) error {
 	return r.Err
 }
 
-// appendBinaryHead appends a request header. key, extras and value are lengths in bytes.
-func appendBinaryHead(b []byte, op byte, key, extras, value int) []byte {
-	b = append(b, binaryRequest, op)
+// appendBinaryHeader appends a request header. key, extras and value are lengths in bytes.
+func appendBinaryHeader(b []byte, op byte, key, extras, value int) []byte {
+	b = append(b, magicRequest, op)
 	b = binary.BigEndian.AppendUint16(b, uint16(key))
 	b = append(b, byte(extras), 0, 0, 0)
 	b = binary.BigEndian.AppendUint32(b, uint32(key+extras+value))
@@ -63,24 +63,24 @@ func (c *binaryCodec) Encode(b []byte, op *target.Op) []byte {
 	n := names.NameLen(op.Key, op.Kind)
 	switch op.Kind {
 	case target.Read, target.ReadCounter:
-		b = names.AppendName(appendBinaryHead(b, binaryGet, n, 0, 0), op.Key, op.Kind)
+		b = names.AppendName(appendBinaryHeader(b, opcodeGet, n, 0, 0), op.Key, op.Kind)
 	case target.Write:
 		b = appendBinarySet(b, names, op, op.Key, op.Value)
 	case target.WriteCounter:
 		b = appendBinarySet(b, names, op, op.Key, stream.CounterStart)
 	case target.Delete, target.DeleteCounter:
-		b = names.AppendName(appendBinaryHead(b, binaryDelete, n, 0, 0), op.Key, op.Kind)
+		b = names.AppendName(appendBinaryHeader(b, opcodeDelete, n, 0, 0), op.Key, op.Kind)
 	case target.Operate: // add 1, or create the counter with the value 1 and no expiry
-		b = appendBinaryHead(b, binaryIncr, n, 20, 0)
+		b = appendBinaryHeader(b, opcodeIncr, n, 20, 0)
 		b = binary.BigEndian.AppendUint64(b, 1)
 		b = binary.BigEndian.AppendUint64(b, 1)
 		b = names.AppendName(binary.BigEndian.AppendUint32(b, 0), op.Key, op.Kind)
 	case target.Touch, target.TouchCounter:
-		b = appendBinaryHead(b, binaryTouch, n, 4, 0)
-		b = names.AppendName(binary.BigEndian.AppendUint32(b, expiry(op.TTL)), op.Key, op.Kind)
+		b = appendBinaryHeader(b, opcodeTouch, n, 4, 0)
+		b = names.AppendName(binary.BigEndian.AppendUint32(b, ttlToExpiry(op.TTL)), op.Key, op.Kind)
 	case target.BatchRead:
 		for _, k := range op.Keys {
-			b = names.AppendName(appendBinaryHead(b, binaryGet, names.NameLen(k, op.Kind), 0, 0), k, op.Kind)
+			b = names.AppendName(appendBinaryHeader(b, opcodeGet, names.NameLen(k, op.Kind), 0, 0), k, op.Kind)
 		}
 	case target.BatchWrite:
 		for i, k := range op.Keys {
@@ -92,16 +92,16 @@ func (c *binaryCodec) Encode(b []byte, op *target.Op) []byte {
 
 // RequestLen implements stream.RequestSplitter.
 func (c *binaryCodec) RequestLen(buf []byte) int {
-	if len(buf) < binaryHead {
+	if len(buf) < binaryHeaderLen {
 		return len(buf)
 	}
-	return binaryHead + int(binary.BigEndian.Uint32(buf[8:]))
+	return binaryHeaderLen + int(binary.BigEndian.Uint32(buf[8:]))
 }
 
 func appendBinarySet(b []byte, names target.KeySpace, op *target.Op, key uint64, value []byte) []byte {
-	b = appendBinaryHead(b, binarySet, names.NameLen(key, op.Kind), 8, len(value))
+	b = appendBinaryHeader(b, opcodeSet, names.NameLen(key, op.Kind), 8, len(value))
 	b = binary.BigEndian.AppendUint32(b, 0) // flags
-	b = binary.BigEndian.AppendUint32(b, expiry(op.TTL))
+	b = binary.BigEndian.AppendUint32(b, ttlToExpiry(op.TTL))
 	return append(names.AppendName(b, key, op.Kind), value...)
 }
 
@@ -113,42 +113,42 @@ func (c *binaryCodec) Decode(in *bufio.Reader, kind target.Kind, n int, buf []by
 
 // decodeOne reads one reply.
 func (c *binaryCodec) decodeOne(in *bufio.Reader, buf []byte, r *target.Result) ([]byte, error) {
-	buf, key, status, err := c.body(in, buf)
+	buf, key, status, err := c.readBody(in, buf)
 	if err != nil {
 		return buf, err
 	}
 	r.Outcome = target.Failed
 	switch status {
-	case binaryOK:
+	case statusOK:
 		r.Outcome, r.Value = target.OK, buf[key:]
-		if c.head[1] == binaryIncr && len(r.Value) == 8 {
+		if c.header[1] == opcodeIncr && len(r.Value) == 8 {
 			r.Count = int64(binary.BigEndian.Uint64(r.Value))
 		}
-	case binaryMissing:
+	case statusNotFound:
 		r.Outcome = target.NotFound
-	case binaryLarge:
-		r.Err = &target.Refusal{Text: "memcached: value too large" + adviceLarge}
-	case binaryUnauthenticated:
+	case statusTooLarge:
+		r.Err = &target.Refusal{Text: "memcached: value too large" + adviceTooLarge}
+	case statusAuthError:
 		r.Err = errLogin
-	case binaryFull:
-		r.Err = &target.Refusal{Text: "memcached: out of memory" + adviceFull}
+	case statusOutOfMemory:
+		r.Err = &target.Refusal{Text: "memcached: out of memory" + adviceOutOfMemory}
 	default:
 		r.Err = fmt.Errorf("memcached: status %#x", status)
 	}
 	return buf, nil
 }
 
-// body reads a reply and returns its key and value in buf, discarding the extras. key is the length of the
+// readBody reads a reply and returns its key and value in buf, discarding the extras. key is the length of the
 // key.
-func (c *binaryCodec) body(in *bufio.Reader, buf []byte) (_ []byte, key int, status uint16, err error) {
-	if _, err := io.ReadFull(in, c.head[:]); err != nil {
+func (c *binaryCodec) readBody(in *bufio.Reader, buf []byte) (_ []byte, key int, status uint16, err error) {
+	if _, err := io.ReadFull(in, c.header[:]); err != nil {
 		return buf, 0, 0, err
 	}
-	key, extras := int(binary.BigEndian.Uint16(c.head[2:])), int(c.head[4])
-	status = binary.BigEndian.Uint16(c.head[6:])
-	size := int(binary.BigEndian.Uint32(c.head[8:]))
-	if c.head[0] != binaryResponse || size > stream.MaxReply || key+extras > size {
-		return buf, 0, 0, fmt.Errorf("memcached: unexpected reply starting with %.12x", c.head[:])
+	key, extras := int(binary.BigEndian.Uint16(c.header[2:])), int(c.header[4])
+	status = binary.BigEndian.Uint16(c.header[6:])
+	size := int(binary.BigEndian.Uint32(c.header[8:]))
+	if c.header[0] != magicResponse || size > stream.MaxReply || key+extras > size {
+		return buf, 0, 0, fmt.Errorf("memcached: unexpected reply starting with %.12x", c.header[:])
 	}
 	if _, err := in.Discard(extras); err != nil {
 		return buf, 0, 0, err
@@ -162,9 +162,9 @@ func (c *binaryCodec) body(in *bufio.Reader, buf []byte) (_ []byte, key int, sta
 	return buf, key, status, err
 }
 
-// binaryStats calls each for every entry of a statistics table.
-func binaryStats(rw *bufio.ReadWriter, table string, each func(key, value string)) error {
-	if _, err := rw.Write(append(appendBinaryHead(nil, binaryStat, len(table), 0, 0), table...)); err != nil {
+// readBinaryStats calls each for every entry of a statistics table.
+func readBinaryStats(rw *bufio.ReadWriter, table string, each func(key, value string)) error {
+	if _, err := rw.Write(append(appendBinaryHeader(nil, opcodeStat, len(table), 0, 0), table...)); err != nil {
 		return err
 	}
 	if err := rw.Flush(); err != nil {
@@ -172,11 +172,11 @@ func binaryStats(rw *bufio.ReadWriter, table string, each func(key, value string
 	}
 	var c binaryCodec
 	for range maxStatsLines {
-		b, key, status, err := c.body(rw.Reader, nil)
+		b, key, status, err := c.readBody(rw.Reader, nil)
 		switch {
 		case err != nil:
 			return err
-		case status != binaryOK:
+		case status != statusOK:
 			return fmt.Errorf("memcached: status %#x to stats %s", status, table)
 		case key == 0:
 			return nil

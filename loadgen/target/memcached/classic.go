@@ -111,7 +111,7 @@ func (classicCodec) decodeOne(in *bufio.Reader, buf []byte, r *target.Result) ([
 		_, rest, _ = bytes.Cut(rest, []byte(" "))
 		_, digits, _ := bytes.Cut(rest, []byte(" "))
 		digits, _, _ = bytes.Cut(digits, []byte(" "))
-		if buf, err = readSized(in, digits, buf, r); err != nil {
+		if buf, err = readValue(in, digits, buf, r); err != nil {
 			return buf, err
 		}
 		if line, err = stream.ReadLine(in); err == nil && string(line) != "END" {

@@ -30,9 +30,9 @@ func (c *Console) Stats(table string) (map[string]string, error) {
 	if err := c.StartQuery(); err != nil {
 		return nil, err
 	}
-	all, stats := map[string]string{}, textStats
+	all, stats := map[string]string{}, readTextStats
 	if _, ok := c.Codec.(*binaryCodec); ok {
-		stats = binaryStats
+		stats = readBinaryStats
 	}
 	return all, stats(c.RW, table, func(key, value string) { all[key] = value })
 }
@@ -46,7 +46,7 @@ func (c *Console) Dump(class string, n int) (items []string, err error) {
 	if err := c.StartQuery(); err != nil {
 		return nil, err
 	}
-	err = textLines(c.RW, fmt.Sprintf("stats cachedump %s %d", class, n), func(line string) { items = append(items, line) })
+	err = readTextLines(c.RW, fmt.Sprintf("stats cachedump %s %d", class, n), func(line string) { items = append(items, line) })
 	return items, err
 }
 
@@ -55,17 +55,17 @@ const maxStatsLines = 10_000
 
 var errStatsTooLong = errors.New("memcached: the response to stats is too long")
 
-// textStats calls each for every entry of a statistics table.
-func textStats(rw *bufio.ReadWriter, table string, each func(key, value string)) error {
-	return textLines(rw, strings.TrimSpace("stats "+table), func(line string) {
+// readTextStats calls each for every entry of a statistics table.
+func readTextStats(rw *bufio.ReadWriter, table string, each func(key, value string)) error {
+	return readTextLines(rw, strings.TrimSpace("stats "+table), func(line string) {
 		if key, value, ok := strings.Cut(strings.TrimPrefix(line, "STAT "), " "); ok {
 			each(key, value)
 		}
 	})
 }
 
-// textLines sends a command and calls each for every line of the reply before END.
-func textLines(rw *bufio.ReadWriter, command string, each func(string)) error {
+// readTextLines sends a command and calls each for every line of the reply before END.
+func readTextLines(rw *bufio.ReadWriter, command string, each func(string)) error {
 	line, err := query(rw, command+"\r\n")
 	for range maxStatsLines {
 		switch {
@@ -85,9 +85,9 @@ func textLines(rw *bufio.ReadWriter, command string, each func(string)) error {
 }
 
 func (p *protocol) Evicted(rw *bufio.ReadWriter) (int64, error) {
-	stats, all := textStats, map[string]string{}
+	stats, all := readTextStats, map[string]string{}
 	if p.sasl {
-		stats = binaryStats
+		stats = readBinaryStats
 	}
 	if err := stats(rw, "", func(key, value string) { all[key] = value }); err != nil || all["evictions"] == "" {
 		return 0, errors.Join(errors.New("memcached: stats does not report evictions"), err)
@@ -120,7 +120,7 @@ func (*protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in targe
 	if settings["evictions"] == "off" {
 		l.Effect = target.StopsWrites
 	}
-	chunks := slabChunks(settings)
+	chunks := slabChunkSizes(settings)
 	l.Need = func(d target.Demand) (need int64) {
 		// A slab class evicts when it has no free chunk and no page is left.
 		counts := make([]float64, len(chunks))
@@ -144,8 +144,8 @@ func (*protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in targe
 	return target.Inspection{Records: general.Number("curr_items"), Limits: []target.Limit{l}}, nil
 }
 
-// slabChunks returns the chunk sizes of a memcached server's slab classes in ascending order.
-func slabChunks(settings target.Statistics) (chunks []int) {
+// slabChunkSizes returns the chunk sizes of a memcached server's slab classes in ascending order.
+func slabChunkSizes(settings target.Statistics) (chunks []int) {
 	factor, err := strconv.ParseFloat(settings["growth_factor"], 64)
 	if err != nil || !(factor > 1) {
 		factor = 1.25

@@ -21,10 +21,10 @@ import (
 
 // Driver returns the driver for memcached://.
 func Driver() target.Driver {
-	return target.Driver{Schemes: []string{"memcached"}, Forms: []string{"memcached://[USER@]HOST:PORT"}, Parse: parse, Open: Dial}
+	return target.Driver{Schemes: []string{"memcached"}, Forms: []string{"memcached://[USER@]HOST:PORT"}, Parse: parseSpec, Open: Dial}
 }
 
-func parse(s *target.Spec, _, text string) error {
+func parseSpec(s *target.Spec, _, text string) error {
 	s.KeyPrefix = true
 	path, settings, err := s.ParseURL(text, "11211")
 	if err == nil && path != "" {
@@ -39,7 +39,7 @@ func Dial(ctx context.Context, s *target.Spec) (target.Target, error) {
 	errs := stream.EachAddr(ctx, s.Addrs, func(ctx context.Context, i int) error {
 		p := &protocol{login: login{stream.SpecAt(s, s.Addrs[i])}}
 		servers[i] = &stream.Server{Spec: p.login.Spec, Protocol: p}
-		return p.detect(ctx, servers[i])
+		return p.detectDialect(ctx, servers[i])
 	})
 	return stream.Shard(s, servers, errs)
 }
@@ -58,7 +58,7 @@ func (p *protocol) NewCodec() stream.Codec {
 	switch {
 	case p.sasl:
 		return &binaryCodec{login: p.login}
-	case p.version.atLeast(metaVersion):
+	case p.version.atLeast(minMetaVersion):
 		return metaCodec{p.login}
 	}
 	return classicCodec{login: p.login, proxy: p.proxy}
@@ -68,7 +68,7 @@ func (p *protocol) Describe() (dialect, batch string) {
 	dialect = "memcached text commands"
 	if p.sasl {
 		dialect = "memcached binary protocol"
-	} else if p.version.atLeast(metaVersion) {
+	} else if p.version.atLeast(minMetaVersion) {
 		dialect = "memcached meta commands"
 	}
 	return dialect, "single commands in one write"
@@ -80,7 +80,7 @@ func (p *protocol) Refuse(k target.Kind) error {
 		return errors.New("memcached does not support scans")
 	case k.OnHash():
 		return fmt.Errorf("memcached has %w", target.ErrNoHashes)
-	case k == target.Touch && !p.sasl && !p.proxy && !p.version.atLeast(touchVersion):
+	case k == target.Touch && !p.sasl && !p.proxy && !p.version.atLeast(minTouchVersion):
 		return errors.New("touch requires memcached 1.4.8 or later")
 	}
 	return nil
@@ -101,30 +101,30 @@ const maxRelativeTTL = 30 * 24 * time.Hour
 var errTTL = errors.New("the TTL ends after 2038-01-19, the latest expiry in memcached: use a shorter TTL, or none")
 
 func appendExpiry(b []byte, ttl time.Duration) []byte {
-	return strconv.AppendUint(b, uint64(expiry(ttl)), 10)
+	return strconv.AppendUint(b, uint64(ttlToExpiry(ttl)), 10)
 }
 
-// expiry returns the number that memcached expects for a TTL that CheckTTL has accepted.
-func expiry(ttl time.Duration) uint32 {
+// ttlToExpiry returns the number that memcached expects for a TTL that CheckTTL has accepted.
+func ttlToExpiry(ttl time.Duration) uint32 {
 	if ttl > maxRelativeTTL {
 		return uint32(time.Now().Unix()) + target.TTLSeconds(ttl)
 	}
 	return target.TTLSeconds(ttl)
 }
 
-// probe is the request with which detect starts. It repeats the command to exceed 24 bytes, because a server
+// probeRequest is the request with which detect starts. It repeats the command to exceed 24 bytes, because a server
 // that requires SASL reads that many before it closes the connection.
-const probe = "version\r\nversion\r\nversion\r\n"
+const probeRequest = "version\r\nversion\r\nversion\r\n"
 
-// detect finds out which dialect the server speaks.
-func (p *protocol) detect(ctx context.Context, s *stream.Server) error {
+// detectDialect finds out which dialect the server speaks.
+func (p *protocol) detectDialect(ctx context.Context, s *stream.Server) error {
 	var first string
 	err := s.Exchange(ctx, func(rw *bufio.ReadWriter) (err error) {
-		first, err = query(rw, probe)
+		first, err = query(rw, probeRequest)
 		return err
 	})
 	text, open := strings.CutPrefix(first, "VERSION ")
-	switch given := p.login.given(); {
+	switch given := p.login.hasCredentials(); {
 	case open && given:
 		return &target.Refusal{Text: "memcached: authentication is not enabled (no -S or -Y): omit the user and password"}
 	case open:
@@ -133,7 +133,7 @@ func (p *protocol) detect(ctx context.Context, s *stream.Server) error {
 	case stream.HungUp(err) && given:
 		p.sasl = true
 		return s.Exchange(ctx, p.NewCodec().Hello)
-	case stream.HungUp(err) && s.Exchange(ctx, p.classicGet) == nil: // a proxy without "version"
+	case stream.HungUp(err) && s.Exchange(ctx, p.checkClassicGet) == nil: // a proxy without "version"
 		s.Proxy, p.proxy = true, true
 		return nil
 	case stream.HungUp(err):
@@ -165,16 +165,16 @@ func (p *protocol) detectProxy(ctx context.Context, s *stream.Server) error {
 		_, err := query(rw, "stats\r\n")
 		return err
 	})
-	if err != nil && s.Exchange(ctx, p.classicGet) == nil && (stream.HungUp(err) || errors.Is(err, errNoMeta)) {
+	if err != nil && s.Exchange(ctx, p.checkClassicGet) == nil && (stream.HungUp(err) || errors.Is(err, errNoMeta)) {
 		s.Proxy, p.proxy, p.version = true, true, version{}
 		return nil
 	}
 	return err
 }
 
-// classicGet checks that the server responds to a get. The request is longer than the 24 bytes that a server
+// checkClassicGet checks that the server responds to a get. The request is longer than the 24 bytes that a server
 // with SASL waits for.
-func (p *protocol) classicGet(rw *bufio.ReadWriter) error {
+func (p *protocol) checkClassicGet(rw *bufio.ReadWriter) error {
 	line, err := query(rw, "get "+p.login.Spec.KeySpace.String()+":probe-for-a-proxy\r\n")
 	if err == nil && line != "END" && !strings.HasPrefix(line, "SERVER_ERROR") {
 		err = fmt.Errorf("not a memcached server: its response to get is %.40q", line)
@@ -184,8 +184,8 @@ func (p *protocol) classicGet(rw *bufio.ReadWriter) error {
 
 // These are the first versions with the meta commands in their final form, and with touch.
 var (
-	metaVersion  = version{1, 6, 10}
-	touchVersion = version{1, 4, 8}
+	minMetaVersion  = version{1, 6, 10}
+	minTouchVersion = version{1, 4, 8}
 )
 
 // version is a server's major, minor and patch number.
@@ -220,7 +220,7 @@ func query(rw *bufio.ReadWriter, command string) (string, error) {
 // login holds the credentials and the key space of a server.
 type login struct{ Spec *target.Spec }
 
-func (l login) given() bool { return l.Spec.User != "" || !l.Spec.Password.Empty() }
+func (l login) hasCredentials() bool { return l.Spec.User != "" || !l.Spec.Password.Empty() }
 
 // errLogin reports a wrong user or password.
 var errLogin = &target.Refusal{Text: "memcached: invalid user name or password"}
@@ -228,7 +228,7 @@ var errLogin = &target.Refusal{Text: "memcached: invalid user name or password"}
 // logIn authenticates with a server that runs with -Y. Such a server expects a set command with any key and
 // the value "user password".
 func (l login) logIn(rw *bufio.ReadWriter) error {
-	if !l.given() {
+	if !l.hasCredentials() {
 		return nil
 	}
 	value := l.Spec.User + " " + l.Spec.Password.Reveal()
@@ -246,17 +246,17 @@ func (l login) logIn(rw *bufio.ReadWriter) error {
 
 // Advice for the permanent errors of memcached.
 const (
-	adviceFull  = " (eviction is disabled with -M: raise the memory limit with -m, or load fewer records)"
-	adviceLarge = " (the value is larger than the limit of -I, by default 1 MiB: raise it, or load smaller values)"
+	adviceOutOfMemory = " (eviction is disabled with -M: raise the memory limit with -m, or load fewer records)"
+	adviceTooLarge    = " (the value is larger than the limit of -I, by default 1 MiB: raise it, or load smaller values)"
 )
 
 // parseError converts an error reply to an error, and adds advice to permanent ones.
 func parseError(line []byte) error {
 	switch text := string(line); {
 	case strings.Contains(text, "out of memory"):
-		return &target.Refusal{Text: "memcached: " + text + adviceFull}
+		return &target.Refusal{Text: "memcached: " + text + adviceOutOfMemory}
 	case strings.Contains(text, "too large"):
-		return &target.Refusal{Text: "memcached: " + text + adviceLarge}
+		return &target.Refusal{Text: "memcached: " + text + adviceTooLarge}
 	default:
 		return errors.New("memcached: " + text)
 	}

@@ -31,7 +31,8 @@ func TestVersionsAreCompared(t *testing.T) {
 	f("1.5.6 (Ubuntu)", version{1, 5, 6})
 	f("2", version{2, 0, 0})
 	f("", version{})
-	if !parseVersion("1.10.0").atLeast(metaVersion) || parseVersion("1.6.9").atLeast(metaVersion) || !parseVersion("1.6.10").atLeast(metaVersion) {
+	if !parseVersion("1.10.0").atLeast(minMetaVersion) || parseVersion("1.6.9").atLeast(minMetaVersion) ||
+		!parseVersion("1.6.10").atLeast(minMetaVersion) {
 		t.Error("1.10.0 and 1.6.10 have the meta commands, 1.6.9 has not")
 	}
 }
@@ -125,8 +126,8 @@ func saslServer(t *testing.T) string {
 func (s *saslStore) binary(c net.Conn) {
 	in, known := bufio.NewReader(c), false
 	for {
-		var head [binaryHead]byte
-		if _, err := io.ReadFull(in, head[:]); err != nil || head[0] != binaryRequest {
+		var head [binaryHeaderLen]byte
+		if _, err := io.ReadFull(in, head[:]); err != nil || head[0] != magicRequest {
 			return
 		}
 		key, extras := int(binary.BigEndian.Uint16(head[2:])), int(head[4])
@@ -135,19 +136,19 @@ func (s *saslStore) binary(c net.Conn) {
 			return
 		}
 		name, value := string(body[extras:extras+key]), body[extras+key:]
-		status, answer := uint16(binaryUnauthenticated), []byte("Auth failure.")
-		if head[1] == binaryAuth {
+		status, answer := uint16(statusAuthError), []byte("Auth failure.")
+		if head[1] == opcodeAuth {
 			known = name == "PLAIN" && string(value) == "\x00alice\x00secret"
 		}
 		if known {
 			status, answer = s.binaryAnswer(head[1], name, value)
 		}
 		flags := 0
-		if head[1] == binaryGet && status == binaryOK {
+		if head[1] == opcodeGet && status == statusOK {
 			flags = 4
 		}
-		out := appendBinaryHead(nil, head[1], 0, flags, len(answer))
-		out[0] = binaryResponse
+		out := appendBinaryHeader(nil, head[1], 0, flags, len(answer))
+		out[0] = magicResponse
 		binary.BigEndian.PutUint16(out[6:], status)
 		if _, err := c.Write(append(append(out, make([]byte, flags)...), answer...)); err != nil {
 			return
@@ -160,31 +161,31 @@ func (s *saslStore) binaryAnswer(op byte, key string, value []byte) (uint16, []b
 	defer s.mu.Unlock()
 	v, found := s.data[key]
 	switch {
-	case op == binaryAuth:
-		return binaryOK, []byte("Authenticated")
-	case op == binarySet:
+	case op == opcodeAuth:
+		return statusOK, []byte("Authenticated")
+	case op == opcodeSet:
 		s.data[key] = value
-		return binaryOK, nil
-	case op == binaryIncr:
+		return statusOK, nil
+	case op == opcodeIncr:
 		n, _ := strconv.Atoi(string(s.data[key]))
 		s.data[key] = []byte(strconv.Itoa(n + 1))
-		return binaryOK, binary.BigEndian.AppendUint64(nil, uint64(n+1))
+		return statusOK, binary.BigEndian.AppendUint64(nil, uint64(n+1))
 	case !found:
-		return binaryMissing, []byte("Not found")
-	case op == binaryDelete:
+		return statusNotFound, []byte("Not found")
+	case op == opcodeDelete:
 		delete(s.data, key)
-		return binaryOK, nil
-	case op == binaryTouch:
-		return binaryOK, nil
+		return statusOK, nil
+	case op == opcodeTouch:
+		return statusOK, nil
 	}
-	return binaryOK, v
+	return statusOK, v
 }
 
 func TestMemcachedTakesALoginBySASL(t *testing.T) {
 	addr := saslServer(t)
 	open := func(login string) (target.Target, error) {
 		var spec target.Spec
-		if err := parse(&spec, "", login+addr); err != nil {
+		if err := parseSpec(&spec, "", login+addr); err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

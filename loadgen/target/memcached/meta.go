@@ -110,7 +110,7 @@ func (metaCodec) decodeOne(in *bufio.Reader, buf []byte, r *target.Result) ([]by
 		r.Outcome = target.NotFound
 	case "VA":
 		digits, _, _ := bytes.Cut(rest, []byte(" "))
-		return readSized(in, digits, buf, r)
+		return readValue(in, digits, buf, r)
 	case "NS", "SERVER_ERROR", "CLIENT_ERROR", "ERROR":
 		r.Outcome, r.Err = target.Failed, parseError(line)
 	default:
@@ -119,8 +119,8 @@ func (metaCodec) decodeOne(in *bufio.Reader, buf []byte, r *target.Result) ([]by
 	return buf, nil
 }
 
-// readSized reads a value whose length is given in digits.
-func readSized(in *bufio.Reader, digits, buf []byte, r *target.Result) ([]byte, error) {
+// readValue reads a value whose length is given in digits.
+func readValue(in *bufio.Reader, digits, buf []byte, r *target.Result) ([]byte, error) {
 	size, ok := stream.ParseUint(digits)
 	if !ok {
 		return buf, fmt.Errorf("memcached: invalid value length %.40q", digits)

@@ -22,22 +22,22 @@ type cluster struct {
 	stream.Router
 	// sentinels lists the Sentinels that are polled, starting with the one that first reported the primary.
 	sentinels []string
-	// source is the node that sent the latest map. It is queried before the others, because a
-	// node that does not respond delays a failover by a timeout. Only refresh uses it.
-	source string
-	ctx    context.Context // stops the background goroutines in wg
-	cancel context.CancelFunc
+	// mapSource is the node that sent the latest map. It is queried before the others, because a
+	// node that does not respond delays a failover by a timeout. Only refreshSlots uses it.
+	mapSource string
+	ctx       context.Context // stops the background goroutines in wg
+	cancel    context.CancelFunc
 
-	mu         sync.Mutex // guards all below
-	refreshing bool       // refresh is running
-	wanted     bool       // refresh was called while it was running
-	stalled    []string   // nodes that leave requests unanswered
-	wg         sync.WaitGroup
+	mu             sync.Mutex // guards all below
+	refreshing     bool       // refreshSlots is running
+	refreshPending bool       // refreshSlots was called while it was running
+	stalledNodes   []string   // nodes that leave requests unanswered
+	wg             sync.WaitGroup
 }
 
 func newCluster(s *target.Spec, m *stream.SlotMap) *cluster {
 	c := new(cluster)
-	c.Spec, c.Server, c.Refresh, c.HoldReadOnly = s, c.newNode, c.refresh, s.Sentinel != ""
+	c.Spec, c.Server, c.Refresh, c.HoldReadOnly = s, c.newNode, c.refreshSlots, s.Sentinel != ""
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.Slots.Store(m)
 	return c
@@ -77,7 +77,7 @@ func (c *cluster) Settings() map[string]string {
 		return settings
 	}
 	settings["redirects"] = fmt.Sprintf("MOVED and ASK, at most %d", stream.MaxRedirects)
-	settings["slot_refresh"] = fmt.Sprintf("after a redirect, an error or a stall, at most every %v", slotsInterval)
+	settings["slot_refresh"] = fmt.Sprintf("after a redirect, an error or a stall, at most every %v", minRefreshInterval)
 	settings["read_from"] = "masters"
 	return settings
 }
@@ -97,37 +97,37 @@ func (c *cluster) checkPrimaries(ctx context.Context) error {
 	return nil
 }
 
-// slotsInterval is the shortest interval between requests for the slot map.
-const slotsInterval = 100 * time.Millisecond
+// minRefreshInterval is the shortest interval between requests for the slot map.
+const minRefreshInterval = 100 * time.Millisecond
 
-// refresh updates the slot map of a cluster in the background. It queries the node at addr first, unless addr
+// refreshSlots updates the slot map of a cluster in the background. It queries the node at addr first, unless addr
 // is empty. It repeats while requests are waiting for a node, because another node may take over. With
 // Sentinels, which are polled anyway, it only resends the waiting requests.
-func (c *cluster) refresh(addr string) {
+func (c *cluster) refreshSlots(addr string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.wanted = true; c.refreshing || c.ctx.Err() != nil {
+	if c.refreshPending = true; c.refreshing || c.ctx.Err() != nil {
 		return
 	}
-	c.refreshing, c.wanted = true, false
+	c.refreshing, c.refreshPending = true, false
 	c.wg.Go(func() {
 		for again := true; again; {
 			if c.Spec.Sentinel == "" {
 				c.fetchSlotsFromAny(addr)
 			}
 			c.Resend()
-			open := c.pause(slotsInterval)
+			open := c.sleep(minRefreshInterval)
 			waiting := c.Resend()
 			c.mu.Lock()
-			again = open && (waiting || c.wanted)
-			c.refreshing, c.wanted = again, false
+			again = open && (waiting || c.refreshPending)
+			c.refreshing, c.refreshPending = again, false
 			c.mu.Unlock()
 		}
 	})
 }
 
-// pause waits for d, and reports false if the target is closed first.
-func (c *cluster) pause(d time.Duration) bool {
+// sleep waits for d, and reports false if the target is closed first.
+func (c *cluster) sleep(d time.Duration) bool {
 	select {
 	case <-c.ctx.Done():
 		return false
@@ -139,13 +139,13 @@ func (c *cluster) pause(d time.Duration) bool {
 // watchStalls refreshes the slot map while a node leaves requests unanswered. A node that hangs
 // causes no error before the deadline of its requests, which may be long after its failover.
 func (c *cluster) watchStalls() {
-	for c.pause(slotsInterval) {
+	for c.sleep(minRefreshInterval) {
 		stalled := c.Stalled()
 		c.mu.Lock()
-		c.stalled = stalled
+		c.stalledNodes = stalled
 		c.mu.Unlock()
 		if len(stalled) > 0 {
-			c.refresh("")
+			c.refreshSlots("")
 		}
 	}
 }
@@ -154,15 +154,15 @@ func (c *cluster) watchStalls() {
 // because each costs a timeout.
 func (c *cluster) fetchSlotsFromAny(first string) {
 	c.mu.Lock()
-	stalled := c.stalled
+	stalled := c.stalledNodes
 	c.mu.Unlock()
 	m := c.Slots.Load()
-	sources := slices.Concat([]string{first, c.source}, m.Nodes, m.Replicas, c.Spec.Addrs)
+	sources := slices.Concat([]string{first, c.mapSource}, m.Nodes, m.Replicas, c.Spec.Addrs)
 	sources = slices.DeleteFunc(sources, func(a string) bool { return slices.Contains(stalled, a) })
 	tried := map[string]bool{"": true}
 	for _, addr := range append(sources, stalled...) {
 		if !tried[addr] && c.fetchSlots(addr) == nil {
-			c.source = addr
+			c.mapSource = addr
 			return
 		}
 		tried[addr] = true

@@ -14,8 +14,8 @@ import (
 // codec implements stream.Codec for RESP 2.
 type codec struct {
 	protocol
-	asked  bool           // the last encoded request was ASKING; only Encode uses it
-	fields []target.Field // the fields of the last reply; only Decode uses them
+	sentAsking bool           // the last encoded request was ASKING; only Encode uses it
+	fields     []target.Field // the fields of the last reply; only Decode uses them
 }
 
 const askingCommand = "*1\r\n$6\r\nASKING\r\n"
@@ -24,7 +24,7 @@ func appendArray(b []byte, n int) []byte {
 	return append(strconv.AppendUint(append(b, '*'), uint64(n), 10), '\r', '\n')
 }
 
-func appendBulkHead(b []byte, n int) []byte {
+func appendBulkHeader(b []byte, n int) []byte {
 	return append(strconv.AppendUint(append(b, '$'), uint64(n), 10), '\r', '\n')
 }
 
@@ -34,13 +34,13 @@ func (c *codec) appendKey(b []byte, key uint64, kind target.Kind) []byte {
 }
 
 func appendBulk(b []byte, v []byte) []byte {
-	return append(append(appendBulkHead(b, len(v)), v...), '\r', '\n')
+	return append(append(appendBulkHeader(b, len(v)), v...), '\r', '\n')
 }
 
 // Encode implements stream.Codec.
 func (c *codec) Encode(b []byte, op *target.Op) []byte {
-	asked := c.asked
-	c.asked = op.Kind == stream.Asking
+	asked := c.sentAsking
+	c.sentAsking = op.Kind == stream.Asking
 	switch op.Kind {
 	case target.Read, target.ReadCounter:
 		b = c.appendKey(append(b, "*2\r\n$3\r\nGET\r\n"...), op.Key, op.Kind)
@@ -116,7 +116,7 @@ func (c *codec) Decode(in *bufio.Reader, kind target.Kind, n int, buf []byte, r 
 	case kind == target.ReadHash || kind == target.ReadFields:
 		return c.decodeFields(in, kind, buf, r)
 	case kind == stream.HashExpiring:
-		return c.decodeHashExpiring(in, buf, r)
+		return c.decodeHashWriteWithTTL(in, buf, r)
 	case kind == target.BatchRead && !c.unbatched:
 		return c.decodeArray(in, n, buf, r, item)
 	case kind == stream.BatchExpiring, c.unbatched && (kind == target.BatchRead || kind == target.BatchWrite):

@@ -38,24 +38,24 @@ type Reply struct {
 func (r *Reply) WrongType() bool { return r.Err == target.ErrWrongType }
 
 // Words returns the text of every element of an array reply, including those of nested arrays.
-func (r *Reply) Words() []string { return words(nil, r.list) }
+func (r *Reply) Words() []string { return appendWords(nil, r.list) }
 
-func words(all []string, list []respReply) []string {
+func appendWords(all []string, list []respReply) []string {
 	for _, r := range list {
-		all = words(append(all, r.text), r.list)
+		all = appendWords(append(all, r.text), r.list)
 	}
 	return all
 }
 
 // Sizes returns the length of every bulk string in an array reply, including those in nested arrays.
-func (r *Reply) Sizes() []int { return sizes(nil, r.list) }
+func (r *Reply) Sizes() []int { return appendSizes(nil, r.list) }
 
-func sizes(all []int, list []respReply) []int {
+func appendSizes(all []int, list []respReply) []int {
 	for _, r := range list {
 		if r.size >= 0 {
 			all = append(all, r.size)
 		}
-		all = sizes(all, r.list)
+		all = appendSizes(all, r.list)
 	}
 	return all
 }
@@ -85,8 +85,8 @@ func (c *Console) do(commands [][]string, keep bool) ([]Reply, error) {
 	}
 	list := make([]Reply, 0, len(commands))
 	for range commands {
-		room := maxItems
-		r, err := readReply(c.RW.Reader, maxDepth, &room, keep)
+		room := maxReplyItems
+		r, err := readReply(c.RW.Reader, maxReplyDepth, &room, keep)
 		if err != nil {
 			return nil, err
 		}

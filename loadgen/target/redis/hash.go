@@ -49,7 +49,7 @@ func (c *codec) encodeHash(b []byte, op *target.Op, asked bool) []byte {
 }
 
 func appendText(b []byte, text string) []byte {
-	return append(append(appendBulkHead(b, len(text)), text...), '\r', '\n')
+	return append(append(appendBulkHeader(b, len(text)), text...), '\r', '\n')
 }
 
 // appendTouch appends the command that sets, removes or keeps the TTL of a key.
@@ -63,8 +63,8 @@ func (c *codec) appendTouch(b []byte, op *target.Op) []byte {
 	return appendMillis(c.appendKey(append(b, "*3\r\n$7\r\nPEXPIRE\r\n"...), op.Key, op.Kind), op.TTL)
 }
 
-// decodeHashExpiring reads the replies to HSET and PEXPIRE.
-func (c *codec) decodeHashExpiring(in *bufio.Reader, buf []byte, r *target.Result) ([]byte, error) {
+// decodeHashWriteWithTTL reads the replies to HSET and PEXPIRE.
+func (c *codec) decodeHashWriteWithTTL(in *bufio.Reader, buf []byte, r *target.Result) ([]byte, error) {
 	buf, err := c.decodeOne(in, target.Write, buf, r)
 	if err != nil {
 		return buf, err

@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// entrySize is the bytes per key for the object header, the dictionary entry and the hash buckets, while
-	// the table is being resized. A key with a TTL needs expirySize more, in a second table.
-	entrySize, expirySize = 16 + 32 + 24, 32 + 24
-	// fieldSize is an upper bound on the bytes per hash field, excluding the allocation of its value.
-	fieldSize = 80
+	// entryOverhead is the bytes per key for the object header, the dictionary entry and the hash buckets, while
+	// the table is being resized. A key with a TTL needs expiryOverhead more, in a second table.
+	entryOverhead, expiryOverhead = 16 + 32 + 24, 32 + 24
+	// fieldOverhead is an upper bound on the bytes per hash field, excluding the allocation of its value.
+	fieldOverhead = 80
 	// stringOverhead bounds the header and terminator of a string.
 	stringOverhead = 10
 	// Connection buffers count as used memory. Inspect reserves a twentieth of the limit for them, within
@@ -61,17 +61,17 @@ func (protocol) Inspect(conn *stream.Conn, keyLen int, share float64) (in target
 	l.Reserve = min(max(l.Max/20, minReserve), maxReserve, l.Max/8)
 	l.Max -= l.Reserve
 	l.Need = func(d target.Demand) int64 {
-		key := entrySize + target.SizeClass(keyLen+len(target.CounterSuffix)+2, 4)
+		key := entryOverhead + target.SizeClass(keyLen+len(target.CounterSuffix)+2, 4)
 		counters := d.Counters * float64(key)
 		if d.Records > 0 {
 			d.Records += bufferedValues / share
 		}
 		if d.Expires {
-			key += expirySize
+			key += expiryOverhead
 		}
 		parts := max(1, d.Fields)
 		return int64(share * (counters + d.Bytes(func(value int) int {
-			return key + d.Fields*fieldSize + parts*target.SizeClass(value/parts+stringOverhead, 4)
+			return key + d.Fields*fieldOverhead + parts*target.SizeClass(value/parts+stringOverhead, 4)
 		})))
 	}
 	in.Limits = []target.Limit{l}

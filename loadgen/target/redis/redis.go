@@ -22,14 +22,14 @@ import (
 
 // Driver returns the driver for redis://, valkey:// and their TLS variants.
 func Driver() target.Driver {
-	return target.Driver{Schemes: []string{"redis", "valkey", "rediss", "valkeys"}, Parse: parse, Open: Dial,
+	return target.Driver{Schemes: []string{"redis", "valkey", "rediss", "valkeys"}, Parse: parseSpec, Open: Dial,
 		Forms: []string{"redis://[USER@]HOST:PORT[/DB]", "valkey://…", "rediss://… or valkeys://… (over TLS)"}}
 }
 
 // Handles reports whether s is an address of this driver.
 func Handles(s *target.Spec) bool { return s.Scheme == Driver().Schemes[0] }
 
-func parse(s *target.Spec, scheme, text string) error {
+func parseSpec(s *target.Spec, scheme, text string) error {
 	if s.KeyPrefix = true; scheme == "rediss" || scheme == "valkeys" {
 		s.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
@@ -59,7 +59,7 @@ func Dial(ctx context.Context, cfg *target.Spec) (target.Target, error) {
 	servers, maps := make([]*stream.Server, len(cfg.Addrs)), make([]*stream.SlotMap, len(cfg.Addrs))
 	errs := stream.EachAddr(ctx, cfg.Addrs, func(ctx context.Context, i int) (err error) {
 		servers[i] = newServer(stream.SpecAt(cfg, cfg.Addrs[i]), false)
-		maps[i], err = identify(ctx, servers[i])
+		maps[i], err = identifyServer(ctx, servers[i])
 		return err
 	})
 	first := slices.IndexFunc(maps, func(m *stream.SlotMap) bool { return m != nil })
@@ -72,7 +72,7 @@ func Dial(ctx context.Context, cfg *target.Spec) (target.Target, error) {
 		}
 	}
 	c := newCluster(cfg, maps[first])
-	c.source = cfg.Addrs[first]
+	c.mapSource = cfg.Addrs[first]
 	if err := c.checkPrimaries(ctx); err != nil {
 		return nil, err
 	}
@@ -111,8 +111,8 @@ func (p protocol) Describe() (dialect, batch string) {
 	return "RESP2", "MGET and MSET; pipelined SETs with a TTL"
 }
 
-// identify logs in and returns the server's slot map, which is nil outside a cluster. It sets s.Proxy.
-func identify(ctx context.Context, s *stream.Server) (m *stream.SlotMap, err error) {
+// identifyServer logs in and returns the server's slot map, which is nil outside a cluster. It sets s.Proxy.
+func identifyServer(ctx context.Context, s *stream.Server) (m *stream.SlotMap, err error) {
 	err = s.Exchange(ctx, func(rw *bufio.ReadWriter) error {
 		if err := s.Protocol.NewCodec().Hello(rw); err != nil {
 			return err
@@ -127,7 +127,7 @@ func identify(ctx context.Context, s *stream.Server) (m *stream.SlotMap, err err
 		case reply.err == nil:
 			m, err = parseSlots(reply, s.Spec.Addrs[0])
 			return err
-		case target.IsRefusal(reply.err) && redirects(rw, s.Spec.KeySpace):
+		case target.IsRefusal(reply.err) && detectRedirects(rw, s.Spec.KeySpace):
 			return &target.Refusal{Text: fmt.Sprintf("this is a node of a cluster, and clients need CLUSTER SLOTS (ACL rule +cluster|slots) to find the others: %v", reply.err)}
 		}
 		return nil
@@ -135,8 +135,8 @@ func identify(ctx context.Context, s *stream.Server) (m *stream.SlotMap, err err
 	return m, err
 }
 
-// redirects reports whether the server sends the client to another node for any of a few keys.
-func redirects(rw *bufio.ReadWriter, names target.KeySpace) bool {
+// detectRedirects reports whether the server sends the client to another node for any of a few keys.
+func detectRedirects(rw *bufio.ReadWriter, names target.KeySpace) bool {
 	for key := range uint64(redirectProbes) {
 		r, err := query(rw, "GET", string(names.AppendName(nil, key, target.Read)))
 		if err != nil || r.err != nil {

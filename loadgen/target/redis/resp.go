@@ -9,12 +9,12 @@ import (
 	"headroom/loadgen/internal/stream"
 )
 
-// These limit the reply to an administrative command. maxItems is enough for the slot map of 1,000 nodes with
+// These limit the reply to an administrative command. maxReplyItems is enough for the slot map of 1,000 nodes with
 // replicas.
 const (
-	maxDepth = 16 // the reply to COMMAND INFO has 9 levels
-	maxItems = 100_000
-	maxText  = 16 << 20
+	maxReplyDepth = 16 // the reply to COMMAND INFO has 9 levels
+	maxReplyItems = 100_000
+	maxReplyText  = 16 << 20
 )
 
 // respReply is the reply to an administrative command. Operations have their own decoder.
@@ -43,8 +43,8 @@ func query(rw *bufio.ReadWriter, words ...string) (r respReply, err error) {
 	if err := rw.Flush(); err != nil {
 		return r, err
 	}
-	room := maxItems
-	return readReply(rw.Reader, maxDepth, &room, true)
+	room := maxReplyItems
+	return readReply(rw.Reader, maxReplyDepth, &room, true)
 }
 
 func appendCommand(b []byte, words []string) []byte {
@@ -82,7 +82,7 @@ func readReply(in *bufio.Reader, depth int, room *int, keep bool) (r respReply, 
 			_, err = in.Discard(r.size + 2)
 			return r, err
 		}
-		if !ok || n > maxText || line[0] == '*' && n > maxItems {
+		if !ok || n > maxReplyText || line[0] == '*' && n > maxReplyItems {
 			return r, fmt.Errorf("redis: invalid reply length %.40q", rest)
 		}
 		if line[0] == '$' {

@@ -30,7 +30,7 @@ func dialSentinel(ctx context.Context, cfg *target.Spec) (target.Target, error) 
 	errs := stream.EachAddr(ctx, cfg.Addrs, func(ctx context.Context, i int) error {
 		err := c.Server(cfg.Addrs[i]).Exchange(ctx, func(rw *bufio.ReadWriter) (err error) {
 			if primaries[i], err = c.querySentinel(rw); err == nil {
-				peers[i] = c.otherSentinels(rw)
+				peers[i] = c.queryPeerSentinels(rw)
 			}
 			return err
 		})
@@ -62,12 +62,12 @@ func (c *cluster) querySentinel(rw *bufio.ReadWriter) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	primary, err := c.namedPrimary(rw)
+	primary, err := c.queryPrimaryAddr(rw)
 	if class := errorClass(err); own != (target.Login{}) || class != classNoAuth && class != classNoPerm {
 		return primary, err
 	}
 	if err = logIn(rw, c.Spec); err == nil {
-		primary, err = c.namedPrimary(rw)
+		primary, err = c.queryPrimaryAddr(rw)
 	}
 	if target.IsRefusal(err) {
 		err = fmt.Errorf("%w; give the Sentinel's own password with --target-sentinel-password-file", err)
@@ -75,8 +75,8 @@ func (c *cluster) querySentinel(rw *bufio.ReadWriter) (string, error) {
 	return primary, err
 }
 
-// namedPrimary returns the address that a Sentinel gives for the primary.
-func (c *cluster) namedPrimary(rw *bufio.ReadWriter) (string, error) {
+// queryPrimaryAddr returns the address that a Sentinel gives for the primary.
+func (c *cluster) queryPrimaryAddr(rw *bufio.ReadWriter) (string, error) {
 	r, err := query(rw, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", c.Spec.Sentinel)
 	if stream.HungUp(err) {
 		return "", stream.ErrHungUp
@@ -90,8 +90,8 @@ func (c *cluster) namedPrimary(rw *bufio.ReadWriter) (string, error) {
 	return net.JoinHostPort(r.list[0].text, r.list[1].text), nil
 }
 
-// otherSentinels returns the addresses of a Sentinel's peers, or none if it denies the request.
-func (c *cluster) otherSentinels(rw *bufio.ReadWriter) (addrs []string) {
+// queryPeerSentinels returns the addresses of a Sentinel's peers, or none if it denies the request.
+func (c *cluster) queryPeerSentinels(rw *bufio.ReadWriter) (addrs []string) {
 	r, _ := query(rw, "SENTINEL", "SENTINELS", c.Spec.Sentinel)
 	for _, peer := range r.list {
 		addrs = append(addrs, net.JoinHostPort(peer.field("ip"), peer.field("port")))
@@ -122,7 +122,7 @@ func (c *cluster) confirmPrimary(ctx context.Context, addr string) error {
 // followSentinel polls one Sentinel until the target is closed. known is the last primary that this Sentinel
 // reported. Only a change from known causes a switch, so a lagging Sentinel cannot undo one.
 func (c *cluster) followSentinel(addr, known string) {
-	for open := true; open; open = c.pause(stream.MaxRedial) {
+	for open := true; open; open = c.sleep(stream.MaxRedial) {
 		known = c.pollSentinel(addr, known)
 	}
 }
@@ -139,20 +139,20 @@ func (c *cluster) pollSentinel(addr, known string) string {
 	defer conn.Close()
 	defer context.AfterFunc(c.ctx, func() { conn.Close() })()
 	rw := bufio.NewReadWriter(bufio.NewReader(conn), bufio.NewWriter(conn))
-	for ask := c.querySentinel; ; ask = c.namedPrimary {
+	for ask := c.querySentinel; ; ask = c.queryPrimaryAddr {
 		_ = conn.SetDeadline(time.Now().Add(stream.OpenTimeout)) // the request reports any error
 		primary, err := ask(rw)
-		if err != nil || primary != known && c.switchTo(primary) != nil {
+		if err != nil || primary != known && c.switchPrimary(primary) != nil {
 			return known
 		}
-		if known = primary; !c.pause(sentinelInterval) {
+		if known = primary; !c.sleep(sentinelInterval) {
 			return known
 		}
 	}
 }
 
-// switchTo makes addr the primary and resends the requests that wait for the previous one.
-func (c *cluster) switchTo(addr string) error {
+// switchPrimary makes addr the primary and resends the requests that wait for the previous one.
+func (c *cluster) switchPrimary(addr string) error {
 	ctx, cancel := context.WithTimeout(c.ctx, stream.OpenTimeout)
 	defer cancel()
 	if err := c.confirmPrimary(ctx, addr); err != nil {

@@ -15,9 +15,9 @@ import (
 // PrimaryWatch detects a change of the primaries of Redis or Valkey. A planned failover
 // need not close any connection, so only a query reveals it. It is not safe for concurrent use.
 type PrimaryWatch struct {
-	cluster *cluster        // closed, so that it keeps its first slot map; nil for a single server
-	named   []string        // the first primary that each of cluster.sentinels reported
-	primary map[string]bool // whether the server at each address has reported that it is a primary
+	cluster          *cluster        // closed, so that it keeps its first slot map; nil for a single server
+	initialPrimaries []string        // the first primary that each of cluster.sentinels reported
+	wasPrimary       map[string]bool // whether the server at each address has reported that it is a primary
 }
 
 // WatchPrimaries records the current primaries. Call it before Consoles, so that Check also detects a
@@ -28,9 +28,9 @@ func WatchPrimaries(ctx context.Context, s *target.Spec) (*PrimaryWatch, error) 
 		return nil, err
 	}
 	t.Close()
-	w := &PrimaryWatch{primary: map[string]bool{}}
+	w := &PrimaryWatch{wasPrimary: map[string]bool{}}
 	if w.cluster, _ = t.(*cluster); w.cluster != nil {
-		w.named = make([]string, len(w.cluster.sentinels))
+		w.initialPrimaries = make([]string, len(w.cluster.sentinels))
 	}
 	return w, nil
 }
@@ -43,7 +43,7 @@ func (w *PrimaryWatch) Check(ctx context.Context, consoles []*Console) error {
 			return fmt.Errorf("%s: %w", c.Addr, err)
 		}
 	}
-	if len(w.named) == 0 {
+	if len(w.initialPrimaries) == 0 {
 		return nil
 	}
 	return w.checkSentinels(ctx, consoles[0].Addr)
@@ -63,10 +63,10 @@ func (w *PrimaryWatch) checkRole(c *Console) error {
 		}
 		role = replies[0].list[0].text
 	}
-	if w.primary[c.Addr] && role != "master" {
+	if w.wasPrimary[c.Addr] && role != "master" {
 		return errDemoted
 	}
-	w.primary[c.Addr] = role == "master"
+	w.wasPrimary[c.Addr] = role == "master"
 	return nil
 }
 
@@ -99,7 +99,7 @@ func (w *PrimaryWatch) checkSlots(c *Console) error {
 // that leads a failover reports it first. Only a change in a Sentinel's response counts, so a stale Sentinel
 // causes no error.
 func (w *PrimaryWatch) checkSentinels(ctx context.Context, primary string) error {
-	c, named := w.cluster, make([]string, len(w.named))
+	c, named := w.cluster, make([]string, len(w.initialPrimaries))
 	errs := stream.EachAddr(ctx, c.sentinels, func(ctx context.Context, i int) error {
 		return c.Server(c.sentinels[i]).Exchange(ctx, func(rw *bufio.ReadWriter) (err error) {
 			named[i], err = c.querySentinel(rw)
@@ -109,9 +109,9 @@ func (w *PrimaryWatch) checkSentinels(ctx context.Context, primary string) error
 	if !slices.Contains(errs, nil) {
 		return fmt.Errorf("no Sentinel confirms the primary: %s: %w", c.sentinels[0], errs[0])
 	}
-	w.named[0] = cmp.Or(w.named[0], primary) // the consoles got this address from the first Sentinel
+	w.initialPrimaries[0] = cmp.Or(w.initialPrimaries[0], primary) // the consoles got this address from the first Sentinel
 	for i, addr := range named {
-		if w.named[i] = cmp.Or(w.named[i], addr); addr != "" && addr != primary && addr != w.named[i] {
+		if w.initialPrimaries[i] = cmp.Or(w.initialPrimaries[i], addr); addr != "" && addr != primary && addr != w.initialPrimaries[i] {
 			return fmt.Errorf("the Sentinel %s names a new primary, %s", c.sentinels[i], addr)
 		}
 	}
