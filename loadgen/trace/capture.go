@@ -78,19 +78,19 @@ type Captured struct {
 // to out in chronological order. Keys and field names are replaced by their HMAC under a random secret that
 // is not stored, so a guessed key cannot be checked against the file.
 func Capture(ctx context.Context, sources []Source, opts CaptureOptions, out io.Writer) (c Captured, err error) {
-	secret, seen, start := []byte(rand.Text()), make([]atomic.Uint64, seenKeys), time.Now()
+	secret, seen, start := []byte(rand.Text()), make([]atomic.Uint64, seenKeysCacheSize), time.Now()
 	var recorders []*recorder
 	for _, s := range sources {
 		defer s.Monitor.Close()
 	}
 	for _, s := range sources {
-		r := &recorder{Source: s, opts: opts, start: start, mac: hmac.New(sha256.New, secret), seen: seen, token: rand.Text(),
-			pending: map[pendingKey]event{}, refused: map[string]bool{}}
+		r := &recorder{Source: s, opts: opts, start: start, mac: hmac.New(sha256.New, secret), seenKeys: seen, markerPrefix: rand.Text(),
+			pendingLookups: map[pendingKey]event{}, deniedCommands: map[string]bool{}}
 		if r.rows, err = newSpool(); err != nil {
 			return c, err
 		}
 		defer r.rows.close()
-		if r.before, err = r.mark(recording); err != nil {
+		if r.readsBefore, err = r.sendMarker(phaseRecording); err != nil {
 			return c, fmt.Errorf("%s: %w", r.Name, err)
 		}
 		recorders = append(recorders, r)
@@ -116,11 +116,11 @@ func Capture(ctx context.Context, sources []Source, opts CaptureOptions, out io.
 	for _, r := range recorders {
 		c.Requests, c.Skipped, c.Incomplete = c.Requests+r.requests, c.Skipped+r.skipped, cmp.Or(c.Incomplete, r.err)
 		c.Warnings = append(c.Warnings, r.warnings...)
-		hits, misses := r.after.hits-r.before.hits, r.after.misses-r.before.misses // negative after CONFIG RESETSTAT
+		hits, misses := r.readsAfter.hits-r.readsBefore.hits, r.readsAfter.misses-r.readsBefore.misses // negative after CONFIG RESETSTAT
 		reads = readCounts{
 			reads.hits + hits,
 			reads.misses + misses,
-			reads.counted && r.before.counted && r.after.counted && min(hits, misses) >= 0,
+			reads.counted && r.readsBefore.counted && r.readsAfter.counted && min(hits, misses) >= 0,
 		}
 	}
 	totals := [][2]any{{totalHits, reads.hits}, {totalMisses, reads.misses}}
@@ -129,7 +129,7 @@ func Capture(ctx context.Context, sources []Source, opts CaptureOptions, out io.
 	} else if !reads.counted {
 		totals, c.Warnings = nil, append(c.Warnings, "INFO stats gave no count of the hits and misses, so a replay cannot check its hit ratio")
 	}
-	err = merge(recorders, out)
+	err = mergeRecorders(recorders, out)
 	for i := 0; err == nil && i < len(totals); i++ {
 		_, err = fmt.Fprintf(out, "%.6f,%s,%s,,%d,,,,\n", c.Duration.Seconds(), totalOp, totals[i][0], totals[i][1])
 	}
@@ -155,43 +155,43 @@ func checkUntilDone(ctx context.Context, check func() error) error {
 type phase int
 
 const (
-	starting  phase = iota
-	recording       // the requests of other clients are recorded
-	closing         // the recorder only waits for the last lookups
-	closed
+	phaseStarting  phase = iota
+	phaseRecording       // the requests of other clients are recorded
+	phaseClosing         // the recorder only waits for the last lookups
+	phaseClosed
 )
 
 // recorder captures one server.
 type recorder struct {
 	Source
-	opts   CaptureOptions
-	start  time.Time
-	mac    hash.Hash
-	seen   []atomic.Uint64 // cache of key hashes that need no lookup; shared by all recorders
-	rows   *spool          // each row is an 8-byte time, followed by the other columns as a line
-	parser monitorParser
-	token  string // prefix of the argument of each marker PING
-	self   string // the address of the Query connection, as the server sees it
-	phase  phase
+	opts         CaptureOptions
+	start        time.Time
+	mac          hash.Hash
+	seenKeys     []atomic.Uint64 // cache of key hashes that need no lookup; shared by all recorders
+	rows         *spool          // each row is an 8-byte time, followed by the other columns as a line
+	parser       monitorParser
+	markerPrefix string // prefix of the argument of each marker PING
+	queryAddr    string // the address of the Query connection, as the server sees it
+	phase        phase
 
-	zero time.Duration // the server's time at the start; the clocks of servers differ
-	last time.Duration
+	serverStart time.Duration // the server's time at the start; the clocks of servers differ
+	lastTime    time.Duration
 
-	queued      []lookup
-	queuedCost  int
-	lookupDB    int64                // the database selected on the Query connection
-	pending     map[pendingKey]event // results of lookups that MONITOR has not shown yet
-	pendingSize int
-	refused     map[string]bool // commands that the server does not permit
+	queuedLookups  []lookup
+	queuedCost     int
+	lookupDB       int64                // the database selected on the Query connection
+	pendingLookups map[pendingKey]event // results of lookups that MONITOR has not shown yet
+	pendingSize    int
+	deniedCommands map[string]bool // commands that the server does not permit
 
-	requests, skipped int64
-	before, after     readCounts // the other clients' reads, at the start and at the end
-	warnings          []string
-	err               error
+	requests, skipped       int64
+	readsBefore, readsAfter readCounts // the other clients' reads, at the start and at the end
+	warnings                []string
+	err                     error
 
-	mu       sync.Mutex // guards all below, and calls of Query
-	own      readCounts // the hits and misses of the recorder's own lookups
-	queryErr error
+	mu          sync.Mutex // guards all below, and calls of Query
+	lookupReads readCounts // the hits and misses of the recorder's own lookups
+	queryErr    error
 }
 
 // run records until ctx ends and the backlog is read. After an error it calls stopAll, because a
@@ -203,7 +203,7 @@ func (r *recorder) run(ctx context.Context, stopAll func()) {
 	wg.Go(func() {
 		defer r.Monitor.Close()
 		<-ctx.Done()
-		if r.after, stopErr = r.mark(closing); stopErr != nil {
+		if r.readsAfter, stopErr = r.sendMarker(phaseClosing); stopErr != nil {
 			return
 		}
 		select {
@@ -220,24 +220,24 @@ func (r *recorder) run(ctx context.Context, stopAll func()) {
 	if wg.Wait(); stopped && err != nil {
 		err = cmp.Or(stopErr, err)
 	}
-	if err != nil && r.phase < closing { // after closing begins, an error loses only some lookups
+	if err != nil && r.phase < phaseClosing { // after phaseClosing begins, an error loses only some lookups
 		r.err = fmt.Errorf("%s: %w", r.Name, err)
 	}
 }
 
-// mark sends the PING that starts phase p. It returns the server's hit and miss counts so far, excluding the
+// sendMarker sends the PING that starts phase p. It returns the server's hit and miss counts so far, excluding the
 // recorder's own lookups.
-func (r *recorder) mark(p phase) (readCounts, error) {
+func (r *recorder) sendMarker(p phase) (readCounts, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	replies, err := r.queryLocked([]string{"PING", r.token + strconv.Itoa(int(p))}, []string{"INFO", "stats"})
+	replies, err := r.queryLocked([]string{"PING", r.markerPrefix + strconv.Itoa(int(p))}, []string{"INFO", "stats"})
 	if err != nil {
 		return readCounts{}, err
 	} else if replies[0].Failed {
 		return readCounts{}, errors.New("the server rejects PING, which marks the start and the end of a capture; permit it")
 	}
 	c := parseReadCounts(replies[1])
-	return readCounts{c.hits - r.own.hits, c.misses - r.own.misses, c.counted}, nil
+	return readCounts{c.hits - r.lookupReads.hits, c.misses - r.lookupReads.misses, c.counted}, nil
 }
 
 // queryLocked calls Query. The connection is unusable after an error, so later calls return the same error.
@@ -253,7 +253,7 @@ func (r *recorder) record() error {
 	in := bufio.NewReaderSize(r.Monitor, 256<<10)
 	var line []byte
 	var row row
-	for r.phase < closed {
+	for r.phase < phaseClosed {
 		var err error
 		if line, err = readLine(in, line[:0]); err == io.EOF {
 			return errors.New("the server closed the connection")
@@ -267,38 +267,38 @@ func (r *recorder) record() error {
 			return fmt.Errorf("unexpected output of MONITOR: %w", err)
 		}
 		now := time.Since(r.start)
-		if r.zero == 0 {
-			r.zero = row.at - now
+		if r.serverStart == 0 {
+			r.serverStart = row.at - now
 		}
-		if r.last = max(r.last, row.at-r.zero); now-r.last > maxLag {
+		if r.lastTime = max(r.lastTime, row.at-r.serverStart); now-r.lastTime > maxLag {
 			return fmt.Errorf("the capture fell %v behind and stopped, because the server buffers the backlog in memory; capture from a machine closer to the server", maxLag)
 		}
-		if err := r.handle(&row); err != nil {
+		if err := r.handleCommand(&row); err != nil {
 			return err
 		}
-		if r.queuedCost >= lookupBatch || len(r.queued) > 0 && in.Buffered() == 0 {
-			r.lookUp()
+		if r.queuedCost >= lookupBatch || len(r.queuedLookups) > 0 && in.Buffered() == 0 {
+			r.sendLookups()
 		}
 	}
 	return nil
 }
 
-// handle processes one command from the output of MONITOR.
-func (r *recorder) handle(row *row) (err error) {
+// handleCommand processes one command from the output of MONITOR.
+func (r *recorder) handleCommand(row *row) (err error) {
 	switch args := r.parser.args; {
-	case row.command == "PING" && len(args) == 2 && bytes.HasPrefix(args[1], []byte(r.token)):
-		if r.self, r.phase = string(r.parser.client), r.phase+1; r.phase == closing {
-			r.lookUp()
-			_, err = r.mark(closed)
+	case row.command == "PING" && len(args) == 2 && bytes.HasPrefix(args[1], []byte(r.markerPrefix)):
+		if r.queryAddr, r.phase = string(r.parser.client), r.phase+1; r.phase == phaseClosing {
+			r.sendLookups()
+			_, err = r.sendMarker(phaseClosed)
 		}
-	case r.phase == starting:
-	case string(r.parser.client) == r.self:
-		r.showLookup(row)
-	case r.phase == recording:
-		r.add(row)
+	case r.phase == phaseStarting:
+	case string(r.parser.client) == r.queryAddr:
+		r.writeLookupResult(row)
+	case r.phase == phaseRecording:
+		r.writeCommand(row)
 	default: // this command is not recorded, so drop any lookup that would reflect its write
 		for _, e := range row.events {
-			if h := r.hash(row.db, e.key); !e.op.reads() {
+			if h := r.hashKey(row.db, e.key); !e.op.reads() {
 				r.dropPending(pendingKey{h, opSize})
 				r.dropPending(pendingKey{h, opFields})
 			}
@@ -320,25 +320,27 @@ func readLine(in *bufio.Reader, b []byte) ([]byte, error) {
 	}
 }
 
-// add writes the rows for a command of another client.
-func (r *recorder) add(row *row) {
+// writeCommand writes the rows for a command of another client.
+func (r *recorder) writeCommand(row *row) {
 	if len(row.events) == 0 {
 		r.skipped++
 		r.rows.write(fmt.Appendf(r.startRow(), "%s,%s,,,,,,\n", skipOp, row.command))
 	}
 	for i := range row.events {
 		e := &row.events[i]
-		h := r.hash(row.db, e.key)
+		h := r.hashKey(row.db, e.key)
 		for j := range e.fields {
 			e.fields[j].id = r.fieldID(h, e.fields[j].name)
 		}
 		r.requests++
 		r.writeEvent(e, h, row.command)
-		r.considerLookup(row.db, e, h)
+		r.maybeQueueLookup(row.db, e, h)
 	}
 }
 
-func (r *recorder) startRow() []byte { return le.AppendUint64(r.rows.scratch(), uint64(r.last)) }
+func (r *recorder) startRow() []byte {
+	return littleEndian.AppendUint64(r.rows.scratch(), uint64(r.lastTime))
+}
 
 func (r *recorder) writeEvent(e *event, hash uint64, command string) {
 	b := fmt.Appendf(r.startRow(), "%s,%016x,%d,", eventNames[e.op], hash, e.keySize)
@@ -364,19 +366,21 @@ func (r *recorder) writeEvent(e *event, hash uint64, command string) {
 	r.rows.write(append(bytes.TrimSuffix(b, []byte(" ")), '\n'))
 }
 
-func (r *recorder) hash(db int64, key []byte) uint64 {
+func (r *recorder) hashKey(db int64, key []byte) uint64 {
 	var b [sha256.Size]byte
 	r.mac.Reset()
-	r.mac.Write(le.AppendUint64(b[:0], uint64(db)))
+	r.mac.Write(littleEndian.AppendUint64(b[:0], uint64(db)))
 	r.mac.Write(key)
-	return le.Uint64(r.mac.Sum(b[:0])) | 1<<63 // the top bit keeps it distinct from zero and from database numbers
+	return littleEndian.Uint64(r.mac.Sum(b[:0])) | 1<<63 // the top bit keeps it distinct from zero and from database numbers
 }
 
 // fieldID returns the hash of a field's name. The same name hashes differently in different keys.
-func (r *recorder) fieldID(key uint64, name []byte) uint32 { return uint32(r.hash(int64(key), name)) }
+func (r *recorder) fieldID(key uint64, name []byte) uint32 {
+	return uint32(r.hashKey(int64(key), name))
+}
 
-// merge writes the rows of all recorders in chronological order.
-func merge(recorders []*recorder, to io.Writer) error {
+// mergeRecorders writes the rows of all recorders in chronological order.
+func mergeRecorders(recorders []*recorder, to io.Writer) error {
 	out := bufio.NewWriter(to)
 	_, _ = out.WriteString(captureHeader) // Flush reports the error
 	var inputs []*bufio.Reader
@@ -394,8 +398,8 @@ func merge(recorders []*recorder, to io.Writer) error {
 			if err != nil && err != io.EOF {
 				return spoolError(err)
 			}
-			if err == nil && (earliest == nil || time.Duration(le.Uint64(b)) < at) {
-				earliest, at = in, time.Duration(le.Uint64(b))
+			if err == nil && (earliest == nil || time.Duration(littleEndian.Uint64(b)) < at) {
+				earliest, at = in, time.Duration(littleEndian.Uint64(b))
 			}
 		}
 		if earliest == nil {

@@ -17,41 +17,41 @@ func (r *row) translate(args [][]byte) {
 	switch key, n := args[0], len(args); r.command {
 	case "GET", "MGET":
 		for _, key := range args {
-			r.add(event{op: opGet, key: key, size: unknownSize})
+			r.addEvent(event{op: opGet, key: key, size: unknownSize})
 		}
 	case "DEL", "UNLINK":
 		for _, key := range args {
-			r.add(event{op: opDelete, key: key})
+			r.addEvent(event{op: opDelete, key: key})
 		}
 	case "MSET", "MSETNX", "SETNX":
-		o := map[string]options{"MSETNX": ifAbsent | similar, "SETNX": ifAbsent}[r.command]
+		o := map[string]options{"MSETNX": ifAbsent | approximate, "SETNX": ifAbsent}[r.command]
 		for i := 0; i < n && n%2 == 0; i += 2 {
-			r.add(event{op: opPut, key: args[i], size: int64(len(args[i+1])), options: o})
+			r.addEvent(event{op: opPut, key: args[i], size: int64(len(args[i+1])), options: o})
 		}
 	case "SET", "GETSET":
 		if o, ok := r.parseOptions(args[min(2, n):]); ok && n >= 2 {
 			if o.get || r.command == "GETSET" {
-				r.add(event{op: opGet, key: key, size: unknownSize})
+				r.addEvent(event{op: opGet, key: key, size: unknownSize})
 			}
-			r.add(event{op: opPut, key: key, size: int64(len(args[1])), ttl: o.ttl, options: o.options})
+			r.addEvent(event{op: opPut, key: key, size: int64(len(args[1])), ttl: o.ttl, options: o.options})
 		}
 	case "SETEX", "PSETEX":
-		if ttl, ok := r.ttl(r.command, args[min(1, n-1)]); ok && n == 3 && ttl > 0 {
-			r.add(event{op: opPut, key: key, size: int64(len(args[2])), ttl: ttl})
+		if ttl, ok := r.parseTTL(r.command, args[min(1, n-1)]); ok && n == 3 && ttl > 0 {
+			r.addEvent(event{op: opPut, key: key, size: int64(len(args[2])), ttl: ttl})
 		}
 	case "GETDEL":
-		r.add(event{op: opGet, key: key, size: unknownSize})
-		r.add(event{op: opDelete, key: key})
+		r.addEvent(event{op: opGet, key: key, size: unknownSize})
+		r.addEvent(event{op: opDelete, key: key})
 	case "GETEX":
 		if o, ok := r.parseOptions(args[1:]); ok {
-			if r.add(event{op: opGet, key: key, size: unknownSize}); o.ttl > 0 || o.persist {
-				r.add(event{op: opTouch, key: key, ttl: o.ttl})
+			if r.addEvent(event{op: opGet, key: key, size: unknownSize}); o.ttl > 0 || o.persist {
+				r.addEvent(event{op: opTouch, key: key, ttl: o.ttl})
 			}
 		}
 	case "INCR", "DECR", "INCRBY", "DECRBY", "INCRBYFLOAT":
-		r.add(event{op: opOperate, key: key})
+		r.addEvent(event{op: opOperate, key: key})
 	case "PERSIST":
-		r.add(event{op: opTouch, key: key})
+		r.addEvent(event{op: opTouch, key: key})
 	case "EXPIRE", "PEXPIRE", "EXPIREAT", "PEXPIREAT":
 		r.translateExpire(key, args[1:])
 	default:
@@ -59,9 +59,9 @@ func (r *row) translate(args [][]byte) {
 	}
 }
 
-func (r *row) add(e event) {
+func (r *row) addEvent(e event) {
 	if e.keySize = int64(len(e.key)); len(r.events) > 0 {
-		e.options |= continued
+		e.options |= sameCommand
 	}
 	r.events = append(r.events, e)
 }
@@ -72,7 +72,7 @@ func (r *row) translateExpire(key []byte, args [][]byte) {
 	if len(args) == 0 {
 		return
 	}
-	ttl, ok := r.ttl(r.command, args[0])
+	ttl, ok := r.parseTTL(r.command, args[0])
 	e := event{op: opTouch, key: key, ttl: ttl}
 	if ttl <= 0 {
 		e.op, e.ttl = opDelete, 0
@@ -82,7 +82,7 @@ func (r *row) translateExpire(key []byte, args [][]byte) {
 		e.options, ok = e.options|condition, ok && known
 	}
 	if ok {
-		r.add(e)
+		r.addEvent(e)
 	}
 }
 
@@ -92,8 +92,8 @@ var hashCommands = map[string]struct {
 	words   int // arguments per field
 	options options
 }{
-	"HGETALL": {opGetAll, 0, 0}, "HVALS": {opGetAll, 0, similar}, "HKEYS": {opGetAll, 0, similar},
-	"HGET": {opGetFields, 1, 0}, "HMGET": {opGetFields, 1, 0}, "HEXISTS": {opGetFields, 1, similar},
+	"HGETALL": {opGetAll, 0, 0}, "HVALS": {opGetAll, 0, approximate}, "HKEYS": {opGetAll, 0, approximate},
+	"HGET": {opGetFields, 1, 0}, "HMGET": {opGetFields, 1, 0}, "HEXISTS": {opGetFields, 1, approximate},
 	"HSET": {opPutFields, 2, 0}, "HMSET": {opPutFields, 2, 0}, "HSETNX": {opPutFields, 2, ifAbsent},
 	"HDEL": {opDeleteFields, 1, 0}, "HINCRBY": {opOperateField, 2, 0}, "HINCRBYFLOAT": {opOperateField, 2, 0},
 }
@@ -106,7 +106,7 @@ func (r *row) translateHash(key []byte, args [][]byte) {
 	e := event{op: c.op, key: key, size: unknownSize, options: c.options}
 	for i := 0; i < len(args); i += c.words {
 		if len(e.fields) == workloads.MaxFields {
-			e.options |= partial
+			e.options |= partialFields
 			break
 		}
 		f := eventField{name: args[i], id: uint32(hashKey(0, args[i]))}
@@ -115,7 +115,7 @@ func (r *row) translateHash(key []byte, args [][]byte) {
 		}
 		e.fields = append(e.fields, f)
 	}
-	r.add(e)
+	r.addEvent(e)
 }
 
 // setOptions are the options of SET or GETEX.
@@ -135,7 +135,7 @@ func (r *row) parseOptions(args [][]byte) (o setOptions, ok bool) {
 		case "XX":
 			o.options |= ifPresent
 		case "IFEQ", "IFNE", "IFDEQ", "IFDNE": // the comparison is assumed to succeed
-			o.options, i = o.options|similar, i+1
+			o.options, i = o.options|approximate, i+1
 		case "KEEPTTL":
 			o.options |= keepTTL
 		case "GET":
@@ -146,7 +146,7 @@ func (r *row) parseOptions(args [][]byte) (o setOptions, ok bool) {
 			if i++; i == len(args) {
 				return o, false
 			}
-			ttl, ok := r.ttl(name, args[i])
+			ttl, ok := r.parseTTL(name, args[i])
 			if !ok || ttl <= 0 && !strings.HasSuffix(name, "AT") {
 				return o, false
 			}
@@ -158,9 +158,9 @@ func (r *row) parseOptions(args [][]byte) (o setOptions, ok bool) {
 	return o, true
 }
 
-// ttl parses the expiry argument of the named command or option. The argument is in milliseconds if name
+// parseTTL parses the expiry argument of the named command or option. The argument is in milliseconds if name
 // starts with P, and is a Unix time if name ends with AT.
-func (r *row) ttl(name string, arg []byte) (ttl time.Duration, ok bool) {
+func (r *row) parseTTL(name string, arg []byte) (ttl time.Duration, ok bool) {
 	n, err := strconv.ParseInt(string(arg), 10, 64)
 	unit := time.Second
 	if name[0] == 'P' {

@@ -25,9 +25,15 @@ var (
 	twitterOps = map[string]eventKind{"get": opGet, "gets": opGet, "set": opPut, "add": opPut, "replace": opPut, "cas": opPut, "append": opPut,
 		"prepend": opPut, "delete": opDelete, "incr": opOperate, "decr": opOperate}
 	// The conditions of memcached's writes are not evaluated, because its traces do not show evictions.
-	twitterOptions = map[string]options{"add": similar, "replace": similar, "cas": similar, "append": similar | keepTTL, "prepend": similar | keepTTL}
-	metaOps        = map[string]eventKind{"GET": opGet, "GET_LEASE": opGet, "SET": opPut, "SET_LEASE": opPut, "DELETE": opDelete}
-	captureOps     = func() map[string]eventKind {
+	twitterOptions = map[string]options{
+		"add":     approximate,
+		"replace": approximate,
+		"cas":     approximate,
+		"append":  approximate | keepTTL,
+		"prepend": approximate | keepTTL,
+	}
+	metaOps    = map[string]eventKind{"GET": opGet, "GET_LEASE": opGet, "SET": opPut, "SET_LEASE": opPut, "DELETE": opDelete}
+	captureOps = func() map[string]eventKind {
 		ops := map[string]eventKind{}
 		for op, name := range eventNames {
 			ops[name] = eventKind(op)
@@ -129,32 +135,34 @@ func (s *splitter) parseTwitter(line []byte, r *row) error {
 	return cmp.Or(errs[:]...)
 }
 
-// table parses the formats that have a header. A column that is absent has the index -1.
-type table struct {
+// headerParser parses the formats that have a header. A column that is absent has the index -1.
+type headerParser struct {
 	splitter
-	header                                []byte
-	columns                               int
-	ops                                   map[string]eventKind
-	capture                               bool
-	time, key, op, size, ttl, hits, many  int
-	keySize, command, options, hashFields int
+	header                                  []byte
+	numColumns                              int
+	ops                                     map[string]eventKind
+	isCapture                               bool
+	time, key, op, size, ttl, hits, opCount int
+	keySize, command, options, hashFields   int
 }
 
 // detectHeader returns a parser if line is the header of a capture or of a Meta trace.
 func detectHeader(line []byte) (format string, p parser, timed bool) {
 	for i := range len(separators) {
-		t := &table{splitter: splitter{separator: separators[i]}, header: bytes.Clone(line[:min(len(line), maxRow)]), ops: metaOps}
+		t := &headerParser{splitter: splitter{separator: separators[i]}, header: bytes.Clone(line[:min(len(line), maxRow)]), ops: metaOps}
 		fields, _ := t.split(line) // a line that is too long has no columns
 		var names []string
 		for _, f := range trimEmpty(fields, 0) {
 			names = append(names, strings.NewReplacer(" ", "_", "-", "_").Replace(strings.ToLower(string(f))))
 		}
 		column := func(name string) int { return slices.Index(names, name) }
-		t.columns, t.time, t.key, t.op, t.size = len(names), max(column("op_time"), column("time")), column("key"), column("op"), column("size")
-		t.ttl, t.hits, t.many, format = column("ttl"), column("cache_hits"), column("op_count"), FormatMeta
+		t.numColumns = len(names)
+		t.time = max(column("op_time"), column("time"))
+		t.key, t.op, t.size = column("key"), column("op"), column("size")
+		t.ttl, t.hits, t.opCount, format = column("ttl"), column("cache_hits"), column("op_count"), FormatMeta
 		t.keySize, t.command, t.options, t.hashFields = column("key_size"), column("command"), column("options"), column("fields")
 		if t.key < 0 {
-			t.key, t.ops, t.capture, format = column("key_hash"), captureOps, true, FormatCapture
+			t.key, t.ops, t.isCapture, format = column("key_hash"), captureOps, true, FormatCapture
 		}
 		if min(t.key, t.op, t.size) >= 0 {
 			return format, t.parse, t.time >= 0
@@ -163,7 +171,7 @@ func detectHeader(line []byte) (format string, p parser, timed bool) {
 	return "", nil, false
 }
 
-func (t *table) parse(line []byte, r *row) error {
+func (t *headerParser) parse(line []byte, r *row) error {
 	if bytes.Equal(line, t.header) { // files were concatenated
 		return errNoRow
 	}
@@ -171,33 +179,33 @@ func (t *table) parse(line []byte, r *row) error {
 	if err != nil {
 		return err
 	}
-	for t.separator == '\t' && t.capture && len(fields) < t.columns { // trailing tabs were trimmed as white space
+	for t.separator == '\t' && t.isCapture && len(fields) < t.numColumns { // trailing tabs were trimmed as white space
 		fields = append(fields, nil)
 	}
-	if fields = trimEmpty(fields, t.columns); len(fields) != t.columns {
-		return fmt.Errorf("%d fields, but the header has %d", len(fields), t.columns)
+	if fields = trimEmpty(fields, t.numColumns); len(fields) != t.numColumns {
+		return fmt.Errorf("%d fields, but the header has %d", len(fields), t.numColumns)
 	}
 	if t.time >= 0 {
 		if r.at, err = parseSeconds("time", fields[t.time]); err != nil {
 			return err
 		}
 	}
-	if t.capture && string(fields[t.op]) == skipOp {
+	if t.isCapture && string(fields[t.op]) == skipOp {
 		r.command = commandName(fields[t.key])
 		return nil
 	}
-	if t.capture && string(fields[t.op]) == totalOp {
-		if r.total = string(fields[t.key]); r.total == "" {
+	if t.isCapture && string(fields[t.op]) == totalOp {
+		if r.statName = string(fields[t.key]); r.statName == "" {
 			return errEmptyKey
 		}
-		r.count, err = parseCount("size", fields[t.size], math.MaxInt64>>16)
+		r.statValue, err = parseCount("size", fields[t.size], math.MaxInt64>>16)
 		return err
 	}
 	e := event{key: fields[t.key], size: unknownSize}
 	if r.command, e.op, err = lookUpOp(t.ops, fields[t.op]); err != nil {
 		return err
 	}
-	if err = t.parseNumbers(fields, &e); err == nil && t.capture {
+	if err = t.parseNumbers(fields, &e); err == nil && t.isCapture {
 		err = t.parseCaptured(fields, r, &e)
 	}
 	r.events = append(r.events, e)
@@ -205,7 +213,7 @@ func (t *table) parse(line []byte, r *row) error {
 }
 
 // parseCaptured parses the columns that only a capture has. Captures in format version 1 lack them.
-func (t *table) parseCaptured(cells [][]byte, r *row, e *event) error {
+func (t *headerParser) parseCaptured(cells [][]byte, r *row, e *event) error {
 	cell := func(column int) []byte {
 		if column < 0 {
 			return nil
@@ -242,7 +250,7 @@ func (t *table) parseCaptured(cells [][]byte, r *row, e *event) error {
 	return nil
 }
 
-func (t *table) parseNumbers(fields [][]byte, e *event) (err error) {
+func (t *headerParser) parseNumbers(fields [][]byte, e *event) (err error) {
 	if len(e.key) == 0 {
 		return errEmptyKey
 	}
@@ -266,8 +274,8 @@ func (t *table) parseNumbers(fields [][]byte, e *event) (err error) {
 		}
 		e.size = min(hits, 1) // a hit on an empty value
 	}
-	if t.many >= 0 {
-		n, err := parseCount("op_count", fields[t.many], maxRepeats)
+	if t.opCount >= 0 {
+		n, err := parseCount("op_count", fields[t.opCount], maxRepeats)
 		e.repeats = max(n, 1) - 1
 		return err
 	}

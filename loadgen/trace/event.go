@@ -46,12 +46,12 @@ const (
 	ifLonger
 	ifShorter
 	keepTTL
-	noTTL     // a lookup found that the key does not expire
-	partial   // the event has more fields than it lists
-	similar   // the operation only approximates the source's command
-	continued // the event comes from the same command as the previous event
+	noTTL         // a lookup found that the key does not expire
+	partialFields // the event has more fields than it lists
+	approximate   // the operation only approximates the source's command
+	sameCommand   // the event comes from the same command as the previous event
 
-	conditions = ifAbsent | ifPresent | ifNoTTL | ifTTL | ifLonger | ifShorter
+	conditionMask = ifAbsent | ifPresent | ifNoTTL | ifTTL | ifLonger | ifShorter
 )
 
 // optionNames are the names of the options in a capture, in the order of their bits.
@@ -87,36 +87,36 @@ type access struct {
 }
 
 func (a *access) append(b []byte) []byte {
-	b = appendNumbers(le.AppendUint64(b, a.hash), int64(a.op), int64(a.options), a.at.Microseconds(),
+	b = appendVarints(littleEndian.AppendUint64(b, a.hash), int64(a.op), int64(a.options), a.at.Microseconds(),
 		a.ttl.Microseconds(), a.size-unknownSize)
 	for _, f := range a.fields {
-		b = appendNumbers(b, int64(f.id), int64(f.size))
+		b = appendVarints(b, int64(f.id), int64(f.size))
 	}
 	return b
 }
 
 // decode is the inverse of append. It reuses the memory of a.fields.
 func (a *access) decode(b []byte) {
-	n := numbers(b[8:])
-	a.hash, a.op, a.options = le.Uint64(b), eventKind(n.next()), options(n.next())
+	n := varintReader(b[8:])
+	a.hash, a.op, a.options = littleEndian.Uint64(b), eventKind(n.next()), options(n.next())
 	a.at, a.ttl, a.size = time.Duration(n.next())*time.Microsecond, time.Duration(n.next())*time.Microsecond, n.next()+unknownSize
 	for a.fields = a.fields[:0]; len(n) > 0; {
 		a.fields = append(a.fields, eventField{id: uint32(n.next()), size: int32(n.next())})
 	}
 }
 
-// appendNumbers appends non-negative numbers as varints.
-func appendNumbers(b []byte, list ...int64) []byte {
+// appendVarints appends non-negative numbers as varints.
+func appendVarints(b []byte, list ...int64) []byte {
 	for _, n := range list {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
 	return b
 }
 
-// numbers reads what appendNumbers wrote.
-type numbers []byte
+// varintReader reads what appendVarints wrote.
+type varintReader []byte
 
-func (n *numbers) next() int64 {
+func (n *varintReader) next() int64 {
 	v, width := binary.Uvarint(*n)
 	*n = (*n)[max(width, min(1, len(*n))):]
 	return int64(v)

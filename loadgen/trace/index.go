@@ -20,13 +20,13 @@ import (
 
 const (
 	// Keys are numbered one hash partition at a time, so only one partition's keys are in memory at once.
-	partitions = 256
+	numPartitions = 256
 	// MaxKeys bounds the distinct keys of a trace, and thus the memory for one partition to
 	// about 500 MB.
 	MaxKeys = 1_000_000_000
-	// maxBackwards is how far a timestamp may precede those of earlier rows. Traces that were merged from
+	// maxTimeRegression is how far a timestamp may precede those of earlier rows. Traces that were merged from
 	// several servers are slightly out of order.
-	maxBackwards = 10 * time.Minute
+	maxTimeRegression = 10 * time.Minute
 	// maxCommands bounds the command names that are counted separately.
 	maxCommands = 500
 	// maxTTLs bounds the distinct TTLs that are counted exactly. Up to maxTTLs more are counted after
@@ -36,10 +36,10 @@ const (
 	defaultSize = 100
 	// untimedGap separates the requests of a trace without timestamps.
 	untimedGap = time.Millisecond
-	// checkEvery is the number of rows between progress reports and checks for cancellation.
-	checkEvery = 1 << 16
-	// orderBytes is the size of a request in indexer.order: its time and its key's partition.
-	orderBytes = 9
+	// rowsPerProgress is the number of rows between progress reports and checks for cancellation.
+	rowsPerProgress = 1 << 16
+	// orderEntrySize is the size of a request in indexer.order: its time and its key's partition.
+	orderEntrySize = 9
 )
 
 // Options control how a trace is read.
@@ -58,16 +58,16 @@ func (o *Options) skips(k eventKind) bool {
 type indexer struct {
 	*Trace
 	opts                          Options
-	parts                         [partitions]*spool
-	order                         *spool // one entry of orderBytes per request, in trace order
-	first, last                   time.Duration
-	fractional                    bool // some timestamp is not a whole second
-	hashes                        bool // some request addresses a hash
+	partitions                    [numPartitions]*spool
+	order                         *spool // one entry of orderEntrySize per request, in trace order
+	firstTime, lastTime           time.Duration
+	hasSubsecondTimes             bool // some timestamp is not a whole second
+	hasHashes                     bool // some request addresses a hash
 	commands, skipped             map[string]int64
 	valueSize, fieldSize, keySize average
 	reads, hits, knownReads       int64
-	server                        readCounts // the servers' hits and misses during a capture
-	others                        uint32     // number of keys that are not preloaded
+	serverReads                   readCounts // the servers' hits and misses during a capture
+	notPreloaded                  uint32     // number of keys that are not preloaded
 }
 
 // average is the mean of the sizes that a trace states.
@@ -104,10 +104,15 @@ func Read(ctx context.Context, name string, in io.Reader, opts Options) (_ *Trac
 		return nil, err
 	}
 	defer r.close()
-	t := &Trace{Info: result.Trace{File: name, Format: r.format}, Timed: r.timed, ttls: map[time.Duration]int64{}, keys: newKeyStats()}
+	t := &Trace{
+		Info:  result.Trace{File: name, Format: r.format},
+		Timed: r.hasTimestamps,
+		ttls:  map[time.Duration]int64{},
+		keys:  newKeyStats(),
+	}
 	x := &indexer{Trace: t, opts: opts, commands: map[string]int64{}, skipped: map[string]int64{}}
 	defer func() {
-		for _, p := range x.parts {
+		for _, p := range x.partitions {
 			p.close()
 		}
 		x.order.close()
@@ -124,15 +129,15 @@ func Read(ctx context.Context, name string, in io.Reader, opts Options) (_ *Trac
 	if err := x.scan(ctx, r); err != nil {
 		return nil, err
 	}
-	x.describe()
+	x.fillInfo()
 	if t.Info.Requests == 0 {
 		return nil, fmt.Errorf("%s has no request that can be replayed (skipped commands: %s)", name, cmp.Or(t.Info.Skipped.String(), "none"))
 	}
-	requests, err := x.number(ctx)
+	requests, err := x.numberKeys(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return t, x.finish(ctx, requests)
+	return t, x.writeRequests(ctx, requests)
 }
 
 func (x *indexer) scan(ctx context.Context, r *reader) error {
@@ -143,21 +148,21 @@ func (x *indexer) scan(ctx context.Context, r *reader) error {
 		} else if err != nil {
 			return err
 		}
-		if row.total != "" {
+		if row.statName != "" {
 			x.addTotal(&row)
 			continue
 		}
 		if x.Info.Rows == 0 {
-			x.first, x.last = row.at, row.at
+			x.firstTime, x.lastTime = row.at, row.at
 		}
-		if row.at < x.last-maxBackwards {
-			return r.fault(fmt.Errorf("the time goes back by %v; sort the trace by time", x.last-row.at))
+		if row.at < x.lastTime-maxTimeRegression {
+			return r.errorAtLine(fmt.Errorf("the time goes back by %v; sort the trace by time", x.lastTime-row.at))
 		}
-		x.last, x.fractional = max(x.last, row.at), x.fractional || row.at%time.Second != 0
-		if err := x.add(&row); err != nil {
+		x.lastTime, x.hasSubsecondTimes = max(x.lastTime, row.at), x.hasSubsecondTimes || row.at%time.Second != 0
+		if err := x.addRow(&row); err != nil {
 			return err
 		}
-		if x.Info.Rows++; x.Info.Rows%checkEvery == 0 || len(row.events) > 0 && row.events[0].repeats > checkEvery {
+		if x.Info.Rows++; x.Info.Rows%rowsPerProgress == 0 || len(row.events) > 0 && row.events[0].repeats > rowsPerProgress {
 			if err := cmp.Or(context.Cause(ctx), x.order.flush()); err != nil {
 				return err
 			}
@@ -170,23 +175,23 @@ func (x *indexer) scan(ctx context.Context, r *reader) error {
 
 // addTotal records a statistic of the whole capture. It ignores unknown statistics.
 func (x *indexer) addTotal(r *row) {
-	switch r.total {
+	switch r.statName {
 	case totalHits:
-		x.server.hits, x.server.counted = x.server.hits+r.count, true
+		x.serverReads.hits, x.serverReads.counted = x.serverReads.hits+r.statValue, true
 	case totalMisses:
-		x.server.misses += r.count
+		x.serverReads.misses += r.statValue
 	case totalIncomplete:
 		x.Info.Incomplete = true
 	}
 }
 
-// add counts a row and spools its accesses.
-func (x *indexer) add(r *row) (err error) {
+// addRow counts a row and spools its accesses.
+func (x *indexer) addRow(r *row) (err error) {
 	if len(r.events) == 0 {
 		countCommand(x.skipped, r.command, 1)
 	}
 	for i := range r.events {
-		a := access{event: r.events[i], at: x.last - x.first, hash: hashKey(r.db, r.events[i].key)}
+		a := access{event: r.events[i], at: x.lastTime - x.firstTime, hash: hashKey(r.db, r.events[i].key)}
 		n := 1 + a.repeats
 		if x.opts.skips(a.op) {
 			if !a.op.isLookup() {
@@ -194,10 +199,10 @@ func (x *indexer) add(r *row) (err error) {
 			}
 			continue
 		}
-		if x.measure(&a.event, n); !a.op.isLookup() {
-			x.count(r, &a.event, n)
+		if x.recordSizes(&a.event, n); !a.op.isLookup() {
+			x.countRequest(r, &a.event, n)
 		}
-		p := &x.parts[a.hash%partitions]
+		p := &x.partitions[a.hash%numPartitions]
 		if *p == nil {
 			if *p, err = newSpool(); err != nil {
 				return err
@@ -205,16 +210,16 @@ func (x *indexer) add(r *row) (err error) {
 		}
 		for range n {
 			if (*p).writeRecord(a.append((*p).scratch())); !a.op.isLookup() {
-				x.order.write(append(le.AppendUint64(x.order.scratch(), uint64(a.at)), byte(a.hash%partitions)))
+				x.order.write(append(littleEndian.AppendUint64(x.order.scratch(), uint64(a.at)), byte(a.hash%numPartitions)))
 			}
 		}
 	}
 	return nil
 }
 
-// measure clamps the sizes of an event that occurs n times to the generator's range, and adds them to the
+// recordSizes clamps the sizes of an event that occurs n times to the generator's range, and adds them to the
 // statistics.
-func (x *indexer) measure(e *event, n int64) {
+func (x *indexer) recordSizes(e *event, n int64) {
 	if e.size > workloads.MaxValueSize {
 		if e.size = workloads.MaxValueSize + 1; e.op != opPut { // the simulator counts truncated puts
 			x.Info.Truncated += n
@@ -238,23 +243,23 @@ func (x *indexer) measure(e *event, n int64) {
 	default:
 		e.size = 0
 	}
-	x.Info.Deviations.EmptyValues += n * bit(empty)
-	x.Info.Deviations.PartialHashes += bit(e.op == opFields && e.options.has(partial))
-	x.hashes = x.hashes || e.op.onHash()
+	x.Info.Deviations.EmptyValues += n * boolToInt(empty)
+	x.Info.Deviations.PartialHashes += boolToInt(e.op == opFields && e.options.has(partialFields))
+	x.hasHashes = x.hasHashes || e.op.onHash()
 }
 
-// count updates the statistics for a request that occurs n times.
-func (x *indexer) count(r *row, e *event, n int64) {
+// countRequest updates the statistics for a request that occurs n times.
+func (x *indexer) countRequest(r *row, e *event, n int64) {
 	d := &x.Info.Deviations
-	if e.options.has(continued) {
+	if e.options.has(sameCommand) {
 		d.Split += n
 	} else {
 		countCommand(x.commands, r.command, n)
 	}
-	d.Similar += n * bit(e.options.has(similar))
-	d.Moved += n * bit(r.at < x.last)
+	d.Similar += n * boolToInt(e.options.has(approximate))
+	d.Moved += n * boolToInt(r.at < x.lastTime)
 	x.Info.Requests += n
-	x.reads += n * bit(e.op.reads())
+	x.reads += n * boolToInt(e.op.reads())
 	x.keySize.add(e.keySize)
 	if e.op == opGet && e.size != unknownSize {
 		x.knownReads, x.hits = x.knownReads+n, x.hits+n*min(e.size, 1)
@@ -276,8 +281,8 @@ func countCommand(counts map[string]int64, name string, n int64) {
 	counts[name] += n
 }
 
-// describe fills in the trace's length and the parts of Info that are known after the scan.
-func (x *indexer) describe() {
+// fillInfo fills in the trace's length and the parts of Info that are known after the scan.
+func (x *indexer) fillInfo() {
 	sorted := func(counts map[string]int64) (list result.Commands) {
 		for _, name := range slices.Sorted(maps.Keys(counts)) {
 			list = append(list, result.Command{Name: name, Count: counts[name]})
@@ -286,14 +291,14 @@ func (x *indexer) describe() {
 		return list
 	}
 	x.Info.Commands, x.Info.Skipped = sorted(x.commands), sorted(x.skipped)
-	x.Info.MeanKeyBytes, x.Info.ServerCounted = int64(x.keySize.mean()), x.server.counted
+	x.Info.MeanKeyBytes, x.Info.ServerCounted = int64(x.keySize.mean()), x.serverReads.counted
 	if x.knownReads > 0 {
 		x.Info.HitRatio = new(float64(x.hits) / float64(x.knownReads))
 	}
-	switch span := x.last - x.first; {
+	switch span := x.lastTime - x.firstTime; {
 	case !x.Timed:
 		x.length = time.Duration(x.Info.Requests) * untimedGap
-	case !x.fractional:
+	case !x.hasSubsecondTimes:
 		x.length = span + time.Second
 	default:
 		x.length = span + max(span/time.Duration(max(x.Info.Requests-1, 1)), time.Microsecond)
@@ -303,17 +308,17 @@ func (x *indexer) describe() {
 	}
 }
 
-// finish writes the requests of all partitions in order, with their final key numbers and times.
-func (x *indexer) finish(ctx context.Context, requests *[partitions]*bufio.Reader) error {
+// writeRequests writes the requests of all partitions in order, with their final key numbers and times.
+func (x *indexer) writeRequests(ctx context.Context, requests *[numPartitions]*bufio.Reader) error {
 	order := x.order.reader(0, x.order.size)
-	seconds := spreader{ahead: x.order.reader(0, x.order.size)}
+	seconds := spreader{lookahead: x.order.reader(0, x.order.size)}
 	var r Request
 	for i := range x.Info.Requests {
-		b, err := take(order, orderBytes)
+		b, err := readBytes(order, orderEntrySize)
 		if err != nil {
 			return err
 		}
-		at := time.Duration(le.Uint64(b))
+		at := time.Duration(littleEndian.Uint64(b))
 		if b, err = nextRecord(requests[b[8]]); err != nil {
 			return err
 		}
@@ -324,12 +329,12 @@ func (x *indexer) finish(ctx context.Context, requests *[partitions]*bufio.Reade
 		}
 		if r.At = at; !x.Timed {
 			r.At = time.Duration(i) * untimedGap
-		} else if !x.fractional {
+		} else if !x.hasSubsecondTimes {
 			r.At += seconds.offset(at)
-			x.Info.Deviations.Spread += bit(r.At != at)
+			x.Info.Deviations.Spread += boolToInt(r.At != at)
 		}
 		x.requests.writeRecord(r.append(x.requests.scratch()))
-		if i%checkEvery == 0 && ctx.Err() != nil {
+		if i%rowsPerProgress == 0 && ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 	}
@@ -339,20 +344,20 @@ func (x *indexer) finish(ctx context.Context, requests *[partitions]*bufio.Reade
 // spreader spaces the requests that share a whole-second timestamp evenly over that second.
 // Sending them all at once would measure bursts that the source did not have.
 type spreader struct {
-	ahead       *bufio.Reader // positioned at the first request of the next second
-	done, count int64         // requests placed so far, and in total, in the current second
+	lookahead     *bufio.Reader // positioned at the first request of the next second
+	placed, total int64         // requests placed so far, and in total, in the current second
 }
 
 // offset returns the position of the next request within its second.
 func (s *spreader) offset(second time.Duration) time.Duration {
-	if s.done == s.count {
-		for s.done, s.count = 0, 0; ; s.count++ {
-			if b, err := s.ahead.Peek(orderBytes); err != nil || time.Duration(le.Uint64(b)) != second {
+	if s.placed == s.total {
+		for s.placed, s.total = 0, 0; ; s.total++ {
+			if b, err := s.lookahead.Peek(orderEntrySize); err != nil || time.Duration(littleEndian.Uint64(b)) != second {
 				break
 			}
-			_, _ = s.ahead.Discard(orderBytes) // cannot fail after Peek
+			_, _ = s.lookahead.Discard(orderEntrySize) // cannot fail after Peek
 		}
 	}
-	s.done++
-	return time.Duration(float64(time.Second) * float64(s.done-1) / float64(max(s.count, s.done)))
+	s.placed++
+	return time.Duration(float64(time.Second) * float64(s.placed-1) / float64(max(s.total, s.placed)))
 }

@@ -13,8 +13,8 @@ const (
 	// lookupBatch bounds the keys that are looked up at once. A hash counts as hashLookupCost
 	// keys, because the response holds its values.
 	lookupBatch, hashLookupCost = 1000, 20
-	// seenKeys is the size of the cache of keys that need no lookup: 32 MiB.
-	seenKeys = 1 << 22
+	// seenKeysCacheSize is the size of the cache of keys that need no lookup: 32 MiB.
+	seenKeysCacheSize = 1 << 22
 	// maxPending bounds the lookups that MONITOR has not shown yet. Each of their fields also counts as one.
 	maxPending = 1 << 20
 )
@@ -36,10 +36,10 @@ type pendingKey struct {
 // lookupCommands maps each kind of lookup to the last command that it sends.
 var lookupCommands = map[eventKind]string{opSize: "STRLEN", opFields: "HSCAN"}
 
-// considerLookup queues a lookup if e is the first request for its key and depends on the key's state.
-func (r *recorder) considerLookup(db int64, e *event, hash uint64) {
+// maybeQueueLookup queues a lookup if e is the first request for its key and depends on the key's state.
+func (r *recorder) maybeQueueLookup(db int64, e *event, hash uint64) {
 	// A touch does not reveal the key's type, so a second lookup may follow for a hash.
-	seen, touched := &r.seen[hash%seenKeys], hash^1
+	seen, touched := &r.seenKeys[hash%seenKeysCacheSize], hash^1
 	old, l := seen.Load(), lookup{db: db, hash: hash, op: opSize}
 	switch {
 	case old == hash:
@@ -54,20 +54,20 @@ func (r *recorder) considerLookup(db int64, e *event, hash uint64) {
 	} else if old == touched || e.op == opDelete || e.op == opPut && !e.options.has(keepTTL) {
 		return
 	}
-	if r.opts.LookUp && !r.refused[lookupCommands[l.op]] && !r.refused["SELECT"] && r.pendingSize < maxPending {
+	if r.opts.LookUp && !r.deniedCommands[lookupCommands[l.op]] && !r.deniedCommands["SELECT"] && r.pendingSize < maxPending {
 		l.key = string(e.key)
-		r.queued, r.queuedCost = append(r.queued, l), r.queuedCost+1
+		r.queuedLookups, r.queuedCost = append(r.queuedLookups, l), r.queuedCost+1
 	}
 }
 
-// lookUp sends the queued lookups. After an error, the capture continues without them.
-func (r *recorder) lookUp() {
-	if len(r.queued) == 0 {
+// sendLookups sends the queued lookups. After an error, the capture continues without them.
+func (r *recorder) sendLookups() {
+	if len(r.queuedLookups) == 0 {
 		r.queuedCost = 0
 		return
 	}
-	list, withTTL := r.queued, !r.refused["PTTL"]
-	r.queued, r.queuedCost = r.queued[:0], 0
+	list, withTTL := r.queuedLookups, !r.deniedCommands["PTTL"]
+	r.queuedLookups, r.queuedCost = r.queuedLookups[:0], 0
 	var commands [][]string
 	ends := make([]int, len(list)) // index in commands at which each lookup's commands end
 	for i, l := range list {
@@ -93,8 +93,8 @@ func (r *recorder) lookUp() {
 		return
 	}
 	for i, reply := range replies {
-		if name := commands[i][0]; reply.Refused && !r.refused[name] {
-			r.refused[name] = true
+		if name := commands[i][0]; reply.Refused && !r.deniedCommands[name] {
+			r.deniedCommands[name] = true
 			r.warnings = append(r.warnings, fmt.Sprintf("%s: the server rejects %s, so the capture knows less about existing keys; "+
 				"permit it, or give --look-up-sizes=false", r.Name, name))
 		}
@@ -104,8 +104,8 @@ func (r *recorder) lookUp() {
 		if withTTL {
 			ttl = replies[ends[i]-2]
 		}
-		if e, ok := r.lookupResultLocked(l, ttl, replies[ends[i]-1]); ok && !r.refused["SELECT"] {
-			r.pending[pendingKey{l.hash, l.op}], r.pendingSize = e, r.pendingSize+1+len(e.fields)
+		if e, ok := r.lookupResultLocked(l, ttl, replies[ends[i]-1]); ok && !r.deniedCommands["SELECT"] {
+			r.pendingLookups[pendingKey{l.hash, l.op}], r.pendingSize = e, r.pendingSize+1+len(e.fields)
 		}
 	}
 }
@@ -120,7 +120,7 @@ func (r *recorder) lookupResultLocked(l lookup, ttl, content Reply) (e event, ok
 		e.size, _ = strconv.ParseInt(content.Text, 10, 64)
 	case len(words) >= 2: // the cursor, the list, and the names and values in the list
 		if words[0] != "0" || len(words) > 2+2*workloads.MaxFields {
-			e.options |= partial
+			e.options |= partialFields
 		}
 		for i := 2; i+1 < len(words) && len(e.fields) < workloads.MaxFields; i += 2 {
 			e.fields = append(e.fields, eventField{id: r.fieldID(l.hash, []byte(words[i])), size: int32(len(words[i+1]))})
@@ -137,21 +137,21 @@ func (r *recorder) lookupResultLocked(l lookup, ttl, content Reply) (e event, ok
 	}
 	for _, reply := range []Reply{ttl, content} {
 		if executed := !reply.Failed || reply.WrongType; executed && e.size == 0 {
-			r.own.misses++
+			r.lookupReads.misses++
 		} else if executed {
-			r.own.hits++
+			r.lookupReads.hits++
 		}
 	}
 	return e, !content.Failed || content.WrongType
 }
 
-// showLookup writes the result of a lookup when its command appears in the output of MONITOR, so that the
+// writeLookupResult writes the result of a lookup when its command appears in the output of MONITOR, so that the
 // result is ordered correctly relative to the writes to its key.
-func (r *recorder) showLookup(row *row) {
+func (r *recorder) writeLookupResult(row *row) {
 	for op, command := range lookupCommands {
 		if args := r.parser.args; row.command == command && len(args) > 1 {
-			key := pendingKey{r.hash(row.db, args[1]), op}
-			if e, ok := r.pending[key]; ok {
+			key := pendingKey{r.hashKey(row.db, args[1]), op}
+			if e, ok := r.pendingLookups[key]; ok {
 				r.dropPending(key)
 				r.writeEvent(&e, key.hash, "")
 			}
@@ -160,8 +160,8 @@ func (r *recorder) showLookup(row *row) {
 }
 
 func (r *recorder) dropPending(key pendingKey) {
-	if e, ok := r.pending[key]; ok {
-		delete(r.pending, key)
+	if e, ok := r.pendingLookups[key]; ok {
+		delete(r.pendingLookups, key)
 		r.pendingSize -= 1 + len(e.fields)
 	}
 }

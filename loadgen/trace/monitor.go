@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// monitorStart matches the start of a line of MONITOR output.
-var monitorStart = regexp.MustCompile(`^\+?\d+\.\d+ \[\d+ `)
+// monitorLinePrefix matches the start of a line of MONITOR output.
+var monitorLinePrefix = regexp.MustCompile(`^\+?\d+\.\d+ \[\d+ `)
 
 // errMonitorLine does not quote the line, which may hold a password.
 var errMonitorLine = errors.New(`want a line of MONITOR output: SECONDS [DB CLIENT] "COMMAND" "ARGUMENT" …`)

@@ -13,9 +13,9 @@ import (
 const (
 	// preloadedBit marks the number of a key to preload, until the final numbers are known.
 	preloadedBit = 1 << 31
-	// maxUnexplained is how much the server's read count may differ from the trace's, as a fraction of the
+	// maxReadCountMismatch is how much the server's read count may differ from the trace's, as a fraction of the
 	// latter. Beyond it, the server's hit ratio is not attributed to the trace.
-	maxUnexplained = 0.02
+	maxReadCountMismatch = 0.02
 )
 
 // partition holds the keys of one hash partition in memory.
@@ -26,8 +26,8 @@ type partition struct {
 	keys  []keyState
 }
 
-// each calls visit for each access, and stops at its first error.
-func (p *partition) each(ctx context.Context, visit func(*access) error) error {
+// forEachAccess calls visit for each access, and stops at its first error.
+func (p *partition) forEachAccess(ctx context.Context, visit func(*access) error) error {
 	in := p.spool.reader(0, p.end)
 	var a access
 	for {
@@ -44,39 +44,39 @@ func (p *partition) each(ctx context.Context, visit func(*access) error) error {
 	}
 }
 
-// learn reads the accesses in s and returns a partition with the inferred state of their keys.
-func (x *indexer) learn(ctx context.Context, s *spool) (*partition, error) {
+// inferPartition reads the accesses in s and returns a partition with the inferred state of their keys.
+func (x *indexer) inferPartition(ctx context.Context, s *spool) (*partition, error) {
 	p, fields := &partition{spool: s, end: s.size, index: map[uint64]int32{}}, 0
 	if err := s.flush(); err != nil {
 		return nil, err
 	}
-	return p, p.each(ctx, func(a *access) error {
+	return p, p.forEachAccess(ctx, func(a *access) error {
 		i, ok := p.index[a.hash]
 		if !ok {
 			i, p.keys = int32(len(p.keys)), append(p.keys, keyState{})
 			p.index[a.hash] = i
 		}
 		k := &p.keys[i]
-		fields -= k.fields()
-		k.learn(a)
-		if fields += k.fields(); len(p.keys)+fields > MaxKeys/partitions {
+		fields -= k.numFields()
+		k.observe(a)
+		if fields += k.numFields(); len(p.keys)+fields > MaxKeys/numPartitions {
 			return fmt.Errorf("%s has more than %d distinct keys and fields; replay a part of it", x.Info.File, MaxKeys)
 		}
 		return nil
 	})
 }
 
-func (k *keyState) fields() int {
+func (k *keyState) numFields() int {
 	if k.hash == nil {
 		return 0
 	}
 	return len(k.hash.fields)
 }
 
-// simulate calls emit with the request for each access. Every key must have been through keyState.settle.
+// simulate calls emit with the request for each access. Every key must have been through keyState.finalize.
 func (p *partition) simulate(ctx context.Context, s *simulator, emit func(*Request)) error {
 	var r Request
-	return p.each(ctx, func(a *access) error {
+	return p.forEachAccess(ctx, func(a *access) error {
 		if !a.op.isLookup() {
 			s.apply(&p.keys[p.index[a.hash]], a, &r)
 			emit(&r)
@@ -85,36 +85,36 @@ func (p *partition) simulate(ctx context.Context, s *simulator, emit func(*Reque
 	})
 }
 
-func (x *indexer) sizeRules() sizeRules {
-	s := sizeRules{
+func (x *indexer) sizeDefaults() sizeDefaults {
+	s := sizeDefaults{
 		value: cmp.Or(x.valueSize.mean(), defaultSize),
 		field: cmp.Or(x.fieldSize.mean(), defaultSize),
 		limit: workloads.MaxValueSize,
 	}
-	if x.hashes {
+	if x.hasHashes {
 		s.limit -= workloads.MaxFields * workloads.FieldOverhead
 	}
 	return s
 }
 
-// calibrate returns a guesser that makes the trace miss as often as the server did. To count the misses that
+// calibrateGuesser returns a guesser that makes the trace miss as often as the server did. To count the misses that
 // do not depend on a guess, it simulates the trace with all guessed keys present.
-func (x *indexer) calibrate(ctx context.Context) (guesser, error) {
-	if !x.server.counted {
-		return guesser{missing: [2]float64{1, 0}}, nil
+func (x *indexer) calibrateGuesser(ctx context.Context) (presenceGuesser, error) {
+	if !x.serverReads.counted {
+		return presenceGuesser{missFraction: [2]float64{1, 0}}, nil
 	}
-	g, sizes := guesser{counted: true}, x.sizeRules()
-	s := simulator{limit: sizes.limit}
-	for _, spool := range x.parts {
+	g, sizes := presenceGuesser{hasServerCounts: true}, x.sizeDefaults()
+	s := simulator{maxValueSize: sizes.limit}
+	for _, spool := range x.partitions {
 		if spool == nil {
 			continue
 		}
-		p, err := x.learn(ctx, spool)
+		p, err := x.inferPartition(ctx, spool)
 		if err != nil {
 			return g, err
 		}
 		for i := range p.keys {
-			p.keys[i].settle(g.exists(&p.keys[i]), sizes)
+			p.keys[i].finalize(g.exists(&p.keys[i]), sizes)
 		}
 		if err := p.simulate(ctx, &s, func(*Request) {}); err != nil {
 			return g, err
@@ -122,33 +122,33 @@ func (x *indexer) calibrate(ctx context.Context) (guesser, error) {
 	}
 	// The server's counts include the reads of skipped commands. The server counts a hit if the key exists,
 	// even if the field does not.
-	all := x.server.hits + x.server.misses
+	all := x.serverReads.hits + x.serverReads.misses
 	others := max(0, all-x.reads)
-	if tolerated := int64(maxUnexplained * float64(x.reads)); all > 0 && max(all-x.reads, x.reads-all) <= tolerated {
-		x.Info.HitRatio = new(float64(max(0, x.server.hits-s.fieldMisses)) / float64(all))
+	if tolerated := int64(maxReadCountMismatch * float64(x.reads)); all > 0 && max(all-x.reads, x.reads-all) <= tolerated {
+		x.Info.HitRatio = new(float64(max(0, x.serverReads.hits-s.fieldMisses)) / float64(all))
 	}
-	return g.calibrated(x.server.misses-others-s.misses, x.server.misses-s.misses), nil
+	return g.calibrated(x.serverReads.misses-others-s.misses, x.serverReads.misses-s.misses), nil
 }
 
-// number assigns numbers to the keys of each partition, and returns a reader of each partition's requests.
-func (x *indexer) number(ctx context.Context) (requests *[partitions]*bufio.Reader, err error) {
-	g, err := x.calibrate(ctx)
+// numberKeys assigns numbers to the keys of each partition, and returns a reader of each partition's requests.
+func (x *indexer) numberKeys(ctx context.Context) (requests *[numPartitions]*bufio.Reader, err error) {
+	g, err := x.calibrateGuesser(ctx)
 	if err != nil {
 		return nil, err
 	}
-	requests = new([partitions]*bufio.Reader)
-	sizes := x.sizeRules()
-	s := simulator{limit: sizes.limit, unconditional: x.opts.skips(opTouch), deviations: x.Info.Deviations}
-	for i, spool := range x.parts {
+	requests = new([numPartitions]*bufio.Reader)
+	sizes := x.sizeDefaults()
+	s := simulator{maxValueSize: sizes.limit, unconditional: x.opts.skips(opTouch), deviations: x.Info.Deviations}
+	for i, spool := range x.partitions {
 		if spool == nil {
 			continue
 		}
-		p, err := x.learn(ctx, spool)
+		p, err := x.inferPartition(ctx, spool)
 		if err != nil {
 			return nil, err
 		}
 		for i := range p.keys {
-			x.assign(&p.keys[i], &g, &s)
+			x.assignNumber(&p.keys[i], &g, &s)
 		}
 		err = p.simulate(ctx, &s, func(r *Request) {
 			x.ops[r.Op]++
@@ -164,32 +164,32 @@ func (x *indexer) number(ctx context.Context) (requests *[partitions]*bufio.Read
 	return requests, cmp.Or(x.preloads.flush(), x.preloadEnds.flush())
 }
 
-// assign numbers a key and decides whether to preload it.
-func (x *indexer) assign(k *keyState, g *guesser, s *simulator) {
+// assignNumber numbers a key and decides whether to preload it.
+func (x *indexer) assignNumber(k *keyState, g *presenceGuesser, s *simulator) {
 	if k.requests == 0 {
 		return
 	}
-	if k.settle(g.exists(k), x.sizeRules()) {
+	if k.finalize(g.exists(k), x.sizeDefaults()) {
 		x.Info.AssumedSizes++
 	}
 	x.Info.Keys++
 	x.keys.add(k)
-	s.deviations.RetypedKeys += bit(k.reset)
-	if !k.expiryKnown && !k.retimed && (k.live || k.start == unknown && k.refilled) {
+	s.deviations.RetypedKeys += boolToInt(k.typeChanges)
+	if !k.expiryKnown && !k.ttlChanged && (k.exists || k.initialPresence == presenceUnknown && k.firstChangeIsWrite) {
 		s.deviations.UnknownTTLs++
 	}
-	if !k.live {
-		if k.guessed() {
+	if !k.exists {
+		if k.needsGuess() {
 			s.deviations.GuessedMisses += k.earlyReads
 		}
-		k.number = x.others
-		x.others++
+		k.number = x.notPreloaded
+		x.notPreloaded++
 		return
 	}
 	k.number = uint32(x.Info.Preloaded) | preloadedBit
 	x.Info.Preloaded++
-	x.Info.Expiring += bit(k.expiry > 0)
-	r := k.preload()
+	x.Info.Expiring += boolToInt(k.expiry > 0)
+	r := k.preloadRequest()
 	x.preloads.write(r.append(x.preloads.scratch()))
-	x.preloadEnds.write(le.AppendUint64(x.preloadEnds.scratch(), uint64(x.preloads.size)))
+	x.preloadEnds.write(littleEndian.AppendUint64(x.preloadEnds.scratch(), uint64(x.preloads.size)))
 }

@@ -58,9 +58,9 @@ type row struct {
 	command string        // the command's name in the source; empty for a lookup
 	db      int64
 	events  []event
-	// total, if not empty, is the name of a statistic of the whole capture, and count is its value.
-	total string
-	count int64
+	// statName, if not empty, is the name of a statistic of the whole capture, and statValue is its value.
+	statName  string
+	statValue int64
 }
 
 // parser reads one line into a row whose events are empty.
@@ -68,19 +68,19 @@ type parser func(line []byte, r *row) error
 
 // reader yields the rows of a trace file.
 type reader struct {
-	name   string
-	lines  *bufio.Scanner
-	line   int
-	again  []byte // the line that revealed the format, if it holds data
-	format string
-	timed  bool
-	parse  parser
-	close  func()
+	name          string
+	lines         *bufio.Scanner
+	line          int
+	pushedBack    []byte // the line that revealed the format, if it holds data
+	format        string
+	hasTimestamps bool
+	parse         parser
+	close         func()
 }
 
 // newReader decompresses the input and detects its format.
 func newReader(name string, in io.Reader) (*reader, error) {
-	r := &reader{name: name, timed: true, close: func() {}}
+	r := &reader{name: name, hasTimestamps: true, close: func() {}}
 	buffered := bufio.NewReaderSize(in, 64<<10)
 	in = buffered
 	switch magic, _ := buffered.Peek(4); { // the first read reports any error
@@ -99,9 +99,9 @@ func newReader(name string, in io.Reader) (*reader, error) {
 	case string(magic) == "\xfd7zX":
 		return nil, fmt.Errorf("%s: xz is not supported, only gzip and zstd; decompress the file with 'xz -d' first", name)
 	}
-	source := &errorKeeper{Reader: in}
+	source := &errorTrackingReader{Reader: in}
 	r.lines = text.LongLines(source, maxLine)
-	if err := r.detect(); err != nil {
+	if err := r.detectFormat(); err != nil {
 		r.close()
 		return nil, err
 	}
@@ -116,13 +116,13 @@ func newReader(name string, in io.Reader) (*reader, error) {
 	return r, nil
 }
 
-// errorKeeper remembers the error that ended a reader.
-type errorKeeper struct {
+// errorTrackingReader remembers the error that ended a reader.
+type errorTrackingReader struct {
 	io.Reader
 	err error
 }
 
-func (k *errorKeeper) Read(b []byte) (int, error) {
+func (k *errorTrackingReader) Read(b []byte) (int, error) {
 	n, err := k.Reader.Read(b)
 	if err != nil && err != io.EOF {
 		k.err = err
@@ -130,8 +130,8 @@ func (k *errorKeeper) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// detect reads up to the first line that identifies a format.
-func (r *reader) detect() error {
+// detectFormat reads up to the first line that identifies a format.
+func (r *reader) detectFormat() error {
 	var title error // error for the first skipped line that looks like a malformed row
 	for range maxTitleLines {
 		line, err := r.nextLine()
@@ -140,18 +140,18 @@ func (r *reader) detect() error {
 		} else if err != nil {
 			return err
 		}
-		if r.format, r.parse, r.timed = detectHeader(line); r.parse != nil {
+		if r.format, r.parse, r.hasTimestamps = detectHeader(line); r.parse != nil {
 			return nil
 		}
-		r.timed, r.again = true, line
-		if monitorStart.Match(line[:min(len(line), 200)]) {
+		r.hasTimestamps, r.pushedBack = true, line
+		if monitorLinePrefix.Match(line[:min(len(line), 200)]) {
 			r.format, r.parse = FormatMonitor, (&monitorParser{}).parse
 			return title
 		}
 		if r.format, r.parse = FormatTwitter, detectTwitter(line); r.parse != nil {
 			return title
 		}
-		if r.again = nil; title == nil {
+		if r.pushedBack = nil; title == nil {
 			title = r.checkTitle(line)
 		}
 	}
@@ -162,11 +162,11 @@ func (r *reader) detect() error {
 func (r *reader) checkTitle(line []byte) error {
 	for i := range len(separators) {
 		if last := line[len(line)-1]; bytes.Count(line, []byte{separators[i]}) >= twitterFields-1 && last >= '0' && last <= '9' {
-			return r.fault((&splitter{separator: separators[i]}).parseTwitter(line, &row{}))
+			return r.errorAtLine((&splitter{separator: separators[i]}).parseTwitter(line, &row{}))
 		}
 	}
 	if rowStart.Match(line[:min(len(line), 200)]) || bytes.Contains(line, []byte(`] "`)) {
-		return r.fault(errors.New(`malformed line: want the fields time, key, key size, value size, client, operation, TTL; ` +
+		return r.errorAtLine(errors.New(`malformed line: want the fields time, key, key size, value size, client, operation, TTL; ` +
 			`or MONITOR output, such as 1700000000.5 [0 10.0.0.1:5000] "GET" "key"`))
 	}
 	return nil
@@ -181,8 +181,8 @@ var (
 
 // nextLine returns the next line that is neither empty nor a comment.
 func (r *reader) nextLine() ([]byte, error) {
-	if line := r.again; line != nil {
-		r.again = nil
+	if line := r.pushedBack; line != nil {
+		r.pushedBack = nil
 		return line, nil
 	}
 	for r.lines.Scan() {
@@ -197,9 +197,9 @@ func (r *reader) nextLine() ([]byte, error) {
 	case err == nil:
 		return nil, io.EOF
 	case errors.Is(err, bufio.ErrTooLong):
-		return nil, r.fault(fmt.Errorf("line is longer than %d MiB", maxLine>>20))
+		return nil, r.errorAtLine(fmt.Errorf("line is longer than %d MiB", maxLine>>20))
 	default:
-		return nil, r.fault(fmt.Errorf("cannot read further: %w", err))
+		return nil, r.errorAtLine(fmt.Errorf("cannot read further: %w", err))
 	}
 }
 
@@ -214,7 +214,7 @@ func (r *reader) next(to *row) error {
 		if err = r.parse(line, to); err == nil {
 			return nil
 		} else if err != errNoRow {
-			return r.fault(err)
+			return r.errorAtLine(err)
 		}
 	}
 }
@@ -222,8 +222,8 @@ func (r *reader) next(to *row) error {
 // errNoRow is returned by a parser for a valid line without data, such as a repeated header.
 var errNoRow = errors.New("no row")
 
-// fault adds the file name and line number to an error.
-func (r *reader) fault(err error) error {
+// errorAtLine adds the file name and line number to an error.
+func (r *reader) errorAtLine(err error) error {
 	return &text.Error{File: r.name, Line: r.line, Text: err.Error()}
 }
 

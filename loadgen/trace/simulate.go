@@ -10,10 +10,10 @@ import (
 // simulator tracks the existence and expiry of keys through a trace, reproducing the source server's state.
 // It turns each access into a request that has the same effect on any target.
 type simulator struct {
-	limit         int32 // maximum size of a value
+	maxValueSize  int32 // maximum size of a value
 	unconditional bool  // the target does not support touch, so writes are replayed even if their condition fails
 
-	serial      int64 // sequence number of the current request
+	requestSeq  int64 // sequence number of the current request
 	misses      int64 // reads of a key that does not exist
 	fieldMisses int64 // reads of a hash that has none of the requested fields
 	truncated   int64
@@ -27,58 +27,58 @@ var replayedAs = [...]workloads.Op{opGet: workloads.Get, opPut: workloads.Put, o
 
 // apply applies an access to its key and sets r to the request that replays it.
 func (s *simulator) apply(k *keyState, a *access, r *Request) {
-	if s.serial++; k.live && k.expiry > 0 && a.at >= k.expiry {
+	if s.requestSeq++; k.exists && k.expiry > 0 && a.at >= k.expiry {
 		k.remove()
 	}
 	*r = Request{Key: k.number, Op: replayedAs[a.op], Shape: k.shape(a.op.onHash()), TTL: a.ttl, Fields: r.Fields[:0]}
-	r.reset, k.reset = k.reset, false
+	r.reset, k.typeChanges = k.typeChanges, false
 	// The key's type changed, so the source must have expired or evicted the old record. The target may still
 	// have it.
-	if t := a.op.keyType(); t != noType && k.stored != noType && t != k.stored && a.op != opPut {
+	if t := a.op.keyType(); t != noType && k.storedType != noType && t != k.storedType && a.op != opPut {
 		k.remove()
-		r.clear, k.stored = true, noType
+		r.deleteFirst, k.storedType = true, noType
 	}
-	if a.options.has(conditions) && !s.takesEffect(k, a) {
-		r.Op, r.Shape, r.KeepTTL, r.TTL = workloads.Touch, k.shape(false), true, k.remaining(a.at)
+	if a.options.has(conditionMask) && !s.takesEffect(k, a) {
+		r.Op, r.Shape, r.KeepTTL, r.TTL = workloads.Touch, k.shape(false), true, k.remainingTTL(a.at)
 		return
 	}
 	found := s.applyFields(k, a, r)
 	switch a.op {
 	case opGet, opGetAll, opGetFields:
-		if r.TTL = 0; !k.live {
+		if r.TTL = 0; !k.exists {
 			s.misses++
 		} else if a.op == opGetFields && !found {
 			s.fieldMisses++
 		}
 		return
 	case opPut:
-		if r.Size = uint32(min(int32(a.size), s.limit)); a.size > int64(s.limit) {
+		if r.Size = uint32(min(int32(a.size), s.maxValueSize)); a.size > int64(s.maxValueSize) {
 			s.truncated++
 		}
 		if r.KeepTTL = a.options.has(keepTTL); r.KeepTTL {
-			r.TTL = k.remaining(a.at)
+			r.TTL = k.remainingTTL(a.at)
 		}
 		k.remove()
-		k.live = true
+		k.exists = true
 		k.expireAfter(a.at, r.TTL)
 	case opTouch:
-		if k.live {
+		if k.exists {
 			k.expireAfter(a.at, a.ttl)
 		}
 	case opDelete:
 		k.remove()
 	case opDeleteFields:
-		if r.Remove = true; k.hash.live == 0 {
+		if r.Remove = true; k.hash.existingFields == 0 {
 			k.remove()
 		}
 	default:
-		k.live, r.KeepTTL, r.TTL = true, true, 0
+		k.exists, r.KeepTTL, r.TTL = true, true, 0
 	}
 	k.changed = k.changed || a.op != opTouch
 	if a.op == opDelete {
-		k.stored = noType
-	} else if k.live && a.op != opTouch {
-		k.stored = a.op.keyType()
+		k.storedType = noType
+	} else if k.exists && a.op != opTouch {
+		k.storedType = a.op.keyType()
 	}
 }
 
@@ -88,12 +88,13 @@ func (s *simulator) takesEffect(k *keyState, a *access) bool {
 		s.deviations.Similar++
 		return true
 	}
-	if !k.changed && (k.start == unknown || k.live && !k.expiryKnown && a.options.has(conditions&^(ifAbsent|ifPresent))) {
+	dependsOnUnknownTTL := k.exists && !k.expiryKnown && a.options.has(conditionMask&^(ifAbsent|ifPresent))
+	if !k.changed && (k.initialPresence == presenceUnknown || dependsOnUnknownTTL) {
 		s.deviations.GuessedConditions++
 	}
-	exists, o, at := k.live, a.options, a.at+a.ttl
+	exists, o, at := k.exists, a.options, a.at+a.ttl
 	if a.op == opPutFields {
-		exists = k.hash.field(a.fields[0].id).live
+		exists = k.hash.field(a.fields[0].id).exists
 	}
 	fails := o.has(ifAbsent) && exists || o.has(ifPresent) && !exists || o.has(ifNoTTL) && k.expiry > 0 || o.has(ifTTL) && k.expiry == 0 ||
 		o.has(ifLonger) && (k.expiry == 0 || at <= k.expiry) || o.has(ifShorter) && k.expiry > 0 && at >= k.expiry
@@ -106,19 +107,19 @@ func (s *simulator) takesEffect(k *keyState, a *access) bool {
 // applyFields applies an access to its hash fields and adds them to r.Fields, without duplicates. It reports
 // whether any of them existed.
 func (s *simulator) applyFields(k *keyState, a *access, r *Request) (found bool) {
-	h, merged, truncated := k.hash, a.options.has(partial), false
+	h, merged, truncated := k.hash, a.options.has(partialFields), false
 	for _, e := range a.fields {
-		n, own := h.find(e.id)
+		n, own := h.findOrAdd(e.id)
 		f := &h.fields[n]
-		if merged = merged || !own; f.request == s.serial {
+		if merged = merged || !own; f.lastRequest == s.requestSeq {
 			continue
 		}
-		f.request, found, truncated = s.serial, found || f.live, truncated || e.size > h.limit
-		r.Fields = append(r.Fields, Field{Number: n, Counter: f.counter, Size: uint32(min(e.size, h.limit))})
-		if a.op == opDeleteFields && f.live {
-			f.live, h.live = false, h.live-1
-		} else if (a.op == opPutFields || a.op == opOperateField) && !f.live {
-			f.live, h.live = true, h.live+1
+		f.lastRequest, found, truncated = s.requestSeq, found || f.exists, truncated || e.size > h.maxFieldSize
+		r.Fields = append(r.Fields, Field{Number: n, Counter: f.isCounter, Size: uint32(min(e.size, h.maxFieldSize))})
+		if a.op == opDeleteFields && f.exists {
+			f.exists, h.existingFields = false, h.existingFields-1
+		} else if (a.op == opPutFields || a.op == opOperateField) && !f.exists {
+			f.exists, h.existingFields = true, h.existingFields+1
 		}
 	}
 	if a.op == opPutFields && len(r.Fields) > 1 && len(r.Fields) == len(h.fields) {
@@ -134,10 +135,10 @@ func (s *simulator) applyFields(k *keyState, a *access, r *Request) (found bool)
 }
 
 func (k *keyState) remove() {
-	k.live, k.expiry = false, 0
-	for i := 0; k.hash != nil && k.hash.live > 0; i++ {
-		if f := &k.hash.fields[i]; f.live {
-			f.live, k.hash.live = false, k.hash.live-1
+	k.exists, k.expiry = false, 0
+	for i := 0; k.hash != nil && k.hash.existingFields > 0; i++ {
+		if f := &k.hash.fields[i]; f.exists {
+			f.exists, k.hash.existingFields = false, k.hash.existingFields-1
 		}
 	}
 }
@@ -149,37 +150,37 @@ func (k *keyState) expireAfter(now, ttl time.Duration) {
 	}
 }
 
-// remaining returns the key's TTL, or zero if it has none.
-func (k *keyState) remaining(now time.Duration) time.Duration { return max(0, k.expiry-now) }
+// remainingTTL returns the key's TTL, or zero if it has none.
+func (k *keyState) remainingTTL(now time.Duration) time.Duration { return max(0, k.expiry-now) }
 
-// guesser decides whether a key existed at the start, for keys that the trace reads without recording the
+// presenceGuesser decides whether a key existed at the start, for keys that the trace reads without recording the
 // response. Class 0 holds the keys whose first change was a write, which suggests a cache miss followed by a
 // refill. Class 1 holds the others.
-type guesser struct {
-	reads   [2]int64   // reads of the guessed keys, per class
-	missing [2]float64 // fraction of those reads that should miss
-	owed    [2]float64 // misses that have accrued but are not yet assigned to a key
-	// counted is set if the server counted its misses. Otherwise a refilled key is in class 0 only if its
+type presenceGuesser struct {
+	reads         [2]int64   // reads of the guessed keys, per class
+	missFraction  [2]float64 // fraction of those reads that should miss
+	pendingMisses [2]float64 // misses that have accrued but are not yet assigned to a key
+	// hasServerCounts is set if the server counted its misses. Otherwise a refilled key is in class 0 only if its
 	// lookup came after the write.
-	counted bool
+	hasServerCounts bool
 }
 
-func (g *guesser) class(k *keyState) int {
-	if k.refilled && (k.late || g.counted) {
+func (g *presenceGuesser) classOf(k *keyState) int {
+	if k.firstChangeIsWrite && (k.lateLookup || g.hasServerCounts) {
 		return 0
 	}
 	return 1
 }
 
 // exists reports whether k existed at the start of the trace, guessing if the trace does not show it.
-func (g *guesser) exists(k *keyState) bool {
-	if !k.guessed() {
-		return k.start == present || k.start == unknown && k.needed
+func (g *presenceGuesser) exists(k *keyState) bool {
+	if !k.needsGuess() {
+		return k.initialPresence == present || k.initialPresence == presenceUnknown && k.presenceMatters
 	}
-	c, reads := g.class(k), float64(k.earlyReads)
+	c, reads := g.classOf(k), float64(k.earlyReads)
 	g.reads[c] += k.earlyReads
-	if g.owed[c] += g.missing[c] * reads; g.owed[c] > reads/2 {
-		g.owed[c] -= reads
+	if g.pendingMisses[c] += g.missFraction[c] * reads; g.pendingMisses[c] > reads/2 {
+		g.pendingMisses[c] -= reads
 		return false
 	}
 	return true
@@ -187,11 +188,11 @@ func (g *guesser) exists(k *keyState) bool {
 
 // calibrated returns a guesser that turns between least and most of the reads that g has seen into misses.
 // Within those bounds, it makes exactly the reads of class 0 miss.
-func (g *guesser) calibrated(least, most int64) guesser {
+func (g *presenceGuesser) calibrated(least, most int64) presenceGuesser {
 	want := float64(max(0, min(max(g.reads[0], least), most)))
 	first := min(want, float64(g.reads[0]))
-	return guesser{
-		counted: true,
-		missing: [2]float64{first / float64(max(g.reads[0], 1)), min(1, (want-first)/float64(max(g.reads[1], 1)))},
+	return presenceGuesser{
+		hasServerCounts: true,
+		missFraction:    [2]float64{first / float64(max(g.reads[0], 1)), min(1, (want-first)/float64(max(g.reads[1], 1)))},
 	}
 }

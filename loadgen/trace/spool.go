@@ -46,7 +46,7 @@ func (s *spool) write(b []byte) {
 
 // writeRecord writes b with a length prefix, for nextRecord to read. b must be shorter than spoolBuffer.
 func (s *spool) writeRecord(b []byte) {
-	_, _ = s.out.Write(le.AppendUint16(s.out.AvailableBuffer(), uint16(len(b))))
+	_, _ = s.out.Write(littleEndian.AppendUint16(s.out.AvailableBuffer(), uint16(len(b))))
 	s.size += 2
 	s.write(b)
 }
@@ -59,7 +59,7 @@ func nextRecord(in *bufio.Reader) ([]byte, error) {
 	} else if err != nil {
 		return nil, spoolError(err)
 	}
-	if b, err = take(in, 2+int(le.Uint16(b))); err != nil {
+	if b, err = readBytes(in, 2+int(littleEndian.Uint16(b))); err != nil {
 		return nil, err
 	}
 	return b[2:], nil
@@ -78,8 +78,8 @@ func (s *spool) close() {
 	}
 }
 
-// take returns the next n bytes, which are valid until the next read.
-func take(in *bufio.Reader, n int) ([]byte, error) {
+// readBytes returns the next n bytes, which are valid until the next read.
+func readBytes(in *bufio.Reader, n int) ([]byte, error) {
 	b, err := in.Peek(n)
 	if err != nil {
 		return nil, spoolError(err)

@@ -24,24 +24,26 @@ const (
 // keyStats summarizes the keys of a trace. Sizes are at most workloads.MaxValueSize, which
 // bounds the maps.
 type keyStats struct {
-	first   map[int32]int64 // key count by size of the first value; omits keys that never have one
-	largest map[int32]int64 // key count by size of the largest value, which is at least 1
-	pairs   float64         // ordered pairs of requests for the same key
-	hottest int64           // requests for the most popular key
-	hashes  int64           // keys that are hashes
-	fields  int64           // total number of fields in all hashes
+	byFirstSize     map[int32]int64 // key count by size of the first value; omits keys that never have one
+	byMaxSize       map[int32]int64 // key count by size of the largest value, which is at least 1
+	sameKeyPairs    float64         // ordered pairs of requests for the same key
+	hottestRequests int64           // requests for the most popular key
+	hashes          int64           // keys that are hashes
+	fields          int64           // total number of fields in all hashes
 }
 
-func newKeyStats() keyStats { return keyStats{first: map[int32]int64{}, largest: map[int32]int64{}} }
+func newKeyStats() keyStats {
+	return keyStats{byFirstSize: map[int32]int64{}, byMaxSize: map[int32]int64{}}
+}
 
 func (s *keyStats) add(k *keyState) {
-	if first := cmp.Or(k.initial, k.written); first > 0 {
-		s.first[first]++
+	if first := cmp.Or(k.initialSize, k.firstWriteSize); first > 0 {
+		s.byFirstSize[first]++
 	}
-	s.largest[max(k.largest, 1)]++
-	s.pairs += float64(k.requests) * float64(k.requests-1)
-	s.hottest = max(s.hottest, k.requests)
-	s.hashes, s.fields = s.hashes+bit(k.hash != nil), s.fields+int64(k.fields())
+	s.byMaxSize[max(k.maxSize, 1)]++
+	s.sameKeyPairs += float64(k.requests) * float64(k.requests-1)
+	s.hottestRequests = max(s.hottestRequests, k.requests)
+	s.hashes, s.fields = s.hashes+boolToInt(k.hash != nil), s.fields+int64(k.numFields())
 }
 
 // HashShare returns the share of the keys that are hashes.
@@ -51,12 +53,14 @@ func (t *Trace) HashShare() float64 { return float64(t.keys.hashes) / float64(t.
 func (t *Trace) Fields() int64 { return t.keys.fields }
 
 // HottestShare returns the share of the requests that go to the most popular key.
-func (t *Trace) HottestShare() float64 { return float64(t.keys.hottest) / float64(t.Info.Requests) }
+func (t *Trace) HottestShare() float64 {
+	return float64(t.keys.hottestRequests) / float64(t.Info.Requests)
+}
 
 // Summary returns a workload with the trace's mix, number of keys, value sizes, skew and most
 // frequent TTL. Its records are hashes if at least half of the trace's keys are.
 func (t *Trace) Summary(name string) (*workloads.Workload, error) {
-	w, err := t.workload(name, t.keys.first, t.ops)
+	w, err := t.workload(name, t.keys.byFirstSize, t.ops)
 	if err != nil {
 		return nil, err
 	}
@@ -75,12 +79,12 @@ func (t *Trace) Footprint(name string) (*workloads.Workload, error) {
 	if t.Info.Deviations.RetypedKeys > 0 { // a Cursor inserts deletes and puts for these keys
 		ops[workloads.Delete], ops[workloads.Put] = max(ops[workloads.Delete], 1), max(ops[workloads.Put], 1)
 	}
-	w, err := t.workload(name, t.keys.largest, ops)
+	w, err := t.workload(name, t.keys.byMaxSize, ops)
 	if err != nil {
 		return nil, err
 	}
 	// The histogram's last bucket holds only the mean of its sizes, so set the true maximum.
-	w.ValueSize.Max = units.Bytes(slices.Max(slices.Collect(maps.Keys(t.keys.largest))))
+	w.ValueSize.Max = units.Bytes(slices.Max(slices.Collect(maps.Keys(t.keys.byMaxSize))))
 	if t.keys.hashes > 0 {
 		w.Fields = max(1, int((t.keys.fields+t.Info.Keys-1)/t.Info.Keys))
 	}
@@ -93,11 +97,11 @@ func (t *Trace) workload(name string, sizes map[int32]int64, ops [workloads.Ops]
 		return nil, err
 	}
 	w.Name, w.Records, w.TTL, w.Mix = name, t.Info.Keys, t.commonTTL(), mixOf(ops)
-	if err := w.Set("value-size", histogram(sizes)); err != nil {
+	if err := w.Set("value-size", sizeHistogram(sizes)); err != nil {
 		return nil, err
 	}
 	w.Keys.Distribution = keys.Uniform
-	if s := t.exponent(); s >= minExponent {
+	if s := t.zipfExponent(); s >= minExponent {
 		w.Keys.Distribution, w.Keys.Exponent = keys.Zipfian, math.Round(1000*s)/1000
 	}
 	return w, nil
@@ -150,9 +154,9 @@ func (t *Trace) RoundedTTLs(speed float64) (n int64) {
 	return n
 }
 
-// histogram formats counts by size as a workloads.Size. If there are too many sizes, it merges them into
+// sizeHistogram formats counts by size as a workloads.Size. If there are too many sizes, it merges them into
 // logarithmic buckets and keeps the mean of each.
-func histogram(counts map[int32]int64) string {
+func sizeHistogram(counts map[int32]int64) string {
 	sizes := slices.Sorted(maps.Keys(counts))
 	if len(sizes) <= 1 {
 		return fmt.Sprintf("%dB", cmp.Or(append(sizes, defaultSize)...))
@@ -175,14 +179,14 @@ func histogram(counts map[int32]int64) string {
 	return "histogram(" + strings.Join(bars, ",") + ")"
 }
 
-// exponent returns the Zipf exponent at which two requests go to the same key as often as in
+// zipfExponent returns the Zipf exponent at which two requests go to the same key as often as in
 // the trace. Unlike a regression over ranks, this is not biased by the keys that appear once.
-func (t *Trace) exponent() float64 {
+func (t *Trace) zipfExponent() float64 {
 	n := float64(t.Info.Requests)
 	if t.Info.Keys < 2 {
 		return 0
 	}
-	same := t.keys.pairs / (n * (n - 1))
+	same := t.keys.sameKeyPairs / (n * (n - 1))
 	low, high := 0.0, float64(maxExponent)
 	for range 30 {
 		s := (low + high) / 2

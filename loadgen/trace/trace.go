@@ -52,8 +52,8 @@ type Request struct {
 	Remove  bool // the update deletes its fields
 
 	// These flags make a Cursor insert requests before this one.
-	reset bool // when the trace loops, the key must first be restored to its initial state
-	clear bool // the key must first be deleted, because it may have the other type
+	reset       bool // when the trace loops, the key must first be restored to its initial state
+	deleteFirst bool // the key must first be deleted, because it may have the other type
 }
 
 // Field is a field of a hash that a request names. The fields of each key are numbered from 0.
@@ -63,9 +63,9 @@ type Field struct {
 	Counter bool // the trace increments the field
 }
 
-var le = binary.LittleEndian
+var littleEndian = binary.LittleEndian
 
-func bit(set bool) int64 {
+func boolToInt(set bool) int64 {
 	if set {
 		return 1
 	}
@@ -73,21 +73,21 @@ func bit(set bool) int64 {
 }
 
 func (r *Request) append(b []byte) []byte {
-	b = appendNumbers(le.AppendUint32(b, r.Key), int64(r.At), r.TTL.Microseconds(), int64(r.Size),
-		int64(r.Op)<<6|bit(r.reset)<<5|bit(r.clear)<<4|int64(r.Shape)<<2|bit(r.KeepTTL)<<1|bit(r.Remove))
+	b = appendVarints(littleEndian.AppendUint32(b, r.Key), int64(r.At), r.TTL.Microseconds(), int64(r.Size),
+		int64(r.Op)<<6|boolToInt(r.reset)<<5|boolToInt(r.deleteFirst)<<4|int64(r.Shape)<<2|boolToInt(r.KeepTTL)<<1|boolToInt(r.Remove))
 	for _, f := range r.Fields {
-		b = appendNumbers(b, int64(f.Number)<<1|bit(f.Counter), int64(f.Size))
+		b = appendVarints(b, int64(f.Number)<<1|boolToInt(f.Counter), int64(f.Size))
 	}
 	return b
 }
 
 // decode is the inverse of append. It reuses the memory of r.Fields.
 func (r *Request) decode(b []byte) {
-	n := numbers(b[4:])
-	r.Key, r.At, r.TTL, r.Size = le.Uint32(b), time.Duration(n.next()), time.Duration(n.next())*time.Microsecond, uint32(n.next())
+	n := varintReader(b[4:])
+	r.Key, r.At, r.TTL, r.Size = littleEndian.Uint32(b), time.Duration(n.next()), time.Duration(n.next())*time.Microsecond, uint32(n.next())
 	bits := n.next()
 	r.Op, r.Shape, r.KeepTTL, r.Remove = workloads.Op(bits>>6), Shape(bits>>2&3), bits&2 != 0, bits&1 != 0
-	r.reset, r.clear = bits&32 != 0, bits&16 != 0
+	r.reset, r.deleteFirst = bits&32 != 0, bits&16 != 0
 	for r.Fields = r.Fields[:0]; len(n) > 0; {
 		number := n.next()
 		r.Fields = append(r.Fields, Field{Number: uint16(number >> 1), Counter: number&1 != 0, Size: uint32(n.next())})
@@ -114,8 +114,8 @@ func (t *Trace) Preload(key uint64) (r Request, err error) {
 	if _, err := t.preloadEnds.file.ReadAt(ends[:], 8*int64(key)); err != nil {
 		return r, spoolError(err)
 	}
-	b := make([]byte, le.Uint64(ends[8:])-le.Uint64(ends[:]))
-	if _, err := t.preloads.file.ReadAt(b, int64(le.Uint64(ends[:]))); err != nil {
+	b := make([]byte, littleEndian.Uint64(ends[8:])-littleEndian.Uint64(ends[:]))
+	if _, err := t.preloads.file.ReadAt(b, int64(littleEndian.Uint64(ends[:]))); err != nil {
 		return r, spoolError(err)
 	}
 	r.decode(b)
@@ -125,11 +125,11 @@ func (t *Trace) Preload(key uint64) (r Request, err error) {
 
 // Cursor reads the requests for a subset of the keys, in order.
 type Cursor struct {
-	t           *Trace
+	trace       *Trace
 	part, parts uint32
 	loop, found bool
 	in          *bufio.Reader
-	left        int64         // requests remaining in this pass
+	remaining   int64         // requests remaining in this pass
 	offset      time.Duration // start time of this pass
 	request     Request
 	pending     []Request // requests to return before the next one is read
@@ -139,12 +139,12 @@ type Cursor struct {
 // Cursor returns a cursor over the requests for which key % parts == part. If loop is set, the trace repeats.
 func (t *Trace) Cursor(part, parts int, loop bool) *Cursor {
 	return &Cursor{
-		t:     t,
-		part:  uint32(part),
-		parts: uint32(parts),
-		loop:  loop,
-		in:    t.requests.reader(0, t.requests.size),
-		left:  t.Info.Requests,
+		trace:     t,
+		part:      uint32(part),
+		parts:     uint32(parts),
+		loop:      loop,
+		in:        t.requests.reader(0, t.requests.size),
+		remaining: t.Info.Requests,
 	}
 }
 
@@ -157,33 +157,33 @@ func (c *Cursor) Next() (Request, bool) {
 			c.pending = c.pending[1:]
 			return r, true
 		}
-		if c.left == 0 {
+		if c.remaining == 0 {
 			if !c.loop || !c.found {
 				break
 			}
-			c.in, c.left, c.offset = c.t.requests.reader(0, c.t.requests.size), c.t.Info.Requests, c.offset+c.t.length
+			c.in, c.remaining, c.offset = c.trace.requests.reader(0, c.trace.requests.size), c.trace.Info.Requests, c.offset+c.trace.length
 		}
 		var b []byte
 		if b, c.err = nextRecord(c.in); c.err != nil {
 			break
 		}
-		c.left--
-		if r := &c.request; le.Uint32(b)%c.parts == c.part {
+		c.remaining--
+		if r := &c.request; littleEndian.Uint32(b)%c.parts == c.part {
 			r.decode(b)
-			if c.found, r.At = true, r.At+c.offset; !r.clear && !(r.reset && c.loop) {
+			if c.found, r.At = true, r.At+c.offset; !r.deleteFirst && !(r.reset && c.loop) {
 				return *r, true
 			}
-			c.pending, c.err = c.t.withRightType(*r)
+			c.pending, c.err = c.trace.withTypeReset(*r)
 		}
 	}
 	return Request{}, false
 }
 
-// withRightType returns r preceded by the requests that give its key the type that r expects, regardless of
+// withTypeReset returns r preceded by the requests that give its key the type that r expects, regardless of
 // the state that an earlier pass or run left on the target.
-func (t *Trace) withRightType(r Request) ([]Request, error) {
+func (t *Trace) withTypeReset(r Request) ([]Request, error) {
 	remove := Request{At: r.At, Key: r.Key, Op: workloads.Delete}
-	if r.clear || int64(r.Key) >= t.Info.Preloaded {
+	if r.deleteFirst || int64(r.Key) >= t.Info.Preloaded {
 		return []Request{remove, r}, nil
 	}
 	put, err := t.Preload(uint64(r.Key))
