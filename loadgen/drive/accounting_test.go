@@ -36,7 +36,8 @@ func newLedger(t *testing.T, cfg Config) *collector {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, w := &Report{Blocks: map[string]*runstats.Blocks{}}, window{start: 10 * time.Second, measured: 12 * time.Second, end: 14500 * msec}
+	r := &Report{Blocks: map[string]*runstats.Blocks{}}
+	w := window{start: 10 * time.Second, measureFrom: 12 * time.Second, end: 14500 * msec}
 	t.Cleanup(r.closeLanes)
 	for i := range 2 {
 		l, err := d.newLane(i, 2, w)
@@ -60,8 +61,8 @@ type finished struct {
 
 func recordFinished(l *lane, list ...finished) {
 	for _, f := range list {
-		due := l.window.measured + f.due
-		s := slot{kind: f.kind, intended: due, sent: due + f.lag, held: f.held}
+		due := l.window.measureFrom + f.due
+		s := slot{kind: f.kind, intended: due, sent: due + f.lag, heldBack: f.held}
 		if f.unsent {
 			s.sent = -1
 		}
@@ -76,28 +77,28 @@ func recordFinished(l *lane, list ...finished) {
 func twoSeconds(t *testing.T) *collector {
 	const get, put = workloads.Get, workloads.Put
 	c := newLedger(t, Config{Rate: 100, SLO: []result.Limit{{P: 0.75, LatencyUS: 35e3}, {Op: "get", P: 0.75, LatencyUS: 19e3}}})
-	a, b := c.r.lanes[0], c.r.lanes[1]
+	a, b := c.report.lanes[0], c.report.lanes[1]
 	a.offered[get], b.offered[get], b.offered[put] = []uint32{60}, []uint32{40}, []uint32{0, 6}
-	a.second, b.second = laneSecond{peak: 3, queued: 1, shed: 10}, laneSecond{peak: 4, queued: 2, shed: 20}
+	a.second, b.second = laneSecond{peakInFlight: 3, heldBack: 1, shed: 10}, laneSecond{peakInFlight: 4, heldBack: 2, shed: 20}
 	recordFinished(a, finished{n: 50, kind: get, out: target.OK, lag: 1 * msec, service: 9 * msec},
 		finished{n: 1, kind: get, out: target.OK, due: 100 * msec, lag: 50 * msec, service: 30 * msec, held: true},
 		finished{n: 1, kind: get, out: target.Failed, due: 100 * msec, lag: 3 * msec, service: 7 * msec},
 		finished{n: 7, kind: get, out: target.Failed, due: -1}) // in the warm-up
 	recordFinished(b, finished{n: 40, kind: get, out: target.NotFound, lag: 2 * msec, service: 18 * msec},
 		finished{n: 8, kind: get, out: target.OK, due: 100 * msec, lag: 4 * msec, service: 36 * msec})
-	c.tick(0)
-	a.second = laneSecond{peak: 5, queued: 100, shed: 1000}
+	c.closeSecond(0)
+	a.second = laneSecond{peakInFlight: 5, heldBack: 100, shed: 1000}
 	recordFinished(a, finished{n: 3, kind: put, out: target.OK, due: 1200 * msec, lag: msec, service: 299 * msec},
 		finished{n: 1, kind: put, out: target.Failed, due: 1200 * msec, service: 100 * msec, unsent: true})
 	recordFinished(b, finished{n: 2, kind: put, out: target.InDoubt, due: 1200 * msec, lag: msec, service: 4 * msec},
 		finished{n: 7, kind: put, out: target.OK, due: 2500 * msec, service: 2 * msec}) // after the end
-	c.tick(1)
+	c.closeSecond(1)
 	c.finish()
 	return c
 }
 
 func TestResponseTimeCountsFromTheScheduledStart(t *testing.T) {
-	r, inf := twoSeconds(t).r, math.Inf(1)
+	r, inf := twoSeconds(t).report, math.Inf(1)
 	if len(r.Series) != 4 {
 		t.Fatalf("got %d rows, want one for each second and operation", len(r.Series))
 	}
@@ -126,10 +127,10 @@ func TestResponseTimeCountsFromTheScheduledStart(t *testing.T) {
 
 func TestRatesAreCountsOverTheMeasuredPhase(t *testing.T) {
 	c := twoSeconds(t)
-	c.r.CPU = 500 * msec
-	c.r.LaneLateness = []result.Percentiles{{P99: new(20.0)}, {P99: new(70.0)}, {}, {P99: new(30.0)}}
+	c.report.CPU = 500 * msec
+	c.report.LaneLateness = []result.Percentiles{{P99: new(20.0)}, {P99: new(70.0)}, {}, {P99: new(30.0)}}
 	s := result.Summary{Generator: result.Generator{CouldOpsPerSec: 212}}
-	c.d.Summarize(c.r, &s)
+	c.d.Summarize(c.report, &s)
 	expect.Deep(t, "rates", []float64{s.DurationSec, s.OfferedOpsPerSec, s.AchievedOpsPerSec, s.GoodputOpsPerSec},
 		[]float64{2.5, 106 / 2.5, 102 / 2.5, 90 / 2.5})
 	expect.Deep(t, "outcomes", []any{s.Loop, s.SLO[0].Outcome, s.SLO[1].Outcome}, []any{"open", result.Holds, result.Fails})
@@ -145,7 +146,7 @@ func TestRatesAreCountsOverTheMeasuredPhase(t *testing.T) {
 }
 
 func TestAFailedOperationWaitsForItsDeadlineInAGap(t *testing.T) {
-	r := twoSeconds(t).r
+	r := twoSeconds(t).report
 	expect.Deep(t, "a fault at 1 s", r.GapAround(time.Second), Gap{Known: true, Worst: time.Second, Failed: 2, InDoubt: 2})
 	expect.Deep(t, "a fault at 0.999 s includes the warm-up", r.GapAround(999*msec).Failed, int64(9))
 	expect.Deep(t, "a fault at 3.5 s", r.GapAround(3500*msec), Gap{Known: true, Worst: 2 * msec})
@@ -160,17 +161,17 @@ func TestAFailedOperationWaitsForItsDeadlineInAGap(t *testing.T) {
 
 func TestAClosedLoopIsBlockedUntilAFailureEnds(t *testing.T) {
 	c := newLedger(t, Config{Closed: 2})
-	recordFinished(c.r.lanes[0], finished{n: 1, out: target.Failed, due: 100 * msec, service: 30 * msec},
+	recordFinished(c.report.lanes[0], finished{n: 1, out: target.Failed, due: 100 * msec, service: 30 * msec},
 		finished{n: 1, out: target.OK, service: 250*msec - 1}, finished{n: 2, out: target.NotFound, service: 250 * msec},
 		finished{n: 4, out: target.OK, lag: time.Hour}) // too late for a histogram, but not a failure
-	c.tick(0)
-	c.r.lanes[1].window.end = c.w.measured + 700*msec
+	c.closeSecond(0)
+	c.report.lanes[1].window.end = c.window.measureFrom + 700*msec
 	c.finish()
-	row, all := c.r.Timeline[0], c.r.All
+	row, all := c.report.Timeline[0], c.report.All
 	expect.Deep(t, "timeline", []any{row.LastFailed, row.Stalled}, []any{130 * msec, int64(2)})
 	expect.Deep(t, "operations",
 		[]any{all.OK, all.Response.Samples, all.Response.Infinite}, []any{int64(7), int64(8), []string{"p50", "max"}})
-	expect.Deep(t, "a stopped run", []any{c.r.Interrupted, c.r.Duration, len(c.r.Seconds)}, []any{true, 700 * msec, 0})
+	expect.Deep(t, "a stopped run", []any{c.report.Interrupted, c.report.Duration, len(c.report.Seconds)}, []any{true, 700 * msec, 0})
 }
 
 func TestLittlesLawIsTestedWithEnoughSamples(t *testing.T) {

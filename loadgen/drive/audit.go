@@ -22,28 +22,28 @@ const maxFindings = 1000
 type audit struct {
 	enabled        bool
 	disabledReason string // why the audit is disabled
-	writer         uint32
+	writerID       uint32
 	clock          pace.Clock
-	deletes        bool
-	table          *table
+	hasDeletes     bool
+	table          *auditTable
 	ttl            time.Duration            // the TTL of the records; zero if they do not expire
 	histories      *linearizability.Sampler // records key histories during the current run; may be nil
-	evicted        evictions
+	evicted        evictionTracker
 
-	workload    *workloads.Workload
-	records     *population
-	defaultTTL  bool // ttl is the server's default rather than the workload's
-	preloaded   bool // an earlier run wrote some or all of the records
-	increments  bool // the workload has increments, and they are audited
-	counterKeys bool // the target stores counters under separate keys
+	workload            *workloads.Workload
+	records             *population
+	ttlIsDefault        bool // ttl is the server's default rather than the workload's
+	preloaded           bool // an earlier run wrote some or all of the records
+	auditsIncrements    bool // the workload has increments, and they are audited
+	separateCounterKeys bool // the target stores counters under separate keys
 
 	auditCounters
 
-	mu         sync.Mutex        // guards all below
-	listed     int               // the number of findings listed so far, at most maxFindings
-	fresh      []Finding         // the findings since the last takeFindings
-	evictedWhy string            // why the target's eviction count is unknown
-	ambiguous  map[uint64]uint32 // the sequences that recordAmbiguous has recorded, by key
+	mu                     sync.Mutex        // guards all below
+	numListed              int               // the number of findings listed so far, at most maxFindings
+	newFindings            []Finding         // the findings since the last takeFindings
+	evictionsUnknownReason string            // why the target's eviction count is unknown
+	ambiguousSeqs          map[uint64]uint32 // the sequences that recordAmbiguous has recorded, by key
 }
 
 // auditCounters are the totals from which audit.summary is made.
@@ -52,7 +52,7 @@ type auditCounters struct {
 	lost, stale, corrupt, falseNotFound   atomic.Int64
 	keysWritten, readBack, readBackFailed atomic.Int64
 	staleAgeMaxMS                         atomic.Int64
-	gone, missed                          atomic.Int64 // evicted records, and reads that missed because of eviction
+	evictedRecords, evictionMisses        atomic.Int64 // evicted records, and reads that missed because of eviction
 	lostIncrements, uncheckedIncrements   atomic.Int64
 	lateWrites                            atomic.Int64 // reads that only a write in doubt explains
 	expired                               atomic.Int64 // reads that found no record after its TTL
@@ -68,39 +68,39 @@ type Finding struct {
 // seconds and clocks differ.
 const expiryMargin = 2 * time.Second
 
-// mayBeGone reports whether a record acknowledged at ackedMS may have expired.
-func (a *audit) mayBeGone(ackedMS uint32, now time.Duration) bool {
+// mayHaveExpired reports whether a record acknowledged at ackedMS may have expired.
+func (a *audit) mayHaveExpired(ackedMS uint32, now time.Duration) bool {
 	return a.ttl > 0 && now-time.Duration(ackedMS)*time.Millisecond > a.ttl-expiryMargin
 }
 
-// check audits one completed read of key. before is the key's entry when the read was submitted,
-// and beforeMS is when its last write was acknowledged.
-func (a *audit) check(key uint64, before entry, beforeMS uint32, r *target.Result) violation {
+// checkRead audits one completed read of key. before is the key's entry when the read was submitted,
+// and ackedMS is when its last write was acknowledged.
+func (a *audit) checkRead(key uint64, before auditEntry, beforeMS uint32, r *target.Result) violation {
 	if !a.enabled || r.Outcome != target.OK && r.Outcome != target.NotFound {
 		return noViolation
 	}
 	found := r.Outcome == target.OK
-	if !found && a.ttl > 0 && a.mayBeGone(beforeMS, a.clock.Now()) {
-		if before.acked() > 0 && !before.is(goneBits) {
+	if !found && a.ttl > 0 && a.mayHaveExpired(beforeMS, a.clock.Now()) {
+		if before.acked() > 0 && !before.has(goneBits) {
 			a.expired.Add(1)
 		}
 		return noViolation
 	}
-	var h header
+	var h valueHeader
 	if found {
 		var ok bool
-		if h, ok = parse(r.Value); !ok || h.key != key {
+		if h, ok = parseValue(r.Value); !ok || h.key != key {
 			return corrupt
 		}
-		if h.writer != a.writer || !a.table.audits(key) { // an earlier run's value is older than all of ours
+		if h.writer != a.writerID || !a.table.audits(key) { // an earlier run's value is older than all of ours
 			h.seq = 0
 		}
-		if classifyRead(before, before, true, h.seq, a.deletes) == noViolation {
+		if classifyRead(before, before, true, h.seq, a.hasDeletes) == noViolation {
 			return noViolation // later writes only allow more, so the key's entry need not be fetched again
 		}
 	}
 	after, _ := a.table.load(key)
-	f := classifyRead(before, after, found, h.seq, a.deletes)
+	f := classifyRead(before, after, found, h.seq, a.hasDeletes)
 	if (f == falseNotFound || f == stale && h.seq > 0) && a.table.explainedByLateWrite(key, after, h.seq) {
 		a.lateWrites.Add(1)
 		return noViolation
@@ -109,7 +109,7 @@ func (a *audit) check(key uint64, before entry, beforeMS uint32, r *target.Resul
 }
 
 // countViolation counts and lists a violation that a read revealed during the run.
-func (a *audit) countViolation(f violation, key uint64, before entry, beforeMS uint32, r *target.Result, now time.Duration) {
+func (a *audit) countViolation(f violation, key uint64, before auditEntry, beforeMS uint32, r *target.Result, now time.Duration) {
 	switch f {
 	case stale:
 		a.stale.Add(1)
@@ -117,7 +117,7 @@ func (a *audit) countViolation(f violation, key uint64, before entry, beforeMS u
 		for old := a.staleAgeMaxMS.Load(); age > old && !a.staleAgeMaxMS.CompareAndSwap(old, age); {
 			old = a.staleAgeMaxMS.Load()
 		}
-		h, _ := parse(r.Value)
+		h, _ := parseValue(r.Value)
 		a.addFinding(now, fmt.Sprintf("stale read: %s has write %d, intended %d ms before; write %d was acknowledged %d ms before",
 			a.table.describe(key), h.seq, time.Since(time.Unix(0, h.intended)).Milliseconds(), before.acked(), age))
 	case corrupt:
@@ -126,7 +126,7 @@ func (a *audit) countViolation(f violation, key uint64, before entry, beforeMS u
 	case falseNotFound:
 		text := fmt.Sprintf("false not found: %s, write %d was acknowledged %d ms before",
 			a.table.describe(key), before.acked(), now.Milliseconds()-int64(beforeMS))
-		if !a.evicted.hold(false, Finding{now, text}) {
+		if !a.evicted.deferMiss(false, Finding{now, text}) {
 			a.falseNotFound.Add(1)
 			a.addFinding(now, text)
 		}
@@ -135,11 +135,11 @@ func (a *audit) countViolation(f violation, key uint64, before entry, beforeMS u
 
 // countReadBack counts and lists a violation that the final read-back revealed. An older value, or
 // none, means that the last acknowledged write is lost.
-func (a *audit) countReadBack(f violation, key uint64, before entry, now time.Duration) {
+func (a *audit) countReadBack(f violation, key uint64, before auditEntry, now time.Duration) {
 	switch f {
 	case stale, falseNotFound:
 		text := fmt.Sprintf("lost write: %s, acknowledged write %d is gone", a.table.describe(key), before.acked())
-		if f == stale || !a.evicted.hold(true, Finding{now, text}) {
+		if f == stale || !a.evicted.deferMiss(true, Finding{now, text}) {
 			a.lost.Add(1)
 			a.addFinding(now, text)
 		}
@@ -149,9 +149,9 @@ func (a *audit) countReadBack(f violation, key uint64, before entry, now time.Du
 	}
 }
 
-// findingNotLinear returns the finding for a key whose history is not linearizable. ops describes
+// nonLinearizableFinding returns the finding for a key whose history is not linearizable. ops describes
 // the operations that contradict each other, and may be empty.
-func findingNotLinear(key, ops string) string {
+func nonLinearizableFinding(key, ops string) string {
 	if ops != "" {
 		ops = ": " + ops
 	}
@@ -161,9 +161,9 @@ func findingNotLinear(key, ops string) string {
 func (a *audit) addFinding(now time.Duration, text string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.listed < maxFindings {
-		a.listed++
-		a.fresh = append(a.fresh, Finding{At: now, Text: text})
+	if a.numListed < maxFindings {
+		a.numListed++
+		a.newFindings = append(a.newFindings, Finding{At: now, Text: text})
 	}
 }
 
@@ -171,8 +171,8 @@ func (a *audit) addFinding(now time.Duration, text string) {
 func (a *audit) takeFindings() []Finding {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	out := a.fresh
-	a.fresh = nil
+	out := a.newFindings
+	a.newFindings = nil
 	return out
 }
 
@@ -187,29 +187,29 @@ func (a *audit) endWrite(key uint64, w write, out target.Outcome, now time.Durat
 	case target.InDoubt:
 		a.inDoubt.Add(1)
 	}
-	a.table.end(key, w, out, uint32(now.Milliseconds()))
+	a.table.endWrite(key, w, out, uint32(now.Milliseconds()))
 }
 
 // summary returns the counts so far. It may query the target's eviction count.
 func (a *audit) summary() result.Audit {
-	s := a.evicted.settle()
-	a.missed.Add(s.missed)
+	s := a.evicted.resolve()
+	a.evictionMisses.Add(s.evictionMisses)
 	a.falseNotFound.Add(s.falseNotFound)
-	a.gone.Add(s.gone)
+	a.evictedRecords.Add(s.evictedRecords)
 	a.lost.Add(s.lost)
 	a.lostIncrements.Add(s.lostIncrements)
 	a.uncheckedIncrements.Add(s.evictedIncrements)
 	lostIncrements := a.lostIncrements.Load()
-	for _, f := range s.texts {
+	for _, f := range s.findings {
 		a.addFinding(f.At, f.Text)
 	}
-	if s.why != "" {
+	if s.queryError != "" {
 		a.mu.Lock()
-		a.evictedWhy = s.why
+		a.evictionsUnknownReason = s.queryError
 		a.mu.Unlock()
 	}
 	a.mu.Lock()
-	why := a.evictedWhy
+	why := a.evictionsUnknownReason
 	a.mu.Unlock()
 	return result.Audit{
 		Enabled:            a.enabled,
@@ -226,8 +226,8 @@ func (a *audit) summary() result.Audit {
 		KeysWritten:        a.keysWritten.Load(),
 		ReadBack:           a.readBack.Load(),
 		ReadBackFailed:     a.readBackFailed.Load(),
-		Evicted:            a.gone.Load(),
-		EvictedReads:       a.missed.Load(),
+		Evicted:            a.evictedRecords.Load(),
+		EvictedReads:       a.evictionMisses.Load(),
 		StaleAgeMaxMS:      float64(a.staleAgeMaxMS.Load()),
 	}
 }
@@ -249,7 +249,7 @@ func (a *audit) notChecked() string {
 	if a.table.fields > 1 {
 		unit = "field"
 	}
-	if a.defaultTTL {
+	if a.ttlIsDefault {
 		ttlName = "server's default TTL"
 	}
 	note(a.table.stride > 1, "loss or staleness outside a sample of 1 %s in %d (a full audit covers up to %d records)",

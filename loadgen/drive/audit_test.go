@@ -24,7 +24,7 @@ func TestOverlappingWritesGiveNoFalseFinding(t *testing.T) {
 		applied bool
 	}
 	for seed := range uint64(300) {
-		r, tab := rand.New(rand.NewPCG(seed, 1)), newTable(1)
+		r, tab := rand.New(rand.NewPCG(seed, 1)), newAuditTable(1)
 		var open []flight
 		var current write
 		apply := func(f *flight) {
@@ -35,7 +35,7 @@ func TestOverlappingWritesGiveNoFalseFinding(t *testing.T) {
 		for range 400 {
 			switch i := r.IntN(max(1, len(open))); {
 			case len(open) == 0 || r.IntN(5) < 2 && len(open) < 8:
-				open = append(open, flight{write: tab.begin(0, r.IntN(4) == 0)})
+				open = append(open, flight{write: tab.beginWrite(0, r.IntN(4) == 0)})
 			case r.IntN(3) == 0:
 				apply(&open[i])
 			default:
@@ -44,12 +44,12 @@ func TestOverlappingWritesGiveNoFalseFinding(t *testing.T) {
 					apply(&open[i])
 					out = target.OK
 				}
-				tab.end(0, open[i].write, out, 0)
+				tab.endWrite(0, open[i].write, out, 0)
 				open = slices.Delete(open, i, i+1)
 			}
 			e, _ := tab.load(0)
-			f := classifyRead(e, e, current.seq > 0 && !current.del, current.seq, true)
-			if f != noViolation || e.is(busyBit) != (len(open) > 0) {
+			f := classifyRead(e, e, current.seq > 0 && !current.isDelete, current.seq, true)
+			if f != noViolation || e.has(busyBit) != (len(open) > 0) {
 				t.Fatalf("seed %d: finding %d for %+v with entry %#x and %d writes in flight", seed, f, current, e, len(open))
 			}
 		}
@@ -57,11 +57,11 @@ func TestOverlappingWritesGiveNoFalseFinding(t *testing.T) {
 }
 
 func TestAKeyThatIsNeverIdleIsStillAudited(t *testing.T) {
-	tab := newTable(1)
+	tab := newAuditTable(1)
 	var open []write
 	for range 1000 {
-		if open = append(open, tab.begin(0, false)); len(open) > 10 {
-			tab.end(0, open[0], target.OK, 0)
+		if open = append(open, tab.beginWrite(0, false)); len(open) > 10 {
+			tab.endWrite(0, open[0], target.OK, 0)
 			open = open[1:]
 		}
 	}
@@ -260,9 +260,9 @@ func TestDifferencesFromTheWorkloadAreReported(t *testing.T) {
 func TestTheTableOfTheLargestDataSetIsBounded(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	tab := newTable(workloads.MaxRecords)
+	tab := newAuditTable(workloads.MaxRecords)
 	for key := uint64(0); key < 4*workloads.MaxRecords; key += 1000 * tab.stride {
-		tab.end(key, tab.begin(key, false), target.OK, 0)
+		tab.endWrite(key, tab.beginWrite(key, false), target.OK, 0)
 	}
 	runtime.ReadMemStats(&after)
 	if got := (after.TotalAlloc - before.TotalAlloc) >> 20; got > 256 {
@@ -297,17 +297,17 @@ func TestAWriteInDoubtMayBeAppliedLate(t *testing.T) {
 	d := start(t, Config{Workload: mixOf(t, "put:100"), Target: targettest.NewFake(), Closed: 1})
 	values := map[target.Outcome][]byte{}
 	for _, out := range []target.Outcome{target.InDoubt, target.Failed, target.OK} {
-		w := d.table.begin(7, false)
-		values[out] = d.filler.put(make([]byte, 100), header{writer: d.audit.writer, seq: w.seq, key: 7})
+		w := d.table.beginWrite(7, false)
+		values[out] = d.values.put(make([]byte, 100), valueHeader{writer: d.audit.writerID, seq: w.seq, key: 7})
 		d.audit.endWrite(7, w, out, 0)
 	}
 	before, _ := d.table.load(7)
 	for out, want := range map[target.Outcome]violation{target.InDoubt: noViolation, target.Failed: stale, target.OK: noViolation} {
-		if got := d.audit.check(7, before, 0, &target.Result{Outcome: target.OK, Value: values[out]}); got != want {
+		if got := d.audit.checkRead(7, before, 0, &target.Result{Outcome: target.OK, Value: values[out]}); got != want {
 			t.Errorf("read of the write with outcome %d: finding %d, want %d", out, got, want)
 		}
 	}
-	if got := d.audit.check(7, before, 0, &target.Result{Outcome: target.NotFound}); got != falseNotFound {
+	if got := d.audit.checkRead(7, before, 0, &target.Result{Outcome: target.NotFound}); got != falseNotFound {
 		t.Errorf("no record: finding %d, want a false not-found", got)
 	}
 	if got := d.Audit().NotChecked; !strings.Contains(got, "1 reads that found an older write") {

@@ -11,15 +11,15 @@ import (
 	"headroom/workloads/keys"
 )
 
-// item is one record of a batch, or one field of a hash, in flight.
-type item struct {
-	key      uint64
-	before   entry // see slot.before
-	beforeMS uint32
-	write           // zero for a read
-	size     uint32 // the size of a field that is written
-	counter  bool   // the field is a counter, which only a replay has
-	ended    bool
+// batchItem is one record of a batch, or one field of a hash, in flight.
+type batchItem struct {
+	key       uint64
+	before    auditEntry // see slot.before
+	ackedMS   uint32
+	write            // zero for a read
+	size      uint32 // the size of a field that is written
+	isCounter bool   // the field is a counter, which only a replay has
+	ended     bool
 }
 
 // batchScratch is the issuing goroutine's memory for the next batch.
@@ -33,7 +33,7 @@ type batchScratch struct {
 // chooseBatch picks the keys of a batch from n records. A hot key may occur more than once.
 func (l *lane) chooseBatch(s *slot, n uint64) {
 	for range l.d.cfg.Workload.BatchSize {
-		it := item{key: l.nextKey(n)}
+		it := batchItem{key: l.nextKey(n)}
 		if s.kind == workloads.BatchPut {
 			it.write = l.beginWrite(it.key, false)
 		}
@@ -58,11 +58,11 @@ func (l *lane) prepareBatch(s *slot) {
 		b.keys = append(b.keys, it.key)
 		if it.seq == 0 {
 			l.updateHistory(it.key)
-			it.before, it.beforeMS = l.d.table.load(it.key)
+			it.before, it.ackedMS = l.d.table.load(it.key)
 			continue
 		}
-		h := header{writer: l.d.audit.writer, seq: it.seq, key: it.key, intended: l.d.clock.Wall(s.intended).UnixNano()}
-		b.values = append(b.values, l.d.filler.put(b.bufs[i*int(w.ValueSize.Max):], h))
+		h := valueHeader{writer: l.d.audit.writerID, seq: it.seq, key: it.key, intended: l.d.clock.Wall(s.intended).UnixNano()}
+		b.values = append(b.values, l.d.values.put(b.bufs[i*int(w.ValueSize.Max):], h))
 	}
 	l.op.Keys, l.op.Values = b.keys, b.values
 	if len(b.values) > 0 {
@@ -71,7 +71,7 @@ func (l *lane) prepareBatch(s *slot) {
 }
 
 // endItem audits the result for one record of a batch that was submitted at sent.
-func (a *audit) endItem(it *item, r *target.Result, sent, now time.Duration) {
+func (a *audit) endItem(it *batchItem, r *target.Result, sent, now time.Duration) {
 	if it.ended {
 		return
 	}
@@ -82,24 +82,24 @@ func (a *audit) endItem(it *item, r *target.Result, sent, now time.Duration) {
 		return
 	}
 	a.recordRead(it.key, sent, now, r)
-	if f := a.check(it.key, it.before, it.beforeMS, r); f != noViolation {
-		a.countViolation(f, it.key, it.before, it.beforeMS, r, now)
+	if f := a.checkRead(it.key, it.before, it.ackedMS, r); f != noViolation {
+		a.countViolation(f, it.key, it.before, it.ackedMS, r, now)
 	}
 }
 
 // endBatch ends the writes of a batch that the target did not report one by one.
-func (a *audit) endBatch(batch []item, out target.Outcome, sent, now time.Duration) {
+func (a *audit) endBatch(batch []batchItem, out target.Outcome, sent, now time.Duration) {
 	for i := range batch {
 		if it := &batch[i]; it.seq > 0 && !it.ended {
 			it.ended = true
 			a.endWrite(it.key, it.write, out, now)
-			a.recordWrite(it.key, linearizability.Op{Call: sent, Return: now, Deleted: it.del, Sequence: it.seq}, out)
+			a.recordWrite(it.key, linearizability.Op{Call: sent, Return: now, Deleted: it.isDelete, Sequence: it.seq}, out)
 		}
 	}
 }
 
-// kindsOf lists the requests that each operation of a workload sends to the target.
-var kindsOf = [workloads.Ops][]target.Kind{
+// requestKindsByOp lists the requests that each operation of a workload sends to the target.
+var requestKindsByOp = [workloads.Ops][]target.Kind{
 	workloads.Get:             {target.Read},
 	workloads.Put:             {target.Write},
 	workloads.Update:          {target.Write},
@@ -127,7 +127,7 @@ func checkSupported(w *workloads.Workload, t target.Target) error {
 		if !w.Issues(op) {
 			continue
 		}
-		for _, kind := range kindsOf[op] {
+		for _, kind := range requestKindsByOp[op] {
 			if err := r.Refuse(kind); err != nil {
 				return fmt.Errorf("the workload has %v, which this target cannot do: %w; leave it out with --set mix=…", op, err)
 			}

@@ -14,10 +14,10 @@ const (
 	// bulkInFlight is the pipeline depth of Load and ReadBack over all lanes. It covers a few round
 	// trips to every node, and is far below the queue length at which requests would time out.
 	bulkInFlight = 256
-	// Load writes in batches if that is faster for the target. A batch has at most loadBytes, and at
+	// Load writes in batches if that is faster for the target. A batch has at most loadBatchBytes, and at
 	// most batchesInFlight are in flight over all lanes. Batches grow as long as they complete in a
 	// small part of their deadline; see adjustBatchSize.
-	loadBytes       = 256 << 10
+	loadBatchBytes  = 256 << 10
 	batchesInFlight = 16
 	// bulkTimeout ends a bulk phase in which nothing has succeeded for this long. Four nodes re-form
 	// their cluster in a tenth of that time.
@@ -25,8 +25,8 @@ const (
 	// rejectedTimeout replaces bulkTimeout after an error that a retry cannot fix. If nothing has
 	// succeeded yet, the phase ends at once. One second covers the failover from a master to a replica.
 	rejectedTimeout = time.Second
-	// retryAfter is the delay between attempts on one key.
-	retryAfter = 20 * time.Millisecond
+	// retryDelay is the delay between attempts on one key.
+	retryDelay = 20 * time.Millisecond
 )
 
 // BulkProgress is the progress of Load or ReadBack.
@@ -35,8 +35,8 @@ type BulkProgress struct {
 	Left        time.Duration // estimated from the rate so far
 }
 
-// job supplies the keys and requests of a bulk phase, and handles the responses.
-type job interface {
+// bulkJob supplies the keys and requests of a bulk phase, and handles the responses.
+type bulkJob interface {
 	// next returns the next key of a lane, false when there is none.
 	next(lane int) (key uint64, ok bool)
 	// prepare fills op (Token and Budget are set). Any earlier attempt has ended.
@@ -49,67 +49,67 @@ type job interface {
 type bulkItem struct {
 	key uint64
 	write
-	before  entry
+	before  auditEntry
 	ackedMS uint32
-	fields  []item // the fields of a hash that is written
+	fields  []batchItem // the fields of a hash that is written
 	ended   bool
 }
 
 // bulkSlot holds the keys of one operation: one, or those of a batch.
 type bulkSlot []bulkItem
 
-// bulk runs a job with a full pipeline and retries.
-type bulk struct {
+// bulkPhase runs a job with a full pipeline and retries.
+type bulkPhase struct {
 	d               *Driver
-	job             job
-	batch           int // the maximum number of keys in one operation
+	job             bulkJob
+	maxBatch        int // the maximum number of keys in one operation
 	lanes, inFlight int
 
-	mu       sync.Mutex // guards all below
-	done     int64
-	lastGood time.Duration
-	lastErr  error
+	mu          sync.Mutex // guards all below
+	done        int64
+	lastSuccess time.Duration
+	lastErr     error
 }
 
 type bulkLane struct {
-	b          *bulk
-	i          int
+	phase      *bulkPhase
+	index      int
 	targetLane target.Lane
 	op         target.Op // reused, so that a load allocates nothing per record
 	buf        []byte    // for the values of one operation
 	keys       []uint64  // reused for the keys of each batch
 	values     [][]byte
 	wake       chan struct{}
-	batches    int        // the maximum number of batches in flight
+	maxBatches int        // the maximum number of batches in flight
 	mu         sync.Mutex // guards all below
 	slots      []bulkSlot
-	sent       []time.Duration // when the operation in each slot was submitted
-	size       int             // the number of keys in the next operation
+	sentAt     []time.Duration // when the operation in each slot was submitted
+	batchSize  int             // the number of keys in the next operation
 	free       []uint32
-	retry      []retry // ascending by at: every retry waits equally long
+	retries    []pendingRetry // ascending by at: every retry waits equally long
 }
 
-type retry struct {
+type pendingRetry struct {
 	key uint64
 	at  time.Duration
 }
 
-// bulk runs j on all lanes, with up to batch keys per operation. It returns when all keys are done,
+// runBulk runs j on all lanes, with up to batch keys per operation. It returns when all keys are done,
 // ctx ends, or nothing has succeeded for bulkTimeout.
-func (d *Driver) bulk(ctx context.Context, j job, batch int, total int64, progress func(BulkProgress)) error {
-	b := &bulk{d: d, job: j, batch: batch, lanes: d.cfg.Lanes, inFlight: bulkInFlight, lastGood: d.clock.Now()}
+func (d *Driver) runBulk(ctx context.Context, j bulkJob, batch int, total int64, progress func(BulkProgress)) error {
+	b := &bulkPhase{d: d, job: j, maxBatch: batch, lanes: d.cfg.Lanes, inFlight: bulkInFlight, lastSuccess: d.clock.Now()}
 	_, loading := j.(*loadJob)
 	if _, preloading := j.(*preloadJob); preloading {
 		loading = true
 	}
 	if t, ok := d.cfg.Target.(target.ReplyBuffer); ok && !loading {
-		b.inFlight = max(1, min(bulkInFlight, t.MaxReplyBytes()/int(d.size.mean)))
+		b.inFlight = max(1, min(bulkInFlight, t.MaxReplyBytes()/int(d.sizeMoments.mean)))
 		b.lanes = min(b.lanes, b.inFlight)
 	}
 	if pass, ok := j.(*passJob); ok && pass.Depth > 0 {
 		b.lanes, b.inFlight = 1, min(b.inFlight, pass.Depth)
 	}
-	began := b.lastGood
+	began := b.lastSuccess
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var wg sync.WaitGroup
@@ -125,7 +125,7 @@ func (d *Driver) bulk(ctx context.Context, j job, batch int, total int64, progre
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			if loading {
-				d.loadSize.Store(int64(l.size))
+				d.lastLoadBatch.Store(int64(l.batchSize))
 			}
 		})
 	}
@@ -139,10 +139,10 @@ func (d *Driver) bulk(ctx context.Context, j job, batch int, total int64, progre
 	for {
 		select {
 		case <-done:
-			b.report(began, total, progress)
+			b.progress(began, total, progress)
 			return context.Cause(ctx)
 		case <-tick.C:
-			b.report(began, total, progress)
+			b.progress(began, total, progress)
 			if err := b.checkStalled(); err != nil {
 				cancel(err)
 			}
@@ -150,7 +150,7 @@ func (d *Driver) bulk(ctx context.Context, j job, batch int, total int64, progre
 	}
 }
 
-func (b *bulk) report(began time.Duration, total int64, progress func(BulkProgress)) {
+func (b *bulkPhase) progress(began time.Duration, total int64, progress func(BulkProgress)) {
 	if progress == nil {
 		return
 	}
@@ -164,10 +164,10 @@ func (b *bulk) report(began time.Duration, total int64, progress func(BulkProgre
 }
 
 // checkStalled returns an error if the phase has made no progress for too long.
-func (b *bulk) checkStalled() error {
+func (b *bulkPhase) checkStalled() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	idle := b.d.clock.Now() - b.lastGood
+	idle := b.d.clock.Now() - b.lastSuccess
 	if target.IsRefusal(b.lastErr) && (b.done == 0 || idle > rejectedTimeout) {
 		return b.lastErr
 	}
@@ -180,17 +180,17 @@ func (b *bulk) checkStalled() error {
 	return fmt.Errorf("the target completed nothing for %v: %w", bulkTimeout, b.lastErr)
 }
 
-func (b *bulk) newLane(i int) (*bulkLane, error) {
-	n := share(b.inFlight, i, b.lanes)
+func (b *bulkPhase) newLane(i int) (*bulkLane, error) {
+	n := evenShare(b.inFlight, i, b.lanes)
 	l := &bulkLane{
-		b:       b,
-		i:       i,
-		slots:   make([]bulkSlot, n),
-		sent:    make([]time.Duration, n),
-		size:    max(1, min(b.batch, int(b.d.loadSize.Load()))),
-		batches: share(batchesInFlight, i, b.lanes),
-		buf:     make([]byte, b.batch*int(b.d.cfg.Workload.ValueSize.Max)),
-		wake:    make(chan struct{}, 1),
+		phase:      b,
+		index:      i,
+		slots:      make([]bulkSlot, n),
+		sentAt:     make([]time.Duration, n),
+		batchSize:  max(1, min(b.maxBatch, int(b.d.lastLoadBatch.Load()))),
+		maxBatches: evenShare(batchesInFlight, i, b.lanes),
+		buf:        make([]byte, b.maxBatch*int(b.d.cfg.Workload.ValueSize.Max)),
+		wake:       make(chan struct{}, 1),
 	}
 	for s := range l.slots {
 		l.free = append(l.free, uint32(s))
@@ -204,14 +204,14 @@ func (b *bulk) newLane(i int) (*bulkLane, error) {
 // closing the target's lane then completes the operations in flight.
 func (l *bulkLane) run(ctx context.Context) {
 	exhausted := false
-	idle := time.NewTicker(retryAfter)
+	idle := time.NewTicker(retryDelay)
 	defer idle.Stop()
 	for ctx.Err() == nil {
-		slot, state := l.take(&exhausted)
+		slot, state := l.fillSlot(&exhausted)
 		switch state {
-		case takeDone:
+		case slotNoMoreKeys:
 			return
-		case takeWait:
+		case slotWait:
 			l.targetLane.Flush()
 			select {
 			case <-l.wake:
@@ -231,16 +231,16 @@ func (l *bulkLane) run(ctx context.Context) {
 
 // prepare builds the request for the keys in a slot.
 func (l *bulkLane) prepare(slot uint32) *target.Op {
-	s, size := l.slots[slot], int(l.b.d.cfg.Workload.ValueSize.Max)
+	s, size := l.slots[slot], int(l.phase.d.cfg.Workload.ValueSize.Max)
 	op := &l.op
-	*op = target.Op{Token: uint64(slot), Key: s[0].key, Budget: l.b.d.cfg.Deadline, Fields: op.Fields[:0]}
+	*op = target.Op{Token: uint64(slot), Key: s[0].key, Budget: l.phase.d.cfg.Deadline, Fields: op.Fields[:0]}
 	if len(s) == 1 {
-		l.b.job.prepare(op, &s[0], l.buf)
+		l.phase.job.prepare(op, &s[0], l.buf)
 		return op
 	}
 	l.keys, l.values = l.keys[:0], l.values[:0]
 	for i := range s {
-		l.b.job.prepare(op, &s[i], l.buf[i*size:])
+		l.phase.job.prepare(op, &s[i], l.buf[i*size:])
 		l.keys, l.values = append(l.keys, s[i].key), append(l.values, op.Value)
 	}
 	op.Kind, op.Value = target.BatchWrite, nil
@@ -249,21 +249,21 @@ func (l *bulkLane) prepare(slot uint32) *target.Op {
 }
 
 const (
-	takeKeys = iota
-	takeWait
-	takeDone
+	slotFilled = iota
+	slotWait
+	slotNoMoreKeys
 )
 
-// take fills a slot with the next keys to submit, or reports that the caller must wait or is done.
-func (l *bulkLane) take(exhausted *bool) (slot uint32, state int) {
+// fillSlot fills a slot with the next keys to submit, or reports that the caller must wait or is done.
+func (l *bulkLane) fillSlot(exhausted *bool) (slot uint32, state int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if busy := len(l.slots) - len(l.free); busy == len(l.slots) || l.size > 1 && busy >= l.batches {
-		return 0, takeWait
+	if busy := len(l.slots) - len(l.free); busy == len(l.slots) || l.batchSize > 1 && busy >= l.maxBatches {
+		return 0, slotWait
 	}
 	slot = l.free[len(l.free)-1]
 	s := l.slots[slot][:0]
-	for len(s) < l.size {
+	for len(s) < l.batchSize {
 		key, ok := l.nextLocked(exhausted)
 		if !ok {
 			break
@@ -271,26 +271,26 @@ func (l *bulkLane) take(exhausted *bool) (slot uint32, state int) {
 		s = append(s, bulkItem{key: key})
 	}
 	l.slots[slot] = s
-	l.sent[slot] = l.b.d.clock.Now()
+	l.sentAt[slot] = l.phase.d.clock.Now()
 	switch {
 	case len(s) > 0:
 		l.free = l.free[:len(l.free)-1]
-		return slot, takeKeys
-	case len(l.retry) == 0 && len(l.free) == len(l.slots):
-		return 0, takeDone
+		return slot, slotFilled
+	case len(l.retries) == 0 && len(l.free) == len(l.slots):
+		return 0, slotNoMoreKeys
 	}
-	return 0, takeWait
+	return 0, slotWait
 }
 
 // nextLocked returns a key that is due to be tried again, or else a new one.
 func (l *bulkLane) nextLocked(exhausted *bool) (key uint64, ok bool) {
-	if len(l.retry) > 0 && l.retry[0].at <= l.b.d.clock.Now() {
-		key = l.retry[0].key
-		l.retry = l.retry[1:]
+	if len(l.retries) > 0 && l.retries[0].at <= l.phase.d.clock.Now() {
+		key = l.retries[0].key
+		l.retries = l.retries[1:]
 		return key, true
 	}
 	if !*exhausted {
-		key, ok = l.b.job.next(l.i)
+		key, ok = l.phase.job.next(l.index)
 		*exhausted = !ok
 	}
 	return key, ok
@@ -300,14 +300,14 @@ func (l *bulkLane) nextLocked(exhausted *bool) (key uint64, ok bool) {
 func (l *bulkLane) complete(r *target.Result) {
 	s := l.slots[r.Token]
 	if r.More {
-		l.end(&s[r.Item], r)
+		l.endAttempt(&s[r.Item], r)
 		return
 	}
 	for i := range s {
-		l.end(&s[i], r)
+		l.endAttempt(&s[i], r)
 	}
 	l.mu.Lock()
-	l.adjustBatchSize(len(s), l.b.d.clock.Now()-l.sent[r.Token], r.Outcome)
+	l.adjustBatchSize(len(s), l.phase.d.clock.Now()-l.sentAt[r.Token], r.Outcome)
 	l.free = append(l.free, uint32(r.Token))
 	l.mu.Unlock()
 	select {
@@ -320,33 +320,33 @@ func (l *bulkLane) complete(r *target.Result) {
 // doubles the size while batches stay far from the deadline, and halves it if one comes close or
 // fails. A slow device would complete no large batch in time.
 func (l *bulkLane) adjustBatchSize(keys int, took time.Duration, out target.Outcome) {
-	switch limit := l.b.d.cfg.Deadline / 4; {
+	switch limit := l.phase.d.cfg.Deadline / 4; {
 	case took > limit || out > target.NotFound:
-		l.size = min(l.size, max(1, keys/2))
+		l.batchSize = min(l.batchSize, max(1, keys/2))
 	case took < limit/2:
-		l.size = max(l.size, min(l.b.batch, 2*keys))
+		l.batchSize = max(l.batchSize, min(l.phase.maxBatch, 2*keys))
 	}
 }
 
-// end ends the attempt on one key, unless it has ended.
-func (l *bulkLane) end(it *bulkItem, r *target.Result) {
+// endAttempt ends the attempt on one key, unless it has ended.
+func (l *bulkLane) endAttempt(it *bulkItem, r *target.Result) {
 	if it.ended {
 		return
 	}
 	it.ended = true
-	now := l.b.d.clock.Now()
-	good := l.b.job.done(it, r)
-	l.b.mu.Lock()
+	now := l.phase.d.clock.Now()
+	good := l.phase.job.done(it, r)
+	l.phase.mu.Lock()
 	if good {
-		l.b.done++
-		l.b.lastGood = now
+		l.phase.done++
+		l.phase.lastSuccess = now
 	} else {
-		l.b.lastErr = r.Err
+		l.phase.lastErr = r.Err
 	}
-	l.b.mu.Unlock()
+	l.phase.mu.Unlock()
 	if !good {
 		l.mu.Lock()
-		l.retry = append(l.retry, retry{key: it.key, at: now + retryAfter})
+		l.retries = append(l.retries, pendingRetry{key: it.key, at: now + retryDelay})
 		l.mu.Unlock()
 	}
 }

@@ -8,7 +8,7 @@ import "headroom/loadgen/target"
 // useBursts enables this if the loop and the target allow it.
 func (l *lane) useBursts() {
 	if b, ok := l.targetLane.(target.Burster); ok && l.sched == nil && l.d.cfg.Think == 0 {
-		l.bursts = true
+		l.usesBursts = true
 		b.AfterBurst(l.afterBurst)
 	}
 }
@@ -16,27 +16,27 @@ func (l *lane) useBursts() {
 // deferWakeLocked reports whether afterBurst will take the place of waking the lane for r. In a
 // long burst the lane is woken anyway, so that the target does not run out of requests.
 func (l *lane) deferWakeLocked(r *target.Result) bool {
-	if !l.bursts || !r.InBurst || l.wakeOn != onAnything || l.deferred == maxIssueBatch {
+	if !l.usesBursts || !r.InBurst || l.wakeOn != wakeOnCompletion || l.deferredCompletions == maxIssueBatch {
 		return false
 	}
-	l.deferred++
+	l.deferredCompletions++
 	return true
 }
 
 // afterBurst refills the slots that a burst has freed. It wakes the lane for everything else.
 func (l *lane) afterBurst() {
 	l.mu.Lock()
-	deferred := l.deferred
-	l.deferred = 0
+	deferred := l.deferredCompletions
+	l.deferredCompletions = 0
 	l.mu.Unlock()
 	if deferred == 0 {
 		return
 	}
-	if l.issuing.TryLock() {
-		l.resume()
+	if l.issueMu.TryLock() {
+		l.resumeSlots()
 		full := !l.issueDue(l.d.clock.Now())
 		l.targetLane.Flush()
-		l.issuing.Unlock()
+		l.issueMu.Unlock()
 		if full {
 			return
 		}

@@ -15,7 +15,7 @@ func (l *lane) complete(r *target.Result) {
 	i := uint32(r.Token)
 	l.mu.Lock()
 	s := &l.slots[i]
-	if s.gen != uint32(r.Token>>32) || s.stage == idle {
+	if s.gen != uint32(r.Token>>32) || s.state == slotIdle {
 		l.lateResults++
 		l.mu.Unlock()
 		return
@@ -30,16 +30,16 @@ func (l *lane) complete(r *target.Result) {
 		return
 	}
 	if r.Err != nil {
-		l.d.errs.note(r.Err)
+		l.d.errs.add(r.Err)
 	}
 	wake := l.endLocked(i, s, r, now) && !l.deferWakeLocked(r)
 	sleeping := l.wakeOn
 	if wake {
-		l.wakeOn = awake // later completions need not wake the lane again
+		l.wakeOn = wakeNever // later completions need not wake the lane again
 	}
 	l.mu.Unlock()
 	switch {
-	case wake && sleeping == onAnything:
+	case wake && sleeping == wakeOnCompletion:
 		l.wakeBlocked()
 	case wake:
 		_ = l.timer.Arm(0)
@@ -50,27 +50,27 @@ func (l *lane) complete(r *target.Result) {
 func (l *lane) endLocked(i uint32, s *slot, r *target.Result, now time.Duration) (wake bool) {
 	a := l.d.audit
 	out := r.Outcome
-	if s.sample != nil {
-		s.sample.add(r.Stages)
+	if s.breakdown != nil {
+		s.breakdown.add(r.Stages)
 	}
-	if reads := s.kind.ReadsOne() || s.stage == reading; reads && l.fieldResults != nil {
+	if reads := s.kind.ReadsOne() || s.state == slotReading; reads && l.fieldResults != nil {
 		l.endFieldReadsLocked(s, r, now)
 	} else if reads {
 		a.recordRead(s.key, s.sent, now, r)
-		l.countReadLocked(s, &item{key: s.key, before: s.before, beforeMS: s.beforeMS}, out, len(r.Value), now)
-		if f := a.check(s.key, s.before, s.beforeMS, r); f != noViolation {
-			a.countViolation(f, s.key, s.before, s.beforeMS, r, now)
+		l.countReadLocked(s, &batchItem{key: s.key, before: s.before, ackedMS: s.ackedMS}, out, len(r.Value), now)
+		if f := a.checkRead(s.key, s.before, s.ackedMS, r); f != noViolation {
+			a.countViolation(f, s.key, s.before, s.ackedMS, r, now)
 		}
 	}
-	if out == target.InDoubt && (s.stage == reading || s.kind.ReadsOne() || s.kind == workloads.BatchGet) {
+	if out == target.InDoubt && (s.state == slotReading || s.kind.ReadsOne() || s.kind == workloads.BatchGet) {
 		out = target.Failed // a read changes nothing: nothing is in doubt
 	}
 	answered := out == target.OK || out == target.NotFound
-	if s.stage == reading && answered {
-		s.stage = read
+	if s.state == slotReading && answered {
+		s.state = slotReadDone
 		s.notFound = out == target.NotFound
 		l.resumable = append(l.resumable, i)
-		return l.wakeOn != awake
+		return l.wakeOn != wakeNever
 	}
 	a.endBatch(s.batch, out, s.sent, now)
 	if s.seq > 0 {
@@ -80,7 +80,7 @@ func (l *lane) endLocked(i uint32, s *slot, r *target.Result, now time.Duration)
 	}
 	switch s.kind {
 	case workloads.Insert:
-		l.d.records.inserted(s.key)
+		l.d.records.endInsert(s.key)
 	case workloads.Operate:
 		a.endIncrement(s.key, s.increment, r, now)
 	}
@@ -90,22 +90,22 @@ func (l *lane) endLocked(i uint32, s *slot, r *target.Result, now time.Duration)
 	if s.notFound && answered {
 		out = target.NotFound
 	}
-	if s.sample != nil && l.isMeasured(s) {
-		l.current[s.kind].asked++
+	if s.breakdown != nil && l.isMeasured(s) {
+		l.current[s.kind].sampled++
 		if l.d.waterfall.record(s, answered, now) {
-			l.current[s.kind].answered++
+			l.current[s.kind].withStages++
 		}
 	}
 	l.recordLocked(s, out, now, r.Site)
-	s.stage, s.sample = idle, nil
+	s.state, s.breakdown = slotIdle, nil
 	if think := l.d.cfg.Think; think > 0 {
-		l.thinking.add(thinkPause{slot: i, until: now + think})
+		l.thinking.push(thinkPause{slot: i, until: now + think})
 	} else {
 		l.free = append(l.free, i)
 	}
 	l.completions++
 	l.releaseKeyLocked(s.key)
-	return l.wakeOn == onAnything || l.wakeOn == onRead && len(l.resumable) > 0
+	return l.wakeOn == wakeOnCompletion || l.wakeOn == wakeOnResumable && len(l.resumable) > 0
 }
 
 // recordLocked adds a finished operation to the lane's statistics. site is the site of the node
@@ -118,16 +118,16 @@ func (l *lane) recordLocked(s *slot, out target.Outcome, now time.Duration, site
 		gap = max(resp, l.d.cfg.Deadline)
 	}
 	l.gaps.record(s.intended-l.window.start, gap, failed, inDoubt)
-	if s.intended < l.window.measured || s.intended >= l.window.end {
+	if s.intended < l.window.measureFrom || s.intended >= l.window.end {
 		return
 	}
 	l.recordTimelineLocked(s, out, now)
-	l.sites.record(s.kind, site, out, s.intended-l.window.measured, gap)
+	l.sites.record(s.kind, site, out, s.intended-l.window.measureFrom, gap)
 	late := s.sent - s.intended
 	switch {
 	case s.sent < 0:
 		late = neverSent
-	case s.held:
+	case s.heldBack:
 		late = heldBack
 	}
 	l.current[s.kind].record(out, resp, now-s.sent, late)
@@ -140,26 +140,26 @@ func (l *lane) abandonOverdue(now time.Duration) {
 	limit := now - l.d.cfg.Deadline - abandonAfter
 	for i := range l.slots {
 		s := &l.slots[i]
-		if s.stage != inFlight && s.stage != reading || s.sent > limit {
+		if s.state != slotInFlight && s.state != slotReading || s.sent > limit {
 			continue
 		}
 		out := target.InDoubt
-		if s.kind.ReadOnly() || s.kind == workloads.Touch || s.stage == reading {
+		if s.kind.ReadOnly() || s.kind == workloads.Touch || s.state == slotReading {
 			out = target.Failed
 		}
-		l.d.errs.note(errAbandoned)
+		l.d.errs.add(errAbandoned)
 		l.endLocked(uint32(i), s, &target.Result{Outcome: out, Err: errAbandoned}, now)
 	}
 }
 
-// swap returns the lane's records and counts, and starts new ones. The caller must pass the
+// swapInterval returns the lane's records and counts, and starts new ones. The caller must pass the
 // interval to returnInterval.
-func (l *lane) swap() (*laneInterval, laneSecond) {
+func (l *lane) swapInterval() (*laneInterval, laneSecond) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	full, second := l.current, l.second
 	l.current, l.spare = l.spare, nil
-	l.second = laneSecond{peak: l.busyLocked()}
+	l.second = laneSecond{peakInFlight: l.countInFlightLocked()}
 	return full, second
 }
 

@@ -12,8 +12,8 @@ import (
 	"headroom/workloads/units"
 )
 
-// couldRecords bounds the number of keys that Could uses. Each takes 13 bytes in the audit table.
-const couldRecords = 1 << 20
+// maxCapacityRecords bounds the number of keys that Could uses. Each takes 13 bytes in the audit table.
+const maxCapacityRecords = 1 << 20
 
 // Capacity is the maximum throughput of a generator.
 type Capacity struct {
@@ -30,7 +30,7 @@ type Capacity struct {
 // not of the target's client. Could runs for length and does not use cfg.Target.
 func Could(cfg Config, length time.Duration) (Capacity, error) {
 	w := *cfg.Workload
-	w.Records = min(w.Records, couldRecords)
+	w.Records = min(w.Records, maxCapacityRecords)
 	if w.Keys.Placed() { // a null target has no record placement; a hotspot costs as much to draw from
 		w.Keys.Distribution = keys.Hotspot
 	}
@@ -51,7 +51,7 @@ func Could(cfg Config, length time.Duration) (Capacity, error) {
 	var lanes []*lane
 	defer func() { (&Report{lanes: lanes}).closeLanes() }()
 	for i := range d.cfg.Lanes {
-		l, err := d.newLane(i, d.cfg.Lanes, window{start: start, measured: start, end: start + length + time.Hour})
+		l, err := d.newLane(i, d.cfg.Lanes, window{start: start, measureFrom: start, end: start + length + time.Hour})
 		if err != nil {
 			return Capacity{}, fmt.Errorf("open lane %d: %w", i+1, err)
 		}

@@ -8,20 +8,20 @@ import (
 	"headroom/loadgen/target"
 )
 
-// counter is the audit state of one key's counter. The audit needs no initial value: the first
+// counterState is the audit state of one key's counter. The audit needs no initial value: the first
 // acknowledged increment sets the baseline, and the counter must never fall below it.
-type counter struct {
+type counterState struct {
 	count   uint32 // the baseline plus the increments acknowledged since
 	highest uint32 // the highest value that an increment returned
 	version uint32 // the record's version when the baseline was set; see counterVersion
 	epoch   uint32 // counts baselines; zero: there is none
 }
 
-func (c counter) floor() uint32 { return max(c.count, c.highest) }
+func (c counterState) floor() uint32 { return max(c.count, c.highest) }
 
-// increment is the state of a counter when an increment or the final read was submitted.
-type increment struct {
-	before  counter
+// counterSnapshot is the state of a counter when an increment or the final read was submitted.
+type counterSnapshot struct {
+	before  counterState
 	version uint32
 	stable  bool
 }
@@ -29,19 +29,19 @@ type increment struct {
 // counterVersion identifies the write that last replaced the record, and with it the counter
 // in the record. stable is false while the counter may be reset at any moment.
 func (a *audit) counterVersion(key uint64) (version uint32, stable bool) {
-	if a.counterKeys {
+	if a.separateCounterKeys {
 		return 0, true
 	}
 	e, ackedMS := a.table.load(key)
-	expiring := a.ttl > 0 && (e.acked() == 0 || a.mayBeGone(ackedMS, a.clock.Now()))
-	return e.submitted(), !e.is(busyBit|lateBit) && e.submitted() < maxSeq && !expiring
+	expiring := a.ttl > 0 && (e.acked() == 0 || a.mayHaveExpired(ackedMS, a.clock.Now()))
+	return e.submitted(), !e.has(busyBit|lateBit) && e.submitted() < maxSeq && !expiring
 }
 
 // counterOf returns the state of key's counter, which is zero if it was never incremented.
-func (t *table) counterOf(key uint64) counter {
+func (t *auditTable) counterOf(key uint64) counterState {
 	i, ok := t.index(key)
 	if !ok || t.counters[i/chunkLen].Load() == nil {
-		return counter{}
+		return counterState{}
 	}
 	s := &t.stripes[i%numStripes]
 	s.mu.Lock()
@@ -50,19 +50,19 @@ func (t *table) counterOf(key uint64) counter {
 }
 
 // beginIncrement is called before an increment or a read of the counter is submitted.
-func (a *audit) beginIncrement(key uint64) increment {
-	if !a.increments || !a.table.audits(key) {
-		return increment{}
+func (a *audit) beginIncrement(key uint64) counterSnapshot {
+	if !a.auditsIncrements || !a.table.audits(key) {
+		return counterSnapshot{}
 	}
-	inc := increment{before: a.table.counterOf(key)}
+	inc := counterSnapshot{before: a.table.counterOf(key)}
 	inc.version, inc.stable = a.counterVersion(key)
 	return inc
 }
 
 // endIncrement checks the value that an increment returned. An increment counts as a write.
-func (a *audit) endIncrement(key uint64, inc increment, r *target.Result, now time.Duration) {
+func (a *audit) endIncrement(key uint64, inc counterSnapshot, r *target.Result, now time.Duration) {
 	switch {
-	case !a.increments || !a.table.audits(key):
+	case !a.auditsIncrements || !a.table.audits(key):
 	case r.Outcome == target.InDoubt:
 		a.inDoubt.Add(1)
 	case r.Outcome != target.OK:
@@ -76,7 +76,7 @@ func (a *audit) endIncrement(key uint64, inc increment, r *target.Result, now ti
 // checkCounter compares the value of a counter with the increments that were acknowledged
 // before the operation was submitted. added is what the operation itself added. It returns
 // false if nothing can be concluded from the value.
-func (a *audit) checkCounter(key uint64, inc increment, value int64, added uint32, now time.Duration) bool {
+func (a *audit) checkCounter(key uint64, inc counterSnapshot, value int64, added uint32, now time.Duration) bool {
 	version, stable := a.counterVersion(key)
 	if !stable || !inc.stable || version != inc.version || value >= math.MaxUint32 {
 		return false
@@ -86,7 +86,7 @@ func (a *audit) checkCounter(key uint64, inc increment, value int64, added uint3
 	s := &a.table.stripes[i%numStripes]
 	v, want := uint32(value), inc.before.floor()+added
 	var lost uint32
-	baseline := counter{count: v, highest: v, version: inc.version}
+	baseline := counterState{count: v, highest: v, version: inc.version}
 	s.mu.Lock()
 	baseline.epoch = c.epoch + 1
 	switch {
@@ -105,7 +105,7 @@ func (a *audit) checkCounter(key uint64, inc increment, value int64, added uint3
 		return true
 	}
 	f := Finding{now, fmt.Sprintf("lost increments: the counter of key %d is %d, want at least %d", key, v, want)}
-	if !a.evicted.holdIncrements(int64(lost), f) {
+	if !a.evicted.deferIncrements(int64(lost), f) {
 		a.lostIncrements.Add(int64(lost))
 		a.addFinding(f.At, f.Text)
 	}

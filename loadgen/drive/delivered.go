@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// A lane classifies the keys of its first skewAll measured operations, and then one in
-	// skewEvery: classifying costs as much as choosing a key.
-	skewAll, skewEvery = 4096, 16
+	// A lane classifies the keys of its first skewSampleFirst measured operations, and then one in
+	// skewSampleStride: classifying costs as much as choosing a key.
+	skewSampleFirst, skewSampleStride = 4096, 16
 	// deliveredSigmas is how many standard errors a difference must exceed to be reported.
 	deliveredSigmas = 5
 	// A difference must also exceed these tolerances, as a part of the intended value.
@@ -31,8 +31,8 @@ type tally struct {
 	got, want, variance float64
 }
 
-// event adds an event that happened or not, and should happen with probability p.
-func (t *tally) event(happened bool, p float64) {
+// addEvent adds an event that happened or not, and should happen with probability p.
+func (t *tally) addEvent(happened bool, p float64) {
 	t.n++
 	t.want += p
 	t.variance += p * (1 - p)
@@ -41,8 +41,8 @@ func (t *tally) event(happened bool, p float64) {
 	}
 }
 
-// value adds a value drawn from a distribution with the given moments.
-func (t *tally) value(v int, m moments) {
+// addValue adds a value drawn from a distribution with the given moments.
+func (t *tally) addValue(v int, m moments) {
 	t.n++
 	t.got += float64(v)
 	t.want += m.mean
@@ -68,8 +68,8 @@ func (t *tally) add(o tally) {
 	t.variance += o.variance
 }
 
-// delivery describes the operations of the measured phase that succeeded.
-type delivery struct {
+// deliveryStats describes the operations of the measured phase that succeeded.
+type deliveryStats struct {
 	mix                   [workloads.Ops]tally
 	readSkew, writeSkew   tally
 	readSize, writtenSize tally
@@ -78,26 +78,26 @@ type delivery struct {
 
 // skewSample is the classification of an operation's key. The zero value is none.
 type skewSample struct {
-	share      float64 // probability of a key in the head
+	headShare  float64 // probability of a key in the head
 	taken, hot bool
 }
 
 // classifyKey samples whether key, chosen from n records, is in the head of the distribution.
 func (l *lane) classifyKey(key, n uint64, intended time.Duration) skewSample {
-	head := l.d.head
-	if head == nil || intended < l.window.measured {
+	head := l.d.popularKeys
+	if head == nil || intended < l.window.measureFrom {
 		return skewSample{}
 	}
-	l.classified++
-	if l.classified > skewAll && l.classified%skewEvery != 0 {
+	l.skewCandidates++
+	if l.skewCandidates > skewSampleFirst && l.skewCandidates%skewSampleStride != 0 {
 		return skewSample{}
 	}
-	return skewSample{share: head.Share(n), taken: true, hot: head.Contains(key, n)}
+	return skewSample{headShare: head.Share(n), taken: true, hot: head.Contains(key, n)}
 }
 
 // isMeasured reports whether the operation belongs to the measured phase.
 func (l *lane) isMeasured(s *slot) bool {
-	return s.intended >= l.window.measured && s.intended < l.window.end
+	return s.intended >= l.window.measureFrom && s.intended < l.window.end
 }
 
 // countDeliveredLocked counts an operation to which the target has responded.
@@ -111,22 +111,22 @@ func (l *lane) countDeliveredLocked(s *slot, r *target.Result) {
 	switch s.kind {
 	case workloads.Scan:
 		longest := float64(l.d.cfg.Workload.ScanLength)
-		t.scanLength.value(int(r.Count), moments{(1 + longest) / 2, (longest*longest - 1) / 12})
+		t.scanLength.addValue(int(r.Count), moments{(1 + longest) / 2, (longest*longest - 1) / 12})
 		fallthrough
 	case workloads.Get, workloads.GetField, workloads.BatchGet:
 		skew = &t.readSkew
 	}
 	if s.skew.taken {
-		skew.event(s.skew.hot, s.skew.share)
+		skew.addEvent(s.skew.hot, s.skew.headShare)
 	}
 	if s.size > 0 {
-		t.writtenSize.value(s.size, l.d.size)
+		t.writtenSize.addValue(s.size, l.d.sizeMoments)
 	}
 }
 
 // countReadLocked counts one record that a read found or did not find. A miss that the
 // workload's own deletes or TTL explain is intended.
-func (l *lane) countReadLocked(s *slot, it *item, out target.Outcome, size int, now time.Duration) {
+func (l *lane) countReadLocked(s *slot, it *batchItem, out target.Outcome, size int, now time.Duration) {
 	if !l.isMeasured(s) || out != target.OK && out != target.NotFound {
 		return
 	}
@@ -134,23 +134,23 @@ func (l *lane) countReadLocked(s *slot, it *item, out target.Outcome, size int, 
 	found := out == target.OK
 	want := 1.0
 	if found {
-		l.delivery.readSize.value(size, l.d.size)
+		l.delivery.readSize.addValue(size, l.d.sizeMoments)
 	}
-	if expires := l.d.cfg.Workload.TTL > 0; a.deletes || expires {
+	if expires := l.d.cfg.Workload.TTL > 0; a.hasDeletes || expires {
 		if !a.table.audits(it.key) {
 			return
 		}
 		after, _ := a.table.load(it.key)
-		if !found && (mayBeDeleted(it.before, after, a.deletes) || expires && a.mayBeGone(it.beforeMS, now)) {
+		if !found && (mayBeDeleted(it.before, after, a.hasDeletes) || expires && a.mayHaveExpired(it.ackedMS, now)) {
 			want = 0
 		}
 	}
-	l.delivery.hits.event(found, want)
+	l.delivery.hits.addEvent(found, want)
 }
 
-// delivered compares what the lanes delivered with the workload.
-func (d *Driver) delivered(lanes []*lane) (list []result.Delivered) {
-	var sum delivery
+// compareDelivered compares what the lanes delivered with the workload.
+func (d *Driver) compareDelivered(lanes []*lane) (list []result.Delivered) {
+	var sum deliveryStats
 	for _, l := range lanes {
 		l.tallyMix(&sum.mix)
 		t := &l.delivery
@@ -183,9 +183,9 @@ func (d *Driver) delivered(lanes []*lane) (list []result.Delivered) {
 			add("mix", op.String(), result.UnitShare, sum.mix[op], mixTolerance)
 		}
 	}
-	if d.head != nil {
-		add("skew", "reads of "+d.head.Name, result.UnitShare, sum.readSkew, skewTolerance)
-		add("skew", "writes to "+d.head.Name, result.UnitShare, sum.writeSkew, skewTolerance)
+	if d.popularKeys != nil {
+		add("skew", "reads of "+d.popularKeys.Name, result.UnitShare, sum.readSkew, skewTolerance)
+		add("skew", "writes to "+d.popularKeys.Name, result.UnitShare, sum.writeSkew, skewTolerance)
 	}
 	add("size", "mean value written", result.UnitBytes, sum.writtenSize, sizeTolerance)
 	if _, null := d.cfg.Target.(target.Null); !null {
@@ -198,14 +198,14 @@ func (d *Driver) delivered(lanes []*lane) (list []result.Delivered) {
 
 // tallyMix adds the delivered operations of each stage, beside the shares that the stage intends.
 func (l *lane) tallyMix(sum *[workloads.Ops]tally) {
-	for i := range l.stages {
-		m := &l.stages[i]
+	for i := range l.stageMixes {
+		m := &l.stageMixes[i]
 		var n int64
 		var below float64
 		for _, count := range m.delivered {
 			n += count
 		}
-		for op, cumul := range m.cumul {
+		for op, cumul := range m.cumulative {
 			p := (cumul - below) / 100
 			below = cumul
 			sum[op].add(tally{n: n, got: float64(m.delivered[op]), want: p * float64(n), variance: p * (1 - p) * float64(n)})
@@ -215,22 +215,22 @@ func (l *lane) tallyMix(sum *[workloads.Ops]tally) {
 
 // checkLowHitRatio warns if most reads found nothing although the hit ratio does not differ from the
 // workload, which happens when the workload's own TTL or deletes have emptied the data set.
-func (v *verdicts) checkLowHitRatio() bool {
-	ratio, reads := v.s.Hits()
+func (v *verdictBuilder) checkLowHitRatio() bool {
+	ratio, reads := v.summary.Hits()
 	hitRatioDiffers := func(d result.Delivered) bool { return d.Aspect == result.AspectHitRatio && d.Differs }
-	if reads == 0 || ratio >= lowHitRatio || v.s.Replay != nil || slices.ContainsFunc(v.s.Delivered, hitRatioDiffers) {
+	if reads == 0 || ratio >= lowHitRatio || v.summary.Replay != nil || slices.ContainsFunc(v.summary.Delivered, hitRatioDiffers) {
 		return false
 	}
 	v.add(result.RuleDelivered, result.Warn,
-		"the hit ratio is low: %s; misses cost less than hits, so check the workload's ttl and deletes", v.s.DescribeHits())
+		"the hit ratio is low: %s; misses cost less than hits, so check the workload's ttl and deletes", v.summary.DescribeHits())
 	return true
 }
 
 // checkDelivered warns about each difference between the delivered load and the workload.
-func (v *verdicts) checkDelivered() {
+func (v *verdictBuilder) checkDelivered() {
 	var aspects []string
 	differs := v.checkLowHitRatio()
-	for _, x := range v.s.Delivered {
+	for _, x := range v.summary.Delivered {
 		aspects = append(aspects, x.Aspect)
 		if !x.Differs {
 			continue

@@ -51,9 +51,9 @@ const (
 	// MaxPhase bounds the warm-up and the measured phase. The statistics of every second stay in
 	// memory, which takes 1 GB for 30 days.
 	MaxPhase = 30 * 24 * time.Hour
-	// maxAudited bounds the time from New to the end of an audited Run. The audit stores times
+	// maxAuditDuration bounds the time from New to the end of an audited Run. The audit stores times
 	// as 32-bit milliseconds, which wrap after 49.7 days; the rest is left for the read-back.
-	maxAudited = 45 * 24 * time.Hour
+	maxAuditDuration = 45 * 24 * time.Hour
 )
 
 // Arrivals names an arrival process.
@@ -122,8 +122,8 @@ type Config struct {
 	SLO []result.Limit
 }
 
-// open reports whether the load is an open loop, whose arrivals do not depend on responses.
-func (c *Config) open() bool { return c.Profile != nil || c.Trace != nil || c.Replay != nil }
+// isOpenLoop reports whether the load is an open loop, whose arrivals do not depend on responses.
+func (c *Config) isOpenLoop() bool { return c.Profile != nil || c.Trace != nil || c.Replay != nil }
 
 func (c Config) withDefaults() Config {
 	if c.Arrivals == "" {
@@ -144,22 +144,22 @@ func (c Config) withDefaults() Config {
 	if c.Replay != nil {
 		c.Arrivals = ArriveReplay
 	}
-	if !c.open() {
+	if !c.isOpenLoop() {
 		c.Lanes = max(1, min(c.Lanes, c.Closed))
 		c.InFlight = c.Closed
 		c.Arrivals = ArriveClosed
 	}
 	if c.InFlight == 0 {
-		c.InFlight = max(minDefaultInFlight, min(maxDefaultInFlight, int(1.5*c.peak()*c.Deadline.Seconds())))
+		c.InFlight = max(minDefaultInFlight, min(maxDefaultInFlight, int(1.5*c.peakOrMeanRate()*c.Deadline.Seconds())))
 	}
 	if c.Writer == 0 {
-		c.Writer = uint32(mix(uint64(time.Now().UnixNano()))) | 1
+		c.Writer = uint32(splitMix64(uint64(time.Now().UnixNano()))) | 1
 	}
 	return c
 }
 
-// peak returns the highest rate of an open loop, or the mean rate of a trace or replay.
-func (c *Config) peak() float64 {
+// peakOrMeanRate returns the highest rate of an open loop, or the mean rate of a trace or replay.
+func (c *Config) peakOrMeanRate() float64 {
 	if c.Replay != nil {
 		return float64(c.Replay.Rate())
 	}
@@ -209,9 +209,9 @@ func (c *Config) Validate() error {
 // CheckAuditedLength returns an error if a test of this length is too long for the audit.
 func CheckAuditedLength(length time.Duration) error {
 	const day = 24 * time.Hour
-	if length > maxAudited {
+	if length > maxAuditDuration {
 		return fmt.Errorf("the test would last %.1f days, and the audit covers at most %d; shorten it, or give --audit=false",
-			float64(length)/float64(day), maxAudited/day)
+			float64(length)/float64(day), maxAuditDuration/day)
 	}
 	return nil
 }
@@ -219,25 +219,25 @@ func CheckAuditedLength(length time.Duration) error {
 // Driver runs the phases of one load test: Load, then Run any number of times, then ReadBack.
 // Only one goroutine may call the phases.
 type Driver struct {
-	cfg     Config
-	clock   pace.Clock
-	table   *table
-	records population
-	head    *keys.Head // the most popular keys of the distribution; may be nil
-	size    moments    // the mean and variance of the value size
-	// loadSize is the batch size that the last load reached; the next one starts with it.
-	loadSize atomic.Int64
-	audit    *audit
-	filler   *filler
-	hot      []uint64 // keys of the hot partitions or node
+	cfg         Config
+	clock       pace.Clock
+	table       *auditTable
+	records     population
+	popularKeys *keys.Head // the most popular keys of the distribution; may be nil
+	sizeMoments moments    // the mean and variance of the value size
+	// lastLoadBatch is the batch size that the last load reached; the next one starts with it.
+	lastLoadBatch atomic.Int64
+	audit         *audit
+	values        *valueGenerator
+	hotKeys       []uint64 // keys of the hot partitions or node
 
-	preloadTook time.Duration // zero unless ExpirePreloaded is due
+	preloadDuration time.Duration // zero unless ExpirePreloaded is due
 
 	waterfall *waterfall // the latency breakdowns of the current Run
 
-	errs   errorCounts
-	lanes  int    // Config.Lanes before defaults were applied
-	stream uint64 // seeds the arrivals and the choices of operations and keys in later runs
+	errs           errorCounts
+	requestedLanes int    // Config.Lanes before defaults were applied
+	streamSeed     uint64 // seeds the arrivals and the choices of operations and keys in later runs
 }
 
 var errAbandoned = errors.New("the target never completed the operation")
@@ -250,22 +250,22 @@ func New(cfg Config) (*Driver, error) {
 	lanes := cfg.Lanes
 	cfg = cfg.withDefaults()
 	d := &Driver{
-		waterfall: &waterfall{},
-		lanes:     lanes,
-		stream:    cfg.Seed,
-		cfg:       cfg,
-		clock:     pace.NewClock(),
-		table:     newHashTable(cfg.Workload.Records, max(1, cfg.Workload.Fields)),
-		filler:    newFiller(cfg.Workload, cfg.Seed),
-		size:      sizeMoments(&cfg.Workload.ValueSize),
+		waterfall:      &waterfall{},
+		requestedLanes: lanes,
+		streamSeed:     cfg.Seed,
+		cfg:            cfg,
+		clock:          pace.NewClock(),
+		table:          newHashAuditTable(cfg.Workload.Records, max(1, cfg.Workload.Fields)),
+		values:         newValueGenerator(cfg.Workload, cfg.Seed),
+		sizeMoments:    sizeMoments(&cfg.Workload.ValueSize),
 	}
 	d.records.reset(0)
 	d.initAudit()
 	err := checkSupported(cfg.Workload, cfg.Target)
 	if err == nil {
-		d.hot, err = hotKeys(cfg.Workload, cfg.Target, cfg.Seed)
+		d.hotKeys, err = hotKeys(cfg.Workload, cfg.Target, cfg.Seed)
 	}
-	d.head = cfg.Workload.Head(d.place(0, 1))
+	d.popularKeys = cfg.Workload.Head(d.chooserPlace(0, 1))
 	return d, err
 }
 
@@ -273,16 +273,16 @@ func New(cfg Config) (*Driver, error) {
 func (d *Driver) initAudit() {
 	cfg := &d.cfg
 	d.audit = &audit{
-		clock:    d.clock,
-		enabled:  !cfg.NoAudit,
-		writer:   cfg.Writer,
-		table:    d.table,
-		deletes:  cfg.Workload.Issues(workloads.Delete),
-		ttl:      cfg.Workload.TTL,
-		workload: cfg.Workload,
-		records:  &d.records,
+		clock:      d.clock,
+		enabled:    !cfg.NoAudit,
+		writerID:   cfg.Writer,
+		table:      d.table,
+		hasDeletes: cfg.Workload.Issues(workloads.Delete),
+		ttl:        cfg.Workload.TTL,
+		workload:   cfg.Workload,
+		records:    &d.records,
 	}
-	_, d.audit.counterKeys = cfg.Target.(target.CounterKeys)
+	_, d.audit.separateCounterKeys = cfg.Target.(target.CounterKeys)
 	d.audit.evicted.evicter, _ = cfg.Target.(target.Evicter)
 	d.audit.evicted.extraFields = int64(d.table.fields) - 1
 	switch w := cfg.Workload; {
@@ -303,7 +303,7 @@ func (d *Driver) initAudit() {
 	if !d.audit.enabled {
 		d.table.stride = 0
 	}
-	d.audit.increments = d.audit.enabled && cfg.Workload.Issues(workloads.Operate)
+	d.audit.auditsIncrements = d.audit.enabled && cfg.Workload.Issues(workloads.Operate)
 }
 
 // Config returns the configuration with its defaults filled in.
@@ -314,22 +314,22 @@ func (d *Driver) Clock() pace.Clock { return d.clock }
 
 // newLane creates lane i of n for a run in the given time window.
 func (d *Driver) newLane(i, n int, w window) (*lane, error) {
-	capacity := share(d.cfg.InFlight, i, n)
+	capacity := evenShare(d.cfg.InFlight, i, n)
 	l := &lane{
-		d:         d,
-		window:    w,
-		heldKind:  -1,
-		next:      w.start,
-		buf:       make([]byte, d.cfg.Workload.ValueSize.Max),
-		slots:     make([]slot, capacity),
-		free:      make([]uint32, 0, capacity),
-		resumable: make([]uint32, 0, capacity),
-		current:   newLaneInterval(d.cfg.Workload),
-		spare:     newLaneInterval(d.cfg.Workload),
-		lag:       result.NewHistogram(),
-		rng:       rand.New(rand.NewPCG(d.stream, uint64(2*i))),
-		wake:      make(chan struct{}, 1),
-		tick:      time.NewTicker(maxSleep),
+		d:           d,
+		window:      w,
+		heldKind:    -1,
+		nextArrival: w.start,
+		buf:         make([]byte, d.cfg.Workload.ValueSize.Max),
+		slots:       make([]slot, capacity),
+		free:        make([]uint32, 0, capacity),
+		resumable:   make([]uint32, 0, capacity),
+		current:     newLaneInterval(d.cfg.Workload),
+		spare:       newLaneInterval(d.cfg.Workload),
+		lag:         result.NewHistogram(),
+		rng:         rand.New(rand.NewPCG(d.streamSeed, uint64(2*i))),
+		wake:        make(chan struct{}, 1),
+		tick:        time.NewTicker(maxSleep),
 	}
 	if n := d.cfg.Workload.Fields; n > 0 && d.cfg.Replay == nil {
 		l.fieldResults = make([]target.Result, n)
@@ -337,32 +337,32 @@ func (d *Driver) newLane(i, n int, w window) (*lane, error) {
 	for s := range l.slots {
 		l.free = append(l.free, uint32(s))
 	}
-	l.stages = d.mixes(w.end - w.measured)
-	l.writes = uint32(mix(d.stream + uint64(i)))
-	l.mixes = l.stages
+	l.stageMixes = d.stageMixes(w.end - w.measureFrom)
+	l.unauditedSeq = uint32(splitMix64(d.streamSeed + uint64(i)))
+	l.remainingMixes = l.stageMixes
 	for op := range l.current {
 		if l.current[op] != nil {
-			l.offered[op] = make([]uint32, int((w.end-w.measured)/time.Second)+1)
+			l.offered[op] = make([]uint32, int((w.end-w.measureFrom)/time.Second)+1)
 		}
 	}
 	planned := slices.Clone(d.cfg.Faults)
 	for f := range planned {
-		planned[f] += w.measured - w.start
+		planned[f] += w.measureFrom - w.start
 	}
 	l.gaps = newGaps(planned, w.end-w.start)
 	if d.cfg.Replay != nil {
 		l.replay = d.newReplayer(i, n)
 		l.sched = l.replay
-		l.advance()
-	} else if d.cfg.open() {
-		l.sched = d.schedule(i, n, w.measured-w.start)
-		l.advance()
+		l.advanceSchedule()
+	} else if d.cfg.isOpenLoop() {
+		l.sched = d.newSchedule(i, n, w.measureFrom-w.start)
+		l.advanceSchedule()
 	}
 	if d.cfg.Think > 0 {
 		l.thinking.ring = make([]thinkPause, capacity)
 	}
 	var err error
-	if l.chooser, err = d.cfg.Workload.Chooser(d.place(i, n)); err != nil {
+	if l.chooser, err = d.cfg.Workload.Chooser(d.chooserPlace(i, n)); err != nil {
 		return nil, err
 	}
 	if l.timer, err = timer.New(); err != nil {
@@ -373,12 +373,12 @@ func (d *Driver) newLane(i, n int, w window) (*lane, error) {
 		return nil, err
 	}
 	l.useBursts()
-	l.sites = newSites(l.targetLane, w, d.cfg.Faults)
+	l.sites = newSiteStats(l.targetLane, w, d.cfg.Faults)
 	return l, nil
 }
 
-// schedule returns the arrivals of lane i of n. lead is the length of the warm-up.
-func (d *Driver) schedule(i, n int, lead time.Duration) pace.Schedule {
+// newSchedule returns the arrivals of lane i of n. lead is the length of the warm-up.
+func (d *Driver) newSchedule(i, n int, lead time.Duration) pace.Schedule {
 	switch d.cfg.Arrivals {
 	case ArriveTrace:
 		return pace.NewTrace(d.cfg.Trace, i, n)
@@ -386,20 +386,20 @@ func (d *Driver) schedule(i, n int, lead time.Duration) pace.Schedule {
 		return pace.NewConstant(d.cfg.Profile.After(lead), i, n)
 	}
 	// Arrivals have their own random stream, so that a seed gives the same ones for every workload.
-	r := rand.New(rand.NewPCG(d.stream, uint64(2*i+1)))
+	r := rand.New(rand.NewPCG(d.streamSeed, uint64(2*i+1)))
 	if size := d.cfg.Burst; size > 1 {
 		return pace.NewBursts(pace.NewPoisson(d.cfg.Profile.After(lead), n*size, r), size)
 	}
 	return pace.NewPoisson(d.cfg.Profile.After(lead), n, r)
 }
 
-// place describes lane i of n to a key chooser.
-func (d *Driver) place(i, n int) workloads.Place {
-	return workloads.Place{Seed: d.cfg.Seed, Lane: i, Lanes: n, Hot: d.hot}
+// chooserPlace describes lane i of n to a key chooser.
+func (d *Driver) chooserPlace(i, n int) workloads.Place {
+	return workloads.Place{Seed: d.cfg.Seed, Lane: i, Lanes: n, Hot: d.hotKeys}
 }
 
-// share splits total into n parts as evenly as possible and returns part i, but at least 1.
-func share(total, i, n int) int {
+// evenShare splits total into n parts as evenly as possible and returns part i, but at least 1.
+func evenShare(total, i, n int) int {
 	s := total / n
 	if i < total%n {
 		s++
@@ -416,7 +416,7 @@ type errorCounts struct {
 // maxErrorKinds bounds the number of distinct error texts, which may contain addresses and numbers.
 const maxErrorKinds = 64
 
-func (e *errorCounts) note(err error) {
+func (e *errorCounts) add(err error) {
 	text := err.Error()
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -469,14 +469,14 @@ func (d *Driver) SetProfile(p *pace.Profile) {
 	if d.cfg.Arrivals != ArriveConstant {
 		d.cfg.Arrivals = ArrivePoisson
 	}
-	d.cfg.Lanes = d.lanes
+	d.cfg.Lanes = d.requestedLanes
 	d.cfg = d.cfg.withDefaults()
 }
 
 // SetClosed makes later runs a closed loop with n operations in flight.
 func (d *Driver) SetClosed(n int) {
 	d.cfg.Rate, d.cfg.Profile, d.cfg.Trace, d.cfg.Replay = 0, nil, nil, nil
-	d.cfg.Closed, d.cfg.Lanes = n, d.lanes
+	d.cfg.Closed, d.cfg.Lanes = n, d.requestedLanes
 	d.cfg = d.cfg.withDefaults()
 }
 
@@ -488,10 +488,10 @@ func (d *Driver) SetPhases(warmup, duration time.Duration, faults []time.Duratio
 
 // SetSeed reseeds the arrivals and the choices of operations and keys in later runs. The
 // popularity of each key does not change: it comes from Config.Seed.
-func (d *Driver) SetSeed(seed uint64) { d.stream = seed }
+func (d *Driver) SetSeed(seed uint64) { d.streamSeed = seed }
 
 // Seed returns the seed of the next run.
-func (d *Driver) Seed() uint64 { return d.stream }
+func (d *Driver) Seed() uint64 { return d.streamSeed }
 
 // Calibrate runs a closed loop with the given number of clients for a short time, and returns the
 // rate and the number of successful operations. It restores the driver's configuration afterwards.
@@ -500,7 +500,7 @@ func (d *Driver) Calibrate(ctx context.Context, clients int, length time.Duratio
 	defer func() { d.cfg = saved }()
 	d.cfg.Rate, d.cfg.Profile, d.cfg.Trace, d.cfg.Replay = 0, nil, nil, nil
 	d.cfg.Closed, d.cfg.Think = clients, 0
-	d.cfg.Lanes, d.cfg.InFlight = d.lanes, 0
+	d.cfg.Lanes, d.cfg.InFlight = d.requestedLanes, 0
 	d.cfg.Faults = nil
 	// The first third warms up connections and code.
 	d.cfg.Warmup, d.cfg.Duration = length/3, length-length/3

@@ -189,7 +189,7 @@ func TestAStarvedLaneIsCaught(t *testing.T) {
 // 1.6 on average, however rarely the others are looked at.
 func TestRareSamplesCountForTheirTime(t *testing.T) {
 	l := &lane{slots: make([]slot, 8)}
-	c := &collector{r: &Report{lanes: []*lane{l}}, w: window{end: 10 * time.Second}}
+	c := &collector{report: &Report{lanes: []*lane{l}}, window: window{end: 10 * time.Second}}
 	for at := time.Duration(0); at < 10*time.Second; at += 5 * time.Millisecond {
 		quiet := at < 4*time.Second || at >= 6*time.Second
 		if l.free = nil; quiet {
@@ -461,11 +461,11 @@ func BenchmarkNullTarget(b *testing.B) {
 func BenchmarkValue(b *testing.B) {
 	w := mixOf(b, "put:100")
 	w.ValueSize = workloads.FixedSize(1000)
-	f := newFiller(w, 1)
+	f := newValueGenerator(w, 1)
 	buf := make([]byte, 1000)
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, ok := parse(f.put(buf, header{seq: 1})); !ok {
+		if _, ok := parseValue(f.put(buf, valueHeader{seq: 1})); !ok {
 			b.Fatal("corrupt")
 		}
 	}
@@ -506,7 +506,7 @@ func TestATargetThatGoesAwayIsSaidToBeGone(t *testing.T) {
 	f := func(want float64, ok ...int64) {
 		t.Helper()
 		r := Report{Series: series(ok...), Offered: 50, Duration: time.Duration(len(ok)) * time.Second}
-		if got := value(r.silentFrom()); got != want {
+		if got := value(r.silenceStart()); got != want {
 			t.Errorf("successes %v: nothing from %v on, want %v", ok, got, want)
 		}
 	}

@@ -27,20 +27,20 @@ func (d *Driver) Each(ctx context.Context, p Pass) error {
 	if p.Count == 0 {
 		return nil
 	}
-	return d.bulk(ctx, &passJob{Pass: p, mistyped: map[uint64]bool{}}, 1, int64(p.Count), p.Progress)
+	return d.runBulk(ctx, &passJob{Pass: p, wrongTypeKeys: map[uint64]bool{}}, 1, int64(p.Count), p.Progress)
 }
 
 type passJob struct {
 	Pass
-	at atomic.Uint64
+	nextIndex atomic.Uint64
 
-	mu sync.Mutex // held during Visit; guards mistyped
-	// mistyped holds the keys that are read again, because they have the other type.
-	mistyped map[uint64]bool
+	mu sync.Mutex // held during Visit; guards wrongTypeKeys
+	// wrongTypeKeys holds the keys that are read again, because they have the other type.
+	wrongTypeKeys map[uint64]bool
 }
 
 func (j *passJob) next(int) (uint64, bool) {
-	if i := j.at.Add(1) - 1; i < j.Count {
+	if i := j.nextIndex.Add(1) - 1; i < j.Count {
 		return j.Key(i), true
 	}
 	return 0, false
@@ -53,7 +53,7 @@ func (j *passJob) prepare(op *target.Op, it *bulkItem, _ []byte) {
 	op.Kind, op.Value, op.TTL = j.Op.Kind, j.Op.Value, j.Op.TTL
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.mistyped[it.key] {
+	if j.wrongTypeKeys[it.key] {
 		op.Kind = otherType[op.Kind]
 	}
 }
@@ -61,17 +61,17 @@ func (j *passJob) prepare(op *target.Op, it *bulkItem, _ []byte) {
 func (j *passJob) done(it *bulkItem, r *target.Result) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if r.WrongType() && !j.mistyped[it.key] && otherType[j.Op.Kind] != 0 {
-		j.mistyped[it.key] = true
+	if r.WrongType() && !j.wrongTypeKeys[it.key] && otherType[j.Op.Kind] != 0 {
+		j.wrongTypeKeys[it.key] = true
 		return false
 	}
-	if _, refused := errors.AsType[*target.Refusal](r.Err); refused && j.mistyped[it.key] {
+	if _, refused := errors.AsType[*target.Refusal](r.Err); refused && j.wrongTypeKeys[it.key] {
 		r = &target.Result{Outcome: target.Failed, Foreign: true} // the generator's user may not write this type either
 	}
 	if r.Outcome != target.OK && r.Outcome != target.NotFound && !r.Foreign {
 		return false
 	}
-	delete(j.mistyped, it.key)
+	delete(j.wrongTypeKeys, it.key)
 	if j.Visit != nil {
 		j.Visit(it.key, r)
 	}

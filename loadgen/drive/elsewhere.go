@@ -20,20 +20,20 @@ func (d *Driver) ReadBackAt(
 	here, own := d.audit, d.cfg.Target
 	defer func() { d.audit, d.cfg.Target = here, own }()
 	a := &audit{
-		clock:   here.clock,
-		enabled: here.enabled,
-		writer:  here.writer,
-		table:   here.table,
-		deletes: here.deletes,
-		ttl:     here.ttl,
+		clock:      here.clock,
+		enabled:    here.enabled,
+		writerID:   here.writerID,
+		table:      here.table,
+		hasDeletes: here.hasDeletes,
+		ttl:        here.ttl,
 	}
 	d.audit, d.cfg.Target = a, there
 	err := d.ReadBack(ctx, budget, progress)
 	differ := int64(0)
-	for _, key := range slices.Sorted(maps.Keys(a.ambiguous)) {
-		if seq, both := here.ambiguous[key]; both && seq != a.ambiguous[key] {
+	for _, key := range slices.Sorted(maps.Keys(a.ambiguousSeqs)) {
+		if seq, both := here.ambiguousSeqs[key]; both && seq != a.ambiguousSeqs[key] {
 			differ++
-			text := fmt.Sprintf("clusters differ: %s has write %d and write %d", a.table.describe(key), seq, a.ambiguous[key])
+			text := fmt.Sprintf("clusters differ: %s has write %d and write %d", a.table.describe(key), seq, a.ambiguousSeqs[key])
 			a.addFinding(a.clock.Now(), text)
 		}
 	}
@@ -50,18 +50,18 @@ func (d *Driver) ReadBackAt(
 
 // recordAmbiguous records the sequence that the final read-back found (zero for no record), if the
 // key has more than one correct value.
-func (a *audit) recordAmbiguous(key uint64, before entry, r *target.Result) {
+func (a *audit) recordAmbiguous(key uint64, before auditEntry, r *target.Result) {
 	if before.submitted() == before.acked() {
 		return
 	}
 	seq := uint32(0)
-	if h, ok := parse(r.Value); ok && r.Outcome == target.OK {
+	if h, ok := parseValue(r.Value); ok && r.Outcome == target.OK {
 		seq = h.seq
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.ambiguous == nil {
-		a.ambiguous = map[uint64]uint32{}
+	if a.ambiguousSeqs == nil {
+		a.ambiguousSeqs = map[uint64]uint32{}
 	}
-	a.ambiguous[key] = seq
+	a.ambiguousSeqs[key] = seq
 }

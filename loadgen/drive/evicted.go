@@ -11,123 +11,123 @@ import (
 // evictionQueryTimeout is the timeout of a query for the target's eviction count.
 const evictionQueryTimeout = 250 * time.Millisecond
 
-// evictions distinguishes records that a cache evicted from records that it lost. Misses stay
-// pending until settle has queried the target's eviction count, which happens at most once a second
+// evictionTracker distinguishes records that a cache evicted from records that it lost. Misses stay
+// pending until resolve has queried the target's eviction count, which happens at most once a second
 // during a run, and never on a lane. It is safe for concurrent use.
-type evictions struct {
+type evictionTracker struct {
 	evicter target.Evicter // nil: the target never evicts
 	// extraFields is how many fields of an evicted record the audit misses beyond the first.
 	extraFields int64
 
-	mu         sync.Mutex // guards all below
-	reads      int64      // pending reads that found no record during the run
-	missing    int64      // pending records that the final read-back did not find
-	increments int64      // pending increments that are missing from counters
-	texts      []Finding  // the findings for all three
+	mu                sync.Mutex // guards all below
+	pendingReads      int64      // pending reads that found no record during the run
+	pendingRecords    int64      // pending records that the final read-back did not find
+	pendingIncrements int64      // pending increments that are missing from counters
+	pendingFindings   []Finding  // the findings for all three
 
-	queryMu sync.Mutex // guards all below; taken before mu
-	begun   bool
-	base    int64  // the target's eviction count before the driver's first phase
-	gone    int64  // the number of records that settle has attributed to eviction
-	why     string // the error of the last query, or empty
+	queryMu      sync.Mutex // guards all below; taken before mu
+	started      bool
+	initialCount int64  // the target's eviction count before the driver's first phase
+	attributed   int64  // the number of records that resolve has attributed to eviction
+	queryError   string // the error of the last query, or empty
 }
 
 // begin records the target's initial eviction count. Only the first call has an effect.
-func (e *evictions) begin() {
+func (e *evictionTracker) begin() {
 	if e.evicter == nil {
 		return
 	}
 	e.queryMu.Lock()
 	defer e.queryMu.Unlock()
-	if !e.begun {
-		e.begun = true
-		e.base, _ = e.query() // after an error, all evictions since the target started are counted
+	if !e.started {
+		e.started = true
+		e.initialCount, _ = e.query() // after an error, all evictions since the target started are counted
 	}
 }
 
-func (e *evictions) query() (int64, error) {
+func (e *evictionTracker) query() (int64, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), evictionQueryTimeout)
 	defer cancel()
 	return e.evicter.Evicted(ctx)
 }
 
-// hold keeps a missing record pending until the next settle. It returns false, and does nothing, if
+// deferMiss keeps a missing record pending until the next resolve. It returns false, and does nothing, if
 // the target never evicts. atEnd says that the final read-back missed the record.
-func (e *evictions) hold(atEnd bool, f Finding) bool {
+func (e *evictionTracker) deferMiss(atEnd bool, f Finding) bool {
 	if e.evicter == nil {
 		return false
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if atEnd {
-		e.missing++
+		e.pendingRecords++
 	} else {
-		e.reads++
+		e.pendingReads++
 	}
-	if len(e.texts) < maxFindings {
-		e.texts = append(e.texts, f)
+	if len(e.pendingFindings) < maxFindings {
+		e.pendingFindings = append(e.pendingFindings, f)
 	}
 	return true
 }
 
-// holdIncrements is hold for n increments that a counter lacks.
-func (e *evictions) holdIncrements(n int64, f Finding) bool {
+// deferIncrements is deferMiss for n increments that a counter lacks.
+func (e *evictionTracker) deferIncrements(n int64, f Finding) bool {
 	if e.evicter == nil {
 		return false
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.increments += n
-	if len(e.texts) < maxFindings {
-		e.texts = append(e.texts, f)
+	e.pendingIncrements += n
+	if len(e.pendingFindings) < maxFindings {
+		e.pendingFindings = append(e.pendingFindings, f)
 	}
 	return true
 }
 
-// settled divides the pending misses into evictions and violations.
-type settled struct {
-	missed, falseNotFound             int64 // reads
-	gone, lost                        int64 // records
+// resolvedMisses divides the pending misses into evictions and violations.
+type resolvedMisses struct {
+	evictionMisses, falseNotFound     int64 // reads
+	evictedRecords, lost              int64 // records
 	evictedIncrements, lostIncrements int64
-	texts                             []Finding
-	why                               string // why the eviction count is unknown, or empty
+	findings                          []Finding
+	queryError                        string // why the eviction count is unknown, or empty
 }
 
-// settle resolves the pending misses, if there are any, with the target's eviction count. Records
+// resolve resolves the pending misses, if there are any, with the target's eviction count. Records
 // that the read-back missed count as evicted up to that number, and beyond it as lost.
-func (e *evictions) settle() (s settled) {
+func (e *evictionTracker) resolve() (s resolvedMisses) {
 	if e.evicter == nil {
 		return s
 	}
 	e.queryMu.Lock()
 	defer e.queryMu.Unlock()
 	e.mu.Lock()
-	reads, back, increments, texts := e.reads, e.missing, e.increments, e.texts
-	e.reads, e.missing, e.increments, e.texts = 0, 0, 0, nil
+	reads, back, increments, texts := e.pendingReads, e.pendingRecords, e.pendingIncrements, e.pendingFindings
+	e.pendingReads, e.pendingRecords, e.pendingIncrements, e.pendingFindings = 0, 0, 0, nil
 	e.mu.Unlock()
 	if reads+back+increments == 0 {
 		return s
 	}
 	n, err := e.query()
-	if n < e.base { // the target has restarted and counts from zero
-		e.base = 0
+	if n < e.initialCount { // the target has restarted and counts from zero
+		e.initialCount = 0
 	}
-	n -= e.base
-	e.why = ""
+	n -= e.initialCount
+	e.queryError = ""
 	if err != nil {
-		n, e.why = 0, err.Error()
+		n, e.queryError = 0, err.Error()
 	}
-	s.why = e.why
-	s.gone = min(back, max(0, n*(1+e.extraFields)-e.gone))
-	s.lost = back - s.gone
-	e.gone += s.gone
+	s.queryError = e.queryError
+	s.evictedRecords = min(back, max(0, n*(1+e.extraFields)-e.attributed))
+	s.lost = back - s.evictedRecords
+	e.attributed += s.evictedRecords
 	if n > 0 {
-		s.missed, s.evictedIncrements = reads, increments
+		s.evictionMisses, s.evictedIncrements = reads, increments
 	} else {
 		s.falseNotFound, s.lostIncrements = reads, increments
 	}
 	if s.lost+s.falseNotFound+s.lostIncrements > 0 {
-		s.texts = texts
+		s.findings = texts
 	}
 	return s
 }

@@ -19,7 +19,7 @@ const (
 func fieldID(key uint64, field int) uint64 { return key | uint64(field)<<fieldShift }
 
 // describe names the value or field with the given ID.
-func (t *table) describe(id uint64) string {
+func (t *auditTable) describe(id uint64) string {
 	if t.fields > 1 {
 		return fmt.Sprintf("%s%d of key %d", target.FieldPrefix, id>>fieldShift, id&keyMask)
 	}
@@ -50,22 +50,22 @@ func (l *lane) chooseFields(s *slot) {
 	switch s.kind {
 	case workloads.Get, workloads.ReadModifyWrite:
 		for i := range n {
-			s.batch = append(s.batch, item{key: fieldID(s.key, i)})
+			s.batch = append(s.batch, batchItem{key: fieldID(s.key, i)})
 		}
 	case workloads.Put, workloads.Insert, workloads.Delete:
 		for i := range n {
 			id := fieldID(s.key, i)
-			s.batch = append(s.batch, item{key: id, write: l.beginWrite(id, s.kind == workloads.Delete)})
+			s.batch = append(s.batch, batchItem{key: id, write: l.beginWrite(id, s.kind == workloads.Delete)})
 		}
 	case workloads.Operate:
 		s.increment = l.d.audit.beginIncrement(s.key)
 	}
 	switch s.kind {
 	case workloads.GetField:
-		s.batch = append(s.batch, item{key: fieldID(s.key, l.rng.IntN(n))})
+		s.batch = append(s.batch, batchItem{key: fieldID(s.key, l.rng.IntN(n))})
 	case workloads.Update, workloads.ReadModifyWrite:
 		id := fieldID(s.key, l.rng.IntN(n))
-		s.batch = append(s.batch, item{key: id, write: l.beginWrite(id, false)})
+		s.batch = append(s.batch, batchItem{key: id, write: l.beginWrite(id, false)})
 	}
 }
 
@@ -75,11 +75,11 @@ func (l *lane) prepareFields(s *slot) {
 	switch {
 	case s.kind == workloads.Delete:
 		o.Kind = target.Delete
-	case s.stage == reading || s.kind.ReadsOne():
+	case s.state == slotReading || s.kind.ReadsOne():
 		for i := range s.batch[:min(n, len(s.batch))] {
 			it := &s.batch[i]
 			l.updateHistory(it.key)
-			it.before, it.beforeMS = l.d.table.load(it.key)
+			it.before, it.ackedMS = l.d.table.load(it.key)
 		}
 		o.Kind = target.ReadHash
 		if s.kind == workloads.GetField {
@@ -92,16 +92,16 @@ func (l *lane) prepareFields(s *slot) {
 		if s.kind == workloads.Update || s.kind == workloads.ReadModifyWrite {
 			o.Kind, written = target.WriteFields, s.batch[len(s.batch)-1:]
 		}
-		h := header{writer: l.d.audit.writer, intended: l.d.clock.Wall(s.intended).UnixNano()}
-		s.size = l.d.filler.sizeFields(written, n)
-		l.batch.fields = l.d.filler.putFields(l.batch.fields[:0], l.buf, h, written)
+		h := valueHeader{writer: l.d.audit.writerID, intended: l.d.clock.Wall(s.intended).UnixNano()}
+		s.size = l.d.values.sizeFields(written, n)
+		l.batch.fields = l.d.values.putFields(l.batch.fields[:0], l.buf, h, written)
 		o.TTL, o.Fields = s.ttl, l.batch.fields
 	}
 }
 
 // sizeFields draws the size of a record with this many fields, and gives each item its share.
-func (f *filler) sizeFields(items []item, fields int) (size int) {
-	size = f.sizeOf(header{key: items[0].key, seq: items[0].seq})
+func (f *valueGenerator) sizeFields(items []batchItem, fields int) (size int) {
+	size = f.sizeOf(valueHeader{key: items[0].key, seq: items[0].seq})
 	for i := range items {
 		items[i].size = uint32(fieldSize(size, int(items[i].key>>fieldShift), fields))
 	}
@@ -109,7 +109,7 @@ func (f *filler) sizeFields(items []item, fields int) (size int) {
 }
 
 // putFields appends a field for each item to list. The values are written to buf.
-func (f *filler) putFields(list []target.Field, buf []byte, h header, items []item) []target.Field {
+func (f *valueGenerator) putFields(list []target.Field, buf []byte, h valueHeader, items []batchItem) []target.Field {
 	for i := range items {
 		it := &items[i]
 		h.key = it.key
@@ -117,7 +117,7 @@ func (f *filler) putFields(list []target.Field, buf []byte, h header, items []it
 			h.seq = it.seq
 		}
 		value := f.putSized(buf[:it.size], h)
-		list = append(list, target.Field{Number: uint16(it.key >> fieldShift), Counter: it.counter, Value: value})
+		list = append(list, target.Field{Number: uint16(it.key >> fieldShift), Counter: it.isCounter, Value: value})
 		buf = buf[it.size:]
 	}
 	return list
@@ -162,10 +162,10 @@ func (j *loadJob) prepareHash(op *target.Op, it *bulkItem, buf []byte) {
 	it.fields = slices.Grow(it.fields[:0], n)
 	for i := range n {
 		id := fieldID(it.key, i)
-		it.fields = append(it.fields, item{key: id, write: j.d.table.begin(id, false)})
+		it.fields = append(it.fields, batchItem{key: id, write: j.d.table.beginWrite(id, false)})
 	}
-	j.d.filler.sizeFields(it.fields, n)
+	j.d.values.sizeFields(it.fields, n)
 	op.Kind, op.TTL = target.WriteHash, j.ttl
-	h := header{writer: j.d.audit.writer, intended: time.Now().UnixNano()}
-	op.Fields = j.d.filler.putFields(op.Fields, buf, h, it.fields)
+	h := valueHeader{writer: j.d.audit.writerID, intended: time.Now().UnixNano()}
+	op.Fields = j.d.values.putFields(op.Fields, buf, h, it.fields)
 }

@@ -27,7 +27,7 @@ func issueAll(t *testing.T, d *Driver, n int) {
 	defer (&Report{lanes: []*lane{l}}).closeLanes()
 	for range n {
 		l.issue(d.clock.Now())
-		l.resume()
+		l.resumeSlots()
 	}
 	if err := d.ReadBack(t.Context(), MaxPhase, nil); err != nil {
 		t.Fatal(err)
@@ -86,12 +86,12 @@ func TestLostFieldsAreFoundAtTheEnd(t *testing.T) {
 
 func TestASampledAuditCoversEveryField(t *testing.T) {
 	for _, fields := range []int{1, 2, 6, 10, 30, 1000} {
-		tab, seen := newHashTable(6*MaxAuditedRecords, fields), map[uint64]bool{}
+		tab, seen := newHashAuditTable(6*MaxAuditedRecords, fields), map[uint64]bool{}
 		for i := range uint64(fields) {
-			if at, ok := tab.index(tab.id(i)); !ok || at != i {
+			if at, ok := tab.index(tab.idAt(i)); !ok || at != i {
 				t.Fatalf("%d fields: position %d maps to %d, %v", fields, i, at, ok)
 			}
-			seen[tab.id(i)>>fieldShift] = true
+			seen[tab.idAt(i)>>fieldShift] = true
 		}
 		if len(seen) != fields || tab.positions(6*MaxAuditedRecords) > MaxAuditedRecords {
 			t.Errorf("the sample has %d of %d fields and %d positions", len(seen), fields, tab.positions(6*MaxAuditedRecords))

@@ -13,16 +13,16 @@ import (
 )
 
 // newAudit returns an audit of 100 keys for writer 9.
-func newAudit() *audit { return &audit{enabled: true, writer: 9, table: newTable(100)} }
+func newAudit() *audit { return &audit{enabled: true, writerID: 9, table: newAuditTable(100)} }
 
 // auditKey plays a history on a key and returns its entry. A lower-case letter begins a write (w) or
 // a delete (d). The oldest one in flight then succeeds (+), fails (-) or ends in doubt (?). Write n
 // ends at n*100 ms.
-func auditKey(a *audit, key uint64, history string) (entry, uint32) {
+func auditKey(a *audit, key uint64, history string) (auditEntry, uint32) {
 	var inFlight []write
 	for _, step := range history {
 		if step == 'w' || step == 'd' {
-			inFlight = append(inFlight, a.table.begin(key, step == 'd'))
+			inFlight = append(inFlight, a.table.beginWrite(key, step == 'd'))
 			continue
 		}
 		w := inFlight[0]
@@ -39,7 +39,7 @@ func responseWith(key uint64, seq uint32) *target.Result {
 		return &target.Result{Outcome: target.NotFound}
 	}
 	r := &target.Result{Outcome: target.OK, Value: make([]byte, 64)}
-	stamp(r.Value, header{writer: 9, key: key, seq: seq})
+	writeHeader(r.Value, valueHeader{writer: 9, key: key, seq: seq})
 	return r
 }
 
@@ -68,20 +68,20 @@ func TestAReadIsCheckedAgainstTheHistoryOfItsKey(t *testing.T) {
 		before, ms := auditKey(a, 5, history)
 		for seq := range uint32(len(want)) {
 			marks := map[violation]string{noViolation: ".", falseNotFound: "n", stale: "s", corrupt: "c"}
-			got += marks[a.check(5, before, ms, responseWith(5, seq))]
+			got += marks[a.checkRead(5, before, ms, responseWith(5, seq))]
 		}
 		expect.Deep(t, "findings after "+history, got, want)
 	}
 	a := newAudit()
 	before, _ := auditKey(a, 5, "w+")
-	expect.Deep(t, "another key's value", a.check(5, before, 0, responseWith(6, 1)), corrupt)
-	expect.Deep(t, "a failed read", a.check(5, before, 0, &target.Result{Outcome: target.Failed}), noViolation)
+	expect.Deep(t, "another key's value", a.checkRead(5, before, 0, responseWith(6, 1)), corrupt)
+	expect.Deep(t, "a failed read", a.checkRead(5, before, 0, &target.Result{Outcome: target.Failed}), noViolation)
 	auditKey(a, 5, "w+")
 	expect.Deep(t, "writes that overlap the read",
-		[]violation{a.check(5, before, 0, responseWith(5, 1)), a.check(5, before, 0, responseWith(5, 2))},
+		[]violation{a.checkRead(5, before, 0, responseWith(5, 1)), a.checkRead(5, before, 0, responseWith(5, 2))},
 		[]violation{noViolation, noViolation})
-	a.writer++
-	expect.Deep(t, "an earlier run's value", a.check(5, before, 0, responseWith(5, 1)), stale)
+	a.writerID++
+	expect.Deep(t, "an earlier run's value", a.checkRead(5, before, 0, responseWith(5, 1)), stale)
 }
 
 func TestEachFindingHasItsOwnCounter(t *testing.T) {
@@ -99,14 +99,14 @@ func TestEachFindingHasItsOwnCounter(t *testing.T) {
 	expect.Deep(t, "listed findings", []int{len(a.takeFindings()), len(a.takeFindings())}, []int{23, 0})
 
 	a.ttl = 10 * time.Second // less a margin of 2 s
-	expect.Deep(t, "may have expired", []bool{a.mayBeGone(500, 8500*msec), a.mayBeGone(500, 8501*msec)}, []bool{false, true})
+	expect.Deep(t, "may have expired", []bool{a.mayHaveExpired(500, 8500*msec), a.mayHaveExpired(500, 8501*msec)}, []bool{false, true})
 }
 
 func TestACounterMustNotFallBelowItsAcknowledgedIncrements(t *testing.T) {
 	f := func(lost int64, values ...int64) {
 		t.Helper()
 		a := newAudit()
-		a.increments, a.counterKeys = true, true
+		a.auditsIncrements, a.separateCounterKeys = true, true
 		for _, v := range values {
 			a.endIncrement(5, a.beginIncrement(5), &target.Result{Outcome: target.OK, Count: v}, 0)
 		}

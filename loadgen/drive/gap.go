@@ -24,18 +24,18 @@ func InGapWindow(after time.Duration) bool { return after >= -gapBefore && after
 type gapBucket struct {
 	worstUS         uint32 // the longest response time; a failure counts as at least its deadline
 	failed, inDoubt uint16
-	seen            bool
+	hasOps          bool
 }
 
-// gaps records response times per millisecond of intended start, but only for the seconds around
+// gapRecorder records response times per millisecond of intended start, but only for the seconds around
 // planned faults. Each lane has one, guarded by lane.mu.
-type gaps struct {
+type gapRecorder struct {
 	seconds [][]gapBucket // nil for seconds that are not near a planned fault
 }
 
 // newGaps returns the gaps for faults at the planned times in a run of length end.
-func newGaps(planned []time.Duration, end time.Duration) gaps {
-	g := gaps{seconds: make([][]gapBucket, int(end/time.Second)+2)}
+func newGaps(planned []time.Duration, end time.Duration) gapRecorder {
+	g := gapRecorder{seconds: make([][]gapBucket, int(end/time.Second)+2)}
 	for _, at := range planned {
 		from := max(0, at-gapBefore-gapSlack)
 		to := min(end, at+gapAfter+gapSlack)
@@ -48,7 +48,7 @@ func newGaps(planned []time.Duration, end time.Duration) gaps {
 	return g
 }
 
-func (g *gaps) at(intended time.Duration) *gapBucket {
+func (g *gapRecorder) bucketAt(intended time.Duration) *gapBucket {
 	ms := intended.Milliseconds()
 	if s := ms / 1000; ms >= 0 && s < int64(len(g.seconds)) && g.seconds[s] != nil {
 		return &g.seconds[s][ms%1000]
@@ -57,12 +57,12 @@ func (g *gaps) at(intended time.Duration) *gapBucket {
 }
 
 // record notes one operation; response is its deadline or more if it failed.
-func (g *gaps) record(intended, response time.Duration, failed, inDoubt bool) {
-	i := g.at(intended)
+func (g *gapRecorder) record(intended, response time.Duration, failed, inDoubt bool) {
+	i := g.bucketAt(intended)
 	if i == nil {
 		return
 	}
-	i.seen = true
+	i.hasOps = true
 	i.worstUS = max(i.worstUS, uint32(min(response.Microseconds(), 1<<32-1)))
 	if failed && i.failed < 1<<16-1 {
 		i.failed++
@@ -80,7 +80,7 @@ func (r *Report) WaitsAround(faults []time.Duration) (list []result.Wait) {
 		return nil
 	}
 	w := &r.lanes[0].window
-	warmup := w.measured - w.start
+	warmup := w.measureFrom - w.start
 	seen := map[time.Duration]bool{}
 	for _, at := range faults {
 		at = (at + warmup).Truncate(time.Millisecond)
@@ -91,7 +91,7 @@ func (r *Report) WaitsAround(faults []time.Duration) (list []result.Wait) {
 			seen[t] = true
 			x, known := result.Wait{TSec: (t - warmup).Seconds()}, false
 			for _, l := range r.lanes {
-				if i := l.gaps.at(t); i != nil && i.seen {
+				if i := l.gaps.bucketAt(t); i != nil && i.hasOps {
 					known = true
 					x.WorstUS = max(x.WorstUS, int64(i.worstUS))
 					x.Failed += int64(i.failed)
@@ -116,12 +116,12 @@ type Gap struct {
 	Failed, InDoubt int64
 }
 
-// add merges the lane's records around a fault at the given time into o.
-func (g *gaps) add(o *Gap, at time.Duration) {
+// mergeInto merges the lane's records around a fault at the given time into o.
+func (g *gapRecorder) mergeInto(o *Gap, at time.Duration) {
 	at = at.Truncate(time.Millisecond)
 	for t := at - gapBefore; t < at+gapAfter; t += time.Millisecond {
-		i := g.at(t)
-		if i == nil || !i.seen {
+		i := g.bucketAt(t)
+		if i == nil || !i.hasOps {
 			continue
 		}
 		o.Known = true

@@ -27,115 +27,115 @@ const (
 	maxSleep = 100 * time.Millisecond
 	// abandonAfter is how long after its deadline the lane abandons an operation that the target has
 	// not completed. Only a target with a bug causes this.
-	abandonAfter = time.Second
-	sweepEvery   = 250 * time.Millisecond
+	abandonAfter  = time.Second
+	sweepInterval = 250 * time.Millisecond
 )
 
-// stage is the progress of the operation in a slot.
-type stage uint8
+// slotState is the progress of the operation in a slot.
+type slotState uint8
 
 const (
-	idle     stage = iota
-	inFlight       // the last or only request of the operation is at the target
-	reading        // a read-modify-write's read is at the target
-	read           // a read-modify-write's read has returned, and its write is not yet submitted
-	queued         // a replayed operation waits for earlier ones on its key
+	slotIdle     slotState = iota
+	slotInFlight           // the last or only request of the operation is at the target
+	slotReading            // a read-modify-write's read is at the target
+	slotReadDone           // a read-modify-write's read has returned, and its write is not yet submitted
+	slotQueued             // a replayed operation waits for earlier ones on its key
 )
 
 // slot is one operation in flight.
 type slot struct {
 	intended, sent time.Duration
 	key            uint64
-	before         entry  // the key's entry when the read was submitted
-	beforeMS       uint32 // when its last write was acknowledged
-	write                 // zero unless the operation writes or deletes one record
-	increment      increment
+	before         auditEntry // the key's entry when the read was submitted
+	ackedMS        uint32     // when its last write was acknowledged
+	write                     // zero unless the operation writes or deletes one record
+	increment      counterSnapshot
 	mix            *stageMix // the mix from which kind was drawn
 	skew           skewSample
 	size           int           // the size of the value written, or of the first value of a batch
 	ttl            time.Duration // the TTL of a write or touch
-	behind         uint32        // the slot that is queued after this one; see keyQueue
+	nextQueued     uint32        // the slot that is queued after this one; see keyQueue
 	gen            uint32        // counts the uses of the slot, to detect the result of an earlier use
 	kind           workloads.Op
-	request        target.Kind // the request that a replay sends
+	requestKind    target.Kind // the request that a replay sends
 	keepTTL        bool        // a replayed request leaves the record's TTL unchanged
-	stage          stage
+	state          slotState
 	notFound       bool
-	held           bool    // the start was delayed by the in-flight limit, or by an earlier operation on the key
-	batch          []item  // the records of a batch or the fields of a hash; reused with the slot
-	sample         *sample // nil unless a latency breakdown was requested
+	heldBack       bool        // the start was delayed by the in-flight limit, or by an earlier operation on the key
+	batch          []batchItem // the records of a batch or the fields of a hash; reused with the slot
+	breakdown      *breakdown  // nil unless a latency breakdown was requested
 }
 
 // The values of lane.wakeOn, which says which events wake the lane.
 const (
-	awake      = iota
-	onRead     // the lane waits for an arrival: wake it when a slot can be resumed
-	onAnything // any completion: the lane is blocked
+	wakeNever        = iota
+	wakeOnResumable  // the lane waits for an arrival: wake it when a slot can be resumed
+	wakeOnCompletion // any completion: the lane is blocked
 )
 
 // lane issues its share of the load on one goroutine. Completions arrive on other goroutines.
-// The lock order is lane.issuing, lane.mu, audit.mu. The target is never called while one of the
+// The lock order is lane.issueMu, lane.mu, audit.mu. The target is never called while one of the
 // last two is held.
 type lane struct {
 	d          *Driver
 	targetLane target.Lane
-	bursts     bool // see useBursts
+	usesBursts bool // see useBursts
 
-	// issuing guards the fields from here to mu. The lane's goroutine releases it only in
+	// issueMu guards the fields from here to mu. The lane's goroutine releases it only in
 	// sleepBlocked, so that afterBurst can issue operations meanwhile.
-	issuing      sync.Mutex
-	ahead        keyBuffer
-	timer        *timer.Timer
-	sched        pace.Schedule // nil in closed loop
-	replay       *replayer     // nil unless sched replays a trace
-	chooser      keys.Chooser
-	rng          *rand.Rand // kinds, keys, scan lengths
-	mixes        []stageMix // the suffix of stages that starts with the current mix
-	stages       []stageMix // the operation mix of each stage of the workload
-	window       window
-	op           target.Op // reused for each request
-	buf          []byte
-	batch        batchScratch
-	fieldResults []target.Result // one for each field of the workload's records, guarded by mu; nil without fields
-	next         time.Duration   // intended start of the next arrival
-	heldKind     int             // kind of an operation that could not start yet, or -1
-	heldKey      uint64          // 1 + the key of an operation that could not start, or 0
-	sample       *sample         // the latency breakdown of the operation that could not start, or nil
-	stopped      bool            // a stop was noticed and the window's end moved
-	wake         chan struct{}   // capacity 1: wakes a lane that sleeps without the timer
-	tick         *time.Ticker    // ends such a sleep every maxSleep
-	offered      [workloads.Ops][]uint32
+	issueMu        sync.Mutex
+	nextKeys       keyBuffer
+	timer          *timer.Timer
+	sched          pace.Schedule // nil in closed loop
+	replay         *replayer     // nil unless sched replays a trace
+	chooser        keys.Chooser
+	rng            *rand.Rand // kinds, keys, scan lengths
+	remainingMixes []stageMix // the suffix of stageMixes that starts with the current mix
+	stageMixes     []stageMix // the operation mix of each stage of the workload
+	window         window
+	op             target.Op // reused for each request
+	buf            []byte
+	batch          batchScratch
+	fieldResults   []target.Result // one for each field of the workload's records, guarded by mu; nil without fields
+	nextArrival    time.Duration   // intended start of the next arrival
+	heldKind       int             // kind of an operation that could not start yet, or -1
+	heldKey        uint64          // 1 + the key of an operation that could not start, or 0
+	sample         *breakdown      // the latency breakdown of the operation that could not start, or nil
+	stopped        bool            // a stop was noticed and the window's end moved
+	wake           chan struct{}   // capacity 1: wakes a lane that sleeps without the timer
+	tick           *time.Ticker    // ends such a sleep every maxSleep
+	offered        [workloads.Ops][]uint32
 
-	sinceSample [workloads.Ops]int
-	classified  uint64 // counts the measured operations offered to classifyKey
-	writes      uint32 // supplies the sequence numbers of writes to keys that are not audited
+	sinceSample    [workloads.Ops]int
+	skewCandidates uint64 // counts the measured operations offered to classifyKey
+	unauditedSeq   uint32 // supplies the sequence numbers of writes to keys that are not audited
 
 	unblockedAt time.Duration  // when the lane was last unblocked; arrivals due earlier were held back
 	precise     *pace.Precise  // nil if the lane sleeps on timer
 	lag         *hdr.Histogram // the scheduling lag of all operations; owned by the collector
 
-	mu          sync.Mutex // guards all below
-	slots       []slot
-	free        []uint32
-	resumable   []uint32   // slots for resume: in stage read, or queued and now first in line
-	thinking    thinkQueue // closed-loop clients in their think time
-	completions uint64     // the number of operations completed so far
-	wakeOn      int
-	deferred    int // completions that afterBurst will act on
-	second      laneSecond
-	current     *laneInterval // receives the latencies of the current second
-	spare       *laneInterval // empty, for the next swap
-	delivery    delivery
-	gaps        gaps
-	sites       sites
-	lateResults int64 // the number of results for operations that were already abandoned
+	mu                  sync.Mutex // guards all below
+	slots               []slot
+	free                []uint32
+	resumable           []uint32   // slots for resumeSlots: in slotReadDone, or queued and now first in line
+	thinking            thinkQueue // closed-loop clients in their think time
+	completions         uint64     // the number of operations completed so far
+	wakeOn              int
+	deferredCompletions int // completions that afterBurst will act on
+	second              laneSecond
+	current             *laneInterval // receives the latencies of the current second
+	spare               *laneInterval // empty, for the next swapInterval
+	delivery            deliveryStats
+	gaps                gapRecorder
+	sites               siteStats
+	lateResults         int64 // the number of results for operations that were already abandoned
 }
 
 // laneSecond holds a lane's counters for one second.
 type laneSecond struct {
-	peak   int   // the highest number of operations in flight
-	queued int64 // times that the in-flight limit or ErrFull held arrivals back
-	shed   int64 // arrivals that never started
+	peakInFlight int   // the highest number of operations in flight
+	heldBack     int64 // times that the in-flight limit or ErrFull held arrivals back
+	shed         int64 // arrivals that never started
 
 	timeline result.TimelineRow
 }
@@ -143,7 +143,7 @@ type laneSecond struct {
 // window holds the times of a run on the driver's clock. Arrivals lie in [start, end), and those in
 // [measured, end) are measured.
 type window struct {
-	start, measured, end time.Duration
+	start, measureFrom, end time.Duration
 }
 
 // run issues operations until the window ends, then waits for those in flight. Setting stop ends
@@ -153,14 +153,14 @@ func (l *lane) run(stop *atomic.Bool) {
 		l.precise = pace.NewPrecise(l.d.clock)
 		defer l.precise.Close()
 	}
-	l.issuing.Lock() // never released at the end, so that nothing is issued afterwards
+	l.issueMu.Lock() // never released at the end, so that nothing is issued afterwards
 	var lastSweep time.Duration
 	for {
 		now := l.d.clock.Now()
 		l.mu.Lock()
 		seen := l.completions
 		l.mu.Unlock()
-		l.resume()
+		l.resumeSlots()
 		if stop.Load() && !l.stopped {
 			l.stopped = true
 			l.mu.Lock() // completions read the window
@@ -173,59 +173,59 @@ func (l *lane) run(stop *atomic.Bool) {
 			blocked = !l.issueDue(now)
 		}
 		l.targetLane.Flush()
-		if now-lastSweep > sweepEvery {
+		if now-lastSweep > sweepInterval {
 			lastSweep = now
 			l.abandonOverdue(now)
 		}
 		if (overrun || l.exhausted()) && l.drained() {
-			l.shed()
+			l.shedUnstarted()
 			return
 		}
 		if blocked || l.exhausted() {
 			l.sleepBlocked(seen)
-			if l.sched != nil && l.next < l.window.end {
+			if l.sched != nil && l.nextArrival < l.window.end {
 				l.unblockedAt = l.d.clock.Now()
 			}
-		} else if l.next > now {
-			l.sleepUntil(l.next, now)
+		} else if l.nextArrival > now {
+			l.sleepUntil(l.nextArrival, now)
 		}
 	}
 }
 
 // exhausted reports that every arrival of the window was issued.
-func (l *lane) exhausted() bool { return l.next >= l.window.end }
+func (l *lane) exhausted() bool { return l.nextArrival >= l.window.end }
 
 // issueDue issues the operations that are due at now, at most maxIssueBatch. It returns false if an
 // operation is due but cannot start until another one completes.
 func (l *lane) issueDue(now time.Duration) bool {
 	for range maxIssueBatch {
 		if l.sched == nil {
-			l.next = l.nextClosedStart(now)
+			l.nextArrival = l.nextClosedStart(now)
 		}
-		if l.next > now || l.next >= l.window.end {
+		if l.nextArrival > now || l.nextArrival >= l.window.end {
 			return true
 		}
-		sent, ok := l.issue(l.next)
+		sent, ok := l.issue(l.nextArrival)
 		if !ok {
 			if l.sched != nil {
 				l.mu.Lock()
-				l.second.queued++
+				l.second.heldBack++
 				l.mu.Unlock()
 			}
 			return false
 		}
 		now = sent
 		if l.sched != nil {
-			l.advance()
+			l.advanceSchedule()
 		}
 	}
 	return true
 }
 
-// advance moves to the next arrival of the schedule.
-func (l *lane) advance() {
-	if l.next = l.sched.Next(); l.next < pace.Never-l.window.start {
-		l.next += l.window.start
+// advanceSchedule moves to the next arrival of the schedule.
+func (l *lane) advanceSchedule() {
+	if l.nextArrival = l.sched.Next(); l.nextArrival < pace.Never-l.window.start {
+		l.nextArrival += l.window.start
 	}
 }
 
@@ -239,14 +239,14 @@ func (l *lane) nextClosedStart(now time.Duration) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.free) > 0 { // the slot was never used, or its operation could not start
-		return min(l.next, now)
+		return min(l.nextArrival, now)
 	}
-	r, ok := l.thinking.first()
+	r, ok := l.thinking.peek()
 	if !ok {
 		return now
 	}
 	if r.until <= now {
-		l.thinking.drop()
+		l.thinking.pop()
 		l.free = append(l.free, r.slot)
 	}
 	return r.until
@@ -268,11 +268,11 @@ func (l *lane) sleepUntil(next, now time.Duration) {
 		l.mu.Unlock()
 		return
 	}
-	l.wakeOn = onRead
+	l.wakeOn = wakeOnResumable
 	l.mu.Unlock()
 	_ = l.timer.Wait() // fails only if the timer is closed, which happens after run returns
 	l.mu.Lock()
-	l.wakeOn = awake
+	l.wakeOn = wakeNever
 	l.mu.Unlock()
 }
 
@@ -284,16 +284,16 @@ func (l *lane) sleepBlocked(seen uint64) {
 		l.mu.Unlock()
 		return
 	}
-	l.wakeOn = onAnything
+	l.wakeOn = wakeOnCompletion
 	l.mu.Unlock()
-	l.issuing.Unlock()
+	l.issueMu.Unlock()
 	select {
 	case <-l.wake:
 	case <-l.tick.C:
 	}
-	l.issuing.Lock()
+	l.issueMu.Lock()
 	l.mu.Lock()
-	l.wakeOn = awake
+	l.wakeOn = wakeNever
 	l.mu.Unlock()
 }
 
@@ -301,28 +301,28 @@ func (l *lane) sleepBlocked(seen uint64) {
 func (l *lane) drained() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.busyLocked() == 0
+	return l.countInFlightLocked() == 0
 }
 
-// busyLocked counts the operations in flight.
-func (l *lane) busyLocked() int { return len(l.slots) - len(l.free) - l.thinking.n }
+// countInFlightLocked counts the operations in flight.
+func (l *lane) countInFlightLocked() int { return len(l.slots) - len(l.free) - l.thinking.n }
 
 // drawKind picks the kind of an operation from the mix that applies at its intended start.
 func (l *lane) drawKind(intended time.Duration) workloads.Op {
 	if l.replay != nil {
 		return l.replay.request.Op
 	}
-	for len(l.mixes) > 1 && intended-l.window.measured >= l.mixes[1].from {
-		l.mixes = l.mixes[1:]
+	for len(l.remainingMixes) > 1 && intended-l.window.measureFrom >= l.remainingMixes[1].from {
+		l.remainingMixes = l.remainingMixes[1:]
 	}
-	m := &l.mixes[0]
+	m := &l.remainingMixes[0]
 	u := l.rng.Float64() * 100
 	for op := range workloads.Ops {
-		if u < m.cumul[op] {
+		if u < m.cumulative[op] {
 			return op
 		}
 	}
-	return m.last
+	return m.lastOp
 }
 
 // issue starts one operation with the given intended start. ok is false if the operation cannot
@@ -335,7 +335,7 @@ func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 	}
 	i := l.free[len(l.free)-1]
 	l.free = l.free[:len(l.free)-1]
-	l.second.peak = max(l.second.peak, l.busyLocked())
+	l.second.peakInFlight = max(l.second.peakInFlight, l.countInFlightLocked())
 	gen, batch := l.slots[i].gen+1, l.slots[i].batch[:0]
 	l.mu.Unlock()
 	if l.heldKind < 0 {
@@ -344,21 +344,21 @@ func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 		l.sample = l.maybeSample(workloads.Op(l.heldKind))
 	}
 	s := slot{
-		kind:     workloads.Op(l.heldKind),
-		intended: intended,
-		gen:      gen,
-		stage:    inFlight,
-		batch:    batch,
-		sample:   l.sample,
-		held:     intended < l.unblockedAt,
-		mix:      &l.mixes[0],
-		ttl:      l.d.cfg.Workload.TTL,
+		kind:      workloads.Op(l.heldKind),
+		intended:  intended,
+		gen:       gen,
+		state:     slotInFlight,
+		batch:     batch,
+		breakdown: l.sample,
+		heldBack:  intended < l.unblockedAt,
+		mix:       &l.remainingMixes[0],
+		ttl:       l.d.cfg.Workload.TTL,
 	}
 	if s.kind == workloads.ReadModifyWrite {
-		s.stage = reading
+		s.state = slotReading
 	}
 	l.chooseKey(&s)
-	l.prepare(i, &s)
+	l.prepareRequest(i, &s)
 	s.sent = l.d.clock.Now()
 	l.mu.Lock()
 	l.slots[i] = s
@@ -370,7 +370,7 @@ func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 	}
 	if err == target.ErrFull {
 		l.withdrawWrites(&s)
-		l.release(i)
+		l.releaseSlot(i)
 		return 0, false
 	} else if err != nil {
 		l.failRejected(err)
@@ -381,7 +381,7 @@ func (l *lane) issue(intended time.Duration) (sent time.Duration, ok bool) {
 
 // countOffered counts an arrival as offered in the second of its intended start.
 func (l *lane) countOffered(kind workloads.Op, intended time.Duration) {
-	if t := intended - l.window.measured; t >= 0 {
+	if t := intended - l.window.measureFrom; t >= 0 {
 		if s := int(t / time.Second); s < len(l.offered[kind]) {
 			l.offered[kind][s]++
 		}
@@ -394,7 +394,7 @@ func (l *lane) chooseKey(s *slot) {
 	n := l.d.records.size.Load()
 	switch {
 	case l.replay != nil:
-		l.replay.fill(s)
+		l.replay.fillSlot(s)
 	case s.kind == workloads.BatchGet || s.kind == workloads.BatchPut:
 		l.chooseBatch(s, n)
 	case l.heldKey > 0:
@@ -421,10 +421,10 @@ func (l *lane) chooseKey(s *slot) {
 
 // beginWrite registers a write or delete of key with the audit.
 func (l *lane) beginWrite(key uint64, del bool) write {
-	w := l.d.table.begin(key, del)
+	w := l.d.table.beginWrite(key, del)
 	if !w.audited { // the sequence still decides the size and content of the value
-		l.writes++
-		w.seq = 1 + l.writes%maxSeq
+		l.unauditedSeq++
+		w.seq = 1 + l.unauditedSeq%maxSeq
 	}
 	if s := l.d.audit.histories; w.overlaps && s.Sampled(key) {
 		s.Close(key, l.d.clock.Now(), w.seq-1)
@@ -445,29 +445,29 @@ func (l *lane) withdrawWrites(s *slot) {
 	l.heldKey = s.key + 1
 }
 
-// release frees slot i, whose operation was not submitted.
-func (l *lane) release(i uint32) {
+// releaseSlot frees slot i, whose operation was not submitted.
+func (l *lane) releaseSlot(i uint32) {
 	l.mu.Lock()
-	l.slots[i].stage = idle
+	l.slots[i].state = slotIdle
 	l.releaseKeyLocked(l.slots[i].key)
 	l.free = append(l.free, i)
 	l.mu.Unlock()
 }
 
-// prepare fills l.op with the slot's next request. A read-modify-write has two requests, and every
+// prepareRequest fills l.op with the slot's next request. A read-modify-write has two requests, and every
 // other operation has one.
-func (l *lane) prepare(i uint32, s *slot) {
+func (l *lane) prepareRequest(i uint32, s *slot) {
 	o := &l.op
-	*o = target.Op{Key: s.key, Token: uint64(s.gen)<<32 | uint64(i), Budget: l.d.cfg.Deadline, Sample: s.sample != nil}
+	*o = target.Op{Key: s.key, Token: uint64(s.gen)<<32 | uint64(i), Budget: l.d.cfg.Deadline, Sample: s.breakdown != nil}
 	switch {
 	case l.replay != nil:
 		l.prepareReplay(s)
 	case l.fieldResults != nil && len(s.batch) > 0:
 		l.prepareFields(s)
-	case s.stage == reading || s.kind == workloads.Get:
+	case s.state == slotReading || s.kind == workloads.Get:
 		o.Kind = target.Read
 		l.updateHistory(s.key)
-		s.before, s.beforeMS = l.d.table.load(s.key)
+		s.before, s.ackedMS = l.d.table.load(s.key)
 	case s.kind == workloads.Scan:
 		o.Kind, o.ScanLen = target.Scan, 1+l.rng.IntN(l.d.cfg.Workload.ScanLength)
 	case s.kind == workloads.Delete:
@@ -479,16 +479,16 @@ func (l *lane) prepare(i uint32, s *slot) {
 	case len(s.batch) > 0:
 		l.prepareBatch(s)
 	default:
-		h := header{writer: l.d.audit.writer, seq: s.seq, key: s.key, intended: l.d.clock.Wall(s.intended).UnixNano()}
-		s.size = l.d.filler.sizeOf(h)
+		h := valueHeader{writer: l.d.audit.writerID, seq: s.seq, key: s.key, intended: l.d.clock.Wall(s.intended).UnixNano()}
+		s.size = l.d.values.sizeOf(h)
 		o.Kind, o.TTL = target.Write, s.ttl
-		o.Value = l.d.filler.putSized(l.buf[:s.size], h)
+		o.Value = l.d.values.putSized(l.buf[:s.size], h)
 	}
 }
 
-// resume submits the writes of read-modify-writes whose read has returned, and the replayed
+// resumeSlots submits the writes of read-modify-writes whose read has returned, and the replayed
 // operations whose turn has come.
-func (l *lane) resume() {
+func (l *lane) resumeSlots() {
 	for {
 		l.mu.Lock()
 		if len(l.resumable) == 0 {
@@ -498,18 +498,18 @@ func (l *lane) resume() {
 		i := l.resumable[len(l.resumable)-1]
 		l.resumable = l.resumable[:len(l.resumable)-1]
 		s := &l.slots[i]
-		waited := s.stage
-		s.stage = inFlight
-		if waited == queued && !l.dequeueLocked(i, s) {
+		waited := s.state
+		s.state = slotInFlight
+		if waited == slotQueued && !l.dequeueLocked(i, s) {
 			l.mu.Unlock()
 			continue
 		}
-		l.prepare(i, s)
+		l.prepareRequest(i, s)
 		l.mu.Unlock()
 		err := l.targetLane.Submit(&l.op)
 		if err == target.ErrFull {
 			l.mu.Lock()
-			s.stage = waited
+			s.state = waited
 			l.resumable = append(l.resumable, i)
 			l.mu.Unlock()
 			return
@@ -525,25 +525,25 @@ func (l *lane) failRejected(err error) {
 	l.complete(&target.Result{Token: l.op.Token, Outcome: target.Failed, Err: err})
 }
 
-// shed counts the arrivals that were due and never started as failed: they are
+// shedUnstarted counts the arrivals that were due and never started as failed: they are
 // part of the offered load.
-func (l *lane) shed() {
+func (l *lane) shedUnstarted() {
 	if l.heldKey > 0 && workloads.Op(l.heldKind) == workloads.Insert {
-		l.d.records.inserted(l.heldKey - 1)
+		l.d.records.endInsert(l.heldKey - 1)
 	}
 	if l.sched == nil {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for ; l.next < l.window.end; l.advance() {
+	for ; l.nextArrival < l.window.end; l.advanceSchedule() {
 		kind := workloads.Op(l.heldKind)
 		if l.heldKind < 0 {
-			kind = l.drawKind(l.next)
-			l.countOffered(kind, l.next)
+			kind = l.drawKind(l.nextArrival)
+			l.countOffered(kind, l.nextArrival)
 		}
 		l.heldKind = -1
-		l.recordLocked(&slot{kind: kind, intended: l.next, sent: -1}, target.Failed, l.next, 0)
+		l.recordLocked(&slot{kind: kind, intended: l.nextArrival, sent: -1}, target.Failed, l.nextArrival, 0)
 		l.second.shed++
 	}
 }

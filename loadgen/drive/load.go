@@ -108,7 +108,7 @@ func (d *Driver) detectDefaultTTL(ctx context.Context) (next uint64, err error) 
 	if err != nil {
 		return 0, err
 	}
-	d.audit.ttl, d.audit.defaultTTL = time.Second, true // if the record has expired already
+	d.audit.ttl, d.audit.ttlIsDefault = time.Second, true // if the record has expired already
 	if found {
 		// The time between the two writes makes the result too short, which is the safe side.
 		d.audit.ttl = max(time.Second, (referenceTTL - reference.Sub(at)).Round(time.Second))
@@ -119,11 +119,11 @@ func (d *Driver) detectDefaultTTL(ctx context.Context) (next uint64, err error) 
 // loadRange writes the keys from from up to but not including to.
 func (d *Driver) loadRange(ctx context.Context, from, to uint64, ttl time.Duration, progress func(BulkProgress)) error {
 	lanes := uint64(d.cfg.Lanes)
-	j := &loadJob{d: d, ttl: ttl, at: make([]uint64, lanes), end: make([]uint64, lanes)}
+	j := &loadJob{d: d, ttl: ttl, nextKey: make([]uint64, lanes), end: make([]uint64, lanes)}
 	for i := range lanes {
-		j.at[i], j.end[i] = from+(to-from)*i/lanes, from+(to-from)*(i+1)/lanes
+		j.nextKey[i], j.end[i] = from+(to-from)*i/lanes, from+(to-from)*(i+1)/lanes
 	}
-	return d.bulk(ctx, j, d.loadBatch(), int64(to-from), progress)
+	return d.runBulk(ctx, j, d.loadBatch(), int64(to-from), progress)
 }
 
 // loadBatch is how many records Load writes with one operation.
@@ -132,22 +132,22 @@ func (d *Driver) loadBatch() int {
 	if !ok || d.cfg.Workload.Fields > 0 {
 		return 1
 	}
-	return max(1, min(b.LoadBatch(), loadBytes/int(max(1, d.cfg.Workload.ValueSize.Max))))
+	return max(1, min(b.LoadBatch(), loadBatchBytes/int(max(1, d.cfg.Workload.ValueSize.Max))))
 }
 
-// loadJob writes one range of keys per lane. Only lane i uses at[i].
+// loadJob writes one range of keys per lane. Only lane i uses nextKey[i].
 type loadJob struct {
-	d       *Driver
-	ttl     time.Duration
-	at, end []uint64
+	d            *Driver
+	ttl          time.Duration
+	nextKey, end []uint64
 }
 
 func (j *loadJob) next(lane int) (uint64, bool) {
-	k := j.at[lane]
+	k := j.nextKey[lane]
 	if k == j.end[lane] {
 		return 0, false
 	}
-	j.at[lane]++
+	j.nextKey[lane]++
 	return k, true
 }
 
@@ -156,10 +156,10 @@ func (j *loadJob) prepare(op *target.Op, it *bulkItem, buf []byte) {
 		j.prepareHash(op, it, buf)
 		return
 	}
-	it.write = j.d.table.begin(it.key, false)
+	it.write = j.d.table.beginWrite(it.key, false)
 	op.Kind, op.TTL = target.Write, j.ttl
-	h := header{writer: j.d.audit.writer, seq: it.seq, key: it.key, intended: time.Now().UnixNano()}
-	op.Value = j.d.filler.put(buf, h)
+	h := valueHeader{writer: j.d.audit.writerID, seq: it.seq, key: it.key, intended: time.Now().UnixNano()}
+	op.Value = j.d.values.put(buf, h)
 }
 
 func (j *loadJob) done(it *bulkItem, r *target.Result) bool {
@@ -171,7 +171,7 @@ func (j *loadJob) done(it *bulkItem, r *target.Result) bool {
 		j.d.audit.endWrite(it.key, it.write, r.Outcome, now)
 	}
 	if r.Err != nil {
-		j.d.errs.note(r.Err)
+		j.d.errs.add(r.Err)
 	}
 	return r.Outcome == target.OK
 }

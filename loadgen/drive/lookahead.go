@@ -11,28 +11,28 @@ const lookahead = 16
 
 // keyBuffer holds the keys that a lane has chosen in advance.
 type keyBuffer struct {
-	keys [lookahead]uint64
-	left []uint64 // the unused part of keys
+	keys   [lookahead]uint64
+	unused []uint64 // the unused part of keys
 }
 
 // nextKey chooses one of n records. While the population is fixed it chooses several at a time and
 // prefetches their state, because the cache misses of one key cost a seventh of an operation.
 func (l *lane) nextKey(n uint64) uint64 {
-	b := &l.ahead
-	if len(b.left) == 0 {
+	b := &l.nextKeys
+	if len(b.unused) == 0 {
 		if l.d.cfg.Workload.Issues(workloads.Insert) {
 			return l.chooser.Next(l.rng, n)
 		}
-		b.left = b.keys[:]
-		for i := range b.left {
-			b.left[i] = l.chooser.Next(l.rng, n)
+		b.unused = b.keys[:]
+		for i := range b.unused {
+			b.unused[i] = l.chooser.Next(l.rng, n)
 		}
 		l.d.table.prefetch(&b.keys)
 		if p, ok := l.targetLane.(target.Prefetcher); ok {
-			p.Prefetch(b.left)
+			p.Prefetch(b.unused)
 		}
 	}
-	key := b.left[0]
-	b.left = b.left[1:]
+	key := b.unused[0]
+	b.unused = b.unused[1:]
 	return key
 }

@@ -21,16 +21,16 @@ func (d *Driver) ReadBack(ctx context.Context, budget time.Duration, progress fu
 	if d.cfg.Workload.Fields > 0 {
 		kinds[0] = target.ReadHash
 	}
-	if d.audit.increments && d.audit.counterKeys {
+	if d.audit.auditsIncrements && d.audit.separateCounterKeys {
 		kinds = []target.Kind{target.ReadCounter, kinds[0]}
 	}
 	var jobs []*readBackJob
 	total := int64(0)
 	for _, kind := range kinds {
-		j := &readBackJob{d: d, kind: kind, n: n, mix: keys.NewScramble(n, d.cfg.Seed)}
+		j := &readBackJob{d: d, kind: kind, positions: n, scramble: keys.NewScramble(n, d.cfg.Seed)}
 		for i := range n {
-			id := d.table.id(i)
-			if written, _ := j.written(id); written {
+			id := d.table.idAt(i)
+			if written, _ := j.needsCheck(id); written {
 				total++
 			}
 			if leads, _ := j.isFirstField(id); leads {
@@ -46,7 +46,7 @@ func (d *Driver) ReadBack(ctx context.Context, budget time.Duration, progress fu
 	for i, j := range jobs {
 		now := d.clock.Now()
 		j.deadline = now + (deadline-now)/time.Duration(len(jobs)-i)
-		if err := d.bulk(ctx, j, 1, j.total, progress); err != nil {
+		if err := d.runBulk(ctx, j, 1, j.total, progress); err != nil {
 			return err
 		}
 	}
@@ -55,25 +55,25 @@ func (d *Driver) ReadBack(ctx context.Context, budget time.Duration, progress fu
 
 // readBackJob reads records or counter keys. It hands out keys in two passes over the table.
 type readBackJob struct {
-	d        *Driver
-	kind     target.Kind
-	n        uint64 // positions in the table
-	total    int64
-	mix      keys.Scramble
-	deadline time.Duration
+	d         *Driver
+	kind      target.Kind
+	positions uint64 // positions in the table
+	total     int64
+	scramble  keys.Scramble
+	deadline  time.Duration
 
-	mu sync.Mutex // guards at; taken after bulkLane.mu
-	at uint64
+	mu           sync.Mutex // guards nextPosition; taken after bulkLane.mu
+	nextPosition uint64
 }
 
 // readsCounters reports whether the job's responses carry counters.
 func (j *readBackJob) readsCounters() bool {
-	return j.d.audit.increments && j.d.audit.counterKeys == (j.kind == target.ReadCounter)
+	return j.d.audit.auditsIncrements && j.d.audit.separateCounterKeys == (j.kind == target.ReadCounter)
 }
 
-// written reports whether the job has anything to check at key, and whether the key changed
+// needsCheck reports whether the job has anything to check at key, and whether the key changed
 // after the load.
-func (j *readBackJob) written(key uint64) (written, changed bool) {
+func (j *readBackJob) needsCheck(key uint64) (written, changed bool) {
 	if j.readsCounters() && j.d.table.counterOf(key).epoch > 0 {
 		return true, true
 	}
@@ -84,17 +84,17 @@ func (j *readBackJob) written(key uint64) (written, changed bool) {
 // isFirstField reports whether id is the first of its record's fields that the job has to check, so
 // that each record is read once. It also reports whether any of the fields changed after the load.
 func (j *readBackJob) isFirstField(id uint64) (leads, changed bool) {
-	if leads, changed = j.written(id); !leads {
+	if leads, changed = j.needsCheck(id); !leads {
 		return false, false
 	}
 	key, field := id&keyMask, int(id>>fieldShift)
 	for i := field - 1; i >= 0; i-- {
-		if written, _ := j.written(fieldID(key, i)); written {
+		if written, _ := j.needsCheck(fieldID(key, i)); written {
 			return false, false
 		}
 	}
 	for i := field + 1; i < int(j.d.table.fields) && !changed; i++ {
-		_, changed = j.written(fieldID(key, i))
+		_, changed = j.needsCheck(fieldID(key, i))
 	}
 	return true, changed
 }
@@ -102,10 +102,10 @@ func (j *readBackJob) isFirstField(id uint64) (leads, changed bool) {
 func (j *readBackJob) next(int) (uint64, bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for j.at < 2*j.n && j.d.clock.Now() < j.deadline {
-		id := j.d.table.id(j.mix.Map(j.at % j.n))
-		first := j.at < j.n // the first pass reads the changed keys
-		j.at++
+	for j.nextPosition < 2*j.positions && j.d.clock.Now() < j.deadline {
+		id := j.d.table.idAt(j.scramble.Map(j.nextPosition % j.positions))
+		first := j.nextPosition < j.positions // the first pass reads the changed keys
+		j.nextPosition++
 		if leads, changed := j.isFirstField(id); leads && changed == first {
 			return id & keyMask, true
 		}
@@ -142,7 +142,7 @@ func (j *readBackJob) done(it *bulkItem, r *target.Result) bool {
 		splitFields(found, r)
 		for i := range found {
 			id := fieldID(it.key, i)
-			if written, _ := j.written(id); written {
+			if written, _ := j.needsCheck(id); written {
 				before, ackedMS := j.d.table.load(id) // no write is in flight
 				a.checkReadBack(id, before, ackedMS, &found[i], now)
 			}
@@ -152,8 +152,8 @@ func (j *readBackJob) done(it *bulkItem, r *target.Result) bool {
 }
 
 // checkReadBack audits the final read of a value or field.
-func (a *audit) checkReadBack(id uint64, before entry, ackedMS uint32, r *target.Result, now time.Duration) {
+func (a *audit) checkReadBack(id uint64, before auditEntry, ackedMS uint32, r *target.Result, now time.Duration) {
 	a.readBack.Add(1)
 	a.recordAmbiguous(id, before, r)
-	a.countReadBack(a.check(id, before, ackedMS, r), id, before, now)
+	a.countReadBack(a.checkRead(id, before, ackedMS, r), id, before, now)
 }

@@ -10,51 +10,51 @@ import (
 	"headroom/workloads"
 )
 
-// counts are the outcomes of one kind of operation over some time.
-type counts struct {
+// outcomeCounts are the outcomes of one kind of operation over some time.
+type outcomeCounts struct {
 	ok, failed, inDoubt, notFound int64
-	beyond                        int64         // completed, but after result.MaxLatency
-	busy                          time.Duration // the time at the target, whatever the outcome
-	// asked counts the sampled operations that ended, and answered those whose stages the target reported.
-	asked, answered int64
+	overMaxLatency                int64         // completed, but after result.MaxLatency
+	busyTime                      time.Duration // the time at the target, whatever the outcome
+	// sampled counts the sampled operations that ended, and withStages those whose stages the target reported.
+	sampled, withStages int64
 }
 
 // infinite returns the number of operations that no histogram holds.
-func (c *counts) infinite() int64 { return c.failed + c.inDoubt + c.beyond }
+func (c *outcomeCounts) infinite() int64 { return c.failed + c.inDoubt + c.overMaxLatency }
 
-func (c *counts) add(o *counts) {
+func (c *outcomeCounts) add(o *outcomeCounts) {
 	c.ok += o.ok
 	c.failed += o.failed
 	c.inDoubt += o.inDoubt
 	c.notFound += o.notFound
-	c.beyond += o.beyond
-	c.busy += o.busy
-	c.asked += o.asked
-	c.answered += o.answered
+	c.overMaxLatency += o.overMaxLatency
+	c.busyTime += o.busyTime
+	c.sampled += o.sampled
+	c.withStages += o.withStages
 }
 
-// cell holds the counts and latencies of one kind of operation over some time. The histograms
+// opStats holds the counts and latencies of one kind of operation over some time. The histograms
 // hold the operations that got a response; the others count as infinitely slow.
-type cell struct {
-	counts
+type opStats struct {
+	outcomeCounts
 	hist [len(result.Kinds)]*hdr.Histogram // in the order of result.Kinds
 }
 
-// The indexes of cell.hist.
+// The indexes of opStats.hist.
 const (
-	response = iota
-	service
-	lateness
+	responseHist = iota
+	serviceHist
+	lagHist
 )
 
-// interval has a cell for each operation of the mix; the other cells are nil.
-type interval [workloads.Ops]*cell
+// intervalStats has the statistics of each operation of the mix; the other entries are nil.
+type intervalStats [workloads.Ops]*opStats
 
-func newInterval(w *workloads.Workload) *interval {
-	var v interval
+func newIntervalStats(w *workloads.Workload) *intervalStats {
+	var v intervalStats
 	for op := range workloads.Ops {
 		if w.Issues(op) {
-			v[op] = &cell{}
+			v[op] = &opStats{}
 			for i := range v[op].hist {
 				v[op].hist[i] = result.NewHistogram()
 			}
@@ -64,8 +64,8 @@ func newInterval(w *workloads.Workload) *interval {
 }
 
 // add merges o into c.
-func (c *cell) add(o *cell) {
-	c.counts.add(&o.counts)
+func (c *opStats) add(o *opStats) {
+	c.outcomeCounts.add(&o.outcomeCounts)
 	for i, h := range o.hist {
 		if h.TotalCount() > 0 {
 			c.hist[i].Merge(h)
@@ -73,31 +73,31 @@ func (c *cell) add(o *cell) {
 	}
 }
 
-func (c *cell) reset() {
+func (c *opStats) reset() {
 	for _, h := range c.hist {
 		if h.TotalCount() > 0 {
 			h.Reset()
 		}
 	}
-	*c = cell{hist: c.hist}
+	*c = opStats{hist: c.hist}
 }
 
-// operation summarises c for run.json.
-func (c *cell) operation() result.Operation {
+// summary summarises c for run.json.
+func (c *opStats) summary() result.Operation {
 	return result.Operation{
 		Count:    c.ok + c.failed + c.inDoubt,
 		OK:       c.ok,
 		Failed:   c.failed,
 		InDoubt:  c.inDoubt,
 		NotFound: c.notFound,
-		Response: result.Summarize(c.hist[response], c.infinite()),
-		Service:  result.Summarize(c.hist[service], c.failed+c.inDoubt),
-		Lateness: result.Summarize(c.hist[lateness], 0),
+		Response: result.Summarize(c.hist[responseHist], c.infinite()),
+		Service:  result.Summarize(c.hist[serviceHist], c.failed+c.inDoubt),
+		Lateness: result.Summarize(c.hist[lagHist], 0),
 	}
 }
 
-// row returns c as the row of series.csv for second t. The caller fills in Offered.
-func (c *cell) row(t int, op string) result.SeriesRow {
+// seriesRow returns c as the row of series.csv for second t. The caller fills in Offered.
+func (c *opStats) seriesRow(t int, op string) result.SeriesRow {
 	return result.SeriesRow{
 		TSec:           t,
 		Op:             op,
@@ -105,21 +105,21 @@ func (c *cell) row(t int, op string) result.SeriesRow {
 		Failed:         c.failed,
 		InDoubt:        c.inDoubt,
 		NotFound:       c.notFound,
-		ResponseP50US:  c.micros(response, .5),
-		ResponseP90US:  c.micros(response, .9),
-		ResponseP99US:  c.micros(response, .99),
-		ResponseMaxUS:  c.micros(response, 1),
-		ServiceP99US:   c.micros(service, .99),
-		LatenessP99US:  c.micros(lateness, .99),
-		StagesAsked:    c.asked,
-		StagesAnswered: c.answered,
+		ResponseP50US:  c.quantileMicros(responseHist, .5),
+		ResponseP90US:  c.quantileMicros(responseHist, .9),
+		ResponseP99US:  c.quantileMicros(responseHist, .99),
+		ResponseMaxUS:  c.quantileMicros(responseHist, 1),
+		ServiceP99US:   c.quantileMicros(serviceHist, .99),
+		LatenessP99US:  c.quantileMicros(lagHist, .99),
+		StagesAsked:    c.sampled,
+		StagesAnswered: c.withStages,
 	}
 }
 
-// micros returns quantile p of one histogram in microseconds, or NaN if it has no samples.
-func (c *cell) micros(kind int, p float64) float64 {
+// quantileMicros returns quantile p of one histogram in microseconds, or NaN if it has no samples.
+func (c *opStats) quantileMicros(kind int, p float64) float64 {
 	infinite := c.infinite()
-	if kind == lateness {
+	if kind == lagHist {
 		infinite = 0
 	}
 	ns, ok := result.Quantile(c.hist[kind], infinite, p)

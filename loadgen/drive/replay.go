@@ -47,8 +47,8 @@ type replayer struct {
 	*Replay
 	cursor  *trace.Cursor
 	request trace.Request // the next one to issue
-	// order is nil if the target keeps the order itself. It is guarded by the lane's mutex.
-	order map[uint64]keyQueue
+	// keyQueues is nil if the target keeps the order itself. It is guarded by the lane's mutex.
+	keyQueues map[uint64]keyQueue
 }
 
 // keyQueue keeps the operations on one key in order. Gets may overlap each other; any other
@@ -56,7 +56,7 @@ type replayer struct {
 type keyQueue struct {
 	inFlight   int
 	writing    bool   // the operation in flight is not a get
-	waiting    int    // slots that wait, linked by slot.behind
+	waiting    int    // slots that wait, linked by slot.nextQueued
 	head, tail uint32 // the first and last of them
 }
 
@@ -72,7 +72,7 @@ func (q *keyQueue) start(kind workloads.Op) {
 func (d *Driver) newReplayer(lane, lanes int) *replayer {
 	r := &replayer{Replay: d.cfg.Replay, cursor: d.cfg.Replay.Trace.Cursor(lane, lanes, d.cfg.Replay.Loop)}
 	if t, ok := d.cfg.Target.(target.Ordered); !ok || !t.Ordered() {
-		r.order = map[uint64]keyQueue{}
+		r.keyQueues = map[uint64]keyQueue{}
 	}
 	return r
 }
@@ -94,8 +94,8 @@ func (r *Replay) scaleTTL(ttl time.Duration) time.Duration {
 	return max(r.Scale(ttl), time.Millisecond)
 }
 
-// requestKinds maps the shape and the operation of a request to the target's operation.
-var requestKinds = [...][workloads.Ops]target.Kind{
+// replayRequestKinds maps the shape and the operation of a request to the target's operation.
+var replayRequestKinds = [...][workloads.Ops]target.Kind{
 	trace.Value: {
 		workloads.Get:     target.Read,
 		workloads.Put:     target.Write,
@@ -119,14 +119,14 @@ var requestKinds = [...][workloads.Ops]target.Kind{
 	},
 }
 
-// fill gives a slot the key, size, TTL and fields of the next request.
-func (r *replayer) fill(s *slot) {
+// fillSlot gives a slot the key, size, TTL and fields of the next request.
+func (r *replayer) fillSlot(s *slot) {
 	q := &r.request
 	s.key, s.size = uint64(q.Key), int(q.Size)
 	s.ttl, s.keepTTL = r.scaleTTL(q.TTL), q.KeepTTL
-	s.request = requestKinds[q.Shape][q.Op]
+	s.requestKind = replayRequestKinds[q.Shape][q.Op]
 	if q.Remove {
-		s.request = target.DeleteFields
+		s.requestKind = target.DeleteFields
 	}
 	if q.Op == workloads.Touch && s.ttl == 0 && !q.KeepTTL {
 		s.ttl = target.NoExpiry
@@ -134,70 +134,70 @@ func (r *replayer) fill(s *slot) {
 	s.batch = appendFields(s.batch, q)
 }
 
-func appendFields(items []item, q *trace.Request) []item {
+func appendFields(items []batchItem, q *trace.Request) []batchItem {
 	for _, f := range q.Fields {
-		items = append(items, item{key: fieldID(uint64(q.Key), int(f.Number)), size: f.Size, counter: f.Counter})
+		items = append(items, batchItem{key: fieldID(uint64(q.Key), int(f.Number)), size: f.Size, isCounter: f.Counter})
 	}
 	return items
 }
 
-// prepareReplay fills l.op with the request that fill has put into the slot.
+// prepareReplay fills l.op with the request that fillSlot has put into the slot.
 func (l *lane) prepareReplay(s *slot) {
 	o := &l.op
-	o.Kind, o.TTL, o.KeepTTL = s.request, s.ttl, s.keepTTL
+	o.Kind, o.TTL, o.KeepTTL = s.requestKind, s.ttl, s.keepTTL
 	if o.Kind != target.Write && len(s.batch) == 0 {
 		return
 	}
-	h := header{writer: l.d.audit.writer, seq: s.seq, key: s.key, intended: l.d.clock.Wall(s.intended).UnixNano()}
+	h := valueHeader{writer: l.d.audit.writerID, seq: s.seq, key: s.key, intended: l.d.clock.Wall(s.intended).UnixNano()}
 	if o.Kind == target.Write {
-		o.Value = l.d.filler.putSized(l.buf[:s.size], h)
+		o.Value = l.d.values.putSized(l.buf[:s.size], h)
 		return
 	}
-	l.batch.fields = l.d.filler.putFields(l.batch.fields[:0], l.buf, h, s.batch)
+	l.batch.fields = l.d.values.putFields(l.batch.fields[:0], l.buf, h, s.batch)
 	o.Fields = l.batch.fields
 }
 
 // acquireKeyLocked reports whether slot i may be submitted now. If not, the slot waits for the
 // earlier operations on its key.
 func (l *lane) acquireKeyLocked(i uint32) bool {
-	if l.replay == nil || l.replay.order == nil {
+	if l.replay == nil || l.replay.keyQueues == nil {
 		return true
 	}
 	s := &l.slots[i]
-	q := l.replay.order[s.key]
+	q := l.replay.keyQueues[s.key]
 	if q.waiting == 0 && q.admits(s.kind) {
 		q.start(s.kind)
 	} else {
 		if q.waiting == 0 {
 			q.head = i
 		} else {
-			l.slots[q.tail].behind = i
+			l.slots[q.tail].nextQueued = i
 		}
 		q.tail = i
 		q.waiting++
-		s.stage, s.held = queued, true
+		s.state, s.heldBack = slotQueued, true
 	}
-	l.replay.order[s.key] = q
-	return s.stage != queued
+	l.replay.keyQueues[s.key] = q
+	return s.state != slotQueued
 }
 
-// releaseKeyLocked ends an operation on key, and passes the operations that may follow it to resume.
+// releaseKeyLocked ends an operation on key, and passes the operations that may follow it to resumeSlots.
 func (l *lane) releaseKeyLocked(key uint64) {
-	if l.replay == nil || l.replay.order == nil {
+	if l.replay == nil || l.replay.keyQueues == nil {
 		return
 	}
-	q := l.replay.order[key]
+	q := l.replay.keyQueues[key]
 	q.inFlight--
 	for ; q.waiting > 0 && q.admits(l.slots[q.head].kind); q.waiting-- {
 		s := &l.slots[q.head]
 		q.start(s.kind)
 		l.resumable = append(l.resumable, q.head)
-		q.head = s.behind
+		q.head = s.nextQueued
 	}
 	if q.inFlight == 0 {
-		delete(l.replay.order, key)
+		delete(l.replay.keyQueues, key)
 	} else {
-		l.replay.order[key] = q
+		l.replay.keyQueues[key] = q
 	}
 }
 
@@ -211,7 +211,7 @@ func (l *lane) dequeueLocked(i uint32, s *slot) bool {
 	if waited < l.d.cfg.Deadline {
 		return true
 	}
-	l.d.errs.note(errWaitedForKey)
+	l.d.errs.add(errWaitedForKey)
 	l.endLocked(i, s, &target.Result{Outcome: target.Failed, Err: errWaitedForKey}, now)
 	return false
 }
@@ -223,7 +223,7 @@ func (d *Driver) Preload(ctx context.Context, progress func(BulkProgress)) error
 	if err := d.runPreload(ctx, &preloadJob{}, d.loadBatch(), n, progress); err != nil {
 		return fmt.Errorf("preload %d records: %w", n, err)
 	}
-	d.preloadTook = d.clock.Now() - began
+	d.preloadDuration = d.clock.Now() - began
 	return nil
 }
 
@@ -231,8 +231,8 @@ func (d *Driver) Preload(ctx context.Context, progress func(BulkProgress)) error
 // come right before Run. It does nothing without a Preload before it, or for a trace that is
 // repeated, in which such keys would be missing from all later passes.
 func (d *Driver) ExpirePreloaded(ctx context.Context) error {
-	took := d.preloadTook
-	d.preloadTook = 0
+	took := d.preloadDuration
+	d.preloadDuration = 0
 	if took == 0 || d.cfg.Replay.Loop || d.cfg.Replay.Trace.Info.Expiring == 0 {
 		return nil
 	}
@@ -249,7 +249,7 @@ func (d *Driver) runPreload(ctx context.Context, j *preloadJob, batch int, total
 	if d.cfg.Workload.Issues(workloads.Operate) { // a batch cannot write counters
 		batch = 1
 	}
-	err := d.bulk(ctx, j, batch, total, progress)
+	err := d.runBulk(ctx, j, batch, total, progress)
 	if failed := j.err.Load(); failed != nil {
 		return *failed
 	}
@@ -260,9 +260,9 @@ func (d *Driver) runPreload(ctx context.Context, j *preloadJob, batch int, total
 type preloadJob struct {
 	d *Driver
 	// start is zero for the writes. For the TTLs, it is when the replay is expected to start.
-	start time.Duration
-	at    atomic.Uint64
-	err   atomic.Pointer[error]
+	start   time.Duration
+	nextKey atomic.Uint64
+	err     atomic.Pointer[error]
 }
 
 func (j *preloadJob) request(key uint64) trace.Request {
@@ -275,7 +275,7 @@ func (j *preloadJob) request(key uint64) trace.Request {
 
 func (j *preloadJob) next(int) (uint64, bool) {
 	for j.err.Load() == nil {
-		key := j.at.Add(1) - 1
+		key := j.nextKey.Add(1) - 1
 		if key >= uint64(j.d.cfg.Replay.Trace.Info.Preloaded) {
 			break
 		}
@@ -288,7 +288,7 @@ func (j *preloadJob) next(int) (uint64, bool) {
 
 func (j *preloadJob) prepare(op *target.Op, it *bulkItem, buf []byte) {
 	q := j.request(it.key)
-	h := header{writer: j.d.audit.writer, seq: 1, key: it.key, intended: time.Now().UnixNano()}
+	h := valueHeader{writer: j.d.audit.writerID, seq: 1, key: it.key, intended: time.Now().UnixNano()}
 	switch {
 	case j.start > 0:
 		op.Kind = target.Touch
@@ -297,11 +297,11 @@ func (j *preloadJob) prepare(op *target.Op, it *bulkItem, buf []byte) {
 		}
 		op.TTL = j.d.cfg.Replay.scaleTTL(q.TTL) + max(0, j.start-j.d.clock.Now())
 	case q.Shape == trace.Hash:
-		op.Kind, op.Fields = target.WriteHash, j.d.filler.putFields(op.Fields, buf, h, appendFields(nil, &q))
+		op.Kind, op.Fields = target.WriteHash, j.d.values.putFields(op.Fields, buf, h, appendFields(nil, &q))
 	case q.Shape == trace.Counter:
 		op.Kind = target.WriteCounter
 	default:
-		op.Kind, op.Value = target.Write, j.d.filler.putSized(buf[:max(q.Size, 1)], h)
+		op.Kind, op.Value = target.Write, j.d.values.putSized(buf[:max(q.Size, 1)], h)
 	}
 }
 
@@ -313,8 +313,8 @@ func (j *preloadJob) done(_ *bulkItem, r *target.Result) bool {
 const maxHitRatioGap = 0.02
 
 // checkReplay warns if a replay has not reproduced the hit ratio of the traced system.
-func (v *verdicts) checkReplay() {
-	r := v.s.Replay
+func (v *verdictBuilder) checkReplay() {
+	r := v.summary.Replay
 	if r == nil || r.HitRatio == nil || r.Trace.HitRatio == nil {
 		return
 	}

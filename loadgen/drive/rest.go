@@ -15,20 +15,20 @@ type thinkQueue struct {
 	head, n int
 }
 
-func (r *thinkQueue) add(x thinkPause) {
+func (r *thinkQueue) push(x thinkPause) {
 	r.ring[(r.head+r.n)%len(r.ring)] = x
 	r.n++
 }
 
-// first returns the pause that ends first, or false if the queue is empty.
-func (r *thinkQueue) first() (thinkPause, bool) {
+// peek returns the pause that ends first, or false if the queue is empty.
+func (r *thinkQueue) peek() (thinkPause, bool) {
 	if r.n == 0 {
 		return thinkPause{}, false
 	}
 	return r.ring[r.head], true
 }
 
-func (r *thinkQueue) drop() {
+func (r *thinkQueue) pop() {
 	r.head = (r.head + 1) % len(r.ring)
 	r.n--
 }

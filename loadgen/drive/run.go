@@ -82,7 +82,7 @@ type Report struct {
 	All          result.Operation
 	LaneLateness []result.Percentiles
 	CoresAwake   bool // Config.Awake was set and took effect
-	// InFlightMean is sampled every inFlightEvery. Busy is the total service time of all completed
+	// InFlightMean is sampled every inFlightSampleInterval. Busy is the total service time of all completed
 	// operations, including failed ones.
 	InFlightMean    float64
 	InFlightSamples int64
@@ -117,7 +117,7 @@ const AllOps = ""
 func (r *Report) GapAround(at time.Duration) Gap {
 	var g Gap
 	for _, l := range r.lanes {
-		l.gaps.add(&g, at+l.window.measured-l.window.start)
+		l.gaps.mergeInto(&g, at+l.window.measureFrom-l.window.start)
 	}
 	return g
 }
@@ -127,13 +127,13 @@ func (r *Report) GapAround(at time.Duration) Gap {
 func (d *Driver) Run(ctx context.Context, sink Sink, progress func(Progress)) (*Report, error) {
 	d.audit.evicted.begin()
 	start := d.clock.Now()
-	w := window{start: start, measured: start + d.cfg.Warmup, end: start + d.cfg.Warmup + d.cfg.Duration}
+	w := window{start: start, measureFrom: start + d.cfg.Warmup, end: start + d.cfg.Warmup + d.cfg.Duration}
 	if err := CheckAuditedLength(w.end); err != nil && d.audit.enabled {
 		return nil, err
 	}
-	r := &Report{MeasuredFrom: w.measured, Wall: d.clock.Wall(w.measured), Blocks: map[string]*runstats.Blocks{}}
+	r := &Report{MeasuredFrom: w.measureFrom, Wall: d.clock.Wall(w.measureFrom), Blocks: map[string]*runstats.Blocks{}}
 	defer r.closeLanes()
-	d.waterfall = d.newWaterfall(w.measured, d.cfg.Duration)
+	d.waterfall = d.newWaterfall(w.measureFrom, d.cfg.Duration)
 	if d.cfg.Awake {
 		if awake, err := pace.KeepAwake(); err == nil { // optional: the scheduling lag is measured either way
 			defer awake.Close()

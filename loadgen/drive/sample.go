@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// linearKeys is the number of keys whose histories are checked for linearizability. They are
+	// historyKeys is the number of keys whose histories are checked for linearizability. They are
 	// drawn from the workload's distribution, so that hot keys are among them.
-	linearKeys = 64
-	// linearWindows is how often a key's history starts anew during a run, so that the histories
+	historyKeys = 64
+	// historyWindows is how often a key's history starts anew during a run, so that the histories
 	// cover the whole run.
-	linearWindows = 20
-	// linearBudget bounds the time for checking the histories at the end of a run.
-	linearBudget = 5 * time.Second
+	historyWindows = 20
+	// historyCheckBudget bounds the time for checking the histories at the end of a run.
+	historyCheckBudget = 5 * time.Second
 )
 
 // newHistorySampler picks the keys whose histories a run checks. It returns nil if the audit is
@@ -31,24 +31,24 @@ func (d *Driver) newHistorySampler() (*linearizability.Sampler, error) {
 	if !d.audit.enabled || d.audit.ttl > 0 {
 		return nil, nil
 	}
-	c, err := d.cfg.Workload.Chooser(d.place(0, 1))
+	c, err := d.cfg.Workload.Chooser(d.chooserPlace(0, 1))
 	if err != nil {
 		return nil, err
 	}
 	r := rand.New(rand.NewPCG(d.cfg.Seed, 0x3c6ef372fe94f82b))
 	seen := map[uint64]bool{}
 	var keys []uint64
-	for range 16 * linearKeys {
+	for range 16 * historyKeys {
 		k := c.Next(r, max(1, d.records.size.Load()))
 		if n := d.cfg.Workload.Fields; n > 0 {
 			k = fieldID(k, r.IntN(n))
 		}
-		if !seen[k] && d.table.audits(k) && len(keys) < linearKeys {
+		if !seen[k] && d.table.audits(k) && len(keys) < historyKeys {
 			seen[k] = true
 			keys = append(keys, k)
 		}
 	}
-	return linearizability.New(keys, max(time.Second, d.cfg.Duration/linearWindows)), nil
+	return linearizability.New(keys, max(time.Second, d.cfg.Duration/historyWindows)), nil
 }
 
 // updateHistory gives the sampler a chance to begin or end key's history before a read is submitted.
@@ -56,7 +56,7 @@ func (l *lane) updateHistory(key uint64) {
 	if s := l.d.audit.histories; s.Sampled(key) {
 		s.Look(key, l.d.clock.Now, func() linearizability.State {
 			e, _ := l.d.table.load(key)
-			return linearizability.State{Submitted: e.submitted(), Certain: !e.is(busyBit|doubtBit) && e.submitted() < maxSeq}
+			return linearizability.State{Submitted: e.submitted(), Certain: !e.has(busyBit|doubtBit) && e.submitted() < maxSeq}
 		})
 	}
 }
@@ -73,7 +73,7 @@ func (a *audit) recordRead(key uint64, sent, now time.Duration, r *target.Result
 			a.histories.Record(key, linearizability.Op{Call: sent, Return: now, Site: r.Site})
 		}
 	case target.OK:
-		if h, ok := parse(r.Value); ok && h.writer == a.writer && h.key == key && !a.table.explainedByLateWrite(key, e, h.seq) {
+		if h, ok := parseValue(r.Value); ok && h.writer == a.writerID && h.key == key && !a.table.explainedByLateWrite(key, e, h.seq) {
 			a.histories.Record(key, linearizability.Op{Call: sent, Return: now, Sequence: h.seq, Site: r.Site})
 		}
 	}
@@ -100,7 +100,7 @@ func (d *Driver) checkLinearizability(r *Report) *result.Linearity {
 		d.audit.histories = nil
 		return nil
 	}
-	v := d.audit.histories.Check(linearBudget)
+	v := d.audit.histories.Check(historyCheckBudget)
 	d.audit.histories = nil
 	for _, j := range v.Judged {
 		r.Histories = append(r.Histories, result.History{
@@ -116,11 +116,11 @@ func (d *Driver) checkLinearizability(r *Report) *result.Linearity {
 		key := d.table.describe(id)
 		if i == 0 {
 			first = linearizability.Tell(v.First, r.MeasuredFrom)
-			d.audit.addFinding(d.clock.Now(), findingNotLinear(key, first))
+			d.audit.addFinding(d.clock.Now(), nonLinearizableFinding(key, first))
 			first = fmt.Sprintf("%s: %s", key, first)
 			continue
 		}
-		d.audit.addFinding(d.clock.Now(), findingNotLinear(key, ""))
+		d.audit.addFinding(d.clock.Now(), nonLinearizableFinding(key, ""))
 	}
 	return &result.Linearity{
 		First:      first,
@@ -140,10 +140,10 @@ var historyOutcomes = map[linearizability.Outcome]string{
 	linearizability.Undecided: result.HistoryUndecided,
 }
 
-// costRounds is the number of reads and of writes that auditCost times. They take about 2 ms.
-const costRounds = 2000
+// auditCostRounds is the number of reads and of writes that auditCost times. They take about 2 ms.
+const auditCostRounds = 2000
 
-// auditCost measures the CPU time for auditing costRounds reads and as many writes of a value of
+// auditCost measures the CPU time for auditing auditCostRounds reads and as many writes of a value of
 // the mean size. It uses a scratch table.
 func (d *Driver) auditCost() (read, write time.Duration) {
 	if !d.audit.enabled {
@@ -151,33 +151,33 @@ func (d *Driver) auditCost() (read, write time.Duration) {
 	}
 	w := d.cfg.Workload
 	buf := make([]byte, max(headerSize, int(w.ValueSize.Mean())/int(d.table.fields)))
-	scratch := audit{enabled: true, writer: d.audit.writer, table: newTable(1)}
+	scratch := audit{enabled: true, writerID: d.audit.writerID, table: newAuditTable(1)}
 	const key = 7
-	h := header{writer: d.audit.writer, key: key}
+	h := valueHeader{writer: d.audit.writerID, key: key}
 	loadOrAlloc(&scratch.table.chunks[0])
 	runtime.LockOSThread() // a thread's CPU time does not depend on other load on the machine
 	defer runtime.UnlockOSThread()
-	began := threadTime()
-	for range costRounds {
-		w := scratch.table.begin(key, false)
+	began := threadCPUTime()
+	for range auditCostRounds {
+		w := scratch.table.beginWrite(key, false)
 		h.seq = w.seq
-		stamp(buf, h)
+		writeHeader(buf, h)
 		scratch.endWrite(key, w, target.OK, 0)
 	}
-	write = threadTime() - began
+	write = threadCPUTime() - began
 	r := target.Result{Outcome: target.OK, Value: buf}
-	began = threadTime()
-	for range costRounds {
+	began = threadCPUTime()
+	for range auditCostRounds {
 		before, _ := scratch.table.load(key)
-		if scratch.check(key, before, 0, &r) != noViolation {
+		if scratch.checkRead(key, before, 0, &r) != noViolation {
 			panic("drive: the audit rejects its own value")
 		}
 	}
-	return threadTime() - began, write
+	return threadCPUTime() - began, write
 }
 
-// threadTime is the processor time of the calling thread so far.
-func threadTime() time.Duration {
+// threadCPUTime is the processor time of the calling thread so far.
+func threadCPUTime() time.Duration {
 	var t unix.Timespec
 	if unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t) != nil {
 		return 0
@@ -212,15 +212,15 @@ func (d *Driver) reportAuditCost(r *Report, s *result.Summary) {
 		}
 	}
 	a := &s.Audit
-	a.CostReadNS, a.CostWriteNS = float64(read)/costRounds, float64(write)/costRounds
+	a.CostReadNS, a.CostWriteNS = float64(read)/auditCostRounds, float64(write)/auditCostRounds
 	if s.DurationSec > 0 {
 		a.CostCPUPct = 100 * (float64(reads)*a.CostReadNS + float64(writes)*a.CostWriteNS) / 1e9 / s.DurationSec
 	}
 	meters := map[string]int64{
 		result.MeterAuditRead:   int64(read),
-		result.MeterAuditReads:  costRounds,
+		result.MeterAuditReads:  auditCostRounds,
 		result.MeterAuditWrite:  int64(write),
-		result.MeterAuditWrites: costRounds,
+		result.MeterAuditWrites: auditCostRounds,
 		result.MeterReads:       reads,
 		result.MeterWrites:      writes,
 	}

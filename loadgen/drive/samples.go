@@ -10,66 +10,66 @@ import (
 	"headroom/workloads"
 )
 
-// maxListed is the number of latencies that cost about as much to record as one histogram to merge.
-const maxListed = 4096
+// maxBufferedLatencies is the number of latencies that cost about as much to record as one histogram to merge.
+const maxBufferedLatencies = 4096
 
-// recordBatch is the number of latencies beyond maxListed that are added to a histogram together,
+// recordBatch is the number of latencies beyond maxBufferedLatencies that are added to a histogram together,
 // so that they share their cache misses.
 const recordBatch = 256
 
-// samples are latencies in nanoseconds. Merging and resetting a histogram visits 200 KB however
+// latencyBuffer are latencies in nanoseconds. Merging and resetting a histogram visits 200 KB however
 // few values it holds. For 64 lightly loaded lanes on one core, that would stall the generator for
-// 20 ms every second, so the first maxListed values are kept in a list.
-type samples struct {
-	list []int64
-	rest *hdr.Histogram // nil until the list has been full
+// 20 ms every second, so the first maxBufferedLatencies values are kept in a list.
+type latencyBuffer struct {
+	list     []int64
+	overflow *hdr.Histogram // nil until the list has been full
 }
 
 // record adds a latency. It reports false, and adds nothing, if no histogram can hold it.
-func (s *samples) record(d time.Duration) bool {
-	if len(s.list) < maxListed+recordBatch && d >= 0 && d <= result.MaxLatency {
+func (s *latencyBuffer) record(d time.Duration) bool {
+	if len(s.list) < maxBufferedLatencies+recordBatch && d >= 0 && d <= result.MaxLatency {
 		s.list = append(s.list, int64(d))
 		return true
 	}
-	if s.rest == nil {
-		s.rest = result.NewHistogram()
+	if s.overflow == nil {
+		s.overflow = result.NewHistogram()
 	}
-	for ; len(s.list) > maxListed; s.list = s.list[:len(s.list)-1] {
-		_ = s.rest.RecordValue(s.list[len(s.list)-1]) // in range, as checked above
+	for ; len(s.list) > maxBufferedLatencies; s.list = s.list[:len(s.list)-1] {
+		_ = s.overflow.RecordValue(s.list[len(s.list)-1]) // in range, as checked above
 	}
-	return s.rest.RecordValue(int64(d)) == nil
+	return s.overflow.RecordValue(int64(d)) == nil
 }
 
-func (s *samples) addTo(h *hdr.Histogram) {
+func (s *latencyBuffer) addTo(h *hdr.Histogram) {
 	for _, ns := range s.list {
 		_ = h.RecordValue(ns) // record has checked the range
 	}
-	if s.rest != nil && s.rest.TotalCount() > 0 {
-		h.Merge(s.rest)
+	if s.overflow != nil && s.overflow.TotalCount() > 0 {
+		h.Merge(s.overflow)
 	}
 }
 
-func (s *samples) reset() {
+func (s *latencyBuffer) reset() {
 	s.list = s.list[:0]
-	if s.rest != nil && s.rest.TotalCount() > 0 {
-		s.rest.Reset()
+	if s.overflow != nil && s.overflow.TotalCount() > 0 {
+		s.overflow.Reset()
 	}
 }
 
-// laneCell is the cell of one lane for one second.
-type laneCell struct {
-	counts
-	times [len(result.Kinds)]samples // in the order of result.Kinds
+// laneOpStats holds the opStats of one lane for one second.
+type laneOpStats struct {
+	outcomeCounts
+	latencies [len(result.Kinds)]latencyBuffer // in the order of result.Kinds
 }
 
-// laneInterval has a cell for each operation of the mix; the other cells are nil.
-type laneInterval [workloads.Ops]*laneCell
+// laneInterval has the statistics of each operation of the mix; the other entries are nil.
+type laneInterval [workloads.Ops]*laneOpStats
 
 func newLaneInterval(w *workloads.Workload) *laneInterval {
 	var v laneInterval
 	for op := range workloads.Ops {
 		if w.Issues(op) {
-			v[op] = &laneCell{}
+			v[op] = &laneOpStats{}
 		}
 	}
 	return &v
@@ -83,7 +83,7 @@ const (
 )
 
 // record adds the outcome and the three latencies of one operation.
-func (c *laneCell) record(out target.Outcome, resp, serv, late time.Duration) {
+func (c *laneOpStats) record(out target.Outcome, resp, serv, late time.Duration) {
 	switch out {
 	case target.NotFound:
 		c.notFound++
@@ -96,29 +96,29 @@ func (c *laneCell) record(out target.Outcome, resp, serv, late time.Duration) {
 		c.failed++
 	}
 	if out == target.OK || out == target.NotFound {
-		if !c.times[response].record(resp) {
-			c.beyond++
+		if !c.latencies[responseHist].record(resp) {
+			c.overMaxLatency++
 		}
-		c.times[service].record(serv)
+		c.latencies[serviceHist].record(serv)
 	}
 	if late != neverSent {
-		c.busy += serv
+		c.busyTime += serv
 	}
 	if late >= 0 {
-		c.times[lateness].record(late)
+		c.latencies[lagHist].record(late)
 	}
 }
 
-func (c *laneCell) addTo(sum *cell) {
-	sum.counts.add(&c.counts)
-	for i := range c.times {
-		c.times[i].addTo(sum.hist[i])
+func (c *laneOpStats) addTo(sum *opStats) {
+	sum.outcomeCounts.add(&c.outcomeCounts)
+	for i := range c.latencies {
+		c.latencies[i].addTo(sum.hist[i])
 	}
 }
 
-func (c *laneCell) reset() {
-	c.counts = counts{}
-	for i := range c.times {
-		c.times[i].reset()
+func (c *laneOpStats) reset() {
+	c.outcomeCounts = outcomeCounts{}
+	for i := range c.latencies {
+		c.latencies[i].reset()
 	}
 }

@@ -11,8 +11,8 @@ import (
 
 func TestSamplesGiveTheSameHistogramAsRecordingDirectly(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	var s samples
-	for _, n := range []int{0, 1, maxListed, 3 * maxListed, 7, maxListed + 1} {
+	var s latencyBuffer
+	for _, n := range []int{0, 1, maxBufferedLatencies, 3 * maxBufferedLatencies, 7, maxBufferedLatencies + 1} {
 		got, want := result.NewHistogram(), result.NewHistogram()
 		for range n {
 			d := time.Duration(math.Pow(4*float64(result.MaxLatency), r.Float64())) // some are too long
@@ -28,11 +28,11 @@ func TestSamplesGiveTheSameHistogramAsRecordingDirectly(t *testing.T) {
 }
 
 func TestALightlyLoadedLaneNeedsNoHistogram(t *testing.T) {
-	var s samples
-	for range maxListed {
+	var s latencyBuffer
+	for range maxBufferedLatencies {
 		s.record(time.Millisecond)
 	}
-	if s.rest != nil {
+	if s.overflow != nil {
 		t.Error("the collector would have to merge a histogram")
 	}
 }

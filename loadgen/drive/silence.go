@@ -7,18 +7,18 @@ import (
 )
 
 const (
-	// longSilence is the shortest period without a success that is reported, whether the target or
+	// minReportedSilence is the shortest period without a success that is reported, whether the target or
 	// the generator caused it. A shorter one may be a failover.
-	longSilence = 3 * time.Second
-	// pausedShare is the share of the measured phase from which the generator's pauses distort the
+	minReportedSilence = 3 * time.Second
+	// minPausedShare is the share of the measured phase from which the generator's pauses distort the
 	// results of the whole run.
-	pausedShare = 0.10
+	minPausedShare = 0.10
 )
 
-// silentFrom returns the second from which no operation succeeded until the end, or nil.
+// silenceStart returns the second from which no operation succeeded until the end, or nil.
 // Seconds without a success count against the target only if the generator was running, and if an
 // operation that it sent has failed.
-func (r *Report) silentFrom() *float64 {
+func (r *Report) silenceStart() *float64 {
 	first := 0
 	for _, row := range r.Series {
 		if row.OK > 0 {
@@ -35,15 +35,15 @@ func (r *Report) silentFrom() *float64 {
 		}
 	}
 	from := time.Duration(first) * time.Second
-	if failed <= 0 || r.Duration-from-paused(r.Timeline, from, r.Duration) < longSilence {
+	if failed <= 0 || r.Duration-from-pausedTime(r.Timeline, from, r.Duration) < minReportedSilence {
 		return nil
 	}
 	return new(float64(first))
 }
 
-// paused returns how long the generator did not run between two instants of the measured phase.
+// pausedTime returns how long the generator did not run between two instants of the measured phase.
 // Pauses that are too short to stall an operation do not count.
-func paused(timeline []result.TimelineRow, from, to time.Duration) (sum time.Duration) {
+func pausedTime(timeline []result.TimelineRow, from, to time.Duration) (sum time.Duration) {
 	for _, row := range timeline {
 		if row.Pause.Length >= result.StallAfter {
 			sum += max(0, min(row.Pause.End(), to)-max(row.Pause.At, from))
@@ -54,12 +54,12 @@ func paused(timeline []result.TimelineRow, from, to time.Duration) (sum time.Dur
 
 // PauseVerdicts reports that the generator was stopped or starved of CPU for a long time.
 func PauseVerdicts(s *result.Summary, timeline []result.TimelineRow) []result.Verdict {
-	sum := paused(timeline, 0, time.Duration(s.DurationSec*float64(time.Second)))
-	if sum < longSilence {
+	sum := pausedTime(timeline, 0, time.Duration(s.DurationSec*float64(time.Second)))
+	if sum < minReportedSilence {
 		return nil
 	}
-	v, level := &verdicts{s: s}, result.Warn
-	if sum.Seconds() > pausedShare*s.DurationSec {
+	v, level := &verdictBuilder{summary: s}, result.Warn
+	if sum.Seconds() > minPausedShare*s.DurationSec {
 		level = v.limitedLevel()
 	}
 	v.add(result.RuleGeneratorLimited, level, "the generator was stopped or starved of CPU for %.1f of %.1f s",

@@ -27,7 +27,7 @@ func TestTheTargetIsNotBlamedForSilenceThatTheGeneratorCaused(t *testing.T) {
 	} {
 		r := Report{Duration: 8 * time.Second, Offered: 100, Shed: c.shed, Timeline: c.timeline,
 			Series: []result.SeriesRow{{TSec: 0, OK: 9, Failed: 5}, {TSec: 1, OK: 9}, {TSec: 9, Failed: c.failed}}}
-		if got := value(r.silentFrom()); got != c.want {
+		if got := value(r.silenceStart()); got != c.want {
 			t.Errorf("%s: nothing from second %v, want %v", name, got, c.want)
 		}
 	}
@@ -56,13 +56,13 @@ func TestALongPauseLimitsTheGenerator(t *testing.T) {
 func TestTheCollectorClosesTheSecondsThatItMissed(t *testing.T) {
 	d := start(t, Config{Workload: mixOf(t, "get:100"), Target: target.Null{}, Closed: 1})
 	now := d.clock.Now()
-	w := window{start: now - 10*time.Second, measured: now - 10*time.Second, end: now - 4*time.Second}
+	w := window{start: now - 10*time.Second, measureFrom: now - 10*time.Second, end: now - 4*time.Second}
 	c := newCollector(d, &Report{Blocks: map[string]*runstats.Blocks{}}, w)
-	c.closeSeconds(1, w.measured+1500*time.Millisecond)
-	if rows := c.r.Series; len(rows) != 5 || rows[4].TSec != 5 {
+	c.closeSeconds(1, w.measureFrom+1500*time.Millisecond)
+	if rows := c.report.Series; len(rows) != 5 || rows[4].TSec != 5 {
 		t.Errorf("series %+v, want seconds 1 to 5", rows)
 	}
-	if got := paused(c.r.Timeline, 0, 6*time.Second); got < 4400*time.Millisecond {
+	if got := pausedTime(c.report.Timeline, 0, 6*time.Second); got < 4400*time.Millisecond {
 		t.Errorf("paused for %v, want 4.5 s", got)
 	}
 }

@@ -17,17 +17,17 @@ import (
 // ends. The fault may affect operations that start later.
 const SiteLead = time.Second
 
-// sites holds a lane's statistics in a run with several sites. It is guarded by lane.mu.
-type sites struct {
-	here    int           // the site of the lane's client; zero if the run has no sites
-	until   time.Duration // latencies are recorded for operations intended before this time of the measured phase
-	seconds []siteSecond  // indexed by the second of the intended start
-	at      map[siteOp]*hdr.Histogram
+// siteStats holds a lane's statistics in a run with several sites. It is guarded by lane.mu.
+type siteStats struct {
+	clientSite int           // the site of the lane's client; zero if the run has no sites
+	until      time.Duration // latencies are recorded for operations intended before this time of the measured phase
+	seconds    []siteSecond  // indexed by the second of the intended start
+	histograms map[siteOp]*hdr.Histogram
 }
 
 type siteSecond struct {
-	ok, failed, inDoubt uint32
-	worst, slowest      time.Duration // the longest response time of all operations, and of successful ones
+	ok, failed, inDoubt      uint32
+	maxLatency, maxOKLatency time.Duration // the longest response time of all operations, and of successful ones
 }
 
 // siteOp identifies the operations of one kind that the nodes of one site served.
@@ -36,33 +36,33 @@ type siteOp struct {
 	op   workloads.Op
 }
 
-// newSites returns the site statistics of a lane that submits to targetLane during the window.
-func newSites(targetLane target.Lane, w window, faults []time.Duration) (s sites) {
+// newSiteStats returns the site statistics of a lane that submits to targetLane during the window.
+func newSiteStats(targetLane target.Lane, w window, faults []time.Duration) (s siteStats) {
 	if d, ok := targetLane.(target.Sited); ok {
-		s.here = d.Site()
+		s.clientSite = d.Site()
 	}
-	if s.here == 0 {
+	if s.clientSite == 0 {
 		return s
 	}
-	length := w.end - w.measured
+	length := w.end - w.measureFrom
 	s.until = length
 	for _, at := range faults {
 		s.until = min(s.until, at-SiteLead)
 	}
 	s.seconds = make([]siteSecond, length/time.Second+1)
-	s.at = map[siteOp]*hdr.Histogram{}
+	s.histograms = map[siteOp]*hdr.Histogram{}
 	return s
 }
 
 // record adds an operation. intended is relative to the start of the measured phase, and node is
 // the site of the node that responded. wait is the response time, which for a failed operation is
 // at least its deadline.
-func (s *sites) record(op workloads.Op, node int, out target.Outcome, intended, wait time.Duration) {
-	if s.here == 0 {
+func (s *siteStats) record(op workloads.Op, node int, out target.Outcome, intended, wait time.Duration) {
+	if s.clientSite == 0 {
 		return
 	}
 	x := &s.seconds[intended/time.Second]
-	x.worst = max(x.worst, wait)
+	x.maxLatency = max(x.maxLatency, wait)
 	switch out {
 	case target.InDoubt:
 		x.inDoubt++
@@ -70,12 +70,12 @@ func (s *sites) record(op workloads.Op, node int, out target.Outcome, intended, 
 		x.failed++
 	default:
 		x.ok++
-		x.slowest = max(x.slowest, wait)
+		x.maxOKLatency = max(x.maxOKLatency, wait)
 		if intended < s.until && node > 0 {
-			h := s.at[siteOp{node, op}]
+			h := s.histograms[siteOp{node, op}]
 			if h == nil {
 				h = result.NewHistogram()
-				s.at[siteOp{node, op}] = h
+				s.histograms[siteOp{node, op}] = h
 			}
 			_ = h.RecordValue(int64(wait)) // the histogram's range of minutes exceeds every deadline
 		}
@@ -93,8 +93,8 @@ func (r *Report) Sites() (list []result.SiteLatency, logs []*hdr.Histogram, seco
 	sum := map[key]*hdr.Histogram{}
 	count := map[[2]int]*result.SiteSecond{}
 	for _, l := range r.lanes {
-		for at, h := range l.sites.at {
-			k := key{l.sites.here, at}
+		for at, h := range l.sites.histograms {
+			k := key{l.sites.clientSite, at}
 			if sum[k] == nil {
 				sum[k] = result.NewHistogram()
 			}
@@ -104,16 +104,16 @@ func (r *Report) Sites() (list []result.SiteLatency, logs []*hdr.Histogram, seco
 			if x == (siteSecond{}) {
 				continue
 			}
-			k := [2]int{t, l.sites.here}
+			k := [2]int{t, l.sites.clientSite}
 			if count[k] == nil {
-				count[k] = &result.SiteSecond{TSec: t, Site: l.sites.here}
+				count[k] = &result.SiteSecond{TSec: t, Site: l.sites.clientSite}
 			}
 			c := count[k]
 			c.OK += int64(x.ok)
 			c.Failed += int64(x.failed)
 			c.InDoubt += int64(x.inDoubt)
-			c.WorstUS = max(c.WorstUS, x.worst.Microseconds())
-			c.SlowestUS = max(c.SlowestUS, x.slowest.Microseconds())
+			c.WorstUS = max(c.WorstUS, x.maxLatency.Microseconds())
+			c.SlowestUS = max(c.SlowestUS, x.maxOKLatency.Microseconds())
 		}
 	}
 	order := slices.SortedFunc(maps.Keys(sum), func(a, b key) int {

@@ -11,23 +11,23 @@ import (
 
 // stageMix is the operation mix that applies from a given time of the measured phase.
 type stageMix struct {
-	from  time.Duration
-	cumul [workloads.Ops]float64 // the cumulative share in percent, up to and including each operation
-	last  workloads.Op           // the last operation with a share, which gets the rounding remainder
+	from       time.Duration
+	cumulative [workloads.Ops]float64 // the cumulative share in percent, up to and including each operation
+	lastOp     workloads.Op           // the last operation with a share, which gets the rounding remainder
 	// delivered counts the measured operations that succeeded; guarded by the lane's mutex.
 	delivered [workloads.Ops]int64
 }
 
-// mixes lists the mixes of a measured phase in order. The first one also applies to the warm-up.
-func (d *Driver) mixes(length time.Duration) []stageMix {
+// stageMixes lists the mixes of a measured phase in order. The first one also applies to the warm-up.
+func (d *Driver) stageMixes(length time.Duration) []stageMix {
 	var list []stageMix
 	for _, s := range d.cfg.Workload.Segments(1, length) {
 		m, sum := stageMix{from: s.From}, 0.0
 		for op, part := range s.Mix {
 			sum += part
-			m.cumul[op] = sum
+			m.cumulative[op] = sum
 			if part > 0 {
-				m.last = workloads.Op(op)
+				m.lastOp = workloads.Op(op)
 			}
 		}
 		list = append(list, m)

@@ -14,7 +14,7 @@ func (l *lane) recordTimelineLocked(s *slot, out target.Outcome, now time.Durati
 		sent = s.intended
 	}
 	row := &l.second.timeline
-	op := result.Span{At: sent - l.window.measured, Length: now - sent}
+	op := result.Span{At: sent - l.window.measureFrom, Length: now - sent}
 	row.Operations++
 	if op.Length > row.Slowest.Length {
 		row.Slowest = op
@@ -38,11 +38,11 @@ func (l *lane) recordTimelineLocked(s *slot, out target.Outcome, now time.Durati
 	row.Add(&one)
 }
 
-// notePause records one sleep of the collector, which should wake every secondEvery. A much longer
+// notePause records one sleep of the collector, which should wake every collectPollInterval. A much longer
 // sleep means that this process was stopped or starved of CPU.
 func (c *collector) notePause(from, to time.Duration) {
-	if late := to - from - secondEvery; late > c.timeline.Pause.Length {
-		c.timeline.Pause = result.Span{At: to - late - c.w.measured, Length: late}
+	if late := to - from - collectPollInterval; late > c.timeline.Pause.Length {
+		c.timeline.Pause = result.Span{At: to - late - c.window.measureFrom, Length: late}
 	}
 }
 
@@ -58,6 +58,6 @@ func (c *collector) saveTimeline(k int) {
 	for _, d := range c.timeline.Durations() {
 		*d = d.Truncate(time.Microsecond) // as the run folder stores it
 	}
-	c.r.Timeline = append(c.r.Timeline, c.timeline)
+	c.report.Timeline = append(c.report.Timeline, c.timeline)
 	c.timeline = result.TimelineRow{}
 }

@@ -26,40 +26,40 @@ import (
 // yields the workload's compression ratio. The repeated word is also XORed into the random bytes,
 // and differs between values, so that no value helps to compress another.
 const (
-	headerSize = 40
-	crcAt      = 36
-	valueMagic = 0x31765248
-	fillBlock  = 4 << 10
+	headerSize    = 40
+	crcOffset     = 36
+	valueMagic    = 0x31765248
+	fillBlockSize = 4 << 10
 	// Filler is cut from a pool, because drawing it would cost 1 ns per 2 bytes. The pool exceeds the
 	// largest value by poolSpare, so that no value repeats itself, and is otherwise small enough to
 	// stay in the processor's cache.
 	poolSpare, maxPool = 16 << 10, 4 << 20
-	// headerDense is the measured size of a header that zstd compresses together with other headers:
-	// the checksum and the low bytes of the time, key and sequence remain. seamDense is the compressed
+	// compressedHeaderSize is the measured size of a header that zstd compresses together with other headers:
+	// the checksum and the low bytes of the time, key and sequence remain. compressedSeamSize is the compressed
 	// size of the boundary between the two parts of a block.
-	headerDense = 14
-	seamDense   = 3
+	compressedHeaderSize = 14
+	compressedSeamSize   = 3
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// header identifies the write that produced a value.
-type header struct {
+// valueHeader identifies the write that produced a value.
+type valueHeader struct {
 	writer   uint32
 	seq      uint32
 	key      uint64
 	intended int64
 }
 
-// filler generates values. It does not change after newFiller.
-type filler struct {
+// valueGenerator generates values. It does not change after newValueGenerator.
+type valueGenerator struct {
 	pool  []byte
 	size  workloads.Size
 	ratio float64
 }
 
-func newFiller(w *workloads.Workload, seed uint64) *filler {
-	f := &filler{
+func newValueGenerator(w *workloads.Workload, seed uint64) *valueGenerator {
+	f := &valueGenerator{
 		pool:  make([]byte, min(maxPool, w.ValueSize.Max&^7+poolSpare)),
 		size:  w.ValueSize,
 		ratio: w.CompressionRatio,
@@ -74,47 +74,49 @@ func newFiller(w *workloads.Workload, seed uint64) *filler {
 // put writes the value for h into buf, which must fit the largest value, and returns it. A value
 // shorter than the header cannot be audited. It begins with a tag derived from its key, so that
 // Generated recognises it.
-func (f *filler) put(buf []byte, h header) []byte { return f.putSized(buf[:f.sizeOf(h)], h) }
+func (f *valueGenerator) put(buf []byte, h valueHeader) []byte {
+	return f.putSized(buf[:f.sizeOf(h)], h)
+}
 
-// word returns the number from which the size and the filler of a value are derived.
-func (h header) word() uint64 { return mix(h.key ^ uint64(h.seq)<<40) }
+// seed returns the number from which the size and the filler of a value are derived.
+func (h valueHeader) seed() uint64 { return splitMix64(h.key ^ uint64(h.seq)<<40) }
 
 // sizeOf returns the size that the workload gives the value for h.
-func (f *filler) sizeOf(h header) int { return f.size.At(mix(h.word())) }
+func (f *valueGenerator) sizeOf(h valueHeader) int { return f.size.At(splitMix64(h.seed())) }
 
 // putSized is put for a value that fills buf.
-func (f *filler) putSized(buf []byte, h header) []byte {
-	word := h.word()
+func (f *valueGenerator) putSized(buf []byte, h valueHeader) []byte {
+	word := h.seed()
 	if len(buf) < headerSize {
 		f.fill(buf, word, float64(len(buf))/f.ratio)
 		tag := shortTag(h.key)
 		copy(buf, tag[:])
 		return buf
 	}
-	f.fill(buf[headerSize:], word, float64(len(buf))/f.ratio-headerDense)
-	stamp(buf, h)
+	f.fill(buf[headerSize:], word, float64(len(buf))/f.ratio-compressedHeaderSize)
+	writeHeader(buf, h)
 	return buf
 }
 
 // shortTag returns the first bytes of a value that has no header. The top bit of the first
 // byte is set, so that no ASCII text matches it.
 func shortTag(key uint64) (tag [4]byte) {
-	binary.LittleEndian.PutUint32(tag[:], uint32(mix(key^valueMagic))|0x80)
+	binary.LittleEndian.PutUint32(tag[:], uint32(splitMix64(key^valueMagic))|0x80)
 	return tag
 }
 
 // Generated reports whether a load generator wrote value to key.
 func Generated(key uint64, value []byte) bool {
 	if len(value) >= headerSize {
-		h, ok := parse(value)
+		h, ok := parseValue(value)
 		return ok && h.key == key
 	}
 	tag := shortTag(key)
 	return len(value) > 0 && bytes.HasPrefix(value, tag[:min(len(tag), len(value))])
 }
 
-// stamp writes the header over the filler.
-func stamp(buf []byte, h header) {
+// writeHeader writes the header over the filler.
+func writeHeader(buf []byte, h valueHeader) {
 	le := binary.LittleEndian
 	le.PutUint32(buf, valueMagic)
 	le.PutUint32(buf[4:], uint32(len(buf)))
@@ -123,31 +125,31 @@ func stamp(buf []byte, h header) {
 	le.PutUint64(buf[16:], h.key)
 	le.PutUint64(buf[24:], uint64(h.intended))
 	le.PutUint32(buf[32:], 0)
-	le.PutUint32(buf[crcAt:], checksum(buf))
+	le.PutUint32(buf[crcOffset:], checksum(buf))
 }
 
 // fill fills buf with data that compresses to about dense bytes.
-func (f *filler) fill(buf []byte, word uint64, dense float64) {
+func (f *valueGenerator) fill(buf []byte, word uint64, dense float64) {
 	share := 1.0
 	if f.ratio > 1 {
 		share = max(0, dense/float64(max(len(buf), 1)))
 	}
-	from := word % uint64(len(f.pool)-fillBlock) &^ 7
+	from := word % uint64(len(f.pool)-fillBlockSize) &^ 7
 	for len(buf) > 0 {
-		block := buf[:min(fillBlock, len(buf))]
+		block := buf[:min(fillBlockSize, len(buf))]
 		buf = buf[len(block):]
 		random := len(block)
 		if share < 1 {
-			random = max(0, int(share*float64(len(block)))-seamDense)
+			random = max(0, int(share*float64(len(block)))-compressedSeamSize)
 		}
-		repeat(block, word)
+		fillWithWord(block, word)
 		subtle.XORBytes(block, block[:random], f.pool[from:])
-		from = (from + fillBlock) % uint64(len(f.pool)-fillBlock) &^ 7
+		from = (from + fillBlockSize) % uint64(len(f.pool)-fillBlockSize) &^ 7
 	}
 }
 
-// repeat fills dst with copies of word.
-func repeat(dst []byte, word uint64) {
+// fillWithWord fills dst with copies of word.
+func fillWithWord(dst []byte, word uint64) {
 	var first [32]byte
 	for i := 0; i < len(first); i += 8 {
 		binary.LittleEndian.PutUint64(first[i:], word)
@@ -157,16 +159,16 @@ func repeat(dst []byte, word uint64) {
 	}
 }
 
-// parse returns the header of a value. ok is false if the value is corrupt.
-func parse(buf []byte) (h header, ok bool) {
+// parseValue returns the header of a value. ok is false if the value is corrupt.
+func parseValue(buf []byte) (h valueHeader, ok bool) {
 	if len(buf) < headerSize {
 		return h, false
 	}
 	le := binary.LittleEndian
-	if le.Uint32(buf) != valueMagic || int(le.Uint32(buf[4:])) != len(buf) || le.Uint32(buf[crcAt:]) != checksum(buf) {
+	if le.Uint32(buf) != valueMagic || int(le.Uint32(buf[4:])) != len(buf) || le.Uint32(buf[crcOffset:]) != checksum(buf) {
 		return h, false
 	}
-	return header{
+	return valueHeader{
 		writer:   le.Uint32(buf[8:]),
 		seq:      le.Uint32(buf[12:]),
 		key:      le.Uint64(buf[16:]),
@@ -175,12 +177,12 @@ func parse(buf []byte) (h header, ok bool) {
 }
 
 func checksum(buf []byte) uint32 {
-	sum := crc32.Update(0, castagnoli, buf[:crcAt])
-	return crc32.Update(sum, castagnoli, buf[crcAt+4:])
+	sum := crc32.Update(0, castagnoli, buf[:crcOffset])
+	return crc32.Update(sum, castagnoli, buf[crcOffset+4:])
 }
 
-// mix is the finaliser of SplitMix64 (Steele, Lea, Flood 2014).
-func mix(x uint64) uint64 {
+// splitMix64 is the finaliser of SplitMix64 (Steele, Lea, Flood 2014).
+func splitMix64(x uint64) uint64 {
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
 	return x ^ x>>31

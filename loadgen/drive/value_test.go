@@ -13,12 +13,12 @@ import (
 )
 
 // values makes n values as a load of that many records would.
-func values(f *filler, n int) (all []byte) {
+func values(f *valueGenerator, n int) (all []byte) {
 	buf, at := make([]byte, f.size.Max), int64(1_790_000_000e9)
 	r := rand.New(rand.NewPCG(1, 1))
 	for k := range n {
 		at += int64(40_000 * r.ExpFloat64())
-		all = append(all, f.put(buf, header{writer: 77, seq: 1, key: uint64(k), intended: at})...)
+		all = append(all, f.put(buf, valueHeader{writer: 77, seq: 1, key: uint64(k), intended: at})...)
 	}
 	return all
 }
@@ -36,7 +36,7 @@ func TestValuesCompressToTheAskedRatio(t *testing.T) {
 				t.Fatal(err)
 			}
 			w.CompressionRatio = ratio
-			f := newFiller(w, 1)
+			f := newValueGenerator(w, 1)
 			total := 1 << 19
 			all := values(f, total/int(f.size.Mean()))
 			// In blocks, as a storage engine compresses, and all at once, where
@@ -59,17 +59,17 @@ func TestValuesCompressToTheAskedRatio(t *testing.T) {
 func TestAValueIsAFunctionOfKeyAndSequence(t *testing.T) {
 	w := mixOf(t, "put:100")
 	w.ValueSize, _ = workloads.ParseSize("uniform(40B..5000B)")
-	a, b := newFiller(w, 1), newFiller(w, 1)
+	a, b := newValueGenerator(w, 1), newValueGenerator(w, 1)
 	sizes := map[int]bool{}
 	one, two := make([]byte, 5000), make([]byte, 5000)
 	for i := range uint64(300) {
-		h := header{writer: 1, seq: uint32(i % 7), key: i, intended: 5}
+		h := valueHeader{writer: 1, seq: uint32(i % 7), key: i, intended: 5}
 		x, y := a.put(one, h), b.put(two, h)
 		if !bytes.Equal(x, y) {
 			t.Fatalf("two makers differ for %+v", h)
 		}
 		sizes[len(x)] = true
-		if got, ok := parse(x); !ok || got != h {
+		if got, ok := parseValue(x); !ok || got != h {
 			t.Fatalf("parse = %+v, %v, want %+v", got, ok, h)
 		}
 	}
@@ -81,15 +81,15 @@ func TestAValueIsAFunctionOfKeyAndSequence(t *testing.T) {
 func TestAnyFlippedByteIsSeen(t *testing.T) {
 	w := mixOf(t, "put:100")
 	w.CompressionRatio = 2
-	v := newFiller(w, 1).put(make([]byte, 100), header{writer: 3, seq: 4, key: 5, intended: 6})
+	v := newValueGenerator(w, 1).put(make([]byte, 100), valueHeader{writer: 3, seq: 4, key: 5, intended: 6})
 	for i := range v {
 		v[i] ^= 1
-		if h, ok := parse(v); ok {
+		if h, ok := parseValue(v); ok {
 			t.Errorf("byte %d flipped and not seen: %+v", i, h)
 		}
 		v[i] ^= 1
 	}
-	if _, ok := parse(v[:len(v)-1]); ok {
+	if _, ok := parseValue(v[:len(v)-1]); ok {
 		t.Error("a value cut by one byte is not seen")
 	}
 }
@@ -98,11 +98,11 @@ func BenchmarkPut(b *testing.B) {
 	for _, ratio := range []float64{1, 2} {
 		w := mixOf(b, "put:100")
 		w.ValueSize, w.CompressionRatio = workloads.FixedSize(1000), ratio
-		f, buf := newFiller(w, 1), make([]byte, 1000)
+		f, buf := newValueGenerator(w, 1), make([]byte, 1000)
 		b.Run(fmt.Sprintf("ratio=%v", ratio), func(b *testing.B) {
 			b.SetBytes(1000)
 			for b.Loop() {
-				f.put(buf, header{seq: 1})
+				f.put(buf, valueHeader{seq: 1})
 			}
 		})
 	}

@@ -34,13 +34,13 @@ func (d *Driver) Summarize(r *Report, s *result.Summary) {
 	s.Workload = result.Workload{Name: d.cfg.Workload.Name, SHA256: d.cfg.Workload.SHA256()}
 	s.Loop = "open"
 	s.Schedule = d.describeLoad()
-	if !d.cfg.open() {
+	if !d.cfg.isOpenLoop() {
 		s.Loop = "closed"
 	}
 	s.DurationSec, s.Interrupted = r.Duration.Seconds(), r.Interrupted
 	s.Operations, s.All, s.Stages = r.Operations, r.All, r.Stages
 	s.Audit = d.Audit()
-	s.Delivered = d.delivered(r.lanes)
+	s.Delivered = d.compareDelivered(r.lanes)
 	if replay := d.cfg.Replay; replay != nil { // the workload only summarizes the trace
 		s.Delivered, s.Replay = nil, replay.Describe()
 		if _, null := d.cfg.Target.(target.Null); !null {
@@ -59,14 +59,14 @@ func (d *Driver) Summarize(r *Report, s *result.Summary) {
 		g.CPUPct = 100 * r.CPU.Seconds() / s.DurationSec
 	}
 	s.GoodputOpsPerSec = s.AchievedOpsPerSec
-	s.NothingFromSec = r.silentFrom()
+	s.NothingFromSec = r.silenceStart()
 	for i, limit := range d.cfg.SLO {
 		s.SLO = append(s.SLO, testLimit(limit, r.SLO[i]))
 		if good := r.SLO[i].Samples - r.SLO[i].Beyond; limit.Op == AllOps && s.DurationSec > 0 {
 			s.GoodputOpsPerSec = min(s.GoodputOpsPerSec, float64(good)/s.DurationSec)
 		}
 	}
-	g.Lanes, g.Seed = d.cfg.Lanes, d.stream
+	g.Lanes, g.Seed = d.cfg.Lanes, d.streamSeed
 	g.Arrivals = string(d.cfg.Arrivals)
 	g.Precise, g.CoresAwake = d.cfg.Precise, r.CoresAwake
 	g.InFlightMax, g.InFlightPeak = d.cfg.InFlight, r.InFlightPeak
@@ -129,7 +129,7 @@ func millis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 // rate times mean service time, as a share of the greater of the two. It returns nil if the samples
 // are too coarse, or if CPU starvation kept them from being taken at random times.
 func (r *Report) littleResidual() *float64 {
-	least := max(minLittleSamples, minSampleShare*r.Duration.Seconds()/inFlightEvery.Seconds())
+	least := max(minLittleSamples, minSampleShare*r.Duration.Seconds()/inFlightSampleInterval.Seconds())
 	if r.InFlightMean < 1 || float64(r.InFlightSamples) < least || r.Duration <= 0 {
 		return nil
 	}
@@ -141,7 +141,7 @@ func (r *Report) littleResidual() *float64 {
 // Verdicts evaluates a finished summary against the rules in package result. errors counts the
 // driver's errors by text.
 func Verdicts(s *result.Summary, errors map[string]int64) []result.Verdict {
-	v := &verdicts{s: s, list: []result.Verdict{}}
+	v := &verdictBuilder{summary: s, list: []result.Verdict{}}
 	v.checkEmpty()
 	v.checkAudit()
 	v.checkDelivered()
@@ -174,19 +174,19 @@ func Verdicts(s *result.Summary, errors map[string]int64) []result.Verdict {
 	return v.list
 }
 
-// verdicts collects the verdicts on one summary.
-type verdicts struct {
-	s    *result.Summary
-	list []result.Verdict
+// verdictBuilder collects the verdicts on one summary.
+type verdictBuilder struct {
+	summary *result.Summary
+	list    []result.Verdict
 }
 
-func (v *verdicts) add(rule result.Rule, level result.Level, format string, args ...any) {
+func (v *verdictBuilder) add(rule result.Rule, level result.Level, format string, args ...any) {
 	v.list = append(v.list, result.Verdict{Rule: rule, Level: level, Text: fmt.Sprintf(format, args...)})
 }
 
 // checkSLO reports whether each latency limit was met.
-func (v *verdicts) checkSLO() {
-	for _, t := range v.s.SLO {
+func (v *verdictBuilder) checkSLO() {
+	for _, t := range v.summary.SLO {
 		name := t.Limit.Percentile
 		if t.Limit.Op != "" {
 			name = t.Limit.Op + "." + name
@@ -197,7 +197,7 @@ func (v *verdicts) checkSLO() {
 			level, word = result.Fail, "missed"
 		case result.Undecided:
 			level, word = result.Fail, "not tested"
-			if v.s.Interrupted {
+			if v.summary.Interrupted {
 				word = "not tested over the whole duration"
 			}
 		}
@@ -208,19 +208,19 @@ func (v *verdicts) checkSLO() {
 
 // checkSteadyState reports which part of the run was steady. Faults and rate schedules make a run
 // unsteady on purpose.
-func (v *verdicts) checkSteadyState() {
-	s := &v.s.Steady
-	onPurpose := len(v.s.Faults) > 0 || v.s.Loop == "open" && s.Why == result.ScheduleChanges
+func (v *verdictBuilder) checkSteadyState() {
+	s := &v.summary.Steady
+	onPurpose := len(v.summary.Faults) > 0 || v.summary.Loop == "open" && s.Why == result.ScheduleChanges
 	switch {
 	case s.Rule == "":
 		v.add(result.RuleSteadyState, result.Info, "the first %g s were warm-up; no steady-state test was made",
-			v.s.Generator.WarmupSec)
+			v.summary.Generator.WarmupSec)
 	case s.Reached && s.FromSec > 0:
 		v.add(result.RuleSteadyState, result.Warn, "steady from %.0f s to %.0f s only; use the results of that period",
 			s.FromSec, s.ToSec)
 	case s.Reached:
 		v.add(result.RuleSteadyState, result.Info, "steady from %.0f s to %.0f s, after %g s of warm-up",
-			s.FromSec, s.ToSec, v.s.Generator.WarmupSec)
+			s.FromSec, s.ToSec, v.summary.Generator.WarmupSec)
 	case onPurpose:
 		v.add(result.RuleSteadyState, result.Info, "steady state was not tested: %s", s.Why)
 	default:
@@ -229,9 +229,9 @@ func (v *verdicts) checkSteadyState() {
 }
 
 // checkMeasurement reports conditions that make the generator's own measurements unreliable.
-func (v *verdicts) checkMeasurement() {
-	g := &v.s.Generator
-	undisturbed := len(v.s.Faults) == 0 && !v.s.Interrupted && !v.manyFailed()
+func (v *verdictBuilder) checkMeasurement() {
+	g := &v.summary.Generator
+	undisturbed := len(v.summary.Faults) == 0 && !v.summary.Interrupted && !v.manyFailed()
 	if l := g.LittleResidual; l != nil && undisturbed && (*l > maxLittleResidual || *l < -maxLittleResidual) {
 		v.add(result.RuleInFlightMismatch, result.Warn,
 			"in flight %.1f on average, %+.0f %% from rate times service time: the two disagree, one is measured wrongly "+
@@ -242,7 +242,7 @@ func (v *verdicts) checkMeasurement() {
 			"the wall clock was set by %.0f ms during the run: latencies and t_s are on the monotonic clock and unharmed, "+
 				"absolute times are not", g.WallStepMS)
 	}
-	if c := g.CouldOverOffered; c != nil && *c < CouldShare && v.s.Target != "null" {
+	if c := g.CouldOverOffered; c != nil && *c < CouldShare && v.summary.Target != "null" {
 		v.add(result.RuleGeneratorLimited, v.limitedLevel(),
 			"this generator sends %.0f operations/s to a null target, %.2f times what was offered; "+
 				"want %.1f: lower the rate or shard the load (--shard)", g.CouldOpsPerSec, *c, CouldShare)
@@ -251,22 +251,22 @@ func (v *verdicts) checkMeasurement() {
 
 // manyFailed reports whether more than 1 % of the operations failed. The number in flight at the
 // end of the measured phase then differs from that at its start, so Little's law does not apply.
-func (v *verdicts) manyFailed() bool {
-	a := &v.s.All
+func (v *verdictBuilder) manyFailed() bool {
+	a := &v.summary.All
 	return 100*(a.Failed+a.InDoubt) > a.Count
 }
 
 // limitedLevel returns the level of a verdict that the generator limited the run. It is only a
 // warning if the generator shares its host with the nodes, because they compete for the same CPU.
-func (v *verdicts) limitedLevel() result.Level {
-	if v.s.Generator.LocalNodes > 0 {
+func (v *verdictBuilder) limitedLevel() result.Level {
+	if v.summary.Generator.LocalNodes > 0 {
 		return result.Warn
 	}
 	return result.Fail
 }
 
-func (v *verdicts) checkAudit() {
-	a := v.s.Audit
+func (v *verdictBuilder) checkAudit() {
+	a := v.summary.Audit
 	if !a.Enabled {
 		v.add(result.RuleAudit, result.Info, "no audit: %s", a.Why)
 		return
@@ -315,7 +315,7 @@ func (v *verdicts) checkAudit() {
 
 // checkLinearizable reports whether the sampled histories are linearizable. A violation fails the
 // run only if the target promises linearizability.
-func (v *verdicts) checkLinearizable(l *result.Linearity) {
+func (v *verdictBuilder) checkLinearizable(l *result.Linearity) {
 	switch {
 	case l == nil || l.Windows == 0:
 	case l.Violations > 0 && l.Promised:
@@ -336,17 +336,17 @@ func (v *verdicts) checkLinearizable(l *result.Linearity) {
 }
 
 // checkGenerator reports whether the generator, which may use procs cores, was the bottleneck.
-func (v *verdicts) checkGenerator(procs int) {
-	null := v.s.Target == "null"
-	deadline := 1000 * v.s.Generator.DeadlineMS
+func (v *verdictBuilder) checkGenerator(procs int) {
+	null := v.summary.Target == "null"
+	deadline := 1000 * v.summary.Generator.DeadlineMS
 	for _, name := range v.operationNames() {
-		op := v.s.Operations[name]
+		op := v.summary.Operations[name]
 		late, resp := op.Lateness.P99, op.Response.P99
 		if resp == nil && slices.Contains(op.Response.Infinite, "p99") {
 			resp = &deadline // a failed operation counts as having waited at least this long
 		}
 		switch {
-		case late == nil || resp == nil || v.s.Loop == "closed":
+		case late == nil || resp == nil || v.summary.Loop == "closed":
 		case null && *late > maxNullLagUS:
 			level := result.Warn
 			if *late > 10*maxNullLagUS {
@@ -359,31 +359,31 @@ func (v *verdicts) checkGenerator(procs int) {
 				name, formatMicros(*late), 100**late / *resp, formatMicros(*resp))
 		}
 	}
-	worst, p99 := v.s.Generator.WorstLaneLatenessUS, v.s.All.Response.P99
-	all := v.s.Generator.Lateness.P99
-	applies := worst != nil && p99 != nil && all != nil && v.s.Loop == "open" && !null
+	worst, p99 := v.summary.Generator.WorstLaneLatenessUS, v.summary.All.Response.P99
+	all := v.summary.Generator.Lateness.P99
+	applies := worst != nil && p99 != nil && all != nil && v.summary.Loop == "open" && !null
 	if applies && *worst > lagFloorUS && *worst > 2**all && *worst > maxLagShare**p99 {
 		v.add(result.RuleGeneratorLimited, v.limitedLevel(),
 			"one of %d workers was starved: its scheduling lag has a p99 of %s, against %s overall",
-			v.s.Generator.Lanes, formatMicros(*worst), formatMicros(*all))
+			v.summary.Generator.Lanes, formatMicros(*worst), formatMicros(*all))
 	}
-	if cpu := v.s.Generator.CPUPct; cpu > 100*maxCPUShare*float64(procs) && !null {
+	if cpu := v.summary.Generator.CPUPct; cpu > 100*maxCPUShare*float64(procs) && !null {
 		v.add(result.RuleGeneratorLimited, v.limitedLevel(), "the generator used %.0f %% of a core, of %d it may use", cpu, procs)
 	}
-	offered, achieved := v.s.OfferedOpsPerSec, v.s.AchievedOpsPerSec
-	if v.s.Loop == "open" && null && achieved < minAchievedShare*offered {
+	offered, achieved := v.summary.OfferedOpsPerSec, v.summary.AchievedOpsPerSec
+	if v.summary.Loop == "open" && null && achieved < minAchievedShare*offered {
 		v.add(result.RuleGeneratorLimited, result.Fail, "sent %.0f of %.0f operations/s to a null target", achieved, offered)
-	} else if v.s.Loop == "open" && achieved < minAchievedShare*offered {
+	} else if v.summary.Loop == "open" && achieved < minAchievedShare*offered {
 		v.add(result.RuleGoodput, result.Warn, "achieved %.0f of %.0f offered operations/s (%.1f %%)",
 			achieved, offered, 100*achieved/offered)
 	}
-	if g := &v.s.Generator; g.Shed > 0 && g.Queued == 0 && v.s.Loop == "open" {
+	if g := &v.summary.Generator; g.Shed > 0 && g.Queued == 0 && v.summary.Loop == "open" {
 		v.add(result.RuleGeneratorLimited, v.limitedLevel(),
 			"%d arrivals were never sent, because the workers did not get enough CPU time", g.Shed)
 	}
-	if q := v.s.Generator.Queued; q > 0 && v.s.Loop == "open" {
+	if q := v.summary.Generator.Queued; q > 0 && v.summary.Loop == "open" {
 		v.add(result.RuleInFlight, result.Info, "the limit of %d operations in flight delayed arrivals %d times; "+
-			"their response times include the wait", v.s.Generator.InFlightMax, q)
+			"their response times include the wait", v.summary.Generator.InFlightMax, q)
 	}
 }
 
@@ -411,9 +411,9 @@ func formatMicros(us float64) string {
 	return fmt.Sprintf("%.3g s", us/1e6)
 }
 
-func (v *verdicts) checkFailures(errors map[string]int64) {
+func (v *verdictBuilder) checkFailures(errors map[string]int64) {
 	var failed, doubt int64
-	for _, op := range v.s.Operations {
+	for _, op := range v.summary.Operations {
 		failed += op.Failed
 		doubt += op.InDoubt
 	}
@@ -434,24 +434,24 @@ func (v *verdicts) checkFailures(errors map[string]int64) {
 }
 
 // checkEmpty reports a run in which no operation was measured, or none succeeded.
-func (v *verdicts) checkEmpty() {
-	switch all := &v.s.All; {
+func (v *verdictBuilder) checkEmpty() {
+	switch all := &v.summary.All; {
 	case all.Count == 0:
-		v.add(result.RuleEmpty, result.Fail, "no operation was due in the measured phase of %.1f s", v.s.DurationSec)
-	case all.OK == 0 && v.s.NothingFromSec == nil:
+		v.add(result.RuleEmpty, result.Fail, "no operation was due in the measured phase of %.1f s", v.summary.DurationSec)
+	case all.OK == 0 && v.summary.NothingFromSec == nil:
 		v.add(result.RuleEmpty, result.Fail, "none of %d operations succeeded", all.Count)
 	}
 }
 
 // checkTargetAlive reports that the target stopped responding. With injected faults that may be
 // intended, so it is then only a warning.
-func (v *verdicts) checkTargetAlive() {
-	a := &v.s.Audit
+func (v *verdictBuilder) checkTargetAlive() {
+	a := &v.summary.Audit
 	level := result.Fail
-	if len(v.s.Faults) > 0 {
+	if len(v.summary.Faults) > 0 {
 		level = result.Warn
 	}
-	switch from := v.s.NothingFromSec; {
+	switch from := v.summary.NothingFromSec; {
 	case from != nil:
 		v.add(result.RuleTarget, level,
 			"nothing succeeded from second %.0f to the end: the target stopped or was unreachable", *from)
@@ -461,9 +461,9 @@ func (v *verdicts) checkTargetAlive() {
 	}
 }
 
-func (v *verdicts) checkSampleSizes() {
+func (v *verdictBuilder) checkSampleSizes() {
 	for _, name := range v.operationNames() {
-		p := v.s.Operations[name].Response
+		p := v.summary.Operations[name].Response
 		if len(p.Unsupported) > 0 {
 			v.add(result.RuleSampleSize, result.Info, "%s: %d samples are too few for %s",
 				name, p.Samples, formatPercentiles(p.Unsupported))
@@ -475,9 +475,9 @@ func (v *verdicts) checkSampleSizes() {
 	}
 }
 
-func (v *verdicts) operationNames() []string {
+func (v *verdictBuilder) operationNames() []string {
 	var names []string
-	for name := range v.s.Operations {
+	for name := range v.summary.Operations {
 		names = append(names, name)
 	}
 	slices.Sort(names)

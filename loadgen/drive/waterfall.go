@@ -16,25 +16,25 @@ const (
 	// waterfallRate is how many operations of each kind are sampled per second if Config.Waterfall
 	// is zero. That gives 500 samples in five seconds, enough for the breakdown of p99.
 	waterfallRate = 100
-	// minWaterfallEvery and maxWaterfallEvery bound the resulting sampling interval: between one in 10 and one
+	// minWaterfallInterval and maxWaterfallInterval bound the resulting sampling interval: between one in 10 and one
 	// in 1000 operations. A sample costs the generator and the node about a microsecond each.
-	minWaterfallEvery, maxWaterfallEvery = 10, 1000
+	minWaterfallInterval, maxWaterfallInterval = 10, 1000
 	// maxWaterfallSamples bounds the samples kept for one kind of operation, to about a megabyte of
 	// stages.csv. When it is reached, every other sample is dropped.
 	maxWaterfallSamples = 8192
 )
 
-// sample collects the latency breakdown of one sampled operation.
-type sample struct {
-	stages   target.Stages // the sum over the operation's requests
-	asked    int           // the number of requests
-	answered int           // the number of requests whose stages the target reported
+// breakdown collects the latency breakdown of one sampled operation.
+type breakdown struct {
+	stages     target.Stages // the sum over the operation's requests
+	requests   int           // the number of requests
+	withStages int           // the number of requests whose stages the target reported
 }
 
 // waterfall gathers the sampled operations of one Run.
 type waterfall struct {
-	every  [workloads.Ops]int // the sampling interval of each kind, in operations; zero samples none
-	opened time.Duration      // start of the measured phase
+	intervals [workloads.Ops]int // the sampling interval of each kind, in operations; zero samples none
+	start     time.Duration      // start of the measured phase
 
 	mu    sync.Mutex // guards all below; taken after lane.mu
 	kinds [workloads.Ops]sampleSet
@@ -42,59 +42,59 @@ type waterfall struct {
 
 // sampleSet holds the samples of one kind of operation.
 type sampleSet struct {
-	asked, answered int64
-	stride          int64 // one in this many complete samples is kept
-	list            []result.StageSample
+	sampled, withStages int64
+	stride              int64 // one in this many complete samples is kept
+	list                []result.StageSample
 }
 
 // newWaterfall decides how often each kind is sampled in a run whose measured
 // phase begins at opened.
 func (d *Driver) newWaterfall(opened, length time.Duration) *waterfall {
-	w := &waterfall{opened: opened}
+	w := &waterfall{start: opened}
 	stager, ok := d.cfg.Target.(target.Stager)
 	if !ok || d.cfg.Waterfall == NoWaterfall {
 		return w
 	}
-	mix := d.mixes(length)[0]
+	mix := d.stageMixes(length)[0]
 	for op := range workloads.Ops {
-		if !d.cfg.Workload.Issues(op) || !slices.ContainsFunc(kindsOf[op], stager.Sampled) {
+		if !d.cfg.Workload.Issues(op) || !slices.ContainsFunc(requestKindsByOp[op], stager.Sampled) {
 			continue
 		}
-		w.every[op] = d.cfg.Waterfall
-		if w.every[op] == 0 {
-			w.every[op] = waterfallEvery(d.cfg.peakRate() * mix.share(op) / 100)
+		w.intervals[op] = d.cfg.Waterfall
+		if w.intervals[op] == 0 {
+			w.intervals[op] = waterfallInterval(d.cfg.peakRate() * mix.share(op) / 100)
 		}
 	}
 	return w
 }
 
-// waterfallEvery returns the sampling interval, in operations, for a rate. A rate of zero is unknown.
-func waterfallEvery(rate float64) int {
+// waterfallInterval returns the sampling interval, in operations, for a rate. A rate of zero is unknown.
+func waterfallInterval(rate float64) int {
 	if rate <= 0 {
-		return maxWaterfallEvery
+		return maxWaterfallInterval
 	}
-	return min(max(int(rate/waterfallRate), minWaterfallEvery), maxWaterfallEvery)
+	return min(max(int(rate/waterfallRate), minWaterfallInterval), maxWaterfallInterval)
 }
 
 // peakRate is the highest rate of an open loop, zero for a closed one.
 func (c *Config) peakRate() float64 {
-	if !c.open() {
+	if !c.isOpenLoop() {
 		return 0
 	}
-	return c.peak()
+	return c.peakOrMeanRate()
 }
 
 // share returns an operation's share of the mix in percent.
 func (m *stageMix) share(op workloads.Op) float64 {
 	if op == 0 {
-		return m.cumul[0]
+		return m.cumulative[0]
 	}
-	return m.cumul[op] - m.cumul[op-1]
+	return m.cumulative[op] - m.cumulative[op-1]
 }
 
 // maybeSample returns a new sample if the lane's next operation of this kind is sampled, or nil.
-func (l *lane) maybeSample(kind workloads.Op) *sample {
-	every := l.d.waterfall.every[kind]
+func (l *lane) maybeSample(kind workloads.Op) *breakdown {
+	every := l.d.waterfall.intervals[kind]
 	if every == 0 {
 		return nil
 	}
@@ -103,16 +103,16 @@ func (l *lane) maybeSample(kind workloads.Op) *sample {
 		return nil
 	}
 	l.sinceSample[kind] = 0
-	return &sample{}
+	return &breakdown{}
 }
 
 // add adds the stages of one request. t is nil if the target did not report them.
-func (s *sample) add(t *target.Stages) {
-	s.asked++
+func (s *breakdown) add(t *target.Stages) {
+	s.requests++
 	if t == nil {
 		return
 	}
-	s.answered++
+	s.withStages++
 	s.stages.Node = t.Node
 	for i, d := range t.D {
 		s.stages.D[i] += d
@@ -125,19 +125,19 @@ func (w *waterfall) record(s *slot, answered bool, now time.Duration) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	k := &w.kinds[s.kind]
-	k.asked++
-	if !answered || s.sample.answered < s.sample.asked || s.sent < 0 {
+	k.sampled++
+	if !answered || s.breakdown.withStages < s.breakdown.requests || s.sent < 0 {
 		return false
 	}
-	k.answered++
+	k.withStages++
 	k.stride = max(k.stride, 1)
-	if k.answered%k.stride != 0 {
+	if k.withStages%k.stride != 0 {
 		return true
 	}
-	x := result.StageSample{TSec: (s.intended - w.opened).Seconds(), Op: s.kind.String(), Node: s.sample.stages.Node,
+	x := result.StageSample{TSec: (s.intended - w.start).Seconds(), Op: s.kind.String(), Node: s.breakdown.stages.Node,
 		ResponseUS: micros(now - s.intended)}
 	x.StagesUS[0] = micros(s.sent - s.intended)
-	for i, d := range s.sample.stages.D {
+	for i, d := range s.breakdown.stages.D {
 		x.StagesUS[1+i] = micros(d)
 	}
 	k.list = append(k.list, x)
@@ -166,11 +166,11 @@ func (w *waterfall) report() ([]result.StageSample, *result.Stages) {
 	out := &result.Stages{Operations: map[string]result.StageSummary{}}
 	for op := range w.kinds {
 		k := &w.kinds[op]
-		if k.asked == 0 {
+		if k.sampled == 0 {
 			continue
 		}
 		sum := result.SummarizeStages(k.list)
-		sum.Every, sum.Asked, sum.Answered = w.every[op], k.asked, k.answered
+		sum.Every, sum.Asked, sum.Answered = w.intervals[op], k.sampled, k.withStages
 		out.Operations[workloads.Op(op).String()] = sum
 		list = append(list, k.list...)
 	}

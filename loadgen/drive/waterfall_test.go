@@ -73,10 +73,10 @@ func TestStagesHaveOneNameEach(t *testing.T) {
 
 func TestSamplesStayBoundedAndEven(t *testing.T) {
 	w := &waterfall{}
-	x := &sample{asked: 1, answered: 1}
+	x := &breakdown{requests: 1, withStages: 1}
 	const n = 5*maxWaterfallSamples + 3
 	for i := range n {
-		w.record(&slot{kind: workloads.Get, sample: x, intended: time.Duration(i), sent: time.Duration(i)}, true, time.Duration(2*i))
+		w.record(&slot{kind: workloads.Get, breakdown: x, intended: time.Duration(i), sent: time.Duration(i)}, true, time.Duration(2*i))
 	}
 	list, s := w.report()
 	get := s.Operations["get"]
@@ -93,7 +93,7 @@ func TestSamplesStayBoundedAndEven(t *testing.T) {
 
 func TestTheRateDecidesHowManyAreSampled(t *testing.T) {
 	for rate, want := range map[float64]int{0: 1000, 50: 10, 5000: 50, 1e6: 1000} {
-		if got := waterfallEvery(rate); got != want {
+		if got := waterfallInterval(rate); got != want {
 			t.Errorf("at %v a second one in %d, want %d", rate, got, want)
 		}
 	}
@@ -102,7 +102,7 @@ func TestTheRateDecidesHowManyAreSampled(t *testing.T) {
 func TestALateTickOfTheWarmUpLosesNoOperation(t *testing.T) {
 	d := start(t, Config{Workload: mixOf(t, "get:100"), Target: targettest.NewFake(), Rate: 100, Duration: time.Second})
 	r := &Report{Blocks: map[string]*runstats.Blocks{}}
-	w := window{measured: d.clock.Now(), end: d.clock.Now() + time.Second}
+	w := window{measureFrom: d.clock.Now(), end: d.clock.Now() + time.Second}
 	l, err := d.newLane(0, 1, w)
 	if err != nil {
 		t.Fatal(err)
@@ -111,8 +111,8 @@ func TestALateTickOfTheWarmUpLosesNoOperation(t *testing.T) {
 	defer r.closeLanes()
 	c := newCollector(d, r, w)
 	l.current[workloads.Get].record(target.OK, time.Millisecond, time.Millisecond, 0) // of second 0
-	c.tick(-1)
-	c.tick(0)
+	c.closeSecond(-1)
+	c.closeSecond(0)
 	c.finish()
 	if n := r.Operations["get"].OK; n != 1 || len(r.Series) != 1 || r.Series[0].OK != 1 {
 		t.Errorf("%d operations in the summary, series %+v", n, r.Series)
