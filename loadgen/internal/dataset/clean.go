@@ -26,20 +26,20 @@ type Removed struct {
 }
 
 // Exists reports whether the key space has a manifest.
-func (s *Set) Exists() bool { return s.stored.Format != "" }
+func (s *Set) Exists() bool { return s.storedManifest.Format != "" }
 
 // Shards returns the number of shards that loaded this data set, or zero if the load was not sharded.
-func (s *Set) Shards() int { return s.stored.Shards }
+func (s *Set) Shards() int { return s.storedManifest.Shards }
 
 // Clean deletes the generator's records, counters and manifest. It reads each key first and
 // keeps whatever the generator did not write. Without a manifest it checks at least the
 // workload's keys. An interrupted Clean can be repeated.
 func (s *Set) Clean(ctx context.Context) (r Removed, err error) {
-	extent, progress := s.stored.Extent, s.cfg.Progress("clean")
+	extent, progress := s.storedManifest.Extent, s.cfg.Progress("clean")
 	if !s.Exists() {
 		extent = uint64(s.cfg.Workload.Records)
 	}
-	var c census
+	var c keyCounts
 	for found := true; found || r.Checked <= extent; {
 		n := min(cleanWindow, extent-min(extent, r.Checked))
 		if n == 0 {
@@ -53,27 +53,28 @@ func (s *Set) Clean(ctx context.Context) (r Removed, err error) {
 			progress(drive.BulkProgress{Done: int64(r.Checked), Total: int64(extent)})
 		}
 	}
-	if s.occupied {
+	if s.manifestKeyTaken {
 		r.Kept++
 	}
 	if r.Manifest = s.Exists(); r.Manifest {
-		err = s.remove(ctx, target.Delete, []uint64{target.ManifestKey})
+		err = s.deleteKeys(ctx, target.Delete, []uint64{target.ManifestKey})
 	}
 	return r, err
 }
 
 // cleanRange deletes the generator's data under the n keys that start at first.
-func (s *Set) cleanRange(ctx context.Context, first, n uint64, c *census, r *Removed) error {
+func (s *Set) cleanRange(ctx context.Context, first, n uint64, c *keyCounts, r *Removed) error {
 	s.limitPipeline(ctx)
 	var records, counters []uint64
 	read := func(kind target.Kind) error {
-		return s.each(ctx, drive.Pass{Op: target.Op{Kind: kind}, Count: n, Key: from(first), Visit: func(key uint64, res *target.Result) {
+		op := target.Op{Kind: kind}
+		return s.runPass(ctx, drive.Pass{Op: op, Count: n, Key: keysFrom(first), Visit: func(key uint64, res *target.Result) {
 			switch c.add(key, kind, res) {
-			case generated:
+			case contentGenerated:
 				records = append(records, key)
-			case counterOnly:
+			case contentCounter:
 				counters = append(counters, key)
-			case foreign:
+			case contentForeign:
 				r.Kept++
 			}
 		}})
@@ -89,17 +90,17 @@ func (s *Set) cleanRange(ctx context.Context, first, n uint64, c *census, r *Rem
 	counters = slices.DeleteFunc(counters, func(key uint64) bool { return key >= end })
 	r.Kept += int64(found - len(counters))
 	// Counters go first: without a manifest, the records are the evidence that they are ours.
-	if err := s.remove(ctx, kind, counters); err != nil {
+	if err := s.deleteKeys(ctx, kind, counters); err != nil {
 		return err
 	}
 	r.Counters += int64(len(counters))
-	if err := s.remove(ctx, target.Delete, records); err != nil {
+	if err := s.deleteKeys(ctx, target.Delete, records); err != nil {
 		return err
 	}
 	r.Records += int64(len(records))
 	return nil
 }
 
-func (s *Set) remove(ctx context.Context, kind target.Kind, keys []uint64) error {
-	return s.each(ctx, drive.Pass{Op: target.Op{Kind: kind}, Count: uint64(len(keys)), Key: func(i uint64) uint64 { return keys[i] }})
+func (s *Set) deleteKeys(ctx context.Context, kind target.Kind, keys []uint64) error {
+	return s.runPass(ctx, drive.Pass{Op: target.Op{Kind: kind}, Count: uint64(len(keys)), Key: func(i uint64) uint64 { return keys[i] }})
 }

@@ -29,8 +29,8 @@ const (
 	manifestFormat = "headroom-data-set/1"
 	// sampleSize is how many records are read to check a data set before it is reused.
 	sampleSize = 10_000
-	// maxMissing is the largest fraction of the sample that may be missing from a reused data set.
-	maxMissing = 0.01
+	// maxMissingShare is the largest fraction of the sample that may be missing from a reused data set.
+	maxMissingShare = 0.01
 )
 
 // Config describes a data set and its use.
@@ -51,7 +51,7 @@ type Config struct {
 // manifest describes the data set. It is stored in the key space, under target.ManifestKey.
 type manifest struct {
 	Format string `json:"format"`
-	shape
+	properties
 	Loaded   uint64 `json:"loaded"`             // all records with lower keys have been written
 	Extent   uint64 `json:"extent"`             // all lower keys may be in use
 	Counters bool   `json:"counters,omitempty"` // a workload with increments has used the data set
@@ -61,8 +61,8 @@ type manifest struct {
 	Largest string `json:"largest_value_size"`
 }
 
-// shape holds the properties in which a data set must match a workload.
-type shape struct {
+// properties holds the properties in which a data set must match a workload.
+type properties struct {
 	Records          int64   `json:"records"`
 	ValueSize        string  `json:"value_size"`
 	CompressionRatio float64 `json:"compression_ratio"`
@@ -72,18 +72,18 @@ type shape struct {
 
 // Set is the generator's data in one key space. Its methods must not be called concurrently.
 type Set struct {
-	cfg      Config
-	io       *drive.Driver // for reads and writes outside the measurement
-	stored   manifest      // the manifest stored in the target; zero if there is none
-	occupied bool          // other data is stored under the manifest's key
-	depth    int           // pipeline depth of each pass; see limitPipeline
-	claimed  bool          // claim has found the key space safe to write to
-	sizes    []int         // quantiles of the value size
-	other    int64         // records that are not the generator's, at the last inspection
-	earlier  census        // contents of the key space before the load
-	writing  time.Duration // time that the last load spent writing
-	guarded  bool          // Watch has other data to protect
-	warning  string        // warning from the capacity check, or empty
+	cfg               Config
+	driver            *drive.Driver // for reads and writes outside the measurement
+	storedManifest    manifest      // the manifest stored in the target; zero if there is none
+	manifestKeyTaken  bool          // other data is stored under the manifest's key
+	pipelineDepth     int           // pipeline depth of each pass; see limitPipeline
+	claimed           bool          // claimKeySpace has found the key space safe to write to
+	sizeQuantiles     []int         // quantiles of the value size
+	foreignRecords    int64         // records that are not the generator's, at the last inspection
+	beforeLoad        keyCounts     // contents of the key space before the load
+	writeTime         time.Duration // time that the last load spent writing
+	protectsOtherData bool          // Watch has other data to protect
+	capacityWarning   string        // warning from the capacity check, or empty
 }
 
 // Open reads the manifest of the key space. It writes nothing.
@@ -96,54 +96,55 @@ func Open(ctx context.Context, cfg Config) (*Set, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Set{cfg: cfg, io: io, sizes: w.ValueSize.Quantiles(sizeQuantiles)}
+	s := &Set{cfg: cfg, driver: io, sizeQuantiles: w.ValueSize.Quantiles(numSizeQuantiles)}
 	err = io.Each(ctx, drive.Pass{
 		Op:    target.Op{Kind: target.Read},
 		Count: 1,
 		Depth: 1,
-		Key:   from(target.ManifestKey),
+		Key:   keysFrom(target.ManifestKey),
 		Visit: func(_ uint64, r *target.Result) {
-			if exists(r) && (r.Foreign || json.Unmarshal(r.Value, &s.stored) != nil || s.stored.Format != manifestFormat) {
-				s.stored, s.occupied = manifest{}, true
+			if exists(r) && (r.Foreign || json.Unmarshal(r.Value, &s.storedManifest) != nil || s.storedManifest.Format != manifestFormat) {
+				s.storedManifest, s.manifestKeyTaken = manifest{}, true
 			}
 		},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read the manifest in %s: %w", cfg.Spec.DescribeKeySpace(), err)
 	}
-	if stored, err := workloads.ParseSize(s.stored.Largest); err == nil && stored.Validate() == nil && stored.Mean() > w.ValueSize.Mean() {
+	stored, err := workloads.ParseSize(s.storedManifest.Largest)
+	if err == nil && stored.Validate() == nil && stored.Mean() > w.ValueSize.Mean() {
 		w.ValueSize = stored
-		if s.io, err = drive.New(ioConfig); err != nil {
+		if s.driver, err = drive.New(ioConfig); err != nil {
 			return nil, err
 		}
 	}
 	return s, nil
 }
 
-// each executes a pass outside the measurement.
-func (s *Set) each(ctx context.Context, p drive.Pass) error {
-	p.Depth = s.depth
-	return s.io.Each(ctx, p)
+// runPass executes a pass outside the measurement.
+func (s *Set) runPass(ctx context.Context, p drive.Pass) error {
+	p.Depth = s.pipelineDepth
+	return s.driver.Each(ctx, p)
 }
 
 // readKind returns the kind of read that suits most records of the key space. A pass also finds records of
 // the other type.
 func (s *Set) readKind() target.Kind {
-	if s.stored.Fields > 0 {
+	if s.storedManifest.Fields > 0 {
 		return target.ReadHash
 	}
 	return target.Read
 }
 
-// from returns a drive.Pass.Key function for consecutive keys that start at first.
-func from(first uint64) func(uint64) uint64 { return func(i uint64) uint64 { return first + i } }
+// keysFrom returns a drive.Pass.Key function for consecutive keys that start at first.
+func keysFrom(first uint64) func(uint64) uint64 { return func(i uint64) uint64 { return first + i } }
 
 // exists reports whether a read found anything at all.
 func exists(r *target.Result) bool { return r.Outcome == target.OK || r.Foreign || r.Count != 0 }
 
-func (s *Set) shape() shape {
+func (s *Set) properties() properties {
 	w := s.cfg.Workload
-	return shape{
+	return properties{
 		Records:          w.Records,
 		ValueSize:        w.ValueSize.String(),
 		CompressionRatio: w.CompressionRatio,
@@ -152,27 +153,27 @@ func (s *Set) shape() shape {
 	}
 }
 
-// save stores m as the manifest unless it is stored already.
-func (s *Set) save(ctx context.Context, m manifest) error {
-	if m == s.stored {
+// saveManifest stores m as the manifest unless it is stored already.
+func (s *Set) saveManifest(ctx context.Context, m manifest) error {
+	if m == s.storedManifest {
 		return nil
 	}
-	return s.write(ctx, m)
+	return s.writeManifest(ctx, m)
 }
 
-func (s *Set) write(ctx context.Context, m manifest) error {
+func (s *Set) writeManifest(ctx context.Context, m manifest) error {
 	text, err := json.Marshal(m)
 	if err == nil {
-		err = s.each(ctx, drive.Pass{
+		err = s.runPass(ctx, drive.Pass{
 			Op:    target.Op{Kind: target.Write, Value: text, TTL: target.NoExpiry},
 			Count: 1,
-			Key:   from(target.ManifestKey),
+			Key:   keysFrom(target.ManifestKey),
 		})
 	}
 	if err != nil {
 		return fmt.Errorf("write the manifest in %s: %w", s.cfg.Spec.DescribeKeySpace(), err)
 	}
-	s.stored = m
+	s.storedManifest = m
 	return nil
 }
 
@@ -183,33 +184,33 @@ func (s *Set) RestoreManifest(ctx context.Context) error {
 		return nil
 	}
 	lost := false
-	err := s.each(ctx, drive.Pass{Op: target.Op{Kind: target.Read}, Count: 1, Key: from(target.ManifestKey),
+	err := s.runPass(ctx, drive.Pass{Op: target.Op{Kind: target.Read}, Count: 1, Key: keysFrom(target.ManifestKey),
 		Visit: func(_ uint64, r *target.Result) { lost = !exists(r) }})
 	if err != nil || !lost {
 		return err
 	}
-	return s.write(ctx, s.stored)
+	return s.writeManifest(ctx, s.storedManifest)
 }
 
 // Load checks that loading harms no other data, then writes the records with d. With resume
 // it keeps the records of an earlier load of the same shape. It returns how many it wrote.
 func (s *Set) Load(ctx context.Context, d *drive.Driver, resume bool) (int64, error) {
 	loaded := uint64(0)
-	if resume && s.stored.shape == s.shape() && s.stored.Loaded > 0 {
-		missing, n, err := s.sample(ctx, s.stored.Loaded)
-		switch loaded = s.stored.Loaded; {
+	if resume && s.storedManifest.properties == s.properties() && s.storedManifest.Loaded > 0 {
+		missing, n, err := s.checkSample(ctx, s.storedManifest.Loaded)
+		switch loaded = s.storedManifest.Loaded; {
 		case err != nil:
 			return 0, err
 		case missing > 0:
 			s.cfg.Logf("%d of %d sampled records of the earlier load are missing; loading all records again", missing, n)
 			loaded = 0
-		case loaded == uint64(s.stored.Records):
+		case loaded == uint64(s.storedManifest.Records):
 			return 0, nil
 		default:
 			s.cfg.Logf("resuming the earlier load at record %d", loaded)
 		}
 	}
-	if err := s.claim(ctx, loaded); err != nil {
+	if err := s.claimKeySpace(ctx, loaded); err != nil {
 		return 0, err
 	}
 	if err := s.clearForHashes(ctx, loaded); err != nil {
@@ -217,11 +218,11 @@ func (s *Set) Load(ctx context.Context, d *drive.Driver, resume bool) (int64, er
 	}
 	// The watcher and the checkpoints do not both write the manifest: a load inserts nothing.
 	watched, stop := s.watch(ctx, d, true)
-	defer func(began time.Time) { s.writing = time.Since(began) }(time.Now())
+	defer func(began time.Time) { s.writeTime = time.Since(began) }(time.Now())
 	err := d.LoadFrom(watched, loaded, s.cfg.Progress("load"), func(loaded uint64) error {
-		m := s.stored
+		m := s.storedManifest
 		m.Loaded = loaded
-		return s.save(watched, m)
+		return s.saveManifest(watched, m)
 	})
 	if full := stop(); full != nil {
 		err = full
@@ -234,19 +235,24 @@ func (s *Set) Load(ctx context.Context, d *drive.Driver, resume bool) (int64, er
 // TTL.
 func (s *Set) clearForHashes(ctx context.Context, first uint64) error {
 	w := s.cfg.Workload
-	if _, typed := s.cfg.Target.(target.CounterKeys); !typed || w.Fields == 0 || s.earlier.records+s.earlier.foreign <= int64(first) {
+	if _, typed := s.cfg.Target.(target.CounterKeys); !typed || w.Fields == 0 || s.beforeLoad.records+s.beforeLoad.foreign <= int64(first) {
 		return nil
 	}
 	end := uint64(w.Records)
 	if w.Issues(workloads.Insert) {
-		end = s.stored.Extent
+		end = s.storedManifest.Extent
 	}
-	return s.clear(ctx, target.Delete, first, end)
+	return s.deleteRange(ctx, target.Delete, first, end)
 }
 
-// clear deletes the records or counters under claimed keys from first up to end.
-func (s *Set) clear(ctx context.Context, kind target.Kind, first, end uint64) error {
-	err := s.each(ctx, drive.Pass{Op: target.Op{Kind: kind}, Count: end - first, Key: from(first), Progress: s.cfg.Progress("clear")})
+// deleteRange deletes the records or counters under claimed keys from first up to end.
+func (s *Set) deleteRange(ctx context.Context, kind target.Kind, first, end uint64) error {
+	err := s.runPass(ctx, drive.Pass{
+		Op:       target.Op{Kind: kind},
+		Count:    end - first,
+		Key:      keysFrom(first),
+		Progress: s.cfg.Progress("clear"),
+	})
 	if err != nil {
 		return fmt.Errorf("delete the records of an earlier run: %w", err)
 	}
@@ -256,51 +262,51 @@ func (s *Set) clear(ctx context.Context, kind target.Kind, first, end uint64) er
 // Preload is Load for a driver that replays a trace. It claims all keys of the trace and writes
 // those that must exist at its start. The result is not a data set that Reuse accepts.
 func (s *Set) Preload(ctx context.Context, d *drive.Driver) error {
-	if err := s.claim(ctx, 0); err != nil {
+	if err := s.claimKeySpace(ctx, 0); err != nil {
 		return err
 	}
 	// Records of an earlier run would turn the trace's misses into hits.
-	e, end := &s.earlier, uint64(s.cfg.Workload.Records)
+	e, end := &s.beforeLoad, uint64(s.cfg.Workload.Records)
 	if e.records+e.counters+e.foreign > 0 {
-		if err := s.clear(ctx, target.Delete, 0, end); err != nil {
+		if err := s.deleteRange(ctx, target.Delete, 0, end); err != nil {
 			return err
 		}
 	}
 	if _, separate := s.cfg.Target.(target.CounterKeys); separate && e.counters+e.foreign > 0 && s.cfg.Workload.Issues(workloads.Operate) {
-		if err := s.clear(ctx, target.DeleteCounter, 0, end); err != nil {
+		if err := s.deleteRange(ctx, target.DeleteCounter, 0, end); err != nil {
 			return err
 		}
 	}
 	watched, stop := s.watch(ctx, d, true)
-	defer func(began time.Time) { s.writing = time.Since(began) }(time.Now())
+	defer func(began time.Time) { s.writeTime = time.Since(began) }(time.Now())
 	err := d.Preload(watched, s.cfg.Progress("preload"))
 	return cmp.Or(stop(), err)
 }
 
 // LoadTime returns how long the last Load spent writing, without the checks before it.
-func (s *Set) LoadTime() time.Duration { return s.writing }
+func (s *Set) LoadTime() time.Duration { return s.writeTime }
 
 // Reuse checks that the target holds the workload's data set, and lets d use it.
 func (s *Set) Reuse(ctx context.Context, d *drive.Driver) error {
 	const advice = "run 'headroom-loadgen load' with this workload, or omit --no-load"
-	where, m := s.cfg.Spec.DescribeKeySpace(), s.stored
+	where, m := s.cfg.Spec.DescribeKeySpace(), s.storedManifest
 	switch {
 	case m.Format == "":
 		return fmt.Errorf("--no-load: %s holds no data set; %s", where, advice)
-	case m.shape != s.shape():
-		return fmt.Errorf("--no-load: the data set in %s does not match the workload: %s; %s", where, m.differences(s.shape()), advice)
+	case m.properties != s.properties():
+		return fmt.Errorf("--no-load: the data set in %s does not match the workload: %s; %s", where, m.differences(s.properties()), advice)
 	case m.Loaded < uint64(m.Records):
 		return fmt.Errorf("--no-load: the load of %s stopped after %d of %d records; %s", where, m.Loaded, m.Records, advice)
 	}
-	missing, n, err := s.sample(ctx, m.Loaded)
+	missing, n, err := s.checkSample(ctx, m.Loaded)
 	if err != nil {
 		return err
 	}
-	if float64(missing) > maxMissing*float64(n) {
+	if float64(missing) > maxMissingShare*float64(n) {
 		return fmt.Errorf("--no-load: %d of %d sampled records in %s were deleted, evicted or have expired; %s", missing, n, where, advice)
 	}
 	if s.cfg.Workload.Writes() {
-		if err := s.claim(ctx, m.Loaded); err != nil {
+		if err := s.claimKeySpace(ctx, m.Loaded); err != nil {
 			return err
 		}
 	}
@@ -309,7 +315,7 @@ func (s *Set) Reuse(ctx context.Context, d *drive.Driver) error {
 }
 
 // differences lists the properties in which a data set differs from the workload's.
-func (have shape) differences(want shape) string {
+func (have properties) differences(want properties) string {
 	var list []string
 	for _, p := range [][3]any{{"records", have.Records, want.Records}, {"value-size", have.ValueSize, want.ValueSize},
 		{"compression-ratio", have.CompressionRatio, want.CompressionRatio}, {"ttl in seconds", have.TTLSec, want.TTLSec},
@@ -321,41 +327,41 @@ func (have shape) differences(want shape) string {
 	return strings.Join(list, "; ")
 }
 
-// sample reads n of the records below end and counts those that are missing or do not match
+// checkSample reads n of the records below end and counts those that are missing or do not match
 // the workload. Other data among them is an error.
-func (s *Set) sample(ctx context.Context, end uint64) (missing, n uint64, err error) {
+func (s *Set) checkSample(ctx context.Context, end uint64) (missing, n uint64, err error) {
 	s.limitPipeline(ctx)
 	mix, w := keys.NewScramble(end, end), s.cfg.Workload
-	var c census
+	var c keyCounts
 	n = min(end, sampleSize)
-	err = s.each(ctx, drive.Pass{Op: target.Op{Kind: s.readKind()}, Count: n, Key: mix.Map, Visit: func(key uint64, r *target.Result) {
+	err = s.runPass(ctx, drive.Pass{Op: target.Op{Kind: s.readKind()}, Count: n, Key: mix.Map, Visit: func(key uint64, r *target.Result) {
 		before := c.bytes
-		own := c.add(key, target.Read, r) == generated && len(r.Fields) == w.Fields
+		own := c.add(key, target.Read, r) == contentGenerated && len(r.Fields) == w.Fields
 		// The size of each field is rounded.
 		if size := int(c.bytes - before); !own || size < int(w.ValueSize.Min)-w.Fields || size > int(w.ValueSize.Max)+w.Fields {
 			missing++
 		}
 	}})
 	c.counters = 0 // counters left by deleted records are not foreign data
-	return missing, n, errors.Join(err, s.refuseForeign(&c))
+	return missing, n, errors.Join(err, s.rejectForeignData(&c))
 }
 
 // Verdicts reports the data that the runs of d leave on the target, and any warning from the capacity check.
 // clean is the command that removes the data.
 func (s *Set) Verdicts(d *drive.Driver, clean string) (list []result.Verdict) {
-	if s.warning != "" {
-		list = append(list, result.Verdict{Rule: result.RuleCapacity, Level: result.Warn, Text: s.warning})
+	if s.capacityWarning != "" {
+		list = append(list, result.Verdict{Rule: result.RuleCapacity, Level: result.Warn, Text: s.capacityWarning})
 	}
-	if s.stored.Format == "" || d.Keys() == 0 {
+	if s.storedManifest.Format == "" || d.Keys() == 0 {
 		return list
 	}
 	w, records := s.cfg.Workload, int64(d.Keys())
 	bytes := float64(records) * w.ValueSize.Mean()
-	if more := s.earlier.records - records; more > 0 { // left by a larger data set
-		records, bytes = records+more, bytes+float64(more)*float64(s.earlier.bytes)/float64(s.earlier.records)
+	if more := s.beforeLoad.records - records; more > 0 { // left by a larger data set
+		records, bytes = records+more, bytes+float64(more)*float64(s.beforeLoad.bytes)/float64(s.beforeLoad.records)
 	}
-	text := fmt.Sprintf("up to %d records (%s of values)", records, human(int64(bytes)))
-	if s.stored.Counters {
+	text := fmt.Sprintf("up to %d records (%s of values)", records, formatBytes(int64(bytes)))
+	if s.storedManifest.Counters {
 		text += " with their counters"
 	}
 	text += " and a manifest remain in " + s.cfg.Spec.DescribeKeySpace()

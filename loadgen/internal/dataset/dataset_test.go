@@ -146,7 +146,8 @@ func TestCleanFindsRecordsBeyondTheManifest(t *testing.T) {
 		wantError(t, err, "")
 		_, d = open(t, to, 25_000, nil) // as inserts of a generator that was killed
 		wantError(t, d.Load(t.Context(), nil), "")
-		wantError(t, d.Each(t.Context(), drive.Pass{Op: target.Op{Kind: target.Write, Value: []byte("mine")}, Count: 1, Key: from(7)}), "")
+		write := target.Op{Kind: target.Write, Value: []byte("mine")}
+		wantError(t, d.Each(t.Context(), drive.Pass{Op: write, Count: 1, Key: keysFrom(7)}), "")
 		if !manifest {
 			to.Drop(target.ManifestKey)
 		}
@@ -167,7 +168,7 @@ func TestCountersBeyondTheDataSetAreKept(t *testing.T) {
 		to := newStore()
 		s, d := open(t, to, 100, increments)
 		increment := func(key uint64) {
-			wantError(t, d.Each(t.Context(), drive.Pass{Op: target.Op{Kind: target.Operate}, Count: 1, Key: from(key)}), "")
+			wantError(t, d.Each(t.Context(), drive.Pass{Op: target.Op{Kind: target.Operate}, Count: 1, Key: keysFrom(key)}), "")
 		}
 		increment(3000)
 		to.records = 1
@@ -224,8 +225,8 @@ func TestALoadThatCannotFitReadsOnlyTheManifest(t *testing.T) {
 		s, d := open(t, to, 50_000, nil)
 		_, err := s.Load(t.Context(), d, false)
 		wantError(t, err, "a reserve of 50 KiB")
-		if requests.Load() != 1 || s.depth != shallowDepth {
-			t.Errorf("manifest %v: %d requests, pipeline depth %d", manifest, requests.Load(), s.depth)
+		if requests.Load() != 1 || s.pipelineDepth != shallowDepth {
+			t.Errorf("manifest %v: %d requests, pipeline depth %d", manifest, requests.Load(), s.pipelineDepth)
 		}
 	}
 }

@@ -16,36 +16,36 @@ import (
 )
 
 const (
-	// sizeQuantiles is the number of quantiles that represent the value sizes in the capacity estimate.
-	sizeQuantiles = 1000
+	// numSizeQuantiles is the number of quantiles that represent the value sizes in the capacity estimate.
+	numSizeQuantiles = 1000
 	// capacityMargin covers the error of the estimate and the uneven spread of keys.
 	capacityMargin = 1.03
 	// Before a run with inserts, at most max(records, minInsertsChecked) keys beyond the last record are
 	// checked for other data.
 	minInsertsChecked = 1_000_000
-	// The number of inserts is random, so the expected number is increased by 10 % plus spareInserts.
-	spareInserts   = 1000
+	// The number of inserts is random, so the expected number is increased by 10 % plus insertMargin.
+	insertMargin   = 1000
 	inspectTimeout = 10 * time.Second
 	// watchInterval is how often the usage of a target with other data is polled.
 	watchInterval = 250 * time.Millisecond
-	// watchAhead is the number of polling intervals whose inserts must fit in the free space.
-	watchAhead = 4
+	// watchAheadIntervals is the number of polling intervals whose inserts must fit in the free space.
+	watchAheadIntervals = 4
 	// shallowDepth is how many operations are in flight on a server that has no space for buffers.
 	shallowDepth = 16
 )
 
-// ownership classifies the content of a key.
-type ownership int
+// keyContent classifies the content of a key.
+type keyContent int
 
 const (
-	free        ownership = iota
-	generated             // a value that the generator wrote
-	counterOnly           // a number; see Set.counterEnd for whether it is the generator's
-	foreign
+	contentNone      keyContent = iota
+	contentGenerated            // a value that the generator wrote
+	contentCounter              // a number; see Set.counterEnd for whether it is the generator's
+	contentForeign
 )
 
-// census counts the keys of a range by their content.
-type census struct {
+// keyCounts counts the keys of a range by their content.
+type keyCounts struct {
 	records, bytes, counters, foreign int64
 	foreignKey                        uint64 // the first key found with other data, for error messages
 	foreignKind                       target.Kind
@@ -54,36 +54,36 @@ type census struct {
 }
 
 // add classifies and counts the result of a read.
-func (c *census) add(key uint64, kind target.Kind, r *target.Result) ownership {
+func (c *keyCounts) add(key uint64, kind target.Kind, r *target.Result) keyContent {
 	switch {
 	case !exists(r):
-		return free
+		return contentNone
 	case !r.Foreign && (kind == target.ReadCounter || r.Outcome == target.NotFound):
 		c.counters, c.lastCounter = c.counters+1, max(c.lastCounter, key)
-		return counterOnly
+		return contentCounter
 	}
 	if size, ok := drive.GeneratedRecord(key, r); ok {
 		c.records, c.bytes, c.recordEnd = c.records+1, c.bytes+int64(size), max(c.recordEnd, key+1)
-		return generated
+		return contentGenerated
 	}
 	if c.foreign++; c.foreign == 1 {
 		c.foreignKey, c.foreignKind = key, kind
 	}
-	return foreign
+	return contentForeign
 }
 
 // counterEnd returns the key below which counters are the generator's. A plain number does not
 // identify its writer, so the evidence is the extent in the manifest. Beyond it, or if a cache has
 // evicted the manifest, the evidence is the generator's records.
-func (s *Set) counterEnd(c *census) uint64 {
-	if s.Exists() && !s.stored.Counters {
+func (s *Set) counterEnd(c *keyCounts) uint64 {
+	if s.Exists() && !s.storedManifest.Counters {
 		return 0
 	}
-	return max(s.stored.Extent, c.recordEnd)
+	return max(s.storedManifest.Extent, c.recordEnd)
 }
 
-// refuseForeign returns an error if the generator would overwrite other data.
-func (s *Set) refuseForeign(c *census) error {
+// rejectForeignData returns an error if the generator would overwrite other data.
+func (s *Set) rejectForeignData(c *keyCounts) error {
 	n, key, kind := c.foreign, c.foreignKey, c.foreignKind
 	end, atLeast := s.counterEnd(c), ""
 	switch {
@@ -93,7 +93,7 @@ func (s *Set) refuseForeign(c *census) error {
 	default:
 		n, key, kind, atLeast = n+1, c.lastCounter, target.ReadCounter, "at least "
 	}
-	if s.occupied {
+	if s.manifestKeyTaken {
 		n, key, kind = n+1, target.ManifestKey, target.Read
 	}
 	if n == 0 || s.cfg.Overwrite {
@@ -103,8 +103,8 @@ func (s *Set) refuseForeign(c *census) error {
 		"use --overwrite to destroy that data, or choose another --key-space", s.cfg.Spec.DescribeKeySpace(), atLeast, n, s.cfg.Spec.DescribeKey(key, kind))
 }
 
-// expected returns how many of the expected operations are of the given kind.
-func (s *Set) expected(op workloads.Op) float64 {
+// expectedOps returns how many of the expected operations are of the given kind.
+func (s *Set) expectedOps(op workloads.Op) float64 {
 	w := s.cfg.Workload
 	share := w.Mix[op]
 	for i := range w.Stages {
@@ -113,62 +113,62 @@ func (s *Set) expected(op workloads.Op) float64 {
 	return math.Ceil(s.cfg.Operations * share / 100)
 }
 
-// claim checks that the keys are free and that the data fits, then records in the manifest
+// claimKeySpace checks that the keys are free and that the data fits, then records in the manifest
 // which keys are in use. The records below loaded are taken as the generator's own.
-func (s *Set) claim(ctx context.Context, loaded uint64) error {
-	w, inserts := s.cfg.Workload, s.expected(workloads.Insert)
+func (s *Set) claimKeySpace(ctx context.Context, loaded uint64) error {
+	w, inserts := s.cfg.Workload, s.expectedOps(workloads.Insert)
 	if inserts > 0 {
-		inserts += inserts/10 + spareInserts
+		inserts += inserts/10 + insertMargin
 	}
 	m := manifest{
-		Format:   manifestFormat,
-		shape:    s.shape(),
-		Loaded:   loaded,
-		Shards:   s.cfg.Shards,
-		Largest:  s.io.Config().Workload.ValueSize.String(),
-		Extent:   max(s.stored.Extent, uint64(w.Records)+uint64(min(inserts, float64(max(w.Records, minInsertsChecked))))),
-		Counters: s.stored.Counters || w.Issues(workloads.Operate),
+		Format:     manifestFormat,
+		properties: s.properties(),
+		Loaded:     loaded,
+		Shards:     s.cfg.Shards,
+		Largest:    s.driver.Config().Workload.ValueSize.String(),
+		Extent:     max(s.storedManifest.Extent, uint64(w.Records)+uint64(min(inserts, float64(max(w.Records, minInsertsChecked))))),
+		Counters:   s.storedManifest.Counters || w.Issues(workloads.Operate),
 	}
 	in, unknown := s.inspect(ctx)
-	c := &census{records: int64(loaded), bytes: int64(float64(loaded) * w.ValueSize.Mean())}
-	if s.depth = pipelineDepth(in); unknown == nil && in.Records > 0 {
-		if err := s.refuseEarly(in); err != nil {
+	c := &keyCounts{records: int64(loaded), bytes: int64(float64(loaded) * w.ValueSize.Mean())}
+	if s.pipelineDepth = pipelineDepth(in); unknown == nil && in.Records > 0 {
+		if err := s.precheckCapacity(in); err != nil {
 			return err
 		}
 	}
 	if unknown != nil || in.Records > 0 {
-		err := s.count(ctx, c, s.readKind(), loaded, m.Extent)
+		err := s.countKeys(ctx, c, s.readKind(), loaded, m.Extent)
 		if _, separate := s.cfg.Target.(target.CounterKeys); err == nil && separate && m.Counters {
-			err = s.count(ctx, c, target.ReadCounter, 0, m.Extent)
+			err = s.countKeys(ctx, c, target.ReadCounter, 0, m.Extent)
 		}
 		if err != nil {
 			return fmt.Errorf("check %s for other data: %w", s.cfg.Spec.DescribeKeySpace(), err)
 		}
 		in, unknown = s.inspect(ctx) // reading has removed expired keys
 	}
-	if err := s.refuseForeign(c); err != nil {
+	if err := s.rejectForeignData(c); err != nil {
 		return err
 	}
 	if unknown != nil {
-		s.warning = fmt.Sprintf("it was not checked whether the load evicts other data or stops writes: %v", unknown)
+		s.capacityWarning = fmt.Sprintf("it was not checked whether the load evicts other data or stops writes: %v", unknown)
 	} else if err := s.checkCapacity(in, c); err != nil {
 		return err
 	} else {
-		s.cfg.Logf("the target holds %d other records", s.other)
+		s.cfg.Logf("the target holds %d other records", s.foreignRecords)
 	}
-	if s.warning != "" {
-		s.cfg.Logf("warning: %s", s.warning)
+	if s.capacityWarning != "" {
+		s.cfg.Logf("warning: %s", s.capacityWarning)
 	}
-	m.Counters, s.earlier, s.claimed = m.Counters || c.counters > 0, *c, true
-	return s.save(ctx, m)
+	m.Counters, s.beforeLoad, s.claimed = m.Counters || c.counters > 0, *c, true
+	return s.saveManifest(ctx, m)
 }
 
-// refuseEarly checks the capacity before any key is read, because reads can make a full cache
+// precheckCapacity checks the capacity before any key is read, because reads can make a full cache
 // evict. It assumes that all records in the manifest's range are present and reusable. Without a
 // manifest, it takes all records of the target for other data.
-func (s *Set) refuseEarly(in target.Inspection) error {
-	c := census{records: min(int64(s.stored.Extent), in.Records), bytes: math.MaxInt64}
-	if s.stored.Counters {
+func (s *Set) precheckCapacity(in target.Inspection) error {
+	c := keyCounts{records: min(int64(s.storedManifest.Extent), in.Records), bytes: math.MaxInt64}
+	if s.storedManifest.Counters {
 		c.counters = c.records
 	}
 	err := s.checkCapacity(in, &c)
@@ -191,14 +191,15 @@ func pipelineDepth(in target.Inspection) int {
 func (s *Set) limitPipeline(ctx context.Context) {
 	if _, buffers := s.cfg.Target.(target.ReplyBuffer); buffers {
 		in, _ := s.inspect(ctx) // an unknown limit leaves the default
-		s.depth = pipelineDepth(in)
+		s.pipelineDepth = pipelineDepth(in)
 	}
 }
 
-// count adds the keys from first up to end to the census.
-func (s *Set) count(ctx context.Context, c *census, kind target.Kind, first, end uint64) error {
-	return s.each(ctx, drive.Pass{Op: target.Op{Kind: kind}, Count: end - min(first, end), Key: from(first), Progress: s.cfg.Progress("check"),
-		Visit: func(key uint64, r *target.Result) { c.add(key, kind, r) }})
+// countKeys adds the keys from first up to end to the census.
+func (s *Set) countKeys(ctx context.Context, c *keyCounts, kind target.Kind, first, end uint64) error {
+	return s.runPass(ctx, drive.Pass{Op: target.Op{Kind: kind}, Count: end - min(first, end), Key: keysFrom(first),
+		Progress: s.cfg.Progress("check"),
+		Visit:    func(key uint64, r *target.Result) { c.add(key, kind, r) }})
 }
 
 func (s *Set) inspect(ctx context.Context) (target.Inspection, error) {
@@ -211,11 +212,11 @@ func (s *Set) inspect(ctx context.Context) (target.Inspection, error) {
 	return t.Inspect(ctx)
 }
 
-// demand returns the space requirement of the given numbers of new records and counters, with a margin.
-func (s *Set) demand(records, counters float64) target.Demand {
+// spaceNeeded returns the space requirement of the given numbers of new records and counters, with a margin.
+func (s *Set) spaceNeeded(records, counters float64) target.Demand {
 	return target.Demand{
 		Records:  capacityMargin * records,
-		Sizes:    s.sizes,
+		Sizes:    s.sizeQuantiles,
 		Fields:   s.cfg.Workload.Fields,
 		Counters: capacityMargin * counters,
 		Expires:  s.cfg.Workload.TTL > 0,
@@ -224,24 +225,24 @@ func (s *Set) demand(records, counters float64) target.Demand {
 
 // checkCapacity rejects a load that would exceed a limit shared with other data, or exhaust a machine's
 // memory.
-func (s *Set) checkCapacity(in target.Inspection, c *census) error {
+func (s *Set) checkCapacity(in target.Inspection, c *keyCounts) error {
 	w := s.cfg.Workload
 	own := c.records + c.counters
-	if s.stored.Format != "" {
+	if s.storedManifest.Format != "" {
 		own++
 	}
-	s.other, s.guarded, s.warning = max(0, in.Records-own), false, ""
+	s.foreignRecords, s.protectsOtherData, s.capacityWarning = max(0, in.Records-own), false, ""
 	// A record that is written again takes the place of the old one, unless it is larger.
-	records := float64(w.Records) + s.expected(workloads.Insert)
+	records := float64(w.Records) + s.expectedOps(workloads.Insert)
 	replaced := min(float64(c.records), float64(c.bytes)/w.ValueSize.Mean(), records)
-	d := s.demand(records-replaced, max(0, min(records, s.expected(workloads.Operate))-float64(c.counters)))
+	d := s.spaceNeeded(records-replaced, max(0, min(records, s.expectedOps(workloads.Operate))-float64(c.counters)))
 	for _, l := range in.Limits {
-		other, need := s.other+l.Neighbors, l.Need(d)
-		s.guarded = s.guarded || other > 0 && !s.cfg.IgnoreCapacity
+		other, need := s.foreignRecords+l.Neighbors, l.Need(d)
+		s.protectsOtherData = s.protectsOtherData || other > 0 && !s.cfg.IgnoreCapacity
 		if need == 0 || l.Used+need <= l.Max {
 			continue
 		}
-		text := fmt.Sprintf("%s would %s: the workload needs about %s there, but %s", l.Server, l.Effect, human(need), describeUse(l))
+		text := fmt.Sprintf("%s would %s: the workload needs about %s there, but %s", l.Server, l.Effect, formatBytes(need), describeUse(l))
 		if other > 0 && !s.cfg.IgnoreCapacity {
 			return fmt.Errorf("refusing to write: the target holds %d other records, and %s; "+
 				"use --ignore-capacity to proceed anyway, or reduce the number of records", other, text)
@@ -252,24 +253,24 @@ func (s *Set) checkCapacity(in target.Inspection, c *census) error {
 		if l.Effect == target.ExhaustsMemory && !s.cfg.IgnoreCapacity && !slices.ContainsFunc(in.Limits, stopsFirst) {
 			return fmt.Errorf("refusing to write: %s; use --ignore-capacity to proceed anyway, or reduce the number of records", text)
 		}
-		s.warning = text
+		s.capacityWarning = text
 	}
-	if in.Unknown != "" && s.other > 0 {
-		s.warning = "it could not be fully checked whether the load evicts other data or stops writes: " + in.Unknown
+	if in.Unknown != "" && s.foreignRecords > 0 {
+		s.capacityWarning = "it could not be fully checked whether the load evicts other data or stops writes: " + in.Unknown
 	}
 	return nil
 }
 
 // describeUse describes the usage of a limit, its configured size, and the part of it that is reserved.
 func describeUse(l target.Limit) string {
-	text := fmt.Sprintf("%s of %s are in use (%s)", human(l.Used), human(l.Max+l.Reserve), l.Name)
+	text := fmt.Sprintf("%s of %s are in use (%s)", formatBytes(l.Used), formatBytes(l.Max+l.Reserve), l.Name)
 	if l.Reserve > 0 {
-		text += fmt.Sprintf(" and a reserve of %s is left for connection buffers", human(l.Reserve))
+		text += fmt.Sprintf(" and a reserve of %s is left for connection buffers", formatBytes(l.Reserve))
 	}
 	return text
 }
 
-func human(bytes int64) string { return units.Bytes(bytes).Human() }
+func formatBytes(bytes int64) string { return units.Bytes(bytes).Human() }
 
 // Watch monitors a run of d. It extends the manifest's key range as records are inserted, and cancels the
 // returned context before the inserts fill a target that holds other data. The caller must call stop after
@@ -299,10 +300,10 @@ func (s *Set) watch(ctx context.Context, d *drive.Driver, loading bool) (_ conte
 			used := max(records, d.Keys())
 			peak, last = max(peak, used-last), used
 			full = s.checkGrowth(ctx, float64(peak))
-			if m := &s.stored; !loading && full == nil && used > m.Extent {
+			if m := &s.storedManifest; !loading && full == nil && used > m.Extent {
 				next := *m
 				next.Extent = used + (used - records)
-				_ = s.save(ctx, next) // tried again at the next tick; Clean also looks beyond the extent
+				_ = s.saveManifest(ctx, next) // tried again at the next tick; Clean also looks beyond the extent
 			}
 		}
 	})
@@ -316,7 +317,7 @@ func (s *Set) watch(ctx context.Context, d *drive.Driver, loading bool) (_ conte
 // checkGrowth returns an error if the next inserts would exceed a limit shared with other data. inserted is
 // the highest number of inserts per watchInterval so far.
 func (s *Set) checkGrowth(ctx context.Context, inserted float64) error {
-	if !s.guarded {
+	if !s.protectsOtherData {
 		return nil
 	}
 	in, err := s.inspect(ctx)
@@ -324,7 +325,7 @@ func (s *Set) checkGrowth(ctx context.Context, inserted float64) error {
 		return nil // an outage may be what the run measures
 	}
 	for _, l := range in.Limits {
-		if other := s.other + l.Neighbors; other > 0 && l.Used+l.Need(s.demand(watchAhead*inserted, 0)) > l.Max {
+		if other := s.foreignRecords + l.Neighbors; other > 0 && l.Used+l.Need(s.spaceNeeded(watchAheadIntervals*inserted, 0)) > l.Max {
 			return fmt.Errorf("stopped to protect %d other records: %s is about to %s, as %s; use --ignore-capacity to proceed anyway",
 				other, l.Server, l.Effect, describeUse(l))
 		}

@@ -21,8 +21,8 @@ type ACT struct {
 	Stopped string
 	Notes   []string // caveats about the results, as sentences for the user
 
-	config map[string]float64 // the values from the log's configuration that Profile needs
-	reads  actCounts          // read histogram of the whole run
+	config        map[string]float64 // the values from the log's configuration that Profile needs
+	readHistogram actHistogramCounts // read histogram of the whole run
 }
 
 // ACTSlice holds the results for the interval between two of ACT's reports.
@@ -37,14 +37,14 @@ type ACTSlice struct {
 // ACTSliceTime is the slice length that ACT uses to certify a device.
 const ACTSliceTime = time.Hour
 
-// actBuckets is the maximum number of buckets in an ACT histogram: one per power of two in 64 bits.
-const actBuckets = 64
+// maxACTBuckets is the maximum number of buckets in an ACT histogram: one per power of two in 64 bits.
+const maxACTBuckets = 64
 
-// actCounts is an ACT histogram. Bucket 0 counts latencies of up to one unit, and bucket n those above
+// actHistogramCounts is an ACT histogram. Bucket 0 counts latencies of up to one unit, and bucket n those above
 // 2^(n-1) and up to 2^n units.
-type actCounts [actBuckets]int64
+type actHistogramCounts [maxACTBuckets]int64
 
-func (c *actCounts) sum() (n int64) {
+func (c *actHistogramCounts) sum() (n int64) {
 	for _, v := range c {
 		n += v
 	}
@@ -52,32 +52,32 @@ func (c *actCounts) sum() (n int64) {
 }
 
 var (
-	actReport    = regexp.MustCompile(`(?m)^\s*[Aa]fter \d+ sec`)
-	actAfter     = regexp.MustCompile(`^[Aa]fter (\d+) sec`)
-	actBucket    = regexp.MustCompile(`\((\d+): (\d+)\)`)
-	actHistogram = regexp.MustCompile(`^([^()]*(?i:reads|writes))\b[^(]*(?:\((\d+) total\)|$)`)
-	actHead      = regexp.MustCompile(`^(ACT version|Aerospike act|.*CONFIGURATION$|report-interval-sec|test-duration-sec)`)
+	actReportPattern    = regexp.MustCompile(`(?m)^\s*[Aa]fter \d+ sec`)
+	actTimePattern      = regexp.MustCompile(`^[Aa]fter (\d+) sec`)
+	actBucketPattern    = regexp.MustCompile(`\((\d+): (\d+)\)`)
+	actHistogramPattern = regexp.MustCompile(`^([^()]*(?i:reads|writes))\b[^(]*(?:\((\d+) total\)|$)`)
+	actConfigPattern    = regexp.MustCompile(`^(ACT version|Aerospike act|.*CONFIGURATION$|report-interval-sec|test-duration-sec)`)
 )
 
 // ImportACT parses ACT's log, or the table that act_latency.py produces from it, and checks each slice
 // against limits. The limits must lie on bucket boundaries of ACT's histograms: 1, 2, 4 … ms.
 func ImportACT(text []byte, slice time.Duration, limits []Limit) (*ACT, error) {
 	for _, l := range limits {
-		if _, err := l.bucket(time.Microsecond); err != nil {
+		if _, err := l.firstBucketAbove(time.Microsecond); err != nil {
 			return nil, err
 		}
 	}
-	if !actReport.Match(text) && actTableHead.Match(text) {
+	if !actReportPattern.Match(text) && actTableHeaderPattern.Match(text) {
 		return importACTTable(text, slice, limits)
 	}
-	r := actReader{slice: int64(slice / time.Second)}
+	r := actReader{sliceSeconds: int64(slice / time.Second)}
 	r.config = map[string]float64{}
 	line := 0
 	for rest := text; len(rest) > 0; {
 		var l []byte
 		l, rest, _ = bytes.Cut(rest, []byte("\n"))
 		line++
-		if err := r.line(strings.TrimSpace(string(l)), line); err != nil {
+		if err := r.parseLine(strings.TrimSpace(string(l)), line); err != nil {
 			return nil, fmt.Errorf("line %d: %w", line, err)
 		}
 	}
@@ -87,66 +87,67 @@ func ImportACT(text []byte, slice time.Duration, limits []Limit) (*ACT, error) {
 // actReader parses a log line by line. The log's histograms are cumulative from the start of the run.
 type actReader struct {
 	ACT
-	slice    int64 // slice length in seconds
-	head     bool  // the log begins with the configuration
-	duration int64 // configured test duration in seconds; zero if unknown
-	seconds  []span
+	sliceSeconds int64 // slice length in seconds
+	hasConfig    bool  // the log begins with the configuration
+	duration     int64 // configured test duration in seconds; zero if unknown
+	seconds      []rawSlice
 
-	at      int64 // time of the current report, in seconds
-	began   int   // line on which the current report starts; zero before the first report
-	reading bool  // the following lines belong to the read histogram
-	total   int64 // total reads stated in the current report; -1 if it states none
-	now     actCounts
-	last    actCounts // histogram of the last complete report
-	lastAt  int64
-	base    actCounts // histogram at the start of the current slice
-	baseAt  int64
-	whole   int // number of complete reports
+	reportTime      int64 // time of the current report, in seconds
+	reportLine      int   // line on which the current report starts; zero before the first report
+	inReadHistogram bool  // the following lines belong to the read histogram
+	statedReads     int64 // total reads stated in the current report; -1 if it states none
+	current         actHistogramCounts
+	last            actHistogramCounts // histogram of the last complete report
+	lastAt          int64
+	sliceBase       actHistogramCounts // histogram at the start of the current slice
+	sliceBaseAt     int64
+	completeReports int // number of complete reports
 }
 
-// span is a slice that has not yet been checked against the limits.
-type span struct {
+// rawSlice is a slice that has not yet been checked against the limits.
+type rawSlice struct {
 	from, to int64
-	reads    actCounts
+	reads    actHistogramCounts
 	partial  bool
 }
 
-func (r *actReader) line(line string, number int) error {
-	if m := actAfter.FindStringSubmatch(line); m != nil {
-		if err := r.report(); err != nil {
+func (r *actReader) parseLine(line string, number int) error {
+	if m := actTimePattern.FindStringSubmatch(line); m != nil {
+		if err := r.endReport(); err != nil {
 			return err
 		}
 		at, err := strconv.ParseInt(m[1], 10, 32)
-		if err != nil || at <= r.at && r.began > 0 {
-			return fmt.Errorf("%q follows the report after %d s: the file holds two runs; save each as a separate file", clip(line), r.at)
+		if err != nil || at <= r.reportTime && r.reportLine > 0 {
+			return fmt.Errorf("%q follows the report after %d s: the file holds two runs; save each as a separate file",
+				truncateLine(line), r.reportTime)
 		}
-		r.at, r.began, r.reading, r.total, r.now = at, number, false, -1, actCounts{}
+		r.reportTime, r.reportLine, r.inReadHistogram, r.statedReads, r.current = at, number, false, -1, actHistogramCounts{}
 		return nil
 	}
 	switch {
 	case strings.HasPrefix(line, "ERROR") && r.Stopped == "", strings.Contains(line, "test stopped") && !strings.Contains(r.Stopped, "test stopped"):
-		r.Stopped = strings.TrimPrefix(r.Stopped+"; "+clip(line), "; ")
+		r.Stopped = strings.TrimPrefix(r.Stopped+"; "+truncateLine(line), "; ")
 		return nil
 	case strings.HasPrefix(line, "("):
-		return r.buckets(line)
-	case r.began == 0:
-		return r.configuration(line)
+		return r.parseBuckets(line)
+	case r.reportLine == 0:
+		return r.parseConfigLine(line)
 	}
-	if m := actHistogram.FindStringSubmatch(line); m != nil {
-		if r.reading = strings.EqualFold(m[1], "reads"); r.reading {
-			r.total = -1
+	if m := actHistogramPattern.FindStringSubmatch(line); m != nil {
+		if r.inReadHistogram = strings.EqualFold(m[1], "reads"); r.inReadHistogram {
+			r.statedReads = -1
 			if m[2] != "" {
-				r.total, _ = strconv.ParseInt(m[2], 10, 64) // on overflow, the total will not match the buckets
+				r.statedReads, _ = strconv.ParseInt(m[2], 10, 64) // on overflow, the total will not match the buckets
 			}
-			r.named(line)
+			r.parseUnit(line)
 		}
 	}
 	return nil
 }
 
-// configuration parses a line that precedes the first report.
-func (r *actReader) configuration(line string) error {
-	r.head = r.head || actHead.MatchString(line)
+// parseConfigLine parses a line that precedes the first report.
+func (r *actReader) parseConfigLine(line string) error {
+	r.hasConfig = r.hasConfig || actConfigPattern.MatchString(line)
 	key, value, _ := strings.Cut(line, ":")
 	value = strings.TrimSpace(value)
 	switch key {
@@ -166,8 +167,8 @@ func (r *actReader) configuration(line string) error {
 	return nil
 }
 
-// named sets r.Unit from a histogram's heading, where old versions print the unit.
-func (r *actReader) named(line string) {
+// parseUnit sets r.Unit from a histogram's heading, where old versions print the unit.
+func (r *actReader) parseUnit(line string) {
 	switch {
 	case strings.HasSuffix(line, "usec") || strings.HasSuffix(line, "us"):
 		r.Unit = time.Microsecond
@@ -176,99 +177,102 @@ func (r *actReader) named(line string) {
 	}
 }
 
-func (r *actReader) buckets(line string) error {
-	if !r.reading || r.began == 0 {
+func (r *actReader) parseBuckets(line string) error {
+	if !r.inReadHistogram || r.reportLine == 0 {
 		return nil
 	}
-	for _, m := range actBucket.FindAllStringSubmatch(line, -1) {
+	for _, m := range actBucketPattern.FindAllStringSubmatch(line, -1) {
 		i, err := strconv.Atoi(m[1])
 		n, err2 := strconv.ParseInt(m[2], 10, 64)
-		if errors.Join(err, err2) != nil || i >= actBuckets || n > 1<<56 {
+		if errors.Join(err, err2) != nil || i >= maxACTBuckets || n > 1<<56 {
 			return fmt.Errorf("%q is not a histogram bucket", m[0])
 		}
-		r.now[i] = n
+		r.current[i] = n
 	}
 	return nil
 }
 
-// report validates and records the report that has just ended.
-func (r *actReader) report() error {
-	if r.began == 0 || r.total < 0 && r.now.sum() == 0 {
+// endReport validates and records the report that has just ended.
+func (r *actReader) endReport() error {
+	if r.reportLine == 0 || r.statedReads < 0 && r.current.sum() == 0 {
 		return nil // no report yet, or a report without reads
 	}
-	if r.total >= 0 && r.now.sum() != r.total {
-		return fmt.Errorf("the report after %d s in line %d announces %d reads and lists %d: lines are missing; give the whole log", r.at, r.began, r.total, r.now.sum())
+	if r.statedReads >= 0 && r.current.sum() != r.statedReads {
+		return fmt.Errorf("the report after %d s in line %d announces %d reads and lists %d: lines are missing; give the whole log",
+			r.reportTime, r.reportLine, r.statedReads, r.current.sum())
 	}
-	if r.whole++; r.whole == 1 && r.at > r.slice {
+	if r.completeReports++; r.completeReports == 1 && r.reportTime > r.sliceSeconds {
 		// The start of the log is missing, so the reads that the first report counts happened at unknown
 		// times.
-		r.Notes = append(r.Notes, fmt.Sprintf("the log begins after %d s of the run: slices are counted from there", r.at))
-		r.base, r.baseAt = r.now, r.at
+		r.Notes = append(r.Notes, fmt.Sprintf("the log begins after %d s of the run: slices are counted from there", r.reportTime))
+		r.sliceBase, r.sliceBaseAt = r.current, r.reportTime
 	}
-	for i := range r.now {
-		if r.now[i] < r.last[i] {
-			return fmt.Errorf("the counts after %d s are lower than those before: the file holds two runs; save each as a separate file", r.at)
+	for i := range r.current {
+		if r.current[i] < r.last[i] {
+			return fmt.Errorf("the counts after %d s are lower than those before: the file holds two runs; save each as a separate file",
+				r.reportTime)
 		}
 	}
-	r.last, r.lastAt = r.now, r.at
-	if r.at >= r.baseAt+r.slice {
-		r.cut(false)
+	r.last, r.lastAt = r.current, r.reportTime
+	if r.reportTime >= r.sliceBaseAt+r.sliceSeconds {
+		r.endSlice(false)
 	}
 	return nil
 }
 
-// cut ends the current slice at the last complete report.
-func (r *actReader) cut(partial bool) {
-	s := span{from: r.baseAt, to: r.lastAt, partial: partial, reads: r.last}
+// endSlice ends the current slice at the last complete report.
+func (r *actReader) endSlice(partial bool) {
+	s := rawSlice{from: r.sliceBaseAt, to: r.lastAt, partial: partial, reads: r.last}
 	for i := range s.reads {
-		s.reads[i] -= r.base[i]
+		s.reads[i] -= r.sliceBase[i]
 	}
 	r.seconds = append(r.seconds, s)
-	r.base, r.baseAt = r.last, r.lastAt
+	r.sliceBase, r.sliceBaseAt = r.last, r.lastAt
 }
 
 // finish checks the slices against limits and returns the result.
 func (r *actReader) finish(limits []Limit) (*ACT, error) {
-	if err := r.report(); err != nil {
-		r.Notes = append(r.Notes, fmt.Sprintf("the report after %d s is cut off and does not count", r.at))
+	if err := r.endReport(); err != nil {
+		r.Notes = append(r.Notes, fmt.Sprintf("the report after %d s is cut off and does not count", r.reportTime))
 	}
 	switch {
-	case r.began == 0 && r.Stopped != "":
+	case r.reportLine == 0 && r.Stopped != "":
 		return nil, fmt.Errorf("ACT ended before its first report: %s", r.Stopped)
-	case r.began == 0:
+	case r.reportLine == 0:
 		return nil, errors.New("no line \"after N sec:\": give the output of act_storage or act_index, or the table that act_latency.py makes of it")
-	case r.whole == 0 && r.Stopped == "":
+	case r.completeReports == 0 && r.Stopped == "":
 		return nil, errors.New("no report has a histogram \"reads\", which is needed to evaluate a device: run ACT with read-reqs-per-sec above zero")
 	}
-	if r.lastAt > r.baseAt {
-		r.cut(true)
+	if r.lastAt > r.sliceBaseAt {
+		r.endSlice(true)
 	}
 	if len(r.seconds) == 0 && r.Stopped == "" {
-		return nil, fmt.Errorf("the only report is that after %d s, and its counts start before the log does: give a log that includes a later report", r.at)
+		return nil, fmt.Errorf("the only report is that after %d s, and its counts start before the log does: give a log that includes a later report",
+			r.reportTime)
 	}
 	if r.Stopped == "" && r.lastAt < r.duration {
 		r.Notes = append(r.Notes, fmt.Sprintf("the log ends after %d of %d s: the run was not finished", r.lastAt, r.duration))
 	}
-	if err := r.unit(); err != nil {
+	if err := r.inferUnit(); err != nil {
 		return nil, err
 	}
 	for _, s := range r.seconds {
-		judged, err := s.judge(r.Unit, limits)
+		judged, err := s.evaluate(r.Unit, limits)
 		if err != nil && r.Stopped == "" {
 			return nil, err
 		} else if err == nil {
 			r.Slices = append(r.Slices, judged)
 		}
 	}
-	r.reads = r.last
+	r.readHistogram = r.last
 	return &r.ACT, nil
 }
 
-// unit determines the histograms' unit if the log did not state it. A log with its header defaults to
+// inferUnit determines the histograms' unit if the log did not state it. A log with its header defaults to
 // milliseconds. Without the header, any read in bucket 0 implies milliseconds, because no device responds
 // within a microsecond.
-func (r *actReader) unit() error {
-	if r.Unit == 0 && (r.head || r.last[0] > 0 || r.whole == 0) {
+func (r *actReader) inferUnit() error {
+	if r.Unit == 0 && (r.hasConfig || r.last[0] > 0 || r.completeReports == 0) {
 		r.Unit = time.Millisecond
 	}
 	if r.Unit == 0 {
@@ -278,14 +282,14 @@ func (r *actReader) unit() error {
 	return nil
 }
 
-// judge computes the fraction of reads that exceeded each limit, and whether the slice passed.
-func (s *span) judge(unit time.Duration, limits []Limit) (ACTSlice, error) {
+// evaluate computes the fraction of reads that exceeded each limit, and whether the slice passed.
+func (s *rawSlice) evaluate(unit time.Duration, limits []Limit) (ACTSlice, error) {
 	out := ACTSlice{FromSec: s.from, ToSec: s.to, Reads: s.reads.sum(), Partial: s.partial}
 	if out.Reads == 0 {
 		return out, fmt.Errorf("no read ended from second %d to %d: either the load had no reads, or the device stalled", s.from, s.to)
 	}
 	for _, l := range limits {
-		first, err := l.bucket(unit)
+		first, err := l.firstBucketAbove(unit)
 		if err != nil {
 			return out, err
 		}
@@ -295,21 +299,21 @@ func (s *span) judge(unit time.Duration, limits []Limit) (ACTSlice, error) {
 		}
 		out.Over = append(out.Over, float64(over)/float64(out.Reads))
 	}
-	out.judge(limits)
+	out.evaluate(limits)
 	return out, nil
 }
 
-func (s *ACTSlice) judge(limits []Limit) {
+func (s *ACTSlice) evaluate(limits []Limit) {
 	s.Passed = !s.Partial
 	for i, l := range limits {
 		s.Passed = s.Passed && s.Over[i] < l.Share
 	}
 }
 
-// bucket returns the first bucket above the limit. It allows 5 % of slack, because in microsecond histograms
+// firstBucketAbove returns the first bucket above the limit. It allows 5 % of slack, because in microsecond histograms
 // the boundary for 1 ms is 1,024 us, and that for 1 s is 1,048,576 us.
-func (l Limit) bucket(unit time.Duration) (int, error) {
-	for i := range actBuckets - 1 {
+func (l Limit) firstBucketAbove(unit time.Duration) (int, error) {
+	for i := range maxACTBuckets - 1 {
 		if end := unit << i; end >= l.Over {
 			if float64(end) > 1.05*float64(l.Over) {
 				break
@@ -344,5 +348,5 @@ func (a *ACT) Passed() bool {
 // TooFewThreads reports whether ACT stopped because its own threads could not send the load.
 func (a *ACT) TooFewThreads() bool { return strings.Contains(a.Stopped, "requested load") }
 
-// clip truncates a line for use in a message.
-func clip(s string) string { return cut(s, 100) }
+// truncateLine truncates a line for use in a message.
+func truncateLine(s string) string { return truncate(s, 100) }

@@ -23,7 +23,7 @@ func (a *ACT) Profile() (*profile.Profile, error) {
 	switch {
 	case !a.Passed():
 		return nil, errors.New("the run did not pass, so it shows no load that the device sustains")
-	case !(small > 0) || !(devices >= 1) || a.reads.sum() == 0:
+	case !(small > 0) || !(devices >= 1) || a.readHistogram.sum() == 0:
 		return nil, errors.New("a profile needs ACT's whole log, including the configuration at its start")
 	}
 	// A record can begin anywhere in a page, as the planner assumes.
@@ -48,8 +48,8 @@ func (a *ACT) readQuantiles() (points []profile.Point) {
 	end := func(bucket int) time.Duration {
 		return time.Duration(min(math.Ldexp(float64(a.Unit), bucket), float64(profile.MaxTime)))
 	}
-	total, seen := float64(a.reads.sum()), int64(0)
-	for i, n := range a.reads {
+	total, seen := float64(a.readHistogram.sum()), int64(0)
+	for i, n := range a.readHistogram {
 		if n == 0 {
 			continue
 		}

@@ -18,31 +18,31 @@ import (
 //	slice        1      8     64
 //	    1     1.67   0.00   0.00
 var (
-	actTableHead = regexp.MustCompile(`(?m)^\s*slice(\s+\d+)+`)
-	actTableTime = regexp.MustCompile(`act_latency\.py.*\s(?:-t|--slice)[ =](\d+)|time slices of (\d+) seconds`)
+	actTableHeaderPattern = regexp.MustCompile(`(?m)^\s*slice(\s+\d+)+`)
+	actTableTimePattern   = regexp.MustCompile(`act_latency\.py.*\s(?:-t|--slice)[ =](\d+)|time slices of (\d+) seconds`)
 )
 
 // actColumn is a threshold column of the table's first read histogram.
 type actColumn struct {
-	index int // position among the fields of a line
-	over  time.Duration
+	index     int // position among the fields of a line
+	threshold time.Duration
 }
 
 // importACTTable parses the table of act_latency.py and checks each slice against limits.
 func importACTTable(text []byte, slice time.Duration, limits []Limit) (*ACT, error) {
 	a := &ACT{Unit: time.Millisecond}
 	seconds := int64(slice / time.Second)
-	for _, m := range actTableTime.FindAllSubmatch(text, -1) {
+	for _, m := range actTableTimePattern.FindAllSubmatch(text, -1) {
 		if n, err := strconv.ParseInt(string(m[1])+string(m[2]), 10, 32); err == nil && n > 0 {
 			seconds = n
 		}
 	}
 	lines := strings.Split(string(text), "\n")
-	head := slices.IndexFunc(lines, actTableHead.MatchString)
+	head := slices.IndexFunc(lines, actTableHeaderPattern.MatchString)
 	if head > 0 && strings.Contains(lines[head-1], "(us)") {
 		a.Unit = time.Microsecond
 	}
-	skip, err := histogramOfReads(lines[max(head-2, 0)])
+	skip, err := readHistogramIndex(lines[max(head-2, 0)])
 	if err != nil {
 		return nil, fmt.Errorf("line %d: %w", head-1, err)
 	}
@@ -66,11 +66,11 @@ func importACTTable(text []byte, slice time.Duration, limits []Limit) (*ACT, err
 				v, err = strconv.ParseFloat(fields[c.index], 64)
 			}
 			if err != nil || !(v >= 0 && v <= 100) || n != int64(len(a.Slices)+1) {
-				return nil, fmt.Errorf("line %d: %q is not a row of act_latency.py's table", head+i+2, clip(line))
+				return nil, fmt.Errorf("line %d: %q is not a row of act_latency.py's table", head+i+2, truncateLine(line))
 			}
 			s.Over = append(s.Over, v/100)
 		}
-		s.judge(limits)
+		s.evaluate(limits)
 		a.Slices = append(a.Slices, s)
 	}
 	if len(a.Slices) == 0 {
@@ -80,9 +80,9 @@ func importACTTable(text []byte, slice time.Duration, limits []Limit) (*ACT, err
 	return a, nil
 }
 
-// histogramOfReads returns the index of the table's read histogram. It is named "reads", or "trans" in old
+// readHistogramIndex returns the index of the table's read histogram. It is named "reads", or "trans" in old
 // versions, where it includes the queueing time.
-func histogramOfReads(names string) (int, error) {
+func readHistogramIndex(names string) (int, error) {
 	list := strings.Fields(names)
 	for i, name := range list {
 		if name == "reads" || name == "trans" {
@@ -90,7 +90,7 @@ func histogramOfReads(names string) (int, error) {
 		}
 	}
 	if len(list) > 0 && strings.HasSuffix(names, "s") {
-		return 0, fmt.Errorf("the table is of %s, not of reads: make it without -h", clip(strings.TrimSpace(names)))
+		return 0, fmt.Errorf("the table is of %s, not of reads: make it without -h", truncateLine(strings.TrimSpace(names)))
 	}
 	return 0, nil
 }
@@ -114,11 +114,11 @@ func actColumns(head []string, skip int, unit time.Duration, limits []Limit) ([]
 	}
 	var out []actColumn
 	for _, l := range limits {
-		first, err := l.bucket(unit)
+		first, err := l.firstBucketAbove(unit)
 		if err != nil {
 			return nil, err
 		}
-		i := slices.IndexFunc(all, func(c actColumn) bool { return c.over == unit<<(first-1) })
+		i := slices.IndexFunc(all, func(c actColumn) bool { return c.threshold == unit<<(first-1) })
 		if i < 0 {
 			return nil, fmt.Errorf("the table has no column for %v: make it with -s 0 -n 17 -e 1, or give the log itself", l.Over)
 		}

@@ -81,11 +81,12 @@ func TestMeasuredProfilesAreValid(t *testing.T) {
 	hist := newCounts(0).response
 	for range 1000 {
 		for _, ns := range h {
-			keep(hist, time.Duration(ns))
+			recordClamped(hist, time.Duration(ns))
 		}
 	}
-	p := &profile.Profile{Name: "m", Channels: channels(59_000, 103e-6), Service: []profile.Service{
-		{Op: profile.Read, Size: 4096, Points: points(hist)}, {Op: profile.Write, Size: 4096, Points: points(hist)}}}
+	p := &profile.Profile{Name: "m", Channels: concurrencyAt(59_000, 103e-6), Service: []profile.Service{
+		{Op: profile.Read, Size: 4096, Points: histogramQuantiles(hist)},
+		{Op: profile.Write, Size: 4096, Points: histogramQuantiles(hist)}}}
 	if err := p.Validate(); err != nil || p.Channels != 6 {
 		t.Errorf("%v; %d channels, want 6 of 59,000/s at 103 us", err, p.Channels)
 	}

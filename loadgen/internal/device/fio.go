@@ -14,16 +14,16 @@ import (
 	"headroom/workloads/units"
 )
 
-// step controls how a histogram is reduced to the points of a profile. Each point covers at least this
+// quantileStep controls how a histogram is reduced to the points of a profile. Each point covers at least this
 // fraction of the requests above the previous point, which gives 115 points down to one request in 100,000.
-const step = 0.1
+const quantileStep = 0.1
 
-// fioFit builds a profile from the rows of a fio run.
-type fioFit struct {
-	p     *profile.Profile
-	run   *fio.Run
-	used  map[profile.Op][]*fio.Row // the rows from which the service times were taken
-	notes []string
+// fioProfileBuilder builds a profile from the rows of a fio run.
+type fioProfileBuilder struct {
+	profile  *profile.Profile
+	run      *fio.Run
+	usedRows map[profile.Op][]*fio.Row // the rows from which the service times were taken
+	notes    []string
 }
 
 // fioOps maps fio's request types to those of a profile.
@@ -33,32 +33,32 @@ var fioOps = map[string]profile.Op{fio.Read: profile.Read, fio.Write: profile.Wr
 // depth, and rates and bandwidths from the fastest jobs. Rates are those of the smallest request size. The
 // number of channels is rate x service time.
 func FromFio(run *fio.Run) (*profile.Profile, error) {
-	f := fioFit{p: &profile.Profile{Name: "fio-import", Channels: 1}, run: run, used: map[profile.Op][]*fio.Row{}}
+	f := fioProfileBuilder{profile: &profile.Profile{Name: "fio-import", Channels: 1}, run: run, usedRows: map[profile.Op][]*fio.Row{}}
 	for _, op := range []profile.Op{profile.Read, profile.Write, profile.Sync} {
-		if err := f.service(op); err != nil {
+		if err := f.addServiceTimes(op); err != nil {
 			return nil, err
 		}
 	}
-	if len(f.used[profile.Read])+len(f.used[profile.Write]) == 0 {
+	if len(f.usedRows[profile.Read])+len(f.usedRows[profile.Write]) == 0 {
 		return nil, errors.New("fio measured neither reads nor writes (--rw=randread or randwrite): a device profile needs one of them")
 	}
-	f.assume(profile.Read, profile.Write)
-	f.assume(profile.Write, profile.Read)
-	f.rates()
-	p := f.p
-	p.Source = cut(strings.Join(append([]string{run.Version}, append(f.notes, run.Notes...)...), "; "), profile.MaxText)
+	f.copyIfUnmeasured(profile.Read, profile.Write)
+	f.copyIfUnmeasured(profile.Write, profile.Read)
+	f.setRates()
+	p := f.profile
+	p.Source = truncate(strings.Join(append([]string{run.Version}, append(f.notes, run.Notes...)...), "; "), profile.MaxText)
 	if err := p.Validate(); err != nil {
 		return nil, fmt.Errorf("cannot create a device profile from fio's results: %w", err)
 	}
 	return p, nil
 }
 
-func (f *fioFit) note(format string, args ...any) {
+func (f *fioProfileBuilder) addNote(format string, args ...any) {
 	f.notes = append(f.notes, fmt.Sprintf(format, args...))
 }
 
-// service adds to the profile the service times of op, one entry per request size.
-func (f *fioFit) service(op profile.Op) error {
+// addServiceTimes adds to the profile the service times of op, one entry per request size.
+func (f *fioProfileBuilder) addServiceTimes(op profile.Op) error {
 	best := map[int64]*fio.Row{}
 	measured, count := false, 0.0
 	for i := range f.run.Rows {
@@ -75,7 +75,7 @@ func (f *fioFit) service(op profile.Op) error {
 	switch {
 	case !measured || len(best) > 0:
 	case op == profile.Sync:
-		f.note("only %.0f syncs measured: too few for percentiles", count)
+		f.addNote("only %.0f syncs measured: too few for percentiles", count)
 	case count > 0 && count < fio.Few:
 		return fmt.Errorf("fio measured %.0f %vs, too few for percentiles: run it for longer (--runtime, --time_based)", count, op)
 	default:
@@ -83,57 +83,61 @@ func (f *fioFit) service(op profile.Op) error {
 			"run it with --output-format=json+, without gtod_reduce, disable_clat and clat_percentiles=0, and for longer than its ramp time", op)
 	}
 	for _, row := range best {
-		f.used[op] = append(f.used[op], row)
+		f.usedRows[op] = append(f.usedRows[op], row)
 	}
-	slices.SortFunc(f.used[op], func(a, b *fio.Row) int { return cmp.Compare(a.Size, b.Size) })
-	for _, row := range f.used[op] {
-		f.p.Service = append(f.p.Service, profile.Service{Op: op, Size: units.Bytes(row.Size), Points: fioPoints(&row.Latency)})
-		f.remark(op, row)
+	slices.SortFunc(f.usedRows[op], func(a, b *fio.Row) int { return cmp.Compare(a.Size, b.Size) })
+	for _, row := range f.usedRows[op] {
+		f.profile.Service = append(f.profile.Service, profile.Service{
+			Op:     op,
+			Size:   units.Bytes(row.Size),
+			Points: fioQuantiles(&row.Latency),
+		})
+		f.noteApproximations(op, row)
 	}
 	return nil
 }
 
-// remark adds a note for each reason why the service times from row are approximate.
-func (f *fioFit) remark(op profile.Op, row *fio.Row) {
+// noteApproximations adds a note for each reason why the service times from row are approximate.
+func (f *fioProfileBuilder) noteApproximations(op profile.Op, row *fio.Row) {
 	what := op.String()
 	if row.Size > 0 {
 		what += " of " + units.Bytes(row.Size).String()
 	}
 	if row.Mixed {
-		f.note("%s: the mean of several sizes", what)
+		f.addNote("%s: the mean of several sizes", what)
 	}
 	if row.Latency.Of == fio.Total && op != profile.Sync {
-		f.note("%s: total latency, which includes the submission", what)
+		f.addNote("%s: total latency, which includes the submission", what)
 	}
 	if slices.ContainsFunc(row.Latency.Quantiles, func(q fio.Quantile) bool { return !q.Exact() }) {
-		f.note("%s: percentiles of the slowest of %d jobs, because the combined percentiles need json+ output", what, row.Jobs)
+		f.addNote("%s: percentiles of the slowest of %d jobs, because the combined percentiles need json+ output", what, row.Jobs)
 	}
 	if row.Depth > 1 {
-		f.note("%s only at queue depth %d: queueing time counts as service time", what, row.Depth)
+		f.addNote("%s only at queue depth %d: queueing time counts as service time", what, row.Depth)
 	}
 }
 
-// assume copies the service times of like to op if op was not measured, and adds a note about it.
-func (f *fioFit) assume(op, like profile.Op) {
-	if len(f.used[op]) > 0 {
+// copyIfUnmeasured copies the service times of like to op if op was not measured, and adds a note about it.
+func (f *fioProfileBuilder) copyIfUnmeasured(op, like profile.Op) {
+	if len(f.usedRows[op]) > 0 {
 		return
 	}
-	f.note("no %vs measured: assumed to equal the %vs", op, like)
-	for _, s := range slices.Clone(f.p.Service) {
+	f.addNote("no %vs measured: assumed to equal the %vs", op, like)
+	for _, s := range slices.Clone(f.profile.Service) {
 		if s.Op == like {
 			s.Op = op
-			f.p.Service = append(f.p.Service, s)
+			f.profile.Service = append(f.profile.Service, s)
 		}
 	}
-	slices.SortFunc(f.p.Service, func(a, b profile.Service) int {
+	slices.SortFunc(f.profile.Service, func(a, b profile.Service) int {
 		return cmp.Or(cmp.Compare(a.Op, b.Op), cmp.Compare(a.Size, b.Size))
 	})
 }
 
-// rates sets the profile's IOPS to the highest rate of the smallest requests, its bandwidth to the highest
+// setRates sets the profile's IOPS to the highest rate of the smallest requests, its bandwidth to the highest
 // total of concurrent jobs, and its channels to the number that those rates require.
-func (f *fioFit) rates() {
-	p := f.p
+func (f *fioProfileBuilder) setRates() {
+	p := f.profile
 	iops := map[profile.Op]*float64{profile.Read: &p.IOPS.Read, profile.Write: &p.IOPS.Write}
 	bandwidth := map[profile.Op]*float64{profile.Read: &p.Bandwidth.Read, profile.Write: &p.Bandwidth.Write}
 	for op, to := range iops {
@@ -154,14 +158,14 @@ func (f *fioFit) rates() {
 			*bandwidth[op] = max(*bandwidth[op], math.Round(together[row.Group]))
 		}
 		if *to > 0 {
-			p.Channels = max(p.Channels, channels(*to, p.Mean(op, small).Seconds()))
+			p.Channels = max(p.Channels, concurrencyAt(*to, p.Mean(op, small).Seconds()))
 		}
 	}
 }
 
-// fioPoints converts l to the quantiles of a profile, in ascending order. For a quantile that is known only
+// fioQuantiles converts l to the quantiles of a profile, in ascending order. For a quantile that is known only
 // as a range, it uses the upper bound.
-func fioPoints(l *fio.Latency) []profile.Point {
+func fioQuantiles(l *fio.Latency) []profile.Point {
 	list := []profile.Point{{Q: 0, Time: l.Min}, {Q: 1, Time: l.Max}}
 	for _, q := range l.Quantiles {
 		list = append(list, profile.Point{Q: q.Q, Time: q.High})
@@ -173,7 +177,7 @@ func fioPoints(l *fio.Latency) []profile.Point {
 	last := 0.0
 	for _, b := range l.Bins {
 		sum += b.Count
-		if q := sum / total; q-last >= step*(1-last) {
+		if q := sum / total; q-last >= quantileStep*(1-last) {
 			list = append(list, profile.Point{Q: q, Time: b.At})
 			last = q
 		}
@@ -190,7 +194,7 @@ func fioPoints(l *fio.Latency) []profile.Point {
 	return out
 }
 
-func cut(s string, most int) string {
+func truncate(s string, most int) string {
 	if len(s) <= most {
 		return s
 	}

@@ -21,24 +21,24 @@ import (
 // Durations of Measure's steps at queue depth 1 and at higher depths. They are long enough for a p99 of a
 // hard disk's flushes at queue depth 1 (100 per second). All steps together take up to 12.5 s.
 const (
-	fitAlone = time.Second
-	fitDepth = 1500 * time.Millisecond
+	serialStepDuration     = time.Second
+	concurrentStepDuration = 1500 * time.Millisecond
 )
 
-// depths lists the queue depths that are tried to find how many small reads a device serves concurrently.
-var depths = []int{4, 16, 64}
+// queueDepths lists the queue depths that are tried to find how many small reads a device serves concurrently.
+var queueDepths = []int{4, 16, 64}
 
 // Measure fits a profile to a device. It measures service times at queue depth 1, and peak rates and
 // bandwidths at higher depths. The number of channels is rate x service time. The caller must set the
 // profile's name and capacity. Measure overwrites data anywhere on the device and blocks for up to about
 // 12.5 s.
 func Measure(ctx context.Context, d disk.Device, l Load, say func(string)) (*profile.Profile, error) {
-	m := &meter{ctx: ctx, d: d, say: say}
+	m := &meter{ctx: ctx, dev: d, progress: say}
 	p := &profile.Profile{Channels: 1}
 	small := l.ReadSize()
 	alone := func(op profile.Op, size int) *hdr.Histogram {
-		h, _ := m.closed(op, size, 1, fitAlone)
-		p.Service = append(p.Service, profile.Service{Op: op, Size: units.Bytes(size), Points: points(h)})
+		h, _ := m.runClosedLoop(op, size, 1, serialStepDuration)
+		p.Service = append(p.Service, profile.Service{Op: op, Size: units.Bytes(size), Points: histogramQuantiles(h)})
 		return h
 	}
 	reads := alone(profile.Read, small)
@@ -50,38 +50,38 @@ func Measure(ctx context.Context, d disk.Device, l Load, say func(string)) (*pro
 		alone(profile.Write, l.Block)
 	}
 	alone(profile.Sync, 0)
-	highest := float64(reads.TotalCount()) / fitAlone.Seconds()
-	for _, depth := range depths {
-		_, rate := m.closed(profile.Read, small, depth, fitDepth)
+	highest := float64(reads.TotalCount()) / serialStepDuration.Seconds()
+	for _, depth := range queueDepths {
+		_, rate := m.runClosedLoop(profile.Read, small, depth, concurrentStepDuration)
 		highest = max(highest, rate)
 	}
-	_, in := m.closed(profile.Write, l.Block, 8, fitDepth)
-	_, out := m.closed(profile.Read, l.Block, 8, fitDepth)
+	_, in := m.runClosedLoop(profile.Write, l.Block, 8, concurrentStepDuration)
+	_, out := m.runClosedLoop(profile.Read, l.Block, 8, concurrentStepDuration)
 	if m.err != nil {
 		return nil, m.err
 	}
 	p.IOPS.Read = math.Round(highest)
 	p.Bandwidth = profile.Caps{Read: math.Round(out * float64(l.Block)), Write: math.Round(in * float64(l.Block))}
-	p.Channels = channels(highest, reads.Mean()/1e9)
+	p.Channels = concurrencyAt(highest, reads.Mean()/1e9)
 	return p, nil
 }
 
-// channels returns the number of requests in service at the given rate and service time, by Little's law.
-func channels(rate, seconds float64) int {
+// concurrencyAt returns the number of requests in service at the given rate and service time, by Little's law.
+func concurrencyAt(rate, seconds float64) int {
 	return min(max(int(math.Round(rate*seconds)), 1), profile.MaxChannels)
 }
 
 // meter runs closed-loop measurements. After the first error, it skips the remaining ones.
 type meter struct {
-	ctx context.Context
-	d   disk.Device
-	say func(string)
-	err error
+	ctx      context.Context
+	dev      disk.Device
+	progress func(string)
+	err      error
 }
 
-// closed keeps depth requests in flight for the duration length. It returns their service times and their
+// runClosedLoop keeps depth requests in flight for the duration length. It returns their service times and their
 // rate per second.
-func (m *meter) closed(op profile.Op, size, depth int, length time.Duration) (*hdr.Histogram, float64) {
+func (m *meter) runClosedLoop(op profile.Op, size, depth int, length time.Duration) (*hdr.Histogram, float64) {
 	all := result.NewHistogram()
 	if m.err != nil || m.ctx.Err() != nil {
 		m.err = errors.Join(m.err, m.ctx.Err())
@@ -91,7 +91,7 @@ func (m *meter) closed(op profile.Op, size, depth int, length time.Duration) (*h
 	if size > 0 {
 		of = " of " + units.Bytes(size).String()
 	}
-	m.say(fmt.Sprintf("measuring: %v%s, %d at a time", op, of, depth))
+	m.progress(fmt.Sprintf("measuring: %v%s, %d at a time", op, of, depth))
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	var failed atomic.Pointer[error]
@@ -99,7 +99,7 @@ func (m *meter) closed(op profile.Op, size, depth int, length time.Duration) (*h
 	for w := range depth {
 		wg.Go(func() {
 			h := result.NewHistogram()
-			if err := m.loop(op, size, uint64(w), began.Add(length), h); err != nil {
+			if err := m.runWorker(op, size, uint64(w), began.Add(length), h); err != nil {
 				failed.Store(&err)
 			}
 			mu.Lock()
@@ -115,41 +115,41 @@ func (m *meter) closed(op profile.Op, size, depth int, length time.Duration) (*h
 	return all, float64(all.TotalCount()) / took.Seconds()
 }
 
-func (m *meter) loop(op profile.Op, size int, id uint64, until time.Time, h *hdr.Histogram) error {
+func (m *meter) runWorker(op profile.Op, size int, id uint64, until time.Time, h *hdr.Histogram) error {
 	rng := rand.New(rand.NewPCG(id, uint64(size)))
-	buf := disk.Aligned(max(size, m.d.BlockSize()))
+	buf := disk.Aligned(max(size, m.dev.BlockSize()))
 	for i := range buf {
 		buf[i] = byte(rng.Uint32())
 	}
 	for time.Now().Before(until) && m.ctx.Err() == nil {
 		if op == profile.Sync { // give the sync something to flush
-			if err := m.d.WriteAt(buf[:m.d.BlockSize()], 0); err != nil {
+			if err := m.dev.WriteAt(buf[:m.dev.BlockSize()], 0); err != nil {
 				return err
 			}
 		}
 		at, err := time.Now(), error(nil)
 		off := int64(0)
 		if size > 0 {
-			off = int64(size) * rng.Int64N(m.d.Size()/int64(size))
+			off = int64(size) * rng.Int64N(m.dev.Size()/int64(size))
 		}
 		switch op {
 		case profile.Read:
-			err = m.d.ReadAt(buf, off)
+			err = m.dev.ReadAt(buf, off)
 		case profile.Write:
-			err = m.d.WriteAt(buf, off)
+			err = m.dev.WriteAt(buf, off)
 		default:
-			err = m.d.Sync()
+			err = m.dev.Sync()
 		}
 		if err != nil {
 			return err
 		}
-		keep(h, time.Since(at))
+		recordClamped(h, time.Since(at))
 	}
 	return nil
 }
 
-// points converts a histogram to the quantiles of a profile, omitting those for which it has too few samples.
-func points(h *hdr.Histogram) []profile.Point {
+// histogramQuantiles converts a histogram to the quantiles of a profile, omitting those for which it has too few samples.
+func histogramQuantiles(h *hdr.Histogram) []profile.Point {
 	n := h.TotalCount()
 	var list []profile.Point
 	add := func(q float64, ns int64) {
@@ -172,21 +172,21 @@ func points(h *hdr.Histogram) []profile.Point {
 	return list
 }
 
-// fillChunk is the size of Fill's writes.
-const fillChunk = 4 << 20
+// fillChunkSize is the size of Fill's writes.
+const fillChunkSize = 4 << 20
 
 // Fill writes random bytes to the whole device, because reads of blocks that were never
 // written do not touch the medium.
 func Fill(ctx context.Context, d disk.Device, seed uint64, say func(string)) error {
-	rng, buf := rand.NewChaCha8([32]byte{byte(seed)}), disk.Aligned(fillChunk)
+	rng, buf := rand.NewChaCha8([32]byte{byte(seed)}), disk.Aligned(fillChunkSize)
 	began, total := time.Now(), d.Size()
-	for off := int64(0); off < total && ctx.Err() == nil; off += fillChunk {
-		n := min(fillChunk, total-off)
+	for off := int64(0); off < total && ctx.Err() == nil; off += fillChunkSize {
+		n := min(fillChunkSize, total-off)
 		rng.Read(buf[:n])
 		if err := d.WriteAt(buf[:n], off); err != nil {
 			return err
 		}
-		if off/fillChunk%64 == 63 {
+		if off/fillChunkSize%64 == 63 {
 			say(fmt.Sprintf("filling: %v of %v, %v/s", units.Bytes(off+n).Human(), units.Bytes(total).Human(),
 				units.Bytes(float64(off+n)/time.Since(began).Seconds()).Human()))
 		}

@@ -14,11 +14,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// looked is the number of bytes that are checked for data at each end of a block device, where every file
-// system and partition table leaves some. samples is the number of intervals at which the rest is sampled.
+// edgeCheckBytes is the number of bytes that are checked for data at each end of a block device, where every file
+// system and partition table leaves some. emptyCheckSamples is the number of intervals at which the rest is sampled.
 const (
-	looked  = 1 << 20
-	samples = 64
+	edgeCheckBytes    = 1 << 20
+	emptyCheckSamples = 64
 )
 
 // Guard returns an error if testing path would destroy its contents. It always rejects a device that is
@@ -44,27 +44,27 @@ func Guard(path string, overwrite bool) (create bool, err error) {
 	case info.Mode()&os.ModeDevice == 0 || info.Mode()&os.ModeCharDevice != 0:
 		return false, fmt.Errorf("%s is neither a file nor a block device", path)
 	}
-	if use := inUse(path); use != "" {
+	if use := describeUse(path); use != "" {
 		return false, fmt.Errorf("%s is %s: unmount it, or give another device (--overwrite does not help here)", path, use)
 	}
 	if overwrite {
 		return false, nil
 	}
-	return false, empty(path)
+	return false, checkEmpty(path)
 }
 
-// inUse describes how a block device is in use, or returns "" if it detects no use. The kernel makes the
+// describeUse describes how a block device is in use, or returns "" if it detects no use. The kernel makes the
 // final check when the device is opened exclusively.
-func inUse(path string) string {
+func describeUse(path string) string {
 	real, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		real = path
 	}
 	name := filepath.Base(real)
-	if where := listed("/proc/self/mounts", real); where != "" {
+	if where := lookUpInFile("/proc/self/mounts", real); where != "" {
 		return "mounted on " + where
 	}
-	if listed("/proc/swaps", real) != "" {
+	if lookUpInFile("/proc/swaps", real) != "" {
 		return "used for swap"
 	}
 	holders, _ := filepath.Glob("/sys/class/block/" + name + "/holders/*")
@@ -74,16 +74,16 @@ func inUse(path string) string {
 	parts, _ := filepath.Glob("/sys/class/block/" + name + "/" + name + "*")
 	for _, p := range parts {
 		node := "/dev/" + filepath.Base(p)
-		if where := listed("/proc/self/mounts", node); where != "" {
+		if where := lookUpInFile("/proc/self/mounts", node); where != "" {
 			return "the disk of " + node + ", which is mounted on " + where
 		}
 	}
 	return ""
 }
 
-// listed finds the line of file whose first field is word, and returns its second field, or "" if there is
+// lookUpInFile finds the line of file whose first field is word, and returns its second field, or "" if there is
 // none.
-func listed(file, word string) string {
+func lookUpInFile(file, word string) string {
 	f, err := os.Open(file)
 	if err != nil {
 		return ""
@@ -98,9 +98,9 @@ func listed(file, word string) string {
 	return ""
 }
 
-// empty returns nil if a block device appears unused: both ends, and samples between them, contain only
+// checkEmpty returns nil if a block device appears unused: both ends, and samples between them, contain only
 // zeros.
-func empty(path string) error {
+func checkEmpty(path string) error {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_EXCL, 0)
 	if errors.Is(err, unix.EBUSY) {
 		return fmt.Errorf("%s is mounted or in use: free it, or give another device (--overwrite does not help here)", path)
@@ -113,15 +113,15 @@ func empty(path string) error {
 	if err != nil {
 		return err
 	}
-	buf := make([]byte, looked)
-	zeros := make([]byte, looked)
-	for i := range int64(samples + 1) {
-		n := min(size, looked)
-		if i > 0 && i < samples {
+	buf := make([]byte, edgeCheckBytes)
+	zeros := make([]byte, edgeCheckBytes)
+	for i := range int64(emptyCheckSamples + 1) {
+		n := min(size, edgeCheckBytes)
+		if i > 0 && i < emptyCheckSamples {
 			n = min(size, 4096)
 		}
-		off := (size - n) / samples * i
-		if i == samples {
+		off := (size - n) / emptyCheckSamples * i
+		if i == emptyCheckSamples {
 			off = size - n
 		}
 		if _, err := f.ReadAt(buf[:n], off); err != nil && !errors.Is(err, io.EOF) {

@@ -26,11 +26,11 @@ const (
 	BlockReads  = "block-read"
 )
 
-// kinds lists the request types in output order.
-var kinds = [...]string{Reads, BlockWrites, BlockReads}
+// requestKinds lists the request types in output order.
+var requestKinds = [...]string{Reads, BlockWrites, BlockReads}
 
 // Kinds returns the names of the three request types, in output order.
-func Kinds() []string { return kinds[:] }
+func Kinds() []string { return requestKinds[:] }
 
 // Load describes a workload of record reads and writes, and how the storage engine lays out the records.
 type Load struct {

@@ -64,60 +64,60 @@ type Report struct {
 	FirstError error
 }
 
-// lateFloor is the scheduling lag that even a good timer has.
-const lateFloor = 50 * time.Microsecond
+// lagFloor is the scheduling lag that even a good timer has.
+const lagFloor = 50 * time.Microsecond
 
 // counts holds the statistics of one request type over an interval.
 type counts struct {
-	offered, ok, failed         int64
-	over                        []int64
-	response, service, lateness *hdr.Histogram
+	offered, ok, failed    int64
+	overLimit              []int64
+	response, service, lag *hdr.Histogram
 }
 
 func newCounts(limits int) counts {
 	return counts{
-		over:     make([]int64, limits),
-		response: result.NewHistogram(),
-		service:  result.NewHistogram(),
-		lateness: result.NewHistogram(),
+		overLimit: make([]int64, limits),
+		response:  result.NewHistogram(),
+		service:   result.NewHistogram(),
+		lag:       result.NewHistogram(),
 	}
 }
 
 func (c *counts) add(d *counts) {
 	c.offered, c.ok, c.failed = c.offered+d.offered, c.ok+d.ok, c.failed+d.failed
-	for i := range c.over {
-		c.over[i] += d.over[i]
+	for i := range c.overLimit {
+		c.overLimit[i] += d.overLimit[i]
 	}
 	c.response.Merge(d.response)
 	c.service.Merge(d.service)
-	c.lateness.Merge(d.lateness)
+	c.lag.Merge(d.lag)
 }
 
-// operation summarises c for run.json.
-func (c *counts) operation() result.Operation {
+// summary summarises c for run.json.
+func (c *counts) summary() result.Operation {
 	return result.Operation{Count: c.offered, OK: c.ok, Failed: c.failed, Response: result.Summarize(c.response, c.failed),
-		Service: result.Summarize(c.service, c.failed), Lateness: result.Summarize(c.lateness, 0)}
+		Service: result.Summarize(c.service, c.failed), Lateness: result.Summarize(c.lag, 0)}
 }
 
 func (c *counts) reset() {
 	c.offered, c.ok, c.failed = 0, 0, 0
-	clear(c.over)
+	clear(c.overLimit)
 	c.response.Reset()
 	c.service.Reset()
-	c.lateness.Reset()
+	c.lag.Reset()
 }
 
 // recorder collects the workers' results, second by second.
 type recorder struct {
 	cfg   *Config
 	clock pace.Clock
-	over  atomic.Bool // the run has ended, so workers drop queued requests
+	ended atomic.Bool // the run has ended, so workers drop queued requests
 
-	mu    sync.Mutex // guards all below
-	now   [3]counts
-	first error
+	mu       sync.Mutex // guards all below
+	current  [3]counts
+	firstErr error
 
-	// Only the goroutine that calls tick uses these fields.
+	// Only the goroutine that calls recordSeconds uses these fields.
 	slice, total [3]counts
 	slices       []Slice
 	seconds      int
@@ -125,8 +125,8 @@ type recorder struct {
 
 func newRecorder(cfg *Config, clock pace.Clock) *recorder {
 	r := &recorder{cfg: cfg, clock: clock}
-	for k := range kinds {
-		r.now[k], r.slice[k], r.total[k] = newCounts(len(cfg.Limits)), newCounts(len(cfg.Limits)), newCounts(len(cfg.Limits))
+	for k := range requestKinds {
+		r.current[k], r.slice[k], r.total[k] = newCounts(len(cfg.Limits)), newCounts(len(cfg.Limits)), newCounts(len(cfg.Limits))
 	}
 	return r
 }
@@ -139,33 +139,33 @@ func (r *recorder) record(kind int, intended, sent, done, late time.Duration, er
 	took := done - intended
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	c := &r.now[kind]
+	c := &r.current[kind]
 	c.offered++
 	for i, l := range r.cfg.Limits {
 		if err != nil || took > l.Over {
-			c.over[i]++
+			c.overLimit[i]++
 		}
 	}
-	keep(c.lateness, late)
+	recordClamped(c.lag, late)
 	if err != nil {
 		c.failed++
-		if r.first == nil {
-			r.first = err
+		if r.firstErr == nil {
+			r.firstErr = err
 		}
 		return
 	}
 	c.ok++
-	keep(c.response, took)
-	keep(c.service, done-sent)
+	recordClamped(c.response, took)
+	recordClamped(c.service, done-sent)
 }
 
-// keep records d in h, clamped to the histogram's range.
-func keep(h *hdr.Histogram, d time.Duration) {
+// recordClamped records d in h, clamped to the histogram's range.
+func recordClamped(h *hdr.Histogram, d time.Duration) {
 	_ = h.RecordValue(int64(min(max(d, 0), result.MaxLatency))) // clamped: cannot fail
 }
 
-// tick records each measured second as it ends, except for the last one. It returns at the end of the run.
-func (r *recorder) tick(ctx context.Context) {
+// recordSeconds records each measured second as it ends, except for the last one. It returns at the end of the run.
+func (r *recorder) recordSeconds(ctx context.Context) {
 	spare := [3]counts{}
 	for k := range spare {
 		spare[k] = newCounts(len(r.cfg.Limits))
@@ -184,24 +184,26 @@ func (r *recorder) tick(ctx context.Context) {
 			return
 		}
 		r.mu.Lock()
-		r.now, spare = spare, r.now
+		r.current, spare = spare, r.current
 		r.mu.Unlock()
-		r.second(end-time.Second, &spare)
+		r.endSecond(end-time.Second, &spare)
 		for k := range spare {
 			spare[k].reset()
 		}
 	}
 }
 
-// last records the final second. The workers must have exited.
-func (r *recorder) last() { r.second(r.cfg.Warmup+r.cfg.Duration-time.Second, &r.now) }
+// recordLastSecond records the final second. The workers must have exited.
+func (r *recorder) recordLastSecond() {
+	r.endSecond(r.cfg.Warmup+r.cfg.Duration-time.Second, &r.current)
+}
 
-// second passes a completed second to cfg.Second and adds it to the current slice.
-func (r *recorder) second(from time.Duration, got *[3]counts) {
+// endSecond passes a completed second to cfg.Second and adds it to the current slice.
+func (r *recorder) endSecond(from time.Duration, got *[3]counts) {
 	s := Second{T: r.seconds, From: r.clock.Wall(from), To: r.clock.Wall(from + time.Second)}
 	for k := range got {
 		c := &got[k]
-		s.Kinds[k] = SecondOf{c.offered, c.ok, c.failed, c.response, c.service, c.lateness}
+		s.Kinds[k] = SecondOf{c.offered, c.ok, c.failed, c.response, c.service, c.lag}
 		r.slice[k].add(c)
 	}
 	if r.cfg.Second != nil {
@@ -221,17 +223,17 @@ func (r *recorder) closeSlice() {
 	}
 	// A slice in which no read completed fails, because all its reads are stalled.
 	s := Slice{TSec: began, Seconds: r.seconds - began, Over: []float64{}, Passed: r.slice[0].offered > 0 || r.cfg.Load.ReadShare == 0}
-	for k := range kinds {
+	for k := range requestKinds {
 		c := &r.slice[k]
-		s.Kinds[k] = SliceOf{kinds[k], c.offered, c.failed, result.Summarize(c.response, c.failed)}
+		s.Kinds[k] = SliceOf{requestKinds[k], c.offered, c.failed, result.Summarize(c.response, c.failed)}
 	}
 	for i, l := range r.cfg.Limits {
-		share := float64(r.slice[0].over[i]) / float64(max(r.slice[0].offered, 1))
+		share := float64(r.slice[0].overLimit[i]) / float64(max(r.slice[0].offered, 1))
 		s.Over = append(s.Over, share)
 		s.Passed = s.Passed && share < l.Share
 	}
 	r.slices = append(r.slices, s)
-	for k := range kinds {
+	for k := range requestKinds {
 		r.total[k].add(&r.slice[k])
 		r.slice[k].reset()
 	}
@@ -244,25 +246,25 @@ func (r *recorder) report(cause error) *Report {
 		r.closeSlice() // the final, shorter slice
 	}
 	rep := &Report{Clock: r.clock, From: r.cfg.Warmup, Seconds: r.seconds, Operations: map[string]result.Operation{}, Slices: r.slices,
-		Worst: -1, Passed: r.seconds > 0, Stopped: cause != nil, FirstError: r.first}
+		Worst: -1, Passed: r.seconds > 0, Stopped: cause != nil, FirstError: r.firstErr}
 	all := newCounts(len(r.cfg.Limits))
-	for k, name := range kinds {
+	for k, name := range requestKinds {
 		t := &r.total[k]
 		rep.Offered[k] = t.offered
 		if t.offered == 0 {
 			continue
 		}
-		rep.Operations[name] = t.operation()
+		rep.Operations[name] = t.summary()
 		all.add(t)
 	}
-	rep.All = all.operation()
-	if late, ok := result.Quantile(r.total[0].lateness, 0, 0.99); ok {
+	rep.All = all.summary()
+	if late, ok := result.Quantile(r.total[0].lag, 0, 0.99); ok {
 		p99, _ := result.Quantile(r.total[0].response, r.total[0].failed, 0.99)
-		rep.LateSelf = late > float64(lateFloor) && late > p99/10
+		rep.LateSelf = late > float64(lagFloor) && late > p99/10
 	}
 	worst := math.Inf(-1)
 	for i := range r.slices {
-		if b := r.burden(&r.slices[i]); b > worst {
+		if b := r.sliceSeverity(&r.slices[i]); b > worst {
 			worst, rep.Worst = b, i
 		}
 	}
@@ -271,8 +273,8 @@ func (r *recorder) report(cause error) *Report {
 		rep.Passed, rep.Why = false, "the worst slice exceeds a limit"
 	case errors.Is(cause, errLag):
 		rep.Passed, rep.Why = false, errLag.Error()
-	case r.first != nil:
-		rep.Passed, rep.Why = false, "requests failed: "+r.first.Error()
+	case r.firstErr != nil:
+		rep.Passed, rep.Why = false, "requests failed: "+r.firstErr.Error()
 	case r.seconds == 0:
 		rep.Why = "nothing was measured"
 	case rep.Stopped:
@@ -281,9 +283,9 @@ func (r *recorder) report(cause error) *Report {
 	return rep
 }
 
-// burden returns a score by which slices are ranked: the highest ratio of slow reads to those that a limit
+// sliceSeverity returns a score by which slices are ranked: the highest ratio of slow reads to those that a limit
 // allows. At 1, the slice has reached a limit.
-func (r *recorder) burden(s *Slice) float64 {
+func (r *recorder) sliceSeverity(s *Slice) float64 {
 	b := 0.0
 	for i, l := range r.cfg.Limits {
 		b = max(b, s.Over[i]/l.Share)

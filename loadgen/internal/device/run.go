@@ -18,20 +18,20 @@ import (
 )
 
 const (
-	// readers is the maximum number of small reads in flight, and movers the maximum for each type of block
-	// request. Further requests wait in a FIFO queue, and the wait counts toward their latency.
-	readers = 128
-	movers  = 16
-	// queueMax is the number of queued requests at which a dispatcher blocks. Blocking does not shift the
+	// maxReadsInFlight is the maximum number of small reads in flight, and maxBlockOpsInFlight the maximum for each
+	// type of block request. Further requests wait in a FIFO queue, and the wait counts toward their latency.
+	maxReadsInFlight    = 128
+	maxBlockOpsInFlight = 16
+	// maxQueued is the number of queued requests at which a dispatcher blocks. Blocking does not shift the
 	// intended start times.
-	queueMax = 4096
-	// lagMax is how far a stream may fall behind its schedule (ACT's max-lag). Beyond it, the device has
+	maxQueued = 4096
+	// maxLag is how far a stream may fall behind its schedule (ACT's max-lag). Beyond it, the device has
 	// failed to sustain the rate and the run ends.
-	lagMax = 10 * time.Second
+	maxLag = 10 * time.Second
 )
 
-// errLag ends a run whose device fell lagMax behind.
-var errLag = fmt.Errorf("the device fell %v behind the load", lagMax)
+// errLag ends a run whose device fell maxLag behind.
+var errLag = fmt.Errorf("the device fell %v behind the load", maxLag)
 
 // Config configures a run.
 type Config struct {
@@ -65,7 +65,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		if rate <= 0 {
 			continue
 		}
-		s := &stream{cfg: &cfg, kind: k, clock: clock, rec: r, cancel: cancel, queue: make(chan request, queueMax)}
+		s := &stream{cfg: &cfg, kind: k, clock: clock, rec: r, cancel: cancel, queue: make(chan request, maxQueued)}
 		alarm, err := timer.New()
 		if err != nil {
 			cancel(err)
@@ -73,22 +73,22 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 			return nil, err
 		}
 		wg.Go(func() { s.dispatch(ctx, alarm, rate) })
-		for w := range s.workers() {
+		for w := range s.numWorkers() {
 			wg.Go(func() { s.work(uint64(w)) })
 		}
 	}
-	r.tick(ctx)
+	r.recordSeconds(ctx)
 	cause := context.Cause(ctx)
 	// Wait for outstanding requests and count them, so that a device that hangs at the end of the run does
-	// not look fast. Requests that are still queued after lagMax are dropped.
-	limit := time.AfterFunc(lagMax, func() { r.over.Store(true) })
+	// not look fast. Requests that are still queued after maxLag are dropped.
+	limit := time.AfterFunc(maxLag, func() { r.ended.Store(true) })
 	defer limit.Stop()
 	if cause != nil {
-		r.over.Store(true)
+		r.ended.Store(true)
 	}
 	wg.Wait()
 	if cause == nil {
-		r.last()
+		r.recordLastSecond()
 	}
 	return r.report(cause), nil
 }
@@ -105,18 +105,18 @@ type stream struct {
 	busy   atomic.Int64
 }
 
-// request is one scheduled I/O. late is the dispatcher's scheduling lag for it.
+// request is one scheduled I/O. lag is the dispatcher's scheduling lag for it.
 type request struct {
-	intended time.Duration
-	late     time.Duration
-	waits    bool // all workers were busy, so any further delay is attributed to the device
+	intended    time.Duration
+	lag         time.Duration
+	workersBusy bool // all workers were busy, so any further delay is attributed to the device
 }
 
-func (s *stream) workers() int {
+func (s *stream) numWorkers() int {
 	if s.kind == 0 {
-		return readers
+		return maxReadsInFlight
 	}
-	return movers
+	return maxBlockOpsInFlight
 }
 
 // dispatch queues requests with Poisson arrivals until the run or ctx ends.
@@ -137,10 +137,10 @@ func (s *stream) dispatch(ctx context.Context, alarm *timer.Timer, rate float64)
 			}
 		}
 		late := s.clock.Now() - next
-		if late > lagMax {
+		if late > maxLag {
 			s.cancel(errLag)
 		}
-		r := request{intended: next, late: late, waits: s.busy.Load() >= int64(s.workers())}
+		r := request{intended: next, lag: late, workersBusy: s.busy.Load() >= int64(s.numWorkers())}
 		select {
 		case s.queue <- r:
 		case <-ctx.Done():
@@ -163,7 +163,7 @@ func (s *stream) work(id uint64) {
 	}
 	places := d.Size() / int64(size)
 	for r := range s.queue {
-		if s.rec.over.Load() {
+		if s.rec.ended.Load() {
 			continue
 		}
 		s.busy.Add(1)
@@ -178,8 +178,8 @@ func (s *stream) work(id uint64) {
 		s.busy.Add(-1)
 		// The time from dispatch to start counts as scheduling lag only if a worker was free. Otherwise the
 		// request was waiting for the device.
-		late := r.late
-		if !r.waits {
+		late := r.lag
+		if !r.workersBusy {
 			late = sent - r.intended
 		}
 		s.rec.record(s.kind, r.intended, sent, done, late, err)
@@ -189,9 +189,9 @@ func (s *stream) work(id uint64) {
 	}
 }
 
-// schedulers is the minimum GOMAXPROCS for a process that drives a device directly. A blocking read occupies
+// minProcs is the minimum GOMAXPROCS for a process that drives a device directly. A blocking read occupies
 // its scheduler (a runtime P), so there must be more schedulers than cores.
-const schedulers = 32
+const minProcs = 32
 
 // RaiseSchedulers raises GOMAXPROCS for driving a device, unless the environment sets it. It returns a
 // function that undoes the change.
@@ -199,6 +199,6 @@ func RaiseSchedulers() (restore func()) {
 	if os.Getenv("GOMAXPROCS") != "" {
 		return func() {}
 	}
-	before := runtime.GOMAXPROCS(max(schedulers, runtime.NumCPU()))
+	before := runtime.GOMAXPROCS(max(minProcs, runtime.NumCPU()))
 	return func() { runtime.GOMAXPROCS(before) }
 }

@@ -20,25 +20,32 @@ type Op struct {
 // Never is the Return of a write that may be applied at any time.
 const Never = time.Duration(math.MaxInt64)
 
-// least shrinks a non-linearizable window to a minimal counterexample, so that the violation is easy to see.
-// It stops after about the duration left, in which case the result may not be minimal.
-func (w *window) least(left time.Duration) []Op {
+// minimalCounterexample shrinks a non-linearizable window to a minimal counterexample, so that the violation is easy
+// to see. It stops after about the duration left, in which case the result may not be minimal.
+func (w *window) minimalCounterexample(left time.Duration) []Op {
 	end := time.Now().Add(left)
 	kept := slices.Clone(w.events)
-	slices.SortFunc(kept, func(a, b event) int { return int(a.call - b.call) })
+	slices.SortFunc(kept, func(a, b event) int { return int(a.callTime - b.callTime) })
 	for i := len(kept) - 1; i >= 0 && time.Now().Before(end); i-- {
-		if kept[i].write && slices.ContainsFunc(kept, func(e event) bool { return !e.write && e.value == kept[i].value }) {
+		if kept[i].isWrite && slices.ContainsFunc(kept, func(e event) bool { return !e.isWrite && e.value == kept[i].value }) {
 			continue // without this write, the reads of its value would be a spurious violation
 		}
 		try := *w
 		try.events = slices.Delete(slices.Clone(kept), i, i+1)
-		if try.judge(time.Until(end)) == Violates {
+		if try.check(time.Until(end)) == Violates {
 			kept = try.events
 		}
 	}
 	list := make([]Op, len(kept))
 	for i, e := range kept {
-		list[i] = Op{Call: e.call, Return: e.ret, Write: e.write, Deleted: e.write && e.value == absent, Sequence: e.seq, Site: e.site}
+		list[i] = Op{
+			Call:     e.callTime,
+			Return:   e.returnTime,
+			Write:    e.isWrite,
+			Deleted:  e.isWrite && e.value == stateAbsent,
+			Sequence: e.seq,
+			Site:     e.site,
+		}
 	}
 	return list
 }

@@ -25,15 +25,15 @@ import (
 )
 
 const (
-	// windowOps is the number of operations after which a window is closed. The checker's memory use is
+	// opsPerWindow is the number of operations after which a window is closed. The checker's memory use is
 	// quadratic in it.
-	windowOps = 300
-	// operationsMax limits the operations recorded in a run. They take 10 MB and are checked in seconds.
-	operationsMax = 200_000
-	// absent is the state of a record that does not exist, and unknown is the state at the start of a window.
+	opsPerWindow = 300
+	// maxOperations limits the operations recorded in a run. They take 10 MB and are checked in seconds.
+	maxOperations = 200_000
+	// stateAbsent is the state of a record that does not exist, and unknown is the state at the start of a window.
 	// Neither collides with a sequence number, because those start at 1.
-	absent  = 0
-	unknown = -1
+	stateAbsent  = 0
+	stateUnknown = -1
 )
 
 // State is a snapshot of the writes to a key. Submitted is the sequence number of the last submitted write.
@@ -45,28 +45,28 @@ type State struct {
 
 // event is one finished operation of a key.
 type event struct {
-	call, ret time.Duration
-	value     int64 // sequence number, or absent
-	seq       uint32
-	write     bool
-	site      int
+	callTime, returnTime time.Duration
+	value                int64 // sequence number, or absent
+	seq                  uint32
+	isWrite              bool
+	site                 int
 }
 
 // window is a contiguous part of a key's history. Each window is checked independently.
 type window struct {
-	from, to       time.Duration // to is zero while the window is open
-	after, through uint32        // the window's writes have sequence numbers s with after < s <= through
-	events         []event
+	from, to             time.Duration // to is zero while the window is open
+	afterSeq, throughSeq uint32        // the window's writes have sequence numbers s with after < s <= through
+	events               []event
 }
 
 // Sampler records the histories of a fixed set of keys. It is safe for concurrent use.
 type Sampler struct {
-	every time.Duration
-	bloom [1 << 10]bool // Bloom filter that rules out most unsampled keys without a map lookup
-	index map[uint64]*history
+	windowInterval time.Duration
+	bloom          [1 << 10]bool // Bloom filter that rules out most unsampled keys without a map lookup
+	histories      map[uint64]*history
 
-	mu    sync.Mutex // guards all below and the histories
-	total int
+	mu       sync.Mutex // guards all below and the histories
+	totalOps int
 }
 
 type history struct{ windows []*window }
@@ -74,9 +74,9 @@ type history struct{ windows []*window }
 // New returns a Sampler for the given keys. every is the minimum time between the starts of two windows of a
 // key.
 func New(keys []uint64, every time.Duration) *Sampler {
-	s := &Sampler{every: every, index: map[uint64]*history{}}
+	s := &Sampler{windowInterval: every, histories: map[uint64]*history{}}
 	for _, k := range keys {
-		s.index[k] = &history{}
+		s.histories[k] = &history{}
 		s.bloom[k%uint64(len(s.bloom))] = true
 	}
 	return s
@@ -87,7 +87,7 @@ func (s *Sampler) Sampled(key uint64) bool {
 	if s == nil || !s.bloom[key%uint64(len(s.bloom))] {
 		return false
 	}
-	_, ok := s.index[key]
+	_, ok := s.histories[key]
 	return ok
 }
 
@@ -96,24 +96,24 @@ func (s *Sampler) Sampled(key uint64) bool {
 func (s *Sampler) Look(key uint64, now func() time.Duration, state func() State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	h := s.index[key]
+	h := s.histories[key]
 	if n := len(h.windows); n > 0 {
 		w := h.windows[n-1]
 		switch {
-		case w.to == 0 && len(w.events) >= windowOps:
+		case w.to == 0 && len(w.events) >= opsPerWindow:
 			w.to = now() // read the clock first, so that through covers every write submitted before w.to
-			w.through = state().Submitted
+			w.throughSeq = state().Submitted
 			return
-		case w.to == 0 || now() < w.from+s.every:
+		case w.to == 0 || now() < w.from+s.windowInterval:
 			return
 		}
 	}
-	if s.total >= operationsMax {
+	if s.totalOps >= maxOperations {
 		return
 	}
 	// Read the state before the clock, so that every write up to st.Submitted has completed before from.
 	if st := state(); st.Certain {
-		h.windows = append(h.windows, &window{from: now(), after: st.Submitted, through: math.MaxUint32})
+		h.windows = append(h.windows, &window{from: now(), afterSeq: st.Submitted, throughSeq: math.MaxUint32})
 	}
 }
 
@@ -123,38 +123,38 @@ func (s *Sampler) Look(key uint64, now func() time.Duration, state func() State)
 func (s *Sampler) Close(key uint64, now time.Duration, through uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if list := s.index[key].windows; len(list) > 0 {
+	if list := s.histories[key].windows; len(list) > 0 {
 		w := list[len(list)-1]
-		w.to, w.through = cmp.Or(w.to, now), min(w.through, through)
+		w.to, w.throughSeq = cmp.Or(w.to, now), min(w.throughSeq, through)
 	}
 }
 
 // Record adds an operation on a sampled key: a completed read, or a write or delete that was acknowledged or
 // is in doubt. Do not record an operation that definitely failed.
 func (s *Sampler) Record(key uint64, o Op) {
-	e := event{call: o.Call, ret: o.Return, value: int64(o.Sequence), seq: o.Sequence, write: o.Write, site: o.Site}
+	e := event{callTime: o.Call, returnTime: o.Return, value: int64(o.Sequence), seq: o.Sequence, isWrite: o.Write, site: o.Site}
 	if o.Deleted {
-		e.value = absent
+		e.value = stateAbsent
 	}
-	s.add(key, e, o.Sequence)
+	s.addEvent(key, e, o.Sequence)
 }
 
-func (s *Sampler) add(key uint64, e event, seq uint32) {
+func (s *Sampler) addEvent(key uint64, e event, seq uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.total >= operationsMax+windowOps*len(s.index) {
-		return // hard limit, which allows the open windows to fill up after operationsMax is reached
+	if s.totalOps >= maxOperations+opsPerWindow*len(s.histories) {
+		return // hard limit, which allows the open windows to fill up after maxOperations is reached
 	}
-	list := s.index[key].windows
+	list := s.histories[key].windows
 	for i := len(list) - 1; i >= 0 && i >= len(list)-2; i-- {
 		w := list[i]
-		in := e.call >= w.from && (w.to == 0 || e.call <= w.to)
-		if e.write {
-			in = seq > w.after && seq <= w.through
+		in := e.callTime >= w.from && (w.to == 0 || e.callTime <= w.to)
+		if e.isWrite {
+			in = seq > w.afterSeq && seq <= w.throughSeq
 		}
 		if in {
 			w.events = append(w.events, e)
-			s.total++
+			s.totalOps++
 			return
 		}
 	}
@@ -194,20 +194,20 @@ func (s *Sampler) Check(budget time.Duration) (v Verdict) {
 	deadline := time.Now().Add(budget)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, key := range slices.Sorted(maps.Keys(s.index)) {
+	for _, key := range slices.Sorted(maps.Keys(s.histories)) {
 		before := v.Windows
-		for _, w := range s.index[key].windows {
+		for _, w := range s.histories[key].windows {
 			if len(w.events) == 0 {
 				continue
 			}
-			j := Judged{Key: key, From: w.from, Operations: len(w.events), Outcome: w.judge(time.Until(deadline))}
+			j := Judged{Key: key, From: w.from, Operations: len(w.events), Outcome: w.check(time.Until(deadline))}
 			v.Judged = append(v.Judged, j)
 			v.Windows++
 			v.Operations += j.Operations
 			switch j.Outcome {
 			case Violates:
 				if v.Violations++; v.Violations == 1 {
-					v.First = w.least(time.Until(deadline) / 2)
+					v.First = w.minimalCounterexample(time.Until(deadline) / 2)
 				}
 				v.Violated = append(v.Violated, key)
 			case Undecided:
@@ -221,12 +221,12 @@ func (s *Sampler) Check(budget time.Duration) (v Verdict) {
 	return v
 }
 
-// judge checks the window for linearizability. It returns Undecided after about the duration left.
-func (w *window) judge(left time.Duration) Outcome {
+// check checks the window for linearizability. It returns Undecided after about the duration left.
+func (w *window) check(left time.Duration) Outcome {
 	if left <= 0 {
 		return Undecided
 	}
-	switch porcupine.CheckOperationsTimeout(register, w.operations(), left) {
+	switch porcupine.CheckOperationsTimeout(registerModel, w.porcupineOps(), left) {
 	case porcupine.Illegal:
 		return Violates
 	case porcupine.Unknown:
@@ -235,25 +235,25 @@ func (w *window) judge(left time.Duration) Outcome {
 	return Fits
 }
 
-// operations converts the window to porcupine's format. It omits the reads that do not constrain the window:
+// porcupineOps converts the window to porcupine's format. It omits the reads that do not constrain the window:
 // reads of a write submitted after the window ended, and misses that a later delete could explain.
-func (w *window) operations() []porcupine.Operation {
+func (w *window) porcupineOps() []porcupine.Operation {
 	list := make([]porcupine.Operation, 0, len(w.events))
 	for _, e := range w.events {
-		if !e.write && (e.value > int64(w.through) || e.value == absent && w.to != 0 && e.ret >= w.to) {
+		if !e.isWrite && (e.value > int64(w.throughSeq) || e.value == stateAbsent && w.to != 0 && e.returnTime >= w.to) {
 			continue
 		}
-		list = append(list, porcupine.Operation{Input: e.write, Output: e.value, Call: int64(e.call), Return: int64(e.ret)})
+		list = append(list, porcupine.Operation{Input: e.isWrite, Output: e.value, Call: int64(e.callTime), Return: int64(e.returnTime)})
 	}
 	return list
 }
 
-// register models a record as a read/write register: a read returns the value of the last write. The initial
+// registerModel models a record as a read/write register: a read returns the value of the last write. The initial
 // value is unknown, so a read that comes first in a window may return any value.
-var register = porcupine.Model{
-	Init: func() any { return int64(unknown) },
+var registerModel = porcupine.Model{
+	Init: func() any { return int64(stateUnknown) },
 	Step: func(state, write, value any) (bool, any) {
-		if write.(bool) || state.(int64) == unknown {
+		if write.(bool) || state.(int64) == stateUnknown {
 			return true, value
 		}
 		return state == value, state

@@ -43,7 +43,7 @@ func TestHistoriesAreJudged(t *testing.T) {
 	f("new, then old, during a write", 1, op{at: 3, end: 9, write: true, seq: 5}, op{at: 4, end: 5, seq: 5}, op{at: 6, end: 7, seq: 4})
 	f("in doubt, seen late", 0, op{at: 3, end: 4, write: true, seq: 5, doubt: true}, op{at: 5, end: 6, seq: 4}, op{at: 7, end: 8, seq: 5})
 	f("in doubt, seen and gone", 1, op{at: 3, end: 4, write: true, seq: 5, doubt: true}, op{at: 5, end: 6, seq: 5}, op{at: 7, end: 8, seq: 4})
-	f("deleted", 0, op{at: 3, end: 4, write: true, seq: 5, deleted: true}, op{at: 5, end: 6, seq: absent})
+	f("deleted", 0, op{at: 3, end: 4, write: true, seq: 5, deleted: true}, op{at: 5, end: 6, seq: stateAbsent})
 	f("back from the dead", 1, op{at: 3, end: 4, write: true, seq: 5, deleted: true}, op{at: 5, end: 6, seq: 4})
 }
 

@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// readTries is the number of attempts to read a record before it counts as unread.
-	readTries = 3
-	// examplesMax limits the findings that are reported individually.
-	examplesMax = 20
+	// maxReadAttempts is the number of attempts to read a record before it counts as unread.
+	maxReadAttempts = 3
+	// maxExamples limits the findings that are reported individually.
+	maxExamples = 20
 )
 
 // Audit reads every record that Run wrote from both clusters and compares the values. The clusters must be
@@ -21,23 +21,23 @@ const (
 func (l *Load) Audit(ctx context.Context) (sum result.LinkedRecords, examples []string) {
 	var mu sync.Mutex // guards sum and examples
 	var wg sync.WaitGroup
-	for w := range writers {
+	for w := range numWriters {
 		wg.Go(func() {
-			for key := w; key < Keys && ctx.Err() == nil; key += writers {
-				a, b := &l.written[0][key], &l.written[1][key]
+			for key := w; key < Keys && ctx.Err() == nil; key += numWriters {
+				a, b := &l.histories[0][key], &l.histories[1][key]
 				if a.acked+b.acked+a.inDoubt+b.inDoubt == 0 {
 					continue
 				}
-				answers, err := l.read(ctx, key)
+				answers, err := l.readFromBoth(ctx, key)
 				mu.Lock()
 				sum.Keys++
 				sum.AcknowledgedWrites += a.acked + b.acked
 				sum.InDoubtWrites += a.inDoubt + b.inDoubt
 				if err != nil {
 					sum.Unread++
-				} else if text := count(&sum, judge(a, b, answers)); text != "" && len(examples) < examplesMax {
+				} else if text := countFinding(&sum, checkRecord(a, b, answers)); text != "" && len(examples) < maxExamples {
 					examples = append(examples, fmt.Sprintf("%s: record %d is %s and %s; last acknowledged were %s and %s", text, key,
-						name(answers[0]), name(answers[1]), a.last, b.last))
+						describeValue(answers[0]), describeValue(answers[1]), a.lastAcked, b.lastAcked))
 				}
 				mu.Unlock()
 			}
@@ -47,10 +47,10 @@ func (l *Load) Audit(ctx context.Context) (sum result.LinkedRecords, examples []
 	return sum, examples
 }
 
-// count adds f to sum and returns its description, or "" if f is fine.
-func count(sum *result.LinkedRecords, f finding) string {
+// countFinding adds f to sum and returns its description, or "" if f is consistent.
+func countFinding(sum *result.LinkedRecords, f finding) string {
 	switch f {
-	case differs:
+	case diverged:
 		sum.Differ++
 		return "clusters differ"
 	case lost:
@@ -63,12 +63,12 @@ func count(sum *result.LinkedRecords, f finding) string {
 	return ""
 }
 
-// read returns the value of a record at each cluster.
-func (l *Load) read(ctx context.Context, key int) (answers [2]string, err error) {
+// readFromBoth returns the value of a record at each cluster.
+func (l *Load) readFromBoth(ctx context.Context, key int) (answers [2]string, err error) {
 	for c, s := range l.stores {
-		for range readTries {
+		for range maxReadAttempts {
 			get, cancel := context.WithTimeout(ctx, opTimeout)
-			answers[c], err = s.Get(get, setWritten, key)
+			answers[c], err = s.Get(get, recordSet, key)
 			cancel()
 			if err == nil {
 				break
@@ -81,7 +81,7 @@ func (l *Load) read(ctx context.Context, key int) (answers [2]string, err error)
 	return answers, nil
 }
 
-func name(value string) string {
+func describeValue(value string) string {
 	if value == "" {
 		return "nothing"
 	}
@@ -90,19 +90,19 @@ func name(value string) string {
 
 // String returns the written value and the time at which the write ended.
 func (w write) String() string {
-	if w.began.IsZero() {
+	if w.start.IsZero() {
 		return "none"
 	}
 	what := w.value
 	if what == "" {
 		what = "a delete"
 	}
-	return what + " at " + w.ended.Format("15:04:05.000")
+	return what + " at " + w.end.Format("15:04:05.000")
 }
 
 // Markers returns the markers that cluster 0 or 1 acknowledged at or after from.
 func (l *Load) Markers(cluster int, from time.Time) (list []Marker) {
-	m := &l.lags[cluster]
+	m := &l.markers[cluster]
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, x := range m.list {

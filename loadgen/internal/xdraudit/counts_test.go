@@ -13,30 +13,30 @@ import (
 // written returns a write that began at the given time and took 10 ms.
 func written(value string, at time.Duration) write {
 	began := time.Unix(2e9, 0).Add(at)
-	return write{value: value, began: began, ended: began.Add(10 * time.Millisecond)}
+	return write{value: value, start: began, end: began.Add(10 * time.Millisecond)}
 }
 
 func TestAnOlderWriteMayRemainOnlyWithinTheSlack(t *testing.T) {
 	// The slack is 20 ms. A write in doubt may take effect 5 s after its end.
 	for err, latest := range map[error]time.Duration{nil: 30 * time.Millisecond, ErrInDoubt: 5030 * time.Millisecond} {
-		for at, want := range map[time.Duration]finding{latest: fine, latest + 1: lost} {
+		for at, want := range map[time.Duration]finding{latest: consistent, latest + 1: lost} {
 			var a, b history
-			a.note(written("old", 0), err)
-			b.note(written("new", at), nil)
-			expect.Deep(t, "a new write at "+at.String(), judge(&a, &b, [2]string{"old", "old"}), want)
+			a.recordWrite(written("old", 0), err)
+			b.recordWrite(written("new", at), nil)
+			expect.Deep(t, "a new write at "+at.String(), checkRecord(&a, &b, [2]string{"old", "old"}), want)
 		}
 	}
 	var h history
-	h.note(written("first", 0), nil)
+	h.recordWrite(written("first", 0), nil)
 	for range 64 {
-		h.note(written("doubt", 0), ErrInDoubt)
+		h.recordWrite(written("doubt", 0), ErrInDoubt)
 	}
 	unknown := [2]string{"x", "x"}
-	expect.Deep(t, "an unknown value after 64 writes in doubt", judge(&h, &history{}, unknown), lost)
-	h.note(written("doubt", 0), ErrInDoubt)
-	expect.Deep(t, "after 65", judge(&history{}, &h, unknown), fine)
-	h.note(written("last", time.Hour), nil)
-	expect.Deep(t, "after a later acknowledged write", judge(&h, &history{}, [2]string{"doubt", "doubt"}), lost)
+	expect.Deep(t, "an unknown value after 64 writes in doubt", checkRecord(&h, &history{}, unknown), lost)
+	h.recordWrite(written("doubt", 0), ErrInDoubt)
+	expect.Deep(t, "after 65", checkRecord(&history{}, &h, unknown), consistent)
+	h.recordWrite(written("last", time.Hour), nil)
+	expect.Deep(t, "after a later acknowledged write", checkRecord(&h, &history{}, [2]string{"doubt", "doubt"}), lost)
 }
 
 // flaky is a store with fixed values, in which the first reads of a key fail.
@@ -59,10 +59,10 @@ func TestTheAuditCountsEachKindOfRecord(t *testing.T) {
 	add := func(n int, last, atFirst, atSecond string, failures int) {
 		for range n {
 			key--
-			l.written[0][key].note(written("a", 0), nil)
-			l.written[0][key].note(written("b", time.Second), nil)
-			l.written[1][key].note(written("c", time.Minute), ErrInDoubt)
-			l.written[1][key].note(written(last, time.Hour), nil)
+			l.histories[0][key].recordWrite(written("a", 0), nil)
+			l.histories[0][key].recordWrite(written("b", time.Second), nil)
+			l.histories[1][key].recordWrite(written("c", time.Minute), ErrInDoubt)
+			l.histories[1][key].recordWrite(written(last, time.Hour), nil)
 			first.values[key], second.values[key], second.failures[key] = atFirst, atSecond, failures
 		}
 	}
@@ -71,13 +71,13 @@ func TestTheAuditCountsEachKindOfRecord(t *testing.T) {
 	add(4, "d", "b", "d", 0)
 	add(8, "d", "b", "b", 0)
 	add(16, "", "b", "b", 0)
-	l.written[0][0].note(written("e", 0), ErrInDoubt)
+	l.histories[0][0].recordWrite(written("e", 0), ErrInDoubt)
 	sum, examples := l.Audit(t.Context())
 	expect.Deep(t, "sum", sum, result.LinkedRecords{Keys: 32, AcknowledgedWrites: 3 * 31, InDoubtWrites: 32, Unread: 2, Differ: 4,
 		Lost: 8, Resurrected: 16})
 	expect.Deep(t, "examples", len(examples), 20)
 
 	at := time.Unix(2e9, 0)
-	l.lags[1].list = []Marker{{At: at.Add(-1), Lag: 1}, {At: at, Lag: 2}}
+	l.markers[1].list = []Marker{{At: at.Add(-1), Lag: 1}, {At: at, Lag: 2}}
 	expect.Deep(t, "markers", l.Markers(1, at), []Marker{{At: at, Lag: 2}})
 }

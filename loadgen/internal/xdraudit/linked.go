@@ -23,15 +23,15 @@ const (
 	// Keys is the number of records, which are written at both clusters. At each cluster, the writers own
 	// disjoint keys and together issue rate writes per second. With one write per key every two seconds,
 	// conflicts occur, but most final writes have no concurrent write.
-	Keys    = 1000
-	writers = 10
-	rate    = 250
+	Keys       = 1000
+	numWriters = 10
+	writeRate  = 250
 	// deletePct is the percentage of writes that are deletes.
 	deletePct = 20
 	// opTimeout is longer than a cluster takes to agree on a View without a node.
 	opTimeout = 5 * time.Second
-	// doubtsMax bounds the writes in doubt that are kept for a key.
-	doubtsMax = 64
+	// maxInDoubtWrites bounds the writes in doubt that are kept for a key.
+	maxInDoubtWrites = 64
 )
 
 // Errors returned by a Store's writes. Any other error means that the write was not applied.
@@ -53,46 +53,46 @@ type Store interface {
 
 // The sets that hold the audit's records. No workload uses them.
 const (
-	setWritten = "headroom-linked"
-	setMarkers = "headroom-markers"
+	recordSet = "headroom-linked"
+	markerSet = "headroom-markers"
 )
 
 // Load writes the same records at both clusters. Call Run first, then Audit.
 type Load struct {
-	stores  [2]Store
-	seed    uint64
-	written [2][]history // by cluster and key; only the key's writer may use an entry until Run returns
-	lags    [2]markers   // by the cluster at which the markers are written
+	stores    [2]Store
+	seed      uint64
+	histories [2][]history // by cluster and key; only the key's writer may use an entry until Run returns
+	markers   [2]markerLog // by the cluster at which the markers are written
 }
 
 // New returns a Load; seed decides which keys are written and deleted.
 func New(stores [2]Store, seed uint64) *Load {
 	l := &Load{stores: stores, seed: seed}
-	for i := range l.written {
-		l.written[i] = make([]history, Keys)
-		l.lags[i].first = i * markerKeys
+	for i := range l.histories {
+		l.histories[i] = make([]history, Keys)
+		l.markers[i].firstKey = i * markerKeys
 	}
 	return l
 }
 
 // Run writes until ctx is done. It returns when all writes have completed and all markers have been
-// replicated. It stops waiting for markers after markerWait, or when patience is done.
+// replicated. It stops waiting for markers after markerTimeout, or when patience is done.
 func (l *Load) Run(ctx, patience context.Context) {
 	var wg sync.WaitGroup
 	for c := range l.stores {
-		for w := range writers {
-			wg.Go(func() { l.write(ctx, c, w) })
+		for w := range numWriters {
+			wg.Go(func() { l.runWriter(ctx, c, w) })
 		}
-		wg.Go(func() { l.lags[c].write(ctx, l.stores[c]) })
-		wg.Go(func() { l.lags[c].await(ctx, patience, l.stores[1-c]) })
+		wg.Go(func() { l.markers[c].writeMarkers(ctx, l.stores[c]) })
+		wg.Go(func() { l.markers[c].awaitMarkers(ctx, patience, l.stores[1-c]) })
 	}
 	wg.Wait()
 }
 
-// write runs writer w of cluster c until ctx is done.
-func (l *Load) write(ctx context.Context, c, w int) {
-	r := rand.New(rand.NewPCG(l.seed, uint64(c*writers+w)))
-	tick := time.NewTicker(time.Second * writers / rate)
+// runWriter runs writer w of cluster c until ctx is done.
+func (l *Load) runWriter(ctx context.Context, c, w int) {
+	r := rand.New(rand.NewPCG(l.seed, uint64(c*numWriters+w)))
+	tick := time.NewTicker(time.Second * numWriters / writeRate)
 	defer tick.Stop()
 	for seq := 1; ; seq++ {
 		select {
@@ -100,7 +100,7 @@ func (l *Load) write(ctx context.Context, c, w int) {
 			return
 		case <-tick.C:
 		}
-		key, value := r.IntN(Keys/writers)*writers+w, fmt.Sprintf("cluster%d-%d-%d", c+1, w, seq)
+		key, value := r.IntN(Keys/numWriters)*numWriters+w, fmt.Sprintf("cluster%d-%d-%d", c+1, w, seq)
 		if r.IntN(100) < deletePct {
 			value = ""
 		}
@@ -112,13 +112,13 @@ func (l *Load) write(ctx context.Context, c, w int) {
 func (l *Load) writeOne(c, key int, value string) {
 	ctx, cancel := context.WithTimeout(context.Background(), opTimeout)
 	defer cancel()
-	w := write{value: value, began: time.Now()}
+	w := write{value: value, start: time.Now()}
 	var err error
 	if value == "" {
-		err = l.stores[c].Delete(ctx, setWritten, key)
+		err = l.stores[c].Delete(ctx, recordSet, key)
 	} else {
-		err = l.stores[c].Put(ctx, setWritten, key, value)
+		err = l.stores[c].Put(ctx, recordSet, key, value)
 	}
-	w.ended = time.Now()
-	l.written[c][key].note(w, err)
+	w.end = time.Now()
+	l.histories[c][key].recordWrite(w, err)
 }

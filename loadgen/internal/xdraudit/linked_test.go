@@ -32,43 +32,43 @@ func TestJudgeTellsLossFromConflict(t *testing.T) {
 	did := func(ops ...op) *history {
 		h := &history{}
 		for _, o := range ops {
-			h.note(write{value: o.value, began: at(o.ms), ended: at(o.ms + 10)}, o.err)
+			h.recordWrite(write{value: o.value, start: at(o.ms), end: at(o.ms + 10)}, o.err)
 		}
 		return h
 	}
 	f := func(name string, a, b *history, one, two string, want finding) {
 		t.Helper()
-		if got := judge(a, b, [2]string{one, two}); got != want {
+		if got := checkRecord(a, b, [2]string{one, two}); got != want {
 			t.Errorf("%s: %d, want %d", name, got, want)
 		}
-		if got := judge(b, a, [2]string{two, one}); got != want {
+		if got := checkRecord(b, a, [2]string{two, one}); got != want {
 			t.Errorf("%s, clusters changed: %d, want %d", name, got, want)
 		}
 	}
 	early, late := did(op{0, "a", nil}), did(op{1000, "b", nil})
-	f("the later one stands", early, late, "b", "b", fine)
+	f("the later one stands", early, late, "b", "b", consistent)
 	f("the earlier one stands", early, late, "a", "a", lost)
 	f("nothing is there", early, late, "", "", lost)
-	f("the clusters differ", early, late, "a", "b", differs)
-	f("one has nothing", early, did(), "a", "", differs)
+	f("the clusters differ", early, late, "a", "b", diverged)
+	f("one has nothing", early, did(), "a", "", diverged)
 	same := did(op{5, "b", nil})
-	f("at the same time, the first", early, same, "a", "a", fine)
-	f("at the same time, the second", early, same, "b", "b", fine)
+	f("at the same time, the first", early, same, "a", "a", consistent)
+	f("at the same time, the second", early, same, "b", "b", consistent)
 	f("at the same time, neither", early, same, "c", "c", lost)
 	gone := did(op{1000, "", nil})
-	f("the delete stands", early, gone, "", "", fine)
+	f("the delete stands", early, gone, "", "", consistent)
 	f("the deleted record is back", early, gone, "a", "a", resurrected)
-	f("written after the delete", did(op{2000, "a", nil}), gone, "a", "a", fine)
+	f("written after the delete", did(op{2000, "a", nil}), gone, "a", "a", consistent)
 	f("deleted before the write", did(op{2000, "a", nil}), gone, "", "", lost)
 	doubt := did(op{0, "a", nil}, op{1000, "x", ErrInDoubt})
-	f("in doubt, had no effect", doubt, did(), "a", "a", fine)
-	f("in doubt, had its effect", doubt, did(), "x", "x", fine)
+	f("in doubt, had no effect", doubt, did(), "a", "a", consistent)
+	f("in doubt, had its effect", doubt, did(), "x", "x", consistent)
 	f("in doubt, long before another write", doubt, did(op{10_000, "b", nil}), "x", "x", lost)
 	nothing := did(op{0, "a", nil}, op{100, "", ErrNothing})
-	f("a delete that found nothing may have been the second", nothing, did(), "", "", fine)
+	f("a delete that found nothing may have been the second", nothing, did(), "", "", consistent)
 	f("but not after a later write", nothing, did(op{1000, "b", nil}), "", "", lost)
 	f("refused", did(op{0, "a", nil}, op{100, "x", errors.New("stop-writes")}), did(), "x", "x", lost)
-	f("never written", did(), did(), "", "", fine)
+	f("never written", did(), did(), "", "", consistent)
 }
 
 // fake is a cluster whose records come from the other one after a while.
@@ -97,7 +97,7 @@ func (f *fake) Put(_ context.Context, set string, key int, value string) error {
 	r := fakeRecord{value, time.Now()}
 	f.store(id(set, key), r)
 	time.AfterFunc(f.delay, func() {
-		if set != setMarkers && f.spoil != nil {
+		if set != markerSet && f.spoil != nil {
 			v, ok := f.spoil(r.value)
 			if !ok {
 				return
@@ -141,7 +141,7 @@ func TestEqualClustersPassTheAudit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := run(t, nil)
 		sum, examples := l.Audit(t.Context())
-		if sum.Bad()+sum.Unread != 0 || sum.Keys < Keys*9/10 || sum.AcknowledgedWrites < 2*rate*9 {
+		if sum.Bad()+sum.Unread != 0 || sum.Keys < Keys*9/10 || sum.AcknowledgedWrites < 2*writeRate*9 {
 			t.Errorf("%+v %v", sum, examples)
 		}
 		for c := range 2 {

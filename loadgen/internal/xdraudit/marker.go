@@ -8,19 +8,19 @@ import (
 )
 
 const (
-	// markerEvery is how often a marker is written at each cluster.
-	markerEvery = 100 * time.Millisecond
+	// markerInterval is how often a marker is written at each cluster.
+	markerInterval = 100 * time.Millisecond
 	// markerKeys is the number of keys that the markers cycle through. A single key would not do, because XDR
 	// does not ship every write of a frequently written key.
 	markerKeys = 1 << 16
-	// markersMax limits the markers of a run. It is enough for more than a day.
-	markersMax = 1 << 20
-	// markerWait is how long to wait for the last markers after the load has stopped.
-	markerWait = 30 * time.Second
-	// The polling interval for a marker grows with its age from markerPoll to markerPollMax, so that a broken
+	// maxMarkers limits the markers of a run. It is enough for more than a day.
+	maxMarkers = 1 << 20
+	// markerTimeout is how long to wait for the last markers after the load has stopped.
+	markerTimeout = 30 * time.Second
+	// The polling interval for a marker grows with its age from minMarkerPoll to maxMarkerPoll, so that a broken
 	// link does not cause a thousand reads per second.
-	markerPoll    = time.Millisecond
-	markerPollMax = 50 * time.Millisecond
+	minMarkerPoll = time.Millisecond
+	maxMarkerPoll = 50 * time.Millisecond
 )
 
 // Marker is a record that is written at one cluster and polled at the other to measure the replication lag.
@@ -29,34 +29,34 @@ type Marker struct {
 	Lag time.Duration // from At until it was seen at the other cluster; negative if it has not been seen
 }
 
-// markers holds the markers of one direction of replication.
-type markers struct {
-	first int // the first key; the two directions use disjoint ranges
+// markerLog holds the markers of one direction of replication.
+type markerLog struct {
+	firstKey int // the first key; the two directions use disjoint ranges
 
-	mu   sync.Mutex // guards all below
-	list []Marker   // Lag is negative until the marker has arrived
-	over bool       // write has returned, so list is complete
+	mu         sync.Mutex // guards all below
+	list       []Marker   // Lag is negative until the marker has arrived
+	writesDone bool       // writeMarkers has returned, so list is complete
 }
 
 func markerValue(i int) string { return fmt.Sprintf("marker-%09d", i) }
 
-// write writes markers until ctx ends.
-func (m *markers) write(ctx context.Context, here Store) {
+// writeMarkers writes markers until ctx ends.
+func (m *markerLog) writeMarkers(ctx context.Context, here Store) {
 	defer func() {
 		m.mu.Lock()
-		m.over = true
+		m.writesDone = true
 		m.mu.Unlock()
 	}()
-	tick := time.NewTicker(markerEvery)
+	tick := time.NewTicker(markerInterval)
 	defer tick.Stop()
-	for i := 0; i < markersMax; {
+	for i := 0; i < maxMarkers; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
 		put, cancel := context.WithTimeout(context.WithoutCancel(ctx), opTimeout)
-		err := here.Put(put, setMarkers, m.first+i%markerKeys, markerValue(i))
+		err := here.Put(put, markerSet, m.firstKey+i%markerKeys, markerValue(i))
 		cancel()
 		if err != nil {
 			continue // retry the same marker
@@ -68,15 +68,15 @@ func (m *markers) write(ctx context.Context, here Store) {
 	}
 }
 
-// await polls the other cluster for the markers, in order. After ctx is done, it waits at most markerWait for
+// awaitMarkers polls the other cluster for the markers, in order. After ctx is done, it waits at most markerTimeout for
 // the remaining markers. It returns early when patience is done.
-func (m *markers) await(ctx, patience context.Context, there Store) {
+func (m *markerLog) awaitMarkers(ctx, patience context.Context, there Store) {
 	late, cancel := context.WithCancel(patience)
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(markerWait, cancel) })()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(markerTimeout, cancel) })()
 	for i := 0; late.Err() == nil; {
 		m.mu.Lock()
-		known, over := i < len(m.list), m.over
+		known, over := i < len(m.list), m.writesDone
 		var at time.Time
 		if known {
 			at = m.list[i].At
@@ -85,16 +85,16 @@ func (m *markers) await(ctx, patience context.Context, there Store) {
 		switch {
 		case !known && over:
 			return
-		case known && m.arrived(late, there, i):
+		case known && m.hasArrived(late, there, i):
 			m.mu.Lock()
 			m.list[i].Lag = max(0, time.Since(at))
 			m.mu.Unlock()
 			i++
 			continue
 		}
-		pause := markerPoll
+		pause := minMarkerPoll
 		if known {
-			pause = min(markerPollMax, max(markerPoll, time.Since(at)/20))
+			pause = min(maxMarkerPoll, max(minMarkerPoll, time.Since(at)/20))
 		}
 		select {
 		case <-late.Done():
@@ -103,10 +103,10 @@ func (m *markers) await(ctx, patience context.Context, there Store) {
 	}
 }
 
-// arrived reports whether a cluster has marker i, or a later marker with the same key.
-func (m *markers) arrived(ctx context.Context, there Store, i int) bool {
+// hasArrived reports whether a cluster has marker i, or a later marker with the same key.
+func (m *markerLog) hasArrived(ctx context.Context, there Store, i int) bool {
 	ctx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
-	v, err := there.Get(ctx, setMarkers, m.first+i%markerKeys)
+	v, err := there.Get(ctx, markerSet, m.firstKey+i%markerKeys)
 	return err == nil && v >= markerValue(i)
 }

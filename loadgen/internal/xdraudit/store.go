@@ -10,7 +10,7 @@ import (
 )
 
 // Cluster is a Store backed by a Headroom cluster.
-type Cluster struct{ c *client.Client }
+type Cluster struct{ client *client.Client }
 
 // Dial connects to a cluster through the given seed addresses.
 func Dial(ctx context.Context, seeds []string, credentials, namespace string) (*Cluster, error) {
@@ -27,7 +27,7 @@ func Dial(ctx context.Context, seeds []string, credentials, namespace string) (*
 }
 
 // Close closes the connections.
-func (s *Cluster) Close() error { return s.c.Close() }
+func (s *Cluster) Close() error { return s.client.Close() }
 
 func keyOf(set string, key int) client.Key {
 	return client.Key{Set: set, Value: record.Int(int64(key))}
@@ -35,7 +35,7 @@ func keyOf(set string, key int) client.Key {
 
 // Get implements Store.
 func (s *Cluster) Get(ctx context.Context, set string, key int) (string, error) {
-	r, err := s.c.Get(ctx, keyOf(set, key))
+	r, err := s.client.Get(ctx, keyOf(set, key))
 	if errors.Is(err, client.ErrNotFound) {
 		return "", nil
 	}
@@ -49,19 +49,19 @@ func (s *Cluster) Get(ctx context.Context, set string, key int) (string, error) 
 
 // Put implements Store.
 func (s *Cluster) Put(ctx context.Context, set string, key int, value string) error {
-	return doubt(s.c.Put(ctx, keyOf(set, key), []record.Bin{{Name: "v", Value: record.String(value)}}))
+	return markInDoubt(s.client.Put(ctx, keyOf(set, key), []record.Bin{{Name: "v", Value: record.String(value)}}))
 }
 
 // Delete implements Store.
 func (s *Cluster) Delete(ctx context.Context, set string, key int) error {
-	err := s.c.Delete(ctx, keyOf(set, key))
+	err := s.client.Delete(ctx, keyOf(set, key))
 	if errors.Is(err, client.ErrNotFound) {
 		return ErrNothing
 	}
-	return doubt(err)
+	return markInDoubt(err)
 }
 
-func doubt(err error) error {
+func markInDoubt(err error) error {
 	if errors.Is(err, client.ErrInDoubt) {
 		return errors.Join(ErrInDoubt, err)
 	}

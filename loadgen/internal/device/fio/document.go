@@ -81,9 +81,9 @@ type times struct {
 	Bins        map[string]number `json:"bins"`
 }
 
-// group returns an identifier that is shared by the jobs that fio started together. If the output has no
+// groupID returns an identifier that is shared by the jobs that fio started together. If the output has no
 // group ID, the processes of one job form a group.
-func (j *job) group() string {
+func (j *job) groupID() string {
 	if j.Group == nil {
 		return j.Name
 	}
@@ -100,7 +100,7 @@ func (d *document) option(j *job, name string) string {
 	return ""
 }
 
-func (d *document) number(j *job, name string, byDefault int64) int64 {
+func (d *document) numberOption(j *job, name string, byDefault int64) int64 {
 	n, err := strconv.ParseInt(d.option(j, name), 10, 32)
 	if err != nil || n < 1 {
 		return byDefault
@@ -108,18 +108,18 @@ func (d *document) number(j *job, name string, byDefault int64) int64 {
 	return n
 }
 
-// depth returns the number of requests that one process kept in flight. A synchronous I/O engine has a depth
+// queueDepth returns the number of requests that one process kept in flight. A synchronous I/O engine has a depth
 // of 1, regardless of iodepth.
-func (d *document) depth(j *job) int64 {
+func (d *document) queueDepth(j *job) int64 {
 	if j.Levels["1"] >= 99 {
 		return 1
 	}
-	return d.number(j, "iodepth", 1)
+	return d.numberOption(j, "iodepth", 1)
 }
 
-// sides returns a job's results by I/O direction. If fio reported the directions combined, sides fails unless
+// resultsByDirection returns a job's results by I/O direction. If fio reported the directions combined, it fails unless
 // the job only read or only wrote.
-func (j *job) sides(d *document) (map[string]*side, error) {
+func (j *job) resultsByDirection(d *document) (map[string]*side, error) {
 	out := map[string]*side{Read: &j.Read, Write: &j.Write, Trim: &j.Trim}
 	if !j.Mixed.active() || j.Read.active() || j.Write.active() || j.Trim.active() {
 		return out, nil
@@ -163,10 +163,10 @@ func (s *side) rates() (iops, bandwidth float64, err error) {
 	return iops, bandwidth, nil
 }
 
-// size returns the request size in bytes, given the result of blockSize. It returns option if the measured
+// requestSize returns the request size in bytes, given the result of blockSize. It returns option if the measured
 // mean is within 2 % of it. Otherwise it returns the mean, and mixed reports whether the requests had several
 // sizes.
-func (s *side) size(option int64) (size int64, mixed bool) {
+func (s *side) requestSize(option int64) (size int64, mixed bool) {
 	mean := 0.0
 	if iops, bw, err := s.rates(); s.Total > 0 && s.Bytes > 0 {
 		mean = s.bytes() / float64(s.Total)
@@ -191,7 +191,7 @@ func (d *document) blockSize(j *job, op string) int64 {
 		return -1
 	}
 	list := strings.Split(d.option(j, "bs")+d.option(j, "blocksize"), ",")
-	text := strings.ToLower(list[min(order(op), len(list)-1)])
+	text := strings.ToLower(list[min(opOrder(op), len(list)-1)])
 	digits := strings.TrimRight(text, "kmgib")
 	n, err := strconv.ParseInt(digits, 10, 32)
 	if err != nil || n < 1 {

@@ -11,103 +11,105 @@ import (
 	"slices"
 )
 
-// These limit the search for documents. tries is how many opening braces before a mark are tried as the start
-// of its document. effort bounds the total bytes parsed, as a multiple of the text's length. Unmodified fio
-// output needs 1 of each.
+// These limit the search for documents. maxStartAttempts is how many opening braces before versionMarker are tried as
+// the start of its document. maxParseFactor bounds the total bytes parsed, as a multiple of the text's length.
+// Unmodified fio output needs 1 of each.
 const (
-	tries  = 1000
-	effort = 8
+	maxStartAttempts = 1000
+	maxParseFactor   = 8
 )
 
 var (
-	mark = []byte(`"fio version"`)
+	versionMarker = []byte(`"fio version"`)
 	// Old versions of fio print nan or inf after a division by zero, and Python prints NaN or Infinity.
-	notNumber = regexp.MustCompile(`(:\s*)-?(nan|inf|NaN|Infinity)\b`)
+	nonFinitePattern = regexp.MustCompile(`(:\s*)-?(nan|inf|NaN|Infinity)\b`)
 )
 
-func has(text []byte, words ...string) bool {
+func containsAny(text []byte, words ...string) bool {
 	return slices.ContainsFunc(words, func(w string) bool { return bytes.Contains(text, []byte(w)) })
 }
 
 // finder searches text for fio's JSON documents, skipping anything else.
 type finder struct {
-	text   []byte
-	last   *document
-	others int // number of runs before the last one
-	cut    int // line on which a truncated document starts; zero if there is none
-	left   int // remaining budget of bytes to parse
+	text          []byte
+	last          *document
+	earlierRuns   int // number of runs before the last one
+	truncatedLine int // line on which a truncated document starts; zero if there is none
+	parseBudget   int // remaining budget of bytes to parse
 }
 
-// find returns the last complete fio document in text, and notes about the documents that it ignored.
-func find(text []byte) (*document, []string, error) {
-	f := finder{text: text, left: effort * len(text)}
-	if has(text, ": nan", ": -nan", ": inf", ": -inf", "NaN", "Infinity") {
-		f.text = notNumber.ReplaceAll(text, []byte("${1}null"))
+// findDocument returns the last complete fio document in text, and notes about the documents that it ignored.
+func findDocument(text []byte) (*document, []string, error) {
+	f := finder{text: text, parseBudget: maxParseFactor * len(text)}
+	if containsAny(text, ": nan", ": -nan", ": inf", ": -inf", "NaN", "Infinity") {
+		f.text = nonFinitePattern.ReplaceAll(text, []byte("${1}null"))
 	}
 	for i := 0; ; {
-		k := bytes.Index(f.text[i:], mark)
+		k := bytes.Index(f.text[i:], versionMarker)
 		if k < 0 {
 			break
 		}
-		end, err := f.around(i, i+k)
+		end, err := f.parseAround(i, i+k)
 		if err != nil {
 			return nil, nil, err
 		}
-		i = max(end, i+k+len(mark))
+		i = max(end, i+k+len(versionMarker))
 	}
 	if f.last == nil {
-		return nil, nil, missing(text, f.cut)
+		return nil, nil, noDocumentError(text, f.truncatedLine)
 	}
 	var notes []string
-	if f.cut > 0 {
-		notes = append(notes, fmt.Sprintf("the document that begins in line %d is cut off; the one before it counts", f.cut))
+	if f.truncatedLine > 0 {
+		notes = append(notes, fmt.Sprintf("the document that begins in line %d is cut off; the one before it counts", f.truncatedLine))
 	}
-	if f.others > 0 {
-		notes = append(notes, fmt.Sprintf("the file holds %d runs and the last counts; for another, save it as a separate file", f.others+1))
+	if f.earlierRuns > 0 {
+		notes = append(notes, fmt.Sprintf("the file holds %d runs and the last counts; for another, save it as a separate file",
+			f.earlierRuns+1))
 	}
 	return f.last, notes, nil
 }
 
-// around parses the document whose mark is at offset m, and returns the offset of its end. fio writes the
+// parseAround parses the document whose mark is at offset m, and returns the offset of its end. fio writes the
 // mark as the first key, but other programs sort the keys, so the document may start at any opening brace
 // between from and m.
-func (f *finder) around(from, m int) (end int, err error) {
+func (f *finder) parseAround(from, m int) (end int, err error) {
 	if head := bytes.TrimRight(f.text[from:m], " \t\r\n"); bytes.HasSuffix(head, []byte("{")) {
 		from += len(head) - 1
 	}
 	var first error
-	for range tries {
+	for range maxStartAttempts {
 		k := bytes.IndexByte(f.text[from:m], '{')
 		if k < 0 {
 			break
 		}
 		from += k
 		d, n, err := decode(f.text[from:])
-		if f.left -= n; f.left < 0 {
+		if f.parseBudget -= n; f.parseBudget < 0 {
 			return 0, errors.New("too many pieces of JSON around fio's output: keep only the part from \"{\" to \"}\"")
 		}
 		if err == nil && d.Version != "" {
 			if f.last != nil && !f.last.sameRun(d) {
-				f.others++
+				f.earlierRuns++
 			}
-			f.last, f.cut = d, 0
+			f.last, f.truncatedLine = d, 0
 			return from + n, nil
 		}
 		if first == nil && err != nil {
-			first = fmt.Errorf("fio's JSON document in line %d is corrupt: %w; save the output of fio again (--output=FILE)", f.line(from), err)
+			first = fmt.Errorf("fio's JSON document in line %d is corrupt: %w; save the output of fio again (--output=FILE)",
+				f.lineAt(from), err)
 			if errors.Is(err, io.ErrUnexpectedEOF) {
-				f.cut = f.line(from)
+				f.truncatedLine = f.lineAt(from)
 			}
 		}
 		from++
 	}
-	if f.cut > 0 {
+	if f.truncatedLine > 0 {
 		first = nil
 	}
 	return 0, first
 }
 
-func (f *finder) line(at int) int { return 1 + bytes.Count(f.text[:at], []byte("\n")) }
+func (f *finder) lineAt(at int) int { return 1 + bytes.Count(f.text[:at], []byte("\n")) }
 
 // decode parses the JSON object at the start of text. It also returns the number of bytes that it examined.
 func decode(text []byte) (*document, int, error) {
@@ -130,17 +132,17 @@ func decode(text []byte) (*document, int, error) {
 	return d, int(dec.InputOffset()), nil
 }
 
-// missing returns an error that explains why text contains no document.
-func missing(text []byte, cut int) error {
+// noDocumentError returns an error that explains why text contains no document.
+func noDocumentError(text []byte, cut int) error {
 	const do = "run fio with --output-format=json+ --output=FILE and import FILE"
 	switch {
 	case cut > 0:
 		return fmt.Errorf("fio's JSON document begins in line %d and does not end: the file was cut off; %s", cut, do)
 	case len(bytes.TrimSpace(text)) == 0:
 		return errors.New("the file is empty: " + do)
-	case has(text, ";fio-"):
+	case containsAny(text, ";fio-"):
 		return errors.New("this is fio's terse output, which lacks what a profile needs: " + do)
-	case has(text, "IOPS=", "iops=", "Run status group"):
+	case containsAny(text, "IOPS=", "iops=", "Run status group"):
 		return errors.New("this is fio's human-readable output, without JSON: " + do)
 	}
 	return errors.New("there is no JSON output of fio in it (an object with \"fio version\"): " + do)

@@ -59,15 +59,15 @@ const Few = 100
 // maxJobs bounds the processes of one run; fio itself starts at most 4096.
 const maxJobs = 4096
 
-// run accumulates a Run while its jobs are parsed.
-type run struct {
+// runBuilder accumulates a Run while its jobs are parsed.
+type runBuilder struct {
 	Run
-	parts map[key][]part
-	depth map[key]int64
+	results map[rowKey][]jobResult
+	depth   map[rowKey]int64
 }
 
-// key identifies the row that a part belongs to.
-type key struct {
+// rowKey identifies the row that a part belongs to.
+type rowKey struct {
 	group int
 	op    string
 	size  int64
@@ -77,7 +77,7 @@ type key struct {
 // Parse parses fio's output, which may be surrounded by other text. If text contains several documents, as
 // with --status-interval, Parse uses the last one.
 func Parse(text []byte) (*Run, error) {
-	d, notes, err := find(text)
+	d, notes, err := findDocument(text)
 	if err != nil {
 		return nil, err
 	}
@@ -85,14 +85,14 @@ func Parse(text []byte) (*Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &run{Run: Run{Version: d.Version, Notes: notes}, parts: map[key][]part{}, depth: map[key]int64{}}
-	groups := phases(d, jobs)
+	r := &runBuilder{Run: Run{Version: d.Version, Notes: notes}, results: map[rowKey][]jobResult{}, depth: map[rowKey]int64{}}
+	groups := phasesByStartTime(d, jobs)
 	for i := range jobs {
-		if err := r.job(d, &jobs[i], groups[i], processes(d, jobs, i)); err != nil {
+		if err := r.addJob(d, &jobs[i], groups[i], processCount(d, jobs, i)); err != nil {
 			return nil, fmt.Errorf("job %q: %w", jobs[i].Name, err)
 		}
 	}
-	r.rows()
+	r.buildRows()
 	if len(r.Rows) == 0 {
 		return nil, errors.New("fio made no request, or none after its ramp time: run it for longer (--runtime, --time_based)")
 	}
@@ -120,11 +120,11 @@ func (d *document) jobs() ([]job, error) {
 	return jobs, nil
 }
 
-// phases returns a phase number for each job; jobs that ran concurrently have the same number. A job belongs
+// phasesByStartTime returns a phase number for each job; jobs that ran concurrently have the same number. A job belongs
 // to a phase if the first half of its runtime overlaps that of the phase's first job.
-func phases(d *document, jobs []job) []int {
+func phasesByStartTime(d *document, jobs []job) []int {
 	if slices.ContainsFunc(jobs, func(j job) bool { return j.Start == 0 }) {
-		return groups(d, jobs)
+		return phasesByGroup(d, jobs)
 	}
 	var first []*job
 	out := make([]int, len(jobs))
@@ -139,15 +139,15 @@ func phases(d *document, jobs []job) []int {
 	return out
 }
 
-// groups is the fallback for phases when fio reports no start times. fio starts a new group at each job that
-// waits for the previous ones (stonewall). A job with wait_for or startdelay waits within its group, so those
-// options also separate phases.
-func groups(d *document, jobs []job) []int {
+// phasesByGroup is the fallback for phasesByStartTime when fio reports no start times. fio starts a new group at each
+// job that waits for the previous ones (stonewall). A job with wait_for or startdelay waits within its group, so
+// those options also separate phases.
+func phasesByGroup(d *document, jobs []job) []int {
 	var seen []string
 	out := make([]int, len(jobs))
 	for i := range jobs {
 		j := &jobs[i]
-		name := fmt.Sprint(j.group(), " ", d.option(j, "wait_for"), " ", strings.Trim(d.option(j, "startdelay"), "0"))
+		name := fmt.Sprint(j.groupID(), " ", d.option(j, "wait_for"), " ", strings.Trim(d.option(j, "startdelay"), "0"))
 		if out[i] = slices.Index(seen, name); out[i] < 0 {
 			out[i] = len(seen)
 			seen = append(seen, name)
@@ -156,76 +156,76 @@ func groups(d *document, jobs []job) []int {
 	return out
 }
 
-// processes returns the number of processes that jobs[i] represents. That is numjobs if the entry is the only
+// processCount returns the number of processes that jobs[i] represents. That is numjobs if the entry is the only
 // one in its group, as with group_reporting, and otherwise 1.
-func processes(d *document, jobs []job, i int) int {
+func processCount(d *document, jobs []job, i int) int {
 	entries := 0
 	for k := range jobs {
-		if jobs[k].group() == jobs[i].group() {
+		if jobs[k].groupID() == jobs[i].groupID() {
 			entries++
 		}
 	}
 	if entries > 1 {
 		return 1
 	}
-	return int(d.number(&jobs[i], "numjobs", 1))
+	return int(d.numberOption(&jobs[i], "numjobs", 1))
 }
 
-// job adds the results of one job entry to r.
-func (r *run) job(d *document, j *job, group, procs int) error {
+// addJob adds the results of one job entry to r.
+func (r *runBuilder) addJob(d *document, j *job, group, procs int) error {
 	if j.Failed > 0 {
-		r.note("%v requests of job %q failed (%v) and are not included in the results", j.Failed, j.Name, syscall.Errno(j.First))
+		r.addNote("%v requests of job %q failed (%v) and are not included in the results", j.Failed, j.Name, syscall.Errno(j.First))
 	}
-	sides, err := j.sides(d)
+	sides, err := j.resultsByDirection(d)
 	if err != nil {
 		return err
 	}
-	depth, idle := d.depth(j)*int64(procs), true
+	depth, idle := d.queueDepth(j)*int64(procs), true
 	for _, op := range []string{Read, Write, Trim} {
 		s := sides[op]
 		if !s.active() {
 			continue
 		}
 		idle = false
-		p, err := s.part()
+		p, err := s.result()
 		if err != nil {
 			return fmt.Errorf("%ss: %w", op, err)
 		}
-		k := key{group: group, op: op}
-		k.size, k.mixed = s.size(d.blockSize(j, op))
+		k := rowKey{group: group, op: op}
+		k.size, k.mixed = s.requestSize(d.blockSize(j, op))
 		if k.size <= 0 {
 			return fmt.Errorf("%ss: fio gives %v requests a second, but no bytes", op, p.rate)
 		}
 		p.jobs = procs
-		r.parts[k] = append(r.parts[k], p)
+		r.results[k] = append(r.results[k], p)
 		r.depth[k] += depth
 	}
-	if p, ok := j.Sync.flushes(); ok {
-		k := key{group: group, op: Sync}
+	if p, ok := j.Sync.syncResult(); ok {
+		k := rowKey{group: group, op: Sync}
 		p.jobs = procs
-		r.parts[k] = append(r.parts[k], p)
+		r.results[k] = append(r.results[k], p)
 		r.depth[k] += int64(procs)
 	}
 	if idle {
-		r.note("job %q made no request", j.Name)
+		r.addNote("job %q made no request", j.Name)
 	}
 	return nil
 }
 
-func (r *run) note(format string, args ...any) {
+func (r *runBuilder) addNote(format string, args ...any) {
 	if n := fmt.Sprintf(format, args...); len(r.Notes) < 20 && !slices.Contains(r.Notes, n) {
 		r.Notes = append(r.Notes, n)
 	}
 }
 
-// rows builds r.Rows by summing the parts of concurrent jobs with the same request type and size.
-func (r *run) rows() {
-	keys := slices.SortedFunc(maps.Keys(r.parts), func(a, b key) int {
-		return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(order(a.op), order(b.op)), cmp.Compare(a.size, b.size))
+// buildRows builds r.Rows by summing the parts of concurrent jobs with the same request type and size.
+func (r *runBuilder) buildRows() {
+	keys := slices.SortedFunc(maps.Keys(r.results), func(a, b rowKey) int {
+		return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(opOrder(a.op), opOrder(b.op)), cmp.Compare(a.size, b.size))
 	})
 	for _, k := range keys {
-		row := Row{Group: k.group, Op: k.op, Size: k.size, Mixed: k.mixed, Depth: r.depth[k], Latency: merge(r.parts[k])}
-		for _, p := range r.parts[k] {
+		row := Row{Group: k.group, Op: k.op, Size: k.size, Mixed: k.mixed, Depth: r.depth[k], Latency: mergeLatencies(r.results[k])}
+		for _, p := range r.results[k] {
 			row.Jobs += p.jobs
 			row.Rate += p.rate
 			row.Bandwidth += p.bandwidth
@@ -237,16 +237,16 @@ func (r *run) rows() {
 		}
 		switch {
 		case row.Latency.Of == "":
-			r.note("fio recorded no latencies of %s (gtod_reduce, disable_clat, or all within the ramp time)", what)
+			r.addNote("fio recorded no latencies of %s (gtod_reduce, disable_clat, or all within the ramp time)", what)
 		case row.Latency.Count < Few:
-			r.note("fio measured only %.0f %s: too few for percentiles", row.Latency.Count, what)
+			r.addNote("fio measured only %.0f %s: too few for percentiles", row.Latency.Count, what)
 		case len(row.Latency.Quantiles) == 0:
-			r.note("fio recorded no percentiles of %s (clat_percentiles=0)", what)
+			r.addNote("fio recorded no percentiles of %s (clat_percentiles=0)", what)
 		}
 	}
 }
 
-func order(op string) int { return slices.Index([]string{Read, Write, Trim, Sync}, op) }
+func opOrder(op string) int { return slices.Index([]string{Read, Write, Trim, Sync}, op) }
 
 // nanoseconds converts a latency from fio's output to a duration, clamping values that are out of range.
 func nanoseconds(ns float64) time.Duration {

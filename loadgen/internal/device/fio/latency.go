@@ -48,15 +48,15 @@ type Bin struct {
 	Count float64
 }
 
-// standard lists the percentiles that fio prints by default.
-var standard = []float64{1, 5, 10, 20, 30, 40, 50, 60, 70, 80, 90, 95, 99, 99.5, 99.9, 99.95, 99.99}
+// defaultPercentiles lists the percentiles that fio prints by default.
+var defaultPercentiles = []float64{1, 5, 10, 20, 30, 40, 50, 60, 70, 80, 90, 95, 99, 99.5, 99.9, 99.95, 99.99}
 
-// part holds one job's results for one request type.
-type part struct {
-	jobs             int
-	rate, bandwidth  float64
-	count            float64
-	completion, both *latencies // both is the total latency: submission plus completion
+// jobResult holds one job's results for one request type.
+type jobResult struct {
+	jobs              int
+	rate, bandwidth   float64
+	count             float64
+	completion, total *latencies // total is the total latency: submission plus completion
 }
 
 // latencies holds the latency statistics of one job, in nanoseconds.
@@ -68,8 +68,8 @@ type latencies struct {
 
 func (l *latencies) known() bool { return l != nil && len(l.percentiles)+len(l.bins) > 0 }
 
-// part extracts the rates and latencies of one I/O direction of a job.
-func (s *side) part() (p part, err error) {
+// result extracts the rates and latencies of one I/O direction of a job.
+func (s *side) result() (p jobResult, err error) {
 	if p.rate, p.bandwidth, err = s.rates(); err != nil {
 		return p, err
 	}
@@ -79,20 +79,20 @@ func (s *side) part() (p part, err error) {
 		clat, lat, unit = s.ClatMicro, s.LatMicro, 1000
 	}
 	var err2 error
-	p.completion, err = clat.read(unit)
-	p.both, err2 = lat.read(unit)
+	p.completion, err = clat.toLatencies(unit)
+	p.total, err2 = lat.toLatencies(unit)
 	return p, errors.Join(err, err2)
 }
 
-// flushes extracts the results of the fsync section, which has only a count and latencies.
-func (s *side) flushes() (part, bool) {
-	l, err := s.Lat.read(1)
-	return part{count: float64(s.Total), completion: l}, err == nil && l.known() && s.Total > 0
+// syncResult extracts the results of the fsync section, which has only a count and latencies.
+func (s *side) syncResult() (jobResult, bool) {
+	l, err := s.Lat.toLatencies(1)
+	return jobResult{count: float64(s.Total), completion: l}, err == nil && l.known() && s.Total > 0
 }
 
-// read validates t and converts it to nanoseconds, given the nanoseconds per unit. It returns nil if fio
+// toLatencies validates t and converts it to nanoseconds, given the nanoseconds per unit. It returns nil if fio
 // recorded nothing.
-func (t *times) read(unit float64) (*latencies, error) {
+func (t *times) toLatencies(unit float64) (*latencies, error) {
 	if t == nil || t.Max == 0 {
 		return nil, nil
 	}
@@ -143,10 +143,10 @@ func (t *times) read(unit float64) (*latencies, error) {
 	return l, nil
 }
 
-// merge combines the latencies of several jobs. It falls back to total latency if a job has no percentiles of
+// mergeLatencies combines the latencies of several jobs. It falls back to total latency if a job has no percentiles of
 // completion latency.
-func merge(parts []part) Latency {
-	pick := func(f func(*part) *latencies) (list []*latencies, known bool) {
+func mergeLatencies(parts []jobResult) Latency {
+	pick := func(f func(*jobResult) *latencies) (list []*latencies, known bool) {
 		known = true
 		for i := range parts {
 			l := f(&parts[i])
@@ -154,10 +154,10 @@ func merge(parts []part) Latency {
 		}
 		return list, known
 	}
-	list, known := pick(func(p *part) *latencies { return p.completion })
+	list, known := pick(func(p *jobResult) *latencies { return p.completion })
 	of := Completion
 	if !known {
-		if both, ok := pick(func(p *part) *latencies { return p.both }); ok || slices.Contains(list, nil) {
+		if both, ok := pick(func(p *jobResult) *latencies { return p.total }); ok || slices.Contains(list, nil) {
 			list, of = both, Total
 		}
 	}
@@ -173,17 +173,17 @@ func merge(parts []part) Latency {
 		fewest = min(fewest, parts[i].count)
 	}
 	out.Mean = nanoseconds(sum / max(out.Count, 1))
-	if out.Bins = binned(list); out.Bins != nil {
-		out.Quantiles, fewest = exact(out.Bins, list), out.Count
+	if out.Bins = sumHistograms(list); out.Bins != nil {
+		out.Quantiles, fewest = exactPercentiles(out.Bins, list), out.Count
 	} else {
-		out.Quantiles = between(list)
+		out.Quantiles = percentileRanges(list)
 	}
 	out.Quantiles = slices.DeleteFunc(out.Quantiles, func(q Quantile) bool { return fewest*(1-q.Q) < 1-1e-9 })
 	return out
 }
 
-// binned sums the jobs' histograms. It returns nil if any job has none.
-func binned(list []*latencies) []Bin {
+// sumHistograms sums the jobs' histograms. It returns nil if any job has none.
+func sumHistograms(list []*latencies) []Bin {
 	sum := map[float64]float64{}
 	for _, l := range list {
 		if len(l.bins) == 0 {
@@ -200,10 +200,10 @@ func binned(list []*latencies) []Bin {
 	return out
 }
 
-// exact computes percentiles from a histogram as fio does: each is the first bin at which the cumulative
+// exactPercentiles computes percentiles from a histogram as fio does: each is the first bin at which the cumulative
 // count reaches the percentile.
-func exact(bins []Bin, list []*latencies) []Quantile {
-	want := slices.Clone(standard)
+func exactPercentiles(bins []Bin, list []*latencies) []Quantile {
+	want := slices.Clone(defaultPercentiles)
 	for _, l := range list {
 		want = slices.AppendSeq(want, maps.Keys(l.percentiles))
 	}
@@ -224,9 +224,9 @@ func exact(bins []Bin, list []*latencies) []Quantile {
 	return out
 }
 
-// between returns the percentiles that every job reported, each as a range from the lowest job's value to the
+// percentileRanges returns the percentiles that every job reported, each as a range from the lowest job's value to the
 // highest.
-func between(list []*latencies) []Quantile {
+func percentileRanges(list []*latencies) []Quantile {
 	var out []Quantile
 	for _, p := range slices.Sorted(maps.Keys(list[0].percentiles)) {
 		q, everywhere := Quantile{Q: p / 100, Low: math.MaxInt64}, true
