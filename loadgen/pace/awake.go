@@ -5,10 +5,10 @@ import (
 	"os"
 )
 
-// awakePath is the kernel's interface for limiting the wake-up latency of cores (see
+// cpuLatencyPath is the kernel's interface for limiting the wake-up latency of cores (see
 // Documentation/power/pm_qos_interface.rst). A limit applies for as long as the file is open. cyclictest uses
 // the same mechanism.
-const awakePath = "/dev/cpu_dma_latency"
+const cpuLatencyPath = "/dev/cpu_dma_latency"
 
 // Awake keeps the cores of this machine out of sleep states. On a virtual machine, a timer that has to wake a
 // sleeping core waits about 100 us for the hypervisor. Cores that are kept awake spin in the kernel while
@@ -18,7 +18,7 @@ type Awake struct{ file *os.File }
 // KeepAwake keeps the cores awake until Close. It requires root and a kernel with /dev/cpu_dma_latency. If it
 // returns an error, it has changed nothing.
 func KeepAwake() (*Awake, error) {
-	f, err := os.OpenFile(awakePath, os.O_WRONLY, 0)
+	f, err := os.OpenFile(cpuLatencyPath, os.O_WRONLY, 0)
 	if err != nil {
 		return nil, fmt.Errorf("keep the cores awake: %w", err)
 	}

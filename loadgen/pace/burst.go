@@ -4,9 +4,9 @@ import "time"
 
 // Bursts repeats each arrival of a schedule, to model a client that pipelines its requests.
 type Bursts struct {
-	starts     Schedule
-	size, left int
-	at         time.Duration
+	starts          Schedule
+	size, remaining int
+	at              time.Duration
 }
 
 // NewBursts returns a schedule with size simultaneous arrivals for each arrival of starts.
@@ -14,9 +14,9 @@ func NewBursts(starts Schedule, size int) *Bursts { return &Bursts{starts: start
 
 // Next implements Schedule.
 func (b *Bursts) Next() time.Duration {
-	if b.left <= 0 {
-		b.at, b.left = b.starts.Next(), b.size
+	if b.remaining <= 0 {
+		b.at, b.remaining = b.starts.Next(), b.size
 	}
-	b.left--
+	b.remaining--
 	return b.at
 }

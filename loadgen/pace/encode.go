@@ -12,9 +12,9 @@ type encodedProfile struct {
 
 // MarshalBinary encodes p for a generator of the same version on another host.
 func (p *Profile) MarshalBinary() ([]byte, error) {
-	e := encodedProfile{Cycle: p.cycle, Length: p.length, Count: p.count, Lead: p.lead, Text: p.text}
-	for _, l := range p.lines {
-		e.Lines = append(e.Lines, [4]float64{l.at, l.from, l.slope, l.count})
+	e := encodedProfile{Cycle: p.repeats, Length: p.length, Count: p.totalArrivals, Lead: p.leadSeconds, Text: p.text}
+	for _, l := range p.segments {
+		e.Lines = append(e.Lines, [4]float64{l.start, l.startRate, l.slope, l.arrivalsBefore})
 	}
 	return json.Marshal(e)
 }
@@ -25,9 +25,9 @@ func (p *Profile) UnmarshalBinary(data []byte) error {
 	if err := json.Unmarshal(data, &e); err != nil {
 		return err
 	}
-	*p = Profile{cycle: e.Cycle, length: e.Length, count: e.Count, lead: e.Lead, text: e.Text}
+	*p = Profile{repeats: e.Cycle, length: e.Length, totalArrivals: e.Count, leadSeconds: e.Lead, text: e.Text}
 	for _, l := range e.Lines {
-		p.lines = append(p.lines, line{at: l[0], from: l[1], slope: l[2], count: l[3]})
+		p.segments = append(p.segments, segment{start: l[0], startRate: l[1], slope: l[2], arrivalsBefore: l[3]})
 	}
 	return nil
 }

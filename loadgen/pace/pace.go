@@ -42,60 +42,60 @@ type Schedule interface {
 // processes is a Poisson process with the total rate. For a time-varying rate, the arrivals of a unit-rate
 // process are mapped through the inverse of the profile's cumulative count, which is exact.
 type Poisson struct {
-	at    float64 // cumulative expected arrivals of all lanes at the time of the last arrival
-	lanes float64
-	c     cursor
-	r     *rand.Rand
+	arrivals float64 // cumulative expected arrivals of all lanes at the time of the last arrival
+	lanes    float64
+	cursor   cursor
+	rng      *rand.Rand
 }
 
 // NewPoisson returns the process of one lane, whose rate is that of p divided by lanes. r should not be used
 // for anything else, so that the same seed gives the same arrivals for every workload.
 func NewPoisson(p *Profile, lanes int, r *rand.Rand) *Poisson {
-	return &Poisson{lanes: float64(lanes), c: cursor{p: p}, r: r}
+	return &Poisson{lanes: float64(lanes), cursor: cursor{profile: p}, rng: r}
 }
 
 // Next implements Schedule.
 func (p *Poisson) Next() time.Duration {
-	p.at += p.r.ExpFloat64() * p.lanes
-	return p.c.when(p.at)
+	p.arrivals += p.rng.ExpFloat64() * p.lanes
+	return p.cursor.timeOfArrival(p.arrivals)
 }
 
 // Constant is one lane's share of evenly spaced arrivals, which are dealt round-robin to the lanes.
 type Constant struct {
-	i, by uint64
-	c     cursor
+	next, stride uint64
+	cursor       cursor
 }
 
 // NewConstant returns the given lane's share of p. It requires 0 <= lane < lanes.
 func NewConstant(p *Profile, lane, lanes int) *Constant {
-	return &Constant{i: uint64(lane), by: uint64(lanes), c: cursor{p: p}}
+	return &Constant{next: uint64(lane), stride: uint64(lanes), cursor: cursor{profile: p}}
 }
 
 // Next implements Schedule.
 func (c *Constant) Next() time.Duration {
-	at := c.c.when(float64(c.i))
-	c.i += c.by
+	at := c.cursor.timeOfArrival(float64(c.next))
+	c.next += c.stride
 	return at
 }
 
 // Trace is one lane's share of recorded arrivals, which are dealt round-robin to the lanes.
 type Trace struct {
-	times []time.Duration
-	i, by int
+	times        []time.Duration
+	next, stride int
 }
 
 // NewTrace returns the given lane's share of times, which must be in ascending order. The slice is not
 // copied.
 func NewTrace(times []time.Duration, lane, lanes int) *Trace {
-	return &Trace{times: times, i: lane, by: lanes}
+	return &Trace{times: times, next: lane, stride: lanes}
 }
 
 // Next implements Schedule.
 func (t *Trace) Next() time.Duration {
-	if t.i >= len(t.times) {
+	if t.next >= len(t.times) {
 		return Never
 	}
-	at := t.times[t.i]
-	t.i += t.by
+	at := t.times[t.next]
+	t.next += t.stride
 	return at
 }

@@ -257,8 +257,8 @@ func TestATraceIsReplayedAsRecorded(t *testing.T) {
 func TestCoresAreKeptAwakeOrTheErrorNamesTheFile(t *testing.T) {
 	a, err := KeepAwake()
 	if err != nil {
-		if !strings.Contains(err.Error(), awakePath) || a.Close() != nil {
-			t.Errorf("%v, want %s in it, and nothing to close", err, awakePath)
+		if !strings.Contains(err.Error(), cpuLatencyPath) || a.Close() != nil {
+			t.Errorf("%v, want %s in it, and nothing to close", err, cpuLatencyPath)
 		}
 		return
 	}

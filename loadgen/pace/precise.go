@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	// spinFor is how long before the deadline Precise starts to spin. On a locked thread, nanosleep returns
+	// spinDuration is how long before the deadline Precise starts to spin. On a locked thread, nanosleep returns
 	// up to 60 us late.
-	spinFor = 60 * time.Microsecond
-	// sliceMax limits the length of one sleep, because another goroutine cannot interrupt it.
-	sliceMax = 200 * time.Microsecond
+	spinDuration = 60 * time.Microsecond
+	// maxSleep limits the length of one sleep, because another goroutine cannot interrupt it.
+	maxSleep = 200 * time.Microsecond
 )
 
 // Precise waits with nanosleep followed by a spin loop. It is 0.1 us late at the median, but costs one core
@@ -31,10 +31,10 @@ func NewPrecise(c Clock) *Precise {
 // other work.
 func (p *Precise) Until(at time.Duration) {
 	left := at - p.clock.Now()
-	if left > spinFor {
-		linux.Nanosleep(min(left-spinFor, sliceMax)) // if a signal ends it early, the caller calls again
+	if left > spinDuration {
+		linux.Nanosleep(min(left-spinDuration, maxSleep)) // if a signal ends it early, the caller calls again
 	}
-	if left > spinFor+sliceMax {
+	if left > spinDuration+maxSleep {
 		return
 	}
 	for p.clock.Now() < at {

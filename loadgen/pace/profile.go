@@ -11,37 +11,37 @@ import (
 )
 
 const (
-	// sineParts is the number of linear segments that approximate one period of a sine. With 256, the error
+	// sineSegments is the number of linear segments that approximate one period of a sine. With 256, the error
 	// is at most 0.008 % of the amplitude.
-	sineParts = 256
-	// stepsMax bounds the steps of a profile.
-	stepsMax = 1000
-	// periodMin is the shortest period of a sine. The lanes cannot follow faster changes.
-	periodMin = 100 * time.Millisecond
+	sineSegments = 256
+	// maxSteps bounds the steps of a profile.
+	maxSteps = 1000
+	// minSinePeriod is the shortest period of a sine. The lanes cannot follow faster changes.
+	minSinePeriod = 100 * time.Millisecond
 )
 
 // Profile is a piecewise linear rate over time. After the last segment, either the final rate continues or
 // the whole profile repeats. A Profile is immutable.
 type Profile struct {
-	lines []line
-	cycle bool
-	// length is the total duration of the segments in seconds, and count is their expected number of
+	segments []segment
+	repeats  bool
+	// length is the total duration of the segments in seconds, and totalArrivals is their expected number of
 	// arrivals.
-	length, count float64
-	// lead is the number of seconds before the first segment, during which the initial rate applies.
-	lead float64
-	text string
+	length, totalArrivals float64
+	// leadSeconds is the number of seconds before the first segment, during which the initial rate applies.
+	leadSeconds float64
+	text        string
 }
 
-// line is a segment in which the rate changes linearly. Times are in seconds.
-type line struct {
-	at, from, slope float64 // start time, initial rate, and change of the rate per second
-	count           float64 // expected arrivals before the segment
+// segment is a segment in which the rate changes linearly. Times are in seconds.
+type segment struct {
+	start, startRate, slope float64 // start time, initial rate, and change of the rate per second
+	arrivalsBefore          float64 // expected arrivals before the segment
 }
 
 // Steady returns a profile with a constant rate, which must be positive.
 func Steady(rate units.Rate) *Profile {
-	return build(rate.String(), false, []Piece{{time.Second, float64(rate), float64(rate)}})
+	return newProfile(rate.String(), false, []Piece{{time.Second, float64(rate), float64(rate)}})
 }
 
 // Piece is a segment of a profile. Over Length, the rate changes linearly from From to To, in operations per
@@ -53,34 +53,39 @@ type Piece struct {
 
 // Lines returns a profile of consecutive pieces, each of which must have a positive length. The final rate
 // continues after the last piece. text is the description that String returns.
-func Lines(text string, pieces []Piece) *Profile { return build(text, false, pieces) }
+func Lines(text string, pieces []Piece) *Profile { return newProfile(text, false, pieces) }
 
-func build(text string, cycle bool, pieces []Piece) *Profile {
-	p := &Profile{text: text, cycle: cycle}
+func newProfile(text string, cycle bool, pieces []Piece) *Profile {
+	p := &Profile{text: text, repeats: cycle}
 	for _, s := range pieces {
 		length := s.Length.Seconds()
-		p.lines = append(p.lines, line{at: p.length, from: s.From, slope: (s.To - s.From) / length, count: p.count})
+		p.segments = append(p.segments, segment{
+			start:          p.length,
+			startRate:      s.From,
+			slope:          (s.To - s.From) / length,
+			arrivalsBefore: p.totalArrivals,
+		})
 		p.length += length
-		p.count += (s.From + s.To) / 2 * length
+		p.totalArrivals += (s.From + s.To) / 2 * length
 	}
 	if last := pieces[len(pieces)-1]; !cycle {
-		p.lines = append(p.lines, line{at: p.length, from: last.To, count: p.count})
+		p.segments = append(p.segments, segment{start: p.length, startRate: last.To, arrivalsBefore: p.totalArrivals})
 	}
 	return p
 }
 
-// profileForms describes the syntax of ParseProfile for error messages.
-const profileForms = "a rate such as 20k/s, 'ramp 1k/s 20k/s 60s' (from, to, in), 'steps 1k/s,5k/s,2k/s 10s' (each so long) or " +
+// profileSyntax describes the syntax of ParseProfile for error messages.
+const profileSyntax = "a rate such as 20k/s, 'ramp 1k/s 20k/s 60s' (from, to, in), 'steps 1k/s,5k/s,2k/s 10s' (each so long) or " +
 	"'sine 10k/s 5k/s 30s' (mean, swing, period)"
 
 // ParseProfile reads "20k/s", "ramp 1k/s 20k/s 60s", "steps 1k/s,5k/s 10s" or
 // "sine 10k/s 5k/s 30s".
 func ParseProfile(s string) (*Profile, error) {
-	words := withUnits(strings.Fields(s))
+	words := joinUnits(strings.Fields(s))
 	if len(words) < 2 {
 		rate, err := units.ParseRate(s)
 		if err != nil {
-			return nil, fmt.Errorf("%w; or %s", err, profileForms)
+			return nil, fmt.Errorf("%w; or %s", err, profileSyntax)
 		}
 		return Steady(rate), nil
 	}
@@ -88,20 +93,20 @@ func ParseProfile(s string) (*Profile, error) {
 	err := errors.New("unknown form")
 	switch {
 	case len(words) == 4 && words[0] == "ramp":
-		p, err = ramp(words[1:])
+		p, err = parseRamp(words[1:])
 	case len(words) == 3 && words[0] == "steps":
-		p, err = steps(words[1:])
+		p, err = parseSteps(words[1:])
 	case len(words) == 4 && words[0] == "sine":
-		p, err = sine(words[1:])
+		p, err = parseSine(words[1:])
 	}
 	if err != nil {
-		return nil, fmt.Errorf("schedule %q: %w: want %s", s, err, profileForms)
+		return nil, fmt.Errorf("schedule %q: %w: want %s", s, err, profileSyntax)
 	}
 	return p, nil
 }
 
-// withUnits joins each number with the unit that follows it, so that "20 k/s" becomes one word.
-func withUnits(words []string) []string {
+// joinUnits joins each number with the unit that follows it, so that "20 k/s" becomes one word.
+func joinUnits(words []string) []string {
 	var out []string
 	for _, w := range words {
 		last := len(out) - 1
@@ -114,8 +119,8 @@ func withUnits(words []string) []string {
 	return out
 }
 
-// figures parses a list of rates, which may be zero, followed by a positive duration.
-func figures(words []string) (rates []float64, length time.Duration, err error) {
+// parseRatesAndDuration parses a list of rates, which may be zero, followed by a positive duration.
+func parseRatesAndDuration(words []string) (rates []float64, length time.Duration, err error) {
 	for _, w := range words[:len(words)-1] {
 		rate := units.Rate(0)
 		if w != "0/s" && w != "0" {
@@ -134,23 +139,24 @@ func figures(words []string) (rates []float64, length time.Duration, err error) 
 	return rates, length, nil
 }
 
-func ramp(words []string) (*Profile, error) {
-	r, length, err := figures(words)
+func parseRamp(words []string) (*Profile, error) {
+	r, length, err := parseRatesAndDuration(words)
 	if err != nil {
 		return nil, err
 	}
 	if r[0]+r[1] == 0 {
 		return nil, errors.New("the rate is always zero")
 	}
-	return build(fmt.Sprintf("ramp %v to %v in %v", units.Rate(r[0]), units.Rate(r[1]), length), false, []Piece{{length, r[0], r[1]}}), nil
+	text := fmt.Sprintf("ramp %v to %v in %v", units.Rate(r[0]), units.Rate(r[1]), length)
+	return newProfile(text, false, []Piece{{length, r[0], r[1]}}), nil
 }
 
-func steps(words []string) (*Profile, error) {
+func parseSteps(words []string) (*Profile, error) {
 	list := strings.Split(words[0], ",")
-	if len(list) > stepsMax {
-		return nil, fmt.Errorf("%d steps, at most %d", len(list), stepsMax)
+	if len(list) > maxSteps {
+		return nil, fmt.Errorf("%d steps, at most %d", len(list), maxSteps)
 	}
-	r, length, err := figures(append(list, words[1]))
+	r, length, err := parseRatesAndDuration(append(list, words[1]))
 	if err != nil {
 		return nil, err
 	}
@@ -163,11 +169,11 @@ func steps(words []string) (*Profile, error) {
 	if sum == 0 {
 		return nil, errors.New("the rate is always zero")
 	}
-	return build(fmt.Sprintf("steps of %v: %s", length, strings.Join(list, ", ")), false, pieces), nil
+	return newProfile(fmt.Sprintf("steps of %v: %s", length, strings.Join(list, ", ")), false, pieces), nil
 }
 
-func sine(words []string) (*Profile, error) {
-	r, period, err := figures(words)
+func parseSine(words []string) (*Profile, error) {
+	r, period, err := parseRatesAndDuration(words)
 	if err != nil {
 		return nil, err
 	}
@@ -175,28 +181,28 @@ func sine(words []string) (*Profile, error) {
 	if swing > mean || mean == 0 {
 		return nil, fmt.Errorf("an amplitude of %v around a mean of %v gives a negative rate", units.Rate(swing), units.Rate(mean))
 	}
-	if period < periodMin {
-		return nil, fmt.Errorf("the period is %v, want at least %v", period, periodMin)
+	if period < minSinePeriod {
+		return nil, fmt.Errorf("the period is %v, want at least %v", period, minSinePeriod)
 	}
 	var pieces []Piece
-	rate := func(i int) float64 { return max(0, mean+swing*math.Sin(2*math.Pi*float64(i)/sineParts)) }
-	for i := range sineParts {
-		pieces = append(pieces, Piece{period / sineParts, rate(i), rate(i + 1)})
+	rate := func(i int) float64 { return max(0, mean+swing*math.Sin(2*math.Pi*float64(i)/sineSegments)) }
+	for i := range sineSegments {
+		pieces = append(pieces, Piece{period / sineSegments, rate(i), rate(i + 1)})
 	}
-	return build(fmt.Sprintf("sine of %v +- %v every %v", units.Rate(mean), units.Rate(swing), period), true, pieces), nil
+	return newProfile(fmt.Sprintf("sine of %v +- %v every %v", units.Rate(mean), units.Rate(swing), period), true, pieces), nil
 }
 
 // Part returns p with its rates divided by n, which is the load that each of n generators offers.
 func (p *Profile) Part(n int) *Profile {
 	out := *p
-	out.lines = append([]line(nil), p.lines...)
+	out.segments = append([]segment(nil), p.segments...)
 	f := 1 / float64(n)
-	for i := range out.lines {
-		out.lines[i].from *= f
-		out.lines[i].slope *= f
-		out.lines[i].count *= f
+	for i := range out.segments {
+		out.segments[i].startRate *= f
+		out.segments[i].slope *= f
+		out.segments[i].arrivalsBefore *= f
 	}
-	out.count *= f
+	out.totalArrivals *= f
 	out.text = fmt.Sprintf("1/%d of %s", n, p.text)
 	return &out
 }
@@ -204,7 +210,7 @@ func (p *Profile) Part(n int) *Profile {
 // After returns p delayed by a warm-up of length lead, during which the initial rate applies.
 func (p *Profile) After(lead time.Duration) *Profile {
 	out := *p
-	out.lead += lead.Seconds()
+	out.leadSeconds += lead.Seconds()
 	return &out
 }
 
@@ -214,12 +220,12 @@ func (p *Profile) String() string { return p.text }
 // Peak returns the highest rate.
 func (p *Profile) Peak() units.Rate {
 	peak := 0.0
-	for i, l := range p.lines {
+	for i, l := range p.segments {
 		end := p.length
-		if i+1 < len(p.lines) {
-			end = p.lines[i+1].at
+		if i+1 < len(p.segments) {
+			end = p.segments[i+1].start
 		}
-		peak = max(peak, l.from, l.from+l.slope*(end-l.at))
+		peak = max(peak, l.startRate, l.startRate+l.slope*(end-l.start))
 	}
 	return units.Rate(peak)
 }
@@ -229,77 +235,77 @@ func (p *Profile) Mean(d time.Duration) units.Rate {
 	if d <= 0 {
 		return p.Peak()
 	}
-	return units.Rate(p.expected(d.Seconds()) / d.Seconds())
+	return units.Rate(p.expectedArrivals(d.Seconds()) / d.Seconds())
 }
 
 // Flat reports whether the rate never changes.
 func (p *Profile) Flat() bool {
-	for _, l := range p.lines {
-		if l.slope != 0 || l.from != p.lines[0].from {
+	for _, l := range p.segments {
+		if l.slope != 0 || l.startRate != p.segments[0].startRate {
 			return false
 		}
 	}
 	return true
 }
 
-// expected returns the expected number of arrivals in the first t seconds, including the lead.
-func (p *Profile) expected(t float64) float64 {
-	before := min(t, p.lead) * p.lines[0].from
-	if t -= p.lead; t <= 0 {
+// expectedArrivals returns the expected number of arrivals in the first t seconds, including the lead.
+func (p *Profile) expectedArrivals(t float64) float64 {
+	before := min(t, p.leadSeconds) * p.segments[0].startRate
+	if t -= p.leadSeconds; t <= 0 {
 		return before
 	}
-	if p.cycle {
+	if p.repeats {
 		full := math.Floor(t / p.length)
-		before += full * p.count
+		before += full * p.totalArrivals
 		t -= full * p.length
 	}
-	l := p.lines[0]
-	for _, next := range p.lines[1:] {
-		if next.at > t {
+	l := p.segments[0]
+	for _, next := range p.segments[1:] {
+		if next.start > t {
 			break
 		}
 		l = next
 	}
-	t -= l.at
-	return before + l.count + l.from*t + l.slope*t*t/2
+	t -= l.start
+	return before + l.arrivalsBefore + l.startRate*t + l.slope*t*t/2
 }
 
 // cursor maps cumulative arrival counts of a profile to times. The counts must be passed in ascending order.
 type cursor struct {
-	p    *Profile
-	line int
+	profile *Profile
+	segment int
 	// baseTime and baseCount are the time and the cumulative count at the start of the current cycle.
 	baseTime, baseCount float64
 }
 
-// when returns the time at which the expected number of arrivals reaches n.
-func (c *cursor) when(n float64) time.Duration {
-	p := c.p
-	first := p.lines[0].from
-	if p.lead > 0 {
-		if n < p.lead*first {
+// timeOfArrival returns the time at which the expected number of arrivals reaches n.
+func (c *cursor) timeOfArrival(n float64) time.Duration {
+	p := c.profile
+	first := p.segments[0].startRate
+	if p.leadSeconds > 0 {
+		if n < p.leadSeconds*first {
 			return time.Duration(n / first * 1e9)
 		}
-		n -= p.lead * first
+		n -= p.leadSeconds * first
 	}
-	for p.cycle && n-c.baseCount >= p.count {
-		c.baseCount += p.count
+	for p.repeats && n-c.baseCount >= p.totalArrivals {
+		c.baseCount += p.totalArrivals
 		c.baseTime += p.length
-		c.line = 0
+		c.segment = 0
 	}
 	n -= c.baseCount
-	for c.line+1 < len(p.lines) && n >= p.lines[c.line+1].count {
-		c.line++
+	for c.segment+1 < len(p.segments) && n >= p.segments[c.segment+1].arrivalsBefore {
+		c.segment++
 	}
-	l := &p.lines[c.line]
-	n -= l.count
+	l := &p.segments[c.segment]
+	n -= l.arrivalsBefore
 	// Solve n = from*t + slope*t^2/2 for t in a form that avoids catastrophic cancellation. At the end of a
 	// falling segment, rounding can make the discriminant negative, so it is clamped to zero.
 	t := 0.0
 	if n > 0 {
-		t = 2 * n / (l.from + math.Sqrt(max(0, l.from*l.from+2*l.slope*n)))
+		t = 2 * n / (l.startRate + math.Sqrt(max(0, l.startRate*l.startRate+2*l.slope*n)))
 	}
-	at := (p.lead + c.baseTime + l.at + t) * 1e9
+	at := (p.leadSeconds + c.baseTime + l.start + t) * 1e9
 	if !(at < math.MaxInt64) { // the rate stays at zero forever
 		return Never
 	}

@@ -19,28 +19,28 @@ import (
 )
 
 const (
-	// blocksMax limits the number of blocks. When it is reached, adjacent blocks are merged, so a run of an
+	// maxBlocks limits the number of blocks. When it is reached, adjacent blocks are merged, so a run of an
 	// hour has blocks of 15 to 30 s.
-	blocksMax = 240
-	// bootMin is the minimum number of blocks for a meaningful bootstrap.
-	bootMin = 10
+	maxBlocks = 240
+	// minBootstrapBlocks is the minimum number of blocks for a meaningful bootstrap.
+	minBootstrapBlocks = 10
 	// resamples is the number of bootstrap resamples. With 500, the ranks of the bounds of a 95 % interval
 	// are accurate to about one percent.
 	resamples = 500
 )
 
-// bar is a histogram bucket: a latency in nanoseconds and the number of its samples.
-type bar struct{ ns, count int64 }
+// latencyBucket is a histogram bucket: a latency in nanoseconds and the number of its samples.
+type latencyBucket struct{ ns, count int64 }
 
 // block is the latency histogram of one or more consecutive seconds.
 type block struct {
-	bars     []bar // in ascending order of latency
+	buckets  []latencyBucket // in ascending order of latency
 	infinite int64
 }
 
 func (b *block) samples() int64 {
 	n := b.infinite
-	for _, x := range b.bars {
+	for _, x := range b.buckets {
 		n += x.count
 	}
 	return n
@@ -62,11 +62,11 @@ func (b *Blocks) Add(sec int, h *hdr.Histogram, infinite int64) {
 	if sec < 0 {
 		return
 	}
-	var bars []bar
+	var bars []latencyBucket
 	if h.TotalCount() > 0 {
 		for _, x := range h.Distribution() {
 			if x.Count > 0 {
-				bars = append(bars, bar{x.To, x.Count})
+				bars = append(bars, latencyBucket{x.To, x.Count})
 			}
 		}
 	}
@@ -79,16 +79,16 @@ func (b *Blocks) AddCounts(sec int, each iter.Seq2[int64, int64], infinite int64
 	if sec < 0 {
 		return
 	}
-	var bars []bar
+	var bars []latencyBucket
 	for ns, n := range each {
-		bars = append(bars, bar{ns, n})
+		bars = append(bars, latencyBucket{ns, n})
 	}
 	b.add(sec, bars, infinite)
 }
 
-func (b *Blocks) add(sec int, bars []bar, infinite int64) {
-	for sec/b.Length() >= blocksMax {
-		b.fold()
+func (b *Blocks) add(sec int, bars []latencyBucket, infinite int64) {
+	for sec/b.Length() >= maxBlocks {
+		b.mergePairs()
 	}
 	i := sec / b.Length()
 	for len(b.list) <= i {
@@ -96,16 +96,16 @@ func (b *Blocks) add(sec int, bars []bar, infinite int64) {
 	}
 	to := &b.list[i]
 	to.infinite += infinite
-	to.bars = mergeBars(to.bars, bars)
+	to.buckets = mergeBuckets(to.buckets, bars)
 }
 
-// fold merges adjacent pairs of blocks, which doubles the block length.
-func (b *Blocks) fold() {
+// mergePairs merges adjacent pairs of blocks, which doubles the block length.
+func (b *Blocks) mergePairs() {
 	var out []block
 	for i := 0; i < len(b.list); i += 2 {
 		x := b.list[i]
 		if i+1 < len(b.list) {
-			x.bars = mergeBars(x.bars, b.list[i+1].bars)
+			x.buckets = mergeBuckets(x.buckets, b.list[i+1].buckets)
 			x.infinite += b.list[i+1].infinite
 		}
 		out = append(out, x)
@@ -113,14 +113,14 @@ func (b *Blocks) fold() {
 	b.list, b.length = out, 2*b.Length()
 }
 
-func mergeBars(a, b []bar) []bar {
+func mergeBuckets(a, b []latencyBucket) []latencyBucket {
 	if len(a) == 0 {
 		return b
 	}
 	if len(b) == 0 {
 		return a
 	}
-	out := make([]bar, 0, len(a)+len(b))
+	out := make([]latencyBucket, 0, len(a)+len(b))
 	for len(a) > 0 && len(b) > 0 {
 		switch {
 		case a[0].ns < b[0].ns:
@@ -128,7 +128,7 @@ func mergeBars(a, b []bar) []bar {
 		case a[0].ns > b[0].ns:
 			out, b = append(out, b[0]), b[1:]
 		default:
-			out = append(out, bar{a[0].ns, a[0].count + b[0].count})
+			out = append(out, latencyBucket{a[0].ns, a[0].count + b[0].count})
 			a, b = a[1:], b[1:]
 		}
 	}
@@ -138,26 +138,26 @@ func mergeBars(a, b []bar) []bar {
 // Percentiles summarises the seconds [from, to), extended to whole blocks. The result includes
 // block-bootstrap confidence intervals.
 func (b *Blocks) Percentiles(from, to int) result.Percentiles {
-	part := b.part(from, to)
+	part := b.blocksBetween(from, to)
 	h, infinite := result.NewHistogram(), int64(0)
 	for i := range part {
 		infinite += part[i].infinite
-		for _, x := range part[i].bars {
+		for _, x := range part[i].buckets {
 			_ = h.RecordValues(x.ns, x.count) // cannot fail: the value came from a histogram with the same range
 		}
 	}
 	out := result.Summarize(h, infinite)
-	out.Boot95 = boot(part, &out)
+	out.Boot95 = bootstrap(part, &out)
 	return out
 }
 
 // Beyond returns the number of operations in the seconds [from, to), extended to whole blocks, and how many
 // of them took longer than ns nanoseconds.
 func (b *Blocks) Beyond(from, to int, ns float64) (samples, beyond int64) {
-	for _, x := range b.part(from, to) {
+	for _, x := range b.blocksBetween(from, to) {
 		samples += x.samples()
 		beyond += x.infinite
-		for _, y := range x.bars {
+		for _, y := range x.buckets {
 			if float64(y.ns) > ns {
 				beyond += y.count
 			}
@@ -166,27 +166,27 @@ func (b *Blocks) Beyond(from, to int, ns float64) (samples, beyond int64) {
 	return samples, beyond
 }
 
-func (b *Blocks) part(from, to int) []block {
+func (b *Blocks) blocksBetween(from, to int) []block {
 	lo := min(max(from, 0)/b.Length(), len(b.list))
 	hi := min((max(to, 0)+b.Length()-1)/b.Length(), len(b.list))
 	return b.list[lo:max(lo, hi)]
 }
 
-// named lists the percentiles that get a confidence interval.
-var named = []struct {
+// reportedPercentiles lists the percentiles that get a confidence interval.
+var reportedPercentiles = []struct {
 	name string
 	p    float64
 }{{"p50", 0.5}, {"p90", 0.9}, {"p99", 0.99}, {"p99_9", 0.999}}
 
-// boot resamples whole blocks with replacement and returns 95 % confidence intervals for the percentiles that
+// bootstrap resamples whole blocks with replacement and returns 95 % confidence intervals for the percentiles that
 // have a finite value in p. An infinite bound is nil.
-func boot(blocks []block, p *result.Percentiles) map[string][2]*float64 {
-	if len(blocks) < bootMin {
+func bootstrap(blocks []block, p *result.Percentiles) map[string][2]*float64 {
+	if len(blocks) < minBootstrapBlocks {
 		return nil
 	}
-	values, counts := table(blocks)
+	values, counts := countTable(blocks)
 	r := rand.New(rand.NewPCG(uint64(p.Samples), 0xb007)) // the same run gives the same intervals
-	ends := make([][]float64, len(named))
+	ends := make([][]float64, len(reportedPercentiles))
 	sum := make([]int64, len(values)+1) // the last element counts infinite latencies
 	for range resamples {
 		clear(sum)
@@ -199,12 +199,12 @@ func boot(blocks []block, p *result.Percentiles) map[string][2]*float64 {
 		for _, c := range sum {
 			n += c
 		}
-		for i, q := range named {
-			ends[i] = append(ends[i], at(values, sum, int64(math.Ceil(q.p*float64(n)))))
+		for i, q := range reportedPercentiles {
+			ends[i] = append(ends[i], valueAtRank(values, sum, int64(math.Ceil(q.p*float64(n)))))
 		}
 	}
 	out := map[string][2]*float64{}
-	for i, q := range named {
+	for i, q := range reportedPercentiles {
 		if slices.Contains(p.Unsupported, q.name) || slices.Contains(p.Infinite, q.name) {
 			continue
 		}
@@ -214,12 +214,12 @@ func boot(blocks []block, p *result.Percentiles) map[string][2]*float64 {
 	return out
 }
 
-// table returns the distinct latencies of all blocks in ascending order, and one row of counts per block.
+// countTable returns the distinct latencies of all blocks in ascending order, and one row of counts per block.
 // Each row has an extra last column for infinite latencies.
-func table(blocks []block) (values []int64, counts [][]int64) {
+func countTable(blocks []block) (values []int64, counts [][]int64) {
 	seen := map[int64]bool{}
 	for i := range blocks {
-		for _, x := range blocks[i].bars {
+		for _, x := range blocks[i].buckets {
 			if !seen[x.ns] {
 				seen[x.ns] = true
 				values = append(values, x.ns)
@@ -230,7 +230,7 @@ func table(blocks []block) (values []int64, counts [][]int64) {
 	for i := range blocks {
 		row := make([]int64, len(values)+1)
 		v := 0
-		for _, x := range blocks[i].bars {
+		for _, x := range blocks[i].buckets {
 			for values[v] < x.ns {
 				v++
 			}
@@ -242,9 +242,9 @@ func table(blocks []block) (values []int64, counts [][]int64) {
 	return values, counts
 }
 
-// at returns the value with the given 1-based rank, where values[i] occurs counts[i] times. It returns +Inf
+// valueAtRank returns the value with the given 1-based rank, where values[i] occurs counts[i] times. It returns +Inf
 // if the rank lies beyond the finite values.
-func at(values, counts []int64, rank int64) float64 {
+func valueAtRank(values, counts []int64, rank int64) float64 {
 	for i, c := range counts {
 		if rank -= c; rank <= 0 && i < len(values) {
 			return float64(values[i])

@@ -43,7 +43,7 @@ func TestTheSequentialTestDecidesAtItsCriticalValue(t *testing.T) {
 func TestDriftIsALeastSquaresLine(t *testing.T) {
 	f := func(y []float64, wantOver, wantT float64) {
 		t.Helper()
-		over, tValue := drift(y)
+		over, tValue := fitDrift(y)
 		expect.Deep(t, fmt.Sprint(y), []float64{over, tValue}, []float64{wantOver, wantT})
 	}
 	// Sxy = 8, Sxx = 10 and Syy = 10 give a slope of 0.8 and a residual sum of squares of 3.6.
@@ -55,21 +55,21 @@ func TestDriftIsALeastSquaresLine(t *testing.T) {
 
 func TestMSERCutsOnlyIfItGainsATenth(t *testing.T) {
 	// The statistic is (4 + 0.8x²)/25 with a first value x, and 4/16 without. The gain is a tenth at x = 1.918.
-	expect.Deep(t, "small outlier", mser([]float64{1.9, 1, -1, 1, -1}), 0)
-	expect.Deep(t, "large outlier", mser([]float64{1.93, 1, -1, 1, -1}), 1)
-	expect.Deep(t, "step", mser([]float64{9, 9, 1, 1, 1, 1}), 2)
-	expect.Deep(t, "step at the half", mser([]float64{9, 9, 9, 1, 1, 1}), 3)
-	expect.Deep(t, "step after the half", mser([]float64{9, 9, 9, 9, 1, 1}), 0)
+	expect.Deep(t, "small outlier", mserTruncation([]float64{1.9, 1, -1, 1, -1}), 0)
+	expect.Deep(t, "large outlier", mserTruncation([]float64{1.93, 1, -1, 1, -1}), 1)
+	expect.Deep(t, "step", mserTruncation([]float64{9, 9, 1, 1, 1, 1}), 2)
+	expect.Deep(t, "step at the half", mserTruncation([]float64{9, 9, 9, 1, 1, 1}), 3)
+	expect.Deep(t, "step after the half", mserTruncation([]float64{9, 9, 9, 9, 1, 1}), 0)
 }
 
 func TestSecondsWithoutAP99GetASubstitute(t *testing.T) {
-	got := logTail([]Second{{P99US: 400}, {P99US: 100}, {P99US: math.Inf(1)}, {P99US: math.NaN()}, {}})
+	got := logP99s([]Second{{P99US: 400}, {P99US: 100}, {P99US: math.Inf(1)}, {P99US: math.NaN()}, {}})
 	// An infinite p99 is twice the worst, and a missing one is the geometric mean.
 	expect.Deep(t, "logTail", got, []float64{math.Log(400), math.Log(100), math.Log(800), math.Log(200), math.Log(200)})
-	expect.Deep(t, "only failures", logTail([]Second{{P99US: math.Inf(1)}, {}}), []float64{math.Ln2, 0})
-	expect.Deep(t, "one finite second", logTail([]Second{{P99US: 0.5}, {}}), []float64{-math.Ln2, -math.Ln2})
-	expect.Deep(t, "an empty second at a mean of 10/s", failing([]Second{{Rate: 12}, {}, {Rate: 18}}), 1)
-	expect.Deep(t, "an empty second below 10/s", failing([]Second{{Rate: 12}, {}, {Rate: 17}}), 0)
+	expect.Deep(t, "only failures", logP99s([]Second{{P99US: math.Inf(1)}, {}}), []float64{math.Ln2, 0})
+	expect.Deep(t, "one finite second", logP99s([]Second{{P99US: 0.5}, {}}), []float64{-math.Ln2, -math.Ln2})
+	expect.Deep(t, "an empty second at a mean of 10/s", countFailingSeconds([]Second{{Rate: 12}, {}, {Rate: 18}}), 1)
+	expect.Deep(t, "an empty second below 10/s", countFailingSeconds([]Second{{Rate: 12}, {}, {Rate: 17}}), 0)
 }
 
 func TestSteadyStateEndsAtTheDocumentedDrift(t *testing.T) {

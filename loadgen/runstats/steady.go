@@ -8,15 +8,15 @@ import (
 )
 
 const (
-	// steadyMin is the minimum number of seconds to evaluate. With fewer, drift cannot be distinguished from
+	// minSteadySeconds is the minimum number of seconds to evaluate. With fewer, drift cannot be distinguished from
 	// noise.
-	steadyMin = 10
-	// driftT is the t statistic above which a slope is significant (about 0.3 % false positives). driftRate
-	// and driftTail are the relative changes of the rate and of p99, over the evaluated interval, above which
+	minSteadySeconds = 10
+	// driftCriticalT is the t statistic above which a slope is significant (about 0.3 % false positives). maxRateDrift
+	// and maxTailDrift are the relative changes of the rate and of p99, over the evaluated interval, above which
 	// a significant slope counts as drift.
-	driftT    = 3.0
-	driftRate = 0.05
-	driftTail = 0.25
+	driftCriticalT = 3.0
+	maxRateDrift   = 0.05
+	maxTailDrift   = 0.25
 )
 
 // SteadyRule describes the method of Steady for the reader of a result.
@@ -34,29 +34,29 @@ type Second struct {
 func Steady(list []Second, to int) result.Steady {
 	list = list[:min(max(to, 0), len(list))]
 	s := result.Steady{Rule: SteadyRule, ToSec: float64(len(list))}
-	if len(list) < steadyMin {
-		s.Why = fmt.Sprintf("%d s without faults are too short to evaluate; at least %d s are needed", len(list), steadyMin)
+	if len(list) < minSteadySeconds {
+		s.Why = fmt.Sprintf("%d s without faults are too short to evaluate; at least %d s are needed", len(list), minSteadySeconds)
 		return s
 	}
-	rate, tail := make([]float64, len(list)), logTail(list)
+	rate, tail := make([]float64, len(list)), logP99s(list)
 	for i, x := range list {
 		rate[i] = x.Rate
 	}
-	cut := max(mser(rate), mser(tail))
+	cut := max(mserTruncation(rate), mserTruncation(tail))
 	s.FromSec = float64(cut)
 	if 2*cut >= len(list) {
 		s.Why = fmt.Sprintf("the run was still settling after %d of %d s", cut, len(list))
 		return s
 	}
-	if n := failing(list[cut:]); n > 0 && n < len(list)-cut {
+	if n := countFailingSeconds(list[cut:]); n > 0 && n < len(list)-cut {
 		s.Why = fmt.Sprintf("nothing succeeded, or 1 %% of the operations failed, in %d of the last %d s", n, len(list)-cut)
 		return s
 	}
-	if d, t := drift(rate[cut:]); math.Abs(t) > driftT && math.Abs(d) > driftRate*mean(rate[cut:]) {
+	if d, t := fitDrift(rate[cut:]); math.Abs(t) > driftCriticalT && math.Abs(d) > maxRateDrift*mean(rate[cut:]) {
 		s.Why = fmt.Sprintf("the rate drifts by %+.0f %% over the last %d s", 100*d/mean(rate[cut:]), len(list)-cut)
 		return s
 	}
-	if d, t := drift(tail[cut:]); math.Abs(t) > driftT && math.Abs(d) > math.Log1p(driftTail) {
+	if d, t := fitDrift(tail[cut:]); math.Abs(t) > driftCriticalT && math.Abs(d) > math.Log1p(maxTailDrift) {
 		s.Why = fmt.Sprintf("p99 drifts by %+.0f %% over the last %d s", 100*(math.Exp(d)-1), len(list)-cut)
 		return s
 	}
@@ -64,9 +64,9 @@ func Steady(list []Second, to int) result.Steady {
 	return s
 }
 
-// failing counts the seconds whose p99 is infinite. If the mean rate is at least ten operations per second,
+// countFailingSeconds counts the seconds whose p99 is infinite. If the mean rate is at least ten operations per second,
 // it also counts the seconds in which no operation succeeded.
-func failing(list []Second) (n int) {
+func countFailingSeconds(list []Second) (n int) {
 	all := 0.0
 	for _, x := range list {
 		all += x.Rate
@@ -79,9 +79,9 @@ func failing(list []Second) (n int) {
 	return n
 }
 
-// logTail returns the logarithm of each second's p99. An infinite p99 is replaced by twice the largest finite
+// logP99s returns the logarithm of each second's p99. An infinite p99 is replaced by twice the largest finite
 // one, and a missing p99 by the geometric mean of the finite ones.
-func logTail(list []Second) []float64 {
+func logP99s(list []Second) []float64 {
 	worst, sum, n := 1.0, 0.0, 0.0
 	for _, x := range list {
 		if v := x.P99US; !math.IsInf(v, 0) && !math.IsNaN(v) && v > 0 {
@@ -102,10 +102,10 @@ func logTail(list []Second) []float64 {
 	return out
 }
 
-// mser returns the number d of leading values to discard as warm-up, by the marginal standard error rule
+// mserTruncation returns the number d of leading values to discard as warm-up, by the marginal standard error rule
 // (White 1997). It minimises var/(n-d), the squared standard error of the mean of the remaining values, for d
 // up to n/2. A cut must reduce that error by more than 10 %, so that noise alone does not cause one.
-func mser(y []float64) int {
+func mserTruncation(y []float64) int {
 	best, cut := math.Inf(1), 0
 	for d := 0; d <= len(y)/2; d++ {
 		rest := y[d:]
@@ -124,9 +124,9 @@ func mser(y []float64) int {
 	return cut
 }
 
-// drift fits a least-squares line to y. It returns the line's change from the first to the last value, and
+// fitDrift fits a least-squares line to y. It returns the line's change from the first to the last value, and
 // the t statistic of its slope.
-func drift(y []float64) (over, t float64) {
+func fitDrift(y []float64) (over, t float64) {
 	n := float64(len(y))
 	if n < 5 {
 		return 0, 0

@@ -7,63 +7,63 @@ import (
 )
 
 const (
-	// testZ is the critical value of each interim analysis, or look. With about ten looks, the overall
+	// criticalZ is the critical value of each interim analysis, or look. With about ten looks, the overall
 	// probability of a wrong decision is near 1 % (Pocock's constant for ten looks at 1 %, two-sided, is
 	// 3.12).
-	testZ = 3.12
-	// expectMin is the minimum expected number of operations over the limit, n*Allowed, for the normal
+	criticalZ = 3.12
+	// minExpectedSlow is the minimum expected number of operations over the limit, n*Allowed, for the normal
 	// approximation to be valid.
-	expectMin = 10
-	// looksMin is the minimum number of seconds before deciding that a limit holds, because the operations
+	minExpectedSlow = 10
+	// minTestSeconds is the minimum number of seconds before deciding that a limit holds, because the operations
 	// still in flight may be the slow ones. A failure can be decided one second earlier.
-	looksMin = 4
+	minTestSeconds = 4
 )
 
 // Test is a sequential test of whether the fraction of operations over a latency limit exceeds Allowed. Its
 // samples are the seconds of a probe. Their counts vary more than they would for independent operations, so
 // Test estimates this overdispersion and scales the variance by it. The zero value has no samples.
 type Test struct {
-	Allowed float64 // fraction of operations that may exceed the limit: 1 - p for a limit on quantile p
-	n, k    []float64
+	Allowed         float64 // fraction of operations that may exceed the limit: 1 - p for a limit on quantile p
+	completed, slow []float64
 }
 
 // Add adds a second in which n operations completed, k of which exceeded the limit.
 func (t *Test) Add(n, k int64) {
 	if n > 0 {
-		t.n, t.k = append(t.n, float64(n)), append(t.k, float64(k))
+		t.completed, t.slow = append(t.completed, float64(n)), append(t.slow, float64(k))
 	}
 }
 
 // Decide returns Holds, Fails, or Undecided when more seconds are needed.
 func (t *Test) Decide() result.Outcome {
 	n, k := 0.0, 0.0
-	for i := range t.n {
-		n += t.n[i]
-		k += t.k[i]
+	for i := range t.completed {
+		n += t.completed[i]
+		k += t.slow[i]
 	}
-	if len(t.n) < looksMin-1 || n*t.Allowed < expectMin {
+	if len(t.completed) < minTestSeconds-1 || n*t.Allowed < minExpectedSlow {
 		return result.Undecided
 	}
-	z := (k - t.Allowed*n) / math.Sqrt(t.excess(k/n)*n*t.Allowed*(1-t.Allowed))
+	z := (k - t.Allowed*n) / math.Sqrt(t.overdispersion(k/n)*n*t.Allowed*(1-t.Allowed))
 	switch {
-	case z > testZ:
+	case z > criticalZ:
 		return result.Fails
-	case z < -testZ && len(t.n) >= looksMin:
+	case z < -criticalZ && len(t.completed) >= minTestSeconds:
 		return result.Holds
 	}
 	return result.Undecided
 }
 
-// excess returns the overdispersion factor, which is at least 1. It is the variance of the per-second counts
+// overdispersion returns the overdispersion factor, which is at least 1. It is the variance of the per-second counts
 // over the limit, divided by the binomial variance for the given share.
-func (t *Test) excess(share float64) float64 {
-	if len(t.n) < 3 || share <= 0 || share >= 1 {
+func (t *Test) overdispersion(share float64) float64 {
+	if len(t.completed) < 3 || share <= 0 || share >= 1 {
 		return 1
 	}
 	chi := 0.0
-	for i := range t.n {
-		d := t.k[i] - share*t.n[i]
-		chi += d * d / (t.n[i] * share * (1 - share))
+	for i := range t.completed {
+		d := t.slow[i] - share*t.completed[i]
+		chi += d * d / (t.completed[i] * share * (1 - share))
 	}
-	return max(1, chi/float64(len(t.n)-1))
+	return max(1, chi/float64(len(t.completed)-1))
 }
