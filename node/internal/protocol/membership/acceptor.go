@@ -139,6 +139,7 @@ func (c *Core) installView(now cluster.Instant, m *wire.Commit) {
 	}
 	c.stale, c.former = nil, nil
 	c.timeouts, c.outsideNacks = 0, 0
+	c.lateReply = false
 	c.refreshWanted = false
 	c.out.Commit = m
 	c.persist()

@@ -44,9 +44,11 @@ const (
 	maxQuiet        = 200 * time.Millisecond
 	// roundTimeout limits each of the two phases of a round. It doubles with each consecutive
 	// timeout, at most maxTimeoutDoublings times. Overloaded machines need more than 100 ms, and
-	// rounds that always time out would exclude every node in turn.
+	// rounds that always time out would exclude every node in turn. A reply that arrives after its
+	// round shows that a node is slow rather than hung, and raises the limit to maxSlowDoublings.
 	roundTimeout        = 100 * time.Millisecond
 	maxTimeoutDoublings = 3
+	maxSlowDoublings    = 5
 	// After a failed round, the proposer waits for a random time between backoffMin and
 	// backoffMax, so that two proposers do not preempt each other forever.
 	backoffMin = 10 * time.Millisecond
@@ -148,7 +150,8 @@ type Core struct {
 	change       pendingChange
 	round        *round          // the proposal in flight, or nil
 	retryAt      cluster.Instant // the earliest time for the next proposal
-	timeouts     int             // consecutive rounds that timed out, at most maxTimeoutDoublings
+	timeouts     int             // how often roundTimeout has doubled since the last commit
+	lateReply    bool            // a reply to an aborted round has arrived since the last timeout or commit
 	outsideNacks int             // consecutive rejections with Nack.Outside, at most maxOutsideDoublings
 	stale        []staleMember
 	missed       map[cluster.NodeID]missedRounds

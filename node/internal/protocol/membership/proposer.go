@@ -66,6 +66,7 @@ func (c *Core) propose(now cluster.Instant) {
 }
 
 func (c *Core) onPromise(now cluster.Instant, from cluster.NodeID, m *wire.Promise) {
+	c.noteLateReply(m.Ballot)
 	r := c.round
 	i := r.index(from)
 	if i < 0 || m.Ballot != r.ballot || r.accepting {
@@ -73,6 +74,13 @@ func (c *Core) onPromise(now cluster.Instant, from cluster.NodeID, m *wire.Promi
 	}
 	r.promised[i] = &reply{now, m.View, m.Fences, nil}
 	c.checkPromises(now)
+}
+
+// noteLateReply records a Promise or Accepted for ballot if its round has been aborted.
+func (c *Core) noteLateReply(ballot cluster.ViewKey) {
+	if c.round == nil || c.round.ballot != ballot {
+		c.lateReply = true
+	}
 }
 
 // checkPromises schedules the second phase once all members have promised. That phase starts when
@@ -110,6 +118,7 @@ func (c *Core) sendAccepts(now cluster.Instant) {
 }
 
 func (c *Core) onAccepted(now cluster.Instant, from cluster.NodeID, m *wire.Accepted) {
+	c.noteLateReply(m.Ballot)
 	r := c.round
 	i := r.index(from)
 	if i < 0 || m.Ballot != r.ballot || !r.accepting || r.accepted[i] != nil {
@@ -205,7 +214,12 @@ func (c *Core) expireRound(now cluster.Instant) {
 	if r == nil || now < r.deadline {
 		return
 	}
-	c.timeouts = min(c.timeouts+1, maxTimeoutDoublings)
+	limit := maxTimeoutDoublings
+	if c.lateReply {
+		limit = maxSlowDoublings
+	}
+	c.timeouts = min(c.timeouts+1, limit)
+	c.lateReply = false
 	for i, m := range r.members {
 		if m.Node != c.self.Node && (r.promised[i] == nil || r.accepting && r.accepted[i] == nil) {
 			c.countMissedRound(now, m.Node)

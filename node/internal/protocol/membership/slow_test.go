@@ -1,0 +1,123 @@
+package membership
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"headroom/node/cluster"
+)
+
+// slowNetwork connects cores whose heartbeats arrive promptly, but whose messages wait in a queue,
+// as they do on machines that are starved of CPU.
+type slowNetwork struct {
+	cores []*Core
+	now   cluster.Instant
+	// delay returns how long the next message to a node waits.
+	delay  func(to cluster.NodeID) time.Duration
+	queues map[cluster.NodeID][]queuedMessage // by receiver, in the order of sending
+}
+
+type queuedMessage struct {
+	Envelope
+	from cluster.NodeID
+	due  cluster.Instant
+}
+
+func newSlowNetwork(t *testing.T, nodes int, delay func(to cluster.NodeID) time.Duration) *slowNetwork {
+	cores, _, now := formCluster(t, nodes)
+	return &slowNetwork{cores: cores, now: now, delay: delay, queues: map[cluster.NodeID][]queuedMessage{}}
+}
+
+// run advances the time by d, in steps of 10 ms.
+func (n *slowNetwork) run(d time.Duration) {
+	for end := n.now.Add(d); n.now < end; n.now = n.now.Add(10 * time.Millisecond) {
+		for _, c := range n.cores {
+			id := c.self.Node
+			c.Observe(n.now, n.peersOf(id))
+			for len(n.queues[id]) > 0 && n.queues[id][0].due <= n.now {
+				m := n.queues[id][0]
+				n.queues[id] = n.queues[id][1:]
+				c.Receive(n.now, m.from, m.Msg)
+			}
+			c.Tick(n.now)
+			for _, e := range c.Take().Send {
+				n.queues[e.To] = append(n.queues[e.To], queuedMessage{e, id, n.now.Add(n.delay(e.To))})
+			}
+		}
+	}
+}
+
+// peersOf returns what the heartbeats of the other cores report.
+func (n *slowNetwork) peersOf(id cluster.NodeID) (peers []Peer) {
+	var ids []cluster.NodeID
+	for _, c := range n.cores {
+		ids = append(ids, c.self.Node)
+	}
+	for _, c := range n.cores {
+		if c.self.Node != id {
+			peers = append(peers, Peer{Member: c.self, View: c.viewKey(), Frozen: c.Frozen(), Hears: without(ids, c.self.Node)})
+		}
+	}
+	return peers
+}
+
+// agree reports whether the cores serve in one View that consists of exactly them.
+func agree(cores []*Core) bool {
+	return !slices.ContainsFunc(cores, func(c *Core) bool {
+		return c.Frozen() || c.View().Key != cores[0].View().Key || len(c.View().Members) != len(cores)
+	})
+}
+
+func TestOverloadedNodesFinishAViewChange(t *testing.T) {
+	for seed := range uint64(30) {
+		r := rand.New(rand.NewPCG(seed, 1))
+		longest := time.Duration(1+r.IntN(1500)) * time.Millisecond
+		n := newSlowNetwork(t, 3+r.IntN(3), func(cluster.NodeID) time.Duration {
+			return longest - time.Duration(r.Int64N(int64(longest/2)))
+		})
+		n.cores = n.cores[1:] // node 1 crashes
+		n.run(40 * time.Second)
+		settled := n.cores[0].View().Key
+		n.run(10 * time.Second)
+		if !agree(n.cores) || n.cores[0].View().Key != settled {
+			t.Errorf("seed %d, %d nodes, delays up to %v: no stable View after 40 s", seed, len(n.cores), longest)
+		}
+	}
+}
+
+// Only late replies extend the timeout, so a hung node delays a failover by five rounds of
+// 0.1 + 0.2 + 0.4 + 0.8 + 0.8 s, and by at most 60 ms before each round and the commit.
+func TestAHungNodeDoesNotExtendTheTimeout(t *testing.T) {
+	n := newSlowNetwork(t, 4, func(to cluster.NodeID) time.Duration {
+		if to == 2 {
+			return time.Hour
+		}
+		return 0
+	})
+	n.cores = n.cores[1:] // node 1 crashes
+	n.run(2300*time.Millisecond + 7*60*time.Millisecond)
+	if !agree(n.cores[1:]) {
+		t.Errorf("node 4 holds %v, want a View of nodes 3 and 4", n.cores[2].View())
+	}
+}
+
+// A node that is too slow even for the longest timeout delays a failover by one round of 3.2 s.
+func TestAVerySlowNodeDelaysAFailoverByOneRound(t *testing.T) {
+	for wait := 25 * time.Second; wait < 45*time.Second; wait += time.Second {
+		n := newSlowNetwork(t, 5, func(to cluster.NodeID) time.Duration {
+			if to == 2 {
+				return 20 * time.Second
+			}
+			return 0
+		})
+		n.cores = n.cores[1:] // node 1 crashes, and node 2 is excluded
+		n.run(wait)
+		n.cores = slices.Delete(n.cores, 1, 2) // node 3 crashes
+		n.run(3200*time.Millisecond + 300*time.Millisecond)
+		if !agree(n.cores[1:]) {
+			t.Errorf("crash after %v: node 5 holds %v, want a View of nodes 4 and 5", wait, n.cores[2].View())
+		}
+	}
+}
