@@ -172,7 +172,7 @@ type Hysteresis struct {
 	P99BeforeUS    float64 `json:"p99_before_us"`  // at about the down rate, before the overload; 0: not measured
 	P99AfterUS     float64 `json:"p99_after_us"`   // after it; 0: infinite
 	Recovered      bool    `json:"recovered"`
-	RecoverSeconds float64 `json:"recover_s"` // the time into the down run until the SLO was met; 0 unless Recovered
+	RecoverSeconds float64 `json:"recover_s"` // always 0, because only an overload study measures this time
 }
 
 // Overload is overload.json: how a target recovers at 80 % of a rate after a period at 120 %.

@@ -365,8 +365,8 @@ func utilizationFigure(k *result.Knee) *page.Figure {
 
 func hysteresisText(h *result.Hysteresis) string {
 	if h.Recovered {
-		return fmt.Sprintf("After an overload of %s the SLO was met again at %s within %s: the cluster recovers by itself.",
-			rateText(h.UpOpsPerSec), rateText(h.DownOpsPerSec), display.MeasuredSeconds(h.RecoverSeconds))
+		return fmt.Sprintf("After an overload of %s the SLO was met again at %s: the cluster recovers by itself.",
+			rateText(h.UpOpsPerSec), rateText(h.DownOpsPerSec))
 	}
 	return fmt.Sprintf("After an overload of %s the SLO was still missed at %s, a rate that passed before (metastable failure). Plan for load shedding.",
 		rateText(h.UpOpsPerSec), rateText(h.DownOpsPerSec))

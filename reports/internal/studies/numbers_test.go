@@ -92,10 +92,10 @@ func TestRateSearchReportsDoubtsBeyondFivePercent(t *testing.T) {
 	k.CouldOverOffered, k.Probes = new(1.19), []result.Probe{k.Probes[0], k.Probes[3]}
 	reporttest.Equal(t, "too little generator headroom", kneeValues(k)[4].Bad, true)
 	reporttest.Contains(t, utilizationFigure(k).Caption, "At 2.01k ops/s")
-	h := &result.Hysteresis{UpOpsPerSec: 300, DownOpsPerSec: 100, RecoverSeconds: 4}
+	h := &result.Hysteresis{UpOpsPerSec: 300, DownOpsPerSec: 100}
 	reporttest.Contains(t, hysteresisText(h), "overload of 300 ops/s the SLO was still missed at 100 ops/s")
 	h.Recovered = true
-	reporttest.Contains(t, hysteresisText(h), "overload of 300 ops/s the SLO was met again at 100 ops/s within 4.00 s")
+	reporttest.Contains(t, hysteresisText(h), "overload of 300 ops/s the SLO was met again at 100 ops/s: the cluster recovers")
 }
 
 const deviceJSON = `{"path": "dev", "class": "ssd", "size_bytes": 1073741824, "rate_ops_per_s": 3000,

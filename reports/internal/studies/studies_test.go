@@ -156,7 +156,7 @@ func knee() *result.Knee {
 		ConfirmSec:      60,
 		Response:        result.Percentiles{P99: ptr(1700)},
 		Limiting:        result.Limiting{Resource: "node-cpu", Node: "node2", Text: "The CPU of node2 is at 96%."},
-		Hysteresis:      &result.Hysteresis{UpOpsPerSec: 24_000, DownOpsPerSec: 16_000, Recovered: true, RecoverSeconds: 3},
+		Hysteresis:      &result.Hysteresis{UpOpsPerSec: 24_000, DownOpsPerSec: 16_000, Recovered: true},
 		Probes: []result.Probe{probe(1, 10_000, 900, result.Holds), probe(2, 20_000, 1700, result.Holds),
 			probe(3, 22_000, 4800, result.Fails), probe(4, 60_000, 9e5, result.GeneratorLimited)},
 	}
