@@ -106,9 +106,11 @@ var layers = map[string][]string{
 	},
 	"node/internal/member": {
 		"node/client/route", "node/cluster", "node/contention", "node/disk", "node/hlc", "node/internal/inflight",
-		"node/internal/planted", "node/internal/protocol/...", "node/internal/xdrlink", "node/lineage", "node/partition",
-		"node/record", "node/retention", "node/storage", "node/wire",
+		"node/internal/member/...", "node/internal/planted", "node/internal/protocol/...", "node/internal/xdrlink",
+		"node/lineage", "node/partition", "node/record", "node/retention", "node/storage", "node/wire",
 	},
+	// parts of node/internal/member
+	"node/internal/member/framing": {"node/cluster", "node/wire"},
 	// parts of node/server
 	"node/internal/throttle":    {"node/cluster", "node/timer"},
 	"node/internal/machine":     {},

@@ -6,34 +6,35 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member"
+	"headroom/node/internal/member/framing"
 	"headroom/node/transport"
 	"headroom/node/transport/certs"
 	"headroom/node/wire"
 )
 
-// conn implements member.Conn, and holds the connection's session.
+// conn implements framing.Conn, and holds the connection's session.
 type conn struct {
 	*transport.Conn
 	session member.Session
 }
 
-// Put implements member.Conn. The connection's reader flushes the reply when its input is drained.
-func (c *conn) Put(h wire.Header, m member.Message) {
+// Put implements framing.Conn. The connection's reader flushes the reply when its input is drained.
+func (c *conn) Put(h wire.Header, m framing.Message) {
 	c.PutReply(func(b []byte) []byte { return appendFrame(b, h, m) })
 }
 
-func (c *conn) Reply(h wire.Header, m member.Message) {
+func (c *conn) Reply(h wire.Header, m framing.Message) {
 	c.Conn.Reply(func(b []byte) []byte { return appendFrame(b, h, m) })
 }
 
-func (c *conn) ReplyAll(n int, answer func(i int) (wire.Header, member.Message)) {
+func (c *conn) ReplyAll(n int, answer func(i int) (wire.Header, framing.Message)) {
 	for i := range n {
 		c.Put(answer(i))
 	}
 	c.Flush()
 }
 
-func (c *conn) Answer(h wire.Header, m member.Message) {
+func (c *conn) Answer(h wire.Header, m framing.Message) {
 	_ = c.Acknowledge(func(b []byte) []byte { return appendFrame(b, h, m) }) // after an error, the peer retries
 }
 
@@ -46,7 +47,7 @@ func (h handler) Opened(c *transport.Conn) {
 	p := c.Peer()
 	own := &conn{
 		Conn:    c,
-		session: member.Session{Class: member.Class(p.Class), Peer: p.Node, Stripe: p.Stripe, Number: h.n.opened.Add(1)},
+		session: member.Session{Class: framing.Class(p.Class), Peer: p.Node, Stripe: p.Stripe, Number: h.n.opened.Add(1)},
 	}
 	if p.Limits != (certs.Limits{}) {
 		own.session.Limits = &member.Limits{Client: p.Name, ReadOnly: p.ReadOnly, Namespaces: p.Limits.Names(), Link: p.Link}
@@ -88,7 +89,7 @@ func (h handler) Frames(c *transport.Conn, f wire.Header, payload []byte) {
 	if !h.n.revocations.admitting.Load() && !h.n.awaitRevocations(c) {
 		return
 	}
-	if f.Kind == wire.KindAdmin && own.session.Class == member.Client {
+	if f.Kind == wire.KindAdmin && own.session.Class == framing.Client {
 		h.n.admin(own, f, payload)
 		return
 	}
@@ -120,7 +121,7 @@ func (m *inboundConns) closed(c *transport.Conn) bool {
 // that is not open, on the one that this node dialed. A node's writes and its acknowledgements of
 // the peer's writes thus share packets, which are most of the cost of a replica write. This saved
 // CPU time per put in 12 of 15 pairs of runs (four nodes, 64 writers, median 30 instead of 35 us).
-func (n *Node) sendReplication(to cluster.NodeID, h wire.Header, m member.Message) error {
+func (n *Node) sendReplication(to cluster.NodeID, h wire.Header, m framing.Message) error {
 	add := func(b []byte) []byte { return appendFrame(b, h, m) }
 	if c := n.dialedByLower(to); c != nil && c.Append(add) == nil {
 		return nil

@@ -14,7 +14,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/gateway"
-	"headroom/node/internal/member"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
 	"headroom/node/wire"
@@ -214,14 +214,14 @@ func (b *gatewayNode) Scan(q wire.Scan) *wire.ScanReply {
 	return <-c.page
 }
 
-// pageConn is a member.Conn that receives one page of a scan.
+// pageConn is a framing.Conn that receives one page of a scan.
 type pageConn struct {
-	member.Conn
+	framing.Conn
 	page chan *wire.ScanReply
 }
 
-// Reply implements member.Conn.
-func (c pageConn) Reply(_ wire.Header, m member.Message) { c.page <- m.(*wire.ScanReply) }
+// Reply implements framing.Conn.
+func (c pageConn) Reply(_ wire.Header, m framing.Message) { c.page <- m.(*wire.ScanReply) }
 
 // Cluster implements gateway.Node.
 func (b *gatewayNode) Cluster() *gateway.Cluster {

@@ -7,6 +7,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/nodemeta"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
@@ -55,18 +56,18 @@ func (h host) Connect(peers map[cluster.NodeID]string) {
 	signal(h.n.revocations.wake)
 }
 
-func (h host) Send(to cluster.NodeID, c member.Class, head wire.Header, m member.Message) bool {
-	if c == member.Note && h.n.sendNote(to, head, m) == nil {
+func (h host) Send(to cluster.NodeID, c framing.Class, head wire.Header, m framing.Message) bool {
+	if c == framing.Note && h.n.sendNote(to, head, m) == nil {
 		return true
 	}
-	if c == member.Replication || c == member.Note {
+	if c == framing.Replication || c == framing.Note {
 		return h.n.sendReplication(to, head, m) == nil
 	}
 	return h.n.mesh.Send(to, transport.Class(c), func(b []byte) []byte { return appendFrame(b, head, m) }) == nil
 }
 
 // SendStriped implements member.Host. It falls back to stripe 0 if the key's stripe rejects the frame.
-func (h host) SendStriped(to cluster.NodeID, c member.Class, key int, head wire.Header, m member.Message) bool {
+func (h host) SendStriped(to cluster.NodeID, c framing.Class, key int, head wire.Header, m framing.Message) bool {
 	s := h.n.ep.Stripe(to, transport.Class(c), key)
 	if s != nil && s.Append(func(b []byte) []byte { return appendFrame(b, head, m) }) == nil {
 		return true
@@ -81,7 +82,7 @@ func (h host) Reconnect(peer cluster.NodeID) {
 	h.n.mesh.Hurry(peer)
 }
 
-func appendFrame(b []byte, h wire.Header, m member.Message) []byte {
+func appendFrame(b []byte, h wire.Header, m framing.Message) []byte {
 	at := len(b)
 	b = m.Append(wire.AppendHeader(b, h))
 	wire.PutLength(b, at)

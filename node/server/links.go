@@ -14,7 +14,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/machine"
-	"headroom/node/internal/member"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/xdrlink"
 	"headroom/node/transport"
 	"headroom/node/transport/certs"
@@ -251,7 +251,7 @@ func (l *shipper) Connect(peers map[cluster.NodeID]string) {
 }
 
 // Send implements xdrlink.Host.
-func (l *shipper) Send(to cluster.NodeID, h wire.Header, m member.Message) bool {
+func (l *shipper) Send(to cluster.NodeID, h wire.Header, m framing.Message) bool {
 	l.mu.Lock()
 	c := l.conns[to]
 	l.mu.Unlock()

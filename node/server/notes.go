@@ -4,12 +4,12 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/member"
+	"headroom/node/internal/member/framing"
 	"headroom/node/wire"
 )
 
 // sendNote sends a frame as a datagram, which may be lost.
-func (n *Node) sendNote(to cluster.NodeID, h wire.Header, m member.Message) error {
+func (n *Node) sendNote(to cluster.NodeID, h wire.Header, m framing.Message) error {
 	return n.ep.SendNote(to, appendFrame(make([]byte, 0, 64), h, m))
 }
 
@@ -37,12 +37,12 @@ type noteConn struct {
 	to cluster.NodeID
 }
 
-func (c noteConn) Put(h wire.Header, m member.Message)   { c.Answer(h, m) }
-func (c noteConn) Reply(h wire.Header, m member.Message) { c.Answer(h, m) }
-func (c noteConn) Answer(h wire.Header, m member.Message) {
-	host{c.n}.Send(c.to, member.Note, h, m) // after a failure, the peer retries
+func (c noteConn) Put(h wire.Header, m framing.Message)   { c.Answer(h, m) }
+func (c noteConn) Reply(h wire.Header, m framing.Message) { c.Answer(h, m) }
+func (c noteConn) Answer(h wire.Header, m framing.Message) {
+	host{c.n}.Send(c.to, framing.Note, h, m) // after a failure, the peer retries
 }
-func (c noteConn) ReplyAll(n int, answer func(i int) (wire.Header, member.Message)) {
+func (c noteConn) ReplyAll(n int, answer func(i int) (wire.Header, framing.Message)) {
 	for i := range n {
 		c.Answer(answer(i))
 	}

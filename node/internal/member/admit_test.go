@@ -3,6 +3,7 @@ package member
 import (
 	"testing"
 
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/wire"
 )
@@ -47,7 +48,7 @@ func TestAForwardedRequestForAnotherNamespaceIsRejected(t *testing.T) {
 	n := startAlone(t).node
 	f := func(id uint64, want wire.Status) {
 		t.Helper()
-		c := &caller{t: t, session: Session{Class: Replication, Peer: 7}}
+		c := &caller{t: t, session: Session{Class: framing.Replication, Peer: 7}}
 		n.Receive(c, &c.session, wire.Header{Kind: wire.KindGet, ID: id}, (&wire.Request{}).Append(nil))
 		if c.answers != 1 || c.reply.Status != want {
 			t.Errorf("id %x: %d answers, %v, want %v", id, c.answers, c.reply.Status, want)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
 	"headroom/node/wire"
@@ -13,7 +14,7 @@ import (
 // the batch reply when the last item completes.
 type join struct {
 	n        *Node
-	conn     Conn
+	conn     framing.Conn
 	id       uint64
 	reserved int        // bytes reserved until the reply is sent
 	mu       sync.Mutex // guards all below
@@ -23,7 +24,7 @@ type join struct {
 	left     int    // items without a reply
 }
 
-func newJoin(n *Node, c Conn, id uint64, items int) *join {
+func newJoin(n *Node, c framing.Conn, id uint64, items int) *join {
 	return &join{n: n, conn: c, id: id, replies: make(replies, items), room: make([]byte, 0, items*wire.ReplyHead), left: items}
 }
 
@@ -72,7 +73,7 @@ const batchReplyRoom = wire.MaxPayload - wire.MaxBatch*16
 
 // receiveBatch handles a batch of gets or puts. Gets that this node serves are
 // answered in one pass without allocation.
-func (n *Node) receiveBatch(c Conn, s *Session, h wire.Header, payload []byte) {
+func (n *Node) receiveBatch(c framing.Conn, s *Session, h wire.Header, payload []byte) {
 	q := &s.batch
 	if err := q.Parse(payload, h.Kind == wire.KindBatchPut); err != nil {
 		c.Close(err)
@@ -133,21 +134,16 @@ func (n *Node) receiveBatch(c Conn, s *Session, h wire.Header, payload []byte) {
 // write. They are also prefetched together; more would not fit in the L1 cache.
 const clockEvery = 16
 
-func (n *Node) refuseBatch(c Conn, id uint64, items int, st wire.Status) {
+func (n *Node) refuseBatch(c framing.Conn, id uint64, items int, st wire.Status) {
 	j := newJoin(n, c, id, items)
 	for i := range items {
 		j.set(i, &wire.Reply{Status: st}, nil)
 	}
 }
 
-// encoded is a Message that is encoded already.
-type encoded []byte
-
-func (e *encoded) Append(b []byte) []byte { return append(b, *e...) }
-
 // fastBatch serves a batch of gets if this node is the master of every partition in it, and reports
 // whether it did. m is nil unless the batch is sampled.
-func (n *Node) fastBatch(c Conn, s *Session, space *Space, id uint64, m *txn.Marks) bool {
+func (n *Node) fastBatch(c framing.Conn, s *Session, space *Space, id uint64, m *txn.Marks) bool {
 	if !s.begin(space) {
 		return false
 	}
@@ -174,7 +170,7 @@ func (n *Node) fastBatch(c Conn, s *Session, space *Space, id uint64, m *txn.Mar
 	items := len(s.digests)
 	space.fastReads.add(s.Number, uint64(items))
 	if space.votes != nil {
-		kept := encoded(slices.Clone(out))
+		kept := framing.Encoded(slices.Clone(out))
 		n.reserve(c, len(kept))
 		space.whenConfirmed(term, items, len(kept), func(ok bool) {
 			defer n.reserve(c, -len(kept))
@@ -186,7 +182,7 @@ func (n *Node) fastBatch(c Conn, s *Session, space *Space, id uint64, m *txn.Mar
 		})
 		return true
 	}
-	c.Reply(n.stage(wire.Header{Kind: wire.KindBatchReply, ID: id}, m, (*encoded)(&s.out)))
+	c.Reply(n.stage(wire.Header{Kind: wire.KindBatchReply, ID: id}, m, (*framing.Encoded)(&s.out)))
 	return true
 }
 

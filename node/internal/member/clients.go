@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"headroom/node/internal/member/framing"
 	"headroom/node/wire"
 )
 
@@ -20,19 +21,19 @@ var mapHead = wire.Header{Kind: wire.KindMap, Flags: wire.FlagUnconfirmed}
 type clients struct {
 	wantReplicas atomic.Bool // some client has subscribed to wire.Replicas
 
-	mu          sync.Mutex // guards all below
-	conns       []Conn     // in order of arrival, so that simulations are deterministic
-	subscribers []Conn     // the subset of conns that receives wire.Replicas
+	mu          sync.Mutex     // guards all below
+	conns       []framing.Conn // in order of arrival, so that simulations are deterministic
+	subscribers []framing.Conn // the subset of conns that receives wire.Replicas
 	generation  uint64
-	current     encoded // the latest map; nil before the first View
-	epoch       uint64  // numbering.epoch of current
+	current     framing.Encoded // the latest map; nil before the first View
+	epoch       uint64          // numbering.epoch of current
 }
 
 // hello registers a client and sends it the map.
-func (n *Node) hello(c Conn, s *Session, flags uint8, payload []byte) {
+func (n *Node) hello(c framing.Conn, s *Session, flags uint8, payload []byte) {
 	var h wire.Hello
 	if err := h.Parse(payload); err != nil || h.Protocol != wire.ProtocolV1 {
-		c.Close(badFrame(err))
+		c.Close(framing.BadFrame(err))
 		return
 	}
 	n.clients.mu.Lock()
@@ -56,12 +57,12 @@ func (n *Node) hello(c Conn, s *Session, flags uint8, payload []byte) {
 }
 
 // Disconnected forgets a client's connection.
-func (n *Node) Disconnected(c Conn) {
+func (n *Node) Disconnected(c framing.Conn) {
 	n.clients.mu.Lock()
 	if i := slices.Index(n.clients.conns, c); i >= 0 {
 		n.clients.conns = slices.Delete(n.clients.conns, i, i+1)
 	}
-	n.clients.subscribers = slices.DeleteFunc(n.clients.subscribers, func(o Conn) bool { return o == c })
+	n.clients.subscribers = slices.DeleteFunc(n.clients.subscribers, func(o framing.Conn) bool { return o == c })
 	n.clients.wantReplicas.Store(len(n.clients.subscribers) > 0)
 	n.clients.mu.Unlock()
 }
@@ -77,7 +78,7 @@ func (n *Node) PushMap() {
 	n.clients.mu.Lock()
 	n.clients.generation++
 	m.Generation = n.clients.generation
-	current := encoded(m.Append(nil))
+	current := framing.Encoded(m.Append(nil))
 	n.clients.current, n.clients.epoch = current, x.epoch
 	conns, subscribers := slices.Clone(n.clients.conns), slices.Clone(n.clients.subscribers)
 	n.clients.mu.Unlock()

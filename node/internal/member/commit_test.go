@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/lineage"
@@ -30,7 +31,7 @@ type table struct {
 func (h *table) later(f func())               { *h.queue = append(*h.queue, f) }
 func (h *table) Fetch(_ *Space, f Fetch) bool { h.later(func() { f.Read(); f.Done() }); return true }
 
-func (h *table) Send(to cluster.NodeID, _ Class, head wire.Header, msg Message) bool {
+func (h *table) Send(to cluster.NodeID, _ framing.Class, head wire.Header, msg framing.Message) bool {
 	b := msg.Append(nil)
 	h.later(func() {
 		var m wire.Migrate
@@ -41,7 +42,7 @@ func (h *table) Send(to cluster.NodeID, _ Class, head wire.Header, msg Message) 
 	return true
 }
 
-func (h *table) SendStriped(to cluster.NodeID, c Class, _ int, head wire.Header, msg Message) bool {
+func (h *table) SendStriped(to cluster.NodeID, c framing.Class, _ int, head wire.Header, msg framing.Message) bool {
 	return h.Send(to, c, head, msg)
 }
 
@@ -140,7 +141,7 @@ type replica struct {
 	got []byte
 }
 
-func (c *replica) Answer(_ wire.Header, m Message) { c.got = m.Append(c.got) }
+func (c *replica) Answer(_ wire.Header, m framing.Message) { c.got = m.Append(c.got) }
 
 // The former master, and members in sync outside the replica set, hold Full
 // copies until they drop them; a View change before that counts them as equal
@@ -231,7 +232,7 @@ func TestNoViewComesBetweenAMessageAndTheWriteSet(t *testing.T) {
 // deaf is a connection that takes no answers.
 type deaf struct{ sink }
 
-func (*deaf) Reply(wire.Header, Message) {}
+func (*deaf) Reply(wire.Header, framing.Message) {}
 
 func TestRepliesOfABatchTakeNoMoreThanTheirSize(t *testing.T) {
 	n := sit(t, 1, nil)[0].node

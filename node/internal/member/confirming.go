@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/barrier"
 	"headroom/node/internal/protocol/roster"
@@ -64,7 +65,7 @@ func (b *readBarrier) hold(term uint64, send barrier.Response) {
 		result, query = b.core.Hold(send)
 	}
 	b.mu.Unlock()
-	b.send(Note, query)
+	b.send(framing.Note, query)
 	if result != barrier.Held {
 		send(result == barrier.Confirmed)
 	}
@@ -75,7 +76,7 @@ func (b *readBarrier) receive(from cluster.NodeID, seq uint64, ok bool) {
 	b.mu.Lock()
 	released, query := b.core.Receive(from, seq, ok)
 	b.mu.Unlock()
-	b.send(Note, query)
+	b.send(framing.Note, query)
 	for _, send := range released {
 		send(ok)
 	}
@@ -87,7 +88,7 @@ func (b *readBarrier) tick() (busy bool) {
 	defer b.mu.Unlock()
 	resend, busy := b.core.Tick()
 	for _, query := range resend {
-		b.send(Replication, query)
+		b.send(framing.Replication, query)
 	}
 	return busy
 }
@@ -102,18 +103,18 @@ func (b *readBarrier) voters(term uint64) (cluster.ViewKey, []cluster.NodeID) {
 	return b.core.Quorum()
 }
 
-func (b *readBarrier) send(class Class, q barrier.Query) {
+func (b *readBarrier) send(class framing.Class, q barrier.Query) {
 	if len(q.To) == 0 {
 		return
 	}
-	m := encoded(wire.AppendViewKey(nil, q.View))
+	m := framing.Encoded(wire.AppendViewKey(nil, q.View))
 	for _, to := range q.To {
 		b.host.Send(to, class, wire.Header{Kind: wire.KindConfirm, ID: q.Seq<<8 | uint64(b.space)}, &m)
 	}
 }
 
 // answerConfirm replies whether this node is still in the sender's View.
-func (n *Node) answerConfirm(c Conn, h wire.Header, payload []byte) {
+func (n *Node) answerConfirm(c framing.Conn, h wire.Header, payload []byte) {
 	r := wire.NewReader(payload)
 	k := r.ViewKey()
 	if err := r.Done(); err != nil {
@@ -121,15 +122,15 @@ func (n *Node) answerConfirm(c Conn, h wire.Header, payload []byte) {
 		return
 	}
 	v := n.view.Load()
-	yes := encoded(wire.AppendBool(nil, v != nil && v.Key == k && !n.frozen.Load() || planted.Is(planted.ConfirmsOldView)))
+	yes := framing.Encoded(wire.AppendBool(nil, v != nil && v.Key == k && !n.frozen.Load() || planted.Is(planted.ConfirmsOldView)))
 	c.Answer(wire.Header{Kind: wire.KindConfirmed, ID: h.ID}, &yes)
 }
 
-func (n *Node) receiveConfirmed(c Conn, from cluster.NodeID, h wire.Header, payload []byte) {
+func (n *Node) receiveConfirmed(c framing.Conn, from cluster.NodeID, h wire.Header, payload []byte) {
 	r := wire.NewReader(payload)
 	yes, space := r.Bool(), int(uint8(h.ID))
 	if err := r.Done(); err != nil || space >= len(n.spaces) || n.spaces[space].votes == nil {
-		c.Close(badFrame(err))
+		c.Close(framing.BadFrame(err))
 		return
 	}
 	n.spaces[space].votes.barrier.receive(from, h.ID>>8, yes)

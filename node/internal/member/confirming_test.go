@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/barrier"
 	"headroom/node/internal/protocol/roster"
 	"headroom/node/wire"
@@ -17,7 +18,7 @@ type asked struct {
 	ids []uint64
 }
 
-func (h *asked) Send(to cluster.NodeID, _ Class, head wire.Header, _ Message) bool {
+func (h *asked) Send(to cluster.NodeID, _ framing.Class, head wire.Header, _ framing.Message) bool {
 	h.to, h.ids = append(h.to, to), append(h.ids, head.ID>>8)
 	return true
 }

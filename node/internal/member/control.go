@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
@@ -296,7 +297,7 @@ func (n *Node) carryOutMembership(now cluster.Instant, e *membership.Effects) {
 	}
 	for i := range e.Send {
 		s := &e.Send[i]
-		if !n.host.Send(s.To, Control, wire.Header{Kind: s.Msg.Kind()}, s.Msg) {
+		if !n.host.Send(s.To, framing.Control, wire.Header{Kind: s.Msg.Kind()}, s.Msg) {
 			n.log.Debug("membership message not sent", "to", s.To.String(), "kind", s.Msg.Kind())
 		}
 	}

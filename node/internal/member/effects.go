@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/migrate"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/lineage"
@@ -237,13 +238,13 @@ func (s *Space) leaseOver() bool {
 // also encodes the namespace and shard, so that the response reaches the same core.
 func (s *Space) sendTxn(index int, m *txn.Send) {
 	h := wire.Header{Kind: m.Kind, ID: m.ID<<16 | uint64(s.id)<<8 | uint64(index)}
-	msg := Message(&m.Replicate)
+	msg := framing.Message(&m.Replicate)
 	if m.Kind == wire.KindResolve {
 		msg = &m.Resolve
 	}
 	id, ok := s.idAt(m.To)
 	m.Replicate.Namespace, m.Resolve.Namespace = id, id
-	if !ok || !s.n.host.SendStriped(m.To, Replication, index, h, msg) {
+	if !ok || !s.n.host.SendStriped(m.To, framing.Replication, index, h, msg) {
 		s.shards[index].core.Unsent(m.ID)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/hlc"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/evict"
 	"headroom/node/internal/protocol/txn"
@@ -231,14 +232,14 @@ func (e *Eviction) spread(now cluster.Instant) (waiting bool) {
 	e.mu.Unlock()
 	for _, x := range round.Sends {
 		x.Msg.Namespace = e.s.cfg.Name
-		e.s.n.host.Send(x.To, Control, wire.Header{Kind: wire.KindCutoffs}, &x.Msg)
+		e.s.n.host.Send(x.To, framing.Control, wire.Header{Kind: wire.KindCutoffs}, &x.Msg)
 	}
 	e.s.store.Evict(round.Agreed)
 	return round.Waiting
 }
 
 // receiveCutoffs handles a member's KindCutoffs message.
-func (n *Node) receiveCutoffs(c Conn, from cluster.NodeID, payload []byte) {
+func (n *Node) receiveCutoffs(c framing.Conn, from cluster.NodeID, payload []byte) {
 	var m wire.Cutoffs
 	err := m.Parse(payload)
 	theirs, bad := storage.ParseCutoffs(m.Cutoffs)

@@ -7,6 +7,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/contention"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/wire"
 )
@@ -32,7 +33,7 @@ func (s *Space) forward(to cluster.NodeID, q *txn.Request) {
 		h.Flags |= wire.FlagStages
 	}
 	q.Namespace = space
-	sent := n.host.Send(to, Replication, h, &q.Request)
+	sent := n.host.Send(to, framing.Replication, h, &q.Request)
 	q.Namespace = s.id
 	if sent {
 		return
@@ -58,7 +59,7 @@ func (n *Node) namesOwnSpace(from cluster.NodeID, id uint64, number uint8) bool 
 }
 
 // forwardReply relays the response to a forwarded request.
-func (n *Node) forwardReply(c Conn, h wire.Header, payload []byte) {
+func (n *Node) forwardReply(c framing.Conn, h wire.Header, payload []byte) {
 	e, ok := n.forwards.take(uint32(h.ID))
 	if !ok {
 		return // the request has already timed out

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
 	"headroom/node/wire"
@@ -13,7 +14,7 @@ import (
 // Session is a node's state for one connection. Only the goroutine that receives the connection's
 // frames uses it.
 type Session struct {
-	Class Class
+	Class framing.Class
 	Peer  cluster.NodeID // the node at the other end; zero for a client
 	// Stripe numbers the connections of one class with a node; see Host.SendStriped.
 	Stripe int
@@ -46,22 +47,22 @@ type Session struct {
 // Receive handles a frame from a client or another node. payload is valid only during the call, and
 // Receive may modify it. The caller passes the frames of one connection in order, one at a time,
 // and calls Drained when no more have arrived.
-func (n *Node) Receive(c Conn, s *Session, h wire.Header, payload []byte) {
+func (n *Node) Receive(c framing.Conn, s *Session, h wire.Header, payload []byte) {
 	if s.held != nil {
 		s.countHeldFrame()
 	}
 	ok := false
 	switch s.Class {
-	case Client:
+	case framing.Client:
 		ok = n.fromClient(c, s, h, payload)
-	case Replication:
+	case framing.Replication:
 		ok = n.fromReplica(c, s, h, payload)
-	case Bulk:
+	case framing.Bulk:
 		ok = h.Kind == wire.KindMigrate
 		if ok {
 			n.receiveMigrate(c, s, payload)
 		}
-	case Control:
+	case framing.Control:
 		ok = n.fromMember(c, s, h, payload)
 	}
 	if !ok {
@@ -69,7 +70,7 @@ func (n *Node) Receive(c Conn, s *Session, h wire.Header, payload []byte) {
 	}
 }
 
-func (n *Node) fromClient(c Conn, s *Session, h wire.Header, payload []byte) bool {
+func (n *Node) fromClient(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
 	ofScan := h.Flags & scanFlags
 	once := h.Flags&wire.FlagOnce != 0
 	h.Flags &= wire.FlagStages | wire.FlagUnconfirmed | wire.FlagReplica // only nodes forward
@@ -104,7 +105,7 @@ func (n *Node) fromClient(c Conn, s *Session, h wire.Header, payload []byte) boo
 	return true
 }
 
-func (n *Node) fromReplica(c Conn, s *Session, h wire.Header, payload []byte) bool {
+func (n *Node) fromReplica(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
 	switch h.Kind {
 	case wire.KindReplicate, wire.KindAdopt, wire.KindResolve:
 		n.replicate(c, s, h, payload)
@@ -130,18 +131,18 @@ func (n *Node) fromReplica(c Conn, s *Session, h wire.Header, payload []byte) bo
 }
 
 // Note handles a frame of class Note from another node. It does not block.
-func (n *Node) Note(c Conn, from cluster.NodeID, h wire.Header, payload []byte) {
+func (n *Node) Note(c framing.Conn, from cluster.NodeID, h wire.Header, payload []byte) {
 	switch h.Kind {
 	case wire.KindConfirm:
 		n.answerConfirm(c, h, payload)
 	case wire.KindConfirmed:
 		n.receiveConfirmed(c, from, h, payload)
 	default:
-		c.Close(badFrame(nil))
+		c.Close(framing.BadFrame(nil))
 	}
 }
 
-func (n *Node) fromMember(c Conn, s *Session, h wire.Header, payload []byte) bool {
+func (n *Node) fromMember(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
 	switch {
 	case h.Kind == wire.KindProgress:
 		n.receiveProgress(c, s.Peer, h, payload)
@@ -164,7 +165,7 @@ func (n *Node) fromMember(c Conn, s *Session, h wire.Header, payload []byte) boo
 	return true
 }
 
-func (n *Node) receiveMigrate(c Conn, s *Session, payload []byte) {
+func (n *Node) receiveMigrate(c framing.Conn, s *Session, payload []byte) {
 	m := &s.migrate
 	if err := m.Parse(payload); err != nil {
 		c.Close(err)
@@ -174,7 +175,7 @@ func (n *Node) receiveMigrate(c Conn, s *Session, payload []byte) {
 }
 
 // replicate handles a replica write, an adoption or a duplicate resolution query from another node.
-func (n *Node) replicate(c Conn, s *Session, h wire.Header, payload []byte) {
+func (n *Node) replicate(c framing.Conn, s *Session, h wire.Header, payload []byte) {
 	var err error
 	var space uint8
 	var pid int
@@ -197,10 +198,10 @@ func (n *Node) replicate(c Conn, s *Session, h wire.Header, payload []byte) {
 }
 
 // replicated passes a response to the transaction core that sendTxn encoded in the frame ID.
-func (n *Node) replicated(c Conn, s *Session, h wire.Header, payload []byte) {
+func (n *Node) replicated(c framing.Conn, s *Session, h wire.Header, payload []byte) {
 	id, space, shard := h.ID>>16, int(uint8(h.ID>>8)), int(uint8(h.ID))
 	if space >= len(n.spaces) || shard >= len(n.spaces[space].shards) || len(payload) < 1 {
-		c.Close(badFrame(nil))
+		c.Close(framing.BadFrame(nil))
 		return
 	}
 	if h.Kind == wire.KindReplicated {
@@ -213,13 +214,4 @@ func (n *Node) replicated(c Conn, s *Session, h wire.Header, payload []byte) {
 		return
 	}
 	n.spaces[space].runShard(shard, func(core *txn.Core) { core.ResolvedBy(n.Now(), s.Peer, id, &res) })
-}
-
-// badFrame returns the error with which to close a connection that sent a bad frame. err is the
-// parse error, or nil if the frame refers to something unknown.
-func badFrame(err error) error {
-	if err != nil {
-		return err
-	}
-	return fmt.Errorf("%w: it refers to something that this node does not have", wire.ErrFrame)
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"headroom/node/contention"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/wire"
 )
@@ -121,7 +122,7 @@ type statusByte wire.Status
 func (s *statusByte) Append(b []byte) []byte { return append(b, byte(*s)) }
 
 func send(a *txn.Answer) {
-	c, ok := a.To.Conn.(Conn)
+	c, ok := a.To.Conn.(framing.Conn)
 	if !ok {
 		return
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
 	"headroom/node/wire"
@@ -54,8 +55,8 @@ func (g *Get) Bulk() bool { return false }
 func (g *Get) Digest() *record.Digest { return &g.q.Digest }
 
 // Conn returns the connection that the get came on, or nil if it is part of a batch or local.
-func (g *Get) Conn() Conn {
-	c, _ := g.q.From.Conn.(Conn)
+func (g *Get) Conn() framing.Conn {
+	c, _ := g.q.From.Conn.(framing.Conn)
 	return c
 }
 
@@ -110,7 +111,7 @@ func (g *Get) Done() {
 // DoneBuffered is Done, but may leave the response in the send buffer of a connection, so that
 // many responses share one write. It returns that connection, which the caller must flush, or nil.
 // The caller must not use g afterwards.
-func (g *Get) DoneBuffered() (c Conn) {
+func (g *Get) DoneBuffered() (c framing.Conn) {
 	n, to := g.space.n, &g.q.From
 	var ok bool
 	if g.reply, ok = g.result(); ok {

@@ -3,6 +3,7 @@ package member
 import (
 	"sync"
 
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/wire"
 )
@@ -24,7 +25,7 @@ const (
 type held struct {
 	space *Space
 	term  uint64 // readBarrier.term from before the first record was read
-	conn  Conn
+	conn  framing.Conn
 	list  []heldReply
 	bytes []byte // the encoded replies
 	since int    // frames received since the batch began
@@ -41,7 +42,7 @@ var heldPool = sync.Pool{New: func() any { return new(held) }}
 
 // heldFor returns the batch for a namespace's next response. It flushes a batch of another
 // namespace.
-func (s *Session) heldFor(c Conn, space *Space) *held {
+func (s *Session) heldFor(c framing.Conn, space *Space) *held {
 	if s.held != nil && s.held.space != space {
 		s.flushHeld()
 	}
@@ -84,7 +85,7 @@ func (n *Node) Drained(s *Session) {
 // strongGet serves a get in a strong namespace if this node is the partition's master and the
 // record is in memory. It reports whether it did. unconfirmed means that the client can confirm the
 // View with the voters itself.
-func (n *Node) strongGet(c Conn, s *Session, space *Space, q *txn.Request, unconfirmed bool) bool {
+func (n *Node) strongGet(c framing.Conn, s *Session, space *Space, q *txn.Request, unconfirmed bool) bool {
 	if unconfirmed && space.durable() {
 		if term, can := n.sendVoters(c, s, space); can {
 			return n.unconfirmedGet(c, s, space, q, term)
@@ -105,8 +106,8 @@ func (n *Node) strongGet(c Conn, s *Session, space *Space, q *txn.Request, uncon
 
 func (h *held) send(ok bool) {
 	n, at := h.space.n, 0
-	var b encoded
-	h.conn.ReplyAll(len(h.list), func(i int) (wire.Header, Message) {
+	var b framing.Encoded
+	h.conn.ReplyAll(len(h.list), func(i int) (wire.Header, framing.Message) {
 		x := &h.list[i]
 		b = h.bytes[at:x.end]
 		if !ok {

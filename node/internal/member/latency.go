@@ -8,6 +8,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/contention"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/wire"
 )
@@ -111,7 +112,7 @@ func (l *Latency) Lately(at cluster.Instant) Lately {
 
 // sample attaches stage timestamps to a request if the client wants its stages, or if the request
 // is sampled for status.
-func (n *Node) sample(c Conn, s *Session, q *txn.Request, h wire.Header) {
+func (n *Node) sample(c framing.Conn, s *Session, q *txn.Request, h wire.Header) {
 	s.seen++
 	wanted := h.Flags&wire.FlagStages != 0
 	own := isSampled(uint32(s.seen)) && !q.Forwarded
@@ -150,14 +151,14 @@ func (n *Node) timed(m *txn.Marks, st wire.Status) {
 
 // marks allocates the stage timestamps of the request that is being received. Only sampled requests
 // pay for this allocation.
-func (n *Node) marks(c Conn) *txn.Marks {
+func (n *Node) marks(c framing.Conn) *txn.Marks {
 	now := n.host.Now()
 	return &txn.Marks{Arrived: now.Add(-c.Waited()), Started: now}
 }
 
 // asked returns stage timestamps for a batch or scan whose client wants its stages, and nil
 // otherwise.
-func (n *Node) asked(c Conn, h wire.Header) *txn.Marks {
+func (n *Node) asked(c framing.Conn, h wire.Header) *txn.Marks {
 	if h.Flags&wire.FlagStages == 0 {
 		return nil
 	}
@@ -175,13 +176,13 @@ func (n *Node) itemMarks(batch *txn.Marks) *txn.Marks {
 // staged is a Message with the stages of a sampled request before it.
 type staged struct {
 	stages wire.Stages
-	rest   Message
+	rest   framing.Message
 }
 
 func (m *staged) Append(b []byte) []byte { return m.rest.Append(m.stages.Append(b)) }
 
 // stage prepends a request's stages to its response. If m is nil, the response is unchanged.
-func (n *Node) stage(h wire.Header, m *txn.Marks, rest Message) (wire.Header, Message) {
+func (n *Node) stage(h wire.Header, m *txn.Marks, rest framing.Message) (wire.Header, framing.Message) {
 	if m == nil {
 		return h, rest
 	}

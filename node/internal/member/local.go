@@ -2,17 +2,11 @@ package member
 
 import (
 	"headroom/node/cluster"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
-
-// Caller is a client in the same process as the node, which needs no connection.
-type Caller interface {
-	// Replied receives the response to the request with the given id. It is called under locks, so
-	// it must not block or call the Node. r is valid only during the call.
-	Replied(id uint64, r *wire.Reply)
-}
 
 // Lookup serves a get immediately if this node is the record's master and the record is in memory.
 // Otherwise it returns false, and the caller must use Ask. It appends the record to dst, and r.Bins
@@ -71,7 +65,7 @@ func (s *Space) skipsReadTouch(q *txn.Request) bool {
 }
 
 // ScanPage runs q and sends the wire.ScanReply to c.
-func (n *Node) ScanPage(c Conn, q wire.Scan) {
+func (n *Node) ScanPage(c framing.Conn, q wire.Scan) {
 	p := &scanner{n: n, space: n.spaces[q.Namespace], conn: c, q: q}
 	if p.space.waits && n.host.Fetch(p.space, p) {
 		return

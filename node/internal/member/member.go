@@ -31,6 +31,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/disk"
 	"headroom/node/internal/inflight"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/internal/protocol/txn"
@@ -39,51 +40,6 @@ import (
 	"headroom/node/partition"
 	"headroom/node/wire"
 )
-
-// Class is the kind of a connection. Each kind of traffic has a connection of its
-// own, so that none delays another.
-type Class uint8
-
-// The classes. Client carries requests of clients; the others connect nodes.
-const (
-	Client Class = iota
-	Control
-	Replication
-	Bulk
-	// Note is not a connection. The frame is sent as a datagram, which is faster but may be lost,
-	// delayed or duplicated. Host.Send may use Replication instead.
-	Note
-)
-
-// String returns the name of the class.
-func (c Class) String() string {
-	return [...]string{"client", "control", "replication", "bulk", "note"}[min(c, Note)]
-}
-
-// Message is the payload of a frame: it appends itself to b.
-type Message = interface {
-	Append(b []byte) []byte
-}
-
-// Conn is a connection on which frames arrive. Its methods may be called from any
-// goroutine and under any lock, as they only append to a buffer. A Message is valid
-// during the call only.
-type Conn interface {
-	// Put sends the response to the frame that is being received on this connection. It is flushed
-	// together with the responses to the frames that arrived with that frame.
-	Put(h wire.Header, m Message)
-	// Reply sends the response to an earlier frame.
-	Reply(h wire.Header, m Message)
-	// ReplyAll is Reply for n frames. The responses are flushed together, immediately if the
-	// network accepts them.
-	ReplyAll(n int, answer func(i int) (wire.Header, Message))
-	// Answer is Reply for messages that may be dropped, because the other side retries.
-	Answer(h wire.Header, m Message)
-	// Close closes the connection because of a frame that it delivered.
-	Close(reason error)
-	// Waited returns the time since the bytes of the current frame were read.
-	Waited() time.Duration
-}
 
 // Host provides a Node's clocks and I/O. Its methods must not block or call the Node, except
 // Persist and KeepNow, which may do both. Messages are valid only during the call.
@@ -100,12 +56,11 @@ type Host interface {
 	Announce(p *wire.Pulse)
 	// Connect sets the nodes to keep connections with, and their addresses.
 	Connect(peers map[cluster.NodeID]string)
-	// Send sends a frame to another node. It reports whether a connection accepted the frame.
-	Send(to cluster.NodeID, c Class, h wire.Header, m Message) bool
+	framing.Sender
 	// SendStriped is Send for a class that may have several connections with a node, called stripes.
 	// key selects the stripe, and Send uses stripe 0. Frames with the same key arrive in order
 	// unless a stripe opens, closes or is full.
-	SendStriped(to cluster.NodeID, c Class, key int, h wire.Header, m Message) bool
+	SendStriped(to cluster.NodeID, c framing.Class, key int, h wire.Header, m framing.Message) bool
 	// Reaches reports whether the connections with a node are open and make progress. The Host
 	// replaces a single connection that hangs. Reconnect closes all of them, and opens new ones.
 	Reaches(peer cluster.NodeID) bool

@@ -9,6 +9,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/disk/faulty"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/record"
@@ -33,24 +34,26 @@ func (h *alone) Post(f func(cluster.Instant)) bool {
 	h.posted = append(h.posted, f)
 	return true
 }
-func (h *alone) Announce(*wire.Pulse)                                  {}
-func (h *alone) Connect(map[cluster.NodeID]string)                     {}
-func (alone) Reaches(cluster.NodeID) bool                              { return true }
-func (alone) Reconnect(cluster.NodeID)                                 {}
-func (h *alone) Send(cluster.NodeID, Class, wire.Header, Message) bool { return false }
-func (h *alone) Persist(*membership.State, bool) bool                  { return true }
-func (h *alone) KeepNow(*Space)                                        {}
-func (h *alone) Fetch(*Space, Fetch) bool                              { return false }
-func (h *alone) Wake(*Space)                                           {}
-func (h *alone) PushMap(bool)                                          {}
-func (h *alone) Keep(*Space)                                           {}
-func (h *alone) Event(*heartbeat.Event)                                {}
-func (h *alone) Frozen(cluster.ViewKey)                                {}
-func (h *alone) Commit(*wire.Commit)                                   {}
-func (h *alone) Stop(string)                                           {}
-func (h *alone) Leave(string)                                          {}
+func (h *alone) Announce(*wire.Pulse)                                                  {}
+func (h *alone) Connect(map[cluster.NodeID]string)                                     {}
+func (alone) Reaches(cluster.NodeID) bool                                              { return true }
+func (alone) Reconnect(cluster.NodeID)                                                 {}
+func (h *alone) Send(cluster.NodeID, framing.Class, wire.Header, framing.Message) bool { return false }
+func (h *alone) Persist(*membership.State, bool) bool                                  { return true }
+func (h *alone) KeepNow(*Space)                                                        {}
+func (h *alone) Fetch(*Space, Fetch) bool                                              { return false }
+func (h *alone) Wake(*Space)                                                           {}
+func (h *alone) PushMap(bool)                                                          {}
+func (h *alone) Keep(*Space)                                                           {}
+func (h *alone) Event(*heartbeat.Event)                                                {}
+func (h *alone) Frozen(cluster.ViewKey)                                                {}
+func (h *alone) Commit(*wire.Commit)                                                   {}
+func (h *alone) Stop(string)                                                           {}
+func (h *alone) Leave(string)                                                          {}
 
-func (*alone) SendStriped(cluster.NodeID, Class, int, wire.Header, Message) bool { return false }
+func (*alone) SendStriped(cluster.NodeID, framing.Class, int, wire.Header, framing.Message) bool {
+	return false
+}
 
 func (h *alone) Aside(f func()) func() {
 	f = sync.OnceFunc(f)
@@ -101,15 +104,15 @@ type caller struct {
 	answers int
 }
 
-func (c *caller) Put(_ wire.Header, m Message) {
+func (c *caller) Put(_ wire.Header, m framing.Message) {
 	c.answers++
 	if err := c.reply.Parse(m.Append(nil)); err != nil {
 		c.t.Error(err)
 	}
 }
-func (c *caller) Reply(h wire.Header, m Message)  { c.Put(h, m) }
-func (c *caller) Answer(h wire.Header, m Message) { c.Put(h, m) }
-func (c *caller) ReplyAll(n int, answer func(i int) (wire.Header, Message)) {
+func (c *caller) Reply(h wire.Header, m framing.Message)  { c.Put(h, m) }
+func (c *caller) Answer(h wire.Header, m framing.Message) { c.Put(h, m) }
+func (c *caller) ReplyAll(n int, answer func(i int) (wire.Header, framing.Message)) {
 	for i := range n {
 		c.Put(answer(i))
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/viewplan"
 	"headroom/node/partition"
@@ -87,7 +88,7 @@ func isShipping(k wire.Kind) bool {
 
 // translate replaces the client's number at the start of payload by the Space.ID, or by
 // viewplan.NoID. It returns false if it has answered the frame or closed the connection instead.
-func (n *Node) translate(c Conn, s *Session, h wire.Header, payload []byte) bool {
+func (n *Node) translate(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
 	x, number := n.numbering.Load(), int(payload[0])
 	retry := wire.StatusOK
 	payload[0] = viewplan.NoID

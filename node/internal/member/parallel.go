@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member/framing"
 	"headroom/node/wire"
 )
 
@@ -25,7 +26,7 @@ type outbox struct {
 type outgoing struct {
 	to        cluster.NodeID
 	partition int
-	message   Message
+	message   framing.Message
 }
 
 // add queues a message. Only messages with records are encoded later, because the core never
@@ -35,7 +36,7 @@ func (o *outbox) add(to cluster.NodeID, m *wire.Migrate) {
 	if m.Step == wire.StepRecords {
 		x.message = new(*m)
 	} else {
-		x.message = new(encoded(m.Append(nil)))
+		x.message = new(framing.Encoded(m.Append(nil)))
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -70,7 +71,7 @@ func (s *Space) sendMigrateLocked(to cluster.NodeID, m *wire.Migrate) {
 }
 
 func (s *Space) sendMigrate(x outgoing) {
-	s.n.host.SendStriped(x.to, Bulk, x.partition, wire.Header{Kind: wire.KindMigrate}, x.message)
+	s.n.host.SendStriped(x.to, framing.Bulk, x.partition, wire.Header{Kind: wire.KindMigrate}, x.message)
 }
 
 // unlockMigration releases the migration's lock and sends the messages that were queued under it.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member/framing"
 	"headroom/node/wire"
 )
 
@@ -153,14 +154,14 @@ func (n *Node) TellOthers() {
 	for i := range v.Members {
 		to := v.Members[i].Node
 		h := wire.Header{Kind: wire.KindProgress, Flags: p.flags(), ID: n.progress.gateway.Load()}
-		if to != n.id && !n.host.Send(to, Control, h, &p.Progress) {
+		if to != n.id && !n.host.Send(to, framing.Control, h, &p.Progress) {
 			n.progress.pause = progressEvery
 		}
 	}
 }
 
 // receiveProgress handles another member's progress report.
-func (n *Node) receiveProgress(c Conn, from cluster.NodeID, h wire.Header, payload []byte) {
+func (n *Node) receiveProgress(c framing.Conn, from cluster.NodeID, h wire.Header, payload []byte) {
 	var p Progress
 	if err := p.Parse(payload); err != nil {
 		c.Close(err)

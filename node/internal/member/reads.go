@@ -5,6 +5,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/hlc"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/planted"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
@@ -78,7 +79,7 @@ func (s *Space) request(q *txn.Request) {
 
 // deleteVersion deletes a record if it still has the given version. backdate is
 // txn.Request.Backdate, and the reply goes to caller.
-func (s *Space) deleteVersion(v record.DigestVersion, backdate hlc.Stamp, caller Caller, deadline cluster.Instant) {
+func (s *Space) deleteVersion(v record.DigestVersion, backdate hlc.Stamp, caller framing.Caller, deadline cluster.Instant) {
 	s.request(&txn.Request{
 		Request:   wire.Request{Namespace: s.id, Digest: v.Digest},
 		Only:      v.Version,

@@ -2,6 +2,7 @@ package member
 
 import (
 	"headroom/node/cluster"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/wire"
 )
@@ -63,7 +64,7 @@ func (n *Node) listReplicas(view cluster.ViewKey) *wire.Replicas {
 }
 
 // pushReplicas sends subscribed clients the list of this node's complete replicas.
-func (n *Node) pushReplicas(to ...Conn) {
+func (n *Node) pushReplicas(to ...framing.Conn) {
 	v := n.view.Load()
 	if v == nil || len(to) == 0 {
 		return

@@ -1,12 +1,13 @@
 package member
 
 import (
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/wire"
 )
 
 // request handles a single-record request, from a client or forwarded by another node.
-func (n *Node) request(c Conn, s *Session, h wire.Header, payload []byte) {
+func (n *Node) request(c framing.Conn, s *Session, h wire.Header, payload []byte) {
 	q := &s.req
 	*q = txn.Request{Kind: h.Kind, From: txn.Origin{Conn: c, ID: h.ID}, Forwarded: h.Flags&wire.FlagForwarded != 0}
 	if err := q.Parse(payload); err != nil {
@@ -63,7 +64,7 @@ func (n *Node) dueRequest(s *Session, q *txn.Request) (ok bool) {
 }
 
 // fastGet serves a get without the shard's lock if this node serves the partition.
-func (n *Node) fastGet(c Conn, s *Session, space *Space, q *txn.Request) (ok bool) {
+func (n *Node) fastGet(c framing.Conn, s *Session, space *Space, q *txn.Request) (ok bool) {
 	r := &s.reply
 	if *r, ok = n.readNow(s, space, q); ok {
 		c.Put(n.single(q.From.ID, q.From.Marks, r.Status, r))
@@ -105,7 +106,7 @@ func (n *Node) readNow(s *Session, space *Space, q *txn.Request) (r wire.Reply, 
 
 // single builds the reply frame for a single-record request with status s. It records the latency
 // of a sampled request, and prepends the stages if the client wants them.
-func (n *Node) single(id uint64, m *txn.Marks, s wire.Status, r Message) (wire.Header, Message) {
+func (n *Node) single(id uint64, m *txn.Marks, s wire.Status, r framing.Message) (wire.Header, framing.Message) {
 	if m != nil {
 		n.timed(m, s)
 		if m.Private {
@@ -119,11 +120,11 @@ func (n *Node) single(id uint64, m *txn.Marks, s wire.Status, r Message) (wire.H
 // batch, or a Caller.
 func (n *Node) reply(to txn.Origin, r *wire.Reply) {
 	switch o := to.Conn.(type) {
-	case Conn:
+	case framing.Conn:
 		o.Reply(n.single(to.ID, to.Marks, r.Status, r))
 	case *join:
 		o.set(int(to.ID), r, to.Marks)
-	case Caller:
+	case framing.Caller:
 		o.Replied(to.ID, r)
 	}
 	n.reserve(to.Conn, -to.Reserved)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/record"
 	"headroom/node/storage"
@@ -30,7 +31,7 @@ const (
 type scanner struct {
 	n        *Node
 	space    *Space
-	conn     Conn
+	conn     framing.Conn
 	id       uint64
 	marks    *txn.Marks // nil unless the scan is sampled
 	flags    uint8      // the request's scanFlags
@@ -48,7 +49,7 @@ type scanner struct {
 }
 
 // receiveScan serves one page of a partition's records.
-func (n *Node) receiveScan(c Conn, s *Session, h wire.Header, payload []byte) {
+func (n *Node) receiveScan(c framing.Conn, s *Session, h wire.Header, payload []byte) {
 	p := &s.scan
 	if err := p.q.Parse(payload); err != nil {
 		c.Close(err)

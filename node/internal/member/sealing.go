@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"headroom/node/cluster"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/migrate"
 	"headroom/node/internal/protocol/roster"
 	"headroom/node/internal/protocol/seal"
@@ -96,7 +97,7 @@ func (n *Node) votesStored() {
 
 func (n *Node) sendSeals(sends []seal.Send) {
 	for i := range sends {
-		n.host.Send(sends[i].To, Control, wire.Header{Kind: wire.KindSeal}, &sends[i].Msg)
+		n.host.Send(sends[i].To, framing.Control, wire.Header{Kind: wire.KindSeal}, &sends[i].Msg)
 	}
 }
 
@@ -181,7 +182,7 @@ func (n *Node) repeatSeal(now cluster.Instant) cluster.Instant {
 }
 
 // receiveSeal handles another member's stage.
-func (n *Node) receiveSeal(c Conn, from cluster.NodeID, payload []byte) {
+func (n *Node) receiveSeal(c framing.Conn, from cluster.NodeID, payload []byte) {
 	var m wire.Seal
 	if err := m.Parse(payload); err != nil {
 		c.Close(err)

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/internal/protocol/xdr"
 	"headroom/node/record"
@@ -26,7 +27,7 @@ func (a Accept) covers(namespace string) bool {
 const shipmentTimeout = 2 * time.Second
 
 // fromLink handles a frame from another cluster's link.
-func (n *Node) fromLink(c Conn, s *Session, h wire.Header, payload []byte) bool {
+func (n *Node) fromLink(c framing.Conn, s *Session, h wire.Header, payload []byte) bool {
 	var err error
 	switch h.Kind {
 	case wire.KindLinkHello:
@@ -47,7 +48,7 @@ func (n *Node) fromLink(c Conn, s *Session, h wire.Header, payload []byte) bool 
 }
 
 // linkHello decides what the other cluster may ship.
-func (n *Node) linkHello(c Conn, s *Session, h wire.Header, payload []byte) error {
+func (n *Node) linkHello(c framing.Conn, s *Session, h wire.Header, payload []byte) error {
 	var q wire.LinkHello
 	if err := q.Parse(payload); err != nil {
 		return err
@@ -78,10 +79,10 @@ func (n *Node) accepted(s *Session, index uint8) *Space {
 
 // shipped is a Caller that collects the results for the records of one frame.
 type shipped struct {
-	conn    Conn
+	conn    framing.Conn
 	id      uint64
-	mu      sync.Mutex // guards all below
-	answers encoded    // one status per record
+	mu      sync.Mutex      // guards all below
+	answers framing.Encoded // one status per record
 	left    int
 }
 
@@ -97,12 +98,12 @@ func (x *shipped) Replied(id uint64, r *wire.Reply) {
 }
 
 // receiveShip stores shipped records, each with a separate write.
-func (n *Node) receiveShip(c Conn, s *Session, h wire.Header, payload []byte) error {
+func (n *Node) receiveShip(c framing.Conn, s *Session, h wire.Header, payload []byte) error {
 	var q wire.Ship
 	if err := q.Parse(payload); err != nil || len(q.Records) == 0 {
-		return badFrame(err)
+		return framing.BadFrame(err)
 	}
-	x := &shipped{conn: c, id: h.ID, answers: make(encoded, len(q.Records)), left: len(q.Records)}
+	x := &shipped{conn: c, id: h.ID, answers: make(framing.Encoded, len(q.Records)), left: len(q.Records)}
 	space := n.accepted(s, q.Namespace)
 	deadline := n.host.Now().Add(shipmentTimeout)
 	for i := range q.Records {
@@ -143,12 +144,12 @@ func (n *Node) serving(s *Session, index uint8, pid int) *Space {
 
 // receiveSums responds with the buckets of a partition whose hashes differ from the other
 // cluster's.
-func (n *Node) receiveSums(c Conn, s *Session, h wire.Header, payload []byte) error {
+func (n *Node) receiveSums(c framing.Conn, s *Session, h wire.Header, payload []byte) error {
 	var q wire.Sums
 	if err := q.Parse(payload); err != nil {
 		return err
 	}
-	var answer encoded
+	var answer framing.Encoded
 	if space := n.serving(s, q.Namespace, int(q.Partition)); space != nil {
 		buckets := uint64(0)
 		for i, sum := range xdr.Sums(space.store, n.cfg.Number, &q) {
@@ -164,12 +165,12 @@ func (n *Node) receiveSums(c Conn, s *Session, h wire.Header, payload []byte) er
 
 // receiveOffer responds with one status per offered version, which shows whether this cluster lacks
 // it. An empty response means that the sender should retry later.
-func (n *Node) receiveOffer(c Conn, s *Session, h wire.Header, payload []byte) error {
+func (n *Node) receiveOffer(c framing.Conn, s *Session, h wire.Header, payload []byte) error {
 	var q wire.Offer
 	if err := q.Parse(payload); err != nil {
 		return err
 	}
-	answers := make(encoded, 0, len(q.Versions))
+	answers := make(framing.Encoded, 0, len(q.Versions))
 	for i := range q.Versions {
 		v := &q.Versions[i]
 		space := n.serving(s, q.Namespace, v.Digest.Partition())

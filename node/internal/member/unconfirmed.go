@@ -3,6 +3,7 @@ package member
 import (
 	"slices"
 
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/wire"
 )
@@ -20,7 +21,7 @@ type told struct {
 
 // sendVoters sends a session's client the voters to query, unless it has them already. It returns
 // the term in which they are valid, and false if clients cannot confirm the View themselves.
-func (n *Node) sendVoters(c Conn, s *Session, space *Space) (term uint64, can bool) {
+func (n *Node) sendVoters(c framing.Conn, s *Session, space *Space) (term uint64, can bool) {
 	if s.told == nil {
 		s.told = make([]told, len(n.spaces))
 	}
@@ -37,7 +38,7 @@ func (n *Node) sendVoters(c Conn, s *Session, space *Space) (term uint64, can bo
 }
 
 // unconfirmedGet is strongGet for a client that has received the voters of this term.
-func (n *Node) unconfirmedGet(c Conn, s *Session, space *Space, q *txn.Request, term uint64) bool {
+func (n *Node) unconfirmedGet(c framing.Conn, s *Session, space *Space, q *txn.Request, term uint64) bool {
 	r := &s.reply
 	var ok bool
 	if *r, ok = n.readNow(s, space, q); !ok || term != space.votes.barrier.term.Load() || !space.durable() {

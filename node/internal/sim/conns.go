@@ -5,6 +5,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member"
+	"headroom/node/internal/member/framing"
 	"headroom/node/wire"
 )
 
@@ -16,20 +17,20 @@ type inboundKey struct {
 	channel
 }
 
-// replier implements all of member.Conn except Close, by passing each reply to one function.
-type replier func(h wire.Header, m member.Message)
+// replier implements all of framing.Conn except Close, by passing each reply to one function.
+type replier func(h wire.Header, m framing.Message)
 
-func (a replier) Put(h wire.Header, m member.Message)    { a(h, m) }
-func (a replier) Reply(h wire.Header, m member.Message)  { a(h, m) }
-func (a replier) Answer(h wire.Header, m member.Message) { a(h, m) }
-func (a replier) ReplyAll(n int, answer func(i int) (wire.Header, member.Message)) {
+func (a replier) Put(h wire.Header, m framing.Message)    { a(h, m) }
+func (a replier) Reply(h wire.Header, m framing.Message)  { a(h, m) }
+func (a replier) Answer(h wire.Header, m framing.Message) { a(h, m) }
+func (a replier) ReplyAll(n int, answer func(i int) (wire.Header, framing.Message)) {
 	for i := range n {
 		a(answer(i))
 	}
 }
 func (replier) Waited() time.Duration { return 0 }
 
-// nodeConn is the member.Conn of a connection from another node.
+// nodeConn is the framing.Conn of a connection from another node.
 type nodeConn struct {
 	replier
 	p       *process
@@ -46,7 +47,7 @@ func (p *process) receive(from inboundKey, kind wire.Kind, payload []byte) {
 		p.conns[from] = c
 	}
 	h := wire.Header{Kind: kind}
-	if from.class == member.Replication || kind == wire.KindProgress {
+	if from.class == framing.Replication || kind == wire.KindProgress {
 		r := wire.NewReader(payload)
 		h.Flags, h.ID = r.U8(), r.U64()
 		if kind == wire.KindReply {
@@ -57,12 +58,12 @@ func (p *process) receive(from inboundKey, kind wire.Kind, payload []byte) {
 	p.core.Receive(c, &c.session, h, payload)
 	p.core.Drained(&c.session)
 	p.relayed = cluster.ViewKey{}
-	if from.class == member.Replication {
+	if from.class == framing.Replication {
 		p.scheduleSweep(true)
 	}
 }
 
-func (c *nodeConn) reply(h wire.Header, m member.Message) {
+func (c *nodeConn) reply(h wire.Header, m framing.Message) {
 	if !c.p.alive() || c.p.n.w.Node(c.from.node).Inc != c.from.inc {
 		return
 	}
@@ -74,7 +75,7 @@ func (c *nodeConn) reply(h wire.Header, m member.Message) {
 	c.p.n.send(c.from.node, c.from.channel, h.Kind, w.encode(b, m))
 }
 
-// Close implements member.Conn. It fails the run, because nodes never send invalid frames.
+// Close implements framing.Conn. It fails the run, because nodes never send invalid frames.
 func (c *nodeConn) Close(reason error) {
 	c.p.n.w.fail("node%d closes a connection of node%d: %v", c.p.n.ID, c.from.node, reason)
 }
@@ -92,7 +93,7 @@ func (p *process) replyView() (k cluster.ViewKey) {
 
 // mapOf parses a partition map for a client. It caches the result, because all clients get the same
 // map.
-func (p *process) mapOf(m member.Message) *wire.Map {
+func (p *process) mapOf(m framing.Message) *wire.Map {
 	if m != p.pushed || p.pushedMap == nil {
 		x := &wire.Map{}
 		if err := x.Parse(m.Append(nil)); err != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"headroom/node/internal/member"
+	"headroom/node/internal/member/framing"
 	"headroom/node/record"
 	"headroom/node/wire"
 )
@@ -15,12 +16,12 @@ import (
 // nobody is a client that does not read its answers.
 type nobody struct{}
 
-func (nobody) Put(wire.Header, member.Message)                       {}
-func (nobody) Reply(wire.Header, member.Message)                     {}
-func (nobody) Answer(wire.Header, member.Message)                    {}
-func (nobody) ReplyAll(int, func(int) (wire.Header, member.Message)) {}
-func (nobody) Close(error)                                           {}
-func (nobody) Waited() time.Duration                                 { return 0 }
+func (nobody) Put(wire.Header, framing.Message)                       {}
+func (nobody) Reply(wire.Header, framing.Message)                     {}
+func (nobody) Answer(wire.Header, framing.Message)                    {}
+func (nobody) ReplyAll(int, func(int) (wire.Header, framing.Message)) {}
+func (nobody) Close(error)                                            {}
+func (nobody) Waited() time.Duration                                  { return 0 }
 
 // masterOf returns the space in which a partition is served.
 func masterOf(d *Data, pid int) *space {
@@ -69,7 +70,7 @@ func (r *cacheRun) digest(key int) (k record.Digest) {
 
 // Reply counts the writes that failed. A delete of an evicted record is not a failure. The frame
 // ID is the position of the write in sent.
-func (r *cacheRun) Reply(h wire.Header, m member.Message) {
+func (r *cacheRun) Reply(h wire.Header, m framing.Message) {
 	switch s := m.(*wire.Reply).Status; s {
 	case wire.StatusOK, wire.StatusNotFound:
 	case wire.StatusBusy:

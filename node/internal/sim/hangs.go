@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/member"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/watchdog"
 	"headroom/node/wire"
 )
@@ -29,7 +29,7 @@ type pathFault struct {
 // drops reports whether a frame with a payload of that size cannot pass. The packets of a control
 // connection are no larger than those of a handshake.
 func (f *pathFault) drops(d flow, size int) bool {
-	if f.replaced[d] || d.class == member.Control && f.maxFrame > 0 && !f.blocksDials {
+	if f.replaced[d] || d.class == framing.Control && f.maxFrame > 0 && !f.blocksDials {
 		return false
 	}
 	return wire.HeaderSize+size > f.maxFrame
@@ -69,7 +69,7 @@ func (n *Network) unhang(a, b *Node) {
 }
 
 func (n *Network) connsBetween(a, b cluster.NodeID) (list []flow) {
-	for class := member.Control; class <= member.Bulk; class++ {
+	for class := framing.Control; class <= framing.Bulk; class++ {
 		for stripe := range max(n.cfg.Stripes, 1) {
 			list = append(list, flow{a, b, channel{class, stripe}}, flow{b, a, channel{class, stripe}})
 		}
@@ -142,7 +142,7 @@ func (n *Network) watch(d flow, s *stall) {
 // reconnect implements member.Host.Reconnect.
 func (n *Network) reconnect(a, b cluster.NodeID) {
 	for _, d := range n.connsBetween(a, b) {
-		if d.from == a || d.class != member.Replication {
+		if d.from == a || d.class != framing.Replication {
 			n.closeConn(d)
 		}
 	}
@@ -152,7 +152,7 @@ func (n *Network) reconnect(a, b cluster.NodeID) {
 // Only a replication connection carries frames in both directions.
 func (n *Network) closeConn(d flow) {
 	pair, ways := pairOf(d.from, d.to), []flow{d}
-	if d.class == member.Replication {
+	if d.class == framing.Replication {
 		ways = append(ways, flow{d.to, d.from, d.channel})
 	}
 	if id := (stripeOf{pair, d.stripe}); n.stripes[id] == stripeHung {
@@ -166,7 +166,7 @@ func (n *Network) closeConn(d flow) {
 		key := connKey{from.host, n.w.Node(d.to).host, d.channel}
 		delete(n.stalls, d)
 		delete(n.conns, key)
-		if from.Up && d.class == member.Replication {
+		if from.Up && d.class == framing.Replication {
 			from.deliver(key, func() { from.connectionLost(d.to, d.stripe) })
 		}
 	}

@@ -7,10 +7,11 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member"
+	"headroom/node/internal/member/framing"
 	"headroom/node/wire"
 )
 
-// link is a client's connection to one process, and that process's member.Conn for it. Frames
+// link is a client's connection to one process, and that process's framing.Conn for it. Frames
 // arrive in order in each direction, and are delayed while the network is cut.
 type link struct {
 	replier
@@ -60,7 +61,7 @@ func dial(c *Client, n *Node) *link {
 		began:   c.d.W.now,
 		calls:   map[uint64]*call{},
 		voters:  map[uint8]*wire.Voters{},
-		session: member.Session{Class: member.Client},
+		session: member.Session{Class: framing.Client},
 	}
 	l.replier = l.reply
 	l.up.flush, l.down.flush = func() { l.flush(&l.up) }, func() { l.flush(&l.down) }
@@ -188,15 +189,15 @@ func (l *link) next() {
 	}
 }
 
-// Put implements member.Conn. The node is replying from its own replica, which checkAnswer checks.
-func (l *link) Put(h wire.Header, m member.Message) {
+// Put implements framing.Conn. The node is replying from its own replica, which checkAnswer checks.
+func (l *link) Put(h wire.Header, m framing.Message) {
 	if l.alive() && h.Flags&wire.FlagUnconfirmed == 0 && h.Kind != wire.KindVoters {
 		l.c.d.checkAnswer(l.to.proc.spaces[l.key.space], l.key.pid())
 	}
 	l.reply(h, m)
 }
 
-func (l *link) reply(h wire.Header, m member.Message) {
+func (l *link) reply(h wire.Header, m framing.Message) {
 	if l.dead || !l.alive() {
 		return
 	}
@@ -233,7 +234,7 @@ func (l *link) reply(h wire.Header, m member.Message) {
 	})
 }
 
-// Close implements member.Conn. Clients never send invalid frames, so any reason except a
+// Close implements framing.Conn. Clients never send invalid frames, so any reason except a
 // renumbering of namespaces fails the run.
 func (l *link) Close(reason error) {
 	if errors.Is(reason, member.ErrRenumbered) {

@@ -9,6 +9,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/txn"
 	"headroom/node/internal/xdrlink"
 	"headroom/node/record"
@@ -162,7 +163,7 @@ func (l *linkHost) Waited() time.Duration {
 func (l *linkHost) Wake() { l.turnAt = min(l.turnAt, max(l.notBefore, l.p.n.Now())) }
 
 // Send implements xdrlink.Host.
-func (l *linkHost) Send(to cluster.NodeID, h wire.Header, m member.Message) bool {
+func (l *linkHost) Send(to cluster.NodeID, h wire.Header, m framing.Message) bool {
 	c := l.conns[to]
 	if c == nil || !l.p.alive() || l.p.n.w.Net.chance(l.p.n.w.Net.cfg.Refused) {
 		return false
@@ -179,7 +180,7 @@ func (l *linkHost) tick(now cluster.Instant) {
 		l.dialAt = now.Add(dialEvery)
 		for _, n := range l.to.W.Nodes {
 			if l.conns[n.ID] == nil && n.Up && !l.from.s.cut[[2]int{l.from.index, l.to.index}] {
-				c := &xdrConn{l: l, to: n, inc: n.Inc, session: member.Session{Class: member.Client}}
+				c := &xdrConn{l: l, to: n, inc: n.Inc, session: member.Session{Class: framing.Client}}
 				c.replier = c.reply
 				l.conns[n.ID] = c
 				l.core.Opened(n.ID)
@@ -297,13 +298,13 @@ func (c *xdrConn) lose() {
 	}
 }
 
-func (c *xdrConn) reply(h wire.Header, m member.Message) {
+func (c *xdrConn) reply(h wire.Header, m framing.Message) {
 	if !c.dead && c.to.Up && c.to.Inc == c.inc {
 		c.send(&c.down, c.l.from, h, c.to.w.encode(nil, m))
 	}
 }
 
-// Close implements member.Conn. It fails the run, because links never send invalid frames.
+// Close implements framing.Conn. It fails the run, because links never send invalid frames.
 func (c *xdrConn) Close(reason error) {
 	c.to.w.fail("node%d closes a link of cluster%d: %v", c.to.ID, c.l.from.index+1, reason)
 }
@@ -349,7 +350,7 @@ func (w *linkedWrite) end() {
 	}
 }
 
-// Replied implements member.Caller: it notes which version was acknowledged.
+// Replied implements framing.Caller: it notes which version was acknowledged.
 func (w *linkedWrite) Replied(_ uint64, r *wire.Reply) {
 	if w.ended {
 		return

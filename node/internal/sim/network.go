@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/member"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/watchdog"
 	"headroom/node/wire"
 )
@@ -283,7 +283,7 @@ func (n *Network) tryDeliver(k connKey, c *conn) {
 		if n.conns[k] == c {
 			delete(n.conns, k)
 		}
-		if from.Up && from.Inc == c.fromInc && k.class == member.Replication {
+		if from.Up && from.Inc == c.fromInc && k.class == framing.Replication {
 			from.deliver(c.key, func() { from.connectionLost(to.ID, k.stripe) })
 		}
 		return

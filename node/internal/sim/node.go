@@ -8,6 +8,7 @@ import (
 
 	"headroom/node/cluster"
 	"headroom/node/internal/member"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/wire"
@@ -307,10 +308,10 @@ func (n *Node) receiveFrame(from inboundKey, kind wire.Kind, payload []byte) {
 	if n.w.OnFrame != nil {
 		n.w.OnFrame(kind)
 	}
-	if from.class == member.Control && kind != wire.KindProgress || from.class == member.Bulk {
-		n.step(from.class == member.Bulk)
+	if from.class == framing.Control && kind != wire.KindProgress || from.class == framing.Bulk {
+		n.step(from.class == framing.Bulk)
 	}
-	if from.class == member.Control {
+	if from.class == framing.Control {
 		n.turnSoon()
 	} else {
 		n.scheduleTick()
@@ -324,7 +325,7 @@ func (n *Node) send(to cluster.NodeID, ch channel, kind wire.Kind, payload []byt
 	if to < 1 || int(to) > n.w.cfg.Nodes {
 		return false
 	}
-	if ch.class != member.Control && kind != wire.KindReply && n.w.Net.chance(n.w.Net.cfg.Refused) {
+	if ch.class != framing.Control && kind != wire.KindReply && n.w.Net.chance(n.w.Net.cfg.Refused) {
 		return false
 	}
 	if n.w.Net.Drop != nil && n.w.Net.Drop(n.ID, to, kind, payload) {

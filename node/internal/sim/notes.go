@@ -2,25 +2,25 @@ package sim
 
 import (
 	"headroom/node/cluster"
-	"headroom/node/internal/member"
+	"headroom/node/internal/member/framing"
 	"headroom/node/wire"
 )
 
-// noteConn is a member.Conn that sends its replies as notes.
+// noteConn is a framing.Conn that sends its replies as notes.
 type noteConn struct {
 	replier
 	p  *process
 	to cluster.NodeID
 }
 
-// Close implements member.Conn. It fails the run, because nodes never send invalid frames.
+// Close implements framing.Conn. It fails the run, because nodes never send invalid frames.
 func (c *noteConn) Close(reason error) {
 	c.p.n.w.fail("node%d refuses a note of node%d: %v", c.p.n.ID, c.to, reason)
 }
 
 // sendNote sends a frame as a datagram. It may be lost, duplicated or delayed, and may reach a
 // later process than the intended one.
-func (p *process) sendNote(to cluster.NodeID, h wire.Header, m member.Message) bool {
+func (p *process) sendNote(to cluster.NodeID, h wire.Header, m framing.Message) bool {
 	if !p.alive() || to < 1 || int(to) > p.n.w.cfg.Nodes {
 		return false
 	}
@@ -29,7 +29,7 @@ func (p *process) sendNote(to cluster.NodeID, h wire.Header, m member.Message) b
 	p.n.w.Net.datagram(p.n, at, func() {
 		if at.Up && !p.n.w.Net.IsCut(p.n.endpoint(), at.endpoint()) {
 			at.deliver(datagrams, func() {
-				reply := func(h wire.Header, m member.Message) { at.proc.sendNote(from, h, m) }
+				reply := func(h wire.Header, m framing.Message) { at.proc.sendNote(from, h, m) }
 				at.proc.core.Note(&noteConn{reply, at.proc, from}, from, h, b)
 				at.proc.scheduleSweep(true)
 				at.scheduleTick()

@@ -9,6 +9,7 @@ import (
 	"headroom/node/cluster"
 	"headroom/node/internal/inflight"
 	"headroom/node/internal/member"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/internal/protocol/membership"
 	"headroom/node/wire"
@@ -38,7 +39,7 @@ type process struct {
 	delayed   []func() // complete the calls of Aside that Node.DelaySyncs has delayed
 	conns     map[inboundKey]*nodeConn
 	relayed   cluster.ViewKey     // the View of the reply that is being relayed, or zero
-	pushed    member.Message      // the last map that went to a client
+	pushed    framing.Message     // the last map that went to a client
 	pushedMap *wire.Map           // that map, parsed
 	tearing   func(struct{}) bool // see tear
 	reads     map[any]func()      // by connection: cancels an interrupted read
@@ -126,19 +127,19 @@ func (p *process) Announce(b *wire.Pulse) { p.n.announce(b) }
 // Connect implements member.Host. Simulated connections open on first use.
 func (p *process) Connect(map[cluster.NodeID]string) {}
 
-func (p *process) Send(to cluster.NodeID, c member.Class, h wire.Header, m member.Message) bool {
+func (p *process) Send(to cluster.NodeID, c framing.Class, h wire.Header, m framing.Message) bool {
 	return p.send(to, channel{class: c}, h, m)
 }
 
-func (p *process) SendStriped(to cluster.NodeID, c member.Class, key int, h wire.Header, m member.Message) bool {
+func (p *process) SendStriped(to cluster.NodeID, c framing.Class, key int, h wire.Header, m framing.Message) bool {
 	return p.send(to, channel{c, p.n.w.Net.stripeFor(p.n.ID, to, key)}, h, m)
 }
 
-func (p *process) send(to cluster.NodeID, ch channel, h wire.Header, m member.Message) bool {
+func (p *process) send(to cluster.NodeID, ch channel, h wire.Header, m framing.Message) bool {
 	if !p.alive() {
 		return false
 	}
-	if ch.class == member.Note {
+	if ch.class == framing.Note {
 		return p.sendNote(to, h, m)
 	}
 	return p.n.send(to, ch, h.Kind, p.n.w.encode(p.n.w.header(ch.class, h), m))

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/member"
+	"headroom/node/internal/member/framing"
 )
 
 // FaultStripe is the loss of one of several connections between two nodes.
@@ -12,7 +12,7 @@ const FaultStripe = "lost stripe"
 
 // channel is one of the connections between two nodes.
 type channel struct {
-	class  member.Class
+	class  framing.Class
 	stripe int
 }
 
@@ -50,9 +50,9 @@ func (n *Network) loseStripe(a, b *Node, stripe int, d time.Duration) {
 	n.w.After(d, func() { delete(n.stripes, id) })
 	for _, x := range [][2]*Node{{a, b}, {b, a}} {
 		from, to := x[0], x[1]
-		key := connKey{from.host, to.host, channel{member.Replication, stripe}}
+		key := connKey{from.host, to.host, channel{framing.Replication, stripe}}
 		delete(n.conns, key)
-		delete(n.conns, connKey{from.host, to.host, channel{member.Bulk, stripe}})
+		delete(n.conns, connKey{from.host, to.host, channel{framing.Bulk, stripe}})
 		if from.Up {
 			from.deliver(key, func() { from.connectionLost(to.ID, stripe) })
 		}

@@ -21,7 +21,7 @@ const (
 
 var truncation = scenario{"truncation", onClusters(runTruncation)}
 
-// replyFunc is a member.Caller.
+// replyFunc is a framing.Caller.
 type replyFunc func(r *wire.Reply)
 
 func (f replyFunc) Replied(_ uint64, r *wire.Reply) { f(r) }

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"headroom/node/cluster"
-	"headroom/node/internal/member"
+	"headroom/node/internal/member/framing"
 	"headroom/node/internal/protocol/heartbeat"
 	"headroom/node/wire"
 )
@@ -199,16 +199,16 @@ const arenaSize = 16 << 10
 
 // header returns the prefix for the kinds of frames that need their flags and ID. The result is
 // valid until the next call.
-func (w *World) header(c member.Class, h wire.Header) []byte {
+func (w *World) header(c framing.Class, h wire.Header) []byte {
 	w.head = w.head[:0]
-	if c == member.Replication || h.Kind == wire.KindProgress {
+	if c == framing.Replication || h.Kind == wire.KindProgress {
 		w.head = wire.AppendU64(append(w.head, h.Flags), h.ID)
 	}
 	return w.head
 }
 
 // encode returns head followed by the encoding of m.
-func (w *World) encode(head []byte, m member.Message) []byte {
+func (w *World) encode(head []byte, m framing.Message) []byte {
 	w.frame = m.Append(append(w.frame[:0], head...))
 	n := len(w.frame)
 	if n > arenaSize/8 {

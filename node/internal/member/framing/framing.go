@@ -1,0 +1,87 @@
+// Package framing defines how a node exchanges frames with its host: the classes of connections, the
+// payload of a frame, and the connection on which a response is sent. Package wire defines the
+// encoding. Package member and its parts use these types, and the server and the simulator
+// implement them.
+package framing
+
+import (
+	"fmt"
+	"time"
+
+	"headroom/node/cluster"
+	"headroom/node/wire"
+)
+
+// Class is the kind of a connection. Each kind of traffic has a connection of its
+// own, so that none delays another.
+type Class uint8
+
+// The classes. Client carries requests of clients; the others connect nodes.
+const (
+	Client Class = iota
+	Control
+	Replication
+	Bulk
+	// Note is not a connection. The frame is sent as a datagram, which is faster but may be lost,
+	// delayed or duplicated. A Sender may use Replication instead.
+	Note
+)
+
+// String returns the name of the class.
+func (c Class) String() string {
+	return [...]string{"client", "control", "replication", "bulk", "note"}[min(c, Note)]
+}
+
+// Message is the payload of a frame: it appends itself to b.
+type Message = interface {
+	Append(b []byte) []byte
+}
+
+// Conn is a connection on which frames arrive. Its methods may be called from any
+// goroutine and under any lock, as they only append to a buffer. A Message is valid
+// during the call only.
+type Conn interface {
+	// Put sends the response to the frame that is being received on this connection. It is flushed
+	// together with the responses to the frames that arrived with that frame.
+	Put(h wire.Header, m Message)
+	// Reply sends the response to an earlier frame.
+	Reply(h wire.Header, m Message)
+	// ReplyAll is Reply for n frames. The responses are flushed together, immediately if the
+	// network accepts them.
+	ReplyAll(n int, answer func(i int) (wire.Header, Message))
+	// Answer is Reply for messages that may be dropped, because the other side retries.
+	Answer(h wire.Header, m Message)
+	// Close closes the connection because of a frame that it delivered.
+	Close(reason error)
+	// Waited returns the time since the bytes of the current frame were read.
+	Waited() time.Duration
+}
+
+// Caller is a client in the same process as the node, which needs no connection.
+type Caller interface {
+	// Replied receives the response to the request with the given id. It is called under locks, so
+	// it must not block or call the node. r is valid only during the call.
+	Replied(id uint64, r *wire.Reply)
+}
+
+// Sender sends frames to other nodes. Send must not block. A Message is valid only during
+// the call.
+type Sender interface {
+	// Send sends a frame to another node. It reports whether a connection accepted the frame.
+	Send(to cluster.NodeID, c Class, h wire.Header, m Message) bool
+}
+
+// Encoded is a Message that is encoded already.
+type Encoded []byte
+
+// Append implements Message.
+func (e *Encoded) Append(b []byte) []byte { return append(b, *e...) }
+
+// BadFrame returns the error with which to close a connection that sent a bad frame. err is the
+// parse error, or nil if the frame refers to something unknown.
+func BadFrame(err error) error {
+	if err != nil {
+		return err
+	}
+	return fmt.Errorf("%w: it refers to something that this node does not have", wire.ErrFrame)
+}
