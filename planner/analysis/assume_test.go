@@ -111,10 +111,10 @@ func TestTooDearOnesAreNotWorkedOut(t *testing.T) {
 func TestWearOfOwnDevicesBinds(t *testing.T) {
 	nodes := func(change func(*catalog.Type), sets ...string) int {
 		t.Helper()
-		kinds := types(t)[:1]
-		change(&kinds[0])
-		q := question{text: twoBillion, kinds: kinds, sets: append([]string{"records=400M"}, sets...)}
-		return fewestOf(q.plan(t), kinds[0].Name)
+		machines := types(t)[:1]
+		change(&machines[0])
+		q := question{text: twoBillion, kinds: machines, sets: append([]string{"records=400M"}, sets...)}
+		return fewestOf(q.plan(t), machines[0].Name)
 	}
 	rented := nodes(func(*catalog.Type) {})
 	owned := nodes(func(k *catalog.Type) { k.Owned = true })
@@ -166,14 +166,14 @@ func TestNotKnowingTheCPUCosts(t *testing.T) {
 }
 
 func TestUncheckedRowsWinOnlyAloud(t *testing.T) {
-	kinds := types(t)[:2]
-	kinds[0].Confidence = catalog.Uncertain
-	p := question{text: twoBillion, kinds: kinds, sets: []string{"records=100M"}}.plan(t)
+	machines := types(t)[:2]
+	machines[0].Confidence = catalog.Uncertain
+	p := question{text: twoBillion, kinds: machines, sets: []string{"records=100M"}}.plan(t)
 	if p.Best().Type != "even" || !strings.Contains(p.Summary, "not checked against its provider's page") || !strings.Contains(p.Summary, " x cores") {
 		t.Errorf("%s: %q", p.Best().Type, p.Summary)
 	}
-	kinds[0].Confidence = catalog.Derived
-	if p := (question{text: twoBillion, kinds: kinds, sets: []string{"records=100M"}}).plan(t); strings.Contains(p.Summary, "not checked") {
+	machines[0].Confidence = catalog.Derived
+	if p := (question{text: twoBillion, kinds: machines, sets: []string{"records=100M"}}).plan(t); strings.Contains(p.Summary, "not checked") {
 		t.Error(p.Summary)
 	}
 }

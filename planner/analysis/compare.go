@@ -66,7 +66,7 @@ func recommendationLines(p *planfile.Plan) [][2]string {
 		return lines
 	}
 	set := func(i int, format string, args ...any) { lines[i][1] = fmt.Sprintf(format, args...) }
-	set(0, "%s%s, RF %d", c.Type, inRacks(c.Racks), c.Copies)
+	set(0, "%s%s, RF %d", c.Type, racksSuffix(c.Racks), c.Copies)
 	set(1, "%d", c.Nodes)
 	if c.Cost != nil {
 		set(2, "$%s a month", display.Thousands(c.Cost.USDPerMonth))
@@ -146,7 +146,7 @@ func flatten(prefix string, v any, out map[string]string) {
 	}
 }
 
-func inRacks(n int) string {
+func racksSuffix(n int) string {
 	if n <= 1 {
 		return ""
 	}

@@ -102,7 +102,7 @@ func TestTotalsAddUpNamespacesAtTheHorizon(t *testing.T) {
 	r := &requirements.Requirements{Horizon: 2, Namespaces: []requirements.Namespace{
 		{Records: p(1000), Reads: p(70), Writes: p(11), Updates: p(13), Deletes: p(17), Growth: p(0.5)},
 		{InsertRate: p(5), TTL: p(60), Reads: p(19)}}}
-	records, reads, writes := totals(r, func(*requirements.Namespace) float64 { return 3 })
+	records, reads, writes := totalDemand(r, func(*requirements.Namespace) float64 { return 3 })
 	wantSame(t, "records, reads and writes", []float64{records, reads, writes},
 		[]float64{2.25*1000 + 5*60, 3 * (2.25*70 + 19), 3 * (2.25*(11+13+17) + 5)})
 }

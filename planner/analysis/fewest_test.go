@@ -34,22 +34,22 @@ func TestLargeClustersFarFromTheAnswerAreLeftOnPaper(t *testing.T) {
 }
 
 // withExpensiveTwin adds a type with less memory than the first at twice its price.
-func withExpensiveTwin(kinds []catalog.Type) []catalog.Type {
-	twin := kinds[0]
+func withExpensiveTwin(machines []catalog.Type) []catalog.Type {
+	twin := machines[0]
 	twin.Name, twin.USDPerHour, twin.RAMBytes = "twin", 2*twin.USDPerHour, 0.55*twin.RAMBytes
-	return append(kinds, twin)
+	return append(machines, twin)
 }
 
 // Types without a price cannot say what is too dear: they must not be all that is tried.
 func TestTypesWithoutAPriceHideNoPrice(t *testing.T) {
-	kinds := withExpensiveTwin(types(t)[:1])
+	machines := withExpensiveTwin(types(t)[:1])
 	for i := range 8 { // two batches of the search
-		k := kinds[0]
+		k := machines[0]
 		k.Name = fmt.Sprint("unpriced", i)
 		k.USDPerHour = math.NaN()
-		kinds = append(kinds, k)
+		machines = append(machines, k)
 	}
-	_, choices := question{text: flashy, sets: []string{"a.records=30G", "max-nodes=256"}, kinds: kinds}.judged(t)
+	_, choices := question{text: flashy, sets: []string{"a.records=30G", "max-nodes=256"}, kinds: machines}.judged(t)
 	if !slices.ContainsFunc(choices, func(c plan.Choice) bool { return c.TooExpensive }) {
 		t.Error("every cluster of hundreds of nodes was worked out")
 	}
@@ -120,14 +120,14 @@ func TestTheLevelIsWhereTheClaimShowsBest(t *testing.T) {
 }
 
 func TestTwoResourcesThatAreShortArePricedTogether(t *testing.T) {
-	d := make(sampledUses, 10)
+	d := make(sampledUtilizations, 10)
 	for i := range d {
 		d[i][planfile.Memory], d[i][planfile.CPU] = 1.2, 0.5+float64(i)/10 // CPU up to 1.4
 	}
 	if _, ok := d.growthNeeded(0.9, planfile.Memory); ok {
 		t.Error("memory alone is said to be enough, where CPU is short in four draws of ten")
 	}
-	if a, b, ok := d.pair(0.9, planfile.Memory, planfile.CPU); !ok || math.Abs(a-1.2) > 1e-9 || math.Abs(b-1.3) > 1e-9 {
+	if a, b, ok := d.jointGrowthNeeded(0.9, planfile.Memory, planfile.CPU); !ok || math.Abs(a-1.2) > 1e-9 || math.Abs(b-1.3) > 1e-9 {
 		t.Errorf("%g times the memory and %g times the CPU, want 1.2 and 1.3: nine draws of ten", a, b)
 	}
 	if v, ok := d.growthNeeded(0.5, planfile.Memory); !ok || math.Abs(v-1.2) > 1e-9 {

@@ -17,26 +17,26 @@ import (
 type gauge struct {
 	resource, name string
 	origin         model.Origin
-	use            usage // nil if the capacity is unknown
+	use            utilizationFunc // nil if the capacity is unknown
 }
 
-// usage returns the utilization in a state under a demand, whose loads are l.
-type usage func(d *plan.Demand, l *plan.Loads, state planfile.State) float64
+// utilizationFunc returns the utilization in a state under a demand, whose loads are l.
+type utilizationFunc func(d *plan.Demand, l *plan.Loads, state planfile.State) float64
 
 // unexplainedRatio is the ratio of a measurement to the model's prediction above which the difference is reported.
 const unexplainedRatio = 1.5
 
 // gauges lists the resources whose capacity is known. A measured utilization takes precedence
 // over the model, which then only predicts how it changes.
-func (c *current) gauges() []gauge {
+func (c *currentCluster) gauges() []gauge {
 	average := c.Average(1)
 	now, _ := c.demand(0, 1)
 	var list []gauge
 	if t := &c.today; t.DataLimit > 0 && t.DataUsed > 0 {
 		use := func(d *plan.Demand, _ *plan.Loads, state planfile.State) float64 {
-			return c.peakData() / t.DataLimit * d.Body / now.Body * c.stored(state)
+			return c.peakData() / t.DataLimit * d.Body / now.Body * c.storedFactor(state)
 		}
-		list = append(list, gauge{planfile.DataLimit, cmp.Or(c.ownLimitName(), "configured data limit"), c.dataOrigin, use})
+		list = append(list, gauge{planfile.DataLimit, cmp.Or(c.dataLimitName(), "configured data limit"), c.dataOrigin, use})
 	}
 	list = append(list, c.memoryGauge(now))
 	if now.Flash > 0 && c.modeled {
@@ -52,14 +52,14 @@ func (c *current) gauges() []gauge {
 		}
 	}
 	if len(unknown) > 0 {
-		c.note(planfile.CodeNotEvaluated, "Not evaluated: %s. Set today.type to a machine type of the catalog.",
+		c.addNote(planfile.CodeNotEvaluated, "Not evaluated: %s. Set today.type to a machine type of the catalog.",
 			strings.Join(unknown, ", "))
 	}
 	return slices.DeleteFunc(list, func(g gauge) bool { return g.use == nil })
 }
 
-// ownLimitName returns the store's name for its data limit, such as maxmemory, or "".
-func (c *current) ownLimitName() string {
+// dataLimitName returns the store's name for its data limit, such as maxmemory, or "".
+func (c *currentCluster) dataLimitName() string {
 	if !c.modeled {
 		return ""
 	}
@@ -67,20 +67,20 @@ func (c *current) ownLimitName() string {
 }
 
 // peakData returns the measured data of the fullest process, at its peak if plans are sized for that.
-func (c *current) peakData() float64 {
+func (c *currentCluster) peakData() float64 {
 	if slices.ContainsFunc(c.Req.Namespaces, func(n requirements.Namespace) bool { return n.Observed.DataPeak > 1 }) {
 		return max(c.today.DataUsed, c.today.DataPeak)
 	}
 	return c.today.DataUsed
 }
 
-// stored returns the data of the fullest server in a state, as a multiple of that when healthy.
-func (c *current) stored(state planfile.State) float64 {
+// storedFactor returns the data of the fullest server in a state, as a multiple of that when healthy.
+func (c *currentCluster) storedFactor(state planfile.State) float64 {
 	return c.Shape.States[state].Stored / c.Shape.States[planfile.Healthy].Stored
 }
 
 // modelGauge returns the modeled utilization of a resource, or the highest of several.
-func (c *current) modelGauge(known bool, resources ...planfile.Resource) gauge {
+func (c *currentCluster) modelGauge(known bool, resources ...planfile.Resource) gauge {
 	g := gauge{resource: resources[0].Key(), name: resources[0].Name(), origin: planfile.Calculated}
 	if known && c.modeled {
 		g.use = func(_ *plan.Demand, l *plan.Loads, state planfile.State) (use float64) {
@@ -94,7 +94,7 @@ func (c *current) modelGauge(known bool, resources ...planfile.Resource) gauge {
 }
 
 // memoryGauge uses the resident memory unless the model needs more, as it does for a fork.
-func (c *current) memoryGauge(now *plan.Demand) gauge {
+func (c *currentCluster) memoryGauge(now *plan.Demand) gauge {
 	t, g := &c.today, c.modelGauge(c.Kind.RAMBytes > 0, planfile.Memory, planfile.IndexMemory)
 	used := max(t.Resident, c.peakData())
 	if t.Resident == 0 && c.modeled || used == 0 || !(c.Kind.RAMBytes > 0) {
@@ -103,9 +103,9 @@ func (c *current) memoryGauge(now *plan.Demand) gauge {
 	if now.Flash > 0 && c.modeled { // the data is not in memory
 		used = t.Resident
 	}
-	room := now.Usable(&c.Machine) * now.Limits.Memory
+	usable := now.Usable(&c.Machine) * now.Limits.Memory
 	measured := func(d *plan.Demand, _ *plan.Loads, state planfile.State) float64 {
-		return used * float64(max(t.Processes, 1)) / room * d.Body / now.Body * c.stored(state)
+		return used * float64(max(t.Processes, 1)) / usable * d.Body / now.Body * c.storedFactor(state)
 	}
 	modeled := g.use
 	if modeled == nil {
@@ -117,19 +117,19 @@ func (c *current) memoryGauge(now *plan.Demand) gauge {
 	}
 	const noticeable = 64 << 20
 	d, l := c.demand(0, 1)
-	have, want := measured(d, l, planfile.Healthy)*room, modeled(d, l, planfile.Healthy)*room
+	have, want := measured(d, l, planfile.Healthy)*usable, modeled(d, l, planfile.Healthy)*usable
 	if have >= want {
 		g.origin = c.dataOrigin
 	}
 	if have > unexplainedRatio*want && have-want > noticeable {
-		c.note(planfile.CodeUnexplained, "The model explains %s of a server's %s of resident memory.", display.Bytes(want),
+		c.addNote(planfile.CodeUnexplained, "The model explains %s of a server's %s of resident memory.", display.Bytes(want),
 			display.Bytes(have))
 	}
 	return g
 }
 
 // cpuGauge scales the model's CPU costs until they reproduce the measured use at the average rates.
-func (c *current) cpuGauge(average *plan.Average) gauge {
+func (c *currentCluster) cpuGauge(average *plan.Average) gauge {
 	t, g := &c.today, c.modelGauge(c.KnowsCPULimit(), planfile.CPU)
 	g.origin = model.Measured
 	if c.Model.UsesDefaultCPU() {
@@ -137,7 +137,7 @@ func (c *current) cpuGauge(average *plan.Average) gauge {
 	}
 	switch {
 	case t.CPUUsed > 0 && !c.modeled && c.Kind.VCPU > 0:
-		g.origin, g.use = c.loadOrigin, proportional(t.CPUUsed/c.Kind.VCPU/average.Demand.Limits.CPU, average)
+		g.origin, g.use = c.loadOrigin, proportionalToOps(t.CPUUsed/c.Kind.VCPU/average.Demand.Limits.CPU, average)
 	case t.CPUUsed > 0 && c.modeled && average.Cores > 0:
 		factor, unused := t.CPUUsed/average.Cores, average.Demand
 		plan.Correction{CPU: factor}.Apply(&unused, &c.Machine)
@@ -148,13 +148,13 @@ func (c *current) cpuGauge(average *plan.Average) gauge {
 			}
 		}
 		g.origin = c.loadOrigin
-		c.note(planfile.CodeAssumed, "The model's CPU costs are scaled to reproduce the measured use. The cost of an operation falls as the load rises, because fewer requests wake an idle thread.")
+		c.addNote(planfile.CodeAssumed, "The model's CPU costs are scaled to reproduce the measured use. The cost of an operation falls as the load rises, because fewer requests wake an idle thread.")
 	}
 	return g
 }
 
 // networkGauge scales the model's traffic to the measured one.
-func (c *current) networkGauge(average *plan.Average) gauge {
+func (c *currentCluster) networkGauge(average *plan.Average) gauge {
 	known := !math.IsInf(c.Machine.Network, 1)
 	g := c.modelGauge(known, planfile.Network)
 	measured := c.today.NetworkUsed * float64(max(c.today.Processes, 1))
@@ -163,14 +163,14 @@ func (c *current) networkGauge(average *plan.Average) gauge {
 	}
 	const noticeable = 1 << 20
 	if c.modeled && c.today.NetworkUsed > unexplainedRatio*average.Network+noticeable {
-		c.note(planfile.CodeUnexplained, "The model explains %s of the %s a second that the busiest process sends or receives.",
+		c.addNote(planfile.CodeUnexplained, "The model explains %s of the %s a second that the busiest process sends or receives.",
 			display.Bytes(average.Network), display.Bytes(c.today.NetworkUsed))
 	}
 	switch modeled := g.use; {
 	case !known:
 	case modeled == nil || average.Network == 0:
 		g.origin = c.loadOrigin
-		g.use = proportional(measured/c.Machine.Network/average.Demand.Limits.Network, average)
+		g.use = proportionalToOps(measured/c.Machine.Network/average.Demand.Limits.Network, average)
 	default:
 		g.origin, g.use = c.loadOrigin, func(d *plan.Demand, l *plan.Loads, state planfile.State) float64 {
 			return modeled(d, l, state) * measured / average.Network
@@ -179,8 +179,8 @@ func (c *current) networkGauge(average *plan.Average) gauge {
 	return g
 }
 
-// proportional returns a utilization that is proportional to the operations.
-func proportional(atAverage float64, average *plan.Average) usage {
+// proportionalToOps returns a utilization that is proportional to the operations.
+func proportionalToOps(atAverage float64, average *plan.Average) utilizationFunc {
 	ops := average.Demand.Reads + average.Demand.Writes
 	return func(d *plan.Demand, _ *plan.Loads, _ planfile.State) float64 {
 		return atAverage * cmp.Or(d.Reads+d.Writes, 1) / cmp.Or(ops, 1)

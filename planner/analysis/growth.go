@@ -13,27 +13,27 @@ import (
 )
 
 const (
-	quarters      = 8
-	quarterMonths = 3
-	// maxRivals is the number of machine types that are considered as replacements for the recommended one. They are
+	numQuarters      = 8
+	monthsPerQuarter = 3
+	// maxReplacementTypes is the number of machine types that are considered as replacements for the recommended one. They are
 	// the cheapest for the current load, because growth raises all costs alike.
-	maxRivals = 12
+	maxReplacementTypes = 12
 	// maxReplacementCost is the highest cost of a replacement, relative to adding machines of the same
 	// type. A smaller saving is not worth the risk of replacing a cluster.
 	maxReplacementCost = 0.9
 )
 
-// growth follows the recommended cluster for some quarters beyond the planning horizon. It returns
+// planGrowth follows the recommended cluster for some quarters beyond the planning horizon. It returns
 // nil without growth.
-func growth(ctx context.Context, pl *plan.Planner, choices []plan.Choice) []planfile.Quarter {
+func planGrowth(ctx context.Context, pl *plan.Planner, choices []plan.Choice) []planfile.Quarter {
 	if !pl.Req.Grows() {
 		return nil
 	}
-	list := rivalCandidates(pl, choices)
+	list := replacementCandidates(pl, choices)
 	at, today := list[0], pl.Resolve(plan.P50, 0)
 	var all []planfile.Quarter
-	for i := 1; i <= quarters && ctx.Err() == nil; i++ {
-		months := pl.Req.Horizon + float64(i*quarterMonths)
+	for i := 1; i <= numQuarters && ctx.Err() == nil; i++ {
+		months := pl.Req.Horizon + float64(i*monthsPerQuarter)
 		w := pl.Variant(func(r *requirements.Requirements) { r.Horizon = months })
 		q := planfile.Quarter{Months: months, Records: w.Base.Records / today.Records}
 		for _, c := range list {
@@ -41,7 +41,7 @@ func growth(ctx context.Context, pl *plan.Planner, choices []plan.Choice) []plan
 		}
 		q.PBefore = w.Probability(at.Layout, at.Machines())
 		if !w.Enough(at, at.Layout.Nodes) {
-			at, q.Step = nextStep(ctx, w, at, list)
+			at, q.Step = nextExpansion(ctx, w, at, list)
 		}
 		if at == nil {
 			return append(all, q)
@@ -52,8 +52,8 @@ func growth(ctx context.Context, pl *plan.Planner, choices []plan.Choice) []plan
 	return all
 }
 
-// rivalCandidates returns the recommendation and the cheapest layout of each other type of its provider.
-func rivalCandidates(pl *plan.Planner, choices []plan.Choice) []*plan.Candidate {
+// replacementCandidates returns the recommendation and the cheapest layout of each other type of its provider.
+func replacementCandidates(pl *plan.Planner, choices []plan.Choice) []*plan.Candidate {
 	var list []*plan.Candidate
 	for i := range choices {
 		c := &plan.Candidate{Choice: choices[i]}
@@ -64,16 +64,16 @@ func rivalCandidates(pl *plan.Planner, choices []plan.Choice) []*plan.Candidate 
 		}
 		c.Machines = sync.OnceValue(func() []plan.Machine { return pl.Machines(c.Kind, pl.Samples) })
 		list = append(list, c)
-		if len(list) == maxRivals {
+		if len(list) == maxReplacementTypes {
 			break
 		}
 	}
 	return list
 }
 
-// nextStep finds the cheapest feasible cluster after the cluster at has become too small, and describes the change. It
+// nextExpansion finds the cheapest feasible cluster after the cluster at has become too small, and describes the change. It
 // returns nil if there is none.
-func nextStep(ctx context.Context, pl *plan.Planner, at *plan.Candidate, list []*plan.Candidate) (next *plan.Candidate, text string) {
+func nextExpansion(ctx context.Context, pl *plan.Planner, at *plan.Candidate, list []*plan.Candidate) (next *plan.Candidate, text string) {
 	had, limit := at.Layout.Nodes, math.Inf(1)
 	pl.Extend(at, limit)
 	if at.Feasible {

@@ -14,8 +14,8 @@ import (
 	"headroom/workloads/display"
 )
 
-// current is the cluster that runs today, with its measurements.
-type current struct {
+// currentCluster is the cluster that runs today, with its measurements.
+type currentCluster struct {
 	*plan.Current
 	today   requirements.Today // the measurements, scaled to the requirements
 	modeled bool               // the store is known, so the model describes the cluster
@@ -24,7 +24,7 @@ type current struct {
 	dataOrigin, loadOrigin model.Origin
 }
 
-func (c *current) note(code planfile.Code, format string, args ...any) {
+func (c *currentCluster) addNote(code planfile.Code, format string, args ...any) {
 	c.notes = append(c.notes, planfile.Notef(code, format, args...))
 }
 
@@ -50,19 +50,19 @@ func todayHeadroom(pl *plan.Planner, r *requirements.Requirements, memory *planf
 		h.Text = fmt.Sprintf("Today's cluster (%s) was not evaluated, because it has more than %d servers.", h.Cluster, plan.MaxNodes)
 		return h
 	}
-	c := &current{Current: pl.Current(r), today: *t, modeled: pl.TodayStore != nil}
+	c := &currentCluster{Current: pl.Current(r), today: *t, modeled: pl.TodayStore != nil}
 	c.scaleMeasurements()
 	if c.Small {
-		c.note(planfile.CodeAssumed,
+		c.addNote(planfile.CodeAssumed,
 			"The servers are small, so a quarter of their memory is reserved for the system instead of limits.memory-reserve.")
 	}
 	if c.Kind.Managed() {
-		c.note(planfile.CodeAssumed,
+		c.addNote(planfile.CodeAssumed,
 			"%s is assumed to reserve %s of a node's memory. For more data, choose a larger node type or add shards.",
 			c.Kind.Service, display.Percent(plan.ZeroNaN(c.Kind.ReservedMemory)))
 	}
 	if text := c.Store.Topology().Wording().Existing; c.modeled && text != "" {
-		c.note(planfile.CodeAssumed, "%s", text)
+		c.addNote(planfile.CodeAssumed, "%s", text)
 	}
 	s := c.Shape
 	h.Survives = c.modeled && !t.Fragile && t.Servers > s.FailNodes && c.Store.Topology().Reject(s.Layout) == "" &&
@@ -79,22 +79,22 @@ func todayHeadroom(pl *plan.Planner, r *requirements.Requirements, memory *planf
 }
 
 // summarize sets the bottleneck and the text.
-func (c *current) summarize(h *planfile.Headroom) {
+func (c *currentCluster) summarize(h *planfile.Headroom) {
 	if len(h.Resources) == 0 {
 		h.Text = fmt.Sprintf("The headroom of today's cluster (%s) is unknown: set today.type.", h.Cluster)
 		return
 	}
-	least := slices.MinFunc(h.Resources, func(a, b planfile.ResourceHeadroom) int {
+	tightest := slices.MinFunc(h.Resources, func(a, b planfile.ResourceHeadroom) int {
 		return cmp.Compare(planfile.OrInf(a.Spare), planfile.OrInf(b.Spare))
 	})
 	first := slices.MinFunc(h.Resources, func(a, b planfile.ResourceHeadroom) int {
 		return cmp.Compare(planfile.OrInf(a.Months), planfile.OrInf(b.Months))
 	})
-	h.Bottleneck = least.Name
-	h.Spare = least.Spare
+	h.Bottleneck = tightest.Name
+	h.Spare = tightest.Spare
 	h.Months = first.Months
 	sooner := applyForecast(h)
-	h.Text = explain.Headroom(h, &least, &first, c.Req.Grows() && !sooner)
+	h.Text = explain.Headroom(h, &tightest, &first, c.Req.Grows() && !sooner)
 	if i := slices.IndexFunc(h.Resources, func(r planfile.ResourceHeadroom) bool { return r.Resource == planfile.DataLimit }); i >= 0 &&
 		(c.today.Evicting || c.isCache() && planfile.OrInf(h.Resources[i].Healthy) > 1) {
 		h.Text = explain.FullCache(h)
@@ -105,7 +105,7 @@ func (c *current) summarize(h *planfile.Headroom) {
 }
 
 // scaleMeasurements adapts the measured use to namespaces that have changed since the measurement.
-func (c *current) scaleMeasurements() {
+func (c *currentCluster) scaleMeasurements() {
 	const rounding = 0.005
 	t := &c.today
 	c.dataOrigin, c.loadOrigin = model.Measured, model.Measured
@@ -119,32 +119,32 @@ func (c *current) scaleMeasurements() {
 		t.DataPeak = f * t.DataPeak
 		t.Evicting = t.Evicting && f > 1
 		c.dataOrigin = planfile.Calculated
-		c.note(planfile.CodeScaled, "Scaled: the requirements have %s of data, but today.data-used was measured with %s.",
+		c.addNote(planfile.CodeScaled, "Scaled: the requirements have %s of data, but today.data-used was measured with %s.",
 			display.Bytes(data), display.Bytes(t.MeasuredData))
 	}
 	switch f := rate / t.MeasuredRate; {
 	case t.CPUUsed+t.NetworkUsed == 0 || rate == t.MeasuredRate:
 	case t.MeasuredRate == 0:
 		t.CPUUsed, t.NetworkUsed = 0, 0
-		c.note(planfile.CodeNotEvaluated, "Not used: today.cores-used was measured without load.")
+		c.addNote(planfile.CodeNotEvaluated, "Not used: today.cores-used was measured without load.")
 	case math.Abs(f-1) > rounding:
 		t.CPUUsed = f * t.CPUUsed
 		t.NetworkUsed = f * t.NetworkUsed
 		c.loadOrigin = planfile.Calculated
-		c.note(planfile.CodeScaled, "Scaled: the requirements have %s operations per second, but today.cores-used was measured with %s.",
+		c.addNote(planfile.CodeScaled, "Scaled: the requirements have %s operations per second, but today.cores-used was measured with %s.",
 			display.Number(rate), display.Number(t.MeasuredRate))
 	}
 }
 
 // demand returns the demand after the given months of growth, with data and rates multiplied by factor.
-func (c *current) demand(months, factor float64) (*plan.Demand, *plan.Loads) {
+func (c *currentCluster) demand(months, factor float64) (*plan.Demand, *plan.Loads) {
 	d, l := plan.Resolve(c.Req, c.Store, plan.P50, months).Scaled(factor, factor), &plan.Loads{}
 	plan.EvaluateStates(c.Shape, &d, &c.Machine, l)
 	return &d, l
 }
 
 // evaluate finds the utilization of a resource, and the growth at which it reaches its limit.
-func (c *current) evaluate(g gauge, survives bool) planfile.ResourceHeadroom {
+func (c *currentCluster) evaluate(g gauge, survives bool) planfile.ResourceHeadroom {
 	use := func(months, factor float64) (healthy, failed float64) {
 		d, l := c.demand(months, factor)
 		for state := planfile.NodesLost; survives && state <= planfile.Restored; state++ {
@@ -164,14 +164,14 @@ func (c *current) evaluate(g gauge, survives bool) planfile.ResourceHeadroom {
 		r.AfterFailure = planfile.Finite(failed)
 	}
 	limit := math.Log(plan.MaxFactor)
-	r.Spare = planfile.Finite(math.Expm1(lastTrue(-limit, limit, func(x float64) bool { return fits(0, math.Exp(x)) })))
-	r.Months = planfile.Finite(lastTrue(0, maxMonths, func(months float64) bool { return fits(months, 1) }))
+	r.Spare = planfile.Finite(math.Expm1(bisect(-limit, limit, func(x float64) bool { return fits(0, math.Exp(x)) })))
+	r.Months = planfile.Finite(bisect(0, maxMonths, func(months float64) bool { return fits(months, 1) }))
 	return r
 }
 
-// lastTrue finds by bisection where ok turns false. It returns +Inf if ok(high) holds, and low if
+// bisect finds by bisection where ok turns false. It returns +Inf if ok(high) holds, and low if
 // ok(low) does not.
-func lastTrue(low, high float64, ok func(float64) bool) float64 {
+func bisect(low, high float64, ok func(float64) bool) float64 {
 	if ok(high) {
 		return math.Inf(1)
 	}

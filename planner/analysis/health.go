@@ -11,7 +11,7 @@ import (
 )
 
 // isCache reports whether today's cluster can evict most of its keys at its data limit.
-func (c *current) isCache() bool {
+func (c *currentCluster) isCache() bool {
 	const most = 0.9
 	s := &c.Req.Store
 	rarelyExpires := func(n requirements.Namespace) bool { return n.ExpiringShare() < most }
@@ -21,7 +21,7 @@ func (c *current) isCache() bool {
 
 // health returns the observed state of the cluster, without its sentences. It returns nil if the
 // cluster was not observed. t holds the measurements before they were scaled.
-func (c *current) health(h *planfile.Headroom, t requirements.Today) *planfile.Health {
+func (c *currentCluster) health(h *planfile.Headroom, t requirements.Today) *planfile.Health {
 	if t.Watched == 0 && len(t.Unknown)+len(t.Faults) == 0 && t.RejectedWrites == 0 {
 		return nil
 	}
@@ -59,11 +59,11 @@ func fillsSoon(f *planfile.Forecast) bool {
 
 // forecast returns when the measured growth reaches the data limit or fills the memory, whichever
 // is first. It returns nil if neither is known.
-func (c *current) forecast(t requirements.Today) *planfile.Forecast {
+func (c *currentCluster) forecast(t requirements.Today) *planfile.Forecast {
 	if c.Kind.RAMBytes > 0 {
 		t.Memory = c.Kind.RAMBytes
 	}
-	name := cmp.Or(c.ownLimitName(), "its limit")
+	name := cmp.Or(c.dataLimitName(), "its limit")
 	f, ok := t.TimeUntilFull()
 	if t.DataLimit == 0 || !(c.modeled && c.Req.OnFlash()) && t.Memory > 0 && t.DataLimit*float64(max(t.Processes, 1)) > t.Memory {
 		t.DataLimit, name = 0, "the server's memory"

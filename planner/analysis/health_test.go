@@ -10,9 +10,9 @@ import (
 )
 
 // measuredValkey returns a running Valkey with the measurements d, and without a shape.
-func measuredValkey(t *testing.T, d today, sets ...string) *current {
+func measuredValkey(t *testing.T, d today, sets ...string) *currentCluster {
 	t.Helper()
-	return &current{Current: &plan.Current{Inputs: &plan.Inputs{Req: smallWith(t, sets...), Store: open(t, "valkey")}},
+	return &currentCluster{Current: &plan.Current{Inputs: &plan.Inputs{Req: smallWith(t, sets...), Store: open(t, "valkey")}},
 		today: d, modeled: true}
 }
 

@@ -17,7 +17,7 @@ func leverPlanner(t *testing.T, sets ...string) *plan.Planner {
 	return mustPlanner(t, plan.Input{Requirements: smallWith(t, append(sets, "draws=100")...), Types: types(t), Shapes: pool})
 }
 
-func leverInputs(list []lever) (inputs []string) {
+func leverInputs(list []assumption) (inputs []string) {
 	for _, l := range list {
 		inputs = append(inputs, l.input)
 	}
@@ -28,7 +28,7 @@ func TestEachLeverLiftsOnlyItsOwnLimit(t *testing.T) {
 	type eases = []planfile.Resource
 	memory := eases{planfile.IndexMemory, planfile.Memory}
 	pl := leverPlanner(t, "storage=flash", "limits.device=0.5", "limits.device-iops=0.6", "limits.device-bandwidth=0.7")
-	list := limitLevers(pl)
+	list := limitAssumptions(pl)
 	want := []struct {
 		input, value string
 		eases        eases
@@ -54,11 +54,11 @@ func TestEachLeverLiftsOnlyItsOwnLimit(t *testing.T) {
 		} else if err := lifted.Set(w.input + "=" + w.value); err != nil {
 			t.Fatal(err)
 		}
-		wantSame(t, w.input, []any{list[i].input, list[i].eases, got.Limits, got.Probability, got.Redundancy},
+		wantSame(t, w.input, []any{list[i].input, list[i].relieves, got.Limits, got.Probability, got.Redundancy},
 			[]any{w.input, w.eases, lifted.Limits, lifted.Probability, lifted.Redundancy})
 	}
 	for _, c := range [][]string{{"redundancy.fail-nodes", "redundancy.fail-nodes=0"}, {"limits.device", "storage=dram"}} {
-		if slices.Contains(leverInputs(limitLevers(leverPlanner(t, c[1]))), c[0]) {
+		if slices.Contains(leverInputs(limitAssumptions(leverPlanner(t, c[1]))), c[0]) {
 			t.Errorf("%s is a lever with %s", c[0], c[1])
 		}
 	}
@@ -69,22 +69,22 @@ func TestUnknownRatesOfAMachineAreLevers(t *testing.T) {
 	memory, flash := leverPlanner(t), leverPlanner(t, "storage=flash")
 	known := types(t)[0]
 	known.ReadBytes, known.WriteBytes, known.NetPackets, known.NetBurst = 2e9, 1e9, 1e6, 5e9
-	wantSame(t, "levers", leverInputs(priorLevers(flash, &known)), []string{"model.cpu", "model.migration", "catalog.device_iops"})
-	for i, l := range priorLevers(flash, &known) {
-		wantSame(t, l.input+" is a default estimate", l.prior, i < 2)
+	wantSame(t, "levers", leverInputs(defaultAssumptions(flash, &known)), []string{"model.cpu", "model.migration", "catalog.device_iops"})
+	for i, l := range defaultAssumptions(flash, &known) {
+		wantSame(t, l.input+" is a default estimate", l.isDefault, i < 2)
 	}
 	// f returns the only further lever of a changed machine, and the machine without that assumption.
-	f := func(input string, prior, always bool, eases planfile.Resource, change func(*catalog.Type)) (lever, catalog.Type) {
+	f := func(input string, prior, always bool, eases planfile.Resource, change func(*catalog.Type)) (assumption, catalog.Type) {
 		t.Helper()
 		k := known
 		change(&k)
-		list := priorLevers(flash, &k)
+		list := defaultAssumptions(flash, &k)
 		if len(list) != 4 {
 			t.Fatalf("levers %v, want %s as the fourth and last", leverInputs(list), input)
 		}
 		l := list[3]
-		wantSame(t, input, []any{l.input, l.prior, l.always, l.eases}, []any{input, prior, always, []planfile.Resource{eases}})
-		wantSame(t, input+" applies to memory", len(priorLevers(memory, &k)) == 4, eases == planfile.Network ||
+		wantSame(t, input, []any{l.input, l.isDefault, l.alwaysListed, l.relieves}, []any{input, prior, always, []planfile.Resource{eases}})
+		wantSame(t, input+" applies to memory", len(defaultAssumptions(memory, &k)) == 4, eases == planfile.Network ||
 			eases == planfile.Packets)
 		if l.machine != nil {
 			l.machine(&k)

@@ -149,11 +149,11 @@ func TestAProfileOfAnotherDeviceNeverLiftsARate(t *testing.T) {
 
 func TestPacketsLimitSmallRequestsUnlessTheyArePipelined(t *testing.T) {
 	t.Parallel()
-	kinds := types(t)[1:2]
-	kinds[0].NetPackets = 50e3
+	machines := types(t)[1:2]
+	machines[0].NetPackets = 50e3
 	for _, store := range []string{"headroom", "valkey"} {
 		in := shippedInput(t, cpuBound, store, "reads=300k/s", "writes=1k/s")
-		in.Types = kinds
+		in.Types = machines
 		p := mustMake(t, in)
 		if best := p.Best(); best.Binding.Resource != planfile.Packets.Key() ||
 			float64(best.Nodes-1) < 0.8*300e3/(50e3*0.6) || len(p.Working) == 0 {

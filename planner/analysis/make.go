@@ -39,7 +39,7 @@ func Make(ctx context.Context, input plan.Input) (*planfile.Plan, error) {
 	p.HitRatio = hitRatio(input.Requirements)
 	p.Headroom = todayHeadroom(pl, input.Requirements, p.Memory)
 	if p.Answer == nil && len(choices) > 0 && len(p.Unserved) == 0 {
-		p.Remedies = remedies(ctx, pl)
+		p.Remedies = findRemedies(ctx, pl)
 	}
 	explain.Summarize(pl, p, choices)
 	return p, ctx.Err()
@@ -78,7 +78,7 @@ func buildPlan(ctx context.Context, pl *plan.Planner, choices []plan.Choice) *pl
 	case len(choices) == 0:
 	case choices[0].Feasible:
 		best, p.Answer = &choices[0], new(0)
-		p.Cheapest, p.Providers = offers(choices)
+		p.Cheapest, p.Providers = alternativeOffers(choices)
 		priced = analyzeRecommendation(ctx, pl, p, choices)
 	default:
 		priced = priceAssumptions(pl, &choices[0], nil)
@@ -89,9 +89,9 @@ func buildPlan(ctx context.Context, pl *plan.Planner, choices []plan.Choice) *pl
 	return p
 }
 
-// offers returns the cheapest cluster if it is not the recommended one, and the best cluster of each
+// alternativeOffers returns the cheapest cluster if it is not the recommended one, and the best cluster of each
 // provider if there are several.
-func offers(choices []plan.Choice) (cheapest *planfile.Offer, providers []planfile.Offer) {
+func alternativeOffers(choices []plan.Choice) (cheapest *planfile.Offer, providers []planfile.Offer) {
 	if len(choices) > 1 && choices[1].Feasible {
 		usd, prices := choices[0].RankedCost()
 		if other, list := choices[1].RankedCost(); list == prices && other < usd*(1-plan.Tolerance) {
@@ -113,21 +113,21 @@ func offers(choices []plan.Choice) (cheapest *planfile.Offer, providers []planfi
 // cost of each assumption.
 func analyzeRecommendation(ctx context.Context, pl *plan.Planner, p *planfile.Plan, choices []plan.Choice) []planfile.Assumption {
 	c, best := &choices[0], p.Best()
-	kinds := pl.Machines(c.Kind, pl.Samples)
-	c.Probability = pl.Probability(c.Layout, kinds) // the search stops sampling early
+	machines := pl.Machines(c.Kind, pl.Samples)
+	c.Probability = pl.Probability(c.Layout, machines) // the search stops sampling early
 	best.PFeasible = c.Probability
-	setLevel(pl, best.WhyNotFewer, c, kinds)
+	setSeparatingQuantile(pl, best.WhyNotFewer, c, machines)
 	var slow sync.WaitGroup // all analyses only read the choices
 	defer slow.Wait()
-	slow.Go(func() { p.Growth = growth(ctx, pl, choices) })
+	slow.Go(func() { p.Growth = planGrowth(ctx, pl, choices) })
 	slow.Go(func() { p.TradeOffs = tradeOffs(ctx, pl, c) })
 	p.CostItems = explain.BillItems(pl, c)
 	p.CostExcluded = explain.Exclusions(pl, c)
 	p.Instead = compareWithToday(pl, best, c.Offer())
-	p.Shadow = shadowPrices(pl, c, kinds)
+	p.Shadow = shadowPrices(pl, c, machines)
 	p.Tornado = tornado(pl, c)
-	p.Full = timeToFull(pl, c, kinds)
-	p.Curve, p.LeastRegret = probabilityCurve(pl, c, kinds)
+	p.Full = timeToFull(pl, c, machines)
+	p.Curve, p.LeastRegret = probabilityCurve(pl, c, machines)
 	p.Origins = explain.Origins(pl, c)
 	p.Unevaluated = explain.UnevaluatedTargets(pl)
 	p.Basis = pl.Basis(c.Kind)
@@ -137,7 +137,7 @@ func analyzeRecommendation(ctx context.Context, pl *plan.Planner, p *planfile.Pl
 	if cluster.Sharding != nil {
 		best.Sharding.Placement, best.Sharding.Settings = cluster.Sharding.Placement, deployment.Settings
 	}
-	return priceAssumptions(pl, c, kinds)
+	return priceAssumptions(pl, c, machines)
 }
 
 // compareWithToday compares the recommendation with today's servers. It returns nil if they are unknown.
@@ -210,7 +210,7 @@ func InputOf(p *planfile.Plan, dir string) (in plan.Input, err error) {
 	in = plan.Input{Requirements: p.Requirements.Clone(), Store: p.Store}
 	for i, file := range in.Requirements.Catalogs { // the folder may have moved with its catalogs
 		for _, moved := range []string{filepath.Join(filepath.Base(filepath.Dir(file)), filepath.Base(file)), filepath.Base(file)} {
-			if !slices.Contains(catalog.Shipped(), file) && !exists(file) && exists(filepath.Join(dir, moved)) {
+			if !slices.Contains(catalog.Shipped(), file) && !fileExists(file) && fileExists(filepath.Join(dir, moved)) {
 				in.Requirements.Catalogs[i] = filepath.Join(dir, moved)
 			}
 		}
@@ -227,7 +227,7 @@ func InputOf(p *planfile.Plan, dir string) (in plan.Input, err error) {
 	return in, err
 }
 
-func exists(path string) bool {
+func fileExists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
 }

@@ -29,19 +29,19 @@ const (
 	replicatedCommand = 50
 )
 
-// process is the fullest process of today's cluster, at the peak of the planning horizon.
-type process struct {
+// fullestProcess is the fullest process of today's cluster, at the peak of the planning horizon.
+type fullestProcess struct {
 	today *requirements.Today
 	costs *model.Model
 
-	data    float64
-	basis   planfile.DataBasis
-	origin  model.Origin // the origin of data
-	perKey  float64      // the bytes of memory for each key
-	writes  float64      // per second, including evictions and expiries
-	written float64      // the mean bytes of a write
-	stream  float64      // bytes per second to replicas and the append-only file
-	forks   bool
+	data            float64
+	basis           planfile.DataBasis
+	origin          model.Origin // the origin of data
+	bytesPerKey     float64      // the bytes of memory for each key
+	writes          float64      // per second, including evictions and expiries
+	bytesPerWrite   float64      // the mean bytes of a write
+	streamBandwidth float64      // bytes per second to replicas and the append-only file
+	forks           bool
 }
 
 // MemoryBudget returns a safe data limit and container limit for the processes of today's cluster,
@@ -51,7 +51,7 @@ func MemoryBudget(s store.Store, r *requirements.Requirements) *planfile.MemoryB
 		return nil
 	}
 	t := &r.Today
-	p := newProcess(s, r)
+	p := newFullestProcess(s, r)
 	limit := p.data / maxFill
 	if p.basis == planfile.ForCache || p.basis == planfile.ForHitRatio {
 		limit = p.data
@@ -72,13 +72,13 @@ func MemoryBudget(s store.Store, r *requirements.Requirements) *planfile.MemoryB
 	return b
 }
 
-func newProcess(s store.Store, r *requirements.Requirements) *process {
+func newFullestProcess(s store.Store, r *requirements.Requirements) *fullestProcess {
 	t := &r.Today
 	copies := cmp.Or(t.Copies, r.Redundancy.Copies[0])
 	shards := float64(cmp.Or(t.Shards, max(t.Servers/copies, 1)))
 	stated, records := plan.StatedBytes(s, r), float64(r.TotalRecords())
 	volume, _ := r.Volume()
-	p := &process{today: t, costs: s.Defaults(), perKey: stated / records, written: volume / records}
+	p := &fullestProcess{today: t, costs: s.Defaults(), bytesPerKey: stated / records, bytesPerWrite: volume / records}
 	growth, removals := 1.0, 0.0
 	for i := range r.Namespaces {
 		n := &r.Namespaces[i]
@@ -89,11 +89,11 @@ func newProcess(s store.Store, r *requirements.Requirements) *process {
 		growth = max(growth, grown)
 		removals += max(puts*n.ExpiringShare(), t.Evictions*peak/float64(len(r.Namespaces)))
 		if n.Observed.Collections > 0 { // a write changes only a part of a collection
-			p.written = cmp.Or(n.Observed.WriteBytes, p.written)
+			p.bytesPerWrite = cmp.Or(n.Observed.WriteBytes, p.bytesPerWrite)
 		}
 	}
 	if copies > 1 || r.Store.AOF != "" {
-		p.stream = p.writes * (p.written + replicatedCommand)
+		p.streamBandwidth = p.writes * (p.bytesPerWrite + replicatedCommand)
 	}
 	p.writes += removals
 	p.forks = copies > 1 || r.Store.Forks() || t.IsUnknown(requirements.UnknownPersistence)
@@ -124,7 +124,7 @@ func newProcess(s store.Store, r *requirements.Requirements) *process {
 }
 
 // budget itemizes the memory of the process when its data has reached a limit.
-func (p *process) budget(limit float64) *planfile.MemoryBudget {
+func (p *fullestProcess) budget(limit float64) *planfile.MemoryBudget {
 	t, m := p.today, p.costs
 	b := &planfile.MemoryBudget{Limit: limit, Basis: p.basis, WritesPerSec: p.writes}
 	// add appends the larger of an estimate and a measurement, and returns it.
@@ -148,13 +148,13 @@ func (p *process) budget(limit float64) *planfile.MemoryBudget {
 	}
 	resident := limit + add(planfile.UseFragmentation, share*limit, origin, unused)
 
-	b.ForkSec = max(limit/m.MigrateBytes.P10, limit/p.perKey/m.MigrateRecords.P10)
+	b.ForkSec = max(limit/m.MigrateBytes.P10, limit/p.bytesPerKey/m.MigrateRecords.P10)
 	if t.DataUsed > 0 {
 		b.ForkSec = max(b.ForkSec, t.ForkTime*max(limit/t.DataUsed, 1))
 	}
 	// A replica's buffer grows while it receives the snapshot, and as long again while it loads it.
-	add(planfile.UseBuffers, p.stream*2*b.ForkSec, planfile.Calculated, t.Buffers)
-	copied := resident * min(store.ForkShare(resident, p.writes*b.ForkSec, p.written)+forkError, 1)
+	add(planfile.UseBuffers, p.streamBandwidth*2*b.ForkSec, planfile.Calculated, t.Buffers)
+	copied := resident * min(store.ForkShare(resident, p.writes*b.ForkSec, p.bytesPerWrite)+forkError, 1)
 	b.ForkCopy = wholeMiB(max(copied, t.Fork))
 	if p.forks {
 		add(planfile.UseFork, copied, planfile.Calculated, t.Fork)

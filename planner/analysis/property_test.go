@@ -69,11 +69,11 @@ func (q question) input(t *testing.T) plan.Input {
 			t.Fatalf("--set %s: %v\n%s", s, err, q.text)
 		}
 	}
-	kinds := q.kinds
-	if kinds == nil {
-		kinds = types(t)[:3]
+	machines := q.kinds
+	if machines == nil {
+		machines = types(t)[:3]
 	}
-	return plan.Input{Requirements: r, Types: kinds, Shapes: pool}
+	return plan.Input{Requirements: r, Types: machines, Shapes: pool}
 }
 
 func (q question) plan(t *testing.T) *planfile.Plan {
@@ -174,11 +174,11 @@ func TestMoreOfAMachineNeverNeedsMoreNodes(t *testing.T) {
 			"cores": func(k *catalog.Type) { k.VCPU *= more }, "IOPS": func(k *catalog.Type) { k.ReadIOPS *= more; k.WriteIOPS *= more },
 			"network": func(k *catalog.Type) { k.NetBase *= more },
 		} {
-			kinds := types(t)[:3]
-			for i := range kinds {
-				grow(&kinds[i])
+			machines := types(t)[:3]
+			for i := range machines {
+				grow(&machines[i])
 			}
-			need := question{text: q.text, kinds: kinds}.need(t)
+			need := question{text: q.text, kinds: machines}.need(t)
 			for _, kind := range []string{"even", "cores", "memory"} {
 				if x, y := base[kind], need[kind]; y > x {
 					t.Errorf("seed %d: %s needs %d nodes, with %.3g times the %s %d\n%s", seed, kind, x, more, name, y, q.text)

@@ -27,19 +27,19 @@ const (
 // maxDoublings is how often a target or a link's capacity is doubled in the search for a remedy.
 const maxDoublings = 12
 
-// change is a requirement with relaxed values, the strictest first.
-type change struct {
+// relaxation is a requirement with relaxed values, the strictest first.
+type relaxation struct {
 	key    string
 	values []string
 }
 
-// possibleChanges lists the requirements that could be relaxed, the least harmful first.
+// possibleRelaxations lists the requirements that could be relaxed, the least harmful first.
 // maxCopies is the highest replication factor of the store.
-func possibleChanges(r *requirements.Requirements, maxCopies int) []change {
-	var list []change
+func possibleRelaxations(r *requirements.Requirements, maxCopies int) []relaxation {
+	var list []relaxation
 	add := func(key string, values ...string) {
 		if len(values) > 0 {
-			list = append(list, change{key, values})
+			list = append(list, relaxation{key, values})
 		}
 	}
 	down := func(key string, from int) {
@@ -101,31 +101,31 @@ func possibleChanges(r *requirements.Requirements, maxCopies int) []change {
 	return list
 }
 
-// shardChanges lists the changes that help a sharded store whose shards cannot be divided further,
+// shardRelaxations lists the changes that help a sharded store whose shards cannot be divided further,
 // because of a hot or large key, a fixed number of shards, or the limit on processes.
-func shardChanges(s *requirements.Store) (list []change) {
+func shardRelaxations(s *requirements.Store) (list []relaxation) {
 	if s.IOThreads < 2 {
-		list = append(list, change{"store.io-threads", []string{"4", "8"}})
+		list = append(list, relaxation{"store.io-threads", []string{"4", "8"}})
 	}
 	if s.MaxShardSize > 0 {
 		var values []string
 		for i := range maxDoublings {
 			values = append(values, strconv.FormatFloat(s.MaxShardSize*float64(int(2)<<i)/1e9, 'f', -1, 64)+"GB")
 		}
-		list = append(list, change{"store.max-shard-size", append(values, "0B")})
+		list = append(list, relaxation{"store.max-shard-size", append(values, "0B")})
 	}
 	return list
 }
 
-// remedies finds single changes that make the requirements feasible, cheapest first, or else a
+// findRemedies finds single changes that make the requirements feasible, cheapest first, or else a
 // combination of changes.
-func remedies(ctx context.Context, pl *plan.Planner) []planfile.Remedy {
+func findRemedies(ctx context.Context, pl *plan.Planner) []planfile.Remedy {
 	var list []planfile.Remedy
-	changes := slices.Concat(shardChanges(&pl.Req.Store), possibleChanges(pl.Req, pl.Store.Topology().MaxCopies()))
-	changes = slices.DeleteFunc(changes, func(c change) bool { return !store.Reads(pl.Store, c.key) })
+	changes := slices.Concat(shardRelaxations(&pl.Req.Store), possibleRelaxations(pl.Req, pl.Store.Topology().MaxCopies()))
+	changes = slices.DeleteFunc(changes, func(c relaxation) bool { return !store.Reads(pl.Store, c.key) })
 	for _, c := range changes {
-		if kept, best := relaxLeast(ctx, pl, []change{c}, 0); best != nil {
-			list = append(list, newRemedy(best, []change{kept}))
+		if kept, best := findStrictestValue(ctx, pl, []relaxation{c}, 0); best != nil {
+			list = append(list, newRemedy(best, []relaxation{kept}))
 		}
 	}
 	if len(list) == 0 {
@@ -139,18 +139,18 @@ func remedies(ctx context.Context, pl *plan.Planner) []planfile.Remedy {
 
 // combinedRemedy relaxes all requirements, and then restores those that need no change, the most harmful
 // first.
-func combinedRemedy(ctx context.Context, pl *plan.Planner, changes []change) []planfile.Remedy {
-	if cheapest(ctx, pl, changes) == nil {
+func combinedRemedy(ctx context.Context, pl *plan.Planner, changes []relaxation) []planfile.Remedy {
+	if cheapestWhenRelaxed(ctx, pl, changes) == nil {
 		return nil
 	}
 	for i := len(changes) - 1; i >= 0; i-- {
-		if rest := slices.Delete(slices.Clone(changes), i, i+1); cheapest(ctx, pl, rest) != nil {
+		if rest := slices.Delete(slices.Clone(changes), i, i+1); cheapestWhenRelaxed(ctx, pl, rest) != nil {
 			changes = rest
 		}
 	}
 	var best *plan.Candidate
 	for i := range changes {
-		changes[i], best = relaxLeast(ctx, pl, changes, i)
+		changes[i], best = findStrictestValue(ctx, pl, changes, i)
 	}
 	if best == nil {
 		return nil
@@ -158,10 +158,10 @@ func combinedRemedy(ctx context.Context, pl *plan.Planner, changes []change) []p
 	return []planfile.Remedy{newRemedy(best, changes)}
 }
 
-// relaxLeast finds the strictest value of the i-th change that allows a plan, with the other changes at their most
+// findStrictestValue finds the strictest value of the i-th change that allows a plan, with the other changes at their most
 // relaxed. The candidate is nil if no value does.
-func relaxLeast(ctx context.Context, pl *plan.Planner, changes []change, i int) (change, *plan.Candidate) {
-	easiest := cheapest(ctx, pl, changes)
+func findStrictestValue(ctx context.Context, pl *plan.Planner, changes []relaxation, i int) (relaxation, *plan.Candidate) {
+	easiest := cheapestWhenRelaxed(ctx, pl, changes)
 	c := changes[i]
 	if easiest == nil {
 		return c, nil
@@ -169,7 +169,7 @@ func relaxLeast(ctx context.Context, pl *plan.Planner, changes []change, i int) 
 	for low, high := 1, len(c.values); low < high; {
 		mid, tried := (low+high)/2, slices.Clone(changes)
 		tried[i].values = c.values[:mid]
-		if best := cheapest(ctx, pl, tried); best != nil {
+		if best := cheapestWhenRelaxed(ctx, pl, tried); best != nil {
 			changes, easiest, high = tried, best, mid
 		} else {
 			low = mid + 1
@@ -180,7 +180,7 @@ func relaxLeast(ctx context.Context, pl *plan.Planner, changes []change, i int) 
 
 // newRemedy describes the changes and the resulting cluster. A relaxed budget, node limit, type list
 // or replication factor is narrowed to that cluster's value.
-func newRemedy(c *plan.Candidate, changes []change) planfile.Remedy {
+func newRemedy(c *plan.Candidate, changes []relaxation) planfile.Remedy {
 	var sets []string
 	for _, ch := range changes {
 		value := ch.values[len(ch.values)-1]
@@ -199,9 +199,9 @@ func newRemedy(c *plan.Candidate, changes []change) planfile.Remedy {
 	return planfile.Remedy{Set: sets[0], Also: sets[1:], Cluster: c.Cluster()}
 }
 
-// cheapest returns the cheapest cluster with every change at its most relaxed value, or nil if
+// cheapestWhenRelaxed returns the cheapest cluster with every change at its most relaxed value, or nil if
 // there is none. It skips types whose lower bound costs more than the best so far.
-func cheapest(ctx context.Context, pl *plan.Planner, changes []change) *plan.Candidate {
+func cheapestWhenRelaxed(ctx context.Context, pl *plan.Planner, changes []relaxation) *plan.Candidate {
 	r := pl.Req.Clone()
 	r.Draws = min(r.Draws, remedySamples)
 	var sets []string
@@ -218,17 +218,17 @@ func cheapest(ctx context.Context, pl *plan.Planner, changes []change) *plan.Can
 	list := w.Candidates()
 	plan.Each(ctx, list, w.Bound)
 	list = slices.DeleteFunc(list, func(c *plan.Candidate) bool { return c.Least == 0 })
-	least := func(c *plan.Candidate) float64 {
+	minCost := func(c *plan.Candidate) float64 {
 		if usd, prices := c.LeastCost(); prices == plan.RequestedPrices {
 			return usd
 		}
 		return math.Inf(1)
 	}
-	slices.SortStableFunc(list, func(a, b *plan.Candidate) int { return cmp.Compare(least(a), least(b)) })
+	slices.SortStableFunc(list, func(a, b *plan.Candidate) int { return cmp.Compare(minCost(a), minCost(b)) })
 	var best *plan.Candidate
 	limit, large := math.Inf(1), 0
 	for _, c := range list {
-		if ctx.Err() != nil || best != nil && least(c) >= limit || large == maxLargeEvaluations {
+		if ctx.Err() != nil || best != nil && minCost(c) >= limit || large == maxLargeEvaluations {
 			break
 		}
 		if c.Least > plan.ExactUpTo {

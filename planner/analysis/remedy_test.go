@@ -65,7 +65,7 @@ func TestARemedyHelps(t *testing.T) {
 }
 
 func TestRequirementsAreRelaxedStepByStep(t *testing.T) {
-	f := func(list []change, want ...string) {
+	f := func(list []relaxation, want ...string) {
 		t.Helper()
 		var got []string
 		for _, c := range list {
@@ -81,24 +81,24 @@ func TestRequirementsAreRelaxedStepByStep(t *testing.T) {
 	r.Targets = requirements.Targets{ReadP99: 0.25, WriteP99: 1, DegradedReadP99: 2, DegradedWriteP99: 4, Rebuild: 900,
 		Unavailable: 60, Durability: 2.5}
 	r.Redundancy.FailRacks, r.Redundancy.FailNodes = 1, 2
-	f(possibleChanges(r, math.MaxInt), "budget-usd-per-hour: 0", "max-nodes: 40 256", "catalog.types: ", "xdr.link: 1Gbps 2Gbps ... 2048Gbps []",
+	f(possibleRelaxations(r, math.MaxInt), "budget-usd-per-hour: 0", "max-nodes: 40 256", "catalog.types: ", "xdr.link: 1Gbps 2Gbps ... 2048Gbps []",
 		"redundancy.replication-factor: 3,4", "targets.read-p99: 0.5s 1s ... 1024s [0s]", "targets.write-p99: 2s 4s ... 4096s [0s]",
 		"targets.degraded-read-p99: 4s 8s ... 8192s [0s]", "targets.degraded-write-p99: 8s 16s ... 16384s [0s]",
 		"targets.rebuild: 30m 1h ... 1024h [0s]", "targets.unavailable-per-year: 2m 4m ... 4096m [0s]",
 		"targets.durability-nines: 2 1 0", "redundancy.fail-racks: 0", "redundancy.fail-nodes: 1 0")
-	f(possibleChanges(smallWith(t, "max-nodes=256", "redundancy.replication-factor=2,4", "redundancy.fail-nodes=0", "xdr.targets=1"),
+	f(possibleRelaxations(smallWith(t, "max-nodes=256", "redundancy.replication-factor=2,4", "redundancy.fail-nodes=0", "xdr.targets=1"),
 		math.MaxInt))
-	f(possibleChanges(smallWith(t, "max-nodes=255", "redundancy.replication-factor=3", "redundancy.fail-nodes=0"), math.MaxInt),
+	f(possibleRelaxations(smallWith(t, "max-nodes=255", "redundancy.replication-factor=3", "redundancy.fail-nodes=0"), math.MaxInt),
 		"max-nodes: 256 256", "redundancy.replication-factor: 4")
-	f(shardChanges(&requirements.Store{IOThreads: 1, MaxShardSize: 1.5e9}), "store.io-threads: 4 8",
+	f(shardRelaxations(&requirements.Store{IOThreads: 1, MaxShardSize: 1.5e9}), "store.io-threads: 4 8",
 		"store.max-shard-size: 3GB 6GB ... 6144GB [0B]")
-	f(shardChanges(&requirements.Store{IOThreads: 2}))
+	f(shardRelaxations(&requirements.Store{IOThreads: 2}))
 }
 
 func TestARemedyAsksForNoMoreThanItsClusterNeeds(t *testing.T) {
 	c := &plan.Candidate{Choice: plan.Choice{Kind: &catalog.Type{Name: "box", USDPerHour: 0.333}, Sites: 1,
 		Layout: plan.Layout{Nodes: 7, Copies: 3}}}
-	r := newRemedy(c, []change{{"budget-usd-per-hour", []string{"0"}}, {"max-nodes", []string{"40"}}, {"catalog.types", []string{""}},
+	r := newRemedy(c, []relaxation{{"budget-usd-per-hour", []string{"0"}}, {"max-nodes", []string{"40"}}, {"catalog.types", []string{""}},
 		{"redundancy.replication-factor", []string{"3,4"}}, {"targets.rebuild", []string{"1h", "2h"}}})
 	wantSame(t, "first change", r.Set, "budget-usd-per-hour=2.34") // 7 x 0.333, rounded up
 	wantSame(t, "other changes", r.Also,

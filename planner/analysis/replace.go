@@ -46,7 +46,7 @@ func Replace(ctx context.Context, input plan.Input, from, to planfile.Machines) 
 
 // replaceLayout returns both machine types, and the layout whose replication factor gives the new
 // machines the highest capacity.
-func replaceLayout(pl *plan.Planner, from, to planfile.Machines) (best plan.Layout, sides *[2]side, err error) {
+func replaceLayout(pl *plan.Planner, from, to planfile.Machines) (best plan.Layout, sides *[2]machineSide, err error) {
 	red := &pl.Req.Redundancy
 	if from.Nodes+to.Nodes > plan.MaxNodes {
 		return best, nil, fmt.Errorf("%d old and %d new nodes exceed the limit of %d", from.Nodes, to.Nodes, plan.MaxNodes)
@@ -54,7 +54,7 @@ func replaceLayout(pl *plan.Planner, from, to planfile.Machines) (best plan.Layo
 	takes := -1.0
 	for _, copies := range red.Copies {
 		l := plan.Layout{Copies: copies, Racks: red.Racks[0], FailNodes: red.FailNodes, FailRacks: red.FailRacks}
-		both, why := bothSides(pl, from, to, l)
+		both, why := oldAndNewMachines(pl, from, to, l)
 		if why != nil {
 			err = cmp.Or(err, why)
 			continue
@@ -71,35 +71,35 @@ func replaceLayout(pl *plan.Planner, from, to planfile.Machines) (best plan.Layo
 	return best, sides, err
 }
 
-func bothSides(pl *plan.Planner, from, to planfile.Machines, l plan.Layout) (*[2]side, error) {
-	var both [2]side
+func oldAndNewMachines(pl *plan.Planner, from, to planfile.Machines, l plan.Layout) (*[2]machineSide, error) {
+	var both [2]machineSide
 	for i, x := range []planfile.Machines{from, to} {
 		if first, rule := pl.MinNodes(l); x.Nodes < first || x.Nodes%l.Racks != 0 {
 			return nil, fmt.Errorf("%d x %s: at least %d nodes are needed (%s)", x.Nodes, x.Type, first, explain.Minimum(rule, l))
 		}
 		var err error
-		if both[i], err = newSide(pl, x.Type, l); err != nil {
+		if both[i], err = newMachineSide(pl, x.Type, l); err != nil {
 			return nil, err
 		}
 	}
 	return &both, nil
 }
 
-// side is the old or the new machine type, with its machine in every sample.
-type side struct {
-	kind  *catalog.Type
-	kinds func() []plan.Machine
+// machineSide is the old or the new machine type, with its machine in every sample.
+type machineSide struct {
+	machineType     *catalog.Type
+	sampledMachines func() []plan.Machine
 }
 
-func newSide(pl *plan.Planner, name string, l plan.Layout) (side, error) {
+func newMachineSide(pl *plan.Planner, name string, l plan.Layout) (machineSide, error) {
 	t, err := pl.FindType(name)
 	if err != nil {
-		return side{}, err
+		return machineSide{}, err
 	}
 	if r := pl.Reject(t, l); r.Rule != "" {
-		return side{}, fmt.Errorf("%s: %s", t.Name, explain.Rejection(pl, t, l, r))
+		return machineSide{}, fmt.Errorf("%s: %s", t.Name, explain.Rejection(pl, t, l, r))
 	}
-	return side{t, sync.OnceValue(func() []plan.Machine { return pl.Machines(t, pl.Samples) })}, nil
+	return machineSide{t, sync.OnceValue(func() []plan.Machine { return pl.Machines(t, pl.Samples) })}, nil
 }
 
 // stepsTo yields 0 to n, in at most maxMixtures steps of whole racks.
@@ -116,19 +116,19 @@ func stepsTo(n, racks int) func(yield func(int) bool) {
 }
 
 // evaluateMixture sets the capacity and the price of a mixture of old and new machines.
-func evaluateMixture(pl *plan.Planner, x *planfile.Mixture, l plan.Layout, sides *[2]side) {
+func evaluateMixture(pl *plan.Planner, x *planfile.Mixture, l plan.Layout, sides *[2]machineSide) {
 	l.Nodes = x.Old + x.New
-	s, least, usd := pl.Shapes.Of(l), math.Inf(1), 0.0
+	s, lowest, usd := pl.Shapes.Of(l), math.Inf(1), 0.0
 	for i, n := range [2]int{x.Old, x.New} {
 		if n == 0 {
 			continue
 		}
-		t := sides[i].kind
+		t := sides[i].machineType
 		k := pl.MedianMachine(t)
 		usd += float64(n) * t.USDPerHour
-		if v := pl.LargestFactor(s, &k, sides[i].kinds(), 1, 1); v < least || x.Binds == "" {
-			least, x.Binds = v, t.Name
+		if v := pl.LargestFactor(s, &k, sides[i].sampledMachines(), 1, 1); v < lowest || x.Binds == "" {
+			lowest, x.Binds = v, t.Name
 		}
 	}
-	x.Times, x.USDPerHour = planfile.Finite(least), planfile.Finite(usd)
+	x.Times, x.USDPerHour = planfile.Finite(lowest), planfile.Finite(usd)
 }

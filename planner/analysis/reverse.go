@@ -30,7 +30,7 @@ func Reverse(ctx context.Context, input plan.Input, kind string, copies, racks i
 	if err != nil {
 		return nil, err
 	}
-	kinds := pl.Machines(t, pl.Samples)
+	machines := pl.Machines(t, pl.Samples)
 	var list []planfile.Capacity
 	for _, n := range sizes {
 		best, why := planfile.Capacity{}, error(nil)
@@ -43,7 +43,7 @@ func Reverse(ctx context.Context, input plan.Input, kind string, copies, racks i
 				why = cmp.Or(why, checkNodeCount(pl, l))
 				continue
 			}
-			if c := capacity(pl, t, l, kinds); best.Nodes == 0 || planfile.OrInf(c.Both) > planfile.OrInf(best.Both) {
+			if c := clusterCapacity(pl, t, l, machines); best.Nodes == 0 || planfile.OrInf(c.Both) > planfile.OrInf(best.Both) {
 				best = c
 			}
 		}
@@ -99,18 +99,18 @@ func reverseLayouts(pl *plan.Planner, t *catalog.Type, copies, racks int) ([]pla
 	return list, nil
 }
 
-func capacity(pl *plan.Planner, t *catalog.Type, l plan.Layout, kinds []plan.Machine) planfile.Capacity {
+func clusterCapacity(pl *plan.Planner, t *catalog.Type, l plan.Layout, machines []plan.Machine) planfile.Capacity {
 	s := pl.Shapes.Of(l)
 	k := pl.MedianMachine(t)
-	both := pl.LargestFactor(s, &k, kinds, 1, 1)
+	both := pl.LargestFactor(s, &k, machines, 1, 1)
 	out := planfile.Capacity{
 		Type:         t.Name,
 		Nodes:        l.Nodes,
 		Copies:       l.Copies,
 		Racks:        l.Racks,
 		USDPerHour:   planfile.Finite(float64(l.Nodes) * t.USDPerHour),
-		Rates:        planfile.Finite(pl.LargestFactor(s, &k, kinds, 0, 1)),
-		Data:         planfile.Finite(pl.LargestFactor(s, &k, kinds, 1, 0)),
+		Rates:        planfile.Finite(pl.LargestFactor(s, &k, machines, 0, 1)),
+		Data:         planfile.Finite(pl.LargestFactor(s, &k, machines, 1, 0)),
 		Both:         planfile.Finite(both),
 		CopiesSpread: s.States[planfile.Healthy].Stored * float64(l.Nodes) / float64(l.Copies),
 	}

@@ -72,7 +72,7 @@ func scenarioSearches(pl *plan.Planner, own planfile.Tolerance) (list []*scenari
 			r.Budget = model.Point(0)
 			scaleRates(r, load)
 			if tolerance != own {
-				tolerate(&r.Redundancy, tolerance, pl.Store.Topology().MaxCopies())
+				setTolerance(&r.Redundancy, tolerance, pl.Store.Topology().MaxCopies())
 			}
 			list = append(list, &scenarioSearch{Scenario: planfile.Scenario{Load: load, Tolerance: tolerance}, req: r})
 		}
@@ -116,10 +116,10 @@ func scaleRates(r *requirements.Requirements, factor float64) {
 	}
 }
 
-// tolerate changes the tolerated failures. It raises the replication factor, up to maxCopies, and the number of zones
+// setTolerance changes the tolerated failures. It raises the replication factor, up to maxCopies, and the number of zones
 // as far as those failures require. A cluster that spanned zones in order to survive a zone failure moves into a single
 // zone if t does not include one.
-func tolerate(red *requirements.Redundancy, t planfile.Tolerance, maxCopies int) {
+func setTolerance(red *requirements.Redundancy, t planfile.Tolerance, maxCopies int) {
 	atLeast := func(list []int, n int) []int {
 		list = slices.DeleteFunc(slices.Clone(list), func(v int) bool { return v < n })
 		if len(list) == 0 {
@@ -129,7 +129,7 @@ func tolerate(red *requirements.Redundancy, t planfile.Tolerance, maxCopies int)
 	}
 	switch {
 	case t.FailRacks > 0 && red.FailRacks == 0:
-		red.Racks = atLeast(red.Racks, usualZones)
+		red.Racks = atLeast(red.Racks, defaultZones)
 	case t.FailRacks == 0 && red.FailRacks > 0:
 		red.Racks = []int{1}
 	}

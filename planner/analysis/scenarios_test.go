@@ -161,7 +161,7 @@ func TestAToleranceRaisesReplicasAndZonesOnlyAsNeeded(t *testing.T) {
 	f := func(copies, racks []int, failRacks int, to planfile.Tolerance, wantCopies, wantRacks []int) {
 		t.Helper()
 		got := requirements.Redundancy{Copies: copies, Racks: racks, FailNodes: 5, FailRacks: failRacks}
-		tolerate(&got, to, 8)
+		setTolerance(&got, to, 8)
 		wantSame(t, "redundancy", got, requirements.Redundancy{Copies: wantCopies, Racks: wantRacks,
 			FailNodes: to.FailNodes, FailRacks: to.FailRacks})
 	}

@@ -13,11 +13,11 @@ import (
 // shadowPrices returns the additional resources that would make the next smaller cluster feasible with the required
 // probability. It lists each resource that suffices alone, or else the first two that suffice together. It returns nil
 // if a structural rule or a latency target rules out the smaller cluster, or if more than two resources are short.
-func shadowPrices(pl *plan.Planner, c *plan.Choice, kinds []plan.Machine) []planfile.Shadow {
+func shadowPrices(pl *plan.Planner, c *plan.Choice, machines []plan.Machine) []planfile.Shadow {
 	if c.Fewer.Structural() {
 		return nil
 	}
-	d := fewerUses(pl, c, kinds)
+	d := smallerClusterUtilizations(pl, c, machines)
 	var list []planfile.Shadow
 	add := func(r planfile.Resource, more float64, together bool) {
 		saves := c.Layout.Nodes - c.Fewer.Nodes
@@ -38,7 +38,7 @@ func shadowPrices(pl *plan.Planner, c *plan.Choice, kinds []plan.Machine) []plan
 	}
 	for i := 0; i < len(short) && len(list) == 0; i++ {
 		for j := i + 1; j < len(short) && len(list) == 0; j++ {
-			if a, b, ok := d.pair(pl.Req.Probability, short[i], short[j]); ok {
+			if a, b, ok := d.jointGrowthNeeded(pl.Req.Probability, short[i], short[j]); ok {
 				add(short[i], a, true)
 				add(short[j], b, true)
 			}
@@ -47,32 +47,32 @@ func shadowPrices(pl *plan.Planner, c *plan.Choice, kinds []plan.Machine) []plan
 	return list
 }
 
-// sampledUses holds, for each sample, the utilization of each resource in its worst state. For an
+// sampledUtilizations holds, for each sample, the utilization of each resource in its worst state. For an
 // overloaded CPU, it holds the multiple of the vCPUs that would be enough.
-type sampledUses [][planfile.NumResources]float64
+type sampledUtilizations [][planfile.NumResources]float64
 
-// fewerUses evaluates the next smaller cluster of a choice in every sample.
-func fewerUses(pl *plan.Planner, c *plan.Choice, kinds []plan.Machine) sampledUses {
+// smallerClusterUtilizations evaluates the next smaller cluster of a choice in every sample.
+func smallerClusterUtilizations(pl *plan.Planner, c *plan.Choice, machines []plan.Machine) sampledUtilizations {
 	layout := c.Layout
 	layout.Nodes = c.Fewer.Nodes
 	s := pl.Shapes.Of(layout)
-	list := make(sampledUses, len(kinds))
+	list := make(sampledUtilizations, len(machines))
 	var l plan.Loads
-	for i := range kinds {
-		plan.Evaluate(s, 1, &pl.Samples.Demands[i], &kinds[i], &l)
-		plan.EvaluateLatency(s, &pl.Samples.Demands[i], &kinds[i], &l) // even if a resource exceeds its limit
+	for i := range machines {
+		plan.Evaluate(s, 1, &pl.Samples.Demands[i], &machines[i], &l)
+		plan.EvaluateLatency(s, &pl.Samples.Demands[i], &machines[i], &l) // even if a resource exceeds its limit
 		for r := range planfile.NumResources {
 			list[i][r] = l.Highest(r)
 		}
 		if use := list[i][planfile.CPU]; use > 1+plan.Tolerance && !math.IsInf(use, 0) {
-			list[i][planfile.CPU] = plan.VCPUsNeeded(s, &pl.Samples.Demands[i], &kinds[i], use)
+			list[i][planfile.CPU] = plan.VCPUsNeeded(s, &pl.Samples.Demands[i], &machines[i], use)
 		}
 	}
 	return list
 }
 
 // overloaded lists the resources that are over their limit in some sample.
-func (d sampledUses) overloaded() []planfile.Resource {
+func (d sampledUtilizations) overloaded() []planfile.Resource {
 	var list []planfile.Resource
 	for r := range planfile.NumResources {
 		if slices.ContainsFunc(d, func(use [planfile.NumResources]float64) bool { return use[r] > 1+plan.Tolerance }) {
@@ -84,19 +84,19 @@ func (d sampledUses) overloaded() []planfile.Resource {
 
 // growthNeeded returns the factor by which the resources must grow for a share of the samples to be
 // feasible. It returns false if no factor is enough.
-func (d sampledUses) growthNeeded(share float64, resources ...planfile.Resource) (times float64, ok bool) {
+func (d sampledUtilizations) growthNeeded(share float64, resources ...planfile.Resource) (times float64, ok bool) {
 	var list []float64
 	for i := range d {
-		most, others := 0.0, false
+		highest, others := 0.0, false
 		for r, v := range d[i] {
 			if slices.Contains(resources, planfile.Resource(r)) {
-				most = max(most, v)
+				highest = max(highest, v)
 			} else if v > 1+plan.Tolerance {
 				others = true
 			}
 		}
-		if !others && !math.IsInf(most, 0) {
-			list = append(list, most)
+		if !others && !math.IsInf(highest, 0) {
+			list = append(list, highest)
 		}
 	}
 	need := max(int(math.Ceil(share*float64(len(d))-1e-6)), 1)
@@ -107,23 +107,23 @@ func (d sampledUses) growthNeeded(share float64, resources ...planfile.Resource)
 	return max(list[need-1], 1), true
 }
 
-// pair returns the factors by which two resources must grow together. One gets the factor that
+// jointGrowthNeeded returns the factors by which two resources must grow together. One gets the factor that
 // would suffice for both, and the other the smallest factor that then suffices.
-func (d sampledUses) pair(share float64, a, b planfile.Resource) (timesA, timesB float64, ok bool) {
+func (d sampledUtilizations) jointGrowthNeeded(share float64, a, b planfile.Resource) (timesA, timesB float64, ok bool) {
 	alike, ok := d.growthNeeded(share, a, b)
 	if !ok {
 		return 0, 0, false
 	}
-	lessB, _ := d.capped(a, alike).growthNeeded(share, b)
-	lessA, _ := d.capped(b, alike).growthNeeded(share, a)
+	lessB, _ := d.withScaledCapacity(a, alike).growthNeeded(share, b)
+	lessA, _ := d.withScaledCapacity(b, alike).growthNeeded(share, a)
 	if lessA < lessB {
 		return lessA, alike, true
 	}
 	return alike, lessB, true
 }
 
-// capped returns the samples with the capacity of a resource multiplied by times.
-func (d sampledUses) capped(resource planfile.Resource, times float64) sampledUses {
+// withScaledCapacity returns the samples with the capacity of a resource multiplied by times.
+func (d sampledUtilizations) withScaledCapacity(resource planfile.Resource, times float64) sampledUtilizations {
 	list := slices.Clone(d)
 	for i := range list {
 		list[i][resource] /= times
@@ -134,39 +134,39 @@ func (d sampledUses) capped(resource planfile.Resource, times float64) sampledUs
 // The probability is computed for these numbers of steps below and above the recommended node
 // count. A step is a fifteenth of that count.
 const (
-	curveBelow = 5
-	curveAbove = 4
-	curveParts = 15
+	curveStepsBelow  = 5
+	curveStepsAbove  = 4
+	curveStepDivisor = 15
 )
 
 // Regret is weighted as in Netflix's capacity planner: a surplus counts to the power of 1.2, and a
 // shortage counts 25% more.
 const (
-	regretPower = 1.2
-	regretShort = 1.25
+	regretPower          = 1.2
+	regretShortageFactor = 1.25
 )
 
 // probabilityCurve returns the probability of meeting the requirements for each node count around the recommended one,
 // and the count with the lowest expected regret.
-func probabilityCurve(pl *plan.Planner, c *plan.Choice, kinds []plan.Machine) ([]planfile.Chance, *int) {
+func probabilityCurve(pl *plan.Planner, c *plan.Choice, machines []plan.Machine) ([]planfile.Chance, *int) {
 	step := max(c.Layout.Racks, 1)
-	step *= max((c.Layout.Nodes+curveParts*step/2)/(curveParts*step), 1)
+	step *= max((c.Layout.Nodes+curveStepDivisor*step/2)/(curveStepDivisor*step), 1)
 	first, _ := pl.MinNodes(c.Layout)
 	var list []planfile.Chance
 	ok := [][]bool{}
 	precomputeShapes(pl, c.Layout, step)
-	begin := c.Layout.Nodes - curveBelow*step
+	begin := c.Layout.Nodes - curveStepsBelow*step
 	for begin < first {
 		begin += step
 	}
-	for n := begin; n <= c.Layout.Nodes+curveAbove*step && n <= plan.MaxNodes; n += step {
+	for n := begin; n <= c.Layout.Nodes+curveStepsAbove*step && n <= plan.MaxNodes; n += step {
 		l := c.Layout
 		l.Nodes = n
 		s := pl.Shapes.Of(l)
-		row, good := make([]bool, len(kinds)), 0
+		row, good := make([]bool, len(machines)), 0
 		var at plan.Loads
 		for i := range row {
-			plan.Evaluate(s, 1, &pl.Samples.Demands[i], &kinds[i], &at)
+			plan.Evaluate(s, 1, &pl.Samples.Demands[i], &machines[i], &at)
 			row[i] = at.Feasible()
 			if row[i] {
 				good++
@@ -177,10 +177,10 @@ func probabilityCurve(pl *plan.Planner, c *plan.Choice, kinds []plan.Machine) ([
 	}
 	best := 0
 	for j := range list {
-		for i := range kinds {
+		for i := range machines {
 			list[j].Regret += regret(list, ok, i, j, step)
 		}
-		list[j].Regret /= float64(len(kinds))
+		list[j].Regret /= float64(len(machines))
 		if list[j].Regret < list[best].Regret {
 			best = j
 		}
@@ -192,7 +192,7 @@ func probabilityCurve(pl *plan.Planner, c *plan.Choice, kinds []plan.Machine) ([
 func precomputeShapes(pl *plan.Planner, l plan.Layout, step int) {
 	var wg sync.WaitGroup
 	first, _ := pl.MinNodes(l)
-	for i := -curveBelow; i <= curveAbove; i++ {
+	for i := -curveStepsBelow; i <= curveStepsAbove; i++ {
 		at := l
 		at.Nodes += i * step
 		if at.Nodes >= first && at.Nodes <= plan.MaxNodes {
@@ -213,7 +213,7 @@ func regret(list []planfile.Chance, ok [][]bool, i, j, step int) float64 {
 	}
 	d := float64(list[j].Nodes - needed)
 	if d < 0 {
-		return math.Pow(-d*regretShort, regretPower)
+		return math.Pow(-d*regretShortageFactor, regretPower)
 	}
 	return math.Pow(d, regretPower)
 }
@@ -230,11 +230,11 @@ func tornado(pl *plan.Planner, c *plan.Choice) []planfile.Swing {
 			list = append(list, planfile.Swing{Input: v.Name, P10: a, P90: b})
 		}
 	}
-	slices.SortStableFunc(list, func(a, b planfile.Swing) int { return width(b) - width(a) })
+	slices.SortStableFunc(list, func(a, b planfile.Swing) int { return swingWidth(b) - swingWidth(a) })
 	return list
 }
 
-func width(s planfile.Swing) int { return max(s.P10-s.P90, s.P90-s.P10) }
+func swingWidth(s planfile.Swing) int { return max(s.P10-s.P90, s.P90-s.P10) }
 
 // z90 is the standard normal 90th percentile.
 const z90 = 1.2815515655446004
@@ -243,25 +243,25 @@ const z90 = 1.2815515655446004
 const maxMonths = 120
 
 // timeToFull returns the time until growth makes the plan infeasible, or nil without growth.
-func timeToFull(pl *plan.Planner, c *plan.Choice, kinds []plan.Machine) *planfile.TimeUntil {
+func timeToFull(pl *plan.Planner, c *plan.Choice, machines []plan.Machine) *planfile.TimeUntil {
 	if !pl.Req.Grows() {
 		return nil
 	}
 	s := pl.Shapes.Of(c.Layout.Scalable())
 	const few = 200 // this many samples are enough to estimate a date
 	var months []float64
-	for i := range min(few, len(kinds)) {
-		months = append(months, monthsUntilFull(pl, s, i, &kinds[i]))
+	for i := range min(few, len(machines)) {
+		months = append(months, monthsUntilFull(pl, s, i, &machines[i]))
 	}
 	slices.Sort(months)
 	at := func(p float64) *float64 { return planfile.Finite(months[int(p*float64(len(months)))]) }
 	return &planfile.TimeUntil{P10: at(0.1), P50: at(0.5), P90: at(0.9)}
 }
 
-func monthsUntilFull(pl *plan.Planner, s *plan.Shape, draw int, k *plan.Machine) float64 {
+func monthsUntilFull(pl *plan.Planner, s *plan.Shape, sample int, k *plan.Machine) float64 {
 	var l plan.Loads
 	fits := func(months float64) bool {
-		d := pl.DemandAfter(pl.Samples.Points[draw], months)
+		d := pl.DemandAfter(pl.Samples.Points[sample], months)
 		plan.Evaluate(s, 1, &d, k, &l)
 		return l.Feasible()
 	}
@@ -282,16 +282,16 @@ func monthsUntilFull(pl *plan.Planner, s *plan.Shape, draw int, k *plan.Machine)
 	return high
 }
 
-// setLevel finds the quantile of the samples that best separates a choice from the next smaller
+// setSeparatingQuantile finds the quantile of the samples that best separates a choice from the next smaller
 // cluster: the bottleneck is then farthest below its limit in one and above it in the other.
-func setLevel(pl *plan.Planner, out *planfile.Fewer, c *plan.Choice, kinds []plan.Machine) {
+func setSeparatingQuantile(pl *plan.Planner, out *planfile.Fewer, c *plan.Choice, machines []plan.Machine) {
 	f, smaller := &c.Fewer, c.Layout
 	if f.Structural() {
 		return
 	}
 	smaller.Nodes = f.Nodes
-	enough := sortedUses(pl, pl.Shapes.Of(c.Layout), kinds, f.State, f.Resource)
-	over := sortedUses(pl, pl.Shapes.Of(smaller), kinds, f.State, f.Resource)
+	enough := sortedUtilizations(pl, pl.Shapes.Of(c.Layout), machines, f.State, f.Resource)
+	over := sortedUtilizations(pl, pl.Shapes.Of(smaller), machines, f.State, f.Resource)
 	widest := 0.0
 	for i := range enough {
 		if margin := min(1-enough[i], over[i]-1); margin > widest {
@@ -302,12 +302,14 @@ func setLevel(pl *plan.Planner, out *planfile.Fewer, c *plan.Choice, kinds []pla
 	}
 }
 
-// sortedUses returns the utilization of a resource in a state for every sample, in ascending order.
-func sortedUses(pl *plan.Planner, s *plan.Shape, kinds []plan.Machine, state planfile.State, resource planfile.Resource) []float64 {
-	list := make([]float64, len(kinds))
+// sortedUtilizations returns the utilization of a resource in a state for every sample, in ascending order.
+func sortedUtilizations(
+	pl *plan.Planner, s *plan.Shape, machines []plan.Machine, state planfile.State, resource planfile.Resource,
+) []float64 {
+	list := make([]float64, len(machines))
 	var l plan.Loads
-	for i := range kinds {
-		plan.Evaluate(s, 1, &pl.Samples.Demands[i], &kinds[i], &l)
+	for i := range machines {
+		plan.Evaluate(s, 1, &pl.Samples.Demands[i], &machines[i], &l)
 		list[i] = l.Use[state][resource]
 	}
 	slices.Sort(list)

@@ -10,16 +10,16 @@ import (
 	"headroom/workloads/display"
 )
 
-// idleSlack is the memory of a process that depends on neither its keys nor its buffers, such as
+// idleProcessBytes is the memory of a process that depends on neither its keys nor its buffers, such as
 // the statistics of its commands.
-const idleSlack = 4 << 20
+const idleProcessBytes = 4 << 20
 
 // shardDrift compares an observed cluster of a sharded store with its plan.
 type shardDrift struct {
 	store    store.Store
 	best     *planfile.Candidate
 	planned  *requirements.Requirements
-	seen     *requirements.Requirements
+	observed *requirements.Requirements
 	today    *requirements.Today // the today section of seen
 	evicting bool                // the processes evict keys to make space for writes, so being full is normal
 	lines    []planfile.DriftLine
@@ -29,13 +29,13 @@ type shardDrift struct {
 // be sharded. A data limit that fills up in less than within seconds exceeds the plan.
 func ShardDrift(s store.Store, p *planfile.Plan, seen *requirements.Requirements, within float64) []planfile.DriftLine {
 	t := &seen.Today
-	d := &shardDrift{store: s, best: p.Best(), planned: p.Requirements, seen: seen, today: t,
+	d := &shardDrift{store: s, best: p.Best(), planned: p.Requirements, observed: seen, today: t,
 		evicting: p.Requirements.Store.Policy != "" && seen.Store.Policy != "" && t.DataLimit > 0 && t.RejectedWrites == 0}
-	d.health()
-	d.layout()
-	d.load()
-	d.memory()
-	d.timeUntilFull(within)
+	d.checkHealth()
+	d.checkLayout()
+	d.checkLoad()
+	d.checkMemory()
+	d.checkTimeUntilFull(within)
 	return d.lines
 }
 
@@ -50,17 +50,17 @@ func (d *shardDrift) add(what string, planned, found float64, over bool, format 
 	})
 }
 
-// notMeasured adds a line and returns true if an aspect of the cluster is unknown.
-func (d *shardDrift) notMeasured(what string, aspect requirements.Unknown) bool {
+// reportIfUnknown adds a line and returns true if an aspect of the cluster is unknown.
+func (d *shardDrift) reportIfUnknown(what string, aspect requirements.Unknown) bool {
 	if d.today.IsUnknown(aspect) {
 		d.add(what, math.NaN(), math.NaN(), false, "not measured")
 	}
 	return d.today.IsUnknown(aspect)
 }
 
-func (d *shardDrift) health() {
+func (d *shardDrift) checkHealth() {
 	t := d.today
-	if !d.notMeasured("rejected writes", requirements.UnknownRejections) && t.RejectedWrites > 0 {
+	if !d.reportIfUnknown("rejected writes", requirements.UnknownRejections) && t.RejectedWrites > 0 {
 		d.add("rejected writes", 0, t.RejectedWrites, true, "%s a second", display.Number(t.RejectedWrites))
 	}
 	for _, fault := range t.Faults {
@@ -68,7 +68,7 @@ func (d *shardDrift) health() {
 	}
 }
 
-func (d *shardDrift) layout() {
+func (d *shardDrift) checkLayout() {
 	count := func(what string, planned, found int) {
 		d.add(what, float64(planned), float64(found), found < planned, "%d planned, %d in the cluster", planned, found)
 	}
@@ -77,8 +77,8 @@ func (d *shardDrift) layout() {
 	count("replicas per shard", d.best.Sharding.Replicas, max(d.today.Copies-1, 0))
 }
 
-// totals returns the records and the peak rates of all namespaces at the planning horizon.
-func totals(r *requirements.Requirements, peak func(*requirements.Namespace) float64) (records, reads, writes float64) {
+// totalDemand returns the records and the peak rates of all namespaces at the planning horizon.
+func totalDemand(r *requirements.Requirements, peak func(*requirements.Namespace) float64) (records, reads, writes float64) {
 	for i := range r.Namespaces {
 		n := &r.Namespaces[i]
 		growth := math.Pow(1+n.Growth.P50, r.Horizon)
@@ -89,17 +89,17 @@ func totals(r *requirements.Requirements, peak func(*requirements.Namespace) flo
 	return records, reads, writes
 }
 
-func (d *shardDrift) load() {
+func (d *shardDrift) checkLoad() {
 	t, shards := d.today, d.best.Sharding
-	_, reads, writes := totals(d.planned, func(n *requirements.Namespace) float64 { return n.PeakFactor.P50 })
-	foundKeys, foundReads, foundWrites := totals(d.seen, func(*requirements.Namespace) float64 { return 1 })
+	_, reads, writes := totalDemand(d.planned, func(n *requirements.Namespace) float64 { return n.PeakFactor.P50 })
+	foundKeys, foundReads, foundWrites := totalDemand(d.observed, func(*requirements.Namespace) float64 { return 1 })
 	keys := shards.Keys * float64(shards.Shards)
 	d.add("keys", keys, foundKeys, !d.evicting && exceedsPlan(foundKeys, keys), "%s", describeShare(foundKeys, keys, "keys"))
-	if !d.notMeasured("rates", requirements.UnknownRates) {
+	if !d.reportIfUnknown("rates", requirements.UnknownRates) {
 		d.add("reads", reads, foundReads, exceedsPlan(foundReads, reads), "%s", describeShare(foundReads, reads, "reads a second"))
 		d.add("writes", writes, foundWrites, exceedsPlan(foundWrites, writes), "%s", describeShare(foundWrites, writes, "writes a second"))
 	}
-	if limit := d.planned.Limits.CPU.P50; !d.notMeasured("CPU", requirements.UnknownCPU) {
+	if limit := d.planned.Limits.CPU.P50; !d.reportIfUnknown("CPU", requirements.UnknownCPU) {
 		d.add("CPU", limit, t.CPUUsed, t.CPUUsed > limit, "the busiest process uses %s of a core; the limit is %s",
 			display.Percent(t.CPUUsed), display.Percent(limit))
 	}
@@ -115,7 +115,7 @@ func (d *shardDrift) load() {
 	}
 }
 
-func (d *shardDrift) memory() {
+func (d *shardDrift) checkMemory() {
 	t := d.today
 	shards := d.best.Sharding
 	limits := d.store.Traits().Limits
@@ -127,7 +127,7 @@ func (d *shardDrift) memory() {
 	if t.Copies > 1 {
 		planned += shards.BacklogBytes
 	}
-	d.add("bytes per shard", planned, t.DataUsed, !d.evicting && exceedsPlan(t.DataUsed-t.Buffers-idleSlack, planned),
+	d.add("bytes per shard", planned, t.DataUsed, !d.evicting && exceedsPlan(t.DataUsed-t.Buffers-idleProcessBytes, planned),
 		"%s in the fullest process, %s of the %s planned", display.Bytes(t.DataUsed), display.Percent(t.DataUsed/planned),
 		display.Bytes(planned))
 	switch {
@@ -145,8 +145,8 @@ func (d *shardDrift) memory() {
 	}
 }
 
-// timeUntilFull reports when the fullest process reaches its data limit or fills its memory.
-func (d *shardDrift) timeUntilFull(within float64) {
+// checkTimeUntilFull reports when the fullest process reaches its data limit or fills its memory.
+func (d *shardDrift) checkTimeUntilFull(within float64) {
 	const what = "time until full"
 	if d.evicting {
 		return

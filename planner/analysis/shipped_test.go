@@ -29,30 +29,30 @@ func TestTheShippedMachinesKeepTheirOrder(t *testing.T) {
 		t.Skip("slow: run make test FULL=1")
 	}
 	t.Parallel()
-	kinds, err := catalog.Load(catalog.Default())
+	machines, err := catalog.Load(catalog.Default())
 	if err != nil {
 		t.Fatal(err)
 	}
 	pairs, doubled := 0, 0
 	for seed := range uint64(questions) {
 		q := randomQuestion(rand.New(rand.NewPCG(seed, 13)))
-		q.kinds = kinds
+		q.kinds = machines
 		pl, choices := q.judged(t)
 		for _, n := range pl.Req.Namespaces {
 			q.sets = append(q.sets, fmt.Sprintf("%s.records=%.0f", n.Name, 2*n.Records.P50))
 		}
 		_, doubleData := q.judged(t)
 		need, twice := judgedOf(choices), judgedOf(doubleData)
-		for i := range kinds {
-			a := &kinds[i]
+		for i := range machines {
+			a := &machines[i]
 			x, ok := need[a.Name]
 			if y, known := twice[a.Name]; ok && known {
 				if doubled++; y < x {
 					t.Errorf("seed %d: %d x %s, with twice the data %d\n%s", seed, x, a.Name, y, q.text)
 				}
 			}
-			for j := range kinds {
-				b := &kinds[j]
+			for j := range machines {
+				b := &machines[j]
 				if y, known := need[b.Name]; ok && known && i != j && atLeast(b, a) {
 					if pairs++; y > x {
 						t.Errorf("seed %d: %d x %s, but %d of the bigger %s\n%s", seed, x, a.Name, y, b.Name, q.text)

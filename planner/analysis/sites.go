@@ -122,11 +122,11 @@ func (s *Sites) quorumDelay(master string) float64 {
 // Span plans two designs for several sites: one strongly consistent cluster that spans them all,
 // and one cluster at each site with XDR between them.
 func Span(ctx context.Context, input plan.Input, s *Sites) ([]planfile.Spanning, error) {
-	one, err := planStretched(ctx, input, s)
+	one, err := planStretchCluster(ctx, input, s)
 	if err != nil {
 		return nil, err
 	}
-	linked, err := planLinked(ctx, input, s)
+	linked, err := planXDRClusters(ctx, input, s)
 	return []planfile.Spanning{one, linked}, err
 }
 
@@ -157,8 +157,8 @@ func planDesign(ctx context.Context, input plan.Input, out *planfile.Spanning, s
 	return nil
 }
 
-// planStretched plans one cluster in which each site is a rack, and which tolerates the loss of a site.
-func planStretched(ctx context.Context, input plan.Input, s *Sites) (planfile.Spanning, error) {
+// planStretchCluster plans one cluster in which each site is a rack, and which tolerates the loss of a site.
+func planStretchCluster(ctx context.Context, input plan.Input, s *Sites) (planfile.Spanning, error) {
 	out, n := explain.StretchedDesign(), len(s.Names)
 	var copies []string
 	for _, c := range input.Requirements.Redundancy.Copies {
@@ -216,8 +216,8 @@ func (s *Sites) pathLatency(client, master string, far int) planfile.Way {
 	return planfile.Way{Client: client, Master: master, ReadMS: (there + votes) * 1000, WriteMS: (there + max(votes, copies)) * 1000}
 }
 
-// planLinked plans one cluster at each site, which ships its writes to the others.
-func planLinked(ctx context.Context, input plan.Input, s *Sites) (planfile.Spanning, error) {
+// planXDRClusters plans one cluster at each site, which ships its writes to the others.
+func planXDRClusters(ctx context.Context, input plan.Input, s *Sites) (planfile.Spanning, error) {
 	out, n := explain.LinkedDesign(s.Names, s.RTT), len(s.Names)
 	err := planDesign(ctx, input, &out, n, "redundancy.mode=ap", fmt.Sprintf("redundancy.sites=%d", n), fmt.Sprintf("xdr.targets=%d", n-1))
 	if err != nil || out.Nodes == 0 {

@@ -10,15 +10,15 @@ import (
 	"headroom/planner/requirements"
 )
 
-// usualZones is the number of zones in the rows that tolerate the loss of one, unless the
+// defaultZones is the number of zones in the rows that tolerate the loss of one, unless the
 // recommendation has more.
-const usualZones = 3
+const defaultZones = 3
 
 // tradeOffs sizes the recommended machine type for each common level of redundancy. The
 // targets for durability and availability and the budget do not limit these clusters, so that
 // the table shows the risk of each; Misses names them instead.
 func tradeOffs(ctx context.Context, pl *plan.Planner, best *plan.Choice) []planfile.TradeOff {
-	zones := max(best.Layout.Racks, usualZones)
+	zones := max(best.Layout.Racks, defaultZones)
 	chosen := plan.Layout{
 		Copies:    best.Layout.Copies,
 		Racks:     best.Layout.Racks,

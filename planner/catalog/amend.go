@@ -12,10 +12,10 @@ import (
 	"headroom/workloads/text"
 )
 
-// amends reports whether a file changes some figures of the types in base, such as their
+// isAmendment reports whether a file changes some figures of the types in base, such as their
 // prices in a region, instead of describing whole machines. Such a file has none of the
 // columns that every machine needs, or lacks some columns and lists a type of base.
-func amends(rows []text.Row, base []Type) bool {
+func isAmendment(rows []text.Row, base []Type) bool {
 	head := rows[0].Cells
 	if !slices.ContainsFunc(columns, func(c column) bool { return c.required && slices.Contains(head, c.name) }) {
 		return true
@@ -47,7 +47,7 @@ func completeRows(file string, rows []text.Row, base []Type) (list []text.Row, w
 			return nil, "", fmt.Errorf("%s:%d: wrong number of fields: %d, the header has %d", file, r.Line, len(r.Cells), len(head))
 		}
 		if t := findType(base, r.Cells[slices.Index(head, "type")]); t != nil {
-			list = append(list, text.Row{Line: r.Line, Cells: t.amended(head, r.Cells, file, priced)})
+			list = append(list, text.Row{Line: r.Line, Cells: t.amendedCells(head, r.Cells, file, priced)})
 		} else {
 			unknown = append(unknown, r)
 		}
@@ -64,9 +64,9 @@ func completeRows(file string, rows []text.Row, base []Type) (list []text.Row, w
 		len(rows)-1, name, line, suggestType(name, base), hint), nil
 }
 
-// amended returns all cells of the type after a row of an amending file is applied. The row
+// amendedCells returns all cells of the type after a row of an amending file is applied. The row
 // cannot change the name or the provider, which determines the prices of traffic and disks.
-func (t Type) amended(head, row []string, file string, priced bool) []string {
+func (t Type) amendedCells(head, row []string, file string, priced bool) []string {
 	given := func(name string) string {
 		if at := slices.Index(head, name); at >= 0 && name != "provider" {
 			return row[at]
@@ -82,7 +82,7 @@ func (t Type) amended(head, row []string, file string, priced bool) []string {
 	}
 	cells := []string{t.Name}
 	for _, c := range columns {
-		switch v := *c.at(&t); {
+		switch v := *c.field(&t); {
 		case slices.Contains(head, c.name):
 			cells = append(cells, given(c.name))
 		case math.IsNaN(v) || c.price && priced:
@@ -92,7 +92,7 @@ func (t Type) amended(head, row []string, file string, priced bool) []string {
 		}
 	}
 	for _, c := range textColumns {
-		cells = append(cells, cmp.Or(given(c.name), *c.at(&t)))
+		cells = append(cells, cmp.Or(given(c.name), *c.field(&t)))
 	}
 	owned := "no"
 	if t.Owned {

@@ -81,8 +81,8 @@ type Type struct {
 // Bytes is the capacity of all devices together.
 func (t *Type) Bytes() float64 { return t.Devices * t.DeviceBytes }
 
-// renamed maps the former names of types to their current ones.
-var renamed = map[string]string{"z3-highmem-88": "z3-highmem-88-standardlssd"}
+// renamedTypes maps the former names of types to their current ones.
+var renamedTypes = map[string]string{"z3-highmem-88": "z3-highmem-88-standardlssd"}
 
 // Match reports whether the type's name matches one of the patterns, in which
 // * stands for any characters; no patterns match all. A type with a network disk
@@ -98,6 +98,6 @@ func (t *Type) Match(patterns []string) bool {
 		}
 		whole, _ := path.Match(p, t.Name) // a malformed pattern matches only itself
 		machine, _ := path.Match(p, t.Machine())
-		return whole || machine || p == t.Name || renamed[p] == t.Name
+		return whole || machine || p == t.Name || renamedTypes[p] == t.Name
 	})
 }

@@ -96,7 +96,7 @@ func TestFiguresOfAFamilyFitTogether(t *testing.T) {
 		for _, c := range columns {
 			// A small machine may have more small devices, and bursts beyond the
 			// steady rate of a large one.
-			if a, b := *c.at(last[f]), *c.at(ty); b < a && !slices.Contains([]string{"nvme_gb", "nvme_n", "net_burst_gbps", "spot_usd_h"}, c.name) {
+			if a, b := *c.field(last[f]), *c.field(ty); b < a && !slices.Contains([]string{"nvme_gb", "nvme_n", "net_burst_gbps", "spot_usd_h"}, c.name) {
 				t.Errorf("%s: %s has %g, the larger %s %g", c.name, last[f].Name, a, ty.Name, b)
 			}
 		}
@@ -176,7 +176,7 @@ func TestFaultsAreNamed(t *testing.T) {
 		rows += fmt.Sprintf("t%d,4,32,0,,,,,10,,published,me,undated\n", i)
 	}
 	f(good+rows, "at most 10000 types")
-	f(good+"# "+strings.Repeat("x", maxFile)+"\na,4,32,0,,,,,10,,published,me,undated\n", "4 MiB")
+	f(good+"# "+strings.Repeat("x", maxFileBytes)+"\na,4,32,0,,,,,10,,published,me,undated\n", "4 MiB")
 }
 
 func TestOwnRowsOverrideShippedOnes(t *testing.T) {

@@ -11,57 +11,57 @@ import (
 type column struct {
 	name     string
 	factor   float64
-	at       func(*Type) *float64
+	field    func(*Type) *float64
 	optional bool // the column may be missing from the header
 	required bool // a cell must not be empty
 	price    bool // the column is a price; an amending file replaces all prices together
 }
 
 var columns = []column{
-	{name: "vcpu", factor: 1, at: func(t *Type) *float64 { return &t.VCPU }, required: true},
-	{name: "ram_gib", factor: 1 << 30, at: func(t *Type) *float64 { return &t.RAMBytes }, required: true},
-	{name: "nvme_n", factor: 1, at: func(t *Type) *float64 { return &t.Devices }, required: true},
-	{name: "nvme_gb", factor: 1e9, at: func(t *Type) *float64 { return &t.DeviceBytes }},
-	{name: "read_iops", factor: 1, at: func(t *Type) *float64 { return &t.ReadIOPS }},
-	{name: "write_iops", factor: 1, at: func(t *Type) *float64 { return &t.WriteIOPS }},
-	{name: "net_base_gbps", factor: 1e9 / 8, at: func(t *Type) *float64 { return &t.NetBase }},
-	{name: "net_burst_gbps", factor: 1e9 / 8, at: func(t *Type) *float64 { return &t.NetBurst }},
-	{name: "od_usd_h", factor: 1, at: func(t *Type) *float64 { return &t.USDPerHour }, price: true},
-	{name: "ri1y_usd_h", factor: 1, at: func(t *Type) *float64 { return &t.USDPerHour1Yr }, optional: true, price: true},
-	{name: "ri3y_usd_h", factor: 1, at: func(t *Type) *float64 { return &t.USDPerHour3Yr }, optional: true, price: true},
-	{name: "spot_usd_h", factor: 1, at: func(t *Type) *float64 { return &t.USDPerHourSpot }, optional: true, price: true},
-	{name: "read_mbps", factor: 1e6, at: func(t *Type) *float64 { return &t.ReadBytes }, optional: true},
-	{name: "write_mbps", factor: 1e6, at: func(t *Type) *float64 { return &t.WriteBytes }, optional: true},
-	{name: "dwpd", factor: 1, at: func(t *Type) *float64 { return &t.DWPD }, optional: true},
-	{name: "cores", factor: 1, at: func(t *Type) *float64 { return &t.Cores }, optional: true},
-	{name: "disk_iops", factor: 1, at: func(t *Type) *float64 { return &t.DiskIOPS }, optional: true},
-	{name: "disk_mbps", factor: 1e6, at: func(t *Type) *float64 { return &t.DiskBytes }, optional: true},
-	{name: "cpu_speed", factor: 1, at: func(t *Type) *float64 { return &t.Speed }, optional: true},
-	{name: "act_ops", factor: 1, at: func(t *Type) *float64 { return &t.RatedOps }, optional: true},
-	{name: "net_pps", factor: 1, at: func(t *Type) *float64 { return &t.NetPackets }, optional: true},
-	{name: "reserved_memory_pct", factor: 0.01, at: func(t *Type) *float64 { return &t.ReservedMemory }, optional: true},
+	{name: "vcpu", factor: 1, field: func(t *Type) *float64 { return &t.VCPU }, required: true},
+	{name: "ram_gib", factor: 1 << 30, field: func(t *Type) *float64 { return &t.RAMBytes }, required: true},
+	{name: "nvme_n", factor: 1, field: func(t *Type) *float64 { return &t.Devices }, required: true},
+	{name: "nvme_gb", factor: 1e9, field: func(t *Type) *float64 { return &t.DeviceBytes }},
+	{name: "read_iops", factor: 1, field: func(t *Type) *float64 { return &t.ReadIOPS }},
+	{name: "write_iops", factor: 1, field: func(t *Type) *float64 { return &t.WriteIOPS }},
+	{name: "net_base_gbps", factor: 1e9 / 8, field: func(t *Type) *float64 { return &t.NetBase }},
+	{name: "net_burst_gbps", factor: 1e9 / 8, field: func(t *Type) *float64 { return &t.NetBurst }},
+	{name: "od_usd_h", factor: 1, field: func(t *Type) *float64 { return &t.USDPerHour }, price: true},
+	{name: "ri1y_usd_h", factor: 1, field: func(t *Type) *float64 { return &t.USDPerHour1Yr }, optional: true, price: true},
+	{name: "ri3y_usd_h", factor: 1, field: func(t *Type) *float64 { return &t.USDPerHour3Yr }, optional: true, price: true},
+	{name: "spot_usd_h", factor: 1, field: func(t *Type) *float64 { return &t.USDPerHourSpot }, optional: true, price: true},
+	{name: "read_mbps", factor: 1e6, field: func(t *Type) *float64 { return &t.ReadBytes }, optional: true},
+	{name: "write_mbps", factor: 1e6, field: func(t *Type) *float64 { return &t.WriteBytes }, optional: true},
+	{name: "dwpd", factor: 1, field: func(t *Type) *float64 { return &t.DWPD }, optional: true},
+	{name: "cores", factor: 1, field: func(t *Type) *float64 { return &t.Cores }, optional: true},
+	{name: "disk_iops", factor: 1, field: func(t *Type) *float64 { return &t.DiskIOPS }, optional: true},
+	{name: "disk_mbps", factor: 1e6, field: func(t *Type) *float64 { return &t.DiskBytes }, optional: true},
+	{name: "cpu_speed", factor: 1, field: func(t *Type) *float64 { return &t.Speed }, optional: true},
+	{name: "act_ops", factor: 1, field: func(t *Type) *float64 { return &t.RatedOps }, optional: true},
+	{name: "net_pps", factor: 1, field: func(t *Type) *float64 { return &t.NetPackets }, optional: true},
+	{name: "reserved_memory_pct", factor: 0.01, field: func(t *Type) *float64 { return &t.ReservedMemory }, optional: true},
 }
 
 // textColumn binds a CSV column to a text.
 type textColumn struct {
 	name     string
-	at       func(*Type) *string
+	field    func(*Type) *string
 	optional bool // the column may be missing
 }
 
 var textColumns = []textColumn{
-	{name: "confidence", at: func(t *Type) *string { return (*string)(&t.Confidence) }},
-	{name: "source", at: func(t *Type) *string { return &t.Source }},
-	{name: "date", at: func(t *Type) *string { return &t.Date }},
-	{name: "note", at: func(t *Type) *string { return &t.Note }, optional: true},
-	{name: "provider", at: func(t *Type) *string { return &t.Provider }, optional: true},
-	{name: "processor", at: func(t *Type) *string { return &t.Processor }, optional: true},
-	{name: "service", at: func(t *Type) *string { return &t.Service }, optional: true},
-	{name: "engines", at: func(t *Type) *string { return &t.Engines }, optional: true},
-	{name: "region", at: func(t *Type) *string { return &t.Region }, optional: true},
-	{name: "price_date", at: func(t *Type) *string { return &t.PricesDate }, optional: true},
-	{name: "ri1y_date", at: func(t *Type) *string { return &t.Reserved1YrDate }, optional: true},
-	{name: "ri3y_date", at: func(t *Type) *string { return &t.Reserved3YrDate }, optional: true},
+	{name: "confidence", field: func(t *Type) *string { return (*string)(&t.Confidence) }},
+	{name: "source", field: func(t *Type) *string { return &t.Source }},
+	{name: "date", field: func(t *Type) *string { return &t.Date }},
+	{name: "note", field: func(t *Type) *string { return &t.Note }, optional: true},
+	{name: "provider", field: func(t *Type) *string { return &t.Provider }, optional: true},
+	{name: "processor", field: func(t *Type) *string { return &t.Processor }, optional: true},
+	{name: "service", field: func(t *Type) *string { return &t.Service }, optional: true},
+	{name: "engines", field: func(t *Type) *string { return &t.Engines }, optional: true},
+	{name: "region", field: func(t *Type) *string { return &t.Region }, optional: true},
+	{name: "price_date", field: func(t *Type) *string { return &t.PricesDate }, optional: true},
+	{name: "ri1y_date", field: func(t *Type) *string { return &t.Reserved1YrDate }, optional: true},
+	{name: "ri3y_date", field: func(t *Type) *string { return &t.Reserved3YrDate }, optional: true},
 }
 
 // columnNames lists all columns.
@@ -89,12 +89,12 @@ func (t Type) MarshalJSON() ([]byte, error) {
 	}
 	out := map[string]any{"type": t.Name, "owned": t.Owned, "catalog": t.File}
 	for _, c := range textColumns {
-		out[c.name] = *c.at(&t)
+		out[c.name] = *c.field(&t)
 	}
 	for _, c := range columns {
 		out[c.name] = nil
-		if !math.IsNaN(*c.at(&t)) {
-			out[c.name] = *c.at(&t) / c.factor
+		if !math.IsNaN(*c.field(&t)) {
+			out[c.name] = *c.field(&t) / c.factor
 		}
 	}
 	return json.Marshal(out)

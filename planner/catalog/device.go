@@ -20,11 +20,11 @@ const DefaultInterference = 1.9
 // The standard load of the Aerospike Certification Tool (ACT), per operation: two reads to one write
 // of 1.5 KiB. Defragmentation doubles the written bytes, and reads as many.
 const (
-	pageBytes     = 4096
-	actRecord     = 1536
-	actReads      = 2.0 / 3
-	actPages      = actReads * (1 + float64(actRecord-16)/pageBytes) // a record may span two pages
-	actWriteBytes = 2 * actRecord / 3
+	pageBytes      = 4096
+	actRecordBytes = 1536
+	actReadShare   = 2.0 / 3
+	actPages       = actReadShare * (1 + float64(actRecordBytes-16)/pageBytes) // a record may span two pages
+	actWriteBytes  = 2 * actRecordBytes / 3
 )
 
 // Rated reports whether the devices have a sustained rating.

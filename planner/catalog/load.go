@@ -15,11 +15,11 @@ import (
 )
 
 //go:embed *.csv
-var embedded embed.FS
+var embeddedFiles embed.FS
 
 // Shipped lists the embedded catalogs.
 func Shipped() []string {
-	entries, err := embedded.ReadDir(".")
+	entries, err := embeddedFiles.ReadDir(".")
 	if err != nil {
 		panic("catalog: embedded files cannot be listed: " + err.Error())
 	}
@@ -30,11 +30,11 @@ func Shipped() []string {
 	return list
 }
 
-// shipped returns the types of each embedded catalog, which the caller must not modify.
-var shipped = sync.OnceValue(func() map[string][]Type {
+// shippedTypes returns the types of each embedded catalog, which the caller must not modify.
+var shippedTypes = sync.OnceValue(func() map[string][]Type {
 	all := map[string][]Type{}
 	for _, name := range Shipped() {
-		b, err := embedded.ReadFile(name + ".csv")
+		b, err := embeddedFiles.ReadFile(name + ".csv")
 		if err == nil {
 			all[name], err = Parse(name+".csv", bytes.NewReader(b))
 		}
@@ -55,7 +55,7 @@ func Find(list []Type, name string) (t Type, found bool) {
 		return *t, true
 	}
 	for _, file := range Shipped() {
-		if t := findType(shipped()[file], name); t != nil {
+		if t := findType(shippedTypes()[file], name); t != nil {
 			return *t, true
 		}
 	}
@@ -108,10 +108,10 @@ func markOtherRegions(earlier, later []Type) {
 }
 
 func load(name string, base []Type) ([]Type, error) {
-	if types, ok := shipped()[name]; ok {
+	if types, ok := shippedTypes()[name]; ok {
 		return types, nil
 	}
-	b, err := text.Read(name, maxFile)
+	b, err := text.Read(name, maxFileBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("no catalog %q: it is neither a file nor one of %s", name, strings.Join(Shipped(), ", "))
 	} else if err != nil {

@@ -38,7 +38,7 @@ func (t Type) ForEngine(store string) Type {
 	}
 	for _, c := range columns {
 		if c.price {
-			*c.at(&t) *= factor
+			*c.field(&t) *= factor
 		}
 	}
 	t.Engines = store

@@ -5,9 +5,9 @@ import "math"
 // Range is an uncertain value, given by its 10th, 50th and 90th percentiles.
 type Range struct{ P10, P50, P90 float64 }
 
-// typicalPerVCPU is the sustained bandwidth per vCPU, in bytes per second, that a cloud machine is likely to reach or
+// typicalBandwidthPerVCPU is the sustained bandwidth per vCPU, in bytes per second, that a cloud machine is likely to reach or
 // exceed. It is the median of the baselines that AWS publishes.
-const typicalPerVCPU = 0.39e9 / 8
+const typicalBandwidthPerVCPU = 0.39e9 / 8
 
 // Baseline returns the sustained bandwidth in bytes per second. Azure and Google Cloud publish
 // only a ceiling, so their range reaches from a typical baseline up to it. For other machines, the
@@ -19,8 +19,8 @@ func (t *Type) Baseline() Range {
 	case t.Traffic() == nil:
 		return Range{0.17 * t.NetBurst, 0.4 * t.NetBurst, t.NetBurst}
 	}
-	least := min(typicalPerVCPU*t.VCPU, t.NetBurst)
-	return Range{least, math.Sqrt(least * t.NetBurst), t.NetBurst}
+	low := min(typicalBandwidthPerVCPU*t.VCPU, t.NetBurst)
+	return Range{low, math.Sqrt(low * t.NetBurst), t.NetBurst}
 }
 
 // Packets returns the packets per second that the machine may send, and receive. The clouds limit
@@ -36,7 +36,7 @@ func (t *Type) Packets() Range {
 	typical := 250e3 * math.Pow(t.VCPU, 0.75)
 	// Network-optimized types allow more: c6gn.16xlarge has four times the usual baseline, and
 	// carried over 10 million (redis.io/blog/redis-architecture-13-years-later).
-	if usual := typicalPerVCPU * t.VCPU; t.NetBase > usual {
+	if usual := typicalBandwidthPerVCPU * t.VCPU; t.NetBase > usual {
 		typical *= math.Sqrt(t.NetBase / usual)
 	}
 	return Range{typical / 2, typical, typical * 2}

@@ -17,8 +17,8 @@ import (
 
 // Limits on a catalog file.
 const (
-	maxFile = 4 << 20
-	maxRows = 10_000
+	maxFileBytes = 4 << 20
+	maxRows      = 10_000
 )
 
 // Parse reads a catalog. An error names the file, the line and the column, and says how to correct it.
@@ -26,7 +26,7 @@ func Parse(file string, r io.Reader) ([]Type, error) { return parse(file, r, nil
 
 // parse reads a catalog, which may amend types of base.
 func parse(file string, r io.Reader, base []Type) ([]Type, error) {
-	b, err := io.ReadAll(io.LimitReader(r, maxFile+1))
+	b, err := io.ReadAll(io.LimitReader(r, maxFileBytes+1))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
@@ -38,19 +38,19 @@ func parse(file string, r io.Reader, base []Type) ([]Type, error) {
 		at.File = file
 		return nil, at
 	}
-	if len(b) > maxFile || len(rows) > maxRows+1 {
-		return nil, fmt.Errorf("%s: want at most %d types in %d MiB", file, maxRows, maxFile>>20)
+	if len(b) > maxFileBytes || len(rows) > maxRows+1 {
+		return nil, fmt.Errorf("%s: want at most %d types in %d MiB", file, maxRows, maxFileBytes>>20)
 	}
 	if err := checkColumns(file, rows[0]); err != nil {
 		return nil, err
 	}
 	notes := warnings(rows)
-	if base != nil && amends(rows, base) {
+	if base != nil && isAmendment(rows, base) {
 		var skipped string
 		if rows, skipped, err = completeRows(file, rows, base); err != nil {
 			return nil, err
 		}
-		notes = append(notes, skipped, zeroPrice(rows))
+		notes = append(notes, skipped, zeroPriceWarning(rows))
 	}
 	warning := ""
 	notes = slices.DeleteFunc(notes, func(n string) bool { return n == "" })
@@ -112,8 +112,8 @@ func checkColumns(file string, at text.Row) error {
 	return nil
 }
 
-// maxNamed bounds the unknown columns that a message names.
-const maxNamed = 8
+// maxNamedColumns bounds the unknown columns that a message names.
+const maxNamedColumns = 8
 
 // unknownColumns lists the columns that a catalog does not have, each with the known
 // column that it resembles. It returns "" if there are none.
@@ -124,7 +124,7 @@ func unknownColumns(head []string) string {
 		if slices.Contains(columnNames(), h) {
 			continue
 		}
-		if len(list) == maxNamed {
+		if len(list) == maxNamedColumns {
 			return strings.Join(list, ", ") + " and more"
 		}
 		item := fmt.Sprintf("%.40q", h)
@@ -167,8 +167,8 @@ func unknownProcessor(rows []text.Row) string {
 	return ""
 }
 
-// zeroPrice warns about the first price of 0, which price lists use for "not offered".
-func zeroPrice(rows []text.Row) string {
+// zeroPriceWarning warns about the first price of 0, which price lists use for "not offered".
+func zeroPriceWarning(rows []text.Row) string {
 	for _, r := range rows[1:] {
 		for _, c := range columns {
 			if !c.price {
@@ -264,7 +264,7 @@ func parseRow(head, cells []string) (Type, error) {
 	}
 	t := Type{Name: cell("type")}
 	for _, c := range textColumns {
-		*c.at(&t) = cell(c.name)
+		*c.field(&t) = cell(c.name)
 	}
 	t.Provider, t.Confidence = ProviderName(t.Provider), Confidence(strings.ToLower(string(t.Confidence)))
 	t.SetProcessor(t.Processor)
@@ -287,7 +287,7 @@ func parseRow(head, cells []string) (Type, error) {
 		if c.required && math.IsNaN(v) {
 			return t, fmt.Errorf("%s: %s is required but empty", t.Name, c.name)
 		}
-		*c.at(&t) = v
+		*c.field(&t) = v
 	}
 	// By default, a type with a DWPD rating is owned hardware, whose worn devices must be replaced.
 	owned := cell("owned")
@@ -324,8 +324,8 @@ func (t *Type) check() error {
 	return err
 }
 
-// maxCell bounds the number in a cell, so that no sum in a plan overflows.
-const maxCell = 1e12
+// maxCellValue bounds the number in a cell, so that no sum in a plan overflows.
+const maxCellValue = 1e12
 
 // parseCell parses a number and multiplies it by factor. It returns NaN for an empty cell.
 func parseCell(s string, factor float64) (float64, error) {
@@ -336,8 +336,8 @@ func parseCell(s string, factor float64) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if !(v >= 0 && v <= maxCell) {
-		return 0, fmt.Errorf("%q is not a number of 0 to %g", s, float64(maxCell))
+	if !(v >= 0 && v <= maxCellValue) {
+		return 0, fmt.Errorf("%q is not a number of 0 to %g", s, float64(maxCellValue))
 	}
 	return v * factor, nil
 }

@@ -17,7 +17,7 @@ type Processor struct {
 	Source string  `json:"source"`
 	Date   string  `json:"date"`
 
-	models *regexp.Regexp // matches the model names that Linux reports
+	modelPattern *regexp.Regexp // matches the model names that Linux reports
 }
 
 // ReferenceProcessor has speed 1. The default CPU costs are those of one of its cores.
@@ -31,10 +31,10 @@ const ThreadShare = 0.66
 // referenceScore is the CoreMark score of a core of ReferenceProcessor.
 const referenceScore = 21000 / ThreadShare
 
-// scored returns a processor with the given CoreMark score of a core. Each score is the median per
+// processorWithScore returns a processor with the given CoreMark score of a core. Each score is the median per
 // vCPU of the EC2 types with that processor, from large to 4xlarge.
-func scored(name string, year int, score float64, models string) Processor {
-	return Processor{Name: name, Year: year, Speed: score / referenceScore, models: regexp.MustCompile("(?i)" + models),
+func processorWithScore(name string, year int, score float64, models string) Processor {
+	return Processor{Name: name, Year: year, Speed: score / referenceScore, modelPattern: regexp.MustCompile("(?i)" + models),
 		Source: "CoreMark on EC2, github.com/vantage-sh/ec2instances.info", Date: "2026-07-06"}
 }
 
@@ -42,20 +42,20 @@ func scored(name string, year int, score float64, models string) Processor {
 const xeonPrefix = `(Platinum|Gold|Silver) [4-9]`
 
 var processors = []Processor{
-	scored("Broadwell", 2016, 13500/ThreadShare, `E[57]-\d{4}\w? v4`),
-	scored("Skylake", 2017, 14500/ThreadShare, xeonPrefix+`[12]\d\d|Cascade ?Lake`),
-	scored("Ice Lake", 2021, 17100/ThreadShare, xeonPrefix+`3\d\d`),
-	scored("Sapphire Rapids", 2023, 23400/ThreadShare, xeonPrefix+`4\d\d`),
-	scored("Emerald Rapids", 2024, 22800/ThreadShare, xeonPrefix+`5\d\d`),
-	scored("Granite Rapids", 2025, 23600/ThreadShare, `Xeon(\(R\))? 6\d{3}P`),
-	scored("Naples", 2018, 13100/ThreadShare, `EPYC 7\w\w1`),
-	scored("Rome", 2020, 18200/ThreadShare, `EPYC 7\w\w2`),
-	scored("Milan", 2021, 21000/ThreadShare, `EPYC 7\w\w3`),
-	scored("Genoa", 2023, 32800, `EPYC 9\w\w4`),
-	scored("Turin", 2025, 46500, `EPYC 9\w\w5`),
-	scored("Graviton2", 2020, 19600, `Neoverse.N1`),
-	scored("Graviton3", 2022, 25600, `Neoverse.V1`),
-	scored("Graviton4", 2024, 30400, `Neoverse.V2`),
+	processorWithScore("Broadwell", 2016, 13500/ThreadShare, `E[57]-\d{4}\w? v4`),
+	processorWithScore("Skylake", 2017, 14500/ThreadShare, xeonPrefix+`[12]\d\d|Cascade ?Lake`),
+	processorWithScore("Ice Lake", 2021, 17100/ThreadShare, xeonPrefix+`3\d\d`),
+	processorWithScore("Sapphire Rapids", 2023, 23400/ThreadShare, xeonPrefix+`4\d\d`),
+	processorWithScore("Emerald Rapids", 2024, 22800/ThreadShare, xeonPrefix+`5\d\d`),
+	processorWithScore("Granite Rapids", 2025, 23600/ThreadShare, `Xeon(\(R\))? 6\d{3}P`),
+	processorWithScore("Naples", 2018, 13100/ThreadShare, `EPYC 7\w\w1`),
+	processorWithScore("Rome", 2020, 18200/ThreadShare, `EPYC 7\w\w2`),
+	processorWithScore("Milan", 2021, 21000/ThreadShare, `EPYC 7\w\w3`),
+	processorWithScore("Genoa", 2023, 32800, `EPYC 9\w\w4`),
+	processorWithScore("Turin", 2025, 46500, `EPYC 9\w\w5`),
+	processorWithScore("Graviton2", 2020, 19600, `Neoverse.N1`),
+	processorWithScore("Graviton3", 2022, 25600, `Neoverse.V1`),
+	processorWithScore("Graviton4", 2024, 30400, `Neoverse.V2`),
 	{
 		Name:   "Axion",
 		Year:   2024,
@@ -64,11 +64,11 @@ var processors = []Processor{
 		Date:   "2026-07-06",
 	},
 	{
-		Name:   "Cobalt 100",
-		Year:   2024,
-		Source: "no public score was found",
-		Date:   "2026-12-26",
-		models: regexp.MustCompile(`(?i)Neoverse.N2`),
+		Name:         "Cobalt 100",
+		Year:         2024,
+		Source:       "no public score was found",
+		Date:         "2026-12-26",
+		modelPattern: regexp.MustCompile(`(?i)Neoverse.N2`),
 	},
 }
 
@@ -88,7 +88,7 @@ func FindProcessor(name string) *Processor {
 	}
 	compact := func(s string) string { return strings.ToLower(strings.ReplaceAll(s, " ", "")) }
 	i = slices.IndexFunc(processors, func(p Processor) bool {
-		return strings.Contains(compact(name), compact(p.Name)) || p.models != nil && p.models.MatchString(name)
+		return strings.Contains(compact(name), compact(p.Name)) || p.modelPattern != nil && p.modelPattern.MatchString(name)
 	})
 	if i < 0 {
 		return nil

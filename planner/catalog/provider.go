@@ -20,7 +20,7 @@ var managedTraffic = map[string]*Traffic{
 	"aws": {0.01, 0.02, "aws.amazon.com/elasticache/pricing, as others quote it", "2026-12-26"},
 }
 
-var traffic = map[string]*Traffic{
+var trafficPrices = map[string]*Traffic{
 	// Sender and receiver each pay $0.01 between zones.
 	"aws": {0.02, 0.02, "aws.amazon.com/ec2/pricing/on-demand", "2026-10-31"},
 	// Traffic between zones has been free since May 2024.
@@ -35,7 +35,7 @@ func (t *Type) Traffic() *Traffic {
 	if p := managedTraffic[t.Provider]; p != nil && t.Managed() {
 		return p
 	}
-	return traffic[t.Provider]
+	return trafficPrices[t.Provider]
 }
 
 // Providers lists the providers of the default catalogs.

@@ -17,14 +17,14 @@ type Calculation struct {
 	Known bool // false if the resource has no short calculation
 }
 
-func (w *Calculation) say(format string, args ...any) {
+func (w *Calculation) addLine(format string, args ...any) {
 	w.Lines = append(w.Lines, fmt.Sprintf(format, args...))
 }
 
-// divide ends the calculation with the demand divided by the capacity.
-func (w *Calculation) divide(need, capacity float64, show func(float64) string) {
+// setQuotient ends the calculation with the demand divided by the capacity.
+func (w *Calculation) setQuotient(need, capacity float64, show func(float64) string) {
 	w.Value, w.Known = need/capacity, true
-	w.say("%s / %s = %s", show(need), show(capacity), display.Percent(w.Value))
+	w.addLine("%s / %s = %s", show(need), show(capacity), display.Percent(w.Value))
 }
 
 // Arithmetic writes out the calculation of the choice's bottleneck, with every input at its median.
@@ -46,9 +46,9 @@ func Calculate(s *plan.Shape, state planfile.State, resource planfile.Resource, 
 	l *plan.Loads) Calculation {
 	if resource == planfile.Packets && !math.IsInf(k.Packets, 0) {
 		w, limit := Calculation{}, k.Packets*d.Limits.Network
-		w.say("one packet in each direction for each batch of requests or replica writes; limit: %s a second x %.3g",
+		w.addLine("one packet in each direction for each batch of requests or replica writes; limit: %s a second x %.3g",
 			display.Number(k.Packets), d.Limits.Network)
-		w.divide(l.Use[state][resource]*limit, limit, display.Number)
+		w.setQuotient(l.Use[state][resource]*limit, limit, display.Number)
 		return w
 	}
 	if resource == planfile.Cost {
@@ -88,37 +88,37 @@ func calculateNode(s *plan.Shape, state planfile.State, resource planfile.Resour
 	serve, take := d.Work(sp)
 	switch resource {
 	case planfile.IndexMemory, planfile.Memory:
-		w.say("one replica of the index: %s records of %.3g bytes = %s",
+		w.addLine("one replica of the index: %s records of %.3g bytes = %s",
 			display.Number(d.Records), d.Index/d.Records, display.Bytes(d.Index))
 		need, empty := sp.Stored*d.Index+k.Empty, display.Bytes(k.Empty)
 		if resource == planfile.Memory {
-			w.say("one replica of the records in memory: %s", display.Bytes(d.Memory))
+			w.addLine("one replica of the records in memory: %s", display.Bytes(d.Memory))
 			need += sp.Stored * d.Memory
 		}
-		w.say("the fullest of %d nodes holds %.4g of a replica, plus %s of overhead: %s", sp.Alive, sp.Stored, empty, display.Bytes(need))
-		w.say("limit: (%s - %s for the system) x %.3g", display.Bytes(k.RAM), display.Bytes(d.Limits.Reserve), d.Limits.Memory)
-		w.divide(need, (k.RAM-d.Limits.Reserve)*d.Limits.Memory, display.Bytes)
+		w.addLine("the fullest of %d nodes holds %.4g of a replica, plus %s of overhead: %s", sp.Alive, sp.Stored, empty, display.Bytes(need))
+		w.addLine("limit: (%s - %s for the system) x %.3g", display.Bytes(k.RAM), display.Bytes(d.Limits.Reserve), d.Limits.Memory)
+		w.setQuotient(need, (k.RAM-d.Limits.Reserve)*d.Limits.Memory, display.Bytes)
 	case planfile.DeviceBytes:
 		limit := d.Limits.Device
 		if limit == 0 {
 			limit = model.FillReserve * model.MaxFill(model.MaxMark)
 		}
-		w.say("one replica on devices: %s; the fullest of %d nodes holds %.4g of it", display.Bytes(d.Flash), sp.Alive, sp.Stored)
-		w.say("limit: %s x %.3g, which leaves space for defragmentation", display.Bytes(k.Device), limit)
-		w.divide(sp.Stored*d.Flash, k.Device*limit, display.Bytes)
+		w.addLine("one replica on devices: %s; the fullest of %d nodes holds %.4g of it", display.Bytes(d.Flash), sp.Alive, sp.Stored)
+		w.addLine("limit: %s x %.3g, which leaves space for defragmentation", display.Bytes(k.Device), limit)
+		w.setQuotient(sp.Stored*d.Flash, k.Device*limit, display.Bytes)
 	case planfile.DeviceIOPS, planfile.DeviceBandwidth:
-		w.device(resource, serve, take, l.Moves[state], d, k, l.Mark)
+		w.addDeviceLines(resource, serve, take, l.Moves[state], d, k, l.Mark)
 	case planfile.Serial:
-		w.serial(busiestSection(s, state, d, k))
+		w.addSerialLines(busiestSection(s, state, d, k))
 	case planfile.CPU:
-		w.cpu(s, sp, l.Moves[state], d, k)
+		w.addCPULines(s, sp, l.Moves[state], d, k)
 	case planfile.Network:
-		w.network(s, sp, l.Moves[state], d, k)
+		w.addNetworkLines(s, sp, l.Moves[state], d, k)
 	case planfile.Endurance:
-		w.say("the fullest node receives %.4g of all writes, with a write amplification of %.3g: %s a day to %s of devices",
+		w.addLine("the fullest node receives %.4g of all writes, with a write amplification of %.3g: %s a day to %s of devices",
 			take, model.WriteAmplification(l.Mark),
 			display.Bytes(l.Wear*k.Device), display.Bytes(k.Device))
-		w.divide(l.Wear, d.Limits.AllowedWear(k), func(v float64) string { return fmt.Sprintf("%.3g drive writes a day", v) })
+		w.setQuotient(l.Wear, d.Limits.AllowedWear(k), func(v float64) string { return fmt.Sprintf("%.3g drive writes a day", v) })
 	}
 	return w
 }
@@ -127,80 +127,82 @@ func calculateNode(s *plan.Shape, state planfile.State, resource planfile.Resour
 func calculateCost(s *plan.Shape, d *plan.Demand, k *plan.Machine) Calculation {
 	var w Calculation
 	b := d.Bill(&d.Stated, s.Layout, k)
-	w.say("%d nodes at $%.4g an hour at %.0f sites, and $%.2f an hour for traffic",
+	w.addLine("%d nodes at $%.4g an hour at %.0f sites, and $%.2f an hour for traffic",
 		s.Nodes, k.Dollars+k.DiskDollars, d.Sites, b.Traffic()/planfile.HoursPerMonth)
 	if b.Licenses > 0 {
-		w.say("$%.2f an hour for licenses", b.Licenses/planfile.HoursPerMonth)
+		w.addLine("$%.2f an hour for licenses", b.Licenses/planfile.HoursPerMonth)
 	}
-	w.divide(b.USDPerMonth/planfile.HoursPerMonth, d.Budget, func(v float64) string { return fmt.Sprintf("$%.2f", v) })
+	w.setQuotient(b.USDPerMonth/planfile.HoursPerMonth, d.Budget, func(v float64) string { return fmt.Sprintf("$%.2f", v) })
 	return w
 }
 
-func (w *Calculation) device(resource planfile.Resource, serve, take, moves float64, d *plan.Demand, k *plan.Machine, mark float64) {
+func (w *Calculation) addDeviceLines(
+	resource planfile.Resource, serve, take, moves float64, d *plan.Demand, k *plan.Machine, mark float64,
+) {
 	reads := serve * d.FlashReads
 	written := take * d.FlashBytes * model.WriteAmplification(mark)
 	syncs := take * d.SyncWrites
-	w.say("the busiest node reads %s records a second from devices and writes %s a second, with a write amplification of %.3g at a low-water mark of %.0f%%",
+	w.addLine("the busiest node reads %s records a second from devices and writes %s a second, with a write amplification of %.3g at a low-water mark of %.0f%%",
 		display.Number(reads), display.Bytes(written), model.WriteAmplification(mark), mark*100)
 	if syncs > 0 {
-		w.say("and flushes %s times a second", display.Number(syncs))
+		w.addLine("and flushes %s times a second", display.Number(syncs))
 	}
 	quiet, perByte := plan.DeviceUse(serve, take, d, k, mark)
 	r, limit := int(resource-planfile.DeviceIOPS), d.Limits.IOPS
 	if resource == planfile.DeviceIOPS {
-		w.say("in requests: %s of %s reads and %s of %s writes a second", display.Number(reads+written/k.BlockBytes),
+		w.addLine("in requests: %s of %s reads and %s of %s writes a second", display.Number(reads+written/k.BlockBytes),
 			display.Number(k.ReadIOPS), display.Number(written/k.BlockBytes+syncs), display.Number(k.WriteIOPS))
 	} else {
 		limit = d.Limits.Bandwidth
-		w.say("in bytes: %s of %s reads and %s of %s writes a second", display.Bytes(serve*d.FlashTouched*plan.IOUnit+written),
+		w.addLine("in bytes: %s of %s reads and %s of %s writes a second", display.Bytes(serve*d.FlashTouched*plan.IOUnit+written),
 			display.Bytes(k.ReadBytes), display.Bytes(written+syncs*plan.IOUnit), display.Bytes(k.WriteBytes))
 	}
 	if k.Interference > 0 {
-		w.say("reads and writes slow each other, which adds %.2g times the geometric mean of the two shares", k.Interference)
+		w.addLine("reads and writes slow each other, which adds %.2g times the geometric mean of the two shares", k.Interference)
 	}
 	if moves > 0 {
-		w.say("the rebuild moves %s a second, which adds %s", display.Bytes(moves), display.Percent(moves*perByte[r]*limit))
+		w.addLine("the rebuild moves %s a second, which adds %s", display.Bytes(moves), display.Percent(moves*perByte[r]*limit))
 	}
-	w.say("limit: %.3g of the devices' capacity", limit)
-	w.divide((quiet[r]+moves*perByte[r])*limit, limit, display.Percent)
+	w.addLine("limit: %.3g of the devices' capacity", limit)
+	w.setQuotient((quiet[r]+moves*perByte[r])*limit, limit, display.Percent)
 }
 
-func (w *Calculation) cpu(s *plan.Shape, sp *plan.Spread, moves float64, d *plan.Demand, k *plan.Machine) {
+func (w *Calculation) addCPULines(s *plan.Shape, sp *plan.Spread, moves float64, d *plan.Demand, k *plan.Machine) {
 	serve, take := d.Work(sp)
 	replica := max(take-serve, 0)
 	c, moved := d.NodeCPU(s.Layout, serve, take, k), moves*plan.PerMigratedByte(d, k)
 	cores := func(v float64) string { return fmt.Sprintf("%.3g cores", v) }
-	w.say("the busiest of %d nodes serves %.4g of all operations", sp.Alive, serve)
-	w.say("%s reads a second at %.3g us = %s",
+	w.addLine("the busiest of %d nodes serves %.4g of all operations", sp.Alive, serve)
+	w.addLine("%s reads a second at %.3g us = %s",
 		display.Number(d.Reads*serve), (k.ReadCPU+d.FlashReads/max(d.Reads, 1e-9)*k.DeviceCPU)*1e6, cores(c.Reads))
-	w.say("%s writes at %.3g us = %s, and %s replica writes at %.3g us = %s", display.Number(d.Writes*serve), k.WriteCPU*1e6,
+	w.addLine("%s writes at %.3g us = %s, and %s replica writes at %.3g us = %s", display.Number(d.Writes*serve), k.WriteCPU*1e6,
 		cores(c.Writes), display.Number(d.Writes*replica), k.ReplicaCPU*1e6, cores(c.Replicas))
 	if b := &k.Batch; b.Client > 0 {
-		w.say("%s client batches at %.3g us and %s replica batches at %.3g us = %s; wake-ups and idle work = %s",
+		w.addLine("%s client batches at %.3g us and %s replica batches at %.3g us = %s; wake-ups and idle work = %s",
 			display.Number(c.Count.Client), b.Client*1e6, display.Number(c.Count.Replica), b.Replica*1e6, cores(c.Batches), cores(c.Waking))
 	}
-	w.say("%s of record data a second = %s; the rebuild = %s",
+	w.addLine("%s of record data a second = %s; the rebuild = %s",
 		display.Bytes(d.ReadBytes*serve+d.WriteBytes*take), cores(c.Data), cores(moved))
 	if c.Shipping > 0 {
-		w.say("%s a second shipped to %s = %s",
+		w.addLine("%s a second shipped to %s = %s",
 			display.Bytes(serve*d.Ships*d.Linked.Bytes), display.Plural(int(d.Ships), "other cluster"), cores(c.Shipping))
 	}
-	w.say("limit: %.3g vCPU x %.3g x a scaling efficiency of %.3g", k.VCPU, d.Limits.CPU, k.Scale.Efficiency(float64(sp.Alive)))
-	w.divide(c.Total()+moved, k.VCPU*d.Limits.CPU*k.Scale.Efficiency(float64(sp.Alive)), cores)
+	w.addLine("limit: %.3g vCPU x %.3g x a scaling efficiency of %.3g", k.VCPU, d.Limits.CPU, k.Scale.Efficiency(float64(sp.Alive)))
+	w.setQuotient(c.Total()+moved, k.VCPU*d.Limits.CPU*k.Scale.Efficiency(float64(sp.Alive)), cores)
 }
 
-func (w *Calculation) network(s *plan.Shape, sp *plan.Spread, moves float64, d *plan.Demand, k *plan.Machine) {
+func (w *Calculation) addNetworkLines(s *plan.Shape, sp *plan.Spread, moves float64, d *plan.Demand, k *plan.Machine) {
 	serve, take := d.Work(sp)
 	copies := float64(min(s.Copies, sp.Alive) - 1)
 	write := d.WriteBytes + d.Writes*k.RequestBytes
 	out := serve * (d.ReadBytes + (d.Reads+d.Writes)*k.RequestBytes + copies*write + d.Ships*d.Linked.Bytes)
 	in := serve*(d.Reads+d.Writes)*k.RequestBytes + take*write
-	w.say("the busiest of %d nodes serves %.4g of all operations and receives %.4g of all writes", sp.Alive, serve, take)
-	w.say("out: responses, and each write to %.0f other replicas and %.0f other clusters = %s a second; in: %s",
+	w.addLine("the busiest of %d nodes serves %.4g of all operations and receives %.4g of all writes", sp.Alive, serve, take)
+	w.addLine("out: responses, and each write to %.0f other replicas and %.0f other clusters = %s a second; in: %s",
 		copies, d.Ships, display.Bytes(out), display.Bytes(in))
 	if moves > 0 {
-		w.say("the rebuild: %s a second", display.Bytes(moves))
+		w.addLine("the rebuild: %s a second", display.Bytes(moves))
 	}
-	w.say("limit: %s a second x %.3g", display.Bytes(k.Network), d.Limits.Network)
-	w.divide(max(in, out)+moves, k.Network*d.Limits.Network, func(v float64) string { return display.Bytes(v) + "/s" })
+	w.addLine("limit: %s a second x %.3g", display.Bytes(k.Network), d.Limits.Network)
+	w.setQuotient(max(in, out)+moves, k.Network*d.Limits.Network, func(v float64) string { return display.Bytes(v) + "/s" })
 }

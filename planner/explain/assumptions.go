@@ -20,7 +20,7 @@ func Assumptions(pl *plan.Planner, choices []plan.Choice, priced []planfile.Assu
 	add := func(prior bool, format string, args ...any) {
 		list = append(list, planfile.Assumption{Text: fmt.Sprintf(format, args...), Prior: prior})
 	}
-	assumeCosts(pl, add)
+	addCostAssumptions(pl, add)
 	add(mo.UsesDefault("failover_s"), "failover takes %v s", mo.Failover)
 	if !mo.Latency() && pl.Req.Targets.Percentiles() {
 		add(true, "the p99 targets were not evaluated: the model has no latency measurements")
@@ -33,13 +33,13 @@ func Assumptions(pl *plan.Planner, choices []plan.Choice, priced []planfile.Assu
 		add(true, "throughput grows linearly with the number of nodes")
 	}
 	for _, c := range choices[:min(1, len(choices))] {
-		assumeType(pl, &c, add)
+		addTypeAssumptions(pl, &c, add)
 		list = append(list, priced...)
 		if n := c.Layout.Nodes; mo.ScaleNodes > 0 && n > 2*mo.ScaleNodes {
 			add(true, "extrapolation: %d nodes, measured up to %d", n, mo.ScaleNodes)
 		}
 	}
-	assumeSizes(pl, add)
+	addSizeAssumptions(pl, add)
 	if len(choices) > 0 {
 		if choices[0].Layout.Racks > 1 && mo.Latency() {
 			add(pl.Req.Redundancy.ZoneRoundTrip.P90 == 0,
@@ -58,19 +58,19 @@ func Assumptions(pl *plan.Planner, choices []plan.Choice, priced []planfile.Assu
 	return list
 }
 
-// assumeCosts lists the costs of operations and, if the store copies data, those of copying.
-func assumeCosts(pl *plan.Planner, add func(bool, string, ...any)) {
+// addCostAssumptions lists the costs of operations and, if the store copies data, those of copying.
+func addCostAssumptions(pl *plan.Planner, add func(bool, string, ...any)) {
 	mo := pl.Model
 	if !pl.Replicates() {
 		add(mo.UsesDefault("read_cpu_us", "write_cpu_us", "per_kib_cpu_us"),
 			"CPU time: %v us per read, %v us per write, plus %v us per KiB",
 			mo.ReadCPU, mo.WriteCPU, mo.PerKiBCPU)
-		assumeClients(pl, add)
+		addClientAssumptions(pl, add)
 		return
 	}
 	add(mo.UsesDefaultCPU(), "CPU time: %v us per read, %v us per write on the master, %v us per write on a replica, plus %v us per KiB",
 		mo.ReadCPU, mo.WriteCPU, mo.ReplicaCPU, mo.PerKiBCPU)
-	assumeClients(pl, add)
+	addClientAssumptions(pl, add)
 	if mo.ReplicaKiBCPU.P50 > 0 {
 		add(mo.UsesDefault("replica_per_kib_cpu_us"), "each KiB sent to a replica takes a further %v us of CPU time", mo.ReplicaKiBCPU)
 	}
@@ -78,8 +78,8 @@ func assumeCosts(pl *plan.Planner, add func(bool, string, ...any)) {
 		mo.MigrateBytes.Times(1e-6), mo.MigrateRecords.Times(1e-3))
 }
 
-// assumeClients lists the costs of batches, and the clients that determine their number.
-func assumeClients(pl *plan.Planner, add func(bool, string, ...any)) {
+// addClientAssumptions lists the costs of batches, and the clients that determine their number.
+func addClientAssumptions(pl *plan.Planner, add func(bool, string, ...any)) {
 	mo, r := pl.Model, pl.Req
 	if !mo.Batching() {
 		add(true, "clients batch their requests as in the model's runs")
@@ -107,14 +107,14 @@ func replicasLeftText(copies, racks int) string {
 	return "a single replica"
 }
 
-// assumeType lists the assumptions about the recommended machine type.
-func assumeType(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...any)) {
+// addTypeAssumptions lists the assumptions about the recommended machine type.
+func addTypeAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...any)) {
 	t := c.Kind
 	add(false, "the specifications of %s are %s: %s (%s)", t.Name, t.Confidence, t.Source, t.Date)
-	assumeMachine(pl, c, add)
-	assumePrices(pl, c, add)
-	assumeShards(pl, c, add)
-	assumeStore(pl, c, add)
+	addMachineAssumptions(pl, c, add)
+	addPriceAssumptions(pl, c, add)
+	addShardAssumptions(pl, c, add)
+	addStoreAssumptions(pl, c, add)
 	if t.Hyperthreaded() && t.Machine() != pl.Model.Host.Type {
 		add(true, "%s: its %g vCPUs are hyperthreads of %g cores, and each does %s of the work of a core",
 			t.Name, t.VCPU, t.Cores, display.Percent(t.VCPUShare()))
@@ -128,7 +128,7 @@ func assumeType(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...any)
 	}
 }
 
-func assumeSizes(pl *plan.Planner, add func(bool, string, ...any)) {
+func addSizeAssumptions(pl *plan.Planner, add func(bool, string, ...any)) {
 	r := pl.Model.Measured
 	for i := range pl.Req.Namespaces {
 		n := &pl.Req.Namespaces[i]
@@ -140,8 +140,8 @@ func assumeSizes(pl *plan.Planner, add func(bool, string, ...any)) {
 	}
 }
 
-// assumePrices states the sources of the prices that are not in the machine's catalog row.
-func assumePrices(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...any)) {
+// addPriceAssumptions states the sources of the prices that are not in the machine's catalog row.
+func addPriceAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...any)) {
 	t := c.Kind
 	if v := t.Volume; v != nil {
 		add(false, "%s: %s (%s)", v.Disk.Name, v.Disk.Source, v.Disk.Date)
@@ -174,18 +174,18 @@ func describeReads(pl *plan.Planner, c *plan.Choice) string {
 	return fmt.Sprintf("%s (traffic.read-from=zone would save $%s a month)", masters, display.Thousands(saving))
 }
 
-// assumeStore lists the store's own assumptions, and the dead records that wait for a scan.
-func assumeStore(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...any)) {
+// addStoreAssumptions lists the store's own assumptions, and the dead records that wait for a scan.
+func addStoreAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...any)) {
 	for _, a := range pl.Store.Caveats(pl.Req).Assumptions {
 		add(a.Prior, "%s", a.Text)
 	}
-	if text := waitingText(pl, c); text != "" {
+	if text := deadRecordsText(pl, c); text != "" {
 		add(false, "%s", text)
 	}
 }
 
-// waitingText reports dead records that wait for a scan, if they are many.
-func waitingText(pl *plan.Planner, c *plan.Choice) string {
+// deadRecordsText reports dead records that wait for a scan, if they are many.
+func deadRecordsText(pl *plan.Planner, c *plan.Choice) string {
 	const noticeable = 0.05
 	if !c.Feasible {
 		return ""
@@ -220,7 +220,7 @@ func PricedAssumption(pl *plan.Planner, t *catalog.Type, a planfile.Assumption) 
 		"model.migration":     "the rebuild rate is uncertain, and fit can narrow its range",
 		"catalog.device_iops": "the devices may be slower than the catalog states, and headroom-loadgen device can measure them",
 		"catalog.network_baseline": fmt.Sprintf("%s: the sustained network bandwidth is %s Gbps, because only a maximum is known",
-			t.Name, roundedText(model.Triple(t.Baseline()).Times(8e-9))),
+			t.Name, formatTriple(model.Triple(t.Baseline()).Times(8e-9))),
 		"catalog.network_packets":  t.Name + ": the provider's limit on packets is uncertain",
 		"catalog.device_bandwidth": t.Name + ": the device bandwidth is taken as the IOPS times 4 KiB",
 	}[a.Input], a.Input)

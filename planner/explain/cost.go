@@ -13,36 +13,36 @@ import (
 	"headroom/workloads/display"
 )
 
-// sayCost writes the cost section of the summary.
-func sayCost(pl *plan.Planner, s *pageBuilder, p *planfile.Plan, choices []plan.Choice) {
-	s.say("%s.", totalText(pl, &choices[0]))
+// writeCost writes the cost section of the summary.
+func writeCost(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, choices []plan.Choice) {
+	s.addf("%s.", totalText(pl, &choices[0]))
 	if len(p.CostItems) > 1 {
 		for _, item := range p.CostItems {
-			s.say("%s: $%s (%s).", item.Name, display.Thousands(item.USDPerMonth), item.Basis)
+			s.addf("%s: $%s (%s).", item.Name, display.Thousands(item.USDPerMonth), item.Basis)
 		}
 	}
 	s.add(planfile.CodeDetail, "Not included: "+strings.Join(p.CostExcluded, "; ")+".")
-	s.say("%s", unpricedTypesText(pl, choices))
-	s.say("%s", cheapestText(pl, p, &choices[0]))
-	s.say("%s", providersText(p))
-	s.say("%s", Managed(p))
+	s.addf("%s", unpricedTypesText(pl, choices))
+	s.addf("%s", cheapestText(pl, p, &choices[0]))
+	s.addf("%s", providersText(p))
+	s.addf("%s", Managed(p))
 	if p.Instead != nil {
-		s.say("%s", p.Instead.Text)
+		s.addf("%s", p.Instead.Text)
 	}
-	s.say("%s", uncheckedTypeText(choices))
+	s.addf("%s", uncheckedTypeText(choices))
 	s.add(planfile.CodeDetail, largerMachinesText(choices))
 }
 
 func totalText(pl *plan.Planner, c *plan.Choice) string {
-	contract := contracts[pl.Req.Price]
+	contract := priceTypeSuffixes[pl.Req.Price]
 	if math.IsNaN(c.Total()) {
 		text := "The price is unknown" + contract
 		if usd := c.TotalOnDemand(); !math.IsNaN(usd) {
-			text += "; on demand it is " + monthly(usd)
+			text += "; on demand it is " + formatMonthly(usd)
 		}
 		return text + ". Give your price in a catalog file (--catalog)"
 	}
-	text := fmt.Sprintf("Total: %s ($%.2f an hour)%s", monthly(c.Total()), c.Total(), contract)
+	text := fmt.Sprintf("Total: %s ($%.2f an hour)%s", formatMonthly(c.Total()), c.Total(), contract)
 	if where := Where(c.Kind.Provider, c.Kind.Region); where != "" {
 		text += ", on " + where
 	}
@@ -55,14 +55,16 @@ func totalText(pl *plan.Planner, c *plan.Choice) string {
 	return text
 }
 
-// monthly formats dollars per hour as dollars a month.
-func monthly(hour float64) string { return display.Dollars(hour*planfile.HoursPerMonth) + " a month" }
+// formatMonthly formats dollars per hour as dollars a month.
+func formatMonthly(hour float64) string {
+	return display.Dollars(hour*planfile.HoursPerMonth) + " a month"
+}
 
 // describeChoice names a feasible choice and its total cost.
 func describeChoice(c *plan.Choice) string {
 	price := "at an unknown price"
 	if usd := c.Total(); !math.IsNaN(usd) {
-		price = monthly(usd)
+		price = formatMonthly(usd)
 	}
 	return fmt.Sprintf("%d x %s%s, replication factor %d, %s", c.Layout.Nodes, c.Kind.Name, placementText(c), c.Layout.Copies, price)
 }
@@ -89,7 +91,7 @@ func unpricedTypesText(pl *plan.Planner, choices []plan.Choice) string {
 		return ""
 	}
 	return fmt.Sprintf("Not ranked: %d of %s without a published price%s. Add their prices with --catalog.",
-		len(unknown), display.Plural(len(all), "machine type"), contracts[pl.Req.Price])
+		len(unknown), display.Plural(len(all), "machine type"), priceTypeSuffixes[pl.Req.Price])
 }
 
 // uncheckedTypeText warns that the recommended type's catalog row was not checked against the
@@ -123,8 +125,8 @@ func largerMachinesText(choices []plan.Choice) string {
 	return ""
 }
 
-// contracts names each price type after an amount. The on-demand price has no suffix.
-var contracts = map[catalog.Price]string{
+// priceTypeSuffixes names each price type after an amount. The on-demand price has no suffix.
+var priceTypeSuffixes = map[catalog.Price]string{
 	catalog.Reserved1Yr: ", reserved for one year", catalog.Reserved3Yr: ", reserved for three years", catalog.Spot: ", as spot machines",
 }
 
@@ -136,7 +138,7 @@ func BillItems(pl *plan.Planner, c *plan.Choice) []planfile.BillItem {
 	}
 	n := c.Layout.Nodes * int(c.Sites)
 	list := []planfile.BillItem{billItem("machines", "Machines", b.Machines,
-		fmt.Sprintf("%d x %s at $%.4g an hour%s", n, t.Machine(), t.USDPerHour, contracts[pl.Req.Price]))}
+		fmt.Sprintf("%d x %s at $%.4g an hour%s", n, t.Machine(), t.USDPerHour, priceTypeSuffixes[pl.Req.Price]))}
 	if v := t.Volume; v != nil {
 		list = append(list, billItem("disks", "Network disks", b.Disks, fmt.Sprintf("%d x %s", n, Volume(v))))
 	}

@@ -174,8 +174,8 @@ func cacheAdvice(x *planfile.Health, r *requirements.Requirements) []string {
 	return []string{"More memory may raise the hit ratio. To see by how much, capture the traffic (headroom-loadgen capture) and plan with --set cache.trace=FILE."}
 }
 
-// starvedCache reports whether today's cache is full and may be too small for its load.
-func starvedCache(t *requirements.Today) bool {
+// cacheMayBeTooSmall reports whether today's cache is full and may be too small for its load.
+func cacheMayBeTooSmall(t *requirements.Today) bool {
 	ratio, _ := t.HitRatio()
 	return t.Evicting && (t.Watched == 0 || t.Evictions > 0 && ratio < goodHitRatio)
 }

@@ -27,33 +27,33 @@ func RatioRange(p model.HitPoint) string {
 // HitRatio sets the texts of a curve for the requirements r.
 func HitRatio(h *planfile.HitRatio, r *requirements.Requirements) {
 	var text []string
-	say := func(format string, args ...any) { text = append(text, fmt.Sprintf(format, args...)) }
+	addf := func(format string, args ...any) { text = append(text, fmt.Sprintf(format, args...)) }
 	if h.Target != nil {
-		say("%s", hitTargetText(h))
+		addf("%s", hitTargetText(h))
 	}
 	if h.Today != nil {
 		measured := ""
 		if h.Measured != nil {
 			measured = " (measured: " + Ratio(*h.Measured) + ")"
 		}
-		say("Today's %s give %s%s.", display.Bytes(h.Today.Bytes), RatioRange(*h.Today), measured)
+		addf("Today's %s give %s%s.", display.Bytes(h.Today.Bytes), RatioRange(*h.Today), measured)
 	}
 	last := h.Points[len(h.Points)-1]
 	_, enough := h.MemoryFor(last.Low - 0.005)
 	switch {
 	case h.Reads < model.MinCurveReads:
-		say("The trace is too short to tell: it has %d reads after the warm-up, and needs %s.",
+		addf("The trace is too short to tell: it has %d reads after the warm-up, and needs %s.",
 			h.Reads, display.Thousands(model.MinCurveReads))
 	case !last.Decided():
-		say("The trace is too short to tell the hit ratio %s; record a longer one.", undecidedSizes(h))
+		addf("The trace is too short to tell the hit ratio %s; record a longer one.", undecidedSizesText(h))
 	default:
-		say("The hit ratio levels off at %s with %s.", Ratio(last.Low), display.Bytes(enough))
+		addf("The hit ratio levels off at %s with %s.", Ratio(last.Low), display.Bytes(enough))
 	}
 	h.Text, h.Notes = strings.Join(text, " "), hitRatioNotes(h, r)
 }
 
-// undecidedSizes names the sizes from which the trace does not decide the hit ratio.
-func undecidedSizes(h *planfile.HitRatio) string {
+// undecidedSizesText names the sizes from which the trace does not decide the hit ratio.
+func undecidedSizesText(h *planfile.HitRatio) string {
 	for _, p := range slices.Backward(h.Points) {
 		if p.Decided() {
 			return "above " + display.Bytes(p.Bytes)

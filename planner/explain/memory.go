@@ -32,7 +32,7 @@ func MemoryBudget(b *planfile.MemoryBudget, r *requirements.Requirements) {
 		b.Text += fmt.Sprintf(" Today a process has %s, which is safe up to a %s of %s.", MiB(b.Available), b.Setting, MiB(b.LargestLimit))
 	}
 	for i := range b.Items {
-		b.Items[i].Text = itemText(b, &b.Items[i], r)
+		b.Items[i].Text = memoryItemText(b, &b.Items[i], r)
 	}
 	t := &r.Today
 	note := func(applies bool, format string, args ...any) {
@@ -44,11 +44,11 @@ func MemoryBudget(b *planfile.MemoryBudget, r *requirements.Requirements) {
 		"The server rejects writes, so the data would be larger than measured: these limits are lower bounds.")
 	note(b.Basis == planfile.ForPeak && t.RejectedWrites == 0 && t.DataGrowth.P10 > 0 && t.DataCeiling == 0,
 		"The data grows by %s an hour, which uses up the spare memory in %s.",
-		display.Bytes(t.DataGrowth.P50), display.Seconds(3600*itemBytes(b, planfile.UseSpare)/t.DataGrowth.P50))
-	note(itemBytes(b, planfile.UseFork) == 0, "A manual BGSAVE or a new replica would need %s more.", MiB(b.ForkCopy))
+		display.Bytes(t.DataGrowth.P50), display.Seconds(3600*memoryItemBytes(b, planfile.UseSpare)/t.DataGrowth.P50))
+	note(memoryItemBytes(b, planfile.UseFork) == 0, "A manual BGSAVE or a new replica would need %s more.", MiB(b.ForkCopy))
 	note(t.IsUnknown(requirements.UnknownRates), "The write rate was not measured, so a fork may copy more, up to all of the data.")
 	note(t.HeldByScripts(), "The item for fragmentation includes %s of cached scripts.", display.Bytes(t.ScriptMemory))
-	note(itemBytes(b, planfile.UseFragmentation) > b.Limit/2 && !t.HeldByScripts(),
+	note(memoryItemBytes(b, planfile.UseFragmentation) > b.Limit/2 && !t.HeldByScripts(),
 		"A restart or activedefrag would release most of the fragmented memory.")
 }
 
@@ -68,11 +68,11 @@ func memoryAdvice(b *planfile.MemoryBudget) []string {
 	return nil
 }
 
-func itemBytes(b *planfile.MemoryBudget, use planfile.MemoryUse) float64 {
+func memoryItemBytes(b *planfile.MemoryBudget, use planfile.MemoryUse) float64 {
 	return b.Items[slices.IndexFunc(b.Items, func(it planfile.MemoryItem) bool { return it.Use == use })].Bytes
 }
 
-var dataTexts = map[planfile.DataBasis]string{
+var dataBasisTexts = map[planfile.DataBasis]string{
 	planfile.ForPeak:     "the highest use of the fullest process",
 	planfile.ForCeiling:  "the use at which new keys expire as fast as they are written",
 	planfile.ForStated:   "the records of one shard",
@@ -80,14 +80,14 @@ var dataTexts = map[planfile.DataBasis]string{
 	planfile.ForHitRatio: "one shard's part of the memory for targets.hit-ratio",
 }
 
-func itemText(b *planfile.MemoryBudget, it *planfile.MemoryItem, r *requirements.Requirements) string {
+func memoryItemText(b *planfile.MemoryBudget, it *planfile.MemoryItem, r *requirements.Requirements) string {
 	measured := it.Origin == model.Measured
 	switch it.Use {
 	case planfile.UseData:
 		if r.Horizon > 0 && r.Grows() && b.Basis != planfile.ForCache {
-			return fmt.Sprintf("%s, after %s months of growth", dataTexts[b.Basis], display.Number(r.Horizon))
+			return fmt.Sprintf("%s, after %s months of growth", dataBasisTexts[b.Basis], display.Number(r.Horizon))
 		}
-		return dataTexts[b.Basis]
+		return dataBasisTexts[b.Basis]
 	case planfile.UseSpare:
 		if it.Bytes == 0 {
 			return "none, because a full cache evicts keys"

@@ -140,9 +140,9 @@ func serviceCaveats(s store.Store, o *planfile.Offer) (list []string) {
 	return list
 }
 
-// stalePrices warns of a price that is more than a year old, for the recommendation and for
+// stalePriceWarnings warns of a price that is more than a year old, for the recommendation and for
 // today's type.
-func stalePrices(pl *plan.Planner, best *plan.Choice) []planfile.Note {
+func stalePriceWarnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 	var types []*catalog.Type
 	if best != nil {
 		types = append(types, best.Kind)
@@ -160,8 +160,8 @@ func stalePrices(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 	return nil
 }
 
-// assumeMachine states how the CPU time, the devices and the network of the type were derived.
-func assumeMachine(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...any)) {
+// addMachineAssumptions states how the CPU time, the devices and the network of the type were derived.
+func addMachineAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...any)) {
 	t, host := c.Kind, pl.Model.Host.Speed
 	if t.Machine() != pl.Model.Host.Type {
 		from := "a core of " + catalog.ReferenceProcessor + ", which the default costs are for"
@@ -169,7 +169,7 @@ func assumeMachine(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...a
 			from = "a vCPU of the measured machine (" + speedText(host.Processor, host.VCPU, !host.Unknown) + ")"
 		}
 		add(true, "a vCPU of %s (%s) takes %v times the CPU time of %s",
-			t.Machine(), speedText(t.Processor, t.VCPUSpeed(), t.KnownSpeed()), roundedText(plan.Transfer(pl.Model, t)), from)
+			t.Machine(), speedText(t.Processor, t.VCPUSpeed(), t.KnownSpeed()), formatTriple(plan.Transfer(pl.Model, t)), from)
 		if host.VCPU > 0 && !host.Listed {
 			add(true, "each vCPU of the measured machine is taken to be a whole core; name its type with --type when you measure")
 		}
@@ -205,6 +205,6 @@ func mixedLoadOrigin(t *catalog.Type) planfile.InputOrigin {
 	return in
 }
 
-func roundedText(t model.Triple) string {
+func formatTriple(t model.Triple) string {
 	return fmt.Sprintf("[%.2g, %.2g, %.2g]", t.P10, t.P50, t.P90)
 }

@@ -15,8 +15,8 @@ import (
 // cpuInputs are the fields of the model that hold the CPU cost of operations.
 var cpuInputs = []string{"read_cpu_us", "write_cpu_us", "replica_cpu_us", "per_kib_cpu_us"}
 
-// copyInputs are the inputs that apply only to replication and rebuilds.
-var copyInputs = []string{"replica_cpu_us", "replica_batch_cpu_us", "migrate_cpu_us", "migrate_bytes_per_s"}
+// replicationInputs are the inputs that apply only to replication and rebuilds.
+var replicationInputs = []string{"replica_cpu_us", "replica_batch_cpu_us", "migrate_cpu_us", "migrate_bytes_per_s"}
 
 // Origins lists the inputs behind a choice.
 func Origins(pl *plan.Planner, c *plan.Choice) []planfile.InputOrigin {
@@ -37,7 +37,7 @@ func Origins(pl *plan.Planner, c *plan.Choice) []planfile.InputOrigin {
 			planfile.InputOrigin{Input: "write_us", Name: "write latency"})
 	}
 	if !pl.Replicates() {
-		list = slices.DeleteFunc(list, func(in planfile.InputOrigin) bool { return slices.Contains(copyInputs, in.Input) })
+		list = slices.DeleteFunc(list, func(in planfile.InputOrigin) bool { return slices.Contains(replicationInputs, in.Input) })
 	}
 	for i := range list {
 		list[i].Origin = model.Measured
@@ -93,7 +93,7 @@ func UnevaluatedTargets(pl *plan.Planner) []planfile.Unevaluated {
 	var list []planfile.Unevaluated
 	add := func(key string, seconds float64, reason string) {
 		if seconds > 0 && reason != "" {
-			list = append(list, planfile.Unevaluated{Target: "targets." + key, Value: shortTime(seconds), Reason: reason})
+			list = append(list, planfile.Unevaluated{Target: "targets." + key, Value: formatShortDuration(seconds), Reason: reason})
 		}
 	}
 	t := &pl.Req.Targets
@@ -105,8 +105,8 @@ func UnevaluatedTargets(pl *plan.Planner) []planfile.Unevaluated {
 	return list
 }
 
-// shortTime formats seconds as the requirements file does: "1us", "2.5ms".
-func shortTime(s float64) string {
+// formatShortDuration formats seconds as the requirements file does: "1us", "2.5ms".
+func formatShortDuration(s float64) string {
 	switch {
 	case s < 1e-3:
 		return fmt.Sprintf("%.4gus", s*1e6)
@@ -148,8 +148,8 @@ func calibrationText(pl *plan.Planner) string {
 	return ""
 }
 
-// sayOrigins lists the inputs by origin, and then the extrapolations.
-func sayOrigins(pl *plan.Planner, s *pageBuilder, p *planfile.Plan) {
+// writeOrigins lists the inputs by origin, and then the extrapolations.
+func writeOrigins(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan) {
 	labels := map[model.Origin]string{model.Measured: "Measured", model.Emulated: "Emulated", model.Published: "Published",
 		model.Default: "Default estimates"}
 	for _, origin := range []model.Origin{model.Measured, model.Emulated, model.Published, model.Default} {
@@ -160,16 +160,16 @@ func sayOrigins(pl *plan.Planner, s *pageBuilder, p *planfile.Plan) {
 			}
 		}
 		if len(names) > 0 {
-			s.say("%s: %s.", labels[origin], strings.Join(names, "; "))
+			s.addf("%s: %s.", labels[origin], strings.Join(names, "; "))
 		} else if origin == model.Measured && pl.Today.DataUsed+pl.Today.CPUUsed > 0 {
-			s.say("Measured: only the observations in the requirements.")
+			s.addf("Measured: only the observations in the requirements.")
 		} else if origin == model.Measured {
-			s.say("Measured: nothing.")
+			s.addf("Measured: nothing.")
 		}
 	}
 	best := p.Best()
 	if best.Transferred && slices.ContainsFunc(p.Origins,
 		func(in planfile.InputOrigin) bool { return in.Input != "machine" && in.Origin == model.Measured }) {
-		s.say("Extrapolated: the measurements were not made on %s.", best.Type)
+		s.addf("Extrapolated: the measurements were not made on %s.", best.Type)
 	}
 }

@@ -27,15 +27,15 @@ func Brief(p *planfile.Plan) []planfile.Section {
 	return list
 }
 
-// minDip is the smallest fall in probability that CurveNote reports. Less is sampling noise.
-const minDip = 0.005
+// minProbabilityDrop is the smallest fall in probability that CurveNote reports. Less is sampling noise.
+const minProbabilityDrop = 0.005
 
 // CurveNote reports a node count that is less likely to be enough than a smaller one, and is
 // otherwise empty. That happens when its placement is more uneven after a failure.
 func CurveNote(p *planfile.Plan) string {
 	for i := 1; i < len(p.Curve); i++ {
 		a, b := p.Curve[i-1], p.Curve[i]
-		if b.PFeasible < a.PFeasible-minDip {
+		if b.PFeasible < a.PFeasible-minProbabilityDrop {
 			return fmt.Sprintf("%d nodes are less likely to be enough than %d, because the data of %d nodes is spread less evenly after a failure; check a node count with reverse --nodes before you grow to it",
 				b.Nodes, a.Nodes, b.Nodes)
 		}
@@ -107,7 +107,7 @@ func GrowthStep(pl *plan.Planner, had int, extended, next *plan.Choice) string {
 	}
 	text := fmt.Sprintf("replace the cluster with %d x %s", next.Layout.Nodes, next.Kind.Name)
 	if extended.Feasible {
-		text += fmt.Sprintf(" (the alternative, %s, costs %s)", more, monthly(extended.Total()))
+		text += fmt.Sprintf(" (the alternative, %s, costs %s)", more, formatMonthly(extended.Total()))
 	}
 	return text
 }

@@ -20,7 +20,7 @@ func Reason(pl *plan.Planner, c *plan.Choice) string {
 	case planfile.RuleMaxNodes:
 		return fmt.Sprintf("at least %d nodes are needed (%s), but max-nodes is %d", r.Nodes, Minimum(r.Minimum, c.Layout), pl.Req.MaxNodes)
 	case planfile.RuleTooExpensive:
-		price := monthly(r.Value)
+		price := formatMonthly(r.Value)
 		if r.OnDemand {
 			price += " on demand"
 		}
@@ -67,7 +67,7 @@ func Rejection(pl *plan.Planner, t *catalog.Type, l plan.Layout, r plan.Reason) 
 		return fmt.Sprintf("strong consistency has at most %d voters, so the loss of %d nodes can leave no quorum",
 			plan.MaxVoters, l.FailNodes)
 	case planfile.RuleEngine:
-		return engineText(pl, t)
+		return unsupportedEngineText(pl, t)
 	case planfile.RuleUnknownNetwork:
 		return "its network bandwidth is unknown: add net_base_gbps to the catalog"
 	case planfile.RuleUnknownPrice:
@@ -112,7 +112,7 @@ func tooSlowText(pl *plan.Planner, r plan.Reason) string {
 	if r.AcrossZones {
 		detail += " across zones"
 		if pl.AssumesRoundTrip() {
-			detail += " (evaluated with " + assumedRoundTrip + ")"
+			detail += " (evaluated with " + assumedRoundTripText + ")"
 		}
 	}
 	return fmt.Sprintf("the %s p99 of an idle node is %s%s, above the target of %s, so more nodes do not help", op, latency, detail, target)
@@ -145,7 +145,7 @@ func WhyNotFewer(pl *plan.Planner, c *plan.Choice) string {
 	case f.Structural():
 		return fmt.Sprintf("the minimum is %s, because %s", Nodes(f.Minimum), Minimum(f.Rule, c.Layout))
 	case f.Rule == planfile.RuleOverLimit:
-		return fmt.Sprintf("with %s, %s", Nodes(f.Nodes), useText(pl, f.State, f.Resource, f.Use))
+		return fmt.Sprintf("with %s, %s", Nodes(f.Nodes), utilizationText(pl, f.State, f.Resource, f.Use))
 	default:
 		return fmt.Sprintf("with %s, %s. In most failing cases, %s exceeds its limit%s, typically by %s",
 			Nodes(f.Nodes), lowProbabilityText(f.P, pl.Req.Probability), f.Resource.Name(),
@@ -153,9 +153,9 @@ func WhyNotFewer(pl *plan.Planner, c *plan.Choice) string {
 	}
 }
 
-// noAnswer explains why no candidate is feasible. The nearest miss is more useful than a rule that
+// whyNoRecommendation explains why no candidate is feasible. The nearest miss is more useful than a rule that
 // many combinations break, so it takes precedence.
-func noAnswer(p *planfile.Plan, choices []plan.Choice) string {
+func whyNoRecommendation(p *planfile.Plan, choices []plan.Choice) string {
 	if len(choices) == 0 {
 		return "There is no machine type to choose from."
 	}
@@ -215,8 +215,8 @@ func stateText(pl *plan.Planner, state planfile.State, resource planfile.Resourc
 	return " with all nodes up"
 }
 
-// useText describes the utilization of a resource in a state.
-func useText(pl *plan.Planner, state planfile.State, resource planfile.Resource, use float64) string {
+// utilizationText describes the utilization of a resource in a state.
+func utilizationText(pl *plan.Planner, state planfile.State, resource planfile.Resource, use float64) string {
 	of := fmt.Sprintf("at %s of its limit", display.Percent(use))
 	switch {
 	case resource == planfile.Redundant:
@@ -229,8 +229,8 @@ func useText(pl *plan.Planner, state planfile.State, resource planfile.Resource,
 	return fmt.Sprintf("%s is %s%s", resource.Name(), of, stateText(pl, state, resource))
 }
 
-// maxNamed is the number of exceeded resources that a sentence names.
-const maxNamed = 3
+// maxNamedResources is the number of exceeded resources that a sentence names.
+const maxNamedResources = 3
 
 // overLimitText names the resources that exceed their limits, each in its worst state.
 func overLimitText(pl *plan.Planner, l *plan.Loads) string {
@@ -253,14 +253,14 @@ func overLimitText(pl *plan.Planner, l *plan.Loads) string {
 	}
 	slices.SortStableFunc(list, func(a, b over) int { return cmp.Compare(b.use, a.use) })
 	var parts []string
-	for _, o := range list[:min(len(list), maxNamed)] {
-		parts = append(parts, useText(pl, o.state, o.resource, o.use))
+	for _, o := range list[:min(len(list), maxNamedResources)] {
+		parts = append(parts, utilizationText(pl, o.state, o.resource, o.use))
 	}
 	return strings.Join(parts, ", ")
 }
 
-// engineText says why a store cannot be planned on a managed node.
-func engineText(pl *plan.Planner, t *catalog.Type) string {
+// unsupportedEngineText says why a store cannot be planned on a managed node.
+func unsupportedEngineText(pl *plan.Planner, t *catalog.Type) string {
 	id := pl.Store.ID()
 	priced := slices.ContainsFunc(pl.Offered, func(other catalog.Type) bool {
 		_, runs := other.EnginePrice(id.Name)
@@ -273,7 +273,7 @@ func engineText(pl *plan.Planner, t *catalog.Type) string {
 		cmp.Or(t.Service, "the provider"), id.Title())
 }
 
-const assumedRoundTrip = "an assumed round trip of 1 ms; set redundancy.zone-round-trip"
+const assumedRoundTripText = "an assumed round trip of 1 ms; set redundancy.zone-round-trip"
 
 // remedyText describes the changes that would allow a plan.
 func remedyText(list []planfile.Remedy) string {

@@ -23,7 +23,7 @@ func TestTheNearestMissIsTheOneThatFailsLeast(t *testing.T) {
 		c.Loads.Use[planfile.Healthy][planfile.CPU] = use
 		return c
 	}
-	got := noAnswer(&planfile.Plan{Candidates: make([]planfile.Candidate, 3)},
+	got := whyNoRecommendation(&planfile.Plan{Candidates: make([]planfile.Candidate, 3)},
 		[]plan.Choice{miss("over", 1.5, 0), miss("half", 0.2, 0.5), miss("most", 0.9, 0.8)})
 	if !strings.Contains(got, "closest is most") {
 		t.Errorf("%q, want the one that holds in most draws", got)

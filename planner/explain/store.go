@@ -27,8 +27,8 @@ func deployment(pl *plan.Planner, c *plan.Choice) store.Deployment {
 	return d
 }
 
-// storeLimits lists the parts of a plan that verify cannot check because of its store.
-func storeLimits(pl *plan.Planner) []string {
+// unverifiableParts lists the parts of a plan that verify cannot check because of its store.
+func unverifiableParts(pl *plan.Planner) []string {
 	s, r, traits := pl.Store, pl.Req, pl.Store.Traits()
 	list := s.Caveats(r).Unverified
 	if !store.Checked(s) {
@@ -69,8 +69,8 @@ func Sharding(s *planfile.Sharding) string {
 	return fmt.Sprintf("%d shards, each with a primary and %s", s.Shards, display.Plural(s.Replicas, "replica"))
 }
 
-// assumeShards states the assumptions of a sharded cluster.
-func assumeShards(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...any)) {
+// addShardAssumptions states the assumptions of a sharded cluster.
+func addShardAssumptions(pl *plan.Planner, c *plan.Choice, add func(bool, string, ...any)) {
 	s := pl.Sharding(c)
 	if s == nil {
 		return
@@ -100,32 +100,32 @@ func calculateShard(s *plan.Shape, state planfile.State, resource planfile.Resou
 	switch resource {
 	case planfile.Memory:
 		resident, fork, buffers := p.MachineMemory(s, sp, d, k)
-		w.say("one shard: %s of %.0f bytes = %s", Counted(display.Number(p.Keys), "keys"), p.Data/p.Keys, display.Bytes(p.Data))
-		w.say("%.0f processes, each with a shard, a backlog of %s and %s of overhead: %s",
+		w.addLine("one shard: %s of %.0f bytes = %s", Counted(display.Number(p.Keys), "keys"), p.Data/p.Keys, display.Bytes(p.Data))
+		w.addLine("%.0f processes, each with a shard, a backlog of %s and %s of overhead: %s",
 			sp.Stored/s.ShardShare, display.Bytes(p.Backlog), display.Bytes(k.Empty), display.Bytes(resident))
-		w.say("fork reserve, %s of each shard that forks: %s; synchronization buffers: %s",
+		w.addLine("fork reserve, %s of each shard that forks: %s; synchronization buffers: %s",
 			display.Percent(p.ForkShare), display.Bytes(fork), display.Bytes(buffers))
 		reserve := "for the system"
 		if k.Managed {
 			reserve = "that the service reserves for forks and buffers"
 		}
-		w.say("limit: (%s - %s %s) x %.3g", display.Bytes(k.RAM), display.Bytes(k.RAM-d.Usable(k)), reserve, d.Limits.Memory)
-		w.divide(resident+max(fork+buffers-k.Reserved, 0), d.Usable(k)*d.Limits.Memory, display.Bytes)
+		w.addLine("limit: (%s - %s %s) x %.3g", display.Bytes(k.RAM), display.Bytes(k.RAM-d.Usable(k)), reserve, d.Limits.Memory)
+		w.setQuotient(resident+max(fork+buffers-k.Reserved, 0), d.Usable(k)*d.Limits.Memory, display.Bytes)
 	case planfile.CPU:
 		thread, mean := p.CPU(sp, d, k)
-		w.say("all primaries together use %.3g cores, and the busiest of %s serves %.4g of the operations",
+		w.addLine("all primaries together use %.3g cores, and the busiest of %s serves %.4g of the operations",
 			p.PrimaryCPU, display.Plural(len(s.Placement), "shard"), p.Busiest)
-		w.say("its busiest thread uses %.3g cores, and the processes of the busiest node use %.3g per vCPU; the higher of the two counts",
+		w.addLine("its busiest thread uses %.3g cores, and the processes of the busiest node use %.3g per vCPU; the higher of the two counts",
 			thread, mean)
-		w.divide(max(thread, mean), d.Limits.CPU, func(v float64) string { return fmt.Sprintf("%.3g cores", v) })
+		w.setQuotient(max(thread, mean), d.Limits.CPU, func(v float64) string { return fmt.Sprintf("%.3g cores", v) })
 	case planfile.Network:
-		w.network(s, sp, 0, d, k)
+		w.addNetworkLines(s, sp, 0, d, k)
 	case planfile.ShardSize:
-		w.say("one shard: %s of %.0f bytes, against store.max-shard-size", Counted(display.Number(p.Keys), "keys"), p.Data/p.Keys)
+		w.addLine("one shard: %s of %.0f bytes, against store.max-shard-size", Counted(display.Number(p.Keys), "keys"), p.Data/p.Keys)
 		if p.Largest() > p.Data {
-			w.say("the shard with application.largest-key holds %s", display.Bytes(p.Largest()))
+			w.addLine("the shard with application.largest-key holds %s", display.Bytes(p.Largest()))
 		}
-		w.divide(p.Largest(), d.Req.Store.MaxShardSize, display.Bytes)
+		w.setQuotient(p.Largest(), d.Req.Store.MaxShardSize, display.Bytes)
 	}
 	return w
 }
@@ -138,8 +138,8 @@ func busiestSection(s *plan.Shape, state planfile.State, d *plan.Demand, k *plan
 	return d.BusiestSection(s, sp, &cpu, k)
 }
 
-// serial writes out the calculation of a serial section.
-func (w *Calculation) serial(l plan.SectionLoad) {
+// addSerialLines writes out the calculation of a serial section.
+func (w *Calculation) addSerialLines(l plan.SectionLoad) {
 	if l.Section == nil {
 		return
 	}
@@ -147,12 +147,12 @@ func (w *Calculation) serial(l plan.SectionLoad) {
 	if l.Path == store.ReplicaBytes {
 		show = func(v float64) string { return display.Bytes(v) + "/s" }
 	}
-	w.say("load on %s: %s; capacity: %.0f x %s", l.Name, show(l.Need), l.Count, show(l.Capacity/l.Count))
-	w.divide(l.Need, l.Capacity, show)
+	w.addLine("load on %s: %s; capacity: %.0f x %s", l.Name, show(l.Need), l.Count, show(l.Capacity/l.Count))
+	w.setQuotient(l.Need, l.Capacity, show)
 }
 
-// serialLimits names the serial section that limits a choice, if one does.
-func serialLimits(pl *plan.Planner, c *plan.Choice) []string {
+// serialBottleneckNotes names the serial section that limits a choice, if one does.
+func serialBottleneckNotes(pl *plan.Planner, c *plan.Choice) []string {
 	state, resource, _ := c.Loads.Worst()
 	if !c.Fewer.Structural() && c.Fewer.Resource == planfile.Serial {
 		state = c.Fewer.State

@@ -11,38 +11,38 @@ import (
 	"headroom/workloads/display"
 )
 
-// pageBuilder collects the sections of a summary.
-type pageBuilder []planfile.Section
+// summaryBuilder collects the sections of a summary.
+type summaryBuilder []planfile.Section
 
-// begin starts a section.
-func (s *pageBuilder) begin(topic planfile.Code, title string) {
+// beginSection starts a section.
+func (s *summaryBuilder) beginSection(topic planfile.Code, title string) {
 	*s = append(*s, planfile.Section{Topic: topic, About: title})
 }
 
 // add adds a sentence to the last section, unless it is empty.
-func (s *pageBuilder) add(code planfile.Code, text string) {
+func (s *summaryBuilder) add(code planfile.Code, text string) {
 	if last := &(*s)[len(*s)-1]; text != "" {
 		last.Lines = append(last.Lines, planfile.Note{Code: code, Text: text})
 	}
 }
 
-// say adds a formatted sentence without a code.
-func (s *pageBuilder) say(format string, args ...any) { s.add("", fmt.Sprintf(format, args...)) }
+// addf adds a formatted sentence without a code.
+func (s *summaryBuilder) addf(format string, args ...any) { s.add("", fmt.Sprintf(format, args...)) }
 
 // Summarize sets the summary of a plan from its other fields. choices are sorted best first.
 func Summarize(pl *plan.Planner, p *planfile.Plan, choices []plan.Choice) {
-	s := &pageBuilder{}
-	s.begin(planfile.TopicRecommendation, "Recommendation")
+	s := &summaryBuilder{}
+	s.beginSection(planfile.TopicRecommendation, "Recommendation")
 	switch {
 	case p.Answer != nil:
-		sayAnswer(pl, s, p, choices)
+		writeFeasiblePlan(pl, s, p, choices)
 	case len(p.Unserved) > 0:
-		s.say("%s", unservedText(pl))
+		s.addf("%s", unservedText(pl))
 	default:
-		s.say("%s", strings.Join(append(pl.Store.Topology().Obstacles(pl.Req), noAnswer(p, choices)), " "))
+		s.addf("%s", strings.Join(append(pl.Store.Topology().Obstacles(pl.Req), whyNoRecommendation(p, choices)), " "))
 		if len(choices) > 0 {
-			s.begin(planfile.TopicRemedies, "Changes that would allow a plan")
-			s.say("%s", remedyText(p.Remedies))
+			s.beginSection(planfile.TopicRemedies, "Changes that would allow a plan")
+			s.addf("%s", remedyText(p.Remedies))
 		}
 	}
 	var lines []string
@@ -54,64 +54,64 @@ func Summarize(pl *plan.Planner, p *planfile.Plan, choices []plan.Choice) {
 	p.Page, p.Summary = *s, strings.Join(lines, " ")
 }
 
-// sayAnswer writes the sections of a plan that has an answer.
-func sayAnswer(pl *plan.Planner, s *pageBuilder, p *planfile.Plan, choices []plan.Choice) {
+// writeFeasiblePlan writes the sections of a plan that has an answer.
+func writeFeasiblePlan(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, choices []plan.Choice) {
 	c := &choices[0]
-	sayRecommendation(pl, s, p, c)
-	s.say("%s", strings.Join(pl.Store.Topology().Obstacles(pl.Req), " "))
-	s.begin(planfile.TopicOrigins, "Origin of the inputs")
-	sayOrigins(pl, s, p)
-	s.begin(planfile.TopicCost, "Cost")
-	sayCost(pl, s, p, choices)
-	s.begin(planfile.TopicTolerance, "Failure tolerance")
-	sayLoss(pl, s, c)
+	writeRecommendation(pl, s, p, c)
+	s.addf("%s", strings.Join(pl.Store.Topology().Obstacles(pl.Req), " "))
+	s.beginSection(planfile.TopicOrigins, "Origin of the inputs")
+	writeOrigins(pl, s, p)
+	s.beginSection(planfile.TopicCost, "Cost")
+	writeCost(pl, s, p, choices)
+	s.beginSection(planfile.TopicTolerance, "Failure tolerance")
+	writeFailureTolerance(pl, s, c)
 	if c.Layout.Copies > 1 {
-		s.say("%s", strings.Join(p.Guarantees, " "))
+		s.addf("%s", strings.Join(p.Guarantees, " "))
 	}
-	s.begin(planfile.TopicAssumptions, "Assumptions")
-	sayCostlyAssumptions(p, s)
+	s.beginSection(planfile.TopicAssumptions, "Assumptions")
+	writeCostlyAssumptions(p, s)
 	if changes := sensitivities(p); len(changes) > 0 {
-		s.begin(planfile.TopicSensitivity, "Sensitivity")
+		s.beginSection(planfile.TopicSensitivity, "Sensitivity")
 		for _, text := range changes {
-			s.say("%s.", text)
+			s.addf("%s.", text)
 		}
 	}
 }
 
-// sayRecommendation names the cluster, the targets that were not evaluated, and the bottleneck.
-func sayRecommendation(pl *plan.Planner, s *pageBuilder, p *planfile.Plan, c *plan.Choice) {
+// writeRecommendation names the cluster, the targets that were not evaluated, and the bottleneck.
+func writeRecommendation(pl *plan.Planner, s *summaryBuilder, p *planfile.Plan, c *plan.Choice) {
 	best, meets := p.Best(), "the requirements in every failure scenario"
 	if len(p.Unevaluated) > 0 {
 		meets = "the requirements that could be evaluated"
 	}
-	s.say("Recommended: %d x %s%s, replication factor %d. %s %s (%s probability).",
+	s.addf("Recommended: %d x %s%s, replication factor %d. %s %s (%s probability).",
 		best.Nodes, best.Type, placementText(c), best.Copies, whyRecommended(pl, p), meets, display.Odds(best.PFeasible))
-	s.say("%s", p.Conditions)
+	s.addf("%s", p.Conditions)
 	if best.Sharding != nil {
-		s.say("Store: %s, %s.", p.Store.Title(), Sharding(best.Sharding))
+		s.addf("Store: %s, %s.", p.Store.Title(), Sharding(best.Sharding))
 	} else if about := pl.Store.Traits().Description; about != "" {
-		s.say("Store: %s, %s. --store selects another.", p.Store.Title(), about)
+		s.addf("Store: %s, %s. --store selects another.", p.Store.Title(), about)
 	} else {
-		s.say("Store: %s.", p.Store.Title())
+		s.addf("Store: %s.", p.Store.Title())
 	}
-	for _, text := range storeLimits(pl) {
-		s.say("Not verified: %s.", text)
+	for _, text := range unverifiableParts(pl) {
+		s.addf("Not verified: %s.", text)
 	}
 	for _, text := range Unevaluated(p.Unevaluated) {
-		s.say("Not evaluated: %s", text)
+		s.addf("Not evaluated: %s", text)
 	}
-	s.say("%s", calibrationText(pl))
+	s.addf("%s", calibrationText(pl))
 	state, resource, use := c.Loads.Worst()
 	text := "Bottleneck, with every input at its median: %s."
 	if best.WhyNotFewer.Structural() {
 		text = "Redundancy sets the node count. Busiest resource, with every input at its median: %s."
 	}
-	s.say(text, useText(pl, state, resource, use))
-	s.say("Why not fewer nodes: %s.", best.WhyNotFewer.Text)
+	s.addf(text, utilizationText(pl, state, resource, use))
+	s.addf("Why not fewer nodes: %s.", best.WhyNotFewer.Text)
 }
 
-// sayCostlyAssumptions lists the assumptions that cost servers.
-func sayCostlyAssumptions(p *planfile.Plan, s *pageBuilder) {
+// writeCostlyAssumptions lists the assumptions that cost servers.
+func writeCostlyAssumptions(p *planfile.Plan, s *summaryBuilder) {
 	free := 0
 	for _, a := range p.Assumptions {
 		if a.Saves == 0 {
@@ -122,10 +122,10 @@ func sayCostlyAssumptions(p *planfile.Plan, s *pageBuilder) {
 		if a.USD > 0 {
 			price = fmt.Sprintf(", $%.2f an hour", a.USD)
 		}
-		s.say("%s%s.", display.Capitalize(a.Text), price)
+		s.addf("%s%s.", display.Capitalize(a.Text), price)
 	}
 	if free > 0 {
-		s.say("Of the plan's %s, %d do not affect the node count.", display.Plural(len(p.Assumptions), "assumption"), free)
+		s.addf("Of the plan's %s, %d do not affect the node count.", display.Plural(len(p.Assumptions), "assumption"), free)
 	}
 }
 
@@ -153,8 +153,8 @@ func sensitivities(p *planfile.Plan) []string {
 	return list
 }
 
-// sayLoss describes the failures that the cluster tolerates, and the effects of a node failure.
-func sayLoss(pl *plan.Planner, s *pageBuilder, c *plan.Choice) {
+// writeFailureTolerance describes the failures that the cluster tolerates, and the effects of a node failure.
+func writeFailureTolerance(pl *plan.Planner, s *summaryBuilder, c *plan.Choice) {
 	words, red := pl.Store.Topology().Wording(), &pl.Req.Redundancy
 	var lost []string
 	if red.FailNodes > 0 {
@@ -164,39 +164,39 @@ func sayLoss(pl *plan.Planner, s *pageBuilder, c *plan.Choice) {
 		lost = append(lost, display.Plural(red.FailRacks, RackWord(c.Kind)))
 	}
 	if len(lost) > 0 {
-		s.say("The cluster tolerates the simultaneous loss of %s: %s.", strings.Join(lost, ", or of "), words.Tolerated)
+		s.addf("The cluster tolerates the simultaneous loss of %s: %s.", strings.Join(lost, ", or of "), words.Tolerated)
 	}
 	if pl.Req.Price == catalog.Spot {
-		s.say("The provider may reclaim several spot machines at once, which can exceed this tolerance.")
+		s.addf("The provider may reclaim several spot machines at once, which can exceed this tolerance.")
 	}
 	switch {
 	case c.Layout.Nodes == 1:
-		s.say("There is only one node. When it stops, no requests are served and records in memory are lost.")
+		s.addf("There is only one node. When it stops, no requests are served and records in memory are lost.")
 	case c.Layout.Copies == 1:
-		s.say("%s", words.Unreplicated)
+		s.addf("%s", words.Unreplicated)
 	default:
-		sayRecovery(pl, s, c, words)
+		writeRecovery(pl, s, c, words)
 	}
 }
 
-// sayRecovery describes the failover and the rebuild of a cluster with replicas, and its risk of data loss.
-func sayRecovery(pl *plan.Planner, s *pageBuilder, c *plan.Choice, words topology.Wording) {
-	copies, rebuildOrigin := c.Layout.Copies, defaultMark(pl.Model.UsesDefaultRebuildRate())
+// writeRecovery describes the failover and the rebuild of a cluster with replicas, and its risk of data loss.
+func writeRecovery(pl *plan.Planner, s *summaryBuilder, c *plan.Choice, words topology.Wording) {
+	copies, rebuildOrigin := c.Layout.Copies, defaultEstimateSuffix(pl.Model.UsesDefaultRebuildRate())
 	if words.Recovery != nil {
-		s.say("%s", words.Recovery(topology.Recovery{
+		s.addf("%s", words.Recovery(topology.Recovery{
 			Copies:        copies,
-			Failover:      display.Seconds(pl.Model.Failover.P50) + defaultMark(pl.Model.UsesDefault("failover_s")),
+			Failover:      display.Seconds(pl.Model.Failover.P50) + defaultEstimateSuffix(pl.Model.UsesDefault("failover_s")),
 			Downtime:      display.Seconds(pl.Base.Downtime),
 			Rebuild:       display.Seconds(c.Loads.Rebuild[planfile.RollingRestart] + pl.Base.FillWait(copies)),
 			RebuildOrigin: rebuildOrigin,
 		}))
 	}
-	s.say("%s", fillDelayText(&pl.Base, copies))
+	s.addf("%s", fillDelayText(&pl.Base, copies))
 	for _, text := range deployment(pl, c).Failover {
-		s.say("%s", text)
+		s.addf("%s", text)
 	}
 	if c.Loads.MTTDL > 0 {
-		s.say("A %s is lost permanently %s%s.", words.Unit, Frequency(c.Loads.MTTDL/plan.SecondsPerYear), rebuildOrigin)
+		s.addf("A %s is lost permanently %s%s.", words.Unit, Frequency(c.Loads.MTTDL/plan.SecondsPerYear), rebuildOrigin)
 	}
 }
 
@@ -213,7 +213,7 @@ func fillDelayText(d *plan.Demand, copies int) string {
 	return fmt.Sprintf("That includes the migrate-fill-delay of %s.", display.Seconds(wait))
 }
 
-func defaultMark(yes bool) string {
+func defaultEstimateSuffix(yes bool) string {
 	if yes {
 		return " (default estimate)"
 	}

@@ -35,21 +35,21 @@ func RunsOut(r *planfile.ResourceHeadroom) string {
 	return "in " + display.Plural(int(*r.Months), "month")
 }
 
-// Headroom summarizes the headroom of a cluster. least is the resource with the least headroom, and first is the one
+// Headroom summarizes the headroom of a cluster. tightest is the resource with the least headroom, and first is the one
 // that runs out first.
-func Headroom(h *planfile.Headroom, least, first *planfile.ResourceHeadroom, grows bool) string {
+func Headroom(h *planfile.Headroom, tightest, first *planfile.ResourceHeadroom, grows bool) string {
 	text := fmt.Sprintf("Today's cluster (%s) ", h.Cluster)
 	switch {
-	case least.Spare == nil:
+	case tightest.Spare == nil:
 		text += "is not limited by any resource that was evaluated."
-	case *least.Spare <= 0:
+	case *tightest.Spare <= 0:
 		when := "with all nodes up"
-		if planfile.OrInf(least.Healthy) <= 1+plan.Tolerance {
+		if planfile.OrInf(tightest.Healthy) <= 1+plan.Tolerance {
 			when = "after the loss of " + h.Failure
 		}
-		text += fmt.Sprintf("has no headroom: %s exceeds its limit %s.", least.Name, when)
+		text += fmt.Sprintf("has no headroom: %s exceeds its limit %s.", tightest.Name, when)
 	default:
-		text += fmt.Sprintf("has %s headroom for more data and load; the bottleneck is %s.", Spare(least), least.Name)
+		text += fmt.Sprintf("has %s headroom for more data and load; the bottleneck is %s.", Spare(tightest), tightest.Name)
 		switch {
 		case !grows && h.Health != nil: // the measured growth is reported instead
 		case !grows:
@@ -83,7 +83,7 @@ func Instead(x *planfile.Instead) string {
 		today = fmt.Sprintf("%d x %s", x.Servers, x.Type)
 	}
 	if x.USDPerHour != nil {
-		price = fmt.Sprintf("at $%.2f an hour (about %s)", *x.USDPerHour, monthly(*x.USDPerHour))
+		price = fmt.Sprintf("at $%.2f an hour (about %s)", *x.USDPerHour, formatMonthly(*x.USDPerHour))
 	}
 	if n := x.SavesNodes; n > 0 {
 		servers = display.Plural(n, "server") + " fewer"

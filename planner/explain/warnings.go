@@ -34,7 +34,7 @@ func Warnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 			"seed has no effect: every plan uses the same Monte Carlo samples; raise draws for a more precise probability")
 	}
 	list = append(list, observationWarnings(pl)...)
-	if starvedCache(&pl.Today) && pl.Req.Targets.HitRatio == 0 {
+	if cacheMayBeTooSmall(&pl.Today) && pl.Req.Targets.HitRatio == 0 {
 		warn(planfile.CodeFullCache,
 			"today's cache is full and evicts keys: the plan is sized for the keys that were present, not for all that clients request; raise records to evict less")
 	}
@@ -43,7 +43,7 @@ func Warnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 			list = append(list, n)
 		}
 	}
-	list = append(list, stalePrices(pl, best)...)
+	list = append(list, stalePriceWarnings(pl, best)...)
 	if best == nil {
 		return list
 	}
@@ -60,9 +60,9 @@ func Warnings(pl *plan.Planner, best *plan.Choice) []planfile.Note {
 
 // Untested lists the parts of the plan that verify does not test. best may be nil.
 func Untested(pl *plan.Planner, best *plan.Choice) []planfile.Note {
-	list := planfile.Notes(planfile.CodeStore, storeLimits(pl)...)
+	list := planfile.Notes(planfile.CodeStore, unverifiableParts(pl)...)
 	if best != nil {
-		list = append(list, planfile.Notes(planfile.CodeStore, serialLimits(pl, best)...)...)
+		list = append(list, planfile.Notes(planfile.CodeStore, serialBottleneckNotes(pl, best)...)...)
 	}
 	if sites := pl.Req.Redundancy.Sites; sites > 1 {
 		list = append(list, planfile.Notef(planfile.CodeSites,
@@ -125,7 +125,7 @@ func Conditions(pl *plan.Planner) string {
 	text := fmt.Sprintf("The probability is conditional on the stated load, %s and %s. It covers the ranges of the inputs%s.",
 		clients, scaling, included)
 	if pl.AssumesRoundTrip() {
-		text += " Between zones, the p99 targets were evaluated with " + assumedRoundTrip + "."
+		text += " Between zones, the p99 targets were evaluated with " + assumedRoundTripText + "."
 	}
 	return text
 }

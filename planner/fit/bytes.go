@@ -12,7 +12,7 @@ import (
 
 // bodyBytes returns the encoded size of the run's mean record.
 func (o *observation) bodyBytes() (int, error) {
-	return model.Record{Value: int(math.Round(o.value)), Bins: 1, BinName: 1}.BodyBytes()
+	return model.Record{Value: int(math.Round(o.valueBytes)), Bins: 1, BinName: 1}.BodyBytes()
 }
 
 // observeTraffic sets the network bytes per message.
@@ -63,20 +63,20 @@ func (o *observation) observeKeyBytes(r *rig.Run, w *workloads.Workload) {
 		return
 	}
 	const prefix = len("headroom:")
-	key := model.Record{Key: prefix + len(strconv.FormatInt(w.Records-1, 10)), Value: int(o.value)}
+	key := model.Record{Key: prefix + len(strconv.FormatInt(w.Records-1, 10)), Value: int(o.valueBytes)}
 	o.records = float64(w.Records)
 	o.recordBytes, o.modelBytes = o.store.KeyMemory(r.Run, key)
 }
 
-// network fits the bytes of a message beyond its record. It prefers busy runs without pipelining,
+// fitNetworkBytes fits the bytes of a message beyond its record. It prefers busy runs without pipelining,
 // where each request has its own packet, and small values, because a small error in the rate of
 // large ones outweighs the overhead.
-func (f *fitter) network() {
+func (f *fitter) fitNetworkBytes() {
 	var all []float64
 	best := 0
-	for _, o := range f.loaded {
+	for _, o := range f.cpuRuns {
 		rank := 0
-		for _, preferred := range []bool{o.value <= 1024, o.clients.Pipeline < 2, o.saturated} {
+		for _, preferred := range []bool{o.valueBytes <= 1024, o.clients.Pipeline < 2, o.saturated} {
 			rank *= 2
 			if preferred {
 				rank++
@@ -91,22 +91,22 @@ func (f *fitter) network() {
 		all = append(all, o.requestBytes)
 	}
 	if len(all) == 0 {
-		f.unmeasured("no run under load has the nodes' network counters: request_bytes is the default", "request_bytes")
+		f.markUnmeasured("no run under load has the nodes' network counters: request_bytes is the default", "request_bytes")
 		return
 	}
-	f.m.RequestBytes = tripleOf(all)
+	f.model.RequestBytes = percentilesOf(all)
 }
 
-// memory compares the bytes per record of the largest data set with the planner's formula.
-func (f *fitter) memory() {
+// compareRecordMemory compares the bytes per record of the largest data set with the planner's formula.
+func (f *fitter) compareRecordMemory() {
 	var largest *observation
-	for _, o := range f.seen {
-		if o.recordBytes > 0 && (largest == nil || o.records*o.value > largest.records*largest.value) {
+	for _, o := range f.observations {
+		if o.recordBytes > 0 && (largest == nil || o.records*o.valueBytes > largest.records*largest.valueBytes) {
 			largest = o
 		}
 	}
 	if o := largest; o != nil {
-		f.r.Record = &RecordFit{ValueBytes: o.value, Measured: o.recordBytes, Predicted: o.modelBytes}
-		f.m.Errors.Bytes = min(math.Abs(o.modelBytes/o.recordBytes-1), 1)
+		f.report.Record = &RecordFit{ValueBytes: o.valueBytes, Measured: o.recordBytes, Predicted: o.modelBytes}
+		f.model.Errors.Bytes = min(math.Abs(o.modelBytes/o.recordBytes-1), 1)
 	}
 }

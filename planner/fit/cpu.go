@@ -26,7 +26,7 @@ const (
 	deviceWriteTerm
 	deviceWakeTerm
 	idleTerm // per second of a node
-	terms
+	numTerms
 )
 
 // termFields are the model's names of the terms that all storage types share, in the order of
@@ -43,25 +43,25 @@ const (
 	// Terms that occur only in a fixed ratio are not narrowed that much.
 	identifiedShare = 0.25
 	z90             = 1.2815515655446004
-	// minShare keeps a cost above zero, as a share of its prior's p10.
-	minShare = 0.1
+	// minShareOfPrior keeps a cost above zero, as a share of its prior's p10.
+	minShareOfPrior = 0.1
 
 	// minCores is the CPU use per node below which idle work and the status requests of the
 	// run itself outweigh the requests.
 	minCores = 0.02
-	// maxBunching is the highest observation.bunching of a run that is used.
-	maxBunching = 10
+	// maxSchedulingLagMS is the highest observation.schedulingLagMS of a run that is used.
+	maxSchedulingLagMS = 10
 	// minDeviceRate is the rate per node below which a device, not the CPU, limits a closed loop.
 	minDeviceRate = 2500
 )
 
 // cpuPriors returns the priors of all terms, in microseconds, for the store of the runs.
-func cpuPriors(runs []*observation) [terms]model.Triple {
+func cpuPriors(runs []*observation) [numTerms]model.Triple {
 	p := model.Priors()
 	if len(runs) > 0 {
 		p = cmp.Or(runs[0].store.Priors(), runs[0].store.Defaults())
 	}
-	priors := [terms]model.Triple{deviceReadTerm: {P10: 2, P50: 12, P90: 50}, deviceWriteTerm: {P10: 0.5, P50: 3, P90: 30},
+	priors := [numTerms]model.Triple{deviceReadTerm: {P10: 2, P50: 12, P90: 50}, deviceWriteTerm: {P10: 0.5, P50: 3, P90: 30},
 		deviceWakeTerm: {P10: 5, P50: 30, P90: 100}, idleTerm: model.Point(p.IdleCPU).Widen(0.5)}
 	for i, cost := range p.CPUCosts() {
 		priors[i] = *cost
@@ -72,9 +72,9 @@ func cpuPriors(runs []*observation) [terms]model.Triple {
 func priorSD(p model.Triple) float64 { return (p.P90 - p.P10) / (2 * z90) }
 
 // features returns the work of a run's nodes per second, by term.
-func (o *observation) features() [terms]float64 {
-	replicas, kib := o.writeRate*float64(o.copies-1), o.value/1024
-	x := [terms]float64{readTerm: o.readRate, writeTerm: o.writeRate, replicaTerm: replicas,
+func (o *observation) features() [numTerms]float64 {
+	replicas, kib := o.writeRate*float64(o.copies-1), o.valueBytes/1024
+	x := [numTerms]float64{readTerm: o.readRate, writeTerm: o.writeRate, replicaTerm: replicas,
 		kibTerm: (o.readRate + o.writeRate + replicas) * kib, replicaKiBTerm: replicas * kib, idleTerm: float64(o.nodes)}
 	if o.device != nil {
 		x[deviceReadTerm], x[deviceWriteTerm] = o.readRate*min(o.readsPerGet, 1), o.writeRate+replicas
@@ -84,11 +84,11 @@ func (o *observation) features() [terms]float64 {
 	tester := o.store.Topology()
 	t := model.Traffic{
 		Clients: o.clients, Reads: o.readRate / primaries, Writes: o.writeRate / primaries, DeviceReads: x[deviceReadTerm] / primaries,
-		Replicas: float64(o.copies - 1), Peers: float64(o.group().Nodes - 1), Threads: tester.ProcessCores(threads),
+		Replicas: float64(o.copies - 1), Peers: float64(o.replicationGroup().Nodes - 1), Threads: tester.ProcessCores(threads),
 	}
 	// This is model.Busy solved for the costs: a wake-up is paid while the core is idle.
-	use := o.cores / float64(o.nodes) / threads
-	idle, primaryIdle := max(1-use, 0), max(1-tester.PrimaryUse(use, o.busiest), 0)
+	use := o.usedCores / float64(o.nodes) / threads
+	idle, primaryIdle := max(1-use, 0), max(1-tester.PrimaryUse(use, o.busiestNodeCores), 0)
 	b := t.Batches()
 	x[batchTerm], x[replicaBatchTerm] = primaries*b.Client, primaries*b.Replica
 	x[wakeTerm], x[replicaWakeTerm] = primaries*b.Wakes*primaryIdle, primaries*b.ReplicaWakes*idle
@@ -100,20 +100,20 @@ func (o *observation) features() [terms]float64 {
 // the emulator's, and runs whose requests were sent in bursts.
 func cpuRuns(seen []*observation) []*observation {
 	return slices.DeleteFunc(slices.Clone(seen), func(o *observation) bool {
-		rate := o.ops / float64(o.nodes)
-		if o.saturated && o.shared { // the nodes may share one core and one device
-			rate = o.ops
+		rate := o.clientRate / float64(o.nodes)
+		if o.saturated && o.sharedHost { // the nodes may share one core and one device
+			rate = o.clientRate
 		}
 		byDevice := o.device != nil && (o.device.Profile != "" || o.saturated && rate < minDeviceRate)
-		return !(o.cores/float64(o.nodes) >= minCores) || o.bunching > maxBunching || byDevice
+		return !(o.usedCores/float64(o.nodes) >= minCores) || o.schedulingLagMS > maxSchedulingLagMS || byDevice
 	})
 }
 
 // regression is a linear model with normal priors, solved in closed form (Bishop, Pattern
 // Recognition and Machine Learning, §3.3).
 type regression struct {
-	mean [terms]float64
-	sd   [terms]float64
+	mean [numTerms]float64
+	sd   [numTerms]float64
 }
 
 // predict returns the cores that a run's nodes use together.
@@ -127,9 +127,9 @@ func (g *regression) predict(o *observation) float64 {
 
 // regress solves for the given runs, whose errors have the standard deviation sd, in cores. The
 // positive definite priors guarantee a solution.
-func regress(runs []*observation, priors [terms]model.Triple, sd func(*observation) float64) *regression {
+func regress(runs []*observation, priors [numTerms]model.Triple, sd func(*observation) float64) *regression {
 	// Unknowns are in units of their prior's deviation, which keeps the matrix well conditioned.
-	a, b := mat.NewSymDense(terms, nil), mat.NewVecDense(terms, nil)
+	a, b := mat.NewSymDense(numTerms, nil), mat.NewVecDense(numTerms, nil)
 	for i, p := range priors {
 		a.SetSym(i, i, 1)
 		b.SetVec(i, p.P50/priorSD(p))
@@ -139,8 +139,8 @@ func regress(runs []*observation, priors [terms]model.Triple, sd func(*observati
 		for i := range x {
 			x[i] *= priorSD(priors[i]) / (sd * 1e6)
 		}
-		a.SymRankOne(a, 1, mat.NewVecDense(terms, x[:]))
-		b.AddScaledVec(b, o.cores/sd, mat.NewVecDense(terms, x[:]))
+		a.SymRankOne(a, 1, mat.NewVecDense(numTerms, x[:]))
+		b.AddScaledVec(b, o.usedCores/sd, mat.NewVecDense(numTerms, x[:]))
 	}
 	var c mat.Cholesky
 	var mean mat.VecDense
@@ -156,43 +156,43 @@ func regress(runs []*observation, priors [terms]model.Triple, sd func(*observati
 	return g
 }
 
-// relative returns the standard deviation of runs that all have the same relative error.
-func relative(noise float64) func(*observation) float64 {
-	return func(o *observation) float64 { return noise * o.cores }
+// relativeErrorSD returns the standard deviation of runs that all have the same relative error.
+func relativeErrorSD(noise float64) func(*observation) float64 {
+	return func(o *observation) float64 { return noise * o.usedCores }
 }
 
-// solve is a robust version of regress, by iteratively reweighted least squares with Huber's weights. Errors
+// regressRobust is a robust version of regress, by iteratively reweighted least squares with Huber's weights. Errors
 // are relative to the prediction, because errors relative to the measurement favor low costs.
-func solve(runs []*observation, noise float64) *regression {
+func regressRobust(runs []*observation, noise float64) *regression {
 	const rounds, outlier = 4, 1.5
-	g := solvePositive(runs, relative(noise))
+	g := regressNonNegative(runs, relativeErrorSD(noise))
 	for range rounds {
 		last := g
-		g = solvePositive(runs, func(o *observation) float64 {
-			predicted := max(last.predict(o), o.cores/maxErrorFactor)
-			sd := noise * predicted * (1 + o.bunching)
-			return sd * math.Sqrt(max(math.Abs(predicted-o.cores)/(outlier*sd), 1))
+		g = regressNonNegative(runs, func(o *observation) float64 {
+			predicted := max(last.predict(o), o.usedCores/maxErrorFactor)
+			sd := noise * predicted * (1 + o.schedulingLagMS)
+			return sd * math.Sqrt(max(math.Abs(predicted-o.usedCores)/(outlier*sd), 1))
 		})
 	}
 	return g
 }
 
-// solvePositive is regress without negative costs: it fixes such a term at its minimum and solves
+// regressNonNegative is regress without negative costs: it fixes such a term at its minimum and solves
 // again.
-func solvePositive(runs []*observation, sd func(*observation) float64) *regression {
+func regressNonNegative(runs []*observation, sd func(*observation) float64) *regression {
 	priors := cpuPriors(runs)
 	g := regress(runs, priors, sd)
-	for range terms {
-		worst, least := -1, 0.99*minShare
+	for range numTerms {
+		worst, lowest := -1, 0.99*minShareOfPrior
 		for i, p := range cpuPriors(runs) {
-			if share := g.mean[i] / p.P10; share < least {
-				worst, least = i, share
+			if share := g.mean[i] / p.P10; share < lowest {
+				worst, lowest = i, share
 			}
 		}
 		if worst < 0 {
 			break
 		}
-		priors[worst] = model.Point(minShare * cpuPriors(runs)[worst].P10).Widen(1e-3)
+		priors[worst] = model.Point(minShareOfPrior * cpuPriors(runs)[worst].P10).Widen(1e-3)
 		g = regress(runs, priors, sd)
 	}
 	return g
@@ -201,16 +201,16 @@ func solvePositive(runs []*observation, sd func(*observation) float64) *regressi
 // batchTerms are the terms that only runs with different clients and loads separate from the others.
 var batchTerms = []int{batchTerm, replicaBatchTerm, wakeTerm, replicaWakeTerm, deviceWakeTerm}
 
-// identified reports for each term whether the runs determine it. That depends on how their
+// identifiedTerms reports for each term whether the runs determine it. That depends on how their
 // mixes, value sizes, replication factors and clients differ, and not on their noise. The costs
 // per operation count as determined if they follow from the runs and the costs per batch.
-func identified(runs []*observation) (known [terms]bool) {
+func identifiedTerms(runs []*observation) (known [numTerms]bool) {
 	priors := cpuPriors(runs)
 	given := priors
 	for _, i := range batchTerms {
 		given[i] = model.Point(priors[i].P50).Widen(1e-3)
 	}
-	free, fixed := regress(runs, priors, relative(minNoise)), regress(runs, given, relative(minNoise))
+	free, fixed := regress(runs, priors, relativeErrorSD(minNoise)), regress(runs, given, relativeErrorSD(minNoise))
 	for i, p := range priors {
 		known[i] = fixed.sd[i] < identifiedShare*priorSD(p)
 	}
@@ -220,45 +220,45 @@ func identified(runs []*observation) (known [terms]bool) {
 	return known
 }
 
-// cpu fits the CPU costs of operations and batches.
-func (f *fitter) cpu() {
-	f.loaded = cpuRuns(f.seen)
-	known := identified(f.loaded)
-	if len(f.loaded) > 0 {
-		f.cpus = solve(f.loaded, noiseOf(f.loaded, known))
+// fitCPU fits the CPU costs of operations and batches.
+func (f *fitter) fitCPU() {
+	f.cpuRuns = cpuRuns(f.observations)
+	known := identifiedTerms(f.cpuRuns)
+	if len(f.cpuRuns) > 0 {
+		f.cpuFit = regressRobust(f.cpuRuns, estimateNoise(f.cpuRuns, known))
 	}
 	var missing []string
-	for i, cost := range f.m.CPUCosts() {
+	for i, cost := range f.model.CPUCosts() {
 		if !known[i] {
 			missing = append(missing, termFields[i])
 		}
 		// The identified costs reproduce the measured CPU time only together with the estimates of the other terms.
-		if slices.Contains(known[:], true) && (known[i] || f.cpus.sd[i] < 0.99*priorSD(cpuPriors(f.loaded)[i])) {
-			mean, spread := f.cpus.mean[i], z90*f.cpus.sd[i]
-			*cost = model.Triple{P10: max(mean-spread, minShare*mean), P50: mean, P90: mean + spread}
-			f.m.IdleCPU = f.cpus.mean[idleTerm]
+		if slices.Contains(known[:], true) && (known[i] || f.cpuFit.sd[i] < 0.99*priorSD(cpuPriors(f.cpuRuns)[i])) {
+			mean, spread := f.cpuFit.mean[i], z90*f.cpuFit.sd[i]
+			*cost = model.Triple{P10: max(mean-spread, minShareOfPrior*mean), P50: mean, P90: mean + spread}
+			f.model.IdleCPU = f.cpuFit.mean[idleTerm]
 		}
 	}
 	for term, cost := range map[int]*float64{deviceReadTerm: &f.deviceReadCPU, deviceWriteTerm: &f.deviceWriteCPU} {
 		if known[term] {
-			*cost = f.cpus.mean[term]
+			*cost = f.cpuFit.mean[term]
 		}
 	}
-	if known[deviceReadTerm] && f.cpus.sd[deviceWakeTerm] < 0.99*priorSD(cpuPriors(f.loaded)[deviceWakeTerm]) {
-		f.deviceWakeCPU = f.cpus.mean[deviceWakeTerm]
+	if known[deviceReadTerm] && f.cpuFit.sd[deviceWakeTerm] < 0.99*priorSD(cpuPriors(f.cpuRuns)[deviceWakeTerm]) {
+		f.deviceWakeCPU = f.cpuFit.mean[deviceWakeTerm]
 	}
 	if len(missing) == 0 {
 		return
 	}
 	why := "the runs do not differ enough in mix, value size, replication factor, pipelining and load"
-	if len(f.loaded) == 0 {
+	if len(f.cpuRuns) == 0 {
 		why = "no run loaded real nodes enough to show their CPU costs"
 	}
-	f.unmeasured("not identified, so based on the default: "+strings.Join(missing, ", ")+"; "+why, missing...)
+	f.markUnmeasured("not identified, so based on the default: "+strings.Join(missing, ", ")+"; "+why, missing...)
 }
 
-// noiseOf estimates the relative error of the runs about the fit.
-func noiseOf(runs []*observation, known [terms]bool) float64 {
+// estimateNoise estimates the relative error of the runs about the fit.
+func estimateNoise(runs []*observation, known [numTerms]bool) float64 {
 	free := len(runs)
 	for _, k := range known {
 		if k {
@@ -269,29 +269,29 @@ func noiseOf(runs []*observation, known [terms]bool) float64 {
 		return defaultNoise
 	}
 	// The median is not moved by an outlier. For normal errors it is 0.6745 standard deviations.
-	g := solve(runs, defaultNoise)
+	g := regressRobust(runs, defaultNoise)
 	var errs []float64
 	for _, o := range runs {
-		errs = append(errs, math.Abs(g.predict(o)/o.cores-1))
+		errs = append(errs, math.Abs(g.predict(o)/o.usedCores-1))
 	}
 	return max(median(errs)/0.6745*math.Sqrt(float64(len(runs))/float64(free)), minNoise)
 }
 
-// leaveOut predicts runs from the other runs, where those identify the same terms. It leaves out
+// crossValidate predicts runs from the other runs, where those identify the same terms. It leaves out
 // each cluster size as a whole if it can, and otherwise single runs. It returns the relative
 // errors by run.
-func leaveOut(runs []*observation) map[string]float64 {
+func crossValidate(runs []*observation) map[string]float64 {
 	const maxSingles = 64
-	errs, all := map[string]float64{}, identified(runs)
+	errs, all := map[string]float64{}, identifiedTerms(runs)
 	predict := func(left func(*observation) bool) {
 		rest := slices.DeleteFunc(slices.Clone(runs), left)
-		if !all[readTerm] && !all[writeTerm] || identified(rest) != all {
+		if !all[readTerm] && !all[writeTerm] || identifiedTerms(rest) != all {
 			return
 		}
-		g := solve(rest, defaultNoise)
+		g := regressRobust(rest, defaultNoise)
 		for _, o := range runs {
 			if left(o) {
-				errs[o.id] = g.predict(o)/o.cores - 1
+				errs[o.id] = g.predict(o)/o.usedCores - 1
 			}
 		}
 	}

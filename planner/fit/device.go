@@ -23,9 +23,9 @@ func DeviceName(d *result.Device) string {
 	return strings.ToValidUTF8(name[max(len(name)-100, 0):], "")
 }
 
-// resolve sorts the references of Config.Devices into profiles and folders of runs. A folder
+// resolveDevices sorts the references of Config.Devices into profiles and folders of runs. A folder
 // that `headroom-loadgen device` wrote stands for its profile.
-func (c Config) resolve() (runs, profiles []string) {
+func (c Config) resolveDevices() (runs, profiles []string) {
 	runs = slices.Clone(c.Runs)
 	for _, ref := range c.Devices {
 		if info, err := os.Stat(ref); err != nil || !info.IsDir() || slices.Contains(profile.Names(), ref) {
@@ -39,32 +39,32 @@ func (c Config) resolve() (runs, profiles []string) {
 	return runs, profiles
 }
 
-// devices adds the given profiles, and the devices that the runs were made on.
-func (f *fitter) devices(refs []string) error {
+// fitDevices adds the given profiles, and the devices that the runs were made on.
+func (f *fitter) fitDevices(refs []string) error {
 	all := map[string]model.Device{}
 	for _, ref := range refs {
-		name, d, err := fromProfile(ref)
+		name, d, err := deviceFromProfile(ref)
 		if err != nil {
 			return err
 		}
 		all[name] = d
 		if len(refs) == 1 {
-			f.m.Device = name
+			f.model.Device = name
 		}
 	}
 	byName := map[string][]*observation{}
-	for _, o := range f.seen {
+	for _, o := range f.observations {
 		if o.device != nil {
 			byName[DeviceName(o.device)] = append(byName[DeviceName(o.device)], o)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		if d, err := fromRuns(byName[name], all[name]); err != nil {
-			f.r.Notes = append(f.r.Notes, fmt.Sprintf("device %s is not in the model: %v", name, err))
+		if d, err := deviceFromRuns(byName[name], all[name]); err != nil {
+			f.report.Notes = append(f.report.Notes, fmt.Sprintf("device %s is not in the model: %v", name, err))
 		} else {
 			var rates []float64
 			for _, o := range byName[name] {
-				rates = append(rates, o.migrated...)
+				rates = append(rates, o.deviceRebuildRates...)
 			}
 			if len(rates) > 0 {
 				d.MigrateRecords = median(rates)
@@ -81,25 +81,26 @@ func (f *fitter) devices(refs []string) error {
 		d.WakeCPU = f.deviceWakeCPU
 		all[name] = d
 	}
-	f.m.Devices = all
+	f.model.Devices = all
 	if f.deviceReadCPU == 0 {
-		f.r.Notes = append(f.r.Notes, "the CPU time of a device read is not measured and counts as zero; "+
+		f.report.Notes = append(f.report.Notes, "the CPU time of a device read is not measured and counts as zero; "+
 			"repeat the read and write runs with --device file --set records=2M")
 	}
 	return nil
 }
 
-// fromProfile converts a shipped profile or a profile file.
-func fromProfile(ref string) (name string, d model.Device, err error) {
+// deviceFromProfile converts a shipped profile or a profile file.
+func deviceFromProfile(ref string) (name string, d model.Device, err error) {
 	p, err := profile.Load(ref)
 	if err != nil {
 		return "", d, err
 	}
 	d = model.Device{Channels: p.Channels, Origin: profileOrigin(ref, p), Source: p.Source,
 		ReadIOPS: p.MaxRate(profile.Read, model.PageBytes), WriteIOPS: p.MaxRate(profile.Write, model.PageBytes),
-		ReadBytes: p.MaxRate(profile.Read, blockBytes) * blockBytes, WriteBytes: p.MaxRate(profile.Write, blockBytes) * blockBytes}
+		ReadBytes:  p.MaxRate(profile.Read, writeBlockBytes) * writeBlockBytes,
+		WriteBytes: p.MaxRate(profile.Write, writeBlockBytes) * writeBlockBytes}
 	if d.Read, err = profileDist(p, profile.Read, model.PageBytes); err == nil {
-		d.Write, err = profileDist(p, profile.Write, blockBytes)
+		d.Write, err = profileDist(p, profile.Write, writeBlockBytes)
 	}
 	if err != nil {
 		return "", d, fmt.Errorf("%s: %w", ref, err)
@@ -107,26 +108,26 @@ func fromProfile(ref string) (name string, d model.Device, err error) {
 	return p.Name, d, nil
 }
 
-// fromRuns describes the device of the runs. An emulated device is its profile. A real one
+// deviceFromRuns describes the device of the runs. An emulated device is its profile. A real one
 // is the given profile, raised to the rates that the nodes reached, or else those rates.
-func fromRuns(runs []*observation, d model.Device) (model.Device, error) {
+func deviceFromRuns(runs []*observation, d model.Device) (model.Device, error) {
 	if spec := runs[0].device; spec.Profile != "" {
 		var err error
 		if d.Channels == 0 {
-			_, d, err = fromProfile(spec.ProfileRef())
+			_, d, err = deviceFromProfile(spec.ProfileRef())
 		}
 		d.Origin, d.Dilation = model.Emulated, spec.Dilation
 		return d, err
 	}
 	var top, quiet *observation
 	for _, o := range runs {
-		if o.readsPerGet < minReadsPerGet || o.io.Reads == 0 {
+		if o.readsPerGet < minReadsPerGet || o.deviceIO.Reads == 0 {
 			continue
 		}
-		if top == nil || o.io.Reads > top.io.Reads {
+		if top == nil || o.deviceIO.Reads > top.deviceIO.Reads {
 			top = o
 		}
-		if quiet == nil || o.io.Reads < quiet.io.Reads {
+		if quiet == nil || o.deviceIO.Reads < quiet.deviceIO.Reads {
 			quiet = o
 		}
 	}
@@ -135,7 +136,7 @@ func fromRuns(runs []*observation, d model.Device) (model.Device, error) {
 		return d, nil
 	case d.Channels == 0 && top == nil:
 		return d, errors.New("its runs were served from memory; use more records")
-	case d.Channels == 0 && !top.saturated && top.use < saturatedUse:
+	case d.Channels == 0 && !top.saturated && top.utilization < saturatedUtilization:
 		return d, errors.New("no run saturated it, so its limits are unknown; run with --closed 128, or a matrix with --slo")
 	case d.Channels == 0 && top.lowerBound:
 		return d, errors.New("the test rig limited its fastest run, so its limits are unknown; measure it with headroom-loadgen device")
@@ -144,8 +145,9 @@ func fromRuns(runs []*observation, d model.Device) (model.Device, error) {
 			return d, err
 		}
 	}
-	d.ReadIOPS = max(d.ReadIOPS, top.io.Reads)
-	d.ReadBytes = max(d.ReadBytes, top.io.ReadBytes, top.io.Reads*top.store.Footprint(int(top.value)).ReadPages*model.PageBytes)
+	d.ReadIOPS = max(d.ReadIOPS, top.deviceIO.Reads)
+	d.ReadBytes = max(d.ReadBytes, top.deviceIO.ReadBytes,
+		top.deviceIO.Reads*top.store.Footprint(int(top.valueBytes)).ReadPages*model.PageBytes)
 	d.Channels = max(d.Channels, int(math.Ceil(d.ReadIOPS*d.Read.Mean()/1e6))) // Little's law
 	return d, nil
 }
@@ -153,37 +155,37 @@ func fromRuns(runs []*observation, d model.Device) (model.Device, error) {
 const (
 	// minReadsPerGet is the fewest device reads per get with which a run counts as having exercised its device.
 	minReadsPerGet = 0.5
-	// saturatedUse is the utilization of the busiest resource at which an open loop is at its limit.
-	saturatedUse = 0.7
+	// saturatedUtilization is the utilization of the busiest resource at which an open loop is at its limit.
+	saturatedUtilization = 0.7
 )
 
 // describeDevice sets the service times and write rates of d from a run. The rates are
 // those of one write at a time, so they are lower bounds.
 func (o *observation) describeDevice(d *model.Device) error {
-	h := o.service[reads]
-	if h == nil || h.TotalCount() == 0 || o.io.WriteBytesPerBusySec == 0 {
+	h := o.service[readKind]
+	if h == nil || h.TotalCount() == 0 || o.deviceIO.WriteBytesPerBusySec == 0 {
 		return errors.New("its runs have no gets, or did not write a block to it")
 	}
 	d.Origin = model.Measured
 	d.Source = "the highest rates that nodes reached on " + o.device.Spec + "; the device may do more"
-	d.WriteBytes, d.WriteIOPS = o.io.WriteBytesPerBusySec, o.io.WriteBytesPerBusySec/blockBytes
+	d.WriteBytes, d.WriteIOPS = o.deviceIO.WriteBytesPerBusySec, o.deviceIO.WriteBytesPerBusySec/writeBlockBytes
 	// Nodes report mean times only, so the distributions have the shape of the gets' latency.
 	shape := distOf(h).Shape()
 	scaled := func(meanUS float64) (model.Dist, error) {
-		v := make([]float64, len(grid))
-		for i, q := range grid {
+		v := make([]float64, len(quantileGrid))
+		for i, q := range quantileGrid {
 			v[i] = shape.Quantile(q) * meanUS
 		}
-		return model.NewDist(grid, v)
+		return model.NewDist(quantileGrid, v)
 	}
 	var err, err2 error
-	d.Read, err = scaled(o.io.ReadUS)
+	d.Read, err = scaled(o.deviceIO.ReadUS)
 	d.Write, err2 = scaled(1e6 / d.WriteIOPS)
 	return errors.Join(err, err2)
 }
 
-// blockBytes is the size of the engine's large writes.
-const blockBytes = 128 << 10
+// writeBlockBytes is the size of the engine's large writes.
+const writeBlockBytes = 128 << 10
 
 // profileOrigin returns the origin of a profile. Shipped profiles are estimates. A file counts
 // as measured only if its source says that `device` measured it or imported it from fio or ACT.
@@ -202,7 +204,7 @@ func profileOrigin(ref string, p *profile.Profile) model.Origin {
 // profileDist tabulates a profile's service time in microseconds.
 func profileDist(p *profile.Profile, op profile.Op, size int64) (model.Dist, error) {
 	var q, v []float64
-	for _, at := range grid {
+	for _, at := range quantileGrid {
 		us := float64(p.Quantile(op, size, at)) / 1e3
 		if us <= 0 {
 			return model.Dist{}, fmt.Errorf("%v of %d bytes takes no time", op, size)

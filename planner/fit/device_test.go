@@ -29,9 +29,9 @@ func TestDeviceUseOfARun(t *testing.T) {
 
 // deviceRun returns a run with values of 100 bytes on a real device that writes 200 blocks of 128 KiB a second.
 func deviceRun(readsPerSec, readUS float64) *observation {
-	o := &observation{value: 100, readsPerGet: 0.5, use: 0.7, device: &result.Device{Spec: "file"},
-		io: rig.DeviceIO{Reads: readsPerSec, ReadUS: readUS, WriteBytesPerBusySec: 200 * 128 << 10}}
-	o.service[reads] = constantTimes(10, 999)
+	o := &observation{valueBytes: 100, readsPerGet: 0.5, utilization: 0.7, device: &result.Device{Spec: "file"},
+		deviceIO: rig.DeviceIO{Reads: readsPerSec, ReadUS: readUS, WriteBytesPerBusySec: 200 * 128 << 10}}
+	o.service[readKind] = constantTimes(10, 999)
 	return o
 }
 
@@ -44,31 +44,31 @@ func TestLimitsOfARealDeviceFromItsRuns(t *testing.T) {
 	runs := []*observation{deviceRun(5000, 400), deviceRun(30e3, 900), deviceRun(1000, 250), deviceRun(9000, 500),
 		deviceRun(0, 1), cached}
 	for i, rate := range []float64{70, 10, 20} {
-		runs[i].migrated = []float64{rate}
+		runs[i].deviceRebuildRates = []float64{rate}
 	}
 	f := newFitter(t, runs...)
 	f.deviceReadCPU, f.deviceWriteCPU, f.deviceWakeCPU = 11, 12, 13
-	if err := f.devices(nil); err != nil {
+	if err := f.fitDevices(nil); err != nil {
 		t.Fatal(err)
 	}
 	// 30,000 reads/s of 250 us need 7.5 channels. A read of 176 bytes at a multiple of 16 moves 4,096 + 160.
-	d := f.m.Devices["file"]
+	d := f.model.Devices["file"]
 	expect.Digits(t, "device", describe(d), []float64{8, 30e3, 30e3 * 4256, 200, 200 * 128 << 10, 250, 5000})
 	expect.Digits(t, "costs", []float64{d.ReadCPU, d.WriteCPU, d.WakeCPU, d.MigrateRecords}, []float64{11, 12, 13, 20})
-	expect.Equal(t, "notes", len(f.r.Notes), 0)
+	expect.Equal(t, "notes", len(f.report.Notes), 0)
 
 	given := model.Device{Channels: 50, ReadIOPS: 40e3, ReadBytes: 1e6, WriteIOPS: 3, WriteBytes: 4, Read: constantDist(t, 100)}
-	runs[1].io.ReadBytes, runs[1].use = 5e8, 0
+	runs[1].deviceIO.ReadBytes, runs[1].utilization = 5e8, 0
 	for n, readBytes := range map[int]float64{0: 5e8, 4: 1e6} { // runs from the fifth on did not read the device
-		d, err := fromRuns(runs[n:], given)
+		d, err := deviceFromRuns(runs[n:], given)
 		expect.Digits(t, fmt.Sprint("profile raised by runs, ", err), describe(d), []float64{50, 40e3, readBytes, 3, 4, 100, 0})
 	}
-	for says, change := range map[string]func(*observation){"no run saturated it": func(o *observation) { o.use = 0.69 },
+	for says, change := range map[string]func(*observation){"no run saturated it": func(o *observation) { o.utilization = 0.69 },
 		"the test rig limited": func(o *observation) { o.lowerBound = true },
-		"did not write":        func(o *observation) { o.io.WriteBytesPerBusySec = 0 }} {
+		"did not write":        func(o *observation) { o.deviceIO.WriteBytesPerBusySec = 0 }} {
 		o := deviceRun(1000, 100)
 		change(o)
-		if _, err := fromRuns([]*observation{o}, model.Device{}); err == nil || !strings.Contains(err.Error(), says) {
+		if _, err := deviceFromRuns([]*observation{o}, model.Device{}); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("error %v, want %q", err, says)
 		}
 	}
@@ -76,13 +76,13 @@ func TestLimitsOfARealDeviceFromItsRuns(t *testing.T) {
 
 func TestAProfileGivesItsLimitsAndServiceTimes(t *testing.T) {
 	f := newFitter(t, &observation{device: &result.Device{Spec: "emulated:hdd@20", Profile: "hdd", Dilation: 20}})
-	if err := f.devices([]string{"nvme"}); err != nil {
+	if err := f.fitDevices([]string{"nvme"}); err != nil {
 		t.Fatal(err)
 	}
-	d, emulated := f.m.Devices["nvme"], f.m.Devices["hdd"] // the values are those of the shipped file
+	d, emulated := f.model.Devices["nvme"], f.model.Devices["hdd"] // the values are those of the shipped file
 	expect.Digits(t, "rates and times", []float64{d.ReadIOPS, d.WriteIOPS, d.ReadBytes, d.WriteBytes, d.Read.Quantile(0.5),
 		d.Write.Quantile(0.95)},
 		[]float64{200e3, 110e3, 1400e6, 820e6, 125, 250})
-	expect.Equal(t, "choice and origins", fmt.Sprintln(f.m.Device, d.Origin, emulated.Origin, emulated.Dilation, emulated.Channels > 0),
+	expect.Equal(t, "choice and origins", fmt.Sprintln(f.model.Device, d.Origin, emulated.Origin, emulated.Dilation, emulated.Channels > 0),
 		"nvme default emulated 20 true\n")
 }

@@ -22,7 +22,7 @@ func newFitter(t *testing.T, seen ...*observation) *fitter {
 			o.store = s
 		}
 	}
-	return &fitter{store: s, m: model.Priors(), r: &Report{}, seen: seen}
+	return &fitter{store: s, model: model.Priors(), report: &Report{}, observations: seen}
 }
 
 // constantTimes returns a histogram of operations that all took the same time.
@@ -43,12 +43,12 @@ func constantDist(t *testing.T, us float64) model.Dist {
 
 func TestWorkOfARunByTerm(t *testing.T) {
 	// Each of four nodes serves 3,000 reads and 1,000 writes, in 4,000 batches, and is idle 75% of the time.
-	o := &observation{store: openStore(t, "headroom"), nodes: 4, copies: 3, value: 512, readRate: 12000, writeRate: 4000,
-		cores: 2, nodeCores: 2, busiest: 0.6, clients: model.Clients{Pipeline: 1}, device: &result.Device{}, readsPerGet: 0.5}
+	o := &observation{store: openStore(t, "headroom"), nodes: 4, copies: 3, valueBytes: 512, readRate: 12000, writeRate: 4000,
+		usedCores: 2, nodeCores: 2, busiestNodeCores: 0.6, clients: model.Clients{Pipeline: 1}, device: &result.Device{}, readsPerGet: 0.5}
 	// Events within 200 us on one of n channels count as one.
 	merge := func(rate, n float64) float64 { return rate / (1 + rate*200e-6/n) }
 	toPeers := merge(2000, 3)
-	expect.Digits(t, "work", o.features(), [terms]float64{readTerm: 12000, writeTerm: 4000, replicaTerm: 8000, kibTerm: 12000,
+	expect.Digits(t, "work", o.features(), [numTerms]float64{readTerm: 12000, writeTerm: 4000, replicaTerm: 8000, kibTerm: 12000,
 		replicaKiBTerm: 4000,
 		batchTerm:      16000, replicaBatchTerm: 4 * toPeers, wakeTerm: 4 * 0.75 * merge(4000+1500, 2),
 		replicaWakeTerm: 4 * 0.75 * merge(toPeers, 2),
@@ -59,7 +59,7 @@ func TestWorkOfARunByTerm(t *testing.T) {
 	// Each of two primaries has one thread and one replica, and the busier one is idle 40% of the time.
 	o.store, o.copies, o.device = openStore(t, "valkey"), 2, nil
 	toPeers = merge(2000, 1)
-	expect.Digits(t, "work of shards", o.features(), [terms]float64{readTerm: 12000, writeTerm: 4000, replicaTerm: 4000, kibTerm: 10000,
+	expect.Digits(t, "work of shards", o.features(), [numTerms]float64{readTerm: 12000, writeTerm: 4000, replicaTerm: 4000, kibTerm: 10000,
 		replicaKiBTerm: 2000, batchTerm: 16000, replicaBatchTerm: 2 * toPeers, wakeTerm: 2 * 0.4 * merge(8000, 1),
 		replicaWakeTerm: 2 * 0.75 * merge(toPeers, 1), idleTerm: 4})
 }
@@ -70,13 +70,13 @@ func TestWhichRunsShowCPUCosts(t *testing.T) {
 		o    observation
 		used bool
 	}{
-		{observation{cores: 0.04}, true}, {observation{cores: 0.039}, false}, {observation{cores: math.NaN()}, false},
-		{observation{cores: 1, bunching: 10}, true}, {observation{cores: 1, bunching: 10.1}, false},
-		{observation{cores: 1, device: emulated}, false}, {observation{cores: 1, device: file}, true},
-		{observation{cores: 1, saturated: true}, true},
-		{observation{cores: 1, device: file, saturated: true, ops: 5000}, true},
-		{observation{cores: 1, device: file, saturated: true, ops: 4999}, false},
-		{observation{cores: 1, device: file, saturated: true, ops: 2500, shared: true}, true},
+		{observation{usedCores: 0.04}, true}, {observation{usedCores: 0.039}, false}, {observation{usedCores: math.NaN()}, false},
+		{observation{usedCores: 1, schedulingLagMS: 10}, true}, {observation{usedCores: 1, schedulingLagMS: 10.1}, false},
+		{observation{usedCores: 1, device: emulated}, false}, {observation{usedCores: 1, device: file}, true},
+		{observation{usedCores: 1, saturated: true}, true},
+		{observation{usedCores: 1, device: file, saturated: true, clientRate: 5000}, true},
+		{observation{usedCores: 1, device: file, saturated: true, clientRate: 4999}, false},
+		{observation{usedCores: 1, device: file, saturated: true, clientRate: 2500, sharedHost: true}, true},
 	} {
 		c.o.nodes = 2
 		expect.Equal(t, fmt.Sprint("case ", i, " is used"), len(cpuRuns([]*observation{&c.o})) == 1, c.used)
@@ -100,15 +100,15 @@ func (s readCostOnly) Priors() *model.Model {
 func readRuns(t *testing.T, us ...float64) (runs []*observation) {
 	s := readCostOnly{openStore(t, "headroom")}
 	for i, each := range us {
-		runs = append(runs, &observation{id: fmt.Sprint("run", i), store: s, nodes: 1, copies: 1, readRate: 1e5, ops: 1e5,
-			cores: each / 10})
+		runs = append(runs, &observation{id: fmt.Sprint("run", i), store: s, nodes: 1, copies: 1, readRate: 1e5, clientRate: 1e5,
+			usedCores: each / 10})
 	}
 	return runs
 }
 
 func TestRegressionWeightsPriorAndRunsByTheirPrecision(t *testing.T) {
 	runs := readRuns(t, 20, 30)
-	g := regress(runs, cpuPriors(runs), relative(0.1)) // the runs have errors of 2 and 3 us
+	g := regress(runs, cpuPriors(runs), relativeErrorSD(0.1)) // the runs have errors of 2 and 3 us
 	precision := 1.0/16 + 1.0/4 + 1.0/9
 	mean := (10.0/16 + 20.0/4 + 30.0/9) / precision
 	expect.Digits(t, "mean, deviation and cores", []float64{g.mean[readTerm], g.sd[readTerm], g.predict(runs[0])},
@@ -120,59 +120,60 @@ func TestIntervalOfAFittedCost(t *testing.T) {
 	// Runs that agree with the prior leave its mean. Their error is 8% until two runs are spare, and then at least 2%.
 	for n, noise := range map[int]float64{1: 0.08, 2: 0.08, 3: 0.02} {
 		f := newFitter(t, readRuns(t, slices.Repeat([]float64{10}, n)...)...)
-		f.cpu()
+		f.fitCPU()
 		spread := 1.2815516 / math.Sqrt(1.0/16+float64(n)/(10*noise*10*noise))
-		expect.Digits(t, fmt.Sprint("read cost of ", n, " runs"), f.m.ReadCPU, model.Between(10-spread, 10, 10+spread))
-		expect.Equal(t, "write cost", f.m.WriteCPU, model.Priors().WriteCPU)
-		expect.Equal(t, "unmeasured", strings.Join(f.m.Unmeasured, " "), strings.Join(termFields[1:], " "))
-		wantNear(t, "idle time", f.m.IdleCPU, 1e-6, 1e-3)
+		expect.Digits(t, fmt.Sprint("read cost of ", n, " runs"), f.model.ReadCPU, model.Between(10-spread, 10, 10+spread))
+		expect.Equal(t, "write cost", f.model.WriteCPU, model.Priors().WriteCPU)
+		expect.Equal(t, "unmeasured", strings.Join(f.model.Unmeasured, " "), strings.Join(termFields[1:], " "))
+		wantNear(t, "idle time", f.model.IdleCPU, 1e-6, 1e-3)
 	}
 	runs := readRuns(t, 10)
-	runs[0].bunching = 3 // which quadruples the error
-	wantNear(t, "deviation with a scheduling lag", solve(runs, 0.05).sd[readTerm], 1/math.Sqrt(1.0/16+1.0/4), 1e-6)
+	runs[0].schedulingLagMS = 3 // which quadruples the error
+	wantNear(t, "deviation with a scheduling lag", regressRobust(runs, 0.05).sd[readTerm], 1/math.Sqrt(1.0/16+1.0/4), 1e-6)
 }
 
 func TestAnOutlierPullsNoMoreThanOneAndAHalfDeviations(t *testing.T) {
 	// At Huber's optimum m, with s = 0.05 m: (m-10)/16 + 3 (m-10)/s² = 1.5/s, so m = 10.255.
-	wantNear(t, "cost", solve(readRuns(t, 10, 10, 10, 19), 0.05).mean[readTerm], 10.255, 3e-4)
+	wantNear(t, "cost", regressRobust(readRuns(t, 10, 10, 10, 19), 0.05).mean[readTerm], 10.255, 3e-4)
 	// A cost is at least a tenth of its prior's p10.
-	wantNear(t, "lowest cost", solvePositive(readRuns(t, 0.47), relative(0.08)).mean[readTerm], (10-4*1.2815516)/10, 1e-3)
-	wantNear(t, "cost above it", solvePositive(readRuns(t, 0.5), relative(0.08)).mean[readTerm], 0.5, 3e-3)
+	wantNear(t, "lowest cost", regressNonNegative(readRuns(t, 0.47), relativeErrorSD(0.08)).mean[readTerm], (10-4*1.2815516)/10, 1e-3)
+	wantNear(t, "cost above it", regressNonNegative(readRuns(t, 0.5), relativeErrorSD(0.08)).mean[readTerm], 0.5, 3e-3)
 }
 
 func TestNoiseIsTheScaledMedianError(t *testing.T) {
 	// The fit is 10 us, so the errors are 1/19, 0 and 1/21. One of three degrees of freedom is used.
-	wantNear(t, "noise", noiseOf(readRuns(t, 9.5, 10, 10.5), [terms]bool{readTerm: true}), 1.0/21/0.6745*math.Sqrt(3.0/2), 1e-4)
+	wantNear(t, "noise", estimateNoise(readRuns(t, 9.5, 10, 10.5), [numTerms]bool{readTerm: true}), 1.0/21/0.6745*math.Sqrt(3.0/2), 1e-4)
 }
 
 func TestACostIsIdentifiedIfItsPriorNarrowsToAQuarter(t *testing.T) {
 	// An error of 2% narrows 4 us to 1 us if 1/16 + 1/(0.02 x)² > 1, which holds up to x = 51.64 us.
 	for us, want := range map[float64]bool{51: true, 52: false} {
-		expect.Equal(t, fmt.Sprint("identified at ", us), identified(readRuns(t, us)), [terms]bool{readTerm: want})
+		expect.Equal(t, fmt.Sprint("identified at ", us), identifiedTerms(readRuns(t, us)), [numTerms]bool{readTerm: want})
 	}
 }
 
 func TestErrorsOfTheFit(t *testing.T) {
 	f := newFitter(t, readRuns(t, 10, 10, 8, 8, 1e-3)...)
-	f.seen[2].nodes, f.seen[3].nodes, f.seen[2].use = 2, 2, 0.4
-	f.loaded, f.cpus = f.seen[:4], &regression{mean: [terms]float64{readTerm: 8.5}}
+	f.observations[2].nodes, f.observations[3].nodes, f.observations[2].utilization = 2, 2, 0.4
+	f.cpuRuns, f.cpuFit = f.observations[:4], &regression{mean: [numTerms]float64{readTerm: 8.5}}
 	f.compareWithRuns()
 	// Without the other cluster size, two runs of 10 us predict 10. Two of 8 us and the prior predict 8.025.
-	r := f.r.Runs[2]
+	r := f.report.Runs[2]
 	expect.Digits(t, "run", []float64{float64(r.Nodes), r.OpsPerSec, r.Utilisation, *r.CPU, *r.CPUPredicted, *r.CPUError,
 		*r.LeftOutError},
 		[]float64{2, 1e5, 0.4, 0.8, 0.85, 0.0625, 0.25})
-	wantNear(t, "error of a run that was left out", *f.r.Runs[0].LeftOutError, -0.1975, 1e-3)
-	wantNear(t, "throughput error", f.m.Errors.Throughput, (0.25+0.1975)/2, 1e-3)
-	wantNear(t, "R2", *f.r.R2, 1-(2*1.5*1.5+2*0.5*0.5)/4, 1e-6)
-	expect.Equal(t, "summary", f.r.Summary(), "5 runs, -25.0 % of the variance of their CPU use explained, "+
+	wantNear(t, "error of a run that was left out", *f.report.Runs[0].LeftOutError, -0.1975, 1e-3)
+	wantNear(t, "throughput error", f.model.Errors.Throughput, (0.25+0.1975)/2, 1e-3)
+	wantNear(t, "R2", *f.report.R2, 1-(2*1.5*1.5+2*0.5*0.5)/4, 1e-6)
+	expect.Equal(t, "summary", f.report.Summary(), "5 runs, -25.0 % of the variance of their CPU use explained, "+
 		"22 % off on runs left out of the fit (median)")
-	expect.Equal(t, "an unused run has a prediction", f.r.Runs[4].CPUPredicted != nil, false)
+	expect.Equal(t, "an unused run has a prediction", f.report.Runs[4].CPUPredicted != nil, false)
 	expect.Equal(t, "R2 of two, three and equal runs",
-		fmt.Sprint(r2(f.cpus, f.seen[1:3]) != nil, r2(f.cpus, f.seen[:3]) != nil, r2(f.cpus, readRuns(t, 5, 5, 5)) != nil),
+		fmt.Sprint(rSquared(f.cpuFit, f.observations[1:3]) != nil, rSquared(f.cpuFit, f.observations[:3]) != nil,
+			rSquared(f.cpuFit, readRuns(t, 5, 5, 5)) != nil),
 		"false true false")
-	wantNear(t, "error of a single run of the only size", leaveOut(readRuns(t, 10, 12.5))["run1"], -0.2, 1e-6)
-	expect.Equal(t, "errors of the only run", len(leaveOut(readRuns(t, 10))), 0)
+	wantNear(t, "error of a single run of the only size", crossValidate(readRuns(t, 10, 12.5))["run1"], -0.2, 1e-6)
+	expect.Equal(t, "errors of the only run", len(crossValidate(readRuns(t, 10))), 0)
 }
 
 func TestAQuarterOfTheRunsMayBeOffByAFactorOfTwo(t *testing.T) {
@@ -184,106 +185,109 @@ func TestAQuarterOfTheRunsMayBeOffByAFactorOfTwo(t *testing.T) {
 		{[]float64{1.01, 0, 0}, "true 0"}, {[]float64{1.01, 0, 0, 0}, "false 1"},
 	} {
 		f := newFitter(t)
-		f.r.Runs = []RunFit{{}}
+		f.report.Runs = []RunFit{{}}
 		for _, e := range c.errs {
-			f.r.Runs = append(f.r.Runs, RunFit{CPUError: &e, CPU: new(1.0), CPUPredicted: new(1 + e)})
+			f.report.Runs = append(f.report.Runs, RunFit{CPUError: &e, CPU: new(1.0), CPUPredicted: new(1 + e)})
 		}
-		err := f.contradiction()
-		expect.Equal(t, fmt.Sprint(c.errs), fmt.Sprint(err != nil, len(f.r.Notes)), c.want)
+		err := f.checkContradictions()
+		expect.Equal(t, fmt.Sprint(c.errs), fmt.Sprint(err != nil, len(f.report.Notes)), c.want)
 	}
 }
 
 func TestIntervalOfObservations(t *testing.T) {
-	expect.Digits(t, "two", tripleOf([]float64{30, 10}), model.Between(7, 20, 39))
-	expect.Digits(t, "three", tripleOf([]float64{30, 10, 15}), model.Between(10, 15, 30))
-	expect.Digits(t, "eleven", tripleOf([]float64{11, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10}), model.Between(2, 6, 10))
+	expect.Digits(t, "two", percentilesOf([]float64{30, 10}), model.Between(7, 20, 39))
+	expect.Digits(t, "three", percentilesOf([]float64{30, 10, 15}), model.Between(10, 15, 30))
+	expect.Digits(t, "eleven", percentilesOf([]float64{11, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10}), model.Between(2, 6, 10))
 }
 
 func TestRebuildRateAndFailoverTime(t *testing.T) {
 	// A migrated record with a value of 100 bytes has 105 + 51.
-	onDevice := &observation{value: 100, device: &result.Device{}, moves: []move{{156e3, 4}}, gaps: []float64{0.4}}
-	f := newFitter(t, &observation{value: 100, moves: []move{{156e4, 2}, {156e4, 5}, {156e4, 10}},
-		gaps: []float64{0.1, 0.2}}, onDevice)
-	f.migration()
-	expect.Digits(t, "bytes, records and failover", []model.Triple{f.m.MigrateBytes, f.m.MigrateRecords, f.m.Failover},
+	onDevice := &observation{valueBytes: 100, device: &result.Device{}, rebuilds: []rebuild{{156e3, 4}}, failoverTimes: []float64{0.4}}
+	f := newFitter(t, &observation{valueBytes: 100, rebuilds: []rebuild{{156e4, 2}, {156e4, 5}, {156e4, 10}},
+		failoverTimes: []float64{0.1, 0.2}}, onDevice)
+	f.fitRebuildAndFailover()
+	expect.Digits(t, "bytes, records and failover", []model.Triple{f.model.MigrateBytes, f.model.MigrateRecords, f.model.Failover},
 		[]model.Triple{model.Between(156e3, 312e3, 780e3), model.Between(1000, 2000, 5000), model.Between(0.1, 0.2, 0.4)})
-	expect.Digits(t, "records from the device", onDevice.migrated, []float64{250})
-	expect.Equal(t, "unmeasured", len(f.m.Unmeasured), 0)
-	for says, o := range map[string]*observation{"too short": {brief: 1, throttled: 1}, "limited every": {throttled: 1},
+	expect.Digits(t, "records from the device", onDevice.deviceRebuildRates, []float64{250})
+	expect.Equal(t, "unmeasured", len(f.model.Unmeasured), 0)
+	for says, o := range map[string]*observation{"too short": {shortRebuilds: 1, throttledRebuilds: 1}, "limited every": {throttledRebuilds: 1},
 		"no run has a kill followed": {}} {
 		f := newFitter(t, o, &observation{})
-		if f.migration(); !strings.Contains(f.r.Notes[0], says) || len(f.m.Unmeasured) != 3 {
-			t.Errorf("notes %q and unmeasured %v, want %q and three fields", f.r.Notes, f.m.Unmeasured, says)
+		if f.fitRebuildAndFailover(); !strings.Contains(f.report.Notes[0], says) || len(f.model.Unmeasured) != 3 {
+			t.Errorf("notes %q and unmeasured %v, want %q and three fields", f.report.Notes, f.model.Unmeasured, says)
 		}
 	}
 }
 
 func TestRequestBytesComeFromSmallUnpipelinedBusyRuns(t *testing.T) {
 	run := func(bytes, value, pipeline float64, saturated bool) *observation {
-		return &observation{requestBytes: bytes, value: value, clients: model.Clients{Pipeline: pipeline}, saturated: saturated}
+		return &observation{requestBytes: bytes, valueBytes: value, clients: model.Clients{Pipeline: pipeline}, saturated: saturated}
 	}
 	ranked := []*observation{run(10, 1025, 1, true), run(20, 1024, 2, false), run(30, 1024, 2, true),
 		run(40, 1024, 1.9, false), run(50, 100, 1, true)}
 	for i, best := range ranked {
 		f := newFitter(t)
-		f.loaded = slices.Concat(ranked[:i+1], ranked[:i], []*observation{run(math.NaN(), 100, 1, true), run(0, 100, 1, true)})
-		f.network()
-		expect.Digits(t, "request bytes", f.m.RequestBytes, model.Between(0.7, 1, 1.3).Times(best.requestBytes))
+		f.cpuRuns = slices.Concat(ranked[:i+1], ranked[:i], []*observation{run(math.NaN(), 100, 1, true), run(0, 100, 1, true)})
+		f.fitNetworkBytes()
+		expect.Digits(t, "request bytes", f.model.RequestBytes, model.Between(0.7, 1, 1.3).Times(best.requestBytes))
 	}
 	f := newFitter(t)
-	f.network()
-	expect.Equal(t, "unmeasured without runs", fmt.Sprint(f.m.Unmeasured), "[request_bytes]")
+	f.fitNetworkBytes()
+	expect.Equal(t, "unmeasured without runs", fmt.Sprint(f.model.Unmeasured), "[request_bytes]")
 }
 
 func TestMemoryErrorIsThatOfTheLargestDataSet(t *testing.T) {
 	for calculated, want := range map[float64]float64{150: 0.25, 900: 1} {
-		f := newFitter(t, &observation{records: 90, value: 2, recordBytes: 1},
-			&observation{records: 20, value: 10, recordBytes: 200, modelBytes: calculated},
-			&observation{records: 2, value: 90, recordBytes: 1}, &observation{records: 99, value: 99, recordBytes: math.NaN()})
-		f.memory()
-		expect.Equal(t, "record", *f.r.Record, RecordFit{ValueBytes: 10, Measured: 200, Predicted: calculated})
-		expect.Equal(t, "error", f.m.Errors.Bytes, want)
+		f := newFitter(t, &observation{records: 90, valueBytes: 2, recordBytes: 1},
+			&observation{records: 20, valueBytes: 10, recordBytes: 200, modelBytes: calculated},
+			&observation{records: 2, valueBytes: 90, recordBytes: 1}, &observation{records: 99, valueBytes: 99, recordBytes: math.NaN()})
+		f.compareRecordMemory()
+		expect.Equal(t, "record", *f.report.Record, RecordFit{ValueBytes: 10, Measured: 200, Predicted: calculated})
+		expect.Equal(t, "error", f.model.Errors.Bytes, want)
 	}
 }
 
 func TestRangesOfTheRuns(t *testing.T) {
 	env := &result.Environment{Cores: 4}
-	f := newFitter(t, &observation{id: "a", nodes: 3, value: 500, use: 0.2, shared: true, host: 0.9, cores: 1.5,
-		generator: 0.5, env: env},
-		&observation{id: "b", nodes: 7, value: 90, use: 0.6, host: 1, cores: 1, clients: model.Clients{Connections: 40}},
-		&observation{id: "c", nodes: 2, value: 800, use: 0.3, shared: true, cores: 1, clients: model.Clients{Connections: 16}},
-		&observation{id: "d", nodes: 4, value: 100, shared: true, host: 0.45, cores: 1, env: env,
+	f := newFitter(t, &observation{id: "a", nodes: 3, valueBytes: 500, utilization: 0.2,
+		sharedHost: true, hostUtilization: 0.9, usedCores: 1.5,
+		generatorCores: 0.5, env: env},
+		&observation{id: "b", nodes: 7, valueBytes: 90, utilization: 0.6, hostUtilization: 1, usedCores: 1,
+			clients: model.Clients{Connections: 40}},
+		&observation{id: "c", nodes: 2, valueBytes: 800, utilization: 0.3, sharedHost: true, usedCores: 1,
+			clients: model.Clients{Connections: 16}},
+		&observation{id: "d", nodes: 4, valueBytes: 100, sharedHost: true, hostUtilization: 0.45, usedCores: 1, env: env,
 			clients: model.Clients{Connections: 99}})
-	f.loaded = f.seen[:3]
-	f.ranges()
-	expect.Equal(t, "range", f.m.Measured, model.Range{NodesLeast: 2, NodesMost: 7, ValueLeast: 90, ValueMost: 800,
+	f.cpuRuns = f.observations[:3]
+	f.recordMeasuredRanges()
+	expect.Equal(t, "range", f.model.Measured, model.Range{NodesLeast: 2, NodesMost: 7, ValueLeast: 90, ValueMost: 800,
 		UtilisationMost: 0.6, Clients: 40})
-	expect.Equal(t, "runs", fmt.Sprint(f.m.Runs), "[a b c d]")
-	wantNear(t, "other programs", f.r.OthersCPU, (0.4+0.2)/2, 1e-9)
+	expect.Equal(t, "runs", fmt.Sprint(f.model.Runs), "[a b c d]")
+	wantNear(t, "other programs", f.report.OthersCPU, (0.4+0.2)/2, 1e-9)
 	f = newFitter(t)
-	f.ranges()
-	expect.Equal(t, "other programs without runs", f.r.OthersCPU, 0)
+	f.recordMeasuredRanges()
+	expect.Equal(t, "other programs without runs", f.report.OthersCPU, 0)
 }
 
 func TestScalingUsesTheFastestSaturatedRunOnSeparateHosts(t *testing.T) {
-	f := newFitter(t, &observation{nodes: 2, ops: 9e9}, &observation{nodes: 2, ops: 9e9, saturated: true, shared: true},
-		&observation{nodes: 9, ops: 9e9, saturated: true, lowerBound: true})
+	f := newFitter(t, &observation{nodes: 2, clientRate: 9e9}, &observation{nodes: 2, clientRate: 9e9, saturated: true, sharedHost: true},
+		&observation{nodes: 9, clientRate: 9e9, saturated: true, lowerBound: true})
 	for _, n := range []float64{1, 2, 5} {
 		ops := 1000 * n / (1 + 0.05*(n-1) + 0.01*n*(n-1))
-		f.seen = append(f.seen, &observation{nodes: int(n), ops: ops, saturated: true},
-			&observation{nodes: int(n), ops: 1, saturated: true})
+		f.observations = append(f.observations, &observation{nodes: int(n), clientRate: ops, saturated: true},
+			&observation{nodes: int(n), clientRate: 1, saturated: true})
 	}
-	f.scale()
-	expect.Digits(t, "law", f.m.Scale, model.USL{Gamma: 1, Alpha: 0.05, Beta: 0.01})
-	expect.Equal(t, "nodes", f.m.ScaleNodes, 5)
+	f.fitScalability()
+	expect.Digits(t, "law", f.model.Scale, model.USL{Gamma: 1, Alpha: 0.05, Beta: 0.01})
+	expect.Equal(t, "nodes", f.model.ScaleNodes, 5)
 }
 
 func TestIdleLatencyIsThatOfATypicalQuietRun(t *testing.T) {
 	run := func(use, read, write float64) *observation {
-		o := &observation{use: use}
+		o := &observation{utilization: use}
 		for kind, us := range []float64{read, write} {
 			if us > 0 {
-				o.dist[kind] = constantDist(t, us)
+				o.serviceDist[kind] = constantDist(t, us)
 			}
 		}
 		return o
@@ -291,8 +295,8 @@ func TestIdleLatencyIsThatOfATypicalQuietRun(t *testing.T) {
 	f := func(want string, runs ...*observation) {
 		t.Helper()
 		f := newFitter(t, runs...)
-		f.idleLatency()
-		expect.Equal(t, "read, write and unmeasured", fmt.Sprint(f.m.Read.Quantile(0.5), f.m.Write.Quantile(0.5), f.m.Unmeasured), want)
+		f.fitIdleLatency()
+		expect.Equal(t, "read, write and unmeasured", fmt.Sprint(f.model.Read.Quantile(0.5), f.model.Write.Quantile(0.5), f.model.Unmeasured), want)
 	}
 	f("100 200 []", run(0.9, 100, 200))
 	f("0 0 [read_us write_us]", run(0.91, 100, 200))
@@ -308,13 +312,13 @@ func TestIdleLatencyIsThatOfATypicalQuietRun(t *testing.T) {
 
 func TestPredictedLatencyOfARun(t *testing.T) {
 	run := func(change func(*observation)) (*fitter, RunFit) {
-		o := &observation{nodes: 2, nodeCores: 1, cores: 1, ops: 10e3, use: 0.8, env: &result.Environment{Cores: 3}}
-		o.response[reads] = constantTimes(1000, 400)
+		o := &observation{nodes: 2, nodeCores: 1, usedCores: 1, clientRate: 10e3, utilization: 0.8, env: &result.Environment{Cores: 3}}
+		o.response[readKind] = constantTimes(1000, 400)
 		change(o)
 		f := newFitter(t, o)
-		f.m.Read = constantDist(t, 150)
+		f.model.Read = constantDist(t, 150)
 		f.compareWithRuns()
-		return f, f.r.Runs[0]
+		return f, f.report.Runs[0]
 	}
 	// M/M/1 at half load with 100 us of service: half of the reads wait, for 200 us on average.
 	f, r := run(func(*observation) {})
@@ -323,19 +327,20 @@ func TestPredictedLatencyOfARun(t *testing.T) {
 	wantNear(t, "predicted p99", *r.P99Model, p99, 0.005)
 	wantNear(t, "measured mean", *r.Mean, 400, 0.002)
 	wantNear(t, "measured p99", *r.P99, 400, 0.002)
-	wantNear(t, "error of the mean", f.m.Errors.Mean, 1-250.0/400, 0.005)
-	expect.Equal(t, "error of the p99", f.m.Errors.P99, 1)
-	f, _ = run(func(o *observation) { o.response[reads] = constantTimes(1000, 2000) })
-	wantNear(t, "error of a p99 of 2 ms", f.m.Errors.P99, 1-p99/2000, 0.005)
+	wantNear(t, "error of the mean", f.model.Errors.Mean, 1-250.0/400, 0.005)
+	expect.Equal(t, "error of the p99", f.model.Errors.P99, 1)
+	f, _ = run(func(o *observation) { o.response[readKind] = constantTimes(1000, 2000) })
+	wantNear(t, "error of a p99 of 2 ms", f.model.Errors.P99, 1-p99/2000, 0.005)
 
 	// Sakasegawa's wait for three shared cores at half load, with 150 us of service.
-	_, r = run(func(o *observation) { o.shared, o.generator, o.host = true, 0.5, 0.75 })
+	_, r = run(func(o *observation) { o.sharedHost, o.generatorCores, o.hostUtilization = true, 0.5, 0.75 })
 	wantNear(t, "mean on a shared host", *r.MeanModel, 150+150*math.Pow(0.5, math.Sqrt(8)-1)/(3*0.5), 1e-9)
 	for i, change := range []func(*observation){
-		func(o *observation) { o.shared, o.generator, o.host = true, 0.5, 0.76 }, func(o *observation) { o.use = 0.81 },
+		func(o *observation) { o.sharedHost, o.generatorCores, o.hostUtilization = true, 0.5, 0.76 },
+		func(o *observation) { o.utilization = 0.81 },
 		func(o *observation) { o.saturated = true }, func(o *observation) { o.lowerBound = true },
-		func(o *observation) { o.cores = 2 },
-		func(o *observation) { o.device = &result.Device{} }, func(o *observation) { o.response[reads] = constantTimes(999, 400) },
+		func(o *observation) { o.usedCores = 2 },
+		func(o *observation) { o.device = &result.Device{} }, func(o *observation) { o.response[readKind] = constantTimes(999, 400) },
 	} {
 		if _, r := run(change); r.MeanModel != nil {
 			t.Errorf("case %d has a predicted latency", i)
@@ -357,8 +362,8 @@ func TestLoadsOfTheProbes(t *testing.T) {
 		"valkey": "--store valkey --local-nodes 2 --clients 2 --closed 64 --duration 10s --set value-size=4096"} {
 		fit := newFitter(t)
 		fit.store = openStore(t, name)
-		fit.suggest()
-		if next := fit.r.Next; !strings.Contains(next[4], "mix=update:100 "+want) || !strings.Contains(next[7],
+		fit.suggestRuns()
+		if next := fit.report.Next; !strings.Contains(next[4], "mix=update:100 "+want) || !strings.Contains(next[7],
 			"--clients 64 --rate 2000/s") {
 			t.Errorf("%s: %q", name, next)
 		}
@@ -372,8 +377,8 @@ func TestLoadsOfTheProbes(t *testing.T) {
 		return names
 	}
 	two := model.Clients{Pipeline: 2}
-	expect.Equal(t, "probe", covered(observation{copies: 1, readRate: 1, value: 2047, saturated: true, clients: two}), "read")
-	expect.Equal(t, "probe", covered(observation{copies: 2, writeRate: 1, value: 2048, saturated: true, clients: two}), "replica-large")
+	expect.Equal(t, "probe", covered(observation{copies: 1, readRate: 1, valueBytes: 2047, saturated: true, clients: two}), "read")
+	expect.Equal(t, "probe", covered(observation{copies: 2, writeRate: 1, valueBytes: 2048, saturated: true, clients: two}), "replica-large")
 	expect.Equal(t, "probe", covered(observation{copies: 1, readRate: 1, saturated: true}), "batch")
 	expect.Equal(t, "probe of a mix", covered(observation{copies: 1, readRate: 1, writeRate: 1}), "")
 	expect.Equal(t, "probe on a device", covered(observation{copies: 1, readRate: 1, device: &result.Device{}}), "")

@@ -55,7 +55,7 @@ func (c Config) Check() error {
 			return fmt.Errorf("there is no run folder %s: headroom-loadgen run … --out %s makes one", dir, dir)
 		}
 	}
-	_, profiles := c.resolve()
+	_, profiles := c.resolveDevices()
 	for _, ref := range profiles {
 		if _, err := profile.Load(ref); err != nil {
 			return err
@@ -114,7 +114,7 @@ func Make(cfg Config) (*model.Model, *Report, error) {
 		return nil, nil, err
 	}
 	r := &Report{}
-	cfg.Runs, cfg.Devices = cfg.resolve()
+	cfg.Runs, cfg.Devices = cfg.resolveDevices()
 	seen, err := observeAll(cfg.Runs, r)
 	if err != nil {
 		return nil, nil, err
@@ -130,27 +130,27 @@ func Make(cfg Config) (*model.Model, *Report, error) {
 	if len(cfg.Runs) > 0 && len(seen) == 0 {
 		return nil, nil, fmt.Errorf("none of %d runs can be used:\n  %s", len(r.Skipped), indentedLines(r.Skipped))
 	}
-	if err := sameHost(seen); err != nil {
+	if err := checkSameHost(seen); err != nil {
 		return nil, nil, err
 	}
 	m.Host.Type = cfg.Type
 	if len(seen) > 0 {
 		m.Host.CPU, m.Host.Cores = seen[0].env.CPUModel, seen[0].env.Cores
 	}
-	f := &fitter{store: s, m: m, r: r, seen: seen}
-	f.m.Unmeasured = []string{"migrate_cpu_us", "transfer"} // no run measures these
-	f.cpu()
-	f.memory()
-	f.idleLatency()
-	f.offeredCosts()
-	f.scale()
-	f.ranges()
-	if err := f.devices(cfg.Devices); err != nil {
+	f := &fitter{store: s, model: m, report: r, observations: seen}
+	f.model.Unmeasured = []string{"migrate_cpu_us", "transfer"} // no run measures these
+	f.fitCPU()
+	f.compareRecordMemory()
+	f.fitIdleLatency()
+	f.runEstimators()
+	f.fitScalability()
+	f.recordMeasuredRanges()
+	if err := f.fitDevices(cfg.Devices); err != nil {
 		return nil, nil, err
 	}
 	f.compareWithRuns()
-	f.suggest()
-	if err := f.contradiction(); err != nil {
+	f.suggestRuns()
+	if err := f.checkContradictions(); err != nil {
 		return nil, r, err
 	}
 	if err := m.Validate(); err != nil {
@@ -161,25 +161,25 @@ func Make(cfg Config) (*model.Model, *Report, error) {
 
 // fitter holds a model while its parameters are estimated.
 type fitter struct {
-	store  store.Store
-	m      *model.Model
-	r      *Report
-	seen   []*observation
-	loaded []*observation // the runs that the CPU costs are fitted to
-	cpus   *regression    // nil without such runs
-	idle   *observation   // the run whose latency of reads is the model's; may be nil
+	store        store.Store
+	model        *model.Model
+	report       *Report
+	observations []*observation
+	cpuRuns      []*observation // the runs that the CPU costs are fitted to
+	cpuFit       *regression    // nil without such runs
+	idleRun      *observation   // the run whose latency of reads is the model's; may be nil
 	// The CPU time that a real device adds to a read, a write and a wake-up; zero if not identified.
 	deviceReadCPU, deviceWriteCPU, deviceWakeCPU float64
 }
 
-// unmeasured marks parameters that keep their defaults, and adds a note with the reason.
-func (f *fitter) unmeasured(why string, fields ...string) {
-	f.m.Unmeasured = append(f.m.Unmeasured, fields...)
-	f.r.Notes = append(f.r.Notes, why)
+// markUnmeasured marks parameters that keep their defaults, and adds a note with the reason.
+func (f *fitter) markUnmeasured(why string, fields ...string) {
+	f.model.Unmeasured = append(f.model.Unmeasured, fields...)
+	f.report.Notes = append(f.report.Notes, why)
 }
 
-// sameHost rejects runs of different machines, whose CPU times are not comparable.
-func sameHost(seen []*observation) error {
+// checkSameHost rejects runs of different machines, whose CPU times are not comparable.
+func checkSameHost(seen []*observation) error {
 	for _, o := range seen {
 		if a, b := seen[0].env, o.env; a.CPUModel != b.CPUModel || a.Cores != b.Cores {
 			return fmt.Errorf("runs of different machines: %s on %q with %d cores, %s on %q with %d; fit a separate model for each machine",
@@ -189,13 +189,13 @@ func sameHost(seen []*observation) error {
 	return nil
 }
 
-// scale fits the Universal Scalability Law to the throughput of saturating runs. Nodes that share a
+// fitScalability fits the Universal Scalability Law to the throughput of saturating runs. Nodes that share a
 // host are not used, because the host saturates first.
-func (f *fitter) scale() {
+func (f *fitter) fitScalability() {
 	best := map[int]float64{}
-	for _, o := range f.seen {
-		if o.saturated && !o.shared && !o.lowerBound {
-			best[o.nodes] = max(best[o.nodes], o.ops)
+	for _, o := range f.observations {
+		if o.saturated && !o.sharedHost && !o.lowerBound {
+			best[o.nodes] = max(best[o.nodes], o.clientRate)
 		}
 	}
 	var n, x []float64
@@ -205,41 +205,44 @@ func (f *fitter) scale() {
 	}
 	law, err := model.FitUSL(n, x)
 	if err != nil {
-		f.unmeasured("throughput is assumed to grow linearly with the nodes; "+
+		f.markUnmeasured("throughput is assumed to grow linearly with the nodes; "+
 			"measuring that needs closed-loop runs of three cluster sizes on separate machines", "scale")
 		return
 	}
-	f.m.Scale, f.m.ScaleNodes = model.USL{Gamma: 1, Alpha: law.Alpha, Beta: law.Beta}, int(slices.Max(n))
+	f.model.Scale, f.model.ScaleNodes = model.USL{Gamma: 1, Alpha: law.Alpha, Beta: law.Beta}, int(slices.Max(n))
 }
 
-// ranges records the cluster sizes, value sizes and utilization that the runs covered.
-func (f *fitter) ranges() {
-	m := &f.m.Measured
-	for i, o := range f.seen {
-		f.m.Runs = append(f.m.Runs, o.id)
+// recordMeasuredRanges records the cluster sizes, value sizes and utilization that the runs covered.
+func (f *fitter) recordMeasuredRanges() {
+	m := &f.model.Measured
+	for i, o := range f.observations {
+		f.model.Runs = append(f.model.Runs, o.id)
 		if i == 0 {
-			*m = model.Range{NodesLeast: o.nodes, NodesMost: o.nodes, ValueLeast: o.value, ValueMost: o.value}
+			*m = model.Range{NodesLeast: o.nodes, NodesMost: o.nodes, ValueLeast: o.valueBytes, ValueMost: o.valueBytes}
 		}
 		m.NodesLeast, m.NodesMost = min(m.NodesLeast, o.nodes), max(m.NodesMost, o.nodes)
-		m.ValueLeast, m.ValueMost = min(m.ValueLeast, o.value), max(m.ValueMost, o.value)
-		m.UtilisationMost = max(m.UtilisationMost, o.use)
+		m.ValueLeast, m.ValueMost = min(m.ValueLeast, o.valueBytes), max(m.ValueMost, o.valueBytes)
+		m.UtilisationMost = max(m.UtilisationMost, o.utilization)
 	}
 	var others []float64
-	for _, o := range f.seen {
-		if o.shared && o.host > 0 && o.cores > 0 {
-			others = append(others, max(o.host-(o.cores+o.generator)/float64(o.env.Cores), 0))
+	for _, o := range f.observations {
+		if o.sharedHost && o.hostUtilization > 0 && o.usedCores > 0 {
+			others = append(others, max(o.hostUtilization-(o.usedCores+o.generatorCores)/float64(o.env.Cores), 0))
 		}
 	}
 	if len(others) > 0 {
-		f.r.OthersCPU = median(others)
+		f.report.OthersCPU = median(others)
 	}
-	for _, o := range f.loaded {
+	for _, o := range f.cpuRuns {
 		m.Clients = max(m.Clients, int(o.clients.Connections))
 	}
 }
 
-// grid holds the quantiles of every table.
-var grid = []float64{0.001, 0.01, 0.05, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.8, 0.9, 0.95, 0.98, 0.99, 0.995, 0.998, 0.999, 0.9999, 1}
+// quantileGrid holds the quantiles of every table.
+var quantileGrid = []float64{
+	0.001, 0.01, 0.05, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.8, 0.9,
+	0.95, 0.98, 0.99, 0.995, 0.998, 0.999, 0.9999, 1,
+}
 
 // median sorts a list and returns its median, or NaN if it is empty.
 func median(list []float64) float64 {

@@ -61,7 +61,7 @@ func writeRun(t *testing.T, write func(*result.Writer)) string {
 // observeRun observes five seconds of a run with two nodes. Each second has 100 operations of every
 // kind in ops. The latency is 1 ms more in every second, and the response time is twice the service time.
 func observeRun(t *testing.T, change func(*result.Summary), ops ...string) (*observation, error) {
-	return observe(writeRun(t, func(w *result.Writer) {
+	return readObservation(writeRun(t, func(w *result.Writer) {
 		s := &result.Summary{Format: result.Format, ID: "id", Loop: "open", DurationSec: 5, MeasuredFrom: time.Unix(1_800_000_000, 0),
 			Operations: map[string]result.Operation{}}
 		w.Workload([]byte("version: 1\nname: w\nrecords: 1000\nvalue-size: 200B\nmix: {get: 100}\nscan-length: 9\nbatch-size: 7\n"))
@@ -94,8 +94,8 @@ func TestOperationsCountAsTheRecordsThatTheyReadAndWrite(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		expect.Digits(t, op, []float64{o.readRate, o.writeRate, o.ops}, []float64{100 * want[0], 100 * want[1], 100})
-		expect.Equal(t, op+" gives the latency of reads", !o.dist[reads].IsZero(), op == "get" || op == "get-field")
+		expect.Digits(t, op, []float64{o.readRate, o.writeRate, o.clientRate}, []float64{100 * want[0], 100 * want[1], 100})
+		expect.Equal(t, op+" gives the latency of reads", !o.serviceDist[readKind].IsZero(), op == "get" || op == "get-field")
 	}
 }
 
@@ -112,15 +112,15 @@ func TestOnlyTheSteadyPartOfARunIsObserved(t *testing.T) {
 	}
 	o := f(1, 4)
 	expect.Digits(t, "nodes, copies, value, reads, writes, generator cores and lag",
-		[]float64{float64(o.nodes), float64(o.copies), o.value, o.readRate, o.writeRate, o.generator, o.bunching},
+		[]float64{float64(o.nodes), float64(o.copies), o.valueBytes, o.readRate, o.writeRate, o.generatorCores, o.schedulingLagMS},
 		[]float64{2, 2, 200, 100, 200, 0.3, 2.5})
-	wantNear(t, "mean service time", o.service[reads].Mean(), 3e6, 0.002)
-	wantNear(t, "mean response time", o.response[reads].Mean(), 6e6, 0.002)
-	expect.Equal(t, "750 reads give no distribution", o.dist[reads].IsZero(), true)
-	wantNear(t, "p10 of 1,500 writes", o.dist[writes].Quantile(0.1), 2000, 0.002)
-	wantNear(t, "their maximum", o.dist[writes].Quantile(1), 4000, 0.002)
-	wantNear(t, "p70 of 1,000 reads", f(0, 4).dist[reads].Quantile(0.7), 3000, 0.002)
-	wantNear(t, "rate of the whole seconds", f(0.5, 4.5).ops, 300, 1e-9)
+	wantNear(t, "mean service time", o.service[readKind].Mean(), 3e6, 0.002)
+	wantNear(t, "mean response time", o.response[readKind].Mean(), 6e6, 0.002)
+	expect.Equal(t, "750 reads give no distribution", o.serviceDist[readKind].IsZero(), true)
+	wantNear(t, "p10 of 1,500 writes", o.serviceDist[writeKind].Quantile(0.1), 2000, 0.002)
+	wantNear(t, "their maximum", o.serviceDist[writeKind].Quantile(1), 4000, 0.002)
+	wantNear(t, "p70 of 1,000 reads", f(0, 4).serviceDist[readKind].Quantile(0.7), 3000, 0.002)
+	wantNear(t, "rate of the whole seconds", f(0.5, 4.5).clientRate, 300, 1e-9)
 }
 
 func TestWhichRunsAreUsable(t *testing.T) {
@@ -154,7 +154,7 @@ func TestWhichRunsAreUsable(t *testing.T) {
 		o, err := observeRun(t, func(s *result.Summary) {
 			s.Loop, s.Generator.ThinkMS, s.Generator.Lateness.P90, s.Generator.LocalNodes = "closed", think, new(1000.0), 1
 		}, "get")
-		if err != nil || o.saturated != saturated || o.bunching != think || !o.shared {
+		if err != nil || o.saturated != saturated || o.schedulingLagMS != think || !o.sharedHost {
 			t.Errorf("a think time of %g ms: %+v, %v", think, o, err)
 		}
 	}
@@ -170,12 +170,12 @@ func TestCPUUseAndUtilizationOfARun(t *testing.T) {
 	f := func(name string, o observation, r *result.Run, want ...float64) {
 		t.Helper()
 		o.nodes = max(o.nodes, 2)
-		o.usage(&rig.Run{Run: r}, 2, 6)
-		expect.Digits(t, name+": cores, busiest, each, use and host", []float64{o.cores, o.busiest, o.nodeCores, o.use, o.host}, want)
+		o.observeUsage(&rig.Run{Run: r}, 2, 6)
+		expect.Digits(t, name+": cores, busiest, each, use and host", []float64{o.usedCores, o.busiestNodeCores, o.nodeCores, o.utilization, o.hostUtilization}, want)
 	}
-	f("own hosts", observation{generator: 7}, run(), 1.8, 1.2, 9, 0.1, 0)
-	f("shared host", observation{shared: true}, run(), 1.8, 1.2, 4, 0.9/4, 0)
-	f("busy generator", observation{shared: true, generator: 2.7}, run(), 1.8, 1.2, 4, 0.5, 0)
+	f("own hosts", observation{generatorCores: 7}, run(), 1.8, 1.2, 9, 0.1, 0)
+	f("shared host", observation{sharedHost: true}, run(), 1.8, 1.2, 4, 0.9/4, 0)
+	f("busy generator", observation{sharedHost: true, generatorCores: 2.7}, run(), 1.8, 1.2, 4, 0.5, 0)
 	f("a node without samples", observation{nodes: 3}, run(), math.NaN(), 1.2, 9, 0, 0)
 	r := run()
 	r.Summary.Servers = []result.Server{{Cores: 3}}
@@ -188,7 +188,7 @@ func TestCPUUseAndUtilizationOfARun(t *testing.T) {
 		w.Status("a", []byte(`{"process":{"gomaxprocs":2,"cores":8}}`))
 		w.Status("b", []byte(`{"process":{"gomaxprocs":8,"cores":3}}`))
 	})
-	f("reported threads", observation{shared: true}, r, 1.8, 1.2, 3, 0.3, 0)
+	f("reported threads", observation{sharedHost: true}, r, 1.8, 1.2, 3, 0.3, 0)
 }
 
 func TestBytesPerMessageAndPerRecord(t *testing.T) {
@@ -197,10 +197,10 @@ func TestBytesPerMessageAndPerRecord(t *testing.T) {
 			{Up: true, TSec: 2, NetSentBytes: 5, NetReceivedBytes: 7, UsedBytes: 1024e6},
 			{Up: true, TSec: 4, NetSentBytes: 5 + sent, NetReceivedBytes: 7 + received}, {Up: true, TSec: 5, NetSentBytes: 1}}
 		r, o := &result.Run{Nodes: map[string][]result.NodeSample{"a": node, "b": node}},
-			&observation{value: 100, copies: 4, readRate: 600, writeRate: 100}
+			&observation{valueBytes: 100, copies: 4, readRate: 600, writeRate: 100}
 		r.Summary.Generator.LocalNodes = localNodes
 		o.store = openStore(t, "headroom")
-		o.observeOffered(&rig.Run{Run: r}, parseWorkload(t, workload), 2, 4)
+		o.observeStoreMetrics(&rig.Run{Run: r}, parseWorkload(t, workload), 2, 4)
 		return o
 	}
 	// The nodes send 600 records to clients, 100 acknowledgements and 300 records to replicas. They
@@ -230,9 +230,9 @@ func TestWhichRebuildsAreMeasurements(t *testing.T) {
 		r.Summary.Faults = []result.Fault{{What: "stop", GapMS: new(9.0)}, {What: "kill", GapMS: new(125.0)},
 			{What: "kill", AtSec: 10, GapMS: new(250.0), OneViewMS: &oneViewMS, RedundancyRestoredSec: &restoredSec}}
 		o := &observation{device: &result.Device{Dilation: dilation}}
-		o.faults(&rig.Run{Run: r})
-		expect.Equal(t, "moves, brief and held", fmt.Sprint(o.moves, o.brief, o.throttled), want)
-		expect.Digits(t, "gaps", o.gaps, []float64{0.125, 0.25})
+		o.observeFaults(&rig.Run{Run: r})
+		expect.Equal(t, "moves, brief and held", fmt.Sprint(o.rebuilds, o.shortRebuilds, o.throttledRebuilds), want)
+		expect.Digits(t, "gaps", o.failoverTimes, []float64{0.125, 0.25})
 	}
 	f(4, 1000, "4MB", 1, "[{6e+06 3}] 0 0") // exactly half of the limit
 	f(4, 1000, "3999kB", 1, "[] 0 1")
@@ -254,7 +254,7 @@ func TestReplicasAndMastersOfARun(t *testing.T) {
 				result.Server{Settings: map[string]string{"role": role, "replication-factor": factor}})
 		}
 		o := &observation{store: openStore(t, name)}
-		if err := o.cluster(&rig.Run{Run: r}, 0, 5); err != nil || o.copies != copies || o.primaries() != masters {
+		if err := o.observeCluster(&rig.Run{Run: r}, 0, 5); err != nil || o.copies != copies || o.primaries() != masters {
 			t.Errorf("%d nodes of %s: %d copies and %d masters, want %d and %d; %v", nodes, name, o.copies, o.primaries(),
 				copies, masters, err)
 		}
@@ -276,7 +276,7 @@ func TestATargetDescribesItsOwnMachine(t *testing.T) {
 		o := &observation{store: openStore(t, name), env: &r.Environment}
 		o.observeTarget(&rig.Run{Run: r})
 		expect.Equal(t, "processor, cores, shared and on a device",
-			fmt.Sprint(o.env.CPUModel, " ", o.env.Cores, o.shared, o.device != nil), want)
+			fmt.Sprint(o.env.CPUModel, " ", o.env.Cores, o.sharedHost, o.device != nil), want)
 	}
 	f("headroom", false, "dram", "server 3 false false")
 	f("headroom", true, "nvme", "generator 16 true true")
@@ -293,16 +293,16 @@ func (keyBytes) KeyMemory(_ *result.Run, key model.Record) (measured, predicted 
 func TestMemoryPerKeyNeedsAFixedDataSetWithoutReplicas(t *testing.T) {
 	r := &rig.Run{Run: &result.Run{}}
 	r.Summary.Generator.LocalNodes = 2
-	o := &observation{store: keyBytes{openStore(t, "valkey")}, copies: 1, value: 100}
-	o.observeOffered(r, parseWorkload(t, "mix: {get: 100}\n"), 0, 5)
+	o := &observation{store: keyBytes{openStore(t, "valkey")}, copies: 1, valueBytes: 100}
+	o.observeStoreMetrics(r, parseWorkload(t, "mix: {get: 100}\n"), 0, 5)
 	// A key is "headroom:" and seven digits.
 	expect.Digits(t, "measured and calculated", []float64{o.recordBytes, o.modelBytes, o.records}, []float64{200, 116, 4096e3})
 	for _, workload := range []string{"mix: {insert: 100}\n", "mix: {delete: 100}\n", "mix: {operate: 100}\n",
 		"mix: {get: 100}\nttl: 59m\n", "mix: {get: 100}\nfields: 2\n"} {
-		o.observeOffered(r, parseWorkload(t, workload), 0, 5)
+		o.observeStoreMetrics(r, parseWorkload(t, workload), 0, 5)
 		expect.Equal(t, "memory is unknown with "+workload, math.IsNaN(o.recordBytes), true)
 	}
 	o.copies = 2
-	o.observeOffered(r, parseWorkload(t, "mix: {get: 100}\n"), 0, 5)
+	o.observeStoreMetrics(r, parseWorkload(t, "mix: {get: 100}\n"), 0, 5)
 	expect.Equal(t, "memory is unknown with replicas", math.IsNaN(o.recordBytes), true)
 }

@@ -27,63 +27,63 @@ import (
 type opKind int
 
 const (
-	reads opKind = iota
-	writes
-	opKinds
+	readKind opKind = iota
+	writeKind
+	numOpKinds
 )
 
 // observation holds the measurements of one run.
 type observation struct {
-	id     string
-	store  store.Store
-	env    *result.Environment
-	nodes  int
-	copies int
-	value  float64 // the mean size of a value in bytes
+	id         string
+	store      store.Store
+	env        *result.Environment
+	nodes      int
+	copies     int
+	valueBytes float64 // the mean size of a value in bytes
 
 	readRate, writeRate float64 // per second, as the nodes saw them
-	ops                 float64 // per second, as the clients saw them
+	clientRate          float64 // per second, as the clients saw them
 	saturated           bool    // the load was a closed loop without think time
-	shared              bool    // nodes and generator share one host
+	sharedHost          bool    // nodes and generator share one host
 	lowerBound          bool    // the test rig limited or disturbed the run, so the nodes may be faster
 	clients             model.Clients
 
-	// bunching is the p90 of an open loop's scheduling lag in milliseconds. Late requests leave
+	// schedulingLagMS is the p90 of an open loop's scheduling lag in milliseconds. Late requests leave
 	// together, so they cost the nodes less than the independent ones that the model assumes.
-	bunching float64
+	schedulingLagMS float64
 
 	device      *result.Device // nil if the records are in memory
 	readsPerGet float64        // the device reads per get
-	io          rig.DeviceIO
+	deviceIO    rig.DeviceIO
 
 	// These are NaN if the run does not show them.
 	requestBytes        float64 // network bytes of a message beyond its record
 	recordBytes         float64 // memory of one replica of a record
 	records, modelBytes float64 // the records of one replica, and recordBytes by the planner's formula
 
-	cores     float64 // the cores that all nodes used together, or NaN if unknown
-	busiest   float64 // the cores that the busiest node used
-	nodeCores float64 // the cores that one node may use
-	use       float64 // the utilization of the busiest resource, from 0 to 1
-	host      float64 // the utilization of the machine that nodes and generator share, or zero if unknown
+	usedCores        float64 // the cores that all nodes used together, or NaN if unknown
+	busiestNodeCores float64 // the cores that the busiest node used
+	nodeCores        float64 // the cores that one node may use
+	utilization      float64 // the utilization of the busiest resource, from 0 to 1
+	hostUtilization  float64 // the utilization of the machine that nodes and generator share, or zero if unknown
 
-	service   [opKinds]*hdr.Histogram
-	response  [opKinds]*hdr.Histogram
-	dist      [opKinds]model.Dist // the distribution of the service time, zero with too few samples
-	moves     []move
-	migrated  []float64 // the rebuild rates from a device, in records per second
-	brief     int       // the number of rebuilds that were too short to measure
-	throttled int       // the number of rebuilds that a throttle limited
-	gaps      []float64 // the failover times in seconds
-	generator float64   // the cores that the generator used
+	service            [numOpKinds]*hdr.Histogram
+	response           [numOpKinds]*hdr.Histogram
+	serviceDist        [numOpKinds]model.Dist // the distribution of the service time, zero with too few samples
+	rebuilds           []rebuild
+	deviceRebuildRates []float64 // the rebuild rates from a device, in records per second
+	shortRebuilds      int       // the number of rebuilds that were too short to measure
+	throttledRebuilds  int       // the number of rebuilds that a throttle limited
+	failoverTimes      []float64 // the failover times in seconds
+	generatorCores     float64   // the cores that the generator used
 }
 
 // minRebuildSec is the duration of the shortest rebuild that shows how fast a node migrates.
 const minRebuildSec = 0.5
 
-// move describes a rebuild, from the fault to full redundancy: the amount that the busiest sender
+// rebuild describes a rebuild, from the fault to full redundancy: the amount that the busiest sender
 // sent, and the time that it took.
-type move struct{ bytes, seconds float64 }
+type rebuild struct{ bytes, seconds float64 }
 
 const (
 	// minDistSamples is the fewest operations that give a distribution: ten of them exceed the p99.
@@ -96,7 +96,7 @@ const (
 func observeAll(dirs []string, r *Report) ([]*observation, error) {
 	var all []string
 	for _, d := range dirs {
-		found, err := runsBelow(d)
+		found, err := findRunFolders(d)
 		if err != nil {
 			return nil, err
 		}
@@ -110,7 +110,7 @@ func observeAll(dirs []string, r *Report) ([]*observation, error) {
 	}
 	var seen []*observation
 	for _, dir := range all {
-		o, err := observe(dir)
+		o, err := readObservation(dir)
 		if err != nil {
 			r.Skipped = append(r.Skipped, fmt.Sprintf("%s: %v", dir, err))
 			continue
@@ -124,8 +124,8 @@ func observeAll(dirs []string, r *Report) ([]*observation, error) {
 	return seen, nil
 }
 
-// runsBelow lists the folders with a run.json in and below dir.
-func runsBelow(dir string) ([]string, error) {
+// findRunFolders lists the folders with a run.json in and below dir.
+func findRunFolders(dir string) ([]string, error) {
 	if _, err := os.Stat(dir); err != nil {
 		return nil, err
 	}
@@ -142,8 +142,8 @@ func runsBelow(dir string) ([]string, error) {
 	return found, err
 }
 
-// observe reads one run.
-func observe(dir string) (*observation, error) {
+// readObservation reads one run.
+func readObservation(dir string) (*observation, error) {
 	r, err := rig.Open(dir)
 	if err != nil {
 		return nil, err
@@ -171,10 +171,10 @@ func observe(dir string) (*observation, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := &observation{id: s.ID, env: &r.Environment, value: w.ValueSize.Mean(), shared: s.Generator.LocalNodes > 0,
-		saturated: r.Saturated(), generator: s.Generator.CPUPct / 100}
+	o := &observation{id: s.ID, env: &r.Environment, valueBytes: w.ValueSize.Mean(), sharedHost: s.Generator.LocalNodes > 0,
+		saturated: r.Saturated(), generatorCores: s.Generator.CPUPct / 100}
 	if lag := s.Generator.Lateness.P90; lag != nil && !o.saturated {
-		o.bunching = *lag / 1e3
+		o.schedulingLagMS = *lag / 1e3
 	}
 	o.lowerBound = slices.ContainsFunc(s.Verdicts, func(v result.Verdict) bool { return v.Rule == result.RuleLowerBound })
 	if s.Device != nil && s.Device.Spec != "dram" {
@@ -185,26 +185,26 @@ func observe(dir string) (*observation, error) {
 	}
 	o.observeTarget(r)
 	if o.device != nil {
-		o.io = r.DeviceIO(from, to)
+		o.deviceIO = r.DeviceIO(from, to)
 		o.readsPerGet = *cmp.Or(result.DeviceReadsPerGet(r.Devices, s), new(0.0))
 	}
-	if err := o.cluster(r, from, to); err != nil {
+	if err := o.observeCluster(r, from, to); err != nil {
 		return nil, err
 	}
 	o.clients = r.Clients(o.primaries())
-	if err := o.operations(r, w, from, to); err != nil {
+	if err := o.observeOperations(r, w, from, to); err != nil {
 		return nil, err
 	}
-	o.usage(r, from, to)
-	o.observeOffered(r, w, from, to)
+	o.observeUsage(r, from, to)
+	o.observeStoreMetrics(r, w, from, to)
 	if o.store.Servers(r.Run).UnsampledDevice {
-		o.dist = [opKinds]model.Dist{} // the latency includes the device
+		o.serviceDist = [numOpKinds]model.Dist{} // the latency includes the device
 	}
 	return o, nil
 }
 
-// cluster sets the number of nodes and the replication factor.
-func (o *observation) cluster(r *rig.Run, from, to float64) error {
+// observeCluster sets the number of nodes and the replication factor.
+func (o *observation) observeCluster(r *rig.Run, from, to float64) error {
 	for _, samples := range r.Nodes {
 		if len(rig.Live(samples, from, to)) > 0 {
 			o.nodes++
@@ -224,14 +224,14 @@ func (o *observation) cluster(r *rig.Run, from, to float64) error {
 	return nil
 }
 
-// group returns the nodes of the run that exchange replica writes with each other.
-func (o *observation) group() topology.TestCluster {
+// replicationGroup returns the nodes of the run that exchange replica writes with each other.
+func (o *observation) replicationGroup() topology.TestCluster {
 	return o.store.Topology().Group(o.nodes, o.copies)
 }
 
 // primaries returns the number of processes that serve clients.
 func (o *observation) primaries() int {
-	g := o.group()
+	g := o.replicationGroup()
 	return max(o.nodes/max(g.Nodes, 1), 1) * g.Primaries()
 }
 
@@ -252,8 +252,8 @@ func recordsPerOp(w *workloads.Workload, op string) (read, write float64) {
 	return 0, 1
 }
 
-// operations sets the rates and latencies between two times.
-func (o *observation) operations(r *rig.Run, w *workloads.Workload, from, to float64) error {
+// observeOperations sets the rates and latencies between two times.
+func (o *observation) observeOperations(r *rig.Run, w *workloads.Workload, from, to float64) error {
 	for _, row := range r.Series {
 		if at := float64(row.TSec); at < from || at+1 > to {
 			continue
@@ -262,38 +262,38 @@ func (o *observation) operations(r *rig.Run, w *workloads.Workload, from, to flo
 		n := float64(row.OK)
 		o.readRate += n * read
 		o.writeRate += n * write
-		o.ops += n
+		o.clientRate += n
 	}
 	span := math.Floor(to) - math.Ceil(from)
-	if span < 1 || o.ops == 0 {
+	if span < 1 || o.clientRate == 0 {
 		return errors.New("no operation succeeded in its fault-free period")
 	}
 	o.readRate = o.readRate / span
 	o.writeRate = o.writeRate / span
-	o.ops = o.ops / span
+	o.clientRate = o.clientRate / span
 	timed := map[opKind][]workloads.Op{
-		reads:  {workloads.Get, workloads.GetField},
-		writes: {workloads.Put, workloads.Update, workloads.Insert},
+		readKind:  {workloads.Get, workloads.GetField},
+		writeKind: {workloads.Put, workloads.Update, workloads.Insert},
 	}
 	for kind, op := range timed {
 		for _, name := range op {
-			if err := o.times(r, kind, name.String(), from, to); err != nil {
+			if err := o.addHistograms(r, kind, name.String(), from, to); err != nil {
 				return err
 			}
 		}
 		if h := o.service[kind]; h != nil && h.TotalCount() >= minDistSamples && o.device == nil {
-			o.dist[kind] = distOf(h)
+			o.serviceDist[kind] = distOf(h)
 		}
 	}
 	return nil
 }
 
-// times adds an operation's histograms between two times.
-func (o *observation) times(r *rig.Run, kind opKind, op string, from, to float64) error {
+// addHistograms adds an operation's histograms between two times.
+func (o *observation) addHistograms(r *rig.Run, kind opKind, op string, from, to float64) error {
 	if _, ok := r.Summary.Operations[op]; !ok {
 		return nil
 	}
-	for which, into := range map[result.Kind]*[opKinds]*hdr.Histogram{result.Service: &o.service, result.Response: &o.response} {
+	for which, into := range map[result.Kind]*[numOpKinds]*hdr.Histogram{result.Service: &o.service, result.Response: &o.response} {
 		h, err := r.Latency(op, which, from, to)
 		if err != nil {
 			return err
@@ -311,7 +311,7 @@ func (o *observation) times(r *rig.Run, kind opKind, op string, from, to float64
 func distOf(h *hdr.Histogram) model.Dist {
 	var q, v []float64
 	n := float64(h.TotalCount())
-	for _, at := range grid {
+	for _, at := range quantileGrid {
 		if at < 1 && at > 0.5 && n*(1-at) < 1 {
 			continue // there are too few samples for this quantile, so the maximum ends the table
 		}
@@ -326,9 +326,9 @@ func distOf(h *hdr.Histogram) model.Dist {
 	return d
 }
 
-// usage records the CPU use and the utilization of the busiest resource.
-func (o *observation) usage(r *rig.Run, from, to float64) {
-	o.cores = math.NaN()
+// observeUsage records the CPU use and the utilization of the busiest resource.
+func (o *observation) observeUsage(r *rig.Run, from, to float64) {
+	o.usedCores = math.NaN()
 	sum, known := 0.0, 0
 	for _, samples := range r.Nodes {
 		var list []float64
@@ -340,33 +340,33 @@ func (o *observation) usage(r *rig.Run, from, to float64) {
 		if len(list) > 0 {
 			known++
 			sum += mean(list)
-			o.busiest = max(o.busiest, mean(list))
+			o.busiestNodeCores = max(o.busiestNodeCores, mean(list))
 		}
 	}
 	if exact := r.PerSecond(rig.CPUTime, from, to); exact > 0 {
 		sum = exact // the percentages are means over half a second or more
 	}
 	o.nodeCores = float64(r.Environment.Cores)
-	if o.shared {
+	if o.sharedHost {
 		o.nodeCores = cmp.Or(r.ReportedThreads(), max(1, math.Floor(o.nodeCores/float64(o.nodes))))
 	}
 	if servers := r.Summary.Servers; len(servers) > 0 && servers[0].Cores > 0 {
 		o.nodeCores = servers[0].Cores
 	}
 	if known == o.nodes {
-		o.cores = sum
-		o.use = sum / float64(o.nodes) / max(o.nodeCores, 1)
-		if o.shared && r.Environment.Cores > 0 {
-			o.use = max(o.use, (sum+o.generator)/float64(r.Environment.Cores))
+		o.usedCores = sum
+		o.utilization = sum / float64(o.nodes) / max(o.nodeCores, 1)
+		if o.sharedHost && r.Environment.Cores > 0 {
+			o.utilization = max(o.utilization, (sum+o.generatorCores)/float64(r.Environment.Cores))
 		}
 	}
 	for _, u := range r.Summary.Use {
-		o.use = max(o.use, u.Utilisation)
+		o.utilization = max(o.utilization, u.Utilisation)
 		if u.Resource == hostCPU {
-			o.host = min(u.Utilisation, 1)
+			o.hostUtilization = min(u.Utilisation, 1)
 		}
 	}
-	o.use = min(o.use, 1)
+	o.utilization = min(o.utilization, 1)
 }
 
 func mean(list []float64) float64 {
@@ -377,23 +377,23 @@ func mean(list []float64) float64 {
 	return sum / float64(len(list))
 }
 
-// faults records the failover times and the rebuilds of a run's kills. Plans derive migrate-rate
+// observeFaults records the failover times and the rebuilds of a run's kills. Plans derive migrate-rate
 // from a node's capacity, so a rebuild counts only if nothing else limited it: neither the adaptive
 // throttle, which yields to the run's clients, nor migrate-rate, nor a time-dilated device.
-func (o *observation) faults(r *rig.Run) {
+func (o *observation) observeFaults(r *rig.Run) {
 	limit, _ := units.ParseByteRateOrZero(r.Environment.Flags["migrate-rate"]) // zero: the adaptive throttle
 	for _, f := range r.Summary.Faults {
 		if f.What != "kill" {
 			continue
 		}
 		if f.GapMS != nil {
-			o.gaps = append(o.gaps, *f.GapMS/1e3)
+			o.failoverTimes = append(o.failoverTimes, *f.GapMS/1e3)
 		}
 		if f.RedundancyRestoredSec == nil || *f.RedundancyRestoredSec <= 0 {
 			continue
 		}
 		if o.device != nil && o.device.Dilation > 1 {
-			o.throttled++
+			o.throttledRebuilds++
 			continue
 		}
 		// No data moves until the cluster has agreed on a view without the node.
@@ -403,11 +403,11 @@ func (o *observation) faults(r *rig.Run) {
 		}
 		switch left := r.LargestBacklog(f.AtSec, f.AtSec+*f.RedundancyRestoredSec+1); {
 		case moving < minRebuildSec:
-			o.brief++
+			o.shortRebuilds++
 		case limit == 0 || left/moving > float64(limit)/2:
-			o.throttled++
+			o.throttledRebuilds++
 		case left > 0:
-			o.moves = append(o.moves, move{bytes: left, seconds: moving})
+			o.rebuilds = append(o.rebuilds, rebuild{bytes: left, seconds: moving})
 		}
 	}
 }
@@ -427,8 +427,8 @@ func (o *observation) observeTarget(r *rig.Run) {
 	if servers.Device != "" && r.Summary.Device == nil {
 		o.device = &result.Device{Spec: servers.Device, Dilation: 1}
 	}
-	o.shared = r.Summary.Generator.SharedHost
-	if !o.shared {
+	o.sharedHost = r.Summary.Generator.SharedHost
+	if !o.sharedHost {
 		o.env = &servers.Machine
 	}
 }

@@ -89,12 +89,12 @@ func (p Probe) covers(o *observation) bool {
 		style = Pipelined
 	}
 	sameMix := p.Writes && o.readRate == 0 || !p.Writes && o.writeRate == 0
-	sameSize := (o.value >= LargeValue/2) == p.Large
+	sameSize := (o.valueBytes >= LargeValue/2) == p.Large
 	return o.device == nil && style == p.Style && o.copies == min(p.Nodes, 2) && sameSize && sameMix
 }
 
-// suggest lists the commands of the runs that would measure the parameters that have their defaults.
-func (f *fitter) suggest() {
+// suggestRuns lists the commands of the runs that would measure the parameters that have their defaults.
+func (f *fitter) suggestRuns() {
 	if !store.Testable(f.store) {
 		return
 	}
@@ -103,7 +103,7 @@ func (f *fitter) suggest() {
 		storeFlag = " --store " + name
 	}
 	for _, p := range Probes() {
-		if !f.m.UsesDefault(p.identifies...) || slices.ContainsFunc(f.loaded, p.covers) {
+		if !f.model.UsesDefault(p.identifies...) || slices.ContainsFunc(f.cpuRuns, p.covers) {
 			continue
 		}
 		workload, size := "ycsb-c", SmallValue
@@ -119,15 +119,15 @@ func (f *fitter) suggest() {
 		if closed == 0 {
 			load = fmt.Sprintf("--rate %.0f/s", float64(rate))
 		}
-		f.r.Next = append(f.r.Next, fmt.Sprintf("headroom-loadgen run %s --local-nodes %d --clients %d %s --duration 10s "+
+		f.report.Next = append(f.report.Next, fmt.Sprintf("headroom-loadgen run %s --local-nodes %d --clients %d %s --duration 10s "+
 			"--set value-size=%d --set records=20k --set keys.distribution=uniform --out runs/%s",
 			workload+storeFlag, group.Nodes, clients, load, size, p.Name))
 	}
 	rebuilds := f.store.Offers(store.RebuildProgress)
-	if !rebuilds && f.m.UsesDefault("read_us", "write_us") {
-		f.r.Next = append(f.r.Next, "headroom-loadgen run ycsb-a"+storeFlag+" --local-nodes 2 --rate 2k/s --duration 10s --out runs/idle")
-	} else if rebuilds && f.m.UsesDefault("read_us", "write_us", "failover_s", "migrate_bytes_per_s") {
-		f.r.Next = append(f.r.Next, "headroom-loadgen run ycsb-a"+storeFlag+" --local-nodes 3 --rate 2k/s --duration 15s "+
+	if !rebuilds && f.model.UsesDefault("read_us", "write_us") {
+		f.report.Next = append(f.report.Next, "headroom-loadgen run ycsb-a"+storeFlag+" --local-nodes 2 --rate 2k/s --duration 10s --out runs/idle")
+	} else if rebuilds && f.model.UsesDefault("read_us", "write_us", "failover_s", "migrate_bytes_per_s") {
+		f.report.Next = append(f.report.Next, "headroom-loadgen run ycsb-a"+storeFlag+" --local-nodes 3 --rate 2k/s --duration 15s "+
 			"--set records=1M --set migrate-rate=1GiB --fault 'kill node3 @8s' --out runs/failover")
 	}
 }

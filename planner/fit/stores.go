@@ -40,8 +40,8 @@ var estimators = []struct {
 	names    []string // for the reader
 	fields   []string // of the model
 }{
-	{store.NodeTraffic, (*fitter).network, []string{"network overhead"}, []string{"request_bytes"}},
-	{store.RebuildProgress, (*fitter).migration, []string{"rebuild rate", "failover time"},
+	{store.NodeTraffic, (*fitter).fitNetworkBytes, []string{"network overhead"}, []string{"request_bytes"}},
+	{store.RebuildProgress, (*fitter).fitRebuildAndFailover, []string{"rebuild rate", "failover time"},
 		[]string{"migrate_bytes_per_s", "migrate_records_per_s", "failover_s"}},
 }
 
@@ -55,9 +55,9 @@ func NotOffered(s store.Store) (fields []string) {
 	return fields
 }
 
-// offeredCosts runs the estimators whose measurements the store offers, and marks the parameters of
+// runEstimators runs the estimators whose measurements the store offers, and marks the parameters of
 // the others as defaults.
-func (f *fitter) offeredCosts() {
+func (f *fitter) runEstimators() {
 	var names []string
 	for _, e := range estimators {
 		if f.store.Offers(e.needs) {
@@ -74,14 +74,14 @@ func (f *fitter) offeredCosts() {
 		why = strings.Join(names[:last], ", ") + " and " + names[last] + " are the defaults of "
 	}
 	why += f.store.ID().Title()
-	if bed, ok := f.store.Testbed(); ok && bed.Traits().FailoverSource != "" {
-		why += "; " + bed.Traits().FailoverSource
+	if testbed, ok := f.store.Testbed(); ok && testbed.Traits().FailoverSource != "" {
+		why += "; " + testbed.Traits().FailoverSource
 	}
-	f.unmeasured(why, NotOffered(f.store)...)
+	f.markUnmeasured(why, NotOffered(f.store)...)
 }
 
-// observeOffered reads the measurements that the run's store offers.
-func (o *observation) observeOffered(r *rig.Run, w *workloads.Workload, from, to float64) {
+// observeStoreMetrics reads the measurements that the run's store offers.
+func (o *observation) observeStoreMetrics(r *rig.Run, w *workloads.Workload, from, to float64) {
 	o.requestBytes, o.recordBytes = math.NaN(), math.NaN()
 	if o.store.Offers(store.NodeTraffic) {
 		o.observeTraffic(r, from, to)
@@ -93,6 +93,6 @@ func (o *observation) observeOffered(r *rig.Run, w *workloads.Workload, from, to
 		o.observeKeyBytes(r, w)
 	}
 	if o.store.Offers(store.RebuildProgress) {
-		o.faults(r)
+		o.observeFaults(r)
 	}
 }

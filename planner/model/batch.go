@@ -18,11 +18,11 @@ func ClosedLoop(clients, inFlight, servers int) Clients {
 	each := max(float64(inFlight)/float64(clients), 1)
 	const longQueue = 8 // requests in flight for each server
 	n := float64(servers)
-	return Clients{Connections: float64(clients), Pipeline: each / (n * anyOf(1/n, each)), Queued: inFlight >= longQueue*servers}
+	return Clients{Connections: float64(clients), Pipeline: each / (n * probabilityOfAny(1/n, each)), Queued: inFlight >= longQueue*servers}
 }
 
-// anyOf returns the probability that at least one of n trials succeeds.
-func anyOf(p, n float64) float64 {
+// probabilityOfAny returns the probability that at least one of n trials succeeds.
+func probabilityOfAny(p, n float64) float64 {
 	if n == 1 {
 		return p
 	}
@@ -66,7 +66,7 @@ func (t *Traffic) Batches() Batches {
 	client, replica := groupRate(ops/max(t.Pipeline, 1), connectionWindow, t.Connections), 0.0
 	if t.Writes > 0 && t.Replicas > 0 {
 		// A client's batch causes one message to each peer that has a replica of one of its writes.
-		messages := client * t.Peers * anyOf(t.Writes/ops*min(t.Replicas/t.Peers, 1), ops/client)
+		messages := client * t.Peers * probabilityOfAny(t.Writes/ops*min(t.Replicas/t.Peers, 1), ops/client)
 		replica = groupRate(messages, peerWindow, t.Peers)
 	}
 	if t.Queued {

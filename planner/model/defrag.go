@@ -41,7 +41,7 @@ func LowWaterMark(fill float64) (mark float64, ok bool) {
 	// The result is that of a bisection. Comparing with an estimate of the root saves the logarithm in each step,
 	// unless the midpoint is too close to that estimate.
 	const tooClose = 1e-12
-	root, low, high := markAt(fill/FillReserve), MinMark, MaxMark
+	root, low, high := markForFill(fill/FillReserve), MinMark, MaxMark
 	for range 30 {
 		mid := (low + high) / 2
 		if mid < root-tooClose || mid < root+tooClose && FillReserve*MaxFill(mid) < fill {
@@ -59,9 +59,9 @@ var fillAtMinMark, fillAtMaxMark = FillReserve * MaxFill(MinMark), FillReserve *
 // MaxPlannedFill returns the largest live share of a device that a plan allows.
 func MaxPlannedFill() float64 { return fillAtMaxMark }
 
-// markAt inverts MaxFill between MinMark and MaxMark, by Newton's method. MaxFill is the
+// markForFill inverts MaxFill between MinMark and MaxMark, by Newton's method. MaxFill is the
 // logarithmic mean of m and 1, which is close to (2*sqrt(m) + (1+m)/2) / 3.
-func markAt(fill float64) float64 {
+func markForFill(fill float64) float64 {
 	m := math.Sqrt(3+6*fill) - 2
 	m *= m
 	for range 3 {

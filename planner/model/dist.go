@@ -10,7 +10,7 @@ import (
 // Dist is a measured distribution of times, stored as a table of quantiles. Between two quantiles, the logarithm of the
 // time is interpolated linearly, which preserves the shape of the tail. The zero Dist always yields zero.
 type Dist struct {
-	q, v []float64 // ascending; q in [0, 1]
+	quantiles, values []float64 // ascending; q in [0, 1]
 }
 
 // maxQuantiles bounds a table read from a file.
@@ -33,26 +33,26 @@ func NewDist(q, v []float64) (Dist, error) {
 	if q[0] >= 0.5 || q[len(q)-1] < 0.99 {
 		return Dist{}, fmt.Errorf("model: quantiles from %g to %g, want from below 0.5 to 0.99 at least", q[0], q[len(q)-1])
 	}
-	return Dist{q: slices.Clone(q), v: slices.Clone(v)}, nil
+	return Dist{quantiles: slices.Clone(q), values: slices.Clone(v)}, nil
 }
 
 // IsZero reports whether the Dist is the zero Dist.
-func (d Dist) IsZero() bool { return len(d.q) == 0 }
+func (d Dist) IsZero() bool { return len(d.quantiles) == 0 }
 
 // Quantile returns the p-quantile.
 func (d Dist) Quantile(p float64) float64 {
-	if len(d.q) == 0 {
+	if len(d.quantiles) == 0 {
 		return 0
 	}
-	i, _ := slices.BinarySearch(d.q, p)
+	i, _ := slices.BinarySearch(d.quantiles, p)
 	switch {
 	case i == 0:
-		return d.v[0]
-	case i == len(d.q):
-		return d.v[len(d.v)-1]
+		return d.values[0]
+	case i == len(d.quantiles):
+		return d.values[len(d.values)-1]
 	}
-	share := (p - d.q[i-1]) / (d.q[i] - d.q[i-1])
-	return d.v[i-1] * math.Pow(d.v[i]/d.v[i-1], share)
+	share := (p - d.quantiles[i-1]) / (d.quantiles[i] - d.quantiles[i-1])
+	return d.values[i-1] * math.Pow(d.values[i]/d.values[i-1], share)
 }
 
 // Mean returns the mean time: the integral of the quantiles.
@@ -67,11 +67,11 @@ func (d Dist) Mean() float64 {
 
 // Scale returns the distribution of k times the time, k > 0.
 func (d Dist) Scale(k float64) Dist {
-	v := slices.Clone(d.v)
+	v := slices.Clone(d.values)
 	for i := range v {
 		v[i] *= k
 	}
-	return Dist{q: d.q, v: v}
+	return Dist{quantiles: d.quantiles, values: v}
 }
 
 // Shape returns the distribution scaled to a mean of 1. It returns the zero Dist unchanged.
@@ -98,8 +98,8 @@ func Lognormal(mean, cs2 float64) Dist {
 func tabulate(f func(p float64) float64) Dist {
 	var d Dist
 	add := func(p float64) {
-		d.q = append(d.q, p)
-		d.v = append(d.v, f(p))
+		d.quantiles = append(d.quantiles, p)
+		d.values = append(d.values, f(p))
 	}
 	for _, p := range []float64{1e-5, 1e-4} {
 		add(p)
@@ -115,9 +115,9 @@ func tabulate(f func(p float64) float64) Dist {
 
 // MarshalJSON encodes the table as [[quantile, time], …].
 func (d Dist) MarshalJSON() ([]byte, error) {
-	pairs := make([][2]float64, len(d.q))
-	for i := range d.q {
-		pairs[i] = [2]float64{d.q[i], d.v[i]}
+	pairs := make([][2]float64, len(d.quantiles))
+	for i := range d.quantiles {
+		pairs[i] = [2]float64{d.quantiles[i], d.values[i]}
 	}
 	return json.Marshal(pairs)
 }

@@ -56,29 +56,29 @@ func (c Cluster) MTTDL() float64 {
 	// is the mean time until either happens.
 	escape, stay := 0.0, 0.0
 	top := c.Copies // the smallest number of failures that certainly loses data
-	for top < c.Nodes && c.survives(top) > 0 {
+	for top < c.Nodes && c.survivalProbability(top) > 0 {
 		top++
 	}
 	for f := top - 1; f >= 1; f-- {
-		fail, loss := float64(c.Nodes-f)*lambda, c.lossAt(f+1)
+		fail, loss := float64(c.Nodes-f)*lambda, c.lossProbabilityAt(f+1)
 		on := fail * (1 - loss)
 		leave := fail*loss + on*escape + float64(f)*mu
 		escape, stay = (fail*loss+on*escape)/leave, (1+on*stay)/leave
 	}
-	loss := c.lossAt(1)
+	loss := c.lossProbabilityAt(1)
 	return (1/(float64(c.Nodes)*lambda) + (1-loss)*stay) / (loss + (1-loss)*escape)
 }
 
-// lossAt returns the probability that the f-th failure loses data, given that the first f-1 did not.
-func (c Cluster) lossAt(f int) float64 {
-	before, after := c.survives(f-1), c.survives(f)
+// lossProbabilityAt returns the probability that the f-th failure loses data, given that the first f-1 did not.
+func (c Cluster) lossProbabilityAt(f int) float64 {
+	before, after := c.survivalProbability(f-1), c.survivalProbability(f)
 	if before <= 0 {
 		return 1
 	}
 	return min(max(1-after/before, 0), 1)
 }
 
-func (c Cluster) survives(f int) float64 {
+func (c Cluster) survivalProbability(f int) float64 {
 	switch {
 	case f < c.Copies:
 		return 1
@@ -121,8 +121,8 @@ func Choose(n, k int) float64 {
 func LossAtOnce(n, r, partitions int, p float64) float64 {
 	sum := 0.0
 	for f := r; f <= n; f++ {
-		lg := lchoose(n, f) + float64(f)*math.Log(p) + float64(n-f)*math.Log1p(-p)
-		share := math.Exp(lchoose(f, r) - lchoose(n, r))
+		lg := logChoose(n, f) + float64(f)*math.Log(p) + float64(n-f)*math.Log1p(-p)
+		share := math.Exp(logChoose(f, r) - logChoose(n, r))
 		miss := -math.Expm1(float64(partitions) * math.Log1p(-min(share, 1-1e-16)))
 		if share >= 1 {
 			miss = 1
@@ -132,26 +132,26 @@ func LossAtOnce(n, r, partitions int, p float64) float64 {
 	return sum
 }
 
-func lchoose(n, k int) float64 {
+func logChoose(n, k int) float64 {
 	a, _ := math.Lgamma(float64(n + 1))
 	b, _ := math.Lgamma(float64(k + 1))
 	c, _ := math.Lgamma(float64(n - k + 1))
 	return a - b - c
 }
 
-// Survival enumerates all sets of failed nodes if there are at most survivalSets, and otherwise takes survivalSamples
-// random ones. That is needed only for more failures than replicas. Each further failure is rarer by the ratio of
-// repair time to lifetime, so an estimate suffices.
+// Survival enumerates all sets of failed nodes if there are at most maxExactFailureSets, and otherwise takes
+// survivalSamples random ones. That is needed only for more failures than replicas. Each further failure is rarer by
+// the ratio of repair time to lifetime, so an estimate suffices.
 const (
-	survivalSets    = 2_000
-	survivalSamples = 500
+	maxExactFailureSets = 2_000
+	survivalSamples     = 500
 )
 
-// Survival returns, for f = 0 … most, the share of the sets of f of n nodes
+// Survival returns, for f = 0 … maxFailures, the share of the sets of f of n nodes
 // whose loss leaves every replica set with a survivor. sets are the distinct
 // replica sets, all of one size. Up to that size the share is exact.
-func Survival(n int, sets [][]uint16, most int, seed uint64) []float64 {
-	s := make([]float64, most+1)
+func Survival(n int, sets [][]uint16, maxFailures int, seed uint64) []float64 {
+	s := make([]float64, maxFailures+1)
 	dead, byFirst := make([]bool, n), make([][][]uint16, n)
 	for _, set := range sets {
 		byFirst[set[0]] = append(byFirst[set[0]], set)
@@ -167,10 +167,10 @@ func Survival(n int, sets [][]uint16, most int, seed uint64) []float64 {
 			s[f] = 1
 		case f == copies:
 			s[f] = max(1-float64(len(sets))/Choose(n, copies), 0)
-		case Choose(n, f) <= survivalSets:
-			s[f] = surviveAll(n, f, byFirst, dead)
+		case Choose(n, f) <= maxExactFailureSets:
+			s[f] = exactSurvival(n, f, byFirst, dead)
 		default:
-			s[f] = surviveSampled(n, f, byFirst, dead, rng)
+			s[f] = sampledSurvival(n, f, byFirst, dead, rng)
 		}
 		if s[f] < 1e-12 {
 			s[f] = 0
@@ -180,7 +180,7 @@ func Survival(n int, sets [][]uint16, most int, seed uint64) []float64 {
 	return s
 }
 
-func surviveAll(n, f int, sets [][][]uint16, dead []bool) float64 {
+func exactSurvival(n, f int, sets [][][]uint16, dead []bool) float64 {
 	pick := make([]int, f)
 	for i := range pick {
 		pick[i] = i
@@ -209,7 +209,7 @@ func surviveAll(n, f int, sets [][][]uint16, dead []bool) float64 {
 	}
 }
 
-func surviveSampled(n, f int, sets [][][]uint16, dead []bool, rng *rand.Rand) float64 {
+func sampledSurvival(n, f int, sets [][][]uint16, dead []bool, rng *rand.Rand) float64 {
 	good := 0
 	for range survivalSamples {
 		clear(dead)

@@ -16,8 +16,8 @@ import (
 // Format is the format number of a model file.
 const Format = "headroom-model/1"
 
-// maxFile bounds a model file.
-const maxFile = 16 << 20
+// maxFileBytes bounds a model file.
+const maxFileBytes = 16 << 20
 
 // Model describes the performance of one kind of node. It is fitted to runs, or holds the
 // default estimates. Times are in microseconds, rates per second and per node.
@@ -213,7 +213,7 @@ func Priors() *Model {
 
 // Load reads a model file. Errors name the file and the field.
 func Load(path string) (*Model, error) {
-	b, err := text.Read(path, maxFile)
+	b, err := text.Read(path, maxFileBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -246,7 +246,7 @@ func (m *Model) Validate() error {
 	if m.Transfer == (Triple{}) {
 		m.Transfer = Priors().Transfer
 	}
-	for name, t := range m.triples() {
+	for name, t := range m.uncertainParameters() {
 		if err := t.Check(); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
@@ -302,8 +302,8 @@ func (m *Model) checkConsistency() error {
 	return nil
 }
 
-// triples returns the uncertain parameters by their name in the file.
-func (m *Model) triples() map[string]*Triple {
+// uncertainParameters returns the uncertain parameters by their name in the file.
+func (m *Model) uncertainParameters() map[string]*Triple {
 	return map[string]*Triple{
 		"read_cpu_us":            &m.ReadCPU,
 		"write_cpu_us":           &m.WriteCPU,
@@ -327,7 +327,7 @@ func (m *Model) triples() map[string]*Triple {
 // pointers point into m.
 func (m *Model) Uncertain() []Named {
 	var list []Named
-	for name, t := range m.triples() {
+	for name, t := range m.uncertainParameters() {
 		if t.Uncertain() {
 			list = append(list, Named{"model." + name, t})
 		}

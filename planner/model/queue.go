@@ -40,7 +40,7 @@ type Percentile struct {
 }
 
 // The table of a Percentile has two steps for each doubling. Chances end at 1, and means begin at
-// leastMean times the idle percentile.
+// minMean times the idle percentile.
 const (
 	chanceSteps = 29
 	meanSteps   = 37
@@ -58,9 +58,9 @@ func NewPercentile(d Dist, q float64) *Percentile {
 	for i, edge := range cellEdges {
 		times[i] = d.Quantile(edge)
 	}
-	base := newWaitedTime(times, 1).quantile(q, 0)
+	base := newTimeWithWait(times, 1).quantile(q, 0)
 	for j := range p.delay[0] {
-		w := newWaitedTime(times, p.idle*minMean*stepValue(j))
+		w := newTimeWithWait(times, p.idle*minMean*stepValue(j))
 		for i := range p.delay {
 			p.delay[i][j] = w.quantile(q, minChance*stepValue(i)) - base
 		}
@@ -79,16 +79,16 @@ func (p *Percentile) With(waits ...Wait) float64 {
 		if math.IsInf(w.Mean, 1) {
 			return w.Mean
 		}
-		i, i0, i1 := locate(w.Chance/minChance, chanceSteps)
-		j, j0, j1 := locate(w.Mean/(p.idle*minMean), meanSteps)
+		i, i0, i1 := locateStep(w.Chance/minChance, chanceSteps)
+		j, j0, j1 := locateStep(w.Mean/(p.idle*minMean), meanSteps)
 		sum += i0*(j0*p.delay[i][j]+j1*p.delay[i][j+1]) + i1*(j0*p.delay[i+1][j]+j1*p.delay[i+1][j+1])
 	}
 	return sum
 }
 
-// locate returns the step at or below x, and the weights of that step and the next. Outside the
+// locateStep returns the step at or below x, and the weights of that step and the next. Outside the
 // table, values are proportional to x.
-func locate(x float64, steps int) (step int, own, next float64) {
+func locateStep(x float64, steps int) (step int, own, next float64) {
 	if !(x > 1) {
 		return 0, x, 0
 	}
@@ -109,16 +109,16 @@ var cellEdges = func() []float64 {
 	return append(edges, 1)
 }()
 
-// waitedTime is the distribution of a time plus an exponential wait that occurs with some probability.
-type waitedTime struct {
+// timeWithWait is the distribution of a time plus an exponential wait that occurs with some probability.
+type timeWithWait struct {
 	times []float64 // the time's quantiles at cellEdges; the time is uniform within each cell
 	mean  float64   // the mean of the wait
 	// waiting holds, for each of times, the probability that the time is over but the wait is not.
 	waiting []float64
 }
 
-func newWaitedTime(times []float64, mean float64) waitedTime {
-	w, waiting := waitedTime{times, mean, make([]float64, len(times))}, 0.0
+func newTimeWithWait(times []float64, mean float64) timeWithWait {
+	w, waiting := timeWithWait{times, mean, make([]float64, len(times))}, 0.0
 	for i := 1; i < len(times); i++ {
 		width, share := (times[i]-times[i-1])/mean, cellEdges[i]-cellEdges[i-1]
 		waiting += share
@@ -132,7 +132,7 @@ func newWaitedTime(times []float64, mean float64) waitedTime {
 }
 
 // quantile returns the quantile q, if the wait happens with the given chance.
-func (w waitedTime) quantile(q, chance float64) float64 {
+func (w timeWithWait) quantile(q, chance float64) float64 {
 	times, tail := w.times, 1.0
 	for i := 1; i < len(times); i++ {
 		next := 1 - cellEdges[i] + chance*w.waiting[i]
@@ -165,12 +165,12 @@ func (d Dist) Plus(other Dist) Dist {
 		}
 	}
 	slices.SortFunc(sums, func(a, b cell) int { return cmp.Compare(a.time, b.time) })
-	sum, below, i := Dist{q: cellEdges}, 0.0, 0
+	sum, below, i := Dist{quantiles: cellEdges}, 0.0, 0
 	for _, edge := range cellEdges {
 		for ; i < len(sums)-1 && below+sums[i].share < edge; i++ {
 			below += sums[i].share
 		}
-		sum.v = append(sum.v, sums[i].time)
+		sum.values = append(sum.values, sums[i].time)
 	}
 	return sum
 }

@@ -39,20 +39,20 @@ func (r Record) BodyBytes() (int, error) {
 	case nbins > record.MaxBins:
 		return 0, record.ErrBins
 	}
-	n := 1 + r.Set + uvarint(nbins)
+	n := 1 + r.Set + uvarintLen(nbins)
 	if r.Key > 0 {
-		n += 1 + uvarint(r.Key) + r.Key
+		n += 1 + uvarintLen(r.Key) + r.Key
 	}
 	each, more := r.Value/nbins, r.Value%nbins
-	n += nbins*(1+name) + r.Value + more*uvarint(each+1) + (nbins-more)*uvarint(each)
+	n += nbins*(1+name) + r.Value + more*uvarintLen(each+1) + (nbins-more)*uvarintLen(each)
 	if n > record.MaxSize {
 		return 0, record.ErrTooBig
 	}
 	return n, nil
 }
 
-// uvarint returns the length of n as a base-128 varint.
-func uvarint(n int) int { return max((bits.Len(uint(n))+6)/7, 1) }
+// uvarintLen returns the length of n as a base-128 varint.
+func uvarintLen(n int) int { return max((bits.Len(uint(n))+6)/7, 1) }
 
 // Fullest returns the expected number of records on the fullest node, if keys are placed at random and
 // each node is meant to hold the given share. The maximum of n independent normal deviates is near the

@@ -18,17 +18,17 @@ type StoreID struct {
 }
 
 var (
-	storeName    = regexp.MustCompile(`^[a-z][a-z0-9-]{0,31}$`)
-	storeVersion = regexp.MustCompile(`^\d{1,3}(\.\d{1,4}){0,3}$`)
+	storeNamePattern    = regexp.MustCompile(`^[a-z][a-z0-9-]{0,31}$`)
+	storeVersionPattern = regexp.MustCompile(`^\d{1,3}(\.\d{1,4}){0,3}$`)
 )
 
 // ParseStoreID reads NAME or NAME@VERSION. It does not check that the store exists.
 func ParseStoreID(text string) (StoreID, error) {
 	name, version, hasVersion := strings.Cut(strings.ToLower(strings.TrimSpace(text)), "@")
-	if !storeName.MatchString(name) {
+	if !storeNamePattern.MatchString(name) {
 		return StoreID{}, fmt.Errorf("invalid store %q: want a name with an optional version, such as redis@7.0", text)
 	}
-	if hasVersion && !storeVersion.MatchString(version) {
+	if hasVersion && !storeVersionPattern.MatchString(version) {
 		return StoreID{}, fmt.Errorf("invalid version in %q: want a form such as redis@7.0", text)
 	}
 	return StoreID{name, version}, nil

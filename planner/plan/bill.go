@@ -11,8 +11,8 @@ import (
 // GiB is the unit in which providers bill storage and traffic, in bytes.
 const GiB = 1 << 30
 
-// flow is the average load that causes traffic, per second.
-type flow struct {
+// trafficLoad is the average load that causes traffic, per second.
+type trafficLoad struct {
 	ops, opBytes       float64 // client operations and the records in them
 	writes, writeBytes float64 // operations that are replicated, and their records
 	reads, readBytes   float64 // the operations that a replica could serve, and their records
@@ -20,7 +20,7 @@ type flow struct {
 }
 
 // add adds another flow, multiplied by a factor.
-func (f *flow) add(o flow, factor float64) {
+func (f *trafficLoad) add(o trafficLoad, factor float64) {
 	f.ops += o.ops * factor
 	f.opBytes += o.opBytes * factor
 	f.writes += o.writes * factor
@@ -30,8 +30,8 @@ func (f *flow) add(o flow, factor float64) {
 	f.shipped += o.shipped * factor
 }
 
-// transfer is the traffic that a provider may bill, in GiB a month at all sites.
-type transfer struct {
+// billedTraffic is the traffic that a provider may bill, in GiB a month at all sites.
+type billedTraffic struct {
 	Replication, Clients, XDR float64
 	// Avoidable is the client traffic that is saved if clients read from a replica in their own zone.
 	Avoidable float64
@@ -40,13 +40,13 @@ type transfer struct {
 // Transfer returns the billable traffic of a layout. Clients are spread evenly over the zones. They send every
 // operation to the partition's master, except for reads from their own zone. One site serves and ships each write, and
 // every site replicates it internally.
-func (d *Demand) Transfer(f *flow, l Layout, k *Machine) transfer {
+func (d *Demand) Transfer(f *trafficLoad, l Layout, k *Machine) billedTraffic {
 	const month = planfile.HoursPerMonth * 3600.0 / GiB
 	zones := float64(max(l.Racks, 1))
 	away := (zones - 1) / zones
 	remote := remoteReplicas(l.Copies, max(l.Racks, 1))
 	onlyReplica := (min(float64(l.Copies), zones) - 1) / zones // share of reads with a replica, but not the master, in their zone
-	t := transfer{
+	t := billedTraffic{
 		Avoidable:   (f.readBytes + 2*f.reads*k.RequestBytes) * onlyReplica * month,
 		Replication: (f.writeBytes + f.writes*k.RequestBytes) * remote * d.Sites * month,
 		Clients:     (f.opBytes + 2*f.ops*k.RequestBytes) * away * month, // a request and a response
@@ -74,7 +74,7 @@ func remoteReplicas(copies, zones int) float64 {
 }
 
 // Bill returns the bill of a layout. Its total is NaN if the machine's price is unknown.
-func (d *Demand) Bill(f *flow, l Layout, k *Machine) planfile.Bill {
+func (d *Demand) Bill(f *trafficLoad, l Layout, k *Machine) planfile.Bill {
 	t, hours := d.Transfer(f, l, k), float64(l.Nodes)*d.Sites*planfile.HoursPerMonth
 	b := planfile.Bill{Machines: hours * k.Dollars, Disks: hours * k.DiskDollars,
 		Replication: t.Replication * k.ZonePrice, Clients: t.Clients * k.ZonePrice, XDR: t.XDR * k.XDRPrice}
@@ -115,7 +115,7 @@ func DiskPrice(t *catalog.Type) float64 {
 }
 
 // PriceTraffic sets the cost of a choice's traffic for a flow, and that of its licenses.
-func (pl *Planner) PriceTraffic(c *Choice, f *flow) {
+func (pl *Planner) PriceTraffic(c *Choice, f *trafficLoad) {
 	k := pl.MedianMachine(c.Kind)
 	none := c.Layout
 	none.Nodes = 0

@@ -42,7 +42,7 @@ func TestRemoteReplicasAreThoseOfTheRealTable(t *testing.T) {
 			}
 		}
 		d := Demand{siteDemand: siteDemand{Sites: 1}}
-		got := d.Transfer(&flow{writeBytes: GiB / (planfile.HoursPerMonth * 3600.0)}, l, &Machine{}).Replication
+		got := d.Transfer(&trafficLoad{writeBytes: GiB / (planfile.HoursPerMonth * 3600.0)}, l, &Machine{}).Replication
 		if math.Abs(got/remote-1) > 0.05 {
 			t.Errorf("%+v: %.3f remote replicas, the table has %.3f", l, got, remote)
 		}
@@ -68,7 +68,7 @@ func TestZoneReadsArePricedByTheRealTable(t *testing.T) {
 		}
 		const one = GiB / (planfile.HoursPerMonth * 3600.0)
 		d := Demand{siteDemand: siteDemand{Sites: 1, ZoneReads: true}}
-		if got := d.Transfer(&flow{opBytes: one, readBytes: one}, l, &Machine{}).Clients; math.Abs(got-want) > 0.01 {
+		if got := d.Transfer(&trafficLoad{opBytes: one, readBytes: one}, l, &Machine{}).Clients; math.Abs(got-want) > 0.01 {
 			t.Errorf("%+v: %.3f of the reads leave their zone, the table has %.3f", l, got, want)
 		}
 	}

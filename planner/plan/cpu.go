@@ -9,13 +9,13 @@ type batchCosts struct {
 	wake, replicaWake float64
 	deviceWake        float64
 	idle              float64 // per second
-	corrected         float64 // the factor by which a Correction has scaled all CPU costs
+	correctionFactor  float64 // the factor by which a Correction has scaled all CPU costs
 }
 
-// busy returns the cores that a process uses; see model.Busy. Scaling the cores along with the
+// busyCores returns the cores that a process uses; see model.Busy. Scaling the cores along with the
 // costs makes the result proportional to a Correction.
-func (b *batchCosts) busy(work, wake, cores float64) float64 {
-	return model.Busy(work+b.idle, wake, cores*b.corrected)
+func (b *batchCosts) busyCores(work, wake, cores float64) float64 {
+	return model.Busy(work+b.idle, wake, cores*b.correctionFactor)
 }
 
 // CPUUse is the cores that one node uses for client requests, by purpose.
@@ -58,12 +58,12 @@ func (c *CPUUse) set(d *Demand, l *Layout, serve, take float64, k *Machine) {
 	c.Replicas = replica * d.Writes * k.ReplicaCPU
 	c.Data = (d.ReadBytes*serve+d.WriteBytes*take)*k.perByteCPU + take*d.flashWrites*k.deviceWriteCPU +
 		replica*d.WriteBytes*k.replicaByteCPU
-	c.Shipping = serve * d.shipping(k)
+	c.Shipping = serve * d.xdrCores(k)
 	c.Batches = c.Count.Client*k.Batch.Client + c.Count.Replica*k.Batch.Replica
 	c.Waking = 0
 	work := c.Total()
 	wake := c.Count.Wakes*k.Batch.wake + c.Count.ReplicaWakes*k.Batch.replicaWake + c.Count.DeviceWakes*k.Batch.deviceWake
-	c.Waking = k.Batch.busy(work, wake, k.VCPU) - work
+	c.Waking = k.Batch.busyCores(work, wake, k.VCPU) - work
 }
 
 // shardCPU holds the cores that the processes of one shard use.
@@ -91,12 +91,12 @@ func (d *Demand) shardCPU(copies int, share float64, k *Machine) shardCPU {
 	n, b := t.Batches(), &k.Batch
 	stream, perByte := n.Replica*b.Replica/2, k.perByteCPU*p.ByteFactor
 	commands, batches := t.Reads*k.ReadCPU+t.Writes*k.WriteCPU, n.Client*b.Client+stream
-	serial := share * (d.commandReads + d.commandWrites + d.shipping(k))
+	serial := share * (d.commandReads + d.commandWrites + d.xdrCores(k))
 	// Each replica's stream is encrypted separately.
 	bytes := share * ((d.ReadBytes+d.WriteBytes)*perByte + replicas*d.WriteBytes*(perByte-k.perByteCPU))
 	all := serial + commands + batches*p.BatchFactor + bytes
 	c := shardCPU{thread: all, wake: n.Wakes * b.wake}
-	c.primary = b.busy(all, c.wake, threads)
+	c.primary = b.busyCores(all, c.wake, threads)
 	switch main := serial + commands*p.MainCommands + batches*p.MainBatches; {
 	case threads == 1:
 	case p.Blocking:
@@ -106,7 +106,7 @@ func (d *Demand) shardCPU(copies int, share float64, k *Machine) shardCPU {
 	}
 	if copies > 1 {
 		replica := share * (d.Writes*k.ReplicaCPU + d.WriteBytes*(perByte+k.replicaByteCPU) + d.commandWrites)
-		c.replica = b.busy(replica+stream*p.BatchFactor/replicas, n.ReplicaWakes*b.replicaWake/replicas, 1)
+		c.replica = b.busyCores(replica+stream*p.BatchFactor/replicas, n.ReplicaWakes*b.replicaWake/replicas, 1)
 	}
 	return c
 }
@@ -114,15 +114,15 @@ func (d *Demand) shardCPU(copies int, share float64, k *Machine) shardCPU {
 // threads returns the threads of a sharded store's process. A machine runs at most one per vCPU.
 func (d *Demand) threads(k *Machine) int { return int(max(min(float64(d.process.Threads), k.VCPU), 1)) }
 
-// sharing returns the CPU time of a thread, relative to the machine's costs, at a mean utilization
+// coreSharingFactor returns the CPU time of a thread, relative to the machine's costs, at a mean utilization
 // of the vCPUs. A thread has a core to itself until all cores of a hyperthreaded machine are busy.
-func (k *Machine) sharing(mean float64) float64 {
-	if k.alone == 1 {
+func (k *Machine) coreSharingFactor(mean float64) float64 {
+	if k.dedicatedCoreFactor == 1 {
 		return 1
 	}
-	allCoresBusy := 0.5 / k.alone
-	shared := (mean/k.Batch.corrected - allCoresBusy) / (1 - allCoresBusy)
-	return k.alone + (1-k.alone)*min(max(shared, 0), 1)
+	allCoresBusy := 0.5 / k.dedicatedCoreFactor
+	shared := (mean/k.Batch.correctionFactor - allCoresBusy) / (1 - allCoresBusy)
+	return k.dedicatedCoreFactor + (1-k.dedicatedCoreFactor)*min(max(shared, 0), 1)
 }
 
 // TestLoad is an evenly spread load on a test cluster. For a sharded store, each node is one
@@ -148,11 +148,11 @@ func (e *Evaluator) Cores(t TestLoad) float64 {
 		WriteBytes: t.Writes * t.RecordBytes,
 	}
 	if t.Hashes {
-		d.commandReads = t.Reads * e.d.commandReads / max(e.d.Reads, 1)
-		d.commandWrites = t.Writes * e.d.commandWrites / max(e.d.Writes, 1)
+		d.commandReads = t.Reads * e.demand.commandReads / max(e.demand.Reads, 1)
+		d.commandWrites = t.Writes * e.demand.commandWrites / max(e.demand.Writes, 1)
 	}
 	if t.OnDevice {
 		d.FlashReads, d.flashWrites = t.Reads, t.Writes
 	}
-	return e.d.server.testCores(t, &d, e.k)
+	return e.demand.server.testCores(t, &d, e.machine)
 }

@@ -52,14 +52,14 @@ func TestDemandOfTwoNamespacesOnFlash(t *testing.T) {
 		equal(t, "SyncWrites", d.SyncWrites, rates*peak*770)
 		equal(t, "FlashTouched", d.FlashTouched, rates*peak*3200*6080/4096)
 		equal(t, "FlashBytes", d.FlashBytes, rates*peak*(700*2000+70*64))
-		equal(t, "flashAverage", d.flashAverage, rates*grown*(700*2000+70*64))
-		equal(t, "hottest", d.hottest, 0.02)
+		equal(t, "flashAverage", d.averageFlashWrites, rates*grown*(700*2000+70*64))
+		equal(t, "hottest", d.hottestKeyShare, 0.02)
 		small, large, deleted := model.LinkCostOf(1200), model.LinkCostOf(4400), model.LinkCostOf(0)
 		shipped := 525*small.Bytes + 175*large.Bytes + 70*deleted.Bytes
 		equal(t, "Linked.Ship", d.Linked.Ship, rates*peak*(525*small.Ship+175*large.Ship+70*deleted.Ship))
 		equal(t, "Linked.Take", d.Linked.Take, rates*peak*(525*small.Take+175*large.Take+70*deleted.Take))
 		equal(t, "Linked.Bytes", d.Linked.Bytes, rates*peak*shipped)
-		for f, factor := range map[*flow]float64{&d.Stated: 2 * rates, &d.Grown: grown} {
+		for f, factor := range map[*trafficLoad]float64{&d.Stated: 2 * rates, &d.Grown: grown} {
 			want := []float64{3770, 3700 * 2000, 770, 700 * 2000, 3000, 3000 * 2000, shipped}
 			for i, got := range []float64{f.ops, f.opBytes, f.writes, f.writeBytes, f.reads, f.readBytes, f.shipped} {
 				equal(t, "average flow", got, factor*want[i])
@@ -117,9 +117,9 @@ func TestHottestShareAgreesWithTheSum(t *testing.T) {
 		}
 	}
 	d, _ := aerospikeFixture(t, "records=3", "zipf=1", "hot-key-share=0.1").medians()
-	equal(t, "the hottest of three records", d.hottest, 1/(1+1.0/2+1.0/3))
+	equal(t, "the hottest of three records", d.hottestKeyShare, 1/(1+1.0/2+1.0/3))
 	d, _ = valkeyFixture(t, "observed-hot-share=0.3", "hot-key-share=0.1").medians()
-	equal(t, "an observed share", d.hottest, 0.3)
+	equal(t, "an observed share", d.hottestKeyShare, 0.3)
 }
 
 func TestDeadRecordsWaitForAScanOfTheDevice(t *testing.T) {
@@ -133,8 +133,8 @@ func TestDeadRecordsWaitForAScanOfTheDevice(t *testing.T) {
 		d := newDemand(&requirements.Requirements{Horizon: horizon}, aerospike.New(""))
 		d.traits = headroom.New("").Traits()
 		d.scan = store.Scan{Block: 1 << 20, Step: 0.1, Pause: 3600}
-		d.Records, d.Index, d.Body, d.Flash, d.flashAverage = 1e6, 64e6, 9e8, 1e9, bytesPerSecond
-		d.waits = []wait{{store.Wait{Rate: 10, Ahead: 1e5, Tombstone: true}, 64},
+		d.Records, d.Index, d.Body, d.Flash, d.averageFlashWrites = 1e6, 64e6, 9e8, 1e9, bytesPerSecond
+		d.deadRecords = []deadRecords{{store.Wait{Rate: 10, Ahead: 1e5, Tombstone: true}, 64},
 			{store.Wait{Rate: 30, Ahead: math.Inf(1), Moved: true}, 1000}}
 		d = d.Scaled(2, 1)
 		on := d.On(s, &Machine{deviceCapacity: deviceCapacity{Device: device}})
@@ -163,9 +163,9 @@ func TestVolumeHoldsTheDeadRecordsThatItsSizeCauses(t *testing.T) {
 	// therefore keeps 0.15 bytes of dead records. A node has 40% of the data, on half of its volume.
 	d := Demand{
 		Req: &requirements.Requirements{}, Limits: Limits{Device: 0.5},
-		flashDemand: flashDemand{Flash: 1e9, flashAverage: 1, waitScale: 1,
-			scan:  store.Scan{Block: 1e6, Step: 1},
-			waits: []wait{{store.Wait{Rate: 100, Ahead: math.Inf(1)}, 1000}}},
+		flashDemand: flashDemand{Flash: 1e9, averageFlashWrites: 1, deadRecordScale: 1,
+			scan:        store.Scan{Block: 1e6, Step: 1},
+			deadRecords: []deadRecords{{store.Wait{Rate: 100, Ahead: math.Inf(1)}, 1000}}},
 	}
 	s := &Shape{}
 	s.States[planfile.Healthy] = Spread{Writes: 0.3, Stored: 0.3}

@@ -24,10 +24,10 @@ type Evaluator struct {
 	Costs  Costs
 	Demand PeakLoad
 
-	layout Layout
-	shapes topology.Shapes
-	d      Demand
-	k      Machine
+	layout  Layout
+	shapes  topology.Shapes
+	demand  Demand
+	machine Machine
 }
 
 // Costs are the unit costs that a plan assumes for its machine type. Times are in seconds.
@@ -87,7 +87,7 @@ func NewEvaluator(p *planfile.Plan, m *model.Model) (*Evaluator, error) {
 		return nil, fmt.Errorf("the plan's model: %w", err)
 	}
 	in, red := NewInputs(p.Requirements, s, m), &p.Requirements.Redundancy
-	e := &Evaluator{Store: s, Model: m, shapes: s.Topology().NewShapes(), d: in.demand(in.Median()), k: in.MedianMachine(t),
+	e := &Evaluator{Store: s, Model: m, shapes: s.Topology().NewShapes(), demand: in.demand(in.Median()), machine: in.MedianMachine(t),
 		layout: Layout{Nodes: best.Nodes, Copies: best.Copies, Racks: best.Racks, FailNodes: red.FailNodes, FailRacks: red.FailRacks}}
 	e.layout = in.LayoutOn(t, e.layout)
 	if shards := &e.layout.Shards; shards.Count == 0 && best.Sharding != nil {
@@ -96,7 +96,7 @@ func NewEvaluator(p *planfile.Plan, m *model.Model) (*Evaluator, error) {
 	if p.Basis == nil {
 		e.matchStates(best)
 	}
-	e.describe(t)
+	e.setMachineType(t)
 	return e, nil
 }
 
@@ -150,7 +150,7 @@ func machineAndModel(p *planfile.Plan, m *model.Model) (*catalog.Type, *model.Mo
 // utilization that the plan file records, because its model is not known.
 func (e *Evaluator) matchStates(best *planfile.Candidate) {
 	var l Loads
-	Evaluate(e.shapes.Of(e.layout), 1, &e.d, &e.k, &l)
+	Evaluate(e.shapes.Of(e.layout), 1, &e.demand, &e.machine, &l)
 	var c Correction
 	for _, s := range best.States {
 		healthy := l.Use[planfile.Healthy][planfile.CPU]
@@ -159,15 +159,15 @@ func (e *Evaluator) matchStates(best *planfile.Candidate) {
 			c.MigrateCPU = c.CPU
 		}
 		rebuild := l.Rebuild[planfile.RollingRestart]
-		if v := s.RebuildSec; v != nil && s.State == planfile.RollingRestart.Key() && min(*v, rebuild) > e.k.failover {
-			c.Rebuild = (*v - e.k.failover) / (rebuild - e.k.failover)
+		if v := s.RebuildSec; v != nil && s.State == planfile.RollingRestart.Key() && min(*v, rebuild) > e.machine.failoverTime {
+			c.Rebuild = (*v - e.machine.failoverTime) / (rebuild - e.machine.failoverTime)
 		}
 	}
-	c.Apply(&e.d, &e.k)
+	c.Apply(&e.demand, &e.machine)
 }
 
-func (e *Evaluator) describe(t *catalog.Type) {
-	d, k := &e.d, &e.k
+func (e *Evaluator) setMachineType(t *catalog.Type) {
+	d, k := &e.demand, &e.machine
 	e.Costs = Costs{
 		ReadCPU:        k.ReadCPU,
 		WriteCPU:       k.WriteCPU,
@@ -180,7 +180,7 @@ func (e *Evaluator) describe(t *catalog.Type) {
 		RequestBytes:   k.RequestBytes,
 		MigrateBytes:   k.migrateBytes,
 		MigrateRecords: k.migrateRate(d),
-		Failover:       k.failover,
+		Failover:       k.failoverTime,
 		EmptyBytes:     k.Empty,
 		BlockBytes:     k.BlockBytes,
 	}
@@ -233,7 +233,8 @@ func (c Correction) Apply(d *Demand, k *Machine) {
 	migrated := k.migrateCPU + k.perByteCPU*body
 	scale(c.CPU, &k.ReadCPU, &k.WriteCPU, &k.ReplicaCPU, &k.perByteCPU, &k.DeviceCPU, &k.deviceWriteCPU, &k.replicaByteCPU,
 		&d.commandReads, &d.commandWrites,
-		&k.Batch.Client, &k.Batch.Replica, &k.Batch.wake, &k.Batch.replicaWake, &k.Batch.deviceWake, &k.Batch.idle, &k.Batch.corrected)
+		&k.Batch.Client, &k.Batch.Replica, &k.Batch.wake, &k.Batch.replicaWake,
+		&k.Batch.deviceWake, &k.Batch.idle, &k.Batch.correctionFactor)
 	scale(c.MigrateCPU, &migrated)
 	k.migrateCPU = migrated - k.perByteCPU*body
 	scale(1/c.Network, &k.Network)
@@ -243,7 +244,7 @@ func (c Correction) Apply(d *Demand, k *Machine) {
 	scale(1/c.DeviceRead, &k.ReadIOPS, &k.ReadBytes)
 	scale(1/c.DeviceWrite, &k.WriteIOPS, &k.WriteBytes)
 	scale(1/c.Rebuild, &k.migrateBytes, &k.migrateHz, &k.deviceMigrateHz)
-	scale(c.Failover, &k.failover)
+	scale(c.Failover, &k.failoverTime)
 }
 
 // Use returns the highest utilization of the resources in any state, after the correction.
@@ -254,7 +255,7 @@ func (e *Evaluator) Use(c Correction, resources ...planfile.Resource) float64 {
 
 // UseWith is Use for another number of nodes, which must be at least the replication factor.
 func (e *Evaluator) UseWith(nodes int, c Correction, resources ...planfile.Resource) float64 {
-	d, k, layout := e.d, e.k, e.layout
+	d, k, layout := e.demand, e.machine, e.layout
 	layout.Nodes = nodes
 	c.Apply(&d, &k)
 	var l Loads
@@ -274,7 +275,7 @@ func (e *Evaluator) HealthyUse(nodes int, resources ...planfile.Resource) float6
 	layout, use := e.layout, 0.0
 	layout.Nodes = nodes
 	var l Loads
-	Evaluate(e.shapes.Of(layout), 1, &e.d, &e.k, &l)
+	Evaluate(e.shapes.Of(layout), 1, &e.demand, &e.machine, &l)
 	for _, r := range resources {
 		use = max(use, l.Use[planfile.Healthy][r])
 	}

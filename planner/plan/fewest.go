@@ -80,7 +80,7 @@ func (pl *Planner) BoundSampled(c *Candidate) {
 		c.Layout.Nodes = c.Least + (pl.maxNodes(&c.Choice, c.Least)-c.Least)/step*step
 		if a := check(newSearchState()); a.improbable && a.resource.IsLatency() {
 			c.Least, c.failedAt = 0, 0
-			pl.fail(&c.Choice, &a)
+			pl.recordFailure(&c.Choice, &a)
 			return
 		}
 	}
@@ -109,7 +109,7 @@ func newSearchState() *searchState { return &searchState{lossFactor: initialLoss
 
 // newScreeningState is newSearchState for a search that does not report its failed attempts.
 func newScreeningState() *searchState {
-	return &searchState{lossFactor: initialLossFactor, sampler: sampler{screens: true}}
+	return &searchState{lossFactor: initialLossFactor, sampler: sampler{mayReturnBound: true}}
 }
 
 // searchNodes returns the fewest nodes from first on that pass the check, and the state of that search. If none pass,
@@ -128,7 +128,7 @@ func (pl *Planner) searchNodes(c *Candidate, first, step int, check func(*search
 				best = a
 			}
 			if a.shortfall <= 0 {
-				t.screens = false // c keeps the results of the last attempt
+				t.mayReturnBound = false // c keeps the results of the last attempt
 			} else if c.abandonAt > 0 && n >= c.abandonAt {
 				c.failedAt = n
 			}
@@ -139,8 +139,8 @@ func (pl *Planner) searchNodes(c *Candidate, first, step int, check func(*search
 			return 0, t
 		case found:
 			return n, t
-		case !t.bounded: // upper bounds do not show which attempt was the closest
-			pl.fail(&c.Choice, &best)
+		case !t.returnedBound: // upper bounds do not show which attempt was the closest
+			pl.recordFailure(&c.Choice, &best)
 			return 0, t
 		}
 	}
@@ -149,10 +149,10 @@ func (pl *Planner) searchNodes(c *Candidate, first, step int, check func(*search
 // abandoned reports whether the last search was abandoned.
 func (c *Candidate) abandoned() bool { return c.failedAt > 0 }
 
-// fail records the closest failed attempt as the result of a choice.
-func (pl *Planner) fail(c *Choice, best *attempt) {
+// recordFailure records the closest failed attempt as the result of a choice.
+func (pl *Planner) recordFailure(c *Choice, best *attempt) {
 	c.Layout.Nodes = best.nodes
-	c.Probability = best.p
+	c.Probability = best.probability
 	c.Loads = best.loads
 	c.Reason = Reason{Rule: planfile.RuleOverLimit, Nodes: pl.maxNodes(c, 0), State: best.state, Resource: best.resource}
 	if best.improbable {
@@ -173,7 +173,7 @@ func (pl *Planner) maxNodes(c *Choice, first int) int {
 // Decide finds the fewest nodes of c with real placements. It skips a candidate whose lower bound
 // already exceeds the cost limits.
 func (pl *Planner) Decide(c *Candidate, limits costLimits) {
-	if c.done || c.Least == 0 || pl.tooExpensive(c, limits) {
+	if c.evaluated || c.Least == 0 || pl.tooExpensive(c, limits) {
 		return
 	}
 	pl.BoundSampled(c)
@@ -188,16 +188,16 @@ func (pl *Planner) Decide(c *Candidate, limits costLimits) {
 func (pl *Planner) findCluster(c *Candidate) {
 	pl.FindFewest(c, max(c.Layout.Racks, 1))
 	if c.Feasible {
-		unsized, kinds := c.Choice, c.Machines()
-		c.fewer = func() fewer { return pl.evaluateFewer(&unsized, kinds) }
+		unsized, machines := c.Choice, c.Machines()
+		c.computeFewer = func() smallerCluster { return pl.evaluateFewer(&unsized, machines) }
 		pl.Provision(c)
-		pl.simplify(c)
+		pl.simplifyLayout(c)
 	}
 }
 
-// simplify gives a feasible candidate the simplest layout with which it is about as likely to meet
+// simplifyLayout gives a feasible candidate the simplest layout with which it is about as likely to meet
 // the requirements.
-func (pl *Planner) simplify(c *Candidate) {
+func (pl *Planner) simplifyLayout(c *Candidate) {
 	const negligible = 0.01
 	for _, l := range pl.Store.Topology().Simpler(pl.Shapes.Of(c.Layout)) {
 		simpler, k := c.Choice, pl.MedianMachine(c.Kind)
@@ -211,8 +211,8 @@ func (pl *Planner) simplify(c *Candidate) {
 
 // explainFewer sets c.Fewer if findCluster has found a cluster.
 func (c *Candidate) explainFewer() {
-	if c.Feasible && c.fewer != nil {
-		c.Fewer, c.fewer = c.fewer(), nil
+	if c.Feasible && c.computeFewer != nil {
+		c.Fewer, c.computeFewer = c.computeFewer(), nil
 	}
 }
 
@@ -226,7 +226,7 @@ func (pl *Planner) FindFewest(c *Candidate, step int) {
 	k := pl.MedianMachine(c.Kind)
 	check := func(t *searchState) attempt { return pl.attempt(&c.Choice, &k, c.Machines, t) }
 	n, t := pl.searchNodes(c, c.Least, step, check)
-	c.done = !c.abandoned()
+	c.evaluated = !c.abandoned()
 	if n == 0 {
 		return
 	}
@@ -238,12 +238,12 @@ func (pl *Planner) FindFewest(c *Candidate, step int) {
 }
 
 // attempt is the evaluation of one node count. shortfall is its distance from feasibility: the highest utilization if
-// that exceeds 1, and otherwise the share of samples that fail. It is 0 or less if the attempt is feasible. p is the
-// probability of meeting the requirements.
+// that exceeds 1, and otherwise the share of samples that fail. It is 0 or less if the attempt is feasible.
+// probability is that of meeting the requirements.
 type attempt struct {
-	nodes        int
-	shortfall, p float64
-	loads        Loads
+	nodes                  int
+	shortfall, probability float64
+	loads                  Loads
 	// These are set if too many samples fail, and name the most common cause.
 	improbable bool
 	state      planfile.State
@@ -255,27 +255,27 @@ type attempt struct {
 func (pl *Planner) attemptEven(c *Choice, k *Machine, losses float64) attempt {
 	Evaluate(pl.Shapes.Even(c.Layout), losses, &pl.Base, k, &c.Loads)
 	if !c.Loads.Feasible() {
-		return pl.overLimit(c)
+		return pl.overLimitAttempt(c)
 	}
 	return attempt{nodes: c.Layout.Nodes}
 }
 
 // attemptEvenSampled is attemptEven, followed by the Monte Carlo samples.
-func (pl *Planner) attemptEvenSampled(c *Choice, k *Machine, kinds func() []Machine, t *searchState) attempt {
+func (pl *Planner) attemptEvenSampled(c *Choice, k *Machine, machines func() []Machine, t *searchState) attempt {
 	if a := pl.attemptEven(c, k, initialLossFactor); a.shortfall > 0 {
 		return a
 	}
-	p, over := t.probability(pl, pl.Shapes.Even(c.Layout), initialLossFactor, kinds())
+	p, over := t.probability(pl, pl.Shapes.Even(c.Layout), initialLossFactor, machines())
 	c.Probability = p
 	if p < pl.Req.Probability {
-		return pl.improbable(c, &over)
+		return pl.improbableAttempt(c, &over)
 	}
 	return attempt{nodes: c.Layout.Nodes}
 }
 
 // attempt evaluates c's layout, first with an even placement and then with the real one, and stores
 // the results in c.
-func (pl *Planner) attempt(c *Choice, k *Machine, kinds func() []Machine, t *searchState) attempt {
+func (pl *Planner) attempt(c *Choice, k *Machine, machines func() []Machine, t *searchState) attempt {
 	if a := pl.attemptEven(c, k, t.lossFactor); a.shortfall > 0 { // the samples are evaluated with the real tables only
 		return a
 	}
@@ -283,36 +283,36 @@ func (pl *Planner) attempt(c *Choice, k *Machine, kinds func() []Machine, t *sea
 	Evaluate(s, 1, &pl.Base, k, &c.Loads)
 	t.lossFactor = evenLossFactor(pl.Shapes.Even(c.Layout), &pl.Base, k, &c.Loads)
 	if !c.Loads.Feasible() {
-		return pl.overLimit(c)
+		return pl.overLimitAttempt(c)
 	}
-	var over overCounts
-	c.Probability, over = t.probability(pl, s, 1, kinds())
+	var over overloadCounts
+	c.Probability, over = t.probability(pl, s, 1, machines())
 	if c.Probability < pl.Req.Probability {
-		return pl.improbable(c, &over)
+		return pl.improbableAttempt(c, &over)
 	}
 	return attempt{nodes: c.Layout.Nodes}
 }
 
-// overLimit returns the result of an attempt that fails at the median of every input.
-func (pl *Planner) overLimit(c *Choice) attempt {
+// overLimitAttempt returns the result of an attempt that fails at the median of every input.
+func (pl *Planner) overLimitAttempt(c *Choice) attempt {
 	_, _, use := c.Loads.Worst()
 	return attempt{nodes: c.Layout.Nodes, shortfall: use, loads: c.Loads}
 }
 
-// improbable returns the result of an attempt that fails in too many samples.
-func (pl *Planner) improbable(c *Choice, over *overCounts) attempt {
-	a := attempt{nodes: c.Layout.Nodes, shortfall: 1 - c.Probability, p: c.Probability, loads: c.Loads, improbable: true}
-	a.state, a.resource = commonestOverload(over)
+// improbableAttempt returns the result of an attempt that fails in too many samples.
+func (pl *Planner) improbableAttempt(c *Choice, over *overloadCounts) attempt {
+	a := attempt{nodes: c.Layout.Nodes, shortfall: 1 - c.Probability, probability: c.Probability, loads: c.Loads, improbable: true}
+	a.state, a.resource = mostFrequentOverload(over)
 	return a
 }
 
-// commonestOverload returns the state and resource that exceed their limit in the most samples.
-func commonestOverload(over *overCounts) (state planfile.State, resource planfile.Resource) {
-	most := -1
+// mostFrequentOverload returns the state and resource that exceed their limit in the most samples.
+func mostFrequentOverload(over *overloadCounts) (state planfile.State, resource planfile.Resource) {
+	maxCount := -1
 	for s := range planfile.NumStates {
 		for r, n := range over[s] {
-			if n > most {
-				state, resource, most = s, planfile.Resource(r), n
+			if n > maxCount {
+				state, resource, maxCount = s, planfile.Resource(r), n
 			}
 		}
 	}

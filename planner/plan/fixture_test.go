@@ -22,7 +22,7 @@ type fixture struct {
 var testCache = NewShapes()
 
 // testShapes holds the shapes of the default store.
-var testShapes = testCache.of(partitioned.Topology{})
+var testShapes = testCache.forTopology(partitioned.Topology{})
 
 // newFixture returns 160,000 reads and 40,000 writes a second for the named store, on roundType.
 // A node may use 96 GB of memory, 4 cores, 400 MB/s and 400,000 packets a second.

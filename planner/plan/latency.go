@@ -10,8 +10,8 @@ import (
 	"headroom/planner/requirements"
 )
 
-// deviceBlock is the size of the engine's large writes and of the reads of defragmentation.
-const deviceBlock = 128 << 10
+// deviceBlockBytes is the size of the engine's large writes and of the reads of defragmentation.
+const deviceBlockBytes = 128 << 10
 
 // The percentiles that plans predict.
 const (
@@ -75,7 +75,7 @@ func (t *latencyModel) hasStalls() bool {
 // latencySample is the latencyModel with one sample of its uncertain inputs.
 type latencySample struct {
 	*latencyModel         // nil if the model predicts no percentile
-	factor        float64 // the model's error
+	errorFactor   float64 // the model's error
 	stalls        bool    // the device stalls as often as in its profile
 }
 
@@ -147,7 +147,7 @@ func (d *Demand) Latency(s *Shape, state planfile.State, percentile int, k *Mach
 		copy(writes[2:], w.device[:])
 	}
 	t := &k.latency
-	return t.factor*t.read[percentile]().With(reads[:]...) + w.read, t.factor*t.write[percentile]().With(writes[:]...) + w.write
+	return t.errorFactor*t.read[percentile]().With(reads[:]...) + w.read, t.errorFactor*t.write[percentile]().With(writes[:]...) + w.write
 }
 
 // p99Targets returns the targets of a state; zero means none.

@@ -25,17 +25,17 @@ type Demand struct {
 	Memory  float64 // bytes of bodies in memory
 	Body    float64 // bytes of bodies, as they are sent
 
-	Reads      float64 // reads per second
-	Writes     float64 // writes per second, each copied to the replicas
-	ReadBytes  float64 // bytes read per second
-	WriteBytes float64 // bytes written per second
-	hottest    float64 // the share of all operations on the most popular record
-	largestOp  float64 // the largest mean size of an operation in any namespace
-	clients    model.Clients
+	Reads           float64 // reads per second
+	Writes          float64 // writes per second, each copied to the replicas
+	ReadBytes       float64 // bytes read per second
+	WriteBytes      float64 // bytes written per second
+	hottestKeyShare float64 // the share of all operations on the most popular record
+	largestOp       float64 // the largest mean size of an operation in any namespace
+	clients         model.Clients
 	// commandReads and commandWrites are the cores that commands on collections need beyond GET and SET.
 	commandReads, commandWrites float64
 
-	Stated, Grown flow // the average load at the stated rates, and after growth
+	Stated, Grown trafficLoad // the average load at the stated rates, and after growth
 
 	Limits Limits
 	Budget float64 // dollars per hour; zero means no limit
@@ -48,22 +48,22 @@ type Demand struct {
 
 // flashDemand is the part of a Demand that concerns the namespaces on devices.
 type flashDemand struct {
-	Flash        float64 // bytes on devices
-	flashRecords float64 // records on devices
-	flashPages   float64 // the pages touched if each of those records is read once
-	FlashReads   float64 // device reads per second
-	FlashTouched float64 // pages that those reads touch per second
-	flashWrites  float64 // records that one replica writes to devices per second
-	FlashBytes   float64 // bytes that one replica writes to devices per second
-	flashAverage float64 // the same at the average rate, which determines wear
-	SyncWrites   float64 // flushes per second
+	Flash              float64 // bytes on devices
+	flashRecords       float64 // records on devices
+	flashPages         float64 // the pages touched if each of those records is read once
+	FlashReads         float64 // device reads per second
+	FlashTouched       float64 // pages that those reads touch per second
+	flashWrites        float64 // records that one replica writes to devices per second
+	FlashBytes         float64 // bytes that one replica writes to devices per second
+	averageFlashWrites float64 // the same at the average rate, which determines wear
+	SyncWrites         float64 // flushes per second
 
-	// waits are the dead records that stay on a device until a scan frees them. Their number depends
+	// deadRecords are the dead records that stay on a device until a scan frees them. Their number depends
 	// on the machine; see Demand.On.
-	waits     []wait
-	scan      store.Scan
-	waitScale float64 // multiplies the rates of waits
-	Waiting   float64 // the number of waiting records that On has added to Records
+	deadRecords     []deadRecords
+	scan            store.Scan
+	deadRecordScale float64 // multiplies the rates of waits
+	Waiting         float64 // the number of waiting records that On has added to Records
 }
 
 // failureRates describes how often nodes and racks fail, and for how long. Times are in seconds.
@@ -86,7 +86,7 @@ type siteDemand struct {
 type shardDemand struct {
 	sharder                 store.Sharder
 	process                 store.Process
-	largestKey              float64 // the share of Memory that is in one hash slot
+	largestKeyShare         float64 // the share of Memory that is in one hash slot
 	tableKeys, expiringKeys float64 // the keys in the hash tables, unless the observed memory includes those
 	tableScale              float64 // corrects the size of the tables
 }
@@ -96,9 +96,9 @@ type Limits struct {
 	Memory, Reserve, Device, IOPS, Bandwidth, CPU, Network, dwpd float64
 }
 
-// ratedDWPD is the endurance assumed for a device without a rating. It is typical of the
+// defaultDWPD is the endurance assumed for a device without a rating. It is typical of the
 // read-intensive drives in most servers.
-const ratedDWPD = 1
+const defaultDWPD = 1
 
 // AllowedWear returns the allowed drive writes per day. It returns 0, meaning no limit, for rented
 // devices unless the requirements set one.
@@ -111,11 +111,11 @@ func (l *Limits) AllowedWear(k *Machine) float64 {
 	case l.dwpd > 0:
 		return l.dwpd
 	}
-	return ratedDWPD
+	return defaultDWPD
 }
 
-// pick resolves an uncertain number to one value.
-type pick = requirements.Pick
+// resolver resolves an uncertain number to one value.
+type resolver = requirements.Pick
 
 // SecondsPerYear converts between the two units of durability.
 const SecondsPerYear = model.HoursPerYear * 3600
@@ -130,7 +130,7 @@ func newDemand(r *requirements.Requirements, s store.Store) Demand {
 		traits:      s.Traits(),
 		topology:    s.Topology(),
 		server:      serverOf(s),
-		flashDemand: flashDemand{waitScale: 1},
+		flashDemand: flashDemand{deadRecordScale: 1},
 		shardDemand: shardDemand{tableScale: 1},
 	}
 }
@@ -139,12 +139,12 @@ func newDemand(r *requirements.Requirements, s store.Store) Demand {
 // input at its median.
 func NamespaceDemand(r *requirements.Requirements, s store.Store, n *requirements.Namespace) Demand {
 	d := newDemand(r, s)
-	d.add(n, P50, r.Horizon)
+	d.addNamespace(n, P50, r.Horizon)
 	return d
 }
 
 // Resolve computes the demand of the requirements for one sample, after the given months of growth.
-func Resolve(r *requirements.Requirements, s store.Store, at pick, months float64) Demand {
+func Resolve(r *requirements.Requirements, s store.Store, at resolver, months float64) Demand {
 	d, red := newDemand(r, s), &r.Redundancy
 	d.mttf = at(&red.NodeMTTF)
 	d.rackMTTF = at(&red.RackMTTF)
@@ -169,21 +169,21 @@ func Resolve(r *requirements.Requirements, s store.Store, at pick, months float6
 	}
 	hot, total := 0.0, 0.0
 	for i := range r.Namespaces {
-		ops, top := d.add(&r.Namespaces[i], at, months)
+		ops, top := d.addNamespace(&r.Namespaces[i], at, months)
 		hot = max(hot, top*ops)
 		total += ops
 	}
 	if total > 0 {
-		d.hottest = hot / total
+		d.hottestKeyShare = hot / total
 	}
 	d.server.finish(&d, math.Pow(1+at(&r.Namespaces[0].Growth), months))
 	d.applyStoreLimits()
 	return d
 }
 
-// add adds a namespace and returns its operations per second and the share of
+// addNamespace adds a namespace and returns its operations per second and the share of
 // its most popular record.
-func (d *Demand) add(n *requirements.Namespace, at pick, months float64) (ops, top float64) {
+func (d *Demand) addNamespace(n *requirements.Namespace, at resolver, months float64) (ops, top float64) {
 	growth := math.Pow(1+at(&n.Growth), months)
 	peak := at(&n.PeakFactor) * growth
 	inserts := at(&n.InsertRate)
@@ -198,7 +198,7 @@ func (d *Demand) add(n *requirements.Namespace, at pick, months float64) (ops, t
 
 	body, slot, flash, pages := 0.0, 0.0, 0.0, 0.0 // the sizes of the mean record
 	d.addShipped(0, deletes*peak)
-	average := flow{ops: at(&n.Reads) + puts + deletes, writes: puts + deletes, shipped: deletes * model.LinkCostOf(0).Bytes}
+	average := trafficLoad{ops: at(&n.Reads) + puts + deletes, writes: puts + deletes, shipped: deletes * model.LinkCostOf(0).Bytes}
 	for _, s := range n.Sizes(at) {
 		size := d.recordSize(n, s.Bytes, at)
 		b := size.Body
@@ -260,13 +260,13 @@ func (d *Demand) addFlash(n *requirements.Namespace, size store.Size, dead store
 		if w.Tombstone {
 			bytes = tomb
 		}
-		d.waits = append(d.waits, wait{w, bytes})
+		d.deadRecords = append(d.deadRecords, deadRecords{w, bytes})
 	}
 	d.FlashReads += l.reads * l.peak
 	d.flashWrites += (l.puts + l.deletes) * l.peak
 	d.FlashTouched += l.reads * l.peak * size.Pages
 	d.FlashBytes += (l.puts*size.Flash + l.deletes*tomb) * l.peak
-	d.flashAverage += (l.puts*size.Flash + l.deletes*tomb) * l.growth
+	d.averageFlashWrites += (l.puts*size.Flash + l.deletes*tomb) * l.growth
 	if n.SyncWrite {
 		d.SyncWrites += (l.puts + l.deletes) * l.peak
 	}
@@ -313,12 +313,12 @@ type Machine struct {
 	Scale    model.USL
 	latency  latencySample
 
-	Network      float64 // bytes per second in each direction
-	Packets      float64 // packets per second in each direction
-	flow         float64 // bytes per second of one network flow
-	RequestBytes float64 // the network overhead of one message
+	Network       float64 // bytes per second in each direction
+	Packets       float64 // packets per second in each direction
+	flowBandwidth float64 // bytes per second of one network flow
+	RequestBytes  float64 // the network overhead of one message
 
-	failover                float64 // the failover time in seconds
+	failoverTime            float64 // the failover time in seconds
 	migrateBytes, migrateHz float64 // the bytes and records per second that a rebuild can send
 	deviceMigrateHz         float64 // the records per second that it can read from a device; zero means no limit
 
@@ -337,10 +337,10 @@ type cpuCosts struct {
 	migrateCPU                    float64 // the time for each migrated record
 	Batch                         batchCosts
 
-	// slower is the machine's CPU time as a multiple of the reference machine's.
-	slower float64
-	// alone is the CPU time of a thread that has a core to itself, relative to the costs above.
-	alone float64
+	// relativeCPUTime is the machine's CPU time as a multiple of the reference machine's.
+	relativeCPUTime float64
+	// dedicatedCoreFactor is the CPU time of a thread that has a core to itself, relative to the costs above.
+	dedicatedCoreFactor float64
 }
 
 // deviceCapacity describes all devices of a Machine together.
@@ -349,12 +349,12 @@ type deviceCapacity struct {
 	Device                float64 // their capacity in bytes
 	ReadIOPS, WriteIOPS   float64
 	ReadBytes, WriteBytes float64 // bytes per second
-	iops                  float64 // the factor that this sample applies to all four rates
+	rateFactor            float64 // the factor that this sample applies to all four rates
 	Interference          float64 // how much reads and writes slow each other; see catalog.MixedUse
 	BlockBytes            float64 // the bytes of a large transfer that count as one device request
 	dwpd                  float64 // the rated drive writes per day
 	owned                 bool    // the user owns the devices and pays for their wear
-	unsized               bool    // the network disk is not provisioned yet
+	unprovisioned         bool    // the network disk is not provisioned yet
 }
 
 // confidenceSpread is the ratio of p90 to p50 for the device rates of a catalog row.
@@ -374,38 +374,38 @@ type deviates struct{ packets, iops, network, transfer float64 }
 
 // resolveMachine returns one sample of a machine type. CPU costs are multiplied by cpuError, and
 // scaled further unless the model was measured on this type.
-func resolveMachine(t *catalog.Type, m *model.Model, at pick, z deviates, cpuError float64) Machine {
+func resolveMachine(t *catalog.Type, m *model.Model, at resolver, z deviates, cpuError float64) Machine {
 	op, batch := cpuFactors(m, t, z.transfer)
 	cpu, kernel := 1e-6*cpuError*op, 1e-6*cpuError*batch
 	slower := op / cmp.Or(m.Host.Speed.VCPU, 1)
 	spread := confidenceSpread[t.Confidence]
 	k := Machine{
-		VCPU:         t.VCPU,
-		RAM:          t.RAMBytes,
-		Empty:        m.EmptyBytes,
-		Managed:      t.Managed(),
-		Reserved:     t.RAMBytes - t.MaxMemory(),
-		Scale:        m.Scale,
-		Network:      model.Triple(t.Baseline()).At(z.network),
-		Packets:      model.Triple(t.Packets()).At(z.packets),
-		flow:         t.FlowBytes(),
-		RequestBytes: at(&m.RequestBytes),
-		failover:     at(&m.Failover),
-		migrateBytes: at(&m.MigrateBytes),
-		migrateHz:    at(&m.MigrateRecords),
-		Dollars:      t.USDPerHour,
+		VCPU:          t.VCPU,
+		RAM:           t.RAMBytes,
+		Empty:         m.EmptyBytes,
+		Managed:       t.Managed(),
+		Reserved:      t.RAMBytes - t.MaxMemory(),
+		Scale:         m.Scale,
+		Network:       model.Triple(t.Baseline()).At(z.network),
+		Packets:       model.Triple(t.Packets()).At(z.packets),
+		flowBandwidth: t.FlowBytes(),
+		RequestBytes:  at(&m.RequestBytes),
+		failoverTime:  at(&m.Failover),
+		migrateBytes:  at(&m.MigrateBytes),
+		migrateHz:     at(&m.MigrateRecords),
+		Dollars:       t.USDPerHour,
 		cpuCosts: cpuCosts{
-			ReadCPU:        at(&m.ReadCPU) * cpu,
-			WriteCPU:       at(&m.WriteCPU) * cpu,
-			ReplicaCPU:     at(&m.ReplicaCPU) * cpu,
-			perByteCPU:     at(&m.PerKiBCPU) * cpu / 1024,
-			replicaByteCPU: at(&m.ReplicaKiBCPU) * cpu / 1024,
-			migrateCPU:     at(&m.MigrateCPU) * cpu,
-			slower:         slower,
-			alone:          1,
+			ReadCPU:             at(&m.ReadCPU) * cpu,
+			WriteCPU:            at(&m.WriteCPU) * cpu,
+			ReplicaCPU:          at(&m.ReplicaCPU) * cpu,
+			perByteCPU:          at(&m.PerKiBCPU) * cpu / 1024,
+			replicaByteCPU:      at(&m.ReplicaKiBCPU) * cpu / 1024,
+			migrateCPU:          at(&m.MigrateCPU) * cpu,
+			relativeCPUTime:     slower,
+			dedicatedCoreFactor: 1,
 		},
 		deviceCapacity: deviceCapacity{
-			iops:         model.Triple{P10: 1 / spread, P50: 1, P90: spread}.At(z.iops),
+			rateFactor:   model.Triple{P10: 1 / spread, P50: 1, P90: spread}.At(z.iops),
 			Interference: t.Interference,
 			dwpd:         t.DWPD,
 			owned:        t.Owned,
@@ -415,13 +415,13 @@ func resolveMachine(t *catalog.Type, m *model.Model, at pick, z deviates, cpuErr
 		k.Interference *= unratedSpread.At(-z.iops)
 	}
 	k.Batch = batchCosts{Client: at(&m.BatchCPU) * kernel, Replica: at(&m.ReplicaBatchCPU) * kernel, wake: at(&m.WakeCPU) * kernel,
-		replicaWake: at(&m.ReplicaWakeCPU) * kernel, idle: m.IdleCPU * kernel, corrected: 1}
+		replicaWake: at(&m.ReplicaWakeCPU) * kernel, idle: m.IdleCPU * kernel, correctionFactor: 1}
 	if name, d := m.PlanDevice(); name != "" {
 		k.DeviceCPU, k.Batch.deviceWake = d.ReadCPU*kernel, d.WakeCPU*kernel
 		k.deviceWriteCPU, k.deviceMigrateHz = d.WriteCPU*cpu, d.MigrateRecords
 	}
 	if t.Machine() != m.Host.Type {
-		k.alone = t.VCPUShare()
+		k.dedicatedCoreFactor = t.VCPUShare()
 	}
 	k.setDevices(t)
 	return k
@@ -430,20 +430,20 @@ func resolveMachine(t *catalog.Type, m *model.Model, at pick, z deviates, cpuErr
 // setDevices gives the machine the devices or the volume of a type.
 func (k *Machine) setDevices(t *catalog.Type) {
 	readBytes, writeBytes := t.Bandwidth()
-	k.ReadIOPS = t.ReadIOPS * k.iops
-	k.WriteIOPS = t.WriteIOPS * k.iops
-	k.ReadBytes = readBytes * k.iops
-	k.WriteBytes = writeBytes * k.iops
+	k.ReadIOPS = t.ReadIOPS * k.rateFactor
+	k.WriteIOPS = t.WriteIOPS * k.rateFactor
+	k.ReadBytes = readBytes * k.rateFactor
+	k.WriteBytes = writeBytes * k.rateFactor
 	// IOPS are in units of 4 KiB. If the bandwidth is known too, the bandwidth limits large writes, and each write
 	// block counts as one request.
-	k.BlockBytes = deviceBlock
+	k.BlockBytes = deviceBlockBytes
 	if math.IsNaN(t.WriteBytes) {
 		k.BlockBytes = IOUnit
 	}
 	if t.Volume != nil {
 		k.BlockBytes = catalog.MaxRequestBytes
 		k.DiskDollars = DiskPrice(t)
-		k.unsized = t.Volume.Unsized
+		k.unprovisioned = t.Volume.Unsized
 	}
 	if t.Devices > 0 {
 		k.Device, k.devices = t.Bytes(), t.Devices

@@ -28,7 +28,7 @@ func TestShippingCostsWhatWasMeasured(t *testing.T) {
 			t.Errorf("%s: %g, want %g", what, got, want)
 		}
 	}
-	f("cores to ship", d.shipping(&k), writes*clusters*8.1e-6)
+	f("cores to ship", d.xdrCores(&k), writes*clusters*8.1e-6)
 	f("us a second to take", d.Linked.Take, writes*8.1)
 	f("bytes a second", d.Linked.Bytes, writes*1128)
 	shape, alone := testShapes.Even(Layout{Nodes: 4, Copies: 2, Racks: 1}), d

@@ -23,16 +23,16 @@ func (processPerNode) addIndex(d *Demand, _ *requirements.Namespace, records flo
 func (processPerNode) finish(*Demand, float64) {}
 
 func (processPerNode) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {
-	if d.waitsOn(k) { // this is On without its allocation
+	if d.hasDeadRecordsOn(k) { // this is On without its allocation
 		on := *d
-		on.addWaiting(s, k)
+		on.addDeadRecords(s, k)
 		d = &on
 	}
 	evaluateBudget(s, d, k, l)
-	l.Mark = deviceMark(d, k, d.MaxStored(s)*d.Flash)
+	l.Mark = minLowWaterMark(d, k, d.MaxStored(s)*d.Flash)
 	var clients clientLoad
 	if d.usesDevices(k) {
-		clients.perByte[0], clients.perByte[1] = d.migrationDeviceUse(k, l.Mark)
+		clients.devicePerMigratedByte[0], clients.devicePerMigratedByte[1] = d.migrationDeviceUse(k, l.Mark)
 	}
 	for i := range planfile.NumStates {
 		if sp := &s.States[i]; sp.Used {
@@ -43,7 +43,7 @@ func (processPerNode) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {
 	h := &s.States[planfile.Healthy]
 	l.stored, l.onDevice = h.Stored*(d.Index+d.Memory+d.Flash), h.Stored*d.Flash
 	if k.Device > 0 {
-		l.Wear = h.Writes * d.flashAverage * model.WriteAmplification(l.Mark) * 86400 / k.Device
+		l.Wear = h.Writes * d.averageFlashWrites * model.WriteAmplification(l.Mark) * 86400 / k.Device
 		l.Use[planfile.Healthy][planfile.Endurance] = shareOfTarget(l.Wear, d.Limits.AllowedWear(k))
 	}
 }
@@ -85,9 +85,9 @@ func (processPerNode) testCores(t TestLoad, d *Demand, k Machine) float64 {
 
 func (processPerNode) sharding(*Shape, *Demand, *Machine) *planfile.Sharding { return nil }
 
-// deviceMark returns the lowest low-water mark at which defragmentation keeps up in the fullest
+// minLowWaterMark returns the lowest low-water mark at which defragmentation keeps up in the fullest
 // state.
-func deviceMark(d *Demand, k *Machine, bytes float64) float64 {
+func minLowWaterMark(d *Demand, k *Machine, bytes float64) float64 {
 	if !d.usesDevices(k) {
 		return model.MinMark
 	}
@@ -102,10 +102,10 @@ type clientLoad struct {
 	alive           int
 	masters, writes float64
 
-	cpu, cores      float64    // the cores in use, and the cores allowed
-	network         float64    // bytes per second in the busier direction
-	packets, serial float64    // utilizations
-	quiet, perByte  [2]float64 // see DeviceUse
+	cpu, cores                             float64    // the cores in use, and the cores allowed
+	network                                float64    // bytes per second in the busier direction
+	packets, serial                        float64    // utilizations
+	deviceByClients, devicePerMigratedByte [2]float64 // see DeviceUse
 }
 
 // update recomputes c for a spread, unless it is already up to date.
@@ -124,7 +124,7 @@ func (c *clientLoad) update(s *Shape, sp *Spread, d *Demand, k *Machine, mark fl
 	c.packets = utilization(work.Count.Client+2*work.Count.Replica, k.Packets*d.Limits.Network)
 	c.serial = d.BusiestSection(s, sp, &work, k).Use
 	if d.usesDevices(k) {
-		c.quiet[0], c.quiet[1] = d.clientDeviceUse(serve, take, k, mark)
+		c.deviceByClients[0], c.deviceByClients[1] = d.clientDeviceUse(serve, take, k, mark)
 	}
 }
 
@@ -144,10 +144,10 @@ func evaluateState(s *Shape, state planfile.State, d *Demand, k *Machine, c *cli
 	}
 
 	pipe := k.Network * d.Limits.Network
-	left := spare{cpu: c.cores - c.cpu, network: pipe - c.network, device: math.Inf(1)}
-	for i := range c.quiet {
-		if c.perByte[i] > 0 {
-			left.device = min(left.device, (1-c.quiet[i])/c.perByte[i])
+	left := spareCapacity{cpu: c.cores - c.cpu, network: pipe - c.network, device: math.Inf(1)}
+	for i := range c.deviceByClients {
+		if c.devicePerMigratedByte[i] > 0 {
+			left.device = min(left.device, (1-c.deviceByClients[i])/c.devicePerMigratedByte[i])
 		}
 	}
 	rate := migrationRate(sp, d, k, left, d.FillWait(s.Copies), &l.Rebuild[state], &use[planfile.Migration])
@@ -157,7 +157,7 @@ func evaluateState(s *Shape, state planfile.State, d *Demand, k *Machine, c *cli
 	use[planfile.Network] = utilization(c.network+rate, pipe)
 	if d.Flash > 0 {
 		use[planfile.DeviceBytes] = deviceFill(stored, d, k)
-		use[planfile.DeviceIOPS] = c.quiet[0] + rate*c.perByte[0]
-		use[planfile.DeviceBandwidth] = c.quiet[1] + rate*c.perByte[1]
+		use[planfile.DeviceIOPS] = c.deviceByClients[0] + rate*c.devicePerMigratedByte[0]
+		use[planfile.DeviceBandwidth] = c.deviceByClients[1] + rate*c.devicePerMigratedByte[1]
 	}
 }

@@ -77,9 +77,9 @@ func New(input Input) (*Planner, error) {
 	r.License = r.License.For(s.ID().Name)
 	mo = new(*mo)
 	if !input.FromBasis {
-		mo = widened(mo)
+		mo = withRebuildError(mo)
 	}
-	mo.Host.Speed = placeHost(mo, listed, s)
+	mo.Host.Speed = hostSpeed(mo, listed, s)
 	pl := &Planner{Inputs: NewInputs(r, s, mo), cache: input.Shapes, Listed: listed, Offered: offered, Today: r.Today, Now: input.Now}
 	if err := pl.findToday(); err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func New(input Input) (*Planner, error) {
 	}
 	pl.Shapes = pl.cache.For(s)
 	pl.applyMeasuredCPU()
-	pl.Samples, pl.Base = pl.sample(), pl.demand(pl.Median())
+	pl.Samples, pl.Base = pl.monteCarloSamples(), pl.demand(pl.Median())
 	return pl, nil
 }
 
@@ -112,9 +112,9 @@ func (pl *Planner) Variant(change func(*requirements.Requirements), known ...str
 	w.machines = nil
 	w.Inputs = NewInputs(r, pl.Store, pl.Model)
 	if len(w.Vars) != len(pl.Vars) { // a range became a single value
-		w.Samples = w.sample()
+		w.Samples = w.monteCarloSamples()
 	} else {
-		w.Samples = &Samples{Points: pl.fix(pl.Samples.Points, known)}
+		w.Samples = &Samples{Points: pl.fixAtMedians(pl.Samples.Points, known)}
 		for _, z := range w.Samples.Points {
 			w.Samples.Demands = append(w.Samples.Demands, w.demand(z))
 		}
@@ -130,7 +130,7 @@ func (pl *Planner) With(r *requirements.Requirements) (*Planner, error) {
 	if err := w.selectTypes(); err != nil {
 		return nil, err
 	}
-	w.Samples, w.Base = w.sample(), w.demand(w.Median())
+	w.Samples, w.Base = w.monteCarloSamples(), w.demand(w.Median())
 	return &w, nil
 }
 
@@ -145,9 +145,9 @@ func (pl *Planner) ShareMachines() {
 	}
 }
 
-// widened returns a copy of the model whose rebuild rates include their known error. The other
+// withRebuildError returns a copy of the model whose rebuild rates include their known error. The other
 // errors are inputs of their own; see modelErrors.
-func widened(m *model.Model) *model.Model {
+func withRebuildError(m *model.Model) *model.Model {
 	c := *m
 	for _, t := range []*model.Triple{&c.MigrateBytes, &c.MigrateRecords} {
 		*t = t.Widen(m.Errors.Rebuild)

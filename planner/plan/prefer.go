@@ -21,19 +21,19 @@ func (c *Choice) RankedCost() (usd float64, list int) {
 	return c.TotalOnDemand(), onDemand
 }
 
-// priced reports whether the choice is feasible and has a cost in some price list.
-func (c *Choice) priced() bool {
+// hasPrice reports whether the choice is feasible and has a cost in some price list.
+func (c *Choice) hasPrice() bool {
 	usd, _ := c.RankedCost()
 	return c.Feasible && !math.IsNaN(usd)
 }
 
-// preference ranks a cluster that costs usd against the cheapest one. Among those within CloseCost,
+// preferenceRank ranks a cluster that costs usd against the cheapest one. Among those within CloseCost,
 // the fewest nodes win, then the measured type, and then the newest processor. Only the first and
 // the last element depend on measured costs, so repeated measurements tend to give the same type.
-func (pl *Planner) preference(c, cheapest *Choice, usd float64) rank {
+func (pl *Planner) preferenceRank(c, cheapest *Choice, usd float64) rank {
 	unchecked := c.Kind.Confidence == catalog.Uncertain && cheapest.Kind.Confidence != catalog.Uncertain
-	least, prices := cheapest.RankedCost()
-	if _, own := c.RankedCost(); own != prices || !(usd <= least*(1+CloseCost)) || unchecked {
+	minCost, prices := cheapest.RankedCost()
+	if _, own := c.RankedCost(); own != prices || !(usd <= minCost*(1+CloseCost)) || unchecked {
 		return rank{1}
 	}
 	unmeasured, newer := 1.0, 0
@@ -46,38 +46,38 @@ func (pl *Planner) preference(c, cheapest *Choice, usd float64) rank {
 	return rank{0, float64(c.Layout.Nodes), unmeasured, float64(-newer), usd}
 }
 
-// decidePreferred evaluates the skipped candidates of one provider that may be preferred to its
+// evaluatePreferred evaluates the skipped candidates of one provider that may be preferred to its
 // cheapest.
-func (pl *Planner) decidePreferred(ctx context.Context, list []*Candidate) {
+func (pl *Planner) evaluatePreferred(ctx context.Context, list []*Candidate) {
 	all := sortedChoices(list)
-	if len(all) == 0 || !all[0].priced() {
+	if len(all) == 0 || !all[0].hasPrice() {
 		return
 	}
-	pl.decideBest(ctx, list, func(c *Candidate) rank {
+	pl.evaluateUntilBest(ctx, list, func(c *Candidate) rank {
 		usd, _ := c.RankedCost()
 		if !c.Feasible && !math.IsNaN(usd) {
 			usd, _ = c.LeastCost()
 		}
-		return pl.preference(&c.Choice, &all[0], usd)
+		return pl.preferenceRank(&c.Choice, &all[0], usd)
 	})
 }
 
-// preferred returns the index of the best of the given choices.
-func (pl *Planner) preferred(list []Choice, among []int, cheapest *Choice) int {
+// preferredIndex returns the index of the best of the given choices.
+func (pl *Planner) preferredIndex(list []Choice, among []int, cheapest *Choice) int {
 	rankOf := func(i int) rank {
 		usd, _ := list[i].RankedCost()
-		return pl.preference(&list[i], cheapest, usd)
+		return pl.preferenceRank(&list[i], cheapest, usd)
 	}
 	return slices.MinFunc(among, func(a, b int) int { return rankOf(a).compare(rankOf(b)) })
 }
 
-// prefer marks the best choice of each provider in a list that is sorted by cost, and moves the best
+// markPreferred marks the best choice of each provider in a list that is sorted by cost, and moves the best
 // of those to the front. The result is therefore also the recommendation for its provider alone.
-func (pl *Planner) prefer(list []Choice) {
+func (pl *Planner) markPreferred(list []Choice) {
 	var providers []string
 	groups := map[string][]int{}
 	for i := range list {
-		if c := &list[i]; c.priced() {
+		if c := &list[i]; c.hasPrice() {
 			if groups[c.Kind.Provider] == nil {
 				providers = append(providers, c.Kind.Provider)
 			}
@@ -89,11 +89,11 @@ func (pl *Planner) prefer(list []Choice) {
 	}
 	var best []int
 	for _, name := range providers {
-		i := pl.preferred(list, groups[name], &list[groups[name][0]])
+		i := pl.preferredIndex(list, groups[name], &list[groups[name][0]])
 		list[i].Preferred = true
 		best = append(best, i)
 	}
-	i := pl.preferred(list, best, &list[0])
+	i := pl.preferredIndex(list, best, &list[0])
 	first := list[i]
 	copy(list[1:i+1], list[:i])
 	list[0] = first
@@ -109,8 +109,8 @@ func (pl *Planner) SearchManaged(ctx context.Context) *Choice {
 	for _, c := range list {
 		c.TooExpensive = c.Least > 0 && w.tooExpensive(c, costLimits{})
 	}
-	w.decideProvider(ctx, list)
-	if all := w.ranked(list); len(all) > 0 && all[0].Preferred {
+	w.evaluateProvider(ctx, list)
+	if all := w.rankedChoices(list); len(all) > 0 && all[0].Preferred {
 		return &all[0]
 	}
 	return nil

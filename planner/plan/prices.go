@@ -27,7 +27,7 @@ func (pl *Planner) BestByPrice(ctx context.Context, prices []catalog.Price) []Ch
 	for _, price := range prices {
 		pl.reprice(list, price)
 		for _, group := range providers {
-			pl.decideWinner(ctx, group)
+			pl.evaluateUntilWinner(ctx, group)
 		}
 		best = append(best, pl.winner(list, probabilities))
 	}
@@ -39,10 +39,10 @@ func (pl *Planner) BestByPrice(ctx context.Context, prices []catalog.Price) []Ch
 func (pl *Planner) winner(list []*Candidate, probabilities map[*Candidate]float64) Choice {
 	feasible := slices.DeleteFunc(slices.Clone(list), func(c *Candidate) bool { return !c.Feasible })
 	if len(feasible) == 0 {
-		all := pl.ranked(list)
+		all := pl.rankedChoices(list)
 		return all[max(NearestMiss(all), 0)]
 	}
-	best := pl.ranked(feasible)[0]
+	best := pl.rankedChoices(feasible)[0]
 	c := feasible[slices.IndexFunc(feasible, func(c *Candidate) bool { return c.Kind == best.Kind })] // reprice gave each its own
 	if _, known := probabilities[c]; !known {
 		c.explainFewer()
@@ -65,14 +65,14 @@ func (pl *Planner) reprice(list []*Candidate, price catalog.Price) {
 	}
 }
 
-// decideWinner evaluates the bounded candidates of one provider, lowest bound first, until no other one can be
+// evaluateUntilWinner evaluates the bounded candidates of one provider, lowest bound first, until no other one can be
 // recommended. It abandons a candidate as soon as the candidate needs too many nodes to win.
-func (pl *Planner) decideWinner(ctx context.Context, list []*Candidate) {
+func (pl *Planner) evaluateUntilWinner(ctx context.Context, list []*Candidate) {
 	var open, rivals []*Candidate
 	for _, c := range list {
-		if c.priced() {
+		if c.hasPrice() {
 			rivals = append(rivals, c)
-		} else if !c.done && c.Least > 0 {
+		} else if !c.evaluated && c.Least > 0 {
 			open = append(open, c)
 		}
 	}
@@ -95,7 +95,7 @@ func (pl *Planner) decideWinner(ctx context.Context, list []*Candidate) {
 			}
 		}
 		pl.findCluster(c)
-		if c.priced() {
+		if c.hasPrice() {
 			rivals = append(rivals, c)
 		}
 	}
@@ -104,25 +104,25 @@ func (pl *Planner) decideWinner(ctx context.Context, list []*Candidate) {
 // maxUsefulNodes returns the most nodes with which a candidate may still be preferred to the rivals, or
 // 0 if it cannot be.
 func (pl *Planner) maxUsefulNodes(c *Candidate, rivals []*Candidate) int {
-	least, list := c.LeastCost()
+	minCost, list := c.LeastCost()
 	switch {
-	case least == 0 || len(rivals) == 0: // a candidate without a price has no bound
+	case minCost == 0 || len(rivals) == 0: // a candidate without a price has no bound
 		return math.MaxInt
-	case isBeaten(c.Least, least, list, rivals):
+	case isBeaten(c.Least, minCost, list, rivals):
 		return 0
 	}
 	k := pl.MedianMachine(c.Kind)
 	step := max(c.Layout.Racks, 1)
-	most := c.Least
+	maxNodes := c.Least
 	for n := c.Least + step; n <= pl.Req.MaxNodes; n += step {
 		if machines, _ := c.costWith(n, 0); isBeaten(n, machines, list, rivals) {
 			break
 		}
 		if usd, _ := c.costWith(n, pl.minDiskPrice(c, n, &k)); !isBeaten(n, usd, list, rivals) {
-			most = n // more nodes can cost less, because they need less spare space on their disks
+			maxNodes = n // more nodes can cost less, because they need less spare space on their disks
 		}
 	}
-	return most
+	return maxNodes
 }
 
 // isBeaten reports whether one of the rivals is preferred to a cluster with the given nodes that costs usd in a price

@@ -11,25 +11,25 @@ import (
 // number doubles. Sampling stops if it is this many standard deviations away. Accepting needs a
 // larger distance, because no other check follows.
 const (
-	minSamples = 200
-	farBelow   = 3
-	farAbove   = 4
+	minSamples      = 200
+	stopSigmasBelow = 3
+	stopSigmasAbove = 4
 )
 
 // isDecided reports whether a share of the first n samples is far enough from target to stop.
 func isDecided(share float64, n int, target float64) bool {
 	off := (share - target) / math.Sqrt(target*(1-target)/float64(n))
-	return off < -farBelow || off > farAbove
+	return off < -stopSigmasBelow || off > stopSigmasAbove
 }
 
-// overCounts holds the number of samples in which each resource exceeds its limit in each state.
-type overCounts [planfile.NumStates][planfile.NumResources]int
+// overloadCounts holds the number of samples in which each resource exceeds its limit in each state.
+type overloadCounts [planfile.NumStates][planfile.NumResources]int
 
 // probability returns the share of samples in which the shape is feasible, and counts the causes in
 // the others. Durability, availability and latency are evaluated only for samples that pass all
 // states. It stops early if target is positive and the result is far from it. A sample that is
 // marked in passed counts as feasible without an evaluation, and the feasible ones become marked.
-func probability(s *Shape, losses float64, d *Samples, k []Machine, target float64, passed []bool) (p float64, over overCounts) {
+func probability(s *Shape, losses float64, d *Samples, k []Machine, target float64, passed []bool) (p float64, over overloadCounts) {
 	good, look := 0, minSamples
 	var l Loads
 	for i := range d.Demands {
@@ -39,7 +39,7 @@ func probability(s *Shape, losses float64, d *Samples, k []Machine, target float
 		if passed[i] {
 			good++
 		} else {
-			l.count(&over)
+			l.countOverloads(&over)
 		}
 		if n := i + 1; n == look && target > 0 {
 			p = float64(good) / float64(n)
@@ -73,33 +73,33 @@ func evaluateSample(s *Shape, losses float64, d *Demand, k *Machine, l *Loads) b
 // gives an upper bound, which rejects the count if it is below the target. The zero sampler always evaluates all
 // samples.
 type sampler struct {
-	screens bool   // an upper bound may be returned
-	bounded bool   // an upper bound has been returned
-	passed  []bool // the samples that were feasible when they were last evaluated
+	mayReturnBound bool   // an upper bound may be returned
+	returnedBound  bool   // an upper bound has been returned
+	passed         []bool // the samples that were feasible when they were last evaluated
 }
 
 // probability returns the probability that a shape meets the requirements, or an upper bound of it
 // that is too low.
-func (m *sampler) probability(pl *Planner, s *Shape, losses float64, kinds []Machine) (p float64, over overCounts) {
+func (m *sampler) probability(pl *Planner, s *Shape, losses float64, machines []Machine) (p float64, over overloadCounts) {
 	target := pl.Req.Probability
-	if !m.screens || m.passed == nil {
-		m.passed = make([]bool, len(kinds))
-		return probability(s, losses, pl.Samples, kinds, target, m.passed)
+	if !m.mayReturnBound || m.passed == nil {
+		m.passed = make([]bool, len(machines))
+		return probability(s, losses, pl.Samples, machines, target, m.passed)
 	}
 	assumed := slices.Clone(m.passed)
-	p, over = probability(s, losses, pl.Samples, kinds, target, m.passed)
+	p, over = probability(s, losses, pl.Samples, machines, target, m.passed)
 	if p < target {
-		m.bounded = true
+		m.returnedBound = true
 		return p, over
 	}
 	for i := range m.passed {
 		m.passed[i] = m.passed[i] && !assumed[i]
 	}
-	return probability(s, losses, pl.Samples, kinds, target, m.passed)
+	return probability(s, losses, pl.Samples, machines, target, m.passed)
 }
 
-// count adds one for each resource of each state that is over its limit.
-func (l *Loads) count(over *overCounts) {
+// countOverloads adds one for each resource of each state that is over its limit.
+func (l *Loads) countOverloads(over *overloadCounts) {
 	for s := range planfile.NumStates {
 		for r, v := range l.Use[s] {
 			if v > 1+Tolerance {
@@ -109,9 +109,9 @@ func (l *Loads) count(over *overCounts) {
 	}
 }
 
-// Probability returns the share of all samples in which a layout is feasible. kinds holds the
+// Probability returns the share of all samples in which a layout is feasible. machines holds the
 // machine of each sample.
-func (pl *Planner) Probability(l Layout, kinds []Machine) float64 {
-	p, _ := probability(pl.Shapes.Of(l), 1, pl.Samples, kinds, 0, make([]bool, len(kinds)))
+func (pl *Planner) Probability(l Layout, machines []Machine) float64 {
+	p, _ := probability(pl.Shapes.Of(l), 1, pl.Samples, machines, 0, make([]bool, len(machines)))
 	return p
 }

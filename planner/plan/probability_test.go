@@ -39,8 +39,8 @@ func TestScreeningChangesNoDecision(t *testing.T) {
 			t.Errorf("%d nodes: the probability is %g with screening and %g without", c.Layout.Nodes, got, want)
 		}
 	}
-	if !screening.bounded || accepted == 0 {
-		t.Errorf("%d counts accepted, some rejected by a bound: %v; want both", accepted, screening.bounded)
+	if !screening.returnedBound || accepted == 0 {
+		t.Errorf("%d counts accepted, some rejected by a bound: %v; want both", accepted, screening.returnedBound)
 	}
 }
 

@@ -20,9 +20,9 @@ const (
 	userTimeError = 0.5
 )
 
-// placeHost puts the measured machine on the catalog's scale of speeds, by its type or else by its
+// hostSpeed puts the measured machine on the catalog's scale of speeds, by its type or else by its
 // processor model. Without a type, each of its vCPUs is taken to be a whole core.
-func placeHost(m *model.Model, types []catalog.Type, s store.Store) model.Speed {
+func hostSpeed(m *model.Model, types []catalog.Type, s store.Store) model.Speed {
 	t, found := catalog.Find(types, m.Host.Type)
 	if !found && m.Host.CPU == "" && m.UsesDefault("read_cpu_us") {
 		return model.Speed{} // default costs

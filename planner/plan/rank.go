@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// farCost is the margin within which runners-up are evaluated, as a share of the machines
+	// runnerUpMargin is the margin within which runners-up are evaluated, as a share of the machines
 	// and disks of the cheapest feasible cluster so far.
-	farCost = 0.5
+	runnerUpMargin = 0.5
 	// With at most maxExhaustive combinations, every cluster of at most ExactUpTo nodes is evaluated. With more, only
-	// those within the margin are, and only until runnersUp are feasible. A candidate that may be the cheapest is
+	// those within the margin are, and only until maxRunnersUp are feasible. A candidate that may be the cheapest is
 	// always evaluated.
 	maxExhaustive = 200
-	runnersUp     = 16
+	maxRunnersUp  = 16
 	// maxNotableEvaluations bounds the candidates that are evaluated for each notable option.
 	maxNotableEvaluations = 12
 )
@@ -58,15 +58,15 @@ func (c *Choice) TotalOnDemand() float64 {
 // costLimits select the candidates that are evaluated with real partition tables. The amounts
 // are dollars per hour, for each price list.
 type costLimits struct {
-	best, far [priceLists]float64 // the lowest bill so far, and that bill with the margin
-	feasible  int                 // the number of feasible candidates so far
-	few       bool                // there are at most maxExhaustive combinations
+	best, withMargin [priceLists]float64 // the lowest bill so far, and that bill with the margin
+	feasible         int                 // the number of feasible candidates so far
+	exhaustive       bool                // there are at most maxExhaustive combinations
 }
 
 // NoLimits returns the limits at the start of a search among the given number of combinations.
 func NoLimits(combinations int) costLimits {
 	none := [priceLists]float64{math.Inf(1), math.Inf(1)}
-	return costLimits{best: none, far: none, few: combinations <= maxExhaustive}
+	return costLimits{best: none, withMargin: none, exhaustive: combinations <= maxExhaustive}
 }
 
 // tighten lowers the limits by an evaluated candidate. Free machines set no limit.
@@ -77,7 +77,7 @@ func (l *costLimits) tighten(c *Candidate) {
 	l.feasible++
 	for list, usd := range [priceLists]float64{c.Total(), c.TotalOnDemand()} {
 		if usd > c.Traffic && usd < l.best[list] {
-			l.best[list], l.far[list] = usd, usd+farCost*(usd-c.Traffic)
+			l.best[list], l.withMargin[list] = usd, usd+runnerUpMargin*(usd-c.Traffic)
 		}
 	}
 }
@@ -85,25 +85,25 @@ func (l *costLimits) tighten(c *Candidate) {
 // tooExpensive reports whether the candidate's estimate exceeds the limits, and records that as its
 // result. A candidate without a price is within them.
 func (pl *Planner) tooExpensive(c *Candidate, limits costLimits) bool {
-	least, list := c.LeastCost()
-	limit := limits.far[list]
+	minCost, list := c.LeastCost()
+	limit := limits.withMargin[list]
 	switch small := c.Least <= ExactUpTo; {
-	case limits.few && small:
+	case limits.exhaustive && small:
 		limit = math.Inf(1)
-	case !limits.few && (!small || limits.feasible >= runnersUp):
+	case !limits.exhaustive && (!small || limits.feasible >= maxRunnersUp):
 		limit = limits.best[list]
 	}
-	c.TooExpensive = least > limit
+	c.TooExpensive = minCost > limit
 	if c.TooExpensive {
 		c.Layout.Nodes = c.Least
-		c.Reason = Reason{Rule: planfile.RuleTooExpensive, Nodes: c.Least, Value: least, OnDemand: list == onDemand}
+		c.Reason = Reason{Rule: planfile.RuleTooExpensive, Nodes: c.Least, Value: minCost, OnDemand: list == onDemand}
 	}
 	return c.TooExpensive
 }
 
-// decideNotable evaluates expensive candidates that a reader still wants to see: the best
+// evaluateNotable evaluates expensive candidates that a reader still wants to see: the best
 // of each provider, and the one with the fewest nodes.
-func (pl *Planner) decideNotable(ctx context.Context, list []*Candidate) {
+func (pl *Planner) evaluateNotable(ctx context.Context, list []*Candidate) {
 	groups := map[string][]*Candidate{}
 	for _, c := range list {
 		groups[c.Kind.Provider] = append(groups[c.Kind.Provider], c)
@@ -112,23 +112,23 @@ func (pl *Planner) decideNotable(ctx context.Context, list []*Candidate) {
 	for _, g := range groups {
 		providers = append(providers, &g)
 	}
-	Each(ctx, providers, func(g *[]*Candidate) { pl.decideProvider(ctx, *g) })
-	pl.decideBest(ctx, list, func(c *Candidate) rank {
+	Each(ctx, providers, func(g *[]*Candidate) { pl.evaluateProvider(ctx, *g) })
+	pl.evaluateUntilBest(ctx, list, func(c *Candidate) rank {
 		usd, prices := c.LeastCost()
 		return rank{float64(c.Layout.Nodes), float64(prices), usd} // a skipped candidate has its lower bound as its node count
 	})
 }
 
-// decideProvider evaluates the cheapest candidate of one provider, and the one that it prefers.
-func (pl *Planner) decideProvider(ctx context.Context, list []*Candidate) {
-	pl.decideBest(ctx, list, func(c *Candidate) rank {
+// evaluateProvider evaluates the cheapest candidate of one provider, and the one that it prefers.
+func (pl *Planner) evaluateProvider(ctx context.Context, list []*Candidate) {
+	pl.evaluateUntilBest(ctx, list, func(c *Candidate) rank {
 		usd, prices := c.LeastCost()
 		if c.Feasible {
 			usd = cmp.Or(ZeroNaN(c.Total()), ZeroNaN(c.TotalOnDemand()))
 		}
 		return rank{float64(prices), usd}
 	})
-	pl.decidePreferred(ctx, list)
+	pl.evaluatePreferred(ctx, list)
 }
 
 // rank orders candidates by its elements, lowest first.
@@ -136,9 +136,9 @@ type rank [5]float64
 
 func (r rank) compare(o rank) int { return slices.Compare(r[:], o[:]) }
 
-// decideBest evaluates skipped candidates until the one with the lowest rank is feasible. The
+// evaluateUntilBest evaluates skipped candidates until the one with the lowest rank is feasible. The
 // rank of a skipped candidate must be a lower bound.
-func (pl *Planner) decideBest(ctx context.Context, list []*Candidate, rankOf func(*Candidate) rank) {
+func (pl *Planner) evaluateUntilBest(ctx context.Context, list []*Candidate, rankOf func(*Candidate) rank) {
 	rest := slices.Clone(list)
 	for looks := 0; looks < maxNotableEvaluations && ctx.Err() == nil; {
 		rest = slices.DeleteFunc(rest, func(c *Candidate) bool { return !c.Feasible && !c.TooExpensive })

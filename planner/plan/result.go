@@ -121,9 +121,9 @@ func (pl *Planner) setLatency(out *planfile.StateLoad, s *Shape, state planfile.
 			out.Infinite = append(out.Infinite, fields[i])
 		}
 	}
-	k.latency.factor = pl.Errors.Latency.P10
+	k.latency.errorFactor = pl.Errors.Latency.P10
 	low, _ := ms(p99)
-	k.latency.factor, k.latency.stalls = pl.Errors.Latency.P90, true
+	k.latency.errorFactor, k.latency.stalls = pl.Errors.Latency.P90, true
 	if high, _ := ms(p99); low != nil && high != nil {
 		out.P99Range = &[2]float64{*low, *high}
 	}

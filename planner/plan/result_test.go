@@ -120,7 +120,7 @@ func TestEvaluatorAppliesEachCorrection(t *testing.T) {
 	equal(t, "CPU time per migrated byte", PerMigratedByte(d, k), 3*migratedByteCPU)
 	equal(t, "migrated bytes per second", k.migrateBytes, 50e6/4)
 	equal(t, "migrated records per second", k.migrateHz, 100e3/4)
-	equal(t, "failover time", k.failover, 20)
+	equal(t, "failover time", k.failoverTime, 20)
 }
 
 func TestEvaluatorOfAPlanWithoutABasisMatchesItsStates(t *testing.T) {
@@ -130,9 +130,9 @@ func TestEvaluatorOfAPlanWithoutABasisMatchesItsStates(t *testing.T) {
 	f.Model.MigrateBytes = model.Point(20e6)
 	pl, c := f.choice(4)
 	e.matchStates(new(pl.Result(c)))
-	equal(t, "CPU time of a read", e.k.ReadCPU, 3e-6)
-	equal(t, "CPU time per migrated byte", PerMigratedByte(&e.d, &e.k), 1.5*migratedByteCPU)
-	equal(t, "migrated bytes per second", e.k.migrateBytes, 20e6)
+	equal(t, "CPU time of a read", e.machine.ReadCPU, 3e-6)
+	equal(t, "CPU time per migrated byte", PerMigratedByte(&e.demand, &e.machine), 1.5*migratedByteCPU)
+	equal(t, "migrated bytes per second", e.machine.migrateBytes, 20e6)
 }
 
 func TestTodaysClusterAtTheAverageRates(t *testing.T) {

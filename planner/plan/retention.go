@@ -7,8 +7,8 @@ import (
 	"headroom/planner/store"
 )
 
-// wait is a stream of dead records that stay on a device, with the bytes of each.
-type wait struct {
+// deadRecords is a stream of dead records that stay on a device, with the bytes of each.
+type deadRecords struct {
 	store.Wait
 	onDevice float64
 }
@@ -25,45 +25,45 @@ func XDRTargets(r *requirements.Requirements) int {
 // On returns the demand with the dead records that wait for a scan of this machine's devices.
 // It returns d itself if there are none.
 func (d *Demand) On(s *Shape, k *Machine) *Demand {
-	if !d.waitsOn(k) {
+	if !d.hasDeadRecordsOn(k) {
 		return d
 	}
 	c := *d
-	c.addWaiting(s, k)
+	c.addDeadRecords(s, k)
 	return &c
 }
 
-// waitsOn reports whether dead records wait for a scan of the machine's devices.
-func (d *Demand) waitsOn(k *Machine) bool { return len(d.waits) > 0 && k.Device != 0 }
+// hasDeadRecordsOn reports whether dead records wait for a scan of the machine's devices.
+func (d *Demand) hasDeadRecordsOn(k *Machine) bool { return len(d.deadRecords) > 0 && k.Device != 0 }
 
-// addWaiting adds the waiting records to the demand.
-func (d *Demand) addWaiting(s *Shape, k *Machine) {
+// addDeadRecords adds the waiting records to the demand.
+func (d *Demand) addDeadRecords(s *Shape, k *Machine) {
 	size := k.Device
-	if k.unsized {
+	if k.unprovisioned {
 		size = d.volumeBytes(s, model.MinMark)
 	}
 	// Dead records fill the device, which raises the low-water mark that they depend on.
 	share := d.MaxStored(s) / size
 	mark, _ := model.LowWaterMark(share * d.Flash)
-	_, _, onDevice := d.countWaiting(s, size, mark)
+	_, _, onDevice := d.countDeadRecords(s, size, mark)
 	mark, _ = model.LowWaterMark(share * (d.Flash + onDevice))
-	all, expired, onDevice := d.countWaiting(s, size, mark)
-	d.waits, d.Waiting = nil, all
+	all, expired, onDevice := d.countDeadRecords(s, size, mark)
+	d.deadRecords, d.Waiting = nil, all
 	d.Index += d.Store.IndexBytes(d.Records+all) - d.Store.IndexBytes(d.Records)
 	d.Records, d.Flash, d.Body = d.Records+all, d.Flash+onDevice, d.Body*(1+expired/d.Records)
 }
 
-// countWaiting returns the waiting records of one replica, the expired ones among them, and
+// countDeadRecords returns the waiting records of one replica, the expired ones among them, and
 // their bytes on the devices.
-func (d *Demand) countWaiting(s *Shape, size, mark float64) (all, expired, onDevice float64) {
-	overwrite := size / (s.States[planfile.Healthy].Writes * d.flashAverage * model.WriteAmplification(mark))
+func (d *Demand) countDeadRecords(s *Shape, size, mark float64) (all, expired, onDevice float64) {
+	overwrite := size / (s.States[planfile.Healthy].Writes * d.averageFlashWrites * model.WriteAmplification(mark))
 	scan := size / d.scan.Block * d.scan.Step
 	// A record is freed at the end of the first scan that starts after it could be removed, or
 	// whose read of its older version's block comes after that block was overwritten.
 	period := d.scan.Pause + scan
 	longest := max(d.Req.Horizon, 12) * planfile.HoursPerMonth * 3600 // a slow leak is planned for a year
-	for _, w := range d.waits {
-		n := d.waitScale * w.Rate * min(max(overwrite-w.Ahead-scan/2, 0)+scan+period/2, longest)
+	for _, w := range d.deadRecords {
+		n := d.deadRecordScale * w.Rate * min(max(overwrite-w.Ahead-scan/2, 0)+scan+period/2, longest)
 		if w.Moved {
 			n *= mark
 		}

@@ -51,7 +51,7 @@ func (pl *Planner) Reject(t *catalog.Type, l Layout) Reason {
 	case link > 0 && link <= need:
 		return Reason{Rule: planfile.RuleLink}
 	}
-	switch slow := pl.tooSlow(l); {
+	switch slow := pl.checkIdleLatency(l); {
 	case slow.Rule != "" || pl.Base.Flash == 0:
 		return slow
 	case t.Devices == 0:
@@ -89,14 +89,14 @@ func (pl *Planner) Shipped() (need, link float64) {
 	return pl.Base.Linked.Bytes * pl.Base.Ships, pl.Req.XDR.Link.P50
 }
 
-// tooSlow returns a reason if even an idle cluster misses a latency target, at the median or at
+// checkIdleLatency returns a reason if even an idle cluster misses a latency target, at the median or at
 // the required probability of the model's error.
-func (pl *Planner) tooSlow(l Layout) Reason {
+func (pl *Planner) checkIdleLatency(l Layout) Reason {
 	t, d := pl.latency, &pl.Base
 	if r := pl.RoundTripsTooLong(l); r.Rule != "" || t == nil {
 		return r
 	}
-	factor := pl.Errors.Latency.At(max(deviate(pl.Req.Probability), 0))
+	factor := pl.Errors.Latency.At(max(normalQuantile(pl.Req.Probability), 0))
 	read, write := d.zoneDelays(l, planfile.Healthy, pl.writesAwaitReplicas(l))
 	r := Reason{Rule: planfile.RuleIdleLatency, ModelError: factor > 1, AcrossZones: write > 0}
 	return d.checkLatency(r, read+factor*t.read[p99]().With(), write+factor*t.write[p99]().With(), 1+Tolerance)
@@ -106,7 +106,7 @@ func (pl *Planner) tooSlow(l Layout) Reason {
 // target, at the median or at the required probability. It needs no latency measurements.
 func (pl *Planner) RoundTripsTooLong(l Layout) Reason {
 	d := pl.Base
-	d.zoneRoundTrip = pl.Req.Redundancy.ZoneRoundTrip.At(max(deviate(pl.Req.Probability), 0))
+	d.zoneRoundTrip = pl.Req.Redundancy.ZoneRoundTrip.At(max(normalQuantile(pl.Req.Probability), 0))
 	check := func(state planfile.State) Reason {
 		read, write := d.zoneDelays(l, state, pl.writesAwaitReplicas(l))
 		return d.checkLatency(Reason{Rule: planfile.RuleRoundTrips, State: state}, read, write, 1-Tolerance)

@@ -24,18 +24,18 @@ type Inputs struct {
 	latency *latencyModel // nil if the model predicts no percentile
 	Errors  modelErrors
 	Vars    []model.Named // the uncertain inputs; those of the catalog come last and have no Value
-	slot    map[*model.Triple]int
+	indexOf map[*model.Triple]int
 }
 
 // NewInputs lists the uncertain numbers of the requirements and the model.
 func NewInputs(r *requirements.Requirements, s store.Store, m *model.Model) *Inputs {
-	in := &Inputs{Req: r, Model: m, Store: s, latency: newLatencyModel(r, m), slot: map[*model.Triple]int{}}
+	in := &Inputs{Req: r, Model: m, Store: s, latency: newLatencyModel(r, m), indexOf: map[*model.Triple]int{}}
 	in.Errors = newModelErrors(m, in.latency)
 	for _, v := range slices.Concat(r.Uncertain(), m.Uncertain(), in.Errors.uncertain()) {
 		if v.Value == &m.Transfer {
 			continue
 		}
-		in.slot[v.Value] = len(in.Vars)
+		in.indexOf[v.Value] = len(in.Vars)
 		in.Vars = append(in.Vars, v)
 	}
 	for _, name := range catalogUncertain {
@@ -50,13 +50,13 @@ type Point []float64
 // Median returns the point at which every input is at its median.
 func (in *Inputs) Median() Point { return make(Point, len(in.Vars)) }
 
-// pick returns the values at a point.
-func (in *Inputs) pick(z Point) pick {
+// resolverAt returns the values at a point.
+func (in *Inputs) resolverAt(z Point) resolver {
 	return func(t *model.Triple) float64 {
 		if !t.Uncertain() {
 			return t.P50
 		}
-		if i, ok := in.slot[t]; ok {
+		if i, ok := in.indexOf[t]; ok {
 			return t.At(z[i])
 		}
 		return t.P50
@@ -68,7 +68,7 @@ func (in *Inputs) demand(z Point) Demand { return in.DemandAfter(z, in.Req.Horiz
 
 // DemandAfter returns the demand at a point after the given months of growth.
 func (in *Inputs) DemandAfter(z Point, months float64) Demand {
-	at := in.pick(z)
+	at := in.resolverAt(z)
 	d, factor := in.Resolve(at, months), at(&in.Errors.Memory)
 	d.Index *= factor
 	d.Memory *= factor
@@ -85,7 +85,9 @@ const StrongRead = 1e-6
 func P50(t *model.Triple) float64 { return t.P50 }
 
 // machine returns the capacity and unit costs of a machine type at a point.
-func (in *Inputs) machine(t *catalog.Type, z Point) Machine { return in.resolveType(t, z, in.pick(z)) }
+func (in *Inputs) machine(t *catalog.Type, z Point) Machine {
+	return in.resolveType(t, z, in.resolverAt(z))
+}
 
 // MedianMachine returns the machine of a type with every input at its median.
 func (in *Inputs) MedianMachine(t *catalog.Type) Machine { return in.machine(t, in.Median()) }
@@ -96,28 +98,28 @@ func (in *Inputs) machineAt(t *catalog.Type, d *Samples, i int) Machine {
 	d.once.Do(func() {
 		for _, z := range d.Points {
 			values := make([]float64, len(z))
-			for triple, v := range in.slot {
+			for triple, v := range in.indexOf {
 				values[v] = triple.At(z[v])
 			}
 			d.values = append(d.values, values)
 		}
 	})
 	return in.resolveType(t, d.Points[i], func(t *model.Triple) float64 {
-		if v, ok := in.slot[t]; ok {
+		if v, ok := in.indexOf[t]; ok {
 			return d.values[i][v]
 		}
 		return t.P50
 	})
 }
 
-func (in *Inputs) resolveType(t *catalog.Type, z Point, at pick) Machine {
+func (in *Inputs) resolveType(t *catalog.Type, z Point, at resolver) Machine {
 	n := len(z)
 	k := resolveMachine(t, in.Model, at, deviates{packets: z[n-4], iops: z[n-3], network: z[n-2], transfer: z[n-1]}, at(&in.Errors.CPU))
-	stalls, sampled := in.slot[&in.Errors.stalls]
+	stalls, sampled := in.indexOf[&in.Errors.stalls]
 	k.latency = latencySample{in.latency, at(&in.Errors.Latency), sampled && z[stalls] > stallDeviate}
 	k.ZonePrice, k.XDRPrice = trafficPrices(t, &in.Req.Traffic)
 	if in.Req.Redundancy.Strong {
-		k.ReadCPU += StrongRead * k.slower
+		k.ReadCPU += StrongRead * k.relativeCPUTime
 	}
 	return k
 }
@@ -133,9 +135,9 @@ type Samples struct {
 	values [][]float64 // the values of the uncertain inputs at each point
 }
 
-// sample returns the Monte Carlo samples. Those of an input depend only on its name, so results are reproducible, and
+// monteCarloSamples returns the Monte Carlo samples. Those of an input depend only on its name, so results are reproducible, and
 // two plans differ only by their inputs.
-func (in *Inputs) sample() *Samples {
+func (in *Inputs) monteCarloSamples() *Samples {
 	n := in.Req.Draws
 	d := &Samples{Points: make([]Point, n), Demands: make([]Demand, n)}
 	for i := range d.Points {
@@ -144,7 +146,7 @@ func (in *Inputs) sample() *Samples {
 	for v := range in.Vars {
 		rng := rand.New(rand.NewPCG(uint64(crc32.ChecksumIEEE([]byte(in.Vars[v].Name))), 0x9a11))
 		for i, slice := range rng.Perm(n) {
-			d.Points[i][v] = deviate((float64(slice) + 0.5) / float64(n))
+			d.Points[i][v] = normalQuantile((float64(slice) + 0.5) / float64(n))
 		}
 	}
 	for i, z := range d.Points {
@@ -153,8 +155,8 @@ func (in *Inputs) sample() *Samples {
 	return d
 }
 
-// deviate returns the quantile p of the standard normal distribution.
-func deviate(p float64) float64 { return math.Sqrt2 * math.Erfinv(2*p-1) }
+// normalQuantile returns the quantile p of the standard normal distribution.
+func normalQuantile(p float64) float64 { return math.Sqrt2 * math.Erfinv(2*p-1) }
 
 // Machines returns the machine of a type for every sample.
 func (in *Inputs) Machines(t *catalog.Type, d *Samples) []Machine {
@@ -165,8 +167,8 @@ func (in *Inputs) Machines(t *catalog.Type, d *Samples) []Machine {
 	return list
 }
 
-// fix returns the points with the named inputs at their medians.
-func (in *Inputs) fix(points []Point, names []string) []Point {
+// fixAtMedians returns the points with the named inputs at their medians.
+func (in *Inputs) fixAtMedians(points []Point, names []string) []Point {
 	if len(names) == 0 {
 		return points
 	}
@@ -183,7 +185,7 @@ func (in *Inputs) fix(points []Point, names []string) []Point {
 }
 
 // Resolve returns the demand after some months, with the model's measured bytes per record.
-func (in *Inputs) Resolve(at pick, months float64) Demand {
+func (in *Inputs) Resolve(at resolver, months float64) Demand {
 	d := Resolve(in.Req, in.Store, at, months)
 	if c := (Correction{Memory: in.Model.MemoryFactor, DeviceBytes: in.Model.DeviceFactor}); c != (Correction{}) {
 		c.Apply(&d, &Machine{})

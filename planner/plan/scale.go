@@ -13,14 +13,14 @@ const MaxFactor = 1e6
 // Scaled returns the demand with data and rates multiplied.
 func (d Demand) Scaled(data, rates float64) Demand {
 	for _, v := range []*float64{
-		&d.waitScale, &d.Records, &d.Index, &d.Memory, &d.Flash, &d.Body, &d.flashRecords, &d.flashPages,
+		&d.deadRecordScale, &d.Records, &d.Index, &d.Memory, &d.Flash, &d.Body, &d.flashRecords, &d.flashPages,
 		&d.tableKeys, &d.expiringKeys,
 	} {
 		*v *= data
 	}
 	for _, v := range []*float64{
 		&d.Reads, &d.Writes, &d.ReadBytes, &d.WriteBytes, &d.FlashReads, &d.flashWrites, &d.FlashTouched,
-		&d.FlashBytes, &d.flashAverage, &d.SyncWrites, &d.Linked.Ship, &d.Linked.Take, &d.Linked.Bytes,
+		&d.FlashBytes, &d.averageFlashWrites, &d.SyncWrites, &d.Linked.Ship, &d.Linked.Take, &d.Linked.Bytes,
 		&d.commandReads, &d.commandWrites,
 	} {
 		*v *= rates
@@ -31,7 +31,7 @@ func (d Demand) Scaled(data, rates float64) Demand {
 
 // LargestFactor returns the largest multiple of the demand that a shape carries, or +Inf beyond
 // MaxFactor. data and rates are 1 for the parts that are multiplied, and 0 for those that stay.
-func (pl *Planner) LargestFactor(s *Shape, k *Machine, kinds []Machine, data, rates float64) float64 {
+func (pl *Planner) LargestFactor(s *Shape, k *Machine, machines []Machine, data, rates float64) float64 {
 	fits := func(x float64) bool {
 		grow := func(weight float64) float64 { return 1 + (x-1)*weight }
 		var l Loads
@@ -40,14 +40,14 @@ func (pl *Planner) LargestFactor(s *Shape, k *Machine, kinds []Machine, data, ra
 		if !l.Feasible() {
 			return false
 		}
-		good, need := 0, pl.Req.Probability*float64(len(kinds))
-		for i := range kinds {
+		good, need := 0, pl.Req.Probability*float64(len(machines))
+		for i := range machines {
 			d := pl.Samples.Demands[i].Scaled(grow(data), grow(rates))
-			Evaluate(s, 1, &d, &kinds[i], &l)
+			Evaluate(s, 1, &d, &machines[i], &l)
 			if l.Feasible() {
 				good++
 			}
-			if float64(good+len(kinds)-1-i) < need {
+			if float64(good+len(machines)-1-i) < need {
 				return false
 			}
 		}
@@ -104,8 +104,8 @@ func (pl *Planner) Enough(c *Candidate, nodes int) bool {
 func (pl *Planner) Extend(c *Candidate, dollars float64) {
 	before := c.Layout.Nodes
 	last := pl.maxNodes(&c.Choice, before)
-	if most := max(dollars-c.Traffic, 0) / c.nodePrice(); most < float64(last) {
-		last = int(most)
+	if affordable := max(dollars-c.Traffic, 0) / c.nodePrice(); affordable < float64(last) {
+		last = int(affordable)
 	}
 	k := pl.MedianMachine(c.Kind)
 	step := max(c.Layout.Racks, 1)
@@ -132,11 +132,11 @@ func (pl *Planner) FewestBelow(t *catalog.Type, l Layout) (n int, found bool) {
 	c := Choice{Kind: t, Layout: l}
 	k := pl.MedianMachine(t)
 	trial := newScreeningState()
-	kinds := sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })
+	machines := sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })
 	first, _ := pl.MinNodes(l)
 	step := max(l.Racks, 1)
 	return smallestPassing(first, l.Nodes-step, step, func(n int) bool {
 		c.Layout.Nodes = n
-		return pl.attempt(&c, &k, kinds, trial).shortfall <= 0
+		return pl.attempt(&c, &k, machines, trial).shortfall <= 0
 	})
 }

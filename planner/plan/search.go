@@ -22,7 +22,7 @@ type Choice struct {
 	Reason       Reason // why the choice is not feasible
 	TooExpensive bool   // it was not evaluated, because its lower bound costs more than a feasible choice
 	Preferred    bool   // it is the best choice of its provider
-	Fewer        fewer
+	Fewer        smallerCluster
 
 	Traffic  float64 // dollars per hour that do not depend on the node count: traffic and licenses per TB
 	license  float64 // dollars per hour for the license of a node
@@ -30,8 +30,8 @@ type Choice struct {
 	onDemand float64 // dollars per hour of a node, for ranking if the requested price is unknown
 }
 
-// fewer is the evaluation of the next smaller cluster, which is not feasible.
-type fewer struct {
+// smallerCluster is the evaluation of the next smaller cluster, which is not feasible.
+type smallerCluster struct {
 	Nodes   int
 	Rule    planfile.Rule
 	Minimum int // the number of nodes that Rule requires, or zero if a resource is the cause
@@ -43,11 +43,11 @@ type fewer struct {
 }
 
 // Structural reports whether redundancy, and not a resource, rules out the smaller cluster.
-func (f *fewer) Structural() bool { return f.Minimum > 0 }
+func (f *smallerCluster) Structural() bool { return f.Minimum > 0 }
 
-// searchBatch is how many candidates are evaluated under the same cost limits. It does not
+// searchBatchSize is how many candidates are evaluated under the same cost limits. It does not
 // depend on the number of cores, so that every machine computes the same plan.
-const searchBatch = 4
+const searchBatchSize = 4
 
 // Search evaluates every type with every replication factor and number of racks, on all cores. A perfectly even
 // placement gives a lower bound of each candidate's cost. The candidates are then evaluated with real placements,
@@ -61,8 +61,8 @@ func (pl *Planner) Search(ctx context.Context) ([]Choice, error) {
 	limits := NoLimits(len(list))
 	sorted = slices.DeleteFunc(sorted, func(c *Candidate) bool { return c.Least == 0 })
 	for next := 0; next < len(sorted); {
-		batch := sorted[next:min(next+searchBatch, len(sorted))]
-		if next < searchBatch && limits.feasible == 0 {
+		batch := sorted[next:min(next+searchBatchSize, len(sorted))]
+		if next < searchBatchSize && limits.feasible == 0 {
 			batch = batch[:1] // one feasible candidate sets limits for the rest
 		}
 		next += len(batch)
@@ -71,14 +71,14 @@ func (pl *Planner) Search(ctx context.Context) ([]Choice, error) {
 			limits.tighten(c)
 		}
 	}
-	pl.decideNotable(ctx, list)
-	return pl.ranked(list), ctx.Err()
+	pl.evaluateNotable(ctx, list)
+	return pl.rankedChoices(list), ctx.Err()
 }
 
-// ranked returns the choices of the candidates: the recommendation first, and the others by cost.
-func (pl *Planner) ranked(list []*Candidate) []Choice {
+// rankedChoices returns the choices of the candidates: the recommendation first, and the others by cost.
+func (pl *Planner) rankedChoices(list []*Candidate) []Choice {
 	all := sortedChoices(list)
-	pl.prefer(all)
+	pl.markPreferred(all)
 	return all
 }
 
@@ -113,15 +113,15 @@ func Each[T any](ctx context.Context, list []*T, f func(*T)) {
 // Candidate is a Choice with the intermediate results of its evaluation.
 type Candidate struct {
 	Choice
-	Machines     func() []Machine // returns the machine of every sample
-	Least        int              // a lower bound of the node count, or 0 if no count is enough
-	sampled      bool             // the bound includes the samples, not only the medians
-	done         bool             // real placements were evaluated
-	minDiskPrice float64          // a lower bound of the dollars per hour for a node's network disk
-	fewer        func() fewer     // computes Fewer; nil if that is done
+	Machines     func() []Machine      // returns the machine of every sample
+	Least        int                   // a lower bound of the node count, or 0 if no count is enough
+	sampled      bool                  // the bound includes the samples, not only the medians
+	evaluated    bool                  // real placements were evaluated
+	minDiskPrice float64               // a lower bound of the dollars per hour for a node's network disk
+	computeFewer func() smallerCluster // computes Fewer; nil if that is done
 
-	// A search is abandoned when it fails with giveUpAt nodes or more, unless that is zero. It then
-	// sets failedAt to that count, and can be repeated with a higher giveUpAt.
+	// A search is abandoned when it fails with abandonAt nodes or more, unless that is zero. It then
+	// sets failedAt to that count, and can be repeated with a higher abandonAt.
 	abandonAt, failedAt int
 }
 
@@ -132,14 +132,14 @@ func (pl *Planner) Candidates() []*Candidate {
 	red := &pl.Req.Redundancy
 	for i := range pl.Types {
 		t := &pl.Types[i]
-		kinds := pl.machines[t.Name]
-		if kinds == nil {
-			kinds = sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })
+		machines := pl.machines[t.Name]
+		if machines == nil {
+			machines = sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })
 		}
 		for _, copies := range red.Copies {
 			for _, racks := range red.Racks {
 				c := pl.NewCandidate(t, Layout{Copies: copies, Racks: racks, FailNodes: red.FailNodes, FailRacks: red.FailRacks})
-				c.Machines = kinds // shared by the layouts of a type
+				c.Machines = machines // shared by the layouts of a type
 				list = append(list, c)
 			}
 		}
@@ -152,13 +152,13 @@ func (pl *Planner) NewCandidate(t *catalog.Type, l Layout) *Candidate {
 	c := &Candidate{Machines: sync.OnceValue(func() []Machine { return pl.Machines(t, pl.Samples) })}
 	c.Kind = t
 	c.Layout = pl.LayoutOn(t, l)
-	c.onDemand = pl.onDemand(t)
+	c.onDemand = pl.onDemandPrice(t)
 	pl.PriceTraffic(&c.Choice, &pl.Base.Stated)
 	return c
 }
 
-// onDemand returns the on-demand price of a node of the type, in dollars per hour.
-func (pl *Planner) onDemand(t *catalog.Type) float64 {
+// onDemandPrice returns the on-demand price of a node of the type, in dollars per hour.
+func (pl *Planner) onDemandPrice(t *catalog.Type) float64 {
 	if i := slices.IndexFunc(pl.Offered, func(o catalog.Type) bool { return o.Name == t.Machine() }); i >= 0 {
 		return pl.Offered[i].ForEngine(pl.Store.ID().Name).USDPerHour
 	}
@@ -166,36 +166,36 @@ func (pl *Planner) onDemand(t *catalog.Type) float64 {
 }
 
 // evaluateFewer finds out why the next smaller cluster is not feasible.
-func (pl *Planner) evaluateFewer(c *Choice, kinds []Machine) fewer {
+func (pl *Planner) evaluateFewer(c *Choice, machines []Machine) smallerCluster {
 	l := c.Layout
 	l.Nodes -= max(l.Racks, 1)
 	if first, rule := pl.MinNodes(l); l.Nodes < first {
-		return fewer{Nodes: l.Nodes, Rule: rule, Minimum: first, Use: float64(first) / float64(max(l.Nodes, 1))}
+		return smallerCluster{Nodes: l.Nodes, Rule: rule, Minimum: first, Use: float64(first) / float64(max(l.Nodes, 1))}
 	}
 	s, k := pl.Shapes.Of(l), pl.MedianMachine(c.Kind)
 	var at Loads
 	Evaluate(s, 1, &pl.Base, &k, &at)
-	passed := make([]bool, len(kinds))
-	p, over := probability(s, 1, pl.Samples, kinds, 0, passed)
-	f := fewer{Nodes: l.Nodes, Rule: planfile.RuleOverLimit, P: p}
+	passed := make([]bool, len(machines))
+	p, over := probability(s, 1, pl.Samples, machines, 0, passed)
+	f := smallerCluster{Nodes: l.Nodes, Rule: planfile.RuleOverLimit, P: p}
 	f.State, f.Resource, f.Use = at.Worst()
 	if f.Use <= 1+Tolerance {
-		f.State, f.Resource = commonestOverload(&over)
-		f.Rule, f.Use = planfile.RuleImprobable, pl.medianOver(s, kinds, passed, f.State, f.Resource)
+		f.State, f.Resource = mostFrequentOverload(&over)
+		f.Rule, f.Use = planfile.RuleImprobable, pl.medianOverload(s, machines, passed, f.State, f.Resource)
 	}
 	return f
 }
 
-// medianOver returns the median utilization of a resource among the samples in which it exceeds its
+// medianOverload returns the median utilization of a resource among the samples in which it exceeds its
 // limit. passed marks the feasible samples.
-func (pl *Planner) medianOver(s *Shape, kinds []Machine, passed []bool, state planfile.State, resource planfile.Resource) float64 {
+func (pl *Planner) medianOverload(s *Shape, machines []Machine, passed []bool, state planfile.State, resource planfile.Resource) float64 {
 	var list []float64
 	var l Loads
 	for i := range pl.Samples.Demands {
 		if passed[i] {
 			continue
 		}
-		Evaluate(s, 1, &pl.Samples.Demands[i], &kinds[i], &l)
+		Evaluate(s, 1, &pl.Samples.Demands[i], &machines[i], &l)
 		if v := l.Use[state][resource]; v > 1+Tolerance {
 			list = append(list, v)
 		}

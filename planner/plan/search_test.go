@@ -189,18 +189,18 @@ func TestNearestMiss(t *testing.T) {
 
 func TestScalingAFixedCluster(t *testing.T) {
 	pl, c := memoryBound(t, 80e6, "records=[40M, 50M, 62.5M]").choice(3)
-	s, k, kinds := pl.Shapes.Of(c.Layout), pl.MedianMachine(c.Kind), pl.Machines(c.Kind, pl.Samples)
+	s, k, machines := pl.Shapes.Of(c.Layout), pl.MedianMachine(c.Kind), pl.Machines(c.Kind, pl.Samples)
 	// The 90th of 100 samples, at the percentile 89.5, must fit.
-	within(t, "factor on the data", pl.LargestFactor(s, &k, kinds, 1, 0), 80/(50*math.Pow(1.25, 1.25357/z90)), 1e-4)
+	within(t, "factor on the data", pl.LargestFactor(s, &k, machines, 1, 0), 80/(50*math.Pow(1.25, 1.25357/z90)), 1e-4)
 
 	// One node sends 16,000 records and 20,000 headers a second.
 	pl, c = memoryBound(t, 80e6, "redundancy.replication-factor=1", "redundancy.fail-nodes=0").choice(1)
-	s, kinds = pl.Shapes.Of(c.Layout), pl.Machines(c.Kind, pl.Samples)
-	within(t, "factor on the rates", pl.LargestFactor(s, &k, kinds, 0, 1), 400e6/(32e6+1.2e6), 1e-4)
-	within(t, "factor on both", pl.LargestFactor(s, &k, kinds, 1, 1), 1.6, 1e-4)
-	equal(t, "factor on nothing", pl.LargestFactor(s, &k, kinds, 0, 0), math.Inf(1))
+	s, machines = pl.Shapes.Of(c.Layout), pl.Machines(c.Kind, pl.Samples)
+	within(t, "factor on the rates", pl.LargestFactor(s, &k, machines, 0, 1), 400e6/(32e6+1.2e6), 1e-4)
+	within(t, "factor on both", pl.LargestFactor(s, &k, machines, 1, 1), 1.6, 1e-4)
+	equal(t, "factor on nothing", pl.LargestFactor(s, &k, machines, 0, 0), math.Inf(1))
 	k.RAM = 1e9
-	equal(t, "factor without memory", pl.LargestFactor(s, &k, kinds, 1, 1), 0)
+	equal(t, "factor without memory", pl.LargestFactor(s, &k, machines, 1, 1), 0)
 }
 
 func TestGrowingAndShrinkingACluster(t *testing.T) {

@@ -18,7 +18,7 @@ func (d *Demand) BusiestSection(s *Shape, sp *Spread, cpu *CPUUse, k *Machine) S
 	sections := d.traits.Limits.Sections
 	node := store.Node{VCPUs: k.VCPU, Peers: float64(sp.Alive - 1), Devices: k.devices}
 	serve, take := d.Work(sp)
-	replicas, perMicrosecond := float64(min(s.Copies, sp.Alive)-1), 1e-6*k.slower*k.alone
+	replicas, perMicrosecond := float64(min(s.Copies, sp.Alive)-1), 1e-6*k.relativeCPUTime*k.dedicatedCoreFactor
 	// Racks and small numbers of partitions make some peers get more than the mean.
 	pair := max(sp.Pair, sp.Masters*replicas/max(node.Peers, 1))
 	for i := range sections {
@@ -39,8 +39,8 @@ func (d *Demand) BusiestSection(s *Shape, sp *Spread, cpu *CPUUse, k *Machine) S
 			need = take * d.flashWrites * perMicrosecond
 		case store.ReplicaBytes:
 			if replicas > 0 { // each replica of the hottest record gets all of its writes
-				need = (pair*(1-d.hottest) + d.hottest) * (d.WriteBytes + d.Writes*k.RequestBytes)
-				limit = k.flow * d.Limits.Network
+				need = (pair*(1-d.hottestKeyShare) + d.hottestKeyShare) * (d.WriteBytes + d.Writes*k.RequestBytes)
+				limit = k.flowBandwidth * d.Limits.Network
 			}
 		}
 		need, count := need*section.Cost, section.Instances(node)

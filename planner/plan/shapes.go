@@ -20,14 +20,14 @@ type (
 // Shapes caches the shapes of all topologies, so that several plans can share them. It is safe for
 // concurrent use.
 type Shapes struct {
-	of func(topology.Topology) topology.Shapes
+	forTopology func(topology.Topology) topology.Shapes
 }
 
 // NewShapes returns an empty cache.
 func NewShapes() *Shapes { return &Shapes{topology.Memoize(topology.Topology.NewShapes)} }
 
 // For returns the shapes of a store's topology.
-func (c *Shapes) For(s store.Store) topology.Shapes { return c.of(s.Topology()) }
+func (c *Shapes) For(s store.Store) topology.Shapes { return c.forTopology(s.Topology()) }
 
 // LayoutOn completes a layout for the store on a machine type.
 func (in *Inputs) LayoutOn(t *catalog.Type, l Layout) Layout {

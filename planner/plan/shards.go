@@ -31,8 +31,8 @@ func (processPerShard) addIndex(d *Demand, n *requirements.Namespace, records fl
 func (m processPerShard) finish(d *Demand, growth float64) {
 	d.sharder, d.process = m.Sharder, m.Process(&d.Req.Store)
 	if size := d.Req.Application.LargestKey * growth; size > 0 {
-		d.largestKey = min(size/d.Memory, 1)
-		d.hottest = max(d.hottest, d.largestKey)
+		d.largestKeyShare = min(size/d.Memory, 1)
+		d.hottestKeyShare = max(d.hottestKeyShare, d.largestKeyShare)
 	}
 	if m.TablePerSlot() {
 		d.Index = m.IndexBytes(d.tableKeys) + m.IndexBytes(d.expiringKeys)
@@ -62,7 +62,7 @@ func (processPerShard) testCores(t TestLoad, d *Demand, k Machine) float64 {
 // shardLoad is the load on one process of the largest shard. Sizes are in bytes.
 type shardLoad struct {
 	Keys, Data      float64
-	excess          float64 // bytes that the shard with the largest key holds beyond Data
+	excessBytes     float64 // bytes that the shard with the largest key holds beyond Data
 	Backlog, buffer float64 // for replication
 	ForkShare       float64
 	syncTime        float64  // seconds of a full synchronization
@@ -78,9 +78,9 @@ const syncDelay = 5
 // ShardLoad returns the load on one process of the largest shard.
 func (d *Demand) ShardLoad(s *Shape, k *Machine) shardLoad {
 	share := s.ShardShare
-	p := shardLoad{Keys: d.Records * share, Busiest: share*(1-d.hottest) + d.hottest}
-	p.Data = d.Memory*share + d.shardTables(len(s.Placement), share)
-	p.excess = d.Memory * d.largestKey * (1 - share)
+	p := shardLoad{Keys: d.Records * share, Busiest: share*(1-d.hottestKeyShare) + d.hottestKeyShare}
+	p.Data = d.Memory*share + d.shardTableBytes(len(s.Placement), share)
+	p.excessBytes = d.Memory * d.largestKeyShare * (1 - share)
 	transfer := s.States[planfile.Healthy].Stored * d.Body / (k.Network * d.Limits.Network) // to one new machine
 	p.syncTime = max(d.Body*share/k.migrateBytes, p.Keys/k.migrateHz, transfer)
 	p.ForkShare = store.ForkShare(p.Data, d.Writes*share*p.syncTime, d.WriteBytes/max(d.Writes, 1e-9))
@@ -92,29 +92,29 @@ func (d *Demand) ShardLoad(s *Shape, k *Machine) shardLoad {
 	}
 	p.busiest = d.shardCPU(s.Copies, share, k)
 	p.PrimaryCPU, p.ReplicaCPU = p.busiest.primary/share, p.busiest.replica/share
-	if d.hottest > 0 {
+	if d.hottestKeyShare > 0 {
 		p.busiest = d.shardCPU(s.Copies, p.Busiest, k)
 	}
 	return p
 }
 
 // Largest returns the bytes of data in the shard that holds the largest key.
-func (p *shardLoad) Largest() float64 { return p.Data + p.excess }
+func (p *shardLoad) Largest() float64 { return p.Data + p.excessBytes }
 
 // CPU returns the utilization of the busiest thread in a state, and the mean utilization of the
 // busiest machine's vCPUs.
 func (p *shardLoad) CPU(sp *Spread, d *Demand, k *Machine) (thread, mean float64) {
 	serve, take := d.Work(sp)
 	mean = (serve*p.PrimaryCPU + max(take-serve, 0)*p.ReplicaCPU) / k.VCPU
-	f := k.sharing(mean)
-	return k.Batch.busy(f*p.busiest.thread, f*p.busiest.wake, 1), mean
+	f := k.coreSharingFactor(mean)
+	return k.Batch.busyCores(f*p.busiest.thread, f*p.busiest.wake, 1), mean
 }
 
 // commandBytes is the size of a replicated command without its key and value.
 const commandBytes = 50
 
-// shardTables returns the bytes of a shard's hash tables and of its other costs of cluster mode.
-func (d *Demand) shardTables(shards int, share float64) float64 {
+// shardTableBytes returns the bytes of a shard's hash tables and of its other costs of cluster mode.
+func (d *Demand) shardTableBytes(shards int, share float64) float64 {
 	if shards > 1 && d.sharder.TablePerSlot() {
 		return d.Index * share
 	}
@@ -132,8 +132,8 @@ func (p *shardLoad) MachineMemory(s *Shape, sp *Spread, d *Demand, k *Machine) (
 	if d.Req.Store.Forks() {
 		forks = processes
 	}
-	resident = processes*(k.Empty+p.Data+p.Backlog) + p.excess
-	return resident, p.ForkShare * (forks*p.Data + min(forks, 1)*p.excess), syncs * p.buffer
+	resident = processes*(k.Empty+p.Data+p.Backlog) + p.excessBytes
+	return resident, p.ForkShare * (forks*p.Data + min(forks, 1)*p.excessBytes), syncs * p.buffer
 }
 
 func (processPerShard) evaluate(s *Shape, d *Demand, k *Machine, l *Loads) {

@@ -126,7 +126,7 @@ func TestValkeyShardWithTheLargestKey(t *testing.T) {
 	equal(t, "data of the largest shard", pl.Sharding(c).DataBytes, 16e9)
 
 	d, _ := valkeyFixture(t, "application.largest-key=4GB", "growth-per-month=0.1", "horizon-months=2").medians()
-	equal(t, "share of a key that grows with the data", d.largestKey, 0.04)
+	equal(t, "share of a key that grows with the data", d.largestKeyShare, 0.04)
 }
 
 func TestValkeyShardingOfAChoice(t *testing.T) {

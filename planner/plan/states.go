@@ -61,7 +61,7 @@ func (l *Loads) feasibleIn(s planfile.State) bool {
 }
 
 // Evaluate computes the utilization of the busiest node in every state of a shape. losses multiplies
-// the probability of data loss. It is 1 except for even shapes; see missFactor. Latency is
+// the probability of data loss. It is 1 except for even shapes; see evenLossFactor. Latency is
 // evaluated only if the rest is feasible, because it would hide the overloaded resource.
 func Evaluate(s *Shape, losses float64, d *Demand, k *Machine, l *Loads) {
 	EvaluateStates(s, d, k, l)
@@ -102,18 +102,20 @@ func (d *Demand) networkLoad(s *Shape, sp *Spread, k *Machine) (in, out float64)
 	return in, out
 }
 
-// shipping returns the cores that all nodes together need to ship writes to other clusters.
-func (d *Demand) shipping(k *Machine) float64 { return d.Ships * d.Linked.Ship * 1e-6 * k.slower }
+// xdrCores returns the cores that all nodes together need to ship writes to other clusters.
+func (d *Demand) xdrCores(k *Machine) float64 {
+	return d.Ships * d.Linked.Ship * 1e-6 * k.relativeCPUTime
+}
 
 // Work returns the share of all operations that the busiest node serves, and the share of all
 // writes that it applies. The hottest record is on one node, however many there are.
 func (d *Demand) Work(s *Spread) (serve, take float64) {
-	return s.Masters*(1-d.hottest) + d.hottest, s.Writes*(1-d.hottest) + d.hottest
+	return s.Masters*(1-d.hottestKeyShare) + d.hottestKeyShare, s.Writes*(1-d.hottestKeyShare) + d.hottestKeyShare
 }
 
-// spare is the capacity that client requests leave for migration: cores, and bytes per second of
+// spareCapacity is the capacity that client requests leave for migration: cores, and bytes per second of
 // network and devices.
-type spare struct{ cpu, network, device float64 }
+type spareCapacity struct{ cpu, network, device float64 }
 
 // PerMigratedByte returns the CPU time per migrated byte.
 func PerMigratedByte(d *Demand, k *Machine) float64 {
@@ -133,7 +135,7 @@ const minMigrationShare = 0.02
 //
 // A node's migration rate limits only sending, which reads record by record. CPU, network and devices limit both
 // sending and receiving, and the busiest receiver is not the busiest sender.
-func migrationRate(sp *Spread, d *Demand, k *Machine, left spare, wait float64, rebuild, use *float64) float64 {
+func migrationRate(sp *Spread, d *Demand, k *Machine, left spareCapacity, wait float64, rebuild, use *float64) float64 {
 	bytes, sends := max(sp.Fill, sp.Send)*d.Body, sp.Send*d.Body
 	if sends <= 0 {
 		return 0
@@ -143,12 +145,12 @@ func migrationRate(sp *Spread, d *Demand, k *Machine, left spare, wait float64, 
 	if per := PerMigratedByte(d, k); per > 0 {
 		free = min(free, left.cpu/per)
 	}
-	*rebuild = max(sends/can, bytes/max(free, can*minMigrationShare)) + k.failover
+	*rebuild = max(sends/can, bytes/max(free, can*minMigrationShare)) + k.failoverTime
 	target := d.Req.Targets.Rebuild
 	if target <= 0 {
 		return 0
 	}
-	time := max(target-k.failover-wait, 1e-3)
+	time := max(target-k.failoverTime-wait, 1e-3)
 	*use = sends / time / can
 	return bytes / max(time, sends/can)
 }
@@ -214,7 +216,7 @@ func utilization(use, capacity float64) float64 {
 
 // evaluateReliability computes durability and availability over a year.
 func evaluateReliability(s *Shape, losses float64, d *Demand, k *Machine, l *Loads) {
-	repair := d.topology.RepairTime(topology.Outage{Failover: k.failover, Delay: d.FillWait(s.Copies),
+	repair := d.topology.RepairTime(topology.Outage{Failover: k.failoverTime, Delay: d.FillWait(s.Copies),
 		Rebuild: l.Rebuild[planfile.RollingRestart], Downtime: d.Downtime})
 	c := model.Cluster{Nodes: s.Nodes, Copies: s.Copies, MTTF: d.mttf, MTTR: repair, Survives: s.Survives()}
 	l.MTTDL = c.MTTDL()
@@ -226,7 +228,7 @@ func evaluateReliability(s *Shape, losses float64, d *Demand, k *Machine, l *Loa
 	// After a node failure, the partitions that the node mastered are unavailable during the failover. A partition
 	// whose replicas are all down is unavailable until the first of them returns.
 	failures := float64(s.Nodes) * SecondsPerYear / d.mttf
-	l.Down = failures / float64(s.Nodes) * k.failover
+	l.Down = failures / float64(s.Nodes) * k.failoverTime
 	away := d.Downtime / (d.Downtime + d.mttf)
 	if d.Req.Redundancy.Strong {
 		l.Down += SecondsPerYear * strongUnavailable(s.Nodes, s.Copies, away)

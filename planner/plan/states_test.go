@@ -347,9 +347,9 @@ func TestARebuildLastsUntilTheBusiestSenderIsDone(t *testing.T) {
 		t.Fatalf("%+v: nobody receives more than is sent; the test says nothing", sp)
 	}
 	d := Demand{Records: 1e6, Body: 1e9, Req: &requirements.Requirements{}}
-	k := Machine{migrateBytes: 1e6, migrateHz: 1e9, failover: 2}
-	plenty := spare{network: math.Inf(1), device: math.Inf(1)}
-	f := func(what string, left spare, target, wantTime, wantUse, wantRate float64) {
+	k := Machine{migrateBytes: 1e6, migrateHz: 1e9, failoverTime: 2}
+	plenty := spareCapacity{network: math.Inf(1), device: math.Inf(1)}
+	f := func(what string, left spareCapacity, target, wantTime, wantUse, wantRate float64) {
 		t.Helper()
 		d.Req.Targets.Rebuild = target
 		var time, use float64
@@ -360,7 +360,7 @@ func TestARebuildLastsUntilTheBusiestSenderIsDone(t *testing.T) {
 	}
 	sends, fills := sp.Send*d.Body, sp.Fill*d.Body
 	f("by its sender", plenty, 0, sends/1e6+2, 0, 0)
-	f("by the network of the receiver", spare{network: 1e5, device: math.Inf(1)}, 0, fills/1e5+2, 0, 0)
+	f("by the network of the receiver", spareCapacity{network: 1e5, device: math.Inf(1)}, 0, fills/1e5+2, 0, 0)
 	f("within a target", plenty, 102, sends/1e6+2, sends/100/1e6, fills/100)
 	f("within too short a one", plenty, 3, sends/1e6+2, sends/1e6, fills/(sends/1e6))
 }

@@ -54,7 +54,7 @@ func (input *Input) Open(id model.StoreID) (store.Store, error) {
 func (pl *Planner) Replicates() bool { return pl.Store.Topology().MaxCopies() > 1 }
 
 // recordSize returns the size of a namespace's record with the given value size.
-func (d *Demand) recordSize(n *requirements.Namespace, value float64, at pick) store.Size {
+func (d *Demand) recordSize(n *requirements.Namespace, value float64, at resolver) store.Size {
 	r := n.Record(value, at)
 	if d.traits.Storage.StoredKeys {
 		r.Key = n.KeyBytes(at)
@@ -108,7 +108,7 @@ func (pl *Planner) StoreCluster(c *Choice) *store.Cluster {
 	for i := range pl.Req.Namespaces {
 		own := NamespaceDemand(pl.Req, pl.Store, &pl.Req.Namespaces[i])
 		flash := own.Flash
-		own.Flash, own.flashAverage = pl.Base.Flash, pl.Base.flashAverage // all namespaces overwrite the devices
+		own.Flash, own.averageFlashWrites = pl.Base.Flash, pl.Base.averageFlashWrites // all namespaces overwrite the devices
 		u := usage(own.On(s, &k))
 		u.Flash += flash - own.Flash
 		out.Namespaces = append(out.Namespaces, u)

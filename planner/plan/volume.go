@@ -21,8 +21,8 @@ const (
 	// sizingSamples is the number of Monte Carlo samples from which a volume's performance is
 	// estimated. The result is checked against all samples.
 	sizingSamples = 400
-	// usualMark is the highest low-water mark that a volume is sized for.
-	usualMark = 0.5
+	// maxVolumeMark is the highest low-water mark that a volume is sized for.
+	maxVolumeMark = 0.5
 )
 
 // Provision gives a feasible candidate the cheapest volume found with which it stays feasible.
@@ -33,17 +33,17 @@ func (pl *Planner) Provision(c *Candidate) {
 	}
 	var last attempt
 	s, unsized := pl.Shapes.Of(c.Layout), c.Machines()
-	kinds := make([]Machine, len(unsized)) // shared by the attempts
+	machines := make([]Machine, len(unsized)) // shared by the attempts
 	usual := func() []volumeNeed { return pl.volumeNeeds(c, s, pl.volumeShare()) }
-	most := sync.OnceValue(func() []volumeNeed { return pl.volumeNeeds(c, s, 1) })
+	largest := sync.OnceValue(func() []volumeNeed { return pl.volumeNeeds(c, s, 1) })
 	for _, try := range []struct {
 		needs  func() []volumeNeed
 		margin float64
-	}{{usual, rebuildMargin}, {most, rebuildMargin}, {most, 4}, {most, math.Inf(1)}} {
-		for _, t := range volumes(c.Kind, try.needs(), try.margin) {
+	}{{usual, rebuildMargin}, {largest, rebuildMargin}, {largest, 4}, {largest, math.Inf(1)}} {
+		for _, t := range typesWithVolumes(c.Kind, try.needs(), try.margin) {
 			sized := *c
 			sized.Kind = &t
-			sized.Machines = sync.OnceValue(func() []Machine { return withVolume(kinds, unsized, &t) })
+			sized.Machines = sync.OnceValue(func() []Machine { return withVolume(machines, unsized, &t) })
 			k := pl.MedianMachine(&t)
 			a := pl.attempt(&sized.Choice, &k, sized.Machines, newSearchState())
 			if a.shortfall <= 0 {
@@ -56,14 +56,14 @@ func (pl *Planner) Provision(c *Candidate) {
 		}
 	}
 	c.Feasible = false
-	pl.fail(&c.Choice, &last)
+	pl.recordFailure(&c.Choice, &last)
 }
 
 // volumeShare returns the share of the samples that a volume is sized for at first. It is higher than the required
 // probability, because size, IOPS and throughput can each fail in different samples.
 func (pl *Planner) volumeShare() float64 { return 1 - (1-pl.Req.Probability)/4 }
 
-// sampledDiskPrice is leastDiskPrice with the samples: the price of the volume that Provision would
+// sampledDiskPrice is minDiskPrice with the samples: the price of the volume that Provision would
 // choose with a perfectly even placement.
 func (pl *Planner) sampledDiskPrice(c *Candidate) float64 {
 	if c.Kind.Volume == nil || c.Least == 0 {
@@ -71,7 +71,7 @@ func (pl *Planner) sampledDiskPrice(c *Candidate) float64 {
 	}
 	layout := c.Layout
 	layout.Nodes = c.Least
-	return DiskPrice(&volumes(c.Kind, pl.volumeNeeds(c, pl.Shapes.Even(layout), pl.volumeShare()), rebuildMargin)[0])
+	return DiskPrice(&typesWithVolumes(c.Kind, pl.volumeNeeds(c, pl.Shapes.Even(layout), pl.volumeShare()), rebuildMargin)[0])
 }
 
 // volumeNeed is the size of a volume, and the IOPS and bytes per second of its foreground load.
@@ -81,9 +81,9 @@ type volumeNeed struct{ bytes, iops, bandwidth float64 }
 // mark. A fuller volume is smaller, but defragmentation writes more to it.
 func (pl *Planner) volumeNeeds(c *Candidate, s *Shape, share float64) []volumeNeed {
 	var list []volumeNeed
-	demands, kinds := pl.Samples.Demands, c.Machines()
+	demands, machines := pl.Samples.Demands, c.Machines()
 	sizes := make([]float64, len(demands))
-	for _, mark := range []float64{usualMark, model.MinMark} {
+	for _, mark := range []float64{maxVolumeMark, model.MinMark} {
 		for i := range demands {
 			sizes[i] = demands[i].volumeBytes(s, mark)
 		}
@@ -92,7 +92,7 @@ func (pl *Planner) volumeNeeds(c *Candidate, s *Shape, share float64) []volumeNe
 		var iops, bandwidth []float64
 		var l Loads
 		for i := range min(sizingSamples, len(demands)) {
-			k := kinds[i]
+			k := machines[i]
 			k.setDevices(&t)
 			EvaluateStates(s, &demands[i], &k, &l)
 			iops = append(iops, l.Highest(planfile.DeviceIOPS)*t.ReadIOPS)
@@ -103,8 +103,8 @@ func (pl *Planner) volumeNeeds(c *Candidate, s *Shape, share float64) []volumeNe
 	return list
 }
 
-// volumes returns the type with a volume for each need, cheapest first. margin multiplies the load.
-func volumes(kind *catalog.Type, needs []volumeNeed, margin float64) []catalog.Type {
+// typesWithVolumes returns the type with a volume for each need, cheapest first. margin multiplies the load.
+func typesWithVolumes(kind *catalog.Type, needs []volumeNeed, margin float64) []catalog.Type {
 	var list []catalog.Type
 	for _, n := range needs {
 		list = append(list, kind.Provision(n.bytes, n.iops*margin, n.bandwidth*margin))
@@ -128,8 +128,8 @@ func (d *Demand) volumeBytes(s *Shape, mark float64) float64 {
 	const rounds = 8
 	perByte := d.MaxStored(s) / volumeFill(d, mark)
 	size := perByte * d.Flash
-	for i := 0; i < rounds && len(d.waits) > 0; i++ {
-		_, _, dead := d.countWaiting(s, size, mark)
+	for i := 0; i < rounds && len(d.deadRecords) > 0; i++ {
+		_, _, dead := d.countDeadRecords(s, size, mark)
 		size = perByte * (d.Flash + dead)
 	}
 	return size
@@ -151,7 +151,7 @@ func (pl *Planner) minDiskPrice(c *Candidate, nodes int, k *Machine) float64 {
 	s := pl.Shapes.Even(layout)
 	var l Loads
 	EvaluateStates(s, &pl.Base, k, &l)
-	t := c.Kind.Provision(pl.Base.MaxStored(s)*pl.Base.Flash/volumeFill(&pl.Base, usualMark),
+	t := c.Kind.Provision(pl.Base.MaxStored(s)*pl.Base.Flash/volumeFill(&pl.Base, maxVolumeMark),
 		l.Highest(planfile.DeviceIOPS)*k.ReadIOPS*rebuildMargin, l.Highest(planfile.DeviceBandwidth)*k.ReadBytes*rebuildMargin)
 	return DiskPrice(&t)
 }
@@ -169,11 +169,11 @@ func (d *Demand) MaxStored(s *Shape) float64 {
 
 // Highest is the utilization of a resource in its worst state.
 func (l *Loads) Highest(resource planfile.Resource) float64 {
-	most := 0.0
+	largest := 0.0
 	for s := range planfile.NumStates {
-		most = max(most, l.Use[s][resource])
+		largest = max(largest, l.Use[s][resource])
 	}
-	return most
+	return largest
 }
 
 // quantile sorts the values and returns the smallest that a share of them do not exceed.

@@ -8,19 +8,19 @@ import (
 	"headroom/planner/requirements"
 )
 
-// usualRoundTrip applies between zones if the requirements state no round trip.
-var usualRoundTrip = model.Point(1e-3)
+// defaultZoneRoundTrip applies between zones if the requirements state no round trip.
+var defaultZoneRoundTrip = model.Point(1e-3)
 
 // ZoneRoundTrip returns the stated round trip between zones in seconds, or the default.
 func ZoneRoundTrip(r *requirements.Requirements) *model.Triple {
 	if r.Redundancy.ZoneRoundTrip.P90 > 0 {
 		return &r.Redundancy.ZoneRoundTrip
 	}
-	return &usualRoundTrip
+	return &defaultZoneRoundTrip
 }
 
 // AssumesRoundTrip reports whether a p99 target of a cluster in several zones is evaluated with
-// usualRoundTrip.
+// defaultZoneRoundTrip.
 func (pl *Planner) AssumesRoundTrip() bool {
 	r := pl.Req
 	return pl.latency != nil && r.Targets.Percentiles() && r.Redundancy.ZoneRoundTrip.P90 == 0 && slices.Max(r.Redundancy.Racks) > 1

@@ -96,8 +96,8 @@ func (n *Note) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &n.Text)
 // planFields is a Plan without its JSON methods.
 type planFields Plan
 
-// codedPlan is the JSON form of a Plan.
-type codedPlan struct {
+// planJSON is the JSON form of a Plan.
+type planJSON struct {
 	*planFields
 	Codes map[string][]Code `json:"note_codes,omitempty"`
 }
@@ -120,7 +120,7 @@ func (p *Plan) noteLists() map[string][]Note {
 // MarshalJSON encodes the plan. Lists of notes are lists of strings, and "note_codes" holds a
 // parallel list of codes for each list that has any.
 func (p *Plan) MarshalJSON() ([]byte, error) {
-	out := codedPlan{(*planFields)(p), map[string][]Code{}}
+	out := planJSON{(*planFields)(p), map[string][]Code{}}
 	for path, notes := range p.noteLists() {
 		if slices.ContainsFunc(notes, func(n Note) bool { return n.Code != "" }) {
 			for _, n := range notes {
@@ -143,7 +143,7 @@ func (p *Plan) UnmarshalJSON(b []byte) error {
 // decode decodes a plan without its requirements, which it returns as JSON.
 func (p *Plan) decode(b []byte) (json.RawMessage, error) {
 	var in struct {
-		codedPlan
+		planJSON
 		Requirements json.RawMessage `json:"requirements"`
 	}
 	in.planFields = (*planFields)(p)

@@ -45,10 +45,10 @@ const (
 	NumStates
 )
 
-// term holds the key of a resource or state in a plan file, and the name that people see.
-type term struct{ key, name string }
+// displayTerm holds the key of a resource or state in a plan file, and the name that people see.
+type displayTerm struct{ key, name string }
 
-var resourceTerms = [NumResources]term{
+var resourceTerms = [NumResources]displayTerm{
 	IndexMemory:     {"index_memory", "index memory"},
 	Memory:          {"memory", "memory"},
 	DeviceBytes:     {"device_bytes", "device capacity"},
@@ -69,7 +69,7 @@ var resourceTerms = [NumResources]term{
 	Packets:         {"network_packets", "packet rate"},
 }
 
-var stateTerms = [NumStates]term{
+var stateTerms = [NumStates]displayTerm{
 	Healthy:            {"healthy", "healthy"},
 	NodesLost:          {"nodes_lost", "node failure"},
 	NodesLostMigrating: {"nodes_lost_migrating", "during rebuild"},
@@ -102,12 +102,12 @@ func ResourceName(key string) string { return termName(resourceTerms[:], key) }
 // StateName returns the name of the state with the given key.
 func StateName(key string) string { return termName(stateTerms[:], key) }
 
-func termIndex(terms []term, key string) int {
-	return slices.IndexFunc(terms, func(t term) bool { return t.key == key })
+func termIndex(terms []displayTerm, key string) int {
+	return slices.IndexFunc(terms, func(t displayTerm) bool { return t.key == key })
 }
 
 // termName derives a name from the key if a later release wrote it.
-func termName(terms []term, key string) string {
+func termName(terms []displayTerm, key string) string {
 	if i := termIndex(terms, key); i >= 0 {
 		return terms[i].name
 	}

@@ -74,15 +74,15 @@ var namePattern = regexp.MustCompile(`^[\w.-]{1,40}$`)
 func IsName(text string) bool { return namePattern.MatchString(text) }
 
 var applicationFields = optional(
-	enumList("application.features", allFeatures, func(r *Requirements) *[]Feature { return &r.Application.Features }),
-	nameList("application.modules", func(r *Requirements) *[]string { return &r.Application.Modules }),
-	nameList("application.cross-slot", func(r *Requirements) *[]string { return &r.Application.CrossSlot }),
-	floatField("application.largest-key", size, 1e15, func(r *Requirements) *float64 { return &r.Application.LargestKey }),
+	enumListField("application.features", allFeatures, func(r *Requirements) *[]Feature { return &r.Application.Features }),
+	nameListField("application.modules", func(r *Requirements) *[]string { return &r.Application.Modules }),
+	nameListField("application.cross-slot", func(r *Requirements) *[]string { return &r.Application.CrossSlot }),
+	floatField("application.largest-key", kindSize, 1e15, func(r *Requirements) *float64 { return &r.Application.LargestKey }),
 )
 
-// enumList returns a field that holds a list of distinct words, each of which must be allowed.
-func enumList[T ~string](name string, allowed []T, at func(*Requirements) *[]T) field[Requirements] {
-	return checkedList(name, at, func(word T) error {
+// enumListField returns a field that holds a list of distinct words, each of which must be allowed.
+func enumListField[T ~string](name string, allowed []T, at func(*Requirements) *[]T) field[Requirements] {
+	return checkedListField(name, at, func(word T) error {
 		if !slices.Contains(allowed, word) {
 			return fmt.Errorf("%q: want some of %s", word, Join(allowed))
 		}
@@ -90,8 +90,8 @@ func enumList[T ~string](name string, allowed []T, at func(*Requirements) *[]T) 
 	})
 }
 
-func nameList(name string, at func(*Requirements) *[]string) field[Requirements] {
-	return checkedList(name, at, func(word string) error {
+func nameListField(name string, at func(*Requirements) *[]string) field[Requirements] {
+	return checkedListField(name, at, func(word string) error {
 		if !IsName(word) {
 			return fmt.Errorf("%q: want names of at most 40 letters, digits, dots and dashes", word)
 		}
@@ -99,7 +99,7 @@ func nameList(name string, at func(*Requirements) *[]string) field[Requirements]
 	})
 }
 
-func checkedList[T ~string](name string, at func(*Requirements) *[]T, check func(T) error) field[Requirements] {
+func checkedListField[T ~string](name string, at func(*Requirements) *[]T, check func(T) error) field[Requirements] {
 	return field[Requirements]{
 		name: name,
 		get:  func(r *Requirements) string { return Join(*at(r)) },

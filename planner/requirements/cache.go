@@ -48,7 +48,7 @@ var cacheFields = optional(
 			return nil
 		},
 	},
-	floatField("targets.hit-ratio", fraction, 1, func(r *Requirements) *float64 { return &r.Targets.HitRatio }),
+	floatField("targets.hit-ratio", kindFraction, 1, func(r *Requirements) *float64 { return &r.Targets.HitRatio }),
 )
 
 // CheckCache reports a hit ratio target without a trace. It is not part of Validate, so that a

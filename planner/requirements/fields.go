@@ -16,9 +16,9 @@ import (
 	"headroom/workloads/units"
 )
 
-// number is the form and range of a numeric field.
-type number struct {
-	kind      kind
+// numberSpec is the form and range of a numeric field.
+type numberSpec struct {
+	kind      numberKind
 	low, high float64
 }
 
@@ -26,7 +26,7 @@ type number struct {
 // its own syntax, accessed through get and set.
 type field[T any] struct {
 	name string
-	number
+	numberSpec
 	num func(*T) *model.Triple
 	get func(*T) string
 	set func(*T, string) error
@@ -66,16 +66,16 @@ func (f *field[T]) setText(to *T, s string) error {
 // applies may surprise: up to 1 it is a fraction, above 1 a percentage. It returns "" for
 // other values.
 func (f *field[T]) ambiguity(s string) string {
-	least, most := 1.0, 10.0
+	low, high := 1.0, 10.0
 	switch {
-	case f.kind != fraction:
+	case f.kind != kindFraction:
 		return ""
 	case f.name == "growth-per-month": // both 0.5 % and 200 % occur
-		least, most = 0.1, math.Inf(1)
+		low, high = 0.1, math.Inf(1)
 	}
 	for part := range strings.SplitSeq(s, ",") {
 		v, err := units.ParseNumber(strings.TrimSpace(part))
-		if err != nil || v < least || v >= most {
+		if err != nil || v < low || v >= high {
 			continue
 		}
 		read, other := 100*v, v
@@ -90,8 +90,8 @@ func (f *field[T]) ambiguity(s string) string {
 // synonyms maps alternative names of keys to the canonical ones. A cloud's availability zones are its racks.
 var synonyms = map[string]string{"redundancy.zones": "redundancy.racks", "redundancy.fail-zones": "redundancy.fail-racks"}
 
-// canonical returns the name under which a key is in the tables of fields.
-func canonical(key string) string { return cmp.Or(synonyms[key], key) }
+// canonicalKey returns the name under which a key is in the tables of fields.
+func canonicalKey(key string) string { return cmp.Or(synonyms[key], key) }
 
 // value returns the field's JSON value: a text that setText reads, or three texts for an uncertain number.
 func (f *field[T]) value(of *T) any {
@@ -100,14 +100,14 @@ func (f *field[T]) value(of *T) any {
 	}
 	t := f.num(of)
 	if !t.Uncertain() {
-		return f.kind.print(t.P50)
+		return f.kind.format(t.P50)
 	}
-	return []string{f.kind.print(t.P10), f.kind.print(t.P50), f.kind.print(t.P90)}
+	return []string{f.kind.format(t.P10), f.kind.format(t.P50), f.kind.format(t.P90)}
 }
 
 // numericField returns a field that holds an uncertain number in the given range.
-func numericField[T any](name string, k kind, least, most float64, at func(*T) *model.Triple) field[T] {
-	return field[T]{name: name, number: number{k, least, most}, num: at}
+func numericField[T any](name string, k numberKind, low, high float64, at func(*T) *model.Triple) field[T] {
+	return field[T]{name: name, numberSpec: numberSpec{k, low, high}, num: at}
 }
 
 // choiceField returns a field that holds one of two words, of which yes stands for true.
@@ -123,24 +123,24 @@ var namespaceFields = slices.Concat([]field[Namespace]{
 	choiceField("storage", "dram", "flash", func(n *Namespace) *bool { return &n.Flash }),
 	choiceField("commit", "master", "all", func(n *Namespace) *bool { return &n.CommitAll }),
 	choiceField("commit-to-device", "false", "true", func(n *Namespace) *bool { return &n.SyncWrite }),
-	numericField("records", count, 0, 1e13, func(n *Namespace) *model.Triple { return &n.Records }),
-	numericField("insert-rate", rate, 0, 1e9, func(n *Namespace) *model.Triple { return &n.InsertRate }),
-	numericField("ttl", seconds, 0, 100*secondsPerYear, func(n *Namespace) *model.Triple { return &n.TTL }),
-	numericField("value-size", size, 1, 1e15, func(n *Namespace) *model.Triple { return &n.ValueBytes }),
-	{name: "value-sizes", get: printSizes, set: parseSizes},
-	numericField("bins", count, 1, 1e6, func(n *Namespace) *model.Triple { return &n.Bins }),
-	numericField("bin-name-bytes", count, 1, 1e6, func(n *Namespace) *model.Triple { return &n.BinName }),
-	numericField("set-bytes", count, 0, 1e6, func(n *Namespace) *model.Triple { return &n.SetName }),
-	numericField("key-bytes", count, 0, 1e6, func(n *Namespace) *model.Triple { return &n.Key }),
-	numericField("reads", rate, 0, 1e10, func(n *Namespace) *model.Triple { return &n.Reads }),
-	numericField("writes", rate, 0, 1e10, func(n *Namespace) *model.Triple { return &n.Writes }),
-	numericField("updates", rate, 0, 1e10, func(n *Namespace) *model.Triple { return &n.Updates }),
-	numericField("deletes", rate, 0, 1e10, func(n *Namespace) *model.Triple { return &n.Deletes }),
-	numericField("keep-deletes", seconds, 0, retention.MaxKeepDeletes.Seconds(),
+	numericField("records", kindCount, 0, 1e13, func(n *Namespace) *model.Triple { return &n.Records }),
+	numericField("insert-rate", kindRate, 0, 1e9, func(n *Namespace) *model.Triple { return &n.InsertRate }),
+	numericField("ttl", kindSeconds, 0, 100*secondsPerYear, func(n *Namespace) *model.Triple { return &n.TTL }),
+	numericField("value-size", kindSize, 1, 1e15, func(n *Namespace) *model.Triple { return &n.ValueBytes }),
+	{name: "value-sizes", get: formatSizes, set: parseSizes},
+	numericField("bins", kindCount, 1, 1e6, func(n *Namespace) *model.Triple { return &n.Bins }),
+	numericField("bin-name-bytes", kindCount, 1, 1e6, func(n *Namespace) *model.Triple { return &n.BinName }),
+	numericField("set-bytes", kindCount, 0, 1e6, func(n *Namespace) *model.Triple { return &n.SetName }),
+	numericField("key-bytes", kindCount, 0, 1e6, func(n *Namespace) *model.Triple { return &n.Key }),
+	numericField("reads", kindRate, 0, 1e10, func(n *Namespace) *model.Triple { return &n.Reads }),
+	numericField("writes", kindRate, 0, 1e10, func(n *Namespace) *model.Triple { return &n.Writes }),
+	numericField("updates", kindRate, 0, 1e10, func(n *Namespace) *model.Triple { return &n.Updates }),
+	numericField("deletes", kindRate, 0, 1e10, func(n *Namespace) *model.Triple { return &n.Deletes }),
+	numericField("keep-deletes", kindSeconds, 0, retention.MaxKeepDeletes.Seconds(),
 		func(n *Namespace) *model.Triple { return &n.KeepDeletes }),
-	numericField("peak-factor", plain, 1, 1000, func(n *Namespace) *model.Triple { return &n.PeakFactor }),
-	numericField("growth-per-month", fraction, 0, 10, func(n *Namespace) *model.Triple { return &n.Growth }),
-	numericField("zipf", plain, 0, 3, func(n *Namespace) *model.Triple { return &n.Zipf }),
+	numericField("peak-factor", kindPlain, 1, 1000, func(n *Namespace) *model.Triple { return &n.PeakFactor }),
+	numericField("growth-per-month", kindFraction, 0, 10, func(n *Namespace) *model.Triple { return &n.Growth }),
+	numericField("zipf", kindPlain, 0, 3, func(n *Namespace) *model.Triple { return &n.Zipf }),
 }, observedFields, peakFields)
 
 var topFields = slices.Concat([]field[Requirements]{
@@ -151,16 +151,16 @@ var topFields = slices.Concat([]field[Requirements]{
 		r.Name = s
 		return nil
 	}},
-	numericField("connections", count, 1, 1e7, func(r *Requirements) *model.Triple { return &r.Connections }),
-	numericField("pipeline", plain, 1, 1e5, func(r *Requirements) *model.Triple { return &r.Pipeline }),
+	numericField("connections", kindCount, 1, 1e7, func(r *Requirements) *model.Triple { return &r.Connections }),
+	numericField("pipeline", kindPlain, 1, 1e5, func(r *Requirements) *model.Triple { return &r.Pipeline }),
 	{
 		name: "redundancy.replication-factor",
-		get:  func(r *Requirements) string { return printInts(r.Redundancy.Copies) },
+		get:  func(r *Requirements) string { return formatIntList(r.Redundancy.Copies) },
 		set: func(r *Requirements, s string) (err error) {
 			if s == "choose" {
 				s = "1,2,3,4"
 			}
-			r.Redundancy.Copies, err = parseInts(s)
+			r.Redundancy.Copies, err = parseIntList(s)
 			return err
 		},
 	},
@@ -169,45 +169,45 @@ var topFields = slices.Concat([]field[Requirements]{
 	countField("redundancy.fail-racks", func(r *Requirements) *int { return &r.Redundancy.FailRacks }),
 	{
 		name: "redundancy.racks",
-		get:  func(r *Requirements) string { return printInts(r.Redundancy.Racks) },
+		get:  func(r *Requirements) string { return formatIntList(r.Redundancy.Racks) },
 		set: func(r *Requirements, s string) (err error) {
-			r.Redundancy.Racks, err = parseInts(s)
+			r.Redundancy.Racks, err = parseIntList(s)
 			return err
 		},
 	},
 	countField("redundancy.sites", func(r *Requirements) *int { return &r.Redundancy.Sites }),
-	numericField("redundancy.node-mttf", seconds, 3600, 1e6*secondsPerYear,
+	numericField("redundancy.node-mttf", kindSeconds, 3600, 1e6*secondsPerYear,
 		func(r *Requirements) *model.Triple { return &r.Redundancy.NodeMTTF }),
-	numericField("redundancy.rack-mttf", seconds, 0, 1e6*secondsPerYear,
+	numericField("redundancy.rack-mttf", kindSeconds, 0, 1e6*secondsPerYear,
 		func(r *Requirements) *model.Triple { return &r.Redundancy.RackMTTF }),
-	numericField("redundancy.node-downtime", seconds, 0, secondsPerYear,
+	numericField("redundancy.node-downtime", kindSeconds, 0, secondsPerYear,
 		func(r *Requirements) *model.Triple { return &r.Redundancy.Downtime }),
-	numericField("redundancy.zone-round-trip", seconds, 0, 10, func(r *Requirements) *model.Triple { return &r.Redundancy.ZoneRoundTrip }),
-	floatField("redundancy.migrate-fill-delay", seconds, 24*3600, func(r *Requirements) *float64 { return &r.Redundancy.FillDelay }),
+	numericField("redundancy.zone-round-trip", kindSeconds, 0, 10, func(r *Requirements) *model.Triple { return &r.Redundancy.ZoneRoundTrip }),
+	floatField("redundancy.migrate-fill-delay", kindSeconds, 24*3600, func(r *Requirements) *float64 { return &r.Redundancy.FillDelay }),
 
-	floatField("targets.read-p99", seconds, 3600, func(r *Requirements) *float64 { return &r.Targets.ReadP99 }),
-	floatField("targets.write-p99", seconds, 3600, func(r *Requirements) *float64 { return &r.Targets.WriteP99 }),
-	floatField("targets.degraded-read-p99", seconds, 3600, func(r *Requirements) *float64 { return &r.Targets.DegradedReadP99 }),
-	floatField("targets.degraded-write-p99", seconds, 3600, func(r *Requirements) *float64 { return &r.Targets.DegradedWriteP99 }),
-	floatField("targets.rebuild", seconds, secondsPerYear, func(r *Requirements) *float64 { return &r.Targets.Rebuild }),
-	floatField("targets.durability-nines", plain, 30, func(r *Requirements) *float64 { return &r.Targets.Durability }),
-	floatField("targets.unavailable-per-year", seconds, secondsPerYear, func(r *Requirements) *float64 { return &r.Targets.Unavailable }),
+	floatField("targets.read-p99", kindSeconds, 3600, func(r *Requirements) *float64 { return &r.Targets.ReadP99 }),
+	floatField("targets.write-p99", kindSeconds, 3600, func(r *Requirements) *float64 { return &r.Targets.WriteP99 }),
+	floatField("targets.degraded-read-p99", kindSeconds, 3600, func(r *Requirements) *float64 { return &r.Targets.DegradedReadP99 }),
+	floatField("targets.degraded-write-p99", kindSeconds, 3600, func(r *Requirements) *float64 { return &r.Targets.DegradedWriteP99 }),
+	floatField("targets.rebuild", kindSeconds, secondsPerYear, func(r *Requirements) *float64 { return &r.Targets.Rebuild }),
+	floatField("targets.durability-nines", kindPlain, 30, func(r *Requirements) *float64 { return &r.Targets.Durability }),
+	floatField("targets.unavailable-per-year", kindSeconds, secondsPerYear, func(r *Requirements) *float64 { return &r.Targets.Unavailable }),
 
-	numericField("limits.memory", fraction, 0.01, 1, func(r *Requirements) *model.Triple { return &r.Limits.Memory }),
-	numericField("limits.memory-reserve", size, 0, 1e13, func(r *Requirements) *model.Triple { return &r.Limits.MemoryReserve }),
-	numericField("limits.device", fraction, 0, 1, func(r *Requirements) *model.Triple { return &r.Limits.Device }),
-	numericField("limits.device-iops", fraction, 0.01, 1, func(r *Requirements) *model.Triple { return &r.Limits.IOPS }),
-	numericField("limits.device-bandwidth", fraction, 0.01, 1, func(r *Requirements) *model.Triple { return &r.Limits.Bandwidth }),
-	numericField("limits.cpu", fraction, 0.01, 1, func(r *Requirements) *model.Triple { return &r.Limits.CPU }),
-	numericField("limits.network", fraction, 0.01, 1, func(r *Requirements) *model.Triple { return &r.Limits.Network }),
-	numericField("limits.drive-writes-per-day", plain, 0, 1000, func(r *Requirements) *model.Triple { return &r.Limits.DWPD }),
+	numericField("limits.memory", kindFraction, 0.01, 1, func(r *Requirements) *model.Triple { return &r.Limits.Memory }),
+	numericField("limits.memory-reserve", kindSize, 0, 1e13, func(r *Requirements) *model.Triple { return &r.Limits.MemoryReserve }),
+	numericField("limits.device", kindFraction, 0, 1, func(r *Requirements) *model.Triple { return &r.Limits.Device }),
+	numericField("limits.device-iops", kindFraction, 0.01, 1, func(r *Requirements) *model.Triple { return &r.Limits.IOPS }),
+	numericField("limits.device-bandwidth", kindFraction, 0.01, 1, func(r *Requirements) *model.Triple { return &r.Limits.Bandwidth }),
+	numericField("limits.cpu", kindFraction, 0.01, 1, func(r *Requirements) *model.Triple { return &r.Limits.CPU }),
+	numericField("limits.network", kindFraction, 0.01, 1, func(r *Requirements) *model.Triple { return &r.Limits.Network }),
+	numericField("limits.drive-writes-per-day", kindPlain, 0, 1000, func(r *Requirements) *model.Triple { return &r.Limits.DWPD }),
 
 	countField("xdr.targets", func(r *Requirements) *int { return &r.XDR.Targets }),
-	numericField("xdr.link", bitrate, 0, 1e12, func(r *Requirements) *model.Triple { return &r.XDR.Link }),
-	numericField("xdr.outage", seconds, 0, secondsPerYear, func(r *Requirements) *model.Triple { return &r.XDR.Outage }),
+	numericField("xdr.link", kindBitrate, 0, 1e12, func(r *Requirements) *model.Triple { return &r.XDR.Link }),
+	numericField("xdr.outage", kindSeconds, 0, secondsPerYear, func(r *Requirements) *model.Triple { return &r.XDR.Outage }),
 
-	trafficPrice("traffic.cross-zone-usd-per-gb", func(r *Requirements) **float64 { return &r.Traffic.CrossZone }),
-	trafficPrice("traffic.xdr-usd-per-gb", func(r *Requirements) **float64 { return &r.Traffic.XDR }),
+	trafficPriceField("traffic.cross-zone-usd-per-gb", func(r *Requirements) **float64 { return &r.Traffic.CrossZone }),
+	trafficPriceField("traffic.xdr-usd-per-gb", func(r *Requirements) **float64 { return &r.Traffic.XDR }),
 	choiceField("traffic.read-from", "master", "zone", func(r *Requirements) *bool { return &r.Traffic.ZoneReads }),
 
 	intField("today.servers", 0, maxServers, func(r *Requirements) *int { return &r.Today.Servers }),
@@ -218,10 +218,10 @@ var topFields = slices.Concat([]field[Requirements]{
 		r.Today.Type = s
 		return nil
 	}},
-	floatField("today.usd-per-hour", dollars, 1e9, func(r *Requirements) *float64 { return &r.Today.USD }),
+	floatField("today.usd-per-hour", kindDollars, 1e9, func(r *Requirements) *float64 { return &r.Today.USD }),
 
-	wordList("catalog.files", func(r *Requirements) *[]string { return &r.Catalogs }),
-	wordList("catalog.types", func(r *Requirements) *[]string { return &r.Types }),
+	wordListField("catalog.files", func(r *Requirements) *[]string { return &r.Catalogs }),
+	wordListField("catalog.types", func(r *Requirements) *[]string { return &r.Types }),
 	{name: "catalog.price", get: func(r *Requirements) string { return string(r.Price) }, set: func(r *Requirements, s string) error {
 		if !slices.Contains(catalog.Prices, catalog.Price(s)) {
 			return fmt.Errorf("%q: want one of %v", s, catalog.Prices)
@@ -229,9 +229,9 @@ var topFields = slices.Concat([]field[Requirements]{
 		r.Price = catalog.Price(s)
 		return nil
 	}},
-	numericField("budget-usd-per-hour", dollars, 0, 1e9, func(r *Requirements) *model.Triple { return &r.Budget }),
-	floatField("horizon-months", plain, 600, func(r *Requirements) *float64 { return &r.Horizon }),
-	floatField("probability", fraction, 0.999, func(r *Requirements) *float64 { return &r.Probability }),
+	numericField("budget-usd-per-hour", kindDollars, 0, 1e9, func(r *Requirements) *model.Triple { return &r.Budget }),
+	floatField("horizon-months", kindPlain, 600, func(r *Requirements) *float64 { return &r.Horizon }),
+	floatField("probability", kindFraction, 0.999, func(r *Requirements) *float64 { return &r.Probability }),
 	intField("draws", 100, 100_000, func(r *Requirements) *int { return &r.Draws }),
 	{
 		name: "seed",
@@ -271,14 +271,14 @@ func countField(name string, at func(*Requirements) *int) field[Requirements] {
 }
 
 // intField returns a field that holds an integer in the given range.
-func intField(name string, least, most int, at func(*Requirements) *int) field[Requirements] {
+func intField(name string, low, high int, at func(*Requirements) *int) field[Requirements] {
 	return field[Requirements]{
 		name: name,
 		get:  func(r *Requirements) string { return strconv.Itoa(*at(r)) },
 		set: func(r *Requirements, s string) error {
 			n, err := units.ParseCount(s)
-			if err != nil || n < int64(least) || n > int64(most) {
-				return fmt.Errorf("%q: want a whole number of %d to %d", s, least, most)
+			if err != nil || n < int64(low) || n > int64(high) {
+				return fmt.Errorf("%q: want a whole number of %d to %d", s, low, high)
 			}
 			*at(r) = int(n)
 			return nil
@@ -287,35 +287,35 @@ func intField(name string, least, most int, at func(*Requirements) *int) field[R
 }
 
 // floatField returns a field that holds a number without percentiles, such as a target, which is never uncertain.
-func floatField[T any](name string, k kind, most float64, at func(*T) *float64) field[T] {
-	return field[T]{name: name, get: func(r *T) string { return k.print(*at(r)) }, set: func(r *T, s string) error {
+func floatField[T any](name string, k numberKind, high float64, at func(*T) *float64) field[T] {
+	return field[T]{name: name, get: func(r *T) string { return k.format(*at(r)) }, set: func(r *T, s string) error {
 		v, err := k.parse(s)
 		if err != nil {
 			return err
 		}
-		if v < 0 || v > most {
-			return fmt.Errorf("%s: want 0 to %s", s, k.print(most))
+		if v < 0 || v > high {
+			return fmt.Errorf("%s: want 0 to %s", s, k.format(high))
 		}
 		*at(r) = v
 		return nil
 	}}
 }
 
-// trafficPrice returns a field that holds a price in US dollars, or "provider" for the price of the machine's provider.
-func trafficPrice(name string, at func(*Requirements) **float64) field[Requirements] {
+// trafficPriceField returns a field that holds a price in US dollars, or "provider" for the price of the machine's provider.
+func trafficPriceField(name string, at func(*Requirements) **float64) field[Requirements] {
 	const provider, most = "provider", 1000
 	get := func(r *Requirements) string {
 		if *at(r) == nil {
 			return provider
 		}
-		return plain.print(**at(r))
+		return kindPlain.format(**at(r))
 	}
 	return field[Requirements]{name: name, get: get, set: func(r *Requirements, s string) error {
 		if s == provider {
 			*at(r) = nil
 			return nil
 		}
-		v, err := dollars.parse(s)
+		v, err := kindDollars.parse(s)
 		if err != nil || v < 0 || v > most {
 			return fmt.Errorf("%q: want US dollars from 0 to %d, or %s", s, most, provider)
 		}
@@ -324,7 +324,7 @@ func trafficPrice(name string, at func(*Requirements) **float64) field[Requireme
 	}}
 }
 
-func wordList(name string, at func(*Requirements) *[]string) field[Requirements] {
+func wordListField(name string, at func(*Requirements) *[]string) field[Requirements] {
 	return field[Requirements]{
 		name: name,
 		get:  func(r *Requirements) string { return strings.Join(*at(r), ",") },
@@ -341,7 +341,7 @@ func wordList(name string, at func(*Requirements) *[]string) field[Requirements]
 	}
 }
 
-func parseInts(s string) ([]int, error) {
+func parseIntList(s string) ([]int, error) {
 	var list []int
 	for w := range strings.SplitSeq(s, ",") {
 		n, err := units.ParseCount(w)
@@ -354,7 +354,7 @@ func parseInts(s string) ([]int, error) {
 	return slices.Compact(list), nil
 }
 
-func printInts(list []int) string {
+func formatIntList(list []int) string {
 	var b []string
 	for _, n := range list {
 		b = append(b, strconv.Itoa(n))
@@ -376,11 +376,11 @@ func parseSizes(n *Namespace, s string) error {
 	}
 	for part := range strings.SplitSeq(s, ",") {
 		bytes, share, ok := strings.Cut(part, ":")
-		v, err := size.parse(bytes)
+		v, err := kindSize.parse(bytes)
 		if !ok || err != nil {
 			return fmt.Errorf("%q: want SIZE:SHARE,…, such as 100B:60,1KiB:40", s)
 		}
-		w, err := plain.parse(strings.TrimSuffix(strings.TrimSpace(share), "%"))
+		w, err := kindPlain.parse(strings.TrimSuffix(strings.TrimSpace(share), "%"))
 		if err != nil || w < 0 || v < 1 || len(list) == maxSizes {
 			return fmt.Errorf("%q: want at most %d sizes of at least 1 byte with shares of at least 0", part, maxSizes)
 		}
@@ -397,16 +397,16 @@ func parseSizes(n *Namespace, s string) error {
 	return nil
 }
 
-func printSizes(n *Namespace) string {
+func formatSizes(n *Namespace) string {
 	var b []string
 	for _, s := range n.ValueSizes {
-		b = append(b, size.print(s.Bytes)+":"+fraction.print(s.Share))
+		b = append(b, kindSize.format(s.Bytes)+":"+kindFraction.format(s.Share))
 	}
 	return strings.Join(b, ",")
 }
 
-// hint returns a suggestion for an unknown key: the key with the same last part, or else the most similar one.
-func (r *Requirements) hint(key string) string {
+// suggestForKey returns a suggestion for an unknown key: the key with the same last part, or else the most similar one.
+func (r *Requirements) suggestForKey(key string) string {
 	all := slices.Sorted(maps.Keys(synonyms))
 	for _, f := range topFields {
 		all = append(all, f.name)

@@ -10,84 +10,84 @@ import (
 	"headroom/workloads/units"
 )
 
-// kind is how a number is written.
-type kind uint8
+// numberKind is how a number is written.
+type numberKind uint8
 
 const (
-	plain    kind = iota // 1.5
-	count                // 100M
-	rate                 // 200k/s
-	size                 // 1KiB
-	seconds              // 30m, 4y
-	fraction             // 5% or 0.05
-	bitrate              // 10Gbps, kept in bytes per second
-	dollars              // 1.5 or $1.5
+	kindPlain    numberKind = iota // 1.5
+	kindCount                      // 100M
+	kindRate                       // 200k/s
+	kindSize                       // 1KiB
+	kindSeconds                    // 30m, 4y
+	kindFraction                   // 5% or 0.05
+	kindBitrate                    // 10Gbps, kept in bytes per second
+	kindDollars                    // 1.5 or $1.5
 )
 
 const secondsPerYear = model.HoursPerYear * 3600
 
 // parse reads one number.
-func (k kind) parse(s string) (float64, error) {
+func (k numberKind) parse(s string) (float64, error) {
 	s = strings.TrimSpace(s)
 	switch k {
-	case count:
+	case kindCount:
 		n, err := units.ParseCount(s)
 		return float64(n), err
-	case rate:
+	case kindRate:
 		v, err := units.ParseRateOrZero(s)
 		return float64(v), err
-	case size:
+	case kindSize:
 		b, err := units.ParseBytes(s)
 		return float64(b), err
-	case seconds:
+	case kindSeconds:
 		return units.ParseSeconds(s)
-	case bitrate:
+	case kindBitrate:
 		v, err := units.ParseBitsOrZero(s)
 		return float64(v) / 8, err
-	case fraction:
+	case kindFraction:
 		return units.ParseShare(s)
-	case dollars:
+	case kindDollars:
 		s = strings.TrimPrefix(s, "$")
 	}
 	return units.ParseNumber(s)
 }
 
-// print returns a text that parse reads back exactly.
-func (k kind) print(v float64) string {
+// format returns a text that parse reads back exactly.
+func (k numberKind) format(v float64) string {
 	text := strconv.FormatFloat(v, 'f', -1, 64)
 	switch k {
-	case rate:
+	case kindRate:
 		if i := strings.IndexByte(text, '.'); i >= 0 && len(text)-i == 4 {
 			text += "0" // 1.500/s could be 1500/s
 		}
 		return text + "/s"
-	case fraction:
+	case kindFraction:
 		if v > 1 {
 			return text + "e2%" // a bare number above 1 is percent
 		}
-	case size:
+	case kindSize:
 		return text + "B"
-	case seconds:
+	case kindSeconds:
 		if v >= 1e9 {
 			return strconv.FormatFloat(v/secondsPerYear, 'f', -1, 64) + "y"
 		}
 		return text + "s"
-	case bitrate:
+	case kindBitrate:
 		return strconv.FormatFloat(v*8/1e9, 'f', -1, 64) + "Gbps"
 	}
 	return text
 }
 
 // formatBound formats the bound of a range for an error message.
-func (k kind) formatBound(v float64) string {
-	if k == size {
+func (k numberKind) formatBound(v float64) string {
+	if k == kindSize {
 		return units.Bytes(v).Human()
 	}
-	return k.print(v)
+	return k.format(v)
 }
 
 // parseTriple reads a number, or three with commas: p10, p50, p90.
-func (k kind) parseTriple(s string) (model.Triple, error) {
+func (k numberKind) parseTriple(s string) (model.Triple, error) {
 	if strings.Contains(s, ", ") {
 		return k.parseNumbers(strings.Split(s, ", "))
 	}
@@ -107,7 +107,7 @@ func (k kind) parseTriple(s string) (model.Triple, error) {
 }
 
 // parseNumbers reads one number or three.
-func (k kind) parseNumbers(parts []string) (model.Triple, error) {
+func (k numberKind) parseNumbers(parts []string) (model.Triple, error) {
 	s := strings.Join(parts, ",")
 	if len(parts) != 1 && len(parts) != 3 {
 		return model.Triple{}, fmt.Errorf("%q: want one number, or three: p10, p50, p90", s)

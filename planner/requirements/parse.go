@@ -48,8 +48,8 @@ func parseAndCheck(name string, b []byte, check func(*Requirements) error) (*Req
 		return nil, err
 	}
 	r := Defaults()
-	w := walker{File: f, r: &r}
-	if err := f.Versioned("requirements", w.top); err != nil {
+	w := yamlWalker{File: f, r: &r}
+	if err := f.Versioned("requirements", w.setTopLevel); err != nil {
 		return nil, err
 	}
 	if err := check(&r); err != nil {
@@ -58,8 +58,8 @@ func parseAndCheck(name string, b []byte, check func(*Requirements) error) (*Req
 	return &r, nil
 }
 
-// walker sets requirements from the nodes of a file.
-type walker struct {
+// yamlWalker sets requirements from the nodes of a file.
+type yamlWalker struct {
 	*strict.File
 	r *Requirements
 }
@@ -67,14 +67,14 @@ type walker struct {
 // sections lists the prefixes of dotted keys. Each is a block in the file.
 var sections = []string{"redundancy", "targets", "limits", "xdr", "traffic", "store", "application", "today", "cache", "catalog", "license"}
 
-func (w *walker) top(key *token.Token, v ast.Node) error {
+func (w *yamlWalker) setTopLevel(key *token.Token, v ast.Node) error {
 	switch {
 	case key.Value == "namespaces":
-		return w.namespaces(v)
+		return w.setNamespaces(v)
 	case slices.Contains(sections, key.Value):
 		given := map[string]string{}
 		return w.Block(v, strict.Label{Block: key.Value + ": "}, func(inner *token.Token, v ast.Node) error {
-			name := canonical(key.Value + "." + inner.Value)
+			name := canonicalKey(key.Value + "." + inner.Value)
 			if other := given[name]; other != "" {
 				return w.Fault(inner, "%s and %s are the same setting: give one of them", other, inner.Value)
 			}
@@ -87,7 +87,7 @@ func (w *walker) top(key *token.Token, v ast.Node) error {
 	return setNode(w, w.r, topFields, "", key, v)
 }
 
-func (w *walker) namespaces(v ast.Node) error {
+func (w *yamlWalker) setNamespaces(v ast.Node) error {
 	list, ok := v.(*ast.SequenceNode)
 	if !ok {
 		return w.Fault(v.GetToken(), "namespaces: want a list, \"- name: …\"")
@@ -117,8 +117,8 @@ func (w *walker) namespaces(v ast.Node) error {
 }
 
 // setNode sets the field prefix+key from a node.
-func setNode[T any](w *walker, to *T, fields []field[T], prefix string, key *token.Token, v ast.Node) error {
-	i := slices.IndexFunc(fields, func(f field[T]) bool { return f.name == canonical(prefix+key.Value) })
+func setNode[T any](w *yamlWalker, to *T, fields []field[T], prefix string, key *token.Token, v ast.Node) error {
+	i := slices.IndexFunc(fields, func(f field[T]) bool { return f.name == canonicalKey(prefix+key.Value) })
 	if i < 0 {
 		return w.Fault(key, "unknown key %q%s", key.Value, suggestKey(fields, prefix, key.Value))
 	}

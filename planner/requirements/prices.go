@@ -29,14 +29,14 @@ func (l License) For(store string) License {
 func (l License) Priced() bool { return l.PerNode+l.PerTB > 0 }
 
 var priceFields = optional(
-	shortText("catalog.provider", catalog.ProviderName, func(r *Requirements) *string { return &r.Provider }),
-	floatField("license.usd-per-node-month", dollars, 1e9, func(r *Requirements) *float64 { return &r.License.PerNode }),
-	floatField("license.usd-per-tb-month", dollars, 1e9, func(r *Requirements) *float64 { return &r.License.PerTB }),
-	shortText("license.store", strings.ToLower, func(r *Requirements) *string { return &r.License.Store }),
+	shortTextField("catalog.provider", catalog.ProviderName, func(r *Requirements) *string { return &r.Provider }),
+	floatField("license.usd-per-node-month", kindDollars, 1e9, func(r *Requirements) *float64 { return &r.License.PerNode }),
+	floatField("license.usd-per-tb-month", kindDollars, 1e9, func(r *Requirements) *float64 { return &r.License.PerTB }),
+	shortTextField("license.store", strings.ToLower, func(r *Requirements) *string { return &r.License.Store }),
 )
 
-// shortText returns a field that holds a short name, which is normalized when it is set.
-func shortText(name string, normal func(string) string, at func(*Requirements) *string) field[Requirements] {
+// shortTextField returns a field that holds a short name, which is normalized when it is set.
+func shortTextField(name string, normal func(string) string, at func(*Requirements) *string) field[Requirements] {
 	const maxLength = 64
 	return field[Requirements]{name: name, get: func(r *Requirements) string { return *at(r) }, set: func(r *Requirements, s string) error {
 		if len(s) > maxLength {

@@ -166,9 +166,9 @@ type Traffic struct {
 // plan for more contains a warning.
 const MaxNodes = 1000
 
-// maxNamespaces bounds the work of a plan, and maxName the length of a namespace's name. A store
+// maxNamespaces bounds the work of a plan, and maxNameLength the length of a namespace's name. A store
 // may have lower limits.
-const maxNamespaces, maxName = 32, 255
+const maxNamespaces, maxNameLength = 32, 255
 
 // Defaults are the requirements that every file starts from.
 func Defaults() Requirements {
@@ -286,8 +286,8 @@ const maxFailures = 8
 
 func (n *Namespace) validate() error {
 	switch {
-	case n.Name == "" || len(n.Name) > maxName:
-		return fmt.Errorf("name: want 1 to %d bytes", maxName)
+	case n.Name == "" || len(n.Name) > maxNameLength:
+		return fmt.Errorf("name: want 1 to %d bytes", maxNameLength)
 	case n.Records.P90 > 0 && n.InsertRate.P90 > 0:
 		return errors.New("records and insert-rate: give one of them; insert-rate times ttl is the number of records")
 	case n.InsertRate.P90 > 0 && n.TTL.P10 <= 0:
@@ -335,18 +335,18 @@ func (n *Namespace) LargestRecord() model.Record {
 
 // checkNumbers checks every number against the range of its field.
 func (r *Requirements) checkNumbers() error {
-	check := func(name string, f *number, t model.Triple) error {
+	check := func(name string, f *numberSpec, t model.Triple) error {
 		if err := t.Check(); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		if t.P10 < f.low || t.P90 > f.high {
-			return fmt.Errorf("%s: %v, want %s to %s", name, t, f.kind.print(f.low), f.kind.print(f.high))
+			return fmt.Errorf("%s: %v, want %s to %s", name, t, f.kind.format(f.low), f.kind.format(f.high))
 		}
 		return nil
 	}
 	for _, f := range topFields {
 		if f.num != nil {
-			if err := check(f.name, &f.number, *f.num(r)); err != nil {
+			if err := check(f.name, &f.numberSpec, *f.num(r)); err != nil {
 				return err
 			}
 		}
@@ -354,7 +354,7 @@ func (r *Requirements) checkNumbers() error {
 	for i := range r.Namespaces {
 		for _, f := range namespaceFields {
 			if f.num != nil {
-				if err := check(r.Namespaces[i].Name+"."+f.name, &f.number, *f.num(&r.Namespaces[i])); err != nil {
+				if err := check(r.Namespaces[i].Name+"."+f.name, &f.numberSpec, *f.num(&r.Namespaces[i])); err != nil {
 					return err
 				}
 			}
@@ -425,7 +425,7 @@ func (r *Requirements) Set(list ...string) error {
 
 func (r *Requirements) set(key, value string) error {
 	for _, f := range topFields {
-		if f.name == canonical(key) {
+		if f.name == canonicalKey(key) {
 			if err := f.setText(r, value); err != nil {
 				return fmt.Errorf("%s: %w", key, err)
 			}
@@ -452,7 +452,7 @@ func (r *Requirements) set(key, value string) error {
 			}
 		}
 	}
-	return fmt.Errorf("unknown key %q%s", key, r.hint(key))
+	return fmt.Errorf("unknown key %q%s", key, r.suggestForKey(key))
 }
 
 // warn adds a warning about the value at a place. An empty text adds none.

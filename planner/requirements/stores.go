@@ -53,11 +53,11 @@ var (
 	EventsPattern = regexp.MustCompile(`^[A-Za-z$]{0,32}$`)
 )
 
-// evictionPolicy matches the values of maxmemory-policy that evict keys.
-var evictionPolicy = regexp.MustCompile(`^(allkeys|volatile)-(lru|lfu|lrm|random)$|^volatile-ttl$`)
+// evictionPolicyPattern matches the values of maxmemory-policy that evict keys.
+var evictionPolicyPattern = regexp.MustCompile(`^(allkeys|volatile)-(lru|lfu|lrm|random)$|^volatile-ttl$`)
 
 // IsEvictionPolicy reports whether a value of maxmemory-policy evicts keys.
-func IsEvictionPolicy(policy string) bool { return evictionPolicy.MatchString(policy) }
+func IsEvictionPolicy(policy string) bool { return evictionPolicyPattern.MatchString(policy) }
 
 // EvictsAnyKey reports whether the policy also evicts keys that have no TTL.
 func (s *Store) EvictsAnyKey() bool { return strings.HasPrefix(s.Policy, "allkeys-") }
@@ -119,20 +119,20 @@ func (n *Namespace) forgetObservedSizes(key string) bool {
 }
 
 var observedFields = []field[Namespace]{
-	floatField("expiring-share", fraction, 1, func(n *Namespace) *float64 { return &n.Expiring }),
-	floatField("collection-share", fraction, 1, func(n *Namespace) *float64 { return &n.Observed.Collections }),
-	floatField("hash-share", fraction, 1, func(n *Namespace) *float64 { return &n.Observed.Hashes }),
-	floatField("observed-memory-per-key", size, 1e12, func(n *Namespace) *float64 { return &n.Observed.MemoryPerKey }),
-	floatField("observed-read-cpu", seconds, 3600, func(n *Namespace) *float64 { return &n.Observed.ReadCPU }),
-	floatField("observed-write-cpu", seconds, 3600, func(n *Namespace) *float64 { return &n.Observed.WriteCPU }),
-	floatField("observed-read-size", size, 1e12, func(n *Namespace) *float64 { return &n.Observed.ReadBytes }),
-	floatField("observed-write-size", size, 1e12, func(n *Namespace) *float64 { return &n.Observed.WriteBytes }),
+	floatField("expiring-share", kindFraction, 1, func(n *Namespace) *float64 { return &n.Expiring }),
+	floatField("collection-share", kindFraction, 1, func(n *Namespace) *float64 { return &n.Observed.Collections }),
+	floatField("hash-share", kindFraction, 1, func(n *Namespace) *float64 { return &n.Observed.Hashes }),
+	floatField("observed-memory-per-key", kindSize, 1e12, func(n *Namespace) *float64 { return &n.Observed.MemoryPerKey }),
+	floatField("observed-read-cpu", kindSeconds, 3600, func(n *Namespace) *float64 { return &n.Observed.ReadCPU }),
+	floatField("observed-write-cpu", kindSeconds, 3600, func(n *Namespace) *float64 { return &n.Observed.WriteCPU }),
+	floatField("observed-read-size", kindSize, 1e12, func(n *Namespace) *float64 { return &n.Observed.ReadBytes }),
+	floatField("observed-write-size", kindSize, 1e12, func(n *Namespace) *float64 { return &n.Observed.WriteBytes }),
 }
 
 var peakFields = optional(
-	floatField("hot-key-share", fraction, 1, func(n *Namespace) *float64 { return &n.HotKey }),
-	floatField("data-peak-factor", plain, MaxDataPeak, func(n *Namespace) *float64 { return &n.Observed.DataPeak }),
-	floatField("observed-hot-share", fraction, 1, func(n *Namespace) *float64 { return &n.Observed.HotShare }),
+	floatField("hot-key-share", kindFraction, 1, func(n *Namespace) *float64 { return &n.HotKey }),
+	floatField("data-peak-factor", kindPlain, MaxDataPeak, func(n *Namespace) *float64 { return &n.Observed.DataPeak }),
+	floatField("observed-hot-share", kindFraction, 1, func(n *Namespace) *float64 { return &n.Observed.HotShare }),
 )
 
 // MaxDataPeak bounds data-peak-factor. It is large, because a queue can be nearly empty.
@@ -159,8 +159,8 @@ var guaranteeFields = optional(
 
 var storeFields = []field[Requirements]{
 	intField("store.shards", 0, MaxShards, func(r *Requirements) *int { return &r.Store.Shards }),
-	floatField("store.max-shard-size", size, 1e15, func(r *Requirements) *float64 { return &r.Store.MaxShardSize }),
-	floatField("store.node-timeout", seconds, 3600, func(r *Requirements) *float64 { return &r.Store.NodeTimeout }),
+	floatField("store.max-shard-size", kindSize, 1e15, func(r *Requirements) *float64 { return &r.Store.MaxShardSize }),
+	floatField("store.node-timeout", kindSeconds, 3600, func(r *Requirements) *float64 { return &r.Store.NodeTimeout }),
 	boolField("store.snapshots", func(r *Requirements) *bool { return &r.Store.Snapshots }),
 	{name: "store.maxmemory-policy", get: func(r *Requirements) string { return r.Store.MaxMemoryPolicy() },
 		set: func(r *Requirements, s string) error {
@@ -182,13 +182,13 @@ var storeFields = []field[Requirements]{
 	intField("today.replication-factor", 0, MaxCopies, func(r *Requirements) *int { return &r.Today.Copies }),
 	intField("today.shards", 0, maxSlots, func(r *Requirements) *int { return &r.Today.Shards }),
 	boolField("today.single-point-of-failure", func(r *Requirements) *bool { return &r.Today.Fragile }),
-	floatField("today.vcpus", plain, 1e5, func(r *Requirements) *float64 { return &r.Today.VCPU }),
-	floatField("today.memory", size, 1e15, func(r *Requirements) *float64 { return &r.Today.Memory }),
-	floatField("today.data-limit", size, 1e18, func(r *Requirements) *float64 { return &r.Today.DataLimit }),
-	floatField("today.data-used", size, 1e18, func(r *Requirements) *float64 { return &r.Today.DataUsed }),
-	floatField("today.cores-used", plain, 1e5, func(r *Requirements) *float64 { return &r.Today.CPUUsed }),
-	floatField("today.measured-data", size, 1e30, func(r *Requirements) *float64 { return &r.Today.MeasuredData }),
-	floatField("today.measured-rate", rate, 1e30, func(r *Requirements) *float64 { return &r.Today.MeasuredRate }),
+	floatField("today.vcpus", kindPlain, 1e5, func(r *Requirements) *float64 { return &r.Today.VCPU }),
+	floatField("today.memory", kindSize, 1e15, func(r *Requirements) *float64 { return &r.Today.Memory }),
+	floatField("today.data-limit", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.DataLimit }),
+	floatField("today.data-used", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.DataUsed }),
+	floatField("today.cores-used", kindPlain, 1e5, func(r *Requirements) *float64 { return &r.Today.CPUUsed }),
+	floatField("today.measured-data", kindSize, 1e30, func(r *Requirements) *float64 { return &r.Today.MeasuredData }),
+	floatField("today.measured-rate", kindRate, 1e30, func(r *Requirements) *float64 { return &r.Today.MeasuredRate }),
 	boolField("today.evicting", func(r *Requirements) *bool { return &r.Today.Evicting }),
 }
 

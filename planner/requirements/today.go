@@ -181,23 +181,23 @@ var measurementFields = optional(
 	patternField("today.system", regexp.MustCompile(`^[\w .-]{0,64}$`), "a name such as memcached 1.6",
 		func(r *Requirements) *string { return &r.Today.System }),
 	intField("today.processes", 0, maxServers, func(r *Requirements) *int { return &r.Today.Processes }),
-	floatField("today.data-peak", size, 1e18, func(r *Requirements) *float64 { return &r.Today.DataPeak }),
+	floatField("today.data-peak", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.DataPeak }),
 	growthField("today.data-growth-per-hour"),
-	floatField("today.data-ceiling", size, 1e18, func(r *Requirements) *float64 { return &r.Today.DataCeiling }),
-	floatField("today.resident", size, 1e18, func(r *Requirements) *float64 { return &r.Today.Resident }),
-	floatField("today.script-memory", size, 1e18, func(r *Requirements) *float64 { return &r.Today.ScriptMemory }),
-	floatField("today.fragmentation", size, 1e18, func(r *Requirements) *float64 { return &r.Today.Fragmentation }),
-	floatField("today.buffers", size, 1e18, func(r *Requirements) *float64 { return &r.Today.Buffers }),
-	floatField("today.fork-copied", size, 1e18, func(r *Requirements) *float64 { return &r.Today.Fork }),
-	floatField("today.fork-time", seconds, secondsPerYear, func(r *Requirements) *float64 { return &r.Today.ForkTime }),
-	floatField("today.network-bytes-per-second", size, 1e13, func(r *Requirements) *float64 { return &r.Today.NetworkUsed }),
-	floatField("today.watched", seconds, secondsPerYear, func(r *Requirements) *float64 { return &r.Today.Watched }),
-	floatField("today.hits", rate, 1e12, func(r *Requirements) *float64 { return &r.Today.Hits }),
-	floatField("today.misses", rate, 1e12, func(r *Requirements) *float64 { return &r.Today.Misses }),
-	floatField("today.evictions", rate, 1e12, func(r *Requirements) *float64 { return &r.Today.Evictions }),
-	floatField("today.rejected-writes", rate, 1e12, func(r *Requirements) *float64 { return &r.Today.RejectedWrites }),
-	enumList("today.faults", allFaults, func(r *Requirements) *[]Fault { return &r.Today.Faults }),
-	enumList("today.unknown", allUnknowns, func(r *Requirements) *[]Unknown { return &r.Today.Unknown }),
+	floatField("today.data-ceiling", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.DataCeiling }),
+	floatField("today.resident", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.Resident }),
+	floatField("today.script-memory", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.ScriptMemory }),
+	floatField("today.fragmentation", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.Fragmentation }),
+	floatField("today.buffers", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.Buffers }),
+	floatField("today.fork-copied", kindSize, 1e18, func(r *Requirements) *float64 { return &r.Today.Fork }),
+	floatField("today.fork-time", kindSeconds, secondsPerYear, func(r *Requirements) *float64 { return &r.Today.ForkTime }),
+	floatField("today.network-bytes-per-second", kindSize, 1e13, func(r *Requirements) *float64 { return &r.Today.NetworkUsed }),
+	floatField("today.watched", kindSeconds, secondsPerYear, func(r *Requirements) *float64 { return &r.Today.Watched }),
+	floatField("today.hits", kindRate, 1e12, func(r *Requirements) *float64 { return &r.Today.Hits }),
+	floatField("today.misses", kindRate, 1e12, func(r *Requirements) *float64 { return &r.Today.Misses }),
+	floatField("today.evictions", kindRate, 1e12, func(r *Requirements) *float64 { return &r.Today.Evictions }),
+	floatField("today.rejected-writes", kindRate, 1e12, func(r *Requirements) *float64 { return &r.Today.RejectedWrites }),
+	enumListField("today.faults", allFaults, func(r *Requirements) *[]Fault { return &r.Today.Faults }),
+	enumListField("today.unknown", allUnknowns, func(r *Requirements) *[]Unknown { return &r.Today.Unknown }),
 )
 
 // growthField returns the field for the range of today's data growth. It is not a numeric field, because the Monte
@@ -205,10 +205,10 @@ var measurementFields = optional(
 func growthField(name string) field[Requirements] {
 	get := func(r *Requirements) string {
 		g := r.Today.DataGrowth
-		return fmt.Sprintf("%s, %s, %s", size.print(g.P10), size.print(g.P50), size.print(g.P90))
+		return fmt.Sprintf("%s, %s, %s", kindSize.format(g.P10), kindSize.format(g.P50), kindSize.format(g.P90))
 	}
 	return field[Requirements]{name: name, get: get, set: func(r *Requirements, s string) (err error) {
-		r.Today.DataGrowth, err = size.parseTriple(s)
+		r.Today.DataGrowth, err = kindSize.parseTriple(s)
 		return err
 	}}
 }

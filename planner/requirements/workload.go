@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// maxBars bounds the classes of a workload's histogram of value sizes.
-	maxBars = 256
+	// maxSizeClasses bounds the classes of a workload's histogram of value sizes.
+	maxSizeClasses = 256
 	// minTTL keeps records from expiring during a measurement.
 	minTTL = time.Hour
 )
@@ -79,7 +79,7 @@ func (r *Requirements) Workload() (*workloads.Workload, error) {
 	if zipf >= 0.01 {
 		keys = [][2]string{{"keys.distribution", "zipfian"}, {"keys.exponent", fmt.Sprintf("%.3g", zipf)}}
 	}
-	for _, kv := range append(keys, [2]string{"value-size", histogram(sizes, total)}) {
+	for _, kv := range append(keys, [2]string{"value-size", formatSizeHistogram(sizes, total)}) {
 		if err := w.Set(kv[0], kv[1]); err != nil {
 			return nil, fmt.Errorf("derive the workload: %s: %w", kv[0], err)
 		}
@@ -107,19 +107,19 @@ func storedSize(n *Namespace, value float64) units.Bytes {
 	if ours, err2 := plain.BodyBytes(); err == nil && err2 == nil {
 		plain.Value += theirs - ours
 	}
-	return units.Bytes(min(max(plain.Value, minValue), workloads.MaxValueSize))
+	return units.Bytes(min(max(plain.Value, minValueBytes), workloads.MaxValueSize))
 }
 
-// minValue is the smallest value that the audit can check.
-const minValue = 40
+// minValueBytes is the smallest value that the audit can check.
+const minValueBytes = 40
 
-// histogram formats value sizes with their weights as a workloads.Size. Of too many sizes
+// formatSizeHistogram formats value sizes with their weights as a workloads.Size. Of too many sizes
 // it keeps the most frequent.
-func histogram(sizes map[units.Bytes]float64, total float64) string {
+func formatSizeHistogram(sizes map[units.Bytes]float64, total float64) string {
 	list := slices.SortedFunc(maps.Keys(sizes), func(a, b units.Bytes) int {
 		return cmp.Or(cmp.Compare(sizes[b], sizes[a]), cmp.Compare(a, b))
 	})
-	list = slices.DeleteFunc(list[:min(len(list), maxBars)], func(b units.Bytes) bool { return sizes[b]/total < 1e-6 })
+	list = slices.DeleteFunc(list[:min(len(list), maxSizeClasses)], func(b units.Bytes) bool { return sizes[b]/total < 1e-6 })
 	slices.Sort(list)
 	if len(list) == 1 {
 		return fmt.Sprintf("%dB", list[0])

@@ -25,8 +25,8 @@ type option struct {
 	row    planfile.Option
 }
 
-// compare plans every option and returns the recommended one, with the comparison in its plan.
-func (j *job) compare(ctx context.Context, m *model.Model) (*option, error) {
+// compareOptions plans every option and returns the recommended one, with the comparison in its plan.
+func (j *job) compareOptions(ctx context.Context, m *model.Model) (*option, error) {
 	if err := os.MkdirAll(filepath.Join(j.Dir, plansDir), 0o755); err != nil {
 		return nil, err
 	}
@@ -38,7 +38,8 @@ func (j *job) compare(ctx context.Context, m *model.Model) (*option, error) {
 			return nil, err
 		}
 		for _, rf := range j.Requirements.Redundancy.Copies {
-			list, err := j.options(ctx, s, plan.Input{Requirements: j.requirementsOn(s, rf), Model: onDevice, Shapes: shapes, Now: j.Now})
+			input := plan.Input{Requirements: j.requirementsOn(s, rf), Model: onDevice, Shapes: shapes, Now: j.Now}
+			list, err := j.planOptions(ctx, s, input)
 			if err != nil {
 				return nil, fmt.Errorf("plan %s with replication factor %d: %w", s.label, rf, err)
 			}
@@ -51,8 +52,8 @@ func (j *job) compare(ctx context.Context, m *model.Model) (*option, error) {
 		OverSSH:      j.Hosts != nil,
 		ReadP99US:    1e6 * j.Requirements.Targets.ReadP99,
 		WriteP99US:   1e6 * j.Requirements.Targets.WriteP99,
-		Disturbed:    len(j.disturbed) > 0,
-		Disturbances: j.disturbed,
+		Disturbed:    len(j.disturbances) > 0,
+		Disturbances: j.disturbances,
 		Rig:          j.describeRig(),
 	}
 	for _, o := range all {
@@ -66,22 +67,22 @@ func (j *job) compare(ctx context.Context, m *model.Model) (*option, error) {
 	sizing.Rank()
 	best := all[*cmp.Or(sizing.Recommended, new(0))]
 	best.plan.Sizing = sizing
-	sizing.Notes = append(sizing.Notes, j.beyondMeasured(best)...)
+	sizing.Notes = append(sizing.Notes, j.extrapolationNote(best)...)
 	return best, nil
 }
 
 // describeRig describes the conditions of the curves.
 func (j *job) describeRig() *planfile.Rig {
 	t := j.curveTrial(nil)
-	clients, closed, _ := j.load(&t)
+	clients, closed, _ := j.trialLoad(&t)
 	return &planfile.Rig{
 		Nodes: t.nodes, NodeCores: j.nodeCores(t.nodes), NodeCPUs: j.cpus.Nodes,
 		GeneratorCPUs: j.cpus.Generator, Clients: clients, InFlight: closed,
 	}
 }
 
-// perNode returns the highest rate of one test node within the latency targets, or nil.
-func (s *storage) perNode() *result.CurvePoint {
+// ratePerNode returns the highest rate of one test node within the latency targets, or nil.
+func (s *storage) ratePerNode() *result.CurvePoint {
 	best := s.curve.Best()
 	if best == nil {
 		return nil
@@ -107,14 +108,14 @@ func (j *job) requirementsOn(s *storage, rf int) *requirements.Requirements {
 	return r
 }
 
-// options plans for the measured machine, and for the catalog's cheapest and largest types.
-func (j *job) options(ctx context.Context, s *storage, in plan.Input) ([]*option, error) {
+// planOptions plans for the measured machine, and for the catalog's cheapest and largest types.
+func (j *job) planOptions(ctx context.Context, s *storage, in plan.Input) ([]*option, error) {
 	own := in
 	own.Requirements = in.Requirements.Clone()
 	if err := j.restrictToMeasured(own.Requirements, s); err != nil {
 		return nil, err
 	}
-	first, err := j.plan(ctx, s, own)
+	first, err := j.makePlan(ctx, s, own)
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +123,7 @@ func (j *job) options(ctx context.Context, s *storage, in plan.Input) ([]*option
 		first.plan.Answer, first.row.Nodes, first.row.USDPerMonth, first.row.Reason = nil, 0, nil, "commit-to-device needs a device"
 		return []*option{first}, nil
 	}
-	cheapest, err := j.plan(ctx, s, in)
+	cheapest, err := j.makePlan(ctx, s, in)
 	if err != nil || cheapest.plan.Answer == nil {
 		return []*option{first}, err
 	}
@@ -136,18 +137,18 @@ func (j *job) options(ctx context.Context, s *storage, in plan.Input) ([]*option
 	}
 	in.Requirements = in.Requirements.Clone()
 	in.Requirements.Types = []string{largest}
-	fewest, err := j.plan(ctx, s, in)
+	fewest, err := j.makePlan(ctx, s, in)
 	return append(list, fewest), err
 }
 
-// plan makes and saves one plan.
-func (j *job) plan(ctx context.Context, s *storage, in plan.Input) (*option, error) {
+// makePlan makes and saves one plan.
+func (j *job) makePlan(ctx context.Context, s *storage, in plan.Input) (*option, error) {
 	p, err := analysis.Make(ctx, in)
 	if err != nil {
 		return nil, err
 	}
 	o := &option{device: s, plan: p, input: in, row: analysis.NewOption(p, s.curve)}
-	o.row.Measured = s.perNode()
+	o.row.Measured = s.ratePerNode()
 	if err := analysis.SetCapacity(ctx, &o.row, in, p); err != nil {
 		return nil, err
 	}

@@ -23,15 +23,15 @@ import (
 const (
 	curvesStep = "curves"
 	roundsFile = "rounds.json"
-	// precision ends the rounds early. It is about half of the model's own error.
-	precision = 0.07
-	// lightLoop is long enough for the fit, which takes idle latency and wake-ups from these runs.
-	lightLoop = 3 * time.Second
+	// targetPrecision ends the rounds early. It is about half of the model's own error.
+	targetPrecision = 0.07
+	// lightLoopDuration is long enough for the fit, which takes idle latency and wake-ups from these runs.
+	lightLoopDuration = 3 * time.Second
 )
 
-// compared returns the device types of the rounds, with memory first. Memory is added if the
+// comparedDevices returns the device types of the rounds, with memory first. Memory is added if the
 // results of a time-dilated device need it.
-func (j *job) compared() []*storage {
+func (j *job) comparedDevices() []*storage {
 	list := slices.Clone(j.devices)
 	if i := slices.IndexFunc(list, func(s *storage) bool { return !s.onDevice() }); i >= 0 {
 		return slices.Concat(j.devices[i:i+1], slices.Delete(list, i, i+1))
@@ -44,26 +44,26 @@ func (j *job) compared() []*storage {
 	return list
 }
 
-func (j *job) limits() rounds.Limits {
+func (j *job) latencyLimits() rounds.Limits {
 	t := &j.Requirements.Targets
 	return rounds.Limits{ReadP99US: 1e6 * t.ReadP99, WriteP99US: 1e6 * t.WriteP99}
 }
 
 func (j *job) curveTrial(s *storage) trial {
-	return trial{workload: *j.workload, nodes: j.copies(), on: s, data: j.dataPerNode()}
+	return trial{workload: *j.workload, nodes: j.replicationFactor(), storage: s, data: j.dataPerNode()}
 }
 
-// curves returns the step that measures throughput and latency on all device types.
-func (j *job) curves() step {
-	devices := j.compared()
+// newCurvesStep returns the step that measures throughput and latency on all device types.
+func (j *job) newCurvesStep() step {
+	devices := j.comparedDevices()
 	budget := time.Duration(len(devices)) * j.effort.roundsTime
-	inputs := fmt.Sprint(j.limits())
+	inputs := fmt.Sprint(j.latencyLimits())
 	for _, s := range devices {
 		t := j.curveTrial(s)
-		inputs += fmt.Sprint(j.inputs(&t), j.rig.CommitSettings(j.Requirements, s.onDevice()))
+		inputs += fmt.Sprint(j.describeTrial(&t), j.rig.CommitSettings(j.Requirements, s.onDevice()))
 	}
 	return step{name: curvesStep, text: "throughput and latency in interleaved rounds", inputs: inputs,
-		length: budget + time.Duration(len(devices))*(startup+loading(j.dataPerNode())),
+		duration: budget + time.Duration(len(devices))*(startupTime+loadingTime(j.dataPerNode())),
 		run: func(ctx context.Context, dir string) (result.Interference, error) {
 			return "", j.runRounds(ctx, dir, budget) // the rounds repeat their own steps
 		}}
@@ -72,8 +72,8 @@ func (j *job) curves() step {
 // runRounds measures the rounds and writes their samples to dir.
 func (j *job) runRounds(ctx context.Context, dir string, budget time.Duration) error {
 	var contenders []study.Contender
-	for _, s := range j.compared() {
-		o, err := j.spec(j.curveTrial(s))
+	for _, s := range j.comparedDevices() {
+		o, err := j.trialSpec(j.curveTrial(s))
 		if err != nil {
 			return err
 		}
@@ -82,12 +82,18 @@ func (j *job) runRounds(ctx context.Context, dir string, budget time.Duration) e
 		contenders = append(contenders, study.Contender{Name: s.label, Spec: o, Cores: j.nodeCores(o.Nodes)})
 	}
 	shown := 1
-	series, err := study.Curves(ctx, contenders, &study.CurveSpec{OpenLoop: j.effort.openLoop, LightLoop: lightLoop,
-		Config: rounds.Config{Shares: j.effort.shares, Limits: j.limits(), Budget: budget, Repeats: j.effort.repeats, Precision: precision},
+	series, err := study.Curves(ctx, contenders, &study.CurveSpec{OpenLoop: j.effort.openLoop, LightLoop: lightLoopDuration,
+		Config: rounds.Config{
+			Shares:    j.effort.loadShares,
+			Limits:    j.latencyLimits(),
+			Budget:    budget,
+			Repeats:   j.effort.maxRepeats,
+			Precision: targetPrecision,
+		},
 		OnStep: func(_ string, s rounds.Step) {
 			if s.Round > shown {
 				shown = s.Round
-				j.progress.within(fmt.Sprint("round ", s.Round))
+				j.progress.reportSubstep(fmt.Sprint("round ", s.Round))
 			}
 		}}, experiment.Quiet{})
 	if err != nil {
@@ -105,9 +111,9 @@ func (j *job) runRounds(ctx context.Context, dir string, budget time.Duration) e
 
 // readRounds reads the samples that runRounds wrote.
 func (j *job) readRounds() (series []rounds.Series, err error) {
-	text, err := os.ReadFile(filepath.Join(j.dirOf(curvesStep), roundsFile))
-	if err = cmp.Or(err, json.Unmarshal(text, &series)); err == nil && len(series) != len(j.compared()) {
-		err = fmt.Errorf("%d device types instead of %d", len(series), len(j.compared()))
+	text, err := os.ReadFile(filepath.Join(j.stepDir(curvesStep), roundsFile))
+	if err = cmp.Or(err, json.Unmarshal(text, &series)); err == nil && len(series) != len(j.comparedDevices()) {
+		err = fmt.Errorf("%d device types instead of %d", len(series), len(j.comparedDevices()))
 	}
 	for i := range series {
 		err = cmp.Or(err, series[i].Validate())
@@ -118,22 +124,22 @@ func (j *job) readRounds() (series []rounds.Series, err error) {
 	return series, nil
 }
 
-// summarize sets the curve of each device type, and records the disturbed ones.
-func (j *job) summarize(series []rounds.Series, m *model.Model) {
+// summarizeCurves sets the curve of each device type, and records the disturbed ones.
+func (j *job) summarizeCurves(series []rounds.Series, m *model.Model) {
 	added := 0.0
 	for _, d := range m.Devices { // all devices have the same CPU costs
 		reads := j.workload.Mix[workloads.Get] / 100
-		added = max(added, reads*d.ReadCPU+(1-reads)*float64(j.copies())*d.WriteCPU)
+		added = max(added, reads*d.ReadCPU+(1-reads)*float64(j.replicationFactor())*d.WriteCPU)
 	}
-	curves := rounds.Summarize(series, j.limits(), added)
-	for i, s := range j.compared() {
+	curves := rounds.Summarize(series, j.latencyLimits(), added)
+	for i, s := range j.comparedDevices() {
 		s.curve = &curves[i]
 		if s.Dilation > 1 && added == 0 {
-			j.note("The CPU time that a device adds was not measured, so the results of %s omit it.", s.label)
+			j.addNote("The CPU time that a device adds was not measured, so the results of %s omit it.", s.label)
 		}
 		for _, e := range []*result.Estimate{&s.curve.Summary.OpsPerSecPerCore, s.curve.Summary.P99US} {
 			if e != nil && s.disturbedBy(e.LimitedBy) {
-				j.disturbed = append(j.disturbed, planfile.Disturbance{Step: "throughput and latency on " + s.label, Cause: e.LimitedBy})
+				j.disturbances = append(j.disturbances, planfile.Disturbance{Step: "throughput and latency on " + s.label, Cause: e.LimitedBy})
 				break
 			}
 		}

@@ -29,25 +29,26 @@ func TestADisturbedLatencyDoesNotRuleOutEveryCluster(t *testing.T) {
 			cfg := config(t)
 			cfg.Requirements = parse(t, "- {name: a, records: 1M, reads: 1k/s}\ntargets: {read-p99: 10ms}\ncatalog: {types: [i4i.xlarge]}\ndraws: 100")
 			cfg.Type = "i4i.xlarge"
-			j, err := prepare(t.Context(), cfg)
+			j, err := prepareJob(t.Context(), cfg)
 			if err != nil {
 				t.Fatal(err)
 			}
 			if c.step != "" {
-				j.disturbed = []planfile.Disturbance{{Step: "idle latency", Cause: c.step}}
+				j.disturbances = []planfile.Disturbance{{Step: "idle latency", Cause: c.step}}
 			}
 			s, m := j.devices[0], fitted(t)
 			point := result.CurvePoint{OpsPerSec: 2000, Holds: c.idleUS < 10_000, LimitedBy: c.rounds}
-			j.progress, s.curve = &tracker{}, &result.Curve{Name: s.label, Device: &s.Device, Nodes: 2, Points: []result.CurvePoint{point}}
+			j.progress = &progressTracker{}
+			s.curve = &result.Curve{Name: s.label, Device: &s.Device, Nodes: 2, Points: []result.CurvePoint{point}}
 			m.Read, m.Write = model.Lognormal(c.idleUS, 0.3), model.Lognormal(c.idleUS, 0.3)
-			if m, err = j.recommend(t.Context(), m, &fakeVerifier{}); err != nil {
+			if m, err = j.recommendAndVerify(t.Context(), m, &fakeVerifier{}); err != nil {
 				t.Fatal(err)
 			}
 			p := j.best.plan
 			if got := p.Sizing.Missed(); got != c.missed {
 				t.Errorf("Missed() = %v, want %v: %+v", got, c.missed, p.Sizing.Options)
 			}
-			noted := slices.Contains(planfile.Texts(p.Sizing.Notes), ignoredLatency.Text)
+			noted := slices.Contains(planfile.Texts(p.Sizing.Notes), ignoredLatencyNote.Text)
 			if noted != c.ignored || m.Latency() == c.ignored || (len(p.Unevaluated) > 0) != c.ignored {
 				t.Errorf("note %v, model predicts latency %v, unevaluated targets %+v; want latency ignored: %v", noted, m.Latency(), p.Unevaluated, c.ignored)
 			}

@@ -18,15 +18,15 @@ import (
 )
 
 const (
-	// thisMachine is the type of the measured machine, unless Config.Type names one.
-	thisMachine = planfile.MeasuredType
+	// defaultTypeName is the type of the measured machine, unless Config.Type names one.
+	defaultTypeName = planfile.MeasuredType
 	// assumedGbps is the peak bandwidth of a machine whose interfaces report none. Plans treat
 	// the sustained share of a peak as uncertain.
 	assumedGbps = 10
 )
 
-// catalog loads the machine types that the requirements name.
-func (j *job) catalog() ([]catalog.Type, error) {
+// loadCatalog loads the machine types that the requirements name.
+func (j *job) loadCatalog() ([]catalog.Type, error) {
 	if files := j.Requirements.Catalogs; len(files) > 0 {
 		return catalog.Load(files)
 	}
@@ -35,7 +35,7 @@ func (j *job) catalog() ([]catalog.Type, error) {
 
 // checkCatalog rejects a type that no catalog has, and notes one that differs from this machine.
 func (j *job) checkCatalog() error {
-	types, err := j.catalog()
+	types, err := j.loadCatalog()
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func (j *job) checkCatalog() error {
 		return errors.New("--type takes price and network bandwidth from the catalog: " +
 			"leave out --price and --link-speed, or change the row with --catalog")
 	case types[i].VCPU != float64(j.host.Cores):
-		j.note("%s has %g vCPUs, but this machine has %d. Check --type.", j.Type, types[i].VCPU, j.host.Cores)
+		j.addNote("%s has %g vCPUs, but this machine has %d. Check --type.", j.Type, types[i].VCPU, j.host.Cores)
 	}
 	return nil
 }
@@ -84,11 +84,11 @@ func (j *job) restrictToMeasured(r *requirements.Requirements, s *storage) error
 		r.Catalogs = catalog.Default()
 	}
 	r.Catalogs = append(r.Catalogs, path)
-	r.Types = []string{thisMachine}
+	r.Types = []string{defaultTypeName}
 	r.Price = catalog.OnDemand
 	const header = "type,vcpu,ram_gib,nvme_n,nvme_gb,read_iops,write_iops,net_base_gbps,net_burst_gbps,od_usd_h,confidence,source,date\n"
 	row := fmt.Sprintf("%s,%d,%.6g,%d,%s,,,%s,%s,%s,measured,headroom-planner size,%s\n",
-		thisMachine, j.host.Cores, float64(j.host.MemBytes)/(1<<30), devices, gb, base, burst, price,
+		defaultTypeName, j.host.Cores, float64(j.host.MemBytes)/(1<<30), devices, gb, base, burst, price,
 		time.Now().UTC().Format(time.DateOnly))
 	return os.WriteFile(path, []byte(header+row), 0o644)
 }

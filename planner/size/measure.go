@@ -29,41 +29,41 @@ import (
 
 // effort is how long and how often a job measures.
 type effort struct {
-	phase  time.Duration // measured phase of each run
-	rounds int           // repetitions of the CPU runs
-	data   units.Bytes   // the data on each node
+	phase       time.Duration // measured phase of each run
+	rounds      int           // repetitions of the CPU runs
+	dataPerNode units.Bytes   // the data on each node
 	// A run that the test rig limited is repeated up to repeats times. Outside the interleaved
 	// rounds, all repeats together take at most repeatTime.
-	repeats    int
+	maxRepeats int
 	repeatTime time.Duration
 	// The interleaved rounds: their budget for each device type, the measured phase of an open
 	// loop, and its loads as shares of the maximum throughput.
 	roundsTime, openLoop time.Duration
-	shares               []float64
+	loadShares           []float64
 	// Nominal lengths of the steps that are not measurements.
-	planning, verifying time.Duration
+	planningTime, verifyingTime time.Duration
 }
 
 var (
-	full = effort{phase: 5 * time.Second, rounds: 2, data: 256 << 20, repeats: 2, repeatTime: 2 * time.Minute,
-		roundsTime: 2 * time.Minute, openLoop: 3 * time.Second, shares: []float64{0.3, 0.5, 0.7, 0.9},
-		planning: 5 * time.Second, verifying: 100 * time.Second}
-	quick = effort{phase: 3 * time.Second, rounds: 1, data: minData, repeats: 1, repeatTime: 20 * time.Second,
-		roundsTime: 36 * time.Second, openLoop: time.Second, shares: []float64{0.45, 0.8},
-		planning: 5 * time.Second, verifying: 40 * time.Second}
+	fullEffort = effort{phase: 5 * time.Second, rounds: 2, dataPerNode: 256 << 20, maxRepeats: 2, repeatTime: 2 * time.Minute,
+		roundsTime: 2 * time.Minute, openLoop: 3 * time.Second, loadShares: []float64{0.3, 0.5, 0.7, 0.9},
+		planningTime: 5 * time.Second, verifyingTime: 100 * time.Second}
+	quickEffort = effort{phase: 3 * time.Second, rounds: 1, dataPerNode: minDataBytes, maxRepeats: 1, repeatTime: 20 * time.Second,
+		roundsTime: 36 * time.Second, openLoop: time.Second, loadShares: []float64{0.45, 0.8},
+		planningTime: 5 * time.Second, verifyingTime: 40 * time.Second}
 )
 
 const (
 	// warmup is short because loading the records has warmed up the nodes and the connections.
 	warmup = 500 * time.Millisecond
-	// startup is the nominal time to start nodes and load a small data set, loadRate the
+	// startupTime is the nominal time to start nodes and load a small data set, loadRate the
 	// nominal bytes per second of loading a large one.
-	startup  = 1500 * time.Millisecond
-	loadRate = 24 << 20
-	// minData exceeds the write buffers of a node twentyfold. maxRecords bounds the time to
+	startupTime = 1500 * time.Millisecond
+	loadRate    = 24 << 20
+	// minDataBytes exceeds the write buffers of a node twentyfold. maxRecords bounds the time to
 	// load small records.
-	minData    = 64 << 20
-	maxRecords = 2_000_000
+	minDataBytes = 64 << 20
+	maxRecords   = 2_000_000
 	// maxCopies bounds the nodes of a measurement, which share this machine.
 	maxCopies = 3
 	// The failover run measures latency at lightRate until killAt.
@@ -79,9 +79,9 @@ const (
 	profilePrefix = "profile-"
 )
 
-// copies returns the replication factor of the measurements: the lowest allowed one that
+// replicationFactor returns the replication factor of the measurements: the lowest allowed one that
 // tolerates the failures.
-func (j *job) copies() int {
+func (j *job) replicationFactor() int {
 	red := &j.Requirements.Redundancy
 	rf := slices.Max(red.Copies)
 	for _, c := range red.Copies {
@@ -93,12 +93,12 @@ func (j *job) copies() int {
 }
 
 func (j *job) dataPerNode() units.Bytes {
-	return min(max(units.Bytes(maxRecords*j.workload.ValueSize.Mean()), minData), j.effort.data)
+	return min(max(units.Bytes(maxRecords*j.workload.ValueSize.Mean()), minDataBytes), j.effort.dataPerNode)
 }
 
 // measure runs all measurements and fits the model to them.
 func (j *job) measure(ctx context.Context, later ...time.Duration) (*model.Model, error) {
-	steps, err := j.steps(ctx)
+	steps, err := j.listSteps(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -109,24 +109,24 @@ func (j *job) measure(ctx context.Context, later ...time.Duration) (*model.Model
 	if err != nil {
 		return nil, err
 	}
-	m, err := j.fit(steps, series)
+	m, err := j.fitModel(steps, series)
 	if err != nil {
 		return nil, fmt.Errorf("%w\nThe runs are in %s. Stop other work on this machine and use --replace to measure again",
 			err, filepath.Join(j.Dir, runsDir))
 	}
 	j.markLowerBounds(m)
-	j.summarize(series, m)
+	j.summarizeCurves(series, m)
 	j.noteFit(m)
 	return m, nil
 }
 
-// fit fits the model to the runs. If they contradict each other, it leaves out the disturbed ones,
+// fitModel fits the model to the runs. If they contradict each other, it leaves out the disturbed ones,
 // and then all of them, so that a noisy machine still gets a report that says so.
-func (j *job) fit(steps []step, series []rounds.Series) (*model.Model, error) {
-	cfg := fit.Config{Type: cmp.Or(j.Type, thisMachine), Name: "size", Store: j.Store, Now: time.Now()}
+func (j *job) fitModel(steps []step, series []rounds.Series) (*model.Model, error) {
+	cfg := fit.Config{Type: cmp.Or(j.Type, defaultTypeName), Name: "size", Store: j.Store, Now: time.Now()}
 	var undisturbed []string
 	for _, s := range steps {
-		switch dir := j.dirOf(s.name); {
+		switch dir := j.stepDir(s.name); {
 		case strings.HasPrefix(s.name, profilePrefix):
 			cfg.Devices = append(cfg.Devices, dir)
 		case s.name == curvesStep:
@@ -152,15 +152,15 @@ func (j *job) fit(steps []step, series []rounds.Series) (*model.Model, error) {
 		return m, nil
 	}
 	why, _, _ := strings.Cut(err.Error(), "\n")
-	j.disturbed = append(j.disturbed, planfile.Disturbance{Step: "the fit of the model", Cause: planfile.Inconsistent})
+	j.disturbances = append(j.disturbances, planfile.Disturbance{Step: "the fit of the model", Cause: planfile.Inconsistent})
 	cfg.Runs = undisturbed
 	if len(undisturbed) > 0 {
 		if m, _, err := fit.Make(cfg); err == nil {
-			j.note("The model rests on only %d runs, because a fit of all runs failed: %s.", len(undisturbed), why)
+			j.addNote("The model rests on only %d runs, because a fit of all runs failed: %s.", len(undisturbed), why)
 			return m, nil
 		}
 	}
-	j.note("The plans use default CPU costs, because the fit failed: %s.", why)
+	j.addNote("The plans use default CPU costs, because the fit failed: %s.", why)
 	cfg.Runs = nil
 	if len(cfg.Devices) == 0 {
 		return j.store.Defaults(), nil
@@ -169,20 +169,20 @@ func (j *job) fit(steps []step, series []rounds.Series) (*model.Model, error) {
 	return m, err
 }
 
-// steps lists the measurements. The rounds of CPU runs are spread over the job, so that a
+// listSteps lists the measurements. The rounds of CPU runs are spread over the job, so that a
 // temporary disturbance does not affect all repetitions of one.
-func (j *job) steps(ctx context.Context) ([]step, error) {
-	list := j.cpuRound(1)
+func (j *job) listSteps(ctx context.Context) ([]step, error) {
+	list := j.cpuSteps(1)
 	if j.store.Offers(store.RebuildProgress) {
-		list = append(list, j.failover())
+		list = append(list, j.newFailoverStep())
 	}
 	onDevices, err := j.deviceSteps(ctx)
 	if err != nil {
 		return nil, err
 	}
-	list = append(append(list, onDevices...), j.curves())
+	list = append(append(list, onDevices...), j.newCurvesStep())
 	for round := 2; round <= j.effort.rounds; round++ {
-		list = append(list, j.cpuRound(round)...)
+		list = append(list, j.cpuSteps(round)...)
 	}
 	return list, nil
 }
@@ -193,44 +193,44 @@ func (j *job) deviceSteps(ctx context.Context) (list []step, err error) {
 		return nil, nil
 	}
 	if i := slices.IndexFunc(j.devices, (*storage).onRealDevice); i >= 0 {
-		list = j.deviceCPU(j.devices[i])
+		list = j.deviceCPUSteps(j.devices[i])
 	} else if slices.ContainsFunc(j.devices, (*storage).emulated) {
 		// An emulator's own CPU time hides that of the node's device path.
 		file, err := j.checkDevice(ctx, "file")
 		if err != nil {
 			return nil, err
 		}
-		list = j.deviceCPU(file)
+		list = j.deviceCPUSteps(file)
 	}
 	for _, s := range j.devices {
 		if s.onRealDevice() {
-			list = append(list, j.profile(s), j.deviceRebuild(s))
+			list = append(list, j.profileStep(s), j.deviceRebuildStep(s))
 		}
 	}
 	return list, nil
 }
 
-func loading(data units.Bytes) time.Duration { return time.Duration(data) * time.Second / loadRate }
+func loadingTime(data units.Bytes) time.Duration { return time.Duration(data) * time.Second / loadRate }
 
 // trial describes one cluster under test.
 type trial struct {
 	workload      workloads.Workload
 	nodes, copies int      // zero copies means a replica on each node
-	on            *storage // nil means memory
+	storage       *storage // nil means memory
 	data          units.Bytes
 	probe         *fit.Probe // sets the clients; nil means those of the requirements
 }
 
-// inputs returns a trial as part of a step's inputs.
-func (j *job) inputs(t *trial) string {
+// describeTrial returns a trial as part of a step's inputs.
+func (j *job) describeTrial(t *trial) string {
 	label := ""
-	if t.on != nil {
-		label = t.on.label
+	if t.storage != nil {
+		label = t.storage.label
 	}
 	if t.copies > 0 {
 		label += fmt.Sprint(" rf ", t.copies)
 	}
-	clients, closed, rate := j.load(t)
+	clients, closed, rate := j.trialLoad(t)
 	return fmt.Sprint(t.workload.SHA256(), t.nodes, label, t.data, clients, closed, rate)
 }
 
@@ -243,8 +243,8 @@ func (j *job) coresPerNode(n int) int {
 	return int(j.rig.ProcessCores(float64(cores)))
 }
 
-// cluster returns the cluster of a trial.
-func (j *job) cluster(t *trial) topology.TestCluster {
+// trialCluster returns the cluster of a trial.
+func (j *job) trialCluster(t *trial) topology.TestCluster {
 	return j.rig.Group(t.nodes, cmp.Or(t.copies, t.nodes))
 }
 
@@ -256,10 +256,10 @@ func (j *job) nodeCores(n int) int {
 	return min(n*j.coresPerNode(n), max(len(j.cpus.Nodes), 1))
 }
 
-// load returns the clients of a trial, and either the operations in flight of its closed loop or
+// trialLoad returns the clients of a trial, and either the operations in flight of its closed loop or
 // the rate of its open loop.
-func (j *job) load(t *trial) (clients, closed int, rate units.Rate) {
-	primaries, cores := j.cluster(t).Primaries(), j.coresPerNode(t.nodes)
+func (j *job) trialLoad(t *trial) (clients, closed int, rate units.Rate) {
+	primaries, cores := j.trialCluster(t).Primaries(), j.coresPerNode(t.nodes)
 	if t.probe != nil {
 		return t.probe.Load(primaries, cores)
 	}
@@ -271,18 +271,18 @@ func (j *job) load(t *trial) (clients, closed int, rate units.Rate) {
 	return clients, clients, 0
 }
 
-// spec returns the experiment of a trial.
-func (j *job) spec(t trial) (*experiment.Spec, error) {
-	c := rig.Cluster{TestCluster: j.cluster(&t), Settings: j.rig.CostSettings(), Threads: j.coresPerNode(t.nodes)}
-	if t.on != nil {
-		c.Storage = &t.on.Storage
+// trialSpec returns the experiment of a trial.
+func (j *job) trialSpec(t trial) (*experiment.Spec, error) {
+	c := rig.Cluster{TestCluster: j.trialCluster(&t), Settings: j.rig.CostSettings(), Threads: j.coresPerNode(t.nodes)}
+	if t.storage != nil {
+		c.Storage = &t.storage.Storage
 	}
 	spec, err := j.rig.Spec(&t.workload, c)
 	if err != nil {
 		return nil, err
 	}
 	var rate units.Rate
-	spec.Clients, spec.Closed, rate = j.load(&t)
+	spec.Clients, spec.Closed, rate = j.trialLoad(&t)
 	if rate > 0 {
 		spec.Profile = pace.Steady(rate)
 	}
@@ -293,12 +293,12 @@ func (j *job) spec(t trial) (*experiment.Spec, error) {
 	return spec, nil
 }
 
-// single returns the step that runs one experiment. adjust may be nil. These steps measure costs
+// experimentStep returns the step that runs one experiment. adjust may be nil. These steps measure costs
 // rather than rates, so a generator at its limit does not disturb them.
-func (j *job) single(name, text string, t trial, adjust func(*experiment.Spec)) step {
-	return step{name: name, text: text, length: startup + loading(t.data) + warmup + j.effort.phase, inputs: j.inputs(&t),
+func (j *job) experimentStep(name, text string, t trial, adjust func(*experiment.Spec)) step {
+	return step{name: name, text: text, duration: startupTime + loadingTime(t.data) + warmup + j.effort.phase, inputs: j.describeTrial(&t),
 		run: func(ctx context.Context, dir string) (result.Interference, error) {
-			spec, err := j.spec(t)
+			spec, err := j.trialSpec(t)
 			if err != nil {
 				return "", err
 			}
@@ -307,10 +307,10 @@ func (j *job) single(name, text string, t trial, adjust func(*experiment.Spec)) 
 			}
 			r, err := rig.Measure(ctx, spec, filepath.Join(dir, "run"))
 			if err != nil {
-				return j.excuse(ctx, err)
+				return j.attributeToDisturbance(ctx, err)
 			}
 			var by result.Interference
-			if t.on.disturbedBy(r.Interference) {
+			if t.storage.disturbedBy(r.Interference) {
 				by = r.Interference
 			}
 			// Starved nodes can fall out of the cluster and lose writes. The fit skips such a run.
@@ -321,10 +321,10 @@ func (j *job) single(name, text string, t trial, adjust func(*experiment.Spec)) 
 		}}
 }
 
-// profile returns the step that measures a real device without a node.
-func (j *job) profile(s *storage) step {
-	length := 12*time.Second + loading(j.dataPerNode())/2
-	return step{name: profilePrefix + s.slug(), text: "the raw limits of " + s.label, length: length, inputs: s.label,
+// profileStep returns the step that measures a real device without a node.
+func (j *job) profileStep(s *storage) step {
+	length := 12*time.Second + loadingTime(j.dataPerNode())/2
+	return step{name: profilePrefix + s.slug(), text: "the raw limits of " + s.label, duration: length, inputs: s.label,
 		run: func(ctx context.Context, dir string) (result.Interference, error) {
 			cpus := slices.Concat(j.cpus.Nodes, j.cpus.Generator)
 			before := testbed.ReadCPUs(cpus, testbed.ProcessCPU())
@@ -336,8 +336,8 @@ func (j *job) profile(s *storage) step {
 		}}
 }
 
-// plain returns a workload with uniform keys and values of one size.
-func (j *job) plain(readShare float64, value units.Bytes) workloads.Workload {
+// uniformWorkload returns a workload with uniform keys and values of one size.
+func (j *job) uniformWorkload(readShare float64, value units.Bytes) workloads.Workload {
 	w := *j.workload
 	w.ValueSize, w.TTL = workloads.FixedSize(value), 0
 	_ = w.Set("keys.distribution", "uniform") // a valid constant
@@ -347,12 +347,12 @@ func (j *job) plain(readShare float64, value units.Bytes) workloads.Workload {
 
 func (j *job) meanValue() units.Bytes { return units.Bytes(math.Round(j.workload.ValueSize.Mean())) }
 
-// cpuData is larger than the processors' caches and quick to load.
-const cpuData = 16 << 20
+// cpuDataBytes is larger than the processors' caches and quick to load.
+const cpuDataBytes = 16 << 20
 
-// cpuDataOf returns the data of each of n nodes. Nodes that share cores divide cpuData between them.
-func (j *job) cpuDataOf(n int) units.Bytes {
-	return cpuData * units.Bytes(min(j.nodeCores(n), n)) / units.Bytes(n)
+// cpuDataPerNode returns the data of each of n nodes. Nodes that share cores divide cpuDataBytes between them.
+func (j *job) cpuDataPerNode(n int) units.Bytes {
+	return cpuDataBytes * units.Bytes(min(j.nodeCores(n), n)) / units.Bytes(n)
 }
 
 // cpuTrial returns a trial on one replication group of a cluster with up to so many nodes.
@@ -361,15 +361,15 @@ func (j *job) cpuTrial(w workloads.Workload, nodes, copies int) trial {
 		nodes = min(nodes, len(j.Hosts.Inventory.Nodes))
 	}
 	nodes = j.rig.Group(nodes, copies).Nodes
-	return trial{workload: w, nodes: nodes, copies: copies, data: j.cpuDataOf(nodes)}
+	return trial{workload: w, nodes: nodes, copies: copies, data: j.cpuDataPerNode(nodes)}
 }
 
-// cpuRound returns the runs that identify the CPU costs in memory. The planned workload is one
+// cpuSteps returns the runs that identify the CPU costs in memory. The planned workload is one
 // of them, so that the model is most accurate near it.
-func (j *job) cpuRound(round int) []step {
+func (j *job) cpuSteps(round int) []step {
 	var list []step
 	for _, p := range fit.Probes() {
-		t := j.cpuTrial(j.plain(1, fit.SmallValue), p.Nodes, min(p.Nodes, 2))
+		t := j.cpuTrial(j.uniformWorkload(1, fit.SmallValue), p.Nodes, min(p.Nodes, 2))
 		t.probe = &p
 		if p.Writes {
 			t.workload.SetReadShare(0)
@@ -377,49 +377,49 @@ func (j *job) cpuRound(round int) []step {
 		if p.Large {
 			t.workload.ValueSize = workloads.FixedSize(max(fit.LargeValue, j.meanValue()))
 		}
-		list = append(list, j.single(fmt.Sprintf("cpu%d-%s", round, p.Name), p.About, t, nil))
+		list = append(list, j.experimentStep(fmt.Sprintf("cpu%d-%s", round, p.Name), p.About, t, nil))
 	}
-	t := j.cpuTrial(*j.workload, fit.ClusterNodes, j.copies())
-	t.data = j.cpuDataOf(j.cpuTrial(t.workload, fit.ClusterNodes, 2).nodes) // as in the probes of replication
-	return append(list, j.single(fmt.Sprintf("cpu%d-workload", round), "CPU under the planned workload", t, nil))
+	t := j.cpuTrial(*j.workload, fit.ClusterNodes, j.replicationFactor())
+	t.data = j.cpuDataPerNode(j.cpuTrial(t.workload, fit.ClusterNodes, 2).nodes) // as in the probes of replication
+	return append(list, j.experimentStep(fmt.Sprintf("cpu%d-workload", round), "CPU under the planned workload", t, nil))
 }
 
-// deviceCPU returns the runs that identify the CPU time that a real device adds. They have one node,
+// deviceCPUSteps returns the runs that identify the CPU time that a real device adds. They have one node,
 // because the fit skips a run in which each node does little.
-func (j *job) deviceCPU(s *storage) []step {
+func (j *job) deviceCPUSteps(s *storage) []step {
 	value := max(j.meanValue(), 512) // small records take long to load
 	return []step{
-		j.single("cpu-device-read", "CPU per device read", trial{workload: j.plain(1, value), nodes: 1, on: s, data: minData / 2}, nil),
-		j.single("cpu-device-write", "CPU per device write", trial{workload: j.plain(0, value), nodes: 1, on: s, data: cpuData}, nil),
+		j.experimentStep("cpu-device-read", "CPU per device read", trial{workload: j.uniformWorkload(1, value), nodes: 1, storage: s, data: minDataBytes / 2}, nil),
+		j.experimentStep("cpu-device-write", "CPU per device write", trial{workload: j.uniformWorkload(0, value), nodes: 1, storage: s, data: cpuDataBytes}, nil),
 	}
 }
 
-// failover returns the run that measures latency on idle nodes and bytes per record, then
+// newFailoverStep returns the run that measures latency on idle nodes and bytes per record, then
 // kills a node. The nodes rebuild at full speed, as they do after the first seconds of a real
 // rebuild.
-func (j *job) failover() step {
+func (j *job) newFailoverStep() step {
 	// The rebuild must last about a second, whatever the size of a record.
 	data := min(max(units.Bytes(400_000*(j.meanValue()+48)), j.dataPerNode()), 256<<20, units.Bytes(j.host.MemBytes/16))
 	if j.nodeCores(3) == 1 { // the two survivors share it
 		data /= 2
 	}
-	t := trial{workload: j.plain(0.5, j.meanValue()), nodes: 3, data: data}
-	s := j.single(failoverStep, "idle latency, bytes per record, failover and rebuild", t, j.killOne)
-	s.length = startup + min(loading(data), 6*time.Second) + warmup + killAt + j.effort.phase
+	t := trial{workload: j.uniformWorkload(0.5, j.meanValue()), nodes: 3, data: data}
+	s := j.experimentStep(failoverStep, "idle latency, bytes per record, failover and rebuild", t, j.addNodeKill)
+	s.duration = startupTime + min(loadingTime(data), 6*time.Second) + warmup + killAt + j.effort.phase
 	return s
 }
 
-// deviceRebuild returns the run that measures the rebuild rate from a real device, which is
+// deviceRebuildStep returns the run that measures the rebuild rate from a real device, which is
 // often a tenth of that from memory.
-func (j *job) deviceRebuild(s *storage) step {
-	t := trial{workload: j.plain(0.5, max(j.meanValue(), 1024)), nodes: 3, on: s, data: 2 * cpuData}
-	st := j.single("rebuild-"+s.slug(), "the rebuild rate on "+s.label, t, j.killOne)
-	st.length += killAt
+func (j *job) deviceRebuildStep(s *storage) step {
+	t := trial{workload: j.uniformWorkload(0.5, max(j.meanValue(), 1024)), nodes: 3, storage: s, data: 2 * cpuDataBytes}
+	st := j.experimentStep("rebuild-"+s.slug(), "the rebuild rate on "+s.label, t, j.addNodeKill)
+	st.duration += killAt
 	return st
 }
 
-// killOne turns the experiment of three nodes into a light load during which one is killed.
-func (j *job) killOne(o *experiment.Spec) {
+// addNodeKill turns the experiment of three nodes into a light load during which one is killed.
+func (j *job) addNodeKill(o *experiment.Spec) {
 	o.NodeFlags["replication-factor"], o.NodeFlags["migrate-rate"] = "2", "1GiB"
 	o.Workload.Records += o.Workload.Records / 2 // two replicas instead of three
 	rate := min(lightRate, float64(loadRate/o.Workload.ValueSize.Max))

@@ -29,7 +29,7 @@ import (
 // quarters of its operations are reads, and its values have 1,000 bytes.
 func roundJob(t *testing.T, name string, nodeCPUs int) *job {
 	t.Helper()
-	j := &job{effort: full, host: result.Environment{Cores: 16, MemBytes: 32 << 30}}
+	j := &job{effort: fullEffort, host: result.Environment{Cores: 16, MemBytes: 32 << 30}}
 	j.Requirements, j.Dir = parse(t, "- {name: a, records: 1M, value-size: 1000B, reads: 3k/s, writes: 1k/s}"), t.TempDir()
 	j.cpus.Nodes = make([]int, nodeCPUs)
 	j.Store = name
@@ -54,7 +54,7 @@ func TestMeasurementsUseTheLowestSufficientReplicationFactor(t *testing.T) {
 		t.Helper()
 		red := &j.Requirements.Redundancy
 		red.FailNodes, red.FailRacks, red.Copies = failNodes, failRacks, copies
-		expect.Equal(t, fmt.Sprintf("replicas for %+v", red), j.copies(), want)
+		expect.Equal(t, fmt.Sprintf("replicas for %+v", red), j.replicationFactor(), want)
 	}
 	f(0, 0, 1, 1, 2, 3)
 	f(1, 0, 2, 1, 2, 3)
@@ -89,7 +89,7 @@ func TestSizeOfTheDataSets(t *testing.T) {
 		j.workload.ValueSize = workloads.FixedSize(value)
 		expect.Equal(t, fmt.Sprint("data with values of ", value), j.dataPerNode(), want)
 	}
-	expect.Equal(t, "data of one and of four nodes on two cores", [2]units.Bytes{j.cpuDataOf(1), j.cpuDataOf(4)},
+	expect.Equal(t, "data of one and of four nodes on two cores", [2]units.Bytes{j.cpuDataPerNode(1), j.cpuDataPerNode(4)},
 		[2]units.Bytes{16 << 20, 8 << 20})
 }
 
@@ -98,13 +98,13 @@ func TestStepsAndTheirNominalLengths(t *testing.T) {
 	j.devices = []*storage{onDevice("file", ""), {label: "dram"}}
 	f := func(count int, want map[string]float64) {
 		t.Helper()
-		steps, err := j.steps(t.Context())
+		steps, err := j.listSteps(t.Context())
 		if err != nil || len(steps) != count {
 			t.Fatalf("%d steps, want %d; %v", len(steps), count, err)
 		}
 		for _, s := range steps {
 			if seconds, ok := want[s.name]; ok {
-				expect.Equal(t, s.name, fmt.Sprintf("%.3f", s.length.Seconds()), fmt.Sprintf("%.3f", seconds))
+				expect.Equal(t, s.name, fmt.Sprintf("%.3f", s.duration.Seconds()), fmt.Sprintf("%.3f", seconds))
 				delete(want, s.name)
 			}
 		}
@@ -114,7 +114,7 @@ func TestStepsAndTheirNominalLengths(t *testing.T) {
 	f(2*10+6, map[string]float64{"cpu2-read": 7 + 16.0/24, "cpu-device-read": 7 + 32.0/24, "cpu-device-write": 7 + 16.0/24,
 		"failover": 7 + 6 + 4.5, "rebuild-file": 7 + 32.0/24 + 4.5, "profile-file": 12 + 128.0/24,
 		"curves": 2 * (120 + 1.5 + 256.0/24)})
-	j.devices, j.effort, j.cpus.Nodes, j.host.MemBytes = j.devices[1:], quick, []int{0}, 16*96<<20
+	j.devices, j.effort, j.cpus.Nodes, j.host.MemBytes = j.devices[1:], quickEffort, []int{0}, 16*96<<20
 	f(10+2, map[string]float64{"cpu1-replica": 5 + 4.0/24, "failover": 5 + 48.0/24 + 4.5, "curves": 36 + 1.5 + 64.0/24})
 	j.workload.ValueSize, j.host.MemBytes = workloads.FixedSize(352), 32<<30
 	f(10+2, map[string]float64{"failover": 5 + 400e3*(352+48)/2/(24<<20) + 4.5})
@@ -128,13 +128,13 @@ func TestSettingsOfTheFailoverRun(t *testing.T) {
 	j := roundJob(t, "headroom", 6)
 	j.rig.Binary = config(t).NodeBinary
 	for value, wantRate := range map[units.Bytes]float64{1000: 2000, 24 << 10: 1024} { // at most 24 MiB/s
-		o, err := j.spec(trial{workload: j.plain(0.5, value), nodes: 3})
+		o, err := j.trialSpec(trial{workload: j.uniformWorkload(0.5, value), nodes: 3})
 		if err != nil {
 			t.Fatal(err)
 		}
 		expect.Equal(t, "replicas and times", fmt.Sprintln(o.NodeFlags, o.Warmup, o.Duration), "map[replication-factor:3] 500ms 5s\n")
 		o.Workload.Records = 1000
-		j.killOne(o)
+		j.addNodeKill(o)
 		expect.Equal(t, "settings", fmt.Sprintln(o.NodeFlags, o.Workload.Records, o.Closed, o.Duration, o.Faults[0].Node,
 			o.Faults[0].At),
 			"map[migrate-rate:1GiB replication-factor:2] 1500 0 9s node3 4.5s\n")
@@ -145,12 +145,12 @@ func TestSettingsOfTheFailoverRun(t *testing.T) {
 func TestADisturbedStepIsRepeatedWhileItsLengthFitsTheBudget(t *testing.T) {
 	for budget, want := range map[time.Duration]string{9: "1 9ns", 10: "2 0s", 19: "2 9ns", 50: "3 30ns"} {
 		runs := 0
-		j, s := roundJob(t, "headroom", 1), &step{name: "a", length: 10,
+		j, s := roundJob(t, "headroom", 1), &step{name: "a", duration: 10,
 			run: func(context.Context, string) (result.Interference, error) {
 				runs++
 				return result.BySteal, nil
 			}}
-		j.progress = &tracker{}
+		j.progress = &progressTracker{}
 		if err := j.runStep(t.Context(), s, &budget); err != nil {
 			t.Fatal(err)
 		}
@@ -161,16 +161,16 @@ func TestADisturbedStepIsRepeatedWhileItsLengthFitsTheBudget(t *testing.T) {
 func TestRemainingTimeFollowsThePace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var got []string
-		p := &tracker{began: time.Now(), lengths: []time.Duration{10 * time.Second, 20 * time.Second, 40 * time.Second},
+		p := &progressTracker{began: time.Now(), durations: []time.Duration{10 * time.Second, 20 * time.Second, 40 * time.Second},
 			report: func(p Progress) { got = append(got, fmt.Sprint(p.Step, "/", p.Steps, " ", p.Remaining.Seconds())) }}
-		p.begin("")
+		p.beginStep("")
 		time.Sleep(50 * time.Second)
-		p.begin("") // the pace is (50 + 30) / (10 + 30)
+		p.beginStep("") // the pace is (50 + 30) / (10 + 30)
 		time.Sleep(15 * time.Second)
-		p.within("")
+		p.reportSubstep("")
 		time.Sleep(time.Hour)
-		p.within("") // the last step remains
-		p.last("", 7400*time.Millisecond)
+		p.reportSubstep("") // the last step remains
+		p.reportLastStep("", 7400*time.Millisecond)
 		expect.Equal(t, "progress", strings.Join(got, ", "), "1/3 70, 2/3 120, 2/3 105, 2/3 80, 3/3 7")
 	})
 }
@@ -192,12 +192,12 @@ func TestAnEmulatedDeviceAddsItsCPUTimeForEachReplica(t *testing.T) {
 	j, emulated := roundJob(t, "headroom", 4), onDevice("emulated:nvme", "nvme")
 	emulated.Dilation, j.devices = 10, []*storage{emulated}
 	j.Requirements.Targets.ReadP99, j.Requirements.Targets.WriteP99 = 0.002, 0.005
-	expect.Equal(t, "limits", j.limits(), rounds.Limits{ReadP99US: 2000, WriteP99US: 5000})
-	series := []rounds.Series{steadySeries(j.compared()[0], ""), steadySeries(emulated, "")}
-	j.summarize(series, &model.Model{Devices: map[string]model.Device{"nvme": {ReadCPU: 16, WriteCPU: 6}}})
+	expect.Equal(t, "limits", j.latencyLimits(), rounds.Limits{ReadP99US: 2000, WriteP99US: 5000})
+	series := []rounds.Series{steadySeries(j.comparedDevices()[0], ""), steadySeries(emulated, "")}
+	j.summarizeCurves(series, &model.Model{Devices: map[string]model.Device{"nvme": {ReadCPU: 16, WriteCPU: 6}}})
 	expect.Equal(t, "CPU time and notes", fmt.Sprintf("%.6g %d", emulated.curve.Summary.CPUUS.Value, len(j.notes)),
 		fmt.Sprint(10+0.75*16+0.25*2*6, 0))
-	j.summarize(series, &model.Model{})
+	j.summarizeCurves(series, &model.Model{})
 	expect.Equal(t, "notes without that time", len(j.notes), 1)
 }
 
@@ -206,12 +206,12 @@ func TestStealTimeDisturbsAllButRealDevices(t *testing.T) {
 		j := roundJob(t, "headroom", 4)
 		j.devices = []*storage{onDevice("file", ""), {label: "dram"}, onDevice("emulated:nvme", "nvme")}
 		var series []rounds.Series
-		for _, s := range j.compared() {
+		for _, s := range j.comparedDevices() {
 			series = append(series, steadySeries(s, by))
 		}
-		j.summarize(series, &model.Model{})
+		j.summarizeCurves(series, &model.Model{})
 		expect.Equal(t, "first series", series[0].Name, "dram")
-		expect.Equal(t, "disturbances by "+string(by), len(j.disturbed), want)
+		expect.Equal(t, "disturbances by "+string(by), len(j.disturbances), want)
 	}
 }
 
@@ -276,9 +276,9 @@ func TestALoadBeyondTheMeasuredOneIsNoted(t *testing.T) {
 	j.Requirements.Targets.ReadP99 = 1
 	for ops, notes := range map[float64]int{6000: 0, 5990: 1} { // the plan has 4,000/s on four vCPUs
 		s := &storage{curve: &result.Curve{Nodes: 2, Cores: 6, Points: []result.CurvePoint{{OpsPerSec: ops, Holds: true}}}}
-		best := &option{device: s, plan: p, row: planfile.Option{Measured: s.perNode()}}
+		best := &option{device: s, plan: p, row: planfile.Option{Measured: s.ratePerNode()}}
 		expect.Equal(t, "rate of a node", best.row.Measured.OpsPerSec, ops/2)
-		expect.Equal(t, fmt.Sprint("notes at ", ops), len(j.beyondMeasured(best)), notes)
+		expect.Equal(t, fmt.Sprint("notes at ", ops), len(j.extrapolationNote(best)), notes)
 	}
 }
 

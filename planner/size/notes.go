@@ -15,7 +15,7 @@ import (
 	"headroom/workloads/units"
 )
 
-func (j *job) note(format string, args ...any) {
+func (j *job) addNote(format string, args ...any) {
 	j.notes = append(j.notes, planfile.Notef("", format, args...))
 }
 
@@ -30,14 +30,14 @@ func (j *job) noteFit(m *model.Model) {
 	defaults := slices.DeleteFunc(slices.Clone(m.Unmeasured), func(f string) bool { return slices.Contains(never, f) })
 	if slices.Contains(defaults, "read_us") {
 		defaults = slices.DeleteFunc(defaults, func(f string) bool { return f == "read_us" || f == "write_us" })
-		j.note("Idle latency was not measured, because the machine was too busy. Node counts therefore ignore latency targets.")
+		j.addNote("Idle latency was not measured, because the machine was too busy. Node counts therefore ignore latency targets.")
 	}
 	if len(defaults) > 0 {
-		j.note("Not measured, so left at the default: %s. `headroom-planner fit %s` gives the reasons.",
+		j.addNote("Not measured, so left at the default: %s. `headroom-planner fit %s` gives the reasons.",
 			strings.Join(defaults, ", "), filepath.Join(j.Dir, runsDir))
 	}
 	if r := j.Requirements; j.Type == "" && j.USDPerHour > 0 && slices.Max(r.Redundancy.Racks) > 1 && r.Traffic.CrossZone == nil {
-		j.note("The cost of %s includes no traffic between zones. In a cloud, give --type or traffic.cross-zone-usd-per-gb.", thisMachine)
+		j.addNote("The cost of %s includes no traffic between zones. In a cloud, give --type or traffic.cross-zone-usd-per-gb.", defaultTypeName)
 	}
 	if j.Type == "" && j.linkSpeed() == 0 {
 		j.noteMachine("This machine does not report its network bandwidth, so up to %d Gb/s is assumed. "+
@@ -50,22 +50,22 @@ func (j *job) noteDevices() {
 	for _, s := range j.devices {
 		c := s.curve
 		if s.onRealDevice() && s.Class == string(class.Tmpfs) {
-			j.note("%s is a file system in memory, so its results are not those of a device.", s.label)
+			j.addNote("%s is a file system in memory, so its results are not those of a device.", s.label)
 		}
 		if j.profileDisturbed(s) {
-			j.note("The benchmark of %s was disturbed, so its rates are lower bounds. "+
+			j.addNote("The benchmark of %s was disturbed, so its rates are lower bounds. "+
 				"Other machine types use the catalog's device limits. "+
 				"A cluster that is marked \"lower bound\" rests on those rates, and may need fewer servers.", s.label)
 		}
 		if v := c.Points[len(c.Points)-1].DeviceReadsPerGet; v != nil && *v < experiment.MinDeviceReads {
-			j.note("%s served only %.2f device reads per get, so its curve mostly measures memory.", s.label, *v)
+			j.addNote("%s served only %.2f device reads per get, so its curve mostly measures memory.", s.label, *v)
 		}
 	}
 }
 
-// beyondMeasured returns a note if the recommended nodes get more load than a test node served
+// extrapolationNote returns a note if the recommended nodes get more load than a test node served
 // within the latency targets.
-func (j *job) beyondMeasured(best *option) []planfile.Note {
+func (j *job) extrapolationNote(best *option) []planfile.Note {
 	e, err := plan.NewEvaluator(best.plan, nil)
 	if err != nil || best.row.Measured == nil || !j.Requirements.Targets.Percentiles() {
 		return nil

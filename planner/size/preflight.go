@@ -35,7 +35,7 @@ func checkFeasible(ctx context.Context, jobs ...*job) error {
 		for _, s := range j.devices {
 			why, err := j.whyInfeasible(ctx, s)
 			if why == "" || err != nil {
-				return resumable(ctx, err)
+				return explainInterruption(ctx, err)
 			}
 			first = cmp.Or(first, why)
 		}
@@ -72,7 +72,7 @@ func (j *job) whyInfeasible(ctx context.Context, s *storage) (string, error) {
 func (j *job) idealMachine(s *storage) catalog.Type {
 	const unlimited = 1e15
 	usd := cmp.Or(j.USDPerHour, math.SmallestNonzeroFloat32)
-	t := catalog.Type{Name: thisMachine, VCPU: float64(j.host.Cores), RAMBytes: float64(j.host.MemBytes),
+	t := catalog.Type{Name: defaultTypeName, VCPU: float64(j.host.Cores), RAMBytes: float64(j.host.MemBytes),
 		NetBase: unlimited, DWPD: math.NaN(),
 		USDPerHour: usd, USDPerHour1Yr: usd, USDPerHour3Yr: usd, USDPerHourSpot: usd, Confidence: catalog.Measured}
 	if s.onDevice() {

@@ -32,7 +32,7 @@ func TestALoadIsNotRejectedBeforeItsCostIsMeasured(t *testing.T) {
 	for _, device := range []string{"dram", "file"} {
 		cfg := config(t, device)
 		cfg.Requirements = parse(t, "- {name: a, insert-rate: 1M/s, ttl: 1s, reads: 900M/s}\ntargets: {rebuild: 1s}\nmax-nodes: 4")
-		j, err := check(t.Context(), cfg)
+		j, err := checkJob(t.Context(), cfg)
 		if err == nil {
 			err = checkFeasible(t.Context(), j)
 		}
@@ -47,7 +47,7 @@ func TestThePlanForTheMeasuredMachineKnowsTodaysType(t *testing.T) {
 	if err := cfg.Requirements.Set("today.servers=1", "today.type=r6g.large"); err != nil {
 		t.Fatal(err)
 	}
-	j, err := prepare(t.Context(), cfg)
+	j, err := prepareJob(t.Context(), cfg)
 	if err == nil {
 		err = os.Mkdir(filepath.Join(j.Dir, plansDir), 0o755)
 	}

@@ -10,23 +10,23 @@ type Progress struct {
 	Remaining   time.Duration // an estimate for the whole job, this step included
 }
 
-// tracker estimates the remaining time from the steps' nominal lengths, corrected by how long
+// progressTracker estimates the remaining time from the steps' nominal lengths, corrected by how long
 // the completed steps took.
-type tracker struct {
-	report  func(Progress)
-	lengths []time.Duration // the nominal length of each step; zero for a step that is reused
-	step    int             // the steps begun so far
-	began   time.Time
-	// ends is the estimated end of the job when the current step began, and later the part of that
-	// time that follows the step.
-	ends  time.Time
-	later time.Duration
+type progressTracker struct {
+	report    func(Progress)
+	durations []time.Duration // the nominal length of each step; zero for a step that is reused
+	step      int             // the steps begun so far
+	began     time.Time
+	// estimatedEnd is the estimated end of the job when the current step began. timeAfterStep is
+	// the part of that time that follows the step.
+	estimatedEnd  time.Time
+	timeAfterStep time.Duration
 }
 
-// begin reports the next step.
-func (t *tracker) begin(text string) {
+// beginStep reports the next step.
+func (t *progressTracker) beginStep(text string) {
 	var done, left time.Duration
-	for i, d := range t.lengths {
+	for i, d := range t.durations {
 		if i < t.step {
 			done += d
 		} else {
@@ -36,22 +36,26 @@ func (t *tracker) begin(text string) {
 	// The first steps say little about the pace, so half a minute at the nominal pace is added.
 	const prior = 30 * time.Second
 	pace := float64(time.Since(t.began)+prior) / float64(done+prior)
-	t.ends, t.later = time.Now().Add(time.Duration(pace*float64(left))), 0
-	if t.step < len(t.lengths) {
-		t.later = time.Duration(pace * float64(left-t.lengths[t.step]))
+	t.estimatedEnd, t.timeAfterStep = time.Now().Add(time.Duration(pace*float64(left))), 0
+	if t.step < len(t.durations) {
+		t.timeAfterStep = time.Duration(pace * float64(left-t.durations[t.step]))
 	}
 	t.step++
-	t.within(text)
+	t.reportSubstep(text)
 }
 
-// within reports a part of the current step.
-func (t *tracker) within(text string) { t.send(t.step, text, max(time.Until(t.ends), t.later)) }
+// reportSubstep reports a part of the current step.
+func (t *progressTracker) reportSubstep(text string) {
+	t.send(t.step, text, max(time.Until(t.estimatedEnd), t.timeAfterStep))
+}
 
-// last reports a part of the last step, which estimates its own time.
-func (t *tracker) last(text string, left time.Duration) { t.send(len(t.lengths), text, left) }
+// reportLastStep reports a part of the last step, which estimates its own time.
+func (t *progressTracker) reportLastStep(text string, left time.Duration) {
+	t.send(len(t.durations), text, left)
+}
 
-func (t *tracker) send(step int, text string, left time.Duration) {
+func (t *progressTracker) send(step int, text string, left time.Duration) {
 	if t.report != nil {
-		t.report(Progress{Step: step, Steps: len(t.lengths), Text: text, Remaining: left.Round(time.Second)})
+		t.report(Progress{Step: step, Steps: len(t.durations), Text: text, Remaining: left.Round(time.Second)})
 	}
 }

@@ -22,30 +22,30 @@ type verifier interface {
 	Raise(*model.Model) (*model.Model, []planfile.Compared)
 }
 
-// recommend plans every option and verifies the recommended one. If the verification measures a
+// recommendAndVerify plans every option and verifies the recommended one. If the verification measures a
 // higher cost than planned, it starts again with that cost. It sets j.best, and returns the model
 // of the last plan.
-func (j *job) recommend(ctx context.Context, m *model.Model, v verifier) (*model.Model, error) {
+func (j *job) recommendAndVerify(ctx context.Context, m *model.Model, v verifier) (*model.Model, error) {
 	notes := slices.Clone(j.notes)
 	m.Host.CPU, m.Host.Cores = j.host.CPUModel, j.host.Cores // a run on hosts records the generator's
 	var raised []planfile.Compared
 	for replans := 0; ; replans++ {
 		j.notes = slices.Clone(notes)
 		if len(raised) > 0 {
-			j.note("Planned again, because the verification measured worse values than the fitted ones: %s.", explain.CostsText(raised))
+			j.addNote("Planned again, because the verification measured worse values than the fitted ones: %s.", explain.CostsText(raised))
 		}
-		best, err := j.compare(ctx, m)
-		if err == nil && best.plan.Answer == nil && j.latencyInDoubt(m) {
+		best, err := j.compareOptions(ctx, m)
+		if err == nil && best.plan.Answer == nil && j.latencyUnreliable(m) {
 			m = withoutLatency(m)
-			notes = append(notes, ignoredLatency)
-			j.notes = append(j.notes, ignoredLatency)
-			best, err = j.compare(ctx, m)
+			notes = append(notes, ignoredLatencyNote)
+			j.notes = append(j.notes, ignoredLatencyNote)
+			best, err = j.compareOptions(ctx, m)
 		}
 		if err != nil {
 			return nil, err
 		}
 		m.Device, j.best = best.device.modelName(), best
-		if err := j.write(best.plan, m); err != nil || best.plan.Answer == nil {
+		if err := j.writeResults(best.plan, m); err != nil || best.plan.Answer == nil {
 			return m, err
 		}
 		if err := j.verify(ctx, best, v); err != nil || best.plan.Verification == nil {
@@ -56,7 +56,7 @@ func (j *job) recommend(ctx context.Context, m *model.Model, v verifier) (*model
 		if next == nil || replans == maxReplans || next.Validate() != nil {
 			return m, nil // the verification names the costs that remain higher
 		}
-		j.progress.last("planning again with "+explain.CostsText(rows), j.effort.planning+j.verifyingTime())
+		j.progress.reportLastStep("planning again with "+explain.CostsText(rows), j.effort.planningTime+j.verifyingTime())
 		m = next
 		raised = append(raised, rows...)
 		if err := os.RemoveAll(filepath.Join(j.Dir, plansDir)); err != nil { // the options may change
@@ -65,15 +65,15 @@ func (j *job) recommend(ctx context.Context, m *model.Model, v verifier) (*model
 	}
 }
 
-// ignoredLatency is the note of a plan whose model went through withoutLatency.
-var ignoredLatency = planfile.Notef("", "Node counts ignore latency targets. No cluster was feasible with the measured idle latency, "+
+// ignoredLatencyNote is the note of a plan whose model went through withoutLatency.
+var ignoredLatencyNote = planfile.Notef("", "Node counts ignore latency targets. No cluster was feasible with the measured idle latency, "+
 	"but that is only an upper bound, because the measurements were disturbed.")
 
-// latencyInDoubt reports whether plans compare a target with an idle latency that may come from a
+// latencyUnreliable reports whether plans compare a target with an idle latency that may come from a
 // disturbed run. Such a latency can show that a target is met, but not that it is out of reach. A
 // device type that missed the target in undisturbed rounds is still reported as too slow.
-func (j *job) latencyInDoubt(m *model.Model) bool {
-	return len(j.disturbed) > 0 && m.Latency() && j.Requirements.Targets.Percentiles()
+func (j *job) latencyUnreliable(m *model.Model) bool {
+	return len(j.disturbances) > 0 && m.Latency() && j.Requirements.Targets.Percentiles()
 }
 
 // withoutLatency returns a copy of m that predicts no latency.

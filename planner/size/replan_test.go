@@ -43,14 +43,14 @@ func TestAHigherCostIsPlannedWith(t *testing.T) {
 		cfg := config(t)
 		cfg.Requirements = parse(t, "- {name: a, records: 1M, reads: 200k/s}\ncatalog: {types: [i4i.xlarge]}\ndraws: 100")
 		cfg.Type = "i4i.xlarge"
-		j, err := prepare(t.Context(), cfg)
+		j, err := prepareJob(t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
 		s, first := j.devices[0], fitted(t)
-		j.progress = &tracker{}
+		j.progress = &progressTracker{}
 		s.curve = &result.Curve{Name: s.label, Device: &s.Device, Nodes: 2, Points: []result.CurvePoint{{OpsPerSec: 5000, Holds: true}}}
-		last, err := j.recommend(t.Context(), first, v)
+		last, err := j.recommendAndVerify(t.Context(), first, v)
 		saved, err2 := model.Load(filepath.Join(j.Dir, planfile.ModelFile))
 		if err := errors.Join(err, err2); err != nil {
 			t.Fatal(err)

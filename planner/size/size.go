@@ -5,7 +5,7 @@
 // Every measurement is a step with its own folder. A completed step is reused while its
 // inputs stay the same, so an interrupted job resumes where it stopped.
 //
-// Start reading at Run, then steps in measure.go. Compare runs one job for each of several stores.
+// Start reading at Run, then listSteps in measure.go. Compare runs one job for each of several stores.
 package size
 
 import (
@@ -41,8 +41,8 @@ const (
 	runsDir   = "runs"
 	plansDir  = "plans"
 	verifyDir = "verify"
-	// markFile identifies a folder as Run's.
-	markFile = ".headroom-size"
+	// markerFile identifies a folder as Run's.
+	markerFile = ".headroom-size"
 )
 
 // Config describes a sizing job.
@@ -92,20 +92,20 @@ type job struct {
 	host          result.Environment
 	hostLinkSpeed int64            // of the node hosts, in bits per second
 	cpus          testbed.CPUSplit // zero on hosts
-	disturbed     []planfile.Disturbance
+	disturbances  []planfile.Disturbance
 	effort        effort
 	devices       []*storage
 	workload      *workloads.Workload
 	binaryID      string // SHA-256 of the node binary
 	notes         []planfile.Note
-	progress      *tracker
+	progress      *progressTracker
 	best          *option // the recommendation, once it is known
 }
 
 // Run runs the job. It checks its inputs before the first measurement, and errors of that check have exit code 2. It is
 // not an error if no plan is feasible or the plan is refuted.
 func Run(ctx context.Context, cfg Config) (*Result, error) {
-	j, err := prepare(ctx, cfg)
+	j, err := prepareJob(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -113,41 +113,41 @@ func Run(ctx context.Context, cfg Config) (*Result, error) {
 }
 
 func (j *job) run(ctx context.Context) (*Result, error) {
-	m, err := j.measure(ctx, j.effort.planning*time.Duration(len(j.devices)), j.verifyingTime())
+	m, err := j.measure(ctx, j.effort.planningTime*time.Duration(len(j.devices)), j.verifyingTime())
 	if err != nil {
 		return nil, err
 	}
-	j.progress.begin("planning each device type and replication factor")
-	m, err = j.recommend(ctx, m, new(verify.Series))
+	j.progress.beginStep("planning each device type and replication factor")
+	m, err = j.recommendAndVerify(ctx, m, new(verify.Series))
 	if err == nil {
 		err = analysis.AddScenarios(ctx, j.best.input, j.best.plan)
 	}
 	if err != nil {
-		return nil, resumable(ctx, err)
+		return nil, explainInterruption(ctx, err)
 	}
-	return &Result{Plan: j.best.plan, Model: m}, j.write(j.best.plan, m)
+	return &Result{Plan: j.best.plan, Model: m}, j.writeResults(j.best.plan, m)
 }
 
 // Measure is Run without planning and verification.
 func Measure(ctx context.Context, cfg Config) (*model.Model, error) {
-	j, err := prepare(ctx, cfg)
+	j, err := prepareJob(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
 	return j.measure(ctx)
 }
 
-// resumable replaces the error of an interrupted job.
-func resumable(ctx context.Context, err error) error {
+// explainInterruption replaces the error of an interrupted job.
+func explainInterruption(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return errors.New("interrupted: run the same command again to resume")
 	}
 	return err
 }
 
-// prepare checks the job and claims its folder.
-func prepare(ctx context.Context, cfg Config) (*job, error) {
-	j, err := check(ctx, cfg)
+// prepareJob checks the job and claims its folder.
+func prepareJob(ctx context.Context, cfg Config) (*job, error) {
+	j, err := checkJob(ctx, cfg)
 	if err == nil {
 		err = exit.Usage(store.CheckAll(j.store, j.Requirements))
 	}
@@ -157,14 +157,14 @@ func prepare(ctx context.Context, cfg Config) (*job, error) {
 	if err != nil {
 		return nil, err
 	}
-	return j, claim(j.Dir)
+	return j, claimFolder(j.Dir)
 }
 
-// check checks everything that can be checked without measuring.
-func check(ctx context.Context, cfg Config) (*job, error) {
-	j := &job{Config: cfg, host: testbed.Machine(), effort: full}
+// checkJob checks everything that can be checked without measuring.
+func checkJob(ctx context.Context, cfg Config) (*job, error) {
+	j := &job{Config: cfg, host: testbed.Machine(), effort: fullEffort}
 	if cfg.Quick {
-		j.effort = quick
+		j.effort = quickEffort
 	}
 	if cfg.Hosts == nil {
 		j.cpus = testbed.SplitCPUs()
@@ -179,7 +179,7 @@ func check(ctx context.Context, cfg Config) (*job, error) {
 	if err != nil {
 		return nil, exit.Usage(err)
 	}
-	if err := j.findNode(); err != nil {
+	if err := j.findServerBinary(); err != nil {
 		return nil, err
 	}
 	if err := j.surveyHosts(ctx); err != nil {
@@ -191,22 +191,22 @@ func check(ctx context.Context, cfg Config) (*job, error) {
 	return j, exit.Usage(j.checkPlanning())
 }
 
-// claim marks a folder as a job's and removes the results of an earlier job.
-func claim(dir string) (err error) {
+// claimFolder marks a folder as a job's and removes the results of an earlier job.
+func claimFolder(dir string) (err error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return exit.Usagef("--out: %w", err)
 	}
-	if err := os.WriteFile(filepath.Join(dir, markFile), nil, 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, markerFile), nil, 0o644); err != nil {
 		return exit.Usagef("--out: %w", err)
 	}
-	for _, name := range results() {
+	for _, name := range resultPaths() {
 		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
 	}
 	return err
 }
 
-// results lists the files and folders of a job, apart from its measurements.
-func results() []string {
+// resultPaths lists the files and folders of a job, apart from its measurements.
+func resultPaths() []string {
 	list := []string{planfile.PlanFile, planfile.ModelFile, ReportFile, planfile.ComparisonFile, plansDir, verifyDir, killDir}
 	for _, open := range registry.All() {
 		list = append(list, open("").Traits().ConfigFile)
@@ -225,8 +225,8 @@ func (j *job) openStore() (err error) {
 	return nil
 }
 
-// findNode finds the store's server, and records its hash so that another build repeats the measurements.
-func (j *job) findNode() error {
+// findServerBinary finds the store's server, and records its hash so that another build repeats the measurements.
+func (j *job) findServerBinary() error {
 	if err := j.rig.FindServer(); err != nil || !j.rig.NeedsLocalServer() {
 		return err
 	}
@@ -237,10 +237,10 @@ func (j *job) findNode() error {
 
 // checkDir rejects a folder in which the job would replace files that it did not write.
 func checkDir(dir string) error {
-	if _, err := os.Stat(filepath.Join(dir, markFile)); err == nil {
+	if _, err := os.Stat(filepath.Join(dir, markerFile)); err == nil {
 		return nil
 	}
-	for _, name := range append([]string{runsDir}, results()...) {
+	for _, name := range append([]string{runsDir}, resultPaths()...) {
 		if _, err := os.Lstat(filepath.Join(dir, name)); err == nil {
 			return fmt.Errorf("--out %s already contains %s, which size did not write: choose another directory", dir, name)
 		}
@@ -250,7 +250,7 @@ func checkDir(dir string) error {
 
 func (j *job) verifyConfig(best *option) verify.Config {
 	cfg := verify.Config{Plan: best.plan, Dir: filepath.Join(j.Dir, verifyDir), Quick: j.Quick, NodeBinary: j.rig.Binary, Hosts: j.Hosts,
-		Progress: func(p verify.Progress) { j.progress.last("verifying: "+p.Text, p.Remaining) }}
+		Progress: func(p verify.Progress) { j.progress.reportLastStep("verifying: "+p.Text, p.Remaining) }}
 	if best.device.onDevice() && !best.row.CatalogLimits { // the measured device cannot refute those
 		cfg.Device = best.device.label
 	}
@@ -267,8 +267,8 @@ func (j *job) verify(ctx context.Context, best *option, v verifier) (err error) 
 	return err
 }
 
-// write saves the plan, its node configuration and the model.
-func (j *job) write(p *planfile.Plan, m *model.Model) error {
+// writeResults saves the plan, its node configuration and the model.
+func (j *job) writeResults(p *planfile.Plan, m *model.Model) error {
 	err := errors.Join(p.Write(filepath.Join(j.Dir, planfile.PlanFile)), m.Save(filepath.Join(j.Dir, planfile.ModelFile)))
 	if p.NodeConfig == "" {
 		return err

@@ -103,7 +103,7 @@ func TestOnlyCompletedStepsWithTheSameInputsAreReused(t *testing.T) {
 	cfg := config(t)
 	run := func(inputOfB, interruptAt string) (ran string) {
 		t.Helper()
-		j, err := prepare(t.Context(), cfg)
+		j, err := prepareJob(t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -137,7 +137,7 @@ func TestADisturbedStepIsRepeatedAndThenReported(t *testing.T) {
 	cfg.Quick = true
 	runs := map[string]int{}
 	disturbed := func(name string, length time.Duration, times int) step {
-		return step{name: name, text: name, length: length, run: func(context.Context, string) (result.Interference, error) {
+		return step{name: name, text: name, duration: length, run: func(context.Context, string) (result.Interference, error) {
 			if runs[name]++; runs[name] <= times {
 				return result.BySteal, nil
 			}
@@ -146,18 +146,18 @@ func TestADisturbedStepIsRepeatedAndThenReported(t *testing.T) {
 	}
 	steps := []step{
 		disturbed("never", time.Second, 0), disturbed("once", time.Second, 1),
-		disturbed("always", time.Second, 9), disturbed("long", quick.repeatTime, 1),
+		disturbed("always", time.Second, 9), disturbed("long", quickEffort.repeatTime, 1),
 	}
 	for range 2 { // the second job reuses the steps, and must report the same
-		j, err := prepare(t.Context(), cfg)
+		j, err := prepareJob(t.Context(), cfg)
 		if err := cmp.Or(err, j.runSteps(t.Context(), steps, nil)); err != nil {
 			t.Fatal(err)
 		}
 		if want := []planfile.Disturbance{
 			{Step: "always", Cause: result.BySteal},
 			{Step: "long", Cause: result.BySteal},
-		}; !slices.Equal(j.disturbed, want) {
-			t.Errorf("disturbed steps: %v, want %v", j.disturbed, want)
+		}; !slices.Equal(j.disturbances, want) {
+			t.Errorf("disturbed steps: %v, want %v", j.disturbances, want)
 		}
 		if want := map[string]int{"never": 1, "once": 2, "always": 2, "long": 1}; !maps.Equal(runs, want) {
 			t.Errorf("runs: %v, want %v", runs, want)
@@ -167,16 +167,17 @@ func TestADisturbedStepIsRepeatedAndThenReported(t *testing.T) {
 
 func TestUnusableRunsGiveADisturbedResultInsteadOfNone(t *testing.T) {
 	for _, device := range []string{"dram", "emulated:nvme@1"} {
-		j, err := prepare(t.Context(), config(t, device))
+		j, err := prepareJob(t.Context(), config(t, device))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(os.MkdirAll(j.dirOf("a"), 0o755), os.WriteFile(filepath.Join(j.dirOf("a"), "run.json"), nil, 0o644)); err != nil {
+		if err := errors.Join(os.MkdirAll(j.stepDir("a"), 0o755), os.WriteFile(filepath.Join(j.stepDir("a"), "run.json"), nil, 0o644)); err != nil {
 			t.Fatal(err)
 		}
-		m, err := j.fit([]step{{name: "a"}}, nil)
-		if err != nil || !m.Prior && !m.UsesDefaultCPU() || len(j.disturbed) != 1 || !strings.Contains(j.notes[len(j.notes)-1].Text, "default CPU costs") {
-			t.Errorf("%s: error %v, disturbances %v, notes %q", device, err, j.disturbed, j.notes)
+		m, err := j.fitModel([]step{{name: "a"}}, nil)
+		if err != nil || !m.Prior && !m.UsesDefaultCPU() || len(j.disturbances) != 1 ||
+			!strings.Contains(j.notes[len(j.notes)-1].Text, "default CPU costs") {
+			t.Errorf("%s: error %v, disturbances %v, notes %q", device, err, j.disturbances, j.notes)
 		}
 	}
 }
@@ -184,7 +185,7 @@ func TestUnusableRunsGiveADisturbedResultInsteadOfNone(t *testing.T) {
 // fitted returns a model with a fast and a slow device, as if size had measured them.
 func fitted(t *testing.T) *model.Model {
 	t.Helper()
-	m, _, err := fit.Make(fit.Config{Devices: []string{"nvme", "cloud-network"}, Type: thisMachine})
+	m, _, err := fit.Make(fit.Config{Devices: []string{"nvme", "cloud-network"}, Type: defaultTypeName})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -201,7 +202,7 @@ func TestMeasurementsDecideTheComparison(t *testing.T) {
 	if err := cfg.Requirements.Set("catalog.types=i4i.*", "redundancy.replication-factor=2,3", "draws=200"); err != nil {
 		t.Fatal(err)
 	}
-	j, err := prepare(t.Context(), cfg)
+	j, err := prepareJob(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -213,20 +214,20 @@ func TestMeasurementsDecideTheComparison(t *testing.T) {
 				Points: []result.CurvePoint{{OpsPerSec: 5000, Holds: nvmeHolds || s.Profile != "nvme"}},
 			}
 		}
-		best, err := j.compare(t.Context(), fitted(t))
+		best, err := j.compareOptions(t.Context(), fitted(t))
 		if err != nil {
 			t.Fatal(err)
 		}
 		nodes := map[string]int{}
 		for _, o := range best.plan.Sizing.Options {
-			if o.Extrapolated == (o.Type == thisMachine) && o.Nodes > 0 {
+			if o.Extrapolated == (o.Type == defaultTypeName) && o.Nodes > 0 {
 				t.Errorf("%s: extrapolated = %v", o.Type, o.Extrapolated)
 			}
 			if c := o.Coverage; o.Nodes > 0 &&
 				(c.Servers != o.Nodes-1 || c.LoadOpsPerSec != 21_000 || float64(c.Servers)*c.OpsPerSecPerServer < 21_000) {
 				t.Errorf("%d x %s covers %+v", o.Nodes, o.Type, c)
 			}
-			if o.Type == thisMachine {
+			if o.Type == defaultTypeName {
 				nodes[fmt.Sprint(o.Device, " ", o.Copies)] = o.Nodes
 			}
 		}
@@ -237,7 +238,8 @@ func TestMeasurementsDecideTheComparison(t *testing.T) {
 	if len(nodes) != 6 || nodes["emulated:nvme@1 2"] != 3 || nodes["emulated:cloud-network@1 2"] < 12 || nodes["dram 3"] <= nodes["dram 2"] {
 		t.Errorf("nodes of this machine: %v", nodes)
 	}
-	if o := s.Options[*s.Cheapest]; o.Type != thisMachine || o.Device != "emulated:nvme@1" || o.Origin != model.Emulated || o.Measured.OpsPerSec != 2500 {
+	if o := s.Options[*s.Cheapest]; o.Type != defaultTypeName || o.Device != "emulated:nvme@1" ||
+		o.Origin != model.Emulated || o.Measured.OpsPerSec != 2500 {
 		t.Errorf("cheapest: %+v", o)
 	}
 	s, _ = compare(false)

@@ -27,18 +27,18 @@ const (
 
 // step is one measurement.
 type step struct {
-	name   string // the name of its folder
-	text   string
-	length time.Duration // the nominal duration
-	inputs any           // everything that the result depends on, apart from the machine
+	name     string // the name of its folder
+	text     string
+	duration time.Duration // the nominal duration
+	inputs   any           // everything that the result depends on, apart from the machine
 	// run measures once. It returns the cause if the measurement was disturbed.
 	run func(ctx context.Context, dir string) (result.Interference, error)
 }
 
-func (j *job) dirOf(name string) string { return filepath.Join(j.Dir, runsDir, name) }
+func (j *job) stepDir(name string) string { return filepath.Join(j.Dir, runsDir, name) }
 
-// stamp returns the content of a step's doneFile.
-func (j *job) stamp(s *step) []byte {
+// stepFingerprint returns the content of a step's doneFile.
+func (j *job) stepFingerprint(s *step) []byte {
 	machine := j.host.CPUModel
 	if j.Hosts != nil {
 		machine = fmt.Sprint(machine, j.Hosts.Inventory.Nodes, j.Hosts.Inventory.Generators)
@@ -51,8 +51,8 @@ func (j *job) stamp(s *step) []byte {
 }
 
 func (j *job) isDone(s *step) bool {
-	stamp, err := os.ReadFile(filepath.Join(j.dirOf(s.name), doneFile))
-	return err == nil && bytes.Equal(stamp, j.stamp(s))
+	stamp, err := os.ReadFile(filepath.Join(j.stepDir(s.name), doneFile))
+	return err == nil && bytes.Equal(stamp, j.stepFingerprint(s))
 }
 
 // runSteps runs the steps that are not done. The lengths in later are those of the job's
@@ -63,25 +63,25 @@ func (j *job) runSteps(ctx context.Context, steps []step, later []time.Duration)
 			return err
 		}
 	}
-	j.progress = &tracker{report: j.Progress, began: time.Now(), lengths: append(make([]time.Duration, len(steps)), later...)}
+	j.progress = &progressTracker{report: j.Progress, began: time.Now(), durations: append(make([]time.Duration, len(steps)), later...)}
 	for i := range steps {
 		if !j.isDone(&steps[i]) {
-			j.progress.lengths[i] = steps[i].length
+			j.progress.durations[i] = steps[i].duration
 		}
 	}
 	repeatTime := j.effort.repeatTime
 	for i := range steps {
 		s := &steps[i]
 		if j.isDone(s) {
-			j.progress.begin(s.text + ": reusing the earlier measurement")
+			j.progress.beginStep(s.text + ": reusing the earlier measurement")
 		} else {
-			j.progress.begin("measuring " + s.text)
+			j.progress.beginStep("measuring " + s.text)
 			if err := j.runStep(ctx, s, &repeatTime); err != nil {
-				return resumable(ctx, fmt.Errorf("measure %s: %w", s.text, err))
+				return explainInterruption(ctx, fmt.Errorf("measure %s: %w", s.text, err))
 			}
 		}
 		if by := j.disturbanceOf(s); by != "" {
-			j.disturbed = append(j.disturbed, planfile.Disturbance{Step: s.text, Cause: by})
+			j.disturbances = append(j.disturbances, planfile.Disturbance{Step: s.text, Cause: by})
 		}
 	}
 	return nil
@@ -90,7 +90,7 @@ func (j *job) runSteps(ctx context.Context, steps []step, later []time.Duration)
 // runStep runs a step, and repeats it while it is disturbed. It subtracts the nominal length of
 // each repeat from repeatTime.
 func (j *job) runStep(ctx context.Context, s *step, repeatTime *time.Duration) error {
-	dir := j.dirOf(s.name)
+	dir := j.stepDir(s.name)
 	for repeats := 0; ; repeats++ {
 		if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755)); err != nil {
 			return err
@@ -99,9 +99,9 @@ func (j *job) runStep(ctx context.Context, s *step, repeatTime *time.Duration) e
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
-		if by != "" && repeats < j.effort.repeats && s.length <= *repeatTime {
-			*repeatTime -= s.length
-			j.progress.within("repeating the run, which was disturbed by " + by.Cause())
+		if by != "" && repeats < j.effort.maxRepeats && s.duration <= *repeatTime {
+			*repeatTime -= s.duration
+			j.progress.reportSubstep("repeating the run, which was disturbed by " + by.Cause())
 			continue
 		}
 		if by != "" {
@@ -110,13 +110,13 @@ func (j *job) runStep(ctx context.Context, s *step, repeatTime *time.Duration) e
 		if err != nil {
 			return err
 		}
-		return os.WriteFile(filepath.Join(dir, doneFile), j.stamp(s), 0o644)
+		return os.WriteFile(filepath.Join(dir, doneFile), j.stepFingerprint(s), 0o644)
 	}
 }
 
-// excuse returns a disturbance instead of the error of a failed run if other work keeps this machine busy. The fit
+// attributeToDisturbance returns a disturbance instead of the error of a failed run if other work keeps this machine busy. The fit
 // skips such a run. If the error has another cause, it will also end the rounds.
-func (j *job) excuse(ctx context.Context, err error) (result.Interference, error) {
+func (j *job) attributeToDisturbance(ctx context.Context, err error) (result.Interference, error) {
 	for _, cpus := range [][]int{j.cpus.Nodes, j.cpus.Generator} {
 		before := testbed.ReadCPUs(cpus, 0)
 		if len(cpus) == 0 || !experiment.Sleep(ctx, time.Second) {
@@ -124,7 +124,7 @@ func (j *job) excuse(ctx context.Context, err error) (result.Interference, error
 		}
 		if by := testbed.ReadCPUs(cpus, 0).Since(before).Disturbance(); by != "" {
 			why, _, _ := strings.Cut(err.Error(), "\n") // node logs may follow
-			j.note("A run failed while the machine was busy: %s.", why)
+			j.addNote("A run failed while the machine was busy: %s.", why)
 			return by, nil
 		}
 	}
@@ -133,6 +133,6 @@ func (j *job) excuse(ctx context.Context, err error) (result.Interference, error
 
 // disturbanceOf returns the cause of the disturbance of a completed step, if there was one.
 func (j *job) disturbanceOf(s *step) result.Interference {
-	cause, _ := os.ReadFile(filepath.Join(j.dirOf(s.name), disturbedFile)) // an undisturbed step has none
+	cause, _ := os.ReadFile(filepath.Join(j.stepDir(s.name), disturbedFile)) // an undisturbed step has none
 	return result.Interference(cause)
 }

@@ -99,7 +99,7 @@ func (j *job) checkDevice(ctx context.Context, label string) (s *storage, err er
 		return s, err
 	}
 	if fileBytes := study.DeviceSize(j.dataPerNode()); j.Hosts == nil {
-		files := max(fit.ClusterNodes, j.copies()*len(j.Devices)) // the nodes of all device types run at once
+		files := max(fit.ClusterNodes, j.replicationFactor()*len(j.Devices)) // the nodes of all device types run at once
 		s.capacity, err = checkSpace(s.dir(), units.Bytes(files)*fileBytes)
 	} else {
 		var capacity int64

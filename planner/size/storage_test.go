@@ -15,7 +15,7 @@ import (
 func TestADisturbedDeviceBenchmarkDoesNotLimitCatalogTypes(t *testing.T) {
 	cfg := config(t, "file")
 	cfg.Requirements = parse(t, "- {name: a, storage: flash, records: 10M, reads: 20k/s}\ncatalog: {types: [i4i.xlarge]}\ndraws: 100")
-	j, err := prepare(t.Context(), cfg)
+	j, err := prepareJob(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,7 +27,7 @@ func TestADisturbedDeviceBenchmarkDoesNotLimitCatalogTypes(t *testing.T) {
 		m := fitted(t)
 		m.Devices = map[string]model.Device{s.modelName(): m.Devices["cloud-network"]}
 		j.markLowerBounds(m)
-		if best, err = j.compare(t.Context(), m); err != nil {
+		if best, err = j.compareOptions(t.Context(), m); err != nil {
 			t.Fatal(err)
 		}
 		return best.plan.Sizing.Options[0], best.plan.Sizing.Options[1], best
@@ -35,7 +35,7 @@ func TestADisturbedDeviceBenchmarkDoesNotLimitCatalogTypes(t *testing.T) {
 	if own, listed, best := compare(); own.LowerBound || listed.CatalogLimits || listed.Nodes < 12 || j.verifyConfig(best).Device != "file" {
 		t.Errorf("undisturbed: %+v and %+v", own, listed)
 	}
-	dir := j.dirOf(profilePrefix + s.slug())
+	dir := j.stepDir(profilePrefix + s.slug())
 	if err := errors.Join(os.MkdirAll(dir, 0o755),
 		os.WriteFile(filepath.Join(dir, disturbedFile), []byte(result.BySteal), 0o644)); err != nil {
 		t.Fatal(err)

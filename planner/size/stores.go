@@ -39,7 +39,7 @@ func Compare(ctx context.Context, cfg Config, stores []model.StoreID, m *model.M
 	if err != nil {
 		return nil, err
 	}
-	if err := claim(cfg.Dir); err != nil {
+	if err := claimFolder(cfg.Dir); err != nil {
 		return nil, err
 	}
 	c := &Comparison{StoreComparison: &planfile.StoreComparison{
@@ -48,7 +48,7 @@ func Compare(ctx context.Context, cfg Config, stores []model.StoreID, m *model.M
 	for i, j := range jobs {
 		p, kill, err := j.sizeStore(ctx, stores[i], m)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", j.Store, resumable(ctx, err))
+			return nil, fmt.Errorf("%s: %w", j.Store, explainInterruption(ctx, err))
 		}
 		c.add(j, p, kill)
 	}
@@ -58,7 +58,7 @@ func Compare(ctx context.Context, cfg Config, stores []model.StoreID, m *model.M
 
 // sizeStore runs the job of one store of a comparison.
 func (j *job) sizeStore(ctx context.Context, s model.StoreID, m *model.Model) (*planfile.Plan, *planfile.KillTest, error) {
-	if err := claim(j.Dir); err != nil {
+	if err := claimFolder(j.Dir); err != nil {
 		return nil, nil, err
 	}
 	if j.rig == nil || len(store.Unserved(j.store, j.Requirements)) > 0 {
@@ -104,7 +104,7 @@ func checkStores(ctx context.Context, cfg Config, stores []model.StoreID) (jobs 
 		case s.Version != "":
 			err = exit.Usagef("--store %s: size measures the version that is installed; leave out @%s", s, s.Version)
 		default:
-			j, err = check(ctx, own)
+			j, err = checkJob(ctx, own)
 		}
 		if err != nil {
 			return nil, err
@@ -120,7 +120,7 @@ func checkStores(ctx context.Context, cfg Config, stores []model.StoreID) (jobs 
 // planOnly plans a store that is not run.
 func (j *job) planOnly(ctx context.Context, s model.StoreID, m *model.Model) (*planfile.Plan, error) {
 	if j.Progress != nil {
-		j.Progress(Progress{Step: 1, Steps: 1, Text: "planning from the published formulas", Remaining: full.planning})
+		j.Progress(Progress{Step: 1, Steps: 1, Text: "planning from the published formulas", Remaining: fullEffort.planningTime})
 	}
 	if m != nil && m.StoreID().Name != s.Name {
 		m = nil
@@ -144,7 +144,7 @@ func (j *job) runAndKill(ctx context.Context) (*planfile.Plan, *planfile.KillTes
 	if r.Plan.Verification == nil {
 		return r.Plan, nil, nil
 	}
-	j.progress.last("killing a node under the planned workload", j.killTime())
+	j.progress.reportLastStep("killing a node under the planned workload", j.killRunTime())
 	cfg := j.verifyConfig(j.best)
 	cfg.Dir = filepath.Join(j.Dir, killDir)
 	kill, err := verify.Kill(ctx, cfg, *j.workload)
@@ -206,15 +206,15 @@ func (c *Comparison) Headroom() *planfile.Headroom {
 	return c.Plans[max(i, 0)].Headroom
 }
 
-// killTime returns the nominal length of a run in which a node is killed.
-func (j *job) killTime() time.Duration {
-	return startup + 3*j.effort.phase + time.Duration(j.rig.FailoverWait(j.Requirements)*1e9)
+// killRunTime returns the nominal length of a run in which a node is killed.
+func (j *job) killRunTime() time.Duration {
+	return startupTime + 3*j.effort.phase + time.Duration(j.rig.FailoverWait(j.Requirements)*1e9)
 }
 
 // verifyingTime returns the nominal length of the verification.
 func (j *job) verifyingTime() time.Duration {
 	if !j.rig.Expect().Rebuilds { // the failure test takes the place of the rebuild test
-		return j.effort.verifying/2 + j.killTime()
+		return j.effort.verifyingTime/2 + j.killRunTime()
 	}
-	return j.effort.verifying
+	return j.effort.verifyingTime
 }

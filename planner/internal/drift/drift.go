@@ -83,8 +83,8 @@ func checkSystem(ctx context.Context, s store.Store, p *planfile.Plan, cfg Confi
 	return analysis.ShardDrift(s, p, seen, cfg.Within.Seconds()), nil
 }
 
-// essential lists the aspects without which the totals of a system would be too low.
-var essential = []requirements.Unknown{requirements.UnknownTopology, requirements.UnknownReplicas, requirements.UnknownRates}
+// essentialAspects lists the aspects without which the totals of a system would be too low.
+var essentialAspects = []requirements.Unknown{requirements.UnknownTopology, requirements.UnknownReplicas, requirements.UnknownRates}
 
 func readSystem(ctx context.Context, cfg observe.Config, interval time.Duration) (*requirements.Requirements, error) {
 	cfg.Watch, cfg.SkipSample = interval, true
@@ -97,8 +97,8 @@ func readSystem(ctx context.Context, cfg observe.Config, interval time.Duration)
 		return nil, err
 	}
 	// A fault is reported as drift, even if it also hides a server.
-	if i := slices.IndexFunc(essential, r.Today.IsUnknown); i >= 0 && len(r.Today.Faults) == 0 {
-		errs := []error{fmt.Errorf("the view of the cluster is incomplete (unknown: %s), so the totals would be too low", essential[i])}
+	if i := slices.IndexFunc(essentialAspects, r.Today.IsUnknown); i >= 0 && len(r.Today.Faults) == 0 {
+		errs := []error{fmt.Errorf("the view of the cluster is incomplete (unknown: %s), so the totals would be too low", essentialAspects[i])}
 		for _, w := range seen.AllWarnings() {
 			errs = append(errs, errors.New(w))
 		}

@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	maxURLs        = 1000
-	maxResponse    = 16 << 20 // bytes
-	requestTimeout = 10 * time.Second
+	maxURLs          = 1000
+	maxResponseBytes = 16 << 20 // bytes
+	requestTimeout   = 10 * time.Second
 )
 
 // reading holds the metrics of one node at one moment.
@@ -57,7 +57,7 @@ func readNodes(ctx context.Context, urls []string, interval time.Duration) (anal
 	if err != nil {
 		return analysis.Observed{}, err
 	}
-	return addUp(first, second)
+	return sumReadings(first, second)
 }
 
 // readCluster reads each URL, and checks that the readings cover one cluster exactly once.
@@ -86,7 +86,7 @@ func readCluster(ctx context.Context, urls []string) ([]*reading, error) {
 }
 
 func readNode(ctx context.Context, from string) (*reading, error) {
-	body, err := get(ctx, from)
+	body, err := httpGet(ctx, from)
 	if err != nil {
 		return nil, err
 	}
@@ -110,14 +110,14 @@ func readNode(ctx context.Context, from string) (*reading, error) {
 func identifyOldNode(ctx context.Context, r *reading) string {
 	var status struct{ Node string }
 	if base, ok := strings.CutSuffix(r.url, "/metrics"); ok {
-		if body, err := get(ctx, base+"/status"); err == nil && json.Unmarshal(body, &status) == nil && status.Node != "" {
+		if body, err := httpGet(ctx, base+"/status"); err == nil && json.Unmarshal(body, &status) == nil && status.Node != "" {
 			return status.Node
 		}
 	}
 	return fmt.Sprint(r.value("process_start_time_seconds", "", ""), r.value("headroom_partitions_mastered", "", ""))
 }
 
-func get(ctx context.Context, from string) ([]byte, error) {
+func httpGet(ctx context.Context, from string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, from, nil)
@@ -132,15 +132,15 @@ func get(ctx context.Context, from string) ([]byte, error) {
 	if resp.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("HTTP status %s", resp.Status)
 	}
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse+1))
-	if len(body) > maxResponse {
-		return nil, fmt.Errorf("the response is larger than %d MiB", maxResponse>>20)
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes+1))
+	if len(body) > maxResponseBytes {
+		return nil, fmt.Errorf("the response is larger than %d MiB", maxResponseBytes>>20)
 	}
 	return body, err
 }
 
-// addUp adds up the nodes. Rates are measured between the two readings of each node.
-func addUp(first, second []*reading) (analysis.Observed, error) {
+// sumReadings adds up the nodes. Rates are measured between the two readings of each node.
+func sumReadings(first, second []*reading) (analysis.Observed, error) {
 	o := analysis.Observed{Nodes: len(second), Members: second[0].members(), Namespaces: map[string]analysis.Seen{}}
 	for i, r := range second {
 		before := first[i]

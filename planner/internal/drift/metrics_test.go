@@ -116,7 +116,7 @@ func TestMetricsOfAllNodesAreAddedUp(t *testing.T) {
 	for i, r := range second {
 		r.at = first[i].at.Add(10 * time.Second)
 	}
-	o, err := addUp(first, second)
+	o, err := sumReadings(first, second)
 	a := o.Namespaces["a"]
 	if err != nil || o.Nodes != 2 || o.Members != 2 || a.Records != 2000 || a.ReadsPerSec != 40 || a.WritesPerS != 0 ||
 		a.MaxNodeBytes != 5e6 || o.DeviceBytes != 7e6 {

@@ -41,14 +41,14 @@ func TestTotalsAndMaximaOfUnequalNodes(t *testing.T) {
 	first := []*reading{readingAt(t, 0, 9, 9, 300), readingAt(t, 1, 9, 9, 600), readingAt(t, 2, 9, 9, 900)}
 	second := []*reading{readingAt(t, 10, 3, 1, 600), readingAt(t, 21, 2, 4, 1800),
 		readingAt(t, 7, 3, 2, 900)} // 30, 60 and 0 reads/s
-	got, err := addUp(first, second)
+	got, err := sumReadings(first, second)
 	want := analysis.Observed{Nodes: 3, Members: 2, DeviceBytes: 28, Namespaces: map[string]analysis.Seen{
 		"a": {Records: 7 * 120, ReadsPerSec: 90, WritesPerS: 30, MaxNodeBytes: 20e3, Unavailable: 8, Migrating: 21},
 		"b": {Records: 7 * 1200, ReadsPerSec: 900, WritesPerS: 300, MaxNodeBytes: 200e3, Unavailable: 80, Migrating: 210}}}
 	if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}
-	if _, err := addUp(first[:1], []*reading{readingAt(t, 10, 3, 1, 299)}); err == nil {
+	if _, err := sumReadings(first[:1], []*reading{readingAt(t, 10, 3, 1, 299)}); err == nil {
 		t.Error("a counter that fell by one gave a rate")
 	}
 }

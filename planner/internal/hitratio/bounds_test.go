@@ -45,7 +45,7 @@ func ratios(bytes, low, high, fromEmpty float64) model.HitPoint {
 
 func TestSizesHaveSixteenStepsForEachDoubling(t *testing.T) {
 	for bytes, want := range map[float64]float64{0: 1, 1: 1, 31.5: 32, 33: 34, 1024: 1024, 1025: 1088, 1985: 2048, 1 << 40: 1 << 40} {
-		if got := limit(bucket(bytes)); got != want {
+		if got := bucketLimit(bucketOf(bytes)); got != want {
 			t.Errorf("%g bytes count as %g, want %g", bytes, got, want)
 		}
 	}

@@ -284,8 +284,8 @@ func TestHashTakesTheMemoryOfItsLiveFields(t *testing.T) {
 }
 
 func TestStackStaysAsSmallAsItsKeys(t *testing.T) {
-	var s stack
-	rng, keys := rand.New(rand.NewPCG(1, 0)), make([]key, 100)
+	var s lruStack
+	rng, keys := rand.New(rand.NewPCG(1, 0)), make([]keyState, 100)
 	for range 100_000 {
 		k := &keys[rng.IntN(len(keys))]
 		if k.live {
@@ -294,8 +294,8 @@ func TestStackStaysAsSmallAsItsKeys(t *testing.T) {
 		if k.live = rng.IntN(3) > 0; k.live {
 			s.push(k, 1+rng.Int64N(1000))
 		}
-		if len(s.sums) > 5*len(keys) {
-			t.Fatalf("%d slots for %d keys", len(s.sums), len(keys))
+		if len(s.prefixSums) > 5*len(keys) {
+			t.Fatalf("%d slots for %d keys", len(s.prefixSums), len(keys))
 		}
 	}
 }

@@ -31,8 +31,8 @@ const (
 	fieldsPerKey = 32
 	// counterBytes is the assumed size of a counter's value, which a trace does not show.
 	counterBytes = 8
-	// checkEvery is the number of requests between two checks for cancellation.
-	checkEvery = 1 << 16
+	// cancelCheckInterval is the number of requests between two checks for cancellation.
+	cancelCheckInterval = 1 << 16
 )
 
 // Value describes the value of a key.
@@ -56,8 +56,8 @@ type Options struct {
 	MaxKeys int
 }
 
-// key is the state of one key in a cache of unlimited size.
-type key struct {
+// keyState is the state of one key in a cache of unlimited size.
+type keyState struct {
 	live      bool
 	known     bool          // the trace has written or deleted the key, or it existed at the start
 	bytes     int           // of a string
@@ -75,16 +75,16 @@ type key struct {
 // simulator simulates LRU caches of all sizes at once.
 type simulator struct {
 	Options
-	trace    *trace.Trace
-	share    float64 // the share of the keys that is sampled
-	keys     map[uint32]*key
-	stack    stack
-	expiring expiryHeap
-	warm     bool // the warm-up has ended
+	trace       *trace.Trace
+	sampleShare float64 // the share of the keys that is sampled
+	keys        map[uint32]*keyState
+	stack       lruStack
+	expiring    expiryHeap
+	warmedUp    bool // the warm-up has ended
 
-	all, measured readCount // the reads of the whole trace, and those after the warm-up
-	fromEmpty     histogram // the hits among all reads; see model.HitPoint
-	low, high     histogram // the certain and the possible hits among the measured reads
+	all, measured             readCount // the reads of the whole trace, and those after the warm-up
+	fromEmpty                 histogram // the hits among all reads; see model.HitPoint
+	certainHits, possibleHits histogram // the certain and the possible hits among the measured reads
 }
 
 // readCount counts all reads, and those of the sampled keys.
@@ -94,17 +94,22 @@ type readCount struct{ total, sampled int64 }
 // again when a read misses only because the key was evicted.
 func Compute(ctx context.Context, t *trace.Trace, opts Options) (*model.HitCurve, error) {
 	load := float64(t.Info.Keys) + float64(t.Fields())/fieldsPerKey
-	s := &simulator{Options: opts, trace: t, keys: map[uint32]*key{}, share: min(1, float64(cmp.Or(opts.MaxKeys, defaultMaxKeys))/load)}
+	s := &simulator{
+		Options:     opts,
+		trace:       t,
+		keys:        map[uint32]*keyState{},
+		sampleShare: min(1, float64(cmp.Or(opts.MaxKeys, defaultMaxKeys))/load),
+	}
 	requests := t.Cursor(0, 1, false)
 	for n := int64(0); ; n++ {
 		r, ok := requests.Next()
 		if !ok {
 			break
 		}
-		if n%checkEvery == 0 && ctx.Err() != nil {
+		if n%cancelCheckInterval == 0 && ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
-		s.warm = n >= t.Info.Requests/2
+		s.warmedUp = n >= t.Info.Requests/2
 		if err := s.apply(&r); err != nil {
 			return nil, err
 		}
@@ -118,13 +123,13 @@ func Compute(ctx context.Context, t *trace.Trace, opts Options) (*model.HitCurve
 	return s.curve(), nil
 }
 
-// sampled reports whether a key belongs to the sample. Keys are numbered consecutively, so their
+// isSampled reports whether a key belongs to the sample. Keys are numbered consecutively, so their
 // numbers are mixed with the finalizer of SplitMix64.
-func (s *simulator) sampled(number uint32) bool {
+func (s *simulator) isSampled(number uint32) bool {
 	x := uint64(number) + 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
-	return float64((x^x>>31)>>11) < s.share*(1<<53)
+	return float64((x^x>>31)>>11) < s.sampleShare*(1<<53)
 }
 
 func (c *readCount) add(sampled bool) {
@@ -135,10 +140,10 @@ func (c *readCount) add(sampled bool) {
 }
 
 func (s *simulator) apply(r *trace.Request) error {
-	reads, sampled := r.Op == workloads.Get || r.Op == workloads.GetField, s.sampled(r.Key)
+	reads, sampled := r.Op == workloads.Get || r.Op == workloads.GetField, s.isSampled(r.Key)
 	if reads {
 		s.all.add(sampled)
-		if s.warm {
+		if s.warmedUp {
 			s.measured.add(sampled)
 		}
 	}
@@ -150,7 +155,7 @@ func (s *simulator) apply(r *trace.Request) error {
 	}
 	k, seen := s.keys[r.Key]
 	if !seen {
-		k = &key{}
+		k = &keyState{}
 		s.keys[r.Key] = k
 		if int64(r.Key) < s.trace.Info.Preloaded {
 			if err := s.preload(k, r, reads); err != nil || reads {
@@ -166,49 +171,51 @@ func (s *simulator) apply(r *trace.Request) error {
 	return nil
 }
 
-// size converts a depth in the stack of the sampled keys to the size of a cache.
-func (s *simulator) size(depth int64) float64 { return s.EmptyBytes + float64(depth)/s.share }
+// cacheSizeAt converts a depth in the stack of the sampled keys to the size of a cache.
+func (s *simulator) cacheSizeAt(depth int64) float64 {
+	return s.EmptyBytes + float64(depth)/s.sampleShare
+}
 
 // preload adds a key that existed at the start of the trace, when r first uses it. If r reads the
 // key, preload also counts that read.
-func (s *simulator) preload(k *key, r *trace.Request, reads bool) error {
+func (s *simulator) preload(k *keyState, r *trace.Request, reads bool) error {
 	put, err := s.trace.Preload(uint64(r.Key))
 	k.known = true
 	if err != nil || put.TTL > 0 && put.TTL <= r.At {
 		return err
 	}
 	// The key was last used before the trace began, so it lies below the whole stack.
-	least := s.size(s.stack.total)
-	if reads && s.warm {
-		s.high.add(least, 1)
+	least := s.cacheSizeAt(s.stack.total)
+	if reads && s.warmedUp {
+		s.possibleHits.add(least, 1)
 		if least < s.SourceLimit {
-			s.low.add(max(least, s.SourceUsed), 1)
+			s.certainHits.add(max(least, s.SourceUsed), 1)
 		}
 	}
 	s.write(k, &put) // at time zero
 	return nil
 }
 
-func (s *simulator) read(k *key) {
+func (s *simulator) read(k *keyState) {
 	if !k.live {
-		if !k.known && s.warm {
+		if !k.known && s.warmedUp {
 			k.earlyReads++
-			k.earlySize = cmp.Or(k.earlySize, s.size(s.stack.total))
+			k.earlySize = cmp.Or(k.earlySize, s.cacheSizeAt(s.stack.total))
 		}
 		return
 	}
-	size := s.size(s.stack.depth(k))
+	size := s.cacheSizeAt(s.stack.depth(k))
 	s.fromEmpty.add(size, 1)
-	if s.warm {
-		s.low.add(size, 1)
-		s.high.add(size, 1)
+	if s.warmedUp {
+		s.certainHits.add(size, 1)
+		s.possibleHits.add(size, 1)
 	}
 	bytes := s.stack.slots[k.slot].bytes
 	s.stack.remove(k)
 	s.stack.push(k, bytes)
 }
 
-func (s *simulator) write(k *key, r *trace.Request) {
+func (s *simulator) write(k *keyState, r *trace.Request) {
 	switch {
 	case r.Op == workloads.Delete:
 		k.known = true
@@ -224,7 +231,7 @@ func (s *simulator) write(k *key, r *trace.Request) {
 	}
 	// A value that was stored before the trace began has expired once its TTL has passed.
 	if k.earlyReads > 0 && !k.known && (k.expiry == 0 || r.TTL > r.At) {
-		s.high.add(max(k.earlySize, math.Nextafter(s.SourceLimit, math.Inf(1))), k.earlyReads)
+		s.possibleHits.add(max(k.earlySize, math.Nextafter(s.SourceLimit, math.Inf(1))), k.earlyReads)
 	}
 	v := k.value()
 	if r.Remove && v.Fields == 0 {
@@ -238,7 +245,7 @@ func (s *simulator) write(k *key, r *trace.Request) {
 	s.stack.push(k, max(int64(math.Round(s.KeyMemory(v))), 1))
 }
 
-func (s *simulator) delete(k *key) {
+func (s *simulator) delete(k *keyState) {
 	if k.live {
 		s.stack.remove(k)
 	}
@@ -247,7 +254,7 @@ func (s *simulator) delete(k *key) {
 }
 
 // setExpiry gives k the TTL of r.
-func (s *simulator) setExpiry(k *key, r *trace.Request) {
+func (s *simulator) setExpiry(k *keyState, r *trace.Request) {
 	if k.expiry > 0 {
 		heap.Remove(&s.expiring, k.heapIndex)
 	}
@@ -259,7 +266,7 @@ func (s *simulator) setExpiry(k *key, r *trace.Request) {
 }
 
 // setValue applies a put, update or increment to the value of k.
-func (k *key) setValue(r *trace.Request) {
+func (k *keyState) setValue(r *trace.Request) {
 	if r.Shape != trace.Hash {
 		k.bytes, k.fields = cmp.Or(int(r.Size), k.bytes, counterBytes), nil
 		return
@@ -277,7 +284,7 @@ func (k *key) setValue(r *trace.Request) {
 	}
 }
 
-func (k *key) value() Value {
+func (k *keyState) value() Value {
 	v := Value{Bytes: k.bytes, Expires: k.expiry > 0}
 	for _, size := range k.fields {
 		if size > 0 {
@@ -292,16 +299,16 @@ func (k *key) value() Value {
 // of hits, but hardly its number of misses. Therefore the misses are scaled up, not the hits.
 func (s *simulator) curve() *model.HitCurve {
 	ratio := func(h histogram, bucket int, reads readCount) float64 {
-		misses := float64(reads.sampled-h.upTo(bucket)) / s.share
+		misses := float64(reads.sampled-h.hitsUpTo(bucket)) / s.sampleShare
 		return math.Round(1e5*max(0, 1-misses/float64(reads.total))) / 1e5
 	}
-	c := &model.HitCurve{Reads: s.measured.total, SampledShare: s.share}
-	last := max(len(s.low)-1, len(s.high)-1, bucket(s.size(s.stack.total)))
-	for i := bucket(s.EmptyBytes); i <= last; i++ {
-		p := model.HitPoint{Bytes: limit(i)}
+	c := &model.HitCurve{Reads: s.measured.total, SampledShare: s.sampleShare}
+	last := max(len(s.certainHits)-1, len(s.possibleHits)-1, bucketOf(s.cacheSizeAt(s.stack.total)))
+	for i := bucketOf(s.EmptyBytes); i <= last; i++ {
+		p := model.HitPoint{Bytes: bucketLimit(i)}
 		if p.Bytes > s.EmptyBytes {
-			p.Low = ratio(s.low, i, s.measured)
-			p.High = ratio(s.high, i, s.measured)
+			p.Low = ratio(s.certainHits, i, s.measured)
+			p.High = ratio(s.possibleHits, i, s.measured)
 			p.FromEmpty = ratio(s.fromEmpty, i, s.all)
 		}
 		c.Points = append(c.Points, p)

@@ -2,42 +2,42 @@ package hitratio
 
 import "container/heap"
 
-// stack orders the keys of an unlimited LRU cache by their last use. The depth of a key is the
+// lruStack orders the keys of an unlimited LRU cache by their last use. The depth of a key is the
 // size of the smallest cache that still holds it.
 //
 // A key that is removed leaves a gap, because a cache does not get back the keys that it has
 // evicted. New bytes fill the topmost gaps before they push any key further down. The depth of a
 // key is thus the largest number of bytes that were ever in use from the top down to that key.
-type stack struct {
-	slots []slot  // from the bottom to the top
-	sums  []int64 // a Fenwick tree of the slots' bytes, indexed from 1; its length bounds slots
-	gaps  gapHeap
-	total int64 // bytes of all slots
+type lruStack struct {
+	slots      []slot  // from the bottom to the top
+	prefixSums []int64 // a Fenwick tree of the slots' bytes, indexed from 1; its length bounds slots
+	gaps       gapHeap
+	total      int64 // bytes of all slots
 }
 
 // slot holds a key, or a gap if key is nil.
 type slot struct {
-	key   *key
+	key   *keyState
 	bytes int64
 }
 
 // depth returns the bytes from the top of the stack down to and including k.
-func (s *stack) depth(k *key) int64 {
+func (s *lruStack) depth(k *keyState) int64 {
 	depth := s.total
 	for i := k.slot; i > 0; i &= i - 1 {
-		depth -= s.sums[i]
+		depth -= s.prefixSums[i]
 	}
 	return depth
 }
 
 // remove replaces k by a gap.
-func (s *stack) remove(k *key) {
+func (s *lruStack) remove(k *keyState) {
 	s.slots[k.slot].key = nil
 	heap.Push(&s.gaps, k.slot)
 }
 
 // push puts k, which must not be in the stack, on top.
-func (s *stack) push(k *key, bytes int64) {
+func (s *lruStack) push(k *keyState, bytes int64) {
 	for left := bytes; left > 0 && len(s.gaps) > 0; {
 		top := s.gaps[0]
 		filled := min(left, s.slots[top].bytes)
@@ -47,24 +47,24 @@ func (s *stack) push(k *key, bytes int64) {
 		}
 		left -= filled
 	}
-	if len(s.slots)+1 >= len(s.sums) {
+	if len(s.slots)+1 >= len(s.prefixSums) {
 		s.compact()
 	}
 	k.slot, s.slots = len(s.slots), append(s.slots, slot{key: k})
 	s.resize(k.slot, bytes)
 }
 
-func (s *stack) resize(slot int, change int64) {
+func (s *lruStack) resize(slot int, change int64) {
 	s.slots[slot].bytes += change
 	s.total += change
-	for i := slot + 1; i < len(s.sums); i += i & -i {
-		s.sums[i] += change
+	for i := slot + 1; i < len(s.prefixSums); i += i & -i {
+		s.prefixSums[i] += change
 	}
 }
 
 // compact drops empty gaps and merges adjacent ones, which leaves at most one gap for each key
 // and one more. It then makes space for as many new slots as remain.
-func (s *stack) compact() {
+func (s *lruStack) compact() {
 	const minSlots = 64
 	kept := s.slots[:0]
 	s.gaps = s.gaps[:0]
@@ -81,13 +81,13 @@ func (s *stack) compact() {
 		}
 	}
 	heap.Init(&s.gaps)
-	s.slots, s.sums = kept, make([]int64, 2*len(kept)+minSlots)
-	for i := 1; i < len(s.sums); i++ {
+	s.slots, s.prefixSums = kept, make([]int64, 2*len(kept)+minSlots)
+	for i := 1; i < len(s.prefixSums); i++ {
 		if i <= len(kept) {
-			s.sums[i] += kept[i-1].bytes
+			s.prefixSums[i] += kept[i-1].bytes
 		}
-		if parent := i + i&-i; parent < len(s.sums) {
-			s.sums[parent] += s.sums[i]
+		if parent := i + i&-i; parent < len(s.prefixSums) {
+			s.prefixSums[parent] += s.prefixSums[i]
 		}
 	}
 }
@@ -106,7 +106,7 @@ func (h *gapHeap) Pop() any {
 }
 
 // expiryHeap holds the live keys that have a TTL, with the next one to expire first.
-type expiryHeap []*key
+type expiryHeap []*keyState
 
 func (h expiryHeap) Len() int           { return len(h) }
 func (h expiryHeap) Less(i, j int) bool { return h[i].expiry < h[j].expiry }
@@ -117,8 +117,8 @@ func (h expiryHeap) Swap(i, j int) {
 }
 
 func (h *expiryHeap) Push(k any) {
-	k.(*key).heapIndex = len(*h)
-	*h = append(*h, k.(*key))
+	k.(*keyState).heapIndex = len(*h)
+	*h = append(*h, k.(*keyState))
 }
 
 func (h *expiryHeap) Pop() any {

@@ -26,11 +26,11 @@ type aerospikeCluster interface {
 
 // aerospikeNamespace is one namespace of a cluster.
 type aerospikeNamespace struct {
-	cluster  aerospikeCluster
-	name     string
-	nodes    []serverstats.Table // the statistics of the nodes that responded
-	sets     []serverstats.Table // one for each set on each of those nodes
-	headroom bool                // the servers are Headroom nodes
+	cluster    aerospikeCluster
+	name       string
+	nodes      []serverstats.Table // the statistics of the nodes that responded
+	sets       []serverstats.Table // one for each set on each of those nodes
+	isHeadroom bool                // the servers are Headroom nodes
 }
 
 // observeAerospike observes a namespace through the statistics of its nodes.
@@ -55,8 +55,8 @@ func (a *aerospikeNamespace) observe(ctx context.Context, cfg *Config) (*Seen, e
 		return nil, err
 	}
 	first := a.nodes[0]
-	seen.Servers = Number{max(sum(first, "ns_cluster_size"), float64(len(a.nodes))), "nodes of the cluster"}
-	seen.Copies = Number{cmp.Or(sum(first, "replication-factor"), sum(first, "effective_replication_factor")), "as configured"}
+	seen.Servers = Number{max(sumStatistics(first, "ns_cluster_size"), float64(len(a.nodes))), "nodes of the cluster"}
+	seen.Copies = Number{cmp.Or(sumStatistics(first, "replication-factor"), sumStatistics(first, "effective_replication_factor")), "as configured"}
 	seen.Strong = first["strong-consistency"] == "true"
 	space := Space{Name: a.name, Flash: first["storage-engine"] == "device",
 		Records: Number{a.sum("master_objects") * seen.Servers.Value / float64(len(a.nodes)), "master_objects of all nodes"}}
@@ -82,7 +82,7 @@ func (a *aerospikeNamespace) observe(ctx context.Context, cfg *Config) (*Seen, e
 	if err := w.watch(ctx, cfg.Watch, seen); err != nil {
 		return nil, err
 	}
-	seen.dependOn(seen.inUse(w.rates(), w.totals()))
+	seen.addDependencies(seen.countersInUse(w.rates(), w.totals()))
 	processes := w.processes()
 	for i := range processes {
 		if p := &processes[i]; slices.Contains(p.faults, requirements.WritesStopped) {
@@ -106,7 +106,7 @@ func (a *aerospikeNamespace) describeSettings(seen *Seen, space *Space) {
 	if space.Flash || first["storage-engine"] == "pmem" || first["storage-engine.file[0]"]+first["storage-engine.device[0]"] != "" {
 		seen.setDurable(space.SyncWrite)
 	}
-	evicts := sum(first, "storage-engine.evict-used-pct", "evict-sys-memory-pct", "evict-indexes-memory-pct",
+	evicts := sumStatistics(first, "storage-engine.evict-used-pct", "evict-sys-memory-pct", "evict-indexes-memory-pct",
 		"high-water-memory-pct", "high-water-disk-pct", "evicted_objects") > 0
 	if evicts {
 		seen.Settings.Policy = expiryPolicy
@@ -118,13 +118,13 @@ func (a *aerospikeNamespace) describeSettings(seen *Seen, space *Space) {
 
 // aerospikeGauges interprets the statistics of a namespace and of its node.
 func aerospikeGauges(t, node serverstats.Table) gauges {
-	stop := cmp.Or(sum(t, "storage-engine.stop-writes-used-pct")/100, aerostore.StopWritesFill)
-	g := gauges{used: sum(t, "data_used_bytes"), limit: sum(t, "data_total_bytes") * stop, keys: sum(t, "objects"),
-		evicted: sum(t, "evicted_objects") > 0, cores: sum(node, "process_cpu_pct") / 100}
+	stop := cmp.Or(sumStatistics(t, "storage-engine.stop-writes-used-pct")/100, aerostore.StopWritesFill)
+	g := gauges{used: sumStatistics(t, "data_used_bytes"), limit: sumStatistics(t, "data_total_bytes") * stop, keys: sumStatistics(t, "objects"),
+		evicted: sumStatistics(t, "evicted_objects") > 0, cores: sumStatistics(node, "process_cpu_pct") / 100}
 	if t["stop_writes"] == "true" || t["clock_skew_stop_writes"] == "true" {
 		g.faults = append(g.faults, requirements.WritesStopped)
 	}
-	if sum(t, "unavailable_partitions", "dead_partitions") > 0 {
+	if sumStatistics(t, "unavailable_partitions", "dead_partitions") > 0 {
 		g.faults = append(g.faults, requirements.Unavailable)
 	}
 	return g
@@ -157,9 +157,9 @@ func (a *aerospikeNamespace) readStatistics(ctx context.Context, seen *Seen) err
 			continue
 		}
 		a.nodes = append(a.nodes, stats)
-		a.headroom = responses["edition"] == "Headroom"
+		a.isHeadroom = responses["edition"] == "Headroom"
 		seen.Today.Store = storeID(aerostore.Name, responses["build"])
-		if a.headroom {
+		if a.isHeadroom {
 			seen.Today.Store = model.StoreID{Name: model.DefaultStore}
 		}
 		if others := strings.Count(strings.Trim(names, "; \n"), ";"); others > 0 && len(a.nodes) == 1 {
@@ -167,7 +167,7 @@ func (a *aerospikeNamespace) readStatistics(ctx context.Context, seen *Seen) err
 			seen.warn("The cluster has %s that share its servers and are not observed. Observe each, and list them all under \"namespaces\".",
 				plural(others, "other namespace"))
 		}
-		if n := sum(serverstats.ParseAerospikeInfo(responses["statistics"]), "client_connections"); n > seen.Clients.Connections.Value {
+		if n := sumStatistics(serverstats.ParseAerospikeInfo(responses["statistics"]), "client_connections"); n > seen.Clients.Connections.Value {
 			seen.Clients.Connections = Number{n, "client_connections of the node with the most"}
 		}
 		for text := range strings.SplitSeq(responses["sets"], ";") {
@@ -185,7 +185,7 @@ func (a *aerospikeNamespace) readStatistics(ctx context.Context, seen *Seen) err
 // sum adds up a statistic of the namespace over all nodes.
 func (a *aerospikeNamespace) sum(key string) (total float64) {
 	for _, node := range a.nodes {
-		total += sum(node, key)
+		total += sumStatistics(node, key)
 	}
 	return total
 }
@@ -194,10 +194,10 @@ func (a *aerospikeNamespace) sum(key string) (total float64) {
 // are filtered out count too, because they cost the server about as much.
 func aerospikeCounts(space string, t serverstats.Table) counts {
 	c := counts{}
-	add := func(v float64, kind class, name string) { c[counter{space, kind, name}] += v }
+	add := func(v float64, kind opClass, name string) { c[counter{space, kind, name}] += v }
 	depend := func(v float64, f requirements.Feature) { add(v, feature, string(f)) }
 	outcomes := func(prefix string) float64 {
-		return sum(t, prefix+"_success", prefix+"_complete", prefix+"_not_found", prefix+"_filtered_out", prefix+"_error",
+		return sumStatistics(t, prefix+"_success", prefix+"_complete", prefix+"_not_found", prefix+"_filtered_out", prefix+"_error",
 			prefix+"_timeout", prefix+"_abort")
 	}
 	// A proxied request is counted by the node that executes it, under from_proxy.
@@ -206,17 +206,17 @@ func aerospikeCounts(space string, t serverstats.Table) counts {
 		add(outcomes(origin+"_read"), read, "")
 		add(outcomes(origin+"_write"), write, "")
 		add(outcomes(origin+"_delete"), remove, "")
-		add(sum(t, origin+"_lang_read_success"), read, "")
-		add(udfs-sum(t, origin+"_lang_read_success"), update, "")
+		add(sumStatistics(t, origin+"_lang_read_success"), read, "")
+		add(udfs-sumStatistics(t, origin+"_lang_read_success"), update, "")
 		depend(udfs, requirements.UDFs)
-		depend(sum(t, origin+"_read_filtered_out", origin+"_write_filtered_out", origin+"_delete_filtered_out", origin+"_udf_filtered_out"),
+		depend(sumStatistics(t, origin+"_read_filtered_out", origin+"_write_filtered_out", origin+"_delete_filtered_out", origin+"_udf_filtered_out"),
 			requirements.Expressions) // only those that did not match are counted
-		c[hits] += sum(t, origin+"_read_success")
-		c[misses] += sum(t, origin+"_read_not_found")
-		c[failedWrites] += sum(t, origin+"_write_error")
-		add(sum(t, origin+"_tsvc_error", origin+"_tsvc_timeout"), unmodelled, "requests rejected before execution")
+		c[hits] += sumStatistics(t, origin+"_read_success")
+		c[misses] += sumStatistics(t, origin+"_read_not_found")
+		c[failedWrites] += sumStatistics(t, origin+"_write_error")
+		add(sumStatistics(t, origin+"_tsvc_error", origin+"_tsvc_timeout"), unmodelled, "requests rejected before execution")
 	}
-	add(sum(t, "read_touch_success"), update, "")
+	add(sumStatistics(t, "read_touch_success"), update, "")
 	for _, kind := range []string{"short_basic", "long_basic", "aggr", "udf_bg", "ops_bg"} {
 		depend(outcomes("si_query_"+kind), requirements.Queries)
 		if strings.HasSuffix(kind, "basic") {
@@ -225,9 +225,9 @@ func aerospikeCounts(space string, t serverstats.Table) counts {
 			depend(outcomes("pi_query_"+kind), requirements.Queries)
 		}
 	}
-	add(sum(t, "scan_basic_complete"), unmodelled, "scans") // before version 6
-	depend(sum(t, "query_basic_complete", "query_lookups"), requirements.Queries)
+	add(sumStatistics(t, "scan_basic_complete"), unmodelled, "scans") // before version 6
+	depend(sumStatistics(t, "query_basic_complete", "query_lookups"), requirements.Queries)
 	depend(outcomes("mrt_roll_forward"), requirements.Transactions)
-	c[evictions], c[expirations] = sum(t, "evicted_objects"), sum(t, "expired_objects")
+	c[evictions], c[expirations] = sumStatistics(t, "evicted_objects"), sumStatistics(t, "expired_objects")
 	return c
 }

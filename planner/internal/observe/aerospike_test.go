@@ -124,7 +124,7 @@ func TestStoredSizesAreThoseOfAnAerospikeServer(t *testing.T) {
 	f := func(want float64, r aerospike.SampledRecord) {
 		t.Helper()
 		r.Set = "four"
-		if got := (&aerospikeNamespace{}).item(&r, false).stored; got != want {
+		if got := (&aerospikeNamespace{}).toItem(&r, false).storedBytes; got != want {
 			t.Errorf("%+v takes %v bytes, want %v", r, got, want)
 		}
 	}

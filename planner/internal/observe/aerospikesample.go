@@ -25,11 +25,11 @@ type aerospikeSet struct {
 
 // dataBytes returns the bytes of the records in the statistics of a namespace or set.
 func (a *aerospikeNamespace) dataBytes(t serverstats.Table) float64 {
-	if a.headroom {
-		return sum(t, "record_bytes")
+	if a.isHeadroom {
+		return sumStatistics(t, "record_bytes")
 	}
 	// Servers before version 7 do not report data_used_bytes.
-	return cmp.Or(sum(t, "data_used_bytes"), sum(t, "device_used_bytes", "device_data_bytes", "pmem_used_bytes"))
+	return cmp.Or(sumStatistics(t, "data_used_bytes"), sumStatistics(t, "device_used_bytes", "device_data_bytes", "pmem_used_bytes"))
 }
 
 // strata splits the namespace into its largest sets and the rest.
@@ -39,8 +39,8 @@ func (a *aerospikeNamespace) strata() []aerospikeSet {
 		rest.bytes += a.dataBytes(node)
 	}
 	for _, t := range a.sets {
-		if s := byName[t["set"]]; sum(t, "objects") > 0 {
-			byName[t["set"]] = aerospikeSet{t["set"], s.objects + sum(t, "objects"), s.bytes + a.dataBytes(t)}
+		if s := byName[t["set"]]; sumStatistics(t, "objects") > 0 {
+			byName[t["set"]] = aerospikeSet{t["set"], s.objects + sumStatistics(t, "objects"), s.bytes + a.dataBytes(t)}
 		}
 	}
 	list := slices.SortedFunc(maps.Values(byName), func(a, b aerospikeSet) int {
@@ -79,10 +79,10 @@ func (a *aerospikeNamespace) sample(ctx context.Context, space *Space) {
 		}
 		scanned += len(s)
 		if len(s) == 0 {
-			s = sample{{weight: 1, stored: aerospikeHeader, ttl: unknownTTL, unsized: true}}
+			s = sample{{weight: 1, storedBytes: aerospikeHeader, ttl: unknownTTL, unsized: true}}
 		}
 		s.scaleTo(set.objects * share)
-		t := total{bytes: set.bytes * share / ratio, name: "data_used_bytes"}
+		t := serverTotal{bytes: set.bytes * share / ratio, name: "data_used_bytes"}
 		if ratio < 1 { // the ratio is a moving average over all sets
 			t.slack = t.bytes / 2
 		}
@@ -109,7 +109,7 @@ func (a *aerospikeNamespace) scanner(set aerospikeSet, strata []aerospikeSet, fl
 		for i := range records {
 			r := &records[i]
 			if r.Set == set.name || !slices.ContainsFunc(strata, func(x aerospikeSet) bool { return x.name == r.Set && x.name != "" }) {
-				s = append(s, a.item(r, flash))
+				s = append(s, a.toItem(r, flash))
 			}
 		}
 		return s, err
@@ -119,15 +119,21 @@ func (a *aerospikeNamespace) scanner(set aerospikeSet, strata []aerospikeSet, fl
 // aerospikeHeader is the size of a stored record without set, key, TTL and bins, from version 7 on.
 const aerospikeHeader = 40
 
-// item converts a record. Its stored size follows Aerospike's capacity planning guide; the
+// toItem converts a record. Its stored size follows Aerospike's capacity planning guide; the
 // tests compare it with the sizes that a server reported.
-func (a *aerospikeNamespace) item(r *aerospike.SampledRecord, flash bool) item {
-	it := item{weight: 1, bins: float64(len(r.Bins)), set: float64(len(r.Set)), key: float64(r.KeyBytes), ttl: r.TTL.Seconds()}
-	stored := aerospikeHeader + min(it.set, 1) + it.set + 2*min(it.key, 1) + it.key + 4*min(it.ttl, 1)
+func (a *aerospikeNamespace) toItem(r *aerospike.SampledRecord, flash bool) item {
+	it := item{
+		weight:       1,
+		bins:         float64(len(r.Bins)),
+		setNameBytes: float64(len(r.Set)),
+		keyBytes:     float64(r.KeyBytes),
+		ttl:          r.TTL.Seconds(),
+	}
+	stored := aerospikeHeader + min(it.setNameBytes, 1) + it.setNameBytes + 2*min(it.keyBytes, 1) + it.keyBytes + 4*min(it.ttl, 1)
 	var kinds []string
 	for _, b := range r.Bins {
-		it.names += float64(b.NameBytes)
-		it.value += float64(b.ValueBytes)
+		it.binNameBytes += float64(b.NameBytes)
+		it.valueBytes += float64(b.ValueBytes)
 		kinds = append(kinds, b.Type)
 		stored += float64(1 + b.NameBytes + 1)
 		switch b.Type {
@@ -139,10 +145,15 @@ func (a *aerospikeNamespace) item(r *aerospike.SampledRecord, flash bool) item {
 			stored += float64(4 + b.ValueBytes)
 		}
 	}
-	it.kind, it.stored = kindOf(kinds), 16*math.Ceil(stored/16)
-	if a.headroom {
-		body, _ := model.Record{Value: int(it.value + it.names - it.bins), Bins: len(r.Bins), Set: len(r.Set), Key: r.KeyBytes}.BodyBytes()
-		it.stored = headroomBytes(max(body, int(it.value)), flash)
+	it.kind, it.storedBytes = binTypesOf(kinds), 16*math.Ceil(stored/16)
+	if a.isHeadroom {
+		body, _ := model.Record{
+			Value: int(it.valueBytes + it.binNameBytes - it.bins),
+			Bins:  len(r.Bins),
+			Set:   len(r.Set),
+			Key:   r.KeyBytes,
+		}.BodyBytes()
+		it.storedBytes = headroomBytes(max(body, int(it.valueBytes)), flash)
 	}
 	return it
 }

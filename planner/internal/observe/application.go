@@ -32,9 +32,9 @@ func addWord[T ~string](set []T, word T) []T {
 	return slices.Insert(set, i, word)
 }
 
-// inUse returns the counters that increased during the watch, and those that had reached minCalls before it. It adds a
+// countersInUse returns the counters that increased during the watch, and those that had reached minCalls before it. It adds a
 // note about the features that are omitted as too rare.
-func (s *Seen) inUse(rates, totals counts) counts {
+func (s *Seen) countersInUse(rates, totals counts) counts {
 	used, rare := counts{}, map[string]bool{}
 	for k, v := range rates {
 		if v > 0 {
@@ -57,8 +57,8 @@ func (s *Seen) inUse(rates, totals counts) counts {
 	return used
 }
 
-// dependOn records the features and modules among the counters that are in use.
-func (s *Seen) dependOn(used counts) {
+// addDependencies records the features and modules among the counters that are in use.
+func (s *Seen) addDependencies(used counts) {
 	for k := range used {
 		switch k.class {
 		case feature:
@@ -111,7 +111,7 @@ func (s *Seen) warnOfFaults() {
 	t := &s.Today
 	if t.RejectedWrites > 0 {
 		first.warn("The servers reject %s writes a second. They count as load, but the records are only those that were accepted.",
-			rate(t.RejectedWrites))
+			formatRate(t.RejectedWrites))
 	}
 	for _, f := range t.Faults {
 		if f != requirements.WritesStopped || t.RejectedWrites == 0 {

@@ -142,7 +142,7 @@ func TestGrowthIsThatOfTheProcessThatFillsFirst(t *testing.T) {
 		t.Helper()
 		p := growing(1, 0, 2000)
 		p.growth.expiring, p.rates[expirations] = expiringPerSec, expiredPerSec
-		bytes, ends := p.untilExpiry(100, &Space{})
+		bytes, ends := p.growthUntilExpiry(100, &Space{})
 		expect.Equal(t, "bytes until the growth ends", fmt.Sprint(bytes, ends), fmt.Sprint(want, want > 0))
 	}
 	f(9, 0, 1000*200)
@@ -170,8 +170,8 @@ func TestAPeakIsPlannedForFromATenthAndSixteenMiB(t *testing.T) {
 }
 
 func TestShapeAndTTLOfAWeightedSample(t *testing.T) {
-	s := sample{{weight: 30, value: 100, bins: 2, names: 8, set: 4, key: 10, ttl: 50, kind: "a"},
-		{weight: 10, value: 1000, bins: 10, names: 56, set: 12, key: 30, ttl: 700, kind: "b"},
+	s := sample{{weight: 30, valueBytes: 100, bins: 2, binNameBytes: 8, setNameBytes: 4, keyBytes: 10, ttl: 50, kind: "a"},
+		{weight: 10, valueBytes: 1000, bins: 10, binNameBytes: 56, setNameBytes: 12, keyBytes: 30, ttl: 700, kind: "b"},
 		{weight: 10, ttl: neverExpires, unsized: true},
 		{weight: 50, ttl: unknownTTL, unsized: true}}
 	space := &Space{Records: Number{Value: 400}}
@@ -191,52 +191,53 @@ func TestShapeAndTTLOfAWeightedSample(t *testing.T) {
 
 func TestSizeClassesAndLargeValues(t *testing.T) {
 	// Twelve classes from 1 to 4,096 bytes each span a factor of two. No class is narrower than 2 %.
-	expect.Digits(t, "wide", sample{{weight: 1, value: 4096}, {weight: 3, value: 100}, {weight: 1, value: 200},
-		{weight: 2, value: 201}, {weight: 1}}.classes(),
+	expect.Digits(t, "wide", sample{{weight: 1, valueBytes: 4096}, {weight: 3, valueBytes: 100}, {weight: 1, valueBytes: 200},
+		{weight: 2, valueBytes: 201}, {weight: 1}}.sizeClasses(),
 		[]Size{{1, 0.125}, {125, 0.5}, {201, 0.25}, {4096, 0.125}})
-	expect.Digits(t, "narrow", sample{{weight: 1, value: 1000}, {weight: 1, value: 1020}, {weight: 2, value: 1021}}.classes(),
+	expect.Digits(t, "narrow", sample{{weight: 1, valueBytes: 1000}, {weight: 1, valueBytes: 1020}, {weight: 2, valueBytes: 1021}}.sizeClasses(),
 		[]Size{{1010, 0.5}, {1021, 0.5}})
 
 	const limit = 1<<20 - 1024 - 3*(5+4) - 20 - 7
 	space := &Space{Records: Number{Value: 100}, Bins: Number{Value: 3}, BinNameBytes: Number{Value: 5},
 		KeyBytes: Number{Value: 20}, SetBytes: Number{Value: 7}}
-	s := sample{{weight: 94, value: limit}, {weight: 2, value: limit + 2}, {weight: 4, value: 2.5e6}}
+	s := sample{{weight: 94, valueBytes: limit}, {weight: 2, valueBytes: limit + 2}, {weight: 4, valueBytes: 2.5e6}}
 	s.splitLarge(space) // into pieces of at most 512 KiB
-	expect.Digits(t, "records and pieces", []float64{space.Records.Value, s[0].weight, s[1].weight, s[2].weight, s[2].value},
+	expect.Digits(t, "records and pieces", []float64{space.Records.Value, s[0].weight, s[1].weight, s[2].weight, s[2].valueBytes},
 		[]float64{118, 94, 4, 20, 500e3})
 }
 
 func TestASampleIsFittedToTheServersTotal(t *testing.T) {
-	f := func(s sample, t0 total, complete bool, warnings int, want ...float64) {
+	f := func(s sample, t0 serverTotal, complete bool, warnings int, want ...float64) {
 		t.Helper()
 		var r Remarks
 		var got []float64
 		for _, it := range slices.Clone(s).reconcile(t0, complete, &r) {
-			got = append(got, it.weight, it.value)
+			got = append(got, it.weight, it.valueBytes)
 		}
 		expect.Digits(t, fmt.Sprintf("weights and values for %+v", t0), got, want)
 		expect.Equal(t, "warnings", len(r.Warnings), warnings)
 	}
-	even := sample{{weight: 9000, value: 80, stored: 100}} // 900,000 bytes
-	f(even, total{}, false, 1, 9000, 80)
-	f(even, total{bytes: 1e6}, false, 0, 9000, 80+100.0/9)
-	f(even, total{bytes: 1e6, slack: 1}, false, 0, 9000, 80)
-	f(even, total{bytes: 1.8e6, slack: 0.9e6}, false, 0, 9000, 80)
-	f(even, total{bytes: 1.001e6, slack: 1}, true, 1, 9000, 80)
-	f(even, total{bytes: 1.8e6}, true, 1, 9000, 180)
-	f(even, total{bytes: 450e3}, false, 1, 9000, 30)
-	f(even, total{bytes: 450e3, slack: 1}, true, 1, 9000, 40)
-	f(even, total{bytes: 90e3}, false, 1, 9000, 8) // less than the overhead alone
-	f(even, total{bytes: 900e3 + 1<<20}, false, 1, 8996, 80, 4, 80+1<<18)
-	f(even, total{bytes: 900e3 + 90e6}, false, 1, 8910, 80, 90, 80+1e6) // at most 1 % of the records
+	even := sample{{weight: 9000, valueBytes: 80, storedBytes: 100}} // 900,000 bytes
+	f(even, serverTotal{}, false, 1, 9000, 80)
+	f(even, serverTotal{bytes: 1e6}, false, 0, 9000, 80+100.0/9)
+	f(even, serverTotal{bytes: 1e6, slack: 1}, false, 0, 9000, 80)
+	f(even, serverTotal{bytes: 1.8e6, slack: 0.9e6}, false, 0, 9000, 80)
+	f(even, serverTotal{bytes: 1.001e6, slack: 1}, true, 1, 9000, 80)
+	f(even, serverTotal{bytes: 1.8e6}, true, 1, 9000, 180)
+	f(even, serverTotal{bytes: 450e3}, false, 1, 9000, 30)
+	f(even, serverTotal{bytes: 450e3, slack: 1}, true, 1, 9000, 40)
+	f(even, serverTotal{bytes: 90e3}, false, 1, 9000, 8) // less than the overhead alone
+	f(even, serverTotal{bytes: 900e3 + 1<<20}, false, 1, 8996, 80, 4, 80+1<<18)
+	f(even, serverTotal{bytes: 900e3 + 90e6}, false, 1, 8910, 80, 90, 80+1e6) // at most 1 % of the records
 	// Each record that moves from the small to the large ones adds 9,900 bytes. A weight changes at most fivefold.
-	skewed := sample{{weight: 990, value: 100, stored: 100}, {weight: 10, value: 10e3, stored: 10e3}} // 199,000 bytes
-	f(skewed, total{bytes: 199e3 + 9900}, false, 0, 989, 100, 11, 10e3)
-	f(skewed, total{bytes: 199e3 + 39*9900}, true, 1, 951, 100, 49, 10e3)
-	f(skewed, total{bytes: 4 * 199e3}, true, 1, 990, 400, 10, 40e3)
-	f(skewed, total{bytes: 199e3 - 7*9900}, true, 1, 997, 100, 3, 10e3)
-	f(skewed, total{bytes: 0.55 * 199e3}, true, 1, 990, 55, 10, 5500)
-	f(sample{{weight: 10, value: 80, stored: 100}, {weight: 4, stored: 50, unsized: true}}, total{bytes: 2000}, false, 1,
+	skewed := sample{{weight: 990, valueBytes: 100, storedBytes: 100}, {weight: 10, valueBytes: 10e3, storedBytes: 10e3}} // 199,000 bytes
+	f(skewed, serverTotal{bytes: 199e3 + 9900}, false, 0, 989, 100, 11, 10e3)
+	f(skewed, serverTotal{bytes: 199e3 + 39*9900}, true, 1, 951, 100, 49, 10e3)
+	f(skewed, serverTotal{bytes: 4 * 199e3}, true, 1, 990, 400, 10, 40e3)
+	f(skewed, serverTotal{bytes: 199e3 - 7*9900}, true, 1, 997, 100, 3, 10e3)
+	f(skewed, serverTotal{bytes: 0.55 * 199e3}, true, 1, 990, 55, 10, 5500)
+	f(sample{{weight: 10, valueBytes: 80, storedBytes: 100}, {weight: 4, storedBytes: 50, unsized: true}},
+		serverTotal{bytes: 2000}, false, 1,
 		10, 80, 4, 200)
 }
 

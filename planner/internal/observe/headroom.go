@@ -138,10 +138,10 @@ func (s *Seen) describeNodes(nodes []*status) *Space {
 	return fullest
 }
 
-func fetchStatus(ctx context.Context, asker *headroom.StatusClient, addr string) (*status, error) {
+func fetchStatus(ctx context.Context, statusClient *headroom.StatusClient, addr string) (*status, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	text, err := asker.Ask(ctx, addr)
+	text, err := statusClient.Ask(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -154,12 +154,12 @@ func fetchStatus(ctx context.Context, asker *headroom.StatusClient, addr string)
 
 // observeHeadroom observes a Headroom cluster through the status of its nodes.
 func observeHeadroom(ctx context.Context, cfg *Config) (*Seen, error) {
-	asker, err := headroom.NewStatusClient(cfg.Headroom)
+	statusClient, err := headroom.NewStatusClient(cfg.Headroom)
 	if err != nil {
 		return nil, err
 	}
-	defer asker.Close()
-	seed, err := fetchStatus(ctx, asker, cfg.Target.Addrs[0])
+	defer statusClient.Close()
+	seed, err := fetchStatus(ctx, statusClient, cfg.Target.Addrs[0])
 	if err != nil {
 		return nil, err
 	}
@@ -168,7 +168,7 @@ func observeHeadroom(ctx context.Context, cfg *Config) (*Seen, error) {
 	var addrs []string
 	var nodes []*status
 	for _, m := range seed.Members {
-		if s, err := fetchStatus(ctx, asker, m.Addr); err != nil {
+		if s, err := fetchStatus(ctx, statusClient, m.Addr); err != nil {
 			seen.warn("Node %s does not respond (%v). Its records are estimated from the others, and its load is missing.", m.Addr, err)
 			seen.addFault(requirements.ServerDown)
 			seen.markUnknown(requirements.UnknownTopology)
@@ -194,14 +194,14 @@ func observeHeadroom(ctx context.Context, cfg *Config) (*Seen, error) {
 	}
 	defer c.Close()
 	for _, ns := range seed.Namespaces {
-		seen.addHeadroomSpace(ctx, c, ns, seed.onFlash(ns.Name), nodes)
+		seen.addHeadroomNamespace(ctx, c, ns, seed.onFlash(ns.Name), nodes)
 	}
 	if len(seen.Spaces) == 0 {
 		return nil, errors.New("there are no records: nothing to plan for")
 	}
 	fullest := seen.describeNodes(nodes)
 	w := watcher{servers: func() []string { return addrs }, read: func(addr string) (snapshot, error) {
-		s, err := fetchStatus(ctx, asker, addr)
+		s, err := fetchStatus(ctx, statusClient, addr)
 		if err != nil {
 			return snapshot{}, err
 		}
@@ -220,8 +220,8 @@ func observeHeadroom(ctx context.Context, cfg *Config) (*Seen, error) {
 	return seen, nil
 }
 
-// addHeadroomSpace samples a namespace, unless it is empty.
-func (s *Seen) addHeadroomSpace(ctx context.Context, c *client.Client, ns statusNamespace, flash bool, nodes []*status) {
+// addHeadroomNamespace samples a namespace, unless it is empty.
+func (s *Seen) addHeadroomNamespace(ctx context.Context, c *client.Client, ns statusNamespace, flash bool, nodes []*status) {
 	var replicas, bytes float64
 	reported := true
 	for _, node := range nodes {
@@ -267,23 +267,23 @@ func (s *Seen) addHeadroomSpace(ctx context.Context, c *client.Client, ns status
 		records, from = sample{{weight: 1, ttl: unknownTTL, unsized: true}}, "the server's total"
 	}
 	records.scaleTo(space.Records.Value)
-	records.reconcile(total{bytes: bytes * share, name: "record_bytes of its status"}, complete, &space.Remarks).describe(&space, from)
+	records.reconcile(serverTotal{bytes: bytes * share, name: "record_bytes of its status"}, complete, &space.Remarks).describe(&space, from)
 	s.Copies, s.Strong = Number{max(s.Copies.Value, ns.RF), "as configured"}, s.Strong || ns.Mode == "strong"
 	s.Spaces = append(s.Spaces, space)
 }
 
 func headroomItem(r *client.Record, flash bool) item {
-	it := item{weight: 1, set: float64(len(r.Set)), key: valueBytes(r.Key), ttl: secondsLeft(r.Expiry)}
+	it := item{weight: 1, setNameBytes: float64(len(r.Set)), keyBytes: valueBytes(r.Key), ttl: secondsLeft(r.Expiry)}
 	var kinds []string
 	for b := range r.Bins.All() {
 		it.bins++
-		it.names += float64(len(b.Name))
-		it.value += valueBytes(b.Value)
+		it.binNameBytes += float64(len(b.Name))
+		it.valueBytes += valueBytes(b.Value)
 		kinds = append(kinds, b.Value.Kind().String())
 	}
-	it.kind = kindOf(kinds)
+	it.kind = binTypesOf(kinds)
 	head, _ := record.AppendBody(nil, r.Set, r.Key, nil) // cannot fail for a stored record
-	it.stored = headroomBytes(len(head)-1+len(r.Bins), flash)
+	it.storedBytes = headroomBytes(len(head)-1+len(r.Bins), flash)
 	return it
 }
 
@@ -295,8 +295,8 @@ func headroomBytes(body int, flash bool) float64 {
 	return float64(headroomstore.Footprint(body).Memory)
 }
 
-// kindOf names the types of a record's bins, such as "int+list".
-func kindOf(kinds []string) string {
+// binTypesOf names the types of a record's bins, such as "int+list".
+func binTypesOf(kinds []string) string {
 	slices.Sort(kinds)
 	return strings.Join(slices.Compact(kinds), "+")
 }

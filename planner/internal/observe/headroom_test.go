@@ -81,11 +81,11 @@ func TestHeadroomWithSkewedContents(t *testing.T) {
 }
 
 func testKindsOfWrites(t *testing.T, n *server.Node, c *client.Client) {
-	asker, err := headroom.NewStatusClient(headroom.Config{Insecure: true})
+	statusClient, err := headroom.NewStatusClient(headroom.Config{Insecure: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer asker.Close()
+	defer statusClient.Close()
 	key := client.Key{Value: record.Int(1)}
 	for range 2 {
 		if _, err := c.Operate(t.Context(), key, []record.Op{{Kind: record.OpAdd, Bin: "n", Value: record.Int(1)}}); err != nil {
@@ -95,7 +95,7 @@ func testKindsOfWrites(t *testing.T, n *server.Node, c *client.Client) {
 	if err := c.Delete(t.Context(), key); err != nil {
 		t.Fatal(err)
 	}
-	s, err := fetchStatus(t.Context(), asker, n.Addr())
+	s, err := fetchStatus(t.Context(), statusClient, n.Addr())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// dumpItems is how many items of each slab class are listed. The server holds a lock while it lists them, for about
+	// itemsPerSlabClass is how many items of each slab class are listed. The server holds a lock while it lists them, for about
 	// 0.1 ms.
-	dumpItems = 200
+	itemsPerSlabClass = 200
 	// itemHeader is the bytes that memcached stores in addition to key and value: a header of 48 bytes, 8 for CAS, and
 	// both terminators. An item with client flags takes 4 more.
 	itemHeader = 48 + 8 + 1 + 2
@@ -40,7 +40,7 @@ func observeMemcached(ctx context.Context, cfg *Config) (*Seen, error) {
 	if err != nil {
 		return nil, err
 	}
-	space := Space{Name: "memcached", Records: Number{sum(stats, "curr_items"), "curr_items of its stats"}}
+	space := Space{Name: "memcached", Records: Number{sumStatistics(stats, "curr_items"), "curr_items of its stats"}}
 	if _, ok := stats["curr_items"]; !ok {
 		return nil, errors.New("its stats have no curr_items: if this is a proxy, observe the servers behind it")
 	} else if space.Records.Value == 0 {
@@ -48,7 +48,7 @@ func observeMemcached(ctx context.Context, cfg *Config) (*Seen, error) {
 	}
 	s := sampleMemcached(c, stats, &space)
 	s.scaleTo(space.Records.Value)
-	reported := total{bytes: sum(stats, "bytes"), name: "bytes of its stats"}
+	reported := serverTotal{bytes: sumStatistics(stats, "bytes"), name: "bytes of its stats"}
 	s.reconcile(reported, true, &space.Remarks).describe(&space, "the items and bytes of each slab class")
 	seen := &Seen{
 		Name:    "memcached " + cfg.Target.Addrs[0],
@@ -56,7 +56,7 @@ func observeMemcached(ctx context.Context, cfg *Config) (*Seen, error) {
 		Servers: Number{1, "the server that was observed"},
 		Copies:  Number{1, "memcached does not replicate"},
 	}
-	seen.Clients.Connections = Number{max(sum(stats, "curr_connections")-1, 0), "curr_connections of its stats"}
+	seen.Clients.Connections = Number{max(sumStatistics(stats, "curr_connections")-1, 0), "curr_connections of its stats"}
 	seen.note("memcached servers are independent. If there are several, multiply records, rates and servers by their number.")
 	seen.describeMemcached(c, stats)
 	lost := false
@@ -87,7 +87,7 @@ func observeMemcached(ctx context.Context, cfg *Config) (*Seen, error) {
 
 // describeMemcached records the version, the threads and whether the server evicts.
 func (s *Seen) describeMemcached(c *memcached.Console, stats serverstats.Table) {
-	s.Today.System, s.Today.VCPU = "memcached", sum(stats, "threads")
+	s.Today.System, s.Today.VCPU = "memcached", sumStatistics(stats, "threads")
 	if requirements.IsName(stats["version"]) {
 		s.Today.System += " " + stats["version"]
 	}
@@ -102,12 +102,12 @@ const memcachedPolicy = "allkeys-lru"
 func memcachedCounts(t serverstats.Table) counts {
 	const space = "memcached"
 	c := counts{
-		{space, read, ""}:                sum(t, "cmd_get"),
-		{space, write, ""}:               sum(t, "cmd_set", "store_no_memory"), // cmd_set includes add, replace, append, prepend and cas
-		{space, update, ""}:              sum(t, "incr_hits", "incr_misses", "decr_hits", "decr_misses", "cmd_touch"),
-		{space, remove, ""}:              sum(t, "delete_hits", "delete_misses"),
-		{space, unmodelled, "flush_all"}: sum(t, "cmd_flush"),
-		refusedConns:                     sum(t, "rejected_connections", "listen_disabled_num"),
+		{space, read, ""}:                sumStatistics(t, "cmd_get"),
+		{space, write, ""}:               sumStatistics(t, "cmd_set", "store_no_memory"), // cmd_set includes add, replace, append, prepend and cas
+		{space, update, ""}:              sumStatistics(t, "incr_hits", "incr_misses", "decr_hits", "decr_misses", "cmd_touch"),
+		{space, remove, ""}:              sumStatistics(t, "delete_hits", "delete_misses"),
+		{space, unmodelled, "flush_all"}: sumStatistics(t, "cmd_flush"),
+		refusedConns:                     sumStatistics(t, "rejected_connections", "listen_disabled_num"),
 	}
 	for k, key := range map[counter]string{hits: "get_hits", misses: "get_misses", evictions: "evictions", rejections: "store_no_memory",
 		bytesReceived: "bytes_read", bytesSent: "bytes_written"} {
@@ -119,76 +119,76 @@ func memcachedCounts(t serverstats.Table) counts {
 
 // memcachedGauges counts the chunks that items occupy, because those fill the memory limit.
 func memcachedGauges(t, slabs serverstats.Table) gauges {
-	g := gauges{instance: t["pid"], limit: sum(t, "limit_maxbytes"), keys: sum(t, "curr_items"), evicted: sum(t, "evictions") > 0}
+	g := gauges{instance: t["pid"], limit: sumStatistics(t, "limit_maxbytes"), keys: sumStatistics(t, "curr_items"), evicted: sumStatistics(t, "evictions") > 0}
 	for key := range slabs {
 		if class, ok := strings.CutSuffix(key, ":used_chunks"); ok {
-			g.used += sum(slabs, key) * sum(slabs, class+":chunk_size")
+			g.used += sumStatistics(slabs, key) * sumStatistics(slabs, class+":chunk_size")
 		}
 	}
-	g.used = max(g.used, sum(t, "bytes"))
+	g.used = max(g.used, sumStatistics(t, "bytes"))
 	return g
 }
 
 // sampleMemcached lists some items of each slab class. The server knows the number and the
 // bytes of the items in a class exactly; the lists add key sizes and TTLs.
 func sampleMemcached(c *memcached.Console, stats serverstats.Table, space *Space) (s sample) {
-	items, refusal := c.Stats("items")
+	items, rejection := c.Stats("items")
 	slabs, _ := c.Stats("slabs") // has the bytes before version 1.5; optional
 	var unlisted sample
 	for _, key := range slices.Sorted(maps.Keys(items)) { // items:5:number
 		class, ok := strings.CutSuffix(strings.TrimPrefix(key, "items:"), ":number")
-		n := sum(items, key)
+		n := sumStatistics(items, key)
 		if !ok || n == 0 {
 			continue
 		}
 		var lines []string
-		if refusal == nil {
-			lines, refusal = c.Dump(class, dumpItems)
+		if rejection == nil {
+			lines, rejection = c.Dump(class, itemsPerSlabClass)
 		}
 		listed := parseDump(lines, stats)
-		bytes := max(sum(items, "items:"+class+":mem_requested"), sum(slabs, class+":mem_requested"))
+		bytes := max(sumStatistics(items, "items:"+class+":mem_requested"), sumStatistics(slabs, class+":mem_requested"))
 		if len(listed) == 0 { // the server lists only its cold items
-			each := cmp.Or(bytes/n, sum(slabs, class+":chunk_size"))
-			unlisted = append(unlisted, item{weight: n, value: max(each-itemHeader, 1), stored: each, ttl: unknownTTL})
+			each := cmp.Or(bytes/n, sumStatistics(slabs, class+":chunk_size"))
+			unlisted = append(unlisted, item{weight: n, valueBytes: max(each-itemHeader, 1), storedBytes: each, ttl: unknownTTL})
 			continue
 		}
 		listed.scaleTo(n)
 		if bytes > 0 {
-			gap := bytes - listed.stored()
-			listed.scaleValues(gap, total{bytes: bytes})
+			gap := bytes - listed.storedBytes()
+			listed.scaleValues(gap, serverTotal{bytes: bytes})
 			for i := range listed {
-				listed[i].stored += gap / n
+				listed[i].storedBytes += gap / n
 			}
 		}
 		s = append(s, listed...)
 	}
-	if refusal != nil {
-		space.warn("The server does not list its items (%v), so the sizes are means and include the keys.", refusal)
+	if rejection != nil {
+		space.warn("The server does not list its items (%v), so the sizes are means and include the keys.", rejection)
 	}
 	if len(s) > 0 {
-		key := s.sum(func(it *item) float64 { return it.key }) / s.records()
+		key := s.sum(func(it *item) float64 { return it.keyBytes }) / s.records()
 		for i := range unlisted {
-			unlisted[i].value = max(unlisted[i].value-key, 1)
+			unlisted[i].valueBytes = max(unlisted[i].valueBytes-key, 1)
 		}
 	}
 	s = append(s, unlisted...)
 	if len(s) == 0 {
-		return sample{{weight: 1, stored: itemHeader, ttl: unknownTTL, unsized: true}}
+		return sample{{weight: 1, storedBytes: itemHeader, ttl: unknownTTL, unsized: true}}
 	}
 	return s
 }
 
 // parseDump reads lines of the form "ITEM key [300 b; 1790000000 s]".
 func parseDump(lines []string, stats serverstats.Table) (s sample) {
-	now := sum(stats, "time")
+	now := sumStatistics(stats, "time")
 	for _, line := range lines {
 		var key string
 		var bytes, expires float64
 		if n, _ := fmt.Sscanf(line, "ITEM %s [%g b; %g s]", &key, &bytes, &expires); n != 3 {
 			continue
 		}
-		it := item{weight: 1, value: bytes, stored: itemHeader + float64(len(key)) + bytes, bins: 1, key: float64(len(key))}
-		if expires > now-sum(stats, "uptime") { // no expiry is 0, or the server's start before version 1.4.33
+		it := item{weight: 1, valueBytes: bytes, storedBytes: itemHeader + float64(len(key)) + bytes, bins: 1, keyBytes: float64(len(key))}
+		if expires > now-sumStatistics(stats, "uptime") { // no expiry is 0, or the server's start before version 1.4.33
 			it.ttl = max(expires-now, 1)
 		}
 		s = append(s, it)

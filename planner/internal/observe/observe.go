@@ -166,7 +166,7 @@ func connect[C any](ctx context.Context, cfg *Config, consoles func(context.Cont
 	return consoles(ctx, &cfg.Target)
 }
 
-func pause(ctx context.Context, d time.Duration) error {
+func sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
 		return nil
@@ -175,16 +175,16 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// sum adds up statistics. Those that the server does not report count as zero.
-func sum(t serverstats.Table, keys ...string) (total float64) {
+// sumStatistics adds up statistics. Those that the server does not report count as zero.
+func sumStatistics(t serverstats.Table, keys ...string) (total float64) {
 	for _, key := range keys {
 		total += max(t.Number(key), 0)
 	}
 	return total
 }
 
-// number parses a statistic. It returns zero unless the text is a non-negative number.
-func number(text string) float64 { return sum(serverstats.Table{"": text}, "") }
+// parseNumber parses a statistic. It returns zero unless the text is a non-negative number.
+func parseNumber(text string) float64 { return sumStatistics(serverstats.Table{"": text}, "") }
 
 func plural(n int, noun string) string {
 	if n != 1 {

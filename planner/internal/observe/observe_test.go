@@ -118,12 +118,13 @@ func TestRequirementsKeepTheTotalOfAnySample(t *testing.T) {
 		spread := r.Float64() * 14
 		for range 1 + r.IntN(500) {
 			bytes := math.Round(50 * math.Exp(r.Float64()*r.Float64()*spread))
-			s = append(s, item{weight: 1 + r.Float64()*50, value: bytes, stored: bytes + 10, bins: 3, names: 12, key: 20})
+			s = append(s, item{weight: 1 + r.Float64()*50, valueBytes: bytes, storedBytes: bytes + 10,
+				bins: 3, binNameBytes: 12, keyBytes: 20})
 		}
 		space := Space{Name: "a", Records: Number{math.Round(1e3 + 1e8*r.Float64()), "a test"}}
 		s.scaleTo(space.Records.Value)
-		want := s.values() * math.Exp(r.NormFloat64())
-		s.reconcile(total{bytes: want + 10*space.Records.Value, name: "bytes"}, r.IntN(2) == 0, &space.Remarks).describe(&space, "a test")
+		want := s.valueBytes() * math.Exp(r.NormFloat64())
+		s.reconcile(serverTotal{bytes: want + 10*space.Records.Value, name: "bytes"}, r.IntN(2) == 0, &space.Remarks).describe(&space, "a test")
 		n := &needs(t, &Seen{Spaces: []Space{space}}).Namespaces[0]
 		near(t, "bytes", n.Records.P50*bytesOf(n), want, 0.03)
 		if len(n.ValueSizes) > maxClasses+1 {
@@ -135,12 +136,12 @@ func TestRequirementsKeepTheTotalOfAnySample(t *testing.T) {
 // The correction goes to the large records, whose share is uncertain, and not to the typical size.
 func TestATotalCorrectsTheShareOfLargeRecords(t *testing.T) {
 	for _, large := range []int{0, 1, 5} { // of 1,000 sampled records; the truth is 2
-		s := slices.Repeat(sample{{weight: 100, value: 100, stored: 100}}, 1000)
+		s := slices.Repeat(sample{{weight: 100, valueBytes: 100, storedBytes: 100}}, 1000)
 		for i := range large {
-			s[i].value, s[i].stored = 500_000, 500_000
+			s[i].valueBytes, s[i].storedBytes = 500_000, 500_000
 		}
 		space := Space{Name: "a", Records: Number{100_000, "a test"}}
-		s.reconcile(total{bytes: 110e6, name: "bytes"}, false, &space.Remarks).describe(&space, "a test")
+		s.reconcile(serverTotal{bytes: 110e6, name: "bytes"}, false, &space.Remarks).describe(&space, "a test")
 		if typical := space.Sizes[0]; typical.Bytes != 100 || typical.Share < 0.99 {
 			t.Errorf("with %d large records in the sample, the sizes are %v", large, space.Sizes)
 		}

@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	// scanRecords is the sample size for one namespace or set.
-	scanRecords = 20_000
-	// scanBytes bounds the values that are transferred for it.
-	scanBytes = 256 << 20
-	// scanLimit bounds the records of one request.
-	scanLimit = 200
+	// scanSampleSize is the sample size for one namespace or set.
+	scanSampleSize = 20_000
+	// maxScanBytes bounds the values that are transferred for it.
+	maxScanBytes = 256 << 20
+	// maxRecordsPerScan bounds the records of one request.
+	maxRecordsPerScan = 200
 	// maxScanFailures is how many requests may fail, as they do while a node is down.
 	maxScanFailures = 8
 )
@@ -27,26 +27,26 @@ type scanner func(ctx context.Context, first, n, limit int) (sample, error)
 // returns the records of the others and the last error.
 func samplePartitions(ctx context.Context, records float64, within time.Duration, scan scanner) (s sample, complete bool, err error) {
 	width := 256
-	for width > 1 && float64(width)*records/cluster.Partitions > scanLimit/2 {
+	for width > 1 && float64(width)*records/cluster.Partitions > maxRecordsPerScan/2 {
 		width /= 2
 	}
 	complete = true
 	end, bytes, failures := time.Now().Add(within), 0.0, 0
 	for _, i := range rand.Perm(cluster.Partitions / width) {
-		enough := len(s) >= scanRecords || bytes > scanBytes || time.Now().After(end)
-		if enough || failures >= maxScanFailures || pause(ctx, samplePause) != nil {
+		enough := len(s) >= scanSampleSize || bytes > maxScanBytes || time.Now().After(end)
+		if enough || failures >= maxScanFailures || sleep(ctx, samplePause) != nil {
 			return s, false, err
 		}
 		request, cancel := context.WithTimeout(ctx, requestTimeout)
-		part, failure := scan(request, i*width, width, scanLimit)
+		part, failure := scan(request, i*width, width, maxRecordsPerScan)
 		cancel()
 		if failure != nil {
 			err = failure
 			failures++
 		}
-		complete = complete && failure == nil && len(part) < scanLimit
+		complete = complete && failure == nil && len(part) < maxRecordsPerScan
 		s = append(s, part...)
-		bytes += part.values()
+		bytes += part.valueBytes()
 	}
 	return s, complete, err
 }

@@ -69,8 +69,8 @@ const (
 	minPeak, minPeakShare = 16 << 20, 0.1
 	// fullShare is the share of its memory limit at which a process counts as full.
 	fullShare = 0.9
-	// warnWithin is the horizon in seconds for the warning that a server will become full.
-	warnWithin = 30 * 24 * 3600
+	// fullWarningHorizon is the horizon in seconds for the warning that a server will become full.
+	fullWarningHorizon = 30 * 24 * 3600
 )
 
 // growthOf returns the trend of a series of gauges. The number of keys is exact, so it shows a
@@ -227,7 +227,7 @@ func (s *Seen) describeGrowth(primaries []process, fullest *process, space *Spac
 		return
 	}
 	t, rise := &s.Today, fullest.growth.bytes
-	extra, ends := fullest.untilExpiry(space.longestTTL, space)
+	extra, ends := fullest.growthUntilExpiry(space.longestTTL, space)
 	for i := range primaries {
 		p, factor := &primaries[i], 1.0
 		if p.limit > p.used && fullest.limit > 0 {
@@ -235,7 +235,7 @@ func (s *Seen) describeGrowth(primaries []process, fullest *process, space *Spac
 		}
 		if other := scaled(p.growth.bytes, factor); other.P10 > rise.P10 {
 			rise = other
-			extra, ends = p.untilExpiry(space.longestTTL, space)
+			extra, ends = p.growthUntilExpiry(space.longestTTL, space)
 			extra *= factor
 		}
 	}
@@ -243,15 +243,15 @@ func (s *Seen) describeGrowth(primaries []process, fullest *process, space *Spac
 	if ends {
 		t.DataCeiling = t.DataBase() + extra*rise.P90/rise.P50
 	}
-	if f, ok := t.TimeUntilFull(); ok && f.Latest < warnWithin && f.Latest > 0 && !t.Evicting {
+	if f, ok := t.TimeUntilFull(); ok && f.Latest < fullWarningHorizon && f.Latest > 0 && !t.Evicting {
 		s.warn("The data grows by %s an hour. At that rate, a server is full in %s to %s.", formatBytes(t.DataGrowth.P50),
 			display.Seconds(f.Earliest), display.Seconds(f.Latest))
 	}
 }
 
-// untilExpiry returns the bytes that a growing process gains until its new keys expire as fast as
+// growthUntilExpiry returns the bytes that a growing process gains until its new keys expire as fast as
 // they arrive. It reports false if the process does not grow, or grows by keys that never expire.
-func (p *process) untilExpiry(ttl float64, space *Space) (bytes float64, ends bool) {
+func (p *process) growthUntilExpiry(ttl float64, space *Space) (bytes float64, ends bool) {
 	g := &p.growth
 	if g.bytes.P10 == 0 || g.keys == 0 || ttl == 0 || g.expiring < 0.9*g.keys && space.TTL.Value == 0 {
 		return 0, false
@@ -270,7 +270,7 @@ func (s *Seen) describePeak(primaries []process, space *Space) {
 	var used, past, future float64
 	for i := range primaries {
 		p := &primaries[i]
-		extra, _ := p.untilExpiry(space.typicalTTL, space)
+		extra, _ := p.growthUntilExpiry(space.typicalTTL, space)
 		if s.Settings.Policy != "" && p.limit > 0 {
 			extra = min(extra, max(p.limit-p.used, 0))
 		}

@@ -59,8 +59,8 @@ func (p *Prometheus) client() *promClient {
 	}
 }
 
-// value returns the result of a query with at most one series, or 0.
-func (p *promClient) value(ctx context.Context, query string) float64 {
+// queryValue returns the result of a query with at most one series, or 0.
+func (p *promClient) queryValue(ctx context.Context, query string) float64 {
 	if list := p.query(ctx, query); len(list) > 0 {
 		return list[0].value
 	}
@@ -69,13 +69,13 @@ func (p *promClient) value(ctx context.Context, query string) float64 {
 
 // query runs an instant query.
 func (p *promClient) query(ctx context.Context, query string) []series {
-	return p.request(ctx, "query", url.Values{"query": {p.expand(query)}})
+	return p.request(ctx, "query", url.Values{"query": {p.expandQuery(query)}})
 }
 
-// points runs a range query that ends now, and returns the points of each instance.
-func (p *promClient) points(ctx context.Context, query string, long, every time.Duration) map[string][]point {
+// queryRange runs a range query that ends now, and returns the points of each instance.
+func (p *promClient) queryRange(ctx context.Context, query string, long, every time.Duration) map[string][]point {
 	end, points := time.Now().Unix(), map[string][]point{}
-	for _, s := range p.request(ctx, "query_range", url.Values{"query": {p.expand(query)}, "step": {fmt.Sprintf("%.0f", every.Seconds())},
+	for _, s := range p.request(ctx, "query_range", url.Values{"query": {p.expandQuery(query)}, "step": {fmt.Sprintf("%.0f", every.Seconds())},
 		"start": {fmt.Sprint(end - int64(max(long, 0).Seconds()))}, "end": {fmt.Sprint(end)}}) {
 		if len(s.points) > 0 {
 			points[s.labels["instance"]] = s.points
@@ -84,9 +84,9 @@ func (p *promClient) points(ctx context.Context, query string, long, every time.
 	return points
 }
 
-// expand replaces $sel in a query by the selector, and $step by the span of a rate.
-func (p *promClient) expand(query string) string {
-	return strings.NewReplacer("$sel", p.Selector.String(), "$step", fmt.Sprintf("%.0fs", step.Seconds())).Replace(query)
+// expandQuery replaces $sel in a query by the selector, and $step by the span of a rate.
+func (p *promClient) expandQuery(query string) string {
+	return strings.NewReplacer("$sel", p.Selector.String(), "$step", fmt.Sprintf("%.0fs", historyStep.Seconds())).Replace(query)
 }
 
 func (p *promClient) request(ctx context.Context, route string, params url.Values) (list []series) {

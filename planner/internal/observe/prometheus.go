@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// history is the period over which rates are averaged. A week has every kind of day.
-	history = 7 * 24 * time.Hour
-	// step is the period over which a peak is averaged.
-	step = 5 * time.Minute
+	// historyPeriod is the period over which rates are averaged. A week has every kind of day.
+	historyPeriod = 7 * 24 * time.Hour
+	// historyStep is the period over which a peak is averaged.
+	historyStep = 5 * time.Minute
 	// maxListed bounds the systems or instances that a message names.
 	maxListed = 30
 	// maxLookups bounds the masters whose replicas are looked up for that list.
@@ -44,7 +44,7 @@ func (p *Prometheus) observe(ctx context.Context) (*Seen, error) {
 	defer c.http.CloseIdleConnections()
 	var systems []*system
 	for _, e := range []*exporter{&redisExporter, &memcachedExporter} {
-		systems = append(systems, c.systems(ctx, e)...)
+		systems = append(systems, c.findSystems(ctx, e)...)
 	}
 	switch {
 	case c.err != nil:
@@ -75,11 +75,11 @@ func systemOf(labels map[string]string) (sel Selector) {
 	return sel
 }
 
-// systems groups the servers of an exporter. If the same labels name several Redis masters outside
+// findSystems groups the servers of an exporter. If the same labels name several Redis masters outside
 // a cluster, each is a system with its replicas, unless the selector names instances.
-func (p *promClient) systems(ctx context.Context, e *exporter) (list []*system) {
+func (p *promClient) findSystems(ctx context.Context, e *exporter) (list []*system) {
 	standalone := map[string][]string{}
-	if e == &redisExporter && !p.Selector.names("instance") {
+	if e == &redisExporter && !p.Selector.hasLabel("instance") {
 		for _, s := range p.query(ctx, `(redis_cluster_enabled{$sel} == 0)`+mastersOnly) {
 			key := systemOf(s.labels).String()
 			standalone[key] = append(standalone[key], s.labels["instance"])
@@ -111,7 +111,7 @@ func (p *promClient) systems(ctx context.Context, e *exporter) (list []*system) 
 func (p *promClient) describe(ctx context.Context, s *system) (*Seen, error) {
 	name := s.system + " " + s.selector
 	seen := &Seen{Name: strings.ToValidUTF8(name[:min(len(name), maxName)], ""), Spaces: []Space{p.describeRecords(ctx, s)}}
-	seen.Servers = Number{p.value(ctx, "count("+s.server+")"), "the servers that are scraped"}
+	seen.Servers = Number{p.queryValue(ctx, "count("+s.server+")"), "the servers that are scraped"}
 	space, isRedis := &seen.Spaces[0], s.exporter == &redisExporter
 	instances := slices.Sorted(maps.Keys(s.instances))
 	seen.note("The records are those of %s: %s.", plural(len(instances), "instance"),
@@ -129,14 +129,14 @@ func (p *promClient) describe(ctx context.Context, s *system) (*Seen, error) {
 		seen.markUnknown(requirements.UnknownTopology)
 		seen.warn("The records of %s that cannot be scraped are not counted.", plural(down, "server"))
 	}
-	seen.Clients.Connections = Number{p.value(ctx, overHistory("max", "avg("+s.connections+")")), "of one server, at the peak"}
-	long := max(time.Duration(p.value(ctx, overHistory("count", "sum("+s.exporter.records+")")))*step, step)
+	seen.Clients.Connections = Number{p.queryValue(ctx, overHistory("max", "avg("+s.connections+")")), "of one server, at the peak"}
+	long := max(time.Duration(p.queryValue(ctx, overHistory("count", "sum("+s.exporter.records+")")))*historyStep, historyStep)
 	seen.Today.Watched = long.Seconds()
 	if long < day {
 		seen.warn("There are only %v of history. The daily peak may be higher.", long)
 	}
-	servers := p.processes(ctx, s.exporter, long)
-	rates := p.describeLoad(ctx, s.exporter, seen, p.keepCurrent(ctx, s.exporter, servers))
+	servers := p.readProcesses(ctx, s.exporter, long)
+	rates := p.describeLoad(ctx, s.exporter, seen, p.useCurrentFailureRates(ctx, s.exporter, servers))
 	if isRedis {
 		p.describeRedisCosts(ctx, seen, servers, rates, long)
 	}
@@ -151,13 +151,13 @@ func (p *promClient) describe(ctx context.Context, s *system) (*Seen, error) {
 // describeRecords returns the namespace with the number and the mean size of its records.
 func (p *promClient) describeRecords(ctx context.Context, s *system) Space {
 	space := Space{Name: s.system, Records: Number{s.records, "as last scraped"}}
-	bytes := p.value(ctx, "sum("+s.bytes+")")
-	mean := item{weight: s.records, value: max(bytes/s.records-s.overhead, 1), ttl: unknownTTL, unsized: bytes == 0}
+	bytes := p.queryValue(ctx, "sum("+s.bytes+")")
+	mean := item{weight: s.records, valueBytes: max(bytes/s.records-s.overhead, 1), ttl: unknownTTL, unsized: bytes == 0}
 	sample{mean}.describe(&space, "memory / records")
 	space.hasLargeValues = false // the mean includes the memory of an empty server
 	space.warn("The size distribution and the largest key are not measured, and the mean includes keys and the server's overhead. Observe the servers directly for those.")
 	if s.expiring != "" {
-		space.Expiring = min(p.value(ctx, "sum("+s.expiring+")")/s.records, 1)
+		space.Expiring = min(p.queryValue(ctx, "sum("+s.expiring+")")/s.records, 1)
 		space.Costs.MemoryPerKey = Number{bytes / space.Records.Value, "memory / records; remove it if you change the sizes"}
 	}
 	return space
@@ -170,12 +170,12 @@ func (p *promClient) describeLoad(ctx context.Context, e *exporter, seen *Seen, 
 	rates := counts{{space.Name, write, ""}: rejected}
 	var planned, parts []string
 	if e.reads != "" {
-		rates[counter{space.Name, read, ""}] = p.value(ctx, overHistory("avg", e.reads))
+		rates[counter{space.Name, read, ""}] = p.queryValue(ctx, overHistory("avg", e.reads))
 		parts = []string{"(" + e.reads + " or vector(0))"}
 	}
 	commands := map[string]float64{}
 	for _, s := range p.query(ctx, overHistory("sum", fmt.Sprintf("sum by (%s) (%s)", e.commandLabel, fmt.Sprintf(e.calls, "")))) {
-		commands[s.labels[e.commandLabel]] = s.value / steps(long)
+		commands[s.labels[e.commandLabel]] = s.value / numSteps(long)
 	}
 	if len(commands) == 0 {
 		seen.warn("Writes and the commands in use are not measured, because the exporter reports no commands.")
@@ -190,7 +190,7 @@ func (p *promClient) describeLoad(ctx context.Context, e *exporter, seen *Seen, 
 	for _, name := range slices.Sorted(maps.Keys(commands)) {
 		u := e.classify(name)
 		u.count(rates, space.Name, name, commands[name])
-		if u.class.planned() {
+		if u.class.isPlanned() {
 			planned = append(planned, regexp.QuoteMeta(name))
 		}
 	}
@@ -198,16 +198,16 @@ func (p *promClient) describeLoad(ctx context.Context, e *exporter, seen *Seen, 
 	if rejected > 0 {
 		seen.warn("The servers rejected about %.0f writes in the last %v. They count as load.", rejected*long.Seconds(), long)
 	}
-	if mean := rates.planned(space.Name); mean > 0 {
+	if mean := rates.plannedOps(space.Name); mean > 0 {
 		only := e.commandLabel + "=~" + strconv.Quote(strings.Join(planned, "|")) + ","
 		parts = append(parts, "(sum("+fmt.Sprintf(e.calls, only)+") or vector(0))", "(sum("+e.rates[rejections]+") or vector(0))")
-		space.Load.Peak = min(max(p.value(ctx, overHistory("max", strings.Join(parts, " + ")))/mean, 1), maxPeakFactor)
-		space.Load.PeakBy = fmt.Sprintf("the busiest %v of %v", step, long)
+		space.Load.Peak = min(max(p.queryValue(ctx, overHistory("max", strings.Join(parts, " + ")))/mean, 1), maxPeakFactor)
+		space.Load.PeakBy = fmt.Sprintf("the busiest %v of %v", historyStep, long)
 	}
 	return rates
 }
 
 // overHistory aggregates the values that a query had at each step of the history.
 func overHistory(aggregate, query string) string {
-	return fmt.Sprintf("%s_over_time((%s)[%.0fs:$step])", aggregate, query, history.Seconds())
+	return fmt.Sprintf("%s_over_time((%s)[%.0fs:$step])", aggregate, query, historyPeriod.Seconds())
 }

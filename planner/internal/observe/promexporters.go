@@ -1,6 +1,6 @@
 package observe
 
-// exporter has the queries for one kind of system. See promClient.expand for $sel and $step.
+// exporter has the queries for one kind of system. See promClient.expandQuery for $sel and $step.
 type exporter struct {
 	system string
 	// These have a series for each primary, or for each of its databases. expiring is optional.
@@ -10,7 +10,7 @@ type exporter struct {
 	overhead                              float64 // the bytes per record that the query bytes counts in addition to the value
 	reads                                 string  // the rate of reads as a single series; optional
 	calls, commandLabel                   string  // the rates of commands, with %s for an extra matcher, and the label that names them
-	classify                              func(command string) usage
+	classify                              func(command string) commandClass
 
 	// These have a series for each server, and are optional.
 	used, limit, resident, buffers, forkCopied string
@@ -32,7 +32,7 @@ var redisExporter = exporter{system: "redis",
 	server: `redis_memory_used_bytes{$sel}`, down: `redis_up{$sel} == 0`,
 	reads: `sum(rate(redis_keyspace_hits_total{$sel}[$step])) + sum(rate(redis_keyspace_misses_total{$sel}[$step]))`,
 	calls: `rate(redis_commands_total{%s$sel}[$step])` + mastersOnly, commandLabel: "cmd",
-	classify: func(name string) usage { c, _ := classifyRedis(name); return c },
+	classify: func(name string) commandClass { c, _ := classifyRedis(name); return c },
 
 	used: `redis_memory_used_bytes{$sel}`, limit: `redis_memory_max_bytes{$sel}`, resident: `redis_memory_used_rss_bytes{$sel}`,
 	buffers:    `{__name__=~"redis_mem_(clients_normal|clients_slaves|aof_buffer_bytes|replication_backlog_bytes)",$sel}`,
@@ -55,8 +55,8 @@ var memcachedExporter = exporter{system: "memcached",
 	records: `memcached_current_items{$sel}`, bytes: `memcached_current_bytes{$sel}`, connections: `memcached_current_connections{$sel}`,
 	server: `memcached_current_items{$sel}`, down: `memcached_up{$sel} == 0`,
 	overhead: itemHeader, calls: `rate(memcached_commands_total{%s$sel}[$step])`, commandLabel: "command",
-	classify: func(name string) usage {
-		c, ok := map[string]class{
+	classify: func(name string) commandClass {
+		c, ok := map[string]opClass{
 			"get":    read,
 			"set":    write,
 			"cas":    write,
@@ -68,7 +68,7 @@ var memcachedExporter = exporter{system: "memcached",
 		if !ok {
 			c = unmodelled
 		}
-		return usage{class: c}
+		return commandClass{class: c}
 	},
 
 	used: `memcached_current_bytes{$sel}`, limit: `memcached_limit_bytes{$sel}`, resident: `memcached_process_resident_memory_bytes{$sel}`,

@@ -19,8 +19,8 @@ const (
 // promProcesses are the servers of one system, by their instance label.
 type promProcesses map[string]*process
 
-// each runs a query with a series for each instance, and passes their values to set.
-func (p *promClient) each(ctx context.Context, servers promProcesses, query string, set func(*process, float64)) {
+// forEachInstance runs a query with a series for each instance, and passes their values to set.
+func (p *promClient) forEachInstance(ctx context.Context, servers promProcesses, query string, set func(*process, float64)) {
 	for _, s := range p.query(ctx, query) {
 		if to := servers[s.labels["instance"]]; to != nil {
 			set(to, s.value)
@@ -30,15 +30,15 @@ func (p *promClient) each(ctx context.Context, servers promProcesses, query stri
 
 func byInstance(query string) string { return "sum by (instance) (" + query + ")" }
 
-// processes reads the gauges and the mean rates of each server over the history.
-func (p *promClient) processes(ctx context.Context, e *exporter, long time.Duration) promProcesses {
+// readProcesses reads the gauges and the mean rates of each server over the history.
+func (p *promClient) readProcesses(ctx context.Context, e *exporter, long time.Duration) promProcesses {
 	servers := promProcesses{}
 	for _, s := range p.query(ctx, e.server) {
 		servers[s.labels["instance"]] = &process{gauges: gauges{replica: true}, rates: counts{}}
 	}
 	set := func(query string, to func(*process, float64)) {
 		if query != "" {
-			p.each(ctx, servers, byInstance(query), to)
+			p.forEachInstance(ctx, servers, byInstance(query), to)
 		}
 	}
 	set(e.bytes, func(s *process, _ float64) { s.replica = false })
@@ -48,35 +48,35 @@ func (p *promClient) processes(ctx context.Context, e *exporter, long time.Durat
 	set(e.limit, func(s *process, v float64) { s.limit = v })
 	set(e.resident, func(s *process, v float64) { s.resident, s.fragmentation = v, max(v-s.used, 0) })
 	set(e.forkCopied, func(s *process, v float64) { s.forkCopied = v })
-	set(fmt.Sprintf("max by (instance) (max_over_time(%s[%.0fs]))", e.used, history.Seconds()), func(s *process, v float64) { s.peak = v })
+	set(fmt.Sprintf("max by (instance) (max_over_time(%s[%.0fs]))", e.used, historyPeriod.Seconds()), func(s *process, v float64) { s.peak = v })
 	if e.buffers != "" {
 		set(overHistory("max", byInstance(e.buffers)), func(s *process, v float64) { s.buffers = v })
 	}
 	for k, query := range e.rates {
-		set(overHistory("sum", byInstance(query)), func(s *process, v float64) { s.rates[k] = v / steps(long) })
+		set(overHistory("sum", byInstance(query)), func(s *process, v float64) { s.rates[k] = v / numSteps(long) })
 	}
-	p.growth(ctx, e, servers, long)
+	p.setGrowth(ctx, e, servers, long)
 	for _, s := range servers {
 		s.evicted = s.rates[evictions] > 0
 	}
 	return servers
 }
 
-// steps returns the number of steps in a history. A series may have fewer values than that, such
+// numSteps returns the number of steps in a history. A series may have fewer values than that, such
 // as that of a command before its first call.
-func steps(long time.Duration) float64 { return max(float64(long/step), 1) }
+func numSteps(long time.Duration) float64 { return max(float64(long/historyStep), 1) }
 
-// growth sets the trend of each server's memory, from the daily peaks if the history has enough days. If a server has
+// setGrowth sets the trend of each server's memory, from the daily peaks if the history has enough days. If a server has
 // just exceeded all its earlier peaks, the trend of its last hour applies if that is steeper.
-func (p *promClient) growth(ctx context.Context, e *exporter, servers promProcesses, long time.Duration) {
+func (p *promClient) setGrowth(ctx context.Context, e *exporter, servers promProcesses, long time.Duration) {
 	every := day
 	if long < minPoints*day {
 		every = max((long / trendPoints).Truncate(time.Second), time.Minute)
 	}
 	peaks := func(long, every time.Duration) map[string][]point {
-		return p.points(ctx, fmt.Sprintf("max by (instance) (max_over_time(%s[%.0fs]))", e.used, every.Seconds()), long-every, every)
+		return p.queryRange(ctx, fmt.Sprintf("max by (instance) (max_over_time(%s[%.0fs]))", e.used, every.Seconds()), long-every, every)
 	}
-	recent := peaks(time.Hour, step)
+	recent := peaks(time.Hour, historyStep)
 	for instance, points := range peaks(long.Truncate(every), every) {
 		s := servers[instance]
 		if s == nil {
@@ -94,9 +94,9 @@ func (p *promClient) growth(ctx context.Context, e *exporter, servers promProces
 	}
 }
 
-// keepCurrent replaces the mean rates of failures by the current ones, because they describe the
+// useCurrentFailureRates replaces the mean rates of failures by the current ones, because they describe the
 // cluster's health. It returns the mean rate of rejected writes.
-func (p *promClient) keepCurrent(ctx context.Context, e *exporter, servers promProcesses) (rejected float64) {
+func (p *promClient) useCurrentFailureRates(ctx context.Context, e *exporter, servers promProcesses) (rejected float64) {
 	for _, s := range servers {
 		rejected += s.rates[rejections]
 		for _, k := range []counter{rejections, refusedConns} {
@@ -106,7 +106,7 @@ func (p *promClient) keepCurrent(ctx context.Context, e *exporter, servers promP
 		}
 	}
 	for _, k := range []counter{rejections, refusedConns} {
-		p.each(ctx, servers, byInstance(e.rates[k]), func(s *process, v float64) { s.rates[k] = v })
+		p.forEachInstance(ctx, servers, byInstance(e.rates[k]), func(s *process, v float64) { s.rates[k] = v })
 	}
 	return rejected
 }

@@ -56,7 +56,7 @@ func instanceMatcher(instances []string) matcher {
 // describeRedis records the version, layout and settings of a Redis system. It returns an error
 // if the selector matches only a part of a cluster, or one server twice.
 func (p *promClient) describeRedis(ctx context.Context, s *system, seen *Seen, space *Space) error {
-	t, primaries := &seen.Today, p.value(ctx, "count("+s.bytes+")")
+	t, primaries := &seen.Today, p.queryValue(ctx, "count("+s.bytes+")")
 	t.Store, t.Shards = redisStore(nil), int(max(primaries, 1))
 	instances := map[string]string{}
 	for _, info := range p.query(ctx, "redis_instance_info{$sel}") {
@@ -68,12 +68,12 @@ func (p *promClient) describeRedis(ctx context.Context, s *system, seen *Seen, s
 			seen.Settings.Policy = policy
 		}
 	}
-	if shards := p.value(ctx, "max(redis_cluster_size{$sel})"); shards > primaries && p.err == nil {
+	if shards := p.queryValue(ctx, "max(redis_cluster_size{$sel})"); shards > primaries && p.err == nil {
 		return fmt.Errorf("the cluster has %.0f shards, but only %.0f of their primaries are scraped and selected: widen --selector, or observe the cluster directly",
 			shards, primaries)
 	}
 	p.describeReplicas(ctx, s, seen)
-	t.Memory = p.value(ctx, "min(redis_total_system_memory_bytes{$sel})")
+	t.Memory = p.queryValue(ctx, "min(redis_total_system_memory_bytes{$sel})")
 	for fault, query := range map[requirements.Fault]string{requirements.ReplicaDown: "redis_master_link_up{$sel} == 0",
 		requirements.Unavailable:        "redis_cluster_state{$sel} == 0",
 		requirements.PersistenceFailing: "redis_rdb_last_bgsave_status{$sel} == 0 or redis_aof_last_write_status{$sel} == 0"} {
@@ -85,10 +85,10 @@ func (p *promClient) describeRedis(ctx context.Context, s *system, seen *Seen, s
 	for _, setting := range p.query(ctx, `redis_config_key_value{key=~"`+strings.Join(redisSettings, "|")+`",$sel}`+mastersOnly) {
 		config[setting.labels["key"]] = setting.labels["value"]
 	}
-	seen.keepSettings(config, p.value(ctx, "max(redis_aof_enabled{$sel})") > 0)
+	seen.keepSettings(config, p.queryValue(ctx, "max(redis_aof_enabled{$sel})") > 0)
 	seen.finishSettings(space, "the exporter runs without --include-config-metrics")
 	for _, db := range p.query(ctx, `sum by (db) (redis_db_keys{db!="db0",$sel}) > 0`) {
-		seen.useDatabase(int(min(number(strings.TrimPrefix(db.labels["db"], "db")), 1<<16)))
+		seen.useDatabase(int(min(parseNumber(strings.TrimPrefix(db.labels["db"], "db")), 1<<16)))
 	}
 	return nil
 }
@@ -96,7 +96,7 @@ func (p *promClient) describeRedis(ctx context.Context, s *system, seen *Seen, s
 // describeReplicas sets the replication factor, and reports replicas that are not selected.
 func (p *promClient) describeReplicas(ctx context.Context, s *system, seen *Seen) {
 	primaries := float64(seen.Today.Shards)
-	replicas := p.value(ctx, "sum(redis_connected_slaves{$sel}"+mastersOnly+")")
+	replicas := p.queryValue(ctx, "sum(redis_connected_slaves{$sel}"+mastersOnly+")")
 	if len(s.instances) == 1 {
 		primary := s.instances[slices.Collect(maps.Keys(s.instances))[0]]
 		replicas = max(replicas, float64(len(p.replicasOf(ctx, primary))))
@@ -115,7 +115,7 @@ func (p *promClient) describeReplicas(ctx context.Context, s *system, seen *Seen
 func (p *promClient) monitoredBySentinel(ctx context.Context, seen *Seen, published float64) bool {
 	const fewest, most = 0.8 * sentinelRate, 2 * 7 * sentinelRate
 	each := published / float64(seen.Today.Shards)
-	channels := p.value(ctx, "max("+overHistory("max", "redis_pubsub_channels{$sel} + redis_pubsub_patterns{$sel}")+")")
+	channels := p.queryValue(ctx, "max("+overHistory("max", "redis_pubsub_channels{$sel} + redis_pubsub_patterns{$sel}")+")")
 	return seen.Copies.Value > 1 && channels <= 1 && each >= fewest && each <= most
 }
 
@@ -125,22 +125,23 @@ func (p *promClient) describeRedisCosts(ctx context.Context, seen *Seen, servers
 	totals, space := counts{}, &seen.Spaces[0]
 	totals.add(rates, long.Seconds())
 	discountFailovers(totals)
-	used := seen.inUse(nil, totals)
-	seen.dependOn(used)
-	if seen.Today.Shards == 1 && p.value(ctx, "max(redis_cluster_enabled{$sel})") == 0 {
+	used := seen.countersInUse(nil, totals)
+	seen.addDependencies(used)
+	if seen.Today.Shards == 1 && p.queryValue(ctx, "max(redis_cluster_enabled{$sel})") == 0 {
 		seen.describeCrossSlot(used, rates, false)
 	}
 	query := overHistory("sum", "sum by (instance, cmd) ("+promRate("redis_commands_duration_seconds_total", "")+")")
 	for _, s := range p.query(ctx, query) {
 		if to := servers[s.labels["instance"]]; to != nil {
 			u, _ := classifyRedis(s.labels["cmd"])
-			u.countTime(to.rates, s.labels["cmd"], 1e6*s.value/steps(long))
+			u.countTime(to.rates, s.labels["cmd"], 1e6*s.value/numSteps(long))
 		}
 	}
-	p.each(ctx, servers, byInstance(overHistory("max", "redis_io_threads_active{$sel}")),
+	p.forEachInstance(ctx, servers, byInstance(overHistory("max", "redis_io_threads_active{$sel}")),
 		func(s *process, active float64) { s.busyWaits = active > 0 })
 	for _, s := range servers { // an operation is at most two socket calls
-		s.rates[workTime] = (s.rates[readTime]+s.rates[writeTime])/1e6 + 2*socketCall*rates.planned(space.Name)/float64(seen.Today.Shards)
+		s.rates[workTime] = (s.rates[readTime]+s.rates[writeTime])/1e6 +
+			2*socketCallSeconds*rates.plannedOps(space.Name)/float64(seen.Today.Shards)
 	}
 	space.addUnsampledCollections(rates)
 	space.setCosts(servers.list(), infoBytes)

@@ -6,74 +6,74 @@ import (
 )
 
 const (
-	// tolerance is the share of a total by which a sample may differ without a warning.
-	tolerance = 0.1
+	// sampleTolerance is the share of a total by which a sample may differ without a warning.
+	sampleTolerance = 0.1
 	// maxReweight bounds the factor by which calibration changes the weight of a record.
 	maxReweight = 5
 )
 
-// total is the size that the server itself reports for the records that a sample represents.
-type total struct {
+// serverTotal is the size that the server itself reports for the records that a sample represents.
+type serverTotal struct {
 	bytes float64 // zero: unknown
 	name  string  // the name of the statistic
-	// slack is by how many bytes the total may differ from the sum of item.stored over all
+	// slack is by how many bytes the total may differ from the sum of item.storedBytes over all
 	// records. If it is zero the total is exact, and the sample is always fitted to it.
 	slack float64
 }
 
-// explains reports whether the given number of stored bytes agrees with the total, within its tolerance.
-func (t total) explains(stored float64) bool {
-	return math.Abs(t.bytes-stored) <= max(tolerance*t.bytes, t.slack)
+// agreesWith reports whether the given number of stored bytes agrees with the total, within its tolerance.
+func (t serverTotal) agreesWith(stored float64) bool {
+	return math.Abs(t.bytes-stored) <= max(sampleTolerance*t.bytes, t.slack)
 }
 
 // reconcile compares the sample with the server's total, adjusts the sample, and describes both in r. complete means
 // that every record was measured, so unseen records cannot explain a difference. If all items are unsized, their
-// item.stored must hold the overhead of a record.
-func (s sample) reconcile(t total, complete bool, r *Remarks) sample {
+// item.storedBytes must hold the overhead of a record.
+func (s sample) reconcile(t serverTotal, complete bool, r *Remarks) sample {
 	if t.bytes <= 0 {
 		r.warn("The server reports no total (%s), so the sample is not checked. It may miss a few large records.", t.name)
 		return s
 	}
-	if s.sizeUnsized(t, r) {
+	if s.estimateUnsized(t, r) {
 		return s
 	}
-	stored := s.stored()
+	stored := s.storedBytes()
 	gap := t.bytes - stored
-	says := fmt.Sprintf("The sample explains %s of the %s that the server reports (%s)", formatBytes(stored), formatBytes(t.bytes), t.name)
-	switch agrees := t.explains(stored); {
+	comparison := fmt.Sprintf("The sample explains %s of the %s that the server reports (%s)", formatBytes(stored), formatBytes(t.bytes), t.name)
+	switch agrees := t.agreesWith(stored); {
 	case agrees && t.slack > 0:
-		r.note("%s. The server's own overhead can account for the difference.", says)
+		r.note("%s. The server's own overhead can account for the difference.", comparison)
 	case agrees:
 		if !s.calibrate(gap) {
 			s.scaleValues(gap, t)
 		}
-		r.note("%s, and is fitted to that total.", says)
+		r.note("%s, and is fitted to that total.", comparison)
 	case complete && t.slack > 0 && gap > 0:
-		r.warn("%s. All records were measured, so the difference is taken as the server's overhead and is not planned for.", says)
+		r.warn("%s. All records were measured, so the difference is taken as the server's overhead and is not planned for.", comparison)
 	case s.calibrate(gap):
-		r.warn("%s. The share of large records is adjusted to match that total.", says)
+		r.warn("%s. The share of large records is adjusted to match that total.", comparison)
 	case gap < 0 || complete:
 		s.scaleValues(gap, t)
-		r.warn("%s. The value sizes are scaled to match that total.", says)
+		r.warn("%s. The value sizes are scaled to match that total.", comparison)
 	default:
 		s = s.addLarge(gap)
-		r.warn("%s. The other %s are planned as large records that the sample missed.", says, formatBytes(gap))
+		r.warn("%s. The other %s are planned as large records that the sample missed.", comparison, formatBytes(gap))
 	}
 	return s
 }
 
-// sizeUnsized divides the unexplained part of the total equally among the records that could not be measured. It
+// estimateUnsized divides the unexplained part of the total equally among the records that could not be measured. It
 // reports whether it did so, in which case no difference remains to reconcile.
-func (s sample) sizeUnsized(t total, r *Remarks) bool {
-	unsized := s.where(func(it *item) bool { return it.unsized }).records()
-	gap := t.bytes - s.stored()
+func (s sample) estimateUnsized(t serverTotal, r *Remarks) bool {
+	unsized := s.filter(func(it *item) bool { return it.unsized }).records()
+	gap := t.bytes - s.storedBytes()
 	if unsized == 0 || gap <= 0 && unsized < s.records() {
 		return false
 	}
 	for i := range s {
 		if it := &s[i]; it.unsized {
-			it.value = max(gap/unsized, 1)
-			it.stored += it.value
+			it.valueBytes = max(gap/unsized, 1)
+			it.storedBytes += it.valueBytes
 			it.unsized = false
 		}
 	}
@@ -86,11 +86,11 @@ func (s sample) sizeUnsized(t total, r *Remarks) bool {
 // and the number of records stays the same. This is the regression estimator of survey
 // sampling. It does nothing and reports false if a weight would change by more than maxReweight.
 func (s sample) calibrate(gap float64) bool {
-	mean := s.stored() / s.records()
-	slope := gap / s.sum(func(it *item) float64 { return (it.stored - mean) * (it.stored - mean) })
-	factor := func(it *item) float64 { return 1 + slope*(it.stored-mean) }
+	mean := s.storedBytes() / s.records()
+	slope := gap / s.sum(func(it *item) float64 { return (it.storedBytes - mean) * (it.storedBytes - mean) })
+	factor := func(it *item) float64 { return 1 + slope*(it.storedBytes-mean) }
 	for i := range s {
-		if f := factor(&s[i]); !(f >= 1.0/maxReweight && f <= maxReweight) || s[i].stored < 2*mean && math.Abs(f-1) > tolerance {
+		if f := factor(&s[i]); !(f >= 1.0/maxReweight && f <= maxReweight) || s[i].storedBytes < 2*mean && math.Abs(f-1) > sampleTolerance {
 			return false // the typical records are well sampled, so their weights must hardly change
 		}
 	}
@@ -101,13 +101,13 @@ func (s sample) calibrate(gap float64) bool {
 }
 
 // scaleValues multiplies all values by one factor, so that the stored bytes grow by gap.
-func (s sample) scaleValues(gap float64, t total) {
-	factor := 1 + gap/max(s.values(), 1)
+func (s sample) scaleValues(gap float64, t serverTotal) {
+	factor := 1 + gap/max(s.valueBytes(), 1)
 	if t.slack > 0 || factor <= 0 { // the overhead of a record is not known well enough
-		factor = t.bytes / s.stored()
+		factor = t.bytes / s.storedBytes()
 	}
 	for i := range s {
-		s[i].value *= factor
+		s[i].valueBytes *= factor
 	}
 }
 
@@ -115,7 +115,12 @@ func (s sample) scaleValues(gap float64, t total) {
 func (s sample) addLarge(gap float64) sample {
 	records := s.records()
 	extra := max(pieceBytes/2, 100*gap/records) // at most 1 % of the records change
-	large := item{weight: gap / extra, value: s.values()/records + extra, stored: s.stored()/records + extra, ttl: unknownTTL}
+	large := item{
+		weight:      gap / extra,
+		valueBytes:  s.valueBytes()/records + extra,
+		storedBytes: s.storedBytes()/records + extra,
+		ttl:         unknownTTL,
+	}
 	s.scaleTo(records - large.weight)
 	return append(s, large)
 }

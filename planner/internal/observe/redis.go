@@ -150,7 +150,7 @@ func (r *redisSystem) dial(ctx context.Context, addr string) (*redis.Console, er
 // error if the connections do not reach all of its primaries.
 func (r *redisSystem) checkCluster() error {
 	first := r.primaries[0]
-	if sum(first.info, "cluster_enabled") == 0 {
+	if sumStatistics(first.info, "cluster_enabled") == 0 {
 		return nil
 	}
 	replies, err := first.Do([]string{"CLUSTER", "SLOTS"}, []string{"CLUSTER", "INFO"})
@@ -164,14 +164,14 @@ func (r *redisSystem) checkCluster() error {
 	if len(info) == 0 {
 		return nil
 	}
-	if info["cluster_state"] != "ok" || sum(info, "cluster_slots_ok") < valkey.Slots {
+	if info["cluster_state"] != "ok" || sumStatistics(info, "cluster_slots_ok") < valkey.Slots {
 		r.seen.addFault(requirements.Unavailable)
 	}
 	listed := len(r.primaries)
 	for _, p := range r.primaries {
 		listed += len(redisReplicas(p.info))
 	}
-	if known := sum(info, "cluster_known_nodes"); known > float64(listed) {
+	if known := sumStatistics(info, "cluster_known_nodes"); known > float64(listed) {
 		r.seen.markUnknown(requirements.UnknownTopology)
 		r.seen.warn("The cluster knows %.0f nodes, but only %d serve slots or replicate. The others are down or empty, and are not counted.",
 			known, listed)
@@ -192,7 +192,7 @@ func (r *redisSystem) sampleKeys(ctx context.Context) error {
 	}
 	for key := range r.primaries[0].info {
 		if name, ok := strings.CutPrefix(key, "cmdstat_"); ok {
-			if u, _ := classifyRedis(name); u.class.planned() {
+			if u, _ := classifyRedis(name); u.class.isPlanned() {
 				space.Records.From, space.memory = "a placeholder", 200 // the bytes of a key with the default sizes
 				space.warn("There are no keys now, so their number and sizes are not measured.")
 				return nil
@@ -206,7 +206,7 @@ func (r *redisSystem) sampleKeys(ctx context.Context) error {
 func (r *redisSystem) watch(ctx context.Context) error {
 	seen := r.seen
 	space := &r.seen.Spaces[0]
-	known := map[string]usage{}
+	known := map[string]commandClass{}
 	if err := seen.discountSentinels(r.primaries, known); err != nil {
 		return err
 	}
@@ -225,14 +225,14 @@ func (r *redisSystem) watch(ctx context.Context) error {
 	rates, totals, processes := w.rates(), w.totals(), w.processes()
 	discountFailovers(rates)
 	discountFailovers(totals)
-	used := seen.inUse(rates, totals)
-	seen.dependOn(used)
+	used := seen.countersInUse(rates, totals)
+	seen.addDependencies(used)
 	isCommandStat := func(key string) bool { return strings.HasPrefix(key, "cmdstat_") }
 	if !slices.ContainsFunc(slices.Collect(maps.Keys(r.primaries[0].info)), isCommandStat) {
 		seen.warn("Writes, updates, deletes and the commands in use are not measured, because INFO has no commandstats. Add them by hand.")
 		seen.unknownCommands()
 	}
-	if len(r.primaries) == 1 && sum(r.primaries[0].info, "cluster_enabled") == 0 {
+	if len(r.primaries) == 1 && sumStatistics(r.primaries[0].info, "cluster_enabled") == 0 {
 		seen.describeCrossSlot(used, rates, r.tagged)
 	}
 	space.addUnsampledCollections(rates)
@@ -243,7 +243,7 @@ func (r *redisSystem) watch(ctx context.Context) error {
 }
 
 // read takes a snapshot of a server, and reconnects first if the connection was lost.
-func (r *redisSystem) read(ctx context.Context, s *redisServer, known map[string]usage) (snapshot, error) {
+func (r *redisSystem) read(ctx context.Context, s *redisServer, known map[string]commandClass) (snapshot, error) {
 	if s.lost {
 		c, err := r.dial(ctx, s.Addr)
 		if err != nil {

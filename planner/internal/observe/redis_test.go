@@ -53,7 +53,7 @@ func (r *realRedis) do(words ...string) {
 	}
 }
 
-func (r *realRedis) counts(s *redisServer, known map[string]usage) counts {
+func (r *realRedis) counts(s *redisServer, known map[string]commandClass) counts {
 	r.Helper()
 	got, err := s.snapshot(known)
 	if err != nil {
@@ -96,8 +96,8 @@ func TestRedisWithAFewHugeKeys(t *testing.T) {
 }
 
 func TestAScanGoesOnWhileOneKeyDominatesTheEstimate(t *testing.T) {
-	db := &database{keys: 1000, found: make([]foundKey, 500), stored: 100_000, largest: 200}
-	k := keyspace{databases: []*database{db}, memory: total{bytes: 200_000, slack: 1000}}
+	db := &database{keys: 1000, measuredKeys: make([]measuredKey, 500), stored: 100_000, largest: 200}
+	k := keyspace{databases: []*database{db}, memory: serverTotal{bytes: 200_000, slack: 1000}}
 	f := func(want bool, why string) {
 		t.Helper()
 		if k.hasConverged() != want {
@@ -152,7 +152,7 @@ func TestRedisCommandsThatAreDeniedAreNotMissingKeys(t *testing.T) {
 
 func TestRedisOperationsOfEachKind(t *testing.T) {
 	onRedisAndValkey(t, func(r *realRedis) {
-		s, known := &redisServer{Console: r.admin, denied: map[string]error{}, accepted: map[string]bool{}}, map[string]usage{}
+		s, known := &redisServer{Console: r.admin, denied: map[string]error{}, accepted: map[string]bool{}}, map[string]commandClass{}
 		f := func(want counts, commands ...string) {
 			r.Helper()
 			before := r.counts(s, known)
@@ -209,7 +209,7 @@ func TestRedisStoreAndLimitsAreRecorded(t *testing.T) {
 // The test applies the load between two readings itself, so no measured time enters the result.
 func TestRedisConnectionsAndPipelineAreMeasured(t *testing.T) {
 	onRedisAndValkey(t, func(r *realRedis) {
-		spec, known := specOf(r.T, "redis://"+r.addr), map[string]usage{}
+		spec, known := specOf(r.T, "redis://"+r.addr), map[string]commandClass{}
 		var clients []*redis.Console
 		for range 5 {
 			list, err := redis.Consoles(r.Context(), &spec)

@@ -28,7 +28,7 @@ func (s *Seen) dependOnTypes(all sample) {
 // dependOnFieldTTLs records whether a hash has fields with a TTL, which its type does not show.
 func (k *keyspace) dependOnFieldTTLs(s *Seen) {
 	for _, db := range k.databases {
-		if sum(redisDatabases(db.server.info)[db.number], "subexpiry", "keys_with_volatile_items") > 0 { // Redis, Valkey
+		if sumStatistics(redisDatabases(db.server.info)[db.number], "subexpiry", "keys_with_volatile_items") > 0 { // Redis, Valkey
 			s.addDependency(requirements.FieldTTLs)
 		}
 	}
@@ -64,8 +64,8 @@ func (k *keyspace) describeSlots(s *Seen) {
 	complete := true
 	for _, db := range k.databases {
 		s.useDatabase(db.number)
-		each := db.keys / float64(max(len(db.found), 1))
-		for _, key := range db.found {
+		each := db.keys / float64(max(len(db.measuredKeys), 1))
+		for _, key := range db.measuredKeys {
 			if tag := hashTag(key.name); tag != "" {
 				groups[tag] += each * key.stored
 				tagged += each
@@ -74,7 +74,7 @@ func (k *keyspace) describeSlots(s *Seen) {
 		}
 		largest, complete = max(largest, db.largest), complete && db.complete
 	}
-	if gap := k.memory.bytes - k.estimate(); !complete && gap > largest && !k.memory.explains(k.estimate()) {
+	if gap := k.memory.bytes - k.estimate(); !complete && gap > largest && !k.memory.agreesWith(k.estimate()) {
 		largest = gap
 		s.warn("The sample does not explain %s. That may be a single key, so application.largest-key is set to it.", formatBytes(gap))
 	}
@@ -137,7 +137,7 @@ const (
 
 // sentinels returns the number of Sentinels that monitor the server.
 func (s *redisServer) sentinels() (float64, error) {
-	if sum(s.info, "pubsub_channels") == 0 {
+	if sumStatistics(s.info, "pubsub_channels") == 0 {
 		return 0, nil
 	}
 	r, err := s.request([]string{"PUBSUB", "NUMSUB", sentinelChannel})
@@ -145,7 +145,7 @@ func (s *redisServer) sentinels() (float64, error) {
 		return 0, err
 	}
 	if words := r[0].Words(); len(words) == 2 {
-		return number(words[1]), nil
+		return parseNumber(words[1]), nil
 	}
 	if r, err = s.Do([]string{"CLIENT", "LIST", "TYPE", "pubsub"}); err != nil {
 		return 0, err
@@ -155,7 +155,7 @@ func (s *redisServer) sentinels() (float64, error) {
 
 // discountSentinels classifies publish/subscribe commands as administrative if Sentinels explain all of that traffic.
 // Otherwise it records any current subscription as a dependency.
-func (s *Seen) discountSentinels(primaries []*redisServer, known map[string]usage) error {
+func (s *Seen) discountSentinels(primaries []*redisServer, known map[string]commandClass) error {
 	const margin = 2.5 // a replica gets each message directly and from its primary, and may have been promoted
 	monitored, own := false, false
 	for _, p := range primaries {
@@ -163,15 +163,15 @@ func (s *Seen) discountSentinels(primaries []*redisServer, known map[string]usag
 		if err != nil {
 			return err
 		}
-		if sum(p.info, "pubsub_channels", "pubsub_patterns", "pubsubshard_channels") > min(n, 1) {
+		if sumStatistics(p.info, "pubsub_channels", "pubsub_patterns", "pubsubshard_channels") > min(n, 1) {
 			s.addDependency(requirements.PubSub)
 			own = true
 		}
 		monitored = monitored || n > 0
-		own = own || calls(p.info, "publish") > margin*n*(sentinelRate*sum(p.info, "uptime_in_seconds")+2)
+		own = own || totalCalls(p.info, "publish") > margin*n*(sentinelRate*sumStatistics(p.info, "uptime_in_seconds")+2)
 	}
 	if monitored && !own {
-		known["publish"], known["subscribe"] = usage{admin: true}, usage{admin: true}
+		known["publish"], known["subscribe"] = commandClass{admin: true}, commandClass{admin: true}
 		s.note("Sentinel monitors the server. Its traffic is not a dependency of the application.")
 	}
 	return nil

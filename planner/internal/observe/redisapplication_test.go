@@ -100,9 +100,9 @@ func TestFieldTTLsAreADependency(t *testing.T) {
 }
 
 func TestASampleNeverExceedsTheServersTotal(t *testing.T) {
-	s := sample{{weight: 1, value: 33e6, stored: 33e6}}.reconcile(total{bytes: 5e6, slack: 1e3}, true, new(Remarks))
-	if s.stored() > 5.5e6 && s.values() > 5.5e6 {
-		t.Errorf("the values take %.0f bytes, want the total of 5 MB", s.values())
+	s := sample{{weight: 1, valueBytes: 33e6, storedBytes: 33e6}}.reconcile(serverTotal{bytes: 5e6, slack: 1e3}, true, new(Remarks))
+	if s.storedBytes() > 5.5e6 && s.valueBytes() > 5.5e6 {
+		t.Errorf("the values take %.0f bytes, want the total of 5 MB", s.valueBytes())
 	}
 }
 

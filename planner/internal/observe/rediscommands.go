@@ -9,21 +9,21 @@ import (
 	"headroom/planner/requirements"
 )
 
-// usage says how a command is counted.
-type usage struct {
+// commandClass says how a command is counted.
+type commandClass struct {
 	// class is write, update or remove for a command that changes a key, and unmodelled for one
 	// that is only listed. Reads are ignored here, because the server counts them by key.
-	class   class
-	feature requirements.Feature // the feature that the command needs, if any
-	admin   bool                 // it accesses no keys and is not load
-	spans   bool                 // its purpose is to access several keys
-	ttlOnly bool                 // it only changes the TTL of a key
+	class    opClass
+	feature  requirements.Feature // the feature that the command needs, if any
+	admin    bool                 // it accesses no keys and is not load
+	multiKey bool                 // its purpose is to access several keys
+	ttlOnly  bool                 // it only changes the TTL of a key
 }
 
 // redisCommands classifies commands by patterns of their names. The first match counts.
 var redisCommands = []struct {
 	pattern *regexp.Regexp
-	class   class
+	class   opClass
 	feature requirements.Feature
 }{
 	{anchored(`p?setex|set|setnx|getset|mset|msetnx|msetex|restore|copy`), write, ""},
@@ -56,8 +56,8 @@ var (
 		`failover|function|hello|info|lastsave|latency|lolwut|memory|migrate|module|monitor|multi|object|` +
 		`pf(debug|selftest)|ping|p?sync|pubsub|quit|readonly|readwrite|replconf|(replica|slave)of|reset|` +
 		`restore-asking|role|save|script|select|shutdown|slowlog|time|[ps]?unsubscribe|(un)?watch|wait.*|post|host_?:?`)
-	// spanningCommands matches the commands whose purpose is to access several keys.
-	spanningCommands = anchored(`mget|mset.*|rename(nx)?|copy|move|swapdb|lcs|b?rpoplpush|b?lmove|b?[lz]mpop|smove|[sz](inter|union|diff).*|` +
+	// multiKeyCommands matches the commands whose purpose is to access several keys.
+	multiKeyCommands = anchored(`mget|mset.*|rename(nx)?|copy|move|swapdb|lcs|b?rpoplpush|b?lmove|b?[lz]mpop|smove|[sz](inter|union|diff).*|` +
 		`zrangestore|geosearchstore|bitop|pfmerge|b[lr]pop|bzpop.*`)
 	ttlCommands = anchored(`p?expire(at)?|persist`)
 )
@@ -66,44 +66,44 @@ func anchored(pattern string) *regexp.Regexp { return regexp.MustCompile(`^(` + 
 
 // classifyRedis returns how a command is counted, and whether it is a known one. An unknown
 // command is listed as not modelled.
-func classifyRedis(name string) (usage, bool) {
+func classifyRedis(name string) (commandClass, bool) {
 	name, _, _ = strings.Cut(strings.ToLower(name), "|") // a subcommand
 	if strings.Contains(name, ".") {
-		return usage{feature: requirements.Modules}, false
+		return commandClass{feature: requirements.Modules}, false
 	}
 	for _, c := range redisCommands {
 		if c.pattern.MatchString(name) {
-			return usage{
-				class:   c.class,
-				feature: c.feature,
-				spans:   spanningCommands.MatchString(name),
-				ttlOnly: ttlCommands.MatchString(name),
+			return commandClass{
+				class:    c.class,
+				feature:  c.feature,
+				multiKey: multiKeyCommands.MatchString(name),
+				ttlOnly:  ttlCommands.MatchString(name),
 			}, true
 		}
 	}
 	if adminCommands.MatchString(name) {
-		return usage{admin: true}, true
+		return commandClass{admin: true}, true
 	}
-	return usage{class: unmodelled, feature: requirements.OtherCommands}, false
+	return commandClass{class: unmodelled, feature: requirements.OtherCommands}, false
 }
 
 // calls returns the calls in a line of commandstats. The failed reads are left out, because
 // observe tries the commands of every type if TYPE is denied.
-func (u usage) calls(stats serverstats.Table) float64 {
+func (u commandClass) calls(stats serverstats.Table) float64 {
 	if u.class == ignored && u.feature != requirements.Scripts {
-		return max(sum(stats, "calls")-sum(stats, "failed_calls"), 0)
+		return max(sumStatistics(stats, "calls")-sumStatistics(stats, "failed_calls"), 0)
 	}
-	return sum(stats, "calls")
+	return sumStatistics(stats, "calls")
 }
 
 // count adds calls of the named command to the counters of a namespace.
-func (u usage) count(c counts, space, name string, calls float64) {
+func (u commandClass) count(c counts, space, name string, calls float64) {
 	if u.class == unmodelled {
 		c[counter{space, unmodelled, strings.ToUpper(name)}] += calls
 	} else if u.class != ignored {
 		c[counter{space, u.class, ""}] += calls
 	}
-	if u.class.planned() && !u.ttlOnly {
+	if u.class.isPlanned() && !u.ttlOnly {
 		c[keyWrites] += calls
 	}
 	if u.feature != "" {
@@ -112,14 +112,14 @@ func (u usage) count(c counts, space, name string, calls float64) {
 	if prefix, _, _ := strings.Cut(name, "."); u.feature == requirements.Modules {
 		c[counter{space, module, strings.ToLower(prefix)}] += calls
 	}
-	if u.spans {
+	if u.multiKey {
 		c[counter{space, crossSlot, strings.ToUpper(name)}] += calls
 	}
 }
 
 // countTime adds the microseconds that a command took.
-func (u usage) countTime(c counts, name string, us float64) {
-	if u.class.planned() {
+func (u commandClass) countTime(c counts, name string, us float64) {
+	if u.class.isPlanned() {
 		c[writeTime] += us
 	} else if !u.admin && name != "exec" { // EXEC includes the time of its commands
 		c[readTime] += us
@@ -127,7 +127,7 @@ func (u usage) countTime(c counts, name string, us float64) {
 }
 
 // classify asks the server whether an unknown command writes, or is administrative.
-func (s *redisServer) classify(name string) (usage, error) {
+func (s *redisServer) classify(name string) (commandClass, error) {
 	u, ok := classifyRedis(name)
 	if ok {
 		return u, nil
@@ -138,7 +138,7 @@ func (s *redisServer) classify(name string) (usage, error) {
 	case slices.Contains(r[0].Words(), "write"):
 		u.class = update
 	case slices.Contains(r[0].Words(), "admin"):
-		u = usage{admin: true}
+		u = commandClass{admin: true}
 	}
 	return u, err
 }
@@ -155,9 +155,9 @@ type batchCounter struct {
 // and those with updates, because one update of a collection can be many changes.
 func (b *batchCounter) addExtraKeys(c counts, info serverstats.Table) {
 	was := *b
-	b.saved, b.changes = info["rdb_last_save_time"], sum(info, "rdb_changes_since_last_save")
-	b.msets = calls(info, "mset", "msetnx")
-	b.dels = calls(info, "del", "unlink")
+	b.saved, b.changes = info["rdb_last_save_time"], sumStatistics(info, "rdb_changes_since_last_save")
+	b.msets = totalCalls(info, "mset", "msetnx")
+	b.dels = totalCalls(info, "del", "unlink")
 	b.updates = c[counter{"redis", update, ""}]
 	b.calls = c[counter{"redis", write, ""}] + c[counter{"redis", remove, ""}]
 	extra := max(b.changes-was.changes-(b.calls-was.calls), 0)

@@ -55,9 +55,9 @@ func (s *Seen) keepSettings(config serverstats.Table, aof bool) {
 		c.KeyspaceEvents = events
 		s.addDependency(requirements.KeyspaceEvents)
 	}
-	c.MinReplicas = max(c.MinReplicas, int(min(sum(config, "min-replicas-to-write"), requirements.MaxCopies)))
+	c.MinReplicas = max(c.MinReplicas, int(min(sumStatistics(config, "min-replicas-to-write"), requirements.MaxCopies)))
 	if s.Today.Shards > 1 {
-		c.NodeTimeout = max(c.NodeTimeout, min(sum(config, "cluster-node-timeout")/1000, 3600))
+		c.NodeTimeout = max(c.NodeTimeout, min(sumStatistics(config, "cluster-node-timeout")/1000, 3600))
 	}
 }
 
@@ -82,7 +82,7 @@ func (s *Seen) describeRedis(primaries, replicas []*redisServer, space *Space) e
 	t.Store, t.Shards = redisStore(primaries[0].info), len(primaries)
 	s.describeRedisLayout(primaries)
 	for _, server := range slices.Concat(primaries, replicas) {
-		if ram := sum(server.info, "total_system_memory"); ram > 0 {
+		if ram := sumStatistics(server.info, "total_system_memory"); ram > 0 {
 			t.Memory = min(cmp.Or(t.Memory, ram), ram)
 		}
 		if policy := server.info["maxmemory_policy"]; requirements.IsEvictionPolicy(policy) {
@@ -92,7 +92,7 @@ func (s *Seen) describeRedis(primaries, replicas []*redisServer, space *Space) e
 		if err != nil {
 			return err
 		}
-		if aof := sum(server.info, "aof_enabled") > 0; len(config) > 0 || aof || slices.Contains(primaries, server) {
+		if aof := sumStatistics(server.info, "aof_enabled") > 0; len(config) > 0 || aof || slices.Contains(primaries, server) {
 			s.keepSettings(config, aof)
 		}
 	}

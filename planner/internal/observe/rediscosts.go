@@ -63,10 +63,10 @@ func (s *Space) setCosts(list []process, infoBytes float64) {
 		c.WriteCPU, c.WriteBytes = writing/writes, received/writes
 	}
 	// Other monitoring can outweigh a light load, and a string is transferred whole anyway.
-	if c.Collections == 0 && reads < minReads {
+	if c.Collections == 0 && reads < minSocketReadRate {
 		c.ReadBytes = 0
 	}
-	if c.Collections == 0 && writes < minReads {
+	if c.Collections == 0 && writes < minSocketReadRate {
 		c.WriteBytes = 0
 	}
 	s.setHotShare(list)
@@ -79,7 +79,7 @@ func (s *Space) setHotShare(list []process) {
 	var shards, total, busiest float64
 	for i := range list {
 		if p := &list[i]; !p.replica {
-			ops := p.rates.planned(s.Name)
+			ops := p.rates.plannedOps(s.Name)
 			shards++
 			total += ops
 			busiest = max(busiest, ops)
@@ -107,17 +107,17 @@ func (s *Space) addUnsampledCollections(rates counts) {
 func (k *keyspace) setMemoryPerKey(all sample, space *Space, seen *Seen) {
 	const maxError, smallDataSet = 0.03, 16 << 20
 	c, t := &space.Costs, &seen.Today
-	collections := all.where(func(it *item) bool {
+	collections := all.filter(func(it *item) bool {
 		return it.kind != "" && it.kind != "unknown" && !strings.HasPrefix(it.kind, "string")
 	})
 	c.Collections = min(collections.records()/all.records(), 1)
-	c.Hashes = min(collections.where(func(it *item) bool { return it.kind == "hash" && it.names > 0 }).records()/all.records(), 1)
+	c.Hashes = min(collections.filter(func(it *item) bool { return it.kind == "hash" && it.binNameBytes > 0 }).records()/all.records(), 1)
 	total := Number{k.memory.bytes / space.Records.Value, k.memory.name + ", per key; remove it if you change the sizes"}
 	space.memory = k.memory.bytes
 	if k.memory.bytes < smallDataSet { // the server's own overhead would distort the total
-		space.memory = all.stored()
+		space.memory = all.storedBytes()
 		if c.Collections > 0 {
-			c.MemoryPerKey = Number{all.stored() / space.Records.Value, "MEMORY USAGE of the sample; remove it if you change the sizes"}
+			c.MemoryPerKey = Number{all.storedBytes() / space.Records.Value, "MEMORY USAGE of the sample; remove it if you change the sizes"}
 		}
 		return
 	}

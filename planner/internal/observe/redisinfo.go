@@ -8,14 +8,14 @@ import (
 	"headroom/planner/requirements"
 )
 
-// socketCall is the assumed CPU time in seconds of a read from a socket or a write to it.
-const socketCall = 5e-6
+// socketCallSeconds is the assumed CPU time in seconds of a read from a socket or a write to it.
+const socketCallSeconds = 5e-6
 
 // snapshot reads the server's counters and gauges. Reads are counted by key, so an MGET of ten
 // keys is ten reads. known caches the classification of commands.
-func (s *redisServer) snapshot(known map[string]usage) (snapshot, error) {
-	info, refusal, err := s.readInfo()
-	if err = cmp.Or(err, refusal); err != nil {
+func (s *redisServer) snapshot(known map[string]commandClass) (snapshot, error) {
+	info, rejection, err := s.readInfo()
+	if err = cmp.Or(err, rejection); err != nil {
 		return snapshot{}, err
 	}
 	g := redisGauges(info)
@@ -33,12 +33,12 @@ func (s *redisServer) snapshot(known map[string]usage) (snapshot, error) {
 			}
 		}
 		u, stats := known[name], serverstats.ParseTable(value, ",", "=")
-		u.countTime(c, name, sum(stats, "usec"))
-		if !g.replica || !u.class.planned() { // a replica repeats the writes of its primary
+		u.countTime(c, name, sumStatistics(stats, "usec"))
+		if !g.replica || !u.class.isPlanned() { // a replica repeats the writes of its primary
 			u.count(c, "redis", name, u.calls(stats))
 		}
 	}
-	c[workTime] = (c[readTime]+c[writeTime])/1e6 + socketCall*sum(info, "total_reads_processed", "total_writes_processed")
+	c[workTime] = (c[readTime]+c[writeTime])/1e6 + socketCallSeconds*sumStatistics(info, "total_reads_processed", "total_writes_processed")
 	c.set(workTime, info, "used_active_time_main_thread") // by the clock, since Valkey 9.1
 	if !g.replica {
 		s.batch.addExtraKeys(c, info)
@@ -50,10 +50,10 @@ func (s *redisServer) snapshot(known map[string]usage) (snapshot, error) {
 // redisCosts returns the counters in INFO that do not depend on the kind of command.
 func redisCosts(info serverstats.Table) counts {
 	c := counts{
-		socketReads:  sum(info, "total_reads_processed"),
-		infoCalls:    calls(info, "info"),
-		roleChanges:  calls(info, "slaveof", "replicaof"),
-		replicaBytes: sum(info, "total_net_repl_output_bytes"),
+		socketReads:  sumStatistics(info, "total_reads_processed"),
+		infoCalls:    totalCalls(info, "info"),
+		roleChanges:  totalCalls(info, "slaveof", "replicaof"),
+		replicaBytes: sumStatistics(info, "total_net_repl_output_bytes"),
 	}
 	for k, key := range map[counter]string{
 		hits:          "keyspace_hits",
@@ -71,7 +71,7 @@ func redisCosts(info serverstats.Table) counts {
 	if _, ok := info["total_error_replies"]; ok { // since version 6.2
 		c[rejections] = 0
 		for _, class := range writeErrors {
-			c[rejections] += sum(serverstats.ParseTable(info["errorstat_"+class], ",", "="), "count")
+			c[rejections] += sumStatistics(serverstats.ParseTable(info["errorstat_"+class], ",", "="), "count")
 		}
 	}
 	return c
@@ -82,22 +82,22 @@ func redisCosts(info serverstats.Table) counts {
 var writeErrors = []string{"OOM", "MISCONF", "NOREPLICAS"}
 
 func hasIOThreads(info serverstats.Table) bool {
-	return sum(info, "io_threads_active", "io_threaded_reads_processed", "io_threaded_writes_processed") > 0
+	return sumStatistics(info, "io_threads_active", "io_threaded_reads_processed", "io_threaded_writes_processed") > 0
 }
 
 func redisGauges(info serverstats.Table) gauges {
-	allocated, uncounted := sum(info, "used_memory"), sum(info, "mem_not_counted_for_evict")
-	g := gauges{instance: info["run_id"], replica: info["role"] == "slave", loading: sum(info, "loading") > 0,
-		used: max(allocated-uncounted, 0), limit: sum(info, "maxmemory"), peak: sum(info, "used_memory_peak"),
-		resident: sum(info, "used_memory_rss"), buffers: redisBuffers(info),
-		forkCopied:  max(sum(info, "rdb_last_cow_size"), sum(info, "aof_last_cow_size")),
-		forkSeconds: max(sum(info, "rdb_last_bgsave_time_sec"), sum(info, "aof_last_rewrite_time_sec")),
-		evicted:     sum(info, "evicted_keys") > 0, busyWaits: hasIOThreads(info)}
+	allocated, uncounted := sumStatistics(info, "used_memory"), sumStatistics(info, "mem_not_counted_for_evict")
+	g := gauges{instance: info["run_id"], replica: info["role"] == "slave", loading: sumStatistics(info, "loading") > 0,
+		used: max(allocated-uncounted, 0), limit: sumStatistics(info, "maxmemory"), peak: sumStatistics(info, "used_memory_peak"),
+		resident: sumStatistics(info, "used_memory_rss"), buffers: redisBuffers(info),
+		forkCopied:  max(sumStatistics(info, "rdb_last_cow_size"), sumStatistics(info, "aof_last_cow_size")),
+		forkSeconds: max(sumStatistics(info, "rdb_last_bgsave_time_sec"), sumStatistics(info, "aof_last_rewrite_time_sec")),
+		evicted:     sumStatistics(info, "evicted_keys") > 0, busyWaits: hasIOThreads(info)}
 	g.fragmentation, g.data = max(g.resident-allocated, 0), max(allocated-g.buffers, 0)
-	g.scripts = min(cmp.Or(sum(info, "used_memory_vm_total"), sum(info, "used_memory_lua")), g.fragmentation)
+	g.scripts = min(cmp.Or(sumStatistics(info, "used_memory_vm_total"), sumStatistics(info, "used_memory_lua")), g.fragmentation)
 	for _, db := range redisDatabases(info) {
-		g.keys += sum(db, "keys")
-		g.expiring += sum(db, "expires")
+		g.keys += sumStatistics(db, "keys")
+		g.expiring += sumStatistics(db, "expires")
 	}
 	failed := func(key string) bool { return info[key] == "err" }
 	if failed("rdb_last_bgsave_status") || failed("aof_last_write_status") || failed("aof_last_bgrewrite_status") {
@@ -114,13 +114,13 @@ func redisGauges(info serverstats.Table) gauges {
 
 // redisBuffers returns the memory of the buffers for clients, replication and the AOF.
 func redisBuffers(info serverstats.Table) float64 {
-	return sum(info, "mem_clients_normal", "mem_aof_buffer", "mem_cluster_links") +
-		cmp.Or(sum(info, "mem_total_replication_buffers"), sum(info, "mem_replication_backlog", "mem_clients_slaves"))
+	return sumStatistics(info, "mem_clients_normal", "mem_aof_buffer", "mem_cluster_links") +
+		cmp.Or(sumStatistics(info, "mem_total_replication_buffers"), sumStatistics(info, "mem_replication_backlog", "mem_clients_slaves"))
 }
 
-func calls(info serverstats.Table, commands ...string) (total float64) {
+func totalCalls(info serverstats.Table, commands ...string) (total float64) {
 	for _, name := range commands {
-		total += sum(serverstats.ParseTable(info["cmdstat_"+name], ",", "="), "calls")
+		total += sumStatistics(serverstats.ParseTable(info["cmdstat_"+name], ",", "="), "calls")
 	}
 	return total
 }

@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	// pageKeys is how many keys one round trip lists or measures. The server needs about 1 ms.
-	pageKeys = 500
-	// The scan measures at least enoughKeys keys, if there are that many. It then continues until the estimate has
+	// keysPerPage is how many keys one round trip lists or measures. The server needs about 1 ms.
+	keysPerPage = 500
+	// The scan measures at least minMeasuredKeys keys, if there are that many. It then continues until the estimate has
 	// converged, but for at most maxKeys keys and maxKeyBytes of key names.
-	enoughKeys, maxKeys, maxKeyBytes = 250_000, 2_000_000, 128 << 20
-	// settledShare is the part of the estimate that may be uncertain when the scan stops early.
-	settledShare = 0.02
+	minMeasuredKeys, maxKeys, maxKeyBytes = 250_000, 2_000_000, 128 << 20
+	// maxUncertainShare is the part of the estimate that may be uncertain when the scan stops early.
+	maxUncertainShare = 0.02
 	// maxRandomKeys bounds the keys of a database that are drawn with RANDOMKEY.
 	maxRandomKeys = 20_000
-	// inspectKeys is about how many of the measured keys are inspected for type, size and TTL.
-	inspectKeys = 6000
+	// numInspectedKeys is about how many of the measured keys are inspected for type, size and TTL.
+	numInspectedKeys = 6000
 
 	// These are the bytes per key that MEMORY USAGE leaves out: a hash table bucket, and an entry
 	// in the table of expiry times. They vary by up to keySlack with the version and fill level.
@@ -39,25 +39,25 @@ const (
 type keyspace struct {
 	databases []*database
 	keys      float64
-	memory    total
+	memory    serverTotal
 	tagged    bool // most keys have a hash tag
 }
 
 // database is one database of one server, and the keys of it that were measured so far.
 type database struct {
-	server   *redisServer
-	number   int
-	keys     float64
-	overhead float64 // the bytes per key that MEMORY USAGE omits
-	cursor   string
-	done     bool // no more keys can be listed
-	complete bool // all keys were listed
-	found    []foundKey
-	stored   float64 // the sum over found
-	largest  float64 // the maximum over found
+	server       *redisServer
+	number       int
+	keys         float64
+	overhead     float64 // the bytes per key that MEMORY USAGE omits
+	cursor       string
+	done         bool // no more keys can be listed
+	complete     bool // all keys were listed
+	measuredKeys []measuredKey
+	stored       float64 // the sum over found
+	largest      float64 // the maximum over found
 }
 
-type foundKey struct {
+type measuredKey struct {
 	name   string
 	stored float64
 }
@@ -71,21 +71,21 @@ func (k *keyspace) addServer(s *redisServer) error {
 	}
 	before := len(k.databases)
 	for n, t := range redisDatabases(info) {
-		k.addDatabase(s, n, sum(t, "keys"), sum(t, "expires"))
+		k.addDatabase(s, n, sumStatistics(t, "keys"), sumStatistics(t, "expires"))
 	}
 	if len(k.databases) == before {
 		r, err := s.request([]string{"DBSIZE"})
 		if err != nil {
 			return err
 		}
-		keys, ok := integer(r[0])
+		keys, ok := replyInteger(r[0])
 		if !ok && len(info) == 0 {
 			return fmt.Errorf("the server rejects INFO and DBSIZE; allow one of them: %w", s.denied["INFO"])
 		}
 		k.addDatabase(s, s.db, keys, 0)
 	}
-	buffers := redisBuffers(info) + sum(info, "used_memory_scripts")
-	k.memory.bytes += max(sum(info, "used_memory")-sum(info, "used_memory_startup")-buffers, 0)
+	buffers := redisBuffers(info) + sumStatistics(info, "used_memory_scripts")
+	k.memory.bytes += max(sumStatistics(info, "used_memory")-sumStatistics(info, "used_memory_startup")-buffers, 0)
 	k.memory.name, k.memory.slack = "used_memory without buffers", k.memory.slack+serverSlack
 	return nil
 }
@@ -125,13 +125,13 @@ func (k *keyspace) sample(ctx context.Context, space *Space, seen *Seen) error {
 	var all sample
 	complete, inspected := true, 0
 	for _, db := range k.databases {
-		s, err := db.inspectSome(ctx, k.keys, k.estimate())
+		s, err := db.inspectSubset(ctx, k.keys, k.estimate())
 		if err != nil {
 			return fmt.Errorf("%s: %w", db.server.Addr, err)
 		}
 		inspected += len(s)
-		if len(s) == 0 && !db.complete && len(db.found) == 0 {
-			s = sample{{weight: db.keys, stored: db.overhead + keyHeader, ttl: unknownTTL, unsized: true}}
+		if len(s) == 0 && !db.complete && len(db.measuredKeys) == 0 {
+			s = sample{{weight: db.keys, storedBytes: db.overhead + keyHeader, ttl: unknownTTL, unsized: true}}
 			space.warn("The keys of database %d cannot be listed: the server rejects SELECT, or both SCAN and RANDOMKEY.", db.number)
 		}
 		all = append(all, s...)
@@ -141,7 +141,7 @@ func (k *keyspace) sample(ctx context.Context, space *Space, seen *Seen) error {
 		return errors.New("the keys went away while they were sampled; observe it again when it has some")
 	}
 	all = all.reconcile(k.memory, complete, &space.Remarks)
-	if unsized := all.where(func(it *item) bool { return it.unsized }); len(unsized) > 0 {
+	if unsized := all.filter(func(it *item) bool { return it.unsized }); len(unsized) > 0 {
 		space.warn("About %.0f keys could not be measured, because the server rejects MEMORY USAGE and the commands of their type. They are planned like the others.",
 			unsized.records())
 	}
@@ -168,10 +168,10 @@ func (k *keyspace) measure(ctx context.Context) (measured int, err error) {
 				nameBytes += len(key.name)
 			}
 		}
-		if err := pause(ctx, samplePause); err != nil {
+		if err := sleep(ctx, samplePause); err != nil {
 			return 0, err
 		}
-		if measured >= enoughKeys && k.hasConverged() || measured >= maxKeys || nameBytes > maxKeyBytes || time.Now().After(end) {
+		if measured >= minMeasuredKeys && k.hasConverged() || measured >= maxKeys || nameBytes > maxKeyBytes || time.Now().After(end) {
 			break
 		}
 	}
@@ -183,23 +183,23 @@ func (k *keyspace) measure(ctx context.Context) (measured int, err error) {
 func (k *keyspace) hasConverged() bool {
 	estimate := k.estimate()
 	for _, db := range k.databases {
-		if !db.done && db.largest*db.keys > settledShare*estimate*float64(len(db.found)) {
+		if !db.done && db.largest*db.keys > maxUncertainShare*estimate*float64(len(db.measuredKeys)) {
 			return false
 		}
 	}
-	return k.memory.bytes == 0 || math.Abs(k.memory.bytes-estimate) <= max(settledShare*k.memory.bytes, k.memory.slack)
+	return k.memory.bytes == 0 || math.Abs(k.memory.bytes-estimate) <= max(maxUncertainShare*k.memory.bytes, k.memory.slack)
 }
 
 // estimate extrapolates the memory of all keys from those measured so far.
 func (k *keyspace) estimate() (bytes float64) {
 	for _, db := range k.databases {
-		bytes += db.keys * db.stored / float64(max(len(db.found), 1))
+		bytes += db.keys * db.stored / float64(max(len(db.measuredKeys), 1))
 	}
 	return bytes
 }
 
 // measurePage lists and measures the next keys, and returns them.
-func (db *database) measurePage() ([]foundKey, error) {
+func (db *database) measurePage() ([]measuredKey, error) {
 	if db.done {
 		return nil, nil
 	}
@@ -213,17 +213,17 @@ func (db *database) measurePage() ([]foundKey, error) {
 		db.stored += found[i].stored
 		db.largest = max(db.largest, found[i].stored)
 	}
-	db.found = append(db.found, found...)
+	db.measuredKeys = append(db.measuredKeys, found...)
 	return found, err
 }
 
 // list returns the next keys, by SCAN or else by RANDOMKEY.
 func (db *database) list() (names []string, err error) {
-	if ok, err := db.server.use(db.number); !ok {
+	if ok, err := db.server.selectDatabase(db.number); !ok {
 		db.done = true
 		return nil, err
 	}
-	r, err := db.server.request([]string{"SCAN", db.cursor, "COUNT", strconv.Itoa(pageKeys)})
+	r, err := db.server.request([]string{"SCAN", db.cursor, "COUNT", strconv.Itoa(keysPerPage)})
 	if err != nil {
 		return nil, err
 	}
@@ -233,7 +233,7 @@ func (db *database) list() (names []string, err error) {
 		db.complete = words[0] == "0"
 		return words[2:], nil
 	}
-	if r, err = db.server.request(slices.Repeat([][]string{{"RANDOMKEY"}}, pageKeys)...); err != nil {
+	if r, err = db.server.request(slices.Repeat([][]string{{"RANDOMKEY"}}, keysPerPage)...); err != nil {
 		return nil, err
 	}
 	for _, key := range r {
@@ -241,23 +241,23 @@ func (db *database) list() (names []string, err error) {
 			names = append(names, key.Text)
 		}
 	}
-	db.done = len(names) == 0 || float64(len(db.found)) >= min(maxRandomKeys, 50*db.keys)
+	db.done = len(names) == 0 || float64(len(db.measuredKeys)) >= min(maxRandomKeys, 50*db.keys)
 	return names, nil
 }
 
-// inspectSome inspects a weighted subset of the measured keys. Half of the subset is selected in proportion to size and
+// inspectSubset inspects a weighted subset of the measured keys. Half of the subset is selected in proportion to size and
 // half uniformly. allKeys and allBytes are the totals of all databases. Large keys are always selected.
-func (db *database) inspectSome(ctx context.Context, allKeys, allBytes float64) (s sample, err error) {
-	if ok, err := db.server.use(db.number); !ok || len(db.found) == 0 {
+func (db *database) inspectSubset(ctx context.Context, allKeys, allBytes float64) (s sample, err error) {
+	if ok, err := db.server.selectDatabase(db.number); !ok || len(db.measuredKeys) == 0 {
 		return nil, err
 	}
 	// Systematic sampling in the order of size has far less variance than independent draws.
-	slices.SortFunc(db.found, func(a, b foundKey) int { return cmp.Compare(a.stored, b.stored) })
-	each, due := db.keys/float64(len(db.found)), rand.Float64()
+	slices.SortFunc(db.measuredKeys, func(a, b measuredKey) int { return cmp.Compare(a.stored, b.stored) })
+	each, due := db.keys/float64(len(db.measuredKeys)), rand.Float64()
 	var chosen []string
 	var weights []float64
-	for _, key := range db.found {
-		p := min(1, max(each*inspectKeys/2*(key.stored/allBytes+1/allKeys), 20/float64(len(db.found))))
+	for _, key := range db.measuredKeys {
+		p := min(1, max(each*numInspectedKeys/2*(key.stored/allBytes+1/allKeys), 20/float64(len(db.measuredKeys))))
 		due += p
 		if due >= 1 {
 			due--
@@ -265,15 +265,15 @@ func (db *database) inspectSome(ctx context.Context, allKeys, allBytes float64) 
 			weights = append(weights, each/p)
 		}
 	}
-	for names := range slices.Chunk(chosen, pageKeys/5) {
+	for names := range slices.Chunk(chosen, keysPerPage/5) {
 		items, err := db.server.inspect(names)
-		if err = errors.Join(err, pause(ctx, samplePause)); err != nil {
+		if err = errors.Join(err, sleep(ctx, samplePause)); err != nil {
 			return nil, err
 		}
 		for i, it := range items {
 			if it.weight > 0 {
 				it.weight = weights[i]
-				it.stored += db.overhead
+				it.storedBytes += db.overhead
 				s = append(s, it)
 			}
 		}

@@ -30,7 +30,7 @@ func newRedisServer(c *redis.Console, db int) (s *redisServer, err error) {
 }
 
 // readInfo returns all sections of INFO. rejection is set if the server rejects the command.
-func (s *redisServer) readInfo() (info serverstats.Table, refusal, err error) {
+func (s *redisServer) readInfo() (info serverstats.Table, rejection, err error) {
 	r, err := s.request([]string{"INFO", "all"})
 	if err != nil {
 		return nil, nil, err
@@ -71,8 +71,8 @@ func rejectsCommand(err error) bool {
 	return err != nil && (strings.Contains(err.Error(), "NOPERM") || strings.HasPrefix(err.Error(), "redis: ERR"))
 }
 
-// use selects a database, and reports whether the server allows that.
-func (s *redisServer) use(db int) (bool, error) {
+// selectDatabase selects a database, and reports whether the server allows that.
+func (s *redisServer) selectDatabase(db int) (bool, error) {
 	if db == s.db {
 		return true, nil
 	}
@@ -84,8 +84,8 @@ func (s *redisServer) use(db int) (bool, error) {
 	return true, nil
 }
 
-// integer returns the number in a reply, and whether there is one.
-func integer(r redis.Reply) (float64, bool) {
+// replyInteger returns the number in a reply, and whether there is one.
+func replyInteger(r redis.Reply) (float64, bool) {
 	n, err := strconv.ParseInt(r.Text, 10, 64)
 	return float64(n), err == nil && r.Err == nil
 }

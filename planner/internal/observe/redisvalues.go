@@ -21,20 +21,20 @@ const (
 	listRanges = 8
 )
 
-// redisLength names the command that returns the bytes or the elements of a value of each type.
-var redisLength = map[string]string{"string": "STRLEN", "hash": "HLEN", "list": "LLEN", "set": "SCARD", "zset": "ZCARD"}
+// lengthCommandByType names the command that returns the bytes or the elements of a value of each type.
+var lengthCommandByType = map[string]string{"string": "STRLEN", "hash": "HLEN", "list": "LLEN", "set": "SCARD", "zset": "ZCARD"}
 
 // redisValue collects the facts about a key while it is inspected.
 type redisValue struct {
 	name, kind     string
-	gone           bool
+	deleted        bool
 	ttl            float64
 	length, memory float64 // negative: unknown
 	elements       []int   // sizes of sampled elements; of a hash, fields and values alternate
 }
 
 // measure returns the memory of those keys that still exist.
-func (s *redisServer) measure(names []string) (found []foundKey, err error) {
+func (s *redisServer) measure(names []string) (found []measuredKey, err error) {
 	var commands [][]string
 	for _, name := range names {
 		commands = append(commands, []string{"MEMORY", "USAGE", name})
@@ -45,8 +45,8 @@ func (s *redisServer) measure(names []string) (found []foundKey, err error) {
 	}
 	var rejected []string
 	for i, r := range replies {
-		if bytes, ok := integer(r); ok {
-			found = append(found, foundKey{names[i], bytes})
+		if bytes, ok := replyInteger(r); ok {
+			found = append(found, measuredKey{names[i], bytes})
 		} else if r.Err != nil {
 			rejected = append(rejected, names[i])
 		}
@@ -54,7 +54,7 @@ func (s *redisServer) measure(names []string) (found []foundKey, err error) {
 	items, err := s.inspect(rejected)
 	for i, it := range items {
 		if it.weight > 0 {
-			found = append(found, foundKey{rejected[i], it.stored})
+			found = append(found, measuredKey{rejected[i], it.storedBytes})
 		}
 	}
 	return found, err
@@ -67,9 +67,9 @@ func (s *redisServer) inspect(names []string) ([]item, error) {
 		values[i] = redisValue{name: name, ttl: unknownTTL, length: -1, memory: -1}
 	}
 	for _, step := range []struct {
-		via   func(...[]string) ([]redis.Reply, error)
-		ask   func(*redisValue) [][]string
-		learn func(*redisValue, []redis.Reply)
+		via      func(...[]string) ([]redis.Reply, error)
+		commands func(*redisValue) [][]string
+		parse    func(*redisValue, []redis.Reply)
 	}{
 		{s.Do, (*redisValue).typeCommands, (*redisValue).parseType},
 		{s.Do, (*redisValue).ttlCommands, (*redisValue).parseTTL},
@@ -80,8 +80,8 @@ func (s *redisServer) inspect(names []string) ([]item, error) {
 		var commands [][]string
 		ends := make([]int, len(values)+1)
 		for i := range values {
-			if !values[i].gone {
-				commands = append(commands, step.ask(&values[i])...)
+			if !values[i].deleted {
+				commands = append(commands, step.commands(&values[i])...)
 			}
 			ends[i+1] = len(commands)
 		}
@@ -91,13 +91,13 @@ func (s *redisServer) inspect(names []string) ([]item, error) {
 		}
 		for i := range values {
 			if ends[i] < ends[i+1] {
-				step.learn(&values[i], replies[ends[i]:ends[i+1]])
+				step.parse(&values[i], replies[ends[i]:ends[i+1]])
 			}
 		}
 	}
 	items := make([]item, len(values))
 	for i := range values {
-		items[i] = values[i].item()
+		items[i] = values[i].toItem()
 	}
 	return items, nil
 }
@@ -107,9 +107,9 @@ func (v *redisValue) typeCommands() [][]string {
 }
 
 func (v *redisValue) parseType(r []redis.Reply) {
-	v.kind, v.gone = r[0].Text, r[0].Text == "none"
+	v.kind, v.deleted = r[0].Text, r[0].Text == "none"
 	v.setTTL(r[1], 0.001)
-	if bytes, ok := integer(r[2]); ok {
+	if bytes, ok := replyInteger(r[2]); ok {
 		v.memory = bytes
 	}
 }
@@ -124,12 +124,12 @@ func (v *redisValue) ttlCommands() [][]string {
 func (v *redisValue) parseTTL(r []redis.Reply) { v.setTTL(r[0], 1) }
 
 func (v *redisValue) setTTL(r redis.Reply, unit float64) {
-	switch left, ok := integer(r); {
+	switch left, ok := replyInteger(r); {
 	case !ok:
 	case left == -1:
 		v.ttl = neverExpires
 	case left < 0:
-		v.gone = true
+		v.deleted = true
 	default:
 		v.ttl = max(left*unit, 1)
 	}
@@ -139,7 +139,7 @@ func (v *redisValue) setTTL(r redis.Reply, unit float64) {
 func (v *redisValue) possibleKinds() []string {
 	if v.kind == "" {
 		return []string{"string", "hash", "list", "set", "zset"}
-	} else if redisLength[v.kind] == "" {
+	} else if lengthCommandByType[v.kind] == "" {
 		return nil
 	}
 	return []string{v.kind}
@@ -147,17 +147,17 @@ func (v *redisValue) possibleKinds() []string {
 
 func (v *redisValue) lengthCommands() (commands [][]string) {
 	for _, kind := range v.possibleKinds() {
-		commands = append(commands, []string{redisLength[kind], v.name})
+		commands = append(commands, []string{lengthCommandByType[kind], v.name})
 	}
 	return commands
 }
 
 func (v *redisValue) parseLength(r []redis.Reply) {
 	for i, kind := range v.possibleKinds() {
-		if n, ok := integer(r[i]); ok {
+		if n, ok := replyInteger(r[i]); ok {
 			v.kind = kind
 			v.length = n
-			v.gone = n == 0 && kind != "string"
+			v.deleted = n == 0 && kind != "string"
 			return
 		}
 	}
@@ -218,13 +218,13 @@ func (v *redisValue) parseScan(r []redis.Reply) {
 	}
 }
 
-// item returns the key as a record. A hash becomes a record with a bin for each field, if
+// toItem returns the key as a record. A hash becomes a record with a bin for each field, if
 // Headroom's limits allow that. Every other value is one bin.
-func (v *redisValue) item() item {
-	if v.gone {
+func (v *redisValue) toItem() item {
+	if v.deleted {
 		return item{}
 	}
-	it := item{weight: 1, bins: 1, key: float64(len(v.name)), ttl: v.ttl, kind: cmp.Or(v.kind, "unknown")}
+	it := item{weight: 1, bins: 1, keyBytes: float64(len(v.name)), ttl: v.ttl, kind: cmp.Or(v.kind, "unknown")}
 	var sums [2]float64 // of the elements at even and at odd positions
 	longestField := 0
 	for i, size := range v.elements {
@@ -236,26 +236,26 @@ func (v *redisValue) item() item {
 	scale, elements := v.length/float64(len(v.elements)), max(v.length, 0)
 	switch {
 	case v.kind == "string" && v.length >= 0:
-		it.value, elements = v.length, 0
+		it.valueBytes, elements = v.length, 0
 	case len(v.elements) == 0 && v.memory >= 0:
-		it.value = max(v.memory-it.key-keyHeader, 1)
+		it.valueBytes = max(v.memory-it.keyBytes-keyHeader, 1)
 		it.kind += " (sized by MEMORY USAGE)"
 	case len(v.elements) == 0:
 		it.unsized, elements = true, 0
 	case v.kind == "hash" && v.length <= record.MaxBins && longestField <= record.MaxBinName:
 		it.bins = v.length
-		it.names = 2 * scale * sums[0]
-		it.value = 2 * scale * sums[1]
+		it.binNameBytes = 2 * scale * sums[0]
+		it.valueBytes = 2 * scale * sums[1]
 	case v.kind == "hash":
-		it.value = 2 * scale * (sums[0] + sums[1])
+		it.valueBytes = 2 * scale * (sums[0] + sums[1])
 	case v.kind == "zset":
-		it.value = scale*(sums[0]+sums[1]) + 8*v.length // with the scores
+		it.valueBytes = scale*(sums[0]+sums[1]) + 8*v.length // with the scores
 	default:
-		it.value = scale * (sums[0] + sums[1])
+		it.valueBytes = scale * (sums[0] + sums[1])
 	}
-	it.stored = v.memory
+	it.storedBytes = v.memory
 	if v.memory < 0 {
-		it.stored = keyHeader + it.key + it.names + it.value + elementHeader*elements
+		it.storedBytes = keyHeader + it.keyBytes + it.binNameBytes + it.valueBytes + elementHeader*elements
 	}
 	return it
 }

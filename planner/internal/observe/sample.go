@@ -32,15 +32,15 @@ const (
 
 // item is a sampled record. Sizes are in bytes.
 type item struct {
-	weight float64 // the number of records that the item represents
-	value  float64 // the total size of all bins' values
-	stored float64 // its part of the server's total
-	bins   float64 // the number of bins; zero if unknown
-	names  float64 // the total length of all bins' names
-	set    float64
-	key    float64
-	ttl    float64 // seconds left, neverExpires or unknownTTL
-	kind   string  // the server's name of its type, if records have one
+	weight       float64 // the number of records that the item represents
+	valueBytes   float64 // the total size of all bins' values
+	storedBytes  float64 // its part of the server's total
+	bins         float64 // the number of bins; zero if unknown
+	binNameBytes float64 // the total length of all bins' names
+	setNameBytes float64
+	keyBytes     float64
+	ttl          float64 // seconds left, neverExpires or unknownTTL
+	kind         string  // the server's name of its type, if records have one
 	// unsized means that value and stored could not be measured.
 	unsized bool
 }
@@ -56,9 +56,9 @@ func (s sample) sum(f func(*item) float64) (total float64) {
 	return total
 }
 
-func (s sample) records() float64 { return s.sum(func(*item) float64 { return 1 }) }
-func (s sample) stored() float64  { return s.sum(func(it *item) float64 { return it.stored }) }
-func (s sample) values() float64  { return s.sum(func(it *item) float64 { return it.value }) }
+func (s sample) records() float64     { return s.sum(func(*item) float64 { return 1 }) }
+func (s sample) storedBytes() float64 { return s.sum(func(it *item) float64 { return it.storedBytes }) }
+func (s sample) valueBytes() float64  { return s.sum(func(it *item) float64 { return it.valueBytes }) }
 
 // scaleTo scales the weights so that the sample represents n records.
 func (s sample) scaleTo(n float64) {
@@ -68,8 +68,8 @@ func (s sample) scaleTo(n float64) {
 	}
 }
 
-// where returns a copy of the items for which keep is true.
-func (s sample) where(keep func(*item) bool) sample {
+// filter returns a copy of the items for which keep is true.
+func (s sample) filter(keep func(*item) bool) sample {
 	return slices.DeleteFunc(slices.Clone(s), func(it item) bool { return !keep(&it) })
 }
 
@@ -78,19 +78,19 @@ func (s sample) describe(to *Space, from string) {
 	s.describeShape(to)
 	s.describeTTL(to)
 	s.describeKinds(to)
-	sized := s.where(func(it *item) bool { return !it.unsized && it.weight > 0 })
+	sized := s.filter(func(it *item) bool { return !it.unsized && it.weight > 0 })
 	if len(sized) == 0 {
 		to.warn("The size of the values is not measured. Set value-size: the plan assumes 100 bytes otherwise.")
 		return
 	}
 	sized.scaleTo(to.Records.Value)
 	sized.splitLarge(to)
-	to.Sizes = sized.classes()
-	to.From = fmt.Sprintf("%s: %.0f bytes on average, %s in all", from, sized.values()/sized.records(), formatBytes(sized.values()))
+	to.Sizes = sized.sizeClasses()
+	to.From = fmt.Sprintf("%s: %.0f bytes on average, %s in all", from, sized.valueBytes()/sized.records(), formatBytes(sized.valueBytes()))
 }
 
 func (s sample) describeShape(to *Space) {
-	known := s.where(func(it *item) bool { return it.bins > 0 })
+	known := s.filter(func(it *item) bool { return it.bins > 0 })
 	if len(known) == 0 {
 		to.warn("Key size and bins are not measured. The plan assumes one bin and no stored key.")
 		return
@@ -98,10 +98,10 @@ func (s sample) describeShape(to *Space) {
 	mean := func(f func(*item) float64) float64 { return known.sum(f) / known.records() }
 	bins := mean(func(it *item) float64 { return it.bins })
 	to.Bins = Number{math.Round(bins), "mean of the sample"}
-	nameBytes := mean(func(it *item) float64 { return it.names }) / to.Bins.Value
+	nameBytes := mean(func(it *item) float64 { return it.binNameBytes }) / to.Bins.Value
 	to.BinNameBytes = Number{math.Round(min(nameBytes, record.MaxBinName)), "mean of the sample"}
-	to.SetBytes = Number{math.Round(mean(func(it *item) float64 { return it.set })), "mean of the sample"}
-	keyBytes := mean(func(it *item) float64 { return it.key })
+	to.SetBytes = Number{math.Round(mean(func(it *item) float64 { return it.setNameBytes })), "mean of the sample"}
+	keyBytes := mean(func(it *item) float64 { return it.keyBytes })
 	to.KeyBytes = Number{math.Round(min(keyBytes, pieceBytes/2)), "mean of the sample; 0 if keys need not be stored"}
 	if to.Bins.Value > record.MaxBins {
 		to.warn("Records have %.0f bins on average. Headroom allows %d.", bins, record.MaxBins)
@@ -110,8 +110,8 @@ func (s sample) describeShape(to *Space) {
 }
 
 func (s sample) describeTTL(to *Space) {
-	known := s.where(func(it *item) bool { return it.ttl != unknownTTL })
-	expiring := s.where(func(it *item) bool { return it.ttl > 0 })
+	known := s.filter(func(it *item) bool { return it.ttl != unknownTTL })
+	expiring := s.filter(func(it *item) bool { return it.ttl > 0 })
 	if len(known) == 0 {
 		to.warn("TTLs are not measured.")
 	}
@@ -149,7 +149,7 @@ func (s sample) describeKinds(to *Space) {
 	}
 	var list []string
 	for _, kind := range slices.Sorted(maps.Keys(shares)) {
-		list = append(list, fmt.Sprintf("%s %s %%", kind, significant(100*shares[kind], 3)))
+		list = append(list, fmt.Sprintf("%s %s %%", kind, formatSignificant(100*shares[kind], 3)))
 	}
 	if len(list) > 0 {
 		to.note("Value types, by share of the records: %s.", strings.Join(list, ", "))
@@ -162,12 +162,12 @@ func (s sample) splitLarge(to *Space) {
 	limit := record.MaxSize - blockOverhead - to.Bins.Value*(to.BinNameBytes.Value+4) - to.KeyBytes.Value - to.SetBytes.Value
 	var large, bytes, pieces float64
 	for i := range s {
-		if it := &s[i]; it.value > limit {
-			n := math.Ceil(it.value / pieceBytes)
+		if it := &s[i]; it.valueBytes > limit {
+			n := math.Ceil(it.valueBytes / pieceBytes)
 			large += it.weight
-			bytes += it.weight * it.value
+			bytes += it.weight * it.valueBytes
 			pieces += it.weight * n
-			it.weight, it.value = it.weight*n, it.value/n
+			it.weight, it.valueBytes = it.weight*n, it.valueBytes/n
 		}
 	}
 	to.hasLargeValues = large > 0
@@ -178,11 +178,11 @@ func (s sample) splitLarge(to *Space) {
 	}
 }
 
-// classes groups similar sizes. Each class has the mean of its members, in whole bytes.
-func (s sample) classes() []Size {
+// sizeClasses groups similar sizes. Each class has the mean of its members, in whole bytes.
+func (s sample) sizeClasses() []Size {
 	var list []Size
 	for _, it := range s {
-		list = append(list, Size{max(it.value, 1), it.weight})
+		list = append(list, Size{max(it.valueBytes, 1), it.weight})
 	}
 	slices.SortFunc(list, func(a, b Size) int { return cmp.Compare(a.Bytes, b.Bytes) })
 	width := max(math.Pow(list[len(list)-1].Bytes/list[0].Bytes, 1.0/maxClasses)*(1+1e-9), 1.02)

@@ -48,7 +48,7 @@ func (s Selector) String() string {
 	return strings.Join(list, ",")
 }
 
-func (s Selector) names(label string) bool {
+func (s Selector) hasLabel(label string) bool {
 	for _, m := range s.matchers {
 		if m.label == label {
 			return true

@@ -146,8 +146,8 @@ func TestConnectionsAndPipelineOfRedis(t *testing.T) {
 func TestSizeOfARedisValueFromItsElements(t *testing.T) {
 	f := func(kind string, length, memory float64, elements []int, want ...float64) {
 		t.Helper()
-		it := (&redisValue{name: "four", kind: kind, length: length, memory: memory, elements: elements}).item()
-		expect.Digits(t, kind+": bins, names, value and stored", []float64{it.bins, it.names, it.value, it.stored}, want)
+		it := (&redisValue{name: "four", kind: kind, length: length, memory: memory, elements: elements}).toItem()
+		expect.Digits(t, kind+": bins, names, value and stored", []float64{it.bins, it.binNameBytes, it.valueBytes, it.storedBytes}, want)
 	}
 	some := []int{15, 100, 5, 200}
 	f("string", 300, 400, nil, 1, 0, 300, 400)
@@ -173,7 +173,8 @@ func TestEstimateOfAKeyspace(t *testing.T) {
 	a, b := k.databases[0], k.databases[1]
 	expect.Digits(t, "keys, slack and overheads", []float64{k.keys, k.memory.slack, a.overhead, b.overhead},
 		[]float64{1200, 16 * 1450, 12 + 9, 12})
-	a.found, a.stored, b.found, b.stored, b.largest, b.done = make([]foundKey, 100), 900e3, make([]foundKey, 200), 1e6, 5e5, true
+	a.measuredKeys, a.stored = make([]measuredKey, 100), 900e3
+	b.measuredKeys, b.stored, b.largest, b.done = make([]measuredKey, 200), 1e6, 5e5, true
 	expect.Digits(t, "estimate", k.estimate(), 10e6)
 	// A measured key of the first database stands for ten, and may make up 2 % of the estimate.
 	for c, want := range map[[2]float64]bool{{20e3, 0}: true, {20001, 0}: false, {1, 10.2e6}: true, {1, 10.21e6}: false,
@@ -181,7 +182,7 @@ func TestEstimateOfAKeyspace(t *testing.T) {
 		a.largest, k.memory.bytes = c[0], c[1]
 		expect.Equal(t, fmt.Sprint("settled with the largest key and total ", c), k.hasConverged(), want)
 	}
-	a.found[0], a.found[1] = foundKey{"{tag}1", 70e3}, foundKey{"x{tag}2", 50e3}
+	a.measuredKeys[0], a.measuredKeys[1] = measuredKey{"{tag}1", 70e3}, measuredKey{"x{tag}2", 50e3}
 	for total, largest := range map[float64]float64{10e6: 1.2e6, 14e6: 4e6, 1.1e6: 1.1e6 + 16*1450, 1e6: 0} {
 		s := &Seen{}
 		k.memory.bytes = total
@@ -206,7 +207,7 @@ func TestStatisticsOfMemcached(t *testing.T) {
 	var got []float64
 	for _, it := range parseDump([]string{"ITEM abc [300 b; 10090 s]", "END", "ITEM a [7 b; 9400 s]",
 		"ITEM a [7 b; 9401 s]"}, stats) {
-		got = append(got, it.key, it.value, it.stored, it.ttl)
+		got = append(got, it.keyBytes, it.valueBytes, it.storedBytes, it.ttl)
 	}
 	expect.Digits(t, "items", got, []float64{3, 300, 59 + 303, 90, 1, 7, 67, 0, 1, 7, 67, 1}) // the start of the server means no expiry
 }

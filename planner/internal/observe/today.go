@@ -28,87 +28,87 @@ func storeID(name, version string) model.StoreID {
 	return model.StoreID{Name: name}
 }
 
-// today writes the keys that describe the observed cluster.
-func (w *writer) today(s *Seen) {
+// writeToday writes the keys that describe the observed cluster.
+func (w *requirementsWriter) writeToday(s *Seen) {
 	t := &s.Today
 	if t.Store.Name != "" {
-		w.line(fmt.Sprintf("  store: %q", t.Store), "plan --store "+t.Store.Name+" sizes this store")
+		w.writeLine(fmt.Sprintf("  store: %q", t.Store), "plan --store "+t.Store.Name+" sizes this store")
 	} else if t.System != "" {
-		w.line(fmt.Sprintf("  system: %q", t.System), "")
+		w.writeLine(fmt.Sprintf("  system: %q", t.System), "")
 	} else {
 		return
 	}
-	w.number("  replication-factor", s.Copies, "")
-	w.number("  shards", Number{float64(t.Shards), "primaries"}, "")
+	w.writeNumber("  replication-factor", s.Copies, "")
+	w.writeNumber("  shards", Number{float64(t.Shards), "primaries"}, "")
 	if s.Fragile != "" {
-		w.line("  single-point-of-failure: true", s.Fragile)
+		w.writeLine("  single-point-of-failure: true", s.Fragile)
 	}
-	w.number("  vcpus", Number{t.VCPU, "that a process can use"}, "")
-	w.number("  memory", Number{t.Memory, "as the smallest server reports it; correct it if a container has less"}, "B")
+	w.writeNumber("  vcpus", Number{t.VCPU, "that a process can use"}, "")
+	w.writeNumber("  memory", Number{t.Memory, "as the smallest server reports it; correct it if a container has less"}, "B")
 	if t.Processes > 1 {
-		w.number("  processes", Number{float64(t.Processes), "on one server"}, "")
+		w.writeNumber("  processes", Number{float64(t.Processes), "on one server"}, "")
 	}
-	w.list("  faults", requirements.Join(t.Faults), "")
-	w.list("  unknown", requirements.Join(t.Unknown), "could not be observed")
-	w.memory(t)
-	w.activity(t)
+	w.writeList("  faults", requirements.Join(t.Faults), "")
+	w.writeList("  unknown", requirements.Join(t.Unknown), "could not be observed")
+	w.writeMemory(t)
+	w.writeActivity(t)
 	if w.parsed != nil && t.DataUsed+t.CPUUsed > 0 {
 		data, rate := w.parsed.Volume()
-		w.line(fmt.Sprintf("  measured-data: %.0fB", data), "keys and values; if you change the namespaces, plans scale the use above")
-		w.line("  measured-rate: "+significant(rate, 4)+"/s", "all operations")
+		w.writeLine(fmt.Sprintf("  measured-data: %.0fB", data), "keys and values; if you change the namespaces, plans scale the use above")
+		w.writeLine("  measured-rate: "+formatSignificant(rate, 4)+"/s", "all operations")
 	}
 }
 
-// memory writes the memory of today's fullest process.
-func (w *writer) memory(t *requirements.Today) {
-	w.number("  data-used", Number{t.DataUsed, "of the fullest process"}, "B")
-	w.number("  data-limit", Number{t.DataLimit, "where that process evicts or stops writes"}, "B")
+// writeMemory writes the memory of today's fullest process.
+func (w *requirementsWriter) writeMemory(t *requirements.Today) {
+	w.writeNumber("  data-used", Number{t.DataUsed, "of the fullest process"}, "B")
+	w.writeNumber("  data-limit", Number{t.DataLimit, "where that process evicts or stops writes"}, "B")
 	if t.DataPeak > t.DataUsed {
-		w.number("  data-peak", Number{t.DataPeak, "the highest use of that process"}, "B")
+		w.writeNumber("  data-peak", Number{t.DataPeak, "the highest use of that process"}, "B")
 	}
 	if g := t.DataGrowth; g.P90 > 0 {
 		bytes := func(v float64) float64 { return math.Ceil(min(v, 1e15)) }
-		w.line(fmt.Sprintf("  data-growth-per-hour: [%.0fB, %.0fB, %.0fB]", bytes(g.P10), bytes(g.P50), bytes(g.P90)),
+		w.writeLine(fmt.Sprintf("  data-growth-per-hour: [%.0fB, %.0fB, %.0fB]", bytes(g.P10), bytes(g.P50), bytes(g.P90)),
 			"low, likely and high")
 	}
-	w.number("  data-ceiling", Number{min(t.DataCeiling, 1e15), "where that growth ends, because the new keys expire"}, "B")
-	w.number("  resident", Number{t.Resident, "of the largest process"}, "B")
-	w.number("  fragmentation", Number{t.Fragmentation, "resident, but not allocated"}, "B")
-	w.number("  script-memory", Number{t.ScriptMemory, "the part of fragmentation that Lua holds"}, "B")
-	w.number("  buffers", Number{t.Buffers, "for clients, replication and the AOF, at their highest"}, "B")
-	w.number("  fork-copied", Number{t.Fork, "by the last fork"}, "B")
-	w.number("  fork-time", Number{t.ForkTime, "of the last fork"}, "s")
+	w.writeNumber("  data-ceiling", Number{min(t.DataCeiling, 1e15), "where that growth ends, because the new keys expire"}, "B")
+	w.writeNumber("  resident", Number{t.Resident, "of the largest process"}, "B")
+	w.writeNumber("  fragmentation", Number{t.Fragmentation, "resident, but not allocated"}, "B")
+	w.writeNumber("  script-memory", Number{t.ScriptMemory, "the part of fragmentation that Lua holds"}, "B")
+	w.writeNumber("  buffers", Number{t.Buffers, "for clients, replication and the AOF, at their highest"}, "B")
+	w.writeNumber("  fork-copied", Number{t.Fork, "by the last fork"}, "B")
+	w.writeNumber("  fork-time", Number{t.ForkTime, "of the last fork"}, "s")
 }
 
-// activity writes the rates of today's cluster.
-func (w *writer) activity(t *requirements.Today) {
+// writeActivity writes the rates of today's cluster.
+func (w *requirementsWriter) writeActivity(t *requirements.Today) {
 	if t.Watched > 0 {
-		w.line("  watched: "+significant(t.Watched, 3)+"s", "the time over which rates and growth were measured")
+		w.writeLine("  watched: "+formatSignificant(t.Watched, 3)+"s", "the time over which rates and growth were measured")
 	}
 	if t.CPUUsed > 0 {
-		w.line("  cores-used: "+significant(t.CPUUsed, 3), "by the busiest process")
+		w.writeLine("  cores-used: "+formatSignificant(t.CPUUsed, 3), "by the busiest process")
 	}
-	w.number("  network-bytes-per-second", Number{t.NetworkUsed, "of the busiest process, in the busier direction"}, "B")
-	w.rate("  rejected-writes", t.RejectedWrites, "included in the writes below")
+	w.writeNumber("  network-bytes-per-second", Number{t.NetworkUsed, "of the busiest process, in the busier direction"}, "B")
+	w.writeRate("  rejected-writes", t.RejectedWrites, "included in the writes below")
 	ratio, _ := t.HitRatio()
-	w.rate("  hits", t.Hits, "a hit ratio of "+significant(100*ratio, 3)+" %, without the lookups of observe")
-	w.rate("  misses", t.Misses, "without the lookups of observe")
-	w.rate("  evictions", t.Evictions, "of all servers")
+	w.writeRate("  hits", t.Hits, "a hit ratio of "+formatSignificant(100*ratio, 3)+" %, without the lookups of observe")
+	w.writeRate("  misses", t.Misses, "without the lookups of observe")
+	w.writeRate("  evictions", t.Evictions, "of all servers")
 	if t.Evicting {
-		w.line("  evicting: true", "the cache is full; the records below are only those that fit")
+		w.writeLine("  evicting: true", "the cache is full; the records below are only those that fit")
 	}
 }
 
-// application writes the dependencies of the application.
-func (w *writer) application(a *requirements.Application) {
+// writeApplication writes the dependencies of the application.
+func (w *requirementsWriter) writeApplication(a *requirements.Application) {
 	if len(a.Features)+len(a.Modules)+len(a.CrossSlot) == 0 && a.LargestKey == 0 {
 		return
 	}
-	w.line("application:", "a store or layout that cannot serve this is not recommended")
-	w.list("  features", requirements.Join(a.Features), "")
-	w.list("  modules", quoted(a.Modules), "")
-	w.list("  cross-slot", quoted(a.CrossSlot), "these need a single shard; remove them if their keys share hash tags")
-	w.number("  largest-key", Number{a.LargestKey, "or group of keys with one hash tag; it cannot be divided"}, "B")
+	w.writeLine("application:", "a store or layout that cannot serve this is not recommended")
+	w.writeList("  features", requirements.Join(a.Features), "")
+	w.writeList("  modules", quoted(a.Modules), "")
+	w.writeList("  cross-slot", quoted(a.CrossSlot), "these need a single shard; remove them if their keys share hash tags")
+	w.writeNumber("  largest-key", Number{a.LargestKey, "or group of keys with one hash tag; it cannot be divided"}, "B")
 }
 
 func quoted(names []string) string {
@@ -118,8 +118,8 @@ func quoted(names []string) string {
 	return `"` + strings.Join(names, `", "`) + `"`
 }
 
-// settings writes the guarantees that a new configuration must keep.
-func (w *writer) settings(s *Seen) {
+// writeSettings writes the guarantees that a new configuration must keep.
+func (w *requirementsWriter) writeSettings(s *Seen) {
 	c, from := &s.Settings, "as configured"
 	if s.Today.Shards == 0 && c.Policy == "" && c.AOF == "" {
 		return
@@ -127,44 +127,44 @@ func (w *writer) settings(s *Seen) {
 	if s.Today.IsUnknown(requirements.UnknownPersistence) {
 		from = "assumed where the configuration is unknown"
 	}
-	w.line("store:", "")
+	w.writeLine("store:", "")
 	if c.Policy != "" {
-		w.line("  maxmemory-policy: "+c.Policy, "as the servers evict")
+		w.writeLine("  maxmemory-policy: "+c.Policy, "as the servers evict")
 	}
 	if s.Today.Shards > 0 {
-		w.line(fmt.Sprintf("  snapshots: %v", c.Snapshots), from)
+		w.writeLine(fmt.Sprintf("  snapshots: %v", c.Snapshots), from)
 	}
 	for _, text := range [][2]string{{"save", c.Save}, {"aof", c.AOF}, {"notify-keyspace-events", c.KeyspaceEvents}} {
 		if text[1] != "" {
-			w.line(fmt.Sprintf("  %s: %q", text[0], text[1]), from)
+			w.writeLine(fmt.Sprintf("  %s: %q", text[0], text[1]), from)
 		}
 	}
-	w.number("  databases", Number{float64(c.Databases), "so that the highest database in use exists"}, "")
-	w.number("  min-replicas-to-write", Number{float64(c.MinReplicas), "as configured"}, "")
-	w.number("  node-timeout", Number{1000 * c.NodeTimeout, "cluster-node-timeout"}, "ms")
+	w.writeNumber("  databases", Number{float64(c.Databases), "so that the highest database in use exists"}, "")
+	w.writeNumber("  min-replicas-to-write", Number{float64(c.MinReplicas), "as configured"}, "")
+	w.writeNumber("  node-timeout", Number{1000 * c.NodeTimeout, "cluster-node-timeout"}, "ms")
 }
 
-// costs writes the measured costs of a namespace.
-func (w *writer) costs(s *Space) {
+// writeCosts writes the measured costs of a namespace.
+func (w *requirementsWriter) writeCosts(s *Space) {
 	c := &s.Costs
 	if s.TTL.Value == 0 {
-		w.share("    expiring-share", s.Expiring, "of the sample")
+		w.writeShare("    expiring-share", s.Expiring, "of the sample")
 	}
 	if s.DataPeak.Value > 1 {
-		w.line("    data-peak-factor: "+significant(s.DataPeak.Value, 3), s.DataPeak.From)
+		w.writeLine("    data-peak-factor: "+formatSignificant(s.DataPeak.Value, 3), s.DataPeak.From)
 	}
-	w.number("    observed-memory-per-key", c.MemoryPerKey, "B")
-	w.share("    collection-share", c.Collections, "of the keys are not strings")
-	w.share("    hash-share", c.Hashes, "of the keys are hashes")
-	w.share("    observed-hot-share", c.HotShare, "of the operations go to the busiest shard beyond an even share")
+	w.writeNumber("    observed-memory-per-key", c.MemoryPerKey, "B")
+	w.writeShare("    collection-share", c.Collections, "of the keys are not strings")
+	w.writeShare("    hash-share", c.Hashes, "of the keys are hashes")
+	w.writeShare("    observed-hot-share", c.HotShare, "of the operations go to the busiest shard beyond an even share")
 	for _, cpu := range []struct {
 		key string
 		us  float64
 	}{{"read", c.ReadCPU}, {"write", c.WriteCPU}} {
 		if cpu.us > 0 {
-			w.line(fmt.Sprintf("    observed-%s-cpu: %sus", cpu.key, significant(min(cpu.us, 1e9), 3)), "time in commands, per operation")
+			w.writeLine(fmt.Sprintf("    observed-%s-cpu: %sus", cpu.key, formatSignificant(min(cpu.us, 1e9), 3)), "time in commands, per operation")
 		}
 	}
-	w.number("    observed-read-size", Number{min(c.ReadBytes, 1e12), "bytes sent to clients, per read"}, "B")
-	w.number("    observed-write-size", Number{min(c.WriteBytes, 1e12), "bytes received, per write"}, "B")
+	w.writeNumber("    observed-read-size", Number{min(c.ReadBytes, 1e12), "bytes sent to clients, per read"}, "B")
+	w.writeNumber("    observed-write-size", Number{min(c.WriteBytes, 1e12), "bytes received, per write"}, "B")
 }

@@ -9,9 +9,9 @@ import (
 const (
 	// minPoints is the smallest number of points that has a trend.
 	minPoints = 4
-	// slower and faster widen the range of a trend. They allow for a load that varies a little,
-	// and for hash tables that double after the last point.
-	slower, faster = 0.75, 1.35
+	// trendLowFactor and trendHighFactor widen the range of a trend. They allow for a load that
+	// varies a little, and for hash tables that double after the last point.
+	trendLowFactor, trendHighFactor = 0.75, 1.35
 )
 
 // point is the value of a gauge at a time in seconds.
@@ -29,7 +29,7 @@ func trend(points []point, noise float64) (model.Triple, bool) {
 	early, _ := fitLine(points[:n/2+1])
 	late, _ := fitLine(points[(n-1)/2:])
 	floor := noise / (points[n-1].at - points[0].at)
-	low, high := slower*min(early, late, slope-3*stdErr), faster*max(early, late, slope+3*stdErr)
+	low, high := trendLowFactor*min(early, late, slope-3*stdErr), trendHighFactor*max(early, late, slope+3*stdErr)
 	if low <= 0 || slope <= floor {
 		return model.Triple{P90: max(high, floor)}, true
 	}

@@ -15,19 +15,19 @@ import (
 )
 
 const (
-	// tick is the time between two readings of a system's counters.
-	tick = time.Second
+	// pollInterval is the time between two readings of a system's counters.
+	pollInterval = time.Second
 	// peakTicks is the number of ticks over which the peak is averaged, because a single second is mostly noise.
 	peakTicks = 5
 	// maxReadings bounds the series of a server's gauges.
 	maxReadings = 2048
 )
 
-// class says how a plan treats a kind of operation.
-type class uint8
+// opClass says how a plan treats a kind of operation.
+type opClass uint8
 
 const (
-	ignored class = iota
+	ignored opClass = iota
 	read
 	write  // of a whole record
 	update // of a part of a record
@@ -39,14 +39,14 @@ const (
 	cost       // not an operation, but CPU time, bytes or an outcome
 )
 
-func (c class) planned() bool { return c >= read && c <= remove }
+func (c opClass) isPlanned() bool { return c >= read && c <= remove }
 
 // counter identifies a count of operations. An operation can be in two counters: a sorted set
 // command is a feature, and also an update.
 type counter struct {
-	space string
-	class class
-	name  string // empty for the classes that are planned
+	namespace string
+	class     opClass
+	name      string // empty for the classes that are planned
 }
 
 // counts are operations since a server started, or per second.
@@ -65,10 +65,10 @@ func (c counts) set(k counter, t serverstats.Table, keys ...string) {
 	}
 }
 
-// planned sums the operations of a namespace that are part of the plan.
-func (c counts) planned(space string) (total float64) {
+// plannedOps sums the operations of a namespace that are part of the plan.
+func (c counts) plannedOps(space string) (total float64) {
 	for k, v := range c {
-		if k.space == space && k.class.planned() {
+		if k.namespace == space && k.class.isPlanned() {
 			total += v
 		}
 	}
@@ -87,9 +87,9 @@ type reading struct {
 	snapshot
 }
 
-// since returns the rates since an earlier reading. It reports false if the server restarted or
+// ratesSince returns the rates since an earlier reading. It reports false if the server restarted or
 // its statistics were reset.
-func (r *reading) since(before *reading) (rates counts, ok bool) {
+func (r *reading) ratesSince(before *reading) (rates counts, ok bool) {
 	if before.instance != "" && before.instance != r.instance {
 		return nil, false
 	}
@@ -129,10 +129,10 @@ func (w *watcher) watch(ctx context.Context, long time.Duration, seen *Seen) err
 	w.total = map[string]counts{}
 	w.peak = map[string]float64{}
 	w.failures = map[string]error{}
-	clock := time.NewTicker(max(min(tick, long/minPoints), time.Millisecond))
+	clock := time.NewTicker(max(min(pollInterval, long/minPoints), time.Millisecond))
 	defer clock.Stop()
 	began := time.Now()
-	w.step(0)
+	w.pollServers(0)
 	for last := began; last.Sub(began) < long; {
 		select {
 		case <-clock.C:
@@ -140,7 +140,7 @@ func (w *watcher) watch(ctx context.Context, long time.Duration, seen *Seen) err
 			return ctx.Err()
 		}
 		now := time.Now()
-		w.step(now.Sub(last).Seconds())
+		w.pollServers(now.Sub(last).Seconds())
 		last = now
 	}
 	if err := w.reportFailures(seen); err != nil {
@@ -151,7 +151,7 @@ func (w *watcher) watch(ctx context.Context, long time.Duration, seen *Seen) err
 	for i := range seen.Spaces {
 		s := &seen.Spaces[i]
 		s.setRates(rates, fmt.Sprintf("the server's counters over %.3g s", w.seconds))
-		if mean := rates.planned(s.Name); w.ticks >= 2*peakTicks && mean > 0 {
+		if mean := rates.plannedOps(s.Name); w.ticks >= 2*peakTicks && mean > 0 {
 			s.Load.Peak = max(1, w.peak[s.Name]/mean)
 			s.Load.PeakBy = fmt.Sprintf("the busiest %d s of that time; the daily peak may be higher", peakTicks)
 		}
@@ -215,22 +215,22 @@ func (w *watcher) processes() (list []process) {
 	return list
 }
 
-// step reads all servers. seconds is the time since the previous step.
-func (w *watcher) step(seconds float64) {
+// pollServers reads all servers. seconds is the time since the previous step.
+func (w *watcher) pollServers(seconds float64) {
 	now := map[string]reading{}
 	rates := map[string]counts{}
 	whole := true
 	for _, server := range w.servers() {
-		asked := time.Now()
+		requested := time.Now()
 		s, err := w.read(server)
 		if err != nil {
 			w.failures[server] = cmp.Or(w.failures[server], err)
 			continue
 		}
-		r := reading{asked.Add(time.Since(asked) / 2), s}
+		r := reading{requested.Add(time.Since(requested) / 2), s}
 		before, known := w.last[server]
 		var ok bool
-		if rates[server], ok = r.since(&before); !ok {
+		if rates[server], ok = r.ratesSince(&before); !ok {
 			w.failures[server] = errRestarted
 		}
 		now[server], whole = r, whole && known && ok
@@ -243,7 +243,7 @@ func (w *watcher) step(seconds float64) {
 	}
 	w.last = now
 	if whole && len(now) > 0 {
-		w.count(rates, seconds)
+		w.addInterval(rates, seconds)
 	}
 }
 
@@ -265,7 +265,7 @@ func (w *watcher) record(server string, r reading) {
 	w.series[server] = append(series, r)
 }
 
-func (w *watcher) count(byServer map[string]counts, seconds float64) {
+func (w *watcher) addInterval(byServer map[string]counts, seconds float64) {
 	rates := counts{}
 	for server, r := range byServer {
 		if w.total[server] == nil {
@@ -286,19 +286,19 @@ func (w *watcher) count(byServer map[string]counts, seconds float64) {
 	}
 	w.recent = w.recent[1:]
 	for k := range mean {
-		w.peak[k.space] = max(w.peak[k.space], mean.planned(k.space))
+		w.peak[k.namespace] = max(w.peak[k.namespace], mean.plannedOps(k.namespace))
 	}
 }
 
 // setRates sets the load of s, and lists the operations that a plan does not cover.
 func (s *Space) setRates(rates counts, from string) {
-	of := func(c class) float64 { return rates[counter{space: s.Name, class: c}] }
+	of := func(c opClass) float64 { return rates[counter{namespace: s.Name, class: c}] }
 	s.Load = Load{Reads: of(read), Writes: of(write), Updates: of(update), Deletes: of(remove), Peak: 1, From: from}
-	list := func(c class) string {
+	list := func(c opClass) string {
 		var names []string
 		for k, v := range rates {
-			if k.space == s.Name && k.class == c && v > 0 {
-				names = append(names, fmt.Sprintf("%s %s/s", k.name, rate(v)))
+			if k.namespace == s.Name && k.class == c && v > 0 {
+				names = append(names, fmt.Sprintf("%s %s/s", k.name, formatRate(v)))
 			}
 		}
 		slices.Sort(names)
@@ -310,7 +310,7 @@ func (s *Space) setRates(rates counts, from string) {
 	if names := list(unmodelled); names != "" {
 		s.warn("Operations that were seen but are not modelled: %s.", names)
 	}
-	if rates.planned(s.Name) == 0 {
+	if rates.plannedOps(s.Name) == 0 {
 		s.warn("No reads or writes were seen. Add the rates, or observe the system while it is busy.")
 	}
 }

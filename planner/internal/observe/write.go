@@ -23,40 +23,40 @@ func (s *Seen) Requirements(at time.Time) []byte {
 }
 
 func (s *Seen) write(at time.Time, parsed *requirements.Requirements) []byte {
-	w := &writer{parsed: parsed}
-	w.remarks("", Remarks{Notes: []string{
+	w := &requirementsWriter{parsed: parsed}
+	w.writeRemarks("", Remarks{Notes: []string{
 		fmt.Sprintf("Requirements of %s, observed on %s.", s.Name, at.Format("2006-01-02 at 15:04 MST")),
 		`Review the numbers, name the current machines under "today", and run headroom-planner plan.`}})
-	w.remarks("", Remarks{Warnings: s.Warnings})
-	w.remarks("", Remarks{Notes: s.Notes})
-	w.line("version: 1", "")
-	w.line(fmt.Sprintf("name: %q", s.Name), "")
-	w.clients(s.Clients)
-	w.line("today:", "")
-	w.number("  servers", s.Servers, "")
-	w.line(`  type: ""`, "of the catalog, such as r6gd.2xlarge")
-	w.line("  usd-per-hour: 0", "of all servers together, if you do not pay the catalog's price")
-	w.today(s)
-	w.application(&s.Application)
-	w.settings(s)
-	w.line("redundancy:", "")
+	w.writeRemarks("", Remarks{Warnings: s.Warnings})
+	w.writeRemarks("", Remarks{Notes: s.Notes})
+	w.writeLine("version: 1", "")
+	w.writeLine(fmt.Sprintf("name: %q", s.Name), "")
+	w.writeClients(s.Clients)
+	w.writeLine("today:", "")
+	w.writeNumber("  servers", s.Servers, "")
+	w.writeLine(`  type: ""`, "of the catalog, such as r6gd.2xlarge")
+	w.writeLine("  usd-per-hour: 0", "of all servers together, if you do not pay the catalog's price")
+	w.writeToday(s)
+	w.writeApplication(&s.Application)
+	w.writeSettings(s)
+	w.writeLine("redundancy:", "")
 	if s.Copies.Value == 1 {
-		w.line("  replication-factor: 2", "a choice: today it is 1 ("+s.Copies.From+"), so a failure loses records")
+		w.writeLine("  replication-factor: 2", "a choice: today it is 1 ("+s.Copies.From+"), so a failure loses records")
 	} else {
-		w.number("  replication-factor", s.Copies, "")
+		w.writeNumber("  replication-factor", s.Copies, "")
 	}
 	if s.Strong {
-		w.line("  mode: sc", "as configured")
+		w.writeLine("  mode: sc", "as configured")
 	}
-	w.line("  fail-nodes: 1", "a choice: the number of nodes that may fail at once")
-	w.line("namespaces:", "")
+	w.writeLine("  fail-nodes: 1", "a choice: the number of nodes that may fail at once")
+	w.writeLine("namespaces:", "")
 	for i := range s.Spaces {
-		w.space(&s.Spaces[i])
+		w.writeNamespace(&s.Spaces[i])
 	}
 	return []byte(w.String())
 }
 
-type writer struct {
+type requirementsWriter struct {
 	strings.Builder
 	parsed *requirements.Requirements // from a first pass; may be nil
 }
@@ -71,98 +71,98 @@ func oneLine(text string) string {
 	}, text)
 }
 
-func (w *writer) remarks(indent string, r Remarks) {
+func (w *requirementsWriter) writeRemarks(indent string, r Remarks) {
 	for _, text := range r.Notes {
-		w.line(indent+"# "+oneLine(text), "")
+		w.writeLine(indent+"# "+oneLine(text), "")
 	}
 	for _, text := range r.Warnings {
-		w.line(indent+"# Warning: "+oneLine(text), "")
+		w.writeLine(indent+"# Warning: "+oneLine(text), "")
 	}
 }
 
-// line writes a line with an optional comment.
-func (w *writer) line(text, comment string) {
+// writeLine writes a line with an optional comment.
+func (w *requirementsWriter) writeLine(text, comment string) {
 	if comment != "" {
 		text = fmt.Sprintf("%-*s # %s", commentColumn, text, oneLine(comment))
 	}
 	w.WriteString(text + "\n")
 }
 
-// number writes a key with a whole number, unless that is unknown.
-func (w *writer) number(key string, n Number, unit string) {
+// writeNumber writes a key with a whole number, unless that is unknown.
+func (w *requirementsWriter) writeNumber(key string, n Number, unit string) {
 	if n.Value > 0 {
-		w.line(fmt.Sprintf("%s: %.0f%s", key, max(n.Value, 1), unit), n.From)
+		w.writeLine(fmt.Sprintf("%s: %.0f%s", key, max(n.Value, 1), unit), n.From)
 	}
 }
 
-// rate writes a key with a rate, unless that is zero.
-func (w *writer) rate(key string, v float64, from string) {
+// writeRate writes a key with a rate, unless that is zero.
+func (w *requirementsWriter) writeRate(key string, v float64, from string) {
 	if v > 0 {
-		w.line(key+": "+rate(v)+"/s", from)
+		w.writeLine(key+": "+formatRate(v)+"/s", from)
 	}
 }
 
-// share writes a key with a percentage, unless that is zero.
-func (w *writer) share(key string, v float64, from string) {
+// writeShare writes a key with a percentage, unless that is zero.
+func (w *requirementsWriter) writeShare(key string, v float64, from string) {
 	if v > 0 {
-		w.line(key+": "+significant(100*v, 3)+"%", from)
+		w.writeLine(key+": "+formatSignificant(100*v, 3)+"%", from)
 	}
 }
 
-// list writes a key with a list, unless that is empty.
-func (w *writer) list(key, words, comment string) {
+// writeList writes a key with a list, unless that is empty.
+func (w *requirementsWriter) writeList(key, words, comment string) {
 	if words != "" {
-		w.line(key+": ["+words+"]", comment)
+		w.writeLine(key+": ["+words+"]", comment)
 	}
 }
 
-func (w *writer) space(s *Space) {
-	w.line(fmt.Sprintf("  - name: %q", s.Name), "")
+func (w *requirementsWriter) writeNamespace(s *Space) {
+	w.writeLine(fmt.Sprintf("  - name: %q", s.Name), "")
 	if s.Flash {
-		w.line("    storage: flash", "the records must survive a restart")
+		w.writeLine("    storage: flash", "the records must survive a restart")
 	}
 	if s.SyncWrite {
-		w.line("    commit-to-device: true", "a write waits for the device")
+		w.writeLine("    commit-to-device: true", "a write waits for the device")
 	}
-	w.number("    records", s.Records, "")
+	w.writeNumber("    records", s.Records, "")
 	switch len(s.Sizes) {
 	case 0:
 	case 1:
-		w.number("    value-size", Number{s.Sizes[0].Bytes, s.From}, "B")
+		w.writeNumber("    value-size", Number{s.Sizes[0].Bytes, s.From}, "B")
 	default:
-		w.line("    value-sizes:", s.From)
+		w.writeLine("    value-sizes:", s.From)
 		for _, c := range s.Sizes {
-			w.line(fmt.Sprintf("      %.0fB: %s", c.Bytes, significant(c.Share*100, 4)), "")
+			w.writeLine(fmt.Sprintf("      %.0fB: %s", c.Bytes, formatSignificant(c.Share*100, 4)), "")
 		}
 	}
-	w.number("    bins", s.Bins, "")
-	w.number("    bin-name-bytes", s.BinNameBytes, "")
-	w.number("    set-bytes", s.SetBytes, "")
-	w.number("    key-bytes", s.KeyBytes, "")
-	w.number("    ttl", Number{math.Ceil(s.TTL.Value), s.TTL.From}, "s")
-	w.rate("    reads", s.Load.Reads, s.Load.From)
-	w.rate("    writes", s.Load.Writes, s.Load.From)
-	w.rate("    updates", s.Load.Updates, s.Load.From)
-	w.rate("    deletes", s.Load.Deletes, s.Load.From)
+	w.writeNumber("    bins", s.Bins, "")
+	w.writeNumber("    bin-name-bytes", s.BinNameBytes, "")
+	w.writeNumber("    set-bytes", s.SetBytes, "")
+	w.writeNumber("    key-bytes", s.KeyBytes, "")
+	w.writeNumber("    ttl", Number{math.Ceil(s.TTL.Value), s.TTL.From}, "s")
+	w.writeRate("    reads", s.Load.Reads, s.Load.From)
+	w.writeRate("    writes", s.Load.Writes, s.Load.From)
+	w.writeRate("    updates", s.Load.Updates, s.Load.From)
+	w.writeRate("    deletes", s.Load.Deletes, s.Load.From)
 	if s.Load.PeakBy != "" {
-		w.line(fmt.Sprintf("    peak-factor: %.2f", s.Load.Peak), s.Load.PeakBy)
+		w.writeLine(fmt.Sprintf("    peak-factor: %.2f", s.Load.Peak), s.Load.PeakBy)
 	}
-	w.costs(s)
-	w.remarks("    ", s.Remarks)
+	w.writeCosts(s)
+	w.writeRemarks("    ", s.Remarks)
 }
 
-// rate formats a positive rate. It has at most two decimals, because 1.234/s could be read as
+// formatRate formats a positive rate. It has at most two decimals, because 1.234/s could be read as
 // more than a thousand.
-func rate(v float64) string {
+func formatRate(v float64) string {
 	if v >= 100 {
 		return fmt.Sprintf("%.0f", v)
 	}
 	return fmt.Sprintf("%.2f", max(v, 0.01))
 }
 
-// significant formats v with about the given number of significant digits. The result has no exponent and never has
-// three decimals; see rate.
-func significant(v float64, digits int) string {
+// formatSignificant formats v with about the given number of significant digits. The result has no exponent and never has
+// three decimals; see formatRate.
+func formatSignificant(v float64, digits int) string {
 	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(v, 'g', digits, 64), 64)
 	text := strconv.FormatFloat(rounded, 'f', -1, 64)
 	if _, decimals, _ := strings.Cut(text, "."); len(decimals) == 3 {

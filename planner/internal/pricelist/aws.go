@@ -20,14 +20,14 @@ type product struct {
 	CacheEngine string
 }
 
-// rate is one charge of an offer.
-type rate struct {
+// charge is one charge of an offer.
+type charge struct {
 	offer, term, unit, amount, currency string
-	terms
+	reservationTerms
 }
 
-// terms are the conditions of a reservation.
-type terms struct{ LeaseContractLength, PurchaseOption, OfferingClass string }
+// reservationTerms are the conditions of a reservation.
+type reservationTerms struct{ LeaseContractLength, PurchaseOption, OfferingClass string }
 
 // match returns the type and engine of a product that is a plain Linux instance or cache node of
 // the selected region. The files also list other systems, dedicated hosts, unused capacity
@@ -46,11 +46,11 @@ func (l *List) match(p *product) (k priceKey, ok bool) {
 			is(p.CapacityStatus, "Used") && is(p.MarketOption, "OnDemand")
 	}
 	if ok {
-		k.kind = l.find("aws", p.InstanceType, p.RegionCode, p.Location)
+		k.machineType = l.find("aws", p.InstanceType, p.RegionCode, p.Location)
 		engine, _, _ := strings.Cut(p.CacheEngine, " ") // "Redis OSS"
 		k.engine = strings.ToLower(engine)
 	}
-	return k, k.kind != nil && isWord(k.engine) && (k.engine == "" || l.hasEngine(k.kind.Service, k.engine))
+	return k, k.machineType != nil && isWord(k.engine) && (k.engine == "" || l.hasEngine(k.machineType.Service, k.engine))
 }
 
 // hasEngine reports whether the catalog has a node type of a managed service that runs the engine.
@@ -73,7 +73,7 @@ func isWord(s string) bool {
 
 // addRate records a charge if it belongs to the selected kind of offer. An upfront fee is spread
 // over the hours of its term.
-func (l *List) addRate(k priceKey, r *rate) error {
+func (l *List) addRate(k priceKey, r *charge) error {
 	years := 0.0
 	switch lease := strings.ReplaceAll(r.LeaseContractLength, " ", ""); {
 	case r.term == "OnDemand":
@@ -92,7 +92,7 @@ func (l *List) addRate(k priceKey, r *rate) error {
 	usd, err := strconv.ParseFloat(r.amount, 64)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%s: %.32q is not a price", k.kind.Name, r.amount)
+		return fmt.Errorf("%s: %.32q is not a price", k.machineType.Name, r.amount)
 	case r.unit == "Quantity" && years > 0:
 		usd /= years * hoursPerYear
 	case r.unit != "Hrs" && r.unit != "Hours":
@@ -101,8 +101,8 @@ func (l *List) addRate(k priceKey, r *rate) error {
 	return l.add(k, price{usdPerHour: usd, offer: r.offer}, r.currency)
 }
 
-// describe takes the service or the date of a file from an entry of its preamble.
-func (l *List) describe(key, value string) error {
+// readPreambleEntry takes the service or the date of a file from an entry of its preamble.
+func (l *List) readPreambleEntry(key, value string) error {
 	l.source = "AWS Price List"
 	switch key {
 	case "offercode":
@@ -131,7 +131,7 @@ func (l *List) readHeader(in *csv.Reader) (map[string]int, error) {
 		if err != nil || len(cells) < 2 {
 			break
 		}
-		if err := l.describe(columnKey(cells[0]), cells[1]); err != nil {
+		if err := l.readPreambleEntry(columnKey(cells[0]), cells[1]); err != nil {
 			return nil, err
 		}
 		columns := map[string]int{}
@@ -184,13 +184,13 @@ func (l *List) readCSV(items *itemReader) error {
 		if !ok {
 			continue
 		}
-		err = l.addRate(k, &rate{
-			offer:    cell("sku") + "." + cell("offertermcode"),
-			term:     cell("termtype"),
-			unit:     cell("unit"),
-			amount:   cell("priceperunit"),
-			currency: cell("currency"),
-			terms:    terms{cell("leasecontractlength"), cell("purchaseoption"), cell("offeringclass")},
+		err = l.addRate(k, &charge{
+			offer:            cell("sku") + "." + cell("offertermcode"),
+			term:             cell("termtype"),
+			unit:             cell("unit"),
+			amount:           cell("priceperunit"),
+			currency:         cell("currency"),
+			reservationTerms: reservationTerms{cell("leasecontractlength"), cell("purchaseoption"), cell("offeringclass")},
 		})
 		if err != nil {
 			line, _ := in.FieldPos(0)
@@ -206,7 +206,7 @@ type offerFile struct {
 }
 
 // read reads the value of a top-level key.
-func (f *offerFile) read(w *walker, key string) error {
+func (f *offerFile) read(w *jsonWalker, key string) error {
 	switch key {
 	case "products":
 		return w.each(func(sku string) error { return f.readProduct(w, sku) })
@@ -219,10 +219,10 @@ func (f *offerFile) read(w *walker, key string) error {
 	if err := w.Decode(&value); err != nil {
 		return err
 	}
-	return f.list.describe(columnKey(key), value)
+	return f.list.readPreambleEntry(columnKey(key), value)
 }
 
-func (f *offerFile) readProduct(w *walker, sku string) error {
+func (f *offerFile) readProduct(w *jsonWalker, sku string) error {
 	var p struct{ Attributes product }
 	if err := w.Decode(&p); err != nil {
 		return err
@@ -236,13 +236,13 @@ func (f *offerFile) readProduct(w *walker, sku string) error {
 	return nil
 }
 
-func (f *offerFile) readOffers(w *walker, term, sku string) error {
+func (f *offerFile) readOffers(w *jsonWalker, term, sku string) error {
 	k, ok := f.products[sku]
 	if !ok {
 		return w.skip()
 	}
 	var offers map[string]struct {
-		TermAttributes  terms
+		TermAttributes  reservationTerms
 		PriceDimensions map[string]struct {
 			Unit         string
 			PricePerUnit map[string]string
@@ -254,13 +254,13 @@ func (f *offerFile) readOffers(w *walker, term, sku string) error {
 	for code, offer := range offers {
 		for _, d := range offer.PriceDimensions {
 			for currency, amount := range d.PricePerUnit {
-				if err := f.list.addRate(k, &rate{
-					offer:    code,
-					term:     term,
-					unit:     d.Unit,
-					amount:   amount,
-					currency: currency,
-					terms:    offer.TermAttributes,
+				if err := f.list.addRate(k, &charge{
+					offer:            code,
+					term:             term,
+					unit:             d.Unit,
+					amount:           amount,
+					currency:         currency,
+					reservationTerms: offer.TermAttributes,
 				}); err != nil {
 					return err
 				}

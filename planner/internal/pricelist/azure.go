@@ -26,7 +26,7 @@ type azureItem struct {
 }
 
 // readAzure reads the next item.
-func (l *List) readAzure(w *walker) error {
+func (l *List) readAzure(w *jsonWalker) error {
 	var item azureItem
 	if err := w.Decode(&item); err != nil {
 		return err
@@ -66,5 +66,6 @@ func (l *List) addAzure(it *azureItem) error {
 	if t == nil {
 		return nil
 	}
-	return l.add(priceKey{kind: t, price: by}, price{usdPerHour: it.RetailPrice / hours, start: it.EffectiveStartDate}, it.CurrencyCode)
+	key := priceKey{machineType: t, price: by}
+	return l.add(key, price{usdPerHour: it.RetailPrice / hours, start: it.EffectiveStartDate}, it.CurrencyCode)
 }

@@ -77,9 +77,9 @@ type List struct {
 
 // priceKey identifies a price. The engine is empty except for a managed service.
 type priceKey struct {
-	kind   *catalog.Type
-	engine string
-	price  catalog.Price
+	machineType *catalog.Type
+	engine      string
+	price       catalog.Price
 }
 
 type price struct {
@@ -131,7 +131,7 @@ func (l *List) Read(ctx context.Context, r io.Reader) error {
 	items := &itemReader{ctx: ctx, r: in}
 	start = bytes.TrimSpace(start)
 	if bytes.HasPrefix(start, []byte("{")) || bytes.HasPrefix(start, []byte("[")) {
-		err = l.readJSON(newWalker(items))
+		err = l.readJSON(newJSONWalker(items))
 	} else {
 		err = l.readCSV(items)
 	}
@@ -146,19 +146,19 @@ func (l *List) Read(ctx context.Context, r io.Reader) error {
 // has a code and a title, of which old files lack the first.
 func (l *List) find(provider, name, code, title string) *catalog.Type {
 	region := cmp.Or(code, title)
-	remember(l.regions, region)
+	addToBoundedSet(l.regions, region)
 	if want := cmp.Or(l.cfg.Region, l.region, region); !strings.EqualFold(want, code) && !strings.EqualFold(want, title) {
 		return nil
 	}
 	l.region = region
 	t := l.known[provider+" "+strings.ToLower(name)]
 	if t == nil {
-		remember(l.unknown, name)
+		addToBoundedSet(l.unknown, name)
 	}
 	return t
 }
 
-func remember(set map[string]bool, name string) {
+func addToBoundedSet(set map[string]bool, name string) {
 	if !set[name] && len(set) < maxNames {
 		set[strings.Clone(name[:min(len(name), 64)])] = true
 	}
@@ -171,7 +171,7 @@ func (l *List) add(k priceKey, p price, currency string) error {
 	case currency != "USD":
 		return fmt.Errorf("the prices are in %.16q: download the list in USD", currency)
 	case !(p.usdPerHour >= 0 && p.usdPerHour < 1e6):
-		return fmt.Errorf("%s: %g is not a price", k.kind.Name, p.usdPerHour)
+		return fmt.Errorf("%s: %g is not a price", k.machineType.Name, p.usdPerHour)
 	case p.usdPerHour == 0:
 	case old != nil && old.file == l.file && old.offer == p.offer && p.offer != "":
 		old.usdPerHour += p.usdPerHour
@@ -207,8 +207,8 @@ func (l *List) Write(w io.Writer) (Summary, error) {
 	rows := [][]string{{"type", "region", "od_usd_h", "ri1y_usd_h", "ri3y_usd_h", "spot_usd_h", "engines", "price_date", "note"}}
 	engines := map[*catalog.Type][]string{}
 	for k := range l.prices {
-		if !slices.Contains(engines[k.kind], k.engine) {
-			engines[k.kind] = append(engines[k.kind], k.engine)
+		if !slices.Contains(engines[k.machineType], k.engine) {
+			engines[k.machineType] = append(engines[k.machineType], k.engine)
 		}
 	}
 	for i := range l.cfg.Types {

@@ -264,8 +264,8 @@ func TestBadFilesAreRejected(t *testing.T) {
 	for _, file := range []string{"", "<html>", "type,od_usd_h\na,1\n", "{}", `{"a":1}`} {
 		f(Config{}, file, "not a price file")
 	}
-	f(Config{}, `{"a":"`+strings.Repeat("x", 2*maxItem), "more than 4 MiB")
-	f(Config{}, text+strings.Repeat("x", 2*maxItem), "more than 4 MiB")
+	f(Config{}, `{"a":"`+strings.Repeat("x", 2*maxItemBytes), "more than 4 MiB")
+	f(Config{}, text+strings.Repeat("x", 2*maxItemBytes), "more than 4 MiB")
 	f(Config{}, text[:len(text)-20], "cut off")
 	f(Config{}, object[:len(object)/2], "cut off")
 	f(Config{}, object[:len(object)-1], "cut off")

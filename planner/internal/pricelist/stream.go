@@ -7,10 +7,10 @@ import (
 	"io"
 )
 
-// maxItem bounds a CSV line or a JSON value that is decoded at once. Real ones have a few kilobytes.
-const maxItem = 4 << 20
+// maxItemBytes bounds a CSV line or a JSON value that is decoded at once. Real ones have a few kilobytes.
+const maxItemBytes = 4 << 20
 
-// itemReader fails if more than maxItem bytes are read between two calls of next.
+// itemReader fails if more than maxItemBytes bytes are read between two calls of next.
 type itemReader struct {
 	ctx  context.Context
 	r    io.Reader
@@ -23,25 +23,25 @@ func (r *itemReader) Read(p []byte) (int, error) {
 	if err := r.ctx.Err(); err != nil {
 		return 0, err
 	}
-	if r.read > maxItem {
-		return 0, fmt.Errorf("an entry has more than %d MiB: %w", maxItem>>20, errFormat)
+	if r.read > maxItemBytes {
+		return 0, fmt.Errorf("an entry has more than %d MiB: %w", maxItemBytes>>20, errFormat)
 	}
 	n, err := r.r.Read(p[:min(len(p), 1<<16)])
 	r.read += n
 	return n, err
 }
 
-// walker visits the members of JSON objects and arrays one at a time.
-type walker struct {
+// jsonWalker visits the members of JSON objects and arrays one at a time.
+type jsonWalker struct {
 	*json.Decoder
 	in *itemReader
 }
 
-func newWalker(in *itemReader) *walker { return &walker{json.NewDecoder(in), in} }
+func newJSONWalker(in *itemReader) *jsonWalker { return &jsonWalker{json.NewDecoder(in), in} }
 
 // each calls visit for every member of the next value, which must be an object or an array. The key
 // is empty in an array. visit must consume the member's value.
-func (w *walker) each(visit func(key string) error) error {
+func (w *jsonWalker) each(visit func(key string) error) error {
 	open, err := w.Token()
 	if err != nil {
 		return err
@@ -68,17 +68,17 @@ func (w *walker) each(visit func(key string) error) error {
 	return err
 }
 
-// ignored discards a JSON value without copying it.
-type ignored struct{}
+// discardedValue discards a JSON value without copying it.
+type discardedValue struct{}
 
-func (*ignored) UnmarshalJSON([]byte) error { return nil }
+func (*discardedValue) UnmarshalJSON([]byte) error { return nil }
 
 // skip consumes the next value.
-func (w *walker) skip() error { return w.Decode(&ignored{}) }
+func (w *jsonWalker) skip() error { return w.Decode(&discardedValue{}) }
 
 // readJSON reads an AWS offer file, pages of the Azure API one after another, or an array of
 // Azure's items or pages.
-func (l *List) readJSON(w *walker) error {
+func (l *List) readJSON(w *jsonWalker) error {
 	offer, known := offerFile{list: l, products: map[string]priceKey{}}, false
 	member := func(key string) error {
 		switch key {

@@ -26,7 +26,7 @@ func runDrift(ctx context.Context, o *options, out io.Writer) error {
 	} else if len(o.metrics) == 0 {
 		return command.Usagef("drift needs a TARGET for Valkey or Redis, or --metrics for Headroom")
 	} else {
-		o.unused("it applies to a TARGET", "within")
+		o.warnUnusedFlags("it applies to a TARGET", "within")
 	}
 	p, err := readPlan(o.args[0])
 	if err != nil {

@@ -20,12 +20,12 @@ import (
 
 // runFit fits a model to run folders and device profiles.
 func runFit(_ context.Context, o *options, out io.Writer) error {
-	cfg := fit.Config{Runs: o.args, Devices: o.devices, Type: o.kind, Store: o.fitStore, Name: o.name, Now: time.Now()}
+	cfg := fit.Config{Runs: o.args, Devices: o.devices, Type: o.machineType, Store: o.fitStore, Name: o.name, Now: time.Now()}
 	if err := cfg.Check(); err != nil {
 		return command.Usage(err)
 	}
 	if len(o.args) == 0 {
-		o.unused("it selects among run folders, and none is given", "store")
+		o.warnUnusedFlags("it selects among run folders, and none is given", "store")
 	}
 	m, r, err := fit.Make(cfg)
 	if err != nil {
@@ -34,7 +34,7 @@ func runFit(_ context.Context, o *options, out io.Writer) error {
 	if o.output == "" {
 		o.output = "model.json"
 	}
-	if err := noteUnknownType(o.kind, r); err != nil {
+	if err := noteUnknownType(o.machineType, r); err != nil {
 		return err
 	}
 	if err := m.Save(o.output); err != nil {

@@ -2,8 +2,8 @@ package program
 
 import "headroom/workloads/command"
 
-// verbGroups sorts the commands by task. The help lists any others last.
-var verbGroups = []command.Group{
+// commandGroups sorts the commands by task. The help lists any others last.
+var commandGroups = []command.Group{
 	{Title: "size a cluster", Names: "observe plan size example"},
 	{Title: "explore alternatives", Names: "whatif reverse fleet replace sites catalog"},
 	{Title: "calibrate and check a plan", Names: "fit verify drift diff"},

@@ -17,8 +17,8 @@ import (
 	"headroom/workloads/display"
 )
 
-// importVerb makes the command that turns providers' price files into a catalog.
-func importVerb(f *pflag.FlagSet) command.Run {
+// importCommand makes the command that turns providers' price files into a catalog.
+func importCommand(f *pflag.FlagSet) command.Run {
 	var cfg pricelist.Config
 	f.StringVar(&cfg.Region, "region", "",
 		"`REGION` whose prices are kept, such as eu-central-1 or westeurope (default: the only one in the files)")
@@ -26,7 +26,7 @@ func importVerb(f *pflag.FlagSet) command.Run {
 		"`OPTION` of AWS reservations: all-upfront, partial-upfront or no-upfront")
 	f.BoolVar(&cfg.Convertible, "convertible", false, "take convertible EC2 reservations instead of standard ones")
 	run := func(ctx context.Context, o *options, out io.Writer) error { return runImport(ctx, o, cfg, out) }
-	return verb(run, catalogFlag, func(o *options, f *pflag.FlagSet) {
+	return newCommand(run, catalogFlag, func(o *options, f *pflag.FlagSet) {
 		f.StringVarP(&o.output, "out", "o", "-", "`FILE` to write the catalog to, - for standard output")
 	})(f)
 }

@@ -73,9 +73,9 @@ func runObserve(ctx context.Context, o *options, out io.Writer) error {
 		return command.Usage(err)
 	}
 	if cfg.Prometheus.URL != "" || cfg.Target.ThirdParty {
-		o.unused("it applies to quic:// targets", "credentials")
+		o.warnUnusedFlags("it applies to quic:// targets", "credentials")
 		if cfg.Prometheus.TLS == nil && cfg.Target.TLS == nil {
-			o.unused("the connection does not use TLS", "insecure")
+			o.warnUnusedFlags("the connection does not use TLS", "insecure")
 		}
 	}
 	if o.output != text.Stdin {

@@ -28,13 +28,13 @@ type options struct {
 	warned map[string]bool // the warnings that were printed
 
 	// Several commands have these flags, each with its own meaning.
-	model   string // --model of a command that takes a single file
-	kind    string // --type
-	profile string // --device
+	model       string // --model of a command that takes a single file
+	machineType string // --type
+	profile     string // --device
 
-	stored       *plan.Input      // the input of the plan that the argument names, or nil
-	storedErr    error            // why stored lacks the model of the plan
-	storedAnswer *planfile.Answer // the recommendation of that plan
+	planInput          *plan.Input      // the input of the plan that the argument names, or nil
+	planInputErr       error            // why stored lacks the model of the plan
+	planRecommendation *planfile.Answer // the recommendation of that plan
 
 	inputOptions
 	outputOptions
@@ -102,8 +102,10 @@ type targetOptions struct {
 	within      time.Duration
 }
 
-// verb returns a command that registers the given flags and then calls run.
-func verb(run func(context.Context, *options, io.Writer) error, flags ...func(*options, *pflag.FlagSet)) func(*pflag.FlagSet) command.Run {
+// newCommand returns a command that registers the given flags and then calls run.
+func newCommand(
+	run func(context.Context, *options, io.Writer) error, flags ...func(*options, *pflag.FlagSet),
+) func(*pflag.FlagSet) command.Run {
 	return func(f *pflag.FlagSet) command.Run {
 		o := &options{flags: f}
 		for _, add := range flags {
@@ -151,7 +153,7 @@ func verifyFlags(o *options, f *pflag.FlagSet) {
 	f.StringVar(&o.dir, "out", "", "`DIR` for the run folders and the result (default runs/verify-PLAN)")
 	f.StringVar(&o.profile, "device", "",
 		"`DEVICE` to test for records on flash: file:DIR for a real one, or [emulated:]PROFILE (default the plan's profile, if it is a shipped one)")
-	f.StringVar(&o.kind, "type", "", "catalog `TYPE` of this machine or of the hosts; rates are confirmed only on the planned type")
+	f.StringVar(&o.machineType, "type", "", "catalog `TYPE` of this machine or of the hosts; rates are confirmed only on the planned type")
 	f.BoolVar(&o.quickVerify, "quick", false, "use shorter tests, about 40 s in total")
 	f.StringSliceVar(&o.only, "only", nil, "check only these `RESOURCES`: "+strings.Join(verify.Resources(), ", "))
 	command.Var(f, &o.rate, "rate", "",
@@ -179,7 +181,7 @@ func targetFlags(o *options, f *pflag.FlagSet) {
 func fitFlags(o *options, f *pflag.FlagSet) {
 	f.StringVarP(&o.output, "out", "o", "model.json", "`FILE` to write the model to")
 	f.StringArrayVar(&o.devices, "device", nil, "device `PROFILE`, shipped or a file; repeatable")
-	f.StringVar(&o.kind, "type", "", "catalog `TYPE` of the machine that the runs measured")
+	f.StringVar(&o.machineType, "type", "", "catalog `TYPE` of the machine that the runs measured")
 	f.StringVar(&o.fitStore, "store", "",
 		"use only the runs of this `STORE` (default headroom if there are any, or else that of the first run)")
 	f.StringVar(&o.name, "name", "", "`NAME` of the model")
@@ -197,7 +199,7 @@ func driftFlags(o *options, f *pflag.FlagSet) {
 
 func clusterFlags(o *options, f *pflag.FlagSet) {
 	f.Func("nodes", "`N`, the number of nodes; fleet takes a comma-separated list", o.parseNodes)
-	f.StringVar(&o.kind, "type", "", "machine `TYPE` of the catalog")
+	f.StringVar(&o.machineType, "type", "", "machine `TYPE` of the catalog")
 	command.Count(f, &o.racks, "racks", "`NUMBER` of racks (default: the first in the requirements)")
 	command.Count(f, &o.copies, "rf",
 		"replication factor, a `NUMBER` (default: the one in the requirements that gives the highest capacity)")
@@ -219,8 +221,8 @@ func (o *options) parseNodes(text string) error {
 	return nil
 }
 
-// requirements loads the first argument and applies --catalog. If set is true, it also applies --set.
-func (o *options) requirements(ctx context.Context, set bool) (*requirements.Requirements, error) {
+// loadRequirements loads the first argument and applies --catalog. If set is true, it also applies --set.
+func (o *options) loadRequirements(ctx context.Context, set bool) (*requirements.Requirements, error) {
 	r, err := requirements.Load(o.args[0])
 	if err != nil {
 		return nil, command.Usage(err)
@@ -229,7 +231,7 @@ func (o *options) requirements(ctx context.Context, set bool) (*requirements.Req
 		return nil, err
 	}
 	if set {
-		err = o.apply(ctx, r)
+		err = o.applySettings(ctx, r)
 	} else {
 		err = o.loadCurve(ctx, r)
 	}
@@ -256,8 +258,8 @@ func (o *options) selectCatalogs(r *requirements.Requirements) error {
 	return command.Usage(r.Set("catalog.provider=" + o.provider))
 }
 
-// apply applies --set to r, and then reads the trace that r names.
-func (o *options) apply(ctx context.Context, r *requirements.Requirements) error {
+// applySettings applies --set to r, and then reads the trace that r names.
+func (o *options) applySettings(ctx context.Context, r *requirements.Requirements) error {
 	if o.racks > r.Redundancy.Racks[0] { // so that --set may let some of them fail
 		r.Redundancy.Racks = []int{o.racks}
 	}

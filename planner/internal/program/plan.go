@@ -14,12 +14,12 @@ import (
 
 // runPlan computes the plan for one store, or compares several.
 func runPlan(ctx context.Context, o *options, out io.Writer) error {
-	r, err := o.requirements(ctx, true)
+	r, err := o.loadRequirements(ctx, true)
 	if err != nil {
 		return err
 	}
 	if o.json {
-		o.unused("--json prints the whole plan", "verbose", "all", "explain")
+		o.warnUnusedFlags("--json prints the whole plan", "verbose", "all", "explain")
 	}
 	if len(o.stores) > 1 {
 		return o.compareStores(ctx, r, out)
@@ -28,7 +28,7 @@ func runPlan(ctx context.Context, o *options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	p, err := o.plan(ctx, in)
+	p, err := o.makePlan(ctx, in)
 	if err != nil {
 		return err
 	}
@@ -46,14 +46,14 @@ func runPlan(ctx context.Context, o *options, out io.Writer) error {
 		}
 	}
 	if err == nil && p.Answer == nil {
-		return errMissed
+		return errInfeasible
 	}
 	return err
 }
 
-// plan makes a plan and prints its warnings. Only a plan file gets the scenarios, because only the
+// makePlan makes a plan and prints its warnings. Only a plan file gets the scenarios, because only the
 // capacity report shows them.
-func (o *options) plan(ctx context.Context, in plan.Input) (*planfile.Plan, error) {
+func (o *options) makePlan(ctx context.Context, in plan.Input) (*planfile.Plan, error) {
 	p, err := analysis.Make(ctx, in)
 	if err == nil && o.output != "" {
 		err = analysis.AddScenarios(ctx, in, p)

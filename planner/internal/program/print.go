@@ -36,21 +36,21 @@ func formatOptional(v *float64, format string) string {
 	return fmt.Sprintf(format, *v)
 }
 
-func seconds(v *float64) string {
+func formatSeconds(v *float64) string {
 	if v == nil {
 		return "?"
 	}
 	return display.Seconds(*v)
 }
 
-func frequency(v *float64) string {
+func formatFrequency(v *float64) string {
 	if v == nil {
 		return "?"
 	}
 	return explain.Frequency(*v)
 }
 
-func dollars(v *float64) string {
+func formatDollars(v *float64) string {
 	if v == nil {
 		return "?"
 	}

@@ -19,10 +19,10 @@ import (
 
 // These errors result in exit code 3.
 var (
-	errMissed  = command.Missedf("no cluster meets the requirements")
-	errTooFew  = command.Missedf("the new machines cannot carry the load")
-	errRefuted = command.Missedf("the plan is refuted")
-	errDrift   = command.Missedf("the cluster exceeds its plan")
+	errInfeasible     = command.Missedf("no cluster meets the requirements")
+	errTooFewMachines = command.Missedf("the new machines cannot carry the load")
+	errRefuted        = command.Missedf("the plan is refuted")
+	errDrift          = command.Missedf("the cluster exceeds its plan")
 )
 
 // Main runs the command line of the process and returns its exit code.

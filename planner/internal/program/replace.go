@@ -37,7 +37,7 @@ func machinesFlag(to *planfile.Machines) func(string) error {
 
 // runReplace computes the capacity of a cluster at each step of replacing its machines.
 func runReplace(ctx context.Context, o *options, out io.Writer) error {
-	r, err := o.requirements(ctx, true)
+	r, err := o.loadRequirements(ctx, true)
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func runReplace(ctx context.Context, o *options, out io.Writer) error {
 		best := p.Best()
 		if best == nil {
 			fmt.Fprintln(out, p.Summary)
-			return errMissed
+			return errInfeasible
 		}
 		to = planfile.Machines{Nodes: best.Nodes, Type: best.Type}
 	}
@@ -77,7 +77,7 @@ func runReplace(ctx context.Context, o *options, out io.Writer) error {
 		printReplacement(out, done, in.Model == nil)
 	}
 	if err == nil && !done.Steps[len(done.Steps)-1].Enough() {
-		return errTooFew
+		return errTooFewMachines
 	}
 	return err
 }

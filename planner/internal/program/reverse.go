@@ -22,14 +22,14 @@ func runReverse(ctx context.Context, o *options, out io.Writer) error {
 	if len(o.nodes) != 1 {
 		return command.Usagef("reverse needs --nodes with a single number of nodes")
 	}
-	return o.capacities(ctx, out, o.nodes)
+	return o.runCapacities(ctx, out, o.nodes)
 }
 
 func runFleet(ctx context.Context, o *options, out io.Writer) error {
 	if len(o.nodes) > 0 {
-		return o.capacities(ctx, out, o.nodes)
+		return o.runCapacities(ctx, out, o.nodes)
 	}
-	r, err := o.requirements(ctx, true)
+	r, err := o.loadRequirements(ctx, true)
 	if err != nil {
 		return err
 	}
@@ -46,15 +46,15 @@ func runFleet(ctx context.Context, o *options, out io.Writer) error {
 			sizes = append(sizes, n)
 		}
 	}
-	return o.capacities(ctx, out, sizes)
+	return o.runCapacities(ctx, out, sizes)
 }
 
-// capacities prints the capacity of clusters of the given sizes.
-func (o *options) capacities(ctx context.Context, out io.Writer, sizes []int) error {
-	if o.kind == "" {
+// runCapacities prints the capacity of clusters of the given sizes.
+func (o *options) runCapacities(ctx context.Context, out io.Writer, sizes []int) error {
+	if o.machineType == "" {
 		return command.Usagef("give a machine --type; headroom-planner catalog lists them")
 	}
-	r, err := o.requirements(ctx, true)
+	r, err := o.loadRequirements(ctx, true)
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (o *options) capacities(ctx context.Context, out io.Writer, sizes []int) er
 	if err != nil {
 		return err
 	}
-	list, err := analysis.Reverse(ctx, in, o.kind, o.copies, o.racks, sizes)
+	list, err := analysis.Reverse(ctx, in, o.machineType, o.copies, o.racks, sizes)
 	if err != nil {
 		return inputError(ctx, err)
 	}
@@ -86,7 +86,7 @@ func printCapacities(out io.Writer, list []planfile.Capacity, prior bool) {
 			formatMultiple(c.Data), formatMultiple(c.Both),
 			planfile.ResourceName(c.Binding.Resource) + ", " + planfile.StateName(c.Binding.State),
 			fmt.Sprintf("%.3g", c.Records), units.Rate(c.ReadsPerSec), units.Rate(c.WritesPerS),
-			seconds(c.RebuildSec), frequency(c.MTTDLYears), fmt.Sprintf("%.3f", c.CopiesSpread), c.OneMore, c.Note})
+			formatSeconds(c.RebuildSec), formatFrequency(c.MTTDLYears), fmt.Sprintf("%.3f", c.CopiesSpread), c.OneMore, c.Note})
 	}
 	racks := ""
 	if n := list[0].Racks; n > 1 {

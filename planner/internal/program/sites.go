@@ -50,7 +50,7 @@ func runSites(ctx context.Context, o *options, out io.Writer) error {
 	if err != nil {
 		return command.Usage(err)
 	}
-	r, err := o.requirements(ctx, true)
+	r, err := o.loadRequirements(ctx, true)
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func runSites(ctx context.Context, o *options, out io.Writer) error {
 		printSites(out, list, in.Model == nil)
 	}
 	if err == nil && list[0].Nodes+list[1].Nodes == 0 {
-		return errMissed
+		return errInfeasible
 	}
 	return err
 }
@@ -85,7 +85,7 @@ func printSites(out io.Writer, list []planfile.Spanning, prior bool) {
 			continue
 		}
 		t.AppendRow(table.Row{s.Name, fmt.Sprintf("%d x %s", s.Nodes, s.Type), s.Copies,
-			formatOptional(s.USDPerHour, "%.2f"), dollars(s.USDPerMonth),
+			formatOptional(s.USDPerHour, "%.2f"), formatDollars(s.USDPerMonth),
 			units.Bytes(s.BytesPerSec).Human() + "/s", units.Bytes(s.BytesPerMonth).Human()})
 	}
 	fmt.Fprintf(out, "%s\nLatencies are sums of the given round-trip times. With three sites 10 ms apart, measurements were within 1 ms of them.\n%s",

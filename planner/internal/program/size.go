@@ -21,7 +21,7 @@ import (
 	"headroom/workloads/units"
 )
 
-func sizeVerb(f *pflag.FlagSet) command.Run {
+func sizeCommand(f *pflag.FlagSet) command.Run {
 	o, cfg := &options{flags: f}, size.Config{}
 	f.StringSliceVar(&cfg.Devices, "device", nil,
 		"device types to compare, as `STORAGE,…`: dram, file:DIR or emulated:PROFILE (default dram, or file if a namespace is on flash)")
@@ -45,8 +45,8 @@ func sizeVerb(f *pflag.FlagSet) command.Run {
 	jsonFlag(o, f)
 	return func(ctx context.Context, c *command.Call) (err error) {
 		o.begin(c)
-		o.kind, cfg.Command, cfg.Now = cfg.Type, c.Line, now()
-		if cfg.Requirements, err = o.requirements(ctx, true); err != nil {
+		o.machineType, cfg.Command, cfg.Now = cfg.Type, c.Line, now()
+		if cfg.Requirements, err = o.loadRequirements(ctx, true); err != nil {
 			return err
 		}
 		if cfg.Hosts, err = o.loadHosts(); err != nil {
@@ -63,7 +63,7 @@ func sizeVerb(f *pflag.FlagSet) command.Run {
 		if len(o.stores) > 0 || o.model != "" {
 			return o.sizeStores(ctx, cfg, c.Out)
 		}
-		stores, err := openAll([]model.StoreID{{}}) // the default store
+		stores, err := openStores([]model.StoreID{{}}) // the default store
 		if err != nil {
 			return err
 		}
@@ -102,7 +102,7 @@ func runSize(ctx context.Context, cfg size.Config, asJSON bool, out io.Writer) e
 	case err != nil:
 		return err
 	case r.Plan.Sizing.Missed():
-		return errMissed
+		return errInfeasible
 	case r.Plan.Verification != nil && r.Plan.Verification.Verdict == planfile.Refuted:
 		return errRefuted
 	}

@@ -23,7 +23,7 @@ func (o *options) sizeStores(ctx context.Context, cfg size.Config, out io.Writer
 	if err != nil {
 		return err
 	}
-	stores, err := openAll(ids)
+	stores, err := openStores(ids)
 	if err != nil {
 		return err
 	}
@@ -33,7 +33,7 @@ func (o *options) sizeStores(ctx context.Context, cfg size.Config, out io.Writer
 	}
 	o.warnUnusedSettings(stores, cfg.Requirements)
 	if len(stores) == 1 && !store.Testable(stores[0]) {
-		o.unused(model.StoreID{Name: ids[0].Name}.Title()+" is calculated, not measured", "quick", "replace", "type",
+		o.warnUnusedFlags(model.StoreID{Name: ids[0].Name}.Title()+" is calculated, not measured", "quick", "replace", "type",
 			"price", "link-speed", "clients", "hosts", "kubernetes")
 	}
 	c, err := size.Compare(ctx, cfg, ids, m)
@@ -55,7 +55,7 @@ func (o *options) sizeStores(ctx context.Context, cfg size.Config, out io.Writer
 		fmt.Fprintf(out, "Plan, configuration and runs of each store: %s\n", filepath.Join(cfg.Dir, "STORE"))
 	}
 	if err == nil && c.Recommended == nil {
-		return errMissed
+		return errInfeasible
 	}
 	return err
 }

@@ -43,7 +43,7 @@ func (o *options) storeIDs() (ids []model.StoreID, err error) {
 	return ids, nil
 }
 
-func openAll(ids []model.StoreID) (stores []store.Store, err error) {
+func openStores(ids []model.StoreID) (stores []store.Store, err error) {
 	for _, id := range ids {
 		s, err := registry.Open(id)
 		if err != nil {
@@ -92,14 +92,14 @@ func (o *options) inputs(needs ...*requirements.Requirements) ([]plan.Input, err
 		}
 	}
 	for i := range list { // a plan file in the argument supplies the store and model that no flag sets
-		if in, from := &list[i], o.stored; from != nil && in.Model == nil && (in.Store.Name == "" || in.Store.Name == from.Store.Name) {
+		if in, from := &list[i], o.planInput; from != nil && in.Model == nil && (in.Store.Name == "" || in.Store.Name == from.Store.Name) {
 			in.Store = cmp.Or(in.Store, from.Store)
 			in.Model = from.Model
 			in.FromBasis = from.FromBasis
 			ids[i] = in.Store
 		}
 	}
-	stores, err := openAll(ids)
+	stores, err := openStores(ids)
 	if err != nil {
 		return nil, err
 	}
@@ -115,9 +115,9 @@ func (o *options) inputs(needs ...*requirements.Requirements) ([]plan.Input, err
 	}
 	o.warnUnusedSettings(stores, needs...)
 	if !slices.ContainsFunc(stores, func(s store.Store) bool { return s.Traits().Storage.Flash }) {
-		o.unused("the selected stores keep all data in memory", "device")
+		o.warnUnusedFlags("the selected stores keep all data in memory", "device")
 	} else if !slices.ContainsFunc(needs, (*requirements.Requirements).OnFlash) {
-		o.unused("all records are in memory; add --set storage=flash to put them on the device", "device")
+		o.warnUnusedFlags("all records are in memory; add --set storage=flash to put them on the device", "device")
 	}
 	return list, nil
 }
@@ -160,7 +160,7 @@ func (o *options) compareStores(ctx context.Context, r *requirements.Requirement
 	var plans []*planfile.Plan
 	for _, in := range inputs {
 		in.Requirements = r
-		p, err := o.plan(ctx, in)
+		p, err := o.makePlan(ctx, in)
 		if err != nil {
 			return err
 		}
@@ -196,7 +196,7 @@ func (o *options) compareStores(ctx context.Context, r *requirements.Requirement
 		}
 	}
 	if err == nil && c.Recommended == nil {
-		return errMissed
+		return errInfeasible
 	}
 	return err
 }

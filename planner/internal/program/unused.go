@@ -18,8 +18,8 @@ import (
 	"headroom/planner/store/registry"
 )
 
-// unused warns that the named flags have no effect, if the command line sets them. It does nothing if why is empty.
-func (o *options) unused(why string, names ...string) {
+// warnUnusedFlags warns that the named flags have no effect, if the command line sets them. It does nothing if why is empty.
+func (o *options) warnUnusedFlags(why string, names ...string) {
 	for _, name := range names {
 		if why != "" && o.flags.Changed(name) {
 			o.warn(fmt.Sprintf("--%s has no effect: %s", name, why))
@@ -41,7 +41,7 @@ func (o *options) warnUnusedSettings(stores []store.Store, needs ...*requirement
 		key, _, _ := strings.Cut(setting, "=")
 		last := key[strings.LastIndex(key, ".")+1:]
 		if !slices.ContainsFunc(stores, func(s store.Store) bool { return store.Reads(s, key) }) {
-			warn(last, fmt.Sprintf("--set %s has no effect on the recommendation: it applies to %s", key, storesReading(key)))
+			warn(last, fmt.Sprintf("--set %s has no effect on the recommendation: it applies to %s", key, storesUsingKey(key)))
 		}
 	}
 	if o.flags.Lookup("rtt") != nil { // sites chooses the zones and links itself
@@ -62,8 +62,8 @@ func (o *options) warnUnusedSettings(stores []store.Store, needs ...*requirement
 	}
 }
 
-// storesReading lists the flags that select the stores whose plans depend on a key.
-func storesReading(key string) string {
+// storesUsingKey lists the flags that select the stores whose plans depend on a key.
+func storesUsingKey(key string) string {
 	var flags []string
 	for _, name := range registry.Names() {
 		if s, err := registry.Open(model.StoreID{Name: name}); err == nil && store.Reads(s, key) {
@@ -83,7 +83,7 @@ func (o *options) warnUnusedCatalogs(r *requirements.Requirements, more ...strin
 	if r.OnFlash() {
 		types = catalog.WithDisks(types)
 	}
-	considered := slices.Concat([]string{r.Today.Type, o.kind, o.from.Type, o.to.Type}, r.Types, more)
+	considered := slices.Concat([]string{r.Today.Type, o.machineType, o.from.Type, o.to.Type}, r.Types, more)
 	for _, name := range o.catalog {
 		if !slices.ContainsFunc(types, func(t catalog.Type) bool {
 			return (t.File == filepath.Base(name) || t.File == name+".csv") && t.Match(considered)

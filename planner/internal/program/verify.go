@@ -25,7 +25,7 @@ func runVerify(ctx context.Context, o *options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	cfg, err := o.verification(p)
+	cfg, err := o.verifyConfig(p)
 	if err != nil {
 		return err
 	}
@@ -34,30 +34,30 @@ func runVerify(ctx context.Context, o *options, out io.Writer) error {
 			fmt.Fprintf(out, "[%d/%d] %s (about %v left)\n", p.Step, p.Steps, p.Text, p.Remaining)
 		}
 	}
-	card, err := verify.Run(ctx, cfg)
+	verification, err := verify.Run(ctx, cfg)
 	if err != nil {
 		return err
 	}
-	if err := o.saveVerification(p, card, cfg.Dir); err != nil {
+	if err := o.saveVerification(p, verification, cfg.Dir); err != nil {
 		return err
 	}
 	if o.json {
-		err = printJSON(out, card)
+		err = printJSON(out, verification)
 	} else {
 		fmt.Fprintln(out)
 		err = page.PlainText(out, capacity.VerificationOutput(p))
 		fmt.Fprintf(out, "Run folders and %s are in %s. The result was also added to %s.\n", verificationFile, cfg.Dir, o.args[0])
 	}
-	if err == nil && card.Verdict == planfile.Refuted {
+	if err == nil && verification.Verdict == planfile.Refuted {
 		return errRefuted
 	}
 	return err
 }
 
-// verification turns the flags into a checked configuration.
-func (o *options) verification(p *planfile.Plan) (cfg verify.Config, err error) {
+// verifyConfig turns the flags into a checked configuration.
+func (o *options) verifyConfig(p *planfile.Plan) (cfg verify.Config, err error) {
 	cfg = verify.Config{Plan: p, Dir: o.dir, Phase: o.phase, OpsPerSec: float64(o.rate), Device: o.profile,
-		Quick: o.quickVerify, Only: o.only, Type: o.kind}
+		Quick: o.quickVerify, Only: o.only, Type: o.machineType}
 	if cfg.Dir == "" {
 		cfg.Dir = filepath.Join("runs", "verify-"+strings.TrimSuffix(filepath.Base(o.args[0]), ".json"))
 	}
@@ -79,9 +79,9 @@ func (o *options) verification(p *planfile.Plan) (cfg verify.Config, err error) 
 		return cfg, command.Usage(err)
 	}
 	unused := verify.FindUnused(cfg)
-	o.unused(unused.Device, "device")
-	o.unused(unused.OpsPerSec, "rate")
-	o.unused(unused.Phase, "phase")
+	o.warnUnusedFlags(unused.Device, "device")
+	o.warnUnusedFlags(unused.OpsPerSec, "rate")
+	o.warnUnusedFlags(unused.Phase, "phase")
 	for _, name := range unused.Only {
 		o.warn(fmt.Sprintf("--only %s has no effect: no test of this plan measures it", name))
 	}
@@ -90,15 +90,15 @@ func (o *options) verification(p *planfile.Plan) (cfg verify.Config, err error) 
 
 // saveVerification writes the result to dir, adds it to the plan file, and raises the errors in the
 // model file to the measured ones.
-func (o *options) saveVerification(p *planfile.Plan, card *planfile.Verification, dir string) error {
-	text, err := json.MarshalIndent(card, "", " ")
+func (o *options) saveVerification(p *planfile.Plan, verification *planfile.Verification, dir string) error {
+	text, err := json.MarshalIndent(verification, "", " ")
 	if err != nil {
 		return err
 	}
 	if err := os.WriteFile(filepath.Join(dir, verificationFile), append(text, '\n'), 0o644); err != nil {
 		return err
 	}
-	p.Verification = card
+	p.Verification = verification
 	if err := p.Write(o.args[0]); err != nil {
 		return err
 	}
@@ -109,6 +109,6 @@ func (o *options) saveVerification(p *planfile.Plan, card *planfile.Verification
 	if err != nil {
 		return err
 	}
-	verify.Widen(m, card)
+	verify.Widen(m, verification)
 	return m.Save(o.model)
 }

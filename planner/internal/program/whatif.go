@@ -20,7 +20,7 @@ import (
 
 // runWhatIf plans before and after --set, and after a change of the store of a plan.
 func runWhatIf(ctx context.Context, o *options, out io.Writer) error {
-	if len(o.set) == 0 && (len(o.stores) == 0 || !o.namesPlan()) {
+	if len(o.set) == 0 && (len(o.stores) == 0 || !o.argumentIsPlan()) {
 		return command.Usagef("whatif needs the change to evaluate: --set KEY=VALUE, or a plan and --store STORE")
 	}
 	before, err := o.requirementsOrPlan(ctx)
@@ -28,7 +28,7 @@ func runWhatIf(ctx context.Context, o *options, out io.Writer) error {
 		return err
 	}
 	after := before.Clone()
-	if err := o.apply(ctx, after); err != nil {
+	if err := o.applySettings(ctx, after); err != nil {
 		return err
 	}
 	if len(before.Types) > 0 {
@@ -43,7 +43,7 @@ func runWhatIf(ctx context.Context, o *options, out io.Writer) error {
 		return err
 	}
 	if list[1].Answer == nil {
-		return errMissed
+		return errInfeasible
 	}
 	return nil
 }
@@ -52,34 +52,34 @@ func runWhatIf(ctx context.Context, o *options, out io.Writer) error {
 // plan in the argument, the first result keeps the plan's store and model.
 func (o *options) plansBeforeAndAfter(ctx context.Context, before, after *requirements.Requirements) ([]*planfile.Plan, error) {
 	needs := []*requirements.Requirements{after, before}
-	if o.stored != nil && len(o.stores) > 0 {
+	if o.planInput != nil && len(o.stores) > 0 {
 		needs = needs[:1] // the selected store may support only the changed requirements
 	}
 	in, err := o.input(needs...)
 	if err != nil {
 		return nil, err
 	}
-	second, err := o.plan(ctx, in)
+	second, err := o.makePlan(ctx, in)
 	if err != nil {
 		return nil, err
 	}
-	if from := o.stored; from != nil && (second.Store.OrDefault().Name != from.Store.OrDefault().Name ||
+	if from := o.planInput; from != nil && (second.Store.OrDefault().Name != from.Store.OrDefault().Name ||
 		in.Store.Version != "" && in.Store.Version != from.Store.Version) {
-		if o.storedErr != nil {
-			return nil, command.Usagef("cannot compare with another store: %v", o.storedErr)
+		if o.planInputErr != nil {
+			return nil, command.Usagef("cannot compare with another store: %v", o.planInputErr)
 		}
 		in.Store = from.Store
 		in.Model = from.Model
 		in.FromBasis = from.FromBasis
 	}
 	in.Requirements = before
-	first, err := o.plan(ctx, in)
+	first, err := o.makePlan(ctx, in)
 	return []*planfile.Plan{first, second}, err
 }
 
 // warnIfReplanned warns if the baseline of a comparison differs from the plan in the argument.
 func (o *options) warnIfReplanned(baseline *planfile.Plan) {
-	saved, now := o.storedAnswer, baseline.Summarize()
+	saved, now := o.planRecommendation, baseline.Summarize()
 	if saved == nil || saved.SameCluster(&now) && explain.Facts(saved)[1].Text == explain.Facts(&now)[1].Text {
 		return
 	}
@@ -88,16 +88,16 @@ func (o *options) warnIfReplanned(baseline *planfile.Plan) {
 		facts[0].Text, facts[1].Text))
 }
 
-// namesPlan reports whether the argument is a plan file or a folder of size.
-func (o *options) namesPlan() bool {
+// argumentIsPlan reports whether the argument is a plan file or a folder of size.
+func (o *options) argumentIsPlan() bool {
 	return !slices.Contains(examples.Names(), o.args[0]) && planfile.IsPlan(o.args[0])
 }
 
 // requirementsOrPlan loads the argument, which is a requirements file, a plan file or a folder of
 // size. The store, model and device of a plan become the defaults of --store, --model and --device.
 func (o *options) requirementsOrPlan(ctx context.Context) (*requirements.Requirements, error) {
-	if !o.namesPlan() {
-		return o.requirements(ctx, false)
+	if !o.argumentIsPlan() {
+		return o.loadRequirements(ctx, false)
 	}
 	p, path, err := planfile.Open(o.args[0])
 	if err != nil {
@@ -107,9 +107,9 @@ func (o *options) requirementsOrPlan(ctx context.Context) (*requirements.Require
 	if err != nil && (in.Requirements == nil || len(o.models) == 0) {
 		return nil, command.Usagef("%s: %v", path, err)
 	}
-	o.stored = &in
-	o.storedErr = err
-	o.storedAnswer = new(p.Summarize())
+	o.planInput = &in
+	o.planInputErr = err
+	o.planRecommendation = new(p.Summarize())
 	return in.Requirements, cmp.Or(o.selectCatalogs(in.Requirements), o.loadCurve(ctx, in.Requirements))
 }
 

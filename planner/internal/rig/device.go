@@ -18,7 +18,7 @@ func (r *Run) DeviceRates() (d DeviceRates) {
 	seconds := 0.0
 	for _, samples := range r.Devices {
 		for _, s := range samples {
-			if !covers(&s, 0, r.Summary.DurationSec) {
+			if !sampleWithin(&s, 0, r.Summary.DurationSec) {
 				continue
 			}
 			seconds += s.OverSec
@@ -27,7 +27,7 @@ func (r *Run) DeviceRates() (d DeviceRates) {
 			d.WriteBytes += s.WriteBPerS * s.OverSec
 			d.Syncs += s.SyncsPerS * s.OverSec
 			d.Busy += s.BusyPct / 100 * s.OverSec
-			d.Operations += r.completed("", s.TSec-s.OverSec, s.TSec)
+			d.Operations += r.completedOps("", s.TSec-s.OverSec, s.TSec)
 		}
 	}
 	for _, sum := range []*float64{&d.Reads, &d.ReadBytes, &d.WriteBytes, &d.Syncs, &d.Busy, &d.Operations} {
@@ -36,8 +36,8 @@ func (r *Run) DeviceRates() (d DeviceRates) {
 	return d
 }
 
-// covers reports whether the whole period of a sample lies between two times.
-func covers(s *result.DeviceSample, from, to float64) bool {
+// sampleWithin reports whether the whole period of a sample lies between two times.
+func sampleWithin(s *result.DeviceSample, from, to float64) bool {
 	return s.TSec-s.OverSec >= from && s.TSec <= to
 }
 
@@ -76,7 +76,7 @@ func (r *Run) DeviceIO(from, to float64) (io DeviceIO) {
 				written += d.WriteBPerS * d.OverSec
 				writing += d.WritesPerS * d.OverSec * d.WriteUS / 1e6
 			}
-			if covers(&d, from, to) && d.ReadsPerS > 0 {
+			if sampleWithin(&d, from, to) && d.ReadsPerS > 0 {
 				n += d.ReadsPerS * d.OverSec
 				bytes += d.ReadBPerS * d.OverSec
 				seconds += d.OverSec

@@ -18,7 +18,7 @@ const (
 // cpuShares returns how busy the machine was between two times, and how much of that was due to
 // programs other than the nodes and the generator. Both are shares of all cores.
 func (r *Run) cpuShares(from, to float64) (host, others float64) {
-	if host, others, ok := r.hostShares(); ok {
+	if host, others, ok := r.hostCPUShares(); ok {
 		return host, others
 	}
 	own, n := 0.0, 0.0
@@ -65,15 +65,15 @@ func (r *Run) Contention(from, to float64) string {
 	return r.Disturbance(from, to)
 }
 
-// hostShares is cpuShares for a run on hosts: the highest values of any node host, over the
+// hostCPUShares is cpuShares for a run on hosts: the highest values of any node host, over the
 // whole measured phase.
-func (r *Run) hostShares() (busy, others float64, ok bool) {
+func (r *Run) hostCPUShares() (busy, others float64, ok bool) {
 	var doc result.Hosts
 	if result.ReadStudy(r.Dir, result.HostsFile, result.HostsFormat, &doc) != nil {
 		return 0, 0, false
 	}
 	for _, h := range doc.Hosts {
-		first, last, sampled := window(r.Nodes[h.Role], 0, r.Summary.DurationSec)
+		first, last, sampled := firstAndLastSample(r.Nodes[h.Role], 0, r.Summary.DurationSec)
 		if !sampled {
 			continue
 		}

@@ -20,9 +20,9 @@ func Live(samples []result.NodeSample, from, to float64) (live []result.NodeSamp
 	return live
 }
 
-// window returns a node's first and last live sample between two times, and whether time passed
+// firstAndLastSample returns a node's first and last live sample between two times, and whether time passed
 // between them.
-func window(samples []result.NodeSample, from, to float64) (first, last result.NodeSample, ok bool) {
+func firstAndLastSample(samples []result.NodeSample, from, to float64) (first, last result.NodeSample, ok bool) {
 	live := Live(samples, from, to)
 	if len(live) == 0 {
 		return first, last, false
@@ -53,11 +53,11 @@ func (r *Run) readStatus(node string, into any) bool {
 // that clients completed meanwhile. It is NaN if a node has too few samples.
 func (r *Run) PerOperation(counter Counter) (sum float64) {
 	for _, samples := range r.Nodes {
-		first, last, ok := window(samples, 0, r.Summary.DurationSec)
+		first, last, ok := firstAndLastSample(samples, 0, r.Summary.DurationSec)
 		if !ok {
 			return math.NaN()
 		}
-		sum += (counter(&last) - counter(&first)) / r.completed("", first.TSec, last.TSec)
+		sum += (counter(&last) - counter(&first)) / r.completedOps("", first.TSec, last.TSec)
 	}
 	return sum
 }
@@ -65,7 +65,7 @@ func (r *Run) PerOperation(counter Counter) (sum float64) {
 // NodeCores returns the cores that all nodes together used between two times.
 func (r *Run) NodeCores(from, to float64) (cores float64) {
 	for _, samples := range r.Nodes {
-		if first, last, ok := window(samples, math.Floor(from), math.Ceil(to)); ok {
+		if first, last, ok := firstAndLastSample(samples, math.Floor(from), math.Ceil(to)); ok {
 			cores += (last.CPUSec - first.CPUSec) / (last.TSec - first.TSec)
 		}
 	}
@@ -75,7 +75,7 @@ func (r *Run) NodeCores(from, to float64) (cores float64) {
 // UsedBytes returns the bytes of records on all nodes at their last sample before a time.
 func (r *Run) UsedBytes(before float64) (sum float64) {
 	for _, samples := range r.Nodes {
-		_, last, _ := window(samples, math.Inf(-1), before)
+		_, last, _ := firstAndLastSample(samples, math.Inf(-1), before)
 		sum += float64(last.UsedBytes)
 	}
 	return sum
@@ -138,7 +138,7 @@ func (r *Run) LargestBacklog(from, to float64) (bytes float64) {
 func (r *Run) PerSecond(counter Counter, from, to float64) (sum float64) {
 	for _, samples := range r.Nodes {
 		samples = slices.DeleteFunc(slices.Clone(samples), func(s result.NodeSample) bool { return !(counter(&s) > 0) })
-		first, last, ok := window(samples, from, to)
+		first, last, ok := firstAndLastSample(samples, from, to)
 		if !ok {
 			return math.NaN()
 		}

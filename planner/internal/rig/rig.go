@@ -45,12 +45,12 @@ type Config struct {
 
 // New returns the rig of a store, or an error if the testbed cannot start the store.
 func New(s store.Store, cfg Config) (*Rig, error) {
-	bed, ok := s.Testbed()
+	testbed, ok := s.Testbed()
 	if !ok {
 		return nil, fmt.Errorf("does not start %s: measure a running cluster with headroom-loadgen run --target, then use fit",
 			s.ID().Title())
 	}
-	return &Rig{Config: cfg, Testbed: bed, Tester: s.Topology(), name: s.ID().Name}, nil
+	return &Rig{Config: cfg, Testbed: testbed, Tester: s.Topology(), name: s.ID().Name}, nil
 }
 
 // NeedsLocalServer reports whether this machine must have the store's server. Otherwise the
@@ -120,7 +120,7 @@ func Measure(ctx context.Context, spec *experiment.Spec, dir string) (*Run, erro
 	if err != nil || ctx.Err() != nil {
 		return nil, errors.Join(err, ctx.Err())
 	}
-	return open(dir, r.Interference)
+	return openRun(dir, r.Interference)
 }
 
 // DiskSpace returns the free and the total bytes of the file system that holds dir.

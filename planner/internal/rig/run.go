@@ -27,9 +27,9 @@ type Run struct {
 }
 
 // Open reads a run folder.
-func Open(dir string) (*Run, error) { return open(dir, "") }
+func Open(dir string) (*Run, error) { return openRun(dir, "") }
 
-func open(dir string, by result.Interference) (*Run, error) {
+func openRun(dir string, by result.Interference) (*Run, error) {
 	r, err := result.Open(dir)
 	if err != nil {
 		return nil, err
@@ -76,9 +76,9 @@ func (r *Run) Clients(primaries int) model.Clients {
 	return model.Clients{Connections: float64(connections), Pipeline: 1}
 }
 
-// completed returns the successful operations of one kind between two times. An empty op means
+// completedOps returns the successful operations of one kind between two times. An empty op means
 // all kinds. A part of a second counts proportionally.
-func (r *Run) completed(op string, from, to float64) (n float64) {
+func (r *Run) completedOps(op string, from, to float64) (n float64) {
 	for _, row := range r.Series {
 		if at := float64(row.TSec); op == "" || row.Op == op {
 			n += float64(row.OK) * max(min(to, at+1)-max(from, at), 0)
@@ -89,13 +89,14 @@ func (r *Run) completed(op string, from, to float64) (n float64) {
 
 // OpsPerSec returns the rate of successful operations.
 func (r *Run) OpsPerSec() float64 {
-	return r.completed("", 0, r.Summary.DurationSec) / r.Summary.DurationSec
+	return r.completedOps("", 0, r.Summary.DurationSec) / r.Summary.DurationSec
 }
 
 // ReadShare returns the share of reads among the successful operations.
 func (r *Run) ReadShare() float64 {
 	end := r.Summary.DurationSec
-	return (r.completed(workloads.Get.String(), 0, end) + r.completed(workloads.GetField.String(), 0, end)) / r.completed("", 0, end)
+	reads := r.completedOps(workloads.Get.String(), 0, end) + r.completedOps(workloads.GetField.String(), 0, end)
+	return reads / r.completedOps("", 0, end)
 }
 
 // Served returns the share of the operations that succeeded among those that ended from a time on.
@@ -154,6 +155,6 @@ func (r *Run) sharesConnections() bool {
 	if err != nil {
 		return false
 	}
-	bed, ok := s.Testbed()
-	return ok && bed.Traits().SharedConnections
+	testbed, ok := s.Testbed()
+	return ok && testbed.Traits().SharedConnections
 }

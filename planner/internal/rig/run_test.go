@@ -66,7 +66,7 @@ func TestOperationsAreCountedInProportionToTheirSeconds(t *testing.T) {
 		Series: []result.SeriesRow{{TSec: -1, Op: "get", OK: 9000},
 			{TSec: 0, Op: "get", OK: 100, Failed: 7}, {TSec: 0, Op: "put", OK: 60}, {TSec: 1, Op: "get", OK: 200},
 			{TSec: 1, Op: "get-field", OK: 40}, {TSec: 2, Op: "put", OK: 5000}}}}
-	wantNear(t, "gets from 0.25 to 1.5 s", m.completed("get", 0.25, 1.5), 0.75*100+0.5*200)
+	wantNear(t, "gets from 0.25 to 1.5 s", m.completedOps("get", 0.25, 1.5), 0.75*100+0.5*200)
 	wantNear(t, "operations/s", m.OpsPerSec(), 400.0/2)
 	wantNear(t, "read share", m.ReadShare(), 340.0/400)
 }

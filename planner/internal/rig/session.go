@@ -25,7 +25,7 @@ type Session struct {
 
 // NewSession returns a session of an experiment with a closed loop. It starts nothing.
 func NewSession(spec *experiment.Spec) *Session {
-	return &Session{spec: spec, queues: &queueWatcher{empty: map[string]time.Time{}}}
+	return &Session{spec: spec, queues: &queueWatcher{lastEmpty: map[string]time.Time{}}}
 }
 
 // Measure measures an open loop at a rate, and opens its run folder dir. A rate of zero measures the
@@ -46,7 +46,7 @@ func (s *Session) Measure(ctx context.Context, dir string, rate float64, length 
 	if err := errors.Join(err, t.Finish(report), ctx.Err()); err != nil {
 		return nil, err
 	}
-	return open(t.Dir, t.Interference())
+	return openRun(t.Dir, t.Interference())
 }
 
 // Close stops the nodes, if they were started.
@@ -88,24 +88,24 @@ func (s *Session) awaitFlush(ctx context.Context) error {
 // queueWatcher tracks which nodes have no blocks waiting for their devices.
 type queueWatcher struct {
 	experiment.Quiet
-	mu    sync.Mutex
-	empty map[string]time.Time // the time of each node's latest sample, if its queue was empty
+	mu        sync.Mutex
+	lastEmpty map[string]time.Time // the time of each node's latest sample, if its queue was empty
 }
 
 // Sample implements experiment.Observer.
 func (w *queueWatcher) Sample(s testbed.Sample) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	delete(w.empty, s.Node)
+	delete(w.lastEmpty, s.Node)
 	if s.Up && s.DeviceQueued == 0 {
-		w.empty[s.Node] = s.At
+		w.lastEmpty[s.Node] = s.At
 	}
 }
 
 func (w *queueWatcher) emptySince(t time.Time) (nodes int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, at := range w.empty {
+	for _, at := range w.lastEmpty {
 		if at.After(t) {
 			nodes++
 		}

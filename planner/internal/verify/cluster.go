@@ -22,12 +22,12 @@ import (
 
 const (
 	warmup = time.Second
-	// startup is the usual time to start nodes and load their records.
-	startup = 2 * time.Second
-	// minValue is the smallest value that the load generator can audit.
-	minValue = 40
-	// maxValue leaves room for the header in the largest record.
-	maxValue = record.MaxSize - 64
+	// startupTime is the usual time to start nodes and load their records.
+	startupTime = 2 * time.Second
+	// minValueBytes is the smallest value that the load generator can audit.
+	minValueBytes = 40
+	// maxValueBytes leaves room for the header in the largest record.
+	maxValueBytes = record.MaxSize - 64
 	// minRecords keeps a data set of large records spread across the nodes.
 	minRecords = 64
 )
@@ -35,28 +35,28 @@ const (
 // dataset is the records of a test. They have the plan's mean encoded size, and one bin unless
 // they have fields.
 type dataset struct {
-	records     int64
-	value, body int // bytes of the value, and of the encoded record
+	records               int64
+	valueBytes, bodyBytes int // bytes of the value, and of the encoded record
 	hashShape
 }
 
 // newDataset returns as many records as both limits allow.
 func newDataset(bodyBytes float64, maxRecords, maxBytes int64) dataset {
 	body := func(value int) int {
-		n, _ := model.Record{Value: value}.BodyBytes() // it fails only beyond maxValue
+		n, _ := model.Record{Value: value}.BodyBytes() // it fails only beyond maxValueBytes
 		return n
 	}
-	value := min(max(int(math.Round(bodyBytes)), minValue), maxValue)
-	value = max(value-(body(value)-value), minValue)
-	d := dataset{value: value, body: body(value)}
+	value := min(max(int(math.Round(bodyBytes)), minValueBytes), maxValueBytes)
+	value = max(value-(body(value)-value), minValueBytes)
+	d := dataset{valueBytes: value, bodyBytes: body(value)}
 	const header, alignment = 64, 16 // a typical overhead, so that all stores get the same records
-	stored := (header + d.body + alignment - 1) / alignment * alignment
+	stored := (header + d.bodyBytes + alignment - 1) / alignment * alignment
 	d.records = max(min(maxRecords, maxBytes/int64(stored)), minRecords)
 	return d
 }
 
-// setup describes the cluster and the records of a test.
-type setup struct {
+// testSetup describes the cluster and the records of a test.
+type testSetup struct {
 	topology.TestCluster
 	data      dataset
 	readShare float64
@@ -75,14 +75,14 @@ func (v *verifier) readShare() float64 {
 // workloadFormat takes the number of records and the bytes of a value.
 const workloadFormat = "version: 1\nname: verify\nrecords: %d\nvalue-size: %dB\nmix: {get: 100}\nkeys: {distribution: uniform}\n"
 
-// spec returns an experiment with the planned settings, without a load and without an audit.
-func (v *verifier) spec(s setup) (*experiment.Spec, error) {
-	w, err := workloads.Parse("verify", fmt.Appendf(nil, workloadFormat, s.data.records, s.data.value))
+// newSpec returns an experiment with the planned settings, without a load and without an audit.
+func (v *verifier) newSpec(s testSetup) (*experiment.Spec, error) {
+	w, err := workloads.Parse("verify", fmt.Appendf(nil, workloadFormat, s.data.records, s.data.valueBytes))
 	if err != nil {
 		return nil, err
 	}
-	w.Fields, w.Mix = s.data.fields, s.data.mix(s.readShare)
-	c := rig.Cluster{TestCluster: s.TestCluster, Settings: v.rig.PlannedSettings(v.Plan, v.best, s.Copies), Threads: s.threads}
+	w.Fields, w.Mix = s.data.fields, s.data.operationMix(s.readShare)
+	c := rig.Cluster{TestCluster: s.TestCluster, Settings: v.rig.PlannedSettings(v.Plan, v.recommended, s.Copies), Threads: s.threads}
 	if s.onDevice {
 		c.Storage = &v.storage
 	}
@@ -100,7 +100,7 @@ func (v *verifier) spec(s setup) (*experiment.Spec, error) {
 // deviceSettings returns the settings of nodes that keep the records on a device.
 func (v *verifier) deviceSettings(d dataset) map[string]string {
 	block := v.blockBytes(d)
-	size := deviceSize(d.records*int64(v.store.Footprint(d.body).Device), block)
+	size := deviceSize(d.records*int64(v.store.Footprint(d.bodyBytes).Device), block)
 	return map[string]string{
 		"device-size":      strconv.FormatInt(size, 10),
 		"write-block-size": strconv.FormatInt(block, 10),
@@ -122,7 +122,7 @@ func (v *verifier) blockBytes(d dataset) int64 {
 	if v.storage.Profile != "" {
 		block = 128 << 10
 	}
-	return min(max(block, 2<<bits.Len(uint(v.store.Footprint(d.body).Device))), 8<<20)
+	return min(max(block, 2<<bits.Len(uint(v.store.Footprint(d.bodyBytes).Device))), 8<<20)
 }
 
 // session is a rig.Session whose runs a Series can reuse.
@@ -135,24 +135,24 @@ type session struct {
 }
 
 func (v *verifier) newSession(spec *experiment.Spec) *session {
-	return &session{Session: rig.NewSession(spec), v: v, spec: spec, conditions: conditions(spec)}
+	return &session{Session: rig.NewSession(spec), v: v, spec: spec, conditions: describeConditions(spec)}
 }
 
-// saturate measures the closed loop that the session was opened with.
-func (s *session) saturate(ctx context.Context, name string) (*rig.Run, error) {
+// measureClosedLoop measures the closed loop that the session was opened with.
+func (s *session) measureClosedLoop(ctx context.Context, name string) (*rig.Run, error) {
 	return s.measure(ctx, name, 0, s.v.saturationPhase())
 }
 
 func (v *verifier) saturationPhase() time.Duration { return min(v.Phase, 5*time.Second) }
 
-// offer measures an open loop. The session cannot saturate afterwards.
-func (s *session) offer(ctx context.Context, name string, rate float64) (*rig.Run, error) {
+// measureOpenLoop measures an open loop. The session cannot saturate afterwards.
+func (s *session) measureOpenLoop(ctx context.Context, name string, rate float64) (*rig.Run, error) {
 	return s.measure(ctx, name, rate, s.v.Phase)
 }
 
 // measure runs at a rate, or in the session's closed loop if the rate is zero.
 func (s *session) measure(ctx context.Context, name string, rate float64, length time.Duration) (*rig.Run, error) {
-	return s.v.measured(name, fmt.Sprint(s.conditions, rate), func(dir string) (*rig.Run, error) {
+	return s.v.cachedRun(name, fmt.Sprint(s.conditions, rate), func(dir string) (*rig.Run, error) {
 		m, err := s.Measure(ctx, dir, rate, length)
 		return s.v.withPinnedCores(m, s.spec), err
 	})
@@ -160,7 +160,7 @@ func (s *session) measure(ctx context.Context, name string, rate float64, length
 
 // runOnce runs an experiment on a cluster of its own, at a constant rate.
 func (v *verifier) runOnce(ctx context.Context, name string, spec *experiment.Spec, rate float64) (*rig.Run, error) {
-	return v.measured(name, fmt.Sprint(conditions(spec), rate), func(dir string) (*rig.Run, error) {
+	return v.cachedRun(name, fmt.Sprint(describeConditions(spec), rate), func(dir string) (*rig.Run, error) {
 		spec.Profile = pace.Steady(units.Rate(rate))
 		m, err := rig.Measure(ctx, spec, dir)
 		return v.withPinnedCores(m, spec), err

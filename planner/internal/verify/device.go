@@ -27,9 +27,9 @@ const (
 	deviceClients = 64
 	// deviceDeadline allows that many requests to queue at a hard disk.
 	deviceDeadline = 20 * time.Second
-	// deviceSaturated is the utilization of a node's readers or writers at which the device is
+	// saturatedUtilization is the utilization of a node's readers or writers at which the device is
 	// taken to be the bottleneck.
-	deviceSaturated = 0.75
+	saturatedUtilization = 0.75
 	// emulatedIOPS is the rate to which an emulated device is slowed. Any machine can drive it, and
 	// a few seconds give enough requests to count.
 	emulatedIOPS = 4000
@@ -38,7 +38,7 @@ const (
 	// bytesTolerance covers partly filled pages and the rounding of record sizes.
 	bytesTolerance = 1.05
 
-	devicePerRecord = "device bytes per record"
+	deviceBytesFinding = "device bytes per record"
 )
 
 func (v *verifier) onFlash() bool { return v.eval.Demand.FlashRecordBytes > 0 }
@@ -46,14 +46,14 @@ func (v *verifier) onFlash() bool { return v.eval.Demand.FlashRecordBytes > 0 }
 func (v *verifier) onRealDevice() bool { return v.onFlash() && strings.HasPrefix(v.Device, "file") }
 
 func (v *verifier) lowWaterMark() float64 {
-	if m := v.best.LowWaterMark; m != nil {
+	if m := v.recommended.LowWaterMark; m != nil {
 		return min(max(*m, model.MinMark), model.MaxMark)
 	}
 	return model.MinMark
 }
 
 // maxDeviceData returns the most bytes of records that a test keeps on one node's device.
-func (v *verifier) maxDeviceData() int64 { return scaled[int64](v, 128<<20, 64<<20) }
+func (v *verifier) maxDeviceData() int64 { return fullOrQuick[int64](v, 128<<20, 64<<20) }
 
 // deviceSize returns the size of a node's device. It has space for defragmentation and for a full
 // write queue. The node caches a 128th of it, so nearly all reads reach the device.
@@ -72,7 +72,7 @@ func (v *verifier) checkDirectory() error {
 	if err := cmp.Or(unix.Access(dir, unix.W_OK), err); err != nil {
 		return fmt.Errorf("device %s: %w", v.Device, err)
 	}
-	need := units.Bytes(int64(v.best.Copies+1) * deviceSize(v.maxDeviceData(), 1<<20))
+	need := units.Bytes(int64(v.recommended.Copies+1) * deviceSize(v.maxDeviceData(), 1<<20))
 	if free < need {
 		return fmt.Errorf("device %s: %s is free, but the tests need %s", v.Device, free.Human(), need.Human())
 	}
@@ -82,7 +82,7 @@ func (v *verifier) checkDirectory() error {
 // deviceSpec returns Config.Device in the form of experiment.ParseStorage, or "" for no device.
 func (v *verifier) deviceSpec() (string, error) {
 	text := v.Device
-	if d := v.best.Device; text == "" && d != nil && d.Origin != model.Measured && slices.Contains(profile.Names(), d.Profile) {
+	if d := v.recommended.Device; text == "" && d != nil && d.Origin != model.Measured && slices.Contains(profile.Names(), d.Profile) {
 		text = d.Profile
 	}
 	if text == "" || text == "dram" {
@@ -120,11 +120,11 @@ func (v *verifier) deviceTests() (list []test) {
 	if !v.onFlash() {
 		return nil
 	}
-	length := startup + warmup + v.saturationPhase()
+	length := startupTime + warmup + v.saturationPhase()
 	reads := test{"measuring device reads", []string{deviceIO, deviceSpace}, length, v.runDeviceReads}
 	if v.emulatedReadTarget() != nil {
 		reads.resources = append(reads.resources, latency)
-		reads.length = length + warmup + v.Phase
+		reads.duration = length + warmup + v.Phase
 	}
 	list = append(list, reads)
 	if v.eval.Demand.FlashWrites > 0 {
@@ -148,16 +148,16 @@ func (v *verifier) emulatedReadTarget() *latencyTarget {
 }
 
 func (v *verifier) deviceSession(readShare float64) (*session, dataset, error) {
-	records, bytes := scaled[int64](v, 400_000, 100_000), v.maxDeviceData()
+	records, bytes := fullOrQuick[int64](v, 400_000, 100_000), v.maxDeviceData()
 	if v.storage.Profile != "" {
 		bytes = 12 << 20 // a slow device writes this much in about a second
-		v.card.Miniature.Emulates, v.card.Miniature.Dilation = "the device, as "+v.storage.Spec, v.storage.Dilation
+		v.result.Miniature.Emulates, v.result.Miniature.Dilation = "the device, as "+v.storage.Spec, v.storage.Dilation
 	}
 	if v.eval.Demand.SyncWrites {
 		records /= 10 // each one waits for the device
 	}
 	data := newDataset(v.eval.Demand.FlashRecordBytes-float64(v.store.Footprint(0).Device), records, bytes)
-	spec, err := v.spec(setup{TestCluster: v.rig.Group(1, 1), data: data, readShare: readShare, onDevice: true})
+	spec, err := v.newSpec(testSetup{TestCluster: v.rig.Group(1, 1), data: data, readShare: readShare, onDevice: true})
 	if err != nil {
 		return nil, data, err
 	}
@@ -173,41 +173,41 @@ func (v *verifier) runDeviceReads(ctx context.Context) ([]finding, error) {
 		return nil, err
 	}
 	defer s.Close()
-	m, err := s.saturate(ctx, "device-reads")
+	m, err := s.measureClosedLoop(ctx, "device-reads")
 	if err != nil {
 		return nil, err
 	}
-	list := []finding{v.evaluate(cost{
-		resource: deviceSpace, name: devicePerRecord, unit: "B", tolerance: bytesTolerance, exact: true, run: m.Dir,
-		planned:  compound(v.eval.Model.DeviceFactor, float64(v.store.Footprint(data.body).Device)),
-		measured: m.UsedBytes(m.Summary.DurationSec) / float64(data.records),
-		set:      func(c *plan.Correction, ratio float64) { c.DeviceBytes = ratio },
+	list := []finding{v.evaluateCost(measuredCost{
+		resource: deviceSpace, name: deviceBytesFinding, unit: "B", tolerance: bytesTolerance, deterministic: true, run: m.Dir,
+		planned:       multiplyFactor(v.eval.Model.DeviceFactor, float64(v.store.Footprint(data.bodyBytes).Device)),
+		measured:      m.UsedBytes(m.Summary.DurationSec) / float64(data.records),
+		setCorrection: func(c *plan.Correction, ratio float64) { c.DeviceBytes = ratio },
 	})}
 	d, k, r := &v.eval.Demand, &v.eval.Costs, m.DeviceRates()
 	if d.FlashReads == 0 {
 		return list, nil
 	}
-	scale := func(c *plan.Correction, ratio float64) { c.DeviceRead = compound(c.DeviceRead, ratio) }
+	scale := func(c *plan.Correction, ratio float64) { c.DeviceRead = multiplyFactor(c.DeviceRead, ratio) }
 	// A read from the node's cache needs no request, so the plan is corrected only for a higher count.
 	atLeast := func(c *plan.Correction, ratio float64) { scale(c, max(ratio, 1)) }
 	list = append(list,
-		v.evaluate(cost{resource: deviceIO, name: "the number of device requests per read", tolerance: countTolerance, run: m.Dir,
-			planned: 1, measured: r.Reads / r.Operations, doubt: countDoubt(m), set: atLeast}),
-		v.evaluate(cost{resource: deviceIO, name: "device traffic per read", unit: "B", tolerance: countTolerance, run: m.Dir,
-			planned: v.store.Footprint(data.body).ReadPages * model.PageBytes, measured: r.ReadBytes / r.Operations,
-			doubt: countDoubt(m), set: atLeast}),
-		v.throughputFinding(m, cost{name: "device read throughput", unit: "IOPS", measured: r.Reads, set: scale},
+		v.evaluateCost(measuredCost{resource: deviceIO, name: "the number of device requests per read", tolerance: countTolerance, run: m.Dir,
+			planned: 1, measured: r.Reads / r.Operations, whyUnreliable: whyCountUnreliable(m), setCorrection: atLeast}),
+		v.evaluateCost(measuredCost{resource: deviceIO, name: "device traffic per read", unit: "B", tolerance: countTolerance, run: m.Dir,
+			planned: v.store.Footprint(data.bodyBytes).ReadPages * model.PageBytes, measured: r.ReadBytes / r.Operations,
+			whyUnreliable: whyCountUnreliable(m), setCorrection: atLeast}),
+		v.throughputFinding(m, measuredCost{name: "device read throughput", unit: "IOPS", measured: r.Reads, setCorrection: scale},
 			max(r.Reads/k.ReadIOPS, r.ReadBytes/k.ReadBytes)))
 	t := v.emulatedReadTarget()
 	if t == nil || !v.selected(latency) {
 		return list, nil
 	}
 	rate := d.FlashReads * d.Serve / d.Devices / v.storage.Dilation
-	timed, err := s.offer(ctx, "device-latency", max(min(rate, reachable*m.OpsPerSec()), 10))
+	timed, err := s.measureOpenLoop(ctx, "device-latency", max(min(rate, maxOpenLoopShare*m.OpsPerSec()), 10))
 	if err != nil {
 		return nil, err
 	}
-	return append(list, latencyFinding(*t, latencyRuns{timed, timed, rate <= reachable*m.OpsPerSec(), v.storage.Dilation})), nil
+	return append(list, latencyFinding(*t, latencyRuns{timed, timed, rate <= maxOpenLoopShare*m.OpsPerSec(), v.storage.Dilation})), nil
 }
 
 func (v *verifier) runDeviceWrites(ctx context.Context) ([]finding, error) {
@@ -216,41 +216,41 @@ func (v *verifier) runDeviceWrites(ctx context.Context) ([]finding, error) {
 		return nil, err
 	}
 	defer s.Close()
-	m, err := s.saturate(ctx, "device-writes")
+	m, err := s.measureClosedLoop(ctx, "device-writes")
 	if err != nil {
 		return nil, err
 	}
 	k, r := &v.eval.Costs, m.DeviceRates()
-	size := v.store.Footprint(data.body)
+	size := v.store.Footprint(data.bodyBytes)
 	planned := float64(size.Device) * size.BlockFactor * model.WriteAmplification(v.lowWaterMark())
 	syncs := 0.0
 	if v.eval.Demand.SyncWrites {
 		planned += model.PageBytes
 		syncs = r.Syncs
 	}
-	scale := func(c *plan.Correction, ratio float64) { c.DeviceWrite = compound(c.DeviceWrite, ratio) }
+	scale := func(c *plan.Correction, ratio float64) { c.DeviceWrite = multiplyFactor(c.DeviceWrite, ratio) }
 	requests := r.ReadBytes/k.BlockBytes/k.ReadIOPS + (r.WriteBytes/k.BlockBytes+syncs)/k.WriteIOPS
 	return []finding{
 		// Defragmentation may lag in a short test, so the plan is corrected only for a higher count.
-		v.evaluate(cost{resource: deviceIO, name: "device traffic per write", unit: "B", tolerance: deviceTolerance, run: m.Dir,
-			planned:  planned,
-			measured: float64(size.Device) * m.WriteAmplification(v.blockBytes(data)),
-			set:      func(c *plan.Correction, ratio float64) { scale(c, max(ratio, 1)) }}),
-		v.throughputFinding(m, cost{name: "device write throughput", unit: "MB/s", measured: r.WriteBytes / 1e6, set: scale},
+		v.evaluateCost(measuredCost{resource: deviceIO, name: "device traffic per write", unit: "B", tolerance: deviceTolerance, run: m.Dir,
+			planned:       planned,
+			measured:      float64(size.Device) * m.WriteAmplification(v.blockBytes(data)),
+			setCorrection: func(c *plan.Correction, ratio float64) { scale(c, max(ratio, 1)) }}),
+		v.throughputFinding(m, measuredCost{name: "device write throughput", unit: "MB/s", measured: r.WriteBytes / 1e6, setCorrection: scale},
 			max(requests, r.ReadBytes/k.ReadBytes+r.WriteBytes/k.WriteBytes)),
 	}, nil
 }
 
-// countDoubt says why a count per successful operation is unreliable. It is empty if it is not.
-func countDoubt(m *rig.Run) string {
+// whyCountUnreliable says why a count per successful operation is unreliable. It is empty if it is not.
+func whyCountUnreliable(m *rig.Run) string {
 	if all := &m.Summary.All; all.OK < 2*deviceClients || float64(all.OK) < 0.9*float64(all.Count) {
 		return fmt.Sprintf("only %d of %d operations succeeded during the test", all.OK, all.Count)
 	}
 	return ""
 }
 
-// compound multiplies a correction factor, in which zero stands for 1.
-func compound(factor, ratio float64) float64 {
+// multiplyFactor multiplies a correction factor, in which zero stands for 1.
+func multiplyFactor(factor, ratio float64) float64 {
 	if factor == 0 {
 		return ratio
 	}
@@ -259,14 +259,14 @@ func compound(factor, ratio float64) float64 {
 
 // throughputFinding compares the device's throughput with the plan's. c.measured is the rate
 // during the run, and plannedUse is the share of the device that the plan expects it to take.
-func (v *verifier) throughputFinding(m *rig.Run, c cost, plannedUse float64) finding {
+func (v *verifier) throughputFinding(m *rig.Run, c measuredCost, plannedUse float64) finding {
 	if v.Device == "" {
 		f := finding{resource: deviceIO, name: c.name, text: c.name + " was not measured"}
-		f.notChecked("name a directory on the device, or a profile, with --device")
+		f.markNotChecked("name a directory on the device, or a profile, with --device")
 		return f
 	}
 	c.resource = deviceIO
-	c.rate = true
+	c.higherIsBetter = true
 	c.tolerance = deviceTolerance
 	c.run = m.Dir
 	c.planned = c.measured / plannedUse
@@ -274,14 +274,14 @@ func (v *verifier) throughputFinding(m *rig.Run, c cost, plannedUse float64) fin
 	if v.storage.Profile != "" {
 		// The emulator accounts for its time exactly, even if this machine cannot saturate it.
 		c.measured *= v.storage.Dilation / busy
-		c.gap = "the device was emulated"
-		c.how = fmt.Sprintf(" on %s, converted to real time", v.storage.Spec)
-		return v.evaluate(c)
+		c.whyUnconfirmed = "the device was emulated"
+		c.conditions = fmt.Sprintf(" on %s, converted to real time", v.storage.Spec)
+		return v.evaluateCost(c)
 	}
-	c.how, c.doubt = " on "+v.storage.Spec, m.Disturbance(0, m.Summary.DurationSec)
+	c.conditions, c.whyUnreliable = " on "+v.storage.Spec, m.Disturbance(0, m.Summary.DurationSec)
 	// On the planned machine type the node must reach the rate, whatever limits it.
-	if c.doubt == "" && busy < deviceSaturated && v.otherMachine != "" {
-		c.doubt = "this machine could not saturate the device"
+	if c.whyUnreliable == "" && busy < saturatedUtilization && v.machineMismatch != "" {
+		c.whyUnreliable = "this machine could not saturate the device"
 	}
-	return v.evaluate(c)
+	return v.evaluateCost(c)
 }

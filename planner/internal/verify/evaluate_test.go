@@ -33,9 +33,9 @@ func linkVerifier(t *testing.T, use float64) *verifier {
 }
 
 // linkCost returns a cost with a tolerance of 2.25, which agrees with the plan up to a ratio of 1.5.
-func linkCost(ratio float64) cost {
-	return cost{resource: network, name: "traffic", unit: "B", planned: 200, measured: 200 * ratio, tolerance: 2.25, run: "run",
-		set: func(c *plan.Correction, ratio float64) { c.Network = ratio }}
+func linkCost(ratio float64) measuredCost {
+	return measuredCost{resource: network, name: "traffic", unit: "B", planned: 200, measured: 200 * ratio, tolerance: 2.25, run: "run",
+		setCorrection: func(c *plan.Correction, ratio float64) { c.Network = ratio }}
 }
 
 func TestVerdictOfACostAtEachThreshold(t *testing.T) {
@@ -68,8 +68,8 @@ func TestVerdictOfACostAtEachThreshold(t *testing.T) {
 		{2.4, 1.05, "busy", "batching", planfile.Refuted, ", which needs 252% of the limit"},
 	} {
 		measured := linkCost(c.ratio)
-		measured.doubt, measured.excuse = c.doubt, c.excuse
-		f := linkVerifier(t, c.use).evaluate(measured)
+		measured.whyUnreliable, measured.whyNotRefuting = c.doubt, c.excuse
+		f := linkVerifier(t, c.use).evaluateCost(measured)
 		text := fmt.Sprintf("traffic is %.0f B (planned: 200 B)", 200*c.ratio) + c.suffix
 		if got := strings.Replace(f.text, "101.0%", "101%", 1); f.verdict != c.want || got != text {
 			t.Errorf("use %g, ratio %g: %s: %s\nwant %s: %s", c.use, c.ratio, f.verdict, f.text, c.want, text)
@@ -81,58 +81,58 @@ func TestAMinorCostDoesNotRefuteAPlanAtItsLimit(t *testing.T) {
 	v := linkVerifier(t, 0.99)
 	for effect, want := range map[float64]planfile.Verdict{1.019: planfile.Confirmed, 1.021: planfile.Refuted} {
 		c := linkCost(10)
-		c.set = func(c *plan.Correction, _ float64) { c.Network = effect }
-		expect.Equal(t, fmt.Sprint("verdict with an effect of ", effect), v.evaluate(c).verdict, want)
+		c.setCorrection = func(c *plan.Correction, _ float64) { c.Network = effect }
+		expect.Equal(t, fmt.Sprint("verdict with an effect of ", effect), v.evaluateCost(c).verdict, want)
 	}
 }
 
 func TestEvaluateRecordsTheComparison(t *testing.T) {
 	v, c := linkVerifier(t, 0.1), linkCost(1.25)
-	c.load, c.exact = 700, true
-	f := v.evaluate(c)
+	c.load, c.deterministic = 700, true
+	f := v.evaluateCost(c)
 	wantRow(t, f, "B", 200, 250)
 	wantNear(t, "error", *f.rows[0].Error, -0.2)
 	wantCorrection(t, plan.Correction{Network: 1.25}, f)
-	expect.Equal(t, "load, exact and run", fmt.Sprint(f.rows[0].OpsPerSec, f.exact, " ", f.run), "700 true run")
-	c.rate = true
-	wantCorrection(t, plan.Correction{Network: 0.8}, v.evaluate(c))
+	expect.Equal(t, "load, exact and run", fmt.Sprint(f.rows[0].OpsPerSec, f.deterministic, " ", f.run), "700 true run")
+	c.higherIsBetter = true
+	wantCorrection(t, plan.Correction{Network: 0.8}, v.evaluateCost(c))
 	for _, measured := range []float64{0, -1, math.NaN(), math.Inf(1)} {
 		c.measured = measured
-		if f := v.evaluate(c); f.verdict != planfile.NotChecked || f.correct != nil || f.text != "traffic could not be measured" {
+		if f := v.evaluateCost(c); f.verdict != planfile.NotChecked || f.applyCorrection != nil || f.text != "traffic could not be measured" {
 			t.Errorf("a measurement of %g is %s: %s", measured, f.verdict, f.text)
 		}
 	}
 	unused := linkCost(2.25)
 	unused.resource = failover // the plan has no availability target
-	expect.Equal(t, "verdict at the tolerance without a target", v.evaluate(unused).verdict, planfile.Confirmed)
+	expect.Equal(t, "verdict at the tolerance without a target", v.evaluateCost(unused).verdict, planfile.Confirmed)
 	unused.measured++
-	expect.Equal(t, "verdict beyond it", v.evaluate(unused).verdict, planfile.NotChecked)
+	expect.Equal(t, "verdict beyond it", v.evaluateCost(unused).verdict, planfile.NotChecked)
 }
 
 func TestWhatACostConfirmsAndWhenItIsRaised(t *testing.T) {
-	f := func(use, ratio float64, change func(*cost), want string) {
+	f := func(use, ratio float64, change func(*measuredCost), want string) {
 		t.Helper()
 		v, c := linkVerifier(t, use), linkCost(ratio)
-		v.otherMachine = "other"
+		v.machineMismatch = "other"
 		change(&c)
-		got := v.evaluate(c)
-		expect.Equal(t, "verdict|confirms|gap|raised", fmt.Sprintf("%s|%s|%s|%v", got.verdict, got.confirms, got.gap,
-			got.raise != nil), want)
+		got := v.evaluateCost(c)
+		expect.Equal(t, "verdict|confirms|gap|raised", fmt.Sprintf("%s|%s|%s|%v", got.verdict, got.confirms, got.whyUnconfirmed,
+			got.raiseModelCost != nil), want)
 	}
 	confirmed, consistent := string(planfile.Confirmed), string(planfile.Consistent)
-	f(0.1, 1.5, func(*cost) {}, confirmed+"|traffic||false")
-	f(0.1, 1.51, func(*cost) {}, confirmed+"|||true")
-	f(0.1, 1.5, func(c *cost) { c.gap = "loopback" }, consistent+"|traffic|loopback|false")
-	f(0.1, 1.5, func(c *cost) { c.perCore = true }, consistent+"|traffic under the test's conditions|other|false")
-	f(0.1, 1.5, func(c *cost) { c.rate = true }, consistent+"||other|false")
-	f(0.1, 1.5, func(c *cost) { c.rate, c.gap = true, "emulated" }, consistent+"||emulated|false")
-	f(0.1, 3, func(c *cost) { c.doubt = "busy" }, confirmed+"|||false")
-	f(0.1, 3, func(c *cost) { c.disturbance = "steal" }, confirmed+"|||false")
-	f(0.8, 3, func(c *cost) { c.disturbance, c.gap = "steal", "loopback" }, string(planfile.Refuted)+"||loopback|true")
+	f(0.1, 1.5, func(*measuredCost) {}, confirmed+"|traffic||false")
+	f(0.1, 1.51, func(*measuredCost) {}, confirmed+"|||true")
+	f(0.1, 1.5, func(c *measuredCost) { c.whyUnconfirmed = "loopback" }, consistent+"|traffic|loopback|false")
+	f(0.1, 1.5, func(c *measuredCost) { c.perCore = true }, consistent+"|traffic under the test's conditions|other|false")
+	f(0.1, 1.5, func(c *measuredCost) { c.higherIsBetter = true }, consistent+"||other|false")
+	f(0.1, 1.5, func(c *measuredCost) { c.higherIsBetter, c.whyUnconfirmed = true, "emulated" }, consistent+"||emulated|false")
+	f(0.1, 3, func(c *measuredCost) { c.whyUnreliable = "busy" }, confirmed+"|||false")
+	f(0.1, 3, func(c *measuredCost) { c.disturbance = "steal" }, confirmed+"|||false")
+	f(0.8, 3, func(c *measuredCost) { c.disturbance, c.whyUnconfirmed = "steal", "loopback" }, string(planfile.Refuted)+"||loopback|true")
 
 	c := linkCost(3)
 	c.disturbance = "steal"
-	wantText(t, linkVerifier(t, 0.8).evaluate(c).text, "B) while steal, which needs 240%")
+	wantText(t, linkVerifier(t, 0.8).evaluateCost(c).text, "B) while steal, which needs 240%")
 }
 
 func TestRaisedCostsAreThePlannedOnesTimesTheirFactors(t *testing.T) {
@@ -147,9 +147,9 @@ func TestRaisedCostsAreThePlannedOnesTimesTheirFactors(t *testing.T) {
 			m.MemoryFactor, m.DeviceFactor, m.RequestBytes.P50, d.ReadIOPS, d.ReadBytes, d.WriteIOPS, d.WriteBytes, d.MigrateRecords})
 	}
 	raise := func(c plan.Correction) finding {
-		return finding{raise: func(m *model.Model) { raiseCosts(m, c) }, rows: []planfile.Compared{{}}}
+		return finding{raiseModelCost: func(m *model.Model) { raiseCosts(m, c) }, rows: []planfile.Compared{{}}}
 	}
-	s := Series{higher: []finding{raise(plan.Correction{CPU: 2, MigrateCPU: 3, Rebuild: 4, Failover: 5, EmptyBytes: 6,
+	s := Series{costlierFindings: []finding{raise(plan.Correction{CPU: 2, MigrateCPU: 3, Rebuild: 4, Failover: 5, EmptyBytes: 6,
 		Network: 11}), {},
 		raise(plan.Correction{Memory: 7, DeviceBytes: 9, DeviceRead: 8, DeviceWrite: 10})}}
 	m, rows := s.Raise(base)
@@ -165,16 +165,17 @@ func TestWidenMapsEachMeasurementToItsError(t *testing.T) {
 	f := func(name, refuted string, predicted float64, want model.Errors) {
 		t.Helper()
 		m := &model.Model{Errors: model.Errors{Bytes: 0.125}}
-		Widen(m, &planfile.Verification{Compared: []planfile.Compared{compared(name, "", 1, 0), compared(name, "", predicted, 8)},
-			Checks: []planfile.Check{{Resource: cpu}, {Resource: latency}, {Resource: refuted, Verdict: planfile.Refuted}}})
+		Widen(m, &planfile.Verification{
+			Compared: []planfile.Compared{newComparedRow(name, "", 1, 0), newComparedRow(name, "", predicted, 8)},
+			Checks:   []planfile.Check{{Resource: cpu}, {Resource: latency}, {Resource: refuted, Verdict: planfile.Refuted}}})
 		expect.Equal(t, name, m.Errors, want)
 	}
-	f(memoryPerRecord, "", 6, model.Errors{Bytes: 0.25})
-	f(memoryPerRecord, "", 8.5, model.Errors{Bytes: 0.125})
-	f(devicePerRecord, "", 40, model.Errors{Bytes: 1})
-	f(rebuildRate, "", 12, model.Errors{Bytes: 0.125, Rebuild: 0.5})
-	f(cpuPerOperation, cpu, 2, model.Errors{Bytes: 0.125, Throughput: 0.75})
-	f(cpuPerOperation, latency, 2, model.Errors{Bytes: 0.125})
+	f(memoryFindingName, "", 6, model.Errors{Bytes: 0.25})
+	f(memoryFindingName, "", 8.5, model.Errors{Bytes: 0.125})
+	f(deviceBytesFinding, "", 40, model.Errors{Bytes: 1})
+	f(rebuildFindingName, "", 12, model.Errors{Bytes: 0.125, Rebuild: 0.5})
+	f(cpuFindingName, cpu, 2, model.Errors{Bytes: 0.125, Throughput: 0.75})
+	f(cpuFindingName, latency, 2, model.Errors{Bytes: 0.125})
 	f(planfile.ReadLatency.Name(), latency, 4, model.Errors{Bytes: 0.125, P99: 0.5})
 	f(planfile.WriteLatency.Name(), latency, 2, model.Errors{Bytes: 0.125, P99: 0.75})
 	f(planfile.ReadLatency.Name(), cpu, 4, model.Errors{Bytes: 0.125})
@@ -182,12 +183,12 @@ func TestWidenMapsEachMeasurementToItsError(t *testing.T) {
 
 func TestARowHasThePlannedAndTheMeasuredUtilization(t *testing.T) {
 	v := linkVerifier(t, 0.4)
-	v.best.States = []planfile.StateLoad{{Resources: map[string]*float64{"network": new(0.4), "cpu": new(0.9)}},
+	v.recommended.States = []planfile.StateLoad{{Resources: map[string]*float64{"network": new(0.4), "cpu": new(0.9)}},
 		{Resources: map[string]*float64{"network": new(0.3), "memory": nil}}}
-	v.best.WhyNotFewer.Resource, v.best.Binding.Resource, v.Only = "network", "cpu", []string{network, memory}
-	v.conclude([]finding{v.evaluate(linkCost(2)), {resource: network, verdict: planfile.Consistent, run: "run", text: "second"}})
+	v.recommended.WhyNotFewer.Resource, v.recommended.Binding.Resource, v.Only = "network", "cpu", []string{network, memory}
+	v.conclude([]finding{v.evaluateCost(linkCost(2)), {resource: network, verdict: planfile.Consistent, run: "run", text: "second"}})
 	var got []string
-	for _, c := range v.card.Checks {
+	for _, c := range v.result.Checks {
 		got = append(got, fmt.Sprint(c.Resource, " ", c.Bottleneck, c.Busiest, c.Planned != nil, c.Measured != nil, c.Runs,
 			" ", c.Reason))
 	}
@@ -197,22 +198,22 @@ network true false true true [run]
 rebuild false false false false [] not selected
 failover false false false false [] not selected
 redundancy false false false false [] not selected`)
-	link := v.card.Checks[2]
+	link := v.result.Checks[2]
 	wantNear(t, "planned", *link.Planned, 0.4)
 	wantNear(t, "measured", *link.Measured, 0.8)
 	expect.Equal(t, "verdict", link.Verdict, planfile.Consistent)
 	wantText(t, link.Text, "(planned: 200 B); second; the bandwidth of the link")
-	expect.Equal(t, "higher", v.card.Compared[0].Higher, true)
-	wantText(t, v.card.Text, "Worse than planned: traffic of 400 B (planned: 200 B)")
+	expect.Equal(t, "higher", v.result.Compared[0].Higher, true)
+	wantText(t, v.result.Text, "Worse than planned: traffic of 400 B (planned: 200 B)")
 }
 
 func TestOnlyAnOverloadMakesAnInconclusiveRowTheBottleneck(t *testing.T) {
 	for ratio, want := range map[float64]bool{1.9: false, 2.1: true} {
 		v := linkVerifier(t, 0.5)
-		v.best.States = []planfile.StateLoad{{Resources: map[string]*float64{"network": new(0.5)}}}
-		v.conclude([]finding{v.evaluate(linkCost(ratio)), {resource: network, verdict: planfile.NotChecked, text: "no data"}})
-		expect.Equal(t, fmt.Sprint("bottleneck at a ratio of ", ratio), v.card.Checks[2].Bottleneck, want)
-		expect.Equal(t, "outcome", v.card.Outcome, planfile.NotChecked)
+		v.recommended.States = []planfile.StateLoad{{Resources: map[string]*float64{"network": new(0.5)}}}
+		v.conclude([]finding{v.evaluateCost(linkCost(ratio)), {resource: network, verdict: planfile.NotChecked, text: "no data"}})
+		expect.Equal(t, fmt.Sprint("bottleneck at a ratio of ", ratio), v.result.Checks[2].Bottleneck, want)
+		expect.Equal(t, "outcome", v.result.Outcome, planfile.NotChecked)
 	}
 }
 
@@ -220,7 +221,7 @@ func TestARefutedRowQuotesOnlyItsRefutations(t *testing.T) {
 	v := roundVerifier(t)
 	v.conclude([]finding{{resource: memory, verdict: planfile.Confirmed, text: "fine", confirms: "memory"},
 		{resource: memory, verdict: planfile.Refuted, text: "too much"}})
-	expect.Equal(t, "text|fewer|confirmed", fmt.Sprint(v.card.Text, "|", v.card.Fewer, "|", v.card.Confirmed), "memory: too much||[]")
+	expect.Equal(t, "text|fewer|confirmed", fmt.Sprint(v.result.Text, "|", v.result.Fewer, "|", v.result.Confirmed), "memory: too much||[]")
 }
 
 func TestOnlyTheGapsOfTheCPUAndTheBottleneckMakeTheCapacityExtrapolated(t *testing.T) {
@@ -228,14 +229,14 @@ func TestOnlyTheGapsOfTheCPUAndTheBottleneckMakeTheCapacityExtrapolated(t *testi
 		network:    planfile.Confirmed,
 		redundancy: planfile.Confirmed} {
 		v := roundVerifier(t)
-		v.best.WhyNotFewer.State, v.best.Binding.Resource = planfile.Structure, planfile.Memory.Key()
-		list := []finding{{resource: gapIn, verdict: planfile.Confirmed, gap: "a substitute"}}
+		v.recommended.WhyNotFewer.State, v.recommended.Binding.Resource = planfile.Structure, planfile.Memory.Key()
+		list := []finding{{resource: gapIn, verdict: planfile.Confirmed, whyUnconfirmed: "a substitute"}}
 		for _, r := range []string{cpu, memory, network, redundancy} {
 			list = append(list, finding{resource: r, verdict: planfile.Confirmed, confirms: "all"})
 		}
 		v.conclude(list)
-		expect.Equal(t, "outcome with a gap in "+gapIn, v.card.Outcome, want)
-		expect.Equal(t, "confirmed", fmt.Sprint(v.card.Confirmed), "[all]")
+		expect.Equal(t, "outcome with a gap in "+gapIn, v.result.Outcome, want)
+		expect.Equal(t, "confirmed", fmt.Sprint(v.result.Confirmed), "[all]")
 	}
 }
 
@@ -243,22 +244,22 @@ func TestRowsAppearOnlyForTheClaimsOfThePlan(t *testing.T) {
 	f := func(want string, change func(*verifier)) {
 		t.Helper()
 		v := roundVerifier(t)
-		v.best.Copies, v.Plan.Requirements.Redundancy.FailNodes = 1, 0
+		v.recommended.Copies, v.Plan.Requirements.Redundancy.FailNodes = 1, 0
 		change(v)
 		v.conclude(nil)
 		got := ""
-		for _, c := range v.card.Checks[3:] {
+		for _, c := range v.result.Checks[3:] {
 			got += c.Resource + " "
 		}
 		expect.Equal(t, "rows after cpu, memory and network", strings.TrimSpace(got), want)
 	}
 	uses := func(r planfile.Resource) func(*verifier) {
 		return func(v *verifier) {
-			v.best.States = []planfile.StateLoad{{Resources: map[string]*float64{r.Key(): new(0.1)}}}
+			v.recommended.States = []planfile.StateLoad{{Resources: map[string]*float64{r.Key(): new(0.1)}}}
 		}
 	}
 	f("", func(*verifier) {})
-	f("rebuild failover", func(v *verifier) { v.best.Copies = 2 })
+	f("rebuild failover", func(v *verifier) { v.recommended.Copies = 2 })
 	f("redundancy", func(v *verifier) { v.Plan.Requirements.Redundancy.FailRacks = 1 })
 	f("latency", func(v *verifier) { v.Plan.Requirements.Targets.ReadP99 = 1 })
 	f("device_bytes device_io", func(v *verifier) { v.eval.Demand.FlashRecordBytes = 1 })
@@ -268,16 +269,16 @@ func TestRowsAppearOnlyForTheClaimsOfThePlan(t *testing.T) {
 
 func TestTheSmallerClusterIsEvaluatedWithTheMeasuredCosts(t *testing.T) {
 	v := linkVerifier(t, 0.5)
-	v.best.WhyNotFewer.Nodes, v.best.WhyNotFewer.Text = roundOriginal.best.Nodes, "of a reason" // at which the link is half used
+	v.recommended.WhyNotFewer.Nodes, v.recommended.WhyNotFewer.Text = roundOriginal.recommended.Nodes, "of a reason" // at which the link is half used
 	const text = " nodes and the measured costs, network would be at "
-	wantText(t, v.fewerText(plan.Correction{Network: 1.8}),
+	wantText(t, v.smallerClusterText(plan.Correction{Network: 1.8}),
 		text+"90% of its limit (calculated, not run). The plan rules them out because of a reason.")
-	if got := v.fewerText(plan.Correction{Network: 2.2}); !strings.HasSuffix(got, text+"110% of its limit (calculated, not run).") {
+	if got := v.smallerClusterText(plan.Correction{Network: 2.2}); !strings.HasSuffix(got, text+"110% of its limit (calculated, not run).") {
 		t.Errorf("beyond the limit: %s", got)
 	}
 	for nodes, calculated := range map[int]bool{1: false, 2: true, 5: true, 6: false} {
-		v.best.WhyNotFewer.Nodes = nodes
-		expect.Equal(t, fmt.Sprint("calculated for ", nodes), v.fewerText(plan.Correction{}) != "Why not fewer: of a reason.",
+		v.recommended.WhyNotFewer.Nodes = nodes
+		expect.Equal(t, fmt.Sprint("calculated for ", nodes), v.smallerClusterText(plan.Correction{}) != "Why not fewer: of a reason.",
 			calculated)
 	}
 }
@@ -285,12 +286,12 @@ func TestTheSmallerClusterIsEvaluatedWithTheMeasuredCosts(t *testing.T) {
 func TestASecondRunDecidesEachFindingByName(t *testing.T) {
 	raise := func(*model.Model) {}
 	refuted := func(name string) finding {
-		return finding{name: name, verdict: planfile.Refuted, text: "first", raise: raise}
+		return finding{name: name, verdict: planfile.Refuted, text: "first", raiseModelCost: raise}
 	}
 	runs := [][]finding{
 		{refuted("repeats"), refuted("passes"), refuted("is higher"), refuted("is missing"),
 			{name: "turns bad", verdict: planfile.Confirmed}, {name: "turns corrupt", verdict: planfile.Confirmed}},
-		{{name: "turns corrupt", verdict: planfile.Refuted, exact: true}, refuted("turns bad"), {name: "is higher", raise: raise},
+		{{name: "turns corrupt", verdict: planfile.Refuted, deterministic: true}, refuted("turns bad"), {name: "is higher", raiseModelCost: raise},
 			{name: "passes", text: "fine"}, {name: "repeats", verdict: planfile.Refuted, text: "second"}},
 	}
 	got, err := roundVerifier(t).runTest(t.Context(), test{run: func(context.Context) ([]finding, error) {
@@ -307,7 +308,7 @@ func TestASecondRunDecidesEachFindingByName(t *testing.T) {
 	}
 	expect.Equal(t, "repeated text", got[0].text, "second")
 	wantText(t, got[1].text, "first; in a second run, fine; inconclusive")
-	expect.Equal(t, "raised after a pass and after a higher cost", fmt.Sprint(got[1].raise != nil, got[2].raise != nil), "false true")
+	expect.Equal(t, "raised after a pass and after a higher cost", fmt.Sprint(got[1].raiseModelCost != nil, got[2].raiseModelCost != nil), "false true")
 }
 
 func TestEstimatedLengthsOfTheTests(t *testing.T) {
@@ -316,10 +317,10 @@ func TestEstimatedLengthsOfTheTests(t *testing.T) {
 		var got []string
 		var sum time.Duration
 		for _, test := range v.tests() {
-			got, sum = append(got, fmt.Sprint(test.resources, test.length)), sum+test.length
+			got, sum = append(got, fmt.Sprint(test.resources, test.duration)), sum+test.duration
 		}
 		expect.Equal(t, "tests", strings.Join(got, ", "), want)
-		expect.Equal(t, "total", totalLength(v.tests()), sum)
+		expect.Equal(t, "total", totalDuration(v.tests()), sum)
 	}
 	// A start takes 2 s, a warm-up 1 s, saturation 5 s and a phase 10 s. A failure adds 2 s before and 2 s after the kill.
 	v := roundVerifier(t)
@@ -330,7 +331,7 @@ func TestEstimatedLengthsOfTheTests(t *testing.T) {
 		"[rebuild failover cpu] 14s, [redundancy] 17s")
 	v.Only = []string{rebuild}
 	for _, c := range [][2]int{{2, 2}, {6, 1}} { // no spare node, no second replica
-		v.best.Nodes, v.best.Copies = c[0], c[1]
+		v.recommended.Nodes, v.recommended.Copies = c[0], c[1]
 		f(v, "")
 	}
 }

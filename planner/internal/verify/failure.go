@@ -25,8 +25,8 @@ const (
 	// settleTimeout and readBackTimeout bound the waits after the load. Each usually takes a second.
 	settleTimeout   = 30 * time.Second
 	readBackTimeout = 15 * time.Second
-	// minServed is the share of the later operations that must succeed.
-	minServed = 0.999
+	// minServedShare is the share of the later operations that must succeed.
+	minServedShare = 0.999
 	// minFailureRate gives the audit enough writes. maxFailureRate, per core, leaves a machine
 	// that runs all nodes and the generator enough CPU time for the recovery.
 	minFailureRate      = 1000
@@ -47,19 +47,19 @@ type failure struct {
 func (v *verifier) failureCluster() topology.TestCluster {
 	red := &v.Plan.Requirements.Redundancy
 	b := topology.Budget{
-		MinNodes:     max(v.best.Copies+red.FailNodes, 2*red.FailNodes+1),
-		MaxProcesses: scaled(v, maxProcesses, maxProcessesQuick),
+		MinNodes:     max(v.recommended.Copies+red.FailNodes, 2*red.FailNodes+1),
+		MaxProcesses: fullOrQuick(v, maxProcesses, maxProcessesQuick),
 	}
-	b.MaxNodes = max(scaled(v, maxNodes, maxNodesQuick), b.MinNodes, 2*red.FailRacks+1)
+	b.MaxNodes = max(fullOrQuick(v, maxNodes, maxNodesQuick), b.MinNodes, 2*red.FailRacks+1)
 	if v.Hosts != nil {
-		b.MaxNodes = max(len(v.Hosts.Inventory.Nodes), v.best.Copies+red.FailNodes, 2*red.FailRacks+1)
+		b.MaxNodes = max(len(v.Hosts.Inventory.Nodes), v.recommended.Copies+red.FailNodes, 2*red.FailRacks+1)
 	}
-	return v.rig.FailureCluster(v.best, b)
+	return v.rig.FailureCluster(v.recommended, b)
 }
 
-// failures returns the failures that the plan promises to survive. Each kills the nodes that are
+// plannedFailures returns the failures that the plan promises to survive. Each kills the nodes that are
 // the worst to lose.
-func (v *verifier) failures() (list []failure) {
+func (v *verifier) plannedFailures() (list []failure) {
 	red := &v.Plan.Requirements.Redundancy
 	c := v.failureCluster()
 	if red.FailRacks > 0 {
@@ -85,8 +85,8 @@ func (v *verifier) failures() (list []failure) {
 // failureTests inject each failure under an audited load. They also measure the failover time if
 // the topology has no rebuild test to do so.
 func (v *verifier) failureTests() (list []test) {
-	for _, f := range v.failures() {
-		t := test{"killing " + f.text + " under load", []string{redundancy}, startup + warmup + v.failureDuration(),
+	for _, f := range v.plannedFailures() {
+		t := test{"killing " + f.text + " under load", []string{redundancy}, startupTime + warmup + v.failureDuration(),
 			func(ctx context.Context) ([]finding, error) { return v.runFailureTest(ctx, f) }}
 		if !v.rig.Expect().Rebuilds {
 			t.resources = append(t.resources, failover)
@@ -101,10 +101,10 @@ func (v *verifier) servingCores(c topology.TestCluster) float64 {
 	return float64(c.Primaries()) * v.rig.ProcessCores(v.eval.Demand.VCPU)
 }
 
-// plannedPerCore returns the mean planned operations per second of a core that serves clients.
-func (v *verifier) plannedPerCore() float64 {
+// plannedRatePerCore returns the mean planned operations per second of a core that serves clients.
+func (v *verifier) plannedRatePerCore() float64 {
 	d := &v.eval.Demand
-	return (d.Reads + d.Writes) / v.servingCores(topology.Planned(v.best))
+	return (d.Reads + d.Writes) / v.servingCores(topology.Planned(v.recommended))
 }
 
 // failureCores returns the cores that the nodes of the failure test can use, if each test machine
@@ -119,23 +119,23 @@ func (v *verifier) failureCores(perMachine int) float64 {
 
 // localFailureRate returns the planned load per core for a test on one machine, as far as that is safe.
 func (v *verifier) localFailureRate(machineCores int) float64 {
-	limit := min(scaled[float64](v, maxFailureRate, maxFailureRateQuick), killByteRate/2/max(v.eval.Demand.RecordBytes, 1))
-	return math.Round(max(min(v.plannedPerCore(), limit)*v.failureCores(machineCores), minFailureRate))
+	limit := min(fullOrQuick[float64](v, maxFailureRate, maxFailureRateQuick), killByteRate/2/max(v.eval.Demand.RecordBytes, 1))
+	return math.Round(max(min(v.plannedRatePerCore(), limit)*v.failureCores(machineCores), minFailureRate))
 }
 
-func (v *verifier) failureDuration() time.Duration { return killAfter + v.recovery() + v.Phase }
+func (v *verifier) failureDuration() time.Duration { return killAfter + v.recoveryWindow() + v.Phase }
 
-// recovery returns the time after a kill in which operations may fail.
-func (v *verifier) recovery() time.Duration {
+// recoveryWindow returns the time after a kill in which operations may fail.
+func (v *verifier) recoveryWindow() time.Duration {
 	return time.Duration(math.Ceil(v.rig.FailoverWait(v.Plan.Requirements))+2) * time.Second
 }
 
 func (v *verifier) runFailureTest(ctx context.Context, f failure) ([]finding, error) {
 	d, c := &v.eval.Demand, v.failureCluster()
-	data := newDataset(d.RecordBytes, scaled[int64](v, 100_000, 20_000), 16<<20)
-	data = v.withFields(data, v.auditedShape(data), minValue)
+	data := newDataset(d.RecordBytes, fullOrQuick[int64](v, 100_000, 20_000), 16<<20)
+	data = v.splitIntoFields(data, v.auditedShape(data), minValueBytes)
 	// At least a tenth of the operations are writes, so that the audit can find lost ones.
-	spec, err := v.spec(setup{TestCluster: c, data: data, readShare: min(v.readShare(), 0.9)})
+	spec, err := v.newSpec(testSetup{TestCluster: c, data: data, readShare: min(v.readShare(), 0.9)})
 	if err != nil {
 		return nil, err
 	}
@@ -149,9 +149,9 @@ func (v *verifier) runFailureTest(ctx context.Context, f failure) ([]finding, er
 	if err != nil {
 		return nil, err
 	}
-	scale := &v.card.Miniature
+	scale := &v.result.Miniature
 	scale.Nodes, scale.OpsPerSec = c.Nodes, v.failureRate
-	scale.Records, scale.ValueSize = data.records, fmt.Sprintf("%dB", data.value)
+	scale.Records, scale.ValueSize = data.records, fmt.Sprintf("%dB", data.valueBytes)
 	scale.Rates, scale.Bytes = (d.Reads+d.Writes)/v.failureRate, d.Records/float64(data.records)
 	list := append(v.placementFindings(f), v.survivalFinding(m, f, c))
 	if !v.rig.Expect().Rebuilds {
@@ -162,11 +162,11 @@ func (v *verifier) runFailureTest(ctx context.Context, f failure) ([]finding, er
 
 // placementFindings refutes a plan whose own placement does not survive a failure.
 func (v *verifier) placementFindings(f failure) []finding {
-	risk := v.rig.PlacementRisk(v.best, topology.Loss{Nodes: len(f.nodes), Racks: f.racks, Text: f.text})
+	risk := v.rig.PlacementRisk(v.recommended, topology.Loss{Nodes: len(f.nodes), Racks: f.racks, Text: f.text})
 	if risk == "" {
 		return nil
 	}
-	return []finding{{resource: redundancy, name: f.name + " placement", verdict: planfile.Refuted, exact: true, text: risk}}
+	return []finding{{resource: redundancy, name: f.name + " placement", verdict: planfile.Refuted, deterministic: true, text: risk}}
 }
 
 // survivalProblems lists the ways in which a cluster did not survive a failure. doubt, if not
@@ -184,7 +184,7 @@ func (v *verifier) survivalProblems(m *rig.Run, mustRebuild bool) (problems []st
 	if len(problems) == 0 {
 		doubt = m.Contention(killAfter.Seconds(), m.Summary.DurationSec)
 	}
-	if share := m.Served((killAfter + v.recovery()).Seconds()); !(share >= minServed) {
+	if share := m.Served((killAfter + v.recoveryWindow()).Seconds()); !(share >= minServedShare) {
 		problems = append(problems, fmt.Sprintf("only %.1f%% of the operations succeeded after the failover", 100*share))
 	}
 	if mustRebuild && slices.ContainsFunc(m.Summary.Faults, func(f result.Fault) bool { return f.RedundancyRestoredSec == nil }) {
@@ -196,25 +196,25 @@ func (v *verifier) survivalProblems(m *rig.Run, mustRebuild bool) (problems []st
 // survivalFinding checks that a cluster kept its data, served requests and recovered as its topology should.
 func (v *verifier) survivalFinding(m *rig.Run, f failure, c topology.TestCluster) finding {
 	audit, expected := &m.Summary.Audit, v.rig.Expect()
-	if expected.Rebuilds && c.Nodes-len(f.nodes) < v.best.Copies {
+	if expected.Rebuilds && c.Nodes-len(f.nodes) < v.recommended.Copies {
 		expected = topology.Expectation{Outcome: "the cluster served requests with fewer replicas than the replication factor"}
 	}
 	problems, doubt := v.survivalProblems(m, expected.Rebuilds)
 	trial := planfile.Trial{
 		Nodes: c.Nodes, Killed: len(f.nodes), Racks: f.racks, Holds: len(problems) == 0, Run: m.Dir, OpsPerSec: v.failureRate,
-		LoadShare: planfile.Finite(v.failureRate / v.failureCores(m.Machine().Cores) / v.plannedPerCore()),
+		LoadShare: planfile.Finite(v.failureRate / v.failureCores(m.Machine().Cores) / v.plannedRatePerCore()),
 	}
 	load := fmt.Sprintf(" at %.0f operations/s", trial.OpsPerSec)
 	if trial.LoadShare != nil {
 		load += " (" + explain.LoadText(*trial.LoadShare) + ")"
 	}
-	out := finding{resource: redundancy, name: f.name, verdict: planfile.Confirmed, run: m.Dir, exact: audit.Corrupt > 0}
+	out := finding{resource: redundancy, name: f.name, verdict: planfile.Confirmed, run: m.Dir, deterministic: audit.Corrupt > 0}
 	out.text = "after the loss of " + f.text + load + ", " + strings.Join(problems, ", and ")
 	switch {
 	case len(m.Summary.Faults) < len(f.nodes):
 		out.verdict, out.text = planfile.NotChecked, "the loss of "+f.text+" could not be injected"
 	case len(problems) > 0 && doubt != "":
-		out.notChecked("inconclusive, because " + doubt)
+		out.markNotChecked("inconclusive, because " + doubt)
 	case len(problems) > 0:
 		out.verdict = planfile.Refuted
 	default:
@@ -226,13 +226,13 @@ func (v *verifier) survivalFinding(m *rig.Run, f failure, c topology.TestCluster
 		}
 	}
 	trial.Why = out.text
-	v.card.Trials = append(v.card.Trials, trial)
+	v.result.Trials = append(v.result.Trials, trial)
 	return out
 }
 
 // describeReduction says how a test cluster is smaller than the planned one, or returns "".
 func (v *verifier) describeReduction(c topology.TestCluster) string {
-	switch planned := topology.Planned(v.best); {
+	switch planned := topology.Planned(v.recommended); {
 	case c.Nodes < planned.Nodes:
 		return fmt.Sprintf("the plan has %d nodes", planned.Nodes)
 	case c.Shards < planned.Shards:

@@ -33,10 +33,10 @@ func TestLayoutOfTheFailureTest(t *testing.T) {
 		{30, 15, 6, 0, 5, true, "11 11 [[7 8 9 10 11]]"},
 	} {
 		v := roundVerifier(t)
-		v.best.Nodes, v.best.Racks, v.best.Copies, v.Quick = c.nodes, c.racks, c.copies, c.quick
+		v.recommended.Nodes, v.recommended.Racks, v.recommended.Copies, v.Quick = c.nodes, c.racks, c.copies, c.quick
 		v.Plan.Requirements.Redundancy.FailNodes, v.Plan.Requirements.Redundancy.FailRacks = c.failNodes, c.failRacks
 		victims := [][]int{}
-		for _, f := range v.failures() {
+		for _, f := range v.plannedFailures() {
 			victims = append(victims, f.nodes)
 		}
 		cluster := v.failureCluster()
@@ -48,19 +48,19 @@ func TestLayoutOfAShardedFailureTest(t *testing.T) {
 	f := func(planned, shards int, want string) {
 		t.Helper()
 		v := valkeyVerifier(t, shards)
-		v.best.Nodes, v.best.Racks, v.Plan.Requirements.Redundancy.FailNodes = planned, 3, 2
+		v.recommended.Nodes, v.recommended.Racks, v.Plan.Requirements.Redundancy.FailNodes = planned, 3, 2
 		cluster := v.failureCluster()
 		expect.Equal(t, "nodes, racks, shards, victims and cores",
-			fmt.Sprint(cluster.Nodes, cluster.Racks, cluster.Shards, v.failures()[0].nodes, v.failureCores(64)), want)
+			fmt.Sprint(cluster.Nodes, cluster.Racks, cluster.Shards, v.plannedFailures()[0].nodes, v.failureCores(64)), want)
 	}
 	f(6, 1, "2 2 1 [1 2] 1")
 	f(6, 16, "6 3 16 [1 2] 16") // 32 processes
 	f(6, 17, "6 3 6 [1 2] 6")
 	f(20, 16, "15 3 15 [1 2] 15")
-	wantNear(t, "planned load of a shard", valkeyVerifier(t, 8).plannedPerCore(), 120e3/8)
+	wantNear(t, "planned load of a shard", valkeyVerifier(t, 8).plannedRatePerCore(), 120e3/8)
 
 	v := valkeyVerifier(t, 3)
-	v.best.Racks = 3
+	v.recommended.Racks = 3
 	for _, c := range []struct {
 		lost    failure
 		refuted int
@@ -99,7 +99,7 @@ func TestSurvivalVerdictAtEachThreshold(t *testing.T) {
 		cluster.Nodes = 6
 		got := v.survivalFinding(m, failure{nodes: []int{6}}, cluster)
 		expect.Equal(t, got.text, got.verdict, want)
-		expect.Equal(t, "holds", v.card.Trials[0].Holds, want == planfile.Confirmed || want == planfile.Consistent)
+		expect.Equal(t, "holds", v.result.Trials[0].Holds, want == planfile.Confirmed || want == planfile.Consistent)
 		wantText(t, got.text, says)
 		return got
 	}
@@ -121,20 +121,20 @@ func TestSurvivalVerdictAtEachThreshold(t *testing.T) {
 		commitMaster(v)
 		m.Summary.Audit.Corrupt = 1
 	})
-	expect.Equal(t, "corruption needs no second run", corrupt.exact, true)
+	expect.Equal(t, "corruption needs no second run", corrupt.deterministic, true)
 	f(planfile.Refuted, ", 1 partitions stayed", func(_ *verifier, m *rig.Run) {
 		m.Nodes["a"] = []result.NodeSample{{Up: true, Unavailable: 9}, {Up: true, Unavailable: 1}}
 		m.Nodes["b"], m.Nodes["dead"], m.Nodes["silent"] = m.Nodes["a"][1:], []result.NodeSample{{Unavailable: 7}}, nil
 	})
 	f(planfile.Refuted, "not restored", func(v *verifier, m *rig.Run) {
-		v.best.Copies,
+		v.recommended.Copies,
 			m.Summary.Faults[0].RedundancyRestoredSec = 5, nil
 	})
 	f(planfile.Confirmed, "fewer replicas", func(v *verifier, m *rig.Run) {
-		v.best.Copies,
+		v.recommended.Copies,
 			m.Summary.Faults[0].RedundancyRestoredSec = 6, nil
 	})
-	f(planfile.Consistent, "(the plan has 7 nodes)", func(v *verifier, _ *rig.Run) { v.best.Nodes = 7 })
+	f(planfile.Consistent, "(the plan has 7 nodes)", func(v *verifier, _ *rig.Run) { v.recommended.Nodes = 7 })
 	for shards, want := range map[int]planfile.Verdict{16: planfile.Confirmed, 17: planfile.Consistent} {
 		f(want, "replicas were promoted", func(v *verifier, m *rig.Run) {
 			*v = *valkeyVerifier(t, shards)
@@ -151,7 +151,7 @@ func TestFailureTestRecordsItsScale(t *testing.T) {
 	// 16 MiB hold 15,650 records. A tenth of the operations are writes, although the plan has fewer.
 	wantText(t, requests["node-failure"].setup, "node6", " 15650 ", "[90 10 ")
 	wantNear(t, "rate", requests["node-failure"].rate, 4000)
-	mini, trial := v.card.Miniature, v.card.Trials[0]
+	mini, trial := v.result.Miniature, v.result.Trials[0]
 	expect.Equal(t, "miniature", fmt.Sprint(mini.Nodes, mini.OpsPerSec, mini.Records, " ", mini.ValueSize, " ", mini.Rates),
 		"6 4000 15650 1000B 30")
 	wantNear(t, "scale of the data", mini.Bytes, 8e6/15650)
@@ -170,7 +170,7 @@ func rebuildRun(recordsPerSec, cores float64) *rig.Run {
 func TestRebuildRateAndCPUTimePerMigratedRecord(t *testing.T) {
 	v := roundVerifier(t)
 	v.Plan.Requirements.Targets.Rebuild = 60
-	find := func(m *rig.Run) []finding { return v.rebuildFindings(m, setup{data: dataset{body: 1006}}) }
+	find := func(m *rig.Run) []finding { return v.rebuildFindings(m, testSetup{data: dataset{bodyBytes: 1006}}) }
 	limit := func(recordsPerSec float64) { // the setting is a tenth above the planned rate
 		v.Plan.NodeConfig = fmt.Sprintf("%s %.0fB\n", planfile.MigrateRateKey, 1.1*1057*recordsPerSec)
 	}
@@ -179,7 +179,7 @@ func TestRebuildRateAndCPUTimePerMigratedRecord(t *testing.T) {
 	wantRow(t, list[1], "us", 8+1006*0.002, 15)
 	wantCorrection(t, plan.Correction{Rebuild: 2, MigrateCPU: 15 / 10.012}, list...)
 	wantText(t, list[0].text, "with the adaptive throttle is 20000 records/s under 1000 operations/s")
-	expect.Equal(t, "raised with the adaptive throttle", list[0].raise != nil, false)
+	expect.Equal(t, "raised with the adaptive throttle", list[0].raiseModelCost != nil, false)
 	wantTolerance(t, 2, func(ratio float64) finding { return find(rebuildRun(20e3, ratio*20e3*10.012e-6))[1] })
 
 	limit(10e3)
@@ -187,13 +187,13 @@ func TestRebuildRateAndCPUTimePerMigratedRecord(t *testing.T) {
 	wantCorrection(t, plan.Correction{Rebuild: 0.8}, find(rebuildRun(12.5e3, 0.3))[0])
 	wantCorrection(t, plan.Correction{Rebuild: 40.0 / 8}, find(rebuildRun(8e3, 0.3))[0]) // below the limit, the rate is the capacity
 	wantTolerance(t, 1.5, func(ratio float64) finding { return find(rebuildRun(10e3/ratio, 0.3))[0] })
-	expect.Equal(t, "raised on a busy machine", find(withHostCPU(rebuildRun(1e3, 0.3), 60))[0].raise != nil, false)
+	expect.Equal(t, "raised on a busy machine", find(withHostCPU(rebuildRun(1e3, 0.3), 60))[0].raiseModelCost != nil, false)
 
 	limit(90e3)
 	v.eval.Costs.MigrateRecords, v.eval.Demand.FlashRecordBytes = 70e3, 1072
 	list = find(rebuildRun(20e3, 0.3))
 	wantRow(t, list[0], "records/s", 50.3e6/1006, 20e3)
-	expect.Equal(t, "gaps", [2]string{list[0].gap, list[1].gap}, [2]string{withoutDevices, withoutDevices})
+	expect.Equal(t, "gaps", [2]string{list[0].whyUnconfirmed, list[1].whyUnconfirmed}, [2]string{withoutDevicesText, withoutDevicesText})
 
 	for quick, records := range map[bool]string{false: " 375609 ", true: " 250406 "} { // 384 and 256 MiB
 		v.Quick = quick
@@ -216,7 +216,7 @@ func TestFailoverTime(t *testing.T) {
 	wantCorrection(t, plan.Correction{Failover: 3}, find(450, 0))
 	wantTolerance(t, 2, func(ratio float64) finding { return find(150*ratio, 0) })
 	for second, raised := range map[int]bool{3: true, 4: false, 5: false, 6: true} {
-		expect.Equal(t, fmt.Sprint("raised with other programs in second ", second), find(450, second).raise != nil, raised)
+		expect.Equal(t, fmt.Sprint("raised with other programs in second ", second), find(450, second).raiseModelCost != nil, raised)
 	}
 	expect.Equal(t, "verdict without a kill", v.failoverFinding(steadyRun(1, 1)).verdict, planfile.NotChecked)
 	v = valkeyVerifier(t, 3)

@@ -44,8 +44,8 @@ func (h hashShape) describe() string {
 // hasCollections reports whether the store changes fields in place, and plans use the observed sizes of its commands.
 func (v *verifier) hasCollections() bool { return v.store.Traits().API.Collections }
 
-// fieldsOf returns the fields of a namespace's records, or zero if the tests use plain values for it.
-func (v *verifier) fieldsOf(n *requirements.Namespace) int {
+// fieldCount returns the fields of a namespace's records, or zero if the tests use plain values for it.
+func (v *verifier) fieldCount(n *requirements.Namespace) int {
 	fields, o := int(math.Round(n.Bins.P50)), &n.Observed
 	switch {
 	case fields > workloads.MaxFields:
@@ -75,7 +75,7 @@ func (v *verifier) untestedCollections(resource string) bool {
 		return false
 	}
 	return v.hasCollections() && slices.ContainsFunc(v.Plan.Requirements.Namespaces, func(n requirements.Namespace) bool {
-		return isCollection(&n) && (v.fieldsOf(&n) == 0 || v.fieldsOf(tested) == 0)
+		return isCollection(&n) && (v.fieldCount(&n) == 0 || v.fieldCount(tested) == 0)
 	})
 }
 
@@ -106,14 +106,14 @@ func meanValue(n *requirements.Namespace) (mean float64) {
 // observe has measured the bytes per command, they show how many commands use a single field.
 func (v *verifier) busiestShape() hashShape {
 	n := v.busiestNamespace()
-	h := hashShape{fields: v.fieldsOf(n)}
+	h := hashShape{fields: v.fieldCount(n)}
 	if h.fields == 0 {
 		return h
 	}
 	if writes := writeRate(n); writes > 0 {
 		h.fieldWrites = n.Updates.P50 / writes
 	}
-	whole := meanValue(n) + float64(v.framing(h.fields, int(n.BinName.P50+0.5)))
+	whole := meanValue(n) + float64(v.fieldOverheadBytes(h.fields, int(n.BinName.P50+0.5)))
 	singleShare := func(bytes float64) float64 { return min(max((whole-bytes)/(whole-whole/float64(h.fields)), 0), 1) }
 	if o := &n.Observed; v.hasCollections() && h.fields > 1 {
 		if o.ReadBytes > 0 {
@@ -140,14 +140,14 @@ func (v *verifier) loadShape() hashShape {
 // would be too small for the audit, and at least half of its writes are to one field.
 func (v *verifier) auditedShape(d dataset) hashShape {
 	h := v.busiestShape()
-	h.fields = min(h.fields, max(d.value/(minValue+workloads.FieldOverhead), 2))
+	h.fields = min(h.fields, max(d.valueBytes/(minValueBytes+workloads.FieldOverhead), 2))
 	h.fieldWrites = max(h.fieldWrites, 0.5)
 	return h
 }
 
-// withFields returns d with its records divided into fields. They keep their encoded size, unless
+// splitIntoFields returns d with its records divided into fields. They keep their encoded size, unless
 // the store has collections. Those get the mean size of the busiest namespace's values.
-func (v *verifier) withFields(d dataset, h hashShape, minField int) dataset {
+func (v *verifier) splitIntoFields(d dataset, h hashShape, minField int) dataset {
 	if h.fields == 0 {
 		return d
 	}
@@ -156,40 +156,40 @@ func (v *verifier) withFields(d dataset, h hashShape, minField int) dataset {
 		return min(max(value, h.fields*minField), workloads.MaxValueSize-h.fields*workloads.FieldOverhead)
 	}
 	if n := v.busiestNamespace(); v.hasCollections() {
-		d.value = limit(int(meanValue(n)))
-		d.body = d.value + v.framing(h.fields, h.fieldNameBytes())
-		d.records = max(min(d.records, maxHashBytes/int64(d.body)), minRecords)
+		d.valueBytes = limit(int(meanValue(n)))
+		d.bodyBytes = d.valueBytes + v.fieldOverheadBytes(h.fields, h.fieldNameBytes())
+		d.records = max(min(d.records, maxHashBytes/int64(d.bodyBytes)), minRecords)
 		return d
 	}
 	body := func(value int) int {
 		n, _ := model.Record{Value: value, Bins: h.fields, BinName: h.fieldNameBytes()}.BodyBytes() // limit keeps it valid
 		return n
 	}
-	d.value = limit(d.body - (body(limit(d.value)) - limit(d.value)))
-	d.body = body(d.value)
+	d.valueBytes = limit(d.bodyBytes - (body(limit(d.valueBytes)) - limit(d.valueBytes)))
+	d.bodyBytes = body(d.valueBytes)
 	return d
 }
 
 // observedHashMemory evaluates the memory of the test's hashes for a plan that uses the memory
 // observed with real ones. If the two differ, the test is the less accurate.
-func (v *verifier) observedHashMemory(c cost, observed float64) finding {
-	c.planned = compound(v.eval.Model.MemoryFactor, observed)
+func (v *verifier) observedHashMemory(c measuredCost, observed float64) finding {
+	c.planned = multiplyFactor(v.eval.Model.MemoryFactor, observed)
 	if ratio := c.ratio(); max(ratio, 1/ratio) > c.tolerance {
-		f := finding{resource: c.resource, name: c.name, run: c.run, exact: true, text: c.describe()}
-		f.notChecked("the test's hashes do not reproduce the observed ones, whose memory the plan uses")
+		f := finding{resource: c.resource, name: c.name, run: c.run, deterministic: true, text: c.describe()}
+		f.markNotChecked("the test's hashes do not reproduce the observed ones, whose memory the plan uses")
 		return f
 	}
-	return v.evaluate(c)
+	return v.evaluateCost(c)
 }
 
-// bytesPer returns the mean bytes of a record that an operation carries, if the given share of
+// bytesPerOp returns the mean bytes of a record that an operation carries, if the given share of
 // the operations uses one field.
-func (d dataset) bytesPer(singleShare float64) float64 {
-	return float64(d.body) * (1 - singleShare + singleShare/float64(max(d.fields, 1)))
+func (d dataset) bytesPerOp(singleShare float64) float64 {
+	return float64(d.bodyBytes) * (1 - singleShare + singleShare/float64(max(d.fields, 1)))
 }
 
-// mix returns the shares of the operations in percent.
-func (h hashShape) mix(readShare float64) (mix [workloads.Ops]float64) {
+// operationMix returns the shares of the operations in percent.
+func (h hashShape) operationMix(readShare float64) (mix [workloads.Ops]float64) {
 	reads, writes := 100*readShare, 100-100*readShare
 	mix[workloads.Get], mix[workloads.GetField] = reads*(1-h.fieldReads), reads*h.fieldReads
 	mix[workloads.Put], mix[workloads.Update] = writes*(1-h.fieldWrites), writes*h.fieldWrites
@@ -208,7 +208,7 @@ func (h hashShape) mainOps() (read, write workloads.Op) {
 	return read, write
 }
 
-// framing returns the bytes that the names and headers of its fields add to a record as it is sent.
-func (v *verifier) framing(fields, nameBytes int) int {
+// fieldOverheadBytes returns the bytes that the names and headers of its fields add to a record as it is sent.
+func (v *verifier) fieldOverheadBytes(fields, nameBytes int) int {
 	return v.store.RecordSize(model.Record{Bins: fields, BinName: nameBytes}, 0).Body
 }

@@ -20,9 +20,9 @@ func TestTheTestsUseThePlannedFieldsAndOperations(t *testing.T) {
 	f := func(p *planfile.Plan, fields int, mix string, untested bool) {
 		t.Helper()
 		v := newTestVerifier(t, Config{Plan: p, NodeBinary: fakeNode})
-		spec, err := v.spec(setup{
+		spec, err := v.newSpec(testSetup{
 			TestCluster: topology.TestCluster{Nodes: 1, Copies: 1}, readShare: 0.5,
-			data: v.withFields(newDataset(v.eval.Demand.OpBytes, 1000, 1<<20), v.loadShape(), 1),
+			data: v.splitIntoFields(newDataset(v.eval.Demand.OpBytes, 1000, 1<<20), v.loadShape(), 1),
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -32,8 +32,9 @@ func TestTheTestsUseThePlannedFieldsAndOperations(t *testing.T) {
 			t.Errorf("want %d fields, %s and untested %v:\n%s", fields, mix, untested, w.YAML())
 		}
 		d := newDataset(v.eval.Demand.RecordBytes, 1000, 1<<20)
-		d = v.withFields(d, v.auditedShape(d), minValue)
-		if (d.fields > 0) != (fields > 0) || d.value < d.fields*minValue || fields > 0 && d.mix(0.9)[workloads.Update] < 4.9 {
+		d = v.splitIntoFields(d, v.auditedShape(d), minValueBytes)
+		if (d.fields > 0) != (fields > 0) || d.valueBytes < d.fields*minValueBytes ||
+			fields > 0 && d.operationMix(0.9)[workloads.Update] < 4.9 {
 			t.Errorf("the failure test cannot audit writes to single fields: %+v", d)
 		}
 	}

@@ -20,27 +20,27 @@ func (v *verifier) useHosts(plannedLoad bool) error {
 	}
 	nodes := v.failureCluster().Nodes
 	inv := v.Hosts.Inventory
-	if need := max(nodes, min(v.best.Copies+1, v.best.Nodes)); need > len(inv.Nodes) {
+	if need := max(nodes, min(v.recommended.Copies+1, v.recommended.Nodes)); need > len(inv.Nodes) {
 		return fmt.Errorf("%s, and the plan's replicas and failures need %d", inv.DescribeNodes(), need)
 	}
 	if d := &v.eval.Demand; plannedLoad {
-		v.failureRate = math.Round(max((d.Reads+d.Writes)*float64(nodes)/float64(v.best.Nodes), minRate))
+		v.failureRate = math.Round(max((d.Reads+d.Writes)*float64(nodes)/float64(v.recommended.Nodes), minRate))
 	}
 	return nil
 }
 
 // describeHosts states where and at which scale the tests ran.
 func (v *verifier) describeHosts() {
-	inv, tested := v.Hosts.Inventory, &v.card.Miniature
-	v.card.Host = fmt.Sprintf("the hosts of %s", inv.Path)
+	inv, tested := v.Hosts.Inventory, &v.result.Miniature
+	v.result.Host = fmt.Sprintf("the hosts of %s", inv.Path)
 	if tested.Nodes == 0 { // Config.Only left the failure tests out
 		return
 	}
 	scale := fmt.Sprintf("all %d planned nodes", tested.Nodes)
-	if tested.Nodes < v.best.Nodes {
-		scale = fmt.Sprintf("only %d of the %d planned nodes, for lack of hosts,", tested.Nodes, v.best.Nodes)
+	if tested.Nodes < v.recommended.Nodes {
+		scale = fmt.Sprintf("only %d of the %d planned nodes, for lack of hosts,", tested.Nodes, v.recommended.Nodes)
 	}
 	d := &v.eval.Demand
-	v.card.Text += fmt.Sprintf(". The test cluster had %s and %d records. Its load was %.0f operations/s per node; the plan has %.0f",
-		scale, tested.Records, tested.OpsPerSec/float64(tested.Nodes), (d.Reads+d.Writes)/float64(v.best.Nodes))
+	v.result.Text += fmt.Sprintf(". The test cluster had %s and %d records. Its load was %.0f operations/s per node; the plan has %.0f",
+		scale, tested.Records, tested.OpsPerSec/float64(tested.Nodes), (d.Reads+d.Writes)/float64(v.recommended.Nodes))
 }

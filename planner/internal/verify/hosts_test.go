@@ -17,7 +17,7 @@ func TestWhichMachinesAreOfThePlannedType(t *testing.T) {
 		t.Helper()
 		v := roundVerifier(t)
 		v.Type = stated
-		expect.Equal(t, fmt.Sprintf("%+v, stated as %q, is the planned type", m, stated), v.differs(m) == "", same)
+		expect.Equal(t, fmt.Sprintf("%+v, stated as %q, is the planned type", m, stated), v.machineDifference(m) == "", same)
 	}
 	f("", rig.Machine{CPU: recordedCPU, Cores: 4}, true)
 	f("", rig.Machine{CPU: recordedCPU, Cores: 8}, false)
@@ -27,7 +27,7 @@ func TestWhichMachinesAreOfThePlannedType(t *testing.T) {
 	f("small", rig.Machine{CPU: "x", Cores: 4, Mixed: true}, false)
 	v := roundVerifier(t)
 	v.eval.Model.Host.CPU = ""
-	expect.Equal(t, "difference", v.differs(rig.Machine{Cores: 4}), "the tests ran on 4 cores of an unknown processor, not on small")
+	expect.Equal(t, "difference", v.machineDifference(rig.Machine{Cores: 4}), "the tests ran on 4 cores of an unknown processor, not on small")
 }
 
 func withHosts(v *verifier, nodes int) *verifier {
@@ -43,12 +43,12 @@ func TestHostsGetThePlannedLoadPerNode(t *testing.T) {
 	}
 	wantNear(t, "rate", v.failureRate, 120e3*4/6)
 	wantNear(t, "cores", v.failureCores(2), 4*2)
-	v.card.Miniature.Nodes, v.card.Miniature.Records, v.card.Miniature.OpsPerSec = 4, 500, 60e3
+	v.result.Miniature.Nodes, v.result.Miniature.Records, v.result.Miniature.OpsPerSec = 4, 500, 60e3
 	v.describeHosts()
-	wantText(t, v.card.Text, "only 4 of the 6 planned nodes", "and 500 records", "15000 operations/s per node; the plan has 20000")
-	v.card.Miniature.Nodes = 6
+	wantText(t, v.result.Text, "only 4 of the 6 planned nodes", "and 500 records", "15000 operations/s per node; the plan has 20000")
+	v.result.Miniature.Nodes = 6
 	v.describeHosts()
-	wantText(t, v.card.Text, "all 6 planned nodes")
+	wantText(t, v.result.Text, "all 6 planned nodes")
 
 	v.eval.Demand.Reads, v.eval.Demand.Writes = 1, 1
 	if err := v.useHosts(true); err != nil || v.failureRate != 200 {

@@ -15,8 +15,8 @@ const (
 	// killRate is a load that every store serves without queueing, and killByteRate bounds it for
 	// large values.
 	killRate, killByteRate = 2000, 24 << 20
-	// maxKillReads, in percent, leaves enough writes for a p99 and for the audit to find lost ones.
-	maxKillReads = 80
+	// maxKillReadPercent, in percent, leaves enough writes for a p99 and for the audit to find lost ones.
+	maxKillReadPercent = 80
 	// minP99Samples lets ten samples exceed a p99.
 	minP99Samples = 1000
 )
@@ -46,24 +46,24 @@ func Kill(ctx context.Context, cfg Config, w workloads.Workload) (*planfile.Kill
 
 // killRun is the run that Kill measures.
 type killRun struct {
-	spec    *experiment.Spec
-	nodes   int
-	rate    float64       // operations per second
-	healthy time.Duration // the time before the kill
+	spec        *experiment.Spec
+	nodes       int
+	rate        float64       // operations per second
+	healthyTime time.Duration // the time before the kill
 }
 
 // newKillRun chooses the cluster, the load and the fault for a workload.
 func (v *verifier) newKillRun(w workloads.Workload) (*killRun, error) {
-	set := setup{TestCluster: v.rig.FailoverCluster(v.best), onDevice: v.onRealDevice()}
+	set := testSetup{TestCluster: v.rig.FailoverCluster(v.recommended), onDevice: v.onRealDevice()}
 	set.data = newDataset(w.ValueSize.Mean(), 20_000, 16<<20)
-	spec, err := v.spec(set)
+	spec, err := v.newSpec(set)
 	if err != nil {
 		return nil, err
 	}
-	healthy, rate := scaled(v, 10*time.Second, 5*time.Second), min(killRate, killByteRate/w.ValueSize.Mean())
+	healthy, rate := fullOrQuick(v, 10*time.Second, 5*time.Second), min(killRate, killByteRate/w.ValueSize.Mean())
 	w.Records = set.data.records
-	if w.Mix[workloads.Get] > maxKillReads {
-		w.Mix = [workloads.Ops]float64{workloads.Get: maxKillReads, workloads.Put: 100 - maxKillReads}
+	if w.Mix[workloads.Get] > maxKillReadPercent {
+		w.Mix = [workloads.Ops]float64{workloads.Get: maxKillReadPercent, workloads.Put: 100 - maxKillReadPercent}
 	}
 	spec.Workload, spec.Duration = &w, healthy
 	spec.Audit = true
@@ -71,14 +71,14 @@ func (v *verifier) newKillRun(w workloads.Workload) (*killRun, error) {
 	spec.Settle = settleTimeout
 	if set.Copies > 1 {
 		rig.Kill(spec, healthy, 1)
-		spec.Duration += v.recovery() + time.Second
+		spec.Duration += v.recoveryWindow() + time.Second
 	}
-	return &killRun{spec: spec, nodes: set.Nodes, rate: rate, healthy: healthy}, nil
+	return &killRun{spec: spec, nodes: set.Nodes, rate: rate, healthyTime: healthy}, nil
 }
 
 // summarize returns the results of the run's measurement.
 func (r *killRun) summarize(m *rig.Run) *planfile.KillTest {
-	s, until := &m.Summary, r.healthy-time.Second/2
+	s, until := &m.Summary, r.healthyTime-time.Second/2
 	k := &planfile.KillTest{Nodes: r.nodes, OpsPerSec: r.rate, Failed: s.All.Failed + s.All.InDoubt, Run: m.Dir,
 		AcknowledgedWrites: max(s.Operations[workloads.Put.String()].OK, s.Audit.Lost), // without the load
 		ReadP99US:          p99Until(m, workloads.Get, until), WriteP99US: p99Until(m, workloads.Put, until)}

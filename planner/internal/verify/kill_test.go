@@ -30,7 +30,7 @@ func killRunOf(t *testing.T, v *verifier, valueBytes, reads int) *killRun {
 func TestKillUsesTheSmallestClusterWithThePlannedReplicas(t *testing.T) {
 	f := func(v *verifier, nodes, copies, wantNodes int, wantShards, wantFaults string, seconds time.Duration) {
 		t.Helper()
-		v.best.Nodes, v.best.Copies = nodes, copies
+		v.recommended.Nodes, v.recommended.Copies = nodes, copies
 		r := killRunOf(t, v, 100, 50)
 		flags := r.spec.NodeFlags
 		expect.Equal(t, "nodes", [2]int{r.nodes, r.spec.Nodes}, [2]int{wantNodes, wantNodes})
@@ -77,7 +77,7 @@ func TestKillReportsTheLatencyBeforeAndTheLossAfterTheFault(t *testing.T) {
 	m := withFiles(t, steadyRun(1, 1), nil, samples{"get", result.Response, 0, 1000, 2 * ms},
 		samples{"put", result.Response, 3, 1000, 7 * ms},
 		samples{"get", result.Response, 4, 1000, 90 * ms})
-	s, r := &m.Summary, &killRun{nodes: 3, rate: 500, healthy: 5 * time.Second}
+	s, r := &m.Summary, &killRun{nodes: 3, rate: 500, healthyTime: 5 * time.Second}
 	s.All.Failed, s.All.InDoubt, s.Operations["put"] = 30, 4, result.Operation{Count: 900, OK: 800}
 	s.Audit = result.Audit{Enabled: true, AcknowledgedWrites: 5000, ReadBack: 100, Lost: 6}
 	k := r.summarize(m)

@@ -33,7 +33,7 @@ func (v *verifier) latencyTargets() (list []latencyTarget) {
 	readOp, writeOp := v.loadShape().mainOps()
 	read := latencyTarget{planfile.ReadLatency.Name(), readOp.String(), cmp.Or(t.ReadP99, t.DegradedReadP99), math.NaN(), d.FlashReads > 0}
 	write := latencyTarget{planfile.WriteLatency.Name(), writeOp.String(), cmp.Or(t.WriteP99, t.DegradedWriteP99), math.NaN(), d.SyncWrites}
-	for _, s := range v.best.States {
+	for _, s := range v.recommended.States {
 		if s.P99 != nil && s.WriteP99 != nil && s.State == planfile.Healthy.Key() {
 			read.planned, write.planned = *s.P99, *s.WriteP99
 		}
@@ -49,10 +49,10 @@ func (v *verifier) latencyTargets() (list []latencyTarget) {
 
 // latencyRuns are the runs that a latency target is checked on.
 type latencyRuns struct {
-	nearest   *rig.Run // the run whose load is nearest to the planned one
-	light     *rig.Run // a run without queueing; it may be the same run
-	atPlanned bool     // nearest served the planned load
-	dilation  float64  // the time dilation of an emulated device; times are divided by it
+	nearest           *rig.Run // the run whose load is nearest to the planned one
+	light             *rig.Run // a run without queueing; it may be the same run
+	servedPlannedLoad bool     // nearest served the planned load
+	dilation          float64  // the time dilation of an emulated device; times are divided by it
 }
 
 func (r latencyRuns) millis(us float64) float64 { return us / 1e3 / r.dilation }
@@ -70,7 +70,7 @@ func (v *verifier) latencyFindings(runs latencyRuns, onDevice bool) (list []find
 		covered := onDevice || !t.onDevice || t.op == workloads.Get.String() && v.Device != ""
 		if !covered && f.verdict == planfile.Consistent {
 			f.text += ", but without the device"
-			f.notChecked("name a real one with --device file:DIR")
+			f.markNotChecked("name a real one with --device file:DIR")
 		}
 		list = append(list, f)
 	}
@@ -86,15 +86,15 @@ func latencyFinding(t latencyTarget, r latencyRuns) finding {
 	p99 := r.p99(t)
 	load := r.nearest.OpsPerSec() * r.dilation
 	f := finding{resource: latency, name: t.name, verdict: planfile.NotChecked, run: r.nearest.Dir,
-		gap:  "latency was measured without the planned network",
-		rows: []planfile.Compared{compared(t.name, "ms", t.planned, p99)}}
+		whyUnconfirmed: "latency was measured without the planned network",
+		rows:           []planfile.Compared{newComparedRow(t.name, "ms", t.planned, p99)}}
 	f.rows[0].OpsPerSec = load
 	f.text = fmt.Sprintf("%s is %s at %.0f operations/s (target: %s)",
 		t.name, display.Quantity(p99, "ms"), load, display.Quantity(target, "ms"))
 	if math.IsInf(p99, 0) {
 		f.text = fmt.Sprintf("%s could not be measured at %.0f operations/s, because too few operations succeeded", t.name, load)
 	}
-	if p99 <= target && r.atPlanned {
+	if p99 <= target && r.servedPlannedLoad {
 		f.verdict = planfile.Consistent
 		f.text += ", at the planned load per core"
 		return f
@@ -106,16 +106,16 @@ func latencyFinding(t latencyTarget, r latencyRuns) finding {
 	alwaysSlow := fastest > target && !math.IsInf(fastest, 0) && !r.light.Starved()
 	switch {
 	case p99 <= target:
-		f.notChecked("this machine cannot generate the planned load")
+		f.markNotChecked("this machine cannot generate the planned load")
 	case math.IsInf(best, 0):
 	case best > latencyTolerance*target && (doubt == "" || alwaysSlow):
 		f.verdict, f.run = planfile.Refuted, r.light.Dir
 		f.text += fmt.Sprintf(", and even the best second at %.0f operations/s has %s",
 			r.light.OpsPerSec()*r.dilation, display.Quantity(best, "ms"))
 	case best > target:
-		f.notChecked("inconclusive, because " + cmp.Or(doubt, "measurement error could explain the difference"))
+		f.markNotChecked("inconclusive, because " + cmp.Or(doubt, "measurement error could explain the difference"))
 	default:
-		f.notChecked("inconclusive, because single seconds met the target and the test machine may have caused the delays")
+		f.markNotChecked("inconclusive, because single seconds met the target and the test machine may have caused the delays")
 	}
 	return f
 }

@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// reachable is the share of the highest throughput up to which an open loop is attempted.
-	reachable = 0.9
-	// minAchieved is the share of the offered operations that a run must complete to have served its load.
-	minAchieved = 0.97
+	// maxOpenLoopShare is the share of the highest throughput up to which an open loop is attempted.
+	maxOpenLoopShare = 0.9
+	// minAchievedShare is the share of the offered operations that a run must complete to have served its load.
+	minAchievedShare = 0.97
 	// minRate gives a measurement enough operations when the plan has almost none.
 	minRate = 200
 	// lightRate is a load at which requests hardly ever wait for each other.
@@ -36,8 +36,8 @@ const (
 	// countTolerance applies to counted bytes and requests, which vary with batching.
 	countTolerance = 1.25
 
-	cpuPerOperation = "CPU time per operation"
-	withoutDevices  = "the records were in memory instead of on devices"
+	cpuFindingName     = "CPU time per operation"
+	withoutDevicesText = "the records were in memory instead of on devices"
 )
 
 // loadTest measures CPU time, network bytes and latency. It starts one unthrottled node per
@@ -46,68 +46,68 @@ const (
 // load is nearest to it.
 func (v *verifier) loadTest() test {
 	t := test{text: "measuring CPU time and network bytes at the planned load per core", resources: []string{cpu, network},
-		length: startup + v.saturationPhase() + v.Phase + 2*warmup, run: v.runLoadTest}
+		duration: startupTime + v.saturationPhase() + v.Phase + 2*warmup, run: v.runLoadTest}
 	if v.Plan.Requirements.Targets.Percentiles() {
 		t.resources = append(t.resources, latency)
-		t.length = t.length + v.Phase + warmup
+		t.duration = t.duration + v.Phase + warmup
 	}
 	return t
 }
 
-// clients returns the planned number of connections per core of a server process, up to maxClients.
-func (v *verifier) clients() int {
+// clientsPerCore returns the planned number of connections per core of a server process, up to maxClients.
+func (v *verifier) clientsPerCore() int {
 	d := &v.eval.Demand
 	connections := d.Clients.Connections / v.rig.ProcessCores(d.VCPU)
 	return int(min(max(math.Round(connections), 1), maxClients))
 }
 
-// pipeline returns the planned number of requests that a client sends together.
-func (v *verifier) pipeline() int {
+// pipelineDepth returns the planned number of requests that a client sends together.
+func (v *verifier) pipelineDepth() int {
 	return int(min(max(math.Round(v.eval.Demand.Clients.Pipeline), 1), maxPipeline))
 }
 
 func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 	d := &v.eval.Demand
-	set := setup{
-		TestCluster: v.rig.Group(v.best.Copies, v.best.Copies),
-		data:        v.withFields(newDataset(d.OpBytes, 100_000, 64<<20), v.loadShape(), 1),
+	set := testSetup{
+		TestCluster: v.rig.Group(v.recommended.Copies, v.recommended.Copies),
+		data:        v.splitIntoFields(newDataset(d.OpBytes, 100_000, 64<<20), v.loadShape(), 1),
 		readShare:   v.readShare(),
 		onDevice:    v.onRealDevice() && d.FlashReads >= d.Reads,
 		threads:     1,
 	}
-	spec, err := v.spec(set)
+	spec, err := v.newSpec(set)
 	if err != nil {
 		return nil, err
 	}
-	spec.Clients, spec.Burst = v.clients(), v.pipeline()
+	spec.Clients, spec.Burst = v.clientsPerCore(), v.pipelineDepth()
 	serving := set.Primaries()
-	perCore := v.rig.PrimaryLoad(v.best, d.Reads+d.Writes, d.Serve) / v.rig.ProcessCores(d.VCPU)
+	perCore := v.rig.PrimaryLoad(v.recommended, d.Reads+d.Writes, d.Serve) / v.rig.ProcessCores(d.VCPU)
 	if v.pinnedCores > 0 { // nodes that share a core share its load
 		serving = min(serving, v.pinnedCores)
 	}
-	spec.Closed = max(spec.Clients*v.pipeline(), minInFlight*serving)
+	spec.Closed = max(spec.Clients*v.pipelineDepth(), minInFlight*serving)
 	s := v.newSession(spec)
 	defer s.Close()
-	runs := loadRuns{setup: set, serving: float64(serving), perCore: perCore}
-	if runs.saturated, err = s.saturate(ctx, "load-saturated"); err != nil {
+	runs := loadRuns{testSetup: set, servingCores: float64(serving), ratePerCore: perCore}
+	if runs.closedLoop, err = s.measureClosedLoop(ctx, "load-saturated"); err != nil {
 		return nil, err
 	}
-	highest := runs.saturated.OpsPerSec()
+	highest := runs.closedLoop.OpsPerSec()
 	withLatency := v.Plan.Requirements.Targets.Percentiles() && v.selected(latency)
-	rate := max(min(runs.plannedRate(), reachable*highest), minRate)
+	rate := max(min(runs.plannedRate(), maxOpenLoopShare*highest), minRate)
 	if runs.plannedRate() <= highest || withLatency {
-		if runs.offered, err = s.offer(ctx, "load-planned", rate); err != nil {
+		if runs.openLoop, err = s.measureOpenLoop(ctx, "load-planned", rate); err != nil {
 			return nil, err
 		}
 	}
-	list := []finding{v.cpuFinding(&runs), v.networkFinding(runs.nearest(), set)}
+	list := []finding{v.cpuFinding(&runs), v.networkFinding(runs.nearestRun(), set)}
 	if !withLatency {
 		return list, nil
 	}
-	timed := latencyRuns{runs.offered, runs.offered, runs.reached(runs.offered), 1}
+	timed := latencyRuns{runs.openLoop, runs.openLoop, runs.servedPlannedLoad(runs.openLoop), 1}
 	missed := func(t latencyTarget) bool { return timed.p99(t) > 1e3*t.seconds }
 	if rate > lightRate && slices.ContainsFunc(v.latencyTargets(), missed) {
-		if timed.light, err = s.offer(ctx, "load-light", max(min(lightRate, highest/10), 1)); err != nil {
+		if timed.light, err = s.measureOpenLoop(ctx, "load-light", max(min(lightRate, highest/10), 1)); err != nil {
 			return nil, err
 		}
 	}
@@ -116,113 +116,113 @@ func (v *verifier) runLoadTest(ctx context.Context) ([]finding, error) {
 
 // loadRuns are the runs of the load test.
 type loadRuns struct {
-	setup
-	serving   float64 // the cores that serve clients
-	perCore   float64 // the planned operations per second of each
-	saturated *rig.Run
-	offered   *rig.Run // an open loop at the planned rate or the highest reachable; may be nil
+	testSetup
+	servingCores float64 // the cores that serve clients
+	ratePerCore  float64 // the planned operations per second of each
+	closedLoop   *rig.Run
+	openLoop     *rig.Run // an open loop at the planned rate or the highest reachable; may be nil
 }
 
-func (r *loadRuns) plannedRate() float64 { return r.perCore * r.serving }
+func (r *loadRuns) plannedRate() float64 { return r.ratePerCore * r.servingCores }
 
-// reached reports whether an open loop served the planned load.
-func (r *loadRuns) reached(m *rig.Run) bool {
+// servedPlannedLoad reports whether an open loop served the planned load.
+func (r *loadRuns) servedPlannedLoad(m *rig.Run) bool {
 	offered := m.Summary.OfferedOpsPerSec
-	return m != r.saturated && offered >= reachable*r.plannedRate() && m.OpsPerSec() >= minAchieved*offered
+	return m != r.closedLoop && offered >= maxOpenLoopShare*r.plannedRate() && m.OpsPerSec() >= minAchievedShare*offered
 }
 
-// nearest returns the run whose load is nearest to the planned one.
-func (r *loadRuns) nearest() *rig.Run {
+// nearestRun returns the run whose load is nearest to the planned one.
+func (r *loadRuns) nearestRun() *rig.Run {
 	distance := func(m *rig.Run) float64 { return math.Abs(math.Log(m.OpsPerSec() / r.plannedRate())) }
-	if r.offered != nil && (r.reached(r.offered) || distance(r.offered) <= distance(r.saturated)) {
-		return r.offered
+	if r.openLoop != nil && (r.servedPlannedLoad(r.openLoop) || distance(r.openLoop) <= distance(r.closedLoop)) {
+		return r.openLoop
 	}
-	return r.saturated
+	return r.closedLoop
 }
 
 // cpuFinding evaluates the CPU time of the run that is nearest to the planned load. A node that is
 // woken for every request spends more per operation than a busy one, so the cost at a moderate
 // load refutes a plan only if the cost at saturation does too.
 func (v *verifier) cpuFinding(r *loadRuns) finding {
-	m, limit := r.nearest(), v.cpuCost(r, r.saturated)
-	if s := r.saturated; r.onDevice && s.DeviceRates().Busy > deviceSaturated && s.Contention(0, s.Summary.DurationSec) == "" {
-		limit.doubt = "the nodes shared one device, which kept them from saturating their cores"
+	m, limit := r.nearestRun(), v.cpuCost(r, r.closedLoop)
+	if s := r.closedLoop; r.onDevice && s.DeviceRates().Busy > saturatedUtilization && s.Contention(0, s.Summary.DurationSec) == "" {
+		limit.whyUnreliable = "the nodes shared one device, which kept them from saturating their cores"
 	}
-	atLimit := v.evaluate(limit)
-	if m == r.saturated {
+	atLimit := v.evaluateCost(limit)
+	if m == r.closedLoop {
 		return atLimit
 	}
 	c := v.cpuCost(r, m)
 	if atLimit.verdict != planfile.Refuted {
-		c.excuse = fmt.Sprintf("the cost at saturation, %s, does not refute the plan", display.Quantity(limit.measured, "us"))
+		c.whyNotRefuting = fmt.Sprintf("the cost at saturation, %s, does not refute the plan", display.Quantity(limit.measured, "us"))
 	}
-	return v.evaluate(c)
+	return v.evaluateCost(c)
 }
 
-func (v *verifier) cpuCost(r *loadRuns, m *rig.Run) cost {
-	set, rate := r.setup, m.OpsPerSec()
+func (v *verifier) cpuCost(r *loadRuns, m *rig.Run) measuredCost {
+	set, rate := r.testSetup, m.OpsPerSec()
 	clients := m.Clients(set.Primaries())
-	if m != r.saturated { // the run folder does not record the bursts of an open loop
-		clients.Pipeline = float64(v.pipeline())
+	if m != r.closedLoop { // the run folder does not record the bursts of an open loop
+		clients.Pipeline = float64(v.pipelineDepth())
 	}
 	reads := m.ReadShare()
-	bytes := reads*set.data.bytesPer(set.data.fieldReads) + (1-reads)*set.data.bytesPer(set.data.fieldWrites)
+	bytes := reads*set.data.bytesPerOp(set.data.fieldReads) + (1-reads)*set.data.bytesPerOp(set.data.fieldWrites)
 	cores := v.eval.Cores(plan.TestLoad{Nodes: set.Nodes, Copies: set.Copies, Reads: rate * reads, Writes: rate * (1 - reads),
 		RecordBytes: bytes, OnDevice: set.onDevice, Hashes: set.data.fields > 0, Clients: clients})
-	c := cost{resource: cpu, name: cpuPerOperation, unit: "us", tolerance: cpuTolerance, run: m.Dir, perCore: true, load: rate,
-		measured: 1e6 * m.PerOperation(rig.CPUTime),
-		set:      func(c *plan.Correction, ratio float64) { c.CPU = ratio }}
-	c.how = fmt.Sprintf(" at %.0f operations/s per core, for the planned %.0f", rate/r.serving, r.perCore)
-	if m == r.saturated {
-		c.how = fmt.Sprintf(" at saturation with %.0f operations/s per core, for the planned %.0f", rate/r.serving, r.perCore)
+	c := measuredCost{resource: cpu, name: cpuFindingName, unit: "us", tolerance: cpuTolerance, run: m.Dir, perCore: true, load: rate,
+		measured:      1e6 * m.PerOperation(rig.CPUTime),
+		setCorrection: func(c *plan.Correction, ratio float64) { c.CPU = ratio }}
+	c.conditions = fmt.Sprintf(" at %.0f operations/s per core, for the planned %.0f", rate/r.servingCores, r.ratePerCore)
+	if m == r.closedLoop {
+		c.conditions = fmt.Sprintf(" at saturation with %.0f operations/s per core, for the planned %.0f", rate/r.servingCores, r.ratePerCore)
 	}
-	c.how += set.data.describe()
-	if share := rate / r.plannedRate(); !r.reached(m) && share < reachable {
-		c.gap = "the CPU test reached " + explain.LoadText(share)
-	} else if !r.reached(m) {
-		c.gap = "the CPU test reached the planned load per core only at saturation"
+	c.conditions += set.data.describe()
+	if share := rate / r.plannedRate(); !r.servedPlannedLoad(m) && share < maxOpenLoopShare {
+		c.whyUnconfirmed = "the CPU test reached " + explain.LoadText(share)
+	} else if !r.servedPlannedLoad(m) {
+		c.whyUnconfirmed = "the CPU test reached the planned load per core only at saturation"
 	}
 	if v.onFlash() && !set.onDevice {
-		c.gap = cmp.Or(c.gap, withoutDevices)
-		c.how += ", with memory in place of the devices"
+		c.whyUnconfirmed = cmp.Or(c.whyUnconfirmed, withoutDevicesText)
+		c.conditions += ", with memory in place of the devices"
 	}
 	c.planned = 1e6 * cores / rate
 	c.disturbance = m.Disturbance(0, m.Summary.DurationSec)
 	if c.ratio() <= disturbedTolerance {
-		c.doubt = c.disturbance
+		c.whyUnreliable = c.disturbance
 	}
 	return c
 }
 
 // networkFinding compares the bytes in the busier direction, which is the one that plans limit.
 // No test fills a link, so the bytes can be confirmed but the link's capacity cannot.
-func (v *verifier) networkFinding(m *rig.Run, set setup) finding {
+func (v *verifier) networkFinding(m *rig.Run, set testSetup) finding {
 	reads, copies := m.ReadShare(), float64(set.Copies)
 	header := v.eval.Costs.RequestBytes
-	read := set.data.bytesPer(set.data.fieldReads) + header
-	written := set.data.bytesPer(set.data.fieldWrites) + header
+	read := set.data.bytesPerOp(set.data.fieldReads) + header
+	written := set.data.bytesPerOp(set.data.fieldWrites) + header
 	plannedOut := reads*read + (1-reads)*(header+(copies-1)*written)
 	plannedIn := header + (1-reads)*copies*written
 	out := m.PerOperation(rig.SentBytes)
 	in := m.PerOperation(rig.ReceivedBytes)
-	c := cost{resource: network, name: "network traffic per operation", unit: "B", tolerance: countTolerance, run: m.Dir,
+	c := measuredCost{resource: network, name: "network traffic per operation", unit: "B", tolerance: countTolerance, run: m.Dir,
 		load: m.OpsPerSec(), planned: math.Max(plannedIn, plannedOut), measured: math.Max(in, out),
-		set: func(c *plan.Correction, ratio float64) { c.Network = ratio }}
+		setCorrection: func(c *plan.Correction, ratio float64) { c.Network = ratio }}
 	if headers := v.rig.Traits().UncountedBytes; headers > 0 {
 		c.measured += headers
-		c.how = " with the headers of one packet added"
+		c.conditions = " with the headers of one packet added"
 	}
-	c.gap = "the traffic went over loopback, which confirms no link"
+	c.whyUnconfirmed = "the traffic went over loopback, which confirms no link"
 	if v.Hosts != nil {
-		c.gap = "no test filled the link"
+		c.whyUnconfirmed = "no test filled the link"
 	}
-	c.how = fmt.Sprintf(" at %.0f operations/s", c.load) + c.how
+	c.conditions = fmt.Sprintf(" at %.0f operations/s", c.load) + c.conditions
 	messages := 1 + (1-reads)*(copies-1)
 	if plannedIn > plannedOut {
 		messages = 1 + (1-reads)*copies
 	}
-	c.raise = func(m *model.Model) {
+	c.raiseModelCost = func(m *model.Model) {
 		m.RequestBytes = m.RequestBytes.Times(1 + (c.measured-c.planned)/messages/max(header, 1))
 	}
-	return v.evaluate(c)
+	return v.evaluateCost(c)
 }

@@ -30,8 +30,8 @@ func loadRun(opsPerSec int64, cpuRatio float64) *rig.Run {
 // of a core of the busiest node: 120,000/s * 0.2 / 4 = 6,000/s.
 func roundRuns(saturated, offered *rig.Run) *loadRuns {
 	return &loadRuns{
-		setup:   setup{TestCluster: topology.TestCluster{Nodes: 2, Copies: 2}, data: dataset{body: 1006}},
-		serving: 2, perCore: 6000, saturated: saturated, offered: offered,
+		testSetup:    testSetup{TestCluster: topology.TestCluster{Nodes: 2, Copies: 2}, data: dataset{bodyBytes: 1006}},
+		servingCores: 2, ratePerCore: 6000, closedLoop: saturated, openLoop: offered,
 	}
 }
 
@@ -67,8 +67,8 @@ func TestCPUTimePerOperationIsComparedWithThePlan(t *testing.T) {
 
 	// Half of the reads and a quarter of the writes move one of four fields.
 	runs := roundRuns(loadRun(8000, 1), nil)
-	runs.data = dataset{body: 1000, hashShape: hashShape{4, 0.5, 0.25}}
-	wantNear(t, "planned time with fields", v.cpuCost(runs, runs.saturated).planned, 0.75*10+0.25*50+1.25*(0.75*0.625+0.25*0.8125))
+	runs.data = dataset{bodyBytes: 1000, hashShape: hashShape{4, 0.5, 0.25}}
+	wantNear(t, "planned time with fields", v.cpuCost(runs, runs.closedLoop).planned, 0.75*10+0.25*50+1.25*(0.75*0.625+0.25*0.8125))
 }
 
 func TestCPUTestSaysWhyItDidNotShowThePlannedLoad(t *testing.T) {
@@ -77,7 +77,7 @@ func TestCPUTestSaysWhyItDidNotShowThePlannedLoad(t *testing.T) {
 		t.Helper()
 		got := v.cpuFinding(roundRuns(saturated, offered))
 		expect.Equal(t, "quoted load", got.rows[0].OpsPerSec, load)
-		expect.Equal(t, "gap", got.gap, gap)
+		expect.Equal(t, "gap", got.whyUnconfirmed, gap)
 	}
 	offering := func(offered float64, served int64) *rig.Run {
 		m := loadRun(served, 1)
@@ -94,7 +94,7 @@ func TestCPUTestSaysWhyItDidNotShowThePlannedLoad(t *testing.T) {
 	f(loadRun(24400, 1), loadRun(6000, 1), 6000, "the CPU test reached 50% of the planned load per core") // nearer by ratio
 	f(loadRun(23600, 1), loadRun(6000, 1), 23600, atSaturation)
 	v.eval.Demand.FlashRecordBytes = 1072
-	f(loadRun(40000, 1), loadRun(12000, 1), 12000, withoutDevices)
+	f(loadRun(40000, 1), loadRun(12000, 1), 12000, withoutDevicesText)
 }
 
 func TestAHighCPUTimeRefutesOnlyIfNothingExplainsIt(t *testing.T) {
@@ -109,19 +109,19 @@ func TestAHighCPUTimeRefutesOnlyIfNothingExplainsIt(t *testing.T) {
 	f(roundRuns(loadRun(40000, 1), loadRun(12000, 60)), planfile.NotChecked, "the cost at saturation, 21.3 us, does not refute")
 	for busyPct, want := range map[float64]planfile.Verdict{75: planfile.Refuted, 76: planfile.NotChecked} {
 		r := roundRuns(loadRun(4000, 60), nil)
-		r.onDevice, r.saturated.Devices = true, map[string][]result.DeviceSample{"node1": {{TSec: 4, OverSec: 2, BusyPct: busyPct}}}
+		r.onDevice, r.closedLoop.Devices = true, map[string][]result.DeviceSample{"node1": {{TSec: 4, OverSec: 2, BusyPct: busyPct}}}
 		f(r, want, "")
 	}
 	for ratio, doubted := range map[float64]bool{2.49: true, 2.51: false} {
 		r := roundRuns(withHostCPU(loadRun(12000, ratio), 80), nil)
-		c := v.cpuCost(r, r.saturated)
-		expect.Equal(t, fmt.Sprint("disturbed and doubted at ", ratio), [2]bool{c.disturbance != "", c.doubt != ""},
+		c := v.cpuCost(r, r.closedLoop)
+		expect.Equal(t, fmt.Sprint("disturbed and doubted at ", ratio), [2]bool{c.disturbance != "", c.whyUnreliable != ""},
 			[2]bool{true, doubted})
 	}
 }
 
 func TestNetworkBytesOfTheBusierDirection(t *testing.T) {
-	v, set := roundVerifier(t), setup{TestCluster: topology.TestCluster{Copies: 3}, data: dataset{body: 1006}}
+	v, set := roundVerifier(t), testSetup{TestCluster: topology.TestCluster{Copies: 3}, data: dataset{bodyBytes: 1006}}
 	// A message with a record has 1,100 bytes, and one without has 94.
 	f := func(gets, puts int64, sent, received, planned, measured, messages float64) {
 		t.Helper()
@@ -130,7 +130,7 @@ func TestNetworkBytesOfTheBusierDirection(t *testing.T) {
 		wantRow(t, got, "B", planned, measured)
 		wantCorrection(t, plan.Correction{Network: measured / planned}, got)
 		m := &model.Model{RequestBytes: model.Point(94)}
-		got.raise(m)
+		got.raiseModelCost(m)
 		wantNear(t, "raised bytes per message", m.RequestBytes.P50, 94+(measured-planned)/messages)
 	}
 	f(750, 250, 2000, 900, 0.75*1100+0.25*(94+2*1100), 2000, 1+0.25*2)
@@ -139,7 +139,7 @@ func TestNetworkBytesOfTheBusierDirection(t *testing.T) {
 		return v.networkFinding(steadyRun(1000, 0, nodeUse{sent: 1100e3 * ratio}), set)
 	})
 
-	v, set.data = valkeyVerifier(t, 3), dataset{body: 1000, hashShape: hashShape{4, 0.5, 1}}
+	v, set.data = valkeyVerifier(t, 3), dataset{bodyBytes: 1000, hashShape: hashShape{4, 0.5, 1}}
 	f(750, 250, 2000, 900, 0.75*(625+94)+0.25*(94+2*(250+94)), 2000+66, 1+0.25*2)
 }
 
@@ -223,7 +223,7 @@ func TestLatencyTargetsFollowTheRequirementsAndTheLoad(t *testing.T) {
 	targets.DegradedReadP99, targets.DegradedWriteP99, d.SyncWrites = 7, 9, true
 	f("get 7 NaN false, put 9 NaN true")
 	targets.ReadP99, targets.WriteP99, d.SyncWrites, d.FlashReads = 2, 3, false, 1
-	v.best.States = []planfile.StateLoad{{State: planfile.Healthy.Key(), P99: new(4.0), WriteP99: new(5.0)},
+	v.recommended.States = []planfile.StateLoad{{State: planfile.Healthy.Key(), P99: new(4.0), WriteP99: new(5.0)},
 		{P99: new(8.0), WriteP99: new(8.0)}}
 	f("get 2 4 true, put 3 5 false")
 

@@ -24,7 +24,7 @@ const (
 	// keyTolerance covers hash tables that are being resized, and allocators with other size classes.
 	keyTolerance = 1.1
 
-	memoryPerRecord = "memory per record"
+	memoryFindingName = "memory per record"
 )
 
 // memoryTests returns a test for each measurement of memory that the store offers.
@@ -33,15 +33,19 @@ func (v *verifier) memoryTests() (list []test) {
 		list = append(list, test{"measuring memory per record", []string{memory}, time.Second + memoryDuration, v.runRecordMemoryTest})
 	}
 	if v.store.Offers(store.KeyBytes) {
-		list = append(list, test{"measuring memory per key", []string{memory}, 2*startup + memoryDuration, v.runKeyMemoryTest})
+		list = append(list, test{"measuring memory per key", []string{memory}, 2*startupTime + memoryDuration, v.runKeyMemoryTest})
 	}
 	return list
 }
 
 // runRecordMemoryTest loads records of the plan's mean encoded size.
 func (v *verifier) runRecordMemoryTest(ctx context.Context) ([]finding, error) {
-	set := setup{TestCluster: v.rig.MemoryCluster(v.best), readShare: 1, data: newDataset(v.eval.Demand.RecordBytes, 50_000, 32<<20)}
-	spec, err := v.spec(set)
+	set := testSetup{
+		TestCluster: v.rig.MemoryCluster(v.recommended),
+		readShare:   1,
+		data:        newDataset(v.eval.Demand.RecordBytes, 50_000, 32<<20),
+	}
+	spec, err := v.newSpec(set)
 	if err != nil {
 		return nil, err
 	}
@@ -55,14 +59,14 @@ func (v *verifier) runRecordMemoryTest(ctx context.Context) ([]finding, error) {
 
 // memoryFindings compare the bytes that the storage engine allocated for index and records, and
 // the resident size of a node before it had any.
-func (v *verifier) memoryFindings(m *rig.Run, set setup) []finding {
+func (v *verifier) memoryFindings(m *rig.Run, set testSetup) []finding {
 	records := float64(set.data.records)
-	perRecord := v.store.IndexBytes(records)/records + float64(v.store.Footprint(set.data.body).Memory)
-	list := []finding{v.evaluate(cost{
-		resource: memory, name: memoryPerRecord, unit: "B", tolerance: bytesTolerance, exact: true, run: m.Dir,
-		planned:  compound(v.eval.Model.MemoryFactor, perRecord),
-		measured: m.UsedBytes(m.Summary.DurationSec) / records,
-		set:      func(c *plan.Correction, ratio float64) { c.Memory = ratio },
+	perRecord := v.store.IndexBytes(records)/records + float64(v.store.Footprint(set.data.bodyBytes).Memory)
+	list := []finding{v.evaluateCost(measuredCost{
+		resource: memory, name: memoryFindingName, unit: "B", tolerance: bytesTolerance, deterministic: true, run: m.Dir,
+		planned:       multiplyFactor(v.eval.Model.MemoryFactor, perRecord),
+		measured:      m.UsedBytes(m.Summary.DurationSec) / records,
+		setCorrection: func(c *plan.Correction, ratio float64) { c.Memory = ratio },
 	})}
 	empty := math.Inf(1)
 	for _, samples := range m.Nodes {
@@ -73,10 +77,10 @@ func (v *verifier) memoryFindings(m *rig.Run, set setup) []finding {
 	if math.IsInf(empty, 0) {
 		return list // the load began before the first sample
 	}
-	return append(list, v.evaluate(cost{
-		resource: memory, name: "the resident size of an empty node", unit: "MB", tolerance: eventTolerance, exact: true, run: m.Dir,
+	return append(list, v.evaluateCost(measuredCost{
+		resource: memory, name: "the resident size of an empty node", unit: "MB", tolerance: singleSampleTolerance, deterministic: true, run: m.Dir,
 		planned: v.eval.Costs.EmptyBytes / 1e6, measured: empty / 1e6,
-		set: func(c *plan.Correction, ratio float64) { c.EmptyBytes = ratio },
+		setCorrection: func(c *plan.Correction, ratio float64) { c.EmptyBytes = ratio },
 	}))
 }
 
@@ -101,11 +105,11 @@ func (v *verifier) dominantKey() (of *requirements.Namespace, k model.Record) {
 func (v *verifier) runKeyMemoryTest(ctx context.Context) ([]finding, error) {
 	const maxKeys, maxBytes, maxPrefix = 100_000, 128 << 20, 48
 	n, key := v.dominantKey()
-	shape := hashShape{fields: v.fieldsOf(n)}
-	key.Value = min(max(key.Value, minValue, shape.fields), workloads.MaxValueSize-shape.fields*workloads.FieldOverhead)
-	data := dataset{value: key.Value, hashShape: shape}
+	shape := hashShape{fields: v.fieldCount(n)}
+	key.Value = min(max(key.Value, minValueBytes, shape.fields), workloads.MaxValueSize-shape.fields*workloads.FieldOverhead)
+	data := dataset{valueBytes: key.Value, hashShape: shape}
 	data.records = int64(min(maxKeys, maxBytes/key.Value, maxTestFields/max(shape.fields, 1)))
-	spec, err := v.spec(setup{TestCluster: v.rig.MemoryCluster(v.best), readShare: 1, data: data})
+	spec, err := v.newSpec(testSetup{TestCluster: v.rig.MemoryCluster(v.recommended), readShare: 1, data: data})
 	if err != nil {
 		return nil, err
 	}
@@ -126,16 +130,16 @@ func (v *verifier) runKeyMemoryTest(ctx context.Context) ([]finding, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := cost{resource: memory, name: memoryPerRecord, unit: "B", tolerance: keyTolerance, exact: true, run: m.Dir,
-		how: fmt.Sprintf(" for %d-byte keys with %d-byte values", key.Key, key.Value) + shape.describe(),
-		set: func(c *plan.Correction, ratio float64) { c.Memory = ratio }}
+	c := measuredCost{resource: memory, name: memoryFindingName, unit: "B", tolerance: keyTolerance, deterministic: true, run: m.Dir,
+		conditions:    fmt.Sprintf(" for %d-byte keys with %d-byte values", key.Key, key.Value) + shape.describe(),
+		setCorrection: func(c *plan.Correction, ratio float64) { c.Memory = ratio }}
 	if servers := m.Summary.Servers; len(servers) > 0 {
-		c.how += fmt.Sprintf(" on %s %s", servers[0].Product, servers[0].Version)
+		c.conditions += fmt.Sprintf(" on %s %s", servers[0].Product, servers[0].Version)
 	}
 	c.measured, c.planned = v.store.KeyMemory(m.Run, key)
 	if shape.fields > 0 && n.Observed.Collections > 0 && n.Observed.MemoryPerKey > 0 {
 		return []finding{v.observedHashMemory(c, n.Observed.MemoryPerKey)}, nil
 	}
-	c.planned = compound(v.eval.Model.MemoryFactor, c.planned)
-	return []finding{v.evaluate(c)}, nil
+	c.planned = multiplyFactor(v.eval.Model.MemoryFactor, c.planned)
+	return []finding{v.evaluateCost(c)}, nil
 }

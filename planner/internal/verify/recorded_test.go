@@ -101,13 +101,13 @@ func (r *replay) verify(p *planfile.Plan, resources ...string) (*planfile.Verifi
 	if err != nil {
 		r.Fatal(err)
 	}
-	v.obtain, v.pinnedCores = r.open, 1
+	v.lookupOrRun, v.pinnedCores = r.open, 1
 	findings, err := v.run(r.Context())
 	if err != nil {
 		r.Fatal(err)
 	}
-	r.raised, _ = raised(r.model, findings)
-	return v.card, v.card.Checks[slices.IndexFunc(v.card.Checks, func(c planfile.Check) bool { return c.Resource == resources[0] })]
+	r.raised, _ = withRaisedCosts(r.model, findings)
+	return v.result, v.result.Checks[slices.IndexFunc(v.result.Checks, func(c planfile.Check) bool { return c.Resource == resources[0] })]
 }
 
 // open reads a recorded run. A repeated test gets the same one.
@@ -169,22 +169,22 @@ func keepEssentials(m *rig.Run, dir string) error {
 // measure returns a value that a verification measures, as a stand-in for fitting it.
 func (r *replay) measure(p *planfile.Plan, resource, name string) float64 {
 	r.Helper()
-	card, _ := r.verify(p, resource)
-	i := slices.IndexFunc(card.Compared, func(c planfile.Compared) bool { return c.Name == name && c.Measured != nil })
+	result, _ := r.verify(p, resource)
+	i := slices.IndexFunc(result.Compared, func(c planfile.Compared) bool { return c.Name == name && c.Measured != nil })
 	if i < 0 {
-		r.Fatalf("%s was not measured: %+v", name, card.Checks)
+		r.Fatalf("%s was not measured: %+v", name, result.Checks)
 	}
-	return *card.Compared[i].Measured
+	return *result.Compared[i].Measured
 }
 
 // want checks the verdict on a resource, and that the outcome agrees with a refutation.
 func (r *replay) want(verdict planfile.Verdict, p *planfile.Plan, resource string) *planfile.Verification {
 	r.Helper()
-	card, c := r.verify(p, resource)
-	if c.Verdict != verdict || (card.Verdict == planfile.Refuted) != (verdict == planfile.Refuted) {
-		r.Errorf("%s on %d nodes is %s and the plan is %s, want %s: %s", resource, p.Best().Nodes, c.Verdict, card.Verdict, verdict, c.Text)
+	result, c := r.verify(p, resource)
+	if c.Verdict != verdict || (result.Verdict == planfile.Refuted) != (verdict == planfile.Refuted) {
+		r.Errorf("%s on %d nodes is %s and the plan is %s, want %s: %s", resource, p.Best().Nodes, c.Verdict, result.Verdict, verdict, c.Text)
 	}
-	return card
+	return result
 }
 
 // refutes checks that a plan of a false model is refuted, and that the plan with the raised costs
@@ -197,8 +197,8 @@ func (r *replay) refutes(resource string, needs ...string) {
 	was := r.model
 	defer func() { r.model = was }()
 	r.model = r.raised
-	if card, c := r.verify(r.plan(needs...), resource); c.Verdict == planfile.Refuted || r.raised != nil {
-		r.Errorf("%v with the raised costs is %s: %s; higher: %s", needs, c.Verdict, c.Text, explain.CostsText(card.Higher()))
+	if result, c := r.verify(r.plan(needs...), resource); c.Verdict == planfile.Refuted || r.raised != nil {
+		r.Errorf("%v with the raised costs is %s: %s; higher: %s", needs, c.Verdict, c.Text, explain.CostsText(result.Higher()))
 	}
 }
 

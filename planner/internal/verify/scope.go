@@ -17,12 +17,12 @@ import (
 
 // plannedType returns the planned machine type without its network disk.
 func (v *verifier) plannedType() string {
-	return (&catalog.Type{Name: v.best.Type, Volume: v.best.Volume}).Machine()
+	return (&catalog.Type{Name: v.recommended.Type, Volume: v.recommended.Volume}).Machine()
 }
 
-// differs says how the test machine differs from the planned type. It returns "" if the machine is
+// machineDifference says how the test machine differs from the planned type. It returns "" if the machine is
 // of that type: it has as many cores, and either is stated to be, or is the one of the model.
-func (v *verifier) differs(m rig.Machine) string {
+func (v *verifier) machineDifference(m rig.Machine) string {
 	host, stated := v.eval.Model.Host, cmp.Or(v.Type, m.Type)
 	same := stated == v.plannedType() || stated == "" && host.Type == v.plannedType() && host.CPU != "" && host.CPU == m.CPU
 	if same && !m.Mixed && float64(m.Cores) == v.eval.Demand.VCPU {
@@ -38,24 +38,24 @@ func (v *verifier) differs(m rig.Machine) string {
 	return text + v.plannedType()
 }
 
-// scope records in f what a measured cost confirms, and whether later plans must use the cost.
-func (v *verifier) scope(f *finding, c *cost, correction plan.Correction) {
-	f.gap = c.gap
-	if c.rate || c.perCore {
-		f.gap = cmp.Or(c.gap, v.otherMachine)
+// recordScope records in f what a measured cost confirms, and whether later plans must use the cost.
+func (v *verifier) recordScope(f *finding, c *measuredCost, correction plan.Correction) {
+	f.whyUnconfirmed = c.whyUnconfirmed
+	if c.higherIsBetter || c.perCore {
+		f.whyUnconfirmed = cmp.Or(c.whyUnconfirmed, v.machineMismatch)
 	}
-	if f.verdict == planfile.Confirmed && f.gap != "" {
+	if f.verdict == planfile.Confirmed && f.whyUnconfirmed != "" {
 		f.verdict = planfile.Consistent
 	}
 	switch agrees := c.ratio() <= math.Sqrt(c.tolerance); {
-	case agrees && c.perCore && f.gap != "":
+	case agrees && c.perCore && f.whyUnconfirmed != "":
 		f.confirms = c.name + " under the test's conditions"
-	case agrees && (f.gap == "" || !c.rate):
+	case agrees && (f.whyUnconfirmed == "" || !c.higherIsBetter):
 		f.confirms = c.name
-	case !agrees && (c.doubt == "" && c.disturbance == "" || f.verdict == planfile.Refuted):
-		f.raise = c.raise
-		if f.raise == nil {
-			f.raise = func(m *model.Model) { raiseCosts(m, correction) }
+	case !agrees && (c.whyUnreliable == "" && c.disturbance == "" || f.verdict == planfile.Refuted):
+		f.raiseModelCost = c.raiseModelCost
+		if f.raiseModelCost == nil {
+			f.raiseModelCost = func(m *model.Model) { raiseCosts(m, correction) }
 		}
 	}
 }
@@ -63,13 +63,13 @@ func (v *verifier) scope(f *finding, c *cost, correction plan.Correction) {
 // describeScope lists the measurements that were confirmed and the reasons why the capacity was
 // not. The outcome is confirmed only if there is no such reason.
 func (v *verifier) describeScope(findings []finding) {
-	c := v.card
+	c := v.result
 	add := func(list *[]string, text string) {
 		if text != "" && !slices.Contains(*list, text) {
 			*list = append(*list, text)
 		}
 	}
-	add(&c.Extrapolated, v.otherMachine)
+	add(&c.Extrapolated, v.machineMismatch)
 	for _, k := range c.Checks {
 		for _, f := range findings {
 			if f.resource != k.Resource || k.Verdict == planfile.Refuted {
@@ -77,7 +77,7 @@ func (v *verifier) describeScope(findings []finding) {
 			}
 			add(&c.Confirmed, f.confirms)
 			if k.Bottleneck && k.Resource != redundancy || k.Resource == cpu {
-				add(&c.Extrapolated, f.gap)
+				add(&c.Extrapolated, f.whyUnconfirmed)
 			}
 		}
 		if k.Resource == cpu && k.Verdict == planfile.NotChecked {
@@ -88,7 +88,7 @@ func (v *verifier) describeScope(findings []finding) {
 		return
 	}
 	if len(c.Extrapolated) > 0 {
-		c.Outcome = weakest(c.Outcome, planfile.Consistent)
+		c.Outcome = weakestVerdict(c.Outcome, planfile.Consistent)
 		c.Text += ". The capacity is extrapolated: " + strings.Join(c.Extrapolated, "; ")
 	}
 	if len(c.Confirmed) > 0 {

@@ -16,9 +16,9 @@ import (
 // Series verifies successive plans for the same requirements. It does not repeat a run whose
 // conditions are the same for the next plan. The zero value is ready to use.
 type Series struct {
-	runs   map[runKey]*rig.Run
-	plans  int       // the number of plans verified so far
-	higher []finding // the findings of the last plan whose cost was higher than planned
+	runs             map[runKey]*rig.Run
+	numPlans         int       // the number of plans verified so far
+	costlierFindings []finding // the findings of the last plan whose cost was higher than planned
 }
 
 // runKey identifies a run by the name of its folder and by everything that its result depends on.
@@ -26,9 +26,9 @@ type runKey struct{ name, conditions string }
 
 // Run is like the function Run. The run folders of each later plan are in a subfolder of cfg.Dir.
 func (s *Series) Run(ctx context.Context, cfg Config) (*planfile.Verification, error) {
-	s.plans++
-	if s.plans > 1 {
-		cfg.Dir = filepath.Join(cfg.Dir, fmt.Sprint("plan", s.plans))
+	s.numPlans++
+	if s.numPlans > 1 {
+		cfg.Dir = filepath.Join(cfg.Dir, fmt.Sprint("plan", s.numPlans))
 	} else {
 		s.runs = map[runKey]*rig.Run{}
 	}
@@ -36,7 +36,7 @@ func (s *Series) Run(ctx context.Context, cfg Config) (*planfile.Verification, e
 	if err != nil {
 		return nil, err
 	}
-	v.obtain = func(key runKey, run func() (*rig.Run, error)) (m *rig.Run, err error) {
+	v.lookupOrRun = func(key runKey, run func() (*rig.Run, error)) (m *rig.Run, err error) {
 		m = s.runs[key]
 		if m != nil {
 			return m, nil
@@ -50,21 +50,21 @@ func (s *Series) Run(ctx context.Context, cfg Config) (*planfile.Verification, e
 	if err != nil {
 		return nil, err
 	}
-	s.higher = slices.DeleteFunc(findings, func(f finding) bool { return f.raise == nil })
-	return v.card, nil
+	s.costlierFindings = slices.DeleteFunc(findings, func(f finding) bool { return f.raiseModelCost == nil })
+	return v.result, nil
 }
 
 // Raise returns a copy of m with the costs that the last verification found to be higher than
 // planned, and those measurements. It returns nil if there is none.
 func (s *Series) Raise(m *model.Model) (*model.Model, []planfile.Compared) {
-	return raised(m, s.higher)
+	return withRaisedCosts(m, s.costlierFindings)
 }
 
-func raised(m *model.Model, findings []finding) (_ *model.Model, rows []planfile.Compared) {
+func withRaisedCosts(m *model.Model, findings []finding) (_ *model.Model, rows []planfile.Compared) {
 	c := *m
 	for _, f := range findings {
-		if f.raise != nil {
-			f.raise(&c)
+		if f.raiseModelCost != nil {
+			f.raiseModelCost(&c)
 			rows = append(rows, f.rows...)
 		}
 	}
@@ -82,7 +82,7 @@ func raiseCosts(m *model.Model, c plan.Correction) {
 			*t = t.Times(factor)
 		}
 	}
-	or1 := func(factor float64) float64 { return compound(factor, 1) }
+	or1 := func(factor float64) float64 { return multiplyFactor(factor, 1) }
 	*m = *m.ScaleCPU(or1(c.CPU))
 	rebuild := or1(c.Rebuild)
 	times(or1(c.MigrateCPU), &m.MigrateCPU)
@@ -90,10 +90,10 @@ func raiseCosts(m *model.Model, c plan.Correction) {
 	times(or1(c.Failover), &m.Failover)
 	m.EmptyBytes *= or1(c.EmptyBytes)
 	if c.Memory > 0 {
-		m.MemoryFactor = compound(m.MemoryFactor, c.Memory)
+		m.MemoryFactor = multiplyFactor(m.MemoryFactor, c.Memory)
 	}
 	if c.DeviceBytes > 0 {
-		m.DeviceFactor = compound(m.DeviceFactor, c.DeviceBytes)
+		m.DeviceFactor = multiplyFactor(m.DeviceFactor, c.DeviceBytes)
 	}
 	if name, d := m.PlanDevice(); name != "" {
 		d.ReadIOPS, d.ReadBytes = d.ReadIOPS/or1(c.DeviceRead), d.ReadBytes/or1(c.DeviceRead)
@@ -103,19 +103,19 @@ func raiseCosts(m *model.Model, c plan.Correction) {
 	}
 }
 
-// conditions describes the parts of spec that depend on the plan.
-func conditions(spec *experiment.Spec) string {
+// describeConditions describes the parts of spec that depend on the plan.
+func describeConditions(spec *experiment.Spec) string {
 	w := spec.Workload
 	return fmt.Sprintln(spec.Nodes, spec.NodeFlags, spec.Storage.Spec, spec.Faults, spec.Clients, spec.Closed, spec.Burst,
 		w.Records, w.ValueSize, w.Fields, w.Mix)
 }
 
-// measured returns the run with the given name and conditions. It calls run unless the run exists.
-func (v *verifier) measured(name, conditions string, run func(dir string) (*rig.Run, error)) (*rig.Run, error) {
-	name += v.suffix
-	m, err := v.obtain(runKey{name, conditions}, func() (*rig.Run, error) { return run(filepath.Join(v.Dir, name)) })
+// cachedRun returns the run with the given name and conditions. It calls run unless the run exists.
+func (v *verifier) cachedRun(name, conditions string, run func(dir string) (*rig.Run, error)) (*rig.Run, error) {
+	name += v.runSuffix
+	m, err := v.lookupOrRun(runKey{name, conditions}, func() (*rig.Run, error) { return run(filepath.Join(v.Dir, name)) })
 	if err == nil {
-		v.otherMachine = v.differs(m.Machine())
+		v.machineMismatch = v.machineDifference(m.Machine())
 	}
 	return m, err
 }

@@ -18,10 +18,10 @@ import (
 
 func TestDatasetHasThePlannedEncodedSize(t *testing.T) {
 	// The encoding adds 4 bytes and the length of the value. A device adds 64 and rounds up to 16.
-	expect.Equal(t, "limited by count", newDataset(1005.6, 500, 1<<30), dataset{records: 500, value: 1000, body: 1006})
-	expect.Equal(t, "limited by bytes", newDataset(105, 500, 17600), dataset{records: 100, value: 100, body: 105})
-	expect.Equal(t, "smallest", newDataset(3, 500, 1), dataset{records: 64, value: 40, body: 45})
-	expect.Equal(t, "largest body", newDataset(5e6, 500, 1).body, 1<<20-64)
+	expect.Equal(t, "limited by count", newDataset(1005.6, 500, 1<<30), dataset{records: 500, valueBytes: 1000, bodyBytes: 1006})
+	expect.Equal(t, "limited by bytes", newDataset(105, 500, 17600), dataset{records: 100, valueBytes: 100, bodyBytes: 105})
+	expect.Equal(t, "smallest", newDataset(3, 500, 1), dataset{records: 64, valueBytes: 40, bodyBytes: 45})
+	expect.Equal(t, "largest body", newDataset(5e6, 500, 1).bodyBytes, 1<<20-64)
 }
 
 func TestMemoryPerRecordAndOfAnEmptyNode(t *testing.T) {
@@ -41,7 +41,7 @@ func TestMemoryPerRecordAndOfAnEmptyNode(t *testing.T) {
 	wantRow(t, list[0], "B", planned, 1200)
 	wantRow(t, list[1], "MB", 20, 30)
 	wantCorrection(t, plan.Correction{Memory: 1200 / planned, EmptyBytes: 1.5}, list...)
-	expect.Equal(t, "exact", list[0].exact && list[1].exact, true)
+	expect.Equal(t, "exact", list[0].deterministic && list[1].deterministic, true)
 	wantTolerance(t, 1.05, func(ratio float64) finding { return find(ratio*planned, 1)[0] })
 	wantTolerance(t, 2, func(ratio float64) finding { return find(planned, ratio*20e6)[1] })
 	expect.Equal(t, "findings without a resident size", len(find(1200, 0)), 1)
@@ -103,14 +103,14 @@ func TestDeviceCostsOfARead(t *testing.T) {
 func TestDeviceThroughputCountsOnlyIfTheDeviceWasTheLimit(t *testing.T) {
 	f := func(v *verifier, busyPct, hostPct float64) finding {
 		m := withHostCPU(withDeviceUse(steadyRun(1, 0), result.DeviceSample{BusyPct: busyPct}), hostPct)
-		return v.throughputFinding(m, cost{unit: "IOPS", measured: 400, set: func(*plan.Correction, float64) {}}, 0.01)
+		return v.throughputFinding(m, measuredCost{unit: "IOPS", measured: 400, setCorrection: func(*plan.Correction, float64) {}}, 0.01)
 	}
 	v := flashVerifier(t)
-	expect.Equal(t, "raised on the planned machine", f(v, 10, 0).raise != nil, true)
-	expect.Equal(t, "raised on a busy machine", f(v, 100, 50).raise != nil, false)
-	v.otherMachine = "other"
-	expect.Equal(t, "raised at 74% on another machine", f(v, 74, 0).raise != nil, false)
-	expect.Equal(t, "raised at 75% on another machine", f(v, 75, 0).raise != nil, true)
+	expect.Equal(t, "raised on the planned machine", f(v, 10, 0).raiseModelCost != nil, true)
+	expect.Equal(t, "raised on a busy machine", f(v, 100, 50).raiseModelCost != nil, false)
+	v.machineMismatch = "other"
+	expect.Equal(t, "raised at 74% on another machine", f(v, 74, 0).raiseModelCost != nil, false)
+	expect.Equal(t, "raised at 75% on another machine", f(v, 75, 0).raiseModelCost != nil, true)
 	v.storage.Profile, v.storage.Dilation = "nvme", 20
 	wantRow(t, f(v, 40, 0), "IOPS", 400/0.01, 400*20/0.4)
 	v.Device = ""
@@ -133,7 +133,7 @@ func TestEmulatedDeviceIsOfferedThePlannedReadsOfOneDevice(t *testing.T) {
 
 func TestDeviceCostsOfAWrite(t *testing.T) {
 	v := flashVerifier(t)
-	v.best.LowWaterMark = new(0.5)
+	v.recommended.LowWaterMark = new(0.5)
 	find := func(written float64, s result.DeviceSample) []finding {
 		m := withFiles(t, withDeviceUse(steadyRun(0, 1000), s), func(w *result.Writer) {
 			w.Status("node1", fmt.Appendf(nil, `{"devices":[{"written_bytes":%f,"user_bytes":%d,"queued_blocks":4}]}`,
@@ -163,34 +163,34 @@ func TestCountsNeedEnoughSuccessfulOperations(t *testing.T) {
 	for all, doubted := range map[[2]int64]bool{{128, 128}: false, {127, 127}: true, {900, 1000}: false, {899, 1000}: true} {
 		m := steadyRun(0, 0)
 		m.Summary.All = result.Operation{OK: all[0], Count: all[1]}
-		expect.Equal(t, fmt.Sprint("doubt about ", all), countDoubt(m) != "", doubted)
+		expect.Equal(t, fmt.Sprint("doubt about ", all), whyCountUnreliable(m) != "", doubted)
 	}
 }
 
 func TestNodesGetThePlannedSettings(t *testing.T) {
-	f := func(v *verifier, s setup, want string) {
+	f := func(v *verifier, s testSetup, want string) {
 		t.Helper()
-		s.Nodes, s.data = 3, dataset{records: 1 << 15, value: 1000, body: 960} // 32 MiB on a device
-		spec, err := v.spec(s)
+		s.Nodes, s.data = 3, dataset{records: 1 << 15, valueBytes: 1000, bodyBytes: 960} // 32 MiB on a device
+		spec, err := v.newSpec(s)
 		if err != nil {
 			t.Fatal(err)
 		}
 		expect.Equal(t, "flags", fmt.Sprint(spec.NodeFlags), "map["+want+"]")
 	}
 	v := flashVerifier(t)
-	f(v, setup{TestCluster: topology.TestCluster{Copies: 2}, onDevice: true}, fmt.Sprint("commit-to-device:false defrag-lwm:20 device-size:", (4*32+96)<<20,
+	f(v, testSetup{TestCluster: topology.TestCluster{Copies: 2}, onDevice: true}, fmt.Sprint("commit-to-device:false defrag-lwm:20 device-size:", (4*32+96)<<20,
 		" replication-factor:2 write-block-size:1048576"))
 	v.Plan.Requirements.Namespaces[0].CommitAll, v.Plan.NodeConfig = false, planfile.MigrateRateKey+" 5MB\n"
-	f(v, setup{TestCluster: topology.TestCluster{Copies: 2}}, "commit:master migrate-rate:5000000B replication-factor:2")
+	f(v, testSetup{TestCluster: topology.TestCluster{Copies: 2}}, "commit:master migrate-rate:5000000B replication-factor:2")
 	v.Plan.Requirements.Redundancy.Strong, v.Plan.NodeConfig = true, ""
-	f(v, setup{TestCluster: topology.TestCluster{Copies: 2}}, "consistency:strong replication-factor:2")
-	f(v, setup{TestCluster: topology.TestCluster{Copies: 1}}, "replication-factor:1")
+	f(v, testSetup{TestCluster: topology.TestCluster{Copies: 2}}, "consistency:strong replication-factor:2")
+	f(v, testSetup{TestCluster: topology.TestCluster{Copies: 1}}, "replication-factor:1")
 
 	for mark, want := range map[float64]float64{0.1: 0.2, 0.45: 0.45, 0.9: 0.7} {
-		v.best.LowWaterMark = &mark
+		v.recommended.LowWaterMark = &mark
 		expect.Equal(t, "low-water mark", v.lowWaterMark(), want)
 	}
-	expect.Equal(t, "block for two records of 600 kB", v.blockBytes(dataset{body: 600e3}), 2<<20)
+	expect.Equal(t, "block for two records of 600 kB", v.blockBytes(dataset{bodyBytes: 600e3}), 2<<20)
 	expect.Equal(t, "device in whole blocks, with 64 for the queue", deviceSize(11<<20, 8<<20), (5+64)*8<<20)
 }
 
@@ -218,7 +218,7 @@ func TestKeyMemoryOfValkey(t *testing.T) {
 	wantRow(t, find(250), "B", 1.5*planned, 250)
 
 	for measured, reproduced := range map[float64]bool{270: false, 275: true, 328: true, 332: false} { // 300 B within a tenth
-		c := cost{resource: memory, measured: measured, tolerance: 1.1, set: func(*plan.Correction, float64) {}}
+		c := measuredCost{resource: memory, measured: measured, tolerance: 1.1, setCorrection: func(*plan.Correction, float64) {}}
 		expect.Equal(t, fmt.Sprint("checked at ", measured), v.observedHashMemory(c, 200).verdict != planfile.NotChecked, reproduced)
 	}
 }
@@ -256,10 +256,10 @@ func TestFieldsOfTheTestRecords(t *testing.T) {
 		v := valkeyVerifier(t, 3)
 		n := &v.Plan.Requirements.Namespaces[0]
 		n.Bins, n.Observed.Collections, n.Observed.Hashes = model.Point(c.bins), c.collections, c.hashes
-		got := fmt.Sprint(roundVerifier(t).fieldsOf(n), v.fieldsOf(n), v.untestedCollections(cpu),
+		got := fmt.Sprint(roundVerifier(t).fieldCount(n), v.fieldCount(n), v.untestedCollections(cpu),
 			v.untestedCollections(memory), v.untestedCollections(network))
 		expect.Equal(t, fmt.Sprintf("%+v", c), got, fmt.Sprint(c.headroom, c.valkey, c.untested, c.untested, false))
-		row := v.check(resources[0], []finding{{verdict: planfile.Confirmed}}, plan.Correction{})
+		row := v.checkResource(resources[0], []finding{{verdict: planfile.Confirmed}}, plan.Correction{})
 		expect.Equal(t, "CPU is not checked", row.Verdict == planfile.NotChecked, c.untested)
 	}
 }
@@ -271,8 +271,8 @@ func TestSharesOfSingleFieldOperations(t *testing.T) {
 	setNamespaces(t, v, hashes)
 	expect.Equal(t, "load of Headroom", own.loadShape(), hashShape{10, 0, 0})
 	expect.Equal(t, "load of Valkey", v.loadShape(), hashShape{10, 0, 0.25})
-	expect.Equal(t, "audit of 279 bytes", v.auditedShape(dataset{value: 279}), hashShape{4, 0, 0.5}) // 56 bytes for each field
-	expect.Equal(t, "audit of 40 bytes", v.auditedShape(dataset{value: 40}).fields, 2)
+	expect.Equal(t, "audit of 279 bytes", v.auditedShape(dataset{valueBytes: 279}), hashShape{4, 0, 0.5}) // 56 bytes for each field
+	expect.Equal(t, "audit of 40 bytes", v.auditedShape(dataset{valueBytes: 40}).fields, 2)
 
 	n := &v.Plan.Requirements.Namespaces[0]
 	n.BinName = model.Point(4)
@@ -283,16 +283,16 @@ func TestSharesOfSingleFieldOperations(t *testing.T) {
 	n.Observed.ReadBytes, n.Observed.WriteBytes = 2*whole, 21
 	expect.Equal(t, "clamped shares", v.busiestShape(), hashShape{10, 0, 1})
 
-	expect.Equal(t, "mix", hashShape{10, 0.25, 0.125}.mix(0.75),
+	expect.Equal(t, "mix", hashShape{10, 0.25, 0.125}.operationMix(0.75),
 		[workloads.Ops]float64{workloads.Get: 56.25, workloads.GetField: 18.75, workloads.Put: 21.875, workloads.Update: 3.125})
 	expect.Equal(t, "main operations", fmt.Sprint(hashShape{10, 0.5, 0.51}.mainOps()), "get update")
 	expect.Equal(t, "main operations", fmt.Sprint(hashShape{10, 0.51, 0.5}.mainOps()), "get-field put")
 
 	// Each of ten bins adds a name of 6 bytes and two lengths, and the record adds 2 bytes.
-	ten, plain := hashShape{fields: 10}, dataset{records: 500e3, value: 1000, body: 1006}
-	expect.Equal(t, "bins", own.withFields(plain, ten, 1), dataset{records: 100e3, value: 1006 - 82, body: 1006, hashShape: ten})
-	expect.Equal(t, "bins of at least 120 bytes", own.withFields(plain, ten, 120).body, 1200+82)
+	ten, plain := hashShape{fields: 10}, dataset{records: 500e3, valueBytes: 1000, bodyBytes: 1006}
+	expect.Equal(t, "bins", own.splitIntoFields(plain, ten, 1), dataset{records: 100e3, valueBytes: 1006 - 82, bodyBytes: 1006, hashShape: ten})
+	expect.Equal(t, "bins of at least 120 bytes", own.splitIntoFields(plain, ten, 120).bodyBytes, 1200+82)
 	const body = 1000 + 10*(6+13)
-	expect.Equal(t, "hashes", v.withFields(plain, ten, 1),
-		dataset{records: 64 << 20 / body, value: 1000, body: body, hashShape: ten})
+	expect.Equal(t, "hashes", v.splitIntoFields(plain, ten, 1),
+		dataset{records: 64 << 20 / body, valueBytes: 1000, bodyBytes: body, hashShape: ten})
 }

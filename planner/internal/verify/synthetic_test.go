@@ -38,9 +38,9 @@ func roundVerifier(t *testing.T) *verifier {
 		roundOriginal = newTestVerifier(t, Config{Plan: r.plan("a.reads=10k/s"), NodeBinary: fakeNode})
 	}
 	v := new(*roundOriginal)
-	v.Plan, v.eval, v.card = new(*v.Plan), new(*v.eval), &planfile.Verification{}
+	v.Plan, v.eval, v.result = new(*v.Plan), new(*v.eval), &planfile.Verification{}
 	v.eval.Model, v.Plan.NodeConfig, v.pinnedCores = new(*v.eval.Model), "", 0
-	v.best = &planfile.Candidate{Type: "small", Nodes: 6, Copies: 2, Racks: 1, Binding: &planfile.Binding{},
+	v.recommended = &planfile.Candidate{Type: "small", Nodes: 6, Copies: 2, Racks: 1, Binding: &planfile.Binding{},
 		WhyNotFewer: &planfile.Fewer{}}
 	v.eval.Demand = plan.PeakLoad{Records: 8e6, RecordBytes: 1006, OpBytes: 1006, Reads: 90e3, Writes: 30e3, Serve: 0.2, VCPU: 4,
 		Devices: 2, Clients: model.Clients{Connections: 40, Pipeline: 3}}
@@ -72,7 +72,7 @@ func valkeyVerifier(t *testing.T, shards int) *verifier {
 	if err != nil {
 		t.Fatal(err)
 	}
-	v.store, v.Plan.Store, v.best.Sharding = s, s.ID(), &planfile.Sharding{Shards: shards}
+	v.store, v.Plan.Store, v.recommended.Sharding = s, s.ID(), &planfile.Sharding{Shards: shards}
 	v.Plan.Requirements.Store.NodeTimeout = 2
 	if err := v.openRig(); err != nil {
 		t.Fatal(err)
@@ -152,7 +152,7 @@ func withFiles(t *testing.T, m *rig.Run, write func(*result.Writer), list ...sam
 	return m
 }
 
-// request is a run that a verifier requested. setup is the text of the function conditions.
+// request is a run that a verifier requested. setup is the text of the function describeConditions.
 type request struct {
 	setup string
 	rate  float64 // zero for a closed loop
@@ -161,7 +161,7 @@ type request struct {
 // supply makes v use the runs of these names, and returns the requests that v then makes.
 func supply(t *testing.T, v *verifier, runs map[string]*rig.Run) map[string]request {
 	requests := map[string]request{}
-	v.obtain = func(key runKey, _ func() (*rig.Run, error)) (*rig.Run, error) {
+	v.lookupOrRun = func(key runKey, _ func() (*rig.Run, error)) (*rig.Run, error) {
 		setup, rateText, _ := strings.Cut(key.conditions, "\n")
 		rate, err := strconv.ParseFloat(rateText, 64)
 		if err != nil || runs[key.name] == nil {
@@ -205,7 +205,7 @@ func wantCorrection(t *testing.T, want plan.Correction, list ...finding) {
 	t.Helper()
 	var got plan.Correction
 	for _, f := range list {
-		f.correct(&got)
+		f.applyCorrection(&got)
 	}
 	if fmt.Sprintf("%.5g", got) != fmt.Sprintf("%.5g", want) {
 		t.Errorf("%s: correction %+v, want %+v", list[0].name, got, want)
@@ -217,7 +217,7 @@ func wantCorrection(t *testing.T, want plan.Correction, list ...finding) {
 func wantTolerance(t *testing.T, tolerance float64, find func(ratio float64) finding) {
 	t.Helper()
 	for margin, raised := range map[float64]bool{0.998: false, 1.002: true} {
-		if f := find(margin * math.Sqrt(tolerance)); (f.raise != nil) != raised {
+		if f := find(margin * math.Sqrt(tolerance)); (f.raiseModelCost != nil) != raised {
 			t.Errorf("at %g times the root of %g, raised is %v, want %v: %s", margin, tolerance, !raised, raised, f.text)
 		}
 	}

@@ -29,8 +29,8 @@ const (
 
 // resource describes one row of the result.
 type resource struct {
-	key, name string
-	limits    []planfile.Resource // the plan's resources that depend on it
+	key, name     string
+	planResources []planfile.Resource // the plan's resources that depend on it
 }
 
 var resources = []resource{
@@ -60,87 +60,87 @@ func Resources() []string {
 	return list
 }
 
-func limitsOf(key string) []planfile.Resource {
-	return resources[slices.IndexFunc(resources, func(r resource) bool { return r.key == key })].limits
+func planResourcesOf(key string) []planfile.Resource {
+	return resources[slices.IndexFunc(resources, func(r resource) bool { return r.key == key })].planResources
 }
 
 // finding is the verdict on one measurement.
 type finding struct {
-	resource string
-	name     string // unique within a test
-	verdict  planfile.Verdict
-	text     string
-	reason   string // the part of text that says why the verdict is NotChecked; empty if all of it does
-	exact    bool   // the result does not depend on timing
-	run      string
-	rows     []planfile.Compared
-	// correct applies the measured cost to the plan's calculation. It is nil if the finding is not a cost.
-	correct func(*plan.Correction)
-	// raise applies the measured cost to a model. It is nil unless the cost is higher than planned, by more than the
+	resource      string
+	name          string // unique within a test
+	verdict       planfile.Verdict
+	text          string
+	reason        string // the part of text that says why the verdict is NotChecked; empty if all of it does
+	deterministic bool   // the result does not depend on timing
+	run           string
+	rows          []planfile.Compared
+	// applyCorrection applies the measured cost to the plan's calculation. It is nil if the finding is not a cost.
+	applyCorrection func(*plan.Correction)
+	// raiseModelCost applies the measured cost to a model. It is nil unless the cost is higher than planned, by more than the
 	// measurement error and any disturbance explain.
-	raise func(*model.Model)
-	// confirms names what was measured and agrees with the plan. gap says why the measurement does
+	raiseModelCost func(*model.Model)
+	// confirms names what was measured and agrees with the plan. whyUnconfirmed says why the measurement does
 	// not show the planned capacity. Either may be empty.
-	confirms, gap string
+	confirms, whyUnconfirmed string
 }
 
-// notChecked sets the verdict to NotChecked, and appends the reason to the text.
-func (f *finding) notChecked(reason string) {
+// markNotChecked sets the verdict to NotChecked, and appends the reason to the text.
+func (f *finding) markNotChecked(reason string) {
 	f.verdict = planfile.NotChecked
 	f.reason = reason
 	f.text = f.text + "; " + reason
 }
 
-// cost is a measured unit cost that replaces the planned one.
-type cost struct {
+// measuredCost is a measured unit cost that replaces the planned one.
+type measuredCost struct {
 	resource, name, unit string
 	planned, measured    float64
-	rate                 bool   // a higher value is better
-	how                  string // the conditions of the measurement
+	higherIsBetter       bool   // a higher value is better
+	conditions           string // the conditions of the measurement
 	// tolerance is the ratio of measured to planned cost that measurement error can explain.
-	tolerance float64
-	set       func(c *plan.Correction, ratio float64)
-	// raise applies the cost to a model. The default applies the correction of set.
-	raise func(*model.Model)
-	// gap, if not empty, names the substitute that keeps the measurement from confirming the plan.
-	gap string
+	tolerance     float64
+	setCorrection func(c *plan.Correction, ratio float64)
+	// raiseModelCost applies the cost to a model. The default applies the correction of set.
+	raiseModelCost func(*model.Model)
+	// whyUnconfirmed, if not empty, names the substitute that keeps the measurement from confirming the plan.
+	whyUnconfirmed string
 	// perCore marks a cost that depends on the processor. Like a rate, it confirms a plan only on
 	// the planned machine type.
 	perCore bool
 	load    float64 // operations per second of the test, if the cost depends on them
-	// doubt, if not empty, is why a bad result may be the test machine's fault.
-	doubt string
+	// whyUnreliable, if not empty, is why a bad result may be the test machine's fault.
+	whyUnreliable string
 	// disturbance, if not empty, names outside interference, even if that cannot explain the result.
 	disturbance string
-	// excuse, if not empty, is why a bad result that is correct may still not refute the plan.
-	excuse string
-	exact  bool
-	run    string
+	// whyNotRefuting, if not empty, is why a bad result that is correct may still not refute the plan.
+	whyNotRefuting string
+	deterministic  bool
+	run            string
 }
 
-func (c *cost) ratio() float64 {
-	if c.rate {
+func (c *measuredCost) ratio() float64 {
+	if c.higherIsBetter {
 		return c.planned / c.measured
 	}
 	return c.measured / c.planned
 }
 
 // describe states the measured and the planned value.
-func (c *cost) describe() string {
+func (c *measuredCost) describe() string {
 	measured, planned := display.Quantity(c.measured, c.unit), display.Quantity(c.planned, c.unit)
-	return fmt.Sprintf("%s is %s%s (planned: %s)", c.name, measured, c.how, planned)
+	return fmt.Sprintf("%s is %s%s (planned: %s)", c.name, measured, c.conditions, planned)
 }
 
-// minEffect is the factor by which a cost must raise a utilization to matter. A minor cost must
+// minEffectFactor is the factor by which a cost must raise a utilization to matter. A minor cost must
 // not refute a plan that is just below a limit.
-const minEffect = 1.02
+const minEffectFactor = 1.02
 
-// evaluate repeats the plan's arithmetic with a measured cost. The plan is refuted if the cost
+// evaluateCost repeats the plan's arithmetic with a measured cost. The plan is refuted if the cost
 // exceeds the planned one by more than the tolerance, and the resource then exceeds its limit.
 // Within half of the tolerance the plan holds. Between the two, the result is inconclusive.
-func (v *verifier) evaluate(c cost) finding {
-	f := finding{resource: c.resource, name: c.name, exact: c.exact, run: c.run}
-	f.rows = []planfile.Compared{compared(c.name, c.unit, c.planned, c.measured)}
+func (v *verifier) evaluateCost(c measuredCost) finding {
+	f := finding{resource: c.resource, name: c.name, deterministic: c.deterministic, run: c.run}
+	f.rows = []planfile.Compared{newComparedRow(c.name, c.unit, c.planned, c.measured)}
 	if !(c.measured > 0) || math.IsInf(c.measured, 0) {
 		f.verdict, f.text = planfile.NotChecked, c.name+" could not be measured"
 		return f
@@ -148,25 +148,26 @@ func (v *verifier) evaluate(c cost) finding {
 	f.rows[0].OpsPerSec = c.load
 	c.planned = max(c.planned, math.SmallestNonzeroFloat32)
 	ratio := c.ratio()
-	f.correct = func(into *plan.Correction) { c.set(into, ratio) }
+	f.applyCorrection = func(into *plan.Correction) { c.setCorrection(into, ratio) }
 	var correction plan.Correction
-	f.correct(&correction)
-	use := v.eval.Use(correction, limitsOf(c.resource)...)
+	f.applyCorrection(&correction)
+	use := v.eval.Use(correction, planResourcesOf(c.resource)...)
 	f.text = c.describe()
-	if cause := cmp.Or(c.disturbance, c.doubt); cause != "" && ratio > math.Sqrt(c.tolerance) && (use <= 1 || c.doubt == "") {
+	cause := cmp.Or(c.disturbance, c.whyUnreliable)
+	if cause != "" && ratio > math.Sqrt(c.tolerance) && (use <= 1 || c.whyUnreliable == "") {
 		f.text += " while " + cause
 	}
 	over := fmt.Sprintf(", which needs %s of the limit", display.Percent(use))
 	// An edited plan can exceed the limit even with its own costs. No measurement error excuses that.
-	planned := v.eval.Use(plan.Correction{}, limitsOf(c.resource)...)
+	planned := v.eval.Use(plan.Correction{}, planResourcesOf(c.resource)...)
 	excess := ratio * max(planned, 1)
 	if planned > c.tolerance && use > disturbedTolerance {
-		c.doubt, c.excuse = "", ""
+		c.whyUnreliable, c.whyNotRefuting = "", ""
 	}
 	switch {
 	case use == 0 && ratio > c.tolerance:
-		f.notChecked("this is worse than planned, but no target depends on it")
-	case use <= 1 || excess <= math.Sqrt(c.tolerance) || use <= minEffect*min(planned, 1):
+		f.markNotChecked("this is worse than planned, but no target depends on it")
+	case use <= 1 || excess <= math.Sqrt(c.tolerance) || use <= minEffectFactor*min(planned, 1):
 		f.verdict = planfile.Confirmed
 		if use > 1 {
 			f.text += over + ", within the measurement error"
@@ -175,20 +176,20 @@ func (v *verifier) evaluate(c cost) finding {
 		}
 	case excess <= c.tolerance:
 		f.text += over
-		f.notChecked("inconclusive, because measurement error could explain the difference")
-	case c.doubt != "" || c.excuse != "":
+		f.markNotChecked("inconclusive, because measurement error could explain the difference")
+	case c.whyUnreliable != "" || c.whyNotRefuting != "":
 		f.text += over
-		f.notChecked("inconclusive, because " + cmp.Or(c.doubt, c.excuse))
+		f.markNotChecked("inconclusive, because " + cmp.Or(c.whyUnreliable, c.whyNotRefuting))
 	default:
 		f.verdict = planfile.Refuted
 		f.text += over
 	}
-	v.scope(&f, &c, correction)
+	v.recordScope(&f, &c, correction)
 	return f
 }
 
-// weakest returns the verdict that gives the plan the least support.
-func weakest(a, b planfile.Verdict) planfile.Verdict {
+// weakestVerdict returns the verdict that gives the plan the least support.
+func weakestVerdict(a, b planfile.Verdict) planfile.Verdict {
 	order := []planfile.Verdict{planfile.Refuted, planfile.NotChecked, planfile.Consistent, planfile.Confirmed}
 	return order[min(slices.Index(order, a), slices.Index(order, b))]
 }
@@ -198,32 +199,32 @@ func (v *verifier) conclude(findings []finding) {
 	var correction plan.Correction
 	for _, f := range findings {
 		for _, row := range f.rows {
-			row.Higher = f.raise != nil
-			v.card.Compared = append(v.card.Compared, row)
+			row.Higher = f.raiseModelCost != nil
+			v.result.Compared = append(v.result.Compared, row)
 		}
-		if f.correct != nil {
-			f.correct(&correction)
+		if f.applyCorrection != nil {
+			f.applyCorrection(&correction)
 		}
 	}
 	for _, r := range resources {
 		own := slices.DeleteFunc(slices.Clone(findings), func(f finding) bool { return f.resource != r.key })
-		if v.applies(r) {
-			v.card.Checks = append(v.card.Checks, v.check(r, own, correction))
+		if v.planCovers(r) {
+			v.result.Checks = append(v.result.Checks, v.checkResource(r, own, correction))
 		}
 	}
-	v.card.Outcome, v.card.Text = headline(v.card.Checks)
+	v.result.Outcome, v.result.Text = headline(v.result.Checks)
 	v.describeScope(findings)
-	v.card.Verdict = v.card.Outcome
-	if v.card.Outcome == planfile.Consistent || v.card.Outcome == planfile.NotChecked {
-		v.card.Verdict = planfile.NotDistinguishable
+	v.result.Verdict = v.result.Outcome
+	if v.result.Outcome == planfile.Consistent || v.result.Outcome == planfile.NotChecked {
+		v.result.Verdict = planfile.NotDistinguishable
 	}
-	if v.card.Outcome != planfile.Refuted {
-		v.card.Fewer = v.fewerText(correction)
+	if v.result.Outcome != planfile.Refuted {
+		v.result.Fewer = v.smallerClusterText(correction)
 	}
 }
 
-// applies reports whether the plan makes a claim about the resource.
-func (v *verifier) applies(r resource) bool {
+// planCovers reports whether the plan makes a claim about the resource.
+func (v *verifier) planCovers(r resource) bool {
 	switch red := &v.Plan.Requirements.Redundancy; r.key {
 	case deviceSpace, deviceIO:
 		return v.onFlash()
@@ -232,7 +233,7 @@ func (v *verifier) applies(r resource) bool {
 	case latency:
 		return v.Plan.Requirements.Targets.Percentiles()
 	case rebuild, failover:
-		return v.best.Copies > 1 || v.plannedUse(r) > 0
+		return v.recommended.Copies > 1 || v.plannedUse(r) > 0
 	case redundancy:
 		return red.FailNodes+red.FailRacks > 0
 	}
@@ -241,9 +242,9 @@ func (v *verifier) applies(r resource) bool {
 
 // plannedUse returns the highest utilization that the plan file records for the resource.
 func (v *verifier) plannedUse(r resource) (use float64) {
-	for _, s := range v.best.States {
+	for _, s := range v.recommended.States {
 		for name, u := range s.Resources {
-			if u != nil && slices.Contains(r.limits, planfile.ParseResource(name)) {
+			if u != nil && slices.Contains(r.planResources, planfile.ParseResource(name)) {
 				use = max(use, *u)
 			}
 		}
@@ -254,13 +255,13 @@ func (v *verifier) plannedUse(r resource) (use float64) {
 // setsNodeCount reports whether the resource rules out fewer nodes. The budget is not a resource
 // that can be measured.
 func (v *verifier) setsNodeCount(r resource) bool {
-	fewer := v.best.WhyNotFewer
-	return r.key == redundancy && fewer.Structural() || slices.Contains(r.limits, planfile.ParseResource(fewer.Resource))
+	fewer := v.recommended.WhyNotFewer
+	return r.key == redundancy && fewer.Structural() || slices.Contains(r.planResources, planfile.ParseResource(fewer.Resource))
 }
 
-func (v *verifier) check(r resource, findings []finding, correction plan.Correction) planfile.Check {
+func (v *verifier) checkResource(r resource, findings []finding, correction plan.Correction) planfile.Check {
 	c := planfile.Check{Resource: r.key, Name: r.name, Verdict: planfile.Confirmed, Bottleneck: v.setsNodeCount(r)}
-	if !c.Bottleneck && slices.Contains(r.limits, planfile.ParseResource(v.best.Binding.Resource)) {
+	if !c.Bottleneck && slices.Contains(r.planResources, planfile.ParseResource(v.recommended.Binding.Resource)) {
 		c.Bottleneck, c.Busiest = true, slices.ContainsFunc(resources, v.setsNodeCount)
 	}
 	if use := v.plannedUse(r); use > 0 {
@@ -274,15 +275,15 @@ func (v *verifier) check(r resource, findings []finding, correction plan.Correct
 	}
 	var texts []string
 	for _, f := range findings {
-		c.Verdict = weakest(c.Verdict, f.verdict)
+		c.Verdict = weakestVerdict(c.Verdict, f.verdict)
 		if v.untestedCollections(r.key) {
-			c.Verdict = weakest(c.Verdict, planfile.NotChecked)
+			c.Verdict = weakestVerdict(c.Verdict, planfile.NotChecked)
 		}
 		if f.run != "" && !slices.Contains(c.Runs, f.run) {
 			c.Runs = append(c.Runs, f.run)
 		}
-		if f.correct != nil && c.Planned != nil {
-			c.Measured = planfile.Finite(v.eval.Use(correction, r.limits...))
+		if f.applyCorrection != nil && c.Planned != nil {
+			c.Measured = planfile.Finite(v.eval.Use(correction, r.planResources...))
 		}
 	}
 	for _, f := range findings {
@@ -335,7 +336,7 @@ func (v *verifier) caveat(key string) string {
 	case v.untestedCollections(key):
 		return "the test left out some of the collections, so their figures are not verified"
 	case key == cpu || key == deviceIO:
-		return v.otherMachine
+		return v.machineMismatch
 	case key == memory:
 		return v.rig.Traits().MemoryCaveat
 	case key == network:
@@ -357,7 +358,7 @@ func headline(checks []planfile.Check) (planfile.Verdict, string) {
 		case c.Verdict == planfile.Refuted:
 			refuted = append(refuted, c.Name+": "+c.Text)
 		case c.Bottleneck:
-			outcome = weakest(outcome, c.Verdict)
+			outcome = weakestVerdict(outcome, c.Verdict)
 			text := c.Name + " (" + strings.TrimSuffix(c.Verdict.Label()+": "+c.Reason, ": ") + ")"
 			if c.Busiest {
 				busiest = ". Busiest resource: " + text
@@ -385,15 +386,15 @@ func headline(checks []planfile.Check) (planfile.Verdict, string) {
 	return outcome, text
 }
 
-// fewerText evaluates the next smaller cluster with the measured costs.
-func (v *verifier) fewerText(correction plan.Correction) string {
-	fewer := v.best.WhyNotFewer
-	if fewer.Structural() || fewer.Nodes < v.best.Copies || fewer.Nodes >= v.best.Nodes {
+// smallerClusterText evaluates the next smaller cluster with the measured costs.
+func (v *verifier) smallerClusterText(correction plan.Correction) string {
+	fewer := v.recommended.WhyNotFewer
+	if fewer.Structural() || fewer.Nodes < v.recommended.Copies || fewer.Nodes >= v.recommended.Nodes {
 		return "Why not fewer: " + fewer.Text + "."
 	}
 	worst, use := resources[0], 0.0
 	for _, r := range resources {
-		if u := v.eval.UseWith(fewer.Nodes, correction, r.limits...); u > use && r.key != endurance {
+		if u := v.eval.UseWith(fewer.Nodes, correction, r.planResources...); u > use && r.key != endurance {
 			worst, use = r, u
 		}
 	}
@@ -405,7 +406,7 @@ func (v *verifier) fewerText(correction plan.Correction) string {
 	return text
 }
 
-func compared(name, unit string, predicted, measured float64) planfile.Compared {
+func newComparedRow(name, unit string, predicted, measured float64) planfile.Compared {
 	return planfile.Compared{
 		Name: name, Unit: unit,
 		Predicted: planfile.Finite(predicted), Measured: planfile.Finite(measured), Error: planfile.Finite(predicted/measured - 1),

@@ -47,7 +47,7 @@ func sameCostAtAnyLoad(us float64) func(string, *rig.Run) {
 
 func TestAFalseReadCostIsRefuted(t *testing.T) {
 	r := newReplay(t, "reads")
-	us := r.measure(r.plan(single("a.reads=50M/s")...), cpu, cpuPerOperation)
+	us := r.measure(r.plan(single("a.reads=50M/s")...), cpu, cpuFindingName)
 	r.model.ReadCPU, r.change = model.Point(us), sameCostAtAnyLoad(us)
 	needs := single(cpuLoad("reads", us))
 	if _, c := r.verify(r.plan(needs...), cpu); c.Verdict == planfile.Refuted || c.Verdict == planfile.NotChecked || r.raised != nil {
@@ -66,12 +66,12 @@ func TestAFalseReadCostIsRefuted(t *testing.T) {
 func TestFalseWriteAndReplicaCostsAreRefuted(t *testing.T) {
 	r := newReplay(t, "writes")
 	const flood, threeCopies, noReads = "a.writes=50M/s", "redundancy.replication-factor=3", "a.reads=0/s"
-	alone := r.measure(r.plan(single(flood, noReads)...), cpu, cpuPerOperation)
+	alone := r.measure(r.plan(single(flood, noReads)...), cpu, cpuFindingName)
 	r.model.WriteCPU, r.change = model.Point(alone), sameCostAtAnyLoad(alone)
 	third(&r.model.WriteCPU, func() { r.refutes(cpu, single(cpuLoad("writes", alone), noReads)...) })
 
 	r.scenario, r.change, r.model.WriteCPU = "replicas", nil, model.Point(1e-4)
-	replicated := r.measure(r.plan(threeCopies, flood, noReads), cpu, cpuPerOperation)
+	replicated := r.measure(r.plan(threeCopies, flood, noReads), cpu, cpuFindingName)
 	r.model.ReplicaCPU, r.change = model.Point(replicated/2), sameCostAtAnyLoad(replicated)
 	third(&r.model.ReplicaCPU, func() { r.refutes(cpu, threeCopies, cpuLoad("writes", replicated), noReads) })
 }
@@ -79,7 +79,7 @@ func TestFalseWriteAndReplicaCostsAreRefuted(t *testing.T) {
 func TestAFalseCostPerKiBIsRefuted(t *testing.T) {
 	r := newReplay(t, "large")
 	const size, records = "a.value-size=64KiB", "a.records=100k"
-	us := r.measure(r.plan(single(size, records, "a.reads=500k/s")...), cpu, cpuPerOperation)
+	us := r.measure(r.plan(single(size, records, "a.reads=500k/s")...), cpu, cpuFindingName)
 	r.model.PerKiBCPU, r.change = model.Point(us/64), sameCostAtAnyLoad(us)
 	third(&r.model.PerKiBCPU, func() { r.refutes(cpu, single(size, records, cpuLoad("reads", us))...) })
 }
@@ -87,15 +87,15 @@ func TestAFalseCostPerKiBIsRefuted(t *testing.T) {
 func TestARateIsConfirmedOnlyOnThePlannedMachineAtThePlannedLoad(t *testing.T) {
 	r := newReplay(t, "light")
 	light := single("a.reads=2k/s")
-	r.model.ReadCPU = model.Point(r.measure(r.plan(light...), cpu, cpuPerOperation))
+	r.model.ReadCPU = model.Point(r.measure(r.plan(light...), cpu, cpuFindingName))
 	f := func(p *planfile.Plan, outcome planfile.Verdict, says ...string) {
 		t.Helper()
 		p.Best().WhyNotFewer.State, p.Best().WhyNotFewer.Resource = "healthy", "cpu"
-		card, c := r.verify(p, cpu)
-		if card.Outcome != outcome || c.Verdict != outcome || (len(card.Extrapolated) == 0) != (outcome == planfile.Confirmed) {
-			t.Errorf("CPU is %s and the plan is %s, want %s: %s", c.Verdict, card.Outcome, outcome, card.Text)
+		result, c := r.verify(p, cpu)
+		if result.Outcome != outcome || c.Verdict != outcome || (len(result.Extrapolated) == 0) != (outcome == planfile.Confirmed) {
+			t.Errorf("CPU is %s and the plan is %s, want %s: %s", c.Verdict, result.Outcome, outcome, result.Text)
 		}
-		wantText(t, card.Text+c.Text, says...)
+		wantText(t, result.Text+c.Text, says...)
 	}
 	f(r.plan(light...), planfile.Confirmed, "Confirmed: CPU time per operation", "for the planned 1000")
 	f(r.plan(single("a.reads=3k/s")...), planfile.Consistent, "extrapolated: the CPU test reached 6", "% of the planned load per core")
@@ -108,18 +108,18 @@ func TestARateIsConfirmedOnlyOnThePlannedMachineAtThePlannedLoad(t *testing.T) {
 	f(p, planfile.Consistent, "not on small")
 
 	v := newTestVerifier(t, Config{Plan: p})
-	if got := v.differs(rig.Machine{Type: "small", Cores: 2}); got != "" {
+	if got := v.machineDifference(rig.Machine{Type: "small", Cores: 2}); got != "" {
 		t.Errorf("hosts of the planned type differ from it: %s", got)
 	}
 }
 
 func TestAHigherCostWithinTheLimitIsReportedAndRaised(t *testing.T) {
 	r := newReplay(t, "light")
-	us := r.measure(r.plan(single("a.reads=2k/s")...), cpu, cpuPerOperation)
+	us := r.measure(r.plan(single("a.reads=2k/s")...), cpu, cpuFindingName)
 	r.model.ReadCPU = model.Point(us / 7)
-	card, _ := r.verify(r.plan(single("a.reads=2k/s")...), cpu)
-	if wantText(t, card.Text, "Worse than planned: CPU time per operation of", "operations/s (planned:"); len(card.Confirmed) > 0 {
-		t.Errorf("confirmed: %v", card.Confirmed)
+	result, _ := r.verify(r.plan(single("a.reads=2k/s")...), cpu)
+	if wantText(t, result.Text, "Worse than planned: CPU time per operation of", "operations/s (planned:"); len(result.Confirmed) > 0 {
+		t.Errorf("confirmed: %v", result.Confirmed)
 	}
 	if r.raised == nil || math.Abs(r.raised.ReadCPU.P50/us-1) > 0.01 {
 		t.Errorf("the raised model does not have the measured %.3g us: %+v", us, r.raised)
@@ -135,9 +135,9 @@ func TestFalseRequestBytesAreRefutedAndLoopbackConfirmsNoLink(t *testing.T) {
 	needs := single("a.value-size=40B", "a.reads=20k/s")
 	r.kind.NetBase = 300e3
 	r.model.RequestBytes = model.Point(r.measure(r.plan(needs...), network, "network traffic per operation") - 45)
-	card := r.want(planfile.Consistent, r.plan(needs...), network)
-	if wantText(t, card.Text, "loopback, which confirms no link", "Confirmed: network traffic per operation"); card.Outcome != planfile.Consistent {
-		t.Errorf("the plan is %s", card.Outcome)
+	result := r.want(planfile.Consistent, r.plan(needs...), network)
+	if wantText(t, result.Text, "loopback, which confirms no link", "Confirmed: network traffic per operation"); result.Outcome != planfile.Consistent {
+		t.Errorf("the plan is %s", result.Outcome)
 	}
 	third(&r.model.RequestBytes, func() { r.refutes(network, needs...) })
 }
@@ -147,9 +147,9 @@ func TestFalseMemorySizesAreRefuted(t *testing.T) {
 	const noReserve = "limits.memory-reserve=0"
 	empty := 1e6 * r.measure(r.plan(), memory, "the resident size of an empty node")
 	r.model.EmptyBytes, r.kind.RAMBytes = empty, 3*empty
-	card := r.want(planfile.Confirmed, r.plan(noReserve), memory)
-	if wantText(t, card.Text, "Confirmed: memory per record", "extrapolated: the CPU was not checked"); card.Outcome != planfile.Consistent {
-		t.Errorf("without a CPU test the plan is %s", card.Outcome)
+	result := r.want(planfile.Confirmed, r.plan(noReserve), memory)
+	if wantText(t, result.Text, "Confirmed: memory per record", "extrapolated: the CPU was not checked"); result.Outcome != planfile.Consistent {
+		t.Errorf("without a CPU test the plan is %s", result.Outcome)
 	}
 	r.model.EmptyBytes = empty / 3
 	r.refutes(memory, noReserve)
@@ -170,7 +170,7 @@ func usedBytesTimes(factor float64) func(string, *rig.Run) {
 
 func TestAFalseRebuildRateIsRefuted(t *testing.T) {
 	r := newReplay(t, "rebuild")
-	records := r.measure(r.plan(), rebuild, rebuildRate)
+	records := r.measure(r.plan(), rebuild, rebuildFindingName)
 	needs := []string{fmt.Sprintf("a.records=%.0f", 150*records), "targets.rebuild=30s"}
 	fast, bytes := model.Point(1e12), 105*records
 	r.model.MigrateRecords, r.model.MigrateBytes = model.Point(records), fast
@@ -189,8 +189,8 @@ func TestAFalseMigrationCostIsRefuted(t *testing.T) {
 	const name = "CPU time per migrated record"
 	us := r.measure(r.plan("targets.rebuild=1h"), cpu, name)
 	r.model.MigrateCPU = model.Point(us / 3)
-	card := r.want(planfile.Refuted, r.plan(fmt.Sprintf("a.records=%.0f", 600e6/us), "targets.rebuild=30s"), cpu)
-	wantText(t, card.Text, name)
+	result := r.want(planfile.Refuted, r.plan(fmt.Sprintf("a.records=%.0f", 600e6/us), "targets.rebuild=30s"), cpu)
+	wantText(t, result.Text, name)
 	if math.Abs(r.raised.MigrateCPU.P50/us-1) > 0.01 {
 		t.Errorf("the raised cost is %v, want %.3g us", r.raised.MigrateCPU, us)
 	}
@@ -275,9 +275,9 @@ func TestAFailureTestStatesItsShareOfThePlannedLoad(t *testing.T) {
 	r := newReplay(t, "failure")
 	r.cfg.OpsPerSec = 1000
 	for reads, want := range map[string]string{"3k": "(the planned load per core)", "30k": "(10% of the planned load per core)", "600k": "(less than 1% of"} {
-		card := r.want(planfile.Confirmed, r.plan("a.reads="+reads+"/s"), redundancy)
-		wantText(t, card.Trials[0].Why, "at 1000 operations/s "+want)
-		wantText(t, card.Text, "recovery from the loss of 1 of 3 nodes at 1000 operations/s "+want)
+		result := r.want(planfile.Confirmed, r.plan("a.reads="+reads+"/s"), redundancy)
+		wantText(t, result.Trials[0].Why, "at 1000 operations/s "+want)
+		wantText(t, result.Text, "recovery from the loss of 1 of 3 nodes at 1000 operations/s "+want)
 	}
 	r.change = func(_ string, m *rig.Run) { m.Summary.Audit.Lost = 1 }
 	r.want(planfile.Refuted, r.plan(), redundancy)

@@ -75,25 +75,25 @@ type verifier struct {
 	Config
 	store       store.Store
 	rig         *rig.Rig
-	best        *planfile.Candidate
+	recommended *planfile.Candidate
 	eval        *plan.Evaluator
 	storage     experiment.Storage // the storage of the device test
-	card        *planfile.Verification
+	result      *planfile.Verification
 	failureRate float64 // operations per second during the planned failures
-	suffix      string  // appended to the names of run folders while a test is repeated
+	runSuffix   string  // appended to the names of run folders while a test is repeated
 	// pinnedCores is the number of cores that local nodes get, or zero if they cannot be pinned.
 	pinnedCores int
-	// otherMachine says how the machine of the runs differs from the planned type, if it does.
-	otherMachine string
-	// obtain returns an existing run, or else calls run.
-	obtain func(key runKey, run func() (*rig.Run, error)) (*rig.Run, error)
+	// machineMismatch says how the machine of the runs differs from the planned type, if it does.
+	machineMismatch string
+	// lookupOrRun returns an existing run, or else calls run.
+	lookupOrRun func(key runKey, run func() (*rig.Run, error)) (*rig.Run, error)
 }
 
 // test is one cluster that is started and measured.
 type test struct {
 	text      string
 	resources []string // the resources that its findings are about
-	length    time.Duration
+	duration  time.Duration
 	run       func(context.Context) ([]finding, error)
 }
 
@@ -107,15 +107,15 @@ func newVerifier(cfg Config) (*verifier, error) {
 			return nil, fmt.Errorf("unknown resource %q: want one of %s", name, strings.Join(Resources(), ", "))
 		}
 	}
-	v := &verifier{Config: cfg, store: eval.Store, best: cfg.Plan.Best(), eval: eval}
-	v.obtain = func(_ runKey, run func() (*rig.Run, error)) (*rig.Run, error) { return run() }
+	v := &verifier{Config: cfg, store: eval.Store, recommended: cfg.Plan.Best(), eval: eval}
+	v.lookupOrRun = func(_ runKey, run func() (*rig.Run, error)) (*rig.Run, error) { return run() }
 	if err := cmp.Or(v.checkType(), v.openRig()); err != nil {
 		return nil, err
 	}
 	if cfg.Hosts == nil {
 		v.pinnedCores = len(testbed.SplitCPUs().Nodes)
 	}
-	v.Phase = cmp.Or(cfg.Phase, scaled(v, 10*time.Second, 3*time.Second))
+	v.Phase = cmp.Or(cfg.Phase, fullOrQuick(v, 10*time.Second, 3*time.Second))
 	v.OpsPerSec = cmp.Or(cfg.OpsPerSec, minFailureRate)
 	v.failureRate = cmp.Or(cfg.OpsPerSec, v.localFailureRate(runtime.NumCPU()))
 	if cfg.Hosts != nil {
@@ -135,7 +135,7 @@ func (v *verifier) openRig() (err error) {
 	if err != nil {
 		return fmt.Errorf("verify %w", err)
 	}
-	if err := v.rig.CheckPlanned(v.best); err != nil {
+	if err := v.rig.CheckPlanned(v.recommended); err != nil {
 		return err
 	}
 	if v.rig.Traits().Installed { // a missing installation is the user's to correct, so Check reports it
@@ -156,8 +156,8 @@ func (v *verifier) checkType() error {
 	return nil
 }
 
-// scaled returns the value for a full or a quick verification.
-func scaled[T any](v *verifier, full, quick T) T {
+// fullOrQuick returns the value for a full or a quick verification.
+func fullOrQuick[T any](v *verifier, full, quick T) T {
 	if v.Quick {
 		return quick
 	}
@@ -208,9 +208,9 @@ func FindUnused(cfg Config) (u Unused) {
 	return u
 }
 
-func totalLength(tests []test) (sum time.Duration) {
+func totalDuration(tests []test) (sum time.Duration) {
 	for _, t := range tests {
-		sum += t.length
+		sum += t.duration
 	}
 	return sum
 }
@@ -221,14 +221,14 @@ func Run(ctx context.Context, cfg Config) (*planfile.Verification, error) {
 	return new(Series).Run(ctx, cfg)
 }
 
-// run runs the tests and fills in v.card.
+// run runs the tests and fills in v.result.
 func (v *verifier) run(ctx context.Context) (findings []finding, err error) {
 	if err := v.prepare(); err != nil {
 		return nil, err
 	}
 	tests := v.tests()
 	for i, t := range tests {
-		progress := Progress{Step: i + 1, Steps: len(tests), Text: t.text, Remaining: totalLength(tests[i:])}
+		progress := Progress{Step: i + 1, Steps: len(tests), Text: t.text, Remaining: totalDuration(tests[i:])}
 		list, err := v.runTest(ctx, t, progress)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
@@ -250,10 +250,16 @@ func (v *verifier) prepare() (err error) {
 		return err
 	}
 	host, _ := os.Hostname() // the name is only a label
-	v.card = &planfile.Verification{Format: planfile.CardFormat, When: time.Now().UTC().Format(time.RFC3339), Binding: v.best.Binding,
-		Host: fmt.Sprintf("%s, %d cores", host, runtime.NumCPU()), ByArithmetic: true,
-		Trials: []planfile.Trial{}, Compared: []planfile.Compared{}}
-	v.card.Miniature.Emulates = "nothing"
+	v.result = &planfile.Verification{
+		Format:       planfile.CardFormat,
+		When:         time.Now().UTC().Format(time.RFC3339),
+		Binding:      v.recommended.Binding,
+		Host:         fmt.Sprintf("%s, %d cores", host, runtime.NumCPU()),
+		ByArithmetic: true,
+		Trials:       []planfile.Trial{},
+		Compared:     []planfile.Compared{},
+	}
+	v.result.Miniature.Emulates = "nothing"
 	if v.onFlash() {
 		if v.storage, err = v.Hosts.ParseStorage(cmp.Or(v.Device, "file"), v.rig.Binary); err != nil {
 			return err
@@ -276,14 +282,14 @@ func (v *verifier) selected(resource string) bool {
 // If the two runs disagree, the result is inconclusive and has the worse measurement.
 func (v *verifier) runTest(ctx context.Context, t test, p Progress) ([]finding, error) {
 	run := func(suffix string) ([]finding, error) {
-		v.suffix = suffix
+		v.runSuffix = suffix
 		if v.Progress != nil {
 			v.Progress(p)
 		}
 		list, err := t.run(ctx)
 		return slices.DeleteFunc(list, func(f finding) bool { return !v.selected(f.resource) }), err
 	}
-	needsRepeat := func(f finding) bool { return f.verdict == planfile.Refuted && !f.exact }
+	needsRepeat := func(f finding) bool { return f.verdict == planfile.Refuted && !f.deterministic }
 	first, err := run("")
 	if err != nil || !slices.ContainsFunc(first, needsRepeat) {
 		return first, err
@@ -294,13 +300,13 @@ func (v *verifier) runTest(ctx context.Context, t test, p Progress) ([]finding, 
 		j := slices.IndexFunc(second, func(g finding) bool { return g.name == f.name })
 		switch {
 		case j < 0:
-		case second[j].verdict == planfile.Refuted && (needsRepeat(f) || second[j].exact):
+		case second[j].verdict == planfile.Refuted && (needsRepeat(f) || second[j].deterministic):
 			first[i] = second[j]
 		case needsRepeat(f):
 			first[i].text += "; in a second run, " + second[j].text
-			first[i].notChecked("inconclusive, because the two runs disagree")
-			if second[j].raise == nil {
-				first[i].raise = nil
+			first[i].markNotChecked("inconclusive, because the two runs disagree")
+			if second[j].raiseModelCost == nil {
+				first[i].raiseModelCost = nil
 			}
 		}
 	}

@@ -59,20 +59,20 @@ func newTestVerifier(t *testing.T, cfg Config) *verifier {
 	if err != nil {
 		t.Fatal(err)
 	}
-	v.card = &planfile.Verification{}
+	v.result = &planfile.Verification{}
 	return v
 }
 
-func cpuTimes(ratio float64) cost {
-	return cost{resource: cpu, name: cpuPerOperation, planned: 10, measured: 10 * ratio, tolerance: cpuTolerance,
-		set: func(c *plan.Correction, ratio float64) { c.CPU = ratio }}
+func cpuTimes(ratio float64) measuredCost {
+	return measuredCost{resource: cpu, name: cpuFindingName, planned: 10, measured: 10 * ratio, tolerance: cpuTolerance,
+		setCorrection: func(c *plan.Correction, ratio float64) { c.CPU = ratio }}
 }
 
 func TestACostRefutesOnlyBeyondItsToleranceAndItsLimit(t *testing.T) {
 	tight, roomy := newTestVerifier(t, Config{Plan: makePlan(t)}), newTestVerifier(t, Config{Plan: makePlan(t, "a.reads=1k/s", "a.writes=100/s")})
-	f := func(v *verifier, c cost, want planfile.Verdict) {
+	f := func(v *verifier, c measuredCost, want planfile.Verdict) {
 		t.Helper()
-		if got := v.evaluate(c); got.verdict != want {
+		if got := v.evaluateCost(c); got.verdict != want {
 			t.Errorf("%s, want %s: %s", got.verdict, want, got.text)
 		}
 	}
@@ -86,15 +86,16 @@ func TestACostRefutesOnlyBeyondItsToleranceAndItsLimit(t *testing.T) {
 	full := newTestVerifier(t, Config{Plan: makePlan(t, "a.records=500M", "a.reads=1k/s")})
 	// The memory is exactly at its limit.
 	full.Plan.Basis.RAMBytes = 4<<30 + (full.Plan.Basis.RAMBytes-4<<30)*full.eval.Use(plan.Correction{}, planfile.Memory)
-	f(newTestVerifier(t, Config{Plan: full.Plan}), cost{resource: memory, planned: 18, measured: 65, tolerance: eventTolerance,
-		set: func(c *plan.Correction, ratio float64) { c.EmptyBytes = ratio }}, planfile.Confirmed)
+	f(newTestVerifier(t, Config{Plan: full.Plan}),
+		measuredCost{resource: memory, planned: 18, measured: 65, tolerance: singleSampleTolerance,
+			setCorrection: func(c *plan.Correction, ratio float64) { c.EmptyBytes = ratio }}, planfile.Confirmed)
 	doubted, emulated := cpuTimes(3), cpuTimes(1)
-	doubted.doubt, emulated.gap = "the machine was busy", withoutDevices
+	doubted.whyUnreliable, emulated.whyUnconfirmed = "the machine was busy", withoutDevicesText
 	f(tight, doubted, planfile.NotChecked)
 	f(tight, emulated, planfile.Consistent)
 	// The plan has no rebuild target, so a slow rebuild neither refutes nor confirms it.
-	f(tight, cost{resource: rebuild, rate: true, planned: 9, measured: 1, tolerance: rebuildTolerance,
-		set: func(c *plan.Correction, ratio float64) { c.Rebuild = ratio }}, planfile.NotChecked)
+	f(tight, measuredCost{resource: rebuild, higherIsBetter: true, planned: 9, measured: 1, tolerance: rebuildTolerance,
+		setCorrection: func(c *plan.Correction, ratio float64) { c.Rebuild = ratio }}, planfile.NotChecked)
 }
 
 func TestTheOutcomeClaimsNoMoreThanTheBottleneck(t *testing.T) {
@@ -103,11 +104,11 @@ func TestTheOutcomeClaimsNoMoreThanTheBottleneck(t *testing.T) {
 		t.Helper()
 		v := newTestVerifier(t, Config{Plan: p})
 		v.conclude([]finding{{resource: cpu, verdict: onCPU}, {resource: memory, verdict: onMemory}})
-		if c := v.card; c.Outcome != outcome || c.Verdict != verdict {
+		if c := v.result; c.Outcome != outcome || c.Verdict != verdict {
 			t.Errorf("CPU %s and memory %s give %s (%s), want %s (%s)", onCPU, onMemory, c.Outcome, c.Verdict, outcome, verdict)
 		}
-		if outcome != planfile.Refuted && !strings.Contains(v.card.Text, "network") {
-			t.Errorf("the headline does not name the network as not checked: %s", v.card.Text)
+		if outcome != planfile.Refuted && !strings.Contains(v.result.Text, "network") {
+			t.Errorf("the headline does not name the network as not checked: %s", v.result.Text)
 		}
 	}
 	f(planfile.Confirmed, planfile.NotChecked, planfile.Confirmed, planfile.Confirmed)
@@ -118,23 +119,23 @@ func TestTheOutcomeClaimsNoMoreThanTheBottleneck(t *testing.T) {
 
 func TestAnInconclusiveOverloadIsNotHiddenByAConfirmedBottleneck(t *testing.T) {
 	v := newTestVerifier(t, Config{Plan: makePlan(t)})
-	overload := cost{resource: network, planned: 1, measured: 1000, tolerance: countTolerance, doubt: "the machine was busy",
-		set: func(c *plan.Correction, ratio float64) { c.Network = ratio }}
-	if v.conclude([]finding{v.evaluate(cpuTimes(1)), v.evaluate(overload)}); v.card.Outcome != planfile.NotChecked {
-		t.Errorf("%s: %s", v.card.Outcome, v.card.Text)
+	overload := measuredCost{resource: network, planned: 1, measured: 1000, tolerance: countTolerance, whyUnreliable: "the machine was busy",
+		setCorrection: func(c *plan.Correction, ratio float64) { c.Network = ratio }}
+	if v.conclude([]finding{v.evaluateCost(cpuTimes(1)), v.evaluateCost(overload)}); v.result.Outcome != planfile.NotChecked {
+		t.Errorf("%s: %s", v.result.Outcome, v.result.Text)
 	}
 }
 
 func TestTheOutcomeTellsTheBusiestResourceFromTheBottleneck(t *testing.T) {
 	v := newTestVerifier(t, Config{Plan: makePlan(t)})
-	v.best.WhyNotFewer.State, v.best.WhyNotFewer.Resource = planfile.Structure, ""
+	v.recommended.WhyNotFewer.State, v.recommended.WhyNotFewer.Resource = planfile.Structure, ""
 	v.conclude([]finding{
 		{resource: redundancy, verdict: planfile.Confirmed},
 		{resource: cpu, verdict: planfile.NotChecked, text: "CPU time is 9 us; the machine was busy", reason: "the machine was busy"},
 	})
 	want := "Bottleneck: redundancy (confirmed by measurement). Busiest resource: CPU (not checked: the machine was busy). Not checked: CPU, memory"
-	if v.card.Outcome != planfile.NotChecked || !strings.Contains(v.card.Text, want) {
-		t.Errorf("%s: %s", v.card.Outcome, v.card.Text)
+	if v.result.Outcome != planfile.NotChecked || !strings.Contains(v.result.Text, want) {
+		t.Errorf("%s: %s", v.result.Outcome, v.result.Text)
 	}
 }
 
@@ -145,7 +146,7 @@ func TestARefutationByTimingMustRepeat(t *testing.T) {
 		runs := 0
 		got, err := v.runTest(t.Context(), test{run: func(context.Context) ([]finding, error) {
 			runs++
-			return []finding{{resource: cpu, exact: exact, verdict: verdicts[runs-1]}}, nil
+			return []finding{{resource: cpu, deterministic: exact, verdict: verdicts[runs-1]}}, nil
 		}}, Progress{})
 		if err != nil || got[0].verdict != want || runs != len(verdicts) {
 			t.Errorf("%v: %v after %d runs, %v; want %s", verdicts, got, runs, err, want)
@@ -166,7 +167,7 @@ func TestTheInjectedFailuresAreThePromisedOnes(t *testing.T) {
 		v := newTestVerifier(t, Config{Plan: makePlan(t, sets...), Quick: true})
 		racks := v.failureCluster().Racks
 		var got []string
-		for _, f := range v.failures() {
+		for _, f := range v.plannedFailures() {
 			hit := map[int]bool{}
 			for _, n := range f.nodes {
 				hit[testbed.RackOf(n, racks)] = true
@@ -196,7 +197,7 @@ func TestAFailureTestRefutesLossAndUnavailability(t *testing.T) {
 		r.Summary.Faults = []result.Fault{{RedundancyRestoredSec: new(float64)}}
 		r.Summary.DurationSec, r.Generator = 6, []result.GeneratorSample{{TSec: 4, HostCPUPct: 10}}
 		change(r)
-		if got := v.survivalFinding(&rig.Run{Run: r}, failure{nodes: []int{1}}, topology.Planned(v.best)); got.verdict != want {
+		if got := v.survivalFinding(&rig.Run{Run: r}, failure{nodes: []int{1}}, topology.Planned(v.recommended)); got.verdict != want {
 			t.Errorf("%s, want %s: %s", got.verdict, want, got.text)
 		}
 	}
@@ -244,22 +245,25 @@ func TestAPlanFileWithoutItsModelKeepsItsUtilization(t *testing.T) {
 
 func TestWidenRaisesTheErrorsThatWereFound(t *testing.T) {
 	m := model.Priors()
-	card := &planfile.Verification{Compared: []planfile.Compared{compared(rebuildRate, "", 130, 100), compared(cpuPerOperation, "", 5, 10)}}
-	if Widen(m, card); math.Abs(m.Errors.Rebuild-0.3) > 1e-9 || m.Errors.Throughput != 0 {
+	result := &planfile.Verification{Compared: []planfile.Compared{
+		newComparedRow(rebuildFindingName, "", 130, 100),
+		newComparedRow(cpuFindingName, "", 5, 10),
+	}}
+	if Widen(m, result); math.Abs(m.Errors.Rebuild-0.3) > 1e-9 || m.Errors.Throughput != 0 {
 		t.Errorf("errors %+v", m.Errors)
 	}
-	card.Checks = []planfile.Check{{Resource: cpu, Verdict: planfile.Refuted}}
-	if Widen(m, card); m.Errors.Throughput != 0.5 {
+	result.Checks = []planfile.Check{{Resource: cpu, Verdict: planfile.Refuted}}
+	if Widen(m, result); m.Errors.Throughput != 0.5 {
 		t.Errorf("errors %+v after a refuted CPU cost", m.Errors)
 	}
 }
 
 // timedRun returns a run on two cores in which a node sends records at a rate, a client waits
 // for gapMS after the kill, and other programs use a share of the machine.
-func timedRun(set setup, recordsPerSec, gapMS, others float64) *rig.Run {
+func timedRun(set testSetup, recordsPerSec, gapMS, others float64) *rig.Run {
 	r := &result.Run{Nodes: map[string][]result.NodeSample{}, Environment: result.Environment{Cores: 2}}
 	r.Summary.Faults = []result.Fault{{AtSec: 2, GapMS: &gapMS}}
-	backlog := int64(recordsPerSec * float64(set.data.body+51))
+	backlog := int64(recordsPerSec * float64(set.data.bodyBytes+51))
 	for i, left := range []int64{0, 0, backlog, 0, 0} {
 		at := float64(i)
 		r.Nodes["node2"] = append(r.Nodes["node2"], result.NodeSample{Up: true, TSec: at, BytesLeft: left, CPUSec: 0.2 * at})
@@ -269,7 +273,7 @@ func timedRun(set setup, recordsPerSec, gapMS, others float64) *rig.Run {
 }
 
 func TestASlowRebuildOrFailoverRefutesUnlessTheMachineWasBusy(t *testing.T) {
-	set := setup{data: newDataset(106, 1000, 1<<20)}
+	set := testSetup{data: newDataset(106, 1000, 1<<20)}
 	v := newTestVerifier(t, Config{Plan: makePlan(t, "a.reads=1k/s", "a.records=100M", "targets.rebuild=4m", "redundancy.node-downtime=1s", "targets.unavailable-per-year=40ms")})
 	pace, gap := v.eval.Costs.MigrateRecords, 1e3*v.eval.Costs.Failover
 	f := func(slower, others float64, wantRebuild, wantFailover planfile.Verdict) {

@@ -20,11 +20,11 @@ func Widen(m *model.Model, c *planfile.Verification) {
 		}
 		raise := func(e *float64) { *e = max(*e, min(math.Abs(*row.Error), 1)) }
 		switch {
-		case row.Name == memoryPerRecord || row.Name == devicePerRecord:
+		case row.Name == memoryFindingName || row.Name == deviceBytesFinding:
 			raise(&m.Errors.Bytes)
-		case row.Name == rebuildRate:
+		case row.Name == rebuildFindingName:
 			raise(&m.Errors.Rebuild)
-		case row.Name == cpuPerOperation && refuted(cpu):
+		case row.Name == cpuFindingName && refuted(cpu):
 			raise(&m.Errors.Throughput)
 		case (row.Name == planfile.ReadLatency.Name() || row.Name == planfile.WriteLatency.Name()) && refuted(latency):
 			raise(&m.Errors.P99)

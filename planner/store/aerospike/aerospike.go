@@ -22,17 +22,17 @@ const Name = "aerospike"
 const StopWritesFill = 0.7
 
 const (
-	defaultVersion = "8.1"
-	indexBytes     = 64      // of the primary index, for each replica of a record
-	tombstoneBytes = 64      // on a device
-	expiryPeriod   = 120     // the nsup-period that plans configure, in seconds
-	tombRaider     = 86400   // a tombstone is kept for a day, and then removed by a daily scan
-	maxRecord      = 8 << 20 // the largest max-record-size
-	maxName        = 31      // bytes in the name of a namespace
-	deviceFill     = 0.5     // the advised share of a device
-	defaultMark    = 0.5     // defrag-lwm-pct, at which defragmentation doubles the writes
-	maxBinName     = 15
-	maxSetName     = 63
+	defaultVersion      = "8.1"
+	indexBytes          = 64      // of the primary index, for each replica of a record
+	tombstoneBytes      = 64      // on a device
+	expiryPeriod        = 120     // the nsup-period that plans configure, in seconds
+	tombstoneLifetime   = 86400   // a tombstone is kept for a day, and then removed by a daily scan
+	maxRecordBytes      = 8 << 20 // the largest max-record-size
+	maxNamespaceName    = 31      // bytes in the name of a namespace
+	deviceFill          = 0.5     // the advised share of a device
+	defaultLowWaterMark = 0.5     // defrag-lwm-pct, at which defragmentation doubles the writes
+	maxBinName          = 15
+	maxSetName          = 63
 )
 
 // server is one version of Aerospike.
@@ -57,7 +57,7 @@ func New(version string) store.Store {
 				},
 				ServesOwn: []requirements.Feature{requirements.Transactions, requirements.LargeValues},
 			},
-			Limits: store.Limits{Nodes: 256, MemoryFill: StopWritesFill, DeviceFill: deviceFill, MinMark: defaultMark},
+			Limits: store.Limits{Nodes: 256, MemoryFill: StopWritesFill, DeviceFill: deviceFill, MinMark: defaultLowWaterMark},
 		},
 	}
 }
@@ -103,11 +103,11 @@ func (s *server) Priors() *model.Model {
 
 func (s *server) Check(n *requirements.Namespace) error {
 	switch size := recordBytes(n.LargestRecord(), true); {
-	case len(n.Name) > maxName:
-		return fmt.Errorf("its name is longer than %d bytes", maxName)
+	case len(n.Name) > maxNamespaceName:
+		return fmt.Errorf("its name is longer than %d bytes", maxNamespaceName)
 	case n.BinName.P90 > maxBinName || n.SetName.P90 > maxSetName:
 		return fmt.Errorf("the name of a bin has at most %d bytes, and that of a set %d", maxBinName, maxSetName)
-	case size > maxRecord:
+	case size > maxRecordBytes:
 		return fmt.Errorf("a record of %d bytes is larger than 8 MiB", size)
 	}
 	return nil
@@ -116,17 +116,17 @@ func (s *server) Check(n *requirements.Namespace) error {
 // RecordSize returns the same size for memory, devices and the network.
 func (s *server) RecordSize(r model.Record, expiring float64) store.Size {
 	n := (1-expiring)*float64(recordBytes(r, false)) + expiring*float64(recordBytes(r, true))
-	return store.Size{Body: int(n), Memory: n, Flash: n, Pages: (n + model.PageBytes - unit) / model.PageBytes}
+	return store.Size{Body: int(n), Memory: n, Flash: n, Pages: (n + model.PageBytes - recordAlignment) / model.PageBytes}
 }
 
-// unit is the multiple of bytes to which a stored record is rounded up.
-const unit = 16
+// recordAlignment is the multiple of bytes to which a stored record is rounded up.
+const recordAlignment = 16
 
 // recordBytes returns the stored size of a record whose bins are strings or blobs.
 func recordBytes(r model.Record, ttl bool) int {
 	const header, expiry, particleHeader = 39, 4, 5
 	bins := max(r.Bins, 1)
-	n := header + varint(bins) + bins*(1+max(r.BinName, 1)+particleHeader) + r.Value
+	n := header + varintLen(bins) + bins*(1+max(r.BinName, 1)+particleHeader) + r.Value
 	if ttl {
 		n += expiry
 	}
@@ -134,12 +134,12 @@ func recordBytes(r model.Record, ttl bool) int {
 		n += 1 + r.Set
 	}
 	if r.Key > 0 {
-		n += varint(r.Key) + 1 + r.Key
+		n += varintLen(r.Key) + 1 + r.Key
 	}
-	return (n + unit - 1) / unit * unit
+	return (n + recordAlignment - 1) / recordAlignment * recordAlignment
 }
 
-func varint(n int) int {
+func varintLen(n int) int {
 	switch {
 	case n < 1<<7:
 		return 1
@@ -158,7 +158,7 @@ func (s *server) DeadRecords(r *requirements.Requirements, _ *requirements.Names
 		d.Expired = min(t.Records/t.TTL, t.Puts) * expiryPeriod / 2
 	}
 	if r.Redundancy.Strong {
-		d.Tombstones = t.Deletes * 1.5 * tombRaider
+		d.Tombstones = t.Deletes * 1.5 * tombstoneLifetime
 	}
 	return d
 }

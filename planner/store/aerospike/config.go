@@ -13,7 +13,7 @@ import (
 
 // Limits and defaults of the server that the configuration must allow for.
 const (
-	maxDevice        = 2 << 40 // bytes of one device or partition
+	maxDeviceBytes   = 2 << 40 // bytes of one device or partition
 	defaultMaxRecord = 1 << 20
 	maxTTL           = 3650 * 86400
 )
@@ -122,7 +122,7 @@ func writeDevice(b *strings.Builder, c *store.Cluster, i int) {
 	}
 	share := c.Namespaces[i].Flash / all
 	bytes := share * c.Type.DeviceBytes
-	if parts := math.Ceil(bytes / maxDevice); parts > 1 || share < 1 {
+	if parts := math.Ceil(bytes / maxDeviceBytes); parts > 1 || share < 1 {
 		which = fmt.Sprintf("on each of the node's devices, %s of %s (the limit is 2 TiB); one line for each",
 			display.Plural(int(parts), "partition"), display.Bytes(bytes/parts))
 	}

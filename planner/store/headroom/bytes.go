@@ -21,7 +21,7 @@ func Footprint(body int) store.Footprint {
 	return store.Footprint{
 		Memory:            slotBytes(body),
 		Device:            flashBytes(body),
-		BlockFactor:       blockShare(body),
+		BlockFactor:       blockOverheadFactor(body),
 		ReadPages:         readPages(body),
 		MigrationOverhead: migrationOverhead,
 	}
@@ -32,7 +32,7 @@ func Footprint(body int) store.Footprint {
 const (
 	indexEntryBytes = 44 // one record in the primary index
 	indexRowBytes   = 24 // the metadata shared by the records that one master wrote in one view
-	tableLoad       = 2  // the records per bucket above which a hash table doubles
+	maxTableLoad    = 2  // the records per bucket above which a hash table doubles
 	tableMinBits    = 6
 	tableMaxBits    = 18
 )
@@ -57,7 +57,7 @@ func partitionIndexBytes(records int) int {
 	if records <= 0 {
 		return 0
 	}
-	b := min(max(bits.Len(uint(records-1)/tableLoad), tableMinBits), tableMaxBits)
+	b := min(max(bits.Len(uint(records-1)/maxTableLoad), tableMinBits), tableMaxBits)
 	return records*indexEntryBytes + slotBytes(4<<b) + indexRowBytes
 }
 
@@ -75,11 +75,11 @@ func clusterIndexBytes(records float64) float64 {
 	most := per + 40*math.Sqrt(per)
 	for b := tableMaxBits; b >= tableMinBits && last < 1; b-- {
 		more := 1.0
-		if n := float64(int(tableLoad) << (b - 1)); b > tableMinBits {
+		if n := float64(int(maxTableLoad) << (b - 1)); b > tableMinBits {
 			if n > most {
 				continue
 			}
-			more = chanceAbove(per, n)
+			more = probabilityAbove(per, n)
 		}
 		table += (more - last) * float64(slotBytes(4<<b))
 		last = more
@@ -87,16 +87,16 @@ func clusterIndexBytes(records float64) float64 {
 	return records*indexEntryBytes + cluster.Partitions*-math.Expm1(-per)*(table+indexRowBytes)
 }
 
-// chanceAbove returns the probability that a partition with the given mean has more than n records.
-func chanceAbove(mean, n float64) float64 {
+// probabilityAbove returns the probability that a partition with the given mean has more than n records.
+func probabilityAbove(mean, n float64) float64 {
 	return math.Erfc((n+0.5-mean)/math.Sqrt(2*mean)) / 2
 }
 
 // The layout of the flash engine; see format.go in node/storage.
 const (
-	flashHeader = 64  // precedes each body
-	flashUnit   = 16  // a record begins at a multiple of this
-	blockFrame  = 128 // the header and the trailer of a write block
+	flashHeader       = 64  // precedes each body
+	flashAlignment    = 16  // a record begins at a multiple of this
+	blockFramingBytes = 128 // the header and the trailer of a write block
 
 	// writeBlock is the default write-block-size. Plans configure largeWriteBlock for records that do
 	// not fit it.
@@ -105,15 +105,17 @@ const (
 )
 
 // fitsWriteBlock reports whether a body of n bytes fits a write block of the default size.
-func fitsWriteBlock(n int) bool { return flashBytes(n) <= writeBlock-blockFrame }
+func fitsWriteBlock(n int) bool { return flashBytes(n) <= writeBlock-blockFramingBytes }
 
 // flashBytes returns the space that a body of n bytes takes in a write block.
-func flashBytes(n int) int { return (flashHeader + n + flashUnit - 1) / flashUnit * flashUnit }
+func flashBytes(n int) int {
+	return (flashHeader + n + flashAlignment - 1) / flashAlignment * flashAlignment
+}
 
 // readPages returns the mean number of pages that a read of a body of n bytes touches. For example,
 // one in four records of 1,104 bytes spans two pages.
 func readPages(n int) float64 {
-	return float64(flashBytes(n)+model.PageBytes-flashUnit) / model.PageBytes
+	return float64(flashBytes(n)+model.PageBytes-flashAlignment) / model.PageBytes
 }
 
 // cachedBytes returns the bytes of records that the engine keeps in memory for a device: the most
@@ -124,13 +126,13 @@ func cachedBytes(device, block int64) float64 {
 	return float64(max(min(maxCache, device/deviceBytesPerCachedByte)/block*block, block)) + float64(block)/2
 }
 
-// blockShare returns the device bytes for each byte of flashBytes(n). No record spans two write blocks,
+// blockOverheadFactor returns the device bytes for each byte of flashBytes(n). No record spans two write blocks,
 // so large records leave part of each block empty.
-func blockShare(n int) float64 {
+func blockOverheadFactor(n int) float64 {
 	span := flashBytes(n)
 	block := writeBlock
 	if !fitsWriteBlock(n) {
 		block = largeWriteBlock
 	}
-	return float64(block) / float64(max((block-blockFrame)/span, 1)*span)
+	return float64(block) / float64(max((block-blockFramingBytes)/span, 1)*span)
 }

@@ -111,17 +111,17 @@ func TestIndexOfAClusterIsTheSumOfItsPartitions(t *testing.T) {
 }
 
 func TestLargeRecordsLeaveBlocksEmpty(t *testing.T) {
-	if v := blockShare(100); v > 1.001 || v < 1 {
+	if v := blockOverheadFactor(100); v > 1.001 || v < 1 {
 		t.Errorf("a small record takes %g of its bytes", v)
 	}
-	near(t, "two of 400 KB in a block of 1 MiB", blockShare(400_000), 1<<20/float64(2*flashBytes(400_000)), 1e-9)
+	near(t, "two of 400 KB in a block of 1 MiB", blockOverheadFactor(400_000), 1<<20/float64(2*flashBytes(400_000)), 1e-9)
 }
 
 func TestReadsTouchThePagesOfTheirRecord(t *testing.T) {
 	for _, n := range []int{0, 100, 1039, 4000, 5000, 100_000} {
-		sum, offsets := 0, model.PageBytes/flashUnit
+		sum, offsets := 0, model.PageBytes/flashAlignment
 		for i := range offsets {
-			sum += (i*flashUnit + flashBytes(n) + model.PageBytes - 1) / model.PageBytes
+			sum += (i*flashAlignment + flashBytes(n) + model.PageBytes - 1) / model.PageBytes
 		}
 		near(t, "pages of a read", readPages(n), float64(sum)/float64(offsets), 1e-9)
 	}
@@ -158,7 +158,7 @@ func TestSizesOnADevice(t *testing.T) {
 	expect.Equal(t, "bytes", [3]int{flashBytes(0), flashBytes(16), flashBytes(17)}, [3]int{64, 80, 96})
 	const largest = 1<<20 - 128 - 64
 	expect.Equal(t, "fits", [2]bool{fitsWriteBlock(largest), fitsWriteBlock(largest + 1)}, [2]bool{true, false})
-	expect.Digits(t, "block share", []float64{blockShare(400e3 - 64), blockShare(1<<19 - 64), blockShare(1<<20 - 64)},
+	expect.Digits(t, "block share", []float64{blockOverheadFactor(400e3 - 64), blockOverheadFactor(1<<19 - 64), blockOverheadFactor(1<<20 - 64)},
 		[]float64{1048576 / 800e3, 2, 8.0 / 7})
 	expect.Digits(t, "pages", readPages(1040), 1+1088.0/4096)
 	const mib = 1 << 20

@@ -65,7 +65,7 @@ func writeNamespace(b *strings.Builder, c *store.Cluster, n *requirements.Namesp
 	if r.Redundancy.Strong {
 		b.WriteString("    consistency: strong       # then choose the voters once: headroom-node roster set\n")
 	} else if r.Linked() || n.KeepDeletes.P50 > 0 {
-		fmt.Fprintf(b, "    keep-deletes: %s\n", requirements.FormatDuration(keepDeletes(r, n)))
+		fmt.Fprintf(b, "    keep-deletes: %s\n", requirements.FormatDuration(tombstoneRetention(r, n)))
 	}
 	const maxTTL = 50 * model.HoursPerYear * 3600 // a node rejects a TTL that ends after 2106
 	if n.TTL.P50 > 0 && n.TTL.P50 <= maxTTL {
@@ -75,12 +75,12 @@ func writeNamespace(b *strings.Builder, c *store.Cluster, n *requirements.Namesp
 		writeDevice(b, c, n)
 	}
 	if r.Store.Policy != "" {
-		fmt.Fprintf(b, "    evict-used: %.0f\n", evictUsed(c, n))
+		fmt.Fprintf(b, "    evict-used: %.0f\n", evictionThreshold(c, n))
 	}
 }
 
-// evictUsed returns a threshold in percent just below the one at which writes stop.
-func evictUsed(c *store.Cluster, n *requirements.Namespace) float64 {
+// evictionThreshold returns a threshold in percent just below the one at which writes stop.
+func evictionThreshold(c *store.Cluster, n *requirements.Namespace) float64 {
 	const inMemory, margin = 85, 3
 	if !n.Flash {
 		return inMemory
@@ -112,11 +112,11 @@ func writeDevice(b *strings.Builder, c *store.Cluster, n *requirements.Namespace
 	}
 }
 
-var plainText = regexp.MustCompile(`^[A-Za-z_][\w.-]*$`)
+var plainYAMLPattern = regexp.MustCompile(`^[A-Za-z_][\w.-]*$`)
 
 // yamlText quotes s unless YAML reads it unchanged.
 func yamlText(s string) string {
-	if plainText.MatchString(s) && !strings.EqualFold(s, "null") {
+	if plainYAMLPattern.MatchString(s) && !strings.EqualFold(s, "null") {
 		return s
 	}
 	return strconv.Quote(s)

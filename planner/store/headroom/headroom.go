@@ -38,7 +38,7 @@ func New(string) store.Store {
 			Serves:    []requirements.Feature{requirements.Hashes},
 			ServesOwn: []requirements.Feature{requirements.LargeValues},
 		},
-		Limits: store.Limits{Nodes: cluster.MaxMembers, MinMark: model.MinMark, Sections: sections()},
+		Limits: store.Limits{Nodes: cluster.MaxMembers, MinMark: model.MinMark, Sections: serialSections()},
 	}}
 }
 
@@ -66,7 +66,7 @@ func (*node) RecordSize(r model.Record, _ float64) store.Size {
 	return store.Size{
 		Body:   b,
 		Memory: float64(slotBytes(b)),
-		Flash:  float64(flashBytes(b)) * blockShare(b),
+		Flash:  float64(flashBytes(b)) * blockOverheadFactor(b),
 		Pages:  readPages(b),
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"headroom/workloads/display"
 )
 
-// keepDeletes returns the seconds for which a namespace remembers a delete.
-func keepDeletes(r *requirements.Requirements, n *requirements.Namespace) float64 {
+// tombstoneRetention returns the seconds for which a namespace remembers a delete.
+func tombstoneRetention(r *requirements.Requirements, n *requirements.Namespace) float64 {
 	if r.Linked() {
 		return cmp.Or(n.KeepDeletes.P50, retention.LinkedKeepDeletes.Seconds())
 	}
@@ -29,7 +29,7 @@ func keepDeletes(r *requirements.Requirements, n *requirements.Namespace) float6
 //     a cold restart would revive that version.
 func (*node) DeadRecords(r *requirements.Requirements, n *requirements.Namespace, t store.Turnover) store.Dead {
 	lap := retention.ReapLap.Seconds()
-	kept := keepDeletes(r, n) + retention.ClockMargin.Seconds() + lap/2
+	kept := tombstoneRetention(r, n) + retention.ClockMargin.Seconds() + lap/2
 	if r.Redundancy.Strong {
 		kept = retention.StrongTombstones.Seconds() + lap/2
 	}
@@ -65,7 +65,7 @@ func (*node) Caveats(r *requirements.Requirements) store.Caveats {
 		n := &r.Namespaces[i]
 		if n.Deletes.P50 > 0 && !r.Redundancy.Strong {
 			c.Assumptions = append(c.Assumptions, planfile.Assumption{
-				Text: fmt.Sprintf("%s: each delete leaves a tombstone for %s (keep-deletes)", n.Name, display.Seconds(keepDeletes(r, n)))})
+				Text: fmt.Sprintf("%s: each delete leaves a tombstone for %s (keep-deletes)", n.Name, display.Seconds(tombstoneRetention(r, n)))})
 		}
 		if inserts, rewrites := n.InsertRate.P50, n.Writes.P50+n.Updates.P50; inserts > 0 && rewrites > 0 {
 			c.Assumptions = append(c.Assumptions, planfile.Assumption{Prior: true,

@@ -7,9 +7,9 @@ import (
 	"headroom/planner/store"
 )
 
-// sections returns the node's serial sections. Their costs are derived from profiles on two cores,
+// serialSections returns the node's serial sections. Their costs are derived from profiles on two cores,
 // and node/docs/scaling.md gives the numbers of instances.
-func sections() []store.Section {
+func serialSections() []store.Section {
 	stripes := func(n store.Node) float64 {
 		return float64(sizing.ReplicationConnections(int(math.Ceil(n.VCPUs)), int(n.Peers)))
 	}

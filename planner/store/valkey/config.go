@@ -15,7 +15,7 @@ import (
 // Deploy returns the configuration of each process, with the placement as comments.
 func (s *server) Deploy(c *store.Cluster) store.Deployment {
 	r, sh := c.Requirements, c.Sharding
-	d := store.Deployment{Settings: append(settings(sh, r), s.clientSettings(sh, r)...), Changes: s.changes(c)}
+	d := store.Deployment{Settings: append(settings(sh, r), s.clientSettings(sh, r)...), Changes: s.behaviorChanges(c)}
 	if want, got := s.Process(&r.Store).Threads, max(sh.Threads, 1); got < want {
 		d.Warnings = append(d.Warnings, fmt.Sprintf("store.io-threads is %d, but the plan uses %d, the number of vCPUs of %s; select larger types with catalog.types",
 			want, got, c.Type.Name))
@@ -35,7 +35,7 @@ func (s *server) Deploy(c *store.Cluster) store.Deployment {
 	if r.Store.TLS {
 		b.WriteString("# Also set port 0, tls-port, tls-cert-file, tls-key-file and tls-ca-cert-file.\n")
 	}
-	if n := sentinels(c); sh.Shards == 1 && sh.Replicas > 0 {
+	if n := sentinelsNeeded(c); sh.Shards == 1 && sh.Replicas > 0 {
 		fmt.Fprintf(&b, "# On each replica: replicaof PRIMARY PORT\n# Run %d Sentinels on different machines, spread over the zones, with:\n", n)
 		fmt.Fprintf(&b, "#   sentinel monitor main PRIMARY PORT %d\n#   sentinel down-after-milliseconds main %.0f\n",
 			n/2+1, r.Store.NodeTimeout*1000)
@@ -53,8 +53,8 @@ func (s *server) Deploy(c *store.Cluster) store.Deployment {
 	return d
 }
 
-// changes names the behavior of today's servers that the configuration does not keep.
-func (s *server) changes(c *store.Cluster) (list []string) {
+// behaviorChanges names the behavior of today's servers that the configuration does not keep.
+func (s *server) behaviorChanges(c *store.Cluster) (list []string) {
 	r, sh := c.Requirements, c.Sharding
 	if n := r.Store.MinReplicas; n > sh.Replicas {
 		list = append(list, fmt.Sprintf("min-replicas-to-write is lowered from %d to %d, the number of planned replicas", n, sh.Replicas))
@@ -74,8 +74,8 @@ func (s *server) changes(c *store.Cluster) (list []string) {
 	return list
 }
 
-// sentinels returns the number of Sentinels of which a majority survives the tolerated failures.
-func sentinels(c *store.Cluster) int {
+// sentinelsNeeded returns the number of Sentinels of which a majority survives the tolerated failures.
+func sentinelsNeeded(c *store.Cluster) int {
 	red := &c.Requirements.Redundancy
 	return 2*max(red.FailNodes, red.FailRacks*c.Nodes/c.Racks, 1) + 1
 }

@@ -11,8 +11,8 @@ import (
 // Slots is the number of hash slots of a cluster.
 const Slots = 16384
 
-// key describes a key with a string value. Sizes are in bytes.
-type key struct {
+// keyShape describes a key with a string value. Sizes are in bytes.
+type keyShape struct {
 	name, value int
 	ttl         bool
 }
@@ -21,7 +21,7 @@ type key struct {
 func (s *server) RecordSize(r model.Record, expiring float64) store.Size {
 	const fieldFraming = 13 // the bytes that the protocol adds to each field of a hash
 	size := store.Size{Body: r.Key + r.Value}
-	plain, withTTL := key{r.Key, r.Value, false}, key{r.Key, r.Value, true}
+	plain, withTTL := keyShape{r.Key, r.Value, false}, keyShape{r.Key, r.Value, true}
 	a, b := s.keyBytes(plain), s.keyBytes(withTTL)
 	if r.Bins > 1 {
 		size.Body += r.Bins * (r.BinName + fieldFraming)
@@ -58,60 +58,60 @@ func (s *server) layout() keyLayout {
 
 // Sizes of the servers' structures on 64-bit machines.
 const (
-	objectBytes = 16
-	entryBytes  = 24
-	pointer     = 8
-	maxEmbedded = 44 // the longest value that shares the allocation of an object without a key
-	// longKey is the key length from which an object reserves space for an expiry time.
-	longKey = 128
+	objectBytes      = 16
+	entryBytes       = 24
+	pointerBytes     = 8
+	maxEmbeddedBytes = 44 // the longest value that shares the allocation of an object without a key
+	// longKeyBytes is the key length from which an object reserves space for an expiry time.
+	longKeyBytes = 128
 )
 
 // keyBytes returns the bytes that the server allocates for a key and its value, without the hash
 // tables.
-func (s *server) keyBytes(k key) int {
+func (s *server) keyBytes(k keyShape) int {
 	layout := s.layout()
-	embedded := max(sds(k.value), k.value+4) // an embedded value never has the shortest header
+	embedded := max(sdsBytes(k.value), k.value+4) // an embedded value never has the shortest header
 	if layout >= keyInObject {
-		head := objectBytes + 1 + sds(k.name)
-		if k.ttl || k.name >= longKey {
+		head := objectBytes + 1 + sdsBytes(k.name)
+		if k.ttl || k.name >= longKeyBytes {
 			head += 8
 		}
-		if layout == compactObject && head-pointer+embedded <= 128 {
-			return s.allocate(head - pointer + embedded)
+		if layout == compactObject && head-pointerBytes+embedded <= 128 {
+			return s.allocationSize(head - pointerBytes + embedded)
 		}
 		if head+embedded <= 64 {
-			return s.allocate(head + embedded)
+			return s.allocationSize(head + embedded)
 		}
-		return s.allocate(head) + s.allocate(sds(k.value))
+		return s.allocationSize(head) + s.allocationSize(sdsBytes(k.value))
 	}
-	bytes := s.allocate(entryBytes) + s.allocate(sds(k.name))
+	bytes := s.allocationSize(entryBytes) + s.allocationSize(sdsBytes(k.name))
 	if layout == keyInEntry {
-		bytes = s.allocate(entryBytes - pointer + 1 + sds(k.name))
+		bytes = s.allocationSize(entryBytes - pointerBytes + 1 + sdsBytes(k.name))
 	}
 	if k.ttl {
-		bytes += s.allocate(entryBytes)
+		bytes += s.allocationSize(entryBytes)
 	}
-	if k.value <= maxEmbedded {
-		return bytes + s.allocate(objectBytes+embedded)
+	if k.value <= maxEmbeddedBytes {
+		return bytes + s.allocationSize(objectBytes+embedded)
 	}
-	return bytes + objectBytes + s.allocate(sds(k.value))
+	return bytes + objectBytes + s.allocationSize(sdsBytes(k.value))
 }
 
 // hashBytes estimates keyBytes for a hash whose fields share k.value evenly, with the default
 // limits for the compact encoding.
-func (s *server) hashBytes(k key, fields, fieldName int) int {
+func (s *server) hashBytes(k keyShape, fields, fieldName int) int {
 	const maxListpackFields, maxListpackValue, hashTable = 512, 64, 96
 	value := (k.value + fields - 1) / fields
 	if fields <= maxListpackFields && value <= maxListpackValue {
-		k.value = max(fields*(fieldName+value+4), maxEmbedded+1)
+		k.value = max(fields*(fieldName+value+4), maxEmbeddedBytes+1)
 		return s.keyBytes(k)
 	}
-	each := s.allocate(sds(fieldName)) + s.allocate(sds(value))
-	if !s.bucketed() {
-		each += s.allocate(entryBytes)
+	each := s.allocationSize(sdsBytes(fieldName)) + s.allocationSize(sdsBytes(value))
+	if !s.usesBuckets() {
+		each += s.allocationSize(entryBytes)
 	}
 	k.value = hashTable
-	return s.keyBytes(k) + fields*each + int(s.table(float64(fields)))
+	return s.keyBytes(k) + fields*each + int(s.tableBytes(float64(fields)))
 }
 
 // ClusterKeyBytes returns the bytes that cluster mode adds to each key. Versions without a table
@@ -120,19 +120,19 @@ func (s *server) ClusterKeyBytes() float64 {
 	if s.TablePerSlot() {
 		return 0
 	}
-	return 2 * pointer
+	return 2 * pointerBytes
 }
 
 // TablePerSlot reports whether a server in cluster mode has one hash table for each slot.
 func (s *server) TablePerSlot() bool { return s.release >= 704 }
 
-// bucketed reports whether hash tables consist of 64-byte buckets instead of pointers.
-func (s *server) bucketed() bool { return s.id.Name == Name && s.layout() >= keyInObject }
+// usesBuckets reports whether hash tables consist of 64-byte buckets instead of pointers.
+func (s *server) usesBuckets() bool { return s.id.Name == Name && s.layout() >= keyInObject }
 
 // TableBytes returns the size of a hash table, or of the tables of so many slots together.
 func (s *server) TableBytes(keys float64, slots int) float64 {
 	if slots == 0 || !s.TablePerSlot() {
-		return s.table(keys)
+		return s.tableBytes(keys)
 	}
 	// The number of keys in a slot has a Poisson distribution, so some tables double before others.
 	const slotHeader, exactUpTo = 96, 40
@@ -140,31 +140,31 @@ func (s *server) TableBytes(keys float64, slots int) float64 {
 	if mean > exactUpTo {
 		quantiles := [...]float64{0.0784, 0.2372, 0.4023, 0.5791, 0.7764, 1.01, 1.318, 1.8627} // of 16 equal slices
 		for _, z := range quantiles {
-			sum += s.table(mean+z*math.Sqrt(mean)) + s.table(mean-z*math.Sqrt(mean))
+			sum += s.tableBytes(mean+z*math.Sqrt(mean)) + s.tableBytes(mean-z*math.Sqrt(mean))
 		}
 		return float64(slots) * (slotHeader + sum/float64(2*len(quantiles)))
 	}
 	for n, p := 1.0, math.Exp(-mean); n < 2*mean+12; n++ {
 		p *= mean / n
-		sum += p * (slotHeader + s.table(n))
+		sum += p * (slotHeader + s.tableBytes(n))
 	}
 	return float64(slots) * sum
 }
 
-// table returns the size of one hash table. It doubles when it is full.
-func (s *server) table(keys float64) float64 {
+// tableBytes returns the size of one hash table. It doubles when it is full.
+func (s *server) tableBytes(keys float64) float64 {
 	switch {
 	case keys <= 0:
 		return 0
-	case !s.bucketed() && s.layout() == keyInObject:
+	case !s.usesBuckets() && s.layout() == keyInObject:
 		// Only a key that shares its slot of the table with another needs a list entry.
-		size := max(powerOfTwo(keys), 4)
-		return size*pointer + 2*pointer*(keys+size*math.Expm1(-keys/size))
-	case !s.bucketed():
-		return max(powerOfTwo(keys), 4) * pointer
+		size := max(nextPowerOfTwo(keys), 4)
+		return size*pointerBytes + 2*pointerBytes*(keys+size*math.Expm1(-keys/size))
+	case !s.usesBuckets():
+		return max(nextPowerOfTwo(keys), 4) * pointerBytes
 	}
 	const bucketBytes, bucketKeys = 64, 7
-	buckets := powerOfTwo(keys / bucketKeys)
+	buckets := nextPowerOfTwo(keys / bucketKeys)
 	if buckets == 1 {
 		return bucketBytes
 	}
@@ -177,8 +177,8 @@ func (s *server) table(keys float64) float64 {
 	return buckets * bucketBytes * (1 + chained)
 }
 
-// powerOfTwo returns the smallest power of two that is at least v, and at least 1.
-func powerOfTwo(v float64) float64 {
+// nextPowerOfTwo returns the smallest power of two that is at least v, and at least 1.
+func nextPowerOfTwo(v float64) float64 {
 	fraction, exponent := math.Frexp(max(v, 1))
 	if fraction == 0.5 {
 		exponent--
@@ -186,8 +186,8 @@ func powerOfTwo(v float64) float64 {
 	return math.Ldexp(1, exponent)
 }
 
-// sds returns the size of a string of n bytes with its header and terminator.
-func sds(n int) int {
+// sdsBytes returns the size of a string of n bytes with its header and terminator.
+func sdsBytes(n int) int {
 	switch {
 	case n < 1<<5:
 		return n + 2
@@ -199,10 +199,10 @@ func sds(n int) int {
 	return n + 10
 }
 
-// allocate rounds n up to a size class of jemalloc: four classes for each doubling, at least 8
+// allocationSize rounds n up to a size class of jemalloc: four classes for each doubling, at least 8
 // bytes apart. Distributions link Redis 7 against the system's jemalloc, whose classes are at
 // least 16 bytes apart.
-func (s *server) allocate(n int) int {
+func (s *server) allocationSize(n int) int {
 	step := 8
 	if n > 8 && s.layout() == separateKey {
 		step = 16

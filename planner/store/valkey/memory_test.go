@@ -12,7 +12,7 @@ import (
 // cluster mode the server owned all slots.
 type measurement struct {
 	store   *server
-	key     key
+	key     keyShape
 	keys    int
 	cluster bool
 	bytes   float64
@@ -43,8 +43,8 @@ var redis, valkey = NewRedis("7.0.15").(*server), New("9.1.0").(*server)
 func TestMemoryOfCalibrationShapes(t *testing.T) {
 	f := func(s *server, value int, cluster bool, plain, withTTL float64) {
 		t.Helper()
-		measurement{s, key{16, value, false}, 200_000, cluster, plain * 200_000}.check(t)
-		measurement{s, key{16, value, true}, 200_000, cluster, withTTL * 200_000}.check(t)
+		measurement{s, keyShape{16, value, false}, 200_000, cluster, plain * 200_000}.check(t)
+		measurement{s, keyShape{16, value, true}, 200_000, cluster, withTTL * 200_000}.check(t)
 	}
 	f(redis, 32, false, 138.5, 181)
 	f(redis, 100, false, 202.5, 245)
@@ -88,7 +88,7 @@ func TestForkShareFollowsMeasurements(t *testing.T) {
 func TestHashEstimateFollowsMeasurements(t *testing.T) {
 	f := func(s *server, fields, value int, want float64) {
 		t.Helper()
-		got := float64(s.hashBytes(key{name: 10, value: fields * value}, fields, 6)) + s.TableBytes(2000, 0)/2000
+		got := float64(s.hashBytes(keyShape{name: 10, value: fields * value}, fields, 6)) + s.TableBytes(2000, 0)/2000
 		if math.Abs(got/want-1) > 0.06 {
 			t.Errorf("%s, %d fields of %d bytes: %.0f bytes, measured %.0f", s.id, fields, value, got, want)
 		}

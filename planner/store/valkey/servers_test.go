@@ -130,7 +130,7 @@ func (s *process) store() *server {
 }
 
 // load stores the keys and returns the growth of used_memory.
-func (s *process) load(k key, keys int) float64 {
+func (s *process) load(k keyShape, keys int) float64 {
 	const batch = 500
 	s.do("SET", "warm", "up", "EX", "100") // the first call of a command allocates its statistics
 	s.do("DEL", "warm")
@@ -159,10 +159,10 @@ func (s *process) load(k key, keys int) float64 {
 
 // TestMemoryOfRealServers prints the rows of recordedMemory with -v.
 func TestMemoryOfRealServers(t *testing.T) {
-	shapes := []measurement{{key: key{27, 61, true}, keys: 90_000}, {key: key{70, 700, false}, keys: 45_000, cluster: true}}
+	shapes := []measurement{{key: keyShape{27, 61, true}, keys: 90_000}, {key: keyShape{70, 700, false}, keys: 45_000, cluster: true}}
 	rng := rand.New(rand.NewPCG(*shapeSeed, 0))
 	for i := range *randomShapes {
-		k := key{name: 8 + rng.IntN(8<<rng.IntN(6)), value: 1 + rng.IntN(16<<rng.IntN(10)), ttl: i&1 == 1}
+		k := keyShape{name: 8 + rng.IntN(8<<rng.IntN(6)), value: 1 + rng.IntN(16<<rng.IntN(10)), ttl: i&1 == 1}
 		shapes = append(shapes, measurement{key: k, keys: min(20_000+rng.IntN(400_000), 200_000_000/(k.value+k.name)), cluster: i&2 == 2})
 	}
 	for _, program := range []string{"redis-server", "valkey-server"} {

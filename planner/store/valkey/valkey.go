@@ -22,8 +22,8 @@ const (
 	RedisName = "redis"
 )
 
-// served lists the features that need no module.
-var served = []requirements.Feature{
+// builtinFeatures lists the features that need no module.
+var builtinFeatures = []requirements.Feature{
 	requirements.Hashes, requirements.Lists, requirements.Sets, requirements.SortedSets,
 	requirements.Streams, requirements.Bitmaps, requirements.Scripts, requirements.Transactions,
 	requirements.PubSub, requirements.KeyspaceEvents, requirements.LargeValues, requirements.Eviction,
@@ -71,12 +71,12 @@ func newServer(name, version, defaultVersion string) *server {
 			Product: store.Product{Family: RedisName, DefaultVersion: defaultVersion, ConfigFile: name + ".conf",
 				Monitoring: store.InfoCommand},
 			Storage: store.Storage{StoredKeys: true, Snapshots: true, Eviction: true},
-			API:     store.API{Collections: true, Serves: served, ServesOwn: []requirements.Feature{requirements.Modules}},
+			API:     store.API{Collections: true, Serves: builtinFeatures, ServesOwn: []requirements.Feature{requirements.Modules}},
 			Limits:  store.Limits{DataLimit: "maxmemory", EmptyData: 1 << 20},
 		},
 	}
 	if s.release >= fieldTTLsSince[name] {
-		s.traits.API.Serves = append(slices.Clone(served), requirements.FieldTTLs)
+		s.traits.API.Serves = append(slices.Clone(builtinFeatures), requirements.FieldTTLs)
 	}
 	return s
 }
@@ -90,11 +90,11 @@ func (s *server) Failover(nodeTimeout float64) model.Triple {
 	return sharded.FailoverTime(nodeTimeout)
 }
 
-// maxString is the default proto-max-bulk-len, which limits a string and each field of a hash.
-const maxString = 512 << 20
+// maxStringBytes is the default proto-max-bulk-len, which limits a string and each field of a hash.
+const maxStringBytes = 512 << 20
 
 func (s *server) Check(n *requirements.Namespace) error {
-	if r := n.LargestRecord(); r.Value/max(r.Bins, 1) > maxString {
+	if r := n.LargestRecord(); r.Value/max(r.Bins, 1) > maxStringBytes {
 		return fmt.Errorf("a value of %d bytes is larger than proto-max-bulk-len, 512 MiB", r.Value)
 	}
 	return nil

@@ -4,7 +4,7 @@
 // The invariant to know: no data is ever copied. A failed node's share of the cache is lost. The
 // remaining nodes take over its keys, so they need the memory and the cores for all keys.
 //
-// Start reading at Topology, then shape.
+// Start reading at Topology, then computeShape.
 package hashed
 
 import (
@@ -72,25 +72,25 @@ func (Topology) MinNodes(l topology.Layout, _ *requirements.Requirements) (int, 
 }
 
 // NewShapes returns an empty cache of placements.
-func (Topology) NewShapes() topology.Shapes { return topology.ExactShapes(shape) }
+func (Topology) NewShapes() topology.Shapes { return topology.ExactShapes(computeShape) }
 
-// shape computes a layout's spreads in each failure state. Each is the ring of the remaining nodes.
-func shape(l topology.Layout) *topology.Shape {
+// computeShape computes a layout's spreads in each failure state. Each is the ring of the remaining nodes.
+func computeShape(l topology.Layout) *topology.Shape {
 	s := &topology.Shape{Layout: l}
 	s.Survives = func() []float64 { return []float64{1, 0} }
 	s.LostUnits = func() int { return 1 }
-	s.States[planfile.Healthy] = ring(l.Nodes)
+	s.States[planfile.Healthy] = ringSpread(l.Nodes)
 	if l.FailNodes > 0 && l.FailNodes < l.Nodes {
-		s.States[planfile.NodesLost] = ring(l.Nodes - l.FailNodes)
+		s.States[planfile.NodesLost] = ringSpread(l.Nodes - l.FailNodes)
 	}
 	if lost := l.NodesInFailedRacks(); lost > 0 && lost < l.Nodes {
-		s.States[planfile.RackLost] = ring(l.Nodes - lost)
+		s.States[planfile.RackLost] = ringSpread(l.Nodes - lost)
 	}
 	return s
 }
 
-// ring returns the spread of a hash ring of so many nodes, once the cache has filled.
-func ring(nodes int) topology.Spread {
+// ringSpread returns the spread of a hash ring of so many nodes, once the cache has filled.
+func ringSpread(nodes int) topology.Spread {
 	share := largestShare(nodes)
 	return topology.Spread{Used: true, Alive: nodes, Masters: share, Writes: share, Stored: share}
 }

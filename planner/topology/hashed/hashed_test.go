@@ -45,7 +45,7 @@ func TestLargestShareIsThatOfRandomRings(t *testing.T) {
 }
 
 func TestTheRemainingNodesTakeAllKeysWithoutARebuild(t *testing.T) {
-	s := shape(topology.Layout{Nodes: 3, Copies: 1, Racks: 3, FailNodes: 2, FailRacks: 1})
+	s := computeShape(topology.Layout{Nodes: 3, Copies: 1, Racks: 3, FailNodes: 2, FailRacks: 1})
 	if got, want := s.States[planfile.NodesLost], (topology.Spread{Used: true, Alive: 1, Masters: 1, Writes: 1, Stored: 1}); got != want {
 		t.Errorf("the last node: %+v, want %+v", got, want)
 	}

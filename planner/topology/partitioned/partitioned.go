@@ -47,7 +47,7 @@ func (Topology) MinNodes(l topology.Layout, _ *requirements.Requirements) (int, 
 }
 
 // NewShapes returns an empty cache of partition tables.
-func (Topology) NewShapes() topology.Shapes { return newShapes() }
+func (Topology) NewShapes() topology.Shapes { return newShapeCache() }
 
 // Simpler returns nil, because each node runs one process.
 func (Topology) Simpler(*topology.Shape) []topology.Layout { return nil }

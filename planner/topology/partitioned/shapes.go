@@ -11,22 +11,22 @@ import (
 	"headroom/planner/topology"
 )
 
-// shapes caches the shapes of layouts, and the tables and pools that several layouts share.
-type shapes struct {
+// shapeCache caches the shapes of layouts, and the tables and pools that several layouts share.
+type shapeCache struct {
 	real, even func(topology.Layout) *topology.Shape
-	tables     func(members) *tables
+	tables     func(membership) *tables
 }
 
-func newShapes() *shapes {
-	pools := topology.Memoize(func(nodes int) *partition.Pool { return partition.NewPool(members{nodes: nodes}.view(nil)) })
-	c := &shapes{even: topology.Memoize(evenShape)}
-	c.tables = topology.Memoize(func(m members) *tables { return newTables(m, pools(poolSize(m.nodes))) })
-	c.real = topology.Memoize(func(l topology.Layout) *topology.Shape { return realShape(l, c.tables(membersOf(l))) })
+func newShapeCache() *shapeCache {
+	pools := topology.Memoize(func(nodes int) *partition.Pool { return partition.NewPool(membership{nodes: nodes}.view(nil)) })
+	c := &shapeCache{even: topology.Memoize(evenShape)}
+	c.tables = topology.Memoize(func(m membership) *tables { return newTables(m, pools(poolSize(m.nodes))) })
+	c.real = topology.Memoize(func(l topology.Layout) *topology.Shape { return realShape(l, c.tables(membershipOf(l))) })
 	return c
 }
 
-func (c *shapes) Of(l topology.Layout) *topology.Shape   { return c.real(l) }
-func (c *shapes) Even(l topology.Layout) *topology.Shape { return c.even(l) }
+func (c *shapeCache) Of(l topology.Layout) *topology.Shape   { return c.real(l) }
+func (c *shapeCache) Even(l topology.Layout) *topology.Shape { return c.even(l) }
 
 // poolSize returns the size of the pool for a cluster of so many nodes. The sizes grow by half, so
 // that there are few pools, and a cluster has most of the nodes of its pool.
@@ -40,49 +40,49 @@ func poolSize(nodes int) int {
 
 // realShape computes a layout's spreads in each failure state.
 func realShape(l topology.Layout, t *tables) *topology.Shape {
-	s := &topology.Shape{Layout: l, Survives: t.survives}
-	s.LostUnits = func() int { return t.unavailable(t.nodeRange(1, min(l.Copies, l.Nodes))) }
+	s := &topology.Shape{Layout: l, Survives: t.survivalChances}
+	s.LostUnits = func() int { return t.countUnavailable(t.nodeRange(1, min(l.Copies, l.Nodes))) }
 	s.States[planfile.Healthy] = t.healthy
 	firstNodes, firstRacks := []int{1}, []int{0}
-	if l.Nodes <= twoPositionsUpTo {
+	if l.Nodes <= maxNodesForTwoPositions {
 		firstNodes, firstRacks = []int{1, l.Nodes/2 + 1}, []int{0, l.Racks / 2}
 	}
 	for k := 1; k <= max(l.FailNodes, 1) && k < l.Nodes; k++ {
 		for _, first := range firstNodes {
-			lost := t.lose(failure{first: first, count: k})
+			lost := t.afterFailure(failure{first: first, count: k})
 			if k <= l.FailNodes {
-				worsen(&s.States[planfile.NodesLost], lost.beforeRebuild)
-				worsen(&s.States[planfile.NodesLostMigrating], lost.migrating)
-				worsen(&s.States[planfile.Restored], lost.restored)
+				mergeWorst(&s.States[planfile.NodesLost], lost.beforeRebuild)
+				mergeWorst(&s.States[planfile.NodesLostMigrating], lost.migrating)
+				mergeWorst(&s.States[planfile.Restored], lost.restored)
 			}
 			if k == 1 && l.Copies == 1 {
-				lost = t.lose(failure{first: first, count: k, graceful: true})
+				lost = t.afterFailure(failure{first: first, count: k, graceful: true})
 			}
 			if k == 1 {
-				worsen(&s.States[planfile.RollingRestart], lost.migrating)
+				mergeWorst(&s.States[planfile.RollingRestart], lost.migrating)
 			}
 		}
 	}
 	for k := 1; k <= l.FailRacks && k < l.Racks; k++ {
 		for _, first := range firstRacks {
-			lost := t.lose(failure{racks: true, first: first, count: k})
-			worsen(&s.States[planfile.RackLost], lost.migrating)
-			worsen(&s.States[planfile.RackLost], lost.restored)
+			lost := t.afterFailure(failure{racks: true, first: first, count: k})
+			mergeWorst(&s.States[planfile.RackLost], lost.migrating)
+			mergeWorst(&s.States[planfile.RackLost], lost.restored)
 		}
 	}
 	return s
 }
 
-// Up to twoPositionsUpTo nodes, failures are evaluated at two positions in the cluster, and the worse
+// Up to maxNodesForTwoPositions nodes, failures are evaluated at two positions in the cluster, and the worse
 // one counts. Larger clusters get one position, because their tables take long to compute. A failure
 // at any other position adds at most PositionError to a node's load.
 const (
-	twoPositionsUpTo = 24
-	PositionError    = 0.05
+	maxNodesForTwoPositions = 24
+	PositionError           = 0.05
 )
 
-// worsen gives each field of s the worse of its values in s and o.
-func worsen(s *topology.Spread, o topology.Spread) {
+// mergeWorst gives each field of s the worse of its values in s and o.
+func mergeWorst(s *topology.Spread, o topology.Spread) {
 	if !s.Used {
 		*s = o
 		s.Used = true

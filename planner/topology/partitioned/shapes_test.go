@@ -13,7 +13,7 @@ import (
 )
 
 // reportsOf returns the reports of a settled cluster, in which each node has its replicas in full.
-func reportsOf(l members) (reports map[cluster.NodeID]*partition.Report) {
+func reportsOf(l membership) (reports map[cluster.NodeID]*partition.Report) {
 	v := l.view(nil)
 	t := partition.NewTable(v, l.copies)
 	reports = map[cluster.NodeID]*partition.Report{}
@@ -35,7 +35,7 @@ func reportsOf(l members) (reports map[cluster.NodeID]*partition.Report) {
 // do, and compares: unavailable partitions, who serves, what is filled.
 func TestLossesAreWhatTheNodesPlan(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
-	for _, l := range []members{{4, 2, 1}, {7, 3, 1}, {9, 2, 3}, {6, 3, 2}, {5, 1, 1}} {
+	for _, l := range []membership{{4, 2, 1}, {7, 3, 1}, {9, 2, 3}, {6, 3, 2}, {5, 1, 1}} {
 		reports := reportsOf(l)
 		for lost := 1; lost <= 3; lost++ {
 			dead := rng.Perm(l.nodes)[:lost]
@@ -54,7 +54,7 @@ func TestLossesAreWhatTheNodesPlan(t *testing.T) {
 	}
 }
 
-func checkLoss(t *testing.T, l members, dead []int, real *partition.Plan) {
+func checkLoss(t *testing.T, l membership, dead []int, real *partition.Plan) {
 	t.Helper()
 	n := l.nodes - len(dead)
 	unavailable, masters, fill := 0, make([]int, n), make([]int, n)
@@ -69,7 +69,7 @@ func checkLoss(t *testing.T, l members, dead []int, real *partition.Plan) {
 			fill[m]++
 		}
 	}
-	got := newShapes().tables(l).without(dead, false).migrating
+	got := newShapeCache().tables(l).spreadsWithout(dead, false).migrating
 	if got.Unavailable != unavailable || got.Masters != maxShare(masters) || got.Fill != maxShare(fill) {
 		t.Errorf("%+v without %v: %+v, the nodes plan %d unavailable, %g masters, %g fills",
 			l, dead, got, unavailable, maxShare(masters), maxShare(fill))
@@ -84,7 +84,7 @@ func TestEvenShapeIsNeverWorseThanTheRealOne(t *testing.T) {
 		{Nodes: 97, Copies: 2, Racks: 1, FailNodes: 1},
 		{Nodes: 4, Copies: 1, Racks: 1},
 	} {
-		low, real := evenShape(l), newShapes().Of(l)
+		low, real := evenShape(l), newShapeCache().Of(l)
 		for i := range planfile.NumStates {
 			a, b := low.States[i], real.States[i]
 			if a.Used != b.Used || a.Alive != b.Alive && a.Used {
@@ -106,21 +106,21 @@ func TestEvenShapeIsNeverWorseThanTheRealOne(t *testing.T) {
 }
 
 func TestRackAwarePlacementSurvivesARack(t *testing.T) {
-	l := members{nodes: 9, copies: 2, racks: 3}
+	l := membership{nodes: 9, copies: 2, racks: 3}
 	for r := range 3 {
-		if n := newShapes().tables(l).unavailable(l.rackRange(r, 1)); n != 0 {
+		if n := newShapeCache().tables(l).countUnavailable(l.rackRange(r, 1)); n != 0 {
 			t.Errorf("rack %d lost: %d partitions unavailable", r, n)
 		}
 	}
 	// Without racks a third of the nodes takes some partitions with it.
 	l.racks = 1
-	if n := newShapes().tables(l).unavailable([]int{1, 4, 7}); n == 0 {
+	if n := newShapeCache().tables(l).countUnavailable([]int{1, 4, 7}); n == 0 {
 		t.Error("no partition lost although placement knows no racks")
 	}
 }
 
 func TestReplicaSetsAreDistinct(t *testing.T) {
-	v := members{nodes: 5}.view(nil)
+	v := membership{nodes: 5}.view(nil)
 	sets := replicaSets(partition.NewPool(v).Assign(v, 2))
 	if len(sets) != 10 {
 		t.Errorf("%d pairs of 5 nodes share a partition, want all 10", len(sets))

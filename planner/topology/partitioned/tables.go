@@ -10,14 +10,14 @@ import (
 	"headroom/planner/topology"
 )
 
-// members is the part of a layout that determines its partition tables.
-type members struct{ nodes, copies, racks int }
+// membership is the part of a layout that determines its partition tables.
+type membership struct{ nodes, copies, racks int }
 
-func membersOf(l topology.Layout) members { return members{l.Nodes, l.Copies, l.Racks} }
+func membershipOf(l topology.Layout) membership { return membership{l.Nodes, l.Copies, l.Racks} }
 
 // view returns the cluster view without the dead nodes, which are numbered from 1. Its members are
 // in descending order.
-func (m members) view(dead []int) *cluster.View {
+func (m membership) view(dead []int) *cluster.View {
 	v := &cluster.View{Key: cluster.ViewKey{Counter: 1, Proposer: cluster.NodeID(m.nodes), Inc: 1}}
 	for i := m.nodes; i >= 1; i-- {
 		if slices.Contains(dead, i) {
@@ -33,7 +33,7 @@ func (m members) view(dead []int) *cluster.View {
 }
 
 // nodeRange lists k nodes starting at first, and wraps around after the last node.
-func (m members) nodeRange(first, k int) []int {
+func (m membership) nodeRange(first, k int) []int {
 	list := make([]int, k)
 	for i := range list {
 		list[i] = (first-1+i)%m.nodes + 1
@@ -42,7 +42,7 @@ func (m members) nodeRange(first, k int) []int {
 }
 
 // rackRange lists the nodes of k racks starting at first.
-func (m members) rackRange(first, k int) []int {
+func (m membership) rackRange(first, k int) []int {
 	var list []int
 	for i := 1; i <= m.nodes; i++ {
 		if (i%m.racks-first+m.racks)%m.racks < k {
@@ -55,12 +55,12 @@ func (m members) rackRange(first, k int) []int {
 // tables holds the partition tables of layouts that differ only in their tolerated failures. A
 // table takes milliseconds, so each is computed once, on demand.
 type tables struct {
-	members
-	pool     *partition.Pool       // has all nodes of the layout
-	replicas *partition.Assignment // with all nodes up
-	healthy  topology.Spread
-	survives func() []float64
-	lose     func(failure) aftermath
+	membership
+	pool            *partition.Pool       // has all nodes of the layout
+	replicas        *partition.Assignment // with all nodes up
+	healthy         topology.Spread
+	survivalChances func() []float64
+	afterFailure    func(failure) failureSpreads
 }
 
 // failure is the simultaneous loss of count nodes or racks, starting at first. Nodes that leave
@@ -70,24 +70,24 @@ type failure struct {
 	first, count    int
 }
 
-// aftermath holds the spreads of the remaining nodes before, during and after the rebuild.
-type aftermath struct{ beforeRebuild, migrating, restored topology.Spread }
+// failureSpreads holds the spreads of the remaining nodes before, during and after the rebuild.
+type failureSpreads struct{ beforeRebuild, migrating, restored topology.Spread }
 
 // extraFailures is the number of failures beyond the replication factor that the durability chain
 // includes. Surviving that many has a probability far below 0.1%.
 const extraFailures = 3
 
-func newTables(m members, pool *partition.Pool) *tables {
-	t := &tables{members: m, pool: pool, replicas: pool.Assign(m.view(nil), m.copies)}
+func newTables(m membership, pool *partition.Pool) *tables {
+	t := &tables{membership: m, pool: pool, replicas: pool.Assign(m.view(nil), m.copies)}
 	t.healthy = settledSpread(t.replicas, m.nodes)
-	t.survives = sync.OnceValue(func() []float64 {
+	t.survivalChances = sync.OnceValue(func() []float64 {
 		return model.Survival(m.nodes, replicaSets(t.replicas), min(m.nodes, m.copies+extraFailures), 1)
 	})
-	t.lose = topology.Memoize(func(f failure) aftermath {
+	t.afterFailure = topology.Memoize(func(f failure) failureSpreads {
 		if f.racks {
-			return t.without(m.rackRange(f.first, f.count), f.graceful)
+			return t.spreadsWithout(m.rackRange(f.first, f.count), f.graceful)
 		}
-		return t.without(m.nodeRange(f.first, f.count), f.graceful)
+		return t.spreadsWithout(m.nodeRange(f.first, f.count), f.graceful)
 	})
 	return t
 }
@@ -96,17 +96,17 @@ func newTables(m members, pool *partition.Pool) *tables {
 func settledSpread(a *partition.Assignment, nodes int) topology.Spread {
 	b := a.Balance()
 	return topology.Spread{Used: true, Alive: nodes, Masters: maxShare(b.Masters), Writes: maxShare(b.Copies),
-		Pair: busiestPair(a, nodes, nil), Stored: maxShare(b.Copies)}
+		Pair: busiestPairShare(a, nodes, nil), Stored: maxShare(b.Copies)}
 }
 
-// unavailable returns the number of partitions whose replicas are all on the dead nodes.
-func (t *tables) unavailable(dead []int) int {
-	return t.without(dead, false).beforeRebuild.Unavailable
+// countUnavailable returns the number of partitions whose replicas are all on the dead nodes.
+func (t *tables) countUnavailable(dead []int) int {
+	return t.spreadsWithout(dead, false).beforeRebuild.Unavailable
 }
 
 // survivorIndexes maps the index of each member in the healthy table to its index in the table
 // without the dead nodes, or to -1.
-func (m members) survivorIndexes(dead []int) []int {
+func (m membership) survivorIndexes(dead []int) []int {
 	indexes, next := make([]int, m.nodes), 0
 	for i := range indexes {
 		indexes[i] = -1
@@ -118,13 +118,13 @@ func (m members) survivorIndexes(dead []int) []int {
 	return indexes
 }
 
-// without counts for each surviving node the partitions that it serves, stores, sends and receives.
+// spreadsWithout counts for each surviving node the partitions that it serves, stores, sends and receives.
 // The acting master is the first node of the new row that has a replica, as in node/partition.
-func (t *tables) without(dead []int, graceful bool) aftermath {
+func (t *tables) spreadsWithout(dead []int, graceful bool) failureSpreads {
 	alive := t.nodes - len(dead)
 	if alive == 0 {
 		none := topology.Spread{Unavailable: cluster.Partitions}
-		return aftermath{none, none, none}
+		return failureSpreads{none, none, none}
 	}
 	next, survivor := t.pool.Assign(t.view(dead), t.copies), t.survivorIndexes(dead)
 	masters := make([]int, alive)
@@ -164,12 +164,12 @@ func (t *tables) without(dead []int, graceful bool) aftermath {
 			}
 		}
 	}
-	var a aftermath
+	var a failureSpreads
 	a.restored = settledSpread(next, alive)
 	a.restored.Unavailable = unavailable
 	a.beforeRebuild = a.restored
 	a.beforeRebuild.Masters, a.beforeRebuild.Stored = maxShare(masters), maxShare(kept)
-	a.beforeRebuild.Pair = busiestPair(next, alive, acting)
+	a.beforeRebuild.Pair = busiestPairShare(next, alive, acting)
 	a.migrating = a.beforeRebuild
 	a.migrating.Stored, a.migrating.Fill = maxShare(stored), maxShare(fill)
 	a.migrating.Send = maxShare(append(send, handedOver/max(len(dead), 1)))
@@ -179,9 +179,9 @@ func (t *tables) without(dead []int, graceful bool) aftermath {
 // maxShare returns the largest of some counts of partitions, as a share of all partitions.
 func maxShare(counts []int) float64 { return float64(slices.Max(counts)) / cluster.Partitions }
 
-// busiestPair returns the largest share of the partitions that one of n nodes replicates to one
+// busiestPairShare returns the largest share of the partitions that one of n nodes replicates to one
 // other node. acting holds the acting master of each partition, or is nil if the final masters serve.
-func busiestPair(a *partition.Assignment, n int, acting []uint16) float64 {
+func busiestPairShare(a *partition.Assignment, n int, acting []uint16) float64 {
 	counts, most := make([]uint16, n*n), uint16(0)
 	for p := range cluster.Partitions {
 		replicas := a.Replicas(p)

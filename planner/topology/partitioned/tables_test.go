@@ -10,12 +10,12 @@ import (
 // TestNoLossIsMuchWorseThanTheOnesEvaluated loses each node, and each rack, in turn.
 func TestNoLossIsMuchWorseThanTheOnesEvaluated(t *testing.T) {
 	t.Parallel()
-	shapes := newShapes()
+	shapes := newShapeCache()
 	f := func(what string, l topology.Layout, evaluated topology.Spread, all int, lose func(first int) failure) {
 		t.Helper()
-		g, worst := shapes.tables(membersOf(l)), evaluated
+		g, worst := shapes.tables(membershipOf(l)), evaluated
 		for i := range all {
-			worsen(&worst, g.lose(lose(i)).migrating)
+			mergeWorst(&worst, g.afterFailure(lose(i)).migrating)
 		}
 		if worst.Masters > evaluated.Masters*(1+PositionError) || worst.Stored > evaluated.Stored*(1+PositionError) {
 			t.Errorf("%+v: %s, the worst gives a node %.4f of the masters and %.4f of the data, those evaluated %.4f and %.4f",

@@ -32,7 +32,7 @@ func Place(servers, zones, shards, copies int) Placement {
 	for servers%p.Zones == 0 && len(p.Shards)+servers <= shards {
 		distances := []int{0}
 		for len(distances) < copies {
-			distances = append(distances, p.pick(distances, used))
+			distances = append(distances, p.pickServer(distances, used))
 		}
 		for primary := range servers {
 			shard := make([]int, copies)
@@ -50,15 +50,15 @@ func Place(servers, zones, shards, copies int) Placement {
 	}
 	for range copies - 1 {
 		for i := first; i < shards; i++ {
-			p.Shards[i] = append(p.Shards[i], p.pick(p.Shards[i], used))
+			p.Shards[i] = append(p.Shards[i], p.pickServer(p.Shards[i], used))
 		}
 	}
 	return p
 }
 
-// pick chooses the server for the next copy of a shard and counts it in used. It prefers a server
+// pickServer chooses the server for the next copy of a shard and counts it in used. It prefers a server
 // without a copy, then the zone with the fewest copies, the least used server, and the next zone.
-func (p Placement) pick(shard, used []int) int {
+func (p Placement) pickServer(shard, used []int) int {
 	best, bestRank := -1, [4]int{}
 	last := shard[len(shard)-1]
 	for step := 1; step <= p.Servers; step++ {
@@ -150,15 +150,15 @@ func (p Placement) After(f Failure) Outcome {
 	}
 	for _, s := range servers {
 		o.Processes = max(o.Processes, s.processes)
-		o.Primaries = max(o.Primaries, min(s.primaries+largest(s.promoted, f.Count), s.processes))
-		o.Syncs = max(o.Syncs, min(largest(s.syncs, f.Count), s.processes))
+		o.Primaries = max(o.Primaries, min(s.primaries+sumOfLargest(s.promoted, f.Count), s.processes))
+		o.Syncs = max(o.Syncs, min(sumOfLargest(s.syncs, f.Count), s.processes))
 	}
-	o.NoQuorum = len(p.Shards) > 1 && 2*largest(voters, f.Count) >= len(p.Shards)
+	o.NoQuorum = len(p.Shards) > 1 && 2*sumOfLargest(voters, f.Count) >= len(p.Shards)
 	return o
 }
 
-// largest returns the sum of the n largest counts.
-func largest(counts map[int]int, n int) (sum int) {
+// sumOfLargest returns the sum of the n largest counts.
+func sumOfLargest(counts map[int]int, n int) (sum int) {
 	sorted := slices.Sorted(maps.Values(counts))
 	for _, v := range sorted[max(len(sorted)-n, 0):] {
 		sum += v

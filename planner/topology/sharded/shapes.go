@@ -8,17 +8,17 @@ import (
 	"headroom/planner/topology"
 )
 
-// place returns the placement of a layout's shards: the fixed number, or else the most that have a
+// placeShards returns the placement of a layout's shards: the fixed number, or else the most that have a
 // vCPU for each process and survive the failures. One shard needs no quorum of primaries.
-func place(l topology.Layout) Placement {
+func placeShards(l topology.Layout) Placement {
 	if r := l.Shards; r.Count > 0 && (r.ForNodes == 0 || r.ForNodes == l.Nodes) {
 		return Place(l.Nodes, l.Racks, r.Count, l.Copies)
 	}
-	most := min(l.Nodes*l.Shards.VCPUs, MaxProcesses) / l.Copies
-	if most > l.Nodes && most-most%l.Nodes >= MinClusterShards {
-		most -= most % l.Nodes // the same number of primaries on each machine
+	maxShards := min(l.Nodes*l.Shards.VCPUs, MaxProcesses) / l.Copies
+	if maxShards > l.Nodes && maxShards-maxShards%l.Nodes >= MinClusterShards {
+		maxShards -= maxShards % l.Nodes // the same number of primaries on each machine
 	}
-	for shards := most; shards >= MinClusterShards && l.Nodes > 2*l.FailNodes; shards-- {
+	for shards := maxShards; shards >= MinClusterShards && l.Nodes > 2*l.FailNodes; shards-- {
 		p := Place(l.Nodes, l.Racks, shards, l.Copies)
 		nodes := p.After(Failure{Count: l.FailNodes})
 		zones := p.After(Failure{Count: l.FailRacks, Zones: true})
@@ -29,9 +29,9 @@ func place(l topology.Layout) Placement {
 	return Place(l.Nodes, l.Racks, 1, l.Copies)
 }
 
-// shape computes a layout's spreads in each failure state.
-func (t Topology) shape(l topology.Layout) *topology.Shape {
-	p := place(l)
+// computeShape computes a layout's spreads in each failure state.
+func (t Topology) computeShape(l topology.Layout) *topology.Shape {
+	p := placeShards(l)
 	s := &topology.Shape{Layout: l, Placement: p.Shards, ShardShare: float64(ShardSlots(t.Slots, len(p.Shards))) / float64(t.Slots)}
 	s.Survives = sync.OnceValue(func() []float64 { return model.RandomSurvival(l.Nodes, min(l.Copies, l.Nodes), p.Groups()) })
 	s.LostUnits = func() int { return p.After(Failure{Count: l.Copies}).Lost }

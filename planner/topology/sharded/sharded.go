@@ -79,7 +79,7 @@ func (Topology) MinNodes(l topology.Layout, r *requirements.Requirements) (n int
 }
 
 // NewShapes returns an empty cache of placements.
-func (t Topology) NewShapes() topology.Shapes { return topology.ExactShapes(t.shape) }
+func (t Topology) NewShapes() topology.Shapes { return topology.ExactShapes(t.computeShape) }
 
 // Simpler returns the layouts with fewer shards that have as many primaries on each machine. It
 // returns nil if the number of shards is fixed.
